@@ -21,20 +21,20 @@ continues(const HeldRange *first, const HeldRange *second)
 static Status
 insert(Holdings *h, const HeldRange *range)
 {
-	size_t at = h->ranges.len / sizeof *range;
+	size_t at = ARRAY_COUNT(h->ranges);
 	HeldRange *all;
 
-	KV_TRY(buf_reserve(&h->ranges, sizeof *range));
-	all = (HeldRange *) (void *) h->ranges.data;
+	KV_TRY(buf_reserve(&h->ranges.buf, sizeof *range));
+	all = h->ranges.items;
 	while (at > 0 && cut_order(&all[at - 1].start, &range->start) > 0)
 		at--;
 	if (at > 0 && continues(&all[at - 1], range)) { /* each shard's ranges come in ascending order */
 		all[at - 1].end = range->end;
 		return ST_OK;
 	}
-	memmove(all + at + 1, all + at, h->ranges.len - at * sizeof *range);
+	memmove(all + at + 1, all + at, h->ranges.buf.len - at * sizeof *range);
 	all[at] = *range;
-	h->ranges.len += sizeof *range;
+	h->ranges.buf.len += sizeof *range;
 	return ST_OK;
 }
 
@@ -124,6 +124,6 @@ holdings_unchanged(const Holdings *before, const Holdings *after)
 void
 holdings_free(Holdings *h)
 {
-	buf_free(&h->ranges);
+	buf_free(&h->ranges.buf);
 	*h = (Holdings){ .departed = 0 };
 }

@@ -62,7 +62,7 @@ intersect(Buf *common, const Repo *r)
 static bool
 has_older_backups(const ShardFolder *f)
 {
-	return f->backups.len > 0 && !((const BackupEnd *) (const void *) f->backups.data)->in_set_only;
+	return f->backups.buf.len > 0 && !(f->backups.items)->in_set_only;
 }
 
 /* The whole periods up to the end of this set, as far as the folder has them. */

@@ -25,22 +25,22 @@ typedef struct Moment {
 static const Mark *
 marks_of(const Timeline *f, size_t *n)
 {
-	*n = f->marks.len / sizeof(Mark);
-	return (const Mark *) (const void *) f->marks.data;
+	*n = ARRAY_COUNT(f->marks);
+	return f->marks.items;
 }
 
 static const RepoWindow *
 windows_of(const Timeline *f, size_t *n)
 {
-	*n = f->windows.len / sizeof(RepoWindow);
-	return (const RepoWindow *) (const void *) f->windows.data;
+	*n = ARRAY_COUNT(f->windows);
+	return f->windows.items;
 }
 
 bool
 sets_are_alike(const BackupSet *earlier, const BackupSet *later)
 {
-	return holdings_unchanged(&earlier->map, &later->map) && earlier->members.len == later->members.len &&
-		   set_has_members_of(earlier, later);
+	return holdings_unchanged(&earlier->map, &later->map) &&
+		   earlier->members.buf.len == later->members.buf.len && set_has_members_of(earlier, later);
 }
 
 static bool

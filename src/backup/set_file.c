@@ -49,7 +49,7 @@ void
 set_free(BackupSet *s)
 {
 	holdings_free(&s->map);
-	buf_free(&s->members);
+	buf_free(&s->members.buf);
 }
 
 void
@@ -186,7 +186,7 @@ read_member(Reader *r, BackupSet *s)
 	memcpy(m.cluster_id, head + 2, sizeof m.cluster_id);
 	m.from = get_u64(head + 18);
 	m.to = get_u64(head + 26);
-	return buf_append(&s->members, &m, sizeof m);
+	return buf_append(&s->members.buf, &m, sizeof m);
 }
 
 static Status
@@ -217,7 +217,7 @@ decode(const uint8_t *p, size_t len, BackupSet *s)
 		KV_TRY(read_member(&r, s));
 	for (uint32_t i = 0; i < get_u32(p + 44); i++)
 		KV_TRY(read_range(&r, s));
-	return s->members.len > 0 && reader_left(&r) == 0 ? ST_OK : ST_CORRUPT;
+	return s->members.buf.len > 0 && reader_left(&r) == 0 ? ST_OK : ST_CORRUPT;
 }
 
 Status

@@ -15,22 +15,22 @@
 static void
 free_folder(ShardFolder *f)
 {
-	buf_free(&f->backups);
+	buf_free(&f->backups.buf);
 	archive_index_free(&f->index);
 }
 
 void
 sets_free(Sets *s)
 {
-	BackupSet *set = (BackupSet *) (void *) s->sets.data;
-	ShardFolder *folder = (ShardFolder *) (void *) s->folders.data;
+	BackupSet *set = s->sets.items;
+	ShardFolder *folder = s->folders.items;
 
-	for (size_t i = 0; i < s->sets.len / sizeof *set; i++)
+	for (size_t i = 0; i < ARRAY_COUNT(s->sets); i++)
 		set_free(&set[i]);
-	for (size_t i = 0; i < s->folders.len / sizeof *folder; i++)
+	for (size_t i = 0; i < ARRAY_COUNT(s->folders); i++)
 		free_folder(&folder[i]);
-	buf_free(&s->sets);
-	buf_free(&s->folders);
+	buf_free(&s->sets.buf);
+	buf_free(&s->folders.buf);
 }
 
 const ShardFolder *
@@ -65,7 +65,7 @@ add_backup(ShardFolder *f, const char *id, bool *sharded)
 		*sharded = *sharded || b.shard != 0;
 	}
 	backup_free(&b);
-	return buf_append(&f->backups, &e, sizeof e);
+	return buf_append(&f->backups.buf, &e, sizeof e);
 }
 
 /* A damaged STATE is left to those who read the log. */
@@ -93,12 +93,12 @@ read_folder(const Repo *r, ShardFolder *f, bool *sharded)
 static Status
 add_set(Sets *s, BackupSet *set)
 {
-	BackupSet *known = (BackupSet *) (void *) s->sets.data;
+	BackupSet *known = s->sets.items;
 	char name[SET_NAME_MAX], other[SET_NAME_MAX];
 	Status st;
 
 	set_file_name(set, name);
-	for (size_t i = 0; i < s->sets.len / sizeof *known; i++) {
+	for (size_t i = 0; i < ARRAY_COUNT(s->sets); i++) {
 		if (known[i].since_ms != set->since_ms)
 			continue;
 		set_file_name(&known[i], other);
@@ -112,7 +112,7 @@ add_set(Sets *s, BackupSet *set)
 		}
 		return ST_OK;
 	}
-	st = buf_append(&s->sets, set, sizeof *set);
+	st = buf_append(&s->sets.buf, set, sizeof *set);
 	if (st != ST_OK)
 		set_free(set);
 	return st;
@@ -148,14 +148,14 @@ read_one(const Repo *r, bool strict, Sets *out)
 	Status st = read_folder(r, &f, &out->sharded);
 
 	if (st == ST_OK)
-		st = buf_append(&out->folders, &f, sizeof f);
+		st = buf_append(&out->folders.buf, &f, sizeof f);
 	if (st != ST_OK) {
 		free_folder(&f);
 		return st;
 	}
 	repo_path(r, REPO_SETS, "", path);
 	st = store_list(path, read_set, &(Reading){ r, out, strict });
-	out->sharded = out->sharded || out->sets.len > 0;
+	out->sharded = out->sharded || out->sets.buf.len > 0;
 	return st == ST_NOT_FOUND ? ST_OK : st;
 }
 
@@ -177,26 +177,26 @@ mentions(const Sets *s, const uint8_t cluster_id[16])
 static Status
 merge(Sets *all, Sets *one, const ShardFolder *own)
 {
-	ShardFolder *f = (ShardFolder *) (void *) one->folders.data;
+	ShardFolder *f = one->folders.items;
 	const ShardFolder *twin = sets_folder(all, f->cluster_id);
-	BackupSet *set = (BackupSet *) (void *) one->sets.data;
+	BackupSet *set = one->sets.items;
 
 	if (twin != NULL && (twin == own || twin->newest_ms >= f->newest_ms))
 		return ST_OK;
 	if (twin != NULL) {
-		ShardFolder *place = (ShardFolder *) (void *) all->folders.data;
+		ShardFolder *place = all->folders.items;
 
 		place += twin - place;
 		free_folder(place);
 		*place = *f;
 	} else {
-		KV_TRY(buf_append(&all->folders, f, sizeof *f));
+		KV_TRY(buf_append(&all->folders.buf, f, sizeof *f));
 	}
-	one->folders.len = 0;
+	one->folders.buf.len = 0;
 	all->sharded = all->sharded || one->sharded;
-	while (one->sets.len > 0) {
-		one->sets.len -= sizeof *set;
-		KV_TRY(add_set(all, &set[one->sets.len / sizeof *set]));
+	while (one->sets.buf.len > 0) {
+		one->sets.buf.len -= sizeof *set;
+		KV_TRY(add_set(all, &set[ARRAY_COUNT(one->sets)]));
 	}
 	return ST_OK;
 }
@@ -227,7 +227,7 @@ add_part(Sets *all, const char *path, bool related)
 	other = sets_folders(&one, &n);
 	if (st != ST_OK)
 		st = related ? ST_OK : st;
-	else if (other->backups.len > 0 &&
+	else if (other->backups.buf.len > 0 &&
 			 (!related || mentions(all, other->cluster_id) || mentions(&one, own->cluster_id)))
 		st = merge(all, &one, own);
 	else
@@ -262,8 +262,8 @@ set_order(const void *x, const void *y)
 static void
 sort_sets(Sets *s)
 {
-	if (s->sets.len > 0)
-		qsort(s->sets.data, s->sets.len / sizeof(BackupSet), sizeof(BackupSet), set_order);
+	if (s->sets.buf.len > 0)
+		qsort(s->sets.buf.data, ARRAY_COUNT(s->sets), sizeof(BackupSet), set_order);
 }
 
 Status
@@ -294,9 +294,9 @@ sets_of_root(const char *root, Sets *out)
 const BackupEnd *
 set_base(const ShardFolder *f, const SetMember *m, bool alone)
 {
-	const BackupEnd *b = (const BackupEnd *) (const void *) f->backups.data;
+	const BackupEnd *b = f->backups.items;
 
-	for (size_t i = f->backups.len / sizeof *b; i-- > 0;) {
+	for (size_t i = ARRAY_COUNT(f->backups); i-- > 0;) {
 		Lsn reach = alone ? b[i].end : archive_reaches(&f->index, b[i].end);
 
 		if (m->backup[0] != '\0' ? strcmp(b[i].id, m->backup) == 0 : b[i].end <= m->to && reach >= m->from)
@@ -328,9 +328,9 @@ has_newer_without_set(const Sets *s, const BackupSet *set)
 
 	for (size_t i = 0; i < n; i++) {
 		const ShardFolder *f = sets_folder(s, m[i].cluster_id);
-		const BackupEnd *b = f != NULL ? (const BackupEnd *) (const void *) f->backups.data : NULL;
+		const BackupEnd *b = f != NULL ? f->backups.items : NULL;
 
-		for (size_t k = 0; b != NULL && k < f->backups.len / sizeof *b; k++)
+		for (size_t k = 0; b != NULL && k < ARRAY_COUNT(f->backups); k++)
 			if (!b[k].in_set_only && b[k].end > m[i].to)
 				return true;
 	}

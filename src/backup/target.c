@@ -86,8 +86,8 @@ choose_before(const Repo *r, const Wish *w, Backup *out)
 static Status
 choose_without_set(const Search *s, const ShardFolder *own, Backup *out)
 {
-	const BackupEnd *b = (const BackupEnd *) (const void *) own->backups.data;
-	size_t n = own->backups.len / sizeof *b;
+	const BackupEnd *b = own->backups.items;
+	size_t n = ARRAY_COUNT(own->backups);
 
 	for (size_t i = n; i-- > 0;)
 		if (!b[i].in_set_only || b[i].end == 0) /* a damaged one is reported */
@@ -158,12 +158,12 @@ typedef struct Walk {
 	const Search *search;
 	LogChain chain;
 	int64_t clock_offset;
-	int64_t end_offset; /* at the last record that is wanted */
-	Lsn offset_from;    /* the backup has the offset that was in force here */
-	uint64_t time;      /* the wall time that the chain has reached */
-	bool stopped;       /* a record is there that is not wanted */
-	Buf passed;         /* uint64_t[]: when keys passed between shards, after the set that is wanted */
-	bool moved;         /* false: the times are only those at which a shard was added */
+	int64_t end_offset;        /* at the last record that is wanted */
+	Lsn offset_from;           /* the backup has the offset that was in force here */
+	uint64_t time;             /* the wall time that the chain has reached */
+	bool stopped;              /* a record is there that is not wanted */
+	ARRAY_OF(uint64_t) passed; /* when keys passed between shards, after the set that is wanted */
+	bool moved;                /* false: the times are only those at which a shard was added */
 } Walk;
 
 static Status
@@ -183,7 +183,7 @@ step(Walk *w, WalRecord *record)
 		(set != NULL && record->end <= set_member(set, w->chain.file.cluster_id)->to))
 		return ST_OK;
 	w->moved = w->moved || !adds;
-	return buf_append(&w->passed, &w->time, sizeof w->time);
+	return buf_append(&w->passed.buf, &w->time, sizeof w->time);
 }
 
 static Status
@@ -238,8 +238,8 @@ walk(const Repo *r, const Wish *w, Target *t, Walk *walk)
 static bool
 is_passing(Search *s, const Target *t, const Walk *walk)
 {
-	const uint64_t *at = (const uint64_t *) (const void *) walk->passed.data;
-	size_t n = walk->passed.len / sizeof *at;
+	const uint64_t *at = walk->passed.items;
+	size_t n = ARRAY_COUNT(walk->passed);
 	uint64_t end = t->until_ms, from = end;
 
 	if (s->wish.anyway || s->wish.backup != NULL || n == 0) /* a backup that is named is meant */
@@ -282,7 +282,7 @@ search(Search *s, Target *t)
 			t->until_ms = s->wish.time_ms;
 		s->obstacle = is_passing(s, t, &seen) ? OBSTACLE_PASSING : OBSTACLE_NONE;
 	}
-	buf_free(&seen.passed);
+	buf_free(&seen.passed.buf);
 	return st;
 }
 
@@ -343,7 +343,8 @@ refuse_unlinked(const Search *s, const char *why)
 	size_t n;
 	Status st = ST_OK;
 
-	if (s->sets->sets.len > 0 || s->sets->unrelated_ms == 0 || sets_folders(s->sets, &n)->backups.len == 0)
+	if (s->sets->sets.buf.len > 0 || s->sets->unrelated_ms == 0 ||
+		sets_folders(s->sets, &n)->backups.buf.len == 0)
 		return ST_OK;
 	repo_parent(s->repo, parent);
 	if (sets_of_root(parent, &beside) == ST_OK) /* what cannot be read there may be somebody else's */
@@ -438,7 +439,7 @@ refuse_missing(const Search *s)
 	if (st == ST_OK && advice.len > 0)
 		st = status_fail(ST_USAGE, "%s. What can: %.*s%s", why, (int) advice.len, advice.data,
 						 s->wish.lsn != 0 && s->sets->sharded ? ". " NO_VERSION : "");
-	else if (st == ST_OK && sets_folders(s->sets, &n)->backups.len == 0)
+	else if (st == ST_OK && sets_folders(s->sets, &n)->backups.buf.len == 0)
 		st = status_fail(ST_NOT_FOUND, "\"%s\" has no backup yet", s->repo->root);
 	else if (st == ST_OK)
 		st = status_fail(ST_USAGE,
@@ -476,7 +477,7 @@ static void
 note_newer_backup(const Search *s, Target *t)
 {
 	size_t n;
-	const Buf *backups = &sets_folders(s->sets, &n)->backups;
+	const Buf *backups = &sets_folders(s->sets, &n)->backups.buf;
 	const BackupEnd *b = (const BackupEnd *) (const void *) backups->data;
 
 	if (s->wish.backup != NULL || s->wish.time_ms != 0 || s->wish.lsn != 0)
@@ -508,7 +509,7 @@ note_shards(const Search *s, Target *t)
 		set = sets_named(s->sets, t->backup.id);
 	else if (s->wish.time_ms != 0)
 		set = set_before(s->sets, s->wish.time_ms);
-	if (set == NULL && (s->wish.backup != NULL || s->sets->sets.len == 0) && t->backup.shard != 0)
+	if (set == NULL && (s->wish.backup != NULL || s->sets->sets.buf.len == 0) && t->backup.shard != 0)
 		add_note(
 			t,
 			"warning: this backup belongs to no complete set. With backups of the other shards, keys may be "

@@ -48,8 +48,8 @@ read_from_backup(const ShardFolder *f, const Backup *b, Stretch *s, Buf *marks)
 static Status
 read_stretch(const ShardFolder *f, Stretch s, Buf *marks)
 {
-	const BackupEnd *all = (const BackupEnd *) (const void *) f->backups.data;
-	size_t n = f->backups.len / sizeof *all;
+	const BackupEnd *all = f->backups.items;
+	size_t n = ARRAY_COUNT(f->backups);
 	Status st = ST_OK;
 
 	for (size_t i = 0; st == ST_OK && i < n && s.from < s.to; i++) {
@@ -90,7 +90,7 @@ read_timeline(const Timelines *t, const ShardFolder *f, Period wanted, Timeline 
 	size_t n;
 
 	memcpy(out->cluster_id, f->cluster_id, sizeof out->cluster_id);
-	KV_TRY(repo_windows(&f->repo, &out->windows, &n));
+	KV_TRY(repo_windows(&f->repo, &out->windows.buf, &n));
 	for (size_t i = 0; i <= t->sets; i++) {
 		const BackupSet *before = i > 0 ? &t->set[i - 1] : NULL, *after = i < t->sets ? &t->set[i] : NULL;
 		/* The list ends with the newest set, and should not read a day's log for the few records after that. */
@@ -98,7 +98,7 @@ read_timeline(const Timelines *t, const ShardFolder *f, Period wanted, Timeline 
 
 		if ((before == NULL || before->until_ms - margin < wanted.until_ms) &&
 			(after == NULL || after->since_ms + margin > wanted.from_ms))
-			KV_TRY(read_between(f, before, after, &out->marks));
+			KV_TRY(read_between(f, before, after, &out->marks.buf));
 	}
 	return ST_OK;
 }
@@ -120,8 +120,8 @@ sets_periods(const Sets *s, uint64_t from_ms, uint64_t until_ms, Buf *periods)
 	if (st == ST_OK)
 		st = periods_of(&t, from_ms, until_ms, periods);
 	for (size_t i = 0; i < t.folders; i++) {
-		buf_free(&line[i].windows);
-		buf_free(&line[i].marks);
+		buf_free(&line[i].windows.buf);
+		buf_free(&line[i].marks.buf);
 	}
 	free(line);
 	return st;

@@ -43,14 +43,14 @@ add_bounds(Cutter *c, Cut prefix)
 {
 	const Cut both[] = { prefix, prefix_end(&prefix) };
 
-	return buf_append(&c->bounds, both, sizeof both);
+	return buf_append(&c->bounds.buf, both, sizeof both);
 }
 
 static Status
 keep_outermost(Cutter *c)
 {
 	size_t n, kept = 0;
-	Cut *whole = cuts_of(&c->whole, &n);
+	Cut *whole = cuts_of(&c->whole.buf, &n);
 
 	if (n > 0)
 		qsort(whole, n, sizeof *whole, ascending);
@@ -59,7 +59,7 @@ keep_outermost(Cutter *c)
 			KV_TRY(add_bounds(c, whole[i]));
 			whole[kept++] = whole[i];
 		}
-	c->whole.len = kept * sizeof *whole;
+	c->whole.buf.len = kept * sizeof *whole;
 	return ST_OK;
 }
 
@@ -72,20 +72,20 @@ cutter_make(Cutter *c, const SpreadRules *rules, const Buf *whole)
 	*c = (Cutter){ .rules = rules };
 	for (size_t i = 0; i < n; i++)
 		if (join_binds(&j[i]))
-			KV_TRY(buf_append(&c->whole, j[i].family, sizeof j[i].family));
+			KV_TRY(buf_append(&c->whole.buf, j[i].family, sizeof j[i].family));
 	KV_TRY(keep_outermost(c));
 	for (size_t i = 0; i < rules->n; i++)
 		KV_TRY(add_bounds(c, rules->rule[i].prefix));
 	KV_TRY(add_bounds(c, prefix_of_databases()));
-	qsort(c->bounds.data, c->bounds.len / sizeof(Cut), sizeof(Cut), ascending);
+	qsort(c->bounds.buf.data, ARRAY_COUNT(c->bounds), sizeof(Cut), ascending);
 	return ST_OK;
 }
 
 void
 cutter_free(Cutter *c)
 {
-	buf_free(&c->bounds);
-	buf_free(&c->whole);
+	buf_free(&c->bounds.buf);
+	buf_free(&c->whole.buf);
 }
 
 /* If the cut lies among keys that stay together: their prefix. Otherwise the cut itself. */
@@ -93,7 +93,7 @@ static Cut
 prefix_around(const Cutter *c, const Cut *cut)
 {
 	size_t n, len = shard_cut_inside_tag(cut_key(cut));
-	const Cut *whole = cuts_of(&c->whole, &n);
+	const Cut *whole = cuts_of(&c->whole.buf, &n);
 
 	n = count_up_to(whole, n, cut);
 	if (n > 0 && whole[n - 1].len < cut->len && prefix_contains(&whole[n - 1], cut))
@@ -117,7 +117,7 @@ Cut
 cutter_bound(const Cutter *c, const Cut *start, const Cut *end)
 {
 	size_t n;
-	const Cut *bounds = cuts_of(&c->bounds, &n);
+	const Cut *bounds = cuts_of(&c->bounds.buf, &n);
 	size_t i = count_up_to(bounds, n, start);
 
 	return i < n ? cutter_allow(c, &bounds[i], end) : *end;

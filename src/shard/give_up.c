@@ -156,5 +156,5 @@ give_up_moves(Home *h, uint16_t id, bool ended)
 			m[i].state = HOME_ENDS;
 		m[kept++] = m[i];
 	}
-	h->moves.len = kept * sizeof *m;
+	h->moves.buf.len = kept * sizeof *m;
 }

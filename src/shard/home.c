@@ -44,8 +44,8 @@ void
 home_free(Home *h)
 {
 	shard_map_free(&h->map);
-	buf_free(&h->shards);
-	buf_free(&h->moves);
+	buf_free(&h->shards.buf);
+	buf_free(&h->moves.buf);
 	buf_free(&h->bytes);
 	arena_free(&h->texts);
 	*h = (Home){ 0 };
@@ -154,7 +154,7 @@ append_shard(Home *h, uint16_t id, Slice name, Slice addresses, HomeShard more)
 
 	KV_TRY(keep(h, name, &s.name));
 	KV_TRY(keep(h, addresses, &s.addresses));
-	KV_TRY(buf_append(&h->shards, &more, sizeof more));
+	KV_TRY(buf_append(&h->shards.buf, &more, sizeof more));
 	KV_TRY(buf_append(&h->map.shards, &s, sizeof s));
 	h->last_shard = id;
 	return ST_OK;
@@ -301,7 +301,7 @@ home_remove(Home *h, Slice name, bool *left)
 	if (home_ranges_of(h, s->id) > 0 || is_moving(h, s->id))
 		return ST_OK;
 	cut_out(&h->map.shards, i, sizeof(ShardInfo));
-	cut_out(&h->shards, i, sizeof(HomeShard));
+	cut_out(&h->shards.buf, i, sizeof(HomeShard));
 	*left = true;
 	return ST_OK;
 }
@@ -515,7 +515,7 @@ home_move(Home *h, const Cut *start, const Cut *end, uint16_t to, uint64_t bytes
 		return status_fail(ST_BAD_REQUEST, "%d moves are waiting already", HOME_MOVES_MAX);
 	KV_TRY(check_table_room(h, move.from, &move));
 	KV_TRY(check_table_room(h, move.to, &move));
-	return buf_append(&h->moves, &move, sizeof move);
+	return buf_append(&h->moves.buf, &move, sizeof move);
 }
 
 /* One into and one out of a shard at a time. */
@@ -550,7 +550,7 @@ drop_outdated(Home *h)
 	for (size_t i = n; i > 0; i--)
 		if (m[i - 1].state == HOME_WAITS &&
 			owner_of(h, cut_slice(&m[i - 1].start), cut_slice(&m[i - 1].end)) != m[i - 1].from)
-			cut_out(&h->moves, i - 1, sizeof *m);
+			cut_out(&h->moves.buf, i - 1, sizeof *m);
 }
 
 int
@@ -591,7 +591,7 @@ home_cancel(Home *h, const HomeMoves *which)
 			continue;
 		were++;
 		if (m[i - 1].state == HOME_WAITS)
-			cut_out(&h->moves, i - 1, sizeof *m);
+			cut_out(&h->moves.buf, i - 1, sizeof *m);
 		else
 			m[i - 1].state = HOME_ENDS;
 	}
@@ -625,7 +625,7 @@ home_end_moves(Home *h)
 			if (owner_of(h, cut_slice(&m[i - 1].start), cut_slice(&m[i - 1].end)) == m[i - 1].from)
 				(void) home_not_moved(h, m[i - 1].move);
 			else
-				cut_out(&h->moves, i - 1, sizeof *m);
+				cut_out(&h->moves.buf, i - 1, sizeof *m);
 			ended++;
 		}
 	return ended;
@@ -641,7 +641,7 @@ home_not_moved(Home *h, uint64_t move)
 		if (m[i].move != move)
 			continue;
 		if (m[i].state == HOME_ENDS) {
-			cut_out(&h->moves, i, sizeof *m);
+			cut_out(&h->moves.buf, i, sizeof *m);
 		} else {
 			m[i].state = HOME_WAITS;
 			m[i].move = 0;

@@ -49,7 +49,7 @@ Status
 home_encode(const Home *h, Buf *out)
 {
 	uint8_t head[HEAD] = { FORMAT, h->paused }, shard[SHARD_SIZE] = { 0 };
-	size_t shards = h->shards.len / sizeof(HomeShard), moves;
+	size_t shards = ARRAY_COUNT(h->shards), moves;
 	const HomeMove *m = home_moves(h, &moves);
 
 	KV_TRY(shard_map_encode(&h->map, out));
@@ -100,7 +100,7 @@ decode_move(Home *h, Reader *r)
 	m.state = (HomeMoveState) p[20];
 	take_cut(r, p[21], &m.start);
 	take_cut(r, p[22], &m.end);
-	return buf_append(&h->moves, &m, sizeof m);
+	return buf_append(&h->moves.buf, &m, sizeof m);
 }
 
 /* What follows the map. */
@@ -127,7 +127,7 @@ decode_rest(Home *h, Reader *r)
 		};
 		h->grew |= (p[2] & GREW) != 0;
 		h->checks_loss |= (p[2] & CHECKS_LOSS) != 0;
-		KV_TRY(buf_append(&h->shards, &s, sizeof s));
+		KV_TRY(buf_append(&h->shards.buf, &s, sizeof s));
 	}
 	for (uint32_t i = 0; i < get_u32(head + 4) && reader_ok(r); i++)
 		KV_TRY(decode_move(h, r));
@@ -146,7 +146,7 @@ assume_rest(Home *h)
 	const ShardRange *r = shard_map_ranges(&h->map, &ranges);
 
 	for (size_t i = 0; i < shards; i++) {
-		KV_TRY(buf_append(&h->shards, &usual, sizeof usual));
+		KV_TRY(buf_append(&h->shards.buf, &usual, sizeof usual));
 		h->last_shard = s[i].id;
 	}
 	for (size_t i = 0; i < ranges; i++)

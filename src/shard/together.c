@@ -285,5 +285,5 @@ together_add_moves(const Together *t, uint64_t cost, Home *h)
 		from = i + 1;
 		bytes = 0;
 	}
-	return st == ST_BAD_REQUEST && h->moves.len > 0 ? ST_OK : st;
+	return st == ST_BAD_REQUEST && h->moves.buf.len > 0 ? ST_OK : st;
 }

@@ -13,7 +13,7 @@
 
 typedef struct OwnedSessions {
 	Slice owner;
-	Buf ids; /* uint64_t[] */
+	ARRAY_OF(uint64_t) ids;
 } OwnedSessions;
 
 /* EachStored. Other system keys begin with the same tag. */
@@ -27,7 +27,7 @@ note_session(void *arg, Slice key, Slice value, uint64_t version)
 	if (key.len != SESSION_KEY_SIZE || value.len == 0 || !session_is_open_to(value, found->owner))
 		return ST_OK;
 	id = session_of_key(key);
-	return buf_append(&found->ids, &id, sizeof id);
+	return buf_append(&found->ids.buf, &id, sizeof id);
 }
 
 static Status
@@ -50,12 +50,12 @@ sessions_drop(Slice name, int timeout_ms)
 {
 	OwnedSessions found = { .owner = name };
 	Status st = stored_each(SESSION_TAG, note_session, &found);
-	const uint64_t *ids = (const uint64_t *) (const void *) found.ids.data;
-	size_t n = found.ids.len / sizeof *ids;
+	const uint64_t *ids = found.ids.items;
+	size_t n = ARRAY_COUNT(found.ids);
 
 	for (size_t at = 0; at < n && st == ST_OK; at += CLOSES_MAX)
 		st = close_some(ids + at, (uint32_t) (n - at < CLOSES_MAX ? n - at : CLOSES_MAX), timeout_ms);
-	buf_free(&found.ids);
+	buf_free(&found.ids.buf);
 	return st == ST_OK ? ST_OK
 					   : status_prefix(ST_OUTCOME_UNKNOWN,
 									   "the user is deleted, but its sessions may stay until they expire");

@@ -23,8 +23,8 @@ void
 grants_clear(Grants *g)
 {
 	buf_clear(&g->texts);
-	buf_clear(&g->prefixes);
-	buf_clear(&g->ranges);
+	buf_clear(&g->prefixes.buf);
+	buf_clear(&g->ranges.buf);
 }
 
 Status
@@ -33,7 +33,7 @@ grants_add(Grants *g, Slice prefix, unsigned rights, bool own)
 	Prefix p = { .at = g->texts.len, .len = prefix.len, .rights = rights, .own = own };
 
 	KV_TRY(buf_append_slice(&g->texts, prefix));
-	return buf_append(&g->prefixes, &p, sizeof p);
+	return buf_append(&g->prefixes.buf, &p, sizeof p);
 }
 
 static const uint8_t *sorted; /* the texts, for qsort() */
@@ -71,19 +71,19 @@ unite(Prefix *all, size_t n)
 static Status
 begin(Grants *g, size_t at, size_t len, int32_t prefix)
 {
-	const Prefix *all = (const Prefix *) (const void *) g->prefixes.data;
+	const Prefix *all = g->prefixes.items;
 	GrantRange new = { .at = at, .len = len, .prefix = prefix }, *last;
 
 	new.head = key_head(grants_start(g, &new));
 	new.rights = prefix < 0 ? 0 : all[prefix].rights;
-	if (g->ranges.len > 0) {
-		last = (GrantRange *) (void *) (g->ranges.data + g->ranges.len - sizeof *last);
+	if (g->ranges.buf.len > 0) {
+		last = (GrantRange *) (void *) (g->ranges.buf.data + g->ranges.buf.len - sizeof *last);
 		if (slice_eq(grants_start(g, last), grants_start(g, &new))) {
 			*last = new;
 			return ST_OK;
 		}
 	}
-	return buf_append(&g->ranges, &new, sizeof new);
+	return buf_append(&g->ranges.buf, &new, sizeof new);
 }
 
 /* Behind the keys of this prefix the one around it decides. */
@@ -128,11 +128,11 @@ cut(Grants *g, Prefix *all, int32_t n)
 Status
 grants_settle(Grants *g)
 {
-	Prefix *all = (Prefix *) (void *) g->prefixes.data;
-	size_t n = g->prefixes.len / sizeof *all;
+	Prefix *all = g->prefixes.items;
+	size_t n = ARRAY_COUNT(g->prefixes);
 	Status st;
 
-	buf_clear(&g->ranges);
+	buf_clear(&g->ranges.buf);
 	if (n == 0)
 		return ST_OK;
 	sorted = g->texts.data;
@@ -146,7 +146,7 @@ grants_settle(Grants *g)
 Slice
 grants_prefix(const Grants *g, const GrantRange *r)
 {
-	const Prefix *all = (const Prefix *) (const void *) g->prefixes.data;
+	const Prefix *all = g->prefixes.items;
 
 	return slice_of(g->texts.data + all[r->prefix].at, all[r->prefix].len);
 }
@@ -219,6 +219,6 @@ void
 grants_free(Grants *g)
 {
 	buf_free(&g->texts);
-	buf_free(&g->prefixes);
-	buf_free(&g->ranges);
+	buf_free(&g->prefixes.buf);
+	buf_free(&g->ranges.buf);
 }

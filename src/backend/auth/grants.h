@@ -34,8 +34,8 @@ KV_CHECK Status grants_settle(Grants *g);
 static inline size_t
 grants_ranges(const Grants *g, const GrantRange **out)
 {
-	*out = (const GrantRange *) (const void *) g->ranges.data;
-	return g->ranges.len / sizeof **out;
+	*out = g->ranges.items;
+	return g->ranges.buf.len / sizeof **out;
 }
 /* Where a range begins. */
 static inline Slice

@@ -408,15 +408,15 @@ step_observe(Call *call)
 
 	if (s->watch == NULL)
 		KV_TRY(begin_observing(call, s));
-	if (s->at == s->revisions.len && call_has_room(call)) {
-		s->at = s->revisions.len = 0;
-		KV_TRY(watch_read(call->client, s->watch, note_change, &s->revisions, &page));
+	if (s->at == s->revisions.buf.len && call_has_room(call)) {
+		s->at = s->revisions.buf.len = 0;
+		KV_TRY(watch_read(call->client, s->watch, note_change, &s->revisions.buf, &page));
 		s->more = page.more;
 	}
-	while (s->at < s->revisions.len && call_has_room(call) && !call_should_pause(call)) {
+	while (s->at < s->revisions.buf.len && call_has_room(call) && !call_should_pause(call)) {
 		uint64_t revision;
 
-		memcpy(&revision, s->revisions.data + s->at, sizeof revision);
+		memcpy(&revision, s->revisions.buf.data + s->at, sizeof revision);
 		s->at += sizeof revision;
 		if (revision < watch_floor()) /* a compaction has come between the change and this look */
 			revision = watch_floor();
@@ -426,8 +426,8 @@ step_observe(Call *call)
 	}
 	if (!call_has_room(call))
 		watch_suspend(s->watch);
-	return call_wait(call, call_has_room(call) && (s->more || s->at < s->revisions.len) ? 0 : WAIT_FOREVER,
-					 0);
+	return call_wait(call,
+					 call_has_room(call) && (s->more || s->at < s->revisions.buf.len) ? 0 : WAIT_FOREVER, 0);
 }
 
 void
@@ -436,6 +436,6 @@ end_observe(Call *call)
 	ObserveState *s = call->state;
 
 	watch_close(s->watch);
-	buf_free(&s->revisions);
+	buf_free(&s->revisions.buf);
 	line_free(&s->line);
 }

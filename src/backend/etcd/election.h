@@ -35,7 +35,7 @@ typedef struct ContestState {
 typedef struct ObserveState {
 	Line line;
 	Watch *watch;
-	Buf revisions; /* uint64_t[]: of the changes that are still to be looked at, from `at` on */
+	ARRAY_OF(uint64_t) revisions; /* of the changes that are still to be looked at, from `at` on */
 	size_t at;
 	bool more;     /* the watch has more to read */
 	uint64_t told; /* version of the entry that was sent last */

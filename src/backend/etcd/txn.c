@@ -283,7 +283,7 @@ end_txn(Call *call)
 {
 	TxnState *t = call->state;
 
-	buf_free(&t->steps);
+	buf_free(&t->steps.buf);
 	buf_free(&t->past);
 	buf_free(&t->verdicts);
 	buf_free(&t->compared);

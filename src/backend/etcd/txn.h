@@ -43,7 +43,7 @@ typedef enum TxnStage { TXN_NEW, TXN_PARSED, TXN_PAST_READ, TXN_ANSWERING } TxnS
 
 typedef struct TxnState {
 	TxnStage stage;
-	Buf steps;  /* Step[] */
+	ARRAY_OF(Step) steps;
 	bool reads; /* the path, or what it writes, depends on the store */
 	Buf past;
 	/* The compare of a large range pauses, and the path is then chosen again from its beginning, in the same read. */
@@ -62,8 +62,8 @@ typedef struct TxnState {
 static inline Step *
 txn_steps(const TxnState *t, uint32_t *n)
 {
-	*n = (uint32_t) (t->steps.len / sizeof(Step));
-	return (Step *) (void *) t->steps.data;
+	*n = (uint32_t) (ARRAY_COUNT(t->steps));
+	return t->steps.items;
 }
 
 /* txn_parse.c: fill in the steps, and check them and the client's permissions. */

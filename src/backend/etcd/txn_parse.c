@@ -117,11 +117,11 @@ parse_step(Parser *p, Choice op, uint32_t parent, int depth)
 	uint32_t self;
 	Step *step;
 
-	KV_TRY(buf_reserve(&p->txn->steps, sizeof *step));
+	KV_TRY(buf_reserve(&p->txn->steps.buf, sizeof *step));
 	step = txn_steps(p->txn, &self);
 	step += self;
 	*step = (Step){ .kind = (RequestKind) op.kind, .parent = parent, .end = self + 1 };
-	p->txn->steps.len += sizeof *step;
+	p->txn->steps.buf.len += sizeof *step;
 	if (self + p->compares > KV_BATCH_OPS_MAX)
 		return etcd_fail(p->call, ETCD_TOO_MANY_OPS);
 	p->txn->reads |= step->kind != REQUEST_PUT;

@@ -29,10 +29,10 @@ typedef struct Planned {
 typedef struct Plan {
 	Call *call;
 	TxnState *txn;
-	Buf writes, guards;   /* Planned[] */
-	Buf ranges;           /* Keys[]: they must not change until the group is written */
-	uint64_t deadline_ms; /* the earliest in them */
-	size_t verdicts_used; /* of TxnState.verdicts */
+	ARRAY_OF(Planned) writes, guards;
+	ARRAY_OF(Keys) ranges; /* they must not change until the group is written */
+	uint64_t deadline_ms;  /* the earliest in them */
+	size_t verdicts_used;  /* of TxnState.verdicts */
 	size_t bytes;
 	uint32_t singly; /* keys of ranges that are deleted one by one, and their bytes */
 	size_t singly_bytes;
@@ -212,7 +212,7 @@ decode_compare(Slice message, Compare *q)
 static Status
 decide(Plan *p, PbList compares, bool *holds)
 {
-	size_t guards = p->guards.len, ranges = p->ranges.len;
+	size_t guards = p->guards.buf.len, ranges = p->ranges.buf.len;
 	Slice message;
 
 	*holds = true;
@@ -228,12 +228,12 @@ decide(Plan *p, PbList compares, bool *holds)
 			KV_TRY(compare_range(p, keys, &k));
 		*holds = k.verdict.found ? k.verdict.holds : holds_without_key(&k.asked);
 		if (!*holds) {
-			p->guards.len = guards;
-			p->ranges.len = ranges;
+			p->guards.buf.len = guards;
+			p->ranges.buf.len = ranges;
 		}
 		k.guard.op.key = keys.key;
-		KV_TRY(keys_are_one(keys) ? plan_op(p, &p->guards, &k.guard)
-								  : buf_append(&p->ranges, &keys, sizeof keys));
+		KV_TRY(keys_are_one(keys) ? plan_op(p, &p->guards.buf, &k.guard)
+								  : buf_append(&p->ranges.buf, &keys, sizeof keys));
 	}
 	return ST_OK;
 }
@@ -282,7 +282,7 @@ plan_put(Plan *p, const PutRequest *q)
 		op_set_lease(&put.op, (uint64_t) q->lease);
 	if (q->ignore_value || q->ignore_lease)
 		KV_TRY(keep_from_entry(p, q, &put));
-	return plan_op(p, &p->writes, &put);
+	return plan_op(p, &p->writes.buf, &put);
 }
 
 typedef struct Deletion {
@@ -302,7 +302,7 @@ fits_singly(const Deletion *d)
 
 	(void) txn_steps(p->txn, &steps);
 	return d->keys <= DELETED_SINGLY_MAX && keys <= CALL_SINGLY_MAX && bytes <= CALL_SINGLY_BYTES &&
-		   keys + steps + count_of(&p->guards) <= KV_BATCH_OPS_MAX &&
+		   keys + steps + count_of(&p->guards.buf) <= KV_BATCH_OPS_MAX &&
 		   bytes + p->call->request.len <= CALL_REQUEST_MAX;
 }
 
@@ -321,7 +321,7 @@ delete_entry(Client *c, void *arg, const Entry *e, bool *stop)
 		return ST_OK;
 	note_deadline(&d->plan->deadline_ms, e->expire_ms);
 	KV_TRY(copy_bytes(d->plan, op_key_given(e->key), &del.op.key));
-	return plan_op(d->plan, &d->plan->writes, &del);
+	return plan_op(d->plan, &d->plan->writes.buf, &del);
 }
 
 static Status
@@ -353,23 +353,23 @@ static Status
 plan_delete(Plan *p, Keys keys, bool *changes)
 {
 	Deletion d = { .plan = p };
-	size_t writes = p->writes.len, bytes = p->bytes;
+	size_t writes = p->writes.buf.len, bytes = p->bytes;
 
 	if (!keys_are_one(keys))
 		KV_TRY(rights_flush());
 	KV_TRY(keys_walk(p->call->client, keys, false, keys_are_one(keys) ? note_found : delete_entry, &d));
 	*changes |= d.found;
 	if (keys_are_one(keys))
-		return plan_op(p, &p->writes, &(Planned){ .op = { .kind = OP_DELETE, .key = keys.key } });
+		return plan_op(p, &p->writes.buf, &(Planned){ .op = { .kind = OP_DELETE, .key = keys.key } });
 	if (!d.whole) {
 		KV_TRY(d.found ? prepare_singly(p, keys) : ST_OK);
 		p->singly += d.keys;
 		p->singly_bytes += d.bytes;
-		return buf_append(&p->ranges, &keys, sizeof keys);
+		return buf_append(&p->ranges.buf, &keys, sizeof keys);
 	}
-	p->writes.len = writes;
+	p->writes.buf.len = writes;
 	p->bytes = bytes;
-	return plan_op(p, &p->writes,
+	return plan_op(p, &p->writes.buf,
 				   &(Planned){ .op = { .kind = OP_DELETE_RANGE, .key = keys.key, .value = keys.end } });
 }
 
@@ -385,7 +385,7 @@ plan_steps(Plan *p, bool *changes)
 		const Step *parent = &steps[s->parent];
 
 		s->on_path = i == 0 || (parent->on_path && parent->succeeded == (i < parent->failure));
-		s->place = count_of(&p->writes);
+		s->place = count_of(&p->writes.buf);
 		if (!s->on_path)
 			continue;
 		*changes |= s->kind == REQUEST_PUT;
@@ -452,28 +452,28 @@ add_ops(Plan *p, const Buf *list)
 static void
 join_last_guard(Plan *p)
 {
-	Planned *first = (Planned *) (void *) p->writes.data;
+	Planned *first = p->writes.items;
 	const Planned *guard;
 
-	if (p->guards.len == 0 || first->op.kind == OP_DELETE_RANGE || first->op.condition != COND_NONE)
+	if (p->guards.buf.len == 0 || first->op.kind == OP_DELETE_RANGE || first->op.condition != COND_NONE)
 		return;
-	guard = (const Planned *) (const void *) p->guards.data + count_of(&p->guards) - 1;
+	guard = p->guards.items + count_of(&p->guards.buf) - 1;
 	if (!slice_eq(guard->op.key, first->op.key))
 		return;
 	first->op.condition = guard->op.condition;
 	first->op.expected = guard->op.expected;
 	first->number = guard->number;
-	p->guards.len -= sizeof *guard;
+	p->guards.buf.len -= sizeof *guard;
 }
 
 static Status
 fill_check(Plan *p, RangeCheck *check)
 {
-	const Keys *all = (const Keys *) (const void *) p->ranges.data;
+	const Keys *all = p->ranges.items;
 
 	range_check_begin(check, &p->call->client->snapshot);
 	check->deadline_ms = p->deadline_ms;
-	for (size_t i = 0; i < p->ranges.len / sizeof *all; i++) {
+	for (size_t i = 0; i < ARRAY_COUNT(p->ranges); i++) {
 		Slice first = { 0 }, last = { 0 };
 
 		if (keys_are_none(all[i]))
@@ -490,14 +490,14 @@ write_group(Plan *p, RangeCheck *check)
 	uint32_t count;
 
 	join_last_guard(p);
-	count = count_of(&p->writes) + count_of(&p->guards);
+	count = count_of(&p->writes.buf) + count_of(&p->guards.buf);
 	if (count > KV_BATCH_OPS_MAX)
 		return etcd_fail(p->call, ETCD_TOO_MANY_OPS);
-	if (p->ranges.len > 0)
+	if (p->ranges.buf.len > 0)
 		KV_TRY(fill_check(p, check));
 	KV_TRY(call_write_begin(p->call, count, p->bytes));
-	KV_TRY(add_ops(p, &p->writes));
-	KV_TRY(add_ops(p, &p->guards));
+	KV_TRY(add_ops(p, &p->writes.buf));
+	KV_TRY(add_ops(p, &p->guards.buf));
 	return call_write_end(p->call, range_check_is_empty(check) ? NULL : check);
 }
 
@@ -512,9 +512,9 @@ txn_plan(Call *call, TxnState *t)
 	if (st == ST_OK && writes)
 		st = write_group(&p, &check);
 	range_check_free(&check);
-	buf_free(&p.writes);
-	buf_free(&p.guards);
-	buf_free(&p.ranges);
+	buf_free(&p.writes.buf);
+	buf_free(&p.guards.buf);
+	buf_free(&p.ranges.buf);
 	arena_free(&p.memory);
 	return st;
 }

@@ -45,8 +45,8 @@ struct Pass {
 	uint64_t last_write, last_shown; /* PassEvent.revision and .shown of the last event that it has read */
 	Watcher *first, *last;
 	Watcher *sending; /* the next one to get the events below `cursor`; NULL: all have them */
-	Buf events;       /* PassEvent[] */
-	Buf bytes;        /* theirs */
+	ARRAY_OF(struct PassEvent) events;
+	Buf bytes; /* theirs */
 };
 
 typedef struct WatchState {

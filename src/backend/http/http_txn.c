@@ -26,9 +26,9 @@ typedef struct Result {
 typedef struct Run {
 	HttpClient *k;
 	const HttpTxn *txn;
-	bool decided;      /* the conditions have been evaluated, and ... */
-	bool done;         /* ... they held */
-	Buf results;       /* Result[] */
+	bool decided; /* the conditions have been evaluated, and ... */
+	bool done;    /* ... they held */
+	ARRAY_OF(Result) results;
 	uint64_t until_ns; /* for reading ranges */
 	Buf noted;         /* the results for a recall */
 } Run;
@@ -80,7 +80,7 @@ run_step(Txn *t, Run *r, const HttpStep *step)
 							   : run_key_step(t, r, step, &result));
 	KV_TRY(http_txn_check_size(out));
 	result.end = out->len;
-	return buf_append(&r->results, &result, sizeof result);
+	return buf_append(&r->results.buf, &result, sizeof result);
 }
 
 static const HttpStep *
@@ -131,7 +131,7 @@ run_steps(Txn *t, Run *r)
 	size_t n;
 
 	buf_clear(&r->k->body);
-	buf_clear(&r->results);
+	buf_clear(&r->results.buf);
 	r->decided = false;
 	r->until_ns = clock_mono_ns() + UINT64_C(1000000) * PROTO_DEADLINE_MS;
 	if (!may_write(r->txn, STEPS_THEN) && !may_write(r->txn, STEPS_ELSE))
@@ -141,7 +141,7 @@ run_steps(Txn *t, Run *r)
 	step = steps_of(r->txn, r->done ? STEPS_THEN : STEPS_ELSE, &n);
 	for (size_t i = 0; i < n; i++)
 		KV_TRY(run_step(t, r, &step[i]));
-	result = (Result *) (void *) r->results.data;
+	result = r->results.items;
 	for (size_t i = 0; i < n; i++)
 		if (result[i].written)
 			result[i].place = txn_place(t, step[i].op.key);
@@ -171,8 +171,8 @@ forecast_step(void *arg, size_t i, Prefetch *p)
 static Status
 note_results(Txn *t, Run *r)
 {
-	const Result *result = (const Result *) (const void *) r->results.data;
-	size_t n = r->results.len / sizeof *result, from = 0;
+	const Result *result = r->results.items;
+	size_t n = ARRAY_COUNT(r->results), from = 0;
 	uint8_t head[8] = { r->done };
 
 	KV_TRY(buf_set(&r->noted, slice_of(head, 1)));
@@ -197,7 +197,8 @@ take_noted_results(Run *r, Slice noted)
 		uint32_t place = read_u32(&in);
 
 		KV_TRY(buf_append_slice(&r->k->body, read_bytes(&in, read_u32(&in))));
-		KV_TRY(buf_append(&r->results, &(Result){ r->k->body.len, place != 0, place - 1 }, sizeof(Result)));
+		KV_TRY(
+			buf_append(&r->results.buf, &(Result){ r->k->body.len, place != 0, place - 1 }, sizeof(Result)));
 	}
 	return reader_ok(&in) ? ST_OK : status_fail(ST_CORRUPT, "the note of a transaction is malformed");
 }
@@ -249,8 +250,8 @@ refusal_of_keys(const Run *r)
 static Status
 put_results(const Run *r, uint64_t version, Buf *out)
 {
-	const Result *result = (const Result *) (const void *) r->results.data;
-	size_t n = r->results.len / sizeof *result, from = 0;
+	const Result *result = r->results.items;
+	size_t n = ARRAY_COUNT(r->results), from = 0;
 
 	KV_TRY(buf_printf(out, "{\"done\":%s,", r->done ? "true" : "false"));
 	if (version != 0)
@@ -294,7 +295,7 @@ http_txn_answer_recalled(HttpClient *k, Slice noted, uint64_t version)
 
 	if (st == ST_OK)
 		st = answer(k, &k->request.head, &r, version);
-	buf_free(&r.results);
+	buf_free(&r.results.buf);
 	return st;
 }
 
@@ -344,7 +345,7 @@ http_txn(HttpClient *k, const HttpHead *h)
 	if (st == ST_WRONG_SHARD)
 		st = refusal_of_keys(&r);
 	st = st == ST_OK ? answer(k, h, &r, version) : http_refuse(k, h, st, 0);
-	buf_free(&r.results);
+	buf_free(&r.results.buf);
 	buf_free(&r.noted);
 	http_txn_free(&txn);
 	return st;

@@ -239,12 +239,12 @@ serve(Answer *a, Watch *w, const WatchRequest *q)
 static Status
 open_watch(const WatchRequest *q, Watch **w)
 {
-	const FeedRange *ranges = (const FeedRange *) (const void *) q->ranges.data;
+	const FeedRange *ranges = q->ranges.items;
 	WatchOptions options = q->options;
 
 	options.flags |= FEED_HEADS;
 	KV_TRY(watch_open(&options, w));
-	for (size_t i = 0; i < q->ranges.len / sizeof *ranges; i++) {
+	for (size_t i = 0; i < ARRAY_COUNT(q->ranges); i++) {
 		/* The pieces of a cursor are places of database 0. */
 		if (ranges[i].space != KEYSPACE_USER && shard_number() != 0)
 			return status_fail(ST_BAD_REQUEST, "with shards, WATCH knows only database 0");

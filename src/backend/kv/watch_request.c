@@ -119,16 +119,16 @@ watch_request_decode(Slice payload, WatchRequest *q)
 						   "a cursor of pieces needs flag %d, and 0 in place of the plain cursor",
 						   PROTO_WATCH_PIECES);
 	for (uint32_t i = 0; i < ranges; i++)
-		KV_TRY(decode_range(&r, &q->ranges));
+		KV_TRY(decode_range(&r, &q->ranges.buf));
 	for (uint32_t i = 0; i < o->npieces; i++)
-		KV_TRY(decode_piece(&r, &q->pieces));
-	o->pieces = (const CursorPiece *) (const void *) q->pieces.data;
+		KV_TRY(decode_piece(&r, &q->pieces.buf));
+	o->pieces = q->pieces.items;
 	return reader_left(&r) == 0 ? ST_OK : sizes_wrong();
 }
 
 void
 watch_request_free(WatchRequest *q)
 {
-	buf_free(&q->ranges);
-	buf_free(&q->pieces);
+	buf_free(&q->ranges.buf);
+	buf_free(&q->pieces.buf);
 }

@@ -14,8 +14,8 @@ typedef struct WatchRequest {
 	WatchOptions options; /* its pieces are in `pieces` */
 	bool stream;
 	uint32_t deadline_ms, progress_ms; /* the deadline as it was sent */
-	Buf ranges;                        /* FeedRange[]; they point into the payload */
-	Buf pieces;                        /* CursorPiece[] */
+	ARRAY_OF(FeedRange) ranges;        /* they point into the payload */
+	ARRAY_OF(CursorPiece) pieces;
 } WatchRequest;
 
 /* BAD_REQUEST, BATCH_TOO_LARGE, OUT_OF_MEMORY. Free it in any case. */

@@ -111,7 +111,7 @@ op_hold_answer(Client *c, size_t mark, uint64_t tag)
 static Status
 copy_requests(WriteRun *to, const WriteRun *run, const WritePart *part)
 {
-	const WriteRequest *all = (const WriteRequest *) (const void *) run->requests.data;
+	const WriteRequest *all = run->requests.items;
 	bool with_ops =
 		run->conditional || run->sum.ranges > 0 || run->ops >= DELETION_LARGE_ITEMS || audit_writes_on();
 
@@ -121,7 +121,7 @@ copy_requests(WriteRun *to, const WriteRun *run, const WritePart *part)
 		w.at = to->body.len + (with_ops ? w.at - part->at : 0);
 		w.body_at = to->body.len + (with_ops ? w.body_at - part->at : 0);
 		w.count = with_ops ? w.count : 0;
-		KV_TRY(buf_append(&to->requests, &w, sizeof w));
+		KV_TRY(buf_append(&to->requests.buf, &w, sizeof w));
 	}
 	to->conditional |= run->conditional;
 	to->sum.ranges += run->sum.ranges;
@@ -131,7 +131,7 @@ copy_requests(WriteRun *to, const WriteRun *run, const WritePart *part)
 Status
 held_add_part(Client *c, const WritePart *part, Status refusal, const RecordId *record)
 {
-	size_t before = c->held.written.requests.len / sizeof(WriteRequest);
+	size_t before = ARRAY_COUNT(c->held.written.requests);
 	Held h = { .deadline_ns = kvstore_deadline(c->run.timeout_ms),
 			   .part = { .from = before, .to = before + part->to - part->from, .first = part->first },
 			   .refusal = refusal };
@@ -222,7 +222,7 @@ forget_all(Client *c)
 	h->newest.end = h->sampled_ns = 0;
 	h->has_record = h->is_dropped = false;
 	held_release_versions(c);
-	if (h->items.cap + h->bytes.cap + h->written.body.cap + h->written.requests.cap > HELD_KEEP_BYTES)
+	if (h->items.cap + h->bytes.cap + h->written.body.cap + h->written.requests.buf.cap > HELD_KEEP_BYTES)
 		op_held_free(c);
 }
 

@@ -76,7 +76,7 @@ static void
 join_write(const Client *c, bool is_mset)
 {
 	const WriteRequest *w =
-		(const WriteRequest *) (const void *) (c->run.requests.data + c->run.requests.len);
+		(const WriteRequest *) (const void *) (c->run.requests.buf.data + c->run.requests.buf.len);
 	Reader r;
 	Cut first;
 	Op op;

@@ -133,7 +133,7 @@ join(Client *c, Look *look, bool queues)
 	LockWaiter *w = look->waiter;
 
 	KV_TRY(look_at_line(c, look));
-	if (look->own == NULL && (queues || look->line.places.len == 0))
+	if (look->own == NULL && (queues || look->line.places.buf.len == 0))
 		KV_TRY(whatever_the_condition(write_key(c, w, OP_PUT, COND_ABSENT, 0)));
 	else if (w->write.stamped)
 		KV_TRY(whatever_the_condition(write_key(c, w, OP_CHECK, COND_CREATED, 0)));

@@ -14,7 +14,7 @@
 void
 lock_line_free(LockLine *line)
 {
-	buf_free(&line->places);
+	buf_free(&line->places.buf);
 	arena_free(&line->memory);
 	*line = (LockLine){ 0 };
 }
@@ -39,7 +39,7 @@ add_place(Client *c, void *arg, const Entry *e, bool *stop)
 	place.key = slice_of(memcpy(copy, key.data, key.len), key.len);
 	if (e->value.data != NULL)
 		place.preview = slice_of(memcpy(copy + key.len, e->value.data, preview), preview);
-	return buf_append(&line->places, &place, sizeof place);
+	return buf_append(&line->places.buf, &place, sizeof place);
 }
 
 /* Keys that one batch has created have the same token. */
@@ -56,9 +56,8 @@ compare_places(const void *left, const void *right)
 static void
 sort_line(LockLine *line)
 {
-	if (line->places.len > 0)
-		qsort(line->places.data, line->places.len / sizeof(LockPosition), sizeof(LockPosition),
-			  compare_places);
+	if (line->places.buf.len > 0)
+		qsort(line->places.buf.data, ARRAY_COUNT(line->places), sizeof(LockPosition), compare_places);
 }
 
 /* Walk the keys that begin with range.start at one snapshot, however many deleted keys are among them. */
@@ -120,7 +119,7 @@ finish_line(Listing *l, bool *stop)
 	Status st = ST_OK;
 
 	sort_line(&l->line);
-	if (l->line.places.len > 0)
+	if (l->line.places.buf.len > 0)
 		st = l->visit(l->arg, slice_buf(&l->name), &l->line, stop);
 	lock_line_free(&l->line);
 	return st;

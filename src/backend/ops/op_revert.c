@@ -48,7 +48,7 @@ typedef struct Listed {
 
 typedef struct List {
 	Arena *memory;
-	Buf items; /* Listed[] */
+	ARRAY_OF(Listed) items;
 	size_t bytes;
 	bool weighs;  /* values count towards its size */
 	Buf *ends_at; /* the internal key before which both lists are complete */
@@ -62,7 +62,7 @@ typedef struct Step {
 	Arena memory;
 	List old, new;
 	Buf ends_at, value;
-	Buf writes;                     /* Listed[] */
+	ARRAY_OF(Listed) writes;
 	size_t from, to;                /* the part of them that one transaction writes */
 	uint64_t present;               /* of the missing keys, so many have been written by others meanwhile */
 	uint64_t expired[REVERT_ADDED]; /* of each kind, so many have expired meanwhile */
@@ -110,7 +110,7 @@ add_key(Client *c, void *arg, const Entry *e, bool *stop)
 	if (*stop)
 		return ST_OK;
 	KV_TRY(weigh(l, e, &item.earliest));
-	*stop = l->items.len > 0 && (l->items.len == STEP_KEYS * sizeof item || l->bytes > STEP_BYTES);
+	*stop = l->items.buf.len > 0 && (l->items.buf.len == STEP_KEYS * sizeof item || l->bytes > STEP_BYTES);
 	if (*stop)
 		return buf_set(l->ends_at, e->key);
 	key = arena_alloc(l->memory, e->key.len);
@@ -118,7 +118,7 @@ add_key(Client *c, void *arg, const Entry *e, bool *stop)
 		return status_fail(ST_OUT_OF_MEMORY, "no memory for the keys of a restore");
 	item.key = slice_of(memcpy(key, e->key.data, e->key.len), e->key.len);
 	item.leased = entry_lease(e) != 0;
-	return buf_append(&l->items, &item, sizeof item);
+	return buf_append(&l->items.buf, &item, sizeof item);
 }
 
 static Status
@@ -126,7 +126,7 @@ list_keys(Client *c, Step *s, List *l)
 {
 	ScanEnd end;
 
-	buf_clear(&l->items);
+	buf_clear(&l->items.buf);
 	l->bytes = 0;
 	KV_TRY(op_scan(c, &s->span.range, false, true, add_key, l, &end));
 	if (end != SCAN_PAUSED)
@@ -221,16 +221,16 @@ compare_key(Client *c, Step *s, const Listed *old, const Listed *new)
 	if (expired)
 		item.kind = REVERT_EXPIRED;
 	s->asked->count[item.kind]++;
-	return item.kind <= s->asked->up_to ? buf_append(&s->writes, &item, sizeof item) : ST_OK;
+	return item.kind <= s->asked->up_to ? buf_append(&s->writes.buf, &item, sizeof item) : ST_OK;
 }
 
 static Status
 compare_lists(Client *c, Step *s)
 {
 	size_t olds, news, i = 0, j = 0;
-	const Listed *old = items_of(&s->old.items, &olds), *new = items_of(&s->new.items, &news);
+	const Listed *old = items_of(&s->old.items.buf, &olds), *new = items_of(&s->new.items.buf, &news);
 
-	buf_clear(&s->writes);
+	buf_clear(&s->writes.buf);
 	memset(s->asked->count, 0, sizeof s->asked->count);
 	while (olds > 0 && slice_cmp(old[olds - 1].key, slice_buf(&s->ends_at)) >= 0)
 		olds--;
@@ -421,7 +421,7 @@ write_keys(Txn *t, void *arg)
 {
 	Step *s = arg;
 	size_t n;
-	const Listed *item = items_of(&s->writes, &n);
+	const Listed *item = items_of(&s->writes.buf, &n);
 
 	s->present = 0;
 	memset(s->expired, 0, sizeof s->expired);
@@ -473,7 +473,7 @@ carry_out(Client *c, Step *s)
 {
 	Revert *r = s->asked;
 	size_t n;
-	const Listed *item = items_of(&s->writes, &n);
+	const Listed *item = items_of(&s->writes.buf, &n);
 
 	for (size_t i = 0; i < n && r->action == REVERT_PLAN; i++)
 		KV_TRY(r->visit(r->arg, item[i].kind, op_key_given(item[i].key)));
@@ -543,10 +543,10 @@ op_revert(Client *c, Revert *r)
 	st = take_step(c, &s);
 	revert_span_free(&s.span);
 	arena_free(&s.memory);
-	buf_free(&s.old.items);
-	buf_free(&s.new.items);
+	buf_free(&s.old.items.buf);
+	buf_free(&s.new.items.buf);
 	buf_free(&s.ends_at);
 	buf_free(&s.value);
-	buf_free(&s.writes);
+	buf_free(&s.writes.buf);
 	return st;
 }

@@ -48,13 +48,13 @@ struct Watch {
 	bool begun;                              /* a page was read */
 	bool catches_up;                         /* watch_catch_up() */
 	Lsn until;                               /* watch_catch_up_to(); 0: none */
-	bool suspended;      /* the notifier does not know its deadlines, so it skips no log */
-	uint64_t due;        /* its next deadline, in log time; 0: none */
-	Watch *next_timed;   /* if it has one */
-	bool may_be_future;  /* the cursor is still to be checked */
-	bool more, fragment; /* of the last page */
-	Buf spans;           /* ReadableSpan[]: its interests are cut to these */
-	bool hashed;         /* shard_is_hashed() when they were made */
+	bool suspended;               /* the notifier does not know its deadlines, so it skips no log */
+	uint64_t due;                 /* its next deadline, in log time; 0: none */
+	Watch *next_timed;            /* if it has one */
+	bool may_be_future;           /* the cursor is still to be checked */
+	bool more, fragment;          /* of the last page */
+	ARRAY_OF(ReadableSpan) spans; /* its interests are cut to these */
+	bool hashed;                  /* shard_is_hashed() when they were made */
 
 	/* The caller's visitor, and what has reached it, where events are filtered. */
 	EventVisit visit;
@@ -232,8 +232,8 @@ watch_close(Watch *w)
 	if (w == NULL)
 		return;
 	unlist(w);
-	(void) !changes_each_range(w->feed, remove_interest, &w->spans);
-	buf_free(&w->spans);
+	(void) !changes_each_range(w->feed, remove_interest, &w->spans.buf);
+	buf_free(&w->spans.buf);
 	set_due(w, 0);
 	changes_close(w->feed);
 	buf_free(&w->from);
@@ -308,7 +308,7 @@ keep_span(Watch *w, Slice start, Slice end, const void *unused)
 		memcpy(s.bound[0] + 1, start.data, s.len[0]);
 	if (s.len[1] > 0)
 		memcpy(s.bound[1] + 1, end.data, s.len[1]);
-	return buf_append(&w->spans, &s, sizeof s);
+	return buf_append(&w->spans.buf, &s, sizeof s);
 }
 
 /* Rule W7. */
@@ -316,21 +316,21 @@ static Status
 narrow_interests(Watch *w)
 {
 	Slice none = slice_of(NULL, 0);
-	Buf old = w->spans;
+	Buf old = w->spans.buf;
 	Status st;
 
-	w->spans = (Buf){ 0 };
+	w->spans.buf = (Buf){ 0 };
 	if (rights_on_all(RIGHT_READ) || w->rights == WATCH_ALL_OR_DENIED)
 		st = keep_span(w, none, none, NULL);
 	else
 		st = each_readable_span(w, none, none, true, keep_span, NULL);
 	if (st != ST_OK) {
-		buf_free(&w->spans);
-		w->spans = old;
+		buf_free(&w->spans.buf);
+		w->spans.buf = old;
 		return st;
 	}
-	if (changes_ranges(w->feed) > 0 && !slice_eq(slice_buf(&old), slice_buf(&w->spans))) {
-		(void) !changes_each_range(w->feed, add_interest, &w->spans);
+	if (changes_ranges(w->feed) > 0 && !slice_eq(slice_buf(&old), slice_buf(&w->spans.buf))) {
+		(void) !changes_each_range(w->feed, add_interest, &w->spans.buf);
 		(void) !changes_each_range(w->feed, remove_interest, &old);
 		changes_find_deadlines(w->feed);
 	}
@@ -352,14 +352,14 @@ watch_add(Watch *w, const FeedRange *r)
 	if (changes_ranges(w->feed) == 0)
 		KV_TRY(narrow_interests(w));
 	unlist(w);
-	return changes_add(w->feed, &range, add_interest, &w->spans);
+	return changes_add(w->feed, &range, add_interest, &w->spans.buf);
 }
 
 void
 watch_remove(Watch *w, const FeedRange *r)
 {
 	unlist(w);
-	(void) !changes_remove(w->feed, r, remove_interest, &w->spans);
+	(void) !changes_remove(w->feed, r, remove_interest, &w->spans.buf);
 }
 
 static Status

@@ -20,7 +20,7 @@
 static const WriteRequest *
 request_of(const PendingRun *p, size_t i)
 {
-	return (const WriteRequest *) (const void *) p->run.requests.data + i;
+	return p->run.requests.items + i;
 }
 
 Status

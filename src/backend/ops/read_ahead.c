@@ -84,7 +84,7 @@ has_room(ReadAhead *a, size_t more)
 {
 	size_t before = a->memory;
 
-	a->memory = a->window.bytes.cap + a->rows.bytes + a->rows.by_slot.cap + a->rows.by_name.cap;
+	a->memory = a->window.bytes.cap + a->rows.bytes + a->rows.by_slot.buf.cap + a->rows.by_name.buf.cap;
 	work_hold_copies(before, a->memory);
 	return work_has_room_for_copies(more);
 }
@@ -95,8 +95,8 @@ read_ahead_free(ReadAhead *a)
 	if (a->at != 0) {
 		work_hold_copies(a->memory, 0);
 		buf_free(&a->window.bytes);
-		buf_free(&a->rows.by_slot);
-		buf_free(&a->rows.by_name);
+		buf_free(&a->rows.by_slot.buf);
+		buf_free(&a->rows.by_name.buf);
 		arena_free(&a->rows.memory);
 	}
 	*a = (ReadAhead){ 0 };
@@ -221,7 +221,7 @@ keep_row(TableRows *t, Slice name, Slice value)
 	CopiedRow *row;
 
 	if (!reader_ok(&r) || value.data == NULL || slot >= t->slots || name.len > SHORT_NAME_MAX ||
-		size > ROWS_BLOCK_BYTES || rows_in(&t->by_slot)[slot] != NULL ||
+		size > ROWS_BLOCK_BYTES || rows_in(&t->by_slot.buf)[slot] != NULL ||
 		(row = arena_alloc(&t->memory, size)) == NULL)
 		return ST_BUSY;
 	row->name_len = (uint8_t) name.len;
@@ -229,7 +229,7 @@ keep_row(TableRows *t, Slice name, Slice value)
 	memcpy(row->bytes, name.data, name.len);
 	memcpy(row->bytes + name.len, value.data, value.len);
 	t->bytes += size;
-	t->of_last_slot = rows_in(&t->by_slot)[slot] = row;
+	t->of_last_slot = rows_in(&t->by_slot.buf)[slot] = row;
 	return ST_OK;
 }
 
@@ -268,7 +268,7 @@ load_rows(ReadAhead *a, const PartRead *read)
 	t->state = ROWS_SOME;
 	t->slots += read->client->txn != NULL ? SLOTS_SPARE : 0;
 	t->memory.block_size = ROWS_BLOCK_BYTES;
-	if (!make_index(a, &t->by_slot, t->slots))
+	if (!make_index(a, &t->by_slot.buf, t->slots))
 		return ST_OK;
 	while (has_room(a, ROW_BYTES_PER_SCAN) && (st = copy_rows(t, read, &credit)) == ST_OK)
 		KV_TRY(work_go_on(read->client, ROWS_PER_SCAN * WORK_SCANNED));
@@ -281,8 +281,8 @@ load_rows(ReadAhead *a, const PartRead *read)
 static const CopiedRow **
 place_of_name(const TableRows *t, Slice name)
 {
-	size_t mask = places_in(&t->by_name) - 1, i = hash64(name.data, name.len, (uintptr_t) t) & mask;
-	const CopiedRow **index = rows_in(&t->by_name);
+	size_t mask = places_in(&t->by_name.buf) - 1, i = hash64(name.data, name.len, (uintptr_t) t) & mask;
+	const CopiedRow **index = rows_in(&t->by_name.buf);
 
 	while (index[i] != NULL && !slice_eq(name_of(index[i]), name))
 		i = (i + 1) & mask;
@@ -295,13 +295,13 @@ knows_all_names(ReadAhead *a)
 {
 	TableRows *t = &a->rows;
 
-	if (t->state != ROWS_ALL || t->by_name.len > 0)
+	if (t->state != ROWS_ALL || t->by_name.buf.len > 0)
 		return t->state == ROWS_ALL;
-	if (!make_index(a, &t->by_name, (size_t) 4 << (63 - __builtin_clzll(t->slots)))) {
+	if (!make_index(a, &t->by_name.buf, (size_t) 4 << (63 - __builtin_clzll(t->slots)))) {
 		t->state = ROWS_SOME;
 		return false;
 	}
-	for (const CopiedRow **row = rows_in(&t->by_slot), **end = row + t->slots; row < end; row++)
+	for (const CopiedRow **row = rows_in(&t->by_slot.buf), **end = row + t->slots; row < end; row++)
 		if (*row != NULL)
 			*place_of_name(t, name_of(*row)) = *row;
 	return true;
@@ -330,9 +330,9 @@ get_field(ReadAhead *a, PartRead *read)
 static bool
 get_slot(TableRows *t, PartRead *read, uint64_t slot)
 {
-	const CopiedRow **row = rows_in(&t->by_slot);
+	const CopiedRow **row = rows_in(&t->by_slot.buf);
 
-	if (slot >= places_in(&t->by_slot) || row[slot] == NULL)
+	if (slot >= places_in(&t->by_slot.buf) || row[slot] == NULL)
 		return false;
 	if (slot + PREFETCH_SLOTS < t->slots)
 		__builtin_prefetch(row[slot + PREFETCH_SLOTS]);

@@ -30,7 +30,7 @@ typedef struct TableRows {
 	uint64_t slots;
 	Arena memory;
 	size_t bytes;
-	Buf by_slot, by_name; /* CopiedRow *[] */
+	ARRAY_OF(struct CopiedRow *) by_slot, by_name;
 	const struct CopiedRow *of_last_slot;
 } TableRows;
 

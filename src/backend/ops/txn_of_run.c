@@ -101,7 +101,7 @@ attempt(Client *c, uint32_t generation, Attempt *a, bool *again)
 static Status
 answer_all(Client *c, const Attempt *a, size_t n)
 {
-	const WriteRequest *w = (const WriteRequest *) (const void *) c->run.requests.data;
+	const WriteRequest *w = c->run.requests.items;
 	size_t mark = c->out.len;
 	Status st = ST_OK;
 
@@ -132,7 +132,7 @@ answer_all(Client *c, const Attempt *a, size_t n)
 Status
 txn_of_run(Client *c, uint32_t generation, bool *done)
 {
-	size_t n = c->run.requests.len / sizeof(WriteRequest);
+	size_t n = ARRAY_COUNT(c->run.requests);
 	bool again = true;
 	Attempt a;
 	Status st;

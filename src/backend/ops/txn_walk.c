@@ -33,26 +33,26 @@ txn_walk_open(TxnWalk *w, const Txn *t, Scan *scan, Slice first, Slice last, boo
 		Slice key = own.key->key;
 
 		if (own.key->write != WRITE_NOTHING && slice_cmp(first, key) <= 0 && slice_cmp(key, last) < 0)
-			KV_TRY(buf_append(&w->own, &own, sizeof own));
+			KV_TRY(buf_append(&w->own.buf, &own, sizeof own));
 	}
-	if (w->own.len > 0)
-		qsort(w->own.data, w->own.len / sizeof(TxnOwn), sizeof(TxnOwn), reverse ? down : up);
+	if (w->own.buf.len > 0)
+		qsort(w->own.buf.data, ARRAY_COUNT(w->own), sizeof(TxnOwn), reverse ? down : up);
 	return ST_OK;
 }
 
 void
 txn_walk_close(TxnWalk *w)
 {
-	buf_free(&w->own);
+	buf_free(&w->own.buf);
 }
 
 /* The next of the own keys, NULL behind the last. */
 static const TxnKey *
 next_own(const TxnWalk *w)
 {
-	const TxnOwn *own = (const TxnOwn *) (const void *) w->own.data;
+	const TxnOwn *own = w->own.items;
 
-	return w->at < w->own.len / sizeof *own ? own[w->at].key : NULL;
+	return w->at < ARRAY_COUNT(w->own) ? own[w->at].key : NULL;
 }
 
 /* Negative: the own key comes first. */

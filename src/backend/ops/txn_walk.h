@@ -17,8 +17,8 @@ typedef struct TxnWalk {
 	const Txn *txn;
 	Scan *scan; /* the caller's */
 	bool reverse;
-	Buf own;   /* TxnOwn[]: those it has written in the range, in the order of the walk; ... */
-	size_t at; /* ... so many have been passed */
+	ARRAY_OF(TxnOwn) own; /* those it has written in the range, in the order of the walk; ... */
+	size_t at;            /* ... so many have been passed */
 	enum { AHEAD_UNKNOWN, AHEAD_ENTRY, AHEAD_PAUSE, AHEAD_END } ahead; /* of `scan` */
 	Entry entry;
 } TxnWalk;

@@ -118,7 +118,7 @@ write_warm_up(WriteRun *run, const Submission *record, bool *hash_expires)
 {
 	RangeCheck live;
 
-	KV_TRY(warm_up(slice_buf(&run->body), (WriteRequest *) (void *) run->requests.data, record, &live));
+	KV_TRY(warm_up(slice_buf(&run->body), run->requests.items, record, &live));
 	if (run->check != NULL) /* its owner repeats it after a conflict */
 		range_check_deadline(run->check, &(Entry){ .expire_ms = live.deadline_ms });
 	if (hash_expires != NULL)

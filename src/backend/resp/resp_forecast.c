@@ -78,7 +78,7 @@ add_pipeline(RespClient *k, Prefetch *p)
 	k->batch.forecast_until = k->client.in_at;
 	while (p->n < PREFETCH_KEYS && add_pipelined(k, &parser, p))
 		continue;
-	buf_free(&parser.args);
+	buf_free(&parser.args.buf);
 	buf_free(&parser.copies);
 }
 

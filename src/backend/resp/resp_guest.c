@@ -252,7 +252,7 @@ resp_guest_describe(int database, Slice commands, GuestCall *kind, uint16_t *sha
 		if (resp_has_arity(r.command, r.n))
 			describe_one(&r, database, kind, shard);
 	}
-	buf_free(&parser.args);
+	buf_free(&parser.args.buf);
 	buf_free(&parser.copies);
 	return ST_OK;
 }
@@ -270,7 +270,7 @@ resp_guest_is_heavy(Slice commands)
 		r.command = resp_find_in_words(r.arg, (size_t) r.n);
 		is_heavy = r.command != NULL && resp_is_heavy(&r);
 	}
-	buf_free(&parser.args);
+	buf_free(&parser.args.buf);
 	buf_free(&parser.copies);
 	return is_heavy;
 }

@@ -110,8 +110,8 @@ shrink(Client *c, size_t keep)
 		buf_free(&k->for_shards);
 	if (k->held.cap > keep)
 		buf_free(&k->held);
-	if (k->parser.args.cap > keep && !resp_coming(&k->parser))
-		buf_free(&k->parser.args);
+	if (k->parser.args.buf.cap > keep && !resp_coming(&k->parser))
+		buf_free(&k->parser.args.buf);
 	if (k->parser.copies.cap > keep)
 		buf_free(&k->parser.copies);
 }
@@ -130,7 +130,7 @@ end(Client *c)
 	resp_script_end();
 	route_end(&k->router);
 	resp_slot_guess_end(k);
-	buf_free(&k->parser.args);
+	buf_free(&k->parser.args.buf);
 	buf_free(&k->parser.copies);
 	free(c->own_writes);
 	buf_free(&k->held);

@@ -583,18 +583,18 @@ relay_next(Relay *r, const RelayKind *kind)
 Status
 relay_add(Relay *r, size_t at, RelayItem item)
 {
-	if (r->items.len == 0 || item.timeout_ms > r->timeout_ms)
+	if (r->items.buf.len == 0 || item.timeout_ms > r->timeout_ms)
 		r->timeout_ms = item.timeout_ms;
-	r->no_grace = item.no_grace && (r->items.len == 0 || r->no_grace);
+	r->no_grace = item.no_grace && (r->items.buf.len == 0 || r->no_grace);
 	item.at = at;
 	item.len = r->requests.len - at;
-	return buf_append(&r->items, &item, sizeof item);
+	return buf_append(&r->items.buf, &item, sizeof item);
 }
 
 bool
 relay_full(const Relay *r)
 {
-	return r->requests.len >= QUEUE_BYTES || r->items.len / sizeof(RelayItem) >= QUEUE_REQUESTS;
+	return r->requests.len >= QUEUE_BYTES || ARRAY_COUNT(r->items) >= QUEUE_REQUESTS;
 }
 
 void
@@ -606,7 +606,7 @@ relay_clear(Relay *r)
 	r->deadline_ns = r->full_since_ns = 0;
 	r->full[0] = '\0';
 	r->unsupported = false;
-	buf_clear(&r->items);
+	buf_clear(&r->items.buf);
 	buf_clear(&r->requests);
 	buf_clear(&r->answers);
 }
@@ -614,7 +614,7 @@ relay_clear(Relay *r)
 void
 relay_shrink(Relay *r, size_t keep)
 {
-	Buf *all[] = { &r->items, &r->requests, &r->answers };
+	Buf *all[] = { &r->items.buf, &r->requests, &r->answers };
 
 	for (int i = 0; i < 3; i++)
 		if (all[i]->cap > keep)

@@ -12,14 +12,14 @@
 static bool
 is_current(const RouteDown *d, uint64_t at_ns)
 {
-	return d->destinations.len > 0 && at_ns < d->until_ns;
+	return d->destinations.buf.len > 0 && at_ns < d->until_ns;
 }
 
 static bool
 is_listed(const RouteDown *d, RouteDestination destination)
 {
-	for (size_t at = 0; at < d->destinations.len; at += sizeof destination)
-		if (memcmp(d->destinations.data + at, &destination, sizeof destination) == 0)
+	for (size_t at = 0; at < d->destinations.buf.len; at += sizeof destination)
+		if (memcmp(d->destinations.buf.data + at, &destination, sizeof destination) == 0)
 			return true;
 	return false;
 }
@@ -35,9 +35,10 @@ down_note(Router *r, RouteDestination destination, int timeout_ms)
 		return;
 	/* The earlier places stay if this wait began while they counted. Else two of them would take turns. */
 	if (!is_current(d, now_ns > patience_ns ? now_ns - patience_ns : 0))
-		buf_clear(&d->destinations);
+		buf_clear(&d->destinations.buf);
 	/* Without memory for the note, the next request only waits again. */
-	if (is_listed(d, destination) || buf_append(&d->destinations, &destination, sizeof destination) == ST_OK)
+	if (is_listed(d, destination) ||
+		buf_append(&d->destinations.buf, &destination, sizeof destination) == ST_OK)
 		d->until_ns = now_ns + patience_ns;
 }
 

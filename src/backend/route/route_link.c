@@ -45,7 +45,7 @@ route_close_idle_relays(void)
 static void
 release_link(RouteLink *l)
 {
-	if (!client_is_borrowed(my_client) || my_client->closing || l->relay.items.len > 0) {
+	if (!client_is_borrowed(my_client) || my_client->closing || l->relay.items.buf.len > 0) {
 		free_link(l);
 		return;
 	}
@@ -79,7 +79,7 @@ link_for(Router *r, RouteDestination destination, Slice nodes, RouteLink **out)
 		nodes = op_shard_addresses((uint16_t) destination);
 	if (destination != ROUTE_LEADER && nodes.len == 0)
 		return status_fail(ST_BUSY, "the address of shard %d is not known here yet", destination);
-	while (l != NULL && (l->destination != destination || l->relay.items.len > 0))
+	while (l != NULL && (l->destination != destination || l->relay.items.buf.len > 0))
 		l = l->next;
 	*out = l != NULL ? l : new_link(r, destination);
 	if (*out == NULL)
@@ -190,7 +190,7 @@ route_end(Router *r)
 	r->exchange = NULL;
 	r->asks = false;
 	buf_free(&r->written_shards);
-	buf_free(&r->down.destinations);
+	buf_free(&r->down.destinations.buf);
 	buf_free(&r->queue);
 	buf_free(&r->keys);
 	buf_free(&r->to_nodes);

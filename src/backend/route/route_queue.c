@@ -90,7 +90,7 @@ static Status
 gathering_link(Router *r, RouteDestination destination, RouteLink **out)
 {
 	for (*out = r->links; *out != NULL; *out = (*out)->next)
-		if ((*out)->destination == destination && (*out)->relay.items.len > 0)
+		if ((*out)->destination == destination && (*out)->relay.items.buf.len > 0)
 			return ST_OK;
 	return link_for(r, destination, slice_of(NULL, 0), out);
 }
@@ -163,7 +163,7 @@ route_finish_queue(Router *r)
 	buf_clear(&r->keys);
 	r->by_key = r->writes = false;
 	for (RouteLink *l = r->links; l != NULL; l = l->next)
-		if (l->relay.items.len > 0)
+		if (l->relay.items.buf.len > 0)
 			relay_begin(&l->relay, r->kind->relay);
 	if (out->len > queue[0].at) {
 		st = buf_set(&own, slice_of(out->data + queue[0].at, out->len - queue[0].at));

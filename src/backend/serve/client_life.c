@@ -156,7 +156,7 @@ client_shrink(Client *c, size_t keep)
 		buf_free(&c->in);
 		c->in_at = 0;
 	}
-	if (c->run.body.cap > keep || c->run.requests.cap > keep)
+	if (c->run.body.cap > keep || c->run.requests.buf.cap > keep)
 		write_run_free(&c->run);
 	if (c->key.cap > keep)
 		buf_free(&c->key);

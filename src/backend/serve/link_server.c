@@ -47,8 +47,8 @@ typedef struct LinkClient {
 	NodeLogin node;
 	bool greeted;
 	int opening_frames;
-	Buf visitors; /* Visitor *[], by the lower half of their ids */
-	int busy;     /* so many of them have a frame */
+	ARRAY_OF(struct Visitor *) visitors; /* by the lower half of their ids */
+	int busy;                            /* so many of them have a frame */
 	Confirmations confirmations;
 	Trace trace; /* of the next request */
 	Backlogs backlogs;
@@ -90,9 +90,7 @@ is_stopping(void)
 static Visitor **
 entry_of(const LinkClient *l, uint64_t id)
 {
-	return (uint32_t) id < l->visitors.len / sizeof(Visitor *)
-			   ? (Visitor **) (void *) l->visitors.data + (uint32_t) id
-			   : NULL;
+	return (uint32_t) id < ARRAY_COUNT(l->visitors) ? l->visitors.items + (uint32_t) id : NULL;
 }
 
 static Visitor *
@@ -273,11 +271,11 @@ make_entry(LinkClient *l, uint64_t id)
 {
 	size_t len = ((size_t) (uint32_t) id + 1) * sizeof(Visitor *);
 
-	if (len <= l->visitors.len)
+	if (len <= l->visitors.buf.len)
 		return ST_OK;
-	KV_TRY(buf_reserve(&l->visitors, len - l->visitors.len));
-	memset(l->visitors.data + l->visitors.len, 0, len - l->visitors.len);
-	l->visitors.len = len;
+	KV_TRY(buf_reserve(&l->visitors.buf, len - l->visitors.buf.len));
+	memset(l->visitors.buf.data + l->visitors.buf.len, 0, len - l->visitors.buf.len);
+	l->visitors.buf.len = len;
 	return ST_OK;
 }
 
@@ -543,7 +541,7 @@ end(Client *c)
 			dismiss(*entry);
 	confirmations_end(&l->confirmations);
 	backlogs_free(&l->backlogs);
-	buf_free(&l->visitors);
+	buf_free(&l->visitors.buf);
 }
 
 static const int64_t never = 0;

@@ -37,8 +37,8 @@ uint64_t loop_now_ns;
 static struct {
 	Link all, ready, on_log, on_round, on_copies, on_conflict;
 	size_t count;
-	Buf timers;             /* PoolMember *[], a heap by due_ns, with room for all members */
-	const PoolMember *last; /* that has begun a batch */
+	ARRAY_OF(PoolMember *) timers; /* a heap by due_ns, with room for all members */
+	const PoolMember *last;        /* that has begun a batch */
 	uint64_t batches_of_last, batches_of_writes;
 	bool have_written;   /* in this members_run() */
 	uint32_t generation; /* of the gate */
@@ -54,8 +54,8 @@ static struct {
 static PoolMember **
 heap(size_t *n)
 {
-	*n = members.timers.len / sizeof(PoolMember *);
-	return (PoolMember **) (void *) members.timers.data;
+	*n = ARRAY_COUNT(members.timers);
+	return members.timers.items;
 }
 
 /* Put `m` into the hole at `at`, or as far above or below it as its time demands. */
@@ -93,7 +93,7 @@ drop_timer(PoolMember *m)
 	if (m->due_ns == 0)
 		return;
 	m->due_ns = 0;
-	members.timers.len -= sizeof(PoolMember *);
+	members.timers.buf.len -= sizeof(PoolMember *);
 	if (h[n - 1] != m)
 		sift(h[n - 1], m->timer);
 }
@@ -105,8 +105,8 @@ member_wake_at(PoolMember *m, uint64_t at_ns)
 	if (at_ns == 0 || at_ns == WAIT_FOREVER || (m->due_ns != 0 && m->due_ns <= at_ns))
 		return;
 	if (m->due_ns == 0) {
-		m->timer = members.timers.len / sizeof(PoolMember *);
-		members.timers.len += sizeof(PoolMember *);
+		m->timer = ARRAY_COUNT(members.timers);
+		members.timers.buf.len += sizeof(PoolMember *);
 	}
 	m->due_ns = at_ns;
 	sift(m, m->timer);
@@ -117,7 +117,7 @@ members_wake_due(void)
 {
 	uint64_t queue_ns = link_is_alone(&members.on_conflict) ? WAIT_FOREVER : conflict_queue_due_ns();
 
-	for (size_t n; members.timers.len > 0;) {
+	for (size_t n; members.timers.buf.len > 0;) {
 		PoolMember *first = heap(&n)[0];
 
 		if (first->due_ns > loop_now_ns)
@@ -133,7 +133,8 @@ members_wake_due(void)
 Status
 member_add(PoolMember *m, const MemberKind *kind, Client *c)
 {
-	KV_TRY(buf_reserve(&members.timers, (members.count + 1) * sizeof(PoolMember *) - members.timers.len));
+	KV_TRY(buf_reserve(&members.timers.buf,
+					   (members.count + 1) * sizeof(PoolMember *) - members.timers.buf.len));
 	*m = (PoolMember){ .kind = kind, .client = c };
 	link_init(&m->waits);
 	link_append(&members.all, &m->all);

@@ -148,9 +148,9 @@ typedef struct WriteSum {
 
 /* Writes that wait to be committed together: op_write.c. */
 typedef struct WriteRun {
-	Buf body;     /* encoded operations */
-	Buf requests; /* WriteRequest[]; the one that is being added stands behind them */
-	size_t whole; /* bytes of body that belong to these */
+	Buf body;                        /* encoded operations */
+	ARRAY_OF(WriteRequest) requests; /* the one that is being added stands behind them */
+	size_t whole;                    /* bytes of body that belong to these */
 	uint32_t ops;
 	WriteSum sum, next; /* of these; of the one that is being added */
 	Ack ack;

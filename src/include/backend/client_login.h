@@ -51,8 +51,8 @@ typedef struct Login {
 /* Zero-initialise it. It owns its buffers. */
 typedef struct Grants {
 	Buf texts;
-	Buf prefixes; /* Prefix[] */
-	Buf ranges;   /* GrantRange[] */
+	ARRAY_OF(struct Prefix) prefixes;
+	ARRAY_OF(struct GrantRange) ranges;
 } Grants;
 
 /*

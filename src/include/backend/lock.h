@@ -56,15 +56,15 @@ typedef struct LockPosition {
 
 /* It begins as zero. */
 typedef struct LockLine {
-	Buf places; /* LockPosition[] */
+	ARRAY_OF(LockPosition) places;
 	Arena memory;
 } LockLine;
 
 static inline const LockPosition *
 lock_positions(const LockLine *line, size_t *n)
 {
-	*n = line->places.len / sizeof(LockPosition);
-	return (const LockPosition *) (const void *) line->places.data;
+	*n = ARRAY_COUNT(line->places);
+	return line->places.items;
 }
 
 /* Replace the contents of `line`. It is empty if the lock is free. */

@@ -43,14 +43,14 @@ void pending_free(PendingRun *p);
 static inline size_t
 pending_requests(const PendingRun *p)
 {
-	return p->run.requests.len / sizeof(WriteRequest);
+	return ARRAY_COUNT(p->run.requests);
 }
 
 /* As given to op_write_end(). */
 static inline uint64_t
 pending_tag(const PendingRun *p, size_t i)
 {
-	return ((const WriteRequest *) (const void *) p->run.requests.data)[i].tag;
+	return (p->run.requests.items)[i].tag;
 }
 
 /*

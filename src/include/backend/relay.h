@@ -65,7 +65,7 @@ typedef struct Relay {
 	bool unsupported;
 	Conn conn; /* to `address`, if open */
 	char address[MEMBERSHIP_ADDRESS_MAX + 1];
-	Buf items; /* RelayItem[] */
+	ARRAY_OF(RelayItem) items;
 	Buf requests, answers;
 	Buf in; /* received, from in_at on not yet looked at */
 	size_t in_at;
@@ -149,8 +149,8 @@ relay_answer(const Relay *r, const RelayItem *i)
 static inline RelayItem *
 relay_items(const Relay *r, int *n)
 {
-	*n = (int) (r->items.len / sizeof(RelayItem));
-	return (RelayItem *) (void *) r->items.data;
+	*n = (int) (ARRAY_COUNT(r->items));
+	return r->items.items;
 }
 /* Forget them all. */
 void relay_clear(Relay *r);

@@ -17,7 +17,7 @@ typedef struct HeldRange {
 
 /* Zero-initialise; free with holdings_free(). */
 typedef struct Holdings {
-	Buf ranges; /* HeldRange[], ascending; neighbours of one shard are joined */
+	ARRAY_OF(HeldRange) ranges; /* ascending; neighbours of one shard are joined */
 	/* The newest move that took a range from a shard; it shows keys that left and came back. */
 	uint64_t departed;
 	uint64_t begun; /* the newest move that a shard has heard of */
@@ -43,8 +43,8 @@ void holdings_free(Holdings *h);
 static inline const HeldRange *
 holdings_ranges(const Holdings *h, size_t *n)
 {
-	*n = h->ranges.len / sizeof(HeldRange);
-	return (const HeldRange *) (const void *) h->ranges.data;
+	*n = ARRAY_COUNT(h->ranges);
+	return h->ranges.items;
 }
 
 #endif

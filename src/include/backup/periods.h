@@ -33,8 +33,8 @@ typedef struct Mark {
 /* What one shard's folder has. */
 typedef struct Timeline {
 	uint8_t cluster_id[16];
-	Buf windows; /* RepoWindow[] */
-	Buf marks;   /* Mark[]; none are needed between sets that are alike */
+	ARRAY_OF(RepoWindow) windows;
+	ARRAY_OF(Mark) marks; /* none are needed between sets that are alike */
 } Timeline;
 
 typedef struct Timelines {

@@ -29,14 +29,14 @@ typedef struct BackupSet {
 	uint64_t since_ms; /* when the ranges were first seen */
 	uint64_t until_ms; /* all shards' folders have everything that was written before */
 	Holdings map;
-	Buf members; /* SetMember[], ascending by shard; at least one */
+	ARRAY_OF(SetMember) members; /* ascending by shard; at least one */
 } BackupSet;
 
 static inline SetMember *
 set_members(const BackupSet *s, size_t *n)
 {
-	*n = s->members.len / sizeof(SetMember);
-	return (SetMember *) (void *) s->members.data;
+	*n = ARRAY_COUNT(s->members);
+	return s->members.items;
 }
 
 /* ---- set_file.c */
@@ -58,16 +58,16 @@ typedef struct BackupEnd {
 typedef struct ShardFolder {
 	Repo repo;
 	uint8_t cluster_id[16];
-	Buf backups; /* BackupEnd[], oldest first */
+	ARRAY_OF(BackupEnd) backups; /* oldest first */
 	ArchiveIndex index;
 	uint64_t newest_ms; /* it has no moment after this one */
 } ShardFolder;
 
 /* Free with sets_free(), also after a failure. */
 typedef struct Sets {
-	Buf sets;     /* BackupSet[], oldest first */
-	Buf folders;  /* ShardFolder[], one for each cluster */
-	bool sharded; /* a backup or a set says that these are shards */
+	ARRAY_OF(BackupSet) sets;      /* oldest first */
+	ARRAY_OF(ShardFolder) folders; /* one for each cluster */
+	bool sharded;                  /* a backup or a set says that these are shards */
 	/* When the newest set ends among the folders beside these that share no shard with them; 0: there is none. */
 	uint64_t unrelated_ms;
 } Sets;
@@ -81,15 +81,15 @@ void sets_free(Sets *s);
 static inline const BackupSet *
 sets_list(const Sets *s, size_t *n)
 {
-	*n = s->sets.len / sizeof(BackupSet);
-	return (const BackupSet *) (const void *) s->sets.data;
+	*n = ARRAY_COUNT(s->sets);
+	return s->sets.items;
 }
 
 static inline const ShardFolder *
 sets_folders(const Sets *s, size_t *n)
 {
-	*n = s->folders.len / sizeof(ShardFolder);
-	return (const ShardFolder *) (const void *) s->folders.data;
+	*n = ARRAY_COUNT(s->folders);
+	return s->folders.items;
 }
 
 /* NULL: the folder of this cluster is not here. */

@@ -104,6 +104,18 @@ buf_clear(Buf *b)
 void buf_free(Buf *b);
 
 /*
+ * A growing array. Elements are added and freed by the functions above, through `buf`, whose length counts bytes.
+ * They are read through `items`, which is the same pointer as buf.data.
+ */
+#define ARRAY_OF(Element) \
+	union { \
+		Buf buf; \
+		Element *items; \
+	}
+#define ARRAY_COUNT(array) ((array).buf.len / sizeof *(array).items)
+_Static_assert(offsetof(Buf, data) == 0, "ARRAY_OF() lays `items` over Buf.data");
+
+/*
  * The smallest key greater than every key that begins with `prefix`: last byte that is not
  * 0xff incremented, the rest cut. Written to `out`; *unbounded = true (and out empty) when
  * there is none (prefix empty or all 0xff).

@@ -18,8 +18,8 @@
 
 typedef struct Cutter {
 	const SpreadRules *rules;
-	Buf bounds; /* Cut[], ascending */
-	Buf whole;  /* Cut[]: prefixes, ascending, and none inside another */
+	ARRAY_OF(Cut) bounds; /* ascending */
+	ARRAY_OF(Cut) whole;  /* prefixes, ascending, and none inside another */
 } Cutter;
 
 /* whole: joins whose families are never cut. Call cutter_free() also after a failure. */

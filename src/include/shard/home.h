@@ -54,9 +54,9 @@ typedef struct HomeShard {
 
 /* Zero-initialise; free with home_free(). */
 typedef struct Home {
-	ShardMap map; /* its version rises with each change of anything here */
-	Buf shards;   /* HomeShard[], as map.shards */
-	Buf moves;    /* HomeMove[], oldest first */
+	ShardMap map;               /* its version rises with each change of anything here */
+	ARRAY_OF(HomeShard) shards; /* as map.shards */
+	ARRAY_OF(HomeMove) moves;   /* oldest first */
 	uint64_t last_move;
 	uint16_t last_shard; /* ids are never used again */
 	bool paused;         /* no move begins, and those under way rest unless writes wait for them */
@@ -69,14 +69,14 @@ typedef struct Home {
 static inline HomeShard *
 home_shards(const Home *h)
 {
-	return (HomeShard *) (void *) h->shards.data;
+	return h->shards.items;
 }
 
 static inline HomeMove *
 home_moves(const Home *h, size_t *n)
 {
-	*n = h->moves.len / sizeof(HomeMove);
-	return (HomeMove *) (void *) h->moves.data;
+	*n = ARRAY_COUNT(h->moves);
+	return h->moves.items;
 }
 
 /* As it is stored: the map's bytes, which a release may have stored alone, and the rest. OUT_OF_MEMORY. */

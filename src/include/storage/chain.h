@@ -71,7 +71,7 @@ typedef struct ChainCut {
 
 /* Submission.chain. The body is one group. */
 typedef struct ChainPlan {
-	Buf cuts; /* ChainCut[], one for each record */
+	ARRAY_OF(ChainCut) cuts; /* one for each record */
 	/* Called repeatedly until other writers are stopped, so that check() has little left to do. */
 	Status (*prepare)(void *arg);
 	/* Called when they are stopped, and all the log is applied. Is the write still right, and what is its time? */

@@ -31,7 +31,7 @@ typedef enum RangeConflict {
 } RangeConflict;
 
 typedef struct RangeCheck {
-	Buf ranges;   /* CheckedRange[] */
+	ARRAY_OF(CheckedRange) ranges;
 	bool sorted;  /* they are in order, and do not touch each other */
 	Arena memory; /* of their keys */
 	size_t bytes;
@@ -51,7 +51,7 @@ range_check_begin(RangeCheck *c, const Snapshot *s)
 static inline bool
 range_check_is_empty(const RangeCheck *c)
 {
-	return c->ranges.len == 0;
+	return c->ranges.buf.len == 0;
 }
 
 /* An entry of the ranges was read as live. */

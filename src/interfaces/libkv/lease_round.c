@@ -105,20 +105,20 @@ typedef struct Round {
 	kv_client *owner, *via;
 	ProtoLease request;
 	uint64_t deadline_ns;
-	Buf known;         /* LeaseShard[], as the round began */
-	bool found;        /* a shard had the lease */
-	bool lost;         /* a shard that was known to have it has it no more */
-	bool moved;        /* step 2 is needed */
-	uint64_t searched; /* for lease_note_round() */
-	Status failure;    /* of the first shard that did not answer */
+	ARRAY_OF(LeaseShard) known; /* as the round began */
+	bool found;                 /* a shard had the lease */
+	bool lost;                  /* a shard that was known to have it has it no more */
+	bool moved;                 /* step 2 is needed */
+	uint64_t searched;          /* for lease_note_round() */
+	Status failure;             /* of the first shard that did not answer */
 	char why[STATUS_DETAIL_MAX];
 } Round;
 
 static const LeaseShard *
 known_shards(const Round *r, size_t *n)
 {
-	*n = r->known.len / sizeof(LeaseShard);
-	return (const LeaseShard *) (const void *) r->known.data;
+	*n = ARRAY_COUNT(r->known);
+	return r->known.items;
 }
 
 static const LeaseShard *
@@ -207,10 +207,10 @@ run_round(Round *r)
 	bool revokes = r->request.action == PROTO_LEASE_REVOKE;
 
 	KV_TRY(route_ready(r->via, r->deadline_ns));
-	KV_TRY(lease_shards(r->owner, r->request.id, &r->known));
+	KV_TRY(lease_shards(r->owner, r->request.id, &r->known.buf));
 	ask_known(r);
 	state = lease_state(r->owner, r->request.id);
-	if (r->known.len == 0 || r->moved || state.changes != state.searched ||
+	if (r->known.buf.len == 0 || r->moved || state.changes != state.searched ||
 		(revokes && r->lost && r->via->router != NULL))
 		KV_TRY(ask_all(r));
 	if (r->moved && r->via->router == NULL) /* only that first answer has told of other shards */
@@ -232,7 +232,7 @@ lease_renew(kv_client *owner, kv_client *via, uint64_t id, uint64_t deadline_ns)
 	uint64_t sent_ns = clock_mono_ns();
 	Status st = lease_state(owner, id).gone ? lease_gone(id) : run_round(&r);
 
-	buf_free(&r.known);
+	buf_free(&r.known.buf);
 	if (st == ST_OK) {
 		uint64_t checked_ns = clock_mono_ns() + lease_state(owner, id).ttl_ms * NS_PER_MS / CHECK_PART;
 
@@ -260,7 +260,7 @@ lease_revoke(kv_client *c, uint64_t id, uint64_t deadline_ns)
 	lease_note_gone(c, id);
 	places_clean(c, NULL, id, 0);
 	st = run_round(&r);
-	buf_free(&r.known);
+	buf_free(&r.known.buf);
 	return st;
 }
 

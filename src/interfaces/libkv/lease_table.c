@@ -15,7 +15,7 @@
 typedef struct Lease {
 	uint64_t id;
 	LeaseState state;
-	Buf shards; /* LeaseShard[] */
+	ARRAY_OF(LeaseShard) shards;
 } Lease;
 
 static Lease *
@@ -76,7 +76,7 @@ prune(kv_client *c)
 		if (all[i].state.keeper != NULL || now < lease_lost_ns(&all[i].state))
 			all[kept++] = all[i];
 		else
-			buf_free(&all[i].shards);
+			buf_free(&all[i].shards.buf);
 	}
 	c->leases.len = kept * sizeof(Lease);
 	c->leases_kept = kept;
@@ -103,9 +103,9 @@ insert(kv_client *c, uint64_t id, bool granted)
 static LeaseShard *
 find_shard(const Lease *l, uint16_t id)
 {
-	LeaseShard *all = (LeaseShard *) (void *) l->shards.data;
+	LeaseShard *all = l->shards.items;
 
-	for (size_t i = 0; i < l->shards.len / sizeof *all; i++)
+	for (size_t i = 0; i < ARRAY_COUNT(l->shards); i++)
 		if (all[i].id == id)
 			return &all[i];
 	return NULL;
@@ -125,7 +125,7 @@ Status
 lease_shards(kv_client *owner, uint64_t id, Buf *out)
 {
 	const Lease *l = enter(owner, id);
-	Status st = l != NULL ? buf_append_slice(out, slice_buf(&l->shards)) : ST_OK;
+	Status st = l != NULL ? buf_append_slice(out, slice_buf(&l->shards.buf)) : ST_OK;
 
 	leave(owner);
 	return st;
@@ -139,7 +139,7 @@ note_shard(Lease *l, LeaseShard shard, uint64_t ttl_ms, bool granted)
 	l->state.ttl_ms = ttl_ms;
 	l->state.changes += known != NULL ? known->moves != shard.moves : !granted && shard.id != 0;
 	if (known == NULL)
-		return buf_append(&l->shards, &shard, sizeof shard);
+		return buf_append(&l->shards.buf, &shard, sizeof shard);
 	known->moves = shard.moves;
 	return ST_OK;
 }
@@ -164,8 +164,8 @@ lease_drop_shard(kv_client *owner, uint64_t id, uint16_t shard)
 	LeaseShard *known = l != NULL ? find_shard(l, shard) : NULL;
 
 	if (known != NULL) {
-		l->shards.len -= sizeof *known;
-		memmove(known, l->shards.data + l->shards.len, sizeof *known);
+		l->shards.buf.len -= sizeof *known;
+		memmove(known, l->shards.buf.data + l->shards.buf.len, sizeof *known);
 		l->state.changes++;
 	}
 	leave(owner);
@@ -232,7 +232,7 @@ lease_table_free(kv_client *owner, void (*stop)(Keeper *k))
 		if (all[i].state.keeper != NULL)
 			stop(all[i].state.keeper);
 	for (size_t i = 0; i < n; i++)
-		buf_free(&all[i].shards);
+		buf_free(&all[i].shards.buf);
 	buf_free(&owner->leases);
 }
 

@@ -34,8 +34,8 @@ spread(int ms)
 RouteMember *
 route_members(const Router *r, size_t *n)
 {
-	*n = r->members.len / sizeof(RouteMember);
-	return (RouteMember *) (void *) r->members.data;
+	*n = ARRAY_COUNT(r->members);
+	return r->members.items;
 }
 
 static Status
@@ -50,7 +50,7 @@ member_entry(Router *r, uint16_t shard, RouteMember **out)
 			*out = &m[i];
 			return ST_OK;
 		}
-	KV_TRY(buf_append(&r->members, &none, sizeof none));
+	KV_TRY(buf_append(&r->members.buf, &none, sizeof none));
 	m = route_members(r, &n);
 	*out = &m[n - 1];
 	return ST_OK;
@@ -137,7 +137,7 @@ route_free(kv_client *c)
 		kv_close(m[i].client);
 		kv_close(m[i].aside);
 	}
-	buf_free(&c->router->members);
+	buf_free(&c->router->members.buf);
 	shard_map_free(&c->router->map);
 	buf_free(&c->router->bytes);
 	shard_map_free(&c->router->database_map);

@@ -31,7 +31,7 @@ typedef struct Router {
 	uint8_t database; /* whose map the next two fields have; 0: none */
 	Buf database_bytes;
 	ShardMap database_map;
-	Buf members;         /* RouteMember[] */
+	ARRAY_OF(RouteMember) members;
 	uint64_t refresh_ns; /* when the map is to be read again; 0: it need not be */
 	bool learnt;         /* the last refusal told what the map did not know */
 } Router;

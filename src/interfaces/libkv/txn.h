@@ -30,8 +30,8 @@ struct kv_txn {
 	Moment at;     /* of what was read */
 	Buf first;     /* the key, or the start of the range, that was read first: it tells the shard */
 	KeyTable keys; /* TxnKey[] */
-	Buf ranges;    /* TxnRange[] of txn_range.c */
-	uint64_t run;  /* rises with each commit and rollback, which end its iterators */
+	ARRAY_OF(TxnRange) ranges; /* of txn_range.c */
+	uint64_t run;              /* rises with each commit and rollback, which end its iterators */
 };
 
 /* Before a read of this key, or from it on. CROSS_SHARD: earlier reads were of another shard or slot. */

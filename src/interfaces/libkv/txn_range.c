@@ -28,7 +28,8 @@ typedef struct TxnScan {
 	size_t range; /* its number in kv_txn.ranges */
 	bool keys_only;
 	uint64_t left; /* items that are still wanted */
-	Buf own; /* Slice[]: the keys that the transaction had written in the range, in the order of the scan */
+	ARRAY_OF(Slice)
+	own;           /* the keys that the transaction had written in the range, in the order of the scan */
 	size_t passed; /* so many of them */
 	enum { STORED_UNKNOWN, STORED_ITEM, STORED_END } ahead;
 	kv_item stored; /* the next one of the snapshot */
@@ -38,13 +39,13 @@ typedef struct TxnScan {
 static TxnRange *
 range_at(const kv_txn *t, size_t i)
 {
-	return (TxnRange *) (void *) t->ranges.data + i;
+	return t->ranges.items + i;
 }
 
 static size_t
 range_count(const kv_txn *t)
 {
-	return t->ranges.len / sizeof(TxnRange);
+	return ARRAY_COUNT(t->ranges);
 }
 
 void
@@ -54,7 +55,7 @@ txn_forget_ranges(kv_txn *t)
 		range_free(&range_at(t, i)->range);
 		buf_free(&range_at(t, i)->reached);
 	}
-	buf_free(&t->ranges);
+	buf_free(&t->ranges.buf);
 }
 
 /* Remember a range of which nothing is read yet. It becomes the last one. */
@@ -65,7 +66,7 @@ add_range(kv_txn *t, const kv_range *given, bool reverse)
 	Status st = range_of(given, &r.range);
 
 	if (st == ST_OK)
-		st = buf_append(&t->ranges, &r, sizeof r);
+		st = buf_append(&t->ranges.buf, &r, sizeof r);
 	if (st != ST_OK)
 		range_free(&r.range);
 	return st;
@@ -200,8 +201,8 @@ next_item(kv_iter *it, void *arg, kv_item *item)
 		const Slice *own = NULL;
 		Status st;
 
-		if (s->passed < s->own.len / sizeof *own)
-			own = (const Slice *) (const void *) s->own.data + s->passed;
+		if (s->passed < ARRAY_COUNT(s->own))
+			own = s->own.items + s->passed;
 		KV_TRY(look_ahead(it, s, r));
 		r->whole = own == NULL && s->ahead == STORED_END;
 		st = r->whole ? ST_NOT_FOUND : pass_key(s, r, own, item);
@@ -218,7 +219,7 @@ free_scan(void *arg)
 {
 	TxnScan *s = arg;
 
-	buf_free(&s->own);
+	buf_free(&s->own.buf);
 	kv_value_free(&s->value);
 	free(s);
 }
@@ -230,11 +231,11 @@ open_scan(TxnScan *s, kv_scan_options o, kv_iter **out)
 
 	KV_TRY(add_range(s->txn, &o.range, o.reverse != 0));
 	s->range = range_count(s->txn) - 1;
-	KV_TRY(find_own_keys(s->txn, range_at(s->txn, s->range), &s->own));
+	KV_TRY(find_own_keys(s->txn, range_at(s->txn, s->range), &s->own.buf));
 	s->keys_only = o.keys_only != 0;
 	s->left = o.limit > 0 ? o.limit : UINT64_MAX;
 	/* Each own key may hide a stored one. The end of the stored keys must mean the end of the range. */
-	own = s->own.len / sizeof(Slice);
+	own = ARRAY_COUNT(s->own);
 	o.limit = o.limit > 0 && o.limit < UINT32_MAX ? o.limit + own : 0;
 	o.read = (kv_read_options){ .read = KV_READ_LINEARIZABLE, .timeout_ms = o.read.timeout_ms };
 	return (Status) kv_scan(s->txn->client, &o, out);

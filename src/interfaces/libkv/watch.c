@@ -336,10 +336,10 @@ kv_watch_close(kv_watch *w)
 uint64_t
 kv_raw_watch_requests(const kv_watch *w)
 {
-	const Stream *streams = (const Stream *) (const void *) w->streams.data;
+	const Stream *streams = w->streams.items;
 	uint64_t sum = 0;
 
-	for (size_t i = 0; i < w->streams.len / sizeof *streams; i++)
+	for (size_t i = 0; i < ARRAY_COUNT(w->streams); i++)
 		sum += streams[i].requests;
 	return sum;
 }

@@ -167,9 +167,9 @@ struct kv_watch {
 	bool single;                             /* keys.start is the only key */
 	uint32_t flags, progress_ms, page_bytes; /* of the request */
 	Cursor cursor;
-	Buf streams;     /* Stream[]; one that is not needed any more stays, with its cluster's id */
-	size_t turn;     /* the stream whose page comes next */
-	uint64_t map_ns; /* when the map is to be read again; 0: it need not be */
+	ARRAY_OF(Stream) streams; /* one that is not needed any more stays, with its cluster's id */
+	size_t turn;              /* the stream whose page comes next */
+	uint64_t map_ns;          /* when the map is to be read again; 0: it need not be */
 	unsigned map_tries;
 
 	Stream *current; /* whose page is being delivered; NULL: none */

@@ -25,8 +25,8 @@
 static Stream *
 streams_of(const kv_watch *w, size_t *n)
 {
-	*n = w->streams.len / sizeof(Stream);
-	return (Stream *) (void *) w->streams.data;
+	*n = ARRAY_COUNT(w->streams);
+	return w->streams.items;
 }
 
 /* Making a stream moves the others. */
@@ -46,7 +46,7 @@ stream_for(kv_watch *w, uint16_t shard, Stream **out)
 						   NET_POLL_MAX - 1);
 		return ST_OUT_OF_RANGE;
 	}
-	KV_TRY(buf_append(&w->streams, &(Stream){ .shard = shard, .client = shard == 0 ? w->seed : NULL },
+	KV_TRY(buf_append(&w->streams.buf, &(Stream){ .shard = shard, .client = shard == 0 ? w->seed : NULL },
 					  sizeof *s));
 	*out = &streams_of(w, &n)[n - 1];
 	return ST_OK;
@@ -412,5 +412,5 @@ streams_free(kv_watch *w)
 
 	for (size_t i = 0; i < n; i++)
 		stream_free(&s[i]);
-	buf_free(&w->streams);
+	buf_free(&w->streams.buf);
 }

@@ -329,7 +329,7 @@ plan_moves(bool dry_run, bool force, int timeout_ms, Buf *text, size_t *planned)
 	(void) home_moves(&h, &n);
 	*planned = n;
 	if (st == ST_OK && !dry_run && n > 0)
-		st = store_moves(&h.moves, timeout_ms);
+		st = store_moves(&h.moves.buf, timeout_ms);
 	if (st == ST_OK && dry_run)
 		st = put_moves_table(&h, text);
 	else if (st == ST_OK && n == 0)
@@ -484,7 +484,7 @@ try_removal(const MapRequest *q, Buf *notes)
 	bool left = false;
 	Status planned, st = map_load(&h, &version);
 
-	if (st == ST_OK && h.moves.len == 0) {
+	if (st == ST_OK && h.moves.buf.len == 0) {
 		st = home_remove(&h, q->name, &left);
 		planned = st == ST_OK && !left ? even_plan(&h, true, false, notes) : ST_OK;
 		if (planned == ST_NO_SPACE)

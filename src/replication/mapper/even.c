@@ -47,9 +47,9 @@ drop_vetoed(Survey *s, Buf *notes)
 {
 	for (size_t i = s->rules.n; i-- > 0;) {
 		SpreadRule *r = &s->rules.rule[i];
-		const Join *veto = rule_spreads(r) ? advice_veto(r, &s->rules, &s->joins) : NULL;
+		const Join *veto = rule_spreads(r) ? advice_veto(r, &s->rules, &s->joins.buf) : NULL;
 
-		if (veto == NULL || (r->state == SPREAD_DECLARED && joins_are_overridden(&s->joins, &r->prefix)))
+		if (veto == NULL || (r->state == SPREAD_DECLARED && joins_are_overridden(&s->joins.buf, &r->prefix)))
 			continue;
 		KV_TRY(explain_veto(r, veto, notes));
 		if (r->state == SPREAD_ASSUMED)
@@ -103,7 +103,7 @@ static Status
 put_commands(const Survey *s, bool leave, Buf *notes, size_t *count)
 {
 	size_t n;
-	const Advice *a = advice_of(&s->advice, &n);
+	const Advice *a = advice_of(&s->advice.buf, &n);
 	const Cut *last = NULL;
 
 	for (size_t i = 0; i < n && *count < NOTED_COMMANDS; i++) {
@@ -131,9 +131,9 @@ explain_rest(const Home *h, Survey *s, Buf *notes)
 	KV_TRY(begin_note(
 		notes,
 		"The shards stay uneven, because only the keys under a spread prefix move: see kvctl shard advise."));
-	if (joins_have_import(&s->joins, clock_wall_ms()))
+	if (joins_have_import(&s->joins.buf, clock_wall_ms()))
 		KV_TRY(begin_note(notes, "Nothing is assumed, because " IMPORT_WARNING "."));
-	for (int database = s->advice.len > 0; database < (h->grew ? CUT_DATABASES : 1); database++)
+	for (int database = s->advice.buf.len > 0; database < (h->grew ? CUT_DATABASES : 1); database++)
 		KV_TRY(survey_advice(h, s, database));
 	if (s->has_older || !kvstore_level_allows(LEVEL_CHUNKS))
 		KV_TRY(
@@ -194,7 +194,7 @@ check_final_room(const Home *h, const Survey *s, Together *next)
 
 	for (size_t i = 0; i < next->all.n; i++)
 		next->all.piece[i].plan.shard = now[i].plan.to;
-	KV_TRY(plan_together(next, &s->joins));
+	KV_TRY(plan_together(next, &s->joins.buf));
 	for (size_t i = 0; i < next->all.n; i++)
 		next->all.piece[i].plan.shard = now[i].plan.shard;
 	return survey_check_room(h, next);
@@ -210,7 +210,7 @@ plan_within_room(const Home *h, Survey *s, bool dry_run)
 
 	KV_TRY(buf_append_slice(&pieces, slice_buf(&s->placed)));
 	next.all.piece = (PlacedPiece *) (void *) pieces.data;
-	st = plan_together(&s->plan, &s->joins);
+	st = plan_together(&s->plan, &s->joins.buf);
 	if (st == ST_OK && (s->plan.returning > 0 || (dry_run && s->plan.empties)))
 		st = survey_check_room(h, &s->plan);
 	if (st == ST_OK && s->plan.returning > 0 && dry_run)
@@ -227,14 +227,14 @@ plan(Home *h, Survey *s, bool dry_run, bool force, Buf *notes)
 	if (!force)
 		KV_TRY(drop_vetoed(s, notes));
 	if (is_ordered && !rules_have(&s->stored, SPREAD_DECLARED) &&
-		!joins_have_import(&s->joins, clock_wall_ms())) {
+		!joins_have_import(&s->joins.buf, clock_wall_ms())) {
 		KV_TRY(survey_advice(h, s, 0));
-		KV_TRY(advice_assume(&s->advice, &s->rules));
+		KV_TRY(advice_assume(&s->advice.buf, &s->rules));
 	}
 	KV_TRY(survey_pieces(h, s, true));
 	KV_TRY(plan_within_room(h, s, dry_run));
 	KV_TRY(together_add_moves(&s->plan, is_ordered ? 0 : SLOT_COST, h));
-	if (!dry_run && h->moves.len > 0 && rules_concern_serving())
+	if (!dry_run && h->moves.buf.len > 0 && rules_concern_serving())
 		KV_TRY(rules_await(h));
 	KV_TRY(keep_assumed(s, dry_run, notes));
 	return explain(h, s, notes);

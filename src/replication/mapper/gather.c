@@ -181,7 +181,7 @@ plan_request(Home *h, Survey *s, const RuleRequest *r, uint16_t to)
 			rule->state = SPREAD_GATHERED;
 	if (!r->force && survey_check_room(h, &s->plan) != ST_OK)
 		return status_prefix(ST_BAD_REQUEST, "nothing moves without --force");
-	buf_clear(&h->moves);
+	buf_clear(&h->moves.buf);
 	return together_add_moves(&s->plan, 0, h);
 }
 
@@ -209,9 +209,9 @@ move_keys(Home *h, Survey *s, const RuleRequest *r, uint16_t to, Buf *text)
 		return buf_printf(text,
 						  "the moves of these keys are cancelled, and the keys return after the other moves");
 	}
-	KV_TRY(store_moves(&h->moves, MAPPER_TIMEOUT_MS));
-	return h->moves.len > 0 ? put_moves_sum(h, text)
-							: buf_printf(text, "the keys are there already: nothing has to move");
+	KV_TRY(store_moves(&h->moves.buf, MAPPER_TIMEOUT_MS));
+	return h->moves.buf.len > 0 ? put_moves_sum(h, text)
+								: buf_printf(text, "the keys are there already: nothing has to move");
 }
 
 /* Will the shard have all keys of the family once it has the prefix? */
@@ -246,8 +246,8 @@ place(Home *h, Survey *s, const RuleRequest *r, Buf *text)
 						   (int) r->more.len, (const char *) r->more.data);
 	KV_TRY(move_keys(h, s, r, to->id, text));
 	KV_TRY(buf_printf(text, r->dry_run ? "\n" : "\n\n"));
-	drop_united_joins(h, &r->rule.prefix, to->id, &s->joins);
-	return warn_of_joins(&s->joins, &s->rules, &r->rule.prefix, &end, text);
+	drop_united_joins(h, &r->rule.prefix, to->id, &s->joins.buf);
+	return warn_of_joins(&s->joins.buf, &s->rules, &r->rule.prefix, &end, text);
 }
 
 Status
@@ -291,8 +291,8 @@ continue_first(Home *h, Survey *s)
 	KV_TRY(survey_pieces(h, s, false));
 	plan_prefix(&s->plan, &r->prefix, 0);
 	KV_TRY(together_add_moves(&s->plan, 0, h));
-	if (h->moves.len > 0)
-		return store_moves(&h->moves, MAPPER_TIMEOUT_MS);
+	if (h->moves.buf.len > 0)
+		return store_moves(&h->moves.buf, MAPPER_TIMEOUT_MS);
 	KV_TRY(finish_rule(&s->rules, r->prefix));
 	return survey_store_rules(s);
 }
@@ -304,7 +304,7 @@ gather_continue(void)
 	Home h = { 0 };
 	Status st = map_load(&h, &version);
 
-	if (st == ST_OK && h.moves.len == 0 && map_is_home(&h)) {
+	if (st == ST_OK && h.moves.buf.len == 0 && map_is_home(&h)) {
 		Survey s;
 
 		st = survey_begin(&h, &s);

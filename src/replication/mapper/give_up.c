@@ -39,10 +39,10 @@ static Ownership table; /* large */
 
 /* What the remaining shards have told. */
 typedef struct Remains {
-	Home known;       /* the working copy, with the marks */
-	Buf copies;       /* Cut[]: the start and the end of each copy that one of them keeps */
-	uint16_t waiting; /* one that waits for a copy, which a lost shard may have had */
-	uint64_t highest; /* of their versions */
+	Home known;           /* the working copy, with the marks */
+	ARRAY_OF(Cut) copies; /* the start and the end of each copy that one of them keeps */
+	uint16_t waiting;     /* one that waits for a copy, which a lost shard may have had */
+	uint64_t highest;     /* of their versions */
 } Remains;
 
 /* ---- each shard that remains */
@@ -59,7 +59,7 @@ static Status
 end_moves(const Home *h, int timeout_ms)
 {
 	uint32_t generation = wal_generation();
-	size_t steps = 2 * (h->moves.len / sizeof(HomeMove)) + own_table()->n;
+	size_t steps = 2 * (ARRAY_COUNT(h->moves)) + own_table()->n;
 	uint64_t position;
 	MoveStep s;
 
@@ -211,7 +211,7 @@ note_copies(Remains *r, const Buf *answer)
 		const Cut bounds[] = { table.range[i].start, ownership_end(&table, i) };
 
 		if (range_is_kept(&table.range[i]) || range_is_salvaged(&table, &table.range[i]))
-			KV_TRY(buf_append(&r->copies, bounds, sizeof bounds));
+			KV_TRY(buf_append(&r->copies.buf, bounds, sizeof bounds));
 	}
 	return ST_OK;
 }
@@ -234,7 +234,7 @@ ask_remaining(Remains *r, bool only_ask, int timeout_ms)
 	for (size_t i = 0; i < n && st == ST_OK; i++)
 		if (home_shards(h)[i].founded && !home_shards(h)[i].lost)
 			st = ask_for_table(h, &s[i], slice_buf(&request), timeout_ms, &tables[i]);
-	buf_clear(&r->copies);
+	buf_clear(&r->copies.buf);
 	for (size_t i = 0; i < n && st == ST_OK; i++)
 		if (tables[i].len > 0)
 			st = note_copies(r, &tables[i]);
@@ -260,7 +260,7 @@ typedef struct LostPiece {
 static bool
 next_piece(const Remains *r, LostPiece *p)
 {
-	const Cut *bound = (const Cut *) (const void *) r->copies.data;
+	const Cut *bound = r->copies.items;
 
 	p->start = p->end;
 	if (slice_eq(cut_slice(&p->end), cut_slice(&p->range_end)) &&
@@ -268,7 +268,7 @@ next_piece(const Remains *r, LostPiece *p)
 		return false;
 	p->end = p->range_end;
 	p->has_copy = false;
-	for (size_t i = 0; i < r->copies.len / sizeof *bound; i += 2)
+	for (size_t i = 0; i < ARRAY_COUNT(r->copies); i += 2)
 		if (cut_compare(&bound[i], &p->start) > 0) {
 			cut_lower_end(&p->end, cut_slice(&bound[i]));
 		} else if (cut_is_before_end(&p->start, &bound[i + 1])) {
@@ -515,7 +515,7 @@ give_up_shards(const MapRequest *q, int timeout_ms, Buf *text)
 		(void) all_know(&stored); /* so that the next request finds the new owner at any node */
 	}
 	home_free(&r.known);
-	buf_free(&r.copies);
+	buf_free(&r.copies.buf);
 	home_free(&stored);
 	return st;
 }

@@ -209,7 +209,7 @@ report_to_self(uint32_t generation, const Home *h)
 		complain("users, limits and rules cannot be brought up to date");
 	if (claim_refuses_writes(generation)) /* a plan would rest on an outdated map, and change the rules */
 		return st;
-	if (h->moves.len > 0 || !rules_have(spread_rules(), SPREAD_GATHERING))
+	if (h->moves.buf.len > 0 || !rules_have(spread_rules(), SPREAD_GATHERING))
 		plan(h);
 	else if (gather_continue() != ST_OK)
 		complain("a prefix cannot be gathered yet");

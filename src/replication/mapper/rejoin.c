@@ -35,22 +35,22 @@ typedef struct Round {
 	OriginalSearch search;
 	const ShardInfo *named; /* by shard_addresses */
 	size_t named_count;
-	Buf answers; /* RejoinAnswer[] */
-	Buf replies; /* Reply *[], as `answers` */
-	Buf tried;   /* Slice[]: the addresses that were asked */
+	ARRAY_OF(RejoinAnswer) answers;
+	ARRAY_OF(Reply *) replies; /* as `answers` */
+	ARRAY_OF(Slice) tried;     /* the addresses that were asked */
 } Round;
 
 static RejoinAnswer *
 answers_of(const Round *r, size_t *n)
 {
-	*n = r->answers.len / sizeof(RejoinAnswer);
-	return (RejoinAnswer *) (void *) r->answers.data;
+	*n = ARRAY_COUNT(r->answers);
+	return r->answers.items;
 }
 
 static Reply *
 reply_of(const Round *r, size_t i)
 {
-	return ((Reply **) (void *) r->replies.data)[i];
+	return (r->replies.items)[i];
 }
 
 static void
@@ -71,9 +71,9 @@ free_round(Round *r)
 		free_answer(&a[i], reply_of(r, i));
 	home_free(&r->own);
 	shared_free(&r->shared);
-	buf_free(&r->answers);
-	buf_free(&r->replies);
-	buf_free(&r->tried);
+	buf_free(&r->answers.buf);
+	buf_free(&r->replies.buf);
+	buf_free(&r->tried.buf);
 }
 
 /* ---- asking */
@@ -81,14 +81,14 @@ free_round(Round *r)
 static bool
 was_asked(const Round *r, const ShardInfo *s)
 {
-	const Slice *tried = (const Slice *) (const void *) r->tried.data;
+	const Slice *tried = r->tried.items;
 	size_t n;
 	const RejoinAnswer *a = answers_of(r, &n);
 
 	for (size_t i = 0; i < n; i++)
 		if (slice_eq(a[i].name, s->name))
 			return true;
-	for (size_t i = 0; i < r->tried.len / sizeof *tried; i++)
+	for (size_t i = 0; i < ARRAY_COUNT(r->tried); i++)
 		if (slice_eq(tried[i], s->addresses))
 			return true;
 	return slice_eq(s->name, r->search.shard->name);
@@ -143,9 +143,9 @@ ask(Round *r, const ShardInfo *s)
 
 	if (r->search.found || was_asked(r, s))
 		return ST_OK;
-	KV_TRY(buf_append(&r->tried, &s->addresses, sizeof s->addresses));
-	KV_TRY(buf_reserve(&r->answers, sizeof a));
-	KV_TRY(buf_reserve(&r->replies, sizeof(Reply *)));
+	KV_TRY(buf_append(&r->tried.buf, &s->addresses, sizeof s->addresses));
+	KV_TRY(buf_reserve(&r->answers.buf, sizeof a));
+	KV_TRY(buf_reserve(&r->replies.buf, sizeof(Reply *)));
 	reply = calloc(1, sizeof *reply);
 	if (reply == NULL)
 		return status_fail(ST_OUT_OF_MEMORY, "no memory for the answers of the other shards");
@@ -156,9 +156,9 @@ ask(Round *r, const ShardInfo *s)
 	self = shard_map_shard(&a.map.map, r->id);
 	if (self != NULL && !r->is_serving) /* the original may have got other addresses after the backup */
 		original_search(&r->search, self->addresses);
-	KV_TRY(buf_append(&r->replies, (const void *) &reply, sizeof(Reply *)));
-	KV_TRY(buf_append(&r->answers, &a, sizeof a));
-	return readdress_map(&answers_of(r, &(size_t){ 0 })[r->answers.len / sizeof a - 1].map);
+	KV_TRY(buf_append(&r->replies.buf, (const void *) &reply, sizeof(Reply *)));
+	KV_TRY(buf_append(&r->answers.buf, &a, sizeof a));
+	return readdress_map(&answers_of(r, &(size_t){ 0 })[r->answers.buf.len / sizeof a - 1].map);
 }
 
 static Status
@@ -181,7 +181,7 @@ ask_all(Round *r)
 	KV_TRY(ask_each(r, s, n));
 	KV_TRY(readdress_list(&r->named, &r->named_count));
 	KV_TRY(ask_each(r, r->named, r->named_count));
-	for (size_t i = 0; i < r->answers.len / sizeof(RejoinAnswer); i++) {
+	for (size_t i = 0; i < ARRAY_COUNT(r->answers); i++) {
 		const Home *theirs = &answers_of(r, &answers)[i].map;
 
 		s = shard_map_shards(&theirs->map, &n);
@@ -263,7 +263,7 @@ highest_version(const Round *r)
 {
 	uint64_t highest = 0;
 
-	for (size_t i = 0; i < r->replies.len / sizeof(Reply *); i++)
+	for (size_t i = 0; i < ARRAY_COUNT(r->replies); i++)
 		highest = max_u64(highest, reply_of(r, i)->table.version);
 	return highest;
 }

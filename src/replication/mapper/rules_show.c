@@ -86,9 +86,9 @@ put_seen(const Advice *a, bool imported, Buf *text)
 static Status
 put_advice(const Survey *s, Buf *text)
 {
-	bool imported = joins_have_import(&s->joins, clock_wall_ms());
+	bool imported = joins_have_import(&s->joins.buf, clock_wall_ms());
 	size_t n;
-	const Advice *a = advice_of(&s->advice, &n);
+	const Advice *a = advice_of(&s->advice.buf, &n);
 
 	KV_TRY(buf_printf(text, "prefix\tdatabase\tbytes\tkeys\tseen\tadvice\trule\n"));
 	for (size_t i = 0; i < n; i++) {
@@ -260,11 +260,11 @@ put_rest(const Home *h, Survey *s, Cutter *c, Buf *text)
 	const ShardInfo *shard = shard_map_shards(&h->map, &n);
 	Pieces all;
 
-	KV_TRY(survey_quotas(&h->map, &s->quotas));
-	KV_TRY(cutter_make(c, &s->rules, &s->quotas));
+	KV_TRY(survey_quotas(&h->map, &s->quotas.buf));
+	KV_TRY(cutter_make(c, &s->rules, &s->quotas.buf));
 	KV_TRY(cut_map(&h->map, c, &s->placed));
 	all = (Pieces){ (PlacedPiece *) (void *) s->placed.data, s->placed.len / sizeof(PlacedPiece) };
-	pieces_classify(all, &s->rules, &s->quotas, &s->joins);
+	pieces_classify(all, &s->rules, &s->quotas.buf, &s->joins.buf);
 	for (size_t i = 0; i < n; i++)
 		if (pieces_main_shard(pieces_under(all, &first_database), PIECE_REST, &(PlanShard){ shard[i].id, 1 },
 							  1) != 0)
@@ -280,7 +280,7 @@ show_rest(const Home *h, Buf *text)
 	Cutter c = { 0 };
 	Status st = buf_printf(text, "shard\n");
 
-	if (st == ST_OK && home_id(&h->map) != 0 && !shard_is_hashed() && h->moves.len == 0 &&
+	if (st == ST_OK && home_id(&h->map) != 0 && !shard_is_hashed() && h->moves.buf.len == 0 &&
 		kvstore_level_allows(LEVEL_CHUNKS))
 		st = put_rest(h, &s, &c, text);
 	cutter_free(&c);

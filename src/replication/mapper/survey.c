@@ -63,8 +63,8 @@ survey_begin(const Home *h, Survey *s)
 {
 	memset(s, 0, sizeof *s);
 	s->rules = s->stored = *spread_rules();
-	KV_TRY(joins_collect(h, &s->joins));
-	return home_id(&h->map) != 0 ? survey_quotas(&h->map, &s->quotas) : ST_OK;
+	KV_TRY(joins_collect(h, &s->joins.buf));
+	return home_id(&h->map) != 0 ? survey_quotas(&h->map, &s->quotas.buf) : ST_OK;
 }
 
 Status
@@ -80,9 +80,9 @@ survey_store_rules(Survey *s)
 void
 survey_free(Survey *s)
 {
-	buf_free(&s->joins);
-	buf_free(&s->quotas);
-	buf_free(&s->advice);
+	buf_free(&s->joins.buf);
+	buf_free(&s->quotas.buf);
+	buf_free(&s->advice.buf);
 	buf_free(&s->placed);
 	buf_free(&s->shards);
 }
@@ -95,7 +95,7 @@ sample_all(const Home *h, Survey *s, uint8_t database, Buf *bytes, Buf *sample)
 	size_t n;
 	const ShardInfo *shard = shard_map_shards(&h->map, &n);
 	Cut all = cut_in(database, slice_of(NULL, 0));
-	bool imported = joins_have_import(&s->joins, clock_wall_ms());
+	bool imported = joins_have_import(&s->joins.buf, clock_wall_ms());
 	uint16_t only = 0;
 
 	if (n > 0 && prefix_is_in_one_shard(&h->map, &all))
@@ -134,7 +134,7 @@ survey_advice(const Home *h, Survey *s, int database)
 		if (database < 0 || i == database)
 			st = sample_all(h, s, (uint8_t) i, &bytes, &sample);
 		if (st == ST_OK)
-			st = advice_make(&sample, &s->rules, &s->joins, &s->advice);
+			st = advice_make(&sample, &s->rules, &s->joins.buf, &s->advice.buf);
 		buf_free(&bytes);
 		buf_free(&sample);
 	}
@@ -181,10 +181,10 @@ static Status
 ask_older(const ShardInfo *shard, const Survey *s, Buf *answer)
 {
 	Buf joins = { 0 }, request = { 0 };
-	Status st = buf_set(&joins, slice_buf(&s->joins));
+	Status st = buf_set(&joins, slice_buf(&s->joins.buf));
 
 	if (st == ST_OK)
-		st = buf_append_slice(&joins, slice_buf(&s->quotas));
+		st = buf_append_slice(&joins, slice_buf(&s->quotas.buf));
 	joins_make_old(&joins);
 	if (st == ST_OK)
 		st = joins_encode(&joins, &request);
@@ -215,7 +215,7 @@ static Status
 make_request(const Survey *s, bool obeys_pins, Buf *request)
 {
 	size_t n;
-	const Join *j = joins_of(&s->joins, &n);
+	const Join *j = joins_of(&s->joins.buf, &n);
 
 	KV_TRY(buf_append(request, &(uint32_t){ 0 }, sizeof(uint32_t)));
 	KV_TRY(rules_encode(&s->rules, request));
@@ -224,8 +224,9 @@ make_request(const Survey *s, bool obeys_pins, Buf *request)
 		return ST_OK;
 	for (size_t i = 0; i < n; i++)
 		if (j[i].kind == JOIN_PINNED)
-			KV_TRY(joins_encode(&(Buf){ .data = s->joins.data + i * sizeof *j, .len = sizeof *j }, request));
-	return joins_encode(&s->quotas, request);
+			KV_TRY(
+				joins_encode(&(Buf){ .data = s->joins.buf.data + i * sizeof *j, .len = sizeof *j }, request));
+	return joins_encode(&s->quotas.buf, request);
 }
 
 static int
@@ -260,7 +261,7 @@ survey_pieces(const Home *h, Survey *s, bool obeys_pins)
 	qsort(s->placed.data, s->plan.all.n, sizeof(PlacedPiece), by_start);
 	if (h->map.placement == PLACEMENT_ORDERED) {
 		s->plan.rules = &s->rules;
-		pieces_classify(s->plan.all, &s->rules, &s->quotas, &s->joins);
+		pieces_classify(s->plan.all, &s->rules, &s->quotas.buf, &s->joins.buf);
 	}
 	return ST_OK;
 }

@@ -27,10 +27,10 @@
 typedef struct Survey {
 	SpreadRules stored;
 	SpreadRules rules; /* a copy to change */
-	Buf joins;         /* Join[] */
-	Buf quotas;        /* Join[]: the prefixes of the quotas that are whole */
-	Buf advice;        /* Advice[] */
-	bool has_older;    /* a shard of an earlier release has given no sample */
+	ARRAY_OF(Join) joins;
+	ARRAY_OF(Join) quotas; /* the prefixes of the quotas that are whole */
+	ARRAY_OF(Advice) advice;
+	bool has_older; /* a shard of an earlier release has given no sample */
 	Buf placed, shards;
 	Together plan; /* points into these two */
 } Survey;

@@ -110,7 +110,7 @@ warnings_request(const Home *h, const MapRequest *q, Buf *text)
 		return slice_eq(q->name, slice_str("add")) ? warn_of_first_shard(text) : ST_OK;
 	if (slice_eq(q->name, slice_str("move")))
 		return warn_of_move(h, q, text);
-	if (!slice_eq(q->name, slice_str("rebalance")) || h->moves.len > 0 ||
+	if (!slice_eq(q->name, slice_str("rebalance")) || h->moves.buf.len > 0 ||
 		h->map.placement == PLACEMENT_HASHED)
 		return ST_OK;
 	return warn_of_limits(h, text);

@@ -45,11 +45,12 @@ typedef struct Writer {
 Status
 chain_plan_add(ChainPlan *plan, size_t bytes, size_t touched)
 {
-	ChainCut *last = plan->cuts.len > 0 ? (ChainCut *) (void *) (plan->cuts.data + plan->cuts.len) - 1 : NULL;
+	ChainCut *last =
+		plan->cuts.buf.len > 0 ? (ChainCut *) (void *) (plan->cuts.buf.data + plan->cuts.buf.len) - 1 : NULL;
 	ChainCut next = { (last != NULL ? last->end : 0) + bytes, 1, bytes + touched };
 
 	if (last == NULL || last->ops >= RECORD_OPS || last->weight + next.weight > RECORD_WEIGHT)
-		return buf_append(&plan->cuts, &next, sizeof next);
+		return buf_append(&plan->cuts.buf, &next, sizeof next);
 	*last = (ChainCut){ next.end, last->ops + 1, last->weight + next.weight };
 	return ST_OK;
 }
@@ -356,9 +357,8 @@ insert_all(Writer *w)
 Status
 chain_submit(const Submission *s, RecordId *out)
 {
-	size_t cuts = s->chain->cuts.len / sizeof(ChainCut);
-	Writer w = { s, (const ChainCut *) (const void *) s->chain->cuts.data,
-				 .records = cuts + (s->note.len > 0) };
+	size_t cuts = ARRAY_COUNT(s->chain->cuts);
+	Writer w = { s, s->chain->cuts.items, .records = cuts + (s->note.len > 0) };
 	char why[STATUS_DETAIL_MAX];
 	uint64_t term = wal_term();
 	Status st;

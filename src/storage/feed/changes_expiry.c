@@ -67,8 +67,8 @@ expiry_set_done(Expiry *x, uint64_t time)
 static Deadline **
 heap_of(const Expiry *x, size_t *n)
 {
-	*n = x->heap.len / sizeof(Deadline *);
-	return (Deadline **) (void *) x->heap.data;
+	*n = ARRAY_COUNT(x->heap);
+	return x->heap.items;
 }
 
 /* NULL: the heap is empty. */
@@ -91,7 +91,7 @@ keep_first(Expiry *x, size_t keep)
 		x->bytes -= DEADLINE_OVERHEAD + heap[i]->len;
 		free(heap[i]);
 	}
-	x->heap.len = keep * sizeof(Deadline *);
+	x->heap.buf.len = keep * sizeof(Deadline *);
 }
 
 static void
@@ -142,7 +142,7 @@ expiry_add(Expiry *x, Slice key, uint64_t deadline)
 	if (order_to_mark(deadline, key, &x->done) <= 0 ||
 		(x->horizon.deadline != 0 && order_to_mark(deadline, key, &x->horizon) >= 0))
 		return ST_OK;
-	KV_TRY(buf_reserve(&x->heap, sizeof(Deadline *)));
+	KV_TRY(buf_reserve(&x->heap.buf, sizeof(Deadline *)));
 	d = malloc(sizeof *d + key.len);
 	if (d == NULL)
 		return status_fail(ST_OUT_OF_MEMORY, "out of memory for the deadlines of a watch");
@@ -153,7 +153,7 @@ expiry_add(Expiry *x, Slice key, uint64_t deadline)
 	for (; i > 0 && order_of(d, heap[(i - 1) / 2]) < 0; i = (i - 1) / 2)
 		heap[i] = heap[(i - 1) / 2];
 	heap[i] = d;
-	x->heap.len += sizeof(Deadline *);
+	x->heap.buf.len += sizeof(Deadline *);
 	x->bytes += DEADLINE_OVERHEAD + key.len;
 	return x->bytes > x->bytes_max ? drop_later_half(x) : ST_OK;
 }
@@ -190,7 +190,7 @@ void
 expiry_free(Expiry *x)
 {
 	keep_first(x, 0);
-	buf_free(&x->heap);
+	buf_free(&x->heap.buf);
 	buf_free(&x->done.key);
 	buf_free(&x->horizon.key);
 	buf_free(&x->walk_next);

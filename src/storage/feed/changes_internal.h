@@ -77,13 +77,13 @@ typedef struct Piece {
 } Piece;
 
 typedef struct Pieces {
-	Buf list;               /* Piece[], at least one */
+	ARRAY_OF(Piece) list;   /* at least one */
 	Buf handovers;          /* the OWN and GONE records below `known`, as far back as they matter */
 	Lsn known;              /* the states are as of this snapshot; 0: there are none yet */
 	uint64_t ranges_serial; /* WatchedSet.serial of then */
 	bool sharded;
-	Lsn stop;     /* the pass does not read a record from here on: a piece has not arrived yet */
-	Buf reported; /* FeedPiece[] */
+	Lsn stop; /* the pass does not read a record from here on: a piece has not arrived yet */
+	ARRAY_OF(FeedPiece) reported;
 	bool (*disguise)(Cut *start, Cut *end); /* of FeedOptions */
 	bool all_databases;                     /* else the pieces are of database 0, as those of a cursor are */
 } Pieces;
@@ -93,8 +93,8 @@ void pieces_free(Pieces *p);
 static inline Piece *
 pieces_list(const Pieces *p, size_t *n)
 {
-	*n = p->list.len / sizeof(Piece);
-	return (Piece *) (void *) p->list.data;
+	*n = ARRAY_COUNT(p->list);
+	return p->list.items;
 }
 /* The piece with this internal key, which is of KEYSPACE_USER. */
 /* NULL: the key is outside of database 0, and no piece begins there. */
@@ -149,7 +149,8 @@ typedef struct ExpiryMark {
 } ExpiryMark;
 
 typedef struct Expiry {
-	Buf heap; /* Deadline *[]: all that lie after `done` and before `horizon`, and some that are out of date */
+	ARRAY_OF(Deadline *)
+	heap; /* all that lie after `done` and before `horizon`, and some that are out of date */
 	size_t bytes, bytes_max;
 	ExpiryMark done, horizon; /* horizon.deadline 0: there is none */
 	bool walk_all;            /* the heap is to be filled anew */

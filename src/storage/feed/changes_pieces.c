@@ -47,7 +47,7 @@ pieces_open(Pieces *p, const FeedOptions *o)
 		if (i == 0 ? piece.start.len != 0
 				   : slice_cmp(cut_slice(&given[i - 1].start), cut_slice(&piece.start)) >= 0)
 			return status_fail(ST_BAD_REQUEST, "the pieces of a cursor must ascend, from an empty start on");
-		KV_TRY(buf_append(&p->list, &piece, sizeof piece));
+		KV_TRY(buf_append(&p->list.buf, &piece, sizeof piece));
 	}
 	return ST_OK;
 }
@@ -55,9 +55,9 @@ pieces_open(Pieces *p, const FeedOptions *o)
 void
 pieces_free(Pieces *p)
 {
-	buf_free(&p->list);
+	buf_free(&p->list.buf);
 	buf_free(&p->handovers);
-	buf_free(&p->reported);
+	buf_free(&p->reported.buf);
 }
 
 static size_t
@@ -119,11 +119,11 @@ split(Pieces *p, const Cut *c)
 
 	if (slice_eq(cut_slice(&list[i].start), cut_slice(c)) || (cut_database(c) != 0 && !p->all_databases))
 		return ST_OK;
-	KV_TRY(buf_reserve(&p->list, sizeof *list));
+	KV_TRY(buf_reserve(&p->list.buf, sizeof *list));
 	list = pieces_list(p, &n);
 	memmove(&list[i + 1], &list[i], (n - i) * sizeof *list);
 	list[i + 1].start = *c;
-	p->list.len += sizeof *list;
+	p->list.buf.len += sizeof *list;
 	return ST_OK;
 }
 
@@ -459,15 +459,16 @@ report(Pieces *p, const Piece *piece, bool disguised)
 					  .move = piece->move,
 					  .shard = piece->shard,
 					  .state = piece->state };
-	FeedPiece *last =
-		p->reported.len > 0 ? (FeedPiece *) (void *) (p->reported.data + p->reported.len) - 1 : NULL;
+	FeedPiece *last = p->reported.buf.len > 0
+						  ? (FeedPiece *) (void *) (p->reported.buf.data + p->reported.buf.len) - 1
+						  : NULL;
 
 	if (disguised && !p->disguise(&now.start, &now.end))
 		return ST_OK;
 	if (last == NULL || !slice_eq(cut_slice(&last->end), cut_slice(&now.start)) ||
 		last->version != now.version || last->state != now.state || last->shard != now.shard ||
 		last->move != now.move)
-		return buf_append(&p->reported, &now, sizeof now);
+		return buf_append(&p->reported.buf, &now, sizeof now);
 	last->end = now.end;
 	return ST_OK;
 }
@@ -476,8 +477,8 @@ static void
 put_reported(Feed *f)
 {
 	f->page->sharded = f->pieces.sharded;
-	f->page->pieces = (const FeedPiece *) (const void *) f->pieces.reported.data;
-	f->page->npieces = (uint32_t) (f->pieces.reported.len / sizeof(FeedPiece));
+	f->page->pieces = f->pieces.reported.items;
+	f->page->npieces = (uint32_t) (ARRAY_COUNT(f->pieces.reported));
 }
 
 /*
@@ -492,7 +493,7 @@ pieces_report(Feed *f, Lsn delivered, Lsn applied)
 	size_t n;
 	Piece *list = pieces_list(&f->pieces, &n);
 
-	buf_clear(&f->pieces.reported);
+	buf_clear(&f->pieces.reported.buf);
 	for (Piece *piece = list; piece < list + n; piece++) {
 		bool here = piece->state == PIECE_HERE;
 
@@ -527,7 +528,7 @@ pieces_check_whole(Feed *f)
 		return ST_OK;
 	for (const Piece *piece = list; piece < list + n; piece++)
 		apart |= piece->watched && (piece->state == PIECE_HERE || piece->shard != away->shard);
-	buf_clear(&f->pieces.reported);
+	buf_clear(&f->pieces.reported.buf);
 	KV_TRY(report(&f->pieces, away, false));
 	put_reported(f);
 	if (apart)

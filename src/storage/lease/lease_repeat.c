@@ -32,10 +32,10 @@ typedef struct Waiting {
 typedef struct Repeater {
 	uint64_t term;
 	uint32_t generation;
-	Lsn inserted; /* at the last call: what is below and not applied has waited since then */
-	Lsn read;     /* the ring has been read up to here */
-	Lsn own;      /* the start of the last record of repeats */
-	Buf waiting;  /* Waiting[], in the order of the log */
+	Lsn inserted;              /* at the last call: what is below and not applied has waited since then */
+	Lsn read;                  /* the ring has been read up to here */
+	Lsn own;                   /* the start of the last record of repeats */
+	ARRAY_OF(Waiting) waiting; /* in the order of the log */
 } Repeater;
 
 static PROCESS_LOCAL Repeater repeater;
@@ -43,13 +43,13 @@ static PROCESS_LOCAL Repeater repeater;
 static size_t
 count_waiting(const Repeater *r)
 {
-	return r->waiting.len / sizeof(Waiting);
+	return ARRAY_COUNT(r->waiting);
 }
 
 static Waiting *
 waiting_at(const Repeater *r, size_t i)
 {
-	return (Waiting *) (void *) r->waiting.data + i;
+	return r->waiting.items + i;
 }
 
 /* A grant is repeated as a renewal, which cannot bring back a lease that has ended. */
@@ -67,7 +67,7 @@ note_change(Repeater *r, Slice bytes, Lsn end)
 		return ST_OK;
 	w = (Waiting){ .end = end, .id = change.id, .any_user = change.any_user };
 	memcpy(w.user, change.user.data, change.user.len);
-	return buf_append(&r->waiting, &w, sizeof w);
+	return buf_append(&r->waiting.buf, &w, sizeof w);
 }
 
 /* NOT_FOUND: the ring has been reused, so the record is applied. */
@@ -107,8 +107,8 @@ forget_applied(Repeater *r, Lsn applied)
 		done++;
 	if (done == 0)
 		return;
-	r->waiting.len = (n - done) * sizeof(Waiting);
-	memmove(r->waiting.data, waiting_at(r, done), r->waiting.len);
+	r->waiting.buf.len = (n - done) * sizeof(Waiting);
+	memmove(r->waiting.buf.data, waiting_at(r, done), r->waiting.buf.len);
 }
 
 static Status
@@ -157,7 +157,7 @@ lease_repeat_waiting(uint32_t generation)
 
 	/* A handover that fails begins a new generation, but cuts nothing off. So the same renewals still wait. */
 	if (wal_term() != r->term) {
-		buf_free(&r->waiting);
+		buf_free(&r->waiting.buf);
 		*r = (Repeater){ .term = wal_term(), .read = wal_gate_from() };
 	}
 	r->generation = generation;

@@ -51,7 +51,7 @@ typedef struct Reaper {
 	uint64_t walk_ms;    /* no walk before */
 	uint64_t horizon;    /* the last walk has listed the leases up to this deadline */
 	uint64_t earliest;   /* of all deadlines that it saw; UINT64_MAX: there are no leases */
-	Buf due;             /* Due[], ascending */
+	ARRAY_OF(Due) due;   /* ascending */
 	size_t next;         /* the first of them that is not done */
 	uint64_t sweep_ms;   /* when the next sweep begins */
 	LeaseWalk sweep;
@@ -116,7 +116,7 @@ note_lease(void *arg, const Entry *e, bool *stop)
 	due = (Due){ lease.move != 0 ? 0 : lease.deadline, lease.id };
 	if (lease.deadline < r->earliest)
 		r->earliest = lease.deadline;
-	return due.deadline <= r->horizon ? buf_append(&r->due, &due, sizeof due) : ST_OK;
+	return due.deadline <= r->horizon ? buf_append(&r->due.buf, &due, sizeof due) : ST_OK;
 }
 
 static int
@@ -138,7 +138,7 @@ walk(Reaper *r)
 	r->horizon = steady_now() + LEASE_TTL_MIN_MS;
 	r->earliest = UINT64_MAX;
 	r->next = 0;
-	buf_clear(&r->due);
+	buf_clear(&r->due.buf);
 	for (size_t i = 0; i < ACCOUNTS; i++)
 		r->surplus[i] = atomic_load(&kvs->leases_of[i]);
 	/* The number rises before `applied` passes the change: look once more if one is under way. */
@@ -155,8 +155,8 @@ walk(Reaper *r)
 	for (size_t i = 0; st == ST_OK && i < ACCOUNTS; i++)
 		if (r->surplus[i] != 0)
 			atomic_fetch_sub(&kvs->leases_of[i], r->surplus[i]);
-	if (r->due.len > 0)
-		qsort(r->due.data, r->due.len / sizeof(Due), sizeof(Due), by_deadline);
+	if (r->due.buf.len > 0)
+		qsort(r->due.buf.data, ARRAY_COUNT(r->due), sizeof(Due), by_deadline);
 	rest_ms = (clock_mono_ms() - began_ms) * WALK_SHARE;
 	r->walk_ms = began_ms + (rest_ms > WALK_MS ? rest_ms : WALK_MS);
 	return st;
@@ -166,7 +166,7 @@ static bool
 needs_walk(const Reaper *r)
 {
 	return clock_mono_ms() >= r->walk_ms &&
-		   (r->due.len > 0 || r->changes != atomic_load(&kvs->lease_changes) ||
+		   (r->due.buf.len > 0 || r->changes != atomic_load(&kvs->lease_changes) ||
 			r->earliest <= steady_now() + LEASE_TTL_MIN_MS);
 }
 
@@ -176,7 +176,7 @@ needs_walk(const Reaper *r)
 static const Due *
 next_due(const Reaper *r)
 {
-	return r->next < r->due.len / sizeof(Due) ? (const Due *) (const void *) r->due.data + r->next : NULL;
+	return r->next < ARRAY_COUNT(r->due) ? r->due.items + r->next : NULL;
 }
 
 /* CORRUPT: some cannot be read, and all others are done. Halving finds them, and keeps the records few. */

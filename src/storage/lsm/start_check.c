@@ -26,7 +26,7 @@
 
 typedef struct Listing {
 	const char *ending;
-	Buf numbers; /* uint64_t[] */
+	ARRAY_OF(uint64_t) numbers;
 } Listing;
 
 static Status
@@ -38,7 +38,7 @@ note_name(void *arg, const char *name)
 	if (strspn(name, "0123456789abcdef") != NAME_DIGITS || strcmp(name + NAME_DIGITS, l->ending) != 0)
 		return ST_OK;
 	number = strtoull(name, NULL, 16);
-	return buf_append(&l->numbers, &number, sizeof number);
+	return buf_append(&l->numbers.buf, &number, sizeof number);
 }
 
 /* A missing folder counts as empty: a copy through an object store has no empty folders. */
@@ -47,16 +47,17 @@ list_folder(const char *folder, Listing *l)
 {
 	Status st = fs_list(folder, note_name, l);
 
-	if (l->numbers.len > 0)
-		qsort(l->numbers.data, l->numbers.len / sizeof(uint64_t), sizeof(uint64_t), u64_order);
+	if (l->numbers.buf.len > 0)
+		qsort(l->numbers.buf.data, ARRAY_COUNT(l->numbers), sizeof(uint64_t), u64_order);
 	return st == ST_NOT_FOUND ? ST_OK : st;
 }
 
 static bool
 lacks(const Listing *l, uint64_t number)
 {
-	return l->numbers.len == 0 || bsearch(&number, l->numbers.data, l->numbers.len / sizeof number,
-										  sizeof number, u64_order) == NULL;
+	return l->numbers.buf.len == 0 ||
+		   bsearch(&number, l->numbers.buf.data, l->numbers.buf.len / sizeof number, sizeof number,
+				   u64_order) == NULL;
 }
 
 /* A file that the listing lacks is opened, too. That fails with the message which names it. */
@@ -91,8 +92,8 @@ start_check_files(const Version *v)
 		st = list_folder(VALUE_DIR, &values);
 	if (st == ST_OK)
 		st = check_listed(v, &tables, &values);
-	buf_free(&tables.numbers);
-	buf_free(&values.numbers);
+	buf_free(&tables.numbers.buf);
+	buf_free(&values.numbers.buf);
 	return st;
 }
 
@@ -100,16 +101,16 @@ start_check_files(const Version *v)
 
 /* These are copies, because compactions free the entries of the list meanwhile. */
 static struct {
-	Buf tables; /* TableInfo[] */
-	Buf values; /* ValueFileInfo[] */
+	ARRAY_OF(TableInfo) tables;
+	ARRAY_OF(ValueFileInfo) values;
 	uint64_t checked, failed;
 } unchecked;
 
 static void
 forget_unchecked(void)
 {
-	buf_free(&unchecked.tables);
-	buf_free(&unchecked.values);
+	buf_free(&unchecked.tables.buf);
+	buf_free(&unchecked.values.buf);
 	unchecked.checked = unchecked.failed = 0;
 }
 
@@ -118,13 +119,13 @@ start_check_plan_rest(const Version *v)
 {
 	forget_unchecked();
 	for (uint32_t i = CHECKED_AT_START; i < v->nvalues; i++)
-		KV_TRY(buf_append(&unchecked.values, &v->values[i].file->info, sizeof(ValueFileInfo)));
+		KV_TRY(buf_append(&unchecked.values.buf, &v->values[i].file->info, sizeof(ValueFileInfo)));
 	for (uint32_t level = 0; level < LSM_LEVELS && v->nnumbers > CHECKED_AT_START; level++)
 		for (uint32_t i = 0; i < v->ntables[level]; i++) {
 			const TableInfo *t = &v->tables[level][i]->info;
 
 			if (t->number < v->numbers[v->nnumbers - CHECKED_AT_START])
-				KV_TRY(buf_append(&unchecked.tables, t, sizeof *t));
+				KV_TRY(buf_append(&unchecked.tables.buf, t, sizeof *t));
 		}
 	return ST_OK;
 }
@@ -143,18 +144,18 @@ check_next(void)
 	ValueFileInfo f;
 	TableInfo t;
 
-	if (unchecked.tables.len > 0) {
-		take_last(&unchecked.tables, &t, sizeof t);
+	if (unchecked.tables.buf.len > 0) {
+		take_last(&unchecked.tables.buf, &t, sizeof t);
 		return lsm_version_has(lsm_writer.current, t.number) ? table_file_check(&t) : ST_OK;
 	}
-	take_last(&unchecked.values, &f, sizeof f);
+	take_last(&unchecked.values.buf, &f, sizeof f);
 	return lsm_version_has(lsm_writer.current, f.file_id) ? value_file_check(&f) : ST_OK;
 }
 
 static bool
 has_unchecked(void)
 {
-	return unchecked.tables.len > 0 || unchecked.values.len > 0;
+	return unchecked.tables.buf.len > 0 || unchecked.values.buf.len > 0;
 }
 
 bool

@@ -10,8 +10,8 @@
 #include "kvstore_internal.h"
 
 typedef struct GenerationTrash {
-	Slice prefix; /* comes first: common/key_table.h */
-	Buf runs;     /* TrashRun[], ascending. They never overlap */
+	Slice prefix;            /* comes first: common/key_table.h */
+	ARRAY_OF(TrashRun) runs; /* ascending. They never overlap */
 } GenerationTrash;
 
 bool
@@ -45,14 +45,14 @@ trash_bounds(Slice prefix, TrashRun run, Buf *start, Buf *end)
 static TrashRun *
 runs_of(const GenerationTrash *g)
 {
-	return (TrashRun *) (void *) g->runs.data;
+	return g->runs.items;
 }
 
 /* How many runs begin at or below this number. */
 static size_t
 runs_up_to(const GenerationTrash *g, uint64_t number)
 {
-	size_t low = 0, high = g->runs.len / sizeof(TrashRun);
+	size_t low = 0, high = ARRAY_COUNT(g->runs);
 
 	while (low < high) {
 		size_t middle = low + (high - low) / 2;
@@ -68,9 +68,9 @@ runs_up_to(const GenerationTrash *g, uint64_t number)
 static Status
 add_run(GenerationTrash *g, TrashRun run)
 {
-	size_t at = runs_up_to(g, run.first), after = g->runs.len - at * sizeof run;
+	size_t at = runs_up_to(g, run.first), after = g->runs.buf.len - at * sizeof run;
 
-	KV_TRY(buf_append(&g->runs, &run, sizeof run));
+	KV_TRY(buf_append(&g->runs.buf, &run, sizeof run));
 	memmove(runs_of(g) + at + 1, runs_of(g) + at, after);
 	runs_of(g)[at] = run;
 	return ST_OK;
@@ -160,6 +160,6 @@ void
 trash_free(Trash *t)
 {
 	for (size_t i = 0; i < t->generations.n; i++)
-		buf_free(&((GenerationTrash *) key_table_at(&t->generations, i))->runs);
+		buf_free(&((GenerationTrash *) key_table_at(&t->generations, i))->runs.buf);
 	key_table_free(&t->generations);
 }

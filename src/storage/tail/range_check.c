@@ -44,7 +44,7 @@ range_check_add(RangeCheck *c, Slice first, Slice last, bool with_last)
 		copy[size - 1] = 0; /* the next possible key */
 	range = (CheckedRange){ slice_of(copy, first.len), slice_of(copy + first.len, size - first.len) };
 	c->sorted = false;
-	return buf_append(&c->ranges, &range, sizeof range);
+	return buf_append(&c->ranges.buf, &range, sizeof range);
 }
 
 static int
@@ -56,10 +56,10 @@ range_order(const void *a, const void *b)
 const CheckedRange *
 range_check_ranges(RangeCheck *c, size_t *n)
 {
-	CheckedRange *r = (CheckedRange *) (void *) c->ranges.data;
+	CheckedRange *r = c->ranges.items;
 	size_t kept = 0;
 
-	*n = c->ranges.len / sizeof *r;
+	*n = ARRAY_COUNT(c->ranges);
 	if (c->sorted || *n == 0)
 		return r;
 	qsort(r, *n, sizeof *r, range_order);
@@ -70,7 +70,7 @@ range_check_ranges(RangeCheck *c, size_t *n)
 			r[kept].last = r[i].last;
 	}
 	*n = kept + 1;
-	c->ranges.len = *n * sizeof *r;
+	c->ranges.buf.len = *n * sizeof *r;
 	c->sorted = true;
 	return r;
 }
@@ -78,7 +78,7 @@ range_check_ranges(RangeCheck *c, size_t *n)
 void
 range_check_free(RangeCheck *c)
 {
-	buf_free(&c->ranges);
+	buf_free(&c->ranges.buf);
 	arena_free(&c->memory);
 }
 

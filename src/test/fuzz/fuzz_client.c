@@ -37,7 +37,7 @@ talk(const uint8_t *data, size_t size, bool greeted)
 	buf_free(&c->out);
 	buf_free(&c->key);
 	buf_free(&c->run.body);
-	buf_free(&c->run.requests);
+	buf_free(&c->run.requests.buf);
 	route_end(&k.router);
 }
 

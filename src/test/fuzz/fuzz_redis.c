@@ -62,7 +62,7 @@ requests(const uint8_t *data, size_t size)
 		at += used;
 		n += found == RESP_REQUEST ? answers_at_most(&p) : found != RESP_NOTHING;
 	}
-	buf_free(&p.args);
+	buf_free(&p.args.buf);
 	buf_free(&p.copies);
 	free(copy);
 	return n;
@@ -96,7 +96,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	buf_free(&c->out);
 	buf_free(&c->key);
 	buf_free(&c->run.body);
-	buf_free(&c->run.requests);
+	buf_free(&c->run.requests.buf);
 	here_idle();
 	return 0;
 }

@@ -45,7 +45,7 @@ requests_in(const uint8_t *data, size_t size, size_t step)
 	FUZZ_CHECK(in != NULL);
 	do {
 		found = resp_parse(&p, slice_of(in, have), &used);
-		FUZZ_CHECK(used <= have && p.args.cap <= 64 + 32 * size);
+		FUZZ_CHECK(used <= have && p.args.buf.cap <= 64 + 32 * size);
 		if (found == RESP_REQUEST)
 			take(&p, slice_of(in, have), used, &sum);
 		if (found != RESP_MORE)
@@ -69,7 +69,7 @@ requests_in(const uint8_t *data, size_t size, size_t step)
 		}
 	} while (found != RESP_BROKEN);
 	free(in);
-	buf_free(&p.args);
+	buf_free(&p.args.buf);
 	buf_free(&p.copies);
 	return sum;
 }

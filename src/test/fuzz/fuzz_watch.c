@@ -18,7 +18,7 @@ touch_range(void *arg, const FeedRange *r, Slice first, Slice last)
 static void
 add_and_remove(const WatchRequest *q)
 {
-	const FeedRange *ranges = (const FeedRange *) (const void *) q->ranges.data;
+	const FeedRange *ranges = q->ranges.items;
 	FeedOptions o = { .flags = q->options.flags, .cursor = 1, .pieces = q->options.pieces };
 	size_t added = 0;
 	Feed *f;
@@ -27,8 +27,7 @@ add_and_remove(const WatchRequest *q)
 	/* A feed without pieces announces its position in the store's shared memory, and there is no store here. */
 	if (o.npieces == 0 || changes_open(&o, &f) != ST_OK)
 		return;
-	while (added < q->ranges.len / sizeof *ranges &&
-		   changes_add(f, &ranges[added], touch_range, NULL) == ST_OK)
+	while (added < ARRAY_COUNT(q->ranges) && changes_add(f, &ranges[added], touch_range, NULL) == ST_OK)
 		added++;
 	for (size_t i = 0; i < added; i++)
 		FUZZ_MUST(changes_remove(f, &ranges[i], touch_range, NULL));

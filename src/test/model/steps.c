@@ -282,7 +282,7 @@ encode_chain(ModelOp *op, int n, bool fills, Buf *body, ChainPlan *plan)
 		op[i].time = now > model.time ? now : model.time;
 		encode(body, &op[i]);
 		MUST(op_encode(body, &filler));
-		MUST(buf_append(&plan->cuts, &(ChainCut){ body->len, 2, 0 }, sizeof(ChainCut)));
+		MUST(buf_append(&plan->cuts.buf, &(ChainCut){ body->len, 2, 0 }, sizeof(ChainCut)));
 		at += wal_record_size(CHAIN_OP_SIZE + body->len - before);
 	}
 	for (int i = 0; i < n; i++)
@@ -315,7 +315,7 @@ step_chain(Prng *g)
 	s.body = slice_buf(&body);
 	st = kvstore_submit(&s, &record);
 	buf_free(&body);
-	buf_free(&plan.cuts);
+	buf_free(&plan.cuts.buf);
 	world->chains_cut += st != ST_OK;
 	if (st != ST_OK && !ordered(st) && (st != ST_WRONG_SHARD || fence.word == NULL))
 		failed("chain: %s (%s)", status_name(st), status_detail());

@@ -39,7 +39,7 @@
 static uint16_t *
 shards_of_keys(const RespBlock *b)
 {
-	return (uint16_t *) (void *) b->span.shards.data;
+	return b->span.shards.items;
 }
 
 /* Does the number of keys stand before them? */
@@ -70,9 +70,9 @@ block_begin_span(RespClient *k)
 		return resp_refuse(k, st);
 	block_remove_interests(k);
 	block_set_deadline(b, resp_timeout_of(&b->inner, &ms) ? ms : 1); /* a try reports a wrong one */
-	KV_TRY(buf_append(&b->span.words, b->inner.arg, (size_t) b->inner.n * sizeof(Slice)));
-	b->span.whole = (RespRequest){ b->inner.command, b->inner.n, (Slice *) (void *) b->span.words.data };
-	return buf_reserve(&b->span.shards, (size_t) b->inner.n * sizeof(uint16_t));
+	KV_TRY(buf_append(&b->span.words.buf, b->inner.arg, (size_t) b->inner.n * sizeof(Slice)));
+	b->span.whole = (RespRequest){ b->inner.command, b->inner.n, b->span.words.items };
+	return buf_reserve(&b->span.shards.buf, (size_t) b->inner.n * sizeof(uint16_t));
 }
 
 /* Only a client with an interest can be woken in a pool. No write has the empty key, so this one matches none. */
@@ -103,8 +103,8 @@ block_end_span(RespClient *k)
 
 	if (span->can_wake)
 		wait_remove(idle_interest());
-	buf_free(&span->words);
-	buf_free(&span->shards);
+	buf_free(&span->words.buf);
+	buf_free(&span->shards.buf);
 }
 
 /* Have RespBlock.inner be the command with only those keys that are in `shard`, or for 0 with the key at `index`. */

@@ -32,15 +32,15 @@ typedef enum BlockStep {
 typedef struct BlockSpan {
 	/* The client's command, while RespBlock.inner has only some keys; n 0: it does not span. */
 	RespRequest whole;
-	Buf words;       /* Slice[] of `whole` */
-	Buf shards;      /* uint16_t[]: which one was asked for each key */
-	char count[24];  /* of the keys of RespBlock.inner */
-	bool asks;       /* questions are open */
-	bool waits;      /* no key had an element, so the shards wait for one */
-	bool met_outage; /* the last round has not reached a shard */
-	int tries;       /* since then */
-	bool can_wake;   /* the client has the interest by which CLIENT UNBLOCK wakes it */
-	bool at_once;    /* it stands for LMPOP or ZMPOP, so it answers as soon as all keys are found empty */
+	ARRAY_OF(Slice) words;     /* of `whole` */
+	ARRAY_OF(uint16_t) shards; /* which one was asked for each key */
+	char count[24];            /* of the keys of RespBlock.inner */
+	bool asks;                 /* questions are open */
+	bool waits;                /* no key had an element, so the shards wait for one */
+	bool met_outage;           /* the last round has not reached a shard */
+	int tries;                 /* since then */
+	bool can_wake;             /* the client has the interest by which CLIENT UNBLOCK wakes it */
+	bool at_once; /* it stands for LMPOP or ZMPOP, so it answers as soon as all keys are found empty */
 } BlockSpan;
 
 typedef struct RespBlock {

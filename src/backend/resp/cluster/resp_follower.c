@@ -41,7 +41,7 @@ visits_leader(const Client *c)
 		found = later != NULL && (later->flags & (RESP_WRITE | RESP_ATOMIC | RESP_QUEUES | RESP_LEADER)) != 0;
 		rest = slice_after(rest, used);
 	}
-	buf_free(&p.args);
+	buf_free(&p.args.buf);
 	buf_free(&p.copies);
 	return found;
 }

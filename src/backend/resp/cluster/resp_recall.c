@@ -27,15 +27,15 @@ typedef struct Recalled {
 
 typedef struct Recall {
 	RespClient *k;
-	Buf requests; /* Recalled[] */
-	size_t done;  /* so many of them get an answer */
+	ARRAY_OF(Recalled) requests;
+	size_t done; /* so many of them get an answer */
 } Recall;
 
 static Recalled *
 requests_of(const Recall *r, size_t *n)
 {
-	*n = r->requests.len / sizeof(Recalled);
-	return (Recalled *) (void *) r->requests.data;
+	*n = ARRAY_COUNT(r->requests);
+	return r->requests.items;
 }
 
 static Status
@@ -51,7 +51,7 @@ list_requests(Recall *r, RespParser *parser)
 
 		if (at == from)
 			return status_fail(ST_BAD_REQUEST, "a request of a recall is malformed");
-		KV_TRY(buf_append(&r->requests, &one, sizeof one));
+		KV_TRY(buf_append(&r->requests.buf, &one, sizeof one));
 	}
 	return ST_OK;
 }
@@ -224,8 +224,8 @@ resp_recall(Client *c)
 	st = list_requests(&r, &parser);
 	if (st == ST_OK)
 		st = recall(&r);
-	buf_free(&parser.args);
+	buf_free(&parser.args.buf);
 	buf_free(&parser.copies);
-	buf_free(&r.requests);
+	buf_free(&r.requests.buf);
 	return st;
 }

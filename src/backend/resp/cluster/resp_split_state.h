@@ -54,7 +54,7 @@ typedef struct SplitCommand {
 
 typedef struct RespSplit {
 	SplitKind kind;
-	Buf commands;      /* SplitCommand[] */
+	ARRAY_OF(SplitCommand) commands;
 	size_t next;       /* the first command whose answer the client lacks */
 	size_t pieces;     /* of all commands */
 	KeyTable keys;     /* resp_split.c */
@@ -73,13 +73,13 @@ typedef struct RespSplit {
 static inline SplitCommand *
 split_next(const RespSplit *s)
 {
-	return (SplitCommand *) (void *) s->commands.data + s->next;
+	return s->commands.items + s->next;
 }
 
 static inline SplitCommand *
 split_end(const RespSplit *s)
 {
-	return (SplitCommand *) (void *) (s->commands.data + s->commands.len);
+	return (SplitCommand *) (void *) (s->commands.buf.data + s->commands.buf.len);
 }
 
 /* The command after `c`, or after its MULTI. */

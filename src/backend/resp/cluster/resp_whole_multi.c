@@ -23,7 +23,7 @@ must_answer_locally(const RespClient *k)
 {
 	return k->multi != NULL || k->tracking != NULL || k->client.subscribed || k->reply != REPLY_ON ||
 		   k->lacks_database || k->wants_debugger || k->router.tries.n > 0 || resp_may_be_paused() ||
-		   k->router.late.until > 0 || k->router.down.destinations.len > 0;
+		   k->router.late.until > 0 || k->router.down.destinations.buf.len > 0;
 }
 
 const RespCommand *
@@ -86,7 +86,7 @@ resp_destination_of_whole_multi(const RespClient *k, size_t *end)
 	if (!k->client.pooled || must_answer_locally(k) || !shortcut_is_on(SHORTCUT_MIX))
 		return ROUTE_HERE;
 	place = find_exec(k, &parser, end);
-	buf_free(&parser.args);
+	buf_free(&parser.args.buf);
 	buf_free(&parser.copies);
 	return place;
 }

@@ -28,7 +28,7 @@ typedef struct Search {
 	bool any;      /* the first `count` places that are found will do */
 	const Slice *destination;
 	bool store_distance;
-	Buf found; /* Found[] */
+	ARRAY_OF(struct Found) found;
 } Search;
 
 typedef struct Found {
@@ -194,8 +194,8 @@ parse_search(Search *s, const RespRequest *r)
 static Found *
 found_places(const Search *s, size_t *n)
 {
-	*n = s->found.len / sizeof(Found);
-	return (Found *) (void *) s->found.data;
+	*n = ARRAY_COUNT(s->found);
+	return s->found.items;
 }
 
 /* ElementVisit. NOT_FOUND ends the walk, because enough places are found. */
@@ -203,11 +203,11 @@ static Status
 consider(void *search, const Element *e)
 {
 	Search *s = search;
-	Found f = { .entry = { e->member, e->score }, .serial = s->found.len / sizeof f };
+	Found f = { .entry = { e->member, e->score }, .serial = s->found.buf.len / sizeof f };
 
 	if (!geo_contains(&s->shape, geo_point(e->score), &f.meters))
 		return ST_OK;
-	KV_TRY(resp_result_add(&s->found, &f, sizeof f));
+	KV_TRY(resp_result_add(&s->found.buf, &f, sizeof f));
 	return s->any && f.serial + 1 == (uint64_t) s->count ? ST_NOT_FOUND : ST_OK;
 }
 
@@ -258,7 +258,7 @@ find_places(Search *s)
 	if (s->order != 0 && n > 1)
 		qsort(found, n, sizeof *found, s->order > 0 ? nearest_first : farthest_first);
 	if (s->count > 0 && (uint64_t) s->count < n)
-		s->found.len = (size_t) s->count * sizeof *found;
+		s->found.buf.len = (size_t) s->count * sizeof *found;
 	return ST_OK;
 }
 
@@ -331,7 +331,7 @@ run_search(RespClient *k, const RespRequest *r, Syntax syntax)
 	st = find_places(&s);
 	if (st == ST_OK)
 		st = s.destination != NULL ? store_places(k, &s) : answer_places(k, &s);
-	buf_free(&s.found);
+	buf_free(&s.found.buf);
 	return st;
 }
 

@@ -202,7 +202,7 @@ typedef struct Claim {
 	StreamGroup group;
 	StreamConsumer consumer; /* number 0: it has claimed nothing yet */
 	size_t claimed;
-	Buf dropped; /* StreamId[] of pending entries that the stream no longer has */
+	ARRAY_OF(StreamId) dropped; /* of pending entries that the stream no longer has */
 	bool changed;
 } Claim;
 
@@ -216,7 +216,7 @@ claim_entry(RespStream *x, Claim *c, StreamPending *p)
 
 	if (st == ST_NOT_FOUND && p->consumer != 0) {
 		c->changed = true;
-		KV_TRY(buf_append(&c->dropped, &p->id, sizeof p->id));
+		KV_TRY(buf_append(&c->dropped.buf, &p->id, sizeof p->id));
 		return stream_pending_delete(&x->s, &c->group, p->id);
 	}
 	if (st != ST_OK)
@@ -250,7 +250,7 @@ run_claim(RespClient *k, const RespRequest *r, RespStreamRun run, Claim *c)
 	c->delivered_ms = resp_stream_now(k);
 	c->deliveries = -1;
 	st = resp_stream_run(k, r, r->arg[1], run, c);
-	buf_free(&c->dropped);
+	buf_free(&c->dropped.buf);
 	return st;
 }
 
@@ -347,7 +347,7 @@ cmd_xclaim(RespClient *k, const RespRequest *r)
 static size_t
 count_dropped(const Claim *c)
 {
-	return c->dropped.len / sizeof(StreamId);
+	return ARRAY_COUNT(c->dropped);
 }
 
 /* Would claim_entry() do nothing? That is known without a search if no entry from this one on was ever removed. */
@@ -382,7 +382,7 @@ claim_from_start(RespStream *x, Claim *c, StreamId *next)
 static Status
 answer_autoclaim(RespClient *k, const Claim *c, size_t mark, StreamId next)
 {
-	const StreamId *dropped = (const StreamId *) (const void *) c->dropped.data;
+	const StreamId *dropped = c->dropped.items;
 	size_t end;
 
 	KV_TRY(resp_begin_before(k, mark, resp_array, c->claimed));

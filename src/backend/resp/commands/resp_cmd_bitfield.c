@@ -33,9 +33,10 @@ typedef struct Place {
 
 /* The steps run on a copy of only the bytes that they use. */
 typedef struct Excerpt {
-	Buf places; /* Place[], ascending. After read_excerpt(), each begins where its bytes are not in an earlier one */
+	ARRAY_OF(Place)
+	places;       /* ascending. After read_excerpt(), each begins where its bytes are not in an earlier one */
 	Buf old, new; /* the bytes of the places, one after the other */
-	Buf patches;  /* StringPatch[] */
+	ARRAY_OF(StringPatch) patches;
 } Excerpt;
 
 /* "u8", "i64" */
@@ -171,10 +172,10 @@ static Status
 read_excerpt(OpenString *s, Excerpt *x)
 {
 	static const uint8_t zeros[sizeof(int64_t) + 1];
-	Place *p = (Place *) (void *) x->places.data;
+	Place *p = x->places.items;
 	size_t read_until = 0;
 
-	for (size_t n = x->places.len / sizeof *p; n > 0; n--, p++) {
+	for (size_t n = ARRAY_COUNT(x->places); n > 0; n--, p++) {
 		size_t shared = read_until > p->at ? read_until - p->at : 0;
 		Slice bytes;
 
@@ -192,21 +193,20 @@ read_excerpt(OpenString *s, Excerpt *x)
 static Status
 write_excerpt(OpenString *s, Excerpt *x, size_t length)
 {
-	const Place *p = (const Place *) (const void *) x->places.data;
+	const Place *p = x->places.items;
 	size_t offset = 0;
 
-	for (size_t n = x->places.len / sizeof *p; n > 0 && p->at < length; n--, p++) {
+	for (size_t n = ARRAY_COUNT(x->places); n > 0 && p->at < length; n--, p++) {
 		StringPatch patch = { p->at,
 							  slice_of(x->new.data + offset, (p->end < length ? p->end : length) - p->at) };
 
 		if (!slice_eq(patch.bytes, slice_of(x->old.data + offset, patch.bytes.len)))
-			KV_TRY(buf_append(&x->patches, &patch, sizeof patch));
+			KV_TRY(buf_append(&x->patches.buf, &patch, sizeof patch));
 		offset += p->end - p->at;
 	}
-	if (x->patches.len == 0 && length == s->length)
+	if (x->patches.buf.len == 0 && length == s->length)
 		return ST_OK;
-	return op_string_patch(s, CAUSE_SETBIT, length, (const StringPatch *) (const void *) x->patches.data,
-						   x->patches.len / sizeof(StringPatch));
+	return op_string_patch(s, CAUSE_SETBIT, length, x->patches.items, ARRAY_COUNT(x->patches));
 }
 
 static Status
@@ -218,7 +218,7 @@ run_steps(RespClient *k, Slice key, Buf *steps, int64_t last, Excerpt *x)
 	Status st = resp_open_string(k, key, &s);
 
 	if (st == ST_OK || st == ST_NOT_FOUND)
-		st = list_places(step, n, &x->places);
+		st = list_places(step, n, &x->places.buf);
 	if (st == ST_OK)
 		st = read_excerpt(&s, x);
 	if (st != ST_OK) /* BITFIELD_RO: a read answers its own failures */
@@ -247,10 +247,10 @@ bitfield(RespClient *k, const RespRequest *r, bool only_read)
 		st = resp_too_long(k);
 	else
 		st = run_steps(k, r->arg[1], &steps, last, &x);
-	buf_free(&x.places);
+	buf_free(&x.places.buf);
 	buf_free(&x.old);
 	buf_free(&x.new);
-	buf_free(&x.patches);
+	buf_free(&x.patches.buf);
 	buf_free(&steps);
 	return st;
 }

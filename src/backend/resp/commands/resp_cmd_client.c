@@ -202,7 +202,7 @@ is_of_type(const RespClientEntry *c, Slice type)
 typedef struct Listing {
 	const RespRequest *request;
 	bool by_id, by_type;
-	Buf ids; /* uint64_t[], ascending: the numbers behind CLIENT LIST ID */
+	ARRAY_OF(uint64_t) ids; /* ascending: the numbers behind CLIENT LIST ID */
 	Buf lines;
 } Listing;
 
@@ -240,7 +240,8 @@ list_one(void *arg, const ConnectionView *v)
 	Listing *l = arg;
 	RespClientEntry c = entry_of_client(v);
 
-	if ((l->by_id && !is_listed(&l->ids, v->is.id)) || (l->by_type && !is_of_type(&c, l->request->arg[3])))
+	if ((l->by_id && !is_listed(&l->ids.buf, v->is.id)) ||
+		(l->by_type && !is_of_type(&c, l->request->arg[3])))
 		return ST_OK;
 	return put_line(v, &c, NULL, NULL, &l->lines);
 }
@@ -257,12 +258,12 @@ cmd_client_list(RespClient *k, const RespRequest *r)
 		return resp_error(k, "ERR syntax error");
 	if (l.by_type && !is_a_type(r->arg[3]))
 		return resp_error(k, "ERR Unknown client type '%.*s'", RESP_SHOWN(r->arg[3]));
-	st = l.by_id ? take_ids(r, &l.ids) : ST_OK;
+	st = l.by_id ? take_ids(r, &l.ids.buf) : ST_OK;
 	resp_roster_enter(k);
 	op_end_read(&k->client);
 	if (st == ST_OK)
 		st = op_connections(r->command->name, list_one, &l);
-	buf_free(&l.ids);
+	buf_free(&l.ids.buf);
 	return answer_lines(k, st, &l.lines);
 }
 

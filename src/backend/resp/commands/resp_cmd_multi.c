@@ -71,7 +71,7 @@ resp_database_after(const RespClient *k, const RespRequest *r)
 void
 multi_show_state(const struct RespMulti *m)
 {
-	resp_roster_set_multi(m->open ? (int) (m->queue.len / sizeof(Queued)) : -1, (int) m->watches.n);
+	resp_roster_set_multi(m->open ? (int) (ARRAY_COUNT(m->queue)) : -1, (int) m->watches.n);
 }
 
 void
@@ -87,8 +87,8 @@ resp_multi_free(struct RespMulti *m)
 	if (m == NULL)
 		return;
 	key_table_free(&m->watches);
-	buf_free(&m->queue);
-	buf_free(&m->args);
+	buf_free(&m->queue.buf);
+	buf_free(&m->args.buf);
 	buf_free(&m->anchor.key);
 	buf_free(&m->results);
 	buf_free(&m->answer);
@@ -137,8 +137,8 @@ resp_multi_go_back(RespClient *k, bool to_exec)
 	if (to_exec) {
 		m->changed = false;
 	} else if (m->open || m->executes) {
-		buf_clear(&m->queue);
-		buf_clear(&m->args);
+		buf_clear(&m->queue.buf);
+		buf_clear(&m->args.buf);
 		m->bytes = m->watch_bytes;
 		m->spoiled = m->is_atomic = false;
 	}
@@ -163,7 +163,7 @@ static Status
 keep_request(struct RespMulti *m, const RespRequest *r)
 {
 	Queued q = { .command = r->command, .n = r->n };
-	size_t bytes = sizeof q, before = m->args.len;
+	size_t bytes = sizeof q, before = m->args.buf.len;
 	Status st = ST_OK;
 
 	for (int i = 0; i < r->n; i++)
@@ -184,12 +184,12 @@ keep_request(struct RespMulti *m, const RespRequest *r)
 		else if (arg.len > 0)
 			memcpy(copy + OP_KEY_ROOM, r->arg[i].data, arg.len);
 		if (st == ST_OK)
-			st = buf_append(&m->args, &arg, sizeof arg);
+			st = buf_append(&m->args.buf, &arg, sizeof arg);
 	}
 	if (st == ST_OK)
-		st = buf_append(&m->queue, &q, sizeof q);
+		st = buf_append(&m->queue.buf, &q, sizeof q);
 	if (st != ST_OK) {
-		m->args.len = before;
+		m->args.buf.len = before;
 		return st;
 	}
 	m->bytes += bytes;
@@ -301,7 +301,7 @@ static Status
 add_atomic_keys(const RespClient *k, const RespRequest *r, int database)
 {
 	struct RespMulti *m = k->multi;
-	bool has_unchecked = !m->is_atomic && m->queue.len > 0;
+	bool has_unchecked = !m->is_atomic && m->queue.buf.len > 0;
 
 	m->is_atomic |= m->open;
 	if (has_unchecked)
@@ -365,14 +365,14 @@ needs_leader(const Queued *q)
 static Queued *
 queue_of(const struct RespMulti *m, size_t *n)
 {
-	*n = m->queue.len / sizeof(Queued);
-	return (Queued *) (void *) m->queue.data;
+	*n = ARRAY_COUNT(m->queue);
+	return m->queue.items;
 }
 
 void
 resp_queue_visit(RespClient *k, QueuedVisit visit)
 {
-	Slice *args = (Slice *) (void *) k->multi->args.data;
+	Slice *args = k->multi->args.items;
 	int database = k->database;
 	size_t n;
 	const Queued *q = queue_of(k->multi, &n);
@@ -389,7 +389,7 @@ Status
 resp_multi_find_anchor(const RespClient *k, RespAnchor *a)
 {
 	const struct RespMulti *m = k->multi;
-	Slice *args = (Slice *) (void *) m->args.data;
+	Slice *args = m->args.items;
 	int database = m->first_database;
 	size_t n;
 	const Queued *q = queue_of(m, &n);
@@ -490,8 +490,8 @@ between_commands(Txn *t, RespClient *k, const Queued *done, uint64_t until_ns)
 static Status
 cmd_kvd_once(RespClient *k, const RespRequest *r)
 {
-	if (!resp_multi_executes(k) || k->in_script ||
-		r->arg != (const Slice *) (const void *) k->multi->args.data || r->arg[2].len != RETRY_ID_SIZE)
+	if (!resp_multi_executes(k) || k->in_script || r->arg != k->multi->args.items ||
+		r->arg[2].len != RETRY_ID_SIZE)
 		return resp_error(k, "ERR KVD ONCE takes a ticket, and is the first command after MULTI");
 	k->multi->retry_id = r->arg[2];
 	txn_allow_any_slot(k->txn); /* kvctl combines unrelated commands, which also must not join their keys */
@@ -524,7 +524,7 @@ run_queue(Txn *t, void *arg)
 {
 	const Exec *x = arg;
 	RespClient *k = x->k;
-	Slice *args = (Slice *) (void *) x->m->args.data;
+	Slice *args = x->m->args.items;
 	size_t n;
 	Queued *q = queue_of(x->m, &n);
 	uint64_t until_ns = clock_mono_ns() + UINT64_C(1000000) * EXEC_MS_MAX;
@@ -582,7 +582,7 @@ static Status
 run_others(RespClient *k, struct RespMulti *m)
 {
 	Buf *out = &k->client.out;
-	Slice *args = (Slice *) (void *) m->args.data;
+	Slice *args = m->args.items;
 	size_t n, from = 0, mark = out->len;
 	const Queued *q = queue_of(m, &n);
 	uint64_t began_ns = clock_mono_ns();
@@ -671,8 +671,7 @@ run_here(void *arg)
 static Status
 put_block(const struct RespMulti *m, Buf *out, int *requests)
 {
-	const Slice multi = slice_str("MULTI"), exec = slice_str("EXEC"),
-				*args = (const Slice *) (const void *) m->args.data;
+	const Slice multi = slice_str("MULTI"), exec = slice_str("EXEC"), *args = m->args.items;
 	size_t n;
 	const Queued *q = queue_of(m, &n);
 
@@ -703,7 +702,7 @@ put_block(const struct RespMulti *m, Buf *out, int *requests)
 static Status
 take_answers(const Exec *x, Slice answers)
 {
-	const Slice *args = (const Slice *) (const void *) x->m->args.data;
+	const Slice *args = x->m->args.items;
 	size_t n, at = 0, len;
 	Queued *q = queue_of(x->m, &n);
 	int64_t database;
@@ -732,7 +731,7 @@ begin_answer(const Exec *x)
 {
 	x->k->database = x->database;
 	x->k->client.out.len = x->mark;
-	return resp_array(x->k, x->m->queue.len / sizeof(Queued));
+	return resp_array(x->k, ARRAY_COUNT(x->m->queue));
 }
 
 /* RouteThere */
@@ -825,7 +824,7 @@ is_split(const RespClient *k, SplitQueue *queue)
 	const struct RespMulti *m = k->multi;
 
 	queue->request = queue_of(m, &queue->n);
-	queue->args = (Slice *) (void *) m->args.data;
+	queue->args = m->args.items;
 	return !m->spoiled && !m->changed && !m->executes && m->watches.n == 0 && resp_splits_multi(k, queue);
 }
 

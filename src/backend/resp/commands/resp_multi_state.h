@@ -33,9 +33,9 @@ struct RespMulti {
 	int database; /* that is selected after the requests that wait */
 	KeyTable watches;
 	size_t settled; /* so many of them have their versions */
-	Buf queue;      /* Queued[] */
-	Buf args;       /* Slice[], in `memory` */
-	Arena memory;   /* a byte stands before each argument */
+	ARRAY_OF(Queued) queue;
+	ARRAY_OF(Slice) args; /* in `memory` */
+	Arena memory;         /* a byte stands before each argument */
 	size_t bytes;
 	size_t watch_bytes; /* `bytes` at MULTI */
 	RespAnchor anchor;

@@ -18,7 +18,7 @@ begin_request(RespParser *p)
 	p->missing = 0;
 	p->bulk = 0;
 	p->refused = ST_OK;
-	buf_clear(&p->args);
+	buf_clear(&p->args.buf);
 }
 
 /* What is found from here on is thrown away. */
@@ -26,16 +26,16 @@ static void
 refuse(RespParser *p, Status why)
 {
 	p->refused = why;
-	buf_clear(&p->args);
+	buf_clear(&p->args.buf);
 }
 
 /* The bytes have moved since they were looked at. */
 static void
 follow(RespParser *p, const uint8_t *start)
 {
-	Slice *arg = (Slice *) (void *) p->args.data;
+	Slice *arg = p->args.items;
 
-	for (size_t i = 0; i < p->args.len / sizeof *arg; i++)
+	for (size_t i = 0; i < ARRAY_COUNT(p->args); i++)
 		arg[i].data = start + ((uintptr_t) arg[i].data - p->start);
 }
 
@@ -45,7 +45,7 @@ add(RespParser *p, const uint8_t *data, size_t len)
 {
 	Slice s = slice_of(data, len);
 
-	if (buf_append(&p->args, &s, sizeof s) == ST_OK)
+	if (buf_append(&p->args.buf, &s, sizeof s) == ST_OK)
 		return true;
 	refuse(p, ST_OUT_OF_MEMORY);
 	return false;
@@ -149,7 +149,7 @@ parse_words(RespParser *p, Slice in, size_t *used)
 		if (!add(p, p->copies.data + from, p->copies.len - from))
 			return RESP_REFUSED;
 	}
-	return p->args.len > 0 ? RESP_REQUEST : RESP_NOTHING;
+	return p->args.buf.len > 0 ? RESP_REQUEST : RESP_NOTHING;
 }
 
 /* ---- an array of bulk strings --------------------------------------------- */
@@ -300,8 +300,8 @@ say_refused(const RespParser *p)
 static RespFound
 set_apart(RespParser *p)
 {
-	Slice *arg = (Slice *) (void *) p->args.data;
-	size_t n = p->args.len / sizeof *arg, bytes = 0;
+	Slice *arg = p->args.items;
+	size_t n = ARRAY_COUNT(p->args), bytes = 0;
 
 	for (size_t i = 0; i < n; i++)
 		bytes += p->room + arg[i].len;

@@ -41,8 +41,8 @@ typedef struct RespParser {
 	int64_t missing; /* arguments of which nothing has been found; 0: the request's first line has not come */
 	int64_t bulk;    /* bytes of the argument that comes now, with the two behind it; 0: its length comes */
 	Status refused;  /* what is wrong with it, as a whole */
-	Buf args;        /* Slice[] */
-	Buf copies;      /* of words, or if there has to be room; free it, too */
+	ARRAY_OF(Slice) args;
+	Buf copies; /* of words, or if there has to be room; free it, too */
 } RespParser;
 
 /*
@@ -55,8 +55,8 @@ RespFound resp_parse(RespParser *p, Slice in, size_t *used);
 static inline Slice *
 resp_args(const RespParser *p, int *n)
 {
-	*n = (int) (p->args.len / sizeof(Slice));
-	return (Slice *) (void *) p->args.data;
+	*n = (int) (ARRAY_COUNT(p->args));
+	return p->args.items;
 }
 
 /* Forget the request that is coming, because the input is read again from an earlier one. */

@@ -22,8 +22,8 @@ typedef struct Found {
 typedef struct Search {
 	Ctl *ctl;
 	Slice trace; /* its first digits */
-	Buf logs;    /* kv_answer *[] */
-	Buf found;   /* Found[] */
+	ARRAY_OF(kv_answer *) logs;
+	ARRAY_OF(Found) found;
 	Status failure;
 } Search;
 
@@ -34,10 +34,10 @@ read_log(Search *s, kv_client *node, const char *name)
 {
 	kv_answer *log;
 
-	KV_TRY(buf_reserve(&s->logs, sizeof(kv_answer *)));
+	KV_TRY(buf_reserve(&s->logs.buf, sizeof(kv_answer *)));
 	KV_TRY((Status) kv_call(node, (kv_bytes[]){ kv_str("SLOWLOG"), kv_str("DETAILS"), kv_str("-1") }, 3, NULL,
 							&log));
-	KV_TRY(buf_append(&s->logs, &log, sizeof(kv_answer *)));
+	KV_TRY(buf_append(&s->logs.buf, &log, sizeof(kv_answer *)));
 	for (size_t i = 0; i < log->count; i++) {
 		Found f = { .entry = &log->elements[i] };
 		Slice trace = slow_cell(f.entry, "trace").bytes;
@@ -47,7 +47,7 @@ read_log(Search *s, kv_client *node, const char *name)
 		if (strncasecmp((const char *) trace.data, (const char *) s->trace.data, s->trace.len) != 0)
 			continue;
 		snprintf(f.node, sizeof f.node, "%s", name);
-		KV_TRY(buf_append(&s->found, &f, sizeof f));
+		KV_TRY(buf_append(&s->found.buf, &f, sizeof f));
 	}
 	return ST_OK;
 }
@@ -127,8 +127,8 @@ show_for_programs(Ctl *ctl, const Found *all, size_t n)
 static int
 show(const Search *s)
 {
-	Found *all = (Found *) (void *) s->found.data;
-	size_t n = s->found.len / sizeof *all;
+	Found *all = s->found.items;
+	size_t n = ARRAY_COUNT(s->found);
 
 	if (n == 0 && s->failure != ST_OK)
 		return ctl_fail(s->ctl, status_fail(s->failure, "no node that has answered has this trace"));
@@ -171,9 +171,9 @@ slow_trace(Ctl *ctl, const char *given)
 		return code;
 	member_visit_all(ctl, ask_member, &s);
 	code = show(&s);
-	for (size_t i = 0; i < s.logs.len / sizeof(kv_answer *); i++)
-		kv_answer_free(((kv_answer **) (void *) s.logs.data)[i]);
-	buf_free(&s.logs);
-	buf_free(&s.found);
+	for (size_t i = 0; i < ARRAY_COUNT(s.logs); i++)
+		kv_answer_free((s.logs.items)[i]);
+	buf_free(&s.logs.buf);
+	buf_free(&s.found.buf);
 	return code;
 }

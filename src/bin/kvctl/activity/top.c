@@ -37,7 +37,7 @@ typedef struct Row {
 typedef struct Look {
 	kv_answer *connections;
 	uint64_t at_ms;
-	Buf rows; /* Row[], by id */
+	ARRAY_OF(Row) rows; /* by id */
 } Look;
 
 static Row *
@@ -73,7 +73,7 @@ static void
 look_free(Look *l)
 {
 	kv_answer_free(l->connections);
-	buf_free(&l->rows);
+	buf_free(&l->rows.buf);
 	l->connections = NULL;
 }
 
@@ -96,7 +96,8 @@ row_of(const kv_answer *connection, const Look *before, uint64_t ms)
 			  .idle_ms = member_number(connection, "idle_ms"),
 			  .works = !slice_eq(wait, slice_str("request")) && !slice_eq(wait, slice_str("change")) };
 	size_t n;
-	const Row *all = rows_of(&before->rows, &n), *old = n > 0 ? bsearch(&r, all, n, sizeof r, by_id) : NULL;
+	const Row *all = rows_of(&before->rows.buf, &n),
+			  *old = n > 0 ? bsearch(&r, all, n, sizeof r, by_id) : NULL;
 
 	r.requests = rate(&r, old, "requests", ms);
 	r.in = rate(&r, old, "bytes_in", ms);
@@ -118,10 +119,10 @@ look_again(Ctl *ctl, Look *look)
 	for (size_t i = 0; i < now.connections->count && st == ST_OK; i++) {
 		Row r = row_of(&now.connections->elements[i], look, now.at_ms - look->at_ms);
 
-		st = buf_append(&now.rows, &r, sizeof r);
+		st = buf_append(&now.rows.buf, &r, sizeof r);
 	}
-	if (now.rows.len > 0)
-		qsort(now.rows.data, now.rows.len / sizeof(Row), sizeof(Row), by_id);
+	if (now.rows.buf.len > 0)
+		qsort(now.rows.buf.data, ARRAY_COUNT(now.rows), sizeof(Row), by_id);
 	look_free(look);
 	*look = now;
 	return st == ST_OK ? EXIT_DONE : ctl_fail(ctl, st);
@@ -268,7 +269,7 @@ make_frame(Buf *frame, const Look *look, const kv_answer *keys, size_t lines, Bu
 	size_t n, shown;
 	Row *rows;
 
-	KV_TRY(buf_set(sorted, slice_buf(&look->rows)));
+	KV_TRY(buf_set(sorted, slice_buf(&look->rows.buf)));
 	rows = rows_of(sorted, &n);
 	if (n > 0)
 		qsort(rows, n, sizeof *rows, busiest_first);

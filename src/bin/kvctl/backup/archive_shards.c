@@ -36,8 +36,8 @@ typedef struct Archiver {
 	BackupTask task;
 	ShardRun run;
 	void *arg;
-	Buf children; /* Child[] */
-	Survey base;  /* since this one the ranges have not changed */
+	ARRAY_OF(Child) children;
+	Survey base; /* since this one the ranges have not changed */
 	bool has_base;
 	bool written; /* there is a set of it */
 	bool troubled;
@@ -49,8 +49,8 @@ typedef struct Archiver {
 static Child *
 children_of(const Archiver *g, size_t *n)
 {
-	*n = g->children.len / sizeof(Child);
-	return (Child *) (void *) g->children.data;
+	*n = ARRAY_COUNT(g->children);
+	return g->children.items;
 }
 
 static void
@@ -117,7 +117,7 @@ stop_removed(Archiver *g, const kv_shard_map *m)
 		else
 			stop(&c[i]);
 	}
-	g->children.len = kept * sizeof *c;
+	g->children.buf.len = kept * sizeof *c;
 }
 
 static Child *
@@ -179,7 +179,7 @@ follow_shards(Archiver *g, const Survey *s, bool all_answer)
 			continue;
 		code = prepared ? EXIT_DONE : survey_prepare_folders(g->ctl, g->root, s);
 		prepared = true;
-		if (code == EXIT_DONE && c == NULL && buf_append(&g->children, &fresh, sizeof fresh) != ST_OK)
+		if (code == EXIT_DONE && c == NULL && buf_append(&g->children.buf, &fresh, sizeof fresh) != ST_OK)
 			code = ctl_fail(g->ctl, KV_OUT_OF_MEMORY);
 		if (code == EXIT_DONE)
 			start(g, shard, child_of(g, shard->id));
@@ -231,7 +231,7 @@ measure_folders(Archiver *g)
 static bool
 same_members(const BackupSet *a, const BackupSet *b)
 {
-	return a->members.len == b->members.len && set_has_members_of(a, b);
+	return a->members.buf.len == b->members.buf.len && set_has_members_of(a, b);
 }
 
 /* An archive that is started again goes on with its last set, so that sets do not pile up. */
@@ -349,7 +349,7 @@ archive_once(Archiver *g, Survey *scratch)
 	for (int i = 0; i < ONCE_TRIES && !g->written; i++) {
 		int code, ended;
 
-		g->children.len = 0;
+		g->children.buf.len = 0;
 		code = follow_shards(g, now, true);
 		ended = reap_all(g, 0, &running);
 		if (code != EXIT_DONE || ended != EXIT_DONE)
@@ -414,7 +414,7 @@ archive_for_good(Archiver *g, Survey *scratch, uint64_t every_ms)
 		}
 		code = reap_all(g, WNOHANG, &running);
 		if (!running)
-			return g->children.len > 0 ? code : EXIT_CONNECT;
+			return g->children.buf.len > 0 ? code : EXIT_CONNECT;
 		net_poll(&none, 1, clock_mono_ns() + (every_ms < tick_ms ? every_ms : tick_ms) * 1000000);
 	}
 	return EXIT_DONE;
@@ -431,7 +431,7 @@ shards_archive(Ctl *ctl, const char *root, uint64_t every_ms, BackupTask task, S
 
 	for (size_t i = 0; i < n; i++)
 		stop(&c[i]);
-	buf_free(&g.children);
+	buf_free(&g.children.buf);
 	close_stand_in(&g);
 	survey_free(&scratch);
 	survey_free(&g.base);

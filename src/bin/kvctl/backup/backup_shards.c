@@ -119,7 +119,7 @@ add_member(Ctl *ctl, Survey *s, const kv_shard *shard)
 	if (code == KV_OK)
 		code = ask_shard(client, s, &member);
 	kv_close(client);
-	KV_TRY(buf_append(&s->set.members, &member, sizeof member));
+	KV_TRY(buf_append(&s->set.members.buf, &member, sizeof member));
 	return code == KV_OK ? code : (int) status_prefix((Status) code, "shard %s", shard->name);
 }
 

@@ -28,7 +28,7 @@ typedef struct Copying {
 	Ctl *ctl;
 	const RestoreWish *wish;
 	Sets sets;
-	Buf sources; /* Source[] */
+	ARRAY_OF(Source) sources;
 	Buf *copies;
 } Copying;
 
@@ -39,7 +39,7 @@ add_source(Copying *c, const char *root, uint64_t newest_ms, bool joined)
 
 	if ((size_t) snprintf(s.root, sizeof s.root, "%s", root) >= sizeof s.root)
 		return status_fail(ST_USAGE, "the name of the folder is too long");
-	return buf_append(&c->sources, &s, sizeof s);
+	return buf_append(&c->sources.buf, &s, sizeof s);
 }
 
 static bool
@@ -162,8 +162,8 @@ find_sources(Copying *c)
 	if (set != NULL && w->backup == NULL)
 		warn_of_later_shards(c, set);
 	KV_TRY(set != NULL ? add_members(c, set) : add_folders(c));
-	if (c->sources.len > 0)
-		qsort(c->sources.data, c->sources.len / sizeof(Source), sizeof(Source), newest_first);
+	if (c->sources.buf.len > 0)
+		qsort(c->sources.buf.data, ARRAY_COUNT(c->sources), sizeof(Source), newest_first);
 	return ST_OK;
 }
 
@@ -297,13 +297,13 @@ refuse(Copying *c, Coverage coverage)
 static int
 copy_shards(Copying *c)
 {
-	const Source *s = (const Source *) (const void *) c->sources.data;
+	const Source *s = c->sources.items;
 	Coverage coverage = COVERAGE_GAP;
 	Holdings held = { .departed = 0 };
 	int code = EXIT_DONE;
 	const char *dir = NULL;
 
-	for (size_t i = 0; code == EXIT_DONE && coverage == COVERAGE_GAP && i < c->sources.len / sizeof *s; i++) {
+	for (size_t i = 0; code == EXIT_DONE && coverage == COVERAGE_GAP && i < ARRAY_COUNT(c->sources); i++) {
 		bool belongs = true;
 
 		code = make_copy(c, s[i].root, "--apart", &dir);
@@ -356,12 +356,13 @@ restore_make_copies(Ctl *ctl, const RestoreWish *w, Buf *copies)
 
 	sweep(ctl, w);
 	if (st == ST_OK)
-		st = c.sets.folders.len == 0 || w->lsn != NULL ? repo_open(&repo, w->root) : ST_OK;
-	if (st == ST_OK && c.sets.folders.len > 0)
+		st = c.sets.folders.buf.len == 0 || w->lsn != NULL ? repo_open(&repo, w->root) : ST_OK;
+	if (st == ST_OK && c.sets.folders.buf.len > 0)
 		st = find_sources(&c);
 	if (st != ST_OK)
 		code = ctl_fail_hint(ctl, KV_USAGE, "");
-	else if (c.sets.folders.len == 0) /* of one server or shard its keys are wanted, whoever had the others */
+	else if (c.sets.folders.buf.len ==
+			 0) /* of one server or shard its keys are wanted, whoever had the others */
 		code = make_copy(&c, w->root, "--anyway", &dir);
 	else
 		code = copy_shards(&c);
@@ -369,9 +370,9 @@ restore_make_copies(Ctl *ctl, const RestoreWish *w, Buf *copies)
 		ctl_warn(
 			ctl,
 			"this folder has the keys of one shard only: for all shards, name the folder that contains it");
-	if (code != EXIT_DONE && c.sets.folders.len > 0)
+	if (code != EXIT_DONE && c.sets.folders.buf.len > 0)
 		advise_before_shards(&c);
-	buf_free(&c.sources);
+	buf_free(&c.sources.buf);
 	sets_free(&c.sets);
 	return code;
 }

@@ -188,11 +188,11 @@ own_pattern(Replay *r, const Touched *t)
 		if (page.count == 0)
 			return ST_OK;
 		while (redis_take(&elements, &v) == ST_OK) {
-			KV_TRY(buf_set(&r->made, before));
-			KV_TRY(buf_append_slice(&r->made, v.text));
-			KV_TRY(buf_append_slice(&r->made, after));
-			if (import_check_name(slice_buf(&r->made), false) == ST_OK)
-				KV_TRY(own(r, t->database, slice_buf(&r->made), false));
+			KV_TRY(buf_set(&r->made.buf, before));
+			KV_TRY(buf_append_slice(&r->made.buf, v.text));
+			KV_TRY(buf_append_slice(&r->made.buf, after));
+			if (import_check_name(slice_buf(&r->made.buf), false) == ST_OK)
+				KV_TRY(own(r, t->database, slice_buf(&r->made.buf), false));
 		}
 	}
 }

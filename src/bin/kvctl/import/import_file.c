@@ -33,9 +33,9 @@ typedef struct Part {
 typedef struct Files {
 	Import *import;
 	const char *path;
-	Buf parts;       /* Part[], in the order of their writes. All are open, because Redis may remove them */
-	uint64_t size;   /* of all */
-	bool rereadable; /* there is a first pass */
+	ARRAY_OF(Part) parts; /* in the order of their writes. All are open, because Redis may remove them */
+	uint64_t size;        /* of all */
+	bool rereadable;      /* there is a first pass */
 	bool has_commands;
 	Replay replay;
 	/* Of the part that is being read: */
@@ -59,18 +59,18 @@ add_part(Files *f, int fd, const char *name, bool first)
 {
 	Part part = { .fd = fd }, *all;
 	struct stat info;
-	Status st = buf_reserve(&f->parts, sizeof part);
+	Status st = buf_reserve(&f->parts.buf, sizeof part);
 
 	if (st != ST_OK) {
 		(void) close(fd);
 		return st;
 	}
 	(void) snprintf(part.name, sizeof part.name, "%s", name);
-	all = (Part *) (void *) f->parts.data;
+	all = f->parts.items;
 	if (first)
-		memmove(all + 1, all, f->parts.len);
-	all[first ? 0 : f->parts.len / sizeof part] = part;
-	f->parts.len += sizeof part;
+		memmove(all + 1, all, f->parts.buf.len);
+	all[first ? 0 : f->parts.buf.len / sizeof part] = part;
+	f->parts.buf.len += sizeof part;
 	if (fstat(fd, &info) == 0 && S_ISREG(info.st_mode))
 		f->size += (uint64_t) info.st_size;
 	else
@@ -122,7 +122,7 @@ read_manifest(Files *f, const char *folder, const char *path)
 		words_free(&w);
 	}
 	free(text);
-	return st != ST_OK || f->parts.len > 0 ? st : status_fail(ST_CORRUPT, "the manifest lists no file");
+	return st != ST_OK || f->parts.buf.len > 0 ? st : status_fail(ST_CORRUPT, "the manifest lists no file");
 }
 
 /* An FsListFn. */
@@ -556,8 +556,8 @@ static Status
 pass_over_parts(Files *f, const char *verb)
 {
 	Import *m = f->import;
-	const Part *part = (const Part *) (const void *) f->parts.data;
-	size_t n = f->parts.len / sizeof *part;
+	const Part *part = f->parts.items;
+	size_t n = ARRAY_COUNT(f->parts);
 
 	progress_start(&m->progress, m->progress.shown, f->size, verb);
 	m->progress.unit = "key";
@@ -576,8 +576,8 @@ import_parts(Files *f)
 	Import *m = f->import;
 
 	KV_TRY(open_parts(f));
-	if (!f->rereadable && m->had_keys != 0 && f->parts.len == sizeof(Part))
-		KV_TRY(copy_pipe_with_commands(f, (Part *) (void *) f->parts.data));
+	if (!f->rereadable && m->had_keys != 0 && f->parts.buf.len == sizeof(Part))
+		KV_TRY(copy_pipe_with_commands(f, f->parts.items));
 	if (f->rereadable) {
 		m->checks = true;
 		m->notes_expired = m->had_keys != 0;
@@ -599,9 +599,9 @@ import_file(Import *m, const char *path)
 	Files f = { .import = m, .path = path, .replay.import = m };
 	Status st = import_parts(&f);
 
-	for (size_t at = 0; at < f.parts.len; at += sizeof(Part))
-		(void) close(((const Part *) (const void *) (f.parts.data + at))->fd);
-	buf_free(&f.parts);
+	for (size_t at = 0; at < f.parts.buf.len; at += sizeof(Part))
+		(void) close(((const Part *) (const void *) (f.parts.buf.data + at))->fd);
+	buf_free(&f.parts.buf);
 	buf_free(&f.in);
 	replay_free(&f.replay);
 	return st == ST_OK ? ST_OK : status_prefix(st, "%s", strcmp(path, "-") == 0 ? "stdin" : path);

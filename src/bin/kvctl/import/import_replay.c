@@ -263,7 +263,7 @@ take_unit(Replay *r, Slice in, Slice *unit)
 	bool multi = false;
 
 	do {
-		Status st = take_command(&rest, &r->words, &word, &n);
+		Status st = take_command(&rest, &r->words.buf, &word, &n);
 
 		r->malformed = st == ST_PROTOCOL;
 		if (r->malformed)
@@ -287,7 +287,7 @@ apply_unit(Replay *r, Slice unit)
 	if (is_full(r, unit.len))
 		KV_TRY(r->import->checks ? ST_OK : send_waiting(r));
 	while (unit.len > 0) {
-		KV_TRY(take_command(&unit, &r->words, &word, &n));
+		KV_TRY(take_command(&unit, &r->words.buf, &word, &n));
 		KV_TRY(replay_apply(r, word, n));
 	}
 	w = waiting_of(r, &n);
@@ -314,8 +314,8 @@ replay_commands(Replay *r, Slice *in)
 void
 replay_free(Replay *r)
 {
-	Buf *all[] = { &r->words,   &r->made,          &r->payload,      &r->deferred.words,
-				   &r->waiting, &r->waiting_bytes, &r->waiting_words };
+	Buf *all[] = { &r->words.buf, &r->made.buf,      &r->payload,      &r->deferred.words,
+				   &r->waiting,   &r->waiting_bytes, &r->waiting_words };
 
 	for (size_t i = 0; i < sizeof all / sizeof all[0]; i++)
 		buf_free(all[i]);

@@ -18,13 +18,13 @@
 /* Begin with { .import = ... }. Free with replay_free(). */
 typedef struct Replay {
 	Import *import;
-	int database;   /* that Redis has selected */
-	int here;       /* where the present command goes */
-	bool atomic;    /* its unit has to stay in one transaction */
-	bool malformed; /* the last failure is that bytes are no command */
-	Buf words;      /* Slice[]: of that command */
-	Buf made;       /* Slice[]: of a translation */
-	Buf payload;    /* of a RESTORE, if kvd would not take its version or its checksum */
+	int database;          /* that Redis has selected */
+	int here;              /* where the present command goes */
+	bool atomic;           /* its unit has to stay in one transaction */
+	bool malformed;        /* the last failure is that bytes are no command */
+	ARRAY_OF(Slice) words; /* of that command */
+	ARRAY_OF(Slice) made;  /* of a translation */
+	Buf payload;           /* of a RESTORE, if kvd would not take its version or its checksum */
 	DeferredCommand deferred;
 	Buf waiting, waiting_bytes, waiting_words; /* the commands of the next transaction */
 	RedisBatch asking;

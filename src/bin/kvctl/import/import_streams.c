@@ -61,7 +61,7 @@ translate_xadd(Replay *r, Slice *word, size_t n)
 	size_t at = 2, len;
 	uint64_t entry;
 
-	KV_TRY(buf_set(&r->made, slice_of(word, at * sizeof *word)));
+	KV_TRY(buf_set(&r->made.buf, slice_of(word, at * sizeof *word)));
 	for (; at < n && (len = option_words(word + at, n - at, &kept)) > 0; at += len) {
 		if (len > n - at)
 			return translate_malformed(r, word[0]);
@@ -69,7 +69,7 @@ translate_xadd(Replay *r, Slice *word, size_t n)
 		if (is_policy(word[at]) && !word_is(word[at], "keepref"))
 			policy = &word[at];
 		if (kept)
-			KV_TRY(buf_append(&r->made, word + at, len * sizeof *word));
+			KV_TRY(buf_append(&r->made.buf, word + at, len * sizeof *word));
 	}
 	if (trims && policy != NULL) {
 		KV_TRY(ask_policies(r));
@@ -78,15 +78,15 @@ translate_xadd(Replay *r, Slice *word, size_t n)
 							   "Redis has trimmed it with DELREF or ACKED, which this kvd lacks: upgrade it "
 							   "to feature level %d",
 							   LEVEL_OF_STREAM_POLICIES);
-		KV_TRY(buf_append(&r->made, policy, sizeof *policy));
+		KV_TRY(buf_append(&r->made.buf, policy, sizeof *policy));
 	}
 	entry = varint_len((n - at) / 2);
 	for (size_t i = at + 1; i < n; i++)
 		entry += varint_len(word[i].len) + word[i].len;
 	KV_TRY(import_check_size(r->import, entry));
 	KV_TRY(import_check_member(entry));
-	KV_TRY(buf_append(&r->made, word + at, (n - at) * sizeof *word));
-	return replay_write(r, (const Slice *) (const void *) r->made.data, r->made.len / sizeof *word);
+	KV_TRY(buf_append(&r->made.buf, word + at, (n - at) * sizeof *word));
+	return replay_write(r, r->made.items, ARRAY_COUNT(r->made));
 }
 
 /* ---- groups */
@@ -137,7 +137,7 @@ ask_groups(Replay *r, Slice key)
 	RedisValue v;
 
 	KV_TRY(replay_ask(r, (Slice[]){ slice_str("XINFO"), slice_str("GROUPS"), key }, 3, &v, &groups));
-	return buf_set(&r->made, groups);
+	return buf_set(&r->made.buf, groups);
 }
 
 static Status
@@ -163,7 +163,7 @@ acknowledge(Replay *r, Slice key, Slice group, Slice id)
 static Status
 ask_needed(Replay *r, Slice key, Slice text, StreamId id, bool *needed)
 {
-	Slice groups = slice_buf(&r->made);
+	Slice groups = slice_buf(&r->made.buf);
 	StreamId last;
 	Group g;
 
@@ -179,7 +179,7 @@ ask_needed(Replay *r, Slice key, Slice text, StreamId id, bool *needed)
 static Status
 delete_entry(Replay *r, Slice key, const Slice *group, Slice policy, Slice text)
 {
-	Slice groups = slice_buf(&r->made), id;
+	Slice groups = slice_buf(&r->made.buf), id;
 	char room[ITEM_TEXT_MAX];
 	bool pending = true, needed = false;
 	StreamId parsed;
@@ -240,9 +240,9 @@ translate_xclaim(Replay *r, Slice *word, size_t n)
 	KV_TRY(import_check_group(word[3]));
 	if (r->import->follows && !r->import->checks) {
 		r->claims.entry_size = sizeof(Slice);
-		KV_TRY(buf_set(&r->made, slice_of(&database, 1)));
-		KV_TRY(buf_append_slice(&r->made, word[1]));
-		if (key_table_entry(&r->claims, slice_buf(&r->made)) == NULL)
+		KV_TRY(buf_set(&r->made.buf, slice_of(&database, 1)));
+		KV_TRY(buf_append_slice(&r->made.buf, word[1]));
+		if (key_table_entry(&r->claims, slice_buf(&r->made.buf)) == NULL)
 			return ST_OUT_OF_MEMORY;
 	}
 	return replay_write(r, word, n);
@@ -252,7 +252,7 @@ translate_xclaim(Replay *r, Slice *word, size_t n)
 static Status
 copy_counter(Replay *r, Slice key, const Group *theirs)
 {
-	Slice groups = slice_buf(&r->made);
+	Slice groups = slice_buf(&r->made.buf);
 	char digits[INTEGER_TEXT_MAX];
 	Slice word[GROUP_WORDS] = { slice_str("XGROUP"), slice_str("SETID"), key,
 								theirs->name,        theirs->last_id,    slice_str("ENTRIESREAD"),

@@ -60,9 +60,9 @@ write_pieces(Replay *r, const Slice *word, size_t n, size_t head, size_t step)
 			if (bytes > PIECE_BYTES && end > at)
 				break;
 		}
-		KV_TRY(buf_set(&r->made, slice_of(word, head * sizeof *word)));
-		KV_TRY(buf_append(&r->made, word + at, (end - at) * sizeof *word));
-		KV_TRY(replay_write(r, (const Slice *) (const void *) r->made.data, head + end - at));
+		KV_TRY(buf_set(&r->made.buf, slice_of(word, head * sizeof *word)));
+		KV_TRY(buf_append(&r->made.buf, word + at, (end - at) * sizeof *word));
+		KV_TRY(replay_write(r, r->made.items, head + end - at));
 	}
 	return ST_OK;
 }

@@ -22,7 +22,7 @@ add_folder(uint64_t from_ms, uint64_t until_ms)
 	RepoWindow w = { .from_ms = from_ms, .until_ms = until_ms };
 
 	f->cluster_id[0] = (uint8_t) all.folders;
-	assert_int_equal(buf_append(&f->windows, &w, sizeof w), ST_OK);
+	assert_int_equal(buf_append(&f->windows.buf, &w, sizeof w), ST_OK);
 }
 
 static void
@@ -37,7 +37,7 @@ add_set(uint64_t since_ms, uint64_t until_ms, int shards, uint64_t moves)
 		};
 
 		if ((shards >> i & 1) != 0)
-			assert_int_equal(buf_append(&s->members, &m, sizeof m), ST_OK);
+			assert_int_equal(buf_append(&s->members.buf, &m, sizeof m), ST_OK);
 	}
 }
 
@@ -45,7 +45,7 @@ static void
 add_mark(int folder, Mark m)
 {
 	m.end = m.end != 0 ? m.end : m.ms;
-	assert_int_equal(buf_append(&folders[folder].marks, &m, sizeof m), ST_OK);
+	assert_int_equal(buf_append(&folders[folder].marks.buf, &m, sizeof m), ST_OK);
 }
 
 static void
@@ -90,8 +90,8 @@ begin(void **state)
 	while (all.sets > 0)
 		set_free(&sets[--all.sets]);
 	while (all.folders > 0) {
-		buf_free(&folders[--all.folders].windows);
-		buf_free(&folders[all.folders].marks);
+		buf_free(&folders[--all.folders].windows.buf);
+		buf_free(&folders[all.folders].marks.buf);
 	}
 	add_folder(1000, 50000);
 	add_folder(2000, 51000);

@@ -35,7 +35,7 @@ add(const char *name)
 
 	snprintf(address, sizeof address, "%s:7400", name);
 	assert_int_equal(home_add(&h, slice_str(name), slice_str(address), HOME_WEIGHT, &id), ST_OK);
-	n = h.shards.len / sizeof(HomeShard);
+	n = ARRAY_COUNT(h.shards);
 	home_shards(&h)[n - 1].founded = true;
 	return id;
 }

@@ -104,7 +104,7 @@ recorded_joins_make_no_pieces(void **state)
 	assert_int_equal(rules.n, 1);
 	assert_string_equal((const char *) rules.rule[0].prefix.bytes, "log:");
 	assert_int_equal(cutter_make(&c, &rules, &(Buf){ 0 }), ST_OK);
-	assert_int_equal(c.bounds.len, 4 * sizeof(Cut));
+	assert_int_equal(c.bounds.buf.len, 4 * sizeof(Cut));
 	cutter_free(&c);
 	buf_free(&joins);
 	buf_free(&sample);

@@ -16,8 +16,8 @@ static void
 free_fixture(Grants *g)
 {
 	buf_free(&g->texts);
-	buf_free(&g->prefixes);
-	buf_free(&g->ranges);
+	buf_free(&g->prefixes.buf);
+	buf_free(&g->ranges.buf);
 }
 
 #define GRANTS 12

@@ -68,7 +68,7 @@ parse(const char *text, size_t len, size_t step, char *said, size_t size)
 	if (found == RESP_MORE && (have > at || resp_refusing(&p)))
 		snprintf(said + n, size - n, "?");
 	free(in);
-	buf_free(&p.args);
+	buf_free(&p.args.buf);
 	buf_free(&p.copies);
 }
 
@@ -171,7 +171,7 @@ too_large(void **state)
 	assert_int_equal(resp_parse(&p, slice_of(text, n + 100), &used), RESP_MORE);
 	assert_int_equal(used, n + 100); /* nothing of it is kept */
 	assert_true(resp_refusing(&p) && resp_coming(&p));
-	buf_free(&p.args);
+	buf_free(&p.args.buf);
 	buf_free(&p.copies);
 
 	n = (size_t) snprintf(text, sizeof text, "*20\r\n");
@@ -191,7 +191,7 @@ announced(void **state)
 
 	(void) state;
 	assert_int_equal(resp_parse(&p, slice_of(text, sizeof text - 1), &used), RESP_MORE);
-	assert_int_equal(p.args.cap, 0);
+	assert_int_equal(p.args.buf.cap, 0);
 }
 
 int
