@@ -340,9 +340,9 @@ config_cache_follows_machine(void)
 }
 
 uint64_t
-config_memory_for_commands(uint64_t shared_bytes)
+config_memory_for_commands(uint64_t shared_bytes, uint64_t workers_bytes)
 {
-	return config_memory_left(memory_limits, shared_bytes);
+	return config_memory_left(memory_limits, shared_bytes, workers_bytes);
 }
 
 size_t

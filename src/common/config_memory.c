@@ -23,6 +23,9 @@
 #define WORKERS_BYTES (22 * MB)
 #define CONNECTION_BYTES (MB / 4)
 #define CONNECTIONS_MIN 64
+/* The processes that serve no clients have at least the first size, and may take the second one more at any time. */
+#define WORKERS_IDLE (4 * MB)
+#define WORKERS_GROWTH (12 * MB)
 /* All commands together get this much in any case. */
 #define COMMANDS_LEAST (16 * MB)
 /* Commands leave this fraction of the limit to the system's page cache. */
@@ -91,13 +94,13 @@ config_memory_shared(const Config *c)
 }
 
 uint64_t
-config_memory_left(MemoryLimits limits, uint64_t shared_bytes)
+config_memory_left(MemoryLimits limits, uint64_t shared_bytes, uint64_t workers_bytes)
 {
+	int64_t others = (int64_t) shared_bytes + larger((int64_t) workers_bytes, WORKERS_IDLE) + WORKERS_GROWTH;
+
 	if (limits.total == 0)
 		return UINT64_MAX;
-	return (uint64_t) larger(limits.total - limits.total / PAGE_CACHE_PART - WORKERS_BYTES -
-								 (int64_t) shared_bytes,
-							 COMMANDS_LEAST);
+	return (uint64_t) larger(limits.total - limits.total / PAGE_CACHE_PART - others, COMMANDS_LEAST);
 }
 
 /* The shared memory that is suitable under a limit. */

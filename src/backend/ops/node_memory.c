@@ -20,12 +20,14 @@
 #include "common/process_local.h"
 #include "ipc/nodestate.h"
 #include "ipc/procslot.h"
+#include "port/clock.h"
 #include "port/fs.h"
 #include "port/fs_temporary.h"
 #include "port/proc.h"
 
 /* A process with less private memory than this is never refused. */
 #define SMALL_PROCESS_BYTES ((uint64_t) 4 << 20)
+#define MEASURE_WORKERS_NS (100 * MS_NS)
 /* Whatever the node has, one process keeps at most so many times command_memory of large blocks in memory. */
 #define COMMAND_TIMES 3
 /* A large write needs about twice the size of its temporary files for the log and the tables. */
@@ -48,7 +50,9 @@ static CLIENT_STATE struct {
 	uint64_t file_bytes;
 	Mapping *mappings;
 	size_t nmappings;
-	bool has_logged_failure;
+	/* The private memory of the processes that serve no clients, and when it was measured. */
+	uint64_t workers_bytes, workers_ns;
+	bool is_backend, has_logged_failure;
 } process;
 
 size_t
@@ -161,7 +165,7 @@ exceeds_share_of_memory(void)
 		return false;
 	return process.large_bytes > COMMAND_TIMES * (uint64_t) config.command_memory ||
 		   process.published_bytes + bytes_of_other_processes() >
-			   config_memory_for_commands(config_memory_shared(&config)) / 2;
+			   config_memory_for_commands(config_memory_shared(&config), process.workers_bytes) / 2;
 }
 
 /* LargeBlocks.free() */
@@ -203,15 +207,34 @@ node_memory_start(void)
 
 	atomic_store(&published[my_slot_no], 0); /* the slot's last process may have been killed */
 	block_reuse_set_large(&functions);
+	process.is_backend = true;
 }
 
 /* ---- all private memory */
+
+static uint64_t
+bytes_of_workers(void)
+{
+	uint64_t now_ns = clock_mono_ns();
+
+	if (process.workers_ns != 0 && now_ns < process.workers_ns + MEASURE_WORKERS_NS)
+		return process.workers_bytes;
+	process.workers_ns = now_ns;
+	process.workers_bytes = 0;
+	for (int i = 0, slots = procslot_high_water(); i < slots; i++) {
+		uint32_t pid = atomic_load(&procslot_get(i)->pid);
+
+		if (pid != 0 && procslot_duty(i) == DUTY_NONE)
+			process.workers_bytes += proc_private_bytes(pid);
+	}
+	return process.workers_bytes;
+}
 
 /* Shared memory counts only as far as it is taken, because a node with little data really has the rest. */
 static uint64_t
 memory_for_commands_now(void)
 {
-	return config_memory_for_commands(atomic_load(&nodestate()->memory_taken));
+	return config_memory_for_commands(atomic_load(&nodestate()->memory_taken), bytes_of_workers());
 }
 
 static bool
@@ -228,7 +251,7 @@ has_room_for(size_t more)
 Status
 node_memory_check(size_t more)
 {
-	if (has_room_for(more))
+	if (!process.is_backend || has_room_for(more))
 		return ST_OK;
 	proc_trim_memory(); /* malloc() may still have the pages of an earlier command */
 	if (has_room_for(more))
@@ -247,7 +270,8 @@ node_memory_release(void)
 {
 	if (process.measured_bytes == 0)
 		return;
-	if (process.measured_bytes > memory_for_commands_now() / 8)
+	if (process.measured_bytes >= SMALL_PROCESS_BYTES &&
+		process.measured_bytes > memory_for_commands_now() / 8)
 		proc_trim_memory();
 	process.measured_bytes = 0;
 	publish();

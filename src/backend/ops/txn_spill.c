@@ -13,6 +13,7 @@
 #include "common/config.h"
 #include "common/hash.h"
 #include "common/integer.h"
+#include "common/kv_assert.h"
 #include "port/fs_temporary.h"
 #include "storage/chain.h"
 #include "txn_parts.h"
@@ -184,6 +185,7 @@ write_segment(Txn *t, TxnGeneration *g)
 	PartSegment s = { .filter_words = g->parts.n / PARTS_PER_FILTER_WORD + 1, .nbuckets = 2 * g->parts.n };
 	size_t bytes = 0, log_bytes;
 
+	KV_ASSERT(s.nbuckets > 0);
 	for (size_t i = 0; i < g->parts.n; i++) {
 		const TxnPart *p = key_table_at(&g->parts, i);
 

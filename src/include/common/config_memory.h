@@ -33,12 +33,12 @@ void config_memory_fit(Config *c, MemoryNamed named, MemoryLimits limits);
 int64_t config_memory_parts(const Config *c);
 /* All shared memory, once the node has taken it. */
 uint64_t config_memory_shared(const Config *c);
-/* The private memory that all commands together may have beside so much shared memory. */
-uint64_t config_memory_left(MemoryLimits limits, uint64_t shared_bytes);
+/* The private memory that all commands together may have beside the shared memory and that of the workers. */
+uint64_t config_memory_left(MemoryLimits limits, uint64_t shared_bytes, uint64_t workers_bytes);
 
 /* ---- config.c */
 /* config_memory_left() under the limits of this node. */
-uint64_t config_memory_for_commands(uint64_t shared_bytes);
+uint64_t config_memory_for_commands(uint64_t shared_bytes, uint64_t workers_bytes);
 /* Later calls of config_apply() fit the settings into these limits. Children inherit them, so a reload agrees. */
 void config_set_limits(MemoryLimits limits);
 /* Is block_cache_size larger than its default only because the machine has room for it? */

@@ -79,10 +79,10 @@ a_large_arena_of_small_blocks_is_counted(void **state)
 
 	(void) state;
 	(void) block_reuse_taken();
-	for (int i = 0; i < 1000; i++)
+	for (int i = 0; i < 400; i++) /* a larger one would take large blocks */
 		assert_non_null(arena_alloc(&arena, 1000));
 	arena_free(&arena);
-	assert_in_range(block_reuse_taken(), 900000, 1100000);
+	assert_in_range(block_reuse_taken(), 360000, 440000);
 }
 
 int
