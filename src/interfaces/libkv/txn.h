@@ -30,7 +30,7 @@ struct kv_txn {
 	Moment at;     /* of what was read */
 	Buf first;     /* the key, or the start of the range, that was read first: it tells the shard */
 	KeyTable keys; /* TxnKey[] */
-	ARRAY_OF(TxnRange) ranges; /* of txn_range.c */
+	ARRAY_OF(struct TxnRange) ranges; /* of txn_range.c */
 	uint64_t run;              /* rises with each commit and rollback, which end its iterators */
 };
 
