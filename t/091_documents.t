@@ -134,6 +134,8 @@ ok(index($readme, '(doc/README.md)') >= 0, 'README leads to that index');
 is(readlink "$tree/README", 'README.md', 'README is README.md');
 my @rooms = map { s{^\Q$tree\E/}{}r } grep { matches("$_/*.c") } glob "$tree/src/{*,*/*}";
 ok(matches("$tree/$_/README*"), "$_ has a README, as CONTRIBUTING.md says") for @rooms;
+like(slurp("$tree/$_"), qr{`(?:t|src/test)/\w}, "$_ names the suites that test its folder")
+	for grep { m{^src/(?!test/|tools/)} && matches("$tree/" . dirname($_) . '/*.c') } @documents;
 
 # 5. Log lines: what is constant in them stands in a source. Numbers, names and texts that are put in are left out.
 my ($log) = $page{troubleshooting} =~ /^## What the log says\n(.*?)^## /ms;
@@ -146,6 +148,11 @@ is_deeply([ grep { $rule{$_} > 1 } sort keys %rule ], [], 'no two rules have the
 my %cited = map { $_ => 1 } map { /\b([LGAXTHRCP]\d+)\b/g } $sources =~ /\brules? ((?:[LGAXTHRCP]\d+(?:, | and )?)+)/g;
 cmp_ok(scalar keys %cited, '>', 20, 'the sources cite rules');
 is_deeply([ grep { !$rule{$_} } sort keys %cited ], [], 'doc/dev/rules.md explains each');
+# The tour leads through functions that exist.
+my %defined = map { $_ => 1 } $sources =~ /^(\w+)\(/mg;
+my @visited = slurp("$tree/doc/dev/tour.md") =~ /`(\w+)\(\)`/g;
+cmp_ok(scalar @visited, '>', 40, 'the tour names functions');
+is_deeply([ grep { !$defined{$_} } @visited ], [], 'each of them is defined');
 $sources =~ s/"\s*PRI\w+\s*"/0/g;
 $sources =~ s/(?<!\\)"\s*"//g;    # one text in several lines
 $sources =~ s/\\"/"/g;
