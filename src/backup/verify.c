@@ -110,7 +110,7 @@ check_list(const Repo *r, const Backup *b)
 			st = status_fail(ST_CORRUPT, "backup %s does not have %s, which its list of tables names", b->id,
 							 path + 1);
 		else
-			next = (size_t) (known + 1 - b->files) % b->nfiles;
+			next = known + 1 < b->files + b->nfiles ? (size_t) (known + 1 - b->files) : 0;
 	}
 	transfer_list_free(list);
 	return st;
