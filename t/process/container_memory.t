@@ -70,6 +70,26 @@ sub remove_range
 	return;
 }
 
+# Each answer is too small to be refused or to move to a file, but there are many.
+sub many_readers
+{
+	my ($c) = @_;
+	$c->call(HSET => 'h', map { ("field:$_" => 'v' x 200) } $_ * 1000 .. $_ * 1000 + 999) for 0 .. 9;
+	my ($answer) = $c->ask([qw(HGETALL h)]);
+	my @readers = map { sent(([qw(HGETALL h)]) x 3) } 1 .. 45;
+	my %left = map { $_->socket => 3 * length $answer } @readers;
+	my $waiting = IO::Select->new(map { $_->socket } @readers);
+	for (my $until = Kvd::Test::now() + scaled_timeout(600); $waiting->count && Kvd::Test::now() < $until;) {
+		for my $socket ($waiting->can_read(1)) {
+			my $got = sysread $socket, my $bytes, 1 << 20;
+			$left{$socket} -= $got // 0;
+			$waiting->remove($socket) if !$got || $left{$socket} <= 0 || $bytes =~ /^-ERR/m;
+		}
+	}
+	is(scalar(grep {$_} values %left), 0, '45 clients at once read a hash of 2 MB three times');
+	return;
+}
+
 for my $mb (256, 512, 1024) {
 	$container = Kvd::Container->new($mb);
 	say_why("$mb MB, in " . ($container->is_real ? 'a control group' : 'a simulated limit'));
@@ -79,6 +99,7 @@ for my $mb (256, 512, 1024) {
 	wait_for_channels($node);
 	my $c = Kvd::Redis->new($node->port);
 	answers_of(sent(values_script("old$_", 1000))) for 1 .. 12;
+	many_readers($c) if $mb == 256;
 
 	# Each script has two thirds of command_memory, so user_memory has room for both.
 	my $values = $mb == 256 ? 4000 : $mb * 10;

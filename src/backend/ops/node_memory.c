@@ -30,6 +30,8 @@
 #define MEASURE_WORKERS_NS (100 * MS_NS)
 /* Whatever the node has, one process keeps at most so many times command_memory of large blocks in memory. */
 #define COMMAND_TIMES 3
+/* After its command, a process may keep this fraction of the commands' memory, because dozens may do so at once. */
+#define KEPT_PART 32
 /* A large write needs about twice the size of its temporary files for the log and the tables. */
 #define WRITE_SPACE_TIMES 2
 
@@ -248,6 +250,13 @@ has_room_for(size_t more)
 		   process.measured_bytes + bytes_of_other_processes() <= memory_for_commands_now();
 }
 
+bool
+node_memory_has_room_for_commands(int commands)
+{
+	return (uint64_t) commands * SMALL_PROCESS_BYTES + process.published_bytes + bytes_of_other_processes() <=
+		   memory_for_commands_now();
+}
+
 Status
 node_memory_check(size_t more)
 {
@@ -270,8 +279,8 @@ node_memory_release(void)
 {
 	if (process.measured_bytes == 0)
 		return;
-	if (process.measured_bytes >= SMALL_PROCESS_BYTES &&
-		process.measured_bytes > memory_for_commands_now() / 8)
+	if (process.measured_bytes >= SMALL_PROCESS_BYTES / 2 &&
+		process.measured_bytes > memory_for_commands_now() / KEPT_PART)
 		proc_trim_memory();
 	process.measured_bytes = 0;
 	publish();

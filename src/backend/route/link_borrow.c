@@ -8,10 +8,11 @@
  * A borrowed backend runs one frame at a time, of any client, and is given back when it has been idle for a while.
  * Processes are costly, so a burst of short requests queues for FEW_BACKENDS of them. One that is busy with a long
  * request does not count toward that limit. When max_backends are in use, the oldest requests of the node are served
- * first, whichever pool backend has them.
+ * first, whichever pool backend has them. A node that is short of memory borrows fewer, so its requests wait.
  */
 #include "link.h"
 
+#include "backend/node_memory.h"
 #include "common/config.h"
 #include "ipc/childsig.h"
 #include "port/clock.h"
@@ -139,11 +140,28 @@ has_waited_in_vain(const Exchange *x, uint64_t now_ns)
 	return is_stopping() || (now_ns >= x->began_ns + REFUSE_NS && now_ns >= pool_last_lent_ns() + REFUSE_NS);
 }
 
+/*
+ * Should requests wait for the backends that are borrowed already? Long requests and slow readers may keep theirs for
+ * any time. So a node that is short of memory still adds one whenever its queue has stood still for a while.
+ */
+static bool
+has_enough(const Census *n, uint64_t now_ns)
+{
+	int pools = pool_backends_most();
+
+	if (n->all == 0 || is_stopping())
+		return false;
+	if (n->quick >= FEW_BACKENDS / pools && n->quick >= FEW_MIN)
+		return true;
+	return (n->quick > 0 || now_ns < atomic_load(&my_pool->lent_ns) + LONG_NS * (uint64_t) pools) &&
+		   !node_memory_has_room_for_commands((n->all + 1) * pools);
+}
+
 /* Returns PoolFigures.lacks_since_ns. */
 static uint64_t
 serve_queue(Census *n, uint64_t now_ns)
 {
-	int few = FEW_BACKENDS / pool_backends_most(), coming = is_stopping() ? 0 : n->starting;
+	int coming = is_stopping() ? 0 : n->starting;
 	Link *idle = borrowed.links.next;
 	uint64_t over_share = 0, lacks_since_ns = 0;
 
@@ -166,7 +184,7 @@ serve_queue(Census *n, uint64_t now_ns)
 			node_link_carry(l, x, now_ns);
 			continue;
 		}
-		if (coming == 0 && n->quick >= few && n->quick >= FEW_MIN && !is_stopping())
+		if (coming == 0 && has_enough(n, now_ns))
 			break;
 		lacks_since_ns = lacks_since_ns != 0 ? lacks_since_ns : x->began_ns;
 		if (coming > 0) {

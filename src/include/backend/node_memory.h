@@ -9,6 +9,7 @@
 #ifndef BACKEND_NODE_MEMORY_H
 #define BACKEND_NODE_MEMORY_H
 
+#include <stdbool.h>
 #include <stddef.h>
 
 #include "common/status.h"
@@ -23,6 +24,8 @@ void node_memory_start(void);
  * process that has only a few megabytes is never refused.
  */
 KV_CHECK Status node_memory_check(size_t more);
+/* Could so many processes each take those few megabytes, beside the large commands that run? */
+bool node_memory_has_room_for_commands(int commands);
 /* After a command or a MULTI has freed its memory: tells the other processes so. */
 void node_memory_release(void);
 
