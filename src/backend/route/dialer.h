@@ -17,11 +17,18 @@ typedef struct Dialer {
 	int count, tried;
 } Dialer;
 
-/* REQUIRES that it is all zero. After a failure it has no address. */
+/*
+ * Starts to resolve the host of `address`. After a failure, dialer_next() finds no address.
+ *
+ * REQUIRES that *d is all zero.
+ */
 void dialer_begin(Dialer *d, const char *address);
-/* False: the name service has not answered yet. */
+/* Returns false while the name service has not answered yet. */
 bool dialer_is_ready(Dialer *d);
-/* Returns a socket as net_connect_begin() does, whose closing resets it (rule G8). -1: no address is left. */
+/*
+ * Starts to connect to the next resolved address, and returns the socket, or -1 if no address is left. Closing the
+ * socket resets the connection, so that requests which were given up do not arrive later (rule G8).
+ */
 int dialer_next(Dialer *d);
 void dialer_end(Dialer *d);
 

@@ -17,15 +17,20 @@
 #include "storage/readers.h"
 #include "storage/size_limit.h"
 
-enum { READS_CONFIRM, READS_FORWARD };                        /* of the setting follower_reads */
-enum { STALE_OFF, STALE_READONLY, STALE_ALL, STALE_STANDBY }; /* of stale_reads */
+/* The values of the setting follower_reads. */
+enum { READS_CONFIRM, READS_FORWARD };
+/* The values of the setting stale_reads. */
+enum { STALE_OFF, STALE_READONLY, STALE_ALL, STALE_STANDBY };
 
-/* A read waits at most so long until its position is applied. */
+/* The longest time that a read waits for this follower to apply the log up to the leader's position. */
 #define APPLY_NS (20 * MS_NS)
 /* A wait that exceeds two round trips by this much was slow. Reads are then forwarded for a multiple of the wait. */
 #define SLOW_APPLY_NS (3 * MS_NS)
 #define PAUSE_FACTOR 10
-/* After so many cold reads in a row, only some batches try. They suffice to warm the follower. */
+/*
+ * After COLD_STREAK reads in a row were forwarded because their data was not in memory, only one batch in
+ * COLD_BATCHES_PER_TRY tries to read here. That suffices to warm the follower's cache.
+ */
 #define COLD_STREAK 8
 #define COLD_BATCHES_PER_TRY 4
 
@@ -54,7 +59,7 @@ grant(Client *c, ReadWay way, uint64_t time_ms)
 	return way;
 }
 
-/* ---- confirmed reads. WAY_NONE: the client has parked. */
+/* ---- confirmed reads. confirm() returns WAY_NONE if the client has parked. */
 
 static ReadWay
 reason_not_to_ask(const Client *c, const FollowerRequest *q)
@@ -87,7 +92,10 @@ await_apply(Client *c)
 		store.behind_until_ns = now + PAUSE_FACTOR * (waited_ns < APPLY_NS ? waited_ns : APPLY_NS);
 }
 
-/* Rule Z4. With another table of limits than the leader's, any key may have had such a SET. */
+/*
+ * Could the read miss a SET that the leader has answered before its sync (rule Z4)? If this node's table of size limits
+ * differs from the leader's, any key may have had such a SET.
+ */
 static bool
 may_miss_early_set(const LeaderPosition *answer, const FollowerRequest *q)
 {
@@ -154,7 +162,10 @@ grant_stale(Client *c)
 	return grant(c, WAY_STALE, logclock_from_wall(logclock_cluster_ms()));
 }
 
-/* The leader tells its commit a moment after its answer, so waiting for it is cheaper than a question. */
+/*
+ * Parks the client until its own last write is applied here, and returns true if it did. The leader announces the
+ * commit just after its answer, so this short wait is cheaper than asking for the leader's position.
+ */
 static bool
 parks_for_own_write(Client *c)
 {

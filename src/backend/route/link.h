@@ -2,11 +2,11 @@
  * link.h - a *link* is a connection that carries the requests of many clients to one other process.
  *
  * A pool backend serves many clients, and a connection to the leader for each would cost too much. So they share
- * links to each destination (*place*): the leader, another shard, or a local worker process. Answers come in any
+ * links to each destination: the leader, another shard, or a local worker process. Answers come in any
  * order.
  *
  * An *exchange* is one message (*frame*) with requests of one client, and its answers. It waits in the queue of its
- * place until that has a link.
+ * destination until that has a link.
  */
 #ifndef BACKEND_ROUTE_LINK_H
 #define BACKEND_ROUTE_LINK_H
@@ -24,64 +24,104 @@ typedef enum ExchangeState {
 	EXCHANGE_IDLE,
 	EXCHANGE_QUEUED,
 	EXCHANGE_SENT,
-	/* It has ended. All requests before Exchange.done have their answers. */
+	/* The exchange has ended in the following states. All requests before Exchange.done have their answers. */
 	EXCHANGE_ANSWERED,
-	EXCHANGE_CLOSES,     /* the client's connection has to be closed after them */
-	EXCHANGE_REFUSED,    /* the others have done nothing */
-	EXCHANGE_LOST,       /* the outcome of the others is unknown */
-	EXCHANGE_RECALLED,   /* the same as EXCHANGE_REFUSED, but a recall has found that out */
-	EXCHANGE_NO_LINK,    /* nothing was sent, because that node takes no link. A relay has to do it */
-	EXCHANGE_NO_BACKEND, /* nothing was sent, because all backends are in use */
+	/* The client's connection has to be closed after the answers that have come. */
+	EXCHANGE_CLOSES,
+	/* The unanswered requests have done nothing. */
+	EXCHANGE_REFUSED,
+	/* The outcome of the unanswered requests is unknown. */
+	EXCHANGE_LOST,
+	/* A recall, which searches the leader's log, has found that the unanswered requests have done nothing. */
+	EXCHANGE_RECALLED,
+	/* Nothing was sent, because the other node takes no suitable link. A borrowed backend has to relay the requests. */
+	EXCHANGE_NO_LINK,
+	/* No backend could be borrowed to run the requests, for example because all backends are in use. */
+	EXCHANGE_NO_BACKEND,
 } ExchangeState;
 
 typedef struct Exchange {
-	/* route_pooled.c sets these. */
+	/* route_pooled.c sets the following fields. */
 	Client *client;
 	RouteDestination destination;
-	bool borrows;      /* it goes to a borrowed backend, whatever the place */
-	PoolReason reason; /* for that */
-	bool once, slow;   /* as in RouteRequest, of any of the requests */
-	/* The other node is told if the client's input ends: RouteRequest.may_outlive_client. */
+	/* The frame goes to a borrowed backend of this node, whatever `destination` is. */
+	bool borrows;
+	/* Why a backend is borrowed. The statistics count this. */
+	PoolReason reason;
+	/* once: some request must not be sent twice. slow: some request is slow, and is given up if its client leaves. */
+	bool once, slow;
+	/* The other node is told when the client's input ends, because a request has RouteRequest.may_outlive_client. */
 	bool reports_input_end;
-	bool is_heavy;   /* the same */
-	bool keeps_link; /* the other node may keep state for the client, so its size chooses no other link */
-	ReadGrant grant; /* for the reads among them, in a borrowed backend */
+	/* The work of some request has no small bound, so that request may be what has ended a leader. */
+	bool is_heavy;
+	/* The other node may keep state for this client, so even a large frame takes the link for small requests. */
+	bool keeps_link;
+	/* The pool backend's decision that a borrowed backend may serve the frame's reads from this follower's data. */
+	ReadGrant grant;
 	int timeout_ms;
-	uint64_t user; /* a hash of the name; 0: it has none */
+	/* A hash of the client's user name, or 0 without a name. It limits the backends that one user can borrow. */
+	uint64_t user;
 	uint64_t began_ns, deadline_ns, cutoff_ns;
 	Buf sender, context, requests;
-	size_t kept; /* so many bytes of `answers` were seen, and wait for the rest of their answer */
+	/* The number of bytes in `answers` that the client has examined, and holds back until their answer is whole. */
+	size_t kept;
 
-	/* route_recall.c */
-	IdentifiedTry noted;      /* of its last try. For a borrowed backend, that of the client's own frame */
-	int recall_ms, unsent_ms; /* as in RouteRequest */
-	uint64_t recall_at_ns;    /* the next recall leaves then; 0: that is not decided */
-	uint64_t recall_until_ns; /* none leaves later */
-	uint64_t term;            /* of this node, when the last try began */
+	/* The following fields serve to recall a frame whose answer was lost (route_recall.c). */
+	/*
+	 * The request id and the progress of the last try. If this node passes a forwarded frame to a borrowed backend,
+	 * they are those of that forwarded frame.
+	 */
+	IdentifiedTry noted;
+	/*
+	 * recall_ms: how long a lost answer may be recalled, or 0 if it cannot be. unsent_ms: how long the frame may wait
+	 * until a node takes it, or 0 if only timeout_ms limits that.
+	 */
+	int recall_ms, unsent_ms;
+	/* When the next recall is sent, or 0 if that is not decided yet. */
+	uint64_t recall_at_ns;
+	/* No recall is sent after this time. */
+	uint64_t recall_until_ns;
+	/* This node's Raft term when the last try began. */
+	uint64_t term;
 	bool was_recalled;
-	bool needs_outcome_log; /* as in RouteRequest */
+	/* A node that logs no outcome records would refuse the requests on a link, so they are relayed to such a node. */
+	bool needs_outcome_log;
 
-	/* The link sets these. */
+	/* The link sets the following fields. */
 	uint64_t id;
 	ExchangeState state;
-	Link waits; /* in a queue, or in NodeLink.sent */
+	/* The exchange's entry in the queue that waits for a link, or in NodeLink.sent. */
+	Link waits;
 	struct NodeLink *link;
 	uint64_t sent_ns;
-	uint64_t alive_ns; /* when its first try began, or a node that worked on a try was last heard */
-	uint64_t read_ns;  /* of its last FRAME_READS */
-	uint64_t offset;   /* of its frame among all bytes of the link */
-	Buf answers;       /* that the client has not taken. The last piece also replaces `context` */
-	size_t whole;      /* so many bytes of them answer the requests before `done` */
+	/* When the first try began, or when a node that worked on a try was last heard. */
+	uint64_t alive_ns;
+	/* When the other node was last told that the client still reads the answers (FRAME_READS). */
+	uint64_t read_ns;
+	/* The position of this exchange's frame in the stream of all bytes that its link sends. */
+	uint64_t offset;
+	/* The answers that have come, and that the client has not taken yet. Each piece also replaces `context`. */
+	Buf answers;
+	/* The number of bytes at the start of `answers` that are complete answers, to the requests before `done`. */
+	size_t whole;
 	size_t done;
-	bool cut;          /* the client has got a part of the answers after `done` */
-	bool not_leader;   /* it was refused for this reason */
-	bool moved;        /* the last answer was WRONG_SHARD */
-	uint16_t moved_to; /* the shard that this answer has named, or 0 */
+	/* The client has already been given a part of an answer that is not complete yet. */
+	bool cut;
+	/* The requests were refused because the node does not lead, or because they need more time (needs_time). */
+	bool not_leader;
+	/* The requests were refused because their keys are in another shard. */
+	bool moved;
+	/* With `moved`, the shard that the refusal has named, or 0 if it has named none. */
+	uint16_t moved_to;
 	bool has_reported_input_end;
-	bool needs_time;                          /* with not_leader: ANSWER_NEEDS_TIME */
-	bool lacks_outcomes;                      /* it was ANSWER_UNKNOWN */
-	bool recalled_elsewhere;                  /* another node than `address` has answered the recall */
-	char address[MEMBERSHIP_ADDRESS_MAX + 1]; /* of the node that has lost it */
+	/* A large write was refused, and has to be sent with a later deadline. not_leader is then set, too. */
+	bool needs_time;
+	/* One of the recalled answers says that its outcome is unknown (ANSWER_UNKNOWN). */
+	bool lacks_outcomes;
+	/* The recall was answered by another node than the one that had lost the frame. */
+	bool recalled_elsewhere;
+	/* The address of the node at which the frame was lost. */
+	char address[MEMBERSHIP_ADDRESS_MAX + 1];
 } Exchange;
 
 typedef enum LinkStage {
@@ -91,39 +131,57 @@ typedef enum LinkStage {
 	LINK_ASKS_WHO,
 	LINK_PROVES,
 	LINK_CONFIRMS,
-	LINK_SAYS_HELLO, /* a link to a borrowed backend begins here */
+	/* A link to a borrowed backend begins in this stage. */
+	LINK_SAYS_HELLO,
 	LINK_READY,
-	LINK_DECLINED, /* the other node is there, but takes no link */
+	/* The other node is reachable, but takes no link. */
+	LINK_DECLINED,
 	LINK_BROKEN
 } LinkStage;
 
 typedef struct NodeLink {
 	EventSource source;
-	Link all; /* in the list of its owner */
+	/* The link's entry in the list of its destination, or in that of the borrowed backends. */
+	Link all;
 	Conn conn;
 	LinkStage stage;
-	bool local;       /* it leads to a borrowed backend, and has one exchange at a time */
-	bool half_closed; /* the input of its client has ended, so it is not used again */
-	bool refused;     /* the other node has said that it does not lead */
+	/* The link leads to a borrowed backend of this node, and carries one exchange at a time. */
+	bool local;
+	/* The end of a client's input was passed on by closing the sending side, so the link is not used again. */
+	bool half_closed;
+	/* The other node has answered that it does not lead. The next review of the link clears this. */
+	bool refused;
 	ByteQueue in, out;
 	uint64_t bytes_sent;
-	Link sent;                   /* exchanges, oldest first */
-	uint64_t used_ns, heard_ns;  /* when it was made or last had an exchange; when a frame last came */
-	uint64_t asked_ns;           /* since then a FRAME_CLOCK is due; 0: none is */
-	uint64_t clock_ns, clock_ms; /* at this time, the other node's clock showed at least so much */
-	uint64_t piece_ns;           /* when a piece of a long answer last came */
-	bool answers_questions;      /* LINK_HAS_POSITIONS */
-	Lsn written;                 /* of the last FRAME_WRITTEN; 0: none has come */
-	bool has_outcome_log;        /* LINK_HAS_NOTES */
-	Lsn since;                   /* as the other node has last told it */
+	/* The exchanges that were sent on this link and have not ended, oldest first. */
+	Link sent;
+	/* used_ns: when the link was made, or last carried a request or an answer. heard_ns: when bytes last came. */
+	uint64_t used_ns, heard_ns;
+	/* Since when the other node owes a FRAME_CLOCK or a step of the greeting, or 0 if it owes none. */
+	uint64_t asked_ns;
+	/* At clock_ns on this node's clock, the other node's clock showed at least clock_ms. */
+	uint64_t clock_ns, clock_ms;
+	/* When a piece of a long answer last came. */
+	uint64_t piece_ns;
+	/* The other node tells its log position when a follower asks for it (LINK_HAS_POSITIONS). */
+	bool answers_questions;
+	/* The log position at which the writes of the following answers end (FRAME_WRITTEN), or 0 if none was told. */
+	Lsn written;
+	/* The other node logs outcome records, so lost answers can be recalled there (LINK_HAS_NOTES). */
+	bool has_outcome_log;
+	/* The committed log position that the other node has last told. A recall of a new try would search from there. */
+	Lsn since;
 
-	/* link_destinations.c */
+	/* link_destinations.c uses the following fields. */
 	Silence silence;
-	bool set_aside;     /* it was replaced for its silence, and may be used again if it is heard first */
-	int turn;           /* of its place, when it was opened */
-	uint64_t shared_ns; /* the last heard_ns that other processes were told of */
+	/* The link was replaced because it was silent. It is used again if it is heard before its replacement is ready. */
+	bool set_aside;
+	/* The destination's counter of tried nodes when the link was opened. That number has selected `address`. */
+	int turn;
+	/* The last value of heard_ns that was published to the other processes of this node. */
+	uint64_t shared_ns;
 
-	/* link_dial.c */
+	/* link_dial.c uses the following fields to open the link. */
 	RouteDestination destination;
 	char address[MEMBERSHIP_ADDRESS_MAX + 1];
 	Dialer dialer;
@@ -140,55 +198,59 @@ first_exchange(const Link *list)
 /* ---- link.c */
 
 void links_wake(Client *c);
-/* NULL: there is no memory. */
+/* Returns a new idle exchange for the client, or NULL if there is no memory. */
 Exchange *exchange_new(Client *c);
 void exchange_free(Exchange *x);
-/* Give it up. It becomes EXCHANGE_REFUSED if it was only queued, and EXCHANGE_LOST if it was sent. */
+/* Gives the exchange up. It becomes EXCHANGE_REFUSED if it was only queued, and EXCHANGE_LOST if it was sent. */
 void exchange_cancel(Exchange *x);
-/* Take it off its list, and wake its client. */
+/* Takes the exchange off its queue or link, sets its state to `how`, and wakes its client. */
 void exchange_end(Exchange *x, ExchangeState how);
-/* The client has taken the pieces that have come. */
+/* Tells the other node that the client has taken the answers that have come, so that it may send more. */
 void exchange_want_more(Exchange *x);
 /* Tells the other node, once for each try, that the client's input has ended. */
 void exchange_report_input_end(Exchange *x);
 
-/* It joins `list`. NULL: there is no memory. */
+/* Returns a new link without a socket, which is appended to `list`, or NULL if there is no memory. */
 NodeLink *node_link_new(Link *list, uint64_t now_ns);
-/* Take over a socket, and close the one before. -1: it has none. */
+/* Closes the link's socket, and makes it use `fd` instead. With -1, the link is left without a socket. */
 void node_link_use(NodeLink *l, int fd);
-/* A failure breaks the link. */
+/* Appends a frame to the link's output. If that fails, the link becomes LINK_BROKEN. */
 void node_link_put(NodeLink *l, FrameKind kind, uint64_t id, Slice payload);
 void node_link_carry(NodeLink *l, Exchange *x, uint64_t now_ns);
-/* Since when the other node owes a sign of life; now_ns if it owes none. */
+/* Returns since when the other node has owed a sign of life, or now_ns if it owes none. */
 uint64_t node_link_silent_since(const NodeLink *l, uint64_t now_ns);
-/* Does its borrowed backend have to wait until the client reads? */
+/* Does the link lead to a borrowed backend that has to wait until its client has read earlier answers? */
 bool node_link_is_ahead_of_client(const NodeLink *l);
 void node_link_send(NodeLink *l);
-/* It ends the link's exchanges. */
+/* Closes and frees the link. Its exchanges end as refused if none of their bytes has left, and otherwise as lost. */
 void node_link_free(NodeLink *l);
 
 /* ---- route_recall.c */
 
-/* The exchange is about to leave for another node, which has told this position. */
+/*
+ * Gives the exchange a new request id before it leaves, if it has writes that can be recalled. `since` is the committed
+ * log position that the receiving node has told.
+ */
 void recall_give_id(Exchange *x, Lsn since);
-/* Could its outcome be found out if it were lost now? */
+/* If the exchange were lost now, could its outcome be found in the leader's log? */
 bool recall_is_possible(const Exchange *x);
 /*
- * The router's exchange has ended, and its requests have time until deadline_ns. True: call recall_prepare() at
- * Exchange.recall_at_ns, and start it again. False: its state is final.
+ * Decides whether the router's exchange, which has ended, is to be recalled. Its requests have time until deadline_ns.
+ * After true, call recall_prepare() at Exchange.recall_at_ns, and start the exchange again. After false, its state is
+ * final.
  */
 bool recall_is_next(Router *r, uint64_t now_ns, uint64_t deadline_ns);
 void recall_prepare(Exchange *x);
-/* When the recalls of the exchange are given up. */
+/* Returns the time at which the recalls of the exchange are given up. */
 uint64_t recall_ends_at(const Exchange *x);
-/* A recall has proved that a try has done nothing. Returns the tries with which the next one begins. */
+/* Returns the counters with which the next try begins, after a recall has proved that a try has done nothing. */
 RouteTries recall_count_try(const Router *r);
-/* The text of the error if there is to be no next try after these, or NULL. */
+/* Returns an error message if the exchange was lost too often to be tried again, and otherwise NULL. */
 const char *recall_reason_to_give_up(const Exchange *x, const RouteTries *tries);
-/* route_check_expiry() for the write of a recall. */
+/* Returns CLOSED if a write that may wait without limit has been recalled too late to be sent again. */
 KV_CHECK Status recall_check_expiry(const Router *r);
 
-/* ---- route_pooled.c: one try of route_ask(). The answers are in Router.exchange. */
+/* ---- route_pooled.c: makes one try of route_ask(). Its end state is put in *how, its answers in Router.exchange. */
 
 KV_CHECK Status pooled_exchange(Router *r, RouteDestination destination, const RouteRequest *q,
 								ExchangeState *how);
@@ -196,16 +258,16 @@ KV_CHECK Status pooled_exchange(Router *r, RouteDestination destination, const R
 /* ---- link_dial.c: the stages before LINK_READY */
 
 void dial_begin(NodeLink *l, uint64_t now_ns);
-/* Look at the name service and the time. */
+/* Continues to open the link if the name service has answered, or if the present stage has timed out. */
 void dial_tend(NodeLink *l, uint64_t now_ns);
 void dial_connected(NodeLink *l);
 void dial_take_welcome(NodeLink *l);
 void dial_take_frame(NodeLink *l, const Frame *f);
 
-/* ---- link_destinations.c and link_borrow.c. The functions that tend them are like links_tend(). */
+/* ---- link_destinations.c and link_borrow.c. The *_tend() functions return when they are to be called again. */
 
 KV_CHECK Status destinations_enqueue(Exchange *x);
-/* From now on, a link to the leader is opened whenever position_wants_link(). */
+/* Registers the leader as a destination, so that a link to it is opened whenever position_wants_link() is true. */
 KV_CHECK Status destinations_add_leader(void);
 uint64_t destinations_tend(uint64_t now_ns);
 void borrow_enqueue(Exchange *x);

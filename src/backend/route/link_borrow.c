@@ -18,18 +18,24 @@
 #include "port/clock.h"
 #include "storage/wait.h"
 
-#define FEW_BACKENDS 32 /* of all pool backends together */
-#define FEW_MIN 4       /* of each one */
+/* The most backends that all pool backends together borrow for short requests. */
+#define FEW_BACKENDS 32
+/* Each pool backend may borrow this many for short requests, even if its share of FEW_BACKENDS is smaller. */
+#define FEW_MIN 4
 #define LONG_NS (500 * MS_NS)
 #define IDLE_NS (1000 * MS_NS)
 /* With max_backends in use, a request is refused if none has become free for this time. */
 #define REFUSE_NS (1000 * MS_NS)
-/* A request leaves a backend to one of another pool backend that is so much older. Moving a backend takes time. */
+/*
+ * A request leaves a free backend to a request of another pool backend that is older by at least this time. The margin
+ * is needed because moving a backend between pool backends takes time.
+ */
 #define OLDER_NS (100 * MS_NS)
 #define LOOK_NS (20 * MS_NS)
 
 static struct {
-	Link queue; /* exchanges */
+	/* The exchanges that wait for a borrowed backend. */
+	Link queue;
 	Link links;
 } borrowed = { { &borrowed.queue, &borrowed.queue }, { &borrowed.links, &borrowed.links } };
 
@@ -49,7 +55,7 @@ is_stopping(void)
 	return child_stop || child_retire;
 }
 
-/* A user may have half of the backends. */
+/* Does the user already occupy half of this pool backend's share of max_backends? That is the most a user may have. */
 static bool
 has_used_share(uint64_t user, const Census *n)
 {
@@ -91,7 +97,7 @@ review_links(uint64_t now_ns)
 	return n;
 }
 
-/* The search begins at *at, so the same few backends stay warm, and the others become idle. */
+/* Returns the first idle link from *at on, or NULL. The fixed order keeps a few backends warm, and the others idle. */
 static NodeLink *
 next_idle(Link **at)
 {
@@ -104,7 +110,7 @@ next_idle(Link **at)
 	return NULL;
 }
 
-/* False: there is no process, descriptor or memory for it. */
+/* Starts to borrow one more backend. Returns false if there is no process, descriptor or memory for it. */
 static bool
 borrow_another(Census *n, uint64_t now_ns)
 {
@@ -157,7 +163,10 @@ has_enough(const Census *n, uint64_t now_ns)
 		   !node_memory_has_room_for_commands((n->all + 1) * pools);
 }
 
-/* Returns PoolFigures.lacks_since_ns. */
+/*
+ * Gives the queued exchanges to idle backends, and borrows more as needed. Returns when the oldest request began that
+ * still lacks a backend, or 0 if there is none.
+ */
 static uint64_t
 serve_queue(Census *n, uint64_t now_ns)
 {

@@ -1,12 +1,13 @@
 /*
  * link_destinations.c - keeps a pool backend connected to the leader, and to each other shard that it needs (link.h).
  *
- * A *pool backend* is a process that serves many clients, and forwards the requests that this node cannot run. Each
- * destination is a *place*, and the node behind it changes with elections and failures. The clients share one
- * connection to each place, a *link*. An *exchange* is one client's requests on it, with their answers.
+ * A *pool backend* is a process that serves many clients, and forwards the requests that this node cannot run. The node
+ * behind each destination changes with elections and failures. The clients share one connection to each destination, a
+ * *link*. An *exchange* is one client's requests on it, with their answers.
  *
- * Nobody here knows who leads another shard, so its nodes are tried in turn. A link that is replaced stays until its
- * exchanges have ended. Large requests have a second link to each place, so that small ones do not wait for them.
+ * This node does not know who leads another shard, so its nodes are tried in turn. A link that is replaced stays until
+ * its exchanges have ended. Large requests have a second link to each destination, so that small ones do not wait for
+ * them.
  */
 #include "link.h"
 
@@ -21,28 +22,37 @@
 #include "route_internal.h"
 #include "storage/wait.h"
 
-#define PAUSE_NS (20 * MS_NS)      /* before the next node is tried */
-#define DECLINED_NS (2000 * MS_NS) /* a node that takes no link is asked again after this time */
+/* The pause before the next node is tried. */
+#define PAUSE_NS (20 * MS_NS)
+/* A node that takes no link is asked again after this time. */
+#define DECLINED_NS (2000 * MS_NS)
 #define LOOK_NS (100 * MS_NS)
-/* Clocks drift apart, so the other node's is read again after the first time, and not used after the second. */
+/*
+ * Clocks drift apart. So the other node's clock is read again after CLOCK_READ_NS, and no request is sent with a
+ * reading that is older than CLOCK_TRUSTED_NS.
+ */
 #define CLOCK_READ_NS (10000 * MS_NS)
 #define CLOCK_TRUSTED_NS (60000 * MS_NS)
 
 typedef struct Destination {
 	struct Destination *next;
 	RouteDestination id;
-	bool large; /* it is for the large requests */
-	Link queue; /* exchanges */
+	/* This entry serves the large requests for `id`. Small requests have an entry of their own. */
+	bool large;
+	/* The exchanges that wait for a link. */
+	Link queue;
 	Link links;
-	NodeLink *current; /* among them; NULL: there is none */
-	int turn;          /* counts the nodes that were tried */
+	/* The member of `links` that new requests take, or NULL. */
+	NodeLink *current;
+	/* Counts the nodes that were tried, and so selects the address for the next link. */
+	int turn;
 	uint64_t next_try_ns, declined_until_ns;
 	char declined[MEMBERSHIP_ADDRESS_MAX + 1];
 } Destination;
 
 static Destination *destinations;
 
-/* NULL: there is no memory. */
+/* Finds or makes the entry for the large or the small requests to `id`. Returns NULL if there is no memory. */
 static Destination *
 destination_of(RouteDestination id, bool large)
 {
@@ -92,7 +102,7 @@ links_renew(void)
 	}
 }
 
-/* "": none is known. A leader has two addresses, which are tried in turn. */
+/* Copies the address for try number `turn` to `out`, which is empty if none is known. A leader has two addresses. */
 static void
 address_of(const Destination *p, int turn, char out[MEMBERSHIP_ADDRESS_MAX + 1])
 {
@@ -102,7 +112,7 @@ address_of(const Destination *p, int turn, char out[MEMBERSHIP_ADDRESS_MAX + 1])
 		route_nth_address(op_shard_addresses((uint16_t) p->id), turn, out);
 }
 
-/* Is there a node for the present turn, and is it another one than the link's? */
+/* Is an address known for the destination's present try, and does it differ from the link's address? */
 static bool
 has_other(const Destination *p, const NodeLink *l)
 {
@@ -120,8 +130,9 @@ try_next_node(Destination *p, uint64_t now_ns)
 }
 
 /*
- * What does no harm when it is done twice need not wait for a silent node, unless its answer has begun. Nor does a
- * write, if another link is open on which it can be recalled.
+ * Ends the exchanges on a silent link that can continue elsewhere, unless a part of their answer was passed on. Those
+ * are the ones that are harmless when done twice. With `recalls`, another link is open, so writes that can be recalled
+ * there are ended, too.
  */
 static void
 take_back_requests(NodeLink *l, bool recalls)
@@ -154,7 +165,7 @@ set_aside(Destination *p, NodeLink *l, uint64_t now_ns)
 	p->current = NULL;
 }
 
-/* A busy node is no quicker on a new link. So the first link on which it is heard is used. */
+/* Reacts to a link's silence. A busy node is no quicker on a new link, so the first link that is heard is used. */
 static void
 check_silence(Destination *p, NodeLink *l, uint64_t now_ns)
 {
@@ -190,7 +201,10 @@ is_needed(const Destination *p, const NodeLink *l)
 		   (l->set_aside && l->stage < LINK_READY && !link_is_alone(&p->queue));
 }
 
-/* A refusal may come from a cutoff that was too early, because the clock was read late. */
+/*
+ * Asks for the other node's clock if the link is silent, if the reading is old, or after a refusal. The refusal may
+ * come from a deadline that was too early, because the last reading arrived late.
+ */
 static void
 ask_for_clock(NodeLink *l, uint64_t now_ns)
 {
@@ -204,7 +218,7 @@ ask_for_clock(NodeLink *l, uint64_t now_ns)
 	node_link_put(l, FRAME_CLOCK, 0, slice_of(NULL, 0));
 }
 
-/* It may free the link. */
+/* Advances the link's opening, checks its health, and frees it if it is broken or no longer needed. */
 static void
 review_link(Destination *p, NodeLink *l, uint64_t now_ns)
 {
@@ -229,7 +243,7 @@ review_link(Destination *p, NodeLink *l, uint64_t now_ns)
 		p->current = NULL;
 	if (l->stage <= LINK_READY && is_needed(p, l))
 		return;
-	/* A proxy that still delivers its requests then also delivers that they were cancelled. */
+	/* Send first, so that a proxy which still delivers the link's requests also delivers their cancellation. */
 	node_link_send(l);
 	node_link_free(l);
 }
@@ -288,7 +302,7 @@ serve_queue(Destination *p, uint64_t now_ns)
 	NodeLink *l = p->current;
 
 	address_of(p, p->turn, address);
-	/* If this node leads meanwhile, or the shard has left the map, the clients decide again. */
+	/* If this node leads meanwhile, or the shard has left the map, the clients route their requests again. */
 	if (p->id == ROUTE_LEADER ? wal_generation_open(wal_generation()) : address[0] == '\0')
 		end_queue(p, EXCHANGE_REFUSED);
 	else if (address[0] == '\0' && leaderless_is_removed() && leaderless_lacks_majority())
@@ -306,7 +320,7 @@ serve_queue(Destination *p, uint64_t now_ns)
 		position_lacks_link();
 }
 
-/* The reads on a silent link need a new one, even if no further request comes. */
+/* Was a silent link set aside without a successor? Its reads need a new link, even if no further request comes. */
 static bool
 lacks_replacement(const Destination *p)
 {
@@ -316,7 +330,7 @@ lacks_replacement(const Destination *p)
 	return false;
 }
 
-/* Returns how long the place can be left alone. */
+/* Reviews the destination's links, and sends its queue. Returns the nanoseconds until it needs another call. */
 static uint64_t
 tend(Destination *p, uint64_t now_ns)
 {

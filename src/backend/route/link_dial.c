@@ -15,10 +15,12 @@
 #include "port/tls.h"
 #include "relay_internal.h"
 
-#define CONNECT_NS (1000 * MS_NS) /* for each address */
-/* For the name service, and for each answer of a node that may be very busy. */
+/* The timeout for connecting to each address. */
+#define CONNECT_NS (1000 * MS_NS)
+/* The timeout for the name service, and for each answer of a node that may be very busy. */
 #define STEP_NS (10000 * MS_NS)
-#define WHO_BYTES 24 /* the cluster's id and the node's incarnation */
+/* The size of the answer in which a node names itself: the cluster's id and the node's incarnation. */
+#define WHO_BYTES 24
 
 static void
 enter(NodeLink *l, LinkStage stage)
@@ -101,7 +103,7 @@ say_hello(NodeLink *l)
 	node_link_put(l, FRAME_HELLO, (uint64_t) l->destination, slice_of(NULL, 0));
 }
 
-/* A server of another cluster may listen at the leader's address. */
+/* Checks the other node's identity, since another cluster may listen at the leader's address, and goes on greeting. */
 static void
 take_who(NodeLink *l, Slice who)
 {

@@ -3,8 +3,8 @@
  *
  * A *link* is one connection on which many clients' requests go to another process. So each message, a *frame*, has an
  * id that matches answers to requests, and a request carries its sender and its connection's state (*context*). The
- * *cutoff* is its deadline. A *noted* request can be found in the log if its answer is lost. A follower sends a
- * *question* for the log *position* that its reads have to see.
+ * *cutoff* is its deadline. A *noted* request has an id, and can be found in the log if its answer is lost. A follower
+ * sends a *question* for the log *position* that its reads have to see.
  *
  *   frame    u32 length of the payload, u8 kind, u64 id, payload
  *   request  u64 cutoff, u64 version, u8 protocol, u16 length of the sender, u32 of the context, these two, requests
@@ -32,7 +32,7 @@ frame_take(Slice in, size_t most, Frame *out)
 	return len <= most;
 }
 
-/* After a failure, nothing is appended. */
+/* Appends a frame whose payload consists of the n parts. After a failure, nothing is appended. */
 static Status
 put_parts(Buf *out, FrameKind kind, uint64_t id, const Slice *part, int n)
 {

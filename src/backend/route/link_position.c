@@ -19,21 +19,26 @@
 #include "storage/use_report.h"
 #include "storage/wait.h"
 
-/* While a question is under way, the next one gathers batches for so long. */
+/* While a question is under way, the next one gathers batches for this time. */
 #define GATHER_NS MS_NS
 #define ANSWER_NS (250 * MS_NS)
-/* Nothing is asked for so long after silence, and after a refusal, unless a new term begins. */
+/* No question is asked for these times after an unanswered one and after a refused one, unless a new term begins. */
 #define SILENCE_PAUSE_NS (2000 * MS_NS)
 #define REFUSAL_PAUSE_NS (100 * MS_NS)
-/* Uses travel with questions and requests. Without those, they leave at most once in this time. */
+/* Reports of used keys travel with questions and requests. Without those, they leave at most once in this time. */
 #define REPORT_NS (5 * MS_NS)
-#define REPORT_USES 4096 /* of one frame */
-/* A borrowed backend may still be reading for so long after the pool has counted the read. */
+/* The most uses of keys that one frame reports. */
+#define REPORT_USES 4096
+/* Reports continue for this time after the pool backend has counted a read, since a borrowed backend may still read. */
 #define REPORTING_NS (2000 * MS_NS)
 
 static struct {
-	Link unasked, asked;  /* clients, oldest first */
-	const NodeLink *link; /* of the last question */
+	/*
+	 * The clients that wait for the next question, and those whose question has left. Both lists have the oldest first.
+	 */
+	Link unasked, asked;
+	/* The link on which the last question was sent. */
+	const NodeLink *link;
 	uint64_t number, sent_ns;
 	uint64_t paused_until_ns, paused_term;
 	uint64_t self; /* this node's id */
@@ -184,7 +189,7 @@ position_lacks_link(void)
 
 /* ---- answers */
 
-/* In another term than this node's, the position may belong to another log. */
+/* An answer from another term than this node's is not used, because its position may belong to another log. */
 void
 position_take_answer(NodeLink *l, const Frame *f)
 {

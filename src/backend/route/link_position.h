@@ -11,18 +11,21 @@
 
 #include "link.h"
 
-/* The client's batch joins the next question, or becomes CONFIRM_FORWARDS. Its next stage wakes the client. */
+/*
+ * Makes the client's batch of requests wait for the next question about the leader's position. The client is woken when
+ * that wait ends. If no question can be asked now, the batch becomes CONFIRM_FORWARDS at once.
+ */
 void position_ask(Client *c);
-/* This process has served a read, so it has to see that the uses are reported. */
+/* Records that this process has served a read, so that it will report the keys that were used to the leader. */
 void position_note_read(void);
 
 /* ---- for the links */
 
-/* Is there something to send to the leader? */
+/* Is a question or a report of used keys due to be sent to the leader? */
 bool position_wants_link(uint64_t now_ns);
-/* Send it on this ready link, before the requests that wait. */
+/* Sends the pending question and reports on this link, which is ready. Call it before queued requests are sent. */
 void position_send(NodeLink *l, uint64_t now_ns);
-/* No link will come soon. */
+/* Has the batches that have not asked yet forwarded instead, because no link to the leader will be ready soon. */
 void position_lacks_link(void);
 void position_take_answer(NodeLink *l, const Frame *f);
 void position_forget_link(const NodeLink *l);

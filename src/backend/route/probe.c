@@ -4,7 +4,7 @@
  * A *probe* tells a busy node from a dead one, by a request on a new connection.
  *
  * That page needs neither a login nor TLS, and a node whose connections are all in use still serves it. A refusal is a
- * sign of life, too. The answer is not authenticated, so it only decides how long somebody waits.
+ * sign of life, too. The answer is not authenticated, so it only decides how long a request waits.
  */
 #include "probe.h"
 
@@ -18,8 +18,10 @@
 
 #define QUESTION "GET /leader HTTP/1.1\r\nHost: localhost\r\n\r\n"
 #define LEADS "HTTP/1.1 200"
-#define CONNECT_NS (1000 * MS_NS) /* for each address */
-#define STEP_NS (5000 * MS_NS)    /* for the name service, and for the answer */
+/* The timeout for connecting to each address. */
+#define CONNECT_NS (1000 * MS_NS)
+/* The timeout for the name service, and for the answer. */
+#define STEP_NS (5000 * MS_NS)
 /* A word of NodeState.heard has the time in ms in these bits, and a part of the address's hash in the others. */
 #define TIME_BITS ((UINT64_C(1) << 44) - 1)
 

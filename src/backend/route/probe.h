@@ -15,19 +15,20 @@ typedef enum ProbeState {
 	PROBE_LOOKS_UP,
 	PROBE_CONNECTS,
 	PROBE_LISTENS,
-	/* It has ended. */
+	/* The probe has ended in the following states. */
 	PROBE_UNANSWERED,
 	PROBE_LIVES,
 	PROBE_LEADS
 } ProbeState;
 
-/* It begins as all zero. */
+/* One request for the page /leader of another node. A Probe begins as all zero. */
 typedef struct Probe {
 	ProbeState state;
 	char address[MEMBERSHIP_ADDRESS_MAX + 1];
 	Dialer dialer;
 	int fd;
-	bool refused; /* the machine has answered that nothing listens at the port */
+	/* The other machine has answered that nothing listens at the port. */
+	bool refused;
 	uint64_t began_ns, step_ends_ns;
 } Probe;
 
@@ -37,15 +38,15 @@ probe_is_under_way(const Probe *p)
 	return p->state > PROBE_IDLE && p->state < PROBE_UNANSWERED;
 }
 
-/* It replaces one that is under way. */
+/* Starts to probe the node at `address`. If *p is still under way, that probe is ended first. */
 void probe_begin(Probe *p, const char *address, uint64_t now_ns);
-/* Take the steps that need no wait. Nothing tells when the next one is due. */
+/* Takes the steps that need no wait, and returns the new state. No event announces the next step, so callers poll. */
 ProbeState probe_step(Probe *p, uint64_t now_ns);
 void probe_end(Probe *p);
 
-/* The processes of a node tell each other of signs of life, so that few of them have to probe. */
+/* Publishes in shared memory that the node at `address` was heard at at_ns, so that other processes need not probe. */
 void probe_note_heard(const char *address, uint64_t at_ns);
-/* 0: it is not known. */
+/* Returns when a process of this node last heard the node at `address`, or 0 if that is not known. */
 uint64_t probe_heard_ns(const char *address);
 
 #endif

@@ -33,16 +33,25 @@
 #include "storage/kvstore.h"
 #include "route_internal.h"
 
-#define QUEUE_BYTES (1024 * 1024) /* sent when so much has gathered, ... */
-#define QUEUE_REQUESTS 1024       /* ... or so many: bounds the memory that answers take */
-#define CONNECT_MS 1000           /* for each step of opening a connection; a dead leader is replaced soon */
-#define PAUSE_US 20000 /* between tries while there is no leader: an election takes a few of these */
-#define GRACE_MS 1000  /* the leader's own answer to a deadline that has passed is waited for */
-#define STOP_MS 1000   /* what is under way may end when the server stops */
-#define FULL_MS 1000   /* a free connection is waited for so long */
-#define GIVEN_UP 1     /* as a deadline: it has long passed */
+/* The gathered requests are sent when they have this size. */
+#define QUEUE_BYTES (1024 * 1024)
+/* The gathered requests are also sent when there are this many. That bounds the memory that their answers take. */
+#define QUEUE_REQUESTS 1024
+/* The timeout for each step of opening a connection. It is short, because a dead leader is replaced soon. */
+#define CONNECT_MS 1000
+/* The pause between tries while there is no leader. An election takes a few such pauses. */
+#define PAUSE_US 20000
+/* A relay waits this long beyond a deadline, so that the leader's own answer to the timeout can arrive. */
+#define GRACE_MS 1000
+/* When the server stops, requests that are under way get this time to finish. */
+#define STOP_MS 1000
+/* How long a relay keeps trying a node that has no free connection. */
+#define FULL_MS 1000
+/* The value of Relay.deadline_ns after the requests were given up. As a time, it has long passed. */
+#define GIVEN_UP 1
 #define RECEIVE_BYTES 65536
-#define LOOK_MS 500 /* who waits looks so often whether the other node still leads */
+/* The interval at which a waiting relay checks whether the other node still leads. */
+#define LOOK_MS 500
 #define PROBE_LOOK_MS 50
 /* How long to wait for a silent node of another shard while its other nodes could answer; then twice that. */
 #define PATIENCE_MS 2000
@@ -61,7 +70,10 @@ relay_close(Relay *r)
 	r->in_at = 0;
 }
 
-/* Wait for any of `want`, for LOOK_MS at most. False when the time is over. A stop of the server shortens it. */
+/*
+ * Waits until the connection is ready for any of `want`, for LOOK_MS at most. Returns false if the deadline has passed
+ * or the wait has failed. A stop of the server shortens *deadline_ns.
+ */
 static bool
 link_wait(Relay *r, int want, uint64_t *deadline_ns)
 {
@@ -85,7 +97,7 @@ link_wait(Relay *r, int want, uint64_t *deadline_ns)
 	return ready >= 0;
 }
 
-/* Take in what has come. False: the connection is of no more use. */
+/* Appends the bytes that have arrived to Relay.in. Returns false if the connection has ended or failed. */
 bool
 relay_receive(Relay *r)
 {
@@ -106,7 +118,7 @@ relay_receive(Relay *r)
 	return n > 0 || n == CONN_AGAIN || n == CONN_SIGNAL;
 }
 
-/* Send what goes of s from *at to `to`. False: the connection is of no more use. */
+/* Sends as much of s[*at, to) as the socket takes, and advances *at. Returns false if the connection has failed. */
 static bool
 link_send(Relay *r, Slice s, size_t *at, size_t to)
 {
@@ -120,7 +132,7 @@ link_send(Relay *r, Slice s, size_t *at, size_t to)
 bool
 relay_say(Relay *r, Slice s, uint64_t deadline_ns)
 {
-	for (size_t at = 0; at < s.len;) /* it may have to wait for a handshake */
+	for (size_t at = 0; at < s.len;) /* a send may have to wait for the TLS handshake */
 		if (!link_send(r, s, &at, s.len) || (at < s.len && !link_wait(r, CONN_WRITE, &deadline_ns)))
 			return false;
 	return true;
@@ -168,8 +180,8 @@ relay_had_room(const Relay *r)
 }
 
 /*
- * The address that a leader advertises to clients may be out of reach for nodes, or lead to another node. Then its
- * direct address is tried. What has worked is kept for the next client of this process.
+ * Whether relays try the leader's direct address. The address that a leader advertises to clients may be out of reach
+ * for nodes, or lead to another node. The choice that has worked is kept for the next client of this process.
  */
 static bool goes_direct;
 
@@ -208,7 +220,10 @@ is_own_cluster(Relay *r, const RelayKind *kind, uint64_t deadline_ns)
 	return kind->ask(r, relay_who_question(), &who, deadline_ns) && relay_is_own_cluster(who);
 }
 
-/* TLS and the login take several round trips. One bound for all of them would shut out a distant or busy node. */
+/*
+ * Greets the other node and reads its clock, as far as needed. Each round trip has its own timeout, because one bound
+ * for TLS and the login together would shut out a distant or busy node.
+ */
 static bool
 link_prepare(Relay *r, const RelayKind *kind, bool fresh, bool direct, uint64_t deadline_ns)
 {
@@ -223,8 +238,8 @@ link_prepare(Relay *r, const RelayKind *kind, bool fresh, bool direct, uint64_t 
 }
 
 /*
- * Be connected to who leads now, or to the node of another shard whose turn it is. once: something is sent that must
- * not be sent again, so look whether a connection that was kept still lives.
+ * Connects to the present leader, or to the node of another shard that is tried next. Returns false if that fails. With
+ * `once`, a request must not be sent twice, so a connection that was kept is first checked for having ended.
  */
 static bool
 link_open(Relay *r, const RelayKind *kind, bool once, uint64_t deadline_ns)
@@ -287,7 +302,7 @@ relay_leader(const Relay *r)
 
 /* ---- one exchange: items [next, end) are under way ------------------------- */
 
-/* The next requests to send: [*first, *end). False: none is left. */
+/* Sets [*first, *end) to the next consecutive requests that have to be sent. Returns false if none is left. */
 static bool
 next_range(const Relay *r, int *first, int *end)
 {
@@ -314,7 +329,7 @@ has_once(const Relay *r, int first, int end)
 	return first < end;
 }
 
-/* What was refused at the end of the batch may be asked again; what has something done behind it may not. */
+/* Marks the refused requests at the end of the batch to be sent again. Earlier ones would overtake a later request. */
 static void
 retry_refused(Relay *r)
 {
@@ -325,7 +340,7 @@ retry_refused(Relay *r)
 		items[n].state = RELAY_TODO;
 }
 
-/* Try the next node after a moment. */
+/* Selects the next node or address, and sleeps for a moment before it is tried. */
 static void
 pause_relay(Relay *r)
 {
@@ -334,7 +349,7 @@ pause_relay(Relay *r)
 	procslot_sleep(procslot_prepare_sleep(), PAUSE_US);
 }
 
-/* Store the answers that have come. False: they do not belong to the requests. */
+/* Stores the answers that have come. Returns false if they do not fit the requests, or if there is no memory. */
 static bool
 take_answers(Relay *r, const RelayKind *kind)
 {
@@ -364,7 +379,10 @@ take_answers(Relay *r, const RelayKind *kind)
 	return true;
 }
 
-/* All have their answers, or the connection is of no more use. What is left to do is tried again after a moment. */
+/*
+ * Ends a round of requests, because all have their answers or the connection has failed. Requests that are left to do
+ * are tried again, usually after a pause.
+ */
 static void
 end_exchange(Relay *r, const RelayKind *kind)
 {
@@ -386,8 +404,7 @@ end_exchange(Relay *r, const RelayKind *kind)
 			items[i - 1].state = RELAY_LOST;
 	r->next = r->end = 0;
 	retry_refused(r);
-	if (next_range(r, &first, &end) &&
-		!(ended && r->kept)) /* a new connection tells more than one that was kept */
+	if (next_range(r, &first, &end) && !(ended && r->kept)) /* a failed old connection is replaced at once */
 		pause_relay(r);
 }
 
@@ -425,7 +442,10 @@ has_time_for_slow_work(const Relay *r)
 	return r->silence_ms != 0 && r->timeout_ms > r->silence_ms;
 }
 
-/* That time is granted only while a node has the requests, and shows signs of life (rule O9). */
+/*
+ * Returns the deadline that applies if no further sign of life comes. The longer time for slow work is granted only
+ * while a node has the requests, and shows signs of life (rule O9).
+ */
 static uint64_t
 deadline_in_silence(const Relay *r)
 {
@@ -434,7 +454,10 @@ deadline_in_silence(const Relay *r)
 	return min_u64(r->deadline_ns, r->alive_ns + MS_NS * (uint64_t) r->silence_ms + grace_ns(r));
 }
 
-/* The grace is for a leader's answer. Without a leader, the client is told so before its own time is over. */
+/*
+ * Is the time for the requests over? The grace period is only for a leader's answer. Without a leader, the client is
+ * told so before its own timeout.
+ */
 static bool
 is_too_late(const Relay *r, uint64_t now)
 {
@@ -442,7 +465,10 @@ is_too_late(const Relay *r, uint64_t now)
 		   (r->nodes.len == 0 && now + grace_ns(r) >= deadline_in_silence(r) && leaderless_reason() != NULL);
 }
 
-/* Rule G8: silence may end the wait early, so a write's first try must not enter the log later than that. */
+/*
+ * Was a request refused at about the early deadline of its first try? That deadline is early because silence may end
+ * the wait early, and a write must not enter the log after it was given up (rule G8).
+ */
 static bool
 has_missed_early_cutoff(const Relay *r, uint64_t now)
 {
@@ -450,7 +476,7 @@ has_missed_early_cutoff(const Relay *r, uint64_t now)
 		   r->cutoff.told_ns != 0 && now + CUTOFF_MARGIN_NS + MS_NS * GRACE_MS / 2 >= r->cutoff.told_ns;
 }
 
-/* Send what goes at once. False: there is nothing to send, or it is no use to try. */
+/* Tries to connect, and to send the next requests. Returns false if none is left, or if it is no use to try again. */
 static bool
 begin_exchange(Relay *r, const RelayKind *kind)
 {
@@ -493,7 +519,10 @@ begin_exchange(Relay *r, const RelayKind *kind)
 	return true;
 }
 
-/* A probe shows that the node lives, but not that this connection works. So a quick read tries another node. */
+/*
+ * Has a quick request waited too long for a node of a shard that has further nodes? A probe shows that the node lives,
+ * but not that this connection works. So a quick read then tries another node.
+ */
 static bool
 is_overdue(const Relay *r, uint64_t now)
 {
@@ -501,25 +530,25 @@ is_overdue(const Relay *r, uint64_t now)
 		   memchr(r->nodes.data, ',', r->nodes.len) != NULL;
 }
 
-/* Nothing has come. Is the connection to be closed? */
+/* Decides, after a wait in which no byte has come, whether the connection is to be closed. */
 static bool
 stops_waiting(Relay *r)
 {
 	uint64_t now = clock_mono_ns(), silent_ns;
 	SilenceVerdict verdict;
 
-	if (now - r->heard_ns < MS_NS * LOOK_MS) /* it was woken to send: what was answered is on its way */
+	if (now - r->heard_ns < MS_NS * LOOK_MS) /* too early to speak of silence */
 		return false;
 	verdict = relay_check_silence(r, now, &silent_ns);
 	if (verdict != SILENCE_GIVE_UP && (silent_ns < MS_NS * GRACE_MS || now < deadline_in_silence(r)) &&
 		(has_once(r, r->next, r->end) || (verdict != SILENCE_MOVE_READS && !is_overdue(r, now))))
 		return false;
 	r->patience_ns *= 2;
-	r->kept &= r->nodes.len == 0; /* in another shard, the next node has its turn */
+	r->kept &= r->nodes.len == 0; /* in another shard, try the next node */
 	return true;
 }
 
-/* Wait, and send and receive what goes: neither side waits for the other to read. */
+/* Waits for the socket, and then both sends and receives, so that neither node waits for the other one to read. */
 static void
 go_on(Relay *r, const RelayKind *kind)
 {
@@ -529,7 +558,7 @@ go_on(Relay *r, const RelayKind *kind)
 
 	if (ok && sends)
 		ok = link_send(r, slice_buf(&r->requests), &r->sent, r->send_to);
-	if (ok) { /* what came before the connection ended counts */
+	if (ok) { /* answers count even if the connection has ended after them */
 		size_t had = r->in.len - r->in_at;
 		bool lives = relay_receive(r);
 
@@ -539,13 +568,13 @@ go_on(Relay *r, const RelayKind *kind)
 	}
 	if (!ok || r->next == r->end) {
 		end_exchange(r, kind);
-	} else if (r->next > was) { /* the time is for each request: many large answers may take longer */
+	} else if (r->next > was) { /* each answer renews the timeout, because many large ones take long */
 		r->heard_ns = r->alive_ns = clock_mono_ns();
 		r->deadline_ns = r->heard_ns + patience(r);
 	}
 }
 
-/* ---- all of them ---------------------------------------------------------- */
+/* ---- all requests of a relay ---------------------------------------------- */
 
 void
 relay_begin(Relay *r, const RelayKind *kind)
@@ -554,7 +583,7 @@ relay_begin(Relay *r, const RelayKind *kind)
 		(void) begin_exchange(r, kind);
 }
 
-/* Can nothing change any more what became of it? */
+/* Is the item's state final, so that it will neither be answered nor sent again? */
 static bool
 is_settled(const Relay *r, const RelayItem *i)
 {
@@ -600,7 +629,7 @@ relay_full(const Relay *r)
 void
 relay_clear(Relay *r)
 {
-	if (r->next < r->end) /* nobody waits for these answers any more */
+	if (r->next < r->end) /* answers under way would be taken for those of later requests */
 		relay_close(r);
 	r->told = r->next = r->end = 0;
 	r->deadline_ns = r->full_since_ns = 0;

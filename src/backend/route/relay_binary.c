@@ -10,7 +10,8 @@
 #include "common/limits.h"
 #include "relay_internal.h"
 
-#define HELLO_FLAGS_AT 21 /* in the answer to HELLO */
+/* The offset of the flags in the answer to HELLO. */
+#define HELLO_FLAGS_AT 21
 #define HELLO_NAME "forward"
 
 bool
@@ -45,7 +46,10 @@ relay_binary_put_ask(Buf *out, Slice payload)
 	return relay_binary_put(out, PROTO_AUTH, payload);
 }
 
-/* Send the request, and free it. Its answer is the next to come, and lives until more is received. */
+/*
+ * Sends the request, frees it, and waits for its answer. `made` is the status of building the request. *answer is valid
+ * until more is received. Returns false after any failure.
+ */
 static bool
 converse(Relay *r, Buf *request, Status made, uint64_t deadline_ns, ProtoHeader *h, Slice *answer)
 {

@@ -16,7 +16,7 @@
 #include "port/clock.h"
 #include "relay_internal.h"
 
-/* A cutoff that was told already is kept if it is at most so much too early. */
+/* A deadline that the other node was told already is not renewed if it is too early by at most this time. */
 #define SLACK_NS (500 * MS_NS)
 /* Two clocks drift apart, so the other node's is read again after this time. */
 #define CLOCK_TRUSTED_NS (60000 * MS_NS)
@@ -33,7 +33,7 @@ relay_note_clock(Relay *r, uint64_t clock_ms)
 Slice
 relay_clock_question(void)
 {
-	/* CUTOFF_ASKS_FOR_TRACES */
+	/* The eight bytes of 0xff are CUTOFF_ASKS_FOR_TRACES. */
 	static const uint8_t ask[] = {
 		CUTOFF_AUTH_STEP, PROTO_AUTH_NODE, [PROTO_AUTH_HEAD] = 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff
 	};

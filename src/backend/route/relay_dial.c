@@ -12,7 +12,8 @@
 #include "port/tls.h"
 #include "relay_internal.h"
 
-#define STEP_NS (1000 * MS_NS) /* for each address, and for each answer */
+/* The timeout for connecting to each address, and for each answer. */
+#define STEP_NS (1000 * MS_NS)
 #define LOOKUP_NS (10000 * MS_NS)
 
 /* Each stage from DIAL_SAYS_HELLO to DIAL_OFFERS_CALLS waits for the answer to one request. */
@@ -23,7 +24,8 @@ typedef enum DialStage {
 	DIAL_SPEAKS,
 	DIAL_READS_CLOCK,
 	DIAL_ASKS_WHO,
-	DIAL_OFFERS_CALLS, /* after this, the leader takes nothing but calls */
+	/* After this stage, the leader takes only calls of etcd's API on the connection. */
+	DIAL_OFFERS_CALLS,
 	DIAL_DONE,
 	DIAL_FAILED
 } DialStage;
@@ -31,7 +33,8 @@ typedef enum DialStage {
 typedef struct RelayDial {
 	DialStage stage;
 	uint64_t step_ends_ns;
-	bool direct; /* it goes to the address at which nodes reach the leader */
+	/* The connection goes to the address at which nodes reach the leader, and not to the advertised one. */
+	bool direct;
 	Dialer dialer;
 	Speech speech;
 } RelayDial;

@@ -14,12 +14,15 @@
 
 /* ---- relay.c */
 
-/* As route_leader_address(), for the one of its two addresses whose turn it is. */
+/*
+ * Copies the leader's advertised or direct address to `out`, whichever this process tries at present. `out` is empty if
+ * no leader is known. Returns true for the direct address.
+ */
 bool relay_leader_address(char out[MEMBERSHIP_ADDRESS_MAX + 1]);
 void relay_switch_leader_address(void);
-/* The other node has accepted the greeting. */
+/* Records that the other node has accepted the greeting, and so no longer counts as full. */
 void relay_note_accepted(Relay *r);
-/* The greeting of a new connection has failed. Call it before that is closed. */
+/* Decides whether the next try goes without TLS, after a failed greeting. Call it before the connection is closed. */
 void relay_note_rejected(Relay *r);
 
 /* ---- relay_login.c. Questions and answers are those of RelayKind.ask(). */
@@ -34,7 +37,10 @@ typedef enum SpeechStep {
 	SPEECH_NAMES_BRIEFLY
 } SpeechStep;
 
-/* The state of relay_speak(). In each step after SPEECH_FAILED, the question has to be asked. */
+/*
+ * The state of the dialogue in which this node proves its membership and names its client. In each step after
+ * SPEECH_FAILED, the caller has to send `question`, and pass the answer to speech_take().
+ */
 typedef struct Speech {
 	SpeechStep step;
 	Slice question;
@@ -46,29 +52,38 @@ typedef struct Speech {
 void speech_begin(Relay *r, Speech *s, bool fresh, bool asked);
 void speech_take(Relay *r, Speech *s, Slice answer);
 Slice relay_who_question(void);
-/* Nobody has named a direct address, so a server of another cluster may listen there. */
+/*
+ * Does `who`, the answer to relay_who_question(), name this node's cluster? A direct address is not configured by an
+ * operator, so a server of another cluster may listen there.
+ */
 bool relay_is_own_cluster(Slice who);
 
 /* ---- relay_silence.c */
 
-/* No byte has come since the last call. It raises Relay.alive_ns. *silent_ns: how long a sign of life is overdue. */
+/*
+ * Decides what to do about a relay on which no byte has come since the last call. A sign of life of the other node
+ * advances Relay.alive_ns. *silent_ns is set to the time for which such a sign has been overdue.
+ */
 SilenceVerdict relay_check_silence(Relay *r, uint64_t now_ns, uint64_t *silent_ns);
 /* Is a probe under way? Then the next check has to come soon. */
 bool relay_is_probing(const Relay *r);
-/* Bytes have come, or nobody waits for them any more. */
+/* Ends the watch for silence and its probes, because bytes have come or the relay no longer waits for any. */
 void relay_end_silence(Relay *r);
 
 /* ---- relay_cutoff.c */
 
 Slice relay_clock_question(void);
-/* False: the other node has to be told again for whom this one speaks. */
+/*
+ * Stores the other node's answer to relay_clock_question(). Returns false if that node has to be told again for which
+ * client this node speaks.
+ */
 bool relay_take_clock(Relay *r, Slice answer);
 
 /* ---- relay_binary.c */
 
 KV_CHECK Status relay_binary_put(Buf *out, ProtoCommand command, Slice payload);
 KV_CHECK Status relay_binary_put_hello(Buf *out);
-/* False: it is a refusal. *asked: the other node wants a login. */
+/* Reads the answer to HELLO. Returns false if it is a refusal. Sets *asked if the other node wants a login. */
 bool relay_binary_take_hello(Relay *r, const ProtoHeader *h, Slice answer, bool *asked);
 
 #endif

@@ -13,7 +13,8 @@
 #include "storage/kvstore.h"
 #include "relay_internal.h"
 
-#define WHO_SIZE 24 /* cluster id and incarnation */
+/* The size of the answer in which a node names itself: the cluster's id and the node's incarnation. */
+#define WHO_SIZE 24
 
 Status
 relay_serves(void)
@@ -89,8 +90,9 @@ speech_begin(Relay *r, Speech *s, bool fresh, bool asked)
 }
 
 /*
- * If the proof is refused, the other node says to each request why. But a connection that was kept may be older than
- * peer_tls, so then a new one is tried.
+ * Takes one answer during the proof of the cluster's secret. If the proof is refused on a new connection, the dialogue
+ * continues, and the other node tells each request why. A connection that was kept may be older than the setting
+ * peer_tls, so there the dialogue fails, and a new connection is tried.
  */
 static void
 take_proof(Relay *r, Speech *s, Slice answer)

@@ -13,16 +13,21 @@
 #include "relay_internal.h"
 #include "route_internal.h"
 
-#define QUIET_NS (500 * MS_NS) /* from a sign of life to the next probe, and between two probes */
+/* The time from a sign of life to the next probe, and between two probes. */
+#define QUIET_NS (500 * MS_NS)
 
 typedef struct RelaySilence {
 	Silence rule;
 	Probe probe;
 	uint64_t heard_ns;
-	uint64_t asked_ns; /* since then a sign of life is due; 0: none is */
+	/* Since when the other node owes a sign of life, or 0 if it owes none. */
+	uint64_t asked_ns;
 } RelaySilence;
 
-/* A node that stops closes its port first. Had its backend ended, too, the relay would have been closed. */
+/*
+ * Takes the result of the last probe, and starts the next one when it is due. A refused connection counts as a sign of
+ * life: a node that stops closes its port first, and had its backend ended, too, the relay would have been closed.
+ */
 static void
 ask_for_sign(Relay *r, RelaySilence *s, uint64_t now_ns)
 {
@@ -57,7 +62,8 @@ relay_check_silence(Relay *r, uint64_t now_ns, uint64_t *silent_ns)
 	ask_for_sign(r, s, now_ns);
 	since_ns = s->asked_ns != 0 ? s->asked_ns : now_ns;
 	*silent_ns = now_ns - since_ns;
-	if (r->nodes.len == 0 && relay_leader(r) == RELAY_OTHER_LEADER) /* it owes the answer itself */
+	if (r->nodes.len == 0 &&
+		relay_leader(r) == RELAY_OTHER_LEADER) /* only an answer counts for a former leader */
 		since_ns = r->heard_ns;
 	return silence_check(&s->rule, r->address, slice_buf(&r->nodes), since_ns, now_ns);
 }

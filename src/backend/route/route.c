@@ -16,7 +16,7 @@
 #include "common/config.h"
 #include "route_internal.h"
 
-/* Of the setting follower_requests. */
+/* The values of the setting follower_requests. */
 enum { REQUESTS_REDIRECT, REQUESTS_FORWARD, REQUESTS_AUTO };
 
 static bool
@@ -130,7 +130,7 @@ route_may_follow(const Router *r, Slice key, int database, bool write)
 	if (write && r->kind->rereads_ms == 0)
 		return true;
 	move = shards_move_of(key, database);
-	/* A borrowed backend reads its pipeline again, as the pool does. Alone, each write would need its own sync. */
+	/* A borrowed backend reads a refused pipeline again, as the pool does. Run alone, each write would need a sync. */
 	if (move == KEY_LEAVES)
 		return !r->client->linked || r->kind->rereads_ms == 0;
 	return move == KEY_COMES && !r->from_node;

@@ -3,8 +3,7 @@
  *
  * A request is forwarded on its client's own connection or on a shared one, and both ways use these functions. Raft
  * tells who leads this shard. Of another shard only a list of nodes is known, so they are tried in turn. A request that
- * has left without an answer may have been done, so it gets another error than one that has reached no node. A *place*
- * is a destination: the leader, or a shard.
+ * has left without an answer may have been done, so it gets another error than one that has reached no node.
  */
 #include "backend/ops.h"
 #include "backend/shards.h"

@@ -2,13 +2,16 @@
  * route_down.c - a pipeline waits only once for a shard that is down, or for a missing leader. A backend.
  *
  * Otherwise a pipeline of 100 requests would wait through 100 timeouts in a row. So when a request has timed out, its
- * destination (*place*) is noted here, and later requests of that pipeline for the same place are refused at once. They
- * have not left, so they have certainly done nothing. The note expires, so that an endless pipeline notices a recovery.
+ * destination is listed here, and later requests of that pipeline for the same destination are refused at once. They
+ * have not left, so they have certainly done nothing. The list expires, so that an endless pipeline notices a recovery.
  */
 #include "port/clock.h"
 #include "route_internal.h"
 
-/* An endless pipeline has to notice that the place is back, so it tries again after RouteKind.silence_ms. */
+/*
+ * Does the list of unreachable destinations still apply at at_ns? It expires after RouteKind.silence_ms, so that an
+ * endless pipeline notices a recovery.
+ */
 static bool
 is_current(const RouteDown *d, uint64_t at_ns)
 {
@@ -30,13 +33,16 @@ down_note(Router *r, RouteDestination destination, int timeout_ms)
 	RouteDown *d = &r->down;
 	uint64_t now_ns = clock_mono_ns(), patience_ns = MS_NS * (uint64_t) r->kind->silence_ms;
 
-	/* A question that had only a moment, such as that of INFO, says little about its place. */
+	/* A request with a very short timeout, such as a subrequest of INFO, says little about its destination. */
 	if (!d->applies || destination < ROUTE_LEADER || timeout_ms < r->kind->silence_ms)
 		return;
-	/* The earlier places stay if this wait began while they counted. Else two of them would take turns. */
+	/*
+	 * Keep the earlier destinations if they were still listed when this wait began. Otherwise two unreachable ones
+	 * would push each other off the list.
+	 */
 	if (!is_current(d, now_ns > patience_ns ? now_ns - patience_ns : 0))
 		buf_clear(&d->destinations.buf);
-	/* Without memory for the note, the next request only waits again. */
+	/* Without memory for the entry, the next request only waits again. */
 	if (is_listed(d, destination) ||
 		buf_append(&d->destinations.buf, &destination, sizeof destination) == ST_OK)
 		d->until_ns = now_ns + patience_ns;

@@ -1,9 +1,9 @@
 /*
  * route_internal.h - what the files of this folder share.
  *
- * They forward requests to a *place*: the leader, or another shard (backend/route.h). There are two ways. A *pooled*
- * client shares its process with others and must not block, so it uses shared connections. Any other client has
- * connections of its own (*relays*, each in a RouteLink), and sleeps until the answer comes.
+ * They forward requests to a destination: the leader, or another shard (backend/route.h). There are two ways. A
+ * *pooled* client shares its process with others and must not block, so it uses shared connections. Any other client
+ * has connections of its own (*relays*, each in a RouteLink), and sleeps until the answer comes.
  */
 #ifndef BACKEND_ROUTE_INTERNAL_H
 #define BACKEND_ROUTE_INTERNAL_H
@@ -12,19 +12,27 @@
 
 /* ---- route_address.c */
 
-/* "": no leader is known. direct: prefer the address at which nodes reach it. Returns whether it is that one. */
+/*
+ * Copies the leader's address to `out`, which is empty if no leader is known. With `direct`, the address at which nodes
+ * reach the leader is preferred to the advertised one. Returns whether the direct address was chosen.
+ */
 bool route_leader_address(bool direct, char out[MEMBERSHIP_ADDRESS_MAX + 1]);
-/* One of the addresses that commas separate; after the last one the first follows. "": there is none. */
+/*
+ * Copies address number `turn` of the comma-separated list `nodes` to `out`. The count starts at 0, and wraps around.
+ * `out` is empty if the list is empty, or if that address is too long.
+ */
 void route_nth_address(Slice nodes, int turn, char out[MEMBERSHIP_ADDRESS_MAX + 1]);
-/* OUTCOME_UNKNOWN and TIMEOUT, with their texts. */
+/* route_lost_at() returns OUTCOME_UNKNOWN, and route_timed_out() TIMEOUT. Both set the message for the client. */
 KV_CHECK Status route_lost_at(const char *address);
 KV_CHECK Status route_timed_out(RouteDestination destination);
 
 /* ---- route_down.c */
 
-/* A request with this timeout has waited in vain for the place. */
+/*
+ * Records that a request has waited timeout_ms for the destination in vain, so that its pipeline need not wait again.
+ */
 void down_note(Router *r, RouteDestination destination, int timeout_ms);
-/* TIMEOUT: an earlier request of the pipeline has done so. */
+/* Returns TIMEOUT if an earlier request of the pipeline has recently waited for this destination in vain. */
 KV_CHECK Status down_check(const Router *r, RouteDestination destination);
 
 /* ---- route_pooled.c: route_add(), route_finish(), route_ask() and route_shrink() for a pooled client */
@@ -36,17 +44,17 @@ void pooled_shrink(Router *r, size_t keep);
 
 /* ---- route_link.c */
 /*
- * A link to this place on which nothing has gathered. nodes: those of the shard; none: the map tells. BUSY: it does not
- * know them.
+ * Finds or makes a relay to the destination on which no requests have gathered. `nodes` lists the addresses of the
+ * shard. If it is empty, they are taken from the shard map. Returns BUSY if the map does not have them.
  */
 KV_CHECK Status link_for(Router *r, RouteDestination destination, Slice nodes, RouteLink **out);
 KV_CHECK Status link_add(RouteLink *l, const RouteRequest *q);
-/* Is the request left for this node, which leads meanwhile? */
+/* Is the request to run on this node after all, because this node has become the leader meanwhile? */
 bool link_left_it_here(const RouteLink *l, const RelayItem *i);
-/* Why is the item neither RELAY_DONE nor RELAY_REFUSED? */
+/* Returns the client's error for an item that got no answer, and so is neither RELAY_DONE nor RELAY_REFUSED. */
 KV_CHECK Status link_failure(const RouteLink *l, const RelayItem *i);
 
-/* ---- route_reach.c: like links_tend() */
+/* ---- route_reach.c: continues the check of the leader's port, and returns when to call it again */
 
 uint64_t reach_tend(uint64_t now_ns);
 
@@ -57,7 +65,7 @@ void questions_free(Router *r);
 
 /* ---- route_retry.c */
 
-/* Append the answer to an item that relay_next() has given, or to where the request has to follow. */
+/* Appends the answer to an item that relay_next() has returned. A refused request is first retried where it belongs. */
 KV_CHECK Status retry_answer(RouteLink *l, const RelayItem *i);
 
 #endif

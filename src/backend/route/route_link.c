@@ -2,7 +2,7 @@
  * route_link.c - a client's connections to other nodes. A backend.
  *
  * A client that has a process to itself forwards requests on its own connections, *relays*, each in a RouteLink.
- * Opening one takes several round trips, so it stays open for the next requests. There is one for each *place* (the
+ * Opening one takes several round trips, so it stays open for the next requests. There is one for each destination (the
  * leader, or a shard) that was needed, and a second one if a request was redirected there, because its keys had moved,
  * while the first was in use. A *borrowed* backend is a worker process that runs slow requests of changing clients.
  */
@@ -13,7 +13,9 @@
 #include "route_internal.h"
 #include "link.h"
 
-/* A borrowed backend keeps the connections of its earlier clients. Each request names its client and context again. */
+/*
+ * The relays that a borrowed backend keeps from its earlier clients. Each request names its client and context again.
+ */
 static RouteLink *idle_relays;
 
 static RouteLink *
@@ -162,7 +164,7 @@ route_ask(Router *r, RouteDestination destination, const RouteRequest *q, RouteA
 		else if (!out->elected)
 			st = link_failure(l, i);
 	}
-	relay_clear(&l->relay); /* its memory stays */
+	relay_clear(&l->relay); /* keeps the memory that out->bytes points to */
 	return st;
 }
 

@@ -18,7 +18,7 @@
 #include "link.h"
 #include "route_internal.h"
 
-/* A relay waits so long beyond a deadline. A question that has less time than that does without. */
+/* A relay waits this long beyond a deadline. A subrequest whose timeout is shorter gets no such grace period. */
 #define BRIEF_MS 1000
 
 Status

@@ -2,7 +2,7 @@
  * route_queue.c - consecutive requests for other nodes gather, leave together, and are answered in order. A backend.
  *
  * Forwarding a pipeline one request at a time would cost a round trip for each. So requests for the same destination
- * (*place*) are sent as a batch.
+ * are sent as a batch.
  *
  * That must not reorder the requests for a key. Another shard may refuse one request, because its key has just moved,
  * and run the next one. The refused one is then retried at the new shard, too late. For Redis clients the other shard
@@ -17,12 +17,16 @@
 #include "port/clock.h"
 #include "route_internal.h"
 
-#define KEY_BITS 4096 /* of Router.keys */
+/* The number of bits in Router.keys. */
+#define KEY_BITS 4096
 
-/* An element of Router.queue. */
+/* One request that has gathered for another node. Router.queue is an array of these. */
 typedef struct Queued {
 	RouteLink *link;
-	size_t at; /* its answer belongs here in `out`, after the answers that this node has given before it */
+	/*
+	 * The offset in Client.out at which the request's answer belongs, after those that this node has given before it.
+	 */
+	size_t at;
 } Queued;
 
 static const Queued *
@@ -85,7 +89,7 @@ note_key(Router *r, const RouteRequest *q)
 	return ST_OK;
 }
 
-/* The link on which requests for this place have gathered, or else one that is free. */
+/* Finds the relay on which requests for this destination have gathered, or else one that is free. */
 static Status
 gathering_link(Router *r, RouteDestination destination, RouteLink **out)
 {
@@ -121,7 +125,10 @@ route_add(Router *r, RouteDestination destination, const RouteRequest *q)
 
 /* ---- answering */
 
-/* own: the answers that this node has given since the first request of the queue. */
+/*
+ * Appends the answers to the n queued requests. `own` has the answers that this node has given itself since the first
+ * of them was queued, and they are merged in at their positions.
+ */
 static Status
 answer_all(Router *r, const Queued *queue, size_t n, Slice own)
 {

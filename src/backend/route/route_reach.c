@@ -16,15 +16,20 @@
 #include "route_internal.h"
 #include "storage/wait.h"
 
-#define FRESH_NS (1000 * MS_NS)  /* a result or a sign of life saves the next check for so long */
-#define ANSWER_NS (1500 * MS_NS) /* for the leader's answer */
-#define AGAIN_NS (250 * MS_NS)   /* between two probes of one check */
+/* A result or a sign of life makes another check needless for this time. */
+#define FRESH_NS (1000 * MS_NS)
+/* How long a check waits for the leader's answer. */
+#define ANSWER_NS (1500 * MS_NS)
+/* The time between two probes of one check. */
+#define AGAIN_NS (250 * MS_NS)
 #define LOOK_MS 5
-#define ADDRESSES 2 /* the advertised one, and the direct one */
+/* A check tries the leader's advertised address and its direct one. */
+#define ADDRESSES 2
 
 /* The check that this process makes. */
 static struct {
-	uint64_t began_ns, term; /* began_ns 0: there is none */
+	/* When the check began, and in which Raft term. began_ns is 0 while no check is under way. */
+	uint64_t began_ns, term;
 	Probe probe[ADDRESSES];
 } reach;
 
@@ -37,7 +42,9 @@ has_result(uint64_t age_ns, uint64_t now_ns)
 		   now_ns < atomic_load(&n->reach_ns) + age_ns;
 }
 
-/* unreachable: the leader's address, or NULL. */
+/*
+ * Ends the check, and publishes its result. `unreachable` is the leader's address if it did not answer, or else NULL.
+ */
 static void
 finish(const char *unreachable, uint64_t now_ns)
 {
@@ -69,7 +76,7 @@ has_answered(Probe *p, const char *address, uint64_t now_ns)
 	return probe_step(p, now_ns) >= PROBE_LIVES;
 }
 
-/* Begin a check, or continue it. True: it has ended. */
+/* Begins a check of the leader's port, or continues the one under way. Returns true if the check has ended. */
 static bool
 advance(uint64_t now_ns)
 {

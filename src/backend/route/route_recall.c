@@ -19,15 +19,18 @@
 #define PAUSE_NS (20 * MS_NS)
 /* A request is refused after more lost tries than this, because it may be what ends the processes that run it. */
 #define RECALLS_MAX 5
-/* A heavy request is refused when so many leaders in a row have ended during it (rule N6). */
+/* A heavy request is refused when this many leaders in a row have ended while they ran it (rule N6). */
 #define LEADERS_MAX 2
 
-/* Each process draws its own when it first needs them. */
+/* The source of request ids. Each process draws its own random numbers when it first needs an id. */
 static struct {
 	uint64_t random[2], serial;
 } ids;
 
-/* An id selects a *fence*, which refuses late copies after a recall. The upper half is for ids from clients. */
+/*
+ * The first two bytes of an id select a fence, which refuses late copies of the frame after a recall. Nodes use the
+ * lower half of the fences, and the upper half is for ids from clients.
+ */
 void
 recall_give_id(Exchange *x, Lsn since)
 {
@@ -76,7 +79,10 @@ take_outcome(Router *r, Exchange *x)
 		count_lost_answer(LOST_REPEATED);
 }
 
-/* The time that a request has spent at a living leader is no part of the wait for the next one. */
+/*
+ * Returns when recalls are given up. The time that a request has spent at a living leader does not shorten the wait for
+ * the next leader.
+ */
 static uint64_t
 recall_deadline(const Router *r, uint64_t deadline_ns)
 {
@@ -132,7 +138,10 @@ recall_count_try(const Router *r)
 	return (RouteTries){ .recalls = r->tries.recalls + 1, .leaders = r->tries.leaders + has_new_leader };
 }
 
-/* A request that may wait for ever is a blocking pop, which does little, and whose worker would exit after an error. */
+/*
+ * A request with ROUTE_RECALL_FOREVER is exempt from RECALLS_MAX. It is a blocking pop, which does little, and the
+ * application's worker would exit after an error.
+ */
 const char *
 recall_reason_to_give_up(const Exchange *x, const RouteTries *tries)
 {
@@ -147,8 +156,8 @@ recall_reason_to_give_up(const Exchange *x, const RouteTries *tries)
 }
 
 /*
- * Rule G8. The client may have given up long ago, and written newer values through another node. If it is still there,
- * its library repeats the write after the close.
+ * A write must not take effect long after its client gave up (rule G8): that client may have written newer values
+ * through another node. If the client is still there, its library repeats the write after the close.
  */
 Status
 route_check_expiry(const Router *r, uint64_t since_ns)
@@ -168,7 +177,7 @@ recall_check_expiry(const Router *r)
 	return route_check_expiry(r, x->recall_until_ns - MS_NS * (uint64_t) x->recall_ms);
 }
 
-/* This node may have been elected meanwhile. */
+/* If this node has been elected meanwhile, the recall goes to one of its own backends. */
 void
 recall_prepare(Exchange *x)
 {

@@ -20,9 +20,14 @@
 
 /* The first tries do not wait: one goes to the leader, and one to the shard that it names. */
 #define PROMPT_TRIES 2
-#define FIRST_PAUSE_US 1000 /* each further pause is twice as long ... */
-#define DOUBLINGS 4         /* ... up to 16 ms */
-/* So many tries take about 50 ms. Most handovers end sooner. */
+/* The first pause between tries. Each further pause is twice as long. */
+#define FIRST_PAUSE_US 1000
+/* How often the pause is doubled, which makes the longest one 16 ms. */
+#define DOUBLINGS 4
+/*
+ * After this many refusals by another shard, the map counts as outdated. They take about 50 ms, and most handovers of a
+ * range end sooner.
+ */
 #define DOUBT_TRIES 8
 
 /* ---- pauses */
@@ -38,7 +43,7 @@ route_has_time(RouteTries *t, int timeout_ms)
 		   now - t->since_ns <= UINT64_C(1000000) * (uint64_t) timeout_ms;
 }
 
-/* The read that is open ends, since the map is read again. */
+/* The client's open read ends before the pause, because the shard map is read again afterwards. */
 Status
 route_pause(Router *r, RouteTries *t)
 {
@@ -86,7 +91,7 @@ route_redirect(Router *r, RouteDestination shard, Slice nodes)
 	return r->pending;
 }
 
-/* The process at the other end of the link tries again. */
+/* Is a refusal passed back on the link on which the request came? The process at its other end then tries again. */
 static bool
 reports_refusals(const Router *r)
 {
@@ -94,7 +99,7 @@ reports_refusals(const Router *r)
 								 (follower_serves(&r->client->follower) && !r->following));
 }
 
-/* The leader may be able to do what has failed in the follower's store. */
+/* Turns an error of a read at this follower into NOT_LEADER if the leader may be able to serve the read. */
 static Status
 leave_to_leader(FollowerReads *f, Status st)
 {
@@ -158,7 +163,7 @@ take_item(RouteLink *l, const RouteRequest *q, const RelayItem *i)
 	return refuse(r, q, l->destination, link_failure(l, i), doubt);
 }
 
-/* One try at Router.to, in the time that the earlier tries have left. */
+/* Tries the request once at Router.to, in the time that the earlier tries have left. */
 static Status
 try_there(Router *r, const RouteRequest *q, const RouteTries *tries)
 {
@@ -186,7 +191,10 @@ route_time_is_over(RouteDestination to)
 									   : "the key is moving to another shard, which takes too long");
 }
 
-/* After the first try, which has ended with st and whose answer begins at `mark` in `out`. */
+/*
+ * Retries the request for as long as it is redirected and has time. The first try has ended with `st`. Its answer
+ * begins at offset `mark` of Client.out, and each further try replaces that answer.
+ */
 static Status
 follow(Router *r, const RouteRequest *q, RouteTries tries, size_t mark, Status st)
 {

@@ -18,7 +18,8 @@
 /* The least and the most time between the questions to two other nodes. */
 #define TURN_MIN_NS (250 * MS_NS)
 #define TURN_MAX_NS (1500 * MS_NS)
-#define STALLED_TIMEOUTS 3 /* After so many election timeouts, a disk counts as stalled (rule G6). */
+/* After this many election timeouts, a disk counts as stalled (rule G6). */
+#define STALLED_TIMEOUTS 3
 
 static bool
 is_at(const ReplPeer *p, const char *address)
@@ -26,7 +27,10 @@ is_at(const ReplPeer *p, const char *address)
 	return strcmp(address, p->client_address) == 0 || strcmp(address, p->direct_address) == 0;
 }
 
-/* A former leader that Raft still hears has handed over rather than failed, and only it can tell the outcome. */
+/*
+ * Decides about a silent node of this shard by Raft's view. A former leader that Raft still hears has handed over
+ * rather than failed, and only it can tell the outcome of its writes, so those keep waiting.
+ */
 static SilenceVerdict
 ask_raft(const char *address, uint64_t silent_ns)
 {

@@ -15,9 +15,12 @@
 
 typedef enum SilenceVerdict {
 	SILENCE_HARMLESS,
-	SILENCE_ADD_NOTHING, /* further requests take a new connection */
-	SILENCE_MOVE_READS,  /* what may be done twice is also sent to another node */
-	SILENCE_GIVE_UP      /* the connection is closed, and the outcome of its writes is unknown */
+	/* Further requests take a new connection. */
+	SILENCE_ADD_NOTHING,
+	/* Requests that may safely be done twice are also sent to another node. */
+	SILENCE_MOVE_READS,
+	/* The connection is closed, and the outcome of its writes is unknown. */
+	SILENCE_GIVE_UP
 } SilenceVerdict;
 
 /* The search for the leader among the other nodes of a shard. It begins as all zero. */
@@ -27,12 +30,13 @@ typedef struct Silence {
 } Silence;
 
 /*
- * Call this several times a second while the node at `address` is silent. nodes: all of its shard, separated by
- * commas; none: it has led this node's shard.
+ * Decides what to do about the node at `address`, which has been silent since since_ns. Call this several times a
+ * second. For another shard, `nodes` lists all of its nodes, separated by commas. `nodes` is empty if the silent node
+ * was the leader of this node's shard.
  */
 SilenceVerdict silence_check(Silence *s, const char *address, Slice nodes, uint64_t since_ns,
 							 uint64_t now_ns);
-/* The node was heard, or nobody waits for it any more. */
+/* Ends the search for another leader, because the node was heard or no request waits for it any more. */
 void silence_end(Silence *s);
 
 #endif
