@@ -18,114 +18,175 @@
 
 #define MS_NS UINT64_C(1000000)
 #define PATIENCE_NS (CALL_PATIENCE_MS * MS_NS)
-/* What has no wake-up of its own, such as a full ring or an election, is tried again so often. */
+/* The interval at which a task tries again if nothing would wake it, as with a full log ring or an election. */
 #define RETRY_NS (10 * MS_NS)
 
-/* The loop has a queue for each state. */
+/* What a task is doing or waiting for. The scheduler has a queue for each state. */
 typedef enum TaskState {
-	TASK_RECEIVING, /* its only request is not whole yet */
-	TASK_READY,     /* for a step */
+	/* The call takes a single request, which has not arrived completely yet. */
+	TASK_RECEIVING,
+	/* The task waits only to be given its next step. */
+	TASK_READY,
 	TASK_RUNNING,
-	TASK_PAUSED,    /* call_pause() */
-	TASK_WAITING,   /* call_wait() */
-	TASK_HELD,      /* it can neither read nor write yet, and tries again after each sleep */
-	TASK_WRITING,   /* its group is in a record that is not settled */
-	TASK_UNSENT,    /* it is for the leader */
-	TASK_FORWARDED, /* it is at the leader */
+	/* The task has interrupted long work with call_pause(). One such task continues in each iteration. */
+	TASK_PAUSED,
+	/* The task has called call_wait(), and waits for a change of keys, a request, room for replies, or a time. */
+	TASK_WAITING,
+	/* The task can neither read nor write yet, and tries again after the scheduler has slept. */
+	TASK_HELD,
+	/* The task's writes are in a log record whose outcome is not known yet. */
+	TASK_WRITING,
+	/* The call has to be forwarded to the leader, and has not been sent yet. */
+	TASK_UNSENT,
+	/* The call was forwarded to the leader, and waits for the answer. */
+	TASK_FORWARDED,
 	TASK_DONE,
 	TASK_STATES
 } TaskState;
 
-/* A call, and what only the loop knows of it. Its method's state follows it in memory. */
+/* One call of etcd's API, with the state that only the scheduler sees. Its method's state follows it in memory. */
 typedef struct Task {
-	Call call; /* comes first: task_of() */
+	/* This has to be the first field, because task_of() casts its address. */
+	Call call;
 	TaskState state;
 	Link queue, news;
 	void *owner;
-	bool unary;        /* also one message of a CALL_EACH */
-	bool needs_leader; /* CallStart's */
-	bool among_others; /* CallStart's */
-	bool begun;        /* it has had a step since it last started, so CallMethod.end() is due */
-	bool finished;     /* it has its result. Its write may still be under way */
-	bool closed;       /* by its transport */
+	/* The task has one request and one reply. That includes the task for one message of a CALL_EACH stream. */
+	bool unary;
+	/* The call is to fail at once on a node that has no leader. */
+	bool needs_leader;
+	/* The call came through the JSON gateway on a connection that has other calls, so its login must not sleep. */
+	bool among_others;
+	/* The method has had a step since the task last started, so CallMethod.end() has to be called. */
+	bool begun;
+	/* The task has its result. Its write may still be under way. */
+	bool finished;
+	/* The transport has closed the call, so the task is freed as soon as it is done. */
+	bool closed;
 	CallResult result;
-	char *texts; /* of the result */
+	/* The allocation that holds result.text and result.detail. */
+	char *texts;
 
 	Buf token;
-	Identity *who;        /* the token's user; NULL: the connection's */
-	bool token_unchecked; /* the check has had to wait, and comes before its first step */
-	bool awaits_login;    /* it is held for its turn to log in */
+	/* The user of the call's token, or NULL if the call runs as the connection's user. */
+	Identity *who;
+	/* The check of the token has had to wait, and is repeated before the method's first step. */
+	bool token_unchecked;
+	/* The task is held until it gets a permit to have its login checked. */
+	bool awaits_login;
 
 	uint64_t began_ns;
-	uint64_t deadline_ns; /* the client's; 0: none */
-	/* When it gives up waiting for its request, a leader or the end of conflicts; 0: not set. */
+	/* The deadline that the client has set, or 0 if it has set none. */
+	uint64_t deadline_ns;
+	/* When the task gives up waiting for its request, for a leader or for the end of conflicts. 0 means not set. */
 	uint64_t patience_ns;
-	uint64_t wake_ns; /* of call_wait() */
+	/* The deadline that was given to call_wait(). */
+	uint64_t wake_ns;
 
-	/* task_messages.c. Messages up to in_whole and out_whole are complete; those before in_at and out_at are gone. */
+	/*
+	 * The requests and the replies (task_messages.c). The bytes before in_whole and out_whole are complete messages.
+	 * Those before in_at and out_at have been consumed or sent.
+	 */
 	Buf in, out;
 	size_t in_at, in_whole, out_at, out_whole;
 	bool in_ended;
-	size_t building;                                              /* of call_hold() */
-	size_t counted_unfinished, counted_received, counted_replies; /* its part of the loop's sums */
+	/* The bytes that the method holds in order to build a reply, as reported by call_hold(). */
+	size_t building;
+	/* What this task has added to Loop.unfinished, Loop.received and Loop.replies. */
+	size_t counted_unfinished, counted_received, counted_replies;
 
-	/* task_read.c */
-	uint64_t arrival;        /* Loop.arrivals when its last request came */
-	uint64_t commit_arrival; /* the arrival after which it has noted the commit position */
-	Lsn needs_position;      /* on a leader it reads only once this is applied */
-	Lsn passed_back;         /* the same for a local read, ... */
-	uint64_t passed_back_ns; /* ... until then */
-	bool moved_time;         /* it has had a TIME record inserted */
-	bool has_snapshot;       /* it has paused inside this read: */
+	/* task_read.c uses the following fields. */
+	/* The value of Loop.arrivals when the task's last request came. */
+	uint64_t arrival;
+	/* The value of `arrival` for which needs_position was last raised to a confirmed commit position. */
+	uint64_t commit_arrival;
+	/* On a leader, the task reads only once the log is applied up to this position. */
+	Lsn needs_position;
+	/*
+	 * A local read waits until the log is applied up to this position, so that it sees writes that this node has
+	 * forwarded. It is 0 while no such wait is under way.
+	 */
+	Lsn passed_back;
+	/* When the wait for passed_back is given up. */
+	uint64_t passed_back_ns;
+	/* A TIME record was inserted so that this task sees expired keys as expired. That happens once for a call. */
+	bool moved_time;
+	/* The task has paused inside a read, which it will resume with `snapshot`. */
+	bool has_snapshot;
 	Snapshot snapshot;
-	Lsn keeps; /* versions from here on; 0: none */
+	/* The task needs old versions to be kept from this log position on. 0 means that it needs none. */
+	Lsn keeps;
 
-	/* task_write.c */
-	bool has_written;         /* since it last started */
-	LeaseAction lease_action; /* of the write that is under way; 0: it is no change of a lease */
-	bool own_record;          /* that write is of call_write_record() */
-	const char *complaint;    /* the task is only a write of call_write_last() */
+	/* task_write.c uses the following fields. */
+	/* A write of the task has succeeded since the task last started. */
+	bool has_written;
+	/* What the write under way does to a lease, or 0 if it changes no lease. */
+	LeaseAction lease_action;
+	/* The write under way is a whole record from call_write_record(). */
+	bool own_record;
+	/* If not NULL, the task only carries a write of call_write_last(), and this text is logged if that write fails. */
+	const char *complaint;
 
-	/* task_time.c */
+	/* task_time.c uses the following fields. */
 	Lap lap;
 	Trace trace;
-	uint64_t state_since; /* ticks_now() */
-	uint32_t lap_rounds;  /* Call.rounds, as far as `lap` knows */
-	bool shown;           /* to monitors */
-	bool answered_ahead;  /* its reply was made before its sync */
+	/* When the task entered its present state, by ticks_now(). */
+	uint64_t state_since;
+	/* The value of Call.rounds up to which conflicts have been entered in `lap`. */
+	uint32_t lap_rounds;
+	/* The task has had its first step, so it is not shown to MONITOR again. */
+	bool shown;
+	/* The task's reply was made before its write was synced, to be sent after the commit. */
+	bool answered_ahead;
 
-	/* task_each.c */
+	/* A CALL_EACH stream has a child task for each of its messages (task_each.c). */
 	struct Task *parent;
 	Link children, sibling;
 	uint32_t nchildren;
 
-	/* forward.c */
+	/* The id of the call's frame on the connection to the leader (forward.c). */
 	uint32_t forward_id;
-	/* Where its frame begins in the bytes for the leader, and when it was made. */
+	/* The offset at which the call's frame begins among all bytes for the leader, and when that frame was made. */
 	uint64_t forward_at, forward_ns;
 } Task;
 
 typedef struct Loop {
-	Client *client; /* NULL: this connection has no calls */
+	/* The connection whose calls are served, or NULL before calls_begin(). */
+	Client *client;
 	const CallService *service;
-	bool for_follower; /* the client is a node that forwards calls */
-	Identity identity; /* the connection's */
+	/* The client is a follower that forwards calls. */
+	bool for_follower;
+	/* The connection's own identity, which calls without a token use. */
+	Identity identity;
 	Link queue[TASK_STATES], news;
-	Link open;      /* the calls that the transport has not closed, by Task.sibling */
-	uint32_t tasks; /* that are not freed */
-	/* Bytes of incomplete requests, of whole ones, and of unsent replies. */
+	/* The calls that the transport has not closed, linked by Task.sibling. */
+	Link open;
+	/* The number of tasks that have not been freed. */
+	uint32_t tasks;
+	/* The bytes of incomplete requests, of complete ones, and of unsent replies, summed over all tasks. */
 	size_t unfinished, received, replies;
-	uint64_t arrivals;         /* counts requests */
-	uint64_t now_ns;           /* when the present step, or the turn, began */
-	uint64_t review_ns;        /* when the tasks' times have to be looked at next */
-	uint64_t retry_ns;         /* when held tasks get a step although others wait for one */
-	uint64_t stop_ns;          /* the server stops, and all calls end by then; 0: it does not */
-	Lsn held_for, waiting_for; /* the lowest positions that such tasks wait for; 0: none */
-	Lsn kept;                  /* epoch_keep(); 0: nothing is */
-	bool more_output;          /* the transport has more to send at once */
-	uint64_t unread_ns; /* since when finished calls have replies, and the client takes none; 0: it does */
-	uint64_t login_ns;  /* a failed login is delayed until then; 0: none is */
-	Task *delayed;      /* it has failed so, and its transport does not see the result yet */
+	/* Counts the requests that have arrived, and so gives each a serial number. */
+	uint64_t arrivals;
+	/* When the present step or iteration began. */
+	uint64_t now_ns;
+	/* When the deadlines of the tasks have to be checked next. */
+	uint64_t review_ns;
+	/* From this time on, held tasks are made ready even if other tasks still wait for a step. */
+	uint64_t retry_ns;
+	/* If the server is stopping, the time by which all calls end. Otherwise 0. */
+	uint64_t stop_ns;
+	/* The lowest log positions for which a TASK_HELD task and a TASK_WAITING task wait. Each is 0 if there is none. */
+	Lsn held_for, waiting_for;
+	/* The log position from which this process has old versions kept (epoch_keep()), or 0 if it keeps none. */
+	Lsn kept;
+	/* The transport has more to send at once, so the scheduler must not sleep. */
+	bool more_output;
+	/* Since when finished calls have had replies of which the client takes nothing, or 0 if that is not so. */
+	uint64_t unread_ns;
+	/* The time until which the result of a failed login is delayed, or 0 if none is. */
+	uint64_t login_ns;
+	/* The task whose login has failed, and whose result is hidden from its transport until login_ns. May be NULL. */
+	Task *delayed;
 } Loop;
 extern Loop loop;
 
@@ -135,79 +196,88 @@ task_of(const Call *call)
 	return (Task *) (uintptr_t) call;
 }
 
-/* The task that has this link at that offset. */
+/* Returns the task that contains `l`, which is the member of Task at `offset`. */
 static inline Task *
 task_at(Link *l, size_t offset)
 {
 	return (Task *) (void *) ((char *) l - offset);
 }
 
-/* NULL: no task has this state. */
+/* Returns the first task in the queue of this state, or NULL if the queue is empty. */
 static inline Task *
 first_task(TaskState state)
 {
 	return link_is_alone(&loop.queue[state]) ? NULL : task_at(loop.queue[state].next, offsetof(Task, queue));
 }
 
-/* Of two positions, where 0 means none. */
+/* Returns the lower of two log positions. A position of 0 is absent, and so is ignored. */
 static inline Lsn
 lower_position(Lsn a, Lsn b)
 {
 	return a == 0 || (b != 0 && b < a) ? b : a;
 }
 
-/* What a function returns that has suspended its call. The loop looks at the task's state, not at this. */
+/* The status that a function returns after it has suspended its call. The scheduler looks only at the task's state. */
 #define SUSPENDED ST_BUSY
 
 /* ---- task.c */
-/* NULL: out of memory. */
+/* Returns a new task in the state TASK_RECEIVING, or NULL if there is no memory. */
 Task *task_new(const CallStart *start, bool unary);
-/* To the end of that state's queue. */
+/* Gives the task this state, and moves it to the end of that state's queue. */
 void task_move(Task *t, TaskState state);
-/* All tasks of one state get another. */
+/* Moves all tasks that have the state `from` to the state `to`. */
 void tasks_move(TaskState from, TaskState to);
-/* The task has to be looked at by then. */
+/* Makes the scheduler check the tasks' deadlines at time `ns` at the latest. A time of 0 is ignored. */
 void task_review_at(uint64_t ns);
-/* It has its result, unless it had one. The texts are copied. */
+/* Gives the task its result, unless it already has one. The texts are copied. */
 void task_finish(Task *t, CallResult result);
-/* The same by a status, with status_detail(). */
+/* Finishes the task with the error that corresponds to `st` and status_detail(). */
 void task_fail(Task *t, Status st);
-/* A finished task has no step and no write under way any more. */
+/* Moves a finished task to TASK_DONE, and ends its method. Call it once no step and no write is under way. */
 void task_retire(Task *t);
-/* REQUIRES that it is retired and closed. */
+/* Frees the task. REQUIRES that it is retired and closed. */
 void task_free(Task *t);
-/* Make it as it was before its first step. The caller moves it. */
+/* Ends the task's method, and drops its state and replies, so that it can start again. The caller sets its state. */
 void task_reset(Task *t);
-/* It waits in this state, HELD or UNSENT, as long as its patience lasts. Returns SUSPENDED. */
+/* Makes the task wait in TASK_HELD or TASK_UNSENT, until Task.patience_ns at the latest. Returns SUSPENDED. */
 Status task_hold(Task *t, TaskState state);
 
 /* ---- task_identity.c */
-/* Find out whose token the task has, or set Task.token_unchecked. On failure it is finished. */
+/*
+ * Finds the user of the task's token. If the check has to wait, this sets Task.token_unchecked instead. If the check
+ * fails, the task is finished with the error.
+ */
 void task_log_in(Task *t);
-/* It is held until it may log in. Returns SUSPENDED. */
+/* Holds the task until it gets a permit to have its login checked. Returns SUSPENDED. */
 Status task_await_login(Task *t);
-/* Once a turn while Loop.login_ns is set: is that delay over? */
+/* Releases the result of a failed login if its delay is over. Call it in each iteration while Loop.login_ns is set. */
 void logins_look(void);
-/* REQUIRES no read. */
+/* Makes this process act as the task's user. REQUIRES that no read is open. */
 void task_take_identity(const Task *t);
 void tokens_forget(void);
 
 /* ---- task_messages.c */
-/* Its buffers have changed. */
+/* Updates the connection's sums of buffered bytes after the task's buffers have changed. */
 void task_count_bytes(Task *t);
-/* Append whole replies, with their prefixes. */
+/* Appends complete replies, which already have their length prefixes, to the task's output. */
 KV_CHECK Status task_add_replies(Task *t, Slice replies);
-/* Do the unsent replies of connection and user leave room for the task's, and for `more` bytes? If not, it is ended. */
+/*
+ * Checks that the limits on unsent replies, of the connection and of the user, leave room for the task's replies and
+ * `more` bytes. If not, this fails the task and returns false.
+ */
 bool task_admit_replies(Task *t, size_t more);
 
 /* ---- task_step.c */
-/* Give the task a step. A read may be open only if the task has written. */
+/* Runs one step of the task. A read may be open only if the task has written. */
 void task_step(Task *t);
-/* It needs the leader, which this node is not, or not for sure. */
+/*
+ * Handles a task that needs the leader, while this node does not lead or cannot be sure that it does. A call with one
+ * request starts again, to be forwarded or retried. A stream fails, and a forwarded call is refused.
+ */
 void task_needs_leader(Task *t);
 
 /* ---- task_time.c */
-/* The task is about to get this state. */
+/* Accounts for the time that the task has spent in its present state. Call it just before the state becomes `next`. */
 void task_time_move(Task *t, TaskState next);
 
 /* ---- task_each.c */
@@ -215,53 +285,66 @@ KV_CHECK Status each_step(Call *call);
 void each_close_children(Task *t);
 
 /* ---- task_read.c */
-/* Once a turn: has the round for linearizable reads ended? */
+/* Releases the held tasks if the confirmation for linearizable reads is complete. Call it in each iteration. */
 void reads_look(void);
-/* The leader has answered forward_ask_position(). position 0: it has not. */
+/* Takes the leader's answer to forward_ask_position(). `position` is 0 if no usable answer has come. */
 void reads_confirmed(Lsn position, uint64_t revision);
 void reads_forget(void);
-/* Open a read without any check. now: as for kvstore_begin_read(). */
+/* Opens a read without checking leadership or permissions. `now` is passed to kvstore_begin_read(). */
 void begin_own_read(Client *c, uint64_t now);
-/* Open the read in which the task has paused. */
+/* Opens the read again in which the task has paused, with the same snapshot. */
 void task_resume_read(Task *t);
-/* Has the open read met an entry that only the clock holds for expired? Then the log's time is moved on. */
+/*
+ * Does the task have to start again because its open read has met an entry that has expired by the clock, but not yet
+ * by log time? Then this inserts a TIME record as needed, so that log time catches up.
+ */
 bool task_read_too_early(Task *t);
-/* Keep versions from here on; and let go of those that no record and no task needs. */
+/*
+ * keep_versions() protects the versions from log position `from` on against compaction. release_versions() gives up
+ * those that no record under way and no paused task needs any more.
+ */
 void keep_versions(Lsn from);
 void release_versions(void);
 
 /* ---- task_write.c */
-/* The groups that have gathered become a record. */
+/* Turns the writes that have gathered into one record, which then waits for its insertion into the log. */
 void writes_seal(void);
-/* Seal, and insert what can be inserted now. */
+/* Turns the writes that have gathered into a record, and inserts all waiting records that the log takes now. */
 void writes_insert(void);
-/* After the transport has made its output, with this status: no reply leaves before its write is applied. CLOSED. */
+/*
+ * Makes sure that a reply which was made ahead of its commit does not leave before its write is applied. Call it after
+ * the transport has made its output, with the status `made` of that. Returns `made`, or CLOSED if the connection has to
+ * be closed.
+ */
 KV_CHECK Status writes_guard_output(Status made);
-/* Give the tasks of settled records their outcomes. give_up: also of the other records. */
+/* Passes the outcomes that are known to the tasks of the records. With give_up, all other records end with an error. */
 void writes_settle(bool give_up);
-/* Are records under way? Then *how is changed so that their next event ends a sleep. */
+/* Returns whether writes are under way. If so, *how is changed so that their next event ends the sleep. */
 bool writes_await(WaitSleep *how);
-/* The lowest version that they need; 0: none. */
+/* Returns the log position from which the records under way need versions kept, or 0 if they need none. */
 Lsn writes_keep(void);
-/* The task needs the turn for its keys no longer, if it has it. */
+/* If the task makes other writers wait because it has met repeated conflicts, this lets those writers continue. */
 void writes_stop_blocking(const Task *t);
 void writes_forget(void);
 
 /* ---- forward.c */
-/* Once a turn each: take the leader's answers; send it what is unsent. */
+/* forward_receive() takes the leader's answers, and forward_send() sends the unsent calls. Call both each iteration. */
 void forward_receive(void);
 void forward_send(void);
-/* forward_send() also connects to the leader, which takes several turns. */
+/* Is forward_send() still opening the connection to the leader? That takes several iterations. */
 bool forward_is_connecting(void);
-/* Have reads_confirmed() called. */
+/* Asks the leader for its log position. The answer is passed to reads_confirmed(). */
 void forward_ask_position(void);
-/* A forwarded task needs no answer any more. */
+/* Tells the leader that a forwarded task needs no answer any more. */
 void forward_cancel(Task *t);
 /* Is there a connection to the leader, or is one needed? */
 bool forward_is_busy(void);
-/* Change *how so that the next event of that connection ends a sleep. */
+/* Changes *how so that the next event of the connection to the leader ends the sleep. */
 void forward_await(WaitSleep *how);
-/* Why a task has not reached the leader in time: TOO_MANY_CONNECTIONS, NOT_LEADER or TIMEOUT. */
+/*
+ * Returns the error for a task that has not reached the leader in time: TOO_MANY_CONNECTIONS if the leader is full,
+ * NOT_LEADER if no leader is known, and otherwise TIMEOUT.
+ */
 KV_CHECK Status forward_failure(void);
 void forward_end(void);
 
@@ -269,7 +352,10 @@ void forward_end(void);
 void follower_forget(void);
 
 /* ---- history_mark.c */
-/* A step has returned `stepped`. Returns what counts instead: the task may have to wait, and run again. */
+/*
+ * Records in the log that this cluster serves etcd's API, after a step that has returned `stepped`. Returns the status
+ * that counts for the step, which is SUSPENDED if the task has to wait for that record and run again.
+ */
 KV_CHECK Status task_mark_history(Task *t, Status stepped);
 
 #endif

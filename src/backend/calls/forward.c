@@ -19,38 +19,51 @@
 #include "ipc/nodestate.h"
 #include "port/clock.h"
 
-#define UNSENT_BYTES ((size_t) 1 << 20) /* no further call is added while so much waits for the socket */
+/* No further call is added while this many bytes wait for the socket. */
+#define UNSENT_BYTES ((size_t) 1 << 20)
 #define KEEP_BYTES ((size_t) 256 << 10)
-#define RECEIVES_MAX 32 /* in one turn */
+/* The most reads from the leader's socket in one iteration. */
+#define RECEIVES_MAX 32
 #define IDLE_NS (10000 * MS_NS)
-/* A node that has led still answers what it has. It is waited for so long. */
+/* A former leader still answers the calls that it has. Its connection stays open this long for them. */
 #define DRAIN_NS (1000 * MS_NS)
 #define LOOK_NS (100 * MS_NS)
-/* A call that was at the leader for so long has waited there for something else, and gets its patience anew. */
+/* A call that was at the leader this long has waited there for something else, so its wait for a leader restarts. */
 #define LONG_STAY_NS (1000 * MS_NS)
 
-#define POSITION_ID 0 /* the other ids are places in `places`, plus 1 */
+/* The id of a request for the leader's log position. A call's id is its index in `places`, plus 1. */
+#define POSITION_ID 0
 #define CUTOFF_ID UINT32_MAX
 /* The leader logs no write later than this after the last frame that this node has sent (rule G8). */
 #define CUTOFF_NS (10000 * MS_NS)
 
 typedef struct Place {
-	Task *task; /* NULL: it is free, or its call was cancelled and the answer is still to come */
+	/*
+	 * The call that has this id. NULL if the id is free, or if the call was cancelled and its answer is still to come.
+	 */
+	Task *task;
 	bool used;
-	uint32_t next_free; /* an id; 0: none */
+	/* The next free id, or 0 at the end of the list. */
+	uint32_t next_free;
 } Place;
 
 static CLIENT_STATE struct {
-	Relay relay; /* frames gather in its `requests` */
+	/* The connection to the leader. Frames gather in its buffer `requests`. */
+	Relay relay;
 	Buf places;
 	uint32_t first_free, unanswered;
-	uint64_t dropped; /* bytes that have left, and are no longer in the buffer */
-	bool with_users;  /* when the connection was made; otherwise the leader was told no identity */
-	bool local;       /* the client counted as one of this machine then */
+	/* The number of bytes that were sent, and have been removed from the front of relay.requests. */
+	uint64_t dropped;
+	/* The cluster had users when the connection was made. Otherwise the leader was told no identity. */
+	bool with_users;
+	/* The client counted as one of this machine when the connection was made. */
+	bool local;
 	bool wants_position, asks_position;
 	uint64_t used_ns, retry_ns;
-	uint64_t asked_ns; /* since then the answer to a cutoff is due, and nothing has come; 0: none is */
-	uint64_t drain_ns; /* the connection takes no more calls, and is closed by then; 0: it takes them */
+	/* Since when the answer to a FORWARD_CUTOFF has been due without any byte arriving, or 0 if none is due. */
+	uint64_t asked_ns;
+	/* If not 0, the connection takes no more calls, and is closed by this time. */
+	uint64_t drain_ns;
 } leader;
 
 static Place *
@@ -120,13 +133,13 @@ void
 forward_end(void)
 {
 	relay_dial_end(&leader.relay);
-	send_bytes(); /* cancellations */
+	send_bytes(); /* cancellations may still be unsent */
 	relay_end(&leader.relay);
 	buf_free(&leader.places);
 	memset(&leader, 0, sizeof leader);
 }
 
-/* Does the open connection take further calls? It is closed if it is of no more use. */
+/* Returns whether the open connection takes further calls. Closes it if it is idle or of no more use. */
 static bool
 check_connection(void)
 {
@@ -136,7 +149,7 @@ check_connection(void)
 								 leader.local != loop.identity.loopback ||
 								 (who == RELAY_NO_LEADER && client_check_leader() != ST_OK)))
 		leader.drain_ns = loop.now_ns + DRAIN_NS;
-	/* Rule O9. The leader has not read a cutoff for so long that it would log none of the writes. */
+	/* Give up a silent leader (rule O9). It has not read a cutoff for so long that it would log none of the writes. */
 	if (leader.asked_ns != 0 && loop.now_ns >= leader.asked_ns + CUTOFF_NS)
 		leader.drain_ns = loop.now_ns;
 	if (leader.drain_ns != 0 ? leader.unanswered == 0 || loop.now_ns >= leader.drain_ns
@@ -192,7 +205,10 @@ put_call(Task *t)
 	return ST_OK;
 }
 
-/* While calls are under way, the cutoff moves on. A cancellation arrives before any later one. */
+/*
+ * Extends the time until which the leader may log writes, as is needed while calls are under way. A cancellation
+ * arrives before any later extension, so a cancelled write gains no time.
+ */
 static void
 put_cutoff(void)
 {
@@ -257,7 +273,7 @@ refuse_unsupported(void)
 						  "the leader runs an older release of kvd, without etcd's API");
 }
 
-/* This node leads meanwhile, or no task waits for the position any more. */
+/* Withdraws what need not go to the leader, because this node leads meanwhile or no task waits for the position. */
 static void
 drop_needless_requests(void)
 {
@@ -327,7 +343,10 @@ forward_failure(void)
 
 /* ---- answers */
 
-/* Local reads of all connections wait for it, so a node's clients read their own writes. */
+/*
+ * Publishes the highest log position of the leader whose answer this node has passed to a client. Local reads of all
+ * connections wait for that position, so a node's clients read their own writes.
+ */
 static void
 note_passed_back(Lsn applied)
 {
@@ -342,7 +361,7 @@ pass_back(Task *t, const ForwardAnswer *a)
 {
 	char text[STATUS_DETAIL_MAX], detail[STATUS_DETAIL_MAX];
 
-	task_move(t, TASK_READY); /* it is not at the leader any more */
+	task_move(t, TASK_READY); /* so that finishing the task sends no cancellation */
 	if (!task_admit_replies(t, a->message.len))
 		return;
 	if (task_add_replies(t, a->message) != ST_OK) {
@@ -356,7 +375,7 @@ pass_back(Task *t, const ForwardAnswer *a)
 		t, (CallResult){ a->code < CALL_CODES ? (CallCode) a->code : CALL_UNKNOWN, text, detail, false });
 }
 
-/* False: it answers nothing that was asked. */
+/* Passes an answer of the leader to what waits for it. Returns false if it answers nothing that was asked. */
 static bool
 take_answer(const ForwardAnswer *a)
 {
@@ -387,7 +406,7 @@ take_answer(const ForwardAnswer *a)
 	return true;
 }
 
-/* False: the connection is of no more use. */
+/* Handles all complete answers that have come. Returns false if the connection has to be closed. */
 static bool
 take_answers(void)
 {
@@ -423,7 +442,8 @@ forward_receive(void)
 			disconnect();
 			return;
 		}
-		more = more && relay_heard(r).len > 0; /* else another call would most likely find nothing */
+		more =
+			more && relay_heard(r).len > 0; /* after a whole frame, another read would likely find nothing */
 	}
 	if (r->open && leader.unanswered == 0 && !has_unsent_bytes())
 		relay_shrink(r, KEEP_BYTES);

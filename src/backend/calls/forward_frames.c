@@ -14,7 +14,8 @@
 #define REQUEST_HEAD 18
 #define FLAG_TRACE 2
 #define ANSWER_HEAD 21
-#define TEXTS_MAX 8192 /* of a frame: path and token, or text and detail, and the fixed fields */
+/* The most bytes of a frame besides its message: the fixed fields, with path and token or with text and detail. */
+#define TEXTS_MAX 8192
 
 static Status
 put_frame(Buf *out, uint32_t id, uint8_t type, Status status, const Slice parts[4])
@@ -72,7 +73,7 @@ malformed(void)
 	return status_fail(ST_PROTOCOL, "a frame of forwarded calls is malformed");
 }
 
-/* *len 0: the frame is not whole yet. */
+/* Checks the frame at the front of `in`, and sets *len to its size, or to 0 if it is not complete yet. */
 static Status
 get_frame(Slice in, uint8_t type, size_t max, ProtoHeader *h, size_t *len)
 {

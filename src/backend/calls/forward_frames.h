@@ -10,7 +10,7 @@
 
 #include "common/bytes.h"
 
-/* Between nodes: never renumber. */
+/* These numbers are sent between nodes, so they must never change. */
 typedef enum ForwardKind {
 	FORWARD_CALL = 1,
 	FORWARD_CANCEL = 2,
@@ -21,28 +21,40 @@ typedef enum ForwardKind {
 typedef struct ForwardRequest {
 	uint32_t id;
 	ForwardKind kind;
-	/* Only for FORWARD_CALL. */
+	/* The following fields are for FORWARD_CALL, except where noted. */
 	bool gateway;
-	uint32_t timeout_ms; /* 0: none */
-	/* FORWARD_CUTOFF has the cutoff here (ipc/cutoff.h), and its answer the clock in `applied`. */
+	/* The time that is left until the client's deadline, or 0 if the call has none. */
+	uint32_t timeout_ms;
+	/*
+	 * The call's Call.member. In a FORWARD_CUTOFF, this is instead the time on the leader's clock after which no write
+	 * may be logged (ipc/cutoff.h). The answer to that frame has the leader's clock in `applied`.
+	 */
 	uint64_t member;
-	Slice trace; /* backend/trace.h; empty: there is none */
+	/* The call's trace (backend/trace.h). It is empty if none is sent. */
+	Slice trace;
 	Slice path, token;
-	Slice message; /* with its prefix */
+	/* The request, with gRPC's length prefix. */
+	Slice message;
 } ForwardRequest;
 
 typedef struct ForwardAnswer {
 	uint32_t id;
-	bool refused; /* nothing was done, because that node does not lead */
+	/* The other node has done nothing, for example because it does not lead. The call may be sent again. */
+	bool refused;
 	uint8_t code;
-	uint64_t applied, revision; /* the leader's */
+	/* The leader's applied log position, and its revision there. */
+	uint64_t applied, revision;
 	Slice text, detail;
-	Slice message; /* with its prefix, or nothing */
+	/* The reply with gRPC's length prefix. It is empty if there is no reply. */
+	Slice message;
 } ForwardAnswer;
 
 KV_CHECK Status forward_put_request(Buf *out, const ForwardRequest *q);
 KV_CHECK Status forward_put_answer(Buf *out, const ForwardAnswer *a);
-/* Of the frame at the front of `in`, with at most `max` bytes of message. *len 0: it is not whole yet. PROTOCOL. */
+/*
+ * These decode the frame at the front of `in`, and set *len to its size, or to 0 if it is not complete yet. They return
+ * PROTOCOL if it is malformed, or too large for a message of `max` bytes.
+ */
 KV_CHECK Status forward_get_request(Slice in, size_t max, ForwardRequest *q, size_t *len);
 KV_CHECK Status forward_get_answer(Slice in, size_t max, ForwardAnswer *a, size_t *len);
 

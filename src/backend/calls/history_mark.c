@@ -15,7 +15,9 @@
 #include "port/clock.h"
 #include "storage/history.h"
 
-/* Calls wait so long for the mark. Without a majority, local reads continue afterwards. */
+/*
+ * The longest time that calls wait for the history mark to be applied. Without a majority, local reads then continue.
+ */
 #define MARK_NS (1000 * MS_NS)
 
 static CLIENT_STATE struct {
@@ -24,7 +26,10 @@ static CLIENT_STATE struct {
 	uint64_t until_ns;
 } mark;
 
-/* *awaited: the mark is in this leader's log, and the call should wait for it. */
+/*
+ * On a leader, inserts the record that marks this cluster as serving etcd's API, unless that was done. Sets *awaited if
+ * the record is in this leader's log, and the call should wait until it is applied.
+ */
 static Status
 store_mark(bool *awaited)
 {
@@ -54,7 +59,10 @@ await_mark(Task *t)
 	return task_hold(t, TASK_HELD);
 }
 
-/* A follower serves a stream alone, so it asks for a position, and its leader then stores the mark. */
+/*
+ * A follower serves a stream without its leader. So it asks for the leader's position, which makes the leader store the
+ * history mark.
+ */
 Status
 call_mark_history(Call *call)
 {

@@ -2,7 +2,7 @@
  * loop.c - the scheduler for the concurrent calls of one connection of etcd's API (backend/calls.h).
  *
  * One process serves all calls of a connection, so no call may block the others. Each call is a Task that advances in
- * short steps. An iteration of the loop (a *turn*) gives steps to the ready tasks for a bounded time, so that the
+ * short steps. An iteration of the loop gives steps to the ready tasks for a bounded time, so that the
  * socket is served in between. This file also checks the tasks' deadlines, and sleeps when none is ready.
  */
 #include "backend/activity.h"
@@ -15,13 +15,13 @@
 #include "ipc/procslot.h"
 #include "port/clock.h"
 
-/* After so long a turn gives no further steps, and the socket is served. */
+/* After this time an iteration gives no further steps, so that the socket is served. */
 #define ITERATION_NS (4 * MS_NS)
-/* The tasks' times are looked at no more often than this, because that takes a walk over all tasks. */
+/* The least time between two checks of the tasks' deadlines, each of which walks over all tasks. */
 #define REVIEW_GAP_NS (2 * MS_NS)
-/* And at least so often while there are any: has the node still a leader? */
+/* The most time between two such checks while there are tasks. They also find out that the node has no leader. */
 #define REVIEW_NS (1000 * MS_NS)
-/* So long may calls take that are under way when the server stops. */
+/* The time that calls under way still get when the backend is to retire, and when it is to stop. */
 #define RETIRE_NS (3000 * MS_NS)
 #define STOP_NS (1000 * MS_NS)
 
@@ -93,7 +93,10 @@ review(Task *t, bool leaderless)
 	}
 }
 
-/* Any task may leave the queue meanwhile, so each is put back before it is looked at. */
+/*
+ * Checks the deadlines of all tasks in one state. Checking one task may move any other out of the queue. So the queue
+ * is set aside, and each task returns to it just before it is checked.
+ */
 static void
 review_queue(TaskState state, bool leaderless)
 {
@@ -113,8 +116,9 @@ review_queue(TaskState state, bool leaderless)
 }
 
 /*
- * A follower's connection has no windows, so there the socket shows whether replies are taken. With plain HTTP, an
- * error is a body too, and may wait for the client.
+ * Keeps Loop.unread_ns, the time since which the client has taken none of its replies. A follower's connection has no
+ * flow control windows, so there the socket shows that instead. With plain HTTP, an error is a body too, and may wait
+ * for the client.
  */
 static void
 review_unread(void)
@@ -148,7 +152,7 @@ review_all(void)
 	count_cpu();
 }
 
-/* ---- a turn */
+/* ---- one iteration */
 
 static void
 take_turn(void)
@@ -176,7 +180,7 @@ take_turn(void)
 	release_versions();
 }
 
-/* ---- between turns */
+/* ---- between iterations */
 
 static bool
 has_work(void)
@@ -212,7 +216,7 @@ after_sleep(unsigned woken)
 		loop.waiting_for = 0;
 		tasks_move(TASK_WAITING, TASK_READY);
 	}
-	/* While steps are left over, held tasks would only take their place in each turn. */
+	/* While other tasks are ready, held ones are retried only now and then, or they would use up each iteration. */
 	if (first_task(TASK_READY) == NULL || loop.now_ns >= loop.retry_ns) {
 		loop.held_for = 0;
 		loop.retry_ns = loop.now_ns + RETRY_NS;
@@ -234,7 +238,10 @@ look_for_stop(Client *c, const CallTransport *t)
 	return first && t->stop != NULL ? t->stop(c) : ST_OK;
 }
 
-/* A transport for many calls stays while the connection to the leader is open, to close that when it is idle. */
+/*
+ * May calls_serve() return? With a transport for many calls it stays while the connection to the leader is open, in
+ * order to close that connection when it is idle.
+ */
 static bool
 may_leave(const CallTransport *t)
 {
@@ -272,7 +279,7 @@ what_calls_wait_for(void)
 	return first_task(TASK_WAITING) != NULL ? WAITS_FOR_CHANGE : WAITS_FOR_REQUEST;
 }
 
-/* Until the loop has something to do. */
+/* Sleeps until the scheduler has something to do. */
 static Status
 sleep_once(Client *c, const CallTransport *t)
 {
@@ -328,7 +335,7 @@ await_writes(void)
 		writes_settle(loop.now_ns >= until_ns || child_stop);
 		if (!writes_await(&how))
 			return;
-		/* It would not sleep again before the signal is handled. */
+		/* wait_sleep() would return at once until the signal is handled, so pause here instead of spinning. */
 		if ((wait_sleep(&how) & WOKEN_SIGNAL) != 0)
 			procslot_sleep(procslot_prepare_sleep(), RETRY_NS / 1000);
 	}

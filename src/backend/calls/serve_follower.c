@@ -15,9 +15,10 @@
 #include "port/clock.h"
 #include "storage/history.h"
 
-static CLIENT_STATE Buf by_id; /* Call *[]; NULL: the id is free */
+/* An array of Call pointers, indexed by the follower's ids. The entry of a free id is NULL. */
+static CLIENT_STATE Buf by_id;
 
-/* The answer has the position, and the revision there. */
+/* The step for a FORWARD_POSITION: confirms leadership, and keeps the log position and its revision for the answer. */
 static Status
 confirm_position(Call *call)
 {
@@ -41,7 +42,7 @@ follower_forget(void)
 	buf_free(&by_id);
 }
 
-/* REQUIRES make_slot(). */
+/* Returns the entry of by_id for this id. REQUIRES that make_slot() has succeeded for the id. */
 static Call **
 slot_of(uint32_t id)
 {

@@ -60,7 +60,7 @@ task_hold(Task *t, TaskState state)
 const CallMethod *
 calls_method(Slice path)
 {
-	static CLIENT_STATE size_t last; /* clients repeat their calls */
+	static CLIENT_STATE size_t last; /* the search starts at the last match, since clients repeat calls */
 
 	for (size_t n = 0; n < loop.service->count; n++, last++) {
 		last %= loop.service->count;
@@ -109,7 +109,7 @@ call_open(const CallStart *start)
 	CallKind kind = start->method->kind;
 	Task *t;
 
-	/* Each message of a CALL_EACH is forwarded as a call, and a follower also asks for positions. */
+	/* A follower gets twice the limit: it forwards each message of a CALL_EACH as a call, and asks for positions. */
 	if (loop.tasks >=
 		(my_client->door.needs_login ? CALLS_BEFORE_LOGIN_MAX : CALLS_MAX * (1U + loop.for_follower)))
 		return NULL;
@@ -132,7 +132,7 @@ call_open(const CallStart *start)
 	return &t->call;
 }
 
-/* ---- news */
+/* ---- the list of calls that have something for their transport */
 
 void
 call_add_news(Call *call)
@@ -243,7 +243,7 @@ task_finish(Task *t, CallResult result)
 	set_result(t, result);
 	if (t->unary && result.code != CALL_OK)
 		t->out_whole = 0;
-	if (!loop.for_follower && t->parent == NULL && m->path[0] != '\0') /* else it is not the service's */
+	if (!loop.for_follower && t->parent == NULL && m->path[0] != '\0') /* count only the client's own calls */
 		count_etcd_call((size_t) (m - loop.service->methods), m->path, (int) result.code,
 						clock_mono_ns() - t->began_ns);
 	call_add_news(&t->call);
@@ -260,7 +260,7 @@ task_fail(Task *t, Status st)
 	const char *text = NULL;
 	CallCode code;
 
-	code = loop.service->explain(st, &text); /* it may reword the detail for its clients */
+	code = loop.service->explain(st, &text); /* this may reword the detail */
 	memcpy(detail, status_detail(), strlen(status_detail()) + 1);
 	audit_error(st);
 	task_finish(t, (CallResult){ code, text != NULL ? text : detail, text != NULL ? detail : "", false });

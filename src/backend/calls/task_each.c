@@ -32,8 +32,8 @@ each_close_children(Task *t)
 }
 
 /*
- * Its message came before the calls that are ready now, so it has its step before them: a revocation must not overtake
- * a renewal. *after: the link of the ready queue that it follows.
+ * Moves a new child to the front of the ready queue, after the link *after, which is then advanced. The child's message
+ * came before the calls that are ready now, and a revocation must not overtake a renewal.
  */
 static void
 put_in_front(Task *child, Link **after)
@@ -69,7 +69,7 @@ add_child(Task *t, Slice request, Link **after)
 	return ST_OK;
 }
 
-/* A stream may always have one child, or it would wait for ever where there are many calls. */
+/* May the stream start another child? It may always have one, or it would wait for ever among many calls. */
 static bool
 takes_more(const Task *t)
 {

@@ -1,14 +1,14 @@
 /*
  * task_identity.c - each call has its own user: the one of its token, or else the connection's.
  *
- * Clients of etcd's API send a token with each request (*call*), so one connection may carry several users. A *turn*
- * is one of the node's limited permits to have a login checked (auth/login_permits.c).
+ * Clients of etcd's API send a token with each request (*call*), so one connection may carry several users.
  *
  * A token is checked when its call is opened. Whether that user may still log in is checked with the permissions, each
  * time the call resumes, because a stream may outlast its user.
  *
- * A connection checks one login at a time, and a failed one keeps its turn while its result is delayed. That bounds how
- * fast anybody can guess. Other calls go on meanwhile, also those with the token that was last found valid.
+ * A connection checks one login at a time, and a failed one keeps its permit (auth/login_permits.c) while its result is
+ * delayed. That bounds how fast a client can guess. Other calls go on meanwhile, also those with the token that was
+ * last found valid.
  */
 #include <stdlib.h>
 
@@ -17,7 +17,7 @@
 #include "common/process_local.h"
 #include "storage/access.h"
 
-/* A token that was valid is taken for so long without another check, unless users change. */
+/* A token that was valid is accepted for this time without another check, unless users change. */
 #define REMEMBER_NS (1000 * MS_NS)
 
 static CLIENT_STATE struct {
@@ -137,7 +137,7 @@ check_token(Task *t)
 	begin_login(t);
 	st = loop.service->login(&t->call, slice_buf(&t->token));
 	end_login(t);
-	if (st == ST_BUSY) { /* a ticket that is over fails without a turn */
+	if (st == ST_BUSY) { /* an expired signed token fails without a permit */
 		t->token_unchecked = !was_valid(slice_buf(&t->token));
 		return ST_OK;
 	}
@@ -181,7 +181,7 @@ calls_admit(Slice token)
 
 	if (t == NULL)
 		return false;
-	t->parent = t; /* it has no news, and is not counted */
+	t->parent = t; /* a task with a parent is neither given to the transport nor counted */
 	task_log_in(t);
 	valid = !t->finished;
 	call_close(&t->call);

@@ -16,13 +16,16 @@
 #include "common/config.h"
 #include "common/integer.h"
 
-/* Of all calls of a connection: requests that are not whole yet; whole ones, beyond which the client has to wait. */
+/*
+ * Limits for all calls of a connection. A call fails if incomplete requests would exceed UNFINISHED_MAX bytes. The
+ * client has to wait while complete requests have RECEIVED_MAX bytes.
+ */
 #define UNFINISHED_MAX ((size_t) 64 << 20)
 #define RECEIVED_MAX ((size_t) 32 << 20)
-/* Of all unsent replies. Beyond this only small ones are made. */
+/* The limit for all unsent replies of a connection. Beyond it, only replies of up to SMALL_REPLY bytes are made. */
 #define REPLIES_MAX (2 * CALL_REPLY_MAX)
 #define SMALL_REPLY 4096
-/* Of one stream, in each direction. */
+/* The bytes that one stream may buffer in each direction before its producer has to wait. */
 #define STREAM_BYTES ((size_t) 256 << 10)
 
 static void
@@ -56,7 +59,7 @@ task_count_bytes(Task *t)
 	keep_replies(t, loop.replies);
 }
 
-/* Drop the bytes before *at once that pays. *whole moves with the rest. */
+/* Removes the consumed bytes before *at once they are at least half of the buffer, and adjusts both offsets. */
 static void
 drop_front(Buf *b, size_t *at, size_t *whole)
 {
@@ -221,7 +224,7 @@ call_reply_begin(Call *call, Buf **out)
 	Task *t = task_of(call);
 
 	t->out.len = t->out_whole;
-	drop_front(&t->out, &t->out_at, &t->out_whole); /* not later: the method may remember places in it */
+	drop_front(&t->out, &t->out_at, &t->out_whole); /* only now: the method may keep offsets later */
 	*out = &t->out;
 	return buf_append(&t->out, prefix, sizeof prefix);
 }
@@ -260,7 +263,7 @@ task_add_replies(Task *t, Slice replies)
 	return ST_OK;
 }
 
-/* Suites lower it. */
+/* Returns the limit for the unsent replies of a connection. Tests lower it through the environment. */
 static size_t
 replies_max(void)
 {

@@ -18,20 +18,28 @@
 #include "storage/size_limit.h"
 #include "storage/history.h"
 
-/* A local read waits so long for what this node has passed back. It may be cut off from the leader by now. */
+/*
+ * The longest time that a local read waits for writes whose answers this node has passed back from the leader. The node
+ * may be cut off from the leader by now.
+ */
 #define PASSED_BACK_NS (1000 * MS_NS)
 
 typedef struct Confirmation {
-	uint64_t arrivals; /* the requests up to this one ... */
+	/* The confirmation covers the requests up to this value of Loop.arrivals. */
+	uint64_t arrivals;
 	uint32_t generation;
-	Lsn position;      /* ... may be read once this is applied; 0: the round has not ended */
-	uint64_t revision; /* the leader's, on a follower */
+	/* Those requests may read once the log is applied up to this position. It is 0 until the round has an answer. */
+	Lsn position;
+	/* On a follower, the leader's revision at `position`. */
+	uint64_t revision;
 } Confirmation;
 
 static CLIENT_STATE struct {
 	Confirmation done, round;
-	bool asks;       /* `round` is under way */
-	uint64_t ticket; /* of a leader's round; 0 on a follower */
+	/* A round of confirmation is under way, and `round` describes it. `done` is the last one that was completed. */
+	bool asks;
+	/* On a leader, the number by which replstate_read_poll() knows the round. It is 0 on a follower. */
+	uint64_t ticket;
 	uint64_t time_asked;
 	uint32_t time_generation;
 } reads;
@@ -95,7 +103,10 @@ confirm(Task *t, CallRead how, uint32_t generation)
 	bool leads = wal_generation_open(generation);
 	Lsn index;
 
-	/* Rule H7: the leader takes a question for a position as a served call, but this one may still be refused. */
+	/*
+	 * A question for the position would make the leader store the history mark (rule H7), although this call may still
+	 * be refused. So until the mark exists, the leader serves the read.
+	 */
 	if (!history_knows_etcd())
 		how = CALL_READ_LEADER;
 	if (!leads && ((how == CALL_READ_LEADER && t->unary) || loop.for_follower))
@@ -129,11 +140,14 @@ await_passed_back(Task *t)
 	return ST_OK;
 }
 
-/* A call keeps the position of its first confirmation: later ones would make it wait again and again. */
+/*
+ * Sets the log position that a read on the leader has to see. A call keeps the position of its first confirmation,
+ * because later ones would make it wait again and again.
+ */
 static void
 need_confirmed(Task *t)
 {
-	Lsn early = size_limits_had_no_sync() ? size_limits_early_end() : 0; /* rule Z4 */
+	Lsn early = size_limits_had_no_sync() ? size_limits_early_end() : 0; /* SETs answered early (rule Z4) */
 
 	t->commit_arrival = t->arrival;
 	if (t->needs_position < early)
@@ -164,7 +178,7 @@ call_read(Call *call, CallRead how)
 		need_confirmed(t);
 	if (leads && kvstore_applied() < t->needs_position)
 		return hold_for(t, t->needs_position);
-	rights_refresh(); /* after the check: what was revoked before this read is known now */
+	rights_refresh(); /* only now, so that what was revoked before this read is known */
 	begin_own_read(c, leads ? KVSTORE_ASK_CLOCK : 0);
 	call->confirmed = how == CALL_READ_LOCAL ? 0 : reads.done.revision;
 	if (!t->unary)
@@ -186,7 +200,10 @@ task_resume_read(Task *t)
 	t->has_snapshot = false;
 }
 
-/* Rule T3. Time is moved on once for a call; afterwards the call sees the keys as of the log's time. */
+/*
+ * A key counts as expired only at a log time past its deadline (rule T3). Log time is advanced once for a call, and
+ * afterwards the call sees the keys as of that time.
+ */
 bool
 task_read_too_early(Task *t)
 {
@@ -195,7 +212,7 @@ task_read_too_early(Task *t)
 
 	if (!loop.client->read.is_open || !s->time_behind || !t->unary || t->has_written)
 		return false;
-	if (s->past) /* the floor has passed it, which the next try finds out */
+	if (s->past) /* the version is no longer kept, which the next try finds out */
 		return true;
 	if (t->moved_time || s->now == KVSTORE_ASK_CLOCK)
 		return false;

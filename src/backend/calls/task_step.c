@@ -107,7 +107,7 @@ run_method(Task *t)
 	return m->step(&t->call);
 }
 
-/* The step has neither suspended nor finished its task. */
+/* Acts on the status of a step that has neither suspended nor finished its task. */
 static void
 conclude(Task *t, Status st)
 {

@@ -16,7 +16,9 @@ static const SpentKind kind_of_state[TASK_STATES] = {
 	[TASK_DONE] = SPENT_ON_PURPOSE,
 };
 
-/* False: it is no call of the service. */
+/*
+ * Describes the task for the slow log or MONITOR. Returns false for an internal task, which has no method of the API.
+ */
 static bool
 describe(const Task *t, RequestSummary *note)
 {

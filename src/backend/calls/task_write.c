@@ -22,27 +22,37 @@
 
 #define ROUNDS_BEFORE_BLOCKING 3
 #define SLOW_RENEWAL_MS 500
-#define SPARE_BYTES ((size_t) 256 << 10) /* a record's buffer of at most this size is used again */
+/* A record is used again only if its buffer has at most this size. */
+#define SPARE_BYTES ((size_t) 256 << 10)
 
 typedef struct Record {
 	PendingRun pending;
 	bool inserted;
-	Lsn keeps;         /* versions from here on; 0 before the first try to insert it */
-	uint64_t since_ns; /* when it was sealed */
+	/* Versions are kept from this log position on, to find the outcomes. It is 0 before the first try to insert it. */
+	Lsn keeps;
+	/* When the record was sealed, which means that it took no further writes. */
+	uint64_t since_ns;
 	bool renews;
-	uint64_t from_ms, until_ms; /* if it renews leases: log times before and after its insertion */
+	/* If the record renews leases, the log times just before and just after its insertion. */
+	uint64_t from_ms, until_ms;
 	struct Record *next;
 } Record;
 
 static CLIENT_STATE struct {
 	Record *first, *last;
-	Record *uninserted;  /* the first such record */
-	Record *spare;       /* for the run that gathers, so that sealing cannot fail */
-	uint32_t generation; /* of the gate, for that run */
-	bool renews;         /* that run renews a lease */
+	/* The first record of the list that is not in the log yet, or NULL. */
+	Record *uninserted;
+	/* The record for the writes that are gathering. It is allocated in advance, so that sealing cannot fail. */
+	Record *spare;
+	/* The generation of the log's gate in which the gathering writes were checked. */
+	uint32_t generation;
+	/* One of the gathering writes renews a lease. */
+	bool renews;
 	const Task *blocker;
-	RecordId answered;    /* a record that is not applied, but whose call has its reply; end 0: none */
-	uint32_t last_writes; /* of call_write_last(), under way */
+	/* A record that is not applied yet, but whose call already has its reply. Its `end` is 0 if there is none. */
+	RecordId answered;
+	/* The number of writes of call_write_last() that are under way. */
+	uint32_t last_writes;
 } writes;
 
 static const WriteOptions options = { .ack = ACK_QUORUM, .timeout_ms = CALL_PATIENCE_MS };
@@ -135,7 +145,7 @@ call_write_begin(Call *call, uint32_t count, size_t bytes)
 	return begin_group(call, count, bytes);
 }
 
-/* The requests before the last one become a record. The last one is alone in the run then. */
+/* Seals the complete requests of Client.run as a record, so that the one that is being added gets its own record. */
 static Status
 seal_all_but_last(Client *c)
 {
@@ -333,7 +343,7 @@ settle_request(Record *r, size_t i, Status st, const char *detail)
 	begin_own_read(c, 0);
 	if (st != ST_OK)
 		(void) status_fail(st, "%s", detail);
-	/* What was not inserted for one of these reasons is tried again, and audited then. */
+	/* A write that was not inserted for one of these reasons is tried again, and audited then. */
 	if (r->inserted || (st != ST_CONDITION_FAILED && st != ST_WRONG_SHARD && st != ST_NOT_LEADER))
 		pending_outcome(&r->pending, i, st, &outcome);
 	if (outcome.status == ST_OK && t->lease_action != 0) /* the audit log needs it also for a finished call */
@@ -351,7 +361,10 @@ settle_request(Record *r, size_t i, Status st, const char *detail)
 		task_free(t);
 }
 
-/* `previous`: the record before it, or NULL. Steps may seal further records meanwhile. */
+/*
+ * Removes the record from the list, and gives its tasks their outcomes. `previous` is the record before it, or NULL.
+ * The steps of those tasks may seal further records meanwhile.
+ */
 static void
 settle(Record *r, Record *previous, Status st)
 {
@@ -389,7 +402,7 @@ is_settled(const Record *r, bool give_up, Status *st)
 	return true;
 }
 
-/* ---- renewals that wait for the disk (rule E6) */
+/* ---- renewals of leases that are answered while they still wait for the disk (rule E6) */
 
 static Task *
 renewal_at(const Record *r, size_t i)
@@ -399,7 +412,10 @@ renewal_at(const Record *r, size_t i)
 	return t->lease_action == LEASE_RENEW ? t : NULL;
 }
 
-/* What an earlier renewal that was answered ahead leaves of the lease at `r`, wherever the log may be cut. */
+/*
+ * Returns the milliseconds for which the lease is sure to last at record `r` because of an earlier renewal that was
+ * answered before its commit. That holds wherever the log may be cut. Returns 0 without such a renewal.
+ */
 static uint64_t
 left_by_earlier(const Record *r, uint64_t id, uint64_t ttl_ms)
 {
@@ -417,8 +433,9 @@ left_by_earlier(const Record *r, uint64_t id, uint64_t ttl_ms)
 }
 
 /*
- * A client gives its lease up if it has no answer within the TTL. So it is told how long the lease lasts even if the
- * record is lost: a lease does not age between the last record that survives and the next term.
+ * Answers a renewal that has waited long for its commit, because a client gives its lease up without an answer within
+ * the TTL. The reply says how long the lease lasts even if the record is lost: a lease does not age between the last
+ * record that survives and the next term.
  */
 static void
 answer_renewal(const Record *r, Task *t, uint64_t waited_ms)
@@ -449,7 +466,10 @@ answer_renewal(const Record *r, Task *t, uint64_t waited_ms)
 		task_fail(t, st);
 }
 
-/* The read lease shows that no other term has begun, and that no client knows of a revocation. */
+/*
+ * Answers the renewals that wait for the disk, while this node has its read lease. That shows that no other term has
+ * begun, and that no client knows of a revocation.
+ */
 static void
 answer_slow_renewals(void)
 {
@@ -485,7 +505,10 @@ record_before(const Record *r)
 	return previous;
 }
 
-/* False: not yet. */
+/*
+ * Tries to insert the record into the log, and on success sets *newest to it. A record that is refused is settled with
+ * the error. Returns false if the insertion has to be tried again later.
+ */
 static bool
 insert(Record *r, Record **newest)
 {
@@ -511,7 +534,10 @@ insert(Record *r, Record **newest)
 	return true;
 }
 
-/* Among many clients that write one at a time, the WAL writer sends the replies: that saves two switches each. */
+/*
+ * Makes the reply to the record's only call before the commit, so that the WAL writer can send it. Among many clients
+ * that write one at a time, that saves two context switches each. Returns false if it is not possible.
+ */
 static bool
 answer_ahead(Record *r)
 {
@@ -573,7 +599,7 @@ writes_await(WaitSleep *how)
 	if (writes.uninserted != NULL)
 		look_ns = loop.now_ns + RETRY_NS / 5;
 	else if (wal_generation() == r->pending.record.generation)
-		look_ns = loop.now_ns + 10 * RETRY_NS; /* only for the end of its patience */
+		look_ns = loop.now_ns + 10 * RETRY_NS; /* only to notice the record's timeout */
 	how->deadline_ns = look_ns < how->deadline_ns ? look_ns : how->deadline_ns;
 	return true;
 }
