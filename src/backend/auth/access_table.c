@@ -14,7 +14,10 @@
 
 #define ANY (-1)
 
-/* The binary protocol. Behind the command its first byte, the action, where that matters: the first row that fits. */
+/*
+ * The permission that each command of the binary protocol needs. `action` is the first byte of the request, or ANY. The
+ * first row that matches applies.
+ */
 static const struct {
 	ProtoCommand command;
 	int action;
@@ -64,7 +67,7 @@ static const struct {
 	{ PROTO_ETCD, ANY, ACCESS_FREE }, /* each call that follows is checked by itself */
 };
 
-/* The paths of backend/http/http_route.c. */
+/* The permission that each path of backend/http/http_route.c needs, for reading and for writing. */
 static const struct {
 	const char *path;
 	Access reads, writes;

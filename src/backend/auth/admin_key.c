@@ -2,7 +2,7 @@
  * admin_key.c - admin.key: random at each start, and only for whoever may read the data directory.
  *
  * It keeps an operator from being locked out: "kvctl -D DIR" logs in as an administrator with this file as the
- * password. The server keeps only a SCRAM verifier of it in memory. The code calls it the *house key*.
+ * password. The server keeps only a SCRAM verifier of it in memory.
  */
 #include <stdio.h>
 #include <stdlib.h>
@@ -18,9 +18,11 @@
 
 #define KEY_SIZE 32
 #define FILE_MAX 4096
-#define DUMP_KEY 1 /* its place among the keys, and the first byte of its credential */
+/* The index of the launcher's key for dumps in login.keys. It is also the first byte of that key's credential. */
+#define DUMP_KEY 1
 
-static UserLogin login; /* what checks it: nobody can log in with that */
+/* The SCRAM verifiers of the admin key and of the key for dumps. They check a login, but are not enough to make one. */
+static UserLogin login;
 
 static void
 add_verifier(Slice key)
@@ -32,7 +34,7 @@ add_verifier(Slice key)
 	secret_wipe(salted, sizeof salted);
 }
 
-/* The key is text of 2 * KEY_SIZE digits. */
+/* Replaces the verifiers by those of the admin key `text`, which has 2 * KEY_SIZE digits, and of the key for dumps. */
 static Status
 set_admin_verifier(const char *text)
 {
@@ -45,7 +47,7 @@ set_admin_verifier(const char *text)
 	return ST_OK;
 }
 
-/* The file cannot be written: the key that stands there stays good. */
+/* Accepts the key that is already in admin.key. This is for a start at which the file cannot be replaced. */
 static Status
 know_old(void)
 {
@@ -91,7 +93,7 @@ admin_key_login(UserLogin *out)
 	*out = login;
 }
 
-/* ---- the second key (backend/dump_login.h) */
+/* ---- the key with which the launcher's dumps log in (backend/dump_login.h) */
 
 Credential
 dump_login_credential(const ScramKeys *keys)

@@ -1,11 +1,11 @@
 /*
- * admission.c - keeps connections that have not logged in (*strangers*) from using up the server, in all protocols.
+ * admission.c - keeps connections that have not logged in from using up the server, in all protocols.
  *
- * Processes (*slots*) and connections (*seats*) are limited, and strangers get only a share of them. But refusing all
- * beyond that share would break a program that opens many connections at once. So those are *provisional*: they are
- * served as usual, but are closed soon if they stay silent, or if another client waits for their slot. The postmaster
- * lets that client wait meanwhile. A *pooled* connection shares its process with others, so it has to go early only if
- * another client waits for its seat.
+ * Processes (*slots*) and connections (*seats*) are limited, and unauthenticated clients get only a share of them. But
+ * refusing all beyond that share would break a program that opens many connections at once. So those are *provisional*:
+ * they are served as usual, but are closed soon if they stay silent, or if another client waits for their slot. The
+ * postmaster lets that client wait meanwhile. A *pooled* connection shares its process with others, so it has to go
+ * early only if another client waits for its seat.
  *
  * A connection is also provisional while it uses one of reserved_connections and has not proved to be an
  * administrator's, and while it waits to have its password checked.
@@ -27,46 +27,70 @@
 #include "login_internal.h"
 #include "port/clock.h"
 
-#define SHARE_PART 8     /* one connection in so many may be without a login, ... */
-#define SHARE_MIN 16     /* ... but at least so many; half of them from one address */
-#define LISTENERS_PART 4 /* one connection in so many may be subscribed without a login */
-/* A provisional connection is closed after these times. */
-#define SILENT_NS (1000 * MS_NS)       /* it has sent nothing */
-#define SILENT_WANTED_NS (100 * MS_NS) /* it has sent nothing, and another client waits for a slot */
-#define HEARD_WANTED_NS (2000 * MS_NS) /* it has sent something, and another client waits */
-#define LOOKS_MIN 3                    /* a process that was held up first reads what has come */
-#define WANTED_NS (250 * MS_NS)        /* the postmaster repeats more often that a client waits */
-#define STUCK_NS (3000 * MS_NS)        /* nobody waits for a process that has not looked for so long */
+/* The share of unauthenticated clients is one connection in SHARE_PART. */
+#define SHARE_PART 8
+/* The least size of that share. One address gets half of the share. */
+#define SHARE_MIN 16
+/* One connection in LISTENERS_PART may be subscribed without a login. */
+#define LISTENERS_PART 4
+/* A provisional connection is closed after the following times. */
+/* The time for a connection that has sent nothing. */
+#define SILENT_NS (1000 * MS_NS)
+/* The time for a connection that has sent nothing, while another client waits for a slot. */
+#define SILENT_WANTED_NS (100 * MS_NS)
+/* The time for a connection that has sent something, while another client waits for a slot. */
+#define HEARD_WANTED_NS (2000 * MS_NS)
+/* A connection is closed at this check at the earliest, so that a process that was held up first reads its input. */
+#define LOOKS_MIN 3
+/* How long a report counts that a client waits for a slot. The postmaster repeats it more often than that. */
+#define WANTED_NS (250 * MS_NS)
+/* A provisional connection whose process has made no check for this time is not expected to free its slot. */
+#define STUCK_NS (3000 * MS_NS)
 
-/* While a burst of pooled clients makes progress, they get so many times login_timeout. */
+/* While a burst of pooled clients makes progress, they get up to this multiple of login_timeout. */
 #define BURST_TIMEOUTS 12
-#define LOG_NS (10000 * MS_NS) /* between two lines about refused connections */
+/* The least time between two log lines about refused connections. */
+#define LOG_NS (10000 * MS_NS)
 #define AUDIT_NS (1000 * MS_NS)
 #define LOG_SHARES 1024
 
-/* The tallies of TALLY_DOOR. Pooled clients have their own, with WAITS_POOLED added. */
+/* The classes in which TALLY_DOOR counts unauthenticated clients. WAITS_POOLED is added for a pooled client. */
 enum { WAITS_IN_SHARE = 1, WAITS_BEYOND_SHARE, WAITS_LISTENING, WAITS_POOLED = 4 };
 
-/* Each backend with one client writes its own. Times are monotonic. */
+/*
+ * The state of one backend's login in shared memory. Each backend with one client writes its own. Times are monotonic.
+ */
 typedef struct Slot {
-	_Atomic uint64_t since_ns;  /* when its client became a stranger */
-	_Atomic uint64_t passed_ns; /* when it logged in */
-	_Atomic uint64_t looked_ns; /* when a provisional connection last checked whether it must go; else 0 */
-	_Atomic bool reserved;      /* the slot is one of reserved_connections, and has a client */
+	/* Since when the backend's client has had to log in. */
+	_Atomic uint64_t since_ns;
+	/* When the client logged in, or 0 if it has not. */
+	_Atomic uint64_t passed_ns;
+	/* When a provisional connection last checked whether it has to close. It is 0 for other connections. */
+	_Atomic uint64_t looked_ns;
+	/* The slot is one of reserved_connections, and has a client. */
+	_Atomic bool reserved;
 } Slot;
 
-/* Events of which only some are written down. Any backend, and the postmaster. */
+/* Limits how often a frequent event is logged. Any backend and the postmaster write it. */
 typedef struct Throttle {
 	_Atomic uint64_t written_ns;
-	_Atomic uint64_t events; /* since then */
+	/* The number of events since the last line, which was logged at written_ns. */
+	_Atomic uint64_t events;
 } Throttle;
 
 typedef struct AdmissionShared {
-	_Atomic uint64_t wanted_ns;      /* postmaster: when it last saw a client wait for a slot */
-	_Atomic uint64_t seat_wanted_ns; /* any process: the same for a seat */
-	_Atomic uint64_t progress_ns;    /* pool backends: admission_note_progress() of a client in a burst */
+	/* When the postmaster, which writes this, last saw a client wait for a process slot. */
+	_Atomic uint64_t wanted_ns;
+	/* When a client was last seen waiting because max_connections are in use. Any process writes this. */
+	_Atomic uint64_t seat_wanted_ns;
+	/* When a client in a burst of connections last made progress with its login. Pool backends write this. */
+	_Atomic uint64_t progress_ns;
 	Throttle refusals, missing_logins;
-	_Atomic uint64_t lines[LOG_SHARES]; /* any backend, by a user's hash: a minute, and below it its lines */
+	/*
+	 * The log lines of users, indexed by a hash of the name. The upper 32 bits of a word are a minute, and the lower
+	 * ones count the lines in that minute. Any backend writes them.
+	 */
+	_Atomic uint64_t lines[LOG_SHARES];
 	Slot slot[];
 } AdmissionShared;
 
@@ -91,7 +115,7 @@ my(void)
 	return &shared->slot[my_slot_no];
 }
 
-/* NULL for the caller's own slot, and for one without a client: a killed process leaves its entries behind. */
+/* Returns slot i, or NULL if it is the caller's own or has no client. A killed process leaves its entries behind. */
 static Slot *
 other_slot(int i)
 {
@@ -110,7 +134,7 @@ admission_share(void)
 	return share_of(config.max_backends);
 }
 
-/* How many connections like that of the client there may be. */
+/* Returns the limit on connections of the client's kind, which is pooled or with a backend of its own. */
 static int64_t
 room(void)
 {
@@ -125,7 +149,7 @@ place_is_wanted(uint64_t now_ns)
 
 /* ---- the log and the audit log */
 
-/* Counts an event. Returns how many are to be written down now; 0: it is too early for another line. */
+/* Counts an event. Returns the number of events that a log line is to report now, or 0 if it is too early for one. */
 static uint64_t
 throttle(Throttle *t, uint64_t interval_ns)
 {
@@ -197,7 +221,7 @@ share_has_room(void)
 		   seats_at_most(TALLY_ADDRESS, tally_of(my_client->door.address)) < share_of(room()) / 2;
 }
 
-/* False: other strangers use up the share. */
+/* Counts the client in the share of unauthenticated clients. If that is full, counts it beyond and returns false. */
 static bool
 enter_share(void)
 {
@@ -211,7 +235,7 @@ enter_share(void)
 	return true;
 }
 
-/* Is a program's pool logging in, one connection after the other? */
+/* Has an older connection just logged in? Then a program's pool may be logging in, one connection after the other. */
 static bool
 older_has_just_passed(uint64_t now_ns)
 {
@@ -225,7 +249,7 @@ older_has_just_passed(uint64_t now_ns)
 	return false;
 }
 
-/* Mostly nothing changes, and the memory is only read. */
+/* Stores a time in this backend's slot, unless the client is pooled. An unchanged value is not written again. */
 static void
 note_in_slot(_Atomic uint64_t *word, uint64_t ns)
 {
@@ -419,7 +443,7 @@ login_in_time(void)
 	return my_client->door.provisional ? check_provisional(now) : ST_OK;
 }
 
-/* ---- logins that wait for their turn */
+/* ---- logins that wait for a permit */
 
 bool
 admission_ends_wait(uint64_t since_ns, uint64_t now_ns)

@@ -81,7 +81,9 @@ audit_write(Slice lines)
 	audit_file_append(lines, false);
 }
 
-/* What was refused may be an address with a password, given in the wrong place. */
+/*
+ * Returns `object` with any password in it hidden. A refused argument may be a URL that was given in the wrong place.
+ */
 static Slice
 without_secret(Slice object, char text[STATUS_DETAIL_MAX])
 {

@@ -12,7 +12,8 @@
 #include "common/elog.h"
 #include "port/log_file.h"
 
-static _Atomic bool *write_failed; /* NULL in programs that only test operations */
+/* In shared memory: the last write to the audit log has failed. NULL in programs that only test operations. */
+static _Atomic bool *write_failed;
 
 size_t
 audit_file_shmem_size(void)

@@ -22,17 +22,19 @@
 
 #define PREFIXES_MAX 64
 
-/* The setting, taken apart. */
+/* The prefixes of the setting audit_keys, and the text from which they were parsed. */
 static struct {
 	char text[sizeof config.audit_keys];
 	Buf bytes;
-	size_t end[PREFIXES_MAX]; /* of each in `bytes` */
+	/* The offset in `bytes` at which each prefix ends. */
+	size_t end[PREFIXES_MAX];
 	int n;
 } prefixes;
 
-/* What came last, until something else does. */
+/* The latest run of equal accesses. It becomes a line when a different access comes, or when the lines are flushed. */
 static struct {
-	Identity who; /* a connection of etcd's API may serve another user before the line is made */
+	/* The user is kept here, because a connection of etcd's API may serve another one before the line is made. */
+	Identity who;
 	const char *action;
 	int prefix;
 	Status result;
@@ -48,7 +50,7 @@ bool audit_keys_gathered;
 static Status
 take_word(const char *word, size_t len)
 {
-	if (len != 1 || *word != '*') /* that one alone means all keys */
+	if (len != 1 || *word != '*') /* a lone star means all keys */
 		KV_TRY(unescape(&prefixes.bytes, word, len));
 	if (prefixes.n == PREFIXES_MAX)
 		return status_fail(ST_BAD_SETTING, "more than %d prefixes", PREFIXES_MAX);
@@ -56,7 +58,7 @@ take_word(const char *word, size_t len)
 	return ST_OK;
 }
 
-/* Once for each value of the setting. */
+/* Parses audit_keys into `prefixes`. This is needed again only when the setting has changed. */
 static void
 read_setting(void)
 {
@@ -129,7 +131,7 @@ look_at_setting(void)
 	read_setting();
 }
 
-/* Another node or shard does it, and notes it. */
+/* Does this status mean that another node or shard will run the request, and so will audit it? */
 static bool
 is_elsewhere(Status st)
 {
@@ -173,7 +175,7 @@ audit_keys_told(void)
 		   strcmp(last.why, status_detail()) == 0;
 }
 
-/* ---- what is noted ---------------------------------------------------------- */
+/* ---- what is audited -------------------------------------------------------- */
 
 static void
 note_key(const char *action, Slice internal, Status st)
@@ -198,7 +200,7 @@ audit_key_read(Slice internal, Status st)
 	note_key("read key", internal, st);
 }
 
-/* Does the range have keys that begin so? */
+/* Does the range contain keys that begin with `prefix`? */
 static bool
 meets(Slice prefix, Slice start, Slice end, bool unbounded)
 {
@@ -206,7 +208,7 @@ meets(Slice prefix, Slice start, Slice end, bool unbounded)
 		   (slice_cmp(start, prefix) <= 0 || slice_has_prefix(start, prefix));
 }
 
-/* A line for each prefix that it meets: nobody shall read one by reading more. */
+/* Audits the access once for each prefix that the range overlaps, so that a wider range cannot hide an access. */
 static void
 note_range(const char *action, Slice start, Slice end, bool unbounded, Status st)
 {
@@ -238,7 +240,10 @@ audit_expect_system_write(Slice internal)
 		my_client->audits_libraries = true;
 }
 
-/* Each change of libraries also writes their catalog, which has no name. After a conflict it is tried again. */
+/*
+ * Audits a change of a function library. Each change also writes the catalog, whose key has no name and gets no line. A
+ * change that has met a conflict is tried again, and audited then.
+ */
 static void
 note_library(const Op *op, Status st)
 {
@@ -260,7 +265,7 @@ audit_op(const Op *op, Status st)
 	};
 	DeletedNames names = op->kind == OP_DELETE_RANGE ? deleted_names(op) : (DeletedNames){ 0 };
 
-	if (is_parts_keyspace(op->key.data[0])) /* its head has the line */
+	if (is_parts_keyspace(op->key.data[0])) /* the collection's head is audited instead */
 		return;
 	if (key_is_library(op->key))
 		note_library(op, st);

@@ -11,10 +11,14 @@
 #include "storage/op.h"
 
 typedef struct DeletedNames {
-	Slice start, end; /* an empty end means none */
+	/* The bounds of the deleted range, as clients name keys. An empty `end` means that the range has no upper bound. */
+	Slice start, end;
 } DeletedNames;
 
-/* A range that leaves its slot covers keys of any name, whatever its bounds are. */
+/*
+ * Returns the bounds of a range deletion as clients name keys. Where keys are hashed, a range that leaves its hash slot
+ * covers keys of any name, so both bounds are then empty.
+ */
 static inline DeletedNames
 deleted_names(const Op *op)
 {

@@ -31,22 +31,25 @@
 #include "storage/op.h"
 
 #define PLAN_FILE "kvd.first"
-#define UNSETTLED_FILE "kvd.new" /* empty: first_auth was not set, and no server has started here */
+/* An empty file. It means that first_auth was not set, and that no server has started in this directory yet. */
+#define UNSETTLED_FILE "kvd.new"
 #define PLAN_HEAD 8
 #define PLAN_FORMAT 1
 #define PLAN_MAX 4096
 #define PASSWORD_MIN 8
 #define PASSWORD_MAX 128
-#define FOUND_MS 2000 /* for a majority */
+/* The timeout for a majority to store the first user and the mode. */
+#define FOUND_MS 2000
 #define PARK_MS 10000
 #define LOOK_MS 5
 
-static Buf plan; /* the file as it was at the start; empty: there is none */
+/* The contents of PLAN_FILE as they were at the start. It is empty if there was no such file. */
+static Buf plan;
 bool first_auth_waits;
 
 /* ---- the settings ------------------------------------------------------------- */
 
-/* The first line of the file. */
+/* Reads the password from the first line of first_password_file. */
 static Status
 read_password(char out[PASSWORD_MAX + 1])
 {
@@ -97,8 +100,8 @@ first_auth_check(void)
 }
 
 /*
- * Shards that start with the same settings have to make the same user. Otherwise a shard that takes over the first
- * shard's users would end the logins that it has accepted until then.
+ * Shards that start with the same settings have to make the same user. Otherwise a shard that takes over the
+ * coordinator shard's users would end the logins that it has accepted until then.
  */
 static Status
 make_salt(uint8_t salt[SCRAM_SALT])
@@ -168,7 +171,7 @@ write_plan(void)
 	Status st;
 
 	if (config.first_auth == USER_MODE_OPEN && config.first_user[0] == '\0')
-		return first_auth_drop(); /* of an initialisation that was cut off */
+		return first_auth_drop(); /* left by an initialisation that was cut off */
 	st = make_plan(&out);
 	if (st == ST_OK)
 		st = fs_replace_file(PLAN_FILE, out.data, out.len);
@@ -237,7 +240,7 @@ first_auth_settle(void)
 {
 	if (!fs_is_file(UNSETTLED_FILE))
 		return ST_OK;
-	/* The key shows that an older release, which leaves the file alone, has served here. */
+	/* If admin.key exists, an older release, which ignores UNSETTLED_FILE, has already served this directory. */
 	if (config.first_auth != USER_MODE_OPEN && !fs_is_file(ADMIN_KEY_FILE))
 		KV_TRY(renew_plan());
 	return fs_unlink(UNSETTLED_FILE);
@@ -297,7 +300,10 @@ make_record(Buf *body, uint32_t *ops)
 					  slice_of(name.data + name.len, plan.len - PLAN_HEAD - name.len), OP_GROUPED);
 }
 
-/* Whoever comes first founds; for all others the keys are there, and nothing happens. timeout_ms 0: it never sleeps. */
+/*
+ * Logs the record that stores the mode and the first user. Several processes may do so: the first record takes effect,
+ * and the others find the keys present. With a timeout_ms of 0, this never sleeps.
+ */
 static Status
 write_record(uint32_t generation, int timeout_ms)
 {
@@ -312,7 +318,7 @@ write_record(uint32_t generation, int timeout_ms)
 		st = kvstore_write(generation, &body, ops, timeout_ms != 0 ? ACK_QUORUM : ACK_NONE, timeout_ms, true,
 						   &version);
 	buf_free(&body);
-	if (st != ST_OK) /* the next one tries again; until then the plan counts */
+	if (st != ST_OK) /* a later call tries again; until then kvd.first applies */
 		elog(LOG_LEVEL_DEBUG, "the first users are not written yet: %s", status_detail());
 	return st;
 }

@@ -13,10 +13,12 @@
 #include <stdlib.h>
 
 typedef struct Prefix {
-	size_t at, len; /* in `texts` */
+	/* The offset and the length of the prefix in Grants.texts. */
+	size_t at, len;
 	unsigned rights;
 	bool own;
-	int32_t around; /* the longest other one that this one begins with; -1: none */
+	/* The index of the longest other prefix with which this one begins, or -1 if there is none. */
+	int32_t around;
 } Prefix;
 
 void
@@ -36,7 +38,8 @@ grants_add(Grants *g, Slice prefix, unsigned rights, bool own)
 	return buf_append(&g->prefixes.buf, &p, sizeof p);
 }
 
-static const uint8_t *sorted; /* the texts, for qsort() */
+/* Grants.texts of the grants that are being sorted, because qsort() passes no argument to its comparison. */
+static const uint8_t *sorted;
 
 static Slice
 text_of(const Prefix *p)
@@ -53,7 +56,7 @@ by_text(const void *a, const void *b)
 	return c != 0 ? c : y->own - x->own;
 }
 
-/* In order, one for each text; returns how many. */
+/* Merges the sorted prefixes that have the same text, and returns how many are left. */
 static int32_t
 unite(Prefix *all, size_t n)
 {
@@ -67,7 +70,10 @@ unite(Prefix *all, size_t n)
 	return kept;
 }
 
-/* From here on `prefix` decides. What began at the same place was empty. */
+/*
+ * Begins a range at the key at offset `at` of Grants.texts, in which grant number `prefix` decides. A previous range
+ * with the same start is empty, and is replaced.
+ */
 static Status
 begin(Grants *g, size_t at, size_t len, int32_t prefix)
 {
@@ -86,7 +92,7 @@ begin(Grants *g, size_t at, size_t len, int32_t prefix)
 	return buf_append(&g->ranges.buf, &new, sizeof new);
 }
 
-/* Behind the keys of this prefix the one around it decides. */
+/* Begins a range after the last key with prefix `p`, in which the enclosing prefix decides again. */
 static Status
 end(Grants *g, const Prefix *p)
 {
@@ -186,7 +192,10 @@ grants_whole(const Grants *g, const GrantRange *r, Slice *prefix)
 	return next.len < start.len || memcmp(next.data, start.data, start.len) != 0;
 }
 
-/* 7 bytes of the client's key are compared: where a start is longer, keys that begin like it may be before it. */
+/*
+ * Only 7 bytes of a client's key are compared. If the range's start is longer, keys with the same 7 bytes may lie
+ * before it, and so are left out.
+ */
 KeySpan
 grants_span(const Grants *g, const GrantRange *r, uint8_t keyspace)
 {

@@ -15,43 +15,61 @@
 #include "common/key_head.h"
 #include "backend/client_login.h"
 
-/* Keys from `start` on, up to the next one's. The first begins with the empty key. */
+/*
+ * A range of keys for which the same grant, or none, decides. It ends where the next range of the sorted array begins.
+ * The first range begins with the empty key.
+ */
 typedef struct GrantRange {
-	uint64_t head; /* key_head() of its start */
+	/* key_head() of the range's first key, which makes most comparisons a single one of integers. */
+	uint64_t head;
 	size_t at, len;
-	unsigned rights; /* Right bits */
-	int32_t prefix;  /* that decides; -1: no grant does */
+	/* The permissions for the range's keys, as bits of Right. */
+	unsigned rights;
+	/* The index in Grants.prefixes of the grant that decides, or -1 if no grant covers the range. */
+	int32_t prefix;
 } GrantRange;
 
 void grants_clear(Grants *g);
 void grants_free(Grants *g);
-/* own: the user's own one counts instead of those of its groups for the same prefix; these add up. OUT_OF_MEMORY */
+/*
+ * Adds a grant for the keys with this prefix. `own` means that the user has it directly, and not through a group. For
+ * the same prefix, an own grant replaces those of groups, and those of groups add up. May return OUT_OF_MEMORY.
+ */
 KV_CHECK Status grants_add(Grants *g, Slice prefix, unsigned rights, bool own);
-/* After the last one. OUT_OF_MEMORY: nothing is granted. */
+/* Builds the sorted ranges, after the last grants_add(). If it returns OUT_OF_MEMORY, nothing is granted. */
 KV_CHECK Status grants_settle(Grants *g);
 
-/* All below REQUIRE grants_settle(). Of no grants there are no ranges. */
+/*
+ * Sets *out to the sorted ranges, and returns their number, which is 0 without grants.
+ *
+ * This function and all below REQUIRE grants_settle().
+ */
 static inline size_t
 grants_ranges(const Grants *g, const GrantRange **out)
 {
 	*out = g->ranges.items;
 	return g->ranges.buf.len / sizeof **out;
 }
-/* Where a range begins. */
+/* Returns the first key of the range. */
 static inline Slice
 grants_start(const Grants *g, const GrantRange *r)
 {
 	return slice_of(g->texts.data + r->at, r->len);
 }
-/* The prefix of the grant that decides for a range which one does. */
+/* Returns the prefix of the grant that decides for the range. REQUIRES that a grant covers the range. */
 Slice grants_prefix(const Grants *g, const GrantRange *r);
-/* The range that has this key; NULL: there are no grants. */
+/* Returns the range that contains this key, or NULL if there are no grants. */
 const GrantRange *grants_find(const Grants *g, Slice key);
-/* Does the range have all keys that begin with its start, *prefix? Not if other grants have longer prefixes there. */
+/*
+ * Sets *prefix to the range's first key, and returns whether the range contains all keys with that prefix. That is not
+ * so if another grant has a longer prefix there.
+ */
 bool grants_whole(const Grants *g, const GrantRange *r, Slice *prefix);
 /*
- * Internal keys of this keyspace and range, as far as their first 8 bytes or all of its grant's prefix tell them from
- * others. Good until the grants change. REQUIRES that keys are not hashed.
+ * Returns a quick test for internal keys of this keyspace that lie in the range. It compares their first 8 bytes or the
+ * whole prefix of the range's grant, and so may miss keys of the range. It is valid until the grants change.
+ *
+ * REQUIRES that keys are not hashed.
  */
 KeySpan grants_span(const Grants *g, const GrantRange *r, uint8_t keyspace);
 

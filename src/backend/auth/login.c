@@ -2,14 +2,14 @@
  * login.c - a client logs in: by SCRAM, by its password, by a token.
  *
  * All protocols share this code, and so its defence against guessing (backend/login.h). Failures are answered after a
- * growing delay, and a check needs a *turn*, one of a limited number of permits (login_permits.c). A *ticket* is a
- * signed login token that a client of etcd's API gets for its password.
+ * growing delay, and a check needs one of a limited number of permits (login_permits.c). A client of etcd's API gets a
+ * signed token for its password.
  *
  * A login must not reveal which users exist. So an unknown name takes the same steps as a wrong password, and gets the
  * same answer after the same delay.
  *
  * A failed login by SCRAM or by password leaves the connection with its user. Credentials that come with each request
- * (Basic, tokens and tickets) first log the last request's user out.
+ * (Basic, stored tokens and signed tokens) first log the last request's user out.
  */
 #include <stdio.h>
 #include <string.h>
@@ -46,7 +46,7 @@ credential_of(const char *user, const ScramKeys *keys)
 	return strcmp(user, USER_OF_ADMIN_KEY) == 0 ? dump_login_credential(keys) : credential_of_password(keys);
 }
 
-/* ---- turns, and the delay after a failure */
+/* ---- permits, and the delay after a failure */
 
 void
 login_set_sleepless(bool sleepless)
@@ -74,7 +74,10 @@ sleep_out_delay(void)
 	stopwatch_waited(SPENT_ON_PURPOSE);
 }
 
-/* LOGIN_FAILED, after the delay. */
+/*
+ * Returns LOGIN_FAILED after the delay of a failed login, or PARKED while a pooled client waits for that. A login that
+ * must not sleep gets LOGIN_FAILED at once, and its caller delays the answer.
+ */
 static Status
 answer_failure(void)
 {
@@ -98,7 +101,10 @@ end_attempt(void)
 	login_release_permit(0);
 }
 
-/* A right password is answered at once if it is remembered. So an unfinished check costs as much as a failed one. */
+/*
+ * A right password that is remembered is answered at once, so a guesser could disconnect instead of waiting for a
+ * failure. Therefore an abandoned check keeps its permit as long as a failed one can.
+ */
 void
 login_abandon(void)
 {
@@ -111,8 +117,9 @@ login_abandon(void)
 }
 
 /*
- * The answer comes later with each failure, unless there is nobody whose password could be found out. The delay counts
- * from the beginning of the check, so that what it cost does not show. Only a new guess keeps its turn meanwhile.
+ * Fails the login. The answer comes later with each failure, unless the cluster has no users whose passwords could be
+ * guessed. The delay counts from the beginning of the check, so that the cost of the check does not show. Only a new
+ * guess keeps its permit meanwhile.
  */
 static Status
 fail(const char *user)
@@ -126,7 +133,10 @@ fail(const char *user)
 	return answer_failure();
 }
 
-/* credentials: login_name_credentials(), or 0. Whatever it returns, end_attempt() follows. */
+/*
+ * Gets the permit for a login. `credentials` is from login_name_credentials(), or 0. Call end_attempt() afterwards,
+ * whatever this returns.
+ */
 static Status
 begin_attempt(const char *user, uint64_t credentials)
 {
@@ -143,7 +153,7 @@ begin_attempt(const char *user, uint64_t credentials)
 	return st == ST_LOGIN_FAILED ? fail(user) : st;
 }
 
-/* The proof was right. */
+/* Logs the client in after its password or token was right, unless the user's restrictions refuse it. */
 static Status
 admit(const char *user, Credential credential)
 {
@@ -156,7 +166,7 @@ admit(const char *user, Credential credential)
 	if (st == ST_TOO_MANY_CONNECTIONS)
 		audit_login(user, st);
 	KV_TRY(st);
-	if (credential.kind == LOGIN_ADMIN_KEY) /* any other user has just taken a place of its own */
+	if (credential.kind == LOGIN_ADMIN_KEY) /* users_admit() has recounted any other login */
 		login_leave_place();
 	identity_set(user, credential);
 	audit_login(user, ST_OK);
@@ -220,7 +230,7 @@ check_proof(LoginScram *scram, Slice text, Buf *out)
 		st = admit(user, credential);
 	secret_wipe(user, sizeof user);
 	if (st != ST_OK)
-		out->len = at; /* our proof is only for who comes in */
+		out->len = at; /* only an admitted client gets the server's proof */
 	return st;
 }
 
@@ -270,7 +280,7 @@ login_forget(void)
 
 /* ---- the password itself */
 
-/* Which of the user's keys are made of this password? -1: none. */
+/* Sets *found to the index of the user's keys that were made from this password, or to -1 if there are none. */
 static Status
 find_key(Slice password, const UserLogin *u, int *found)
 {
@@ -320,7 +330,7 @@ login_password(Slice user, Slice password)
 
 	if (user.len > 0 && user.len < sizeof name && memchr(user.data, '\0', user.len) == NULL)
 		memcpy(name, user.data, user.len);
-	stopwatch_wait(); /* anybody can fail to log in, and that must not empty the log of slow requests */
+	stopwatch_wait(); /* failed logins must not push entries out of the slow log */
 	st = begin_attempt(name, login_name_credentials('p', name, password));
 	if (st == ST_OK)
 		st = check_password(name, password);
@@ -352,7 +362,10 @@ login_basic(Slice value)
 	return st;
 }
 
-/* The name is only for logs and lists, so it may be cut, and it has only visible characters. */
+/*
+ * Makes a user name for the holder of the connection's certificate. Returns false if it has shown none. The name is
+ * only for logs and lists, so it may be cut, and it has only visible characters.
+ */
 static bool
 name_holder(const Conn *c, char user[USER_NAME_MAX + 1])
 {
@@ -375,7 +388,7 @@ admit_named_user(const Conn *c, Credential credential, char user[USER_NAME_MAX +
 		return false;
 	if (users_admit(user, credential, identity()) == ST_OK)
 		return true;
-	/* It may have another way, or need none. Clients that were set up for Redis always have one. */
+	/* The client may log in another way, or need no login. Clients that were set up for Redis always have a way. */
 	elog(config.redis_only ? LOG_LEVEL_INFO : LOG_LEVEL_LOG, "user %s may not log in: %s", user,
 		 status_detail());
 	return false;
@@ -427,10 +440,10 @@ login_token(Slice token)
 }
 
 /*
- * ---- tickets: "ticket.", the end in ms since 1970, ".", the name, ".", and the HMAC of all that in hex
+ * ---- signed tokens: "ticket.", the expiry in ms since 1970, ".", the name, ".", and the HMAC of all that in hex
  *
- * Only older releases give a ticket an end that can be reached. Some clients log in once, and no node can know when
- * another one has last seen their ticket.
+ * Only older releases give a token an expiry that can be reached. Some clients log in once, and no node can know when
+ * another one has last seen their token.
  */
 
 #define SIGNED_TOKEN_PREFIX "ticket."
@@ -473,7 +486,7 @@ login_is_signed_token(Slice text)
 	return slice_has_prefix(text, slice_str(SIGNED_TOKEN_PREFIX));
 }
 
-/* False: it is malformed or over. */
+/* Extracts the user's name from a signed token. Returns false if the token is malformed or has expired. */
 static bool
 read_signed_token(Slice ticket, char name[USER_NAME_MAX + 1])
 {
@@ -496,7 +509,7 @@ read_signed_token(Slice ticket, char name[USER_NAME_MAX + 1])
 	return rest.len > 0 && strlen(name) == rest.len;
 }
 
-/* A guess of the password gives a ticket, so a wrong one is delayed like a wrong password. */
+/* A signed token can be made from a guessed password, so a wrong token is delayed like a wrong password. */
 static Status
 check_signed_token(const char *name, Slice ticket)
 {

@@ -71,7 +71,7 @@ check_token(Snapshot *s, const Identity *who, uint64_t *until_ms)
 	return st;
 }
 
-/* *until_ms is set only for a credential that has an end of its own. */
+/* Checks that the credential of `who` is still valid for the user. Sets *until_ms only for a stored token. */
 static Status
 check_credential(Snapshot *s, const Identity *who, const User *u, uint64_t *until_ms)
 {

@@ -13,17 +13,24 @@
 
 typedef struct CheckedLogin {
 	User user;
-	Buf stored;        /* `user` points into it; the caller frees it, also after a failure */
-	uint64_t until_ms; /* the earlier end of the user and the credential */
-	uint64_t version;  /* of the stored user */
+	/* The user's stored record, into which `user` points. The caller frees it, also after a failure. */
+	Buf stored;
+	/* When the user or the credential expires, whichever is earlier, in ms since 1970. 0 means never. */
+	uint64_t until_ms;
+	/* The version of the user's stored record. */
+	uint64_t version;
 } CheckedLogin;
 
 /*
- * REQUIRES a read. Checks the user, its limits of time, network and TLS, and the credential. DENIED says what is
- * wrong. knows_connection false: the address and TLS of `who` are not the client's, and are not checked.
+ * Checks the stored user of `who`: that it is valid, its limits on networks and TLS, and the credential. Returns DENIED
+ * with a message that says what is wrong. Without knows_connection, the address and TLS of `who` are not the client's,
+ * and are not checked. REQUIRES an open read.
  */
 KV_CHECK Status login_check(Snapshot *s, const Identity *who, bool knows_connection, CheckedLogin *out);
-/* REQUIRES a read; *user lives until its next look-up. NOT_FOUND: no valid token has this hash. */
+/*
+ * Finds the user and the expiry of the token with this hash. Returns NOT_FOUND if there is no such token, or if it has
+ * expired. REQUIRES an open read, and *user is valid until the next lookup in that read.
+ */
 KV_CHECK Status login_read_token(Snapshot *s, const uint8_t hash[SHA256_SIZE], Slice *user,
 								 uint64_t *until_ms);
 

@@ -11,12 +11,16 @@
 #include "backend/park.h"
 #include "login_internal.h"
 
-#define SLICE_ROUNDS 512         /* less than a millisecond */
-#define NAP_MS 5                 /* of a client that waits for another one's hash */
-#define STALLED_NS (100 * MS_NS) /* the loop does not run a congested client, so another one takes over */
+/* The rounds of the hash that are done in one iteration of the event loop. They take less than a millisecond. */
+#define SLICE_ROUNDS 512
+/* How long a client parks while another client's password is being hashed. */
+#define NAP_MS 5
+/* If a hash makes no progress for this time, another client takes over. The loop does not run a congested client. */
+#define STALLED_NS (100 * MS_NS)
 
 typedef struct LoginHashing {
-	uint8_t input[SHA256_SIZE]; /* the first round, which identifies the password and the salt */
+	/* The result of the first round, which identifies the password and the salt. */
+	uint8_t input[SHA256_SIZE];
 	uint32_t rounds;
 	ScramSalting salting;
 } LoginHashing;
@@ -41,7 +45,7 @@ login_hash_end(void)
 	my_client->login.hashing = NULL;
 }
 
-/* The user may have been replaced since the last slice. */
+/* Starts the hash again unless it is for the same password, salt and rounds. The user may have changed meanwhile. */
 static void
 begin_unless_same(LoginHashing *h, Slice password, const UserLogin *u)
 {

@@ -6,7 +6,7 @@
  * slow on purpose, so a password that was right is remembered.
  *
  * Shared memory without locks. All of it may be forgotten at any time; then a password is hashed once more, or an
- * answer comes sooner. A half-written entry matches nobody.
+ * answer comes sooner. A half-written entry matches no login.
  */
 #include <stdatomic.h>
 #include <string.h>
@@ -24,9 +24,12 @@
 #include "port/proc.h"
 #include "storage/access.h"
 
-#define PENALTY_MS 500 /* for each failure of the last minute */
+/* Each recent failure adds this much to the delay of a failed login. */
+#define PENALTY_MS 500
 #define REMEMBER_S 60
-/* Entries for failed logins. Two that share an entry count as one only if the rest of their hash is equal, too. */
+/*
+ * The number of counters of failed logins. Users or addresses that share one add up only if more of their hashes match.
+ */
 #define FAILURES 4096
 #define WARN_NS UINT64_C(86400000000000)
 #define WRONG 4096
@@ -34,14 +37,24 @@
 #define PROVED_WORDS (SHA256_SIZE / 8)
 
 typedef struct DoorShared {
-	/* When the log last said that a password could be read; 0: not yet. Any backend. */
+	/*
+	 * When the log last warned of a password that was sent without encryption, or 0 if it has not. Any backend writes
+	 * it.
+	 */
 	_Atomic uint64_t warned_ns;
-	uint8_t key[SHA256_SIZE]; /* random; written once, before the first fork */
-	/* Of a user or an address: 24 bits of its hash, 8 bits of how many, the second of the newest. Any backend. */
+	/* The random key of all digests. It is written once, before the first fork. */
+	uint8_t key[SHA256_SIZE];
+	/*
+	 * The failed logins of users and of addresses. From the top, a word has 24 bits of the hash, 8 bits for the number
+	 * of failures, and 32 bits for the second of the newest one. Any backend writes them.
+	 */
 	_Atomic uint64_t failures[FAILURES];
-	/* login_name_credentials() of attempts that have failed. Any backend. */
+	/* The numbers, from login_name_credentials(), of attempts that have failed. Any backend writes them. */
 	_Atomic uint64_t wrong[WRONG];
-	/* HMACs of passwords and the keys that they belong to. Any backend. */
+	/*
+	 * For passwords that were right, an HMAC of the password and the stored key that it matched. Any backend writes
+	 * them.
+	 */
 	_Atomic uint64_t proved[PROVED][PROVED_WORDS];
 } DoorShared;
 
@@ -135,7 +148,10 @@ login_was_readable(const Conn *c)
 
 /* ---- failures */
 
-/* One more; how many there were in the last minute. */
+/*
+ * Counts a failed login for this hash of a user or an address. Returns the number of its failures, which starts again
+ * after a minute without one.
+ */
 static int
 count_failure(uint64_t hash)
 {

@@ -27,7 +27,7 @@ unknown_secret(void)
 									   : "this node has no secret: set peer_secret_file");
 }
 
-/* Step 0: whom has it reached? */
+/* Step 0 of a node's login: tells the other node this cluster's id and this node's incarnation. */
 static Status
 tell_who(Buf *out)
 {
@@ -39,7 +39,7 @@ tell_who(Buf *out)
 	return buf_append(out, incarnation, sizeof incarnation);
 }
 
-/* Step 1: it names itself, with a proof. The answer has ours. */
+/* Step 1 of a node's login: the other node names itself and proves the secret. The answer has this node's proof. */
 static Status
 ask(NodeLogin *n, const uint8_t *p, Buf *out)
 {
@@ -98,7 +98,10 @@ restrict_to(const Identity *client)
 	identity_become(&who);
 }
 
-/* Step 3: whose requests follow. They are judged as if that client were here. */
+/*
+ * Step 3 of a node's login: the other node names the client whose requests follow. Their permissions are checked as if
+ * that client were connected here.
+ */
 static Status
 speak(const NodeLogin *n, Slice rest)
 {
@@ -124,7 +127,10 @@ speak(const NodeLogin *n, Slice rest)
 	return ST_OK;
 }
 
-/* Step 4: when it gives up the requests that follow. It needs no proof, since it only limits this connection. */
+/*
+ * Step 4 of a node's login: the other node says when it gives up the requests that follow. This needs no proof, since
+ * it only limits that node's own connection.
+ */
 static Status
 set_cutoff(Slice rest, Buf *out)
 {

@@ -1,13 +1,13 @@
 /*
  * login_permits.c - limits how many logins are checked at a time, so that passwords cannot be guessed in parallel.
  *
- * A check needs one of a fixed number of permits, a *turn*. One client address gets at most half of them. A failed
- * login keeps its turn while its answer is delayed. A turn expires by the clock, so a client cannot free it by
+ * A check needs one of a fixed number of permits. One client address gets at most half of them. A failed
+ * login keeps its permit while its answer is delayed. A permit expires by the clock, so a client cannot free it by
  * disconnecting, and a killed process does not leak it.
  *
  * A program that retries an outdated password must not lock out the other programs of its machine. So credentials that
- * have just failed from that address fail again without taking a turn. With SCRAM the server cannot see that a wrong
- * password is repeated. So one user's logins by SCRAM get at most three quarters of the address' turns, and wait in a
+ * have just failed from that address fail again without taking a permit. With SCRAM the server cannot see that a wrong
+ * password is repeated. So one user's logins by SCRAM get at most three quarters of the address' permits, and wait in a
  * queue of their own.
  *
  * Shared memory without locks. Any backend writes every word.
@@ -19,24 +19,29 @@
 #include "ipc/procslot.h"
 #include "login_internal.h"
 
-/* A word has a part of an address' hash, and below it a monotonic time in ms. */
+/* Selects the monotonic time in ms from a word of shared memory. The upper bits are a part of an address' hash. */
 #define TIME_MASK ((UINT64_C(1) << 40) - 1)
 #define QUEUES 251
 #define NAP_MS 10
-/* Many waiters of one process nap longer, so that only so many look in a millisecond. */
+/* Many waiting logins in one process park longer, so that only about this many try again in a millisecond. */
 #define WAITERS_PER_MS 20
-#define OVERTAKE_MS 250    /* a login may go before one of the same address that is so much older */
-#define QUEUE_VALID_MS 100 /* the oldest login of an address repeats more often that it waits */
+/* A login may overtake one of the same address that has waited longer by at most this time. */
+#define OVERTAKE_MS 250
+/* An entry of Queue is ignored after this time. The oldest login of an address renews its entry more often. */
+#define QUEUE_VALID_MS 100
 
-/* The oldest login that waits, of the addresses that hash to this place. */
+/* The oldest login that waits for a permit, among the addresses whose hash selects this entry. */
 typedef struct Queue {
-	_Atomic uint64_t oldest; /* a word with the time at which it came */
+	/* A part of the hash of that login's address, and in TIME_MASK the time at which it began to wait. */
+	_Atomic uint64_t oldest;
 	_Atomic uint64_t seen_ms;
 } Queue;
 
 typedef struct Turn {
-	_Atomic uint64_t word;       /* with the time at which it expires */
-	_Atomic uint64_t scram_user; /* Login.scram_user of the login that has taken it last */
+	/* A part of the hash of the holder's address, and in TIME_MASK the time at which the permit expires. */
+	_Atomic uint64_t word;
+	/* Login.scram_user of the login that has last taken this permit. */
+	_Atomic uint64_t scram_user;
 } Turn;
 
 typedef struct Turns {
@@ -45,7 +50,8 @@ typedef struct Turns {
 } Turns;
 
 static Turns *shared;
-static unsigned waiters; /* in this process */
+/* The number of logins in this process that wait for a permit. */
+static unsigned waiters;
 
 size_t
 login_permits_shmem_size(void)
@@ -71,7 +77,7 @@ is_from(uint64_t word, uint64_t address)
 	return ((word ^ address) & ~TIME_MASK) == 0;
 }
 
-/* 0: no login of this address waits. */
+/* Returns Queue.oldest for this address, or 0 if no login of the address waits. */
 static uint64_t
 oldest_waiter(uint64_t address, uint64_t now_ns)
 {
@@ -116,7 +122,7 @@ has_older_waiter(const Login *l, uint64_t queue, uint64_t now_ns)
 		   oldest + OVERTAKE_MS < word_of(queue, l->waits_since_ns != 0 ? l->waits_since_ns : now_ns);
 }
 
-/* The turns that this address has now. With scram_user, only those of that user's logins by SCRAM. */
+/* Counts the permits that this address has now. With scram_user, only those of that user's logins by SCRAM count. */
 static int
 count_permits(uint64_t address, uint64_t scram_user, uint64_t now_ns)
 {
@@ -161,7 +167,10 @@ take_free_permit(Login *l, uint64_t address, uint64_t now_ns)
 	return false;
 }
 
-/* OK, LOGIN_FAILED, or BUSY with the queue in which the login has to wait. */
+/*
+ * Tries once to take a permit. Returns LOGIN_FAILED if the credentials are known to be wrong. Returns BUSY if the login
+ * has to wait, and then *queue is the hash that selects its queue.
+ */
 static Status
 try_permit(Login *l, uint64_t address, uint64_t now_ns, uint64_t *queue)
 {
@@ -176,7 +185,7 @@ try_permit(Login *l, uint64_t address, uint64_t now_ns, uint64_t *queue)
 	return take_free_permit(l, address, now_ns) ? ST_OK : ST_BUSY;
 }
 
-/* A turn that has expired may be another login's by now. */
+/* Changes when the login's permit expires, unless it has already expired and another login has taken it. */
 static void
 set_expiry(Login *l, uint64_t at_ns)
 {

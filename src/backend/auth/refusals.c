@@ -19,7 +19,8 @@
 #define SAME_WITHIN_MS 60000
 
 typedef struct Slot {
-	_Atomic uint64_t kind; /* kind_of() its entry; 0: empty, or being written */
+	/* The checksum kind_of() of `entry`, or 0 while the slot is empty or being written. */
+	_Atomic uint64_t kind;
 	_Atomic uint64_t count, last_ms;
 	Refusal entry;
 } Slot;
@@ -29,9 +30,10 @@ typedef struct Ring {
 	Slot slot[REFUSALS_MAX];
 } Ring;
 
-static Ring *ring; /* NULL in programs that only test operations */
+/* The ring in shared memory. It is NULL in programs that only test operations. */
+static Ring *ring;
 
-/* The last check that has failed. */
+/* What the last failed check of a permission in this process was about. */
 static Refusal checked;
 static char checked_text[STATUS_DETAIL_MAX];
 
@@ -101,7 +103,7 @@ add(Refusal *r, const char *user)
 	atomic_store(&s->kind, kind);
 }
 
-/* A refusal that no check of a name has caused has its text as its object. */
+/* A refusal that did not come from the check of a key, channel or command is listed with its message as the object. */
 void
 refusals_add_denied(void)
 {

@@ -29,14 +29,16 @@
 #include "ipc/epoch.h"
 #include "login_check.h"
 
-#define SHOWN_MAX 80 /* bytes of a prefix in a message */
+/* The most bytes of a prefix that a message shows. */
+#define SHOWN_MAX 80
 
-#define NO_GLANCE ((KeyGlance){ .shortest = SIZE_MAX }) /* no key is so long */
+/* A KeyGlance that lets no key pass, because none has this length. */
+#define NO_GLANCE ((KeyGlance){ .shortest = SIZE_MAX })
 
 CLIENT_STATE bool key_accesses_are_tracked;
 unsigned rights_reloads;
 
-/* Nothing is allowed afterwards, and they have to be read again. */
+/* Drops the cached permissions. Nothing is allowed until they have been read again. */
 static void
 clear(Rights *r)
 {
@@ -64,7 +66,10 @@ refusal(void)
 					   r->why != NULL ? r->why : "the permissions of this client are not known yet");
 }
 
-/* Keys that begin with `prefix` may be read. */
+/*
+ * Sets the quick test of rights_at_a_glance() to the keys with `prefix`, which the client may read. With shards,
+ * tracked accesses or a long prefix, the test lets no key pass.
+ */
 static void
 set_glance(Slice prefix)
 {
@@ -96,7 +101,9 @@ add_grants(const User *u, bool group)
 	return ST_OK;
 }
 
-/* REQUIRES a read. A group that is switched off or no longer valid gives nothing. */
+/*
+ * Adds the grants of the user's groups. A group that is disabled or has expired gives nothing. REQUIRES an open read.
+ */
 static Status
 add_groups(Snapshot *s, const User *u)
 {
@@ -137,7 +144,7 @@ read_user(Snapshot *s, const Identity *who, CheckedLogin *login)
 	return add_groups(s, &login->user);
 }
 
-/* What the grants add up to. */
+/* Builds the client's sorted ranges from its grants, and works out which permissions it has for all keys. */
 static Status
 settle(void)
 {
@@ -159,7 +166,10 @@ allow_all(void)
 	return settle();
 }
 
-/* The node that has met the client decides by its setting. */
+/*
+ * Is this a client that tls = certificate admits by its certificate alone? For a forwarded request, the setting of the
+ * node to which the client is connected decides.
+ */
 static bool
 is_holder(const Identity *who)
 {
@@ -168,7 +178,7 @@ is_holder(const Identity *who)
 		   (config.tls == TLS_CERTIFICATE || who->login == LOGIN_NODE);
 }
 
-/* Not within a read. */
+/* Loads the permissions of `who` for the client. REQUIRES that no read is open. */
 static Status
 read_rights(const Identity *who)
 {
@@ -178,7 +188,7 @@ read_rights(const Identity *who)
 
 	if (users_ask_login(who))
 		return users_refuse();
-	if (who->login == LOGIN_NONE) /* it has a name if a node without the secret forwards a user's requests */
+	if (who->login == LOGIN_NONE) /* it may have a name, from a node without the secret */
 		KV_TRY(users_known());
 	if (who->login == LOGIN_ADMIN_KEY || strcmp(who->user, USER_OF_ADMIN_KEY) == 0 || is_holder(who) ||
 		((who->login == LOGIN_NONE || who->login == LOGIN_NODE) && who->user[0] == '\0'))
@@ -199,7 +209,10 @@ renew_glance(void)
 		set_glance(slice_of(NULL, 0));
 }
 
-/* Returns whether they are those of `number`. Otherwise the next request reads them again. */
+/*
+ * Reloads the client's permissions. Returns whether they reflect the change of users with access_number() `number`. If
+ * not, the next request reads them again.
+ */
 static bool
 read_again(Rights *r, uint64_t number)
 {
@@ -226,7 +239,7 @@ rights_renew(void)
 	Rights *r = &my_client->rights;
 	uint64_t checked_epoch = access_epoch(), number = access_number();
 
-	/* Reads do not nest: within one what was true when it began counts. */
+	/* Reads do not nest, so within a read the permissions stay as they were when it began. */
 	if (epoch_pinned())
 		return;
 	if ((number == r->number && !login_time_is_over(r->until_ms)) || read_again(r, number)) {
@@ -235,7 +248,7 @@ rights_renew(void)
 		if (r->until_ms == 0)
 			r->fresh = checked_epoch;
 	}
-	r->reads = r->writes = (KeySpan){ 0 }; /* keys may begin with their slots now */
+	r->reads = r->writes = (KeySpan){ 0 }; /* keys may begin with hash slots now */
 	renew_glance();
 }
 
@@ -294,7 +307,7 @@ is_own_user(Slice key)
 	return my_client->rights.own_user && slice_eq(key, user_key(slice_str(identity()->user), own));
 }
 
-/* ---- judging ---------------------------------------------------------------- */
+/* ---- checking --------------------------------------------------------------- */
 
 static const char *
 who_is_it(void)
@@ -302,7 +315,7 @@ who_is_it(void)
 	return identity()->user;
 }
 
-/* range NULL: there are no grants. */
+/* Returns the error for an access that `range` does not allow. `range` is NULL if the client has no grants. */
 static Status
 denied(const GrantRange *range, unsigned wanted, const char *what)
 {
@@ -402,7 +415,7 @@ check_message(const Op *op)
 					   channel.data[0] > CHANNEL_CAUSES ? "this key" : "this channel");
 }
 
-/* All keys from start on, before end. */
+/* Checks that the client has the permissions `wanted` for all keys from `start` on, and before `end` if bounded. */
 static Status
 check_span(Slice start, Slice end, bool unbounded, unsigned wanted)
 {
@@ -422,7 +435,7 @@ check_span(Slice start, Slice end, bool unbounded, unsigned wanted)
 Status
 rights_check_range(const KeyRange *range, unsigned wanted)
 {
-	if (range->places && shard_is_hashed()) /* keys of all kinds are between any two places */
+	if (range->places && shard_is_hashed()) /* keys of any name lie between two sort keys */
 		return check_span(slice_of(NULL, 0), slice_of(NULL, 0), true, wanted);
 	return check_span(range->start, range->end, range->unbounded, wanted);
 }
@@ -508,7 +521,7 @@ rights_check_op(const Op *op)
 		return ST_OK;
 	if (op->kind == OP_DELETE_RANGE)
 		return check_deleted(op);
-	/* Who is told whether a condition held, or what came out, learns what is there. */
+	/* A client that learns whether a condition held, or what the result was, learns what is stored. */
 	if (op->condition != COND_NONE || op->kind == OP_INCR || op->kind == OP_TOUCH)
 		wanted |= RIGHT_READ;
 	return rights_check_key(op->key, wanted);

@@ -16,7 +16,7 @@ typedef struct Gap {
 	Cut start, end;
 } Gap;
 
-/* REQUIRES that there is such a cut. */
+/* Returns the first Cut, a bound of at most CUT_MAX bytes, that is not before `key`. REQUIRES that there is one. */
 static Cut
 cut_at_or_after(Slice key)
 {
@@ -80,7 +80,7 @@ seen_range_has_key(Slice start, Slice end, bool unbounded)
 	return false;
 }
 
-/* False: the client may see the bound. */
+/* Finds the range without permissions that contains the bound. Returns false if the client may see the bound. */
 static bool
 find_gap(Slice bound, Gap *gap)
 {
@@ -146,7 +146,7 @@ seen_bounds_shrink(Cut *start, Cut *end)
 	return start->len > 0 && lower_end(start, end);
 }
 
-/* The range replaces one with the same start. */
+/* Appends a range to the map. If the last range has the same start, the new one replaces it. */
 static Status
 add_range(ShardMap *m, ShardRange range)
 {
@@ -158,7 +158,10 @@ add_range(ShardMap *m, ShardRange range)
 	return buf_append(&m->ranges, &range, sizeof range);
 }
 
-/* A gap has the move 0, so that a client which is granted keys there later follows any refusal. */
+/*
+ * Adds a range as the client may see it. Keys for which the client has no permission get the move number 0, so that a
+ * client which is granted keys there later follows any refusal.
+ */
 static Status
 add_seen_range(ShardMap *m, const ShardRange *r, bool is_last, Gap *gap)
 {

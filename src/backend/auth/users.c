@@ -22,17 +22,18 @@
 #include "storage/access.h"
 #include "storage/kvstore.h"
 
-#define WAIT_MS 10000 /* for a change that is being applied */
+/* The longest wait for a change of users to be applied. */
+#define WAIT_MS 10000
 
 /* ---- the mode --------------------------------------------------------------- */
 
-/* The value of its key, as of `number`. */
+/* The cached value of the key that stores who has to log in. `number` is the access_number() at which it was read. */
 static struct {
 	uint64_t number;
 	uint8_t value[USER_MODE_SIZE];
 } mode;
 
-/* Append the value of a key of the system keyspace. */
+/* Appends the value of a key of the system keyspace to `out`. */
 static Status
 read_key(Slice key, Buf *out)
 {
@@ -48,7 +49,7 @@ read_key(Slice key, Buf *out)
 	return st;
 }
 
-/* Not OK: what it was before counts, and it is tried again. */
+/* Reads the mode again if users have changed. After a failure the cached value stays, and the next call tries again. */
 static Status
 renew_mode(void)
 {
@@ -152,7 +153,10 @@ users_refuse(void)
 		"NAME --admin\" makes a user, and \"kvctl -D DIR auth open\" lets everybody in without one");
 }
 
-/* A cluster whose members ask for logins has a secret (user_mode.c). Who becomes a member by itself has caught up. */
+/*
+ * A cluster whose members ask for logins has a secret (user_mode.c). A node that has become a voter by itself has
+ * caught up, and so knows the users.
+ */
 Status
 users_known(void)
 {
@@ -182,7 +186,10 @@ users_exist(const char *name)
 	return found;
 }
 
-/* For a name that is nobody's: always the same salt, and one of the numbers of rounds that users have. */
+/*
+ * Makes up the login data for a name without a user, so that the answer does not reveal that. The name always gets the
+ * same salt, and one of the numbers of rounds that real users have.
+ */
 static void
 decoy(const char *name, UserLogin *out)
 {
