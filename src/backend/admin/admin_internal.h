@@ -1,7 +1,7 @@
 /*
  * admin_internal.h - private functions that the files of the operators' commands share.
  *
- * The command STATS lists all metrics (*figures*) of a node. op_admin.c collects them, but those of replication and of
+ * The command STATS lists all metrics of a node. op_admin.c collects them, but those of replication and of
  * shards come from the files that know these subjects. Each calls `emit` with a name and a value for each metric.
  * Protocols use backend/admin.h instead.
  */
@@ -16,7 +16,7 @@ KV_CHECK Status replication_emit(StatsEmit emit, void *arg);
 /* ---- shard_stats.c */
 KV_CHECK Status shard_figures_emit(StatsEmit emit, void *arg);
 
-/* op_health.c: the leader's port for clients, if route_check_reach() has got no answer there; else 0. */
+/* Returns the leader's port for clients if route_check_reach() has recently got no answer there, and otherwise 0. */
 uint16_t health_unreachable_port(const ReplView *v);
 
 #endif

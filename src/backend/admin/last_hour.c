@@ -20,12 +20,14 @@
 
 typedef struct HourRing {
 	_Atomic uint64_t added;
-	HourSample slot[SAMPLES + 1]; /* readers leave out the one that is written next */
+	/* The ring has one slot more than it has samples, because readers leave out the slot that is written next. */
+	HourSample slot[SAMPLES + 1];
 } HourRing;
 
 /* The counters at the end of a sample. */
 typedef struct Totals {
-	uint64_t at_ms; /* monotonic; 0: there has been no look */
+	/* When the counters were read, on the monotonic clock, or 0 if they have not been read yet. */
+	uint64_t at_ms;
 	uint64_t reads, writes, log_bytes, table_bytes, file_bytes;
 } Totals;
 
@@ -33,7 +35,8 @@ static HourRing *ring;
 static struct {
 	Totals totals;
 	uint64_t stored_bytes;
-	bool is_whole; /* the last look has succeeded, so the next one ends a sample */
+	/* The last reading of the counters has succeeded, so the next one completes a sample. */
+	bool is_whole;
 	uint64_t counts[LATENCY_GROUPS][COARSE_BUCKETS];
 } sampled;
 
@@ -55,7 +58,11 @@ last_hour_shmem_init(void *mem)
 
 static const struct {
 	const char *name;
-	LatencyKind kinds[5]; /* 0: no more. The first kind, which has that number, stands alone. */
+	/*
+	 * The kinds of latency that the group adds up, ended by a 0. The first entry always counts, because 0 is also a
+	 * valid kind.
+	 */
+	LatencyKind kinds[5];
 } groups[LATENCY_GROUPS] = {
 	{ "read", { LATENCY_REQUEST + PROTO_GET, LATENCY_REQUEST + PROTO_MGET } },
 	{ "write",
@@ -155,7 +162,10 @@ read_totals(Totals *t)
 	return st;
 }
 
-/* After a failure the graph has a gap. Clients and the doctor report the cause, such as damage. */
+/*
+ * Estimates the bytes of the stored data. Returns UINT64_MAX after a failure, which leaves a gap in the graph. Clients
+ * and the doctor report the cause, such as damage.
+ */
 static uint64_t
 estimate_stored(void)
 {
@@ -179,7 +189,7 @@ last_hour_step(void)
 	if ((before.at_ms != 0 && now.at_ms - before.at_ms < scaled_bound(SAMPLE_MS)) ||
 		!atomic_load(&nodestate()->replayed))
 		return;
-	sampled.totals.at_ms = now.at_ms; /* also a failure waits for the next time */
+	sampled.totals.at_ms = now.at_ms; /* so that a failed reading is not retried at once */
 	if (read_totals(&now) != ST_OK) {
 		sampled.is_whole = false;
 		return;

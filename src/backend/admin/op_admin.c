@@ -25,11 +25,11 @@
 #include "port/proc.h"
 #include "port/supervisor.h"
 
-/* When the certificate that clients see ends; 0: there is none. */
+/* Returns when the certificate that clients see expires, in seconds since 1970, or 0 if there is none. */
 static uint64_t
 certificate_ends(void)
 {
-	(void) !tls_own_load(); /* what is wrong with a new one is the postmaster's to say */
+	(void) !tls_own_load(); /* the postmaster reports what is wrong with a new one */
 	return (uint64_t) tls_own_ends();
 }
 
@@ -75,7 +75,7 @@ emit_process(const char *kind, uint32_t pid, StatsEmit emit, void *arg)
 	return emit(arg, name, pid);
 }
 
-/* Every process of the node; those of clients together (counters.c has their CPU time). */
+/* Emits the pid and the CPU time of each server process. Backends are only counted: counters.c has their CPU time. */
 static Status
 emit_processes(StatsEmit emit, void *arg)
 {
@@ -97,7 +97,7 @@ emit_processes(StatsEmit emit, void *arg)
 	return emit_process("postmaster", nodestate()->postmaster_pid, emit, arg);
 }
 
-/* latency.WORD_count, and quantiles in ns. */
+/* Emits latency.WORD_count, and the quantiles of this kind of latency in ns. */
 static Status
 emit_latency(const char *word, LatencyKind kind, StatsEmit emit, void *arg)
 {
@@ -118,7 +118,7 @@ emit_latency(const char *word, LatencyKind kind, StatsEmit emit, void *arg)
 	return ST_OK;
 }
 
-/* Commands that never came are left out. */
+/* Emits the latencies of commits, of syncs, and of each command that has been used. */
 static Status
 emit_latencies(StatsEmit emit, void *arg)
 {

@@ -46,7 +46,7 @@ op_config_reload(void)
 			   : status_prefix(st, "settings reloaded, but the secret of the cluster stays as it was");
 }
 
-/* One backend at a time: what another one writes between our reading and writing would be lost. */
+/* Writes a setting to kvd.auto.conf. A file lock keeps two backends from overwriting each other's change. */
 static Status
 write_setting(const char *name, const char *value)
 {
@@ -63,7 +63,7 @@ write_setting(const char *name, const char *value)
 	return st != ST_OK ? st : closed;
 }
 
-/* A value with which this build or this machine cannot start: better refused now than by the next start. */
+/* Refuses a value with which this build or this machine could not start again. */
 static Status
 check_next_start(const char *name, const char *value)
 {
@@ -85,7 +85,10 @@ check_next_start(const char *name, const char *value)
 					   (unsigned long long) n->memory_limit >> 20);
 }
 
-/* The client is told of success, since the value is stored. Redis' protocol has no way to warn it. */
+/*
+ * Logs a warning if the environment or the command line overrides the setting. The client is still told of success,
+ * since the value is stored, and Redis' protocol has no way to warn it.
+ */
 static void
 warn_if_overridden(const char *name)
 {
@@ -104,7 +107,7 @@ set(const char *name, const char *value)
 	Status st;
 
 	if (config_find(name) < 0)
-		return config_check(name, ""); /* it words the refusal */
+		return config_check(name, ""); /* returns the error for an unknown name */
 	if (config_is_guard(name))
 		return status_fail(ST_BAD_SETTING,
 						   "%s protects this node from clients, so they cannot change it: edit " CONFIG_FILE

@@ -26,7 +26,10 @@ connection_is_mine(const ConnectionView *v)
 	return !v->is.is_shared && users_is_mine(connection_user(v), v->is.credential);
 }
 
-/* *of_all: the client has this permission. Otherwise it needs a name and a valid login, for its own connections. */
+/*
+ * Checks that the client may use the command. Sets *of_all if it has the permission `access`, and so may act on all
+ * connections. Otherwise it needs a name and a valid login, and may act only on its own.
+ */
 static Status
 check_reach(Access access, const char *command, bool *of_all)
 {

@@ -26,7 +26,7 @@ running(const ReplView *v)
 			   : NULL;
 }
 
-/* Without a pool, nobody repeats a check that has failed. So its result expires. */
+/* Without a pool backend, no process repeats a check that has failed. So its result expires. */
 uint16_t
 health_unreachable_port(const ReplView *v)
 {

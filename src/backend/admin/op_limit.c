@@ -59,11 +59,14 @@ try_change(Client *c, const SizeLimit *l, int timeout_ms, Stored *stored, Stored
 	KV_TRY(change_add(&ch, OP_PUT, size_limits_key(), slice_buf(&stored->value), stored->version));
 	if (!was_cached && is_cached(&t, l) && kvstore_level_allows(LEVEL_CONFINED))
 		KV_TRY(count_new_cache(&ch, counts, l->space));
-	c->run.next.deletes_only = true; /* a full disk takes it, because a lower cache makes room */
+	c->run.next.deletes_only = true; /* allowed on a full disk: a smaller cache makes room */
 	return change_end(&ch);
 }
 
-/* The fence refuses later evictions by the old table. Those that are in the log already come before the answer. */
+/*
+ * Sets or removes the limit. Once that is applied, the log refuses evictions by the old limits. This then waits for
+ * those that are in the log already, so that none takes effect after the answer.
+ */
 static Status
 change_table(Client *c, const SizeLimit *l, int timeout_ms)
 {
@@ -105,7 +108,7 @@ op_change_limit(Client *c, const SizeLimit *l, int timeout_ms)
 	return status_fail(st, "%s", why);
 }
 
-/* RightsVisit. NOT_FOUND ends the walk: the grant begins within a cache. */
+/* A RightsVisit that returns NOT_FOUND, which ends the walk, if the grant's prefix lies within a cache. */
 static Status
 look_for_cache(void *space, Slice prefix, unsigned granted)
 {
@@ -130,7 +133,7 @@ op_may_lose_keys(uint8_t space)
 	return t->n > 0 && rights_each_grant(look_for_cache, &space) == ST_NOT_FOUND;
 }
 
-/* Only a leader knows the size. */
+/* Emits the metrics of one size limit. Its keys and used bytes are known only on a leader. */
 static Status
 emit_limit(const SizeLimit *l, StatsEmit emit, void *arg)
 {

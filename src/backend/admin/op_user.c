@@ -19,7 +19,7 @@
 
 /* ---- administrators ------------------------------------------------------------ */
 
-/* May this user do everything, and log in for it? */
+/* Is this user an administrator who can log in at present? */
 static bool
 is_admin(const User *u)
 {
@@ -30,7 +30,8 @@ is_admin(const User *u)
 }
 
 typedef struct AdminSearch {
-	Slice except; /* the key of a user that does not count */
+	/* The key of a user that is to be left out of the search. */
+	Slice except;
 	Stored *found;
 } AdminSearch;
 
@@ -47,7 +48,7 @@ look_for_admin(void *arg, Slice key, Slice value, uint64_t version)
 	return buf_set(&s->found->key, key);
 }
 
-/* An administrator besides this one; version 0: there is none. */
+/* The walk keeps the first administrator that it finds. */
 Status
 user_other_admin(Slice except, Stored *out)
 {
@@ -72,7 +73,8 @@ user_no_admin(const char *what)
 typedef struct Look {
 	Stored user, mode, admin;
 	User now;
-	Buf value; /* what is written */
+	/* The encoded form of `now`, which is to be stored. */
+	Buf value;
 } Look;
 
 static void
@@ -90,7 +92,7 @@ user_unknown(Slice name)
 	return status_fail(ST_NOT_FOUND, "there is no user %.*s", (int) name.len, (const char *) name.data);
 }
 
-/* Read the user and the mode, and make the changes. *gone: an administrator is one no more. */
+/* Reads the user and the mode, and applies the request to l->now. Sets *gone if that removes an administrator. */
 static Status
 prepare(const UserRequest *q, Look *l, bool *gone)
 {
@@ -129,7 +131,7 @@ try_user(Client *c, const UserRequest *q, Look *l)
 	if (q->action == PROTO_USER_ADD && shard_number() != 0)
 		KV_TRY(map_may_have_users());
 	KV_TRY(prepare(q, l, &gone));
-	if (q->action == PROTO_USER_ADD) /* an older release, or a deletion that failed, may have left some */
+	if (q->action == PROTO_USER_ADD) /* leases may be left by an older release or a failed deletion */
 		KV_TRY(lease_disown(wal_generation(), q->name, q->timeout_ms));
 	gone &= mode_of(&l->mode) != USER_MODE_OPEN;
 	if (gone)
@@ -142,7 +144,7 @@ try_user(Client *c, const UserRequest *q, Look *l)
 		KV_TRY(change_add(&ch, OP_DELETE, slice_buf(&l->user.key), none, l->user.version));
 	else
 		KV_TRY(change_add(&ch, OP_PUT, slice_buf(&l->user.key), slice_buf(&l->value), l->user.version));
-	if (l->mode.version == 0) /* it comes with the first user */
+	if (l->mode.version == 0) /* the mode is stored with the first user */
 		KV_TRY(change_add(&ch, OP_PUT, slice_buf(&l->mode.key), slice_of(mode, sizeof mode), 0));
 	else
 		KV_TRY(change_add(&ch, OP_CHECK, slice_buf(&l->mode.key), none, l->mode.version));
@@ -156,8 +158,8 @@ try_user(Client *c, const UserRequest *q, Look *l)
 }
 
 /*
- * Nothing was changed, perhaps because it was before, by a request whose answer was lost: what was judged by the old
- * rights is over then, too, when this is answered. Gives back `st`, with its text.
+ * Returns the refusal `st` with its message. The request may repeat one that has succeeded but whose answer was lost.
+ * So for BAD_REQUEST and NOT_FOUND, this too first waits for writes that were checked with the old permissions.
  */
 static Status
 said_again(Client *c, const UserRequest *q, Status st)
@@ -218,7 +220,10 @@ describe(void *arg, Slice key, Slice value, uint64_t version)
 	return user_describe(name, &u, arg);
 }
 
-/* With rounds and salt, which a second password shares: a server tells them to whoever wants to log in. */
+/*
+ * Describes one user, with the rounds and the salt that a second password has to share. These are no secret, because
+ * the server tells them to any client that begins a login.
+ */
 static Status
 show_user(const UserRequest *q, Buf *out)
 {
@@ -253,7 +258,7 @@ reads(const UserRequest *q)
 		   (q->action == PROTO_USER_MODE && q->changes.len == 0);
 }
 
-/* Does it change nothing but the password? No user can take away his last one. */
+/* Does the request change only passwords, and leave the user at least one? */
 static bool
 is_about_password(const UserRequest *q)
 {
@@ -270,7 +275,10 @@ is_about_password(const UserRequest *q)
 	return st == ST_OK;
 }
 
-/* Everybody may ask what he himself may do, and who has to log in, and may change his own password. */
+/*
+ * Checks the client's permission for the request. Any user may see its own permissions and the login mode, and may
+ * change its own password. All else needs an administrator.
+ */
 static Status
 check_right(const UserRequest *q)
 {
@@ -308,7 +316,7 @@ do_action(Client *c, const UserRequest *q, Buf *out)
 	return status_fail(ST_BAD_REQUEST, "unknown action %d of USER", (int) q->action);
 }
 
-/* What proves a password or a token is left out. */
+/* Appends the user's name and the changes, for the audit log. The values of passwords and tokens are left out. */
 static Status
 describe_changes(const UserRequest *q, Buf *out)
 {
@@ -329,7 +337,7 @@ describe_changes(const UserRequest *q, Buf *out)
 	return st;
 }
 
-/* Gives back `st`, with its text. */
+/* Writes the change and its result to the audit log. Returns `st`, with its message unchanged. */
 static Status
 note_change(const UserRequest *q, Status st)
 {
@@ -349,7 +357,7 @@ note_change(const UserRequest *q, Status st)
 	return status_fail(st, "%s", why);
 }
 
-/* Without a name, who has logged in is meant. */
+/* Checks the user's name in the request. Showing or changing a user without a name means the client's own user. */
 static Status
 find_name(UserRequest *q)
 {
@@ -384,7 +392,7 @@ op_user(Client *c, const UserRequest *request, Buf *out)
 	UserRequest named = *request, *q = &named;
 	Status st;
 
-	if (!reads(q)) { /* what a new leader judges by includes all that was changed before */
+	if (!reads(q)) { /* a new leader first has to apply all earlier changes */
 		if (!replstate_may_lead())
 			return replstate_not_leader();
 		KV_TRY(kvstore_wait_gate(wal_generation(), q->timeout_ms));

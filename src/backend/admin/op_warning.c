@@ -41,7 +41,10 @@ alarm_of(const ReplView *v)
 	return v->alarm != REPL_NO_ALARM ? v->alarm_text : too_few_answers ? v->verdict_text : "";
 }
 
-/* This node's own trouble is its clock, which has a rule of its own. */
+/*
+ * Describes a member for the checklist. This node's own `trouble` is left out: that is about its clock, which has a
+ * rule of its own.
+ */
 static ChecklistMember
 member_of(const OpMember *m, char ailment[AILMENT_TEXT])
 {

@@ -13,8 +13,8 @@
 #include "replication/slots_read.h"
 #include "storage/shard.h"
 
-/* Ranges that this shard has. */
-/* *version: of the map. A server that is alone has none. */
+/* ---- this shard's ranges, and the map of all shards */
+/* Reads the number of shards and the version from the map, and counts its moves. Without a map it changes nothing. */
 static Status
 read_map(uint64_t *shards, uint64_t *version, uint64_t *running, uint64_t *waiting)
 {
@@ -46,7 +46,7 @@ count_kept(void)
 	return kept;
 }
 
-/* ChecklistReport */
+/* A ChecklistReport that counts the findings that are problems. */
 static void
 count_problem(void *count, const ChecklistFinding *f)
 {

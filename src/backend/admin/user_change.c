@@ -24,7 +24,7 @@ bad_value(const char *word, Slice value, const char *takes)
 					   (const char *) value.data, takes);
 }
 
-/* "app:=rw": the last = ends the prefix. */
+/* Adds a grant that is written like "app:=rw". The last = ends the prefix. */
 static Status
 change_grant(User *u, Slice value)
 {
@@ -118,7 +118,7 @@ change_leave(User *u, Slice value)
 	return user_revoke(u, GRANT_GROUP, value) ? ST_OK : bad_value("leave", value, "it is not in this group");
 }
 
-/* Rounds, salt, StoredKey and ServerKey, in hexadecimal but for the first. */
+/* A password's verifier is written as ROUNDS,HEX. This is the length of HEX: the salt, StoredKey and ServerKey. */
 #define VERIFIER_TEXT (2 * (SCRAM_SALT + 2 * SHA256_SIZE))
 
 static bool
@@ -166,7 +166,7 @@ change_password(User *u, Slice value)
 	return ST_OK;
 }
 
-/* Beside the one that there is: both have the same salt, which a server tells before it knows which one is used. */
+/* Adds a second password. It needs the salt of the first, which a server tells before it knows which one is used. */
 static Status
 change_add_password(User *u, Slice value)
 {
@@ -283,7 +283,7 @@ change_confined(User *u, Slice value)
 	return ST_OK;
 }
 
-/* One line a word. */
+/* The words that a change may have, each with the function that applies its value. */
 static const struct {
 	const char *word;
 	Status (*change)(User *u, Slice value);
@@ -353,7 +353,7 @@ user_change(User *u, Slice changes)
 	return st;
 }
 
-/* ---- what there is ---------------------------------------------------------- */
+/* ---- describing a user ------------------------------------------------------ */
 
 static Status
 put_line(Buf *out, const char *name, const char *word, const char *value)

@@ -9,11 +9,17 @@
 
 #include "common/user.h"
 
-/* The next WORD=VALUE of a request's changes. False: there is none, or *st says what is wrong. */
+/*
+ * Reads the next WORD=VALUE from a request's changes. Returns false at their end, with *st OK, and if they are
+ * malformed, with *st BAD_REQUEST.
+ */
 bool user_next_change(Reader *changes, Slice *word, Slice *value, Status *st);
-/* Make all changes; texts of grants stay in `changes`. BAD_REQUEST names the word. */
+/*
+ * Applies all changes to *u. The texts of new grants point into `changes`. Returns BAD_REQUEST for an unknown word or a
+ * wrong value, or another error if a limit is exceeded.
+ */
 KV_CHECK Status user_change(User *u, Slice changes);
-/* Append a line for each thing that can be said of a user: `name` TAB WORD TAB VALUE. Never what proves a password. */
+/* Appends a line `name` TAB WORD TAB VALUE for each property of the user. The keys of passwords are never shown. */
 KV_CHECK Status user_describe(const char *name, const User *u, Buf *out);
 
 #endif

@@ -2,22 +2,24 @@
  * user_group.c - keeps the memberships in groups consistent.
  *
  * A group is stored as a user, and its members refer to it by name. If such a reference could dangle, a later user of
- * that name would have members that nobody gave it. So a user can join only a group that exists, and deleting a group
- * removes it from all its members.
+ * that name would have members that it was never given. So a user can join only a group that exists, and deleting a
+ * group removes it from all its members.
  */
 #include "user_change.h"
 #include "user_store.h"
 
-#define NAMES_SHOWN 200 /* bytes of a list in a message */
+/* The most bytes of the list of groups in an error message. */
+#define NAMES_SHOWN 200
 
-/* ---- there has to be such a group */
+/* ---- joining a group */
 
 typedef struct GroupNames {
 	Buf text;
-	bool more; /* than fit */
+	/* The list was cut, because more names exist than fit. */
+	bool more;
 } GroupNames;
 
-/* Users that cannot log in are groups. */
+/* Adds a user's name to the list if it has no password. Such users count as groups. */
 static Status
 add_name(void *arg, Slice key, Slice value, uint64_t version)
 {
@@ -52,7 +54,10 @@ no_such_group(Slice name)
 	return st;
 }
 
-/* A restriction holds only for its own user. On a group it would seem to protect, and not do so. */
+/*
+ * Refuses no-flush or confined for a group. A restriction applies only to its own user, so on a group it would only
+ * seem to protect.
+ */
 static Status
 refuse_restricted(Slice group)
 {
@@ -70,7 +75,7 @@ check_unrestricted(Slice name, Slice value)
 	return (u.flags & (USER_NO_FLUSH | USER_CONFINED)) == 0 ? ST_OK : refuse_restricted(name);
 }
 
-/* EachStored */
+/* An EachStored that returns BAD_REQUEST if this user is a member of `group`, which is about to be restricted. */
 static Status
 check_no_member(void *group, Slice key, Slice value, uint64_t version)
 {
@@ -112,7 +117,7 @@ groups_check(Change *ch, Slice own, Slice changes)
 	return st;
 }
 
-/* ---- it is deleted */
+/* ---- deleting a group */
 
 typedef struct Leaving {
 	Change *ch;

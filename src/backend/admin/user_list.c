@@ -10,13 +10,16 @@
 #include "backend/shards.h"
 #include "user_store.h"
 
-#define PAGE_BYTES 1048576 /* a page ends with the entry that passes this size */
-#define TAG_BYTES 2        /* of a key, before the name or hash */
+/* A page ends with the entry that reaches this size. */
+#define PAGE_BYTES 1048576
+/* The bytes of a key before the user's name or the token's hash. */
+#define TAG_BYTES 2
 
 typedef struct Listing {
 	EachStored describe;
 	Buf *out;
-	size_t at; /* where the list begins in `out` */
+	/* The offset in `out` at which the list begins. */
+	size_t at;
 	bool paged;
 	uint8_t start[USER_KEY_MAX - TAG_BYTES];
 	size_t start_len;
@@ -50,7 +53,7 @@ name_next_page(Slice key, Buf *out)
 	return buf_printf(out, "\n");
 }
 
-/* EachStored. NOT_FOUND ends the walk without an error. */
+/* An EachStored that appends one entry to the list. When the page is full, it ends the walk with NOT_FOUND. */
 static Status
 add_entry(void *arg, Slice key, Slice value, uint64_t version)
 {
@@ -89,7 +92,7 @@ typedef struct Visiting {
 	void *arg;
 } Visiting;
 
-/* EachStored */
+/* An EachStored that decodes one user, and passes it to the UserVisit in `arg`. */
 static Status
 visit_user(void *arg, Slice key, Slice value, uint64_t version)
 {

@@ -1,9 +1,9 @@
 /*
  * user_mode.c - who has to log in: the cluster's mode, and when it may be changed.
  *
- * The mode asks for a login from nobody (open), from clients of other machines (local), or from everybody (required).
- * It is a replicated system key. Followers forward their clients' requests, and would be refused if they could not
- * prove that they are nodes. So several nodes need a shared secret before they may ask for logins.
+ * The mode asks for a login from no client (open), from clients of other machines (local), or from all clients
+ * (required). It is a replicated system key. Followers forward their clients' requests, and would be refused if they
+ * could not prove that they are nodes. So several nodes need a shared secret before they may ask for logins.
  */
 #include "port/proc.h"
 #include "port/secret.h"
@@ -36,7 +36,10 @@ mode_of(const Stored *mode)
 																   : USER_MODE_OPEN;
 }
 
-/* Followers pass requests on: without a secret they are strangers who do not log in. */
+/*
+ * Refuses to require logins while several nodes have no shared secret. Followers forward requests, and without the
+ * secret they would count as unauthenticated clients.
+ */
 static Status
 check_members(UserMode to)
 {

@@ -9,14 +9,15 @@
 #include "storage/session.h"
 #include "user_store.h"
 
-#define CLOSES_MAX 1024 /* in one record */
+/* The most sessions that one log record closes. */
+#define CLOSES_MAX 1024
 
 typedef struct OwnedSessions {
 	Slice owner;
 	ARRAY_OF(uint64_t) ids;
 } OwnedSessions;
 
-/* EachStored. Other system keys begin with the same tag. */
+/* An EachStored that collects the ids of the owner's sessions. It skips other system keys that have the same tag. */
 static Status
 note_session(void *arg, Slice key, Slice value, uint64_t version)
 {

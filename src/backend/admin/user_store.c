@@ -44,7 +44,7 @@ stored_read(Slice key, Stored *out)
 	return st == ST_NOT_FOUND ? ST_OK : st;
 }
 
-/* Users are few: one read serves, or some if it has to pause. */
+/* Users are few, so one read is usually enough. If the scan has to pause, it continues in a new read. */
 Status
 stored_each_from(uint8_t tag, Slice start, EachStored each, void *arg)
 {
@@ -102,7 +102,10 @@ change_add(Change *ch, OpKind kind, Slice key, Slice value, uint64_t version)
 	return op_write_add(ch->c, &op);
 }
 
-/* After a loss, shards compare this time to find the newest users and limits (shard/shared_version.h). */
+/*
+ * With shards, adds the time of the change to its writes. After a loss, shards compare this time to find the newest
+ * users and limits (shard/shared_version.h).
+ */
 static Status
 note_time(Change *ch)
 {
@@ -125,9 +128,9 @@ change_end(Change *ch)
 	bool deletes_only = ch->c->run.next.deletes_only;
 
 	KV_TRY(note_time(ch));
-	/* The note must not keep a full disk from taking the change. */
+	/* The write of the time must not keep a full disk from taking the change. */
 	ch->c->run.next.deletes_only = deletes_only;
-	replstate_urge(); /* followers judge logins and permissions without asking (rule C17) */
+	replstate_urge(); /* followers check logins and permissions on their own (rule C17) */
 	KV_TRY(op_write_end(ch->c, &ch->options, 0));
 	KV_TRY(op_write_one(ch->c, &out, NULL, NULL));
 	replstate_urge();

@@ -10,12 +10,16 @@
 #include "user_change.h"
 #include "user_store.h"
 
-#define TOKEN_SHOWN 8 /* bytes of its hash that name a token */
+/* The number of bytes at the start of a token's hash that serve as its id in lists and commands. */
+#define TOKEN_SHOWN 8
 
 typedef struct TokenSearch {
-	Slice name; /* of the user */
-	Slice id;   /* the beginning of its hash; empty: any */
-	Change *ch; /* where it is deleted */
+	/* The user whose tokens are wanted. */
+	Slice name;
+	/* The beginning of the wanted token's hash. If it is empty, all tokens of the user match. */
+	Slice id;
+	/* The change to which the deletions of the matching tokens are added. */
+	Change *ch;
 	int found;
 } TokenSearch;
 
@@ -61,10 +65,11 @@ describe_token(void *arg, Slice key, Slice value, uint64_t version)
 					  (unsigned long long) get_u64(value.data + 8));
 }
 
-/* hash=64 digits, until=MS; id=16 digits. */
+/* The arguments of a request about a token: hash= with 64 hex digits or id= with 16, and until= in ms since 1970. */
 typedef struct TokenWords {
 	uint8_t hash[SHA256_SIZE];
-	size_t digits; /* of hash or id */
+	/* The number of hex digits that were given for `hash`, by either word. */
+	size_t digits;
 	uint64_t until_ms;
 } TokenWords;
 
