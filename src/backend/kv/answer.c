@@ -12,14 +12,15 @@
 #include "kv_client.h"
 #include "storage/history.h"
 
-#define GET_HEAD 16 /* version, ttl */
+/* The bytes before the value in the answer to a GET: the version and the TTL. */
+#define GET_HEAD 16
 
-/* For people a sentence, behind it for programs who has the key (doc/dev/protocol.md). */
+/* Appends a WRONG_SHARD. Its message for people is followed by the owning shard, for programs (doc/dev/protocol.md). */
 static Status
 answer_wrong_shard(Client *c, uint32_t id, uint8_t type)
 {
 	const WrongShard *to = op_wrong_shard();
-	uint8_t move[8], shard[3] = { 0 }; /* behind the text's last byte, 0 */
+	uint8_t move[8], shard[3] = { 0 }; /* a 0 that ends the text, and the shard's id */
 	size_t at;
 
 	put_u64(move, to->move);
@@ -43,7 +44,9 @@ answer_refusal(Client *c, uint32_t id, uint8_t type, Status code, uint64_t detai
 	return proto_error(&c->out, id, type, status_for_client(code), detail, status_detail());
 }
 
-/* Those clients would take BAD_REQUEST for the answer of an older server. */
+/*
+ * Refuses a client that knows only the map of database 0. It would take BAD_REQUEST for the answer of an older server.
+ */
 static Status
 refuse_client_with_one_map(void)
 {
@@ -139,7 +142,7 @@ put_attributes(uint8_t *p, const Entry *e)
 	put_u64(p + 24, entry_lease(e));
 }
 
-/* With the age that the read's freshness asks for, and so many bytes of attributes. */
+/* Appends the answer to a GET with the lag, if the read asks for it, and with `attributes` bytes of attributes. */
 static Status
 answer_value_and_more(Client *c, const Request *r, const Entry *e, size_t attributes)
 {

@@ -23,7 +23,7 @@ check_may_back_up(const Client *c)
 {
 	LoginKind login = identity()->login;
 
-	/* Without a login everybody may have every right, so only a user's right replaces the secret. */
+	/* A client without a login may have every permission, so only a logged-in user's permission replaces the secret. */
 	if (login != LOGIN_NONE && login != LOGIN_NODE)
 		return rights_command(ACCESS_BACKUP, "a backup");
 	if (check_proved(c) == ST_OK)

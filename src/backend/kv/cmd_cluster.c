@@ -7,7 +7,8 @@
  */
 #include "kv_client.h"
 
-#define CLUSTER_HEAD 8 /* action, flags, zero, deadline */
+/* The bytes with which the request begins: the action, flags, two zero bytes and the deadline. */
+#define CLUSTER_HEAD 8
 
 _Static_assert((int) PROTO_CLUSTER_ADD == (int) REPL_ADD && (int) PROTO_CLUSTER_DEMOTE == (int) REPL_DEMOTE,
 			   "actions have the same numbers everywhere");

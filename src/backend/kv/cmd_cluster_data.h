@@ -3,28 +3,39 @@
  *
  * These commands of the binary protocol copy the raw log and the files of the LSM tree. That bypasses the permissions
  * on keys, so they share the checks here: the client has to be a member, with the cluster's secret if there is one, or
- * be allowed to make backups. A *place* is one of the node's limited connections.
+ * be allowed to make backups.
  */
 #ifndef BACKEND_CMD_CLUSTER_DATA_H
 #define BACKEND_CMD_CLUSTER_DATA_H
 
 #include "kv_client.h"
 
-#define MEMBER_ID_SIZE 24 /* cluster id, incarnation */
+/* The bytes with which a request names its sender: the cluster's id and the node's incarnation. */
+#define MEMBER_ID_SIZE 24
 
 /* ---- cmd_auth.c */
 KV_CHECK Status cmd_auth(Client *c, const Request *r);
-/* The last places are for administrators. TOO_MANY_CONNECTIONS: this client is none, and has one. */
+/*
+ * Returns TOO_MANY_CONNECTIONS, and has the connection closed, if the client uses one of the connections that are
+ * reserved for administrators without being one.
+ */
 KV_CHECK Status check_place(Client *c);
-/* May log and tables be given to this client? FOREIGN: a secret is asked for, and it has not proved to know it. */
+/*
+ * Checks that the client may be given the log and the data files. Returns FOREIGN if the cluster requires its secret,
+ * and the client has not proved that it knows it.
+ */
 KV_CHECK Status check_proved(const Client *c);
-/* The same for a backup, which a user with that right may make without the secret. FOREIGN, DENIED. */
+/*
+ * Checks that the client may make a backup. A logged-in user needs the permission backup, or gets DENIED. Any other
+ * client needs the cluster's secret if one is required, or gets FOREIGN.
+ */
 KV_CHECK Status check_may_back_up(const Client *c);
 
 /* ---- cmd_log_read.c */
 /*
- * Is it a member of this cluster who asks, the one that the client has proved to be? FOREIGN. *node false: it is a
- * program that makes a backup (FETCH_NO_NODE), for which check_may_back_up() holds.
+ * Reads the sender's cluster and node from the request. Returns FOREIGN unless it is a member of this cluster, and the
+ * one that the client has proved to be. A program that makes a backup names no node (FETCH_NO_NODE). Then *node is
+ * false, and check_may_back_up() applies.
  */
 KV_CHECK Status check_member(Client *c, Reader *r, bool *node);
 KV_CHECK Status cmd_log_read(Client *c, const Request *r);
@@ -33,7 +44,7 @@ KV_CHECK Status cmd_snapshot_read(Client *c, const Request *r);
 /* ---- cmd_hold.c */
 KV_CHECK Status cmd_hold(Client *c, const Request *r);
 
-/* End of the connection: let go of log and files. */
+/* Releases the log and the files that were kept for this client. Call it when the connection ends. */
 void cluster_data_end(void);
 
 #endif

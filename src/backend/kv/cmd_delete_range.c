@@ -7,7 +7,8 @@
  */
 #include "kv_client.h"
 
-#define ANSWER_HEAD 24 /* version, u64 deleted, u8 more, 7 bytes 0; the start of the next step follows */
+/* The fixed part of the answer: u64 version, u64 deleted, u8 more, 7 zero bytes. The start of the next step follows. */
+#define ANSWER_HEAD 24
 
 static Status
 decode_step(const Request *r, WriteOptions *o, uint32_t *limit, KeyRange *range)
@@ -49,7 +50,7 @@ cmd_delete_range(Client *c, const Request *r)
 
 	if (st == ST_OK)
 		st = op_delete_range(c, &range, limit, &o, &d);
-	/* The step is done by now: that there is no memory to say so must not say that it was not. */
+	/* The step is done by now. So a lack of memory for its answer must not be reported as a failure without effect. */
 	if (st == ST_OK && buf_reserve(&c->out, PROTO_HEADER_SIZE + ANSWER_HEAD + d.next.len) != ST_OK)
 		st = status_prefix(ST_OUTCOME_UNKNOWN, "the step is done, but its answer is lost");
 	if (st != ST_OK)

@@ -29,7 +29,7 @@ refuse(Buf *out, Slice came, Status code, const char *text)
 	return kv_protocol.refuse(out, came, code, text);
 }
 
-/* What the connection speaks afterwards. */
+/* The protocol that a connection speaks after the command ETCD. */
 static const Protocol forwarded_calls = {
 	.name = "forwarded calls of etcd's API",
 	.idle_timeout = &config.idle_timeout,

@@ -11,7 +11,8 @@
 #include "ipc/logclock.h"
 #include "kv_client.h"
 
-#define COMPACT_SIZE 16 /* zero, deadline, revision */
+/* The size of a COMPACT request: four zero bytes, the deadline and the revision. */
+#define COMPACT_SIZE 16
 
 typedef struct Listing {
 	HistoryPage page;

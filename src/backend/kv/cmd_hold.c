@@ -8,7 +8,8 @@
 #include "storage/hold.h"
 #include "storage/level.h"
 
-#define HEAD (MEMBER_ID_SIZE + 24) /* deadline, kind, position, time; then the name */
+/* The fixed part of the request: the sender, the deadline, the kind, the position and the time. The name follows. */
+#define HEAD (MEMBER_ID_SIZE + 24)
 
 static Status
 decode(Client *c, const Request *r, int *timeout_ms, Hold *h)

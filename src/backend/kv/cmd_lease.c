@@ -12,14 +12,17 @@
 #include "common/proto_lease.h"
 #include "kv_client.h"
 
-#define ANSWER_HEAD 16 /* moves, shard, more, zero, count */
-#define LEASE_HEAD 28  /* id, TTL, time left, status, length of the user's name */
+/* The fixed part of the answer: u64 moves, u16 shard, u8 more, a zero byte, u32 count of leases. */
+#define ANSWER_HEAD 16
+/* The fixed part of each lease in the answer: id, TTL, time left, status, and the length of the user's name. */
+#define LEASE_HEAD 28
 
 /* The answer that is being made, at the end of Client.out. */
 typedef struct LeaseAnswer {
 	const ProtoLease *request;
 	int timeout_ms;
-	size_t from; /* where its payload begins */
+	/* The offset in Client.out at which the answer's payload begins. */
+	size_t from;
 	uint32_t count;
 	bool more;
 } LeaseAnswer;
@@ -82,7 +85,7 @@ is_full(const Client *c, const LeaseAnswer *a)
 	return c->out.len - a->from >= PROTO_PAGE_DEFAULT;
 }
 
-/* ScanVisit */
+/* A ScanVisit that appends one key of a lease to the answer, or stops the scan if the page is full. */
 static Status
 put_key(Client *c, void *arg, const Entry *e, bool *stop)
 {
@@ -97,7 +100,7 @@ put_key(Client *c, void *arg, const Entry *e, bool *stop)
 	return buf_append_slice(&c->out, key);
 }
 
-/* OpRead */
+/* An OpRead that appends the requested lease, and a page of its keys. */
 static Status
 show(Client *c, void *arg)
 {
@@ -110,7 +113,7 @@ show(Client *c, void *arg)
 	return op_lease_page_of_keys(c, lease.id, a->request->rest, put_key, a, &a->more);
 }
 
-/* LeaseVisit */
+/* A LeaseVisit that appends one lease to the answer, or stops the walk if the page is full. */
 static Status
 put_listed(Client *c, void *arg, const LeaseInfo *lease, bool *stop)
 {
@@ -118,7 +121,7 @@ put_listed(Client *c, void *arg, const LeaseInfo *lease, bool *stop)
 	return *stop ? ST_OK : put_lease(c, arg, lease, ST_OK);
 }
 
-/* OpRead */
+/* An OpRead that appends a page of the list of leases. */
 static Status
 list(Client *c, void *arg)
 {

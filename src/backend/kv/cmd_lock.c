@@ -1,8 +1,8 @@
 /*
  * cmd_lock.c - LOCK: the actions of backend/lock.h.
  *
- * A lock is a queue (*line*) of keys on *leases*, which delete their keys unless the client renews them. So a client
- * that dies loses its *place* in the queue. The first key holds the lock, and its creation version is the fencing
+ * A lock is a queue of keys on *leases*, which delete their keys unless the client renews them. So a client
+ * that dies loses its position in the queue. The first key holds the lock, and its creation version is the fencing
  * *token*. HTTP offers the same locks, so this file has only their form in the binary protocol.
  */
 #include "backend/lock.h"
@@ -10,10 +10,12 @@
 #include "common/proto_lease.h"
 #include "kv_client.h"
 
-#define PLACE_HEAD 32 /* token, lease, position, lengths of key and value, zero */
-#define LIST_HEAD 8   /* more, zeros */
+/* The fixed part of an entry of a lock's queue: token, lease, position, the lengths of key and value, and zeros. */
+#define PLACE_HEAD 32
+/* The bytes with which the answer to a LIST begins: a flag that more locks follow, and zeros. */
+#define LIST_HEAD 8
 
-/* position: 0 for the holder. */
+/* Appends one entry of a lock's queue to the answer. `position` is 0 for the holder of the lock. */
 static Status
 put_place(Buf *out, const LockPosition *place, size_t position, Slice value)
 {
@@ -34,10 +36,11 @@ put_place(Buf *out, const LockPosition *place, size_t position, Slice value)
 typedef struct Reading {
 	const ProtoLock *request;
 	Buf *out;
-	size_t from; /* where the payload of the answer begins */
+	/* The offset in `out` at which the payload of the answer begins. */
+	size_t from;
 } Reading;
 
-/* OpRead */
+/* An OpRead that appends the holder of the requested lock. */
 static Status
 read_holder(Client *c, void *arg)
 {
@@ -56,7 +59,7 @@ read_holder(Client *c, void *arg)
 	return st;
 }
 
-/* LockVisit */
+/* A LockVisit that appends the queue of one lock, and stops the walk when the page is full. */
 static Status
 put_line(void *arg, Slice name, const LockLine *line, bool *stop)
 {
@@ -71,7 +74,7 @@ put_line(void *arg, Slice name, const LockLine *line, bool *stop)
 	return ST_OK;
 }
 
-/* OpRead */
+/* An OpRead that appends a page of locks with their queues. */
 static Status
 read_list(Client *c, void *arg)
 {
@@ -143,7 +146,7 @@ cmd_lock(Client *c, const Request *r)
 	size_t at;
 	Status st = proto_lock_decode(slice_of(r->payload, r->header.length), &q);
 
-	if (st == ST_OK && q.action == PROTO_LOCK_LIST) /* it refuses no key, but only leaves them out */
+	if (st == ST_OK && q.action == PROTO_LOCK_LIST) /* a list omits forbidden keys instead of failing */
 		st = rights_login_valid();
 	if (st == ST_OK && (q.action == PROTO_LOCK_HOLDER || q.action == PROTO_LOCK_LIST))
 		return answer_reading(c, r, &q);

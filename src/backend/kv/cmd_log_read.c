@@ -1,10 +1,11 @@
 /*
  * cmd_log_read.c - LOG_READ: committed log for a follower that is behind, and for backups (doc/dev/protocol-nodes.md).
  *
- * The process that runs Raft must not wait for the disk, so it sends followers only recent log from memory. Whoever
- * needs older records fetches them with this command of the binary protocol, and a backend reads them from the log's
- * files. Those must not be recycled between two requests. So the backend has the log kept from the position that was
- * last asked for, until the connection ends. That is limited by wal_keep_max for a backup, or if disk space is short.
+ * The process that runs Raft must not wait for the disk, so it sends followers only recent log from memory. A client
+ * that needs older records fetches them with this command of the binary protocol, and a backend reads them from the
+ * log's files. Those must not be recycled between two requests. So the backend has the log kept from the position that
+ * was last asked for, until the connection ends. That is limited by wal_keep_max for a backup, or if disk space is
+ * short.
  */
 #include "backend/shards.h"
 #include "cmd_cluster_data.h"
@@ -15,17 +16,23 @@
 #include "storage/copies.h"
 #include "storage/wal_defer.h"
 
-#define ASK_SIZE (MEMBER_ID_SIZE + 24) /* from, term before it, most bytes, 0 */
-#define ANSWER_HEAD 16                 /* commit, end */
-#define POSITION_HEAD 12               /* position, bytes of the table of ranges */
-#define LOG_BYTES_MAX 4194304u         /* more are not sent at once, but for one record */
+/* The size of the request: the sender, the start position, the term before it, the most bytes to send, and flags. */
+#define ASK_SIZE (MEMBER_ID_SIZE + 24)
+/* The fixed part of the answer: the commit position, and the end of the records that follow. */
+#define ANSWER_HEAD 16
+/* The fixed part of the answer to FETCH_ASK_POSITION: the log position, and the size of the table of ranges. */
+#define POSITION_HEAD 12
+/* The most bytes of log in one answer, unless a single record is larger. */
+#define LOG_BYTES_MAX 4194304u
 
 typedef struct LogRequest {
 	Lsn from;
-	Lsn held; /* the log is kept from here on */
+	/* This node keeps its log from this position on for the client. */
+	Lsn held;
 	uint64_t term;
 	uint32_t most;
-	bool node; /* else a program that makes backups */
+	/* The client is a member of the cluster, and not a program that makes backups. */
+	bool node;
 } LogRequest;
 
 Status
@@ -78,8 +85,8 @@ decode(Client *c, const Request *r, LogRequest *out)
 }
 
 /*
- * Does the first record follow one of this term? (Rule L1: only a TERM record may have another, and it
- * names that.)
+ * Does the record `first` follow a record of this term? Only a TERM record may have another term than the record before
+ * it, and it names that term (rule L1).
  */
 static bool
 follows(const WalRecord *first, uint64_t term)
@@ -89,7 +96,10 @@ follows(const WalRecord *first, uint64_t term)
 	return first->body.len == sizeof(WalTermBody) && get_u64(first->body.data) == term;
 }
 
-/* Whole records from l->from, at least one. NOT_FOUND: not in the files. CONDITION_FAILED: not this log. */
+/*
+ * Appends whole records from l->from on, at least one, and sets *end to their end. Returns NOT_FOUND if that log is not
+ * in the files, and CONDITION_FAILED if the client's position and term do not belong to this log.
+ */
 static Status
 append_records(Client *c, const LogRequest *l, Lsn until, Lsn *end)
 {
@@ -141,7 +151,7 @@ read_log(Client *c, const LogRequest *l, size_t head_at)
 	return ST_OK;
 }
 
-/* ---- how far the leader is: what a backup has to have */
+/* ---- the leader's log position, which a backup has to reach */
 
 static Status
 put_position(Client *c)
@@ -159,7 +169,10 @@ put_position(Client *c)
 	return ST_OK;
 }
 
-/* It gives neither log nor tables, so the right is enough where there is a secret. */
+/*
+ * Answers FETCH_ASK_POSITION. That gives out neither log nor tables, so the permission backup is enough without the
+ * cluster's secret.
+ */
 static Status
 tell_position(Client *c, const Request *r)
 {

@@ -9,22 +9,35 @@
 #include "kv_client.h"
 
 #define KEY_SHOWN 100
-#define MGET_HEAD 16    /* snapshot, count, zero */
-#define MGET_ITEM 24    /* found, zero, length, version, ttl */
-#define RENEW_KEYS 1024 /* within one pin: as many as a walk looks at for certain (SCAN_KEYS_SURE) */
+/* The fixed part of the answer: the snapshot, the count of items, and zeros. */
+#define MGET_HEAD 16
+/* The fixed part of each item: a flag that the key was found, zeros, the value's length, the version and the TTL. */
+#define MGET_ITEM 24
+/* The read is reopened after this many keys. A scan is sure to look at as many in one read (SCAN_KEYS_SURE). */
+#define RENEW_KEYS 1024
 
 typedef struct Mget {
-	Reader reader; /* keys that are left */
+	/* The keys of the request that have not been taken yet. */
+	Reader reader;
 	uint32_t left, answered;
-	size_t at;   /* where the answer begins */
-	size_t head; /* bytes of an item before its value */
-	bool full;   /* the next item would not fit */
+	/* The offset in Client.out at which the answer begins. */
+	size_t at;
+	/* The size of an item without its value. */
+	size_t head;
+	/* The next item would not fit into the answer. */
+	bool full;
 	uint8_t space;
 	int n;
-	Slice key[KVSTORE_BATCH_MAX]; /* internal: bytes before each, of its length, are borrowed */
+	/*
+	 * The internal keys of the present batch. They are made in the request itself, and overwrite the length before each
+	 * key.
+	 */
+	Slice key[KVSTORE_BATCH_MAX];
 } Mget;
 
-/* The next keys. end_batch() puts their lengths back: the request may come again. */
+/*
+ * Takes the next batch of keys from the request. end_batch() restores their lengths, because the request may run again.
+ */
 static Status
 next_batch(Mget *m)
 {
@@ -80,7 +93,10 @@ name_key(Slice key)
 						 (const char *) key.data);
 }
 
-/* Look up key[from..n) and answer those that were found out; *done tells how many from the batch's start. */
+/*
+ * Looks up the batch's keys from index `from` on, and answers as many as one op_get_many() has settled. Sets *done to
+ * the index of the first key that is left.
+ */
 static Status
 answer_some(Client *c, Mget *m, int from, int *done)
 {

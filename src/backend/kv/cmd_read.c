@@ -13,11 +13,16 @@
 #include "kv_client.h"
 #include "storage/read_time.h"
 
-#define SCAN_HEAD 16 /* snapshot, count, more, zero */
-#define SCAN_ITEM 24 /* lengths, version, ttl */
-#define SCAN_TYPE 8  /* with PROTO_SCAN_TYPED, after the attributes */
+/* The fixed part of the answer to SCAN: the snapshot, the count of entries, a flag that more follow, and zeros. */
+#define SCAN_HEAD 16
+/* The fixed part of each entry: the lengths of key and value, the version and the TTL. */
+#define SCAN_ITEM 24
+/* The size of an entry's type and count, which follow its attributes with PROTO_SCAN_TYPED. */
+#define SCAN_TYPE 8
 
-/* The key is looked up where it stands. The bytes before it are put back: the request may be looked at again. */
+/*
+ * Looks the key up without copying it. The bytes before it are restored afterwards, because the request may run again.
+ */
 static Status
 get_in_place(Client *c, const Request *r, uint8_t space, Entry *e)
 {
@@ -60,7 +65,7 @@ get_at_once(Client *c, const Request *r, Status *st)
 	bool done = false;
 
 	_Static_assert(PROTO_READ_PREFIX == GLANCE_FRONT, "as rights_at_a_glance() wants it");
-	/* Linearizable, and of no certain version: so the 8 bytes in front of the key are 0. */
+	/* The read has to be linearizable and name no version, so that the 8 bytes in front of the key are 0. */
 	if (len <= PROTO_READ_PREFIX || (r->header.flags | r->header.status) != 0 ||
 		get_u32(r->payload) != READ_LINEARIZABLE || get_u64(key - 8) != 0 || !op_begin_read_at_once(c))
 		return false;
@@ -70,7 +75,7 @@ get_at_once(Client *c, const Request *r, Status *st)
 		hot_keys_read(internal);
 		*st = kvstore_get(&c->snapshot, internal, &e);
 		key[-1] = 0;
-		done = !c->snapshot.time_behind && !(*st == ST_OK && e.typed); /* else cmd_get() has it */
+		done = !c->snapshot.time_behind && !(*st == ST_OK && e.typed); /* else cmd_get() is needed */
 	}
 	if (done) {
 		count_command(PROTO_GET);
@@ -90,7 +95,8 @@ typedef struct RangeRequest {
 	KeyRange range;
 	Lsn snapshot;
 	uint32_t limit, page_bytes, flags;
-	size_t attributes; /* bytes of them in each entry */
+	/* The bytes of attributes that each entry of the answer has. */
+	size_t attributes;
 } RangeRequest;
 
 static Status
@@ -137,8 +143,10 @@ begin_range_read(Client *c, const Request *r, RangeRequest *q)
 
 /* A page of entries, as it is being made. */
 typedef struct Page {
-	size_t from, bytes; /* where it begins in `out`, and how many it may have */
-	size_t head;        /* bytes of an entry before its key */
+	/* The offset in Client.out at which the page's entries begin, and the most bytes that they may have. */
+	size_t from, bytes;
+	/* The size of an entry without its key and value. */
+	size_t head;
 	uint32_t count, limit;
 	bool keys_only, attributes, typed;
 } Page;
@@ -177,7 +185,7 @@ page_add(Client *c, void *arg, const Entry *e, bool *stop)
 	return ST_OK;
 }
 
-/* All of the answer but its header. */
+/* Appends one page of the scan to the answer that was begun at `at`. */
 static Status
 scan_page(Client *c, const RangeRequest *q, size_t at)
 {
@@ -255,7 +263,8 @@ cmd_count(Client *c, const Request *r)
 	return ST_OK;
 }
 
-#define ESTIMATE_SIZE 48 /* keys, entries, tombstones, bytes, bytes on disk, cuts, zero */
+/* The size of the answer to ESTIMATE: keys, entries, tombstones, bytes, bytes on disk, cuts, and zeros. */
+#define ESTIMATE_SIZE 48
 
 static Status
 estimate(Client *c, const Request *r, EntrySum *sum, uint64_t *keys, uint32_t *cuts)

@@ -7,7 +7,8 @@
  */
 #include "kv_client.h"
 
-#define SESSION_REQUEST 16 /* u8 action, 3 bytes 0, u32 deadline, u64 argument */
+/* The size of the request: u8 action, 3 zero bytes, u32 deadline, u64 argument. */
+#define SESSION_REQUEST 16
 
 static Status
 do_session(const Request *r, uint64_t *version, uint64_t *ttl_ms)

@@ -17,7 +17,8 @@
 #include "storage/shard.h"
 #include "storage/shard_copy.h"
 
-#define HEAD 8 /* action, three times 0, u32 deadline; the table or the step follows */
+/* The fixed part of the request: the action, three zero bytes, and a u32 deadline. The table or the step follows. */
+#define HEAD 8
 
 static Status
 found(uint32_t generation, Slice table, int timeout_ms)
@@ -28,7 +29,7 @@ found(uint32_t generation, Slice table, int timeout_ms)
 	return kvstore_shard_found(generation, &o, timeout_ms);
 }
 
-/* COPY: behind the step stand length and bytes of the progress, then a page as SHARD_READ gives it. */
+/* Logs a step COPY. `rest` has the length and the bytes of the progress, and then a page as SHARD_READ returns it. */
 static Status
 copy(uint32_t generation, MoveStep *s, Slice rest, int timeout_ms, uint64_t *position)
 {
@@ -49,8 +50,8 @@ copy(uint32_t generation, MoveStep *s, Slice rest, int timeout_ms, uint64_t *pos
 }
 
 /*
- * Nobody copies from here whom this shard's map does not name yet: once it has the range, requests are sent to it. The
- * map is in the log before the step, so whichever node has applied the one knows the other.
+ * Returns BUSY if a move may not begin yet. Its target has to be in this shard's map, because requests are sent there
+ * once it has the range. The map is in the log before the step, so any node that has applied the step knows the target.
  */
 static Status
 check_target(const MoveStep *s)
@@ -71,7 +72,7 @@ check_target(const MoveStep *s)
 	return status_fail(ST_BUSY, "this shard has not heard of shard %u yet, try again", (unsigned) s->other);
 }
 
-/* Founding: *s stays empty. */
+/* Decodes the request into *s, and logs the step. If the request founds the shard instead, *s stays empty. */
 static Status
 change(const Client *c, const Request *r, uint32_t generation, MoveStep *s, uint64_t *position)
 {
@@ -101,10 +102,10 @@ change(const Client *c, const Request *r, uint32_t generation, MoveStep *s, uint
 	return kvstore_shard_step(generation, s, timeout_ms, position);
 }
 
-/* The clock offset follows what every release answers. */
+/* The size of the answer to SHARD_STEP. The clock offset follows the part that every release sends. */
 #define STEP_ANSWER (PROTO_SHARD_STEP_ANSWER + sizeof(int64_t))
 
-/* How the range at the step's start is, at one moment after the step. */
+/* Writes the state of the range at the step's start into the answer, as of one snapshot after the step. */
 static Status
 look(const MoveStep *s, uint8_t answer[STEP_ANSWER])
 {
@@ -146,11 +147,11 @@ cmd_shard_step(Client *c, const Request *r)
 	MoveStep s = { 0 };
 	Status st = change(c, r, generation, &s, &position);
 
-	if (st == ST_CORRUPT) /* of the request, not of what is stored */
+	if (st == ST_CORRUPT) /* the request is damaged, not the stored data */
 		st = status_fail(ST_BAD_REQUEST, "%s", status_detail());
 	if (st == ST_OK)
 		st = look(&s, answer);
-	if (st == ST_OK && s.kind == STEP_FREEZE) /* after the look: who waits for nobody was judged before */
+	if (st == ST_OK && s.kind == STEP_FREEZE) /* must come after look() */
 		st = kvstore_shard_fence(generation, deadline_of(get_u32(r->payload + 4)), &fence);
 	if (st != ST_OK)
 		return answer_error(c, r, st, 0);

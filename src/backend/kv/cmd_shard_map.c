@@ -3,7 +3,7 @@
  *
  * This command of the binary protocol is behind "kvctl shard". Any node reports the shards and the moves of keys from
  * its own copy of the map. Changes, such as adding a shard or moving a range, must not contradict each other. So one
- * shard, the coordinator (*home*), makes them all. Shards also use the command to exchange their ranges, users and
+ * shard, the coordinator, makes them all. Shards also use the command to exchange their ranges, users and
  * other shared state. This file decodes the action, checks who asks, calls its handler, and audits changes.
  */
 #include "backend/audit.h"
@@ -15,7 +15,8 @@
 #include "replication/mapper.h"
 #include "storage/apart.h"
 
-#define HEAD 8 /* action, flags, zero, deadline */
+/* The fixed part of the request: the action, flags, two zero bytes and the deadline. */
+#define HEAD 8
 
 static void
 note_change(const MapRequest *q, Status st)
@@ -43,7 +44,10 @@ note_change(const MapRequest *q, Status st)
 		audit(words[q->action], q->name, st);
 }
 
-/* A restored coordinator would plan these by an outdated map. Removing an empty shard that is lost ends its wait. */
+/*
+ * Must this change be refused while a restored coordinator may have an outdated map? A removal is not among those,
+ * because removing an empty shard that is lost ends the coordinator's wait.
+ */
 static bool
 needs_current_map(const MapRequest *q)
 {
@@ -130,7 +134,10 @@ ask_shard(const Client *c, uint8_t action, Slice payload, int timeout_ms, Buf *o
 		return map_room(out);
 	if (action == PROTO_MAP_RUN)
 		return claim_put_run(out);
-	/* This does not wait for the check, because the shard that asks may be in its own. */
+	/*
+	 * claim_serves() does not wait for this shard to check whether it is a copy: the asking shard may be in its own
+	 * check.
+	 */
 	if (shard_number() != 0 && !(action == PROTO_MAP_REPORT && map_is_asked_at_first_start(payload)))
 		KV_TRY(claim_serves());
 	if (!replstate_may_lead())

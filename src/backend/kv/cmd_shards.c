@@ -20,7 +20,7 @@ cmd_shards(Client *c, const Request *r)
 
 	if (r->header.length > 1 || database >= CUT_DATABASES)
 		return answer_error(c, r, status_fail(ST_BAD_REQUEST, "SHARDS has no payload but a database"), 0);
-	/* This map would send clients to the original. To ask a copy again does not help. */
+	/* The map of a copied node would send clients to the original. Asking again does not help, hence BAD_REQUEST. */
 	if (shards_serves() != ST_OK)
 		return answer_error(c, r, shards_is_copy() ? ST_BAD_REQUEST : ST_STARTING, 0);
 	shards_look();

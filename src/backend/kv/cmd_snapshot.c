@@ -13,23 +13,34 @@
 #include "replication/snapshot.h"
 #include "storage/level.h"
 
-#define AT_NODE 16 /* in the request, after the cluster's id */
+/* The offset of the node's incarnation in the request, after the cluster's id. */
+#define AT_NODE 16
 #define ANSWER_SIZE 48
-#define ANSWER_MORE 16          /* for who has no control file of this cluster */
-#define READ_SIZE 24            /* number, offset, length, check */
-#define READ_BYTES_MAX 4194304u /* at once */
-#define YIELD_US 9000           /* for a megabyte */
-#define PART_BYTES 196608       /* of a piece that waits, read at once */
-#define CALM_US 1000            /* for a piece from the page cache */
-#define WRITERS_NS 100000000    /* who has written within this time is still writing */
+/* The further bytes in the answer to a backup, which has no control file of this cluster. */
+#define ANSWER_MORE 16
+/* The size of a SNAPSHOT_READ request: the file's number, the offset, the length, and a flag to check the file. */
+#define READ_SIZE 24
+/* The most bytes in one answer. */
+#define READ_BYTES_MAX 4194304u
+/* The longest pause of a backup for each megabyte that it reads. */
+#define YIELD_US 9000
+/* A piece that is slowed down is read in parts of at most about this size. */
+#define PART_BYTES 196608
+/* A piece that is read within this time has come from the page cache, and so is no sign of a busy disk. */
+#define CALM_US 1000
+/* Clients count as writing for this time after the last flush of the log. */
+#define WRITERS_NS 100000000
 
-static bool patient;     /* the snapshot is for a backup */
-static uint64_t read_us; /* what the last piece took */
+/* The snapshot is for a backup, which is slowed down for other clients. */
+static bool patient;
+/* How long the last piece took to read. */
+static uint64_t read_us;
 
 /*
- * A backup can wait, and clients cannot: they share the disk that is read here, and often the one that the backup is
- * written to. While somebody writes, each piece comes later. So it does if others were served and the last piece took
- * long to read: disk or processors are busy. Without clients nothing waits. Returns for how long this piece does.
+ * Returns the microseconds by which a backup's next piece is delayed. A backup can wait, and clients cannot: they share
+ * the disk that is read here, and often the one that the backup is written to. So each piece is delayed while clients
+ * write. It is also delayed if other clients were served and the last piece took long to read, because disk or
+ * processors are then busy. Without clients there is no delay.
  */
 static uint64_t
 rest_for_clients(uint32_t length)
@@ -52,7 +63,10 @@ rest_for_clients(uint32_t length)
 	return rest_us;
 }
 
-/* A piece that waits is read in parts, each after its share of the wait: a client that wakes up waits for one part. */
+/*
+ * Appends a piece of a file. A piece that is delayed is read in parts, each after its share of the delay, so that a
+ * client which wakes up waits for one part at most.
+ */
 static Status
 read_piece(uint64_t number, uint64_t offset, uint32_t length, Buf *out)
 {

@@ -7,7 +7,8 @@
 #include "backend/shards.h"
 #include "kv_client.h"
 
-#define USER_HEAD 8 /* action, three zeros, deadline */
+/* The fixed part of the request: the action, a zero byte, the shard and the deadline. */
+#define USER_HEAD 8
 
 static Status
 decode_user(const Request *r, UserRequest *q)

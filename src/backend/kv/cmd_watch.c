@@ -19,16 +19,18 @@ _Static_assert((int) EVENT_PUT == PROTO_ITEM_PUT && (int) EVENT_DELETE == PROTO_
 				   (int) PIECE_HANDED_ON == PROTO_PIECE_HANDED_ON && (int) PIECE_COMING == PROTO_PIECE_COMING,
 			   "these numbers travel as they are");
 
-/* What an idle watcher keeps of its output buffer. */
+/* An idle watcher frees its output buffer if that is larger than this. */
 #define OUT_KEPT 65536
 
 /* The answer that is being made. Offsets are in Client.out. */
 typedef struct Answer {
 	Client *client;
 	const Request *request;
-	size_t frame, change; /* where they begin; change 0: this frame has none that is open */
+	/* Where the open frame and its open change begin. `change` is 0 if the frame has no open change. */
+	size_t frame, change;
 	uint32_t changes;
-	FeedPage sent; /* the last page, without its pieces; before the first one, what the request says */
+	/* The last page that was sent, without its pieces. Before the first page, this has the request's cursor. */
+	FeedPage sent;
 } Answer;
 
 static Status
@@ -68,7 +70,10 @@ fits(const Answer *a, size_t bytes)
 	return a->client->out.len - a->frame - PROTO_HEADER_SIZE + bytes <= KV_FRAME_MAX;
 }
 
-/* End the frame as a fragment that moves no cursor. So large a page has one event, or parts of one range. */
+/*
+ * Ends the frame as a fragment that does not move the cursor, and begins the next. A page that is too large for a frame
+ * has only one event, or parts of one range.
+ */
 static Status
 split_frame(Answer *a)
 {
@@ -91,7 +96,7 @@ begin_change(Answer *a, const Event *e)
 	return buf_append(&a->client->out, head, sizeof head);
 }
 
-/* The event itself, or its previous entry. */
+/* Appends the event as an item of the frame, or with `previous` the entry that its key had before. */
 static Status
 put_item(Answer *a, const Event *e, bool previous)
 {
@@ -171,7 +176,7 @@ sends_elsewhere(const FeedPage *page)
 	return page->npieces > 0;
 }
 
-/* Append the next page if it has news or is `due`. *ended: that was the last frame of the answer. */
+/* Appends the next page if it has news or is `due`. Sets *sent if it did, and *ended if that ends the answer. */
 static Status
 put_page(Answer *a, Watch *w, bool stream, bool due, bool *sent, bool *ended)
 {
@@ -194,7 +199,7 @@ put_page(Answer *a, Watch *w, bool stream, bool due, bool *sent, bool *ended)
 	return ST_OK;
 }
 
-/* The client has sent another request. */
+/* Ends the answer with an empty page, because the client has sent another request. */
 static Status
 put_last_page(Answer *a)
 {
@@ -203,7 +208,7 @@ put_last_page(Answer *a)
 	return ST_OK;
 }
 
-/* After a failure, Client.out ends with a whole frame. */
+/* Sends pages until the answer ends. After a failure, Client.out ends with a whole frame. */
 static Status
 serve(Answer *a, Watch *w, const WatchRequest *q)
 {
@@ -245,7 +250,7 @@ open_watch(const WatchRequest *q, Watch **w)
 	options.flags |= FEED_HEADS;
 	KV_TRY(watch_open(&options, w));
 	for (size_t i = 0; i < ARRAY_COUNT(q->ranges); i++) {
-		/* The pieces of a cursor are places of database 0. */
+		/* The pieces of a cursor are ranges of keys in database 0. */
 		if (ranges[i].space != KEYSPACE_USER && shard_number() != 0)
 			return status_fail(ST_BAD_REQUEST, "with shards, WATCH knows only database 0");
 		KV_TRY(watch_add(*w, &ranges[i]));

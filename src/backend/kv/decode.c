@@ -67,7 +67,8 @@ decode_stamp(Reader *r, WriteOptions *o)
 Status
 decode_slots(Reader *r, KeyRange *range, bool given)
 {
-	static uint8_t from[OP_KEY_ROOM + KV_KEY_MAX]; /* until the next request for a range */
+	/* range->from points into this buffer, and so is valid until the next request for a range. */
+	static uint8_t from[OP_KEY_ROOM + KV_KEY_MAX];
 	const uint8_t *slots = given ? reader_take(r, 4) : NULL;
 	uint16_t slot;
 	Slice key;

@@ -37,7 +37,7 @@ key_of_op(Reader *reader)
 	return read_bytes(reader, get_u32(op + 4));
 }
 
-/* The lengths of both bounds come next. */
+/* Returns the start key of a range. The reader has to be at the lengths of the two bounds. */
 static Slice
 start_of_range(Reader *reader)
 {
@@ -86,7 +86,7 @@ request_describe(const Request *r, RequestSummary *note)
 {
 	int command = r->header.type;
 
-	/* What CALL and ETCD carry is described by itself. */
+	/* The commands inside CALL and ETCD are described when they run. */
 	if (command <= 0 || command >= PROTO_COMMANDS || command == PROTO_CALL || command == PROTO_ETCD)
 		return false;
 	summary_begin(note, SLOW_BINARY, proto_command_name(command));

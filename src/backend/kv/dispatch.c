@@ -18,7 +18,7 @@
 
 typedef enum CommandClass { CLASS_WRITE, CLASS_READ, CLASS_OTHER } CommandClass;
 
-/* One line a command. Writes have no handler: they join the run. */
+/* The class and the handler of each command. Writes have no handler, because write_add() takes them all. */
 static const struct {
 	CommandClass class;
 	CommandFn handle;
@@ -60,7 +60,7 @@ static const struct {
 	[PROTO_ELEMENTS] = { CLASS_OTHER, cmd_elements },
 };
 
-/* Answer a read, and once more if it came too early (op_read_again()). */
+/* Answers a read, and runs it once more if it met a key that has expired by the clock but not yet by log time. */
 static Status
 answer_read(Client *c, const Request *r, CommandFn handle)
 {
@@ -73,7 +73,7 @@ answer_read(Client *c, const Request *r, CommandFn handle)
 	return st == ST_OK ? handle(c, r) : answer_error(c, r, st, 0);
 }
 
-/* A request that was to be passed on, now that this node leads. By itself: what follows in the input comes later. */
+/* The router uses this for a request that runs alone, such as one that was to be forwarded before this node led. */
 Status
 dispatch_here(Client *c, const Request *r)
 {
@@ -92,7 +92,10 @@ forwarded_answers(Client *c)
 	return route_finish(&kv_client(c)->router);
 }
 
-/* To the leader or another shard. ROUTE_HERE: it runs here by itself, and may have to follow its key. */
+/*
+ * Hands the request to the router, for the leader or another shard. With ROUTE_HERE it runs on this node by itself, and
+ * is forwarded if its key turns out to have moved.
+ */
 static Status
 forward(Client *c, const Request *r, RouteDestination place)
 {
@@ -164,7 +167,9 @@ dispatch(Client *c, const Request *r)
 	return answer_read(c, r, commands[command].handle);
 }
 
-/* The frame can't be served: answer, and close the connection when its length can't be trusted. */
+/*
+ * Answers a request that cannot be served, after those before it. close_after is set if its length cannot be trusted.
+ */
 static Status
 refuse_frame(Client *c, const Request *r, Status code, bool close_after)
 {
@@ -179,7 +184,7 @@ refuse_frame(Client *c, const Request *r, Status code, bool close_after)
 	return answer_error(c, r, code, 0);
 }
 
-/* Send what has gathered although requests are left. Nothing may be pinned while a client takes its time. */
+/* Sends the answers so far, although requests are left. The read ends first, since a slow client must pin nothing. */
 static Status
 flush_answers(Client *c)
 {
@@ -189,7 +194,7 @@ flush_answers(Client *c)
 	return client_send(c);
 }
 
-/* r has run, and more input follows. */
+/* Keeps the timing for the slow log after request `r` has run, while more input follows. */
 static inline void
 time_request(Client *c, const Request *r, SlowBatch *batch)
 {

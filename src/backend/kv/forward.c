@@ -27,7 +27,7 @@ has_version(uint64_t tag)
 
 /* ---- frames of the leader -------------------------------------------------- */
 
-/* RelayKind.answer() */
+/* Finds the length of the answer to item `i` at the front of `in`, and whether it is NOT_LEADER (RelayKind.answer). */
 static bool
 answer_to(const RelayItem *i, Slice in, size_t *len, bool *refused)
 {
@@ -36,7 +36,7 @@ answer_to(const RelayItem *i, Slice in, size_t *len, bool *refused)
 	if (!relay_binary_frame(in, &h, len))
 		return false;
 	*refused = *len > 0 && h.status == ST_NOT_LEADER;
-	/* Another one may be a goodbye, which has id 0. */
+	/* A frame with another id or type is no answer to this request. It may be a goodbye, which has id 0. */
 	return *len == 0 || (h.id == (uint32_t) i->tag && h.type == (command_of(i->tag) | PROTO_ANSWER));
 }
 
@@ -48,7 +48,7 @@ static const RelayKind kind = { .prepare = say_hello,
 								.put_ask = relay_binary_put_ask,
 								.ask_tag = (uint64_t) PROTO_AUTH << 32 | RELAY_BINARY_ID };
 
-/* RelayKind.prepare() */
+/* Greets the other node, and names the client to it (RelayKind.prepare). */
 static bool
 say_hello(Relay *f, bool fresh, uint64_t deadline_ns)
 {
@@ -58,8 +58,9 @@ say_hello(Relay *f, bool fresh, uint64_t deadline_ns)
 /* ---- answers ---------------------------------------------------------------- */
 
 /*
- * The answer at `at` in `out` is the last copy's. If a copy that was sent on `doubt` may have been done, a refusal is
- * not what became of the write (common/outcome.h). answered: the last copy's answer came from another node.
+ * Corrects the answer at offset `at` of Client.out, which is that to the last copy of a request. If an earlier copy got
+ * no answer on the relay `doubt`, it may have been done, and so a refusal becomes OUTCOME_UNKNOWN (common/outcome.h).
+ * `answered` means that the last copy's answer came from another node.
  */
 static Status
 check_doubt(Client *c, uint64_t tag, size_t at, const RouteLink *doubt, bool answered)
@@ -82,8 +83,8 @@ check_doubt(Client *c, uint64_t tag, size_t at, const RouteLink *doubt, bool ans
 }
 
 /*
- * Was the answer at `at` in `out` WRONG_SHARD? *shard: to which one it sends on; 0: it does not know. *nodes: where
- * they are, as long as the answer stands there.
+ * Is the answer at offset `at` of Client.out a WRONG_SHARD? Then *shard is the shard that it names, or 0 for none.
+ * *nodes has the addresses of that shard, and points into the answer.
  */
 static bool
 is_sent_on(const Client *c, size_t at, uint16_t *shard, Slice *nodes)
@@ -127,7 +128,7 @@ redirect(Router *router, const RouteRequest *q, size_t at)
 		(void) route_redirect(router, shard, nodes);
 }
 
-/* RouteKind.answer() */
+/* Passes another node's answer to the client, or has the request follow to another shard (RouteKind.answer). */
 static Status
 put_answer(RouteLink *l, const RouteRequest *q, const RelayItem *i)
 {
@@ -139,12 +140,15 @@ put_answer(RouteLink *l, const RouteRequest *q, const RelayItem *i)
 
 	proto_get_header(answer.data, &h);
 	versioned = has_version(q->tag) && h.status == ST_OK && h.length >= 8;
-	/* Later reads of this connection see it, here too. Versions of another shard say nothing here. */
+	/*
+	 * Later reads of this connection have to see the write, on this node too. Versions of another shard do not apply.
+	 */
 	if (l->destination == ROUTE_LEADER && versioned &&
 		get_u64(answer.data + PROTO_HEADER_SIZE) > c->told_version)
 		c->told_version = get_u64(answer.data + PROTO_HEADER_SIZE);
 	KV_TRY(buf_append_slice(&c->out, answer));
-	if (versioned && q->bytes.data[PROTO_HEADER_SIZE] != ACK_QUORUM) { /* the client expects none */
+	/* with this ack, the client expects no version */
+	if (versioned && q->bytes.data[PROTO_HEADER_SIZE] != ACK_QUORUM) {
 		put_u64(c->out.data + at + PROTO_HEADER_SIZE, 0);
 		proto_finish(&c->out, at, h.id, h.type, ST_OK);
 	}
@@ -153,7 +157,10 @@ put_answer(RouteLink *l, const RouteRequest *q, const RelayItem *i)
 	return ST_OK;
 }
 
-/* RouteKind.run(). Keys are made in place, so it runs a copy: the request may have to follow afterwards. */
+/*
+ * Runs the request on this node (RouteKind.run). Decoding overwrites a request, so this runs a copy: the original may
+ * still have to be forwarded.
+ */
 static Status
 run_here(Router *router, const RouteRequest *q, const RouteLink *doubt)
 {
@@ -175,7 +182,7 @@ run_here(Router *router, const RouteRequest *q, const RouteLink *doubt)
 	return ST_OK;
 }
 
-/* RouteKind.refuse() */
+/* Appends the error `why` as the answer to a request that will get no other (RouteKind.refuse). */
 static Status
 refuse(Router *router, const RouteRequest *q, RouteDestination destination, Status why,
 	   const RouteLink *doubt)

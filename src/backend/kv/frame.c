@@ -11,12 +11,14 @@
 #include "port/clock.h"
 #include "kv_client.h"
 
-/* Longest first request that is waited for: a stranger gets no large buffer. HELLO with its name is shorter. */
+/* The longest first request that is waited for, so that a new client gets no large buffer. Any HELLO is shorter. */
 #define HELLO_LENGTH_MAX LOGIN_REQUEST_MAX
 /* Where doc/dev/protocol.md puts the sizes inside an operation. */
 enum { AT_OP_KEY = 4, AT_OP_VALUE = 8 };
 
-/* Size of a request that may be refused before all of it has come: OK, or the code to refuse it with. */
+/*
+ * Checks the sizes in the first `have` bytes of a payload, so that a request can be refused before all of it has come.
+ */
 static Status
 early_size_check(const ProtoHeader *h, const uint8_t *payload, size_t have)
 {
@@ -41,7 +43,7 @@ early_size_check(const ProtoHeader *h, const uint8_t *payload, size_t have)
 	return value_size_check(get_u32(op + AT_OP_VALUE));
 }
 
-/* The frame can't be served: its payload, whatever comes of it, is thrown away. */
+/* Has a refused frame discarded, including the part that is still to come. Returns `state`. */
 static FrameState
 refused(Client *c, const ProtoHeader *h, FrameState state)
 {

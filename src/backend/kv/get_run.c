@@ -12,12 +12,16 @@
 
 typedef struct GetRun {
 	int n;
-	int answered; /* so many of them: the others wait until large answers have been sent */
-	bool hashed;  /* where keys begin with their slots */
+	/* The number of requests that have been answered. The others wait until large answers have been sent. */
+	int answered;
+	/* Keys are hashed, so internal keys begin with their hash slots. */
+	bool hashed;
 	size_t longest;
 	Request request[KVSTORE_BATCH_MAX];
-	Slice key[KVSTORE_BATCH_MAX]; /* internal */
-	size_t end;                   /* of the last frame, in the client's input */
+	/* The internal key of each request. */
+	Slice key[KVSTORE_BATCH_MAX];
+	/* The offset in the client's input at which the last request ends. */
+	size_t end;
 } GetRun;
 
 /* Is the frame a plain GET, at_least 0, with the freshness and deadline of the run's first one? */
@@ -45,7 +49,7 @@ add(GetRun *run, const Request *r)
 	run->request[run->n++] = *r;
 }
 
-/* r and the whole, well-formed GETs that follow it in the input. */
+/* Fills *run with `r` and the complete, well-formed GETs that follow it in the input. */
 static void
 gather(Client *c, const Request *r, GetRun *run)
 {
@@ -73,7 +77,10 @@ gather(Client *c, const Request *r, GetRun *run)
 	}
 }
 
-/* Look up run->key[from..) and answer as many as were found out; *done tells how many from the run's start. */
+/*
+ * Looks up the keys from index `from` on, and answers as many as one op_get_many() has settled and the output takes.
+ * Sets *done to the index of the first request that is left.
+ */
 static Status
 answer_some(Client *c, GetRun *run, int from, int *done)
 {
@@ -116,7 +123,7 @@ refuse_run(Client *c, GetRun *run, Status st)
 	return ST_OK;
 }
 
-/* At one snapshot; once more if that came too early (op_read_again()). */
+/* Answers the GETs at one snapshot, and once more if a key had expired by the clock but not yet by log time. */
 static Status
 answer_at_once(Client *c, GetRun *run, const ReadOptions *o)
 {
@@ -133,7 +140,9 @@ answer_at_once(Client *c, GetRun *run, const ReadOptions *o)
 	return st == ST_OK ? answer_run(c, run) : refuse_run(c, run, st);
 }
 
-/* The requests from this one on are decoded again: their bytes are as they came. */
+/*
+ * Restores the bytes that the internal keys have overwritten, so that the requests from `from` on can be decoded again.
+ */
 static void
 put_back(const GetRun *run, int from)
 {
@@ -148,7 +157,7 @@ get_run(Client *c, const Request *r, bool *taken)
 	ReadOptions o;
 
 	*taken = false;
-	if (c->in_at == c->in.len) /* nothing is behind it: the usual case */
+	if (c->in_at == c->in.len) /* usually no request follows */
 		return ST_OK;
 	gather(c, r, &run);
 	if (run.n < 2 || !shortcut_is_on(SHORTCUT_GET_RUN) || slow_wants_each()) {

@@ -22,14 +22,23 @@
 
 /* A client, and what only this protocol has to know of it. */
 typedef struct KvClient {
-	Client client; /* comes first: kv_client() */
+	/* This has to be the first field, because kv_client() casts its address. */
+	Client client;
 	bool hello_done;
-	/* It routes by itself, and looks for the databases 1 to 15 in the last range of database 0. */
+	/*
+	 * The client is an older libkv that routes among shards itself, but knows only the map of database 0. It looks for
+	 * the databases 1 to 15 in the last range of that map.
+	 */
 	bool has_one_map;
-	NodeLogin node;    /* the client may be another node, which proves itself */
-	uint32_t together; /* GETs that the last request was answered with, itself included */
+	/* The state of the login, if the client is another node that proves its membership. */
+	NodeLogin node;
+	/*
+	 * The number of requests that were answered together with the last one, including it. Only GETs make it exceed 1.
+	 */
+	uint32_t together;
 	Router router;
-	uint64_t log_sent, log_sent_term; /* end and term of the last record that LOG_READ has returned */
+	/* The end and the term of the last record that LOG_READ has returned. */
+	uint64_t log_sent, log_sent_term;
 } KvClient;
 
 static inline KvClient *
@@ -40,19 +49,29 @@ kv_client(Client *c)
 
 typedef struct Request {
 	ProtoHeader header;
-	uint8_t *payload; /* in the client's input; handlers may overwrite what they have decoded */
+	/* The payload, which is in the client's input. Handlers may overwrite what they have decoded. */
+	uint8_t *payload;
 } Request;
 
 /* ---- frame.c */
 typedef enum FrameState {
-	FRAME_NONE, /* wait for more */
+	/* No complete request has arrived yet. */
+	FRAME_NONE,
 	FRAME_WHOLE,
-	FRAME_REFUSED, /* it will not be served: the rest of it is thrown away */
-	FRAME_BROKEN   /* nor will anything behind it: its length can't be trusted */
+	/* The request will not be served, and the rest of it is discarded. */
+	FRAME_REFUSED,
+	/* The request's length cannot be trusted, so neither it nor anything after it is served. */
+	FRAME_BROKEN
 } FrameState;
-/* The next request of the input. *why: of a refusal, with its text. Only the header of a refused one is valid. */
+/*
+ * Takes the next request from the client's input. For FRAME_REFUSED and FRAME_BROKEN, *why is the error, with its
+ * message in status_detail(), and only the header in *r is valid.
+ */
 FrameState next_frame(KvClient *k, Request *r, Status *why);
-/* The same for the usual case, a whole and sound one. False: nothing has happened, next_frame() knows what to do. */
+/*
+ * A fast path of next_frame() for a complete and valid request. If it returns false, the input is unchanged, and
+ * next_frame() has to be called.
+ */
 static inline bool
 next_frame_at_once(KvClient *k, Request *r)
 {
@@ -72,14 +91,17 @@ next_frame_at_once(KvClient *k, Request *r)
 	return true;
 }
 
-/* ---- commands: append one answer. A failure that is the client's is an answer too; not OK closes the connection. */
+/*
+ * ---- commands. Each handler appends one answer, also for an error that is the client's. Any status other than OK
+ * closes the connection.
+ */
 typedef Status (*CommandFn)(Client *c, const Request *r);
 KV_CHECK Status cmd_hello(Client *c, const Request *r);
 KV_CHECK Status cmd_ping(Client *c, const Request *r);
 KV_CHECK Status cmd_get(Client *c, const Request *r);
 /*
- * The usual GET, for the only request of a batch: *st as cmd_get(). False: something is out of the ordinary or has to
- * be looked at closely. Then nothing has happened.
+ * A fast path for a plain GET that is the only request of its batch. Returns true if it has handled the request, and
+ * then *st is what cmd_get() would return. Returns false, without an answer, if cmd_get() is needed.
  */
 bool get_at_once(Client *c, const Request *r, Status *st);
 KV_CHECK Status cmd_mget(Client *c, const Request *r);
@@ -108,42 +130,47 @@ KV_CHECK Status cmd_shard_map(Client *c, const Request *r);
 KV_CHECK Status cmd_user(Client *c, const Request *r);
 
 /* ---- dispatch.c */
-/* Protocol.handle() */
+/* Runs all complete requests in the client's input. This is the protocol's Protocol.handle(). */
 KV_CHECK Status kv_handle(Client *c);
-/* Answer one write or read at once, whatever else is in the input. REQUIRES no write run and no read under way. */
+/*
+ * Runs and answers one write or read now, whatever else is in the input. REQUIRES no pending writes and no open read.
+ */
 KV_CHECK Status dispatch_here(Client *c, const Request *r);
 
 /* ---- describe.c: for backend/slow.h and backend/monitor.h */
-/* False: there is nothing to say of it. */
+/*
+ * Fills in the summary of a request. Returns false for an unknown command, and for CALL and ETCD, whose contents are
+ * described separately.
+ */
 bool request_describe(const Request *r, RequestSummary *note);
-/* REQUIRES monitor_wants(). */
+/* Shows the request to the clients of MONITOR. REQUIRES monitor_wants(). */
 void request_show(const Request *r);
-/* slow_end_lap(). r may be NULL. */
+/* Ends the timing of `requests` requests for the slow log, by slow_end_lap(). `r` describes them, and may be NULL. */
 void request_end_lap(const SlowBatch *batch, const Request *r, uint32_t requests);
-/* Both, after the only request of a batch. */
+/* Shows the only request of a batch to MONITOR if that is wanted, and ends its timing for the slow log. */
 void request_end_lap_alone(const Request *r);
 
 /* ---- answer.c */
-/* Append an answer's error with the last status detail as text. */
+/* Appends the error `code` as the answer to the request, with status_detail() as its text, and counts it. */
 KV_CHECK Status answer_error(Client *c, const Request *r, Status code, uint64_t detail);
-/* The same, not counted, for a request of which only this is known. type: of the answer. */
+/* Like answer_error(), but needs only the request's id and the answer's `type`, and does not count the error. */
 KV_CHECK Status answer_refusal(Client *c, uint32_t id, uint8_t type, Status code, uint64_t detail);
-/* Begin an answer with status OK; *at for answer_end(). */
+/* Begins an answer with the status OK. *at is set to its offset in Client.out, which answer_end() needs. */
 KV_CHECK Status answer_begin(Client *c, size_t *at);
 void answer_end(Client *c, const Request *r, size_t at);
-/* End the answer if all went well, else take back what there is of it and answer with the error. */
+/* Ends the answer that begins at `at` if `st` is OK. Otherwise replaces it by the error `st`. */
 KV_CHECK Status answer_done(Client *c, const Request *r, size_t at, Status st);
-/* A whole answer with status OK. */
+/* Appends a complete answer with the status OK and this payload. */
 KV_CHECK Status answer_bytes(Client *c, const Request *r, const void *payload, size_t len);
-/* As answer_begin(), of a read that is open: with what its freshness puts in front. */
+/* Like answer_begin(), for a read that is open. For READ_LOCAL_TOLD, it also appends the position and the lag. */
 KV_CHECK Status answer_begin_read(Client *c, size_t *at);
-/* Where the command's own part of an answer that was begun so at `at` stands. */
+/* Returns where the command's own payload starts in an answer that answer_begin_read() has begun at `at`. */
 uint8_t *answer_at(const Client *c, size_t at);
-/* The answer to a GET that found e. */
+/* Appends the answer to a GET that has found the entry `e`. */
 KV_CHECK Status answer_value(Client *c, const Request *r, const Entry *e);
-/* The same for one that asks for attributes. */
+/* Like answer_value(), for a GET that asks for the entry's attributes. */
 KV_CHECK Status answer_value_with_attributes(Client *c, const Request *r, const Entry *e);
-/* p: PROTO_ATTRIBUTES_SIZE bytes. */
+/* Writes the entry's revision, creation version, counter and lease to the PROTO_ATTRIBUTES_SIZE bytes at `p`. */
 void put_attributes(uint8_t *p, const Entry *e);
 /* REQUIRES a request with a read prefix. How many bytes of attributes does it want with each entry? */
 static inline size_t
@@ -153,46 +180,56 @@ attributes_size(const Request *r)
 }
 
 /* ---- get_run.c */
-/* r, a GET, and those behind it, answered together. *taken false: r is on its own, nothing has happened. */
+/*
+ * Answers the GET `r` together with the GETs that follow it in the input. If *taken is false, nothing was answered, and
+ * the caller has to run `r` alone.
+ */
 KV_CHECK Status get_run(Client *c, const Request *r, bool *taken);
 
 /* ---- write.c */
-/* Have the request join the run of writes, or answer why it may not. */
+/* Adds the write to those that will share the next log record, or appends an error as its answer. */
 KV_CHECK Status write_add(Client *c, const Request *r);
-/* Protocol.answer_write(), and the most that it appends for a plain write. */
+/* Appends the answer to a write (Protocol.answer_write). For a plain write, that has at most WRITE_ANSWER_MAX bytes. */
 KV_CHECK Status write_answer(Client *c, const WriteOutcome *o);
 #define WRITE_ANSWER_MAX (PROTO_HEADER_SIZE + 8)
 
-/* ---- decode.c: BAD_REQUEST */
-/* The prefix of 16 bytes before reads, at the start of the payload. *space: the keyspace of its database. */
+/* ---- decode.c. These functions return BAD_REQUEST for a malformed request. */
+/* Decodes the 16 bytes with which the payload of a read begins. Sets *space to the keyspace of its database. */
 KV_CHECK Status decode_read_prefix(const Request *r, ReadOptions *o, uint8_t *space);
-/* A stamp alone. */
+/* Decodes a write's stamp: the session and the serial number by which a repeated write takes effect only once. */
 KV_CHECK Status decode_stamp(Reader *r, WriteOptions *o);
-/* The write prefix and the stamp behind it, if there is one. */
+/* Decodes the fixed fields with which a write begins, and its session and serial number if it has them. */
 KV_CHECK Status decode_write_prefix(Reader *r, WriteOptions *o, uint8_t *space);
 /*
- * The slots of a range whose bounds are decoded, and where it goes on, if they are given: the rest of the request.
- * Else: may it be without? BAD_REQUEST, KEY_TOO_LARGE.
+ * Completes a range whose bounds are already decoded. If `given`, the rest of the request has the first and the last
+ * hash slot, and perhaps the key at which to continue. Otherwise this only checks that the range needs no slots.
+ * Returns BAD_REQUEST, or KEY_TOO_LARGE for that key.
  */
 KV_CHECK Status decode_slots(Reader *r, KeyRange *range, bool given);
 
 /* ---- routing.c */
-/* RouteRequest.tag. has_version: the answer begins with the version that the write has made. */
+/*
+ * Packs a request's command and id into a RouteRequest.tag. has_version means that the answer begins with the version
+ * that the write has made.
+ */
 #define ROUTING_TAG(command, has_version, id)                                                                \
 	((uint64_t) (has_version) << 40 | (uint64_t) (command) << 32 | (id))
-/* The key that decides the request's shard: its only one, or the first. False: there is none. */
+/* Finds the key that decides the request's shard, which is its first or only one. Returns false if no key decides. */
 bool routing_key(const Request *r, Slice *key);
-/* The Redis database that its prefix names; 0 if it has none. */
+/* Returns the number of the Redis database that the request names, or 0 if it names none. */
 int routing_database(const Request *r);
-/* Does it run here, together with others? Else *place is for route_add(), or ROUTE_HERE for route_run(). */
+/*
+ * Returns true if the request runs on this node, together with others. Otherwise *place is its destination for
+ * route_add(), or ROUTE_HERE if it has to run alone through route_run().
+ */
 bool routing_stays(const KvClient *k, const Request *r, RouteDestination *place);
-/* For route_add() and route_run(). */
+/* Describes the request for route_add() and route_run(). */
 RouteRequest routing_request(const Request *r);
 
 /* ---- forward.c */
 extern const RouteKind kv_route_kind;
 
-/* The deadline a client asks for, ms: 0 means the default, too long ones are cut. */
+/* Returns the timeout in ms for the one that a client asks for. 0 selects the default, and a long one is cut. */
 static inline int
 deadline_of(uint32_t ms)
 {
@@ -201,7 +238,7 @@ deadline_of(uint32_t ms)
 	return ms > PROTO_DEADLINE_MAX_MS ? PROTO_DEADLINE_MAX_MS : (int) ms;
 }
 
-/* The same for any request. One that goes through all data may take longer. */
+/* Like deadline_of(), but allows a longer timeout for the requests that go through all data. */
 static inline int
 request_deadline(const Request *r, uint32_t ms)
 {
@@ -213,7 +250,7 @@ request_deadline(const Request *r, uint32_t ms)
 	return ms > LONG_DEADLINE_MAX_MS ? LONG_DEADLINE_MAX_MS : (int) ms;
 }
 
-/* In front of an answer to READ_LOCAL_TOLD: applied position, lag in ms, 4 zero bytes. */
+/* The bytes in front of an answer to READ_LOCAL_TOLD: the applied position, the lag in ms, and 4 zero bytes. */
 #define FRESHNESS_HEAD 16
 
 #endif

@@ -30,7 +30,8 @@ key_of_lease(const Request *r, Slice *key)
 static bool
 key_of_lock(const Request *r, Slice *key)
 {
-	static LockKey made; /* until the next request */
+	/* *key points into this, and so is valid until the next request. */
+	static LockKey made;
 	ProtoLock q;
 
 	if (proto_lock_decode(slice_of(r->payload, r->header.length), &q) != ST_OK || q.stamped ||
@@ -120,7 +121,7 @@ is_write(const Request *r)
 	case PROTO_COMPACT:
 	case PROTO_INCR:
 	case PROTO_SESSION:
-	case PROTO_USER: /* also when it only reads: an administrator wants to see what he has just changed */
+	case PROTO_USER: /* even to read, so that an administrator sees the latest change */
 		return true;
 	case PROTO_CLUSTER:
 		return r->header.length > 0 && r->payload[0] != PROTO_CLUSTER_STATUS;
@@ -155,7 +156,7 @@ is_linearizable_read(const Request *r)
 	}
 }
 
-/* Is it done at most once however often it comes, or does it do no harm? */
+/* May the request be sent twice? That is so if it takes effect at most once, or if a repetition does no harm. */
 static bool
 is_repeatable(const Request *r)
 {
@@ -167,13 +168,13 @@ is_repeatable(const Request *r)
 		   r->header.type != PROTO_USER && r->header.length > 1 && (r->payload[1] & PROTO_WRITE_STAMPED) != 0;
 }
 
-/* The shard that a request without keys is for; 0: this one. */
+/* Returns the shard that a request without keys is for, or 0 for this one. */
 static uint16_t
 named_shard(const Request *r)
 {
 	if (changes_map(r))
 		return shards_self() != 0 && shards_serves() == ST_OK ? home_id(shards_map()) : 0;
-	/* The key of a data directory is valid only here, so its owner cannot ask the other shards. */
+	/* The admin key is valid only on its own node, so its user cannot ask the other shards directly. */
 	if (r->header.type == PROTO_USER && r->header.length >= PROTO_USER_SHARD_AT + 2 &&
 		identity()->login == LOGIN_ADMIN_KEY)
 		return get_u16(r->payload + PROTO_USER_SHARD_AT);
@@ -193,7 +194,7 @@ routing_stays(const KvClient *k, const Request *r, RouteDestination *destination
 		q.shard = named_shard(r);
 	}
 	q.needs_leader = q.write || is_linearizable_read(r);
-	/* The key of a data directory is good for its own node, which therefore does not send its owner elsewhere. */
+	/* The admin key is valid only on its own node, so its user is not redirected to another one. */
 	q.tells = identity()->login != LOGIN_ADMIN_KEY;
 	/* A follower would refuse this write, but the leader may know of a newer grant. */
 	if (q.write && route_to_leader(&k->router, false) && seen_key_is_hidden(q.key))
@@ -219,7 +220,7 @@ routing_request(const Request *r)
 		.slow = true,
 		.bytes = slice_of(r->payload - PROTO_HEADER_SIZE, PROTO_HEADER_SIZE + (size_t) r->header.length)
 	};
-	/* The other node tells the version of these with any ack. */
+	/* The other node tells the version of these writes whatever their ack is. */
 	bool has_ack =
 		type == PROTO_PUT || type == PROTO_DELETE || type == PROTO_DELETE_RANGE || type == PROTO_BATCH;
 	bool has_version = q.write && r->header.length > 0 && (has_ack || r->payload[0] == ACK_QUORUM) &&
@@ -228,7 +229,7 @@ routing_request(const Request *r)
 
 	if (!routing_key(r, &q.key))
 		q.key = slice_of(NULL, 0);
-	if (r->header.length >= 8) /* prefixes, CLUSTER and SHARD_MAP have their deadline at the same place */
+	if (r->header.length >= 8) /* prefixes, CLUSTER and SHARD_MAP have the deadline at offset 4 */
 		q.timeout_ms = request_deadline(r, get_u32(r->payload + 4));
 	q.tag = ROUTING_TAG(type, has_version, r->header.id);
 	return q;

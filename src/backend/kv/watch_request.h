@@ -11,14 +11,23 @@
 #include "backend/watch.h"
 
 typedef struct WatchRequest {
-	WatchOptions options; /* its pieces are in `pieces` */
+	/* The options of the watch. options.pieces points into the array `pieces` below. */
+	WatchOptions options;
 	bool stream;
-	uint32_t deadline_ms, progress_ms; /* the deadline as it was sent */
-	ARRAY_OF(FeedRange) ranges;        /* they point into the payload */
+	/*
+	 * The request's timeout as it was sent, where 0 means the default, and a stream's interval between pages without
+	 * news.
+	 */
+	uint32_t deadline_ms, progress_ms;
+	/* The watched ranges. Their keys point into the payload. */
+	ARRAY_OF(FeedRange) ranges;
 	ARRAY_OF(CursorPiece) pieces;
 } WatchRequest;
 
-/* BAD_REQUEST, BATCH_TOO_LARGE, OUT_OF_MEMORY. Free it in any case. */
+/*
+ * Decodes the payload of WATCH. Returns BAD_REQUEST if it is malformed, BATCH_TOO_LARGE for too many ranges or pieces,
+ * or OUT_OF_MEMORY. Call watch_request_free() afterwards, also after a failure.
+ */
 KV_CHECK Status watch_request_decode(Slice payload, WatchRequest *q);
 void watch_request_free(WatchRequest *q);
 

@@ -11,18 +11,22 @@
 #include "ipc/logclock.h"
 #include "kv_client.h"
 
-/* What a request of a run is known by: its id, and above it the command. */
+/* Returns the tag by which a pending write is later answered: the request's id, and the command in the bits above. */
 static uint64_t
 tag_of(const Request *r)
 {
 	return (uint64_t) r->header.type << 32 | r->header.id;
 }
 
-/* The rest of a range deletion, whose header is at p: key is the start, value the end, none if it is empty. */
+/*
+ * Decodes the rest of a range deletion whose header is at `p`. The key is its start, and the value its end. An empty
+ * value means that the range has no end.
+ */
 static Status
 decode_range(Reader *r, const uint8_t *p, Op *op)
 {
-	static uint8_t end[OP_KEY_ROOM + KV_KEY_MAX]; /* until the operation is in the run */
+	/* op->value may point into this buffer until the operation has been added to the pending writes. */
+	static uint8_t end[OP_KEY_ROOM + KV_KEY_MAX];
 	uint32_t start_len = get_u32(p + 4), end_len = get_u32(p + 8);
 	Slice start, given;
 
@@ -42,7 +46,7 @@ decode_range(Reader *r, const uint8_t *p, Op *op)
 	return op_range_in_place(start, slice_of(end + OP_KEY_ROOM, end_len), end_len == 0, &op->key, &op->value);
 }
 
-/* PUT, DELETE and INCR take their own kind, a BATCH (want 0) all. */
+/* Is an operation of this kind allowed? PUT, DELETE and INCR take only the kind `want`. For a BATCH, `want` is 0. */
 static bool
 kind_fits(uint8_t kind, OpKind want)
 {
@@ -86,7 +90,7 @@ sizes_fit(const Op *op)
 	return op->kind == OP_PUT || op->value.len == (op->kind == OP_INCR ? 8 : 0);
 }
 
-/* One operation off the wire; the key becomes internal in place. want: the only kind allowed, 0 any. */
+/* Decodes one operation, and makes its key an internal one in place. `want` is the only kind allowed, or 0 for any. */
 static Status
 decode_op(Reader *r, OpKind want, uint8_t space, Op *op)
 {
@@ -128,7 +132,7 @@ decode_op(Reader *r, OpKind want, uint8_t space, Op *op)
 		return status_fail(ST_BAD_REQUEST, "request ends inside an operation");
 	if (!sizes_fit(op))
 		return status_fail(ST_BAD_REQUEST, "sizes do not fit the kind and condition of an operation");
-	op->key = op_key_in(op->key, space); /* the bytes before it end the header, decoded by now */
+	op->key = op_key_in(op->key, space); /* overwrites the end of the header, which is decoded */
 	return ST_OK;
 }
 
@@ -150,7 +154,7 @@ decode_count(const Request *r, Reader *reader, uint32_t *count, uint32_t *checks
 	return ST_OK;
 }
 
-/* Prefix, stamp and counts, before anything is written. */
+/* Decodes what precedes the operations of a write: the prefix, the session and serial number, and the counts. */
 static Status
 decode_head(const Request *r, Reader *reader, WriteOptions *o, uint8_t *space, uint32_t *count,
 			uint32_t *checks)
@@ -188,7 +192,10 @@ decode_range_check(Reader *r, SeenRange *seen)
 	return ST_OK;
 }
 
-/* ops: as the log has them. ranges: SeenRange[]. */
+/*
+ * Decodes a batch that checks ranges. `ops` gets its operations in the log's format, and `ranges` a SeenRange for each
+ * check.
+ */
 static Status
 decode_checked_batch(Reader *reader, uint8_t space, uint32_t count, uint32_t checks, Buf *ops, Buf *ranges)
 {
@@ -266,7 +273,7 @@ write_add(Client *c, const Request *r)
 		st = add_ops(c, r, &reader, &o, space, count);
 	if (st == ST_OK)
 		return ST_OK;
-	/* Answers keep their order: those before this one first. Keep the detail over the commit. */
+	/* Answers keep their order, so the earlier writes are committed first. That may overwrite the error's message. */
 	memcpy(detail, status_detail(), strlen(status_detail()) + 1);
 	KV_TRY(op_write_commit(c, false));
 	(void) status_fail(st, "%s", detail);
