@@ -33,7 +33,7 @@ op_name(OpKind kind)
 	case OP_SHARD: return "shard";
 	case OP_HISTORY: return "history";
 	case OP_MESSAGE: return "message";
-	case OP_NOTE: return "note";
+	case OP_OUTCOME_RECORD: return "note";
 	case OP_CHAIN: return "chain";
 	}
 	return "?";

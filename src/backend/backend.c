@@ -44,7 +44,7 @@
 #include "storage/wait.h"
 #include "backend/watchers.h"
 #include "backend_internal.h"
-#include "waiting/crowd.h"
+#include "waiting/batch_sched.h"
 #include "backend/pool_shared.h"
 #include "types/parts.h"
 
@@ -56,7 +56,7 @@ static CLIENT_STATE _Atomic(Conn *) conn_for_signal; /* NULL: none */
 size_t
 backend_shmem_size(int slots)
 {
-	return contention_locks_shmem_size() + crowd_shmem_size() + counters_shmem_size(slots) +
+	return contention_locks_shmem_size() + batch_sched_shmem_size() + counters_shmem_size(slots) +
 		   work_shmem_size(slots) + seats_shmem_size(slots) + activity_shmem_size(slots) +
 		   hot_keys_shmem_size() + slow_shmem_size();
 }
@@ -79,8 +79,8 @@ backend_shmem_init(void *mem, int slots)
 	next += hot_keys_shmem_size();
 	contention_locks_shmem_init(next);
 	next += contention_locks_shmem_size();
-	crowd_shmem_init(next);
-	next += crowd_shmem_size();
+	batch_sched_shmem_init(next);
+	next += batch_sched_shmem_size();
 	counters_shmem_init(next, slots);
 }
 
@@ -161,7 +161,7 @@ meet(Client *c, Status *st)
 	if (conn_is_plain(&c->conn) && tls_begins(slice_buf(&c->in))) {
 		*st = client_encrypt(c);
 		if (*st == ST_BAD_SETTING)
-			*st = client_turn_away(c, ST_BAD_REQUEST);
+			*st = client_refuse(c, ST_BAD_REQUEST);
 		return c;
 	}
 	p = protocol_of(c->arrival.own_port ? c->protocol : NULL, slice_buf(&c->in), false);
@@ -188,7 +188,7 @@ receive(Client *c)
 	if (st != ST_TOO_MANY_CONNECTIONS)
 		return st;
 	if (c->known)
-		KV_TRY(client_turn_away(c, st));
+		KV_TRY(client_refuse(c, st));
 	return st;
 }
 
@@ -211,7 +211,7 @@ serve(Client *c)
 	waits_ms = take_timeouts(c->conn.fd);
 	for (;;) {
 		Status st = client_is_parked(c) ? client_sleep_parked(c) : receive(c);
-		uint64_t now_ns = crowd_note(my_slot_no, config.sched_batch);
+		uint64_t now_ns = batch_sched_note(my_slot_no, config.sched_batch);
 
 		if (c->in.len != 0 && !client_is_parked(c)) /* else it was only woken */
 			activity_heard(now_ns);
@@ -254,7 +254,7 @@ enter_tunnel(Client *c, Arrival *came)
 	tunnel_open(&c->conn, came->fd, &came->tls);
 	identity_become(&came->who);
 	activity_set_user(&came->who);
-	c->closing = came->who.user[0] != '\0' && login_take_place(came->who.user, 0) != ST_OK;
+	c->closing = came->who.user[0] != '\0' && login_take_slot(came->who.user, 0) != ST_OK;
 }
 
 static void

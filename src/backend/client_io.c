@@ -174,7 +174,7 @@ client_receive(Client *c)
 	procslot_note_sleep();
 	/* Who waits for an answer that the WAL writer has sends nothing before it. */
 	if (!conn_pending(&c->conn) && !delegate_pending() && !c->subscribed)
-		awake_wait(&c->awake, c->conn.fd);
+		spin_wait(&c->spin, c->conn.fd);
 	tend_memory(c);
 	for (;;) {
 		ssize_t n;

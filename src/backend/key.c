@@ -33,7 +33,7 @@ op_key_hashed(Slice key, uint8_t keyspace)
 		uint8_t *out;
 	} before = { key.data - OP_KEY_ROOM };
 
-	(void) shard_place_prefix(PLACEMENT_HASHED, key, before.out + 1);
+	(void) shard_sort_key_prefix(PLACEMENT_HASHED, key, before.out + 1);
 	before.out[0] = keyspace;
 	return slice_of(before.in, key.len + OP_KEY_ROOM);
 }

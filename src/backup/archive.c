@@ -76,24 +76,24 @@ go_on(Archive *a, const ArchiveIndex *x)
 
 /* Where the archive ends; where there is none yet, behind the newest backup. */
 static Status
-find_end(Archive *a, const Backup *newest, bool anew)
+find_end(Archive *a, const Backup *newest, bool again)
 {
 	ArchiveIndex x;
 	Status st = archive_index(a->repo, &x);
 
-	a->until_ms = anew || x.n == 0 ? newest->began_ms : x.until_ms;
-	if (st == ST_OK && !anew && x.n > 0)
+	a->until_ms = again || x.n == 0 ? newest->began_ms : x.until_ms;
+	if (st == ST_OK && !again && x.n > 0)
 		st = archive_check_whole(a->repo, &x, newest->end);
 	if (st == ST_OK)
-		st = anew || x.n == 0 ? begin_file(a, newest->control.cluster_id,
-										   &(LogPoint){ newest->end, newest->end_term, newest->end_time })
-							  : go_on(a, &x);
+		st = again || x.n == 0 ? begin_file(a, newest->control.cluster_id,
+											&(LogPoint){ newest->end, newest->end_term, newest->end_time })
+							   : go_on(a, &x);
 	archive_index_free(&x);
 	return st;
 }
 
 static Status
-open_locked(Archive *a, bool anew)
+open_locked(Archive *a, bool again)
 {
 	Backup b;
 	Status st = repo_find(a->repo, NULL, &b);
@@ -101,7 +101,7 @@ open_locked(Archive *a, bool anew)
 	if (st == ST_OK)
 		st = wal_offline(&b.control);
 	if (st == ST_OK)
-		st = find_end(a, &b, anew);
+		st = find_end(a, &b, again);
 	backup_free(&b);
 	return st;
 }
@@ -133,14 +133,14 @@ archive_check_idle(const Repo *r)
 }
 
 Status
-archive_open(Archive *a, const Repo *r, bool anew)
+archive_open(Archive *a, const Repo *r, bool again)
 {
 	Status st;
 
 	*a = (Archive){ .repo = r, .lock = -1, .log.fd = -1 };
 	KV_TRY(repo_workplace(r, &a->work));
 	KV_TRY(take_lock(r, &a->lock));
-	st = open_locked(a, anew);
+	st = open_locked(a, again);
 	if (st != ST_OK)
 		archive_close(a);
 	return st;

@@ -91,7 +91,7 @@ shard_range_slot(Slice start, Slice end, bool unbounded, uint16_t *slot)
 }
 
 size_t
-shard_place_prefix(Placement placement, Slice key, uint8_t prefix[SHARD_PLACE_PREFIX])
+shard_sort_key_prefix(Placement placement, Slice key, uint8_t prefix[SHARD_SORT_KEY_PREFIX])
 {
 	uint16_t slot;
 
@@ -100,11 +100,11 @@ shard_place_prefix(Placement placement, Slice key, uint8_t prefix[SHARD_PLACE_PR
 	slot = shard_slot(key);
 	prefix[0] = (uint8_t) (slot >> 8);
 	prefix[1] = (uint8_t) slot;
-	return SHARD_PLACE_PREFIX;
+	return SHARD_SORT_KEY_PREFIX;
 }
 
 bool
-shard_place_from(Slice start, Slice prefix, Slice key)
+shard_sort_key_is_from(Slice start, Slice prefix, Slice key)
 {
 	size_t n = start.len < prefix.len ? start.len : prefix.len;
 	int c = n == 0 ? 0 : memcmp(start.data, prefix.data, n);
@@ -123,7 +123,7 @@ shard_map_find(const ShardMap *m, Slice prefix, Slice key)
 	while (n - low > 1) { /* r[low].start <= place < r[n].start */
 		size_t middle = low + (n - low) / 2;
 
-		if (shard_place_from(r[middle].start, prefix, key))
+		if (shard_sort_key_is_from(r[middle].start, prefix, key))
 			low = middle;
 		else
 			n = middle;
@@ -132,12 +132,12 @@ shard_map_find(const ShardMap *m, Slice prefix, Slice key)
 }
 
 Cut
-shard_place_cut(Placement placement, int database, Slice key)
+shard_sort_key_cut(Placement placement, int database, Slice key)
 {
-	uint8_t slot[SHARD_PLACE_PREFIX];
+	uint8_t slot[SHARD_SORT_KEY_PREFIX];
 
 	if (database == 0 && placement == PLACEMENT_HASHED) /* no range divides a slot */
-		key = slice_of(slot, shard_place_prefix(placement, key, slot));
+		key = slice_of(slot, shard_sort_key_prefix(placement, key, slot));
 	return cut_in(database, key);
 }
 

@@ -119,7 +119,7 @@ tls_new(const TlsContext *context, Slice came)
 	if (t == NULL)
 		return NULL;
 	t->patient = true;
-	t->stranger = context->stranger;
+	t->failure_hint = context->failure_hint;
 	t->prove = context->prove;
 	t->ssl = SSL_new(context->ctx);
 	bio = t->ssl != NULL && buffers() != NULL ? BIO_new(buffers()) : NULL;
@@ -178,8 +178,8 @@ tls_broken(Conn *c)
 	Tls *t = c->own;
 	const char *reason = ERR_reason_error_string(ERR_peek_error());
 
-	if (!t->ready && t->stranger != NULL)
-		tls_note(t->ssl, "%s", t->stranger);
+	if (!t->ready && t->failure_hint != NULL)
+		tls_note(t->ssl, "%s", t->failure_hint);
 	tls_note(t->ssl, "TLS: %s%s", reason != NULL ? reason : "the connection cannot go on",
 			 meaning(t, ERR_peek_error()));
 	ERR_clear_error();

@@ -108,7 +108,8 @@ tls_shake(Conn *c, bool receiving)
 			return 0;
 		if (n == 0)
 			tls_note(t->ssl, "the other side left during the TLS handshake%s%s",
-					 t->stranger != NULL ? "; perhaps " : "", t->stranger != NULL ? t->stranger : "");
+					 t->failure_hint != NULL ? "; perhaps " : "",
+					 t->failure_hint != NULL ? t->failure_hint : "");
 		if (n > 0 && is_strange(t))
 			tls_note(t->ssl, "the server does not answer with TLS");
 		if (n == 0 || t->strange)

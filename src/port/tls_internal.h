@@ -26,11 +26,11 @@ typedef bool (*TlsProof)(SSL *ssl, bool of_client, bool check, uint8_t proof[TLS
 
 struct TlsContext {
 	SSL_CTX *ctx;
-	TlsCheck check;       /* of a client */
-	const char *protocol; /* the same: static; NULL: any */
-	TlsValidity validity; /* of a server */
-	const char *stranger; /* what a handshake that fails means, static; NULL: what OpenSSL says */
-	TlsProof prove;       /* what else both sides prove where certificates were shown; NULL: nothing */
+	TlsCheck check;           /* of a client */
+	const char *protocol;     /* the same: static; NULL: any */
+	TlsValidity validity;     /* of a server */
+	const char *failure_hint; /* what a handshake that fails means, static; NULL: what OpenSSL says */
+	TlsProof prove;           /* what else both sides prove where certificates were shown; NULL: nothing */
 };
 
 #define TLS_WHY_MAX 400
@@ -45,8 +45,8 @@ typedef struct Tls {
 	bool sealed; /* another process sends what tls_seal() gave it: until the next send nothing leaves here */
 	bool ended;  /* reading has met the other side's goodbye, or a failure: the next read reports it */
 	bool client;
-	bool prefers_h2;      /* tls_prefer_h2() */
-	const char *stranger; /* TlsContext's */
+	bool prefers_h2;          /* tls_prefer_h2() */
+	const char *failure_hint; /* TlsContext's */
 	TlsProof prove;
 	bool proved;              /* ours has been sent */
 	uint8_t heard[TLS_PROOF]; /* of theirs */

@@ -74,7 +74,7 @@ tls_from_node(Slice came)
 
 /* A pre-shared key belongs to one hash: with others the server would pass it over and look for a certificate. */
 #define SUITES "TLS_AES_128_GCM_SHA256:TLS_CHACHA20_POLY1305_SHA256"
-#define STRANGER "the other side does not know this cluster's secret (peer_secret_file)"
+#define UNKNOWN_SECRET "the other side does not know this cluster's secret (peer_secret_file)"
 #define NO_CERTIFICATE                                                                                       \
 	"one of the two nodes has no certificate that the other one accepts: compare peer_tls, peer_ca_file "    \
 	"and "                                                                                                   \
@@ -182,7 +182,7 @@ prove(SSL *ssl, bool of_client, bool check, uint8_t proof[TLS_PROOF])
 	}
 	if (secret_of_proof(&claim, proof) != SECRET_NONE)
 		return true;
-	tls_note(ssl, "%s", STRANGER);
+	tls_note(ssl, "%s", UNKNOWN_SECRET);
 	return false;
 }
 
@@ -224,7 +224,7 @@ make(bool client, TlsContext **out)
 										   "tls_key_file");
 	KV_TRY(client ? tls_client_context(&o, certificates ? TLS_CHECK_CA : TLS_CHECK_NOTHING, out)
 				  : tls_server_context(&o, out));
-	(*out)->stranger = config.peer_tls == PEER_TLS_CERTIFICATE ? NO_CERTIFICATE : STRANGER;
+	(*out)->failure_hint = config.peer_tls == PEER_TLS_CERTIFICATE ? NO_CERTIFICATE : UNKNOWN_SECRET;
 	(*out)->prove = prove;
 	(void) SSL_CTX_set_ciphersuites((*out)->ctx, SUITES);
 	if (!client) {

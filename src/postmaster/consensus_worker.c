@@ -62,7 +62,7 @@ consensus_main(void)
 			consensus_begin_stop();
 			child_report(REPORT_HANDED_OVER);
 		} else {
-			consensus_turn();
+			consensus_run_iteration();
 		}
 	}
 	consensus_stop();

@@ -142,7 +142,7 @@ copy_ask_decode(CopyAsk *a, Slice bytes)
 	cut_decode(&r, &a->start);
 	cut_decode(&r, &a->end);
 	a->last = read_bytes(&r, reader_left(&r));
-	if (!reader_ok(&r) || a->last.len > SHARD_PLACE_PREFIX + KV_KEY_MAX)
+	if (!reader_ok(&r) || a->last.len > SHARD_SORT_KEY_PREFIX + KV_KEY_MAX)
 		return status_fail(ST_CORRUPT, "the bounds of the range are invalid");
 	return ST_OK;
 }

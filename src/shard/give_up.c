@@ -10,9 +10,9 @@
 #include "common/kv_assert.h"
 
 bool
-give_up_is_lost(const Home *h, uint16_t id)
+give_up_is_lost(const Coordinator *h, uint16_t id)
 {
-	const HomeShard *s = home_shard(h, id);
+	const CoordinatorShard *s = coordinator_shard(h, id);
 
 	return s != NULL && s->lost;
 }
@@ -30,7 +30,7 @@ end_of(const Ownership *o, uint32_t i)
 }
 
 Cut
-give_up_start(const Home *h, size_t i)
+give_up_start(const Coordinator *h, size_t i)
 {
 	size_t n;
 	const ShardRange *r = shard_map_ranges(&h->map, &n);
@@ -46,10 +46,10 @@ give_up_start(const Home *h, size_t i)
 
 /* A move that has not reached this shard yet is ended, too. Else it could begin later, and never end. */
 bool
-give_up_next_step(const Home *h, const Ownership *o, MoveStep *next)
+give_up_next_step(const Coordinator *h, const Ownership *o, MoveStep *next)
 {
 	size_t n;
-	const HomeMove *m = home_moves(h, &n);
+	const CoordinatorMove *m = coordinator_moves(h, &n);
 
 	for (uint32_t i = 0; i < o->n; i++) {
 		const OwnedRange *r = &o->range[i];
@@ -81,7 +81,7 @@ give_up_next_step(const Home *h, const Ownership *o, MoveStep *next)
 }
 
 Status
-give_up_learn_owned(Home *h, const Ownership *o)
+give_up_learn_owned(Coordinator *h, const Ownership *o)
 {
 	for (uint32_t i = 0; i < o->n; i++) {
 		const OwnedRange *r = &o->range[i];
@@ -92,14 +92,15 @@ give_up_learn_owned(Home *h, const Ownership *o)
 			h->last_move = r->move;
 		/* While it is part of a move out, the number is that move's. */
 		if (is_here(r) && r->move > 0)
-			KV_TRY(home_has(h, o->self, &r->start, &end, r->move - (r->attempt != ATTEMPT_OVER), &changed));
+			KV_TRY(coordinator_has(h, o->self, &r->start, &end, r->move - (r->attempt != ATTEMPT_OVER),
+								   &changed));
 	}
 	return ST_OK;
 }
 
 /* A table joins the ranges that went to one shard, although some may have moved on. So only the map's owner counts. */
 Status
-give_up_learn_given(Home *h, const Ownership *o)
+give_up_learn_given(Coordinator *h, const Ownership *o)
 {
 	Cut start, end = { 0 };
 
@@ -118,13 +119,13 @@ give_up_learn_given(Home *h, const Ownership *o)
 		if (is_here(r) && mapped.shard != o->self)
 			return status_fail(ST_BUSY, "its ranges do not agree with the map yet: try again in a moment");
 		if (mapped.shard == o->self && r->state == RANGE_GONE && give_up_is_lost(h, r->other))
-			KV_TRY(home_has(h, r->other, &start, &end, r->move, &changed));
+			KV_TRY(coordinator_has(h, r->other, &start, &end, r->move, &changed));
 	} while (end.len > 0);
 	return ST_OK;
 }
 
 bool
-give_up_next_range(const Home *h, size_t *at, uint16_t *shard, Cut *start, Cut *end)
+give_up_next_range(const Coordinator *h, size_t *at, uint16_t *shard, Cut *start, Cut *end)
 {
 	size_t n;
 	const ShardRange *r = shard_map_ranges(&h->map, &n);
@@ -142,18 +143,18 @@ give_up_next_range(const Home *h, size_t *at, uint16_t *shard, Cut *start, Cut *
 }
 
 void
-give_up_moves(Home *h, uint16_t id, bool ended)
+give_up_moves(Coordinator *h, uint16_t id, bool ended)
 {
 	size_t n, kept = 0;
-	HomeMove *m = home_moves(h, &n);
+	CoordinatorMove *m = coordinator_moves(h, &n);
 
 	for (size_t i = 0; i < n; i++) {
 		bool is_its = m[i].from == id || m[i].to == id;
 
-		if (is_its && (ended || m[i].state == HOME_WAITS))
+		if (is_its && (ended || m[i].state == COORDINATOR_WAITS))
 			continue;
 		if (is_its)
-			m[i].state = HOME_ENDS;
+			m[i].state = COORDINATOR_ENDS;
 		m[kept++] = m[i];
 	}
 	h->moves.buf.len = kept * sizeof *m;

@@ -129,7 +129,7 @@ ownership_find(const Ownership *o, Slice prefix, Slice key)
 	while (high - low > 1) { /* range[low].start <= place < range[high].start */
 		uint32_t middle = low + (high - low) / 2;
 
-		if (shard_place_from(cut_slice(&o->range[middle].start), prefix, key))
+		if (shard_sort_key_is_from(cut_slice(&o->range[middle].start), prefix, key))
 			low = middle;
 		else
 			high = middle;

@@ -37,7 +37,7 @@ is_skipped(SkippedVersions skipped, uint64_t version)
 
 /* A restore raises the version of an old map. So the numbers of shards and of moves, which it cannot raise, lead. */
 bool
-rejoin_is_later(const Home *a, const Home *b, SkippedVersions skipped)
+rejoin_is_later(const Coordinator *a, const Coordinator *b, SkippedVersions skipped)
 {
 	bool a_knows_move = rejoin_knows_move(&a->map, &b->map);
 
@@ -56,14 +56,14 @@ rejoin_is_later(const Home *a, const Home *b, SkippedVersions skipped)
 static bool
 lists_self(const RejoinFacts *f, const RejoinAnswer *a)
 {
-	return home_shard(&a->map, f->table->self) != NULL;
+	return coordinator_shard(&a->map, f->table->self) != NULL;
 }
 
 /* NULL: only a directory that has lost its data has a map. */
-static const Home *
+static const Coordinator *
 latest_map(const RejoinFacts *f)
 {
-	const Home *latest = f->is_empty ? NULL : f->map;
+	const Coordinator *latest = f->is_empty ? NULL : f->map;
 
 	for (size_t i = 0; i < f->answers; i++)
 		if (f->answer[i].shows_loss && lists_self(f, &f->answer[i]))
@@ -76,7 +76,7 @@ latest_map(const RejoinFacts *f)
 
 /* Two maps can each know a move that the other lacks. For each place, the higher move number is the later truth. */
 static Status
-merge_moves(Home *into, const Home *other, bool *changed)
+merge_moves(Coordinator *into, const Coordinator *other, bool *changed)
 {
 	Cut start, end = { 0 };
 
@@ -87,8 +87,8 @@ merge_moves(Home *into, const Home *other, bool *changed)
 		start = end;
 		end.len = 0;
 		r = shard_map_piece(&other->map, &start, &end);
-		if (home_shard(into, r->shard) != NULL)
-			KV_TRY(home_has(into, r->shard, &start, &end, r->move, &news));
+		if (coordinator_shard(into, r->shard) != NULL)
+			KV_TRY(coordinator_has(into, r->shard, &start, &end, r->move, &news));
 		*changed |= news;
 	} while (end.len > 0);
 	return ST_OK;
@@ -105,8 +105,8 @@ merge_given(RejoinPlan *plan, uint16_t self, const Ownership *theirs)
 
 		if (!range_is_kept(r) || r->other != self)
 			continue;
-		KV_TRY(home_has(&plan->given, self, &r->start, &end, r->move, &news));
-		KV_TRY(home_has(&plan->map, self, &r->start, &end, r->move, &news));
+		KV_TRY(coordinator_has(&plan->given, self, &r->start, &end, r->move, &news));
+		KV_TRY(coordinator_has(&plan->map, self, &r->start, &end, r->move, &news));
 		plan->stores_map |= news;
 	}
 	return ST_OK;
@@ -130,7 +130,7 @@ merge_dropped(RejoinPlan *plan, uint16_t self, const Ownership *theirs)
 		r = ownership_piece(theirs, &start, &end);
 		if (shard_map_piece(&plan->map.map, &start, &end)->shard == theirs->self && r->state == RANGE_GONE &&
 			r->other == self)
-			KV_TRY(home_has(&plan->map, self, &start, &end, r->move, &news));
+			KV_TRY(coordinator_has(&plan->map, self, &start, &end, r->move, &news));
 		plan->stores_map |= news;
 	} while (end.len > 0);
 	return ST_OK;
@@ -155,7 +155,7 @@ merge_answers(const RejoinFacts *f, RejoinPlan *plan)
 static void
 renew_as_coordinator(const RejoinFacts *f, RejoinPlan *plan)
 {
-	Home *h = &plan->map;
+	Coordinator *h = &plan->map;
 	uint64_t taken = h->map.version;
 
 	h->map.version = max_u64(f->wall_ms, max_u64(taken, f->map->map.version) + 1);
@@ -181,25 +181,26 @@ answer_of(const RejoinFacts *f, const ShardInfo *s)
 }
 
 static const ShardInfo *
-coordinator_of(const Home *h)
+coordinator_of(const Coordinator *h)
 {
-	return shard_map_shard(&h->map, home_id(&h->map));
+	return shard_map_shard(&h->map, coordinator_id(&h->map));
 }
 
 /* A coordinator that was not restored knows each move that has ended. Of one under way, only its two shards know. */
 static bool
-coordinator_knows_all(const RejoinFacts *f, const Home *h)
+coordinator_knows_all(const RejoinFacts *f, const Coordinator *h)
 {
 	const ShardInfo *coordinator = coordinator_of(h);
 	const RejoinAnswer *a = answer_of(f, coordinator);
 	uint16_t self = f->table->self;
-	const HomeMove *m;
+	const CoordinatorMove *m;
 	size_t n;
 
-	if (!f->notes_restores || a == NULL || !lists_self(f, a) || home_id(&a->map.map) != coordinator->id ||
-		home_shard(&a->map, coordinator->id)->unconfirmed || a->map.map.version < f->map->map.version)
+	if (!f->notes_restores || a == NULL || !lists_self(f, a) ||
+		coordinator_id(&a->map.map) != coordinator->id ||
+		coordinator_shard(&a->map, coordinator->id)->unconfirmed || a->map.map.version < f->map->map.version)
 		return false;
-	m = home_moves(&a->map, &n);
+	m = coordinator_moves(&a->map, &n);
 	for (size_t i = 0; i < n; i++)
 		if (m[i].move != 0 && (m[i].from == self || m[i].to == self))
 			return false;
@@ -211,7 +212,7 @@ coordinator_knows_all(const RejoinFacts *f, const Home *h)
  * counts, too: it either takes a later map that does, or it gives this shard's ranges to the older shards for good.
  */
 static const ShardInfo *
-missing_answer(const RejoinFacts *f, const Home *h)
+missing_answer(const RejoinFacts *f, const Coordinator *h)
 {
 	size_t n;
 	const ShardInfo *s = shard_map_shards(&h->map, &n);
@@ -229,14 +230,14 @@ missing_answer(const RejoinFacts *f, const Home *h)
 	 * elsewhere name all of today's shards, whichever time they restore.
 	 */
 	for (size_t i = 0; i < f->named_count && !f->is_separate_set; i++)
-		if (home_find(h, f->named[i].name) == NULL && home_find(f->map, f->named[i].name) == NULL &&
-			answer_of(f, &f->named[i]) == NULL)
+		if (coordinator_find(h, f->named[i].name) == NULL &&
+			coordinator_find(f->map, f->named[i].name) == NULL && answer_of(f, &f->named[i]) == NULL)
 			return &f->named[i];
 	return NULL;
 }
 
 static bool
-was_removed(const RejoinFacts *f, const Home *latest)
+was_removed(const RejoinFacts *f, const Coordinator *latest)
 {
 	for (const RejoinAnswer *a = f->answer; a < f->answer + f->answers; a++)
 		if (!lists_self(f, a) && a->map.last_shard >= f->table->self &&
@@ -253,7 +254,7 @@ newest_shared(const RejoinFacts *f)
 	const RejoinAnswer *from = NULL;
 
 	for (const RejoinAnswer *a = f->answer; a < f->answer + f->answers; a++)
-		if (lists_self(f, a) && a->map.map.version > HOME_FIRST_VERSION &&
+		if (lists_self(f, a) && a->map.map.version > COORDINATOR_FIRST_VERSION &&
 			(best == NULL || shared_supersedes(&a->shared, best))) {
 			best = &a->shared;
 			from = a;
@@ -272,7 +273,7 @@ is_unknown_to(const Ownership *o, const OwnedRange *r, const ShardRange *mapped)
 }
 
 static bool
-denies_move(const Ownership *theirs, const Home *own, const Home *merged)
+denies_move(const Ownership *theirs, const Coordinator *own, const Coordinator *merged)
 {
 	Cut start, end = { 0 };
 
@@ -296,12 +297,12 @@ denies_move(const Ownership *theirs, const Home *own, const Home *merged)
  * win by its higher number, and take the range from a shard that has served it since. NULL: there is no such shard.
  */
 static const ShardInfo *
-find_objector(const RejoinFacts *f, const Home *merged)
+find_objector(const RejoinFacts *f, const Coordinator *merged)
 {
 	for (const RejoinAnswer *a = f->answer; a < f->answer + f->answers && !f->is_empty; a++)
 		if (a->table != NULL && !a->shared.is_restored && lists_self(f, a) &&
-			a->map.map.version > HOME_FIRST_VERSION && home_shard(merged, a->table->self) != NULL &&
-			denies_move(a->table, f->map, merged))
+			a->map.map.version > COORDINATOR_FIRST_VERSION &&
+			coordinator_shard(merged, a->table->self) != NULL && denies_move(a->table, f->map, merged))
 			return shard_map_shard(&merged->map, a->table->self);
 	return NULL;
 }
@@ -310,10 +311,10 @@ find_objector(const RejoinFacts *f, const Home *merged)
 
 /* No move that this shard has known may be forgotten, or a range that has left could get a second owner. */
 static void
-assert_no_move_forgotten(const RejoinFacts *f, const Home *h)
+assert_no_move_forgotten(const RejoinFacts *f, const Coordinator *h)
 {
-	KV_ASSERT(home_keeps_moves(f->map, h));
-	KV_ASSERT(home_shard(h, f->table->self) != NULL);
+	KV_ASSERT(coordinator_keeps_moves(f->map, h));
+	KV_ASSERT(coordinator_shard(h, f->table->self) != NULL);
 }
 
 /* An empty directory knows neither its ranges nor who has to log in, so it serves nothing until it is told. */
@@ -332,7 +333,7 @@ must_wait(const RejoinFacts *f, RejoinPlan *plan)
 static Status
 plan_restored(const RejoinFacts *f, RejoinPlan *plan)
 {
-	bool is_coordinator = home_id(&plan->map.map) == f->table->self;
+	bool is_coordinator = coordinator_id(&plan->map.map) == f->table->self;
 	MoveStep step;
 
 	KV_TRY(merge_answers(f, plan));
@@ -358,7 +359,7 @@ plan_restored(const RejoinFacts *f, RejoinPlan *plan)
 Status
 rejoin_decide(const RejoinFacts *f, RejoinPlan *plan)
 {
-	const Home *latest = latest_map(f);
+	const Coordinator *latest = latest_map(f);
 
 	KV_ASSERT(f->is_restored || !(f->is_empty || f->is_serving));
 	rejoin_plan_free(plan);
@@ -371,12 +372,13 @@ rejoin_decide(const RejoinFacts *f, RejoinPlan *plan)
 		plan->verdict = REJOIN_UNLISTED;
 	if (plan->verdict != REJOIN_SERVE)
 		return ST_OK;
-	KV_TRY(home_copy(&plan->map, latest));
-	KV_TRY(home_begin(&plan->given, slice_str(""), slice_str(""), latest->map.placement));
+	KV_TRY(coordinator_copy(&plan->map, latest));
+	KV_TRY(coordinator_begin(&plan->given, slice_str(""), slice_str(""), latest->map.placement));
 	plan->stores_map = !f->is_serving || latest != f->map;
 	if (f->is_restored)
 		KV_TRY(plan_restored(f, plan));
-	if (plan->verdict <= REJOIN_READ_ONLY && plan->stores_map && home_id(&plan->map.map) == f->table->self)
+	if (plan->verdict <= REJOIN_READ_ONLY && plan->stores_map &&
+		coordinator_id(&plan->map.map) == f->table->self)
 		renew_as_coordinator(f, plan);
 	return ST_OK;
 }
@@ -384,7 +386,7 @@ rejoin_decide(const RejoinFacts *f, RejoinPlan *plan)
 void
 rejoin_plan_free(RejoinPlan *plan)
 {
-	home_free(&plan->map);
-	home_free(&plan->given);
+	coordinator_free(&plan->map);
+	coordinator_free(&plan->given);
 	*plan = (RejoinPlan){ .verdict = REJOIN_SERVE };
 }

@@ -105,7 +105,7 @@ read_shard(List *l, Slice text)
 static Status
 put_map(const List *l, Placement placement, Buf *out)
 {
-	uint8_t start[SHARD_LIST_MAX][SHARD_PLACE_PREFIX];
+	uint8_t start[SHARD_LIST_MAX][SHARD_SORT_KEY_PREFIX];
 	ShardMap m = { .version = 1, .placement = placement };
 	Status st = buf_append(&m.shards, l->shard, l->n * sizeof *l->shard);
 
@@ -115,7 +115,7 @@ put_map(const List *l, Placement placement, Buf *out)
 
 		start[i][0] = (uint8_t) (slot >> 8);
 		start[i][1] = (uint8_t) slot;
-		r.start = slice_of(start[i], i == 0 ? 0 : SHARD_PLACE_PREFIX);
+		r.start = slice_of(start[i], i == 0 ? 0 : SHARD_SORT_KEY_PREFIX);
 		st = buf_append(&m.ranges, &r, sizeof r);
 	}
 	if (st == ST_OK)

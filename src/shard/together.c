@@ -269,7 +269,7 @@ continues(const PlacedPiece *p, const PlacedPiece *next)
 }
 
 Status
-together_add_moves(const Together *t, uint64_t cost, Home *h)
+together_add_moves(const Together *t, uint64_t cost, Coordinator *h)
 {
 	const PlacedPiece *p = t->all.piece;
 	uint64_t bytes = 0;
@@ -281,7 +281,7 @@ together_add_moves(const Together *t, uint64_t cost, Home *h)
 		if (i + 1 < t->all.n && continues(&p[i], &p[i + 1]))
 			continue;
 		if (p[i].plan.to != p[i].plan.shard)
-			st = home_move(h, &p[from].start, &p[i].end, p[i].plan.to, bytes);
+			st = coordinator_move(h, &p[from].start, &p[i].end, p[i].plan.to, bytes);
 		from = i + 1;
 		bytes = 0;
 	}

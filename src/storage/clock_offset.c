@@ -92,7 +92,7 @@ static Status
 was_passed(const Snapshot *s, uint64_t time, Lsn from, Lsn until, bool *passed)
 {
 	HistoryWalk w = { .until = s->at };
-	HistoryPlace place;
+	HistoryPosition place;
 	WalRecord next;
 	Status st = time < s->log_time ? history_locate_time(s, time, &place) : ST_SNAPSHOT_GONE;
 
@@ -107,7 +107,7 @@ was_passed(const Snapshot *s, uint64_t time, Lsn from, Lsn until, bool *passed)
 }
 
 Status
-clock_offset_locate(const Snapshot *s, Lsn floor, uint64_t wall_ms, HistoryPlace *out)
+clock_offset_locate(const Snapshot *s, Lsn floor, uint64_t wall_ms, HistoryPosition *out)
 {
 	int64_t now = logclock_offset(), offset;
 

@@ -138,7 +138,7 @@ kvstore_open(void)
 	KV_TRY(lease_open());
 	KV_TRY(size_limits_open());
 	KV_TRY(spread_open());
-	twin_open();
+	part_keys_open();
 	return shard_open();
 }
 

@@ -80,7 +80,7 @@ static Status
 find_next_write(const Snapshot *s, Lsn at, uint64_t *time)
 {
 	HistoryWalk w = { .until = s->at };
-	HistoryPlace place;
+	HistoryPosition place;
 	WalRecord record;
 	Status st;
 

@@ -38,7 +38,7 @@ readers_begin_looking(void)
 }
 
 static bool
-somebody_waits(void)
+has_waiter(void)
 {
 	for (int i = 0, high = procslot_high_water(); i < high; i++) {
 		uint64_t want = atomic_load(&kvs->want[i]);
@@ -55,7 +55,7 @@ readers_declare_absent(void)
 	uint32_t expected = READERS_LOOKING;
 
 	(void) atomic_compare_exchange_strong(&kvs->readers, &expected,
-										  somebody_waits() ? READERS_SEEN : READERS_ABSENT);
+										  has_waiter() ? READERS_SEEN : READERS_ABSENT);
 }
 
 void

@@ -38,7 +38,7 @@ visit_record(const WalRecord *r, RecentVisit visit, void *arg)
 	Op op;
 
 	while (r->header.kind == WAL_WRITE && reader_left(&in) > 0)
-		if (op_decode(&in, &op) != ST_OK || (op.kind != OP_NOTE && !visit(arg, &op)))
+		if (op_decode(&in, &op) != ST_OK || (op.kind != OP_OUTCOME_RECORD && !visit(arg, &op)))
 			return false;
 	return true;
 }

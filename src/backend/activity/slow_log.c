@@ -12,10 +12,10 @@
 #include "common/config.h"
 #include "common/hash.h"
 
-typedef struct Place {
+typedef struct Slot {
 	uint64_t checksum;
 	SlowEntry entry;
-} Place;
+} Slot;
 
 typedef struct Event {
 	_Atomic uint64_t count;                   /* of samples that were ever begun */
@@ -30,7 +30,7 @@ typedef struct Shared {
 	_Atomic uint64_t first_id; /* earlier entries are forgotten */
 	uint64_t seed;             /* of checksums; another one after each start */
 	Event event[LATENCY_EVENTS];
-	Place place[SLOW_LOG_MAX];
+	Slot place[SLOW_LOG_MAX];
 } Shared;
 
 static Shared *shared;
@@ -108,7 +108,7 @@ spent_name(SpentKind kind)
 void
 slow_log_add(SlowEntry *e)
 {
-	Place *p;
+	Slot *p;
 
 	e->id = atomic_fetch_add(&shared->next_id, 1);
 	p = &shared->place[e->id % SLOW_LOG_MAX];
@@ -124,7 +124,7 @@ slow_log_read(size_t most, Buf *entries)
 
 	trim();
 	for (uint64_t first = atomic_load(&shared->first_id); id > first && most > 0; id--) {
-		Place p;
+		Slot p;
 
 		memcpy(&p, &shared->place[(id - 1) % SLOW_LOG_MAX], sizeof p);
 		if (p.entry.id != id - 1 || p.checksum != hash64(&p.entry, sizeof p.entry, shared->seed))

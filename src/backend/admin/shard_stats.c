@@ -19,19 +19,19 @@ static Status
 read_map(uint64_t *shards, uint64_t *version, uint64_t *running, uint64_t *waiting)
 {
 	uint64_t stored;
-	Home h = { 0 };
+	Coordinator h = { 0 };
 	size_t n;
-	const HomeMove *m;
+	const CoordinatorMove *m;
 	Status st = map_load(&h, &stored);
 
-	m = home_moves(&h, &n);
+	m = coordinator_moves(&h, &n);
 	for (size_t i = 0; i < n; i++)
-		*(m[i].state == HOME_WAITS ? waiting : running) += 1;
+		*(m[i].state == COORDINATOR_WAITS ? waiting : running) += 1;
 	if (st == ST_OK) {
 		*shards = h.map.shards.len / sizeof(ShardInfo);
 		*version = h.map.version;
 	}
-	home_free(&h);
+	coordinator_free(&h);
 	return st == ST_NOT_FOUND ? ST_OK : st;
 }
 

@@ -357,7 +357,7 @@ login_review(bool keeps_reserved)
 	bool must_log_in = !my_client->door.node && users_ask_login(identity());
 
 	if (identity()->login == LOGIN_NONE && !my_client->door.per_call)
-		login_leave_place();
+		login_release_slot();
 	if (must_log_in && !my_client->door.needs_login)
 		require_login();
 	if (must_log_in)

@@ -167,7 +167,7 @@ admit(const char *user, Credential credential)
 		audit_login(user, st);
 	KV_TRY(st);
 	if (credential.kind == LOGIN_ADMIN_KEY) /* users_admit() has recounted any other login */
-		login_leave_place();
+		login_release_slot();
 	identity_set(user, credential);
 	audit_login(user, ST_OK);
 	login_pass();

@@ -107,7 +107,7 @@ login_user_hash(const char *user)
 /* ---- connections of a user */
 
 Status
-login_take_place(const char *user, int most)
+login_take_slot(const char *user, int most)
 {
 	uint64_t who = hash64(user, strlen(user), get_u64(door->key)) | 1;
 	uint64_t before = seat_count_in(TALLY_USER, who);
@@ -123,7 +123,7 @@ login_take_place(const char *user, int most)
 }
 
 void
-login_leave_place(void)
+login_release_slot(void)
 {
 	(void) seat_count_in(TALLY_USER, 0);
 }

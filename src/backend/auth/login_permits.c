@@ -37,19 +37,19 @@ typedef struct Queue {
 	_Atomic uint64_t seen_ms;
 } Queue;
 
-typedef struct Turn {
+typedef struct Permit {
 	/* A part of the hash of the holder's address, and in TIME_MASK the time at which the permit expires. */
 	_Atomic uint64_t word;
 	/* Login.scram_user of the login that has last taken this permit. */
 	_Atomic uint64_t scram_user;
-} Turn;
+} Permit;
 
-typedef struct Turns {
+typedef struct Permits {
 	Queue queue[QUEUES];
-	Turn turn[];
-} Turns;
+	Permit turn[];
+} Permits;
 
-static Turns *shared;
+static Permits *shared;
 /* The number of logins in this process that wait for a permit. */
 static unsigned waiters;
 

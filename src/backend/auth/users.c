@@ -294,7 +294,7 @@ users_admit(const char *name, Credential credential, const Identity *who)
 	st = login_check(&s, &then, true, &login);
 	kvstore_end_read();
 	if (st == ST_OK)
-		st = login_take_place(name, login.user.connections);
+		st = login_take_slot(name, login.user.connections);
 	buf_free(&login.stored);
 	return st == ST_DENIED ? ST_LOGIN_FAILED : st;
 }

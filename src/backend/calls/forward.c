@@ -37,7 +37,7 @@
 /* The leader logs no write later than this after the last frame that this node has sent (rule G8). */
 #define CUTOFF_NS (10000 * MS_NS)
 
-typedef struct Place {
+typedef struct Destination {
 	/*
 	 * The call that has this id. NULL if the id is free, or if the call was cancelled and its answer is still to come.
 	 */
@@ -45,7 +45,7 @@ typedef struct Place {
 	bool used;
 	/* The next free id, or 0 at the end of the list. */
 	uint32_t next_free;
-} Place;
+} Destination;
 
 static CLIENT_STATE struct {
 	/* The connection to the leader. Frames gather in its buffer `requests`. */
@@ -66,11 +66,12 @@ static CLIENT_STATE struct {
 	uint64_t drain_ns;
 } leader;
 
-static Place *
+static Destination *
 place_of(uint32_t id)
 {
-	return id > 0 && id <= leader.places.len / sizeof(Place) ? (Place *) (void *) leader.places.data + id - 1
-															 : NULL;
+	return id > 0 && id <= leader.places.len / sizeof(Destination)
+			   ? (Destination *) (void *) leader.places.data + id - 1
+			   : NULL;
 }
 
 /* ---- the connection */
@@ -163,16 +164,16 @@ check_connection(void)
 static Status
 take_place(Task *t)
 {
-	Place *p = place_of(leader.first_free);
+	Destination *p = place_of(leader.first_free);
 
 	if (p != NULL) {
 		t->forward_id = leader.first_free;
 		leader.first_free = p->next_free;
 	} else {
-		KV_TRY(buf_append(&leader.places, &(Place){ 0 }, sizeof(Place)));
-		t->forward_id = (uint32_t) (leader.places.len / sizeof(Place));
+		KV_TRY(buf_append(&leader.places, &(Destination){ 0 }, sizeof(Destination)));
+		t->forward_id = (uint32_t) (leader.places.len / sizeof(Destination));
 	}
-	*place_of(t->forward_id) = (Place){ .task = t, .used = true };
+	*place_of(t->forward_id) = (Destination){ .task = t, .used = true };
 	return ST_OK;
 }
 
@@ -379,7 +380,7 @@ pass_back(Task *t, const ForwardAnswer *a)
 static bool
 take_answer(const ForwardAnswer *a)
 {
-	Place *p = place_of(a->id);
+	Destination *p = place_of(a->id);
 
 	if (a->id == CUTOFF_ID) {
 		relay_note_clock(&leader.relay, a->applied);
@@ -401,7 +402,7 @@ take_answer(const ForwardAnswer *a)
 		send_again(p->task);
 	else if (p->task != NULL)
 		pass_back(p->task, a);
-	*p = (Place){ .next_free = leader.first_free };
+	*p = (Destination){ .next_free = leader.first_free };
 	leader.first_free = a->id;
 	return true;
 }

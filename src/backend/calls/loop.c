@@ -155,7 +155,7 @@ review_all(void)
 /* ---- one iteration */
 
 static void
-take_turn(void)
+run_iteration(void)
 {
 	uint64_t until_ns = loop.now_ns + ITERATION_NS;
 	Task *t;
@@ -258,7 +258,7 @@ serve_once(Client *c, const CallTransport *t)
 	if (t->receive != NULL)
 		KV_TRY(t->receive(c));
 	KV_TRY(look_for_stop(c, t));
-	take_turn();
+	run_iteration();
 	loop.more_output = false;
 	KV_TRY(writes_guard_output(t->send(c, &loop.more_output)));
 	if (loop.unread_ns != 0 && loop.now_ns >= loop.unread_ns + (uint64_t) config.client_timeout * MS_NS)

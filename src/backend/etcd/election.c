@@ -191,7 +191,7 @@ answer_contest(Call *call, ContestState *s, const LockRequest *q)
 
 /* REQUIRES a read that shows the contender's key. */
 static Status
-wait_for_turn(Call *call, ContestState *s, const LockRequest *q)
+wait_until_first(Call *call, ContestState *s, const LockRequest *q)
 {
 	Search search = { .before = s->created, .key = &s->ahead };
 	Entry e;
@@ -246,7 +246,7 @@ step_contest(Call *call)
 		return status_fail(ST_LEASE_GONE, "the contender's key was deleted while it waited");
 	s->entered = true;
 	s->created = entry_created(&e);
-	return wait_for_turn(call, s, &q);
+	return wait_until_first(call, s, &q);
 }
 
 void

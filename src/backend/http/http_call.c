@@ -3,7 +3,7 @@
  *
  * It gives HTTP clients the commands that have no path of their own, such as those on hashes and lists. They are not
  * implemented again: the array is encoded in the Redis protocol, and run by an embedded Redis client that has no socket
- * (resp/resp_guest.c).
+ * (resp/resp_embedded.c).
  *
  * That client can forward a command to another node by itself. But where possible, a write is forwarded as an HTTP
  * request on a shared connection between the nodes (a *link*). There, an answer that is lost in a failover can be
@@ -132,18 +132,18 @@ static Status
 choose_destination(HttpClient *k, const HttpCall *q)
 {
 	Router *r = &k->router;
-	GuestCall kind = GUEST_OTHER;
+	EmbeddedCall kind = EMBEDDED_OTHER;
 	uint16_t shard = 0;
 
 	if (r->from_node)
-		return replstate_may_lead() ? resp_guest_await_pause() : ST_NOT_LEADER;
+		return replstate_may_lead() ? resp_embedded_await_pause() : ST_NOT_LEADER;
 	if (route_all_here() || !client_is_borrowed(&k->client) || k->relays || !route_forwards(r, false) ||
-		!kvstore_level_allows(LEVEL_NOTES))
+		!kvstore_level_allows(LEVEL_OUTCOME_RECORDS))
 		return ST_OK;
-	KV_TRY(resp_guest_describe(q->database, slice_buf(&q->command), &kind, &shard));
-	if (kind != GUEST_WRITES || (shard == shards_self() && !route_to_leader(r, false)))
+	KV_TRY(resp_embedded_describe(q->database, slice_buf(&q->command), &kind, &shard));
+	if (kind != EMBEDDED_WRITES || (shard == shards_self() && !route_to_leader(r, false)))
 		return ST_OK;
-	KV_TRY(resp_guest_admit(&k->client, q->database, slice_buf(&q->command)));
+	KV_TRY(resp_embedded_admit(&k->client, q->database, slice_buf(&q->command)));
 	r->pending = true;
 	r->to = shard;
 	return ST_OK;
@@ -158,7 +158,7 @@ run(HttpClient *k, const HttpHead *h, HttpCall *q)
 		KV_TRY(choose_destination(k, q));
 	if (k->router.pending)
 		return ST_OK;
-	KV_TRY(resp_guest_call(&k->client, q->database, slice_buf(&q->command), TXN_ANSWERS_MAX, &q->answer));
+	KV_TRY(resp_embedded_call(&k->client, q->database, slice_buf(&q->command), TXN_ANSWERS_MAX, &q->answer));
 	if (k->router.from_node) /* for the client's local reads at its own node (rule A7) */
 		k->client.told_version = shard_version(kvstore_applied() - 1);
 	return q->answer.len > 0 ? put_result(slice_buf(&q->answer), &k->body) : ST_OK;
@@ -176,7 +176,7 @@ bool
 http_call_is_heavy(HttpClient *k, const HttpHead *h)
 {
 	HttpCall q = { 0 };
-	bool is_heavy = parse(k, h, &q) == ST_OK && resp_guest_is_heavy(slice_buf(&q.command));
+	bool is_heavy = parse(k, h, &q) == ST_OK && resp_embedded_is_heavy(slice_buf(&q.command));
 
 	free_call(&q);
 	return is_heavy;

@@ -182,7 +182,7 @@ has_one_slot(const Listing *l, uint16_t *slot)
 static Status
 enter_span(Listing *l)
 {
-	uint8_t bytes[SHARD_PLACE_PREFIX] = { 0 };
+	uint8_t bytes[SHARD_SORT_KEY_PREFIX] = { 0 };
 	Slice first = slice_buf(&l->start);
 	uint16_t slot;
 
@@ -195,7 +195,7 @@ enter_span(Listing *l)
 	}
 	if (slice_cmp(slice_buf(&l->place), first) < 0)
 		KV_TRY(buf_set(&l->place, first));
-	if (shard_is_hashed() && (l->place.len < SHARD_PLACE_PREFIX || l->place.data[0] >= SHARD_SLOTS >> 8))
+	if (shard_is_hashed() && (l->place.len < SHARD_SORT_KEY_PREFIX || l->place.data[0] >= SHARD_SLOTS >> 8))
 		return status_fail(ST_BAD_REQUEST, "this cursor names no slot: send the value of \"next\" unchanged");
 	return ST_OK;
 }

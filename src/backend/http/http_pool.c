@@ -95,7 +95,7 @@ send_away(HttpClient *k, const HttpJob *job)
 							 .recall_ms =
 								 writes(job->head) && http_is_noted(k, job->head) ? job->timeout_ms : 0,
 							 .needs_outcome_log = job->serve == http_call,
-							 .unsent_ms = is_call ? RESP_GUEST_PATIENCE_MS : 0,
+							 .unsent_ms = is_call ? RESP_EMBEDDED_PATIENCE_MS : 0,
 							 .timeout_ms = job->timeout_ms,
 							 .slow = true,
 							 /* Only a second try needs to know, so the first one is spared the parsing. */

@@ -395,7 +395,7 @@ end(Client *c)
 	http_watch_end(http_client(c));
 	calls_end();
 	route_end(&http_client(c)->router);
-	resp_guest_end();
+	resp_embedded_end();
 	buf_free(&http_client(c)->body);
 	buf_free(&http_client(c)->key);
 }
@@ -404,7 +404,7 @@ const Protocol http_protocol = {
 	.name = "HTTP",
 	.alpn = TLS_ALPN_HTTP,
 	.setting = PROTOCOLS_HTTP,
-	.guest_of = PROTOCOLS_ETCD,
+	.embedded_of = PROTOCOLS_ETCD,
 	.idle_timeout = &config.http_idle_timeout,
 	.comes_back = true,
 	.checks_tls = true,

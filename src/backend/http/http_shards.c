@@ -201,7 +201,7 @@ put_state(HttpClient *k, uint16_t shard, uint64_t until_ns, Buf *b)
 uint16_t
 http_slot_at(Slice place)
 {
-	return (uint16_t) (place.len < SHARD_PLACE_PREFIX ? 0 : place.data[0] << 8 | place.data[1]);
+	return (uint16_t) (place.len < SHARD_SORT_KEY_PREFIX ? 0 : place.data[0] << 8 | place.data[1]);
 }
 
 /* next NULL: the range is the last one. */

@@ -57,7 +57,7 @@ needs_current_map(const MapRequest *q)
 }
 
 static Status
-ask_home(const Request *r, MapRequest *q, int timeout_ms, Buf *out)
+ask_coordinator(const Request *r, MapRequest *q, int timeout_ms, Buf *out)
 {
 	Reader reader = reader_of(r->payload + HEAD, r->header.length - HEAD);
 	Status st;
@@ -167,8 +167,8 @@ answer(const Client *c, const Request *r, Buf *out)
 	timeout_ms = deadline_of(get_u32(p + 4));
 	if (p[0] == PROTO_MAP_STATUS)
 		return asks_for_findings(r) ? map_show_findings(out) : map_status(out);
-	if (proto_map_is_for_home(p[0]))
-		return ask_home(r, &q, timeout_ms, out);
+	if (proto_map_is_for_coordinator(p[0]))
+		return ask_coordinator(r, &q, timeout_ms, out);
 	return ask_shard(c, p[0], slice_of(p + HEAD, r->header.length - HEAD), timeout_ms, out);
 }
 

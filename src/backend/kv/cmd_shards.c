@@ -28,7 +28,7 @@ cmd_shards(Client *c, const Request *r)
 	(void) rights_refresh();
 	put_u16(head, shards_self());
 	head[PROTO_SHARDS_FLAGS_AT] = shard_map_cuts_databases(shards_map()) ? PROTO_SHARDS_BY_DATABASE : 0;
-	if (shards_self() != 0 && shard_is_hashed() && resp_guest_covers_shards())
+	if (shards_self() != 0 && shard_is_hashed() && resp_embedded_covers_shards())
 		head[PROTO_SHARDS_FLAGS_AT] |= PROTO_SHARDS_CALLS_COVER_ALL;
 	KV_TRY(answer_begin(c, &at));
 	KV_TRY(buf_append(&c->out, head, sizeof head));

@@ -51,7 +51,7 @@ end(Client *c)
 {
 	route_end(&kv_client(c)->router);
 	cluster_data_end();
-	resp_guest_end();
+	resp_embedded_end();
 }
 
 /*

@@ -12,7 +12,7 @@
 #include "backend/shards.h"
 #include "common/lock_key.h"
 #include "kv_client.h"
-#include "shard/home.h"
+#include "shard/coordinator.h"
 
 #define OP_FLAG_TTL 1
 
@@ -107,7 +107,8 @@ database_of(const Request *r)
 static bool
 changes_map(const Request *r)
 {
-	return r->header.type == PROTO_SHARD_MAP && r->header.length > 0 && proto_map_is_for_home(r->payload[0]);
+	return r->header.type == PROTO_SHARD_MAP && r->header.length > 0 &&
+		   proto_map_is_for_coordinator(r->payload[0]);
 }
 
 static bool
@@ -173,7 +174,7 @@ static uint16_t
 named_shard(const Request *r)
 {
 	if (changes_map(r))
-		return shards_self() != 0 && shards_serves() == ST_OK ? home_id(shards_map()) : 0;
+		return shards_self() != 0 && shards_serves() == ST_OK ? coordinator_id(shards_map()) : 0;
 	/* The admin key is valid only on its own node, so its user cannot ask the other shards directly. */
 	if (r->header.type == PROTO_USER && r->header.length >= PROTO_USER_SHARD_AT + 2 &&
 		identity()->login == LOGIN_ADMIN_KEY)

@@ -85,7 +85,7 @@ begin_at(Snapshot *s, const ReadOptions *o)
 {
 	Lsn cursor = o->at_time ? HISTORY_FROM_FLOOR : shard_position(o->at);
 	uint64_t time = logclock_from_wall(o->at);
-	HistoryPlace place;
+	HistoryPosition place;
 	Status st;
 
 	if (!o->at_time && cursor >= kvstore_applied())
@@ -154,7 +154,7 @@ past_check_shard(Client *c, Slice first, Slice end)
 Lsn
 past_round_snapshot(Lsn at)
 {
-	HistoryPlace place = { .cursor = at };
+	HistoryPosition place = { .cursor = at };
 	Lsn cursor = at;
 	Snapshot s;
 

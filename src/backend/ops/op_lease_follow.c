@@ -3,7 +3,7 @@
  *
  * A range that moves takes along the leases of its keys. But a client gets its lease before it writes the key or
  * takes the lock, and a move in between would leave the lease behind. So a grant or a renewal that names a key stores
- * a *note*: a system key that ties the lease to that key's position (storage/lease_place.h). The move reads these
+ * a *note*: a system key that ties the lease to that key's position (storage/lease_anchor.h). The move reads these
  * notes.
  *
  * If the range is just leaving, the note may come too late. The request then waits for the outcome of the move, and
@@ -15,14 +15,14 @@
 #include "backend/shards.h"
 #include "ops_internal.h"
 #include "port/clock.h"
-#include "storage/lease_place.h"
+#include "storage/lease_anchor.h"
 #include "storage/shard.h"
 
 /* The last pass of a move has the notes from before its FREEZE. A later note has to wait for the outcome. */
 static Status
 await_owned(uint32_t generation, Slice key, int timeout_ms)
 {
-	Cut place = shards_place(key, 0);
+	Cut place = shards_sort_key(key, 0);
 	uint64_t deadline_ns = clock_mono_ns() + (uint64_t) timeout_ms * 1000000;
 
 	for (;;) {
@@ -48,7 +48,7 @@ op_lease_follow(const LeaseRenewal *lease, Slice key, int timeout_ms)
 		return ST_OK;
 	st = op_key_copy(key, &memory, &internal);
 	if (st == ST_OK)
-		st = lease_place_note(generation, op_sort_key(internal), lease->id, lease->ttl_ms, timeout_ms);
+		st = lease_anchor_write(generation, op_sort_key(internal), lease->id, lease->ttl_ms, timeout_ms);
 	if (st == ST_OK)
 		st = await_owned(generation, key, timeout_ms);
 	buf_free(&memory);

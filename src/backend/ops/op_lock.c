@@ -231,7 +231,7 @@ sleep_until(Client *c, uint64_t deadline_ns)
 }
 
 static Status
-wait_for_turn(Client *c, Look *look, uint64_t deadline_ns, Watched *own, Watched *predecessor)
+wait_until_first(Client *c, Look *look, uint64_t deadline_ns, Watched *own, Watched *predecessor)
 {
 	while (!look->waiter->holds) {
 		Slice before = look->own[-1].key;
@@ -261,7 +261,7 @@ op_lock_acquire(Client *c, LockWaiter *w)
 	Status st = w->token == 0 ? join(c, &look, true) : find_place(c, &look);
 
 	if (st == ST_OK)
-		st = wait_for_turn(c, &look, deadline_ns, &own, &predecessor);
+		st = wait_until_first(c, &look, deadline_ns, &own, &predecessor);
 	unwatch(&own);
 	unwatch(&predecessor);
 	lock_line_free(&look.line);

@@ -93,7 +93,7 @@ put_slots(const KeyRange *range, uint8_t space, Bounds *b)
 static Status
 bounds_of(const KeyRange *range, bool reverse, Bounds *b)
 {
-	uint8_t space = range->space != 0 ? range->space : KEYSPACE_USER, prefix[SHARD_PLACE_PREFIX];
+	uint8_t space = range->space != 0 ? range->space : KEYSPACE_USER, prefix[SHARD_SORT_KEY_PREFIX];
 	uint16_t slot;
 
 	*b = (Bounds){ 0 };

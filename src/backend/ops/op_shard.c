@@ -72,7 +72,7 @@ note_wrong(const Ownership *o, uint32_t at, Slice place)
 	/* Not here yet: whoever is sent back has to follow when this very move sends him here again. */
 	if (r->state == RANGE_COMING)
 		wrong.move--;
-	if (shard_is_hashed() && place.len >= SHARD_PLACE_PREFIX)
+	if (shard_is_hashed() && place.len >= SHARD_SORT_KEY_PREFIX)
 		wrong.slot = (uint16_t) (place.data[0] << 8 | place.data[1]) % SHARD_SLOTS;
 	if (wrong.shard == 0)
 		ask_map(o, place);
@@ -131,7 +131,7 @@ shard_refuse_range(const Cut *start, const Cut *end, uint16_t shard, uint64_t mo
 
 	wrong = (WrongShard){ .move = move, .shard = shard };
 	wrong.is_salvaged = range_is_salvaged(o, &o->range[ownership_at(o, start)]);
-	if (shard_is_hashed() && start->len >= SHARD_PLACE_PREFIX)
+	if (shard_is_hashed() && start->len >= SHARD_SORT_KEY_PREFIX)
 		wrong.slot = (uint16_t) (start->bytes[0] << 8 | start->bytes[1]);
 	if (shard == 0)
 		ask_map(o, slice_of(start->bytes, start->len));
@@ -492,7 +492,7 @@ check_keys_access(const Slice *keys, size_t n, size_t step, int database, bool s
 
 	KV_TRY(shard_founded());
 	for (size_t i = 0; o != NULL && i < n; i += step) {
-		Cut place = shards_place(keys[i], database);
+		Cut place = shards_sort_key(keys[i], database);
 		uint32_t at, wrong_at;
 		bool here;
 
@@ -569,7 +569,7 @@ op_await_switch(Slice key, int database)
 {
 	uint64_t number, until = op_deadline(my_client, ARRIVAL_MS);
 	const Ownership *o = seen_key_is_hidden(key) ? NULL : shard_table(&number);
-	Cut place = shards_place(key, database);
+	Cut place = shards_sort_key(key, database);
 
 	awaited = 0;
 	while (o != NULL && o->range[ownership_at(o, &place)].state == RANGE_LEAVING &&

@@ -74,7 +74,7 @@ end_try(const RequestId *id)
 	KV_TRY(write_admit(generation, WAIT_MS));
 	KV_TRY(replstate_read_barrier(WAIT_MS));
 	if (id->since >= wal_gate_from() && id->since <= wal_reserved())
-		KV_TRY(kvstore_level_allows(LEVEL_NOTES) ? raise_fence(id, generation) : ST_BUSY);
+		KV_TRY(kvstore_level_allows(LEVEL_OUTCOME_RECORDS) ? raise_fence(id, generation) : ST_BUSY);
 	return wal_generation() == generation ? ST_OK : ST_NOT_LEADER;
 }
 
@@ -145,7 +145,7 @@ static Status
 search_in_one_read(Search *s)
 {
 	HistoryWalk walk = { .until = s->until };
-	HistoryPlace place = { .record = s->at, .record_time = s->time };
+	HistoryPosition place = { .record = s->at, .record_time = s->time };
 	Snapshot snapshot;
 	Status st;
 

@@ -25,7 +25,7 @@ outcome_log_since(void)
 {
 	if (kvstore_level() == 0)
 		return OUTCOME_LOG_SINCE_UNKNOWN;
-	return kvstore_level_allows(LEVEL_NOTES) ? wal_commit() : 0;
+	return kvstore_level_allows(LEVEL_OUTCOME_RECORDS) ? wal_commit() : 0;
 }
 
 Status
@@ -122,7 +122,7 @@ outcome_log_set_role(RecordRole role, Slice answer)
 static Status
 begin_note(OutcomeLog *n, bool is_alone)
 {
-	if (n->gave_up || !kvstore_level_allows(LEVEL_NOTES)) {
+	if (n->gave_up || !kvstore_level_allows(LEVEL_OUTCOME_RECORDS)) {
 		cutoff->missed = true;
 		return status_fail(ST_NOT_LEADER, "this node cannot note the outcome of a write now");
 	}

@@ -38,9 +38,9 @@
 #define WORK_SCANNED (WORK_LOOK_UP / 16)
 #define COPIES_PER_CHECK 64
 
-typedef struct WindowPlace {
+typedef struct WindowPosition {
 	uint32_t at, len; /* at 0: the window lacks it */
-} WindowPlace;
+} WindowPosition;
 
 typedef struct CopiedRow {
 	uint32_t value_len;
@@ -104,10 +104,10 @@ read_ahead_free(ReadAhead *a)
 
 /* ---- slots and elements */
 
-static WindowPlace *
+static WindowPosition *
 place_in(const PartWindow *w, uint64_t number)
 {
-	return (WindowPlace *) (void *) w->bytes.data + (number - w->first);
+	return (WindowPosition *) (void *) w->bytes.data + (number - w->first);
 }
 
 /* NOT_FOUND: it has all. BUSY: more would not pay. */
@@ -121,7 +121,7 @@ copy_numbered(PartWindow *w, const PartRead *read, Scan *scan, int64_t *credit)
 			return ST_BUSY;
 		KV_TRY(buf_append_slice(&w->bytes, e.value));
 		*place_in(w, part_number_of(name_in(read, &e).data)) =
-			(WindowPlace){ (uint32_t) (w->bytes.len - e.value.len), (uint32_t) e.value.len };
+			(WindowPosition){ (uint32_t) (w->bytes.len - e.value.len), (uint32_t) e.value.len };
 	}
 }
 
@@ -134,8 +134,8 @@ fill_window(PartWindow *w, const PartRead *read, uint64_t first, uint64_t span)
 	Status st;
 
 	w->bytes.len = w->span = 0;
-	KV_TRY(buf_reserve(&w->bytes, span * sizeof(WindowPlace)));
-	w->bytes.len = span * sizeof(WindowPlace);
+	KV_TRY(buf_reserve(&w->bytes, span * sizeof(WindowPosition)));
+	w->bytes.len = span * sizeof(WindowPosition);
 	memset(w->bytes.data, 0, w->bytes.len);
 	w->first = first;
 	w->span = span;

@@ -101,7 +101,7 @@ take_cursor(const Revert *r, RevertSpan *span)
 	if (place.len == 0 || place.len > INTERNAL_KEY_MAX ||
 		slice_cmp(place, op_sort_key(slice_buf(&span->first))) < 0 ||
 		(span->last.len > 1 && slice_cmp(place, op_sort_key(slice_buf(&span->last))) >= 0) ||
-		(tag > 0 && (place.len < SHARD_PLACE_PREFIX || shard_slot(r->cursor) != slot_at(place))))
+		(tag > 0 && (place.len < SHARD_SORT_KEY_PREFIX || shard_slot(r->cursor) != slot_at(place))))
 		return status_fail(ST_BAD_REQUEST, "this is no cursor of these keys: begin with an empty one");
 	span->first.len = 1;
 	return buf_append_slice(&span->first, place);

@@ -82,12 +82,12 @@ wants_plan(void)
 static Status
 put_single_shard(Buf *out)
 {
-	Home h = { .map.version = 1 };
-	Status st = home_begin(&h, slice_str("s1"), slice_of(NULL, 0), PLACEMENT_HASHED);
+	Coordinator h = { .map.version = 1 };
+	Status st = coordinator_begin(&h, slice_str("s1"), slice_of(NULL, 0), PLACEMENT_HASHED);
 
 	if (st == ST_OK)
 		st = shard_map_encode(&h.map, out);
-	home_free(&h);
+	coordinator_free(&h);
 	return st;
 }
 
@@ -370,7 +370,7 @@ refuse_as_restored(void)
 	const ShardInfo *awaited = shard_map_shard(&map, (uint16_t) atomic_load(&nodestate()->claim_awaits));
 	Slice name = own != NULL ? own->name : slice_str("");
 	Slice other = awaited != NULL ? awaited->name : slice_str("another shard");
-	const char *cure = awaited != NULL && awaited->id == home_id(&map)
+	const char *cure = awaited != NULL && awaited->id == coordinator_id(&map)
 						   ? "kvctl shard rejoin at an empty server"
 						   : "kvctl shard remove NAME --force";
 
@@ -454,15 +454,15 @@ leave_self(uint16_t id)
 static Status
 read_origin(uint16_t id)
 {
-	Home h = { 0 };
-	Status st = home_decode(&h, slice_buf(&map_bytes));
+	Coordinator h = { 0 };
+	Status st = coordinator_decode(&h, slice_buf(&map_bytes));
 
 	grew = h.grew;
 	if (st == ST_OK && !apart) {
 		first_start_look(&h, id);
 		claim_look(&h, id);
 	}
-	home_free(&h);
+	coordinator_free(&h);
 	return st;
 }
 
@@ -551,10 +551,10 @@ shards_map_of(int database)
 }
 
 Cut
-shards_place(Slice key, int database)
+shards_sort_key(Slice key, int database)
 {
-	return shard_place_cut(shard_is_hashed() ? PLACEMENT_HASHED : PLACEMENT_ORDERED, grew ? database : 0,
-						   key);
+	return shard_sort_key_cut(shard_is_hashed() ? PLACEMENT_HASHED : PLACEMENT_ORDERED, grew ? database : 0,
+							  key);
 }
 
 bool
@@ -667,9 +667,9 @@ shards_owner(Slice key, int database)
 	const ShardInfo *owner;
 
 	if (!seen_key_is_hidden(key))
-		return true_owner(shards_place(key, database));
+		return true_owner(shards_sort_key(key, database));
 	owner = shard_map_shard(&map, self);
-	return owner != NULL ? owner : true_owner(shards_place(slice_str(""), CUT_DATABASES - 1));
+	return owner != NULL ? owner : true_owner(shards_sort_key(slice_str(""), CUT_DATABASES - 1));
 }
 
 const ShardInfo *
@@ -681,19 +681,19 @@ shards_owner_of_sort_key(Slice place, int database)
 bool
 shards_node_is_down(const ShardInfo *s, unsigned place)
 {
-	static Home home; /* few clients ask, so only they have all of map_bytes decoded */
-	static uint64_t home_version;
+	static Coordinator home; /* few clients ask, so only they have all of map_bytes decoded */
+	static uint64_t coordinator_version;
 
-	if (home_version != map_version && home_decode(&home, slice_buf(&map_bytes)) != ST_OK)
+	if (coordinator_version != map_version && coordinator_decode(&home, slice_buf(&map_bytes)) != ST_OK)
 		elog(LOG_LEVEL_WARNING, "the map of shards does not tell which nodes are down: %s", status_detail());
-	home_version = map_version;
-	return home_node_is_down(&home, s, place);
+	coordinator_version = map_version;
+	return coordinator_node_is_down(&home, s, place);
 }
 
 bool
 shards_gave(Slice key, int database, uint16_t *shard)
 {
-	Cut place = shards_place(key, database);
+	Cut place = shards_sort_key(key, database);
 
 	*shard = seen_key_is_hidden(key) ? 0 : owner_by_table(&place, 0);
 	return *shard != 0 && *shard != self && shard_map_shard(&map, *shard) != NULL;
@@ -732,7 +732,7 @@ shards_move_of(Slice key, int database)
 
 	if (o == NULL)
 		return KEY_STAYS;
-	place = shards_place(key, database);
+	place = shards_sort_key(key, database);
 	r = &o->range[ownership_at(o, &place)];
 	if (r->state == RANGE_COMING)
 		return KEY_COMES;

@@ -27,7 +27,7 @@ find_reason(const WriteRun *run, const WriteRequest *w, uint64_t version, WriteO
 		Status st;
 
 		KV_TRY(op_decode(&reader, &op));
-		kvstore_judge(&op, version, &st, &out->found_version);
+		kvstore_evaluate(&op, version, &st, &out->found_version);
 		out->failed = st != ST_OK ? i : 0;
 		if (st != ST_OK)
 			return st;

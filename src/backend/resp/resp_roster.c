@@ -34,14 +34,14 @@ typedef struct SlotState {
  * Long functions are rare, so slots share these places, and the last writer wins. A reader takes `function` only if the
  * checksum fits.
  */
-#define FUNCTION_PLACES 64
-typedef struct FunctionPlace {
+#define FUNCTION_SLOTS 64
+typedef struct FunctionSlot {
 	_Alignas(64) uint64_t checksum;
 	RunningFunction function;
-} FunctionPlace;
+} FunctionSlot;
 
 static SlotState *by_slot;
-static FunctionPlace *function_places;
+static FunctionSlot *function_places;
 
 static uint64_t
 blocked_word(uint64_t id, RespBlocked state)
@@ -52,7 +52,7 @@ blocked_word(uint64_t id, RespBlocked state)
 static size_t
 own_size(int slots)
 {
-	return (size_t) slots * sizeof(SlotState) + FUNCTION_PLACES * sizeof(FunctionPlace);
+	return (size_t) slots * sizeof(SlotState) + FUNCTION_SLOTS * sizeof(FunctionSlot);
 }
 
 size_t
@@ -67,7 +67,7 @@ resp_roster_shmem_init(void *mem, int slots)
 	uint8_t *next = (uint8_t *) mem + own_size(slots);
 
 	by_slot = memset(mem, 0, own_size(slots));
-	function_places = (FunctionPlace *) (void *) (by_slot + slots);
+	function_places = (FunctionSlot *) (void *) (by_slot + slots);
 	resp_time_shmem_init(next);
 	next += resp_time_shmem_size();
 	resp_stats_shmem_init(next);
@@ -283,7 +283,7 @@ resp_roster_set_running(RespRunning what)
 void
 resp_roster_show_function(const Slice *word, int n, uint64_t began_ns)
 {
-	FunctionPlace *place = &function_places[my_slot_no % FUNCTION_PLACES];
+	FunctionSlot *place = &function_places[my_slot_no % FUNCTION_SLOTS];
 	RunningFunction made, *f = memset(&made, 0, sizeof made);
 	size_t used = 0;
 
@@ -324,7 +324,7 @@ resp_roster_find_function(RunningFunction *out)
 	RunningFunction f;
 	bool found = false;
 
-	for (int i = 0; i < FUNCTION_PLACES; i++) {
+	for (int i = 0; i < FUNCTION_SLOTS; i++) {
 		memcpy(&f, &function_places[i].function, sizeof f);
 		if (f.words < 2 || hash64(&f, sizeof f, 0) != function_places[i].checksum ||
 			(found && f.began_ns >= out->began_ns) || !may_see_function(&f))

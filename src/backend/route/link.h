@@ -167,7 +167,7 @@ typedef struct NodeLink {
 	bool answers_questions;
 	/* The log position at which the writes of the following answers end (FRAME_WRITTEN), or 0 if none was told. */
 	Lsn written;
-	/* The other node logs outcome records, so lost answers can be recalled there (LINK_HAS_NOTES). */
+	/* The other node logs outcome records, so lost answers can be recalled there (LINK_HAS_OUTCOME_RECORDS). */
 	bool has_outcome_log;
 	/* The committed log position that the other node has last told. A recall of a new try would search from there. */
 	Lsn since;

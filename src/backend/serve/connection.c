@@ -369,7 +369,7 @@ run_connection(PoolMember *m)
 	} else if (n->stage == STAGE_OPEN && m->client->pool.needs_tunnel && (st = tunnel_begin(n)) != ST_OK) {
 		m->client->pool.needs_tunnel = false;
 		member_wake(m->client, 0);
-		if (client_turn_away(m->client, st) != ST_OK)
+		if (client_refuse(m->client, st) != ST_OK)
 			connection_close(n);
 	}
 }

@@ -140,7 +140,7 @@ shake_hands(Client *c)
 		Status st = receive_available(&c->conn, &c->in, 1) == CONN_AGAIN ? client_begin_tls(c) : ST_CLOSED;
 
 		if (st == ST_BAD_SETTING)
-			return client_turn_away(c, ST_BAD_REQUEST);
+			return client_refuse(c, ST_BAD_REQUEST);
 		KV_TRY(st);
 	}
 	return client_continue_tls(c, 0);

@@ -59,7 +59,7 @@ check_login(Connection *n)
 		return st;
 	n->stage = STAGE_CLOSING;
 	connection_send_soon(c);
-	return client_turn_away(c, st);
+	return client_refuse(c, st);
 }
 
 /* The time that a handshake waits in the queue is not the client's. */

@@ -33,7 +33,7 @@ protocol_of(const Protocol *own, Slice came, bool all)
 {
 	for (int i = 1; backend_protocols[i] != NULL && came.len >= PROTOCOL_FIRST_BYTES; i++) {
 		const Protocol *p = backend_protocols[i];
-		Beginning b = own == NULL || p->guest_of == own->setting ? p->begins(came, all) : BEGINS_OTHERWISE;
+		Beginning b = own == NULL || p->embedded_of == own->setting ? p->begins(came, all) : BEGINS_OTHERWISE;
 
 		if (b != BEGINS_OTHERWISE)
 			return b == BEGINS_SO ? p : NULL;
@@ -130,7 +130,7 @@ put_refusal(Buf *out, const Protocol *p, Slice came, Status code, const char *te
 }
 
 Status
-client_turn_away(Client *c, Status code)
+client_refuse(Client *c, Status code)
 {
 	char why[STATUS_DETAIL_MAX];
 	Status st;
@@ -192,5 +192,5 @@ client_meet(const Protocol *p)
 	if (p != c->protocol && (c = client_become(p)) == NULL)
 		return status_fail(ST_OUT_OF_MEMORY, "no memory for a connection");
 	may = check_protocol(c, p);
-	return may == ST_OK ? ST_OK : client_turn_away(c, may);
+	return may == ST_OK ? ST_OK : client_refuse(c, may);
 }

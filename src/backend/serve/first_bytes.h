@@ -31,6 +31,6 @@ const Protocol *protocol_by_setting(int64_t setting);
 /* my_client speaks `p`, and moves to another address. If it may not, it gets the reason, and Client.closing is set. */
 KV_CHECK Status client_meet(const Protocol *p);
 /* Answer with the last failure in the protocol's own words, and set Client.closing. No input is handled. */
-KV_CHECK Status client_turn_away(Client *c, Status code);
+KV_CHECK Status client_refuse(Client *c, Status code);
 
 #endif

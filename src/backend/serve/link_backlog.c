@@ -33,11 +33,11 @@ first_frame(const Backlog *b)
 static void
 schedule(Backlogs *all, Backlog *b)
 {
-	Link *later = &all->by_turn;
+	Link *later = &all->by_due_time;
 
 	link_remove(&b->turn);
 	b->due = all->share + first_frame(b).len;
-	while (later->previous != &all->by_turn && OWNER_OF(later->previous, Backlog, turn)->due > b->due)
+	while (later->previous != &all->by_due_time && OWNER_OF(later->previous, Backlog, turn)->due > b->due)
 		later = later->previous;
 	link_append(later, &b->turn);
 }
@@ -91,7 +91,7 @@ Status
 backlogs_take(Backlogs *all, Buf *out, size_t bytes)
 {
 	while (all->count > 0 && out->len < bytes) {
-		Backlog *b = OWNER_OF(all->by_turn.next, Backlog, turn);
+		Backlog *b = OWNER_OF(all->by_due_time.next, Backlog, turn);
 		/* NOLINTNEXTLINE(clang-analyzer-unix.Malloc): a backlog that was freed has left the list */
 		Slice frame = first_frame(b);
 
@@ -109,7 +109,7 @@ backlogs_take(Backlogs *all, Buf *out, size_t bytes)
 void
 backlogs_free(Backlogs *all)
 {
-	for (Link *at = all->by_turn.next, *next; at != &all->by_turn; at = next) {
+	for (Link *at = all->by_due_time.next, *next; at != &all->by_due_time; at = next) {
 		next = at->next;
 		backlog_drop(all, OWNER_OF(at, Backlog, turn));
 	}

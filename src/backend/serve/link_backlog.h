@@ -17,7 +17,7 @@ typedef struct Backlog Backlog;
 
 /* Those of one link. It begins as zero, and with link_init(). */
 typedef struct Backlogs {
-	Link by_turn;
+	Link by_due_time;
 	size_t count;
 	uint64_t share; /* the bytes that a client would have got if it had always been waiting */
 } Backlogs;

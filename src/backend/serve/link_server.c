@@ -395,7 +395,7 @@ greet(LinkClient *l, uint64_t shard)
 static Status
 tell_clock(LinkClient *l)
 {
-	uint8_t features[1 + sizeof(Lsn)] = { LINK_HAS_POSITIONS | LINK_HAS_NOTES };
+	uint8_t features[1 + sizeof(Lsn)] = { LINK_HAS_POSITIONS | LINK_HAS_OUTCOME_RECORDS };
 
 	l->told_since = outcome_log_since();
 	put_u64(features + 1, l->told_since);
@@ -503,7 +503,7 @@ begin(void)
 
 	if (l == NULL)
 		return NULL;
-	link_init(&l->backlogs.by_turn);
+	link_init(&l->backlogs.by_due_time);
 	confirmations_begin(&l->confirmations, &l->client);
 	return &l->client;
 }

@@ -8,7 +8,7 @@
 #include <stdlib.h>
 
 #include "backend/agent.h"
-#include "backend/awake.h"
+#include "backend/spin.h"
 #include "backend/counters.h"
 #include "backend/links.h"
 #include "backend/pool_shared.h"
@@ -55,7 +55,7 @@ static struct {
 	uint64_t users_seen;
 	int stop_seen; /* 1: a smart one; 2: a fast one */
 	uint64_t stop_ends_ns;
-	Awake awake;
+	Spin spin;
 	volatile sig_atomic_t killed; /* a member may have been named by CLIENT KILL */
 } loop;
 
@@ -179,7 +179,7 @@ run_ready_clients(void)
 	return min_u64(due_ns, members_wake_due());
 }
 
-/* AwakeProbe */
+/* SpinProbe */
 static bool
 has_events(int unused)
 {
@@ -193,7 +193,7 @@ wait_until(uint64_t until_ns)
 	bool sleeps = until_ns > loop_now_ns && !members_are_ready() && !has_stopped();
 
 	loop.was_woken = false;
-	if (!sleeps || !members_await_lone_client() || !awake_wait_for(&loop.awake, has_events, 0)) {
+	if (!sleeps || !members_await_lone_client() || !spin_wait_for(&loop.spin, has_events, 0)) {
 		sleeps = sleeps && procslot_prepare_pipe_sleep(&loop.wakes_seen);
 		(void) events_wait(sleeps ? (int) ((until_ns - loop_now_ns + MS_NS - 1) / MS_NS) : 0);
 	}

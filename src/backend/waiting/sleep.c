@@ -13,7 +13,7 @@
 #include "backend_internal.h"
 #include "common/config.h"
 #include "common/integer.h"
-#include "crowd.h"
+#include "batch_sched.h"
 #include "ipc/childsig.h"
 #include "ipc/procslot.h"
 #include "ipc/stopwatch.h"
@@ -145,7 +145,7 @@ client_await(Client *c, const WaitSleep *how, bool receives, unsigned *woken)
 	if (!receives)
 		return client_receive_ahead(c, false);
 	if (config.sched_batch)
-		crowd_note(my_slot_no, true);
+		batch_sched_note(my_slot_no, true);
 	(void) reload_if_asked();
 	shards_look();
 	return client_receive_now(c);

@@ -274,7 +274,7 @@ cut_piece(void *state, const char *p, size_t n, size_t *used)
 static Status
 move_on(JsonFile *f, char c)
 {
-	JsonPlace was = f->place;
+	JsonPosition was = f->place;
 
 	if (was == JSON_END)
 		return status_fail(ST_USAGE, "there is text after the closing ]");

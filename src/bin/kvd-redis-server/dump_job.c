@@ -163,7 +163,7 @@ goes_on(DumpJob *job, unsigned targets, Status st)
 	if ((told & TO_DUMP) != 0)
 		log_line("cannot write the dump %s: %s", absolute_path(options.dump_name.text), status_detail());
 	if ((told & TO_LOG) != 0)
-		log_line("cannot write the append-only files %s: %s", absolute_path(append_files_place()),
+		log_line("cannot write the append-only files %s: %s", absolute_path(append_files_location()),
 				 status_detail());
 	if ((told & TO_CLIENTS) != 0)
 		log_line("cannot write a dump for SYNC: %s", status_detail());

@@ -46,7 +46,7 @@ expendable_is_marked(const char *store)
 
 /* Release 0.6 wrote no MARK_EXPENDABLE, but the stamp of leftover.c also shows that nobody has asked. */
 static bool
-has_somebody_asked(const char *store)
+was_asked_for(const char *store)
 {
 	Leftover stamp;
 
@@ -59,7 +59,7 @@ has_somebody_asked(const char *store)
 Status
 expendable_note_rewrite(const char *store, bool is_requested)
 {
-	if (is_requested || has_somebody_asked(store))
+	if (is_requested || was_asked_for(store))
 		return mark_remove(store, MARK_EXPENDABLE);
 	return mark_write(store, MARK_EXPENDABLE, present_name());
 }
@@ -78,7 +78,7 @@ expendable_refresh(const char *store)
 {
 	const void *mark = text_mark();
 
-	applies = !has_somebody_asked(store) && share_disk_with(store);
+	applies = !was_asked_for(store) && share_disk_with(store);
 	exist = applies && append_files_are_written_by(store);
 	text_release(mark);
 }
@@ -190,7 +190,7 @@ expendable_note_success(void)
 static bool
 remove_files(const char *store, const char *purpose)
 {
-	const char *place = append_files_place();
+	const char *place = append_files_location();
 	struct stat base;
 	uint64_t bytes = stat(append_files_base(), &base) == 0 ? (uint64_t) base.st_size : 0;
 

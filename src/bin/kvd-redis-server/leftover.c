@@ -86,7 +86,7 @@ leftover_note(const char *store, bool are_first, bool is_requested)
 		KV_TRY(fs_remove_tree(outer_name()));
 		if (fs_link(mark, outer_name()) != ST_OK)
 			return status_prefix(ST_IO_ERROR, "to start afresh here, you will have to remove %s, too",
-								 append_files_place());
+								 append_files_location());
 	}
 	return mark_exists(store, MARK_UNASKED) ? write_stamp(store, present_stamp()) : ST_OK;
 }

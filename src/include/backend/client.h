@@ -14,7 +14,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "backend/awake.h"
+#include "backend/spin.h"
 #include "backend/client_login.h"
 #include "backend/follower_state.h"
 #include "backend/request_time.h"
@@ -49,7 +49,8 @@ typedef struct Protocol {
 	const char *name;
 	const char *alpn; /* its name in TLS (port/tls.h); NULL: none */
 	int64_t setting;  /* its bit in the setting protocols; 0: it is always spoken, and has no own port */
-	int64_t guest_of; /* it is also spoken at the own port of the protocol with this bit; 0: nowhere else */
+	int64_t
+		embedded_of; /* it is also spoken at the own port of the protocol with this bit; 0: nowhere else */
 	const int64_t *idle_timeout; /* the setting that ends idle connections */
 	bool comes_back;             /* clients expect that an idle connection is closed, and open another */
 	bool answers_early;          /* its plain writes into a cache with no_sync do not wait for the sync */
@@ -237,7 +238,7 @@ typedef struct ClientArrival {
 	bool own_port;
 	/* The port is tls_redis_port. */
 	bool tls_port;
-	/* The port belongs to another protocol, which also admits this one (Protocol.guest_of). */
+	/* The port belongs to another protocol, which also admits this one (Protocol.embedded_of). */
 	bool guest;
 } ClientArrival;
 
@@ -302,7 +303,7 @@ struct Client {
 	Buf ahead;        /* received while `in` was in use */
 	size_t ahead_at;  /* the bytes before this have gone to `in` */
 	uint64_t discard; /* bytes still to come of a request that was refused for its size */
-	Awake awake;
+	Spin spin;
 	uint64_t request_since_ns; /* when the first byte of an incomplete request came; 0 none */
 	Buf out;
 	/* client_send() leaves up to so many bytes in `out`, because something has to leave together with them. */

@@ -14,7 +14,7 @@
 #include "storage/shard_head.h"
 
 /* Bytes before a client's key that op_key_in() may overwrite. */
-#define OP_KEY_ROOM (1 + SHARD_PLACE_PREFIX)
+#define OP_KEY_ROOM (1 + SHARD_SORT_KEY_PREFIX)
 /* How many bytes an internal key has before the client's, and the longest that a client's may be. */
 static inline size_t
 op_key_before(void)

@@ -51,7 +51,7 @@ typedef enum FrameKind {
 	FRAME_USES = 12,     /* storage/use_report.h */
 	FRAME_HOT_KEY = 15,  /* backend/hot_keys.h */
 	FRAME_WRITTEN = 13,  /* the writes of later answers end at the id. The follower asks for this once */
-	/* These three need LINK_HAS_NOTES. */
+	/* These three need LINK_HAS_OUTCOME_RECORDS. */
 	FRAME_SINCE = 16, /* the id is outcome_log_since(). The sender asks for this once */
 	FRAME_NOTED = 17, /* a FRAME_REQUEST with a request id */
 	FRAME_RECALL = 18 /* it repeats a FRAME_NOTED, and asks what became of that */
@@ -59,7 +59,7 @@ typedef enum FrameKind {
 
 /* What the receiving end can do: bits in the first byte of its FRAME_CLOCK, which may be empty. */
 #define LINK_HAS_POSITIONS 1
-#define LINK_HAS_NOTES 2 /* outcome_log_since() follows that byte, as u64 */
+#define LINK_HAS_OUTCOME_RECORDS 2 /* outcome_log_since() follows that byte, as u64 */
 
 typedef struct Frame {
 	uint8_t kind;

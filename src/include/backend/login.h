@@ -89,9 +89,9 @@ KV_CHECK Status login_shmem_init(void *mem, int slots);
  * It has proved to be this user, who may have `most` connections to this node, 0: any number. TOO_MANY_CONNECTIONS:
  * they are all in use. Two who come at the same moment for the last one may both be refused.
  */
-KV_CHECK Status login_take_place(const char *user, int most);
+KV_CHECK Status login_take_slot(const char *user, int most);
 /* It is this user's no more. */
-void login_leave_place(void);
+void login_release_slot(void);
 /*
  * A client has sent a password that is right over a connection that is not encrypted. If it came from another machine,
  * the log says so, once a day for all processes.

@@ -14,33 +14,33 @@
 extern const Protocol resp_protocol;
 
 /*
- * resp_guest.c: run Redis commands for a client of another protocol, and append their answers in RESP3, at most `most`
- * bytes. REQUIRES no read and no write run. Errors of single commands are among the answers. None has run after
+ * resp_embedded.c: run Redis commands for a client of another protocol, and append their answers in RESP3, at most
+ * `most` bytes. REQUIRES no read and no write run. Errors of single commands are among the answers. None has run after
  * BAD_REQUEST, LOGIN_NEEDED and NOT_LEADER, and any may have after OUTCOME_UNKNOWN. While outcome_log_is_recalling(),
  * it only appends the answer that the command has got before, if there is one.
  */
-KV_CHECK Status resp_guest_call(Client *host, int database, Slice commands, size_t most, Buf *answers);
+KV_CHECK Status resp_embedded_call(Client *host, int database, Slice commands, size_t most, Buf *answers);
 /* Does a call of a command on all keys, such as DBSIZE, cover the other shards? */
-bool resp_guest_covers_shards(void);
+bool resp_embedded_covers_shards(void);
 /* What a client may do when the answer of a call is lost. */
-typedef enum GuestCall {
-	GUEST_READS,  /* repeat it */
-	GUEST_WRITES, /* recall it: it is one command that changes keys */
-	GUEST_OTHER
-} GuestCall;
-/* It fails as resp_guest_call() does before any command runs. *shard has the first key, or is this node's. */
-KV_CHECK Status resp_guest_describe(int database, Slice commands, GuestCall *kind, uint16_t *shard);
+typedef enum EmbeddedCall {
+	EMBEDDED_READS,  /* repeat it */
+	EMBEDDED_WRITES, /* recall it: it is one command that changes keys */
+	EMBEDDED_OTHER
+} EmbeddedCall;
+/* It fails as resp_embedded_call() does before any command runs. *shard has the first key, or is this node's. */
+KV_CHECK Status resp_embedded_describe(int database, Slice commands, EmbeddedCall *kind, uint16_t *shard);
 /* RouteRequest.is_heavy for the first of these commands. */
-bool resp_guest_is_heavy(Slice commands);
+bool resp_embedded_is_heavy(Slice commands);
 /*
  * A write that travels as a whole call is treated like a forwarded Redis command. Its own node counts it, shows it to
  * MONITOR, and waits so long for a leader. The leader holds it during CLIENT PAUSE, and then fails with BUSY.
  */
-#define RESP_GUEST_PATIENCE_MS 10000
-KV_CHECK Status resp_guest_admit(Client *host, int database, Slice command);
-KV_CHECK Status resp_guest_await_pause(void);
+#define RESP_EMBEDDED_PATIENCE_MS 10000
+KV_CHECK Status resp_embedded_admit(Client *host, int database, Slice command);
+KV_CHECK Status resp_embedded_await_pause(void);
 /* That client has left. */
-void resp_guest_end(void);
+void resp_embedded_end(void);
 
 /* How many Redis clients of this node have selected a database other than 0? Links of other nodes do not count. */
 uint32_t resp_database_clients(void);

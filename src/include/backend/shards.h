@@ -73,7 +73,7 @@ bool shards_grew_from_plain(void);
 /* The map of one Redis database: its bounds are keys of that database, while those of shards_map() are cuts. */
 const ShardMap *shards_map_of(int database);
 /* What decides the shard of this key. */
-Cut shards_place(Slice key, int database);
+Cut shards_sort_key(Slice key, int database);
 /* Does any range begin in the databases 1 to 15? Then all shards are at feature level 6. */
 bool shards_cut_databases(void);
 /* Is this one of the databases 1 to 15, and in one shard? Then even its requests without keys go to that shard. */

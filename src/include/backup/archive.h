@@ -26,7 +26,7 @@ typedef struct Archive {
  * The log goes on where it ended, or with `anew`, after a gap, behind the newest backup. NOT_FOUND: there is no backup
  * yet. BUSY: another process is at it. CORRUPT: it can only begin anew.
  */
-KV_CHECK Status archive_open(Archive *a, const Repo *r, bool anew);
+KV_CHECK Status archive_open(Archive *a, const Repo *r, bool again);
 /*
  * All that the node has by now, synced at the end. at_least: as in CopyJob; then all that was written before until_ms
  * is in the archive. NOT_FOUND: the node no longer has the log from where the archive ends.

@@ -203,7 +203,7 @@ typedef enum ProtoMapAction {
 
 /* Is it an operator's request, which the home's leader answers? */
 static inline bool
-proto_map_is_for_home(unsigned action)
+proto_map_is_for_coordinator(unsigned action)
 {
 	return (action != PROTO_MAP_STATUS && action <= PROTO_MAP_LAST_CHANGE) || action == PROTO_MAP_REJOIN ||
 		   action == PROTO_MAP_DISMISS;

@@ -23,8 +23,8 @@
 
 #define FIRST_SHARD 1 /* the number of the cluster that had all keys before there were shards */
 #define SHARD_SLOTS 16384
-#define SHARD_PLACE_PREFIX 2 /* bytes in front of a key that is hashed */
-#define SHARD_ID_MAX 8191    /* 1 is the first; 0 is no shard */
+#define SHARD_SORT_KEY_PREFIX 2 /* bytes in front of a key that is hashed */
+#define SHARD_ID_MAX 8191       /* 1 is the first; 0 is no shard */
 #define SHARD_NAME_MAX 32
 #define SHARD_ADDRESSES_MAX 1024 /* bytes: HOST:PORT of each node, separated by commas */
 #define MAP_KEY "\0map"          /* the internal key under which each shard stores the map */
@@ -81,11 +81,11 @@ size_t shard_cut_inside_tag(Slice bound);
  */
 bool shard_range_slot(Slice start, Slice end, bool unbounded, uint16_t *slot);
 
-/* The place of a client's key is `prefix`, so many bytes (0 or SHARD_PLACE_PREFIX), and then the key. */
-size_t shard_place_prefix(Placement placement, Slice key, uint8_t prefix[SHARD_PLACE_PREFIX]);
+/* The place of a client's key is `prefix`, so many bytes (0 or SHARD_SORT_KEY_PREFIX), and then the key. */
+size_t shard_sort_key_prefix(Placement placement, Slice key, uint8_t prefix[SHARD_SORT_KEY_PREFIX]);
 
 /* Does the place lie at `start` or behind it? */
-bool shard_place_from(Slice start, Slice prefix, Slice key);
+bool shard_sort_key_is_from(Slice start, Slice prefix, Slice key);
 
 /* Index of the range that has this place: prefix and key as above. REQUIRES at least one range. */
 size_t shard_map_find(const ShardMap *m, Slice prefix, Slice key);
@@ -101,7 +101,7 @@ shard_map_piece(const ShardMap *m, const Cut *start, Cut *end)
 	return &r[i];
 }
 /* The cut that stands for a client's key when it is compared with bounds. */
-Cut shard_place_cut(Placement placement, int database, Slice key);
+Cut shard_sort_key_cut(Placement placement, int database, Slice key);
 /* Does a range begin in one of the databases 1 to 15? */
 bool shard_map_cuts_databases(const ShardMap *m);
 /* The map of one database, whose bounds are that database's keys. `out` points to what `m` points to. OUT_OF_MEMORY. */

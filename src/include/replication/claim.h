@@ -13,7 +13,7 @@
 #include <stdint.h>
 
 #include "common/bytes.h"
-#include "shard/home.h"
+#include "shard/coordinator.h"
 
 /* The data was restored or recovered, and the shard has not taken its place among the others since. */
 #define CLAIM_RESTORED_FILE "kvd.restored"
@@ -39,7 +39,7 @@ KV_CHECK Status claim_serves(void);
 /* Has the claim been checked since this node became the leader? Ranges move here only then. */
 bool claim_is_checked(uint32_t generation);
 /* A backend has read the map of its shard `id`. */
-void claim_look(const Home *own, uint16_t id);
+void claim_look(const Coordinator *own, uint16_t id);
 /* Was this shard restored, and may a shard that has not answered yet have one of its ranges? */
 bool claim_is_unconfirmed(uint32_t generation);
 /* The same, unless the operator has allowed writes. */

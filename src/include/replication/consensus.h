@@ -15,7 +15,7 @@
  */
 KV_CHECK Status consensus_start(const Control *control);
 /* Sleep until there is something to do (at most a moment), do it. */
-void consensus_turn(void);
+void consensus_run_iteration(void);
 /* The node will stop, and still serves: it is no longer ready, and lets a node lead that is as healthy. */
 void consensus_begin_stop(void);
 /* Hand leadership over if there is somebody, close the gate: nothing is inserted afterwards. */

@@ -11,7 +11,7 @@
 #ifndef REPLICATION_FIRST_START_H
 #define REPLICATION_FIRST_START_H
 
-#include "shard/home.h"
+#include "shard/coordinator.h"
 
 typedef enum FirstStart { FIRST_START_CONFIRMED, FIRST_START_UNCONFIRMED, FIRST_START_LOST } FirstStart;
 
@@ -19,7 +19,7 @@ typedef enum FirstStart { FIRST_START_CONFIRMED, FIRST_START_UNCONFIRMED, FIRST_
 void first_start_set_listed(void);
 
 /* A process of shard `id` has read its map. The functions below go by that map. */
-void first_start_look(const Home *own, uint16_t id);
+void first_start_look(const Coordinator *own, uint16_t id);
 FirstStart first_start_seen(void);
 /* STARTING, with the reason: the shard is lost, or has to wait for the others. */
 KV_CHECK Status first_start_serves(void);

@@ -1,5 +1,5 @@
 /*
- * mapper.h - stores, changes and distributes the shard map (shard/home.h).
+ * mapper.h - stores, changes and distributes the shard map (shard/coordinator.h).
  *
  * The coordinator shard, called "home" in the code, keeps the authoritative map of which shard owns which keys. It
  * changes the map by conditional writes. Every shard has the map under a system key in its own log, so all its nodes
@@ -14,16 +14,16 @@
 
 #include "common/checklist.h"
 #include "replication/membership.h"
-#include "shard/home.h"
+#include "shard/coordinator.h"
 #include "storage/kvstore.h"
 
-/* ---- the map in this shard's log: home_log.c. REQUIRES no read under way */
+/* ---- the map in this shard's log: coordinator_log.c. REQUIRES no read under way */
 /* The newest that this node has applied. *version: for map_store(). NOT_FOUND: there is none; h is empty. */
-KV_CHECK Status map_load(Home *h, uint64_t *version);
+KV_CHECK Status map_load(Coordinator *h, uint64_t *version);
 /*
  * Leader: store it if none was stored since `version` (0: there was none). CONDITION_FAILED; else as kvstore_write().
  */
-KV_CHECK Status map_store(uint32_t generation, const Home *h, uint64_t version, int timeout_ms);
+KV_CHECK Status map_store(uint32_t generation, const Coordinator *h, uint64_t version, int timeout_ms);
 /* Any process: what people want of a move that is under way, as far as this node has heard. */
 typedef enum MapWish {
 	MAP_GO_ON,
@@ -32,16 +32,16 @@ typedef enum MapWish {
 } MapWish;
 MapWish map_wish(uint64_t move);
 /* Is this shard the home by this map? Then its map is the true one. */
-bool map_is_home(const Home *h);
+bool map_is_coordinator(const Coordinator *h);
 /* This shard's id; 0: it is not founded. */
 uint16_t map_self(void);
 /* A change of h. *changed false: nothing is to be stored. What it fails with map_change() does. */
-typedef Status (*MapChange)(Home *h, void *arg, bool *changed);
+typedef Status (*MapChange)(Coordinator *h, void *arg, bool *changed);
 /*
  * Leader of the home: have the newest map changed and stored with its next version. `change` may be called again. h:
  * what is there now, to be freed in any case. BUSY: another shard is the home.
  */
-KV_CHECK Status map_change(Home *h, MapChange change, void *arg, int timeout_ms);
+KV_CHECK Status map_change(Coordinator *h, MapChange change, void *arg, int timeout_ms);
 
 /* ---- mapper.c: the process. One turn */
 KV_CHECK Status mapper_step(uint64_t *nap_us);
@@ -99,13 +99,13 @@ KV_CHECK Status table_ask(const ShardInfo *s, ShardTable *out);
 /* The version that this shard has reached. */
 uint64_t map_own_version(void);
 /* This shard takes ranges whose last versions nobody knows. others: the highest version of another shard. */
-KV_CHECK Status map_raise_versions(uint32_t generation, const Home *h, uint64_t others);
+KV_CHECK Status map_raise_versions(uint32_t generation, const Coordinator *h, uint64_t others);
 /* This shard went back in time. It raises its versions unless they are far above `others` already. */
 KV_CHECK Status map_overtake_versions(uint32_t generation, uint64_t others);
 
 /* ---- emptied.c: leader */
 /* Log and store that a recovery leaves this range empty. */
-KV_CHECK Status map_note_emptied(uint32_t generation, const Home *h, const Cut *start, const Cut *end);
+KV_CHECK Status map_note_emptied(uint32_t generation, const Coordinator *h, const Cut *start, const Cut *end);
 /* The answer to EMPTIED. */
 KV_CHECK Status map_dismiss_emptied(Slice request, Buf *out);
 

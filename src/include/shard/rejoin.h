@@ -12,7 +12,7 @@
 #ifndef SHARD_REJOIN_H
 #define SHARD_REJOIN_H
 
-#include "shard/home.h"
+#include "shard/coordinator.h"
 #include "shard/shared_version.h"
 
 /* Moves that began after a backup have numbers that the restored coordinator does not know. */
@@ -29,7 +29,7 @@ typedef struct SkippedVersions {
 /* What another shard has said. A shard that could not be asked has no answer. */
 typedef struct RejoinAnswer {
 	Slice name;
-	Home map;
+	Coordinator map;
 	const Ownership *table; /* NULL: an older release does not tell it */
 	SharedVersion shared;
 	/* Its map shows that this shard has run in another directory (replication/first_start.h). */
@@ -44,7 +44,7 @@ typedef enum RejoinOriginal {
 
 typedef struct RejoinFacts {
 	const Ownership *table;
-	const Home *map;
+	const Coordinator *map;
 	SharedVersion shared;
 	SkippedVersions skipped;
 	bool is_restored;    /* the directory has kvd.restored. Without it, only the addresses are new */
@@ -78,8 +78,9 @@ typedef struct RejoinPlan {
 	const ShardInfo *objector; /* it has continued without a move of this backup, so the wait has no end */
 	/* In this order: take the shared state, log the steps of rejoin_next_step(), store `skipped`, and store the map. */
 	const RejoinAnswer *shared_from; /* NULL: this shard keeps its own */
-	Home map;
-	Home given; /* only its ranges count: those that other shards have handed to this one, and still keep */
+	Coordinator map;
+	Coordinator
+		given; /* only its ranges count: those that other shards have handed to this one, and still keep */
 	SkippedVersions skipped;
 	bool stores_map;
 } RejoinPlan;
@@ -97,6 +98,6 @@ bool rejoin_next_step(const Ownership *o, const RejoinPlan *plan, bool is_empty,
 /* Does `a` know a later move of some place than `b`? */
 bool rejoin_knows_move(const ShardMap *a, const ShardMap *b);
 /* The one order of maps. */
-bool rejoin_is_later(const Home *a, const Home *b, SkippedVersions skipped);
+bool rejoin_is_later(const Coordinator *a, const Coordinator *b, SkippedVersions skipped);
 
 #endif

@@ -12,7 +12,7 @@
 #ifndef SHARD_TOGETHER_H
 #define SHARD_TOGETHER_H
 
-#include "shard/home.h"
+#include "shard/coordinator.h"
 #include "shard/pieces.h"
 
 typedef struct Together {
@@ -31,8 +31,9 @@ typedef struct Together {
 KV_CHECK Status plan_together(Together *t, const Buf *joins);
 /*
  * Have the planned moves wait. Neighbours that go the same way are one move. When the list or a shard's table is full,
- * the rest is left for the next plan. cost: what each piece counts for beyond its data. Fails as home_move() does.
+ * the rest is left for the next plan. cost: what each piece counts for beyond its data. Fails as coordinator_move()
+ * does.
  */
-KV_CHECK Status together_add_moves(const Together *t, uint64_t cost, Home *h);
+KV_CHECK Status together_add_moves(const Together *t, uint64_t cost, Coordinator *h);
 
 #endif

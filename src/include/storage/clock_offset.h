@@ -22,7 +22,7 @@ KV_CHECK Status clock_offset_open(void);
  * history_locate_time() for a time of day, in a read of history from `floor`. SNAPSHOT_GONE also if the clocks were set
  * since that time, or have shown it twice.
  */
-KV_CHECK Status clock_offset_locate(const Snapshot *s, Lsn floor, uint64_t wall_ms, HistoryPlace *out);
+KV_CHECK Status clock_offset_locate(const Snapshot *s, Lsn floor, uint64_t wall_ms, HistoryPosition *out);
 /* Sets *offset_ms if this record sets the offset. */
 void clock_offset_of_record(const WalRecord *record, int64_t *offset_ms);
 

@@ -198,7 +198,7 @@ void kvstore_release_files(void);
 /* Outside of a read: this process has so many descriptors to spare for open files (storage/sstable.h). */
 void kvstore_allow_files(int spare_fds);
 /*
- * As kvstore_begin_read(), keeping what kvstore_hold() holds; for kvstore_outcome() and kvstore_judge().
+ * As kvstore_begin_read(), keeping what kvstore_hold() holds; for kvstore_outcome() and kvstore_evaluate().
  * kvstore_end_read() ends both.
  */
 void kvstore_begin_own_read(Snapshot *s);
@@ -255,7 +255,7 @@ KV_CHECK Status kvstore_took_effect(Slice key, uint64_t version);
  * leaves nothing to look up, this is the outcome: OK only if it held at any moment since kvstore_hold().
  * *version: of the key then, 0 absent.
  */
-void kvstore_judge(const struct Op *op, Lsn below, Status *status, uint64_t *version);
+void kvstore_evaluate(const struct Op *op, Lsn below, Status *status, uint64_t *version);
 /*
  * What became of the group whose stamp (storage/session.h) has this version; within kvstore_begin_own_read().
  * OK: *out as when the serial was done for the first time, *done_version the stamp's then; slices as of kvstore_get().

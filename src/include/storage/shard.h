@@ -34,7 +34,7 @@ shard_cut_of_slot(uint32_t slot)
 
 	if (slot == 0 || slot >= SHARD_SLOTS)
 		return c;
-	c.len = SHARD_PLACE_PREFIX;
+	c.len = SHARD_SORT_KEY_PREFIX;
 	c.bytes[0] = (uint8_t) (slot >> 8);
 	c.bytes[1] = (uint8_t) slot;
 	return c;

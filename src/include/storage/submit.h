@@ -47,7 +47,7 @@ typedef struct Submission {
 	/* The body becomes several records, and may have any size (storage/chain.h). */
 	const struct ChainPlan *chain;
 	LimitRetry *ticket; /* with no_sleep: the caller keeps it from one try to the next. It may be NULL */
-	Slice note;         /* an OP_NOTE that follows the body, and that `count` leaves out. It may be empty */
+	Slice note; /* an OP_OUTCOME_RECORD that follows the body, and that `count` leaves out. It may be empty */
 } Submission;
 
 /* A record in the log. Its positions mean nothing without generation and term (rule G3). */
@@ -112,7 +112,7 @@ RecordFate kvstore_fate(const RecordId *r);
 #define TIME_WAIT_MS 5000
 /* kvstore_advance_time() without the wait: the time is reached when *end is applied. NOT_LEADER, BUSY. */
 KV_CHECK Status kvstore_ask_time(uint64_t now_ms, Lsn *end);
-/* Before kvstore_judge(), for a process that uses epoch_keep() in place of kvstore_hold(): the log time of then. */
+/* Before kvstore_evaluate(), for a process that uses epoch_keep() in place of kvstore_hold(): the log time of then. */
 void kvstore_held_since(uint64_t time_ms);
 
 /*

@@ -62,7 +62,7 @@ administer(kv_client *c, int command, int action, const char *const *texts, int 
 	for (int i = 0; i < n && st == ST_OK; i++)
 		st = encode_text(&c->out, texts[i]);
 	if (st == ST_OK && change && command == PROTO_SHARD_MAP)
-		st = route_home(c, deadline_in(call.timeout_ms), &call.shard);
+		st = route_coordinator(c, deadline_in(call.timeout_ms), &call.shard);
 	if (st == ST_OK)
 		st = call_or_forward(c, &call, out);
 	return call_end(c, st);

@@ -402,7 +402,7 @@ kv_open(kv_client **out, const char *uri, const char *name)
 }
 
 Status
-connect_open_twin(const kv_client *c, kv_client **out)
+connect_open_copy(const kv_client *c, kv_client **out)
 {
 	KV_TRY((Status) kv_open(out, "kv://localhost", NULL));
 	(*out)->options = c->options;

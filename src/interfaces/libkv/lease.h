@@ -8,7 +8,7 @@
  *	lease.c         kv_lease_grant() and its relatives
  *	lease_keep.c    the thread that renews a lease
  *	lease_round.c   one request to each shard that knows a lease
- *	lock_place.c    the handle's keys in the lines of locks
+ *	lock_queue.c    the handle's keys in the lines of locks
  *	lease_table.c   what the handle knows of its leases
  *
  * The program's handle is the `owner` of this state, and its lease_lock protects it. A thread that renews a lease (a
@@ -81,10 +81,10 @@ lease_lost_ns(const LeaseState *s)
 	return s->gone || s->sent_ns == 0 ? 0 : s->sent_ns + s->ttl_ms * (NS_PER_MS / 100 * 85);
 }
 
-/* ---- lock_place.c */
+/* ---- lock_queue.c */
 
 /* A key that is, or may be, in the line of a lock. */
-typedef struct Place {
+typedef struct QueueEntry {
 	kv_held held; /* comes first: the program has a pointer to it */
 	kv_client *owner;
 	uint32_t number;
@@ -92,26 +92,26 @@ typedef struct Place {
 	Slice name;     /* in `key` */
 	bool holds;     /* the program has the lock, and has not begun to release it */
 	bool abandoned; /* it could not be released, and each renewal of its lease tries again */
-	struct Place *next;
-} Place;
+	struct QueueEntry *next;
+} QueueEntry;
 
 /* It has a key that no other place of the handle has. Nothing is sent. */
-KV_CHECK Status place_open(kv_client *owner, kv_bytes name, uint64_t lease, Place **out);
+KV_CHECK Status place_open(kv_client *owner, kv_bytes name, uint64_t lease, QueueEntry **out);
 /*
  * Send a request about it. call: timeout_ms and repeatable; the rest is set here. The actions that write are
  * stamped.
  */
-KV_CHECK Status place_call(kv_client *via, const Place *p, ProtoLockAction action, kv_bytes value,
+KV_CHECK Status place_call(kv_client *via, const QueueEntry *p, ProtoLockAction action, kv_bytes value,
 						   Call *call);
 /* Release it and free it. After a failure it is abandoned. */
-KV_CHECK Status place_release(kv_client *via, Place *p, int timeout_ms);
-void place_set_holds(Place *p, bool holds);
+KV_CHECK Status place_release(kv_client *via, QueueEntry *p, int timeout_ms);
+void place_set_holds(QueueEntry *p, bool holds);
 /* LEASE_GONE: the key of a lock that the program holds on this lease was deleted or overwritten. */
 KV_CHECK Status places_check(kv_client *owner, kv_client *via, uint64_t lease, uint64_t deadline_ns);
 /* Leave its release to the next renewal. */
-void place_abandon(Place *p);
+void place_abandon(QueueEntry *p);
 /* Free one that is certainly not in the line. */
-void place_free(Place *p);
+void place_free(QueueEntry *p);
 /* Release the abandoned places of a lease. via NULL: the lease has ended, so they are only freed. */
 void places_clean(kv_client *owner, kv_client *via, uint64_t lease, uint64_t deadline_ns);
 

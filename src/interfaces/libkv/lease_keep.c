@@ -139,7 +139,7 @@ start_keeper(kv_client *c, uint64_t lease, kv_lease_lost lost, void *arg)
 	k->lease = lease;
 	k->lost = lost;
 	k->arg = arg;
-	st = connect_open_twin(c, &k->twin);
+	st = connect_open_copy(c, &k->twin);
 	if (st == ST_OK)
 		st = lease_swap_keeper(c, lease, NULL, k) ? start_thread(k) : lease_gone(lease);
 	if (st != ST_OK) {

@@ -65,7 +65,7 @@ lease_all_shards(kv_client *via, uint64_t deadline_ns, Buf *out)
 	KV_TRY(route_ready(via, deadline_ns));
 	if (via->router == NULL)
 		return buf_append(out, &only, sizeof only);
-	KV_TRY(route_learn_from_home(via, deadline_ns));
+	KV_TRY(route_learn_from_coordinator(via, deadline_ns));
 	all = shard_map_shards(&via->router->map, &n);
 	for (size_t i = 0; i < n; i++)
 		KV_TRY(buf_append(out, &all[i].id, sizeof all[i].id));

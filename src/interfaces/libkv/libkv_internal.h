@@ -164,7 +164,7 @@ struct kv_client {
 	pthread_mutex_t lease_lock; /* controls the next three */
 	Buf leases;
 	size_t leases_kept;         /* when those that had ended were removed last */
-	struct Place *places;
+	struct QueueEntry *places;
 	_Atomic(LockWaiter *) waiters;
 
 	uint32_t last_id;           /* of the newest request */
@@ -253,7 +253,7 @@ int connect_retry_ms(int tries);
 bool connect_pause(kv_client *c, int ms, uint64_t deadline_ns);
 
 /* Another handle with the same options, for a thread that must not occupy this one. It is not connected yet. */
-KV_CHECK Status connect_open_twin(const kv_client *c, kv_client **out);
+KV_CHECK Status connect_open_copy(const kv_client *c, kv_client **out);
 /* The options of the handle may have changed since. */
 void connect_copy_options(kv_client *twin, const kv_client *c);
 

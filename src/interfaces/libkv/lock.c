@@ -51,7 +51,7 @@ take_waiter(kv_client *c, LockWaiter **out)
 		w = w->next;
 	if (w == NULL) {
 		w = calloc(1, sizeof *w);
-		if (w == NULL || connect_open_twin(c, &w->twin) != ST_OK) {
+		if (w == NULL || connect_open_copy(c, &w->twin) != ST_OK) {
 			free(w);
 			return status_fail(ST_OUT_OF_MEMORY, "out of memory to wait for a lock");
 		}
@@ -77,7 +77,7 @@ may_pass(Status st)
 
 /* Renew the lease if that is due and nobody else does it. *next_ns: when to call again. */
 static Status
-tend_lease(kv_client *via, const Place *p, uint64_t *next_ns)
+tend_lease(kv_client *via, const QueueEntry *p, uint64_t *next_ns)
 {
 	LeaseState state = lease_state(p->owner, p->held.lease);
 
@@ -97,7 +97,7 @@ tend_lease(kv_client *via, const Place *p, uint64_t *next_ns)
 
 /* No request waits longer than the handle's timeout, so a leader that has stopped is left for the next one. */
 static Status
-wait_in_line(kv_client *via, const Place *p, uint64_t deadline_ns)
+wait_in_line(kv_client *via, const QueueEntry *p, uint64_t deadline_ns)
 {
 	for (;;) {
 		uint64_t next_ns;
@@ -123,7 +123,7 @@ wait_in_line(kv_client *via, const Place *p, uint64_t deadline_ns)
 /* ---- taking and releasing */
 
 static Status
-join_once(kv_client *c, Place *p, ProtoLockAction action, kv_bytes value, bool *holds)
+join_once(kv_client *c, QueueEntry *p, ProtoLockAction action, kv_bytes value, bool *holds)
 {
 	Call call = { 0 };
 	kv_lock_info place;
@@ -138,7 +138,7 @@ join_once(kv_client *c, Place *p, ProtoLockAction action, kv_bytes value, bool *
 }
 
 static Status
-join(kv_client *c, Place *p, ProtoLockAction action, kv_bytes value, bool *holds)
+join(kv_client *c, QueueEntry *p, ProtoLockAction action, kv_bytes value, bool *holds)
 {
 	Status st = lease_state(c, p->held.lease).gone ? lease_gone(p->held.lease)
 												   : join_once(c, p, action, value, holds);
@@ -150,7 +150,7 @@ join(kv_client *c, Place *p, ProtoLockAction action, kv_bytes value, bool *holds
 
 /* The lock was not taken. The text of that failure stays. */
 static Status
-give_up(kv_client *via, Place *p, Status st)
+give_up(kv_client *via, QueueEntry *p, Status st)
 {
 	char why[STATUS_DETAIL_MAX];
 
@@ -175,7 +175,7 @@ take(kv_client *c, kv_bytes name, uint64_t lease, kv_bytes value, int wait_ms, k
 	kv_client *via = c;
 	LockWaiter *waiter = NULL;
 	bool holds = false;
-	Place *p;
+	QueueEntry *p;
 	Status st;
 
 	*out = NULL;
@@ -215,10 +215,10 @@ kv_trylock(kv_client *c, kv_bytes name, uint64_t lease, kv_bytes value, kv_held 
 	return take(c, name, lease, value, 0, out);
 }
 
-static Place *
+static QueueEntry *
 place_of(const kv_held *held)
 {
-	return (Place *) (uintptr_t) held;
+	return (QueueEntry *) (uintptr_t) held;
 }
 
 int

@@ -55,7 +55,7 @@ kv_raw_open_twin(kv_client **out, kv_client *like)
 	Status st;
 
 	handle_lock(like);
-	st = connect_open_twin(like, out);
+	st = connect_open_copy(like, out);
 	pthread_mutex_unlock(&like->lock);
 	return st;
 }

@@ -157,7 +157,7 @@ check_map(const ShardMap *m)
 	if (n == 0)
 		return status_fail(ST_STARTING, "the server does not know yet which shard has what");
 	for (size_t i = 1; i < n && m->placement == PLACEMENT_HASHED; i++)
-		if (r[i].start.len != SHARD_PLACE_PREFIX)
+		if (r[i].start.len != SHARD_SORT_KEY_PREFIX)
 			return status_fail(ST_PROTOCOL,
 							   "the map of shards divides a slot: this library is too old for it");
 	return ST_OK;
@@ -278,7 +278,7 @@ is_free(kv_client *c)
 
 /* Any node will do: one that is connected, before another one is waited for. */
 static Status
-ask_somebody(kv_client *c, uint64_t deadline_ns)
+ask_a_member(kv_client *c, uint64_t deadline_ns)
 {
 	size_t n = 0;
 	const RouteMember *m = c->router != NULL ? route_members(c->router, &n) : NULL;
@@ -302,7 +302,7 @@ route_learn(kv_client *c, uint64_t deadline_ns)
 	/* The answers of an older pipeline come on this connection. */
 	if (c->router == NULL && c->pending_count > 0)
 		return status_fail(ST_BUSY, "take all replies first: the keys are on several shards now");
-	while ((st = ask_somebody(c, deadline_ns)) != ST_OK) {
+	while ((st = ask_a_member(c, deadline_ns)) != ST_OK) {
 		if ((st != ST_STARTING && st != ST_BUSY) || !connect_pause(c, pause_ms, deadline_ns))
 			return st;
 		pause_ms = pause_ms * 2 < PAUSE_MAX_MS ? pause_ms * 2 : PAUSE_MAX_MS;
@@ -319,7 +319,7 @@ refresh_if_due(kv_client *c, uint64_t deadline_ns)
 	if (c->router->refresh_ns == 0 || clock_mono_ns() < c->router->refresh_ns)
 		return;
 	c->router->refresh_ns = 0;
-	if (ask_somebody(c, soon < deadline_ns ? soon : deadline_ns) != ST_OK)
+	if (ask_a_member(c, soon < deadline_ns ? soon : deadline_ns) != ST_OK)
 		c->router->refresh_ns = deadline_in(spread(REFRESH_SPREAD_MS));
 }
 
@@ -341,7 +341,7 @@ route_ready(kv_client *c, uint64_t deadline_ns)
 }
 
 Status
-route_home(kv_client *c, uint64_t deadline_ns, uint16_t *shard)
+route_coordinator(kv_client *c, uint64_t deadline_ns, uint16_t *shard)
 {
 	size_t n = 0;
 	const ShardInfo *s = NULL;
@@ -354,7 +354,7 @@ route_home(kv_client *c, uint64_t deadline_ns, uint16_t *shard)
 }
 
 Status
-route_learn_from_home(kv_client *c, uint64_t deadline_ns)
+route_learn_from_coordinator(kv_client *c, uint64_t deadline_ns)
 {
 	size_t n;
 	const ShardInfo *s = shard_map_shards(&c->router->map, &n);
@@ -394,7 +394,7 @@ look_if_removed(void *arg)
 
 	if (clock_mono_ns() >= a->look_ns) {
 		snprintf(why, sizeof why, "%s", status_detail());
-		(void) ask_somebody(a->c, soon < a->deadline_ns ? soon : a->deadline_ns); /* else the old map does */
+		(void) ask_a_member(a->c, soon < a->deadline_ns ? soon : a->deadline_ns); /* else the old map does */
 		(void) status_fail(ST_CANNOT_CONNECT, "%s", why);
 		a->look_ns = deadline_in(spread(REFRESH_SPREAD_MS));
 	}

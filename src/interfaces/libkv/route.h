@@ -66,11 +66,11 @@ KV_CHECK Status route_call(kv_client *c, Call *call, uint64_t deadline_ns);
 /* Read the map; there is one afterwards. ST_OK also if it is no newer. */
 KV_CHECK Status route_learn(kv_client *c, uint64_t deadline_ns);
 /* REQUIRES a map. Read it from the home, which learns of a new shard before that gets any keys. */
-KV_CHECK Status route_learn_from_home(kv_client *c, uint64_t deadline_ns);
+KV_CHECK Status route_learn_from_coordinator(kv_client *c, uint64_t deadline_ns);
 /* There is a map afterwards if this server has one; one that is due is read again. */
 KV_CHECK Status route_ready(kv_client *c, uint64_t deadline_ns);
 /* For Call.shard: the home, which changes the map of shards and has the users. 0: there is one shard. */
-KV_CHECK Status route_home(kv_client *c, uint64_t deadline_ns, uint16_t *shard);
+KV_CHECK Status route_coordinator(kv_client *c, uint64_t deadline_ns, uint16_t *shard);
 /* A new handle for these nodes, which encrypts as this one does. It has no login yet. *out is NULL after failures. */
 KV_CHECK Status route_open(const kv_client *c, Slice addresses, kv_client **out);
 /*

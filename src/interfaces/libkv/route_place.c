@@ -31,14 +31,14 @@ route_has_data(int command)
 uint32_t
 route_first_slot(const ShardRange *r)
 {
-	return r->start.len < SHARD_PLACE_PREFIX ? 0 : (uint32_t) r->start.data[0] << 8 | r->start.data[1];
+	return r->start.len < SHARD_SORT_KEY_PREFIX ? 0 : (uint32_t) r->start.data[0] << 8 | r->start.data[1];
 }
 
 static size_t
 range_of_key(const ShardMap *m, Slice key)
 {
-	uint8_t prefix[SHARD_PLACE_PREFIX];
-	size_t n = shard_place_prefix(m->placement, key, prefix);
+	uint8_t prefix[SHARD_SORT_KEY_PREFIX];
+	size_t n = shard_sort_key_prefix(m->placement, key, prefix);
 
 	return shard_map_find(m, slice_of(prefix, n), key);
 }

@@ -241,7 +241,7 @@ join_alike(Cursor *c)
 static Status
 set_slot(Buf *b, uint32_t slot)
 {
-	uint8_t place[SHARD_PLACE_PREFIX] = { (uint8_t) (slot >> 8), (uint8_t) slot };
+	uint8_t place[SHARD_SORT_KEY_PREFIX] = { (uint8_t) (slot >> 8), (uint8_t) slot };
 
 	return buf_set(b, slice_of(place, sizeof place));
 }

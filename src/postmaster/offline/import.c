@@ -415,7 +415,7 @@ write_all(void)
 /* ---- all of it */
 
 static Status
-begin_anew(void *arg)
+begin_again(void *arg)
 {
 	(void) arg;
 	KV_TRY(shmem_create(&job.control));
@@ -432,7 +432,7 @@ raise_versions(void)
 	KV_TRY(jump_target(&job.control, tables.flushed > job.revision ? tables.flushed : job.revision, 0,
 					   &job.jump));
 	KV_TRY(jump_tables(&job.control, job.jump));
-	return jump_stage("beginning a new log", begin_anew, NULL);
+	return jump_stage("beginning a new log", begin_again, NULL);
 }
 
 static Status

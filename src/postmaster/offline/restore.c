@@ -296,7 +296,7 @@ check_versions(void)
 
 /* The log begins anew; where the data knows of a cluster, this node is the only member. */
 static Status
-begin_anew(void *arg)
+begin_again(void *arg)
 {
 	MembershipAt now, before;
 	WalRecovery log;
@@ -422,7 +422,7 @@ run_engine_stages(void)
 	if (todo.hash || todo.from.end.at > todo.from.backup.flushed)
 		KV_TRY(jump_replay(&todo.control, check_replayed));
 	KV_TRY(jump_tables(&todo.control, todo.jump));
-	return jump_stage("beginning a new log", begin_anew, NULL);
+	return jump_stage("beginning a new log", begin_again, NULL);
 }
 
 /* The engine knows a linked file only by its new name. So after its failure, the backup's checksums name the file. */

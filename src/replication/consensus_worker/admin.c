@@ -173,7 +173,8 @@ add_newcomer(void)
 			 "added %s at %s as a learner; it becomes a voter by itself when it has caught up",
 			 now.newcomer.name, now.newcomer.peer_address);
 	if (now.newcomer.standby) {
-		snprintf(would, sizeof would, "would add %s at %s as a standby", now.newcomer.name, now.newcomer.peer_address);
+		snprintf(would, sizeof would, "would add %s at %s as a standby", now.newcomer.name,
+				 now.newcomer.peer_address);
 		snprintf(done, sizeof done, "added %s at %s as a standby; it copies the data, and does not vote",
 				 now.newcomer.name, now.newcomer.peer_address);
 	}
@@ -220,8 +221,9 @@ identify(void)
 		refuse(text);
 		return;
 	}
-	now.newcomer = (Member){ .incarnation = incarnation,
-							 .standby = now.request.action == REPL_ADD_STANDBY || (old != NULL && old->standby) };
+	now.newcomer =
+		(Member){ .incarnation = incarnation,
+				  .standby = now.request.action == REPL_ADD_STANDBY || (old != NULL && old->standby) };
 	memcpy(now.newcomer.name, name, sizeof name);
 	memcpy(now.newcomer.client_address, client, sizeof client);
 	snprintf(now.newcomer.peer_address, sizeof now.newcomer.peer_address, "%s", now.request.address);
@@ -280,7 +282,8 @@ start_demote(void)
 	char text[TEXT_MAX], done[TEXT_MAX];
 
 	if (member == NULL || member->standby) {
-		snprintf(text, sizeof text, member == NULL ? "no member has the name \"%s\"" : "%s is a standby already",
+		snprintf(text, sizeof text,
+				 member == NULL ? "no member has the name \"%s\"" : "%s is a standby already",
 				 now.request.name);
 		refuse(text);
 		return;
@@ -290,7 +293,8 @@ start_demote(void)
 		return;
 	}
 	set_votes(&m, false);
-	snprintf(text, sizeof text, "would make %s a standby; %d voters stay", now.request.name, membership_voters(&m));
+	snprintf(text, sizeof text, "would make %s a standby; %d voters stay", now.request.name,
+			 membership_voters(&m));
 	snprintf(done, sizeof done, "%s is a standby; %d voters stay", now.request.name, membership_voters(&m));
 	change(&m, "making a standby", text, done);
 }
@@ -545,7 +549,7 @@ go_on(void)
 }
 
 void
-admin_turn(void)
+admin_tick(void)
 {
 	ReplRequest r;
 

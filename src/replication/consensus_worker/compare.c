@@ -490,7 +490,7 @@ compare_message(const RaftMsg *m)
 }
 
 void
-compare_turn(uint64_t us)
+compare_tick(uint64_t us)
 {
 	look_for_unordered(us);
 	repeat_alarm(us);

@@ -192,7 +192,7 @@ consensus_start(const Control *control)
 		clocks_log_offset();
 	}
 	atomic_store(&node->phase, NODE_RUNNING);
-	report_turn(now_us());
+	report_tick(now_us());
 	return ST_OK;
 }
 
@@ -461,11 +461,11 @@ every_while(uint64_t us)
 		configuration_tick();
 		absent_tick(us);
 	}
-	report_turn(us);
+	report_tick(us);
 }
 
 void
-consensus_turn(void)
+consensus_run_iteration(void)
 {
 	static uint64_t wanted_us = UINT64_MAX;
 	uint64_t deadline_ns = raft_deadline_us(&cons.raft) * 1000, most = clock_mono_ns() + TURN_MAX_NS, us;
@@ -494,8 +494,8 @@ consensus_turn(void)
 		consensus_tell(RAFT_EV_TICK, 0, 0, 0);
 	apply_pace_tick(us);
 	preferred_count_setbacks(us);
-	admin_turn();
-	compare_turn(us);
+	admin_tick();
+	compare_tick(us);
 	wanted_us = wanted_time_tick(us);
 	wanted_us = min_u64(wanted_us, wake_ups_tick(us));
 	ailments_tell_news(us);
@@ -518,7 +518,7 @@ hand_over(void)
 		return;
 	while (cons.raft.role == RAFT_LEADER && !cons.raft.transferring &&
 		   !ailments_poll_successor(now_us(), &successor))
-		consensus_turn();
+		consensus_run_iteration();
 	until = now_us() + cons.raft.timing.election_us;
 	if (cons.raft.role == RAFT_LEADER && !cons.raft.transferring && consensus_transfer(successor) != ST_OK) {
 		elog(LOG_LEVEL_LOG, "stopping while this node leads, since no other node can: %s", status_detail());
@@ -527,7 +527,7 @@ hand_over(void)
 	elog(LOG_LEVEL_LOG, "this node is stopping: letting another node lead");
 	waited_in_term = cons.raft.vote.term;
 	while ((cons.raft.role == RAFT_LEADER || cons.raft.leader == 0) && now_us() < until)
-		consensus_turn();
+		consensus_run_iteration();
 }
 
 void

@@ -151,10 +151,10 @@ KV_CHECK Status upgrade_level_confirmed(uint32_t *level);
 void upgrade_say_held(void);
 
 /* ---- admin.c */
-void admin_turn(void);
+void admin_tick(void);
 
 /* ---- compare.c: the replicas' contents (rule C7) */
-void compare_turn(uint64_t us);
+void compare_tick(uint64_t us);
 void compare_message(const RaftMsg *m);
 /* Leader: have the contents compared as of *lsn or later. compare_show() tells the verdict. NOT_LEADER, BUSY. */
 KV_CHECK Status compare_begin(Lsn *lsn);
@@ -236,7 +236,7 @@ void gone_message(const RaftMsg *m);
 void report_heard(uint64_t id);
 /* When the newest came; 0: none did. */
 uint64_t report_heard_us(uint64_t id);
-void report_turn(uint64_t us);
+void report_tick(uint64_t us);
 
 /* ---- fencing.c */
 /* Before this node votes or serves: ask its standbys whether one was promoted. FOREIGN: this node is fenced. */

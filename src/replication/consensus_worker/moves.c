@@ -4,7 +4,7 @@
  * A node may get a new address at a restart, and another node may get its old one, so an address alone proves nothing
  * (rule C9). The leader therefore logs another member's new address in the *configuration*, Raft's list of members,
  * only after it has reached that member there. That needs a leader, so each node also saves the addresses that it has
- * found in a file. peer_places.c does the searching.
+ * found in a file. peer_locations.c does the searching.
  *
  * The same record raises the *feature level*, the formats that the cluster may write, when that is due. It never
  * changes who is a member or who votes. This file also warns when the node has lost contact with the others. Runs in

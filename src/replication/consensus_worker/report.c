@@ -235,7 +235,7 @@ states_of_members(void)
 }
 
 void
-report_turn(uint64_t us)
+report_tick(uint64_t us)
 {
 	static uint64_t next_us, term, leader, config, states;
 	static bool gate_open;

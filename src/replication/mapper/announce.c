@@ -36,7 +36,7 @@ announce_to(const ShardInfo *s, Slice map)
 }
 
 static bool
-may_replace_map(const Home *h, const ShardInfo *s)
+may_replace_map(const Coordinator *h, const ShardInfo *s)
 {
 	bool answers;
 
@@ -44,7 +44,7 @@ may_replace_map(const Home *h, const ShardInfo *s)
 }
 
 Status
-announce_map(const Home *h)
+announce_map(const Coordinator *h)
 {
 	size_t n;
 	const ShardInfo *s = shard_map_shards(&h->map, &n);
@@ -53,7 +53,7 @@ announce_map(const Home *h)
 
 	if (!is_due)
 		return ST_OK;
-	st = home_encode(h, &map);
+	st = coordinator_encode(h, &map);
 	is_due = st != ST_OK;
 	for (size_t i = 1; i < n && st == ST_OK; i++) {
 		if (!has_heard[s[i].id] && may_replace_map(h, &s[i]))
@@ -66,18 +66,19 @@ announce_map(const Home *h)
 
 /* Only this shard's own home may replace its map. */
 static bool
-is_from_home(const Home *own, const Home *news)
+is_from_coordinator(const Coordinator *own, const Coordinator *news)
 {
-	const ShardInfo *home = shard_map_shard(&own->map, home_id(&news->map));
+	const ShardInfo *coordinator = shard_map_shard(&own->map, coordinator_id(&news->map));
 
-	return home != NULL && !map_is_home(own) && !map_is_home(news) &&
-		   slice_eq(home->name, shard_map_shard(&news->map, home->id)->name);
+	return coordinator != NULL && !map_is_coordinator(own) && !map_is_coordinator(news) &&
+		   slice_eq(coordinator->name, shard_map_shard(&news->map, coordinator->id)->name);
 }
 
 static Status
-take_from_home(uint32_t generation, const Home *own, uint64_t version, Home *news, int timeout_ms)
+take_from_coordinator(uint32_t generation, const Coordinator *own, uint64_t version, Coordinator *news,
+					  int timeout_ms)
 {
-	if (first_start_shows_loss(news, home_id(&news->map), own))
+	if (first_start_shows_loss(news, coordinator_id(&news->map), own))
 		return status_fail(ST_BUSY, "this map comes from a coordinator that has lost its data");
 	KV_TRY(first_start_compare(generation, map_self(), news));
 	unconfirmed_note(news, map_self(), unconfirmed_is_noted(own, map_self()));
@@ -89,19 +90,19 @@ map_take_announcement(Slice map, int timeout_ms)
 {
 	uint32_t generation = wal_generation();
 	uint64_t version = 0;
-	Home own = { 0 }, news = { 0 };
-	Status st = home_decode(&news, map);
+	Coordinator own = { 0 }, news = { 0 };
+	Status st = coordinator_decode(&news, map);
 
 	if (st == ST_OK)
 		st = map_load(&own, &version);
-	if (st == ST_OK && map_is_home(&own) && fs_is_file(CLAIM_RESTORED_FILE))
+	if (st == ST_OK && map_is_coordinator(&own) && fs_is_file(CLAIM_RESTORED_FILE))
 		st = rejoin_take_offer(generation, &own, version, &news, timeout_ms);
-	else if (st == ST_OK && is_from_home(&own, &news))
-		st = take_from_home(generation, &own, version, &news, timeout_ms);
+	else if (st == ST_OK && is_from_coordinator(&own, &news))
+		st = take_from_coordinator(generation, &own, version, &news, timeout_ms);
 	else if (st == ST_OK || st == ST_CORRUPT || st == ST_NOT_FOUND)
 		st = status_fail(ST_BAD_REQUEST, "this map does not come from this shard's coordinator");
-	home_free(&own);
-	home_free(&news);
+	coordinator_free(&own);
+	coordinator_free(&news);
 	mapper_hurry();
 	return st;
 }

@@ -41,29 +41,29 @@ typedef struct Addition {
 
 /* MapChange */
 static Status
-add_shard(Home *h, void *arg, bool *changed)
+add_shard(Coordinator *h, void *arg, bool *changed)
 {
 	Addition *a = arg;
 
 	*changed = true;
-	return home_add(h, a->name, a->addresses, a->weight, &a->id);
+	return coordinator_add(h, a->name, a->addresses, a->weight, &a->id);
 }
 
 static Status
 take_weight(Slice text, uint16_t *weight)
 {
-	int64_t n = HOME_WEIGHT;
+	int64_t n = COORDINATOR_WEIGHT;
 
-	if (text.len > 0 && (!integer_parse(text, &n) || n < 1 || n > HOME_WEIGHT_MAX))
-		return status_fail(ST_BAD_REQUEST, "a weight must be 1 to %d; the default is %d", HOME_WEIGHT_MAX,
-						   HOME_WEIGHT);
+	if (text.len > 0 && (!integer_parse(text, &n) || n < 1 || n > COORDINATOR_WEIGHT_MAX))
+		return status_fail(ST_BAD_REQUEST, "a weight must be 1 to %d; the default is %d",
+						   COORDINATOR_WEIGHT_MAX, COORDINATOR_WEIGHT);
 	*weight = (uint16_t) n;
 	return ST_OK;
 }
 
 /* Would it be one? *addresses: where its nodes are. */
 static Status
-try_shard(const Home *h, const Addition *a, Buf *addresses)
+try_shard(const Coordinator *h, const Addition *a, Buf *addresses)
 {
 	ShardLink link = SHARD_LINK_CLOSED;
 	const ShardInfo *s = shard_map_shard(&h->map, a->id);
@@ -77,7 +77,7 @@ try_shard(const Home *h, const Addition *a, Buf *addresses)
 
 /* Databases other than 0 need feature level 5 in all shards. */
 static Status
-check_release(Home *h, Addition *a, const MapRequest *q)
+check_release(Coordinator *h, Addition *a, const MapRequest *q)
 {
 	Status st = joins_ask(a->addresses, NULL);
 
@@ -97,7 +97,7 @@ check_release(Home *h, Addition *a, const MapRequest *q)
 
 /* A cluster that was alone becomes the first shard, as it is. */
 static Status
-first_home(Home *h, Slice other)
+first_coordinator(Coordinator *h, Slice other)
 {
 	const char *name = slice_eq(other, slice_str(FIRST_NAME)) ? FIRST_NAME_ELSE : FIRST_NAME;
 	Buf addresses = { 0 };
@@ -107,26 +107,26 @@ first_home(Home *h, Slice other)
 	if (st == ST_OK)
 		st = own_nodes(slice_of(NULL, 0), &addresses);
 	if (st == ST_OK)
-		st = home_begin(h, slice_str(name), slice_buf(&addresses), placement);
+		st = coordinator_begin(h, slice_str(name), slice_buf(&addresses), placement);
 	buf_free(&addresses);
 	return st;
 }
 
 static Status
-found_first(Home *h, int timeout_ms)
+found_first(Coordinator *h, int timeout_ms)
 {
 	static Ownership table; /* large */
 	uint32_t generation = wal_generation();
 	uint64_t version = 0;
-	Home old = { 0 };
+	Coordinator old = { 0 };
 	Status st = map_load(&old, &version); /* a try that was cut off may have left one */
 
-	home_free(&old);
+	coordinator_free(&old);
 	h->map.version = 1;
 	if (st == ST_OK || st == ST_NOT_FOUND)
 		st = map_store(generation, h, version, timeout_ms);
 	KV_TRY(st);
-	ownership_init(&table, home_id(&h->map), h->map.placement, true);
+	ownership_init(&table, coordinator_id(&h->map), h->map.placement, true);
 	st = kvstore_shard_found(generation, &table, timeout_ms);
 	if (st == ST_CONDITION_FAILED)
 		return status_fail(ST_BUSY, "the first keys were written meanwhile: try again");
@@ -152,7 +152,7 @@ add(const MapRequest *q, int timeout_ms, Buf *text)
 {
 	Addition a = { .name = q->name, .addresses = q->what };
 	uint64_t version = 0;
-	Home h = { 0 };
+	Coordinator h = { 0 };
 	Buf addresses = { 0 };
 	bool first = shard_number() == 0, changed;
 	Status st = take_weight(q->more, &a.weight);
@@ -160,7 +160,7 @@ add(const MapRequest *q, int timeout_ms, Buf *text)
 	if (st == ST_OK && access_number() != 0)
 		st = map_may_have_users();
 	if (st == ST_OK)
-		st = first ? first_home(&h, q->name) : map_load(&h, &version);
+		st = first ? first_coordinator(&h, q->name) : map_load(&h, &version);
 	if (st == ST_OK)
 		st = add_shard(&h, &a, &changed);
 	if (st == ST_OK)
@@ -174,8 +174,8 @@ add(const MapRequest *q, int timeout_ms, Buf *text)
 		st = buf_printf(text, "%.*s would be a shard", (int) a.name.len, (const char *) a.name.data);
 	} else if (st == ST_OK) {
 		if (first) {
-			st = home_remove(&h, a.name, &changed); /* it was there for the question only */
-			h.last_shard = home_id(&h.map);
+			st = coordinator_remove(&h, a.name, &changed); /* it was there for the question only */
+			h.last_shard = coordinator_id(&h.map);
 		}
 		if (st == ST_OK && first)
 			st = found_first(&h, timeout_ms);
@@ -185,7 +185,7 @@ add(const MapRequest *q, int timeout_ms, Buf *text)
 			st = say_added(&a, timeout_ms, text);
 	}
 	buf_free(&addresses);
-	home_free(&h);
+	coordinator_free(&h);
 	return st;
 }
 
@@ -223,7 +223,7 @@ take_key(Slice key, Cut *out)
 }
 
 Status
-take_places(const Home *h, const MapRequest *q, Cut *start, Cut *end)
+take_places(const Coordinator *h, const MapRequest *q, Cut *start, Cut *end)
 {
 	if (h->map.placement == PLACEMENT_HASHED)
 		return take_slots(q->what, start, end);
@@ -241,9 +241,9 @@ divides_tag(Slice bound)
 }
 
 static Status
-move_range(Home *h, const MapRequest *q)
+move_range(Coordinator *h, const MapRequest *q)
 {
-	const ShardInfo *to = home_find(h, q->name);
+	const ShardInfo *to = coordinator_find(h, q->name);
 	Cut start, end;
 
 	if (to == NULL)
@@ -260,14 +260,14 @@ move_range(Home *h, const MapRequest *q)
 			ST_BAD_REQUEST,
 			"keys that begin with the same {tag} stay in one shard: let the range begin or end "
 			"with {TAG}, or with {TAG~, which is after them");
-	return home_move(h, &start, &end, to->id, 0);
+	return coordinator_move(h, &start, &end, to->id, 0);
 }
 
 /* All, one by its number, or those of some places. */
 static Status
-cancel(Home *h, const MapRequest *q, bool *changed)
+cancel(Coordinator *h, const MapRequest *q, bool *changed)
 {
-	HomeMoves which = { .places = q->what.len > 0 || q->more.len > 0 };
+	CoordinatorMoves which = { .places = q->what.len > 0 || q->more.len > 0 };
 	int64_t move = 0;
 
 	if (q->name.len > 0 && (!integer_parse(q->name, &move) || move <= 0))
@@ -278,21 +278,21 @@ cancel(Home *h, const MapRequest *q, bool *changed)
 		KV_TRY(take_places(h, q, &which.start, &which.end));
 	if (!q->dry_run)
 		KV_TRY(gather_cancel(h, &which));
-	*changed = home_cancel(h, &which) > 0;
+	*changed = coordinator_cancel(h, &which) > 0;
 	if (*changed || (move == 0 && !which.places))
 		return ST_OK;
 	return status_fail(ST_BAD_REQUEST, "no such move waits or is under way: see kvctl shard moves");
 }
 
-/* MapChange: arg has the moves that were planned, HomeMove[]. Those that do not fit any more are left out. */
+/* MapChange: arg has the moves that were planned, CoordinatorMove[]. Those that do not fit any more are left out. */
 static Status
-add_planned(Home *h, void *arg, bool *changed)
+add_planned(Coordinator *h, void *arg, bool *changed)
 {
 	const Buf *planned = arg;
-	const HomeMove *m = (const HomeMove *) (const void *) planned->data;
+	const CoordinatorMove *m = (const CoordinatorMove *) (const void *) planned->data;
 
 	for (size_t i = 0; i < planned->len / sizeof *m; i++) {
-		Status st = home_move(h, &m[i].start, &m[i].end, m[i].to, m[i].bytes);
+		Status st = coordinator_move(h, &m[i].start, &m[i].end, m[i].to, m[i].bytes);
 
 		if (st != ST_OK && st != ST_BAD_REQUEST)
 			return st;
@@ -304,10 +304,10 @@ add_planned(Home *h, void *arg, bool *changed)
 Status
 store_moves(Buf *planned, int timeout_ms)
 {
-	Home now = { 0 };
+	Coordinator now = { 0 };
 	Status st = map_change(&now, add_planned, planned, timeout_ms);
 
-	home_free(&now);
+	coordinator_free(&now);
 	return st;
 }
 
@@ -315,18 +315,18 @@ Status
 plan_moves(bool dry_run, bool force, int timeout_ms, Buf *text, size_t *planned)
 {
 	uint64_t version;
-	Home h = { 0 };
+	Coordinator h = { 0 };
 	Buf notes = { 0 };
 	size_t n = 0;
 	Status st = map_load(&h, &version);
 
-	if (st == ST_OK && home_moves(&h, &n) != NULL && n > 0)
+	if (st == ST_OK && coordinator_moves(&h, &n) != NULL && n > 0)
 		st =
 			status_fail(ST_BAD_REQUEST,
 						"%zu moves are not done yet: wait for them, or stop them with kvctl shard cancel", n);
 	if (st == ST_OK)
 		st = even_plan(&h, dry_run, force, &notes);
-	(void) home_moves(&h, &n);
+	(void) coordinator_moves(&h, &n);
 	*planned = n;
 	if (st == ST_OK && !dry_run && n > 0)
 		st = store_moves(&h.moves.buf, timeout_ms);
@@ -340,7 +340,7 @@ plan_moves(bool dry_run, bool force, int timeout_ms, Buf *text, size_t *planned)
 	if (st == ST_OK && notes.len > 0)
 		st = buf_printf(text, "%s%.*s", dry_run ? "\n" : ". ", (int) notes.len, (const char *) notes.data);
 	buf_free(&notes);
-	home_free(&h);
+	coordinator_free(&h);
 	return st;
 }
 
@@ -348,7 +348,7 @@ plan_moves(bool dry_run, bool force, int timeout_ms, Buf *text, size_t *planned)
 
 /* MapChange: arg is the request. */
 static Status
-change(Home *h, void *arg, bool *changed)
+change(Coordinator *h, void *arg, bool *changed)
 {
 	const MapRequest *q = arg;
 	bool left;
@@ -356,7 +356,7 @@ change(Home *h, void *arg, bool *changed)
 	*changed = true;
 	switch (q->action) {
 	case PROTO_MAP_REMOVE:
-		return home_remove(h, q->name, &left);
+		return coordinator_remove(h, q->name, &left);
 	case PROTO_MAP_MOVE:
 		return move_range(h, q);
 	case PROTO_MAP_PAUSE:
@@ -385,7 +385,7 @@ version_told(Slice status)
 
 /* Wait until shards first to end - 1 have this map, but not for long. */
 static bool
-know(const Home *h, size_t first, size_t end)
+know(const Coordinator *h, size_t first, size_t end)
 {
 	uint64_t until = clock_mono_ns() + UINT64_C(1000000) * SPREAD_MS;
 	size_t n, i = first;
@@ -408,7 +408,7 @@ know(const Home *h, size_t first, size_t end)
 
 /* What is left after that sends nobody to a shard that was removed. */
 bool
-all_know(const Home *h)
+all_know(const Coordinator *h)
 {
 	size_t n;
 
@@ -433,13 +433,13 @@ say_until_when(Slice nodes, Buf *text)
 
 /* before: the map as it was. */
 static Status
-say_removed(const Home *h, const Home *before, const MapRequest *q, Buf *text)
+say_removed(const Coordinator *h, const Coordinator *before, const MapRequest *q, Buf *text)
 {
-	const ShardInfo *was = home_find(before, q->name);
+	const ShardInfo *was = coordinator_find(before, q->name);
 	size_t n;
-	const ShardInfo *home = shard_map_shards(&h->map, &n);
+	const ShardInfo *coordinator = shard_map_shards(&h->map, &n);
 
-	if (home_find(h, q->name) == NULL) {
+	if (coordinator_find(h, q->name) == NULL) {
 		KV_TRY(buf_printf(text, "%.*s is no longer a shard: its nodes can be stopped%s", (int) q->name.len,
 						  (const char *) q->name.data,
 						  q->dry_run || all_know(h)
@@ -447,9 +447,9 @@ say_removed(const Home *h, const Home *before, const MapRequest *q, Buf *text)
 							  : " once all other shards are up, because they have to learn of it"));
 		return was != NULL ? say_until_when(was->addresses, text) : ST_OK;
 	}
-	if (home_id(&before->map) != home->id)
-		KV_TRY(buf_printf(text, "%.*s keeps the map of the shards from now on%s, and ", (int) home->name.len,
-						  (const char *) home->name.data,
+	if (coordinator_id(&before->map) != coordinator->id)
+		KV_TRY(buf_printf(text, "%.*s keeps the map of the shards from now on%s, and ",
+						  (int) coordinator->name.len, (const char *) coordinator->name.data,
 						  q->dry_run || know(h, 0, 1) ? "" : ", as soon as it is reached"));
 	return buf_printf(text,
 					  "the data of %.*s goes to the other shards. When it has none left, remove it again",
@@ -458,12 +458,12 @@ say_removed(const Home *h, const Home *before, const MapRequest *q, Buf *text)
 
 /* The home is to be removed: does the next one have all that it needs? */
 static Status
-check_heir(const Home *h, const MapRequest *q)
+check_heir(const Coordinator *h, const MapRequest *q)
 {
-	const ShardInfo *s = home_find(h, q->name), *heir = home_heir(h);
+	const ShardInfo *s = coordinator_find(h, q->name), *heir = coordinator_heir(h);
 	Status st;
 
-	if (q->action != PROTO_MAP_REMOVE || s == NULL || s->id != home_id(&h->map) || heir == NULL)
+	if (q->action != PROTO_MAP_REMOVE || s == NULL || s->id != coordinator_id(&h->map) || heir == NULL)
 		return ST_OK;
 	st = users_are_there(heir->addresses);
 	if (st == ST_OK && spread_rules()->n > 0)
@@ -480,12 +480,12 @@ static Status
 try_removal(const MapRequest *q, Buf *notes)
 {
 	uint64_t version;
-	Home h = { 0 };
+	Coordinator h = { 0 };
 	bool left = false;
 	Status planned, st = map_load(&h, &version);
 
 	if (st == ST_OK && h.moves.buf.len == 0) {
-		st = home_remove(&h, q->name, &left);
+		st = coordinator_remove(&h, q->name, &left);
 		planned = st == ST_OK && !left ? even_plan(&h, true, false, notes) : ST_OK;
 		if (planned == ST_NO_SPACE)
 			st = status_prefix(ST_BAD_REQUEST, "the shard cannot be emptied");
@@ -498,12 +498,12 @@ try_removal(const MapRequest *q, Buf *notes)
 				"gives it up",
 				status_detail());
 	}
-	home_free(&h);
+	coordinator_free(&h);
 	return st;
 }
 
 static Status
-say_changed(const Home *h, const Home *before, const MapRequest *q, size_t moves, Buf *text)
+say_changed(const Coordinator *h, const Coordinator *before, const MapRequest *q, size_t moves, Buf *text)
 {
 	switch (q->action) {
 	case PROTO_MAP_REMOVE:
@@ -529,7 +529,7 @@ change_and_say(const MapRequest *q, int timeout_ms, Buf *text)
 	MapRequest copy = *q;
 	uint64_t version;
 	size_t moves;
-	Home h = { 0 }, before = { 0 };
+	Coordinator h = { 0 }, before = { 0 };
 	Buf notes = { 0 };
 	bool changed;
 	Status st = map_load(&before, &version);
@@ -538,8 +538,8 @@ change_and_say(const MapRequest *q, int timeout_ms, Buf *text)
 		st = check_heir(&before, q);
 	if (st == ST_OK && q->action == PROTO_MAP_MOVE)
 		st = databases_check_move(&before, q);
-	if (st == ST_OK && q->action == PROTO_MAP_REMOVE && home_find(&before, q->name) != NULL)
-		st = kept_check_removal(&before, home_find(&before, q->name));
+	if (st == ST_OK && q->action == PROTO_MAP_REMOVE && coordinator_find(&before, q->name) != NULL)
+		st = kept_check_removal(&before, coordinator_find(&before, q->name));
 	if (st == ST_OK && q->action == PROTO_MAP_REMOVE)
 		st = try_removal(q, &notes);
 	if (st == ST_OK && q->action == PROTO_MAP_MOVE && rules_concern_serving())
@@ -550,14 +550,14 @@ change_and_say(const MapRequest *q, int timeout_ms, Buf *text)
 			st = change(&h, &copy, &changed);
 	} else if (st == ST_OK)
 		st = map_change(&h, change, &copy, timeout_ms);
-	(void) home_moves(&h, &moves);
+	(void) coordinator_moves(&h, &moves);
 	if (st == ST_OK)
 		st = say_changed(&h, &before, q, moves, text);
 	if (st == ST_OK && notes.len > 0)
 		st = buf_printf(text, ". %.*s", (int) notes.len, (const char *) notes.data);
 	buf_free(&notes);
-	home_free(&h);
-	home_free(&before);
+	coordinator_free(&h);
+	coordinator_free(&before);
 	return st;
 }
 
@@ -566,14 +566,14 @@ static Status
 about_prefixes(const MapRequest *q, Buf *text)
 {
 	uint64_t version;
-	Home h = { 0 };
+	Coordinator h = { 0 };
 	Status st = shard_number() != 0 ? map_load(&h, &version) : ST_OK;
 
 	if (st == ST_OK && q->action >= PROTO_MAP_SPREAD)
 		st = rules_request(&h, q, text);
 	else if (st == ST_OK)
 		st = q->action == PROTO_MAP_WARNINGS ? warnings_request(&h, q, text) : pins_request(&h, q, text);
-	home_free(&h);
+	coordinator_free(&h);
 	return st;
 }
 

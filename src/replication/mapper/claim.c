@@ -159,7 +159,7 @@ become_lost(void)
 }
 
 static Status
-check_first_start(uint32_t generation, uint16_t id, Home *h)
+check_first_start(uint32_t generation, uint16_t id, Coordinator *h)
 {
 	bool restored, unfinished, copy;
 
@@ -197,7 +197,7 @@ end_rejoin(void)
 }
 
 static Status
-rejoin(uint32_t generation, const Home *h, uint16_t id, bool is_serving)
+rejoin(uint32_t generation, const Coordinator *h, uint16_t id, bool is_serving)
 {
 	RejoinVerdict verdict;
 
@@ -216,7 +216,7 @@ rejoin(uint32_t generation, const Home *h, uint16_t id, bool is_serving)
  * only a newer map shows that this shard was given up, which it has to know before it acknowledges a write.
  */
 static Status
-check_original(uint32_t generation, Home *h, const ShardInfo *self)
+check_original(uint32_t generation, Coordinator *h, const ShardInfo *self)
 {
 	OriginalSearch search = { .shard = self };
 	size_t n;
@@ -226,14 +226,14 @@ check_original(uint32_t generation, Home *h, const ShardInfo *self)
 	KV_TRY(readdress_map(h));
 	original_search(&search, self->addresses);
 	for (size_t i = 0; i < n && !has_asked && !search.found; i++) {
-		Home other = { 0 };
+		Coordinator other = { 0 };
 
 		has_asked = s[i].id != self->id && report_ask_for_map(&s[i], self->id, &other) == ST_OK;
-		if (has_asked && other.map.version > h->map.version && home_shard(&other, self->id) != NULL)
+		if (has_asked && other.map.version > h->map.version && coordinator_shard(&other, self->id) != NULL)
 			original_search(&search, shard_map_shard(&other.map, self->id)->addresses);
 		else if (has_asked && other.map.version > h->map.version)
 			is_removed = other.last_shard >= self->id;
-		home_free(&other);
+		coordinator_free(&other);
 	}
 	if (is_removed)
 		return claim_check_unlisted();
@@ -243,7 +243,7 @@ check_original(uint32_t generation, Home *h, const ShardInfo *self)
 }
 
 static Status
-check(uint32_t generation, Home *h, const ShardInfo *self)
+check(uint32_t generation, Coordinator *h, const ShardInfo *self)
 {
 	if (claim_is_checked(generation) && fs_is_file(CLAIM_RESTORED_FILE))
 		KV_TRY(rejoin(generation, h, self->id, true));
@@ -270,7 +270,7 @@ Status
 claim_check(uint32_t generation, uint16_t id)
 {
 	uint64_t version;
-	Home h = { 0 };
+	Coordinator h = { 0 };
 	Buf addresses = { 0 };
 	const ShardInfo *self;
 	Status st;
@@ -291,7 +291,7 @@ claim_check(uint32_t generation, uint16_t id)
 	if (st == ST_OK)
 		st = buf_set(&checked_addresses, slice_buf(&addresses));
 	buf_free(&addresses);
-	home_free(&h);
+	coordinator_free(&h);
 	if (st != ST_OK || claim_state() == CLAIM_COPY || claim_is_checked(generation))
 		return st;
 	atomic_store(&nodestate()->claim_generation, generation);

@@ -24,7 +24,7 @@ check_level(Slice name, Slice addresses)
 }
 
 Status
-databases_check_division(const Home *h)
+databases_check_division(const Coordinator *h)
 {
 	size_t n;
 	const ShardInfo *s = shard_map_shards(&h->map, &n);
@@ -46,17 +46,17 @@ names_database(Slice bound)
 }
 
 Status
-databases_check_move(const Home *h, const MapRequest *q)
+databases_check_move(const Coordinator *h, const MapRequest *q)
 {
 	return names_database(q->what) || names_database(q->more) ? databases_check_division(h) : ST_OK;
 }
 
 Status
-databases_check_new_shard(const Home *h, Slice name, Slice addresses)
+databases_check_new_shard(const Coordinator *h, Slice name, Slice addresses)
 {
 	bool are_cut = shard_map_cuts_databases(&h->map);
 	size_t n;
-	const HomeMove *m = home_moves(h, &n);
+	const CoordinatorMove *m = coordinator_moves(h, &n);
 
 	for (size_t i = 0; i < n; i++)
 		are_cut |= cut_database(&m[i].start) + cut_database(&m[i].end) > 0;

@@ -97,7 +97,7 @@ rewrite(uint32_t generation, const Cut *first, const Cut *last, bool adds, uint3
 }
 
 Status
-map_note_emptied(uint32_t generation, const Home *h, const Cut *start, const Cut *end)
+map_note_emptied(uint32_t generation, const Coordinator *h, const Cut *start, const Cut *end)
 {
 	uint32_t removed;
 	Buf range = { 0 };
@@ -118,7 +118,7 @@ map_note_emptied(uint32_t generation, const Home *h, const Cut *start, const Cut
 Status
 emptied_describe(uint32_t most, Buf *text, uint32_t *count)
 {
-	Home h = { .map.placement = shard_is_hashed() ? PLACEMENT_HASHED : PLACEMENT_ORDERED };
+	Coordinator h = { .map.placement = shard_is_hashed() ? PLACEMENT_HASHED : PLACEMENT_ORDERED };
 	Buf value = { 0 };
 	uint64_t version;
 	Cut start, end;
@@ -211,7 +211,7 @@ emptied_check_removal(const ShardInfo *s)
 
 /* Keys with a prefix lie in all slots, so only a restore of everything fills a range of slots. */
 static Status
-dismiss(const Home *h, const MapRequest *q, Buf *request, Buf *text)
+dismiss(const Coordinator *h, const MapRequest *q, Buf *request, Buf *text)
 {
 	size_t n;
 	const ShardInfo *s = shard_map_shards(&h->map, &n);
@@ -221,12 +221,12 @@ dismiss(const Home *h, const MapRequest *q, Buf *request, Buf *text)
 
 	if (q->dry_run || !cut_from_bytes(q->what, &first) || !cut_from_bytes(q->more, &last))
 		return status_fail(ST_BAD_REQUEST, "this request takes two bounds of keys, and has no dry run");
-	if (q->name.len > 0 && home_find(h, q->name) == NULL)
+	if (q->name.len > 0 && coordinator_find(h, q->name) == NULL)
 		return status_fail(ST_BAD_REQUEST, "there is no shard %.*s", (int) q->name.len,
 						   (const char *) q->name.data);
 	KV_TRY(put_cuts(&first, &last, request));
 	for (size_t i = 0; i < n && !(is_part && h->map.placement == PLACEMENT_HASHED); i++)
-		if (home_shards(h)[i].founded && (q->name.len == 0 || slice_eq(q->name, s[i].name)))
+		if (coordinator_shards(h)[i].founded && (q->name.len == 0 || slice_eq(q->name, s[i].name)))
 			KV_TRY(dismiss_at(&s[i], slice_buf(request), &count));
 	return buf_printf(text, "%u emptied %s dismissed", count, count == 1 ? "range was" : "ranges were");
 }
@@ -236,12 +236,12 @@ emptied_request(const MapRequest *q, Buf *text)
 {
 	uint64_t version;
 	Buf request = { 0 };
-	Home h = { 0 };
+	Coordinator h = { 0 };
 	Status st = map_load(&h, &version);
 
 	if (st == ST_OK)
 		st = dismiss(&h, q, &request, text);
 	buf_free(&request);
-	home_free(&h);
+	coordinator_free(&h);
 	return st;
 }

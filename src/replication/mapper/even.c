@@ -124,7 +124,7 @@ put_commands(const Survey *s, bool leave, Buf *notes, size_t *count)
 }
 
 static Status
-explain_rest(const Home *h, Survey *s, Buf *notes)
+explain_rest(const Coordinator *h, Survey *s, Buf *notes)
 {
 	size_t count = 0;
 
@@ -148,7 +148,7 @@ explain_rest(const Home *h, Survey *s, Buf *notes)
 }
 
 static Status
-explain_obstacle(const Home *h, Survey *s, Buf *notes)
+explain_obstacle(const Coordinator *h, Survey *s, Buf *notes)
 {
 	const PlacedPiece *p = s->plan.obstacle;
 	const char *why = "cannot be divided: it has a large key, one {tag}, or the databases 1 to 15";
@@ -167,7 +167,7 @@ explain_obstacle(const Home *h, Survey *s, Buf *notes)
 }
 
 static Status
-explain(const Home *h, Survey *s, Buf *notes)
+explain(const Coordinator *h, Survey *s, Buf *notes)
 {
 	const Together *t = &s->plan;
 
@@ -188,7 +188,7 @@ explain(const Home *h, Survey *s, Buf *notes)
 
 /* next: s->plan before it was made. Data that returns to a leaving shard gets its final one only in the next plan. */
 static Status
-check_final_room(const Home *h, const Survey *s, Together *next)
+check_final_room(const Coordinator *h, const Survey *s, Together *next)
 {
 	const PlacedPiece *now = s->plan.all.piece;
 
@@ -202,7 +202,7 @@ check_final_room(const Home *h, const Survey *s, Together *next)
 
 /* A removal is checked by a dry run. Once it has begun, a move waits for space at its target, and says so. */
 static Status
-plan_within_room(const Home *h, Survey *s, bool dry_run)
+plan_within_room(const Coordinator *h, Survey *s, bool dry_run)
 {
 	Together next = s->plan;
 	Buf pieces = { 0 };
@@ -220,7 +220,7 @@ plan_within_room(const Home *h, Survey *s, bool dry_run)
 }
 
 static Status
-plan(Home *h, Survey *s, bool dry_run, bool force, Buf *notes)
+plan(Coordinator *h, Survey *s, bool dry_run, bool force, Buf *notes)
 {
 	bool is_ordered = h->map.placement == PLACEMENT_ORDERED;
 
@@ -241,7 +241,7 @@ plan(Home *h, Survey *s, bool dry_run, bool force, Buf *notes)
 }
 
 Status
-even_plan(Home *h, bool dry_run, bool force, Buf *notes)
+even_plan(Coordinator *h, bool dry_run, bool force, Buf *notes)
 {
 	Survey s;
 	Status st = survey_begin(h, &s);

@@ -31,22 +31,22 @@ first_start_set_listed(void)
 }
 
 static bool
-is_first_map(const Home *h)
+is_first_map(const Coordinator *h)
 {
-	return h->map.version == HOME_FIRST_VERSION;
+	return h->map.version == COORDINATOR_FIRST_VERSION;
 }
 
 /* A shard waits for the coordinator's note, too. So each shard that has served knows that all others have run. */
 FirstStart
-first_start_of(const Home *own, uint16_t id)
+first_start_of(const Coordinator *own, uint16_t id)
 {
-	const HomeShard *s = home_shard(own, id);
+	const CoordinatorShard *s = coordinator_shard(own, id);
 
 	if (s != NULL && s->lost)
 		return FIRST_START_LOST;
 	if (!listed || !own->checks_loss || s == NULL)
 		return FIRST_START_CONFIRMED;
-	if (s->has_run && (is_first_map(own) || home_has_run(own, home_id(&own->map))))
+	if (s->has_run && (is_first_map(own) || coordinator_has_run(own, coordinator_id(&own->map))))
 		return FIRST_START_CONFIRMED;
 	return FIRST_START_UNCONFIRMED;
 }
@@ -62,15 +62,15 @@ Status
 first_start_encode_map(const ShardMap *m, Buf *out)
 {
 	Buf plain = { 0 };
-	Home h = { 0 };
+	Coordinator h = { 0 };
 	Status st = shard_map_encode(m, &plain);
 
 	if (st == ST_OK)
-		st = home_decode(&h, slice_buf(&plain));
+		st = coordinator_decode(&h, slice_buf(&plain));
 	h.checks_loss = may_be_new();
 	if (st == ST_OK)
-		st = home_encode(&h, out);
-	home_free(&h);
+		st = coordinator_encode(&h, out);
+	coordinator_free(&h);
 	buf_free(&plain);
 	return st;
 }
@@ -88,7 +88,7 @@ refuse_as_lost(void)
 }
 
 void
-first_start_look(const Home *own, uint16_t id)
+first_start_look(const Coordinator *own, uint16_t id)
 {
 	const ShardInfo *s = shard_map_shard(&own->map, id);
 
@@ -120,109 +120,111 @@ first_start_serves(void)
 
 /* The settings of a set that grew from one server name no other shard. */
 static bool
-takes_deltas(const Home *h)
+takes_deltas(const Coordinator *h)
 {
 	return !h->grew && kvstore_level_allows(LEVEL_CONFINED);
 }
 
 bool
-first_start_note(Home *h, uint16_t id, uint64_t version)
+first_start_note(Coordinator *h, uint16_t id, uint64_t version)
 {
 	size_t n, others = 0;
 	bool changed;
 
-	if (!takes_deltas(h) || id == home_id(&h->map) || version == 0)
+	if (!takes_deltas(h) || id == coordinator_id(&h->map) || version == 0)
 		return false;
-	if (version == HOME_FIRST_VERSION) /* it needs a later map, which tells its directory from a new one */
+	if (version ==
+		COORDINATOR_FIRST_VERSION) /* it needs a later map, which tells its directory from a new one */
 		return is_first_map(h);
-	changed = home_set_has_run(h, id);
+	changed = coordinator_set_has_run(h, id);
 	(void) shard_map_shards(&h->map, &n);
 	for (size_t i = 1; i < n; i++)
-		others += home_shards(h)[i].has_run;
-	return (others == n - 1 && home_set_has_run(h, home_id(&h->map))) || changed;
+		others += coordinator_shards(h)[i].has_run;
+	return (others == n - 1 && coordinator_set_has_run(h, coordinator_id(&h->map))) || changed;
 }
 
 bool
-first_start_is_noted(const Home *h, uint16_t id)
+first_start_is_noted(const Coordinator *h, uint16_t id)
 {
-	return !is_first_map(h) && home_has_run(h, id);
+	return !is_first_map(h) && coordinator_has_run(h, id);
 }
 
 void
-first_start_accept(Home *own, uint16_t id)
+first_start_accept(Coordinator *own, uint16_t id)
 {
-	HomeShard *s = home_shard(own, id);
+	CoordinatorShard *s = coordinator_shard(own, id);
 
 	s->lost = false;
-	s->has_run |= takes_deltas(own) && (is_first_map(own) || id == home_id(&own->map));
+	s->has_run |= takes_deltas(own) && (is_first_map(own) || id == coordinator_id(&own->map));
 }
 
 /* ---- signs of a loss */
 
 /* Shard `id` has a note in some map. Must another directory of the coordinator have made it? */
 static bool
-lacks_note(const Home *coordinator, uint16_t id)
+lacks_note(const Coordinator *coordinator, uint16_t id)
 {
-	const HomeShard *s = home_shard(coordinator, id);
+	const CoordinatorShard *s = coordinator_shard(coordinator, id);
 
 	return s != NULL ? !s->has_run : id > coordinator->last_shard;
 }
 
 bool
-first_start_shows_loss(const Home *own, uint16_t id, const Home *other)
+first_start_shows_loss(const Coordinator *own, uint16_t id, const Coordinator *other)
 {
 	size_t n;
 	const ShardInfo *s = shard_map_shards(&other->map, &n);
 
-	if (!own->checks_loss || home_has_run(own, id) || other->map.version <= HOME_FIRST_VERSION)
+	if (!own->checks_loss || coordinator_has_run(own, id) || other->map.version <= COORDINATOR_FIRST_VERSION)
 		return false;
-	if (id != home_id(&own->map)) /* a removed shard has no note any more, and others have its first range */
-		return is_first_map(own) && (home_has_run(other, id) || home_shard(other, id) == NULL);
+	if (id !=
+		coordinator_id(&own->map)) /* a removed shard has no note any more, and others have its first range */
+		return is_first_map(own) && (coordinator_has_run(other, id) || coordinator_shard(other, id) == NULL);
 	for (size_t i = 0; i < n; i++)
-		if (home_shards(other)[i].has_run && lacks_note(own, s[i].id))
+		if (coordinator_shards(other)[i].has_run && lacks_note(own, s[i].id))
 			return true;
 	return is_first_map(own);
 }
 
 /* The write fails if the log has a later map than `own`. */
 static Status
-mark_lost(uint32_t generation, uint16_t id, Home *own, uint64_t version)
+mark_lost(uint32_t generation, uint16_t id, Coordinator *own, uint64_t version)
 {
 	if (!takes_deltas(own))
 		return status_fail(ST_BUSY, "this shard has lost its data: restore its backup");
-	home_shard(own, id)->lost = true;
+	coordinator_shard(own, id)->lost = true;
 	KV_TRY(map_store(generation, own, version, MAPPER_TIMEOUT_MS));
 	mapper_hurry();
 	return refuse_as_lost();
 }
 
 Status
-first_start_compare(uint32_t generation, uint16_t id, const Home *other)
+first_start_compare(uint32_t generation, uint16_t id, const Coordinator *other)
 {
 	uint64_t version;
-	Home own = { 0 };
+	Coordinator own = { 0 };
 	Status st = map_load(&own, &version);
 
 	if (st == ST_OK && first_start_of(&own, id) == FIRST_START_LOST)
 		st = refuse_as_lost();
 	else if (st == ST_OK && first_start_shows_loss(&own, id, other))
 		st = mark_lost(generation, id, &own, version);
-	home_free(&own);
+	coordinator_free(&own);
 	return st;
 }
 
 /* A refusal also keeps the reporter from replacing its users with those of an empty directory. */
 Status
-first_start_check_report(Home *own, uint64_t version, const Reporter *from)
+first_start_check_report(Coordinator *own, uint64_t version, const Reporter *from)
 {
 	uint16_t id = map_self();
-	bool is_behind = is_first_map(own) && from->version > HOME_FIRST_VERSION;
+	bool is_behind = is_first_map(own) && from->version > COORDINATOR_FIRST_VERSION;
 
 	if (first_start_of(own, id) == FIRST_START_LOST)
 		return refuse_as_lost();
-	if (home_has_run(own, id))
+	if (coordinator_has_run(own, id))
 		return ST_OK;
-	if (!map_is_home(own))
+	if (!map_is_coordinator(own))
 		return is_behind ? status_fail(ST_BUSY, "the shard that was asked has only its first map") : ST_OK;
 	if (own->checks_loss && (is_behind || (from->is_noted && lacks_note(own, from->id))))
 		return mark_lost(wal_generation(), id, own, version);
@@ -232,7 +234,7 @@ first_start_check_report(Home *own, uint64_t version, const Reporter *from)
 /* ---- asking the others */
 
 Status
-first_start_ask(uint32_t generation, uint16_t id, const Home *own)
+first_start_ask(uint32_t generation, uint16_t id, const Coordinator *own)
 {
 	size_t n;
 	const ShardInfo *s = shard_map_shards(&own->map, &n);
@@ -241,7 +243,7 @@ first_start_ask(uint32_t generation, uint16_t id, const Home *own)
 	if (first_start_of(own, id) != FIRST_START_UNCONFIRMED || !is_first_map(own) || !may_be_new())
 		return ST_OK;
 	for (size_t i = 0; i < n; i++) {
-		Home other = { 0 };
+		Coordinator other = { 0 };
 		Status st;
 
 		if (s[i].id == id || has_answered[s[i].id])
@@ -252,7 +254,7 @@ first_start_ask(uint32_t generation, uint16_t id, const Home *own)
 			continue;
 		}
 		st = first_start_compare(generation, id, &other);
-		home_free(&other);
+		coordinator_free(&other);
 		KV_TRY(st);
 		has_answered[s[i].id] = true;
 	}

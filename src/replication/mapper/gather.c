@@ -107,19 +107,19 @@ finish_rule(SpreadRules *rules, Cut prefix)
 	return rules_set(rules, &(SpreadRule){ .state = SPREAD_GATHERED, .prefix = prefix });
 }
 
-static HomeMoves
+static CoordinatorMoves
 moves_under(const Cut *prefix)
 {
-	return (HomeMoves){ .places = true, .start = *prefix, .end = prefix_end(prefix) };
+	return (CoordinatorMoves){ .places = true, .start = *prefix, .end = prefix_end(prefix) };
 }
 
 /* ---- requests */
 
-/* MapChange: arg is HomeMoves. */
+/* MapChange: arg is CoordinatorMoves. */
 static Status
-cancel_moves(Home *h, void *which, bool *changed)
+cancel_moves(Coordinator *h, void *which, bool *changed)
 {
-	*changed = home_cancel(h, which) > 0;
+	*changed = coordinator_cancel(h, which) > 0;
 	return ST_OK;
 }
 
@@ -167,7 +167,7 @@ end_rule(Survey *s, const RuleRequest *r, Buf *text)
 }
 
 static Status
-plan_request(Home *h, Survey *s, const RuleRequest *r, uint16_t to)
+plan_request(Coordinator *h, Survey *s, const RuleRequest *r, uint16_t to)
 {
 	if (!r->rest)
 		KV_TRY(set_rule(&s->rules, &r->rule.prefix, to != 0 ? SPREAD_PLACED : SPREAD_GATHERING));
@@ -187,11 +187,11 @@ plan_request(Home *h, Survey *s, const RuleRequest *r, uint16_t to)
 
 /* Moves that still spread the prefix are cancelled, and the mapper plans once they have ended. */
 static Status
-move_keys(Home *h, Survey *s, const RuleRequest *r, uint16_t to, Buf *text)
+move_keys(Coordinator *h, Survey *s, const RuleRequest *r, uint16_t to, Buf *text)
 {
-	HomeMoves under = r->rest ? (HomeMoves){ 0 } : moves_under(&r->rule.prefix);
+	CoordinatorMoves under = r->rest ? (CoordinatorMoves){ 0 } : moves_under(&r->rule.prefix);
 	const SpreadRule *now = rules_at(&s->stored, &r->rule.prefix);
-	bool is_moving = home_cancel(h, &under) > 0;
+	bool is_moving = coordinator_cancel(h, &under) > 0;
 
 	if (is_moving && (r->rest || to != 0 || !kvstore_level_allows(LEVEL_CHUNKS)))
 		return status_fail(ST_BAD_REQUEST,
@@ -216,14 +216,14 @@ move_keys(Home *h, Survey *s, const RuleRequest *r, uint16_t to, Buf *text)
 
 /* Will the shard have all keys of the family once it has the prefix? */
 static bool
-ends_up_at(const Home *h, const Cut *family, const Cut *prefix, uint16_t to)
+ends_up_at(const Coordinator *h, const Cut *family, const Cut *prefix, uint16_t to)
 {
 	return prefix_contains(prefix, family) ||
 		   (prefix_is_in_one_shard(&h->map, family) && shard_at(&h->map, family) == to);
 }
 
 static void
-drop_united_joins(const Home *h, const Cut *prefix, uint16_t to, Buf *joins)
+drop_united_joins(const Coordinator *h, const Cut *prefix, uint16_t to, Buf *joins)
 {
 	Join *j = (Join *) (void *) joins->data;
 	size_t kept = 0;
@@ -235,12 +235,12 @@ drop_united_joins(const Home *h, const Cut *prefix, uint16_t to, Buf *joins)
 }
 
 static Status
-place(Home *h, Survey *s, const RuleRequest *r, Buf *text)
+place(Coordinator *h, Survey *s, const RuleRequest *r, Buf *text)
 {
-	const ShardInfo *to = home_find(h, r->more);
+	const ShardInfo *to = coordinator_find(h, r->more);
 	Cut end = prefix_end(&r->rule.prefix);
 
-	if (to == NULL || home_shard(h, to->id)->weight == 0)
+	if (to == NULL || coordinator_shard(h, to->id)->weight == 0)
 		return status_fail(ST_BAD_REQUEST,
 						   to == NULL ? "there is no shard %.*s" : "shard %.*s is being removed",
 						   (int) r->more.len, (const char *) r->more.data);
@@ -255,7 +255,7 @@ gather_request(Survey *s, RuleRequest *r, bool places, Buf *text)
 {
 	size_t tag = shard_cut_inside_tag(cut_key(&r->rule.prefix));
 	uint64_t version;
-	Home h = { 0 };
+	Coordinator h = { 0 };
 	Status st;
 
 	if (tag > 0)
@@ -273,14 +273,14 @@ gather_request(Survey *s, RuleRequest *r, bool places, Buf *text)
 		st = rules_await(&h);
 	if (st == ST_OK)
 		st = places ? place(&h, s, r, text) : move_keys(&h, s, r, 0, text);
-	home_free(&h);
+	coordinator_free(&h);
 	return st;
 }
 
 /* ---- the mapper */
 
 static Status
-continue_first(Home *h, Survey *s)
+continue_first(Coordinator *h, Survey *s)
 {
 	const SpreadRule *r = s->rules.rule;
 
@@ -301,10 +301,10 @@ Status
 gather_continue(void)
 {
 	uint64_t version;
-	Home h = { 0 };
+	Coordinator h = { 0 };
 	Status st = map_load(&h, &version);
 
-	if (st == ST_OK && h.moves.buf.len == 0 && map_is_home(&h)) {
+	if (st == ST_OK && h.moves.buf.len == 0 && map_is_coordinator(&h)) {
 		Survey s;
 
 		st = survey_begin(&h, &s);
@@ -312,16 +312,16 @@ gather_continue(void)
 			st = continue_first(&h, &s);
 		survey_free(&s);
 	}
-	home_free(&h);
+	coordinator_free(&h);
 	return st;
 }
 
 Status
-gather_cancel(const Home *h, const HomeMoves *which)
+gather_cancel(const Coordinator *h, const CoordinatorMoves *which)
 {
 	SpreadRules before = *spread_rules(), rules = before;
 	size_t n;
-	const HomeMove *m = home_moves(h, &n);
+	const CoordinatorMove *m = coordinator_moves(h, &n);
 
 	for (SpreadRule *r = rules.rule; r < rules.rule + rules.n; r++) {
 		bool is_hit =

@@ -39,7 +39,7 @@ static Ownership table; /* large */
 
 /* What the remaining shards have told. */
 typedef struct Remains {
-	Home known;           /* the working copy, with the marks */
+	Coordinator known;    /* the working copy, with the marks */
 	ARRAY_OF(Cut) copies; /* the start and the end of each copy that one of them keeps */
 	uint16_t waiting;     /* one that waits for a copy, which a lost shard may have had */
 	uint64_t highest;     /* of their versions */
@@ -56,7 +56,7 @@ own_table(void)
 }
 
 static Status
-end_moves(const Home *h, int timeout_ms)
+end_moves(const Coordinator *h, int timeout_ms)
 {
 	uint32_t generation = wal_generation();
 	size_t steps = 2 * (ARRAY_COUNT(h->moves)) + own_table()->n;
@@ -76,7 +76,7 @@ map_part_with(Slice request, int timeout_ms, Buf *out)
 {
 	uint8_t head[ANSWER_HEAD];
 	uint64_t version;
-	Home h = { 0 };
+	Coordinator h = { 0 };
 	Status st;
 
 	if (request.len < 1 || request.data[0] > 1)
@@ -84,7 +84,7 @@ map_part_with(Slice request, int timeout_ms, Buf *out)
 	KV_TRY(kvstore_wait_gate(wal_generation(), timeout_ms));
 	if (own_table() == NULL)
 		return status_fail(ST_NOT_FOUND, "the server there is no shard");
-	st = home_decode(&h, slice_of(request.data + 1, request.len - 1));
+	st = coordinator_decode(&h, slice_of(request.data + 1, request.len - 1));
 	if (st == ST_OK && give_up_is_lost(&h, map_self()))
 		st = status_fail(ST_NOT_FOUND, "the server there is a shard that is to be given up");
 	if (st == ST_OK && request.data[0] == 0)
@@ -92,7 +92,7 @@ map_part_with(Slice request, int timeout_ms, Buf *out)
 	if (st == ST_OK)
 		st = map_load(&h, &version);
 	put_u16(head, h.last_shard);
-	home_free(&h);
+	coordinator_free(&h);
 	KV_TRY(st);
 	put_u64(head + 2, map_own_version());
 	KV_TRY(buf_append(out, head, sizeof head));
@@ -102,22 +102,22 @@ map_part_with(Slice request, int timeout_ms, Buf *out)
 /* ---- the home: which shards are lost */
 
 static Status
-mark_lost(Home *h, Slice names)
+mark_lost(Coordinator *h, Slice names)
 {
 	Slice name;
 
 	while (shard_next_address(&names, &name)) {
-		const ShardInfo *s = home_find(h, name);
+		const ShardInfo *s = coordinator_find(h, name);
 
 		if (s == NULL)
 			return status_fail(ST_BAD_REQUEST, "there is no shard %.*s", (int) name.len,
 							   (const char *) name.data);
-		if (s->id == home_id(&h->map))
+		if (s->id == coordinator_id(&h->map))
 			return status_fail(ST_BAD_REQUEST,
 							   "%.*s is the coordinator shard, and it runs: without --force, kvctl shard "
 							   "remove moves its data to the others",
 							   NAME(s));
-		home_shard(h, s->id)->lost = true;
+		coordinator_shard(h, s->id)->lost = true;
 	}
 	return ST_OK;
 }
@@ -152,7 +152,7 @@ decode_table(const Buf *answer)
 }
 
 static Status
-ask_for_table(const Home *h, const ShardInfo *s, Slice request, int timeout_ms, Buf *out)
+ask_for_table(const Coordinator *h, const ShardInfo *s, Slice request, int timeout_ms, Buf *out)
 {
 	ShardLink link = SHARD_LINK_CLOSED;
 	Slice answer;
@@ -181,7 +181,7 @@ ask_for_table(const Home *h, const ShardInfo *s, Slice request, int timeout_ms, 
 
 /* tables: an answer to PART WITH for each shard of h, or nothing. */
 static Status
-learn_from(Home *h, const Buf *tables, Status (*learn)(Home *h, const Ownership *o))
+learn_from(Coordinator *h, const Buf *tables, Status (*learn)(Coordinator *h, const Ownership *o))
 {
 	size_t n;
 	const ShardInfo *s = shard_map_shards(&h->map, &n);
@@ -220,7 +220,7 @@ note_copies(Remains *r, const Buf *answer)
 static Status
 ask_remaining(Remains *r, bool only_ask, int timeout_ms)
 {
-	Home *h = &r->known;
+	Coordinator *h = &r->known;
 	size_t n;
 	const ShardInfo *s = shard_map_shards(&h->map, &n);
 	Buf request = { 0 }, *tables = calloc(max_u64(n, 1), sizeof *tables);
@@ -230,9 +230,9 @@ ask_remaining(Remains *r, bool only_ask, int timeout_ms)
 		return status_fail(ST_OUT_OF_MEMORY, "no memory for the tables of the shards");
 	st = buf_append(&request, &(uint8_t){ only_ask }, 1);
 	if (st == ST_OK)
-		st = home_encode(h, &request);
+		st = coordinator_encode(h, &request);
 	for (size_t i = 0; i < n && st == ST_OK; i++)
-		if (home_shards(h)[i].founded && !home_shards(h)[i].lost)
+		if (coordinator_shards(h)[i].founded && !coordinator_shards(h)[i].lost)
 			st = ask_for_table(h, &s[i], slice_buf(&request), timeout_ms, &tables[i]);
 	buf_clear(&r->copies.buf);
 	for (size_t i = 0; i < n && st == ST_OK; i++)
@@ -330,13 +330,13 @@ put_loss(const Remains *r, const MapRequest *q, Buf *text)
 /* ---- the home: the changes */
 
 typedef struct Parting {
-	Home *known;   /* the working copy, with the marks */
-	uint64_t move; /* by which the home takes the ranges */
+	Coordinator *known; /* the working copy, with the marks */
+	uint64_t move;      /* by which the home takes the ranges */
 } Parting;
 
 /* MapChange */
 static Status
-close_shards(Home *h, void *arg, bool *changed)
+close_shards(Coordinator *h, void *arg, bool *changed)
 {
 	Parting *p = arg;
 	size_t n;
@@ -344,7 +344,7 @@ close_shards(Home *h, void *arg, bool *changed)
 
 	for (size_t i = 0; i < n; i++)
 		if (give_up_is_lost(p->known, s[i].id)) {
-			home_shards(h)[i].weight = 0;
+			coordinator_shards(h)[i].weight = 0;
 			give_up_moves(h, s[i].id, false);
 		}
 	*changed = true;
@@ -353,7 +353,7 @@ close_shards(Home *h, void *arg, bool *changed)
 
 /* MapChange */
 static Status
-reserve_number(Home *h, void *arg, bool *changed)
+reserve_number(Coordinator *h, void *arg, bool *changed)
 {
 	Parting *p = arg;
 
@@ -433,7 +433,7 @@ take_ranges(const Remains *r, uint64_t move, int timeout_ms)
 
 /* MapChange */
 static Status
-remove_shards(Home *h, void *arg, bool *changed)
+remove_shards(Coordinator *h, void *arg, bool *changed)
 {
 	const Parting *p = arg;
 	size_t n;
@@ -444,17 +444,17 @@ remove_shards(Home *h, void *arg, bool *changed)
 		bool is_lost = give_up_is_lost(p->known, r[i].shard);
 		Cut start = give_up_start(p->known, i), end = give_up_start(p->known, i + 1);
 
-		KV_TRY(home_has(h, is_lost ? map_self() : r[i].shard, &start, &end, is_lost ? p->move : r[i].move,
-						changed));
+		KV_TRY(coordinator_has(h, is_lost ? map_self() : r[i].shard, &start, &end,
+							   is_lost ? p->move : r[i].move, changed));
 	}
 	s = shard_map_shards(&p->known->map, &n);
 	for (size_t i = 0; i < n; i++) {
 		bool left;
 
-		if (!give_up_is_lost(p->known, s[i].id) || home_shard(h, s[i].id) == NULL)
+		if (!give_up_is_lost(p->known, s[i].id) || coordinator_shard(h, s[i].id) == NULL)
 			continue;
 		give_up_moves(h, s[i].id, true);
-		KV_TRY(home_remove(h, s[i].name, &left));
+		KV_TRY(coordinator_remove(h, s[i].name, &left));
 		if (!left)
 			return status_fail(ST_BUSY, "shard %.*s has got a range meanwhile: try again", NAME(&s[i]));
 	}
@@ -464,9 +464,9 @@ remove_shards(Home *h, void *arg, bool *changed)
 
 /* The working copy is made again, from the map that allows no further move. */
 static Status
-carry_out(Remains *r, Slice names, int timeout_ms, Home *stored)
+carry_out(Remains *r, Slice names, int timeout_ms, Coordinator *stored)
 {
-	Home *known = &r->known;
+	Coordinator *known = &r->known;
 	Parting p = { .known = known };
 	uint64_t version;
 
@@ -482,18 +482,18 @@ carry_out(Remains *r, Slice names, int timeout_ms, Home *stored)
 static Status
 check(Remains *r, Slice names, int timeout_ms)
 {
-	Home *h = &r->known;
+	Coordinator *h = &r->known;
 	uint64_t version;
 	size_t n;
 	const ShardInfo *s;
 
 	KV_TRY(map_load(h, &version));
-	if (!map_is_home(h))
+	if (!map_is_coordinator(h))
 		return status_fail(ST_BUSY, "another shard keeps the map now: try again in a moment");
 	KV_TRY(mark_lost(h, names));
 	s = shard_map_shards(&h->map, &n);
 	for (size_t i = 0; i < n; i++)
-		if (home_shards(h)[i].lost)
+		if (coordinator_shards(h)[i].lost)
 			KV_TRY(check_not_running(&s[i]));
 	return ask_remaining(r, true, timeout_ms);
 }
@@ -503,7 +503,7 @@ give_up_shards(const MapRequest *q, int timeout_ms, Buf *text)
 {
 	size_t at = text->len;
 	Remains r = { 0 };
-	Home stored = { 0 };
+	Coordinator stored = { 0 };
 	Status st = check(&r, q->what, timeout_ms);
 
 	if (st == ST_OK && !q->dry_run)
@@ -514,8 +514,8 @@ give_up_shards(const MapRequest *q, int timeout_ms, Buf *text)
 		elog(LOG_LEVEL_WARNING, "%.*s", (int) (text->len - at), (const char *) text->data + at);
 		(void) all_know(&stored); /* so that the next request finds the new owner at any node */
 	}
-	home_free(&r.known);
+	coordinator_free(&r.known);
 	buf_free(&r.copies.buf);
-	home_free(&stored);
+	coordinator_free(&stored);
 	return st;
 }

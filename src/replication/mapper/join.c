@@ -18,7 +18,7 @@
 #define HEAD 4
 
 Status
-join_ask(ShardLink *l, const Home *h, const ShardInfo *s, bool dry_run, Buf *addresses)
+join_ask(ShardLink *l, const Coordinator *h, const ShardInfo *s, bool dry_run, Buf *addresses)
 {
 	uint8_t head[HEAD] = { dry_run };
 	Buf request = { 0 };
@@ -28,7 +28,7 @@ join_ask(ShardLink *l, const Home *h, const ShardInfo *s, bool dry_run, Buf *add
 	put_u16(head + 2, s->id);
 	st = buf_append(&request, head, sizeof head);
 	if (st == ST_OK)
-		st = home_encode(h, &request);
+		st = coordinator_encode(h, &request);
 	if (st == ST_OK)
 		st = map_call(l, s->addresses, PROTO_MAP_JOIN, slice_buf(&request), &answer);
 	if (st == ST_OK)
@@ -39,15 +39,15 @@ join_ask(ShardLink *l, const Home *h, const ShardInfo *s, bool dry_run, Buf *add
 
 /* MapChange */
 static Status
-note_founded(Home *h, void *arg, bool *changed)
+note_founded(Coordinator *h, void *arg, bool *changed)
 {
 	const uint16_t *id = arg;
 	size_t n;
 	const ShardInfo *s = shard_map_shards(&h->map, &n);
 
 	for (size_t i = 0; i < n; i++)
-		if (s[i].id == *id && !home_shards(h)[i].founded)
-			*changed = home_shards(h)[i].founded = true;
+		if (s[i].id == *id && !coordinator_shards(h)[i].founded)
+			*changed = coordinator_shards(h)[i].founded = true;
 	return ST_OK;
 }
 
@@ -57,7 +57,7 @@ join_found(uint16_t id, int timeout_ms)
 	ShardLink link = SHARD_LINK_CLOSED;
 	Buf addresses = { 0 };
 	uint64_t version;
-	Home h = { 0 };
+	Coordinator h = { 0 };
 	Status st = map_load(&h, &version);
 	const ShardInfo *s = st == ST_OK ? shard_map_shard(&h.map, id) : NULL;
 
@@ -67,7 +67,7 @@ join_found(uint16_t id, int timeout_ms)
 	if (s != NULL && st == ST_OK)
 		st = map_change(&h, note_founded, &id, timeout_ms);
 	buf_free(&addresses);
-	home_free(&h);
+	coordinator_free(&h);
 	return st;
 }
 
@@ -165,7 +165,7 @@ Status
 map_encode_first(const ShardMap *m, Buf *out)
 {
 	const ShardInfo *s = shard_map_shard(m, FIRST_SHARD);
-	Home h = { .map.version = m->version, .grew = true };
+	Coordinator h = { .map.version = m->version, .grew = true };
 	Buf nodes = { 0 };
 	Status st;
 
@@ -173,11 +173,11 @@ map_encode_first(const ShardMap *m, Buf *out)
 		return first_start_encode_map(m, out);
 	st = s->addresses.len > 0 ? buf_set(&nodes, s->addresses) : own_nodes(s->addresses, &nodes);
 	if (st == ST_OK)
-		st = home_begin(&h, s->name, slice_buf(&nodes), m->placement);
+		st = coordinator_begin(&h, s->name, slice_buf(&nodes), m->placement);
 	if (st == ST_OK)
-		st = home_encode(&h, out);
+		st = coordinator_encode(&h, out);
 	buf_free(&nodes);
-	home_free(&h);
+	coordinator_free(&h);
 	return st;
 }
 
@@ -194,23 +194,23 @@ check_empty(void)
 
 /* It belongs to a set: is it the one that asks, and this the shard that is meant? */
 static Status
-check_same(const Home *asking, uint16_t id)
+check_same(const Coordinator *asking, uint16_t id)
 {
-	const ShardInfo *home = shard_map_shard(&asking->map, home_id(&asking->map));
+	const ShardInfo *coordinator = shard_map_shard(&asking->map, coordinator_id(&asking->map));
 	const ShardInfo *meant = shard_map_shard(&asking->map, id), *self, *first;
 	uint64_t number, version;
 	const Ownership *o = shard_table(&number);
-	Home own = { 0 };
+	Coordinator own = { 0 };
 	Status st = map_load(&own, &version);
 	bool same = false;
 
 	if (st == ST_OK && o != NULL) {
 		self = shard_map_shard(&own.map, o->self);
-		first = shard_map_shard(&own.map, home->id);
+		first = shard_map_shard(&own.map, coordinator->id);
 		same = o->self == id && self != NULL && slice_eq(self->name, meant->name) && first != NULL &&
-			   slice_eq(first->name, home->name);
+			   slice_eq(first->name, coordinator->name);
 	}
-	home_free(&own);
+	coordinator_free(&own);
 	return same ? ST_OK
 				: status_fail(ST_BAD_REQUEST,
 							  "it is or was a shard, or is to become one by its settings: name a server "
@@ -218,15 +218,15 @@ check_same(const Home *asking, uint16_t id)
 }
 
 static Status
-found(const Home *h, uint16_t id, int timeout_ms)
+found(const Coordinator *h, uint16_t id, int timeout_ms)
 {
 	static Ownership table; /* large */
 	uint32_t generation = wal_generation();
 	uint64_t version = 0;
-	Home old = { 0 };
+	Coordinator old = { 0 };
 	Status st = map_load(&old, &version); /* a try that was cut off may have left one */
 
-	home_free(&old);
+	coordinator_free(&old);
 	if (st == ST_OK || st == ST_NOT_FOUND)
 		st = map_store(generation, h, version, timeout_ms);
 	KV_TRY(st);
@@ -238,7 +238,7 @@ found(const Home *h, uint16_t id, int timeout_ms)
 }
 
 static Status
-join(const Home *h, uint16_t id, bool dry_run, int timeout_ms)
+join(const Coordinator *h, uint16_t id, bool dry_run, int timeout_ms)
 {
 	uint32_t generation = wal_generation();
 
@@ -258,14 +258,14 @@ map_join(Slice request, int timeout_ms, Buf *addresses)
 {
 	const ShardInfo *s;
 	Buf nodes = { 0 };
-	Home h = { 0 };
+	Coordinator h = { 0 };
 	uint16_t id;
 	Status st;
 
 	if (request.len < HEAD || request.data[0] > 1 || request.data[1] != 0)
 		return status_fail(ST_BAD_REQUEST, "a request to join must begin with a flag and the shard's id");
 	id = get_u16(request.data + 2);
-	st = home_decode(&h, slice_of(request.data + HEAD, request.len - HEAD));
+	st = coordinator_decode(&h, slice_of(request.data + HEAD, request.len - HEAD));
 	s = st == ST_OK ? shard_map_shard(&h.map, id) : NULL;
 	if (st == ST_CORRUPT || (st == ST_OK && s == NULL))
 		st = status_fail(ST_BAD_REQUEST, "a request to join has no map with the shard");
@@ -276,6 +276,6 @@ map_join(Slice request, int timeout_ms, Buf *addresses)
 	if (st == ST_OK)
 		st = buf_append_slice(addresses, slice_buf(&nodes));
 	buf_free(&nodes);
-	home_free(&h);
+	coordinator_free(&h);
 	return st;
 }

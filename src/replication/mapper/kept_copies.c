@@ -26,7 +26,7 @@
 
 /* Zero-initialise, except for the first two fields. */
 typedef struct Inquiry {
-	const Home *map;
+	const Coordinator *map;
 	MemberLack tolerated;
 	uint16_t asked; /* the shard whose answer is in `owner` */
 	Status answered;
@@ -96,7 +96,7 @@ note_kept(const char *why)
 }
 
 Status
-kept_clean_up(uint32_t generation, const Home *h)
+kept_clean_up(uint32_t generation, const Coordinator *h)
 {
 	Inquiry q = { .map = h, .tolerated = LACK_NONE };
 	uint64_t number, position;
@@ -131,7 +131,7 @@ kept_is_in(const Ownership *o, const Cut *start, const Cut *end)
 }
 
 static Status
-check_spare(const Home *h, const Ownership *o, const Cut *start, const Cut *end)
+check_spare(const Coordinator *h, const Ownership *o, const Cut *start, const Cut *end)
 {
 	Inquiry q = { .map = h, .tolerated = LACK_DOWN_VOTER, .why = "the map does not show their move yet" };
 
@@ -142,7 +142,7 @@ check_spare(const Home *h, const Ownership *o, const Cut *start, const Cut *end)
 }
 
 Status
-kept_check_return(const Home *h, const Cut *start, const Cut *end)
+kept_check_return(const Coordinator *h, const Cut *start, const Cut *end)
 {
 	uint64_t number;
 
@@ -151,13 +151,14 @@ kept_check_return(const Home *h, const Cut *start, const Cut *end)
 
 /* The silent shard `s` may keep the only copy of a range, so each shard with keys has to show that it needs none. */
 static Status
-check_unneeded(const Home *h, const ShardInfo *s)
+check_unneeded(const Coordinator *h, const ShardInfo *s)
 {
 	size_t n;
 	const ShardInfo *other = shard_map_shards(&h->map, &n);
 
-	for (size_t i = 0; i < n && kvstore_level_allows(LEVEL_RECOVERY) && home_shard(h, s->id)->founded; i++) {
-		Status st = home_ranges_of(h, other[i].id) > 0 ? table_ask(&other[i], &owner) : ST_BAD_REQUEST;
+	for (size_t i = 0; i < n && kvstore_level_allows(LEVEL_RECOVERY) && coordinator_shard(h, s->id)->founded;
+		 i++) {
+		Status st = coordinator_ranges_of(h, other[i].id) > 0 ? table_ask(&other[i], &owner) : ST_BAD_REQUEST;
 
 		if (st != ST_BAD_REQUEST && (st != ST_OK || ownership_has_salvaged(&owner.table)))
 			return status_fail(
@@ -171,14 +172,14 @@ check_unneeded(const Home *h, const ShardInfo *s)
 }
 
 Status
-kept_check_removal(const Home *h, const ShardInfo *s)
+kept_check_removal(const Coordinator *h, const ShardInfo *s)
 {
 	static ShardTable leaving; /* large */
 	uint64_t until = clock_mono_ns() + REMOVAL_WAIT_MS * MS_NS;
 	const Cut all = { 0 };
 	Status st;
 
-	if (home_ranges_of(h, s->id) > 0)
+	if (coordinator_ranges_of(h, s->id) > 0)
 		return ST_OK;
 	st = table_ask(s, &leaving);
 	if (st != ST_OK)

@@ -29,7 +29,7 @@
 #define BALANCE_NS UINT64_C(60000000000) /* ... and for the setting rebalance */
 #define COMPLAIN_NS UINT64_C(60000000000)
 
-static ShardLink home_link = SHARD_LINK_CLOSED;
+static ShardLink coordinator_link = SHARD_LINK_CLOSED;
 static Buf report;
 static uint32_t heard_generation; /* the home has taken a report of this leader */
 
@@ -40,7 +40,7 @@ mapper_hurry(void)
 }
 
 void
-mapper_report_anew(void)
+mapper_report_again(void)
 {
 	heard_generation = 0;
 }
@@ -74,10 +74,11 @@ with_jitter(uint64_t us)
 
 /* Put a newer map into this shard's log. *home: who keeps it. */
 static Status
-learn(uint32_t generation, const Home *own, uint16_t self, Slice news, uint64_t version, uint16_t *home)
+learn(uint32_t generation, const Coordinator *own, uint16_t self, Slice news, uint64_t version,
+	  uint16_t *coordinator)
 {
-	Home h = { 0 };
-	Status st = home_decode(&h, news);
+	Coordinator h = { 0 };
+	Status st = coordinator_decode(&h, news);
 
 	if (st == ST_OK)
 		st = first_start_compare(generation, self, &h);
@@ -88,8 +89,8 @@ learn(uint32_t generation, const Home *own, uint16_t self, Slice news, uint64_t 
 		st = map_store(generation, &h, version, MAPPER_TIMEOUT_MS);
 	if (st == ST_OK && first_start_of(&h, self) == FIRST_START_UNCONFIRMED)
 		mapper_hurry();
-	*home = home_id(&h.map);
-	home_free(&h);
+	*coordinator = coordinator_id(&h.map);
+	coordinator_free(&h);
 	return st;
 }
 
@@ -98,7 +99,7 @@ learn(uint32_t generation, const Home *own, uint16_t self, Slice news, uint64_t 
  * give newer maps.
  */
 static const ShardInfo *
-whom_to_ask(const Home *h, uint16_t self, bool next)
+whom_to_ask(const Coordinator *h, uint16_t self, bool next)
 {
 	static size_t turn;
 	size_t n;
@@ -112,50 +113,50 @@ whom_to_ask(const Home *h, uint16_t self, bool next)
 
 /* *users: this shard has those of the home. */
 static Status
-report_to_home(uint32_t generation, const Home *h, uint64_t version, uint16_t self, bool *users)
+report_to_coordinator(uint32_t generation, const Coordinator *h, uint64_t version, uint16_t self, bool *users)
 {
 	static bool in_vain;
 	const ShardInfo *to = whom_to_ask(h, self, in_vain);
-	uint16_t home = home_id(&h->map);
+	uint16_t coordinator = coordinator_id(&h->map);
 	Slice news;
 
 	in_vain = true;
-	KV_TRY(map_call(&home_link, to->addresses, PROTO_MAP_REPORT, slice_buf(&report), &news));
+	KV_TRY(map_call(&coordinator_link, to->addresses, PROTO_MAP_REPORT, slice_buf(&report), &news));
 	if (news.len > 0)
-		KV_TRY(learn(generation, h, self, news, version, &home));
-	in_vain = news.len == 0 && to->id != home;
-	if (to->id == home)
+		KV_TRY(learn(generation, h, self, news, version, &coordinator));
+	in_vain = news.len == 0 && to->id != coordinator;
+	if (to->id == coordinator)
 		heard_generation = generation;
-	return to->id == home ? shared_follow(&home_link, generation, h, to, users) : ST_OK;
+	return to->id == coordinator ? shared_follow(&coordinator_link, generation, h, to, users) : ST_OK;
 }
 
 static void
-found_shards(const Home *h)
+found_shards(const Coordinator *h)
 {
 	size_t n;
 	const ShardInfo *s = shard_map_shards(&h->map, &n);
 
 	for (size_t i = 0; i < n; i++)
-		if (!home_shards(h)[i].founded && join_found(s[i].id, MAPPER_TIMEOUT_MS) != ST_OK)
+		if (!coordinator_shards(h)[i].founded && join_found(s[i].id, MAPPER_TIMEOUT_MS) != ST_OK)
 			complain("a new shard could not be founded yet");
 }
 
 /* Is there a shard that is to be emptied and is not? */
 static bool
-is_leaving(const Home *h)
+is_leaving(const Coordinator *h)
 {
 	size_t n;
 
 	(void) shard_map_shards(&h->map, &n);
 	for (size_t i = 0; i < n; i++)
-		if (home_is_leaving(h, i))
+		if (coordinator_is_leaving(h, i))
 			return true;
 	return false;
 }
 
 /* Plan moves without being asked: for shards that leave, and for all if the setting says so. */
 static void
-plan(const Home *h)
+plan(const Coordinator *h)
 {
 	static uint64_t last_ns;
 	uint64_t now = clock_mono_ns();
@@ -163,7 +164,7 @@ plan(const Home *h)
 	Buf text = { 0 };
 	size_t n, planned;
 
-	(void) home_moves(h, &n);
+	(void) coordinator_moves(h, &n);
 	if (n > 0 || h->paused || !(leaving || config.rebalance) ||
 		(last_ns != 0 && now - last_ns < (leaving ? LEAVE_NS : BALANCE_NS)))
 		return;
@@ -177,24 +178,24 @@ plan(const Home *h)
 
 /* before: the map before the home's own report. The others may know no address that reaches the home now. */
 static Status
-tell_others(const Home *before)
+tell_others(const Coordinator *before)
 {
 	uint64_t version;
-	Home h = { 0 };
+	Coordinator h = { 0 };
 	Status st = map_load(&h, &version);
-	const ShardInfo *was = shard_map_shard(&before->map, home_id(&before->map));
+	const ShardInfo *was = shard_map_shard(&before->map, coordinator_id(&before->map));
 	const ShardInfo *is = shard_map_shard(&h.map, was->id);
 
 	if (is != NULL && !slice_eq(is->addresses, was->addresses) && !own_nodes_are_among(was->addresses))
 		announce_begin();
-	if (st == ST_OK && map_is_home(&h))
+	if (st == ST_OK && map_is_coordinator(&h))
 		st = announce_map(&h);
-	home_free(&h);
+	coordinator_free(&h);
 	return st;
 }
 
 static Status
-report_to_self(uint32_t generation, const Home *h)
+report_to_self(uint32_t generation, const Coordinator *h)
 {
 	Buf news = { 0 };
 	Status st = map_take_report(slice_buf(&report), MAPPER_TIMEOUT_MS, &news);
@@ -218,10 +219,10 @@ report_to_self(uint32_t generation, const Home *h)
 
 /* Moves that bring something here, and that this shard has not begun. */
 static Status
-begin_moves(uint32_t generation, const Home *h)
+begin_moves(uint32_t generation, const Coordinator *h)
 {
 	size_t n;
-	const HomeMove *m = home_moves(h, &n);
+	const CoordinatorMove *m = coordinator_moves(h, &n);
 
 	for (size_t i = 0; i < n; i++) {
 		uint64_t number, position;
@@ -231,7 +232,7 @@ begin_moves(uint32_t generation, const Home *h)
 			.kind = STEP_COMING, .other = m[i].from, .move = m[i].move, .start = m[i].start, .end = m[i].end
 		};
 
-		if (m[i].state != HOME_MOVES || m[i].to != o->self)
+		if (m[i].state != COORDINATOR_MOVES || m[i].to != o->self)
 			continue;
 		r = &o->range[ownership_find(o, slice_of(NULL, 0), slice_of(s.start.bytes, s.start.len))];
 		if (r->move >= s.move)
@@ -248,7 +249,7 @@ begin_moves(uint32_t generation, const Home *h)
 
 /* Clients can still log in at its nodes, so it goes on copying the users. */
 static bool
-notice_removal(const Home *h, uint16_t self)
+notice_removal(const Coordinator *h, uint16_t self)
 {
 	static bool logged;
 	bool removed = shard_map_shard(&h->map, self) == NULL;
@@ -264,7 +265,7 @@ keep_up(uint32_t generation, uint64_t *nap_us)
 {
 	uint64_t version, number;
 	const Ownership *o = shard_table(&number);
-	Home h = { 0 };
+	Coordinator h = { 0 };
 	bool users = false, is_member, salvages = o != NULL && ownership_has_salvaged(o);
 	Status st = map_load(&h, &version);
 
@@ -273,12 +274,12 @@ keep_up(uint32_t generation, uint64_t *nap_us)
 		st = report_make(&h, heard_generation != generation, &report);
 	}
 	if (st == ST_OK && o != NULL) {
-		users = o->self == home_id(&h.map);
-		st =
-			users ? report_to_self(generation, &h) : report_to_home(generation, &h, version, o->self, &users);
+		users = o->self == coordinator_id(&h.map);
+		st = users ? report_to_self(generation, &h)
+				   : report_to_coordinator(generation, &h, version, o->self, &users);
 	}
 	if (salvages) /* this report has lacked a range that the own map has */
-		mapper_report_anew();
+		mapper_report_again();
 	if (st == ST_OK && o != NULL)
 		st = map_load(&h, &version);
 	if (st == ST_OK && o != NULL && shard_map_shard(&h.map, o->self) == NULL)
@@ -290,7 +291,7 @@ keep_up(uint32_t generation, uint64_t *nap_us)
 		st = kept_clean_up(generation, &h);
 	if (st == ST_OK && is_member && users) /* else anybody could read here what needs a login at the home */
 		st = begin_moves(generation, &h);
-	home_free(&h);
+	coordinator_free(&h);
 	return st;
 }
 
@@ -313,7 +314,7 @@ mapper_step(uint64_t *nap_us)
 	troubles_watch(shard_number() != 0 && wal_generation_open(generation));
 	o = shard_table(&number);
 	if (o == NULL || !wal_generation_open(generation)) {
-		link_close(&home_link);
+		link_close(&coordinator_link);
 		if (claim_state() == CLAIM_UNCHECKED || claim_state() == CLAIM_WAITS)
 			*nap_us = HURRY_US;
 		return claim_follow();

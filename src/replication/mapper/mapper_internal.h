@@ -31,7 +31,10 @@ void slots_answer_backends(void);
 #define MAP_CALL_HEAD 8 /* action, flags, two times 0, u32 deadline */
 KV_CHECK Status map_call(ShardLink *l, Slice addresses, ProtoMapAction action, Slice payload, Slice *answer);
 
-/* ---- home_log.c: other keys of the system keyspace, as map_load() and map_store(). Version 0: the key is absent. */
+/*
+ * ---- coordinator_log.c: other keys of the system keyspace, as map_load() and map_store(). Version 0: the key is
+ * absent.
+ */
 KV_CHECK Status system_key_load(Slice key, Buf *value, uint64_t *version);
 KV_CHECK Status system_key_store(uint32_t generation, Slice key, Slice value, uint64_t version,
 								 int timeout_ms);
@@ -42,7 +45,7 @@ KV_CHECK Status system_key_store(uint32_t generation, Slice key, Slice value, ui
  * says; it stays where the nodes do not know better, and names stay names.
  */
 KV_CHECK Status own_nodes(Slice known, Buf *out);
-/* HomeShard.down for these addresses of this shard. */
+/* CoordinatorShard.down for these addresses of this shard. */
 uint8_t own_nodes_down(Slice addresses);
 /* Is one of these the address of a node of this shard? No node is asked. */
 bool own_nodes_are_among(Slice addresses);
@@ -71,22 +74,22 @@ typedef struct Reporter {
 	uint64_t version; /* of the map that it has stored, or 0 if it only asks for the map */
 	bool is_noted;    /* first_start_is_noted() by that map */
 } Reporter;
-FirstStart first_start_of(const Home *own, uint16_t id);
+FirstStart first_start_of(const Coordinator *own, uint16_t id);
 bool first_start_waits(FirstStart state);
 /* Appends the first map of a shard that is founded from the list `shards`. */
 KV_CHECK Status first_start_encode_map(const ShardMap *m, Buf *out);
 /* The home takes a report, with Reporter.version. Returns whether h has to be stored as a new version. */
-bool first_start_note(Home *h, uint16_t id, uint64_t version);
+bool first_start_note(Coordinator *h, uint16_t id, uint64_t version);
 /* Has a home noted in h that this shard has run? */
-bool first_start_is_noted(const Home *h, uint16_t id);
+bool first_start_is_noted(const Coordinator *h, uint16_t id);
 /* The operator has restored this shard, or has accepted its loss. REQUIRES `id` in the map. */
-void first_start_accept(Home *own, uint16_t id);
-bool first_start_shows_loss(const Home *own, uint16_t id, const Home *other);
+void first_start_accept(Coordinator *own, uint16_t id);
+bool first_start_shows_loss(const Coordinator *own, uint16_t id, const Coordinator *other);
 /* Call these before a map or a report of another shard is used. `version` is that of map_load(). */
-KV_CHECK Status first_start_compare(uint32_t generation, uint16_t id, const Home *other);
-KV_CHECK Status first_start_check_report(Home *own, uint64_t version, const Reporter *from);
+KV_CHECK Status first_start_compare(uint32_t generation, uint16_t id, const Coordinator *other);
+KV_CHECK Status first_start_check_report(Coordinator *own, uint64_t version, const Reporter *from);
 /* The mapper asks the other shards, if the directory is new. BUSY: it has to wait for one. */
-KV_CHECK Status first_start_ask(uint32_t generation, uint16_t id, const Home *own);
+KV_CHECK Status first_start_ask(uint32_t generation, uint16_t id, const Coordinator *own);
 
 /* ---- original.c */
 typedef struct OriginalSearch {
@@ -106,41 +109,41 @@ KV_CHECK Status claim_become_copy(const OriginalSearch *search);
 /* Does shard_addresses have a value that has not counted yet? */
 KV_CHECK Status readdress_is_due(bool *due);
 /* If so, put its addresses into h. */
-KV_CHECK Status readdress_map(Home *h);
+KV_CHECK Status readdress_map(Coordinator *h);
 /* Has readdress_map() given each shard of the map other addresses? */
-bool readdress_moves_all(const Home *stored, const Home *readdressed);
+bool readdress_moves_all(const Coordinator *stored, const Coordinator *readdressed);
 KV_CHECK Status readdress_done(void);
 /* The shards that the setting names, while it is due. They last until the next call, and their ids mean nothing. */
 KV_CHECK Status readdress_list(const ShardInfo **shards, size_t *n);
 
 /* ---- unconfirmed.c */
 bool unconfirmed_can_be_noted(void);
-bool unconfirmed_is_noted(const Home *h, uint16_t id);
+bool unconfirmed_is_noted(const Coordinator *h, uint16_t id);
 /* Call it also for each map of another shard before storing it, so that this shard keeps its own note. */
-void unconfirmed_note(Home *h, uint16_t id, bool unconfirmed);
+void unconfirmed_note(Coordinator *h, uint16_t id, bool unconfirmed);
 /* The mapper tells the backends. unconfirmed_load() does so by the note and the file, and restores the file. */
 void unconfirmed_set(bool unconfirmed);
-KV_CHECK Status unconfirmed_load(const Home *own, uint16_t id);
+KV_CHECK Status unconfirmed_load(const Coordinator *own, uint16_t id);
 
-/* ---- rejoin_home.c */
+/* ---- rejoin_coordinator.c */
 KV_CHECK Status rejoin_load_skipped(SkippedVersions *out);
 KV_CHECK Status rejoin_store_skipped(SkippedVersions skipped);
 /* BUSY: the other shard must keep its map and its rules, until the home has taken them. */
-KV_CHECK Status rejoin_check_shard(const Home *own, const ShardInfo *s, bool *answers);
-KV_CHECK Status rejoin_check_report(const Home *own, const Reporter *from);
+KV_CHECK Status rejoin_check_shard(const Coordinator *own, const ShardInfo *s, bool *answers);
+KV_CHECK Status rejoin_check_report(const Coordinator *own, const Reporter *from);
 /* Before `news` replaces this shard's map: if it lacks moves or shards, the home gets `own`. Not OK: keep `own`. */
-KV_CHECK Status rejoin_offer_map(const Home *own, const Home *news);
+KV_CHECK Status rejoin_offer_map(const Coordinator *own, const Coordinator *news);
 /* A backend of the home. BUSY: the offer was taken. */
-KV_CHECK Status rejoin_take_offer(uint32_t generation, const Home *own, uint64_t version, Home *offer,
-								  int timeout_ms);
+KV_CHECK Status rejoin_take_offer(uint32_t generation, const Coordinator *own, uint64_t version,
+								  Coordinator *offer, int timeout_ms);
 
 /* ---- rejoin.c: the mapper. Asks, decides and acts once. BUSY: the verdict is REJOIN_WAIT, and the detail says why. */
-KV_CHECK Status rejoin_round(uint32_t generation, const Home *own, uint16_t id, bool is_serving,
+KV_CHECK Status rejoin_round(uint32_t generation, const Coordinator *own, uint16_t id, bool is_serving,
 							 RejoinVerdict *verdict);
 
 /* ---- rejoin_ranges.c */
 /* A backend, for a home that asks: `h` gets the ranges that this shard has given to it by moves that `h` lacks. */
-KV_CHECK Status rejoin_add_given_ranges(Home *h);
+KV_CHECK Status rejoin_add_given_ranges(Coordinator *h);
 /* Make the table agree with the plan, and make moves out of this shard begin again. */
 KV_CHECK Status rejoin_ranges(uint32_t generation, const RejoinPlan *plan, bool is_empty, uint64_t others);
 
@@ -162,19 +165,19 @@ KV_CHECK Status table_ask_at(Slice addresses, ShardTable *out);
 
 /* ---- kept_copies.c */
 /* The mapper deletes the copies that are no longer needed. */
-KV_CHECK Status kept_clean_up(uint32_t generation, const Home *h);
+KV_CHECK Status kept_clean_up(uint32_t generation, const Coordinator *h);
 /* Does the table have a kept copy of some of these places? */
 bool kept_is_in(const Ownership *o, const Cut *start, const Cut *end);
 /* The mapper. BUSY: a move of these places to this shard would wipe a copy that is still needed. */
-KV_CHECK Status kept_check_return(const Home *h, const Cut *start, const Cut *end);
+KV_CHECK Status kept_check_return(const Coordinator *h, const Cut *start, const Cut *end);
 /* The home. BAD_REQUEST: this shard has no ranges, but a copy that is still needed. */
-KV_CHECK Status kept_check_removal(const Home *h, const ShardInfo *s);
+KV_CHECK Status kept_check_removal(const Coordinator *h, const ShardInfo *s);
 
 /* ---- announce.c: the home's mapper */
 void announce_begin(void);
 KV_CHECK Status announce_to(const ShardInfo *s, Slice map);
 /* After announce_begin(): send h to the shards that have not got it yet. */
-KV_CHECK Status announce_map(const Home *h);
+KV_CHECK Status announce_map(const Coordinator *h);
 
 /* ---- report.c */
 #define REPORT_HEAD 20
@@ -182,18 +185,18 @@ KV_CHECK Status announce_map(const Home *h);
  * What the home has to know of this shard and h, this node's map, does not tell. is_first: also what h has, because a
  * rejoin or shard_addresses may have put into it what the home's map lacks.
  */
-KV_CHECK Status report_make(const Home *h, bool is_first, Buf *out);
+KV_CHECK Status report_make(const Coordinator *h, bool is_first, Buf *out);
 /* mapper.c: the next report is such a first one. */
-void mapper_report_anew(void);
+void mapper_report_again(void);
 /* Get the map of another shard. */
-KV_CHECK Status report_ask_for_map(const ShardInfo *other, uint16_t self, Home *out);
+KV_CHECK Status report_ask_for_map(const ShardInfo *other, uint16_t self, Coordinator *out);
 /* If the server at this address of a shard is no shard, it refuses writes for a while (rejoin_plain.c). */
-void report_to_plain_server(const Home *h, Slice address);
+void report_to_plain_server(const Coordinator *h, Slice address);
 
 /* ---- databases.c: the home. BAD_REQUEST: these shards cannot divide the databases 1 to 15. */
-KV_CHECK Status databases_check_division(const Home *h);
-KV_CHECK Status databases_check_move(const Home *h, const MapRequest *q);
-KV_CHECK Status databases_check_new_shard(const Home *h, Slice name, Slice addresses);
+KV_CHECK Status databases_check_division(const Coordinator *h);
+KV_CHECK Status databases_check_move(const Coordinator *h, const MapRequest *q);
+KV_CHECK Status databases_check_new_shard(const Coordinator *h, Slice name, Slice addresses);
 
 /* ---- sessions.c: what map_sessions() says at another shard */
 KV_CHECK Status sessions_left(Slice addresses, uint64_t *open, uint64_t *left_ms);
@@ -207,15 +210,15 @@ typedef struct SharedState {
 	Buf users, rules, limits; /* of another shard, each is empty if it is not to be taken */
 } SharedState;
 void shared_free(SharedState *s);
-KV_CHECK Status shared_load(const Home *h, SharedState *out);
+KV_CHECK Status shared_load(const Coordinator *h, SharedState *out);
 /* An older release tells no version, so out->version stays as it is then. */
 KV_CHECK Status shared_ask(ShardLink *l, Slice addresses, const SharedState *own, SharedState *out);
 KV_CHECK Status shared_take(uint32_t generation, const SharedState *own, const SharedState *theirs);
 /* The mapper takes the state of shard `from` if it is newer. *is_current: nothing is left to take. */
-KV_CHECK Status shared_follow(ShardLink *l, uint32_t generation, const Home *h, const ShardInfo *from,
+KV_CHECK Status shared_follow(ShardLink *l, uint32_t generation, const Coordinator *h, const ShardInfo *from,
 							  bool *is_current);
 /* The home's mapper takes the state of a shard that is ahead, and stamps what has changed. */
-KV_CHECK Status shared_lead(uint32_t generation, const Home *h);
+KV_CHECK Status shared_lead(uint32_t generation, const Coordinator *h);
 
 /* ---- shared_await.c */
 /* BAD_REQUEST: this shard cannot store spread rules yet. */
@@ -228,12 +231,12 @@ KV_CHECK Status rules_store(const SpreadRules *before, const SpreadRules *rules)
 KV_CHECK Status map_rules(Buf *out);
 /* The home waits some seconds until one shard, or each, has its rules. BAD_REQUEST: a shard is below level 6. */
 KV_CHECK Status rules_await_at(const ShardInfo *s);
-KV_CHECK Status rules_await(const Home *h);
+KV_CHECK Status rules_await(const Coordinator *h);
 /* Does serving depend on a rule, so that all shards need it before a move? */
 bool rules_concern_serving(void);
 
 /* ---- rules_change.c: the home. h is empty on a server that is no shard yet. */
-KV_CHECK Status rules_request(const Home *h, const MapRequest *q, Buf *text);
+KV_CHECK Status rules_request(const Coordinator *h, const MapRequest *q, Buf *text);
 
 /* ---- users.c */
 /* The home sends a new shard its users, and the texts of its scripts. */
@@ -257,40 +260,40 @@ uint64_t range_size_here(const Cut *start, const Cut *end);
 
 /* ---- even.c: the home. Plan moves after which each shard has its share. What asking the shards fails with. */
 /* force: also cut what joins contradict. notes: gets why the shards stay uneven, and what clients may notice. */
-KV_CHECK Status even_plan(Home *h, bool dry_run, bool force, Buf *notes);
+KV_CHECK Status even_plan(Coordinator *h, bool dry_run, bool force, Buf *notes);
 
 /* ---- gather.c: the home */
 /* The mapper, while nothing moves: continue with the prefixes that are being gathered, or finish them. */
 KV_CHECK Status gather_continue(void);
 /* These moves of h are about to be cancelled, so the mapper must not plan them again. */
-KV_CHECK Status gather_cancel(const Home *h, const HomeMoves *which);
+KV_CHECK Status gather_cancel(const Coordinator *h, const CoordinatorMoves *which);
 
 /* ---- pins.c: the home. h is empty on a server that is no shard yet. */
 /* map_joins() at another shard. list may be NULL. */
 KV_CHECK Status joins_ask(Slice addresses, Buf *list);
-KV_CHECK Status joins_collect(const Home *h, Buf *list);
+KV_CHECK Status joins_collect(const Coordinator *h, Buf *list);
 /* Append a prefix of a join as operators read it. */
 KV_CHECK Status joins_put_family(Buf *text, const Cut *family);
 /* Append both prefixes in quotes, or one if they are equal. */
 KV_CHECK Status joins_put_families(Buf *text, const Join *j);
 /* Give the next home all that this one knows. */
 KV_CHECK Status joins_hand_over(Slice addresses);
-KV_CHECK Status pins_request(const Home *h, const MapRequest *q, Buf *text);
+KV_CHECK Status pins_request(const Coordinator *h, const MapRequest *q, Buf *text);
 
 /* ---- warnings.c: the same */
 /* A line for each of the first joins that a move of this range would divide. rules: those after the move. */
 KV_CHECK Status warn_of_joins(const Buf *list, const SpreadRules *rules, const Cut *start, const Cut *end,
 							  Buf *text);
-KV_CHECK Status warnings_request(const Home *h, const MapRequest *q, Buf *text);
+KV_CHECK Status warnings_request(const Coordinator *h, const MapRequest *q, Buf *text);
 
 /* ---- change.c: the home's leader. Plan, and have the moves wait for their turn. BAD_REQUEST: others are not done. */
 KV_CHECK Status plan_moves(bool dry_run, bool force, int timeout_ms, Buf *text, size_t *planned);
-/* Have the moves of `planned`, HomeMove[], wait. Those that no longer fit the map are left out. */
+/* Have the moves of `planned`, CoordinatorMove[], wait. Those that no longer fit the map are left out. */
 KV_CHECK Status store_moves(Buf *planned, int timeout_ms);
 /* The range that a request names. BAD_REQUEST. */
-KV_CHECK Status take_places(const Home *h, const MapRequest *q, Cut *start, Cut *end);
+KV_CHECK Status take_places(const Coordinator *h, const MapRequest *q, Cut *start, Cut *end);
 /* Wait some seconds until the other shards have this map. */
-bool all_know(const Home *h);
+bool all_know(const Coordinator *h);
 
 /* ---- give_up.c: the home's leader. q->what has the names of the lost shards, separated by commas. */
 KV_CHECK Status give_up_shards(const MapRequest *q, int timeout_ms, Buf *text);
@@ -306,15 +309,16 @@ bool status_is_of_other(Slice address, Slice name);
 /* Does the node at this address say that it is the shard `name`, and has lost that shard's data? */
 bool status_says_lost(Slice address, Slice name);
 /* "0-99", or keys in quotes. */
-KV_CHECK Status put_range(const Home *h, const Cut *start, const Cut *end, Buf *text);
+KV_CHECK Status put_range(const Coordinator *h, const Cut *start, const Cut *end, Buf *text);
 /* "3 moves with about 12 MB" */
-KV_CHECK Status put_moves_sum(const Home *h, Buf *text);
+KV_CHECK Status put_moves_sum(const Coordinator *h, Buf *text);
 KV_CHECK Status put_bytes(uint64_t bytes, Buf *text);
-KV_CHECK Status put_moves_table(const Home *h, Buf *text);
+KV_CHECK Status put_moves_table(const Coordinator *h, Buf *text);
 
 /* ---- join.c: the home's side */
 /* Have the nodes of a shard that was added found it; dry_run: could they? *addresses: where clients reach them. */
-KV_CHECK Status join_ask(ShardLink *l, const Home *h, const ShardInfo *s, bool dry_run, Buf *addresses);
+KV_CHECK Status join_ask(ShardLink *l, const Coordinator *h, const ShardInfo *s, bool dry_run,
+						 Buf *addresses);
 /* The same for a shard of the map, which notes that it is done. */
 KV_CHECK Status join_found(uint16_t id, int timeout_ms);
 /* BAD_REQUEST: this shard has keys in Redis databases other than 0, so no shard can be added. */

@@ -55,7 +55,7 @@ joins_ask(Slice addresses, Buf *list)
 }
 
 Status
-joins_collect(const Home *h, Buf *list)
+joins_collect(const Coordinator *h, Buf *list)
 {
 	size_t n;
 	const ShardInfo *s = shard_map_shards(&h->map, &n);
@@ -63,10 +63,10 @@ joins_collect(const Home *h, Buf *list)
 	if (h->map.placement == PLACEMENT_HASHED)
 		return ST_OK;
 	for (size_t i = 1; i < n; i++) {
-		Status st = home_shards(h)[i].founded ? joins_ask(s[i].addresses, list) : ST_OK;
+		Status st = coordinator_shards(h)[i].founded ? joins_ask(s[i].addresses, list) : ST_OK;
 
 		/* An older release knows no joins, and an empty shard may be down for good. */
-		if (st != ST_OK && st != ST_BAD_REQUEST && home_ranges_of(h, s[i].id) > 0)
+		if (st != ST_OK && st != ST_BAD_REQUEST && coordinator_ranges_of(h, s[i].id) > 0)
 			return status_prefix(st, "shard %.*s", (int) s[i].name.len, (const char *) s[i].name.data);
 	}
 	return kvstore_level_allows(LEVEL_CONFINED) && !kvstore_no_space() ? joined_store(list, MAPPER_TIMEOUT_MS)
@@ -188,7 +188,7 @@ unpin(const Buf *list, Slice prefix)
 }
 
 static Status
-change_pins(const Home *h, const MapRequest *q, Buf *list, Buf *text)
+change_pins(const Coordinator *h, const MapRequest *q, Buf *list, Buf *text)
 {
 	bool pins = q->action == PROTO_MAP_PIN;
 
@@ -204,7 +204,7 @@ change_pins(const Home *h, const MapRequest *q, Buf *list, Buf *text)
 }
 
 Status
-pins_request(const Home *h, const MapRequest *q, Buf *text)
+pins_request(const Coordinator *h, const MapRequest *q, Buf *text)
 {
 	Buf list = { 0 };
 	Status st = joins_collect(h, &list);

@@ -22,7 +22,7 @@
 #define FLOOR_MS_MAX (UINT64_C(1) << 40)
 /* No other shard knows how often the lost one was restored. The home also has to pass what that shard gained here. */
 #define LEAD (4 * HISTORY_JUMP)
-#define HOME_LEAD (8 * LEAD)
+#define COORDINATOR_LEAD (8 * LEAD)
 
 static uint64_t
 floor_by_clock(void)
@@ -66,11 +66,11 @@ raise_above(uint32_t generation, uint64_t floor)
 }
 
 Status
-map_raise_versions(uint32_t generation, const Home *h, uint64_t others)
+map_raise_versions(uint32_t generation, const Coordinator *h, uint64_t others)
 {
 	uint64_t known = max_u64(floor_by_clock(), max_u64(map_own_version(), others));
 
-	return raise_above(generation, known + (map_is_home(h) ? HOME_LEAD : LEAD));
+	return raise_above(generation, known + (map_is_coordinator(h) ? COORDINATOR_LEAD : LEAD));
 }
 
 /* Half a jump is enough, so that a repeated call does nothing although the others have written meanwhile. */

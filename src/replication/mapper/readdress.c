@@ -60,17 +60,17 @@ readdress_is_due(bool *due)
 }
 
 static Status
-apply(Home *h, const ShardMap *list)
+apply(Coordinator *h, const ShardMap *list)
 {
 	size_t n;
 	const ShardInfo *s = shard_map_shards(list, &n);
 	static bool has_warned;
 
 	for (size_t i = 0; i < n; i++) {
-		const ShardInfo *known = home_find(h, s[i].name);
+		const ShardInfo *known = coordinator_find(h, s[i].name);
 
 		if (known != NULL)
-			KV_TRY(home_replace_addresses(h, known->id, s[i].addresses));
+			KV_TRY(coordinator_replace_addresses(h, known->id, s[i].addresses));
 		else if (!has_warned)
 			elog(LOG_LEVEL_WARNING, "shard_addresses names the shard %.*s, which the map does not have",
 				 (int) s[i].name.len, (const char *) s[i].name.data);
@@ -80,7 +80,7 @@ apply(Home *h, const ShardMap *list)
 }
 
 Status
-readdress_map(Home *h)
+readdress_map(Coordinator *h)
 {
 	ShardMap list = { 0 };
 	Buf bytes = { 0 };
@@ -129,7 +129,7 @@ have_common_address(Slice a, Slice b)
 
 /* Only the first round of a rejoin sees the old addresses. A mapper that starts later takes the safe answer. */
 bool
-readdress_moves_all(const Home *stored, const Home *readdressed)
+readdress_moves_all(const Coordinator *stored, const Coordinator *readdressed)
 {
 	static bool has_moved_all;
 	size_t n, moved = 0;

@@ -29,7 +29,7 @@ typedef struct Reply {
 typedef struct Round {
 	uint16_t id;
 	bool is_serving, is_separate_set;
-	Home own; /* with the addresses of shard_addresses */
+	Coordinator own; /* with the addresses of shard_addresses */
 	uint64_t version;
 	SharedState shared;
 	OriginalSearch search;
@@ -56,7 +56,7 @@ reply_of(const Round *r, size_t i)
 static void
 free_answer(RejoinAnswer *a, Reply *reply)
 {
-	home_free(&a->map);
+	coordinator_free(&a->map);
 	shared_free(&reply->shared);
 	free(reply);
 }
@@ -69,7 +69,7 @@ free_round(Round *r)
 
 	for (size_t i = 0; i < n; i++)
 		free_answer(&a[i], reply_of(r, i));
-	home_free(&r->own);
+	coordinator_free(&r->own);
 	shared_free(&r->shared);
 	buf_free(&r->answers.buf);
 	buf_free(&r->replies.buf);
@@ -98,12 +98,12 @@ was_asked(const Round *r, const ShardInfo *s)
 static Status
 ask_shared(const Round *r, const ShardInfo *s, const RejoinAnswer *a, SharedState *out)
 {
-	const ShardInfo *known = home_find(&a->map, a->name);
+	const ShardInfo *known = coordinator_find(&a->map, a->name);
 	ShardLink link = SHARD_LINK_CLOSED;
 	Status st;
 
 	if (known != NULL) /* for an older release, which does not tell */
-		out->version = (SharedVersion){ .is_coordinator = known->id == home_id(&a->map.map),
+		out->version = (SharedVersion){ .is_coordinator = known->id == coordinator_id(&a->map.map),
 										.is_restored = unconfirmed_is_noted(&a->map, known->id) };
 	st = shared_ask(&link, s->addresses, &r->shared, out);
 	link_close(&link);
@@ -125,7 +125,7 @@ hear(const Round *r, const ShardInfo *s, RejoinAnswer *a, Reply *reply)
 	if (st == ST_OK && table->self == r->id)
 		return ST_NOT_FOUND;
 	a->table = st == ST_OK ? table : NULL;
-	sender = st == ST_OK ? shard_map_shard(&a->map.map, table->self) : home_find(&a->map, s->name);
+	sender = st == ST_OK ? shard_map_shard(&a->map.map, table->self) : coordinator_find(&a->map, s->name);
 	a->name = sender != NULL ? sender->name : slice_str(""); /* a removed shard speaks for nobody */
 	KV_TRY(ask_shared(r, s, a, &reply->shared));
 	a->shared = reply->shared.version;
@@ -182,10 +182,11 @@ ask_all(Round *r)
 	KV_TRY(readdress_list(&r->named, &r->named_count));
 	KV_TRY(ask_each(r, r->named, r->named_count));
 	for (size_t i = 0; i < ARRAY_COUNT(r->answers); i++) {
-		const Home *theirs = &answers_of(r, &answers)[i].map;
+		const Coordinator *theirs = &answers_of(r, &answers)[i].map;
 
 		s = shard_map_shards(&theirs->map, &n);
-		if (home_shard(theirs, r->id) != NULL && rejoin_is_later(theirs, &r->own, (SkippedVersions){ 0 }))
+		if (coordinator_shard(theirs, r->id) != NULL &&
+			rejoin_is_later(theirs, &r->own, (SkippedVersions){ 0 }))
 			KV_TRY(ask_each(r, s, n));
 	}
 	return ST_OK;
@@ -214,7 +215,7 @@ static void
 note_awaited(const RejoinPlan *plan)
 {
 	const ShardInfo *s = plan->awaited;
-	uint32_t id = s == NULL ? 0 : home_find(&plan->map, s->name) != NULL ? s->id : CLAIM_AWAITS_NAMED;
+	uint32_t id = s == NULL ? 0 : coordinator_find(&plan->map, s->name) != NULL ? s->id : CLAIM_AWAITS_NAMED;
 
 	if (atomic_exchange(&nodestate()->claim_awaits, id) == id || s == NULL)
 		return;
@@ -246,7 +247,7 @@ take_shared(uint32_t generation, const Round *r, const RejoinFacts *f, const Rej
 
 /* All shards get each FUNCTION LOAD, so one that was never lost has the newest libraries. The coordinator is first. */
 static Status
-take_libraries(uint32_t generation, const RejoinFacts *f, const Home *h)
+take_libraries(uint32_t generation, const RejoinFacts *f, const Coordinator *h)
 {
 	size_t n;
 	const ShardInfo *s = shard_map_shards(&h->map, &n);
@@ -288,20 +289,20 @@ carry_out(uint32_t generation, const Round *r, const RejoinFacts *f, RejoinPlan 
 	}
 	if (plan->skipped.after != f->skipped.after || plan->skipped.before != f->skipped.before)
 		KV_TRY(rejoin_store_skipped(plan->skipped));
-	if (plan->stores_map && map_is_home(&plan->map))
+	if (plan->stores_map && map_is_coordinator(&plan->map))
 		announce_begin();
 	unconfirmed_note(&plan->map, r->id, is_unconfirmed);
 	if (plan->stores_map || is_unconfirmed != unconfirmed_is_noted(f->map, r->id))
 		KV_TRY(map_store(generation, &plan->map, r->version, MAPPER_TIMEOUT_MS));
 	if (plan->stores_map)
-		mapper_report_anew();
+		mapper_report_again();
 	note_awaited(plan);
 	return ST_OK;
 }
 
 /* The map is read again, because a backend may have stored a newer one that the others have fetched already. */
 static Status
-collect_facts(Round *r, Home *now, RejoinFacts *f)
+collect_facts(Round *r, Coordinator *now, RejoinFacts *f)
 {
 	static Ownership table; /* the steps replace the process's copy */
 	uint64_t number;
@@ -326,13 +327,13 @@ collect_facts(Round *r, Home *now, RejoinFacts *f)
 	f->is_serving &= f->is_restored;
 	f->is_empty = f->is_restored && first_start_of(now, r->id) == FIRST_START_LOST;
 	KV_TRY(readdress_is_due(&f->is_readdressed));
-	if (home_shard(now, r->id) == NULL)
+	if (coordinator_shard(now, r->id) == NULL)
 		return status_fail(ST_BUSY, "the map does not list this shard any more");
 	return rejoin_load_skipped(&f->skipped);
 }
 
 static Status
-play(uint32_t generation, Round *r, Home *now, RejoinPlan *plan)
+play(uint32_t generation, Round *r, Coordinator *now, RejoinPlan *plan)
 {
 	RejoinFacts f;
 
@@ -354,12 +355,13 @@ play(uint32_t generation, Round *r, Home *now, RejoinPlan *plan)
 }
 
 Status
-rejoin_round(uint32_t generation, const Home *own, uint16_t id, bool is_serving, RejoinVerdict *verdict)
+rejoin_round(uint32_t generation, const Coordinator *own, uint16_t id, bool is_serving,
+			 RejoinVerdict *verdict)
 {
 	Round r = { .id = id, .is_serving = is_serving, .search.restored = true };
 	RejoinPlan plan = { 0 };
-	Home now = { 0 };
-	Status st = home_copy(&r.own, own);
+	Coordinator now = { 0 };
+	Status st = coordinator_copy(&r.own, own);
 
 	if (st == ST_OK)
 		st = readdress_map(&r.own);
@@ -369,7 +371,7 @@ rejoin_round(uint32_t generation, const Home *own, uint16_t id, bool is_serving,
 		st = play(generation, &r, &now, &plan);
 	*verdict = plan.verdict;
 	rejoin_plan_free(&plan);
-	home_free(&now);
+	coordinator_free(&now);
 	free_round(&r);
 	return st;
 }

@@ -55,7 +55,7 @@ rejoin_note_dispute(bool is_report)
 /* ---- kvctl shard rejoin */
 
 static Status
-check_place(const Home *h, const ShardInfo *s, bool has_keys)
+check_place(const Coordinator *h, const ShardInfo *s, bool has_keys)
 {
 	OriginalSearch search = { .shard = s, .restored = true };
 
@@ -79,7 +79,7 @@ check_place(const Home *h, const ShardInfo *s, bool has_keys)
 
 /* The table that this shard had before any move. The mapper then makes it agree with the map. */
 static Status
-first_table(const Home *h, uint16_t id, bool has_keys, Ownership *table)
+first_table(const Coordinator *h, uint16_t id, bool has_keys, Ownership *table)
 {
 	Cut start, end = { 0 };
 
@@ -102,7 +102,7 @@ first_table(const Home *h, uint16_t id, bool has_keys, Ownership *table)
 
 /* The marker comes first, so the shard never serves by its first table. */
 static Status
-found(Home *h, const Ownership *table, bool has_keys, int timeout_ms)
+found(Coordinator *h, const Ownership *table, bool has_keys, int timeout_ms)
 {
 	uint32_t generation = wal_generation();
 	uint64_t version;
@@ -111,7 +111,7 @@ found(Home *h, const Ownership *table, bool has_keys, int timeout_ms)
 
 	buf_free(&old);
 	KV_TRY(st);
-	home_shard(h, table->self)->lost = !has_keys;
+	coordinator_shard(h, table->self)->lost = !has_keys;
 	unconfirmed_note(h, table->self, true);
 	KV_TRY(claim_begin_rejoin());
 	KV_TRY(map_store(generation, h, version, timeout_ms));
@@ -120,7 +120,7 @@ found(Home *h, const Ownership *table, bool has_keys, int timeout_ms)
 }
 
 static Status
-rejoin(const MapRequest *q, Home *h, int timeout_ms, Buf *text)
+rejoin(const MapRequest *q, Coordinator *h, int timeout_ms, Buf *text)
 {
 	static Ownership table; /* large */
 	const ShardInfo *s;
@@ -133,7 +133,7 @@ rejoin(const MapRequest *q, Home *h, int timeout_ms, Buf *text)
 						   "is to take the place of a lost one");
 	if (report_ask_for_map(&(ShardInfo){ .addresses = q->what }, 0, h) != ST_OK)
 		return status_prefix(ST_BAD_REQUEST, "no running shard tells its map");
-	s = home_find(h, q->name);
+	s = coordinator_find(h, q->name);
 	if (s == NULL)
 		return status_fail(ST_BAD_REQUEST, "the map at %.*s has no shard %.*s", (int) q->what.len,
 						   (const char *) q->what.data, (int) q->name.len, (const char *) q->name.data);
@@ -153,9 +153,9 @@ rejoin(const MapRequest *q, Home *h, int timeout_ms, Buf *text)
 Status
 rejoin_request(const MapRequest *q, int timeout_ms, Buf *text)
 {
-	Home h = { 0 };
+	Coordinator h = { 0 };
 	Status st = rejoin(q, &h, timeout_ms, text);
 
-	home_free(&h);
+	coordinator_free(&h);
 	return st;
 }

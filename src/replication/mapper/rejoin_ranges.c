@@ -50,7 +50,7 @@ outdate_copies(uint32_t generation)
 
 /* A step that does not hold is no error of the log, so the table has to show that it did. */
 static Status
-take_step(uint32_t generation, const Home *h, const MoveStep *s)
+take_step(uint32_t generation, const Coordinator *h, const MoveStep *s)
 {
 	uint64_t before = shard_number(), position;
 	Buf range = { 0 };
@@ -71,7 +71,7 @@ take_step(uint32_t generation, const Home *h, const MoveStep *s)
 
 /* A round may be repeated often, and a shard can raise its versions only so many times. */
 static Status
-raise_once(uint32_t generation, const Home *h, uint64_t others)
+raise_once(uint32_t generation, const Coordinator *h, uint64_t others)
 {
 	static uint64_t raised_in = UINT64_MAX;
 
@@ -99,10 +99,10 @@ rejoin_ranges(uint32_t generation, const RejoinPlan *plan, bool is_empty, uint64
 }
 
 static bool
-has_move(const Home *h, uint64_t move)
+has_move(const Coordinator *h, uint64_t move)
 {
 	size_t n;
-	const HomeMove *m = home_moves(h, &n);
+	const CoordinatorMove *m = coordinator_moves(h, &n);
 
 	for (size_t i = 0; i < n; i++)
 		if (m[i].move == move)
@@ -112,7 +112,7 @@ has_move(const Home *h, uint64_t move)
 
 /* A home may be lost before anybody has its map with a move to it. Then only the source knows of that move. */
 Status
-rejoin_add_given_ranges(Home *h)
+rejoin_add_given_ranges(Coordinator *h)
 {
 	Cut start, end = { 0 };
 
@@ -124,8 +124,8 @@ rejoin_add_given_ranges(Home *h)
 		end.len = 0;
 		r = ownership_piece(own_table(), &start, &end);
 		if (shard_map_piece(&h->map, &start, &end)->shard == map_self() && r->state == RANGE_GONE &&
-			r->other == home_id(&h->map) && !has_move(h, r->move))
-			KV_TRY(home_has(h, r->other, &start, &end, r->move, &changed));
+			r->other == coordinator_id(&h->map) && !has_move(h, r->move))
+			KV_TRY(coordinator_has(h, r->other, &start, &end, r->move, &changed));
 	} while (end.len > 0);
 	return ST_OK;
 }

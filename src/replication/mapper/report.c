@@ -9,8 +9,8 @@
  *   u16 shard, u16 length of the addresses, u32 ranges, u32 moves, u64 version of its map, addresses
  *   each range that it has and the map does not know: u64 move, u8 length of the start, u8 of the end, start, end
  *   each move that ended here without the range: u64 number
- *   counted as one more move, if it has any of these: u64 STATE, plus HomeShard.down, plus IS_NOTED if its map says
- *     that it has run. Older releases ignore what they do not know of it
+ *   counted as one more move, if it has any of these: u64 STATE, plus CoordinatorShard.down, plus IS_NOTED if its
+ *     map says that it has run. Older releases ignore what they do not know of it
  *
  * A report states only facts from the shard's own log, with their move numbers, so it may arrive late or twice.
  */
@@ -67,7 +67,7 @@ put_ranges(const ShardMap *m, const Ownership *o, bool all, Buf *out, uint32_t *
 
 /* Can this move not bring its range here any more? `o`: the table here. */
 static bool
-report_is_in_vain(const Ownership *o, const HomeMove *m)
+report_is_in_vain(const Ownership *o, const CoordinatorMove *m)
 {
 	const OwnedRange *r = &o->range[ownership_find(o, slice_of(NULL, 0), cut_slice(&m->start))];
 	bool elsewhere = r->state == RANGE_NONE || r->state == RANGE_GONE;
@@ -76,19 +76,19 @@ report_is_in_vain(const Ownership *o, const HomeMove *m)
 	if (r->state == RANGE_OWNED && r->move < m->move)
 		return true;
 	/* Never begun and not to be begun, or forgotten. */
-	return elsewhere && (m->state == HOME_ENDS || (r->state == RANGE_NONE && r->move >= m->move));
+	return elsewhere && (m->state == COORDINATOR_ENDS || (r->state == RANGE_NONE && r->move >= m->move));
 }
 
 static Status
-put_moves(const Home *h, const Ownership *o, Buf *out, uint32_t *count)
+put_moves(const Coordinator *h, const Ownership *o, Buf *out, uint32_t *count)
 {
 	size_t n;
-	const HomeMove *m = home_moves(h, &n);
+	const CoordinatorMove *m = coordinator_moves(h, &n);
 
 	for (size_t i = 0; i < n; i++) {
 		uint8_t number[8];
 
-		if (m[i].state == HOME_WAITS || m[i].to != o->self || !report_is_in_vain(o, &m[i]))
+		if (m[i].state == COORDINATOR_WAITS || m[i].to != o->self || !report_is_in_vain(o, &m[i]))
 			continue;
 		put_u64(number, m[i].move);
 		KV_TRY(buf_append(out, number, sizeof number));
@@ -110,7 +110,7 @@ put_state(Slice addresses, bool is_noted, Buf *out, uint32_t *count)
 }
 
 Status
-report_make(const Home *h, bool is_first, Buf *out)
+report_make(const Coordinator *h, bool is_first, Buf *out)
 {
 	uint64_t number;
 	const Ownership *o = shard_table(&number);
@@ -152,7 +152,7 @@ report_make(const Home *h, bool is_first, Buf *out)
 }
 
 static Status
-send_empty(const ShardInfo *other, uint16_t self, uint64_t version, Home *out)
+send_empty(const ShardInfo *other, uint16_t self, uint64_t version, Coordinator *out)
 {
 	ShardLink link = SHARD_LINK_CLOSED;
 	uint8_t report[REPORT_HEAD] = { 0 };
@@ -164,28 +164,28 @@ send_empty(const ShardInfo *other, uint16_t self, uint64_t version, Home *out)
 	link.client.answer_ms = ANSWER_MS;
 	st = map_call(&link, other->addresses, PROTO_MAP_REPORT, slice_of(report, sizeof report), &answer);
 	if (st == ST_OK)
-		st = home_decode(out, answer);
+		st = coordinator_decode(out, answer);
 	link_close(&link);
 	return st;
 }
 
 /* A report without addresses, ranges, moves or a version changes nothing there. */
 Status
-report_ask_for_map(const ShardInfo *other, uint16_t self, Home *out)
+report_ask_for_map(const ShardInfo *other, uint16_t self, Coordinator *out)
 {
 	return send_empty(other, self, 0, out);
 }
 
 /* Only a server without a map gets the version, because a shard might take it for news. Its answer is a refusal. */
 void
-report_to_plain_server(const Home *h, Slice address)
+report_to_plain_server(const Coordinator *h, Slice address)
 {
 	const ShardInfo other = { .addresses = address };
-	Home theirs = { 0 };
+	Coordinator theirs = { 0 };
 
 	if (report_ask_for_map(&other, 0, &theirs) == ST_NOT_FOUND)
-		(void) send_empty(&other, home_id(&h->map), h->map.version, &theirs);
-	home_free(&theirs);
+		(void) send_empty(&other, coordinator_id(&h->map), h->map.version, &theirs);
+	coordinator_free(&theirs);
 }
 
 /* ---- the home's side */
@@ -206,7 +206,7 @@ take_cut(Reader *r, size_t len, Cut *out)
 }
 
 static Status
-take_ranges(Home *h, uint16_t id, Reader *r, uint32_t n, bool *changed)
+take_ranges(Coordinator *h, uint16_t id, Reader *r, uint32_t n, bool *changed)
 {
 	for (; n > 0; n--) {
 		const uint8_t *head = reader_take(r, RANGE_HEAD);
@@ -219,7 +219,7 @@ take_ranges(Home *h, uint16_t id, Reader *r, uint32_t n, bool *changed)
 		take_cut(r, head[9], &end);
 		if (!reader_ok(r))
 			break;
-		KV_TRY(home_has(h, id, &start, &end, get_u64(head), &news));
+		KV_TRY(coordinator_has(h, id, &start, &end, get_u64(head), &news));
 		*changed |= news;
 	}
 	return ST_OK;
@@ -227,7 +227,7 @@ take_ranges(Home *h, uint16_t id, Reader *r, uint32_t n, bool *changed)
 
 /* Returns whether anything has changed. */
 static bool
-take_moves(Home *h, uint16_t id, Reader *r, uint32_t n)
+take_moves(Coordinator *h, uint16_t id, Reader *r, uint32_t n)
 {
 	bool changed = false;
 	uint8_t down = 0;
@@ -238,14 +238,14 @@ take_moves(Home *h, uint16_t id, Reader *r, uint32_t n)
 		if ((number & STATE) != 0)
 			down = (uint8_t) number;
 		else
-			changed |= home_not_moved(h, number);
+			changed |= coordinator_not_moved(h, number);
 	}
-	return home_set_down(h, id, down) || changed;
+	return coordinator_set_down(h, id, down) || changed;
 }
 
 /* The home's side, for map_change(): arg is the report, a Slice. */
 static Status
-report_take(Home *h, void *arg, bool *changed)
+report_take(Coordinator *h, void *arg, bool *changed)
 {
 	const Slice *report = arg;
 	Reader r = reader_of(report->data, report->len);
@@ -257,27 +257,27 @@ report_take(Home *h, void *arg, bool *changed)
 		return status_fail(ST_BAD_REQUEST, "a report of a shard is cut off");
 	if (shard_map_shard(&h->map, id) == NULL)
 		return status_fail(ST_BAD_REQUEST, REMOVED);
-	KV_TRY(home_set_addresses(h, id, slice_of(addresses, get_u16(head + 2)), changed));
+	KV_TRY(coordinator_set_addresses(h, id, slice_of(addresses, get_u16(head + 2)), changed));
 	*changed |= first_start_note(h, id, get_u64(head + 12));
 	KV_TRY(take_ranges(h, id, &r, get_u32(head + 4), changed));
 	*changed |= take_moves(h, id, &r, get_u32(head + 8));
 	if (!reader_ok(&r) || reader_left(&r) != 0)
 		return status_fail(ST_BAD_REQUEST, "a report of a shard is cut off");
-	*changed |= home_end_moves(h) > 0;
-	*changed |= home_begin_moves(h) > 0;
+	*changed |= coordinator_end_moves(h) > 0;
+	*changed |= coordinator_begin_moves(h) > 0;
 	return ST_OK;
 }
 
 /* Such a shard still gets newer maps. They tell it of its removal, and where to copy the users from. */
 static bool
-is_of_removed_shard(const Home *h, Slice report)
+is_of_removed_shard(const Coordinator *h, Slice report)
 {
 	return shard_map_shard(&h->map, get_u16(report.data)) == NULL &&
 		   h->map.version >= get_u64(report.data + 12);
 }
 
 static Status
-check_reporter(Home *h, uint64_t version, Slice report)
+check_reporter(Coordinator *h, uint64_t version, Slice report)
 {
 	uint64_t last_move = get_u32(report.data + 8) > 0 ? get_u64(report.data + report.len - 8) : 0;
 	const Reporter from = { get_u16(report.data), get_u64(report.data + 12),
@@ -296,15 +296,16 @@ map_is_asked_at_first_start(Slice report)
 
 /* A range may have arrived here that the home has not heard of. Its source may be the shard that asks. */
 static Status
-add_own_ranges(Home *h)
+add_own_ranges(Coordinator *h)
 {
 	uint64_t number;
 	const Ownership *o = shard_table(&number);
 	Buf ranges = { 0 };
 	uint32_t n = 0;
 	bool changed = false;
-	Status st =
-		o != NULL && home_shard(h, o->self) != NULL ? put_ranges(&h->map, o, false, &ranges, &n) : ST_OK;
+	Status st = o != NULL && coordinator_shard(h, o->self) != NULL
+					? put_ranges(&h->map, o, false, &ranges, &n)
+					: ST_OK;
 	Reader r = reader_of(ranges.data, ranges.len);
 
 	if (st == ST_OK && n > 0)
@@ -317,7 +318,7 @@ Status
 map_take_report(Slice report, int timeout_ms, Buf *news)
 {
 	uint64_t version;
-	Home h = { 0 };
+	Coordinator h = { 0 };
 	Status st = map_load(&h, &version);
 
 	if (st == ST_NOT_FOUND && shard_number() == 0)
@@ -329,15 +330,15 @@ map_take_report(Slice report, int timeout_ms, Buf *news)
 	if (st == ST_OK)
 		st = check_reporter(&h, version, report);
 	/* At another shard, whoever asks hears which one is the home. */
-	if (st == ST_OK && map_is_home(&h) && !is_of_removed_shard(&h, report))
+	if (st == ST_OK && map_is_coordinator(&h) && !is_of_removed_shard(&h, report))
 		st = map_change(&h, report_take, &report, timeout_ms);
 	if (st == ST_OK && get_u64(report.data + 12) == 0) /* report_ask_for_map() */
 		st = add_own_ranges(&h);
 	if (st == ST_OK && get_u64(report.data + 12) == 0 && map_self() != 0 &&
-		get_u16(report.data) == home_id(&h.map))
+		get_u16(report.data) == coordinator_id(&h.map))
 		st = rejoin_add_given_ranges(&h);
 	if (st == ST_OK && h.map.version > get_u64(report.data + 12))
-		st = home_encode(&h, news);
-	home_free(&h);
+		st = coordinator_encode(&h, news);
+	coordinator_free(&h);
 	return st;
 }

@@ -65,7 +65,7 @@ put_objection(const Survey *s, const SpreadRule *r, const Join *veto, Buf *text)
 }
 
 static Status
-check_spread(const Home *h, const Survey *s, const RuleRequest *r)
+check_spread(const Coordinator *h, const Survey *s, const RuleRequest *r)
 {
 	const Join *veto = r->force ? NULL : advice_veto(&r->rule, &s->rules, &s->joins.buf);
 	const SpreadRule *now = rules_at(&s->rules, &r->rule.prefix);
@@ -107,7 +107,7 @@ note_override(Survey *s, const RuleRequest *r)
 }
 
 static Status
-spread(const Home *h, Survey *s, RuleRequest *r, Buf *text)
+spread(const Coordinator *h, Survey *s, RuleRequest *r, Buf *text)
 {
 	if (r->more.len > 1)
 		return status_fail(ST_BAD_REQUEST, "a separator is one byte, such as :");
@@ -140,14 +140,14 @@ spread(const Home *h, Survey *s, RuleRequest *r, Buf *text)
 }
 
 Status
-rules_request(const Home *h, const MapRequest *q, Buf *text)
+rules_request(const Coordinator *h, const MapRequest *q, Buf *text)
 {
 	Survey s;
 	RuleRequest r;
 	Status st;
 
 	KV_TRY(take_request(q, &r));
-	if (r.database > 0 && home_id(&h->map) != 0 && !h->grew)
+	if (r.database > 0 && coordinator_id(&h->map) != 0 && !h->grew)
 		return status_fail(ST_BAD_REQUEST, "these shards have only database 0");
 	if (q->action == PROTO_MAP_SHOW)
 		return show_request(h, q, r.database, text);

@@ -106,7 +106,7 @@ put_advice(const Survey *s, Buf *text)
 }
 
 static Status
-show_advice(const Home *h, int database, Buf *text)
+show_advice(const Coordinator *h, int database, Buf *text)
 {
 	Survey s;
 	Status st;
@@ -128,7 +128,7 @@ show_advice(const Home *h, int database, Buf *text)
 
 /* A node of an earlier release keeps none. *silent: so many nodes have not answered. */
 static void
-ask_for_refusals(const Home *h, const ShardInfo *shard, Buf *list, unsigned *silent)
+ask_for_refusals(const Coordinator *h, const ShardInfo *shard, Buf *list, unsigned *silent)
 {
 	unsigned place = 0;
 
@@ -137,7 +137,7 @@ ask_for_refusals(const Home *h, const ShardInfo *shard, Buf *list, unsigned *sil
 		Status st = ST_CANNOT_CONNECT;
 
 		link.client.answer_ms = ANSWER_MS;
-		if (!home_node_is_down(h, shard, place++))
+		if (!coordinator_node_is_down(h, shard, place++))
 			st = map_call(&link, node, PROTO_MAP_REFUSALS, slice_of(NULL, 0), &answer);
 		if (st == ST_OK)
 			st = apart_decode(answer, list);
@@ -154,7 +154,7 @@ is_of_prefix(const ApartKeys *a)
 
 /* Nothing if the request would work now. */
 static Status
-put_cure(const Home *h, const ApartKeys *a, bool with_keys, Buf *text)
+put_cure(const Coordinator *h, const ApartKeys *a, bool with_keys, Buf *text)
 {
 	if (!is_of_prefix(a) && !a->independent && apart_are_independent(a->key))
 		return ST_OK;
@@ -182,7 +182,7 @@ newest_first(const void *a, const void *b)
 }
 
 static Status
-put_refusals(const Home *h, Buf *list, bool with_keys, Buf *text)
+put_refusals(const Coordinator *h, Buf *list, bool with_keys, Buf *text)
 {
 	ApartKeys *a = (ApartKeys *) (void *) list->data;
 	size_t n = list->len / sizeof *a;
@@ -212,7 +212,7 @@ map_show_refusals(bool with_keys, Buf *text)
 	unsigned silent = 0;
 	uint64_t version;
 	Buf list = { 0 };
-	Home h = { 0 };
+	Coordinator h = { 0 };
 	Status st = shard_number() != 0 ? map_load(&h, &version) : ST_OK;
 	size_t n;
 	const ShardInfo *shard = shard_map_shards(&h.map, &n);
@@ -224,7 +224,7 @@ map_show_refusals(bool with_keys, Buf *text)
 	if (st == ST_OK && silent > 0)
 		st = buf_printf(text, "\nthe list may be incomplete: %u of the nodes did not answer\n", silent);
 	buf_free(&list);
-	home_free(&h);
+	coordinator_free(&h);
 	return st;
 }
 
@@ -253,7 +253,7 @@ cut_map(const ShardMap *map, const Cutter *c, Buf *placed)
 }
 
 static Status
-put_rest(const Home *h, Survey *s, Cutter *c, Buf *text)
+put_rest(const Coordinator *h, Survey *s, Cutter *c, Buf *text)
 {
 	static const Cut first_database;
 	size_t n;
@@ -274,13 +274,13 @@ put_rest(const Home *h, Survey *s, Cutter *c, Buf *text)
 
 /* The table is empty during moves, and below feature level 6, where assumed rules are not stored. */
 static Status
-show_rest(const Home *h, Buf *text)
+show_rest(const Coordinator *h, Buf *text)
 {
 	Survey s = { .rules = *spread_rules() };
 	Cutter c = { 0 };
 	Status st = buf_printf(text, "shard\n");
 
-	if (st == ST_OK && home_id(&h->map) != 0 && !shard_is_hashed() && h->moves.buf.len == 0 &&
+	if (st == ST_OK && coordinator_id(&h->map) != 0 && !shard_is_hashed() && h->moves.buf.len == 0 &&
 		kvstore_level_allows(LEVEL_CHUNKS))
 		st = put_rest(h, &s, &c, text);
 	cutter_free(&c);
@@ -289,7 +289,7 @@ show_rest(const Home *h, Buf *text)
 }
 
 Status
-show_request(const Home *h, const MapRequest *q, int database, Buf *text)
+show_request(const Coordinator *h, const MapRequest *q, int database, Buf *text)
 {
 	if (slice_eq(q->name, slice_str("rules")))
 		return map_show_rules(text);

@@ -44,19 +44,19 @@ await_table(ProtoMapAction action)
 {
 	uint64_t version, until_ns = clock_mono_ns() + COPY_WAIT_MS * MS_NS;
 	Buf table = { 0 };
-	Home h = { 0 };
+	Coordinator h = { 0 };
 	size_t n = 0;
 	Status st = action == PROTO_MAP_RULES ? rules_encode(spread_rules(), &table)
 										  : size_limits_encode(size_limits(), &table);
 	const ShardInfo *s =
-		st == ST_OK && shard_number() != 0 && map_load(&h, &version) == ST_OK && map_is_home(&h)
+		st == ST_OK && shard_number() != 0 && map_load(&h, &version) == ST_OK && map_is_coordinator(&h)
 			? shard_map_shards(&h.map, &n)
 			: NULL;
 
 	for (size_t i = 1; i < n; i++)
 		await_table_at(&s[i], action, slice_buf(&table), until_ns);
 	buf_free(&table);
-	home_free(&h);
+	coordinator_free(&h);
 }
 
 void
@@ -121,13 +121,14 @@ rules_await_at(const ShardInfo *s)
 }
 
 Status
-rules_await(const Home *h)
+rules_await(const Coordinator *h)
 {
 	size_t n;
 	const ShardInfo *s = shard_map_shards(&h->map, &n);
 
 	for (size_t i = 1; i < n; i++)
-		if (home_shards(h)[i].founded && (home_shards(h)[i].weight > 0 || home_is_leaving(h, i)))
+		if (coordinator_shards(h)[i].founded &&
+			(coordinator_shards(h)[i].weight > 0 || coordinator_is_leaving(h, i)))
 			KV_TRY(rules_await_at(&s[i]));
 	return ST_OK;
 }

@@ -59,11 +59,11 @@ static Status
 is_restored_coordinator(bool *is)
 {
 	uint64_t version;
-	Home h = { 0 };
+	Coordinator h = { 0 };
 	Status st = shard_number() != 0 && is_restored() ? map_load(&h, &version) : ST_NOT_FOUND;
 
-	*is = st == ST_OK && map_is_home(&h);
-	home_free(&h);
+	*is = st == ST_OK && map_is_coordinator(&h);
+	coordinator_free(&h);
 	return st == ST_NOT_FOUND ? ST_OK : st;
 }
 
@@ -131,7 +131,7 @@ map_shared_change_time(uint64_t *ms)
 
 /* The stamp is read first, so the content is never older. */
 Status
-shared_load(const Home *h, SharedState *out)
+shared_load(const Coordinator *h, SharedState *out)
 {
 	uint8_t hash[SHA256_SIZE], changed_ms[8] = { 0 };
 
@@ -147,7 +147,7 @@ shared_load(const Home *h, SharedState *out)
 									.is_changed = memcmp(out->stamp + 8, hash, sizeof hash) != 0,
 									.changed_ms = get_u64(changed_ms),
 									.has_numbers = kvstore_level_allows(LEVEL_RECOVERY),
-									.is_coordinator = map_is_home(h),
+									.is_coordinator = map_is_coordinator(h),
 									.is_restored = is_restored() };
 	/*
 	 * A change that was undone counts, too. A backup may have that change, and would outrank the stamp. The time in the
@@ -185,7 +185,7 @@ map_shared(Slice request, bool proved, Buf *out)
 	uint64_t number = read_u64(&r), version;
 	uint16_t id = read_u16(&r);
 	SharedState own = { 0 };
-	Home h = { 0 };
+	Coordinator h = { 0 };
 	Status st = kvstore_wait_gate(wal_generation(), MAPPER_TIMEOUT_MS);
 
 	if (st == ST_OK)
@@ -194,12 +194,13 @@ map_shared(Slice request, bool proved, Buf *out)
 		st = shared_load(&h, &own);
 	if (st == ST_OK)
 		st = encode(&own, read_bytes(&r, reader_left(&r)), proved, out);
-	if (st == ST_OK && map_is_home(&h) && number > own.version.number && home_shard(&h, id) != NULL) {
+	if (st == ST_OK && map_is_coordinator(&h) && number > own.version.number &&
+		coordinator_shard(&h, id) != NULL) {
 		atomic_store(&nodestate()->shared_ahead_at, id);
 		mapper_hurry();
 	}
 	shared_free(&own);
-	home_free(&h);
+	coordinator_free(&h);
 	return st;
 }
 
@@ -364,16 +365,17 @@ is_settled(const Buf *users)
 }
 
 Status
-shared_follow(ShardLink *l, uint32_t generation, const Home *h, const ShardInfo *from, bool *is_current)
+shared_follow(ShardLink *l, uint32_t generation, const Coordinator *h, const ShardInfo *from,
+			  bool *is_current)
 {
-	SharedState own = { 0 }, theirs = { .version.is_coordinator = !map_is_home(h) };
+	SharedState own = { 0 }, theirs = { .version.is_coordinator = !map_is_coordinator(h) };
 	Status st = shared_load(h, &own);
 
 	if (st == ST_OK)
 		st = shared_ask(l, from->addresses, &own, &theirs);
 	*is_current = st == ST_OK;
 	if (st == ST_OK && shared_supersedes(&theirs.version, &own.version)) {
-		*is_current = theirs.users.len == 0 || map_is_home(h) || is_settled(&theirs.users);
+		*is_current = theirs.users.len == 0 || map_is_coordinator(h) || is_settled(&theirs.users);
 		st = *is_current ? shared_take(generation, &own, &theirs) : take_tables(generation, &own, &theirs);
 	}
 	shared_free(&own);
@@ -383,7 +385,7 @@ shared_follow(ShardLink *l, uint32_t generation, const Home *h, const ShardInfo 
 
 /* A new directory makes no stamp before it knows that it is the first of its shard. Its state would replace all. */
 static Status
-stamp_changes(uint32_t generation, const Home *h)
+stamp_changes(uint32_t generation, const Coordinator *h)
 {
 	SharedState own = { 0 };
 	Status st = shared_load(h, &own);
@@ -400,7 +402,7 @@ stamp_changes(uint32_t generation, const Home *h)
 }
 
 Status
-shared_lead(uint32_t generation, const Home *h)
+shared_lead(uint32_t generation, const Coordinator *h)
 {
 	uint16_t id = (uint16_t) atomic_exchange(&nodestate()->shared_ahead_at, 0);
 	const ShardInfo *ahead = shard_map_shard(&h->map, id);

@@ -35,7 +35,7 @@ slots_answer_backends(void)
 {
 	uint64_t question = atomic_load(&nodestate()->slots_asked), version;
 	const ShardInfo *shard = NULL;
-	Home h = { 0 };
+	Coordinator h = { 0 };
 	size_t n = 0;
 
 	if (slots_nodes_were_asked(question))
@@ -47,6 +47,6 @@ slots_answer_backends(void)
 	for (size_t i = 0; i < n; i++)
 		for (Slice rest = shard[i].addresses, one; slots_are_unread() && shard_next_address(&rest, &one);)
 			ask_node(one);
-	home_free(&h);
+	coordinator_free(&h);
 	atomic_store(&nodestate()->slots_answered, question);
 }

@@ -23,7 +23,7 @@
 static unsigned
 slot_of(const Cut *c, bool end)
 {
-	if (c->len < SHARD_PLACE_PREFIX)
+	if (c->len < SHARD_SORT_KEY_PREFIX)
 		return end ? SHARD_SLOTS : 0;
 	return (unsigned) c->bytes[0] << 8 | c->bytes[1];
 }
@@ -46,7 +46,7 @@ put_bound(const Cut *bound, Buf *text)
 }
 
 Status
-put_range(const Home *h, const Cut *start, const Cut *end, Buf *text)
+put_range(const Coordinator *h, const Cut *start, const Cut *end, Buf *text)
 {
 	if (h->map.placement == PLACEMENT_HASHED)
 		return buf_printf(text, "%u-%u", slot_of(start, false), slot_of(end, true) - 1);
@@ -69,11 +69,11 @@ put_bytes(uint64_t bytes, Buf *text)
 }
 
 Status
-put_moves_sum(const Home *h, Buf *text)
+put_moves_sum(const Coordinator *h, Buf *text)
 {
 	uint64_t bytes = 0;
 	size_t n;
-	const HomeMove *m = home_moves(h, &n);
+	const CoordinatorMove *m = coordinator_moves(h, &n);
 
 	for (size_t i = 0; i < n; i++)
 		bytes += m[i].bytes;
@@ -82,7 +82,7 @@ put_moves_sum(const Home *h, Buf *text)
 }
 
 static Status
-put_name(const Home *h, uint16_t id, Buf *text)
+put_name(const Coordinator *h, uint16_t id, Buf *text)
 {
 	const ShardInfo *s = shard_map_shard(&h->map, id);
 
@@ -90,15 +90,15 @@ put_name(const Home *h, uint16_t id, Buf *text)
 }
 
 static Status
-put_shards(const Home *h, Buf *text)
+put_shards(const Coordinator *h, Buf *text)
 {
 	size_t n;
 	const ShardInfo *s = shard_map_shards(&h->map, &n);
 
 	KV_TRY(buf_printf(text, "shard\tid\tstate\tweight\tranges\taddresses\n"));
 	for (size_t i = 0; i < n; i++) {
-		const HomeShard *more = &home_shards(h)[i];
-		size_t ranges = home_ranges_of(h, s[i].id);
+		const CoordinatorShard *more = &coordinator_shards(h)[i];
+		size_t ranges = coordinator_ranges_of(h, s[i].id);
 
 		KV_TRY(buf_append_slice(text, s[i].name));
 		KV_TRY(buf_printf(text, "\t%u\t%s\t%u\t%zu\t", s[i].id,
@@ -127,35 +127,35 @@ put_progress(const MoveProgress *p, Buf *text)
 
 /* The map has no size for a move that an operator has asked for. Its source tells one once it has begun. */
 static uint64_t
-size_of_move(const HomeMove *m)
+size_of_move(const CoordinatorMove *m)
 {
 	uint64_t number;
 	const Ownership *o = shard_table(&number);
 
-	if (m->bytes != 0 || m->state != HOME_MOVES || o == NULL || o->self != m->from)
+	if (m->bytes != 0 || m->state != COORDINATOR_MOVES || o == NULL || o->self != m->from)
 		return m->bytes;
 	return range_size_here(&m->start, &m->end);
 }
 
 /* The mover of such a move has not begun, because the mapper holds it back (kept_copies.c). */
 static bool
-waits_for_member(const HomeMove *m)
+waits_for_member(const CoordinatorMove *m)
 {
 	uint64_t number;
 	const Ownership *o = shard_table(&number);
 
-	return m->state == HOME_MOVES && o != NULL && o->self == m->to &&
+	return m->state == COORDINATOR_MOVES && o != NULL && o->self == m->to &&
 		   o->range[ownership_at(o, &m->start)].move < m->move && kept_is_in(o, &m->start, &m->end);
 }
 
 Status
-put_moves_table(const Home *h, Buf *text)
+put_moves_table(const Coordinator *h, Buf *text)
 {
 	static const char *const states[] = {
-		[HOME_WAITS] = "waiting", [HOME_MOVES] = "moving", [HOME_ENDS] = "ending"
+		[COORDINATOR_WAITS] = "waiting", [COORDINATOR_MOVES] = "moving", [COORDINATOR_ENDS] = "ending"
 	};
 	size_t n;
-	const HomeMove *m = home_moves(h, &n);
+	const CoordinatorMove *m = coordinator_moves(h, &n);
 	MoveProgress p;
 
 	move_progress(&p);
@@ -179,18 +179,18 @@ put_moves_table(const Home *h, Buf *text)
 
 /* A shard that is being removed has a line until it is empty, so that whoever waits for the moves waits for it. */
 static Status
-put_unplanned(const Home *h, Buf *text)
+put_unplanned(const Coordinator *h, Buf *text)
 {
 	size_t shards, moves;
 	const ShardInfo *s = shard_map_shards(&h->map, &shards);
-	const HomeMove *m = home_moves(h, &moves);
+	const CoordinatorMove *m = coordinator_moves(h, &moves);
 
 	for (size_t i = 0; i < shards; i++) {
 		bool planned = false;
 
 		for (size_t j = 0; j < moves; j++)
 			planned |= m[j].from == s[i].id;
-		if (planned || !home_is_leaving(h, i))
+		if (planned || !coordinator_is_leaving(h, i))
 			continue;
 		KV_TRY(
 			buf_printf(text, "\tplanning\t%.*s\t\t\t0", (int) s[i].name.len, (const char *) s[i].name.data));
@@ -200,7 +200,7 @@ put_unplanned(const Home *h, Buf *text)
 }
 
 static Status
-put_set(const Home *h, Buf *text)
+put_set(const Coordinator *h, Buf *text)
 {
 	uint64_t number;
 	const Ownership *o = shard_table(&number);
@@ -208,7 +208,7 @@ put_set(const Home *h, Buf *text)
 	KV_TRY(buf_printf(text, "version\tplacement\tpaused\thome\tself\n%llu\t%s\t%d\t",
 					  (unsigned long long) h->map.version,
 					  h->map.placement == PLACEMENT_HASHED ? "hashed" : "ordered", h->paused));
-	KV_TRY(put_name(h, home_id(&h->map), text));
+	KV_TRY(put_name(h, coordinator_id(&h->map), text));
 	KV_TRY(buf_append(text, "\t", 1));
 	KV_TRY(put_name(h, o != NULL ? o->self : 0, text));
 	return buf_append(text, "\n", 1);
@@ -218,7 +218,7 @@ Status
 map_status(Buf *text)
 {
 	uint64_t version;
-	Home h = { 0 };
+	Coordinator h = { 0 };
 	Status st = map_load(&h, &version);
 
 	if (st == ST_NOT_FOUND)
@@ -235,7 +235,7 @@ map_status(Buf *text)
 		st = put_moves_table(&h, text);
 	if (st == ST_OK)
 		st = put_unplanned(&h, text);
-	home_free(&h);
+	coordinator_free(&h);
 	return st;
 }
 

@@ -59,12 +59,12 @@ survey_quotas(const ShardMap *map, Buf *quotas)
 }
 
 Status
-survey_begin(const Home *h, Survey *s)
+survey_begin(const Coordinator *h, Survey *s)
 {
 	memset(s, 0, sizeof *s);
 	s->rules = s->stored = *spread_rules();
 	KV_TRY(joins_collect(h, &s->joins.buf));
-	return home_id(&h->map) != 0 ? survey_quotas(&h->map, &s->quotas.buf) : ST_OK;
+	return coordinator_id(&h->map) != 0 ? survey_quotas(&h->map, &s->quotas.buf) : ST_OK;
 }
 
 Status
@@ -90,7 +90,7 @@ survey_free(Survey *s)
 /* ---- samples */
 
 static Status
-sample_all(const Home *h, Survey *s, uint8_t database, Buf *bytes, Buf *sample)
+sample_all(const Coordinator *h, Survey *s, uint8_t database, Buf *bytes, Buf *sample)
 {
 	size_t n;
 	const ShardInfo *shard = shard_map_shards(&h->map, &n);
@@ -104,7 +104,7 @@ sample_all(const Home *h, Survey *s, uint8_t database, Buf *bytes, Buf *sample)
 		Status st = ST_OK;
 
 		if (shard[i].id != map_self() &&
-			(only != 0 ? shard[i].id == only : home_ranges_of(h, shard[i].id) > 0))
+			(only != 0 ? shard[i].id == only : coordinator_ranges_of(h, shard[i].id) > 0))
 			st = ask(&shard[i], PROTO_MAP_SAMPLE, slice_of(&database, 1), bytes);
 		s->has_older |= st == ST_BAD_REQUEST;
 		if (st != ST_BAD_REQUEST)
@@ -124,7 +124,7 @@ sample_all(const Home *h, Survey *s, uint8_t database, Buf *bytes, Buf *sample)
 }
 
 Status
-survey_advice(const Home *h, Survey *s, int database)
+survey_advice(const Coordinator *h, Survey *s, int database)
 {
 	Status st = ST_OK;
 
@@ -142,7 +142,7 @@ survey_advice(const Home *h, Survey *s, int database)
 }
 
 Status
-survey_check_separator(const Home *h, Survey *s, const SpreadRule *r)
+survey_check_separator(const Coordinator *h, Survey *s, const SpreadRule *r)
 {
 	Buf bytes = { 0 }, sample = { 0 };
 	Status st = sample_all(h, s, (uint8_t) cut_database(&r->prefix), &bytes, &sample);
@@ -161,7 +161,7 @@ survey_check_separator(const Home *h, Survey *s, const SpreadRule *r)
 /* ---- pieces */
 
 static Status
-take_pieces(const Home *h, Slice answer, uint16_t shard, Buf *placed)
+take_pieces(const Coordinator *h, Slice answer, uint16_t shard, Buf *placed)
 {
 	for (Reader r = reader_of(answer.data, answer.len); reader_left(&r) > 0;) {
 		PlacedPiece p = { .plan = { .bytes = read_u64(&r), .shard = shard, .to = shard } };
@@ -196,7 +196,7 @@ ask_older(const ShardInfo *shard, const Survey *s, Buf *answer)
 }
 
 static Status
-pieces_of(const Home *h, const ShardInfo *shard, Slice request, Survey *s)
+pieces_of(const Coordinator *h, const ShardInfo *shard, Slice request, Survey *s)
 {
 	Buf answer = { 0 };
 	Status st = shard->id == map_self() ? map_pieces(request, true, &answer)
@@ -236,7 +236,7 @@ by_start(const void *a, const void *b)
 }
 
 Status
-survey_pieces(const Home *h, Survey *s, bool obeys_pins)
+survey_pieces(const Coordinator *h, Survey *s, bool obeys_pins)
 {
 	Buf request = { 0 };
 	size_t n;
@@ -244,10 +244,11 @@ survey_pieces(const Home *h, Survey *s, bool obeys_pins)
 	Status st = make_request(s, obeys_pins, &request);
 
 	for (size_t i = 0; i < n && st == ST_OK; i++) {
-		if (!home_shards(h)[i].founded)
+		if (!coordinator_shards(h)[i].founded)
 			continue;
-		st = buf_append(&s->shards, &(PlanShard){ shard[i].id, home_shards(h)[i].weight }, sizeof(PlanShard));
-		if (st == ST_OK && home_ranges_of(h, shard[i].id) > 0)
+		st = buf_append(&s->shards, &(PlanShard){ shard[i].id, coordinator_shards(h)[i].weight },
+						sizeof(PlanShard));
+		if (st == ST_OK && coordinator_ranges_of(h, shard[i].id) > 0)
 			st = pieces_of(h, &shard[i], slice_buf(&request), s);
 	}
 	buf_free(&request);
@@ -299,7 +300,7 @@ room_of(const ShardInfo *shard)
 }
 
 Status
-survey_check_room(const Home *h, const Together *plan)
+survey_check_room(const Coordinator *h, const Together *plan)
 {
 	size_t n;
 	const ShardInfo *shard = shard_map_shards(&h->map, &n);

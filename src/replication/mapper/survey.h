@@ -37,16 +37,16 @@ typedef struct Survey {
 
 /* ---- survey.c. Call survey_free() also after a failure. h is empty on a server that is no shard yet. */
 /* The rules, joins and quotas. */
-KV_CHECK Status survey_begin(const Home *h, Survey *s);
+KV_CHECK Status survey_begin(const Coordinator *h, Survey *s);
 KV_CHECK Status survey_quotas(const ShardMap *map, Buf *quotas);
 /* Appends to s->advice. database -1: for each. */
-KV_CHECK Status survey_advice(const Home *h, Survey *s, int database);
+KV_CHECK Status survey_advice(const Coordinator *h, Survey *s, int database);
 /* BAD_REQUEST: the keys use another separator than the rule. */
-KV_CHECK Status survey_check_separator(const Home *h, Survey *s, const SpreadRule *r);
+KV_CHECK Status survey_check_separator(const Coordinator *h, Survey *s, const SpreadRule *r);
 /* Fills s->plan with pieces that are cut and classified by s->rules. obeys_pins false: pins and quotas may be cut. */
-KV_CHECK Status survey_pieces(const Home *h, Survey *s, bool obeys_pins);
+KV_CHECK Status survey_pieces(const Coordinator *h, Survey *s, bool obeys_pins);
 /* NO_SPACE: the disk of a node cannot take what the plan brings to its shard. */
-KV_CHECK Status survey_check_room(const Home *h, const Together *plan);
+KV_CHECK Status survey_check_room(const Coordinator *h, const Together *plan);
 /* Below feature level 6 it stores nothing. */
 KV_CHECK Status survey_store_rules(Survey *s);
 void survey_free(Survey *s);
@@ -62,7 +62,7 @@ typedef struct RuleRequest {
 KV_CHECK Status gather_request(Survey *s, RuleRequest *r, bool places, Buf *text);
 
 /* ---- rules_show.c */
-KV_CHECK Status show_request(const Home *h, const MapRequest *q, int database, Buf *text);
+KV_CHECK Status show_request(const Coordinator *h, const MapRequest *q, int database, Buf *text);
 /* " --independent --by :" */
 KV_CHECK Status put_rule_options(const SpreadRule *r, Buf *text);
 

@@ -70,7 +70,7 @@ watch_move(uint64_t now)
 
 /* Asks one node of one silent shard, each in its turn. */
 static void
-probe(const Home *h, const ShardInfo *s, size_t turn)
+probe(const Coordinator *h, const ShardInfo *s, size_t turn)
 {
 	Slice rest = s->addresses, one;
 	size_t nodes = 0;
@@ -87,7 +87,7 @@ probe(const Home *h, const ShardInfo *s, size_t turn)
 
 /* True: the text is about a shard that is replaced. */
 static bool
-watch_shards(const Home *h, uint64_t now, char text[FINDING_TEXT])
+watch_shards(const Coordinator *h, uint64_t now, char text[FINDING_TEXT])
 {
 	static uint64_t next_probe_ns;
 	static size_t turn;
@@ -105,7 +105,7 @@ watch_shards(const Home *h, uint64_t now, char text[FINDING_TEXT])
 			highest_watched = one->id > highest_watched ? one->id : highest_watched;
 		}
 		silence_ns = now - heard_ns[one->id];
-		if (silence_ns < pause_ns + PROBE_AFTER_NS || !home_shard(h, one->id)->founded)
+		if (silence_ns < pause_ns + PROBE_AFTER_NS || !coordinator_shard(h, one->id)->founded)
 			continue;
 		if (now >= next_probe_ns) {
 			probe(h, one, turn++ / (n - 1));
@@ -131,7 +131,7 @@ troubles_watch(bool leads)
 	char text[FINDING_TEXT] = "";
 	uint64_t version, now = clock_mono_ns();
 	bool is_other = false;
-	Home h = { 0 };
+	Coordinator h = { 0 };
 
 	if (!leads)
 		failing = (Lasting){ 0 };
@@ -139,7 +139,7 @@ troubles_watch(bool leads)
 	has_failed = false;
 	watch_move(now);
 	/* A map that cannot be read makes the mapper's turn fail, which is a trouble of its own. */
-	if (leads && claim_serves() == ST_OK && map_load(&h, &version) == ST_OK && map_is_home(&h)) {
+	if (leads && claim_serves() == ST_OK && map_load(&h, &version) == ST_OK && map_is_coordinator(&h)) {
 		is_other = watch_shards(&h, now, text);
 	} else {
 		for (; highest_watched > 0; highest_watched--)
@@ -147,5 +147,5 @@ troubles_watch(bool leads)
 	}
 	shard_trouble_set(SHARD_TROUBLE_OTHER, is_other ? text : "");
 	shard_trouble_set(SHARD_TROUBLE_SILENT, is_other ? "" : text);
-	home_free(&h);
+	coordinator_free(&h);
 }

@@ -25,17 +25,17 @@ unconfirmed_can_be_noted(void)
 }
 
 bool
-unconfirmed_is_noted(const Home *h, uint16_t id)
+unconfirmed_is_noted(const Coordinator *h, uint16_t id)
 {
-	const HomeShard *s = home_shard(h, id);
+	const CoordinatorShard *s = coordinator_shard(h, id);
 
 	return s != NULL && s->unconfirmed;
 }
 
 void
-unconfirmed_note(Home *h, uint16_t id, bool unconfirmed)
+unconfirmed_note(Coordinator *h, uint16_t id, bool unconfirmed)
 {
-	HomeShard *s = home_shard(h, id);
+	CoordinatorShard *s = coordinator_shard(h, id);
 
 	if (s != NULL)
 		s->unconfirmed = unconfirmed && unconfirmed_can_be_noted();
@@ -51,7 +51,7 @@ unconfirmed_set(bool unconfirmed)
 }
 
 Status
-unconfirmed_load(const Home *own, uint16_t id)
+unconfirmed_load(const Coordinator *own, uint16_t id)
 {
 	bool has_file, is_noted = unconfirmed_is_noted(own, id);
 
@@ -61,7 +61,7 @@ unconfirmed_load(const Home *own, uint16_t id)
 }
 
 void
-claim_look(const Home *own, uint16_t id)
+claim_look(const Coordinator *own, uint16_t id)
 {
 	is_noted_in_map = unconfirmed_is_noted(own, id);
 }

@@ -213,9 +213,9 @@ is_sound(Slice list)
 
 /* Both are in the order of keys. */
 static Status
-take_over(Changes *c, Slice own, Slice home)
+take_over(Changes *c, Slice own, Slice coordinator)
 {
-	Reader mine = reader_of(own.data, own.len), theirs = reader_of(home.data, home.len);
+	Reader mine = reader_of(own.data, own.len), theirs = reader_of(coordinator.data, coordinator.len);
 	User a, b;
 	bool has_a = next_user(&mine, &a), has_b = next_user(&theirs, &b);
 

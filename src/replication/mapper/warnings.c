@@ -76,7 +76,7 @@ warn_of_joins(const Buf *list, const SpreadRules *rules, const Cut *start, const
 
 /* With hashed keys the shards divide a limit instead. */
 static Status
-warn_of_limits(const Home *h, Buf *text)
+warn_of_limits(const Coordinator *h, Buf *text)
 {
 	if (h->map.placement == PLACEMENT_HASHED || size_limits()->n == 0)
 		return ST_OK;
@@ -86,7 +86,7 @@ warn_of_limits(const Home *h, Buf *text)
 }
 
 static Status
-warn_of_move(const Home *h, const MapRequest *q, Buf *text)
+warn_of_move(const Coordinator *h, const MapRequest *q, Buf *text)
 {
 	Buf list = { 0 };
 	Cut start, end;
@@ -104,9 +104,9 @@ warn_of_move(const Home *h, const MapRequest *q, Buf *text)
 }
 
 Status
-warnings_request(const Home *h, const MapRequest *q, Buf *text)
+warnings_request(const Coordinator *h, const MapRequest *q, Buf *text)
 {
-	if (home_id(&h->map) == 0)
+	if (coordinator_id(&h->map) == 0)
 		return slice_eq(q->name, slice_str("add")) ? warn_of_first_shard(text) : ST_OK;
 	if (slice_eq(q->name, slice_str("move")))
 		return warn_of_move(h, q, text);

@@ -21,14 +21,14 @@
 
 /* An older release keeps no copies. */
 static Status
-ask_all(const Home *h, ShardTable *answers, const Ownership **tables, size_t *n)
+ask_all(const Coordinator *h, ShardTable *answers, const Ownership **tables, size_t *n)
 {
 	size_t shards;
 	const ShardInfo *s = shard_map_shards(&h->map, &shards);
 
 	for (size_t i = 0; i < shards; i++) {
-		Status st = s[i].id != map_self() && home_shards(h)[i].founded ? table_ask(&s[i], &answers[i])
-																	   : ST_BAD_REQUEST;
+		Status st = s[i].id != map_self() && coordinator_shards(h)[i].founded ? table_ask(&s[i], &answers[i])
+																			  : ST_BAD_REQUEST;
 
 		if (st == ST_OK)
 			tables[(*n)++] = &answers[i].table;
@@ -40,7 +40,7 @@ ask_all(const Home *h, ShardTable *answers, const Ownership **tables, size_t *n)
 }
 
 static Status
-choose(const Home *h, const MoveStep *range, Salvage *out)
+choose(const Coordinator *h, const MoveStep *range, Salvage *out)
 {
 	size_t shards = h->map.shards.len / sizeof(ShardInfo), n = 0;
 	ShardTable *answers = calloc(shards, sizeof *answers);
@@ -60,7 +60,7 @@ choose(const Home *h, const MoveStep *range, Salvage *out)
 
 /* The note comes before OWN, so a stop cannot hide the loss. Entries that this shard had earlier are served again. */
 static Status
-take_without_copy(uint32_t generation, const Home *h, MoveStep *s)
+take_without_copy(uint32_t generation, const Coordinator *h, MoveStep *s)
 {
 	uint64_t position;
 
@@ -85,7 +85,7 @@ salvage_find(uint32_t generation, MoveStep *range, uint16_t *keeper)
 	char text[FINDING_TEXT] = "";
 	Salvage found = { 0 };
 	uint64_t version;
-	Home h = { 0 };
+	Coordinator h = { 0 };
 	Status st = map_load(&h, &version);
 
 	if (st == ST_OK)
@@ -99,6 +99,6 @@ salvage_find(uint32_t generation, MoveStep *range, uint16_t *keeper)
 						"this shard went back in time, and a range that came later is not served yet: %.230s",
 						status_detail());
 	shard_trouble_set(SHARD_TROUBLE_SALVAGE, text);
-	home_free(&h);
+	coordinator_free(&h);
 	return st;
 }

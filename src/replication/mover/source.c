@@ -83,7 +83,7 @@ look_up(void)
 {
 	const ShardInfo *s;
 	uint64_t version;
-	Home h = { 0 };
+	Coordinator h = { 0 };
 	Status st = map_load(&h, &version);
 
 	if (st == ST_OK) {
@@ -92,7 +92,7 @@ look_up(void)
 					   : status_fail(ST_CANNOT_CONNECT, "the map of shards does not have shard %u",
 									 (unsigned) source.shard);
 	}
-	home_free(&h);
+	coordinator_free(&h);
 	return st;
 }
 

@@ -192,8 +192,8 @@ answer(PeerIn *in, const PeerHello *h, Status st)
 	} else if (config.advertise_address[0] != '\0' || config.listen_addresses[0] == '*') {
 		snprintf(a.text, sizeof a.text, "%u", (unsigned) address_own_port()); /* peers_direct_address() */
 	}
-	if (peer_judge_same(h) && !peers_doubt(&in->conn, in->line != SECRET_NONE))
-		peer_judge_moved(h, &a);
+	if (peer_check_same(h) && !peers_doubt(&in->conn, in->line != SECRET_NONE))
+		peer_check_moved(h, &a);
 	a.proof_at = in->line != SECRET_NONE;
 	len = peer_answer_encode(&a, bytes);
 	/* The hello still stands at the front. The first bytes on a new connection: they fit, or it is broken. */
@@ -260,7 +260,7 @@ take_proof(PeerIn *in)
 		return;
 	}
 	net_peer_name(in->conn.fd, from, sizeof from);
-	if (peer_judge_same(&in->hello))
+	if (peer_check_same(&in->hello))
 		peer_out_heard(&in->hello, from);
 	if (admit(in, &in->hello, from) != ST_OK) {
 		complain_about(in, status_detail());
@@ -327,16 +327,16 @@ greet(PeerIn *in)
 	if (st == ST_OK)
 		st = check_proof(in, &h, slice_of(in->data, used));
 	proved = in->line != SECRET_NONE;
-	if (st == ST_OK && peer_judge_same(&h) && !proved)
+	if (st == ST_OK && peer_check_same(&h) && !proved)
 		peer_out_heard(&h, from);
 	if (st == ST_OK)
-		st = peer_judge_hello(&h);
+		st = peer_check_hello(&h);
 	if (st == ST_OK && h.purpose == PEER_MEMBER && !proved)
 		st = admit(in, &h, from);
 	if (st != ST_OK) {
 		refuse(in, &h, st);
 		/* Where it is now also helps if it is refused. One that is admitted has to prove more before. */
-		if (proved && peer_judge_same(&h))
+		if (proved && peer_check_same(&h))
 			peer_out_heard(&h, from);
 		return;
 	}

@@ -1,5 +1,5 @@
 /*
- * peer_internal.h - what the files of the transport share: peers.c, peer_in.c, peer_judge.c,
+ * peer_internal.h - what the files of the transport share: peers.c, peer_in.c, peer_check.c,
  * peer_out.c, peer_queue.c, bootstrap.c.
  *
  * The transport carries Raft's messages and the log between the nodes of a cluster. Each node opens one connection to
@@ -12,7 +12,7 @@
 #define PEER_INTERNAL_H
 
 #include "common/prng.h"
-#include "peer_places.h"
+#include "peer_locations.h"
 #include "peer_proof.h"
 #include "peer_proto.h"
 #include "port/conn.h"
@@ -95,7 +95,7 @@ typedef struct PeerOut {
 	bool member;
 	uint64_t gone_ns; /* not a member: ends then */
 	char name[MEMBERSHIP_NAME_MAX + 1];
-	PeerPlaces places;
+	PeerLocations places;
 	Conn conn;
 	uint64_t began_ns; /* this state */
 	uint64_t moved_ns; /* bytes were taken, or began to wait */
@@ -129,7 +129,7 @@ void peer_out_heard(const PeerHello *h, const char *from);
 /* Sets PeerOut.hung_up. */
 void peer_out_hung_up(uint64_t id, bool hung_up);
 /* It was reached there once, or somebody says so. */
-void peer_out_told(uint64_t id, PlaceBy by, const char *address);
+void peer_out_told(uint64_t id, LocationSource by, const char *address);
 /* The address it is in use at, else the one that it says it has; "": as the configuration says, or not known. */
 const char *peer_out_whereabouts(const PeerOut *o);
 PeerOut *peer_out_ask(const char *address);
@@ -161,13 +161,13 @@ bool peer_queue_ready(const PeerOut *o);
 /* As peers_send_range(), not yet sent. */
 uint64_t peer_queue_range(PeerOut *o, const RaftMsg *head, uint64_t to);
 
-/* ---- peer_judge.c */
+/* ---- peer_check.c */
 /* OK, or why the node at the other end is not let in. */
-KV_CHECK Status peer_judge_hello(const PeerHello *h);
+KV_CHECK Status peer_check_hello(const PeerHello *h);
 /* Is it a member's, of this node's cluster? */
-bool peer_judge_same(const PeerHello *h);
+bool peer_check_same(const PeerHello *h);
 /* Put into the answer where other members are now, as far as it may not know. */
-void peer_judge_moved(const PeerHello *h, PeerAnswer *a);
+void peer_check_moved(const PeerHello *h, PeerAnswer *a);
 
 /* ---- peer_in.c: connections that we accepted */
 KV_CHECK Status peer_in_listen(void);

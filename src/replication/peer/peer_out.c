@@ -6,7 +6,7 @@
  * exponential backoff. The *user* is the caller of replication/peers.h. A *blank* node has no cluster yet.
  *
  * The consensus worker runs this, or the process that waits in its place on a blank node. After each failed attempt,
- * the node's next known address (*place*) is tried (peer_places.c).
+ * the node's next known address (*place*) is tried (peer_locations.c).
  *
  * Invariant: the user hears UP and DOWN in turn, beginning with UP; and UP again when a node becomes a member
  * while the connection to it stands.
@@ -32,7 +32,7 @@ has_fd(const PeerOut *o)
 		   o->state == OUT_FORMING;
 }
 
-static PeerPlace *
+static PeerLocation *
 place(PeerOut *o)
 {
 	return &o->places.by[o->places.now];
@@ -92,11 +92,11 @@ disconnect(PeerOut *o)
 static void
 move_on(PeerOut *o)
 {
-	PeerPlace *p = place(o);
+	PeerLocation *p = place(o);
 
 	if (++p->to_next >= (unsigned) p->nto) {
 		p->to_next = 0;
-		(void) places_next(&o->places);
+		(void) locations_next(&o->places);
 	}
 }
 
@@ -105,7 +105,7 @@ static void
 give_up(PeerOut *o, const char *why)
 {
 	bool stood = o->state == OUT_UP, formed = o->state == OUT_FORMING;
-	PeerPlace *p = place(o);
+	PeerLocation *p = place(o);
 
 	o->plain = o->state == OUT_GREETING && !conn_is_plain(&o->conn) && tls_nodes() == TLS_NODES_PREFER;
 	disconnect(o);
@@ -154,7 +154,7 @@ void
 peer_out_free(PeerOut *o)
 {
 	disconnect(o);
-	places_drop(&o->places);
+	locations_drop(&o->places);
 	buf_free(&o->queue);
 	*o = (PeerOut){ .conn = CONN_NONE };
 }
@@ -186,10 +186,10 @@ static void
 set_address(PeerOut *o, const char *name, const char *address)
 {
 	snprintf(o->name, sizeof o->name, "%s", name);
-	if (strcmp(o->places.by[PLACE_RECORDED].address, address) == 0)
+	if (strcmp(o->places.by[LOCATION_RECORDED].address, address) == 0)
 		return;
-	if (places_set(&o->places, PLACE_RECORDED, address))
-		dial_now(o, PLACE_RECORDED);
+	if (locations_set(&o->places, LOCATION_RECORDED, address))
+		dial_now(o, LOCATION_RECORDED);
 }
 
 static void
@@ -222,7 +222,7 @@ peer_out_members(const Membership *m)
 			continue; /* places of nodes that left are free again in a moment; see peer_out_poll() */
 		set_address(o, node->name, node->peer_address);
 		address_listed(config.cluster_members, node->name, listed);
-		(void) places_set(&o->places, PLACE_LISTED, listed);
+		(void) locations_set(&o->places, LOCATION_LISTED, listed);
 	}
 	for (int i = 0; i < high; i++)
 		if (outs[i].purpose == PEER_MEMBER)
@@ -247,7 +247,7 @@ peer_out_guest(const PeerHello *h, const char *from)
 	if (o == NULL || o->member)
 		return;
 	o->gone_ns = clock_mono_ns() + peers_ms(PEERS_LINGER_MS);
-	place_seen(h->peer_address, from, seen);
+	location_seen(h->peer_address, from, seen);
 	set_address(o, h->name, said_by(h, from, seen));
 }
 
@@ -260,39 +260,39 @@ peer_out_heard(const PeerHello *h, const char *from)
 
 	if (o == NULL || !o->member)
 		return;
-	place_seen(h->peer_address, from, seen);
+	location_seen(h->peer_address, from, seen);
 	said = said_by(h, from, seen);
 	/* It says the same as long as it runs: what stands there is a connection to its former life. */
-	if (has_fd(o) && o->places.now == PLACE_SAID && strcmp(place(o)->address, said) != 0)
+	if (has_fd(o) && o->places.now == LOCATION_SAID && strcmp(place(o)->address, said) != 0)
 		disconnect(o);
 	/* A machine that is gone does not even refuse: who is heard from another one is not awaited there any longer. */
-	if ((o->state == OUT_CONNECTING || o->state == OUT_GREETING) && o->places.now == PLACE_SEEN &&
+	if ((o->state == OUT_CONNECTING || o->state == OUT_GREETING) && o->places.now == LOCATION_SEEN &&
 		strcmp(place(o)->address, seen) != 0)
 		disconnect(o);
-	(void) places_set(&o->places, PLACE_SAID, said);
-	if (!has_fd(o) || o->places.now != PLACE_SEEN)
-		(void) places_set(&o->places, PLACE_SEEN, seen);
+	(void) locations_set(&o->places, LOCATION_SAID, said);
+	if (!has_fd(o) || o->places.now != LOCATION_SEEN)
+		(void) locations_set(&o->places, LOCATION_SEEN, seen);
 	if (o->state == OUT_RESOLVING)
-		(void) places_next(&o->places);
+		(void) locations_next(&o->places);
 	dial_now(o, -1);
 }
 
 void
-peer_out_told(uint64_t id, PlaceBy by, const char *address)
+peer_out_told(uint64_t id, LocationSource by, const char *address)
 {
 	PeerOut *o = peer_out_find(id);
 
 	if (o != NULL && o->member && !(has_fd(o) && o->places.now == (int) by) &&
-		places_set(&o->places, by, address))
+		locations_set(&o->places, by, address))
 		dial_now(o, (int) by);
 }
 
 const char *
 peer_out_whereabouts(const PeerOut *o)
 {
-	if (o->state == OUT_UP && o->places.now != PLACE_SEEN)
+	if (o->state == OUT_UP && o->places.now != LOCATION_SEEN)
 		return o->places.by[o->places.now].address;
-	return o->places.by[PLACE_SAID].address;
+	return o->places.by[LOCATION_SAID].address;
 }
 
 PeerOut *
@@ -302,7 +302,7 @@ peer_out_ask(const char *address)
 
 	for (int i = 0; i < high; i++)
 		if (outs[i].purpose == PEER_IDENTIFY &&
-			strcmp(outs[i].places.by[PLACE_RECORDED].address, address) == 0)
+			strcmp(outs[i].places.by[LOCATION_RECORDED].address, address) == 0)
 			return &outs[i];
 	o = new_out(PEER_IDENTIFY, 0);
 	if (o != NULL)
@@ -366,14 +366,14 @@ peer_out_send_range(PeerOut *o, const RaftMsg *head, uint64_t to)
 static void
 connect_now(PeerOut *o)
 {
-	PeerPlace *p;
+	PeerLocation *p;
 	Status st;
 	int fd = -1;
 
 	if (place(o)->address[0] == '\0')
-		(void) places_next(&o->places);
+		(void) locations_next(&o->places);
 	p = place(o);
-	st = place_find(p);
+	st = location_find(p);
 	if (p->nto == 0 && st == ST_OK) {
 		enter(o, OUT_RESOLVING);
 		return;
@@ -394,7 +394,7 @@ connect_now(PeerOut *o)
 static void
 resolved(PeerOut *o)
 {
-	Status st = place_take(place(o));
+	Status st = location_take(place(o));
 
 	if (st == ST_OK) {
 		connect_now(o);
@@ -464,13 +464,13 @@ learn(const PeerAnswer *a)
 	if (membership_find(&peer_self.members, a->self) == NULL)
 		return;
 	for (int i = 0; i < a->nmoved; i++)
-		peer_out_told(a->moved[i].id, PLACE_TOLD, a->moved[i].address);
+		peer_out_told(a->moved[i].id, LOCATION_TOLD, a->moved[i].address);
 }
 
 static void
 stands(PeerOut *o, const PeerAnswer *a)
 {
-	PeerPlace *p = place(o);
+	PeerLocation *p = place(o);
 
 	enter(o, OUT_UP);
 	o->said = *a;
@@ -482,9 +482,9 @@ stands(PeerOut *o, const PeerAnswer *a)
 	o->ev_up = true;
 	elog(LOG_LEVEL_LOG, "connected to node %s at %s%s", o->name, p->address,
 		 secret_known() && !o->proved ? "; it does not know the secret of peer_secret_file yet" : "");
-	if (strcmp(p->address, o->places.by[PLACE_RECORDED].address) != 0 && o->member)
+	if (strcmp(p->address, o->places.by[LOCATION_RECORDED].address) != 0 && o->member)
 		elog(LOG_LEVEL_LOG, "node %s has moved: it was at %s before", o->name,
-			 o->places.by[PLACE_RECORDED].address);
+			 o->places.by[LOCATION_RECORDED].address);
 }
 
 /* Does the other node know the secret, if it has to? Then it is told that we do. False: this attempt is over. */
@@ -631,7 +631,7 @@ on_time(PeerOut *o, uint64_t now)
 	if (o->state == OUT_UP && peers_doubt(&o->conn, o->proved))
 		give_up(o, o->proved ? "it is not encrypted yet"
 							 : "it has not proved yet that it knows this cluster's secret");
-	if (!places_any(&o->places) || due(o) == 0 || now < due(o))
+	if (!locations_any(&o->places) || due(o) == 0 || now < due(o))
 		return;
 	if (o->state == OUT_IDLE)
 		connect_now(o);
@@ -650,7 +650,7 @@ peer_out_poll(NetPoll *p, uint64_t *until_ns)
 		PeerOut *o = &outs[i];
 
 		if (o->purpose != 0 && o->state != OUT_RESOLVING)
-			places_tidy(&o->places);
+			locations_tidy(&o->places);
 		if (o->purpose != 0)
 			on_time(o, now);
 		p[i] = (NetPoll){ .fd = -1 };
@@ -663,7 +663,7 @@ peer_out_poll(NetPoll *p, uint64_t *until_ns)
 							  .conn = &o->conn,
 							  .read = o->state != OUT_CONNECTING,
 							  .write = o->state == OUT_CONNECTING || peer_queue_waits(o) };
-		if (places_any(&o->places) && o->state != OUT_ANSWERED && due(o) != 0 && due(o) < *until_ns)
+		if (locations_any(&o->places) && o->state != OUT_ANSWERED && due(o) != 0 && due(o) < *until_ns)
 			*until_ns = due(o);
 	}
 	polled = high;

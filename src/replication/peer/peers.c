@@ -192,7 +192,7 @@ peers_trouble(uint64_t id)
 		return "its address is not known";
 	if (o->state == OUT_UP)
 		return "";
-	if (!places_any(&o->places))
+	if (!locations_any(&o->places))
 		return "it has no peer_port";
 	/* What people know is the address in the configuration. */
 	for (int i = 0; i < PLACES; i++)
@@ -208,7 +208,7 @@ peers_reached(uint64_t id, Member *m)
 {
 	const PeerOut *o = peer_out_find(id);
 
-	if (o == NULL || o->state != OUT_UP || o->places.now == PLACE_SEEN)
+	if (o == NULL || o->state != OUT_UP || o->places.now == LOCATION_SEEN)
 		return false;
 	memcpy(m->peer_address, peer_out_whereabouts(o), sizeof m->peer_address);
 	if (o->said.client_address[0] != '\0')
@@ -297,7 +297,7 @@ void
 peers_recall(const Membership *m)
 {
 	for (int i = 0; i < m->n; i++)
-		peer_out_told(m->node[i].incarnation, PLACE_SAID, m->node[i].peer_address);
+		peer_out_told(m->node[i].incarnation, LOCATION_SAID, m->node[i].peer_address);
 }
 
 Status

@@ -133,7 +133,7 @@ begin_write(Pass *p, Reader r)
 	if (op == NULL)
 		return;
 	(void) reader_take(&r, op_header_rest(op));
-	group = op_group_goes_on(&r) && op_header_kind(r.p) != OP_NOTE;
+	group = op_group_goes_on(&r) && op_header_kind(r.p) != OP_OUTCOME_RECORD;
 	p->revision += group && op_header_kind(op) == OP_STAMP;
 	p->took_effect = !group && !op_header_reads(op);
 }
@@ -297,7 +297,7 @@ deliver_initial(Feed *f, const Entry *e)
 static Status
 send_keys(Feed *f, const Snapshot *s, KeyWalk w, Lsn cursor)
 {
-	HistoryPlace place;
+	HistoryPosition place;
 
 	KV_TRY(history_locate(s, cursor > f->pass.record ? cursor : f->pass.record, &place));
 	w.at = place.cursor;
@@ -399,7 +399,7 @@ static Status
 locate(Feed *f, const Snapshot *s, Lsn cursor, bool skipped)
 {
 	Pass *p = &f->pass;
-	HistoryPlace place;
+	HistoryPosition place;
 
 	KV_TRY(history_locate(s, cursor, &place));
 	p->record = place.record;

@@ -259,7 +259,7 @@ range_took_effect(const Op *op, Lsn version)
 static bool
 has_names(const Op *op)
 {
-	const size_t before = 1 + SHARD_PLACE_PREFIX;
+	const size_t before = 1 + SHARD_SORT_KEY_PREFIX;
 
 	return !shard_is_hashed() || (op->key.len > before && op->value.len > before &&
 								  memcmp(op->key.data, op->value.data, before) == 0);

@@ -34,7 +34,7 @@ Slice
 changes_given_key(Slice internal)
 {
 	size_t before =
-		has_slot(internal.data[0]) && internal.len > SHARD_PLACE_PREFIX ? 1 + SHARD_PLACE_PREFIX : 1;
+		has_slot(internal.data[0]) && internal.len > SHARD_SORT_KEY_PREFIX ? 1 + SHARD_SORT_KEY_PREFIX : 1;
 
 	return slice_of(internal.data + before, internal.len - before);
 }
@@ -135,7 +135,7 @@ static Span
 put_hashed_span(uint8_t **p, const FeedRange *r)
 {
 	uint16_t slot = shard_slot(r->start);
-	uint8_t prefix[SHARD_PLACE_PREFIX];
+	uint8_t prefix[SHARD_SORT_KEY_PREFIX];
 
 	if (!r->single && !shard_range_slot(r->start, r->end, r->unbounded, &slot))
 		return put_span(p, &(FeedRange){ .space = r->space, .unbounded = true }, slice_of(NULL, 0));
@@ -147,7 +147,7 @@ put_hashed_span(uint8_t **p, const FeedRange *r)
 static Watched *
 watched_new(const FeedRange *r)
 {
-	size_t span_bytes = r->start.len + r->end.len + 2 * (2 + SHARD_PLACE_PREFIX);
+	size_t span_bytes = r->start.len + r->end.len + 2 * (2 + SHARD_SORT_KEY_PREFIX);
 	Watched *w = malloc(sizeof *w + (has_slot(r->space) ? 2 : 1) * span_bytes);
 	uint8_t *p;
 

@@ -39,7 +39,7 @@ static Status
 seek_in_slots(Feed *f, Scan *sc, Slice key, Buf *next)
 {
 	uint32_t slot = (uint32_t) key.data[1] << 8 | key.data[2];
-	uint8_t prefix[1 + SHARD_PLACE_PREFIX] = { key.data[0] };
+	uint8_t prefix[1 + SHARD_SORT_KEY_PREFIX] = { key.data[0] };
 	const Span *spans;
 	size_t n, i;
 	bool in_slot;

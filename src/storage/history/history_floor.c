@@ -39,7 +39,7 @@ typedef struct Trim {
 static Status
 raise_to_record(Trim *t, Lsn at)
 {
-	HistoryPlace place;
+	HistoryPosition place;
 	LogPoint record;
 
 	if (at <= t->from.at || at > t->s.at)

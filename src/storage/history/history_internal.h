@@ -52,7 +52,7 @@ KV_CHECK Status history_point_below(LogPoint kept, Lsn at, LogPoint *out);
 /* The last such point up to s->at whose time is at most `time`. REQUIRES kept.time <= time. */
 KV_CHECK Status history_point_before(const Snapshot *s, LogPoint kept, uint64_t time, LogPoint *out);
 /* As history_locate(). *record: the start of the record that the cursor lay in before it was moved. */
-KV_CHECK Status history_locate_from(const Snapshot *s, LogPoint kept, Lsn cursor, HistoryPlace *out,
+KV_CHECK Status history_locate_from(const Snapshot *s, LogPoint kept, Lsn cursor, HistoryPosition *out,
 									LogPoint *record);
 
 /* ---- history_readers.c */

@@ -26,7 +26,7 @@ typedef struct KeyWalk {
 static Status
 place_of(const Snapshot *s, Lsn version, KeyEvent *event)
 {
-	HistoryPlace place;
+	HistoryPosition place;
 
 	event->time = s->log_time;
 	if (version >= s->at)
@@ -41,7 +41,7 @@ place_of(const Snapshot *s, Lsn version, KeyEvent *event)
 static Status
 expiry_of(const KeyWalk *w, const Entry *put, KeyEvent *out)
 {
-	HistoryPlace place = { 0 };
+	HistoryPosition place = { 0 };
 	Status st = history_locate_time(w->s, put->expire_ms - 1, &place);
 
 	*out = (KeyEvent){ .kind = KEY_EXPIRED, .time = put->expire_ms, .entry.expire_ms = put->expire_ms };
@@ -85,7 +85,7 @@ skip_move(const KeyWalk *w, Lsn *at)
 static Status
 join_chunks(const KeyWalk *w, Entry *e)
 {
-	HistoryPlace end = { 0 };
+	HistoryPosition end = { 0 };
 	uint8_t head[CHUNK_HEAD_SIZE];
 	Entry copy = *e;
 	ChunkHead h;
@@ -106,7 +106,7 @@ static Status
 visit_put(const KeyWalk *w, Lsn version, uint64_t expire_ms)
 {
 	KeyEvent event = { .kind = KEY_PUT, .entry = { .version = version, .expire_ms = expire_ms } };
-	HistoryPlace floor;
+	HistoryPosition floor;
 
 	if (version >= w->floor) {
 		KV_TRY(place_of(w->s, version, &event));

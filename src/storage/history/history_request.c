@@ -89,7 +89,7 @@ static Status
 look_into_record(const Snapshot *s, Lsn version, Lsn *start)
 {
 	HistoryWalk walk = { .until = s->at };
-	HistoryPlace place;
+	HistoryPosition place;
 	WalRecord record;
 	Status st;
 
@@ -108,7 +108,7 @@ look_into_record(const Snapshot *s, Lsn version, Lsn *start)
 static Status
 find_start(Snapshot *s, Lsn floor, Lsn version, Lsn *start)
 {
-	HistoryPlace place;
+	HistoryPosition place;
 	ChainSpan chain;
 
 	if (version < floor)

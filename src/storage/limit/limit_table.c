@@ -341,7 +341,7 @@ size_limits_report_read(Slice key, bool hit)
 size_t
 limit_key_before(void)
 {
-	return shard_is_hashed() ? 1 + SHARD_PLACE_PREFIX : 1;
+	return shard_is_hashed() ? 1 + SHARD_SORT_KEY_PREFIX : 1;
 }
 
 Status

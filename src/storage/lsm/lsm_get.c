@@ -23,16 +23,16 @@
 #define READS_COUNTED 64 /* figures of reads are that coarse, for each process */
 
 /* How far a search has come in the order of the tables. */
-typedef struct Place {
+typedef struct SearchPosition {
 	uint32_t next0;     /* next table of level 0 to ask */
 	uint32_t level;     /* next deeper level to ask */
-} Place;
+} SearchPosition;
 
 typedef struct Search {
 	TableLookup lookup;
 	ValueLookup value;  /* once the table has given a reference */
 	bool resolving;
-	Place place;
+	SearchPosition place;
 	int key;            /* place in the batch */
 } Search;
 
@@ -58,7 +58,7 @@ count_read(uint32_t level)
 
 /* The next table to ask, and of which level it is; NULL: none is left. */
 static const Table *
-next_table(Place *at, const Version *v, Slice key, uint64_t snapshot, uint32_t *level)
+next_table(SearchPosition *at, const Version *v, Slice key, uint64_t snapshot, uint32_t *level)
 {
 	while (at->next0 < v->ntables[0]) {
 		const Table *t = v->tables[0][at->next0++];
@@ -101,7 +101,7 @@ ask_next(Search *s, const Version *v, Slice key, uint64_t hash, uint64_t snapsho
 static bool
 search_begin(Search *s, const Version *v, Slice key, uint64_t snapshot)
 {
-	s->place = (Place){ 0, 1 };
+	s->place = (SearchPosition){ 0, 1 };
 	s->resolving = false;
 	return ask_next(s, v, key, table_key_hash(key), snapshot);
 }
@@ -162,7 +162,7 @@ static TableLookup *
 search_one(const Version *v, Slice key, uint64_t snapshot)
 {
 	uint64_t hash = table_key_hash(key);
-	Place place = { 0, 1 };
+	SearchPosition place = { 0, 1 };
 	uint32_t level[LSM_GET_AHEAD];
 	const Table *t;
 	int n;
@@ -261,7 +261,7 @@ search_ahead(Search *s, TableInfo *info, const Version *v, const LsmWanted *w, u
 {
 	uint64_t hash = table_key_hash(w->key);
 	TableLookup *l = &s->lookup;
-	Place place = { 0, 1 };
+	SearchPosition place = { 0, 1 };
 	uint32_t level;
 
 	do {

@@ -59,7 +59,7 @@ learn_role(void)
 }
 
 static void
-tell_more(Note note, bool urgent)
+tell_more(InterestMessage note, bool urgent)
 {
 	learn_role();
 	waiters_tell_more(my_waiter, note, urgent);

@@ -45,10 +45,10 @@ wait_shmem_init(void *mem, int slots)
 
 /* ---- notes and queues */
 
-Note
+InterestMessage
 interest_message_make(InterestMessageKind kind, const Span *span, uint64_t number)
 {
-	Note note = { .kind = (uint8_t) kind, .number = number };
+	InterestMessage note = { .kind = (uint8_t) kind, .number = number };
 
 	if (span == NULL)
 		return note;
@@ -65,7 +65,7 @@ interest_message_make(InterestMessageKind kind, const Span *span, uint64_t numbe
 }
 
 Span
-interest_message_span(const Note *note)
+interest_message_span(const InterestMessage *note)
 {
 	return (Span){ .low = slice_of(note->bytes, note->low_len),
 				   .high = slice_of(note->bytes + note->low_len, note->high_len),
@@ -84,7 +84,7 @@ before_wrap(uint32_t at, size_t len)
 }
 
 bool
-queue_push(int slot, const Note *note)
+queue_push(int slot, const InterestMessage *note)
 {
 	WaitSlot *s = &wait_shared->slots[slot];
 	uint32_t at = atomic_load(&s->pushed), used = at - atomic_load(&s->drained);
@@ -105,7 +105,7 @@ queue_announce(int slot)
 }
 
 static void
-copy_out(const WaitSlot *s, uint32_t at, Note *note, size_t len)
+copy_out(const WaitSlot *s, uint32_t at, InterestMessage *note, size_t len)
 {
 	size_t first = before_wrap(at, len);
 
@@ -114,7 +114,7 @@ copy_out(const WaitSlot *s, uint32_t at, Note *note, size_t len)
 }
 
 bool
-queue_pop(int slot, Note *note)
+queue_pop(int slot, InterestMessage *note)
 {
 	WaitSlot *s = &wait_shared->slots[slot];
 	uint32_t at = atomic_load(&s->drained);
@@ -131,7 +131,7 @@ void
 queue_withdraw(int slot)
 {
 	WaitSlot *s = &wait_shared->slots[slot];
-	const Note clear = interest_message_make(INTEREST_CLEAR, NULL, 0);
+	const InterestMessage clear = interest_message_make(INTEREST_CLEAR, NULL, 0);
 
 	atomic_store(&s->paused, 0);
 	if (atomic_load(&s->waiters) == 0)

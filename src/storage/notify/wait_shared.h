@@ -30,16 +30,16 @@ typedef enum InterestMessageKind {
 } InterestMessageKind;
 
 /* What a backend tells the notifier. In a queue, the bytes end after low_len + high_len. */
-typedef struct Note {
+typedef struct InterestMessage {
 	uint64_t number; /* the ticket of INTEREST_ADD, the time of INTEREST_TIME */
 	uint64_t hash, line, filter;
 	uint32_t waiter;  /* Waiter.number */
 	uint16_t account; /* wait_charge_to() */
 	uint8_t kind, low_len, high_len;
 	uint8_t bytes[2 * SPAN_BYTES];
-} Note;
+} InterestMessage;
 
-#define INTEREST_HEAD_BYTES offsetof(Note, bytes)
+#define INTEREST_HEAD_BYTES offsetof(InterestMessage, bytes)
 
 /* The owner is the slot's process, or the WAL writer after that one's death. */
 typedef struct WaitSlot {
@@ -97,22 +97,22 @@ void wait_wake_notifier(void);
 /* The slot's owner has died. */
 void wait_withdraw_slot(int slot);
 
-Note interest_message_make(InterestMessageKind kind, const Span *span, uint64_t number);
-Span interest_message_span(const Note *note);
+InterestMessage interest_message_make(InterestMessageKind kind, const Span *span, uint64_t number);
+Span interest_message_span(const InterestMessage *note);
 
 static inline size_t
-interest_message_size(const Note *note)
+interest_message_size(const InterestMessage *note)
 {
 	return INTEREST_HEAD_BYTES + note->low_len + note->high_len;
 }
 
 /* The owner. False: the queue has no room. The note counts after queue_announce(). */
-bool queue_push(int slot, const Note *note);
+bool queue_push(int slot, const InterestMessage *note);
 void queue_announce(int slot);
 /* Withdraw all that the owner has told the notifier. It never lacks room. */
 void queue_withdraw(int slot);
 /* The notifier. False: the queue is empty. */
-bool queue_pop(int slot, Note *note);
+bool queue_pop(int slot, InterestMessage *note);
 
 /* Rule W2. False: the slot had a hit already, and was woken for that. */
 bool wait_give_hit(int slot, uint32_t waiter, Lsn at);

@@ -29,7 +29,7 @@ typedef struct Waiters {
 	size_t unsent_at;
 	uint64_t kept, sent; /* the serial numbers of the newest notes */
 	uint64_t retold;     /* how many notes it last took to tell all interests */
-	bool tell_anew;
+	bool tell_again;
 
 	/* Only in a pool backend. */
 	int (*seat_of_client)(void);
@@ -113,7 +113,7 @@ waiters_wake(Waiter *w)
 static bool
 has_unsent(void)
 {
-	return all.tell_anew || all.unsent.len > 0;
+	return all.tell_again || all.unsent.len > 0;
 }
 
 static void
@@ -122,18 +122,18 @@ drop_unsent(void)
 	buf_free(&all.unsent);
 	all.unsent_at = 0;
 	all.sent = all.kept;
-	all.tell_anew = false;
+	all.tell_again = false;
 }
 
 static void
-keep_message(const Waiter *w, Note note)
+keep_message(const Waiter *w, InterestMessage note)
 {
 	if (w != NULL) {
 		note.waiter = w->number;
 		note.account = w->account;
 	}
 	all.kept++;
-	all.tell_anew = all.tell_anew || buf_append(&all.unsent, &note, interest_message_size(&note)) != ST_OK;
+	all.tell_again = all.tell_again || buf_append(&all.unsent, &note, interest_message_size(&note)) != ST_OK;
 }
 
 static void
@@ -164,7 +164,7 @@ static bool
 push_one(void)
 {
 	const uint8_t *p = all.unsent.data + all.unsent_at;
-	Note note;
+	InterestMessage note;
 	Waiter *w;
 
 	memcpy(&note, p, INTEREST_HEAD_BYTES);
@@ -207,7 +207,7 @@ send_messages(bool urgent)
 	WaitSlot *s = own_slot();
 	uint32_t pushed = atomic_load(&s->pushed);
 
-	if (all.tell_anew || all.kept - all.sent > 2 * all.retold + UNSENT_MESSAGES_MAX)
+	if (all.tell_again || all.kept - all.sent > 2 * all.retold + UNSENT_MESSAGES_MAX)
 		keep_all_interests();
 	if (!push_unsent()) {
 		atomic_store(&s->wants_room, 1);
@@ -265,7 +265,7 @@ enter(Waiter *w)
 
 /* What was known to match nothing may match the new interest. */
 void
-waiters_tell_more(Waiter *w, Note note, bool urgent)
+waiters_tell_more(Waiter *w, InterestMessage note, bool urgent)
 {
 	if (!w->entered)
 		enter(w);
@@ -278,7 +278,7 @@ waiters_tell_more(Waiter *w, Note note, bool urgent)
 }
 
 void
-waiters_tell_less(Waiter *w, Note note, bool urgent)
+waiters_tell_less(Waiter *w, InterestMessage note, bool urgent)
 {
 	keep_message(w, note);
 	send_messages(urgent);
@@ -304,7 +304,7 @@ waiters_leave(Waiter *w)
 bool
 waiters_lack_memory(void)
 {
-	return all.tell_anew;
+	return all.tell_again;
 }
 
 /* ---- hits */
@@ -330,7 +330,7 @@ waiters_collect(void)
 	seen = atomic_load(&wait_shared->seen);
 	hit = atomic_load(&s->hit) != 0 ? atomic_exchange(&s->hit, 0) : 0;
 	epoch = atomic_load(&wait_shared->epoch);
-	all.tell_anew |= epoch != all.epoch;
+	all.tell_again |= epoch != all.epoch;
 	all.epoch = epoch;
 	if (has_unsent())
 		send_messages(true);

@@ -12,9 +12,9 @@
 #include "wait_shared.h"
 
 /* Tell the notifier of a new interest or time. The first one enters the waiter into the table. */
-void waiters_tell_more(Waiter *w, Note note, bool urgent);
+void waiters_tell_more(Waiter *w, InterestMessage note, bool urgent);
 /* REQUIRES that the waiter is entered. urgent: the notifier has to act even if no record comes. */
-void waiters_tell_less(Waiter *w, Note note, bool urgent);
+void waiters_tell_less(Waiter *w, InterestMessage note, bool urgent);
 /* Withdraw all that it has told, and take it out of the table. */
 void waiters_leave(Waiter *w);
 

@@ -130,7 +130,7 @@ parts_keyspace_is_used(void)
 
 /* Entries of any kind count: a move has to copy deletions, too. */
 void
-twin_open(void)
+part_keys_open(void)
 {
 	const Version *v;
 	Snapshot s;

@@ -507,7 +507,7 @@ expire_due_hashes(Sweeper *w, uint64_t *nap_us)
 
 /* What a failed step has passed over is left to a new pass through everything. */
 static void
-start_anew(Sweeper *w)
+start_again(Sweeper *w)
 {
 	buf_clear(&w->listed.next);
 	buf_clear(&w->listed.in_trash);
@@ -535,7 +535,7 @@ sweeper_step(uint64_t *nap_us)
 	Status st = ST_OK;
 
 	if (generation != w->generation)
-		start_anew(w);
+		start_again(w);
 	w->resumed &= generation == w->generation;
 	w->generation = generation;
 	if (!parts_keyspace_is_used() || !wal_generation_open(generation) || kvstore_applied() < wal_gate_from())
@@ -555,7 +555,7 @@ sweeper_step(uint64_t *nap_us)
 	if (st == ST_OK)
 		st = expire_due_hashes(w, nap_us);
 	if (st != ST_OK) {
-		start_anew(w);
+		start_again(w);
 		return st == ST_NOT_LEADER || st == ST_TIMEOUT || st == ST_OUTCOME_UNKNOWN || st == ST_WRONG_SHARD
 				   ? ST_OK
 				   : st;

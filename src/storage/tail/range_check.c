@@ -18,7 +18,7 @@
 
 /* The keys of all ranges take at most so much memory. */
 #define BYTES_MAX (4 * (size_t) KV_RECORD_MAX)
-#define BEFORE_NAME (1 + SHARD_PLACE_PREFIX)
+#define BEFORE_NAME (1 + SHARD_SORT_KEY_PREFIX)
 
 /* ---- the ranges */
 
@@ -86,14 +86,14 @@ static bool
 is_of_names(Slice key)
 {
 	return key.len >= BEFORE_NAME && key.data[0] != KEYSPACE_SYSTEM && key.data[0] <= KEYSPACE_LAST &&
-		   memcmp(key.data + 1, RANGE_NAMES_SLOT, SHARD_PLACE_PREFIX) == 0 && shard_is_hashed();
+		   memcmp(key.data + 1, RANGE_NAMES_SLOT, SHARD_SORT_KEY_PREFIX) == 0 && shard_is_hashed();
 }
 
 static Slice
 name_in(uint8_t *room, Slice key)
 {
 	memcpy(room, key.data, key.len);
-	memcpy(room + 1, RANGE_NAMES_SLOT, SHARD_PLACE_PREFIX);
+	memcpy(room + 1, RANGE_NAMES_SLOT, SHARD_SORT_KEY_PREFIX);
 	return slice_of(room, key.len > BEFORE_NAME ? key.len : BEFORE_NAME);
 }
 
@@ -164,7 +164,7 @@ check_op(RangeCheck *c, uint32_t generation, const uint8_t *op, Lsn at)
 	size_t len = op_header_key_length(op);
 	size_t end_len = op_header_kind(op) == OP_DELETE_RANGE ? op_header_value_length(op) : 0;
 
-	if (op_header_kind(op) == OP_CHECK || op_header_kind(op) == OP_NOTE)
+	if (op_header_kind(op) == OP_CHECK || op_header_kind(op) == OP_OUTCOME_RECORD)
 		return ST_OK;
 	if (!wal_ring_fetch(generation, at + op_header_key_offset(op), keys, len + end_len))
 		return ST_NOT_FOUND;

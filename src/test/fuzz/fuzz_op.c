@@ -49,7 +49,7 @@ look_at(const Op *op)
 	look_at_part(op->key);
 	if (op->kind == OP_DELETE_RANGE)
 		FUZZ_CHECK(range_is_sound(op->key, op->value));
-	if (op->kind == OP_NOTE)
+	if (op->kind == OP_OUTCOME_RECORD)
 		look_at_note(op->value);
 	if (op->kind == OP_LEASE)
 		fuzz_touch(lease_change_of(op).user);

@@ -174,11 +174,11 @@ block_look_at_copy(RespClient *k)
 		Status st = op_peek_internal(c, key, &e);
 
 		empty = st == ST_NOT_FOUND && rights_key(key, RIGHTS_OF_KEYS) == ST_OK;
-		more = st == ST_OK && !b->passed_turn && claim_leaves_more(key, &e);
+		more = st == ST_OK && !b->has_woken_next && claim_leaves_more(key, &e);
 	}
 	end_look(c);
 	if (more)
 		block_remove_interests(k);
-	b->passed_turn |= more;
+	b->has_woken_next |= more;
 	return !empty;
 }

@@ -59,10 +59,10 @@ typedef struct RespBlock {
 	int failures;           /* tries in a row that no leader has run */
 
 	/* resp_block_line.c */
-	int interests;     /* in so many keys */
-	bool in_line;      /* ... and of which kind */
-	bool passed_turn;  /* since it last parked */
-	uint64_t since_ns; /* its place in the lines */
+	int interests;       /* in so many keys */
+	bool in_line;        /* ... and of which kind */
+	bool has_woken_next; /* since it last parked */
+	uint64_t since_ns;   /* its place in the lines */
 
 	/* resp_block_try.c */
 	RouteDestination destination;

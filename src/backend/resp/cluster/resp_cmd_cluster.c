@@ -20,7 +20,7 @@
 #include "resp_answer.h"
 #include "resp_commands.h"
 #include "resp_kind.h"
-#include "resp_places.h"
+#include "resp_endpoints.h"
 #include "resp_slot_guess.h"
 
 #define ID_PARTS 5 /* of 8 hexadecimal digits */
@@ -74,7 +74,7 @@ take_node(Slice address, ClusterNode *out)
 
 /* The node with this address, else the only one with its port: the map may have a name where the node has a number. */
 static int
-find_place(const ClusterNodes *c, const RespPlace *p)
+find_place(const ClusterNodes *c, const RespEndpoint *p)
 {
 	int found = -1, same = 0;
 
@@ -104,12 +104,12 @@ add_standby(ClusterNodes *c, const char *address)
 static void
 own_nodes(const RespClient *k, ClusterNodes *out)
 {
-	RespPlaces p;
-	RespPlace me = { 0 };
+	RespEndpoints p;
+	RespEndpoint me = { 0 };
 	char address[MEMBERSHIP_ADDRESS_MAX + 1];
 	int self, leader;
 
-	resp_places(&k->client, &p);
+	resp_endpoints(&k->client, &p);
 	op_address_for(&k->client, NULL, address);
 	if (address_split(address, 0, me.host, &me.port) != ST_OK)
 		me.port = 0;
@@ -161,7 +161,7 @@ slots_of(size_t range, unsigned *first, unsigned *end)
 	unsigned at[2] = { 0, SHARD_SLOTS };
 
 	for (size_t i = 0; i < 2 && range + i < n; i++)
-		if (r[range + i].start.len >= SHARD_PLACE_PREFIX)
+		if (r[range + i].start.len >= SHARD_SORT_KEY_PREFIX)
 			at[i] = (unsigned) r[range + i].start.data[0] << 8 | r[range + i].start.data[1];
 	*first = at[0];
 	*end = at[1];
@@ -395,7 +395,7 @@ cmd_cluster_info(RespClient *k, const RespRequest *r)
 	size_t shards, known = 0;
 	const ShardInfo *s;
 	unsigned failed;
-	RespPlaces places;
+	RespEndpoints places;
 	char text[512];
 	int len;
 
@@ -407,7 +407,7 @@ cmd_cluster_info(RespClient *k, const RespRequest *r)
 		nodes_of(k, &s[i], &nodes);
 		known += (size_t) nodes.n;
 	}
-	resp_places(&k->client, &places);
+	resp_endpoints(&k->client, &places);
 	failed = (places.leads || places.leader.port != 0) && shards_check_directory() == ST_OK ? 0 : own_slots();
 	len = snprintf(
 		text, sizeof text,

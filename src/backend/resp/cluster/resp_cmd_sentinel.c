@@ -11,7 +11,7 @@
 #include "common/config.h"
 #include "resp_answer.h"
 #include "resp_commands.h"
-#include "resp_places.h"
+#include "resp_endpoints.h"
 #include "resp_outage.h"
 
 #define ID_SIZE 41
@@ -49,7 +49,8 @@ make_id(uint64_t node, char id[ID_SIZE])
 
 /* Begin the map of a node with the fields that all kinds have. `more` fields follow. */
 static Status
-put_node(RespClient *k, const RespPlaces *all, const RespPlace *p, Slice name, const char *flags, size_t more)
+put_node(RespClient *k, const RespEndpoints *all, const RespEndpoint *p, Slice name, const char *flags,
+		 size_t more)
 {
 	char id[ID_SIZE];
 	const Field fields[NODE_FIELDS - 1] = {
@@ -73,13 +74,13 @@ put_node(RespClient *k, const RespPlaces *all, const RespPlace *p, Slice name, c
 }
 
 static int
-quorum(const RespPlaces *all)
+quorum(const RespEndpoints *all)
 {
 	return (all->others + 1) / 2 + 1;
 }
 
 static Status
-put_master(RespClient *k, const RespPlaces *all, Slice name)
+put_master(RespClient *k, const RespEndpoints *all, Slice name)
 {
 	const Field fields[] = {
 		{ "info-refresh", NULL, all->leader.silent_ms },
@@ -98,7 +99,7 @@ put_master(RespClient *k, const RespPlaces *all, Slice name)
 }
 
 static Status
-put_replica(RespClient *k, const RespPlaces *all, const RespPlace *p)
+put_replica(RespClient *k, const RespEndpoints *all, const RespEndpoint *p)
 {
 	char name[sizeof p->host + 8];
 	const Field fields[] = {
@@ -123,7 +124,7 @@ put_replica(RespClient *k, const RespPlaces *all, const RespPlace *p)
 }
 
 static Status
-put_sentinel(RespClient *k, const RespPlaces *all, const RespPlace *p)
+put_sentinel(RespClient *k, const RespEndpoints *all, const RespEndpoint *p)
 {
 	char id[ID_SIZE];
 	const Field fields[] = {
@@ -139,17 +140,17 @@ put_sentinel(RespClient *k, const RespPlaces *all, const RespPlace *p)
 
 /* The client may continue here with a new connection, and its library expects a failed master to close that. */
 static void
-find_master(RespClient *k, RespPlaces *p)
+find_master(RespClient *k, RespEndpoints *p)
 {
 	resp_outage_note_program();
 	resp_outage_note_balancer();
-	resp_places(&k->client, p);
+	resp_endpoints(&k->client, p);
 }
 
 static Status
 cmd_sentinel_address(RespClient *k, const RespRequest *r)
 {
-	RespPlaces p;
+	RespEndpoints p;
 	char port[8];
 
 	(void) r;
@@ -165,7 +166,7 @@ cmd_sentinel_address(RespClient *k, const RespRequest *r)
 static Status
 cmd_sentinel_masters(RespClient *k, const RespRequest *r)
 {
-	RespPlaces p;
+	RespEndpoints p;
 
 	(void) r;
 	find_master(k, &p);
@@ -176,9 +177,9 @@ cmd_sentinel_masters(RespClient *k, const RespRequest *r)
 static Status
 cmd_sentinel_master(RespClient *k, const RespRequest *r)
 {
-	RespPlaces p;
+	RespEndpoints p;
 
-	resp_places(&k->client, &p);
+	resp_endpoints(&k->client, &p);
 	if (p.leader.port == 0)
 		return resp_error(k, "ERR No such master with that name");
 	return put_master(k, &p, r->arg[2]);
@@ -186,8 +187,8 @@ cmd_sentinel_master(RespClient *k, const RespRequest *r)
 
 /* Leaves out the nodes whose address is not known: clients would try to connect to port 0. */
 static Status
-put_nodes(RespClient *k, const RespPlaces *all, const RespPlace *node, int n,
-		  Status (*put)(RespClient *k, const RespPlaces *all, const RespPlace *p))
+put_nodes(RespClient *k, const RespEndpoints *all, const RespEndpoint *node, int n,
+		  Status (*put)(RespClient *k, const RespEndpoints *all, const RespEndpoint *p))
 {
 	size_t known = 0;
 
@@ -203,31 +204,31 @@ put_nodes(RespClient *k, const RespPlaces *all, const RespPlace *node, int n,
 static Status
 cmd_sentinel_replicas(RespClient *k, const RespRequest *r)
 {
-	RespPlaces p;
+	RespEndpoints p;
 
 	(void) r;
-	resp_places(&k->client, &p);
+	resp_endpoints(&k->client, &p);
 	return put_nodes(k, &p, p.follower, p.followers, put_replica);
 }
 
 static Status
 cmd_sentinel_sentinels(RespClient *k, const RespRequest *r)
 {
-	RespPlaces p;
+	RespEndpoints p;
 
 	(void) r;
-	resp_places(&k->client, &p);
+	resp_endpoints(&k->client, &p);
 	return put_nodes(k, &p, p.other, p.others, put_sentinel);
 }
 
 static Status
 cmd_sentinel_myid(RespClient *k, const RespRequest *r)
 {
-	RespPlaces p;
+	RespEndpoints p;
 	char id[ID_SIZE];
 
 	(void) r;
-	resp_places(&k->client, &p);
+	resp_endpoints(&k->client, &p);
 	make_id(p.self, id);
 	return resp_text(k, id);
 }
@@ -235,12 +236,12 @@ cmd_sentinel_myid(RespClient *k, const RespRequest *r)
 static Status
 cmd_sentinel_ckquorum(RespClient *k, const RespRequest *r)
 {
-	RespPlaces p;
+	RespEndpoints p;
 	char text[96];
 	int usable = 1;
 
 	(void) r;
-	resp_places(&k->client, &p);
+	resp_endpoints(&k->client, &p);
 	for (int i = 0; i < p.others; i++)
 		usable += p.other[i].up;
 	if (usable < quorum(&p))

@@ -33,7 +33,7 @@ first_slot(const Ownership *o, uint32_t range)
 {
 	if (range == o->n)
 		return SHARD_SLOTS;
-	if (o->range[range].start.len < SHARD_PLACE_PREFIX)
+	if (o->range[range].start.len < SHARD_SORT_KEY_PREFIX)
 		return 0;
 	return (unsigned) o->range[range].start.bytes[0] << 8 | o->range[range].start.bytes[1];
 }
@@ -113,7 +113,7 @@ expects_plain_clients(void)
 void
 resp_slot_guess_key(RespClient *k, Slice key)
 {
-	uint8_t place[SHARD_PLACE_PREFIX];
+	uint8_t place[SHARD_SORT_KEY_PREFIX];
 	uint64_t number;
 	const Ownership *o;
 	const OwnedRange *r;
@@ -123,7 +123,8 @@ resp_slot_guess_key(RespClient *k, Slice key)
 	if (k->guess.settled || !resp_owns_connection(k) || !resp_has_slots() || expects_plain_clients())
 		return;
 	o = shard_table(&number);
-	r = &o->range[ownership_find(o, slice_of(place, shard_place_prefix(PLACEMENT_HASHED, key, place)), key)];
+	r = &o->range[ownership_find(o, slice_of(place, shard_sort_key_prefix(PLACEMENT_HASHED, key, place)),
+								 key)];
 	if (!is_here(r) && r->move == 0) {
 		k->guess.settled = true;
 		k->router.knows_shards = false;

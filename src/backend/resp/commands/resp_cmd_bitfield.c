@@ -26,14 +26,14 @@ typedef struct Step {
 } Step;
 
 /* The bytes of the string that one step uses. */
-typedef struct Place {
+typedef struct ByteRange {
 	size_t at, end;
 	Step *step;
-} Place;
+} ByteRange;
 
 /* The steps run on a copy of only the bytes that they use. */
 typedef struct Excerpt {
-	ARRAY_OF(Place)
+	ARRAY_OF(ByteRange)
 	places;       /* ascending. After read_excerpt(), each begins where its bytes are not in an earlier one */
 	Buf old, new; /* the bytes of the places, one after the other */
 	ARRAY_OF(StringPatch) patches;
@@ -148,7 +148,7 @@ run_step(RespClient *k, const Step *s, Buf *value)
 static int
 by_offset(const void *a, const void *b)
 {
-	const Place *x = a, *y = b;
+	const ByteRange *x = a, *y = b;
 
 	return (x->at > y->at) - (x->at < y->at);
 }
@@ -158,12 +158,12 @@ list_places(Step *step, size_t n, Buf *places)
 {
 	for (size_t i = 0; i < n; i++) {
 		BitField f = step[i].field;
-		Place p = { f.at / 8, (f.at + (uint64_t) f.bits + 7) / 8, &step[i] };
+		ByteRange p = { f.at / 8, (f.at + (uint64_t) f.bits + 7) / 8, &step[i] };
 
 		KV_TRY(buf_append(places, &p, sizeof p));
 	}
 	if (n > 1)
-		qsort(places->data, n, sizeof(Place), by_offset);
+		qsort(places->data, n, sizeof(ByteRange), by_offset);
 	return ST_OK;
 }
 
@@ -172,7 +172,7 @@ static Status
 read_excerpt(OpenString *s, Excerpt *x)
 {
 	static const uint8_t zeros[sizeof(int64_t) + 1];
-	Place *p = x->places.items;
+	ByteRange *p = x->places.items;
 	size_t read_until = 0;
 
 	for (size_t n = ARRAY_COUNT(x->places); n > 0; n--, p++) {
@@ -193,7 +193,7 @@ read_excerpt(OpenString *s, Excerpt *x)
 static Status
 write_excerpt(OpenString *s, Excerpt *x, size_t length)
 {
-	const Place *p = x->places.items;
+	const ByteRange *p = x->places.items;
 	size_t offset = 0;
 
 	for (size_t n = ARRAY_COUNT(x->places); n > 0 && p->at < length; n--, p++) {

@@ -13,7 +13,7 @@
 #include "common/size.h"
 #include "resp_answer.h"
 #include "syntax/resp_word.h"
-#include "shard/home.h"
+#include "shard/coordinator.h"
 
 /* A list waits so long for sizes that include the newest writes, and for each other shard. */
 #define MEASURE_MS 2000
@@ -87,8 +87,8 @@ change(RespClient *k, const RespRequest *r, const SizeLimit *l)
 	Status st;
 
 	op_end_read(&k->client);
-	if (resp_has_other_shards() && home_id(shards_map()) != shards_self()) {
-		st = ask_shard(k, home_id(shards_map()), r->arg, r->n, true, &answer);
+	if (resp_has_other_shards() && coordinator_id(shards_map()) != shards_self()) {
+		st = ask_shard(k, coordinator_id(shards_map()), r->arg, r->n, true, &answer);
 		return st == ST_OK ? buf_append_slice(&k->client.out, answer) : resp_refuse(k, st);
 	}
 	st = op_change_limit(&k->client, l, RESP_DEADLINE_MS);

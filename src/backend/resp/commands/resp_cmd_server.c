@@ -22,7 +22,7 @@
 #include "resp_collection.h"
 #include "resp_commands.h"
 #include "launcher/resp_launcher.h"
-#include "cluster/resp_places.h"
+#include "cluster/resp_endpoints.h"
 #include "resp_time.h"
 #include "syntax/resp_word.h"
 
@@ -89,7 +89,7 @@ cmd_lastsave(RespClient *k, const RespRequest *r)
 /* ---- replicas ------------------------------------------------------------- */
 
 static Status
-put_replica(RespClient *k, const RespPlace *p)
+put_replica(RespClient *k, const RespEndpoint *p)
 {
 	char text[24];
 
@@ -105,10 +105,10 @@ static Status
 cmd_role(RespClient *k, const RespRequest *r)
 {
 	size_t up = 0;
-	RespPlaces p;
+	RespEndpoints p;
 
 	(void) r;
-	resp_places(&k->client, &p);
+	resp_endpoints(&k->client, &p);
 	if (!resp_says_master(k, p.leads)) {
 		KV_TRY(resp_array(k, 5));
 		KV_TRY(resp_text(k, "slave"));

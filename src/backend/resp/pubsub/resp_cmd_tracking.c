@@ -30,7 +30,7 @@ static Status
 take_redirect(RespClient *k, Slice arg, TrackingOptions *o)
 {
 	ConnectionView v;
-	RespClientEntry card;
+	RespClientEntry entry;
 	int64_t id;
 
 	if (o->redirect != 0)
@@ -40,16 +40,16 @@ take_redirect(RespClient *k, Slice arg, TrackingOptions *o)
 	resp_roster_enter(k);
 	op_end_read(&k->client);
 	for (int seat = 0; seat < seats_high_water(); seat++) {
-		if (!resp_roster_read(seat, &card) || card.id != (uint64_t) id || !activity_read(seat, &v))
+		if (!resp_roster_read(seat, &entry) || entry.id != (uint64_t) id || !activity_read(seat, &v))
 			continue;
 		if (!connection_is_mine(&v))
 			return status_fail(ST_DENIED,
 							   "invalidations can be redirected only to a client of the same user");
 		/* A client of RESP2 gets nothing before it subscribes, as in Redis. */
-		if (card.version == 3 && !card.listens && seat != my_client->seat)
+		if (entry.version == 3 && !entry.listens && seat != my_client->seat)
 			return resp_mistake(
 				"the client that you redirect to has to subscribe to __redis__:invalidate first");
-		o->redirect = card.id;
+		o->redirect = entry.id;
 		o->redirect_seat = seat;
 		return ST_OK;
 	}

@@ -3,7 +3,7 @@
  *
  * Clients of Redis Sentinel subscribe to these channels to learn of a failover. kvd answers as a Sentinel itself, with
  * its Raft leader as the master. Nobody publishes the messages: they are derived from the difference between two states
- * of the cluster. A RespPlace describes one node.
+ * of the cluster. A RespEndpoint describes one node.
  */
 #include "resp_events.h"
 
@@ -58,14 +58,14 @@ resp_events_have(Slice name, bool is_pattern)
 }
 
 static bool
-same_address(const RespPlace *a, const RespPlace *b)
+same_address(const RespEndpoint *a, const RespEndpoint *b)
 {
 	return a->port == b->port && strcmp(a->host, b->host) == 0;
 }
 
 /* NULL: no follower has this address. */
-static const RespPlace *
-find_follower(const RespPlaces *all, const RespPlace *wanted)
+static const RespEndpoint *
+find_follower(const RespEndpoints *all, const RespEndpoint *wanted)
 {
 	for (int i = 0; i < all->followers; i++)
 		if (same_address(&all->follower[i], wanted))
@@ -74,12 +74,12 @@ find_follower(const RespPlaces *all, const RespPlace *wanted)
 }
 
 Status
-resp_events_between(const RespPlaces *before, const RespPlaces *now, const char *master, RespEventEmit emit,
-					void *arg)
+resp_events_between(const RespEndpoints *before, const RespEndpoints *now, const char *master,
+					RespEventEmit emit, void *arg)
 {
-	const RespPlace *leader = &now->leader;
+	const RespEndpoint *leader = &now->leader;
 	/* A client that has subscribed during an election has to hear of its result, too. */
-	const RespPlace *old = before->leader.port != 0 ? &before->leader : leader;
+	const RespEndpoint *old = before->leader.port != 0 ? &before->leader : leader;
 	bool switched = !same_address(&before->leader, leader);
 	char message[MESSAGE_MAX];
 
@@ -89,7 +89,7 @@ resp_events_between(const RespPlaces *before, const RespPlaces *now, const char 
 		KV_TRY(emit(arg, "+switch-master", message));
 	}
 	for (int i = 0; i < now->followers; i++) {
-		const RespPlace *f = &now->follower[i], *was = find_follower(before, f);
+		const RespEndpoint *f = &now->follower[i], *was = find_follower(before, f);
 
 		if (f->port == 0)
 			continue;

@@ -2,20 +2,20 @@
  * resp_events.h - what a Sentinel publishes when the master or its replicas change. Pure.
  *
  * Clients of Redis Sentinel learn of a failover from these messages, so kvd makes them, with its Raft leader as the
- * master. They are not in the log. A subscriber's process compares the cluster's nodes (RespPlaces) with those that it
- * has last reported.
+ * master. They are not in the log. A subscriber's process compares the cluster's nodes (RespEndpoints) with those that
+ * it has last reported.
  */
 #ifndef BACKEND_RESP_EVENTS_H
 #define BACKEND_RESP_EVENTS_H
 
-#include "cluster/resp_places.h"
+#include "cluster/resp_endpoints.h"
 
 typedef Status (*RespEventEmit)(void *arg, const char *channel, const char *message);
 
 /* Is this a channel of Sentinel? As a pattern: does it match one? */
 bool resp_events_have(Slice name, bool is_pattern);
 /* Emit the events that lead from one state to the other. REQUIRES that `now` has a leader. master: its name. */
-KV_CHECK Status resp_events_between(const RespPlaces *before, const RespPlaces *now, const char *master,
+KV_CHECK Status resp_events_between(const RespEndpoints *before, const RespEndpoints *now, const char *master,
 									RespEventEmit emit, void *arg);
 
 #endif

@@ -213,7 +213,7 @@ resp_subscribe(RespClient *k, SubscriptionKind kind, Slice name, uint64_t from)
 	s->sentinel = is_sentinel(kind, name);
 	all->to_log += from != 0;
 	if (s->sentinel && all->to_sentinel++ == 0)
-		resp_places(&k->client, all->reported);
+		resp_endpoints(&k->client, all->reported);
 	return ST_OK;
 }
 
@@ -361,10 +361,10 @@ deliver_sentinel(void *arg, const char *channel, const char *message)
 static Status
 put_sentinel_messages(RespClient *k)
 {
-	RespPlaces *reported = k->subscriptions->reported, now;
+	RespEndpoints *reported = k->subscriptions->reported, now;
 
 	login_listens();
-	resp_places(&k->client, &now);
+	resp_endpoints(&k->client, &now);
 	if (now.leader.port == 0) /* clients could only be told that there is no master */
 		return ST_OK;
 	KV_TRY(resp_events_between(reported, &now, config.sentinel_master_name, deliver_sentinel, k));

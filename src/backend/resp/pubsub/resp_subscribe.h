@@ -13,7 +13,7 @@
 #include "common/key_table.h"
 #include "resp_announce.h"
 #include "resp_keyspace.h"
-#include "cluster/resp_places.h"
+#include "cluster/resp_endpoints.h"
 #include "resp_remote.h"
 
 /* The channel on which RESP2 gets the invalidations of CLIENT TRACKING. */
@@ -31,7 +31,7 @@ typedef struct Subscription {
 struct RespSubscriptions {
 	KeyTable of[SUBSCRIPTION_KINDS]; /* Subscription[] */
 	size_t to_log, to_sentinel;      /* how many have a cursor; how many are `sentinel` */
-	RespPlaces *reported;            /* to the latter; NULL: there has been none */
+	RespEndpoints *reported;         /* to the latter; NULL: there has been none */
 	bool hears_of_keys;              /* one of them could get keyspace notifications */
 	uint64_t shard_table;            /* shard_number() when the shard channels were last checked */
 	Buf channel;                     /* scratch, for notifications */

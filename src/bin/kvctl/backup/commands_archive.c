@@ -83,9 +83,9 @@ start_backup(Archiving *g)
 
 /* The archive is open afterwards; where there is no backup that it could go on from, one is made first. */
 static int
-open_archive(Archiving *g, bool anew)
+open_archive(Archiving *g, bool again)
 {
-	Status st = anew ? ST_NOT_FOUND : archive_open(&g->archive, &g->repo, false);
+	Status st = again ? ST_NOT_FOUND : archive_open(&g->archive, &g->repo, false);
 	int code;
 
 	if (st == ST_CORRUPT)

@@ -244,7 +244,7 @@ plan_deletion(Follow *f, bool replaces, const char *why, uint64_t *doomed)
 		KV_TRY(obstacles_of_keys(f));
 	if (sum + libraries > 0)
 		KV_TRY(confirm_deletion(f, why, sum, libraries, clients));
-	KV_TRY(target_connect_anew(f)); /* Redis' `timeout` may have closed the old ones meanwhile */
+	KV_TRY(target_connect_again(f)); /* Redis' `timeout` may have closed the old ones meanwhile */
 	/* The first copy reads kvd later, so it has the changes that came during the question. */
 	KV_TRY(changes_begin(f, 0));
 	for (int database = 0; database < DATABASES; database++)

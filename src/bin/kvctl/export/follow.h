@@ -221,7 +221,7 @@ KV_CHECK Status round_look_around(Follow *f);
 KV_CHECK Status target_connect(Follow *f);
 void target_close(Follow *f);
 /* New connections, after kvctl has only read. FOREIGN: somebody has written meanwhile. */
-KV_CHECK Status target_connect_anew(Follow *f);
+KV_CHECK Status target_connect_again(Follow *f);
 /*
  * Reads the marker into Follow.marker, and checks that nobody else has written since. NOT_FOUND: there is none.
  * FOREIGN: kvctl cannot continue from it.

@@ -275,7 +275,7 @@ target_connect(Follow *f)
 }
 
 Status
-target_connect_anew(Follow *f)
+target_connect_again(Follow *f)
 {
 	KV_ASSERT(f->export->writes == 0);
 	KV_TRY(target_connect(f));

@@ -163,12 +163,12 @@ KV_CHECK Status json_write(Buf *out, const Record *r);
 KV_CHECK Status csv_write(Buf *out, const Record *r, char delimiter);
 
 /* Place in a JSON file: nothing yet, records without an array; behind [ or a comma, behind a record, behind ]. */
-typedef enum JsonPlace { JSON_START, JSON_LINES, JSON_OPEN, JSON_RECORD, JSON_END } JsonPlace;
+typedef enum JsonPosition { JSON_START, JSON_LINES, JSON_OPEN, JSON_RECORD, JSON_END } JsonPosition;
 /* In an answer of /v1/scan: it is none, after a record, after the line {"next":...}, after the line {"end":true}. */
-typedef enum ScanPlace { SCAN_NONE, SCAN_RECORD, SCAN_NEXT, SCAN_END } ScanPlace;
+typedef enum ScanPosition { SCAN_NONE, SCAN_RECORD, SCAN_NEXT, SCAN_END } ScanPosition;
 typedef struct JsonFile {
-	JsonPlace place;
-	ScanPlace scan;
+	JsonPosition place;
+	ScanPosition scan;
 	int depth;
 	bool in_string, escaped, behind, other;
 } JsonFile;

@@ -207,7 +207,7 @@ KV_CHECK Status import_check_group(Slice name);                     /* also of a
 KV_CHECK Status import_check_request(const Slice *word, size_t n);
 KV_CHECK Status import_check_item(const Import *m, Slice key, CollectionType type, const Item *item);
 /* The slot or the shard of a key. All keys of a command must have the same. */
-int import_place(const Import *m, int database, Slice key);
+int import_slot_or_shard(const Import *m, int database, Slice key);
 int import_shard_of_place(const Import *m, int place);
 /* Fetch the map again. OUTCOME_UNKNOWN: a write was repeated whose receipt may have left with a shard. */
 KV_CHECK Status import_refresh_map(Import *m);

@@ -13,16 +13,16 @@
 #include "common/cut.h"
 
 /* Where a command has its keys. One that is not listed has only the first argument. */
-typedef struct KeyPlaces {
+typedef struct KeyPositions {
 	const char *name;
 	size_t first, last, step; /* last 0: to the end */
 	size_t count_at;          /* the place of a number, after which come so many more keys; 0: none */
 	size_t written;           /* the place of the only key that it writes; 0: it writes all */
 	const char *option;       /* a word after which comes one more key, the one that it writes */
 	bool independent;         /* it replaces or deletes each key, whatever the others hold */
-} KeyPlaces;
+} KeyPositions;
 
-static const KeyPlaces places[] = {
+static const KeyPositions places[] = {
 	{ "set", 1, 1, 1, .independent = true },
 	{ "del", 1, 0, 1, .independent = true },
 	{ "delex", 1, 1, 1, .independent = true },
@@ -67,10 +67,10 @@ typedef struct Touched {
 
 typedef Status (*TouchedVisit)(Replay *r, const Touched *t, void *arg);
 
-static const KeyPlaces *
+static const KeyPositions *
 places_of(Slice name)
 {
-	static const KeyPlaces usual = { "", 1, 1, 1, .written = 0 };
+	static const KeyPositions usual = { "", 1, 1, 1, .written = 0 };
 
 	for (size_t i = 0; i < sizeof places / sizeof *places; i++)
 		if (word_is(name, places[i].name))
@@ -117,7 +117,7 @@ split_pattern(Slice pattern, Slice *before, Slice *after)
 static Status
 each_key(Replay *r, const Slice *word, size_t n, TouchedVisit visit, void *arg)
 {
-	const KeyPlaces *p = places_of(word[0]);
+	const KeyPositions *p = places_of(word[0]);
 	int target = target_database(r, word, n);
 	size_t stored = 0;
 	uint64_t count = 0;
@@ -284,7 +284,7 @@ static Status
 check_place(Replay *r, const Touched *t, void *checked)
 {
 	Checked *c = checked;
-	int place = import_place(r->import, t->database, t->key);
+	int place = import_slot_or_shard(r->import, t->database, t->key);
 
 	if (t->written && t->key.len > COLLECTION_KEY_MAX)
 		KV_TRY(import_check_name(t->key, may_make_collection(c->word)));
@@ -400,7 +400,7 @@ apply_to_keys(Replay *r, Slice *word, size_t n)
 static Status
 apply_to_each_key(Replay *r, Slice *word, size_t n)
 {
-	const KeyPlaces *p = places_of(word[0]);
+	const KeyPositions *p = places_of(word[0]);
 
 	if (!p->independent || p->last != 0)
 		return apply_to_keys(r, word, n);

@@ -420,7 +420,7 @@ shard_at(const kv_shard_map *map, Slice place)
 }
 
 int
-import_place(const Import *m, int database, Slice key)
+import_slot_or_shard(const Import *m, int database, Slice key)
 {
 	Cut place = cut_in(database, key);
 

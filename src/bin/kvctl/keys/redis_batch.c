@@ -27,9 +27,9 @@
 #define FILL_WORDS 6
 #define RECEIPT_MS 100000 /* the server certainly remembers a ticket so long */
 #define MULTI "*1\r\n$5\r\nMULTI\r\n"
-#define TICKET "%016llx%016llx%016llx"
+#define RETRY_ID "%016llx%016llx%016llx"
 #define RETRY_ID_SIZE 48
-#define ONCE "*3\r\n$3\r\nKVD\r\n$4\r\nONCE\r\n$48\r\n" TICKET "\r\n"
+#define ONCE "*3\r\n$3\r\nKVD\r\n$4\r\nONCE\r\n$48\r\n" RETRY_ID "\r\n"
 #define EXEC "*1\r\n$4\r\nEXEC\r\n"
 
 static Slice
@@ -202,15 +202,15 @@ make_transaction(RedisBatch *b, bool with_ticket, Buf *block)
 static Status
 settle(RedisBatch *b, uint64_t sent_ms, bool *done)
 {
-	char ticket[RETRY_ID_SIZE + 1];
+	char retry_id[RETRY_ID_SIZE + 1];
 	int tries = 0;
 	Status st;
 
-	(void) snprintf(ticket, sizeof ticket, TICKET, b->id[0], b->id[1], b->serial);
+	(void) snprintf(retry_id, sizeof retry_id, RETRY_ID, b->id[0], b->id[1], b->serial);
 	do {
 		kv_answer *shards;
 
-		st = ask_each_shard(b->client, (kv_bytes[]){ kv_str("KVD"), kv_str("SETTLE"), kv_str(ticket) }, 3,
+		st = ask_each_shard(b->client, (kv_bytes[]){ kv_str("KVD"), kv_str("SETTLE"), kv_str(retry_id) }, 3,
 							&shards);
 		for (size_t i = 0; st == ST_OK && i < shards->count; i++)
 			*done |= shards->elements[i].integer != 0;
@@ -224,7 +224,7 @@ settle(RedisBatch *b, uint64_t sent_ms, bool *done)
 
 /* Each try has a ticket of its own. */
 static Status
-send_with_ticket(RedisBatch *b, Buf *block)
+send_with_retry_id(RedisBatch *b, Buf *block)
 {
 	for (int tries = 1;; tries++) {
 		uint64_t sent_ms = clock_mono_ms();
@@ -242,7 +242,7 @@ send_with_ticket(RedisBatch *b, Buf *block)
 
 /* An older server takes the commands this way. If one of them is wrong, the failure names its key. */
 static Status
-send_without_ticket(RedisBatch *b, Buf *block)
+send_without_retry_id(RedisBatch *b, Buf *block)
 {
 	if (b->count > 1) {
 		KV_TRY(make_transaction(b, false, block));
@@ -255,11 +255,11 @@ Status
 batch_send_once(RedisBatch *b)
 {
 	Buf block = { 0 };
-	Status st = send_with_ticket(b, &block);
+	Status st = send_with_retry_id(b, &block);
 
 	b->undone = false;
 	if (st == ST_BAD_REQUEST || st == ST_DENIED || st == ST_NO_SPACE || st == ST_CROSS_SHARD)
-		st = send_without_ticket(b, &block);
+		st = send_without_retry_id(b, &block);
 	buf_free(&block);
 	forget_commands(b);
 	return st;

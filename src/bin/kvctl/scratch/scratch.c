@@ -27,7 +27,7 @@ extern char **environ; /* NOLINT(readability-redundant-declaration): POSIX has i
 
 /* Those that say how much memory and disk a server may take on this machine hold for the copy, too. */
 static bool
-is_hidden(const char *variable, bool with_home)
+is_hidden(const char *variable, bool with_coordinator)
 {
 	static const char *const kept[] = {
 		"KVD_BLOCK_CACHE_SIZE=", "KVD_MEMTABLE_SIZE=",   "KVD_MEMTABLE_COUNT=",
@@ -35,7 +35,7 @@ is_hidden(const char *variable, bool with_home)
 		"KVD_DISK_RESERVE=",     "KVD_MAX_CONNECTIONS=", "KVD_TEST_SYNC_DELAY="
 	};
 	static const char *const hidden[] = { "KVD_", "NOTIFY_SOCKET=" };
-	bool is = !with_home && strncmp(variable, "HOME=", 5) == 0;
+	bool is = !with_coordinator && strncmp(variable, "HOME=", 5) == 0;
 
 	for (size_t i = 0; i < sizeof hidden / sizeof *hidden; i++)
 		is = is || strncmp(variable, hidden[i], strlen(hidden[i])) == 0;
@@ -46,7 +46,7 @@ is_hidden(const char *variable, bool with_home)
 
 /* To be freed. NULL: no memory. HOME has the file of passwords, and also the configuration of rclone. */
 static char **
-private_environment(bool with_home)
+private_environment(bool with_coordinator)
 {
 	size_t n = 0, kept = 0;
 	char **list;
@@ -55,16 +55,16 @@ private_environment(bool with_home)
 		n++;
 	list = (char **) calloc(n + 1, sizeof *list);
 	for (size_t i = 0; list != NULL && i < n; i++)
-		if (!is_hidden(environ[i], with_home))
+		if (!is_hidden(environ[i], with_coordinator))
 			list[kept++] = environ[i];
 	return list;
 }
 
 /* In a process group of its own: Ctrl-C is for kvctl, which ends the copy and removes it. */
 static _Noreturn void
-become(const char *kvd, const char *const *argv, pid_t parent, bool with_home)
+become(const char *kvd, const char *const *argv, pid_t parent, bool with_coordinator)
 {
-	char **list = private_environment(with_home);
+	char **list = private_environment(with_coordinator);
 
 	proc_never_outlive(parent);
 	(void) setpgid(0, 0);

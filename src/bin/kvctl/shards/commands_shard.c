@@ -29,7 +29,7 @@ slot_of(const kv_shard_map *m, size_t range)
 {
 	if (range == m->range_count)
 		return SHARD_SLOTS;
-	if (m->ranges[range].start.len < SHARD_PLACE_PREFIX)
+	if (m->ranges[range].start.len < SHARD_SORT_KEY_PREFIX)
 		return 0;
 	return (unsigned) ((const uint8_t *) m->ranges[range].start.data)[0] << 8 |
 		   ((const uint8_t *) m->ranges[range].start.data)[1];

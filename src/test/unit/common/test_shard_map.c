@@ -57,8 +57,8 @@ add_range(ShardMap *m, Slice start, uint16_t shard, uint64_t move)
 static uint16_t
 owner(const ShardMap *m, const char *key)
 {
-	uint8_t prefix[SHARD_PLACE_PREFIX];
-	size_t len = shard_place_prefix(m->placement, slice_str(key), prefix), n;
+	uint8_t prefix[SHARD_SORT_KEY_PREFIX];
+	size_t len = shard_sort_key_prefix(m->placement, slice_str(key), prefix), n;
 
 	return shard_map_ranges(m, &n)[shard_map_find(m, slice_of(prefix, len), slice_str(key))].shard;
 }

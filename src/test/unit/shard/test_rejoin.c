@@ -33,13 +33,13 @@ static const char *const bounds[PLACES + 1] = { "", "b", "c", "d", "" };
 typedef struct Stored {
 	OwnedRange range[RANGES_MAX];
 	uint32_t n;
-	Home map;
+	Coordinator map;
 	uint64_t shared;
 } Stored;
 
 typedef struct Shard {
 	Ownership table;
-	Home map;
+	Coordinator map;
 	uint64_t shared;
 	SkippedVersions skipped;
 	bool has_marker, runs, serves;
@@ -67,7 +67,7 @@ range_at(uint16_t id, int place)
 
 /* As a report, and as the answer to a question, tell it. */
 static void
-add_owned(Home *h, uint16_t id)
+add_owned(Coordinator *h, uint16_t id)
 {
 	const Ownership *o = &shard[id].table;
 	bool changed;
@@ -76,7 +76,8 @@ add_owned(Home *h, uint16_t id)
 		Cut end = ownership_end(o, i);
 
 		if (range_is_here(&o->range[i]) && o->range[i].attempt == ATTEMPT_OVER)
-			assert_int_equal(home_has(h, id, &o->range[i].start, &end, o->range[i].move, &changed), ST_OK);
+			assert_int_equal(coordinator_has(h, id, &o->range[i].start, &end, o->range[i].move, &changed),
+							 ST_OK);
 	}
 }
 
@@ -90,7 +91,7 @@ save(int *state)
 
 		s->n = shard[id].table.n;
 		memcpy(s->range, shard[id].table.range, s->n * sizeof *s->range);
-		assert_int_equal(home_copy(&s->map, &shard[1].map), ST_OK);
+		assert_int_equal(coordinator_copy(&s->map, &shard[1].map), ST_OK);
 		s->shared = (uint64_t) *state + 1;
 	}
 	++*state;
@@ -100,13 +101,13 @@ save(int *state)
 static void
 move(int place, uint16_t from, uint16_t to, bool is_kept, int *state)
 {
-	Home *h = &shard[1].map;
+	Coordinator *h = &shard[1].map;
 	MoveStep s = {
 		.start = cut(bounds[place]), .end = cut(bounds[place + 1]), .other = from, .kind = STEP_COMING
 	};
 
-	assert_int_equal(home_move(h, &s.start, &s.end, to, 0), ST_OK);
-	assert_int_equal(home_begin_moves(h), 1);
+	assert_int_equal(coordinator_move(h, &s.start, &s.end, to, 0), ST_OK);
+	assert_int_equal(coordinator_begin_moves(h), 1);
 	h->map.version++;
 	s.move = h->last_move;
 	take(to, s);
@@ -122,7 +123,7 @@ move(int place, uint16_t from, uint16_t to, bool is_kept, int *state)
 	s.kind = STEP_OWN;
 	take(to, s);
 	add_owned(h, to);
-	assert_int_equal(home_end_moves(h), 1);
+	assert_int_equal(coordinator_end_moves(h), 1);
 	h->map.version++;
 	s.kind = STEP_DROP;
 	if (!is_kept)
@@ -132,17 +133,17 @@ move(int place, uint16_t from, uint16_t to, bool is_kept, int *state)
 static void
 make_history(bool is_kept)
 {
-	Home *h = &shard[1].map;
+	Coordinator *h = &shard[1].map;
 	int state = 0;
 	uint16_t id;
 
-	home_free(h);
-	assert_int_equal(home_begin(h, slice_str("s1"), slice_str("h:1"), PLACEMENT_ORDERED), ST_OK);
-	assert_int_equal(home_add(h, slice_str("s2"), slice_str("h:2"), HOME_WEIGHT, &id), ST_OK);
-	assert_int_equal(home_add(h, slice_str("s3"), slice_str("h:3"), HOME_WEIGHT, &id), ST_OK);
-	h->map.version = HOME_FIRST_VERSION + 1;
+	coordinator_free(h);
+	assert_int_equal(coordinator_begin(h, slice_str("s1"), slice_str("h:1"), PLACEMENT_ORDERED), ST_OK);
+	assert_int_equal(coordinator_add(h, slice_str("s2"), slice_str("h:2"), COORDINATOR_WEIGHT, &id), ST_OK);
+	assert_int_equal(coordinator_add(h, slice_str("s3"), slice_str("h:3"), COORDINATOR_WEIGHT, &id), ST_OK);
+	h->map.version = COORDINATOR_FIRST_VERSION + 1;
 	for (id = 1; id <= SHARDS; id++) {
-		home_shard(h, id)->founded = true;
+		coordinator_shard(h, id)->founded = true;
 		ownership_init(&shard[id].table, id, PLACEMENT_ORDERED, id == 1);
 	}
 	save(&state);
@@ -189,7 +190,7 @@ ask_others(uint16_t id, RejoinAnswer *answer)
 		if (other == id || !shard[other].runs || !shard[other].serves)
 			continue;
 		answer[n] = (RejoinAnswer){ .table = &shard[other].table, .shared = shared_of(other) };
-		assert_int_equal(home_copy(&answer[n].map, &shard[other].map), ST_OK);
+		assert_int_equal(coordinator_copy(&answer[n].map, &shard[other].map), ST_OK);
 		add_owned(&answer[n].map, other);
 		answer[n].name = shard_map_shard(&answer[n].map.map, other)->name;
 		n++;
@@ -218,8 +219,8 @@ carry_out(uint16_t id, RejoinPlan *plan)
 	s->skipped = plan->skipped;
 	if (plan->stores_map && stops(id))
 		return;
-	home_shard(&plan->map, id)->unconfirmed = plan->verdict == REJOIN_READ_ONLY;
-	assert_int_equal(home_copy(&s->map, &plan->map), ST_OK);
+	coordinator_shard(&plan->map, id)->unconfirmed = plan->verdict == REJOIN_READ_ONLY;
+	assert_int_equal(coordinator_copy(&s->map, &plan->map), ST_OK);
 	if (plan->stores_map && stops(id))
 		return;
 	s->serves = true;
@@ -252,7 +253,7 @@ play_round(uint16_t id)
 		carry_out(id, &plan);
 	rejoin_plan_free(&plan);
 	for (size_t i = 0; i < f.answers; i++)
-		home_free(&answer[i].map);
+		coordinator_free(&answer[i].map);
 }
 
 static void
@@ -329,7 +330,7 @@ load(const int state[SHARDS + 1])
 
 		shard[id].table.n = s->n;
 		memcpy(shard[id].table.range, s->range, s->n * sizeof *s->range);
-		assert_int_equal(home_copy(&shard[id].map, &s->map), ST_OK);
+		assert_int_equal(coordinator_copy(&shard[id].map, &s->map), ST_OK);
 		shard[id].shared = s->shared;
 		shard[id].skipped = (SkippedVersions){ 0 };
 		shard[id].has_marker = state[id] != SURVIVES;
@@ -435,7 +436,7 @@ a_move_is_under_way(void **state)
 	make_history(false);
 	for (int now = 0; now < STATES; now++) {
 		size_t n;
-		const HomeMove *m = home_moves(&history[now][1].map, &n);
+		const CoordinatorMove *m = coordinator_moves(&history[now][1].map, &n);
 
 		for (int backup = 0; n > 0 && backup <= now; backup++, losses++) {
 			lose_during_move(now, backup, m->from, m->to);
@@ -476,15 +477,16 @@ some_shards_must_not_serve(void **state)
 	assert_int_equal(verdict_of((RejoinFacts){ .original = ORIGINAL_UNSURE, .is_readdressed = true }),
 					 REJOIN_READ_ONLY);
 	assert_int_equal(verdict_of((RejoinFacts){ .is_empty = true }), REJOIN_WAIT);
-	assert_int_equal(home_copy(&a.map, &shard[3].map), ST_OK);
+	assert_int_equal(coordinator_copy(&a.map, &shard[3].map), ST_OK);
 	assert_int_equal(verdict_of((RejoinFacts){ .is_empty = true, .answer = &a, .answers = 1 }), REJOIN_WAIT);
 	a.name = slice_str("s1");
 	assert_int_equal(verdict_of((RejoinFacts){ .is_empty = true, .answer = &a, .answers = 1 }),
 					 REJOIN_READ_ONLY);
-	assert_int_equal(home_has(&a.map, 1, &(Cut){ 0 }, &(Cut){ 0 }, a.map.last_move + 1, &changed), ST_OK);
-	assert_int_equal(home_remove(&a.map, slice_str("s2"), &changed), ST_OK);
+	assert_int_equal(coordinator_has(&a.map, 1, &(Cut){ 0 }, &(Cut){ 0 }, a.map.last_move + 1, &changed),
+					 ST_OK);
+	assert_int_equal(coordinator_remove(&a.map, slice_str("s2"), &changed), ST_OK);
 	assert_int_equal(verdict_of((RejoinFacts){ .answer = &a, .answers = 1 }), REJOIN_UNLISTED);
-	home_free(&a.map);
+	coordinator_free(&a.map);
 }
 
 static void
@@ -497,15 +499,15 @@ a_named_shard_is_awaited(void **state)
 	make_history(false);
 	load((int[]){ 0, 1, 1, 1 });
 	for (int i = 0; i < 2; i++) {
-		assert_int_equal(home_copy(&a[i].map, &shard[2].map), ST_OK);
-		home_shard(&a[i].map, 1)->unconfirmed = true;
+		assert_int_equal(coordinator_copy(&a[i].map, &shard[2].map), ST_OK);
+		coordinator_shard(&a[i].map, 1)->unconfirmed = true;
 	}
 	assert_int_equal(verdict_of((RejoinFacts){ .answer = a, .answers = 2 }), REJOIN_SERVE);
 	assert_int_equal(
 		verdict_of((RejoinFacts){ .answer = a, .answers = 2, .named = &newer, .named_count = 1 }),
 		REJOIN_READ_ONLY);
 	for (int i = 0; i < 2; i++)
-		home_free(&a[i].map);
+		coordinator_free(&a[i].map);
 }
 
 static void
@@ -535,9 +537,9 @@ free_all(void **state)
 {
 	(void) state;
 	for (uint16_t id = 1; id <= SHARDS; id++) {
-		home_free(&shard[id].map);
+		coordinator_free(&shard[id].map);
 		for (int i = 0; i <= STATES; i++)
-			home_free(&history[i][id].map);
+			coordinator_free(&history[i][id].map);
 	}
 	return 0;
 }

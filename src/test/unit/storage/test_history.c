@@ -41,9 +41,9 @@ write_record(uint64_t time)
 }
 
 static void
-check_place(const Snapshot *s, Lsn cursor, HistoryPlace want)
+check_place(const Snapshot *s, Lsn cursor, HistoryPosition want)
 {
-	HistoryPlace p;
+	HistoryPosition p;
 
 	MUST(history_locate(s, cursor, &p));
 	CHECK(p.cursor == want.cursor && p.time == want.time);
@@ -61,7 +61,7 @@ static void
 check_records(const Lsn *start, uint64_t base)
 {
 	Lsn floor = HISTORY_FROM_FLOOR;
-	HistoryPlace p;
+	HistoryPosition p;
 	Snapshot s;
 
 	MUST(history_begin_read(&s, &floor));
@@ -69,10 +69,10 @@ check_records(const Lsn *start, uint64_t base)
 		uint64_t before = time_of(base, i - 1), time = time_of(base, i);
 		Lsn at = start[i], end = start[i + 1];
 
-		check_place(&s, at, (HistoryPlace){ at, before, at, before, 0 });
-		check_place(&s, at + 1, (HistoryPlace){ at + 1, time, at, before, 0 });
-		check_place(&s, at + 2, (HistoryPlace){ end, time, end, time, 0 });
-		check_place(&s, end - 1, (HistoryPlace){ end, time, end, time, 0 });
+		check_place(&s, at, (HistoryPosition){ at, before, at, before, 0 });
+		check_place(&s, at + 1, (HistoryPosition){ at + 1, time, at, before, 0 });
+		check_place(&s, at + 2, (HistoryPosition){ end, time, end, time, 0 });
+		check_place(&s, end - 1, (HistoryPosition){ end, time, end, time, 0 });
 		MUST(history_locate_time(&s, time, &p));
 		CHECK(p.cursor == start[i % 3 == 1 ? i + 2 : i + 1] && p.time == time);
 	}
@@ -210,7 +210,7 @@ expire_above_the_floor(void)
 	uint8_t name[5];
 	Slice key = number_key(9, name);
 	Snapshot s, then;
-	HistoryPlace p;
+	HistoryPosition p;
 	Lsn floor;
 	Entry e;
 

@@ -8,7 +8,7 @@
 #include "../../../lib/cut.h"
 #include "ipc/nodestate.h"
 #include "replication/claim.h"
-#include "storage/lease_place.h"
+#include "storage/lease_anchor.h"
 #include "storage/shard.h"
 #include "storage/shard_copy.h"
 #include "storage/part_keys.h"
@@ -327,7 +327,7 @@ leases_without_keys_fill_many_pages(void)
 {
 	start_shard();
 	for (uint64_t id = NOTED_FIRST; id < NOTED_END; id++)
-		MUST(lease_place_note(wal_generation(), slice_str(id % 2 ? "g" : "p"), grant(id), TTL_MS, WAIT_MS));
+		MUST(lease_anchor_write(wal_generation(), slice_str(id % 2 ? "g" : "p"), grant(id), TTL_MS, WAIT_MS));
 	CHECK(read_pass(1).pages > (NOTED_END - NOTED_FIRST) / 2);
 	CHECK(read_pass(1).lease[NOTED_END - 1] == 1);
 	write_part("a");

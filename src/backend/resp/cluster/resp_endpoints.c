@@ -1,10 +1,10 @@
 /*
- * resp_places.c - lists the leader and the followers with the hosts and ports at which clients reach them.
+ * resp_endpoints.c - lists the leader and the followers with the hosts and ports at which clients reach them.
  *
  * Redis clients discover servers through commands such as SENTINEL, and expect a master with replicas. This file
- * translates this node's view of its Raft cluster into that form (resp_places.h).
+ * translates this node's view of its Raft cluster into that form (resp_endpoints.h).
  */
-#include "resp_places.h"
+#include "resp_endpoints.h"
 
 #include "backend/own_port.h"
 #include <string.h>
@@ -13,7 +13,7 @@
 #include "replication/address.h"
 
 static void
-take_address(const Client *c, const ReplPeer *node, RespPlace *out)
+take_address(const Client *c, const ReplPeer *node, RespEndpoint *out)
 {
 	char address[MEMBERSHIP_ADDRESS_MAX + 1];
 
@@ -25,11 +25,11 @@ take_address(const Client *c, const ReplPeer *node, RespPlace *out)
 }
 
 static void
-take(const Client *c, const ReplView *v, const ReplPeer *p, RespPlace *out)
+take(const Client *c, const ReplView *v, const ReplPeer *p, RespEndpoint *out)
 {
 	uint64_t now_ms = clock_mono_ns() / 1000000;
 
-	*out = (RespPlace){ .id = p->id, .up = !replview_is_down(v, p), .acked = p->acked };
+	*out = (RespEndpoint){ .id = p->id, .up = !replview_is_down(v, p), .acked = p->acked };
 	out->in_step = out->up && (p->ailments & AILS_BEHIND) == 0;
 	out->silent_ms = p->heard_ms != 0 && p->heard_ms < now_ms ? now_ms - p->heard_ms : 0;
 	memcpy(out->name, p->name, sizeof out->name);
@@ -38,7 +38,7 @@ take(const Client *c, const ReplView *v, const ReplPeer *p, RespPlace *out)
 
 /* Where no other node names this one, it knows its own address. */
 static void
-take_self(const Client *c, RespPlace *out)
+take_self(const Client *c, RespEndpoint *out)
 {
 	out->up = true;
 	if (out->port == 0)
@@ -46,18 +46,18 @@ take_self(const Client *c, RespPlace *out)
 }
 
 void
-resp_places(const Client *c, RespPlaces *out)
+resp_endpoints(const Client *c, RespEndpoints *out)
 {
 	ReplView v;
 
-	*out = (RespPlaces){ .leads = replstate_may_lead() };
+	*out = (RespEndpoints){ .leads = replstate_may_lead() };
 	replstate_view(&v);
 	out->term = v.term;
 	out->self = v.self;
 	out->election_ms = v.election_ms;
 	for (int i = 0; i < v.n; i++) {
 		bool self = v.peer[i].id == v.self, leader = out->leads ? self : v.peer[i].id == v.leader;
-		RespPlace *p;
+		RespEndpoint *p;
 
 		if (!replview_is_listed(&v, &v.peer[i]))
 			continue;

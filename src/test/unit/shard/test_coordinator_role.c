@@ -1,5 +1,5 @@
 /*
- * test_home_role.c - the home's role goes from shard to shard in random schedules.
+ * test_coordinator_role.c - the home's role goes from shard to shard in random schedules.
  *
  * Each shard has a map in its log. Its mapper tells the home, or whoever its map names, and takes over newer maps.
  * Requests and answers come late; mappers are killed. There is never more than one home, each change that was
@@ -15,16 +15,16 @@
 
 #include "../../lib/seed.h"
 #include "common/prng.h"
-#include "shard/home.h"
+#include "shard/coordinator.h"
 
 #define SHARDS 4
 #define RUNS 300
 #define TURNS 400
 
 static Prng prng;
-static Home map[SHARDS + 1];       /* by id: as its log has it */
-static Home answer[SHARDS + 1];    /* on its way there; version 0: none */
-static uint64_t asked[SHARDS + 1]; /* version of the map that it had when it asked */
+static Coordinator map[SHARDS + 1];    /* by id: as its log has it */
+static Coordinator answer[SHARDS + 1]; /* on its way there; version 0: none */
+static uint64_t asked[SHARDS + 1];     /* version of the map that it had when it asked */
 static uint64_t changes;
 
 static uint16_t
@@ -34,26 +34,26 @@ any(void)
 }
 
 static void
-copy(Home *to, const Home *from)
+copy(Coordinator *to, const Coordinator *from)
 {
 	Buf bytes = { 0 };
 
-	assert_int_equal(home_encode(from, &bytes), ST_OK);
-	assert_int_equal(home_decode(to, slice_buf(&bytes)), ST_OK);
+	assert_int_equal(coordinator_encode(from, &bytes), ST_OK);
+	assert_int_equal(coordinator_decode(to, slice_buf(&bytes)), ST_OK);
 	buf_free(&bytes);
 }
 
 static bool
 is_home(uint16_t id)
 {
-	return home_id(&map[id].map) == id;
+	return coordinator_id(&map[id].map) == id;
 }
 
 static void
 begin(void)
 {
 	changes = 0;
-	assert_int_equal(home_begin(&map[1], slice_str("s1"), slice_str("h:1"), PLACEMENT_HASHED), ST_OK);
+	assert_int_equal(coordinator_begin(&map[1], slice_str("s1"), slice_str("h:1"), PLACEMENT_HASHED), ST_OK);
 	for (uint16_t i = 2; i <= SHARDS; i++) {
 		Cut start = { 1, { (uint8_t) i } }, end = { 1, { (uint8_t) (i + 1) } };
 		char name[8], address[8];
@@ -62,9 +62,11 @@ begin(void)
 
 		(void) snprintf(name, sizeof name, "s%u", i);
 		(void) snprintf(address, sizeof address, "h:%u", i);
-		assert_int_equal(home_add(&map[1], slice_str(name), slice_str(address), HOME_WEIGHT, &id), ST_OK);
-		home_shards(&map[1])[i - 1].founded = true;
-		assert_int_equal(home_has(&map[1], id, &start, &end, i, &changed), ST_OK); /* none leaves the map */
+		assert_int_equal(
+			coordinator_add(&map[1], slice_str(name), slice_str(address), COORDINATOR_WEIGHT, &id), ST_OK);
+		coordinator_shards(&map[1])[i - 1].founded = true;
+		assert_int_equal(coordinator_has(&map[1], id, &start, &end, i, &changed),
+						 ST_OK); /* none leaves the map */
 	}
 	map[1].map.version = 1;
 	for (uint16_t i = 2; i <= SHARDS; i++)
@@ -85,9 +87,9 @@ ask_for_change(uint16_t id)
 
 		(void) shard_map_shards(&map[id].map, &n);
 		for (size_t i = 0; i < n; i++)
-			home_shards(&map[id])[i].weight = HOME_WEIGHT;
-		assert_int_equal(home_remove(&map[id], home->name, &left), ST_OK);
-		assert_int_not_equal(home_id(&map[id].map), id);
+			coordinator_shards(&map[id])[i].weight = COORDINATOR_WEIGHT;
+		assert_int_equal(coordinator_remove(&map[id], home->name, &left), ST_OK);
+		assert_int_not_equal(coordinator_id(&map[id].map), id);
 	}
 	map[id].last_move = ++changes;
 	map[id].map.version++;
@@ -97,10 +99,10 @@ ask_for_change(uint16_t id)
 static void
 ask(uint16_t id)
 {
-	uint16_t to = prng_below(&prng, 4) == 0 ? any() : home_id(&map[id].map);
+	uint16_t to = prng_below(&prng, 4) == 0 ? any() : coordinator_id(&map[id].map);
 
 	asked[id] = map[id].map.version;
-	home_free(&answer[id]);
+	coordinator_free(&answer[id]);
 	if (to != id && map[to].map.version > map[id].map.version)
 		copy(&answer[id], &map[to]);
 }
@@ -111,7 +113,7 @@ hear(uint16_t id)
 {
 	if (answer[id].map.version != 0 && map[id].map.version == asked[id])
 		copy(&map[id], &answer[id]);
-	home_free(&answer[id]);
+	coordinator_free(&answer[id]);
 }
 
 static void
@@ -140,7 +142,7 @@ there_is_one_home_at_most(void **state)
 				ask_for_change(id);
 				break;
 			case 1:
-				home_free(&answer[id]); /* its mapper was killed, or the answer is lost */
+				coordinator_free(&answer[id]); /* its mapper was killed, or the answer is lost */
 				break;
 			case 2:
 			case 3:
@@ -159,13 +161,13 @@ there_is_one_home_at_most(void **state)
 			ask(id);
 			hear(id);
 		}
-		home = home_id(&map[1].map);
+		home = coordinator_id(&map[1].map);
 		assert_true(is_home(home));
 		for (uint16_t i = 1; i <= SHARDS; i++) {
 			assert_int_equal(map[i].last_move, changes);
-			assert_int_equal(home_id(&map[i].map), home);
-			home_free(&map[i]);
-			home_free(&answer[i]);
+			assert_int_equal(coordinator_id(&map[i].map), home);
+			coordinator_free(&map[i]);
+			coordinator_free(&answer[i]);
 		}
 	}
 }

@@ -1,18 +1,18 @@
 /*
- * awake.c - spins briefly for a client's next request instead of going to sleep. Runs in backends.
+ * spin.c - spins briefly for a client's next request instead of going to sleep. Runs in backends.
  *
  * A fast client sends its next request sooner than a process can sleep and be woken. With a slower client, spinning
- * only wastes CPU time. So each connection learns whether spinning pays; backend/awake.h has the policy.
+ * only wastes CPU time. So each connection learns whether spinning pays; backend/spin.h has the policy.
  */
 #include <sched.h>
 #include <stdbool.h>
 
-#include "backend/awake.h"
+#include "backend/spin.h"
 #include "port/clock.h"
 #include "port/net.h"
 
 /* Longer than a client takes to wake up and ask again, also in a virtual machine. */
-#define AWAKE_NS UINT64_C(100000)
+#define SPIN_NS UINT64_C(100000)
 /* About what a request saves that is awaited awake. */
 #define SAVED_NS 25000
 /* Enough for some clients in a row that are late, too little for the turn of a program that never sleeps. */
@@ -29,7 +29,7 @@
  * they had it for longer came too late: there are more to do than processors, and then sleeping is cheaper.
  */
 static uint64_t
-try_awake(AwakeProbe has_come, int fd)
+try_spinning(SpinProbe has_come, int fd)
 {
 	uint64_t began = clock_mono_ns(), took;
 
@@ -38,12 +38,12 @@ try_awake(AwakeProbe has_come, int fd)
 			return 0;
 		sched_yield();
 		took = clock_mono_ns() - began;
-	} while (took < AWAKE_NS);
+	} while (took < SPIN_NS);
 	return took;
 }
 
 void
-awake_learn(Awake *a, uint64_t lost_ns)
+spin_learn(Spin *a, uint64_t lost_ns)
 {
 	if (lost_ns == 0) {
 		a->credit_ns = a->credit_ns < CREDIT_MAX_NS - SAVED_NS ? a->credit_ns + SAVED_NS : CREDIT_MAX_NS;
@@ -63,7 +63,7 @@ awake_learn(Awake *a, uint64_t lost_ns)
 }
 
 bool
-awake_wait_for(Awake *a, AwakeProbe has_come, int fd)
+spin_wait_for(Spin *a, SpinProbe has_come, int fd)
 {
 	uint64_t lost_ns;
 
@@ -71,8 +71,8 @@ awake_wait_for(Awake *a, AwakeProbe has_come, int fd)
 		a->left--;
 		return false;
 	}
-	lost_ns = try_awake(has_come, fd);
-	awake_learn(a, lost_ns);
+	lost_ns = try_spinning(has_come, fd);
+	spin_learn(a, lost_ns);
 	return lost_ns == 0;
 }
 
@@ -85,7 +85,7 @@ is_readable(int fd)
 }
 
 void
-awake_wait(Awake *a, int fd)
+spin_wait(Spin *a, int fd)
 {
-	(void) awake_wait_for(a, is_readable, fd);
+	(void) spin_wait_for(a, is_readable, fd);
 }

@@ -1,5 +1,5 @@
 /*
- * lock_place.c - tracks the keys that a handle has in the queues of locks. Runs in the client's threads.
+ * lock_queue.c - tracks the keys that a handle has in the queues of locks. Runs in the client's threads.
  *
  * Each client that holds or awaits a lock has a key on its lease, its *place* in the queue. A key that is left behind
  * on a live lease blocks the queue for everybody. So a place is forgotten only when its release was answered or its
@@ -14,7 +14,7 @@
 static bool
 is_taken(const kv_client *owner, const LockKey *key)
 {
-	for (const Place *p = owner->places; p != NULL; p = p->next)
+	for (const QueueEntry *p = owner->places; p != NULL; p = p->next)
 		if (slice_eq(lock_key_whole(&p->key), lock_key_whole(key)))
 			return true;
 	return false;
@@ -25,7 +25,7 @@ is_taken(const kv_client *owner, const LockKey *key)
  * random one: two waiters with one key would both hold the lock.
  */
 static Status
-choose_key(kv_client *owner, Slice name, Place *p)
+choose_key(kv_client *owner, Slice name, QueueEntry *p)
 {
 	Status st = ST_OK;
 
@@ -47,9 +47,9 @@ choose_key(kv_client *owner, Slice name, Place *p)
 }
 
 Status
-place_open(kv_client *owner, kv_bytes name, uint64_t lease, Place **out)
+place_open(kv_client *owner, kv_bytes name, uint64_t lease, QueueEntry **out)
 {
-	Place *p;
+	QueueEntry *p;
 	Status st;
 
 	*out = NULL;
@@ -69,10 +69,10 @@ place_open(kv_client *owner, kv_bytes name, uint64_t lease, Place **out)
 }
 
 void
-place_free(Place *p)
+place_free(QueueEntry *p)
 {
 	kv_client *owner = p->owner;
-	Place **link = &owner->places;
+	QueueEntry **link = &owner->places;
 
 	pthread_mutex_lock(&owner->lease_lock);
 	while (*link != p)
@@ -83,7 +83,7 @@ place_free(Place *p)
 }
 
 void
-place_abandon(Place *p)
+place_abandon(QueueEntry *p)
 {
 	kv_client *owner = p->owner;
 
@@ -93,7 +93,7 @@ place_abandon(Place *p)
 }
 
 Status
-place_call(kv_client *via, const Place *p, ProtoLockAction action, kv_bytes value, Call *call)
+place_call(kv_client *via, const QueueEntry *p, ProtoLockAction action, kv_bytes value, Call *call)
 {
 	ProtoLock q = { .action = action,
 					.stamped = action != PROTO_LOCK_ACQUIRE && action != PROTO_LOCK_RELEASE,
@@ -112,7 +112,7 @@ place_call(kv_client *via, const Place *p, ProtoLockAction action, kv_bytes valu
 }
 
 Status
-place_release(kv_client *via, Place *p, int timeout_ms)
+place_release(kv_client *via, QueueEntry *p, int timeout_ms)
 {
 	Call call = { .repeatable = true, .timeout_ms = timeout_ms };
 	Status st = place_call(via, p, PROTO_LOCK_RELEASE, (kv_bytes){ NULL, 0 }, &call);
@@ -125,10 +125,10 @@ place_release(kv_client *via, Place *p, int timeout_ms)
 }
 
 /* It is the caller's then. NULL: there is none. */
-static Place *
+static QueueEntry *
 take_abandoned(kv_client *owner, uint64_t lease)
 {
-	Place *p;
+	QueueEntry *p;
 
 	pthread_mutex_lock(&owner->lease_lock);
 	for (p = owner->places; p != NULL && !(p->abandoned && p->held.lease == lease);)
@@ -142,7 +142,7 @@ take_abandoned(kv_client *owner, uint64_t lease)
 void
 places_clean(kv_client *owner, kv_client *via, uint64_t lease, uint64_t deadline_ns)
 {
-	Place *p;
+	QueueEntry *p;
 
 	while ((p = take_abandoned(owner, lease)) != NULL) {
 		if (via == NULL)
@@ -155,7 +155,7 @@ places_clean(kv_client *owner, kv_client *via, uint64_t lease, uint64_t deadline
 /* ---- locks that are held */
 
 void
-place_set_holds(Place *p, bool holds)
+place_set_holds(QueueEntry *p, bool holds)
 {
 	pthread_mutex_lock(&p->owner->lease_lock);
 	p->holds = holds;
@@ -169,7 +169,7 @@ copy_held(kv_client *owner, uint64_t lease, Buf *out)
 	Status st = ST_OK;
 
 	pthread_mutex_lock(&owner->lease_lock);
-	for (const Place *p = owner->places; p != NULL && st == ST_OK; p = p->next)
+	for (const QueueEntry *p = owner->places; p != NULL && st == ST_OK; p = p->next)
 		if (p->holds && p->held.lease == lease)
 			st = buf_append(out, p, sizeof *p);
 	pthread_mutex_unlock(&owner->lease_lock);
@@ -177,12 +177,12 @@ copy_held(kv_client *owner, uint64_t lease, Buf *out)
 }
 
 static bool
-is_still_held(const Place *copy)
+is_still_held(const QueueEntry *copy)
 {
 	bool held = false;
 
 	pthread_mutex_lock(&copy->owner->lease_lock);
-	for (const Place *p = copy->owner->places; p != NULL && !held; p = p->next)
+	for (const QueueEntry *p = copy->owner->places; p != NULL && !held; p = p->next)
 		held = p->holds && p->held.token == copy->held.token &&
 			   slice_eq(lock_key_whole(&p->key), lock_key_whole(&copy->key));
 	pthread_mutex_unlock(&copy->owner->lease_lock);
@@ -196,8 +196,9 @@ places_check(kv_client *owner, kv_client *via, uint64_t lease, uint64_t deadline
 	Buf held = { 0 };
 	Status st = copy_held(owner, lease, &held);
 
-	for (size_t at = 0; st == ST_OK && at < held.len && clock_mono_ns() < deadline_ns; at += sizeof(Place)) {
-		Place *p = (Place *) (void *) (held.data + at);
+	for (size_t at = 0; st == ST_OK && at < held.len && clock_mono_ns() < deadline_ns;
+		 at += sizeof(QueueEntry)) {
+		QueueEntry *p = (QueueEntry *) (void *) (held.data + at);
 		Call call = { .repeatable = true, .timeout_ms = deadline_left_ms(deadline_ns) + 1 };
 
 		p->name = slice_of(p->key.text + strlen(LOCK_KEY_START), p->name.len);

@@ -1,13 +1,13 @@
 /*
- * peer_places.c - where another node may be found.
+ * peer_locations.c - where another node may be found.
  *
  * A member may come back at another address than the recorded one. So one candidate address, a *place*, is kept for
- * each source that names one, such as the node itself or another member. They are tried in turn (peer_places.h).
+ * each source that names one, such as the node itself or another member. They are tried in turn (peer_locations.h).
  *
  * This runs in the process that sends Raft's heartbeats, or before the node has a cluster, and must not block. So a
  * separate process resolves host names. The previous result is used meanwhile, and also if the lookup fails.
  */
-#include "peer_places.h"
+#include "peer_locations.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -21,7 +21,7 @@
 
 /* Is it the first with this address? */
 static bool
-counts(const PeerPlaces *p, int i)
+counts(const PeerLocations *p, int i)
 {
 	if (p->by[i].address[0] == '\0')
 		return false;
@@ -32,9 +32,9 @@ counts(const PeerPlaces *p, int i)
 }
 
 bool
-places_set(PeerPlaces *p, PlaceBy by, const char *address)
+locations_set(PeerLocations *p, LocationSource by, const char *address)
 {
-	PeerPlace *place = &p->by[by];
+	PeerLocation *place = &p->by[by];
 	bool news = address[0] != '\0';
 
 	if (strcmp(place->address, address) == 0)
@@ -42,13 +42,13 @@ places_set(PeerPlaces *p, PlaceBy by, const char *address)
 	for (int i = 0; i < PLACES; i++)
 		news = news && strcmp(p->by[i].address, address) != 0;
 	net_lookup_drop(&place->lookup);
-	*place = (PeerPlace){ .nto = 0 };
+	*place = (PeerLocation){ .nto = 0 };
 	snprintf(place->address, sizeof place->address, "%s", address);
 	return news;
 }
 
 bool
-places_any(const PeerPlaces *p)
+locations_any(const PeerLocations *p)
 {
 	for (int i = 0; i < PLACES; i++)
 		if (p->by[i].address[0] != '\0')
@@ -57,7 +57,7 @@ places_any(const PeerPlaces *p)
 }
 
 bool
-places_next(PeerPlaces *p)
+locations_next(PeerLocations *p)
 {
 	const char *was = p->by[p->now].address;
 
@@ -73,15 +73,15 @@ places_next(PeerPlaces *p)
 }
 
 void
-places_tidy(PeerPlaces *p)
+locations_tidy(PeerLocations *p)
 {
 	for (int i = 0; i < PLACES; i++)
 		if (p->by[i].lookup.pid > 0)
-			(void) place_take(&p->by[i]); /* for the next attempt; without any, the old ones do */
+			(void) location_take(&p->by[i]); /* for the next attempt; without any, the old ones do */
 }
 
 void
-places_drop(PeerPlaces *p)
+locations_drop(PeerLocations *p)
 {
 	for (int i = 0; i < PLACES; i++)
 		net_lookup_drop(&p->by[i].lookup);
@@ -97,7 +97,7 @@ names_last_ns(void)
 }
 
 Status
-place_find(PeerPlace *p)
+location_find(PeerLocation *p)
 {
 	char host[MEMBERSHIP_ADDRESS_MAX + 1], instead[MEMBERSHIP_ADDRESS_MAX + 1];
 	uint64_t now = clock_mono_ns();
@@ -115,7 +115,7 @@ place_find(PeerPlace *p)
 }
 
 Status
-place_take(PeerPlace *p)
+location_take(PeerLocation *p)
 {
 	NetAddress found[NET_LOOKUP_ADDRESSES];
 	int n;
@@ -138,7 +138,7 @@ place_is_local(const char *address)
 }
 
 void
-place_seen(const char *said, const char *from, char out[MEMBERSHIP_ADDRESS_MAX + 1])
+location_seen(const char *said, const char *from, char out[MEMBERSHIP_ADDRESS_MAX + 1])
 {
 	char host[MEMBERSHIP_ADDRESS_MAX + 1], machine[MEMBERSHIP_ADDRESS_MAX + 1];
 	uint16_t port, theirs;

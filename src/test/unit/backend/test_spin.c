@@ -1,4 +1,4 @@
-/* test_awake.c - who waits awake for the next request, and how often it is tried. */
+/* test_spin.c - who waits awake for the next request, and how often it is tried. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -9,7 +9,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "backend/awake.h"
+#include "backend/spin.h"
 
 static int ends[2];
 
@@ -44,12 +44,12 @@ take_byte(void)
 static void
 test_a_request_that_is_there_is_not_taken(void **state)
 {
-	Awake a = { 0 };
+	Spin a = { 0 };
 
 	(void) state;
 	put_byte();
 	for (int i = 0; i < 10; i++)
-		awake_wait(&a, ends[0]);
+		spin_wait(&a, ends[0]);
 	assert_int_equal(a.left, 0);
 	take_byte();
 }
@@ -57,20 +57,20 @@ test_a_request_that_is_there_is_not_taken(void **state)
 static void
 test_in_vain_it_is_tried_less_and_less(void **state)
 {
-	Awake a = { 0 };
+	Spin a = { 0 };
 	uint32_t before;
 
 	(void) state;
-	awake_wait(&a, ends[0]);
+	spin_wait(&a, ends[0]);
 	assert_true(a.left > 0);
 	for (int tries = 0; tries < 20; tries++) {
 		before = a.pause;
 		for (uint32_t i = 0; i < before; i++) { /* these do not look */
 			assert_int_equal(a.left, before - i);
-			awake_wait(&a, ends[0]);
+			spin_wait(&a, ends[0]);
 		}
 		assert_int_equal(a.left, 0);
-		awake_wait(&a, ends[0]);
+		spin_wait(&a, ends[0]);
 		assert_true(a.pause == 2 * before || a.pause == before);
 	}
 	assert_int_equal(a.pause, before); /* there is a longest one */
@@ -79,31 +79,31 @@ test_in_vain_it_is_tried_less_and_less(void **state)
 static void
 test_who_becomes_quick_is_noticed(void **state)
 {
-	Awake a = { .pause = 4096 };
+	Spin a = { .pause = 4096 };
 
 	(void) state;
 	put_byte();
 	for (int i = 0; i < 20; i++) {
-		awake_wait(&a, ends[0]);
+		spin_wait(&a, ends[0]);
 		assert_int_equal(a.left, 0);
 	}
 	assert_int_equal(a.pause, 0);
 }
 
 static void
-come(Awake *a, int requests)
+come(Spin *a, int requests)
 {
 	for (int i = 0; i < requests; i++)
-		awake_learn(a, 0);
+		spin_learn(a, 0);
 }
 
 /* How many tries in vain, of lost_ns each, do not lead to a pause. */
 static int
-forgiven(Awake *a, uint64_t lost_ns)
+forgiven(Spin *a, uint64_t lost_ns)
 {
 	int n = 0;
 
-	for (awake_learn(a, lost_ns); a->left == 0 && n < 1000; awake_learn(a, lost_ns))
+	for (spin_learn(a, lost_ns); a->left == 0 && n < 1000; spin_learn(a, lost_ns))
 		n++;
 	return n;
 }
@@ -111,12 +111,12 @@ forgiven(Awake *a, uint64_t lost_ns)
 static void
 test_a_client_that_is_seldom_late_is_always_waited_for(void **state)
 {
-	Awake a = { 0 };
+	Spin a = { 0 };
 
 	(void) state;
 	for (int i = 0; i < 1000; i++) {
 		come(&a, 9);
-		awake_learn(&a, 100000);
+		spin_learn(&a, 100000);
 		assert_int_equal(a.left, 0);
 	}
 }
@@ -124,7 +124,7 @@ test_a_client_that_is_seldom_late_is_always_waited_for(void **state)
 static void
 test_no_more_is_lost_than_was_saved(void **state)
 {
-	Awake a = { 0 };
+	Spin a = { 0 };
 
 	(void) state;
 	come(&a, 12);
@@ -134,7 +134,7 @@ test_no_more_is_lost_than_was_saved(void **state)
 static void
 test_the_credit_has_a_limit(void **state)
 {
-	Awake late = { 0 }, held_up = { 0 };
+	Spin late = { 0 }, held_up = { 0 };
 
 	(void) state;
 	come(&late, 1000000);
@@ -147,11 +147,11 @@ test_the_credit_has_a_limit(void **state)
 static void
 test_an_ended_connection_is_not_waited_for(void **state)
 {
-	Awake a = { 0 };
+	Spin a = { 0 };
 
 	(void) state;
 	assert_int_equal(shutdown(ends[1], SHUT_WR), 0);
-	awake_wait(&a, ends[0]);
+	spin_wait(&a, ends[0]);
 	assert_int_equal(a.left, 0);
 }
 

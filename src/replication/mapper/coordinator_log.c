@@ -1,9 +1,9 @@
 /*
- * home_log.c - reads and changes this shard's stored copy of the shard map, and related system keys.
+ * coordinator_log.c - reads and changes this shard's stored copy of the shard map, and related system keys.
  *
  * They are written through the log, so all nodes of the shard have them. Backends and the mapper process may change
  * them at the same time, so a change is a compare-and-swap on the key's version. `Home` is the decoded map with its
- * pending moves (shard/home.h).
+ * pending moves (shard/coordinator.h).
  */
 #include "mapper_internal.h"
 
@@ -39,18 +39,18 @@ system_key_load(Slice key, Buf *value, uint64_t *version)
 }
 
 Status
-map_load(Home *h, uint64_t *version)
+map_load(Coordinator *h, uint64_t *version)
 {
 	Snapshot s;
 	Entry e;
 	Status st;
 
-	home_free(h);
+	coordinator_free(h);
 	kvstore_begin_read(&s, 0);
 	st = kvstore_get(&s, map_key(), &e);
 	if (st == ST_OK) {
 		*version = e.version;
-		st = home_decode(h, e.value);
+		st = coordinator_decode(h, e.value);
 	}
 	kvstore_end_read();
 	return st;
@@ -60,19 +60,19 @@ MapWish
 map_wish(uint64_t move)
 {
 	uint64_t version;
-	Home h = { 0 };
+	Coordinator h = { 0 };
 	size_t n = 0;
-	const HomeMove *m;
+	const CoordinatorMove *m;
 	MapWish wish = MAP_GO_ON;
 
 	if (map_load(&h, &version) == ST_OK) {
 		wish = h.paused ? MAP_REST : MAP_GO_ON;
-		m = home_moves(&h, &n);
+		m = coordinator_moves(&h, &n);
 		for (size_t i = 0; i < n; i++)
-			if (m[i].move == move && m[i].state == HOME_ENDS)
+			if (m[i].move == move && m[i].state == COORDINATOR_ENDS)
 				wish = MAP_END;
 	}
-	home_free(&h);
+	coordinator_free(&h);
 	return wish;
 }
 
@@ -122,16 +122,16 @@ system_key_store(uint32_t generation, Slice key, Slice value, uint64_t version, 
  * whose two shards have gone back as well. For a shard that comes back, rejoin_decide() asserts this.
  */
 static void
-assert_keeps_moves(const Home *h, uint64_t version)
+assert_keeps_moves(const Coordinator *h, uint64_t version)
 {
 #ifdef KV_DEBUG
-	Home old = { 0 };
+	Coordinator old = { 0 };
 	uint64_t stored;
 
-	if (map_load(&old, &stored) == ST_OK && stored == version && map_is_home(&old) &&
+	if (map_load(&old, &stored) == ST_OK && stored == version && map_is_coordinator(&old) &&
 		!fs_is_file(CLAIM_RESTORED_FILE))
-		KV_DEBUG_ASSERT(home_keeps_moves(&old, h));
-	home_free(&old);
+		KV_DEBUG_ASSERT(coordinator_keeps_moves(&old, h));
+	coordinator_free(&old);
 #else
 	(void) h;
 	(void) version;
@@ -143,12 +143,12 @@ assert_keeps_moves(const Home *h, uint64_t version)
  * The old map is still good, so a server refuses the change and continues.
  */
 static Status
-check_before_store(const Home *h, Slice bytes, uint64_t version)
+check_before_store(const Coordinator *h, Slice bytes, uint64_t version)
 {
-	Home read = { 0 };
-	Status st = home_decode(&read, bytes);
+	Coordinator read = { 0 };
+	Status st = coordinator_decode(&read, bytes);
 
-	home_free(&read);
+	coordinator_free(&read);
 	KV_DEBUG_ASSERT(st != ST_CORRUPT);
 	if (st != ST_OK)
 		return status_prefix(st, "the new map of shards was not stored, and the old one stays");
@@ -157,10 +157,10 @@ check_before_store(const Home *h, Slice bytes, uint64_t version)
 }
 
 Status
-map_store(uint32_t generation, const Home *h, uint64_t version, int timeout_ms)
+map_store(uint32_t generation, const Coordinator *h, uint64_t version, int timeout_ms)
 {
 	Buf value = { 0 };
-	Status st = home_encode(h, &value);
+	Status st = coordinator_encode(h, &value);
 
 	if (st == ST_OK)
 		st = check_before_store(h, slice_buf(&value), version);
@@ -180,13 +180,13 @@ map_self(void)
 }
 
 bool
-map_is_home(const Home *h)
+map_is_coordinator(const Coordinator *h)
 {
-	return map_self() != 0 && map_self() == home_id(&h->map);
+	return map_self() != 0 && map_self() == coordinator_id(&h->map);
 }
 
 Status
-map_change(Home *h, MapChange change, void *arg, int timeout_ms)
+map_change(Coordinator *h, MapChange change, void *arg, int timeout_ms)
 {
 	uint64_t until = clock_mono_ns() + UINT64_C(1000000) * (uint64_t) timeout_ms, version = 0;
 	bool changed;
@@ -199,7 +199,7 @@ map_change(Home *h, MapChange change, void *arg, int timeout_ms)
 			return replstate_not_leader();
 		KV_TRY(kvstore_wait_gate(generation, timeout_ms));
 		KV_TRY(map_load(h, &version));
-		if (!map_is_home(h))
+		if (!map_is_coordinator(h))
 			return status_fail(ST_BUSY, "another shard keeps the map now: try again in a moment");
 		changed = false;
 		KV_TRY(change(h, arg, &changed));

@@ -1,5 +1,5 @@
 /*
- * rejoin_home.c - keeps a restored coordinator shard from overwriting a later shard map with its old one.
+ * rejoin_coordinator.c - keeps a restored coordinator shard from overwriting a later shard map with its old one.
  *
  * The other shards take the map of the coordinator ("home" in the code) only if its version is higher than theirs. So a
  * restored coordinator jumps to a version above all that it can have used. But a shard that was down at that moment may
@@ -43,16 +43,17 @@ rejoin_store_skipped(SkippedVersions skipped)
 }
 
 Status
-rejoin_check_shard(const Home *own, const ShardInfo *s, bool *answers)
+rejoin_check_shard(const Coordinator *own, const ShardInfo *s, bool *answers)
 {
-	Home theirs = { 0 };
+	Coordinator theirs = { 0 };
 	SkippedVersions skipped;
 	bool later;
 
 	KV_TRY(rejoin_load_skipped(&skipped));
 	*answers = report_ask_for_map(s, map_self(), &theirs) == ST_OK;
-	later = *answers && home_shard(&theirs, map_self()) != NULL && rejoin_is_later(&theirs, own, skipped);
-	home_free(&theirs);
+	later =
+		*answers && coordinator_shard(&theirs, map_self()) != NULL && rejoin_is_later(&theirs, own, skipped);
+	coordinator_free(&theirs);
 	if (!later)
 		return ST_OK;
 	mapper_hurry();
@@ -70,7 +71,7 @@ refuse_newer_shard(void)
 
 /* A shard that cannot be asked has to get the new map all the same, because only then does it tell its address. */
 Status
-rejoin_check_report(const Home *own, const Reporter *from)
+rejoin_check_report(const Coordinator *own, const Reporter *from)
 {
 	const ShardInfo *s = shard_map_shard(&own->map, from->id);
 	bool answers;
@@ -86,39 +87,40 @@ rejoin_check_report(const Home *own, const Reporter *from)
 /* ---- a shard that the backup's map does not lead to, because it has other addresses */
 
 static bool
-knows_more(const Home *a, const Home *b)
+knows_more(const Coordinator *a, const Coordinator *b)
 {
-	return home_id(&a->map) == home_id(&b->map) && !rejoin_knows_move(&b->map, &a->map) &&
+	return coordinator_id(&a->map) == coordinator_id(&b->map) && !rejoin_knows_move(&b->map, &a->map) &&
 		   (rejoin_knows_move(&a->map, &b->map) || a->last_shard > b->last_shard);
 }
 
 Status
-rejoin_offer_map(const Home *own, const Home *news)
+rejoin_offer_map(const Coordinator *own, const Coordinator *news)
 {
 	Buf bytes = { 0 };
 	Status st;
 
 	if (map_self() > news->last_shard)
-		return unconfirmed_is_noted(news, home_id(&news->map)) ? refuse_newer_shard() : ST_OK;
-	if (map_is_home(news) || !knows_more(own, news))
+		return unconfirmed_is_noted(news, coordinator_id(&news->map)) ? refuse_newer_shard() : ST_OK;
+	if (map_is_coordinator(news) || !knows_more(own, news))
 		return ST_OK;
-	st = home_encode(own, &bytes);
+	st = coordinator_encode(own, &bytes);
 	if (st == ST_OK)
-		st = announce_to(shard_map_shard(&news->map, home_id(&news->map)), slice_buf(&bytes));
+		st = announce_to(shard_map_shard(&news->map, coordinator_id(&news->map)), slice_buf(&bytes));
 	buf_free(&bytes);
 	return st;
 }
 
 /* With that map, the home's mapper can ask those shards, and compares its ranges again. */
 Status
-rejoin_take_offer(uint32_t generation, const Home *own, uint64_t version, Home *offer, int timeout_ms)
+rejoin_take_offer(uint32_t generation, const Coordinator *own, uint64_t version, Coordinator *offer,
+				  int timeout_ms)
 {
 	const ShardInfo *self = shard_map_shard(&own->map, map_self());
 
 	if (!knows_more(offer, own) || !slice_eq(shard_map_shard(&offer->map, self->id)->name, self->name))
 		return ST_OK;
 	KV_TRY(readdress_map(offer));
-	KV_TRY(home_replace_addresses(offer, self->id, self->addresses));
+	KV_TRY(coordinator_replace_addresses(offer, self->id, self->addresses));
 	offer->map.version = max_u64(own->map.version, offer->map.version) + 1;
 	offer->last_move = max_u64(own->last_move, offer->last_move + REJOIN_MOVES_SKIPPED);
 	unconfirmed_note(offer, self->id, true);

@@ -1,5 +1,5 @@
 /*
- * crowd.h - backends use throughput scheduling only while many clients send many requests (setting sched_batch).
+ * batch_sched.h - backends use throughput scheduling only while many clients send many requests (setting sched_batch).
  *
  * A process with SCHED_BATCH does not take the CPU from another one when it is woken (Linux, sched(7)). With many
  * clients that saves many switches: 50 clients get 40 % more GETs. But if other programs use all CPUs, the process then
@@ -12,8 +12,8 @@
  * keeps ordinary scheduling. When it is woken there, it takes the CPU, and the others get their turn after it. That
  * costs a twentieth of the rate, and cuts the p99 of 50 clients to a third.
  */
-#ifndef BACKEND_CROWD_H
-#define BACKEND_CROWD_H
+#ifndef BACKEND_BATCH_SCHED_H
+#define BACKEND_BATCH_SCHED_H
 
 #include <stdatomic.h>
 #include <stdbool.h>
@@ -21,42 +21,42 @@
 #include <stdint.h>
 
 /* A backend takes at most one sample in this time. So the number of samples in it is the number of active backends. */
-#define CROWD_SAMPLE_NS UINT64_C(10000000)
+#define BATCH_SCHED_SAMPLE_NS UINT64_C(10000000)
 /* The least number of other active backends that is a crowd. */
-#define CROWD_BACKENDS 12
+#define BATCH_SCHED_BACKENDS 12
 /* The least number of their receives a second. Below it, the switches cost a few hundredths of one CPU. */
-#define CROWD_RATE 10000
+#define BATCH_SCHED_RATE 10000
 /* The backends of the slots with a multiple of this number keep ordinary scheduling. */
-#define CROWD_ORDINARY 4
+#define BATCH_SCHED_ORDINARY 4
 
 /* Shared memory. Each backend adds to both fields when it takes a sample. */
-typedef struct CrowdShared {
+typedef struct BatchSchedShared {
 	_Alignas(64) _Atomic uint64_t receives;
 	_Atomic uint64_t samples;
-} CrowdShared;
+} BatchSchedShared;
 
-/* What the other backends had added to CrowdShared at some time. */
-typedef struct CrowdSample {
+/* What the other backends had added to BatchSchedShared at some time. */
+typedef struct BatchSchedSample {
 	uint64_t ns, receives, samples;
-} CrowdSample;
+} BatchSchedSample;
 
 /*
  * The state of one process; all 0 in a new one. A new sample is compared with the one before the last. Writers that
  * share a sync take their samples at the same moments, so a single interval may count each of them twice.
  */
-typedef struct Crowd {
-	CrowdSample last, earlier;
+typedef struct BatchSched {
+	BatchSchedSample last, earlier;
 	uint64_t receives, added_receives, samples; /* its own */
 	bool crowded;
-} Crowd;
+} BatchSched;
 
 /* Count a receive at now_ns, and tell whether there is a crowd. It changes nothing but its arguments. */
-bool crowd_count(Crowd *c, CrowdShared *shared, uint64_t now_ns);
+bool batch_sched_count(BatchSched *c, BatchSchedShared *shared, uint64_t now_ns);
 
 /* Postmaster, before fork. */
-size_t crowd_shmem_size(void);
-void crowd_shmem_init(void *mem);
+size_t batch_sched_shmem_size(void);
+void batch_sched_shmem_init(void *mem);
 /* This backend has received requests. schedules: its scheduling follows the crowd. slot: its number. */
-uint64_t crowd_note(int slot, bool schedules); /* returns clock_mono_ns() */
+uint64_t batch_sched_note(int slot, bool schedules); /* returns clock_mono_ns() */
 
 #endif

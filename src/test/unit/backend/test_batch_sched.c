@@ -1,4 +1,4 @@
-/* test_crowd.c - which loads are a crowd. The backends and their clock are simulated. */
+/* test_batch_sched.c - which loads are a crowd. The backends and their clock are simulated. */
 #define _GNU_SOURCE
 #include <setjmp.h>
 #include <stdarg.h>
@@ -10,15 +10,15 @@
 #include <sched.h>
 #include <string.h>
 
-#include "../../../backend/waiting/crowd.h"
+#include "../../../backend/waiting/batch_sched.h"
 #include "port/clock.h"
 #include "port/proc.h"
 
 #define SECOND_NS UINT64_C(1000000000)
 #define BACKENDS_MAX 1000
 
-static CrowdShared shared;
-static Crowd backends[BACKENDS_MAX];
+static BatchSchedShared shared;
+static BatchSched backends[BACKENDS_MAX];
 static uint64_t now_ns;
 
 static int
@@ -38,7 +38,7 @@ percent_crowded(uint64_t clients, uint64_t rate)
 
 	for (uint64_t i = 0; i < rate; i++) {
 		now_ns += SECOND_NS / rate;
-		crowded += crowd_count(&backends[i % clients], &shared, now_ns);
+		crowded += batch_sched_count(&backends[i % clients], &shared, now_ns);
 	}
 	return (100 * crowded + rate - 1) / rate;
 }
@@ -46,7 +46,7 @@ percent_crowded(uint64_t clients, uint64_t rate)
 static void
 test_few_clients_are_no_crowd_at_any_rate(void **state)
 {
-	for (uint64_t clients = 1; clients <= CROWD_BACKENDS; clients++) {
+	for (uint64_t clients = 1; clients <= BATCH_SCHED_BACKENDS; clients++) {
 		for (uint64_t rate = 100; rate <= 1000000; rate *= 10) {
 			begin(state);
 			assert_int_equal(percent_crowded(clients, rate), 0);
@@ -61,9 +61,9 @@ crowded_in_rounds(uint64_t clients, uint64_t rounds)
 	uint64_t crowded = 0;
 
 	for (uint64_t round = 0; round < rounds; round++) {
-		now_ns += CROWD_SAMPLE_NS / 21 + 1; /* an odd number of rounds between two samples */
+		now_ns += BATCH_SCHED_SAMPLE_NS / 21 + 1; /* an odd number of rounds between two samples */
 		for (uint64_t i = 0; i < clients; i++)
-			crowded += crowd_count(&backends[round % 2 == 0 ? i : clients - 1 - i], &shared, now_ns);
+			crowded += batch_sched_count(&backends[round % 2 == 0 ? i : clients - 1 - i], &shared, now_ns);
 	}
 	return crowded;
 }
@@ -83,8 +83,8 @@ test_many_clients_are_a_crowd_only_at_a_high_rate(void **state)
 
 	for (size_t i = 0; i < sizeof counts / sizeof *counts; i++) {
 		begin(state);
-		assert_int_equal(percent_crowded(counts[i], CROWD_RATE * 9 / 10), 0);
-		assert_in_range(percent_crowded(counts[i], UINT64_C(2) * CROWD_RATE), 90, 100);
+		assert_int_equal(percent_crowded(counts[i], BATCH_SCHED_RATE * 9 / 10), 0);
+		assert_in_range(percent_crowded(counts[i], UINT64_C(2) * BATCH_SCHED_RATE), 90, 100);
 	}
 }
 
@@ -112,11 +112,11 @@ test_shared_memory_is_written_only_by_samples(void **state)
 	uint64_t before;
 
 	(void) state;
-	crowd_count(backends, &shared, now_ns);
+	batch_sched_count(backends, &shared, now_ns);
 	before = atomic_load(&shared.receives);
-	crowd_count(backends, &shared, now_ns + CROWD_SAMPLE_NS - 1);
+	batch_sched_count(backends, &shared, now_ns + BATCH_SCHED_SAMPLE_NS - 1);
 	assert_int_equal(atomic_load(&shared.receives), before);
-	crowd_count(backends, &shared, now_ns + CROWD_SAMPLE_NS);
+	batch_sched_count(backends, &shared, now_ns + BATCH_SCHED_SAMPLE_NS);
 	assert_int_equal(atomic_load(&shared.receives), before + 2);
 }
 
@@ -126,13 +126,13 @@ static int
 policy_with(int slot, uint64_t others)
 {
 	for (int i = 0; i < 3; i++) {
-		uint64_t due_ns = clock_mono_ns() + CROWD_SAMPLE_NS;
+		uint64_t due_ns = clock_mono_ns() + BATCH_SCHED_SAMPLE_NS;
 
 		while (clock_mono_ns() < due_ns)
 			sched_yield();
 		shared.receives += others;
 		shared.samples += others;
-		crowd_note(slot, true);
+		batch_sched_note(slot, true);
 	}
 	return sched_getscheduler(0);
 }
@@ -144,12 +144,12 @@ test_the_scheduling_follows_unless_an_operator_chose_one(void **state)
 	if (!proc_sched_batch_begin())
 		skip(); /* a sandbox may refuse it */
 	proc_sched_batch_end();
-	crowd_shmem_init(&shared);
+	batch_sched_shmem_init(&shared);
 	assert_int_equal(policy_with(1, 0), SCHED_OTHER);
 	assert_int_equal(policy_with(1, UINT32_MAX), SCHED_BATCH);
 	assert_int_equal(policy_with(1, 0), SCHED_OTHER);
-	assert_int_equal(policy_with(CROWD_ORDINARY, UINT32_MAX), SCHED_OTHER);
-	assert_int_equal(policy_with(CROWD_ORDINARY, 0), SCHED_OTHER);
+	assert_int_equal(policy_with(BATCH_SCHED_ORDINARY, UINT32_MAX), SCHED_OTHER);
+	assert_int_equal(policy_with(BATCH_SCHED_ORDINARY, 0), SCHED_OTHER);
 	proc_sched_batch(); /* as chrt --batch does */
 	assert_int_equal(policy_with(1, UINT32_MAX), SCHED_BATCH);
 	assert_int_equal(policy_with(1, 0), SCHED_BATCH);

@@ -1,5 +1,5 @@
 /*
- * home.c - edits the shard map and its queue of planned moves (shard/home.h).
+ * coordinator.c - edits the shard map and its queue of planned moves (shard/coordinator.h).
  *
  * Clients need a map of which shard owns which keys, and moves of key ranges need one order. So one shard keeps both:
  * the coordinator, called "home" in the code. This file adds and removes shards, queues and numbers moves, and records
@@ -8,12 +8,12 @@
  * It changes a decoded copy in memory and does no I/O. The caller stores the result by compare-and-swap, and can simply
  * repeat the change after a conflict.
  */
-#include "shard/home.h"
+#include "shard/coordinator.h"
 
 #include "shard/names.h"
 
 static ShardInfo *
-infos(const Home *h, size_t *n)
+infos(const Coordinator *h, size_t *n)
 {
 	*n = h->map.shards.len / sizeof(ShardInfo);
 	return (ShardInfo *) (void *) h->map.shards.data;
@@ -28,7 +28,7 @@ ends_behind(Slice end, Slice at)
 
 /* Texts that the map points to live as long as it. */
 static Status
-keep(Home *h, Slice s, Slice *out)
+keep(Coordinator *h, Slice s, Slice *out)
 {
 	uint8_t *copy = arena_alloc(&h->texts, s.len + 1);
 
@@ -41,20 +41,20 @@ keep(Home *h, Slice s, Slice *out)
 }
 
 void
-home_free(Home *h)
+coordinator_free(Coordinator *h)
 {
 	shard_map_free(&h->map);
 	buf_free(&h->shards.buf);
 	buf_free(&h->moves.buf);
 	buf_free(&h->bytes);
 	arena_free(&h->texts);
-	*h = (Home){ 0 };
+	*h = (Coordinator){ 0 };
 }
 
 /* ---- questions */
 
 const ShardInfo *
-home_find(const Home *h, Slice name)
+coordinator_find(const Coordinator *h, Slice name)
 {
 	size_t n;
 	const ShardInfo *s = infos(h, &n);
@@ -66,7 +66,7 @@ home_find(const Home *h, Slice name)
 }
 
 size_t
-home_ranges_of(const Home *h, uint16_t id)
+coordinator_ranges_of(const Coordinator *h, uint16_t id)
 {
 	size_t n, has = 0;
 	const ShardRange *r = shard_map_ranges(&h->map, &n);
@@ -77,15 +77,15 @@ home_ranges_of(const Home *h, uint16_t id)
 }
 
 bool
-home_is_leaving(const Home *h, size_t i)
+coordinator_is_leaving(const Coordinator *h, size_t i)
 {
 	size_t n;
 
-	return home_shards(h)[i].weight == 0 && home_ranges_of(h, infos(h, &n)[i].id) > 0;
+	return coordinator_shards(h)[i].weight == 0 && coordinator_ranges_of(h, infos(h, &n)[i].id) > 0;
 }
 
 uint16_t
-home_id(const ShardMap *m)
+coordinator_id(const ShardMap *m)
 {
 	size_t n;
 	const ShardInfo *s = shard_map_shards(m, &n);
@@ -93,19 +93,19 @@ home_id(const ShardMap *m)
 	return n > 0 ? s[0].id : 0;
 }
 
-HomeShard *
-home_shard(const Home *h, uint16_t id)
+CoordinatorShard *
+coordinator_shard(const Coordinator *h, uint16_t id)
 {
 	size_t n;
 	const ShardInfo *s = shard_map_shard(&h->map, id);
 
-	return s != NULL ? &home_shards(h)[s - infos(h, &n)] : NULL;
+	return s != NULL ? &coordinator_shards(h)[s - infos(h, &n)] : NULL;
 }
 
 bool
-home_has_run(const Home *h, uint16_t id)
+coordinator_has_run(const Coordinator *h, uint16_t id)
 {
-	const HomeShard *s = home_shard(h, id);
+	const CoordinatorShard *s = coordinator_shard(h, id);
 
 	return s != NULL && s->has_run;
 }
@@ -113,9 +113,9 @@ home_has_run(const Home *h, uint16_t id)
 /* ---- shards */
 
 bool
-home_set_has_run(Home *h, uint16_t id)
+coordinator_set_has_run(Coordinator *h, uint16_t id)
 {
-	HomeShard *s = home_shard(h, id);
+	CoordinatorShard *s = coordinator_shard(h, id);
 
 	if (s == NULL || s->has_run)
 		return false;
@@ -124,7 +124,7 @@ home_set_has_run(Home *h, uint16_t id)
 }
 
 static Status
-check_addresses(const Home *h, uint16_t self, Slice addresses)
+check_addresses(const Coordinator *h, uint16_t self, Slice addresses)
 {
 	size_t n;
 	const ShardInfo *s = infos(h, &n);
@@ -148,7 +148,7 @@ check_addresses(const Home *h, uint16_t self, Slice addresses)
 }
 
 static Status
-append_shard(Home *h, uint16_t id, Slice name, Slice addresses, HomeShard more)
+append_shard(Coordinator *h, uint16_t id, Slice name, Slice addresses, CoordinatorShard more)
 {
 	ShardInfo s = { .id = id };
 
@@ -161,18 +161,19 @@ append_shard(Home *h, uint16_t id, Slice name, Slice addresses, HomeShard more)
 }
 
 Status
-home_begin(Home *h, Slice name, Slice addresses, Placement placement)
+coordinator_begin(Coordinator *h, Slice name, Slice addresses, Placement placement)
 {
 	ShardRange all = { .shard = 1 };
 
 	h->map.placement = placement;
-	KV_TRY(append_shard(h, 1, name, addresses, (HomeShard){ .weight = HOME_WEIGHT, .founded = true }));
+	KV_TRY(append_shard(h, 1, name, addresses,
+						(CoordinatorShard){ .weight = COORDINATOR_WEIGHT, .founded = true }));
 	return buf_append(&h->map.ranges, &all, sizeof all);
 }
 
 /* Others than this machine would be sent to themselves. */
 static Status
-check_reach(const Home *h, Slice addresses)
+check_reach(const Coordinator *h, Slice addresses)
 {
 	size_t n;
 	const ShardInfo *s = infos(h, &n);
@@ -190,32 +191,32 @@ check_reach(const Home *h, Slice addresses)
 }
 
 Status
-home_add(Home *h, Slice name, Slice addresses, uint16_t weight, uint16_t *id)
+coordinator_add(Coordinator *h, Slice name, Slice addresses, uint16_t weight, uint16_t *id)
 {
 	if (!shard_name_ok(name))
 		return status_fail(ST_BAD_REQUEST,
 						   "a shard's name has at most %d letters, digits, dots, dashes or underscores",
 						   SHARD_NAME_MAX);
-	if (home_find(h, name) != NULL)
+	if (coordinator_find(h, name) != NULL)
 		return status_fail(ST_BAD_REQUEST, "there is a shard %.*s already", (int) name.len,
 						   (const char *) name.data);
-	if (weight == 0 || weight > HOME_WEIGHT_MAX)
-		return status_fail(ST_BAD_REQUEST, "a weight must be 1 to %d; the default is %d", HOME_WEIGHT_MAX,
-						   HOME_WEIGHT);
+	if (weight == 0 || weight > COORDINATOR_WEIGHT_MAX)
+		return status_fail(ST_BAD_REQUEST, "a weight must be 1 to %d; the default is %d",
+						   COORDINATOR_WEIGHT_MAX, COORDINATOR_WEIGHT);
 	if (h->last_shard == SHARD_ID_MAX)
 		return status_fail(ST_BAD_REQUEST, "%d shards were added in all, and no more can be", SHARD_ID_MAX);
 	KV_TRY(check_addresses(h, 0, addresses));
 	KV_TRY(check_reach(h, addresses));
 	*id = (uint16_t) (h->last_shard + 1);
-	return append_shard(h, *id, name, addresses, (HomeShard){ .weight = weight });
+	return append_shard(h, *id, name, addresses, (CoordinatorShard){ .weight = weight });
 }
 
 /* Does any move concern it? */
 static bool
-is_moving(const Home *h, uint16_t id)
+is_moving(const Coordinator *h, uint16_t id)
 {
 	size_t n;
-	const HomeMove *m = home_moves(h, &n);
+	const CoordinatorMove *m = coordinator_moves(h, &n);
 
 	for (size_t i = 0; i < n; i++)
 		if (m[i].from == id || m[i].to == id)
@@ -231,33 +232,33 @@ cut_out(Buf *b, size_t i, size_t size)
 }
 
 const ShardInfo *
-home_heir(const Home *h)
+coordinator_heir(const Coordinator *h)
 {
 	size_t n;
 	const ShardInfo *s = infos(h, &n);
 
 	for (size_t i = 1; i < n; i++)
-		if (home_shards(h)[i].founded && home_shards(h)[i].weight > 0)
+		if (coordinator_shards(h)[i].founded && coordinator_shards(h)[i].weight > 0)
 			return &s[i];
 	return NULL;
 }
 
 static void
-swap_shards(Home *h, size_t a, size_t b)
+swap_shards(Coordinator *h, size_t a, size_t b)
 {
 	size_t n;
 	ShardInfo *s = infos(h, &n), info = s[a];
-	HomeShard more = home_shards(h)[a];
+	CoordinatorShard more = coordinator_shards(h)[a];
 
 	s[a] = s[b];
 	s[b] = info;
-	home_shards(h)[a] = home_shards(h)[b];
-	home_shards(h)[b] = more;
+	coordinator_shards(h)[a] = coordinator_shards(h)[b];
+	coordinator_shards(h)[b] = more;
 }
 
 /* Number i becomes the first one, the others stay in the order of their ids. Where the old first one is then. */
 static size_t
-put_first(Home *h, size_t i)
+put_first(Coordinator *h, size_t i)
 {
 	size_t n, at = 1;
 	const ShardInfo *s = infos(h, &n);
@@ -270,9 +271,9 @@ put_first(Home *h, size_t i)
 }
 
 Status
-home_remove(Home *h, Slice name, bool *left)
+coordinator_remove(Coordinator *h, Slice name, bool *left)
 {
-	const ShardInfo *s = home_find(h, name);
+	const ShardInfo *s = coordinator_find(h, name);
 	size_t n, i, others = 0;
 
 	*left = false;
@@ -281,12 +282,12 @@ home_remove(Home *h, Slice name, bool *left)
 						   (const char *) name.data);
 	i = (size_t) (s - infos(h, &n));
 	for (size_t j = 0; j < n; j++)
-		others += j != i && home_shards(h)[j].weight > 0;
+		others += j != i && coordinator_shards(h)[j].weight > 0;
 	if (others == 0)
 		return status_fail(ST_BAD_REQUEST, "no other shard is there to take the data of %.*s", (int) name.len,
 						   (const char *) name.data);
 	if (i == 0) {
-		const ShardInfo *heir = home_heir(h);
+		const ShardInfo *heir = coordinator_heir(h);
 
 		if (heir == NULL)
 			return status_fail(
@@ -297,17 +298,17 @@ home_remove(Home *h, Slice name, bool *left)
 		i = put_first(h, (size_t) (heir - s));
 		s = infos(h, &n) + i;
 	}
-	home_shards(h)[i].weight = 0;
-	if (home_ranges_of(h, s->id) > 0 || is_moving(h, s->id))
+	coordinator_shards(h)[i].weight = 0;
+	if (coordinator_ranges_of(h, s->id) > 0 || is_moving(h, s->id))
 		return ST_OK;
 	cut_out(&h->map.shards, i, sizeof(ShardInfo));
-	cut_out(&h->shards.buf, i, sizeof(HomeShard));
+	cut_out(&h->shards.buf, i, sizeof(CoordinatorShard));
 	*left = true;
 	return ST_OK;
 }
 
 Status
-home_replace_addresses(Home *h, uint16_t id, Slice addresses)
+coordinator_replace_addresses(Coordinator *h, uint16_t id, Slice addresses)
 {
 	size_t n;
 	ShardInfo *s = infos(h, &n);
@@ -319,7 +320,7 @@ home_replace_addresses(Home *h, uint16_t id, Slice addresses)
 }
 
 Status
-home_set_addresses(Home *h, uint16_t id, Slice addresses, bool *changed)
+coordinator_set_addresses(Coordinator *h, uint16_t id, Slice addresses, bool *changed)
 {
 	const ShardInfo *s = shard_map_shard(&h->map, id);
 
@@ -330,36 +331,36 @@ home_set_addresses(Home *h, uint16_t id, Slice addresses, bool *changed)
 		return ST_OK;
 	KV_TRY(check_addresses(h, id, addresses));
 	*changed = true;
-	return home_replace_addresses(h, id, addresses);
+	return coordinator_replace_addresses(h, id, addresses);
 }
 
 bool
-home_set_down(Home *h, uint16_t id, uint8_t down)
+coordinator_set_down(Coordinator *h, uint16_t id, uint8_t down)
 {
 	size_t n;
 	const ShardInfo *all = infos(h, &n), *s = shard_map_shard(&h->map, id);
 
-	if (s == NULL || home_shards(h)[s - all].down == down)
+	if (s == NULL || coordinator_shards(h)[s - all].down == down)
 		return false;
-	home_shards(h)[s - all].down = down;
+	coordinator_shards(h)[s - all].down = down;
 	return true;
 }
 
 bool
-home_node_is_down(const Home *h, const ShardInfo *s, unsigned place)
+coordinator_node_is_down(const Coordinator *h, const ShardInfo *s, unsigned place)
 {
 	size_t n;
 	const ShardInfo *all = infos(h, &n), *known = shard_map_shard(&h->map, s->id);
 
-	return known != NULL && place > 0 && place <= HOME_DOWN_BITS &&
+	return known != NULL && place > 0 && place <= COORDINATOR_DOWN_BITS &&
 		   slice_eq(known->addresses, s->addresses) &&
-		   (home_shards(h)[known - all].down & 1U << (place - 1)) != 0;
+		   (coordinator_shards(h)[known - all].down & 1U << (place - 1)) != 0;
 }
 
 /* ---- ranges */
 
 static Status
-append_range(Home *h, Buf *out, Slice start, uint16_t shard, uint64_t move)
+append_range(Coordinator *h, Buf *out, Slice start, uint16_t shard, uint64_t move)
 {
 	size_t n = out->len / sizeof(ShardRange);
 	ShardRange r = { .shard = shard, .move = move };
@@ -373,7 +374,7 @@ append_range(Home *h, Buf *out, Slice start, uint16_t shard, uint64_t move)
 }
 
 Status
-home_has(Home *h, uint16_t id, const Cut *start, const Cut *end, uint64_t move, bool *changed)
+coordinator_has(Coordinator *h, uint16_t id, const Cut *start, const Cut *end, uint64_t move, bool *changed)
 {
 	size_t n;
 	const ShardRange *r = shard_map_ranges(&h->map, &n);
@@ -408,7 +409,7 @@ home_has(Home *h, uint16_t id, const Cut *start, const Cut *end, uint64_t move, 
 }
 
 bool
-home_keeps_moves(const Home *before, const Home *after)
+coordinator_keeps_moves(const Coordinator *before, const Coordinator *after)
 {
 	Cut start, end = { 0 };
 
@@ -419,7 +420,7 @@ home_keeps_moves(const Home *before, const Home *after)
 		end.len = 0;
 		was = shard_map_piece(&before->map, &start, &end);
 		is = shard_map_piece(&after->map, &start, &end);
-		if (is->move < was->move && home_shard(after, was->shard) != NULL)
+		if (is->move < was->move && coordinator_shard(after, was->shard) != NULL)
 			return false;
 	} while (end.len > 0);
 	return true;
@@ -429,7 +430,7 @@ home_keeps_moves(const Home *before, const Home *after)
 
 /* The shard that has all of these places; 0: several have them. */
 static uint16_t
-owner_of(const Home *h, Slice start, Slice end)
+owner_of(const Coordinator *h, Slice start, Slice end)
 {
 	size_t n;
 	const ShardRange *r = shard_map_ranges(&h->map, &n);
@@ -443,14 +444,14 @@ owner_of(const Home *h, Slice start, Slice end)
 }
 
 static bool
-overlap(const HomeMove *m, Slice start, Slice end)
+overlap(const CoordinatorMove *m, Slice start, Slice end)
 {
 	return ends_behind(end, cut_slice(&m->start)) && ends_behind(cut_slice(&m->end), start);
 }
 
 /* Would a bound of a move cut one of the ranges in which this shard has all places, or none? */
 static bool
-cuts_range(const Home *h, uint16_t id, const Cut *bound)
+cuts_range(const Coordinator *h, uint16_t id, const Cut *bound)
 {
 	size_t n, i = shard_map_find(&h->map, slice_of(NULL, 0), cut_slice(bound));
 	const ShardRange *r = shard_map_ranges(&h->map, &n);
@@ -461,7 +462,7 @@ cuts_range(const Home *h, uint16_t id, const Cut *bound)
 }
 
 static size_t
-cuts_of(const Home *h, uint16_t id, const HomeMove *m)
+cuts_of(const Coordinator *h, uint16_t id, const CoordinatorMove *m)
 {
 	if (m->from != id && m->to != id)
 		return 0;
@@ -470,11 +471,11 @@ cuts_of(const Home *h, uint16_t id, const HomeMove *m)
 
 /* A move that does not fit into the table of a shard would wait for ever, and all later ones with it. */
 static Status
-check_table_room(const Home *h, uint16_t id, const HomeMove *next)
+check_table_room(const Coordinator *h, uint16_t id, const CoordinatorMove *next)
 {
 	size_t n, moves, entries = 1;
 	const ShardRange *r = shard_map_ranges(&h->map, &n);
-	const HomeMove *m = home_moves(h, &moves);
+	const CoordinatorMove *m = coordinator_moves(h, &moves);
 	Slice name = shard_map_shard(&h->map, id)->name;
 
 	for (size_t i = 1; i < n; i++)
@@ -491,12 +492,12 @@ check_table_room(const Home *h, uint16_t id, const HomeMove *next)
 }
 
 Status
-home_move(Home *h, const Cut *start, const Cut *end, uint16_t to, uint64_t bytes)
+coordinator_move(Coordinator *h, const Cut *start, const Cut *end, uint16_t to, uint64_t bytes)
 {
-	HomeMove move = { .to = to, .bytes = bytes, .start = *start, .end = *end };
+	CoordinatorMove move = { .to = to, .bytes = bytes, .start = *start, .end = *end };
 	Slice from = cut_slice(start), until = cut_slice(end);
 	size_t n;
-	const HomeMove *m = home_moves(h, &n);
+	const CoordinatorMove *m = coordinator_moves(h, &n);
 
 	if (!ends_behind(until, from))
 		return status_fail(ST_BAD_REQUEST, "the range ends before it begins");
@@ -511,8 +512,8 @@ home_move(Home *h, const Cut *start, const Cut *end, uint16_t to, uint64_t bytes
 	for (size_t i = 0; i < n; i++)
 		if (overlap(&m[i], from, until))
 			return status_fail(ST_BAD_REQUEST, "a part of the range is moving already, or waits for it");
-	if (n == HOME_MOVES_MAX)
-		return status_fail(ST_BAD_REQUEST, "%d moves are waiting already", HOME_MOVES_MAX);
+	if (n == COORDINATOR_MOVES_MAX)
+		return status_fail(ST_BAD_REQUEST, "%d moves are waiting already", COORDINATOR_MOVES_MAX);
 	KV_TRY(check_table_room(h, move.from, &move));
 	KV_TRY(check_table_room(h, move.to, &move));
 	return buf_append(&h->moves.buf, &move, sizeof move);
@@ -520,52 +521,52 @@ home_move(Home *h, const Cut *start, const Cut *end, uint16_t to, uint64_t bytes
 
 /* One into and one out of a shard at a time. */
 static bool
-may_begin(const HomeMove *m, size_t n, const HomeMove *next)
+may_begin(const CoordinatorMove *m, size_t n, const CoordinatorMove *next)
 {
 	for (size_t i = 0; i < n; i++)
-		if (m[i].state != HOME_WAITS && (m[i].from == next->from || m[i].to == next->to))
+		if (m[i].state != COORDINATOR_WAITS && (m[i].from == next->from || m[i].to == next->to))
 			return false;
 	return true;
 }
 
 static bool
-is_founded(const Home *h, uint16_t id)
+is_founded(const Coordinator *h, uint16_t id)
 {
 	size_t n;
 	const ShardInfo *s = infos(h, &n);
 
 	for (size_t i = 0; i < n; i++)
 		if (s[i].id == id)
-			return home_shards(h)[i].founded;
+			return coordinator_shards(h)[i].founded;
 	return false;
 }
 
 /* Those that wait for what went elsewhere meanwhile. */
 static void
-drop_outdated(Home *h)
+drop_outdated(Coordinator *h)
 {
 	size_t n;
-	HomeMove *m = home_moves(h, &n);
+	CoordinatorMove *m = coordinator_moves(h, &n);
 
 	for (size_t i = n; i > 0; i--)
-		if (m[i - 1].state == HOME_WAITS &&
+		if (m[i - 1].state == COORDINATOR_WAITS &&
 			owner_of(h, cut_slice(&m[i - 1].start), cut_slice(&m[i - 1].end)) != m[i - 1].from)
 			cut_out(&h->moves.buf, i - 1, sizeof *m);
 }
 
 int
-home_begin_moves(Home *h)
+coordinator_begin_moves(Coordinator *h)
 {
 	size_t n;
-	HomeMove *m;
+	CoordinatorMove *m;
 	int begun = 0;
 
 	drop_outdated(h);
-	m = home_moves(h, &n);
+	m = coordinator_moves(h, &n);
 	for (size_t i = 0; i < n && !h->paused; i++) {
-		if (m[i].state != HOME_WAITS || !may_begin(m, n, &m[i]) || !is_founded(h, m[i].to))
+		if (m[i].state != COORDINATOR_WAITS || !may_begin(m, n, &m[i]) || !is_founded(h, m[i].to))
 			continue;
-		m[i].state = HOME_MOVES;
+		m[i].state = COORDINATOR_MOVES;
 		m[i].move = ++h->last_move;
 		begun++;
 	}
@@ -573,34 +574,34 @@ home_begin_moves(Home *h)
 }
 
 static bool
-is_meant(const HomeMove *m, const HomeMoves *which)
+is_meant(const CoordinatorMove *m, const CoordinatorMoves *which)
 {
 	return (which->move == 0 || m->move == which->move) &&
 		   (!which->places || overlap(m, cut_slice(&which->start), cut_slice(&which->end)));
 }
 
 int
-home_cancel(Home *h, const HomeMoves *which)
+coordinator_cancel(Coordinator *h, const CoordinatorMoves *which)
 {
 	size_t n;
-	HomeMove *m = home_moves(h, &n);
+	CoordinatorMove *m = coordinator_moves(h, &n);
 	int were = 0;
 
 	for (size_t i = n; i > 0; i--) {
 		if (!is_meant(&m[i - 1], which))
 			continue;
 		were++;
-		if (m[i - 1].state == HOME_WAITS)
+		if (m[i - 1].state == COORDINATOR_WAITS)
 			cut_out(&h->moves.buf, i - 1, sizeof *m);
 		else
-			m[i - 1].state = HOME_ENDS;
+			m[i - 1].state = COORDINATOR_ENDS;
 	}
 	return were;
 }
 
 /* Does the map say that all of it has moved, by this move or a later one? */
 static bool
-is_done(const Home *h, const HomeMove *m)
+is_done(const Coordinator *h, const CoordinatorMove *m)
 {
 	size_t n;
 	const ShardRange *r = shard_map_ranges(&h->map, &n);
@@ -613,17 +614,17 @@ is_done(const Home *h, const HomeMove *m)
 }
 
 int
-home_end_moves(Home *h)
+coordinator_end_moves(Coordinator *h)
 {
 	size_t n;
-	HomeMove *m = home_moves(h, &n);
+	CoordinatorMove *m = coordinator_moves(h, &n);
 	int ended = 0;
 
 	for (size_t i = n; i > 0; i--)
-		if (m[i - 1].state != HOME_WAITS && is_done(h, &m[i - 1])) {
+		if (m[i - 1].state != COORDINATOR_WAITS && is_done(h, &m[i - 1])) {
 			/* A later move into the source raises the number of the neighbouring ranges, too. */
 			if (owner_of(h, cut_slice(&m[i - 1].start), cut_slice(&m[i - 1].end)) == m[i - 1].from)
-				(void) home_not_moved(h, m[i - 1].move);
+				(void) coordinator_not_moved(h, m[i - 1].move);
 			else
 				cut_out(&h->moves.buf, i - 1, sizeof *m);
 			ended++;
@@ -632,18 +633,18 @@ home_end_moves(Home *h)
 }
 
 bool
-home_not_moved(Home *h, uint64_t move)
+coordinator_not_moved(Coordinator *h, uint64_t move)
 {
 	size_t n;
-	HomeMove *m = home_moves(h, &n);
+	CoordinatorMove *m = coordinator_moves(h, &n);
 
 	for (size_t i = 0; i < n && move != 0; i++) {
 		if (m[i].move != move)
 			continue;
-		if (m[i].state == HOME_ENDS) {
+		if (m[i].state == COORDINATOR_ENDS) {
 			cut_out(&h->moves.buf, i, sizeof *m);
 		} else {
-			m[i].state = HOME_WAITS;
+			m[i].state = COORDINATOR_WAITS;
 			m[i].move = 0;
 		}
 		return true;

@@ -1,5 +1,5 @@
 /*
- * peer_judge.c - decides from the hello, the first message of a connecting node, whether that node is admitted.
+ * peer_check.c - decides from the hello, the first message of a connecting node, whether that node is admitted.
  *
  * A node that has lost its disk could vote twice, and one of another cluster has another log. Names and addresses do
  * not show that. So a node is identified by its cluster's id and its *incarnation*, a random number made with its data
@@ -40,7 +40,7 @@ refuse_other_cluster(const PeerHello *h)
 
 /* Rule C1 */
 Status
-peer_judge_hello(const PeerHello *h)
+peer_check_hello(const PeerHello *h)
 {
 	uint64_t self = peer_self.control.node_incarnation;
 	const Member *meant;
@@ -77,7 +77,7 @@ peer_judge_hello(const PeerHello *h)
 }
 
 bool
-peer_judge_same(const PeerHello *h)
+peer_check_same(const PeerHello *h)
 {
 	return h->purpose == PEER_MEMBER && !peer_self.blank &&
 		   memcmp(h->cluster_id, peer_self.control.cluster_id, sizeof h->cluster_id) == 0;
@@ -88,7 +88,7 @@ peer_judge_same(const PeerHello *h)
  * does not know the addresses in it: the leader that could send it may be the one that it looks for.
  */
 void
-peer_judge_moved(const PeerHello *h, PeerAnswer *a)
+peer_check_moved(const PeerHello *h, PeerAnswer *a)
 {
 	const Membership *m = &peer_self.members;
 

@@ -1,5 +1,5 @@
 /*
- * note.c - encodes and decodes the operation NOTE (storage/outcome_record.h). Any process runs it.
+ * outcome_record.c - encodes and decodes the operation NOTE (storage/outcome_record.h). Any process runs it.
  *
  * A node that forwards a write to the leader may lose the answer in a failover. Sending it again blindly could apply it
  * twice. So the write's log record ends with a NOTE, which changes no data, and is committed or lost with the write. It
@@ -31,7 +31,7 @@ Status
 outcome_record_begin(Buf *op, const RequestId *id, bool is_alone)
 {
 	buf_clear(op);
-	return op_encode(op, &(Op){ .kind = OP_NOTE,
+	return op_encode(op, &(Op){ .kind = OP_OUTCOME_RECORD,
 								.flags = is_alone ? 0 : OP_GROUPED,
 								.key = slice_of(note_key, sizeof note_key),
 								.value = slice_of(id->bytes, sizeof id->bytes) });
@@ -76,7 +76,7 @@ outcome_record_find(const WalRecord *record, const RequestId *id, Slice *ops, Sl
 	if (record->header.kind != WAL_WRITE)
 		return false;
 	r = reader_of(record->body.data, record->body.len);
-	while (reader_ok(&r) && reader_left(&r) >= OP_HEADER_SIZE && op_header_kind(r.p) != OP_NOTE)
+	while (reader_ok(&r) && reader_left(&r) >= OP_HEADER_SIZE && op_header_kind(r.p) != OP_OUTCOME_RECORD)
 		(void) reader_take(&r, OP_HEADER_SIZE + op_header_rest(r.p));
 	*ops = slice_of(record->body.data, record->body.len - reader_left(&r));
 	if (reader_left(&r) == 0 || op_decode(&r, &op) != ST_OK ||

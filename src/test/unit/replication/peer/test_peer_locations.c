@@ -1,4 +1,4 @@
-/* test_peer_places.c - where another node may be: who says so, and which address is tried next. */
+/* test_peer_locations.c - where another node may be: who says so, and which address is tried next. */
 #include "peer_test.h"
 
 static void
@@ -8,11 +8,11 @@ connections_say_where_a_node_is(void **state)
 
 	(void) state;
 	/* A node that listens everywhere and says "this machine" is where its connection comes from. */
-	place_seen("127.0.0.1:8400", "10.0.0.7:51234", out);
+	location_seen("127.0.0.1:8400", "10.0.0.7:51234", out);
 	assert_string_equal(out, "10.0.0.7:8400");
-	place_seen("db:8400", "[fd00::7]:51234", out);
+	location_seen("db:8400", "[fd00::7]:51234", out);
 	assert_string_equal(out, "[fd00::7]:8400");
-	place_seen("db:8400", "unknown", out);
+	location_seen("db:8400", "unknown", out);
 	assert_string_equal(out, "");
 	assert_true(place_is_local("127.0.0.1:8400") && place_is_local("[::1]:1") &&
 				!place_is_local("10.0.0.7:8400"));
@@ -21,18 +21,18 @@ connections_say_where_a_node_is(void **state)
 static void
 each_address_is_tried_once_in_turn(void **state)
 {
-	PeerPlaces p = { .now = 0 };
+	PeerLocations p = { .now = 0 };
 
 	(void) state;
-	assert_false(places_any(&p) || places_next(&p));
-	assert_true(places_set(&p, PLACE_SAID, "h:1"));
-	assert_false(places_set(&p, PLACE_RECORDED, "h:1"));
-	assert_false(places_next(&p));
-	assert_true(places_set(&p, PLACE_LISTED, "h:2"));
-	assert_true(places_next(&p) && p.now == PLACE_LISTED);
-	assert_true(places_next(&p) && p.now == PLACE_RECORDED);
-	assert_false(places_set(&p, PLACE_LISTED, ""));
-	assert_false(places_next(&p));
+	assert_false(locations_any(&p) || locations_next(&p));
+	assert_true(locations_set(&p, LOCATION_SAID, "h:1"));
+	assert_false(locations_set(&p, LOCATION_RECORDED, "h:1"));
+	assert_false(locations_next(&p));
+	assert_true(locations_set(&p, LOCATION_LISTED, "h:2"));
+	assert_true(locations_next(&p) && p.now == LOCATION_LISTED);
+	assert_true(locations_next(&p) && p.now == LOCATION_RECORDED);
+	assert_false(locations_set(&p, LOCATION_LISTED, ""));
+	assert_false(locations_next(&p));
 }
 
 int

@@ -1,9 +1,9 @@
 /*
- * home_bytes.c - encodes and decodes the shard map together with the coordinator's state.
+ * coordinator_bytes.c - encodes and decodes the shard map together with the coordinator's state.
  *
  * The coordinator shard, called "home" in the code, keeps the authoritative map of which shard owns which keys. The
- * planned moves of ranges are in the same value, so one write changes both (shard/home.h). Shards that run different
- * releases exchange this value, so newer flags use bytes that older releases tolerate.
+ * planned moves of ranges are in the same value, so one write changes both (shard/coordinator.h). Shards that run
+ * different releases exchange this value, so newer flags use bytes that older releases tolerate.
  *
  * Little-endian (doc/dev/formats-ops.md): the map (common/shard_map.c), then, if anything follows:
  *
@@ -15,7 +15,7 @@
  *              start, end
  */
 #include "common/coding.h"
-#include "shard/home.h"
+#include "shard/coordinator.h"
 
 #define FORMAT 1
 #define FOUNDED 1
@@ -29,7 +29,7 @@
 #define MOVE_HEAD 24
 
 static Status
-encode_move(const HomeMove *m, Buf *out)
+encode_move(const CoordinatorMove *m, Buf *out)
 {
 	uint8_t head[MOVE_HEAD] = { 0 };
 
@@ -46,11 +46,11 @@ encode_move(const HomeMove *m, Buf *out)
 }
 
 Status
-home_encode(const Home *h, Buf *out)
+coordinator_encode(const Coordinator *h, Buf *out)
 {
 	uint8_t head[HEAD] = { FORMAT, h->paused }, shard[SHARD_SIZE] = { 0 };
 	size_t shards = ARRAY_COUNT(h->shards), moves;
-	const HomeMove *m = home_moves(h, &moves);
+	const CoordinatorMove *m = coordinator_moves(h, &moves);
 
 	KV_TRY(shard_map_encode(&h->map, out));
 	put_u16(head + 2, h->last_shard);
@@ -58,17 +58,17 @@ home_encode(const Home *h, Buf *out)
 	put_u64(head + 8, h->last_move);
 	KV_TRY(buf_append(out, head, sizeof head));
 	for (size_t i = 0; i < shards; i++) {
-		put_u16(shard, home_shards(h)[i].weight);
-		shard[2] = home_shards(h)[i].founded ? FOUNDED | (h->grew ? GREW : 0) : 0;
-		if (home_shards(h)[i].founded && home_shards(h)[i].has_run)
+		put_u16(shard, coordinator_shards(h)[i].weight);
+		shard[2] = coordinator_shards(h)[i].founded ? FOUNDED | (h->grew ? GREW : 0) : 0;
+		if (coordinator_shards(h)[i].founded && coordinator_shards(h)[i].has_run)
 			shard[2] |= HAS_RUN;
-		if (home_shards(h)[i].founded && h->checks_loss)
+		if (coordinator_shards(h)[i].founded && h->checks_loss)
 			shard[2] |= CHECKS_LOSS;
-		if (home_shards(h)[i].lost)
+		if (coordinator_shards(h)[i].lost)
 			shard[2] |= LOST;
-		if (home_shards(h)[i].founded && home_shards(h)[i].unconfirmed)
+		if (coordinator_shards(h)[i].founded && coordinator_shards(h)[i].unconfirmed)
 			shard[2] |= UNCONFIRMED;
-		shard[3] = home_shards(h)[i].down;
+		shard[3] = coordinator_shards(h)[i].down;
 		KV_TRY(buf_append(out, shard, sizeof shard));
 	}
 	for (size_t i = 0; i < moves; i++)
@@ -87,17 +87,17 @@ take_cut(Reader *r, uint8_t len, Cut *out)
 }
 
 static Status
-decode_move(Home *h, Reader *r)
+decode_move(Coordinator *h, Reader *r)
 {
 	const uint8_t *p = reader_take(r, MOVE_HEAD);
-	HomeMove m;
+	CoordinatorMove m;
 
-	if (p == NULL || p[20] > HOME_ENDS || p[21] > CUT_BYTES_MAX || p[22] > CUT_BYTES_MAX)
+	if (p == NULL || p[20] > COORDINATOR_ENDS || p[21] > CUT_BYTES_MAX || p[22] > CUT_BYTES_MAX)
 		return status_fail(ST_CORRUPT, "a move of the map of shards is invalid");
-	m = (HomeMove){
+	m = (CoordinatorMove){
 		.move = get_u64(p), .bytes = get_u64(p + 8), .from = get_u16(p + 16), .to = get_u16(p + 18)
 	};
-	m.state = (HomeMoveState) p[20];
+	m.state = (CoordinatorMoveState) p[20];
 	take_cut(r, p[21], &m.start);
 	take_cut(r, p[22], &m.end);
 	return buf_append(&h->moves.buf, &m, sizeof m);
@@ -105,7 +105,7 @@ decode_move(Home *h, Reader *r)
 
 /* What follows the map. */
 static Status
-decode_rest(Home *h, Reader *r)
+decode_rest(Coordinator *h, Reader *r)
 {
 	const uint8_t *head = reader_take(r, HEAD), *p;
 	size_t shards = h->map.shards.len / sizeof(ShardInfo);
@@ -117,12 +117,12 @@ decode_rest(Home *h, Reader *r)
 	h->last_shard = get_u16(head + 2);
 	h->last_move = get_u64(head + 8);
 	for (size_t i = 0; i < shards; i++) {
-		HomeShard s;
+		CoordinatorShard s;
 
 		p = reader_take(r, SHARD_SIZE);
 		if (p == NULL)
 			break;
-		s = (HomeShard){
+		s = (CoordinatorShard){
 			get_u16(p), p[2] != 0, p[3], (p[2] & HAS_RUN) != 0, (p[2] & LOST) != 0, (p[2] & UNCONFIRMED) != 0
 		};
 		h->grew |= (p[2] & GREW) != 0;
@@ -138,9 +138,9 @@ decode_rest(Home *h, Reader *r)
 
 /* A map alone, as it was founded: nothing has changed since. */
 static Status
-assume_rest(Home *h)
+assume_rest(Coordinator *h)
 {
-	static const HomeShard usual = { .weight = HOME_WEIGHT, .founded = true };
+	static const CoordinatorShard usual = { .weight = COORDINATOR_WEIGHT, .founded = true };
 	size_t shards, ranges;
 	const ShardInfo *s = shard_map_shards(&h->map, &shards);
 	const ShardRange *r = shard_map_ranges(&h->map, &ranges);
@@ -155,12 +155,12 @@ assume_rest(Home *h)
 }
 
 Status
-home_decode(Home *h, Slice bytes)
+coordinator_decode(Coordinator *h, Slice bytes)
 {
 	size_t used;
 	Status st;
 
-	home_free(h);
+	coordinator_free(h);
 	st = buf_set(&h->bytes, bytes);
 	if (st == ST_OK)
 		st = shard_map_decode_front(&h->map, slice_buf(&h->bytes), &used);
@@ -172,18 +172,18 @@ home_decode(Home *h, Slice bytes)
 		st = decode_rest(h, &r);
 	}
 	if (st != ST_OK)
-		home_free(h);
+		coordinator_free(h);
 	return st;
 }
 
 Status
-home_copy(Home *to, const Home *from)
+coordinator_copy(Coordinator *to, const Coordinator *from)
 {
 	Buf bytes = { 0 };
-	Status st = home_encode(from, &bytes);
+	Status st = coordinator_encode(from, &bytes);
 
 	if (st == ST_OK)
-		st = home_decode(to, slice_buf(&bytes));
+		st = coordinator_decode(to, slice_buf(&bytes));
 	buf_free(&bytes);
 	return st;
 }

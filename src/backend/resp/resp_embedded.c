@@ -1,5 +1,5 @@
 /*
- * resp_guest.c - runs Redis commands for a client of another protocol: CALL and POST /v1/call. A backend.
+ * resp_embedded.c - runs Redis commands for a client of another protocol: CALL and POST /v1/call. A backend.
  *
  * kvctl, libkv and HTTP clients use Redis' commands, too, for example on hashes and lists. So that no command is
  * written twice, their *call* is fed to the Redis dispatcher through a *guest*: a RespClient without a socket. It has
@@ -195,7 +195,7 @@ run_commands(RespClient *guest, Client *host, int database, Slice commands)
 
 /* NULL: there is no memory. */
 static RespClient *
-my_guest(void)
+my_embedded(void)
 {
 	RespClient *guest = resp_client(my_client->embedded);
 
@@ -214,7 +214,7 @@ my_guest(void)
 }
 
 static void
-describe_one(const RespRequest *r, int database, GuestCall *kind, uint16_t *shard)
+describe_one(const RespRequest *r, int database, EmbeddedCall *kind, uint16_t *shard)
 {
 	const Router router = { .kind = &resp_route_kind };
 	RespKeys keys = resp_keys(r);
@@ -222,12 +222,12 @@ describe_one(const RespRequest *r, int database, GuestCall *kind, uint16_t *shar
 
 	/* Such as PING, INFO and COMMAND DOCS: they only tell of the server. */
 	if ((r->command->flags & (RESP_PURE | RESP_IN_SCRIPT)) != 0 && (r->command->flags & RESP_ADMIN) == 0)
-		*kind = GUEST_READS;
+		*kind = EMBEDDED_READS;
 	/* What spans all shards, or goes to a named one, has no single log that could tell its outcome. */
 	if ((r->command->flags & (RESP_WRITE | RESP_ATOMIC)) == 0 ||
 		(r->command->flags & (RESP_ALL_KEYS | RESP_ALL_DATABASES | RESP_ADDRESSED)) != 0)
 		return;
-	*kind = GUEST_WRITES;
+	*kind = EMBEDDED_WRITES;
 	place = route_destination_of_key(&router, keys.span > 0 ? resp_placing_key(keys) : slice_of(NULL, 0),
 									 resp_touches_keys(r->command) ? database : 0);
 	if (place != ROUTE_HERE)
@@ -235,7 +235,7 @@ describe_one(const RespRequest *r, int database, GuestCall *kind, uint16_t *shar
 }
 
 Status
-resp_guest_describe(int database, Slice commands, GuestCall *kind, uint16_t *shard)
+resp_embedded_describe(int database, Slice commands, EmbeddedCall *kind, uint16_t *shard)
 {
 	RespParser parser = { .max_value = SIZE_MAX, .max_request = SIZE_MAX, .room = 1 };
 	bool writes = false, needs_leader = false;
@@ -244,7 +244,7 @@ resp_guest_describe(int database, Slice commands, GuestCall *kind, uint16_t *sha
 
 	KV_TRY(check_call(database));
 	KV_TRY(check_commands(commands, &writes, &needs_leader));
-	*kind = writes ? GUEST_OTHER : GUEST_READS;
+	*kind = writes ? EMBEDDED_OTHER : EMBEDDED_READS;
 	*shard = shards_self();
 	if (writes && resp_parse(&parser, commands, &used) == RESP_REQUEST && used == commands.len) {
 		r.arg = resp_args(&parser, &r.n);
@@ -258,7 +258,7 @@ resp_guest_describe(int database, Slice commands, GuestCall *kind, uint16_t *sha
 }
 
 bool
-resp_guest_is_heavy(Slice commands)
+resp_embedded_is_heavy(Slice commands)
 {
 	RespParser parser = { .max_value = SIZE_MAX, .max_request = SIZE_MAX, .room = 1 };
 	bool is_heavy = false;
@@ -276,9 +276,9 @@ resp_guest_is_heavy(Slice commands)
 }
 
 Status
-resp_guest_call(Client *host, int database, Slice commands, size_t most, Buf *answers)
+resp_embedded_call(Client *host, int database, Slice commands, size_t most, Buf *answers)
 {
-	RespClient *guest = my_guest();
+	RespClient *guest = my_embedded();
 	Buf *out;
 	bool writes = false, needs_leader = false;
 	Status st;
@@ -299,16 +299,16 @@ resp_guest_call(Client *host, int database, Slice commands, size_t most, Buf *an
 		buf_free(out);
 	if (st == ST_OK)
 		return ST_OK;
-	resp_guest_end();
+	resp_embedded_end();
 	if (writes && !outcome_log_is_recalling())
 		return status_prefix(ST_OUTCOME_UNKNOWN, "the command may have taken effect");
 	return st == ST_CLOSED ? ST_BAD_REQUEST : st;
 }
 
 Status
-resp_guest_admit(Client *host, int database, Slice command)
+resp_embedded_admit(Client *host, int database, Slice command)
 {
-	RespClient *guest = my_guest();
+	RespClient *guest = my_embedded();
 	Status st;
 
 	if (guest == NULL)
@@ -320,9 +320,9 @@ resp_guest_admit(Client *host, int database, Slice command)
 }
 
 Status
-resp_guest_await_pause(void)
+resp_embedded_await_pause(void)
 {
-	uint64_t until_ns = clock_mono_ns() + RESP_GUEST_PATIENCE_MS * MS_NS;
+	uint64_t until_ns = clock_mono_ns() + RESP_EMBEDDED_PATIENCE_MS * MS_NS;
 
 	while (resp_may_be_paused() && resp_pause_holds(resp_find(slice_str("set")))) {
 		KV_TRY(client_check_wait(false));
@@ -334,7 +334,7 @@ resp_guest_await_pause(void)
 }
 
 void
-resp_guest_end(void)
+resp_embedded_end(void)
 {
 	Client *c = my_client->embedded;
 
@@ -351,9 +351,9 @@ resp_guest_end(void)
 }
 
 bool
-resp_guest_covers_shards(void)
+resp_embedded_covers_shards(void)
 {
-	const RespClient *guest = my_guest();
+	const RespClient *guest = my_embedded();
 
 	return guest != NULL && resp_is_plain(guest);
 }

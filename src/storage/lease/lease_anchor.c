@@ -1,12 +1,12 @@
 /*
- * lease_place.c - records for which key or lock a lease was granted (storage/lease_place.h).
+ * lease_anchor.c - records for which key or lock a lease was granted (storage/lease_anchor.h).
  *
  * A client first gets a *lease*, a TTL that it renews, and then puts keys or locks on it. Each shard has its own
  * leases, and a range that moves to another shard takes along those of its keys. A lease that has no key yet would stay
  * behind. So a system key, the *note*, ties the lease to the *place* of its intended key in the key order, where the
  * move finds it. Notes expire by a TTL of their own. A *cut* is a bound of a range.
  */
-#include "storage/lease_place.h"
+#include "storage/lease_anchor.h"
 
 #include "kvstore_internal.h"
 #include "storage/lease.h"
@@ -18,24 +18,24 @@
 
 /* No cut is longer than CUT_MAX, so the rest of a place does not matter. Padding and length keep the order. */
 static Slice
-note_key(Slice place, uint64_t id, uint8_t key[LEASE_PLACE_KEY_SIZE])
+note_key(Slice place, uint64_t id, uint8_t key[LEASE_ANCHOR_KEY_SIZE])
 {
 	size_t len = place.len < CUT_MAX ? place.len : CUT_MAX;
 
-	memset(key, 0, LEASE_PLACE_KEY_SIZE);
+	memset(key, 0, LEASE_ANCHOR_KEY_SIZE);
 	key[0] = KEYSPACE_SYSTEM;
 	key[1] = PLACE_TAG;
 	if (len > 0)
 		memcpy(key + 2, place.data, len);
 	key[ID_AT - 1] = (uint8_t) len;
 	put_u64(key + ID_AT, id);
-	return slice_of(key, LEASE_PLACE_KEY_SIZE);
+	return slice_of(key, LEASE_ANCHOR_KEY_SIZE);
 }
 
 Status
-lease_place_note(uint32_t generation, Slice place, uint64_t id, uint64_t ttl_ms, int timeout_ms)
+lease_anchor_write(uint32_t generation, Slice place, uint64_t id, uint64_t ttl_ms, int timeout_ms)
 {
-	uint8_t key[LEASE_PLACE_KEY_SIZE];
+	uint8_t key[LEASE_ANCHOR_KEY_SIZE];
 	Op op = {
 		.kind = OP_PUT, .flags = OP_TTL, .key = note_key(place, id, key), .ttl_ms = 2 * (ttl_ms + SLACK_MS)
 	};
@@ -58,13 +58,13 @@ lease_place_note(uint32_t generation, Slice place, uint64_t id, uint64_t ttl_ms,
 }
 
 static Status
-visit_note(Snapshot *s, const Entry *note, LeasePlaceVisit visit, void *arg)
+visit_note(Snapshot *s, const Entry *note, LeaseAnchorVisit visit, void *arg)
 {
 	uint64_t left_ms = 0;
 	Lease lease;
 	Status st;
 
-	if (note->kind != ENTRY_PUT || note->key.len != LEASE_PLACE_KEY_SIZE)
+	if (note->kind != ENTRY_PUT || note->key.len != LEASE_ANCHOR_KEY_SIZE)
 		return ST_OK;
 	st = lease_get(s, get_u64(note->key.data + ID_AT), &lease);
 	if (st != ST_OK)
@@ -74,7 +74,7 @@ visit_note(Snapshot *s, const Entry *note, LeasePlaceVisit visit, void *arg)
 }
 
 static Status
-visit_notes(Snapshot *s, Scan *scan, LeasePlaceWalk *w)
+visit_notes(Snapshot *s, Scan *scan, LeaseAnchorWalk *w)
 {
 	Entry e;
 	Status st;
@@ -89,10 +89,10 @@ visit_notes(Snapshot *s, Scan *scan, LeasePlaceWalk *w)
 }
 
 Status
-lease_place_each(Snapshot *s, const Cut *start, const Cut *end, LeasePlaceWalk *w)
+lease_anchor_each(Snapshot *s, const Cut *start, const Cut *end, LeaseAnchorWalk *w)
 {
 	static const uint8_t after_all[] = { KEYSPACE_SYSTEM, PLACE_TAG + 1 };
-	uint8_t first[LEASE_PLACE_KEY_SIZE], last[LEASE_PLACE_KEY_SIZE];
+	uint8_t first[LEASE_ANCHOR_KEY_SIZE], last[LEASE_ANCHOR_KEY_SIZE];
 	Slice from = note_key(slice_of(start->bytes, start->len), 0, first);
 	Slice to = end->len > 0 && cut_database(end) == 0 ? note_key(slice_of(end->bytes, end->len), 0, last)
 													  : slice_of(after_all, sizeof after_all);

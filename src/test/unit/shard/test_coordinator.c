@@ -1,4 +1,4 @@
-/* test_home.c - shards come and go, ranges move: as stories about what the home keeps. */
+/* test_coordinator.c - shards come and go, ranges move: as stories about what the home keeps. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -6,11 +6,11 @@
 
 #include <cmocka.h>
 
-#include "shard/home.h"
+#include "shard/coordinator.h"
 #include "shard/names.h"
 #include "shard/together.h"
 
-static Home h;
+static Coordinator h;
 static bool changed;
 
 static Cut
@@ -22,8 +22,8 @@ slot(unsigned n)
 static void
 begin(void)
 {
-	home_free(&h);
-	assert_int_equal(home_begin(&h, slice_str("s1"), slice_str("h1:1"), PLACEMENT_HASHED), ST_OK);
+	coordinator_free(&h);
+	assert_int_equal(coordinator_begin(&h, slice_str("s1"), slice_str("h1:1"), PLACEMENT_HASHED), ST_OK);
 }
 
 static uint16_t
@@ -34,9 +34,10 @@ add(const char *name)
 	size_t n;
 
 	snprintf(address, sizeof address, "%s:7400", name);
-	assert_int_equal(home_add(&h, slice_str(name), slice_str(address), HOME_WEIGHT, &id), ST_OK);
+	assert_int_equal(coordinator_add(&h, slice_str(name), slice_str(address), COORDINATOR_WEIGHT, &id),
+					 ST_OK);
 	n = ARRAY_COUNT(h.shards);
-	home_shards(&h)[n - 1].founded = true;
+	coordinator_shards(&h)[n - 1].founded = true;
 	return id;
 }
 
@@ -52,7 +53,7 @@ move(unsigned from, unsigned end, uint16_t to)
 {
 	Cut a = slot(from), b = slot(end);
 
-	return home_move(&h, &a, &b, to, 1000);
+	return coordinator_move(&h, &a, &b, to, 1000);
 }
 
 static void
@@ -60,7 +61,7 @@ has(uint16_t id, unsigned from, unsigned end, uint64_t number)
 {
 	Cut a = slot(from), b = slot(end);
 
-	assert_int_equal(home_has(&h, id, &a, &b, number, &changed), ST_OK);
+	assert_int_equal(coordinator_has(&h, id, &a, &b, number, &changed), ST_OK);
 }
 
 static uint16_t
@@ -79,9 +80,9 @@ store_and_read(void)
 {
 	Buf bytes = { 0 }, again = { 0 };
 
-	assert_int_equal(home_encode(&h, &bytes), ST_OK);
-	assert_int_equal(home_decode(&h, slice_buf(&bytes)), ST_OK);
-	assert_int_equal(home_encode(&h, &again), ST_OK);
+	assert_int_equal(coordinator_encode(&h, &bytes), ST_OK);
+	assert_int_equal(coordinator_decode(&h, slice_buf(&bytes)), ST_OK);
+	assert_int_equal(coordinator_encode(&h, &again), ST_OK);
 	assert_true(slice_eq(slice_buf(&bytes), slice_buf(&again)));
 	buf_free(&bytes);
 	buf_free(&again);
@@ -98,12 +99,12 @@ a_shard_is_added_gets_a_range_and_is_removed(void **state)
 	id = add("s2");
 	assert_int_equal(id, 2);
 	assert_int_equal(move(100, 200, id), ST_OK);
-	assert_int_equal(home_begin_moves(&h), 1);
+	assert_int_equal(coordinator_begin_moves(&h), 1);
 	store_and_read();
 	assert_int_equal(owner(150), 1); /* the map says what is, not what is to be */
 	has(id, 100, 200, 1);
 	assert_true(changed);
-	assert_int_equal(home_end_moves(&h), 1);
+	assert_int_equal(coordinator_end_moves(&h), 1);
 	assert_int_equal(owner(99), 1);
 	assert_int_equal(owner(100), 2);
 	assert_int_equal(owner(199), 2);
@@ -112,15 +113,15 @@ a_shard_is_added_gets_a_range_and_is_removed(void **state)
 	has(id, 100, 200, 1);
 	assert_false(changed);
 
-	assert_int_equal(home_remove(&h, slice_str("s2"), &left), ST_OK);
+	assert_int_equal(coordinator_remove(&h, slice_str("s2"), &left), ST_OK);
 	assert_false(left);
 	assert_int_equal(move(100, 200, 1), ST_OK);
-	assert_int_equal(home_begin_moves(&h), 1);
+	assert_int_equal(coordinator_begin_moves(&h), 1);
 	has(1, 100, 200, 2);
-	assert_int_equal(home_end_moves(&h), 1);
-	assert_int_equal(home_remove(&h, slice_str("s2"), &left), ST_OK);
+	assert_int_equal(coordinator_end_moves(&h), 1);
+	assert_int_equal(coordinator_remove(&h, slice_str("s2"), &left), ST_OK);
 	assert_true(left);
-	assert_null(home_find(&h, slice_str("s2")));
+	assert_null(coordinator_find(&h, slice_str("s2")));
 	store_and_read();
 	assert_int_equal(add("s2"), 3); /* never the same id again */
 }
@@ -128,7 +129,7 @@ a_shard_is_added_gets_a_range_and_is_removed(void **state)
 static void
 a_full_list_takes_a_move_when_another_has_ended(void **state)
 {
-	const unsigned each = HOME_MOVES_MAX / 4;
+	const unsigned each = COORDINATOR_MOVES_MAX / 4;
 
 	(void) state;
 	begin();
@@ -142,13 +143,13 @@ a_full_list_takes_a_move_when_another_has_ended(void **state)
 	}
 	store_and_read();
 	refused(move(9000, 9001, 2), "moves are waiting already");
-	assert_int_equal(home_begin_moves(&h), 4);
+	assert_int_equal(coordinator_begin_moves(&h), 4);
 	has(3, 0, 1, 2);
-	assert_int_equal(home_end_moves(&h), 1);
+	assert_int_equal(coordinator_end_moves(&h), 1);
 	assert_int_equal(move(9000, 9001, 2), ST_OK);
 }
 
-enum { LEAVING = 8, SCATTERED = HOME_MOVES_MAX + 100 };
+enum { LEAVING = 8, SCATTERED = COORDINATOR_MOVES_MAX + 100 };
 
 /* Plan that the first half of the shards get the scattered slots, and carry that out. Returns the number of moves. */
 static size_t
@@ -163,21 +164,22 @@ gather_scattered(void)
 	const ShardRange *r = shard_map_ranges(&h.map, &n);
 
 	for (unsigned i = 0; i < 2 * LEAVING; i++)
-		shards[i] = (PlanShard){ (uint16_t) (i + 1), i < LEAVING ? HOME_WEIGHT : 0 };
+		shards[i] = (PlanShard){ (uint16_t) (i + 1), i < LEAVING ? COORDINATOR_WEIGHT : 0 };
 	for (unsigned i = 0; i < SCATTERED; i++) {
 		piece[i] = (PlacedPiece){ .start = slot(i), .end = slot(i + 1), .plan.bytes = 1000 };
 		piece[i].plan.shard = r[shard_map_find(&h.map, slice_str(""), cut_slice(&piece[i].start))].shard;
 	}
 	assert_int_equal(plan_together(&t, &(Buf){ 0 }), ST_OK);
 	assert_int_equal(together_add_moves(&t, 0, &h), ST_OK);
-	(void) home_moves(&h, &planned);
-	while (home_begin_moves(&h) > 0) {
-		const HomeMove *m = home_moves(&h, &n);
+	(void) coordinator_moves(&h, &planned);
+	while (coordinator_begin_moves(&h) > 0) {
+		const CoordinatorMove *m = coordinator_moves(&h, &n);
 
 		for (size_t i = 0; i < n; i++)
-			if (m[i].state == HOME_MOVES)
-				assert_int_equal(home_has(&h, m[i].to, &m[i].start, &m[i].end, m[i].move, &changed), ST_OK);
-		assert_true(home_end_moves(&h) > 0);
+			if (m[i].state == COORDINATOR_MOVES)
+				assert_int_equal(coordinator_has(&h, m[i].to, &m[i].start, &m[i].end, m[i].move, &changed),
+								 ST_OK);
+		assert_true(coordinator_end_moves(&h) > 0);
 	}
 	return planned;
 }
@@ -191,10 +193,10 @@ the_next_plan_has_the_moves_that_did_not_fit(void **state)
 		add((const char[]){ 'n', (char) ('a' + i), 0 });
 	for (unsigned i = 0; i < SCATTERED; i++)
 		has((uint16_t) (LEAVING + 1 + i % LEAVING), i, i + 1, ++h.last_move);
-	assert_int_equal(gather_scattered(), HOME_MOVES_MAX);
-	assert_true(gather_scattered() >= SCATTERED - HOME_MOVES_MAX);
+	assert_int_equal(gather_scattered(), COORDINATOR_MOVES_MAX);
+	assert_true(gather_scattered() >= SCATTERED - COORDINATOR_MOVES_MAX);
 	for (unsigned i = 0; i < LEAVING; i++)
-		assert_int_equal(home_ranges_of(&h, (uint16_t) (LEAVING + 1 + i)), 0);
+		assert_int_equal(coordinator_ranges_of(&h, (uint16_t) (LEAVING + 1 + i)), 0);
 }
 
 static void
@@ -205,10 +207,10 @@ a_move_that_a_later_one_overtakes_begins_again(void **state)
 	has(add("s2"), 100, 300, ++h.last_move);
 	assert_int_equal(move(10, 20, 2), ST_OK);
 	assert_int_equal(move(100, 200, 1), ST_OK);
-	assert_int_equal(home_begin_moves(&h), 2);
+	assert_int_equal(coordinator_begin_moves(&h), 2);
 	has(1, 0, 200, 3);
-	assert_int_equal(home_end_moves(&h), 2);
-	assert_int_equal(home_begin_moves(&h), 1);
+	assert_int_equal(coordinator_end_moves(&h), 2);
+	assert_int_equal(coordinator_begin_moves(&h), 1);
 }
 
 /* The home is replaced like any other: first another one keeps the map. */
@@ -221,26 +223,26 @@ the_home_may_be_removed(void **state)
 	begin();
 	add("s2");
 	add("s3");
-	home_shards(&h)[1].founded = false;
-	assert_int_equal(home_remove(&h, slice_str("s1"), &left), ST_OK);
+	coordinator_shards(&h)[1].founded = false;
+	assert_int_equal(coordinator_remove(&h, slice_str("s1"), &left), ST_OK);
 	assert_false(left);
-	assert_int_equal(home_id(&h.map), 3); /* s2 does not know yet that it is one */
-	assert_int_equal(home_find(&h, slice_str("s1"))->id, 1);
-	assert_int_equal(home_shards(&h)[0].weight, HOME_WEIGHT);
-	assert_int_equal(home_shards(&h)[1].weight, 0);
+	assert_int_equal(coordinator_id(&h.map), 3); /* s2 does not know yet that it is one */
+	assert_int_equal(coordinator_find(&h, slice_str("s1"))->id, 1);
+	assert_int_equal(coordinator_shards(&h)[0].weight, COORDINATOR_WEIGHT);
+	assert_int_equal(coordinator_shards(&h)[1].weight, 0);
 	store_and_read();
-	assert_int_equal(home_id(&h.map), 3);
-	assert_int_equal(home_remove(&h, slice_str("s1"), &left), ST_OK); /* it has its data still */
+	assert_int_equal(coordinator_id(&h.map), 3);
+	assert_int_equal(coordinator_remove(&h, slice_str("s1"), &left), ST_OK); /* it has its data still */
 	assert_false(left);
-	assert_int_equal(home_id(&h.map), 3);
+	assert_int_equal(coordinator_id(&h.map), 3);
 	has(3, 0, 0, 7);
-	assert_int_equal(home_remove(&h, slice_str("s1"), &left), ST_OK);
+	assert_int_equal(coordinator_remove(&h, slice_str("s1"), &left), ST_OK);
 	assert_true(left);
 	assert_int_equal(add("s4"), 4);
 	store_and_read();
-	home_shards(&h)[1].founded = true; /* s2 */
-	assert_int_equal(home_remove(&h, slice_str("s3"), &left), ST_OK);
-	assert_int_equal(home_id(&h.map), 2);
+	coordinator_shards(&h)[1].founded = true; /* s2 */
+	assert_int_equal(coordinator_remove(&h, slice_str("s3"), &left), ST_OK);
+	assert_int_equal(coordinator_id(&h.map), 2);
 	store_and_read();
 }
 
@@ -252,14 +254,14 @@ what_cannot_be_is_refused(void **state)
 
 	(void) state;
 	begin();
-	refused(home_add(&h, slice_str("s1"), slice_str("h:1"), 1, &id), "a shard s1 already");
-	refused(home_add(&h, slice_str("a b"), slice_str("h:1"), 1, &id), "name has at most");
-	refused(home_add(&h, slice_str("s2"), slice_str("h1:1"), 1, &id), "h1:1 belongs to shard s1");
-	refused(home_add(&h, slice_str("s2"), slice_str("h1"), 1, &id), "\"h1\" is not HOST:PORT");
-	refused(home_add(&h, slice_str("s2"), slice_str("h:1"), 0, &id), "a weight must be 1 to");
-	refused(home_add(&h, slice_str("s2"), slice_str("127.0.0.1:1"), 1, &id), "cannot reach both");
-	refused(home_remove(&h, slice_str("s1"), &left), "no other shard is there");
-	refused(home_remove(&h, slice_str("s9"), &left), "there is no shard s9");
+	refused(coordinator_add(&h, slice_str("s1"), slice_str("h:1"), 1, &id), "a shard s1 already");
+	refused(coordinator_add(&h, slice_str("a b"), slice_str("h:1"), 1, &id), "name has at most");
+	refused(coordinator_add(&h, slice_str("s2"), slice_str("h1:1"), 1, &id), "h1:1 belongs to shard s1");
+	refused(coordinator_add(&h, slice_str("s2"), slice_str("h1"), 1, &id), "\"h1\" is not HOST:PORT");
+	refused(coordinator_add(&h, slice_str("s2"), slice_str("h:1"), 0, &id), "a weight must be 1 to");
+	refused(coordinator_add(&h, slice_str("s2"), slice_str("127.0.0.1:1"), 1, &id), "cannot reach both");
+	refused(coordinator_remove(&h, slice_str("s1"), &left), "no other shard is there");
+	refused(coordinator_remove(&h, slice_str("s9"), &left), "there is no shard s9");
 	refused(move(5, 6, 2), "there is no shard 2");
 	refused(move(5, 6, 1), "has this range already");
 	add("s2");
@@ -267,7 +269,7 @@ what_cannot_be_is_refused(void **state)
 	assert_int_equal(move(100, 200, 2), ST_OK);
 	refused(move(199, 300, 3), "is moving already");
 	refused(move(200, 200, 3), "ends before it begins");
-	assert_int_equal(home_begin_moves(&h), 1);
+	assert_int_equal(coordinator_begin_moves(&h), 1);
 	has(2, 100, 200, 1);
 	refused(move(150, 250, 3), "several shards have parts");
 }
@@ -283,17 +285,17 @@ one_move_into_and_one_out_of_a_shard_at_a_time(void **state)
 	add("s3");
 	assert_int_equal(move(0, 100, 2), ST_OK);
 	assert_int_equal(move(100, 200, 3), ST_OK);
-	assert_int_equal(home_begin_moves(&h), 1);
-	assert_int_equal(home_begin_moves(&h), 0); /* s1 gives something already */
+	assert_int_equal(coordinator_begin_moves(&h), 1);
+	assert_int_equal(coordinator_begin_moves(&h), 0); /* s1 gives something already */
 	has(2, 0, 100, 1);
-	assert_int_equal(home_end_moves(&h), 1);
+	assert_int_equal(coordinator_end_moves(&h), 1);
 	h.paused = true;
-	assert_int_equal(home_begin_moves(&h), 0);
+	assert_int_equal(coordinator_begin_moves(&h), 0);
 	h.paused = false;
 	assert_int_equal(move(0, 50, 3), ST_OK);
-	assert_int_equal(home_begin_moves(&h), 1); /* the older one; s3 takes one at a time */
-	assert_int_equal(home_moves(&h, &n)[0].move, 2);
-	assert_int_equal(home_moves(&h, &n)[1].move, 0);
+	assert_int_equal(coordinator_begin_moves(&h), 1); /* the older one; s3 takes one at a time */
+	assert_int_equal(coordinator_moves(&h, &n)[0].move, 2);
+	assert_int_equal(coordinator_moves(&h, &n)[1].move, 0);
 }
 
 static void
@@ -303,11 +305,11 @@ a_shard_that_is_not_founded_gets_nothing(void **state)
 
 	(void) state;
 	begin();
-	assert_int_equal(home_add(&h, slice_str("s2"), slice_str("h:2"), 1, &id), ST_OK);
+	assert_int_equal(coordinator_add(&h, slice_str("s2"), slice_str("h:2"), 1, &id), ST_OK);
 	assert_int_equal(move(0, 100, id), ST_OK);
-	assert_int_equal(home_begin_moves(&h), 0);
-	home_shards(&h)[1].founded = true;
-	assert_int_equal(home_begin_moves(&h), 1);
+	assert_int_equal(coordinator_begin_moves(&h), 0);
+	coordinator_shards(&h)[1].founded = true;
+	assert_int_equal(coordinator_begin_moves(&h), 1);
 }
 
 static void
@@ -319,18 +321,18 @@ moves_that_are_in_vain_wait_again_or_end(void **state)
 	begin();
 	add("s2");
 	assert_int_equal(move(0, 100, 2), ST_OK);
-	assert_int_equal(home_begin_moves(&h), 1);
-	assert_true(home_not_moved(&h, 1));
-	assert_false(home_not_moved(&h, 1));
-	assert_int_equal(home_begin_moves(&h), 1);
-	assert_int_equal(home_moves(&h, &n)[0].move, 2); /* a number of its own */
+	assert_int_equal(coordinator_begin_moves(&h), 1);
+	assert_true(coordinator_not_moved(&h, 1));
+	assert_false(coordinator_not_moved(&h, 1));
+	assert_int_equal(coordinator_begin_moves(&h), 1);
+	assert_int_equal(coordinator_moves(&h, &n)[0].move, 2); /* a number of its own */
 	assert_int_equal(move(100, 200, 2), ST_OK);
-	assert_int_equal(home_cancel(&h, &(HomeMoves){ .move = 3 }), 0); /* no such one */
-	assert_int_equal(home_cancel(&h, &(HomeMoves){ 0 }), 2);
-	(void) home_moves(&h, &n);
+	assert_int_equal(coordinator_cancel(&h, &(CoordinatorMoves){ .move = 3 }), 0); /* no such one */
+	assert_int_equal(coordinator_cancel(&h, &(CoordinatorMoves){ 0 }), 2);
+	(void) coordinator_moves(&h, &n);
 	assert_int_equal(n, 1); /* the one that waited is gone, the other may be too far */
-	assert_true(home_not_moved(&h, 2));
-	(void) home_moves(&h, &n);
+	assert_true(coordinator_not_moved(&h, 2));
+	(void) coordinator_moves(&h, &n);
 	assert_int_equal(n, 0);
 }
 
@@ -364,24 +366,24 @@ a_reported_range_has_to_end_after_its_start(void **state)
 	(void) state;
 	begin();
 	add("s2");
-	refused(home_has(&h, 2, &high, &low, 5, &changed), "does not end after its start");
-	refused(home_has(&h, 2, &low, &low, 5, &changed), "does not end after its start");
+	refused(coordinator_has(&h, 2, &high, &low, 5, &changed), "does not end after its start");
+	refused(coordinator_has(&h, 2, &low, &low, 5, &changed), "does not end after its start");
 	assert_int_equal(h.map.ranges.len, sizeof(ShardRange));
 }
 
 static void
 a_map_that_forgets_a_move_is_noticed(void **state)
 {
-	Home earlier = { 0 };
+	Coordinator earlier = { 0 };
 
 	(void) state;
 	begin();
 	add("s2");
-	assert_int_equal(home_copy(&earlier, &h), ST_OK);
+	assert_int_equal(coordinator_copy(&earlier, &h), ST_OK);
 	has(2, 100, 200, 5);
-	assert_true(home_keeps_moves(&earlier, &h));
-	assert_false(home_keeps_moves(&h, &earlier));
-	home_free(&earlier);
+	assert_true(coordinator_keeps_moves(&earlier, &h));
+	assert_false(coordinator_keeps_moves(&h, &earlier));
+	coordinator_free(&earlier);
 }
 
 static void
@@ -395,8 +397,8 @@ a_move_whose_range_went_elsewhere_is_dropped(void **state)
 	add("s3");
 	assert_int_equal(move(0, 100, 2), ST_OK);
 	has(3, 50, 60, 9);
-	assert_int_equal(home_begin_moves(&h), 0);
-	(void) home_moves(&h, &n);
+	assert_int_equal(coordinator_begin_moves(&h), 0);
+	(void) coordinator_moves(&h, &n);
 	assert_int_equal(n, 0);
 }
 
@@ -412,12 +414,12 @@ a_map_alone_is_enough(void **state)
 	add("s2");
 	has(2, 100, 200, 5);
 	assert_int_equal(shard_map_encode(&h.map, &bytes), ST_OK);
-	assert_int_equal(home_decode(&h, slice_buf(&bytes)), ST_OK);
+	assert_int_equal(coordinator_decode(&h, slice_buf(&bytes)), ST_OK);
 	assert_int_equal(h.last_shard, 2);
 	assert_int_equal(h.last_move, 5);
-	assert_true(home_shards(&h)[1].founded);
-	assert_int_equal(home_shards(&h)[1].weight, HOME_WEIGHT);
-	(void) home_moves(&h, &n);
+	assert_true(coordinator_shards(&h)[1].founded);
+	assert_int_equal(coordinator_shards(&h)[1].weight, COORDINATOR_WEIGHT);
+	(void) coordinator_moves(&h, &n);
 	assert_int_equal(n, 0);
 	buf_free(&bytes);
 }
@@ -431,7 +433,7 @@ what_is_cut_off_is_refused(void **state)
 	begin();
 	add("s2");
 	assert_int_equal(move(100, 200, 2), ST_OK);
-	assert_int_equal(home_encode(&h, &bytes), ST_OK);
+	assert_int_equal(coordinator_encode(&h, &bytes), ST_OK);
 	for (size_t len = 0; len < bytes.len; len++) {
 		Slice part = slice_of(bytes.data, len);
 		size_t used;
@@ -439,7 +441,7 @@ what_is_cut_off_is_refused(void **state)
 		bool whole = shard_map_decode_front(&m, part, &used) == ST_OK && used == len;
 
 		shard_map_free(&m);
-		assert_int_equal(home_decode(&h, part), whole ? ST_OK : ST_CORRUPT);
+		assert_int_equal(coordinator_decode(&h, part), whole ? ST_OK : ST_CORRUPT);
 	}
 	buf_free(&bytes);
 }
@@ -450,16 +452,16 @@ addresses_follow_the_nodes(void **state)
 	(void) state;
 	begin();
 	add("s2");
-	assert_int_equal(home_set_addresses(&h, 2, slice_str("x:1,y:2"), &changed), ST_OK);
+	assert_int_equal(coordinator_set_addresses(&h, 2, slice_str("x:1,y:2"), &changed), ST_OK);
 	assert_true(changed);
-	assert_int_equal(home_set_addresses(&h, 2, slice_str("x:1,y:2"), &changed), ST_OK);
+	assert_int_equal(coordinator_set_addresses(&h, 2, slice_str("x:1,y:2"), &changed), ST_OK);
 	assert_false(changed);
-	assert_int_equal(home_set_addresses(&h, 2, slice_str("y:2,x:1"), &changed), ST_OK);
+	assert_int_equal(coordinator_set_addresses(&h, 2, slice_str("y:2,x:1"), &changed), ST_OK);
 	assert_true(changed); /* another one leads */
-	refused(home_set_addresses(&h, 2, slice_str("h1:1"), &changed), "belongs to shard s1");
-	refused(home_set_addresses(&h, 7, slice_str("z:1"), &changed), "no shard 7");
+	refused(coordinator_set_addresses(&h, 2, slice_str("h1:1"), &changed), "belongs to shard s1");
+	refused(coordinator_set_addresses(&h, 7, slice_str("z:1"), &changed), "no shard 7");
 	store_and_read();
-	assert_true(slice_eq(home_find(&h, slice_str("s2"))->addresses, slice_str("y:2,x:1")));
+	assert_true(slice_eq(coordinator_find(&h, slice_str("s2"))->addresses, slice_str("y:2,x:1")));
 }
 
 /* 1,000 shards, all slots apart: the most that hashed keys can come to. */
@@ -472,16 +474,16 @@ nodes_that_are_down_are_stored(void **state)
 	(void) state;
 	begin();
 	asked.id = add("b");
-	assert_int_equal(home_set_addresses(&h, asked.id, asked.addresses, &changed), ST_OK);
-	assert_true(home_set_down(&h, asked.id, 2));
-	assert_false(home_set_down(&h, asked.id, 2));
-	assert_false(home_set_down(&h, 99, 1));
-	assert_int_equal(home_encode(&h, &bytes), ST_OK);
-	assert_int_equal(home_decode(&h, slice_buf(&bytes)), ST_OK);
+	assert_int_equal(coordinator_set_addresses(&h, asked.id, asked.addresses, &changed), ST_OK);
+	assert_true(coordinator_set_down(&h, asked.id, 2));
+	assert_false(coordinator_set_down(&h, asked.id, 2));
+	assert_false(coordinator_set_down(&h, 99, 1));
+	assert_int_equal(coordinator_encode(&h, &bytes), ST_OK);
+	assert_int_equal(coordinator_decode(&h, slice_buf(&bytes)), ST_OK);
 	for (unsigned place = 0; place < 64; place++)
-		assert_int_equal(home_node_is_down(&h, &asked, place), place == 2);
+		assert_int_equal(coordinator_node_is_down(&h, &asked, place), place == 2);
 	asked.addresses = slice_str("b:3,b:1,b:2");
-	assert_false(home_node_is_down(&h, &asked, 2));
+	assert_false(coordinator_node_is_down(&h, &asked, 2));
 	buf_free(&bytes);
 }
 
@@ -498,11 +500,12 @@ a_large_map_stays_below_400_kb(void **state)
 		snprintf(name, sizeof name, "shard%d", i);
 		snprintf(address, sizeof address, "10.1.%d.%d:7400,10.2.%d.%d:7400,10.3.%d.%d:7400", i / 250, i % 250,
 				 i / 250, i % 250, i / 250, i % 250);
-		assert_int_equal(home_add(&h, slice_str(name), slice_str(address), HOME_WEIGHT, &id), ST_OK);
+		assert_int_equal(coordinator_add(&h, slice_str(name), slice_str(address), COORDINATOR_WEIGHT, &id),
+						 ST_OK);
 	}
 	for (unsigned i = 0; i < 1000; i++)
 		has((uint16_t) (i + 1), i * 16, i * 16 + 16, i + 1);
-	assert_int_equal(home_encode(&h, &bytes), ST_OK);
+	assert_int_equal(coordinator_encode(&h, &bytes), ST_OK);
 	assert_true(bytes.len < 400000 - 14 * (SHARD_SLOTS - 1001)); /* 14 bytes for each slot that is a range */
 	buf_free(&bytes);
 }
@@ -511,7 +514,7 @@ static int
 end(void **state)
 {
 	(void) state;
-	home_free(&h);
+	coordinator_free(&h);
 	return 0;
 }
 
