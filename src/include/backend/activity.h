@@ -2,7 +2,7 @@
  * activity.h - who is connected, and what each connection does. Shared memory, for all protocols.
  *
  * Commands such as CLIENT LIST show connections that other processes serve. So each connection publishes an Activity
- * in its entry of the shared table of connections, its *seat* (backend/seat_row.h). Names of commands are static
+ * in its entry of the shared table of connections (backend/seat_row.h). Names of commands are static
  * strings, which have the same address in all processes.
  */
 #ifndef BACKEND_ACTIVITY_H
@@ -13,72 +13,84 @@
 #include "storage/growing.h"
 #include "port/proc_state.h"
 
-/* Longer texts are cut. */
+/* The longest text, in bytes, that an Activity stores. Longer texts are cut. */
 #define ACTIVITY_TEXT_BYTES 64
-/* BullMQ finds its workers by their names, which contain the name of their queue in Base64. */
+/* The longest name of a client. BullMQ finds its workers by their names, which contain their queue's name in Base64. */
 #define ACTIVITY_NAME_BYTES 256
 
 typedef enum WaitsFor {
-	WAITS_FOR_REQUEST, /* it is idle */
-	WAITS_FOR_NOTHING, /* it runs */
+	WAITS_FOR_REQUEST, /* the connection is idle */
+	WAITS_FOR_NOTHING, /* a request is running */
 	WAITS_FOR_LOG,     /* until a write is synced and committed */
-	WAITS_FOR_NODE,    /* to which a request was forwarded */
-	WAITS_FOR_CHANGE,  /* an event, a message, an element or a lock */
-	WAITS_FOR_KEY,     /* which the transaction of another client has */
-	WAITS_FOR_CLIENT,  /* which does not read its answers */
-	WAITS_FOR_BACKEND, /* it is in the pool, and other connections go first */
-	WAITS_FOR_SERVER,  /* it sleeps for any other reason */
+	WAITS_FOR_NODE,    /* for the node to which a request was forwarded */
+	WAITS_FOR_CHANGE,  /* for an event, a message, an element or a lock */
+	WAITS_FOR_KEY,     /* for a key that another client's transaction has locked */
+	WAITS_FOR_CLIENT,  /* for the client, which does not read its answers */
+	WAITS_FOR_BACKEND, /* for its pool backend, which serves other connections first */
+	WAITS_FOR_SERVER,  /* for any other reason */
 	WAITS_FOR_KINDS
 } WaitsFor;
 
 typedef enum ActivityText { ACTIVITY_LIBRARY, ACTIVITY_LIBRARY_VERSION, ACTIVITY_TEXTS } ActivityText;
 
 typedef struct Activity {
-	/* Each request changes these. A reader may see any mixture of old and new values. */
-	const char *command; /* the last one; NULL: none yet */
-	const char *method;  /* of HTTP, where `command` is a path; else NULL */
+	/* Each request changes the fields up to bytes_out. A reader may see any mixture of old and new values in them. */
+	/* The name of the last command, or NULL before the first one. */
+	const char *command;
+	/* The HTTP method, if `command` is an HTTP path. Otherwise NULL. */
+	const char *method;
 	uint64_t requests;
-	uint64_t heard_ns; /* when bytes last came, by clock_mono_ns() */
+	/* When bytes last arrived from the client, by clock_mono_ns(). */
+	uint64_t heard_ns;
 	WaitsFor waits_for;
 	uint64_t bytes_in, bytes_out;
 
-	uint64_t id; /* client_number() */
+	uint64_t id; /* the connection's client_number() */
 	uint64_t connected_ns;
-	int fd;               /* of its socket, in the process that has taken it; -1: it has none */
-	const char *protocol; /* protocol_word(); NULL: the client has not spoken yet */
+	/* The socket's descriptor in the process that serves the connection, or -1 if there is no socket. */
+	int fd;
+	/* The protocol's name from protocol_word(), or NULL while the protocol is not known. */
+	const char *protocol;
 	char address[ACTIVITY_TEXT_BYTES], local_address[ACTIVITY_TEXT_BYTES];
-	char name[ACTIVITY_NAME_BYTES + 1]; /* that the client has given to itself; printable ASCII */
-	char text[ACTIVITY_TEXTS][ACTIVITY_TEXT_BYTES + 1]; /* printable ASCII */
-	char user[USER_NAME_MAX + 1];                       /* of the last login; "": none */
+	/* The name that the client has given itself, in printable ASCII. */
+	char name[ACTIVITY_NAME_BYTES + 1];
+	/* The name and version of the client's library, in printable ASCII. */
+	char text[ACTIVITY_TEXTS][ACTIVITY_TEXT_BYTES + 1];
+	/* The user of the last login, or "" without a login. */
+	char user[USER_NAME_MAX + 1];
 	Credential credential;
-	bool is_shared; /* it can carry many requests at once, and has carried those of several users */
+	/* The connection can carry many requests at once, and has carried requests of several users. */
+	bool is_shared;
 } Activity;
 
-/* Postmaster, before fork. slots: procslot_count(). */
+/* The postmaster calls these before it forks. `slots` is procslot_count(). */
 size_t activity_shmem_size(int slots);
 void activity_shmem_init(void *mem, int slots);
-/* The rows of seats fill from one end. */
+/* Returns the shared memory of the connections' rows, and how much of it is in use. The rows fill from the front. */
 Growing activity_memory(void);
 
-/* ---- my_client. Without a seat of its own, it has an Activity that no other process sees. */
+/* ---- functions for my_client. If it has no entry in the table of connections, no other process sees its Activity. */
 
-/* A client has come, and takes a seat. fd -1: it keeps the address that it stands in for. */
+/* Gives a new client an entry in the table of connections. With fd -1, a stand-in keeps its client's address. */
 void activity_begin(int fd);
-/* It stands for a client with this seat (or -1) and address, which is in another process. */
+/*
+ * Makes my_client stand in for a client of another process, which has this address and this entry in the table of
+ * connections. `seat` is -1 if that client has no entry on this node.
+ */
 void activity_stand_in(int seat, const char *address);
-/* It has left, and its seat becomes free. */
+/* Frees my_client's entry in the table of connections, or its private Activity. */
 void activity_leave(void);
 void activity_set_protocol(const Protocol *protocol);
 void activity_set_user(const Identity *who);
 void activity_set_text(ActivityText which, Slice text);
 void activity_set_name(Slice name);
-/* The client is another node of kvd. */
+/* Marks my_client as another node of kvd in the list of connections. */
 void activity_set_node(void);
 
-/* What the title of a backend ends with. */
+/* For each WaitsFor, the text with which the process title of a backend ends. */
 extern const char activity_title_states[WAITS_FOR_KINDS][PROC_STATE_BYTES];
 
-/* Bytes have come, and are going to be handled. */
+/* Records that bytes have arrived from my_client, and that the client is now active. */
 static inline void
 activity_heard(uint64_t now_ns)
 {
@@ -89,7 +101,7 @@ activity_heard(uint64_t now_ns)
 	proc_title_state(activity_title_states[WAITS_FOR_NOTHING]);
 }
 
-/* So many requests begin. With 0, the request that runs only gets a better name. */
+/* Counts n new requests of my_client, and shows `command` as its command. With n = 0, only the name changes. */
 static inline void
 activity_requests(const char *command, uint64_t n)
 {
@@ -99,7 +111,7 @@ activity_requests(const char *command, uint64_t n)
 	a->requests += n;
 }
 
-/* Returns what to call it with when the wait has ended. */
+/* Records what my_client waits for. Returns the previous value, which the caller restores after the wait. */
 static inline WaitsFor
 activity_wait(WaitsFor what)
 {
@@ -113,22 +125,22 @@ activity_wait(WaitsFor what)
 /* ---- any backend */
 
 typedef struct ConnectionView {
-	Activity is; /* with whole byte counts */
+	Activity is; /* a copy of the connection's Activity */
 	int seat;
-	uint32_t pid; /* 0: it has just ended */
+	uint32_t pid; /* the serving process, or 0 if the connection has just ended */
 	bool pooled;
 	uint64_t age_ms, idle_ms;
-	char command[ACTIVITY_TEXT_BYTES]; /* with its method; "": none yet */
+	char command[ACTIVITY_TEXT_BYTES]; /* the last command with its HTTP method, or "" before the first */
 } ConnectionView;
 
-/* False: this seat has no connection. */
+/* Reads the entry `seat` of the table of connections. Returns false if no connection has that entry. */
 bool activity_read(int seat, ConnectionView *out);
-/* Have the process that serves it close the connection. */
+/* Asks the process that serves this connection to close it. */
 void activity_end(const ConnectionView *v);
 /* Postmaster: has activity_end() asked for CHILDSIG_END_CLIENT for this slot since the last call? */
 bool activity_take_signal(int slot);
 
-/* "kvd", "redis", "http" or "etcd", for Protocol.setting. */
+/* Returns "kvd", "redis", "http" or "etcd" for a value of Protocol.setting. */
 const char *protocol_word(int64_t setting);
 const char *waits_for_word(WaitsFor what);
 

@@ -1,9 +1,9 @@
 /*
- * admin.h - what operators can have done: statistics, settings, health, the nodes of the cluster, users.
+ * admin.h - administration: statistics, settings, health, the nodes of the cluster, users.
  *
  * Several protocols offer the same administration. So it is implemented once, in these functions, and a protocol only
  * decodes the request and encodes the result. The protocol checks the command's permission first (rights_command()).
- * *Figures* are the named metrics that the command STATS lists.
+ * The metrics are the named numbers that the command STATS lists.
  */
 #ifndef BACKEND_ADMIN_H
 #define BACKEND_ADMIN_H
@@ -14,54 +14,66 @@
 #include "replication/replstate.h"
 
 /* ---- administration: op_admin.c */
-/* All figures of this node, one call each. */
+/* Calls `emit` once for each metric of this node. */
 KV_CHECK Status op_stats(StatsEmit emit, void *arg);
-/* Change a setting for good (value NULL: back to its default), and use it. BAD_SETTING. */
+/*
+ * Changes a setting permanently, and applies it. A NULL value restores the default. Returns BAD_SETTING if the change
+ * is refused.
+ */
 KV_CHECK Status op_config_set(const char *name, const char *value);
-/* All processes read the configuration files again. */
+/* Makes all processes of the node read the configuration files again. */
 KV_CHECK Status op_config_reload(void);
-/* Write memtables out; compact: merge all tables too. *target: the position that is in tables for certain. */
+/*
+ * Writes the memtables to tables. With `compact`, also merges all tables. *target is set to the log position up to
+ * which all writes are then certainly in tables.
+ */
 KV_CHECK Status op_checkpoint(bool compact, int timeout_ms, Lsn *target);
 
 /* ---- health: op_health.c */
 #define HEALTH_CHECKS 4
 typedef struct HealthCheck {
-	const char *name;    /* one word */
-	const char *trouble; /* why this node should get no requests for now; NULL: it may */
+	const char *name;    /* the check's name, one word */
+	const char *trouble; /* why this node should get no requests for now, or NULL if the check passes */
 } HealthCheck;
-/* At once, whatever else goes on. */
+/* Runs all health checks of this node. It never waits. */
 void op_health(HealthCheck out[HEALTH_CHECKS]);
 
 /* ---- the cluster: op_cluster.c */
-/* A member as this node sees it. The words are those of doc/dev/protocol.md. */
+/* A member of the cluster as this node sees it. `role` and `state` use the words of doc/dev/protocol.md. */
 typedef struct OpMember {
-	const ReplPeer *peer; /* in the view */
+	const ReplPeer *peer; /* points into the ReplView */
 	const char *role, *state;
-	char client_address[MEMBERSHIP_ADDRESS_MAX + 1]; /* "": not known */
+	char client_address[MEMBERSHIP_ADDRESS_MAX + 1]; /* "" if it is not known */
 	bool self, lag_known, heard;
-	uint64_t lag_bytes, lag_ms; /* behind the leader, if lag_known */
-	uint64_t heard_ms;          /* since its newest message, if heard */
+	uint64_t lag_bytes, lag_ms; /* how far the member is behind the leader, if lag_known is set */
+	uint64_t heard_ms;          /* the age of the member's newest message, if `heard` is set */
 } OpMember;
-/* The i-th of a view that replstate_view() has given. */
+/* Describes the i-th member of a view that replstate_view() has filled. */
 void op_member(const ReplView *v, int i, OpMember *out);
-/* Two tables with a header line each, fields separated by tabs: the cluster, an empty line, its nodes. */
+/*
+ * Appends two tables, separated by an empty line: the cluster, and its nodes. Each has a header line, and tabs between
+ * its fields.
+ */
 KV_CHECK Status op_cluster_status(Buf *out);
-/* Have the consensus worker do it; a sentence about it is appended to `out`. */
+/* Has the consensus worker carry out the request, and appends a sentence about the result to `out`. */
 KV_CHECK Status op_cluster_change(const ReplRequest *q, int timeout_ms, Buf *out);
 
 /* ---- op_user.c: what the command USER does. All but LIST, SHOW and TOKENS are for the leader. */
 typedef struct UserRequest {
 	ProtoUserAction action;
 	Slice name;
-	Slice changes; /* each behind its length (u16): WORD=VALUE */
+	Slice changes; /* a list of WORD=VALUE, each after its length (u16) */
 	int timeout_ms;
 } UserRequest;
 /*
- * Do it, and append text that tells what there is, or was done: doc/dev/protocol.md. Once a change is answered with OK,
- * nothing more is written, on any node, with a right that it took away.
+ * Carries out a USER request, and appends its textual answer (doc/dev/protocol.md). Once a change is answered with OK,
+ * no node writes anything further under a permission that the change has revoked.
  */
 KV_CHECK Status op_user(Client *c, const UserRequest *q, Buf *out);
-/* user_list.c: this node's copy of the users from this name on. NOT_FOUND of `visit` ends the walk without an error. */
+/*
+ * op_users_each() visits this node's copy of the users, from the name `from` on (user_list.c). If `visit` returns
+ * NOT_FOUND, the walk ends without an error.
+ */
 struct User;
 typedef Status (*UserVisit)(void *arg, const char *name, const struct User *u);
 KV_CHECK Status op_users_each(Slice from, UserVisit visit, void *arg);

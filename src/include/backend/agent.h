@@ -13,13 +13,14 @@
 #include "backend/client.h"
 
 /*
- * A new agent with the protocol and identity of my_client, which has to be pooled. The loop calls `run` for it soon,
- * and again after each park for a time or a link. It is freed when `run` returns without parking. NULL: no memory.
+ * Creates an agent with the protocol and identity of my_client, which has to be pooled. The event loop calls `run`
+ * soon, and again after each time that the agent has parked for a time or a link. The agent is freed when `run` returns
+ * without parking. Returns NULL if there is no memory.
  */
 Client *agent_new(void (*run)(Client *agent, void *arg), void *arg);
-/* Have an agent, or a client that waits for one, run soon. */
+/* Makes an agent, or a client that waits for one, run soon. */
 void agent_wake(Client *c);
-/* The other node forgets what agents have told it on a link. So all of them run with WOKEN_ROLE. */
+/* Wakes all agents with WOKEN_ROLE after a link has ended, because the other node forgets what they told it there. */
 void agents_note_lost_link(void);
 
 #endif

@@ -32,11 +32,14 @@ void attempt_discard(void);
 typedef void (*AttemptCounter)(uint32_t which, uint64_t n);
 /* Call add(which, n) when the attempt is through. Outside of an attempt, that is now. */
 void attempt_count(AttemptCounter add, uint32_t which, uint64_t n);
-/* How much is still to be added there. */
+/* Returns the sum that attempt_count() has buffered for this counter, and that has not taken effect yet. */
 uint64_t attempt_counted(AttemptCounter add, uint32_t which);
 
 typedef void (*AttemptPublisher)(uint8_t *record, size_t len);
-/* The same for a record, which is copied. An attempt with very many records publishes them before its end. */
+/*
+ * attempt_record() buffers a copy of a record, and publishes it when the attempt is through. An attempt with very many
+ * records publishes them before its end.
+ */
 void attempt_record(AttemptPublisher publish, uint8_t *record, size_t len);
 
 #endif

@@ -13,23 +13,27 @@
 #include "common/bytes.h"
 
 /*
- * The client that is served has done this, or was refused it. action: a few words; object: a name, or nothing. Of what
- * was refused for want of a login or a right the text of status_detail() follows, which it leaves as it is.
+ * Writes a line that says that my_client has done `action`, or was refused it. `action` is a few words, and `object` is
+ * a name or empty. A refusal for lack of a login or a permission also gets the text of status_detail(), which stays
+ * unchanged.
  */
 void audit(const char *action, Slice object, Status result);
-/* The same as one line for n events. */
+/* Like audit(), but one line stands for n events. */
 void audit_times(const char *action, Slice object, uint64_t n, Status result);
 
-/* Append such a line to `out`. n: so many times; why: the detail of a refusal. */
+/* Appends one line in the audit log's format to `out`. The line stands for n events, and `why` explains a refusal. */
 KV_CHECK Status audit_put(Buf *out, const Identity *who, const char *action, Slice object, uint64_t n,
 						  Status result, const char *why);
-/* Lines that audit_put() has made, into the file. A failure is logged. */
+/* Writes lines that audit_put() has made to the audit log. A failure is reported in the server's log. */
 void audit_write(Slice lines);
 
-/* A request is answered with this error: count it, and note a refusal for want of a login or a permission. */
+/*
+ * Call this when a request is answered with an error. It counts the error, and audits a refusal for lack of a login or
+ * a permission.
+ */
 void audit_error(Status code);
 
-/* A login: once for each user of a connection, however often HTTP clients say who they are. */
+/* Audits a login. Repeated successful logins of one user on one connection, as with HTTP, get only one line. */
 void audit_login(const char *user, Status result);
 
 #endif

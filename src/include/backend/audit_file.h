@@ -14,11 +14,13 @@
 size_t audit_file_shmem_size(void);
 KV_CHECK Status audit_file_shmem_init(void *mem);
 
-/* durable: the lines survive a power cut. A failure is logged. */
+/*
+ * Appends lines to the audit log. With `durable`, they survive a power cut. A failure is reported in the server's log.
+ */
 void audit_file_append(Slice lines, bool durable);
-/* BAD_SETTING if this process could not open the file. It creates nothing, and needs no shared memory. */
+/* Returns BAD_SETTING if this process could not open the audit log. It creates nothing, and needs no shared memory. */
 KV_CHECK Status audit_file_check(void);
-/* That check fails, or the last write has failed. */
+/* Returns true if there is an audit log, and audit_file_check() fails or the last write to that log has failed. */
 bool audit_file_is_failing(void);
 
 #endif

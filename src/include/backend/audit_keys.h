@@ -16,7 +16,7 @@
 struct KeyRange;
 struct Op;
 
-/* The one thing that it costs where nothing is set. */
+/* Returns true if the setting audit_keys names any prefix. Otherwise this test is the only cost of the feature. */
 static inline bool
 audit_keys_on(void)
 {
@@ -24,8 +24,8 @@ audit_keys_on(void)
 }
 
 /*
- * A transaction is going to write this key of the system. For a library of functions it sets Client.audits_libraries,
- * which audit_op() clears when it has written the lines.
+ * Call this before a transaction writes a key of the system. If the key is a library of functions, this sets
+ * Client.audits_libraries, which audit_op() clears when it has written the lines.
  */
 void audit_expect_system_write(Slice internal);
 
@@ -36,23 +36,23 @@ audit_writes_on(void)
 	return audit_keys_on() || my_client->audits_libraries;
 }
 
-/* Postmaster: log what is probably a mistake in the setting. */
+/* Logs warnings about probable mistakes in the setting audit_keys. The postmaster calls this. */
 void audit_keys_warn(void);
 
-/* All of these REQUIRE audit_keys_on() or audit_writes_on(), and leave status_detail() as it is. */
-/* An internal key was read, or should have been. */
+/* The next functions REQUIRE audit_keys_on() or audit_writes_on(), and leave status_detail() unchanged. */
+/* Audits a read of an internal key, which has ended with `st`. */
 void audit_key_read(Slice internal, Status st);
-/* What a range has was read, or counted. action: a few words. */
+/* Audits a read or a count of a range of keys, which has ended with `st`. `action` is a few words. */
 void audit_range(const char *action, const struct KeyRange *range, Status st);
-/* A client's write has come to its end. */
+/* Audits an operation of a client's write, which has ended with `st`. */
 void audit_op(const struct Op *op, Status st);
 
-/* Was the refusal whose text status_detail() has noted by one of these just now? */
+/* Returns true if the functions above have just audited the refusal whose text is in status_detail(). */
 bool audit_keys_told(void);
 
 extern bool audit_keys_gathered;
 void audit_keys_flush(void);
-/* Before answers leave, and when a client does. REQUIRES no read. */
+/* Writes the buffered lines. Call this before answers are sent, and when a client leaves. REQUIRES no open read. */
 static inline void
 audit_keys_send(void)
 {

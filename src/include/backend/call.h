@@ -25,8 +25,8 @@
  *
  * A unary call may *start again*, on this node or at the leader. Then CallMethod.end() runs, its state is zeroed, and
  * its reply is dropped. That happens when a step returns NOT_LEADER, when a condition or the range check of its write
- * fails, and when it has read an entry that only the clock holds for expired (rule T3). So a method handles none of
- * these itself, and never calls op_read_again().
+ * fails, and when it has read an entry that has expired by the clock but not by log time (rule T3). So a method handles
+ * none of these itself, and never calls op_read_again().
  *
  * Each step runs with the call's own identity() and fresh permissions. Its read ends with it, so no entry lives longer.
  * There is one shard, so versions are positions of the log.
@@ -68,133 +68,161 @@ typedef enum CallCode {
 
 typedef enum CallKind {
 	CALL_UNARY, /* one request, one reply */
-	/* A stream. Each of its messages is served as a unary call of its own; the replies keep their order. */
+	/* A stream in which each message is served as a separate unary call. The replies keep their order. */
 	CALL_EACH,
-	CALL_REPLIES, /* one request, any number of replies. It stays on this node, and never starts again */
-	CALL_STREAM   /* the same with any number of requests: call_peek() */
+	/* One request and any number of replies. Such a call stays on this node, and never starts again. */
+	CALL_REPLIES,
+	/* Like CALL_REPLIES, but with any number of requests, which the method reads with call_peek(). */
+	CALL_STREAM
 } CallKind;
 
 typedef struct Call {
 	Client *client;
 	const struct CallMethod *method;
-	void *state;     /* CallMethod.state_size bytes, zero at the start */
-	Slice request;   /* all kinds but CALL_STREAM. It stays in place until the call has ended */
-	uint64_t member; /* the random number of the node that the client speaks to, also for a forwarded call */
-	bool gateway;    /* the client speaks JSON */
-	bool cancelled;  /* for CallMethod.end(): the client has given the call up, or has left */
-	uint32_t rounds; /* how often it has started again because its write met a conflict */
+	/* The method's own state, of CallMethod.state_size bytes. It is zero when the call starts. */
+	void *state;
+	/* The request, for all kinds but CALL_STREAM. Its bytes stay at their address until the call has ended. */
+	Slice request;
+	/* The random number that identifies the node to which the client is connected, also for a forwarded call. */
+	uint64_t member;
+	bool gateway; /* the client speaks JSON */
+	/* Tells CallMethod.end() that the client has cancelled the call, or has left. */
+	bool cancelled;
+	/* How often the call has started again because its write met a conflict. */
+	uint32_t rounds;
 	/*
-	 * Not 0 in the step after a write, and in the steps that call_pause() adds to that
-	 * one: the version of the write's first operation. A read of now is open then. All versions from before the write
-	 * on are there, so a copy of Client.snapshot with a lower `at` shows the state below any of its operations.
+	 * The version of the first operation of the call's write. It is set in the step after the write, and in the steps
+	 * that call_pause() adds to that one, and is 0 otherwise. In those steps a read of the present is open. All
+	 * versions since just before the write are kept, so a copy of Client.snapshot with a lower `at` shows the state
+	 * before any of the write's operations.
 	 */
 	uint64_t written;
 	/*
-	 * After call_read() with CALL_READ_CONFIRMED on a follower: the leader's revision. Read as of it, because this node
-	 * may have applied more than the leader has. 0 on the leader.
+	 * The leader's revision, after call_read() with CALL_READ_CONFIRMED on a follower. Read as of this revision,
+	 * because this node may have applied more than the leader has. It is 0 on the leader.
 	 */
 	uint64_t confirmed;
 	/*
-	 * A method may set it before call_write_end(): the next step reads nothing, and ends the call with a short reply.
-	 * That step may then run before the write is applied. Its reply still leaves only afterwards.
+	 * A method may set this before call_write_end(), if its next step reads nothing and ends the call with a short
+	 * reply. That step may then run before the write is applied. The reply is still sent only afterwards.
 	 */
 	bool reply_is_known;
 	LeaseRenewal lease; /* the outcome of call_change_lease() */
 } Call;
 
 typedef struct CallMethod {
-	const char *path;      /* "/etcdserverpb.KV/Range" */
-	const char *http_path; /* after "/v3/": "kv/range". NULL: the gateway does not have it */
+	const char *path;      /* the gRPC path, such as "/etcdserverpb.KV/Range" */
+	const char *http_path; /* the gateway's path after "/v3/", such as "kv/range", or NULL if it has none */
 	CallKind kind;
-	/* It does no harm when it is done twice, so it is sent again if a leader gave no answer. */
+	/* The method does no harm when it runs twice, so a call is sent again if a leader gave no answer. */
 	bool repeatable;
-	bool any_shards; /* it is served also where there are several shards, or keys are hashed */
-	bool waits;      /* on purpose, so the time at the leader does not make a forwarded call slow */
+	/* The method is served even if there are several shards, or if keys are hashed. */
+	bool any_shards;
+	/* The method waits on purpose, so its time at the leader does not make a forwarded call count as slow. */
+	bool waits;
 	size_t state_size;
 	Status (*step)(Call *call);
-	/* Free what the state holds. It runs once after the last step, under the call's identity. May be NULL. */
+	/* Frees what Call.state owns. It runs once after the last step, under the call's identity. May be NULL. */
 	void (*end)(Call *call);
-	const void *request_type, *reply_type; /* the service's own */
+	const void *request_type, *reply_type; /* descriptions of the messages, which only the service reads */
 } CallMethod;
 
 typedef struct CallService {
 	const CallMethod *methods; /* at most CALL_METHODS_MAX */
 	size_t count;
-	/* Make identity() the user of this token. It runs outside a read, and fails as a step does. */
+	/* Sets identity() to the user of this token. It runs outside a read, and fails as a step does. */
 	Status (*login)(Call *call, Slice token);
-	/* Code and text for a failure that did not come from call_fail(). NULL as text: use status_detail(). */
+	/*
+	 * Returns the gRPC code for a failure that did not come from call_fail(), and sets its text. If *text is NULL,
+	 * status_detail() is used.
+	 */
 	CallCode (*explain)(Status st, const char **text);
-	/* Append the request that the first JSON value of *text means, and move *text past it. BAD_REQUEST. */
+	/*
+	 * Converts the first JSON value of *text into a request, appends that to `out`, and moves *text past the value.
+	 * Returns BAD_REQUEST if the value is no valid request.
+	 */
 	Status (*from_json)(const CallMethod *method, Slice *text, Buf *out);
 	/* Append a reply as one JSON object, without a line break. */
 	Status (*to_json)(const CallMethod *method, Slice reply, Buf *out);
-	/* The first key that a request names, for the log of slow requests. Empty: it has none. */
+	/*
+	 * Returns the first key that a request names, for the log of slow requests. The result is empty if there is none.
+	 */
 	Slice (*key_of)(const CallMethod *method, Slice request);
 } CallService;
 #define CALL_METHODS_MAX 64
 
-/* Why this server refuses the methods without CallMethod.any_shards. NULL: it serves them. */
+/* Returns why this server refuses the methods without CallMethod.any_shards, or NULL if it serves them. */
 const char *calls_shard_refusal(void);
 
 /* ---- messages */
 
 /*
- * Unary calls: append fields to the request, which moves. They stay when the call starts again, also at another node.
+ * Appends fields to the request of a unary call, which may move Call.request. The fields stay when the call starts
+ * again, also at another node.
  */
 KV_CHECK Status call_extend_request(Call *call, Slice fields);
 
-/* CALL_STREAM: the next request. It lives until call_take() or the end of the step. False: there is none now. */
+/*
+ * Gets the next request of a CALL_STREAM, which is valid until call_take() or the end of the step. Returns false if no
+ * request is there now.
+ */
 bool call_peek(Call *call, Slice *request);
 void call_take(Call *call);
-/* The client sends no more, and all requests are taken. */
+/* Returns true if the client has ended its stream of requests, and all of them are taken. */
 bool call_requests_ended(const Call *call);
 
 /*
- * Append one reply to *out, and call call_reply_end(). The buffer may have earlier bytes, which must stay. A reply may
- * stay open from one step to the next; then use call_reply_buffer(). One that is open at the call's end is dropped, and
- * so is one that is open at the next call_reply_begin().
+ * Begins a reply. Append the reply to *out, and then call call_reply_end(). The buffer may have earlier bytes, which
+ * must stay. A reply may stay open from one step to the next, and call_reply_buffer() then returns its buffer. A reply
+ * that is still open at the call's end, or at the next call_reply_begin(), is dropped.
  */
 KV_CHECK Status call_reply_begin(Call *call, Buf **out);
 Buf *call_reply_buffer(Call *call);
-/* The reply, with what is kept to make it, takes so many bytes now. Fails with code 8 if there is no room for them. */
+/*
+ * Declares that the reply, with the memory for making it, now takes this many bytes. Fails the call with
+ * CALL_RESOURCE_EXHAUSTED if there is no room for them.
+ */
 KV_CHECK Status call_hold(Call *call, size_t bytes);
-/* Fails with code 8 beyond CALL_REPLY_MAX. */
+/* Completes the open reply. Fails the call with CALL_RESOURCE_EXHAUSTED if the reply exceeds CALL_REPLY_MAX. */
 KV_CHECK Status call_reply_end(Call *call);
-/* Streams: false while the client has not taken earlier replies. Make no more then, and call_wait(). */
+/* Returns false while many earlier replies of a stream are unsent. Make no further reply then, and use call_wait(). */
 bool call_has_room(const Call *call);
 
-/* End the call with this code and text; return the result. The text is copied. */
+/* Ends the call with this code and text, which is copied. The step has to return this function's result. */
 KV_CHECK Status call_fail(Call *call, CallCode code, const char *text);
 
 /* ---- reading */
 
 typedef enum CallRead {
-	CALL_READ_LOCAL,     /* what this node has, which includes what it has passed back from the leader */
+	CALL_READ_LOCAL,     /* this node's data, which includes all that it has passed back from the leader */
 	CALL_READ_CONFIRMED, /* linearizable; a follower waits until its own copy is new enough. For large reads */
 	CALL_READ_LEADER     /* linearizable; a follower forwards the call. For small reads, and before writes */
 } CallRead;
 
 /*
- * Suspends, or opens a read of now in Call.client. A suspended step runs again from its beginning, with its state. For
- * the past, go on with op_begin_read(), READ_LOCAL, and a revision that is applied.
+ * Opens a read of the present in Call.client, or suspends the call. A suspended step runs again from its beginning,
+ * with its state. To read the past, continue with op_begin_read(), READ_LOCAL, and a revision that is applied.
  */
 KV_CHECK Status call_read(Call *call, CallRead how);
-/* Has this step had its millisecond? It reads the clock, so ask every few dozen entries. */
+/* Returns true if this step has used up its millisecond. It reads the clock, so ask only every few dozen entries. */
 bool call_should_pause(const Call *call);
-/* Suspends until the next turn. If a read is open, the next step begins inside a read of the same snapshot. */
+/* Suspends until the loop's next iteration. If a read is open, the next step begins in a read of the same snapshot. */
 KV_CHECK Status call_pause(Call *call);
 
-/* ---- writing: unary calls. The writes of one turn share a record. */
+/* ---- writing, for unary calls. The writes of one iteration of the loop share a record. */
 
 /*
- * Begin a group of at most `count` operations, with about `bytes` of keys and values. Add them with op_write_add().
- * A read may be open. It may suspend, as call_read() does. NOT_LEADER.
+ * Begins an atomic group of at most `count` operations, with about `bytes` of keys and values. Add them with
+ * op_write_add(). A read may be open. This may suspend, as call_read() does. Returns NOT_LEADER on a follower.
  */
 KV_CHECK Status call_write_begin(Call *call, uint32_t count, size_t bytes);
 /*
- * Suspends until the group has taken effect: see Call.written. A failed condition starts the call again; after three
- * rounds other writers of its keys wait for it. Any other failure, such as LEASE_GONE, ends the call.
- * check (may be NULL): the group is written only if these ranges are unchanged. It is taken over and zeroed.
+ * Suspends until the group has taken effect, and then sets Call.written. A failed condition starts the call again.
+ * After three such rounds, other writers of its keys have to wait for it. Any other failure, such as LEASE_GONE, ends
+ * the call.
+ *
+ * If `check` is not NULL, the group is written only if these ranges are unchanged. The function takes over the contents
+ * of *check, and zeroes it.
  */
 KV_CHECK Status call_write_end(Call *call, RangeCheck *check);
 /*
@@ -204,36 +232,39 @@ KV_CHECK Status call_write_end(Call *call, RangeCheck *check);
 KV_CHECK Status call_change_lease(Call *call, LeaseAction action, uint64_t id, uint64_t ttl_ms);
 /*
  * Suspends until these operations, which the server has made, are applied as a record of their own. A full disk does
- * not refuse it. The next step may also come with Call.written 0: then it has to make the record again. If the call
- * has written before, it does not start again, but fails with OUTCOME_UNKNOWN. It ends the read.
+ * not refuse the record. If Call.written is 0 in the next step, that step has to make the record again. If the call has
+ * written before, it does not start again, but fails with OUTCOME_UNKNOWN. This ends the open read.
  */
 KV_CHECK Status call_write_record(Call *call, Slice body, uint32_t count);
 /*
- * For CallMethod.end(): write this operation, which has an internal key, and do not wait for it. If that fails, the log
- * gets `complaint`, a constant, and the reason.
+ * Writes this operation, which has an internal key, without waiting for it. This is for CallMethod.end(). If the write
+ * fails, the server's log gets the constant string `complaint` and the reason.
  */
 void call_write_last(Call *call, Op *op, const char *complaint);
-/* Suspends as call_read() does, while such a write of this connection is under way. */
+/* Suspends as call_read() does, while a write of call_write_last() is under way on this connection. */
 KV_CHECK Status call_await_last_writes(Call *call);
 
 /* ---- logins */
 
 /*
- * As login_password(). It suspends as call_read() does, while the login has to wait for its turn. After a failure the
- * call's result is delayed, and so are further logins of the connection, but no other calls.
+ * Logs in like login_password(). Suspends as call_read() does, while the login has to wait for a permit. After a
+ * failure the call's result is delayed, and so are further logins of the connection, but no other calls.
  */
 KV_CHECK Status call_log_in(Call *call, Slice user, Slice password);
 
 /* ---- waiting */
 
 /*
- * Suspends until an interest of this backend may have matched (storage/wait.h), the role changes, a request comes or
- * the requests end, there is room for replies again, deadline_ns passes (WAIT_FOREVER: never), or `position` is applied
- * (0: none). Steps may come without a reason. The loop ends waiting calls when the server stops, and when the node has
- * had no leader for three election timeouts.
+ * Suspends until an interest of this backend may have matched (storage/wait.h), the node's role changes, a request
+ * comes or the requests end, there is room for replies again, deadline_ns passes, or `position` is applied. Pass
+ * WAIT_FOREVER for no deadline, and 0 for no position. Steps may also come without a reason. The loop ends waiting
+ * calls when the server stops, and when the node has had no leader for three election timeouts.
  */
 KV_CHECK Status call_wait(Call *call, uint64_t deadline_ns, Lsn position);
-/* Streams: a request is accepted, and has no reply yet (rule H7). It may end the read, and suspend the call. */
+/*
+ * Call this when a stream has accepted a request that has no reply yet. It makes sure that history is marked as used by
+ * etcd's API (rule H7). It may end the read, and suspend the call.
+ */
 KV_CHECK Status call_mark_history(Call *call);
 
 #endif

@@ -16,19 +16,20 @@
 #define CALL_PREFIX 5
 #define CALLS_MAX 65536
 #define CALL_TOKEN_MAX 4096
-/* For a client that has to log in, and has not. */
+/* The limits on the number and the size of calls, for a client that has to log in and has not done so. */
 #define CALLS_BEFORE_LOGIN_MAX 100
 #define CALL_BEFORE_LOGIN_BYTES 65536
 
 typedef struct CallStart {
 	const CallMethod *method;
-	Slice token;         /* empty: the call is the connection's user's. It is copied */
-	uint64_t timeout_ns; /* 0: none */
-	bool needs_leader;   /* it fails at once on a node that has no leader */
+	/* The call's login token, which is copied. If it is empty, the call runs as the connection's user. */
+	Slice token;
+	uint64_t timeout_ns; /* 0 if the call has no timeout */
+	bool needs_leader;   /* the call fails at once on a node that has no leader */
 	bool gateway;
 	bool among_others; /* with `gateway`: the connection has other calls, so a login must not sleep */
-	uint64_t member;   /* 0: this node */
-	void *owner;       /* the transport's */
+	uint64_t member;   /* becomes Call.member; 0 stands for this node */
+	void *owner;       /* the transport's own pointer, which call_owner() returns */
 } CallStart;
 
 typedef struct CallResult {
@@ -39,62 +40,73 @@ typedef struct CallResult {
 } CallResult;
 
 typedef struct CallTransport {
-	/* Handle what is in Client.in. NULL: the transport has opened its only call, and more input is kept for later. */
+	/* Handles the bytes in Client.in. NULL if the transport has only one call, and keeps further input for later. */
 	Status (*receive)(Client *c);
-	/* Append what the calls have for the client to Client.out. *more: something is left that could be sent now. */
+	/* Appends the calls' output to Client.out. Sets *more if output is left that could be sent now. */
 	Status (*send)(Client *c, bool *more);
-	/* The server stops; calls that are under way are still answered. May be NULL. */
+	/* Called when the server stops. Calls that are under way are still answered. May be NULL. */
 	Status (*stop)(Client *c);
 } CallTransport;
 
 /* ---- the connection */
 
-/* Before the first call, and again when identity() is another one. Calls without a token have that identity. */
+/*
+ * Call this before the first call, and again whenever identity() has changed. Calls without a token get that identity.
+ */
 void calls_begin(Client *c, const CallService *service);
-/* Serve until no call is left. Not OK closes the connection. */
+/* Serves the connection's calls until none is left. A failure closes the connection. */
 KV_CHECK Status calls_serve(Client *c, const CallTransport *t);
 /* Make identity() the connection's own again. */
 void calls_reset_identity(void);
-/* The client is a proxy. From now on, none of its calls counts as one from this machine. */
+/* Records that the client is a proxy. From now on, none of its calls counts as coming from this machine. */
 void calls_come_by_proxy(void);
-/* The client has left: close all calls. Nothing happens without calls_begin(). */
+/* Closes all calls after the client has left. Does nothing if calls_begin() was not called. */
 void calls_end(void);
 /* Protocol.handle() for a follower that forwards calls (doc/dev/protocol-nodes.md), after calls_begin(). */
 KV_CHECK Status calls_serve_follower(Client *c);
 
-/* NULL: there is none. */
+/* Returns the service's method with this gRPC path, or NULL if there is none. */
 const CallMethod *calls_method(Slice path);
-/* Log in by this token before a call is opened, so that the client is authenticated. False: it is not valid. */
+/*
+ * Logs in with this token before any call is opened, so that the client counts as authenticated. Returns false if the
+ * token is not valid.
+ */
 bool calls_admit(Slice token);
-/* False while so many requests wait to be served that the client should send no more. */
+/* Returns false while the requests that wait are so large that the transport should receive no more. */
 bool calls_want_input(void);
 
 /* ---- one call */
 
-/* NULL: there are too many, or memory is short. The call may have its result at once. */
+/* Opens a call, which may have its result at once. Returns NULL if there are too many calls, or no memory. */
 Call *call_open(const CallStart *start);
-/* End it with this failure, as if a step had returned it. */
+/* Ends the call with this failure, as if a step had returned it. */
 void call_refuse(Call *call, Status st);
-/* Any piece of its requests. A call that has its result ignores them. */
+/* Gives the call the next bytes of its requests, cut anywhere. A call that has its result ignores them. */
 void call_receive(Call *call, Slice bytes);
 void call_end_requests(Call *call);
-/* False while it has not taken the requests that it has. It has news when that changes. */
+/*
+ * Returns false while the call has many requests that it has not taken yet. When that changes, calls_next_news()
+ * returns the call.
+ */
 bool call_wants_input(const Call *call);
 
-/* The next call that has replies, its result, or room for requests; in the order of their news. NULL: none. */
+/*
+ * Returns the next call that has replies, its result, or room for requests, in the order of these events. Returns NULL
+ * if there is none.
+ */
 Call *calls_next_news(void);
 bool calls_have_news(void);
-/* Have calls_next_news() give it again, after the others. */
+/* Makes calls_next_news() return this call again, after the others. */
 void call_add_news(Call *call);
 void *call_owner(const Call *call);
-/* Whole replies that have not been sent. They live until the next function of this header is called. */
+/* Returns the call's complete replies that are not sent yet. They are valid until another function here is called. */
 Slice call_output(const Call *call);
 void call_sent(Call *call, size_t bytes);
-/* The client has taken bytes of a reply, for which call_sent() comes later. */
+/* Records that the client has read a part of a reply, for which call_sent() comes later. */
 void calls_client_reads(void);
-/* NULL while it runs. The result follows the output. */
+/* Returns the call's result, or NULL while the call runs. The transport sends the result after call_output(). */
 const CallResult *call_result(const Call *call);
-/* The transport is done with it. If it has no result yet, it is cancelled. */
+/* Releases a call that the transport no longer needs. If the call has no result yet, it is cancelled. */
 void call_close(Call *call);
 
 #endif

@@ -1,11 +1,11 @@
 /*
- * client.h - one client of a backend: what every protocol needs of it, and what a protocol has to offer.
+ * client.h - one client of a backend: the state that all protocols share, and the functions of a protocol.
  *
- * A *backend* is a process that serves clients. Connections, timeouts and logins work alike in all protocols, so they
+ * A backend is a process that serves clients. Connections, timeouts and logins work alike in all protocols, so they
  * share one struct, Client, and each protocol is only a table of functions.
  *
- * One client of a backend runs at a time. Its protocol takes whole requests from `in`, has the operations of
- * backend/ops.h done, and appends the answers to `out`, in the order of the requests; they leave in one send.
+ * One client of a backend runs at a time. Its protocol takes whole requests from `in`, calls the operations of
+ * backend/ops.h, and appends the answers to `out`, in the order of the requests. The answers leave in one send.
  */
 #ifndef BACKEND_CLIENT_H
 #define BACKEND_CLIENT_H
@@ -26,7 +26,10 @@
 #include "storage/kvstore.h"
 #include "storage/waiter.h"
 
-/* Output gathered before it is sent although requests are left: bounds memory and how long a pin is kept. */
+/*
+ * Once this much output has gathered, it is sent although requests are left. This bounds the memory for answers, and
+ * the time for which a read pins its snapshot.
+ */
 #define OUT_FLUSH_BYTES 262144
 
 typedef struct Client Client;
@@ -34,74 +37,98 @@ typedef struct WriteOutcome WriteOutcome;
 
 #define CLIENT_DUE_MS 100
 
-/* With fewer bytes of a connection nobody knows who speaks. */
+/* The number of bytes that a connection has to send before its protocol can be detected. */
 #define PROTOCOL_FIRST_BYTES 4
 
-/* Does a connection of this protocol begin so? */
+/* Whether the first bytes of a connection belong to a protocol. Protocol.begins() returns this. */
 typedef enum Beginning {
 	BEGINS_OTHERWISE,
 	BEGINS_SO,
-	BEGINS_UNSURE /* more must come */
+	BEGINS_UNSURE /* more bytes are needed to decide */
 } Beginning;
 
-/* One table a protocol. A list of them ends with NULL; the first one takes what no other knows. */
+/*
+ * The properties and functions of one protocol. A list of protocols ends with NULL, and its first protocol gets the
+ * connections that no other one recognizes.
+ */
 typedef struct Protocol {
 	const char *name;
-	const char *alpn; /* its name in TLS (port/tls.h); NULL: none */
-	int64_t setting;  /* its bit in the setting protocols; 0: it is always spoken, and has no own port */
-	int64_t
-		embedded_of; /* it is also spoken at the own port of the protocol with this bit; 0: nowhere else */
-	const int64_t *idle_timeout; /* the setting that ends idle connections */
-	bool comes_back;             /* clients expect that an idle connection is closed, and open another */
-	bool answers_early;          /* its plain writes into a cache with no_sync do not wait for the sync */
-	bool checks_tls;             /* it calls client_check_tls() itself, for each request */
+	/* The protocol's name in a TLS handshake (ALPN, port/tls.h), or NULL if it has none. */
+	const char *alpn;
+	/* The protocol's bit in the setting protocols. With 0, the protocol is always on and has no port of its own. */
+	int64_t setting;
+	/* The `setting` bit of another protocol whose own port also accepts this protocol, or 0 if there is none. */
+	int64_t embedded_of;
+	/* Points to the setting that says after how many milliseconds an idle connection is closed. */
+	const int64_t *idle_timeout;
+	/* Clients of this protocol expect that an idle connection may be closed, and then open another one. */
+	bool comes_back;
+	/* Plain writes of this protocol into a cache with no_sync may be answered before the log is synced. */
+	bool answers_early;
+	/* The protocol calls client_check_tls() for each request, so the backend does not check the connection. */
+	bool checks_tls;
 	/*
-	 * Asked in the order of the list. came: at least PROTOCOL_FIRST_BYTES. all: no more will be looked at, so be sure.
-	 * NULL for the first of the list.
+	 * Tells whether a connection that begins with `came` speaks this protocol. `came` has at least
+	 * PROTOCOL_FIRST_BYTES. If `all` is set, no more bytes will be examined, so the answer must not be BEGINS_UNSURE.
+	 * Protocols are asked in the order of their list. The first protocol of the list is the default, and has NULL here.
 	 */
 	Beginning (*begins)(Slice came, bool all);
 	/*
-	 * Does another node pass requests on? It may, whatever the setting protocols says: clients speak to that node.
-	 * NULL: never.
+	 * Returns true if the first bytes `came` show that another node forwards requests on this connection. Such a
+	 * connection is accepted even if the setting protocols switches the protocol off. NULL if nodes never forward in
+	 * this protocol.
 	 */
 	bool (*from_node)(Slice came);
-	/* A new client of all zeros, the first member of what the protocol knows of it. Free it. NULL: no memory. */
+	/*
+	 * Allocates the protocol's state for a new client, and returns the zeroed Client that is its first member. The
+	 * caller frees it with free(). Returns NULL if there is no memory.
+	 */
 	Client *(*begin)(void);
-	/* Handle every whole request in the input. Not OK: close the connection (after sending what is in `out`). */
+	/*
+	 * Handles every whole request in Client.in. After a failure, the backend sends Client.out and closes the
+	 * connection.
+	 */
 	Status (*handle)(Client *c);
 	/*
-	 * Append what has become due without a request. While Client.subscribed is set, it is called before handle(), and
-	 * after each wake-up (backend/sleep.h). Not OK closes the connection. NULL: the protocol has no subscriptions.
+	 * Appends the messages that are due for a subscriber without a request. While Client.subscribed is set, this is
+	 * called before handle(), and after each wake-up (backend/sleep.h). A failure closes the connection. NULL if the
+	 * protocol has no subscriptions.
 	 */
 	Status (*put_due)(Client *c);
-	/* The client does not run until it has read its answers. Give up what others wait for. NULL: there is nothing. */
-	void (*stall)(Client *c);
-	/* Append the answer to one request of a run of writes. Not OK closes the connection. */
-	Status (*answer_write)(Client *c, const WriteOutcome *outcome);
-	size_t write_answer_max; /* bytes that an answer to a write without conditions takes at most */
 	/*
-	 * Append an error that answers no request: the client is left. NULL: clients would take it for the answer to their
-	 * next request.
+	 * Called when the client cannot continue until it has read its answers. The protocol then releases whatever other
+	 * clients may be waiting for. May be NULL.
+	 */
+	void (*stall)(Client *c);
+	/* Appends the answer to one request of a run of writes. A failure closes the connection. */
+	Status (*answer_write)(Client *c, const WriteOutcome *outcome);
+	/* The largest size, in bytes, of the answer to a write without conditions. */
+	size_t write_answer_max;
+	/*
+	 * Appends an error that answers no request, before the server closes the connection. NULL if the protocol's clients
+	 * would mistake such an error for the answer to their next request.
 	 */
 	Status (*put_error)(Buf *out, Status code, const char *text);
-	/* Append the answer to a client that is not served. came: the first bytes that it has sent, or nothing. */
+	/* Appends the refusal for a client that is not served. `came` has the client's first bytes, and may be empty. */
 	Status (*refuse)(Buf *out, Slice came, Status code, const char *text);
-	/* Give back buffers larger than `keep` that hold nothing. */
+	/* Frees the protocol's empty buffers that are larger than `keep` bytes. */
 	void (*shrink)(Client *c, size_t keep);
-	/* The client has left: nothing of it stays. Members of Client are let go by the backend. */
+	/* Releases all that the protocol keeps for a client that has left. The backend releases the fields of Client. */
 	void (*end)(Client *c);
-	const struct PoolKind *pool; /* backend/pool.h; NULL: each connection keeps a backend of its own */
+	/* How the protocol runs in a pool backend (backend/pool.h). NULL if each connection needs its own backend. */
+	const struct PoolKind *pool;
 } Protocol;
 
 /* What a parked request waits for (backend/park.h). */
 typedef enum ParkOn {
 	PARK_NONE,
-	PARK_ITERATION, /* the next iteration of the loop */
-	PARK_TIME,      /* only Park.until_ns */
-	PARK_LOG,       /* until Park.position is applied. The loop has the log synced */
+	PARK_ITERATION, /* the next iteration of the event loop */
+	PARK_TIME,      /* nothing but the time Park.until_ns */
+	PARK_LOG,       /* until Park.position is applied. The event loop sees to the sync */
 	PARK_COPIES,    /* until Park.copies other members have the log up to Park.position */
-	PARK_CHANGE,    /* one of its interests (storage/wait.h). All earlier requests have their answers */
-	/* until its pool backend is the head of the queue (backend/conflict_queue.h) */
+	/* A change that matches one of the client's interests (storage/wait.h). All earlier requests are answered. */
+	PARK_CHANGE,
+	/* Until the client's pool backend is the head of the conflict queue (backend/conflict_queue.h). */
 	PARK_CONFLICT_QUEUE,
 	PARK_LINK,   /* the answer of another node */
 	PARK_BACKEND /* the answer of a borrowed backend */
@@ -109,126 +136,201 @@ typedef enum ParkOn {
 
 typedef struct Park {
 	ParkOn on;
-	bool needs_client; /* the connection is closed as soon as its input ends. PARK_CHANGE implies this */
-	uint64_t until_ns; /* of clock_mono_ns(): it runs again by then. 0: there is no such time */
+	/*
+	 * The wait is only useful while the client is there, so the connection is closed as soon as its input ends.
+	 * PARK_CHANGE implies this.
+	 */
+	bool needs_client;
+	/* The request runs again at this clock_mono_ns() time at the latest. It is 0 if there is no deadline. */
+	uint64_t until_ns;
 	Lsn position;
 	int copies;
-	SpentKind spent; /* how the slow log counts the wait; 0: as is usual for `on` */
+	/* The kind of time as which the slow log counts this wait. With 0, the kind follows from `on`. */
+	SpentKind spent;
 } Park;
 
-/* How new what a read sees has to be. Numbers travel: never renumber. */
+/* How recent the data of a read has to be. These numbers are sent over the network, so never change them. */
 typedef enum ReadFreshness {
 	READ_LINEARIZABLE = 0,
-	READ_LOCAL = 1,     /* what this node has applied */
-	READ_LOCAL_TOLD = 2 /* the same, and the answer tells how old that is: OpenRead.lag_ms */
+	READ_LOCAL = 1,     /* whatever this node has applied */
+	READ_LOCAL_TOLD = 2 /* like READ_LOCAL, and the answer reports the data's age (OpenRead.lag_ms) */
 } ReadFreshness;
 
-/* One request of a run of writes. */
+/* One request among the consecutive writes that are committed together (WriteRun). */
 typedef struct WriteRequest {
-	uint64_t tag;             /* the protocol's */
-	uint64_t session, serial; /* stamped */
-	size_t at, body_at;       /* where it begins in the run's body, and behind its stamp */
-	uint32_t first, count;    /* these operations in the run */
-	uint32_t in_end;          /* it ends here in the client's input */
-	bool conditional;         /* its outcome has to be looked up */
-	bool touches; /* it has an OP_TOUCH, whose values have so many bytes: known before it is written */
+	/* The value by which the protocol recognizes the request, as given to op_write_end(). */
+	uint64_t tag;
+	/* If `stamped` is set, these are the client's session and the number of this write in it. */
+	uint64_t session, serial;
+	/* Offsets in WriteRun.body: where the request begins, and where its operations begin after any session stamp. */
+	size_t at, body_at;
+	/* The index of the request's first operation in the run, and the number of its operations. */
+	uint32_t first, count;
+	/* The offset in Client.in at which the request ends. */
+	uint32_t in_end;
+	/* The request has a condition or an increment, so its outcome has to be looked up after it is applied. */
+	bool conditional;
+	/*
+	 * `touches` says that the request has an OP_TOUCH. `touched` is the number of bytes that the request counts against
+	 * the size limit of a record besides its own, such as those of the touched values.
+	 */
+	bool touches;
 	size_t touched;
-	bool stamped;  /* a stamp stands before its operations: the outcome is in the session's slot */
-	bool separate; /* WriteOptions.separate */
-	bool here;     /* some of it is this shard's; some is another one's */
+	/* A session stamp precedes the request's operations, so its outcome is stored in the session's slot. */
+	bool stamped;
+	/* Each operation takes effect or fails by itself, as WriteOptions.separate has asked. */
+	bool separate;
+	/* `here` is set if some keys of the request belong to this shard, and `elsewhere` if some belong to another. */
+	bool here;
 	bool elsewhere;
 } WriteRequest;
 
 /* What the operations of a request, or of a run, add up to. */
 typedef struct WriteSum {
-	uint32_t ranges; /* how many of them delete a range, with how many bytes of keys */
+	/* The number of range deletions among the operations. `range_bytes` is the total size of their bounds. */
+	uint32_t ranges;
 	size_t range_bytes;
 	bool deletes_only;
-	uint8_t when_full; /* WhenFull (storage/submit.h) */
+	/* What happens to the writes if a size limit is reached: a WhenFull value (storage/submit.h). */
+	uint8_t when_full;
 } WriteSum;
 
-/* Writes that wait to be committed together: op_write.c. */
+/* A run: consecutive writes of one client that wait to be committed together (op_write.c). */
 typedef struct WriteRun {
-	Buf body;                        /* encoded operations */
-	ARRAY_OF(WriteRequest) requests; /* the one that is being added stands behind them */
-	size_t whole;                    /* bytes of body that belong to these */
+	Buf body; /* the encoded operations */
+	/* The complete requests. The request that is being added lies just after the last element. */
+	ARRAY_OF(WriteRequest) requests;
+	/* The number of bytes in `body` that belong to complete requests. */
+	size_t whole;
 	uint32_t ops;
-	WriteSum sum, next; /* of these; of the one that is being added */
+	/* The totals of the complete requests, and those of the request that is being added. */
+	WriteSum sum, next;
 	Ack ack;
 	int timeout_ms;
 	bool conditional;
-	bool keeps_ttl;  /* a put takes the deadline of what it replaces */
-	uint64_t judged; /* number of the table of ranges by which they are this shard's (storage/shard.h) */
-	uint64_t checked_epoch; /* access_epoch() of then, by which the log refuses them if that has changed */
-	bool singly; /* ranges or rights change: judge each request again, just before it is written by itself */
-	uint32_t generation;      /* of the gate in which alone they may be written (rule X6); 0: any */
-	struct RangeCheck *check; /* they are written only if these ranges are unchanged (rule X7); NULL: none */
-	const struct ChainPlan *chain; /* its only request becomes several records; NULL: it does not */
-	/* Its commit has begun, and may have parked: no request can join. Those before `next_request` are written. */
+	/* The run has a put that keeps the expiry time of the value that it replaces. */
+	bool keeps_ttl;
+	/*
+	 * The version of the table of owned ranges (shard_number(), storage/shard.h) by which the keys of these writes were
+	 * found to belong to this shard.
+	 */
+	uint64_t judged;
+	/*
+	 * The access epoch at which the permissions and shards of these writes were checked. The log refuses the record if
+	 * a user or an owned range has changed since then.
+	 */
+	uint64_t checked_epoch;
+	/* Owned ranges or permissions are changing, so each request is checked again and then written by itself. */
+	bool singly;
+	/* The writes may enter the log only in this generation of the gate (rule X6), or in any if this is 0. */
+	uint32_t generation;
+	/* If this is not NULL, the writes enter the log only if these ranges have not changed (rule X7). */
+	struct RangeCheck *check;
+	/* If this is not NULL, the run's only request is written as a chain of several records, by this plan. */
+	const struct ChainPlan *chain;
+	/*
+	 * The commit has begun and may have parked, so no further request can join the run. The requests before the index
+	 * `next_request` are written.
+	 */
 	bool begun;
-	bool warm, hash_expires; /* write_warm_up() has run, and what it has found */
+	/*
+	 * `warm` is set once write_warm_up() has succeeded for this run. `hash_expires` is set if that function has found a
+	 * hash with an expiry time, before which the record has to be inserted.
+	 */
+	bool warm, hash_expires;
 	size_t next_request;
-	/* op_write_one(): the outcome goes there instead of being answered; what is to be looked at then. */
+	/*
+	 * op_write_one() sets these fields. The outcome is then stored in *outcome instead of being answered. If the write
+	 * took effect, look(look_arg, version) is called to read its results, unless `look` is NULL.
+	 */
 	WriteOutcome *outcome;
 	Status (*look)(void *arg, uint64_t version);
 	void *look_arg;
 } WriteRun;
 
-/* Answers that wait until their records are applied: op_held.c. */
+/* The answers of a client that wait until their log records are applied (op_held.c). */
 typedef struct HeldAnswers {
 	Buf items, bytes;
-	RecordId newest;     /* of these records; the client's next transaction has to see it */
-	uint32_t generation; /* of the gate, for the first of these records */
-	bool has_record;     /* one of the answers waits for a record, so `generation` is set */
-	bool is_dropped;     /* the answer that is being made is NOT_LEADER, because its record was dropped */
-	WriteRun written;    /* requests of runs, whose answers are made afterwards */
-	uint64_t sampled_ns; /* since then their wait is measured; 0: it is not */
-	/* The process keeps versions from this position and log time on, for their outcomes. 0: it does not. */
+	/* The newest record for which an answer waits. The client's next transaction has to see this record. */
+	RecordId newest;
+	/* The generation of the gate that belongs to the first record for which an answer waits. */
+	uint32_t generation;
+	bool has_record; /* one of the answers waits for a record, so `generation` is set */
+	/* The answer that is being made is NOT_LEADER, because its record was dropped from the log. */
+	bool is_dropped;
+	/* The write requests that are in the log already, and whose answers are made once they are applied. */
+	WriteRun written;
+	/* If this wait is a sample of the commit latency, the clock_mono_ns() time at which it began. Otherwise 0. */
+	uint64_t sampled_ns;
+	/*
+	 * The process preserves versions from this log position and log time on, so that it can read the outcomes of the
+	 * writes. `kept` is 0 if it preserves none for this client.
+	 */
 	Lsn kept;
 	uint64_t kept_time;
 	struct HeldAnswers *older, *newer;
 } HeldAnswers;
 
-/* How a client waits for the next leader, if this node is deposed with its records in the log: write_wait.c. */
+/*
+ * How a client waits for the next leader, if this node loses leadership while the client's records are in the log
+ * (write_wait.c).
+ */
 typedef struct LeaderWait {
-	/* The protocol sets the first two. With a limit of 0, such a write soon ends in OUTCOME_UNKNOWN. */
+	/* The longest wait, which the protocol sets. With 0, such a write soon ends with OUTCOME_UNKNOWN. */
 	int limit_ms;
-	bool keeps_deadline; /* the wait also ends at the deadline of the request */
+	/* The protocol sets this if the wait also has to end at the deadline of the request. */
+	bool keeps_deadline;
 	/* The client has waited since this time for the records of this generation of the gate. */
 	uint64_t since_ns;
 	uint32_t generation;
-	bool timed_out; /* the limit has passed. The protocol may clear this */
+	/* The wait has lasted longer than limit_ms. The protocol may clear this flag. */
+	bool timed_out;
 } LeaderWait;
 
-/* What a request of a pooled client knows of its earlier attempts: ops/op_wait.h. All is 0 at first. */
+/* What a request of a pooled client remembers of its earlier attempts (ops/op_wait.h). It begins as all zero. */
 typedef struct RequestWait {
-	size_t in_at; /* Client.in_at, which tells it from other requests */
+	/* The value of Client.in_at while this request runs. Another value means that another request has begun. */
+	size_t in_at;
 	uint64_t since_ns;
 	int retries;
-	bool cold;                /* it was put back for a block that the disk is now reading */
-	Lsn log_end;              /* when it first waited for a SET that was answered early */
-	uint64_t time_ms;         /* it has asked for this log time, which may not be applied yet */
-	uint64_t yields_until_ns; /* to contention locks */
-	bool wants_lock;          /* its next attempt needs the contention lock `turn` */
+	/* The attempt ended with NEEDS_BACKEND because it needed a block that the disk is now reading. */
+	bool cold;
+	/* The end of the log when the request first waited for a SET that was answered before its sync, or 0. */
+	Lsn log_end;
+	/* The log time that the request has asked the log to reach. That time may not be applied yet. */
+	uint64_t time_ms;
+	/* Until this time, the request's writes give way to the contention locks of other clients. */
+	uint64_t yields_until_ns;
+	/* The request's next attempt needs the contention lock `lock`. */
+	bool wants_lock;
 	uint32_t lock;
 	LimitRetry limit;
 } RequestWait;
 
 typedef struct OpWait {
-	bool parked; /* an operation has parked the client. Otherwise the rest ends when the client runs next */
-	/* The round in which a leader without a read lease asks the others, and the position that it has given. */
+	/* An operation has parked the client. If this is not set, the whole struct is cleared before the client runs. */
+	bool parked;
+	/*
+	 * The state of a linearizable read that waits. `ticket` identifies the ReadIndex round by which a leader without a
+	 * read lease confirms that it leads, or is 0. `index` is the log position that the read has to wait for, or 0 while
+	 * that is unknown. Both are valid only in this generation of the gate.
+	 */
 	uint32_t generation;
 	uint64_t ticket;
 	Lsn index;
-	uint64_t move; /* a read has met a range that comes to this shard by this move; 0: none */
+	/* The id of the move that is bringing a range to this shard, if a read has met that range. Otherwise 0. */
+	uint64_t move;
 	RequestWait request;
 } OpWait;
 
-/* How often the accesses of a client are sampled: hot_keys.c. */
+/* How often the key accesses of a client are sampled for the list of hot keys (hot_keys.c). */
 typedef struct HotPace {
-	int left;         /* counts down to the next sample */
-	uint32_t skipped; /* so many accesses come before the next sample */
-	uint64_t recent;  /* accesses, halved with each second */
+	/* Each access decrements this, and is sampled if the result is negative. */
+	int left;
+	/* The number of accesses that are skipped between the last sample and the next one. */
+	uint32_t skipped;
+	/* The number of recent accesses. It is halved for each second that has passed since `second`. */
+	uint64_t recent;
 	uint64_t second;
 } HotPace;
 
@@ -270,7 +372,10 @@ typedef struct LinkedState {
 	bool needs_time;
 	/* In a borrowed backend, writes for other shards go back to the pool backend, which forwards them itself. */
 	bool hands_back;
-	/* Before client_send(): `out` ends the answers to so many bytes of `in`. It is 0 if that is not known. */
+	/*
+	 * Set before client_send(): Client.out completes the answers to the requests up to this offset in Client.in. It is
+	 * 0 if that offset is not known.
+	 */
 	size_t answered_in;
 } LinkedState;
 
@@ -291,97 +396,153 @@ struct Client {
 	const Protocol *protocol;
 	Conn conn;
 	ClientArrival arrival;
-	bool known;         /* its port or its first bytes have told the protocol */
-	bool closing;       /* after the answers that are in `out` */
-	bool subscribed;    /* it waits for Protocol.put_due(), and so is never idle */
-	bool copies;        /* another node copies data: large answers follow each other */
-	bool fetches_dump;  /* it is redis-cli --rdb, and may stall for longer than other clients */
-	bool reserved_slot; /* one of reserved_connections: for administrators only */
-	uint64_t due_ns; /* subscribed: call put_due() by then. 0: every CLIENT_DUE_MS; WAIT_FOREVER: no time */
-	Buf in;          /* received, from in_at on not yet handled */
+	/* The client's protocol has been determined, by its port or by its first bytes. */
+	bool known;
+	/* The connection is closed once the answers in `out` are sent. */
+	bool closing;
+	/* The client waits for messages from Protocol.put_due(), so the idle timeout does not apply. */
+	bool subscribed;
+	/* The client is another node that copies data. Large answers follow each other, so `out` is not shrunk. */
+	bool copies;
+	/* The client is redis-cli --rdb, which may stall for longer than other clients. */
+	bool fetches_dump;
+	/* The client uses one of the reserved_connections, which are meant for administrators. */
+	bool reserved_slot;
+	/*
+	 * For a subscriber, the time by which Protocol.put_due() has to be called again. With 0 it is called every
+	 * CLIENT_DUE_MS, and with WAIT_FOREVER only after a wake-up.
+	 */
+	uint64_t due_ns;
+	/* The bytes received. Those from the offset `in_at` on are not handled yet. */
+	Buf in;
 	size_t in_at;
-	Buf ahead;        /* received while `in` was in use */
-	size_t ahead_at;  /* the bytes before this have gone to `in` */
-	uint64_t discard; /* bytes still to come of a request that was refused for its size */
+	/* Bytes that were received while `in` was in use. They are moved to `in` later. */
+	Buf ahead;
+	/* The bytes of `ahead` before this offset have been moved to `in` already. */
+	size_t ahead_at;
+	/* The number of bytes that still have to be dropped from a request that was refused for its size. */
+	uint64_t discard;
 	Spin spin;
-	uint64_t request_since_ns; /* when the first byte of an incomplete request came; 0 none */
+	/* When the first byte of an incomplete request arrived, or 0 if no request is incomplete. */
+	uint64_t request_since_ns;
 	Buf out;
-	/* client_send() leaves up to so many bytes in `out`, because something has to leave together with them. */
+	/*
+	 * client_send() sends nothing while `out` has at most this many bytes, because they have to leave together with
+	 * later output.
+	 */
 	size_t withholds;
-	HeldAnswers held; /* they come after `out`, and before those of `run` */
+	/* Answers that wait for their records. They are sent after `out`, and before the answers to `run`. */
+	HeldAnswers held;
 	WriteRun run;
 	OpWait op_wait;
 	LeaderWait leader_wait;
 	FollowerReads follower;
-	bool never_early; /* op_never_answer_early() */
+	/* No write of this client is answered before its commit. op_never_answer_early() sets this. */
+	bool never_early;
 
-	/* How it is served: src/backend/serve/README.md */
-	bool pooled;  /* it shares a pool backend, so its requests neither sleep nor take long */
-	bool linked;  /* it has no socket, and stands for the client of another process at the end of a link */
-	bool resumes; /* it was parked, so Protocol.handle() continues a batch */
-	bool needs_backend; /* the present request has done nothing, and needs a borrowed backend */
-	bool is_quick;      /* no request of this batch so far can take long. A protocol need not tell */
-	/* The pool knows that it sends no more. It may have gone, or still wait for its answers. */
+	/* The next fields say how the client is served (src/backend/serve/README.md). */
+	/* The client shares a pool backend with others, so its requests must neither sleep nor take long. */
+	bool pooled;
+	/* The client stands in for the client of another process, whose requests arrive on a link. */
+	bool linked;
+	/* The client was parked, so this call of Protocol.handle() continues a batch. */
+	bool resumes;
+	/* The current request has done nothing, and needs a borrowed backend. */
+	bool needs_backend;
+	/* No request of the current batch has been of a kind that can take long. A protocol may leave this false. */
+	bool is_quick;
+	/* The pool backend has seen the end of the client's input. The client may have gone, or still await answers. */
 	bool input_ended;
-	/* The server is about to close it. Its writes that are under way are answered at once, and no request begins. */
+	/*
+	 * The server is about to close the connection. Writes that are under way are answered at once, and no further
+	 * request begins.
+	 */
 	bool is_dismissed;
 	Park park;
-	Status (*send)(Client *c); /* takes `out` in place of the socket; NULL: client_send() writes there */
+	/* If this is set, client_send() calls it to take `out`, instead of writing to the socket. */
+	Status (*send)(Client *c);
 	PooledState pool;
 	LinkedState link;
 
-	/* Who it is. An embedded client has none of this, so use my_client. */
-	uint64_t number;           /* client_number() */
-	int seat;                  /* backend/seat.h; -1: it has none */
-	bool owns_seat;            /* else it has none, or stands in for the client of that seat */
-	bool tls_from_node;        /* its handshake was made with the cluster's secret */
-	bool audits_libraries;     /* backend/audit_keys.h */
-	bool awaits_users;         /* it is parked before its batch, until a change of users is applied */
-	struct Activity *activity; /* never NULL */
+	/* The next fields say who the client is. They are not set in an embedded client, so read them from my_client. */
+	/* The unique id that client_number() returns. */
+	uint64_t number;
+	/* The index of the client's entry in the shared table of connections (backend/seat.h), or -1 if it has none. */
+	int seat;
+	/* The entry `seat` is this client's own. False if the client has none, or stands in for the entry's owner. */
+	bool owns_seat;
+	/* The TLS handshake was made with the cluster's secret, so the peer is a node. */
+	bool tls_from_node;
+	/* The client's accesses to function libraries are being audited (backend/audit_keys.h). */
+	bool audits_libraries;
+	/* The client is parked before its batch has begun, for example until a change of users is applied. */
+	bool awaits_users;
+	/* What the list of connections shows about this client. It is never NULL. */
+	struct Activity *activity;
 	Identity identity;
 	Rights rights;
 	LoginDoor door;
 	Login login;
 	Cutoff cutoff;
-	struct OutcomeLog *outcome_log; /* backend/outcome_log.h; NULL: none of its requests had an id */
+	/*
+	 * The state for logging the outcomes of forwarded requests (backend/outcome_log.h). It is NULL until a request of
+	 * this client has a request id.
+	 */
+	struct OutcomeLog *outcome_log;
 	HotPace hot_pace;
 	RequestTime time;
 	Trace trace;
-	Client *embedded; /* runs its CALLs (backend/resp.h); NULL: it has sent none */
+	/* The embedded Redis client that runs this client's CALLs (backend/resp.h), or NULL before the first CALL. */
+	Client *embedded;
 
-	bool keeps_writes; /* backend/own_writes.h */
+	/* The client's recent writes are remembered in `own_writes` (backend/own_writes.h). */
+	bool keeps_writes;
 	struct RecentWrites *own_writes;
 	Waiter waiter;
-	struct Watch *timed_watches;      /* those with a deadline: op_watch.c */
-	const struct Watch *listed_watch; /* the list of watchers shows it; NULL: the next one that is read */
+	/* The list of the client's watches that have a deadline (op_watch.c). */
+	struct Watch *timed_watches;
+	/* The watch that the list of watchers shows for this client. With NULL, the next watch that is read is shown. */
+	const struct Watch *listed_watch;
 
 	/* The range that the client deletes in steps, and the version of its first step, which is 0 after the last one. */
 	struct UnfinishedDeletion {
 		uint64_t range_hash, first_step;
 	} deletion;
 
-	struct Txn *txn; /* whose body runs, NULL: none. Ranges are read as it sees them (backend/txn.h) */
-	/* Walks note their ranges here, for the write that follows; NULL: they do not. */
+	/* The transaction whose body is running, or NULL. Ranges are read as this transaction sees them (backend/txn.h). */
+	struct Txn *txn;
+	/* If this is not NULL, scans record their ranges here, so that the following write can check them for changes. */
 	struct RangeCheck *walked;
 
 	OpenRead read;
 	Snapshot snapshot;
-	Lsn own_version; /* position of the last write with a weak ack: later reads of this client see it (rule A7) */
-	uint64_t told_version; /* the same of writes that the leader was passed, as it told it */
-	Buf key;               /* scratch: a key that can't be made in place, or one that an operation found */
+	/* The log position of the client's last write with a weak ack. Its later reads wait for that write (rule A7). */
+	Lsn own_version;
+	/*
+	 * The newest version that another node or process has reported for a forwarded write of this client. The client's
+	 * later reads wait for that version.
+	 */
+	uint64_t told_version;
+	/*
+	 * Scratch space, for example for an internal key that cannot be built in place, or a key that an operation found.
+	 */
+	Buf key;
 };
 
-/* The client that runs. An embedded client, as of a CALL, runs as its host. Between clients it is &no_client. */
+/*
+ * The client whose request is running. While an embedded client runs a CALL, this is still its host. Between clients it
+ * is &no_client.
+ */
 extern Client *my_client;
 extern Client no_client;
 
-/* Send what has gathered. CLOSED: the client is gone or too slow. */
+/* Sends the answers in Client.out. Returns CLOSED if the client has gone or reads too slowly. */
 KV_CHECK Status client_send(Client *c);
-/* TLS_NEEDED: the connection is not encrypted, and the setting tls demands that of this client. */
+/* Returns TLS_NEEDED if the settings demand encryption or a certificate of this client, and it lacks that. */
 KV_CHECK Status client_check_tls(const Client *c);
-/* Overwrite the input that has been handled, and what is left of it in free room: there was a password in it. */
+/* Overwrites the handled part of Client.in and its unused capacity. Call this after a request with a password. */
 void client_wipe(Client *c);
-/* Throw away input of a refused request. True when all of it has come. */
+/* Drops the received bytes of a request that was refused for its size. Returns true once all of them are dropped. */
 static inline bool
 client_discard(Client *c)
 {

@@ -3,8 +3,8 @@
  *
  * One process may serve many clients, and a login may be suspended halfway. So this state is in each Client, and not in
  * static variables. LoginDoor limits how long a client may stay without a login, Login is an attempt under way, and
- * Rights caches the user's permissions. A *turn* is one of the node's limited permits to have a login checked, which
- * slow down the guessing of passwords.
+ * Rights caches the user's permissions. A login is checked only with one of the node's few permits, which slows down
+ * the guessing of passwords.
  */
 #ifndef BACKEND_CLIENT_LOGIN_H
 #define BACKEND_CLIENT_LOGIN_H
@@ -15,40 +15,65 @@
 /* ---- backend/login.h */
 
 typedef struct LoginDoor {
-	bool needs_login; /* it has to log in, and has not */
-	bool provisional; /* it is closed early if it is silent or its slot is needed */
-	bool watched;     /* one of these two: call login_in_time() while waiting for it */
-	bool reserved;    /* it has one of reserved_connections */
-	bool heard;       /* it has sent something */
-	bool node;        /* it has proved to be a node, so it is no stranger whomever it speaks for */
-	bool per_call;    /* its calls bring tokens, so it counts for the last one's user between them */
-	bool listens;     /* login_listens() has given it a place */
-	bool in_burst;    /* it came while many other strangers waited */
+	/* The client has to log in, and has not done so. */
+	bool needs_login;
+	/* The connection is closed early if it stays silent, or if another client needs its room. */
+	bool provisional;
+	/* needs_login or provisional is set, so login_in_time() has to be called while the server waits for the client. */
+	bool watched;
+	/* The client uses one of the reserved_connections. */
+	bool reserved;
+	/* The client has sent at least one byte. */
+	bool heard;
+	/* The client has proved to be a node, so it needs no login, whichever client it speaks for. */
+	bool node;
+	/* The client's calls bring their own tokens. Between calls, the connection counts for the last call's user. */
+	bool per_call;
+	/* login_listens() has admitted the client as a subscriber without a login. */
+	bool listens;
+	/* The client connected while many other unauthenticated clients were waiting. */
+	bool in_burst;
 	unsigned looks;
-	uint64_t address;            /* of a stranger, as a hash */
-	uint64_t since_ns, until_ns; /* monotonic: when the watch began, and when the client is left */
+	/* A hash of the address of an unauthenticated client. */
+	uint64_t address;
+	/* When the time for the login began, and when it ends, by clock_mono_ns(). */
+	uint64_t since_ns, until_ns;
 } LoginDoor;
 
 typedef struct Login {
-	struct LoginScram *scram;        /* between the two steps of SCRAM; else NULL */
-	struct LoginHashing *hashing;    /* a password that is hashed in slices; else NULL */
-	int turn;                        /* its place among the logins that are being checked, ... */
-	uint64_t permit_word;            /* ... and what it has written there. 0: it has no turn */
-	uint64_t credentials;            /* login_name_credentials() of this attempt; 0: they have no name */
-	uint64_t scram_user;             /* login_user_hash() of an attempt by SCRAM; else 0 */
-	uint64_t waits_since_ns;         /* for a turn; 0: it does not wait */
-	uint64_t began_ns;               /* when it got its turn */
-	uint64_t delayed_until_ns;       /* the answer to a failed login is due then; 0: none is */
-	bool is_sleepless;               /* login_set_sleepless() */
-	bool is_parked;                  /* the request that runs again continues its login */
-	uint8_t kept[SHA256_SIZE];       /* login_keep(): a digest of the credentials, ... */
-	uint64_t kept_number;            /* ... and access_number() then */
-	char audited[USER_NAME_MAX + 1]; /* the user of its last login in the audit log */
+	/* The state between the two steps of a SCRAM login, and otherwise NULL. */
+	struct LoginScram *scram;
+	/* The state of a password that is being hashed in slices, and otherwise NULL. */
+	struct LoginHashing *hashing;
+	/* The index of the permit with which this login is being checked. */
+	int turn;
+	/* The value that this login has written into its permit, or 0 if it has no permit. */
+	uint64_t permit_word;
+	/* The result of login_name_credentials() for this attempt, or 0 if its credentials have no such name. */
+	uint64_t credentials;
+	/* The user's login_user_hash() during an attempt by SCRAM, and otherwise 0. */
+	uint64_t scram_user;
+	/* Since when the login has waited for a permit, or 0 if it does not wait. */
+	uint64_t waits_since_ns;
+	/* When the login got its permit. */
+	uint64_t began_ns;
+	/* When the delayed answer to a failed login is due, or 0 if no answer is delayed. */
+	uint64_t delayed_until_ns;
+	/* Logins must not sleep (login_set_sleepless()). */
+	bool is_sleepless;
+	/* The login has parked the client, and continues when the request runs again. */
+	bool is_parked;
+	/* The digest of the credentials that login_keep() has stored. */
+	uint8_t kept[SHA256_SIZE];
+	/* The value of access_number() when `kept` was stored. */
+	uint64_t kept_number;
+	/* The user of this connection's last successful login in the audit log. */
+	char audited[USER_NAME_MAX + 1];
 } Login;
 
 /* ---- backend/rights.h */
 
-/* Zero-initialise it. It owns its buffers. */
+/* A user's permissions on keys, by prefix and by range. Initialize it with zeros. It owns its buffers. */
 typedef struct Grants {
 	Buf texts;
 	ARRAY_OF(struct Prefix) prefixes;
@@ -68,30 +93,53 @@ typedef struct KeyGlance {
 #define GLANCE_FRONT 16
 
 typedef struct Rights {
-	uint64_t number; /* access_number() when they were read */
-	/* access_epoch() before that. What they allow may be written as long as it is the same. */
+	/* The value of access_number() when these permissions were read. */
+	uint64_t number;
+	/*
+	 * The value of access_epoch() before these permissions were read. Writes that they allow may enter the log while
+	 * the epoch is unchanged.
+	 */
 	uint64_t checked_epoch;
-	uint64_t fresh;    /* the same as long as nothing else has to be looked at, such as the time */
-	uint64_t until_ms; /* the user, its token or a group ends then, ms since 1970; 0: never */
-	uint64_t since;    /* they have been the same since this version; UINT64_MAX: not known */
-	unsigned all;      /* rights on every key, whatever the grants say */
-	unsigned cluster;  /* the others: RIGHT_ADMIN ... */
-	KeySpan reads;     /* these keys may be read, ... */
-	KeySpan writes;    /* ... and these read and written: as found out last, and not where keys are hashed */
-	KeyGlance glance;  /* the same, or less: none where there are several shards, or keys are audited */
-	uint16_t account;  /* share_account() */
-	unsigned reloads;  /* rights_reloads when they last took the settings in */
+	/*
+	 * Equal to checked_epoch if these permissions are valid until the epoch changes. Otherwise something else, such as
+	 * an expiry time, has to be checked before each use.
+	 */
+	uint64_t fresh;
+	/* When the user, its token or one of its groups expires, in ms since 1970, or 0 if none does. */
+	uint64_t until_ms;
+	/* The version since which these permissions have not changed, or UINT64_MAX if that is not known. */
+	uint64_t since;
+	/* The Right bits that apply to every key, whatever the grants say. */
+	unsigned all;
+	/* The Right bits that do not concern keys, such as RIGHT_ADMIN. */
+	unsigned cluster;
+	/* The span of keys that a check has last found readable. It is a cache, and is not used if keys are hashed. */
+	KeySpan reads;
+	/* Like `reads`, for keys that may be both read and written. */
+	KeySpan writes;
+	/*
+	 * All or a part of `reads`, for the fastest check. It matches no key if there are several shards, or if keys are
+	 * audited.
+	 */
+	KeyGlance glance;
+	/* The user's share_account(). */
+	uint16_t account;
+	/* The value of rights_reloads when the settings were last applied to these permissions. */
+	unsigned reloads;
 
-	/* Only rights.c uses these. */
+	/* Only rights.c uses the following fields. */
 	Grants grants;
-	Status refused;      /* not OK: nothing is allowed, ... */
-	char *why;           /* ... for this reason. NULL: they have not been read */
-	bool own_user;       /* rights_change_own() */
-	bool no_flush;       /* USER_NO_FLUSH */
-	bool confined;       /* USER_CONFINED */
-	bool by_certificate; /* they were read with tls = certificate */
+	/* If this is not OK, the client may do nothing, and gets this status. */
+	Status refused;
+	/* The text for `refused`. It is NULL if the permissions have not been read yet. */
+	char *why;
+	bool own_user;       /* set by rights_change_own() */
+	bool no_flush;       /* the user has the flag USER_NO_FLUSH */
+	bool confined;       /* the user has the flag USER_CONFINED */
+	bool by_certificate; /* the permissions were read under the setting tls = certificate */
 } Rights;
 
-#define RIGHTS_UNKNOWN UINT64_MAX /* Rights.number: the client is new, or has logged in */
+/* The value of Rights.number for a client that is new or has just logged in, whose permissions are not read yet. */
+#define RIGHTS_UNKNOWN UINT64_MAX
 
 #endif

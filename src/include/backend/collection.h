@@ -18,49 +18,56 @@
 #include "types/collection.h"
 
 /*
- * An absent key gives a new, empty collection of `type`, whose `exists` is false. TYPE_NONE accepts any collection.
- * A key that is open already gives the same pointer. WRONG_TYPE: the key is a string or has another type, and the
- * transaction may go on.
+ * Opens the collection under an internal key. An absent key gives a new, empty collection of `type`, whose `exists` is
+ * false. TYPE_NONE accepts any collection. A key that is open already gives the same pointer. Returns WRONG_TYPE if the
+ * key is a string or has another type, after which the transaction may continue.
  */
 KV_CHECK Status op_collection_open(Client *c, Slice key, CollectionType type, Collection **out);
-/* The command is about to read so many fields or members. If they are much of the collection, one scan reads all. */
+/*
+ * Announces that the command will read this many fields or members. If that is much of the collection, one scan reads
+ * all of it.
+ */
 void op_collection_expect(const Collection *c, uint64_t fields);
-/* Call it before each lookup in a loop over fields or members, with those that are left. Their disk reads overlap. */
+/*
+ * Starts the disk reads for the next n fields or members, so that they overlap. Call it before each lookup in a loop.
+ */
 void op_collection_prefetch(const Collection *c, const Slice *field, int n);
-/* The same for fields that lie `stride` bytes apart. */
+/* Like op_collection_prefetch(), for field names that lie `stride` bytes apart in memory. */
 void op_collection_prefetch_apart(const Collection *c, const Slice *first, int n, size_t stride);
 /*
- * A new, empty collection that replaces whatever the key has when it is saved, with its deadline and lease. Until then
- * the key's old collection can be opened and read. `exists` says whether the key has a value of any type.
+ * Opens a new, empty collection. When it is saved, it replaces the key's value, deadline and lease. Until then the
+ * key's old collection can be opened and read. `exists` says whether the key has a value of any type.
  */
 KV_CHECK Status op_collection_replace(Client *c, Slice key, CollectionType type, Collection **out);
 /*
- * Writes the head, with this keyspace event; deadline and lease stay. Each command that has changed a collection calls
- * it, once for each of its events. An empty collection is deleted instead, unless it is a stream: the event "del"
- * follows the command's own. It can be filled and saved again after that.
- * KEY_TOO_LARGE; BAD_REQUEST: a member of the cluster is of an older release.
+ * Writes the collection's head, with `cause` as its keyspace event. The key's deadline and lease stay. Each command
+ * that has changed a collection calls this once for each of its events. An empty collection is deleted instead, unless
+ * it is a stream, and the event "del" then follows the command's own. It can be filled and saved again after that.
+ *
+ * Returns KEY_TOO_LARGE if the key is too long, and BAD_REQUEST if a member of the cluster runs too old a release.
  */
 KV_CHECK Status op_collection_save(Collection *c, Cause cause);
-/* The command works a queue off, so a full disk lets it save this collection although that loses no element. */
+/* Says that the command is draining a queue. A full disk then allows the save, although it removes no element. */
 void op_collection_drains(Collection *c);
-/* Log time in ms; 0: none. It takes effect with the next save. */
+/* Sets the key's deadline, as log time in ms, or removes it with 0. This takes effect with the next save. */
 void op_collection_set_deadline(Collection *c, uint64_t expire_ms);
 
 /*
- * Collections stay open until op_collections_close() is called with a mark from before they were opened. It fails, and
- * so does the transaction, if one has parts that were changed after its last save.
+ * op_collections_close() closes the collections that were opened after op_collections_mark() returned `mark`. It fails,
+ * and so does the transaction, if one of them has parts that were changed after its last save.
  */
 size_t op_collections_mark(void);
 KV_CHECK Status op_collections_close(size_t mark);
-/* Would it fail so? */
+/* Returns true if a collection that was opened after `mark` has unsaved changes. */
 bool op_collections_changed(size_t mark);
 
 /*
- * Puts a copy of `e` under another key, with its deadline or lease. txn_get_any() has given `e`, and it is of any type.
- * The parts of a collection are copied when the transaction ends. It fails as a put on a lease or a save does.
+ * Puts a copy of `e`, with its deadline or lease, under the key `to`. `e` comes from txn_get_any(), and may be of any
+ * type. The parts of a collection are copied when the transaction ends. Fails as a put on a lease or
+ * op_collection_save() does.
  */
 KV_CHECK Status op_put_copy(Txn *t, const Entry *e, Slice to, Cause cause);
-/* About how many bytes its parts have, judged by a few elements. A stream's groups do not count. */
+/* Estimates the bytes of a collection's parts from a few elements. A stream's groups do not count. */
 KV_CHECK Status op_parts_bytes(Collection *c, uint64_t *bytes);
 
 #endif

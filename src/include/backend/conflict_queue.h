@@ -1,5 +1,5 @@
 /*
- * conflict_queue.h - makes processes take turns when their transactions keep conflicting.
+ * conflict_queue.h - makes processes run their transactions one after the other when these keep conflicting.
  *
  * A *pool backend* is one of the processes that serve many connections in an event loop. Transactions are optimistic,
  * and find a conflict only at their end, so on a hot key all these processes but one work in vain. After a conflict, a
@@ -24,14 +24,19 @@ KV_CHECK Status conflict_queue_shmem_init(void *mem);
 /* ---- for pooled transactions */
 
 void conflict_queue_note_conflict(void);
-/* Before an attempt. False: this process has entered the queue, and the request parks with PARK_CONFLICT_QUEUE. */
+/*
+ * Call this before an attempt of a transaction. Returns false if this process has to wait in the queue. The request
+ * then parks with PARK_CONFLICT_QUEUE.
+ */
 bool conflict_queue_allows_attempt(void);
 
 /* ---- for the loop of a pool backend */
 
-/* True: this process is the head. Otherwise it is woken when it has become the head. */
+/*
+ * Enters the queue, and returns true if this process is its head. Otherwise the process is woken when it is the head.
+ */
 bool conflict_queue_enter(void);
-/* When a process in the queue has to call conflict_queue_enter() again, even if it was not woken. */
+/* Returns the time at which a process in the queue has to call conflict_queue_enter() again, even without a wake-up. */
 uint64_t conflict_queue_due_ns(void);
 /* If this process is the head, the next one in the queue becomes the head. */
 void conflict_queue_leave(void);

@@ -11,37 +11,41 @@
 
 #include "backend/activity.h"
 
-/* All of these REQUIRE no read. `command` names the request in a refusal. */
+/* The next two operations REQUIRE that no read is open. `command` names the request in the text of a refusal. */
 
-/* Visit them in the order in which they came. DENIED, LOGIN_NEEDED: the client has neither monitor nor a name. */
+/*
+ * op_connections() visits the connections that the client may see, oldest first. It returns DENIED or LOGIN_NEEDED if
+ * the client has neither the permission monitor nor a user name.
+ */
 typedef Status (*ConnectionVisit)(void *arg, const ConnectionView *v);
 KV_CHECK Status op_connections(const char *command, ConnectionVisit visit, void *arg);
 
 typedef bool (*ConnectionMatch)(const void *arg, const ConnectionView *v);
 /*
- * End those that match, with a line in the audit log for each. The connection of `c` ends after its answer. DENIED: the
- * client is no administrator, and none of its own matches.
+ * Closes the connections that match, with a line in the audit log for each, and counts them in *ended. The connection
+ * of `c` closes after its answer. Returns DENIED if the client is no administrator, and none of its own connections
+ * matches.
  */
 KV_CHECK Status op_end_connections(Client *c, const char *command, ConnectionMatch matches, const void *arg,
 								   uint64_t *ended);
 
-/* Has it logged in as the user of identity()? */
+/* Returns true if the connection has logged in as the user of identity(). */
 bool connection_is_mine(const ConnectionView *v);
-/* "default" if nobody has logged in, as in Redis. */
+/* Returns the connection's user, or "default" without a login, as in Redis. */
 const char *connection_user(const ConnectionView *v);
 
-/* What a list shows of a connection, in this order. A field is a text, or else a number. */
+/* The number of fields that a list of connections shows. Each field is a text or a number. */
 #define CONNECTION_FIELDS 15
 typedef struct ConnectionField {
 	const char *name;
-	const char *text; /* "": not known */
+	const char *text; /* "" if the value is not known; NULL if the field is `number` */
 	uint64_t number;
 } ConnectionField;
 typedef struct ConnectionFields {
 	ConnectionField field[CONNECTION_FIELDS];
 	char library[2 * ACTIVITY_TEXT_BYTES + 2];
 } ConnectionFields;
-/* The texts live as long as *v and *out. */
+/* Fills in the fields that a list shows of a connection. Their texts are valid as long as *v and *out. */
 void connection_fields(const ConnectionView *v, ConnectionFields *out);
 
 #endif

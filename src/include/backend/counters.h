@@ -13,69 +13,83 @@
 
 typedef Status (*StatsEmit)(void *arg, const char *name, uint64_t value);
 
-/* Shared by all backends; postmaster, before fork. */
+/* The counters are shared by all backends. The postmaster calls these functions before it forks. */
 size_t counters_shmem_size(int slots);
 void counters_shmem_init(void *mem, int slots);
 
-/* `command` as in common/proto.h, 0 an unknown one. */
+/* Counts one request. `command` is a number of common/proto.h, or 0 for an unknown command. */
 void count_command(int command);
-/* What all other clients have sent; changes whenever one of them asks for something. */
+/* Returns the bytes that all other clients have sent. The value changes whenever one of them sends a request. */
 uint64_t bytes_of_others(void);
 void count_error(Status code);
-/* A script has called the command. Like an error, it counts only if the attempt is through (backend/attempt.h). */
+/*
+ * Counts a command that a script has called. Like an error, it counts only if the attempt is not repeated
+ * (backend/attempt.h).
+ */
 void count_inner_command(int command);
-/* Of the client that is served: no other has had it since the node started. */
+/* client_number() returns the id of my_client, which no other client has had since the node started. */
 uint64_t client_number(void);
 uint64_t client_number_new(void);
-/* These count for my_client, too. */
+/* Count bytes for the node's statistics, and also in the Activity of my_client. */
 void count_received(uint64_t bytes);
 void count_sent(uint64_t bytes);
-/* In and out, of all clients that this slot has had. */
+/* Returns the bytes received and sent for all clients that this process slot has served. */
 uint64_t counted_bytes(void);
-/* A process has begun; it has another client than its first. */
+/* count_process() counts the start of a process. count_reuse() counts a further client after a process' first one. */
 void count_process(void);
 void count_reuse(void);
-/* A client has connected. One was refused for a limit on connections: the postmaster may call that, too. */
+/*
+ * Count a new connection, and one that was refused for a limit on connections. The postmaster may count refusals, too.
+ */
 void count_connection(void);
 void count_refused_connection(void);
-/* A transaction has begun; one has to run again, because others were faster. */
+/* Counts the start of a transaction or, with `late`, its repetition after a conflict. */
 void count_transaction(bool late);
-/* The body of a transaction begins, whatever becomes of it. */
+/* Counts one execution of a transaction's body, whatever its outcome. */
 void count_attempt(void);
-/* A command has read or written a part of a collection; a transaction has staged a collection. */
+/*
+ * count_part() counts a read or a write of a collection's part. count_staged_build() counts a collection that a
+ * transaction has staged.
+ */
 void count_part(bool written);
 void count_staged_build(void);
-/* This process has made a temporary file of so many bytes (backend/node_memory.h). */
+/* Counts the bytes of a temporary file that this process has made (backend/node_memory.h). */
 void count_temporary_file(uint64_t bytes);
-/* A Lua script has run, perhaps again. stopped: by a limit or by SCRIPT KILL. */
+/* Counts one execution of a Lua script, also a repeated one. `stopped` means that a limit or SCRIPT KILL ended it. */
 void count_script(bool stopped);
-/* This process has begun to compile a script or a library. */
+/* Counts the compilation of a script or a library. */
 void count_compilation(void);
-/* The answer to a forwarded write, or to a pipeline of them, was lost. This is what has followed. */
+/* What followed when the answer to a forwarded write, or to a pipeline of writes, was lost. */
 typedef enum LostAnswer { LOST_FOUND, LOST_REPEATED, LOST_UNKNOWN, LOST_KINDS } LostAnswer;
 void count_lost_answer(LostAnswer what);
-/* A watch has read a page with so many events, or has found its cursor too old. */
+/* Counts a page that a watch has read, with its number of events, or a watch whose cursor was too old. */
 void count_watch_page(uint32_t events, bool too_old);
-/* etcd's API: the client speaks it, or has left; it has so many calls under way; its watches have changed. */
+/*
+ * For etcd's API, these record whether this process has such a client, the number of its calls under way, and a change
+ * in the number of its watches.
+ */
 void count_etcd_client(bool speaks);
 void count_etcd_streams(uint32_t streams);
 void count_etcd_watches(int more);
-/* A call has ended with this status code of gRPC. method: its number, below 64. path: "/package.Service/Method". */
+/*
+ * Counts a call that has ended with this gRPC status code. `method` is the method's number, below 64, and `path` has
+ * the form "/package.Service/Method".
+ */
 void count_etcd_call(size_t method, const char *path, int code, uint64_t took_ns);
 #define GRPC_CODES 17
-/* Of one method, and all slots together. Any backend adds. */
+/* The counters of one method of etcd's API, for the whole node. Any backend adds to them. */
 typedef struct EtcdCalls {
 	_Alignas(64) _Atomic uint64_t ended[GRPC_CODES]; /* by status code */
 	TimeCounts times;
 } EtcdCalls;
-/* NULL: no call of this method has ended. */
+/* Returns the counters of a method, or NULL if no call of it has ended yet. */
 const EtcdCalls *etcd_calls_of(size_t method);
-/* This process's CPU time until now, and its part of requests_last_second(). Costs a system call. */
+/* Publishes this process' CPU time, and its part of requests_last_second(). This costs a system call. */
 void count_cpu(void);
-/* Requests of all clients in the last whole second. A busy process reports its own some 50 ms late. */
+/* Returns the requests of all clients in the last whole second. A busy process reports its own some 50 ms late. */
 uint64_t requests_last_second(void);
 KV_CHECK Status counters_emit(StatsEmit emit, void *arg);
-/* Requests of all clients so far. */
+/* Returns how often all clients together have sent this command. */
 uint64_t command_count(int command);
 
 #endif

@@ -26,27 +26,39 @@ typedef enum DeletionKind {
 	DELETES_DATABASE,
 	DELETES_ALL,
 	DELETES_BY_SWAP,
-	DELETES_KEYS /* many single ones */
+	DELETES_KEYS /* a request that deletes many single keys */
 } DeletionKind;
 
 typedef struct BulkDeletion {
 	DeletionKind kind;
-	int database, other; /* SWAPDB has two */
-	Slice start, end;    /* of a range, as clients name keys; an empty end means none */
-	Slice first, last;   /* the same as internal keys, if they are known */
-	Slice ops;           /* the DELETEs, if it is one step through that range */
-	bool repeated;       /* an earlier request with the same stamp has done it */
+	int database, other; /* `other` is the second database of SWAPDB */
+	Slice start, end;    /* the bounds of a range, as clients name keys; an empty end means no bound */
+	Slice first, last;   /* those bounds as internal keys, if they are known */
+	Slice ops;           /* the encoded DELETEs, if this is one step through the range */
+	bool repeated;       /* an earlier request with the same session and serial has done the deletion */
 } BulkDeletion;
 
-/* [first, last) of internal keys is about to be deleted. It may span several databases. Within a read or outside. */
+/*
+ * Has history keep the internal keys [first, last), which are about to be deleted. The range may span several
+ * databases. A read may be open. A pooled client is marked as needing a borrowed backend instead.
+ */
 void deletion_prepare(Slice first, Slice last);
-/* Logs it, if `outcome` is OK or OUTCOME_UNKNOWN. version: of its write, as clients see it; 0: not known. */
+/*
+ * Logs the deletion, if `outcome` is OK or OUTCOME_UNKNOWN. `version` is that of its write as clients see it, or 0 if
+ * that is not known.
+ */
 void deletion_log(const BulkDeletion *d, Status outcome, uint64_t version);
-/* The same for each OP_DELETE_RANGE among encoded operations. Their record is not before the position `since`. */
+/*
+ * Like deletion_log(), for each OP_DELETE_RANGE among encoded operations. Their record is at or after the log position
+ * `since`.
+ */
 void deletion_log_ops(Slice ops, Status outcome, uint64_t version, Lsn since);
 /* Do these encoded operations delete at least DELETION_LARGE_ITEMS single keys, other than for a flush or SWAPDB? */
 bool deletion_has_many_keys(Slice ops);
-/* REQUIRES that, and a client that is not pooled. As deletion_prepare(), for these keys. */
+/*
+ * Like deletion_prepare(), for the single keys that these operations delete. REQUIRES deletion_has_many_keys(), and a
+ * client that is not pooled.
+ */
 void deletion_prepare_keys(Slice ops);
 /* As deletion_log(), if these operations delete many keys. */
 void deletion_log_keys(Slice ops, Status outcome, uint64_t version);
@@ -55,7 +67,10 @@ void deletion_log_keys(Slice ops, Status outcome, uint64_t version);
  * the beginning. A version of 0 means that the step has written nothing, or that its version is unknown.
  */
 void deletion_note_step(uint64_t *first_step, uint64_t version);
-/* Inside of a body: log this once the transaction is written. It has no `start` and no `end`. */
+/*
+ * Call this inside a transaction's body, to have the deletion logged once the transaction is written. `d` must have no
+ * `start` and no `end`.
+ */
 KV_CHECK Status txn_note_deletion(Txn *t, BulkDeletion d);
 
 #endif

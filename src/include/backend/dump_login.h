@@ -11,14 +11,14 @@
 
 #include "backend/identity.h"
 
-/* Of USER_OF_ADMIN_KEY, who has logged in with these keys. */
+/* Returns the Credential of USER_OF_ADMIN_KEY after a login with these keys. It tells which password was used. */
 Credential dump_login_credential(const ScramKeys *keys);
 /*
- * command: its name in the binary protocol, or "". Nobody is known before the login, so while a dump runs, the steps
- * of any such login count, too.
+ * Returns true if a request of `who` belongs to a running dump. `command` is its name in the binary protocol, or "". A
+ * client is unknown before its login, so during a dump the HELLO and AUTH of any client without a login count, too.
  */
 bool dump_login_is(const Identity *who, const char *command);
-/* The same for the client that runs, if nobody has asked for that dump. */
+/* Like dump_login_is() for my_client, but true only for an automatic dump, which no client has asked for. */
 bool dump_login_is_automatic(const char *command);
 
 #endif

@@ -18,7 +18,7 @@ typedef struct Summary {
 	uint64_t count;
 } Summary;
 
-/* CORRUPT. */
+/* Gets the type and the number of elements of an entry. Returns CORRUPT if a collection's head cannot be decoded. */
 static inline KV_CHECK Status
 entry_summary(const Entry *e, Summary *out)
 {
@@ -31,7 +31,7 @@ entry_summary(const Entry *e, Summary *out)
 	return ST_OK;
 }
 
-/* For fields of four bytes: their highest value stands for any higher one. */
+/* Returns the count for a field of four bytes, in which UINT32_MAX also stands for any higher count. */
 static inline uint32_t
 summary_count32(const Summary *s)
 {
@@ -39,26 +39,28 @@ summary_count32(const Summary *s)
 }
 
 typedef struct ElementsPage {
-	/* What is asked. */
-	Slice key;        /* the client's */
-	uint8_t space;    /* its keyspace; 0: KEYSPACE_USER */
-	uint64_t from;    /* the number of the first item */
-	uint64_t version; /* that the key must have, 0: any. Afterwards it is the key's */
-	uint32_t limit;   /* 0: none */
-	size_t bytes;     /* so many may be added to `out`, or one item of any size */
+	/* The caller sets the fields from `key` to `put`. */
+	Slice key;     /* the key as the client gave it */
+	uint8_t space; /* the key's keyspace, or 0 for KEYSPACE_USER */
+	uint64_t from; /* the number of the first item */
+	uint64_t
+		version;    /* the version that the key must have, or 0 for any. The call stores the key's version */
+	uint32_t limit; /* the most items, or 0 for no limit */
+	size_t bytes;   /* the most bytes to add to `out`; a single item may be larger */
 	Buf *out;
 	Status (*put)(Buf *out, const Item *item);
-	/* What comes of it. */
+	/* op_elements() sets the remaining fields. */
 	Summary summary;
 	uint64_t expire_ms;
-	bool has_deadlines; /* of fields */
+	bool has_deadlines; /* fields of the collection have deadlines */
 	uint32_t items;
-	uint64_t next; /* `from` of the next page; 0: there is none */
+	uint64_t next; /* the value of `from` for the next page, or 0 after the last page */
 } ElementsPage;
 
 /*
- * Append a page of items. It leaves a read open, which needs op_read_again(). Fails as op_begin_read() and op_get() do.
- * WRONG_TYPE: the key is a string. SNAPSHOT_GONE: it has another version, because another shard has it now.
+ * Appends a page of a collection's items. It leaves a read open, so call op_read_again() afterwards. Fails as
+ * op_begin_read() and op_get() do. Returns WRONG_TYPE if the key is a string, and SNAPSHOT_GONE if the key has another
+ * version because another shard has it now.
  */
 KV_CHECK Status op_elements(Client *c, const ReadOptions *o, ElementsPage *page);
 

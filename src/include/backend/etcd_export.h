@@ -17,17 +17,17 @@ typedef struct KeyValue {
 } KeyValue;
 
 typedef struct ExportLine {
-	/* Of "etcdctl get". The header's data is NULL in any other line. */
+	/* The fields of a page from "etcdctl get". In any other line, the header's data is NULL. */
 	Slice header;
 	int64_t revision, count;
 	PbList kvs;
-	/* Of "etcdctl lease timetolive". The TTL is negative if the lease has ended. */
+	/* The fields of a line from "etcdctl lease timetolive". The TTL is negative if the lease has expired. */
 	int64_t lease, ttl, granted_ttl;
 } ExportLine;
 
-/* *out points into `memory`. BAD_REQUEST: the line is neither a page nor a lease. */
+/* Parses one line of an export. *out points into `memory`. Returns BAD_REQUEST if it is neither a page nor a lease. */
 KV_CHECK Status export_read_line(Slice text, Buf *memory, ExportLine *out);
-/* NOT_FOUND after the page's last key. BAD_REQUEST. */
+/* Takes the next key of a page. Returns NOT_FOUND after the last one, and BAD_REQUEST if the key is malformed. */
 KV_CHECK Status export_next_key(ExportLine *page, KeyValue *out);
 
 #endif

@@ -23,7 +23,7 @@ typedef struct Bolt {
 	void *arg;
 	uint32_t page_size;
 	uint64_t pages, root;
-	bool has_checksum; /* etcd has appended the SHA-256 of the file, and it is right */
+	bool has_checksum; /* etcd has appended the file's SHA-256, and that checksum is correct */
 } Bolt;
 
 /* Does a file that begins with these bytes claim to be one of bbolt? */
@@ -43,19 +43,19 @@ typedef struct EtcdSnapshot {
 	KeyTable newest; /* for each key that exists, the revision that has its value */
 } EtcdSnapshot;
 
-/* It reads all revisions, and keeps the keys in memory, without their values. */
+/* Opens the snapshot. This reads all revisions, and keeps the keys in memory, without their values. */
 KV_CHECK Status etcd_snapshot_open(EtcdSnapshot *s);
 /* Visit the keys that exist at the newest revision, in the order of their last changes. */
 KV_CHECK Status etcd_snapshot_keys(const EtcdSnapshot *s, Status (*visit)(void *arg, const KeyValue *kv),
 								   void *arg);
-/* ttl: the seconds that were granted. */
+/* Visits the snapshot's leases. `ttl` is the number of seconds that were granted. */
 KV_CHECK Status etcd_snapshot_leases(const EtcdSnapshot *s, Status (*visit)(int64_t id, int64_t ttl));
 void etcd_snapshot_free(EtcdSnapshot *s);
 
 /* ---- import_users.c */
 
 typedef struct ImportedUser {
-	Slice key;  /* its name */
+	Slice key;  /* the name of the user or group */
 	Buf stored; /* as user_encode() makes it */
 	bool is_group, had_password;
 } ImportedUser;
@@ -63,11 +63,11 @@ typedef struct ImportedUser {
 /* Zero-initialise. Free it with etcd_users_free(), also after a failure. */
 typedef struct EtcdUsers {
 	bool logins;  /* etcd's authentication was enabled */
-	KeyTable all; /* ImportedUser */
-	Buf notes;    /* lines for people: what does not fit */
+	KeyTable all; /* the users and groups, each as an ImportedUser */
+	Buf notes;    /* lines for the operator about what could not be imported exactly */
 } EtcdUsers;
 
-/* Turn users into users without passwords, and roles into groups. Nobody gets a permission that it lacked in etcd. */
+/* Converts etcd's users into users without passwords, and its roles into groups. No user gains a permission. */
 KV_CHECK Status etcd_snapshot_users(const EtcdSnapshot *s, EtcdUsers *out);
 void etcd_users_free(EtcdUsers *u);
 

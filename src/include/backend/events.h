@@ -16,7 +16,7 @@
 #define OWNER_OF(pointer, type, field) ((type *) (void *) ((char *) (pointer) - (offsetof(type, field))))
 
 typedef struct EventSource {
-	/* The socket is ready, has ended or is broken. The function must not free any source. */
+	/* Called when the socket is ready, has ended or is broken. The function must not free any EventSource. */
 	void (*ready)(struct EventSource *s);
 	int fd;
 	int wanted; /* CONN_READ and CONN_WRITE, as last given to events_want() */
@@ -24,9 +24,9 @@ typedef struct EventSource {
 
 KV_CHECK Status events_open(void);
 KV_CHECK Status events_want(EventSource *s, int wanted);
-/* Call this before the socket is closed. */
+/* Stops watching the source's socket. Call this before the socket is closed. */
 void events_forget(EventSource *s);
-/* Call the functions of the sources that are ready. Returns how many they were. */
+/* Waits up to timeout_ms for ready sources, and calls their functions. Returns the number of ready sources. */
 int events_wait(int timeout_ms);
 
 /* Bytes that are used up from the front. */
@@ -44,10 +44,13 @@ queue_bytes(const ByteQueue *q)
 void queue_drop(ByteQueue *q, size_t n);
 /* Append the bytes of `from`, which is empty afterwards. */
 KV_CHECK Status queue_take_all(ByteQueue *q, Buf *from);
-/* Send as much as the connection takes at once. Returns how much that was, or -1 if it is broken. */
+/* Sends as much of the queue as the connection takes at once. Returns the bytes sent, or -1 if it is broken. */
 ssize_t queue_send(ByteQueue *q, Conn *conn);
 
-/* Append what has come, up to about `most` bytes. Returns CONN_AGAIN, CONN_END or CONN_BROKEN. */
+/*
+ * Appends the bytes that have arrived to `in`, up to about `most`. Returns CONN_AGAIN if the connection is still open,
+ * and otherwise CONN_END or CONN_BROKEN.
+ */
 int receive_available(Conn *conn, Buf *in, size_t most);
 
 #endif

@@ -16,7 +16,7 @@
 typedef struct NodeFindings {
 	ChecklistFinding item[FINDINGS_MAX];
 	int n;
-	const char *first_problem; /* its text, or NULL */
+	const char *first_problem; /* the text of the first problem, or NULL if there is none */
 } NodeFindings;
 
 KV_CHECK Status op_findings(NodeFindings *out);

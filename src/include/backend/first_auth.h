@@ -14,36 +14,47 @@
 
 #include "common/user.h"
 
-/* Before a data directory is made. BAD_SETTING. */
+/* Checks the settings for the first login before a data directory is made. Returns BAD_SETTING if they are invalid. */
 KV_CHECK Status first_auth_check(void);
-/* While it is made: keep what the settings say. */
+/* Saves the settings for the first login in the data directory that is being made. */
 KV_CHECK Status first_auth_keep(void);
-/* REQUIRES first_user. The administrator that the settings name. BAD_SETTING. */
+/* Makes the administrator that the settings name. Returns BAD_SETTING if they are invalid. REQUIRES first_user. */
 KV_CHECK Status first_auth_make_user(User *u);
-/* The directory joins a cluster that has begun already. */
+/* Removes the saved settings for the first login, because the directory joins a cluster that exists already. */
 KV_CHECK Status first_auth_drop(void);
-/* Postmaster, at each start, before it waits for a cluster. Only the first start changes anything. BAD_SETTING. */
+/*
+ * At a directory's first start, saves the settings again if first_auth was not set when the directory was made. The
+ * postmaster calls this at each start, before it waits for a cluster. Returns BAD_SETTING for invalid settings.
+ */
 KV_CHECK Status first_auth_settle(void);
-/* Postmaster, at each start: take what was kept. */
+/* Loads the saved settings for the first login. The postmaster calls this at each start. */
 KV_CHECK Status first_auth_load(void);
-/* Behind that: do the settings say now what counted when the directory was made? Also if they say nothing. */
+/*
+ * Returns true if the present settings for the first login agree with the saved ones, or are not set. Call this after
+ * first_auth_load().
+ */
 bool first_auth_counts(void);
-/* Who has to log in as long as the cluster has no mode. */
+/* Returns the mode that says which clients have to log in, for as long as the cluster has stored none. */
 UserMode first_auth_mode(void);
-/* STARTING: the settings named a first user, and this node does not have it yet. */
+/* Returns STARTING if the settings named a first user, and this node does not have that user yet. */
 KV_CHECK Status first_auth_has_user(void);
-/* Does the cluster perhaps not have a mode yet, although the settings asked for one? */
+/* True while the cluster may still lack the login mode that the settings have asked for. */
 extern bool first_auth_waits;
-/* Backend, before it handles a request: then, on a leader, see to it that the cluster gets it. */
+/*
+ * On a leader, writes the first mode and user if they are missing. A backend calls this before it handles a request,
+ * while first_auth_waits is set.
+ */
 void first_auth_found(void);
-/* The same for a pooled client, whose process must not sleep. True: the client has parked. */
+/*
+ * first_auth_park() is first_auth_found() for a pooled client, which must not sleep. It returns true if it has parked.
+ */
 struct Client;
 bool first_auth_park(struct Client *c);
 
 /*
- * The key of the house: whoever may read the data directory is an administrator. Postmaster, at each start: write a new
- * one into the file admin.key; its children know what checks it. A full disk does not end the start: then the key of
- * the last one stays good, and a warning says so.
+ * The admin key makes any user who may read the data directory an administrator. At each start, the postmaster calls
+ * admin_key_make() to write a new key into this file, and its children inherit the verifier. A full disk does not fail
+ * the start: the previous key then stays valid, and a warning says so.
  */
 #define ADMIN_KEY_FILE "admin.key"
 void admin_key_make(void);

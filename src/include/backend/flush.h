@@ -10,13 +10,13 @@
 
 #include "backend/txn.h"
 
-/* Is this the entry of a holder or a waiter of a lock? */
+/* Returns true if this entry belongs to a holder or a waiter of a lock, so that a flush must keep it. */
 bool flush_spares(const Entry *e);
 /* Deletes this shard's keys of a keyspace by ranges. REQUIRES a transaction of the client. */
 KV_CHECK Status flush_by_ranges(Client *c, uint8_t space);
-/* The same for the slots [from, to) of database 0. REQUIRES hashed keys. */
+/* Like flush_by_ranges(), for the hash slots [from, to) of database 0. REQUIRES hashed keys. */
 KV_CHECK Status flush_slots(Client *c, uint32_t from, uint32_t to);
-/* False: so many range deletions are kept that history would soon yield to further ones. */
+/* Returns false if so many range deletions are kept already that further ones would soon cut history short. */
 bool flush_may_use_ranges(void);
 
 #endif

@@ -15,9 +15,11 @@
 #include "backend/route.h"
 
 typedef struct FollowerRequest {
-	bool needs_leader; /* only the leader can answer it */
+	bool needs_leader; /* only the leader can answer the request */
 	bool may_be_stale;
-	/* Every `step`-th one of `span` keys, as the client gave them. span 0: it may read any key. */
+	/*
+	 * The request's keys as the client gave them: every `step`-th of `span` elements. With span 0, it may read any key.
+	 */
 	const Slice *keys;
 	size_t span, step;
 	uint8_t space;
@@ -27,11 +29,19 @@ typedef struct FollowerRequest {
 
 /* Does the setting stale_reads apply to a connection? readonly: the connection has asked for reads at replicas. */
 bool follower_allows_stale(bool readonly);
-/* Chooses FollowerReads.way. PARKED: the request is suspended, and will run again (backend/park.h). */
+/*
+ * Decides whether this follower serves the read, and stores that in FollowerReads.way. Returns PARKED if the request
+ * has to wait, and will run again (backend/park.h).
+ */
 KV_CHECK Status follower_read_begin(Router *r, const FollowerRequest *q);
-/* The same for further reads of any keys, if an earlier read of the batch has done all the waiting. */
+/*
+ * Like follower_read_begin() for further reads of any keys, if an earlier read of the batch has done all the waiting.
+ */
 bool follower_read_continue(Router *r, bool may_be_stale);
-/* After either of them, `done` requests are answered or on their way. 0: the request runs again. */
+/*
+ * Call this after follower_read_begin() or follower_read_continue(). `done` is the number of requests that are answered
+ * or forwarded, or 0 if the request will run again.
+ */
 void follower_read_end(Client *c, uint32_t done);
 
 #endif

@@ -29,19 +29,21 @@
 #define READ_WAY_NAME(name, counter) name,
 typedef enum ReadWay { WAY_NONE, READ_WAY_LIST(READ_WAY_NAME) READ_WAYS } ReadWay;
 
-/* What allows a read of the follower's store. A borrowed backend gets it with its frame. */
+/* The permission to read the follower's own store. A borrowed backend gets it together with the requests. */
 typedef struct ReadGrant {
-	ReadWay way;         /* WAY_CONFIRMED or WAY_STALE; WAY_NONE: there is no grant */
-	uint32_t generation; /* of the gate */
+	ReadWay way;         /* WAY_CONFIRMED or WAY_STALE, or WAY_NONE if there is no grant */
+	uint32_t generation; /* the generation of the gate in which the grant is valid */
 	uint64_t time_ms;    /* the log time by which deadlines are evaluated */
 } ReadGrant;
 
-/* The leader's answer to a question (rule R7). */
+/* The leader's answer to a follower that has asked how much log its reads have to see (rule R7). */
 typedef struct LeaderPosition {
-	Lsn position; /* 0: the question is refused */
+	Lsn position; /* the log position to apply before reading, or 0 if the leader refuses */
 	uint64_t time_ms;
 	uint64_t term;
-	/* size_limits_no_sync_digest(), if SETs after `position` were answered before their sync; else 0. */
+	/*
+	 * The leader's size_limits_no_sync_digest(), if SETs after `position` were answered before their sync. Otherwise 0.
+	 */
 	uint64_t early_digest;
 } LeaderPosition;
 
@@ -53,22 +55,26 @@ typedef enum ConfirmStage {
 	CONFIRM_FORWARDS /* the rest of the batch reads at the leader, unless it may be stale */
 } ConfirmStage;
 
-/* The confirmation of one batch of requests. All is 0 at first. */
+/* The progress of getting the leader's confirmation for one batch of requests. It begins as all zero. */
 typedef struct FollowerBatch {
 	ConfirmStage stage;
-	ReadWay reason;  /* of CONFIRM_FORWARDS */
+	ReadWay reason;  /* with CONFIRM_FORWARDS, why the reads are forwarded */
 	bool has_failed; /* a read was given up, so stale reads are forwarded, too */
-	Link waits;      /* CONFIRM_ASKS: in a queue of route/link_position.c */
+	Link waits;      /* with CONFIRM_ASKS, links the batch into a queue of route/link_position.c */
 	uint64_t question, asked_ns, answered_ns;
-	uint64_t own_write_until_ns; /* a stale read waits so long for FollowerReads.own_position */
+	/* Until this time, a stale read waits for FollowerReads.own_position to be applied. */
+	uint64_t own_write_until_ns;
 	LeaderPosition answer;
 	ReadGrant grant;
 } FollowerBatch;
 
 typedef struct FollowerReads {
-	ReadWay way; /* of the request that runs */
+	ReadWay way; /* how the current request is served */
 	FollowerBatch batch;
-	/* The client's acknowledged writes end here at the latest. OWN_POSITION_UNKNOWN: only a question can tell. */
+	/*
+	 * A log position at or after the end of the client's acknowledged writes. It is OWN_POSITION_UNKNOWN if only the
+	 * leader can tell.
+	 */
 	Lsn own_position;
 } FollowerReads;
 #define OWN_POSITION_UNKNOWN UINT64_MAX
@@ -80,7 +86,7 @@ follower_serves(const FollowerReads *f)
 	return f->way == WAY_CONFIRMED || f->way == WAY_STALE;
 }
 
-/* The batch's confirmation no longer counts. The first reason stays. */
+/* Drops the batch's confirmation, so that its remaining reads go to the leader. Only the first reason is kept. */
 static inline void
 follower_forward_rest(FollowerBatch *b, ReadWay reason)
 {
@@ -91,7 +97,7 @@ follower_forward_rest(FollowerBatch *b, ReadWay reason)
 	b->stage = CONFIRM_FORWARDS;
 }
 
-/* The read cannot be finished here. When it runs again, it is forwarded. */
+/* Records that the current read cannot be finished on this follower. When it runs again, it is forwarded. */
 static inline void
 follower_give_up(FollowerReads *f, ReadWay reason)
 {
@@ -99,7 +105,7 @@ follower_give_up(FollowerReads *f, ReadWay reason)
 	f->batch.has_failed = true;
 }
 
-/* Before new input is handled, and before the client is freed (rule R4). */
+/* Forgets the batch's confirmation. Call this before new input is handled (rule R4), and before the client is freed. */
 static inline void
 follower_end_batch(FollowerReads *f)
 {

@@ -9,10 +9,13 @@
 
 #include "storage/prefetch.h"
 
-/* These leave out a key that is invalid, or that the client may not read: the time of a request tells nothing of it. */
+/*
+ * Add a key to the prefetch. These functions leave out a key that is invalid or that the client may not read, so that
+ * the duration of a request reveals nothing about such a key.
+ */
 void op_forecast_internal(Prefetch *p, Slice key);
 void op_forecast_key(Prefetch *p, Slice key, uint8_t keyspace);
-/* The key, and one of its fields or members unless that is NULL. */
+/* Adds a key to the prefetch, and also one of its fields or members unless `field` is NULL. */
 void op_forecast_field(Prefetch *p, Slice key, uint8_t keyspace, const Slice *field);
 
 #endif

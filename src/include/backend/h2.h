@@ -40,29 +40,32 @@ typedef struct H2Stream {
 	uint32_t id;
 	bool ended;               /* the client has sent all of its request */
 	bool answered;            /* a header block has been sent */
-	void *owner, *translator; /* the user's */
+	void *owner, *translator; /* pointers for the user of this module */
 
 	/* Private. */
-	int64_t window; /* what may be sent; a lower setting can make it negative */
+	int64_t window; /* the bytes that may still be sent; a lower setting can make this negative */
 	uint32_t owed;  /* bytes received that the client has not been granted again */
-	bool waits;     /* for its own window */
+	bool waits;     /* the stream has data that waits for its own window */
 	struct H2Stream *same_hash;
-	/* NULL as the link: it does not wait for the connection's. */
+	/* Link the streams that wait for the connection's window. starved_link is NULL if this stream does not wait. */
 	struct H2Stream *next_starved, **starved_link;
 } H2Stream;
 
-/* A failure of one of these ends the connection. */
+/* The callbacks by which h2_receive() reports requests. If one of them fails, the connection ends. */
 typedef struct H2Events {
 	/* A field of the next request. Either begin() or drop_fields() follows the last one. */
 	HpackVisit field;
 	void (*drop_fields)(void *arg);
-	/* too_large: the fields exceed H2_FIELDS_MAX, and the last ones were left out. */
+	/* A request has begun. too_large says that its fields exceed H2_FIELDS_MAX, and the last ones were left out. */
 	Status (*begin)(void *arg, H2Stream *s, bool too_large);
-	/* More of the body, or none if only H2Stream.ended is new. Call h2_grant_stream() when more is wanted. */
+	/*
+	 * More bytes of a request's body have arrived. `bytes` is empty if only H2Stream.ended is new. Call
+	 * h2_grant_stream() when more is wanted.
+	 */
 	Status (*data)(void *arg, H2Stream *s, Slice bytes);
 	/* The client has reset the stream, or has broken a rule on it. */
 	void (*reset)(void *arg, H2Stream *s);
-	/* h2_send_data() has left bytes over, and may take more now. It must neither send nor end the stream. */
+	/* h2_send_data() has left bytes over, and may take more now. The callback must neither send nor end the stream. */
 	void (*writable)(void *arg, H2Stream *s);
 } H2Events;
 
@@ -76,13 +79,13 @@ typedef struct H2 {
 	/* Private. */
 	bool has_preface, has_settings;
 	bool owes_table_size; /* the client has limited the table that it keeps for our fields */
-	uint32_t last_id;     /* of the newest stream */
+	uint32_t last_id;     /* the id of the newest stream */
 	int64_t window, initial_window;
 	uint32_t owed;
 	H2Stream **buckets;
 	uint32_t nbuckets;
 	H2Stream *starved, **starved_end;
-	uint32_t block_id; /* the stream whose header block is incomplete; 0: none */
+	uint32_t block_id; /* the stream whose header block is incomplete, or 0 */
 	bool block_ends;   /* that block ends its stream */
 	Buf block;
 	size_t field_bytes;
@@ -93,18 +96,21 @@ typedef struct H2 {
 KV_CHECK Status h2_begin(H2 *h, const H2Events *events, void *arg, Buf *out);
 /* Frees all streams, without events. */
 void h2_free(H2 *h);
-/* Handle all whole frames; *used: their bytes. After a failure a GOAWAY is in the output: send it, and close. */
+/*
+ * Handles all whole frames of `in`, and sets *used to their size. After a failure the output has a GOAWAY: send that,
+ * and close the connection.
+ */
 KV_CHECK Status h2_receive(H2 *h, Slice in, size_t *used);
 
-/* Let the client send as much again as it has. Small amounts wait for a later call. */
+/* Open the stream's or the connection's window again by the bytes received. Small amounts wait for a later call. */
 KV_CHECK Status h2_grant_stream(H2 *h, H2Stream *s);
 KV_CHECK Status h2_grant_connection(H2 *h);
 
-/* A block has less than H2_FRAME_MAX bytes. */
+/* Sends a block of header fields, which must have less than H2_FRAME_MAX bytes. */
 KV_CHECK Status h2_send_headers(H2 *h, H2Stream *s, Slice block);
 /* Send what the windows allow. If *sent is less than all, H2Events.writable() follows when they open. */
 KV_CHECK Status h2_send_data(H2 *h, H2Stream *s, Slice bytes, size_t *sent);
-/* Send the last header block. Or end the body without one. These three free the stream, also if they fail. */
+/* End a stream with a last header block, without one, or with a reset. All three free the stream, even if they fail. */
 KV_CHECK Status h2_end_stream(H2 *h, H2Stream *s, Slice block);
 KV_CHECK Status h2_end_data(H2 *h, H2Stream *s);
 KV_CHECK Status h2_reset_stream(H2 *h, H2Stream *s, H2Error error);

@@ -14,46 +14,48 @@
 #include "storage/history.h"
 
 /*
- * REQUIRES a read of now. The revision of the last write that it shows. Only the newest revision is known, so the read
- * may move on to a later snapshot; then entries are gone, as after op_renew_read().
+ * Returns the revision of the last write that the open read shows. Only the newest revision is known, so the read may
+ * move to a later snapshot. Its entries then become invalid, as after op_renew_read(). REQUIRES a read of the present.
  */
 uint64_t op_read_revision(Client *c);
 
 #define HISTORY_PAGE_EVENTS 1000
 
 typedef struct HistoryPage {
-	/* What is asked. */
-	Slice key;      /* the client's */
-	uint8_t space;  /* its keyspace; 0: KEYSPACE_USER */
-	uint64_t below; /* only older versions; 0: all */
-	uint32_t limit; /* at most HISTORY_PAGE_EVENTS; one more if a put comes with the event that ended it */
-	bool values;    /* as in KeyPast */
-	bool heads;     /* a typed entry has its head as its value; else that is empty */
-	Buf *out;       /* the page ends when OUT_FLUSH_BYTES have been added to it */
+	/* The caller sets the fields from `key` to `arg`. */
+	Slice key;      /* the key as the client gave it */
+	uint8_t space;  /* the key's keyspace, or 0 for KEYSPACE_USER */
+	uint64_t below; /* only versions below this are listed, or all if it is 0 */
+	/* The most events, up to HISTORY_PAGE_EVENTS. The page has one more if a put comes with the event that ended it. */
+	uint32_t limit;
+	bool values; /* the events include their values, as in KeyPast */
+	bool heads;  /* a collection has its head as its value, instead of an empty one */
+	Buf *out;    /* the page ends when OUT_FLUSH_BYTES have been added to it */
 	Status (*put)(Buf *out, const KeyEvent *event, void *arg);
 	void *arg;
-	/* What comes of it. */
+	/* op_history() sets the remaining fields. */
 	uint32_t events;
 	uint64_t floor;
-	uint64_t next; /* `below` of the next page; 0: there is none */
+	uint64_t next; /* the value of `below` for the next page, or 0 after the last page */
 } HistoryPage;
 
 /*
- * Append a page of the key's events, newest first. It leaves a read open, which needs op_read_again(). Fails as
- * op_begin_read() and op_get() do; BUSY: history has not begun.
+ * Appends a page of the key's events, newest first. It leaves a read open, so call op_read_again() afterwards. Fails as
+ * op_begin_read() and op_get() do, and with BUSY if history has not begun.
  */
 KV_CHECK Status op_history(Client *c, const ReadOptions *o, HistoryPage *page);
 /*
- * End the history below a revision, on all nodes of this shard; 0: all of it. *floor: this node's floor afterwards.
- * BAD_REQUEST: the revision is in the future. SNAPSHOT_GONE: an earlier call went as far. Else as op_write_system().
+ * Discards the history below a revision on all nodes of this shard, or all history with 0. *floor is set to this node's
+ * floor afterwards. Returns BAD_REQUEST if the revision is in the future, and SNAPSHOT_GONE if an earlier call went as
+ * far. Otherwise it fails as op_write_system() does.
  */
 KV_CHECK Status op_compact(uint64_t revision, int timeout_ms, uint64_t *floor);
-/* The audit log gets this outcome of a COMPACT. op_compact() does that itself. */
+/* Writes the outcome of a COMPACT to the audit log. op_compact() calls this itself. */
 void op_audit_compact(Status outcome);
 
 /*
  * History begins one sync after the feature level has risen. Until then a leader parks each pooled client before its
- * requests, which would sleep in history_require(). True: the client is parked.
+ * requests, which would sleep in history_require(). Returns true if the client has parked.
  */
 bool op_park_for_history(Client *c);
 

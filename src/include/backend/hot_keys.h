@@ -17,10 +17,10 @@
 #include "storage/op.h"
 
 #define HOT_KEYS_GAP 256
-/* So many keys are followed at a time, and so many are listed unless a client asks for more. */
+/* The number of keys that are tracked at a time, and the number that is listed unless a client asks for more. */
 #define HOT_KEYS_MAX 512
 #define HOT_KEYS_USUAL 20
-/* A longer key is cut. No grant has a longer prefix, so what is left decides who may see the key. */
+/* A longer key is cut to this length. No grant has a longer prefix, so the rest still decides who may see the key. */
 #define HOT_KEY_BYTES USER_PREFIX_MAX
 
 /* Postmaster, before fork. */
@@ -59,17 +59,17 @@ hot_keys_written(const Op *op)
 		hot_keys_sample_op(op);
 }
 
-/* Accesses between these two are not counted. The second one takes what the first has returned. */
+/* Accesses between these two calls are not counted. hot_keys_resume() takes the result of hot_keys_pause(). */
 int hot_keys_pause(void);
 void hot_keys_resume(int left);
 
 /* ---- keys that are hot at a follower also count in its leader's sample (rule R9) */
 
-/* When reports are due, by clock_mono_ns(). UINT64_MAX: none waits. */
+/* Returns when a follower's reports of hot keys are due, by clock_mono_ns(), or UINT64_MAX if none waits. */
 uint64_t hot_report_due_ns(void);
 /* Calls put() with the report of each key (doc/dev/protocol-nodes.md). */
 void hot_report_take(void (*put)(void *arg, Slice report), void *arg);
-/* On the leader. */
+/* On the leader, adds a follower's report to the sample. Returns BAD_REQUEST if the report is malformed. */
 KV_CHECK Status hot_report_apply(Slice report);
 
 /* ---- the last minute */
@@ -83,7 +83,10 @@ typedef struct HotKey {
 
 /* Append the `most` hottest keys that the client may read to *out, as HotKey[], the hottest first. REQUIRES no read. */
 KV_CHECK Status hot_keys_list(size_t most, Buf *out);
-/* Reads and writes of an internal key; 0 if the sample does not have it. It checks no permission. */
+/*
+ * Returns the reads and writes of an internal key in the last minute, or 0 if it is not in the sample. This checks no
+ * permission.
+ */
 uint64_t hot_keys_accesses(Slice key);
 
 #endif

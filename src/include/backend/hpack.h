@@ -23,13 +23,13 @@ typedef struct HpackEntry {
 typedef struct Hpack {
 	HpackEntry entry[HPACK_ENTRIES_MAX]; /* a ring of `count` entries from `oldest` on */
 	uint32_t oldest, count;
-	uint32_t size, limit;                /* as the RFC counts them */
-	uint32_t end;                        /* of the newest entry in `bytes` */
+	uint32_t size, limit;                /* the table's size and its limit, in bytes as the RFC counts them */
+	uint32_t end;                        /* the offset in `bytes` at which the newest entry ends */
 	uint8_t bytes[2 * HPACK_TABLE_SIZE]; /* names and values, the oldest first */
 	Buf scratch;
 } Hpack;
 
-/* The slices live only during the call. */
+/* Called for each decoded field. The slices are valid only during the call. */
 typedef void (*HpackVisit)(void *arg, Slice name, Slice value);
 
 void hpack_init(Hpack *h);

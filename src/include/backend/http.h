@@ -15,15 +15,19 @@ extern const Protocol http_protocol;
 /* ---- http_exchange.c: the gateway and the pages of etcd_port, for a transport with many calls (backend/calls.h) */
 
 typedef struct HttpFields {
-	bool post, reads;                   /* its method is POST; it is GET or HEAD */
-	Slice target, host, origin, accept; /* data NULL: it was not sent */
+	bool post, reads;                   /* `post` is set for the method POST, and `reads` for GET and HEAD */
+	Slice target, host, origin, accept; /* the data of a field that was not sent is NULL */
 	Slice token;
 } HttpFields;
 
 typedef struct HttpExchange {
-	struct Call *call; /* its news are the exchange's. The transport closes it */
+	/*
+	 * The call that serves this exchange. When calls_next_news() returns it, the exchange has news. The transport
+	 * closes it.
+	 */
+	struct Call *call;
 	bool awaits_body;
-	int code; /* of the answer; 0: not known yet */
+	int code; /* the HTTP status of the answer, or 0 while it is not known */
 	char type[96];
 	bool ends; /* the answer ends with the present output */
 
@@ -33,10 +37,10 @@ typedef struct HttpExchange {
 } HttpExchange;
 
 bool http_exchange_serves(const Client *c, const HttpFields *q);
-/* False: as call_open(). */
+/* Opens an exchange and its call. Returns false if there are too many calls, or no memory. */
 bool http_exchange_open(HttpExchange *x, Client *c, const HttpFields *q, void *owner);
 void http_exchange_receive(HttpExchange *x, Slice bytes, bool last);
-/* The next bytes of the answer's body; there may be none now. Call it again when they have all been sent. */
+/* Gets the next bytes of the answer's body, which may be empty for now. Call this again when they are all sent. */
 KV_CHECK Status http_exchange_output(HttpExchange *x, Slice *out);
 void http_exchange_sent(HttpExchange *x, size_t bytes);
 void http_exchange_free(HttpExchange *x);

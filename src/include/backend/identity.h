@@ -17,69 +17,79 @@
 #include "port/conn.h"
 
 #define USER_NAME_MAX SCRAM_USER_MAX
-/* Who knows the data directory's key: an administrator. No user of that name can be made. */
+/* The built-in administrator, as which a client logs in with the admin key. No user with this name can be created. */
 #define USER_OF_ADMIN_KEY "#local"
-/* With tls = certificate, each holder of one is an administrator. Its name is this and the common name. */
+/*
+ * With tls = certificate, each holder of a certificate is an administrator, named by this prefix and its common name.
+ */
 #define USER_HOLDER_PREFIX "cn="
 
 /* How a client has proved who it is. Nodes send these numbers: never renumber. */
 typedef enum LoginKind {
-	LOGIN_NONE, /* not at all */
+	LOGIN_NONE, /* the client has not logged in */
 	LOGIN_PASSWORD,
 	LOGIN_TOKEN,
-	LOGIN_ADMIN_KEY,   /* by the data directory's key */
-	LOGIN_CERTIFICATE, /* of the connection: port/tls.h */
+	LOGIN_ADMIN_KEY,   /* with the admin key of the data directory */
+	LOGIN_CERTIFICATE, /* with the connection's TLS certificate (port/tls.h) */
 	LOGIN_NODE /* another node, which knows the cluster's secret; it speaks for `user`, if that is not empty */
 } LoginKind;
 
 /* What a user has logged in with. It stays the same when another node speaks for the client. */
 typedef struct Credential {
-	LoginKind kind;          /* LOGIN_NONE: not known, because a node of an older release speaks */
-	uint8_t id[SHA256_SIZE]; /* SHA-256 of a token, or of a password's StoredKey; else zero */
+	LoginKind kind;          /* LOGIN_NONE if that is unknown, because a node of an older release forwards */
+	uint8_t id[SHA256_SIZE]; /* the SHA-256 of a token, or of a password's StoredKey; otherwise zero */
 } Credential;
 
 typedef struct Identity {
-	/* "": nobody has logged in, or a node speaks for itself or for such a client. */
+	/*
+	 * The user's name. It is "" without a login, and for a node that speaks for itself or for a client without a login.
+	 */
 	char user[USER_NAME_MAX + 1];
 	LoginKind login;
 	Credential credential;
-	bool loopback; /* from this machine */
+	bool loopback; /* the client connects from this machine */
 	bool tls;
-	uint8_t family;                    /* 4 or 6; 0: not known */
-	uint8_t address[16];               /* of the other end; 4 or 16 bytes count */
-	char certified[USER_NAME_MAX + 1]; /* who has logged in by certificate; "": nobody */
+	uint8_t family;                    /* the IP version, 4 or 6, or 0 if it is not known */
+	uint8_t address[16];               /* the client's IP address, of 4 or 16 bytes */
+	char certified[USER_NAME_MAX + 1]; /* the user that the connection's certificate has logged in, or "" */
 } Identity;
 
 /* ---- identity.c */
-/* Of the client that runs. Never NULL; all zero: none. */
+/* Returns the identity of my_client, never NULL. It is all zero if there is no client. */
 const Identity *identity(void);
-/* A client has come: nobody has logged in yet. */
+/* Initializes my_client's identity from a new connection, without a login. */
 void identity_begin(const Conn *c);
-/* Does the next request count as one from this machine? One that a proxy has forwarded does not. */
+/* Sets whether my_client's next request counts as coming from this machine. A request through a proxy does not. */
 void identity_set_local(bool local);
-/* It has proved to be this user: at most USER_NAME_MAX bytes. */
+/* Records that my_client has proved to be `user`, a name of at most USER_NAME_MAX bytes. */
 void identity_set(const char *user, Credential credential);
-/* A node passes on what this client of its own asks for. client->user "": one that has not logged in there. */
+/*
+ * Gives my_client, which is another node, the identity of the client whose requests it forwards. client->user is "" if
+ * that client has not logged in.
+ */
 void identity_speak(const Identity *client);
 /*
- * The same as bytes: flags of PROTO_AUTH_NEAR ..., family, 16 bytes of address, the name. The credential may follow: a
- * byte 0, its kind and its id.
+ * The sizes of an Identity as nodes send it: the flags (PROTO_AUTH_NEAR and others), the family, 16 bytes of address,
+ * and the name. The credential may follow: a zero byte, its kind and its id.
  */
 #define IDENTITY_HEAD 18
 #define IDENTITY_CREDENTIAL (2 + SHA256_SIZE)
 #define IDENTITY_MAX (IDENTITY_HEAD + USER_NAME_MAX + IDENTITY_CREDENTIAL)
-/* For a connection that carries several users: is identity() this copy of an earlier one? Make it that. */
+/*
+ * For a connection that carries several users: identity_is() tells whether identity() equals a saved copy, and
+ * identity_become() switches to such a copy.
+ */
 bool identity_is(const Identity *who);
-/* by_address false: their addresses may differ. */
+/* Returns true if two identities are equal. Their addresses are compared only with by_address. */
 bool identity_same(const Identity *a, const Identity *b, bool by_address);
 void identity_become(const Identity *who);
-/* It has logged out, but is still there: then it is whom its certificate names, if anybody. */
+/* Logs my_client out. If its certificate had logged in a user, the client becomes that user again. */
 void identity_reset(void);
 
-/* ---- stored users. Not within a read, since these read themselves. Where nothing is stored, all is open. */
+/* ---- stored users. Call these outside a read, since they open their own. Without stored users, all is allowed. */
 /* Can clients have names, so that a node which forwards their requests has to say for whom? */
 bool users_in_use(void);
-/* Must who is there log in before anything else? By the cluster's mode, and from where it came. At once. */
+/* Returns true if this client has to log in before anything else, by the cluster's mode and the client's origin. */
 bool users_ask_login(const Identity *who);
 
 /*
@@ -88,23 +98,25 @@ bool users_ask_login(const Identity *who);
  */
 bool users_is_mine(const char *name, Credential credential);
 
-/* What checks a user's password. */
+/* The stored data against which a user's password is checked. */
 typedef struct UserLogin {
 	uint8_t salt[SCRAM_SALT];
 	uint32_t rounds;
-	ScramKeys keys[2]; /* of the newer and of the older password */
-	int n;             /* how many count; 0: no password will do */
+	ScramKeys keys[2]; /* the keys of the newer and of the older password */
+	int n;             /* the number of valid entries in `keys`; with 0, no password is accepted */
 } UserLogin;
 /*
- * By name, USER_OF_ADMIN_KEY among them. OK also for one that does not exist: with a salt that is always the same for
- * that name, the usual rounds and n 0, in the same time. So nobody learns who exists. Else what reading fails with.
+ * Gets the data for checking the password of a user, who may be USER_OF_ADMIN_KEY. For a user that does not exist, it
+ * returns OK in the same time, with a salt that is constant for that name, the usual rounds, and n = 0. So a client
+ * cannot learn which users exist. It fails if the users cannot be read.
  */
 KV_CHECK Status users_login(const char *name, UserLogin *out);
-/* Whose token has this SHA-256? NOT_FOUND: nobody's that is valid now. */
+/* Finds the user whose token has this SHA-256. Returns NOT_FOUND if no such token is valid now. */
 KV_CHECK Status users_of_token(const uint8_t hash[SHA256_SIZE], char user[USER_NAME_MAX + 1]);
 /*
- * Somebody has proved to be this user in this way. May that one come in so, and from where `who` is? LOGIN_FAILED: no
- * longer valid, switched off, from another network, not encrypted ...
+ * Checks whether a client that has proved to be the user `name` may log in with this credential, on the connection that
+ * `who` describes. Returns LOGIN_FAILED if, for example, the user has expired or is switched off, or the connection
+ * comes from another network or is not encrypted.
  */
 KV_CHECK Status users_admit(const char *name, Credential credential, const Identity *who);
 

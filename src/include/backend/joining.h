@@ -12,23 +12,31 @@
 #include "backend/txn.h"
 #include "common/cut.h"
 
-/* The transaction has several keys only to be faster, and could as well span shards. */
+/* Says that the transaction has several keys only for speed, so they need not be kept in one shard. */
 void txn_join_nothing(Txn *t);
-/* A Redis command has run in it. Its joins are simple (shard/joins.h) if all its commands are. */
+/*
+ * Records that a Redis command has run in the transaction. The transaction's joins are simple (shard/joins.h) if all of
+ * its commands are.
+ */
 void txn_join_command(Txn *t, bool simple);
-/* The request names this client's key, which therefore has to be here even if the body does not use it. */
+/*
+ * Records a client's key that the request names. It has to be in the transaction's shard even if the body ignores it.
+ */
 void txn_join_named(Txn *t, uint8_t space, Slice key);
-/* After the body: all that it has read, watched or written. */
+/*
+ * Records all keys that the transaction has read, watched or written as belonging together. Call this after the body.
+ */
 void txn_join_used(Txn *t);
-/* One command needs both of these client's keys in one shard. */
+/* Records that one command needs both of these keys, as the client gave them, in one shard. */
 void op_join_pair(uint8_t space, Slice one, Slice other);
-/* Before op_write_end() of a client's atomic write that is no transaction. */
+/* Records that the keys of an atomic write belong together. Call this before op_write_end(), outside transactions. */
 void op_join_batch(const Client *c);
-/* The same for MSET and MSETNX, which never count as a bulk load. */
+/* Like op_join_batch(), for MSET and MSETNX, which never count as a bulk load. */
 void op_join_mset(const Client *c);
 /*
- * The failure `st` was just raised because these keys are apart; twice the same: the keys with that prefix. If it
- * reaches the client, it counts as CROSS_SHARD, and the keys are kept (storage/apart.h). Returns st.
+ * Records that the failure `st` was raised because these two keys are in different shards. Equal arguments stand for
+ * the keys with that prefix. If the failure reaches the client, it counts as CROSS_SHARD, and the keys are remembered
+ * (storage/apart.h). Returns st.
  */
 KV_CHECK Status op_note_apart(Status st, Cut one, Cut other);
 /* Appends the tables "rules" and "refusals" of SHARD_MAP. It ends the read, and asks all nodes. */

@@ -15,7 +15,10 @@
 
 /* Bytes before a client's key that op_key_in() may overwrite. */
 #define OP_KEY_ROOM (1 + SHARD_SORT_KEY_PREFIX)
-/* How many bytes an internal key has before the client's, and the longest that a client's may be. */
+/*
+ * op_key_before() returns the length of an internal key's prefix, and op_key_max() the longest length of a client's
+ * key.
+ */
 static inline size_t
 op_key_before(void)
 {
@@ -26,7 +29,7 @@ op_key_max(void)
 {
 	return INTERNAL_KEY_MAX - op_key_before();
 }
-/* Key given by a client: BAD_REQUEST when empty, KEY_TOO_LARGE. */
+/* Checks the length of a client's key. Returns BAD_REQUEST if it is empty, and KEY_TOO_LARGE if it is too long. */
 KV_CHECK Status op_check_key(Slice key);
 /*
  * Is this the internal form of the empty key? Redis clients may name it. It is absent in every shard, and nothing
@@ -39,7 +42,7 @@ op_key_is_empty(Slice internal)
 		   internal.data[0] != KEYSPACE_SYSTEM;
 }
 KV_CHECK Status op_refuse_empty_key(void);
-/* op_key_in() by placement. */
+/* The two forms of op_key_in(): op_key_plain() for keys that are not hashed, and op_key_hashed() for those that are. */
 static inline Slice
 op_key_plain(Slice key, uint8_t keyspace)
 {
@@ -65,16 +68,19 @@ op_key_in_place(Slice key)
 {
 	return op_key_in(key, KEYSPACE_USER);
 }
-/* The same for a key that has no room before it: *internal lives in `memory`. It fails as op_check_key() does. */
+/*
+ * Like op_key_in_place(), for a key without room before it. *internal is a copy in `memory`. Fails as op_check_key()
+ * does.
+ */
 KV_CHECK Status op_key_copy(Slice key, Buf *memory, Slice *internal);
-/* The same in a keyspace; 0: KEYSPACE_USER. */
+/* Like op_key_copy(), in the keyspace `space`. With 0, that is KEYSPACE_USER. */
 KV_CHECK Status op_key_copy_in(Slice key, uint8_t space, Buf *memory, Slice *internal);
 /*
- * Bounds of a range deletion, as op_key_in_place(); unbounded: without an end. BAD_REQUEST: keys are hashed, and it is
- * neither within one slot nor everything.
+ * Makes the internal bounds of a range deletion in place, like op_key_in_place(). With `unbounded`, the range has no
+ * end. Returns BAD_REQUEST if keys are hashed, and the range is neither within one slot nor all keys.
  */
 KV_CHECK Status op_range_in_place(Slice start, Slice end, bool unbounded, Slice *first, Slice *last);
-/* The client's key in an internal one. */
+/* Returns the key as the client gave it, which is the end of the internal key. */
 static inline Slice
 op_key_given(Slice internal)
 {
@@ -85,27 +91,33 @@ op_key_given(Slice internal)
 
 /* ---- ranges */
 /*
- * A walk visits keys in the order of their *places*. The place of a key is its internal key without the keyspace: where
- * keys are not hashed, the client's key itself. Else it begins with the slot, so a range of clients' keys is in order
- * only if all of them have one slot (shard_range_slot()); any other is visited slot by slot.
+ * A range of keys for a scan, which visits them in the order of their sort keys. A sort key is an internal key without
+ * its keyspace. If keys are not hashed, that is the client's key itself. Otherwise it begins with the hash slot, so a
+ * range of clients' keys is in order only if they all have one slot (shard_range_slot()). Any other range is visited
+ * slot by slot.
  */
 typedef struct KeyRange {
 	Slice start, end; /* clients' keys: [start, end) */
-	bool after_start; /* start itself is not in it */
-	bool unbounded;   /* to the last key; end is empty */
-	uint8_t space;    /* keyspace; 0: KEYSPACE_USER */
-	bool places;      /* start and end are places */
-	bool allowed;     /* what the client may not read is left out; else such a range is refused with DENIED */
-	bool own;         /* what other shards have is left out; else such a range is refused with WRONG_SHARD */
-	bool heads;       /* a collection has its head as its value, also in a walk for keys only */
-	bool noted;       /* the caller tells audit_keys.h of it */
-	bool some_slots;  /* of a range of several slots, only first_slot to last_slot */
+	bool after_start; /* `start` itself is not in the range */
+	bool unbounded;   /* the range reaches to the last key, and `end` is empty */
+	uint8_t space;    /* the keyspace, or 0 for KEYSPACE_USER */
+	bool places;      /* `start` and `end` are sort keys */
+	/* Keys that the client may not read are left out. Otherwise a range with such keys is refused with DENIED. */
+	bool allowed;
+	/* Keys of other shards are left out. Otherwise a range with such keys is refused with WRONG_SHARD. */
+	bool own;
+	bool heads;      /* a collection has its head as its value, also in a walk for keys only */
+	bool noted;      /* the scan is not audited, because the caller sees to that (audit_keys.h) */
+	bool some_slots; /* if the range spans several slots, only first_slot to last_slot are visited */
 	uint16_t first_slot, last_slot;
-	/* Where keys are hashed: the place to go on at, in reverse before it; empty: at the beginning. */
+	/*
+	 * If keys are hashed, the sort key at which the scan continues. A reverse scan continues before it. If it is empty,
+	 * the scan starts at the beginning.
+	 */
 	Slice from;
-	bool after_from; /* behind it */
+	bool after_from; /* the scan continues after `from`, not at it */
 } KeyRange;
-/* The place of an internal key, and the client's key at a place. */
+/* op_sort_key() returns an internal key without its keyspace. op_key_at_sort_key() returns the client's key in that. */
 static inline Slice
 op_sort_key(Slice internal)
 {

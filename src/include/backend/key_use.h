@@ -14,17 +14,17 @@
 size_t key_use_shmem_size(void);
 KV_CHECK Status key_use_shmem_init(void *mem);
 
-/* A client has used this internal key. */
+/* Records that a client has just used this internal key. */
 void key_use_note(Slice key);
-/* The same for several keys, none of which is a part of a collection. */
+/* Like key_use_note() for several keys, none of which may be a part of a collection. */
 void key_use_note_many(const Slice *keys, int n);
-/* A follower has served these reads (storage/use_report.h). */
+/* Applies a follower's report of the keys that it has read for its clients (storage/use_report.h). */
 void key_use_take_report(Slice uses);
-/* The accesses of this process do not count from now on, or count again. Returns the earlier choice. */
+/* Sets whether the accesses of this process are ignored from now on. Returns the previous setting. */
 bool key_use_ignore(bool ignore);
 /*
- * For how many seconds has nobody used this internal key here? The answer is never too high. It is too low if the node
- * has not noted accesses for that long, or if another key shares its slot.
+ * Returns the seconds since this internal key was last used at this node. The result is never too high. It is too low
+ * if the node has not noted accesses for that long, or if another key shares its slot.
  */
 uint32_t key_use_idle_seconds(Slice key);
 

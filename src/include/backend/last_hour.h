@@ -14,16 +14,18 @@
 typedef enum LatencyGroup { GROUP_READ, GROUP_WRITE, GROUP_LOG_SYNC, LATENCY_GROUPS } LatencyGroup;
 
 typedef struct HourSample {
-	uint64_t time_ms, span_ms;                      /* its end by the wall clock; its length */
-	uint64_t reads, writes, log_bytes, table_bytes; /* during it */
-	uint64_t stored_bytes, file_bytes;              /* at its end. UINT64_MAX: the estimate has failed */
-	uint32_t latency_ns[LATENCY_GROUPS][2];         /* median and 99th percentile, at most 4.3 s; 0: none */
+	uint64_t time_ms, span_ms; /* when the sample ended, by the wall clock, and its length */
+	uint64_t reads, writes, log_bytes, table_bytes; /* totals during the sample */
+	/* sizes at the sample's end, or UINT64_MAX if the estimate failed */
+	uint64_t stored_bytes, file_bytes;
+	/* For each group, the median and the 99th percentile, at most 4.3 s. They are 0 if nothing was measured. */
+	uint32_t latency_ns[LATENCY_GROUPS][2];
 } HourSample;
 
 size_t last_hour_shmem_size(void);
 KV_CHECK Status last_hour_shmem_init(void *mem);
 
-/* The compaction worker, outside a read. It mostly only looks at the clock. */
+/* Takes a sample if one is due. The compaction worker calls this outside a read. Usually it only reads the clock. */
 void last_hour_step(void);
 /* Visits the samples, the oldest first. */
 KV_CHECK Status last_hour_visit(Status (*visit)(void *arg, const HourSample *s), void *arg);
@@ -35,7 +37,7 @@ coarse_bound_ns(unsigned bucket)
 {
 	return (uint64_t) (8 + bucket % 8) << (5 + bucket / 8);
 }
-/* How long requests have taken since the start, as clients would group them. */
+/* Gets the histogram of a group's latencies since the start of the node, in the buckets of coarse_bound_ns(). */
 void latency_group_read(LatencyGroup group, uint64_t out[COARSE_BUCKETS]);
 const char *latency_group_name(LatencyGroup group);
 

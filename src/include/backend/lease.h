@@ -38,49 +38,55 @@ typedef struct LeaseInfo {
 	uint64_t id;
 	uint64_t ttl_ms;
 	uint64_t left_ms;             /* at least 1 while the lease lives */
-	char user[USER_NAME_MAX + 1]; /* who was granted it; empty: a client without a login */
+	char user[USER_NAME_MAX + 1]; /* the user to whom it was granted; empty for a client without a login */
 } LeaseInfo;
 
 /*
- * Grant a lease to the client's user. id 0 asks for a random one below 2^63. It is safe to repeat: if a lease with
- * this id, user and TTL lives, that is renewed. CONDITION_FAILED: another lease has the id.
- * BAD_REQUEST: the TTL is not within LEASE_TTL_MIN_MS and LEASE_TTL_MAX_MS.
+ * Grants a lease to the client's user. With id 0, it gets a random id below 2^63. This is safe to repeat: a live lease
+ * with the same id, user and TTL is renewed. Returns CONDITION_FAILED if another lease has the id, and BAD_REQUEST if
+ * the TTL is not between LEASE_TTL_MIN_MS and LEASE_TTL_MAX_MS.
  */
 KV_CHECK Status op_lease_grant(uint64_t id, uint64_t ttl_ms, int timeout_ms, LeaseInfo *out);
 
-/* How many ranges this shard has given away. When it changes, keys of a lease may be at other shards. */
+/*
+ * Returns how many ranges this shard has given away. When the number changes, keys of a lease may be at other shards.
+ */
 uint64_t op_lease_gones(void);
 
 typedef struct LeaseRenewal {
-	uint64_t id;     /* set by the caller */
-	Status status;   /* OK, LEASE_GONE, or DENIED: it is another user's, and the client is no administrator */
-	uint64_t ttl_ms; /* with OK: the lease has this much left again */
+	uint64_t id; /* set by the caller */
+	/* OK, LEASE_GONE, or DENIED if the lease is another user's and the client is no administrator. */
+	Status status;
+	uint64_t ttl_ms; /* with OK, the time that the lease has left after the renewal */
 } LeaseRenewal;
 
 /*
- * Renew 1 to LEASE_RENEW_MAX leases with one record; each has its own outcome. It is safe to repeat.
- * *gones: op_lease_gones() after the renewal. BAD_REQUEST: an id is 0.
+ * Renews 1 to LEASE_RENEW_MAX leases with one record. Each gets its own outcome, and repeating is safe. *gones is set
+ * to op_lease_gones() after the renewal. Returns BAD_REQUEST if an id is 0.
  */
 KV_CHECK Status op_lease_renew(LeaseRenewal *leases, uint32_t n, int timeout_ms, uint64_t *gones);
 /*
- * Has a lease move with a key or a lock, even while no key is on it. Call it after a grant or a renewal, with the
- * client's key or the prefix of the lock. It fails as they do. WRONG_SHARD: the key has just left, perhaps without the
- * lease. So the request has to be repeated there.
+ * Makes a lease move between shards together with a key or a lock, even while no key is attached to it. Call this after
+ * a grant or a renewal, with the client's key or the prefix of the lock. It fails as those do. WRONG_SHARD means that
+ * the key has just left, perhaps without the lease, so the request has to be repeated at the new shard.
  */
 KV_CHECK Status op_lease_follow(const LeaseRenewal *lease, Slice key, int timeout_ms);
 
-/* A random id: not 0, and below 2^63. */
+/* Draws a random id for a lease, which is not 0 and is below 2^63. */
 KV_CHECK Status op_lease_draw_id(uint64_t *id);
-/* A grant, a renewal or a revocation as the only operation of a request of a run, after op_write_begin(). */
+/* Adds a grant, a renewal or a revocation as the only operation of the request that op_write_begin() has begun. */
 KV_CHECK Status op_lease_add_change(Client *c, LeaseAction action, uint64_t id, uint64_t ttl_ms);
-/* REQUIRES a read, and versions from before it on. What became of it; the caller has set out->id. */
+/*
+ * Reads the outcome of the lease change that was written at `version`. The caller has set out->id. REQUIRES an open
+ * read, and that all versions since just before the change are kept.
+ */
 KV_CHECK Status op_lease_outcome(Client *c, LeaseAction action, uint64_t version, LeaseRenewal *out);
-/* LeaseRenewal.status, with a message for the client. */
+/* Returns lease->status, and sets its message for the client. */
 KV_CHECK Status op_lease_refusal(const LeaseRenewal *lease);
 
 /*
- * End a lease now. With OK its keys are deleted, and a read of *version sees that. LEASE_GONE,
- * DENIED. After OUTCOME_UNKNOWN it is safe to repeat.
+ * Revokes a lease. After OK its keys are deleted, and a read of *version sees that. Returns LEASE_GONE if the lease is
+ * over already, and DENIED if the client may not revoke it. After OUTCOME_UNKNOWN it is safe to repeat.
  */
 KV_CHECK Status op_lease_revoke(uint64_t id, int timeout_ms, uint64_t *version);
 
@@ -88,22 +94,25 @@ KV_CHECK Status op_lease_revoke(uint64_t id, int timeout_ms, uint64_t *version);
  * The following REQUIRE op_begin_read(), and see its snapshot. Call op_read_again() after them, as after any read: a
  * lease is reported as over only when the log says so (rule T3).
  */
-/* LEASE_GONE: it is over, or never was. Every client may ask for every lease. */
+/* Looks up a lease, which every client may do. Returns LEASE_GONE if the lease is over, or never existed. */
 KV_CHECK Status op_lease_get(Client *c, uint64_t id, LeaseInfo *out);
-/* The same for a lease that the client may renew, as of a later log time. It has 1 ms left if it is over by then. */
+/*
+ * Like op_lease_get() for a lease that the client may renew, as of the later log time time_ms. A lease that is over by
+ * then is reported with 1 ms left.
+ */
 KV_CHECK Status op_lease_own_at(Client *c, uint64_t id, uint64_t time_ms, LeaseInfo *out);
 
 /*
- * Visit the keys that are on a lease, in order, from behind the internal key `after` (empty: from the first). Keys
- * that the client may not read, and those of other shards, are left out. The entries have no values, as with
- * keys_only. *end as with op_scan(); after SCAN_PAUSED, Client.key is the next `after`. It does not check that the
- * lease lives.
+ * Visits the keys that are attached to a lease, in order, after the internal key `after`, or from the first if that is
+ * empty. Keys that the client may not read, and those of other shards, are left out. The entries have no values, as
+ * with keys_only. *end is set as by op_scan(), and after SCAN_PAUSED, Client.key is the next `after`. This does not
+ * check that the lease lives.
  */
 KV_CHECK Status op_lease_keys(Client *c, uint64_t id, Slice after, ScanVisit visit, void *arg, ScanEnd *end);
 
 /*
  * Visit the live leases with ids above *after, in order. Administrators and monitors see all, other clients their
- * user's. A lease for which the visitor sets *stop is left out. *after is where to go on unless *end is SCAN_DONE.
+ * user's. A lease for which the visitor sets *stop is left out. *after is where to continue unless *end is SCAN_DONE.
  */
 typedef Status (*LeaseVisit)(Client *c, void *arg, const LeaseInfo *lease, bool *stop);
 KV_CHECK Status op_lease_list(Client *c, uint64_t *after, LeaseVisit visit, void *arg, ScanEnd *end);

@@ -12,7 +12,7 @@
 #include "backend/lease.h"
 
 KV_CHECK Status op_lease_page(Client *c, uint64_t after, LeaseVisit visit, void *arg, bool *more);
-/* after: a client's key; empty: from the first. */
+/* Visits the keys of a lease after the client's key `after`, or from the first one if that is empty. */
 KV_CHECK Status op_lease_page_of_keys(Client *c, uint64_t id, Slice after, ScanVisit visit, void *arg,
 									  bool *more);
 

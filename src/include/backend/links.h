@@ -10,16 +10,22 @@
 
 #include "backend/client.h"
 
-/* wake: has a client run that is parked on a link. lost: a link to another node has ended. */
+/*
+ * Sets the callbacks of the event loop. `wake` makes a client run that is parked on a link. `lost` is called when a
+ * link to another node has ended.
+ */
 void links_open(void (*wake)(Client *c, unsigned woken), void (*lost)(void));
-/* Connect, borrow and send what has gathered. Returns when to call it again at the latest, or WAIT_FOREVER. */
+/*
+ * Opens links, borrows backends, and sends the queued requests. Returns the latest time for the next call, or
+ * WAIT_FOREVER.
+ */
 uint64_t links_tend(uint64_t now_ns);
-/* Certificates or the secret may have changed, so further requests take new links. */
+/* Makes further requests use new links. Call this when certificates or the cluster's secret may have changed. */
 void links_renew(void);
 
 /* The bytes of answers that a link has brought, and that the client has not taken yet. */
 size_t links_untaken_bytes(const Client *c);
-/* The client has read at this time. A node that holds the rest of its answer is told. */
+/* Records that the client was reading its answers at at_ns, and tells the node that has the rest of its answer. */
 void links_note_reading(const Client *c, uint64_t at_ns);
 
 #endif

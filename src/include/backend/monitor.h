@@ -11,7 +11,7 @@
 
 #include "backend/slow.h"
 
-/* The words of a request are cut where its record would be longer. */
+/* The largest record of a request, in bytes. The words of a longer request are cut. */
 #define MONITOR_RECORD_MAX 4096
 
 size_t monitor_shmem_size(void);
@@ -19,19 +19,19 @@ void monitor_shmem_init(void *mem);
 
 /* ---- writers */
 
-/* Has a reader a lease? */
+/* Returns true if a reader's lease is running, so that requests have to be recorded. */
 bool monitor_is_on(void);
-/* The same, and it ends the cost of a lease that has lapsed. */
+/* Like monitor_is_on(). If the lease has lapsed, it also restores slow_limit, so that requests are cheap again. */
 bool monitor_look(void);
-/* Is monitor_show() to be called? */
+/* Returns true if monitor_show() has to be called for each request. */
 static inline bool
 monitor_wants(void)
 {
 	return slow_wants_each() && monitor_look();
 }
 /*
- * A request has come. words: all of a Redis command; without them only the note is shown. from_script: a script calls
- * it.
+ * Records a request for MONITOR. `words` are all words of a Redis command. Without them, only the summary `note` is
+ * shown. from_script says that a script has called the command.
  */
 void monitor_show(const RequestSummary *note, const Slice *words, size_t n, bool from_script);
 
@@ -39,27 +39,30 @@ void monitor_show(const RequestSummary *note, const Slice *words, size_t n, bool
 
 typedef struct MonitorCursor {
 	uint64_t at;
-	uint64_t lapses;   /* of the lease, as far as the reader has been told */
-	uint64_t stuck_ns; /* since when the record at `at` is not whole; 0: it is */
+	uint64_t lapses;   /* how many lapses of the lease the reader has been told of */
+	uint64_t stuck_ns; /* since when the record at `at` has been incomplete, or 0 */
 } MonitorCursor;
 
 typedef struct MonitorRecord {
 	uint64_t time_us; /* since 1970 */
 	RequestSummary note;
-	char address[SLOW_TEXT]; /* "lua": a script has called it */
-	uint32_t words;          /* that the request had */
-	uint32_t word_max;       /* longer ones are cut */
-	Slice bytes;             /* monitor_next_word() */
+	char address[SLOW_TEXT]; /* the client's address, or "lua" for a command of a script */
+	uint32_t words;          /* the number of words that the request had */
+	uint32_t word_max;       /* words were cut to this length */
+	Slice bytes;             /* the remaining words, which monitor_next_word() reads */
 	uint8_t room[MONITOR_RECORD_MAX];
 } MonitorRecord;
 
 typedef enum MonitorFound { MONITOR_NOTHING, MONITOR_RECORD, MONITOR_LOST } MonitorFound;
 
 MonitorCursor monitor_begin(void);
-/* Call it at least once a second. */
+/* Extends the lease that keeps recording on. A reader calls this at least once a second. */
 void monitor_renew(void);
 MonitorFound monitor_next(MonitorCursor *c, MonitorRecord *out);
-/* *len: the word's whole length, of which *shown is the beginning. False: the record has no more. */
+/*
+ * Gets the record's next word. *len is its whole length, and *shown is the part that was kept. Returns false after the
+ * last word.
+ */
 bool monitor_next_word(MonitorRecord *r, Slice *shown, size_t *len);
 
 #endif

@@ -20,16 +20,16 @@ void node_memory_shmem_init(void *mem, int slots);
 void node_memory_start(void);
 
 /*
- * Measures this process, which is about to take `more` bytes. BATCH_TOO_LARGE: the node has no memory for that. A
- * process that has only a few megabytes is never refused.
+ * Measures this process, which is about to allocate `more` bytes. Returns BATCH_TOO_LARGE if the node has no memory for
+ * that. A process that has only a few megabytes is never refused.
  */
 KV_CHECK Status node_memory_check(size_t more);
 /* Could so many processes each take those few megabytes, beside the large commands that run? */
 bool node_memory_has_room_for_commands(int commands);
-/* After a command or a MULTI has freed its memory: tells the other processes so. */
+/* Tells the other processes that this one has freed its memory. Call this after a command or a MULTI. */
 void node_memory_release(void);
 
-/* Zeroed memory in a temporary file. NULL: the disk has no room to spare, or the file cannot be made. */
+/* Maps zeroed memory in a temporary file. Returns NULL if the disk has no room to spare, or the file cannot be made. */
 void *node_memory_map_file(size_t bytes);
 void node_memory_unmap_file(void *memory);
 

@@ -13,7 +13,7 @@
  *   writes   for each request op_write_fits(), op_write_begin(), op_write_add(), op_write_end(); then
  *            op_write_commit(), before it looks at any other request
  *
- * A *pooled* client shares its process with others, and must not block. So any operation may return PARKED or
+ * A pooled client shares its process with others, and must not block. So any operation may return PARKED or
  * NEEDS_BACKEND to it before having an effect, and the request runs again later (backend/park.h).
  *
  * Versions in entries, outcomes, conditions and options are those that clients see, which in a shard may differ from
@@ -36,44 +36,58 @@
 #include "types/collection.h"
 
 /* ---- which shard: op_shard.c */
-/* After WRONG_SHARD: who has it. */
+/* Describes the shard that owns the key for which an operation has just returned WRONG_SHARD. */
 typedef struct WrongShard {
-	uint64_t move;    /* that brought it there: what a higher one says is newer */
-	uint16_t shard;   /* 0: not known here, the map tells */
-	uint16_t slot;    /* the key's, where keys are hashed */
-	bool is_salvaged; /* it is this shard's, which is still getting it back, so nobody is sent elsewhere */
+	/* The id of the move that brought the key to that shard. Information with a higher id is newer. */
+	uint64_t move;
+	/* The id of the owning shard, or 0 if only the map of shards can tell. */
+	uint16_t shard;
+	/* The key's hash slot, if keys are hashed. */
+	uint16_t slot;
+	/* The key belongs to this shard, which is still getting it back. So the client is not redirected. */
+	bool is_salvaged;
 } WrongShard;
 const WrongShard *op_wrong_shard(void);
-/* The places that went there with it, as in an answer WRONG_SHARD: start and end, each behind its length. */
+/*
+ * After WRONG_SHARD, appends the range of sort keys that moved together with the refused key, in the format of that
+ * error's answer: a zero byte, then start and end, each after its length. Appends nothing if the range cannot be shown.
+ */
 KV_CHECK Status op_wrong_range(Buf *out);
-/* Where clients reach its nodes: HOST:PORT, separated by commas; empty: not known. Lives until the next call. */
+/*
+ * Returns the client addresses of a shard's nodes, as HOST:PORT separated by commas. The result is empty if they are
+ * not known, and is valid until the next call.
+ */
 Slice op_shard_addresses(uint16_t shard);
 /*
- * Before a command that has keys at certain places among its arguments: are they this shard's now, all of them? `step`
- * apart. WRONG_SHARD, CROSS_SHARD (also keys of two slots that this shard has), STARTING. What it does is judged again.
+ * Checks before a command runs that all of its keys belong to this shard now. The keys are `step` elements apart in
+ * `keys`. Returns WRONG_SHARD if another shard has them, CROSS_SHARD if they are in several shards or hash slots, and
+ * STARTING if this shard is being founded. The command's reads and writes are checked again when they happen.
  */
 KV_CHECK Status op_check_keys(const Slice *keys, size_t n, size_t step, int database);
-/* The same without the empty key, which is absent in every shard. */
+/* Like op_check_keys(), but skips the empty key, which is absent in every shard. */
 KV_CHECK Status op_check_nonempty_keys(const Slice *keys, size_t n, size_t step, int database);
 /*
- * Within a read: the next range that this shard has, [first, last) of internal keys, from range number *i on, which
- * moves behind it. Without a table it is all of the keyspace. *found false: there is none.
+ * Finds the next range of the keyspace that this shard owns, as internal keys [first, last). The search begins at range
+ * number *i, and advances *i past the result. A server without a table of ranges owns the whole keyspace. *found is
+ * false if no range is left. REQUIRES an open read.
  */
 KV_CHECK Status op_next_own(Client *c, uint8_t space, uint32_t *i, Buf *first, Buf *last, bool *found);
-/* Has this server databases besides the first? They have no place in a set of several shards. */
+/* Returns true if this server accepts Redis databases other than 0, or has keys in them. */
 bool op_has_databases(void);
-/* The keyspace of a Redis database. BAD_REQUEST: this server has none with that number. */
+/* Sets *space to the keyspace of a Redis database. Returns BAD_REQUEST if this server has no such database. */
 KV_CHECK Status op_space_of(uint64_t database, uint8_t *space);
 /*
- * op_check_read() where there are several shards; the other two also where not all may be read, or
+ * The slow paths of the inline functions below. op_check_read() calls op_shard_read() if there are several shards.
+ * op_get_any() and op_get_many() call the other two in that case, and also if the client may not read all keys, or if
  * key_accesses_are_tracked.
  */
 KV_CHECK Status op_shard_read(Client *c, Slice first, Slice end);
 KV_CHECK Status op_get_checked(Client *c, Slice key, Entry *e);
 int op_get_many_checked(Client *c, const Slice *keys, int n, Entry *e, Status *found);
 /*
- * REQUIRES a read. May it see this internal key? DENIED, LOGIN_NEEDED; WRONG_SHARD; STARTING: this shard is being
- * founded. Any read by key has to ask, by the table as of its snapshot.
+ * Checks that the open read may see this internal key. Every read by key has to call this. Returns DENIED or
+ * LOGIN_NEEDED if the client lacks the permission, WRONG_SHARD if the key is another shard's as of the snapshot, and
+ * STARTING if this shard is being founded. REQUIRES an open read.
  */
 static inline Status
 op_check_read(Client *c, Slice key)
@@ -83,7 +97,7 @@ op_check_read(Client *c, Slice key)
 }
 
 /* ---- waits: op_wait.c. A pooled client parks in them (PARKED), and any other client sleeps. */
-/* Call this each time before the client runs. */
+/* Clears the client's wait state, unless an operation has parked the client. Call this before each run of a client. */
 static inline void
 op_wait_resume(Client *c)
 {
@@ -91,9 +105,12 @@ op_wait_resume(Client *c)
 		c->op_wait = (OpWait){ 0 };
 	c->op_wait.parked = false;
 }
-/* As kvstore_wait_applied(). */
+/* Waits until the log is applied beyond the position `at_least`. Returns TIMEOUT after timeout_ms. */
 KV_CHECK Status op_await_applied(Client *c, Lsn at_least, int timeout_ms);
-/* As size_limits_await_early(). */
+/*
+ * Waits until the log is applied up to `end`, so that a read sees the SETs that were answered before their sync.
+ * Returns TIMEOUT after timeout_ms, or NOT_LEADER if this node has lost leadership. REQUIRES that no read is open.
+ */
 KV_CHECK Status op_await_early(Client *c, Lsn end, int timeout_ms);
 
 /* ---- reads: op_read.c */
@@ -101,21 +118,29 @@ typedef struct ReadOptions {
 	ReadFreshness freshness;
 	int timeout_ms;
 	uint64_t at_least; /* a version that the read must see */
-	uint64_t snapshot; /* read at this one, which op_snapshot() told earlier; 0: now */
-	uint64_t at;       /* read the past as of this revision, and ignore `snapshot`; 0: no */
-	bool at_time;      /* `at` is a time, in ms since 1970 */
-	bool skips_early;  /* the caller sees to the SETs that were answered before their sync (rule Z4) */
-	bool avoids_disk;  /* a pooled client is put back by the first read that would wait for the disk */
+	/* A snapshot that op_snapshot() returned earlier, at which to read. With 0, the read sees the present. */
+	uint64_t snapshot;
+	/* If this is not 0, the read sees the past as of this revision, and `snapshot` is ignored. */
+	uint64_t at;
+	bool at_time; /* `at` is a time, in ms since 1970 */
+	/* The caller itself waits for the SETs that were answered before their sync (rule Z4), so the read does not. */
+	bool skips_early;
+	/* For a pooled client, the first lookup that would wait for the disk ends with NEEDS_BACKEND. */
+	bool avoids_disk;
 } ReadOptions;
 
-/* Goes on with the read that is open if that serves. NOT_LEADER, TIMEOUT, SNAPSHOT_GONE. */
+/*
+ * Opens a read, or keeps the open one if it satisfies the options. Returns NOT_LEADER if the read needs the leader,
+ * TIMEOUT if a wait takes too long, and SNAPSHOT_GONE if the requested snapshot is no longer kept.
+ */
 KV_CHECK Status op_begin_read(Client *c, const ReadOptions *o);
 /*
- * A linearizable read of now, of one request: where nothing has to be waited for, and nothing has changed by which
- * reads are judged (rights_are_fresh()). REQUIRES that no read is open. False: nothing has happened.
+ * The fast path of op_begin_read(), for one request's linearizable read of the present. Returns false, with no read
+ * open, if the read would have to wait or if the client's cached permissions are outdated (rights_are_fresh()).
+ * REQUIRES that no read is open.
  */
 bool op_begin_read_at_once(Client *c);
-/* REQUIRES that no transaction's body runs: it would go on without its snapshot. */
+/* Ends the client's read, if one is open. REQUIRES that no transaction's body runs, which would lose its snapshot. */
 static inline void
 op_end_read(Client *c)
 {
@@ -124,33 +149,39 @@ op_end_read(Client *c)
 		kvstore_end_read();
 	c->read.is_open = false;
 }
-/* Now and then in a long one: the same snapshot, and what was held for it is let go. Entries are gone. */
+/*
+ * Lets a long read release the memtables and files that it pins, while it keeps its snapshot. Call this now and then.
+ * Entries that were read before become invalid.
+ */
 static inline void
 op_renew_read(Client *c)
 {
 	kvstore_renew_read(&c->snapshot);
 }
-/* REQUIRES a read, or that one has ended last: its snapshot as clients see it. The read saw all versions below. */
+/*
+ * Returns the snapshot of the open read, or of the one that has just ended, as a version for clients. The read sees all
+ * lower versions.
+ */
 static inline uint64_t
 op_snapshot(const Client *c)
 {
 	return shard_version(c->snapshot.at);
 }
-/* For op_read_again() */
+/* Ends the read, and waits until log time has reached the read's clock. Only op_read_again() calls this. */
 KV_CHECK Status op_advance_time(Client *c);
 /*
- * Ends the read. If something was refused with WRONG_SHARD whose range is about to arrive here, wait for that: it may
- * be asked again then.
+ * Ends the read. If it got WRONG_SHARD for a range that is about to arrive at this shard, waits briefly for that range,
+ * so that the caller can try again.
  */
 void op_await_range(Client *c);
-/* CROSS_SHARD, with a text that names these keys of a client, and how to bring them together. */
+/* Returns CROSS_SHARD, with a text that names these two keys of a client, and says how to co-locate them. */
 KV_CHECK Status op_refuse_apart(Slice one, Slice other, int database);
-/* Before it is decided where a write of this key goes: if its range leaves just now, wait until it has. */
+/* If the key's range is just being handed to another shard, waits for that. Call this before routing a write. */
 void op_await_switch(Slice key, int database);
 /*
- * After each answer made of reads. True: it met an entry that the leader's clock, but not yet the log's, holds for
- * expired (rule T3). The answer, from `mark` on in `out`, is taken back and the read has ended: begin it again and make
- * the answer anew, or, if *st is not OK, answer with that.
+ * Call this after each answer that was made from reads. Returns true if the read met an entry that has expired by the
+ * leader's clock, but not yet by log time (rule T3). Then the read has ended, and Client.out is cut back to the offset
+ * `mark`. If *st is OK, the caller begins a new read and makes the answer again. Otherwise it answers with *st.
  */
 static inline bool
 op_read_again(Client *c, size_t mark, Status *st)
@@ -162,12 +193,12 @@ op_read_again(Client *c, size_t mark, Status *st)
 	return true;
 }
 /*
- * Call `body` in a read of its own, and once more if op_read_again() says so. If it fails, it may have appended to
- * Client.out. No read is open afterwards.
+ * op_read_with() calls `body` in a read of its own, and repeats that if op_read_again() says so. After a failure,
+ * `body` may have left output in Client.out. No read is open afterwards.
  */
 typedef Status (*OpRead)(Client *c, void *arg);
 KV_CHECK Status op_read_with(Client *c, const ReadOptions *o, OpRead body, void *arg);
-/* What is left of a deadline, ms, at least 1; 0 for none. */
+/* Returns the milliseconds that are left until expire_ms, at least 1. Returns 0 if expire_ms is 0 (no expiry). */
 static inline uint64_t
 op_ttl_left(Client *c, uint64_t expire_ms)
 {
@@ -179,12 +210,15 @@ op_ttl_left(Client *c, uint64_t expire_ms)
 	return expire_ms > now ? expire_ms - now : 1;
 }
 
-/* All of these REQUIRE op_begin_read(). Entries live until the next operation. */
-/* A client's key. WRONG_TYPE: it is a collection. */
+/* The following functions REQUIRE op_begin_read(). The entries that they return are valid until the next operation. */
+/* Looks up a key as the client gave it. Returns NOT_FOUND if it is absent, and WRONG_TYPE if it is a collection. */
 KV_CHECK Status op_get(Client *c, Slice key, Entry *e);
-/* The same in a keyspace; 0: KEYSPACE_USER. */
+/* Like op_get(), in the keyspace `space`. With 0, that is KEYSPACE_USER. */
 KV_CHECK Status op_get_in(Client *c, Slice key, uint8_t space, Entry *e);
-/* An internal key of any type. If e->typed, the value is a head (types/collection.h), which no client may see. */
+/*
+ * Looks up an internal key of any type. If e->typed is set, the value is the head of a collection (types/collection.h),
+ * which no client may see.
+ */
 static inline Status
 op_get_any(Client *c, Slice key, Entry *e)
 {
@@ -198,11 +232,12 @@ op_get_any(Client *c, Slice key, Entry *e)
 	return st;
 }
 /*
- * A request was put back. If the disk was the reason, park it for one iteration instead, a few times: a quick disk
- * delivers the block while the other clients run. False: it stays put back.
+ * Call this when a request has ended with NEEDS_BACKEND. If a disk read was the reason, parks the request for one
+ * iteration instead, and returns true: a quick disk delivers the block while the other clients run. Returns false after
+ * a few such retries, or for any other reason. The request then still needs a borrowed backend.
  */
 bool op_retry_cold(Client *c);
-/* An internal key. WRONG_TYPE: it is a collection. */
+/* Looks up an internal key. Returns NOT_FOUND if it is absent, and WRONG_TYPE if it is a collection. */
 static inline Status
 op_get_internal(Client *c, Slice key, Entry *e)
 {
@@ -210,9 +245,15 @@ op_get_internal(Client *c, Slice key, Entry *e)
 
 	return st == ST_OK && e->typed ? head_refuse(e->value) : st;
 }
-/* As op_get_any(), but a value that would cost a read from a file is left out: data NULL, and its length. */
+/*
+ * Like op_get_any(), but does not fetch a value that would cost a file read. Such a value has only its length, and its
+ * data is NULL.
+ */
 KV_CHECK Status op_peek_internal(Client *c, Slice key, Entry *e);
-/* Internal keys, all at once: as kvstore_get_many(), or WRONG_TYPE. op_found() has the text of a failure. */
+/*
+ * Looks up several internal keys at once, like kvstore_get_many(), and returns how many of them were answered. found[i]
+ * is the status of keys[i], which is WRONG_TYPE for a collection. op_found() gives the text of a failure.
+ */
 static inline int
 op_get_many(Client *c, const Slice *keys, int n, Entry *e, Status *found)
 {
@@ -231,33 +272,38 @@ op_get_many(Client *c, const Slice *keys, int n, Entry *e, Status *found)
 			found[i] = ST_WRONG_TYPE;
 	return n;
 }
-/* For one of these keys: what was found, with its text. */
+/*
+ * Returns the status `found` that op_get_many() gave for this key, and sets its error text. To get the text, the key
+ * may be looked up again.
+ */
 KV_CHECK Status op_found(Client *c, Slice key, Status found, Entry *e);
 
 /* ---- ranges: op_range.c */
 typedef enum ScanEnd {
-	SCAN_DONE,    /* all of the range */
-	SCAN_STOPPED, /* the visitor wanted no more: the entry it was given last is left out */
-	SCAN_PAUSED   /* one read may do no more: go on behind the place in Client.key */
+	SCAN_DONE,    /* the whole range was visited */
+	SCAN_STOPPED, /* the visitor stopped the scan, and did not take the last entry that it got */
+	SCAN_PAUSED   /* the read's budget is used up: continue after the position in Client.key */
 } ScanEnd;
-/* Given each entry; its key is internal. */
+/* op_scan() calls this for each entry, whose key is internal. Setting *stop ends the scan without this entry. */
 typedef Status (*ScanVisit)(Client *c, void *arg, const Entry *e, bool *stop);
 
 /*
- * keys_only: values that would cost a read have data NULL, but their length. A collection has an empty value, unless
- * KeyRange.heads is set. If values are wanted without that, a collection is WRONG_TYPE, unless the visitor stops at it.
+ * Calls `visit` for each entry of the range, and says in *end why the scan ended. With keys_only, a value that would
+ * cost a file read has only its length, and its data is NULL. A collection has an empty value, unless KeyRange.heads is
+ * set. If values are wanted without KeyRange.heads, a collection fails the scan with WRONG_TYPE, unless the visitor
+ * stops at it.
  */
 KV_CHECK Status op_scan(Client *c, const KeyRange *range, bool reverse, bool keys_only, ScanVisit visit,
 						void *arg, ScanEnd *end);
-/* Returns that WRONG_TYPE, for an internal key. */
+/* Returns the WRONG_TYPE with which a scan for values refuses the collection at this internal key. */
 KV_CHECK Status op_refuse_collection(Slice key);
-/* Count up to `limit` keys, fewer when that takes long: then *end is SCAN_PAUSED. */
+/* Counts up to `limit` keys of the range. If that takes long, stops earlier and sets *end to SCAN_PAUSED. */
 KV_CHECK Status op_count(Client *c, const KeyRange *range, uint32_t limit, uint64_t *count, ScanEnd *end);
 /* As op_count(), for statistics: it leaves out what has expired by kvstore_clock(), and writes no TIME record. */
 KV_CHECK Status op_count_now(Client *c, const KeyRange *range, uint32_t limit, uint64_t *count, ScanEnd *end);
 /*
- * As kvstore_estimate(), and the bytes include the parts of collections. Of a range over several slots, by the share
- * that it has of a thousand keys.
+ * Estimates the keys and bytes of a range like kvstore_estimate(), and adds the bytes of the parts of collections. For
+ * a range that spans several hash slots, the estimate is scaled by the range's share of a sample of a thousand keys.
  */
 KV_CHECK Status op_estimate(Client *c, const KeyRange *range, EntrySum *sum, uint32_t *cuts);
 
@@ -265,95 +311,130 @@ KV_CHECK Status op_estimate(Client *c, const KeyRange *range, EntrySum *sum, uin
 typedef struct WriteOptions {
 	Ack ack;
 	int timeout_ms;
-	bool stamped; /* it may come again and is done once: `serial` of `session` (storage/session.h) */
+	/*
+	 * The client may repeat this write, and it takes effect only once. `session` and `serial` identify it
+	 * (storage/session.h).
+	 */
+	bool stamped;
 	uint64_t session, serial;
 	/*
-	 * Each operation has a condition, and takes effect if that holds. All are still checked together and written at one
-	 * moment. Not with `stamped`.
+	 * Each operation has its own condition, and takes effect if that is true. All operations are still checked together
+	 * and written at one point in time. This cannot be combined with `stamped`.
 	 */
 	bool separate;
 } WriteOptions;
 
-/* What became of one request; Protocol.answer_write() gets it. */
+/* The result of one write request, which Protocol.answer_write() encodes. */
 struct WriteOutcome {
-	uint64_t tag;           /* as given to op_write_end() */
-	Status status;          /* its text is in status_detail() */
-	uint64_t version;       /* of its first operation; 0 unless ack is QUORUM (rule G4) */
-	uint64_t number;        /* what a single increment made; of separate operations: how many took effect */
-	uint32_t failed;        /* the first operation that did not take effect, from 0 ... */
-	uint64_t found_version; /* ... and the version its key had, 0 absent */
-	Slice answer;           /* op_txn_held(): what is to be sent if `status` is OK */
+	uint64_t tag;  /* as given to op_write_end() */
+	Status status; /* the text of a failure is in status_detail() */
+	/* The version of the request's first operation. It is 0 unless the ack is QUORUM (rule G4). */
+	uint64_t version;
+	/* The result of a single increment. With WriteOptions.separate, the number of operations that took effect. */
+	uint64_t number;
+	/* The index, from 0, of the first operation that did not take effect. */
+	uint32_t failed;
+	/* The version that the key of the operation `failed` had, or 0 if that key was absent. */
+	uint64_t found_version;
+	/* For a transaction of op_txn_held(), the encoded answer that is to be sent if `status` is OK. */
+	Slice answer;
 };
 
-/* May a request of so many operations in so many bytes join those that wait? False: op_write_commit() first. */
+/*
+ * Returns true if a request with `count` operations and this size can join the writes that wait. Otherwise call
+ * op_write_commit() first.
+ */
 bool op_write_fits(const Client *c, const WriteOptions *o, uint32_t count, size_t bytes);
-/* A request whose operations take effect together or not at all. One that is not ended leaves nothing behind. */
+/*
+ * Begins a write request, whose operations take effect together or not at all. If op_write_end() is not called, the
+ * request has no effect.
+ */
 KV_CHECK Status op_write_begin(Client *c, const WriteOptions *o);
-/* The next operation of it: keys are internal. */
+/* Checks an operation, whose keys are internal, and adds it to the request that op_write_begin() has begun. */
 KV_CHECK Status op_write_add(Client *c, Op *op);
-/* Not OK: the request is refused, the others wait on. tag: the protocol's, to know the request by. */
+/*
+ * Completes the request, which then waits for op_write_commit(). The protocol gets `tag` back with the outcome. A
+ * failure refuses only this request, and the earlier ones keep waiting.
+ */
 KV_CHECK Status op_write_end(Client *c, const WriteOptions *o, uint64_t tag);
-/* For op_write_commit() */
+/* The part of op_write_commit() that is not inline. Call that function instead. */
 KV_CHECK Status op_write_finish(Client *c, bool last);
 /*
- * Insert what waits, and hold its answers for op_write_commit(). Until then the client reads only through
- * op_txn_held(), and puts other answers in their place with op_hold_answer(). It fails as op_write_commit() does.
+ * Inserts the waiting writes into the log, and holds their answers back until op_write_commit(). Until then the client
+ * may read only through op_txn_held(), and has to queue other answers with op_hold_answer(). Fails as op_write_commit()
+ * does.
  */
 KV_CHECK Status op_write_submit(Client *c);
-/* The answer from `mark` on in Client.out comes after those that are held. REQUIRES that no run has begun. */
+/*
+ * Moves the answer that begins at the offset `mark` of Client.out to the end of the held answers, so that the order is
+ * kept. REQUIRES that no run of writes has begun.
+ */
 KV_CHECK Status op_hold_answer(Client *c, size_t mark, uint64_t tag);
-/* Do requests wait for op_write_commit()? Then nothing else may be answered. */
+/* Returns true if writes or held answers wait for op_write_commit(). No later request may be answered before them. */
 static inline bool
 op_writes_wait(const Client *c)
 {
 	return c->run.ops > 0 || c->held.items.len > 0;
 }
 /*
- * Write what waits as one record, wait once, and have each request answered. last: nothing of this batch comes after
- * it, so the answers may be left to the WAL writer. Not OK closes the connection, unless the client is interrupted:
- *  - It has parked. Keep the answers that were appended, and call this again.
- *  - It is put back. The requests without an answer are dropped, and have done nothing.
+ * Writes the waiting requests as one record, waits once, and has the protocol answer each request. `last` says that no
+ * request of this batch follows, so the answers may be left to the WAL writer. A failure closes the connection, except
+ * for these two:
+ *
+ * After PARKED, keep the answers that were appended, and call this function again.
+ *
+ * After NEEDS_BACKEND, the requests without an answer are dropped, and have done nothing.
  */
 static inline Status
 op_write_commit(Client *c, bool last)
 {
 	return op_writes_wait(c) ? op_write_finish(c, last)
-							 : ST_OK; /* mostly there is nothing: reads come by here, too */
+							 : ST_OK; /* the usual case, because reads call this, too */
 }
 /*
- * The same for the only request that waits: what became of it is given back, nothing is answered. look (may be NULL)
- * is called if it took effect and has conditions or increments, inside of a read: there kvstore_outcome() tells what
- * each of its operations left. A pooled client is put back.
+ * Like op_write_commit() for a single waiting request, but stores the outcome in *out and appends no answer. If the
+ * request took effect and has conditions or increments, `look` is called inside a read, where kvstore_outcome() tells
+ * the result of each operation. `look` may be NULL. Returns NEEDS_BACKEND to a pooled client.
  */
 KV_CHECK Status op_write_one(Client *c, WriteOutcome *out, Status (*look)(void *arg, uint64_t version),
 							 void *arg);
 
-/* Clients' keys, [start, end), of which a client saw `keys` at `snapshot`. An empty end means none. */
+/*
+ * A range [start, end) of clients' keys, in which a client saw `keys` keys at `snapshot`. An empty `end` means that the
+ * range has no upper bound.
+ */
 typedef struct SeenRange {
 	Slice start, end;
 	uint64_t snapshot, keys;
 	uint8_t space;
 } SeenRange;
 /*
- * op_write_seen.c: write one group if the ranges still have the keys and versions that were seen. `ops` was made by
- * op_encode(). REQUIRES ACK_QUORUM, and that no writes wait. If a range differs, the status is CONDITION_FAILED, and
- * `failed` is the number of operations.
+ * Writes one atomic group of operations (op_write_seen.c) if the ranges still have the keys and versions that were
+ * seen. `ops` was made by op_encode(). REQUIRES ACK_QUORUM, and that no writes wait. If a range differs, the status is
+ * CONDITION_FAILED, and `failed` is the number of operations.
  */
 void op_write_seen(Client *c, const WriteOptions *o, Slice ops, const SeenRange *ranges, size_t n,
 				   WriteOutcome *out);
 
 void write_run_free(WriteRun *run);
-/* Is it time for op_write_commit(), before the next op_txn_held()? */
+/* Returns true if so many answers are held that op_write_commit() has to come before the next op_txn_held(). */
 bool op_held_is_full(const Client *c);
 void op_held_free(Client *c);
-/* The same for a client that may leave while it is parked. */
+/*
+ * Like op_held_free(), for a client that may have left while it was parked. Its unanswered writes are reported to the
+ * audit and deletion logs with an unknown outcome, and their sync is left to the WAL writer.
+ */
 void op_held_abandon(Client *c);
 
-/* One bounded step of deleting what is in a range now: op_delete_range.c. */
+/* The result of op_delete_range(), which does one bounded step of deleting the present keys of a range. */
 typedef struct DeletedRange {
-	uint64_t version; /* 0: nothing was deleted, or ack is not QUORUM */
+	/* The version of the deletion. It is 0 if nothing was deleted, or if the ack is not QUORUM. */
+	uint64_t version;
 	uint64_t deleted;
-	/* Go on with a step that begins at `next`, a client's key; it lives until the next operation. */
+	/*
+	 * If `more` is set, another step has to continue at the client's key `next`, which is valid until the next
+	 * operation.
+	 */
 	bool more;
 	Slice next;
 } DeletedRange;
@@ -361,19 +442,21 @@ KV_CHECK Status op_delete_range(Client *c, const KeyRange *range, uint32_t limit
 								DeletedRange *out);
 
 /*
- * `body` holds one operation on a key of the system. Its few bytes are taken also when only deletes are, for want of
- * space. NOT_LEADER, and as kvstore_write().
+ * Commits `body`, which has one operation on a key of the system. The write is accepted even while a full disk allows
+ * only deletions. Returns NOT_LEADER on a follower and NEEDS_BACKEND to a pooled client, and otherwise fails as
+ * kvstore_write() does.
  */
 KV_CHECK Status op_write_system(const Buf *body, int timeout_ms, uint64_t *version);
 
 /* ---- sessions: op_session.c */
-/* ttl_ms: how long it lives, 0 for the default, which is filled in. */
+/* Opens a session with a lifetime of *ttl_ms, and sets *id. If *ttl_ms is 0, it is replaced by the default. */
 KV_CHECK Status op_session_open(uint64_t *ttl_ms, int timeout_ms, uint64_t *id);
-/* DENIED: the session is another user's. */
+/* Closes a session. Returns DENIED if the session belongs to another user. */
 KV_CHECK Status op_session_close(uint64_t id, int timeout_ms, uint64_t *version);
 /*
- * Call it for each stamp, outside a read. If the client may not use the session, *id becomes one that does not exist,
- * so the write ends with SESSION_EXPIRED. NOT_LEADER, TIMEOUT.
+ * Checks that the client may use the session *id. If not, *id is replaced by an id that does not exist, so that the
+ * write ends with SESSION_EXPIRED. Call this outside a read, for each write with a session. Returns NOT_LEADER or
+ * TIMEOUT if the session's owner cannot be looked up.
  */
 KV_CHECK Status op_session_check(uint64_t *id, int timeout_ms);
 

@@ -2,12 +2,13 @@
  * outcome_log.h - lets the sender of a write find out what became of it, after the answer was lost.
  *
  * A client, or a node that forwards for it, cannot simply repeat such a write, because it might be done twice. So each
- * sending of requests, a *try*, has an id. The leader adds a *note* with that id and the answers to the try's log
- * records (storage/outcome_record.h), so the note survives a failover exactly if the write does. After a loss the
- * sender asks whoever leads then to *recall* the try. That node makes sure that the try can write no more, and reads
- * its notes. src/backend/route/README.md has the whole account.
+ * sending of requests, a *try*, has an id. The leader adds an outcome record with that id and the answers to the try's
+ * log records (storage/outcome_record.h), so the outcome record survives a failover exactly if the write does. After a
+ * loss the sender asks the current leader to *recall* the try. That node makes sure that the try can write no more, and
+ * reads its outcome records. src/backend/route/README.md has the whole account.
  *
- * All functions are about my_client. Those that write notes do nothing for a client whose requests have no id.
+ * All functions are about my_client. Those that write outcome records do nothing for a client whose requests have no
+ * id.
  */
 #ifndef BACKEND_OUTCOME_LOG_H
 #define BACKEND_OUTCOME_LOG_H
@@ -15,46 +16,54 @@
 #include "backend/client.h"
 #include "storage/outcome_record.h"
 
-/* A note keeps the answer of a transaction up to the first size, and earlier answers up to the second in all. */
+/* An outcome record keeps a transaction's answer up to the first size, and earlier answers up to the second in all. */
 #define OUTCOME_ANSWER_MAX ((size_t) 1 << 20)
 #define OUTCOME_EARLIER_MAX ((size_t) 256 << 10)
 
-/* A node that has just started does not know its feature level. Each leader refuses this RequestId.since. */
+/* The RequestId.since of a node that has just started, and does not know its feature level. Each leader refuses it. */
 #define OUTCOME_LOG_SINCE_UNKNOWN 1
 
-/* What a frame or a call says about its requests. */
+/* The request id of forwarded requests or of a CALL, and how these requests relate to their pipeline. */
 typedef struct IdentifiedTry {
 	RequestId id;
 	bool recalls;      /* the requests do not run, because only their outcome is wanted */
-	uint32_t answered; /* of a recall: the sender has the answers to so many bytes of requests */
-	/* A borrowed backend may get a part of the pipeline. That part begins at this byte, ... */
+	uint32_t answered; /* in a recall, the number of request bytes whose answers the sender has */
+	/*
+	 * A borrowed backend may get only a part of the pipeline. This is the offset in the pipeline where that part
+	 * begins.
+	 */
 	uint32_t begins;
-	/* ... or all of it stands for the one request that ends at this byte. 0: it does not. */
+	/*
+	 * If this is not 0, all that the borrowed backend gets stands for the one request that ends at this pipeline
+	 * offset.
+	 */
 	uint32_t one_ends;
-	Slice earlier; /* entries that the next note has to carry */
+	Slice earlier; /* entries for earlier answers, which the next outcome record has to carry */
 } IdentifiedTry;
 
 /* What the next record of op_write_one() or write_ahead() means for its request. */
 typedef enum RecordRole {
 	RECORD_IS_STEP,  /* the request has an effect, and may have more */
-	RECORD_PREPARES, /* it has no effect that a client can see */
-	RECORD_DECIDES   /* it is the whole effect, and Notes.answer is the answer */
+	RECORD_PREPARES, /* the record has no effect that a client can see */
+	RECORD_DECIDES   /* the record is the whole effect, and OutcomeLog.answer is the answer */
 } RecordRole;
 
-/* Client.notes */
+/* A client's state for logging the outcomes of its requests (Client.outcome_log). */
 typedef struct OutcomeLog {
-	IdentifiedTry of; /* its `earlier` is not used */
+	IdentifiedTry of; /* the current try. Its `earlier` is not used, but the buffer below */
 	Buf earlier;
-	Buf op; /* the note that is being made */
+	Buf op; /* the outcome record that is being made */
 	RecordRole role;
 	Slice answer;
-	uint32_t continues_at;  /* outcome_log_request_continues() */
-	uint32_t unknown_until; /* the log has OUTCOME_ENTRY_UNKNOWN for the requests up to here, ... */
-	RecordId unknown;       /* ... in this record */
-	bool is_torn;           /* a part of the present answer has left Client.out */
+	/* The pipeline offset at which the request ends for which outcome_log_request_continues() was called. */
+	uint32_t continues_at;
+	/* The log has an OUTCOME_ENTRY_UNKNOWN for the requests up to this pipeline offset. */
+	uint32_t unknown_until;
+	RecordId unknown; /* the log record that has that entry */
+	bool is_torn;     /* a part of the present answer has left Client.out */
 	/* This node cannot tell an outcome. It writes and answers nothing further, and the sender has to recall the try. */
 	bool gave_up;
-	bool lacks_outcomes; /* of a recall: one of its answers says that the outcome is unknown */
+	bool lacks_outcomes; /* in a recall, one of the answers says that its outcome is unknown */
 } OutcomeLog;
 
 static inline bool
@@ -84,39 +93,50 @@ outcome_log_give_up(void)
 
 /* ---- outcome_log_write.c */
 
-/* What this node tells senders as their next RequestId.since. 0: its feature level has no notes. */
+/*
+ * Returns the position that this node tells senders as their next RequestId.since, or 0 if its feature level has no
+ * outcome records.
+ */
 Lsn outcome_log_since(void);
-/* The next requests belong to this try, which may have no id. */
+/* Makes my_client's next requests belong to this try. If the try has no id, no outcomes are logged. */
 KV_CHECK Status outcome_log_begin(const IdentifiedTry *t);
 void outcome_log_end(void);
 void outcome_log_free(Client *c);
-/* These are the answers of requests that end at this byte of the input, and that have no record of their own. */
+/*
+ * Keeps the answers of requests that have no log record of their own, so that the next outcome record carries them. The
+ * requests end at the offset `end` of the input.
+ */
 void outcome_log_keep_answers(size_t end, Slice answers);
 /* The present request has further effects after its record, so the record does not tell its outcome. */
 void outcome_log_request_continues(void);
 /*
- * Requests up to this byte of the input are about to go where they leave no note in this log. So that is committed
- * first (rule N4). PARKED: the pooled client has parked. CLOSED: this node has given up.
+ * Call this before the requests up to the offset `end` of the input go to a destination that leaves no outcome record
+ * in this log. It commits a record that says so (rule N4). Returns PARKED while a pooled client waits, and CLOSED if
+ * this node has given up the try.
  */
 KV_CHECK Status outcome_log_before_forwarding(size_t end);
-/* Has that happened to the present request? */
+/* Returns true if outcome_log_before_forwarding() has logged the current request's outcome as unknown. */
 bool outcome_log_say_unknown(void);
-/* The better way, for a client that may sleep: commit bytes by which a recall can find the present request's answer. */
+/*
+ * Commits bytes by which a recall can find the current request's answer. For a client that may sleep, this is better
+ * than outcome_log_before_forwarding().
+ */
 KV_CHECK Status outcome_log_commit_in_place_of_answer(Slice bytes);
 
 /* ---- outcome_log_recall.c */
 
 /*
- * Gets the entries of a try in the order of the log, within a read. Transactions that had no effect are left out.
+ * Called for each entry of a try, in the order of the log, within a read. Transactions that had no effect are left out.
  * `outcome` is that of a write or a transaction, and status_detail() has the text of a failure.
  */
 typedef Status (*OutcomeVisit)(void *arg, const OutcomeEntry *e, const WriteOutcome *outcome);
 /*
- * REQUIRES outcome_log_is_recalling(), and a client that may sleep. After OK the try has done what was visited, and
- * will never do more. NOT_LEADER: ask again. OUTCOME_UNKNOWN: the log of this node cannot tell.
+ * Looks up the outcomes of my_client's try. After OK, the try has done what was visited, and will never do more.
+ * Returns NOT_LEADER if the sender has to ask again, and OUTCOME_UNKNOWN if this node's log cannot tell. REQUIRES
+ * outcome_log_is_recalling(), and a client that may sleep.
  */
 KV_CHECK Status outcome_log_recall(OutcomeVisit visit, void *arg);
-/* OUTCOME_UNKNOWN with its reason, for a request whose last entry is of this kind. */
+/* Returns OUTCOME_UNKNOWN with its reason, for a request whose last entry is of this kind. */
 KV_CHECK Status outcome_log_lacks_answer(OutcomeEntryKind kind);
 
 #endif

@@ -11,16 +11,17 @@
 #include "replication/replstate.h"
 
 /*
- * "host:port" of a node (NULL: this one) for a client that came as this one did: if by the port that its protocol has
- * for itself, and the node has such a port too, that one. The same if the common port there is closed to its protocol.
- * "": not known, or the protocol is not spoken there at all.
+ * Writes the "host:port" at which the client `c` can reach a node, or this node if `node` is NULL. That is the own port
+ * of the client's protocol if the node has one, and the client came by such a port or the node's common port is closed
+ * to the protocol. Otherwise it is the common port. The result is "" if the address is not known, or if the node does
+ * not speak the protocol at all.
  */
 void op_address_for(const Client *c, const ReplPeer *node, char out[MEMBERSHIP_ADDRESS_MAX + 1]);
-/* The same of the leader, if that is another node. */
+/* Like op_address_for(), for the leader. The result is "" unless another node is known to lead. */
 void op_leader_address(const Client *c, char out[MEMBERSHIP_ADDRESS_MAX + 1]);
-/* The protocol whose own port this client has come by; NULL: the one where its first bytes tell. */
+/* Returns the protocol at whose own port this socket has arrived, or NULL if the socket's first bytes have to tell. */
 const Protocol *own_port_protocol(const Protocol *const *protocols, int fd);
-/* Has this client come by tls_redis_port? */
+/* Returns true if this socket has arrived at tls_redis_port. */
 bool own_port_needs_tls(int fd);
 
 #endif

@@ -18,18 +18,24 @@
 typedef struct OwnWrites {
 	uint32_t n;
 	struct {
-		uint64_t version; /* of the record's first operation, as clients see it */
+		uint64_t version; /* the version of the record's first operation, as clients see it */
 		uint32_t ops;
 	} record[OWN_WRITES_MAX];
 } OwnWrites;
 
-/* A record was inserted at `position`, in this generation of the gate. */
+/* Remembers that my_client has inserted a record at `position`, in this generation of the gate. */
 void own_writes_note(uint32_t generation, Lsn position, uint32_t ops);
-/* The records that are certain: they are applied, and the gate has not closed since they were inserted. */
+/*
+ * Lists my_client's recent records that are certain: they are applied, and the gate has not closed since their
+ * insertion.
+ */
 void own_writes_list(OwnWrites *out);
 bool own_writes_have(const OwnWrites *w, uint64_t version);
 
-/* A borrowed backend appends its notes, and forgets them. The pool backend then adds them to those of its client. */
+/*
+ * A borrowed backend appends its client's remembered records to `out`, and forgets them. The pool backend then adds
+ * them to its own client with own_writes_take_over().
+ */
 KV_CHECK Status own_writes_hand_over(Buf *out);
 void own_writes_take_over(Slice notes);
 

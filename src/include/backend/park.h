@@ -25,7 +25,10 @@
 /* How long one request may compute in a pool backend. */
 #define CLIENT_BUDGET_NS UINT64_C(3000000)
 
-/* Returns PARKED. A change of this node's role or leader, and a stop, wake every parked client. */
+/*
+ * Parks the client's request until the event in `park`, and returns PARKED. A change of this node's role or leader, and
+ * a stop, wake every parked client.
+ */
 Status client_park(Client *c, Park park);
 
 static inline Status
@@ -34,14 +37,17 @@ client_park_for_ms(Client *c, uint64_t ms)
 	return client_park(c, (Park){ .on = PARK_TIME, .until_ns = clock_mono_ns() + ms * MS_NS });
 }
 
-/* Continue when the other clients have run, and this one has taken most of its answers. */
+/* Parks the client until the other clients have run, and it has read most of its answers. Returns PARKED. */
 static inline Status
 client_yield(Client *c)
 {
 	return client_park(c, (Park){ .on = PARK_ITERATION });
 }
 
-/* Ask this between two requests, or two pages. */
+/*
+ * Returns true if a pooled client has used up its time slice, or has many unsent answers. Ask this between two
+ * requests, or two pages.
+ */
 static inline bool
 client_should_yield(const Client *c)
 {
@@ -54,7 +60,10 @@ client_is_parked(const Client *c)
 	return c->park.on != PARK_NONE;
 }
 
-/* Does it run in a borrowed backend? The pool has counted its requests, and has shown them to MONITOR. */
+/*
+ * Returns true if the client runs in a borrowed backend. The pool backend has then counted its requests already, and
+ * has shown them to MONITOR.
+ */
 static inline bool
 client_is_borrowed(const Client *c)
 {
@@ -68,7 +77,7 @@ client_owns_backend(const Client *c)
 	return !c->pooled && !c->linked;
 }
 
-/* REQUIRES Client.pooled. Returns NEEDS_BACKEND. */
+/* Marks the request as needing a borrowed backend, and returns NEEDS_BACKEND. REQUIRES Client.pooled. */
 Status client_require_backend(Client *c);
 
 static inline bool
@@ -100,7 +109,7 @@ status_for_client(Status code)
  * it, have it done elsewhere, or be right without it.
  */
 
-/* Returns whether the request was put back. */
+/* Clears Client.needs_backend, and returns its previous value. */
 static inline bool
 client_take_needs_backend(Client *c)
 {

@@ -21,19 +21,24 @@
 #include "backend/ops.h"
 #include "storage/range_check.h"
 
-/* All zero at first. It can be used again, and keeps its buffers until pending_free(). */
+/*
+ * A run of writes whose record is under way. It begins as all zero, can be reused, and keeps its buffers until
+ * pending_free().
+ */
 typedef struct PendingRun {
 	WriteRun run;
-	RangeCheck check; /* the caller may set it: the run is written only if these ranges are unchanged */
-	bool urgent;      /* the same: as with kvstore_write_urgent() */
-	bool warm;        /* the keys of its conditions were read */
-	uint64_t yields_until_ns; /* to the turns of other backends; 0: it has met none */
+	RangeCheck
+		check;   /* the caller may set this, so that the run is written only if these ranges are unchanged */
+	bool urgent; /* the caller may set this, to write as kvstore_write_urgent() does */
+	bool warm;   /* the keys of the run's conditions have been read */
+	/* Until this time, the run gives way to the contention locks of other backends. It is 0 if the run has met none. */
+	uint64_t yields_until_ns;
 	RecordId record;
 } PendingRun;
 
 /*
- * After op_write_begin() of an empty run: make operations that the server has encoded its only request. They are not
- * judged and not audited, and their outcome is the version of the first one.
+ * Makes operations that the server has encoded the only request of the client's run. Call this after op_write_begin()
+ * on an empty run. The operations are neither checked nor audited, and their outcome is the version of the first one.
  */
 KV_CHECK Status pending_add_record(Client *c, Slice body, uint32_t count, uint64_t tag);
 /* Take over the requests that wait in the client's run. They are written only in this generation of the gate. */
@@ -46,7 +51,7 @@ pending_requests(const PendingRun *p)
 	return ARRAY_COUNT(p->run.requests);
 }
 
-/* As given to op_write_end(). */
+/* Returns the tag that op_write_end() got for the i-th request. */
 static inline uint64_t
 pending_tag(const PendingRun *p, size_t i)
 {
@@ -54,30 +59,36 @@ pending_tag(const PendingRun *p, size_t i)
 }
 
 /*
- * REQUIRES no read. It does not sleep. After a failure nothing was inserted.
- * BUSY: not yet. CONDITION_FAILED: the ranges have changed. WRONG_SHARD: permissions or shards have. NOT_LEADER,
- * NO_SPACE.
+ * Inserts the run into the log, without sleeping. After a failure nothing was inserted. Returns BUSY if the caller has
+ * to try again later, CONDITION_FAILED if the checked ranges have changed, and WRONG_SHARD if permissions or shards
+ * have changed. It may also return NOT_LEADER or NO_SPACE. REQUIRES that no read is open.
  */
 KV_CHECK Status pending_insert(PendingRun *p);
-/* kvstore_settled(), measured for the metrics. Ask no more once it is true. */
+/*
+ * Calls kvstore_settled() for the run's record, and measures the commit for the metrics. Do not call it again after it
+ * has returned true.
+ */
 bool pending_settled(const PendingRun *p, uint64_t since_ns, Status *outcome);
-/* REQUIRES a read, and the identity of the request's client. st: what became of the whole record. */
+/*
+ * Gets the outcome of the i-th request. `st` is the outcome of the whole record. REQUIRES an open read, and the
+ * identity of the request's client.
+ */
 void pending_outcome(const PendingRun *p, size_t i, Status st, WriteOutcome *out);
 
 /*
- * Rule P5. Should the answer to this inserted run be made now, and be left to the WAL writer? Then call
- * pending_delegate() once it is in Client.out. If that is not all of it, or too long, it waits for the record instead.
- * CLOSED.
+ * pending_may_delegate() returns true if the answer to this inserted run should be made now, and be left to the WAL
+ * writer (rule P5). Then call pending_delegate() once the answer is in Client.out. If all_of_it is false, or the answer
+ * is too long, that function waits for the record instead. It returns CLOSED if the connection has to be closed.
  */
 bool pending_may_delegate(Client *c, const PendingRun *p);
 KV_CHECK Status pending_delegate(Client *c, const RecordId *record, bool all_of_it);
 
 /*
- * A request has met conflicts too often: make other backends' writes of its keys and ranges wait, for a second at most.
- * False: somebody else does that now.
+ * Makes other backends' writes to the keys and ranges of the i-th request wait, for a second at most. Use this when the
+ * request has met conflicts too often. Returns false if it gets no range lock now.
  */
 bool pending_block_other_writes(PendingRun *p, size_t i);
-/* They may go on. */
+/* Releases the range lock of pending_block_other_writes(), so that the other writes continue. */
 void pending_relent(void);
 
 #endif

@@ -22,16 +22,26 @@
  */
 typedef struct PoolKind {
 	Status (*put_context)(const Client *c, Buf *out);
-	/* `c` is linked. Whatever its earlier requests have left with it ends. from_node: as Router.from_node. */
+	/*
+	 * Gives the linked client `c` the connection state in `context`, and ends whatever earlier requests have left with
+	 * it. from_node is as in Router.from_node.
+	 */
 	Status (*take_context)(Client *c, Slice context, bool from_node);
-	/* Do these first bytes ask for what the pool could only serve through a tunnel? NULL: never. */
+	/*
+	 * Returns true if a connection with these first bytes needs a backend of its own, so that the pool could serve it
+	 * only through a tunnel. NULL if that never happens.
+	 */
 	bool (*keeps_backend)(Slice came);
 	/*
-	 * In place of Protocol.handle(), for a frame that recalls a try (backend/outcome_log.h). Append the answers of the
-	 * requests that it has done, and end the input after them. NOT_LEADER: another node has to be asked.
+	 * Replaces Protocol.handle() for a frame that recalls a try (backend/outcome_log.h). Appends the answers of the
+	 * requests that the try has done, and ends the input after them. Returns NOT_LEADER if another node has to be
+	 * asked.
 	 */
 	Status (*recall)(Client *c);
-	/* Does a write that may take effect still lack its answer? It gets one before the close. May be NULL. */
+	/*
+	 * Returns true if a write that may take effect has no answer yet. The connection is then answered before it is
+	 * closed. May be NULL.
+	 */
 	bool (*owes_outcome)(const Client *c);
 } PoolKind;
 
@@ -48,11 +58,14 @@ KV_CHECK Status pool_shmem_init(void *mem, int slots);
 /* Must the pool backend with this number be started? The first always runs, and the others once they have a client. */
 bool pool_is_needed(int number);
 
-/* Connections without a backend of their own. */
+/* Returns the number of connections that pool backends serve, or that are on their way to one. */
 int pool_connections(void);
-/* Backends that serve a pool backend, and so are no connections. */
+/* Returns the number of backends that are borrowed by a pool backend. They do not count as connections. */
 int pool_borrowed(void);
-/* How many connections and links wait for a spare. The descriptor is readable while there are any; -1: no pool. */
+/*
+ * pool_returning() returns how many connections and links wait for a spare backend. pool_back_fd() returns a descriptor
+ * that is readable while there are any, or -1 if there is no pool.
+ */
 int pool_returning(void);
 int pool_back_fd(void);
 /* How many more connections there may be, if `backends` are running. */
@@ -63,9 +76,9 @@ typedef struct ConnectionLimit {
 	int most;
 	const char *setting;
 } ConnectionLimit;
-/* Why does a new client find no backend? */
+/* Returns the limit for which a new client finds no backend: max_connections or max_backends. */
 ConnectionLimit pool_limit_reached(void);
-/* The figures of STATS. */
+/* Calls `emit` for each of the pool's metrics in STATS. */
 KV_CHECK Status pool_emit(Status (*emit)(void *arg, const char *name, uint64_t value), void *arg);
 
 /* ---- pool_loop.c */

@@ -20,27 +20,33 @@
 
 /* Why a backend is borrowed. */
 typedef enum PoolReason {
-	POOL_FOR_REQUEST, /* such a request always needs one */
-	POOL_FOR_BUDGET,  /* it took too long, had to sleep, had a large answer, or read from the disk */
+	POOL_FOR_REQUEST, /* this kind of request always needs one */
+	POOL_FOR_BUDGET,  /* the request took too long, had to sleep, had a large answer, or read from the disk */
 	POOL_REASONS
 } PoolReason;
 
-/* Of one pool backend, which writes all but `incoming`. Those before `incoming` count only while that process lives. */
+/*
+ * The shared counts of one pool backend, which writes all of them but `incoming`. The fields before `incoming` are
+ * valid only while that process lives.
+ */
 typedef struct PoolFigures {
-	_Alignas(64) _Atomic int slot; /* + 1; 0: it has not started yet */
-	_Atomic uint32_t generation;   /* of that slot */
+	_Alignas(64) _Atomic int slot; /* the process' slot number + 1, or 0 before its start */
+	_Atomic uint32_t generation;   /* the generation of that slot */
 	_Atomic int room;              /* further connections for which it has descriptors */
 	_Atomic int connections;
-	_Atomic int open_links; /* those of its connections that are links of other nodes */
-	/* When its oldest request began that waits for a further borrowed backend; 0: it has none. */
+	_Atomic int open_links; /* how many of its connections are links from other nodes */
+	/* When its oldest request began that waits for a further borrowed backend, or 0 if no request waits. */
 	_Atomic uint64_t lacks_since_ns;
 	_Atomic uint64_t lent_ns; /* when one of its requests last got a borrowed backend */
-	_Atomic int incoming; /* a process adds before it passes a socket on, and the pool backend subtracts */
+	/*
+	 * The number of sockets on their way to it. Any process adds before it passes one, and the pool backend subtracts.
+	 */
+	_Atomic int incoming;
 	_Alignas(64) _Atomic uint64_t requests, arrived, refused, sleeps, links, left[POOL_REASONS];
 	_Atomic uint64_t reads[READ_WAYS];
 } PoolFigures;
 
-/* Of this process; NULL: it is no pool backend. */
+/* The counts of this process, or NULL if it is no pool backend. */
 extern PoolFigures *my_pool;
 
 /* This process becomes the pool backend with this number. */
@@ -55,53 +61,58 @@ pool_count(_Atomic uint64_t *counter, uint64_t n)
 						  memory_order_relaxed);
 }
 
-/* How many more backends could serve somebody, by max_backends. */
+/* Returns how many more backends max_backends allows to serve clients. */
 int pool_free_backends(void);
 /* How many other pool backends lack a borrowed backend for a request that began before this time. */
 int pool_others_lacking(uint64_t before_ns);
 /* When any request of this node last got a borrowed backend. */
 uint64_t pool_last_lent_ns(void);
-/* This backend is borrowed, and so counts as no connection; or it is not any more. */
+/* Records whether this backend is borrowed. A borrowed backend does not count as a connection. */
 void pool_note_borrowed(bool borrowed);
 
 /* ---- to a pool backend */
 
 /*
- * Give a copy of an unread socket to the pool backend with the fewest connections. BUSY: its queue is full.
- * TOO_MANY_CONNECTIONS: none has a descriptor for it.
+ * Gives a copy of an unread socket to the pool backend with the fewest connections. Returns BUSY if its queue is full,
+ * and TOO_MANY_CONNECTIONS if no pool backend has a free descriptor.
  */
 KV_CHECK Status pool_give(int fd);
-/* Give a copy of a link's unread socket to a pool backend with fewer links than this one. False: this one keeps it. */
+/*
+ * Gives a copy of a link's unread socket to a pool backend with fewer links. Returns false if this one has to keep it.
+ */
 bool pool_give_link(int fd);
 /* The descriptor that is readable while this pool backend's queue has a socket. */
 int pool_queue_fd(void);
-/* False: the queue is empty. */
+/* Takes the next socket from this pool backend's queue. Returns false if the queue is empty. */
 bool pool_take(int *fd);
-/* Subtract one from `incoming`, once the connection is counted. */
+/* Subtracts one from a count of queued sockets, such as `incoming`, but never goes below 0. */
 void pool_count_taken(_Atomic int *queued);
 
 /* ---- from a pool backend to the next spare */
 
 typedef enum ArrivalKind {
 	ARRIVAL_CLIENT,   /* an unread socket */
-	ARRIVAL_BORROWER, /* a link */
+	ARRIVAL_BORROWER, /* a link from a pool backend that borrows the receiver */
 	ARRIVAL_TUNNEL    /* a client whose bytes the pool backend copies */
 } ArrivalKind;
 
 typedef struct Arrival {
 	ArrivalKind kind;
 	int fd;
-	/* Only for a tunnel */
-	int socket; /* the client's own, which tells its addresses; else -1 */
+	/* The remaining fields are only for ARRIVAL_TUNNEL. */
+	int socket; /* the client's own socket, which tells its addresses, or -1 without a tunnel */
 	Identity who;
 	TunnelTls tls;
 } Arrival;
 
-/* The caller still has to close its descriptors. BUSY: the queue is full. */
+/*
+ * Queues an arrival for the next spare backend. The caller still has to close its own descriptors. Returns BUSY if the
+ * queue is full.
+ */
 KV_CHECK Status pool_send_back(const Arrival *a);
-/* The same with one end of a new pair of sockets as Arrival.fd. *fd is the other end, and does not block. */
+/* Like pool_send_back(), with one end of a new socket pair as Arrival.fd. *fd is the other end, and does not block. */
 KV_CHECK Status pool_call_backend(Arrival *a, int *fd);
-/* False: the queue is empty. */
+/* Takes the next arrival for a spare backend. Returns false if the queue is empty. */
 bool pool_take_back(Arrival *out);
 void arrival_close(const Arrival *a);
 

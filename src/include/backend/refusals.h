@@ -18,11 +18,11 @@
 typedef enum RefusalReason { REFUSED_COMMAND, REFUSED_KEY, REFUSED_CHANNEL, REFUSED_LOGIN } RefusalReason;
 
 typedef struct Refusal {
-	uint64_t id;                /* they rise from 0 */
+	uint64_t id;                /* ids count up from 0 */
 	uint64_t first_ms, last_ms; /* since 1970 */
 	uint64_t count;             /* equal refusals within a minute of each other are one entry */
 	RefusalReason reason;
-	UserNetwork from; /* of the first one; family 0: not known */
+	UserNetwork from; /* the origin of the first refusal; its family is 0 if that is not known */
 	char user[USER_NAME_MAX + 1];
 	size_t object_len;
 	uint8_t object[REFUSAL_OBJECT_MAX];
@@ -32,13 +32,16 @@ typedef struct Refusal {
 size_t refusals_shmem_size(void);
 KV_CHECK Status refusals_shmem_init(void *mem);
 
-/* A check has just failed with `st` for this object. That is no refusal yet: some checks only filter. Returns `st`. */
+/*
+ * Remembers the object for which a check has just failed with `st`, and returns `st`. This adds no entry yet, because
+ * some checks only filter.
+ */
 Status refusals_about(Status st, RefusalReason reason, Slice object);
-/* The client that is served is answered with DENIED, and the text of status_detail(). */
+/* Adds an entry when my_client is answered with DENIED and the text of status_detail(). */
 void refusals_add_denied(void);
 void refusals_add_login(const char *user);
 
-/* Only administrators may see them. Returns how many there are, the most recent one first. */
+/* Copies the entries to `out`, the most recent first, and returns their number. Only administrators may see them. */
 size_t refusals_list(Refusal out[REFUSALS_MAX]);
 void refusals_clear(void);
 

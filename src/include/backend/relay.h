@@ -25,90 +25,111 @@
 typedef enum RelayState {
 	RELAY_TODO,
 	RELAY_DONE,
-	RELAY_REFUSED, /* by a node that does not lead: certainly not done */
-	RELAY_LOST     /* it has left, got no answer, and may not be sent again */
+	RELAY_REFUSED, /* a node that does not lead has refused the request, so it has done nothing */
+	RELAY_LOST     /* the request was sent, got no answer, and must not be sent again */
 } RelayState;
 
 typedef struct RelayItem {
-	uint64_t tag; /* the protocol's */
+	uint64_t tag; /* the protocol's own value for recognizing the request */
 	bool write;
-	bool once;  /* must not be sent again after it has left */
-	bool doubt; /* a write of which a copy has left and got no answer */
+	bool once;  /* the request must not be sent a second time */
+	bool doubt; /* the request is a write of which an earlier copy got no answer */
 	int timeout_ms;
 	bool no_grace; /* as in RouteRequest */
-	/* It may run for long, so it is given up even if its client has only stopped sending (rule P7). */
+	/* The request may run for long, so it is given up even if its client has only stopped sending (rule P7). */
 	bool slow;
 	RelayState state;
-	size_t at, len;               /* its bytes in Relay.requests */
-	size_t answer_at, answer_len; /* and the answer's in Relay.answers, if it is DONE or REFUSED */
+	size_t at, len;               /* where the request is in Relay.requests */
+	size_t answer_at, answer_len; /* where its answer is in Relay.answers, once it is DONE or REFUSED */
 } RelayItem;
 
-#define RELAY_SPOKEN_MAX 128 /* bytes of the request that says for whom a node speaks */
+/* The largest size, in bytes, of the request that tells another node which client this node speaks for. */
+#define RELAY_SPOKEN_MAX 128
 
 typedef enum CutoffSupport { CUTOFF_NOT_ASKED, CUTOFF_KEPT, CUTOFF_NOT_KEPT } CutoffSupport;
 
-/* What the other node knows about when this one gives up (relay_cutoff.c). It ends with the connection. */
+/*
+ * The state of telling the other node the cutoff, the time at which this node gives its requests up (relay_cutoff.c).
+ * It lasts as long as the connection.
+ */
 typedef struct RelayCutoff {
 	CutoffSupport support;
-	uint64_t read_ns, clock_ms; /* at this moment, the other node's clock showed at least so much */
-	uint64_t told_ns;           /* the last cutoff; 0: none */
-	bool refused;               /* a request was refused since then, perhaps because it was too early */
-	bool answer_comes;          /* the answer to it comes before those of the items */
-	bool takes_trace;           /* the other node does */
+	/* At this node's time read_ns, the other node's clock showed at least clock_ms. */
+	uint64_t read_ns, clock_ms;
+	uint64_t told_ns;  /* the last cutoff that was sent, or 0 */
+	bool refused;      /* a request was refused since then, perhaps because that cutoff was too early */
+	bool answer_comes; /* the answer to the cutoff is still to come, before those of the items */
+	bool takes_trace;  /* the other node accepts a trace id with the cutoff */
 	uint64_t told_trace;
 } RelayCutoff;
 
 typedef struct Relay {
 	bool open;
-	bool plain; /* the next connection does without encryption: the last one failed with it */
+	bool plain; /* the next connection is made without TLS, because the last one failed with it */
 	/* The other node takes no forwarded requests of this protocol: relay_note_unsupported(). */
 	bool unsupported;
-	Conn conn; /* to `address`, if open */
+	Conn conn; /* the connection to `address`, if `open` is set */
 	char address[MEMBERSHIP_ADDRESS_MAX + 1];
 	ARRAY_OF(RelayItem) items;
 	Buf requests, answers;
-	Buf in; /* received, from in_at on not yet looked at */
+	Buf in; /* the bytes received; those from in_at on are not parsed yet */
 	size_t in_at;
-	/* The node that got the last write of which no answer came: messages name it. */
+	/* The address of the node that got the last unanswered write, for error messages. */
 	char silent[MEMBERSHIP_ADDRESS_MAX + 1];
-	/* A node that has refused a connection for these requests, because all are in use. "": none. */
+	/* The address of a node that has refused a connection for these requests because it has no free one, or "". */
 	char full[MEMBERSHIP_ADDRESS_MAX + 1];
-	uint64_t full_since_ns; /* since then no node has accepted one; 0: one has */
-	int timeout_ms;         /* the longest of the deadlines asked for */
-	bool no_grace;          /* all items have it */
-	uint64_t deadline_ns;   /* when it is over; 0: nothing has been sent */
-	int told;               /* so many items from the first on relay_next() has given */
-	int next, end;          /* [next, end) are under way: they are being sent, or wait for their answers */
-	size_t sent, send_to;   /* bytes of `requests` */
-	bool kept;              /* they left on a connection that was there already */
-	uint64_t heard_ns, patience_ns; /* when they left; how long the other node may say nothing */
-	uint64_t step_ends_ns; /* while the connection is prepared: when the next answer is too late. Else 0 */
-	int silence_ms;        /* RouteKind.silence_ms */
-	uint64_t alive_ns;     /* when their first try began, or a node that worked on them was last heard */
-	bool is_patient;       /* a write has missed the early cutoff, so the next try has all of its time */
-	struct RelaySilence *silence; /* while no byte comes; else NULL */
-	/* Another shard: HOST:PORT of its nodes, separated by commas, tried in turn. Empty: whoever leads this one. */
+	/* Since when nodes have refused connections for that reason, or 0 if one has been accepted. */
+	uint64_t full_since_ns;
+	int timeout_ms;       /* the longest timeout among the items */
+	bool no_grace;        /* all items have RelayItem.no_grace */
+	uint64_t deadline_ns; /* when the items time out, or 0 if nothing has been sent */
+	int told;             /* the number of items that relay_next() has returned */
+	int next, end;        /* the items [next, end) are being sent, or wait for their answers */
+	size_t sent, send_to; /* `requests` is sent up to the offset `sent`, and is to be sent up to send_to */
+	bool kept;            /* the items were sent on a connection that was open already */
+	/* When the items were sent or the other node last answered, and how long that node may then stay silent. */
+	uint64_t heard_ns, patience_ns;
+	/* While the connection is being prepared, the time by which the next answer has to arrive. Otherwise 0. */
+	uint64_t step_ends_ns;
+	int silence_ms;    /* RouteKind.silence_ms */
+	uint64_t alive_ns; /* when the items' first try began, or a node that worked on them was last heard */
+	bool is_patient;   /* a write has missed the early cutoff, so the next try has all of its time */
+	struct RelaySilence *silence; /* the state of relay_silence.c while no byte arrives, and otherwise NULL */
+	/*
+	 * For a relay to another shard, the HOST:PORT of its nodes, separated by commas. They are tried one after the
+	 * other, and `turn` selects the current one. If the list is empty, the relay goes to this shard's leader.
+	 */
 	Buf nodes;
 	int turn;
-	/* For whom the other node was told that this one speaks: relay_speak(). */
+	/*
+	 * `proved` says that this node has proved itself to the other one. `spoken` is the request with which it has last
+	 * named the client that it speaks for (relay_speak()).
+	 */
 	bool proved;
 	uint8_t spoken[RELAY_SPOKEN_MAX];
 	size_t spoken_len;
 	RelayCutoff cutoff;
-	uint64_t late_ns;       /* so much of the requests' time had passed before they were added */
-	struct RelayDial *dial; /* from relay_dial_begin() until that has ended; else NULL */
+	uint64_t late_ns; /* how much of the requests' time had passed before they were added */
+	struct RelayDial
+		*dial; /* the state of relay_dial_begin() until the dialing has ended, and otherwise NULL */
 } Relay;
 
-/* What a protocol has to know. */
+/* The functions that a protocol supplies to a relay. */
 typedef struct RelayKind {
-	/* Before requests are sent; fresh: nothing was said on this connection yet. False: it is of no use. */
+	/*
+	 * Prepares the connection before requests are sent. `fresh` says that nothing was sent on it yet. Returns false if
+	 * the connection is unusable.
+	 */
 	bool (*prepare)(Relay *r, bool fresh, uint64_t deadline_ns);
 	/*
-	 * Send a request AUTH with this payload, and have its answer, which lives until the next call; data NULL: it was
-	 * an error. False: the connection is of no use.
+	 * Sends a request AUTH with this payload, and waits for its answer, which is valid until the next call. The
+	 * answer's data is NULL if it was an error. Returns false if the connection is unusable.
 	 */
 	bool (*ask)(Relay *r, Slice payload, Slice *answer, uint64_t deadline_ns);
-	/* The answer to an item at the front of `in`: its length, 0 while it is not whole. False: something else came. */
+	/*
+	 * Finds the answer to an item at the front of `in`, and sets *len to its length, or to 0 while it is incomplete.
+	 * Returns false if something else has arrived.
+	 */
 	bool (*answer)(const RelayItem *i, Slice in, size_t *len, bool *refused);
 	/* Append the request that ask() would send; answer() knows its answer by `ask_tag`. */
 	Status (*put_ask)(Buf *out, Slice payload);
@@ -118,23 +139,30 @@ typedef struct RelayKind {
 } RelayKind;
 
 /*
- * Is anything passed on for the client? LOGIN_NEEDED: not while it has to log in, or strangers here would take the
- * place of other clients there. Not within a read.
+ * Returns LOGIN_NEEDED if my_client has to log in before its requests are forwarded. Otherwise unauthenticated clients
+ * of this node could use up the connections of the other node. Call this outside a read.
  */
 KV_CHECK Status relay_serves(void);
-/* A request whose bytes stand in r->requests from `at` on. item: tag, write, once and timeout_ms. */
+/*
+ * Adds a request whose bytes the caller has appended to r->requests, from the offset `at` on. The caller sets `tag`,
+ * `write`, `once` and `timeout_ms` in `item`.
+ */
 KV_CHECK Status relay_add(Relay *r, size_t at, RelayItem item);
 /* Has so much gathered that it must be sent before more is added? */
 bool relay_full(const Relay *r);
-/* Send what was added, as far as that goes at once: other nodes can be asked, or work be done here, meanwhile. */
+/* Starts to send the added requests, so that other nodes can be asked, or work be done here, before relay_next(). */
 void relay_begin(Relay *r, const RelayKind *kind);
 /*
- * The next request, in the order in which they were added, when it has an answer or its outcome is unknown. NULL:
- * there is none. Sends what has not been sent, and waits. RELAY_TODO: it was not done, as the time is over, or this
- * node leads itself. It and its answer live until the next call.
+ * Sends what is unsent, waits until the next request has an answer or an unknown outcome, and returns that request.
+ * Requests come in the order in which they were added, and NULL follows the last. The state RELAY_TODO means that the
+ * request was not done, because its time is over or this node has become the leader. The item and its answer are valid
+ * until the next call.
  */
 RelayItem *relay_next(Relay *r, const RelayKind *kind);
-/* Why is a request still RELAY_TODO? TOO_MANY_CONNECTIONS: a node that was tried had no free connection. Else OK. */
+/*
+ * Call this for a request that is still RELAY_TODO. Returns TOO_MANY_CONNECTIONS if a node that was tried had no free
+ * connection, and otherwise OK.
+ */
 KV_CHECK Status relay_had_room(const Relay *r);
 static inline bool
 relay_has_answer(const RelayItem *i)
@@ -152,30 +180,38 @@ relay_items(const Relay *r, int *n)
 	*n = (int) (ARRAY_COUNT(r->items));
 	return r->items.items;
 }
-/* Forget them all. */
+/* Forgets all requests and answers. If answers are outstanding, the connection is closed. */
 void relay_clear(Relay *r);
 void relay_shrink(Relay *r, size_t keep);
 void relay_end(Relay *r);
 
 /* ---- for a protocol whose answers come in any order. It has no items, and its bytes gather in Relay.requests. */
-/* REQUIRES that it is not open, and has no bytes. Begin to connect to the leader, for the calls of etcd's API. */
+/* Begins to connect to the leader, for the calls of etcd's API. REQUIRES that the relay is closed and has no bytes. */
 void relay_dial_begin(Relay *r);
-/* Take the steps that need no wait, as the client's identity. True: it has ended, and Relay.open tells how. */
+/*
+ * Continues to connect, with the client's identity, as far as that needs no wait. Returns true when the dialing has
+ * ended. Relay.open then tells whether it has succeeded.
+ */
 bool relay_dial_step(Relay *r);
-/* Does the next step wait for bytes on Relay.conn? Otherwise nothing tells when it is due. */
+/*
+ * Returns true if the next step of the dialing waits for bytes on Relay.conn. Otherwise no event says when it is due.
+ */
 bool relay_dial_awaits_bytes(const Relay *r);
-/* Give it up, if it is under way. */
+/* Ends the dialing. If that is not complete, the connection is closed. */
 void relay_dial_end(Relay *r);
 void relay_close(Relay *r);
-/* These two do not wait. Sending moves Relay.sent on. False: the connection is of no more use. */
+/* Send and receive without waiting. Sending advances Relay.sent. Both return false if the connection is unusable. */
 bool relay_send(Relay *r);
 bool relay_receive(Relay *r);
 typedef enum RelayLeader { RELAY_SAME_LEADER, RELAY_OTHER_LEADER, RELAY_NO_LEADER } RelayLeader;
-/* Who leads now, compared with the node that it was last connected to. */
+/* Compares the current leader with the node to which the relay was last connected. */
 RelayLeader relay_leader(const Relay *r);
 
 /* ---- relay_binary.c: for a RelayKind that speaks the binary protocol */
-/* The whole frame at the front of `in`; *len its length, 0: not whole yet. False: it is no such frame. */
+/*
+ * Parses the frame at the front of `in`, and sets *len to its length, or to 0 while it is incomplete. Returns false if
+ * the frame is too large or has a wrong checksum.
+ */
 bool relay_binary_frame(Slice in, ProtoHeader *h, size_t *len);
 /* RelayKind.put_ask(), whose request has this id. */
 #define RELAY_BINARY_ID 1
@@ -188,32 +224,36 @@ bool relay_binary_greet(Relay *r, const RelayKind *kind, bool fresh, uint64_t de
 /* Ask for the other node's clock, and wait for the answer. */
 bool relay_read_clock(Relay *r, const RelayKind *kind, uint64_t deadline_ns);
 bool relay_clock_is_due(const Relay *r);
-/* An answer has just come with the other node's clock. */
+/* Records the other node's clock, which an answer has just brought. */
 void relay_note_clock(Relay *r, uint64_t clock_ms);
-/* The next requests are given up at at_ns. True: the caller has to send *clock_ms as their cutoff. */
+/*
+ * Says that the next requests are given up at at_ns. Returns true if the caller has to send a new cutoff, which is then
+ * *clock_ms, by the other node's clock.
+ */
 bool relay_next_cutoff(Relay *r, uint64_t at_ns, uint64_t *clock_ms);
-/* The same for items: sends the cutoff, and does not wait for the answer. */
+/* Like relay_next_cutoff() for a relay with items. It sends the cutoff itself, and does not wait for the answer. */
 bool relay_tell_cutoff(Relay *r, const RelayKind *kind, uint64_t deadline_ns);
 bool relay_skip_cutoff_answer(Relay *r, const RelayKind *kind);
 
-/* The step of AUTH that names a client. Returns its length. */
+/* relay_put_client() encodes the step of AUTH that names a client, which has this number, and returns its length. */
 #define RELAY_SPEAK_STEP 3
 size_t relay_put_client(const Identity *who, uint8_t out[RELAY_SPOKEN_MAX]);
 
 /* ---- for RelayKind.prepare() */
 /*
- * Have the other node know for whom the next requests are. asked: it wants a login. False: the connection is of no use.
+ * Tells the other node which client the next requests belong to. `asked` says that the other node wants a login.
+ * Returns false if the connection is unusable.
  */
 bool relay_speak(Relay *r, const RelayKind *kind, bool fresh, bool asked, uint64_t deadline_ns);
-/* The other node has refused the connection, because all are in use. */
+/* Records that the other node has refused the connection, because all of its connections are in use. */
 void relay_note_full(Relay *r);
-/* The other node takes no forwarded requests of this protocol, so they are not tried again. */
+/* Records that the other node takes no forwarded requests of this protocol, so that they are not tried again. */
 void relay_note_unsupported(Relay *r);
-/* Nothing more is tried, because of that or because the client has gone. */
+/* Returns true if the relay tries nothing more, after relay_note_unsupported() or because the client has gone. */
 bool relay_has_given_up(const Relay *r);
-/* Send all of it. */
+/* Sends all of `s`, waiting if necessary. Returns false if the connection fails or the deadline passes. */
 bool relay_say(Relay *r, Slice s, uint64_t deadline_ns);
-/* Wait until more has come, and take it in. */
+/* Waits for more bytes, and appends them to Relay.in. Returns false if the connection fails or the deadline passes. */
 bool relay_hear(Relay *r, uint64_t deadline_ns);
 static inline Slice
 relay_heard(const Relay *r)

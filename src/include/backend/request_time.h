@@ -13,25 +13,28 @@
 #include "ipc/stopwatch.h"
 
 typedef struct RequestTime {
-	Stopwatch parked; /* the stopwatch of a parked request, within a wait */
+	Stopwatch parked; /* the saved stopwatch of a parked request, with its wait still running */
 	SpentKind waits;  /* the kind of that wait */
 
-	/* Some batches are samples for the latency metrics. */
-	uint64_t began_ns;                 /* 0: this one is none */
-	uint32_t share;                    /* it stands for so many */
-	bool delegated;                    /* its answers were left to the WAL writer */
-	uint32_t commands[PROTO_COMMANDS]; /* count_command() */
+	/* The remaining fields are for a batch that is a sample for the latency metrics. */
+	uint64_t began_ns;                 /* when the batch began, or 0 if it is no sample */
+	uint32_t share;                    /* the number of batches that this sample stands for */
+	bool delegated;                    /* the batch's answers were left to the WAL writer */
+	uint32_t commands[PROTO_COMMANDS]; /* how often the batch has each command, from count_command() */
 } RequestTime;
 
-/* my_client is about to run; it has run, and may have parked. */
+/* Call the first before my_client runs, and the second after it has run or parked. */
 void request_time_enter(void);
 void request_time_leave(void);
-/* What a request has spent in a process with many clients counts in the worker process that continues it. */
+/* These carry a request's stopwatch from a pool backend to the borrowed backend that continues the request. */
 Stopwatch request_time_hand_over(void);
 void request_time_take_over(const Stopwatch *spent);
-/* Answers left to the WAL writer are counted when the next batch begins, or by this call when the client leaves. */
+/*
+ * Adds a sampled batch to the latency metrics. If its answers were left to the WAL writer, that happens only when the
+ * next batch begins, or when this is called for a client that leaves.
+ */
 void request_time_end(void);
-/* A request of this batch waits on purpose, so the time of the batch says nothing. */
+/* Drops the batch's latency sample, because one of its requests waits on purpose. */
 void request_time_drop(void);
 
 #endif

@@ -14,8 +14,8 @@
 #include "backend/ops.h"
 
 /*
- * The first three actions also have history keep the moment for a few minutes. REVERT_BEFORE changes Revert.at from a
- * version to the last version before the request that wrote it.
+ * What a step does. The first three actions also make history keep the point in time for a few minutes. REVERT_BEFORE
+ * changes Revert.at from a version to the last version before the request that wrote it.
  */
 typedef enum RevertAction {
 	REVERT_PLAN,
@@ -27,33 +27,42 @@ typedef enum RevertAction {
 
 typedef enum RevertKind {
 	REVERT_MISSING, /* the key was there, and is gone */
-	REVERT_CHANGED, /* it has another value or deadline */
-	REVERT_ADDED,   /* it was not there */
-	REVERT_EXPIRED, /* it differs, but its old deadline has passed: it is left alone */
-	REVERT_LEASED,  /* it differs, but was or is on a lease: it is left alone */
+	REVERT_CHANGED, /* the key has another value or deadline now */
+	REVERT_ADDED,   /* the key was not there */
+	REVERT_EXPIRED, /* the key differs, but its old deadline has passed, so it is left alone */
+	REVERT_LEASED,  /* the key differs, but was or is on a lease, so it is left alone */
 	REVERT_KINDS
 } RevertKind;
 
 typedef struct Revert {
-	/* What is asked. */
+	/* The caller sets the fields from `action` to `arg`. */
 	RevertAction action;
 	RevertKind up_to; /* the kinds up to this one are written; at most REVERT_ADDED */
-	uint64_t at;      /* as in ReadOptions */
+	uint64_t at;      /* the revision or time to go back to, as in ReadOptions */
 	bool at_time;
-	uint16_t shard; /* only the keys of this one; 0: of all */
+	uint16_t shard; /* only the keys of this shard, or of all shards with 0 */
 	uint8_t space;
-	Slice start, end; /* clients' keys; an empty end means none */
-	/* Empty at first, then `next` of the last step. As a key it belongs to the shard that has to take the step. */
+	Slice start, end; /* the range, as clients name keys; an empty end means no bound */
+	/*
+	 * Empty for the first step, and then `next` of the previous step. Read as a key, it belongs to the shard that has
+	 * to take the step.
+	 */
 	Slice cursor;
 	/* REVERT_PLAN calls it for each key that would be written. */
 	Status (*visit)(void *arg, RevertKind kind, Slice key);
 	void *arg;
-	/* What comes of it. */
-	uint64_t count[REVERT_KINDS]; /* up to `up_to`, REVERT_WRITE counts what it has written */
-	Buf next;                     /* empty: that was the last step. The caller frees it */
+	/* op_revert() sets the remaining fields. */
+	/*
+	 * The number of keys of each kind. For the kinds up to `up_to`, REVERT_WRITE counts the keys that it has written.
+	 */
+	uint64_t count[REVERT_KINDS];
+	Buf next; /* the next step's cursor, or empty after the last step. The caller frees it */
 } Revert;
 
-/* REQUIRES that no writes wait. No read is open afterwards. Fails as reads of the past and op_txn() do. */
+/*
+ * Takes one step of a revert. REQUIRES that no writes wait. No read is open afterwards. Fails as reads of the past and
+ * op_txn() do.
+ */
 KV_CHECK Status op_revert(Client *c, Revert *r);
 
 #endif

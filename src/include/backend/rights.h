@@ -23,17 +23,22 @@
 struct KeyRange;
 struct Op;
 
-/* Keys are audited, or there are size limits: no access may take a short way. rights_refresh() keeps it up to date. */
+/*
+ * True if keys are audited or size limits exist, so that no access may take a fast path. rights_refresh() updates it.
+ */
 extern bool key_accesses_are_tracked;
 
-/* False only in a server that is built to measure what judging costs (contrib/kvbench/bench_rights): all may do all. */
+/*
+ * RIGHTS_ARE_CHECKED is false only in a server that is built to measure the cost of permission checks
+ * (contrib/kvbench/bench_rights). There, every client may do everything.
+ */
 #if defined KVD_UNJUDGED || defined KVD_RIGHTS_UNJUDGED
 #define RIGHTS_ARE_CHECKED false
 #else
 #define RIGHTS_ARE_CHECKED true
 #endif
 
-/* May it do that with every key? */
+/* Returns true if my_client has the `wanted` Right bits on every key. */
 static inline bool
 rights_on_all(unsigned wanted)
 {
@@ -42,8 +47,8 @@ rights_on_all(unsigned wanted)
 }
 
 /*
- * May this key be read, for all that is known at once? Most keys are where the last ones were. False: it has to be
- * judged. REQUIRES that keys are not hashed.
+ * Returns true if the cached permissions show at once that this key may be read, as they do for keys near the last
+ * ones. After false, the key needs a full check. REQUIRES that keys are not hashed.
  */
 static inline bool
 rights_reads(Slice internal)
@@ -51,19 +56,22 @@ rights_reads(Slice internal)
 	return rights_on_all(RIGHT_READ) || key_span_has(&my_client->rights.reads, internal);
 }
 
-/* Does a grant allow it? This notes no refusal. */
+/* Returns true if a grant allows my_client to read this internal key. It records no refusal. */
 bool rights_grant_read(Slice internal);
-/* Do grants allow one of these rights for each key as clients name it, from `start` on and before `end`? */
+/*
+ * Returns true if grants give at least one of the permissions any_of on each key in [start, end), as clients name keys.
+ */
 bool rights_grant_span(Slice start, Slice end, unsigned any_of);
-/* The same for reading or writing one key. */
+/* Returns true if my_client may read or write this key, as clients name it. */
 bool rights_grant_any(Slice name);
 
-/* For rights_refresh() */
+/* The slow path of rights_refresh(). Call that function instead. */
 void rights_renew(void);
 /*
- * Take in what has changed. Within a read it does nothing. Gives the number for the log's fence: what is judged after
- * this may be written as long as access_epoch() is the same. While users_are_changing(), a pooled client gets the
- * permissions of before the change, and a number that the fence refuses.
+ * Updates my_client's cached permissions, except within a read, and returns the access epoch for which they are valid.
+ * Writes that are checked after this call may enter the log while access_epoch() has that value. While
+ * users_are_changing(), a pooled client keeps the permissions from before the change, and gets an epoch that the log
+ * refuses.
  */
 static inline uint64_t
 rights_refresh(void)
@@ -75,15 +83,19 @@ rights_refresh(void)
 	rights_renew();
 	return my_client->rights.checked_epoch;
 }
-/* Nothing has changed since they were looked at, or there is only one shard and nobody's rights are judged. */
+/*
+ * Returns true if my_client's cached permissions need no refresh. Without RIGHTS_ARE_CHECKED, returns true if there is
+ * only one shard.
+ */
 static inline bool
 rights_are_fresh(void)
 {
 	return RIGHTS_ARE_CHECKED ? access_epoch() == my_client->rights.fresh : shard_number() == 0;
 }
 /*
- * REQUIRES rights_are_fresh(). May this client's key be read, is it here, is its length right, and has nobody to be
- * told of it? False: perhaps. front: GLANCE_FRONT bytes, of which the last 8 are 0, and the key, `len` in all.
+ * The fastest check of a read. Returns true if the client's key may be read, is in this shard, has a valid length, and
+ * needs no auditing. After false, the key needs a full check. `front` has GLANCE_FRONT bytes, of which the last 8 are
+ * 0, and then the key, `len` bytes in all. REQUIRES rights_are_fresh().
  */
 static inline bool
 rights_at_a_glance(const uint8_t *front, size_t len)
@@ -95,74 +107,96 @@ rights_at_a_glance(const uint8_t *front, size_t len)
 	return len - g->shortest <= g->more && key_word_at(front + g->at[0]) == g->is[0] &&
 		   key_word_at(front + g->at[1]) == g->is[1];
 }
-/* Is the login still valid, or none needed? DENIED and LOGIN_NEEDED say why not. Not within a read. */
+/*
+ * Returns OK if my_client's login is still valid or none is needed, and otherwise DENIED or LOGIN_NEEDED. Call this
+ * outside a read.
+ */
 KV_CHECK Status rights_login_valid(void);
-/* The identity has changed. */
+/* Drops my_client's cached permissions, because its identity has changed. */
 void rights_forget(void);
-/* The client has left. */
+/* Frees my_client's cached permissions, after the client has left. */
 void rights_free(void);
-/* Settings have changed. Each other client calls rights_take_settings() when it finds that rights_reloads has risen. */
+/*
+ * Call rights_reload() after settings have changed. Each other client calls rights_take_settings() when it finds that
+ * rights_reloads has risen.
+ */
 void rights_reload(void);
 extern unsigned rights_reloads;
 void rights_take_settings(void);
 /*
- * For op_user.c, which has judged what changes: until it says no more, the client may write its own user although it is
- * no administrator. DENIED: it may not do anything any more.
+ * While `may` is set, my_client may write its own user although it is no administrator. This is for op_user.c, which
+ * has checked the change. Returns DENIED if the client's login is no longer valid.
  */
 KV_CHECK Status rights_change_own(bool may);
 
-/* ---- keys. DENIED, whose text names right and prefix; LOGIN_NEEDED: nobody has logged in. wanted: Right bits. */
+/*
+ * ---- keys. `wanted` has Right bits. The checks return DENIED, with a text that names the permission and the prefix,
+ * or LOGIN_NEEDED to a client without a login.
+ */
 KV_CHECK Status rights_check_key(Slice internal, unsigned wanted);
 KV_CHECK Status rights_check_range(const struct KeyRange *range, unsigned wanted);
-/* A write that a client asked for. Keys of the system keyspace are this server's own business. */
+/*
+ * Checks the permission for an operation of a client's write. Keys of the system need none, except for those that
+ * define access, such as users, which need an administrator.
+ */
 KV_CHECK Status rights_check_op(const struct Op *op);
 static inline Status
 rights_key(Slice internal, unsigned wanted)
 {
 	return rights_on_all(wanted) ? ST_OK : rights_check_key(internal, wanted);
 }
-/* The same for a key as clients name it, or for a channel. what: "this channel", for the message. */
+/*
+ * Like rights_check_key(), for a key as clients name it, or for a channel. `what` is for the message, as "this
+ * channel".
+ */
 KV_CHECK Status rights_check_name(Slice name, unsigned wanted, const char *what);
 static inline Status
 rights_name(Slice name, unsigned wanted, const char *what)
 {
 	return rights_on_all(wanted) ? ST_OK : rights_check_name(name, wanted, what);
 }
-/* All of it. */
+/* Checks that my_client has the `wanted` permissions on the whole range. */
 static inline Status
 rights_range(const struct KeyRange *range, unsigned wanted)
 {
 	return rights_on_all(wanted) ? ST_OK : rights_check_range(range, wanted);
 }
 /*
- * The next range of clients' keys from *from on that may be read, and ends before `to` (unbounded: wherever): from
- * *from to *end, which is the end of all keys where *last is true. *found false: there is none.
+ * Finds the next readable range of clients' keys at or after *from, and before `to` unless `unbounded` is set. The
+ * result is [*from, *end), or reaches to the end of all keys if *last is set. *found is false if there is no such
+ * range.
  */
 KV_CHECK Status rights_next_span(Buf *from, Slice to, bool unbounded, Buf *end, bool *last, bool *found);
-/* The prefixes of the client's own grants and those of its groups, in order. For a key the longest one decides. */
+/*
+ * rights_each_grant() visits the prefixes of the grants of my_client and of its groups, in order. For a key, the
+ * longest matching prefix decides.
+ */
 typedef Status (*RightsVisit)(void *arg, Slice prefix, unsigned granted);
 KV_CHECK Status rights_each_grant(RightsVisit visit, void *arg);
 
 /* ---- commands: access_table.c */
-/* What a command asks for. */
+/* The permission that a command needs. */
 typedef enum Access {
-	ACCESS_UNKNOWN, /* it is missing in the table: only administrators may */
-	ACCESS_FREE,    /* nothing */
-	ACCESS_KEYS,    /* rights on the keys that it touches: they are judged when it is done */
-	ACCESS_WRITER,  /* the right to write anything */
+	ACCESS_UNKNOWN, /* the command is missing in the table, so only administrators may run it */
+	ACCESS_FREE,    /* no permission */
+	ACCESS_KEYS,    /* permissions on its keys, which are checked when it runs */
+	ACCESS_WRITER,  /* the permission to write at least some key */
 	ACCESS_MONITOR,
 	ACCESS_BACKUP,
 	ACCESS_SCRIPT,
 	ACCESS_ADMIN,
-	ACCESS_OWN /* what it does decides: it asks itself */
+	ACCESS_OWN /* the permission depends on the request, so the command checks by itself */
 } Access;
-/* Of the binary protocol; action: the first byte of the request, -1: it is empty. */
+/*
+ * Returns the permission that a command of the binary protocol needs. `action` is the first byte of the request, or -1
+ * if the request is empty.
+ */
 Access access_of_kv(int command, int action);
-/* The paths are those of the protocol's own table. */
+/* Returns the permission that an HTTP request needs. `path` is spelled as in HTTP's own table of paths. */
 Access access_of_http(const char *path, bool reads);
-/* May the client do that? DENIED, LOGIN_NEEDED. name: for people. */
+/* Returns DENIED or LOGIN_NEEDED unless my_client has this permission. `name` names the command in the message. */
 KV_CHECK Status rights_command(Access access, const char *name);
-/* May it delete many keys at once? DENIED: it has USER_NO_FLUSH. REQUIRES rights_refresh(). */
+/* Returns DENIED if my_client has USER_NO_FLUSH, and so may not delete many keys at once. REQUIRES rights_refresh(). */
 KV_CHECK Status rights_flush(void);
 
 #endif

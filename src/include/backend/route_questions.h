@@ -19,32 +19,37 @@
 typedef struct RouteQuestion {
 	uint16_t shard;
 	Buf request;
-	int timeout_ms; /* 0: that of route_ask_all() */
+	int timeout_ms; /* with 0, the timeout given to route_ask_all() applies */
 	bool ended;
-	/* As of route_ask(). WRONG_SHARD: nothing was done, because the map or the leader has changed; ask again. */
+	/*
+	 * The status as route_ask() would return it. WRONG_SHARD means that nothing was done, because the map or the leader
+	 * has changed, and the caller should ask again.
+	 */
 	Status outcome;
-	Buf answer; /* if the outcome is not OK, its text */
-	size_t at;  /* the caller's; it begins as 0 */
-	/* This is the caller's, too, but it stays when the question is closed. */
+	Buf answer; /* the answer, or the error text if the outcome is not OK */
+	size_t at;  /* for the caller's own use; it begins as 0 */
+	/* For the caller's own use. Unlike `at`, it keeps its value when the question is closed. */
 	uint64_t brief_until_ns;
 
-	/* route_questions.c */
+	/* The remaining fields are private to route_questions.c. */
 	bool open;
-	Router way;      /* of a pooled client */
-	RouteLink *link; /* of any other */
+	Router way;      /* forwards the question of a pooled client */
+	RouteLink *link; /* forwards the question of any other client */
 	struct RouteQuestion *next;
 } RouteQuestion;
 
-/* The open question for this shard. If there is none, an empty one is opened. */
+/* Gets the open question for this shard. If there is none, an empty one is opened. */
 KV_CHECK Status route_question(Router *r, uint16_t shard, RouteQuestion **out);
-/* The open question after q, or the first one for NULL, in the order of the shards. NULL: that was the last one. */
+/*
+ * Returns the open question after q in the order of the shards, or the first one if q is NULL. Returns NULL at the end.
+ */
 RouteQuestion *route_next_question(const Router *r, const RouteQuestion *q);
 /*
- * Send the open questions, which `how` describes except for their bytes. OK: all have ended. PARKED: a pooled client
- * has parked, and some may have ended. REQUIRES that no request has gathered.
+ * Sends the open questions, which `how` describes except for their bytes. Returns OK when all have ended, and PARKED
+ * while a pooled client waits, in which case some may have ended. REQUIRES that no request is queued for forwarding.
  */
 KV_CHECK Status route_ask_all(Router *r, const RouteRequest *how);
-/* Questions that have not ended are given up. */
+/* Closes all questions. Those that have not ended are cancelled. */
 void route_questions_close(Router *r);
 
 #endif

@@ -19,12 +19,12 @@ typedef struct ScriptTexts {
 
 /* Add up the first SCRIPT_TEXTS_COUNTED_MAX texts within this read, which may be renewed. */
 KV_CHECK Status script_texts_measure(Snapshot *s, ScriptTexts *out);
-/* The same for STATS. REQUIRES that no read is open. */
+/* Calls `emit` with the number and the total size of the stored scripts, for STATS. REQUIRES that no read is open. */
 KV_CHECK Status script_texts_emit(StatsEmit emit, void *arg);
 
-/* NOT_FOUND ends the walk without an error. */
+/* Called for each stored script. Returning NOT_FOUND ends the walk without an error. */
 typedef Status (*ScriptTextVisit)(void *arg, Slice digest, const Entry *e);
-/* This node's copy of the texts from this digest on. REQUIRES that no read is open. */
+/* Visits this node's copy of the scripts' texts, from this digest on. REQUIRES that no read is open. */
 KV_CHECK Status script_texts_each(Slice digest, ScriptTextVisit visit, void *arg);
 
 #endif

@@ -12,40 +12,45 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* Postmaster, before fork. slots: procslot_count(). */
+/* seats_most() returns the size of the table. The postmaster calls these before it forks, with procslot_count(). */
 int seats_most(int slots);
 size_t seats_shmem_size(int slots);
 void seats_shmem_init(void *mem, int slots);
-/* All seats that were ever taken are below this. */
+/* Returns a number above the index of every seat that was ever taken. */
 int seats_high_water(void);
 
-/* Give my_client a seat of its own. False: all are taken. */
+/* Gives my_client a seat, its entry in the table of connections. Returns false if all seats are taken. */
 bool seat_take(void);
-/* The connection of a seat that this process holds has ended. */
+/* Frees a seat that this process holds, after its connection has ended. */
 void seat_free(int seat);
-/* client_number() of its connection; 0: it has none. */
+/* Returns the client_number() of the seat's connection, or 0 if the seat has no connection. */
 uint64_t seat_client(int seat);
-/* The slot of its holder; -1: it is free. */
+/* Returns the process slot of the seat's holder, or -1 if the seat is free. */
 int seat_slot(int seat);
 
-/* Ask this client to leave. */
+/*
+ * seat_ask() asks for the connection of `client` at this seat to be closed. seat_is_asked() tests for such a request.
+ */
 void seat_ask(int seat, uint64_t client);
 bool seat_is_asked(int seat);
-/* The same for a client that may have left its seat since. seat may be -1. */
+/* Like seat_is_asked(), for a client that may have left its seat since. `seat` may be -1. */
 bool seat_was_asked(int seat, uint64_t client);
 
-/* A seat can count in one tally of each kind, until it is free. Tallies are told apart by a hash that is never 0. */
+/*
+ * The kinds of counts (tallies) of connections. A seat can count in one tally of each kind, until it is freed. A tally
+ * is identified by a hash that is never 0.
+ */
 typedef enum SeatTally {
 	TALLY_USER,
-	TALLY_DOOR,    /* how a client waits that has not logged in: auth/admission.c */
-	TALLY_ADDRESS, /* of such a client */
+	TALLY_DOOR,    /* by the way in which an unauthenticated client waits (auth/admission.c) */
+	TALLY_ADDRESS, /* by the address of an unauthenticated client */
 	TALLY_KINDS
 } SeatTally;
-/* Count my_client's own seat in this tally; 0: in none. Returns the tally that it was in. */
+/* Counts my_client's own seat in this tally, or in none of this kind with 0. Returns the tally that it was in. */
 uint64_t seat_count_in(SeatTally kind, uint64_t tally);
-/* An upper bound, at once: hashes may collide, and seats of dead processes count for a moment. */
+/* Quickly returns an upper bound of the seats in a tally. Hashes may collide, and dead processes count for a moment. */
 int seats_at_most(SeatTally kind, uint64_t tally);
-/* The exact number, from a pass over all seats. */
+/* Returns the exact number of seats in a tally, from a pass over all seats. */
 int seats_exactly(SeatTally kind, uint64_t tally);
 /* Free the seats of processes that were killed. It does nothing if any process has just done so. */
 void seats_sweep(void);

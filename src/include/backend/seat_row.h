@@ -17,38 +17,39 @@
 #define WATCHER_KEY_MAX 64
 #define BLOCKING_HASHES 32
 
-/* resp/resp_roster.h */
+/* What other processes can see of a Redis client (resp/resp_roster.h). */
 typedef struct RespClientEntry {
-	uint64_t id; /* client_number(); 0: it is no Redis client */
+	uint64_t id; /* the client_number(), or 0 if the connection is no Redis client */
 	int database, version;
-	int queued, watched; /* commands after MULTI, -1 outside of one; keys of WATCH */
+	/* The number of commands queued after MULTI, or -1 outside of MULTI, and the number of keys under WATCH. */
+	int queued, watched;
 	uint32_t subscriptions[SEAT_SUBSCRIPTION_KINDS];
-	uint64_t redirect;   /* of CLIENT TRACKING; 0: none */
+	uint64_t redirect;   /* the REDIRECT of CLIENT TRACKING, or 0 */
 	bool tracks, bcasts; /* CLIENT TRACKING, and its BCAST */
 	bool monitors, no_touch;
-	bool from_node; /* another node forwards requests on it */
-	bool listens;   /* its backend can be woken to send something */
-	bool blocked;   /* it waits in a blocking command */
+	bool from_node; /* another node forwards requests on this connection */
+	bool listens;   /* the client's backend can be woken to send it a message */
+	bool blocked;   /* the client waits in a blocking command */
 } RespClientEntry;
 
-/* backend/watchers.h */
+/* What a client watches, for the list of watchers (backend/watchers.h). */
 typedef struct WatchSummary {
 	char user[USER_NAME_MAX + 1];
 	int64_t protocol; /* Protocol.setting */
-	uint32_t ranges;  /* 0: it watches nothing */
-	/* One of them: it begins at `first`, of which a longer one is cut. */
+	uint32_t ranges;  /* the number of watched ranges, or 0 if the client watches nothing */
+	/* The next fields describe one of the ranges. It begins at `first`, which is cut to WATCHER_KEY_MAX bytes. */
 	bool channels, single;
 	uint8_t first_len, first[WATCHER_KEY_MAX];
 } WatchSummary;
 
 /*
- * What a client watches, and the keys of its blocking command. Few clients have both, so they share their room: the
+ * What a client watches, and the keys of its blocking command. Few clients have both, so they share a union: the
  * size of a row decides how many connections fit into `memory`.
  */
 typedef struct Awaited {
 	uint32_t rest_hash; /* the sum of the hashes of the keys that `hash` has no room for */
-	uint16_t rest;      /* their number */
-	uint8_t hashes;     /* 0: the union has the note */
+	uint16_t rest;      /* the number of those keys */
+	uint8_t hashes;     /* the entries in `hash`; with 0, the union has `watch` */
 	union {
 		WatchSummary watch;
 		uint32_t hash[BLOCKING_HASHES];
@@ -61,7 +62,7 @@ typedef struct SeatRow {
 	RespClientEntry entry;
 	Awaited awaited;
 	_Atomic uint64_t watch_cursor;
-	/* Any backend changes these two, so they contain the client's number: resp/resp_roster.c. */
+	/* Any backend changes these two fields, so they contain the client's number (resp/resp_roster.c). */
 	_Atomic uint64_t blocked, running;
 } SeatRow;
 
@@ -69,7 +70,10 @@ SeatRow *seat_row(int seat);
 /* Readers see all or nothing of what my_client writes between these two. Without a seat of its own, they do nothing. */
 void seat_begin_change(void);
 void seat_end_change(void);
-/* Copy a member of this seat's row. False: the seat has no connection, or its row changes all the time. */
+/*
+ * Copies a field of this seat's row consistently. Returns false if the seat has no connection, or its row keeps
+ * changing.
+ */
 bool seat_copy(int seat, const void *member, void *out, size_t size);
 
 #endif

@@ -15,20 +15,24 @@
 #include "shard/ownership.h"
 
 /*
- * Is the key in a gap? Then it has no say in where a request runs, and the shard that runs it refuses the access. A
- * leader that knows of a newer grant answers WRONG_SHARD instead, and the request is routed again. Ask this before
- * you compare the key with any bound, so that the time of the request does not depend on one either.
+ * Returns true if the key is in a range that the client may neither read nor write. Such a key does not decide where a
+ * request runs, and the shard that runs the request refuses the access. A leader that knows of a newer grant answers
+ * WRONG_SHARD instead, and the request is routed again. Ask this before you compare the key with any bound, so that the
+ * duration of the request does not depend on a bound either.
  */
 bool seen_key_is_hidden(Slice key);
 /* The first key that is neither hidden nor empty, or else the last one. REQUIRES span > 0. */
 Slice seen_first_key(const Slice *keys, size_t span, size_t step);
-/* Has the range a key that is not hidden? */
+/* Returns true if the range has a key that is not hidden from the client. */
 bool seen_range_has_key(Slice start, Slice end, bool unbounded);
 
 bool seen_bound_is_hidden(Slice bound);
-/* Lower both bounds, so that neighbouring ranges stay neighbours. False: nothing is left of the range. */
+/*
+ * Lowers each bound that lies among hidden keys to the start of those keys, so that neighbouring ranges stay
+ * neighbours. Returns false if nothing is left of the range.
+ */
 bool seen_bounds_lower(Cut *start, Cut *end);
-/* The same, but the range gains no key. */
+/* Like seen_bounds_lower(), but raises the start instead, so that the range gains no key. */
 bool seen_bounds_shrink(Cut *start, Cut *end);
 /* As shard_map_encode(), with lowered bounds. */
 KV_CHECK Status seen_map_encode(const ShardMap *m, Buf *out);

@@ -16,47 +16,52 @@
 #include "storage/shard.h"
 
 /* ---- kvd, which holds the directory's lock */
-/* Do the settings about shards fit together? BAD_SETTING. */
+/* Returns BAD_SETTING if the settings about shards do not fit together. */
 KV_CHECK Status shards_check_settings(void);
-/* A new directory: keep what they say. */
+/* Saves the settings about shards in a new data directory, as the first plan. */
 KV_CHECK Status shards_keep_plan(void);
-/* At each start: do they say what counted then? Also if they say nothing. */
+/* Returns true if the settings about shards agree with the saved plan, or are not set. This is asked at each start. */
 bool shards_settings_count(void);
-/* At each start, when the engine's shared memory has been made and nobody is served yet. CORRUPT. */
+/*
+ * If the directory has a plan, tells the engine to await the founding of the shard. Call this at each start, after the
+ * engine's shared memory is made and before any client is served. Returns CORRUPT if the plan is damaged.
+ */
 KV_CHECK Status shards_await(void);
 
 /*
- * One shard that was restored by itself, to look at it or to copy from it: it serves what it has, tells clients of no
- * other shard, and has no part in what these do, who may be running. A file in the directory says so.
+ * This file marks a shard that was restored by itself, to be inspected or copied from. Such a shard serves what it has,
+ * tells clients of no other shard, and takes no part in the work of the other shards, which may be running.
  */
 #define SHARDS_APART_FILE "kvd.apart"
-/* At each start, before there are other processes. */
+/* Checks whether the directory has SHARDS_APART_FILE. Call this at each start, before there are other processes. */
 KV_CHECK Status shards_apart_load(void);
 bool shards_apart(void);
 
 /* ---- backends */
-/* STARTING, with the reason: this node may be a copy of a shard that runs elsewhere (replication/claim.h). */
+/*
+ * Returns STARTING, with the reason, if this node may be a copy of a shard that runs elsewhere (replication/claim.h).
+ */
 KV_CHECK Status shards_serves(void);
-/* STARTING: this shard lacks one of its ranges until a salvage has ended (shard/salvage.h). */
+/* Returns STARTING while this shard lacks one of its ranges, until a salvage has ended (shard/salvage.h). */
 KV_CHECK Status shard_check_whole(void);
 /*
- * STARTING: this shard was restored, and does not know its ranges yet, so no key may change or move. A caller with
- * enough time first sleeps or parks for a moment, because the other shards may just have started.
+ * Returns STARTING if this shard was restored and does not know its ranges yet, so that no key may change or move. A
+ * caller with enough time first sleeps or parks for a moment, because the other shards may just have started.
  */
 KV_CHECK Status shards_take_writes(int timeout_ms);
-/* The same for a change of users or limits, which only a restored coordinator refuses. */
+/* Like shards_take_writes(), for a change of users or limits, which only a restored coordinator shard refuses. */
 KV_CHECK Status shards_take_shared_change(int timeout_ms);
 /* Does this node refuse to serve until an operator acts? A shard that has lost its data counts as a copy. */
 bool shards_is_copy(void);
 /*
- * STARTING: this directory is a copy, or may be the empty one of a lost shard. It never waits. Call it before giving
- * out what lies in no range of keys: users, limits, scripts, or a backup.
+ * Returns STARTING if this directory is a copy, or may be the empty one of a lost shard. It never waits. Call it before
+ * giving out data that lies in no range of keys: users, limits, scripts, or a backup.
  */
 KV_CHECK Status shards_check_directory(void);
 void shards_look_again(void);
 /*
- * Before requests are handled; REQUIRES no read under way. Founds the shard if that is to be done and this node
- * leads.
+ * Updates this process' copy of the map, and founds the shard if that is due and this node leads. Call this before
+ * requests are handled. REQUIRES that no read is open.
  */
 static inline void
 shards_look(void)
@@ -64,46 +69,58 @@ shards_look(void)
 	if (shard_number() != 0)
 		shards_look_again();
 }
-/* The map as of the last shards_look(); without ranges: there is one shard, without a map. */
+/* Returns the map as of the last shards_look(). It has no ranges if the server is not sharded. */
 const ShardMap *shards_map(void);
-/* This shard's id; 0: there is one shard, without a map. */
+/* Returns this shard's id, or 0 if the server is not sharded. */
 uint16_t shards_self(void);
 /* Was this set made out of one server or cluster, at feature level 5? Its Redis clients then count as plain. */
 bool shards_grew_from_plain(void);
 /* The map of one Redis database: its bounds are keys of that database, while those of shards_map() are cuts. */
 const ShardMap *shards_map_of(int database);
-/* What decides the shard of this key. */
+/* Returns the position of a key in the order by which keys are divided among shards. */
 Cut shards_sort_key(Slice key, int database);
 /* Does any range begin in the databases 1 to 15? Then all shards are at feature level 6. */
 bool shards_cut_databases(void);
 /* Is this one of the databases 1 to 15, and in one shard? Then even its requests without keys go to that shard. */
 bool shards_database_is_whole(int database);
-/* May keys be stored in Redis databases other than 0? In a set that has not grown so, only while it has one shard. */
+/*
+ * Returns true if keys may be stored in Redis databases other than 0. Unless shards_grew_from_plain(), that needs a
+ * single shard whose keys are not hashed.
+ */
 bool shards_take_databases(void);
-/* Were such keys here when the table last changed? An older release took them; they can be read and deleted. */
+/*
+ * Returns true if this shard had keys in databases other than 0 when its table last changed. An older release has
+ * accepted them, and they can still be read and deleted.
+ */
 bool shards_have_database_keys(void);
-/* Which shard has this key by the map. REQUIRES a map. */
+/* Returns the shard that has this key by the map. REQUIRES a map. */
 const ShardInfo *shards_owner(Slice key, int database);
-/* The same for a place in the order of one database, which begins with the slot where keys are hashed. */
+/* Like shards_owner(), for a sort key of one database, which begins with the slot if keys are hashed. */
 const ShardInfo *shards_owner_of_sort_key(Slice place, int database);
-/* Until the map changes, shards_owner() follows the moves in another shard's table, of ownership_encode_ranges(). */
+/*
+ * Takes another shard's table of ranges, as ownership_encode_ranges() encodes it. Until the map changes, shards_owner()
+ * follows the moves in that table.
+ */
 KV_CHECK Status shards_take_hints(Slice table);
-/* The same, but it asks that shard, and sleeps meanwhile. */
+/* Like shards_take_hints(), but fetches the table from that shard, and sleeps meanwhile. */
 KV_CHECK Status shards_fetch_hints(uint16_t shard);
-/* Does the map say that the node at this place of s->addresses is down? */
+/* Returns true if the map says that the node at the index `place` of s->addresses is down. */
 bool shards_node_is_down(const ShardInfo *s, unsigned place);
-/* Has this shard given the key away itself? *shard: to which one. */
+/* Returns true if this shard itself has given the key away, and sets *shard to the receiver. */
 bool shards_gave(Slice key, int database, uint16_t *shard);
 /* Is a range being copied from this shard or to it? */
 bool shards_move(void);
 typedef enum KeyMove { KEY_STAYS, KEY_LEAVES, KEY_COMES } KeyMove;
 KeyMove shards_move_of(Slice key, int database);
 
-/* After shards_look(), before a new batch. True: a pooled client has parked, because the shard is being founded. */
+/*
+ * shards_park() parks a pooled client while the shard is being founded, and then returns true. Call it after
+ * shards_look(), before a new batch.
+ */
 struct Client;
 bool shards_park(struct Client *c);
 
-/* The present client is a node that forwards. All its writes wait for a quorum, also in a cache (rules A7, Z4). */
+/* Makes all writes of my_client wait for a quorum, also in a cache (rules A7, Z4). This is for a node that forwards. */
 void op_never_answer_early(void);
 
 #endif

@@ -11,7 +11,7 @@
 #include "backend/identity.h"
 #include "common/hash.h"
 
-/* A table counts what a user takes in one of so many accounts. Users whose names hash alike share one. */
+/* The number of accounts in which a table counts what users take. Users whose names hash alike share an account. */
 #define SHARE_ACCOUNTS 4096
 
 /* The account of the client that is served. */

@@ -19,7 +19,7 @@
 typedef struct ClientSleep {
 	uint64_t deadline_ns; /* as in WaitSleep */
 	Lsn position;
-	const Conn *other; /* a relay, for example: WOKEN_OTHER when it has bytes */
+	const Conn *other; /* another connection, such as a relay, whose bytes end the sleep with WOKEN_OTHER */
 	/*
 	 * End with WOKEN_CLIENT when the client has sent more than the bytes in Client.in; the caller checks those itself.
 	 * Otherwise such bytes are kept for later. Client.in does not move in either case.
@@ -29,26 +29,31 @@ typedef struct ClientSleep {
 } ClientSleep;
 
 /*
- * End the open read, send Client.out, and sleep. *woken: WOKEN_* bits, never 0 and never WOKEN_SIGNAL. Gathered writes
- * must have been committed and answered before. The time asleep counts neither as idle nor as latency.
- * CLOSED: the client has gone, or does not read. SHUTTING_DOWN: the server stops; answer so. NOT_LEADER: see above.
+ * Ends the open read, sends Client.out, and sleeps. *woken gets WOKEN_* bits, never 0 and never WOKEN_SIGNAL. The time
+ * asleep counts neither as idle nor as latency. Waiting writes must have been committed and answered before.
+ *
+ * Returns CLOSED if the client has gone or does not read, and SHUTTING_DOWN if the server stops, which the caller
+ * passes on to the client. With how->needs_leader, it fails as client_check_leader() does.
  */
 KV_CHECK Status client_sleep(Client *c, const ClientSleep *how, unsigned *woken);
 
 /*
- * For a protocol with many calls under way: send Client.out, sleep once, and take what the client has sent. `how` names
- * no client. A stop of the server is no failure here. With `receives` the bytes join Client.in, which may move;
- * otherwise they are kept for later. CLOSED.
+ * Sends Client.out, sleeps once, and takes what the client has sent. This is for a protocol with many calls under way.
+ * `how` names no client, and a stop of the server is no failure here. With `receives`, new bytes are added to
+ * Client.in, which may move. Otherwise they are kept for later. Returns CLOSED if the client has gone.
  */
 KV_CHECK Status client_await(Client *c, const WaitSleep *how, bool receives, unsigned *woken);
 
 /*
- * NOT_LEADER: this node has had no leader for three election timeouts, or it is behind (rule C8). So its waiters may
- * miss changes.
+ * Returns NOT_LEADER if this node has had no leader for three election timeouts, or is behind (rule C8). Its waiting
+ * clients might then miss changes.
  */
 KV_CHECK Status client_check_leader(void);
 bool client_is_cut_off(uint64_t now_ns);
-/* May a request wait any longer? SHUTTING_DOWN, or as client_check_leader(). */
+/*
+ * Checks whether a request may keep waiting. Returns SHUTTING_DOWN if the server stops. With needs_leader, it also
+ * fails as client_check_leader() does.
+ */
 KV_CHECK Status client_check_wait(bool needs_leader);
 
 #endif

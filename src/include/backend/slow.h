@@ -24,22 +24,22 @@
 
 typedef enum SlowProtocol { SLOW_BINARY, SLOW_HTTP, SLOW_REDIS, SLOW_ETCD } SlowProtocol;
 
-/* What a request asks for. It never holds a value. */
+/* Describes a request for the slow log and MONITOR. It never contains a value. */
 typedef struct RequestSummary {
 	SlowProtocol protocol;
 	bool is_redis; /* the command is one of Redis, which the other protocols can send, too */
-	bool waits;    /* it may wait on purpose, so SPENT_OTHER does not count */
+	bool waits;    /* the request may wait on purpose, so SPENT_OTHER does not count */
 	uint8_t database;
-	uint32_t unnamed; /* arguments of a Redis command that are left out */
-	uint32_t key_len; /* of its first key, or of the beginning of its range; 0: it has none */
+	uint32_t unnamed; /* the number of arguments of a Redis command that are left out */
+	uint32_t key_len; /* the full length of the first key or of a range's start, or 0 without one */
 	char command[SLOW_TEXT];
-	char script[SLOW_TEXT]; /* a digest, or the name of a function; "": none */
+	char script[SLOW_TEXT]; /* a script's digest or a function's name, or "" */
 	uint8_t key[SLOW_KEY_BYTES];
 } RequestSummary;
 
 void summary_begin(RequestSummary *n, SlowProtocol protocol, const char *command);
 void summary_set_key(RequestSummary *n, Slice key);
-/* As much of the key as the note has. */
+/* Returns as much of the request's key as the summary has stored. */
 Slice summary_shown_key(const RequestSummary *n);
 /* May the client that is served see the key? REQUIRES rights_refresh(). */
 bool summary_key_is_visible(const RequestSummary *n);
@@ -49,11 +49,14 @@ void summary_redis_name(const RequestSummary *n, char out[2 * SLOW_TEXT]);
 
 /* The requests of a batch whose answers wait. */
 typedef struct SlowBatch {
-	uint32_t waiting;     /* 0 when a batch begins */
-	RequestSummary first; /* the protocol fills it when `waiting` leaves 0 */
+	uint32_t waiting;     /* their number, which is 0 when a batch begins */
+	RequestSummary first; /* the first of them. The protocol fills this in when `waiting` becomes non-zero */
 } SlowBatch;
 
-/* A lap of so many ticks has to be judged. It is 0 while each request is wanted: for MONITOR, or for the log. */
+/*
+ * Points to the number of ticks from which on a request has to be described to slow_end_lap(). That is 0 while every
+ * request is wanted, for MONITOR or for the slow log.
+ */
 extern const _Atomic uint64_t *slow_limit;
 
 static inline bool
@@ -62,14 +65,14 @@ slow_wants_each(void)
 	return atomic_load_explicit(slow_limit, memory_order_relaxed) == 0;
 }
 
-/* After the last request of a batch. True: call slow_end_lap(). */
+/* Call this after the last request of a batch. Returns true if the protocol has to call slow_end_lap(). */
 static inline bool
 slow_is_due_at_end(void)
 {
 	return ticks_now() - stopwatch.began >= atomic_load_explicit(slow_limit, memory_order_relaxed);
 }
 
-/* After any request. False: the next lap has begun. */
+/* Call this after each request. Returns true if slow_end_lap() has to be called. Otherwise the next lap has begun. */
 static inline bool
 slow_is_due(void)
 {
@@ -83,26 +86,33 @@ slow_is_due(void)
 
 /* How slow_end_lap() has divided a lap. */
 typedef struct SlowShares {
-	uint64_t own, earlier; /* ticks of the request, and of those whose answers waited */
-	bool slow;             /* the lap has reached the limit, so all like it are judged */
+	uint64_t own,
+		earlier; /* the ticks charged to the request, and to the earlier ones whose answers waited */
+	bool slow;   /* the lap has reached slow_limit, so every such lap gets here */
 } SlowShares;
 
-/* End the lap. note: its request, NULL if there is none. requests: how many were served together, at least 1. */
+/*
+ * Ends the lap, and makes entries in the slow log if it was slow. `note` describes the lap's request, or is NULL if
+ * there is none. `requests` is the number of requests that were served together, at least 1.
+ */
 SlowShares slow_end_lap(const SlowBatch *batch, const RequestSummary *note, uint32_t requests);
-/* The same for a request that has its own lap. */
+/* Like slow_end_lap(), for a request that was timed with a Lap of its own. */
 void slow_record_lap(const RequestSummary *note, const Lap *lap, const Identity *who, Trace *trace);
 
 /* ---- answers that the WAL writer sends (ipc/delegate.h) */
 
-/* The last batch has left its answers, and slow_answers_sent() is due. */
+/* The last batch has left its answers to the WAL writer, so slow_answers_sent() has to be called. */
 extern bool slow_answers_left;
-/* They are being left. The protocol's next question is answered with true. */
+/* Call this when a batch's answers are being left to the WAL writer. The next slow_is_due() then returns true. */
 void slow_leave_answers(void);
 /* slow_record_lap() for an answer that was made before its sync. The entry comes with slow_answers_sent(). */
 void slow_answer_ahead(const RequestSummary *note, const Lap *lap, const Identity *who, Trace *trace);
-/* Is the disk so slow that they will probably need an entry? */
+/* Returns true if syncs are so slow that answers left to the WAL writer will probably need an entry in the slow log. */
 bool slow_expects_entry(void);
-/* REQUIRES that they are sent or given up. If they were not left after all, their sync has ended just now. */
+/*
+ * Makes the slow log's entry for answers that were left to the WAL writer. REQUIRES that they are sent or given up. If
+ * they were not left after all, their sync counts as having ended just now.
+ */
 void slow_answers_sent(void);
 
 /* ---- who has sent a request */

@@ -15,7 +15,7 @@
 /* Postmaster, before fork. It includes the memory of backend/monitor.h. */
 size_t slow_shmem_size(void);
 void slow_shmem_init(void *mem);
-/* Set *slow_limit: the settings may have changed, or whether there is a monitor. */
+/* Computes *slow_limit again. Call this when the settings may have changed, or MONITOR has begun or ended. */
 void slow_review_limit(void);
 
 typedef struct SlowEntry {
@@ -23,20 +23,21 @@ typedef struct SlowEntry {
 	uint64_t time_ms;  /* when the request ended, since 1970 */
 	uint64_t total_us; /* the sum of us[] */
 	uint64_t us[SPENT_ON_PURPOSE];
-	uint32_t requests; /* that have spent this time together; `note` is of the first */
+	uint32_t requests; /* the number of requests that spent this time together; `note` describes the first */
 	RequestSummary note;
 	char user[USER_NAME_MAX + 1];
 	char address[SLOW_TEXT];
-	char client[SLOW_TEXT]; /* its name */
+	char client[SLOW_TEXT]; /* the name that the client has given itself */
 	uint64_t trace;         /* backend/trace.h */
 	uint8_t hop;
-	char next_node[SLOW_TEXT]; /* that it has waited for: the name of a member, another address, or "" */
+	char next_node
+		[SLOW_TEXT]; /* the node that the request waited for: a member's name, another address, or "" */
 } SlowEntry;
 
-/* "cpu", "disk", "sync", "conflicts", "other". */
+/* Returns "cpu", "disk", "sync", "conflicts" or "other" for a kind of time. */
 const char *spent_name(SpentKind kind);
 
-/* It gets its id. */
+/* Adds an entry to the slow log, and sets e->id. */
 void slow_log_add(SlowEntry *e);
 /* Append the newest entries, at most `most`, newest first, as SlowEntry[]. */
 KV_CHECK Status slow_log_read(size_t most, Buf *entries);
@@ -51,16 +52,16 @@ void slow_log_reset(void);
 typedef struct LatencyHistory {
 	size_t n;
 	struct {
-		uint32_t second, ms;   /* since 1970; the worst time in that second */
+		uint32_t second, ms;   /* a second since 1970, and the longest time measured in it */
 	} sample[LATENCY_SAMPLES]; /* oldest first */
-	uint32_t max_ms;           /* since the start or the last reset */
+	uint32_t max_ms;           /* the longest time since the start or the last reset */
 } LatencyHistory;
 
 const char *latency_event_name(int event);
-/* Those of its times that reach latency_event_time. */
+/* Adds a sample for each of the entry's times that reaches the setting latency_event_time. */
 void latency_events_add(const SlowEntry *e);
 void latency_event_read(int event, LatencyHistory *out);
-/* False: it had no sample. */
+/* Clears the samples of an event. Returns false if it had none. */
 bool latency_event_reset(int event);
 
 #endif

@@ -15,19 +15,23 @@
 #include <stdint.h>
 #include <stdbool.h>
 
-/* Of a connection; all 0 for a new one. */
+/* What one connection has learned about polling. It is all zero for a new connection. */
 typedef struct Spin {
-	uint32_t left;  /* so many requests are waited for asleep before it is tried again */
-	uint32_t pause; /* how many it is after a try in vain that the credit does not cover */
+	/* The number of requests for which the process sleeps at once, before it tries polling again. */
+	uint32_t left;
+	/* The value that `left` gets after a failed poll that the credit does not cover. It grows with each such poll. */
+	uint32_t pause;
 	uint32_t credit_ns;
 } Spin;
 
-/* Return when there is something to read, or after some 100 us, or at once where that is not worth it. */
+/*
+ * Polls the socket until it has something to read, for about 100 us at most. Returns at once if polling does not pay.
+ */
 void spin_wait(Spin *a, int fd);
-/* The same with another way to look. True: something has come. */
+/* spin_wait_for() is like spin_wait(), but polls by calling `has_come`. It returns true if something has arrived. */
 typedef bool (*SpinProbe)(int fd);
 bool spin_wait_for(Spin *a, SpinProbe has_come, int fd);
-/* Count one try, as spin_wait() does. lost_ns: how long it took in vain; 0 if a request came. */
+/* Accounts for one poll, as spin_wait() does. lost_ns is the time of a failed poll, or 0 if a request arrived. */
 void spin_learn(Spin *a, uint64_t lost_ns);
 
 #endif

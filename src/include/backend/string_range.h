@@ -13,13 +13,16 @@
 #include "backend/txn.h"
 #include "types/chunk_head.h"
 
-/* It is valid until another key is read or written. Callers use only `length`. */
+/*
+ * A string that op_string_open() has opened. It is valid until another key is read or written. Callers use only
+ * `length`.
+ */
 typedef struct OpenString {
 	size_t length;
 	Client *client;
 	Slice key;
-	Entry stored;     /* its value may be left out */
-	ChunkHead chunks; /* generation 0: the string is stored whole */
+	Entry stored;     /* the key's entry, whose value may be left out */
+	ChunkHead chunks; /* the head of a chunked string, with generation 0 if it is stored whole */
 } OpenString;
 
 typedef struct StringPatch {
@@ -27,9 +30,12 @@ typedef struct StringPatch {
 	Slice bytes;
 } StringPatch;
 
-/* An internal key. NOT_FOUND: *s is an empty string. WRONG_TYPE: it is a collection, and a transaction may go on. */
+/*
+ * Opens the string under an internal key. After NOT_FOUND, *s is an empty string. Returns WRONG_TYPE if the key is a
+ * collection, after which a transaction may continue.
+ */
 KV_CHECK Status op_string_open(Client *c, Slice key, OpenString *s);
-/* Up to `len` bytes: fewer if the string ends before. They live until the next call. */
+/* Reads `len` bytes at the offset `from`, or fewer if the string ends before. They are valid until the next call. */
 KV_CHECK Status op_string_read(OpenString *s, size_t from, size_t len, Slice *out);
 /*
  * One write that makes the string `length` bytes long, by adding zeros, and then applies the patches. Deadline and

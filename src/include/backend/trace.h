@@ -12,20 +12,20 @@
 
 #include "common/bytes.h"
 
-/* Between nodes: u64 id, and u8 the receiver's hop. */
+/* The size of a trace as nodes send it: the id (u64), and the receiver's hop (u8). */
 #define TRACE_BYTES 9
 #define TRACE_TEXT 17
 #define TRACE_NODE_TEXT 64
 
 typedef struct Trace {
-	uint64_t id; /* 0: none was needed yet */
+	uint64_t id; /* 0 until an id is needed */
 	uint64_t made_ns;
-	uint8_t hop;              /* so many nodes have had the request before this one */
+	uint8_t hop;              /* the number of nodes that have had the request before this one */
 	bool is_used;             /* the next request needs another id */
-	char to[TRACE_NODE_TEXT]; /* the address of the node that was asked last; "": none was */
+	char to[TRACE_NODE_TEXT]; /* the address of the node that was asked last, or "" */
 } Trace;
 
-/* Before a batch of requests. An id that another node has told stays. */
+/* Call this before a batch of requests. It drops an id that has been used, unless another node has sent that id. */
 static inline void
 trace_begin(Trace *t)
 {
@@ -35,13 +35,13 @@ trace_begin(Trace *t)
 	t->to[0] = '\0';
 }
 
-/* The id is for the present batch alone. It is made if there is none. */
+/* Reserves the id for the current batch alone, and makes one if there is none. */
 void trace_use(Trace *t);
-/* The request waits for the node at this address. */
+/* Records that the request waits for the node at this address. */
 void trace_note_node(Trace *t, const char *address);
-/* The same, and `out` becomes what that node has to be told. */
+/* Like trace_note_node(), and also encodes the trace for that node in `out`. */
 void trace_forward(Trace *t, const char *address, uint8_t out[TRACE_BYTES]);
-/* Take what another node has told. With too few bytes, this node is the first. */
+/* Takes the trace that another node has sent. If `told` is too short, this node counts as the request's first. */
 void trace_take(Trace *t, Slice told);
 const char *trace_text(uint64_t id, char out[TRACE_TEXT]);
 

@@ -6,7 +6,7 @@
  * record, or several for a very large transaction. They enter the log only if no key that the body read has been
  * written since; else the body runs again. Where that cannot be checked before, the record gets a condition for each
  * such key. A body that wrote nothing needs no record. Correctness needs no locks, but after a conflict transactions
- * queue for the key (take *turns*, ops/contention_lock.h), so that they do not fail again and again.
+ * queue for the key (ops/contention_lock.h), so that they do not fail again and again.
  *
  * So a body may run several times, and has to do the same each time: it depends on what it reads and on its argument,
  * and changes nothing outside but Client.out, which is cut back before it runs again.
@@ -22,103 +22,137 @@
 #include "storage/submit.h"
 
 /*
- * Answers of a transaction wait in memory until it is written. Bodies give up with BATCH_TOO_LARGE at so many bytes: a
- * few thousand short requests could ask for any amount.
+ * The answers of a transaction wait in memory until it is written. A body gives up with BATCH_TOO_LARGE at this many
+ * bytes, because a few thousand short requests could ask for any amount.
  */
 #define TXN_ANSWERS_MAX ((size_t) 128 << 20)
 
-/* The turns that transactions take at one key; postmaster, before fork. */
+/* The shared memory of the contention locks. The postmaster calls these functions before it forks. */
 size_t contention_locks_shmem_size(void);
 void contention_locks_shmem_init(void *mem);
 
 typedef struct Txn Txn;
-/* Not OK ends the transaction, nothing is written, and op_txn() gives it back. */
+/* The code of a transaction. If it fails, nothing is written, and op_txn() returns that failure. */
 typedef Status (*TxnBody)(Txn *t, void *arg);
 
 /*
- * Run a transaction. REQUIRES that no writes of the client wait (op_write_commit()); a read that is open may end.
- * *version (may be NULL): of its first operation, 0 if it wrote nothing.
- * Not OK: `out` is as before the call. What the body gave, or: NOT_LEADER, TIMEOUT, NO_SPACE, BATCH_TOO_LARGE,
- * CROSS_SHARD (hashed keys have to share a slot) and BUSY (others changed what it read, again and again): certainly not
- * done. OUTCOME_UNKNOWN. In a process with many clients, a request whose body writes is handed to a worker process.
+ * Runs `body` as a transaction, and waits for its commit. Unless `version` is NULL, *version is set to that of the
+ * first operation, or to 0 if nothing was written. REQUIRES that no writes of the client wait (op_write_commit()). An
+ * open read may end.
+ *
+ * After a failure, Client.out is as before the call. The transaction is certainly not done after the body's own
+ * failure, NOT_LEADER, TIMEOUT, NO_SPACE, BATCH_TOO_LARGE, CROSS_SHARD (hashed keys have to share a slot) or BUSY
+ * (other clients kept changing what it read). After OUTCOME_UNKNOWN it may be done. A pooled client whose body writes
+ * needs a borrowed backend.
  */
 KV_CHECK Status op_txn(Client *c, int timeout_ms, TxnBody body, void *arg, uint64_t *version);
 /*
- * The same without waiting for the commit, so that the client's next transaction shares its sync. REQUIRES
- * op_write_submit(). If it is OK, the answer from `mark` on may have been taken out of Client.out. Then
- * op_write_commit() gives it to Protocol.answer_write(), with `tag`, or OUTCOME_UNKNOWN in its place. A body that
- * wrote nothing gets BUSY there if what it read was lost.
+ * Like op_txn(), but does not wait for the commit, so that the client's next transaction shares its sync. REQUIRES
+ * op_write_submit(). After OK, the answer from the offset `mark` on may have been taken out of Client.out.
+ * op_write_commit() then gives Protocol.answer_write() that answer with `tag`, or OUTCOME_UNKNOWN instead. A body that
+ * wrote nothing gets BUSY there if the writes that it read were lost.
  */
 KV_CHECK Status op_txn_held(Client *c, int timeout_ms, TxnBody body, void *arg, size_t mark, uint64_t tag);
-/* The same for a read that follows held writes. Statistics do not count it as a transaction. */
+/* Like op_txn_held(), for a read that follows held writes. Statistics do not count it as a transaction. */
 KV_CHECK Status op_read_held(Client *c, int timeout_ms, TxnBody body, void *arg, uint64_t tag);
 
 /*
- * Inside of a body. Keys are internal; keys and values are copied. An Entry, and what its slices point to, lives until
- * the next call with this transaction. Deadlines are log time in ms, 0 for none; one that is over deletes.
+ * The following functions are called inside a body. Keys are internal, and keys and values are copied. An Entry, and
+ * what its slices point to, is valid until the next call with this transaction. Deadlines are log time in ms, or 0 for
+ * none. A deadline in the past deletes the key.
  */
-/* The client whose transaction it is. Its read is open: op_scan() and op_count() see the own writes, too. */
+/*
+ * Returns the transaction's client. Its read is open, and op_scan() and op_count() see the transaction's writes, too.
+ */
 Client *txn_client(const Txn *t);
-/* Not OK: a call has failed so that nothing will be written. A body that could go on for long gives it back. */
+/* Returns the failure that has doomed the transaction, or OK. A body that could run for long should return it early. */
 KV_CHECK Status txn_failure(const Txn *t);
-/* Nothing is written, whatever the body makes of this failure. op_txn() gives the first one. Returns `st`. */
+/*
+ * Dooms the transaction with the failure `st`, so that nothing is written even if the body ignores it. op_txn() returns
+ * the first such failure. Returns `st`.
+ */
 Status txn_break(Txn *t, Status st);
 /*
- * At the end of a body of op_txn(): the transaction is the whole effect of its request, and this is what a recall needs
- * for the answer (backend/outcome_log.h). The bytes are not copied. op_txn_held() does this by itself.
+ * Call this at the end of a body of op_txn() whose transaction is the whole effect of its request. `answer` is logged,
+ * so that a recall can find it (backend/outcome_log.h). The bytes are not copied. op_txn_held() does this by itself.
  */
 void txn_set_answer(Txn *t, Slice answer);
 /* How many writes of keys the body has made so far. */
 size_t txn_writes(const Txn *t);
-/* A command has made the writes since txn_writes() was `before`, and its row says this about full size limits. */
+/*
+ * Says how full size limits treat the writes of a command, which it has made since txn_writes() returned `before`.
+ * `rule` comes from the command's row in its table.
+ */
 void txn_note_when_full(Txn *t, size_t before, WhenFull rule);
-/* The time that decides here whether something has expired, log time in ms. */
+/* Returns the log time, in ms, by which this transaction decides whether something has expired. */
 uint64_t txn_now(const Txn *t);
-/* From now on read only what is applied. Not OK: give it back, the body runs again. */
+/* Makes the transaction read only applied data from now on. The body has to return a failure, and then runs again. */
 KV_CHECK Status txn_leave_tail(Txn *t);
-/* A body that will not write calls this first. It then waits for others' writes only if it follows its client's own. */
+/*
+ * A body that will not write calls this first. It then waits for other clients' writes only if it follows writes of its
+ * own client.
+ */
 KV_CHECK Status txn_only_reads(Txn *t);
-/* Before a look at the key's past in the snapshot: txn_leave_tail() if that may lack a write of this client. */
+/*
+ * Call this before reading a key's past from the snapshot. It calls txn_leave_tail() if the snapshot may lack a write
+ * of this client to the key.
+ */
 KV_CHECK Status txn_see_own_applied(Txn *t, Slice key);
-/* Before a walk over the slot of this key: CROSS_SHARD if keys are hashed, and the transaction has another slot. */
+/*
+ * Call this before a scan of this key's slot. Returns CROSS_SHARD if keys are hashed and the transaction has another
+ * slot.
+ */
 KV_CHECK Status txn_use_slot(Txn *t, Slice key);
 /*
- * The value and its deadline. Its version is 0 if this transaction wrote it, and so may `created` be. NOT_FOUND, with
- * *e all zero. WRONG_TYPE: the key is a collection, and the transaction may go on.
+ * Gets a key's value and deadline. If this transaction wrote the key, its version is 0, and `created` may be 0, too.
+ * Returns NOT_FOUND, with *e all zero, if the key is absent. Returns WRONG_TYPE if it is a collection, after which the
+ * transaction may continue.
  */
 KV_CHECK Status txn_get(Txn *t, Slice key, Entry *e);
-/* The same for a key of any type: if e->typed, the value is a head. e->key lives as long as the transaction. */
+/*
+ * Like txn_get(), for a key of any type. If e->typed is set, the value is a collection's head. e->key is valid as long
+ * as the transaction.
+ */
 KV_CHECK Status txn_get_any(Txn *t, Slice key, Entry *e);
-/* The same for a body that needs no bytes of the value: op_peek_internal(). */
+/* Like txn_get_any(), for a body that needs no bytes of the value. They may be left out, as by op_peek_internal(). */
 KV_CHECK Status txn_peek(Txn *t, Slice key, Entry *e);
-/* Only whether there is a value: the transaction goes through although others change it meanwhile. */
+/* Tells only whether the key exists. So another client's change of the value is no conflict. */
 KV_CHECK Status txn_exists(Txn *t, Slice key, bool *there);
-/* The value may lie in what txn_get() gave. BATCH_TOO_LARGE: all that it writes does not fit into a record. */
+/*
+ * Writes a value, which may point into an entry from txn_get(). Returns BATCH_TOO_LARGE if the transaction's writes
+ * become too large.
+ */
 KV_CHECK Status txn_put(Txn *t, Slice key, Slice value, uint64_t expire_ms);
-/* Another value for `old`, which txn_get() has given for this key (all zero if it is absent). All else of it stays. */
+/*
+ * Gives a key another value, and keeps its deadline and attributes. `old` is the key's entry from txn_get(), which is
+ * all zero if the key is absent.
+ */
 KV_CHECK Status txn_replace(Txn *t, Slice key, const Entry *old, Slice value);
-/* The same for the head of a collection. Only backend/collection.h needs it. */
+/* Like txn_replace(), for the head of a collection. Only backend/collection.h needs it. */
 KV_CHECK Status txn_put_head(Txn *t, Slice key, const Entry *old, Slice head);
 KV_CHECK Status txn_delete(Txn *t, Slice key);
 /* Delete the keys with this prefix that the transaction has put itself. */
 KV_CHECK Status txn_delete_own(Txn *t, Slice prefix, Cause cause);
-/* Another deadline, or none, for the value that is there. NOT_FOUND: there is none. */
+/* Sets the deadline of an existing key, or removes it with 0. Returns NOT_FOUND if the key is absent. */
 KV_CHECK Status txn_touch(Txn *t, Slice key, uint64_t expire_ms);
 /*
- * Add to a number that this transaction does not need to know: others may do the same meanwhile, and nobody is late.
- * Its new value will stand, in decimal, where Client.out ends now. False, as a rule: use txn_do().
+ * Tries to add `step` to a number without reading it, so that other clients' increments cause no conflict. The new
+ * value is later inserted, in decimal, where Client.out ends now. This usually returns false, and the caller then uses
+ * txn_do().
  */
 bool txn_add(Txn *t, Slice key, int64_t step);
-/* For a body whose answers have to be whole when it ends: txn_add() says no. */
+/* Makes txn_add() return false from now on. This is for a body whose answers have to be complete when it ends. */
 void txn_be_exact(Txn *t);
 /*
- * For a body that runs separate requests: the writes from here on get a later revision than those before. REQUIRES at
- * most 255 calls. BAD_REQUEST ends the transaction if its record cannot keep them apart; then run each request alone.
+ * Gives the following writes a later revision than those before. This is for a body that runs separate requests.
+ * REQUIRES at most 255 calls. If the record cannot keep the revisions apart, the transaction ends with BAD_REQUEST, and
+ * each request has to run alone.
  */
 void txn_keep_order(Txn *t);
 /*
- * An operation as a record would hold it, here and now: its condition and what it does go by what the transaction sees.
- * out: `status` (also of a condition that does not hold) and `number`. Not OK: it can't be judged, or does not fit.
+ * Executes an operation of the log's format now, with its condition, on the data that the transaction sees. It sets
+ * out->status, which also reports a failed condition, and out->number. The function itself fails if the operation
+ * cannot be evaluated, or does not fit.
  */
 KV_CHECK Status txn_do(Txn *t, const Op *op, WriteOutcome *out);
 /*
@@ -128,33 +162,42 @@ KV_CHECK Status txn_do(Txn *t, const Op *op, WriteOutcome *out);
 Txn *txn_with_cause(Txn *t, Cause cause);
 /* Publish a message (message_make()) together with the writes. It is copied. BATCH_TOO_LARGE, OUT_OF_MEMORY. */
 KV_CHECK Status txn_publish(Txn *t, const Op *message);
-/* The keys of this run may be in different slots, because the command is about all that this shard has. */
+/* Allows this attempt's keys to be in different hash slots, for a command that concerns all keys of this shard. */
 void txn_allow_any_slot(Txn *t);
-/* May it exceed one record? That needs feature level 8. */
+/* Returns true if the transaction may take more than one log record. That needs feature level 8. */
 bool txn_may_be_large(const Txn *t);
-/* At the beginning of a body: BATCH_TOO_LARGE instead, as a caller of txn_place() needs it. */
+/*
+ * Makes a transaction that exceeds one record fail with BATCH_TOO_LARGE, as a caller of txn_place() needs it. Call this
+ * at the beginning of a body.
+ */
 void txn_keep_in_one_record(Txn *t);
 /* The log time in the future as of which this attempt runs (rule V8), or 0. */
 uint64_t txn_future_ms(const Txn *t);
-/* Within so long after its request began, a transaction's time limits begin again whenever it makes progress. */
+/* For this long after its request began, a transaction's time limits begin again whenever it makes progress. */
 #define TXN_PROGRESS_MS 120000
-/* So much longer than its deadline a transaction or script may take. A node that forwards it has to wait for that. */
+/*
+ * Returns by how much a transaction or script may exceed its deadline. A node that forwards one has to wait that long.
+ */
 int txn_extra_time_ms(void);
 typedef struct TxnProgress {
-	size_t items;   /* the different keys that it has used, and the parts that it has written */
-	uint64_t at_ns; /* when they last grew by a thousand; 0: never */
+	size_t items;   /* the different keys that the transaction has used, plus the parts that it has written */
+	uint64_t at_ns; /* when `items` last grew by a thousand, or 0 if it never did */
 } TxnProgress;
 TxnProgress txn_progress(const Txn *t);
-/* For work_check(). */
+/* Extends the transaction's time limits if it has made progress. work_check() calls this. */
 KV_CHECK Status txn_note_progress(Txn *t, uint64_t now_ns);
-/* BATCH_TOO_LARGE instead of any write of several records, for a caller that has a cheaper way. */
+/* Makes any write of several records fail with BATCH_TOO_LARGE. This is for a caller that has a cheaper way. */
 void txn_forbid_staging(Txn *t);
-/* The key's last write depends on no other key. If the body makes only such writes, its other reads are not checked. */
+/*
+ * Says that the last write of this key depends on no other key. If the body makes only such writes, its other reads are
+ * not checked for conflicts.
+ */
 KV_CHECK Status txn_set_aside(Txn *t, Slice key);
 /* Delete all in [start, end), as OP_DELETE_RANGE does. */
 KV_CHECK Status txn_delete_range(Txn *t, Slice start, Slice end);
 /*
- * At the end of a body, for a key that it has put: the version that op_txn() gives, plus this, will be the key's.
+ * Returns the offset of a key's version from the version that op_txn() reports. Call this at the end of a body, for a
+ * key that the body has put.
  */
 uint32_t txn_place(Txn *t, Slice key);
 

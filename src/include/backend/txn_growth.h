@@ -4,22 +4,31 @@
  * Transactions are optimistic: their code, the *body*, runs again if a key that it has read was written meanwhile. A
  * long script on busy keys, such as a job queue's clean-up, would lose seconds that way, and its job's lock might
  * expire. So a transaction that is about to become large checks for conflicts early, while a restart is cheap. It also
- * takes a *turn*, an expiring lock that makes other writers of its keys wait (ops/contention_lock.h).
+ * takes a range lock, which expires, and makes other writers of its keys wait (ops/contention_lock.h).
  */
 #ifndef BACKEND_TXN_GROWTH_H
 #define BACKEND_TXN_GROWTH_H
 
 #include "backend/txn.h"
 
-/* The body reads a long list, and may use a key for each element. If it has written, it takes its turn now. */
+/*
+ * Says that the body reads a long list, and may use a key for each element. If the body has written already, it checks
+ * for conflicts and takes its range lock now.
+ */
 KV_CHECK Status txn_expect_growth(Txn *t);
 /* Does the transaction have so many keys that its tables no longer fit into the processor's cache? */
 bool txn_has_grown(const Txn *t);
-/* The body is about to use this key among others. Their cache misses in those tables then overlap. */
+/* Announces a key that the body is about to use among others, so that their cache misses in its tables overlap. */
 void txn_prefetch_key(const Txn *t, Slice key);
-/* Between two commands of the body: has it got anywhere since the last call? Entries are gone. */
+/*
+ * Sets *is_real if the body has made real progress since the last call. Call this between two commands of the body.
+ * Entries that were read before become invalid.
+ */
 KV_CHECK Status txn_audit_progress(Txn *t, bool *is_real);
-/* Now and then in long work after the body: let the pinned memory go, and keep the turn. Entries are gone. */
+/*
+ * Releases the memory that the read pins, and renews the range lock. Call this now and then during long work after the
+ * body. Entries that were read before become invalid.
+ */
 void txn_stay_alive(Txn *t);
 
 #endif

@@ -12,11 +12,14 @@
 /* Clients without a login have this name, unless a stored user has it. */
 #define USER_ANYBODY "default"
 
-/* Append the names of all users, each with a zero byte after it. DENIED: only administrators may. */
+/*
+ * Append the names of all users, each with a zero byte after it. Returns DENIED unless the client is an administrator.
+ */
 KV_CHECK Status user_view_names(Buf *out);
 /*
- * Run `ask` while the checks of backend/rights.h answer for this user, as if it came from a place that it may come
- * from. `ask` must touch no key. DENIED: only administrators may name another user. NOT_FOUND.
+ * user_view_as() calls `ask` while the checks of backend/rights.h answer for the user `name`, as if it connected from
+ * an allowed address. `ask` must touch no key. Returns DENIED if a client that is no administrator names another user,
+ * and NOT_FOUND if there is no such user.
  */
 typedef Status (*UserAsk)(void *arg, Slice name);
 KV_CHECK Status user_view_as(Slice name, UserAsk ask, void *arg);

@@ -11,7 +11,7 @@
 #include "common/config.h"
 #include "common/status.h"
 
-/* VALUE_TOO_LARGE. */
+/* Returns VALUE_TOO_LARGE if a value of this size exceeds the setting max_value_size. */
 KV_CHECK static inline Status
 value_size_check(uint64_t size)
 {

@@ -31,57 +31,69 @@ typedef struct Watch Watch;
 /* What happens where keys are divided among shards. Channels are in every shard. */
 typedef enum WatchShards {
 	/*
-	 * All watched keys must be on this shard, else WRONG_SHARD (op_wrong_shard()) or CROSS_SHARD. When they leave, one
-	 * page has FeedPage.moved and the cursor for the next shard, and the next call fails so.
+	 * All watched keys must be on this shard, or the watch fails with WRONG_SHARD (op_wrong_shard()) or CROSS_SHARD.
+	 * When the keys move away, one page has FeedPage.moved and the cursor for the next shard, and the next call fails
+	 * that way.
 	 */
 	WATCH_WHOLE = FEED_WHOLE,
 	/* The client follows FeedPage.pieces from shard to shard (doc/dev/protocol.md). */
 	WATCH_PIECES = FEED_PIECES,
-	/* The keys that this shard has at each moment; FeedPage.moved says that they are others now. */
+	/* The watch covers the keys that this shard has at each moment. FeedPage.moved says that this set has changed. */
 	WATCH_OWN = FEED_OWN
 } WatchShards;
 
-/* When are permissions checked? In each case again before the first page after users have changed. */
+/* How a watch checks permissions. In each case it checks them again before the first page after users have changed. */
 typedef enum WatchRights {
 	WATCH_ALL_OR_DENIED, /* the client must be allowed to read all ranges */
-	WATCH_ALLOWED_ONLY,  /* what it may not read is left out, and range events are cut to what it may */
+	WATCH_ALLOWED_ONLY,  /* events that the client may not read are left out, and range events are cut */
 	WATCH_UNCHECKED /* the visitor checks each event with rights_key(); the permissions are up to date there */
 } WatchRights;
 
 typedef struct WatchOptions {
 	unsigned flags;            /* FEED_* */
-	uint64_t cursor;           /* 0: what this node has applied now */
-	const CursorPiece *pieces; /* in place of `cursor`, with WATCH_PIECES; they are copied */
+	uint64_t cursor;           /* where to begin; with 0, at what this node has applied now */
+	const CursorPiece *pieces; /* with WATCH_PIECES, these replace `cursor`. They are copied */
 	uint32_t npieces;
-	/* About so many bytes of keys and values; 0: PROTO_PAGE_DEFAULT. A larger event is a page's only one. */
+	/*
+	 * The approximate size of a page's keys and values, or 0 for PROTO_PAGE_DEFAULT. A larger event gets a page of its
+	 * own.
+	 */
 	size_t page_bytes;
 	WatchShards shards;
 	WatchRights rights;
-	/* A leader waits for a cursor that it has not reached, as a follower does. Else BAD_REQUEST. */
+	/* A leader waits for a cursor that it has not reached, as a follower does, instead of returning BAD_REQUEST. */
 	bool future;
 	uint64_t needed; /* as in FeedOptions */
 } WatchOptions;
 
-/* REQUIRES no read. BUSY: the cluster does not keep history yet. BAD_REQUEST, OUT_OF_MEMORY. */
+/*
+ * Opens a watch without ranges. Returns BUSY if the cluster does not keep history yet, BAD_REQUEST for invalid options,
+ * or OUT_OF_MEMORY. REQUIRES that no read is open.
+ */
 KV_CHECK Status watch_open(const WatchOptions *o, Watch **out);
-/* NULL is allowed. Protocol.end() has to close what is open. */
+/* Frees a watch. `w` may be NULL. Protocol.end() has to close all watches of its client. */
 void watch_close(Watch *w);
 
 /*
  * Add a range, at any time but inside a visitor; its bytes are copied. After the first page, a range begins at
  * FeedRange.from, or with 0 at what this node has applied now; it never begins below the last page's cursor. Ranges are
  * counted: one that was added twice stays until it is removed twice.
- * BAD_REQUEST, KEY_TOO_LARGE; BATCH_TOO_LARGE: more than FEED_RANGES_MAX. DENIED, LOGIN_NEEDED.
+ * Returns BAD_REQUEST or KEY_TOO_LARGE for an invalid range, BATCH_TOO_LARGE beyond FEED_RANGES_MAX ranges, and DENIED
+ * or LOGIN_NEEDED if the client lacks the permission.
  */
 KV_CHECK Status watch_add(Watch *w, const FeedRange *r);
-/* FeedRange.from is not compared. Nothing happens if there is no such range. */
+/*
+ * Removes a range that watch_add() has added. FeedRange.from is not compared. Does nothing if there is no such range.
+ */
 void watch_remove(Watch *w, const FeedRange *r);
 
 /*
- * Read one page, without sleeping: at most page_bytes, or 50 ms of work. It ends the open read first, and gathered
- * writes must have been committed. `visit` runs under a pin: it must not send, wait or read the store.
- * SNAPSHOT_GONE: the cursor is too old. DENIED, LOGIN_NEEDED. WRONG_SHARD, CROSS_SHARD, STARTING. BAD_REQUEST: the
- * cursor is from the future. NOT_LEADER: this node has had no leader for three election timeouts.
+ * Reads one page, without sleeping: at most page_bytes, or 50 ms of work. It ends the open read first, and waiting
+ * writes must have been committed. `visit` runs under a pin, so it must not send, wait or read the store.
+ *
+ * Returns SNAPSHOT_GONE if the cursor is too old, and BAD_REQUEST if it is in the future. Returns DENIED or
+ * LOGIN_NEEDED if the client lacks the permission, and WRONG_SHARD, CROSS_SHARD or STARTING if this shard does not
+ * serve the keys. Returns NOT_LEADER if this node has had no leader for three election timeouts.
  */
 KV_CHECK Status watch_read(Client *c, Watch *w, EventVisit visit, void *arg, FeedPage *page);
 /*
@@ -89,7 +101,7 @@ KV_CHECK Status watch_read(Client *c, Watch *w, EventVisit visit, void *arg, Fee
  * Otherwise a page may end a moment earlier, where the notifier stands.
  */
 void watch_catch_up(Watch *w);
-/* The same for one page, which has no change from this position on. It is a value of kvstore_applied(). */
+/* Like watch_catch_up() for one page, which has no change at or after `position`, a value of kvstore_applied(). */
 void watch_catch_up_to(Watch *w, uint64_t position);
 /*
  * The caller will not read for a while, but the backend sleeps for other reasons. Until the next page, the expiry of a
@@ -101,10 +113,10 @@ void watch_suspend(Watch *w);
  * client sends more. *woken and failures are those of client_sleep().
  */
 KV_CHECK Status watch_wait(Client *c, Watch *w, uint64_t deadline_ns, bool until_input, unsigned *woken);
-/* The same wait for a request that parks. Returns PARKED. */
+/* Like watch_wait(), for a request that parks instead of sleeping. Returns PARKED. */
 Status watch_park(Client *c, const Watch *w, uint64_t deadline_ns);
 
-/* After SNAPSHOT_GONE: the lowest cursor that this node serves. */
+/* Returns the lowest cursor that this node serves, which a client needs after SNAPSHOT_GONE. */
 uint64_t watch_floor(void);
 
 #endif

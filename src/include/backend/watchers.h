@@ -16,14 +16,17 @@ typedef struct Watcher {
 	WatchSummary watch;
 } Watcher;
 
-/* The client watches so many ranges, and `one` is among them. */
+/* Publishes that the client watches `ranges` ranges, of which the list shows `one`. */
 void watchers_enter(const Client *c, uint32_t ranges, const FeedRange *one);
-/* It has been given all changes below this cursor. One store. */
+/* Publishes that my_client has been given all changes below this cursor. This costs one store. */
 void watchers_progress(uint64_t cursor);
-/* It watches nothing. */
+/* Publishes that my_client watches nothing. */
 void watchers_leave(void);
 
-/* False: the seat has no watcher. *lag_bytes: the applied log that it has yet to be given; 0 while it sleeps. */
+/*
+ * Reads the watcher at this entry of the table of connections, and returns false if there is none. *lag_bytes is the
+ * applied log that the watcher has yet to be given, or 0 while it sleeps.
+ */
 bool watchers_read(int seat, Watcher *out, uint64_t *lag_bytes);
 uint64_t watchers_count(void);
 

@@ -7,8 +7,8 @@
  *
  * A command that can run for long stands between work_begin() and work_end(), and its loops call work_go_on().
  * Outside of these two, work_go_on() only *renews the read*: it gives up its pointers into storage, so that old
- * memtables and files can be freed. A *pool backend* serves many clients, so it *puts back* a long command, which then
- * runs in a worker process.
+ * memtables and files can be freed. A *pool backend* serves many clients, so a long command ends there with
+ * NEEDS_BACKEND, and runs again in a borrowed backend.
  */
 #ifndef BACKEND_WORK_H
 #define BACKEND_WORK_H
@@ -21,40 +21,55 @@
 
 size_t work_shmem_size(int slots);
 void work_shmem_init(void *mem, int slots);
-/* This process serves the client of this socket from now on. A pool backend gives -1. */
+/* Tells this module the socket of the client that the process serves from now on. A pool backend gives -1. */
 void work_serve(int fd);
 
-/* The time counts from began_ns (clock_mono_ns()); if that is 0, from the first check. */
+/*
+ * Begins a command that may run for timeout_ms from began_ns (clock_mono_ns()), or from the first check if that is 0.
+ */
 void work_begin(uint64_t began_ns, int timeout_ms);
 void work_end(void);
-/* Count a cost at a place where the read cannot be renewed. */
+/* Counts a cost, in bytes, at a point where the read cannot be renewed. */
 void work_add(size_t cost);
-/* Count a cost. After each WORK_STEP it calls op_renew_read(), so that entries are gone, and work_check(). */
+/*
+ * Counts a cost, in bytes. After each WORK_STEP it calls op_renew_read(), which invalidates entries, and work_check().
+ */
 KV_CHECK Status work_go_on(Client *c, size_t cost);
 /*
- * May the command go on? TIMEOUT: its deadline has passed. CLOSED: its client has gone or was killed, and
- * Client.closing is set. SHUTTING_DOWN. A failure also breaks the transaction whose body runs.
+ * Checks whether the command may continue. Returns TIMEOUT if its deadline has passed, and SHUTTING_DOWN if the server
+ * stops. Returns CLOSED, and sets Client.closing, if its client has gone or was killed. A failure also dooms the
+ * transaction whose body runs.
  */
 KV_CHECK Status work_check(Client *c);
 /*
- * Between two walks of a loop: op_renew_read() and work_check(). Outside of a command it still fails if the client has
- * gone. *since_ns belongs to the loop, and is 0 at first.
+ * Calls op_renew_read() and work_check() between two scans of a loop. Outside of a command, it still fails if the
+ * client has gone. *since_ns belongs to the loop, and is 0 at first.
  */
 KV_CHECK Status work_next_walk(Client *c, uint64_t *since_ns);
-/* Until work_end(), the client counts as gone only after CLIENT KILL, a stop, or if its node gives it up. */
+/*
+ * Lets the command continue if its client disconnects. Until work_end(), the client counts as gone only after CLIENT
+ * KILL, a stop, or if the node that forwarded the command gives it up.
+ */
 void work_outlive_client(void);
-/* Has the client of this process gone, which has waited for an answer since `since_ns`? Mostly no system call. */
+/*
+ * Returns true if this process' client, which has waited for an answer since `since_ns`, seems to have gone. This
+ * usually needs no system call.
+ */
 bool work_client_has_gone(uint64_t since_ns, uint64_t now_ns);
-/* After that has said yes: is it certain? Otherwise the client may only have stopped sending. */
+/*
+ * After work_client_has_gone(), returns true if the connection has certainly ended. Otherwise the client may only have
+ * stopped sending.
+ */
 bool work_connection_has_ended(void);
 /*
- * Between two requests of a pipeline: are its answers to be sent now? That is so once a second, because only sending
- * shows whether a client with unread requests has gone. *since_ns is 0 for each new batch.
+ * Call this between two requests of a pipeline. Returns true if the answers so far should be sent now. That is so once
+ * a second, because only sending shows whether a client with unread requests has gone. *since_ns is 0 for each new
+ * batch.
  */
 bool work_answers_are_due(uint64_t *since_ns);
-/* A CALL cannot send them, and asks this instead. CLOSED. */
+/* Replaces work_answers_are_due() in a CALL, which cannot send answers early. Returns CLOSED if the client has gone. */
 KV_CHECK Status work_check_call(void);
-/* Before a step that is known to be long or large. In a pool backend it fails, and the request is put back. */
+/* Call this before a step that is known to be long or large. In a pool backend's command it returns NEEDS_BACKEND. */
 KV_CHECK Status work_check_long(Client *c);
 /* Has a check failed since work_begin()? */
 bool work_is_stopped(void);
@@ -62,13 +77,13 @@ bool work_is_stopped(void);
 /* A part of a command with a time of its own, such as a script. It may outlast the command's deadline. */
 typedef struct WorkLimit {
 	uint64_t until_ns;
-	/* work_check() asks it first. */
+	/* work_check() calls this before its own checks. */
 	Status (*check)(void *arg, uint64_t now_ns);
 	void *arg;
 } WorkLimit;
-/* A limit of all zeros ends that part. */
+/* Sets the limit for the current part of the command. A limit of all zeros ends that part. */
 void work_set_limit(WorkLimit limit);
-/* The command's deadline does not come before this time. */
+/* Postpones the command's deadline to at least until_ns. */
 void work_spare_until(uint64_t until_ns);
 
 typedef enum WorkMemory {
@@ -77,33 +92,37 @@ typedef enum WorkMemory {
 	WORK_RESULT,
 	WORK_ANSWER,
 	WORK_TXN,
-	WORK_SCRIPT, /* has a limit of its own, and counts only for the user */
+	WORK_SCRIPT, /* a script's memory has its own limit, and counts here only for user_memory */
 	WORK_MEMORY_KINDS
 } WorkMemory;
 /*
- * The command is about to hold so many bytes of this kind. BATCH_TOO_LARGE: all kinds together exceed command_memory,
- * or its user exceeds user_memory. Outside of a command nothing is counted.
+ * Declares that the command is about to have this many bytes of this kind. Returns BATCH_TOO_LARGE if all kinds
+ * together exceed command_memory, or if the user exceeds user_memory. Outside of a command nothing is counted.
  */
 KV_CHECK Status work_hold(WorkMemory kind, size_t bytes);
 
 /*
- * Copies only make the command quicker. They count, but the command is never refused for them: it makes none without
- * room, and frees them when the room is gone. Some that took `before` bytes now take `bytes`.
+ * Records that some copies, which took `before` bytes, now take `bytes`. Copies only make the command quicker. They
+ * count as memory, but the command is never refused for them: it makes none without room, and frees them when the room
+ * is gone.
  */
 void work_hold_copies(size_t before, size_t bytes);
 bool work_has_room_for_copies(size_t more);
 
 /* Memory counts for a user in steps of this size, so that small requests touch nothing shared. */
 #define WORK_MEMORY_STEP ((size_t) 1 << 20)
-/* Outside of a command: this process now holds so many bytes for the user, such as unsent answers. */
+/* Declares, outside of a command, that this process now keeps this many bytes for the user, such as unsent answers. */
 void work_keep(const char *user, size_t bytes);
-/* BATCH_TOO_LARGE: this process holds at least a step for a user who exceeds user_memory. */
+/* Returns BATCH_TOO_LARGE if this process keeps at least WORK_MEMORY_STEP for a user who exceeds user_memory. */
 KV_CHECK Status work_check_user(void);
-/* The same two for the queues of the pooled client that runs. *row is NULL at first, and after 0 bytes. */
+/*
+ * work_keep_queued() and work_check_queued() are work_keep() and work_check_user() for the queues of the pooled
+ * my_client. *row is NULL at first, and again after a call with 0 bytes.
+ */
 typedef struct WorkQueued WorkQueued;
 void work_keep_queued(WorkQueued **row, size_t bytes);
 KV_CHECK Status work_check_queued(const WorkQueued *row);
-/* May that client keep so many bytes, which it could send instead? */
+/* Returns true if the pooled my_client may keep this many bytes queued, which it could send instead. */
 bool work_has_room_to_queue(size_t bytes);
 
 #endif
