@@ -26,19 +26,22 @@
 #define LOOK_MS 500
 #define RECEIVE_BYTES 65536
 #define KEEP_BYTES 262144
-/* A frame ends after so many bytes of answers. With its last answer, they should fit the pool backend's window. */
+/* A frame ends after this many bytes of answers. With its last answer, they should fit the pool backend's window. */
 #define FRAME_ANSWER_BYTES (LINK_WINDOW_BYTES / 2)
 
-/* The link of this process. */
+/* The link to the pool backend that has borrowed this process. */
 static struct {
 	Conn conn;
 	Buf in, out;
-	uint64_t id;         /* of the frame that runs */
-	bool takes_part;     /* as in its LocalSender */
-	size_t answer_bytes; /* of its pieces so far */
+	uint64_t id;         /* the id of the frame that runs */
+	bool takes_part;     /* that frame's LocalSender.takes_part */
+	size_t answer_bytes; /* the bytes of answers that were sent for it so far */
 } lender;
 
-/* Only the pool backend sees whether the client reads. It closes the link if the client does not. */
+/*
+ * Sends the gathered frames, however long that takes. Only the pool backend sees whether the client reads, and it
+ * closes the link if the client does not.
+ */
 static Status
 send_frames(void)
 {
@@ -57,7 +60,7 @@ send_frames(void)
 	stopwatch_waited(SPENT_ON_PURPOSE);
 	work_keep(identity()->user, 0);
 	buf_clear(&lender.out);
-	if (st != ST_OK) /* a frame is cut off */
+	if (st != ST_OK) /* a frame was cut off, so the link is unusable */
 		net_shutdown(lender.conn.fd);
 	return st;
 }
@@ -134,7 +137,7 @@ stand_in(const Protocol *protocol, const LocalSender *sender)
 	c->trace = sender->trace;
 	c->follower = (FollowerReads){ .way = sender->grant.way, .batch.grant = sender->grant };
 	client_stand_in(sender->seat, sender->number, sender->address);
-	if (sender->seat < 0) /* so that SCRIPT KILL finds it */
+	if (sender->seat < 0) /* the client needs a seat here, so that SCRIPT KILL finds it */
 		activity_begin(-1);
 	identity_become(&sender->who);
 	activity_set_user(&sender->who);

@@ -107,7 +107,10 @@ client_run(Client *c)
 	bool has_all_answers = !resumes || c->park.on == PARK_CHANGE;
 	Status st;
 
-	/* A subscriber would lose PooledState.woken here. Its writes wait for the change by themselves. */
+	/*
+	 * A subscriber does not park here, because it would lose PooledState.woken. Its writes wait for the change of
+	 * users.
+	 */
 	c->awaits_users = c->pooled && !c->subscribed && !client_is_parked(c) && users_are_changing();
 	if (c->awaits_users) {
 		(void) users_park(c);

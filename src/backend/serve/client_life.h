@@ -10,18 +10,21 @@
 
 #include "backend/client.h"
 
-/* A client without a connection, a seat or a login. It becomes my_client. NULL: there is no memory. */
+/*
+ * Creates a client without a connection, a seat or a login, and makes it my_client. Returns NULL if there is no memory.
+ */
 Client *client_new(const Protocol *protocol);
 /* Give my_client a new connection, with a number, a seat and an identity. */
 void client_connect(int fd);
 /*
- * my_client is linked, and stands for the client with this seat (-1: none here), number (0: a new one) and address. It
- * does not own the seat. Call it again for the next such client. activity_begin(-1) then gives it a seat of its own.
+ * Makes the linked my_client stand in for the client with this seat, number and address. `seat` is -1 if that client
+ * has none on this node, and with number 0 a new number is drawn. The stand-in does not own the seat, but
+ * activity_begin(-1) gives it a seat of its own. Call this again for the next such client.
  */
 void client_stand_in(int seat, uint64_t number, const char *address);
 /*
- * my_client continues with another protocol, at another address. REQUIRES that it has handled nothing. NULL: there is
- * no memory, and it stays as it was.
+ * Moves my_client into a new Client of another protocol, and returns that. The old pointer becomes invalid. Returns
+ * NULL, and changes nothing, if there is no memory. REQUIRES that the client has handled no request.
  */
 Client *client_become(const Protocol *protocol);
 

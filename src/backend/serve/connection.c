@@ -29,7 +29,7 @@
 #include "port/net_state.h"
 #include "storage/wait.h"
 
-#define BATCH_BYTES ((size_t) 262144) /* received at a time */
+#define BATCH_BYTES ((size_t) 262144) /* the most bytes that are received at a time */
 #define KEEP_BYTES 65536
 #define LINK_UNSENT_BYTES ((size_t) 16 << 20)
 
@@ -75,7 +75,10 @@ connection_release(Connection *n)
 	return conn;
 }
 
-/* The socket has failed. Not OK: the connection has to be closed now. */
+/*
+ * Handles a failure of the socket. If this returns OK, the requests that have arrived still run. Otherwise the
+ * connection has to be closed now.
+ */
 static Status
 lose_client(Connection *n, const char *what)
 {
@@ -90,7 +93,10 @@ lose_client(Connection *n, const char *what)
 
 /* ---- receiving */
 
-/* A client that only has to wait its turn is slowed by its socket. One that does not read must be able to go on. */
+/*
+ * Returns true if more bytes should be received. A client that only waits to be scheduled is slowed down by its socket.
+ * One that does not read its answers must be able to continue sending.
+ */
 static bool
 may_receive(const Connection *n)
 {
@@ -118,7 +124,7 @@ takes_requests(const Client *c)
 	return !client_is_parked(c) && !c->pool.congested;
 }
 
-/* *fresh: Client.in has new bytes. */
+/* Receives the bytes that have arrived. Sets *fresh if they went to Client.in, and not to Client.ahead. */
 static Status
 receive_requests(Connection *n, bool *fresh)
 {
@@ -176,7 +182,7 @@ queue_answers(Client *c)
 	return ST_OK;
 }
 
-/* Not OK: it has to be closed now. */
+/* Sends as many of the waiting answers as the socket takes. After a failure, the connection has to be closed now. */
 static Status
 send_answers(Connection *n)
 {
@@ -243,7 +249,10 @@ owes_outcome(const Connection *n)
 		   kind->owes_outcome != NULL && kind->owes_outcome(c);
 }
 
-/* A stop closes a connection between two requests. A link says goodbye first. */
+/*
+ * Returns true if the connection should begin to close. A stop closes a connection between two requests, but a link
+ * says goodbye first.
+ */
 static bool
 is_finished(const Connection *n)
 {
@@ -289,7 +298,7 @@ run_connection_requests(Connection *n, bool fresh)
 	return ST_OK;
 }
 
-/* What the client has left waiting ends now, although its last answers may take a while. */
+/* Enters STAGE_CLOSING. The client's waits for changes end now, although its last answers may take a while. */
 static void
 begin_closing(Connection *n)
 {
@@ -301,7 +310,7 @@ begin_closing(Connection *n)
 	wait_clear();
 }
 
-/* Not OK: it has to be closed now. */
+/* Advances a closing connection. Returns CLOSED when it has to be closed now. */
 static Status
 continue_closing(Connection *n)
 {
@@ -321,7 +330,10 @@ continue_closing(Connection *n)
 	return ST_OK;
 }
 
-/* Rule G8: while this process was stopped, the client may have given up the requests that are still in its socket. */
+/*
+ * Returns true if the connection has to be closed without running its requests: it was killed, or it was reset while
+ * this process was stopped. The client may then have given up the requests that are still in its socket (rule G8).
+ */
 static bool
 is_given_up(Connection *n)
 {
@@ -333,7 +345,7 @@ is_given_up(Connection *n)
 	return (is_killed && (!c->is_dismissed || n->full_ns != 0)) || (was_stopped && net_was_reset(c->conn.fd));
 }
 
-/* Not OK: it has to be closed now. */
+/* Receives and runs a connection's requests, and checks its timeouts. After a failure, it has to be closed now. */
 static Status
 serve_connection(Connection *n)
 {

@@ -14,72 +14,84 @@
 #include "member.h"
 
 typedef enum ConnectionStage {
-	STAGE_UNREAD, /* it may still go to a backend of its own */
+	STAGE_UNREAD, /* nothing is read yet, so the socket may still go to a backend of its own */
 	STAGE_HANDSHAKE,
 	STAGE_OPEN,
-	STAGE_CLOSING, /* it is closed when its answers are sent */
-	STAGE_LINGERING /* they are sent, and what the client still sends is dropped, or it would reset the connection */
+	STAGE_CLOSING, /* the connection is closed once its answers are sent */
+	/*
+	 * The answers are sent. Further input is read and dropped, because closing with unread input resets the connection.
+	 */
+	STAGE_LINGERING
 } ConnectionStage;
 
 typedef struct Connection {
 	PoolMember member;
 	EventSource source;
 	ConnectionStage stage;
-	Link sends;     /* among those that send at the end of this iteration, or alone */
-	Link handshake; /* among those whose handshake can continue, or alone */
+	/* Links the connection into the list of those that send at the end of this iteration, if it is one of them. */
+	Link sends;
+	/* Links the connection into the queue of TLS handshakes that can continue, if it is one of them. */
+	Link handshake;
 	ByteQueue unsent;
-	struct WorkQueued *memory; /* how that counts for user_memory */
+	struct WorkQueued *memory; /* accounts for the connection's queued bytes under user_memory */
 	bool readable;
-	bool is_link;           /* it has begun with LINK_GREETING */
-	bool rests;             /* it has given its buffers back */
-	sig_atomic_t continues; /* loop_continues when its socket was last looked at */
-	uint64_t gone_ns;   /* since then its answers are dropped, because its socket has failed; 0: it has not */
+	bool is_link;           /* the connection has begun with LINK_GREETING */
+	bool rests;             /* the connection is idle, and has freed its buffers */
+	sig_atomic_t continues; /* the value of loop_continues when the socket was last checked */
+	/* When the socket failed, or 0 if it has not. From then on, the connection's answers are dropped. */
+	uint64_t gone_ns;
 	uint64_t active_ns; /* when bytes last came or left */
-	uint64_t tried_ns;  /* when it last tried to send */
-	/* Since when its socket takes not all (0: it does), and the bytes moved since then. */
+	uint64_t tried_ns;  /* when a send was last tried */
+	/* Since when the socket has not taken all answers, or 0 if it has, and the bytes that have moved since then. */
 	uint64_t full_ns, full_bytes;
 } Connection;
 
 /* How often this process has got SIGCONT. */
 extern volatile sig_atomic_t loop_continues;
-/* When the loop noticed that this node was removed from its cluster; 0: it is a member. */
+/* When the loop noticed that this node was removed from its cluster, or 0 while it is a member. */
 extern uint64_t loop_removed_ns;
 /* The time of a fast stop is over, so the writes that are still under way are answered as unknown. */
 extern bool loop_dismisses;
 
 /* ---- connection.c */
 
-/* It takes over the socket, also if it fails. */
+/* Begins to serve a new socket in this pool backend. If that fails, the socket is closed. */
 void connection_open(int fd);
 void connection_close(Connection *n);
-/* The same, but the caller keeps the socket and its TLS. */
+/* Like connection_close(), but returns the socket with its TLS state instead of closing it. */
 Conn connection_release(Connection *n);
-/* Wait for what its state needs. */
+/* Tells the poller which events of the socket the connection waits for in its present state. */
 KV_CHECK Status connection_listen(Connection *n);
-/* For a client that appends to its `out` while it does not run. */
+/*
+ * Has the client's output sent in this iteration. Call this after appending to the `out` of a client that is not
+ * running.
+ */
 void connection_send_soon(Client *c);
 void connections_send(void);
 
 /* ---- connection_start.c */
 
-/* Run it before STAGE_OPEN. True: it has reached that. Otherwise it may have been freed. */
+/*
+ * Advances a connection that is before STAGE_OPEN, and returns true if it has reached that stage. Otherwise the
+ * connection may have been freed.
+ */
 bool connection_start(Connection *n);
 /* Continue handshakes, for a bounded time. */
 void connections_shake_hands(void);
 bool connections_await_handshake(void);
-/* Its first plain bytes are in Client.in. They may tell the protocol, or that it needs a tunnel. */
+/* Detects the protocol by the first plain bytes in Client.in, if they suffice, and whether it needs a tunnel. */
 KV_CHECK Status connection_meet(Connection *n);
 
 /* ---- connection_time.c */
 
-/* Not OK: it has to be closed. Otherwise it is woken in time for the next check. */
+/* Checks the connection's timeouts, and sets its timer for the next check. After a failure, it has to be closed. */
 KV_CHECK Status connection_check_time(Connection *n);
 
 /* ---- tunnel.c */
 
-/* A backend serves the client from Client.in_at on. After OK, `n` is freed. */
+/* Hands the client to a backend of its own, which gets its input from Client.in_at on. After OK, `n` is freed. */
 KV_CHECK Status tunnel_begin(Connection *n);
-/* Copy what can be copied. Returns how many tunnels there are. */
+/* Copies the bytes that are ready in all tunnels, and closes those that have ended. Returns how many are left. */
 int tunnels_tend(void);
 
 /* ---- link_server.c */

@@ -43,7 +43,7 @@ own_protocol(const Client *c)
 
 /* ---- the unread socket */
 
-/* The socket stays readable, so only a timer can tell when to look again. */
+/* Waits for more first bytes. The unread socket stays readable, so only a timer can tell when to peek again. */
 static Status
 peek_later(Connection *n)
 {
@@ -86,7 +86,7 @@ keep(Connection *n, ConnectionStage stage)
 	pool_count(&my_pool->arrived, 1);
 }
 
-/* Not OK: this process has no more use for the socket. */
+/* Peeks at a new socket, and keeps it or passes it on. After a failure, this process closes its copy of the socket. */
 static Status
 look_at_first_bytes(Connection *n)
 {
@@ -123,7 +123,7 @@ connection_start(Connection *n)
 		link_append(&handshakes, &n->handshake);
 	}
 	if (child_stop || child_retire)
-		/* As for a refusal: libraries take an end inside TLS for an attack. */
+		/* Reset the connection, as for a refusal, because libraries take an end inside TLS for an attack. */
 		net_reset_on_close(n->source.fd);
 	if (st != ST_OK || child_stop || child_retire || connection_check_time(n) != ST_OK)
 		connection_close(n);
@@ -132,7 +132,7 @@ connection_start(Connection *n)
 
 /* ---- TLS */
 
-/* TIMEOUT: the client has to send more. */
+/* Advances the client's TLS handshake without waiting. Returns TIMEOUT if the client has to send more. */
 static Status
 shake_hands(Client *c)
 {

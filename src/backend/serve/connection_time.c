@@ -3,7 +3,7 @@
  *
  * A client that does not log in, finish its request or read its answers must not keep resources for ever. A *pooled*
  * connection shares an event loop with many others, so it cannot sleep with a timeout. Each check here either finds its
- * time over, or sets a timer for it. A *stranger* is a client that has not logged in.
+ * time over, or sets a timer for it.
  */
 #include "backend/activity.h"
 #include "backend/links.h"
@@ -22,15 +22,17 @@
 
 #define LINGER_MS 1000
 #define STOP_LINGER_MS 100
-#define REST_MS 200 /* after so long a silence, it gives its buffers back */
-/* For so long the requests of a client that has gone continue: quick ones, and any others (rule P7). */
+#define REST_MS 200 /* a connection that is silent for this long frees its buffers */
+/* How long the requests of a client that has gone keep running: quick ones, and any others (rule P7). */
 #define GONE_QUICK_MS 30000
 #define GONE_MS 1000
 #define UNAUTHENTICATED_CHECK_MS 1000
-/* poll() reports room for sending only when there is much. A slow client makes little, so it is tried so often. */
+/*
+ * poll() reports room for sending only when there is much. A slow client makes little, so sends are tried this often.
+ */
 #define SEND_AGAIN_MS 250
 
-/* Have `ms` passed since then? If not, it is woken when they have. */
+/* Returns true if `ms` have passed since since_ns. Otherwise sets the connection's timer for that time. */
 static bool
 is_past(Connection *n, uint64_t since_ns, uint64_t ms)
 {

@@ -58,7 +58,7 @@ newcomer_by_hello(Slice hello, const Protocol *own)
 {
 	bool prefers_h2 = own != NULL && own->setting == PROTOCOLS_ETCD;
 
-	if (!tls_first_record_ends(hello)) /* without TLS, it is refused at once */
+	if (!tls_first_record_ends(hello)) /* a server without TLS refuses at once, and needs no whole hello */
 		return config.tls == TLS_OFF && tls_nodes() == TLS_NODES_PLAIN ? NEWCOMER_TLS : NEWCOMER_UNSURE;
 	if (tls_from_node(hello) || tls_offers(hello, TLS_ALPN_KVD) ||
 		(tls_offers(hello, TLS_ALPN_H2) && (prefers_h2 || !tls_offers(hello, TLS_ALPN_HTTP))))

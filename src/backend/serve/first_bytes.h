@@ -12,25 +12,36 @@
 
 typedef enum Newcomer {
 	NEWCOMER_SILENT,
-	NEWCOMER_UNSURE, /* more has to come */
+	NEWCOMER_UNSURE, /* more bytes are needed to decide */
 	NEWCOMER_GONE,
-	NEWCOMER_OWN, /* it keeps a backend of its own */
+	NEWCOMER_OWN, /* the connection needs a backend of its own */
 	NEWCOMER_LINK,
 	NEWCOMER_TLS, /* a pool backend does the handshake */
 	NEWCOMER_PLAIN
 } Newcomer;
 
-/* It only peeks. own: the protocol whose own port the socket has come by, or NULL. */
+/*
+ * Classifies a new connection by peeking at its first bytes. `own` is the protocol at whose own port the socket has
+ * arrived, or NULL.
+ */
 Newcomer newcomer_of(int fd, const Protocol *own);
 
-/* Who speaks? came, all: as in Protocol.begins(). own: as above. NULL: more must come. */
+/*
+ * Returns the protocol of a connection that begins with `came`, or NULL if more bytes are needed. `own` is the protocol
+ * at whose own port it has arrived, or NULL. With `all`, no more bytes will be examined.
+ */
 const Protocol *protocol_of(const Protocol *own, Slice came, bool all);
-/* Of a RequestFrame. NULL: no such protocol can be pooled. */
+/* Returns the protocol that RequestFrame.protocol names, or NULL if there is no such protocol that can be pooled. */
 const Protocol *protocol_by_setting(int64_t setting);
 
-/* my_client speaks `p`, and moves to another address. If it may not, it gets the reason, and Client.closing is set. */
+/*
+ * Gives my_client the protocol `p`, which may move the Client to another address. If the client may not speak that
+ * protocol, it is sent the reason, and Client.closing is set.
+ */
 KV_CHECK Status client_meet(const Protocol *p);
-/* Answer with the last failure in the protocol's own words, and set Client.closing. No input is handled. */
+/*
+ * Appends a refusal with `code` and status_detail() in the client's protocol, drops its input, and sets Client.closing.
+ */
 KV_CHECK Status client_refuse(Client *c, Status code);
 
 #endif

@@ -15,9 +15,9 @@
 
 struct Backlog {
 	Link turn;
-	uint64_t due; /* Backlogs.share at which it has earned its first frame */
+	uint64_t due; /* the value of Backlogs.share at which its first frame is due */
 	ByteQueue frames;
-	Backlog **owner; /* NULL: it has gone */
+	Backlog **owner; /* the owner's pointer to this backlog, or NULL if the owner has gone */
 };
 
 static Slice

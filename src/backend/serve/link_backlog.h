@@ -15,21 +15,21 @@
 /* The waiting frames of one client. Its owner's pointer is NULL while there are none. */
 typedef struct Backlog Backlog;
 
-/* Those of one link. It begins as zero, and with link_init(). */
+/* The backlogs of one link. Initialize it with zeros, and call link_init() for the list by_due_time. */
 typedef struct Backlogs {
 	Link by_due_time;
 	size_t count;
 	uint64_t share; /* the bytes that a client would have got if it had always been waiting */
 } Backlogs;
 
-/* Take all of these whole frames. */
+/* Moves the complete frames in `frames` to the end of the backlog *owner, which is created if it is NULL. */
 KV_CHECK Status backlog_add(Backlogs *all, Backlog **owner, Buf *frames);
 size_t backlog_bytes(const Backlog *b);
-/* The owner goes away, and its frames are still sent. */
+/* Detaches a backlog from its owner, which is going away. Its frames are still sent. */
 void backlog_disown(Backlog *b);
 void backlog_drop(Backlogs *all, Backlog *b);
 
-/* Append frames in their turn, until `out` has at least so many bytes. */
+/* Moves frames to `out` in a fair order, until `out` has at least `bytes` bytes or no frame is left. */
 KV_CHECK Status backlogs_take(Backlogs *all, Buf *out, size_t bytes);
 void backlogs_free(Backlogs *all);
 

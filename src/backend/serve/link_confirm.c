@@ -73,7 +73,7 @@ early_digest(Lsn position)
 	return position >= confirming.limits_from ? digest : SIZE_LIMITS_NO_DIGEST;
 }
 
-/* index: what a read at this node would wait for; 0: the question is refused. */
+/* Answers a follower's question. `index` is the position that a read at this node would wait for, or 0 to refuse. */
 static Status
 answer(Confirmations *s, const PendingQuestion *q, Lsn index)
 {

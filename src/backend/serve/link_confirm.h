@@ -15,14 +15,17 @@ typedef struct PendingQuestion {
 	uint64_t id;
 	QuestionFrame question;
 	uint32_t generation;
-	uint64_t ticket; /* of the round that it waits for; 0: there is no question */
+	uint64_t ticket; /* identifies the ReadIndex round that it waits for, or is 0 without a question */
 } PendingQuestion;
 
-/* One for each link. */
+/* The leader's state for answering a follower's questions about its log position. Each link has one. */
 typedef struct Confirmations {
 	Client *link;
 	Link waits;
-	/* Without a read lease. The answer to the newest question also covers those between the two. */
+	/*
+	 * The questions that wait for a round, because there is no read lease. The answer to the newest one also covers
+	 * those between the two.
+	 */
 	PendingQuestion oldest, newest;
 	bool tells_writes; /* the follower has sent FRAME_WRITTEN */
 	Lsn told_writes;
@@ -30,7 +33,9 @@ typedef struct Confirmations {
 
 void confirmations_begin(Confirmations *s, Client *link);
 void confirmations_end(Confirmations *s);
-/* Answer a FRAME_POSITION, now or when a majority has confirmed this leader. BAD_REQUEST. */
+/*
+ * Answers a FRAME_POSITION, now or when a majority has confirmed this leader. Returns BAD_REQUEST if it is malformed.
+ */
 KV_CHECK Status confirmations_take(Confirmations *s, const Frame *f);
 /* Before answers leave on the link: say where the writes end that they may acknowledge. */
 KV_CHECK Status confirmations_tell_writes(Confirmations *s);

@@ -33,40 +33,41 @@
 #include "replication/replstate.h"
 #include "storage/shard.h"
 
-#define IDLE_NS (5000 * MS_NS) /* then a linked client is freed, unless it is subscribed */
+#define IDLE_NS                                                                                              \
+	(5000 * MS_NS) /* a linked client that is idle for this long is freed, unless it is subscribed */
 /* A client beyond user_memory may read nothing for a second, and the news of its reading takes time, too. */
 #define STALL_NS (2000 * MS_NS)
-/* A small answer waits for about so many unsent bytes in the socket, and for one piece. */
+/* A small answer waits for about this many unsent bytes in the socket, and for one piece. */
 #define SOCKET_BYTES 131072
 #define KEEP_BYTES 16384
-/* A node is greeted after four frames. Anybody can send more, and leave their answers unread. */
+/* A node needs four frames until it is greeted. Any other peer could send more, and leave their answers unread. */
 #define OPENING_FRAMES_MAX 8
 
 typedef struct LinkClient {
-	Client client; /* comes first */
+	Client client; /* must be the first field */
 	NodeLogin node;
 	bool greeted;
 	int opening_frames;
-	ARRAY_OF(struct Visitor *) visitors; /* by the lower half of their ids */
-	int busy;                            /* so many of them have a frame */
+	ARRAY_OF(struct Visitor *) visitors; /* the linked clients, indexed by the lower half of their ids */
+	int busy;                            /* the number of linked clients that are running a frame */
 	Confirmations confirmations;
-	Trace trace; /* of the next request */
+	Trace trace; /* the trace for the next request */
 	Backlogs backlogs;
-	size_t portion;     /* so much of them is sent at a time. It grows while the socket takes all */
-	size_t passed;      /* bytes of the answers that have passed them since the last portion */
-	uint64_t signed_ns; /* of the last FRAME_CLOCK */
+	size_t portion;     /* the bytes of backlogs to send at a time. It grows while the socket takes all */
+	size_t passed;      /* the bytes of answers that have overtaken the backlogs since the last portion */
+	uint64_t signed_ns; /* when the last FRAME_CLOCK was sent */
 	bool tells_since;   /* the other node has asked for FRAME_SINCE */
 	Lsn told_since;
 } LinkClient;
 
-/* The member of a linked client. */
+/* The scheduler's entry and the state of one linked client, which stands in for a client of the other node. */
 typedef struct Visitor {
 	PoolMember member;
-	LinkClient *link; /* NULL: it is freed when it runs next */
+	LinkClient *link; /* NULL once it is dismissed. It is then freed when it runs next */
 	uint64_t id;
 	bool busy;
 	sig_atomic_t continues;
-	size_t untaken; /* bytes of its pieces that had not left at the last FRAME_TAKEN */
+	size_t untaken; /* the bytes of answers that no FRAME_TAKEN has covered yet */
 	Backlog *backlog;
 	WorkQueued *memory; /* how its waiting answers count for user_memory */
 	uint64_t used_ns, checked_ns;
@@ -86,7 +87,7 @@ is_stopping(void)
 	return child_stop || child_retire;
 }
 
-/* NULL: the table does not reach so far. */
+/* Returns the entry of LinkClient.visitors for this id, or NULL if the table is too short. */
 static Visitor **
 entry_of(const LinkClient *l, uint64_t id)
 {
@@ -131,7 +132,7 @@ is_socket_full(const LinkClient *l)
 	return OWNER_OF(l->client.pool.member, Connection, member)->full_ns != 0;
 }
 
-/* May its answers leave without waiting for a turn? */
+/* Returns true if the linked client's answers may be sent at once, without waiting in a backlog. */
 static bool
 goes_at_once(const Visitor *v)
 {
@@ -143,7 +144,10 @@ goes_at_once(const Visitor *v)
 	return l->backlogs.count == 0 && !is_socket_full(l) && l->client.out.len + len <= LINK_PIECE_BYTES;
 }
 
-/* The newer this position is, the less log a recall has to search. A try that was refused for its own needs it, too. */
+/*
+ * Tells the other node a new outcome_log_since(). The newer that position is, the less log a recall has to search. A
+ * try that was refused for its old position needs the new one, too.
+ */
 static Status
 tell_since(LinkClient *l)
 {
@@ -153,7 +157,10 @@ tell_since(LinkClient *l)
 	return frame_put(&l->client.out, FRAME_SINCE, l->told_since, slice_of(NULL, 0));
 }
 
-/* end: how its frame has ended; NULL: more answers follow. */
+/*
+ * Sends a linked client's answers, or adds them to its backlog. *end is the status with which its frame has ended, and
+ * `end` is NULL if more answers follow.
+ */
 static Status
 send_answers(Visitor *v, const Status *end)
 {
@@ -220,7 +227,10 @@ finish_frame(Visitor *v, Status st)
 		dismiss(v);
 }
 
-/* The time in which its answers wait for the link, or in which this process is delayed, is not the client's. */
+/*
+ * Closes a linked client that does not read while its user exceeds user_memory. The time in which its answers wait for
+ * the link, or in which this process is delayed, does not count.
+ */
 static void
 check_reader(Visitor *v)
 {
@@ -279,7 +289,7 @@ make_entry(LinkClient *l, uint64_t id)
 	return ST_OK;
 }
 
-/* It replaces the earlier client with this index. NULL: there is no memory. */
+/* Creates the linked client for `id`, and dismisses an earlier one with the same index. Returns NULL without memory. */
 static Visitor *
 new_visitor(LinkClient *l, uint64_t id, const Protocol *protocol)
 {
@@ -321,7 +331,7 @@ take_sender(Visitor *v, const Identity *of_link, Slice sender)
 
 /* ---- frames */
 
-/* It changes my_client. */
+/* Hands a frame of requests to its linked client, which is created if necessary. This changes my_client. */
 static Status
 take_request(LinkClient *l, const Frame *f)
 {
@@ -362,7 +372,10 @@ take_auth(LinkClient *l, Slice step)
 	return frame_put(&c->out, FRAME_AUTH, 0, slice_buf(&c->key));
 }
 
-/* Nodes without a secret can prove nothing, so they take each other's word as far as an anonymous client's. */
+/*
+ * Returns true if the peer may forward requests. Nodes without a secret can prove nothing, so they trust each other as
+ * far as they would trust an anonymous client.
+ */
 static bool
 is_trusted(const LinkClient *l)
 {
@@ -375,7 +388,10 @@ is_trusted(const LinkClient *l)
 		   !users_ask_login(identity());
 }
 
-/* A server with another data directory may stand at the address of a shard. */
+/*
+ * Accepts the link if the peer is trusted, and this node is of the shard that it wants. A server with another data
+ * directory may be running at that shard's address.
+ */
 static bool
 greet(LinkClient *l, uint64_t shard)
 {
@@ -383,7 +399,7 @@ greet(LinkClient *l, uint64_t shard)
 	const Ownership *o = shard != 0 ? shard_table(&number) : NULL;
 
 	l->greeted = is_trusted(l) && (shard == 0 || (o != NULL && o->self == shard));
-	l->client.never_early = shard != 0; /* its clients do not know this shard's terms (rule Z4) */
+	l->client.never_early = shard != 0; /* another shard's clients do not know this shard's terms (rule Z4) */
 	if (l->greeted) {
 		activity_set_node();
 		net_tune(l->client.conn.fd, SOCKET_BYTES, 0);
@@ -490,7 +506,7 @@ handle(Client *c)
 		c->in_at += f.size;
 		KV_TRY(take_frame(l, &f));
 	}
-	/* On a thin link, the question for a sign of life waits after the requests that are still arriving. */
+	/* On a slow link, the peer's request for a sign of life is stuck after its other requests, so send one unasked. */
 	if (l->greeted && c->in_at < c->in.len && c->activity->heard_ns >= l->signed_ns + LINK_SIGN_NS)
 		KV_TRY(tell_clock(l));
 	return send_backlogs(l);

@@ -15,10 +15,10 @@
 KV_CHECK Status linked_begin(const RequestFrame *q, bool from_node);
 /* Move the client's answers so far into frames. */
 KV_CHECK Status linked_put_piece(Client *c, uint64_t id, Buf *frames);
-/* The same after its last run, which has returned `st`. */
+/* Moves the client's last answers into frames, with how its requests have ended. `st` is the result of its last run. */
 KV_CHECK Status linked_put_end(Client *c, Status st, uint64_t id, Buf *frames);
 
-/* borrowed.c: serve the link of a pool backend until that closes it. It closes the socket. */
+/* Serves the link of a pool backend as a borrowed backend, until the link ends, and closes the socket (borrowed.c). */
 void borrowed_serve(int fd);
 
 #endif

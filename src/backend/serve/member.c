@@ -21,12 +21,13 @@
 #include "storage/wait.h"
 #include "backend/events.h"
 
-/* A client begins no further request after the first time, and an iteration no further client after the second. */
+/* A client begins no further request after SLICE_NS, and an iteration runs no further client after ITERATION_NS. */
 #define SLICE_NS (2 * MS_NS)
 #define ITERATION_NS (10 * MS_NS)
 /*
- * This process syncs the log by itself after so many batches of one client. A single node also does so after so many
- * short batches of writes. With longer ones, or with replicas, it has enough to do while the WAL writer syncs.
+ * This process syncs the log by itself after LONE_BATCHES consecutive batches of one client. A single node also does so
+ * after WRITE_BATCHES short batches of writes. With longer ones, or with replicas, the process has enough to do while
+ * the WAL writer syncs.
  */
 #define LONE_BATCHES 32
 #define WRITE_BATCHES 256
@@ -38,10 +39,10 @@ static struct {
 	Link all, ready, on_log, on_round, on_copies, on_conflict;
 	size_t count;
 	ARRAY_OF(PoolMember *) timers; /* a heap by due_ns, with room for all members */
-	const PoolMember *last;        /* that has begun a batch */
+	const PoolMember *last;        /* the member that has begun the most recent batch */
 	uint64_t batches_of_last, batches_of_writes;
-	bool have_written;   /* in this members_run() */
-	uint32_t generation; /* of the gate */
+	bool have_written;   /* a member has begun to wait for the log in this members_run() */
+	uint32_t generation; /* the generation of the gate at the last check */
 } members = { .all = { &members.all, &members.all },
 			  .ready = { &members.ready, &members.ready },
 			  .on_log = { &members.on_log, &members.on_log },
@@ -199,7 +200,10 @@ members_wake_killed(void)
 	}
 }
 
-/* Returns the lowest position that is still waited for, and *last the highest. 0: there is none. */
+/*
+ * Wakes the members whose log positions are applied. Returns the lowest position that is still awaited, and sets *last
+ * to the highest. Both are 0 if no member waits.
+ */
 static Lsn
 wake_applied(Lsn *last)
 {
@@ -221,7 +225,10 @@ wake_applied(Lsn *last)
 	return first;
 }
 
-/* Readers at a leader without a read lease. The consensus worker wakes this process when a round ends. */
+/*
+ * Wakes the readers whose ReadIndex round has ended, at a leader without a read lease. The consensus worker wakes this
+ * process when a round ends.
+ */
 static void
 wake_confirmed(void)
 {
@@ -235,7 +242,9 @@ wake_confirmed(void)
 	}
 }
 
-/* The consensus worker wakes this process when further members have answered. */
+/*
+ * Wakes the clients whose writes have enough copies. The consensus worker wakes this process when further nodes answer.
+ */
 static void
 wake_copied(void)
 {
@@ -248,7 +257,10 @@ wake_copied(void)
 	}
 }
 
-/* They run before all others, because this process is the head of the conflict queue for one iteration only. */
+/*
+ * Makes the members that wait for the conflict queue run before all others, because this process is the head of that
+ * queue for one iteration only.
+ */
 static void
 wake_conflicting(void)
 {
@@ -348,7 +360,7 @@ member_run_client(PoolMember *m)
 	return st;
 }
 
-/* Those that are woken meanwhile run in the next call, after the loop has looked at the sockets. */
+/* Members that are woken meanwhile run in the next call, after the loop has polled the sockets. */
 bool
 members_run(void)
 {
@@ -372,7 +384,7 @@ members_run(void)
 		loop_now_ns = clock_mono_ns();
 	}
 	client_switch(&no_client);
-	/* A process that has become the head meanwhile stays it for those that have parked before. */
+	/* If members wait for the conflict queue, this process keeps its position there, even if it is the head by now. */
 	if (link_is_alone(&members.on_conflict))
 		conflict_queue_leave();
 	return members.have_written;

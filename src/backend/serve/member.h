@@ -15,7 +15,9 @@ typedef struct PoolMember PoolMember;
 
 /* A member is a connection (connection.h), or a client at the end of another node's link (link_server.c). */
 typedef struct MemberKind {
-	/* Something has happened, or its time has come. It is my_client. The function may free it, and no other member. */
+	/*
+	 * Runs the member after an event or its timer, with its client as my_client. It may free this member, but no other.
+	 */
 	void (*run)(PoolMember *m);
 } MemberKind;
 
@@ -23,36 +25,39 @@ struct PoolMember {
 	const MemberKind *kind;
 	Client *client;
 	Link all;
-	Link waits;      /* among those that are ready, or those that wait for the log; or alone */
-	bool ready;      /* which of the two */
-	uint64_t due_ns; /* it runs by then; 0: it has no timer */
-	size_t timer;    /* its place in the heap of timers */
+	Link waits;      /* links it into the list of ready members, or into a list of waiting ones */
+	bool ready;      /* the member is in the list of ready ones */
+	uint64_t due_ns; /* the member runs by this time, or has no timer if it is 0 */
+	size_t timer;    /* the member's index in the heap of timers */
 };
 
-/* Of the loop's present iteration. */
+/* The clock_mono_ns() time as the event loop last read it, in its current iteration. */
 extern uint64_t loop_now_ns;
 
 KV_CHECK Status member_add(PoolMember *m, const MemberKind *kind, Client *c);
-/* This frees its client, but not `m`. */
+/* Removes a member from the scheduler, and frees its client, but not `m`. */
 void member_remove(PoolMember *m);
 
-/* Have it run soon. woken: WOKEN_* bits for PooledState.woken. */
+/* Makes a pooled client ready to run, and adds the WOKEN_* bits `woken` to its PooledState.woken. */
 void member_wake(Client *c, unsigned woken);
-/* Have it run by then. It may run earlier. */
+/* Makes the member run at at_ns at the latest. It may run earlier. */
 void member_wake_at(PoolMember *m, uint64_t at_ns);
 /* client_run() within the client's slice of time. Then the member waits for whatever its request has parked on. */
 KV_CHECK Status member_run_client(PoolMember *m);
 
 /* ---- for the loop */
 
-/* Wake those that are parked or subscribed. With WOKEN_SIGNAL, wake all. */
+/* Wakes the members that are parked or subscribed. With WOKEN_SIGNAL, wakes all members. */
 void members_wake_all(unsigned woken);
 void members_wake_killed(void);
 /* Returns when the next timer is due, or WAIT_FOREVER. */
 uint64_t members_wake_due(void);
-/* Have the log synced, and wake those whose records are applied. */
+/* Has the log synced, and wakes the members whose records are applied. */
 void members_tend_log(void);
-/* Run those that are ready, for a bounded time. True: one has begun to wait for the log, and others may follow. */
+/*
+ * Runs the ready members, for a bounded time. Returns true if one has begun to wait for the log, and further writes may
+ * follow that could share its sync.
+ */
 bool members_run(void);
 bool members_are_ready(void);
 bool members_exist(void);

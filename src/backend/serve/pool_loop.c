@@ -35,11 +35,11 @@
 
 #define TICK_NS (100 * MS_NS)
 #define SLEEP_NS (500 * MS_NS)
-/* A fast stop lets the requests that are under way finish for so long. */
+/* A fast stop gives the requests that are under way this long to finish. */
 #define STOP_NS (3000 * MS_NS)
-/* Then the clients whose writes are still in doubt have this time to get their errors. */
+/* After STOP_NS, the clients whose writes are still in doubt have this long to get their errors. */
 #define DISMISS_NS (200 * MS_NS)
-/* Requests that arrive while writes run may join their sync, for so many further rounds and so long. */
+/* Requests that arrive while writes run may join their sync, for this many further rounds and this long. */
 #define GATHER_ROUNDS 4
 #define GATHER_NS (2 * MS_NS)
 #define ARRIVALS_AT_ONCE 16
@@ -53,7 +53,7 @@ static struct {
 	int stale_incoming;
 	uint64_t ticked_ns;
 	uint64_t users_seen;
-	int stop_seen; /* 1: a smart one; 2: a fast one */
+	int stop_seen; /* 0 without a stop, 1 after a smart one, and 2 after a fast one */
 	uint64_t stop_ends_ns;
 	Spin spin;
 	volatile sig_atomic_t killed; /* a member may have been named by CLIENT KILL */
@@ -158,7 +158,7 @@ has_stopped(void)
 
 /* ---- the loop */
 
-/* Run what is ready, and send what it has made. Returns when the loop has to look again. */
+/* Runs the ready clients, and sends their answers. Returns the time by which the loop has to run again. */
 static uint64_t
 run_ready_clients(void)
 {
@@ -214,7 +214,7 @@ run_loop_iteration(void)
 	connections_shake_hands();
 	if (loop.has_arrivals && !connections_await_handshake())
 		admit_connections();
-	if (members_are_ready()) /* mostly their records have just been applied */
+	if (members_are_ready()) /* usually because their records have just been applied */
 		due_ns = run_ready_clients();
 	loop.tunnels = tunnels_tend();
 	publish_room();
@@ -282,7 +282,8 @@ pool_main(int number)
 	proc_signal(SIGCONT, on_continue);
 	if (start_pool_backend(number) != ST_OK) {
 		elog(LOG_LEVEL_ERROR, "a pool backend cannot start: %s", status_detail());
-		procslot_sleep(procslot_prepare_sleep(), 1000000); /* its successor would come at once */
+		procslot_sleep(procslot_prepare_sleep(),
+					   1000000); /* otherwise its successor would fail again at once */
 		child_exit(EXIT_FATAL);
 	}
 	while (!has_stopped())

@@ -8,7 +8,10 @@
 #ifndef BACKEND_SERVE_CHANGES_H
 #define BACKEND_SERVE_CHANGES_H
 
-/* Call it once in each iteration, after the sleep token is taken, and for the first time before any client runs. */
+/*
+ * Wakes the clients that a change concerns. Call this once in each iteration, after the sleep token is taken, and for
+ * the first time before any client runs.
+ */
 void serve_changes_look(void);
 
 #endif

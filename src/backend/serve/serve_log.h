@@ -13,7 +13,8 @@
 /*
  * The loop calls this in each iteration, just before it prepares its sleep. `first` and `last` are the lowest and the
  * highest Park.position of its clients, or both 0. The process is woken when `first` is applied, or when it has to call
- * this again. may_sync: it has nothing else to do. The call never sleeps.
+ * this again. may_sync says that the process has nothing else to do, and may sync the log itself. The call never
+ * sleeps.
  */
 void serve_log_want(Lsn first, Lsn last, bool may_sync);
 

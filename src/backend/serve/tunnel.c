@@ -23,8 +23,8 @@ typedef struct TunnelEnd {
 	Conn conn;
 	ByteQueue unsent;
 	bool ready;
-	bool ended;    /* nothing more comes from it */
-	bool told_end; /* nothing more goes to it */
+	bool ended;    /* nothing more is received from this end */
+	bool told_end; /* this end was told that nothing more is sent to it */
 	bool broken;
 } TunnelEnd;
 
@@ -127,7 +127,10 @@ listen_to(TunnelEnd *e, const TunnelEnd *other)
 	return events_want(&e->source, conn_needs(&e->conn, want));
 }
 
-/* False: it has ended. A client whose backend has gone has no seat, so it cannot stay by sending more. */
+/*
+ * Copies what is ready in both directions, and returns false if the tunnel has ended. A client whose backend has gone
+ * has no seat, so it must not be able to stay by sending more.
+ */
 static bool
 tend(Tunnel *t)
 {
