@@ -1,7 +1,7 @@
 /*
  * batch_sched.c - switches a backend to batch scheduling (SCHED_BATCH) while many clients are busy.
  *
- * Batch scheduling saves context switches when there are many busy clients, a *crowd*, but it adds latency when there
+ * Batch scheduling saves context switches when there are many busy clients, but it adds latency when there
  * are few. So each backend adds its number of receives to a shared counter once in BATCH_SCHED_SAMPLE_NS, and counts
  * that as one sample. The growth of the two counters tells how busy the other backends are, and how many of them are
  * active. Both have to be high. batch_sched.h has the measurements. Runs in backends, without locks.
@@ -16,7 +16,7 @@ static BatchSchedShared *node;
 static CLIENT_STATE BatchSched mine;
 static CLIENT_STATE bool is_batch; /* this file has changed the scheduling of the process */
 
-/* The counts are those of the other backends during `ns`. */
+/* Returns true if the other backends' receives and samples during `ns` are enough for batch scheduling. */
 static bool
 has_many_active_backends(uint64_t receives, uint64_t samples, uint64_t ns)
 {

@@ -73,7 +73,7 @@ check_may_wait(const ClientSleep *how)
 	return login_in_time();
 }
 
-/* One sleep. *woken may be 0. */
+/* Sleeps once for client_sleep(). *woken is 0 if nothing has happened that concerns the caller. */
 static Status
 sleep_once(Client *c, const ClientSleep *how, unsigned *woken)
 {

@@ -34,21 +34,30 @@
 #include "backend/pool_shared.h"
 
 #define FIRST_BYTES_MS 20
-/* Clients of the pool that follow each other so closely are a stream, ... */
+/* Clients for the pool that follow each other within this time count as a stream of connections. */
 #define STREAM_GAP_NS UINT64_C(1000000)
-#define STREAM_CLIENTS 16   /* ... in which it waits for the first bytes of only one in so many */
-#define POOL_NAP_US 5000    /* while the queue of the pool is full, ... */
-#define POOL_NAPS 2000      /* ... and then the spare serves the client itself */
-#define LOOK_MS 1000        /* rule P2 */
-#define TROUBLE_US 100000   /* out of descriptors: others may give some back */
-#define CLIENTS_MAX 10000   /* then another process goes on: what grows slowly begins anew */
-#define PRIVATE_MAX 8388608 /* the same for its memory in bytes, looked at ... */
-#define LARGE_BYTES 1048576 /* ... after a client that moved so much */
-#define LOOK_CLIENTS 64     /* ... and after so many others */
+/* In such a stream, the spare waits for the first bytes of only one client in this many. */
+#define STREAM_CLIENTS 16
+/* While the pool's queue is full, the spare sleeps this long between tries. */
+#define POOL_NAP_US 5000
+/* After this many tries, the spare serves the client itself. */
+#define POOL_NAPS 2000
+/* A spare checks its queues and its postmaster at least this often (rule P2). */
+#define LOOK_MS 1000
+/* The pause after a failed accept, in which other processes may free descriptors. */
+#define TROUBLE_US 100000
+/* A process exits after this many clients, so that whatever grows slowly starts again. */
+#define CLIENTS_MAX 10000
+/* A process also exits when its private memory exceeds this many bytes. */
+#define PRIVATE_MAX 8388608
+/* The private memory is measured after a client that has sent and received more than this. */
+#define LARGE_BYTES 1048576
+/* The private memory is also measured once in this many clients. */
+#define LOOK_CLIENTS 64
 
 static CLIENT_STATE NetAcceptor acceptor = { .waiter = -1, .also = -1 };
-static CLIENT_STATE int clients;              /* that this process has waited for */
-static CLIENT_STATE uint64_t bytes_at_client; /* counted when the last one came */
+static CLIENT_STATE int clients;              /* the number of clients that this process has waited for */
+static CLIENT_STATE uint64_t bytes_at_client; /* counted_bytes() when the last client arrived */
 
 void
 backend_listeners(const Protocol *const *protocols, const int *fds, int n)
@@ -69,15 +78,15 @@ reload_if_asked(void)
 		elog_settings((LogLevel) config.log_level, config.log_format == 1);
 		core_allow(config.core_dumps);
 	}
-	/* The postmaster says what is wrong with these; then the old ones stay in force. */
+	/* The postmaster logs what is wrong with a new secret or new certificates. The old ones then stay in force. */
 	(void) !secret_load();
 	rights_reload();
 	slow_review_limit();
-	(void) !tls_own_load(); /* now: when a client comes, half of a new pair may be there */
+	(void) !tls_own_load(); /* load now: later, only one file of a new pair may be there */
 	return true;
 }
 
-/* Time for a fresh process? */
+/* Returns true if this process has served so many clients, or has grown so large, that a new one should replace it. */
 static bool
 worn_out(void)
 {
@@ -105,8 +114,9 @@ take_from_pool(Arrival *m)
 }
 
 /*
- * Nobody came for LOOK_MS. Are there enough without this one? It says first that it leaves, and then counts: of two
- * that do so at once, at least one sees the other, so that they never all go.
+ * Called when no client has come for LOOK_MS. Returns true if there are enough spares without this one. The process
+ * first says that it leaves, and then counts. So of two that do this at once, at least one sees the other, and they
+ * never all leave.
  */
 static bool
 too_many(void)
@@ -120,7 +130,10 @@ too_many(void)
 	return false;
 }
 
-/* The first bytes mostly follow at once. Waiting for them spares a binary client the way through the pool. */
+/*
+ * Passes a new socket to the pool if it belongs there, and then returns true. The first bytes usually follow at once,
+ * and waiting for them saves a binary client the detour through the pool.
+ */
 static bool
 passes_on(int fd)
 {
@@ -141,7 +154,7 @@ passes_on(int fd)
 	return st == ST_OK;
 }
 
-/* One look at the queue. False: leave. */
+/* Waits once for a client, and sets m->fd if one has come. Returns false if this process should exit. */
 static bool
 wait_once(Arrival *m)
 {

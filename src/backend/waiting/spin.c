@@ -13,20 +13,24 @@
 
 /* Longer than a client takes to wake up and ask again, also in a virtual machine. */
 #define SPIN_NS UINT64_C(100000)
-/* About what a request saves that is awaited awake. */
+/* The approximate time that is saved when a request arrives during the spinning. */
 #define SAVED_NS 25000
-/* Enough for some clients in a row that are late, too little for the turn of a program that never sleeps. */
+/*
+ * The most credit: enough for several late requests in a row, but less than the time slice of a program that never
+ * sleeps.
+ */
 #define CREDIT_MAX_NS 2000000
 /*
- * Requests until the next try once the credit is spent: twice as many after each further one in vain, half as many
- * after one that was not.
+ * The number of requests without spinning once the credit is spent. It doubles with each further failed spin, and is
+ * halved with each successful one.
  */
 #define FIRST_PAUSE 64
 #define LONGEST_PAUSE 4096
 
 /*
- * 0 if something came, or else how long the try took. Others who want the processor get it in between. What comes after
- * they had it for longer came too late: there are more to do than processors, and then sleeping is cheaper.
+ * Spins until `has_come` is true, and returns 0, or else the time that was lost. The process yields the CPU in between.
+ * If other processes keep it for longer than SPIN_NS, the spin has failed: there is more work than CPUs, and then
+ * sleeping is cheaper.
  */
 static uint64_t
 try_spinning(SpinProbe has_come, int fd)
