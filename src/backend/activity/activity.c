@@ -24,7 +24,10 @@
 #define NODE_LIBRARY "kvd-node"
 
 static int seats;
-static _Atomic bool *wants_signal; /* by slot: activity_end() sets it, the postmaster clears it */
+/*
+ * For each process slot, whether its process should be signalled. activity_end() sets it, and the postmaster clears it.
+ */
+static _Atomic bool *wants_signal;
 
 size_t
 activity_shmem_size(int slots)
@@ -203,7 +206,9 @@ activity_set_user(const Identity *who)
 	show_title();
 }
 
-/* `field` is one of the client's entry, with room for `most` bytes and a NUL. */
+/*
+ * Sets a text field of my_client's Activity, which has room for `most` bytes and a NUL. Unprintable bytes become '?'.
+ */
 static void
 set_field(char *field, size_t most, Slice text)
 {
@@ -238,7 +243,10 @@ activity_set_node(void)
 
 /* ---- readers */
 
-/* Some waits show in the slot of the process, so the backend does not have to note them. */
+/*
+ * Refines the wait that a connection has published. Some waits show in the slot of its process, so the backend does not
+ * have to publish them.
+ */
 static WaitsFor
 wait_in_slot(WaitsFor noted, int slot)
 {
@@ -255,7 +263,10 @@ ms_since(uint64_t ns, uint64_t now_ns)
 	return now_ns > ns ? (now_ns - ns) / MS_NS : 0;
 }
 
-/* A stopped backend would seem to work for ever, and kvctl waits while it does. Only long requests cost a look. */
+/*
+ * Returns true if the process is stopped in the middle of a request. It would seem to work for ever, and kvctl waits
+ * while it does. Only requests that have taken a second are worth this check.
+ */
 static bool
 is_stopped_at_work(const ConnectionView *v)
 {

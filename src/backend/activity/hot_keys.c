@@ -26,11 +26,11 @@
 /* Accesses are counted by period. The present period and the five before it are "the last minute". */
 #define PERIOD_SECONDS 10
 #define PERIODS 6
-/* A process takes about so many samples a second, until the gap between them has reached HOT_KEYS_GAP. */
+/* A client takes about this many samples a second, until the gap between them has reached HOT_KEYS_GAP. */
 #define SAMPLES_PER_SECOND 32
-/* A tally is a period in the upper bits, and a count in these. */
+/* A tally is one word, with a count in this many lower bits, and the count's period above them. */
 #define COUNT_BITS 36
-/* A follower reports a key after so many reads, and at most once in this time. So rare keys cause no traffic. */
+/* A follower reports a key after this many reads, and at most once in REPORT_NS. So rare keys cause no traffic. */
 #define REPORT_READS 16
 #define REPORT_NS SECOND_NS
 #define REPORT_HEAD 17
@@ -43,10 +43,10 @@ typedef struct SampledKey {
 } SampledKey;
 
 typedef struct HotEntry {
-	_Atomic uint64_t hash;              /* of the key and its keyspace; 0: free */
+	_Atomic uint64_t hash;              /* the hash of the internal key, or 0 if the entry is free */
 	_Atomic uint64_t heat;              /* a tally of all accesses, which is halved with each period */
-	_Atomic uint64_t tally[2][PERIODS]; /* of reads, and of writes */
-	_Atomic uint64_t unreported;        /* reads that this node has served as a follower */
+	_Atomic uint64_t tally[2][PERIODS]; /* the reads ([0]) and the writes ([1]) in each period */
+	_Atomic uint64_t unreported;        /* reads served as a follower, and not yet reported to the leader */
 } HotEntry;
 
 typedef struct HotName {
@@ -59,7 +59,7 @@ typedef struct HotName {
 typedef struct HotTable {
 	_Alignas(64) HotEntry entry[HOT_KEYS_MAX];
 	HotName name[HOT_KEYS_MAX];
-	_Atomic uint64_t report_ns; /* when reports are due; 0: none waits */
+	_Atomic uint64_t report_ns; /* when reports to the leader are due, or 0 if none waits */
 } HotTable;
 
 static HotTable *table; /* NULL in programs that only test operations */
@@ -90,7 +90,7 @@ count_of(uint64_t tally)
 	return tally & ((UINT64_C(1) << COUNT_BITS) - 1);
 }
 
-/* Another process may be in the next period already. */
+/* Returns how many periods old a tally is. Another process may be in the next period already, which counts as age 0. */
 static uint64_t
 age_of(uint64_t tally, uint64_t period)
 {
@@ -166,7 +166,7 @@ write_name(const HotEntry *e, const SampledKey *k)
 	name->checksum = name_checksum(k);
 }
 
-/* Copies the name to `bytes`. False: it is torn. */
+/* Reads the entry's key into *k, with its bytes copied to `bytes`. Returns false if a writer has torn it. */
 static bool
 read_name(const HotEntry *e, uint64_t hash, uint8_t bytes[HOT_KEY_BYTES], SampledKey *k)
 {
@@ -292,7 +292,10 @@ hot_report_apply(Slice report)
 
 /* ---- sampling */
 
-/* The gap is drawn by lot, because a fixed one would always meet the same key of a client that has a rhythm. */
+/*
+ * Returns how many accesses to skip before the next sample. The gap is random, because a fixed one would always meet
+ * the same key of a client that repeats a pattern.
+ */
 static uint32_t
 draw_skipped(uint64_t accesses, uint64_t now_ns)
 {
@@ -305,7 +308,9 @@ draw_skipped(uint64_t accesses, uint64_t now_ns)
 	return (uint32_t) (hash_mix(now_ns + my_client->hot_pace.recent) % (2 * mean + 1));
 }
 
-/* An empty key is left out, as are those that clients do not name. */
+/*
+ * Samples one access, and draws the gap to the next. Empty keys, and those outside clients' databases, are not counted.
+ */
 static void
 sample(Slice key, bool written)
 {
@@ -366,7 +371,7 @@ hot_keys_accesses(Slice key)
 	return e != NULL ? last_minute(e, false, period) + last_minute(e, true, period) : 0;
 }
 
-/* False: the entry has no key of the last minute. */
+/* Reads entry i of the table into *out. Returns false if it has no key that was used in the last minute. */
 static bool
 read_entry(size_t i, uint64_t period, HotKey *out)
 {

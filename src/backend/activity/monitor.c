@@ -25,11 +25,11 @@
 /* A record that is not whole after this time is given up: its writer was killed or stopped. */
 #define STUCK_NS SECOND_NS
 
-/* A record is this, the address, the command, the key, and the words, each after its length. */
+/* The head of a record. The address, the command, the key and the words follow it, each after its length. */
 typedef struct Head {
-	uint64_t checksum; /* of all after it */
+	uint64_t checksum; /* covers the rest of the record, and its position */
 	uint64_t time_us;
-	uint16_t len;      /* with this head */
+	uint16_t len;      /* the record's length, including this head */
 	uint16_t word_max; /* the words of the request are cut to this length */
 	uint32_t words, key_len;
 	uint8_t protocol, is_redis, database, unused;
@@ -37,7 +37,7 @@ typedef struct Head {
 
 /* Any backend writes any field but `seed`. */
 typedef struct Ring {
-	_Alignas(64) _Atomic uint64_t until_ns; /* the lease; 0: it has lapsed */
+	_Alignas(64) _Atomic uint64_t until_ns; /* when the readers' lease ends, or 0 if it has lapsed */
 	_Atomic uint64_t lapses;
 	uint64_t seed;
 	_Alignas(64) _Atomic uint64_t end;
@@ -106,7 +106,7 @@ publish(uint8_t *record, size_t len)
 	memcpy(ring->bytes, record + first, len - first);
 }
 
-/* As much of the word as fits. False: nothing of it does. */
+/* Appends as much of the word to the record as fits. Returns false if nothing of it fits. */
 static bool
 put_word(uint8_t *record, Head *h, Slice word)
 {
@@ -211,7 +211,7 @@ take_field(MonitorRecord *r, void *to, size_t size)
 		memcpy(to, word.data, (size_t) min_u64(word.len, size));
 }
 
-/* Returns the record's length; 0: there is no whole one. */
+/* Reads the record at the position `at`, and returns its length, or 0 if there is no complete record. */
 static size_t
 read_record(uint64_t at, MonitorRecord *r)
 {
@@ -262,7 +262,9 @@ monitor_next(MonitorCursor *c, MonitorRecord *out)
 		c->stuck_ns = clock_mono_ns();
 	if (end - c->at <= RING_BYTES && clock_mono_ns() < c->stuck_ns + STUCK_NS)
 		return MONITOR_NOTHING;
-	/* Go on with the next whole record, and leave the writers some room. */
+	/*
+	 * The record is lost. Continue with the next complete one, far enough ahead of the writers that overwrite the ring.
+	 */
 	c->at = end - c->at > RING_BYTES ? end - RING_BYTES / 2 : c->at + RECORD_ALIGN;
 	while (c->at < end && read_record(c->at, out) == 0)
 		c->at += RECORD_ALIGN;

@@ -19,10 +19,10 @@
 #include "backend/counters.h"
 
 #define SHARE_MAX 256
-#define TIMED_PER_SECOND 20 /* so many at least, if so many come */
+#define TIMED_PER_SECOND 20 /* at least this many batches a second are timed, if there are that many */
 
-static CLIENT_STATE uint32_t left = 1;  /* batches of this process until one is timed, itself included */
-static CLIENT_STATE uint32_t share = 1; /* that one stands for so many */
+static CLIENT_STATE uint32_t left = 1;  /* the batches until the next timed one, including that one */
+static CLIENT_STATE uint32_t share = 1; /* the number of batches for which the next timed one stands */
 
 /* Batches in the second that began at second_ns, and in the one before. */
 static CLIENT_STATE uint64_t second_ns, batches, batches_before;
@@ -69,7 +69,7 @@ request_time_end(void)
 	end = delegate_sent_ns();
 	if (end == 0 && !t->delegated)
 		end = clock_mono_ns();
-	if (end != 0) /* else they were never sent */
+	if (end != 0) /* otherwise the answers were never sent */
 		add(t, end - t->began_ns);
 	t->began_ns = 0;
 }
@@ -109,8 +109,9 @@ request_time_enter(void)
 }
 
 /*
- * A client yields between two requests, and the time before a request begins does not count. A borrowed backend knows
- * where the time of its request goes, so it makes the entry.
+ * Returns the kind of time as which a parked client's wait counts. Some waits do not count. A client yields between two
+ * requests, when no request has begun. And a borrowed backend knows where the time of its request goes, so it makes the
+ * entry itself.
  */
 static SpentKind
 kind_of_wait(const Client *c)

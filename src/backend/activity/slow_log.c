@@ -3,8 +3,8 @@
  *
  * Many processes serve requests, and an operator asks any one of them for the slow requests of all. So the newest
  * entries are in a shared ring. It has no lock, which a killed or stopped process could keep. A writer takes the next
- * id and fills that id's place, and readers skip an entry whose checksum is wrong. So the places need no clearing
- * either.
+ * id and fills that id's position in the ring, and readers skip an entry whose checksum is wrong. So the ring needs no
+ * clearing either.
  */
 #include "backend/slow_log.h"
 
@@ -18,17 +18,17 @@ typedef struct Slot {
 } Slot;
 
 typedef struct Event {
-	_Atomic uint64_t count;                   /* of samples that were ever begun */
-	_Atomic uint64_t sample[LATENCY_SAMPLES]; /* second << 32 | ms; 0: none */
+	_Atomic uint64_t count;                   /* the number of samples that were ever begun */
+	_Atomic uint64_t sample[LATENCY_SAMPLES]; /* each is second << 32 | ms, or 0 if it is unused */
 	_Atomic uint64_t max_ms;
 } Event;
 
 /* Any backend writes any field but `seed`. */
 typedef struct Shared {
-	_Alignas(64) _Atomic uint64_t limit; /* slow_limit */
+	_Alignas(64) _Atomic uint64_t limit; /* the word to which slow_limit points */
 	_Alignas(64) _Atomic uint64_t next_id;
 	_Atomic uint64_t first_id; /* earlier entries are forgotten */
-	uint64_t seed;             /* of checksums; another one after each start */
+	uint64_t seed;             /* the seed of the checksums, which differs after each start */
 	Event event[LATENCY_EVENTS];
 	Slot place[SLOW_LOG_MAX];
 } Shared;
@@ -87,7 +87,7 @@ slow_review_limit(void)
 	if (atomic_load(&shared->limit) == limit)
 		return;
 	atomic_store(&shared->limit, limit);
-	if (limit != 0 && monitor_is_on()) /* a reader has just come */
+	if (limit != 0 && monitor_is_on()) /* a MONITOR has begun meanwhile */
 		atomic_store(&shared->limit, 0);
 }
 

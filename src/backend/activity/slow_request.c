@@ -20,10 +20,11 @@
 
 CLIENT_STATE bool slow_answers_left;
 
-/* The requests whose answers the WAL writer has. */
+/* The requests whose answers were left to the WAL writer. */
 static CLIENT_STATE struct {
-	const _Atomic uint64_t *limit; /* slow_limit, until the protocol has described them; else NULL */
-	uint32_t requests;             /* 0: they are not described */
+	const _Atomic uint64_t
+		*limit;        /* the real slow_limit until the protocol has described them, and otherwise NULL */
+	uint32_t requests; /* their number, or 0 while they are not described */
 	uint64_t since;
 	Lap lap;
 	RequestSummary note;
@@ -31,7 +32,7 @@ static CLIENT_STATE struct {
 	Trace trace;
 } left;
 
-/* ---- notes */
+/* ---- summaries of requests */
 
 static void
 copy_text(char *to, size_t size, Slice from)
@@ -140,14 +141,16 @@ add_trace(SlowEntry *e, Trace *t)
 	copy_text(e->next_node, sizeof e->next_node, slice_str(node));
 }
 
-/* The pages of one dump would push all entries out. */
+/*
+ * Returns true for a request of a dump, which is not logged, because the pages of one dump would push all entries out.
+ */
 static bool
 is_of_dump(const RequestSummary *note, const Identity *who)
 {
 	return note->protocol == SLOW_BINARY && dump_login_is(who, note->command);
 }
 
-/* ago: so many ticks have passed since the lap ended. */
+/* Adds the lap to the slow log and to the latency events, if it is long enough. It ended `ago` ticks ago. */
 static void
 record(const RequestSummary *note, const Lap *lap, uint32_t requests, const Identity *who, Trace *trace,
 	   uint64_t ago)
@@ -221,7 +224,7 @@ slow_end_lap(const SlowBatch *batch, const RequestSummary *note, uint32_t reques
 {
 	Lap lap = stopwatch_lap(), earlier = { 0 };
 	bool leaves = left.limit != NULL;
-	/* Where each request gets an entry, those that waited have theirs already. */
+	/* If every request gets an entry (slow_request_us = 0), those that waited have theirs already. */
 	bool shared = batch->waiting > 0 && config.slow_request_us != 0;
 	SlowShares shares;
 
@@ -268,7 +271,7 @@ slow_answer_ahead(const RequestSummary *note, const Lap *lap, const Identity *wh
 bool
 slow_expects_entry(void)
 {
-	/* It waits for the sync under way, and for its own. */
+	/* An answer waits for two syncs: the one under way, and its own. */
 	return is_for_log((uint64_t) kvstore_sync_ms() * 2000);
 }
 

@@ -58,7 +58,10 @@ is_waiting(const ConnectionView *v)
 	return slot < 0 || atomic_load_explicit(&procslot_get(slot)->sleeping, memory_order_relaxed) != 0;
 }
 
-/* A watcher that waits reads no log, so its cursor says nothing. One whose client does not read never waits so. */
+/*
+ * Returns how many bytes of log a watcher is behind. A watcher that waits reads no log, so its old cursor means no lag.
+ * A watcher whose client does not read never waits in that way.
+ */
 static uint64_t
 lag_of(const ConnectionView *v)
 {
