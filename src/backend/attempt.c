@@ -30,8 +30,9 @@ static PROCESS_LOCAL struct {
 	int depth;
 	AttemptStart innermost;
 	size_t counts;
-	Buf records;      /* each after its RecordHead */
-	size_t published; /* so many bytes of records have left it. AttemptStart.records includes them */
+	Buf records; /* the buffered records, each after its RecordHead */
+	/* The bytes that have been published and removed from `records`. The offset AttemptStart.records includes them. */
+	size_t published;
 	Count count[COUNTS_MAX];
 } waiting;
 

@@ -16,29 +16,35 @@
 struct Arrival;
 
 /* ---- serve/first_bytes.c */
-/* What clients may speak: backend_listeners(). */
+/* The protocols that clients may speak, ending with NULL. backend_listeners() sets this list. */
 extern const Protocol *const *backend_protocols;
 
-/* ---- client_io.c: bytes in. CLOSED: the client is gone or too slow. */
+/*
+ * ---- client_io.c. client_receive() waits for more bytes, and appends them to Client.in. It returns CLOSED if the
+ * client has gone or is too slow.
+ */
 KV_CHECK Status client_receive(Client *c);
-/* The same without waiting. REQUIRES that the connection is readable, or client_has_ahead(). */
+/* Like client_receive(), but does not wait. REQUIRES that the connection is readable, or client_has_ahead(). */
 KV_CHECK Status client_receive_now(Client *c);
 /* The socket's timeout for sending. After it, client_send() also receives while it waits. */
 #define CLIENT_SEND_MS 10
-/* Wait until the WAL writer has sent the answer that was left to it. The client may send all before it reads. */
+/*
+ * Waits until the WAL writer has sent the answer that was left to it. Requests are received meanwhile, because the
+ * client may send all of them before it reads.
+ */
 KV_CHECK Status client_await_answer(Client *c);
 /* How long one wait for the client's bytes may last. */
 int client_receive_ms(void);
 /*
- * Requests that come while Client.in is in use are kept apart, up to a limit; client_receive() takes them later.
- * client_receive_ahead() REQUIRES that the connection is readable. CLOSED: the client has ended it. With
- * serves_rest, that is no failure while there are requests left.
+ * Requests that arrive while Client.in is in use are kept in Client.ahead, up to a limit, and client_receive() takes
+ * them later. client_receive_ahead() REQUIRES that the connection is readable. It returns CLOSED if the client has
+ * ended the connection, unless serves_rest is set and requests are left.
  */
 bool client_has_ahead(const Client *c);
 bool client_may_receive_ahead(const Client *c);
 KV_CHECK Status client_receive_ahead(Client *c, bool serves_rest);
 
-/* Move what is not handled to the front of Client.in. Move the next piece of Client.ahead there. */
+/* The first moves the unhandled bytes to the front of Client.in. The second appends the next piece of Client.ahead. */
 void client_drop_handled(Client *c);
 KV_CHECK Status client_take_ahead(Client *c);
 
@@ -46,35 +52,51 @@ KV_CHECK Status client_take_ahead(Client *c);
 uint64_t client_allowed_ms(uint64_t bytes);
 /* Logs that my_client reads nothing while its user exceeds user_memory. Returns CLOSED. */
 KV_CHECK Status client_close_for_memory(void);
-/* Its socket has been full for full_ns, in which `bytes` have moved, but none for stalled_ns. CLOSED: too slow. */
+/*
+ * Checks a client whose socket has been full for full_ns. In that time `bytes` have moved, but none in the last
+ * stalled_ns. Returns CLOSED if the client reads too slowly, or stalls while its user exceeds user_memory.
+ */
 KV_CHECK Status client_check_reader(const Client *c, const WorkQueued *memory, uint64_t stalled_ns,
 									uint64_t full_ns, uint64_t bytes);
 
 /* ---- idle_memory.c */
-/* Call it before a wait. Returns when to call it again, of clock_mono_ns(); UINT64_MAX: before the next wait. */
+/*
+ * Returns freed memory to the system once large commands have paused. Call this before each wait. The result is the
+ * clock_mono_ns() time of the next call, or UINT64_MAX if the next wait is early enough.
+ */
 uint64_t idle_memory_tend(void);
 
 /* ---- sleep.c */
 /*
- * Sleep until a parked client or a subscriber has to run again, and set PooledState.woken. What a parked client sends
- * meanwhile is kept for later. CLOSED.
+ * Sleeps until a parked client or a subscriber has to run again, and sets PooledState.woken. What a parked client sends
+ * meanwhile is kept for later. Returns CLOSED if a parked client has gone.
  */
 KV_CHECK Status client_sleep_parked(Client *c);
 
 /* ---- encrypt.c */
-/* The client's first bytes are TLS: do the handshake. BAD_SETTING: it cannot be done here, and nothing was sent. */
+/*
+ * Does the TLS handshake with a client whose first bytes are TLS. Returns BAD_SETTING, without having sent anything, if
+ * this server accepts no such connection.
+ */
 KV_CHECK Status client_encrypt(Client *c);
-/* The same in steps, after the whole hello has come. TIMEOUT: until_ns has passed, so call the second one again. */
+/*
+ * The steps of client_encrypt(), for use after the whole hello has arrived. client_continue_tls() returns TIMEOUT when
+ * until_ns has passed, and can then be called again.
+ */
 KV_CHECK Status client_begin_tls(Client *c);
 KV_CHECK Status client_continue_tls(Client *c, uint64_t until_ns);
-/* May it speak this protocol so? TLS_NEEDED, BAD_REQUEST: another protocol was agreed on. */
+/*
+ * Checks that the client may speak protocol `p` on this connection. Returns TLS_NEEDED if it lacks encryption or a
+ * certificate, and BAD_REQUEST if the handshake has agreed on another protocol.
+ */
 KV_CHECK Status client_encrypted_enough(const Client *c, const Protocol *p);
 
 /* ---- spare.c */
-/* The settings were changed: take the new ones. False: they were not. */
+/* Loads the settings again if a reload was requested, and then returns true. */
 bool reload_if_asked(void);
 /*
- * Wait for the next client. False: this process has had enough, or the server needs it no more.
+ * Waits for the next client, and describes it in *m. Returns false if this process should exit, because it has served
+ * too many clients, has grown too large, or is no longer needed.
  */
 bool next_client(struct Arrival *m);
 

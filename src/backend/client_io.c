@@ -33,16 +33,18 @@
 #define DUMP_TIMEOUTS 20
 /* A request that takes longer than client_timeout must keep at least this pace: large values over slow lines. */
 #define SLOWEST_BYTES_PER_SECOND 16384
-/* So many bytes of requests are received while answers wait to be sent. They are handled in pieces. */
+/* The most bytes of requests that are received while answers wait to be sent. They are handled in pieces. */
 #define AHEAD_BYTES_MAX ((size_t) 128 << 20)
 #define AHEAD_PIECE_BYTES ((size_t) 262144)
-/* poll() tells of room for sending only when there is much of it. A slow client makes little: try so often. */
+/*
+ * poll() reports room for sending only when there is much. A slow client makes little, so sends are tried this often.
+ */
 #define SEND_AGAIN_NS UINT64_C(250000000)
-/* A client whose user exceeds user_memory may take nothing for so long. */
+/* A client whose user exceeds user_memory is closed if it reads nothing for this long. */
 #define STALL_NS UINT64_C(1000000000)
-/* How often a client that has to log in is looked at. */
+/* How often the login timeout of an unauthenticated client is checked. */
 #define UNAUTHENTICATED_CHECK_MS 1000
-/* A backend that has to watch its postmaster waits at most so long at a time. */
+/* A backend that has to watch its postmaster waits at most this long at a time. */
 #define POSTMASTER_LOOK_NS (500 * MS_NS)
 
 void
@@ -93,7 +95,7 @@ wait_over(Client *c, uint64_t idle_since_ns)
 	return ST_OK;
 }
 
-/* A stop waits until all clients have left. Must it wait for this one, which may only keep its connection for later? */
+/* Returns true if the client is idle, and would simply reconnect later. A stop need not wait for such a client. */
 static bool
 only_idles(const Client *c)
 {
@@ -121,7 +123,7 @@ client_take_ahead(Client *c)
 		c->ahead_at = 0;
 	}
 	if (c->request_since_ns != 0)
-		c->request_since_ns = clock_mono_ns(); /* the client was not slow */
+		c->request_since_ns = clock_mono_ns(); /* the delay was the server's, not the client's */
 	return ST_OK;
 }
 
@@ -133,7 +135,7 @@ client_receive_ms(void)
 	return my_client->door.needs_login ? UNAUTHENTICATED_CHECK_MS : (int) config.client_timeout;
 }
 
-/* A receive may wait for long, so the wait until memory is given back comes first. */
+/* A receive may block for long. So if memory is due to be given back, wait for that time first, and give it back. */
 static inline void
 tend_memory(Client *c)
 {
@@ -172,7 +174,7 @@ client_receive(Client *c)
 	if (c->ahead.len > 0)
 		return client_take_ahead(c);
 	procslot_note_sleep();
-	/* Who waits for an answer that the WAL writer has sends nothing before it. */
+	/* A client that waits for an answer from the WAL writer sends nothing before it, so spinning would be in vain. */
 	if (!conn_pending(&c->conn) && !delegate_pending() && !c->subscribed)
 		spin_wait(&c->spin, c->conn.fd);
 	tend_memory(c);
@@ -224,7 +226,7 @@ client_receive_now(Client *c)
 	KV_TRY(make_room(c));
 	if (c->ahead.len > 0)
 		return client_take_ahead(c);
-	if (encrypted) /* what has come may be only a part of a record */
+	if (encrypted) /* the bytes that have arrived may be only a part of a TLS record */
 		net_set_waiting(c->conn.fd, false);
 	n = conn_recv(&c->conn, c->in.data + c->in.len, c->in.cap - c->in.len);
 	if (encrypted)
@@ -246,7 +248,7 @@ client_wipe(Client *c)
 	secret_wipe(c->in.data + c->in.len, c->in.cap - c->in.len);
 }
 
-/* One try. *done: bytes of `out` that have left. */
+/* Tries once to send the rest of Client.out, and adds the bytes that were sent to *done. */
 static inline Status
 send_some(Client *c, size_t *done)
 {
@@ -258,7 +260,7 @@ send_some(Client *c, size_t *done)
 	return n != CONN_BROKEN ? ST_OK : conn_failed(&c->conn, ST_CLOSED, "cannot send to the client");
 }
 
-/* *ended: nothing more will come; client_receive() finds out why. */
+/* Receives into Client.ahead. Sets *ended if nothing more will come. client_receive() later finds out why. */
 static Status
 receive_ahead(Client *c, bool *ended)
 {
@@ -400,7 +402,7 @@ send_slowly(Client *c, size_t *done)
 	return ST_OK;
 }
 
-/* The first try, which ended with `st`, sent only `done` bytes. */
+/* Finishes client_send() after its first try, which ended with `st`, has sent only `done` bytes. */
 static __attribute__((noinline)) Status
 send_rest(Client *c, size_t done, Status st)
 {
@@ -416,14 +418,14 @@ send_rest(Client *c, size_t done, Status st)
 	if (c->out.len + c->ahead.len >= WORK_MEMORY_STEP)
 		work_keep(identity()->user, 0);
 	count_sent(done);
-	/* What the client has not got stays: a goodbye may follow, and no byte may come twice. */
+	/* Keep exactly the unsent bytes. A goodbye may be sent after them, and no byte may be sent twice. */
 	c->out.len -= done;
 	if (c->out.len > 0)
 		memmove(c->out.data, c->out.data + done, c->out.len);
 	return st;
 }
 
-/* The client may take its time, and that does not make its request slow. */
+/* Sends a large output. The time that the client takes to read it does not count for the slow log. */
 static __attribute__((noinline)) Status
 send_much(Client *c, size_t *done)
 {

@@ -21,9 +21,12 @@
 #include "port/net.h"
 #include "port/tls.h"
 
-#define REFUSAL_LOG_S 60 /* the same reason is logged this often */
+#define REFUSAL_LOG_S 60 /* each reason for a failed handshake is logged at most this often */
 
-/* Is this reason due in the log? Each entry of the shared list holds a reason's checksum and when it was logged. */
+/*
+ * Returns true if this reason for a failed handshake should be logged now. Each entry of the shared list has a reason's
+ * checksum and the time when it was logged.
+ */
 static bool
 refusal_is_due(const char *why)
 {
@@ -45,7 +48,7 @@ refusal_is_due(const char *why)
 	return old >= 0 && atomic_compare_exchange_strong(&logged[old], &old_entry, (uint64_t) sum << 32 | now_s);
 }
 
-/* Anybody can make a handshake fail, so the log gets only a few lines a minute, and none for a client that left. */
+/* Any client can make a handshake fail, so the log gets only a few lines a minute, and none for a client that left. */
 static void
 log_failed_handshake(const Conn *conn)
 {
@@ -92,7 +95,7 @@ client_begin_tls(Client *c)
 	const TlsContext *t;
 
 	if (!node && tls_own_load() != ST_OK)
-		elog(LOG_LEVEL_DEBUG, "%s", status_detail()); /* the postmaster tells it, too */
+		elog(LOG_LEVEL_DEBUG, "%s", status_detail()); /* the postmaster logs this failure, too */
 	t = node ? tls_node_server() : tls_own();
 	if (t == NULL)
 		return status_fail(ST_BAD_SETTING,
@@ -100,10 +103,10 @@ client_begin_tls(Client *c)
 	c->tls_from_node = node;
 	KV_TRY(tls_accept(&c->conn, t, slice_buf(&c->in)));
 	if (c->arrival.own_port && c->protocol->setting == PROTOCOLS_ETCD &&
-		!c->reserved_slot) /* that is for HTTP/1.1 */
+		!c->reserved_slot) /* a reserved slot is for HTTP/1.1 */
 		tls_prefer_h2(&c->conn);
 	buf_clear(&c->in);
-	identity_begin(&c->conn); /* it is another connection now */
+	identity_begin(&c->conn); /* the identity has to show that the connection is encrypted now */
 	return ST_OK;
 }
 
@@ -150,7 +153,10 @@ client_check_tls(const Client *c)
 									  "machines (its setting tls): use kvs://, https:// or rediss://");
 }
 
-/* Then it needs no certificate. Without that key it gets no further: users_ask_login(). */
+/*
+ * Returns true if the client may log in with the admin key, and so needs no certificate. Without that key,
+ * users_ask_login() stops it later.
+ */
 static bool
 may_bring_admin_key(const Protocol *p)
 {

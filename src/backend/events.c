@@ -11,7 +11,7 @@
 #include "port/secret.h"
 
 #define RECEIVE_BYTES 65536
-/* One call sends at most so much, so that a quick reader of a large answer holds up nobody. */
+/* One call sends at most this much, so that a quick reader of a large answer does not delay other clients. */
 #define SEND_BYTES_MAX ((size_t) 1 << 20)
 #define KEEP_BYTES 65536
 

@@ -38,7 +38,7 @@ op_key_hashed(Slice key, uint8_t keyspace)
 	return slice_of(before.in, key.len + OP_KEY_ROOM);
 }
 
-/* The same with the slot of others. */
+/* Like op_key_hashed() in KEYSPACE_USER, but with the given slot instead of the key's own. */
 static Slice
 with_slot(Slice key, uint16_t slot)
 {

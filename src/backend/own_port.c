@@ -11,7 +11,7 @@
 #include "port/net_unix.h"
 #include "replication/address.h"
 
-/* The place of a bit of the setting protocols. */
+/* Returns the index of a protocol's bit in the setting protocols. */
 static int
 place_of(int64_t setting)
 {
@@ -24,7 +24,7 @@ own_port_needs_tls(int fd)
 	return config.tls_redis_port != 0 && net_local_port(fd) == config.tls_redis_port;
 }
 
-/* The listeners for Redis alone, other than redis_port. */
+/* Returns true if the socket has arrived at a listener for Redis alone, other than redis_port. */
 static bool
 is_for_redis(int fd)
 {
@@ -72,7 +72,7 @@ op_address_for(const Client *c, const ReplPeer *node, char out[MEMBERSHIP_ADDRES
 	closed &= setting;
 	if (c->arrival.own_port || closed != 0)
 		own = node != NULL ? node->own_port[place_of(setting)] : config_own_port(place_of(setting));
-	if (own == 0 && closed != 0) /* nowhere */
+	if (own == 0 && closed != 0) /* the node speaks this protocol at no port */
 		common[0] = '\0';
 	if (own == 0 || !address_at_port(common, own, out))
 		memcpy(out, common, sizeof common);

@@ -2,8 +2,8 @@
  * park.c - keeps track of the current client, and suspends its request (backend/park.h).
  *
  * A pool backend serves many clients in one event loop, so no request may sleep there. A request that has to wait
- * *parks*: it returns, and runs again after the event. One that needs to sleep is *put back*: it returns without having
- * done anything, and a worker process runs it instead.
+ * *parks*: it returns, and runs again after the event. One that needs to sleep returns NEEDS_BACKEND without having
+ * done anything, and a borrowed backend runs it instead.
  */
 #include "backend/park.h"
 

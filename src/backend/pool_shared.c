@@ -22,13 +22,17 @@
 #include "port/proc.h"
 
 #define AUTO_POOL_BACKENDS_MAX 8
-#define QUEUE_BACK POOL_BACKENDS_MAX /* to the spares */
+#define QUEUE_BACK POOL_BACKENDS_MAX /* the index of the queue from the pool to the spare backends */
 
 typedef struct PoolShared {
-	/* About so many are in QUEUE_BACK; whoever puts or takes one writes it. */
+	/* The approximate number of arrivals in QUEUE_BACK. Each process that adds or takes one updates it. */
 	_Alignas(64) _Atomic int returning;
 	PoolFigures pool[POOL_BACKENDS_MAX];
-	_Atomic bool borrowed[]; /* by slot, whose backend writes it. It counts only while that serves */
+	/*
+	 * For each process slot, whether its backend is borrowed. That backend writes it, and it counts only while it
+	 * serves.
+	 */
+	_Atomic bool borrowed[];
 } PoolShared;
 
 PoolFigures *my_pool;
@@ -36,8 +40,9 @@ static PoolShared *pool_shared;
 static int queues[QUEUE_BACK + 1][2];
 
 /*
- * Redis serves nearly as many clients as a process may have open files. A pool backend needs more files for itself, so
- * it may take a second one to match that.
+ * Returns how many pool backends a redis_only server needs for its limit on open files. Redis serves nearly as many
+ * clients as a process may have open files. A pool backend needs more files for itself, so it may take a second one to
+ * match that.
  */
 static int
 backends_for_files(void)
@@ -329,8 +334,9 @@ take(int fd, Arrival *out)
 }
 
 /*
- * -1: none has a descriptor left. Of those with the same load, one that runs already is preferred. Then chance decides,
- * because clients open connections in patterns, such as a busy one and an idle one in turn.
+ * Returns the number of the pool backend with the lowest load, or -1 if none has a descriptor left. Among equal loads,
+ * one that runs already is preferred. Then chance decides, because clients open connections in patterns, such as busy
+ * and idle ones alternately.
  */
 static int
 least_busy(int (*load_of)(const PoolFigures *f))

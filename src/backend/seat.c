@@ -2,7 +2,8 @@
  * seat.c - allocates the entries of the shared table of connections, the *seats* (backend/seat.h).
  *
  * The table lets any process list connections, and count them by user or address (*tallies*) to enforce limits. A
- * process may be killed at any time, so there are no locks: whoever changes Seat.holder owns the rest of the seat.
+ * process may be killed at any time, so there are no locks: the process that sets Seat.holder owns the rest of the
+ * seat.
  */
 #include "backend/seat.h"
 
@@ -21,23 +22,30 @@
 #define SWEEP_NS (100 * MS_NS)
 
 typedef struct Seat {
-	_Atomic uint64_t holder;             /* 0: free; else the slot's generation and, below, its number + 1 */
-	_Atomic uint64_t client;             /* the holder writes it */
-	_Atomic uint64_t tally[TALLY_KINDS]; /* the same */
-	_Atomic uint64_t asked;              /* anybody writes it */
+	/*
+	 * The process that owns the seat, or 0 if it is free. The upper half is its slot's generation, and the lower half
+	 * is the slot's number + 1.
+	 */
+	_Atomic uint64_t holder;
+	_Atomic uint64_t client;             /* the connection's client_number(). The holder writes it */
+	_Atomic uint64_t tally[TALLY_KINDS]; /* the tallies in which the seat counts. The holder writes them */
+	_Atomic uint64_t asked; /* the number of a client that was asked to leave. Any process writes it */
 } Seat;
 
 typedef struct Seats {
-	_Alignas(64) _Atomic int high_water; /* raised by whoever takes a seat */
-	_Atomic uint64_t swept_ns;           /* seats_sweep() */
-	/* Holders change both. A bit for each seat that is taken; it only speeds up the search. */
+	_Alignas(64) _Atomic int high_water; /* raised by each process that takes a higher seat */
+	_Atomic uint64_t swept_ns;           /* when any process last ran seats_sweep() */
+	/*
+	 * The holders of seats change the next two arrays. `taken` has a bit for each taken seat, and only speeds up the
+	 * search.
+	 */
 	_Atomic uint64_t taken[SEATS_MAX / 64];
 	_Atomic int32_t counts[TALLY_KINDS][TALLIES];
 	_Alignas(64) Seat seat[];
 } Seats;
 
 static Seats *all;
-static SeatRow *rows; /* their pages are not touched before they are needed */
+static SeatRow *rows; /* the seats' rows, whose pages are not touched before they are needed */
 static int most;
 
 int
@@ -93,7 +101,10 @@ bit_of(int seat)
 	return UINT64_C(1) << seat % 64;
 }
 
-/* In this order, a process that is killed in between leaves a count too low, which refuses nobody. */
+/*
+ * Moves the seat to another tally, and returns the old one. In this order of steps, a process that is killed in between
+ * leaves a count too low, which refuses no client.
+ */
 static uint64_t
 count_in(Seat *s, SeatTally kind, uint64_t tally)
 {
@@ -117,7 +128,7 @@ clear(Seat *s)
 		(void) count_in(s, (SeatTally) kind, 0);
 }
 
-/* Become the holder of a seat that has none, or a dead one. */
+/* Makes this process the holder of a seat that has none, or a dead one. Returns false if that fails. */
 static bool
 seize(Seat *s)
 {
