@@ -90,6 +90,25 @@ sub many_readers
 	return;
 }
 
+# The disk counts as full, and the answers wait for clients that do not read yet.
+sub slow_readers_on_a_full_disk
+{
+	my ($c) = @_;
+	my $value = 'v' x 8e6;
+	$c->call(SET => 'large', $value);
+	my ($free_kb) = run_command('df', '-Pk', $node->dir)->{out} =~ /\n\S+ +\d+ +\d+ +(\d+)/;
+	my $reserve_mb = int($free_kb / 1024 * 1.5);
+	return say_why('no reserve can be as large as this disk') if $reserve_mb > 1e9;
+	$c->call(qw(CONFIG SET disk_reserve), "${reserve_mb}MB");
+	poll_until(sub { ($c->ask([qw(SET small 1)]))[0] =~ /\A-/ }, 60, 'writes are refused');
+	my @readers = map { sent([qw(GET large)]) } 1 .. 24;
+	my $waiting = IO::Select->new(map { $_->socket } @readers);
+	poll_until(sub { $container->sample($node); @readers == (() = $waiting->can_read(0)) }, 120, 'the answers begin');
+	is(scalar(grep { (eval { $_->answer } // '') eq "\$8000000\r\n$value\r\n" } @readers),
+		24, '24 slow clients read 8 MB each from a full disk');
+	return;
+}
+
 for my $mb (256, 512, 1024) {
 	$container = Kvd::Container->new($mb);
 	say_why("$mb MB, in " . ($container->is_real ? 'a control group' : 'a simulated limit'));
@@ -121,6 +140,7 @@ for my $mb (256, 512, 1024) {
 	like(substr((answers_of($alone))[0], 0, 200), qr/\A\*200000\r/, 'a MULTI of 200,000 SETs fits');
 
 	remove_range($c) if $mb == 256;
+	slow_readers_on_a_full_disk($c) if $mb == 256;
 	cmp_ok($container->peak_mb, '<', $mb, "the peak of memory stays below $mb MB");
 	note "the peak was $before MB before the large writes, and then ", $container->peak_mb;
 	unlike($node->log, qr/signal 9|was killed/, '... and the system has ended no process');

@@ -34,6 +34,8 @@
 #define KEPT_PART 32
 /* A large write needs about twice the size of its temporary files for the log and the tables. */
 #define WRITE_SPACE_TIMES 2
+/* Even when the node has no memory left, temporary files leave this fraction of disk_reserve free. */
+#define RESERVE_KEPT_PART 4
 
 typedef struct Mapping {
 	void *memory;
@@ -94,7 +96,7 @@ bytes_of_other_processes(void)
 /* ---- temporary files */
 
 static Status
-map_if_disk_has_room(size_t bytes, void **memory)
+map_if_disk_has_room(size_t bytes, uint64_t kept_bytes, void **memory)
 {
 	Mapping *longer = realloc(process.mappings, (process.nmappings + 1) * sizeof *longer);
 	uint64_t free_bytes;
@@ -104,18 +106,18 @@ map_if_disk_has_room(size_t bytes, void **memory)
 		return status_fail(ST_OUT_OF_MEMORY, "no memory for the list of temporary files");
 	process.mappings = longer;
 	KV_TRY(fs_free_space(".", &free_bytes));
-	if (free_bytes <
-		(uint64_t) config.disk_reserve + bytes + WRITE_SPACE_TIMES * (process.file_bytes + bytes))
+	if (free_bytes < kept_bytes + bytes)
 		return ST_NO_SPACE;
 	(void) snprintf(path, sizeof path, "kvd.temp.%d", my_slot_no);
 	return fs_map_temporary(path, bytes, memory);
 }
 
-void *
-node_memory_map_file(size_t bytes)
+/* Returns NULL if the file would leave less than kept_bytes free on the disk, or cannot be made. */
+static void *
+map_file(size_t bytes, uint64_t kept_bytes)
 {
 	void *memory = NULL;
-	Status st = map_if_disk_has_room(bytes, &memory);
+	Status st = map_if_disk_has_room(bytes, kept_bytes, &memory);
 
 	if (st != ST_OK && st != ST_NO_SPACE && !process.has_logged_failure) {
 		process.has_logged_failure = true;
@@ -127,6 +129,12 @@ node_memory_map_file(size_t bytes)
 	process.file_bytes += bytes;
 	count_temporary_file(bytes);
 	return memory;
+}
+
+void *
+node_memory_map_file(size_t bytes)
+{
+	return map_file(bytes, (uint64_t) config.disk_reserve + WRITE_SPACE_TIMES * (process.file_bytes + bytes));
 }
 
 static Mapping *
@@ -182,6 +190,21 @@ free_large_block(void *block, size_t size)
 	count_large_blocks(size >= LARGE_BLOCK_MIN ? size : 0, 0);
 }
 
+/*
+ * Returns a temporary file for a large block, or NULL if the block has to stay in memory. A full disk still has to
+ * serve reads, and their answers cannot be refused here. So the file may use most of disk_reserve, if the block would
+ * otherwise take the last of the node's memory.
+ */
+static void *
+map_large_block(size_t bytes)
+{
+	void *mapped = node_memory_map_file(bytes);
+
+	if (mapped != NULL || node_memory_has_room_for_commands(1))
+		return mapped;
+	return map_file(bytes, (uint64_t) config.disk_reserve / RESERVE_KEPT_PART);
+}
+
 /* LargeBlocks.resize(). Without room on the disk, the block is in memory, and node_memory_check() bounds that. */
 static void *
 resize_large_block(void *block, size_t size, size_t new_size)
@@ -191,7 +214,7 @@ resize_large_block(void *block, size_t size, size_t new_size)
 	void *mapped, *moved;
 
 	count_large_blocks(counted, new_size);
-	mapped = exceeds_share_of_memory() ? node_memory_map_file(new_size) : NULL;
+	mapped = exceeds_share_of_memory() ? map_large_block(new_size) : NULL;
 	moved = mapped != NULL ? mapped : realloc(is_in_file ? NULL : block, new_size);
 	if (mapped != NULL || moved == NULL)
 		count_large_blocks(new_size, counted);
