@@ -405,8 +405,10 @@ op_user(Client *c, const UserRequest *request, Buf *out)
 		return kvstore_level_refuse(ST_BUSY, "users need", LEVEL_CHECKS);
 	KV_TRY(shards_check_directory());
 	KV_TRY(check_right(q));
-	if (!reads(q))
-		KV_TRY(shards_take_shared_change(q->timeout_ms));
+	if (!reads(q) && (st = shards_take_shared_change(q->timeout_ms)) != ST_OK) {
+		(void) !rights_change_own(false);
+		return st;
+	}
 	st = do_action(c, q, out);
 	(void) !rights_change_own(false);
 	return reads(q) ? st : note_change(q, st);
