@@ -31,7 +31,7 @@ struct kv_txn {
 	Buf first;     /* the key, or the start of the range, that was read first: it tells the shard */
 	KeyTable keys; /* TxnKey[] */
 	ARRAY_OF(struct TxnRange) ranges; /* of txn_range.c */
-	uint64_t run;              /* rises with each commit and rollback, which end its iterators */
+	uint64_t run;                     /* rises with each commit and rollback, which end its iterators */
 };
 
 /* Before a read of this key, or from it on. CROSS_SHARD: earlier reads were of another shard or slot. */

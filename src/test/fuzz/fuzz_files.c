@@ -4,6 +4,14 @@
 #include "fuzz.h"
 #include "kvctl.h"
 
+/* words.c is linked for its numbers and times. Its splitting of lines needs kvctl's commands, and is not run. */
+const Command *
+command_find(const char *name)
+{
+	(void) name;
+	abort();
+}
+
 volatile sig_atomic_t ctl_interrupted;
 
 static Status

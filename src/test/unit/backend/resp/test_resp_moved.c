@@ -64,7 +64,8 @@ __wrap_route_destination_of_key(const Router *r, Slice key, int database)
 RouteDestination
 __wrap_route_destination(const Router *r, const RouteRequest *q)
 {
-	return q->key.data != NULL && leaves == HAS_LEFT ? __wrap_route_destination_of_key(r, q->key, 0) : ROUTE_HERE;
+	return q->key.data != NULL && leaves == HAS_LEFT ? __wrap_route_destination_of_key(r, q->key, 0)
+													 : ROUTE_HERE;
 }
 
 Status
