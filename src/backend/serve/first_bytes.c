@@ -33,7 +33,8 @@ protocol_of(const Protocol *own, Slice came, bool all)
 {
 	for (int i = 1; backend_protocols[i] != NULL && came.len >= PROTOCOL_FIRST_BYTES; i++) {
 		const Protocol *p = backend_protocols[i];
-		Beginning b = own == NULL || p->embedded_of == own->setting ? p->begins(came, all) : BEGINS_OTHERWISE;
+		Beginning b =
+			own == NULL || p->shares_port_of == own->setting ? p->begins(came, all) : BEGINS_OTHERWISE;
 
 		if (b != BEGINS_OTHERWISE)
 			return b == BEGINS_SO ? p : NULL;

@@ -58,7 +58,7 @@ typedef struct Protocol {
 	/* The protocol's bit in the setting protocols. With 0, the protocol is always on and has no port of its own. */
 	int64_t setting;
 	/* The `setting` bit of another protocol whose own port also accepts this protocol, or 0 if there is none. */
-	int64_t embedded_of;
+	int64_t shares_port_of;
 	/* Points to the setting that says after how many milliseconds an idle connection is closed. */
 	const int64_t *idle_timeout;
 	/* Clients of this protocol expect that an idle connection may be closed, and then open another one. */
@@ -340,7 +340,7 @@ typedef struct ClientArrival {
 	bool own_port;
 	/* The port is tls_redis_port. */
 	bool tls_port;
-	/* The port belongs to another protocol, which also admits this one (Protocol.embedded_of). */
+	/* The port belongs to another protocol, which also admits this one (Protocol.shares_port_of). */
 	bool guest;
 } ClientArrival;
 
