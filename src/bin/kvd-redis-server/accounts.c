@@ -17,14 +17,21 @@
 #include "port/fs.h"
 #include "port/proc.h"
 
-#define MARK_DEFAULT "requirepass" /* also: the launcher has set the mode */
+/* The mark file of the user "default". It also shows that the launcher has set the login mode. */
+#define MARK_DEFAULT "requirepass"
 #define MARK_USER "user."
-/* kvd requires logins only while an administrator can log in. Nobody knows its password. */
+/*
+ * kvd can require logins only if an administrator exists. If the directives name none, the launcher creates this one,
+ * with a random password that it forgets.
+ */
 #define KEEPER PROGRAM
 #define CHANGES_MAX (2 * WORDS_MAX + 16)
 #define TIMEOUT_MS 120000
 
-/* The server gets only this, so a password may have any length and characters. Two passwords share their salt. */
+/*
+ * The salted hashes of a user's passwords, which share one salt. The server gets only these, so a password may have any
+ * length and characters.
+ */
 typedef struct Verifiers {
 	uint8_t salt[SCRAM_SALT];
 	ScramKeys keys[2];
@@ -41,7 +48,7 @@ mark_of(const char *name)
 	return strcmp(name, "default") == 0 ? MARK_DEFAULT : text_of(MARK_USER "%s", name);
 }
 
-/* *shown, unless that is NULL: the server's answer, after a line end. */
+/* Sends a USER request. Unless `shown` is NULL, *shown gets a newline followed by the server's answer. */
 static Status
 ask(kv_client *c, int action, const char *name, const Changes *changes, const char **shown)
 {
@@ -79,7 +86,10 @@ derive_keys(const Account *a, Verifiers *v)
 	}
 }
 
-/* A password that kvctl has set since has another salt. */
+/*
+ * Returns whether the server, whose description of the user is `shown`, still has the passwords of `a` that the file
+ * `mark` records. A password that kvctl has set since then has another salt.
+ */
 static bool
 has_passwords(const char *mark, const Account *a, const char *shown)
 {
@@ -126,7 +136,10 @@ grant_text(const Grant *g)
 	return text_of("%s=%s", g->prefix, g->writes ? "rw" : "r");
 }
 
-/* grant: "PREFIX=RIGHTS", as the server has it. It is revoked unless it is wanted. */
+/*
+ * Compares one of the server's grants, "PREFIX=PERMISSIONS", with those of `a`. Sets is_there[i] if it equals grant i,
+ * and adds its revocation to `changes` if it equals none.
+ */
 static void
 look_at_grant(const Account *a, Slice grant, bool *is_there, Changes *changes)
 {
@@ -179,7 +192,7 @@ change_permissions(const Account *a, const char *shown, Changes *changes)
 
 /* ---- users */
 
-/* The mark comes first, so that a later start can always remove the user. */
+/* Creates or updates a user. Its mark file is written first, so that a later start can always remove the user. */
 static Status
 store_user(const char *store, kv_client *c, const Account *a)
 {
@@ -286,13 +299,13 @@ update_mode(const char *store, kv_client *c, const Accounts *all)
 	return all->is_open && !stays_protected ? mark_remove(store, MARK_DEFAULT) : ST_OK;
 }
 
-/* The names of the users that have a mark, except default. */
+/* A list of the users that have a mark file, except for the user "default". */
 typedef struct Marked {
 	const struct Marked *next;
 	const char *name;
 } Marked;
 
-/* FsListFn */
+/* An FsListFn that adds the user to the Marked list at `first` if `file` is a user's mark file. */
 static Status
 note_marked(void *first, const char *file)
 {
@@ -340,7 +353,7 @@ is_in_scope(const Account *a, AccountsScope scope)
 	return scope == ACCOUNTS_ALL || (scope == ACCOUNTS_DEFAULT && strcmp(a->name, "default") == 0);
 }
 
-/* Administrators come first and go last, because kvd never gives up the only one. */
+/* Administrators are added first and removed last, because kvd refuses to lose its only administrator. */
 Status
 accounts_apply(const char *store, kv_client *c, AccountsScope scope)
 {

@@ -27,9 +27,10 @@ typedef struct Rules {
 	Account account;
 	const char *origin;
 	bool is_on, needs_no_password, has_all_commands, names_channels;
-	unsigned removed;     /* a bit for each of REMOVALS */
-	Words channels;       /* prefixes */
-	const char *obstacle; /* why kvd cannot express it; NULL: it can. A user that is off may have one */
+	unsigned removed; /* Bit i is set if the line has rule i of REMOVALS. */
+	Words channels;   /* The prefixes of the channels that the user may use. */
+	/* Why kvd cannot express the line, or NULL if it can. It is ignored for a user that is off. */
+	const char *obstacle;
 } Rules;
 
 static void
@@ -74,7 +75,10 @@ add_password(Rules *r, const char *password)
 	a->password[a->passwords++] = password;
 }
 
-/* CONFIG REWRITE writes the hash of requirepass. kvd cannot check a login against any other. */
+/*
+ * Handles a rule #HASH. It is accepted only as the hash of `known`, the value of requirepass, which CONFIG REWRITE
+ * writes. kvd cannot check a login against any other hash.
+ */
 static void
 add_hash(Rules *r, const char *hash, const char *known)
 {
@@ -90,7 +94,9 @@ add_hash(Rules *r, const char *hash, const char *known)
 
 /* ---- keys and channels */
 
-/* NULL: the pattern is not a plain text with one star at its end. */
+/*
+ * Returns the prefix of a pattern such as app:*. For any other kind of pattern, records an obstacle and returns NULL.
+ */
 static const char *
 prefix_of(Rules *r, const char *pattern)
 {
@@ -102,7 +108,7 @@ prefix_of(Rules *r, const char *pattern)
 	return NULL;
 }
 
-/* "~PATTERN" or "%RW~PATTERN" */
+/* Adds a grant for a rule "~PATTERN" or "%RW~PATTERN". */
 static void
 add_keys(Rules *r, const char *rule)
 {
@@ -125,8 +131,8 @@ add_channels(Rules *r, const char *pattern)
 }
 
 /*
- * Redis adds up all patterns that match a key. In kvd the longest prefix decides, so it gets what the shorter ones
- * give.
+ * Gives each grant the permissions of the shorter prefixes that cover it. Redis adds up all patterns that match a key,
+ * but in kvd the longest prefix decides.
  */
 static void
 add_up_grants(Account *a)
@@ -183,7 +189,7 @@ begin_rules(Rules *r, const Line *line)
 		words_add(&r->channels, "");
 }
 
-/* False: it is none of the rules that are one fixed word. */
+/* Applies a rule that is one fixed word, such as nopass. Returns false if `rule` is no such word. */
 static bool
 take_word(Rules *r, const char *rule)
 {
@@ -212,7 +218,7 @@ take_word(Rules *r, const char *rule)
 	return true;
 }
 
-/* A word that is no rule may be a password that lacks its sign, so it is not quoted. */
+/* Applies one rule of a user line. An unknown word may be a password that lacks its >, so no message quotes it. */
 static void
 take_rule(Rules *r, const Line *line, const char *rule, const char *known_password)
 {
@@ -280,7 +286,10 @@ acl_why_password_is_optional(void)
 	return is_from_variable && options.password.text[0] != '\0' && why != NULL && why[0] != '\0' ? why : NULL;
 }
 
-/* In Redis the line overrides requirepass. That it then opens the server is hardly meant. */
+/*
+ * Reconciles the line of the user "default" with requirepass. In Redis the line wins, but a nopass that opens a server
+ * with requirepass is hardly intended, so it is refused.
+ */
 static void
 check_default_password(Rules *r)
 {
@@ -307,7 +316,8 @@ check_default_password(Rules *r)
 static Status
 read_line(const Line *line, Rules *r)
 {
-	static const char *first_password; /* CONFIG SET does not change what a hash has meant */
+	/* A hash is compared with requirepass as it was at the start, even after CONFIG SET. */
+	static const char *first_password;
 
 	if (first_password == NULL)
 		first_password = options.password.text;
@@ -338,7 +348,7 @@ has_account(const Accounts *all, const char *name)
 	return false;
 }
 
-/* The last line of a user counts. */
+/* If a user has several lines, the last one counts. options.users lists it first. */
 Status
 acl_accounts(Accounts *out)
 {

@@ -20,7 +20,8 @@
 #include "port/fs.h"
 #include "port/net_unix.h"
 
-#define CACHE_TIMES_ON_DISK 4 /* its limit, with the evicted keys that wait for compaction, and a dump */
+/* A cache may need this multiple of its limit on disk: its keys, evicted keys that wait for compaction, and a dump. */
+#define CACHE_TIMES_ON_DISK 4
 
 #define MARK_CACHES "maxmemory"
 #define CACHE_LEAST 65536
@@ -82,7 +83,10 @@ call(kv_client *c, const Slice *words, size_t n)
 	return st;
 }
 
-/* Each row of KVD LIMITS is a map that begins with its prefix, db and kind. *databases: a bit for each. */
+/*
+ * Sets a bit in *databases for each database that has a limit of this kind on all its keys. Each row of KVD LIMITS is a
+ * map that begins with prefix, db and kind.
+ */
 static Status
 find_limits(kv_client *c, const char *kind, uint32_t *databases)
 {
@@ -102,7 +106,10 @@ find_limits(kv_client *c, const char *kind, uint32_t *databases)
 	return ST_OK;
 }
 
-/* A quota is the operator's, and says that these keys must not be evicted. */
+/*
+ * Makes each database a cache of maxmemory bytes, or removes these limits. A database with a quota is skipped, because
+ * the operator has said that its keys must not be evicted.
+ */
 static Status
 update_caches(const char *store, kv_client *c)
 {
@@ -129,7 +136,10 @@ update_caches(const char *store, kv_client *c)
 	return wants_caches() ? ST_OK : mark_remove(store, MARK_CACHES);
 }
 
-/* In a folder that cannot contain a socket, line 6 of postmaster.pid says where it is. */
+/*
+ * Returns the path of the private socket. If the data directory cannot contain a socket, line 6 of postmaster.pid has
+ * the path.
+ */
 static const char *
 socket_path(const char *store)
 {
@@ -168,7 +178,10 @@ apply_connect(const char *store, kv_client **c)
 	return (Status) code;
 }
 
-/* A backup has no marks, so nobody can tell whether directives or an operator have made these. */
+/*
+ * Warns of caches and users that no directive asks for. A restored backup has no mark files, so it is unknown whether
+ * earlier directives or an operator made them.
+ */
 static Status
 warn_of_unexplained(const char *store, kv_client *c)
 {
@@ -194,7 +207,7 @@ warn_of_unexplained(const char *store, kv_client *c)
 	return ST_OK;
 }
 
-/* A server without Lua refuses to list functions. */
+/* Sets *has_data if the server has any key or function. A server without Lua refuses to list functions. */
 static Status
 find_data(kv_client *c, bool *has_data)
 {
@@ -266,7 +279,9 @@ apply_only_accounts(const char *store)
 	return st == ST_OK ? st : status_prefix(st, "cannot apply the users");
 }
 
-/* Each change makes a new text, so the pointers tell. */
+/*
+ * Applies the directives that differ from `before`. Each change allocates a new text, so comparing pointers is enough.
+ */
 static Status
 send_changes(const char *store, kv_client *c, const Options *before)
 {

@@ -26,7 +26,7 @@ conf_first_file(void)
 	return first_file;
 }
 
-/* One character within quotes, which may be written as an escape. */
+/* Reads one character inside quotes, which may be written as an escape, and advances *at. */
 static char
 take_quoted(const char **at, char quote)
 {
@@ -44,7 +44,7 @@ take_quoted(const char **at, char quote)
 	return (char) (letter != NULL ? meanings[letter - letters] : p[1]);
 }
 
-/* Quotes may begin within a word, but they end it. */
+/* Copies the word at *at to `out`, and advances *at. A quote may open inside a word, but its closing ends the word. */
 static Status
 take_word(const char **at, char *out)
 {
@@ -141,7 +141,7 @@ read_file(const char *path)
 	return st;
 }
 
-/* A pattern may match nothing, but a folder that cannot be read might have the password. */
+/* The error callback of glob(). A missing folder is accepted, but an unreadable one might have the password's file. */
 static int
 is_unreadable(const char *path, int error)
 {

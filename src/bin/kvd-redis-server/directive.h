@@ -12,48 +12,68 @@
 
 typedef enum Class {
 	TRANSLATED,
-	NOT_NEEDED,  /* kvd keeps its promise whatever the value is */
-	NOT_APPLIED, /* version 0.4 started with it, so it only gets a warning. CONFIG SET refuses it */
+	/* kvd does what the directive promises, whatever its value is. */
+	NOT_NEEDED,
+	/* The directive is ignored with a warning, because release 0.4 started with it. CONFIG SET refuses it. */
+	NOT_APPLIED,
 	REFUSED
 } Class;
 
 /* What CONFIG does with a translated directive. */
 typedef enum Reach {
-	AT_START,  /* GET shows it */
-	ANY_TIME,  /* SET changes it, too */
-	OF_SERVER, /* the server knows it itself, and has the present value */
-	UNSEEN     /* it has no one value */
+	/* CONFIG GET shows the value, but only a restart changes it. */
+	AT_START,
+	/* CONFIG GET shows the value, and CONFIG SET changes it. */
+	ANY_TIME,
+	/* The server itself answers CONFIG for this directive, because it has the current value. */
+	OF_SERVER,
+	/* CONFIG does not know the directive, because it has no single value (include or user, for example). */
+	UNSEEN
 } Reach;
 
 typedef struct Directive Directive;
 struct Directive {
 	/*
-	 * Separated by spaces. Each entry is a name, or several of one directive with | between them. Its default for
-	 * CONFIG GET may follow after =. Without any default, CONFIG GET shows it only once it was given.
+	 * The directives of this row, separated by spaces. Each entry is a name, or several names of one directive with |
+	 * between them. The default for CONFIG GET may follow after =. CONFIG GET shows a directive without any default
+	 * only once it has been set.
 	 */
 	const char *names;
 	Class class;
 	Reach reach;
-	bool is_list;   /* it takes several values, which are joined by spaces */
-	bool is_secret; /* CONFIG GET shows it as empty */
-	bool is_of_tls; /* it is refused only together with a tls-port, since it does nothing without one */
-	/* Checks v->text, and converts it. NULL: any text is right. */
+	/* The directive takes several values, which are joined by spaces. */
+	bool is_list;
+	/* CONFIG GET shows an empty value for the directive. */
+	bool is_secret;
+	/* The directive is refused only if tls-port is set, because it does nothing otherwise. */
+	bool is_of_tls;
+	/* Checks v->text, and converts it into the fields of *v. If this is NULL, any text is valid. */
 	Status (*parse)(const Directive *d, Value *v);
-	Value *value;       /* NULL: only CONFIG GET needs it */
-	const Line **lines; /* instead: each line counts */
+	/* The field of `options` that receives the value, or NULL if only CONFIG GET needs the value. */
+	Value *value;
+	/*
+	 * For a directive of which every occurrence counts, such as user: the list that collects them, in place of `value`.
+	 */
+	const Line **lines;
 	const char *initial;
-	const char *choices; /* separated by spaces */
-	int64_t least, most; /* of a number; most 0: no bound */
-	/* A setting that CONFIG SET can change, too. It gets the text; with a unit, the number up to `cap`. */
+	/* The words that the directive accepts as its value, separated by spaces. */
+	const char *choices;
+	/* The inclusive bounds of a numeric value. If `most` is 0, there is no upper bound. */
+	int64_t least, most;
+	/*
+	 * `setting` names the setting of kvd that receives the value, at the start and after CONFIG SET. If `unit` is NULL,
+	 * the setting gets the value's text. Otherwise it gets the number, lowered to at most `cap`, followed by `unit`.
+	 */
 	const char *setting, *unit;
 	int64_t cap;
-	bool setting_is_shared; /* version 0.4 left it to the operator (directive_settings.c) */
-	/* The values, with | between them, with which it is neither refused nor a warning. */
+	/* A value that the operator has given to the setting, in kvd.conf or with kvctl, overrides the directive. */
+	bool setting_is_shared;
+	/* The values, with | between them, for which the directive causes neither a refusal nor a warning. */
 	const char *harmless;
 	const char *help;
 };
 
-/* It ends with a row without names. */
+/* The table of all directives. It ends with a row whose `names` is NULL. */
 extern const Directive directives[];
 
 /* ---- values.c */

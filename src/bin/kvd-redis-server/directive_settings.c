@@ -21,7 +21,10 @@ note_value(const char *store, const Directive *d)
 									: mark_remove(store, d->setting);
 }
 
-/* NULL: it has none. A faulty line hides the rest, and the server then names it and does not start. */
+/*
+ * Sets *value to the value of `setting` in a configuration file, or to NULL if the file has none. A faulty line hides
+ * the later ones, but the server then reports it and does not start.
+ */
 static Status
 value_in(const char *store, const char *file, const char *setting, const char **value)
 {
@@ -35,7 +38,9 @@ value_in(const char *store, const char *file, const char *setting, const char **
 	return ST_OK;
 }
 
-/* *is_own: the launcher decides about this setting, be it by removing it. */
+/*
+ * Sets *is_own if the launcher may write or remove the directive's setting, and clears it if the operator's value wins.
+ */
 static Status
 claim_at_start(const char *store, const Directive *d, bool *is_own)
 {

@@ -14,7 +14,7 @@
 /* The value of a directive that has no place of its own in the Options. A newer one comes before an older one. */
 typedef struct Kept {
 	const struct Kept *next;
-	const char *entry; /* in Directive.names */
+	const char *entry; /* The directive's entry within Directive.names. */
 	const char *shown;
 } Kept;
 
@@ -22,7 +22,7 @@ Options options = { .not_needed = "", .not_applied = "" };
 
 /* ---- the names of a row */
 
-/* NULL: that was the last one. */
+/* Returns the entry of Directive.names after `entry`, or NULL after the last one. */
 static const char *
 next_entry(const char *entry)
 {
@@ -44,7 +44,7 @@ word_at(const char *name)
 	return text_of("%.*s", (int) strcspn(name, "|= "), name);
 }
 
-/* NULL: there is no such directive. */
+/* Returns the row of the directive `wanted`, with its entry of `names` in *entry, or NULL if there is none. */
 static const Directive *
 find(const char *wanted, const char **entry)
 {
@@ -58,7 +58,7 @@ find(const char *wanted, const char **entry)
 	return NULL;
 }
 
-/* NULL: it has no value. */
+/* Returns the value that CONFIG GET shows for a directive, or NULL if it has neither a value nor a default. */
 static const char *
 shown_of(const Directive *d, const char *entry)
 {
@@ -209,7 +209,7 @@ directive_take(const Words *w, const char *place)
 			   : status_prefix(ST_BAD_SETTING, "%s", origin);
 }
 
-/* A value that it has already is always good, so that a tool can write back what it has read. */
+/* A directive's current value is always accepted, so that a tool can write back what it has read. */
 Status
 directive_change(const char *name, const char *value, bool *has_changed)
 {

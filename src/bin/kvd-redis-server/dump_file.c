@@ -7,7 +7,7 @@
  *
  * 1. A new dump is listed first and then renamed into place, so a kill leaves no partial or unknown dump.
  * 2. A file that kvd has not written is first kept under another name: by a hard link, or else by a rename.
- * 3. An unknown dump may be meant as a restore. So automatic saves leave it for the next start to judge, and only a
+ * 3. An unknown dump may be meant as a restore. So automatic saves leave it for the next start to examine, and only a
  *    client's request, such as SAVE, replaces it.
  */
 #include <sys/stat.h>
@@ -20,7 +20,7 @@
 #define TOUCHED_ENDING ".kvd-previous"
 #define COPIED_ENDING ".kvd-kept"
 
-/* All zeros: there is no such file. */
+/* Returns the result of stat(), or all zeros if that fails. */
 static struct stat
 stat_of(const char *path)
 {
@@ -37,7 +37,7 @@ dump_file_time(void)
 
 typedef enum Occupant { NOBODY, OWN_DUMP, IMPORTED_DUMP, PUT_BACK } Occupant;
 
-/* Reading a large dump takes time, in which somebody may put another one there. */
+/* Computes the dump's checksum, and repeats that if the file was changed or replaced while it was being read. */
 static Status
 present_sum(const char *name, const char **sum)
 {
@@ -53,7 +53,10 @@ present_sum(const char *name, const char **sum)
 	return status_fail(ST_BUSY, "another program keeps changing %s: try again when it has finished", name);
 }
 
-/* An imported dump of another kvd goes when this store writes its first one. */
+/*
+ * Classifies the present dump file, and returns its checksum in *sum. An imported dump of another kvd counts as
+ * IMPORTED_DUMP until this data directory has written its first dump.
+ */
 static Status
 find_occupant(const char *store, Occupant *who, const char **sum)
 {
@@ -110,7 +113,10 @@ dump_file_check_replaceable(const char *store, bool is_requested)
 	return check_occupant(store, is_requested, &who, &sum);
 }
 
-/* Without hard links, as on exFAT, the name is missing until the next rename. A copy could fill the disk. */
+/*
+ * Keeps the present dump under its name plus `ending`. Without hard links, as on exFAT, the file is renamed, so
+ * dbfilename is missing for a moment. A copy could fill the disk.
+ */
 static Status
 keep_under_another_name(const char *ending, const char *why)
 {
@@ -127,7 +133,10 @@ keep_under_another_name(const char *ending, const char *why)
 	return fs_sync_dir(".");
 }
 
-/* A script may touch each dump, so only the last such file stays. */
+/*
+ * Keeps kvd's own dump under another name if it was touched or copied since. A script may touch every dump, so only the
+ * last touched one stays.
+ */
 static Status
 keep_if_handled(const char *store, const char *sum)
 {

@@ -20,7 +20,10 @@
 
 static bool is_called_valkey;
 
-/* It is empty if the file cannot be read: the import says why. A zero byte follows it. */
+/*
+ * Returns the first HEAD_BYTES of a file, followed by a zero byte. The result is empty if the file cannot be read,
+ * which the import reports.
+ */
 static Slice
 head_of(const char *path)
 {
@@ -35,7 +38,7 @@ head_of(const char *path)
 	return slice_of(head, len);
 }
 
-/* A short string, or the bytes of an integer. */
+/* Reads an RDB string of less than 16 kB, or the raw bytes of an encoded integer. Other encodings make `in` fail. */
 static Slice
 take_string(Reader *in)
 {
@@ -46,7 +49,7 @@ take_string(Reader *in)
 	return read_bytes(in, first == low ? low : first >> 6 == 3 && low < 3 ? (size_t) 1 << low : HEAD_BYTES);
 }
 
-/* Empty: it has none. */
+/* Returns the value of an auxiliary field at the start of an RDB file, or "" if the file has no such field. */
 static const char *
 property_of(const char *path, const char *name)
 {
@@ -98,7 +101,7 @@ dump_head_note_program(const char *argv0)
 	is_called_valkey = strstr(slash != NULL ? slash : argv0, "valkey") != NULL;
 }
 
-/* 702 for 7.2.4. */
+/* Returns 100 times the major version plus the minor version, such as 702 for "7.2.4". */
 static unsigned long
 version_in(const char *text)
 {
@@ -108,14 +111,20 @@ version_in(const char *text)
 	return major * 100 + (*end == '.' ? strtoul(end + 1, NULL, 10) % 100 : 0);
 }
 
-/* Redis and Valkey store the TTLs of fields differently. kvctl takes the last server only for such data. */
+/*
+ * Appends a server that can store the TTLs of hash fields, which Redis and Valkey do differently. kvctl uses the last
+ * server of the list only for such data.
+ */
 static const char *
 ending_with_deadlines(const char *servers, bool is_valkey)
 {
 	return text_of("%s,%s", servers, is_valkey ? "valkey-9" : "redis-7.4");
 }
 
-/* NULL: Redis 7.0 has written it, or it does not tell. Only Redis 6 and older have a log outside of a folder. */
+/*
+ * Returns the value of --for that suits the server that wrote this file, or NULL if the default suits it or the file
+ * does not tell. Only Redis 6 and older have an append-only file outside of a folder.
+ */
 static const char *
 servers_of(const char *path)
 {
@@ -140,7 +149,7 @@ first_version_in(const char *servers)
 	return version_in(servers + strcspn(servers, "0123456789"));
 }
 
-/* A file that an earlier server has left may lie beside those of the last one. */
+/* The newest server wins, because a file of an earlier server may still be among the files of the last one. */
 const char *
 dump_head_servers(const char *list)
 {

@@ -46,7 +46,10 @@ dump_job_make_key(void)
 	return ST_OK;
 }
 
-/* libkv waits for a server that has stopped until its timeout. Between short tries, the job notices a stop. */
+/*
+ * Sends STATS with short timeouts, and checks for a cancellation between the tries. With one long timeout, libkv would
+ * keep waiting for a server that has stopped.
+ */
 static Status
 ask_for_stats(kv_client *c, const char *name, kv_value *answer)
 {
@@ -65,7 +68,7 @@ ask_for_stats(kv_client *c, const char *name, kv_value *answer)
 	}
 }
 
-/* One that the server does not report is 0. */
+/* Reads one metric of the server. *value is 0 if the server does not report it. */
 static Status
 read_metric(kv_client *c, const char *name, uint64_t *value)
 {
@@ -80,8 +83,9 @@ read_metric(kv_client *c, const char *name, uint64_t *value)
 }
 
 /*
- * The server refuses writes below some free space, and the margin is for what it writes meanwhile. If it refuses them
- * already, a dump may be the way out, and gets half of what is left.
+ * Sets *bytes to the disk space that the dump has to leave free. That is the space below which the server refuses
+ * writes, plus a margin for what it writes meanwhile. If it refuses writes already, a dump may be the way out, and gets
+ * half of what is left.
  */
 static Status
 find_space_to_keep(const char *store, uint64_t *bytes)
@@ -118,7 +122,10 @@ poll_for_sync(kv_client *c)
 	return status_fail(ST_SHUTTING_DOWN, "it was cancelled");
 }
 
-/* Otherwise a power cut could leave the dump with writes that the store has lost. The server syncs within a second. */
+/*
+ * Waits until the server has synced all writes that it has answered, which it does within a second. Otherwise a power
+ * cut could leave the dump with writes that the data directory has lost.
+ */
 static Status
 await_sync(const char *store)
 {
@@ -154,7 +161,10 @@ export_to(const DumpJob *job, const char *path, uint64_t keep_free)
 	return job->snapshot != 0 ? ST_OK : await_sync(job->store); /* the backend has synced its snapshot */
 }
 
-/* After a failure, the job goes on without these targets. */
+/*
+ * Returns whether `st` is OK. Otherwise it removes `targets` from the job, and logs the failure unless a stop caused
+ * it.
+ */
 static bool
 goes_on(DumpJob *job, unsigned targets, Status st)
 {
@@ -179,7 +189,10 @@ conclude(DumpJob *job, unsigned target, Status st)
 		atomic_fetch_or(&launcher->dump_reached, target);
 }
 
-/* Each backend sends the file at its client's pace, and needs no name for it. One that has gone takes nothing. */
+/*
+ * Passes the open dump to each backend that waits for SYNC. The backend sends it at its client's pace, also after the
+ * file is deleted. A backend that has exited is skipped.
+ */
 static Status
 hand_to_backends(const DumpJob *job, const char *path)
 {
@@ -194,7 +207,10 @@ hand_to_backends(const DumpJob *job, const char *path)
 	return fs_close(fd);
 }
 
-/* The log gets a copy and no link: gzip refuses a file with two names, and a cp onto the dump would change both. */
+/*
+ * Exports the data once, and delivers it to each target of the job. The append-only base is a copy of the dump and not
+ * a link: gzip refuses a file with two names, and a cp onto the dump would change both.
+ */
 static Status
 write_targets(DumpJob *job)
 {
@@ -222,7 +238,7 @@ write_targets(DumpJob *job)
 	return ST_OK;
 }
 
-/* LASTSAVE counts seconds, and a script waits until it changes. */
+/* Waits until the clock's second differs from LASTSAVE, because a script may wait for LASTSAVE to change. */
 static void
 await_next_second(void)
 {

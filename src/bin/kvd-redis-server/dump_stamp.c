@@ -17,7 +17,8 @@
 #define MARK_PLACED "placed"
 #define MARK_SENT "sent"
 #define UNKNOWN "-"
-#define DOWNLOAD_S 5 /* a client on this machine has written its file by then, plus the time for its size */
+/* A client on this machine has written its downloaded dump within this many seconds, plus the time for its size. */
+#define DOWNLOAD_S 5
 #define DOWNLOAD_BYTES_PER_S (5 * MB)
 
 typedef struct Stamp {
@@ -45,7 +46,10 @@ change_time_of(const char *path)
 	return text_of("%jd.%ld", (intmax_t) file.st_ctim.tv_sec, file.st_ctim.tv_nsec);
 }
 
-/* MARK_MADE is never written again, so only a copy of the store has another one. */
+/*
+ * Returns the current inode and times of the dump. The data directory is identified by its file MARK_MADE, which is
+ * never rewritten, so only a copy of the directory has another one.
+ */
 static Stamp
 present_stamp(const char *store, const char *sum)
 {
@@ -53,7 +57,7 @@ present_stamp(const char *store, const char *sum)
 					identity_of(mark_path(store, MARK_MADE)) };
 }
 
-/* A dump without a stamp counts as touched. */
+/* Reads the recorded inode and times of the dump with this checksum. A dump without a record counts as touched. */
 static Status
 read_stamp(const char *store, const char *sum, Stamp *s)
 {
@@ -137,8 +141,8 @@ was_written_after(const char *path, const char *other)
 }
 
 /*
- * For a dump that the files cover, only the times tell this from a restore of both. A chown -R changes all ctimes, but
- * a dump that was written anew still shows then.
+ * If the append-only files cover the dump, only the times tell a dump that was put back from a restore of both. A chown
+ * -R changes all ctimes, but a rewritten dump still has a newer mtime.
  */
 Status
 dump_stamp_follows_log(const char *store, const char *base, bool is_covered, bool *follows)
@@ -173,7 +177,7 @@ dump_stamp_forget_download(const char *store)
 	return mark_remove(store, MARK_SENT);
 }
 
-/* The same bytes at a later time are a backup that somebody has put back. */
+/* Only a file that appears soon after SYNC is a download. The same bytes at a later time are a restored backup. */
 Status
 dump_stamp_adopt_download(const char *store)
 {

@@ -9,7 +9,7 @@
  *
  * The server publishes how much free space it wants, and asks for the removal when less is left (port/launcher_link.h).
  * Expendable files are written only in the *room* above that amount. After a shortage, the next attempt waits for more
- * room, so that the launcher does not write and remove the files in turn.
+ * room, so that the launcher does not write and remove the files again and again.
  */
 #include <sys/stat.h>
 
@@ -18,13 +18,17 @@
 #include "port/clock.h"
 #include "port/fs.h"
 
-#define MARK_EXPENDABLE "expendable" /* names the files */
-#define MARGIN_PART 8 /* A rewrite fails this far above the point at which the server asks for space. */
-#define GROWTH_PART 4 /* After a failed rewrite, the room has to grow by this part. */
+/* This file in the data directory names the append-only files that are expendable. */
+#define MARK_EXPENDABLE "expendable"
+/* A rewrite has to leave free the space that the server wants, plus that amount divided by this number. */
+#define MARGIN_PART 8
+#define GROWTH_PART                                                                                          \
+	4 /* After a failed rewrite, the next one waits until the available space has grown by a quarter. */
 #define DUMP_PER_STORE_MAX 2 /* No dump is larger than twice the store. */
 
-static bool applies;   /* The next automatic rewrite makes expendable files on the store's file system. */
-static bool exist;     /* Such files are there now. */
+static bool
+	applies; /* The next automatic rewrite makes expendable files on the data directory's file system. */
+static bool exist;     /* Expendable append-only files exist now. */
 static bool is_logged; /* The log has said that there is no room. */
 static uint64_t room_needed, shortage_ms;
 
@@ -44,7 +48,10 @@ expendable_is_marked(const char *store)
 	return mark_read(store, MARK_EXPENDABLE, &noted) == ST_OK && strcmp(noted, present_name()) == 0;
 }
 
-/* Release 0.6 wrote no MARK_EXPENDABLE, but the stamp of leftover.c also shows that nobody has asked. */
+/*
+ * Returns whether a client or a directive has asked for the append-only files. Release 0.6 wrote no MARK_EXPENDABLE,
+ * but the record of leftover.c also shows that they were not asked for.
+ */
 static bool
 was_asked_for(const char *store)
 {
@@ -105,7 +112,10 @@ expendable_keep_free(void)
 	return applies ? wanted + wanted / MARGIN_PART : 0;
 }
 
-/* If the free space is unknown, the rewrite is tried, and reports that failure. */
+/*
+ * Returns the bytes that a rewrite may use. If the free space is unknown, it returns UINT64_MAX, so that the rewrite is
+ * tried and reports that failure.
+ */
 static uint64_t
 present_room(void)
 {
@@ -143,7 +153,10 @@ typedef struct Tree {
 	uint64_t bytes;
 } Tree;
 
-/* FsListFn. The server adds and removes files meanwhile, so the sum is an estimate. */
+/*
+ * An FsListFn that adds the size of a file or folder to a Tree. The server changes files meanwhile, so the sum is an
+ * estimate.
+ */
 static Status
 add_size(void *tree, const char *name) /* NOLINT(misc-no-recursion): the store has few levels */
 {

@@ -14,7 +14,10 @@
 #define MARK_STOPPED "stopped"
 #define LOG_IS_CURRENT "log current\n"
 
-/* The durable mark of kvd's log moves with each start of a server and with each write, also without the launcher. */
+/*
+ * Sets *text to the checksums of wal/mark and of the dump. The durable mark in wal/mark moves with each start of a
+ * server and with each write, also without the launcher.
+ */
 static Status
 fingerprint(const char *store, const char *dump_sum, const char **text)
 {

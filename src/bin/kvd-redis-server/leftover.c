@@ -22,7 +22,7 @@
 
 #define MARK_UNASKED "unasked"
 
-/* It outlasts rm -r kvd-data*. */
+/* Returns the name of the stamp's link outside the data directory. The name is chosen to survive rm -r kvd-data*. */
 static const char *
 outer_name(void)
 {
@@ -47,7 +47,7 @@ present_stamp(void)
 				   line_of(options.append_dir.text));
 }
 
-/* In place, because a rename would part the two names. */
+/* Overwrites the stamp file in place, because a rename would separate its two hard links. */
 static Status
 write_stamp(const char *store, const char *text)
 {

@@ -17,7 +17,7 @@
 
 #define NOWHERE "the server would listen nowhere: set port and bind, or unixsocket"
 
-enum { NO, YES, OPTIONAL }; /* of tls-auth-clients */
+enum { NO, YES, OPTIONAL }; /* The choices of tls-auth-clients. */
 
 static bool were_narrowed, reach_others;
 
@@ -49,7 +49,10 @@ set_checked(Words *settings, const char *setting, const char *text, const Value 
 	return ST_OK;
 }
 
-/* The address in digits; NULL: this machine does not have it. As in Redis, a name stands for one IPv4 address. */
+/*
+ * Returns the numeric address of `host`, or NULL if this machine does not have it. As in Redis, a name stands for one
+ * IPv4 address.
+ */
 static const char *
 find_address(const char *host)
 {
@@ -90,7 +93,7 @@ is_loopback(const char *address)
 	return strncmp(address, "127.", 4) == 0 || strcmp(address, "::1") == 0;
 }
 
-/* What protected mode leaves of another address; NULL: nothing. */
+/* Returns the loopback address that protected mode uses in place of a wildcard address, or NULL for other addresses. */
 static const char *
 loopback_part(const char *address)
 {
@@ -174,11 +177,15 @@ translate_tls(Words *settings)
 	KV_TRY(set_tls_file(settings, "tls_key_file", &options.tls_key));
 	if (options.tls_auth_clients.number != NO)
 		KV_TRY(set_tls_file(settings, "tls_ca_file", &options.tls_ca));
-	config.redis_only = true; /* as for kvd, which then only warns of the key's mode */
+	/* kvd runs with this setting, with which the mode of the key file only causes a warning. */
+	config.redis_only = true;
 	return tls_own_load() == ST_OK ? ST_OK : status_prefix(ST_USAGE, "%s", options.tls_port.origin);
 }
 
-/* A relative path stays relative, because that of a socket has to be short. */
+/*
+ * Adds the settings for unixsocket. A relative path stays relative if possible, because a socket's path has to be
+ * short.
+ */
 static Status
 translate_socket(Words *settings)
 {

@@ -20,8 +20,9 @@
 #include "port/child.h"
 #include "port/proc.h"
 
-static const char *path;     /* NULL: there is no file */
-static bool follows_renames; /* it is a plain file, which this process writes */
+static const char *path; /* The path of the log file, or NULL if there is none. */
+static bool
+	follows_renames; /* The log is a regular file that this process writes, so it is reopened for each line. */
 static pid_t copier;
 
 const char *
@@ -42,7 +43,8 @@ open_as_output(const char *name)
 }
 
 /*
- * Redis opens its log for each line, so rules for logrotate send no signal. If that fails, the old file is still there.
+ * Reopens the log file. Redis does so for each line, so rules for logrotate send no signal. If the open fails, the old
+ * file stays in use.
  */
 static void
 follow_rename(void)
@@ -85,7 +87,10 @@ priority_of(const char *line)
 	return LOG_NOTICE;
 }
 
-/* It ignores the signals that stop the others, so that their last lines arrive. */
+/*
+ * Copies each line from the pipe `from` to the log and to syslog. This process ignores the signals that stop the
+ * others, so that their last lines arrive.
+ */
 static _Noreturn void
 copy_lines(int from)
 {
@@ -100,7 +105,8 @@ copy_lines(int from)
 		proc_signal(ignored[i], SIG_IGN);
 	child_unblock_signals();
 	proc_title("syslog");
-	(void) dup2(STDOUT_FILENO, STDERR_FILENO); /* whoever started a daemon may wait for the end of that */
+	/* The starter of a daemon may wait until the original standard error is closed. */
+	(void) dup2(STDOUT_FILENO, STDERR_FILENO);
 	openlog(options.syslog_name.text, LOG_PID, facilities[options.syslog_facility.number]);
 	while (in != NULL && getline(&line, &room, in) > 0) {
 		follow_rename();
@@ -151,7 +157,7 @@ log_end(void)
 	if (copier == 0)
 		return;
 	(void) close(STDOUT_FILENO);
-	(void) close(STDERR_FILENO); /* of a daemon, it is the same pipe */
+	(void) close(STDERR_FILENO); /* In a daemon, standard error is the same pipe. */
 	while (waitpid(copier, NULL, 0) < 0 && errno == EINTR)
 		continue;
 }

@@ -46,7 +46,10 @@ mark_remove(const char *store, const char *name)
 	return mark_exists(store, name) ? fs_unlink(mark_path(store, name)) : ST_OK;
 }
 
-/* The sums of failed jobs would pile up until no start can read the mark. The first and the present one stay. */
+/*
+ * Drops from *known all checksums for `name` but the first and that of the present file. The checksums of failed jobs
+ * would otherwise pile up until no start can read the list.
+ */
 static Status
 drop_sums_of_failures(const char *name, const char **known)
 {

@@ -62,7 +62,10 @@ redis_files_next(const char **list, const char **sum, const char **name)
 	return true;
 }
 
-/* Other servers may have their files in the same folder. The file of Redis 6 keeps its name when it is moved there. */
+/*
+ * Returns whether a file in appenddirname is one of this server's append-only files. Other servers may use the same
+ * folder. The file of Redis 6 keeps its name when it is moved there.
+ */
 static bool
 is_own_part(const char *name)
 {
@@ -133,8 +136,8 @@ redis_files_without(const char *list, const char *name)
 }
 
 /*
- * Files that were renamed together with their directive are still the same. But the base of the log is often a copy of
- * the dump, so neither vouches for the other.
+ * Files that were renamed together with their directive are still the same. But the append-only base is often a copy of
+ * the dump, so the checksum of one must not make the other count as known.
  */
 const char *
 redis_files_changed(const char *before, const char *now)

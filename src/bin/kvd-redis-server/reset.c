@@ -42,7 +42,10 @@ reset_pending_name(const char *store)
 
 /* ---- after the commit */
 
-/* A file with other contents was put there after a kill, so the start judges it like any other. */
+/*
+ * Removes the files that MARK_OBSOLETE lists. A file with other contents was put there after a kill, so it stays, and
+ * the start treats it like any other.
+ */
 static Status
 remove_obsolete_files(const char *pending)
 {
@@ -60,7 +63,10 @@ remove_obsolete_files(const char *pending)
 	return mark_remove(pending, MARK_OBSOLETE);
 }
 
-/* The old store loses its name first, so that no server can start on a part of it. */
+/*
+ * Replaces the old data directory by the new one. The old one is renamed first, so that no server can start on a part
+ * of it.
+ */
 static Status
 complete(const char *store)
 {
@@ -98,7 +104,10 @@ are_same_file(const char *path, const char *other)
 	return stat(path, &a) == 0 && stat(other, &b) == 0 && a.st_dev == b.st_dev && a.st_ino == b.st_ino;
 }
 
-/* The named file is never removed. If it is one of the server's append-only files, all of those stay. */
+/*
+ * Returns the list of Redis' files that the reset keeps. `source` is never removed, and if it is one of the append-only
+ * files, all of those stay.
+ */
 static const char *
 files_that_stay(const char *files, const char *source)
 {
@@ -137,7 +146,10 @@ check_source(const char *store, const char *source)
 	return ST_OK;
 }
 
-/* These would fail only after the commit. A store on another disk would also end up on this one. */
+/*
+ * Checks for removals that would fail only after the commit. A data directory on another disk is refused, too, because
+ * its successor would end up on this disk.
+ */
 static Status
 check_removable(const char *store, const char *obsolete)
 {

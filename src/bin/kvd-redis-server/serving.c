@@ -28,7 +28,7 @@ static struct {
 	int answer_fd; /* -1: the client cannot read a plain answer */
 } shutdown_request = { .answer_fd = -1 };
 
-/* Whoever has asked may have gone. */
+/* The write may fail, because the backend or client that has asked may be gone. */
 void
 serving_answer(int answer_fd, const char *line)
 {
@@ -51,7 +51,7 @@ refusal_of(const char *name, Status st)
 	return text_of("-ERR Unknown option or number of arguments for CONFIG SET - '%s'", status_detail());
 }
 
-/* NULL: all pairs are in the options. */
+/* Stores the name and value pairs of CONFIG SET in `options`. Returns the error answer, or NULL if all are accepted. */
 static const char *
 take_pairs(const Words *w, bool *has_changed)
 {
@@ -67,7 +67,10 @@ take_pairs(const Words *w, bool *has_changed)
 	return NULL;
 }
 
-/* A change that fails halfway is taken back, as far as the server still allows. */
+/*
+ * Applies the changed options, and returns NULL or the error answer. A change that fails halfway is undone, as far as
+ * the server still allows.
+ */
 static const char *
 apply_or_undo(const char *store, const Words *w, const Options *before)
 {
@@ -86,7 +89,9 @@ apply_or_undo(const char *store, const Words *w, const Options *before)
 	return refusal;
 }
 
-/* True: the options now point to strings of this request. */
+/*
+ * Runs and answers CONFIG SET. Returns true if `options` now points to strings of this request, which must then stay.
+ */
 static bool
 change_directives(const char *store, const Words *w, int answer_fd)
 {
@@ -109,7 +114,7 @@ change_directives(const char *store, const Words *w, int answer_fd)
 
 /* ---- the stop */
 
-/* Of SHUTDOWN's word, or of shutdown-on-sigterm, which may have several. */
+/* Translates SHUTDOWN's option, or the words of shutdown-on-sigterm or shutdown-on-sigint, into a LastDump. */
 static LastDump
 last_dump_of(const char *words)
 {
@@ -160,7 +165,7 @@ parse_request(Slice request, Words *w)
 	return ST_OK;
 }
 
-/* True: its strings are still needed. */
+/* Handles one request of a backend. Returns true if the strings that it has allocated must not be released. */
 static bool
 take_request(const char *store, Slice request, int answer_fd)
 {

@@ -23,21 +23,28 @@
 #include "port/proc.h"
 
 #define STOPPING "stopping\n"
-#define OWNER_WAIT_MS 1000 /* a holder needs a moment to write its line, or to notice its signal */
+/* How long a start waits for the lock, because its holder needs a moment to write its line, or to notice its signal. */
+#define OWNER_WAIT_MS 1000
 #define STOP_WAIT_MS 60000
 #define LOOK_MS 5
 #define OWNER_LINE_BYTES 10
 #define REMOVE_TRIES 50
 
-static const char *chosen;        /* by choose() */
-static const char *copied_from;   /* a store whose dump has the same contents; NULL: there is none */
-static const char *own_dump_name; /* NULL: the store is the chosen one */
-static const char *temporary;     /* the folder around such a store */
-static const char *append_name;   /* as the directives give it, with its folder */
-static char previous_line[OWNER_LINE_BYTES + 1]; /* of the server that had the lock before */
+static const char *chosen; /* The data directory that choose() has selected. */
+/* A data directory that knows the contents of this server's dump under another name, or NULL. */
+static const char *copied_from;
+/* The name of this server's separate dump if it has a separate data directory, or else NULL. */
+static const char *own_dump_name;
+static const char *temporary; /* The folder that contains a temporary data directory, or NULL. */
+static const char
+	*append_name; /* The line "APPENDDIRNAME/APPENDFILENAME", as the directives give these names. */
+static char
+	previous_line[OWNER_LINE_BYTES + 1]; /* The lock file's line about the server that had the lock before. */
 static int lock_fd = -1;
 
-/* As in Redis, servers with different dumps have different data. */
+/*
+ * Returns the data directory's name for this dbfilename. As in Redis, servers with different dumps have different data.
+ */
 static const char *
 usual_name(void)
 {
@@ -47,7 +54,7 @@ usual_name(void)
 															: text_of(STORE_PREFIX "-%s", dump);
 }
 
-/* Its port, or a checksum of its socket's path. */
+/* Returns the text that identifies this server: its port, or else a checksum of its socket's path. */
 static const char *
 server_id(void)
 {
@@ -64,7 +71,7 @@ owner_line(void)
 	return text_of(" %-8s\n", server_id());
 }
 
-/* An interrupted reset may have left the store under another name. NULL: there is no such store. */
+/* Returns `store` if it exists, or the name under which an interrupted reset has left it, or NULL. */
 static const char *
 path_of(const char *store)
 {
@@ -73,7 +80,10 @@ path_of(const char *store)
 	return access(reset_pending_name(store), F_OK) == 0 ? reset_pending_name(store) : NULL;
 }
 
-/* REQUIRES that this process has no lock on it, since closing the file would end that. */
+/*
+ * Reads the lock file of `store`. REQUIRES that this process does not hold that lock, which closing the file would
+ * release.
+ */
 static Status
 read_owners(const char *store, const char **owners)
 {
@@ -99,15 +109,17 @@ store_note_append_name(const char *store)
 }
 
 typedef struct Search {
-	const char *dump_sum; /* NULL: there is no dump */
-	const char *own;      /* a store with the data that this server has used */
-	const char *other;    /* one that it has not */
+	const char *dump_sum; /* The checksum of this server's dump, or NULL if there is no dump. */
+	const char *own; /* A data directory that has the data of Redis' files, and that this server has used. */
+	/* A data directory that has the data of Redis' files, and that only other servers have used. */
+	const char *other;
 	int others;
 } Search;
 
 /*
- * The store of a server with another port counts only if it has imported that log: servers that began with kvd may
- * share a folder and the default name. Version 0.4 noted no names.
+ * Sets *has if `store` has the data of this server's append-only files. The directory of a server with another port
+ * counts only if it has imported them: servers that began with kvd may share a folder and the default name. Release 0.4
+ * recorded no names.
  */
 static Status
 has_the_log(const char *store, const char *known, bool is_own, bool *has)
@@ -129,8 +141,9 @@ has_the_log(const char *store, const char *known, bool is_own, bool *has)
 }
 
 /*
- * FsListFn. A directory without owners is one that an operator has moved away or copied, such as kvd-data.old. A copy
- * of the dump for another server leaves the original in its place.
+ * An FsListFn that adds `store` to a Search if it has the data of this server's files. A directory without a lock file
+ * is one that an operator has moved away or copied, such as kvd-data.old. If the dump still exists under its earlier
+ * name, this server's dump is only a copy, and does not count.
  */
 static Status
 look_at_store(void *search, const char *store)
@@ -222,7 +235,8 @@ store_remove_if_temporary(void)
 }
 
 /*
- * Fixtures end their server with SIGKILL. So one more process waits for the end of a pipe that only the launcher has.
+ * Starts a process that removes the temporary data, because test fixtures end their server with SIGKILL. That process
+ * waits for the end of a pipe that only the launcher writes.
  */
 static Status
 start_remover(void)
@@ -316,7 +330,8 @@ store_forget_lock(void)
 }
 
 /*
- * A script may start the next server as soon as it has asked the last one to stop. *is_others: BUSY, by another server.
+ * Locks `store`, and waits for a holder that is stopping, because a script may start the next server as soon as it has
+ * asked the last one to stop. Sets *is_others if the result is BUSY because of a different server.
  */
 static Status
 lock(const char *store, bool *is_others)
@@ -403,7 +418,10 @@ check_unlocked(const char *path)
 	return st == ST_OK ? fs_close(fd) : st == ST_NOT_FOUND ? ST_OK : st;
 }
 
-/* As in lock(), a launcher that is stopping gets time for that. */
+/*
+ * Waits briefly until no process locks the file `path`, and longer if the file says that its launcher is stopping.
+ * Returns BUSY if it stays locked.
+ */
 static Status
 await_unlocked(const char *path, bool is_launchers)
 {
@@ -422,7 +440,10 @@ await_unlocked(const char *path, bool is_launchers)
 	return check_unlocked(path);
 }
 
-/* FsListFn. A plain kvd -D has only the lock inside its store. */
+/*
+ * An FsListFn that returns BUSY if a server uses the data directory `name`. A plain kvd -D holds only kvd.lock inside
+ * it.
+ */
 static Status
 check_store_is_idle(void *unused, const char *name)
 {
@@ -433,7 +454,10 @@ check_store_is_idle(void *unused, const char *name)
 	return await_unlocked(text_of("%s/kvd.lock", name), false);
 }
 
-/* A start finds a store with another name by the files that a reset removes, so it would miss the new one. */
+/*
+ * A data directory with an unusual name is refused. A start finds it by the files that a reset removes, so it would
+ * miss the new one.
+ */
 Status
 store_lock_folder(const char **store)
 {

@@ -11,7 +11,7 @@
  */
 #include "launcher.h"
 
-static bool is_followed; /* else each write is synced, whatever appendfsync says */
+static bool is_followed; /* If this is false, each write is synced, whatever appendfsync says. */
 
 void
 syncing_apply(void)

@@ -16,7 +16,7 @@
 #include "port/config_files.h"
 #include "port/fs.h"
 
-/* All strings stay reachable from here. */
+/* One allocation of room_of(). All of them form a list, newest first. */
 typedef struct Text {
 	struct Text *older;
 	max_align_t bytes[];

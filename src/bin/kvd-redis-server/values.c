@@ -16,7 +16,8 @@
 
 #define SCRIPT_MS_LEAST 5000 /* kvd's default, which no directive lowers: Redis ends no script at its limit */
 #define OUTPUT_CLASSES 3
-#define OUTPUT_WORDS 4 /* of each: its name, two sizes and a time */
+/* Each class of client-output-buffer-limit has this many words: its name, two sizes and a time. */
+#define OUTPUT_WORDS 4
 #define MISSING_EVENTS                                                                                       \
 	"notify-keyspace-events is not applied for the letters m, o and c, because kvd sends no events "         \
 	"keymiss, overwritten and type_changed. Make sure that no program waits for them.\n"
@@ -59,7 +60,7 @@ parse_size(const Directive *d, Value *v)
 	return ST_OK;
 }
 
-/* A number, which may be negative, a size or a percentage. */
+/* Accepts a number, which may be negative, a size or a percentage. */
 Status
 parse_amount(const Directive *d, Value *v)
 {
@@ -151,7 +152,7 @@ parse_log_level(const Directive *d, Value *v)
 	return ST_OK;
 }
 
-/* Redis refuses other names, but version 0.4 started with them. */
+/* An unknown facility counts as "user". Redis refuses it, but release 0.4 started with it. */
 Status
 parse_facility(const Directive *d, Value *v)
 {
@@ -177,7 +178,7 @@ parse_log_format(const Directive *d, Value *v)
 	return ST_OK;
 }
 
-/* A tool that reads this number goes on to select each database. */
+/* CONFIG GET shows at most DATABASES, because a tool that reads this number then selects each database. */
 Status
 parse_databases(const Directive *d, Value *v)
 {
@@ -223,7 +224,7 @@ parse_output_limits(const Directive *d, Value *v)
 	return ST_OK;
 }
 
-/* At once, as Redis does: later relative paths start there. */
+/* Changes the working directory at once, as Redis does, so that later relative paths start there. */
 Status
 parse_dir(const Directive *d, Value *v)
 {
