@@ -11,7 +11,9 @@
 
 extern const char console_page[];
 extern const size_t console_page_len;
-extern const char console_page_tag[];    /* ETag: changes with the page */
-extern const char console_page_policy[]; /* Content-Security-Policy: what the page may do */
+/* The ETag of the page. It changes whenever the page does. */
+extern const char console_page_tag[];
+/* The value of the header Content-Security-Policy, which limits what a browser lets the page load and run. */
+extern const char console_page_policy[];
 
 #endif

@@ -7,7 +7,7 @@
  */
 #include "http_client.h"
 
-/* q=0.5 as 500; 1000 without one. */
+/* Convert the value of a q parameter to thousandths, so that 0.5 becomes 500. A malformed value gives 0. */
 static int
 weight_of(Slice value)
 {
@@ -24,7 +24,7 @@ weight_of(Slice value)
 	return weight;
 }
 
-/* What one element is worth. */
+/* Returns the weight, from 0 to 1000, that one element of an Accept header gives this type and version. */
 static int
 wish_for(Slice element, const char *type, const char *version)
 {

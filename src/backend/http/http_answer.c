@@ -50,7 +50,9 @@ reason_of(int code)
 	return "Unknown";
 }
 
-/* As RFC 9110 5.6.7 wants it; the names are English whatever the locale. Made once a second. */
+/*
+ * Returns the text for the Date header (RFC 9110 5.6.7), with English names in any locale. It is cached for a second.
+ */
 static const char *
 date_now(void)
 {
@@ -71,7 +73,7 @@ date_now(void)
 	return text;
 }
 
-/* Returns where it ends, as stpcpy() does. printf would take a tenth of a backend's time for a small answer. */
+/* Write n in decimal, and return the end of the digits. printf would take a tenth of the time for a small answer. */
 static char *
 put_number(char *p, uint64_t n)
 {
@@ -84,7 +86,8 @@ http_etag_field(uint64_t version, char out[HTTP_ETAG_FIELD_MAX])
 	(void) stpcpy(put_number(stpcpy(out, "ETag: \""), version), "\"\r\n");
 }
 
-#define HEAD_ROOM 256 /* of an answer without its type, cache and fields */
+/* Enough bytes for the status line and headers of an answer, apart from HttpAnswer's type, cache and fields. */
+#define HEAD_ROOM 256
 
 Status
 http_answer(Buf *out, const HttpHead *h, bool closing, const HttpAnswer *a)
@@ -108,7 +111,7 @@ http_answer(Buf *out, const HttpHead *h, bool closing, const HttpAnswer *a)
 		p = stpcpy(stpcpy(p, "\r\nCache-Control: "), cache);
 		p = stpcpy(p, "\r\nX-Content-Type-Options: nosniff\r\n");
 	} else if (a->code == 304 && !a->streamed) {
-		p = stpcpy(stpcpy(stpcpy(p, "Cache-Control: "), cache), "\r\n"); /* as 200 has it: RFC 9110 15.4.5 */
+		p = stpcpy(stpcpy(stpcpy(p, "Cache-Control: "), cache), "\r\n"); /* RFC 9110 15.4.5: as in a 200 */
 	} else if (!a->streamed && a->code != 204) {
 		p = stpcpy(p, "Content-Length: 0\r\n"); /* without it a client waits for a body: RFC 9112 6.3 */
 	}
@@ -127,7 +130,7 @@ http_begin_stream(Client *c, const HttpHead *h, const char *type)
 			 "Content-Type: %s\r\nCache-Control: no-store\r\nX-Content-Type-Options: nosniff\r\n"
 			 "X-Accel-Buffering: no\r\n%s",
 			 type, h->old ? "" : "Transfer-Encoding: chunked\r\n");
-	c->closing |= h->old; /* only the end of the connection ends it */
+	c->closing |= h->old; /* HTTP/1.0 has no chunks, so closing the connection ends the body */
 	return http_answer(&c->out, h, c->closing, &a);
 }
 
@@ -141,7 +144,7 @@ http_put_chunk(Buf *out, const HttpHead *h, Slice bytes)
 	return buf_append(out, "\r\n", 2);
 }
 
-/* Text for people as a JSON string; bytes that are no UTF-8 as \\xHH. */
+/* Bytes that are not valid UTF-8 appear as \\xHH. */
 Status
 http_put_text(Buf *out, const char *text)
 {

@@ -15,7 +15,8 @@
 
 #define CHUNK_LINE_MAX 256
 #define CHUNK_DIGITS 8
-#define TRAILER_MAX 16384 /* bytes of the fields after the last chunk */
+/* The most bytes that the final chunk and the trailer fields after it may have. */
+#define TRAILER_MAX 16384
 
 Status
 http_chunk_line(Slice in, size_t *size, size_t *end)

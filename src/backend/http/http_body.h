@@ -12,22 +12,28 @@
 #include "common/bytes.h"
 #include "common/status.h"
 
-/* How far it is. All zero: nothing has come. */
+/* The progress of decoding one chunked body. Initialize it to zero. */
 typedef struct HttpChunks {
-	size_t at;      /* so many bytes have been looked at */
-	size_t len;     /* so many bytes of the body stand at the front */
-	size_t trailer; /* bytes since the last chunk began; 0: it has not */
+	/* The number of input bytes that have been decoded, including the framing. */
+	size_t at;
+	/* The number of body bytes that have been collected at the front of the buffer. */
+	size_t len;
+	/* The number of bytes decoded since the final, empty chunk began, or 0 if that chunk has not arrived. */
+	size_t trailer;
 } HttpChunks;
 
 /*
- * The bytes behind the head, `n` so far; what was looked at is changed in place, and stays so for the next call.
- * *whole: all has come, p[0 .. s->len) is the body and s->at bytes are used up. BAD_REQUEST; VALUE_TOO_LARGE: it has
- * more than `max` bytes.
+ * Decode the n bytes that have arrived after the request's header fields. They are rearranged in place, so pass the
+ * same bytes again when more have arrived. If *whole is set, the body is p[0 .. s->len), and it took s->at bytes of
+ * input. Returns BAD_REQUEST if the framing is malformed, and VALUE_TOO_LARGE if the body has more than `max` bytes.
  */
 KV_CHECK Status http_chunks(HttpChunks *s, uint8_t *p, size_t n, size_t max, bool *whole);
-/* While the body is not whole: remove the framing that was looked at from p[0 .. n). Returns the new n. */
+/* Remove the decoded framing of an incomplete body from p[0 .. n), to save memory. Returns the new n. */
 size_t http_chunks_compact(HttpChunks *s, uint8_t *p, size_t n);
-/* The line in front of a chunk: its size, and where the line ends; *end 0: not all of it has come. BAD_REQUEST. */
+/*
+ * Parse the line in front of a chunk. *size is the chunk's size. *end is the length of the line, or 0 if the line is
+ * incomplete. Returns BAD_REQUEST if it is malformed.
+ */
 KV_CHECK Status http_chunk_line(Slice in, size_t *size, size_t *end);
 
 #endif

@@ -39,13 +39,15 @@ take_database(void *q, Slice value)
 
 static const HttpOption options[] = { { "db", HTTP_POSTS, take_database } };
 
-/* What refuses a request whatever its body is. */
+/* Make the checks that do not need the request's body. */
 static Status
 check_request(const HttpHead *h)
 {
 	Slice type = h->content_type, first;
 
-	/* A page in somebody's browser can send any text without asking, but not this type (http_guard.c). */
+	/*
+	 * A page of another site can make a browser send plain text without a preflight, but not this type (http_guard.c).
+	 */
 	if (!http_next_element(&type, ';', &first) || !http_same_word(first, "application/json"))
 		return status_fail(ST_BAD_REQUEST, "a call must be sent with Content-Type: application/json");
 	if (h->if_match.data != NULL || h->if_none_match.data != NULL)
@@ -63,7 +65,7 @@ http_call_wants_body(HttpClient *k, const HttpHead *h, size_t *max)
 	return check_request(h) == ST_OK;
 }
 
-/* A string, a number, or {"base64":"..."}. */
+/* Parse one word of the command, which is a JSON string, a number, or {"base64":"..."}. */
 static Status
 take_word(Json *j, ItemMemory *memory, Slice *word)
 {
@@ -127,7 +129,10 @@ put_result(Slice answer, Buf *out)
 	return buf_append(out, "}\n", 2);
 }
 
-/* Names the place in Router.pending, to which the pool backend then sends the request. */
+/*
+ * If the command is a write that another node has to run, set Router.pending and Router.to. The pool backend then sends
+ * the request there.
+ */
 static Status
 choose_destination(HttpClient *k, const HttpCall *q)
 {
@@ -149,7 +154,10 @@ choose_destination(HttpClient *k, const HttpCall *q)
 	return ST_OK;
 }
 
-/* The answer stays empty if the request has to go elsewhere, or if a recall finds that it has done nothing. */
+/*
+ * Run the command. q->answer stays empty if the request has to go to another node, or if the search for a lost answer
+ * finds that the request had no effect.
+ */
 static Status
 run(HttpClient *k, const HttpHead *h, HttpCall *q)
 {
@@ -159,7 +167,7 @@ run(HttpClient *k, const HttpHead *h, HttpCall *q)
 	if (k->router.pending)
 		return ST_OK;
 	KV_TRY(resp_embedded_call(&k->client, q->database, slice_buf(&q->command), TXN_ANSWERS_MAX, &q->answer));
-	if (k->router.from_node) /* for the client's local reads at its own node (rule A7) */
+	if (k->router.from_node) /* rule A7: the client's later local reads at its own node see this write */
 		k->client.told_version = shard_version(kvstore_applied() - 1);
 	return q->answer.len > 0 ? put_result(slice_buf(&q->answer), &k->body) : ST_OK;
 }

@@ -28,7 +28,7 @@ put_member(Buf *out, const char *name, Slice bytes)
 
 /* ---- events */
 
-/* The members of a live entry, without a comma before them. */
+/* Append the JSON members of a live entry, without a comma before them. */
 static Status
 put_entry(const ChangeWriter *w, const Entry *e)
 {
@@ -42,7 +42,7 @@ put_entry(const ChangeWriter *w, const Entry *e)
 	return entry_lease(e) != 0 ? buf_printf(w->out, ",\"lease\":\"%016" PRIx64 "\"", entry_lease(e)) : ST_OK;
 }
 
-/* The members of any event but a put, without a comma before them. */
+/* Append the JSON members of any event but a put, without a comma before them. */
 static Status
 put_removal(Buf *out, const Event *e)
 {
@@ -89,7 +89,7 @@ open_message(ChangeWriter *w)
 	return put_text(w->out, "\"events\":[");
 }
 
-/* next 0: there is no cursor here. */
+/* End the current message, or write an empty one. `next` is the cursor, or 0 if the client cannot resume here. */
 static Status
 close_message(ChangeWriter *w, uint64_t next, bool initial)
 {

@@ -1,9 +1,9 @@
 /*
  * http_client.h - the state of an HTTP connection, and the private functions of the HTTP server.
  *
- * One process (a *pool backend*) serves many connections, so a request must not sleep there. It *parks*: its handler
- * (*route*) returns, and is called again after the event. Or it makes a *trip* to a worker process or another node. So
- * all that has to outlast a wait is kept in these structs. README.md has the rules.
+ * One process (a *pool backend*) serves many connections, so a request must not sleep there. It parks: its handler
+ * returns, and is called again after the event. Or it is sent to a worker process or another node. So all that has to
+ * outlast a wait is kept in these structs. README.md has the rules.
  */
 #ifndef BACKEND_HTTP_CLIENT_H
 #define BACKEND_HTTP_CLIENT_H
@@ -21,65 +21,90 @@
 #include "http_body.h"
 #include "http_head.h"
 
-#define HTTP_BODY_MAX ((size_t) 2 * KV_VALUE_MAX) /* bytes; no request has a larger body */
+/* No request has a body of more bytes than this. */
+#define HTTP_BODY_MAX ((size_t) 2 * KV_VALUE_MAX)
 
-/* If the client is another node that forwards requests: http_node.c */
+/* The state of a connection whose client is another node that forwards requests (http_node.c). */
 typedef struct HttpNode {
 	bool greeted;
 	NodeLogin login;
 } HttpNode;
 
-/* The node that has answered the last forwarded request, and its code. */
+/* The destination that answered the last forwarded request, and the HTTP status code of its answer. */
 typedef struct HttpForwarded {
 	RouteDestination to;
 	int code;
 } HttpForwarded;
 
-/* The request that is served. It stays here while it is parked. */
+/* The request that a connection is serving. It stays here while it is parked. */
 typedef struct HttpRequest {
-	HttpHead head;           /* it points into Client.in */
-	size_t at, end;          /* of its bytes there */
-	bool runs;               /* it has begun, and has no whole answer yet */
-	bool resumes;            /* it was parked, so it is counted and has passed the checks of its route */
-	bool closes;             /* Client.closing, which is only set while the request runs and afterwards */
-	bool is_timed_elsewhere; /* the slow log has its entry from another process */
-	int command;             /* http_count(); 0: it is not counted yet */
+	/* The parsed request line and header fields, which point into Client.in. */
+	HttpHead head;
+	/* The offsets in Client.in at which the request begins and ends. */
+	size_t at, end;
+	/* The request has begun, and its answer is not complete yet. */
+	bool runs;
+	/* The request was parked earlier, so it has been counted and has passed the checks before its handler. */
+	bool resumes;
+	/* The saved value of Client.closing, which is cleared while the request is parked. */
+	bool closes;
+	/* A borrowed backend has run the request, and is responsible for its entry in the slow log. */
+	bool is_timed_elsewhere;
+	/* The command as which http_count() has counted the request, or 0 if it is not counted yet. */
+	int command;
 } HttpRequest;
 
-/* Where the request of a pooled client is: http_pool.c. */
+/* The progress of a pooled client's request among the processes and nodes that may answer it (http_pool.c). */
 typedef struct HttpTrip {
 	bool under_way;
 	bool lacks_backend;
-	ReadWay way;         /* of a read that would go to the leader */
-	RouteDestination to; /* afterwards: the place that has answered */
+	/* How this follower serves a read that would otherwise go to the leader. */
+	ReadWay way;
+	/* The current destination of the request. Afterwards it is the destination that answered. */
+	RouteDestination to;
 	int hops;
 	uint64_t since_ns;
-	int recalls, leaders; /* as in RouteTries, which a visit to a borrowed backend resets */
+	/* Copies of the retry counters in RouteTries, which are reset there when the request visits a borrowed backend. */
+	int recalls, leaders;
 } HttpTrip;
 
-/* A client, and what only this protocol has to know of it. */
+/* A client connection, with the state that only HTTP needs. */
 typedef struct HttpClient {
-	Client client; /* comes first: http_client() */
-	size_t looked; /* http_head_end() */
-	Buf body;      /* of the answer that is being made */
-	Buf key;       /* that the request is about, behind one byte */
-	/* The body of the request, if it is wanted: */
+	/* This has to be the first member, because http_client() casts its address. */
+	Client client;
+	/* How many bytes of the next request http_head_end() has already searched for the end of the header fields. */
+	size_t looked;
+	/* The body of the answer that is being built. */
+	Buf body;
+	/* The decoded key that the request names. It may be preceded by room for the prefix of an internal key. */
+	Buf key;
+	/* The state of decoding the request's body, if the handler wants the body and it comes in chunks. */
 	HttpChunks chunks;
-	bool continued; /* it was asked for: 100 Continue */
-	bool has_value; /* it is whole: */
+	/* The server has asked for the body with "100 Continue". */
+	bool continued;
+	/* The request's body has arrived completely, and is in `value`. */
+	bool has_value;
 	Slice value;
-	Status admitted;   /* http_admit(), of the request that is served */
-	bool met;          /* the next three members are known */
-	bool guarded;      /* it came from the loopback range, which a browser on this machine can reach */
-	bool same_machine; /* the other end of the connection is on this machine; it may be a proxy */
-	bool brief;        /* its connection is not kept: few places are left */
+	/* The result of http_admit() for the current request. */
+	Status admitted;
+	/* The members `guarded`, `same_machine` and `brief` have been set. */
+	bool met;
+	/* The client has a loopback address, so it may be a browser on this machine, and http_guard() checks Host. */
+	bool guarded;
+	/* The other end of the connection is on this machine. It may be a proxy. */
+	bool same_machine;
+	/* The connection is closed after one request, because the server has room for few more connections. */
+	bool brief;
 	HttpNode node;
 	HttpForwarded forwarded;
 	HttpRequest request;
 	HttpTrip trip;
-	struct HttpPoll *poll;     /* the request is a long poll; else NULL */
-	struct HttpStream *stream; /* it is a watch; else NULL */
-	bool relays; /* in a borrowed backend: it forwards by itself, and does not leave that to the pool */
+	/* The state of the current request if it is a long poll, otherwise NULL. */
+	struct HttpPoll *poll;
+	/* The state of the current request if it is a watch, otherwise NULL. */
+	struct HttpStream *stream;
+	/* This borrowed backend forwards the request by itself, instead of leaving that to the pool backend. */
+	bool relays;
 	Router router;
 } HttpClient;
 
@@ -91,62 +116,82 @@ http_client(Client *c)
 
 typedef struct HttpAnswer {
 	int code;
-	const char *type;   /* Content-Type; NULL: an answer that has no body */
-	const char *cache;  /* Cache-Control; NULL: no-store */
-	const char *fields; /* more of them, each with its CR LF; "" */
+	/* The Content-Type, or NULL if the answer has no body. */
+	const char *type;
+	/* The Cache-Control value. NULL means no-store. */
+	const char *cache;
+	/* Further header lines, each with its CR LF. Use "" for none. */
+	const char *fields;
 	Slice body;
-	bool streamed; /* the fields say where the body ends, or the end of the connection does */
+	/* No Content-Length is added, because `fields` or the closing of the connection tells where the body ends. */
+	bool streamed;
 } HttpAnswer;
 
 /* ---- http_protocol.c */
-/* count_command(), but once for each request, however often and wherever on this node it runs. */
+/*
+ * Count the current request as `command`. It is counted once, however often and in whichever process of this node it
+ * runs.
+ */
 void http_count(HttpClient *k, int command);
 
 /* ---- http_answer.c */
 #define HTTP_TEXT "text/plain; charset=utf-8"
 #define HTTP_ETAG_FIELD_MAX 32
-/* The field that tells a version, with its CR LF and a zero byte. */
+/* Write the ETag header line for a version, with its CR LF and a terminating zero. */
 void http_etag_field(uint64_t version, char out[HTTP_ETAG_FIELD_MAX]);
-/* Append an answer. h NULL: to something that is no request; the connection closes. */
+/*
+ * Append an answer to `out`. Pass NULL for h if the input was no valid request. The answer then says "Connection:
+ * close".
+ */
 KV_CHECK Status http_answer(Buf *out, const HttpHead *h, bool closing, const HttpAnswer *a);
-/* Append the head of an answer whose body comes in pieces; then a piece. An empty one ends the body. */
+/*
+ * Append the status line and header fields of an answer whose body is streamed. http_put_chunk() then appends each
+ * piece of the body, and an empty piece ends the body.
+ */
 KV_CHECK Status http_begin_stream(Client *c, const HttpHead *h, const char *type);
 KV_CHECK Status http_put_chunk(Buf *out, const HttpHead *h, Slice bytes);
 /* Append text for people as a JSON string. */
 KV_CHECK Status http_put_text(Buf *out, const char *text);
-/* Append an answer that is an error as JSON. fields: as in HttpAnswer. */
+/*
+ * Append an error answer, whose JSON body names `st` and has `text`. `fields` has further header lines, each with CR
+ * LF.
+ */
 KV_CHECK Status http_error(Buf *out, const HttpHead *h, bool closing, int code, const char *fields, Status st,
 						   const char *text);
-/* Append only that JSON, as a line or as a Server-Sent Event. */
+/* Append only the JSON object of an error, as a line or as a Server-Sent Event. */
 KV_CHECK Status http_put_failure(Buf *out, bool event_stream, Status st, const char *text);
 
 /* ---- http_refuse.c */
 /*
- * A request for keys is not done: append why, or that the leader is to be asked. The last status detail is the text.
- * version: of the value that is there, for CONDITION_FAILED; 0 none.
+ * Answer a request that failed with `st`: append an error with the last status detail as its text, or a redirect to
+ * another node. Nothing is appended if the request will be forwarded or run again. For CONDITION_FAILED, `version` is
+ * the key's current version, or 0 if none is to be reported.
  */
 KV_CHECK Status http_refuse(HttpClient *k, const HttpHead *h, Status st, uint64_t version);
-/* Put the name of a member of JSON in front of the text of a failure. Returns st. */
+/* Prefix the detail text of a failure with the name of the JSON member that caused it. Returns st. */
 KV_CHECK Status http_in_member(Slice name, Status st);
 /* Count, audit and log a failure that does not pass http_refuse(). */
 void http_note_failure(Status st);
-/* An answer that has begun can't go on. Returns what ends the connection. */
+/*
+ * Record that an answer failed after a part of it was sent. Returns CLOSED, which makes the caller close the
+ * connection.
+ */
 KV_CHECK Status http_break_off(Status st);
 
 /* ---- http_accept.c */
 /*
- * How much a client wants this type of answer: 0 (not, or it does not name it) to 1000. version: the only one that
- * counts where the client names a version.
+ * Returns the weight that an Accept header gives a media type, from 0 (refused or not named) to 1000. An entry with a
+ * version parameter counts only if that parameter equals `version`.
  */
 int http_accepts(Slice accept, const char *type, const char *version);
 #define HTTP_EVENT_STREAM "text/event-stream"
-/* Does it ask for a watch as Server-Sent Events? */
+/* Does the request ask for a watch as Server-Sent Events? */
 bool http_wants_event_stream(const HttpHead *h);
 
 /* ---- http_guard.c */
 /*
- * May a page in somebody's browser have sent this without the user's knowing? BAD_REQUEST with the reason. local: the
- * client is on this machine, where a browser reaches what nobody else does.
+ * Returns BAD_REQUEST if the Origin or Host header suggests that a page of another site made a browser send the
+ * request. Host is checked only if `local` is set, which the caller does for a client on this machine.
  */
 KV_CHECK Status http_guard(const HttpHead *h, bool local);
 /* Has the client come from the loopback range? */
@@ -154,40 +199,60 @@ bool http_peer_is_loopback(void);
 
 /* ---- http_login.c */
 /*
- * Be whom the request names. LOGIN_FAILED. REQUIRES http_guard(): a page must not try passwords. private_link: nobody
- * else can read the connection.
+ * Set the client's identity from the request's Authorization header. Returns LOGIN_FAILED if the credentials are
+ * refused. private_link says that the connection uses TLS or stays on this machine. REQUIRES that http_guard() has
+ * passed, so that another site's page cannot try passwords.
  */
 KV_CHECK Status http_log_in(const HttpHead *h, bool private_link);
 
 /* ---- http_route.c */
 /*
- * May this request be served at all? Sets the identity by it. TLS_NEEDED; BAD_REQUEST: as http_guard(); LOGIN_FAILED,
- * LOGIN_NEEDED.
+ * Check whether the request may be served at all, and set the client's identity from it. Returns TLS_NEEDED if the
+ * connection lacks required TLS, BAD_REQUEST if http_guard() refuses the request, LOGIN_FAILED for wrong credentials,
+ * and LOGIN_NEEDED for missing ones.
  */
 KV_CHECK Status http_admit(HttpClient *k, const HttpHead *h);
-/* Is the body of this request to be received, *max bytes at most? If not, the answer is known without it. */
+/*
+ * Does the handler need the request's body? If so, *max is its limit in bytes. If not, the answer is known without it.
+ */
 bool http_wants_body(HttpClient *k, const HttpHead *h, size_t *max);
-/* Append the answer to a request. Not OK closes the connection, unless it has parked: then it is called again. */
+/*
+ * Run a request and append its answer. If the client has parked, call this again later. Otherwise any status but OK
+ * closes the connection.
+ */
 KV_CHECK Status http_serve(HttpClient *k, const HttpHead *h);
-/* The path of its page or route, such as "/v1/kv". NULL: it has none. */
+/* Returns the path under which the request's handler is listed, such as "/v1/kv", or NULL if there is no handler. */
 const char *http_route_name(const HttpClient *k, const HttpHead *h);
-/* For http_exchange.c. Is this a page of etcd_port that needs no TLS? */
+/* Is this the path of a health probe on etcd_port? Those need no TLS. */
 bool http_is_etcd_probe(Slice path);
-/* Make a page of that port, as an HttpPage does, if identity() may see it. NOT_FOUND, LOGIN_NEEDED, DENIED. */
+/*
+ * Build the page of etcd_port that the request names in k->body. Returns NOT_FOUND if there is no such page, and
+ * LOGIN_NEEDED or DENIED if the current identity may not see it.
+ */
 KV_CHECK Status http_etcd_page(HttpClient *k, const HttpHead *h, HttpAnswer *a);
 
 /* ---- http_forward.c */
 typedef Status (*HttpServe)(HttpClient *k, const HttpHead *h);
-/* Append the answer to a request for keys: that of `serve`, or of the node that it would redirect the client to. */
+/*
+ * Append the answer to a request for keys. The handler `serve` is tried first. If another node has to answer and
+ * forwarding is on, the request is sent there. `borrows` says that the handler may sleep, and so needs a borrowed
+ * backend.
+ */
 KV_CHECK Status http_serve_or_forward(HttpClient *k, const HttpHead *h, HttpServe serve, bool borrows);
-/* The same for a read or write of one key, but another node gets the head `sent`, and has wait_ms more. */
+/*
+ * Like http_serve_or_forward(), for a read or write of one key. If the request is forwarded, the other node gets `sent`
+ * in place of `h`, and has wait_ms more to answer.
+ */
 KV_CHECK Status http_serve_or_forward_as(HttpClient *k, const HttpHead *h, const HttpHead *sent, int wait_ms,
 										 HttpServe serve);
-/* Is the body needed, if the checks of the head have ended with st? */
+/*
+ * Is the request's body needed, if checking its header fields returned st? After NOT_LEADER it may be, for forwarding.
+ */
 bool http_forward_wants_body(const HttpClient *k, const HttpHead *h, Status st);
 /*
- * Send a GET of this node's own, in the client's name, to the leader of a shard (0: of this one). *body is that of a
- * short answer with code 200, and lives until the next request is sent. TIMEOUT; BAD_REQUEST: another answer came.
+ * Send the GET `h`, which this node has made up, to the leader of a shard (0 for this shard) in the client's name.
+ * *body is the body of the answer, and is valid until the next request is sent. Returns TIMEOUT if no leader can be
+ * reached, and BAD_REQUEST unless the answer has the code 200 and is short enough to arrive in one piece.
  */
 KV_CHECK Status http_forward_fetch(HttpClient *k, const HttpHead *h, uint16_t shard, int timeout_ms,
 								   Slice *body);
@@ -195,20 +260,25 @@ extern const RouteKind http_route_kind;
 
 /* ---- http_pool.c */
 typedef struct HttpJob {
-	const HttpHead *head, *sent; /* the client's, and what another process gets */
+	/* `head` is the request as the client sent it, and `sent` is the form that another process gets. */
+	const HttpHead *head, *sent;
 	HttpServe serve;
 	int timeout_ms;
-	bool forwards;  /* it follows where the client would else be redirected */
-	bool borrows;   /* `serve` may sleep or take long */
-	bool is_vital;  /* but it runs in the pool if all backends are in use */
-	bool reads_key; /* a follower may serve it (backend/follower_read.h) */
+	/* The request is forwarded where the client would otherwise be redirected. */
+	bool forwards;
+	/* `serve` may sleep or take long, so it needs a borrowed backend. */
+	bool borrows;
+	/* If all backends are in use, the request runs in the pool backend despite `borrows`. */
+	bool is_vital;
+	/* The request is a read that a follower may serve (backend/follower_read.h). */
+	bool reads_key;
 } HttpJob;
-/* Append the answer for a pooled client. PARKED: it has parked, and has to make the same call again. */
+/* Append the answer for a pooled client. Returns PARKED if the request has to wait. Repeat the same call afterwards. */
 KV_CHECK Status http_pool_serve(HttpClient *k, const HttpJob *job);
 
 /* ---- http_recall.c: PoolKind.recall(), and what it needs of http_route.c and http_txn.c */
 KV_CHECK Status http_recall(Client *c);
-/* Does each effect of this request leave a note (backend/outcome_log.h)? */
+/* Is each effect of this request logged with an outcome record, from which a lost answer can be rebuilt? */
 bool http_is_noted(const HttpClient *k, const HttpHead *h);
 bool http_is_call(const HttpClient *k, const HttpHead *h);
 KV_CHECK Status http_txn_answer_recalled(HttpClient *k, Slice noted, uint64_t version);
@@ -216,30 +286,39 @@ KV_CHECK Status http_txn_answer_recalled(HttpClient *k, Slice noted, uint64_t ve
 /* ---- http_frame.c */
 extern const struct PoolKind http_pool_kind;
 KV_CHECK Status http_frame_put(Buf *out, const HttpClient *k, const HttpHead *h);
-/* It sets the client's body, too. BAD_REQUEST. */
+/* Decode a request that http_frame_put() has encoded into *h and k->value. Returns BAD_REQUEST if it is malformed. */
 KV_CHECK Status http_frame_take(HttpClient *k, Slice request, HttpHead *h);
-/* RouteKind.take_back() */
+/* RouteKind.take_back(): apply the client's state that came back with an answer from another process. */
 KV_CHECK Status http_frame_take_back(Router *router, Slice context, bool local);
 
 /* ---- http_node.c */
 /* Is this the greeting of another node, or a step of its login? */
 bool http_node_logs_in(const HttpHead *h);
-/* Append the answer to such a request. */
+/* Append the answer to another node's greeting, or to a step of its login. */
 KV_CHECK Status http_node_log_in(HttpClient *k, const HttpHead *h);
-/* http_admit() for what comes from another node. for_keys: the path is one that is forwarded. */
+/*
+ * Check, in place of http_admit(), whether a request from another node may be served. for_keys says that its path is
+ * one that nodes forward.
+ */
 KV_CHECK Status http_node_admit(HttpClient *k, const HttpHead *h, bool for_keys);
-/* Tell the node where to ask. why: NOT_LEADER or WRONG_SHARD. */
+/* Tell the node that forwarded the request where to send it instead. `why` is NOT_LEADER or WRONG_SHARD. */
 KV_CHECK Status http_node_redirect(HttpClient *k, const HttpHead *h, Status why);
-/* The field that tells a node the version of a write, with its CR LF; "" for other clients. */
+/*
+ * The room for the header line of http_node_version_field(), which tells a forwarding node the version of a write. The
+ * line ends in CR LF. Other clients get an empty string.
+ */
 #define HTTP_VERSION_FIELD_MAX 40
 void http_node_version_field(const HttpClient *k, uint64_t version, char out[HTTP_VERSION_FIELD_MAX]);
 
-/* ---- pages: append to k->body; a->code is 200 unless they change it. Not OK: the error is the answer. */
+/*
+ * The handler of a page that only reports. It appends the body to k->body, and may change a->code from 200. If it
+ * fails, the client gets the error instead.
+ */
 typedef Status (*HttpPage)(HttpClient *k, const HttpHead *h, HttpAnswer *a);
 /* http_health.c */
 KV_CHECK Status http_livez(HttpClient *k, const HttpHead *h, HttpAnswer *a);
 KV_CHECK Status http_readyz(HttpClient *k, const HttpHead *h, HttpAnswer *a);
-/* The code with which /readyz fails for this query. */
+/* Returns the HTTP status code with which /readyz fails for this query: 404 with unready=404, otherwise 503. */
 int http_unready_code(Slice query);
 KV_CHECK Status http_readyz_for_reads(HttpClient *k, const HttpHead *h, HttpAnswer *a);
 KV_CHECK Status http_leader(HttpClient *k, const HttpHead *h, HttpAnswer *a);
@@ -253,9 +332,9 @@ KV_CHECK Status http_console(HttpClient *k, const HttpHead *h, HttpAnswer *a);
 KV_CHECK Status http_status(HttpClient *k, const HttpHead *h, HttpAnswer *a);
 /* http_slow.c */
 KV_CHECK Status http_slow(HttpClient *k, const HttpHead *h, HttpAnswer *a);
-/* REQUIRES monitor_wants(). */
+/* Show the request to the clients that run MONITOR. REQUIRES monitor_wants(). */
 void http_show(const HttpClient *k, const HttpHead *h);
-/* slow_end_lap() */
+/* End the timing of the request with slow_end_lap(), which enters it in the slow log if it took too long. */
 void http_end_lap(HttpClient *k, const HttpHead *h);
 
 /* http_watchers.c */
@@ -267,11 +346,17 @@ KV_CHECK Status http_scripts(HttpClient *k, const HttpHead *h);
 KV_CHECK Status http_me(HttpClient *k, const HttpHead *h, HttpAnswer *a);
 /* ---- http_shards.c: /v1/shards */
 KV_CHECK Status http_shards(HttpClient *k, const HttpHead *h);
-/* REQUIRES a read, and the permission for all keys. About how much this shard has in a keyspace. It ends the read. */
+/*
+ * Estimate the keys and bytes that this shard has in a keyspace. REQUIRES an open read, which this function ends, and
+ * the permission to read all keys.
+ */
 KV_CHECK Status http_estimate_own(Client *c, uint8_t space, uint64_t *keys, uint64_t *bytes);
-/* REQUIRES no read. The member with this shard's keys in the databases 1 to 15. counts: small ones exactly. */
+/*
+ * Append the JSON member "other_databases", with this shard's number of keys in the databases 1 to 15. With `counts`,
+ * small databases are counted exactly. REQUIRES that no read is open.
+ */
 KV_CHECK Status http_put_databases(Client *c, bool counts, Buf *b);
-/* With hashed keys: the slot of a place; 0 for the empty one. */
+/* Returns the hash slot with which a sort key begins, or 0 for an empty sort key. Only for hashed keys. */
 uint16_t http_slot_at(Slice place);
 /* ---- http_clients.c: /v1/clients, /v1/hotkeys */
 KV_CHECK Status http_clients(HttpClient *k, const HttpHead *h);
@@ -282,12 +367,12 @@ KV_CHECK Status http_keys(HttpClient *k, const HttpHead *h);
 KV_CHECK Status http_history(HttpClient *k, const HttpHead *h);
 /* ---- http_elements.c: /v1/elements */
 KV_CHECK Status http_elements(HttpClient *k, const HttpHead *h);
-/* Append ,"collection":TYPE,"count":N for a typed entry whose value is its head. */
+/* Append ,"collection":TYPE,"count":N for the entry of a collection, whose value is the collection's head. */
 KV_CHECK Status http_put_summary(Buf *out, const Entry *e);
 /* ---- http_call.c: /v1/call */
 bool http_call_wants_body(HttpClient *k, const HttpHead *h, size_t *max);
 KV_CHECK Status http_call(HttpClient *k, const HttpHead *h);
-/* RouteRequest.is_heavy for such a request. */
+/* Is the Redis command in this request for /v1/call a heavy one, in the sense of RouteRequest.is_heavy? */
 bool http_call_is_heavy(HttpClient *k, const HttpHead *h);
 /* ---- http_settings.c: /v1/settings */
 bool http_settings_wants_body(HttpClient *k, const HttpHead *h, size_t *max);
@@ -301,20 +386,26 @@ void http_poll_end(HttpClient *k);
 /* ---- http_txn.c: /v1/txn */
 bool http_txn_wants_body(HttpClient *k, const HttpHead *h, size_t *max);
 KV_CHECK Status http_txn(HttpClient *k, const HttpHead *h);
-/* Protocol.answer_write(), and the most that it appends for a plain write. */
+/*
+ * Protocol.answer_write(): append the answer to a finished write. For a plain write, that takes at most
+ * HTTP_WRITE_ANSWER_MAX bytes.
+ */
 KV_CHECK Status http_kv_answer(Client *c, const WriteOutcome *o);
 #define HTTP_WRITE_ANSWER_MAX 256
 /* ---- http_gateway.c: etcd's JSON gateway */
-/* Is this a request for it? Other methods than POST stay with the keys that begin with v3. */
+/* Is this a request for etcd's JSON gateway? Only a POST is, since other methods address keys that begin with v3. */
 bool http_is_gateway(const HttpClient *k, const HttpHead *h);
-/* Its token of etcd's API; data NULL: it has none, or it logs in as other requests do. */
+/* Returns the etcd token in the request's Authorization header. Its data is NULL if the header is absent or Basic. */
 Slice http_gateway_token(const HttpHead *h);
 bool http_gateway_wants_body(HttpClient *k, const HttpHead *h, size_t *max);
-/* Do these first bytes of a connection begin such a request? */
+/* Do these first bytes of a connection begin a request for etcd's JSON gateway? */
 bool http_begins_gateway(Slice came);
 /* Append a 503 with etcd's code 14, at which its clients try another node. h may be NULL. */
 KV_CHECK Status http_gateway_unavailable(Buf *out, const HttpHead *h, bool closing, const char *text);
-/* Has the path the gateway's prefix? And its method; NULL: there is none. */
+/*
+ * Does the path begin with /v3/ or an older prefix of etcd's JSON gateway? http_gateway_method() returns the method
+ * that such a path names, or NULL.
+ */
 bool http_gateway_has_path(Slice path);
 const CallMethod *http_gateway_method(Slice path);
 int http_gateway_code(CallCode code);

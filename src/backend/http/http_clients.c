@@ -43,7 +43,7 @@ has_id(const void *arg, const ConnectionView *v)
 	return v->is.id == *(const uint64_t *) arg;
 }
 
-/* below: what follows CLIENTS in the path. */
+/* Close the connection that DELETE /v1/clients/ID names. `below` is the end of the path, "/ID". */
 static Status
 end_connection(HttpClient *k, Slice below)
 {

@@ -1,5 +1,5 @@
 /*
- * http_console.c - GET /: the console for browsers, a few lines that work for everybody else.
+ * http_console.c - GET /: the console for browsers, and example commands for other clients.
  *
  * The *console* is kvd's web interface, which is compiled into the server (console_page.h). A client such as curl has
  * no use for HTML, so it gets example commands as plain text.
@@ -12,8 +12,9 @@
 #include "ipc/nodestate.h"
 
 /*
- * The page is one answer, for each further file would take another connection, and so a process. The policy holds the
- * digests of its script and its style: a browser runs and loads nothing else, whatever a key or a value contains.
+ * Serve the console as one answer, because each further file would take another connection. The Content-Security-Policy
+ * has the digests of the page's script and style, so a browser runs and loads nothing else, whatever a key or a value
+ * contains.
  */
 static Status
 page(HttpClient *k, const HttpHead *h, HttpAnswer *a)
@@ -36,7 +37,9 @@ page(HttpClient *k, const HttpHead *h, HttpAnswer *a)
 	return buf_append(&k->body, console_page, console_page_len);
 }
 
-/* What the client has called us, if it can stand in a command line as it is; else our port. */
+/*
+ * Write this node's address for example commands: the Host header if it is safe in a shell, otherwise localhost:PORT.
+ */
 static void
 name_us(const HttpHead *h, char out[280])
 {

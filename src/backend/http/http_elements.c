@@ -14,7 +14,8 @@
 #include "ipc/logclock.h"
 
 #define PATH_BEFORE_KEY "/v1/elements/"
-#define PAGE_ITEMS 1000 /* unless `limit` says otherwise */
+/* The number of elements in a page, unless the option `limit` is given. */
+#define PAGE_ITEMS 1000
 
 Status
 http_put_summary(Buf *out, const Entry *e)
@@ -27,7 +28,8 @@ http_put_summary(Buf *out, const Entry *e)
 
 typedef struct HttpElements {
 	HttpTerms terms;
-	Slice given; /* key=, as it was sent */
+	/* The option key=, not decoded. */
+	Slice given;
 	uint64_t from, limit, version;
 } HttpElements;
 
@@ -76,7 +78,7 @@ put_item(Buf *out, const Item *item)
 	return item_put_json(out, item);
 }
 
-/* Make the body of the answer. It leaves a read open. */
+/* Build the body of the answer in k->body. The caller has to end the read that this opens. */
 static Status
 list(HttpClient *k, const HttpElements *q)
 {

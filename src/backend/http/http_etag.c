@@ -18,7 +18,10 @@ skip_separators(Slice s)
 	return s;
 }
 
-/* Take the first ETag off the list. *version 0: it names none. False: the list does not begin with an ETag. */
+/*
+ * Take the first ETag off the list. *version is 0 if that ETag is no number. Returns false if the list does not begin
+ * with an ETag.
+ */
 static bool
 take_tag(Slice *list, bool *weak, uint64_t *version)
 {

@@ -15,21 +15,32 @@
 #include "common/status.h"
 
 typedef enum HttpMatch {
-	MATCH_NOTHING, /* the field was not sent */
-	MATCH_ANY,     /* it is a star */
-	MATCH_VERSION, /* it lists ETags */
+	/* The header was not sent. */
+	MATCH_NOTHING,
+	/* The header is a star, which matches any version. */
+	MATCH_ANY,
+	/* The header lists ETags. */
+	MATCH_VERSION,
 } HttpMatch;
 
 typedef struct HttpTags {
 	HttpMatch match;
-	Slice list;       /* the field */
-	bool takes_weak;  /* W/"VERSION" counts, too */
-	bool has_weak;    /* the list has such an ETag */
-	int versions;     /* how many of its ETags count and name a version */
-	uint64_t version; /* the last of these; 0, which no key has, if there is none */
+	/* The value of the header. */
+	Slice list;
+	/* Weak ETags, W/"VERSION", can match too. */
+	bool takes_weak;
+	/* The list contains a weak ETag. */
+	bool has_weak;
+	/* The number of listed ETags that name a version and can match. */
+	int versions;
+	/* The last version in the list that can match. If there is none it is 0, which no key has. */
+	uint64_t version;
 } HttpTags;
 
-/* field.data NULL: it was not sent. BAD_REQUEST. */
+/*
+ * Parse an If-Match or If-None-Match value, whose data is NULL if the header was not sent. Returns BAD_REQUEST if it is
+ * neither a star nor a list of ETags.
+ */
 KV_CHECK Status http_tags_parse(Slice field, bool takes_weak, HttpTags *out);
 /* Does a value of this version match? */
 bool http_tags_match(const HttpTags *tags, uint64_t version);

@@ -19,7 +19,8 @@
 #include "http_client.h"
 
 #define JSON "application/json"
-#define BODIES_MAX ((size_t) 64 << 20) /* of all requests of the connection that are not whole yet */
+/* The most bytes that all incomplete request bodies of one connection may have together. */
+#define BODIES_MAX ((size_t) 64 << 20)
 
 static CLIENT_STATE size_t bodies_bytes;
 
@@ -44,7 +45,7 @@ step_page(Call *call)
 {
 	HttpHead h = { .method = HTTP_GET, .accept = call->request };
 	HttpAnswer a = { .code = 200, .type = HTTP_TEXT };
-	HttpClient k = { 0 }; /* these pages use only its body */
+	HttpClient k = { 0 }; /* these pages use only k.body */
 	Status st;
 
 	h.query = slice_take_until(&h.accept, '\0');
@@ -84,7 +85,7 @@ send_request(HttpExchange *x, Slice messages)
 	call_end_requests(x->call);
 }
 
-/* With the text of the last failure. */
+/* Fail the exchange's call with `code` and the last status detail. */
 static void
 refuse(HttpExchange *x, CallCode code)
 {

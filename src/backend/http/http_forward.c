@@ -12,9 +12,10 @@
 #include "http_link.h"
 #include "http_options.h"
 
-/* RouteRequest.parsed */
+/* The request to which RouteRequest.parsed points. */
 typedef struct Relayed {
-	const HttpHead *head, *sent; /* the client's, and what another node gets */
+	/* `head` is the request as the client sent it, and `sent` is the form that another node gets. */
+	const HttpHead *head, *sent;
 	Slice body;
 	HttpServe serve;
 } Relayed;
@@ -90,7 +91,7 @@ http_serve_or_forward(HttpClient *k, const HttpHead *h, HttpServe serve, bool bo
 	job.reads_key = !borrows && (h->method == HTTP_GET || h->method == HTTP_HEAD);
 	if (!client_is_borrowed(&k->client) || k->relays)
 		return run_job(k, &job);
-	k->router.following = job.forwards; /* it only finds the place, and the pool backend has a link there */
+	k->router.following = job.forwards; /* only find the destination: the pool backend has the link to it */
 	st = serve(k, h);
 	k->router.following = false;
 	return st;
@@ -132,7 +133,7 @@ http_forward_fetch(HttpClient *k, const HttpHead *h, uint16_t shard, int timeout
 
 /* ---- RouteKind */
 
-/* The other node has only named another place. */
+/* Handle an answer in which the other node only names the next destination. Shard 0 means the same shard's leader. */
 static Status
 take_redirect(RouteLink *l, const HttpHead *h, uint16_t shard)
 {

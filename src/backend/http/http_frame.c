@@ -11,7 +11,7 @@
  *
  *   request: u8 method, u8 flags, u64 Content-Length, each of `texts` as u32 n + 1 (0: absent) and n bytes, the body
  *   context: u8 flags, u8 the command that the request counts as, u16 the shard that has to serve it (0: the leader),
- *            u64 Client.own_version, which counts only within a node (rule A7)
+ *            u64 Client.own_version, which is valid only within a node (rule A7: reads see own writes)
  */
 #include "backend/pool.h"
 #include "backend/shards.h"
@@ -31,7 +31,10 @@ static const size_t texts[] = {
 
 /* ---- requests */
 
-/* Without a secret this node cannot say who the client is. The other one must not take it for a local one then. */
+/*
+ * Returns the flags of an encoded request. FLAG_PROXIED keeps the other node from taking a remote or logged-in client
+ * for a local one, since without a cluster secret this node cannot tell it who the client is.
+ */
 static uint8_t
 flags_of(const HttpClient *k, const HttpHead *h)
 {
@@ -58,7 +61,7 @@ http_frame_put(Buf *out, const HttpClient *k, const HttpHead *h)
 	return k->has_value ? buf_append_slice(out, k->value) : ST_OK;
 }
 
-/* False: the parser of heads would not have let it pass. */
+/* Read one text of an encoded request. Returns false if it is truncated, too long, or has a control character. */
 static bool
 take_text(Reader *r, Slice *text)
 {
@@ -131,7 +134,7 @@ take_context(Client *c, Slice context, bool from_node)
 
 	KV_TRY(check(context));
 	http_poll_end(k);
-	if (from_node) /* only a version lets the other node wait for the write */
+	if (from_node) /* the sending node needs the write's version, to wait for it */
 		op_never_answer_early();
 	else
 		c->own_version = get_u64(context.data + OWN_VERSION_AT);

@@ -17,11 +17,12 @@
 
 #define JSON "application/json"
 
-/* The request that is served. */
+/* The gateway request that this process is serving. */
 static CLIENT_STATE struct {
 	const HttpHead *head;
 	Call *call;
-	bool begun; /* the head of a stream's answer is in Client.out, or has left */
+	/* The status line of a streamed answer is in Client.out, or has been sent. */
+	bool begun;
 } served;
 
 /* ---- which requests */
@@ -68,7 +69,7 @@ const CallMethod *
 http_gateway_method(Slice path)
 {
 	(void) take_version(&path);
-	if (slice_has_prefix(path, slice_str("kv/lease/"))) /* as older clients have it */
+	if (slice_has_prefix(path, slice_str("kv/lease/"))) /* older clients use this path */
 		(void) take_prefix(&path, "kv/");
 	for (size_t i = 0; i < etcd_service.count; i++)
 		if (etcd_service.methods[i].http_path != NULL &&
@@ -116,7 +117,7 @@ http_gateway_code(CallCode code)
 	return codes[code] != 0 ? codes[code] : 500;
 }
 
-/* A stream's error is an object, as etcd's clients expect it there. */
+/* Append the JSON of a failed call. In a stream, "error" is an object, because etcd's clients expect that there. */
 Status
 http_gateway_put_error(Buf *out, const CallResult *result, bool in_stream)
 {

@@ -1,11 +1,11 @@
 /*
- * http_guard.c - requests that a page of somebody else may have had a browser send.
+ * http_guard.c - refuses requests that a page of another site may have made a browser send.
  *
  * Any page can have its reader's browser talk to 127.0.0.1, where kvd has no password. Two things betray it:
  *  1. Origin, which browsers add to what a page sends elsewhere: it must be this server's own, or one of http_hosts.
  *  2. Host. A page may point its own name at 127.0.0.1 after it was loaded (DNS rebinding); then the browser takes this
  *     server for the page's own, and lets it read the answers. So on the loopback address Host has to be something that
- *     no stranger can own: an address, a name without a dot, or a name from this node's settings.
+ *     no attacker can register: an address, a name without a dot, or a name from this node's settings.
  */
 #include <string.h>
 
@@ -13,7 +13,7 @@
 #include "http_client.h"
 #include "port/net.h"
 
-/* Without the port. */
+/* Returns the host of "host:port" without the port. */
 static Slice
 name_of(Slice host)
 {
@@ -22,7 +22,7 @@ name_of(Slice host)
 	return end != NULL ? slice_of(host.data, (size_t) (end - host.data)) : host;
 }
 
-/* Is it in a list of host, host:port, ...? */
+/* Is the name in the setting, a comma-separated list of hosts with optional ports? */
 static bool
 listed(Slice name, const char *setting)
 {
@@ -34,7 +34,7 @@ listed(Slice name, const char *setting)
 	return false;
 }
 
-/* Nobody can have such a name registered: addresses, names without a dot, and what RFC 6761 keeps for this machine. */
+/* Is this a name that cannot be registered: an address, a name without a dot, or one under .localhost (RFC 6761)? */
 static bool
 owned_by_nobody(Slice name)
 {
@@ -64,7 +64,7 @@ is_allowed_host(Slice host)
 	return false;
 }
 
-/* http://HOST or https://HOST */
+/* Is Origin http://HOST or https://HOST, where HOST is the request's Host or is listed in the setting http_hosts? */
 static bool
 is_own_origin(const HttpHead *h)
 {

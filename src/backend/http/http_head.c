@@ -11,7 +11,8 @@
 #include "http_head.h"
 #include "http_reply.h"
 
-#define LENGTH_DIGITS 18 /* of a Content-Length: fits 64 bits */
+/* The most digits of a Content-Length, so that it fits into 64 bits. */
+#define LENGTH_DIGITS 18
 
 static Status
 bad(const char *why)
@@ -69,7 +70,7 @@ http_next_element(Slice *list, char separator, Slice *element)
 	return true;
 }
 
-/* Method and field names: RFC 9110 5.6.2. */
+/* Is this a token (RFC 9110 5.6.2), as the name of a method or a header field has to be? */
 static bool
 is_token(Slice s)
 {
@@ -91,9 +92,9 @@ http_is_field(Slice line)
 	return colon != NULL && is_token(slice_of(line.data, (size_t) (colon - line.data)));
 }
 
-/* ---- where it ends -------------------------------------------------------- */
+/* ---- the end of the header fields ----------------------------------------- */
 
-/* The first place from `at` on that has no printable ASCII, or `last`. */
+/* Returns the first offset from `at` on whose byte is not printable ASCII. It stops at `last` and at HTTP_HEAD_MAX. */
 static size_t
 skip_text(const uint8_t *p, size_t at, size_t last)
 {
@@ -132,7 +133,9 @@ http_head_end(Slice in, size_t *looked, size_t *end)
 	return ST_OK;
 }
 
-/* The next line without its end. REQUIRES what http_head_end() has made sure of. */
+/*
+ * Take the next line off *rest, and return it without its CR LF. REQUIRES that http_head_end() has accepted the text.
+ */
 static Slice
 next_line(Slice *rest)
 {
@@ -226,7 +229,7 @@ parse_request_line(Slice line, HttpHead *out, Slice *authority)
 
 /* ---- fields --------------------------------------------------------------- */
 
-/* What was seen, to refuse it the second time. */
+/* Whether Content-Length and Transfer-Encoding have appeared, so that a second one can be refused. */
 typedef struct Seen {
 	bool length, coding;
 } Seen;
@@ -306,7 +309,7 @@ take_origin(HttpHead *out, Seen *seen, Slice value)
 	return ST_OK;
 }
 
-/* Once, as it stands. */
+/* Store the value of If-Match or If-None-Match unchanged. Returns BAD_REQUEST if the header is repeated. */
 static Status
 take_once(Slice *field, Slice value)
 {
@@ -399,7 +402,7 @@ take_range(HttpHead *out, Seen *seen, Slice value)
 	return ST_OK;
 }
 
-/* Some clients name their character set here, which changes nothing. */
+/* Record whether Content-Encoding names a real encoding. Some clients put "utf-8" there, which changes nothing. */
 static Status
 take_encoding(HttpHead *out, Seen *seen, Slice value)
 {
@@ -448,7 +451,7 @@ parse_field(Slice line, HttpHead *out, Seen *seen)
 	return ST_OK;
 }
 
-/* What only all fields together tell. */
+/* Make the checks that need all header fields. */
 static Status
 check_together(const HttpHead *h, const Seen *seen)
 {

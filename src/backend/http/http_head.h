@@ -14,43 +14,56 @@
 #include "common/bytes.h"
 #include "common/status.h"
 
-#define HTTP_HEAD_MAX 16384 /* bytes */
+/* The most bytes that a request line and its header fields may have together. */
+#define HTTP_HEAD_MAX 16384
 #define HTTP_FIELDS_MAX 100
 
 typedef enum HttpMethod { HTTP_GET, HTTP_HEAD, HTTP_POST, HTTP_PUT, HTTP_DELETE, HTTP_OTHER } HttpMethod;
 
-/* Slices point into the head. A field that was not sent has data NULL. */
+/* A parsed request line with its header fields. The slices point into the input. An absent field has data NULL. */
 typedef struct HttpHead {
 	HttpMethod method;
-	Slice path, query; /* as they were sent: the target up to its first '?', and what is behind it */
+	/* The request target before and after its first '?', not decoded. */
+	Slice path, query;
 	Slice host, origin, authorization, accept, content_type, if_match, if_none_match, last_event_id;
-	uint64_t trace; /* the second half of the trace id in traceparent; 0: there is none */
-	uint64_t body;  /* Content-Length; 0 without one */
-	bool chunked;   /* a body comes, and only its end tells how long it is */
+	/* The second half of the trace id in the header traceparent, or 0 if there is none. */
+	uint64_t trace;
+	/* The Content-Length, or 0 if that header is absent. */
+	uint64_t body;
+	/* The body comes in chunks, so its length is not known in advance. */
+	bool chunked;
 	bool expects_continue;
-	bool partial;   /* Content-Range: the body is only a part of something */
-	bool encoded;   /* Content-Encoding: the body is compressed */
-	bool proxied;   /* a field says that a proxy has forwarded it */
-	bool from_node; /* Connection says that another node of kvd sends it */
-	bool old;       /* HTTP/1.0 */
+	/* The request has Content-Range, so its body is only a part of a value. */
+	bool partial;
+	/* Content-Encoding says that the body is encoded, for example compressed. */
+	bool encoded;
+	/* A header says that a proxy has forwarded the request. */
+	bool proxied;
+	/* The header Connection says that the sender is another kvd node. */
+	bool from_node;
+	/* The request uses HTTP/1.0. */
+	bool old;
 	bool keep_alive;
 } HttpHead;
 
 /*
- * Where does the head that begins here end, behind its empty line? *end 0: not all of it has come. *looked: 0 for a new
- * head, then kept for it, so that no byte is looked at twice. BAD_REQUEST: it can't become a sound one.
+ * Find the empty line that ends the header fields at the start of `in`. *end is the offset after that line, or 0 if it
+ * has not arrived. Set *looked to 0 for a new request and keep it between calls, so that no byte is searched twice.
+ * Returns BAD_REQUEST if the bytes are malformed or too many.
  */
 KV_CHECK Status http_head_end(Slice in, size_t *looked, size_t *end);
-/* The whole head, with its empty line. BAD_REQUEST. */
+/*
+ * Parse a request line and its header fields, including the final empty line. Returns BAD_REQUEST if they are invalid.
+ */
 KV_CHECK Status http_head_parse(Slice head, HttpHead *out);
 
 const char *http_method_name(HttpMethod method);
-/* Equal but for the case of ASCII letters? */
+/* Are the texts equal, ignoring the case of ASCII letters? */
 bool http_same_text(Slice a, Slice b);
 bool http_same_word(Slice a, const char *b);
 /* Does the line begin with the name of a field and a colon? */
 bool http_is_field(Slice line);
-/* Take the next element of a list off its front; blanks around it are left out. False: there is none. */
+/* Take the next element off the front of a list, without the blanks around it. Returns false if the list is empty. */
 bool http_next_element(Slice *list, char separator, Slice *element);
 
 #endif

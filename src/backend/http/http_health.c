@@ -22,7 +22,7 @@ http_livez(HttpClient *k, const HttpHead *h, HttpAnswer *a)
 	return buf_printf(&k->body, "ok\n");
 }
 
-/* Does the query have this option, which ends with its equals sign, with this value? */
+/* Does the query give `option` the value `name`? `option` includes its equals sign, as in "exclude=". */
 static bool
 has_option(Slice query, const char *option, const char *name)
 {
@@ -74,7 +74,7 @@ http_readyz(HttpClient *k, const HttpHead *h, HttpAnswer *a)
 	return ST_OK;
 }
 
-/* A full disk does not keep a node from reading. */
+/* Answer like /readyz, but without the check of disk space, because a node with a full disk can still read. */
 Status
 http_readyz_for_reads(HttpClient *k, const HttpHead *h, HttpAnswer *a)
 {
@@ -85,8 +85,9 @@ http_readyz_for_reads(HttpClient *k, const HttpHead *h, HttpAnswer *a)
 }
 
 /*
- * exclude=NOSPACE is etcd's name for the disk. With serializable=true a supervisor asks whether to restart the node,
- * which would not help one that has no leader, or that copies data.
+ * Does this health check count for etcd's /health with this query? exclude=NOSPACE is etcd's way to skip the check of
+ * disk space. With serializable=true only "running" counts, because a supervisor is asking whether to restart the node.
+ * A restart would not help a node that has no leader, or that copies data.
  */
 static bool
 counts_for_etcd(Slice query, const char *check)
@@ -98,7 +99,7 @@ counts_for_etcd(Slice query, const char *check)
 	return strcmp(check, "running") == 0 || !has_option(query, "serializable=", "true");
 }
 
-/* As etcd answers. */
+/* Answer /health in etcd's format. */
 Status
 http_etcd_health(HttpClient *k, const HttpHead *h, HttpAnswer *a)
 {

@@ -16,7 +16,8 @@
 #include "ipc/logclock.h"
 
 #define PATH_BEFORE_KEY "/v1/history/"
-#define PAGE_EVENTS 100 /* unless `limit` says otherwise */
+/* The number of events in a page, unless the option `limit` is given. */
+#define PAGE_EVENTS 100
 
 Status
 http_take_at(void *q, Slice value)
@@ -37,7 +38,8 @@ http_take_at(void *q, Slice value)
 
 typedef struct HttpHistory {
 	HttpTerms terms;
-	Slice given; /* key=, as it was sent */
+	/* The option key=, not decoded. */
+	Slice given;
 	uint64_t below, limit, preview;
 } HttpHistory;
 
@@ -119,7 +121,7 @@ put_event(Buf *out, const KeyEvent *event, void *arg)
 	return buf_append(out, "}\n", 2);
 }
 
-/* Make the body of the answer. It leaves a read open. */
+/* Build the body of the answer in k->body. The caller has to end the read that this opens. */
 static Status
 list(HttpClient *k, HttpHistory *q)
 {

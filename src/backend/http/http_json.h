@@ -9,11 +9,11 @@
 
 #include "http_client.h"
 
-/* "name": and nothing else. The caller appends the value. */
+/* Append "name": with a comma before it if one is needed. The caller appends the value. */
 KV_CHECK Status http_json_name(Buf *b, const char *name);
-/* NULL and the empty text become null. */
+/* Append a member whose value is a string. NULL and the empty text become null. */
 KV_CHECK Status http_json_text(Buf *b, const char *name, const char *text);
-/* A number that is not known becomes null. */
+/* Append a member whose value is n, or null if `known` is false. */
 KV_CHECK Status http_json_number(Buf *b, const char *name, bool known, uint64_t n);
 KV_CHECK Status http_json_flag(Buf *b, const char *name, bool value);
 /* Begin an array or object: as a member, or as the next element of an array. */

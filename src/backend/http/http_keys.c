@@ -3,10 +3,10 @@
  *
  * No node has all keys, and ranges may move between shards while a client pages through them. So the cursor names a
  * position among the keys, and no shard. It consists of a *span*, a range of keys that the client's permissions let it
- * read, and a *place* in that span: a key, preceded by its hash slot if keys are hashed (backend/key.h).
+ * read, and a sort key in that span: a key, preceded by its hash slot if keys are hashed (backend/key.h).
  *
- * A page ends at the latest where the span or this shard's range does. A request for a place of another shard is
- * refused with WRONG_SHARD, and so gets routed to the shard that has the place by then. The pages share no snapshot,
+ * A page ends at the latest where the span or this shard's range does. A request for a sort key of another shard is
+ * refused with WRONG_SHARD, and so gets routed to the shard that has the sort key by then. The pages share no snapshot,
  * but no key is listed twice, and none is missed because it has moved.
  */
 #include "backend/shards.h"
@@ -16,10 +16,12 @@
 #include "common/integer.h"
 #include "http_scan.h"
 
-#define PAGE_KEYS 100 /* unless `limit` says otherwise */
+/* The number of keys in a page, unless the option `limit` is given. */
+#define PAGE_KEYS 100
 #define PAGE_KEYS_MAX 1000
 #define PREVIEW_BYTES 100
-#define CURSOR_PLACE_MAX 2048 /* a page does not end at a longer key: the cursor has to fit into a request */
+/* A page does not end at a sort key of more bytes than this, because the cursor has to fit into a request. */
+#define CURSOR_PLACE_MAX 2048
 
 typedef struct Listing {
 	HttpTerms terms;
@@ -27,12 +29,18 @@ typedef struct Listing {
 	uint32_t limit, listed;
 	bool skip;
 	Buf prefix, prefix_end;
-	bool all_after; /* the prefix has no end */
-	/* The position: */
-	Buf start, end; /* of the span */
-	bool unbounded; /* the span has no end */
-	Buf place;      /* the first one that is left in the span; empty: all of it is */
-	bool over;      /* no span is left */
+	/* The keys with the prefix have no upper bound, so prefix_end is unused. */
+	bool all_after;
+	/*
+	 * The position of the listing follows. [start, end) is the current span, a range of keys that the client may read.
+	 */
+	Buf start, end;
+	/* The current span has no upper bound. */
+	bool unbounded;
+	/* The sort key at which the listing continues in the span. It is empty if all of the span is left. */
+	Buf place;
+	/* No span is left, so the listing is complete. */
+	bool over;
 } Listing;
 
 /* ---- the request */
@@ -74,7 +82,10 @@ static const HttpOption options[] = {
 	{ "skip", HTTP_READS, take_skip },
 };
 
-/* A cursor is base64 of: the length of the span's start after the prefix (4 bytes), these bytes, and the place. */
+/*
+ * Restore the position from a cursor whose base64 is already decoded. It has a length (4 bytes), that many bytes of the
+ * span's start after the prefix, and then the sort key.
+ */
 static Status
 decode_cursor(Listing *l, Slice bytes)
 {
@@ -136,7 +147,7 @@ put_cursor(const Listing *l, Buf *out)
 
 /* ---- the position */
 
-/* Move the position to where keys may be read, unless it is there. */
+/* Find the next range of keys that the client may read, from l->start on. Sets l->over if there is none. */
 static Status
 find_span(Listing *l)
 {
@@ -178,7 +189,7 @@ has_one_slot(const Listing *l, uint16_t *slot)
 	return shard_range_slot(slice_buf(&l->start), slice_buf(&l->end), l->unbounded, slot);
 }
 
-/* Move the place up to the first one that a key of the span can have. */
+/* Advance l->place to the first sort key that a key of the span can have, unless it is already beyond that. */
 static Status
 enter_span(Listing *l)
 {
@@ -200,7 +211,7 @@ enter_span(Listing *l)
 	return ST_OK;
 }
 
-/* Does the span go on at `border`, where another shard's range begins? Empty: there is none. */
+/* Does the span continue at `border`, the sort key where another shard's range begins? An empty border means none. */
 static bool
 span_crosses(const Listing *l, Slice border)
 {
@@ -219,7 +230,7 @@ move_to_border(Listing *l, Slice border)
 	return span_crosses(l, border) ? buf_set(&l->place, border) : end_span(l);
 }
 
-/* Leave out what the shard at the position has there, by the map. */
+/* Move the position past the adjacent ranges of the shard that owns it, according to the shard map. */
 static Status
 skip_shard(Listing *l)
 {
@@ -237,7 +248,10 @@ skip_shard(Listing *l)
 
 /* ---- a page */
 
-/* REQUIRES a read. *border: the end of this shard's range at the position, an internal key. WRONG_SHARD. */
+/*
+ * Set *border to the internal key at which this shard's range around the position ends. Returns WRONG_SHARD if another
+ * shard owns the position. REQUIRES an open read.
+ */
 static Status
 find_border(Client *c, const Listing *l, Buf *border)
 {
@@ -253,7 +267,7 @@ find_border(Client *c, const Listing *l, Buf *border)
 	for (uint32_t i = 0; st == ST_OK && found && slice_cmp(slice_buf(border), slice_buf(&at)) <= 0;)
 		st = op_next_own(c, space, &i, &first, border, &found);
 	if (st == ST_OK && !found)
-		st = buf_set(border, slice_of(&space, 1)); /* its place is empty, as that of the end of all keys */
+		st = buf_set(border, slice_of(&space, 1)); /* an empty sort key means no border */
 	buf_free(&at);
 	buf_free(&first);
 	return st;
@@ -281,7 +295,7 @@ range_to(const Listing *l, Slice border)
 	return range;
 }
 
-/* ScanVisit. The key that has no room is where the next page begins. */
+/* A ScanVisit that lists one key. If the page is full, it stops, and saves the sort key for the next page in c->key. */
 static Status
 add_key(Client *c, void *arg, const Entry *e, bool *stop)
 {
@@ -309,13 +323,13 @@ read_to(Client *c, Listing *l, Slice border)
 			return move_to_border(l, border);
 		KV_TRY(buf_set(&l->place, slice_buf(&c->key)));
 		if (end == SCAN_PAUSED)
-			KV_TRY(buf_append(&l->place, "", 1)); /* the next possible place */
+			KV_TRY(buf_append(&l->place, "", 1)); /* the next possible sort key */
 		KV_TRY(work_next_walk(c, &since_ns));
 	} while (end == SCAN_PAUSED && l->place.len > CURSOR_PLACE_MAX);
 	return ST_OK;
 }
 
-/* Append the keys of a page to the body, and move the position. It leaves a read open. */
+/* Append the keys of a page to the body, and move the position. The caller has to end the read that this opens. */
 static Status
 read_page(Client *c, Listing *l)
 {
@@ -349,7 +363,7 @@ put_last_line(const Listing *l, Buf *out)
 	return buf_printf(out, "\"}\n");
 }
 
-/* Make the body of the answer. It leaves a read open. */
+/* Build the body of the answer in k->body. The caller has to end the read that this opens. */
 static Status
 list(HttpClient *k, const HttpHead *h)
 {

@@ -15,11 +15,12 @@
 
 #define BYTES "application/octet-stream"
 #define FIELDS_MAX 128
-#define SHORT_WRAPPING 4096 /* bytes of the JSON of a short PUT around its value */
+/* The bytes that the JSON body of PUT /KEY may have in addition to its value. */
+#define SHORT_WRAPPING 4096
 
 /* ---- reads ---------------------------------------------------------------- */
 
-/* If-Match does not hold. A weak ETag never does, and its sender is seldom aware of that. */
+/* Returns CONDITION_FAILED for a failed If-Match. With `weak`, the message explains that a weak ETag never matches. */
 static Status
 condition_failed(bool weak)
 {
@@ -83,7 +84,7 @@ read_key(HttpClient *k, const HttpHead *h, const HttpKv *q)
 
 /* ---- writes --------------------------------------------------------------- */
 
-/* A write's tag. */
+/* The bits of a write's tag, which tell its answer that the request had "If-None-Match: *", or a weak If-Match. */
 enum { TAG_CREATES = 1, TAG_WEAK_MATCH = 2 };
 
 /* Protocol.answer_write() */
@@ -96,7 +97,7 @@ http_kv_answer(Client *c, const WriteOutcome *o)
 	HttpAnswer a = { .code = (o->tag & TAG_CREATES) != 0 ? 201 : 204, .fields = fields };
 	char number[INTEGER_TEXT_MAX + 2];
 
-	if (o->status == ST_NOT_FOUND) /* If-Match, and there is nothing */
+	if (o->status == ST_NOT_FOUND) /* the request had If-Match, and the key does not exist */
 		return http_refuse(k, h, ST_CONDITION_FAILED, 0);
 	if (o->status == ST_CONDITION_FAILED && (o->tag & TAG_WEAK_MATCH) != 0)
 		return http_refuse(k, h, condition_failed(true), o->found_version);
@@ -114,7 +115,7 @@ http_kv_answer(Client *c, const WriteOutcome *o)
 	return http_answer(&c->out, h, c->closing, &a);
 }
 
-/* The condition of the request; `version` is memory for it. */
+/* Give `op` the condition of the request's If-Match or If-None-Match. op->expected may point into `version`. */
 static void
 set_condition(Op *op, const HttpKv *q, uint8_t version[8])
 {
@@ -169,7 +170,7 @@ write_key(HttpClient *k, const HttpHead *h, const HttpKv *q, Slice value)
 
 /* ---- both ----------------------------------------------------------------- */
 
-/* The largest body. JSON may spend six bytes on each byte of the value. */
+/* Returns the most bytes that the body of this PUT may have. JSON may spend six bytes on each byte of the value. */
 static size_t
 body_max(const HttpKv *q)
 {
@@ -178,7 +179,7 @@ body_max(const HttpKv *q)
 	return !q->is_short ? value : json < HTTP_BODY_MAX ? json : HTTP_BODY_MAX;
 }
 
-/* What refuses a write whatever its body is. */
+/* Make the checks of a write that do not need its body: the announced size, and whether this node leads. */
 static Status
 check_write(const HttpHead *h, const HttpKv *q)
 {
@@ -221,13 +222,13 @@ choose_version(Client *c, HttpKv *q)
 	return st == ST_NOT_FOUND ? ST_OK : st;
 }
 
-/* *value: what a PUT is to store. */
+/* Check a write, and set *value to the bytes that a PUT is to store. */
 static Status
 prepare_write(HttpClient *k, const HttpHead *h, HttpKv *q, Slice *value)
 {
 	*value = k->value;
 	KV_TRY(check_write(h, q));
-	if (h->method == HTTP_PUT && !k->has_value) /* it could not be stored a moment ago */
+	if (h->method == HTTP_PUT && !k->has_value) /* the body was skipped because this node did not lead then */
 		return status_fail(ST_BUSY, "leadership has just moved, try again");
 	if (h->method == HTTP_PUT && q->is_short)
 		KV_TRY(http_short_body(k->value, &k->body, q, value));

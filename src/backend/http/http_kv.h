@@ -13,24 +13,35 @@
 
 typedef struct HttpKv {
 	HttpTerms terms;
-	Slice key;        /* in the client's scratch buffer, behind a byte that may be overwritten */
-	Slice given;      /* the same as it was sent */
-	uint64_t ttl_ms;  /* 0: none */
-	uint64_t wait_ms; /* for http_poll.c */
-	uint64_t lease;   /* 0: none */
+	/* The decoded key, in the caller's buffer. The OP_KEY_ROOM bytes before it may be overwritten. */
+	Slice key;
+	/* The key as it was sent, still percent-encoded. */
+	Slice given;
+	/* The time to live, or 0 if none was given. */
+	uint64_t ttl_ms;
+	/* How long a long poll may wait (http_poll.c). */
+	uint64_t wait_ms;
+	/* The id of the lease to attach the key to, or 0 for none. */
+	uint64_t lease;
 	bool keep_ttl;
-	bool in_query;   /* the key came as ?key= */
-	bool is_short;   /* /KEY instead of /v1/kv/KEY: the body of a PUT is JSON */
-	bool increments; /* POST: add ... */
-	int64_t step;    /* ... this */
+	/* The key was given as ?key=, not in the path. */
+	bool in_query;
+	/* The path is /KEY instead of /v1/kv/KEY, so the body of a PUT is JSON. */
+	bool is_short;
+	/* The request is a POST that adds `step` to the key's number. */
+	bool increments;
+	int64_t step;
 	HttpTags match, none_match;
 } HttpKv;
 
-/* Understand the request. The key is made in `key`. BAD_REQUEST, KEY_TOO_LARGE. */
+/*
+ * Parse a request for one key into *q, and decode the key into the buffer `key`. Returns BAD_REQUEST for an invalid
+ * option, condition or key, and KEY_TOO_LARGE if the key is too long.
+ */
 KV_CHECK Status http_kv_parse(const HttpHead *h, Buf *key, HttpKv *q);
 /*
- * http_short.c: the value that the body of a short PUT has, in itself or in `memory`; a TTL is added to q.
- * BAD_REQUEST.
+ * Parse the JSON body of PUT /KEY (http_short.c). *value points into the body or into `memory`. A TTL in the body is
+ * stored in q. Returns BAD_REQUEST if the body is invalid.
  */
 KV_CHECK Status http_short_body(Slice body, Buf *memory, HttpKv *q, Slice *value);
 

@@ -79,7 +79,8 @@ parse_conditions(const HttpHead *h, HttpKv *q)
 {
 	KV_TRY(http_tags_parse(h->if_match, false, &q->match));
 	if ((1U << h->method & HTTP_WRITES) == 0) {
-		if (http_tags_parse(h->if_none_match, true, &q->none_match) != ST_OK) /* the value is never wrong */
+		/* ignore it: sending the value is always safe */
+		if (http_tags_parse(h->if_none_match, true, &q->none_match) != ST_OK)
 			q->none_match.match = MATCH_NOTHING;
 		return ST_OK;
 	}
@@ -93,7 +94,7 @@ parse_conditions(const HttpHead *h, HttpKv *q)
 	return ST_OK;
 }
 
-/* What the options say together. */
+/* Refuse options that do not fit together, or do not fit the method. */
 static Status
 check_options(const HttpHead *h, const HttpKv *q)
 {
@@ -125,7 +126,7 @@ http_kv_parse(const HttpHead *h, Buf *key, HttpKv *q)
 			return status_fail(ST_BAD_REQUEST, "give the key in the path or in key=, not in both");
 		q->given = slice_of(h->path.data + before, h->path.len - before);
 	}
-	KV_TRY(buf_set(key, slice_of("\0\0", OP_KEY_ROOM))); /* it will be an internal key */
+	KV_TRY(buf_set(key, slice_of("\0\0", OP_KEY_ROOM))); /* room for the prefix of an internal key */
 	KV_TRY(q->in_query ? http_decode_query(q->given, key) : http_decode(q->given, false, key));
 	q->key = slice_of(key->data + OP_KEY_ROOM, key->len - OP_KEY_ROOM);
 	return op_check_key(q->key);

@@ -17,10 +17,13 @@
 
 typedef struct LeaseRequest {
 	HttpTerms terms;
-	uint64_t id; /* 0: the path has none */
+	/* The lease id in the path, or 0 if the path has none. */
+	uint64_t id;
 	uint64_t ttl_ms;
-	Slice key, lock; /* as they were sent: the request is for the shard of this key or lock */
-	Slice named;     /* that key, or the prefix of that lock; empty: there is none */
+	/* The options key= and lock=, not decoded. They direct the request to the shard of that key or lock. */
+	Slice key, lock;
+	/* The decoded key of key=, or the key prefix of the lock of lock=. It is empty without these options. */
+	Slice named;
 	bool own;
 	Buf *body;
 } LeaseRequest;
@@ -78,7 +81,7 @@ parse(const HttpHead *h, LeaseRequest *q)
 	return ST_OK;
 }
 
-/* Sets q->named, in `decoded`. WRONG_SHARD: the request names a key or a lock of another shard. */
+/* Set q->named, which points into `decoded`. Returns WRONG_SHARD if the request names another shard's key or lock. */
 static Status
 check_shard(LeaseRequest *q, Buf *decoded)
 {
@@ -103,7 +106,7 @@ http_json_lease(Buf *b, const char *name, uint64_t id)
 	return buf_printf(b, "\"" LEASE_ID_FORMAT "\"", id);
 }
 
-/* Begins the object. */
+/* Append the JSON object of a lease, without its closing brace. */
 static Status
 put_lease(Buf *b, const LeaseInfo *lease)
 {

@@ -20,19 +20,25 @@ bool http_lock_wants_body(HttpClient *k, const HttpHead *h, size_t *max);
 KV_CHECK Status http_lock(HttpClient *k, const HttpHead *h);
 
 /* ---- http_list.c */
-/* One shard's part of a list. It is cut at this size, which another node takes in one piece. */
+/* One shard's part of a list is cut at this size, so that another node can receive it in one piece. */
 #define HTTP_LIST_BYTES (OUT_FLUSH_BYTES / 2)
 
-/* A list of all shards: {"NAME":[...],"more":false}. */
+/* Describes a list to which each shard contributes, and which is answered as {"NAME":[...],"more":false}. */
 typedef struct HttpList {
 	const char *name;
 	const ReadOptions *options;
-	bool own;    /* the request asks only for this shard's part */
-	OpRead read; /* it gets this struct, appends this shard's elements to `out`, and sets `cut` */
+	/* The request asks only for this shard's part. */
+	bool own;
+	/*
+	 * This callback gets the HttpList as its argument. It appends this shard's elements to `out`, and sets `cut` if it
+	 * left some out.
+	 */
+	OpRead read;
 	void *arg;
-	/* Set by http_list(). */
+	/* http_list() sets the remaining members. */
 	Buf *out;
-	size_t from; /* where this shard's elements begin */
+	/* The offset in `out` at which this shard's elements begin. */
+	size_t from;
 	bool cut;
 } HttpList;
 

@@ -6,7 +6,7 @@
  * http_node.c. Both run in backends.
  *
  * The other node trusts this connection to say which user is asking, so a client must not be able to smuggle a request
- * into it. Therefore the request line and the headers are written anew from their parsed form, with the length of the
+ * into it. Therefore the request line and the headers are rebuilt from their parsed form, with the length of the
  * body that this node has counted.
  */
 #include "http_link.h"
@@ -18,14 +18,14 @@
 
 /* ---- answers, as the relay sees them */
 
-/* The bytes of the body. The tag of an item is its method. */
+/* Returns the length of the answer's body, which is 0 if the request (whose method is the item's tag) was HEAD. */
 static uint64_t
 body_length(const RelayItem *i, const HttpReply *reply)
 {
 	return i->tag == HTTP_HEAD ? 0 : reply->length;
 }
 
-/* Is the body left on the connection, to be copied in pieces? So an answer takes little memory here. */
+/* Is the body left on the connection, to be copied in pieces? Chunked and large bodies are, to save memory. */
 static bool
 is_streamed(const RelayItem *i, const HttpReply *reply)
 {
@@ -62,7 +62,10 @@ put_ask(Buf *out, Slice payload)
 	return buf_append_slice(out, payload);
 }
 
-/* *body lives until more is received. False: the connection is of no use. */
+/*
+ * Send a greeting or a login step to the other node, and wait for its answer. *body is valid until more is received.
+ * Returns false if the connection cannot be used any more.
+ */
 static bool
 converse(Relay *r, Slice payload, uint64_t deadline_ns, HttpReply *reply, Slice *body)
 {
@@ -138,7 +141,10 @@ http_link_put_request(Buf *out, const HttpHead *h, Slice body)
 	if (h->query.data != NULL)
 		KV_TRY(buf_printf(out, "?%.*s", (int) h->query.len, (const char *) h->query.data));
 	KV_TRY(buf_printf(out, " HTTP/1.1\r\n" COMMON_FIELDS));
-	/* Without a secret this node cannot say who the client is. The other one must not take it for a local one then. */
+	/*
+	 * Without a cluster secret, this node cannot say who the client is. Via keeps the other node from taking a remote
+	 * or logged-in client for a local one.
+	 */
 	if (!identity()->loopback || identity()->login != LOGIN_NONE)
 		KV_TRY(put_field(out, "Via", slice_str("1.1 kvd")));
 	KV_TRY(put_field(out, "Content-Type", h->content_type));
@@ -162,7 +168,9 @@ hear_more(Relay *r)
 	return ST_OK;
 }
 
-/* Take n bytes off the link. keep: they go to the client. */
+/*
+ * Take n bytes off the connection to the other node. They go to the client if `keep` is set, and are dropped otherwise.
+ */
 static Status
 copy_bytes(Relay *r, Client *c, uint64_t n, bool keep)
 {
@@ -181,7 +189,7 @@ copy_bytes(Relay *r, Client *c, uint64_t n, bool keep)
 	return ST_OK;
 }
 
-/* framed: the client gets them as chunks, too. */
+/* Copy a chunked body to the client. The sizes and line ends around the chunks are copied only if `framed` is set. */
 static Status
 copy_chunks(Relay *r, Client *c, bool framed)
 {
@@ -208,7 +216,7 @@ http_link_answer(Relay *r, HttpClient *k, const HttpHead *h, const RelayItem *it
 	Client *c = &k->client;
 	Status st;
 
-	c->closing |= reply->chunked && h->old; /* only the end of the connection ends it */
+	c->closing |= reply->chunked && h->old; /* for HTTP/1.0, closing the connection ends the body */
 	buf_clear(&k->body);
 	KV_TRY(http_reply_fields(reply, !h->old, &k->body));
 	a.fields = (const char *) k->body.data;

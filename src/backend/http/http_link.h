@@ -11,12 +11,15 @@
 #include "http_client.h"
 #include "http_reply.h"
 
-/* The tag of a request is its method. */
+/* The callbacks of a relay that carries HTTP. The tag of each of its requests is the HttpMethod. */
 extern const RelayKind http_relay_kind;
 
 /* Append a request as the other node gets it, in the name of the client that is served. */
 KV_CHECK Status http_link_put_request(Buf *out, const HttpHead *h, Slice body);
-/* Give the answer to the client; a large one is sent as it comes. Not OK closes the client's connection. */
+/*
+ * Copy another node's answer to the client. A large body is sent on as it arrives. After a failure, the client's
+ * connection has to be closed.
+ */
 KV_CHECK Status http_link_answer(Relay *r, HttpClient *k, const HttpHead *h, const RelayItem *item,
 								 const HttpReply *reply);
 

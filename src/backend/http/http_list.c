@@ -10,7 +10,8 @@
 #include "common/json.h"
 #include "http_lease.h"
 
-#define SHARD_MS 5000 /* for the answer of one shard */
+/* How long to wait for the answer of one shard. */
+#define SHARD_MS 5000
 
 /* OpRead */
 static Status
@@ -51,7 +52,7 @@ copy_part(Slice body, Buf *memory, HttpList *l)
 	return ST_OK;
 }
 
-/* shard 0: this one's leader. */
+/* Ask the leader of a shard (0 for this shard) for its part of the list, and append it. Returns BUSY if that fails. */
 static Status
 fetch_part(HttpClient *k, const HttpHead *h, uint16_t shard, HttpList *l)
 {
@@ -76,7 +77,7 @@ fetch_part(HttpClient *k, const HttpHead *h, uint16_t shard, HttpList *l)
 			   : status_prefix(ST_BUSY, "shard %u did not send its part", shard != 0 ? shard : shards_self());
 }
 
-/* alone: no other node is asked. */
+/* Append one shard's part of the list. With `alone`, this node returns NOT_LEADER instead of asking its leader. */
 static Status
 put_part(HttpClient *k, const HttpHead *h, uint16_t shard, bool alone, HttpList *l)
 {

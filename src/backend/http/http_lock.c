@@ -2,8 +2,8 @@
  * http_lock.c - /v1/lock: take, release, show and list locks. A backend.
  *
  * This file translates between HTTP and the fair locks of backend/lock.h. Each contender has a key on a lease, so a
- * client that dies loses the lock when its lease expires. The keys form a queue, the *line*, whose first one holds the
- * lock. `token` is the fencing token, which rises from holder to holder.
+ * client that dies loses the lock when its lease expires. The keys form a queue, called "line" in the JSON, whose first
+ * one holds the lock. `token` is the fencing token, which rises from holder to holder.
  */
 #include "backend/lock.h"
 #include "backend/value_size.h"
@@ -18,9 +18,11 @@
 
 typedef struct LockRequest {
 	HttpTerms terms;
-	Slice name; /* decoded. Of the list: the beginning of the names */
+	/* The decoded name of the lock. For a list, it is the prefix of the names. */
+	Slice name;
 	bool lists, own;
-	Slice prefix; /* as it was sent */
+	/* The option prefix=, not decoded. */
+	Slice prefix;
 	uint64_t lease, token, number, wait_ms;
 	LockKey key;
 	Buf *body;
@@ -50,7 +52,7 @@ take_number(void *arg, Slice value)
 	return status_fail(ST_BAD_REQUEST, "number must be from 0 to %u", UINT32_MAX);
 }
 
-/* A node that forwards the request waits no longer than this for its answer. */
+/* Parse the option wait=. It is at most PROTO_DEADLINE_MS, because a forwarding node waits no longer for an answer. */
 static Status
 take_wait(void *arg, Slice value)
 {
@@ -92,7 +94,7 @@ is_read(const HttpHead *h)
 	return (HTTP_READS >> h->method & 1) != 0;
 }
 
-/* The name is made in `memory`. */
+/* Parse a request for /v1/lock into q. q->name points into `memory`. */
 static Status
 parse(const HttpHead *h, Buf *memory, LockRequest *q)
 {
@@ -112,7 +114,7 @@ parse(const HttpHead *h, Buf *memory, LockRequest *q)
 	return q->lists ? ST_OK : lock_key_make(&q->key, q->name, q->lease, (uint32_t) q->number);
 }
 
-/* Begins the object. */
+/* Append the JSON object of one entry in a lock's queue, without its closing brace. */
 static Status
 put_place(Buf *b, const LockPosition *place)
 {
@@ -124,7 +126,9 @@ put_place(Buf *b, const LockPosition *place)
 
 /* ---- reads */
 
-/* The line is cut once the answer has `limit` bytes. */
+/*
+ * Append a lock and its queue as JSON. Once the buffer has `limit` bytes, further waiters are left out and *cut is set.
+ */
 static Status
 put_lock(Buf *b, Slice name, const LockLine *line, Slice holder_value, size_t limit, bool *cut)
 {
@@ -230,7 +234,7 @@ change(HttpClient *k, const HttpHead *h, const LockRequest *q)
 	KV_TRY(check_write(h));
 	if (h->method == HTTP_DELETE)
 		return op_lock_release(&k->client, &w);
-	if (!k->has_value) /* it could not be done a moment ago */
+	if (!k->has_value) /* the body was skipped because this node did not lead then */
 		return status_fail(ST_BUSY, "leadership has just moved, try again");
 	w.value = k->value;
 	KV_TRY(h->method == HTTP_PUT ? op_lock_proclaim(&k->client, &w) : take(&k->client, q, &w));

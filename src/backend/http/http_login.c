@@ -5,14 +5,14 @@
  * without the header is anonymous, or belongs to the user of the connection's TLS certificate. A header that repeats
  * the last valid one needs no new check of the password.
  *
- * Credentials from another machine without TLS are *readable* on their way, and are not accepted. The exception is the
+ * Credentials from another machine without TLS can be read on their way, and are not accepted. The exception is the
  * token of a user who may only monitor, as a collector of metrics does.
  */
 #include "backend/audit.h"
 #include "backend/login.h"
 #include "http_client.h"
 
-/* The word in front of the credentials, if it is this one. */
+/* If the Authorization value begins with this scheme and a space, remove both and return true. */
 static bool
 take_scheme(Slice *value, const char *scheme)
 {
@@ -24,7 +24,7 @@ take_scheme(Slice *value, const char *scheme)
 	return true;
 }
 
-/* Can the user who has logged in see metrics and settings, and do nothing else? */
+/* Set *only to whether the logged-in user may see metrics and settings, and do nothing else. */
 static Status
 check_monitor(bool *only)
 {
@@ -41,7 +41,10 @@ check_monitor(bool *only)
 	return st;
 }
 
-/* Anybody could have read the credentials on their way, so only a token that is good for monitoring alone is taken. */
+/*
+ * Log in with credentials that came from another machine without TLS. They may have been intercepted, so only the token
+ * of a user who may do nothing but monitor is accepted.
+ */
 static Status
 log_in_readably(Slice value)
 {
@@ -80,7 +83,7 @@ http_log_in(const HttpHead *h, bool private_link)
 		return ST_OK;
 	identity_reset();
 	if (!private_link && !users_ask_login(identity()))
-		return ST_OK; /* nobody has to log in, and the header may be meant for a proxy in between */
+		return ST_OK; /* no login is required, and the header may be meant for a proxy */
 	if (!private_link)
 		st = log_in_readably(value);
 	else if (take_scheme(&value, "Basic"))

@@ -1,8 +1,8 @@
 /*
  * http_metrics.c - GET /metrics: this node's metrics in the formats of Prometheus.
  *
- * kvd's command STATS already lists all metrics as plain names with integers, its *figures*. Prometheus expects other
- * names, with types, labels and base units. So this file collects the same figures, translates them by the table in
+ * kvd's command STATS already lists all metrics as plain names with integers. Prometheus expects other
+ * names, with types, labels and base units. So this file collects the same values, translates them by the table in
  * metric_table.c, and adds histograms of the latencies.
  *
  * The answer has the text format 0.0.4, or OpenMetrics 1.0 if the header Accept prefers that. The two differ in how
@@ -23,11 +23,12 @@
 #define OPENMETRICS_TYPE "application/openmetrics-text; version=1.0.0; charset=utf-8"
 
 typedef struct Figure {
-	char name[sizeof "limit..used_bytes" + SIZE_LIMIT_NAME_MAX]; /* no other figure has a longer one */
+	/* No name in STATS is longer than this one of a size limit. */
+	char name[sizeof "limit..used_bytes" + SIZE_LIMIT_NAME_MAX];
 	uint64_t value;
 } Figure;
 
-/* ---- figures -------------------------------------------------------------- */
+/* ---- the values of STATS -------------------------------------------------- */
 
 static Status
 add_figure(void *arg, const char *name, uint64_t value)
@@ -59,7 +60,10 @@ metric_figure(const MetricPage *p, const char *name)
 	return 0;
 }
 
-/* STATS leaves out errors that have not occurred. A counter that begins with its first error hides that from rate(). */
+/*
+ * Add a 0 for each error that STATS leaves out because it has not occurred. Otherwise the counter would appear with its
+ * first error, and Prometheus' rate() would miss that error.
+ */
 static Status
 add_absent_errors(MetricPage *p)
 {
@@ -78,7 +82,7 @@ add_absent_errors(MetricPage *p)
 	return ST_OK;
 }
 
-/* What follows from other figures. */
+/* Add the values that STATS does not have: the process's resources, and some that are computed from other values. */
 static Status
 derive(MetricPage *p)
 {
@@ -97,7 +101,7 @@ derive(MetricPage *p)
 
 /* ---- lines ---------------------------------------------------------------- */
 
-/* Texts one behind the other, to a NULL. Printf would be half of what the page costs. */
+/* Append the strings of a NULL-terminated array. With printf, formatting would be half of the page's cost. */
 static Status
 put_texts(Buf *out, const char *const *text)
 {
@@ -163,7 +167,7 @@ put_label(Buf *out, const char *name, Slice value)
 	return buf_append(out, "\"}", 2);
 }
 
-/* Is it the figure of this row? Then *star is what stands for its *. */
+/* Does this name from STATS match the row's pattern? If so, *star is the text that the pattern's * matched. */
 static bool
 matches(const Metric *m, const char *name, Slice *star)
 {
@@ -191,7 +195,7 @@ put_sample(MetricPage *p, const Metric *m, const Figure *f, Slice star)
 	return metric_put_value(p->out, f->value, m->decimals);
 }
 
-/* One row of the table. *last: the name that had its head last. */
+/* Append the samples of one row of the table. *last is the last metric name for which HELP and TYPE were written. */
 static Status
 put_metric(MetricPage *p, const Metric *m, const char **last)
 {
@@ -212,7 +216,7 @@ put_metric(MetricPage *p, const Metric *m, const char **last)
 
 /* ---- histograms ----------------------------------------------------------- */
 
-/* Upper bounds of the buckets, the shorter ones for what does not wait for a disk. */
+/* The upper bounds of the histogram buckets. Latencies that wait for a disk skip those before FIRST_OF_DISK. */
 static const struct {
 	const char *le;
 	uint64_t ns;
@@ -279,7 +283,9 @@ put_histograms(MetricPage *p)
 
 /* ---- the page ------------------------------------------------------------- */
 
-/* What has a name instead of a number is a label of a 1. */
+/*
+ * Append the server's version and the node's name. They are no numbers, so each is a label of a gauge with the value 1.
+ */
 static Status
 put_names(MetricPage *p)
 {

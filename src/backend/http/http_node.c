@@ -41,7 +41,7 @@ http_node_admit(HttpClient *k, const HttpHead *h, bool for_keys)
 		identity_set_local(false);
 	if (k->client.linked)
 		return admit_forwarded(for_keys);
-	if (!n->login.proved) /* else the node has said where its client is */
+	if (!n->login.proved) /* a node that has proved itself says where its client is */
 		identity_set_local(k->same_machine && !h->proxied);
 	if (!n->greeted)
 		KV_TRY(client_check_tls(&k->client));
@@ -50,7 +50,9 @@ http_node_admit(HttpClient *k, const HttpHead *h, bool for_keys)
 	return admit_forwarded(n->greeted && h->from_node && for_keys);
 }
 
-/* The answer says whether the node has to prove itself. */
+/*
+ * Accept another node's greeting. The answer is "1" if that node has to prove that it knows the secret, otherwise "0".
+ */
 static Status
 greet(HttpClient *k)
 {

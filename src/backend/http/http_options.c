@@ -157,7 +157,7 @@ forward_time(Slice value, int *ms)
 	return ST_OK;
 }
 
-/* It is only checked here: http_forward_asked() has it before a route does. */
+/* Only validate the option `forward`. http_forward_asked() reads its value before the handler runs. */
 static Status
 take_forward(void *q, Slice value)
 {
@@ -183,7 +183,7 @@ find(const HttpOption *known, size_t n, Slice name, HttpMethod method)
 	return NULL;
 }
 
-/* Take the next option off a query. value->data NULL: it has none. */
+/* Take the next option off a query, or return false at its end. value->data is NULL if the option has no value. */
 static bool
 next_option(Slice *query, Slice *name, Slice *value)
 {

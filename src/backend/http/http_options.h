@@ -10,17 +10,22 @@
 
 #include "http_client.h"
 
-/* What any request for keys may say. The first member of what a route asks for. */
+/* The options that all requests for keys share. It is the first member of each handler's struct of options. */
 typedef struct HttpTerms {
 	ReadOptions read;
 	WriteOptions write;
-	uint8_t space; /* of the option `db`; else KEYSPACE_USER */
+	/* The keyspace of the database that the option `db` names, or KEYSPACE_USER without that option. */
+	uint8_t space;
 } HttpTerms;
 
-/* An option of the query, ?name=value&name. `q` begins with HttpTerms; value.data NULL: it has none. */
+/*
+ * One option that a query may have, as in ?name=value&name. take() stores it in the handler's struct `q`, which begins
+ * with HttpTerms. value.data is NULL if the option has no value.
+ */
 typedef struct HttpOption {
 	const char *name;
-	unsigned methods; /* bits of HttpMethod */
+	/* The methods that accept the option, as a mask of 1 << HttpMethod. */
+	unsigned methods;
 	Status (*take)(void *q, Slice value);
 } HttpOption;
 
@@ -30,29 +35,37 @@ typedef struct HttpOption {
 #define HTTP_DELETES (1U << HTTP_DELETE)
 #define HTTP_WRITES (HTTP_PUTS | HTTP_POSTS | HTTP_DELETES)
 
-/* Hand each word of the query to its option, and to those of HttpTerms. BAD_REQUEST: one that this method has not. */
+/*
+ * Parse the query into q, which begins with HttpTerms. Each option is looked up in `known`, and then among the shared
+ * options. Returns BAD_REQUEST if one is invalid, or unknown for the request's method.
+ */
 KV_CHECK Status http_options(const HttpHead *h, const HttpOption *known, size_t n, void *q);
-/* For how many ms does the option `forward` ask this node to try other nodes? 0: it is not there, or not valid. */
+/* Returns for how many ms the option `forward` lets this node try other nodes, or 0 if it is absent or invalid. */
 int http_forward_asked(const HttpHead *h);
 bool http_has_option(const HttpHead *h, const char *name);
-/* The same with its value, as it was sent. */
+/* Does the query have this option? If so, *value is its value, not decoded. */
 bool http_option_value(const HttpHead *h, const char *name, Slice *value);
 /* Replace the content of `out` by the query without this option. */
 KV_CHECK Status http_query_without(const HttpHead *h, const char *name, Buf *out);
 
-/* Append what stands for itself or as %XX; it is decoded once. BAD_REQUEST. */
+/* Percent-decode `from` once, and append the result. Returns BAD_REQUEST if a % lacks its two hexadecimal digits. */
 KV_CHECK Status http_decode(Slice from, bool plus_is_space, Buf *out);
-/* The same for a key in a query, where the setting http_query_plus says what a plus is. */
+/* Like http_decode(), for a key in a query. The setting http_query_plus says whether + means a space. */
 KV_CHECK Status http_decode_query(Slice from, Buf *out);
-/* Replace `key` by what follows `before_key` in the path, or by the option key=, which was `given`. BAD_REQUEST. */
+/*
+ * Decode the request's key into `key`. It is what follows the prefix `before_key` in the path, or else `given`, the
+ * value of the option key=. Returns BAD_REQUEST if both are present, or if the key cannot be decoded.
+ */
 KV_CHECK Status http_named_key(const HttpHead *h, const char *before_key, Slice given, Buf *key);
-/* A time with a unit. BAD_REQUEST: also more than PROTO_TTL_MAX, or 0. */
+/* Parse a TTL with a unit, such as 60s. Returns BAD_REQUEST if it is malformed, 0, or above PROTO_TTL_MAX. */
 KV_CHECK Status http_duration(Slice value, uint64_t *ms);
-/* How long to wait: a time with a unit, from 0 to 10 minutes. BAD_REQUEST. */
+/* Parse the option `name` as a time with a unit, from 0 to 10 minutes. Returns BAD_REQUEST for anything else. */
 KV_CHECK Status http_wait_time(Slice value, const char *name, uint64_t *ms);
-/* An option that needs a value, and may appear once. BAD_REQUEST. */
+/* Store the value of the option `name` in *to. Returns BAD_REQUEST if it has no value, or appears a second time. */
 KV_CHECK Status http_take_word(Slice *to, Slice value, const char *name);
-/* An option that stands alone, or is true or false. BAD_REQUEST. */
+/*
+ * Parse a boolean option, which is true if it has no value. Returns BAD_REQUEST unless a value is true, false, 1 or 0.
+ */
 KV_CHECK Status http_flag(Slice value, const char *name, bool *out);
 
 /* HttpOption.take() for `db`. */
@@ -60,17 +73,23 @@ KV_CHECK Status http_take_db(void *q, Slice value);
 /* HttpOption.take() for `at`: a version or a time. In http_history.c. */
 KV_CHECK Status http_take_at(void *q, Slice value);
 
-/* ---- http_plus.c. These read keys. given: the value of an option as it was sent */
-/* Has it a plus that the client may have meant as a space? */
+/* ---- http_plus.c. The checks here read keys. `given` is the value of an option, not decoded */
+/* Does the value contain a + that kvd takes literally, although the client may have meant a space? */
 bool http_plus_is_unclear(Slice given);
-/* Append the key that it is if each + is a space, and the key's beginning up to and with its first +. */
+/*
+ * Decode `given` in two ways. with_spaces gets all of it, with each + as a space. up_to_plus gets its beginning, up to
+ * and including the first +.
+ */
 KV_CHECK Status http_plus_readings(Slice given, Buf *with_spaces, Buf *up_to_plus);
-/* BAD_REQUEST, which names the option: this shard has a key in [start, end) that the client may read. */
+/*
+ * Returns BAD_REQUEST, with a message about the + in `option`, if this shard has a key in [start, end) that the client
+ * may read.
+ */
 KV_CHECK Status http_plus_check(Client *c, const ReadOptions *read, const char *option, Slice start,
 								Slice end);
-/* The same for the option `key`: is there a key with spaces where it has a plus? */
+/* Returns BAD_REQUEST if the value of key= has a literal +, and a readable key exists that has spaces there instead. */
 KV_CHECK Status http_plus_check_key(Client *c, const ReadOptions *read, Slice given);
-/* Has the range a key? It is a read of its own, and fails as op_begin_read() and op_scan() do. */
+/* Set *found to whether the range has a key. It opens its own read, and fails as op_begin_read() and op_scan() do. */
 KV_CHECK Status http_find_key(Client *c, const ReadOptions *read, const KeyRange *range, bool *found);
 
 #endif

@@ -14,25 +14,39 @@
 #include "http_reply.h"
 #include "port/clock.h"
 
-/* Another shard waits so long at a time. A backend that sleeps for its answer notices no stop, so it asks sooner. */
+/*
+ * How long another shard is asked to wait at a time. A backend outside the pool sleeps for the answer and does not
+ * notice a shutdown meanwhile, so it uses the shorter time.
+ */
 #define REMOTE_WAIT_MS 25000
 #define SLEEPING_WAIT_MS 1000
-/* A shard without links is asked so often instead, because borrowed backends are too few to wait. */
+/* A shard without links is polled at this interval instead, because there are too few borrowed backends to wait. */
 #define REMOTE_POLL_NS (250 * MS_NS)
 
 typedef struct HttpPoll {
 	uint64_t deadline_ns;
-	int unchanged;     /* the code of an answer that tells nothing new */
-	bool remote;       /* another shard has given the last answer */
-	bool looks;        /* a GET is under way */
-	bool final;        /* its answer stays, since it tells something new or the time is over */
-	int wait_ms;       /* of that GET */
-	uint32_t changes;  /* wait_changes() before it */
-	uint64_t again_ns; /* of the next GET, even without a change */
-	Buf query;         /* of a forwarded GET */
+	/* The HTTP status code that means that the key has not changed: 304 or 404. */
+	int unchanged;
+	/* Another shard has given the last answer. */
+	bool remote;
+	/* A GET is under way. */
+	bool looks;
+	/* The answer of the GET goes to the client, because it tells something new or the time is over. */
+	bool final;
+	/* How long the current GET asks another shard to wait. */
+	int wait_ms;
+	/* The value of wait_changes() before the current GET. */
+	uint32_t changes;
+	/* The monotonic time at which the GET is repeated even without a change. */
+	uint64_t again_ns;
+	/* The query with which the GET is forwarded. */
+	Buf query;
 } Poll;
 
-/* Wait for a write of the key, and for its deadline. The key's internal form changes if a shard is founded. */
+/*
+ * Ask to be woken when the key is written or expires. This is repeated for each GET, because the key's internal form
+ * changes if a shard is founded.
+ */
 static Status
 add_interests(HttpClient *k, const HttpHead *h)
 {
@@ -69,7 +83,7 @@ begin_look(HttpClient *k, const HttpHead *h, Poll *p)
 						  : ST_OK;
 }
 
-/* Append the answer to one GET, if it is final. */
+/* Run one GET. Its answer stays in the client's output only if it is final, which p->final tells. */
 static Status
 look(HttpClient *k, const HttpHead *h, Poll *p)
 {

@@ -3,7 +3,7 @@
  *
  * A pool backend serves many connections and must not block, and the key may belong to the leader or to another
  * shard. The request is first tried on this node: in the pool backend, or in a worker process (a borrowed backend).
- * Each place answers, or names the next one (Router.pending). After a refusal or a lost connection, the request
+ * Each destination answers, or names the next one (Router.pending). After a refusal or a lost connection, the request
  * begins again on this node.
  */
 #include "backend/follower_read.h"
@@ -11,8 +11,10 @@
 #include "backend/resp.h"
 #include "http_client.h"
 
-#define PROMPT_HOPS 3 /* to the leader, to the shard that it names, and to the one that this shard names */
-#define PAUSE_MS 16   /* before each further one */
+/* This many hops are made without a pause: to the leader, to the shard that it names, and to one more shard. */
+#define PROMPT_HOPS 3
+/* The pause before each hop beyond PROMPT_HOPS. */
+#define PAUSE_MS 16
 
 /* RouteRequest.put() */
 static Status
@@ -34,7 +36,10 @@ give_up(HttpClient *k, const HttpJob *job, Status why)
 	return http_refuse(k, job->head, why, 0);
 }
 
-/* A place has answered, or has named another one. The node of a linked client follows by itself. */
+/*
+ * End the request if its destination has answered, or prepare the hop to the destination that it has named. A request
+ * from another node makes no hop here, because that node follows the redirect itself.
+ */
 static Status
 follow(HttpClient *k, const HttpJob *job)
 {
@@ -105,7 +110,7 @@ send_away(HttpClient *k, const HttpJob *job)
 							 .put = put_sent };
 	Status st;
 
-	k->router.tries.since_ns = k->trip.since_ns; /* all places share one deadline */
+	k->router.tries.since_ns = k->trip.since_ns; /* all destinations share one deadline */
 	k->router.tries.recalls = k->trip.recalls;
 	k->router.tries.leaders = k->trip.leaders;
 	k->router.borrows = k->trip.to == ROUTE_BORROWED && !job->borrows;
@@ -114,7 +119,7 @@ send_away(HttpClient *k, const HttpJob *job)
 	return st;
 }
 
-/* The request has come back without an answer. */
+/* Handle a request that has come back without an answer: start it again on this node, or refuse it. */
 static Status
 begin_again(HttpClient *k, const HttpJob *job)
 {
@@ -137,7 +142,10 @@ begin_again(HttpClient *k, const HttpJob *job)
 	return client_yield(&k->client);
 }
 
-/* The read would go to the leader. If this follower has tried it already, it does go there. */
+/*
+ * Decide whether this follower serves a read itself or sends it to the leader. If the follower has already tried, the
+ * read goes to the leader.
+ */
 static Status
 choose_way(HttpClient *k)
 {

@@ -21,9 +21,10 @@
 #include "port/tls.h"
 #include <stdlib.h>
 
-/* A deposed leader waits so long to learn what became of a client's write. */
+/* How long a deposed leader waits to learn what became of a client's write. */
 #define NEXT_LEADER_MS 10000
-#define PLACES_NOT_KEPT 10 /* one in so many */
+/* New connections are not kept alive once less than 1/PLACES_NOT_KEPT of the allowed connections is free. */
+#define PLACES_NOT_KEPT 10
 
 static Client *
 begin(void)
@@ -37,8 +38,9 @@ begin(void)
 }
 
 /*
- * A first line that begins with capital letters and ends in HTTP/1.0 or HTTP/1.1: "GET key" is Redis. One that is too
- * long for either, or will not come whole, is known by what stands behind the letters.
+ * Do a connection's first bytes begin an HTTP request? They do if the first line begins with capital letters and ends
+ * in HTTP/1.0 or HTTP/1.1, whereas "GET key" is Redis. If the line is too long or will stay incomplete, a slash after
+ * the first word decides.
  */
 static Beginning
 begins(Slice came, bool all)
@@ -62,7 +64,10 @@ begins(Slice came, bool all)
 			   : BEGINS_OTHERWISE;
 }
 
-/* Clients keep connections that they may need again. They do not get the last tenth of them for that. */
+/*
+ * Is less than a tenth of the allowed connections free? HTTP clients keep idle connections open, and must not use up
+ * the last ones that way.
+ */
 static bool
 places_are_few(const Client *c)
 {
@@ -82,7 +87,7 @@ look_at_peer(HttpClient *k)
 	k->met = true;
 }
 
-/* Only the first request of a connection is searched for it, so that the others cost nothing more. */
+/* Record the client's User-Agent. Only a connection's first request is searched for it, so the others cost nothing. */
 static void
 note_library(const HttpHead *h, Slice head)
 {
@@ -102,7 +107,10 @@ note_library(const HttpHead *h, Slice head)
 		activity_set_node();
 }
 
-/* Nobody knows where the next request would begin, or wants to read so far. */
+/*
+ * Answer a malformed or oversized request, and close the connection. The start of the next request is unknown, or too
+ * far away.
+ */
 static Status
 refuse_bytes(Client *c, Status why)
 {
@@ -113,7 +121,7 @@ refuse_bytes(Client *c, Status why)
 	return http_error(&c->out, NULL, true, why == ST_VALUE_TOO_LARGE ? 413 : 400, "", why, status_detail());
 }
 
-/* Not all of a request has come. */
+/* Record since when the current request has been incomplete. */
 static Status
 wait_for_more(Client *c)
 {
@@ -122,7 +130,10 @@ wait_for_more(Client *c)
 	return ST_OK;
 }
 
-/* The body behind the head, of at most `max` bytes. *used: its bytes as they came, if it is whole: k->has_value. */
+/*
+ * Take the body, of at most `max` bytes, from the n bytes after the header fields. If it is complete, k->has_value is
+ * set, and *used is its length on the wire.
+ */
 static Status
 take_body(HttpClient *k, const HttpHead *h, size_t max, uint8_t *p, size_t n, size_t *used)
 {
@@ -169,7 +180,7 @@ end_request(HttpClient *k)
 	}
 }
 
-/* Until it has its answer, or parks. */
+/* Run the current request until it has its answer, or parks. */
 static Status
 run_request(HttpClient *k)
 {
@@ -194,7 +205,7 @@ run_request(HttpClient *k)
 	return ST_OK;
 }
 
-/* used: head and body as far as they were taken. */
+/* Start a request and run it. `used` is the number of input bytes that its header fields and received body take. */
 static Status
 begin_request(HttpClient *k, const HttpHead *h, size_t used)
 {
@@ -212,7 +223,10 @@ begin_request(HttpClient *k, const HttpHead *h, size_t used)
 	return run_request(k);
 }
 
-/* A body that this request does not need is thrown away; one without a length, or not yet sent, ends the connection. */
+/*
+ * Decide whether the connection stays open, and run the request. An unneeded body is discarded. If such a body is
+ * chunked, too large, or waits for "100 Continue", the connection is closed instead.
+ */
 static Status
 serve(HttpClient *k, const HttpHead *h, size_t used)
 {
@@ -238,7 +252,10 @@ serve_frame(HttpClient *k)
 	return begin_request(k, &h, k->client.in.len);
 }
 
-/* The calls of etcd's API and the relay of a node keep state in their process, which begins as for a new client. */
+/*
+ * If a pooled request is for etcd's gateway or from another node's relay, ask for a tunnel to a backend of its own, and
+ * return true. Those requests keep state in their process, which starts as it would for a new client.
+ */
 static bool
 asks_for_tunnel(HttpClient *k, const HttpHead *h)
 {
@@ -250,7 +267,10 @@ asks_for_tunnel(HttpClient *k, const HttpHead *h)
 	return true;
 }
 
-/* One request, if all of it is here that is needed. False: wait for more. */
+/*
+ * Parse and run the next request if enough of it has arrived. Returns false if the caller has to stop for now: more
+ * input is needed, the request has parked or needs a tunnel, or it was malformed.
+ */
 static bool
 next_request(HttpClient *k, Status *st)
 {
@@ -281,7 +301,7 @@ next_request(HttpClient *k, Status *st)
 		return false;
 	if (*st == ST_OK)
 		k->admitted = http_admit(k, &h);
-	if (client_is_parked(c)) /* for its login */
+	if (client_is_parked(c)) /* the login has to wait */
 		return false;
 	wanted = *st == ST_OK && k->admitted == ST_OK && !c->reserved_slot && http_wants_body(k, &h, &max);
 	if (wanted)
@@ -345,7 +365,10 @@ is_event_source(Slice came, HttpHead *h)
 		   http_head_parse(slice_of(came.data, end), h) == ST_OK && http_wants_event_stream(h);
 }
 
-/* A load balancer closes all connections of a node that fails its check with another code than it has asked for. */
+/*
+ * Returns the HTTP code for refusing a connection that began with `came`. /readyz gets the code that it asks for,
+ * because a load balancer closes all connections of a node that fails its check with another code.
+ */
 static int
 code_of_refusal(Slice came)
 {
@@ -358,7 +381,10 @@ code_of_refusal(Slice came)
 	return http_unready_code(h.query);
 }
 
-/* Whoever can say why it does not serve is alive. A browser that was too early asks again by itself: Refresh. */
+/*
+ * Protocol.refuse(): answer a connection that cannot be served. /livez still succeeds, because a server that can refuse
+ * is alive. The header Refresh makes a browser that asked for / try again.
+ */
 static Status
 refuse(Buf *out, Slice came, Status code, const char *text)
 {
@@ -390,7 +416,7 @@ static void
 end(Client *c)
 {
 	if (c->pool.lingers && client_owns_backend(c))
-		conn_finish(&c->conn); /* it was told off in the middle of sending */
+		conn_finish(&c->conn); /* the client was refused while it was still sending */
 	http_poll_end(http_client(c));
 	http_watch_end(http_client(c));
 	calls_end();

@@ -14,7 +14,7 @@
 
 #define FIELDS_MAX 64
 
-/* The code of an error: what clients and proxies make of it counts, not only its meaning. */
+/* Returns the HTTP status code for an error. It is chosen by how clients and proxies react, not only by its meaning. */
 static int
 code_of(Status st)
 {
@@ -59,7 +59,7 @@ code_of(Status st)
 	}
 }
 
-/* To another node, by a code that keeps method and body, and that nobody remembers: leaders and owners change. */
+/* Redirect the client to another node. The code 307 keeps method and body, and is not cached, since leaders change. */
 static Status
 redirect(HttpClient *k, const HttpHead *h, Slice node, Status why, const char *text)
 {
@@ -79,7 +79,7 @@ redirect(HttpClient *k, const HttpHead *h, Slice node, Status why, const char *t
 	return st;
 }
 
-/* What is wrong here, not with the request. */
+/* Log a failure that is a fault of this node, and not of the request. */
 static void
 log_failure(Status st)
 {

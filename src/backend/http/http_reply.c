@@ -12,7 +12,7 @@
 #define STATUS_LINE "HTTP/1.1 "
 #define CODE_DIGITS 3
 
-/* Take the next line off `lines`. False: there is none, or it is empty. */
+/* Take the next header line off `lines`, and split it. Returns false at the empty line or at the end. */
 static bool
 next_field(Slice *lines, Slice *name, Slice *value)
 {

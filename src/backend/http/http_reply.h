@@ -10,26 +10,36 @@
 
 #include "http_head.h"
 
-/* What only nodes say to each other: doc/dev/protocol-nodes.md, "Forwarded HTTP". */
+/* This path and the following names are used only between nodes (doc/dev/protocol-nodes.md, "Forwarded HTTP"). */
 #define HTTP_NODE_PATH "/v1/node"
-#define HTTP_NODE_OPTION "kvd-node" /* in Connection, which no proxy forwards and no web page can set */
+/* A node puts this word into the header Connection, which no proxy forwards and no web page can set. */
+#define HTTP_NODE_OPTION "kvd-node"
 #define HTTP_SHARD_FIELD "Kvd-Shard"
 #define HTTP_VERSION_FIELD "Kvd-Version"
 
 typedef struct HttpReply {
-	size_t head; /* its bytes, with the empty line; 0: not all of them have come */
+	/* The length of the status line and the header fields, with the empty line. It is 0 while they are incomplete. */
+	size_t head;
 	int code;
-	Slice fields;    /* the lines after the status line */
-	uint64_t length; /* Content-Length; 0 without one */
+	/* The header lines after the status line. */
+	Slice fields;
+	/* The Content-Length, or 0 if that header is absent. */
+	uint64_t length;
 	bool chunked, closes;
-	bool elsewhere;   /* nothing was done, and the request has to go to ... */
-	uint64_t shard;   /* ... this shard; 0: to the leader of the shard that answers */
-	uint64_t version; /* that a write has made; 0: none */
+	/* The other node has done nothing, and says that the request has to go to `shard`. */
+	bool elsewhere;
+	/* With `elsewhere`, the shard to ask next. The value 0 means the leader of the shard that answered. */
+	uint64_t shard;
+	/* The version that a write has created, or 0 if the answer names none. */
+	uint64_t version;
 } HttpReply;
 
-/* Of the answer at the front of `in`. False: it is none. */
+/*
+ * Parse the status line and header fields at the front of `in`. Returns false if they are malformed. If they are only
+ * incomplete, it returns true with out->head 0.
+ */
 bool http_reply_parse(Slice in, HttpReply *out);
-/* Append the fields that are for the client, and a zero byte. chunks: the client takes a body in chunks. */
+/* Append the header lines that the client may see, and a zero byte. Transfer-Encoding is kept only with `chunks`. */
 KV_CHECK Status http_reply_fields(const HttpReply *reply, bool chunks, Buf *out);
 
 #endif

@@ -14,17 +14,22 @@
 #include "common/config.h"
 #include "http_lease.h"
 
-/* Who is served. Whatever is not in the table of pages needs a login where the cluster asks for one. */
+/* The clients to which a page is served. A path that is no page needs a login if the cluster asks for one. */
 typedef enum Audience {
 	FOR_USERS,
-	FOR_ANYBODY, /* also without a login */
-	FOR_PROBES /* also without TLS. They come seldom and must not keep a process, so the connection is closed */
+	/* The page needs no login. */
+	FOR_ANYBODY,
+	/*
+	 * The page needs neither a login nor TLS. Probes come seldom and must not keep a process, so their connection is
+	 * closed.
+	 */
+	FOR_PROBES
 } Audience;
 
-/* Where a page is served. On the other ports, /version and /health are the short form of keys. */
+/* The ports on which a page is served. Outside etcd_port, /version and /health name keys, as any /KEY does. */
 enum { AT_KVD = 1, AT_ETCD_PORT = 2, EVERYWHERE = 3 };
 
-/* One line a page. All are for GET and HEAD. */
+/* The pages, which only report, and accept only GET and HEAD. */
 static const struct {
 	const char *path;
 	HttpPage page;
@@ -48,24 +53,27 @@ static const struct {
 };
 #define PAGES (sizeof pages / sizeof *pages)
 
-/* What stands for keys: other methods, bodies, and errors of its own. */
+/* The handler of a path that is more than a page: it may take other methods and a body, and answers its own errors. */
 typedef struct Route {
 	const char *path;
-	bool below;       /* and whatever follows behind a slash */
-	unsigned methods; /* bits of HttpMethod */
-	/* Is the body to be received, *max bytes at most? NULL: never. */
+	/* The route also serves every path that continues `path` with a slash. */
+	bool below;
+	/* The accepted methods, as a mask of 1 << HttpMethod. */
+	unsigned methods;
+	/* Says whether the body is needed, and sets *max to its limit in bytes. It is NULL if the route takes no body. */
 	bool (*wants_body)(HttpClient *k, const HttpHead *h, size_t *max);
 	HttpServe serve;
 	unsigned flags;
 } Route;
 
 enum {
-	FOR_KEYS = 1, /* another node may have to serve it */
-	IN_POOL = 2,  /* it is short, and parks instead of sleeping. The others borrow a backend */
-	NOTED = 4     /* it can be recalled (backend/outcome_log.h) */
+	FOR_KEYS = 1, /* Another node may have to serve the request. */
+	/* The handler is quick, and parks instead of sleeping. Handlers without this flag need a borrowed backend. */
+	IN_POOL = 2,
+	NOTED = 4 /* A lost answer can be rebuilt from an outcome record (backend/outcome_log.h). */
 };
 
-/* A request with a larger body borrows a backend, too. */
+/* A request with a larger body needs a borrowed backend, even if its route has IN_POOL. */
 #define POOL_BODY_BYTES ((size_t) 1 << 20)
 
 static const Route routes[] = {
@@ -73,7 +81,8 @@ static const Route routes[] = {
 	{ "/v1/scan", false, HTTP_READS | HTTP_DELETES, NULL, http_scan, FOR_KEYS },
 	{ "/v1/history", true, HTTP_READS, NULL, http_history, FOR_KEYS },
 	{ "/v1/elements", true, HTTP_READS, NULL, http_elements, FOR_KEYS },
-	{ "/v1/call", false, HTTP_POSTS, http_call_wants_body, http_call, NOTED }, /* it chooses its own way */
+	/* forwards by itself */
+	{ "/v1/call", false, HTTP_POSTS, http_call_wants_body, http_call, NOTED },
 	{ "/v1/keys", false, HTTP_READS, NULL, http_keys, FOR_KEYS },
 	{ "/v1/watch", false, HTTP_READS, NULL, http_watch, IN_POOL },
 	{ "/v1/lease", true, HTTP_READS | HTTP_POSTS | HTTP_DELETES, NULL, http_lease, FOR_KEYS },
@@ -87,7 +96,9 @@ static const Route routes[] = {
 	{ "/v1/settings", false, HTTP_READS | HTTP_PUTS, http_settings_wants_body, http_settings, 0 },
 };
 
-/* What no page and no route has. All of v1/ is kept for those that may come. */
+/*
+ * The route for /KEY, which serves any path without a page or another route. All of /v1/ is reserved for future routes.
+ */
 static const Route short_form = { "/KEY",
 								  true,
 								  HTTP_READS | HTTP_PUTS | HTTP_DELETES,
@@ -95,10 +106,10 @@ static const Route short_form = { "/KEY",
 								  http_kv,
 								  FOR_KEYS | IN_POOL | NOTED };
 
-/* It forwards by itself, and its calls check their own logins. */
+/* The route of etcd's JSON gateway. It forwards by itself, and its calls check their own logins. */
 static const Route gateway = { "/v3", true, HTTP_POSTS, http_gateway_wants_body, http_gateway, 0 };
 
-/* PAGES: none. */
+/* Returns the index of the page with this path on the port `here`, or PAGES if there is none. */
 static size_t
 page_at(unsigned here, Slice path)
 {
@@ -112,7 +123,7 @@ page_at(unsigned here, Slice path)
 static size_t
 page_of(const HttpClient *k, const HttpHead *h)
 {
-	if (slice_has_prefix(h->path, slice_str("/v1/kv/"))) /* as most requests have */
+	if (slice_has_prefix(h->path, slice_str("/v1/kv/"))) /* a shortcut for the most common requests */
 		return PAGES;
 	return page_at(k->client.arrival.guest ? AT_ETCD_PORT : AT_KVD, h->path);
 }
@@ -145,7 +156,7 @@ http_etcd_page(HttpClient *k, const HttpHead *h, HttpAnswer *a)
 	return pages[i].page(k, h, a);
 }
 
-/* //v1/kv/a comes from a base URL that ends in a slash. Nobody means the key "/v1/kv/a" by it. */
+/* Does the path begin like //v1/kv/a? That comes from a base URL that ends in a slash, and is not meant as a key. */
 static bool
 has_doubled_slash(Slice path)
 {
@@ -157,7 +168,7 @@ has_doubled_slash(Slice path)
 		   slice_has_prefix(slice_of(path.data + slashes, path.len - slashes), slice_str("v1/"));
 }
 
-/* NULL: a page, or nothing stands there. */
+/* Returns the route that serves the request, or NULL if its path is a page or is unknown. */
 static const Route *
 route_of(const HttpClient *k, const HttpHead *h)
 {
@@ -229,7 +240,10 @@ http_admit(HttpClient *k, const HttpHead *h)
 	return audience == FOR_USERS && users_ask_login(identity()) ? users_refuse() : ST_OK;
 }
 
-/* A field that changes what the body means must not be ignored. Returns the code that refuses it, or 0. */
+/*
+ * Returns the HTTP code that refuses a write with Content-Range or Content-Encoding, or 0. These headers change what
+ * the body means, so they must not be ignored.
+ */
 static int
 content_refusal(const HttpHead *h)
 {
@@ -283,7 +297,10 @@ make_page(HttpClient *k, const HttpHead *h)
 	return http_answer(&k->client.out, h, k->client.closing, &a);
 }
 
-/* Pages that need no login are short. The others are what an operator needs when all backends are in use. */
+/*
+ * Serve a page. One that needs no login is quick, and runs in the pool backend. The others borrow a backend, but run in
+ * the pool if all backends are in use, because an operator needs them then.
+ */
 static Status
 run_page(HttpClient *k, const HttpHead *h)
 {
@@ -371,7 +388,7 @@ serve_route(HttpClient *k, const HttpHead *h, const Route *r)
 static void
 note_request(const HttpClient *k, const HttpHead *h, const Route *r, size_t page)
 {
-	if (r == &gateway && k->admitted == ST_OK) /* its call is counted */
+	if (r == &gateway && k->admitted == ST_OK) /* the etcd call is counted instead */
 		return;
 	my_client->activity->method = http_method_name(h->method);
 	activity_requests(page < PAGES ? pages[page].path : r != NULL ? r->path : "unknown", 1);

@@ -21,17 +21,24 @@
 
 #define FIELDS                                                                                               \
 	"Content-Type: application/x-ndjson\r\nCache-Control: no-store\r\nX-Content-Type-Options: nosniff\r\n"
-#define CHUNK_LINE 10 /* eight digits, CR LF */
+/* The length of the line before a chunk: eight digits and CR LF. */
+#define CHUNK_LINE 10
 
-/* An answer on its way. */
+/* The state of a scan's answer while it is streamed. */
 typedef struct Lines {
-	HttpScan *q; /* what is left to read */
+	/* The request, with the range that is left to read. */
+	HttpScan *q;
 	bool chunked;
-	size_t chunk;     /* where the chunk begins in `out` */
-	uint32_t before;  /* entries of earlier pages ... */
-	uint32_t entries; /* ... and of this one, too */
-	bool enough;      /* the limit is reached */
-	Buf last;         /* where keys are hashed: the place of the last entry */
+	/* The offset in Client.out at which the current chunk begins. */
+	size_t chunk;
+	/* The number of entries in earlier pages. */
+	uint32_t before;
+	/* The number of entries so far, including the current page. */
+	uint32_t entries;
+	/* The request's limit on entries is reached. */
+	bool enough;
+	/* If keys are hashed, this is the sort key of the last entry. */
+	Buf last;
 } Lines;
 
 Status
@@ -70,7 +77,7 @@ http_scan_put_entry(Buf *out, const Entry *e, Slice key, const HttpScan *q)
 	return buf_append(out, "}\n", 2);
 }
 
-/* ScanVisit. The entry that has no room is where the next page begins. */
+/* A ScanVisit that appends one entry. If the page is full, it stops, and saves the next page's position in c->key. */
 static Status
 add_line(Client *c, void *arg, const Entry *e, bool *stop)
 {
@@ -107,7 +114,7 @@ read_page(Client *c, Lines *l, ScanEnd *end)
 	return op_scan(c, &range, q->reverse, q->keys_only || q->preview != 0, add_line, l, end);
 }
 
-/* Append the lines of the next page. *more: and there are others, from where q says. */
+/* Append the lines of the next page. If keys remain, *more is set, and l->q is advanced to them. */
 static Status
 next_page(Client *c, Lines *l, bool *more)
 {
@@ -119,7 +126,7 @@ next_page(Client *c, Lines *l, bool *more)
 	if (st == ST_OK && op_read_again(c, mark, &again))
 		st = again == ST_OK ? read_page(c, l, &end) : again;
 	if (st == ST_OK) {
-		/* What is committed below a position is the same on all nodes, and for ever. */
+		/* Later pages can be local reads, because a committed snapshot is the same on all nodes and never changes. */
 		read->snapshot = op_snapshot(c);
 		read_note_first_page(&c->snapshot);
 		read->freshness = READ_LOCAL;
@@ -141,7 +148,7 @@ put_last_line(Buf *out, const HttpScan *q, bool more)
 	return buf_append(out, "\"}\n", 3);
 }
 
-/* One chunk: a page, and behind the last one the last line. */
+/* Append one page as an HTTP chunk. The final page is followed by the line with "end" or "next". */
 static Status
 put_chunk(Client *c, Lines *l, bool *more)
 {
@@ -199,7 +206,10 @@ is_on_one_shard(const HttpScan *q)
 	return http_is_on_one_shard(http_scan_key(&q->start), http_scan_key(&q->end), q->unbounded);
 }
 
-/* The snapshot of a cursor means nothing to other shards than its own. WRONG_SHARD if that is why st came, else st. */
+/*
+ * A cursor's snapshot is valid only on its own shard. Returns WRONG_SHARD if the snapshot is missing because another
+ * shard has the range, and otherwise st.
+ */
 static Status
 explain_lost_snapshot(Client *c, const HttpScan *q, Status st)
 {
@@ -217,7 +227,10 @@ explain_lost_snapshot(Client *c, const HttpScan *q, Status st)
 	return status_fail(st, "%s", why);
 }
 
-/* Nobody has all of a range that several shards have: a client that is sent to another one would come back. */
+/*
+ * Returns the status to report for a refused range. WRONG_SHARD becomes CROSS_SHARD if several shards have parts of the
+ * range, because a redirected client would only be sent back.
+ */
 static Status
 classify_refusal(Client *c, const HttpScan *q, Status st)
 {
@@ -229,7 +242,10 @@ classify_refusal(Client *c, const HttpScan *q, Status st)
 					   shard_is_hashed() ? "keys with one {tag}" : "a smaller range");
 }
 
-/* The keys from the bound read with spaces up to its first plus: the two readings differ in these. */
+/*
+ * Refuse a bound with a literal + if keys exist that the two readings of + treat differently. These lie between the
+ * bound read with spaces and its beginning up to the first +. The search is limited to [least, most).
+ */
 static Status
 check_bound(Client *c, const HttpScan *q, const char *option, Slice given, Slice least, const Buf *most)
 {
@@ -254,7 +270,7 @@ Status
 http_scan_check_plus(Client *c, const HttpScan *q)
 {
 	bool prefix = q->prefix.data != NULL, unbounded;
-	Buf text = { 0 }, end = { 0 }; /* of the range with spaces; empty: it has none */
+	Buf text = { 0 }, end = { 0 }; /* `end` is the range's end if each + is a space; empty if unbounded */
 	Status st;
 
 	if (q->cursor.data != NULL)
@@ -273,7 +289,7 @@ http_scan_check_plus(Client *c, const HttpScan *q)
 	return st;
 }
 
-/* The last line says why. The last chunk is left out, so that every client notices the failure. */
+/* Report a failure in a last line after the answer has begun. The final chunk is left out, so every client notices. */
 static Status
 break_off(Client *c, const HttpHead *h, Status why)
 {
@@ -309,7 +325,7 @@ answer_lines(HttpClient *k, const HttpHead *h, Lines *l)
 		c->out.len = begin;
 		return http_refuse(k, h, classify_refusal(c, l->q, st), 0);
 	}
-	c->closing |= h->old; /* only the end of the connection ends it */
+	c->closing |= h->old; /* HTTP/1.0 has no chunks, so closing the connection ends the body */
 	if (h->method == HTTP_HEAD) {
 		c->out.len = head;
 		return ST_OK;
@@ -327,7 +343,7 @@ answer_lines(HttpClient *k, const HttpHead *h, Lines *l)
 	return ST_OK;
 }
 
-/* One operation of the log, however much there is: all at once, or nothing. */
+/* Add the deletion of the range to the pending write. It is one operation in the log, and so atomic at any size. */
 static Status
 delete_range(HttpClient *k, const HttpHead *h, const HttpScan *q)
 {

@@ -12,19 +12,25 @@
 #include "common/integer.h"
 #include "http_scan.h"
 
-/* version, flags, limit, snapshot, preview, length of start */
+/*
+ * The bytes of a cursor's fixed part: version (1), flags (1), limit (4), snapshot (8), preview (4), length of start
+ * (4).
+ */
 #define CURSOR_HEAD 22
 #define CURSOR_VERSION 1
-#define CURSOR_PLACE 2 /* the version with a place: its length and itself stand before start */
+/* The cursor version for hashed keys. It has the length of a sort key, and that sort key, before the start key. */
+#define CURSOR_PLACE 2
 #define CURSOR_REVERSE 1
 #define CURSOR_KEYS 2
 #define CURSOR_AFTER 4
 #define CURSOR_UNBOUNDED 8
 #define CURSOR_READABLE 16
-#define CURSOR_AT 32 /* in place of the snapshot stands the option `at` */
+/* With this flag, the cursor has the option `at` in place of the snapshot. */
+#define CURSOR_AT 32
 #define CURSOR_AT_TIME 64
 #define CURSOR_TYPED 128
-#define CURSOR_MAX (HTTP_HEAD_MAX / 4 * 3) /* of its text: clients send more than that */
+/* The most bytes of a cursor's text. It leaves room for the rest of the request that sends the cursor back. */
+#define CURSOR_MAX (HTTP_HEAD_MAX / 4 * 3)
 
 /* ---- options */
 
@@ -217,7 +223,10 @@ http_scan_cursor(const HttpScan *q, Lsn snapshot, Buf *out)
 	return st;
 }
 
-/* The rest of a scan, into a request that asks for no more than that one did. */
+/*
+ * Restore the rest of a scan from a cursor. Returns BAD_REQUEST if the cursor is malformed, or does not fit the range
+ * and direction that the request names.
+ */
 static Status
 decode_cursor(HttpScan *q, Slice bytes)
 {
@@ -244,7 +253,7 @@ decode_cursor(HttpScan *q, Slice bytes)
 	q->terms.read.snapshot = snapshot;
 	q->terms.read.at = (flags & CURSOR_AT) != 0 ? snapshot : 0;
 	q->terms.read.at_time = (flags & CURSOR_AT_TIME) != 0;
-	q->terms.read.freshness = READ_LOCAL; /* the same on all nodes, and for ever */
+	q->terms.read.freshness = READ_LOCAL; /* a snapshot is the same on all nodes */
 	if ((asked.reverse && !q->reverse) || slice_cmp(start, http_scan_key(&asked.start)) < 0 ||
 		(!asked.unbounded && (q->unbounded || slice_cmp(end, http_scan_key(&asked.end)) > 0)))
 		return status_fail(ST_BAD_REQUEST, "the cursor belongs to another range: send it without a range");

@@ -22,10 +22,12 @@
 typedef struct ScriptPage {
 	HttpTerms terms;
 	uint8_t from[DIGEST_BYTES];
-	bool single; /* only the script `from` is wanted, with all of its text */
+	/* Only the script with the digest `from` is wanted, with all of its text. */
+	bool single;
 	int listed;
 	Buf *out;
-	char next[2 * DIGEST_BYTES + 1]; /* the first script that found no room */
+	/* The digest, in hexadecimal, of the first script that did not fit into the page. */
+	char next[2 * DIGEST_BYTES + 1];
 } ScriptPage;
 
 static Status
@@ -52,7 +54,7 @@ take_sha1(void *page, Slice digits)
 
 static const HttpOption options[] = { { "from", HTTP_READS, take_from }, { "sha1", HTTP_READS, take_sha1 } };
 
-/* A text is not cut inside a character. */
+/* Returns the first PREVIEW_BYTES of a text, or fewer so that no UTF-8 character is split. */
 static Slice
 preview_of(Slice text)
 {

@@ -11,16 +11,17 @@
 #include "common/proto.h"
 #include "http_client.h"
 
-#define CHANGE_MAX 4096 /* bytes of a body */
+/* The most bytes that the body of a PUT may have. */
+#define CHANGE_MAX 4096
 
-/* Can it be changed over HTTP? */
+/* Can this setting be changed over HTTP? */
 static bool
 is_writable(const ConfigItem *s)
 {
 	return s->context == CONFIG_RELOAD && strcmp(s->name, "protocols") != 0;
 }
 
-/* Would a change by this client be taken? REQUIRES rights_refresh(). */
+/* May this client change the setting over HTTP? REQUIRES rights_refresh(). */
 static bool
 may_write(const ConfigItem *s)
 {
@@ -52,7 +53,7 @@ put_setting(Buf *b, int i)
 					  may_write(&s) ? "true" : "false");
 }
 
-/* All settings, or the one of that index. */
+/* Answer with the setting whose index is `only`, or with all settings if `only` is negative. */
 static Status
 answer_settings(HttpClient *k, const HttpHead *h, int only)
 {
@@ -68,7 +69,7 @@ answer_settings(HttpClient *k, const HttpHead *h, int only)
 		KV_TRY(put_setting(b, i));
 		KV_TRY(buf_append(b, ",\n", 2));
 	}
-	b->len -= 2; /* there is at least one */
+	b->len -= 2; /* remove the comma after the last setting; there is at least one */
 	KV_TRY(buf_append(b, "]\n", 2));
 	a.body = slice_buf(b);
 	return http_answer(&k->client.out, h, k->client.closing, &a);
@@ -92,7 +93,7 @@ take_value(Json *j, Buf *memory, Buf *value, bool *reset)
 	return buf_append_slice(value, text);
 }
 
-/* {"NAME":VALUE}: *index, and its value with a NUL behind it. */
+/* Parse the body {"NAME":VALUE}. *index is the setting, and `value` gets its text with a NUL. JSON null sets *reset. */
 static Status
 take_change(Slice body, Buf *memory, Buf *value, int *index, bool *reset)
 {
@@ -123,7 +124,7 @@ change(HttpClient *k, const HttpHead *h, int *index)
 	bool reset = false;
 	Status st;
 
-	/* Any address is guarded as 127.0.0.1 is: no name that a stranger may own, see http_guard.c. */
+	/* Check Host for clients from any address, not only for local ones, against DNS rebinding (http_guard.c). */
 	KV_TRY(http_guard(h, true));
 	if (!k->has_value)
 		return status_fail(ST_BAD_REQUEST, "the body must be {\"NAME\":\"VALUE\"}, of at most %d bytes",

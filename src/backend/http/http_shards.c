@@ -15,9 +15,12 @@
 #include "http_json.h"
 #include "port/clock.h"
 
-#define COUNTED_MAX 20000 /* so many keys are counted, which takes a few ms; more are estimated */
-#define LEADER_MS 500     /* for the answer of one leader; the relay adds a second */
-#define ALL_MS 5000       /* no further leader is asked after this time */
+/* Up to this many keys are counted exactly, which takes a few ms. Larger numbers are estimated. */
+#define COUNTED_MAX 20000
+/* How long to wait for the answer of one leader. The relay adds a second. */
+#define LEADER_MS 500
+/* No further leader is asked once the request has taken this long. */
+#define ALL_MS 5000
 
 /* ---- what this shard says of itself */
 
@@ -37,7 +40,10 @@ http_estimate_own(Client *c, uint8_t space, uint64_t *keys, uint64_t *bytes)
 	return st == ST_CORRUPT ? ST_OK : st;
 }
 
-/* REQUIRES a read, which it may end. Up to `most` keys are counted. */
+/*
+ * Count this shard's keys in a keyspace. Beyond `most` keys, the number is estimated and *exact is false. REQUIRES an
+ * open read, which this function may end.
+ */
 static Status
 count_own(Client *c, uint8_t space, uint64_t most, uint64_t *keys, bool *exact)
 {
@@ -55,7 +61,9 @@ count_own(Client *c, uint8_t space, uint64_t most, uint64_t *keys, bool *exact)
 	return ST_OK;
 }
 
-/* A database that has never had a key costs one estimate. */
+/*
+ * Append a database's number of keys as a JSON object, unless it has none. An unused database costs only one estimate.
+ */
 static Status
 put_database(Client *c, int database, uint64_t most, Buf *b)
 {
@@ -94,7 +102,7 @@ http_put_databases(Client *c, bool counts, Buf *b)
 	return http_json_text(b, "other_databases", NULL);
 }
 
-/* REQUIRES a read. A user who may not read all keys does not learn how many there are. */
+/* Append this shard's numbers of keys, which are null for a user who may not read all keys. REQUIRES an open read. */
 static Status
 put_keys(Client *c, Buf *b)
 {
@@ -135,7 +143,10 @@ put_nodes(Buf *b)
 	return http_json_text(b, "leader_address", leader != NULL ? leader->client_address : NULL);
 }
 
-/* Append one object, or nothing. NOT_LEADER: this shard's leader has to be asked. */
+/*
+ * Append this shard's state as one JSON object, or nothing on failure. Returns NOT_LEADER if the leader has to be
+ * asked.
+ */
 static Status
 put_own_state(Client *c, Buf *b)
 {
@@ -204,7 +215,7 @@ http_slot_at(Slice place)
 	return (uint16_t) (place.len < SHARD_SORT_KEY_PREFIX ? 0 : place.data[0] << 8 | place.data[1]);
 }
 
-/* next NULL: the range is the last one. */
+/* Append a range of the shard map as JSON. It ends where `next` begins, which is NULL for the last range. */
 static Status
 put_range(Buf *b, const ShardRange *range, const ShardRange *next)
 {
@@ -283,7 +294,10 @@ take_until(Slice *text, uint8_t separator)
 	return taken;
 }
 
-/* A table of SHARD_MAP as an array of objects, and the remark that may follow it. */
+/*
+ * Convert a tab-separated table of the command SHARD_MAP, and the remark that may follow it, to JSON. Each row becomes
+ * an object.
+ */
 static Status
 put_table(const char *before, Slice text, Buf *b)
 {

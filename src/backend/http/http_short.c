@@ -11,9 +11,10 @@
 #include "common/proto.h"
 #include "http_kv.h"
 
-/* A value, or the time that it is to live in seconds. */
+/* The parsed body of PUT /KEY: the value, and its TTL in seconds (0 for none). */
 typedef struct Short {
-	Slice value; /* data NULL: none yet */
+	/* Its data is NULL until a value has been parsed. */
+	Slice value;
 	uint64_t ttl;
 } Short;
 

@@ -15,7 +15,10 @@
 
 /* ---- requests */
 
-/* The key is what follows the route in the path, or one of these options. Other options may hold values. */
+/*
+ * Put the request's key into the summary. It is the rest of the path, or the option key, prefix or start. Other options
+ * are not copied, since they may contain values.
+ */
 static void
 describe_key(const HttpHead *h, const char *route, RequestSummary *note)
 {
@@ -35,7 +38,10 @@ describe_key(const HttpHead *h, const char *route, RequestSummary *note)
 	buf_free(&key);
 }
 
-/* False: the path is unknown, or what the request carries is described by itself. */
+/*
+ * Fill in the request's summary. Returns false for an unknown path or method, and for /v3 and /v1/call, whose commands
+ * are described where they run.
+ */
 static bool
 describe(const HttpClient *k, const HttpHead *h, RequestSummary *note)
 {

@@ -54,7 +54,7 @@ put_findings(Buf *b)
 	return http_json_close(b, ']');
 }
 
-/* What needs an operator, and the checks of /readyz. */
+/* Append the findings that need an operator, and the checks of /readyz that fail. */
 static Status
 put_health(Buf *b)
 {
@@ -98,7 +98,7 @@ put_members(Buf *b, const ReplView *v)
 	return http_json_close(b, ']');
 }
 
-/* [upper bound in ns, how many], for the buckets that have any. */
+/* Append a latency histogram as pairs [upper bound in ns, count], without the empty buckets. */
 static Status
 put_histogram(Buf *b, LatencyGroup group)
 {
@@ -125,7 +125,10 @@ put_latency(Buf *b)
 	return http_json_close(b, '}');
 }
 
-/* A monitor that may not read all keys gets no estimate. That is no refusal for the audit log. */
+/*
+ * Begin a local read for an estimate of size. Returns DENIED, without an entry in the audit log, if the user may not
+ * read all keys.
+ */
 static Status
 begin_estimate(Client *c)
 {
@@ -135,7 +138,7 @@ begin_estimate(Client *c)
 	return rights_on_all(RIGHT_READ) ? ST_OK : ST_DENIED;
 }
 
-/* About how much is stored. */
+/* Append the estimated numbers of keys and bytes, or nulls if they are not available to this user. */
 static Status
 put_estimate(Client *c, Buf *b)
 {
@@ -154,7 +157,7 @@ put_estimate(Client *c, Buf *b)
 	return http_json_number(b, "bytes", st == ST_OK, sum.bytes);
 }
 
-/* This node's shard, and about how much it stores. */
+/* Append this node's shard with its estimated size, or null if there are no shards. */
 static Status
 put_shard(Client *c, Buf *b)
 {
@@ -176,7 +179,7 @@ put_shard(Client *c, Buf *b)
 	return http_json_close(b, '}');
 }
 
-/* This shard's bytes in all databases. */
+/* Append the bytes that this shard stores in all databases. */
 static Status
 put_stored(Client *c, Buf *b)
 {
@@ -222,7 +225,10 @@ put_sample(void *arg, const HourSample *s)
 	return http_json_close(b, '}');
 }
 
-/* Only for the option `samples`. Without a number it lists all of them. */
+/*
+ * If the request has the option `samples`, append the last hour's samples after the time in ms that it gives, or all of
+ * them if it gives none.
+ */
 static Status
 put_samples(Client *c, const HttpHead *h, Buf *b)
 {

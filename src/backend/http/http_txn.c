@@ -16,24 +16,30 @@
 #include "ipc/logclock.h"
 #include "port/clock.h"
 
-/* A result: its JSON goes on to `end` in the client's body, without the closing bracket. */
+/* The result of one step. Its JSON, without the closing brace, ends at the offset `end` in HttpClient.body. */
 typedef struct Result {
 	size_t end;
-	bool written;   /* the value is the transaction's: */
-	uint32_t place; /* its version is that of the first operation, and so much */
+	/* This transaction has written the key, so its version is known only after the commit. */
+	bool written;
+	/* If `written` is set, the key's version is the transaction's version plus this offset. */
+	uint32_t place;
 } Result;
 
 typedef struct Run {
 	HttpClient *k;
 	const HttpTxn *txn;
-	bool decided; /* the conditions have been evaluated, and ... */
-	bool done;    /* ... they held */
+	/* The conditions have been evaluated. */
+	bool decided;
+	/* All conditions held. */
+	bool done;
 	ARRAY_OF(Result) results;
-	uint64_t until_ns; /* for reading ranges */
-	Buf noted;         /* the results for a recall */
+	/* The monotonic time after which reading ranges fails. */
+	uint64_t until_ns;
+	/* The results, encoded for the outcome record from which a lost answer is rebuilt. */
+	Buf noted;
 } Run;
 
-/* What a GET of the key would tell now. */
+/* Append the JSON members for the key's value as the transaction sees it now. */
 static Status
 put_value(Txn *t, Run *r, const HttpStep *step, Result *result)
 {
@@ -90,7 +96,7 @@ steps_of(const HttpTxn *t, HttpSteps list, size_t *n)
 	return (const HttpStep *) (const void *) t->list[list].data;
 }
 
-/* Do all conditions hold? */
+/* Evaluate the conditions of "if", and set r->done to whether all of them hold. */
 static Status
 judge(Txn *t, Run *r)
 {
@@ -148,7 +154,9 @@ run_steps(Txn *t, Run *r)
 	return ST_OK;
 }
 
-/* The items are the steps of all lists. */
+/*
+ * Announce the key that step i will read, for prefetching. i counts through all three lists. Returns false after them.
+ */
 static bool
 forecast_step(void *arg, size_t i, Prefetch *p)
 {
@@ -167,7 +175,10 @@ forecast_step(void *arg, size_t i, Prefetch *p)
 	return false;
 }
 
-/* u8 done, and for each result: u32 its place + 1 (0: it is not written), u32 length, its JSON. */
+/*
+ * Encode the results for the transaction's outcome record: u8 done, and for each result a u32 with its version offset +
+ * 1 (0 if it is not written), a u32 length, and its JSON.
+ */
 static Status
 note_results(Txn *t, Run *r)
 {
@@ -232,7 +243,10 @@ append_keys(const HttpTxn *t, HttpSteps list, Buf *keys)
 	return ST_OK;
 }
 
-/* Another shard has one of the keys. If this shard has one too, the other one would send the client back. */
+/*
+ * Returns the status to report after the transaction met another shard's key. The keys are checked together, because if
+ * this shard has one of them too, a redirected client would only be sent back.
+ */
 static Status
 refusal_of_keys(const Run *r)
 {
@@ -299,13 +313,15 @@ http_txn_answer_recalled(HttpClient *k, Slice noted, uint64_t version)
 	return st;
 }
 
-/* What refuses a request whatever its body is. */
+/* Make the checks that do not need the request's body. */
 static Status
 check_request(const HttpHead *h)
 {
 	Slice type = h->content_type, first, database;
 
-	/* A page in somebody's browser can send any text without asking, but not this type (http_guard.c). */
+	/*
+	 * A page of another site can make a browser send plain text without a preflight, but not this type (http_guard.c).
+	 */
 	if (!http_next_element(&type, ';', &first) || !http_same_word(first, "application/json"))
 		return status_fail(ST_BAD_REQUEST, "a transaction must be sent with Content-Type: application/json");
 	if (h->if_match.data != NULL || h->if_none_match.data != NULL)
@@ -336,7 +352,7 @@ http_txn(HttpClient *k, const HttpHead *h)
 	Status st = check_request(h);
 
 	http_count(k, PROTO_BATCH);
-	if (st == ST_OK && !k->has_value) /* it could not be done a moment ago */
+	if (st == ST_OK && !k->has_value) /* the body was skipped because this node did not lead then */
 		st = status_fail(ST_BUSY, "leadership has just moved, try again");
 	if (st == ST_OK)
 		st = http_txn_parse(k->value, &txn);

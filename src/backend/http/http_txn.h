@@ -13,36 +13,44 @@
 #include "common/arena.h"
 #include "http_client.h"
 
-/* Of the condition "empty", and of the steps "scan" and "count". */
+/* The range that the condition "empty", or a step "scan" or "count", reads in a transaction. */
 typedef struct HttpRange {
-	Slice start, end; /* clients' keys; an empty end means none */
-	uint64_t limit;   /* 0: none */
+	/* The bounds, as clients' keys. An empty `end` means that there is no upper bound. */
+	Slice start, end;
+	/* The most entries to read, or 0 for no limit. */
+	uint64_t limit;
 	bool reverse, keys_only, counts;
 } HttpRange;
 
-/* One of "if", whose op is an OP_CHECK, or one thing to do. Keys are internal. */
+/* One item of a transaction: a condition of "if", or an operation of "then" or "else". Its key is an internal key. */
 typedef struct HttpStep {
-	const HttpRange *range; /* NULL: it is about a key */
-	bool reads;             /* {"get": KEY}, or a range; else: */
+	/* The range to read, or NULL if the step is about the single key op.key. */
+	const HttpRange *range;
+	/* The step is {"get": KEY} or reads a range. Otherwise it runs `op`, which is an OP_CHECK for a condition. */
+	bool reads;
 	Op op;
-	uint8_t number[8]; /* memory for op: a version, or the step of an increment */
+	/* The storage for a number to which `op` points: an expected version, or the amount of an increment. */
+	uint8_t number[8];
 } HttpStep;
 
 typedef enum HttpSteps { STEPS_IF, STEPS_THEN, STEPS_ELSE, STEPS_LISTS } HttpSteps;
 
 typedef struct HttpTxn {
-	Buf list[STEPS_LISTS]; /* HttpStep[] */
-	Arena memory;          /* of keys and values */
+	/* One array of HttpStep each for "if", "then" and "else". */
+	Buf list[STEPS_LISTS];
+	/* The keys, values and ranges of the steps are allocated here. */
+	Arena memory;
 } HttpTxn;
 
 /*
- * Understand the request; free it in any case. BAD_REQUEST, KEY_TOO_LARGE, VALUE_TOO_LARGE, BATCH_TOO_LARGE,
- * OUT_OF_MEMORY.
+ * Parse the JSON body of POST /v1/txn. Returns BAD_REQUEST if it is invalid, KEY_TOO_LARGE or VALUE_TOO_LARGE if a key
+ * or value is too long, BATCH_TOO_LARGE if it has too many steps, or OUT_OF_MEMORY. Call http_txn_free() afterwards,
+ * also after a failure.
  */
 KV_CHECK Status http_txn_parse(Slice json, HttpTxn *out);
 void http_txn_free(HttpTxn *t);
 
-/* BATCH_TOO_LARGE: the results so far take too much memory. */
+/* Account for the memory of a transaction's results so far. Returns BATCH_TOO_LARGE if they exceed TXN_ANSWERS_MAX. */
 static inline Status
 http_txn_check_size(const Buf *results)
 {
@@ -52,9 +60,9 @@ http_txn_check_size(const Buf *results)
 					   TXN_ANSWERS_MAX);
 }
 
-/* ---- http_txn_range.c, for a step with a range. They give up at until_ns, by clock_mono_ns() */
+/* ---- http_txn_range.c: steps with a range. They fail with BATCH_TOO_LARGE once clock_mono_ns() reaches until_ns */
 KV_CHECK Status http_txn_is_empty(Txn *t, const HttpStep *step, uint64_t until_ns, bool *empty);
-/* Append the members of its result. */
+/* Run a step "scan" or "count", and append the JSON members of its result. */
 KV_CHECK Status http_txn_put_range(Txn *t, const HttpStep *step, uint64_t until_ns, Buf *out);
 
 #endif

@@ -11,23 +11,31 @@
 #include "common/proto.h"
 #include "http_txn.h"
 
-/* An object takes ten times as much memory here as its text, so the size of the request is no useful bound. */
+/*
+ * The most conditions and steps in a transaction. The size of the request is no useful bound, because a parsed object
+ * takes ten times as much memory as its text.
+ */
 #define ITEMS_MAX 262144
 
-/* The parser at work. Strings stand in the text or in one of the buffers, until the next one is read. */
+/*
+ * The state of the parser. A parsed string points into the JSON, or into `name` or `text` until the next one is read.
+ */
 typedef struct Parser {
 	Json json;
 	Buf name, text;
 	HttpTxn *txn;
-	size_t items; /* of all lists */
+	/* The number of items so far in all three lists. */
+	size_t items;
 } Parser;
 
-/* An object of a list, as its members come. */
+/* One condition or step while its JSON members are parsed. */
 typedef struct Item {
 	HttpStep step;
 	bool has_key, has_value, has_step;
-	HttpRange *range; /* step.range, while its members come */
-	Slice prefix;     /* of it */
+	/* A writable pointer to step.range. */
+	HttpRange *range;
+	/* The range's member "prefix", from which its bounds are computed. */
+	Slice prefix;
 } Item;
 
 static Status
@@ -36,7 +44,7 @@ bad(const char *what)
 	return status_fail(ST_BAD_REQUEST, "%s", what);
 }
 
-/* Bytes behind room for what makes them an internal key; they live as long as the transaction. */
+/* Copy bytes into the transaction's memory, with room before them for the prefix of an internal key. */
 static Status
 keep(Parser *p, Slice s, Slice *out)
 {
@@ -50,7 +58,7 @@ keep(Parser *p, Slice s, Slice *out)
 	return ST_OK;
 }
 
-/* ---- members. base64: the name ended in 64 */
+/* ---- members. The argument base64 says that the member's name ended in 64 */
 
 static Status
 take_key(Parser *p, Item *i, bool base64)
@@ -94,7 +102,7 @@ take_value(Parser *p, Item *i, bool base64)
 	return ST_OK;
 }
 
-/* -5 or 5 */
+/* Parse the member "by", the signed amount of an increment. */
 static Status
 take_by(Parser *p, Item *i, bool base64)
 {
@@ -283,9 +291,11 @@ static Status take_count(Parser *p, Item *i, bool base64);
 
 typedef struct TxnMember {
 	const char *name;
-	bool bytes; /* NAME64 is the same, as base64 */
+	/* The member may also be named NAME64, and then has base64. */
+	bool bytes;
 	Status (*take)(Parser *p, Item *i, bool base64);
-	OpKind kind; /* what it says that is to be done; 0 nothing */
+	/* The operation that this member selects, or 0 if it selects none. */
+	OpKind kind;
 } TxnMember;
 
 static const TxnMember condition_members[] = {
@@ -358,7 +368,7 @@ range_of_prefix(Parser *p, Item *i)
 	return st;
 }
 
-/* The name of the outer member stays in Parser.name, for messages. */
+/* Parse the JSON object of a range. It uses its own buffer, so the outer member's name stays valid for messages. */
 static Status
 take_range(Parser *p, Item *i, const TxnMember *members)
 {
@@ -430,7 +440,10 @@ check_step(const Item *i)
 	return i->has_step && !incr ? bad("\"by\" belongs to incr") : ST_OK;
 }
 
-/* Its slices of `number` are set when it stands in its list: see http_txn_parse(). */
+/*
+ * Parse one object, and append its step to a list. The list may still move, so http_txn_parse() sets the pointers to
+ * HttpStep.number at the end.
+ */
 static Status
 parse_item(Parser *p, HttpSteps list)
 {

@@ -2,8 +2,8 @@
  * http_txn_range.c - the ranges of POST /v1/txn: the condition "empty", and the steps "scan" and "count".
  *
  * Each scans the range as the transaction sees it, with its own writes. At the commit, the transaction checks that
- * nobody has written into what was scanned (backend/txn.h). So a scan stops at the last entry that is wanted, and
- * later keys cause no conflict. Runs in a backend, inside the body of the transaction.
+ * no other client has written into what was scanned (backend/txn.h). So a scan stops at the last entry that is wanted,
+ * and later keys cause no conflict. Runs in a backend, inside the body of the transaction.
  */
 #include "backend/txn.h"
 #include "backend/work.h"
@@ -14,7 +14,8 @@
 
 typedef struct Listing {
 	const HttpRange *range;
-	Buf *out; /* NULL: entries are only counted */
+	/* The buffer for the entries' JSON, or NULL if they are only counted. */
+	Buf *out;
 	uint64_t limit, entries;
 } Listing;
 
@@ -31,7 +32,7 @@ put_entry(Buf *out, const Entry *e, bool keys_only)
 	}
 	if (e->expire_ms != 0)
 		KV_TRY(buf_printf(out, ",\"expires_ms\":%llu", (unsigned long long) logclock_to_wall(e->expire_ms)));
-	if (e->version != 0) /* what the transaction has written has none yet */
+	if (e->version != 0) /* this transaction's own writes have no version yet */
 		KV_TRY(buf_printf(out, ",\"version\":\"%llu\"", (unsigned long long) e->version));
 	KV_TRY(http_txn_check_size(out));
 	return buf_append(out, "}", 1);

@@ -13,13 +13,15 @@
 #include "http_json.h"
 #include "http_lease.h"
 
-#define PAGE_BYTES 32768 /* a page ends with the user that passes this size */
+/* A page ends after the user with which it reaches this size. */
+#define PAGE_BYTES 32768
 
 typedef struct UserPage {
 	HttpTerms terms;
 	Slice from;
 	Buf *out;
-	char next[SCRAM_USER_MAX + 1]; /* the first user that found no room */
+	/* The name of the first user that did not fit into the page. */
+	char next[SCRAM_USER_MAX + 1];
 } UserPage;
 
 static const struct {

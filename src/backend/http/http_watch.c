@@ -15,7 +15,7 @@
 #include "common/proto.h"
 #include "port/clock.h"
 
-/* A stream that waits keeps no larger buffer. */
+/* A watch that waits for changes frees its buffer if it is larger than this. */
 #define KEEP_BYTES 1024
 
 typedef struct HttpStream {
@@ -23,9 +23,12 @@ typedef struct HttpStream {
 	const HttpHead *h;
 	HttpWatch q;
 	Watch *watch;
-	ChangeWriter writer; /* into HttpClient.body */
-	bool begun;          /* the head is in Client.out, or has left */
-	uint64_t due_ns;     /* of the next message, even if nothing happens */
+	/* It writes the messages into HttpClient.body. */
+	ChangeWriter writer;
+	/* The answer's status line is in Client.out, or has been sent. */
+	bool begun;
+	/* The monotonic time at which the next message is sent even if nothing has changed. */
+	uint64_t due_ns;
 } Stream;
 
 /* ---- the answer */
@@ -66,7 +69,7 @@ put_failure(Stream *s, Status st)
 
 /* ---- pages */
 
-/* *said: the page has given a message. */
+/* Read one page of changes, and append its messages to the answer. *said tells whether there was any message. */
 static Status
 put_page(Stream *s, FeedPage *page, bool *said)
 {
@@ -87,7 +90,7 @@ put_page(Stream *s, FeedPage *page, bool *said)
 	return *said ? put_chunk(s, slice_buf(text)) : ST_OK;
 }
 
-/* One page, and the wait for the next. OK: the answer is complete. */
+/* Append one page of changes, and park until the next one. Returns OK only if the answer is complete. */
 static Status
 continue_stream(Stream *s)
 {

@@ -15,15 +15,24 @@
 /* ---- http_watch_parse.c */
 
 typedef struct HttpWatch {
-	HttpScan range; /* comes first. Of it the bounds, keys_only and readable are used */
-	Slice key;      /* as it was sent; data NULL: a range is watched */
-	uint64_t from;  /* 0: now */
+	/*
+	 * This has to be the first member, because the callbacks of options cast to it. It has the watched range, and the
+	 * options keys_only and readable.
+	 */
+	HttpScan range;
+	/* The option key=, not decoded. Its data is NULL if a range is watched. */
+	Slice key;
+	/* The cursor at which the watch begins, or 0 to begin now. */
+	uint64_t from;
 	bool previous, initial, expand, no_expiry;
 	bool one_page;
 	uint64_t wait_ms, progress_ms;
 } HttpWatch;
 
-/* Understand the request. BAD_REQUEST, KEY_TOO_LARGE. Whatever comes of it, call http_scan_free() for its range. */
+/*
+ * Parse a request for /v1/watch. Returns BAD_REQUEST for an invalid option, and KEY_TOO_LARGE if a key is too long.
+ * Call http_scan_free() for q->range afterwards, also after a failure.
+ */
 KV_CHECK Status http_watch_parse(const HttpHead *h, HttpWatch *q);
 
 /* ---- http_changes.c. Pure */
@@ -32,16 +41,20 @@ KV_CHECK Status http_watch_parse(const HttpHead *h, HttpWatch *q);
 typedef struct ChangeWriter {
 	Buf *out;
 	bool event_stream, keys_only;
-	bool owes_initial; /* the initial change is not whole yet, so no cursor may be given */
-	bool open;         /* a message is begun, and has `events` so far */
+	/* The initial listing of the keys is not complete yet, so the client must not get a cursor. */
+	bool owes_initial;
+	/* A message has been begun and not closed. `events` counts its events. */
+	bool open;
 	uint32_t events;
-	bool unfinished;         /* the last change has had no cursor yet */
-	uint64_t revision, time; /* of the last change */
+	/* No cursor has been sent yet for the latest change. */
+	bool unfinished;
+	/* The revision of the latest change, and its wall time in ms. */
+	uint64_t revision, time;
 } ChangeWriter;
 
-/* EventVisit, with a ChangeWriter. */
+/* An EventVisit that appends one event to the current message. `writer` is a ChangeWriter. */
 KV_CHECK Status http_put_event(void *writer, const Event *e);
-/* After each page. If the page has nothing to say, it gives a message only with `progress`. */
+/* Close the current message after a page of changes. A page without news gives a message only if `progress` is set. */
 KV_CHECK Status http_end_page(ChangeWriter *w, const FeedPage *page, bool progress);
 
 #endif

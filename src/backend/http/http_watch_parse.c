@@ -95,7 +95,7 @@ static const HttpOption options[] = {
 	{ "at_least", HTTP_READS, refuse_at_least },
 };
 
-/* A single key is the range's start. */
+/* Compute and check the watched range. A single key is stored as the range's start. */
 static Status
 make_range(HttpWatch *q)
 {

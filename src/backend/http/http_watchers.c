@@ -3,7 +3,7 @@
  *
  * Such a client is sent changes from the log, and its watch fails if it falls behind the log that is kept. This list
  * lets an operator find slow ones. Its length is limited, so those that lag by the most bytes of log come first. A
- * *seat* is a connection's place in shared memory, from which its progress is read.
+ * *seat* is a connection's entry in shared memory, from which its progress is read.
  *
  * The request needs the permission monitor. Watched keys are shown only to a user who may read all keys.
  */

@@ -1,10 +1,10 @@
 /*
- * metric_table.c - the figures of STATS as metrics: names with base units, as Prometheus wants them.
+ * metric_table.c - the values of STATS as metrics: names with base units, as Prometheus wants them.
  *
- * The command STATS lists plain names with integers, its *figures*. This table adds the type, the labels and the help
+ * The command STATS lists plain names with integers. This table adds the type, the labels and the help
  * text that the page /metrics needs (metric_table.h).
  *
- * Every figure has a row, also one that is no metric: t/monitoring/metrics.t looks for it.
+ * Every value has a row, even one that is not exported: t/monitoring/metrics.t looks for it.
  */
 #include <stddef.h>
 

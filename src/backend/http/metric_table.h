@@ -1,7 +1,7 @@
 /*
- * metric_table.h - which figure of STATS is which metric.
+ * metric_table.h - maps the values of STATS to Prometheus metrics.
  *
- * The command STATS lists plain names with integers, its *figures*. Prometheus, which reads /metrics, also wants a
+ * The command STATS lists plain names with integers. Prometheus, which reads /metrics, also wants a
  * type, a help text, labels, and base units such as seconds. This table adds them, so nothing is counted twice.
  */
 #ifndef BACKEND_METRIC_TABLE_H
@@ -10,15 +10,28 @@
 #include <stdbool.h>
 
 typedef struct Metric {
-	const char *figure; /* of STATS, or one of derive() in http_metrics.c; * stands for the label's value */
-	const char *name;   /* without the _total of counters; NULL: no metric, `help` says why */
+	/*
+	 * The name of the value in STATS, or of one that derive() in http_metrics.c adds. A * in it matches any text, which
+	 * becomes the value of a label.
+	 */
+	const char *figure;
+	/*
+	 * The Prometheus name, without the _total of a counter. If it is NULL, the value is not exported, and `help` says
+	 * why.
+	 */
+	const char *name;
 	bool counter;
-	int decimals;       /* the figure is in units of 10^-decimals: 9 for ns, 3 for ms */
-	const char *labels; /* the label that * is; without a * all of them, as they are written; NULL: none */
+	/* The value in STATS is in units of 10^-decimals: 9 for ns, 3 for ms. */
+	int decimals;
+	/*
+	 * If `figure` has a *, this is the name of the label that gets the matched text. Otherwise it is all labels as they
+	 * are printed, or NULL for none.
+	 */
+	const char *labels;
 	const char *help;
 } Metric;
 
-/* Rows of one name stand together. Ends with a row without figure. */
+/* All metrics. Rows with the same name are adjacent. The table ends with a row whose `figure` is NULL. */
 extern const Metric metric_table[];
 
 #endif

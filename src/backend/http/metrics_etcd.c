@@ -1,9 +1,9 @@
 /*
  * metrics_etcd.c - adds metrics under etcd's names to /metrics, the page that Prometheus reads. Runs in a backend.
  *
- * Whoever replaces etcd with kvd has alert rules that refer to etcd's metrics, and these would silently stop firing. So
- * the series that the usual rules read are made from kvd's nearest equivalents, with etcd's names and labels. They are
- * left out on a node where etcd's API is neither configured nor used.
+ * An operator who replaces etcd with kvd has alert rules that refer to etcd's metrics, and these would silently stop
+ * firing. So the series that the usual rules read are made from kvd's nearest equivalents, with etcd's names and
+ * labels. They are left out on a node where etcd's API is neither configured nor used.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -27,7 +27,7 @@ static const char *const code_names[CALL_CODES] = {
 	"DataLoss", "Unauthenticated"
 };
 
-/* A node that no client has asked yet needs its alerts, too. */
+/* Is etcd's API configured or used? Being configured suffices, because a node without clients needs its alerts too. */
 static bool
 is_used(const StoreUsage *u)
 {
@@ -71,7 +71,10 @@ labels_of(const CallMethod *m, char out[LABELS_MAX])
 			 (int) (method - service - 1), service, type);
 }
 
-/* A method has all codes from its first call on. A counter that begins with its first error hides that from rate(). */
+/*
+ * Append the counts of calls. A method gets all codes from its first call on, because rate() would miss the first error
+ * of a counter that appears only with that error.
+ */
 static Status
 put_call_counts(MetricPage *p)
 {
@@ -105,7 +108,7 @@ put_call_times(MetricPage *p)
 	return ST_OK;
 }
 
-/* Calls that write, and that the server could not complete. */
+/* Returns the number of writing calls that the server could not complete. */
 static uint64_t
 failed_writes(void)
 {
