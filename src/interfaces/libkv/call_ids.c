@@ -14,7 +14,10 @@
 #include "port/clock.h"
 #include "port/proc.h"
 
-/* An older position would have a recall search much log, or more than the leader keeps. */
+/*
+ * A log position from an earlier answer is used for this long. With an older one, the server would have to search much
+ * log for a lost answer, or more than the leader keeps.
+ */
 #define SINCE_TRUSTED_NS (5000 * MS_NS)
 
 static uint8_t *
@@ -23,7 +26,10 @@ payload_of(const kv_client *c)
 	return c->out.data + PROTO_HEADER_SIZE;
 }
 
-/* The request has its id only while it is sent to a server that knows of ids. */
+/*
+ * Change the header of the CALL in c->out from `from` to `to` bytes. It has room for an id only while the request is
+ * sent to a server that knows ids.
+ */
 static Status
 resize_head(kv_client *c, size_t from, size_t to)
 {

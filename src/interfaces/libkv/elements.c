@@ -16,7 +16,10 @@
 #include "kv_raw.h"
 #include "libkv_internal.h"
 
-/* Of elements_open_many(). A page has at least one element, so it may be far larger than it was asked for. */
+/*
+ * The page size that elements_open_many() asks for, and the total after which it keeps no more pages. A page has at
+ * least one element, so it may be far larger than requested.
+ */
 #define MANY_PAGE_BYTES (32u << 10)
 #define MANY_BYTES_MAX (16u << 20)
 
@@ -27,13 +30,15 @@ struct kv_elements {
 	ReadOptions read;
 	uint64_t snapshot, next;
 	kv_collection about;
-	Reader items; /* what is left of the page */
+	/* The items of the current page that have not been read yet. */
+	Reader items;
 	kv_element element;
-	bool without_deadlines; /* the server is too old to be asked for those of fields */
+	/* The server is too old to be asked for the expiry times of fields. */
+	bool without_deadlines;
 	bool has_deadlines;
 };
 
-/* page_bytes 0: the server's. */
+/* Append the request for the next page. With page_bytes 0, the server chooses the page's size. */
 static Status
 encode_request(const kv_elements *e, uint32_t page_bytes, Buf *out)
 {
@@ -51,7 +56,7 @@ encode_request(const kv_elements *e, uint32_t page_bytes, Buf *out)
 	return buf_append_slice(out, slice_buf(&e->key));
 }
 
-/* PROTOCOL: the answer is too short. */
+/* Make an answer the iterator's current page. Returns PROTOCOL if it is too short, or makes no progress. */
 static Status
 take_page(kv_elements *e, Slice answer)
 {
@@ -103,7 +108,10 @@ next_page(kv_elements *e)
 	}
 }
 
-/* It names no version, so that the server leaves out the fields that have expired. So the version is checked here. */
+/*
+ * Read the first page, and check that the key has `version` unless that is 0. The request names no version, so that the
+ * server leaves out expired fields.
+ */
 static Status
 first_page(kv_elements *e, uint64_t version)
 {
@@ -112,12 +120,12 @@ first_page(kv_elements *e, uint64_t version)
 	if (version == 0 ||
 		(st == ST_OK ? e->about.version == version : st != ST_NOT_FOUND && st != ST_WRONG_TYPE))
 		return st;
-	e->about.version = version; /* the server's refusal says what has become of it */
+	e->about.version = version; /* ask again, so that the server's refusal says what became of that version */
 	e->next = 0;
 	return next_page(e);
 }
 
-/* Free it also after a failure. */
+/* Allocate an iterator. The caller has to free *out, also after a failure. */
 static Status
 make(kv_client *c, kv_bytes key, const ReadOptions *o, uint64_t snapshot, kv_elements **out)
 {

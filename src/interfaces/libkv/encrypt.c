@@ -52,7 +52,7 @@ encrypt_option(const char *name, const char *value, Encryption *e)
 	return status_fail(ST_USAGE, "sslmode=%s: expected one of disable, require, verify-full", value);
 }
 
-/* What the URI leaves open. Files of the environment do not count where the URI names its mode as disable. */
+/* Fill in from the environment what the URI leaves open. With sslmode=disable, the environment's files are ignored. */
 static Status
 take_environment(Encryption *e)
 {
@@ -105,7 +105,10 @@ encrypt_settle(Encryption *e)
 	return tls_built() ? ST_OK : status_fail(ST_USAGE, NO_TLS);
 }
 
-/* The server said something in plain text: that it starts, has no place, or takes no TLS. */
+/*
+ * If the server answered the TLS handshake with an error in plain text, return that error. It may be starting, have no
+ * room for a connection, or not use TLS. Otherwise return OK.
+ */
 static Status
 plain_answer(kv_client *c)
 {
@@ -120,7 +123,7 @@ plain_answer(kv_client *c)
 		h.status == ST_OK)
 		return ST_OK;
 	st = call_error(h.status, slice_of(said.data + PROTO_HEADER_SIZE, h.length), NULL, NULL);
-	/* Nobody has vouched for it, so it may only make us wait or give up. */
+	/* The answer is not authenticated, so it may only make the client wait or give up. */
 	return st == ST_STARTING || st == ST_BUSY || st == ST_TOO_MANY_CONNECTIONS || st == ST_SHUTTING_DOWN
 			   ? st
 			   : ST_PROTOCOL;
@@ -153,7 +156,7 @@ encrypt_connection_for(kv_client *c, const char *protocol, uint64_t deadline_ns)
 		return ST_OK;
 	if (plain_answer(c) != ST_OK)
 		return plain_answer(c);
-	if (c->conn.why == NULL) /* cut off: perhaps it starts over */
+	if (c->conn.why == NULL) /* the connection was cut, perhaps by a restart */
 		return status_prefix(st == ST_TIMEOUT ? ST_CANNOT_CONNECT : st, "%s:%u", c->at.name, c->at.port);
 	return status_fail(ST_PROTOCOL, "no encrypted connection to %s:%u: %s", c->at.name, c->at.port,
 					   c->conn.why);

@@ -22,7 +22,10 @@ handle_is_inherited(const kv_client *c)
 	return c->process != child_self();
 }
 
-/* A thread of the parent was within a call. Its buffers may be half changed, so they cannot even be freed. */
+/*
+ * Drop the buffers of a handle on which a thread of the parent was in a call. They may be half changed, so they cannot
+ * even be freed.
+ */
 static void
 abandon_buffers(kv_client *c)
 {

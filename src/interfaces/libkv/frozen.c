@@ -6,8 +6,8 @@
  * a new connection. A busy host answers that. One that does not is *frozen*, and the wait ends early so that another
  * host can be tried.
  *
- * This needs the option retry and a second host. A pipeline keeps waiting if it has a write without a *stamp*, the
- * number by which a server recognises a repeated write.
+ * This needs the option retry and a second host. A pipeline keeps waiting if it has a write without the serial number
+ * by which a server recognises a repeated write.
  *
  * kvctl also lets a Redis command outlast its time limit. A sign of life is not enough for that, because the host may
  * have no leader, or may never have got the command. The host's list of connections has to show that it works on it.
@@ -22,8 +22,10 @@
 #include "port/clock.h"
 #include "route.h"
 
-#define SIGN_OF_LIFE_MS 1000 /* a host is asked for one after this silence, and has as long to give it */
-#define SAME_CALL_MS 1000    /* the host and the client may disagree by this much on the age of a call */
+/* After this much silence, a host is asked for a sign of life, and it has as long again to give one. */
+#define SIGN_OF_LIFE_MS 1000
+/* The host and the client may disagree by this much on the age of a call. */
+#define SAME_CALL_MS 1000
 
 /* Does the connected host answer on a new connection? A refusal is an answer, too. */
 static bool
@@ -55,7 +57,10 @@ open_probe(const kv_client *c, const Host *host)
 	return probe;
 }
 
-/* A stricter test: the host itself has to answer a request, if only with a refusal. The probe does not log in. */
+/*
+ * Does the host itself answer a request, if only with a refusal? This is stricter than host_is_alive(). The probe does
+ * not log in.
+ */
 static bool
 host_answers(const kv_client *c, const Host *host, int ms)
 {
@@ -72,8 +77,9 @@ host_answers(const kv_client *c, const Host *host, int ms)
 }
 
 /*
- * A client does not know its connection's id, and a proxy hides its address. So it recognises its call by the name of
- * the client and by the age. A call that waits for a leader has the word "server".
+ * Does this entry of KVD CLIENTS show the server working on the client's call? A client does not know its connection's
+ * id, and a proxy hides its address, so the call is recognized by the client's name and its age. A call that waits for
+ * a leader shows "server", which does not count as work.
  */
 static bool
 shows_work(const kv_answer *connection, const char *name, uint64_t call_ms)
@@ -147,7 +153,10 @@ kv_raw_host_works(kv_client *like, const kv_info *node, uint64_t sent_ns, int ti
 	return works;
 }
 
-/* A write without a stamp is never sent twice, so only this host can still answer it. */
+/*
+ * Can all outstanding requests be sent to another host? A write without a serial number is never sent twice, so only
+ * this host can still answer it.
+ */
 static bool
 pipeline_is_repeatable(const kv_client *c)
 {

@@ -5,7 +5,8 @@
  * a time, or by a *revision*, the version of a write. Each shard counts revisions by itself, so a read over several
  * shards needs a time.
  *
- * Runs in the client's threads. A read of the past is an ordinary read whose options carry the moment (past_flags()).
+ * Runs in the client's threads. A read of the past is an ordinary read whose options carry the revision or time
+ * (past_flags()).
  */
 #include <stdlib.h>
 
@@ -102,8 +103,11 @@ kv_raw_scan_attributes_at(kv_client *c, kv_at at, const kv_scan_options *o, kv_i
 
 /* ---- the events of a key */
 
-/* The values stay in a copy of the answer. */
-/* They follow the events, whose size programs have compiled in. */
+/* The values of a page of events point into a copy of the answer. */
+/*
+ * Returns the array with each event's version minus its revision. It is stored after the events, because programs have
+ * the size of an event compiled in.
+ */
 static uint32_t *
 distances_of(const kv_history_page *page)
 {
@@ -206,7 +210,7 @@ compact_shard(kv_client *c, uint16_t shard, uint64_t revision, uint64_t *floor)
 	return ST_OK;
 }
 
-/* The next higher id in the map; 0: there is none. A call may replace the map. */
+/* Returns the next higher shard id in the map, or 0. Callers iterate by id, because a call may replace the map. */
 static uint16_t
 shard_after(const kv_client *c, uint16_t id)
 {

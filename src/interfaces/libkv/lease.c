@@ -15,8 +15,8 @@
 #include "port/proc.h"
 
 /*
- * The library chooses the id, so that it can repeat the request and use the id at other shards. key empty: all
- * shards.
+ * Grant a lease at the shard of `key`, or at all shards if `key` is empty. The library chooses the id, so that it can
+ * repeat the request and use the same id at other shards.
  */
 static Status
 grant(kv_client *c, Slice key, uint64_t ttl_ms, uint64_t *lease)

@@ -2,7 +2,7 @@
  * lease_keep.c - a thread that renews one lease, on a connection of its own.
  *
  * The server deletes the keys of a lease, and so releases its locks, unless it is renewed in time. The program or its
- * handle may be busy for longer. So this *keeper* renews it through a *twin*, a second handle with the same options,
+ * handle may be busy for longer. So this *keeper* renews it through a second handle with the same options,
  * and calls the program back if the lease is lost.
  *
  * The thread blocks all signals. It ends when the lease is lost or keeper_stop() asks it to.
@@ -14,7 +14,8 @@
 #include "port/thread.h"
 
 #define RETRY_NS (50 * NS_PER_MS)
-#define SLEEP_MAX_NS (1000 * NS_PER_MS) /* the clock of a sleep stands still while the machine is suspended */
+/* The longest single sleep. The clock of a sleep stands still while the machine is suspended. */
+#define SLEEP_MAX_NS (1000 * NS_PER_MS)
 
 struct Keeper {
 	kv_client *owner, *twin;
@@ -23,11 +24,12 @@ struct Keeper {
 	void *arg;
 	pthread_t thread;
 	bool started;
-	pthread_cond_t wake; /* with the owner's lease_lock, which also protects `stops` */
+	/* It is used with the owner's lease_lock, which also protects `stops`. */
+	pthread_cond_t wake;
 	bool stops;
 };
 
-/* It may return earlier. False: the thread is to end. */
+/* Sleep until until_ns, or for less. Returns false if the thread has been asked to stop. */
 static bool
 sleep_until(Keeper *k, uint64_t until_ns)
 {
@@ -118,7 +120,10 @@ start_thread(Keeper *k)
 	return k->started ? ST_OK : status_fail(ST_OUT_OF_MEMORY, "cannot start a thread to renew the lease");
 }
 
-/* The handle's lock keeps kv_lease_revoke() away from a keeper that is not complete. */
+/*
+ * Start the thread that renews a lease. REQUIRES the handle's lock, which keeps kv_lease_revoke() away from a Keeper
+ * that is not complete.
+ */
 static Status
 start_keeper(kv_client *c, uint64_t lease, kv_lease_lost lost, void *arg)
 {

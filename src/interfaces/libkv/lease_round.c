@@ -18,7 +18,7 @@
 #include "port/clock.h"
 #include "route.h"
 
-/* A renewal checks the keys of its locks for at most this part of the TTL, so that the next one is in time. */
+/* A renewal checks the keys of its locks for at most TTL / CHECK_PART, so that the next renewal is in time. */
 #define CHECK_PART 6
 
 Status
@@ -72,7 +72,7 @@ lease_all_shards(kv_client *via, uint64_t deadline_ns, Buf *out)
 	return ST_OK;
 }
 
-/* A grant or a renewal at one shard. */
+/* Send a grant or a renewal to one shard, and turn the status of the lease in its answer into the result. */
 static Status
 prolong(kv_client *via, uint16_t shard, const ProtoLease *q, uint64_t deadline_ns, LeaseAnswer *a,
 		kv_lease_info *lease)
@@ -105,12 +105,17 @@ typedef struct Round {
 	kv_client *owner, *via;
 	ProtoLease request;
 	uint64_t deadline_ns;
-	ARRAY_OF(LeaseShard) known; /* as the round began */
-	bool found;                 /* a shard had the lease */
-	bool lost;                  /* a shard that was known to have it has it no more */
-	bool moved;                 /* step 2 is needed */
-	uint64_t searched;          /* for lease_note_round() */
-	Status failure;             /* of the first shard that did not answer */
+	ARRAY_OF(LeaseShard) known; /* The shards that were known to have the lease when the round began. */
+	/* At least one shard had the lease. */
+	bool found;
+	/* A shard that was known to have the lease no longer has it. */
+	bool lost;
+	/* Keys may have moved between shards, so all shards have to be asked. */
+	bool moved;
+	/* LeaseState.changes from just before all shards were asked, or 0 if they were not. */
+	uint64_t searched;
+	/* The first failure of a shard, other than LEASE_GONE. `why` has its text. */
+	Status failure;
 	char why[STATUS_DETAIL_MAX];
 } Round;
 
@@ -144,7 +149,10 @@ send_request(Round *r, uint16_t shard, uint64_t deadline_ns, LeaseAnswer *a)
 	return lease_note_shard(r->owner, r->request.id, a->shard, lease.ttl_ms, false);
 }
 
-/* A shard that is down must leave time for the others. `left` of them remain, with this one. */
+/*
+ * Send the round's request to one shard. `left` shards remain, including this one, and each gets an equal share of the
+ * time, so that a shard that is down leaves time for the others.
+ */
 static void
 ask(Round *r, uint16_t shard, size_t left)
 {
@@ -163,7 +171,7 @@ ask(Round *r, uint16_t shard, size_t left)
 	}
 }
 
-/* Step 1 */
+/* Ask the shards that are known to have the lease, and drop those that have left the map. */
 static void
 ask_known(Round *r)
 {
@@ -182,7 +190,7 @@ ask_known(Round *r)
 	}
 }
 
-/* Step 2 */
+/* Ask every shard of the map, to find those to which keys of the lease have moved. */
 static Status
 ask_all(Round *r)
 {
@@ -213,7 +221,7 @@ run_round(Round *r)
 	if (r->known.buf.len == 0 || r->moved || state.changes != state.searched ||
 		(revokes && r->lost && r->via->router != NULL))
 		KV_TRY(ask_all(r));
-	if (r->moved && r->via->router == NULL) /* only that first answer has told of other shards */
+	if (r->moved && r->via->router == NULL) /* only now has an answer shown that there are shards */
 		KV_TRY(ask_all(r));
 	if (r->lost && !revokes)
 		return lease_gone(r->request.id);
@@ -271,7 +279,7 @@ lease_extend(kv_client *c, uint64_t id, Slice key)
 	LeaseState state = lease_state(c, id);
 
 	if (!state.granted || c->router == NULL)
-		return ST_LEASE_GONE; /* with the server's text */
+		return ST_LEASE_GONE; /* the server's error text stays */
 	KV_TRY(lease_renew(c, c, id, deadline_ns));
 	return lease_grant_at(
 		c, 0, &(ProtoLease){ .action = PROTO_LEASE_GRANT, .id = id, .ttl_ms = state.ttl_ms, .key = key },

@@ -10,7 +10,8 @@
 #include "lease.h"
 #include "port/clock.h"
 
-#define PRUNE_FIRST 64 /* leases that have ended are removed whenever the table has doubled */
+/* Ended leases are removed when the table has this many entries more than twice those that the last pruning kept. */
+#define PRUNE_FIRST 64
 
 typedef struct Lease {
 	uint64_t id;
@@ -25,7 +26,7 @@ all_leases(const kv_client *c, size_t *n)
 	return (Lease *) (void *) c->leases.data;
 }
 
-/* The index of the first lease whose id is not smaller. */
+/* Returns the index of the first lease whose id is at least `id`. */
 static size_t
 position(const kv_client *c, uint64_t id)
 {
@@ -43,7 +44,7 @@ position(const kv_client *c, uint64_t id)
 	return low;
 }
 
-/* Takes the lock. NULL: the lease is unknown. */
+/* Take lease_lock, and return the lease, or NULL if it is unknown. The caller has to call leave() in both cases. */
 static Lease *
 enter(kv_client *c, uint64_t id)
 {
@@ -82,7 +83,7 @@ prune(kv_client *c)
 	c->leases_kept = kept;
 }
 
-/* NULL: out of memory. */
+/* Add a lease to the table. Returns NULL if there is no memory. */
 static Lease *
 insert(kv_client *c, uint64_t id, bool granted)
 {

@@ -1,11 +1,11 @@
 /*
  * lock.c - the calls for locks and elections.
  *
- * A lock is a queue, or *line*, of keys on the server, and the client with the first key holds it. Each key is on a
- * lease, so a dead client loses its *place*. A *twin* is a second handle with the same options and its own connection.
+ * A lock is a queue of keys on the server, and the client with the first key holds it. Each key is on a
+ * lease, so a dead client drops out of the queue.
  *
- * Runs in the client's threads. A call joins the line on the handle's own connection. If it has to wait, it does so on
- * a twin of the handle: the thread that holds the lock may need the handle to release it.
+ * Runs in the client's threads. A call joins the queue on the handle's own connection. If it has to wait, it does so on
+ * a copy of the handle, because the thread that holds the lock may need the original to release it.
  */
 #include <stdio.h>
 #include <stdlib.h>
@@ -14,7 +14,8 @@
 #include "lease.h"
 #include "port/clock.h"
 
-#define ANSWER_MS 100 /* a request that waits gets so much longer, for its answer */
+/* A request that waits for a lock gets this much extra time for its answer to arrive. */
+#define ANSWER_MS 100
 #define RETRY_MS 50
 
 static Status
@@ -41,7 +42,10 @@ read_place(kv_client *c, Reader *r, kv_lock_info *out)
 
 /* ---- waiting */
 
-/* A twin that no other call uses. REQUIRES the handle's lock, which also keeps other threads from adding one. */
+/*
+ * Get a copy of the handle on which no other call waits, and lock it. REQUIRES the handle's lock, which also keeps
+ * other threads from adding a copy.
+ */
 static Status
 take_waiter(kv_client *c, LockWaiter **out)
 {
@@ -67,7 +71,7 @@ take_waiter(kv_client *c, LockWaiter **out)
 	return ST_OK;
 }
 
-/* The waiter keeps its place through these failures. */
+/* Is this failure temporary? A waiter stays in the lock's queue through such failures. */
 static bool
 may_pass(Status st)
 {
@@ -75,7 +79,7 @@ may_pass(Status st)
 		   st == ST_TOO_MANY_CONNECTIONS;
 }
 
-/* Renew the lease if that is due and nobody else does it. *next_ns: when to call again. */
+/* Renew the lease if that is due and no thread renews it in the background. *next_ns is when to call this again. */
 static Status
 tend_lease(kv_client *via, const QueueEntry *p, uint64_t *next_ns)
 {
@@ -95,7 +99,10 @@ tend_lease(kv_client *via, const QueueEntry *p, uint64_t *next_ns)
 	return ST_OK;
 }
 
-/* No request waits longer than the handle's timeout, so a leader that has stopped is left for the next one. */
+/*
+ * Wait until the entry holds the lock, or the deadline passes. No single request waits much longer than the handle's
+ * timeout, so the client moves on from a leader that has stopped.
+ */
 static Status
 wait_in_line(kv_client *via, const QueueEntry *p, uint64_t deadline_ns)
 {
@@ -148,7 +155,7 @@ join(kv_client *c, QueueEntry *p, ProtoLockAction action, kv_bytes value, bool *
 	return st;
 }
 
-/* The lock was not taken. The text of that failure stays. */
+/* Release or free the queue entry of a lock that was not acquired. Returns st with its original error text. */
 static Status
 give_up(kv_client *via, QueueEntry *p, Status st)
 {
@@ -160,7 +167,8 @@ give_up(kv_client *via, QueueEntry *p, Status st)
 		place_free(p);
 	} else if (p->held.token == 0) {
 		place_abandon(
-			p); /* the server has just not answered in time, so a release would take as long again */
+			/* the server did not answer, and a release would take as long */
+			p);
 	} else {
 		via->cancelled = false;
 		(void) !place_release(via, p, 0); /* a renewal tries again */
@@ -292,7 +300,7 @@ kv_holder(kv_client *c, kv_bytes name, kv_value *out)
 	return call_end(c, holder(c, slice_of(name.data, name.len), out));
 }
 
-/* after: memory for the name of the last lock of a page. */
+/* Visit the locks of one shard. `after` is scratch memory for the name of the last lock of a page. */
 static Status
 list_shard(kv_client *c, uint16_t shard, Slice prefix, Buf *after, kv_lock_visit visit, void *arg)
 {

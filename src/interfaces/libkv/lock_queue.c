@@ -1,9 +1,9 @@
 /*
  * lock_queue.c - tracks the keys that a handle has in the queues of locks. Runs in the client's threads.
  *
- * Each client that holds or awaits a lock has a key on its lease, its *place* in the queue. A key that is left behind
- * on a live lease blocks the queue for everybody. So a place is forgotten only when its release was answered or its
- * lease has ended.
+ * Each client that holds or awaits a lock has a key on its lease, which is its entry in the queue. A key that is left
+ * behind on a live lease blocks the queue for all clients. So an entry is forgotten only when its release was answered
+ * or its lease has ended.
  */
 #include <stdlib.h>
 
@@ -21,8 +21,9 @@ is_taken(const kv_client *owner, const LockKey *key)
 }
 
 /*
- * The handle that granted a lease reuses small numbers, so that few deleted keys gather. Any other handle begins at a
- * random one: two waiters with one key would both hold the lock.
+ * Choose the key of a queue entry, and add the entry to the handle's list. The handle that granted the lease reuses
+ * small numbers, so that few deleted keys accumulate. Any other handle begins at a random number, because two waiters
+ * with one key would both hold the lock.
  */
 static Status
 choose_key(kv_client *owner, Slice name, QueueEntry *p)
@@ -124,7 +125,7 @@ place_release(kv_client *via, QueueEntry *p, int timeout_ms)
 	return st;
 }
 
-/* It is the caller's then. NULL: there is none. */
+/* Claim an abandoned queue entry of this lease for the caller. Returns NULL if there is none. */
 static QueueEntry *
 take_abandoned(kv_client *owner, uint64_t lease)
 {
@@ -162,7 +163,7 @@ place_set_holds(QueueEntry *p, bool holds)
 	pthread_mutex_unlock(&p->owner->lease_lock);
 }
 
-/* Other threads may free the places, so they are copied. */
+/* Append copies of the entries whose locks are held on this lease. Other threads may free the originals at any time. */
 static Status
 copy_held(kv_client *owner, uint64_t lease, Buf *out)
 {
@@ -189,7 +190,10 @@ is_still_held(const QueueEntry *copy)
 	return held;
 }
 
-/* ACQUIRE with a token only reads. Any other failure says nothing about the key, and the next renewal asks again. */
+/*
+ * ACQUIRE with a token only reads. A failure other than NOT_FOUND says nothing about the key, so the next renewal asks
+ * again.
+ */
 Status
 places_check(kv_client *owner, kv_client *via, uint64_t lease, uint64_t deadline_ns)
 {

@@ -68,8 +68,8 @@ login_ask(kv_client *c, ScramClient *s, Buf *out)
 }
 
 /*
- * The server does not see this encrypted connection: something before it ends TLS. That is only believed of whom a
- * certificate vouches for. A server that does see one finds out that somebody else has said so.
+ * Begin the login again without channel binding, because a proxy before the server ends TLS. The caller does this only
+ * if it has verified the certificate. A server that does see TLS detects the downgrade, and refuses the login.
  */
 static Status
 ask_unbound(kv_client *c, ScramClient *s, uint64_t deadline_ns, ProtoHeader *h, Slice *payload)
@@ -83,7 +83,7 @@ ask_unbound(kv_client *c, ScramClient *s, uint64_t deadline_ns, ProtoHeader *h, 
 	return st;
 }
 
-/* An answer to AUTH. */
+/* Check an answer to AUTH, and return the failure that it reports. */
 static Status
 answer(kv_client *c, const ProtoHeader *h, Slice payload)
 {
@@ -100,7 +100,7 @@ answer(kv_client *c, const ProtoHeader *h, Slice payload)
 	return st;
 }
 
-/* PBKDF2, unless it was done for the same salt. */
+/* Compute the salted password with PBKDF2, unless it is cached for the same salt and number of rounds. */
 static void
 salt(Login *l, const ScramClient *s)
 {

@@ -11,7 +11,8 @@
 #include "port/net_unix.h"
 #include "route.h"
 
-#define ANSWER_MS 60000 /* a disk may be busy */
+/* The time limit of kv_raw_call(). It is long, because the server's disk may be busy. */
+#define ANSWER_MS 60000
 
 int
 kv_raw_call(kv_client *c, int command, const void *payload, size_t len, kv_value *out)

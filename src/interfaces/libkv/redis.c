@@ -34,7 +34,10 @@ begin_call(kv_client *c, const kv_call_options *o, Call *call)
 	return encode_u64(&c->out, (uint64_t) o->database);
 }
 
-/* REQUIRES that c->out has the whole request. */
+/*
+ * Should this CALL get a request id? That needs the option retry and a single command. REQUIRES that c->out has the
+ * whole request.
+ */
 static bool
 wants_id(const kv_client *c)
 {
@@ -62,7 +65,9 @@ kv_raw_commands(kv_client *c, kv_bytes commands, const kv_call_options *o, kv_va
 	return call_end(c, call_raw(c, slice_of(commands.data, commands.len), o, out));
 }
 
-/* Fill the nodes from bytes that are one whole answer. Until a node has all its elements, `integer` is its parent. */
+/*
+ * Fill the nodes from one complete answer. Until a node has all its elements, its `integer` is the index of its parent.
+ */
 static void
 build_tree(Slice in, kv_answer *nodes)
 {
@@ -91,7 +96,7 @@ build_tree(Slice in, kv_answer *nodes)
 	}
 }
 
-/* The nodes and a copy of the bytes are one allocation. */
+/* Turn the bytes of an answer into a tree. The nodes and a copy of the bytes are one allocation. */
 static Status
 decode_answer(kv_client *c, Slice bytes, kv_answer **out)
 {
@@ -113,7 +118,10 @@ decode_answer(kv_client *c, Slice bytes, kv_answer **out)
 	return ST_OK;
 }
 
-/* Only a script keeps its writes if it fails. It chooses its own error, so no error proves that it has not run. */
+/*
+ * Does this command run a script that may write? A script keeps its writes if it fails, and chooses its own error, so
+ * no error proves that it has done nothing.
+ */
 static bool
 runs_writing_script(kv_bytes command)
 {

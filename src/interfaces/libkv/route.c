@@ -18,11 +18,12 @@
 #include "route.h"
 
 #define REFRESH_SPREAD_MS 1000
-#define REFRESH_WAIT_MS 200 /* the old map still does, so a newer one is not waited for */
+/* A routine refresh of the map waits only this long, because the old map still works. */
+#define REFRESH_WAIT_MS 200
 #define PAUSE_FIRST_MS 2
 #define PAUSE_MAX_MS 100
 
-/* From 1 to `ms`, other clients' are others. */
+/* Returns a number from 1 to `ms` that differs between clients, to spread their retries. */
 static int
 spread(int ms)
 {
@@ -81,7 +82,7 @@ open_member(const kv_client *c, Slice addresses, kv_client **out)
 	if (*out == NULL)
 		return st;
 	(*out)->member = true;
-	(*out)->was_connected = true; /* the map knows these nodes: one that is away for a moment is waited for */
+	(*out)->was_connected = true; /* the map lists these nodes, so wait for one that is briefly down */
 	return ST_OK;
 }
 
@@ -111,7 +112,7 @@ route_member(kv_client *c, uint16_t shard, Slice addresses, bool pipeline, kv_cl
 	return ST_OK;
 }
 
-/* Its nodes may be others by a new map. What is connected stays so. */
+/* Give an inner handle the addresses from a new map. An open connection stays open. */
 static void
 move_member(kv_client *m, Slice addresses)
 {
@@ -197,7 +198,7 @@ take_database_map(Router *r, uint8_t database, Buf *bytes, ShardMap *map)
 	*bytes = (Buf){ 0 };
 }
 
-/* An answer to SHARDS. A node's copy may be older than what is known here. */
+/* Take the shard map from an answer to SHARDS. For database 0, it is ignored if it is older than the handle's map. */
 static Status
 read_map(kv_client *c, uint8_t database, Slice answer)
 {
@@ -276,7 +277,7 @@ is_free(kv_client *c)
 	return c != NULL && !io_is_stale(c) && c->pending_count == 0;
 }
 
-/* Any node will do: one that is connected, before another one is waited for. */
+/* Ask any node for the shard map. Nodes that are already connected are tried before a new connection is made. */
 static Status
 ask_a_member(kv_client *c, uint64_t deadline_ns)
 {
@@ -299,7 +300,7 @@ route_learn(kv_client *c, uint64_t deadline_ns)
 	int pause_ms = PAUSE_FIRST_MS;
 	Status st;
 
-	/* The answers of an older pipeline come on this connection. */
+	/* The replies of a pipeline that began without a map are still due on this connection. */
 	if (c->router == NULL && c->pending_count > 0)
 		return status_fail(ST_BUSY, "take all replies first: the keys are on several shards now");
 	while ((st = ask_a_member(c, deadline_ns)) != ST_OK) {
@@ -373,9 +374,12 @@ route_learn_from_coordinator(kv_client *c, uint64_t deadline_ns)
 typedef struct Asked {
 	kv_client *c;
 	uint16_t shard;
-	uint64_t version;     /* of the map when it was chosen */
-	uint64_t deadline_ns; /* of the request */
-	uint64_t look_ns;     /* the map is not read again before */
+	/* The version of the map when the shard was chosen. */
+	uint64_t version;
+	/* The deadline of the request. */
+	uint64_t deadline_ns;
+	/* The map is not read again before this monotonic time. */
+	uint64_t look_ns;
 } Asked;
 
 static bool
@@ -384,7 +388,10 @@ was_removed(const Router *r, uint16_t shard, uint64_t since)
 	return r->map.version > since && shard_map_shard(&r->map, shard) == NULL;
 }
 
-/* Its nodes take no connection. One that restarts is waited for, but one that was removed will not come back. */
+/*
+ * This is called while a shard's nodes accept no connection. Returns true if a newer map shows that the shard was
+ * removed, so that waiting for it is useless.
+ */
 static bool
 look_if_removed(void *arg)
 {
@@ -394,7 +401,8 @@ look_if_removed(void *arg)
 
 	if (clock_mono_ns() >= a->look_ns) {
 		snprintf(why, sizeof why, "%s", status_detail());
-		(void) ask_a_member(a->c, soon < a->deadline_ns ? soon : a->deadline_ns); /* else the old map does */
+		(void) ask_a_member(a->c,
+							soon < a->deadline_ns ? soon : a->deadline_ns); /* on failure, keep the old map */
 		(void) status_fail(ST_CANNOT_CONNECT, "%s", why);
 		a->look_ns = deadline_in(spread(REFRESH_SPREAD_MS));
 	}
@@ -431,7 +439,7 @@ ask_shard(kv_client *c, uint16_t shard, Slice addresses, Call *call, uint64_t de
 	c->out = request;
 	c->out_sent = m->out_sent = 0;
 	c->answerer = m;
-	if (st == ST_CANNOT_CONNECT) /* perhaps its nodes are others now */
+	if (st == ST_CANNOT_CONNECT) /* the shard may have other nodes now */
 		c->router->refresh_ns = clock_mono_ns();
 	if (st == ST_LOGIN_NEEDED && c->options.login.only.name[0] != '\0')
 		return status_fail(st,
@@ -443,11 +451,13 @@ ask_shard(kv_client *c, uint16_t shard, Slice addresses, Call *call, uint64_t de
 
 /* ---- refusals --------------------------------------------------------------- */
 
-/* What an answer WRONG_SHARD says behind its text. */
+/* The data that follows the error text in an answer WRONG_SHARD. */
 typedef struct Refusal {
-	RouteTarget to; /* shard 0: it doesn't know */
+	/* Where the key is now. Its shard is 0 if the refusing node does not know. */
+	RouteTarget to;
 	Slice addresses;
-	bool bounded; /* places [start, end) are there; no end: up to the last one */
+	/* The answer says that `to` has the sort keys [start, end). An empty `end` means that there is no upper bound. */
+	bool bounded;
 	Slice start, end;
 } Refusal;
 
@@ -483,7 +493,9 @@ add_range(Buf *b, Slice start, uint16_t shard, uint64_t move)
 	return buf_append(b, &r, sizeof r);
 }
 
-/* The map's ranges, but with what the refusal says where it is newer. */
+/*
+ * Append the map's ranges to `out`, with the owner from the refusal wherever its move is newer. *changed is set if so.
+ */
 static Status
 patch_ranges(const ShardMap *m, const Refusal *f, Buf *out, bool *changed)
 {
@@ -507,7 +519,7 @@ patch_ranges(const ShardMap *m, const Refusal *f, Buf *out, bool *changed)
 	return ST_OK;
 }
 
-/* The map's shards, and the one that it does not know. */
+/* Append the map's shards to `out`, and the shard that the refusal names if the map lacks it. */
 static Status
 patch_shards(const ShardMap *m, const Refusal *f, Buf *out)
 {
@@ -524,7 +536,7 @@ patch_shards(const ShardMap *m, const Refusal *f, Buf *out)
 	return ST_OK;
 }
 
-/* Until a newer map comes, the refusal is part of this one. False: it says nothing new. */
+/* Patch the handle's map with a refusal, until a newer map is read. Returns false if the map has not changed. */
 static bool
 learn_from(Router *r, const Refusal *f)
 {
@@ -561,7 +573,10 @@ refresh_later(Router *r)
 		r->refresh_ns = deadline_in(spread(REFRESH_SPREAD_MS));
 }
 
-/* What it is refused with has to be newer than what sent it there: else two shards send it to and fro. */
+/*
+ * Should the request follow this refusal? Its move has to be newer than the one that led to the refusing shard, or two
+ * shards could send the request back and forth.
+ */
 static bool
 worth_following(const Router *r, const Refusal *f, const RouteTarget *from)
 {
@@ -581,7 +596,10 @@ find_target(kv_client *c, Call *call, RouteTarget *to)
 	return ST_OK;
 }
 
-/* Nobody is there: has the key gone elsewhere? True: *to is the shard to ask. */
+/*
+ * After a shard could not be reached, read the map again. Returns true if the key is on another shard now, which is
+ * *to.
+ */
 static bool
 moved_away(kv_client *c, Call *call, RouteTarget *to, uint64_t deadline_ns)
 {
@@ -628,7 +646,7 @@ follow(kv_client *c, Call *call, uint64_t deadline_ns)
 			refresh_later(c->router);
 			continue;
 		}
-		/* This node is behind, or knows not more than that. */
+		/* The refusing node is behind, or knows no newer owner. So wait, and read the map again. */
 		if (!connect_pause(c, spread(pause_ms), deadline_ns))
 			return st;
 		pause_ms = pause_ms * 2 < PAUSE_MAX_MS ? pause_ms * 2 : PAUSE_MAX_MS;
@@ -639,7 +657,9 @@ follow(kv_client *c, Call *call, uint64_t deadline_ns)
 	}
 }
 
-/* One that was chosen by the map, for a part of something larger. */
+/*
+ * Send the request to call->shard, which the caller has chosen. A WRONG_SHARD answer updates the map, and is returned.
+ */
 static Status
 ask_chosen(kv_client *c, Call *call, uint64_t deadline_ns)
 {

@@ -21,138 +21,189 @@
 typedef struct RouteMember {
 	uint16_t shard;
 	kv_client *client;
-	kv_client *aside; /* for calls while a pipeline uses the other; NULL: not needed yet */
+	/* A second handle, for calls while a pipeline occupies `client`. It is NULL until it is needed. */
+	kv_client *aside;
 } RouteMember;
 
 typedef struct Router {
-	Buf bytes;        /* the map points into it */
-	ShardMap map;     /* of database 0 */
-	bool by_database; /* the other databases have maps of their own */
-	uint8_t database; /* whose map the next two fields have; 0: none */
+	/* The encoded shard map, into which `map` points. */
+	Buf bytes;
+	/* The shard map of database 0. */
+	ShardMap map;
+	/* The other databases have shard maps of their own. */
+	bool by_database;
+	/* The database whose map the next two fields have, or 0 if they have none. */
+	uint8_t database;
 	Buf database_bytes;
 	ShardMap database_map;
 	ARRAY_OF(RouteMember) members;
-	uint64_t refresh_ns; /* when the map is to be read again; 0: it need not be */
-	bool learnt;         /* the last refusal told what the map did not know */
+	/* The monotonic time at which the map is to be read again, or 0 if it need not be. */
+	uint64_t refresh_ns;
+	/* The last WRONG_SHARD answer has changed the map, so the request can be repeated at once. */
+	bool learnt;
 } Router;
 
 /* ---- route_place.c: pure */
 /* Where a request goes by the map. */
 typedef struct RouteTarget {
 	uint16_t shard;
-	uint64_t move; /* that brought it there */
+	/* The number of the move that brought the request's keys to that shard. */
+	uint64_t move;
 } RouteTarget;
 
-/* Does the request name keys that one shard has to have? */
+/* Does this command name keys, which all have to be on one shard? */
 bool route_has_key(int command);
-/* Are these the data of shards? Other requests are about the node that is connected. */
+/* Does this command concern the data of shards? Other commands are about the connected node. */
 bool route_has_data(int command);
-/* The keys of such a request. CROSS_SHARD: *failed is the operation that does not belong to the first one. */
+/*
+ * Find the shard for an encoded request for which route_has_key() is true. Returns CROSS_SHARD if its keys do not
+ * belong together, and *failed is then the index of the first operation that does not fit.
+ */
 KV_CHECK Status route_destination(const Router *router, int command, Slice payload, RouteTarget *out,
 								  uint64_t *failed);
-/* The map that scans follow. NULL: their database is with route_last_owner(). */
+/* Returns the shard map of a database. If none is known it returns NULL, and requests go to route_last_owner(). */
 const ShardMap *route_scanned_map(const Router *r, int database);
 RouteTarget route_owner_in(const Router *r, int database, Slice key);
 RouteTarget route_last_owner(const ShardMap *m);
-/* Places of keys have to be hashed: the first slot of a range of the map. */
+/* Returns the first hash slot of a range of the shard map. REQUIRES that keys are hashed. */
 uint32_t route_first_slot(const ShardRange *r);
 
 /* ---- route.c */
 /*
- * Send c->out to the shard that has its keys, or to call->shard. Only with call->shard WRONG_SHARD is an answer: then
- * call route_learn().
+ * Send c->out to the shard that has its keys, and follow redirects. If call->shard is set, only that shard is asked,
+ * and the caller has to handle WRONG_SHARD, for example with route_learn().
  */
 KV_CHECK Status route_call(kv_client *c, Call *call, uint64_t deadline_ns);
-/* Read the map; there is one afterwards. ST_OK also if it is no newer. */
+/* Read the shard map from a node. After ST_OK the handle has a map, though it may be no newer than before. */
 KV_CHECK Status route_learn(kv_client *c, uint64_t deadline_ns);
-/* REQUIRES a map. Read it from the home, which learns of a new shard before that gets any keys. */
+/* Read the shard map from the coordinator shard, which knows a new shard before that gets any keys. REQUIRES a map. */
 KV_CHECK Status route_learn_from_coordinator(kv_client *c, uint64_t deadline_ns);
-/* There is a map afterwards if this server has one; one that is due is read again. */
+/* Make sure that the handle has a shard map if the server has one. A map whose refresh is due is read again. */
 KV_CHECK Status route_ready(kv_client *c, uint64_t deadline_ns);
-/* For Call.shard: the home, which changes the map of shards and has the users. 0: there is one shard. */
+/*
+ * Set *shard to the id of the coordinator shard, which changes the shard map and has the users. It is 0 without shards.
+ */
 KV_CHECK Status route_coordinator(kv_client *c, uint64_t deadline_ns, uint16_t *shard);
-/* A new handle for these nodes, which encrypts as this one does. It has no login yet. *out is NULL after failures. */
+/*
+ * Open a handle for the nodes at these addresses, with the encryption of `c` but no login. *out is NULL after a
+ * failure.
+ */
 KV_CHECK Status route_open(const kv_client *c, Slice addresses, kv_client **out);
 /*
- * The handle for a shard, with the options of this one. addresses: used if the map does not know the shard. For a
- * pipeline it is always the same one. *out is NULL after failures.
+ * Get the inner handle for a shard, with the options of `c`. `addresses` is used if the map does not know the shard.
+ * With `pipeline`, the result is always the same handle. *out is NULL after a failure.
  */
 KV_CHECK Status route_member(kv_client *c, uint16_t shard, Slice addresses, bool pipeline, kv_client **out);
-/* REQUIRES a map. */
+/* Returns the shard that has this key according to the map. */
 RouteTarget route_owner(const ShardMap *m, Slice key);
-/* CROSS_SHARD: what concerns both can't be one moment. Takes the lock. */
+/*
+ * Returns CROSS_SHARD if two keys cannot be in one transaction, because they differ in their shard, or in their slot if
+ * keys are hashed. It takes the handle's lock itself.
+ */
 KV_CHECK Status route_together(kv_client *c, Slice a, Slice b);
 RouteMember *route_members(const Router *r, size_t *n);
 void route_free(kv_client *c);
 
 /* ---- route_pipeline.c */
 /*
- * A reply says that another shard has it: send the request, which is still in c->out, there. For a pipeline that began
- * when there was one shard only.
+ * Send a pipelined request that got WRONG_SHARD to the right shard, and put the new reply into *r. This is for a
+ * pipeline that began before the handle knew of shards. The request is still in c->out.
  */
 void route_refused(kv_client *c, const Pending *p, kv_reply *r);
-/* May one more request be appended? BUSY: only when all replies have been taken. */
+/*
+ * May one more request be appended? After a shard has refused one, this returns BUSY until all replies have been taken.
+ */
 KV_CHECK Status route_extend(const kv_client *c);
-/* Give the frame in c->out to its shard's pipeline. REQUIRES, as what follows, that the pipeline began with a map. */
+/*
+ * Append the frame in c->out to its shard's pipeline. This and the following functions REQUIRE that the pipeline began
+ * with a shard map.
+ */
 KV_CHECK Status route_append(kv_client *c, ProtoCommand command, bool write, bool stamped);
-/* The next reply of that shard; a request that was refused there is sent to the right one. */
+/* Take the next reply from a shard's inner handle. If that shard refused the request, it is sent to the right one. */
 void route_reply(kv_client *c, kv_client *member, kv_reply *r);
 KV_CHECK Status route_flush(kv_client *c);
 
 /* ---- route_walk.c: a range, one part after the other; each part belongs to one shard */
 /*
- * With ordered keys the parts are in the order of keys. With hashed ones they are runs of slots, and the range itself
- * stays as it is.
+ * The progress of a request for a range, which is divided into parts that each belong to one shard. With ordered keys,
+ * the parts follow the order of the keys. With hashed keys, each part is a run of hash slots.
  */
 typedef struct RouteWalk {
-	Range range; /* what is left; with hashed keys all of it */
+	/* The range that is left. With hashed keys, it always stays the whole range. */
+	Range range;
 	bool reverse;
-	bool after;        /* `range.start`, or `from`, was the last key of a page */
-	bool over;         /* nothing is left */
-	uint64_t snapshot; /* of the part at hand; 0: now */
-	bool fixed;        /* it was given, by `fixed_shard`, and no other one will do */
+	/* The walk continues after the key range.start (with hashed keys, after `from`), because a page ended with it. */
+	bool after;
+	/* Nothing is left to read. */
+	bool over;
+	/* The snapshot at which the current part is read, or 0 for the present. */
+	uint64_t snapshot;
+	/* The caller has given `snapshot`, which belongs to fixed_shard. No other snapshot or shard may be used. */
+	bool fixed;
 	uint16_t fixed_shard;
-	bool whole;     /* one shard has to have all of the range, and with hashed keys one slot */
-	uint16_t shard; /* that has it; 0: none was chosen, or there is no map */
+	/* One shard has to have all of the range. With hashed keys, one slot has to. */
+	bool whole;
+	/* The shard of the current part. It is 0 if none was chosen, or if there is no shard map. */
+	uint16_t shard;
 	bool chosen;
-	bool cut; /* ordered: the part ends at `bound`, in reverse it begins there */
+	/* With ordered keys, the shard's range ends at `bound`. In a reverse walk, it begins there. */
+	bool cut;
 	Buf bound;
 	bool hashed;
-	bool one_slot;        /* all keys of the range share it */
-	uint32_t low, high;   /* slots that are left, both included */
-	uint32_t first, last; /* of the part */
-	Buf from;             /* where to go on in it */
-	uint64_t lost_ns;     /* until then the shard is looked for */
+	/* All keys of the range have the same hash slot. */
+	bool one_slot;
+	/* The first and the last hash slot that are left. */
+	uint32_t low, high;
+	/* The first and the last hash slot of the current part. */
+	uint32_t first, last;
+	/* With hashed keys, the key at which the walk continues in the current part. */
+	Buf from;
+	/* After WRONG_SHARD, the monotonic time until which the walk looks for the right shard. */
+	uint64_t lost_ns;
 	int pause_ms;
 } RouteWalk;
 
-/* Free with walk_free(), after failures too. */
+/* Begin a walk through a range. Call walk_free() afterwards, also after a failure. */
 KV_CHECK Status walk_open(RouteWalk *w, const kv_range *r, bool reverse);
 void walk_free(RouteWalk *w);
-/* Before its first request: it reads at this moment, or now if there is none. */
+/*
+ * Before its first request, bind the walk to the snapshot and the shard of `at`. With snapshot 0, it reads the present.
+ */
 void walk_at(RouteWalk *w, const Moment *at);
-/* Choose the part that comes next, unless there is one at hand. SNAPSHOT_GONE: a fixed one is another shard's. */
+/*
+ * Choose the next part and its shard, unless one is chosen already. Returns SNAPSHOT_GONE if the walk is bound to a
+ * snapshot from before there were shards, and CROSS_SHARD if `whole` is set and the range spans shards.
+ */
 KV_CHECK Status walk_part(kv_client *c, RouteWalk *w);
-/* The part's keys; true: it has no upper end. Of hashed ones, those in its slots. */
+/*
+ * Get the bounds of the current part. Returns true if it has no upper bound. With hashed keys, these are the bounds of
+ * the whole range, and the part's slots limit it further.
+ */
 bool walk_bounds(const RouteWalk *w, Slice *start, Slice *end);
-/* Flags, range, and what belongs to it, at the end of a request. */
+/* Append the flags and bounds of the current part to a request. With hashed keys, its slots and `from` follow. */
 KV_CHECK Status walk_encode(Buf *b, const RouteWalk *w, uint32_t flags);
-/* Go on at this key; `after`: behind it, in reverse before it. PROTOCOL: that would be a step back. */
+/*
+ * Continue the walk at this key, or after it if `after` is set. A reverse walk always continues before the key. Returns
+ * PROTOCOL if the key would move the walk backwards.
+ */
 KV_CHECK Status walk_on(RouteWalk *w, Slice key, bool after);
-/* The part is done. */
+/* Finish the current part. Sets w->over if nothing is left. */
 KV_CHECK Status walk_next(RouteWalk *w);
 /*
- * What became of a request: WRONG_SHARD becomes ST_OK when a newer map was read; *again tells to ask again for what
- * is left, with another snapshot.
+ * Handle the status of a walk's request. After WRONG_SHARD, it updates the shard map and returns ST_OK with *again set.
+ * The caller then asks again for what is left, at a new snapshot. Other statuses are returned unchanged.
  */
 KV_CHECK Status walk_answered(kv_client *c, RouteWalk *w, Status st, bool *again);
-/* Options for a range: a position of one shard says nothing to others, so what is newest is read. */
+/*
+ * Returns the read options for a range. With shards, at_least becomes a linearizable read, because a version of one
+ * shard means nothing to the others.
+ */
 ReadOptions walk_read(const kv_client *c, const ReadOptions *o);
 
 /* ---- history.c */
-/* CROSS_SHARD: the read is at a revision, and another part follows the one at hand. */
+/* Returns CROSS_SHARD if the read is at a revision and the range continues on another shard. */
 KV_CHECK Status past_check_part(const RouteWalk *w, const ReadOptions *o);
-/* That refusal. */
+/* Returns CROSS_SHARD, with the message that a read at a revision cannot span shards. */
 KV_CHECK Status past_needs_one_shard(void);
 
 #endif

@@ -14,7 +14,7 @@
 
 #include "route.h"
 
-/* A handle like this one, which will meet the map. */
+/* Open c->aside, a second handle with the same options, which will learn the shard map when it connects. */
 static Status
 open_aside(kv_client *c)
 {
@@ -48,7 +48,7 @@ route_extend(const kv_client *c)
 	return ST_OK;
 }
 
-/* A ping goes to any. */
+/* Choose the shard for a pipelined request. One without a key, such as PING, goes to the owner of the first range. */
 static Status
 choose_shard(const kv_client *c, ProtoCommand command, Slice payload, uint16_t *shard)
 {
@@ -89,7 +89,7 @@ route_flush(kv_client *c)
 	return ST_OK;
 }
 
-/* All shards are to work while one is waited for. */
+/* Send the pending requests of all shards, so that they all work while the client waits for one. */
 static void
 send_all(kv_client *c)
 {
@@ -101,7 +101,7 @@ send_all(kv_client *c)
 			io_send_some(m[i].client);
 }
 
-/* The request stands in c->out: ask whoever has its keys now. */
+/* Send the request in c->out to the shard that has its keys now, and put the outcome into *r. */
 static void
 ask_again(kv_client *c, const Pending *p, kv_reply *r)
 {
@@ -136,7 +136,7 @@ route_reply(kv_client *c, kv_client *m, kv_reply *r)
 	if (r->code != KV_WRONG_SHARD)
 		return;
 	c->refused = true;
-	/* It is kept until the next append. */
+	/* The inner handle keeps the request's frame until the next append. */
 	frame = m->out.data + (p->end - p->size - m->stream_start);
 	st = call_again(c);
 	if (st == ST_OK)

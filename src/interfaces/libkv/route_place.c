@@ -81,10 +81,11 @@ route_owner_in(const Router *r, int database, Slice key)
 typedef struct PlacedOp {
 	Slice key;
 	bool range;
-	Slice end; /* of a range; empty: none */
+	/* For a range, its end. It is empty if there is no upper bound. */
+	Slice end;
 } PlacedOp;
 
-/* False: these are no operations. */
+/* Read the keys of the next operation of an encoded request. Returns false if the bytes are too few. */
 static bool
 next_op(Reader *r, PlacedOp *op)
 {
@@ -110,7 +111,7 @@ next_op(Reader *r, PlacedOp *op)
 	return reader_ok(r);
 }
 
-/* Does a shard have all of a range that begins in its range number `at`? */
+/* Does one shard have all of the operation's range, which begins in the map's range number `at`? */
 static bool
 has_to_the_end(const ShardMap *m, size_t at, const PlacedOp *op)
 {

@@ -43,7 +43,9 @@ walk_free(RouteWalk *w)
 
 /* ---- parts ---------------------------------------------------------------- */
 
-/* Up to where the same shard has what follows range number `i`, in the walk's direction. */
+/*
+ * Returns the index of the last range, in the walk's direction, of the run of ranges from `i` on that have one owner.
+ */
 static size_t
 run_end(const ShardRange *r, size_t n, size_t i, bool reverse)
 {
@@ -71,7 +73,8 @@ part_ordered(const ShardMap *m, RouteWalk *w)
 	else {
 		i = w->range.unbounded ? n - 1 : shard_map_find(m, none, stop);
 		if (!w->range.unbounded && i > 0 && slice_eq(r[i].start, stop))
-			i--; /* the end is not part of it */
+			/* the end is exclusive */
+			i--;
 	}
 	end = run_end(r, n, i, w->reverse);
 	w->shard = r[i].shard;
@@ -120,7 +123,7 @@ moved_away(void)
 	return status_fail(ST_SNAPSHOT_GONE, "what was read has moved to another shard since: begin again");
 }
 
-/* Is the part at hand all of the range? */
+/* Returns CROSS_SHARD unless one shard has all of the range, and with hashed keys one slot. */
 static Status
 check_whole(const RouteWalk *w)
 {
@@ -166,7 +169,7 @@ walk_part(kv_client *c, RouteWalk *w)
 	if (w->fixed && w->shard != 0 && w->fixed_shard == 0)
 		return moved_away();
 	if (w->fixed)
-		w->shard = w->fixed_shard; /* wherever the key is now */
+		w->shard = w->fixed_shard; /* even if the keys have moved since */
 	w->chosen = true;
 	return ST_OK;
 }

@@ -14,7 +14,7 @@
 #include "kv_raw.h"
 #include "libkv_internal.h"
 
-/* What comes out is one piece of memory: shards, ranges, then texts and starts. */
+/* Returns the size of the single allocation for a kv_shard_map: shards, ranges, and then their texts and starts. */
 static size_t
 size_of(const ShardMap *m)
 {
@@ -75,7 +75,7 @@ give(const ShardMap *m, kv_shard_map *out)
 	return ST_OK;
 }
 
-/* `m` and *head point into the answer, until the next call. */
+/* Ask for the shard map of a database. `m` and *head point into the answer, which is valid until the next call. */
 static Status
 ask(kv_client *c, uint8_t database, int timeout_ms, ShardMap *m, const uint8_t **head)
 {

@@ -14,27 +14,39 @@
 typedef enum TxnWrite { WRITE_NOTHING, WRITE_PUT, WRITE_DELETE, WRITE_ADD } TxnWrite;
 
 typedef struct TxnKey {
-	Slice key; /* comes first: common/key_table.h */
+	/* This has to be the first member, as common/key_table.h requires. */
+	Slice key;
 	bool read;
 	TxnWrite write;
 	uint64_t version;
-	uint64_t ttl_ms; /* as read, or as it will be */
+	/* The TTL that was read, or the one that the transaction's write will set. */
+	uint64_t ttl_ms;
 	bool keep_ttl;
-	kv_value value; /* WRITE_PUT */
-	int64_t step;   /* WRITE_ADD: to a number that was not read */
+	/* For WRITE_PUT, the new value. */
+	kv_value value;
+	/* For WRITE_ADD, the amount to add to a number that the transaction has not read. */
+	int64_t step;
 } TxnKey;
 
 struct kv_txn {
 	kv_client *client;
 	int database;
-	Moment at;     /* of what was read */
-	Buf first;     /* the key, or the start of the range, that was read first: it tells the shard */
-	KeyTable keys; /* TxnKey[] */
-	ARRAY_OF(struct TxnRange) ranges; /* of txn_range.c */
-	uint64_t run;                     /* rises with each commit and rollback, which end its iterators */
+	/* The snapshot and the shard of the transaction's reads. */
+	Moment at;
+	/* The key, or the start of the range, that was read first. Later reads have to be on its shard. */
+	Buf first;
+	/* A TxnKey for each key that was read or written. */
+	KeyTable keys;
+	/* The ranges that were scanned or counted (txn_range.c). */
+	ARRAY_OF(struct TxnRange) ranges;
+	/* The number of the attempt. It rises with each commit and rollback, which invalidates the attempt's iterators. */
+	uint64_t run;
 };
 
-/* Before a read of this key, or from it on. CROSS_SHARD: earlier reads were of another shard or slot. */
+/*
+ * Call this before reading a key, or a range that starts at it. Returns CROSS_SHARD if earlier reads were on another
+ * shard or slot, and USAGE if the handle has changed its database.
+ */
 KV_CHECK Status txn_before_read(kv_txn *t, Slice key);
 
 /* Append the checks of the ranges that were read. */

@@ -16,24 +16,32 @@
 typedef struct TxnRange {
 	Range range;
 	bool reverse;
-	bool whole;  /* all of it was read; otherwise ... */
-	Buf reached; /* ... up to this key, which is included. Empty: nothing yet */
+	/* All of the range was read. */
+	bool whole;
+	/* Unless `whole` is set, the range was read up to and including this key. It is empty if nothing was read yet. */
+	Buf reached;
 	uint64_t keys;
 } TxnRange;
 
-/* An iterator's own part. */
+/* The state that a transaction adds to an iterator, to merge its own writes with the stored keys. */
 typedef struct TxnScan {
 	kv_txn *txn;
 	uint64_t run;
-	size_t range; /* its number in kv_txn.ranges */
+	/* The index of the scanned range in kv_txn.ranges. */
+	size_t range;
 	bool keys_only;
-	uint64_t left; /* items that are still wanted */
+	/* The number of items that are still wanted. */
+	uint64_t left;
 	ARRAY_OF(Slice)
-	own;           /* the keys that the transaction had written in the range, in the order of the scan */
-	size_t passed; /* so many of them */
+	/* The keys that the transaction had written in the range when the scan began, in the order of the scan. */
+	own;
+	/* How many keys of `own` the scan has passed. */
+	size_t passed;
 	enum { STORED_UNKNOWN, STORED_ITEM, STORED_END } ahead;
-	kv_item stored; /* the next one of the snapshot */
-	kv_value value; /* of the own key that was returned last */
+	/* The next item of the snapshot, if `ahead` is STORED_ITEM. */
+	kv_item stored;
+	/* The memory for the value of the last item that came from the transaction's own writes. */
+	kv_value value;
 } TxnScan;
 
 static TxnRange *
@@ -58,7 +66,7 @@ txn_forget_ranges(kv_txn *t)
 	buf_free(&t->ranges.buf);
 }
 
-/* Remember a range of which nothing is read yet. It becomes the last one. */
+/* Append a range of which nothing is read yet to the transaction's ranges. */
 static Status
 add_range(kv_txn *t, const kv_range *given, bool reverse)
 {
@@ -144,7 +152,7 @@ look_ahead(kv_iter *it, TxnScan *s, const TxnRange *r)
 	return ST_OK;
 }
 
-/* What the transaction has made of a key. NOT_FOUND: it has deleted it. */
+/* Fill *item from the transaction's own write of a key. Returns NOT_FOUND if the transaction has deleted the key. */
 static Status
 own_item(TxnScan *s, Slice key, kv_item *item)
 {
@@ -162,7 +170,10 @@ own_item(TxnScan *s, Slice key, kv_item *item)
 	return ST_OK;
 }
 
-/* Pass the next key, stored or own. NOT_FOUND: the transaction has deleted it. REQUIRES that there is one. */
+/*
+ * Advance the scan by one key, which is either the next stored one or `own`. Returns NOT_FOUND if the transaction has
+ * deleted that key. REQUIRES that a key is left.
+ */
 static Status
 pass_key(TxnScan *s, TxnRange *r, const Slice *own, kv_item *item)
 {
@@ -271,7 +282,10 @@ has_own_keys(const kv_txn *t, const Range *r)
 	return false;
 }
 
-/* Only the keys themselves tell which of the own writes add one. */
+/*
+ * Count a range by scanning it. This is needed if the transaction has written in the range, because a stored count does
+ * not tell which of those writes add a key.
+ */
 static Status
 count_by_scan(kv_txn *t, const kv_range *range, uint64_t *count)
 {

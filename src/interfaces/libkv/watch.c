@@ -53,7 +53,7 @@ add_fragment(Stream *s, const PageChange *part)
 	return buf_append_slice(&s->fragments, part->items);
 }
 
-/* The stream's fragments are a whole change now. */
+/* Take the fragments that a stream has collected, which now form a whole change. It points into w->joined. */
 static PageChange
 take_fragments(kv_watch *w, Stream *s)
 {
@@ -91,7 +91,7 @@ read_initial_page(kv_watch *w, bool *have)
 	return set_change(w, &part, true);
 }
 
-/* The next whole change of the current page, if *have. Otherwise the page is used up. */
+/* Take the next complete change of the current page, and set *have. If *have is false, the page is used up. */
 static Status
 take_whole_change(kv_watch *w, PageChange *whole, bool *have)
 {
@@ -137,7 +137,10 @@ read_page(kv_watch *w, bool *have)
 	return set_change(w, &whole, false);
 }
 
-/* *result: what kv_watch_next() says while the watch goes on. A failure ends the watch. */
+/*
+ * Wait for the next change. *result is what kv_watch_next() returns if the watch can continue. A failure of this
+ * function itself ends the watch.
+ */
 static Status
 next_change(kv_watch *w, uint64_t deadline_ns, Status *result)
 {

@@ -3,7 +3,7 @@
  *
  * A *watch* gives a program each change of some keys once, also across lost connections and moves between shards. Each
  * shard sends *pages* of changes, and counts versions by itself. So the *cursor*, from which the watch resumes, has a
- * version for each *piece* of the range. A *place* is a key's position in the map of shards.
+ * version for each *piece* of the range. The bounds of pieces are sort keys, as in the shard map.
  *
  *	watch.c          the calls of kv.h: pages become whole changes
  *	watch_streams.c  which shards are asked, and the wait for their pages
@@ -18,7 +18,8 @@
 #include "libkv_internal.h"
 #include "port/net_group.h"
 
-#define WATCH_PLACE_MAX 64 /* bytes of a bound between two pieces */
+/* The most bytes that a bound between two pieces of a cursor may have. */
+#define WATCH_PLACE_MAX 64
 
 /* ---- watch_page.c. Slices point into the payload. */
 
@@ -38,40 +39,62 @@ typedef struct PageChange {
 typedef struct PagePiece {
 	uint64_t version, move;
 	uint16_t shard;
-	uint8_t state;    /* ProtoPieceState */
-	Slice start, end; /* an empty end: none */
+	/* One of ProtoPieceState. */
+	uint8_t state;
+	/* The sort keys that bound the piece. An empty `end` means that there is no upper bound. */
+	Slice start, end;
 } PagePiece;
 
-/* Checks all lengths, so that the next two functions cannot fail. PROTOCOL. */
+/*
+ * Parse a page of a watch. Returns PROTOCOL if it is malformed. All lengths are checked here, so that
+ * page_take_change() and page_take_piece() cannot fail.
+ */
 KV_CHECK Status page_parse(Slice payload, Page *out);
-/* REQUIRES changes_left > 0. */
+/* Take the next change off a parsed page. REQUIRES p->changes_left > 0. */
 PageChange page_take_change(Page *p);
-/* `r` reads Page.pieces. */
+/* Read the next piece of a parsed page. `r` is a reader of Page.pieces. */
 PagePiece page_take_piece(Reader *r);
-/* Fills count and events of `out`, which then points into `items` and `memory`. PROTOCOL, OUT_OF_MEMORY. */
+/*
+ * Decode the items of a change into out->count and out->events, which then point into `items` and `memory`. Returns
+ * PROTOCOL if the items are malformed, or OUT_OF_MEMORY.
+ */
 KV_CHECK Status page_decode_events(Slice items, Buf *memory, kv_change *out);
 
 /* ---- watch_cursor.c */
 
-/* The places from `start` up to the next piece's start. */
+/* One part of a watch's cursor. It covers the sort keys from `start` up to the next piece's start. */
 typedef struct Piece {
-	uint64_t version;  /* 0: not known yet */
-	uint64_t move;     /* the newest one that is known to concern it */
-	uint64_t earlier;  /* the last move that a shard named as later than this version; 0: none */
-	uint16_t shard;    /* that is asked for it; 0 without a map */
-	bool owes_initial; /* its initial keys are not delivered yet */
-	bool expected;     /* it was handed on to that shard, or that shard has had it */
-	bool lost;         /* that shard does not have it, and has named no better one */
-	bool reassigned;   /* that shard needs a new request; streams_plan() clears this */
+	/* The version from which the watch resumes for these keys, or 0 if it is not known yet. */
+	uint64_t version;
+	/* The number of the newest move between shards that is known to concern the piece. */
+	uint64_t move;
+	/* The last move that a shard has reported as later than `version`, or 0 if there is none. */
+	uint64_t earlier;
+	/* The shard that is asked for the piece, or 0 if there is no shard map. */
+	uint16_t shard;
+	/* The initial listing of the piece's keys has not been delivered yet. */
+	bool owes_initial;
+	/* The piece was handed on to `shard`, or that shard has had it before. */
+	bool expected;
+	/* `shard` does not have the piece, and has named no better shard. */
+	bool lost;
+	/* `shard` needs a new request. streams_plan() clears this flag. */
+	bool reassigned;
 	uint8_t start_len, start[WATCH_PLACE_MAX];
 } Piece;
 
-/* The first piece starts at the first place. All other starts lie inside (low, high), so each piece is watched. */
+/*
+ * The position of a watch, as an array of Piece. The first piece starts at the lowest sort key. All other starts lie
+ * between `low` and `high`, so each piece contains watched keys.
+ */
 typedef struct Cursor {
 	Buf pieces;
-	Buf low, high;       /* the watched places; an empty high: no end */
-	uint64_t bare;       /* the version, if the text was a single one; otherwise 0 */
-	uint16_t bare_shard; /* that has served this version; 0: none yet */
+	/* The bounds of the watched sort keys. An empty `high` means that there is no upper bound. */
+	Buf low, high;
+	/* If the cursor was given as a single version, this is that version. Otherwise it is 0. */
+	uint64_t bare;
+	/* The shard that has served the version `bare`, or 0 if none has yet. */
+	uint16_t bare_shard;
 } Cursor;
 
 static inline Piece *
@@ -81,59 +104,93 @@ cursor_pieces(const Cursor *c, size_t *n)
 	return (Piece *) (void *) c->pieces.data;
 }
 
-/* A shard delivers such a piece only if it has it when the request comes. */
+/*
+ * Does the piece still lack a version or its initial keys? A shard serves such a piece only if it owns the piece when
+ * the request arrives.
+ */
 static inline bool
 piece_is_new(const Piece *p)
 {
 	return p->version == 0 || p->owes_initial;
 }
 
-/* text: NULL or "" for now. USAGE. Free with cursor_free(), after failures too. */
+/*
+ * Parse the text of a cursor, where NULL or "" means now. Returns USAGE if it is malformed. Call cursor_free()
+ * afterwards, also after a failure.
+ */
 KV_CHECK Status cursor_parse(Cursor *c, const char *text, bool initial);
 void cursor_free(Cursor *c);
-/* Replaces `out` by the text and a NUL. The text is empty while a piece is new. */
+/* Replace `out` by the cursor's text and a NUL. The text is empty while piece_is_new() holds for any piece. */
 KV_CHECK Status cursor_format(const Cursor *c, Buf *out);
-/* NULL: none is new. */
+/* Returns the first piece that lacks a version or its initial keys, or NULL if there is none. */
 const Piece *cursor_first_new(const Cursor *c);
-/* Appends the pieces of a request. With *count 0 there are none, and *version is the cursor. OUT_OF_RANGE. */
+/*
+ * Append the cursor's pieces to a WATCH request, and set *count. If one version covers all keys, nothing is appended,
+ * *count is 0, and *version has it. Returns OUT_OF_RANGE if there are too many pieces.
+ */
 KV_CHECK Status cursor_encode(const Cursor *c, Buf *out, uint32_t *count, uint64_t *version);
-/* Notes which places the keys have, once the placement is known. */
+/*
+ * Set the cursor's bounds from the watched keys, once it is known whether keys are hashed. Pieces outside are dropped.
+ */
 KV_CHECK Status cursor_set_places(Cursor *c, Placement placement, const Range *keys);
-/* Assigns pieces by the map if they are lost, or their shard is not in it, unless they know of a newer move. */
+/*
+ * Use the shard map to choose a shard for each piece that is lost, or whose shard is not in the map. A piece that knows
+ * of a newer move than the map keeps its shard.
+ */
 KV_CHECK Status cursor_assign(Cursor *c, const ShardMap *map);
-/* Before a page is delivered. CROSS_SHARD: a second shard takes the bare version for one of its own. */
+/*
+ * Check a page before it is delivered. Returns CROSS_SHARD if the cursor was a single version, and a second shard now
+ * takes that version for one of its own.
+ */
 KV_CHECK Status cursor_check_page(Cursor *c, uint16_t shard, const Page *page);
-/* The changes of this shard's page below `bound` are delivered. */
+/* Advance the cursor after the changes of this shard's page below the version `bound` have been delivered. */
 KV_CHECK Status cursor_advance(Cursor *c, uint16_t shard, const Page *page, uint64_t bound);
 /*
- * All of the page is delivered. *advanced is set if a version has risen or initial keys are complete. SNAPSHOT_GONE: no
- * shard has a piece's version.
+ * Advance the cursor after a whole page has been delivered. *advanced is set if a version has risen, or initial keys
+ * are complete. Returns SNAPSHOT_GONE if no shard has the changes from a piece's version on.
  */
 KV_CHECK Status cursor_finish_page(Cursor *c, uint16_t shard, const Page *page, bool *advanced);
 
 /* ---- watch_link.c */
 
 typedef struct Stream {
-	uint16_t shard;    /* 0: the server has no map */
-	kv_client *client; /* of shard 0: the watch's own; NULL: the shard's addresses are not known */
+	/* The shard that this stream asks, or 0 if the server has no shard map. */
+	uint16_t shard;
+	/* The handle for the shard's nodes, or NULL while their addresses are unknown. For shard 0, it is kv_watch.seed. */
+	kv_client *client;
 	bool knows_cluster;
 	uint8_t cluster_id[16];
-	uint32_t request;  /* id of the WATCH whose pages count; 0: it needs a new one */
-	uint64_t requests; /* how many it has sent */
+	/* The id of the WATCH request whose pages are accepted, or 0 if a new request is needed. */
+	uint32_t request;
+	/* The number of WATCH requests that the stream has sent. */
+	uint64_t requests;
 	uint64_t heard_ns;
-	uint64_t spared_ns; /* its silence does not count before this */
+	/* The stream is not given up as silent before this monotonic time. */
+	uint64_t spared_ns;
 
-	Buf fragments; /* the items of an unfinished change */
+	/* The items received so far of a change that spans several pages. */
+	Buf fragments;
 	bool unfinished;
-	bool initial;               /* that is the initial change, which only a page of it can end */
-	uint64_t revision, time_ms; /* of that change */
+	/* The unfinished change is the initial listing of keys, which only a page of that listing can end. */
+	bool initial;
+	/* The revision and the time of the unfinished change. */
+	uint64_t revision, time_ms;
 
-	uint64_t down_ns;  /* since when no node serves it, or when that was last reported; 0: one does */
-	uint64_t retry_ns; /* no attempt before */
+	/*
+	 * The monotonic time since which no node serves the stream, or at which that was last reported to the program. It
+	 * is 0 while a node serves it.
+	 */
+	uint64_t down_ns;
+	/* No new connection or request is tried before this monotonic time. */
+	uint64_t retry_ns;
 	int pause_ms;
-	Status failure; /* the last one */
+	/* The stream's last failure. */
+	Status failure;
 	char failure_text[STATUS_DETAIL_MAX];
-	/* Hosts that cannot serve this cursor, though another one might. Cleared when the cursor advances. */
+	/*
+	 * A bit for each host that cannot serve this cursor, though another host might. It is cleared when the cursor
+	 * advances.
+	 */
 	uint32_t refused_hosts;
 	uint64_t refused_ns;
 	Status refusal;
@@ -142,58 +199,80 @@ typedef struct Stream {
 
 /* From its next connection on, the handle asks the nodes of this shard. */
 KV_CHECK Status watch_set_hosts(kv_client *c, const ShardInfo *shard);
-/* Makes the client of a shard, or gives it new addresses. CANNOT_CONNECT: the map does not have the shard. */
+/*
+ * Open the handle for the stream's shard, or update its addresses. Returns CANNOT_CONNECT if the map lacks the shard.
+ */
 KV_CHECK Status stream_locate(Stream *s, const kv_client *seed);
-/* Tries each host once, unless it is connected. FOREIGN: the host belongs to another cluster. */
+/* Connect the stream if necessary, trying each host once. Returns FOREIGN if the host belongs to another cluster. */
 KV_CHECK Status stream_connect(Stream *s);
 /* Sends WATCH with this payload. */
 KV_CHECK Status stream_request(Stream *s, Slice payload);
 /* From now on the pages of the last request are dropped. */
 void stream_forget_request(Stream *s);
 void stream_disconnect(Stream *s);
-/* The next page that has arrived, if *have. It is valid until the stream receives again or disconnects. */
+/*
+ * Take the next page that has arrived, and set *have if there is one. The page is valid until the stream receives again
+ * or disconnects.
+ */
 KV_CHECK Status stream_take_page(Stream *s, Page *page, bool *have);
 void stream_advanced(Stream *s);
-/* Leaves the host after a failure. ST_OK: the stream will try again. Anything else ends the watch. */
+/* Disconnect the stream after the failure `st`. Returns ST_OK if it will try again. Any other status ends the watch. */
 KV_CHECK Status stream_failed(Stream *s, Status st);
 void stream_free(Stream *s);
 
 /* ---- watch_streams.c */
 
 struct kv_watch {
-	kv_client *seed; /* has the program's hosts and the map; without a map it carries the only stream */
+	/* A handle for the program's own hosts, which also has the shard map. Without a map, it carries the only stream. */
+	kv_client *seed;
 	Range keys;
-	uint16_t databases;                      /* a bit for each that has these keys watched */
-	bool single;                             /* keys.start is the only key */
-	uint32_t flags, progress_ms, page_bytes; /* of the request */
+	/* A bit for each database in which `keys` is watched. */
+	uint16_t databases;
+	/* Only the key keys.start is watched. */
+	bool single;
+	/* These are sent in each WATCH request. */
+	uint32_t flags, progress_ms, page_bytes;
 	Cursor cursor;
-	ARRAY_OF(Stream) streams; /* one that is not needed any more stays, with its cluster's id */
-	size_t turn;              /* the stream whose page comes next */
-	uint64_t map_ns;          /* when the map is to be read again; 0: it need not be */
+	/* One stream for each shard. A stream that is no longer needed stays, so that its cluster's id is remembered. */
+	ARRAY_OF(Stream) streams;
+	/* A counter by which the streams are served in rotation. */
+	size_t turn;
+	/* The monotonic time at which the shard map is to be read again, or 0 if it need not be. */
+	uint64_t map_ns;
 	unsigned map_tries;
 
-	Stream *current; /* whose page is being delivered; NULL: none */
+	/* The stream whose page is being delivered, or NULL. */
+	Stream *current;
 	Page page;
-	uint64_t delivered; /* the changes of that page below this are delivered; 0: none */
+	/* The changes of the current page below this version have been delivered. It is 0 if none has been. */
+	uint64_t delivered;
 	kv_change change;
-	Buf events, joined; /* memory of that change */
+	/* The memory to which `change` points: its events, and its items if they came in several pages. */
+	Buf events, joined;
 
 	Buf request, cursor_text;
 	NetGroup group;
-	bool group_readable; /* it is known to stay so */
+	/* The descriptor of kv_watch_fd() has been made readable, and stays so until it is armed again. */
+	bool group_readable;
 	Status ended;
 	char ended_text[STATUS_DETAIL_MAX];
 };
 
-/* Each piece gets a stream, and the requests that are out of date are dropped. */
+/* Give each piece of the cursor a stream, and drop the requests that are out of date. */
 KV_CHECK Status streams_plan(kv_watch *w);
 /* As stream_failed(), and the map is read again soon. */
 KV_CHECK Status streams_fail(kv_watch *w, Stream *s, Status st);
-/* Until there is a page, or the deadline passes, or a signal comes. *polled: it has looked at the sockets. */
+/*
+ * Wait until a stream has a page (w->current), the deadline passes, or a signal comes. *polled is set once the sockets
+ * have been polled, which happens at least once before giving up.
+ */
 KV_CHECK Status streams_await_page(kv_watch *w, uint64_t deadline_ns, bool *polled);
-/* A stream that no node has served for the handle's timeout; NULL: none. *due_ns: when the next one will be so. */
+/*
+ * Returns a stream that no node has served for the handle's timeout, or NULL. With NULL, *due_ns is the earliest time
+ * at which there may be one.
+ */
 Stream *streams_unserved(const kv_watch *w, uint64_t *due_ns);
-/* The failure that keeps the watch from beginning. */
+/* Returns the failure that keeps the watch from beginning. */
 KV_CHECK Status streams_why_unserved(const kv_watch *w);
 /* Makes kv_watch_fd() readable at once, or else when there is work. */
 void streams_arm_group(kv_watch *w, bool at_once);

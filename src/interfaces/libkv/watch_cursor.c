@@ -3,7 +3,7 @@
  *
  * A *watch* delivers the changes of some keys, and must resume at its *cursor* without losing or repeating one. Each
  * shard counts versions by itself, so one number is not enough: the range is divided into *pieces*, whose bounds
- * (*places*) are keys or hash slots. A piece is *new* until it has a version, and its initial keys are delivered if
+ * are keys or hash slots. A piece is *new* until it has a version, and its initial keys are delivered if
  * the program wants them.
  *
  * Pure functions. They follow the client's rules in doc/dev/protocol-watch.md, "Several shards". A piece may have
@@ -62,7 +62,10 @@ parse_version(const char **text, uint64_t *version)
 	return *text != first;
 }
 
-/* ",START:VERSION", which must follow the piece that is in `p`. */
+/*
+ * Parse ",START:VERSION" into *p, which holds the previous piece on entry. Returns false if it is malformed or out of
+ * order.
+ */
 static bool
 parse_next_piece(const char **text, Piece *p)
 {
@@ -106,7 +109,10 @@ format_piece(Buf *out, const Piece *p)
 	return buf_printf(out, ":%" PRIu64, p->version);
 }
 
-/* Pieces without a shard are as the text gave them. */
+/*
+ * Does the cursor's text need a separate entry for `p`, after the piece `before`? Pieces that have no shard yet stay
+ * separate, as they were in the parsed text.
+ */
 static bool
 is_written_apart(const Cursor *c, const Piece *before, const Piece *p)
 {
@@ -170,7 +176,10 @@ is_beyond(const Cursor *c, Slice place)
 	return c->high.len > 0 && slice_cmp(place, slice_buf(&c->high)) >= 0;
 }
 
-/* *at: the first piece from `place` on. If the place is inside a piece, that piece is cut there. */
+/*
+ * Set *at to the index of the first piece from the sort key `place` on. If that key is inside a piece, the piece is
+ * split.
+ */
 static Status
 cut(Cursor *c, Slice place, size_t *at)
 {
@@ -202,7 +211,10 @@ cut(Cursor *c, Slice place, size_t *at)
 	return ST_OK;
 }
 
-/* The pieces [*first, *end) are the watched places of [start, stop). An empty stop: no end. */
+/*
+ * Split pieces so that [*first, *end) cover exactly the watched sort keys in [start, stop). An empty `stop` is
+ * unbounded.
+ */
 static Status
 cut_out(Cursor *c, Slice start, Slice stop, Piece **first, Piece **end)
 {
@@ -309,7 +321,7 @@ cursor_assign(Cursor *c, const ShardMap *map)
 	return ST_OK;
 }
 
-/* What the shard that a piece is assigned to says about it. */
+/* Update a piece from the state that its shard reports for it, which may assign it to another shard or mark it lost. */
 static Status
 follow_state(Piece *p, const PagePiece *said)
 {
@@ -352,7 +364,10 @@ follow_state(Piece *p, const PagePiece *said)
 	return ST_OK;
 }
 
-/* A shard that raises a version has delivered the piece, whichever shard was asked for it. */
+/*
+ * Raise a piece's version to what a page reports, but at most to `bound`. Returns true if the piece has advanced. It
+ * then belongs to the page's shard, whichever shard was asked for it.
+ */
 static bool
 raise_version(Piece *p, uint16_t shard, const Page *page, const PagePiece *said, uint64_t bound)
 {
@@ -369,7 +384,10 @@ raise_version(Piece *p, uint16_t shard, const Page *page, const PagePiece *said,
 	return true;
 }
 
-/* A page without pieces stands for one piece with all places. advanced NULL: the states are not followed. */
+/*
+ * Advance the cursor by a page, up to the version `bound`. A page without pieces covers all keys. If `advanced` is
+ * NULL, only versions change, and the reported states of the pieces are ignored.
+ */
 static Status
 apply_page(Cursor *c, uint16_t shard, const Page *page, uint64_t bound, bool *advanced)
 {

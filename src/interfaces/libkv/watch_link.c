@@ -4,11 +4,11 @@
  * A *watch* delivers the changes of some keys, and has to outlast restarts and failovers. So its connection to a
  * shard, a *stream*, reconnects and resumes at the *cursor*, the position after the last delivered change.
  *
- * Runs in the thread that has the watch. Nobody else knows these handles, so their locks are not taken. Only
+ * Runs in the thread that has the watch. No other thread knows these handles, so their locks are not taken. Only
  * stream_connect() waits.
  *
  * A failure is one of three kinds:
- *  1. It passes. The stream tries the hosts in turn, without an end.
+ *  1. It is temporary. The stream tries the hosts in turn, without an end.
  *  2. This host cannot serve the cursor, but another one might. The watch ends when all hosts have said so, or when the
  *     others stay away for the handle's timeout.
  *  3. All hosts would say the same. The watch ends.

@@ -18,9 +18,12 @@
 
 #define SILENT_INTERVALS 3
 #define WAIT_MAX_MS 30000
-#define MAP_WAIT_MS 1000    /* the other streams wait while the map is read */
-#define MAP_PAUSE_MS 1000   /* between two readings of the map */
-#define MAP_PAUSE_NEW_MS 50 /* the same while the watch cannot begin without a newer one */
+/* The time limit for reading the shard map again. It is short, because all streams wait meanwhile. */
+#define MAP_WAIT_MS 1000
+/* The pause between two readings of the shard map. */
+#define MAP_PAUSE_MS 1000
+/* A shorter pause between readings of the map, while a piece still lacks its version or its initial keys. */
+#define MAP_PAUSE_NEW_MS 50
 
 static Stream *
 streams_of(const kv_watch *w, size_t *n)
@@ -29,7 +32,7 @@ streams_of(const kv_watch *w, size_t *n)
 	return w->streams.items;
 }
 
-/* Making a stream moves the others. */
+/* Find or create the stream for a shard. Creating one invalidates the pointers to the other streams. */
 static Status
 stream_for(kv_watch *w, uint16_t shard, Stream **out)
 {
@@ -61,7 +64,10 @@ read_map_later(kv_watch *w)
 		w->map_ns = deadline_in(cursor_first_new(&w->cursor) != NULL ? MAP_PAUSE_NEW_MS : MAP_PAUSE_MS);
 }
 
-/* If the hosts give no map, the old one has to do, and the nodes of another shard are asked the next time. */
+/*
+ * Read the shard map again, and reassign the cursor's pieces. If the hosts give no map, the old one is used, and the
+ * nodes of another shard are asked the next time.
+ */
 static Status
 read_map_again(kv_watch *w)
 {
@@ -79,7 +85,7 @@ read_map_again(kv_watch *w)
 	return cursor_assign(&w->cursor, &seed->router->map);
 }
 
-/* The server has turned out to be one of several shards. */
+/* Read the shard map and assign the cursor's pieces, after the server has turned out to be one of several shards. */
 static Status
 begin_with_map(kv_watch *w)
 {
@@ -233,7 +239,7 @@ silent_at(const kv_watch *w, const Stream *s)
 	return s->spared_ns > usual ? s->spared_ns : usual;
 }
 
-/* When there is work even if nothing arrives; at the latest `until_ns`. */
+/* Returns the monotonic time at which the watch has work even if nothing arrives, but at most until_ns. */
 static uint64_t
 next_due(const kv_watch *w, uint64_t until_ns)
 {
@@ -255,8 +261,9 @@ next_due(const kv_watch *w, uint64_t until_ns)
 }
 
 /*
- * A stream counts as silent only if it has nothing to read, because the program may have been away for long. If the
- * whole machine was paused, its server was too. So whoever looks late waits for one more interval.
+ * Receive on a polled stream, and fail it if it has been silent for too long. It counts as silent only if it has
+ * nothing to read, because the program may have been away. If the check itself is late, the stream gets one more
+ * interval, because the whole machine may have been paused together with its server.
  */
 static Status
 serve_socket(kv_watch *w, Stream *s, const NetPoll *polled)
@@ -330,7 +337,7 @@ streams_arm_group(kv_watch *w, bool at_once)
 	}
 }
 
-/* Sets w->current if a stream has a page. The streams take turns. */
+/* Set w->current if a stream has a page. The streams are served in rotation. */
 static Status
 find_page(kv_watch *w)
 {
