@@ -99,7 +99,7 @@ sub slow_readers_on_a_full_disk
 	my ($free_kb) = run_command('df', '-Pk', $node->dir)->{out} =~ /\n\S+ +\d+ +\d+ +(\d+)/;
 	my $reserve_mb = int($free_kb / 1024 * 1.5);
 	return say_why('no reserve can be as large as this disk') if $reserve_mb > 1e9;
-	$c->call(qw(CONFIG SET disk_reserve), "${reserve_mb}MB");
+	is($node->kvctl(qw(config set disk_reserve), "${reserve_mb}MB")->{code}, 0, 'the disk counts as full');
 	poll_until(sub { ($c->ask([qw(SET small 1)]))[0] =~ /\A-/ }, 60, 'writes are refused');
 	my @readers = map { sent([qw(GET large)]) } 1 .. 24;
 	my $waiting = IO::Select->new(map { $_->socket } @readers);

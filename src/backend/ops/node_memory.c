@@ -27,6 +27,10 @@
 
 /* A process with less private memory than this is never refused. */
 #define SMALL_PROCESS_BYTES ((uint64_t) 4 << 20)
+/* About this much of what looks like a backend's private memory is still shared with the postmaster. */
+#define INHERITED_BYTES ((uint64_t) 768 << 10)
+/* If the node has this much memory for each process, what idle backends keep does not matter. */
+#define PLENTY_BYTES ((uint64_t) 32 << 20)
 #define MEASURE_WORKERS_NS (100 * MS_NS)
 /* Whatever the node has, one process keeps at most so many times command_memory of large blocks in memory. */
 #define COMMAND_TIMES 3
@@ -54,7 +58,7 @@ static CLIENT_STATE struct {
 	uint64_t file_bytes;
 	Mapping *mappings;
 	size_t nmappings;
-	/* The private memory of the processes that serve no clients, and when it was measured. */
+	/* The last result of bytes_of_workers(), and when it was measured. */
 	uint64_t workers_bytes, workers_ns;
 	bool is_backend, has_logged_failure;
 } process;
@@ -83,13 +87,21 @@ publish(void)
 }
 
 static uint64_t
+bytes_published_by(int slot)
+{
+	bool serves = procslot_duty(slot) == DUTY_SERVING || procslot_duty(slot) == DUTY_POOL;
+
+	return serves ? atomic_load(&published[slot]) : 0;
+}
+
+static uint64_t
 bytes_of_other_processes(void)
 {
 	uint64_t sum = 0;
 
 	for (int i = 0, slots = procslot_high_water(); i < slots; i++)
-		if (i != my_slot_no && (procslot_duty(i) == DUTY_SERVING || procslot_duty(i) == DUTY_POOL))
-			sum += atomic_load(&published[i]);
+		if (i != my_slot_no)
+			sum += bytes_published_by(i);
 	return sum;
 }
 
@@ -237,20 +249,39 @@ node_memory_start(void)
 
 /* ---- all private memory */
 
+/* Returns what a backend has beyond the memory that it publishes: its connections, and pages that malloc() keeps. */
+static uint64_t
+unpublished_bytes(int slot, uint32_t pid)
+{
+	uint64_t bytes = proc_private_bytes(pid);
+
+	return bytes - min_u64(bytes, INHERITED_BYTES + bytes_published_by(slot));
+}
+
+/*
+ * Returns the private memory of the other processes that no running command has published. Each measurement reads a
+ * file, so the backends are left out if the node has plenty of memory for each of them.
+ */
 static uint64_t
 bytes_of_workers(void)
 {
 	uint64_t now_ns = clock_mono_ns();
+	int slots = procslot_high_water();
+	bool is_tight;
 
-	if (process.workers_ns != 0 && now_ns < process.workers_ns + MEASURE_WORKERS_NS)
+	if (process.workers_ns != 0 &&
+		now_ns < process.workers_ns + MEASURE_WORKERS_NS * (uint64_t) (1 + slots / 64))
 		return process.workers_bytes;
+	is_tight = config_memory_for_commands(config_memory_shared(&config), 0) < (uint64_t) slots * PLENTY_BYTES;
 	process.workers_ns = now_ns;
 	process.workers_bytes = 0;
-	for (int i = 0, slots = procslot_high_water(); i < slots; i++) {
+	for (int i = 0; i < slots; i++) {
 		uint32_t pid = atomic_load(&procslot_get(i)->pid);
 
 		if (pid != 0 && procslot_duty(i) == DUTY_NONE)
 			process.workers_bytes += proc_private_bytes(pid);
+		else if (pid != 0 && i != my_slot_no && is_tight)
+			process.workers_bytes += unpublished_bytes(i, pid);
 	}
 	return process.workers_bytes;
 }
@@ -286,6 +317,7 @@ node_memory_check(size_t more)
 	if (!process.is_backend || has_room_for(more))
 		return ST_OK;
 	proc_trim_memory(); /* malloc() may still have the pages of an earlier command */
+	process.workers_ns = 0;
 	if (has_room_for(more))
 		return ST_OK;
 	return status_fail(
