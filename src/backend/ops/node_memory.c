@@ -180,14 +180,23 @@ count_large_blocks(size_t freed, size_t taken)
 }
 
 /* Large blocks get half of the memory. The other half is for Lua, for connections and for the pages of files. */
+static uint64_t
+share_of_large_blocks(void)
+{
+	return config_memory_for_commands(config_memory_shared(&config), process.workers_bytes) / 2;
+}
+
+static bool
+node_exceeds_share(void)
+{
+	return process.published_bytes != 0 &&
+		   process.published_bytes + bytes_of_other_processes() > share_of_large_blocks();
+}
+
 static bool
 exceeds_share_of_memory(void)
 {
-	if (process.published_bytes == 0)
-		return false;
-	return process.large_bytes > COMMAND_TIMES * (uint64_t) config.command_memory ||
-		   process.published_bytes + bytes_of_other_processes() >
-			   config_memory_for_commands(config_memory_shared(&config), process.workers_bytes) / 2;
+	return process.large_bytes > COMMAND_TIMES * (uint64_t) config.command_memory || node_exceeds_share();
 }
 
 /* LargeBlocks.free() */
@@ -200,19 +209,22 @@ free_large_block(void *block, size_t size)
 	}
 	free(block);
 	count_large_blocks(size >= LARGE_BLOCK_MIN ? size : 0, 0);
+	/* malloc() would keep the pages, while another process takes the share that has just become free. */
+	if (size >= SMALL_PROCESS_BYTES && size > share_of_large_blocks() / KEPT_PART)
+		proc_trim_memory();
 }
 
 /*
  * Returns a temporary file for a large block, or NULL if the block has to stay in memory. A full disk still has to
- * serve reads, and their answers cannot be refused here. So the file may use most of disk_reserve, if the block would
- * otherwise take the last of the node's memory.
+ * serve reads, and their answers cannot be refused here. So the file may use most of disk_reserve, if the node is
+ * short of memory, too.
  */
 static void *
 map_large_block(size_t bytes)
 {
 	void *mapped = node_memory_map_file(bytes);
 
-	if (mapped != NULL || node_memory_has_room_for_commands(1))
+	if (mapped != NULL || !node_exceeds_share())
 		return mapped;
 	return map_file(bytes, (uint64_t) config.disk_reserve / RESERVE_KEPT_PART);
 }
