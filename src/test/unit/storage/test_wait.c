@@ -359,7 +359,7 @@ another_adds(uint32_t n, bool with_filters)
 {
 	for (uint32_t i = 0; i < n; i++) {
 		Span span = span_of_key(key(with_filters ? 5 : 5 + i));
-		Note note;
+		InterestMessage note;
 
 		span.filter = with_filters ? UINT64_C(1) << 56 | i : 0;
 		note = interest_message_make(INTEREST_ADD, &span, 0);
@@ -490,8 +490,8 @@ static uint64_t
 pause_after(int hits)
 {
 	const Span span = span_of_interest(interest_first(key(1)));
-	const Note join = interest_message_make(INTEREST_ADD, &span, 1),
-			   leave = interest_message_make(INTEREST_REMOVE, &span, 0);
+	const InterestMessage join = interest_message_make(INTEREST_ADD, &span, 1),
+						  leave = interest_message_make(INTEREST_REMOVE, &span, 0);
 
 	for (int i = 0; i < hits; i++) {
 		CHECK(queue_push(OTHER, &join) && queue_push(OTHER, &leave));
