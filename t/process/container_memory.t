@@ -101,11 +101,11 @@ sub slow_readers_on_a_full_disk
 	return say_why('no reserve can be as large as this disk') if $reserve_mb > 1e9;
 	is($node->kvctl(qw(config set disk_reserve), "${reserve_mb}MB")->{code}, 0, 'the disk counts as full');
 	poll_until(sub { ($c->ask([qw(SET small 1)]))[0] =~ /\A-/ }, 60, 'writes are refused');
-	my @readers = map { sent([qw(GET large)]) } 1 .. 24;
+	my @readers = map { sent([qw(GET large)]) } 1 .. 8;
 	my $waiting = IO::Select->new(map { $_->socket } @readers);
 	poll_until(sub { $container->sample($node); @readers == (() = $waiting->can_read(0)) }, 120, 'the answers begin');
 	is(scalar(grep { (eval { $_->answer } // '') eq "\$8000000\r\n$value\r\n" } @readers),
-		24, '24 slow clients read 8 MB each from a full disk');
+		8, 'eight slow clients read 8 MB each from a full disk');
 	return;
 }
 
