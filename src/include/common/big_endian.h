@@ -25,7 +25,7 @@ get_big_u32(const uint8_t *p)
 	return (uint32_t) p[0] << 24 | (uint32_t) p[1] << 16 | (uint32_t) p[2] << 8 | p[3];
 }
 
-/* The same for 0 to 8 bytes. Higher bytes of `v` are dropped. */
+/* Stores `v` as a big-endian number of 0 to 8 bytes. Higher bytes of `v` are dropped. */
 static inline void
 put_big(uint8_t *p, uint64_t v, size_t bytes)
 {

@@ -22,23 +22,29 @@ typedef struct LargeBlocks {
 	void (*free)(void *block, size_t size);
 } LargeBlocks;
 
-/* From now on these functions serve the large blocks. REQUIRES that the process has no threads. */
+/*
+ * Makes these functions allocate and free all later blocks of at least LARGE_BLOCK_MIN bytes. REQUIRES that the process
+ * has no threads.
+ */
 void block_reuse_set_large(const LargeBlocks *functions);
 
-/* From now on blocks are kept. REQUIRES that the process has no threads. */
+/*
+ * Turns reuse on, so that small blocks that are freed are kept for later allocations. REQUIRES that the process has no
+ * threads.
+ */
 void block_reuse_start(void);
-/* A block of at least *size bytes; *size becomes its real size. NULL: out of memory. */
+/* Allocates a block of at least *size bytes, and sets *size to its real size. Returns NULL if there is no memory. */
 void *block_reuse_take(size_t *size);
 /* As realloc(), for a new_size above BLOCK_REUSE_MAX. `block` has `size` bytes, or is NULL. */
 void *block_reuse_resize(void *block, size_t size, size_t new_size);
 /* Free a block of `size` bytes. It may be NULL if size is 0. */
 void block_reuse_free(void *block, size_t size);
 
-/* The process has had so many bytes from malloc() in another way. */
+/* Adds `size` bytes, which the caller has allocated in another way, to the count of block_reuse_taken(). */
 void block_reuse_count(size_t size);
 /*
- * The bytes of those, of blocks above BLOCK_REUSE_MAX that were taken, and of all blocks that went back to free(),
- * since the last call. 0 before block_reuse_start().
+ * Returns and resets a count of bytes: those of blocks above BLOCK_REUSE_MAX that were allocated, of all blocks that
+ * were really freed, and of block_reuse_count(). It returns 0 before block_reuse_start().
  */
 size_t block_reuse_taken(void);
 

@@ -20,10 +20,10 @@
 /* A node measures this metric again when STATS asks for exactly its name. */
 #define CHECKLIST_LEADER_PORT "replication.leader_port_closed"
 #define FINDING_TEXT 320
-/* Fixes that several rules give. The first is followed by what to change. */
+/* Commands that several rules give as their fix. A rule appends to CHECKLIST_EDIT_CONF what has to be changed. */
 #define CHECKLIST_EDIT_CONF "sudo editor /var/lib/kvd/kvd.conf && sudo systemctl reload kvd  # "
 #define CHECKLIST_UPGRADE "sudo apt install ./kvd_*.deb ./kvd-client_*.deb  # upgrade, one node at a time"
-/* The coordinator shard and the doctor both find this. It follows the name of the shard. */
+/* The texts of two findings that both the coordinator shard and kvctl doctor report, after a shard's name. */
 #define CHECKLIST_REPLACED "is missing: the server at its address is empty, or is another shard"
 #define CHECKLIST_SILENT "does not report to the coordinator shard"
 /* kvctl restore looks for this finding in a backup. */
@@ -35,40 +35,54 @@
 	"a backup"
 
 typedef enum Severity {
-	SEVERITY_PROBLEM,   /* something has failed, or will fail soon */
-	SEVERITY_WARNING,   /* the set-up is not fit for production */
-	SEVERITY_UNCHECKED, /* the facts are missing */
-	SEVERITY_ADVICE     /* the set-up works, and may be better. The doctor's exit code stays as it is */
+	/* Something has failed, or will fail soon. */
+	SEVERITY_PROBLEM,
+	/* The set-up is not fit for production. */
+	SEVERITY_WARNING,
+	/* The check could not be made, because the facts that it needs are missing. */
+	SEVERITY_UNCHECKED,
+	/* The set-up works, but could be better. This does not change the exit code of kvctl doctor. */
+	SEVERITY_ADVICE
 } Severity;
 
 typedef struct ChecklistFinding {
 	Severity severity;
-	const char *check; /* static; one of CHECKLIST_NAMES */
-	bool of_cluster;   /* it is about the whole cluster, or the whole shard */
+	/* The name of the check, one of CHECKLIST_NAMES, as a static string. */
+	const char *check;
+	/* The finding is about the whole cluster or the whole shard, and not about one node. */
+	bool of_cluster;
 	char text[FINDING_TEXT];
-	char fix[FINDING_TEXT]; /* a line for a shell; words in capitals are for the operator to fill in */
+	/* A shell command that fixes the finding. The operator has to fill in the words in capitals. */
+	char fix[FINDING_TEXT];
 } ChecklistFinding;
 
 typedef void (*ChecklistReport)(void *arg, const ChecklistFinding *f);
 
 typedef struct ChecklistMember {
 	const char *name, *peer_address;
-	const char *trouble; /* as in the answer to CLUSTER; "" if there is none */
+	/* What is wrong with the member, as in the answer to CLUSTER, or "" if nothing is. */
+	const char *trouble;
 	bool voter, standby, down;
-	uint64_t lag_ms; /* the age of the oldest write that it lacks; 0: none, or not known */
+	/* The age of the oldest write that the member lacks, or 0 if it lacks none or that is unknown. */
+	uint64_t lag_ms;
 } ChecklistMember;
 
-/* What is known of one node. Begin with zeros. The strings and the settings belong to the caller. */
+/*
+ * The facts about one node that the rules check. Begin with zeros. The strings and the settings belong to the caller.
+ */
 typedef struct Checklist {
-	const char *address; /* for kvctl -h */
+	/* The node's address, as fixes pass it to kvctl -h. */
+	const char *address;
 	const Config *settings;
 	uint64_t now_ms;
 	uint64_t metric[CHECKLIST_METRICS_MAX];
-	uint32_t known; /* a bit for each metric that the node has reported */
+	/* Bit i is set if the node has reported metric[i]. */
+	uint32_t known;
 	/* The cluster, as this node sees it. Without members, the rules about the whole cluster are left out. */
 	ChecklistMember member[CHECKLIST_MEMBERS_MAX];
 	int members;
-	const char *alarm; /* why the last comparison of the replicas has failed, or "" */
+	/* Why the last comparison of the replicas has failed, or "" if it has not. */
+	const char *alarm;
 	ChecklistReport report;
 	void *arg;
 } Checklist;
@@ -77,9 +91,12 @@ typedef struct Checklist {
 void checklist_take_metric(Checklist *c, const char *name, uint64_t value);
 /* Calls c->report for each finding. */
 void checklist_run(const Checklist *c);
-/* Is the node known to run without systemd, as after kvctl start -D? Releases up to 0.5 do not tell. */
+/*
+ * Returns whether the node is known to run without systemd, as after kvctl start -D. Releases up to 0.5 do not report
+ * that.
+ */
 bool checklist_lacks_service(const Checklist *c);
-/* Rewrites a fix that uses systemctl for such a node. Other fixes stay as they are. */
+/* Rewrites a fix that uses systemctl into one for a node that runs without systemd. Other fixes stay as they are. */
 void checklist_avoid_systemctl(char *fix, size_t size);
 const char *severity_name(Severity s);
 

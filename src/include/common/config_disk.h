@@ -14,7 +14,7 @@
 
 #include "common/config.h"
 
-/* Which settings are set by name. */
+/* Each field is true if the operator has set that setting explicitly, so that it must keep its value. */
 typedef struct DiskNamed {
 	bool wal_segment_size, wal_keep, wal_keep_max, history_max_size, memtable_size, memtable_flush_size,
 		table_size, disk_reserve, spare_backends;
@@ -22,15 +22,18 @@ typedef struct DiskNamed {
 
 /* Lowers the defaults of a server that has small_defaults. */
 void config_disk_make_small(Config *c, DiskNamed named);
-/* Lowers the defaults for a volume of so many bytes; 0: its size is not known. */
+/* Lowers the defaults to fit a volume of `volume` bytes. It changes nothing if `volume` is 0, which means unknown. */
 void config_disk_fit(Config *c, DiskNamed named, int64_t volume);
-/* The free space with which a new data directory can take writes. */
+/* Returns the free disk space, in bytes, that a new data directory needs to accept writes. */
 int64_t config_disk_needed(const Config *c);
-/* The usual amount of new data in one flush. */
+/* Returns how many bytes of new data one flush of a memtable usually writes, under the current settings. */
 uint64_t config_flush_bytes(void);
 
 /* ---- config.c */
-/* Later calls of config_apply() fit the settings to this volume. Children inherit it, so a reload agrees. */
+/*
+ * Makes later calls of config_apply() fit the settings to a volume of this size. Child processes inherit the size, so a
+ * reload computes the same values.
+ */
 void config_set_volume(int64_t bytes);
 
 #endif

@@ -15,37 +15,52 @@
 
 #include "common/config.h"
 
-/* In bytes; 0: no limit is known. */
+/* The limits on a node's memory, in bytes. A field is 0 if no limit is known. */
 typedef struct MemoryLimits {
-	int64_t total;         /* of all processes together: the machine or the control group */
-	int64_t address_space; /* of each process */
+	/* The limit for all processes together, from the machine or the control group. */
+	int64_t total;
+	/* The limit on the address space of each process. */
+	int64_t address_space;
 } MemoryLimits;
 
-/* Which settings are set by name. */
+/* Each field is true if the operator has set that setting explicitly. */
 typedef struct MemoryNamed {
 	bool memtable_size, memtable_count, block_cache_size, metadata_size, max_connections, max_backends,
 		disk_reserve, command_memory, user_memory;
 } MemoryNamed;
 
-/* REQUIRES: the settings that are not set by name have their defaults in *c. */
+/*
+ * Derives the sizes of shared memory and the limits of connections and commands from c->memory and `limits`. REQUIRES
+ * that the settings that are not in `named` have their defaults in *c.
+ */
 void config_memory_fit(Config *c, MemoryNamed named, MemoryLimits limits);
 /* The sum of wal_buffers, the memtables, block_cache_size and metadata_size. */
 int64_t config_memory_parts(const Config *c);
-/* All shared memory, once the node has taken it. */
+/*
+ * Returns the size of all shared memory, in bytes, that a node with these settings has once it has touched all of it.
+ */
 uint64_t config_memory_shared(const Config *c);
-/* The private memory that all commands together may have beside the shared memory and that of the workers. */
+/*
+ * Returns the bytes of private memory that all commands together may use, after the shared memory and the memory of the
+ * worker processes. Returns UINT64_MAX if limits.total is unknown.
+ */
 uint64_t config_memory_left(MemoryLimits limits, uint64_t shared_bytes, uint64_t workers_bytes);
 
 /* ---- config.c */
-/* config_memory_left() under the limits of this node. */
+/* Returns config_memory_left() for the limits that config_set_limits() has set. */
 uint64_t config_memory_for_commands(uint64_t shared_bytes, uint64_t workers_bytes);
-/* Later calls of config_apply() fit the settings into these limits. Children inherit them, so a reload agrees. */
+/*
+ * Makes later calls of config_apply() fit the settings into these limits. Child processes inherit the limits, so a
+ * reload computes the same values.
+ */
 void config_set_limits(MemoryLimits limits);
 /* Is block_cache_size larger than its default only because the machine has room for it? */
 bool config_cache_follows_machine(void);
-/* The setting eviction_memory, or what its 0 stands for. */
+/* Returns the setting eviction_memory in bytes, or the automatic value if the setting is 0. */
 size_t config_eviction_memory(void);
-/* The settings in force with name = value, and with the sizes that follow from it. */
+/*
+ * Computes in *out what the settings would be if `name` were set to `value`, including the sizes that follow from it.
+ */
 KV_CHECK Status config_preview(const char *name, const char *value, Config *out);
 
 #endif

@@ -9,9 +9,12 @@
 
 #include "common/bytes.h"
 
-/* Append the cell, in quotes where it needs them. */
+/* Appends `bytes` as one CSV cell, escaped and in quotes where that is needed. */
 KV_CHECK Status csv_write_cell(Buf *out, Slice bytes);
-/* The bytes that a cell stands for, given without its quotes. *out points into the cell or into `memory`. */
+/*
+ * Decodes a CSV cell, which is given without its quotes. *out points into the cell or into `memory`. Returns USAGE if
+ * the cell is not UTF-8.
+ */
 KV_CHECK Status csv_read_cell(Slice cell, Buf *memory, Slice *out);
 
 #endif

@@ -4,7 +4,7 @@
  * A *cut* is a short byte string at which one shard's range of keys ends and the next begins. Shards divide the keys
  * of all 16 Redis databases, so a cut has to name a database, and all cuts should still compare as plain bytes.
  *
- * A cut in database 0 is at most CUT_MAX bytes of a *place*: a key, preceded by its hash slot if keys are placed by
+ * A cut in database 0 is at most CUT_MAX bytes of a sort key: a key, preceded by its hash slot if keys are placed by
  * hash (common/shard_map.h). A cut in another database is CUT_MAX bytes 0xff, the database's number, and at most
  * CUT_MAX bytes of a key. So it sorts after database 0, as the stored keys do, and its length tells the two forms
  * apart. The second form needs shards by key order and feature level 6, the cluster's format version. Without such
@@ -19,14 +19,16 @@
 
 #include "common/bytes.h"
 
-/* So much of a key is in a bound: whoever cuts a range chooses a short key. */
+/* The bound of a shard's range contains at most this many bytes of a key. */
 #define CUT_MAX 64
 #define CUT_DATABASES 16
-#define CUT_KEY_AT (CUT_MAX + 1) /* in the databases 1 to 15 */
+/* The offset of the key in a cut of the databases 1 to 15. */
+#define CUT_KEY_AT (CUT_MAX + 1)
 #define CUT_BYTES_MAX (CUT_KEY_AT + CUT_MAX)
 
 typedef struct Cut {
-	uint8_t len; /* 0: as a start, the first place; as an end, behind the last one */
+	/* An empty cut lies before all keys if it starts a range, and after all keys if it ends one. */
+	uint8_t len;
 	uint8_t bytes[CUT_BYTES_MAX];
 } Cut;
 
@@ -36,14 +38,14 @@ cut_slice(const Cut *c)
 	return slice_of(c->bytes, c->len);
 }
 
-/* `bound` is the bytes of a cut, here and below. */
+/* Returns the Redis database of a range's bound. Here and below, `bound` is the bytes of a Cut. */
 static inline int
 bound_database(Slice bound)
 {
 	return bound.len >= CUT_KEY_AT ? bound.data[CUT_MAX] : 0;
 }
 
-/* Without the database. */
+/* Returns the key in a range's bound, without the prefix that names the database. */
 static inline Slice
 bound_key(Slice bound)
 {
@@ -62,7 +64,7 @@ cut_key(const Cut *c)
 	return bound_key(cut_slice(c));
 }
 
-/* The last cut at or before this key. It is in the same range as the key. */
+/* Returns the last possible range bound at or before this key of `database`. It is in the same range as the key. */
 static inline Cut
 cut_in(int database, Slice key)
 {
@@ -78,14 +80,14 @@ cut_in(int database, Slice key)
 	return c;
 }
 
-/* The end of a range that has the last key of this database, and none of the next. */
+/* Returns the end of a range that has the last key of this database, and no key of the next one. */
 static inline Cut
 cut_after_database(int database)
 {
 	return cut_in((database + 1) % CUT_DATABASES, slice_of(NULL, 0));
 }
 
-/* False: these bytes are no cut. */
+/* Copies `bound` into a Cut. Returns false if the bytes are not a valid cut. */
 static inline bool
 cut_from_bytes(Slice bound, Cut *out)
 {
@@ -93,7 +95,7 @@ cut_from_bytes(Slice bound, Cut *out)
 	return slice_eq(cut_slice(out), bound);
 }
 
-/* Lowers the end of a range to `bound`, if that is earlier. Each may be empty, as the end of all places is. */
+/* Lowers the end of a range to `bound`, if that is earlier. For both, empty means after all keys. */
 static inline void
 cut_lower_end(Cut *end, Slice bound)
 {

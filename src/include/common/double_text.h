@@ -12,11 +12,13 @@
 #define DOUBLE_TEXT_MAX 40
 
 typedef enum DoubleDigits {
-	DIGITS_ALL,   /* 17 of them, as in Redis 7.0 */
-	DIGITS_FEWEST /* that give the same number again, as from Redis 7.2 on */
+	/* Print 17 significant digits, as Redis 7.0 does. */
+	DIGITS_ALL,
+	/* Print the fewest digits that parse to the same number, as Redis 7.2 and later do. */
+	DIGITS_FEWEST
 } DoubleDigits;
 
-/* The text is in `room`, and a zero follows it. */
+/* Formats `d` as Redis does. The result points into `room`, and a zero byte follows it. */
 Slice double_text(double d, DoubleDigits digits, char room[DOUBLE_TEXT_MAX]);
 
 #endif

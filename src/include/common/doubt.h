@@ -14,14 +14,23 @@
 
 #define DOUBT_TEXT 320
 
-/* A small number lacks its unit. rules: those of duration_parse(). */
+/*
+ * These two write a warning to `out`, and return true, if `text` is a number whose unit was probably forgotten. `rules`
+ * are those of duration_parse().
+ */
 bool doubt_duration(const char *name, const char *text, unsigned rules, char out[DOUBT_TEXT]);
 bool doubt_size(const char *name, const char *text, char out[DOUBT_TEXT]);
-/* A number that is read as a version looks like a time. */
+/* Writes a warning to `out`, and returns true, if a number that is read as a version was probably meant as a time. */
 bool doubt_version(const char *name, uint64_t version, uint64_t now_ms, char out[DOUBT_TEXT]);
-/* A prefix is written as a pattern. `after` follows it in its word, as the "=rw" of a permission does. */
+/*
+ * Writes a warning to `out`, and returns true, if a prefix contains a star, which is no wildcard there. `after` is the
+ * text that followed the prefix in the argument, such as the "=rw" of a permission.
+ */
 bool doubt_prefix(Slice prefix, const char *after, char out[DOUBT_TEXT]);
-/* Whichever of these fits the type of the setting (config_value.c). */
+/*
+ * Writes a warning to `out`, and returns true, if the value `text` of the setting `name` probably lacks a unit, or has
+ * a star in a prefix (config_value.c).
+ */
 bool doubt_setting(const char *name, const char *text, char out[DOUBT_TEXT]);
 
 #endif

@@ -14,18 +14,21 @@
 #define DURATION_UNITS "us, ms, s, min, h, d, w"
 #define DURATION_MAX_MS (UINT64_C(1) << 53)
 
-/* Rules that a caller can add. */
+/* Flags for the argument `rules` of duration_parse(). */
 enum {
-	DURATION_NEEDS_UNIT = 1, /* refuse a bare number; without this rule it is milliseconds */
+	/* Refuse a number without a unit, which otherwise means milliseconds. */
+	DURATION_NEEDS_UNIT = 1,
 	/* Refuse a fraction of a millisecond; without this rule it is rounded, but never to 0. */
 	DURATION_WHOLE_MS = 2,
-	DURATION_LONG = 4,        /* the time is often months long: refuse "6m", which otherwise means minutes */
-	DURATION_BARE_SECONDS = 8 /* a bare number is seconds, as in some parameters of Redis */
+	/* Refuse "6m", which otherwise means minutes. This is for times that are often months long. */
+	DURATION_LONG = 4,
+	/* A number without a unit means seconds, as in some parameters of Redis. */
+	DURATION_BARE_SECONDS = 8
 };
 
 /*
- * Takes "250ms", "1.5s", "5m", "2w", "30 days", "30D" and "1d12h". USAGE: the text is no duration, and the detail
- * lists the units. VALUE_TOO_LARGE: it is longer than DURATION_MAX_MS.
+ * Parses a duration such as "250ms", "1.5s", "5m", "2w", "30 days", "30D" or "1d12h" into milliseconds. Returns USAGE
+ * if the text is no duration or breaks a rule, and VALUE_TOO_LARGE if it is longer than DURATION_MAX_MS.
  */
 KV_CHECK Status duration_parse(Slice text, unsigned rules, uint64_t *ms);
 

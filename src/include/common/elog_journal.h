@@ -9,7 +9,10 @@
 
 #include "common/elog.h"
 
-/* For other lines on standard error: that prefix, or "" if they do not go to the journal. */
+/*
+ * Returns the priority prefix, such as "<3>", for a line on standard error, or "" if that does not go to systemd's
+ * journal.
+ */
 const char *elog_journal_prefix(LogLevel level);
 
 #endif

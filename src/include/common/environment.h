@@ -8,9 +8,8 @@
 #define COMMON_ENVIRONMENT_H
 
 /*
- * getenv(), but NULL for a variable that Kubernetes or Docker made for a service of the same name: a service called
- * "kvd" gives every container of its namespace KVD_PORT=tcp://ADDRESS:PORT, one called "kvd-peer" KVD_PEER_PORT. Such a
- * value describes a service, it sets nothing.
+ * Works like getenv(), but returns NULL for a variable that Kubernetes or Docker has generated to describe a service.
+ * For example, a service called "kvd" gives every container of its namespace KVD_PORT=tcp://ADDRESS:PORT.
  */
 const char *environment_value(const char *name);
 

@@ -10,15 +10,15 @@
 
 #include "common/bytes.h"
 
-/* All zeros are an empty set. */
+/* A set of the 64-bit hashes of keys. A zeroed struct is an empty set. */
 typedef struct HashSet {
 	uint64_t *bucket;
 	size_t buckets, n;
 } HashSet;
 
-/* OUT_OF_MEMORY. */
+/* Adds the hash of `key` to the set. Returns OUT_OF_MEMORY if the table cannot grow. */
 KV_CHECK Status hash_set_add(HashSet *set, Slice key);
-/* It is also true for another key with the same hash. */
+/* Returns whether `key`, or another key with the same hash, was added. */
 bool hash_set_has(const HashSet *set, Slice key);
 /* Starts to load the memory that a search for this key will read. */
 void hash_set_prefetch(const HashSet *set, Slice key);

@@ -12,16 +12,22 @@
 
 #include "common/bytes.h"
 
-/* Longest one: "-9223372036854775808". */
+/* The length of the longest 64-bit integer in decimal, such as "-9223372036854775808", without a zero byte. */
 #define INTEGER_TEXT_MAX 20
 
-/* False: it is none, or not written in the one way that counts: no plus, blanks, leading zeros or "-0". */
+/*
+ * Parses a decimal integer in its canonical form. Returns false for an overflow and for any other text, such as one
+ * with a plus, blanks or leading zeros, or "-0".
+ */
 bool integer_parse(Slice s, int64_t *out);
-/* Digits only, leading zeros too. False: they are none, or it does not fit. */
+/* Parses decimal digits, which may have leading zeros. Returns false if `s` is empty, has other bytes, or overflows. */
 bool integer_parse_u64(Slice s, uint64_t *out);
-/* Its digits, at most INTEGER_TEXT_MAX and no zero byte behind them. Returns how many. Cheaper than printf. */
+/*
+ * Writes `n` in decimal, without a terminating zero, and returns the length, which is at most INTEGER_TEXT_MAX. This is
+ * cheaper than printf().
+ */
 size_t integer_format_u64(uint64_t n, char *out);
-/* The same with a sign. */
+/* Writes a signed `n` in decimal, without a terminating zero, and returns the length, at most INTEGER_TEXT_MAX. */
 size_t integer_format(int64_t n, char *out);
 
 static inline uint64_t
@@ -36,7 +42,7 @@ min_u64(uint64_t a, uint64_t b)
 	return a < b ? a : b;
 }
 
-/* For qsort() and bsearch(). */
+/* Compares two uint64_t values, for qsort() and bsearch(). */
 static inline int
 u64_order(const void *a, const void *b)
 {

@@ -14,17 +14,32 @@
 #include "common/coding.h"
 #include "common/json.h"
 
-/* In the protocol: never renumber. */
+/* The kinds of Item, each with the fields that it uses. The numbers are part of the protocol: never renumber them. */
 typedef enum ItemKind {
-	ITEM_MEMBER = 1,  /* of a list or a set: member */
-	ITEM_FIELD,       /* member, value */
-	ITEM_SCORED,      /* member, score */
-	ITEM_ENTRY,       /* id, value: varint pairs, then each field and value after its varint length */
-	ITEM_COUNTERS,    /* id: the last one; deleted_id: the highest deleted one; count: entries ever added */
-	ITEM_GROUP,       /* group; id: the last delivered one; count: entries read, or ITEM_UNKNOWN */
-	ITEM_CONSUMER,    /* group, member: its name; time_ms: when it was seen */
-	ITEM_PENDING,     /* group, member: the consumer; id; time_ms: the last delivery; count: deliveries */
-	ITEM_TIMED_FIELD, /* member, value; time_ms: when it expires */
+	/* An element of a list or a set, in `member`. */
+	ITEM_MEMBER = 1,
+	/* A field of a hash, with its name in `member` and its value in `value`. */
+	ITEM_FIELD,
+	/* An element of a sorted set, in `member` and `score`. */
+	ITEM_SCORED,
+	/*
+	 * An entry of a stream, with its `id`. `value` has the number of pairs as a varint, and then each field and value
+	 * after its varint length.
+	 */
+	ITEM_ENTRY,
+	/*
+	 * The counters of a stream: `id` is its last id, `deleted_id` the highest deleted one, and `count` the entries ever
+	 * added.
+	 */
+	ITEM_COUNTERS,
+	/* The consumer group `group`: `id` is the last delivered id, and `count` the entries read, or ITEM_UNKNOWN. */
+	ITEM_GROUP,
+	/* A consumer of `group`, with its name in `member`, and in `time_ms` when it was last seen. */
+	ITEM_CONSUMER,
+	/* The pending entry `id` of the consumer `member` in `group`. It was delivered `count` times, last at `time_ms`. */
+	ITEM_PENDING,
+	/* A field of a hash with a TTL: `member`, `value`, and in `time_ms` when it expires. */
+	ITEM_TIMED_FIELD,
 	ITEM_KINDS
 } ItemKind;
 
@@ -43,10 +58,13 @@ typedef struct Item {
 	uint64_t time_ms, count;
 } Item;
 
-/* The item lives until the function returns. */
+/* A callback that gets each item of a collection. The item is valid only until the callback returns. */
 typedef Status (*ItemVisit)(void *arg, const Item *item);
 
-/* Does it count as one of the collection's elements? */
+/*
+ * Returns whether the item is an element of its collection, and not a stream's counters, group, consumer or pending
+ * entry.
+ */
 static inline bool
 item_is_element(const Item *item)
 {
@@ -69,12 +87,16 @@ stream_id_cmp(StreamId a, StreamId b)
 
 /* ---- item.c */
 
-/* The members of Item, and which of them each kind has, in the order in which they are written. */
+/*
+ * Names one field of Item. item_columns lists the fields that each kind of item has, in the order in which they are
+ * written.
+ */
 typedef enum ItemPart {
 	PART_OF_NONE,
 	PART_OF_MEMBER,
 	PART_OF_VALUE,
-	PART_OF_PAIRS, /* the value of an entry */
+	/* This is Item.value of a stream's entry, which contains its fields and values. */
+	PART_OF_PAIRS,
 	PART_OF_GROUP,
 	PART_OF_SCORE,
 	PART_OF_ID,
@@ -85,12 +107,13 @@ typedef enum ItemPart {
 #define ITEM_PARTS_MAX 5
 typedef struct ItemColumn {
 	ItemPart part;
-	const char *name; /* in JSON; NULL after the last one */
+	/* The name of the field in JSON. It is NULL in the column that ends a row of item_columns. */
+	const char *name;
 } ItemColumn;
 extern const ItemColumn item_columns[ITEM_KINDS][ITEM_PARTS_MAX + 1];
 
 KV_CHECK Status item_encode(Buf *out, const Item *item);
-/* The item points into the reader's bytes. BAD_REQUEST. */
+/* Reads one item, which then points into the reader's bytes. Returns BAD_REQUEST if it is malformed. */
 KV_CHECK Status item_decode(Reader *r, Item *item);
 /* Append a string after its varint length. */
 KV_CHECK Status item_put_string(Buf *out, Slice s);
@@ -107,23 +130,31 @@ item_take_string(Reader *r)
 /* ---- item_text.c */
 
 #define ITEM_TEXT_MAX 42
-/* "ms-seq". */
+/* Formats a stream id as "MS-SEQ" in `room`, and returns that text. */
 Slice stream_id_text(StreamId id, char room[ITEM_TEXT_MAX]);
-/* The shortest text that gives this number again; "inf" and "-inf". */
+/*
+ * Formats a score in `room`, with the fewest of 15 to 17 digits that parse to the same number, or as "inf" or "-inf".
+ */
 Slice item_score_text(double score, char room[ITEM_TEXT_MAX]);
-/* Any form that strtod() takes. False: it is none, or it is NaN. */
+/* Parses a score in any form that strtod() accepts. Returns false if the text is no number, or is NaN. */
 bool item_score_parse(Slice text, double *score);
 /* Append the fields and values of an entry as one JSON array. */
 KV_CHECK Status item_put_pairs(Buf *out, Slice pairs);
-/* An ITEM_MEMBER is a JSON string or {"base64":...}, and any other item is an object. */
+/* Appends an item as JSON. An ITEM_MEMBER becomes a string or {"base64":...}, and any other item an object. */
 KV_CHECK Status item_put_json(Buf *out, const Item *item);
 
 typedef struct ItemMemory {
 	Buf name, text, member, value, group;
 } ItemMemory;
-/* bare: it is of a list or a set. The item points into the text or into `memory`. USAGE. */
+/*
+ * Reads one item from JSON. `bare` says that it is an element of a list or a set, and so not an object with named
+ * fields. The item points into the text or into `memory`. Returns USAGE if the JSON is no item.
+ */
 KV_CHECK Status item_take_json(Json *j, bool bare, ItemMemory *memory, Item *item);
-/* The next field of a hash that is written as one object, {"name":"Ada"}. *begun and *found as for json_member(). */
+/*
+ * Reads the next field of a hash that is written as one object, such as {"name":"Ada"}. *begun has to be false before
+ * the first call. *found becomes false at the end of the object.
+ */
 KV_CHECK Status item_take_field_json(Json *j, bool *begun, ItemMemory *memory, Item *item, bool *found);
 void item_memory_free(ItemMemory *memory);
 

@@ -9,7 +9,7 @@
 
 #include "common/bytes.h"
 
-/* 8 bytes as a number: such numbers are in the order of the bytes. */
+/* Returns 8 bytes as a big-endian number. Such numbers compare in the same order as the bytes. */
 static inline uint64_t
 key_head_at(const uint8_t *b)
 {
@@ -17,7 +17,10 @@ key_head_at(const uint8_t *b)
 		   (uint64_t) b[4] << 24 | (uint64_t) b[5] << 16 | (uint64_t) b[6] << 8 | (uint64_t) b[7];
 }
 
-/* Of the first 8 bytes, and zeros behind a shorter key. Where two are equal, the keys need not be. */
+/*
+ * Returns the first 8 bytes of a key as a big-endian number, padded with zeros. Keys with equal numbers may still
+ * differ.
+ */
 static inline uint64_t
 key_head(Slice key)
 {
@@ -30,12 +33,15 @@ key_head(Slice key)
 	return key_head_at(b);
 }
 
-/* Keys up to this length are compared by numbers, which costs less than a call. Most keys are that short. */
+/*
+ * Keys up to this length are compared inline, 8 bytes at a time, which costs less than calling memcmp(). Most keys are
+ * that short.
+ */
 #define KEY_SHORT 32
 
 /*
- * memcmp() of len >= 8 bytes, of which those before `from` are equal. The last word begins early enough to end with the
- * bytes: what it repeats is equal.
+ * Compares len >= 8 bytes like memcmp(), given that those before `from` are equal. The last 8-byte word may overlap the
+ * previous one, which is harmless because the repeated bytes are equal.
  */
 static inline int
 key_bytes_order(const uint8_t *a, const uint8_t *b, size_t from, size_t len)
@@ -55,7 +61,7 @@ key_bytes_order(const uint8_t *a, const uint8_t *b, size_t from, size_t len)
 	return (x > y) - (x < y);
 }
 
-/* With how many bytes in common a and b begin. They are known to have `from` in common. */
+/* Returns the length of the common prefix of `a` and `b`, which the caller knows to be at least `from`. */
 static inline size_t
 key_common(Slice a, Slice b, size_t from)
 {
@@ -72,7 +78,7 @@ key_common(Slice a, Slice b, size_t from)
 	return i;
 }
 
-/* slice_cmp() for loops that do little else. */
+/* Compares like slice_cmp(), but faster for short keys. It is for loops that do little else. */
 static inline int
 key_cmp(Slice a, Slice b)
 {
@@ -85,7 +91,7 @@ key_cmp(Slice a, Slice b)
 	return c != 0 ? c : (a.len > b.len) - (a.len < b.len);
 }
 
-/* 8 bytes as a number of this machine's order: to tell whether they are the same. */
+/* Returns 8 bytes as a number in the machine's byte order. Such numbers are only good for tests of equality. */
 static inline uint64_t
 key_word_at(const uint8_t *b)
 {
@@ -95,7 +101,10 @@ key_word_at(const uint8_t *b)
 	return word;
 }
 
-/* slice_eq() for keys that are neighbours in order: where those differ, they mostly do at their ends. */
+/*
+ * Works like slice_eq(), but compares the last bytes first, because keys that are neighbours in order mostly differ
+ * there.
+ */
 static inline bool
 key_eq_neighbour(Slice a, Slice b)
 {
@@ -111,7 +120,7 @@ key_eq_neighbour(Slice a, Slice b)
 	return differ == 0;
 }
 
-/* buf_set() for loops that do little else. The key must not lie in `to`. */
+/* Works like buf_set(), but faster for short keys. The key must not lie in `to`. */
 KV_CHECK static inline Status
 key_keep(Buf *to, Slice key)
 {
@@ -125,11 +134,11 @@ key_keep(Buf *to, Slice key)
 }
 
 /*
- * Keys that have something in common at their beginning, one of these:
- *   begins 0          they have at least 8 bytes, and their heads are among `size` numbers from `first` on
- *   begins 8 to 16    they begin with so many bytes, the first and the last 8 of which are `head` and `tail`, as
- *                     key_word_at() has them
- *   begins SIZE_MAX   they begin with the byte `space` and `text` behind it, which lives as long as the span
+ * A set of keys with similar beginnings, which key_span_has() tests quickly. `begins` selects one of three forms:
+ *   0          The keys have at least 8 bytes, and key_head_at() of them is one of the `size` numbers from `first` on.
+ *   8 to 16    The keys share a prefix of that length. `head` and `tail` are key_word_at() of its first and last
+ *              8 bytes.
+ *   SIZE_MAX   The keys begin with the byte `space`, followed by `text`, which has to live as long as the span.
  */
 typedef struct KeySpan {
 	uint64_t first, size;

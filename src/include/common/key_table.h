@@ -15,37 +15,42 @@
 
 typedef struct KeyTable {
 	size_t entry_size;
-	size_t n;                        /* entries */
-	Buf entries;                     /* theirs, one behind the other */
-	Buf buckets;                     /* the index by hash, whose size is a power of two; or empty */
-	Arena memory;                    /* of the keys */
-	size_t key_bytes, removed_bytes; /* of `memory`: the keys that are there, and those that were removed */
+	/* The number of entries. */
+	size_t n;
+	/* The array of the entries. */
+	Buf entries;
+	/* The hash index, whose size is a power of two. It is empty while the table has few entries. */
+	Buf buckets;
+	/* The copies of the keys are allocated here. */
+	Arena memory;
+	/* The bytes of `memory` that the present keys take, and those that removed keys still take. */
+	size_t key_bytes, removed_bytes;
 } KeyTable;
 
 /*
- * The entry of a key; a new one has a copy of the key and zeros. It lives until another is added. NULL: out of memory,
- * with status_detail().
+ * Returns the entry of a key, and adds it if there is none. A new entry has a copy of the key, and zeros otherwise. The
+ * pointer is valid until an entry is added or removed. Returns NULL, with status_detail(), if there is no memory.
  */
 KV_CHECK void *key_table_entry(KeyTable *t, Slice key);
-/* NULL: the key has no entry. */
+/* Returns the entry of a key, or NULL if the table has none. */
 void *key_table_find(const KeyTable *t, Slice key);
 /* Starts to load the memory that a search for this key will read, so that the cache misses of several keys overlap. */
 void key_table_prefetch(const KeyTable *t, Slice key);
-/* The last entry takes this one's place. The bytes of all keys may move. */
+/* Removes an entry, and moves the last entry into its position. The bytes of all keys may move. */
 void key_table_remove(KeyTable *t, void *entry);
-/* The i-th, i < n. */
+/* Returns entry number i. REQUIRES i < t->n. */
 static inline void *
 key_table_at(const KeyTable *t, size_t i)
 {
 	return t->entries.data + i * t->entry_size;
 }
-/* About so much memory it takes. */
+/* Returns roughly how many bytes of memory the table uses. */
 static inline size_t
 key_table_bytes(const KeyTable *t)
 {
 	return t->entries.len + t->buckets.len + t->key_bytes;
 }
-/* It is empty then, and may be used again. */
+/* Frees the table's memory. The table is then empty, and may be used again. */
 void key_table_free(KeyTable *t);
 
 #endif

@@ -10,7 +10,9 @@
 
 #include <stdbool.h>
 
-/* A member of a circular list, or its head. Alone, it points to itself. */
+/*
+ * A member of a circular doubly linked list, or the list's head. An empty head or an unlinked member points to itself.
+ */
 typedef struct Link {
 	struct Link *previous, *next;
 } Link;

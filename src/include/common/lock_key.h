@@ -19,7 +19,8 @@
 #define LOCK_KEY_START "lock:{"
 #define LOCK_NAME_MAX 1000
 #define LEASE_ID_FORMAT "%016" PRIx64
-#define LEASE_ID_TEXT 17 /* bytes, with the NUL */
+/* The size of a lease id as hexadecimal text, with its terminating zero. */
+#define LEASE_ID_TEXT 17
 
 /* A key of a lock. Its first prefix_len bytes are the same for all waiters. */
 typedef struct LockKey {
@@ -27,7 +28,10 @@ typedef struct LockKey {
 	size_t len, prefix_len;
 } LockKey;
 
-/* BAD_REQUEST: the name is empty, too long, or contains "}". */
+/*
+ * Builds the key with which a client of `lease` holds or awaits the lock `name`. Returns BAD_REQUEST if the name is
+ * empty, too long, or contains "}".
+ */
 KV_CHECK Status lock_key_make(LockKey *out, Slice name, uint64_t lease, uint32_t number);
 
 static inline Slice
@@ -42,12 +46,15 @@ lock_key_prefix(const LockKey *k)
 	return slice_of(k->text, k->prefix_len);
 }
 
-/* The name within a client's key. False: the key belongs to no lock. */
+/* Sets *name to the name of the lock that `key` belongs to. Returns false if the key belongs to no lock. */
 bool lock_key_name(Slice key, Slice *name);
-/* Would a range that begins or ends at this key part the keys of a lock? Returns their prefix's length; 0: no. */
+/*
+ * If a range that begins or ends at `bound` would separate the keys of one lock, returns the length of their common
+ * prefix. Otherwise returns 0.
+ */
 size_t lock_key_cut_inside(Slice bound);
 
-/* Takes 1 to 16 hexadecimal digits. BAD_REQUEST: the text is something else, or 0. */
+/* Parses a lease id of 1 to 16 hexadecimal digits. Returns BAD_REQUEST for any other text, and for 0. */
 KV_CHECK Status lease_id_parse(Slice text, uint64_t *id);
 
 #endif

@@ -10,10 +10,13 @@
 #include <stddef.h>
 
 typedef struct Nearest {
-	const char *name; /* NULL: none is near */
+	/* The most similar name so far, or NULL if none was similar enough. */
+	const char *name;
 	size_t changes;
 } Nearest;
-/* Begin with {0}, show it every name. */
+/*
+ * Stores `name` in *n if it is the most similar to `typed` so far. Zero *n first, and call this for every known name.
+ */
 void nearest_consider(Nearest *n, const char *typed, const char *name);
 
 #endif

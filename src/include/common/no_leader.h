@@ -9,9 +9,13 @@
 
 #define NO_LEADER_TEXT "there is no leader: an election is under way, or a majority of the nodes is down"
 #define NO_MEMBER_TEXT "this node was removed from its cluster, so it has no leader: connect to another node"
-#define NO_MEMBER_DETAIL 1 /* of an answer NOT_LEADER */
+/* The numeric detail of an answer NOT_LEADER that says that the node was removed from its cluster. */
+#define NO_MEMBER_DETAIL 1
 
-/* A member's refusal of a hello contains one of these. Nodes of all releases send them, so they never change. */
+/*
+ * When a member refuses another node's hello, its message contains one of these texts. Nodes of all releases send them,
+ * so they must never change.
+ */
 #define REFUSED_AS_REMOVED "is not a member of the cluster"
 #define REFUSED_AS_REPLACED "was replaced by another node"
 

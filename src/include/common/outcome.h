@@ -14,18 +14,25 @@
 #include "common/status.h"
 
 typedef enum Outcome {
-	OUTCOME_DONE,    /* done, once */
-	OUTCOME_JUDGED,  /* not done, as the log decided: in a session each copy gets the same answer */
-	OUTCOME_REFUSED, /* this copy was not done, and will not be. That says nothing of another copy */
-	OUTCOME_IN_DOUBT /* done or not, or still to come */
+	/* The write was applied, exactly once. */
+	OUTCOME_DONE,
+	/* The write was evaluated against the data and rejected. In a session, each retry gets the same answer. */
+	OUTCOME_JUDGED,
+	/* This attempt was not applied, and never will be. That says nothing about another attempt of the same write. */
+	OUTCOME_REFUSED,
+	/* The write may have been applied, or may still be. */
+	OUTCOME_IN_DOUBT
 } Outcome;
 
-/* Of the answer to a write, or what a call of libkv ends with. A number that is not known: IN_DOUBT. */
+/*
+ * Classifies the status of a write's answer, or the result of a call of libkv. An unknown code gives OUTCOME_IN_DOUBT.
+ */
 Outcome outcome_of(int code);
 
 /*
- * The code for a write whose last copy was answered with `code`, while another copy may have been done. What the log
- * has decided is true of all copies; anything else is not, and becomes OUTCOME_UNKNOWN.
+ * Returns the status to report for a write whose last attempt was answered with `code`, while an earlier attempt may
+ * have been applied. A success or a rejection by the data holds for all attempts, and is returned. Any other code
+ * becomes OUTCOME_UNKNOWN.
  */
 Status outcome_with_doubt(int code);
 

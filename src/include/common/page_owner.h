@@ -11,9 +11,9 @@
 #include "common/bytes.h"
 
 typedef struct PageOwner {
-	/* Does it know of a whole large page within these bytes that takes memory? */
+	/* Returns whether a whole large page within `memory` is known to be resident. */
 	bool (*has_taken)(Slice memory);
-	/* Afterwards the whole large pages within these bytes may read as zeros. */
+	/* Returns the whole large pages within `memory` to the operating system. Afterwards they may read as zeros. */
 	void (*give)(Slice memory);
 } PageOwner;
 

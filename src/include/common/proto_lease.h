@@ -10,7 +10,7 @@
 
 #include "common/proto.h"
 
-/* Flags of an operation. A u64 lease follows the header with the second one. */
+/* Flags of an operation. With PROTO_OP_LEASE, a u64 lease id follows the operation's header. */
 #define PROTO_OP_COUNTED 32
 #define PROTO_OP_LEASE 64
 #define PROTO_IF_CREATED 5
@@ -31,10 +31,13 @@ typedef enum ProtoLeaseAction {
 typedef struct ProtoLease {
 	ProtoLeaseAction action;
 	uint32_t deadline_ms;
-	uint64_t id; /* LIST: the id after which it goes on */
+	/* The id of the lease. For LIST, the listing continues after this id. */
+	uint64_t id;
 	uint64_t ttl_ms;
-	Slice key;  /* the request is for the shard of this key; empty: for the shard that gets it */
-	Slice rest; /* RENEW: further ids. SHOW: the key after which it goes on */
+	/* The request is for the shard that has this key. If it is empty, the request is for the shard that receives it. */
+	Slice key;
+	/* For RENEW, these are further lease ids of 8 bytes each. For SHOW, the list of keys continues after this key. */
+	Slice rest;
 } ProtoLease;
 
 typedef enum ProtoLockAction {
@@ -54,14 +57,19 @@ typedef struct ProtoLock {
 	uint32_t deadline_ms;
 	uint64_t lease, token;
 	uint32_t number;
-	Slice name;  /* LIST: the beginning of the names */
-	Slice value; /* LIST: the name after which it goes on */
+	/* The name of the lock. For LIST, this is the prefix of the names to list. */
+	Slice name;
+	/* The value for the lock's key. For LIST, the listing continues after this name. */
+	Slice value;
 } ProtoLock;
 
-/* These append a payload. A stamp is left zero. */
+/* These two append the payload of a request. The session id and serial number of a stamped request are left zero. */
 KV_CHECK Status proto_lease_encode(Buf *out, const ProtoLease *q);
 KV_CHECK Status proto_lock_encode(Buf *out, const ProtoLock *q);
-/* BAD_REQUEST. */
+/*
+ * These two decode a request, which then points into `payload`. They return BAD_REQUEST if it is malformed, or has
+ * fields that do not suit its action.
+ */
 KV_CHECK Status proto_lease_decode(Slice payload, ProtoLease *q);
 KV_CHECK Status proto_lock_decode(Slice payload, ProtoLock *q);
 

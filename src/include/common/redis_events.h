@@ -11,10 +11,14 @@
 #include <string.h>
 
 #define REDIS_EVENT_LETTERS "KEg$lshzxetdnmAoc"
-#define REDIS_EVENTS_UNSENT "moc" /* kvd sends no such events */
+/* The letters of notify-keyspace-events for which kvd sends no events. */
+#define REDIS_EVENTS_UNSENT "moc"
 #define REDIS_EVENTS_TEXT 128
 
-/* It leaves out the letters that have no word. */
+/*
+ * Translates letters of Redis' notify-keyspace-events into kvd's comma-separated words. Letters without a word are left
+ * out.
+ */
 static inline void
 redis_events_words(const char *given, char out[REDIS_EVENTS_TEXT])
 {

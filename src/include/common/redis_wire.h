@@ -10,39 +10,53 @@
 
 #include "common/bytes.h"
 
-/* Answers that are nested deeper are refused by those who build a tree of them. */
+/* Code that builds a tree or JSON of a Redis answer refuses deeper nesting than this. */
 #define REDIS_DEPTH_MAX 256
 
-/* As enum kv_answer_kind of libkv. */
+/* The types of Redis answers. The values match enum kv_answer_kind of libkv. */
 typedef enum RedisKind {
 	REDIS_NULL,
 	REDIS_STRING,
 	REDIS_ERROR,
 	REDIS_INTEGER,
-	REDIS_NUMBER, /* with a fraction, or infinite: its text */
+	/* A floating-point number, which may be infinite. It is given as text. */
+	REDIS_NUMBER,
 	REDIS_BOOLEAN,
-	REDIS_ARRAY, /* also a set */
+	/* An array or a set. */
+	REDIS_ARRAY,
 	REDIS_MAP
 } RedisKind;
 
-/* One value without the elements that follow it. */
+/* One value of a Redis answer. The elements of an array or a map are separate values that follow it. */
 typedef struct RedisValue {
 	RedisKind kind;
 	Slice text;
 	int64_t integer;
-	size_t count; /* of those elements; a map has two for each pair */
+	/* The number of elements that follow an array or a map. A map has two for each pair. */
+	size_t count;
 } RedisValue;
 
-/* Take a value off the front of RESP2 or RESP3. NOT_FOUND: it has not come whole. PROTOCOL. Then *in stays. */
+/*
+ * Takes one RESP2 or RESP3 value, without its elements, off the front of *in. Returns NOT_FOUND if the value is
+ * incomplete, and PROTOCOL if it is malformed. *in is unchanged after a failure.
+ */
 KV_CHECK Status redis_take(Slice *in, RedisValue *v);
-/* The same with all its elements. *whole: its bytes. */
+/*
+ * Takes one value with all its elements off the front of *in, and sets *whole to its bytes. It fails as redis_take()
+ * does.
+ */
 KV_CHECK Status redis_take_whole(Slice *in, Slice *whole);
-/* Take a whole answer, and append it as JSON. BATCH_TOO_LARGE: it is nested too deeply. */
+/*
+ * Takes a whole answer off the front of *in, and appends it as JSON. Returns BATCH_TOO_LARGE if it is nested too
+ * deeply.
+ */
 KV_CHECK Status redis_put_json(Slice *in, Buf *out);
-/* The status that the text of an error stands for, with that text as its detail. */
+/*
+ * Returns the status that matches the text of a Redis error, or BAD_REQUEST if none does. The text becomes its detail.
+ */
 KV_CHECK Status redis_failure(Slice text);
 KV_CHECK Status redis_put_command(Buf *out, const Slice *word, size_t n);
-/* One word of a command whose first line is written by hand. */
+/* Appends one argument of a command as a bulk string. The caller has already written the command's array header. */
 KV_CHECK Status redis_put_word(Buf *out, Slice word);
 
 #endif

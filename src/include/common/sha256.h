@@ -14,30 +14,37 @@
 
 typedef struct Sha256 {
 	uint32_t state[8];
-	uint64_t len; /* bytes so far; the last len % SHA256_BLOCK of them wait in `block` */
+	/* The bytes that were added so far. The last len % SHA256_BLOCK of them wait in `block`. */
+	uint64_t len;
 	uint8_t block[SHA256_BLOCK];
 } Sha256;
 
 void sha256_begin(Sha256 *h);
 void sha256_add(Sha256 *h, const void *data, size_t len);
-/* The hash of all that was added. Nothing of it is left in *h. */
+/* Writes the hash of all added bytes to `out`, and wipes *h. */
 void sha256_end(Sha256 *h, uint8_t out[SHA256_SIZE]);
 
-/* A key of HMAC-SHA-256, made ready for many texts. Wipe it after use. */
+/* A key of HMAC-SHA-256 that is prepared for many messages. Wipe it after use. */
 typedef struct HmacKey {
 	Sha256 inner, outer;
 } HmacKey;
 void hmac_key(HmacKey *k, Slice key);
 void hmac_with(const HmacKey *k, const Slice *pieces, int n, uint8_t out[SHA256_SIZE]);
-/* The HMAC of these bytes takes their place: two blocks, the least that there can be. */
+/* Replaces the 32 bytes of `hash` by their HMAC. It hashes only two blocks, for the inner loop of PBKDF2. */
 void hmac_again(const HmacKey *k, uint8_t hash[SHA256_SIZE]);
 
-/* HMAC-SHA-256 of n pieces, one behind the other. The caller sees to it that no other pieces give the same bytes. */
+/*
+ * Computes HMAC-SHA-256 of the concatenation of n pieces. The caller has to ensure that different pieces cannot give
+ * the same concatenation.
+ */
 void hmac_sha256(Slice key, const Slice *pieces, int n, uint8_t out[SHA256_SIZE]);
 
-/* Are they equal? Takes the same time wherever they differ, so that nobody finds a secret byte by byte. */
+/*
+ * Returns whether two byte strings are equal. The time does not depend on where they differ, so an attacker cannot
+ * guess a secret byte by byte.
+ */
 bool secret_equal(const void *a, const void *b, size_t len);
-/* Overwrite with zeros, also where the compiler sees that nobody reads them. */
+/* Overwrites memory with zeros, in a way that the compiler cannot optimize away. */
 void secret_wipe(void *p, size_t len);
 
 #endif

@@ -2,14 +2,14 @@
  * shard_map.h - which shard has which key, as servers and clients share it.
  *
  * A *shard* is a group of replicas with data of its own. Servers and clients find a key's shard in the *map*, which
- * assigns ranges of *places* to shards. A key's place is its position in the order that these ranges divide. It
+ * assigns ranges of *sort keys* to shards. A key's sort key
  * depends on the placement, which is chosen when the first shard is made and never changes:
  *
  *   ordered   the key itself
  *   hashed    its slot, 0 to 16383, as two bytes, the higher one first; then the key
  *
  * A slot is what clients of Redis Cluster compute: CRC-16/XMODEM of the key modulo 16384. If a key has a '{' and
- * behind the first one a '}' with something in between, only what is between them counts. So {user1}.name and
+ * after the first one a '}' with something in between, only what is between them counts. So {user1}.name and
  * {user1}.mail share a slot.
  *
  * A stale copy of the map does no harm: each shard knows from its own log which ranges it owns, and refuses other
@@ -21,39 +21,56 @@
 
 #include "common/cut.h"
 
-#define FIRST_SHARD 1 /* the number of the cluster that had all keys before there were shards */
+/* The id of the first shard, which is the cluster that had all keys before there were shards. */
+#define FIRST_SHARD 1
 #define SHARD_SLOTS 16384
-#define SHARD_SORT_KEY_PREFIX 2 /* bytes in front of a key that is hashed */
-#define SHARD_ID_MAX 8191       /* 1 is the first; 0 is no shard */
+/* With hashed placement, a sort key has this many bytes of hash slot before the key. */
+#define SHARD_SORT_KEY_PREFIX 2
+/* The highest id of a shard. Ids begin at 1, and 0 means no shard. */
+#define SHARD_ID_MAX 8191
 #define SHARD_NAME_MAX 32
-#define SHARD_ADDRESSES_MAX 1024 /* bytes: HOST:PORT of each node, separated by commas */
-#define MAP_KEY "\0map"          /* the internal key under which each shard stores the map */
-/* The stamp of what all shards share, and when a client has last changed that (replication/mapper/shared_copy.c). */
+/* The most bytes in a shard's list of addresses, which has HOST:PORT of each node, separated by commas. */
+#define SHARD_ADDRESSES_MAX 1024
+/* The internal key under which each shard stores the map of shards. */
+#define MAP_KEY "\0map"
+/*
+ * The internal keys with the version of what all shards share, such as users and size limits, and with the time at
+ * which a client last changed that (replication/mapper/shared_copy.c).
+ */
 #define SHARED_STAMP_KEY "\0common"
 #define SHARED_CHANGE_KEY SHARED_STAMP_KEY "c"
-#define EMPTIED_KEY "\0emptied" /* the ranges that a recovery has left empty (replication/mapper/emptied.c) */
+/* The internal key that lists the ranges that a recovery has left empty (replication/mapper/emptied.c). */
+#define EMPTIED_KEY "\0emptied"
 
 typedef enum Placement { PLACEMENT_ORDERED = 0, PLACEMENT_HASHED = 1 } Placement;
 
 typedef struct ShardInfo {
 	uint16_t id;
 	Slice name;
-	Slice addresses; /* where clients reach its nodes */
+	/* The addresses at which clients reach the shard's nodes, as HOST:PORT separated by commas. */
+	Slice addresses;
 } ShardInfo;
 
-/* Places from `start` up to the next range's start. */
+/* One range of a shard map. It has the sort keys from `start` up to the start of the next range. */
 typedef struct ShardRange {
 	Slice start;
 	uint16_t shard;
-	uint64_t move; /* what brought it there; 0: it was always there */
+	/* The number of the move that brought the range to this shard, or 0 if it was always there. */
+	uint64_t move;
 } ShardRange;
 
-/* Zero-initialise. Slices point into what it was decoded from, or to what the maker has put there. */
+/*
+ * The map that assigns ranges of keys to shards. Begin with zeros. It does not own the bytes of its slices, which point
+ * into the decoded buffer, or to memory of the code that built the map.
+ */
 typedef struct ShardMap {
-	uint64_t version; /* only rises */
+	/* A newer map has a higher version. */
+	uint64_t version;
 	Placement placement;
-	Buf shards; /* ShardInfo[]: the coordinator, and then the others by ascending ids */
-	Buf ranges; /* ShardRange[], starts ascending; the first one is empty. None: there is one shard, without a map */
+	/* An array of ShardInfo: the coordinator shard, and then the others by ascending ids. */
+	Buf shards;
+	/* An array of ShardRange by ascending starts, of which the first is empty. Without shards, the array is empty. */
+	Buf ranges;
 } ShardMap;
 
 static inline const ShardInfo *
@@ -70,26 +87,35 @@ shard_map_ranges(const ShardMap *m, size_t *n)
 	return (const ShardRange *) (const void *) m->ranges.data;
 }
 
-/* 0 to SHARD_SLOTS - 1. */
+/* Returns the key's hash slot as in Redis Cluster, from 0 to SHARD_SLOTS - 1. */
 uint16_t shard_slot(Slice key);
-/* If the bound lies among keys that are equal up to the end of their {tag}: the length of that beginning. Else 0. */
+/*
+ * If a range bound would separate keys that are equal up to the end of their {tag}, returns the length of that common
+ * prefix. Otherwise returns 0.
+ */
 size_t shard_cut_inside_tag(Slice bound);
 
 /*
- * Do all keys of [start, end) have the same slot? So it is if what they all begin with has a tag, or if there is only
- * one key. unbounded: there is no end.
+ * Returns whether all keys of [start, end) certainly have the same hash slot, which is then in *slot. That is so if
+ * their common prefix has a {tag}, or if the range is one key. With `unbounded`, the range has no end.
  */
 bool shard_range_slot(Slice start, Slice end, bool unbounded, uint16_t *slot);
 
-/* The place of a client's key is `prefix`, so many bytes (0 or SHARD_SORT_KEY_PREFIX), and then the key. */
+/*
+ * Writes to `prefix` the bytes that precede `key` in its sort key, and returns their number. That is 0 for ordered
+ * placement, and SHARD_SORT_KEY_PREFIX bytes of hash slot otherwise.
+ */
 size_t shard_sort_key_prefix(Placement placement, Slice key, uint8_t prefix[SHARD_SORT_KEY_PREFIX]);
 
-/* Does the place lie at `start` or behind it? */
+/* Returns whether the sort key that consists of `prefix` and then `key` is at or after `start`. */
 bool shard_sort_key_is_from(Slice start, Slice prefix, Slice key);
 
-/* Index of the range that has this place: prefix and key as above. REQUIRES at least one range. */
+/*
+ * Returns the index of the range that has the sort key that consists of `prefix` and then `key`. REQUIRES at least one
+ * range.
+ */
 size_t shard_map_find(const ShardMap *m, Slice prefix, Slice key);
-/* The range with the place `start`. It lowers *end to the end of that range. */
+/* Returns the range of the map that contains `start`, and lowers *end to the end of that range if that is earlier. */
 static inline const ShardRange *
 shard_map_piece(const ShardMap *m, const Cut *start, Cut *end)
 {
@@ -100,22 +126,28 @@ shard_map_piece(const ShardMap *m, const Cut *start, Cut *end)
 		cut_lower_end(end, r[i + 1].start);
 	return &r[i];
 }
-/* The cut that stands for a client's key when it is compared with bounds. */
+/* Returns the cut that represents a client's key in comparisons with the bounds of ranges. */
 Cut shard_sort_key_cut(Placement placement, int database, Slice key);
 /* Does a range begin in one of the databases 1 to 15? */
 bool shard_map_cuts_databases(const ShardMap *m);
-/* The map of one database, whose bounds are that database's keys. `out` points to what `m` points to. OUT_OF_MEMORY. */
+/*
+ * Builds in `out` the map of one database, whose bounds are keys without the database prefix. Its slices point to the
+ * same memory as those of `m`. It can fail with OUT_OF_MEMORY.
+ */
 KV_CHECK Status shard_map_of_database(const ShardMap *m, int database, ShardMap *out);
-/* NULL: no such shard. */
+/* Returns the shard with this id, or NULL if the map has none. */
 const ShardInfo *shard_map_shard(const ShardMap *m, uint16_t id);
 
-/* The bytes that travel (doc/dev/protocol.md, "Shards"). OUT_OF_MEMORY. */
+/* Appends the map in the format of the protocol (doc/dev/protocol.md, "Shards"). It can fail with OUT_OF_MEMORY. */
 KV_CHECK Status shard_map_encode(const ShardMap *m, Buf *out);
-/* `m` points into `bytes` afterwards. CORRUPT: this is no map; m is empty then. OUT_OF_MEMORY. */
+/*
+ * Decodes a map, which then points into `bytes`. Returns CORRUPT if the bytes are not exactly one valid map, or
+ * OUT_OF_MEMORY. `m` is empty after a failure.
+ */
 KV_CHECK Status shard_map_decode(ShardMap *m, Slice bytes);
-/* The same of a map at the front of `bytes`; *used: its length. */
+/* Works like shard_map_decode(), but other bytes may follow the map. *used becomes the length of the map. */
 KV_CHECK Status shard_map_decode_front(ShardMap *m, Slice bytes, size_t *used);
-/* What it points to stays with whoever owns it. */
+/* Frees the map's arrays, but not the bytes that its slices point to. */
 void shard_map_free(ShardMap *m);
 
 #endif

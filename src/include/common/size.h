@@ -12,8 +12,8 @@
 #define SIZE_UNITS "B, kB, MB, GB, TB"
 
 /*
- * Takes "4096", "2gb", "512 MB", "1.5GiB" and "2G". A fraction of a byte is rounded up. USAGE: the text is no size, and
- * the detail lists the units. VALUE_TOO_LARGE: the size is above INT64_MAX.
+ * Parses a size such as "4096", "2gb", "512 MB", "1.5GiB" or "2G". A fraction of a byte is rounded up. Returns USAGE if
+ * the text is no size, and VALUE_TOO_LARGE if the size is above INT64_MAX.
  */
 KV_CHECK Status size_parse(Slice text, uint64_t *bytes);
 

@@ -9,7 +9,10 @@
 
 #include "common/bytes.h"
 
-/* Take the bytes before the first `end` off the front, or all if there is none. `end` itself is dropped. */
+/*
+ * Returns the bytes of *text before the first `end`, or all of them if there is none. It removes them and `end` from
+ * *text.
+ */
 static inline Slice
 slice_take_until(Slice *text, uint8_t end)
 {

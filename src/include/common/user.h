@@ -1,5 +1,5 @@
 /*
- * user.h - a user as it is stored: how somebody proves to be it, from where, and what it may do. Pure.
+ * user.h - a user as it is stored: its passwords, its allowed networks, and its permissions. Pure.
  *
  * Users are internal keys, so they are replicated and backed up like any data. There is a key for each user, one for
  * the *mode*, which says who has to log in, and one for each login token. A *grant* is one permission.
@@ -18,11 +18,11 @@
  *                     160 2     most connections; 0: any number
  *                     162 2     networks a
  *                     164 a*18  family 4 or 6, bits, address
- *                       . g *   rights, kind, length (2), bytes
+ *                       . g *   permissions, kind, length (2), bytes
  *   "\0a"               0 1     format 1
  *                       1 1     mode
  *                       2 6     0
- *                       8 32    the cluster's secret for names that are nobody's
+ *                       8 32    the cluster's secret for names of unknown users
  *   "\0t" SHA-256       0 1     format 1
  *                       1 7     0
  *                       8 8     valid until, ms since 1970; 0: always
@@ -42,22 +42,29 @@ enum { USER_TAG = 'u', USER_TAG_MODE = 'a', USER_TAG_TOKEN = 't' };
 #define USER_TOKEN_KEY_SIZE (2 + SHA256_SIZE)
 #define USER_TOKEN_HEAD 16
 
-/* Who has to log in. Stored: never renumber. */
+/* Which clients have to log in. The numbers are stored: never renumber them. */
 typedef enum UserMode {
-	USER_MODE_OPEN,    /* nobody */
-	USER_MODE_LOCAL,   /* who comes from another machine */
-	USER_MODE_REQUIRED /* everybody */
+	/* No client has to log in. */
+	USER_MODE_OPEN,
+	/* Clients on other machines have to log in. */
+	USER_MODE_LOCAL,
+	/* All clients have to log in. */
+	USER_MODE_REQUIRED
 } UserMode;
-/* "open"; NULL: none has this number. */
+/* Returns the name of a login mode, such as "open", or NULL if no mode has this number. */
 const char *user_mode_name(int mode);
-/* False: there is no such mode. */
+/* Finds the login mode with this name. Returns false if there is none. */
 bool user_mode_parse(Slice name, UserMode *out);
 
-/* What a user may do. Stored: never renumber. The last four are for the cluster, not for keys. */
+/*
+ * The bits of a user's permissions. The last four apply to the cluster, not to keys. The numbers are stored: never
+ * renumber them.
+ */
 typedef enum Right {
 	RIGHT_READ = 1,
 	RIGHT_WRITE = 2,
-	RIGHT_ADMIN = 4, /* everything */
+	/* An administrator may do everything. */
+	RIGHT_ADMIN = 4,
 	RIGHT_BACKUP = 8,
 	RIGHT_MONITOR = 16,
 	RIGHT_SCRIPT = 32
@@ -66,36 +73,47 @@ typedef enum Right {
 #define RIGHTS_ALL (RIGHTS_OF_KEYS | RIGHT_ADMIN | RIGHT_BACKUP | RIGHT_MONITOR | RIGHT_SCRIPT)
 
 typedef enum GrantKind {
-	GRANT_CLUSTER, /* rights that are not about keys */
-	GRANT_PREFIX,  /* rights on keys that begin so */
-	GRANT_GROUP    /* what this other user may do, but not what that one has by its own groups */
+	/* The grant has permissions that are not about keys. */
+	GRANT_CLUSTER,
+	/* The grant has permissions for the keys that begin with its text. */
+	GRANT_PREFIX,
+	/* The grant gives the permissions of the user that its text names, except those from that user's own groups. */
+	GRANT_GROUP
 } GrantKind;
 typedef struct UserGrant {
 	uint8_t kind, rights;
-	Slice text; /* prefix or name */
+	/* The key prefix of a GRANT_PREFIX, or the user name of a GRANT_GROUP. */
+	Slice text;
 } UserGrant;
 
 typedef struct UserNetwork {
-	uint8_t family; /* 4 or 6 */
-	uint8_t bits;   /* that count */
+	/* This is 4 for IPv4, and 6 for IPv6. */
+	uint8_t family;
+	/* The length of the network's prefix, in bits. */
+	uint8_t bits;
 	uint8_t address[16];
 } UserNetwork;
 
 #define USER_DISABLED 1
 #define USER_TLS_ONLY 2
-#define USER_CERTIFICATE 4 /* may log in by a certificate that names it */
-#define USER_NO_FLUSH 8    /* may not delete many keys at once: backend/deletion.h */
-#define USER_CONFINED 16   /* may store data only within size limits */
+/* The user may log in with a client certificate that names it. */
+#define USER_CERTIFICATE 4
+/* The user may not delete many keys at once (backend/deletion.h). */
+#define USER_NO_FLUSH 8
+/* The user may store data only where a size limit applies. */
+#define USER_CONFINED 16
 
 #define USER_GRANTS_MAX 128
-#define USER_PREFIX_MAX 1024 /* bytes of a grant's prefix */
+/* The longest key prefix of a grant, in bytes. */
+#define USER_PREFIX_MAX 1024
 #define USER_NETWORKS_MAX 32
 typedef struct User {
 	uint8_t flags;
 	uint32_t rounds;
 	uint8_t salt[SCRAM_SALT];
 	ScramKeys keys[2];
-	int passwords; /* 0 to 2: so many of these count */
+	/* The number of valid elements of `keys`, from 0 to 2. */
+	int passwords;
 	uint64_t until_ms;
 	uint16_t connections;
 	int networks, grants;
@@ -103,31 +121,40 @@ typedef struct User {
 	UserGrant grant[USER_GRANTS_MAX];
 } User;
 
-/* 1 to SCRAM_USER_MAX letters, digits and . _ - @ */
+/* Returns whether `name` is a valid user name: 1 to SCRAM_USER_MAX letters, digits and the signs . _ - @. */
 bool user_name_ok(Slice name);
-/* The key of a user. name: any that a client may send; out: USER_KEY_MAX bytes. */
+/*
+ * Builds in `out`, which has USER_KEY_MAX bytes, the internal key that stores a user. `name` may be any bytes, and is
+ * cut to SCRAM_USER_MAX.
+ */
 Slice user_key(Slice name, uint8_t *out);
-/* Slices point into `value`. CORRUPT: damaged, or of a newer release. */
+/*
+ * Decodes a stored user, whose grants then point into `value`. Returns CORRUPT if it is damaged, or from a newer
+ * release.
+ */
 KV_CHECK Status user_decode(Slice value, User *out);
-/* Append it. */
+/* Appends the user to `out` in its stored format. */
 KV_CHECK Status user_encode(const User *u, Buf *out);
 
-/* Add a grant or replace the one for the same thing. The text has to live as long as `u`. BATCH_TOO_LARGE. */
+/*
+ * Adds a grant, or replaces the one with the same kind and text. The text has to live as long as `u`. Returns
+ * BATCH_TOO_LARGE if the user already has USER_GRANTS_MAX grants.
+ */
 KV_CHECK Status user_grant(User *u, UserGrant g);
-/* False: there was none. */
+/* Removes the grant with this kind and text. Returns false if the user has none. */
 bool user_revoke(User *u, GrantKind kind, Slice text);
-/* The rights that are not about keys. */
+/* Returns the bits of the user's own permissions that are not about keys. */
 unsigned user_cluster_rights(const User *u);
 
-/* "10.0.0.0/8", "::1": BAD_REQUEST. */
+/* Parses a network such as "10.0.0.0/8" or "::1". Returns BAD_REQUEST if the text is none. */
 KV_CHECK Status user_network_parse(Slice text, UserNetwork *out);
-/* Room for USER_NETWORK_TEXT bytes. */
+/* The size of the buffer that user_network_text() needs. */
 #define USER_NETWORK_TEXT 64
 void user_network_text(const UserNetwork *n, char *out);
 /* Is this address (4 or 16 bytes) in the network? */
 bool user_network_has(const UserNetwork *n, uint8_t family, const uint8_t *address);
 
-/* The letters of rights on keys: "rw", "r", "w", "-". */
+/* Returns the permissions for keys in `rights` as letters: "rw", "r", "w" or "-". */
 const char *user_letters(unsigned rights);
 
 #endif
