@@ -13,20 +13,25 @@
 #include "common/status.h"
 
 typedef struct Beside {
-	pid_t pid;                    /* 0: nothing is under way */
-	struct BesideOutcome *shared; /* NULL until it is used first */
+	/* The process id of the child, or 0 if no work is running. */
+	pid_t pid;
+	/* The shared memory in which the child leaves its result. It is NULL before the first beside_start(). */
+	struct BesideOutcome *shared;
 } Beside;
 
 /*
- * The child has a copy of this process's memory and its descriptors, runs work(arg) and ends; nothing but what work()
- * returns comes back. REQUIRES: nothing is under way.
+ * Forks a child that runs work(arg) and exits. The child has a copy of this process's memory and descriptors, so only
+ * the Status of work() and its detail come back. REQUIRES that `b` runs no other work.
  */
 KV_CHECK Status beside_start(Beside *b, Status (*work)(void *arg), void *arg);
-/* Would beside_wait() have to wait? */
+/* Returns whether the child is still running, so that beside_wait() would block. */
 bool beside_is_running(const Beside *b);
-/* What the work returned, with its words. OK if nothing is under way. INTERNAL: the process was killed. */
+/*
+ * Waits for the child, and returns the Status of its work, with its detail. Returns OK if no work was started, and
+ * INTERNAL if the child was killed.
+ */
 KV_CHECK Status beside_wait(Beside *b);
-/* Ends what is under way, and frees everything. */
+/* Kills the child if it still runs, and frees the shared memory. */
 void beside_end(Beside *b);
 
 #endif

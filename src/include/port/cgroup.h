@@ -10,11 +10,14 @@
 
 #include <stdint.h>
 
-/* All return UINT64_MAX if there is no limit. */
+/*
+ * Returns the control group's memory limit in bytes. This and the functions below return UINT64_MAX if there is no
+ * limit.
+ */
 uint64_t cgroup_memory_bytes(void);
-/* The CPUs that the group's quota of time can keep busy, rounded up. */
+/* Returns how many CPUs the control group's quota of CPU time can keep busy, rounded up. */
 uint64_t cgroup_cpus(void);
-/* The group's limit on processes, or that of the user (ulimit -u) if it is lower. */
+/* Returns the control group's limit on processes, or that of the user (ulimit -u) if it is lower. */
 uint64_t cgroup_processes(void);
 
 #endif

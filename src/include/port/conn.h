@@ -2,14 +2,14 @@
  * conn.h - a connection: a stream of bytes to and from another process. The server and the client library send and
  * receive their protocols through it, so that a connection can be encrypted without its users knowing.
  *
- * What the functions do stands in a table, ConnKind: one for plain TCP (conn_tcp), one for TLS (port/tls.h), and one
- * for TLS that ends in another process (port/tunnel.h).
+ * Each kind of connection has a table of functions, ConnKind: one for plain TCP (conn_tcp), one for TLS (port/tls.h),
+ * and one for TLS that ends in another process (port/tunnel.h).
  *
  * For users of a connection:
  *  1. The socket decides whether a call waits (O_NONBLOCK), and for how long (net_set_timeouts()).
  *  2. Wait with conn_wait(), or with net_poll() and NetPoll.conn, never for the socket alone: bytes may be inside the
  *     connection already, and receiving may have to wait until the socket can be written to.
- *  3. After CONN_AGAIN the next send begins with the same bytes. There may be more of them, at another place in memory.
+ *  3. After CONN_AGAIN the next send begins with the same bytes. There may be more of them, at another address.
  *  4. The first calls may have a handshake to do. They return CONN_AGAIN until it is done.
  */
 #ifndef PORT_CONN_H
@@ -27,44 +27,65 @@
 
 /* What conn_recv() and conn_send() return instead of a number of bytes. */
 enum {
-	CONN_END = 0,     /* receiving: the other side has sent everything */
-	CONN_AGAIN = -1,  /* not now; where the socket waits: its timeout has passed */
-	CONN_SIGNAL = -2, /* a signal ended the wait */
-	CONN_BROKEN = -3  /* conn_failed() tells why */
+	/* The other side has closed its sending direction, and all its bytes were received. */
+	CONN_END = 0,
+	/* The call would block. On a blocking socket, this means that its timeout has passed. */
+	CONN_AGAIN = -1,
+	/* A signal has interrupted the wait. */
+	CONN_SIGNAL = -2,
+	/* The connection has failed, and conn_failed() reports why. */
+	CONN_BROKEN = -3
 };
 
-/* What is waited for. */
+/* The bits for the directions that a caller can wait for on a connection. */
 enum { CONN_READ = 1, CONN_WRITE = 2 };
 
 typedef struct ConnKind ConnKind;
 
 typedef struct Conn {
 	const ConnKind *kind;
-	int fd; /* -1: not connected */
-	/* What the socket must be ready for, CONN_READ or CONN_WRITE, before a call that returned CONN_AGAIN can go on. */
+	/* The socket, or -1 if the connection is closed. */
+	int fd;
+	/*
+	 * What the socket must be ready for, CONN_READ or CONN_WRITE, before a receive or a send that returned CONN_AGAIN
+	 * can continue.
+	 */
 	uint8_t recv_needs, send_needs;
-	int error;       /* errno of CONN_BROKEN */
-	const char *why; /* the same in words, if errno does not say it; NULL */
-	void *own;       /* the kind's */
+	/* The errno of the failure, after a call has returned CONN_BROKEN. */
+	int error;
+	/* A description of the failure if errno does not explain it, and otherwise NULL. */
+	const char *why;
+	/* The private state of this kind of connection, such as that of TLS. */
+	void *own;
 } Conn;
 
 /*
- * A kind of connection. Its recv, send and sendv return what recv(2) and send(2) do on a stream, or -1 with errno, and
- * raise no SIGPIPE. With EAGAIN they set recv_needs or send_needs; `why`, if errno alone does not say what broke.
- * Whoever makes progress sets both needs: the other call may have waited for the same handshake. After that, receiving
- * must go on while the socket has no room for sending: the other side may make none before its own bytes are taken.
+ * The functions of one kind of connection. recv, send and sendv return what recv(2) and send(2) do on a stream, or -1
+ * with errno, and raise no SIGPIPE. With EAGAIN they set Conn.recv_needs or send_needs. They set Conn.why if errno
+ * alone does not explain a failure.
+ *
+ * A call that completes a handshake resets both needs, because the other direction may have waited for it, too. After
+ * that, receiving must work while the socket has no room for sending, because the peer may not read until its own bytes
+ * are taken.
  */
 struct ConnKind {
-	ssize_t (*recv)(Conn *c, void *out, size_t len); /* this and send: NULL for conn_tcp */
+	/* `recv` and `send` are NULL in conn_tcp, for which conn_recv() and conn_send() make the system call directly. */
+	ssize_t (*recv)(Conn *c, void *out, size_t len);
 	ssize_t (*send)(Conn *c, const void *data, size_t len);
 	ssize_t (*sendv)(Conn *c, const struct iovec *iov, int n);
-	bool (*pending)(const Conn *c); /* NULL: never */
-	/* This and seal: NULL for conn_tcp; another kind needs both. */
+	/* Returns whether received bytes are buffered inside the connection. It is NULL for a kind that buffers none. */
+	bool (*pending)(const Conn *c);
+	/* These two implement conn_sealed_most() and conn_seal(). They are NULL in conn_tcp. */
 	size_t (*sealed_most)(const Conn *c, size_t len);
 	size_t (*seal)(Conn *c, const void *data, size_t len, uint8_t *out);
 	bool (*stale)(Conn *c);
-	void (*goodbye)(Conn *c); /* say that nothing more is sent, if that goes at once; NULL: the system does */
-	void (*close)(Conn *c);   /* say goodbye if that goes at once, free `own`; the socket is closed then */
+	/*
+	 * Tells the peer that nothing more will be sent, if that needs no wait. It is NULL if shutting the socket down is
+	 * enough.
+	 */
+	void (*goodbye)(Conn *c);
+	/* Does what `goodbye` does, and frees Conn.own. The caller then closes the socket. */
+	void (*close)(Conn *c);
 };
 
 extern const ConnKind conn_tcp;
@@ -72,21 +93,21 @@ extern const ConnKind conn_tcp;
 #define CONN_NONE { .kind = &conn_tcp, .fd = -1, .recv_needs = CONN_READ, .send_needs = CONN_WRITE }
 /* clang-format on */
 
-/* Take over a connected socket, or one that is being connected. */
+/* Makes `c` a plain connection that owns `fd`, a socket that is connected or being connected. */
 void conn_open(Conn *c, int fd);
-/* Nothing happens when it is closed already. */
+/* Closes the connection and its socket. It does nothing if the connection is closed already. */
 void conn_close(Conn *c);
 
 /*
- * Nothing more is sent. What still comes is dropped for a moment, so that what was sent last is not lost with it
- * (net_finish()). conn_close() has to follow.
+ * Stops sending, and discards incoming bytes for a moment, so that closing the socket does not lose the bytes that were
+ * sent last (net_finish()). conn_close() has to follow.
  */
 void conn_finish(Conn *c);
 
-/* The same at once, also for other processes that have a copy of the socket: nobody sends or receives any more. */
+/* Shuts the connection down in both directions at once, also for other processes that have a copy of the socket. */
 void conn_shutdown(Conn *c);
 
-/* Is nothing but the socket behind the connection? */
+/* Returns whether the connection is a plain socket, without TLS or a tunnel. */
 static inline bool
 conn_is_plain(const Conn *c)
 {
@@ -94,22 +115,26 @@ conn_is_plain(const Conn *c)
 }
 
 /*
- * For another process that sends on a copy of the socket: the bytes to put there so that the other side gets `data`.
- * This process sends nothing until they have left, all of them; it may receive. conn_seal() returns how many there are,
- * at most conn_sealed_most(), for which there is room in `out`; 0: the connection is broken. conn_sealed_most():
- * SIZE_MAX when it cannot be done now.
+ * These two let another process send `data` on a copy of the socket. conn_sealed_most() returns the room that `out`
+ * needs, or SIZE_MAX if that is not possible now. conn_seal() writes the bytes for the socket, encrypted if necessary,
+ * to `out`. It returns their number, or 0 if the connection is broken. This process may receive, but must not send
+ * until all of them have left.
  */
 size_t conn_sealed_most(const Conn *c, size_t len);
 size_t conn_seal(Conn *c, const void *data, size_t len, uint8_t *out);
 
-/* Of the two functions below: what kinds other than plain TCP do, and the code that a result of a system call means. */
+/*
+ * These are helpers of conn_recv() and conn_send(). The first two serve connections other than plain TCP. conn_code()
+ * turns the result of a system call and errno into a byte count or a CONN_ code.
+ */
 ssize_t conn_recv_other(Conn *c, void *out, size_t len);
 ssize_t conn_send_other(Conn *c, const void *data, size_t len);
 ssize_t conn_code(Conn *c, ssize_t n);
 
 /*
- * What is there, at most `len` bytes (> 0); waits only while there is nothing. Plain TCP goes past the table here and
- * in conn_send(): a GET takes some 1600 instructions, and the way through the table would add more than 1 %.
+ * Receives at most `len` bytes (len > 0), and returns their number or a code such as CONN_AGAIN. It waits only while
+ * nothing has arrived. Plain TCP bypasses the function table here and in conn_send(), because that would add more than
+ * 1 % to the 1600 instructions of a GET.
  */
 static inline ssize_t
 conn_recv(Conn *c, void *out, size_t len)
@@ -122,7 +147,10 @@ conn_recv(Conn *c, void *out, size_t len)
 	return __builtin_expect(n > 0, 1) ? n : conn_code(c, n);
 }
 
-/* How much of it was taken: at least one byte, or one of the codes above. The rest cannot reach the other side. */
+/*
+ * Sends some of `data`, and returns how many bytes were taken, at least one, or else a code such as CONN_AGAIN. The
+ * bytes after that count have not reached the other side.
+ */
 static inline ssize_t
 conn_send(Conn *c, const void *data, size_t len)
 {
@@ -134,31 +162,41 @@ conn_send(Conn *c, const void *data, size_t len)
 	return __builtin_expect(n > 0, 1) ? n : conn_code(c, n);
 }
 
-/* The same for bytes in several places. */
+/* Works like conn_send() for the bytes of `n` buffers. */
 ssize_t conn_sendv(Conn *c, const struct iovec *iov, int n);
 
-/* Are there bytes inside that poll() does not know of? */
+/* Returns whether the connection has buffered input, which poll() on its socket would not report. */
 static inline bool
 conn_pending(const Conn *c)
 {
 	return c->kind->pending != NULL && c->kind->pending(c);
 }
 
-/* All of it without waiting. False: it did not go at once; then the connection is of no more use. */
+/*
+ * Sends all of `data` without polling. Returns false if the socket does not take it all, and the connection is then
+ * unusable.
+ */
 bool conn_send_now(Conn *c, const void *data, size_t len);
-/* On a connection that rests: has the other side ended it, or sent something that nobody asked for? */
+/* Returns whether the peer of an idle connection has closed it, or has sent bytes that were not requested. */
 bool conn_stale(Conn *c);
 /*
- * Wait until a call for one of `want` (CONN_READ | CONN_WRITE) is worth a try, and tell which: it may still return
- * CONN_AGAIN. 0: until_ns (monotonic) has passed, or a signal came. -1: cannot wait, see errno.
+ * Waits until a direction in `want` (CONN_READ | CONN_WRITE) may be ready, and returns those directions. A call may
+ * still return CONN_AGAIN. Returns 0 after a signal or at the monotonic time until_ns, and -1 with errno if it cannot
+ * wait.
  */
 int conn_wait(const Conn *c, int want, uint64_t until_ns);
-/* No more is received: conn_recv() returns CONN_END after what has come. For signal handlers, too. */
+/*
+ * Shuts down receiving, so that conn_recv() returns CONN_END after the bytes that have arrived. A signal handler may
+ * call this.
+ */
 void conn_stop_reading(Conn *c);
-/* After CONN_BROKEN: status_fail() with ": " and the reason. */
+/* Works like status_fail(), and appends ": " and the reason why the connection broke. Call it after CONN_BROKEN. */
 Status conn_failed(const Conn *c, Status code, const char *fmt, ...) KV_PRINTF(3, 4);
 
-/* What the socket must be ready for so that one of `want` can go on; and which of them can, when it is `ready`. */
+/*
+ * conn_needs() returns what the socket must be ready for so that a direction in `want` can continue. conn_can() returns
+ * which of them can continue when the socket is `ready`.
+ */
 static inline int
 conn_needs(const Conn *c, int want)
 {

@@ -1,5 +1,5 @@
 /*
- * crash.h - the last words of a process that crashes.
+ * crash.h - the log message of a process that crashes.
  *
  * kvd leaves no core dumps by default, because they would contain users' data (port/core.h). A developer still has to
  * find the bug, so the process logs where it crashed.
@@ -8,9 +8,9 @@
 #define PORT_CRASH_H
 
 /*
- * From now on a signal that means a bug (SIGSEGV, SIGABRT ...) first writes a line to the log: which signal, and the
- * places in the program that a developer looks up. Nothing else of the memory is in it. Then the process ends by that
- * signal, as it would have. Once in a program; its children inherit it. A signal that has a handler already keeps it.
+ * Installs handlers for the signals that mean a bug, such as SIGSEGV and SIGABRT. They log the signal and the code
+ * offsets of a backtrace, but no other contents of memory. Then the process dies of that signal. Call it once in a
+ * program, and its children inherit it. A signal that already has a handler keeps it.
  */
 void crash_begin(void);
 

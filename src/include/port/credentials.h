@@ -15,17 +15,25 @@
 #define CREDENTIALS_PASSWORD_MAX 255
 
 typedef struct Credentials {
-	char user[CREDENTIALS_USER_MAX + 1]; /* "": nobody */
+	/* The user's name, or "" if none was given. */
+	char user[CREDENTIALS_USER_MAX + 1];
 	char password[CREDENTIALS_PASSWORD_MAX + 1];
 } Credentials;
 
-/* USAGE: too long, or not of the characters that they may have. */
+/*
+ * Stores a user and a password in *c. Returns USAGE if one is too long or is not printable ASCII, or if the name has a
+ * space.
+ */
 KV_CHECK Status credentials_set(Credentials *c, const char *user, const char *password);
-/* Take the byte-order mark off the text of a file with passwords. USAGE: the file is UTF-16. */
+/*
+ * Removes a UTF-8 byte-order mark from `text`, the contents of the password file `path`. Returns USAGE if the file is
+ * UTF-16.
+ */
 KV_CHECK Status credentials_skip_mark(char *text, const char *path);
 /*
- * Fill in what is missing: from the environment (KVD_USER, KVD_PASSWORD, KVD_PASSWORD_FILE), then from the file
- * ~/.kvpass for this server. USAGE says what is wrong with a file.
+ * Unless *c has a password, fills in what is missing: first from the environment (KVD_USER, KVD_PASSWORD,
+ * KVD_PASSWORD_FILE), and then from this server's line in ~/.kvpass. Finding nothing is OK. Returns USAGE for an
+ * invalid variable or file.
  */
 KV_CHECK Status credentials_find(const char *host, uint16_t port, Credentials *c);
 

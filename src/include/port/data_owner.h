@@ -11,12 +11,21 @@
 
 #include "common/status.h"
 
-/* kvctl start sets this variable for its kvd --init-only: the new files are for a server of the same user. */
+/*
+ * kvctl start sets this environment variable for its kvd --init-only. It says that a server of the same user will use
+ * the new files.
+ */
 #define DATA_OWNER_STAYS "KVD_INIT_FOR_START"
 
-/* FOREIGN: this process is root, and a server would leave files in `dir` that the usual user cannot open. */
+/*
+ * Returns FOREIGN if this process is root and the data in `dir` belongs to another user, who could not open the files
+ * that it would create.
+ */
 KV_CHECK Status data_owner_check(const char *dir);
-/* Root becomes this user for good, and keeps no other group. Any other process has to be that user already. */
+/*
+ * Switches a process of root permanently to this user, with only this group. It does nothing if the process is that
+ * user already, and returns USAGE if the switch fails.
+ */
 KV_CHECK Status data_owner_become(uid_t user, gid_t group);
 
 #endif

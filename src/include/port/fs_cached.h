@@ -11,9 +11,12 @@
 #include <stdint.h>
 
 typedef enum FsCached {
-	FS_CACHED,       /* the read is done, as by fs_pread() */
-	FS_NOT_CACHED,   /* it would wait for the disk */
-	FS_CACHE_UNKNOWN /* the system cannot tell, or there is an error: use fs_pread() */
+	/* The data was in the page cache, and was read as by fs_pread(). */
+	FS_CACHED,
+	/* The read would have to wait for the disk. */
+	FS_NOT_CACHED,
+	/* The system cannot tell whether the data is cached, or the read has failed. Use fs_pread() instead. */
+	FS_CACHE_UNKNOWN
 } FsCached;
 
 FsCached fs_pread_cached(int fd, void *buf, size_t len, uint64_t offset, size_t *got);

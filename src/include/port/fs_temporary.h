@@ -12,8 +12,9 @@
 #include "common/status.h"
 
 /*
- * Maps `bytes` of zeros. The file has the name `path` only during this call, and its blocks are allocated in advance.
- * NO_SPACE, IO_ERROR. If the disk later fails to read a page, the process gets SIGBUS.
+ * Maps `bytes` of zeros that are backed by a temporary file. The file has the name `path` only during this call, and
+ * its blocks are allocated in advance. Returns NO_SPACE if the disk is full, or IO_ERROR. If the disk later fails to
+ * read a page, the process gets SIGBUS.
  */
 KV_CHECK Status fs_map_temporary(const char *path, size_t bytes, void **out);
 /* Hint: the memory is used at random, so a fault should read only its own page. `memory` is a whole mapping. */

@@ -14,25 +14,33 @@
 #include "common/status.h"
 
 typedef struct Keeper {
-	pid_t pid; /* 0: there is none */
+	/* The process id of the watchdog, or 0 if none runs. */
+	pid_t pid;
 	int line;
 } Keeper;
 
 typedef struct KeeperWork {
-	void (*renew)(const void *arg); /* NULL: nothing is renewed */
+	/* The watchdog calls this every `every_ms` while its owner lives. It may be NULL. */
+	void (*renew)(const void *arg);
 	int every_ms;
 	void (*clean_up)(const void *arg);
 	const void *arg;
 } KeeperWork;
 
-/* The keeper has a copy of this process's memory, none of its descriptors, and a session of its own. */
+/*
+ * Forks a watchdog that calls work->clean_up when this process exits or calls keeper_end(). The watchdog has a copy of
+ * this process's memory, none of its descriptors, and a session of its own.
+ */
 KV_CHECK Status keeper_start(Keeper *k, const KeeperWork *work);
-/* Returns when the keeper has cleaned up. Does nothing if there is none. */
+/* Makes the watchdog clean up now, and waits until it has exited. It does nothing if none runs. */
 void keeper_end(Keeper *k);
 
-/* Processes that get the same number can see each other's ids. */
+/*
+ * Returns a hash of the host name, the boot and the pid namespace. Processes with the same hash can see each other's
+ * process ids.
+ */
 uint32_t keeper_machine(void);
-/* The name of this machine, for people. */
+/* Writes this machine's host name to `out`, for messages. */
 void keeper_host(char *out, size_t size);
 bool keeper_owner_is_gone(pid_t owner);
 

@@ -1,5 +1,5 @@
 /*
- * log_file.h - the file that log lines go to, and how they go on in a new one when it was renamed (log rotation).
+ * log_file.h - the file that log lines go to, and how it is reopened after it was renamed (log rotation).
  *
  * Each process of the server has its own descriptor of this file, so each has to open it again. The new file gets the
  * old descriptor's number, so a signal handler can do that while a line is being logged.
@@ -9,30 +9,36 @@
 
 #include "common/bytes.h"
 
-/* In the data directory: where `kvctl start` has the server's standard output and error go. */
+/* The file in the data directory to which `kvctl start` redirects the server's standard output and error. */
 #define LOG_FILE_OF_KVCTL "kvd.log"
 
 /*
- * Once, before others are forked. path: opened for appending, made if missing. Empty: standard error, as it is. *fd is
- * for elog_setup() and stays the same for good.
+ * Opens or creates the log file `path` for appending. An empty path means standard error. *fd is for elog_setup(), and
+ * keeps its number when the file is reopened. Call it once, before any fork.
  */
 KV_CHECK Status log_file_open(const char *path, int *fd);
 /*
- * Open the file by its name again, under the same number. 0, also for a log that has no name here (a terminal, a pipe,
- * a file that somebody else opened); or errno, and lines go where they went. Async-signal-safe: a process that sleeps
- * would keep the old file, and its space, for as long.
+ * Opens the log file by its name again, under the same descriptor number. Returns 0, also if the log has no known name,
+ * as with a terminal or a pipe. After a failure it returns errno, and the old file stays in use. It is
+ * async-signal-safe, so that a sleeping process can release the old file and its space.
  */
 int log_file_reopen(void);
 /*
- * Has another file taken the log's name since the last call? Each process notices that by itself before its next line,
- * but an idle one has to be told to close the old file.
+ * Returns whether another file has taken the log's name since the last call. Each process notices that by itself before
+ * its next line, but an idle one has to be told to close the old file.
  */
 bool log_file_was_replaced(void);
-/* Append a line to any file, made if missing: one write, so that lines of several processes do not mix. */
+/*
+ * Appends a line to the file `path`, which is created if it is missing, and syncs it if `durable`. It uses one write,
+ * so that lines of several processes do not mix.
+ */
 KV_CHECK Status log_file_append(const char *path, Slice line, bool durable);
-/* Could this process open or make the file? It makes nothing. An empty path is OK. */
+/*
+ * Returns IO_ERROR if this process could neither write nor create the file `path`. It creates nothing. An empty path is
+ * OK.
+ */
 KV_CHECK Status log_file_check(const char *path);
-/* A signal handler that does this. */
+/* A signal handler that calls log_file_reopen(). */
 void log_file_on_signal(int signo);
 
 #endif

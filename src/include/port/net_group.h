@@ -12,16 +12,20 @@
 #include "common/status.h"
 
 typedef struct NetGroup {
-	int fd; /* -1: not open */
+	/* The descriptor for the caller to poll, or -1 if the group is not open. */
+	int fd;
 	int timer;
 } NetGroup;
 
-/* IO_ERROR: no descriptor is left, or the system has no such descriptors. Then g->fd is -1. */
+/* Creates an empty group. Returns IO_ERROR, with g->fd -1, if no descriptor is left or the system has no epoll. */
 KV_CHECK Status net_group_open(NetGroup *g);
 void net_group_close(NetGroup *g);
-/* Forget what has happened so far. g->fd becomes readable at until_ns (monotonic). */
+/* Discards the events so far, and makes g->fd become readable at the monotonic time until_ns. */
 void net_group_reset(NetGroup *g, uint64_t until_ns);
-/* Until the next reset, g->fd also becomes readable when this socket is ready for `needs`: CONN_READ, CONN_WRITE. */
+/*
+ * Makes g->fd also become readable, once, when `socket` is ready for `needs` (CONN_READ, CONN_WRITE). Call it again
+ * after each reset.
+ */
 void net_group_add(NetGroup *g, int socket, int needs);
 
 #endif

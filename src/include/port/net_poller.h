@@ -10,23 +10,31 @@
 #include "common/bytes.h"
 
 typedef struct NetPoller {
-	int fd;      /* the system's own set; -1 where there is none */
-	Buf fds;     /* without that: struct pollfd[] ... */
-	Buf tags;    /* ... and void *[], in the same order */
-	size_t next; /* where the next look begins, so that the last ones get their turn */
+	/* The epoll descriptor, or -1 on a system without epoll. */
+	int fd;
+	/* Without epoll, this is the array of struct pollfd for poll(). */
+	Buf fds;
+	/* Without epoll, this is the array of the callers' pointers, in the order of `fds`. */
+	Buf tags;
+	/* Without epoll, the next search for ready descriptors continues from this index, so that none is starved. */
+	size_t next;
 } NetPoller;
 
 KV_CHECK Status net_poller_open(NetPoller *p);
-/* wanted: CONN_READ, CONN_WRITE (port/conn.h), or both. */
+/*
+ * Registers `fd` for the events in `wanted`: CONN_READ, CONN_WRITE (port/conn.h), or both. A wait returns `tag` for it.
+ */
 KV_CHECK Status net_poller_add(NetPoller *p, int fd, int wanted, void *tag);
 KV_CHECK Status net_poller_change(NetPoller *p, int fd, int wanted, void *tag);
-/* Call it before the descriptor is closed: another process may have a copy. */
+/*
+ * Unregisters `fd`. Call it before closing the descriptor, which would stay registered if another process has a copy.
+ */
 void net_poller_remove(NetPoller *p, int fd);
 
 #define NET_POLLER_READY_MAX 256
 /*
- * The tags of descriptors that are ready, ended or broken. Returns how many they are; 0 after timeout_ms, or after a
- * signal.
+ * Waits until registered descriptors are ready, closed or broken, and stores their tags in `ready`. Returns their
+ * number, or 0 after timeout_ms or a signal.
  */
 int net_poller_wait(NetPoller *p, int timeout_ms, void *ready[NET_POLLER_READY_MAX]);
 

@@ -10,11 +10,15 @@
 
 typedef enum NetState {
 	NET_OPEN,
-	NET_INPUT_ENDED, /* the other end sends no more. It may have closed, or may still read */
-	NET_ENDED        /* the connection was reset, or shut down in both directions */
+	/* The other end sends no more. It may have closed the connection, or may still read. */
+	NET_INPUT_ENDED,
+	/* The connection was reset, or shut down in both directions. */
+	NET_ENDED
 } NetState;
 
-/* It does not wait. Only Linux sees the end of the input after bytes that have not been read. */
+/*
+ * Returns the state of a socket without waiting. Only Linux detects the end of the input while unread bytes precede it.
+ */
 NetState net_state(int fd);
 
 #endif

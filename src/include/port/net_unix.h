@@ -13,7 +13,7 @@
 
 #include "common/status.h"
 
-/* Does a client mean a socket by this host? */
+/* Returns whether a client's host name is the path of a Unix socket, which begins with / or ./. */
 static inline bool
 net_unix_is_path(const char *host)
 {
@@ -21,15 +21,18 @@ net_unix_is_path(const char *host)
 }
 
 /*
- * A listening, non-blocking socket. It replaces a socket at which nobody listens, and no other file. group -1: the
- * usual one. BAD_SETTING.
+ * Creates a non-blocking socket that listens at `path`. It replaces a socket file at which no process listens, but no
+ * other file. A `group` of -1 keeps the default group. Returns BAD_SETTING on failure.
  */
 KV_CHECK Status net_unix_listen(const char *path, mode_t mode, gid_t group, int backlog, int *fd);
 /* Is this file a socket? A link to one is not, since /dev/stdin can be such a link. */
 bool net_unix_is_socket(const char *path);
-/* A connected, non-blocking socket. CANNOT_CONNECT. */
+/* Connects a non-blocking socket to the Unix socket at `path`. Returns CANNOT_CONNECT on failure. */
 KV_CHECK Status net_unix_connect(const char *path, int *fd);
-/* Was this connection accepted at such a socket? Then `out` gets its path, unless size is 0. Async-signal-safe. */
+/*
+ * Returns whether the connection `fd` was accepted at a Unix socket with a path. If so, `out` gets that path, unless
+ * `size` is 0. It is async-signal-safe.
+ */
 bool net_unix_accepted(int fd, char *out, size_t size);
 
 #endif

@@ -22,10 +22,17 @@ typedef struct NodeProofAsk {
 	uint8_t said[PROTO_AUTH_SAID];
 } NodeProofAsk;
 
-/* self, other: incarnations. REQUIRES secret_known(). IO_ERROR: no random bytes. */
+/*
+ * Builds the first request by which this node proves that it knows the cluster's secret. `self` and `other` are the
+ * incarnations, the random ids of the two nodes' data directories. REQUIRES secret_known(). Returns IO_ERROR if it gets
+ * no random bytes.
+ */
 KV_CHECK Status node_proof_ask(NodeProofAsk *a, const uint8_t cluster[16], uint64_t self, uint64_t other,
 							   uint8_t request[NODE_PROOF_ASK_SIZE]);
-/* CLOSED: the other node does not know the secret. */
+/*
+ * Checks the other node's proof in `answer`, and builds the second request. Returns CLOSED if that node does not prove
+ * that it knows the cluster's secret.
+ */
 KV_CHECK Status node_proof_read(NodeProofAsk *a, Slice answer, uint8_t request[NODE_PROOF_READ_SIZE]);
 
 #endif

@@ -14,7 +14,10 @@ typedef struct ProcCpu {
 	uint64_t user_ms, system_ms;
 } ProcCpu;
 
-/* Adds the time of a process and of its children that have ended. False: it is gone, or the system does not tell. */
+/*
+ * Adds to *sum the CPU time of a process and of its reaped children. Returns false if the process is gone, or the
+ * system does not tell.
+ */
 bool proc_add_cpu(long pid, ProcCpu *sum);
 
 #endif

@@ -10,8 +10,8 @@
 #define PROC_STATE_BYTES 24
 
 /*
- * `state` begins with a space, and zeros fill it up. The title shows it until the next proc_title_detail(), and only if
- * it has a detail.
+ * Sets the last word of the process title. `state` begins with a space, and is padded with zeros. The title shows it
+ * until the next proc_title_detail(), and only if it has a detail.
  */
 void proc_title_state(const char state[PROC_STATE_BYTES]);
 

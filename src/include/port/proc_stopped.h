@@ -6,7 +6,10 @@
 
 #include <stdbool.h>
 
-/* The answer is also false if the process is gone, or if the system does not tell. */
+/*
+ * Returns whether a signal or a debugger has stopped the process. Returns false if it is gone, or the system does not
+ * tell.
+ */
 bool proc_is_stopped(long pid);
 
 #endif

@@ -13,29 +13,37 @@
 #include "common/bytes.h"
 
 typedef struct Program {
-	pid_t pid; /* 0: none is running */
+	/* The process id of the program, or 0 if it is not running. */
+	pid_t pid;
 	int out, err;
 } Program;
 
-/* TMPDIR, or /var/tmp: /tmp is often held in memory. */
+/*
+ * Returns the folder for temporary files: TMPDIR, or else /var/tmp if it is writable, because /tmp is often held in
+ * memory.
+ */
 const char *program_temp_dir(void);
-/* Makes a directory for this user alone. `path` ends with XXXXXX, which is replaced. */
+/* Creates a directory that only this user can access. `path` has to end with XXXXXX, which is replaced. */
 KV_CHECK Status program_make_temp_dir(char *path);
 
 /*
- * Looks for argv[0] in PATH, and runs it in `dir`, with temporary files in `temp`. The program ends with this process
- * where the system can do that. NOT_FOUND: there is no such program.
- * variables: added to its environment; a name, then its value, each with its NUL.
+ * Starts argv[0], found through PATH, in the directory `dir`, with `input` as its standard input. Its output goes to
+ * temporary files in `temp`. `variables` is added to its environment, and has names and values alternately, each with
+ * its NUL. The program exits with this process where the system can do that. Returns NOT_FOUND if there is no such
+ * program.
  */
 KV_CHECK Status program_start(Program *p, const char *const *argv, const char *dir, const char *temp,
 							  Slice variables, Slice input);
-/* Would program_wait() return at once? */
+/* Returns whether the program has exited, so that program_wait() would not block. */
 bool program_has_ended(const Program *p);
-/* Appends what it has written to standard error so far. */
+/* Appends to `err` all that the program has written to its standard error so far. */
 KV_CHECK Status program_errors(const Program *p, Buf *err);
-/* Appends its standard output and standard error. *code: its exit code, or the negated signal that ended it. */
+/*
+ * Waits for the program to exit, and appends its standard output to `out` and its standard error to `err`. *code
+ * becomes its exit code, or the negated number of the signal that killed it.
+ */
 KV_CHECK Status program_wait(Program *p, Buf *out, Buf *err, int *code);
-/* Does nothing if none is running. */
+/* Kills the program and waits for it. It does nothing if none is running. */
 void program_kill(Program *p);
 /* Syncs all file systems, for what a program has written to files whose names are not known. */
 void program_sync_disks(void);

@@ -13,36 +13,48 @@
 
 #include "common/sha256.h"
 
-#define SECRETS_MAX 8   /* lines of the file */
-#define SECRET_NONCE 32 /* random bytes that each side contributes */
+/* The most secrets, one to a line, that peer_secret_file may have. */
+#define SECRETS_MAX 8
+/* The random bytes that each side contributes to a proof. */
+#define SECRET_NONCE 32
 #define SECRET_PROOF SHA256_SIZE
 #define SECRET_NONE (-1)
 
 /*
- * As peer_secret_file and peer_auth say; no file: none. BAD_SETTING: there is something wrong with the file or who may
- * read it; then those that were known stay in force.
+ * Loads the cluster's secrets from peer_secret_file, or forgets them if that setting is empty. Returns BAD_SETTING if
+ * the file is invalid or open to other users, or if peer_auth needs a missing secret. The earlier secrets then stay in
+ * force.
  */
 KV_CHECK Status secret_load(void);
-/* Is there one? */
+/* Returns whether this process has loaded a secret of the cluster. */
 bool secret_known(void);
-/* How many lines the file has. */
+/* Returns how many secrets were loaded from peer_secret_file. */
 int secret_count(void);
-/* Does only that node count as one of the cluster's which proves that it knows it? */
+/* Returns whether another node has to prove that it knows the cluster's secret, to count as a member. */
 bool secret_required(void);
 
-/* What is proved: how, by whom to whom, then everything that was said. Texts tell proofs of different kinds apart. */
+/*
+ * The message that a proof is the HMAC of. `purpose` is a fixed text that distinguishes the kinds of proofs, and `said`
+ * has the bytes that the two sides have exchanged.
+ */
 typedef struct SecretClaim {
 	const char *purpose;
 	Slice said[2];
 } SecretClaim;
-/* A proof by the secret of that line; 0: the one that is used towards others. REQUIRES that there is one. */
+/*
+ * Computes the HMAC of a claim with the secret number `line`. Number 0 is the one that this node uses towards others.
+ * REQUIRES that this secret exists.
+ */
 void secret_prove(int line, const SecretClaim *c, uint8_t proof[SECRET_PROOF]);
-/* The line that it was made with, SECRET_NONE: with nothing that is known here. */
+/* Returns the number of the secret with which `proof` was made, or SECRET_NONE if it matches none that is loaded. */
 int secret_of_proof(const SecretClaim *c, const uint8_t proof[SECRET_PROOF]);
-/* Was it made with this one? */
+/* Returns whether `proof` is the HMAC of the claim with the secret number `line`. */
 bool secret_proves(int line, const SecretClaim *c, const uint8_t proof[SECRET_PROOF]);
 
-/* kvd --make-secret: a new file with a new secret, for this user alone. */
+/*
+ * Creates a file with a new random secret that only this user can read, for kvd --make-secret. Returns USAGE if the
+ * file exists.
+ */
 KV_CHECK Status secret_make_file(const char *path);
 
 #endif

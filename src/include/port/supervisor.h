@@ -12,9 +12,9 @@
 #include "common/status.h"
 
 /*
- * Send "READY=1", "STATUS=..." and so on, a line each, to the socket that the environment's NOTIFY_SOCKET names. OK at
- * once without one. May wait for a second if nobody reads there. A failure changes nothing for the server, but its
- * manager may wait for the message.
+ * Sends lines such as "READY=1" or "STATUS=..." to the service manager's socket, which NOTIFY_SOCKET names. Without
+ * that variable it returns OK at once. It may block for a second if the manager does not read. A failure does not harm
+ * the server, but the manager may keep waiting for the message.
  */
 KV_CHECK Status supervisor_tell(const char *lines);
 /* Has a service manager started this process? */

@@ -22,7 +22,7 @@ ticks_now(void)
 #endif
 }
 
-/* 0 if the clock has gone back. */
+/* Returns the ticks from `from` to `to`, or 0 if the clock has gone back. */
 static inline uint64_t
 ticks_between(uint64_t from, uint64_t to)
 {

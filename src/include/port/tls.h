@@ -5,7 +5,7 @@
  * existing Conn, which is then used by the same rules as a plain one. Its socket may block or not.
  *
  * A *context* is the configuration with which connections begin: this side's certificate and key, and the CAs that it
- * trusts ("believes"). It may be freed while they last. In a build without OpenSSL (make WITH_OPENSSL=no), making a
+ * trusts. It may be freed while they last. In a build without OpenSSL (make WITH_OPENSSL=no), making a
  * context fails with a message that says so.
  */
 #ifndef PORT_TLS_H
@@ -16,28 +16,39 @@
 
 typedef struct TlsContext TlsContext;
 
-/* The protocol names of ALPN (RFC 7301) that a server of ours knows. */
+/* The protocol names that a kvd server accepts in ALPN (RFC 7301). */
 #define TLS_ALPN_KVD "kvd/1"
 #define TLS_ALPN_HTTP "http/1.1"
 #define TLS_ALPN_H2 "h2"
 
-#define TLS_SYSTEM_CA "system" /* TlsOptions.ca: those that the system believes */
+/* This value of TlsOptions.ca selects the CAs that the operating system trusts. */
+#define TLS_SYSTEM_CA "system"
 
-/* Of a context. Files are PEM, "": none. */
+/* The options for making a TlsContext. The files are in PEM format, and an empty name means no file. */
 typedef struct TlsOptions {
-	const char *cert, *key; /* this side's; the chain follows the certificate. No key: `cert` holds it, too */
-	const char *ca;         /* whose certificates are believed. A server then asks its clients for theirs */
-	bool key_may_be_open;   /* to other users than its owner */
-	bool tls12;             /* version 1.2 will do; else only 1.3 */
-	/* Of a client: TLS_ALPN_..., which the server has to agree to; NULL: it is not told. */
+	/*
+	 * The files with this side's certificate, followed by its chain, and with its key. If `key` is empty, `cert` has
+	 * the key, too.
+	 */
+	const char *cert, *key;
+	/* The file of the trusted CAs. A server that has one asks its clients for their certificates. */
+	const char *ca;
+	/* Accept a key file that users other than its owner can access. */
+	bool key_may_be_open;
+	/* Accept TLS 1.2 as well as 1.3. */
+	bool tls12;
+	/* For a client, this is the TLS_ALPN_... name that the server has to agree to, or NULL to offer none. */
 	const char *protocol;
 } TlsOptions;
 
-/* How a client looks at the server's certificate. */
+/* How a client verifies the server's certificate. */
 typedef enum TlsCheck {
-	TLS_CHECK_NOTHING, /* encrypted, but with whom? */
-	TLS_CHECK_CA,      /* signed by one that is believed, and valid now; whose it is the caller has to see */
-	TLS_CHECK_NAME     /* signed by one that is believed, valid now, and for the host that was asked for */
+	/* Any certificate is accepted, so the connection is encrypted, but the server is not authenticated. */
+	TLS_CHECK_NOTHING,
+	/* The certificate has to be signed by a trusted CA, and valid now. The caller has to check whose it is. */
+	TLS_CHECK_CA,
+	/* The certificate has to be signed by a trusted CA, valid now, and issued for the host that was asked for. */
+	TLS_CHECK_NAME
 } TlsCheck;
 
 bool tls_built(void);
@@ -45,39 +56,46 @@ bool tls_built(void);
 	"this program was built without TLS. Install OpenSSL's headers and pkg-config (on Debian: libssl-dev, "  \
 	"pkg-config), then run make again"
 /*
- * BAD_SETTING names the file and what is wrong with it: unreadable, no PEM, certificate and key do not belong together,
- * a key that others may read.
+ * These two make a context, which the caller frees. They return BAD_SETTING, with the file's name, if a file is
+ * unreadable or not PEM, if certificate and key do not match, or if other users may read the key.
  */
 KV_CHECK Status tls_server_context(const TlsOptions *f, TlsContext **out);
 KV_CHECK Status tls_client_context(const TlsOptions *f, TlsCheck check, TlsContext **out);
-/* NULL is allowed. */
+/* Frees a context, which may be NULL. */
 void tls_context_free(TlsContext *t);
 
 typedef struct TlsLimit {
-	int64_t at;     /* seconds since 1970 */
-	char what[448]; /* the certificate that sets the limit, in words for the log */
+	/* The time of the limit, in seconds since 1970. */
+	int64_t at;
+	/* A description of the certificate that sets the limit, for the log. */
+	char what[448];
 } TlsLimit;
 
 /* What the other side of a connection will find when it checks certificates. */
 typedef struct TlsValidity {
-	TlsLimit begins; /* the last beginning in the chain */
-	TlsLimit ends;   /* the first end in the chain and among the trusted CAs; at 0: there is no certificate */
-	bool not_for_servers, not_for_clients; /* by the uses that the own certificate names */
+	/* The latest start of validity among the certificates of the chain. */
+	TlsLimit begins;
+	/* The earliest expiry among the chain and the trusted CAs. ends.at is 0 if there is no certificate. */
+	TlsLimit ends;
+	/* The key usage of this side's certificate rules out TLS servers, or TLS clients. */
+	bool not_for_servers, not_for_clients;
 	bool names_no_host;
 } TlsValidity;
-/* Of a server's context. Valid as long as the context is. */
+/* Returns the validity of the certificates in a server's context. The result lives as long as the context. */
 const TlsValidity *tls_context_validity(const TlsContext *t);
 
 #define TLS_FIRST_BYTE 0x16
 
-/* Do these first bytes begin TLS? At least two. */
+/* Returns whether the first bytes of a connection begin a TLS handshake. It needs at least two bytes to say yes. */
 static inline bool
 tls_begins(Slice came)
 {
 	return came.len >= 2 && came.data[0] == TLS_FIRST_BYTE && came.data[1] == 0x03;
 }
 
-/* Do these first bytes of TLS hold a whole record, or announce a longer one than TLS allows? */
+/*
+ * Returns whether the first bytes of a TLS connection contain a whole record, or announce a longer one than TLS allows.
+ */
 static inline bool
 tls_first_record_ends(Slice came)
 {
@@ -89,63 +107,85 @@ tls_first_record_ends(Slice came)
 /* Does a client offer this protocol (ALPN) in its first record? */
 bool tls_offers(Slice hello, const char *protocol);
 
-/* Give back the empty buffers of a connection that is idle. It need not be encrypted. */
+/* Frees the empty TLS buffers of an idle connection. It does nothing for a connection without TLS. */
 void tls_rest(Conn *c);
-/* Closing it will send nothing, so the other end waits for the last copy of the socket. It need not be encrypted. */
+/*
+ * Makes conn_close() send no TLS close_notify, so that the peer sees the end only when the last copy of the socket is
+ * closed. It does nothing for a connection without TLS.
+ */
 void tls_omit_goodbye(Conn *c);
 
 /*
- * From now on the connection is encrypted; the first calls do the handshake. A server passes on what it has received
- * already. The client names the host that it wants to reach. OUT_OF_MEMORY leaves the connection as it was.
+ * These two start TLS on a connection, as server or as client. The first receives and sends do the handshake. `came`
+ * has the bytes that the server has already received, and `host` is the name that the client wants to reach. After
+ * OUT_OF_MEMORY the connection is unchanged.
  */
 KV_CHECK Status tls_accept(Conn *c, const TlsContext *t, Slice came);
 KV_CHECK Status tls_connect(Conn *c, const TlsContext *t, const char *host);
-/* After tls_accept(): a client that offers both versions of HTTP gets HTTP/2. Otherwise it gets HTTP/1.1. */
+/* Makes the handshake choose HTTP/2 instead of HTTP/1.1 if the client offers both. Call it after tls_accept(). */
 void tls_prefer_h2(Conn *c);
 /*
- * Do the handshake now, whether the socket blocks or not. CLOSED: it failed, or the other side left. TIMEOUT: until_ns
- * (monotonic) has passed.
+ * Completes the TLS handshake now, whether the socket blocks or not. Returns CLOSED if it fails or the peer leaves, and
+ * TIMEOUT at the monotonic time until_ns.
  */
 KV_CHECK Status tls_handshake(Conn *c, uint64_t until_ns);
-/* The protocol agreed on, one of TLS_ALPN_...; "" when the client named none, or before the handshake. */
+/*
+ * Returns the protocol that ALPN has selected, one of TLS_ALPN_..., or "" if the client named none or the handshake is
+ * not done.
+ */
 const char *tls_protocol(const Conn *c);
 /*
- * Whom the client's certificate names: its common name, NUL-terminated. False: it has shown none, or that is not one
- * name of less than `size` bytes.
+ * Copies the common name of the client's certificate to `out`, with a NUL. Returns false if there is no certificate, or
+ * it does not have exactly one such name of less than `size` bytes.
  */
 bool tls_user(const Conn *c, char *out, size_t size);
 /* Has the other side shown a certificate? The handshake has verified it. */
 bool tls_has_certificate(const Conn *c);
 /*
- * 32 bytes that only the two ends of this connection know (tls-exporter, RFC 9266). False: it is not encrypted, or by
- * an older version of TLS.
+ * tls_binding() writes this many bytes that only the two ends of the connection know (tls-exporter, RFC 9266). It
+ * returns false unless the connection uses TLS 1.3.
  */
 #define TLS_BINDING 32
 bool tls_binding(const Conn *c, uint8_t out[TLS_BINDING]);
-/* On the client's side, after the handshake failed: what the other side said instead, if that is not TLS. */
+/*
+ * After a client's handshake has failed because the server did not answer with TLS, returns the server's bytes.
+ * Otherwise the result is empty.
+ */
 Slice tls_heard(const Conn *c);
 
 /*
- * ---- between nodes: the cluster's secret (port/secret.h) proves both sides, and no certificate is needed. Where the
- * setting peer_tls asks for certificates, the secret is proved as well, within the handshake.
+ * ---- between nodes. The cluster's secret (port/secret.h) authenticates both sides, so no certificate is needed. If
+ * the setting peer_tls asks for certificates, the handshake proves the secret as well.
  */
 typedef enum TlsNodes {
-	TLS_NODES_PLAIN,  /* no node encrypts */
-	TLS_NODES_PREFER, /* connect encrypted, else plain; take both */
+	/* Connections between nodes are not encrypted. */
+	TLS_NODES_PLAIN,
+	/* A node connects with TLS, and falls back to a plain connection. It accepts both kinds. */
+	TLS_NODES_PREFER,
 	TLS_NODES_REQUIRE
 } TlsNodes;
-/* As the setting peer_tls says, and what this process knows. */
+/*
+ * Returns whether connections between nodes use TLS. That depends on peer_tls, on the build, and on whether a secret is
+ * loaded.
+ */
 TlsNodes tls_nodes(void);
-/* BAD_SETTING: the settings ask for what cannot be, or something is wrong with their files. After secret_load(). */
+/*
+ * Checks the settings for TLS between nodes. Returns BAD_SETTING if they cannot work, or one of their files is
+ * unusable. Call it after secret_load().
+ */
 KV_CHECK Status tls_check_nodes(void);
 /*
- * For tls_connect() and tls_accept(). New files count at once; while something is wrong with them, the old ones. NULL:
- * no memory, no certificate that can be used, or built without OpenSSL. Valid until the next call.
+ * These two return the context for connecting to another node, and for accepting one. It is valid until the next call.
+ * Changed files are loaded at once, and the old context stays if they are unusable. They return NULL without memory, a
+ * usable certificate, or OpenSSL.
  */
 const TlsContext *tls_node_client(void);
 const TlsContext *tls_node_server(void);
 
-/* Begin TLS to another node, as peer_tls says. plain: it has refused TLS. The handshake is done by the first calls. */
+/*
+ * Starts TLS on a connection to another node, if peer_tls asks for it. `plain` says that this node has refused TLS
+ * before. The first receives and sends do the handshake. Returns false if TLS is needed and cannot be started.
+ */
 static inline bool
 tls_connect_node(Conn *c, const char *host, bool plain)
 {
@@ -158,30 +198,45 @@ tls_connect_node(Conn *c, const char *host, bool plain)
 }
 
 /*
- * Is the node at the other end the one of this name, as far as certificates can tell? BUSY says what its certificate is
- * for; OK also when the secret alone has proved it.
+ * Checks that the peer's certificate has `node` as a DNS name, and returns BUSY if not. Returns OK if the peer has
+ * shown no certificate, as when the secret alone has authenticated it.
  */
 KV_CHECK Status tls_check_name(const Conn *c, const char *node);
-/* Is the connection encrypted, and has it shown a node's certificate, as far as peer_tls asks for that (rule C12)? */
+/*
+ * Returns whether the connection is as secure as peer_tls demands between nodes: encrypted, or also with a node's
+ * certificate (rule C12).
+ */
 bool tls_node_suffices(const Conn *c);
-/* Does a node offer its secret in this first record of TLS? Anybody can say so; the handshake tells. */
+/*
+ * Returns whether the first TLS record claims to come from a node. Any client can claim that, so only the handshake
+ * proves it.
+ */
 bool tls_from_node(Slice came);
 
-/* ---- a server's own, as the settings tls... say: in each process that meets clients */
+/* ---- the server's context for clients, from the settings tls and tls_..., in each process that accepts clients */
 /*
- * Read the files, if they or the settings have changed since the last call. BAD_SETTING: something is wrong with them,
- * told once; what was in force stays until they change again. So a certificate and a key that are replaced one after
- * the other do no harm.
+ * Loads the server's certificate, key and CAs if these files or their settings have changed since the last call. If
+ * they are unusable, it returns BAD_SETTING once, and the old context stays until they change again. So a certificate
+ * and its key can be replaced one after the other.
  */
 KV_CHECK Status tls_own_load(void);
 const char *tls_own_key_file(void);
-/* Redis takes a key that others can read, and nobody can change the mode of one on a read-only mount. */
+/*
+ * Returns whether the server's key file may be open to other users. That is so under kvd-redis-server, because Redis
+ * accepts it, and on a read-only mount, where the mode cannot be changed.
+ */
 bool tls_own_key_may_be_open(void);
-/* NULL: clients have to do without. */
+/* Returns the context that tls_own_load() has made for clients, or NULL if the server offers them no TLS. */
 const TlsContext *tls_own(void);
-/* Of the contexts for clients and for nodes together. All zero: neither clients nor nodes are shown a certificate. */
+/*
+ * Sets *out to the validity of the context for clients or of that for nodes, whichever expires first. It is all zeros
+ * if neither has a certificate.
+ */
 void tls_own_validity(TlsValidity *out);
-/* Its ends.at. */
+/*
+ * Returns when the first of the server's certificates and trusted CAs expires, in seconds since 1970, or 0 if it has
+ * none.
+ */
 int64_t tls_own_ends(void);
 
 #endif

@@ -15,15 +15,20 @@ typedef struct TunnelTls {
 	uint8_t binding[TLS_BINDING];
 } TunnelTls;
 
-/* Two connected local sockets. The first does not block, and the second does. */
+/* Creates a pair of connected local sockets. The first does not block, and the second does. */
 KV_CHECK Status tunnel_sockets(int pair[2]);
-/* Nothing more is sent, and the other side reads the end. */
+/* Shuts down sending on the socket, so that the other side reads the end of its input. */
 void tunnel_end_output(int fd);
 
 TunnelTls tunnel_describe(const Conn *c);
-/* As conn_open(). The connection counts as encrypted if the client's is. `tls` must outlive it. */
+/*
+ * Opens a connection on the local socket `fd`, as conn_open() does. It counts as encrypted if the relayed client's
+ * connection is. `tls` must outlive it.
+ */
 void tunnel_open(Conn *c, int fd, TunnelTls *tls);
-/* tls_binding(), also of a tunnel. */
+/*
+ * Works like tls_binding(), but for a relayed connection it gives the channel binding of the client's TLS connection.
+ */
 bool conn_binding(const Conn *c, uint8_t out[TLS_BINDING]);
 
 #endif
