@@ -15,15 +15,17 @@
 #define LETTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ"
 #define NAME_BYTES LETTERS DIGITS "_.-"
 #define SPACES " \t\n"
-#define AFTER_WORD "\"'),;:." /* what a sentence may put between an address and the next space */
+#define AFTER_WORD                                                                                           \
+	"\"'),;:." /* The punctuation that a sentence may put between an address and the next space. */
 #define STARS 3
 
 typedef struct Scan {
-	const char *at;   /* the text before this is done, and may have been changed */
-	bool in_remote;   /* a connection string has begun, and its path has not */
-	const char *from; /* the secret that was found; it ends at `at` */
-	const char *text; /* its beginning, if USER:PASSWORD@HOST counts without a port; otherwise NULL */
-	bool anywhere;    /* ... and also inside a word */
+	const char *at;   /* The position of the scan. The text before it is done, and may have been changed. */
+	bool in_remote;   /* The scan is among the options of a connection string of rclone, before its path. */
+	const char *from; /* The start of the secret that was found last. The secret ends at `at`. */
+	/* The start of the whole text if USER:PASSWORD@HOST counts as a login even without a port, and otherwise NULL. */
+	const char *text;
+	bool anywhere; /* A login without a port also counts in the middle of a word. */
 } Scan;
 
 static bool login_was_typed;
@@ -59,7 +61,9 @@ word_end(const char *p)
 	return end;
 }
 
-/* Advice shows the form of an address with such words. */
+/*
+ * Records [from, end) as the next secret. Returns false if it is empty, or is a placeholder such as PASSWORD in advice.
+ */
 static bool
 found(Scan *s, const char *from, const char *end)
 {
@@ -89,7 +93,10 @@ address_option_is_secret(Slice name)
 	return false;
 }
 
-/* Two quotes stand for one. Without a closing one, the value takes the rest. */
+/*
+ * Returns the end of the quoted value at `p`. Two quotes stand for one, and an unclosed value takes the rest of the
+ * text.
+ */
 static const char *
 quoted_end(const char *p)
 {
@@ -119,7 +126,10 @@ address_next_option(const char **p, AddressOption *out)
 	return true;
 }
 
-/* A value may lack the quotes that its colons and commas need. So it reaches the next option or the last colon. */
+/*
+ * Returns the end of an option's value. A value may lack the quotes that its colons and commas need, so it extends to
+ * the next option, or to the last colon of the word.
+ */
 static const char *
 value_end(const char *value)
 {
@@ -132,7 +142,7 @@ value_end(const char *value)
 	return colon != NULL ? colon : end;
 }
 
-/* s->at is at the byte before NAME=VALUE, if that follows. */
+/* Scans the NAME=VALUE that may follow the separator at s->at. Returns true if the value has to be hidden. */
 static bool
 take_option(Scan *s)
 {
@@ -166,7 +176,10 @@ is_port(const char *p)
 	return len <= 5 && (p + len >= word_end(p) || (len > 0 && is_one_of(p[len], ",/?")));
 }
 
-/* p: after the scheme. named_user: one word before the @ is a user, and no password or token. */
+/*
+ * Scans the part of a URL after its scheme, at `p`, and returns true if it has a secret. With named_user, a single word
+ * before the @ is a user's name, and not a password or token.
+ */
 static bool
 take_login(Scan *s, const char *p, bool named_user)
 {
@@ -187,7 +200,10 @@ take_login(Scan *s, const char *p, bool named_user)
 	return found(s, colon + 1, later != NULL ? later : end);
 }
 
-/* A user's name begins a word. So the end of a path or of a remote is none. */
+/*
+ * Returns whether the text before `colon` can be a user's name, which begins a word. The end of a path or of a remote
+ * is none.
+ */
 static bool
 follows_user(const char *text, const char *colon)
 {
@@ -196,7 +212,10 @@ follows_user(const char *text, const char *colon)
 	return colon == text || is_one_of(colon[-1], SPACES "\"'=,");
 }
 
-/* USER:PASSWORD@HOST:PORT without a scheme. The port tells it from a key such as user:ada@example.com. */
+/*
+ * Scans for USER:PASSWORD@HOST:PORT without a scheme. The port distinguishes it from a key such as
+ * user:ada@example.com.
+ */
 static bool
 take_bare_login(Scan *s)
 {
@@ -211,7 +230,10 @@ take_bare_login(Scan *s)
 	return found(s, from, at);
 }
 
-/* s->at is at a word of `len` letters and digits, which may be a scheme, also one with a mistyped "://". */
+/*
+ * Scans the word of `len` letters and digits at s->at, which may be a URL's scheme, also with a mistyped "://". Returns
+ * true if the URL has a secret.
+ */
 static bool
 take_scheme(Scan *s, size_t len)
 {
@@ -257,7 +279,7 @@ next_secret(Scan *s)
 	return is;
 }
 
-/* ---- what is done with them */
+/* ---- hiding the secrets */
 
 static char *
 hide(char *text, bool portless)

@@ -13,7 +13,8 @@
 
 #include "common/process_local.h"
 
-#define SIZES 8 /* from BLOCK_REUSE_MIN to BLOCK_REUSE_MAX */
+#define SIZES                                                                                                \
+	8 /* The number of block sizes, which are the powers of two from BLOCK_REUSE_MIN to BLOCK_REUSE_MAX. */
 #define BLOCKS_OF_SIZE 24
 #define BYTES_OF_SIZE 24576
 
@@ -37,7 +38,7 @@ block_reuse_set_large(const LargeBlocks *functions)
 	kept.large = functions;
 }
 
-/* The first stack whose blocks have this many bytes. */
+/* Returns the index of the first stack whose blocks have at least `size` bytes. */
 static int
 stack_for(size_t size)
 {

@@ -19,15 +19,18 @@
 #define MINUTE_MS UINT64_C(60000)
 #define DAY_MS (MINUTE_MS * 60 * 24)
 #define BACKUP_OLD_MS (2 * DAY_MS)
-/* An archive counts as stopped between these ages. After that, its end was probably meant. */
+/* An archive is reported as behind if its age is between these two. An older one was probably stopped on purpose. */
 #define ARCHIVE_OLD_MS (10 * MINUTE_MS)
 #define ARCHIVE_GONE_MS DAY_MS
 #define CERTIFICATE_SOON_MS (14 * DAY_MS)
 #define SYNC_SLOW_MS 100
-#define SYNCS_ENOUGH 100 /* for a 99th percentile */
-#define OWN_FILES 1024   /* tables, log files and other nodes */
-#define OWN_PROCESSES 64 /* workers, the pool and spare backends */
-/* Dead values are worth a word from this fraction of the value files on. */
+#define SYNCS_ENOUGH                                                                                         \
+	100 /* From this many syncs on, the check uses the 99th percentile instead of the median. */
+/* The open files that a node needs besides its clients: tables, log files and connections to other nodes. */
+#define OWN_FILES 1024
+/* The processes that a node needs besides max_backends: workers, the pool and spare backends. */
+#define OWN_PROCESSES 64
+/* Dead values are reported once they take a tenth of the value files. */
 #define DEAD_VALUES_PART 10
 
 #define FIX_CLOCK "sudo timedatectl set-ntp true  # on that machine"
@@ -110,7 +113,10 @@ advise(ChecklistFinding *f, const char *fmt, ...)
 	va_end(args);
 }
 
-/* kvd-redis-server has no bundles and no service of its own, and its directives override some settings. */
+/*
+ * Replaces the fix if the node runs under kvd-redis-server. Such a node has no bundles and no service of its own, and
+ * its directives override some settings.
+ */
 static void
 advise_for_launcher(const Checklist *c, ChecklistFinding *f, const char *fix)
 {
@@ -118,7 +124,7 @@ advise_for_launcher(const Checklist *c, ChecklistFinding *f, const char *fix)
 		advise(f, "%s", fix);
 }
 
-/* kvctl reaches such a server only through its data directory. */
+/* Rewrites a fix that begins with kvctl to use -D DIR, which is the only way that kvctl reaches a kvd-redis-server. */
 static void
 aim_at_directory(ChecklistFinding *f)
 {
@@ -138,7 +144,10 @@ checklist_lacks_service(const Checklist *c)
 	return (c->known & HAS(SERVICE)) != 0 && c->metric[M_SERVICE] == 0 && !c->settings->redis_only;
 }
 
-/* The doctor would replace "DIR" by its own directory, but these fixes may be meant for another node. */
+/*
+ * These fixes say DATA_DIR, because kvctl doctor would replace "DIR" by its own directory, and they may be for another
+ * node.
+ */
 void
 checklist_avoid_systemctl(char *fix, size_t size)
 {
@@ -440,7 +449,7 @@ space_is_left(const Checklist *c, ChecklistFinding *f)
 		report(c, f, "disk_reserve is 0, so a full disk leaves no room to delete keys");
 }
 
-/* The node collects them by itself, so this only tells the operator where the space is. */
+/* The node collects dead values by itself, so this finding only tells the operator where the space is. */
 static void
 few_values_are_dead(const Checklist *c, ChecklistFinding *f)
 {
@@ -539,7 +548,10 @@ system_allows_enough(const Checklist *c, ChecklistFinding *f)
 			   c->metric[M_PROCESSES_MAX], processes);
 }
 
-/* That is how kvd-redis-server translates port 0 with a tls-port. */
+/*
+ * Returns whether the only client port is the TLS port, which is how kvd-redis-server translates port 0 with a
+ * tls-port.
+ */
 static bool
 has_only_tls_port(const Config *s)
 {
@@ -561,7 +573,7 @@ tls_is_required(const Checklist *c, ChecklistFinding *f)
 static void
 peers_are_trusted(const Checklist *c, ChecklistFinding *f)
 {
-	/* Choices of the two settings. */
+	/* These are values of the settings peer_auth and peer_tls. */
 	enum { AUTH_PREFERRED = 1, ENCRYPTION_OFF = 1, ENCRYPTION_PREFERRED = 2 };
 	const Config *s = c->settings;
 
@@ -582,7 +594,7 @@ peers_are_trusted(const Checklist *c, ChecklistFinding *f)
 static void
 kind_of_clients_is_named(const Checklist *c, ChecklistFinding *f)
 {
-	enum { AUTO }; /* of the setting */
+	enum { AUTO }; /* The value "auto" of the setting redis_clients. */
 
 	advise(f, "kvctl -h %s config set redis_clients plain  # or cluster, for clients of Redis Cluster",
 		   c->address);
@@ -594,7 +606,7 @@ kind_of_clients_is_named(const Checklist *c, ChecklistFinding *f)
 
 typedef enum Scope { OF_NODE, OF_CLUSTER } Scope;
 
-/* The console's headline is the first problem, in this order. */
+/* All rules. Their order matters, because the console shows the first problem as its headline. */
 static const struct Rule {
 	const char *check;
 	void (*run)(const Checklist *c, ChecklistFinding *f);

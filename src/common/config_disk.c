@@ -13,7 +13,10 @@
 #define SMALL_HISTORY (16 * MB)
 
 #define ORDINARY_VOLUME (1280 * MB)
-/* A smaller volume gets the part of each default that it is of this size, which leaves about half of it for data. */
+/*
+ * On a volume below ORDINARY_VOLUME, each default is scaled by the volume's size divided by this size. That leaves
+ * about half of the volume for data.
+ */
 #define WHOLE_VOLUME (2048 * MB)
 /* The defaults on an ordinary volume. `memory` may have raised the last two, which a small volume has no room for. */
 #define ORDINARY_SEGMENT (16 * MB)
@@ -46,7 +49,9 @@ config_disk_make_small(Config *c, DiskNamed named)
 	lower(&c->history_max_size, named.history_max_size, SMALL_HISTORY);
 }
 
-/* In whole megabytes. */
+/*
+ * Returns the default `ordinary` scaled to the volume, in bytes rounded down to whole megabytes, but at least `least`.
+ */
 static int64_t
 scaled(int64_t ordinary, int64_t volume, int64_t least)
 {
@@ -74,7 +79,7 @@ config_disk_fit(Config *c, DiskNamed named, int64_t volume)
 		  power_of_two_within(scaled(ORDINARY_SEGMENT, volume, MB)));
 	lower(&c->wal_keep, named.wal_keep, scaled(ORDINARY_KEEP, volume, 0));
 	lower(&c->wal_keep_max, named.wal_keep_max, scaled(ORDINARY_KEEP_MAX, volume, MB));
-	if (c->small_defaults) /* others keep their history for as long as there is space (storage/space.c) */
+	if (c->small_defaults) /* Other servers keep their history for as long as there is space (storage/space.c). */
 		lower(&c->history_max_size, named.history_max_size, scaled(ORDINARY_HISTORY, volume, MB));
 	lower(&c->table_size, named.table_size, scaled(ORDINARY_TABLE, volume, FLUSH_LEAST));
 	lower(&c->disk_reserve, named.disk_reserve, scaled(ORDINARY_RESERVE, volume, RESERVE_LEAST));

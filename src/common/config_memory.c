@@ -9,21 +9,32 @@
 
 #include "common/kv_assert.h"
 
-/* Shared memory besides the parts, with room for rounding up to a large page. t/process/memory_setting.t checks it. */
+/*
+ * The shared memory that config_memory_parts() does not count, with room for rounding up to a large page.
+ * t/process/memory_setting.t checks it.
+ */
 #define REST_BYTES (22 * MB - 3 * MB / 8)
 #define REST_BACKEND_BYTES INT64_C(7104)
 #define REST_CONNECTION_BYTES INT64_C(1024)
-/* By default a node has 1024 connections, and one more for so many bytes of its shared memory beyond the least. */
+/*
+ * By default a node allows CONNECTIONS_LEAST connections, and one more for each BYTES_FOR_CONNECTION of shared memory
+ * beyond the least that it needs.
+ */
 #define CONNECTIONS_LEAST 1024
 #define BYTES_FOR_CONNECTION INT64_C(16384)
 
-/* What a limit must leave for the processes and the system's page cache: 3/8, but of a large limit only this or 1/8. */
+/*
+ * Shared memory leaves 3/8 of a memory limit to the processes and the page cache. Of a large limit it leaves only this
+ * much, or 1/8 if that is more.
+ */
 #define HEADROOM_BYTES (288 * MB)
-/* Private memory of the processes that serve no client, and of a connection with its page tables and its socket. */
+/*
+ * The private memory of the processes that serve no client, and that of one connection with its page tables and socket.
+ */
 #define WORKERS_BYTES (22 * MB)
 #define CONNECTION_BYTES (MB / 4)
 #define CONNECTIONS_MIN 64
-/* The processes that serve no clients have at least the first size, and may take the second one more at any time. */
+/* The processes that serve no client use at least WORKERS_IDLE, and may grow by WORKERS_GROWTH at any time. */
 #define WORKERS_IDLE (4 * MB)
 #define WORKERS_GROWTH (12 * MB)
 /* All commands together get this much in any case. */
@@ -31,25 +42,32 @@
 /* Commands leave this fraction of the limit to the system's page cache. */
 #define PAGE_CACHE_PART 32
 #define COMMAND_PART 8
-#define COMMAND_MIN (48 * MB) /* enough for the largest value */
+#define COMMAND_MIN                                                                                          \
+	(48 * MB) /* The lowest default of command_memory, which is enough for the largest value. */
 
 #define MEMTABLE_MIN (32 * MB)
-#define MEMTABLE_MAX (256 * MB) /* larger ones make the replay after a crash too long */
+#define MEMTABLE_MAX (256 * MB) /* Larger memtables would make the replay after a crash too long. */
 #define MEMTABLES_MIN 2
 #define CACHE_MIN (8 * MB)
-#define CACHE_SQUEEZED MB /* only if that keeps the node within `memory` */
+/* The block cache shrinks below CACHE_MIN, down to this size, only if that keeps the node within `memory`. */
+#define CACHE_SQUEEZED MB
 /* A large `memory` gives these fractions to each memtable and to the list of tables. */
 #define MEMTABLE_PART 32
 #define METADATA_PART 16
-/* Without `memory`, that list may take this fraction of a machine of some size. It uses only what it needs. */
+/*
+ * Without `memory`, metadata_size grows to an eighth of a machine that has at least METADATA_GROWS_FROM. Only the part
+ * in use takes memory.
+ */
 #define METADATA_MACHINE_PART 8
 #define METADATA_GROWS_FROM (1536 * MB)
-#define METADATA_ENOUGH (2048 * MB) /* for the long lists of 0.6: doc/dev/metadata-size.md */
-/* Without `memory`, the block cache may grow to this fraction of a machine that has at least so much. */
+/* This is enough for the long lists of tables that release 0.6 wrote (doc/dev/metadata-size.md). */
+#define METADATA_ENOUGH (2048 * MB)
+/* Without `memory`, the block cache may grow to a quarter of a machine that has at least CACHE_GROWS_FROM. */
 #define CACHE_PART 4
 #define CACHE_GROWS_FROM (900 * MB)
 #define CACHE_MAX (MB * 1024 * 1024)
-#define HUGE_PAGES_ON 1 /* of the setting; all memory is then taken at the start */
+/* The value "on" of the setting huge_pages, with which all shared memory is taken at the start. */
+#define HUGE_PAGES_ON 1
 
 static int64_t
 smaller(int64_t a, int64_t b)
@@ -103,7 +121,7 @@ config_memory_left(MemoryLimits limits, uint64_t shared_bytes, uint64_t workers_
 	return (uint64_t) larger(limits.total - limits.total / PAGE_CACHE_PART - others, COMMANDS_LEAST);
 }
 
-/* The shared memory that is suitable under a limit. */
+/* Returns how many bytes of shared memory a node may use under this memory limit, or INT64_MAX if the limit is 0. */
 static int64_t
 budget_under(int64_t limit)
 {
@@ -120,7 +138,7 @@ grow(Config *c, MemoryNamed named)
 			larger(c->memtable_size, smaller(whole_mb(c->memory / MEMTABLE_PART), MEMTABLE_MAX));
 }
 
-/* Make them smaller first, and then fewer. */
+/* Fits the memtables into `room` bytes as far as their minimums allow, first by making them smaller, and then fewer. */
 static void
 shrink_memtables(Config *c, MemoryNamed named, int64_t room)
 {
@@ -148,7 +166,7 @@ share(Config *c, MemoryNamed named, int64_t room)
 	c->block_cache_size = c->memory > 0 ? for_cache : smaller(c->block_cache_size, for_cache);
 }
 
-/* 0: the parts do not grow with the machine. */
+/* Returns the memory size with which the block cache and the metadata grow, or 0 if they are not to grow. */
 static int64_t
 machine_size(const Config *c, MemoryLimits limits)
 {
@@ -193,7 +211,10 @@ limit_connections(Config *c, MemoryNamed named, int64_t budget)
 		larger(c->max_backends, smaller(c->max_connections, CONNECTIONS_LEAST + left / BYTES_FOR_CONNECTION));
 }
 
-/* It is better to refuse a client than to have the system end the node for lack of memory. */
+/*
+ * Lowers max_backends to what fits into `total` bytes. Refusing a client is better than being killed for lack of
+ * memory.
+ */
 static void
 limit_backends(Config *c, int64_t total)
 {
@@ -203,7 +224,10 @@ limit_backends(Config *c, int64_t total)
 	c->max_backends = smaller(c->max_backends, larger(most, CONNECTIONS_MIN));
 }
 
-/* The same holds for a command. */
+/*
+ * Lowers command_memory and user_memory to fit `total` bytes. Refusing a command is better than being killed for lack
+ * of memory.
+ */
 static void
 limit_commands(Config *c, MemoryNamed named, int64_t total)
 {
@@ -215,7 +239,7 @@ limit_commands(Config *c, MemoryNamed named, int64_t total)
 		c->user_memory = smaller(c->user_memory, larger(2 * for_command, c->command_memory));
 }
 
-/* All shared memory takes address space from the start. A command could never have had more than the rest. */
+/* Lowers command_memory to the address space that shared memory leaves, because a command could never get more. */
 static void
 limit_commands_by_address_space(Config *c, MemoryNamed named, int64_t address_space)
 {

@@ -18,7 +18,10 @@
 
 #define BASE64_HEAD "{\"base64\":\""
 
-/* Would a spreadsheet compute it, or csv_read_cell() decode it? Full-width signs count too (in Japanese ones). */
+/*
+ * Returns whether a spreadsheet would compute this text, or csv_read_cell() would decode it. Full-width signs count
+ * too, because Japanese spreadsheets accept them.
+ */
 static bool
 begins_special(Slice s)
 {
@@ -41,7 +44,7 @@ behind_apostrophes(Slice s)
 	return s;
 }
 
-/* -5 and -0.5: spreadsheets show the number that it is. */
+/* Returns whether `s` is a plain negative number such as -5 or -0.5, which a spreadsheet shows unchanged. */
 static bool
 is_negative_number(Slice s)
 {

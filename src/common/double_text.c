@@ -14,12 +14,14 @@
 
 #include "common/integer.h"
 
-#define WHOLE_MAX 0x1p62 /* whole numbers up to here have all their digits */
-#define SHORT_LIMIT 1e15 /* no two numbers of fewer digits are the same double */
+#define WHOLE_MAX 0x1p62 /* Whole numbers up to this size are printed with all their digits. */
+#define SHORT_LIMIT 1e15 /* Below this limit, no two different strings of digits give the same double. */
 #define DIGITS_MAX 17
-#define PLAIN_ZEROS_MAX 7    /* a whole number that ends in more zeros gets an exponent */
-#define PLAIN_DECIMALS_MAX 6 /* a number with more decimals gets one, too, ... */
-#define PLAIN_EXPONENT_MAX 3 /* ... if that is further from 0 than this */
+#define PLAIN_ZEROS_MAX 7 /* A whole number that ends in more zeros than this gets an exponent. */
+/* A number with more decimals than this gets an exponent, unless PLAIN_EXPONENT_MAX applies. */
+#define PLAIN_DECIMALS_MAX 6
+/* A number whose decimal exponent is at most this far from 0 is printed without an exponent. */
+#define PLAIN_EXPONENT_MAX 3
 
 /* The number is digits times 10 to the power of scale. */
 typedef struct Decimal {
@@ -27,7 +29,10 @@ typedef struct Decimal {
 	int scale;
 } Decimal;
 
-/* Most scores have few decimals. They need no printf(), because a division of exact numbers is rounded correctly. */
+/*
+ * Finds the fewest decimals that give `d` again, and returns false if that needs 16 digits or more. Most scores have
+ * few decimals, and need no printf(), because a division of exact numbers is rounded correctly.
+ */
 static bool
 find_short(double d, Decimal *out)
 {
@@ -79,7 +84,10 @@ put_zeros(char *to, int n)
 	return to + n;
 }
 
-/* REQUIRES a finite number above 0. Returns the end of the text. */
+/*
+ * Writes `d` with the fewest digits that give it again, and returns the end of the text. REQUIRES a finite number above
+ * 0.
+ */
 static char *
 put_fewest(char *to, double d)
 {

@@ -12,10 +12,13 @@
 #include "common/duration.h"
 #include "common/size.h"
 
-/* From these on, a bare number was probably computed in the base unit. 30 days in seconds are still below. */
+/*
+ * A number without a unit gets no warning from these values on, because it was probably computed in the base unit. 30
+ * days in seconds are still below MEANT_MS.
+ */
 #define MEANT_MS 3600000
 #define MEANT_BYTES (1u << 20)
-/* The log begins after one segment, and no segment is smaller. */
+/* No version is lower than this, because the log begins after one segment, and no segment is smaller. */
 #define VERSION_LEAST (1u << 20)
 #define WEEK_S 604800
 #define SHOWN_BYTES 80

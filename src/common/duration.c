@@ -20,7 +20,7 @@
 /* Decimal fractions are not exact in binary. A smaller error than this is not a fraction of a millisecond. */
 #define TOLERANCE_MS 1e-6L
 
-/* Names are of any letter case. Months and years are missing because their length varies. */
+/* The units of time, whose names match in any letter case. Months and years are missing because their length varies. */
 static const struct {
 	int64_t us;
 	const char *names[NAMES_MAX];
@@ -34,7 +34,7 @@ static const struct {
 	{ 1, { "us", "usec", "microsecond", "microseconds" } },
 };
 
-/* Microseconds of the unit, or 0 if the name is unknown. */
+/* Returns the microseconds in the unit with this name, or 0 if the name is unknown. */
 static int64_t
 unit_us(const char *name, size_t len)
 {
@@ -53,7 +53,7 @@ fail_syntax(const char *text)
 		text);
 }
 
-/* A bare number is seconds to some people and milliseconds to others. */
+/* Refuses a number without a unit, which means seconds to some people and milliseconds to others. */
 static Status
 fail_no_unit(const char *text)
 {

@@ -1,8 +1,8 @@
 /*
- * hash_set.c - open addressing with linear probing. A free place has 0, which is no hash.
+ * hash_set.c - open addressing with linear probing. A free bucket has 0, which is no hash.
  *
  * A caller wants to know whether it has seen a key, but cannot keep all keys in memory. So the set stores only 8 bytes
- * of hash for each, in an array of *places*. Very rarely it takes one key for another (common/hash_set.h).
+ * of hash for each, in an array of buckets. Very rarely it takes one key for another (common/hash_set.h).
  */
 #include "common/hash_set.h"
 

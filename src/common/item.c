@@ -108,7 +108,10 @@ take_id(Reader *r)
 	return id;
 }
 
-/* Each number has to have its shortest form, so that equal entries have equal bytes. */
+/*
+ * Returns whether `pairs` is a valid encoding of a stream entry's fields and values. Each varint has to have its
+ * shortest form, so that equal entries have equal bytes.
+ */
 static bool
 pairs_are_sound(Slice pairs)
 {

@@ -15,7 +15,7 @@
 #include "common/item.h"
 
 #define SCORE_DIGITS_MAX 17
-#define SCORE_TEXT_MAX 252 /* as in an RDB file */
+#define SCORE_TEXT_MAX 252 /* The longest text of a score that is accepted, as in an RDB file. */
 
 /* ---- writing */
 
@@ -100,7 +100,7 @@ item_put_json(Buf *out, const Item *item)
 
 /* ---- reading */
 
-/* A string, a number as its text, or {"base64":"..."}. */
+/* Reads bytes that are written as a string, as a number (which gives its text), or as {"base64":"..."}. */
 static Status
 take_bytes(Json *j, Buf *memory, Slice *out)
 {
@@ -168,7 +168,10 @@ take_score(Json *j, Buf *memory, double *score)
 	return ST_OK;
 }
 
-/* The number of pairs is known last, so the strings gather after room for it. */
+/*
+ * Reads the array of a stream entry's fields and values. Their count comes first in the result but is known last, so
+ * room is left for it.
+ */
 static Status
 take_pairs(Json *j, ItemMemory *m, Slice *pairs)
 {
@@ -221,7 +224,10 @@ take_part(Json *j, ItemMemory *m, Item *item, ItemPart part)
 	}
 }
 
-/* A name means the same part in all kinds. seen[kind] gets a bit for the column with this name. */
+/*
+ * Returns the field of Item that a JSON name stands for, which is the same in all kinds of items. It sets the bit of
+ * that name's column in seen[kind] for each kind that has it.
+ */
 static ItemPart
 note_name(Slice name, unsigned seen[ITEM_KINDS])
 {

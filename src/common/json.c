@@ -1,5 +1,5 @@
 /*
- * json.c - a reader of JSON for the server and kvctl. It builds nothing: who reads knows what has to come.
+ * json.c - a reader of JSON for the server and kvctl. It builds no tree.
  *
  * The caller takes the values that it expects off the front of the text, so no tree is allocated (common/json.h). The
  * text may come from any client, so its nesting is bounded. Whole numbers are read without floating point, which would
@@ -44,7 +44,7 @@ json_take_word(Json *j, const char *word)
 	return true;
 }
 
-/* How many of the next characters a message shows: a few, of this line. */
+/* Returns how many of the next characters an error message quotes: at most 12, up to the end of the line. */
 static int
 shown(const Json *j)
 {
@@ -117,7 +117,7 @@ hex4(const char *p, uint32_t *out)
 	return true;
 }
 
-/* The second half of a character beyond 0xffff? It is taken then. */
+/* If the escape of a low surrogate comes next, consumes it and returns true. */
 static bool
 take_low_half(Json *j, uint32_t *low)
 {
@@ -128,7 +128,7 @@ take_low_half(Json *j, uint32_t *low)
 	return true;
 }
 
-/* j stands behind the u of \u. */
+/* Decodes a \u escape, and appends the character as UTF-8. j->p is after the u. */
 static Status
 unicode_escape(Json *j, Buf *out)
 {
@@ -145,7 +145,7 @@ unicode_escape(Json *j, Buf *out)
 	return buf_append(out, utf8, utf8_encode(c, utf8));
 }
 
-/* j stands behind the backslash. */
+/* Decodes one escape of a string, and appends the character. j->p is after the backslash. */
 static Status
 one_escape(Json *j, Buf *out)
 {
@@ -237,7 +237,10 @@ json_u64(Json *j, uint64_t *out)
 	return status_fail(ST_USAGE, "\"%.*s\" is not a number from 0 to %" PRIu64, shown(j), from, UINT64_MAX);
 }
 
-/* Take the exponent of a number, if it has one; one that is too large for any whole number is cut. */
+/*
+ * Reads the exponent of a number, or gives 0 if there is none. Its size is limited to INT32_MAX. Returns false if it is
+ * malformed.
+ */
 static bool
 take_exponent(Json *j, int64_t *out)
 {
@@ -259,7 +262,9 @@ take_exponent(Json *j, int64_t *out)
 	return true;
 }
 
-/* Take a number without its sign. False: it is none, has a fraction, or does not fit. Exact: no floating point. */
+/*
+ * Reads an unsigned number exactly, without floating point. Returns false if it is malformed, not whole, or too large.
+ */
 static bool
 take_whole(Json *j, uint64_t *out)
 {
@@ -304,7 +309,7 @@ json_whole(Json *j, bool *negative, uint64_t *out)
 	return status_fail(ST_USAGE, "expected a whole number of at most 64 bits at '%.*s'", shown(j), from);
 }
 
-/* A number, exactly as it is written. */
+/* Checks the syntax of a number, and appends it exactly as it is written. */
 static Status
 copy_number(Json *j, Buf *out)
 {
@@ -359,7 +364,10 @@ copy_word(Json *j, Buf *out)
 	return status_fail(ST_USAGE, "expected a JSON value at \"%.*s\"", shown(j), j->p);
 }
 
-/* An object or an array that begins, or goes on behind a part. *found: a part's value comes next. */
+/*
+ * Copies the punctuation, and in an object the name, up to the next value of an array or object. It clears *found if
+ * the closing bracket comes instead.
+ */
 static Status
 copy_to_next(Json *j, char open, Buf *memory, Buf *out, bool *begun, bool *found)
 {
@@ -383,7 +391,7 @@ copy_to_next(Json *j, char open, Buf *memory, Buf *out, bool *begun, bool *found
 Status
 json_copy(Json *j, Buf *memory, Buf *out)
 {
-	char open[DEPTH_MAX]; /* around what comes next */
+	char open[DEPTH_MAX]; /* The opening brackets of the arrays and objects around the current position. */
 	int depth = 0;
 	bool begun = false, found;
 
@@ -406,7 +414,7 @@ json_copy(Json *j, Buf *memory, Buf *out)
 			if (depth == 0)
 				return ST_OK;
 			KV_TRY(copy_to_next(j, open[depth - 1], memory, out, &begun, &found));
-			depth -= !found; /* and the one around it has begun, too */
+			depth -= !found; /* `begun` stays true, which is right for the enclosing array or object, too. */
 		} while (!found);
 	}
 }

@@ -2,23 +2,24 @@
  * key_table.c - open addressing over a list of entries. Pure; a table belongs to one thread.
  *
  * Callers such as a transaction need to find what they have noted about a key, and also to walk over all their keys
- * (common/key_table.h). So the entries lie in one array, and a separate hash index of *places* has their numbers. A
+ * (common/key_table.h). So the entries lie in one array, and a separate hash index of buckets has their numbers. A
  * table of a few entries is searched directly, and needs no index.
  */
 #include "common/key_table.h"
 
 #include "common/hash.h"
 
-/* So many entries are searched one by one, and have no places yet. */
+/* A table with up to this many entries is searched linearly, and has no hash index yet. */
 #define WITHOUT_INDEX_MAX 8
 #define BUCKETS_FIRST 32
-#define ENTRY_BYTES_FIRST 1000 /* most tables never have to move their entries */
+/* The first allocation for entries is large enough that most tables never have to move them. */
+#define ENTRY_BYTES_FIRST 1000
 /* The memory of removed keys is given back once it is this much, and more than the other keys take. */
 #define REMOVED_BYTES_MIN 65536
 
-/* With the hash, a search reads no entry of another key. */
+/* One bucket of the hash index. It stores the hash, so that a search rarely reads the entry of another key. */
 typedef struct Bucket {
-	uint32_t number; /* of the entry, plus 1; 0: the place is free */
+	uint32_t number; /* The index of the entry plus 1, or 0 if the bucket is free. */
 	uint32_t hash;
 } Bucket;
 
@@ -44,7 +45,7 @@ buckets_of(const KeyTable *t, size_t *mask)
 	return (Bucket *) (void *) t->buckets.data;
 }
 
-/* Where the number of this key is, or belongs. */
+/* Returns the bucket that has this key, or else the free bucket in which it belongs. */
 static Bucket *
 bucket_of(const KeyTable *t, Slice key, uint32_t hash)
 {
@@ -58,7 +59,7 @@ bucket_of(const KeyTable *t, Slice key, uint32_t hash)
 	return &buckets[i];
 }
 
-/* For a key that has no place. */
+/* Puts `p` into the first free bucket for its hash. Its key must not be in the index yet. */
 static void
 put_bucket(KeyTable *t, Bucket p)
 {
@@ -80,7 +81,7 @@ find_without_index(const KeyTable *t, Slice key)
 	return NULL;
 }
 
-/* At most half of the places are taken. */
+/* Doubles the hash index if one more entry would fill more than half of its buckets. */
 static Status
 grow_buckets(KeyTable *t)
 {
@@ -161,7 +162,7 @@ key_table_prefetch(const KeyTable *t, Slice key)
 		__builtin_prefetch(&buckets[hash_of(key) & mask]);
 }
 
-/* Free a place. The keys that follow it without a gap may have stepped over it, so they are placed anew. */
+/* Frees a bucket. The keys that follow it without a gap may have stepped over it, so they are inserted again. */
 static void
 free_bucket(KeyTable *t, Bucket *bucket)
 {
@@ -177,7 +178,7 @@ free_bucket(KeyTable *t, Bucket *bucket)
 	}
 }
 
-/* Copy the keys into new memory. If there is none, the old memory stays. */
+/* Copies the keys into a new arena, to free the space of removed keys. If the allocation fails, the old arena stays. */
 static void
 pack_keys(KeyTable *t)
 {

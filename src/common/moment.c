@@ -1,5 +1,5 @@
 /*
- * moment.c - moments to text and back. Pure, but for the time zone.
+ * moment.c - points in time to text and back. Pure, but for the time zone.
  *
  * A *moment* is a point in time, in milliseconds since 1970. Operators name one to restore a backup or to read old
  * data, often by pasting it from other output. So the parser takes many forms, among them all that this file prints
@@ -17,10 +17,10 @@
 #include "common/integer.h"
 
 #define DIGITS "0123456789"
-#define UNIX_DIGITS_MAX 11 /* a longer number is not in seconds */
+#define UNIX_DIGITS_MAX 11 /* A Unix time with more digits than this is not in seconds. */
 #define UNIX_DIGITS_NOW 10
 #define WRITTEN_MAX 80
-#define NAME_LETTERS 3 /* of a month or a day of the week */
+#define NAME_LETTERS 3 /* The length of the abbreviated name of a month or a weekday. */
 
 void
 moment_text(uint64_t ms, char out[MOMENT_TEXT])
@@ -57,7 +57,10 @@ moment_text_utc(uint64_t ms, char out[MOMENT_TEXT])
 	strftime(out, MOMENT_TEXT, "%Y-%m-%dT%H:%M:%SZ", &t);
 }
 
-/* So many digits, then `behind` if it is not 0. False: something else is there. */
+/*
+ * Reads exactly `digits` digits, and then the character `behind` unless that is 0. Returns false if something else is
+ * there.
+ */
 static bool
 number(const char **p, int digits, char behind, int *out)
 {
@@ -72,7 +75,10 @@ number(const char **p, int digits, char behind, int *out)
 	return true;
 }
 
-/* A fraction of a second, if there is one. Digits after the third are dropped: the log counts milliseconds. */
+/*
+ * Reads an optional fraction of a second into *ms. Digits after the third are dropped, because the log counts
+ * milliseconds.
+ */
 static bool
 fraction(const char **p, int *ms)
 {
@@ -88,7 +94,10 @@ fraction(const char **p, int *ms)
 	return digits > 0;
 }
 
-/* "2026-12-18 14:59:07.250", or "20261218T145907" as in the name of a backup. */
+/*
+ * Reads "2026-12-18 14:59:07.250", or "20261218T145907" as in the name of a backup. tm_year and tm_mon get the numbers
+ * as written.
+ */
 static bool
 date_and_time(const char **p, struct tm *t, int *ms)
 {
@@ -120,7 +129,7 @@ days_of_month(const struct tm *t)
 	return days[t->tm_mon - 1] + (t->tm_mon == 2 && leap);
 }
 
-/* Seconds since 1970 of a time in UTC; tm_year and tm_mon as people count them. */
+/* Returns the seconds since 1970 of a time in UTC. Here tm_year is the full year, and tm_mon counts from 1. */
 static int64_t
 utc_seconds(const struct tm *t)
 {
@@ -131,7 +140,7 @@ utc_seconds(const struct tm *t)
 	return ((days * 24 + t->tm_hour) * 60 + t->tm_min) * 60 + t->tm_sec;
 }
 
-/* By the standard time of this process's zone, or by its summer time. */
+/* Returns the seconds since 1970 of a local time, read as summer time or as standard time of this process's zone. */
 static int64_t
 local_seconds(struct tm t, bool summer)
 {
@@ -141,7 +150,7 @@ local_seconds(struct tm t, bool summer)
 	return (int64_t) mktime(&t);
 }
 
-/* Seconds that local clocks are ahead of UTC at this moment. */
+/* Returns by how many seconds local clocks are ahead of UTC at this time. */
 static int64_t
 local_offset(int64_t seconds)
 {
@@ -154,7 +163,10 @@ local_offset(int64_t seconds)
 	return utc_seconds(&t) - seconds;
 }
 
-/* When local clocks show t: once, twice if they are set back, or never (false) if they skip it. */
+/*
+ * Finds the earlier and the later time at which local clocks show `t`, which differ if the clocks are set back. Returns
+ * false if the clocks skip `t`.
+ */
 static bool
 local_readings(const struct tm *t, int64_t seconds[2])
 {
@@ -174,7 +186,10 @@ local_readings(const struct tm *t, int64_t seconds[2])
 	return found;
 }
 
-/* "+01:00", "+0100", "+01": how much later it is there. Go prints the zone's name after it: "+0100 CET". */
+/*
+ * Parses an offset from UTC, "+01:00", "+0100" or "+01", into seconds. A zone's name may follow, as Go prints it:
+ * "+0100 CET".
+ */
 static bool
 offset(const char *p, int64_t *seconds)
 {
@@ -196,7 +211,10 @@ offset(const char *p, int64_t *seconds)
 	return *p == '\0' && hours <= 23 && minutes <= 59;
 }
 
-/* Is the zone UTC or an offset? For UTC it leaves *ahead alone. */
+/*
+ * Returns whether `zone` is UTC or an offset. An offset is stored in *ahead, in seconds, and UTC leaves *ahead
+ * unchanged.
+ */
 static bool
 fixed_zone(const char *zone, int64_t *ahead)
 {
@@ -215,7 +233,10 @@ fail_spelling(const char *text)
 		text);
 }
 
-/* "@1798272718", with a fraction or without. The @ may be missing before ten digits, as metrics print them. */
+/*
+ * Parses a Unix time such as "@1798272718", with an optional fraction. The @ may be missing before ten digits, as
+ * metrics print them.
+ */
 static bool
 unix_time(const char *p, int64_t *seconds, int *ms)
 {
@@ -230,7 +251,7 @@ unix_time(const char *p, int64_t *seconds, int *ms)
 	return fraction(&p, ms) && *p == '\0';
 }
 
-/* The place of a name in "JanFeb...", from 1 on; 0 if the word is none of them. */
+/* Returns the position, from 1 on, of a three-letter name in a list such as "JanFeb...", or 0 if it is not there. */
 static int
 name_number(const char *word, const char *names)
 {
@@ -260,7 +281,10 @@ kind_of_word(const char *word)
 	return name_number(word, "MonTueWedThuFriSatSun") != 0 ? WORD_WEEKDAY : WORD_ZONE;
 }
 
-/* Without a date it is today, in the zone that follows the time. */
+/*
+ * Writes the date in `word` as YYYY-MM-DD. If the words have no date, it is today in `zone`. Returns false for an
+ * incomplete date.
+ */
 static bool
 date_of_words(const char *const word[WORD_KINDS], const char *zone, uint64_t now_ms, char out[MOMENT_TEXT])
 {
@@ -340,7 +364,10 @@ calendar_time(const char *text, uint64_t now_ms, int64_t seconds[2], int *ms)
 	return ST_OK;
 }
 
-/* The text before "ago" and the space, which a URL may write as a plus. */
+/*
+ * Parses the `len` bytes before "ago" as a duration, and subtracts that from now_ms. They may end in a space, or in a
+ * plus as in a URL.
+ */
 static Status
 time_ago(const char *text, size_t len, uint64_t now_ms, uint64_t *ms)
 {

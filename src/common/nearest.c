@@ -13,7 +13,10 @@
 #define NAME_MAX_LEN 32
 #define FEW_CHANGES 2
 
-/* Letters to insert, remove, replace or exchange with their neighbour: optimal string alignment. */
+/*
+ * Returns how many letters have to be inserted, removed, replaced or swapped with a neighbour to turn `a` into `b`
+ * (optimal string alignment).
+ */
 static size_t
 distance(const char *a, const char *b)
 {
@@ -42,7 +45,7 @@ nearest_consider(Nearest *n, const char *typed, const char *name)
 {
 	size_t d = distance(typed, name);
 
-	/* Of a short word little may be changed: with two letters replaced "no" would be "is". */
+	/* At most half of a short word may change: with two letters replaced, "no" would match "is". */
 	if (d > FEW_CHANGES || d * 2 > strlen(typed) || (n->name != NULL && d >= n->changes))
 		return;
 	n->name = name;

@@ -8,7 +8,8 @@
 #include "common/proto_lease.h"
 
 #define LEASE_HEAD 32
-#define LOCK_FIELDS 24 /* after the prefix and the stamp */
+#define LOCK_FIELDS                                                                                          \
+	24 /* The size of the fixed fields of LOCK, which follow the write prefix and any session stamp. */
 
 Status
 proto_lease_encode(Buf *out, const ProtoLease *q)
@@ -74,7 +75,7 @@ proto_lock_encode(Buf *out, const ProtoLock *q)
 	return buf_append_slice(out, q->value);
 }
 
-/* NULL: the fields suit the action. */
+/* Returns what is wrong with the fields of a LOCK request for its action, or NULL if nothing is. */
 static const char *
 lock_mistake(const ProtoLock *q)
 {

@@ -20,7 +20,7 @@ typedef struct Item {
 
 /* ---- reading */
 
-/* Take the next field off the front. False: it is malformed. REQUIRES that bytes are left. */
+/* Takes the next field off the front of *rest. Returns false if it is malformed. REQUIRES that *rest is not empty. */
 static inline bool
 take_item(Slice *rest, Item *item)
 {
@@ -88,7 +88,7 @@ find_field(const PbMessage *m, uint32_t number)
 	return NULL;
 }
 
-/* from: the message from this element on. */
+/* Counts an element of a repeated field. `from` is the encoded message from this element on. */
 static void
 note_element(PbList *list, const PbField *f, Slice from)
 {
@@ -201,7 +201,7 @@ pb_next_number(PbList *list, uint64_t *element)
 
 /* ---- writing */
 
-/* Where so many bytes can be written; NULL after a failure. */
+/* Reserves `bytes` at the end of the output, and returns their address, or NULL if the writer has failed. */
 static inline uint8_t *
 make_room(PbWriter *w, size_t bytes)
 {
@@ -210,7 +210,7 @@ make_room(PbWriter *w, size_t bytes)
 	return w->status == ST_OK ? w->out->data + w->out->len : NULL;
 }
 
-/* A tag, a number and some bytes. */
+/* Appends a field's tag, then `number` as a varint, and then `bytes`. */
 static inline void
 put_item(PbWriter *w, uint32_t field, unsigned wire, uint64_t number, Slice bytes)
 {

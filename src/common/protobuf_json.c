@@ -24,7 +24,7 @@ typedef struct Parser {
 	Buf memory, bytes; /* scratch */
 } Parser;
 
-/* Is it the field's own name, or that name in camelCase? */
+/* Returns whether `given` is the field name `name`, as it is or in camelCase. */
 static bool
 is_named(const char *name, Slice given)
 {
@@ -142,7 +142,7 @@ parse_value(Parser *p, const PbField *f, int depth)
 	return ST_OK;
 }
 
-/* f NULL: the member is unknown. */
+/* Converts the value of one JSON member into the field `f`. If `f` is NULL, the member is unknown, and is skipped. */
 static Status
 parse_member(Parser *p, const PbField *f, int depth)
 {

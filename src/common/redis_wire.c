@@ -10,7 +10,7 @@
 #include "common/escape.h"
 #include "common/integer.h"
 
-#define VERBATIM_FORMAT 4 /* "txt:" */
+#define VERBATIM_FORMAT 4 /* The length of the format prefix of a verbatim string, such as "txt:". */
 
 static Status
 malformed(void)
@@ -18,7 +18,10 @@ malformed(void)
 	return status_fail(ST_PROTOCOL, "the answer is not in the Redis protocol");
 }
 
-/* The line has a length or a count. *rest: what follows the line. */
+/*
+ * Completes a value whose first line, in v->text, is a length or a count. *rest is the input after that line, and
+ * advances past a string.
+ */
 static Status
 take_counted(uint8_t type, Slice *rest, RedisValue *v)
 {
@@ -90,7 +93,10 @@ redis_take_whole(Slice *in, Slice *whole)
 
 /* ---- JSON */
 
-/* Can the map that begins here be an object? Its keys have to be text. */
+/*
+ * Returns whether all keys of the map whose `count` elements begin at `in` are UTF-8 strings, so that it can be a JSON
+ * object.
+ */
 static bool
 has_text_keys(Slice in, size_t count)
 {

@@ -30,7 +30,7 @@ scram_salt_begin(ScramSalting *s, Slice password, Slice salt, uint32_t rounds)
 	s->left = rounds > 0 ? rounds - 1 : 0;
 }
 
-/* Rounds of HMAC with one key, each of what the last one gave: the hashes of both pads are the same each time. */
+/* Each round is the HMAC of the previous result. The key stays the same, so its two pads are hashed only once. */
 void
 scram_salt_step(ScramSalting *s, uint32_t most_rounds)
 {
@@ -83,7 +83,10 @@ scram_keys(const uint8_t salted[SHA256_SIZE], ScramKeys *out)
 
 /* ---- texts */
 
-/* The next field, "x=value" up to a comma or the end: its value. False: something else stands there. */
+/*
+ * Takes the field NAME=VALUE, up to a comma or the end, off the front of *text. Returns false if the next field has
+ * another name.
+ */
 static bool
 next_field(Slice *text, char name, Slice *value)
 {
@@ -117,7 +120,7 @@ decode_exactly(Slice text, size_t len, Buf *out)
 			   : status_fail(ST_BAD_REQUEST, "a proof of SCRAM-SHA-256 has %zu bytes in base64", len);
 }
 
-/* HMAC of all that was said, with the client's last text up to its proof. */
+/* Computes the HMAC of the RFC's AuthMessage: `said`, followed by the client's last message up to its proof. */
 static void
 prove(const uint8_t key[SHA256_SIZE], const Buf *said, Slice last, uint8_t out[SHA256_SIZE])
 {
@@ -126,7 +129,7 @@ prove(const uint8_t key[SHA256_SIZE], const Buf *said, Slice last, uint8_t out[S
 	hmac_sha256(slice_of(key, SHA256_SIZE), pieces, 2, out);
 }
 
-/* c=: the head of the first text, and what the connection is known by. */
+/* Appends the value of the field c=, which is the base64 of the first message's header and the channel binding. */
 static Status
 put_binding(Buf *out, const char *head, Slice binding)
 {
@@ -149,7 +152,7 @@ bad(const char *what)
 	return status_fail(ST_BAD_REQUEST, "SCRAM-SHA-256: %s", what);
 }
 
-/* "=2C" is a comma and "=3D" an equals sign. */
+/* Decodes the user's name into s->user. In it, "=2C" stands for a comma, and "=3D" for an equals sign. */
 static Status
 take_user(ScramServer *s, Slice name)
 {
@@ -174,7 +177,10 @@ take_user(ScramServer *s, Slice name)
 	return n > 0 ? ST_OK : bad("the user has no name");
 }
 
-/* How the first text begins: n,, without a binding; y,, the same, though the client knows them; or BOUND. */
+/*
+ * Checks the header of the client's first message, and returns its length in *len. "n,," means no channel binding,
+ * "y,," that the client supports one but saw no offer, and BOUND that it uses one.
+ */
 static Status
 take_head(ScramServer *s, Slice text, Slice binding, size_t *len)
 {
@@ -230,7 +236,7 @@ scram_server_challenge(ScramServer *s, Slice nonce, Slice salt, uint32_t rounds,
 	return buf_append(&s->said, ",", 1);
 }
 
-/* What the client has proved: its key, from which the stored one is made. */
+/* Returns whether the client's proof matches these keys: the client key that it reveals has to hash to keys->stored. */
 static bool
 fits(const ScramServer *s, Slice last, const uint8_t proof[SHA256_SIZE], const ScramKeys *keys)
 {

@@ -14,7 +14,7 @@ rotate(uint32_t x, int n)
 	return x << n | x >> (32 - n);
 }
 
-/* The round's function plus its constant. */
+/* Returns the logical function of a SHA-1 round plus the round's constant. */
 static uint32_t
 mix(size_t round, uint32_t b, uint32_t c, uint32_t d)
 {

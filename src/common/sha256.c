@@ -12,7 +12,7 @@
 #include "sha256_block.h"
 
 #define ROUNDS 64
-#define LENGTH_AT (SHA256_BLOCK - 8) /* of the message in bits, at the end of the last block */
+#define LENGTH_AT (SHA256_BLOCK - 8) /* The offset in the last block of the message's length in bits. */
 
 /* The first 32 bits of the fractions of the cube roots of the first 64 primes. */
 static const uint32_t round_constant[ROUNDS] = {
@@ -31,7 +31,8 @@ secret_wipe(void *p, size_t len)
 {
 	if (len > 0)
 		memset(p, 0, len);
-	__asm__ __volatile__("" : : "r"(p) : "memory"); /* for all that the compiler knows, this reads it */
+	/* The compiler has to assume that this reads the memory, so it keeps the memset(). */
+	__asm__ __volatile__("" : : "r"(p) : "memory");
 }
 
 bool
@@ -107,7 +108,7 @@ sha256_end(Sha256 *h, uint8_t out[SHA256_SIZE])
 
 /* ---- HMAC */
 
-/* Begin a hash with the key, each byte changed by `pad`. */
+/* Begins a hash with one block: the key, with each byte XORed with `pad`. */
 static void
 begin_keyed(Sha256 *h, const uint8_t key[SHA256_BLOCK], uint8_t pad)
 {
@@ -153,7 +154,10 @@ hmac_with(const HmacKey *k, const Slice *pieces, int n, uint8_t out[SHA256_SIZE]
 	secret_wipe(inner, sizeof inner);
 }
 
-/* One block behind a pad: a hash, the padding, and the length of both in bits. */
+/*
+ * Replaces `hash` by the SHA-256 of the key's pad block and `hash`. That takes one block: the hash, the padding, and
+ * the length in bits.
+ */
 static void
 hash_behind(const Sha256 *pad, uint8_t hash[SHA256_SIZE])
 {

@@ -25,7 +25,7 @@ rotate(uint32_t x, unsigned by)
 	return x >> by | x << (32 - by);
 }
 
-/* The message schedule: the block, then words made of earlier ones. */
+/* Computes the message schedule of SHA-256 for one block. */
 static void
 spread(const uint8_t *block, uint32_t w[ROUNDS])
 {
@@ -96,7 +96,8 @@ look(void)
 bool
 sha256_has_instructions(void)
 {
-	static _Atomic int known; /* 1 no, 2 yes; threads that look at once find the same */
+	/* This is 0 until checked, 1 for no, and 2 for yes. Threads that check at the same time store the same value. */
+	static _Atomic int known;
 
 	if (known == 0)
 		known = look() ? 2 : 1;

@@ -10,11 +10,14 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* Has this machine instructions for it? Cheap after the first call. */
+/* Returns whether this processor has the SHA instructions. Only the first call is expensive. */
 bool sha256_has_instructions(void);
-/* constants: the 64 of the standard. */
+/* Mixes one block into `state`, in portable C. `constants` are the 64 round constants of SHA-256. */
 void sha256_block_plain(uint32_t state[8], const uint8_t block[64], const uint32_t constants[64]);
-/* REQUIRES that it has. Wipes nothing: there is nothing but registers. */
+/*
+ * Mixes one block into `state` with the SHA instructions. REQUIRES sha256_has_instructions(). It wipes nothing, because
+ * it works in registers.
+ */
 void sha256_block_fast(uint32_t state[8], const uint8_t block[64], const uint32_t constants[64]);
 
 #endif

@@ -1,9 +1,9 @@
 /*
- * shard_map.c - slots, places, and the map's bytes.
+ * shard_map.c - slots, sort keys, and the map's bytes.
  *
  * Servers and clients must agree on which shard has a key, so they share this code. The *map* assigns ranges of
- * *places* to shards. A key's place is the key itself, or with hashed keys its *slot* of Redis Cluster followed by the
- * key (common/shard_map.h).
+ * sort keys to shards. A key's sort key is the key itself, or with hashed keys its *slot* of Redis Cluster followed by
+ * the key (common/shard_map.h).
  *
  * Format, little-endian (doc/dev/protocol.md):
  *
@@ -34,7 +34,7 @@ crc16(Slice s)
 	return crc;
 }
 
-/* What is between the first { and the next }. Empty: the key has no tag. */
+/* Returns the key's hash tag, the bytes between the first { and the next }. The result is empty if there is none. */
 static Slice
 shard_tag(Slice key)
 {
@@ -62,7 +62,7 @@ shard_cut_inside_tag(Slice bound)
 	return bound.len > prefix ? prefix : 0;
 }
 
-/* What all keys of [start, end) begin with. */
+/* Returns the prefix that all keys of [start, end) share. */
 static Slice
 common_beginning(Slice start, Slice end)
 {
@@ -70,7 +70,7 @@ common_beginning(Slice start, Slice end)
 
 	while (n < start.len && n < end.len && start.data[n] == end.data[n])
 		n++;
-	/* The end is the next one that does not begin so. */
+	/* If `end` is the first key after all that have a prefix one byte longer, the range shares that byte, too. */
 	if (n < start.len && end.len == n + 1 && end.data[n] == start.data[n] + 1)
 		n++;
 	return slice_of(start.data, n);
@@ -120,7 +120,7 @@ shard_map_find(const ShardMap *m, Slice prefix, Slice key)
 	size_t n, low = 0;
 	const ShardRange *r = shard_map_ranges(m, &n);
 
-	while (n - low > 1) { /* r[low].start <= place < r[n].start */
+	while (n - low > 1) { /* r[low].start <= sort key < r[n].start */
 		size_t middle = low + (n - low) / 2;
 
 		if (shard_sort_key_is_from(r[middle].start, prefix, key))
@@ -236,7 +236,10 @@ take(Reader *r, size_t n)
 	return slice_of(p, p == NULL ? 0 : n);
 }
 
-/* False: this is no sound shard. The first one keeps the map; the others follow by id. */
+/*
+ * Reads the next shard of a map, and returns false if it is invalid. The coordinator shard comes first, and the others
+ * follow by ascending ids.
+ */
 static bool
 decode_shard(const ShardMap *m, Reader *r, ShardInfo *out)
 {
@@ -255,7 +258,10 @@ decode_shard(const ShardMap *m, Reader *r, ShardInfo *out)
 		   out->addresses.len <= SHARD_ADDRESSES_MAX;
 }
 
-/* before: the range in front, NULL for the first one. */
+/*
+ * Reads the next range of a map, and returns false if it is invalid. `before` is the previous range, or NULL for the
+ * first.
+ */
 static bool
 decode_range(const ShardMap *m, Reader *r, const ShardRange *before, ShardRange *out)
 {

@@ -12,7 +12,10 @@
 #define NAMES_MAX 3
 #define DIGITS "0123456789"
 
-/* Names are of any letter case. As in Redis and Kubernetes, one letter alone is a power of 1000. */
+/*
+ * The units of size, whose names match in any letter case. As in Redis and Kubernetes, one letter alone is a power of
+ * 1000.
+ */
 static const struct {
 	uint64_t bytes;
 	const char *names[NAMES_MAX];
@@ -28,7 +31,7 @@ static const struct {
 	{ UINT64_C(1000000000000), { "T" } },
 };
 
-/* Returns 0 if the name is unknown. */
+/* Returns the bytes in the unit with this name, or 0 if the name is unknown. */
 static uint64_t
 unit_bytes(const char *name)
 {
@@ -39,7 +42,10 @@ unit_bytes(const char *name)
 	return 0;
 }
 
-/* It is rounded up, because 0 means "no limit" to many callers. */
+/*
+ * Returns the bytes in a fraction of `unit`, given by its n decimals. It rounds up, because 0 means "no limit" to many
+ * callers.
+ */
 static uint64_t
 fraction_bytes(const char *digits, size_t n, uint64_t unit)
 {

@@ -76,8 +76,9 @@ take_networks(User *u, Reader *r)
 }
 
 /*
- * An older release ignores USER_NO_FLUSH, so it must not let such a user in. So the end of its validity is stored as
- * a number that lies in the past for that release. A larger one was written by it, and has the usual unit.
+ * An older release ignores USER_NO_FLUSH, so it must not let such a user in. The user's expiry is therefore stored in
+ * seconds plus 1, at most this number, which that release reads as milliseconds in the past. A larger stored number was
+ * written by that release, and is in milliseconds.
  */
 #define SECONDS_MAX UINT64_C(100000000000)
 
@@ -162,7 +163,7 @@ user_encode(const User *u, Buf *out)
 	return ST_OK;
 }
 
-/* -1: there is none. */
+/* Returns the index of the user's grant with this kind and text, or -1 if there is none. */
 static int
 find_grant(const User *u, GrantKind kind, Slice text)
 {

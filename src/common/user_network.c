@@ -11,7 +11,7 @@
 #include "common/integer.h"
 #include "common/user.h"
 
-/* Only the bits that count: what is stored looks the same however it was written. */
+/* Clears the address bits after the network's prefix, so that a network is stored the same however it was written. */
 static void
 cut(UserNetwork *n)
 {
