@@ -45,7 +45,7 @@ beside_start(Beside *b, Status (*work)(void *arg), void *arg)
 	child_exit(0);
 }
 
-/* How it ended; -1: that is not known. */
+/* Waits for the child, and returns its status as waitpid() gives it, or -1 if that fails. */
 static int
 reap(Beside *b)
 {

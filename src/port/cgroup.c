@@ -20,7 +20,7 @@
 
 typedef uint64_t LimitOf(const char *folder);
 
-/* The number in this column of a file. A missing file, "max" and -1 give NO_LIMIT. */
+/* Returns the number in this column of a control group's file. A missing file, "max" and -1 give NO_LIMIT. */
 static uint64_t
 number_in(const char *folder, const char *file, int column)
 {
@@ -35,7 +35,10 @@ number_in(const char *folder, const char *file, int column)
 	return number > 0 ? (uint64_t) number : NO_LIMIT;
 }
 
-/* Above memory.high the kernel slows a group down until it has given memory back, which shared memory never is. */
+/*
+ * memory.high counts as a limit, too. Above it the kernel slows a group down until it frees memory, which shared memory
+ * never does.
+ */
 static uint64_t
 memory_of(const char *folder)
 {
@@ -53,8 +56,8 @@ cpus_of(const char *folder)
 }
 
 /*
- * The lowest limit in one hierarchy. `mark` stands before the group's path in /proc/self/cgroup. The root counts
- * in any case, because a container's own group looks like it.
+ * Returns the lowest limit of this process's group and its ancestors in one hierarchy. `mark` is the text before the
+ * group's path in /proc/self/cgroup. The root always counts, because a container's own group looks like the root.
  */
 static uint64_t
 lowest(const char *hierarchy, const char *mark, LimitOf *limit_of)

@@ -42,7 +42,7 @@ tcp_stale(Conn *c)
 static void
 tcp_close(Conn *c)
 {
-	(void) c; /* the system says goodbye */
+	(void) c; /* closing the socket is all that TCP needs */
 }
 
 const ConnKind conn_tcp = { .sendv = tcp_sendv, .stale = tcp_stale, .close = tcp_close };
@@ -152,7 +152,7 @@ conn_stale(Conn *c)
 	return conn_pending(c) || c->kind->stale(c);
 }
 
-/* Rounded up: who wakes finds that the time has passed. */
+/* Returns the milliseconds until until_ns, rounded up so that a wait does not end too early. */
 static int
 ms_until(uint64_t until_ns)
 {

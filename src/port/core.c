@@ -1,8 +1,8 @@
 /*
  * core.c - turns core dumps on or off, and maps memory that they leave out.
  *
- * A core dump would put users' data and passwords on disk. So cores are off unless somebody asks for them, and secrets
- * get pages that are left out even then (port/core.h).
+ * A core dump would put users' data and passwords on disk. So cores are off unless the operator asks for them, and
+ * secrets get pages that are left out even then (port/core.h).
  *
  * Any process. Setting RLIMIT_CORE to 0 is usually enough. But Linux ignores that limit if it pipes cores to a program
  * (core(5)), so coredump_filter is also set to leave out the process's memory.
@@ -19,11 +19,13 @@
 #include "common/environment.h"
 
 #define FILTER_FILE "/proc/self/coredump_filter"
-/* Private, shared, headers of programs; both kinds of memory also in large pages. */
+/*
+ * The values for coredump_filter. FILTER_ALL selects private and shared memory, also in large pages, and ELF headers.
+ */
 #define FILTER_ALL "0x73\n"
 #define FILTER_NONE "0\n"
 
-static bool kept = true; /* as programs begin */
+static bool kept = true; /* Core dumps are allowed, as they are before core_allow() is called. */
 
 void
 core_allow(bool allowed)
@@ -38,7 +40,7 @@ core_allow(bool allowed)
 		(void) setrlimit(RLIMIT_CORE, &r); /* below the hard limit: always allowed */
 	}
 	if (fd < 0)
-		return; /* no such thing on this system */
+		return; /* this system has no coredump_filter */
 	(void) !write(fd, filter, strlen(filter));
 	(void) close(fd);
 }

@@ -2,7 +2,7 @@
  * crash.c - a process that crashes logs a backtrace.
  *
  * Core dumps are off by default, because they would contain users' data (core.h). A developer still has to find the
- * bug. So the signal handler logs *places*: offsets into the program's file, as addr2line takes them. It runs on a
+ * bug. So the signal handler logs offsets into the program's file, as addr2line takes them. It runs on a
  * stack of its own, and calls only async-signal-safe functions.
  *
  * It scans the stack for words that point just after a call instruction, which works without frame pointers. Some of
@@ -27,9 +27,11 @@
 #endif
 
 #define PLACES_MAX 32
-#define STACK_MAX (UINT64_C(64) << 20) /* further away from the stack's beginning nothing is a part of it */
-#define SMALL_ADDRESS 65536            /* NULL and a member of a struct, or an item of an array */
-#define EXIT_OF_SIGNAL 128             /* as shells give it */
+/* A stack pointer that is further than this from the top of the stack is not trusted. */
+#define STACK_MAX (UINT64_C(64) << 20)
+/* An address below this is probably NULL plus the offset of a struct member or an array element. */
+#define SMALL_ADDRESS 65536
+#define EXIT_OF_SIGNAL 128 /* Shells report a death by signal as this number plus the signal. */
 
 static const struct {
 	int signo;
@@ -38,7 +40,9 @@ static const struct {
 				{ SIGILL, "SIGILL" },   { SIGFPE, "SIGFPE" },   { SIGSYS, "SIGSYS" } };
 #define SIGNALS (sizeof signals / sizeof signals[0])
 
-/* The program in memory: its code, how far it is from where its file says, and the end of its stack. */
+/*
+ * The bounds of the program's code in memory, its load offset from the addresses in its file, and the top of its stack.
+ */
 static uintptr_t code_begin, code_end, moved_by, stack_end;
 
 typedef struct Text {
@@ -72,10 +76,11 @@ add_number(Text *t, uintptr_t n, unsigned base)
 	add(t, digits + at);
 }
 
-/* ---- places */
+/* ---- the backtrace */
 
 typedef struct Registers {
-	uintptr_t place, stack, back; /* 0: not known; back: where a function without a frame returns to */
+	/* The program counter, the stack pointer, and on ARM64 the link register. Each is 0 if it is unknown. */
+	uintptr_t place, stack, back;
 } Registers;
 
 static Registers
@@ -105,7 +110,7 @@ is_code(uintptr_t p)
 	return p >= code_begin && p < code_end;
 }
 
-/* Does a function that is called return to here? REQUIRES is_code(p). */
+/* Returns whether `p` seems to follow a call instruction, and so may be a return address. REQUIRES is_code(p). */
 static bool
 follows_call(uintptr_t p)
 {
@@ -130,7 +135,7 @@ follows_call(uintptr_t p)
 #endif
 }
 
-/* Compilers that watch the bounds of variables would stop this one. */
+/* Appends the return addresses that it finds on the stack. Sanitizers are off, because it reads across all frames. */
 __attribute__((no_sanitize("address"), no_sanitize("undefined"))) static void
 add_callers(Text *t, uintptr_t from)
 {
@@ -142,7 +147,8 @@ add_callers(Text *t, uintptr_t from)
 		if (!is_code(word) || !follows_call(word))
 			continue;
 		add(t, " ");
-		add_number(t, word - 1 - moved_by, 16); /* the call itself: behind it another line may begin */
+		/* The -1 points into the call, because the next instruction may belong to another line. */
+		add_number(t, word - 1 - moved_by, 16);
 		n++;
 	}
 }
@@ -155,7 +161,10 @@ near(uintptr_t address, uintptr_t stack)
 	return stack != 0 && address - stack + SMALL_ADDRESS < (uintptr_t) 2 * SMALL_ADDRESS;
 }
 
-/* Other addresses than these may be made of a user's data. */
+/*
+ * Appends the sender of the signal, or the address of the fault. Only an address near NULL is printed, because others
+ * may consist of a user's data.
+ */
 static void
 add_reason(Text *t, const siginfo_t *info, const Registers *r)
 {
@@ -184,7 +193,10 @@ add_program(Text *t)
 	add(t, n > 0 ? path : "PROGRAM");
 }
 
-/* Where the stack can be read from: one that is full lacks the page that was touched last. */
+/*
+ * Returns the address from which the stack can be read. After an overflow, the page that was touched last is not
+ * mapped.
+ */
 static uintptr_t
 stack_from(const siginfo_t *info, const Registers *r)
 {
@@ -220,7 +232,7 @@ report(const char *name, const siginfo_t *info, const void *context)
 	elog_text(LOG_LEVEL_PANIC, t.bytes);
 }
 
-/* Another signal of the kind in here ends the process at once. */
+/* The signal handler. A second signal of the same kind inside it kills the process at once. */
 static void
 on_crash(int signo, siginfo_t *info, void *context)
 {
@@ -250,7 +262,7 @@ on_object(struct dl_phdr_info *info, size_t size, void *arg)
 			code_end = code_begin + h->p_memsz;
 		}
 	}
-	return 1; /* the first one is the program */
+	return 1; /* the first object is the program itself */
 }
 #endif
 
@@ -263,7 +275,7 @@ crash_begin(void)
 
 #ifdef __linux__
 	(void) dl_iterate_phdr(on_object, NULL);
-	stack_end = (uintptr_t) environ; /* stands above all frames */
+	stack_end = (uintptr_t) environ; /* the environment lies above all stack frames */
 #endif
 	if (sigaltstack(&other, NULL) != 0)
 		act.sa_flags &= ~SA_ONSTACK;

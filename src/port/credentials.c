@@ -30,7 +30,10 @@ printable(const char *s, char from)
 	return true;
 }
 
-/* The end of a refusal: what is in the text that its writer cannot see. The text itself may be a secret. */
+/*
+ * Returns a clause for an error message that names an invisible character in `s`, or "". The text itself may be a
+ * secret.
+ */
 static const char *
 invisible_part(const char *s)
 {
@@ -87,7 +90,10 @@ credentials_skip_mark(char *text, const char *path)
 	return ST_OK;
 }
 
-/* The first line of a file is the password. It may belong to others: containers have theirs so. */
+/*
+ * Reads the password from the first line of a file. The file's owner and mode are not checked, because a container's
+ * secrets often belong to another user.
+ */
 static Status
 password_file(const char *path, Credentials *c)
 {
@@ -107,7 +113,7 @@ password_file(const char *path, Credentials *c)
 	return st == ST_OK ? ST_OK : status_prefix(ST_USAGE, "KVD_PASSWORD_FILE");
 }
 
-/* The next field of a line: up to a colon outside of brackets. *line moves behind it. */
+/* Cuts the next field off *line and returns it. A field ends at a colon outside of brackets. */
 static char *
 field(char **line)
 {
@@ -139,7 +145,10 @@ host_fits(char *name, const char *host)
 	return fits(name, host);
 }
 
-/* Does this line have the password? It is cut into pieces. */
+/*
+ * Returns whether this line of ~/.kvpass has a password for the host, the port `at`, and any user in *c. It splits the
+ * line in place.
+ */
 static bool
 line_fits(char *line, const char *host, uint16_t at, const Credentials *c, char **user, char **password)
 {

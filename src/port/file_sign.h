@@ -12,14 +12,20 @@
 #include <string.h>
 #include <sys/stat.h>
 
-/* Of certificate, key and CA: what the settings call them, and what stat() says. All zero: no such file. */
+/*
+ * The number of files whose changes are tracked: certificate, key and CAs. FileSigns has the name of each and its
+ * stat() values, which are zero for a missing file.
+ */
 #define FILES_SIGNED 3
 typedef struct FileSigns {
 	char name[FILES_SIGNED][256];
 	uint64_t dev_ino_size_time[FILES_SIGNED][5];
 } FileSigns;
 
-/* *out may be compared as bytes if it was zero. Names have at most 255 bytes; "": none. */
+/*
+ * Records the names of the files and their stat() values. If *out was zeroed, two results can be compared with
+ * memcmp(). A name has at most 255 bytes, and is empty if there is no file.
+ */
 static inline void
 file_signs(const char *const names[FILES_SIGNED], FileSigns *out)
 {

@@ -64,7 +64,7 @@ fs_new_files_belong_to(const char *dir, long user)
 	return unlink(path) == 0 && belongs;
 }
 
-/* Root may give a key to a group, as Debian does with ssl-cert. */
+/* A key that root owns may be readable by its group, as Debian arranges with ssl-cert. */
 bool
 fs_key_is_open(const char *path)
 {
@@ -106,8 +106,9 @@ fs_my_user(void)
 }
 
 /*
- * All of an open directory, which is closed. Its owner may change names meanwhile: no link is followed, and a file
- * that has another name elsewhere stays as it is.
+ * Gives the entries of the open directory `fd` to `owner`, with `below` also those of its subdirectories, and closes
+ * `fd`. The owner may change names meanwhile, so no symbolic link is followed, and files with several hard links are
+ * skipped.
  */
 static Status
 give_all(int fd, const struct stat *owner, bool below)

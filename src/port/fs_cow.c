@@ -5,8 +5,8 @@
  * copy-on-write, each write would need new space all the same.
  *
  * On btrfs, a file with the attribute C (NOCOW) is written in place, and new files inherit it from their directory
- * (btrfs(5), FILE ATTRIBUTES). So whoever makes the directory sets it. File systems without the attribute refuse it,
- * which is ignored. No locks.
+ * (btrfs(5), FILE ATTRIBUTES). So the code that creates the directory sets it. File systems without the attribute
+ * refuse it, which is ignored. No locks.
  */
 #define _GNU_SOURCE
 #include "port/fs.h"

@@ -27,9 +27,12 @@
 #include "port/child.h"
 #include "port/proc.h"
 
-#define LINE 3 /* the keeper's descriptor of the socket */
+#define LINE 3 /* The watchdog moves its end of the socket to this descriptor. */
 
-/* Otherwise the owner's connections and pipes would stay open as long as the keeper lives. */
+/*
+ * Closes all descriptors but `line`. Otherwise the owner's connections and pipes would stay open as long as the
+ * watchdog lives.
+ */
 static void
 keep_only(int line)
 {
@@ -105,7 +108,7 @@ keeper_host(char *out, size_t size)
 		snprintf(out, size, "an unknown host");
 }
 
-/* Containers may share a name. Linux tells them apart by the boot and by the namespace of process ids. */
+/* Containers may share a host name, so on Linux the boot id and the pid namespace are hashed, too. */
 uint32_t
 keeper_machine(void)
 {

@@ -29,12 +29,13 @@
 
 #define VARIABLE "KVD_LAUNCHER_DESCRIPTORS"
 #define EDIT_WAIT_US 100
-#define SPACE_WAIT_MS 20000 /* the launcher reads the files before it removes them */
+/* The wait for space is long, because the launcher reads the files before it removes them. */
+#define SPACE_WAIT_MS 20000
 #define SPACE_LOOK_US 2000
 
 LauncherShared *launcher;
 static int memory_fd = -1;
-static int sockets[2] = { -1, -1 }; /* the launcher's end, and the server's */
+static int sockets[2] = { -1, -1 }; /* The launcher's end of the socket, and then the server's. */
 
 bool
 launcher_pairs_next(const LauncherPairs *p, size_t *at, const char **name, const char **value)
@@ -155,7 +156,10 @@ launcher_has_left_dump(void)
 	return launcher == NULL && fs_is_file(LAUNCHER_DUMPED_FILE);
 }
 
-/* A server does not outlive its launcher, so an edit always ends. */
+/*
+ * This repeats the copy while the launcher changes the list. A server does not outlive its launcher, so a change always
+ * ends.
+ */
 void
 launcher_directives(LauncherPairs *out)
 {

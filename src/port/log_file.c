@@ -22,13 +22,13 @@
 #include "port/child.h"
 #include "port/fs.h"
 
-#define NAME_MAX_BYTES 256 /* as the setting log_file */
+#define NAME_MAX_BYTES 256 /* The longest path of the log file, as for the setting log_file. */
 
-static char name[NAME_MAX_BYTES]; /* empty: none */
+static char name[NAME_MAX_BYTES]; /* The path by which the log is reopened, or "" if it has none. */
 static int log_fd = STDERR_FILENO;
-static bool printed_too; /* standard output goes there as well */
-static bool errors_too;  /* so does standard error */
-static struct stat seen; /* by log_file_was_replaced() */
+static bool printed_too; /* Standard output is the log file, too. */
+static bool errors_too;  /* Standard error is the log file, too. */
+static struct stat seen; /* The file that had the log's name at the last log_file_was_replaced(). */
 
 static bool
 same_file(int fd, const struct stat *as)
@@ -38,7 +38,10 @@ same_file(int fd, const struct stat *as)
 	return fstat(fd, &s) == 0 && s.st_dev == as->st_dev && s.st_ino == as->st_ino;
 }
 
-/* A new file gets the permissions of the old one, so that whoever has read that can read it, too. */
+/*
+ * Reopens the log if its name no longer leads to the open file. A new file gets the permissions of the old one, so that
+ * the same users can read it.
+ */
 static void
 follow_name(void)
 {
@@ -131,7 +134,10 @@ log_file_check(const char *path)
 	return status_fail_errno(ST_IO_ERROR, "cannot write to %s", path);
 }
 
-/* Any earlier line may have made the file, so its name is synced, too. A pipe or a terminal has nothing to sync. */
+/*
+ * Syncs the file, and also its folder, because any earlier line may have created it. A pipe or a terminal has nothing
+ * to sync.
+ */
 static Status
 make_durable(const char *path, int fd)
 {

@@ -30,7 +30,7 @@ net_acceptor_init(NetAcceptor *a, const int *listeners, int n)
 	memcpy(a->listeners, listeners, (size_t) a->n * sizeof *listeners);
 }
 
-/* The listeners, and after them NetAcceptor.also. */
+/* Returns listener number i, or NetAcceptor.also for the index after the last listener. */
 static int
 descriptor(const NetAcceptor *a, int i)
 {
@@ -46,7 +46,7 @@ net_acceptor_leave(NetAcceptor *a)
 		(void) epoll_ctl(a->waiter, EPOLL_CTL_DEL, descriptor(a, --a->registered), NULL);
 }
 
-/* -1 with errno. */
+/* Waits for the descriptors, and sets ready[i] for those that are readable. Returns their number, or -1 with errno. */
 static int
 wait_for_one(NetAcceptor *a, int timeout_ms, bool *ready)
 {

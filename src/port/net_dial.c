@@ -20,9 +20,11 @@
 #include "port/proc.h"
 
 #define NS_PER_MS 1000000
-#define ADDRESS_BYTES 300 /* of a host and a port */
+#define ADDRESS_BYTES 300 /* The size of a buffer for HOST:PORT. */
 
-/* Until fd can be read (or written) or is broken. False: not before the deadline. */
+/*
+ * Waits until `fd` is readable (with `read`), writable (without), or broken. Returns false if the deadline comes first.
+ */
 static bool
 ready_before(int fd, bool read, uint64_t deadline_ns)
 {
@@ -49,7 +51,7 @@ look_up(const char *host, uint16_t port, uint64_t deadline_ns, NetAddress *to, i
 	return st;
 }
 
-/* 0 with *out, or the error. */
+/* Connects to `to` before the deadline. Returns 0 with the socket in *out, or an errno value. */
 static int
 connect_before(const NetAddress *to, uint64_t deadline_ns, int *out)
 {
@@ -89,7 +91,10 @@ net_detour(const char *address, char *instead, size_t size)
 	return address;
 }
 
-/* The proxy's host and port, if there is one. */
+/*
+ * If KVD_TEST_PEERS names a proxy for this host and port, returns the proxy's host and changes *port. Otherwise returns
+ * `host`.
+ */
 static const char *
 take_detour(const char *host, uint16_t *port, char instead[ADDRESS_BYTES])
 {
@@ -117,7 +122,7 @@ net_connect(const char *host, uint16_t port, int timeout_ms, int *fd)
 	host = take_detour(host, &port, instead);
 	if (!net_number(host, port, &to[0]))
 		KV_TRY(look_up(host, port, deadline, to, &n));
-	/* Each address gets a fair part of the time that is left, so that one that swallows packets leaves some. */
+	/* Each address gets a fair share of the remaining time, so that one that drops packets cannot use all of it. */
 	for (int i = 0; i < n && *fd < 0; i++) {
 		uint64_t now = clock_mono_ns(), left = deadline > now ? deadline - now : 0;
 
@@ -129,7 +134,7 @@ net_connect(const char *host, uint16_t port, int timeout_ms, int *fd)
 		errno = err;
 		return status_fail_errno(ST_CANNOT_CONNECT, "cannot connect to %s port %u", host, port);
 	}
-	(void) fcntl(*fd, F_SETFL, 0); /* of a socket that is open: cannot fail */
+	(void) fcntl(*fd, F_SETFL, 0); /* this cannot fail on an open socket */
 	(void) setsockopt(*fd, IPPROTO_TCP, TCP_NODELAY, &one, sizeof one);
 	return ST_OK;
 }

@@ -21,7 +21,7 @@
 
 #define EVENTS_AT_ONCE 64
 #define NS_PER_S 1000000000
-#define POLL_NS 20000000 /* for a socket that the kernel cannot add */
+#define POLL_NS 20000000 /* If epoll cannot add a socket, the timer fires after this time instead. */
 
 Status
 net_group_open(NetGroup *g)
@@ -46,7 +46,7 @@ net_group_close(NetGroup *g)
 	*g = (NetGroup){ -1, -1 };
 }
 
-/* This also clears an expiry that nobody has read. */
+/* Sets the timer to fire in `ns` nanoseconds. This also clears an earlier expiry that was not read. */
 static void
 set_timer(const NetGroup *g, uint64_t ns)
 {

@@ -13,7 +13,7 @@
 
 #include "port/net.h"
 
-/* bind() to any port of it: 0 or errno. */
+/* Tries to bind a socket to the address, with any port. Returns 0 or an errno value. */
 static int
 bind_error(const struct addrinfo *ai)
 {
@@ -36,7 +36,8 @@ net_is_here(const char *host)
 	bool here = false;
 
 	if (rc != 0)
-		return rc != EAI_AGAIN; /* the name service cannot be reached; all else will not change by itself */
+		return rc !=
+			   EAI_AGAIN; /* Only an unreachable name service is worth waiting for. Other errors are permanent. */
 	for (const struct addrinfo *ai = list; ai != NULL; ai = ai->ai_next) {
 		int err = bind_error(ai);
 

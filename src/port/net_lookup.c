@@ -27,21 +27,23 @@
 #include "port/net.h"
 #include "port/proc.h"
 
-#define CHILD_SECONDS 120     /* ends a child whose parent the system does not let it follow */
-#define DESCRIPTORS_MAX 65536 /* where descriptors can only be closed one by one */
+#define CHILD_SECONDS                                                                                        \
+	120 /* The child exits after this time, in case the system cannot kill it with its parent. */
+#define DESCRIPTORS_MAX                                                                                      \
+	65536 /* Without close_range(), the child closes at most this many descriptors, one by one. */
 #define WHY_MAX 160
 
-/* What the child says, in one piece: a pipe takes so many bytes at once or none. */
+/* The child's answer to its parent. It is small enough that a pipe transfers it atomically. */
 typedef struct Answer {
-	int32_t n; /* addresses; 0: none, and why */
+	int32_t n; /* The number of addresses. If it is 0, `why` has the reason. */
 	NetAddress address[NET_LOOKUP_ADDRESSES];
 	char why[WHY_MAX];
 } Answer;
 _Static_assert(sizeof(Answer) <= _POSIX_PIPE_BUF, "written and read as a whole");
 
 /*
- * For tests: KVD_TEST_LOOKUP names a file that says how many ms a look-up shall take, and with "fail" behind it that
- * nobody answers then. Without the file, as usual.
+ * For tests, sleeps for the milliseconds in the file that KVD_TEST_LOOKUP names. Returns false if " fail" follows the
+ * number, so that the look-up fails. Without that file it returns true at once.
  */
 static bool
 test_delay(void)
@@ -100,18 +102,21 @@ look_up(int out, pid_t parent, const char *host, uint16_t port)
 	if (getppid() != parent)
 		_exit(0);
 	close_all_but(out);
-	proc_begin(); /* sockets of the name service must not get the numbers that messages go to */
+	proc_begin(); /* The resolver's sockets must not get the descriptors 0 to 2, to which messages go. */
 	if (!test_delay())
 		snprintf(a.why, sizeof a.why, "cannot resolve \"%.80s\": no name service answers (KVD_TEST_LOOKUP)",
 				 host);
 	else if (net_resolve(host, port, a.address, NET_LOOKUP_ADDRESSES, &n, &named) != ST_OK)
 		snprintf(a.why, sizeof a.why, "%s", status_detail());
 	a.n = n;
-	(void) !write(out, &a, sizeof a); /* nobody reads it any more: then nobody needs it */
+	(void) !write(out, &a, sizeof a); /* if the parent has stopped reading, it needs no answer */
 	_exit(0);
 }
 
-/* A child that has answered, or was killed, is gone in a moment; without `wait` it is asked after again until then. */
+/*
+ * Reaps the child, which exits soon after it has answered or was killed. Without `wait` this does not block, and a
+ * later call tries again.
+ */
 static void
 reap(NetLookup *l, bool wait)
 {

@@ -18,7 +18,10 @@ typedef union Address {
 	struct sockaddr_in6 v6;
 } Address;
 
-/* 4 or 6, and the 4 or 16 bytes that count; 0: none of these. */
+/*
+ * Copies the IP address to `out`, and returns its version, 4 or 6, or 0 for another family. An IPv4-mapped address
+ * counts as IPv4.
+ */
 static uint8_t
 read_address(const Address *a, uint8_t out[16])
 {

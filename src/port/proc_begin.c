@@ -1,5 +1,5 @@
 /*
- * proc_begin.c - what a program may be started with that programs do not expect.
+ * proc_begin.c - the first steps of every program, which guard against unusual ways of being started.
  *
  * - Without standard descriptors: a file or socket that is opened while one of 0 to 2 is closed gets its number, and
  *   what is printed or logged then goes into it. So every program of ours takes the free ones first, and a library
@@ -24,7 +24,7 @@
 #include "port/proc.h"
 
 #define FIRST_ORDINARY_FD 3
-#define EXIT_OF_SIGNAL 128 /* as shells give it */
+#define EXIT_OF_SIGNAL 128 /* Shells report a death by signal as this number plus the signal. */
 
 static void
 take_standard_fds(void)
@@ -33,8 +33,8 @@ take_standard_fds(void)
 		if (fcntl(fd, F_GETFD) != -1 || errno != EBADF)
 			continue;
 		/*
-		 * Open in the wrong direction: who reads input that is not there, or prints to nobody, gets EBADF as with a
-		 * closed one, not an end of file or a success.
+		 * /dev/null is opened in the wrong direction, so that a read or a write still fails with EBADF, as on a closed
+		 * descriptor, and gives no false end of file or success.
 		 */
 		if (open("/dev/null", fd == 0 ? O_WRONLY : O_RDONLY) != fd) {
 			if (fd < 2)
@@ -68,7 +68,7 @@ proc_begin(void)
 	proc_signal(SIGXFSZ, SIG_IGN);
 	/* If a parent has ignored this signal, waitpid() cannot tell how a child has ended. */
 	proc_signal(SIGCHLD, SIG_DFL);
-	if (proc_is_first()) /* elsewhere `nohup` and the like have their way */
+	if (proc_is_first()) /* Other processes keep the signal dispositions that they have inherited. */
 		proc_default_stops();
 }
 

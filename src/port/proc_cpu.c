@@ -18,7 +18,10 @@
 #include "port/cgroup.h"
 #include "port/proc.h"
 
-/* proc(5): after the name in parentheses, so many fields come before utime, stime, cutime and cstime. */
+/*
+ * In /proc/PID/stat, this many fields lie between the name in parentheses and utime, stime, cutime and cstime
+ * (proc(5)).
+ */
 #define FIELDS_BEFORE 11
 #define TIMES 4
 
@@ -44,7 +47,7 @@ proc_add_cpu(long pid, ProcCpu *sum)
 	return true;
 }
 
-/* The scheduler's mask reflects taskset and the cpuset of a container. */
+/* Returns the number of CPUs in the scheduler's affinity mask, which reflects taskset and the cpuset of a container. */
 static long
 cpus_allowed(void)
 {

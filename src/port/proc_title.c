@@ -24,16 +24,20 @@
 
 #ifdef __linux__
 
-#define ADDRESS_BYTES_MAX 8192 /* a longer argument is data, and would take long to search */
+/* A longer argument is data and no address, so it is not searched for secrets, which would take long. */
+#define ADDRESS_BYTES_MAX 8192
 
-static char *area;                 /* NULL: the title cannot be changed */
-static size_t area_bytes;          /* of the arguments and the environment */
-static char **arguments;           /* the copy, which the environment follows */
-static CLIENT_STATE size_t in_use; /* bytes of the area that ps may show */
+/* The original memory of the arguments, which ps shows, or NULL if the title cannot be changed. */
+static char *area;
+static size_t area_bytes; /* The size of `area`, which covers the original arguments and environment. */
+/* The copy of argv. The copy of the environment follows it in the same allocation. */
+static char **arguments;
+static CLIENT_STATE size_t in_use; /* The number of bytes at the start of `area` that ps may show. */
 static CLIENT_STATE const char *kind;
-static CLIENT_STATE char *state_at; /* the end of the detail, or NULL if the title shows no state */
+/* The end of the title's detail, where the state goes, or NULL if the title shows no state. */
+static CLIENT_STATE char *state_at;
 
-/* Where the strings that follow each other from `at` on end. */
+/* Returns the end of those of `strings` that follow each other in memory without a gap, from `at` on. */
 static char *
 end_of_adjacent(char *at, char *const *strings)
 {
@@ -42,7 +46,10 @@ end_of_adjacent(char *at, char *const *strings)
 	return at;
 }
 
-/* Point `to` at the copies of the strings that are in the area. Returns the place after its NULL. */
+/*
+ * Fills `to` with pointers to `strings`, using `copy` for those that lie in `area`. Returns the element after the final
+ * NULL.
+ */
 static char **
 point_at_copies(char **to, char *const *strings, char *copy)
 {

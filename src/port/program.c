@@ -50,7 +50,7 @@ open_nameless(const char *temp, int *fd)
 	return ST_OK;
 }
 
-/* Nothing that matters was written through it. */
+/* Closes *fd unless it is -1. A failure is ignored, because nothing that matters was written through it. */
 static void
 close_if_open(int *fd)
 {
@@ -72,7 +72,7 @@ set_variables(Slice variables)
 	return true;
 }
 
-/* In the child. If it cannot become the program, errno goes to `report`. */
+/* Executes the program in the forked child. If that fails, it writes errno to the pipe `report` and exits. */
 static _Noreturn void
 become(const Program *p, const char *const *argv, const char *dir, Slice variables, int in, int report)
 {

@@ -26,7 +26,7 @@
 #define FILE_MAX 2048
 #define READABLE_BY_OTHERS (S_IRWXG | S_IRWXO)
 
-enum { AUTH_AUTO, AUTH_PREFER, AUTH_REQUIRE }; /* choices of peer_auth, in their order */
+enum { AUTH_AUTO, AUTH_PREFER, AUTH_REQUIRE }; /* The values of the setting peer_auth, in their order. */
 
 typedef struct Secrets {
 	int n;
@@ -38,9 +38,9 @@ typedef struct SecretPage {
 	char text[FILE_MAX + 1];
 } SecretPage;
 
-static SecretPage *page; /* NULL: there never was a secret */
+static SecretPage *page; /* The memory with the secrets, or NULL if no secret file was ever configured. */
 
-/* Private to the process and its later children. */
+/* Maps the memory for the secrets if that is not done yet. It is private, and core dumps leave it out. */
 static Status
 map_page(void)
 {
@@ -77,7 +77,7 @@ read_line(const char *line, size_t len, uint8_t key[SECRET_SIZE])
 	return true;
 }
 
-/* page->text into page->next. No message may hold any of it. */
+/* Parses page->text into page->next. No error message may quote any of that text. */
 static Status
 parse(const char *path)
 {
@@ -122,7 +122,7 @@ check_owner(int fd, const char *path)
 	return ST_OK;
 }
 
-/* Straight into the page: no buffer of the C library gets a copy. */
+/* Reads the file straight into the hidden memory, so that no buffer of the C library gets a copy, and parses it. */
 static Status
 read_all(int fd, const char *path)
 {
@@ -147,7 +147,8 @@ read_all(int fd, const char *path)
 static Status
 load_file(const char *path)
 {
-	int fd = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK); /* whoever names a FIFO waits for nobody */
+	/* With O_NONBLOCK, a path that names a FIFO does not make the open wait. */
+	int fd = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
 	Status st;
 
 	if (fd < 0)
@@ -157,7 +158,7 @@ load_file(const char *path)
 	st = check_owner(fd, path);
 	if (st == ST_OK)
 		st = read_all(fd, path);
-	(void) close(fd); /* only read */
+	(void) close(fd); /* the file was only read */
 	if (st == ST_OK)
 		page->known = page->next;
 	secret_wipe(&page->next, sizeof page->next);
@@ -230,7 +231,7 @@ secret_required(void)
 void
 secret_prove(int line, const SecretClaim *c, uint8_t proof[SECRET_PROOF])
 {
-	/* With its NUL: no purpose is the beginning of another one's claim. */
+	/* The purpose includes its NUL, so that claims with different purposes never give the same bytes. */
 	Slice pieces[] = { slice_of(c->purpose, strlen(c->purpose) + 1), c->said[0], c->said[1] };
 
 	hmac_sha256(slice_of(page->known.key[line], SECRET_SIZE), pieces, 3, proof);

@@ -22,9 +22,9 @@
 #include <unistd.h>
 
 #define SMALL_PAGE_LEAST 4096
-#define NAME_TRIES 8 /* a random name of 64 bits that is taken so often means something else is wrong */
+#define NAME_TRIES 8 /* If this many random names of 64 bits are taken, something else is wrong. */
 
-/* A new shared memory object whose name is gone again already; -1 with errno. */
+/* Creates a POSIX shared memory object and unlinks it. Returns its descriptor, or -1 with errno. */
 static int
 open_object(void)
 {
@@ -47,7 +47,10 @@ open_object(void)
 	return -1;
 }
 
-/* Make all of it exist: a file system that fills up later would be a SIGBUS. 0 or errno. */
+/*
+ * Allocates all blocks of the object, because a file system that fills up later would cause SIGBUS. Returns 0 or an
+ * errno value.
+ */
 static int
 reserve(int fd, size_t bytes)
 {
@@ -61,7 +64,10 @@ reserve(int fd, size_t bytes)
 	return rc;
 }
 
-/* fd is a new object, or -1 with errno. So is the result. */
+/*
+ * Gives the new shared memory object `fd` its size, and returns `fd`. If `fd` is -1, or that fails, it returns -1 with
+ * errno.
+ */
 static int
 with_size(int fd, size_t bytes)
 {
@@ -89,8 +95,9 @@ shm_open_nameless(size_t bytes)
 
 #ifdef MAP_ANONYMOUS
 /*
- * MAP_FAILED with errno. ENOMEM: more than the system gives (vm.overcommit_memory, address space). Without
- * MAP_NORESERVE all of it is accounted for now, so a later touch is never a SIGBUS.
+ * Maps new shared memory, or returns MAP_FAILED with errno. ENOMEM means that vm.overcommit_memory or the address space
+ * does not allow that much. Without MAP_NORESERVE all of it is accounted for now, so a later access never causes
+ * SIGBUS.
  */
 static void *
 map_fresh(size_t bytes)
@@ -104,7 +111,7 @@ fail_full(unsigned long long mb)
 	return status_fail(ST_NO_SPACE, "no room for %llu MB of shared memory", mb);
 }
 #else
-/* MAP_FAILED with errno. ENOSPC: the file system behind shm_open is full. */
+/* Maps new shared memory, or returns MAP_FAILED with errno. ENOSPC means that the file system of shm_open() is full. */
 static void *
 map_fresh(size_t bytes)
 {
@@ -140,7 +147,7 @@ shm_touch(void *p, size_t bytes)
 #ifdef MADV_POPULATE_WRITE
 	if (madvise(p, bytes, MADV_POPULATE_WRITE) == 0)
 		return 0;
-	if (errno == EFAULT) /* what would have been SIGBUS */
+	if (errno == EFAULT) /* an access would have caused SIGBUS */
 		return ENOSPC;
 	if (errno != EINVAL) /* EINVAL: Linux before 5.14 */
 		return errno;
@@ -185,7 +192,7 @@ proc_shm_touch(void *p, size_t bytes)
 	return err == 0 ? ST_OK : shm_fail(bytes, err);
 }
 
-/* The object behind a mapping that is not anonymous has its space reserved, which must stay so. */
+/* Only anonymous memory is given back. A shared memory object has its space reserved, and has to keep it. */
 Status
 proc_shm_give_back(void *p, size_t bytes)
 {

@@ -12,11 +12,11 @@
 
 #include "common/status.h"
 
-/* Zeroed memory that has only this descriptor, which closes at an exec; -1 with errno. */
+/* Creates zeroed shared memory without a name, and returns its close-on-exec descriptor, or -1 with errno. */
 int shm_open_nameless(size_t bytes);
-/* proc_shm_touch(), with 0 or errno. */
+/* Makes the kernel allocate these pages now. Returns 0, or an errno value. */
 int shm_touch(void *p, size_t bytes);
-/* The failure of mapping them. */
+/* Returns the Status, with a message, for a failure to map `bytes` of shared memory with the errno value `err`. */
 Status shm_fail(size_t bytes, int err);
 
 #endif

@@ -21,7 +21,7 @@
 #include "shm_internal.h"
 
 #define LARGE_USUAL ((size_t) 2 << 20)
-/* Machines with small pages of 64 KiB have large ones of 512 MiB: no use here. */
+/* Larger pages than this are not used. Machines with small pages of 64 KiB have large ones of 512 MiB. */
 #define LARGE_MOST ((size_t) 32 << 20)
 
 #if defined __linux__ && defined MAP_ANONYMOUS
@@ -33,13 +33,17 @@
 #define MAP_HUGE_SHIFT 26
 #endif
 
-#define TRIES 3 /* a page may be in some other processor's hands for a moment */
+#define TRIES                                                                                                \
+	3 /* MADV_COLLAPSE is tried this often, because another processor may be using a page for a moment. */
 
-/* Those that can be put together; 0: none of a useful size. */
+/*
+ * Returns the size of the large pages that the kernel can assemble from small ones, or 0 if it has none of a useful
+ * size.
+ */
 static size_t
 joined_size(void)
 {
-	static size_t size = SIZE_MAX; /* not asked yet; children inherit it */
+	static size_t size = SIZE_MAX; /* SIZE_MAX until the first call; children inherit the result */
 	char text[32];
 
 	if (size != SIZE_MAX)
@@ -60,7 +64,7 @@ proc_large_page(void)
 	return size > 0 ? size : LARGE_USUAL;
 }
 
-/* NULL: not so many are reserved and free. */
+/* Maps shared memory in the large pages that an administrator has reserved. Returns NULL if too few are free. */
 static void *
 map_reserved(size_t bytes, size_t page)
 {
@@ -84,7 +88,10 @@ map_reserved(size_t bytes, size_t page)
 	return NULL;
 }
 
-/* Small pages, at a multiple of the large one's size. MAP_FAILED with errno. */
+/*
+ * Maps shared memory in small pages, at an address that is a multiple of `page`. Returns MAP_FAILED with errno on
+ * failure.
+ */
 static void *
 map_aligned(size_t bytes, size_t page)
 {
@@ -109,7 +116,7 @@ map_aligned(size_t bytes, size_t page)
 	return p;
 }
 
-/* 0 or errno */
+/* Collapses the small pages at `at` into one large page. Returns 0 or an errno value. */
 static int
 join(void *at, size_t page)
 {
@@ -123,7 +130,10 @@ join(void *at, size_t page)
 	return err;
 }
 
-/* From the start of fresh memory on, until one can't be had. Without `all`, one tells whether the system gives any. */
+/*
+ * Turns new memory into large pages from its start, until that fails. Without `all` it tries only the first page, which
+ * shows whether the system gives any.
+ */
 static void
 join_first(char *p, size_t bytes, size_t page, bool all, ProcLarge *large)
 {

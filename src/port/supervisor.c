@@ -18,7 +18,10 @@
 
 #include "common/environment.h"
 
-/* A path, or @ and a name that is in no directory (Linux). 0: neither. */
+/*
+ * Converts a socket's path, or @ and an abstract name of Linux, into an address. Returns its length, or 0 if `name` is
+ * neither.
+ */
 static socklen_t
 address_of(const char *name, struct sockaddr_un *out)
 {

@@ -1,7 +1,7 @@
 /*
  * thread.c - a helper thread of the client library, and its sleep.
  *
- * libkv renews leases in the background, inside somebody else's program. Its thread must not receive that program's
+ * libkv renews leases in the background, inside the user's program. Its thread must not receive that program's
  * signals, so it starts with all of them blocked. It sleeps by the monotonic clock, so that setting the time does not
  * delay a renewal.
  */

@@ -1,5 +1,5 @@
 /*
- * tls.c - contexts: who this side is, and whom it believes.
+ * tls.c - contexts: this side's certificate, and the CAs that it trusts.
  *
  * A *context* wraps OpenSSL's SSL_CTX: this side's certificate and key, the trusted CAs, and the allowed versions and
  * ciphers. Servers and clients make theirs here, so all get the same choices (port/tls.h).
@@ -16,8 +16,9 @@
 #include "tls_internal.h"
 
 /*
- * Whoever links libkv.a decides whether OpenSSL comes along: there all references to it are weak (GNUmakefile). These
- * are in several of its parts, for programs that are linked statically and use some of them.
+ * A program that links libkv.a decides whether it links OpenSSL, because all references to it are weak there
+ * (GNUmakefile). These symbols come from several parts of OpenSSL, because a static program may contain only some of
+ * them.
  */
 #pragma weak SSL_CTX_new
 #pragma weak SSL_load_client_CA_file
@@ -47,7 +48,7 @@ no_passphrase(char *to, int size, int writing, void *arg)
 	(void) size;
 	(void) writing;
 	(void) arg;
-	return 0; /* nobody is asked */
+	return 0; /* never prompt for a passphrase */
 }
 
 /* From 3.5 on, OpenSSL prefers a key exchange that resists quantum computers, which a list of ours would turn off. */
@@ -80,7 +81,9 @@ new_context(const SSL_METHOD *method, bool tls12)
 		tls_context_free(t);
 		return NULL;
 	}
-	/* The quick ones first: with P-384 it takes milliseconds. Where they are forbidden, the system's list counts. */
+	/*
+	 * The fast groups come first, because P-384 takes milliseconds. If the system forbids them, its own list applies.
+	 */
 	if (!has_better_groups())
 		(void) SSL_CTX_set1_groups_list(t->ctx, "X25519:P-256:P-384:P-521");
 	SSL_CTX_set_options(t->ctx, SSL_OP_NO_RENEGOTIATION | SSL_OP_NO_COMPRESSION);
@@ -90,7 +93,7 @@ new_context(const SSL_METHOD *method, bool tls12)
 	return t;
 }
 
-/* As an answer, or why not. *out is freed and NULL then. */
+/* Clears OpenSSL's errors, and returns `st`. After a failure it frees the context, and sets *out to NULL. */
 static Status
 finish(Status st, TlsContext **out)
 {
@@ -108,7 +111,10 @@ no_memory(void)
 	return status_fail(ST_OUT_OF_MEMORY, "OpenSSL cannot begin: %s", tls_reason());
 }
 
-/* A client that names protocols means one of them: it is refused if we speak none. */
+/*
+ * The server's ALPN callback. It chooses one of the protocols that the client offers, and refuses the client if kvd
+ * speaks none of them.
+ */
 static int
 choose_protocol(SSL *ssl, const unsigned char **out, unsigned char *out_len, const unsigned char *in,
 				unsigned in_len, void *arg)
@@ -137,7 +143,7 @@ tls_server_context(const TlsOptions *f, TlsContext **out)
 	*out = new_context(TLS_server_method(), f->tls12);
 	if (*out == NULL)
 		return no_memory();
-	/* The quick one first, unless a client without AES in its processor prefers ChaCha20. */
+	/* The fastest cipher comes first, unless a client without AES instructions prefers ChaCha20. */
 	(void) SSL_CTX_set_ciphersuites((*out)->ctx, SUITES);
 	SSL_CTX_set_options((*out)->ctx,
 						SSL_OP_NO_TICKET | SSL_OP_CIPHER_SERVER_PREFERENCE | SSL_OP_PRIORITIZE_CHACHA);

@@ -9,7 +9,7 @@
  * Invariants:
  *  1. While `in` holds anything, OpenSSL has no part of a record: the next one begins at in_at. (It takes all that is
  *     there before it asks for more.)
- *  2. owed > 0: so many bytes of the next send are encrypted already. They count as sent when `out` is empty.
+ *  2. The first `owed` bytes of the next send are encrypted already. They count as sent when `out` is empty.
  */
 #include "port/tls.h"
 
@@ -26,12 +26,14 @@
 #include "port/net.h"
 #include "tls_internal.h"
 
-#define IN_BYTES 65536    /* received at once; pages that are never used cost nothing */
-#define CHUNK_BYTES 65536 /* encrypted at once: what the cache still holds when it is sent */
-#define KEEP_BYTES 131072 /* a larger buffer is given back when it is empty */
+#define IN_BYTES                                                                                             \
+	65536 /* The most bytes of one recv(). Pages of the buffer that are never used cost nothing. */
+/* The most bytes that are encrypted at once, so that they are still in the CPU's cache when they are sent. */
+#define CHUNK_BYTES 65536
+#define KEEP_BYTES 131072 /* A buffer that has grown beyond this size is freed when it is empty. */
 #define RECORD_HEAD 5
-#define RECORD_BYTES 16384 /* of data, at most */
-#define RECORD_MORE 64     /* bytes that a record adds to them, at most */
+#define RECORD_BYTES 16384 /* The most bytes of data in one TLS record. */
+#define RECORD_MORE 64     /* The most bytes that a TLS record adds to its data. */
 
 /* ---- OpenSSL's side of the buffers */
 
@@ -77,7 +79,10 @@ begin(BIO *bio)
 	return 1;
 }
 
-/* Made once, in any thread; one that loses the race is not used. */
+/*
+ * Returns the BIO method that connects OpenSSL to Tls.in and Tls.out. It is made once, and a thread that loses the race
+ * frees its own.
+ */
 static BIO_METHOD *
 buffers(void)
 {
@@ -99,7 +104,7 @@ buffers(void)
 	return before;
 }
 
-/* ---- its life */
+/* ---- creation and freeing */
 
 void
 tls_free(Tls *t)
@@ -143,13 +148,13 @@ tls_note(SSL *ssl, const char *fmt, ...)
 	va_list args;
 
 	if (t == NULL || t->why[0] != '\0')
-		return; /* the first reason is the reason */
+		return; /* the first reason is kept */
 	va_start(args, fmt);
 	vsnprintf(t->why, sizeof t->why, fmt, args);
 	va_end(args);
 }
 
-/* What one of OpenSSL's errors means to an operator; "": its own words have to do. */
+/* Returns a clause that explains an error of OpenSSL to an operator, or "" if OpenSSL's own text has to suffice. */
 static const char *
 meaning(const Tls *t, unsigned long error)
 {
@@ -245,7 +250,10 @@ tls_waits(Conn *c, int needs, bool receiving)
 
 /* ---- data */
 
-/* Errors of earlier calls would be taken for this one's. There are hardly ever any, and clearing takes time. */
+/*
+ * Clears OpenSSL's error queue, whose old entries would be taken for the next call's. It checks first, because clearing
+ * takes time.
+ */
 static inline void
 forget_errors(void)
 {
@@ -253,7 +261,10 @@ forget_errors(void)
 		ERR_clear_error();
 }
 
-/* Has anything come that was not handed out? It may be less than a record. */
+/*
+ * Returns whether there is input, or its end, that the caller has not been given yet. It may be less than a whole
+ * record.
+ */
 static bool
 holds(const Tls *t)
 {
@@ -261,8 +272,9 @@ holds(const Tls *t)
 }
 
 /*
- * What has come and is whole, at most len bytes: several records, so that requests which came together stay together.
- * 0: nothing; -1: no more will come, or it is broken, which *end tells apart.
+ * Decrypts up to `len` bytes of the complete records that have arrived. It takes several, so that requests which came
+ * together stay together. Returns the number of bytes, or 0 if there are none yet. Returns -1 after a failure, or at
+ * the peer's close_notify, which sets *end.
  */
 static ssize_t
 decrypt(Tls *t, uint8_t *out, size_t len, bool *end)
@@ -289,8 +301,9 @@ decrypt(Tls *t, uint8_t *out, size_t len, bool *end)
 static bool tls_pending(const Conn *c);
 
 /*
- * An end without TLS's goodbye counts as one, as with plain TCP: whole requests and answers tell their length.
- * A client can send records without data for ever, such as new keys. So a server then returns as if a signal had come.
+ * An end of input without close_notify counts as a normal end, as with plain TCP, because requests and answers carry
+ * their own length. A client can send records without data for ever, such as key updates, so a server then returns
+ * EINTR.
  */
 static ssize_t
 tls_recv(Conn *c, void *out, size_t len)
@@ -303,7 +316,7 @@ tls_recv(Conn *c, void *out, size_t len)
 	while (n == 1) {
 		ssize_t got = decrypt(t, out, len, &end);
 
-		/* A renewed key is answered; what does not leave now does with the next send. */
+		/* This sends the answer to a key update. Bytes that do not leave now go with the next send. */
 		if (t->out_at < t->out.len && t->owed == 0 && !t->sealed)
 			(void) tls_flush(c, MSG_NOSIGNAL | MSG_DONTWAIT);
 		if (got < 0)
@@ -323,7 +336,10 @@ tls_recv(Conn *c, void *out, size_t len)
 	return n;
 }
 
-/* Encrypt what there is, up to CHUNK_BYTES. False: it is broken. */
+/*
+ * Encrypts up to CHUNK_BYTES of the caller's data into t->out, and counts them in t->owed. Returns false if OpenSSL
+ * fails.
+ */
 static bool
 encrypt(Tls *t, const struct iovec *iov, int count)
 {
@@ -378,7 +394,10 @@ tls_sealed_most(const Conn *c, size_t len)
 	return t->out.len - t->out_at + len + (len / RECORD_BYTES + 1) * RECORD_MORE;
 }
 
-/* With it goes what is still due: an answer to a renewed key. Records are numbered, so they cannot change places. */
+/*
+ * Implements conn_seal(). The result begins with any unsent bytes, such as the answer to a key update, because TLS
+ * records must stay in order.
+ */
 static size_t
 tls_seal(Conn *c, const void *data, size_t len, uint8_t *out)
 {
@@ -408,7 +427,10 @@ tls_pending(const Conn *c)
 		   (left >= RECORD_HEAD && left >= RECORD_HEAD + ((size_t) record[3] << 8 | record[4]));
 }
 
-/* Records that bring no data are no reason to leave: some servers send tickets late. */
+/*
+ * Implements conn_stale(). Records without data do not make a connection stale, because some servers send session
+ * tickets late.
+ */
 static bool
 tls_stale(Conn *c)
 {
@@ -432,7 +454,7 @@ tls_stale(Conn *c)
 	return got >= 0 || (errno != EAGAIN && errno != EWOULDBLOCK && errno != EINTR);
 }
 
-/* Once; OpenSSL knows. */
+/* Sends close_notify if that is possible without waiting. OpenSSL sends it only once, however often this is called. */
 static void
 tls_goodbye(Conn *c)
 {

@@ -19,7 +19,7 @@
 #include "port/secret.h"
 #include "tls_internal.h"
 
-#define HEAD_BYTES 32768 /* of a file are enough to tell what it is */
+#define HEAD_BYTES 32768 /* This many bytes at the start of a file are enough to tell its format. */
 
 /* ---- what a file is */
 
@@ -27,10 +27,13 @@ typedef enum Content { WANT_CERTIFICATE, WANT_KEY } Content;
 
 static const char only_certificate[] = "it holds a certificate. Are certificate and key swapped?";
 
-/* The first row whose mark is in a file describes it. NULL: the row does not apply. "": that is what is wanted. */
+/*
+ * The kinds of PEM files. The first row whose `mark` is in a file describes it, and rows with a NULL text are skipped.
+ * An empty text means that the file has the wanted content.
+ */
 static const struct {
 	const char *mark;
-	const char *words[2]; /* by Content */
+	const char *words[2]; /* The description of the file, for each wanted Content. */
 } pem_kinds[] = {
 	{ " CERTIFICATE-----", { "", NULL } },
 	{ "ENCRYPTED", { NULL, "the key has a passphrase. Remove it: openssl pkey -in FILE -out NEW.key" } },
@@ -55,7 +58,10 @@ contains(Slice text, const char *mark)
 	return false;
 }
 
-/* DER begins with a SEQUENCE and its length. In PKCS#12 the version 3 follows. NULL: it is not DER. */
+/*
+ * Returns advice if the file is in a binary format, and otherwise NULL. DER begins with a SEQUENCE and its length, and
+ * in PKCS#12 the version 3 follows.
+ */
 static const char *
 describe_binary(Slice head, Content wanted)
 {
@@ -89,7 +95,7 @@ describe_bytes(Slice head, Content wanted)
 	return "it is not a PEM file, which has a line that starts with -----BEGIN";
 }
 
-/* Why the file does not hold what is wanted. "": it seems to hold that. */
+/* Returns why the file does not have the wanted content, or "" if it seems to have it or cannot be opened. */
 static const char *
 describe(const char *path, Content wanted)
 {
@@ -106,7 +112,7 @@ describe(const char *path, Content wanted)
 	return words;
 }
 
-/* After OpenSSL has refused the file. */
+/* Returns BAD_SETTING with an explanation for a file that OpenSSL has refused. */
 static Status
 unusable(const char *path, const char *what, Content wanted)
 {
@@ -117,7 +123,7 @@ unusable(const char *path, const char *what, Content wanted)
 	return status_fail(ST_BAD_SETTING, "\"%s\" holds no %s that can be used: %s", path, what, words);
 }
 
-/* A wrong path or a missing permission is reported in the system's words. */
+/* Calls stat() for a file. Returns BAD_SETTING, with the system's reason, if it cannot be read or is a folder. */
 static Status
 look_at(const char *what, const char *path, struct stat *st)
 {
@@ -171,7 +177,7 @@ use_key(TlsContext *t, const char *key, const char *cert, bool may_be_open)
 	if (!loaded)
 		return status_fail(ST_BAD_SETTING, "the key \"%s\" does not belong to the certificate \"%s\"", key,
 						   cert);
-	/* OpenSSL has a place for each type of key, so it takes one of another type than the certificate's. */
+	/* OpenSSL has a slot for each type of key, so it accepts a key of another type than the certificate's. */
 	if (SSL_CTX_check_private_key(t->ctx) != 1)
 		return status_fail(ST_BAD_SETTING,
 						   "the key \"%s\" (%s) does not belong to the certificate \"%s\" (%s)", key,

@@ -5,7 +5,7 @@
  * certificate alone does not prove that a node is a member. So two nodes that use certificates also exchange proofs
  * that they know the cluster's shared secret (tls_node.c). Ordinary clients do not.
  *
- * A server that answers in plain text is *strange*. Its bytes are kept, because they may say why it refuses.
+ * If a server answers in plain text, its bytes are kept, because they may say why it refuses.
  *
  * Runs within the first calls that receive or send (port/conn.h), or in tls_handshake().
  */
@@ -25,7 +25,10 @@
 
 /* ---- the handshake */
 
-/* Whoever does not speak TLS says something else at once: handshake and alert are all that may come first. */
+/*
+ * Returns whether the server has answered the client's hello with something other than TLS, which begins with a
+ * handshake or an alert record.
+ */
 static bool
 is_strange(Tls *t)
 {
@@ -36,7 +39,10 @@ is_strange(Tls *t)
 	return t->strange;
 }
 
-/* A server that does not know the protocol's name is none of ours, whoever has vouched for it. */
+/*
+ * Returns whether the server has agreed to the client's ALPN protocol. A server that has not is no kvd, even with a
+ * trusted certificate.
+ */
 static bool
 agreed(const Tls *t)
 {
@@ -51,7 +57,10 @@ agreed(const Tls *t)
 	return false;
 }
 
-/* Beside certificates. 1: done; 0: more has to come; -1: it is wrong. */
+/*
+ * Exchanges the proofs of the cluster's secret after a handshake with certificates. Returns 1 when that is done or not
+ * needed, 0 if more bytes have to arrive, and -1 for a wrong proof or a failure.
+ */
 static int
 prove(Tls *t)
 {
@@ -88,7 +97,7 @@ tls_shake(Conn *c, bool receiving)
 			done = prove(t);
 			code = done == 0 ? SSL_ERROR_WANT_READ : SSL_ERROR_SSL;
 		}
-		n = tls_flush(c, tls_flags(t)); /* after a failure the reason, as an alert */
+		n = tls_flush(c, tls_flags(t)); /* after a failure, this sends the alert with its reason */
 		if (done != 1 && code != SSL_ERROR_WANT_READ)
 			return tls_broken(c);
 		if (n != 1)
@@ -97,7 +106,7 @@ tls_shake(Conn *c, bool receiving)
 			return tls_broken(c);
 		if (done == 1) {
 			t->ready = true;
-			c->recv_needs = CONN_READ; /* whichever of the two had to wait for it */
+			c->recv_needs = CONN_READ; /* either direction may have waited for the handshake */
 			c->send_needs = CONN_WRITE;
 			return 1;
 		}
@@ -149,8 +158,9 @@ tls_prefer_h2(Conn *c)
 }
 
 /*
- * The certificate has to name this host in its subjectAltName. Its common name does not count (RFC 9525): that may be
- * a user's. The server is told a name without the dot at its end, and no number (RFC 6066).
+ * Sets the host name for SNI and, with TLS_CHECK_NAME, for verification. The certificate has to name the host in its
+ * subjectAltName. Its common name does not count (RFC 9525), because that may be a user's. SNI gets the name without a
+ * final dot, and never an IP address (RFC 6066).
  */
 static bool
 set_host(SSL *ssl, TlsCheck check, const char *host)

@@ -9,7 +9,10 @@
 
 enum { BEFORE_SESSION_ID = 5 + 4 + 2 + 32, EXTENSION_ALPN = 16 };
 
-/* Take a vector whose length has `width` bytes. One that is cut off ends with the input. */
+/*
+ * Takes a TLS vector, whose length field has `width` bytes, off the front of *in. A truncated vector ends with the
+ * input.
+ */
 static Slice
 take_vector(Slice *in, size_t width)
 {

@@ -19,49 +19,67 @@
 
 #define TLS_PROOF 32
 /*
- * Make the proof of one side, the client's or the server's, or check it: false if it is wrong. It has to depend on
- * SSL_export_keying_material(), so that it is good for this connection only.
+ * A function that makes the proof of one side, the client's or the server's, or verifies it if `check` is set. It
+ * returns false for a failure or a wrong proof. The proof has to depend on SSL_export_keying_material(), so that it is
+ * valid for this connection only.
  */
 typedef bool (*TlsProof)(SSL *ssl, bool of_client, bool check, uint8_t proof[TLS_PROOF]);
 
 struct TlsContext {
 	SSL_CTX *ctx;
-	TlsCheck check;           /* of a client */
-	const char *protocol;     /* the same: static; NULL: any */
-	TlsValidity validity;     /* of a server */
-	const char *failure_hint; /* what a handshake that fails means, static; NULL: what OpenSSL says */
-	TlsProof prove;           /* what else both sides prove where certificates were shown; NULL: nothing */
+	/* For a client, this says how the server's certificate is verified. */
+	TlsCheck check;
+	/* For a client, this is the ALPN name that the server has to agree to, as a static string, or NULL for any. */
+	const char *protocol;
+	/* For a server, this says when and for what its certificates are valid. */
+	TlsValidity validity;
+	/* A static text that explains a failed handshake, or NULL to use OpenSSL's reason. */
+	const char *failure_hint;
+	/* The further proof that both sides exchange after a handshake with certificates, or NULL if there is none. */
+	TlsProof prove;
 };
 
 #define TLS_WHY_MAX 400
 
-/* Conn.own of an encrypted connection. */
+/* The state of one TLS connection, to which Conn.own points. */
 typedef struct Tls {
 	SSL *ssl;
 	Buf in, out;
 	size_t in_at, out_at;
 	size_t owed;
-	bool ready;  /* the handshake is done */
-	bool sealed; /* another process sends what tls_seal() gave it: until the next send nothing leaves here */
-	bool ended;  /* reading has met the other side's goodbye, or a failure: the next read reports it */
+	/* The handshake is complete. */
+	bool ready;
+	/*
+	 * Another process is sending the bytes of tls_seal(), so this one must write nothing until its caller's next send.
+	 */
+	bool sealed;
+	/* Decrypting has met the peer's close_notify or a failure, which the next receive reports. */
+	bool ended;
 	bool client;
-	bool prefers_h2;          /* tls_prefer_h2() */
-	const char *failure_hint; /* TlsContext's */
+	/* ALPN chooses HTTP/2 over HTTP/1.1, because tls_prefer_h2() was called. */
+	bool prefers_h2;
+	/* This and `prove` are copied from the TlsContext. */
+	const char *failure_hint;
 	TlsProof prove;
-	bool proved;              /* ours has been sent */
-	uint8_t heard[TLS_PROOF]; /* of theirs */
+	/* This side's proof has been written. */
+	bool proved;
+	/* The peer's proof, of which heard_len bytes have arrived. */
+	uint8_t heard[TLS_PROOF];
 	size_t heard_len;
-	const char *protocol; /* that the server has to agree to; NULL: any */
-	bool patient;         /* calls may wait where the socket does; not within tls_handshake() */
-	bool strange;         /* a server's first bytes were not TLS: they are in `in` */
+	/* The ALPN name that the server has to agree to, or NULL for any. */
+	const char *protocol;
+	/* System calls may block if the socket is a blocking one. tls_handshake() clears this while it runs. */
+	bool patient;
+	/* The server's first bytes were not TLS. They are kept in `in`. */
+	bool strange;
 	char why[TLS_WHY_MAX];
 } Tls;
 
 /* ---- tls.c */
-/* OpenSSL's words for its last error. */
+/* Returns OpenSSL's description of its last error. */
 const char *tls_reason(void);
 
-/* ---- tls_files.c: BAD_SETTING says what is wrong with a file */
+/* ---- tls_files.c. Both load files into a context, and return BAD_SETTING with what is wrong with a file. */
 KV_CHECK Status tls_use_certificate(TlsContext *t, const TlsOptions *f);
 KV_CHECK Status tls_use_ca(TlsContext *t, const char *ca, bool server);
 
@@ -71,18 +89,32 @@ void tls_find_validity(TlsContext *t, const TlsOptions *f);
 
 /* ---- tls_conn.c: bytes in and out */
 extern const ConnKind conn_tls;
-/* A connection's state; came: what was received already. NULL: no memory. */
+/*
+ * Allocates the state of a TLS connection. `came` has the bytes that were already received. Returns NULL without
+ * memory.
+ */
 Tls *tls_new(const TlsContext *context, Slice came);
 void tls_free(Tls *t);
-/* The text of a failure, kept with the connection: a callback of OpenSSL's knows more than its error code. */
+/*
+ * Stores the reason for a failure with the connection, unless it has one already. OpenSSL's callbacks use this, because
+ * they know more than its error code.
+ */
 void tls_note(SSL *ssl, const char *fmt, ...) KV_PRINTF(2, 3);
-/* The connection cannot go on: -1, with errno and the reason. */
+/* Records in Conn.why the reason why TLS has failed, sets errno to EPROTO, and returns -1. */
 ssize_t tls_broken(Conn *c);
-/* Send everything that is to be sent. 1: it has left; else as send(2). how: its flags. */
+/*
+ * Sends all encrypted bytes that wait in Tls.out, with `how` as the flags of send(2). Returns 1 when all have left, or
+ * -1 with errno.
+ */
 ssize_t tls_flush(Conn *c, int how);
-/* More of what has come. REQUIRES that OpenSSL has taken all that was there. As recv(2). */
+/*
+ * Receives more encrypted bytes into Tls.in, and returns what recv(2) does. REQUIRES that OpenSSL has consumed the
+ * earlier ones.
+ */
 ssize_t tls_fill(Conn *c);
-/* -1. After EAGAIN the socket has to be ready for `needs` first. */
+/*
+ * Returns -1. If errno is EAGAIN, it first records that the receive or send needs the socket to be ready for `needs`.
+ */
 ssize_t tls_waits(Conn *c, int needs, bool receiving);
 static inline int
 tls_flags(const Tls *t)
@@ -91,18 +123,21 @@ tls_flags(const Tls *t)
 }
 
 /* ---- tls_handshake.c */
-/* Go on with the handshake. 1: it is done; else what recv or send has to return. */
+/*
+ * Continues the handshake. Returns 1 when it is complete, and otherwise the value that the receive or send has to
+ * return.
+ */
 ssize_t tls_shake(Conn *c, bool receiving);
-/* NULL: a plain connection, or the handshake is not done. */
+/* Returns OpenSSL's object for the connection, or NULL if it has no TLS or its handshake is not complete. */
 SSL *tls_ssl(const Conn *c);
 
 /* ---- tls_verify.c */
-/* For SSL_CTX_set_verify(): believes what OpenSSL believes, and notes why it does not. */
+/* The callback for SSL_CTX_set_verify(). It keeps OpenSSL's verdict, and records a helpful reason for a rejection. */
 int tls_verify(int ok, X509_STORE_CTX *store);
-/* Seconds since 1970 of a certificate's time. */
+/* Converts a certificate's time to seconds since 1970. */
 int64_t tls_seconds(const ASN1_TIME *t);
 #define TLS_NAMES_MAX 160
-/* The whole name of a subject or issuer, such as "CN = My CA". Returns `out`. */
+/* Writes the whole name of a subject or issuer, such as "CN = My CA", to `out`. Returns `out`. */
 const char *tls_name_of(const X509_NAME *n, char out[TLS_NAMES_MAX]);
 
 #endif

@@ -72,14 +72,20 @@ tls_from_node(Slice came)
 #include "file_sign.h"
 #include "tls_internal.h"
 
-/* A pre-shared key belongs to one hash: with others the server would pass it over and look for a certificate. */
+/*
+ * The cipher suites between nodes. A pre-shared key belongs to one hash, SHA-256. With another, the server would ignore
+ * the key and look for a certificate.
+ */
 #define SUITES "TLS_AES_128_GCM_SHA256:TLS_CHACHA20_POLY1305_SHA256"
 #define UNKNOWN_SECRET "the other side does not know this cluster's secret (peer_secret_file)"
 #define NO_CERTIFICATE                                                                                       \
 	"one of the two nodes has no certificate that the other one accepts: compare peer_tls, peer_ca_file "    \
 	"and "                                                                                                   \
 	"tls_cert_file of both nodes"
-/* What a node without a pre-shared key is known by, as a protocol's name (RFC 7301): it stands in its first bytes. */
+/*
+ * A node that offers no pre-shared key sends this ALPN name (RFC 7301), so that its first bytes still identify it as a
+ * node.
+ */
 #define PROTOCOL "\x0a" NAME "1"
 _Static_assert(sizeof PROTOCOL == 1 + 10 + 1, "the first byte is the length");
 
@@ -87,7 +93,9 @@ typedef struct Offer {
 	char name[sizeof NAME + 16];
 } Offer;
 
-/* What a line of the secret is called; two lines have different names. */
+/*
+ * Returns the identity of the pre-shared key for the secret number `line`. Different secrets have different identities.
+ */
 static Offer
 name_of(int line)
 {
@@ -101,7 +109,7 @@ name_of(int line)
 	return o;
 }
 
-/* The key of a line, as OpenSSL wants it; NULL: no memory. */
+/* Returns the pre-shared key for the secret number `line`, as an SSL_SESSION, or NULL if there is no memory. */
 static SSL_SESSION *
 key_of(SSL *ssl, int line)
 {
@@ -151,10 +159,10 @@ find(SSL *ssl, const unsigned char *name, size_t len, SSL_SESSION **key)
 			return *key != NULL;
 		}
 	}
-	return 1; /* a stranger: without a certificate the handshake ends here */
+	return 1; /* The key is unknown, so the handshake fails unless the client has a certificate. */
 }
 
-/* A certificate proves nothing to a node. */
+/* A verify callback that rejects every certificate. Without peer_ca_file, only the secret authenticates a node. */
 static int
 believe_nobody(int ok, X509_STORE_CTX *store)
 {
@@ -163,7 +171,10 @@ believe_nobody(int ok, X509_STORE_CTX *store)
 	return 0;
 }
 
-/* TlsProof: by the secret. Its first line makes proofs, any line will do for those of others. */
+/*
+ * The TlsProof between nodes, an HMAC with the cluster's secret. This node makes its proof with the first secret, and
+ * accepts one made with any.
+ */
 static bool
 prove(SSL *ssl, bool of_client, bool check, uint8_t proof[TLS_PROOF])
 {
@@ -186,10 +197,10 @@ prove(SSL *ssl, bool of_client, bool check, uint8_t proof[TLS_PROOF])
 	return false;
 }
 
-/* What tells whether the next context would be another one. */
+/* The settings and file states from which a context was made. The context is made again when they change. */
 typedef struct Signs {
 	int64_t peer_tls;
-	FileSigns files; /* of certificates, if nodes have them */
+	FileSigns files; /* The states of the certificate files, or zeros if nodes use no certificates. */
 } Signs;
 
 typedef struct Side {
@@ -242,7 +253,10 @@ make(bool client, TlsContext **out)
 	return ST_OK;
 }
 
-/* What stands stays in force where the next one cannot be made: the postmaster says why. */
+/*
+ * Returns the context of this side, and makes it again if settings or files have changed. If that fails, the old one
+ * stays, and the postmaster reports why.
+ */
 static const TlsContext *
 context(Side *side, bool client)
 {
@@ -252,7 +266,7 @@ context(Side *side, bool client)
 	if (side->made != NULL && memcmp(&now, &side->signs, sizeof now) == 0)
 		return side->made;
 	side->signs =
-		now; /* as it was before the files were read: a change meanwhile is found by the next look */
+		now; /* This is the state before the files are read, so the next call notices a change meanwhile. */
 	if (make(client, &next) == ST_OK) {
 		tls_context_free(side->made);
 		side->made = next;

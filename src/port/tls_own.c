@@ -16,7 +16,7 @@
 #include "port/secret.h"
 #include "port/tls.h"
 
-/* What tells whether the next context would be another one. */
+/* The settings and file states from which the context was made. The context is made again when they change. */
 typedef struct Signs {
 	int64_t tls, tls_min_version, nodes, peer_ca, peer_auth;
 	FileSigns files;
@@ -107,7 +107,8 @@ tls_own_load(void)
 	if (looked && memcmp(&now, &last, sizeof now) == 0)
 		return ST_OK;
 	looked = true;
-	last = now; /* as it was before the files were read: a change meanwhile is found by the next look */
+	last =
+		now; /* This is the state before the files are read, so the next call notices a change meanwhile. */
 	st = make(&next);
 	if (st != ST_OK)
 		return st;

@@ -16,7 +16,10 @@
 
 #include "tls_internal.h"
 
-/* file: where the certificate is; NULL for the server's own. */
+/*
+ * Sets a limit to the time `at`, and describes its certificate. `file` contains that certificate, or is NULL for the
+ * server's own.
+ */
 static void
 set_limit(TlsLimit *limit, int64_t at, const X509 *cert, const char *file)
 {

@@ -1,5 +1,5 @@
 /*
- * tls_verify.c - why a certificate is not believed, so that a person knows what to do.
+ * tls_verify.c - why a certificate is not trusted, so that a person knows what to do.
  *
  * OpenSSL reports a refused certificate in a few general words. To mend it, an operator needs the facts, such as the
  * date on which it expired, its issuer, or the names that it is for. This file takes them from the certificate, and
@@ -67,7 +67,7 @@ add_name(char out[TLS_NAMES_MAX], const GENERAL_NAME *n)
 		snprintf(out + at, TLS_NAMES_MAX - at, "%san IPv6 address", comma);
 }
 
-/* What it is made for: its alternative names. */
+/* Returns, for a message, the hosts that a certificate names in its subjectAltName. */
 static const char *
 hosts_of(const X509 *cert, char out[TLS_NAMES_MAX])
 {
@@ -119,7 +119,7 @@ tls_verify(int ok, X509_STORE_CTX *store)
 	return ok;
 }
 
-/* Has it this DNS name, byte for byte? */
+/* Returns whether the certificate's subjectAltName has exactly this DNS name. */
 static bool
 is_named(const X509 *cert, Slice name)
 {
