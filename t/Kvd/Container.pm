@@ -61,10 +61,12 @@ sub under
 sub sample
 {
 	my ($self, $node) = @_;
-	my ($private, $shared) = (0, 0);
+	my ($private, $shared, $inherited) = (0, 0);
 	for my $pid ($node->pid, split ' ', read_file('/proc/' . $node->pid . '/task/' . $node->pid . '/children')) {
 		my %kb = read_file("/proc/$pid/status") =~ /^(RssAnon|RssShmem|VmPTE):\s*(\d+)/mg or next;
-		$private += $kb{RssAnon} + $kb{VmPTE};
+		# A child still shares most of the postmaster's private pages, which the system charges once.
+		$private += max($kb{RssAnon} - ($inherited // 0), 0) + $kb{VmPTE};
+		$inherited //= $kb{RssAnon};
 		$shared = max($shared, $kb{RssShmem});
 	}
 	$self->{shared} = max($self->{shared} // 0, $shared);
