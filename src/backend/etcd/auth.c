@@ -2,9 +2,9 @@
  * auth.c - the logins of etcd's API: the methods Authenticate and AuthStatus, and the check of a request's token.
  *
  * etcd's clients send their password once, and get a token that they attach to each later request (*call*). kvd has one
- * set of users for all protocols, so this file maps that to its own logins. The token that it returns is a *ticket*: a
- * signed proof of the login (backend/login.h). A stored token from "kvctl token add" works in its place. Failures use
- * etcd's exact errors, because clients decide by them whether to log in again.
+ * set of users for all protocols, so this file maps that to its own logins. The token that it returns is a signed proof
+ * of the login (backend/login.h). A stored token from "kvctl token add" works in its place. Failures use etcd's exact
+ * errors, because clients decide by them whether to log in again.
  */
 #include <stdio.h>
 
@@ -64,7 +64,7 @@ step_authenticate(Call *call)
 
 	KV_TRY(pb_decode(&pb_authenticate_request, call->request, &q));
 	st = log_in(call, &q, &ticket);
-	if (st != ST_BUSY) /* it is tried again */
+	if (st != ST_BUSY) /* a suspended call needs the password again */
 		wipe(q.password);
 	if (st == ST_OK)
 		st = reply_begin(call, history_now().revision, &w);
@@ -88,7 +88,7 @@ step_auth_status(Call *call)
 	return reply_end(call, &w);
 }
 
-/* Clients log in again when they are told that their token is invalid. */
+/* Log a call in by its token. A failure has etcd's "invalid auth token", at which clients log in again. */
 Status
 etcd_login(Call *call, Slice token)
 {

@@ -105,7 +105,9 @@ check_checksum(const Bolt *b)
 	return ST_OK;
 }
 
-/* bbolt would fall back to the other meta page if one is damaged. That may be an older state, so both must be sound. */
+/*
+ * bbolt would fall back to the other meta page if one is damaged. That may be an older state, so both must be intact.
+ */
 Status
 bolt_open(Bolt *b)
 {
@@ -137,17 +139,22 @@ bolt_open(Bolt *b)
 
 typedef struct Level {
 	Buf page;
-	uint64_t id;   /* 0: the page is inside its bucket's value */
-	uint32_t next; /* element */
-	uint64_t used; /* bytes of the page up to the end of the previous element's bytes */
+	/* The number of the page, or 0 if the page is stored inside its bucket's value. */
+	uint64_t id;
+	/* The index of the next element to visit. */
+	uint32_t next;
+	/* The offset in the page at which the previous element's bytes end. */
+	uint64_t used;
 } Level;
 
 typedef struct Walk {
 	const Bolt *file;
-	bool of_buckets; /* it is the root's tree */
+	/* This is the root tree, whose elements are buckets. */
+	bool of_buckets;
 	BoltVisit visit;
 	void *arg;
-	uint64_t pages_read; /* a tree that has more pages than the file has a loop */
+	/* The pages read so far. A tree that seems to have more pages than the file contains a loop. */
+	uint64_t pages_read;
 	Buf last_key;
 	int depth;
 	Level level[DEPTH_MAX];
@@ -173,7 +180,7 @@ elements_of(const Level *l)
 	return get_u16(l->page.data + 10);
 }
 
-/* The next level has its page, of at least PAGE_HEAD bytes. */
+/* Descend into the next level, and check its page. REQUIRES that the page is loaded, with at least PAGE_HEAD bytes. */
 static Status
 enter(Walk *w, uint64_t id)
 {
@@ -261,7 +268,10 @@ walk_levels(Walk *w)
 	return ST_OK;
 }
 
-/* inside: the tree's only page, or else empty. */
+/*
+ * Visit all elements of a tree. If `root` is 0, `inside` is the tree's only page, which is stored in its bucket's
+ * value.
+ */
 static Status
 walk_tree(Walk *w, uint64_t root, Slice inside)
 {

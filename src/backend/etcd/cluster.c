@@ -140,7 +140,7 @@ step_alarm(Call *call)
 	return reply_end(call, &w);
 }
 
-/* Compaction gives space back by itself. */
+/* Defragment does nothing, because kvd's compaction frees space by itself. */
 Status
 step_defragment(Call *call)
 {
@@ -148,7 +148,10 @@ step_defragment(Call *call)
 	return reply_header(call, history_now().revision);
 }
 
-/* Take the consensus worker's answer, or leave the transfer to it. */
+/*
+ * Take the consensus worker's answer to a transfer of leadership, and audit it. If there is no answer yet, the transfer
+ * continues without this call, and the result is OUTCOME_UNKNOWN.
+ */
 static Status
 collect_transfer(MoveState *s)
 {
@@ -164,7 +167,7 @@ collect_transfer(MoveState *s)
 	return st;
 }
 
-/* Nothing is under way afterwards if the target leads already. */
+/* Ask the consensus worker to transfer the leadership. s->ticket stays 0 if the target leads already. */
 static Status
 begin_transfer(Call *call, MoveState *s)
 {
@@ -205,7 +208,7 @@ end_move_leader(Call *call)
 	MoveState *s = call->state;
 
 	if (s->ticket != 0)
-		(void) !collect_transfer(s); /* only the audit log is told */
+		(void) !collect_transfer(s); /* only the audit log gets the outcome */
 }
 
 Status

@@ -1,15 +1,15 @@
 /*
  * election.c - etcd's services Lock and Election (election.h).
  *
- * Each contender puts a key NAME/LEASE on its lease. These keys form a queue, the *line*, and the one that was created
- * first holds the lock or leads. The others wait for their predecessor. etcd's Go client uses the same recipe on plain
- * keys, so both kinds of clients exclude each other.
+ * Each contender puts a key NAME/LEASE on its lease. These keys form a queue, and the one that was created first holds
+ * the lock or leads. The others wait for their predecessor. etcd's Go client uses the same recipe on plain keys, so
+ * both kinds of clients exclude each other.
  */
 #include "election.h"
 
 #include "backend/value_size.h"
 
-/* As etcd does, a contender without a lease gets one of its own, which nobody renews. */
+/* The TTL of the lease that a contender gets if it brings none. As in etcd, that lease is never renewed. */
 #define OWN_LEASE_MS 60000
 
 /* ---- the keys of one name */
@@ -37,9 +37,12 @@ line_free(Line *line)
 }
 
 typedef struct Search {
-	uint64_t before;  /* look for the last key that was created before this; 0: for the first of all */
-	uint64_t created; /* of the key that was found; 0: there is none */
-	Buf *key;         /* internal */
+	/* The search is for the last key created before this revision. With 0, it is for the oldest key of all. */
+	uint64_t before;
+	/* The creation revision of the key that was found, or 0 if there is none. */
+	uint64_t created;
+	/* This buffer gets the internal key that was found. */
+	Buf *key;
 } Search;
 
 static Status
@@ -57,7 +60,9 @@ consider(Client *c, void *arg, const Entry *e, bool *stop)
 	return buf_set(s->key, e->key);
 }
 
-/* REQUIRES a read. *out is that of keys_get(). NOT_FOUND: nobody leads. */
+/*
+ * Read the oldest key of the queue, which is the leader's. Returns NOT_FOUND if there is none. REQUIRES an open read.
+ */
 static Status
 find_leader(Client *c, const Line *line, Entry *out)
 {
@@ -71,7 +76,10 @@ find_leader(Client *c, const Line *line, Entry *out)
 	return st;
 }
 
-/* Suspends. created: the key must have this creation revision, or with 0 be absent. */
+/*
+ * Write one key, on the condition that it has the creation revision `created`, or is absent if that is 0. This suspends
+ * the call.
+ */
 static Status
 write_key(Call *call, Op op, uint64_t created, uint64_t lease)
 {
@@ -149,7 +157,9 @@ decode_contest(Call *call, LockRequest *q, uint64_t *own_lease)
 	return etcd_request(call, q);
 }
 
-/* It suspends if the contender needs a lease of its own. */
+/*
+ * Check the permissions, and set the contender's key. If the request has no lease, this suspends the call to grant one.
+ */
 static Status
 begin_contest(Call *call, ContestState *s, const LockRequest *q, uint64_t own_lease)
 {
@@ -165,7 +175,10 @@ begin_contest(Call *call, ContestState *s, const LockRequest *q, uint64_t own_le
 	return call_change_lease(call, LEASE_GRANT, own_lease, OWN_LEASE_MS);
 }
 
-/* The key of a lease that is over stays for a moment, and holds nothing. */
+/*
+ * Reply that the contender holds the lock or leads. This fails if its lease has ended, because the key of such a lease
+ * stays for a moment but holds nothing.
+ */
 static Status
 answer_contest(Call *call, ContestState *s, const LockRequest *q)
 {
@@ -189,7 +202,10 @@ answer_contest(Call *call, ContestState *s, const LockRequest *q)
 	return reply_end(call, &w);
 }
 
-/* REQUIRES a read that shows the contender's key. */
+/*
+ * Reply if no older key is in the queue, and otherwise suspend until the key ahead changes. REQUIRES a read that shows
+ * the contender's key.
+ */
 static Status
 wait_until_first(Call *call, ContestState *s, const LockRequest *q)
 {
@@ -265,7 +281,10 @@ end_contest(Call *call)
 
 /* ---- Unlock, Proclaim and Resign */
 
-/* Make this write if the key is there, and was created at this revision; NULL: at any. *found: it is. */
+/*
+ * Make this write if the key exists with the creation revision *created, or with any if `created` is NULL. Otherwise
+ * *found is set to false.
+ */
 static Status
 change_key(Call *call, Op op, const int64_t *created, bool *found)
 {
@@ -312,7 +331,7 @@ decode_with_leader(Call *call, LockRequest *q, LockRequest *leader)
 	return q->leader.data == NULL ? etcd_fail(call, ETCD_LEADER_MISSING) : ST_OK;
 }
 
-/* The key stays on its lease. */
+/* Proclaim changes the leader's value. The key stays on its lease. */
 Status
 step_proclaim(Call *call)
 {
@@ -399,7 +418,7 @@ note_change(void *arg, const Event *e)
 	return e->first ? buf_append(arg, &e->revision, sizeof e->revision) : ST_OK;
 }
 
-/* It looks at the keys as of each change, so it leaves out no proclamation. */
+/* Observe reads the election's keys as of each change, so it leaves out no proclamation. */
 Status
 step_observe(Call *call)
 {

@@ -36,7 +36,7 @@ static const Explanation errors[] = {
 	[ETCD_LEADER_MISSING] = { CALL_UNKNOWN, "\"leader\" field must be provided" },
 };
 
-/* Without a text, the client gets kvd's own message. */
+/* The code and text for each Status. Where the text is NULL, the client gets kvd's own message. */
 static const Explanation statuses[] = {
 	[ST_BAD_REQUEST] = { CALL_INVALID_ARGUMENT, NULL },
 	[ST_KEY_TOO_LARGE] = { CALL_INVALID_ARGUMENT, "etcdserver: request is too large" },

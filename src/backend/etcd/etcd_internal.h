@@ -37,9 +37,11 @@ typedef enum EtcdError {
 	ETCD_LEADER_MISSING
 } EtcdError;
 
-/* As call_fail(). */
+/*
+ * End the call with etcd's code and text for this error. Returns the failure of call_fail(), which the step passes on.
+ */
 KV_CHECK Status etcd_fail(Call *call, EtcdError error);
-/* CallService.explain() */
+/* Returns the gRPC code for a status. *text is etcd's message for it, or NULL if kvd's own message is to be sent. */
 CallCode etcd_explain(Status st, const char **text);
 
 /* ---- reply.c */
@@ -49,14 +51,17 @@ KV_CHECK Status etcd_request(Call *call, void *out);
 /* Begin a reply with its header. */
 KV_CHECK Status reply_begin(Call *call, uint64_t revision, PbWriter *w);
 KV_CHECK Status reply_end(Call *call, const PbWriter *w);
-/* A reply that has only its header. */
+/* Send a reply that has only its header. */
 KV_CHECK Status reply_header(Call *call, uint64_t revision);
-/* A KeyValue. A collection has an empty value. */
+/* Append an entry as a KeyValue message with this field number. A collection has an empty value. */
 void put_key_value(PbWriter *w, uint32_t field, const Entry *e, bool with_value);
 
 /* ---- keys.c */
 
-/* What `key` and `range_end` of a request name: one key, [key, end), or all keys from `key` on. */
+/*
+ * The keys that `key` and `range_end` of a request name: one key if `end` is empty, all keys from `key` on if it is a
+ * zero byte, and otherwise [key, end).
+ */
 typedef struct Keys {
 	Slice key, end;
 } Keys;
@@ -75,29 +80,39 @@ keys_are_unbounded(Keys k)
 
 bool keys_are_none(Keys k);
 bool keys_contain(Keys k, Slice key);
-/* REQUIRES more than one key. */
+/* Returns the keys as a range for op_scan(). REQUIRES that keys_are_one(k) is false. */
 KeyRange keys_range(Keys k);
-/* DENIED, LOGIN_NEEDED. wanted: Right bits. action: for the audit log, which gets a refusal. */
+/*
+ * Check that the client has the permissions `wanted` (bits of Right) for all of these keys. Returns DENIED or
+ * LOGIN_NEEDED if not. If keys are audited, a refusal is logged under the name `action`.
+ */
 KV_CHECK Status keys_check_rights(Client *c, Keys k, unsigned wanted, const char *action);
-/* REQUIRES a read. As op_get_any(), or without the value as op_peek_internal(). */
+/*
+ * Read a client's key of any type, and its value only if with_value is set. Returns NOT_FOUND if it does not exist.
+ * REQUIRES an open read.
+ */
 KV_CHECK Status keys_get(Client *c, Slice key, bool with_value, Entry *out);
-/* REQUIRES a read, which may be renewed. Visit all entries, or those until the visitor stops. */
+/* Visit the entries of these keys until the visitor stops. REQUIRES an open read, which may be renewed on the way. */
 KV_CHECK Status keys_walk(Client *c, Keys k, bool with_values, ScanVisit visit, void *arg);
-/* The same for a range, from behind a place (op_sort_key()); empty: from its start. *after is also its scratch. */
+/*
+ * Like keys_walk() for a range, but it begins after the sort key *after, or at the start if that is empty. *after is
+ * overwritten on the way.
+ */
 KV_CHECK Status keys_walk_after(Client *c, Keys k, bool with_values, ScanVisit visit, void *arg, Buf *after);
 /*
- * REQUIRES a read of now. Replace it with one as of this revision. OUT_OF_RANGE: the revision is in the future.
- * SNAPSHOT_GONE.
+ * Replace the open read of the present by one as of this revision. Returns OUT_OF_RANGE if the revision is in the
+ * future, and SNAPSHOT_GONE if it is no longer kept. REQUIRES a read of the present.
  */
 KV_CHECK Status keys_begin_past(Client *c, uint64_t revision);
 
-/* ---- the steps, by file. A type is the state of the call. */
+/* ---- the step functions of the methods, by file. Each struct is the state of one method's call */
 
 /* range.c */
 KV_CHECK Status step_range(Call *call);
 void end_range(Call *call);
 typedef struct CompactState {
-	bool written; /* or may be */
+	/* The compaction has been, or may have been, written to the log. */
+	bool written;
 	Status outcome;
 } CompactState;
 KV_CHECK Status step_compact(Call *call);
@@ -113,7 +128,8 @@ void end_watch(Call *call);
 
 /* lease.c */
 typedef struct LeaseState {
-	bool changed; /* the grant is under way, or the revocation is done */
+	/* For LeaseGrant, the grant is under way. For LeaseRevoke, the revocation is done. */
+	bool changed;
 } LeaseState;
 KV_CHECK Status step_grant(Call *call);
 KV_CHECK Status step_revoke(Call *call);
@@ -128,7 +144,8 @@ KV_CHECK Status step_alarm(Call *call);
 KV_CHECK Status step_defragment(Call *call);
 typedef struct MoveState {
 	ReplRequest transfer;
-	uint64_t ticket; /* of replstate_post(); 0: none is under way */
+	/* The number of the transfer request from replstate_post(), or 0 if none is under way. */
+	uint64_t ticket;
 	uint64_t until_ns;
 } MoveState;
 KV_CHECK Status step_move_leader(Call *call);
@@ -139,7 +156,8 @@ KV_CHECK Status step_health(Call *call);
 typedef struct SnapshotState {
 	struct SnapshotWriter *writer;
 	uint64_t revision;
-	uint64_t until_ns; /* the call ends unless a message is made before */
+	/* The call fails unless its next message is produced before this monotonic time. */
+	uint64_t until_ns;
 	Buf blob;
 } SnapshotState;
 KV_CHECK Status step_snapshot(Call *call);

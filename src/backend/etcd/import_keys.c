@@ -23,7 +23,8 @@ typedef struct Newest {
 typedef struct Change {
 	uint64_t revision;
 	bool deletes;
-	KeyValue kv; /* its key is empty where "etcdutl snapshot restore" has only raised the revision */
+	/* The changed entry. Its key is empty where "etcdutl snapshot restore" has only raised the revision. */
+	KeyValue kv;
 } Change;
 
 static bool
@@ -82,7 +83,10 @@ note_change(void *arg, Slice key, Slice value)
 	return ST_OK;
 }
 
-/* A compaction may have removed the newest change, if that was a deletion. */
+/*
+ * Raise the snapshot's revision to that of its last compaction, which may have removed the newest change if that was a
+ * deletion.
+ */
 static Status
 note_compaction(void *arg, Slice key, Slice value)
 {
@@ -101,7 +105,7 @@ Status
 etcd_snapshot_open(EtcdSnapshot *s)
 {
 	s->newest.entry_size = sizeof(Newest);
-	s->revision = 1; /* of an etcd that was never written to */
+	s->revision = 1; /* the revision of an empty etcd */
 	KV_TRY(bolt_open(&s->file));
 	KV_TRY(bolt_walk(&s->file, "key", note_change, s));
 	return bolt_walk(&s->file, "meta", note_compaction, s);

@@ -11,7 +11,8 @@
 #include "common/escape.h"
 #include "common/user.h"
 
-#define SHOWN_MAX 200 /* bytes of a name or a key in a note */
+/* The most bytes of a name or a key that a message to the operator shows. */
+#define SHOWN_MAX 200
 
 /* ---- etcd's messages */
 
@@ -26,7 +27,8 @@ typedef struct StoredRole {
 } StoredRole;
 
 typedef struct Permission {
-	int64_t type; /* 0 read, 1 write, 2 both */
+	/* etcd's kind of permission: 0 is read, 1 is write, and 2 is both. */
+	int64_t type;
 	Slice key, end;
 } Permission;
 
@@ -59,16 +61,20 @@ typedef struct Prefix {
 } Prefix;
 
 typedef struct Role {
-	Slice key;         /* its name */
-	KeyTable prefixes; /* Prefix */
+	/* The name of the role. */
+	Slice key;
+	/* A Prefix for each key prefix on which the role has permissions. */
+	KeyTable prefixes;
 	bool is_group;
-	size_t granted; /* so many of the first prefixes are grants of the group */
+	/* The number of prefixes, from the first on, that became grants of the group. */
+	size_t granted;
 } Role;
 
 typedef struct Import {
 	EtcdUsers *out;
 	KeyTable roles;
-	User user; /* that is being made */
+	/* The user or group that is being built. */
+	User user;
 } Import;
 
 static Status
@@ -103,7 +109,7 @@ add_prefix(KeyTable *prefixes, Slice key, unsigned rights)
 	return ST_OK;
 }
 
-/* What etcd allows on all keys with this prefix. */
+/* Returns the permissions that etcd gives on all keys with this prefix, which include those of all shorter prefixes. */
 static unsigned
 sum_of_rights(const KeyTable *prefixes, Slice key)
 {
@@ -131,7 +137,7 @@ store(Import *im, Slice name, bool is_group, bool had_password)
 
 /* ---- roles */
 
-/* *is: the permission is for all keys with *prefix. */
+/* Set *is to whether the permission covers exactly the keys with one prefix, and *prefix to that prefix. */
 static Status
 as_prefix(const Permission *p, Slice *prefix, bool *is)
 {
@@ -199,7 +205,7 @@ read_role(void *arg, Slice name, Slice value)
 	return ST_OK;
 }
 
-/* Users and groups share their names in kvd, and the user keeps it. */
+/* If a role has this user's name, keep it from becoming a group. Users and groups share one namespace in kvd. */
 static Status
 reserve_name(void *arg, Slice name, Slice value)
 {
@@ -237,7 +243,7 @@ make_group(Import *im, Role *role)
 
 /* ---- users */
 
-/* By prefix: what etcd has allowed the user, and what its groups give it. */
+/* Two tables of Prefix for one user: the permissions that it had in etcd, and those that its groups give it in kvd. */
 typedef struct Rights {
 	KeyTable wanted, given;
 } Rights;
@@ -289,7 +295,7 @@ has_root(PbList roles)
 	return false;
 }
 
-/* A user without a password could log in to etcd only by a certificate. */
+/* Convert one user. If it has no password, it may log in by a certificate, which was its only way in etcd. */
 static Status
 make_user(Import *im, StoredUser *stored, Rights *r)
 {
@@ -328,7 +334,7 @@ read_user(void *arg, Slice name, Slice value)
 
 /* ---- all of it */
 
-/* What is not understood here might mean that logins were needed. */
+/* Read whether etcd had authentication enabled. An unknown entry is an error, because it might mean that it had. */
 static Status
 read_switch(void *arg, Slice key, Slice value)
 {

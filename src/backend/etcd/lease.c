@@ -32,7 +32,7 @@ answer(Call *call, uint64_t id, int64_t ttl)
 	return reply_end(call, &w);
 }
 
-/* Unlike kvd's own grant, this one is refused if the lease lives. */
+/* Fail the call if a live lease has this id. kvd's own grant would renew that lease, but etcd's refuses. */
 static Status
 check_unused(Call *call, uint64_t id)
 {
@@ -44,7 +44,10 @@ check_unused(Call *call, uint64_t id)
 	return st == ST_LEASE_GONE ? ST_OK : st;
 }
 
-/* Another grant of the same id may have come first; then this one has only renewed it. */
+/*
+ * After a grant, fail the call if the lease existed just before it. Another grant of the id then came first, and this
+ * one has only renewed the lease.
+ */
 static Status
 check_first(Call *call, uint64_t id)
 {
@@ -57,7 +60,7 @@ check_first(Call *call, uint64_t id)
 	return st == ST_NOT_FOUND ? ST_OK : st;
 }
 
-/* Suspends for each record that deletes keys of a lease that is over. OK: nothing is left of such a lease. */
+/* Delete the keys of a lease that has ended, suspending the call for each record. Returns OK once nothing is left. */
 static Status
 end_lease(Call *call, uint64_t id)
 {
@@ -221,7 +224,7 @@ by_expiry(const void *left, const void *right)
 	return (a->id > b->id) - (a->id < b->id);
 }
 
-/* In the order of their expiry, as etcd lists them. */
+/* Append the ids of all leases in the order of their expiry, as etcd lists them. */
 static Status
 put_leases(Client *c, Buf *found, PbWriter *w)
 {

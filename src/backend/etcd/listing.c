@@ -15,9 +15,10 @@
 #include "common/sha256.h"
 #include "ipc/nodestate.h"
 
-#define ENTRIES_PER_LOOK 64 /* at the clock */
+/* A scan checks whether it should pause after every this many entries. */
+#define ENTRIES_PER_LOOK 64
 #define PAGES_REMEMBERED 8
-/* Sorted keys beyond the limit are dropped once there are so many of them, and as many as the limit. */
+/* A sorted listing drops the entries beyond its limit once it holds at least this many, and twice the limit. */
 #define RANKED_SPARE 256
 
 /* One walk over a part of the range. */
@@ -26,7 +27,8 @@ typedef struct Walk {
 	Listing *listing;
 	PbWriter *writer;
 	bool with_values;
-	bool finished; /* nothing more has to be looked at */
+	/* No further keys have to be read. */
+	bool finished;
 	bool pauses;
 } Walk;
 
@@ -85,7 +87,7 @@ bytes_max(void)
 	return (size_t) config.command_memory < CALL_REPLY_MAX ? (size_t) config.command_memory : CALL_REPLY_MAX;
 }
 
-/* ranked: the bytes of entries that are not in the response yet. */
+/* Fail the call if its reply is too large. `ranked` is the bytes of the entries that still wait to be sorted. */
 static Status
 check_size(const Walk *walk, size_t ranked)
 {
@@ -102,11 +104,14 @@ check_size(const Walk *walk, size_t ranked)
 /* ---- sorting by version, revision or value */
 
 typedef struct Ranked {
-	uint64_t number; /* what it is sorted by, unless that is the value */
-	uint64_t serial; /* keys arrive in their order, which decides ties */
+	/* The version or revision by which the entry is sorted. It is 0 in a sort by value. */
+	uint64_t number;
+	/* The entry's position in the order of keys, which decides ties. */
+	uint64_t serial;
 	int direction;
 	size_t encoded;
-	Buf bytes; /* the field for the reply; then the value, if that is sorted by */
+	/* The encoded field for the reply, of `encoded` bytes. In a sort by value, the value follows. */
+	Buf bytes;
 } Ranked;
 
 static Slice
@@ -177,7 +182,7 @@ sort_number(int64_t target, const Entry *e)
 	}
 }
 
-/* Here Listing.taken counts bytes. */
+/* Keep an entry for a sort by version, revision or value. In such a listing, Listing.taken counts bytes, not keys. */
 static Status
 rank(Walk *walk, const Entry *e)
 {
@@ -238,7 +243,7 @@ is_page(const Listing *l)
 		   (q->min_mod_revision | q->max_mod_revision | q->min_create_revision | q->max_create_revision) == 0;
 }
 
-/* Of the listing's revision and end, with this start. */
+/* Compute the hash that identifies a range by the listing's revision and end, and by this start. */
 static void
 range_id(const Listing *l, Slice start, uint8_t id[SHA256_SIZE])
 {
@@ -264,7 +269,7 @@ recall_count(const Listing *l)
 	return 0;
 }
 
-/* The next page begins at the smallest key after this one's last. */
+/* Remember how many keys follow this page, for the request that begins at the next possible key after it. */
 static Status
 remember_count(Listing *l)
 {
@@ -296,7 +301,7 @@ take(Walk *walk, const Entry *e)
 	return walk->writer->status;
 }
 
-/* ScanVisit. The entry at which it stops is dealt with. */
+/* A ScanVisit that counts an entry and adds it to the result. If it stops the scan, this entry is already done. */
 static Status
 visit(Client *c, void *arg, const Entry *e, bool *stop)
 {

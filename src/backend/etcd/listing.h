@@ -1,5 +1,5 @@
 /*
- * listing.h - the keys of a RangeRequest: filtered, sorted, limited and counted, a slice of time at once.
+ * listing.h - the keys of a RangeRequest: filtered, sorted, limited and counted, with pauses.
  *
  * A range of etcd's API may be large, and the other requests of the connection share its process. So a Listing keeps
  * the progress of the scan, which pauses and later continues at the same snapshot.
@@ -11,29 +11,40 @@
 
 #include "etcd_internal.h"
 
-/* Set the first three members, and zero the rest. */
+/* The progress of listing the keys of a RangeRequest. Set the first three members, and zero the rest. */
 typedef struct Listing {
 	RangeRequest asked;
-	uint32_t field;    /* of the reply, for the keys */
-	uint64_t revision; /* of the snapshot, if its counts may be kept for the next page; else 0 */
+	/* The field number under which the keys go into the reply. */
+	uint32_t field;
+	/* The revision of the snapshot, if the count may be remembered for the next page. Otherwise it is 0. */
+	uint64_t revision;
 
-	uint64_t count; /* of all keys in the range */
-	bool more;      /* the limit has cut the result */
+	/* The number of keys seen so far. At the end, it counts the whole range, whatever the limit. */
+	uint64_t count;
+	/* The limit has cut the result. */
+	bool more;
 
 	uint64_t taken;
-	uint64_t known; /* the count, as the previous page has told it; 0: not known */
-	Buf last;       /* the last key that was looked at */
-	Buf page_end;   /* the last key that was taken, once the limit is reached */
-	Buf ranked;     /* the best keys so far, if they are sorted by something else than the key */
+	/* The count of the range as remembered from the previous page, or 0 if it is not known. */
+	uint64_t known;
+	/* The sort key after which the scan continues. */
+	Buf last;
+	/* The last key of the page, once the limit is reached. */
+	Buf page_end;
+	/* The best entries so far, if the result is sorted by something other than the key. */
+	Buf ranked;
 } Listing;
 
-/* Fails the call if the request is malformed. */
+/* Validate the key and the sort options of a RangeRequest, and fail the call if they are malformed. */
 KV_CHECK Status listing_check(Call *call, const RangeRequest *q);
-/* REQUIRES a read. Append keys. *done false: call again, in another read of the same snapshot. */
+/*
+ * Append more keys of the listing to the reply. If *done is false, call it again in another read of the same snapshot.
+ * REQUIRES an open read.
+ */
 KV_CHECK Status listing_continue(Call *call, Listing *l, PbWriter *w, bool *done);
-/* When it is done: the rest of a RangeResponse. */
+/* Append the fields `more` and `count` of a RangeResponse, once the listing is done. */
 void listing_put_count(const Listing *l, PbWriter *w);
-/* It is all zero afterwards. */
+/* Free the listing's memory, and set it to zero. */
 void listing_free(Listing *l);
 
 /* The state of a Range call. */

@@ -216,7 +216,7 @@ static const PbField time_to_live_request[] = {
 };
 const PbMessage pb_time_to_live_request = TABLE(time_to_live_request, sizeof(IdRequest));
 
-/* That of LeaseTimeToLive. LeaseGrant and LeaseKeepAlive answer with its first three fields. */
+/* The reply of LeaseTimeToLive. LeaseGrant and LeaseKeepAlive answer with its first three fields. */
 static const PbField lease_response[] = {
 	{ HEADER },
 	{ FIELD(LEASE_ID, INT64, "ID") },
@@ -374,7 +374,7 @@ static const PbField leader_response[] = {
 };
 const PbMessage pb_leader_response = TABLE(leader_response, 0);
 
-/* Resign has only its first field. */
+/* The request of Proclaim. Resign has only its first field. */
 static const PbField proclaim_request[] = {
 	{ MEMBER(1, MESSAGE, LockRequest, leader), .message = &pb_leader_key },
 	{ MEMBER(2, BYTES, LockRequest, value) },

@@ -47,11 +47,12 @@ enum { DELETE_DELETED = 2, DELETE_PREV_KVS };
 
 enum { COMPARE_EQUAL, COMPARE_GREATER, COMPARE_LESS, COMPARE_NOT_EQUAL };
 enum { TARGET_VERSION, TARGET_CREATE, TARGET_MOD, TARGET_VALUE, TARGET_LEASE };
-/* The operand of a target is in the field with this number plus the target's. */
+/* In a Compare message, the operand for a target has the field number COMPARE_FIRST_OPERAND + target. */
 enum { COMPARE_FIRST_OPERAND = 4 };
 
 typedef struct Compare {
-	uint32_t operand; /* the number of the field that was given */
+	/* The field number of the operand that the request has given. */
+	uint32_t operand;
 	int64_t result, target;
 	Slice key, range_end;
 	int64_t number;
@@ -67,7 +68,7 @@ typedef enum RequestKind {
 	REQUEST_TXN
 } RequestKind;
 
-/* RequestOp and WatchRequest: one of several messages. */
+/* A decoded RequestOp or WatchRequest, which holds one of several messages. `kind` is that message's field number. */
 typedef struct Choice {
 	uint32_t kind;
 	Slice message;
@@ -108,11 +109,13 @@ extern const PbMessage pb_watch_request, pb_watch_create, pb_watch_cancel, pb_wa
 
 /* ---- Lease */
 
-/* Also the other requests that only name something by its number. */
+/* A request about a lease. It also serves other requests that only name an id, such as MoveLeader. */
 typedef struct IdRequest {
 	int64_t id;
-	int64_t ttl; /* LeaseGrant */
-	bool keys;   /* LeaseTimeToLive */
+	/* For LeaseGrant, the TTL in seconds. */
+	int64_t ttl;
+	/* For LeaseTimeToLive, whether the lease's keys are wanted. */
+	bool keys;
 } IdRequest;
 enum { LEASE_ID = 2, LEASE_TTL, LEASE_GRANTED_TTL, LEASE_KEYS };
 enum { LEASES_LEASES = 2, LEASE_STATUS_ID = 1 };
@@ -153,7 +156,8 @@ typedef struct AuthenticateRequest {
 } AuthenticateRequest;
 enum { AUTHENTICATE_TOKEN = 2 };
 enum { AUTH_STATUS_ENABLED = 2 };
-enum { NAMES_NAMES = 2 }; /* of users, and of roles */
+/* The field of the names in the replies of UserList and RoleList. */
+enum { NAMES_NAMES = 2 };
 
 enum { SNAPSHOT_REMAINING_BYTES = 2, SNAPSHOT_BLOB, SNAPSHOT_VERSION };
 enum { HEALTH_STATUS = 1, HEALTH_SERVING = 1, HEALTH_NOT_SERVING = 2 };
@@ -164,11 +168,12 @@ extern const PbMessage pb_members_response, pb_status_response, pb_alarm_request
 
 /* ---- Lock and Election */
 
-/* All their requests, and LeaderKey. */
+/* Any request of the services Lock and Election, or a LeaderKey message. */
 typedef struct LockRequest {
 	Slice name, key, value;
 	int64_t lease, rev;
-	Slice leader; /* a LeaderKey */
+	/* An encoded LeaderKey message. */
+	Slice leader;
 } LockRequest;
 /* A field of kvd's own in Lock and Campaign: the id that a node has drawn for a contender without a lease. */
 enum { CONTEST_OWN_LEASE = 1000 };
@@ -179,7 +184,7 @@ extern const PbMessage pb_lock_request, pb_own_lease, pb_lock_response, pb_unloc
 	pb_campaign_request, pb_campaign_response, pb_leader_key, pb_leader_request, pb_leader_response,
 	pb_proclaim_request;
 
-/* ---- what etcdctl prints; both fill an ExportLine */
+/* ---- the JSON that etcdctl prints. Both tables decode into an ExportLine */
 
 extern const PbMessage pb_export_line, pb_export_header;
 

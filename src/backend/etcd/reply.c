@@ -7,7 +7,7 @@
  */
 #include "etcd_internal.h"
 
-/* About what the numbers and tags of a KeyValue take. */
+/* The approximate bytes that the numbers and tags of a KeyValue message take. */
 #define KEY_VALUE_OVERHEAD 20
 
 Status

@@ -9,7 +9,7 @@
 #include "txn.h"
 #include "watch.h"
 
-/* A method that kvd does not have. Its reply type is the advice. */
+/* The step of a method that kvd does not have. Its reply_type holds the text of the error, which says what to use. */
 static Status
 step_refuse(Call *call)
 {
@@ -136,7 +136,7 @@ reply_to_json(const CallMethod *method, Slice reply, Buf *out)
 	return pb_to_json(method->reply_type, reply, out);
 }
 
-/* Messages nest so deep before a key comes: a transaction, its operation, a put. */
+/* The deepest nesting of messages in which a request's key is looked for: a transaction, its operation, a put. */
 #define KEY_DEPTH 3
 
 static Slice

@@ -20,7 +20,10 @@
 #define BLOB_BYTES 65536
 #define LOG_LOOK_NS (2 * MS_NS)
 
-/* Without a login everybody has every permission, so only a login replaces the cluster's secret, as in a backup. */
+/*
+ * Check that the client may take a snapshot. Without logins every client has all permissions, so a cluster that has a
+ * secret also demands a login here.
+ */
 static Status
 check_allowed(Call *call)
 {
@@ -45,7 +48,10 @@ note_progress(SnapshotState *s)
 	s->until_ns = clock_mono_ns() + (uint64_t) config.client_timeout * MS_NS;
 }
 
-/* After the read, this node has all writes that were acknowledged before the call. */
+/*
+ * Open the snapshot. A confirmed read comes first, so that this node has all writes that were acknowledged before the
+ * call.
+ */
 static Status
 begin(Call *call, SnapshotState *s)
 {

@@ -30,7 +30,7 @@ is_plain_put(TxnState *t)
 
 /* ---- ranges with a revision */
 
-/* It suspends if the range is large. */
+/* Read a Range step that names a revision into t->past. This suspends the call if the range is large. */
 static Status
 list_past(Call *call, TxnState *t, Step *s)
 {
@@ -48,12 +48,13 @@ list_past(Call *call, TxnState *t, Step *s)
 	if (!done)
 		return call_pause(call);
 	listing_put_count(&t->listing, &w);
-	return call->client->snapshot.time_behind ? history_too_old() : w.status; /* the floor has passed it */
+	return call->client->snapshot.time_behind ? history_too_old() : w.status; /* compacted meanwhile */
 }
 
 /*
- * They need reads of their own, so they are answered before the path is known. A revision that cannot be read fails the
- * call only if its step is on the path. *any: there are such steps, and the read has ended.
+ * Read all Range steps that name a revision. They need reads of their own, so this happens before the branches are
+ * chosen. A revision that cannot be read fails the call only if its branch is chosen. *any is set if there were such
+ * steps, and the open read has then been ended.
  */
 static Status
 answer_past(Call *call, TxnState *t, bool *any)
@@ -102,7 +103,7 @@ close_response(const Step *s, PbWriter *w)
 	pb_end(w, s->begun_op);
 }
 
-/* Close the responses of the transactions inside this one. */
+/* Close the open responses of the transactions that are nested in the step `txn`. */
 static void
 close_inside(TxnState *t, const Step *steps, uint32_t txn, PbWriter *w)
 {
@@ -110,7 +111,7 @@ close_inside(TxnState *t, const Step *steps, uint32_t txn, PbWriter *w)
 		close_response(&steps[t->open], w);
 }
 
-/* False: the step's response has no keys, and no count. */
+/* Prepare the listing of keys for a step's response. Returns false if the step needs none. */
 static bool
 begin_listing(const Step *s, Listing *l)
 {
@@ -164,7 +165,9 @@ continue_listing(Call *call, TxnState *t, const Step *s, PbWriter *w, bool *done
 	return ST_OK;
 }
 
-/* The first step's response is the reply itself. */
+/*
+ * Append the response of the step t->at. The first step's response is the reply itself. *done is false after a pause.
+ */
 static Status
 answer_step(Call *call, TxnState *t, Step *steps, PbWriter *w, bool *done)
 {
@@ -229,7 +232,7 @@ freshness_of(const TxnState *t)
 	return n > 1 ? CALL_READ_LOCAL : CALL_READ_LEADER;
 }
 
-/* Open the read in which the path is chosen. */
+/* Open the read in which the compares are evaluated, after reading the steps that name a past revision. */
 static Status
 begin_read(Call *call, TxnState *t)
 {

@@ -18,12 +18,18 @@
 
 #define TXN_DEPTH_MAX 32
 
-/* A Txn is followed by the steps of its success branch, and then by those of its failure branch. */
+/*
+ * One operation of a flattened request. A nested Txn is followed by the steps of its success branch, and then by those
+ * of its failure branch.
+ */
 typedef struct Step {
 	RequestKind kind;
-	uint32_t parent;  /* the first step is its own */
-	uint32_t failure; /* Txn: where that branch begins */
-	uint32_t end;     /* the first step that is not inside this one */
+	/* The index of the Txn that contains this step. The first step is its own parent. */
+	uint32_t parent;
+	/* For a Txn, the index at which its failure branch begins. */
+	uint32_t failure;
+	/* The index of the first later step that is not nested in this one. */
+	uint32_t end;
 	union {
 		RangeRequest range;
 		PutRequest put;
@@ -32,11 +38,16 @@ typedef struct Step {
 	} u;
 
 	bool on_path, succeeded;
-	uint32_t place; /* so many operations of the group come before it */
-	/* A Range with a revision is answered before all others: TxnState.past has its fields. */
+	/* How many writes of the logged group come before this step. */
+	uint32_t place;
+	/*
+	 * A Range with a revision is read before all other steps. past_status is its outcome, and its encoded fields are at
+	 * past_at in TxnState.past.
+	 */
 	Status past_status;
 	size_t past_at, past_len;
-	size_t begun_op, begun_response; /* of its messages in the reply */
+	/* The results of pb_begin() for this step's ResponseOp and for the response in it, while they are open. */
+	size_t begun_op, begun_response;
 } Step;
 
 typedef enum TxnStage { TXN_NEW, TXN_PARSED, TXN_PAST_READ, TXN_ANSWERING } TxnStage;
@@ -44,17 +55,28 @@ typedef enum TxnStage { TXN_NEW, TXN_PARSED, TXN_PAST_READ, TXN_ANSWERING } TxnS
 typedef struct TxnState {
 	TxnStage stage;
 	ARRAY_OF(Step) steps;
-	bool reads; /* the path, or what it writes, depends on the store */
+	/* The request needs a read, because it is more than a put that keeps nothing of the old entry. */
+	bool reads;
 	Buf past;
-	/* The compare of a large range pauses, and the path is then chosen again from its beginning, in the same read. */
+	/*
+	 * The compare of a large range has paused. The branches are then chosen again from the beginning, at the same
+	 * snapshot.
+	 */
 	bool comparing;
-	Buf verdicts;      /* of the ranges that were compared so far, in order */
-	Buf compared;      /* the place in the next range up to which the compare holds */
-	uint64_t revision; /* of the answer */
-	uint32_t at;       /* the step that is being answered, or read in the past */
-	uint32_t open;     /* the innermost Txn whose response is open */
-	HistoryNow before; /* a moment before the group is written */
-	uint64_t time;     /* the log time at which it was applied; 0: not looked up yet */
+	/* The results of the compares of ranges so far, in order. */
+	Buf verdicts;
+	/* The sort key up to which the paused compare of a range holds. */
+	Buf compared;
+	/* The revision for the header of the reply. */
+	uint64_t revision;
+	/* The index of the step that is being answered, or read at a past revision. */
+	uint32_t at;
+	/* The index of the innermost Txn whose response is still open in the reply. */
+	uint32_t open;
+	/* A point in history from before the writes were logged. */
+	HistoryNow before;
+	/* The log time at which the writes were applied, or 0 if it has not been looked up yet. */
+	uint64_t time;
 	bool listing_begun;
 	Listing listing;
 } TxnState;
@@ -66,18 +88,23 @@ txn_steps(const TxnState *t, uint32_t *n)
 	return t->steps.items;
 }
 
-/* txn_parse.c: fill in the steps, and check them and the client's permissions. */
+/* Flatten the call's request into t->steps, and check the steps and the client's permissions (txn_parse.c). */
 KV_CHECK Status txn_parse(Call *call, TxnState *t);
-/* txn_plan.c: choose the path; suspends to write or to pause. REQUIRES a read of now if TxnState.reads is set. */
+/*
+ * Evaluate the compares, and log the writes of the chosen branches (txn_plan.c). It suspends the call to write or to
+ * pause. REQUIRES a read of the present if t->reads is set.
+ */
 KV_CHECK Status txn_plan(Call *call, TxnState *t);
 
 typedef struct TxnForecast {
 	const TxnState *txn;
-	uint32_t step; /* the next one */
+	/* The index of the next step whose key is to be prefetched. */
+	uint32_t step;
 	bool comparing;
-	PbList compares; /* if so: those that are left of the step before */
+	/* While `comparing` is set, the remaining compares of the previous step. */
+	PbList compares;
 } TxnForecast;
-/* txn_forecast.c: a ForecastItem, whose argument is a TxnForecast. */
+/* A ForecastItem that names the next key of a transaction for prefetching. `arg` is a TxnForecast (txn_forecast.c). */
 bool txn_forecast(void *arg, size_t i, Prefetch *p);
 
 #endif

@@ -10,7 +10,7 @@
 #include "backend/value_size.h"
 #include "txn.h"
 
-/* So many pairs of a put and a deletion over it may be in branches that exclude each other. */
+/* The most pairs of a put and a deletion of its key that a request may have in branches that exclude each other. */
 #define OVERLAPS_MAX (1 << 20)
 
 typedef struct Parser {
@@ -50,7 +50,7 @@ parse_put(Parser *p, Slice message, PutRequest *q)
 	return q->ignore_lease && q->lease != 0 ? etcd_fail(p->call, ETCD_LEASE_PROVIDED) : ST_OK;
 }
 
-/* The answer tells how many keys were there, so the client must be allowed to read them. */
+/* Parse a DeleteRange. It also needs the permission to read, because the reply tells how many keys there were. */
 static Status
 parse_delete(Parser *p, Slice message, DeleteRequest *q)
 {
@@ -182,7 +182,10 @@ first_from(const Written *puts, size_t n, Slice key)
 	return low;
 }
 
-/* Among the puts of one key it is enough that each excludes the next. */
+/*
+ * Fail the call if it could put a key twice, or both put and delete it. For the puts of one key, it is enough to check
+ * that each is in another branch than the next.
+ */
 static Status
 check_overlaps(Parser *p, Written *puts)
 {

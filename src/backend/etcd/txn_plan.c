@@ -12,29 +12,37 @@
 #include "storage/range.h"
 #include "txn.h"
 
-/* A range is deleted key by key if it has at most so many. The ranges of one call have the second number together. */
+/*
+ * A range with at most DELETED_SINGLY_MAX keys is deleted key by key, as long as all such keys of the call stay within
+ * CALL_SINGLY_MAX and CALL_SINGLY_BYTES.
+ */
 #define DELETED_SINGLY_MAX 1000
 #define CALL_SINGLY_MAX 16384
 #define CALL_SINGLY_BYTES (CALL_REQUEST_MAX / 4)
-/* A longer value is no condition; the version is. */
+/* A compared value of more bytes than this is not logged as a condition. The key's version is used instead. */
 #define EXPECTED_VALUE_MAX 256
-#define ENTRIES_PER_LOOK 64 /* at the clock */
+/* The compare of a range checks whether it should pause after every this many entries. */
+#define ENTRIES_PER_LOOK 64
 
-/* An operation of the group. Its keys are the client's, and have their internal form only when it is added. */
+/* An operation that will be logged. Its keys are in the client's form until it is added to the write. */
 typedef struct Planned {
 	Op op;
-	uint64_t number; /* of the conditions VERSION and CREATED */
+	/* The expected version or revision, for COND_VERSION and COND_CREATED. */
+	uint64_t number;
 } Planned;
 
 typedef struct Plan {
 	Call *call;
 	TxnState *txn;
 	ARRAY_OF(Planned) writes, guards;
-	ARRAY_OF(Keys) ranges; /* they must not change until the group is written */
-	uint64_t deadline_ms;  /* the earliest in them */
-	size_t verdicts_used;  /* of TxnState.verdicts */
+	ARRAY_OF(Keys) ranges; /* The ranges that were read, and must not change before the writes are logged. */
+	/* The earliest expiry time of a key in `ranges`, or 0 if none expires. */
+	uint64_t deadline_ms;
+	/* How many entries of TxnState.verdicts this evaluation has used. */
+	size_t verdicts_used;
 	size_t bytes;
-	uint32_t singly; /* keys of ranges that are deleted one by one, and their bytes */
+	/* The number of keys of ranges that are deleted one by one. singly_bytes is the size of their operations. */
+	uint32_t singly;
 	size_t singly_bytes;
 	Arena memory;
 } Plan;
@@ -76,8 +84,10 @@ note_deadline(uint64_t *earliest_ms, uint64_t deadline_ms)
 
 typedef struct Verdict {
 	bool found, holds;
-	bool partial;         /* it is that of the keys up to TxnState.compared */
-	uint64_t deadline_ms; /* the earliest of the keys that were compared */
+	/* The compare has paused, so the result covers only the keys up to TxnState.compared. */
+	bool partial;
+	/* The earliest expiry time of the compared keys, or 0 if none expires. */
+	uint64_t deadline_ms;
 } Verdict;
 
 typedef struct Comparison {
@@ -85,7 +95,8 @@ typedef struct Comparison {
 	Compare asked;
 	Verdict verdict;
 	uint32_t entries;
-	Planned guard; /* for a single key */
+	/* For the compare of a single key, the check that is logged with the writes. */
+	Planned guard;
 } Comparison;
 
 static bool
@@ -136,7 +147,7 @@ order_of_entry(const Compare *q, const Entry *e)
 	}
 }
 
-/* The weakest condition under which the compare has the same outcome as with this entry. */
+/* Choose the weakest condition on the key under which the compare has the same outcome as with this entry. */
 static void
 choose_guard(const Compare *q, const Entry *e, int order, Planned *guard)
 {
@@ -173,7 +184,9 @@ compare_entry(Client *c, void *arg, const Entry *e, bool *stop)
 	return v->partial ? buf_set(&k->plan->txn->compared, op_sort_key(e->key)) : ST_OK;
 }
 
-/* It suspends if the range is large. */
+/*
+ * Evaluate a compare on a range, or reuse its result from before a pause. This suspends the call if the range is large.
+ */
 static Status
 compare_range(Plan *p, Keys keys, Comparison *k)
 {
@@ -196,7 +209,7 @@ compare_range(Plan *p, Keys keys, Comparison *k)
 	return t->comparing ? call_pause(p->call) : ST_OK;
 }
 
-/* An operand that was given for another target counts as zero or empty. */
+/* Decode a Compare. An operand that was given for another target counts as zero or empty. */
 static Status
 decode_compare(Slice message, Compare *q)
 {
@@ -208,7 +221,10 @@ decode_compare(Slice message, Compare *q)
 	return ST_OK;
 }
 
-/* All must hold. If one does not, the path depends on that one alone. */
+/*
+ * Set *holds to whether all compares of a Txn hold, and plan the checks that keep that result true. If one compare
+ * fails, only its check is kept, because the outcome depends on it alone.
+ */
 static Status
 decide(Plan *p, PbList compares, bool *holds)
 {
@@ -240,7 +256,9 @@ decide(Plan *p, PbList compares, bool *holds)
 
 /* ---- puts and deletions */
 
-/* etcd looks at the lease first in a Put, but at the key first in a Txn. */
+/*
+ * Fail a put that wants to keep the value or lease of a missing key. In a lone Put, etcd reports a missing lease first.
+ */
 static Status
 refuse_missing_key(Plan *p, const PutRequest *q)
 {
@@ -252,7 +270,7 @@ refuse_missing_key(Plan *p, const PutRequest *q)
 	return etcd_fail(p->call, ETCD_KEY_NOT_FOUND);
 }
 
-/* What the put keeps is the key's as it is now. */
+/* Plan a put with ignore_value or ignore_lease from the key's current entry, with a condition on that entry. */
 static Status
 keep_from_entry(Plan *p, const PutRequest *q, Planned *put)
 {
@@ -292,7 +310,7 @@ typedef struct Deletion {
 	bool found, whole;
 } Deletion;
 
-/* The rest of the request needs its room in the record, too. */
+/* Can the range's keys so far still be deleted one by one? The rest of the request needs room in the record, too. */
 static bool
 fits_singly(const Deletion *d)
 {
@@ -346,8 +364,9 @@ prepare_singly(Plan *p, Keys keys)
 }
 
 /*
- * Range deletions are few, and history yields to them. So a small range is deleted key by key, also after conflicts:
- * other writers then wait for the call (call_write_end()).
+ * Plan a deletion, and set *changes if it finds a key. The server can keep only few range deletions, and drops history
+ * to make room for them. So a small range is deleted key by key, even after conflicts, when other writers have to wait
+ * for the call (call_write_end()).
  */
 static Status
 plan_delete(Plan *p, Keys keys, bool *changes)
@@ -373,7 +392,7 @@ plan_delete(Plan *p, Keys keys, bool *changes)
 				   &(Planned){ .op = { .kind = OP_DELETE_RANGE, .key = keys.key, .value = keys.end } });
 }
 
-/* *changes: the path does more than delete what is not there. */
+/* Choose the branches, and plan their writes. *changes is set if they put a key, or delete one that exists. */
 static Status
 plan_steps(Plan *p, bool *changes)
 {
@@ -404,7 +423,7 @@ plan_steps(Plan *p, bool *changes)
 
 /* ---- the group */
 
-/* The internal form of a bound, which may be longer than a key. */
+/* Make the internal form of a range's bound, which may be longer than a key. */
 static Status
 internal_bound(Plan *p, Slice bound, Slice *out)
 {
@@ -448,7 +467,10 @@ add_ops(Plan *p, const Buf *list)
 	return ST_OK;
 }
 
-/* A compare-and-swap becomes one operation. */
+/*
+ * If the last check is on the key of the first write, make it that write's condition. So a compare-and-swap is one
+ * operation.
+ */
 static void
 join_last_guard(Plan *p)
 {

@@ -21,12 +21,15 @@
 #define REASON_MAX (STATUS_DETAIL_MAX + 64)
 
 typedef struct WatcherEntry {
-	Slice key; /* the bytes of the id */
+	/* The bytes of the watcher's id. */
+	Slice key;
 	Watcher *watcher;
 } WatcherEntry;
 
-static CLIENT_STATE uint32_t watchers_open; /* in all streams of the connection */
-static CLIENT_STATE size_t watchers_bytes;  /* of their keys */
+/* The number of watchers in all streams of the connection. */
+static CLIENT_STATE uint32_t watchers_open;
+/* The bytes of the keys of all the connection's watchers. */
+static CLIENT_STATE size_t watchers_bytes;
 
 static Slice
 id_key(const int64_t *id)
@@ -79,7 +82,7 @@ send_notice(Call *call, Notice n)
 	return reply_end(call, &w);
 }
 
-/* In the words that etcd's clients look for. */
+/* Write the reason for cancelling a watcher, in the words that etcd's clients look for. */
 static void
 describe_failure(Status st, char reason[REASON_MAX])
 {
@@ -104,7 +107,7 @@ refuse(Call *call, const char *reason)
 									   .reason = reason });
 }
 
-/* why: OK if the client has asked for it. */
+/* Remove a watcher, and tell the client. `why` is the failure, or OK if the client has asked for the cancellation. */
 static Status
 cancel(Call *call, WatchState *s, Watcher *w, Status why)
 {
@@ -126,7 +129,7 @@ cancel(Call *call, WatchState *s, Watcher *w, Status why)
 
 /* ---- requests */
 
-/* NULL: out of memory. */
+/* Create a watcher, and add it to the stream's table. Returns NULL if there is no memory. */
 static Watcher *
 make_watcher(WatchState *s, const WatchCreate *q)
 {
@@ -165,7 +168,7 @@ make_watcher(WatchState *s, const WatchCreate *q)
 	return w;
 }
 
-/* NULL: the watcher may be created. */
+/* Returns the text with which a request to create a watcher is refused, or NULL if it is allowed. */
 static const char *
 reason_against(const WatchState *s, const WatchCreate *q)
 {
@@ -181,7 +184,10 @@ reason_against(const WatchState *s, const WatchCreate *q)
 	return watchers_open == WATCHERS_MAX ? "kvd: a connection has at most 65536 watches" : NULL;
 }
 
-/* Some clients resume after the revision of any message. So that of `created` is not beyond the watcher's start. */
+/*
+ * Create a watcher, and reply. Some clients resume after the revision of any message, so the revision in the reply is
+ * before the watcher's start.
+ */
 static Status
 create(Call *call, WatchState *s, Slice message)
 {
@@ -241,7 +247,10 @@ handle(Call *call, WatchState *s, Slice message)
 
 /* ---- progress */
 
-/* Progress never lies before the start of a watcher. Returns the position that has to be applied first, or 0. */
+/*
+ * Returns the highest start of a watcher if that is beyond `applied`, and otherwise 0. Progress must not be reported
+ * before it.
+ */
 static Lsn
 future_start(const WatchState *s, Lsn applied)
 {
@@ -262,7 +271,10 @@ any_behind(const WatchState *s)
 	return false;
 }
 
-/* Periodic progress does not hold up the other watchers for one that reads the past. */
+/*
+ * Choose the point for which progress is reported, if it was requested or is due. Periodic progress is put off while a
+ * pass is behind, so that it does not hold up the other watchers.
+ */
 static void
 choose_target(WatchState *s)
 {
@@ -310,8 +322,8 @@ tell_progress(Call *call, WatchState *s)
 /* ---- the stream */
 
 /*
- * A pass has failed, perhaps for only some of its watchers: history has passed them, or they have lost a permission.
- * The others go on in a new one.
+ * Break up a pass that has failed. The cause may concern only some of its watchers, whose start was compacted or who
+ * have lost a permission. Those are cancelled, and the others continue in another pass.
  */
 static Status
 dissolve(Call *call, WatchState *s, Pass *p, Status why)
@@ -338,7 +350,10 @@ dissolve(Call *call, WatchState *s, Pass *p, Status why)
 	return st;
 }
 
-/* Requests wait while progress is under way, so that it is about a fixed set of watchers. */
+/*
+ * Get the stream's next request if it may be handled now. Requests wait while progress is being prepared, so that it
+ * covers a fixed set of watchers.
+ */
 static bool
 takes_requests(Call *call, const WatchState *s, Slice *message)
 {
@@ -385,7 +400,10 @@ advance_passes(Call *call, WatchState *s)
 	return passes_tidy(s);
 }
 
-/* stopped: the passes have read only up to a target. */
+/*
+ * Suspend the stream until it has more to do. `stopped` says that the passes have read only up to a progress target, so
+ * the stream continues at once.
+ */
 static Status
 wait_for_more(Call *call, WatchState *s, bool stopped)
 {
@@ -401,7 +419,10 @@ wait_for_more(Call *call, WatchState *s, bool stopped)
 	return call_wait(call, s->notified > 0 ? s->notify_ns : WAIT_FOREVER, s->asked ? s->awaited : 0);
 }
 
-/* Patroni reads the gateway's answer to its end before it asks again. */
+/*
+ * Should the stream end? A stream of the JSON gateway ends with its last watcher, because Patroni reads an answer to
+ * its end before it asks again.
+ */
 static bool
 is_over(Call *call, const WatchState *s)
 {
