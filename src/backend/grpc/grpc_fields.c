@@ -17,7 +17,8 @@
 #define LITERAL(s) slice_of(s, sizeof(s) - 1)
 #define TIMEOUT_DIGITS_MAX 8
 #define TIMEOUT_MAX_NS (UINT64_C(1) << 60)
-#define TEXT_MAX 1024 /* bytes of a status text, before it is encoded */
+/* A status text is truncated to this many bytes before it is encoded. */
+#define TEXT_MAX 1024
 
 /* ---- requests */
 
@@ -38,7 +39,7 @@ set_text(GrpcText *t, Slice value)
 		memcpy(t->bytes, value.data, t->len);
 }
 
-/* Digits and a unit. */
+/* Parse the header grpc-timeout, which has up to 8 digits and a unit. Returns false if it is malformed. */
 static bool
 parse_timeout(Slice value, uint64_t *ns)
 {
@@ -134,7 +135,7 @@ grpc_unsupported_block(void)
 				   "415");
 }
 
-/* With percent signs, as gRPC wants it. A field must not begin or end with a space. */
+/* Append a field with a percent-encoded text, as gRPC requires. A space at either end is encoded, too. */
 static Status
 put_text(Buf *block, const char *name, const char *text)
 {

@@ -13,7 +13,7 @@
 #define GRPC_PATH_MAX 128
 #define GRPC_TOKEN_MAX 4096
 
-/* The value of a field; a longer one is cut off. */
+/* The value of one header field. A value that does not fit is truncated. */
 typedef struct GrpcText {
 	bool given;
 	size_t len;
@@ -21,27 +21,38 @@ typedef struct GrpcText {
 } GrpcText;
 
 typedef struct GrpcRequest {
-	bool get, head;      /* its method */
-	bool post, grpc;     /* its method is POST; its content type is gRPC's */
-	bool needs_leader;   /* hasleader: true */
-	bool proxied;        /* a field says that a proxy has forwarded it */
-	bool malformed;      /* its timeout or its token is */
-	uint64_t timeout_ns; /* 0: none */
+	/* The method is GET, or HEAD. */
+	bool get, head;
+	/* `post` says that the method is POST, and `grpc` that the content type is gRPC's. */
+	bool post, grpc;
+	/* The request has the header "hasleader: true". */
+	bool needs_leader;
+	/* A header says that a proxy has forwarded the request. */
+	bool proxied;
+	/* The timeout cannot be parsed, or the token is too long. */
+	bool malformed;
+	/* The call's timeout, or 0 if it has none. */
+	uint64_t timeout_ns;
 	size_t path_len, token_len;
-	uint8_t path[GRPC_PATH_MAX]; /* a longer one is cut off */
+	/* A longer path is truncated. */
+	uint8_t path[GRPC_PATH_MAX];
 	uint8_t token[GRPC_TOKEN_MAX];
-	GrpcText host, origin, accept; /* for plain HTTP */
+	/* These headers are needed only for plain HTTP requests. */
+	GrpcText host, origin, accept;
 } GrpcRequest;
 
-/* Before the first field of each request. */
+/* Reset the request. Call this before the first header field of each request. */
 void grpc_request_clear(GrpcRequest *q);
 void grpc_request_add(GrpcRequest *q, Slice name, Slice value);
 
-/* The block that begins an answer; the one that ends it with the status 0; the answer to what is not gRPC. */
+/*
+ * These return constant header blocks: the one that begins an answer, the trailers with the status 0, and the answer
+ * 415 to a request that is not gRPC.
+ */
 Slice grpc_answer_block(void);
 Slice grpc_success_block(void);
 Slice grpc_unsupported_block(void);
-/* Append the fields of a status. Empty texts are left out. */
+/* Append the trailers grpc-status, grpc-message and kvd-detail. Empty texts are left out. */
 KV_CHECK Status grpc_put_status(Buf *block, int code, const char *text, const char *detail);
 
 #endif

@@ -12,14 +12,19 @@
 #include "common/integer.h"
 #include "grpc_streams.h"
 
-/* A refusal waits for so much of the body: curl drops an answer that ends the stream before it has sent all. */
+/*
+ * A refusal first waits for up to this much of the request's body, because curl drops an answer that ends the stream
+ * before it has sent everything.
+ */
 #define SKIP_BYTES ((size_t) 16384)
 
 typedef struct HttpStream {
 	HttpExchange exchange;
 	bool head_only;
-	size_t to_skip;                  /* bytes of the body for which the refusal still waits */
-	struct HttpStream *next, **link; /* in GrpcClient.http_streams */
+	/* The bytes of the request's body for which a refusal still waits. */
+	size_t to_skip;
+	/* The links of the list GrpcClient.http_streams. */
+	struct HttpStream *next, **link;
 } HttpStream;
 
 static Slice

@@ -20,7 +20,8 @@
 
 #define FIRST_LINE "PRI * HTTP/2.0\r\n"
 #define STOPPING "the server is shutting down"
-#define RECEIVE_BYTES 65536 /* so that one turn takes many calls */
+/* A full input buffer grows up to this size, so that one iteration of the loop receives many calls. */
+#define RECEIVE_BYTES 65536
 #define WARN_NS UINT64_C(600000000000)
 
 static Client *
@@ -42,7 +43,10 @@ begins(Slice came, bool all)
 	return !all && slice_has_prefix(slice_str(FIRST_LINE), came) ? BEGINS_UNSURE : BEGINS_OTHERWISE;
 }
 
-/* Kubernetes opens more connections than most operators expect. */
+/*
+ * Log a warning, at most every WARN_NS, if 80% of max_backends is in use. Kubernetes opens more connections than most
+ * operators expect.
+ */
 static void
 warn_of_connections(void)
 {

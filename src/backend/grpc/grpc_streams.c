@@ -13,7 +13,7 @@ _Static_assert(GRPC_TOKEN_MAX <= CALL_TOKEN_MAX && H2_STREAMS_MAX <= CALLS_MAX, 
 
 /* ---- answers */
 
-/* An error before any reply is a single block. */
+/* End a stream with the call's result. If nothing was sent yet, headers and trailers go out as a single block. */
 static Status
 end_stream(GrpcClient *g, H2Stream *s, const CallResult *result)
 {
@@ -104,7 +104,7 @@ open_call(GrpcClient *g, H2Stream *s, bool too_large)
 							  .owner = s };
 	char text[GRPC_PATH_MAX + 32];
 
-	if (q->proxied || too_large) /* then not all fields were read */
+	if (q->proxied || too_large) /* with too_large, a proxy's field may have been missed */
 		calls_come_by_proxy();
 	if (!too_large && grpc_is_http(g))
 		return grpc_open_http(g, s);
