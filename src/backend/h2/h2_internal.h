@@ -47,13 +47,16 @@ typedef struct Frame {
 
 /* ---- h2_streams.c */
 H2Stream *h2_find_stream(const H2 *h, uint32_t id);
-/* NULL: out of memory. */
+/* Create a stream, and add it to the connection's table. Returns NULL if there is no memory. */
 H2Stream *h2_add_stream(H2 *h, uint32_t id);
 void h2_remove_stream(H2 *h, H2Stream *s);
-/* The stream waits for the connection's window, after those that wait already. */
+/* Queue the stream to wait for the connection's flow-control window, after those that wait already. */
 void h2_starve(H2 *h, H2Stream *s);
 void h2_wake_starved(H2 *h);
-/* Add to a stream's window, and tell the user if the stream has waited for that. False: it overflows. */
+/*
+ * Add to a stream's flow-control window, and call H2Events.writable() if it has waited for that. Returns false if the
+ * window overflows.
+ */
 bool h2_widen(H2 *h, H2Stream *s, int64_t more);
 
 /* ---- h2_send.c */

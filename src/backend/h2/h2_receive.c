@@ -35,7 +35,7 @@ stream_error(H2 *h, H2Stream *s, H2Error error)
 	return h2_reset_stream(h, s, error);
 }
 
-/* *s NULL: the stream is closed. */
+/* Find the stream that a frame names. *s is NULL if it is closed. A stream that never began is a connection error. */
 static Status
 stream_of(H2 *h, const Frame *f, H2Stream **s)
 {
@@ -90,7 +90,7 @@ pass_field(void *arg, Slice name, Slice value)
 		h->events->field(h->arg, name, value);
 }
 
-/* A second block on a stream has to end it. Its fields mean nothing here. */
+/* Handle a second header block on a stream, which has to end the request. Its fields are ignored. */
 static Status
 on_trailers(H2 *h, H2Stream *s)
 {
@@ -208,7 +208,7 @@ on_window_update(H2 *h, Frame *f)
 	return ST_OK;
 }
 
-/* The difference applies to the open streams, too. */
+/* Apply a new initial window size. The difference also changes the windows of the open streams. */
 static Status
 set_initial_window(H2 *h, uint32_t window)
 {
@@ -259,7 +259,10 @@ on_ping(H2 *h, Frame *f)
 	return h2_put_frame(h->out, (Frame){ .type = FRAME_PING, .flags = FLAG_ACK, .payload = f->payload });
 }
 
-/* The client opens no more streams, and closes the connection when it has its answers. */
+/*
+ * A client's GOAWAY needs no action. The client opens no more streams, and closes the connection when it has its
+ * answers.
+ */
 static Status
 on_go_away(H2 *h, Frame *f)
 {
@@ -277,7 +280,8 @@ on_push(H2 *h, Frame *f)
 
 static const struct {
 	Status (*handle)(H2 *h, Frame *f);
-	bool of_connection; /* it names no stream */
+	/* The frame concerns the whole connection, so its stream id has to be 0. */
+	bool of_connection;
 } frame_types[FRAME_TYPES] = {
 	[FRAME_DATA] = { on_data, false },
 	[FRAME_HEADERS] = { on_headers, false },

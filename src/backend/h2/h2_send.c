@@ -11,7 +11,7 @@
 #include "common/kv_assert.h"
 #include "h2_internal.h"
 
-/* Room for a frame and its head; returns where the payload goes. NULL: out of memory. */
+/* Append a frame's header and room for `len` bytes. Returns where the payload goes, or NULL if there is no memory. */
 static uint8_t *
 begin_frame(Buf *out, const Frame *f, size_t len)
 {
@@ -148,7 +148,7 @@ h2_grant_connection(H2 *h)
 static Status
 put_block(H2 *h, H2Stream *s, Slice block, uint8_t flags)
 {
-	enum { NO_TABLE = 0x20 }; /* the encoder's table has the size 0 */
+	enum { NO_TABLE = 0x20 }; /* a table size update to 0, since the encoder uses no table */
 	const Frame f = { .type = FRAME_HEADERS, .flags = FLAG_END_HEADERS | flags, .id = s->id };
 	uint8_t *p = begin_frame(h->out, &f, h->owes_table_size + block.len);
 
@@ -191,7 +191,7 @@ h2_send_data(H2 *h, H2Stream *s, Slice bytes, size_t *sent)
 	return ST_OK;
 }
 
-/* st: of the last frame. */
+/* Remove a stream whose last frame was appended with the status `st`. If its request is unfinished, it is reset. */
 static Status
 after_end(H2 *h, H2Stream *s, Status st)
 {

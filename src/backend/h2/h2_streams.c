@@ -11,7 +11,7 @@
 
 #define BUCKETS_FIRST 16
 
-/* Clients number their streams 1, 3, 5 and so on. */
+/* Returns the hash bucket of a stream. The lowest bit is dropped, because clients use only odd ids. */
 static H2Stream **
 bucket_of(const H2 *h, uint32_t id)
 {

@@ -38,7 +38,7 @@ static const Field static_table[] = {
 /* clang-format on */
 #define STATIC_ENTRIES (sizeof static_table / sizeof *static_table)
 
-/* The first bits of a field, and of a string. */
+/* The bits in the first byte of a field that tell its form. HUFFMAN is in the first byte of a string. */
 enum { INDEXED = 0x80, ADDS_ENTRY = 0x40, NEW_LIMIT = 0x20, HUFFMAN = 0x80 };
 
 void
@@ -86,7 +86,10 @@ move_to_front(Hpack *h)
 		entry_at(h, i)->at -= first;
 }
 
-/* REQUIRES that the field does not point into the table. One that is too large only empties the table. */
+/*
+ * Add a field to the dynamic table. One that is too large only empties it. REQUIRES that `f` does not point into the
+ * table.
+ */
 static void
 add_entry(Hpack *h, Field f)
 {
@@ -124,7 +127,7 @@ look_up(Hpack *h, uint64_t index, Field *out)
 
 /* ---- decoding */
 
-/* A number that begins in the lowest `bits` of `first`, and may go on in further bytes. */
+/* Read an HPACK integer, which begins in the lowest `bits` of the byte `first`, and may continue in further bytes. */
 static uint64_t
 read_number(Reader *r, uint8_t first, int bits)
 {
@@ -133,7 +136,10 @@ read_number(Reader *r, uint8_t first, int bits)
 	return (first & most) < most ? first & most : most + (read_varint(r) & (UINT64_MAX >> 1));
 }
 
-/* Huffman strings go to the scratch buffer, which has room for them. */
+/*
+ * Read a string, or return false if it is malformed. A Huffman string is decoded into h->scratch, in which
+ * hpack_decode() has reserved room.
+ */
 static bool
 read_string(Hpack *h, Reader *r, Slice *out)
 {

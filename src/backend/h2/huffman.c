@@ -29,7 +29,10 @@ static const uint8_t length_of[SYMBOLS] = {
 };
 /* clang-format on */
 
-/* By length: the first code, how many there are, and where their symbols begin. Made at the first use. */
+/*
+ * The decoding table, which is built at the first use. For each code length, it has the first code, the number of
+ * codes, and the index of their first symbol.
+ */
 static struct {
 	bool made;
 	uint32_t first[LONGEST + 1];
@@ -55,7 +58,10 @@ make_code(void)
 	code.made = true;
 }
 
-/* The symbol that begins the lowest `have` bits, and its length. -1: they hold no whole one. */
+/*
+ * Returns the symbol at the start of the lowest `have` bits, and sets *len to its length. Returns -1 if it is
+ * incomplete.
+ */
 static int
 next_symbol(uint64_t bits, int have, int *len)
 {

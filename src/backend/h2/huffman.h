@@ -9,10 +9,10 @@
 
 #include "common/bytes.h"
 
-/* A string decodes to at most so many times its bytes. */
+/* A decoded string is at most this many times as long as its encoding. */
 #define HUFFMAN_GROWTH 2
 
-/* False: the bytes are no string of that code. */
+/* Decode a string into `out`, which needs room for HUFFMAN_GROWTH * in.len bytes. Returns false if it is malformed. */
 bool huffman_decode(Slice in, uint8_t *out, size_t *out_len);
 
 #endif
