@@ -104,7 +104,7 @@ cmd_geoadd(RespClient *k, const RespRequest *r)
 	return st;
 }
 
-/* An array with an answer for each member that the request names. */
+/* Answer with an array that has, for each member in the request, the result of present() or absent(). */
 static Status
 answer_members(RespClient *k, const RespRequest *r, Status (*present)(RespClient *, GeoPoint),
 			   Status (*absent)(RespClient *))

@@ -21,11 +21,15 @@ typedef struct Search {
 	Syntax syntax;
 	Collection *source;
 	GeoShape shape;
-	bool from_member, from_point, by_radius; /* which options were given; BYBOX sets shape.is_box */
+	/* These say which options were given. BYBOX sets shape.is_box instead. */
+	bool from_member, from_point, by_radius;
 	bool with_distance, with_hash, with_point;
-	int order;     /* by distance: 1 ascending, -1 descending, 0 as found */
-	int64_t count; /* 0: all */
-	bool any;      /* the first `count` places that are found will do */
+	/* The order by distance: 1 is ascending, -1 is descending, and 0 leaves the places as they were found. */
+	int order;
+	/* The most places to return, or 0 for all. */
+	int64_t count;
+	/* The search stops at the first `count` places, even if they are not the nearest. */
+	bool any;
 	const Slice *destination;
 	bool store_distance;
 	ARRAY_OF(struct Found) found;
@@ -34,12 +38,13 @@ typedef struct Search {
 typedef struct Found {
 	ZsetEntry entry;
 	double meters;
-	size_t serial; /* keeps the sort stable */
+	/* The position in which the place was found, which keeps the sort stable. */
+	size_t serial;
 } Found;
 
 /* ---- arguments */
 
-/* Any member will do if the key is absent. */
+/* Set the center of the search to a member's position. If the key does not exist, any member is accepted. */
 static Status
 parse_member(Search *s, Slice member)
 {
@@ -68,7 +73,9 @@ parse_box(const Slice *arg, GeoShape *shape)
 	return resp_parse_unit(arg[2], &shape->unit);
 }
 
-/* The options of GEOSEARCH for center and size. n arguments follow arg[0]; *taken of them belong to it. */
+/*
+ * Parse an option of GEOSEARCH for the center or the size. n arguments follow arg[0], and *taken of them are consumed.
+ */
 static Status
 parse_shape_option(Search *s, const Slice *arg, int n, int *taken)
 {
@@ -95,7 +102,7 @@ parse_shape_option(Search *s, const Slice *arg, int n, int *taken)
 	return resp_syntax_error();
 }
 
-/* The options that are one word. */
+/* Parse an option that has no arguments. Returns false if the word is none. */
 static bool
 take_word(Search *s, Slice word)
 {
@@ -198,7 +205,9 @@ found_places(const Search *s, size_t *n)
 	return s->found.items;
 }
 
-/* ElementVisit. NOT_FOUND ends the walk, because enough places are found. */
+/*
+ * An ElementVisit that keeps a place if it is in the shape. It returns NOT_FOUND to end the walk once ANY has enough.
+ */
 static Status
 consider(void *search, const Element *e)
 {
@@ -371,7 +380,10 @@ cmd_geosearchstore(RespClient *k, const RespRequest *r)
 	return run_search(k, r, (Syntax){ CENTER_OPTION, true });
 }
 
-/* The source, and the key of the last STORE or STOREDIST. The arity is where the options begin. */
+/*
+ * Returns the keys of a GEORADIUS: the source, and that of the last STORE or STOREDIST. The options begin at the index
+ * that the command's arity gives.
+ */
 static RespKeys
 find_keys(const RespRequest *r)
 {

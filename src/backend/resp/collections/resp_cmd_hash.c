@@ -22,7 +22,7 @@ open_hash(RespClient *k, const RespRequest *r, Collection **c)
 	return resp_open(k, r->arg[1], TYPE_HASH, c);
 }
 
-/* An absent field gives `otherwise`. */
+/* Read the value of a field, or give `otherwise` if the field does not exist. */
 static Status
 value_or(Collection *c, Slice field, const char *otherwise, Slice *value)
 {

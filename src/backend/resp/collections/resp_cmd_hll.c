@@ -17,10 +17,11 @@
 #include "resp_hll.h"
 
 #define NOT_ONE "WRONGTYPE Key is not a valid HyperLogLog string value."
-#define PATCHED_MAX 12 /* elements. More would touch most of the chunks */
+/* A PFADD of at most this many elements patches the string in place. More would touch most of its chunks. */
+#define PATCHED_MAX 12
 #define DAMAGED "INVALIDOBJ Corrupted HLL object detected"
 
-/* An absent key gives an empty value. *error: what to answer if the string is no HyperLogLog. */
+/* Read a key's HyperLogLog. An absent key gives an empty value. If the string is none, *error is set to the answer. */
 static Status
 read_hll(RespClient *k, Slice key, Entry *e, const char **error)
 {
@@ -94,7 +95,7 @@ change_first_key(RespClient *k, const RespRequest *r, Change change, const Union
 	Hll h;
 	Status st = read_hll(k, r->arg[1], &old, &error);
 
-	if (st == ST_OK) /* also if nothing changes */
+	if (st == ST_OK) /* the permission is needed even if nothing changes */
 		st = rights_key(resp_internal(k, r->arg[1]), RIGHTS_OF_KEYS);
 	if (st != ST_OK)
 		return resp_refuse(k, st);
@@ -134,7 +135,10 @@ typedef struct Raised {
 	size_t n;
 } Raised;
 
-/* Neighbouring registers share a byte, so each patch includes what the earlier ones have changed. */
+/*
+ * Add a patch that raises the element's register, unless it is high enough. Neighbouring registers share a byte, so
+ * each patch includes what the earlier ones have changed.
+ */
 static Status
 raise_for(OpenString *s, Slice element, Raised *raised)
 {
@@ -158,7 +162,7 @@ add_in_place(RespClient *k, const RespRequest *r, OpenString *s)
 {
 	Raised raised = { .n = 0 };
 
-	KV_TRY(rights_key(resp_internal(k, r->arg[1]), RIGHTS_OF_KEYS)); /* also if nothing changes */
+	KV_TRY(rights_key(resp_internal(k, r->arg[1]), RIGHTS_OF_KEYS)); /* even if nothing changes */
 	for (int i = 2; i < r->n; i++)
 		KV_TRY(raise_for(s, r->arg[i], &raised));
 	if (raised.n > 0)

@@ -21,7 +21,7 @@ magnitude(int64_t n)
 	return n < 0 ? 0 - (uint64_t) n : (uint64_t) n;
 }
 
-/* An index that counts from the end if it is negative. False: the list has no such element. */
+/* Convert an index, which counts from the end if it is negative. Returns false if the list has no such element. */
 static bool
 resolve_index(const Collection *c, int64_t given, uint64_t *index)
 {
@@ -80,7 +80,7 @@ cmd_lrange(RespClient *k, const RespRequest *r)
 	return list_walk(c, LIST_LEFT, first, n, resp_put_list_element, k);
 }
 
-/* *many: COUNT was given. */
+/* Parse one option of LPOS with its value. *many is set if the option is COUNT. */
 static Status
 take_lpos_option(Slice name, Slice value, ListSearch *search, bool *many)
 {
@@ -147,7 +147,7 @@ cmd_lpos(RespClient *k, const RespRequest *r)
 
 /* ---- writing */
 
-/* LPUSH, RPUSH, LPUSHX, RPUSHX */
+/* Runs LPUSH, RPUSH, LPUSHX and RPUSHX. */
 static Status
 cmd_push(RespClient *k, const RespRequest *r)
 {
@@ -164,7 +164,7 @@ cmd_push(RespClient *k, const RespRequest *r)
 	return resp_int(k, (int64_t) c->count);
 }
 
-/* NOT_FOUND. */
+/* Find the index of the first equal element. Returns NOT_FOUND if the list has none. */
 static Status
 find_first(Collection *c, Slice element, uint64_t *index)
 {
@@ -236,7 +236,7 @@ cmd_lrem(RespClient *k, const RespRequest *r)
 	return resp_int(k, (int64_t) removed);
 }
 
-/* Redis reports the event also if nothing is removed. */
+/* LTRIM saves the list even if nothing is removed, because Redis sends the keyspace notification then, too. */
 static Status
 cmd_ltrim(RespClient *k, const RespRequest *r)
 {

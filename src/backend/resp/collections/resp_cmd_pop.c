@@ -3,7 +3,7 @@
  *
  * A command that blocks, such as BLPOP, is the same function as its sibling that does not. The function never waits: if
  * all keys are empty, it says what to wait for, and runs again after a change (resp_block.h). So a waiting client keeps
- * no transaction open. Waiters queue for a key (*in line*), so that a change wakes only the first.
+ * no transaction open. Waiters queue for a key, so that a change wakes only the first.
  */
 #include "syntax/resp_argument.h"
 #include "blocking/resp_block.h"
@@ -17,7 +17,8 @@ typedef struct Pop {
 	CollectionType type;
 	const Slice *keys;
 	int n;
-	bool high; /* the right end of a list, the highest scores of a sorted set */
+	/* The command pops from the right end of a list, or the highest scores of a sorted set. */
+	bool high;
 	int64_t timeout_ms;
 } Pop;
 
@@ -54,8 +55,8 @@ at_most(const Collection *c, int64_t count)
 }
 
 /*
- * Open the first of the keys that has elements. *c NULL: there is none, and the client is to wait, or `nothing` has
- * answered. A client that waits ignores a key that has got another type.
+ * Open the first of the keys that has elements. If there is none, *c is NULL, and either the client is set to wait or
+ * nothing() has answered. A client that waits ignores a key that has changed its type.
  */
 static Status
 open_first(RespClient *k, const Pop *pop, Status (*nothing)(RespClient *), Slice *key, Collection **c)
@@ -78,7 +79,7 @@ open_first(RespClient *k, const Pop *pop, Status (*nothing)(RespClient *), Slice
 
 /* ---- lists */
 
-/* Append n elements, and remove them. REQUIRES 0 < n <= count. */
+/* Append n elements from one end of a list to the answer, and remove them. REQUIRES 0 < n <= c->count. */
 static Status
 pop_list(RespClient *k, Collection *c, bool right, uint64_t n)
 {
@@ -88,7 +89,7 @@ pop_list(RespClient *k, Collection *c, bool right, uint64_t n)
 	return resp_save(c, right ? CAUSE_RPOP : CAUSE_LPOP);
 }
 
-/* LPOP, RPOP */
+/* Runs LPOP and RPOP. */
 static Status
 cmd_pop(RespClient *k, const RespRequest *r)
 {
@@ -121,7 +122,7 @@ keep_element(void *kept, uint64_t index, Slice element)
 	return parts_copy(((Kept *) kept)->parts, element, &((Kept *) kept)->element);
 }
 
-/* Source and destination may be one list. */
+/* Move one element between two lists, which may be the same list, and answer with it. */
 static Status
 move_element(RespClient *k, Collection *from, bool from_right, Collection *to, bool to_right)
 {
@@ -135,7 +136,7 @@ move_element(RespClient *k, Collection *from, bool from_right, Collection *to, b
 	return resp_save(from, from_right ? CAUSE_RPOP : CAUSE_LPOP);
 }
 
-/* LMOVE, RPOPLPUSH, BLMOVE, BRPOPLPUSH */
+/* Runs LMOVE, RPOPLPUSH, BLMOVE and BRPOPLPUSH. */
 static Status
 cmd_move(RespClient *k, const RespRequest *r)
 {
@@ -162,7 +163,7 @@ cmd_move(RespClient *k, const RespRequest *r)
 
 /* ---- one of several keys */
 
-/* BLPOP, BRPOP, BZPOPMIN, BZPOPMAX */
+/* Runs BLPOP, BRPOP, BZPOPMIN and BZPOPMAX. */
 static Status
 cmd_pop_first(RespClient *k, const RespRequest *r)
 {
@@ -211,7 +212,7 @@ parse_mpop(const RespRequest *r, Pop *pop, int64_t *count)
 	return blocks(r) ? resp_timeout_seconds(r->arg[1], &pop->timeout_ms) : ST_OK;
 }
 
-/* LMPOP, ZMPOP, BLMPOP, BZMPOP */
+/* Runs LMPOP, ZMPOP, BLMPOP and BZMPOP. */
 static Status
 cmd_mpop(RespClient *k, const RespRequest *r)
 {

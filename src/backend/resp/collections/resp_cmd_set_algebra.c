@@ -31,15 +31,17 @@ typedef struct Algebra {
 	/* The result goes to the set under `destination`, or into the answer, or is only counted, up to a limit. */
 	const Slice *destination;
 	bool only_counts;
-	uint64_t limit; /* 0: none */
-	/* While it runs. */
+	/* The count stops at this number of members. With 0, it has no limit. */
+	uint64_t limit;
+	/* The remaining members are set while the operation runs. */
 	Source *source;
 	Collection *target;
-	KeyTable answered; /* of a union */
+	/* The members that a union has put into the answer so far, to skip duplicates. */
+	KeyTable answered;
 	uint64_t found;
 } Algebra;
 
-/* Ends the walk at the limit. */
+/* The status with which a visitor ends the walk when the limit is reached. */
 #define ENOUGH ST_OUT_OF_RANGE
 
 static Status
@@ -59,7 +61,10 @@ add_to_result(Algebra *a, Slice member)
 	return a->only_counts ? ST_OK : resp_element(a->k, member);
 }
 
-/* An ElementVisit for the first set, and for all sets of a union. */
+/*
+ * An ElementVisit that adds a member to the result if it belongs there. A union visits all sets, the others only the
+ * first.
+ */
 static Status
 consider(void *arg, const Element *e)
 {

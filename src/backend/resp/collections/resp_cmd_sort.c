@@ -42,7 +42,7 @@ static const struct {
 	[WORD_BY] = { "by", 1 },       [WORD_GET] = { "get", 1 },
 };
 
-/* The option at *at, which moves to the next one. *argument: the first one after the word. */
+/* Returns the option at the index *at, and moves *at to the next option. *argument points after the option's word. */
 static Word
 next_option(const RespRequest *r, int *at, const Slice **argument)
 {
@@ -56,7 +56,7 @@ next_option(const RespRequest *r, int *at, const Slice **argument)
 	return word;
 }
 
-/* The source and the last STORE. */
+/* Returns the keys of a SORT: the source, and that of the last STORE. */
 static RespKeys
 sort_keys(const RespRequest *r)
 {
@@ -74,7 +74,8 @@ sort_keys(const RespRequest *r)
 /* One element of the source. */
 typedef struct Item {
 	Slice member;
-	Slice text; /* what ALPHA compares; without data if BY has found nothing */
+	/* The text that ALPHA compares. Its data is NULL if BY has found nothing. */
+	Slice text;
 	double number;
 	size_t position;
 } Item;
@@ -86,15 +87,18 @@ typedef struct Sort {
 	int64_t offset, count;
 	const Slice *by, *destination;
 	size_t gets;
-	/* While it runs. */
+	/* The remaining members are set while the command runs. */
 	Collection *source, *target;
 	Buf items;
-	Arena memory;   /* of their strings */
-	size_t bytes;   /* of both */
-	Buf key, value; /* of a pattern */
+	/* The strings of `items` are allocated here. */
+	Arena memory;
+	/* The bytes of `items` and `memory` together, for the memory limit. */
+	size_t bytes;
+	/* The key that a BY or GET pattern has last named, and the value that was read there. */
+	Buf key, value;
 } Sort;
 
-/* Redis reads a pattern as a C string while it looks for "*" and "->". */
+/* Returns the text up to its first zero byte. Redis reads a pattern as a C string while it looks for "*" and "->". */
 static Slice
 before_zero(Slice s)
 {
@@ -151,7 +155,10 @@ cut_field(Slice *rest)
 	return field;
 }
 
-/* The request belongs to the shard of its source, so another key's shard must not become a redirection. */
+/*
+ * Refuse a key of a BY or GET pattern that is not in the source's shard. This is an error and no redirect, because the
+ * request belongs to the shard of its source.
+ */
 static Status
 check_same_shard(const Sort *s, Slice key)
 {
@@ -193,7 +200,10 @@ read_string(Sort *s, Slice key)
 	return buf_set(&s->value, e.value);
 }
 
-/* What the pattern names for this member. It lives until the next call. NOT_FOUND, also for a key of another type. */
+/*
+ * Read the value that a pattern names for this member. It is valid until the next call. Returns NOT_FOUND if there is
+ * none, or if the key has another type.
+ */
 static Status
 look_up(Sort *s, Slice pattern, Slice member, Slice *value)
 {
@@ -233,7 +243,7 @@ items_of(const Sort *s, size_t *n)
 	return (Item *) (void *) s->items.data;
 }
 
-/* The copy ends with a zero byte, for strtod(). */
+/* Copy a text into the sort's memory. The copy ends with a zero byte, for strtod(). */
 static Status
 keep(Sort *s, Slice text, Slice *copy)
 {
@@ -301,7 +311,10 @@ by_text(const void *a, const void *b)
 	return order != 0 ? order : (x->position > y->position) - (x->position < y->position);
 }
 
-/* Afterwards the items are read from the end if the order is descending. Equal ones keep their order all the same. */
+/*
+ * Sort the items in ascending order. A descending result is read from the end, so ties are reversed here to keep their
+ * order.
+ */
 static Status
 sort_items(Sort *s)
 {
@@ -355,7 +368,7 @@ open_keys(Sort *s)
 	if (s->source->type == TYPE_HASH || s->source->type == TYPE_STREAM)
 		return status_fail(ST_WRONG_TYPE, "a %s cannot be sorted", type_name(s->source->type));
 	if (s->keeps_order &&
-		s->source->type == TYPE_SET) { /* it has none, and what is stored must not be by chance */
+		s->source->type == TYPE_SET) { /* a set has no order, and a stored result must be deterministic */
 		s->descending &= s->destination != NULL;
 		s->keeps_order = s->destination == NULL;
 		s->alpha = true;
@@ -364,7 +377,9 @@ open_keys(Sort *s)
 	return s->destination != NULL ? resp_replace(s->k, *s->destination, TYPE_LIST, &s->target) : ST_OK;
 }
 
-/* Reads the n items of the result, from the skipped ones on. *first: where they begin among the items, lowest first. */
+/*
+ * Load the items for a result of n elements after `skipped` ones. *first is the lowest index of the result in s->items.
+ */
 static Status
 read_items(Sort *s, uint64_t skipped, uint64_t n, uint64_t *first)
 {

@@ -7,7 +7,7 @@
  */
 #include "resp_stream.h"
 
-enum { KEY = 2, GROUP = 3, ID = 4, CONSUMER = 4, OPTIONS = 5 }; /* places of arguments */
+enum { KEY = 2, GROUP = 3, ID = 4, CONSUMER = 4, OPTIONS = 5 }; /* The indexes of XGROUP's arguments. */
 
 typedef struct GroupOptions {
 	bool make_stream;

@@ -7,9 +7,9 @@
  */
 #include "resp_stream.h"
 
-enum { KEY = 2, GROUP = 3, OPTIONS = 3 }; /* places of arguments */
+enum { KEY = 2, GROUP = 3, OPTIONS = 3 }; /* The indexes of XINFO's arguments. */
 
-/* XINFO STREAM FULL lists so many entries, and pending entries, unless COUNT says otherwise. */
+/* XINFO STREAM FULL lists this many entries, and as many pending entries, unless COUNT says otherwise. */
 #define FULL_COUNT 10
 
 static Status
@@ -19,7 +19,7 @@ named_id(RespClient *k, const char *name, StreamId id)
 	return resp_stream_id(k, id);
 }
 
-/* The beginning of a map of n pairs, and the first of them. */
+/* Append the header of a map of n pairs, and its first pair, "name". */
 static Status
 begin_named(RespClient *k, size_t n, Slice name)
 {
@@ -34,7 +34,7 @@ check_exists(const RespStream *x)
 	return x->c->exists ? ST_OK : resp_mistake("no such key");
 }
 
-/* Three pairs: how far a group has come. */
+/* Append the three pairs that tell how far a group has read: last-delivered-id, entries-read and lag. */
 static Status
 put_progress(RespStream *x, const StreamGroup *g)
 {
@@ -50,7 +50,7 @@ put_progress(RespStream *x, const StreamGroup *g)
 	return stream_group_lag(&x->s, first_id, g, &lag) ? resp_int(k, lag) : resp_null(k);
 }
 
-/* When the consumer last got an entry. -1: never. */
+/* Returns the wall time in ms at which the consumer last got an entry, or -1 if it never has. */
 static int64_t
 active_time(const StreamConsumer *c)
 {
@@ -144,7 +144,7 @@ put_pending(RespStream *x, const StreamGroup *g, uint64_t consumer, uint64_t ind
 	return resp_int(x->k, (int64_t) p.deliveries);
 }
 
-/* Two pairs: the number of a consumer's or a group's pending entries, and the first ones. */
+/* Append two pairs: the number of a consumer's or a group's pending entries, and the first `limit` of them. */
 static Status
 put_all_pending(RespStream *x, const StreamGroup *g, uint64_t consumer, uint64_t limit)
 {
@@ -217,7 +217,10 @@ named_entry(RespStream *x, const char *name, uint64_t rank)
 	return resp_stream_entry(x->k, &e);
 }
 
-/* Seven pairs. There is no radix tree here, so its sizes are those that Redis would have for small entries. */
+/*
+ * Append the seven pairs that begin XINFO STREAM. kvd has no radix tree, so its sizes are those that Redis would have
+ * for small entries.
+ */
 static Status
 put_counters(RespStream *x)
 {
@@ -237,7 +240,7 @@ put_counters(RespStream *x)
 	return named_id(k, "recorded-first-entry-id", first_id);
 }
 
-/* *limit 0: there is no FULL. */
+/* Parse the option FULL [COUNT n]. *limit is the number of entries to list, or 0 without FULL. */
 static Status
 parse_full(const RespRequest *r, uint64_t *limit)
 {

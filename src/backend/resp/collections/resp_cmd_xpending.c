@@ -7,14 +7,15 @@
  */
 #include "resp_stream.h"
 
-/* XAUTOCLAIM: its COUNT if none is given, the largest one, and how many entries it looks at for each. */
+/* The default and the largest COUNT of XAUTOCLAIM. The command examines at most AUTOCLAIM_LOOKS times COUNT entries. */
 #define AUTOCLAIM_COUNT 100
 #define AUTOCLAIM_COUNT_MAX (INT64_MAX / STREAM_ID_SIZE)
 #define AUTOCLAIM_LOOKS 10
 
 /* A walk over pending entries that may change meanwhile. */
 typedef struct PendingWalk {
-	uint64_t consumer; /* or STREAM_ANY_CONSUMER */
+	/* The number of the consumer whose entries are visited, or STREAM_ANY_CONSUMER. */
+	uint64_t consumer;
 	StreamId from;
 	bool ended;
 } PendingWalk;
@@ -65,7 +66,7 @@ cmd_xack(RespClient *k, const RespRequest *r)
 
 /* ---- XPENDING */
 
-/* The consumers that have pending entries, and how many. */
+/* Append an array of the consumers that have pending entries, each with their number. */
 static Status
 answer_owners(RespStream *x, const StreamGroup *g)
 {
@@ -113,7 +114,8 @@ answer_summary(RespStream *x, const StreamGroup *g)
 typedef struct PendingRange {
 	StreamId start, end;
 	int64_t count, min_idle_ms;
-	const Slice *consumer; /* NULL: all */
+	/* The name of the only consumer to list, or NULL for all. */
+	const Slice *consumer;
 } PendingRange;
 
 static Status
@@ -194,19 +196,27 @@ cmd_xpending(RespClient *k, const RespRequest *r)
 typedef struct Claim {
 	int64_t min_idle_ms;
 	int64_t delivered_ms;
-	int64_t deliveries; /* below 0: one more than before */
+	/* The delivery count to set. If it is negative, the count rises by one, except with JUSTID. */
+	int64_t deliveries;
 	bool only_ids, force;
-	StreamId start; /* XAUTOCLAIM */
-	int64_t count;  /* XAUTOCLAIM: so many entries may be claimed or dropped */
-	/* What has happened so far */
+	/* For XAUTOCLAIM, the id at which the search begins. */
+	StreamId start;
+	/* For XAUTOCLAIM, the most entries that may be claimed or dropped. */
+	int64_t count;
+	/* The remaining members record what the command has done so far. */
 	StreamGroup group;
-	StreamConsumer consumer; /* number 0: it has claimed nothing yet */
+	/* The claiming consumer. Its number is 0 until it has claimed an entry. */
+	StreamConsumer consumer;
 	size_t claimed;
-	ARRAY_OF(StreamId) dropped; /* of pending entries that the stream no longer has */
+	/* The ids of pending entries that were dropped because the stream no longer has them. */
+	ARRAY_OF(StreamId) dropped;
 	bool changed;
 } Claim;
 
-/* Give an entry to the consumer, and answer with it. p->consumer is 0 if it is not pending. */
+/*
+ * Give an entry to the claiming consumer if it has been idle long enough, and answer with it. A pending entry that the
+ * stream no longer has is dropped. p->consumer is 0 if the entry is not pending.
+ */
 static Status
 claim_entry(RespStream *x, Claim *c, StreamPending *p)
 {
@@ -254,7 +264,7 @@ run_claim(RespClient *k, const RespRequest *r, RespStreamRun run, Claim *c)
 	return st;
 }
 
-/* An option of XCLAIM that has a value. NOT_FOUND: it is none. */
+/* Parse an option of XCLAIM that has a value. Returns NOT_FOUND if `name` is no such option. */
 static Status
 take_claim_option(const RespClient *k, Slice name, Slice value, Claim *c, StreamId *last_id)
 {
@@ -358,7 +368,7 @@ is_left_alone(const RespStream *x, const Claim *c, const StreamPending *p, Strea
 		   stream_id_cmp(p->id, first) >= 0 && stream_id_cmp(p->id, x->s.counters.max_deleted_id) > 0;
 }
 
-/* *next: the id at which another call goes on; zero at the end. */
+/* Claim pending entries from c->start on. *next is the id at which another XAUTOCLAIM continues, or 0-0 at the end. */
 static Status
 claim_from_start(RespStream *x, Claim *c, StreamId *next)
 {
@@ -378,7 +388,10 @@ claim_from_start(RespStream *x, Claim *c, StreamId *next)
 	}
 }
 
-/* The id comes first in the answer, but is known last. */
+/*
+ * Complete the answer of XAUTOCLAIM around the claimed entries, which begin at the offset `mark`. The cursor `next` is
+ * inserted before them, because it is known only now.
+ */
 static Status
 answer_autoclaim(RespClient *k, const Claim *c, size_t mark, StreamId next)
 {

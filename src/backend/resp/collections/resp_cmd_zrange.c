@@ -13,14 +13,17 @@ typedef enum RangeKind { BY_RANK, BY_SCORE, BY_MEMBER } RangeKind;
 /* One end of a range of scores or members. */
 typedef struct Bound {
 	ZsetBound place;
-	int infinite; /* "-" is -1 and "+" is 1; they have no place */
+	/* This is -1 for the bound "-", 1 for "+", and otherwise 0. `place` is used only with 0. */
+	int infinite;
 } Bound;
 
 typedef struct Range {
 	RangeKind kind;
 	bool reverse, with_scores;
-	int64_t start, stop; /* BY_RANK */
-	Bound min, max;      /* the others */
+	/* The indexes of a range BY_RANK. */
+	int64_t start, stop;
+	/* The bounds of a range BY_SCORE or BY_MEMBER. */
+	Bound min, max;
 	int64_t offset, limit;
 } Range;
 
@@ -57,7 +60,7 @@ parse_bound(RangeKind kind, Slice arg, bool is_max, Bound *b)
 	return ST_OK;
 }
 
-/* ends: two arguments. A reverse range of scores or members names its maximum first. */
+/* Parse the two arguments that bound a range. A reverse range of scores or members names its maximum first. */
 static Status
 parse_ends(const Slice *ends, Range *range)
 {
@@ -69,9 +72,10 @@ parse_ends(const Slice *ends, Range *range)
 	return parse_bound(range->kind, ends[!range->reverse], true, &range->max);
 }
 
-/* The options besides LIMIT that a command takes. */
+/* Flags for the options that a command takes besides LIMIT. */
 #define TAKES_WITHSCORES 1
-#define TAKES_KIND 2 /* REV, BYSCORE, BYLEX */
+/* The command takes REV, BYSCORE and BYLEX. */
+#define TAKES_KIND 2
 
 static bool
 take_word(Slice word, int takes, Range *range)
@@ -91,7 +95,7 @@ take_word(Slice word, int takes, Range *range)
 	return true;
 }
 
-/* arg: the two ends, and then the options. */
+/* Parse a range from the n arguments at `arg`, which are its two ends and then the options. */
 static Status
 parse_range(const Slice *arg, int n, int takes, Range *range)
 {
@@ -133,7 +137,7 @@ count_before(Collection *c, const Bound *b, uint64_t *n)
 	return b->infinite != 0 ? ST_OK : zset_count_before(c, &b->place, n);
 }
 
-/* A negative offset leaves nothing, and a negative limit is none. */
+/* Apply LIMIT to a span of ranks. A negative offset leaves nothing, and a negative count means no limit. */
 static Span
 limited(Span all, const Range *range)
 {

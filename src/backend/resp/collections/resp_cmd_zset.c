@@ -56,8 +56,10 @@ parse_zadd(const RespRequest *r, ZaddOptions *o, Buf *entries)
 
 typedef struct ZaddOutcome {
 	int64_t added, changed;
-	bool allowed; /* the options have let a member through, */
-	double score; /* which has this score now */
+	/* The options have let at least one member be added or updated. */
+	bool allowed;
+	/* The new score of the last member that the options allowed. */
+	double score;
 } ZaddOutcome;
 
 static Status

@@ -22,7 +22,8 @@ typedef enum Aggregate { BY_SUM, BY_MIN, BY_MAX } Aggregate;
 typedef struct Source {
 	Collection *c;
 	double weight;
-	size_t serial; /* keeps the sort stable */
+	/* The position of the source in the request, which keeps the sort stable. */
+	size_t serial;
 } Source;
 
 typedef struct Combination {
@@ -32,7 +33,8 @@ typedef struct Combination {
 	size_t n;
 	Aggregate aggregate;
 	bool with_scores;
-	int64_t limit, counted; /* TO_COUNT; the limit 0 is none */
+	/* For ZINTERCARD, the LIMIT (0 for none) and the count so far. */
+	int64_t limit, counted;
 	const Source *walked;
 	/* The result so far: a ZsetEntry for each member, which owns the member's bytes. */
 	KeyTable result;
@@ -40,7 +42,7 @@ typedef struct Combination {
 
 /* ---- arguments */
 
-/* The index of numkeys. */
+/* Returns the index of the argument numkeys. */
 static int
 keys_at(Output output)
 {
@@ -100,7 +102,7 @@ parse_options(Combination *x, const Slice *arg, size_t n)
 
 /* ---- the result */
 
-/* Infinity times 0, and the sum of both infinities, count as 0. */
+/* Returns 0 for NaN, which results from infinity times 0, or from the sum of both infinities. */
 static double
 number_or_zero(double score)
 {
@@ -121,7 +123,7 @@ walked_score(const Combination *x, const Element *e)
 	return number_or_zero(x->walked->weight * (x->walked->c->type == TYPE_SET ? 1 : e->score));
 }
 
-/* NOT_FOUND */
+/* Get a member's score in a source, which is 1 in a plain set. Returns NOT_FOUND if the source lacks the member. */
 static Status
 look_up(const Source *s, Slice member, double *score)
 {
@@ -134,7 +136,10 @@ look_up(const Source *s, Slice member, double *score)
 	return there ? ST_OK : ST_NOT_FOUND;
 }
 
-/* NOT_FOUND ends the walk, because the limit of a count is reached. */
+/*
+ * Add a member to the result, or combine its score with the earlier one. Returns NOT_FOUND to end the walk when a count
+ * has reached its limit.
+ */
 static Status
 add_to_result(Combination *x, Slice member, double score)
 {
@@ -200,7 +205,10 @@ smallest_first(const void *left, const void *right)
 	return (a->serial > b->serial) - (a->serial < b->serial);
 }
 
-/* Redis adds the scores from the smallest source to the largest, and the last digit of a sum depends on that. */
+/*
+ * Compute the result. Sources are taken from the smallest to the largest as in Redis, because the last digit of a sum
+ * depends on the order.
+ */
 static Status
 compute(Combination *x)
 {
@@ -215,7 +223,9 @@ compute(Combination *x)
 	return st == ST_NOT_FOUND ? ST_OK : st;
 }
 
-/* This sorts the entries of the table, so no member can be looked up afterwards. */
+/*
+ * Answer with the result, or store it. This sorts the entries of x->result, so no member can be looked up afterwards.
+ */
 static Status
 deliver(RespClient *k, const RespRequest *r, Combination *x)
 {
@@ -325,8 +335,9 @@ find_sources(const RespRequest *r)
 }
 
 /*
- * numkeys lies between destination and sources, so their slices are copied to an array that lives until the next call.
- * Without memory for it, the destination alone routes the request; each source is still checked when it is opened.
+ * Returns the destination and the sources of a STORE command. numkeys lies between them, so they are copied to an array
+ * that is valid until the next call. Without memory for it, the destination alone routes the request, and each source
+ * is still checked when it is opened.
  */
 static RespKeys
 find_all_keys(const RespRequest *r)

@@ -10,33 +10,43 @@
 
 #include "resp_collection.h"
 
-/* As TypeOps.each(), but by the slots of the collection's table. Those of an inline collection are its positions. */
+/*
+ * Visits the elements in n slots from `first` on. A slot is an element's position in the collection's table, or in the
+ * collection itself if that is stored inline.
+ */
 typedef Status (*RespEachSlot)(Collection *c, uint64_t first, uint64_t n, ElementVisit visit, void *arg);
 
 typedef struct RespElements {
 	CollectionType type;
-	RespEachSlot each;        /* with values or scores */
-	RespEachSlot each_member; /* may leave them out */
-	const char *with;         /* the option of the random command, such as "withscores"; NULL for sets */
-	const char *without;      /* the option of the scan that leaves values or scores out; NULL for sets */
-	/* These append the value or the score, and are NULL for sets. Their argument is the RespClient. */
+	/* This visits elements with their values or scores. */
+	RespEachSlot each;
+	/* This visits elements, and may leave out their values or scores. */
+	RespEachSlot each_member;
+	/* The option that adds values or scores to random elements, such as "withscores". It is NULL for sets. */
+	const char *with;
+	/* The option that leaves values or scores out of a scan, such as "novalues". It is NULL for sets. */
+	const char *without;
+	/*
+	 * These append an element's value or score, in a scan and for a random element. Their argument is the RespClient.
+	 * They are NULL for sets.
+	 */
 	ElementVisit put_scanned, put_drawn;
 } RespElements;
 
-/* All of HSCAN, SSCAN or ZSCAN. */
+/* Runs HSCAN, SSCAN or ZSCAN, and appends the answer. */
 KV_CHECK Status resp_scan_elements(RespClient *k, const RespRequest *r, const RespElements *of);
-/* All of HRANDFIELD, SRANDMEMBER or ZRANDMEMBER. */
+/* Runs HRANDFIELD, SRANDMEMBER or ZRANDMEMBER, and appends the answer. */
 KV_CHECK Status resp_random_elements(RespClient *k, const RespRequest *r, const RespElements *of);
 
-/* Visits all elements, and calls parts_forget() on the way. So the collection may be larger than memory. */
+/* Visits all elements, and frees the parts that were read on the way. So the collection may be larger than memory. */
 KV_CHECK Status resp_walk_elements(Collection *c, RespEachSlot each, ElementVisit visit, void *arg);
 /* An ElementVisit that appends the member to the answer of a RespClient. */
 KV_CHECK Status resp_put_member(void *client, const Element *e);
-/* The same as a ListVisit. */
+/* A ListVisit that appends the element to the answer of a RespClient. */
 KV_CHECK Status resp_put_list_element(void *client, uint64_t index, Slice element);
 /* Ends a STORE command: saves what resp_replace() gave, and answers its size. An empty result deletes the key. */
 KV_CHECK Status resp_answer_stored(RespClient *k, Collection *result, Cause cause);
-/* All of HDEL or SREM. */
+/* Runs HDEL or SREM, and appends the answer. */
 KV_CHECK Status resp_remove_fields(RespClient *k, const RespRequest *r, CollectionType type, Cause cause);
 
 /* ---- resp_cmd_hash.c */

@@ -10,12 +10,16 @@
 
 #include <math.h>
 
-#define GRID_BITS 26 /* for each axis */
+/* The bits of a geohash for each axis. */
+#define GRID_BITS 26
 #define LONGITUDE_MAX 180.0
-#define LATITUDE_MAX 85.05112878 /* where the Mercator map is a square */
+/* At this latitude, the Mercator map becomes a square. */
+#define LATITUDE_MAX 85.05112878
 #define POLE 90.0
-#define EARTH_RADIUS 6372797.560856 /* meters */
-#define HALF_EQUATOR 20037726.37    /* meters */
+/* The radius of the earth in meters, as Redis has it. */
+#define EARTH_RADIUS 6372797.560856
+/* Half the length of the equator in meters, as Redis has it. */
+#define HALF_EQUATOR 20037726.37
 #define DEGREE (3.14159265358979323846 / 180.0)
 
 /* A cell of a grid that has 2^bits columns and rows. */
@@ -64,7 +68,7 @@ bounds_of_cell(Cell c)
 					 edge_on_axis(c.row + 1, LATITUDE_MAX, c.bits) };
 }
 
-/* The grid wraps around on both axes. */
+/* Returns the cell at this offset from `c`. The grid wraps around on both axes. */
 static Cell
 neighbour(Cell c, int east, int north)
 {
@@ -113,7 +117,7 @@ geo_score(GeoPoint p)
 	return (double) hash_of_cell(cell_at(p, LATITUDE_MAX, GRID_BITS));
 }
 
-/* ZADD can store any score. Those that are no hash convert as they do in Redis on x86-64. */
+/* Convert a score to a geohash. ZADD can store any score, and one that is no hash converts as in Redis on x86-64. */
 static uint64_t
 hash_of_score(double score)
 {
@@ -180,7 +184,7 @@ geo_contains(const GeoShape *s, GeoPoint p, double *meters)
 	return s->is_box || !(*meters > s->radius * s->unit);
 }
 
-/* A shape spans the most degrees of longitude at its edge that is nearer to a pole. */
+/* Returns the bounding box of a shape. It spans the most degrees of longitude at the edge that is nearer to a pole. */
 static Bounds
 bounds_of_shape(const GeoShape *s)
 {
@@ -193,7 +197,10 @@ bounds_of_shape(const GeoShape *s)
 	return (Bounds){ c.longitude - across, c.longitude + across, c.latitude - up, c.latitude + up };
 }
 
-/* The bits of a grid whose cells are about as large as the shape. Cells get narrower towards the poles. */
+/*
+ * Returns the bits per axis of a grid whose cells are about as large as the shape. Cells get narrower towards the
+ * poles.
+ */
 static int
 bits_for_shape(const GeoShape *s)
 {

@@ -13,7 +13,7 @@
 #define GEO_HASH_LENGTH 11
 #define GEO_RANGES_MAX 9
 
-/* In degrees. */
+/* A position on the earth, in degrees. */
 typedef struct GeoPoint {
 	double longitude, latitude;
 } GeoPoint;
@@ -22,28 +22,30 @@ typedef struct GeoPoint {
 typedef struct GeoShape {
 	GeoPoint center;
 	bool is_box;
-	double radius, width, height; /* in units */
-	double unit;                  /* in meters */
+	/* The size of the shape, in multiples of `unit`. */
+	double radius, width, height;
+	/* The length of the request's unit, in meters. */
+	double unit;
 } GeoShape;
 
-/* The scores from `min` up to, but without, `max`. */
+/* The range of scores [min, max). */
 typedef struct GeoRange {
 	double min, max;
 } GeoRange;
 
-/* The grid does not reach the poles. */
+/* Is the point on the grid? Latitudes beyond about 85 degrees are not. */
 bool geo_is_valid(GeoPoint p);
-/* REQUIRES a valid point. */
+/* Returns the geohash of a point as a score. REQUIRES geo_is_valid(p). */
 double geo_score(GeoPoint p);
-/* The center of the score's cell. Any score gives a valid point. */
+/* Returns the center of the grid cell that a score names. Any score gives a valid point. */
 GeoPoint geo_point(double score);
-/* The usual text of a geohash, whose latitudes reach the poles. It gets no NUL. */
+/* Writes the point's standard geohash text, whose latitudes reach the poles. No NUL is added. */
 void geo_hash_text(GeoPoint p, char text[GEO_HASH_LENGTH]);
-/* In meters, on a sphere. */
+/* Returns the distance of two points in meters, with the earth as a sphere. */
 double geo_distance(GeoPoint a, GeoPoint b);
-/* If the point is in the shape, *meters is its distance from the center. */
+/* Is the point in the shape? If so, *meters is its distance from the center. */
 bool geo_contains(const GeoShape *s, GeoPoint p, double *meters);
-/* The ranges that cover a shape, in the order in which Redis searches them. Returns their number. */
+/* Fills in the ranges of scores that cover a shape, in the order in which Redis searches them. Returns their number. */
 int geo_ranges(const GeoShape *s, GeoRange ranges[GEO_RANGES_MAX]);
 
 #endif

@@ -10,7 +10,10 @@
 #include "resp_geo.h"
 #include "resp_zset.h"
 
-/* arg: longitude and latitude. BAD_REQUEST: the text is Redis', as for the next one. */
+/*
+ * Parses a longitude in arg[0] and a latitude in arg[1]. This and resp_parse_unit() return BAD_REQUEST with Redis'
+ * error text if an argument is invalid.
+ */
 KV_CHECK Status resp_parse_point(const Slice *arg, GeoPoint *p);
 KV_CHECK Status resp_parse_unit(Slice arg, double *meters);
 

@@ -31,7 +31,8 @@ enum { FORM_DENSE, FORM_SPARSE };
 #define FEW_ZEROS_MAX 64
 #define RUN_VALUE_MAX 32
 #define RUN_VALUES_MAX 4
-#define SPLIT_BYTES_MAX 5 /* many zeros, one value, many zeros */
+/* The most bytes that replace a run when one of its registers is raised: many zeros, one value, and many zeros. */
+#define SPLIT_BYTES_MAX 5
 #define JOIN_STEPS 5
 
 /* ---- the hash: MurmurHash64A by Austin Appleby, with the seed that Redis uses */
@@ -89,7 +90,8 @@ dense_raise(Hll *h, size_t index, uint8_t value)
 typedef struct Run {
 	uint8_t value;
 	size_t registers;
-	size_t bytes; /* 0: the string ends here, or within the run */
+	/* The bytes that encode the run. It is 0 if the string ends before or within the run. */
+	size_t bytes;
 } Run;
 
 static Run
@@ -109,7 +111,7 @@ run_at(Slice s, size_t at)
 	return (Run){ 0, ((size_t) (first & 0x3f) << 8 | s.data[at + 1]) + 1, 2 };
 }
 
-/* Returns the number of bytes. A run of no registers has none. */
+/* Encode a run of equal registers at `p`, and return its bytes. A run of no registers takes none. */
 static size_t
 put_run(uint8_t *p, uint8_t value, size_t registers)
 {
@@ -128,7 +130,7 @@ put_run(uint8_t *p, uint8_t value, size_t registers)
 	return 2;
 }
 
-/* hll_begin() has made room. */
+/* Replace old_len bytes at the offset `at`. The buffer need not grow, because hll_begin() has reserved room. */
 static void
 replace_bytes(Buf *b, size_t at, size_t old_len, Slice with)
 {
@@ -230,7 +232,7 @@ hll_merge_into(HllRegisters *registers, Slice s)
 	return index == HLL_REGISTERS;
 }
 
-/* The correction for registers that are 0. share: theirs of all, below 1. */
+/* Returns the estimator's correction for registers that are 0. `share` is their fraction of all, and is below 1. */
 static double
 sigma(double share)
 {
@@ -245,7 +247,7 @@ sigma(double share)
 	return sum;
 }
 
-/* The correction for registers that are full. share: that of the others. */
+/* Returns the estimator's correction for registers that are full. `share` is the fraction of those that are not. */
 static double
 tau(double share)
 {

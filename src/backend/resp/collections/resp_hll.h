@@ -26,29 +26,37 @@ typedef struct HllRegisters {
 	uint8_t value[HLL_REGISTERS];
 } HllRegisters;
 
-/* A HyperLogLog that is being changed. Free `bytes`. */
+/* A HyperLogLog that is being changed. The caller has to free `bytes`. */
 typedef struct Hll {
 	Buf bytes;
-	size_t sparse_max; /* it becomes dense when it would grow beyond so many bytes */
-	bool changed;      /* a register has grown */
+	/* The sparse form is converted to the dense one when it would grow beyond this many bytes. */
+	size_t sparse_max;
+	/* At least one register has been raised. */
+	bool changed;
 } Hll;
 
-/* Does the string have the header, and the length that goes with it? All other functions REQUIRE that. */
+/*
+ * Does the string have a HyperLogLog's header, and a length that fits it? The other functions that read a string
+ * REQUIRE that.
+ */
 bool hll_is_one(Slice s);
 bool hll_is_dense(Slice s);
-/* Raises each of the registers to that of `s`. */
+/* Raises each of the registers to at least its value in the HyperLogLog `s`. Returns false if `s` is damaged. */
 KV_CHECK bool hll_merge_into(HllRegisters *registers, Slice s);
 uint64_t hll_estimate(const HllRegisters *registers);
-/* The estimate in the header if it is valid, else that of the registers. */
+/* Sets *estimate to the one cached in the header if that is valid, or computes it. Returns false if `s` is damaged. */
 KV_CHECK bool hll_count(Slice s, uint64_t *estimate);
 
-/* Copies `s`, or begins an empty one if `s` has no bytes. Its estimate is marked as invalid. OUT_OF_MEMORY. */
+/*
+ * Starts a change on a copy of `s`, or on an empty HyperLogLog if `s` has no bytes. The cached estimate is marked as
+ * invalid. It can fail with OUT_OF_MEMORY.
+ */
 KV_CHECK Status hll_begin(Hll *h, Slice s, size_t sparse_max);
 KV_CHECK bool hll_add(Hll *h, Slice element);
 KV_CHECK bool hll_add_registers(Hll *h, const HllRegisters *registers);
 KV_CHECK bool hll_make_dense(Hll *h);
 
-/* ---- a dense one that is changed in place */
+/* ---- changing a dense HyperLogLog in place */
 
 #define HLL_HEADER_SIZE 16
 
@@ -58,10 +66,12 @@ typedef struct HllRegister {
 	unsigned shift, rank;
 } HllRegister;
 
-/* Is it dense, with an estimate that is marked as invalid already? Then a new element changes only its register. */
+/*
+ * Is this a dense HyperLogLog whose cached estimate is already invalid? Then a new element changes only its register.
+ */
 bool hll_is_patchable(Slice header, size_t length);
 HllRegister hll_register_of(Slice element);
-/* Adds the element to a copy of these two bytes. False: they stay as they are. */
+/* Raises an element's register in a copy of the two bytes at place->at. Returns false if it was high enough already. */
 bool hll_raise_at(const HllRegister *place, uint8_t bytes[2]);
 
 #endif

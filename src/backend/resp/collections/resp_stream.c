@@ -9,7 +9,9 @@
 #include "resp_stream.h"
 #include "storage/level.h"
 
-/* A consumer that asks in vain is written at most so often, so that a loop of reads does not wait for syncs. */
+/*
+ * A consumer that gets no entries is written at most once in this interval, so a loop of reads does not wait for syncs.
+ */
 #define SEEN_EVERY_MS 100
 
 Status
@@ -31,7 +33,7 @@ resp_stream_run(RespClient *k, const RespRequest *r, Slice key, RespStreamRun ru
 Status
 resp_stream_save(RespStream *x, Cause cause)
 {
-	/* What consumers do: the silent changes are those of pending entries. */
+	/* These causes are the work of consumers. CAUSE_SILENT stands for changes of pending entries. */
 	if (cause == CAUSE_SILENT || cause == CAUSE_XGROUP_CREATECONSUMER || cause == CAUSE_XGROUP_DELCONSUMER ||
 		cause == CAUSE_XGROUP_DESTROY)
 		op_collection_drains(x->c);
@@ -115,7 +117,7 @@ resp_find_group(RespStream *x, Slice name, RespNoGroup error, StreamGroup *g, bo
 					  RESP_SHOWN(name), error == NO_GROUP_TO_READ ? " in XREADGROUP with GROUP option" : "");
 }
 
-/* Otherwise a consumer has only one time, as in Redis 7.0. */
+/* Do consumers record when they last got an entry, apart from when they were last seen? Redis 7.0 has only one time. */
 static bool
 keeps_active_times(void)
 {

@@ -21,50 +21,65 @@ typedef struct RespStream {
 	RespClient *k;
 	const RespRequest *r;
 	Slice key;
-	Collection *c; /* `exists` tells whether there is a stream */
+	/* The collection under `key`. Its member `exists` tells whether there is a stream. */
+	Collection *c;
 	Stream s;
 } RespStream;
 
-/* Open the stream under a key, call `run`, and close it. */
+/*
+ * The work of a command on an open stream. resp_stream_run() opens the stream under a key, calls this, and closes it.
+ */
 typedef Status (*RespStreamRun)(RespStream *x, void *arg);
 KV_CHECK Status resp_stream_run(RespClient *k, const RespRequest *r, Slice key, RespStreamRun run, void *arg);
-/* Store the stream, and save its head with this event. */
+/* Store the changed stream under its key. `cause` names the keyspace notification. */
 KV_CHECK Status resp_stream_save(RespStream *x, Cause cause);
 
-/* ---- arguments. BAD_REQUEST: the text is Redis'. */
+/* ---- arguments. A malformed one gives BAD_REQUEST with Redis' error text */
 
 #define RESP_INVALID_ID "Invalid stream ID specified as stream command argument"
 
-/* "ms-seq" or "ms" */
+/* Parse an entry id of the form "ms-seq" or "ms". */
 KV_CHECK Status resp_parse_id(Slice arg, StreamId *id);
-/* The same, or "-" for the lowest and "+" for the highest id. */
+/* Like resp_parse_id(), but it also takes "-" for the lowest and "+" for the highest id. */
 KV_CHECK Status resp_parse_any_id(Slice arg, StreamId *id);
-/* Each end of a range may also be left out, by "(". The ids that come out belong to the range. */
+/*
+ * Parse the start, or the end, of a range of ids. A leading "(" makes it exclusive. The resulting id is always
+ * inclusive.
+ */
 KV_CHECK Status resp_parse_start_id(Slice arg, StreamId *id);
 KV_CHECK Status resp_parse_end_id(Slice arg, StreamId *id);
-/* Are all arguments from this one on ids? */
+/* Returns BAD_REQUEST unless all arguments from the index `from` on are entry ids. */
 KV_CHECK Status resp_check_ids(const RespRequest *r, int from);
 
-/* ---- groups. If *found is false, the command has its answer. */
+/* ---- groups. If resp_find_group() sets *found to false, it has answered the command with a NOGROUP error */
 
 typedef enum RespNoGroup { NO_KEY_OR_GROUP, NO_GROUP_FOR_KEY, NO_GROUP_TO_READ } RespNoGroup;
 KV_CHECK Status resp_find_group(RespStream *x, Slice name, RespNoGroup error, StreamGroup *g, bool *found);
-/* The consumer acts now. It is created if it is new, with that event. active: it gets new pending entries. */
+/*
+ * Record that a consumer was seen now, and return it in *c. A new one is created, with its keyspace notification.
+ * `active` says that it gets new pending entries.
+ */
 KV_CHECK Status resp_see_consumer(RespStream *x, const StreamGroup *g, Slice name, bool active,
 								  StreamConsumer *c);
-/* The consumer has asked for entries in vain. From Redis 7.2 on, it is seen all the same. This saves the stream. */
+/*
+ * Record that a consumer has asked for entries and got none. From Redis 7.2 on, that counts as being seen. If anything
+ * changes, this saves the stream.
+ */
 KV_CHECK Status resp_see_consumer_in_vain(RespStream *x, const StreamGroup *g, Slice name);
-/* Streams keep wall times, because ids show them and a move does not convert them (rule T5). */
+/*
+ * Returns the command's time in ms since 1970. Streams keep wall times, because ids show them, and a move between
+ * shards does not convert them (rule T5).
+ */
 int64_t resp_stream_now(const RespClient *k);
-/* For so many ms nothing has happened since this time. */
+/* Returns the milliseconds since the wall time since_ms, or 0 if that is in the future. */
 int64_t resp_idle_ms(const RespClient *k, uint64_t since_ms);
 
 /* ---- answers */
 
 KV_CHECK Status resp_stream_id(RespClient *k, StreamId id);
-/* An array of the id, and the array of the fields and values. */
+/* Append an entry as an array of two: its id, and the array of its fields and values. */
 KV_CHECK Status resp_stream_entry(RespClient *k, const StreamEntry *e);
-/* An array of the n entries from this rank on; `reverse` begins with the last one. */
+/* Append an array of the n entries from the index `first` on. With `reverse`, the last of them comes first. */
 KV_CHECK Status resp_stream_entries(RespStream *x, uint64_t first, uint64_t n, bool reverse);
 
 #endif

@@ -14,11 +14,13 @@
 #include "backend/work.h"
 #include "resp_elements.h"
 
-/* A double holds every integer of so many digits exactly. Most scores are such, and need no strtod() or printf(). */
+/* A double holds every integer of this many digits exactly. Most scores are such, and need no strtod() or printf(). */
 #define EXACT_DIGITS 15
 #define EXACT_LIMIT 1e15
 
-/* *used: the bytes that strtod() has taken. *lost: the number became infinite or 0. */
+/*
+ * Parse a number as strtod() does. *used is the bytes consumed, and *lost is set if it overflowed or underflowed to 0.
+ */
 static Status
 read_double(Slice s, double *d, size_t *used, bool *lost)
 {
@@ -56,7 +58,7 @@ resp_parse_score(Slice arg, const char *mistake, double *score)
 	return ST_OK;
 }
 
-/* Redis is less strict here: an empty text is 0, and a zero byte ends the number. */
+/* Redis is less strict with bounds than with scores: an empty text is 0, and a zero byte ends the number. */
 Status
 resp_parse_score_bound(Slice arg, double *score, bool *open)
 {

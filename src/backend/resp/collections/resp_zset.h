@@ -14,11 +14,14 @@
 #include "resp_commands.h"
 #include "types/zset.h"
 
-/* ---- arguments. BAD_REQUEST: the text is Redis'. */
+/* ---- arguments. A malformed one gives BAD_REQUEST with Redis' error text */
 
-/* Any form that strtod() takes, but not NaN or what is out of range. mistake NULL: the usual text. */
+/*
+ * Parse a score in any form that strtod() takes, except NaN and numbers out of range. `mistake` is the error text, or
+ * NULL for the usual one.
+ */
 KV_CHECK Status resp_parse_score(Slice arg, const char *mistake, double *score);
-/* The end of a range of scores, which "(" leaves out. */
+/* Parse one end of a range of scores. *open is set if a leading "(" makes it exclusive. */
 KV_CHECK Status resp_parse_score_bound(Slice arg, double *score, bool *open);
 
 /* ---- answers */
@@ -26,9 +29,12 @@ KV_CHECK Status resp_parse_score_bound(Slice arg, double *score, bool *open);
 KV_CHECK Status resp_score(RespClient *k, double score);
 
 typedef enum ZsetForm {
-	ZSET_MEMBERS, /* member, member, ... */
-	ZSET_FLAT,    /* member, score, member, score, ... */
-	ZSET_PAIRS    /* an array for each member and its score */
+	/* The answer has only the members. */
+	ZSET_MEMBERS,
+	/* The answer has members and scores in alternation. */
+	ZSET_FLAT,
+	/* The answer has a nested array for each member and its score. */
+	ZSET_PAIRS
 } ZsetForm;
 
 typedef struct ZsetAnswer {
@@ -44,18 +50,18 @@ resp_zset_answer(RespClient *k, bool with_scores)
 
 	return (ZsetAnswer){ k, with_scores ? scored : ZSET_MEMBERS };
 }
-/* The beginning of an array of n elements. */
+/* Append the header of an array that will hold n elements in the answer's form. */
 KV_CHECK Status resp_zset_array(ZsetAnswer a, uint64_t n);
-/* ElementVisit, for a ZsetAnswer. */
+/* An ElementVisit that appends an element in the answer's form. `answer` is a ZsetAnswer. */
 KV_CHECK Status resp_zset_element(void *answer, const Element *e);
 
 /* ---- results that a command computes in memory */
 
-/* BATCH_TOO_LARGE: a result of this size exceeds command_memory or user_memory. */
+/* Returns BATCH_TOO_LARGE if a result of this size exceeds command_memory or user_memory. */
 KV_CHECK Status resp_result_fits(size_t bytes);
-/* Append a struct to an array, if that fits. */
+/* Append a struct to an array. Returns BATCH_TOO_LARGE if the array would exceed the command's memory limit. */
 KV_CHECK Status resp_result_add(Buf *array, const void *item, size_t size);
-/* ElementVisit, for an array of ZsetEntry. */
+/* An ElementVisit that appends the element to a Buf of ZsetEntry. */
 KV_CHECK Status resp_zset_collect(void *array, const Element *e);
 
 static inline ZsetEntry *
@@ -73,7 +79,7 @@ typedef struct ZaddOptions {
 	bool nx, xx, gt, lt, ch, incr;
 } ZaddOptions;
 
-/* ZADD of an array of ZsetEntry, with its answer. */
+/* Run ZADD with an array of ZsetEntry, and append its answer. */
 KV_CHECK Status resp_zadd(RespClient *k, Slice key, const Buf *array, const ZaddOptions *o);
 /* Pop n elements, the highest ones if `max`. Append them in this form, without the beginning of an array. */
 KV_CHECK Status resp_zpop(ZsetAnswer a, Collection *c, bool max, uint64_t n);
