@@ -6,8 +6,8 @@
  * http_node.c. Both run in backends.
  *
  * The other node trusts this connection to say which user is asking, so a client must not be able to smuggle a request
- * into it. Therefore the request line and the headers are rebuilt from their parsed form, with the length of the
- * body that this node has counted.
+ * into it. Therefore the request line and the headers are rebuilt from their parsed form, with the length of the body
+ * that this node has counted.
  */
 #include "http_link.h"
 

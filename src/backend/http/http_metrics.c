@@ -1,9 +1,9 @@
 /*
  * http_metrics.c - GET /metrics: this node's metrics in the formats of Prometheus.
  *
- * kvd's command STATS already lists all metrics as plain names with integers. Prometheus expects other
- * names, with types, labels and base units. So this file collects the same values, translates them by the table in
- * metric_table.c, and adds histograms of the latencies.
+ * kvd's command STATS already lists all metrics as plain names with integers. Prometheus expects other names, with
+ * types, labels and base units. So this file collects the same values, translates them by the table in metric_table.c,
+ * and adds histograms of the latencies.
  *
  * The answer has the text format 0.0.4, or OpenMetrics 1.0 if the header Accept prefers that. The two differ in how
  * counters are declared, and in the lines "# UNIT" and "# EOF".

@@ -1,10 +1,10 @@
 /*
  * http_pool.c - takes an HTTP request of a pool backend to the process that can answer it.
  *
- * A pool backend serves many connections and must not block, and the key may belong to the leader or to another
- * shard. The request is first tried on this node: in the pool backend, or in a worker process (a borrowed backend).
- * Each destination answers, or names the next one (Router.pending). After a refusal or a lost connection, the request
- * begins again on this node.
+ * A pool backend serves many connections and must not block, and the key may belong to the leader or to another shard.
+ * The request is first tried on this node: in the pool backend, or in a worker process (a borrowed backend). Each
+ * destination answers, or names the next one (Router.pending). After a refusal or a lost connection, the request begins
+ * again on this node.
  */
 #include "backend/follower_read.h"
 #include "backend/shards.h"

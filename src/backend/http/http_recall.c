@@ -1,9 +1,9 @@
 /*
  * http_recall.c - rebuilds the answer to a forwarded HTTP write after that answer was lost.
  *
- * After a failover the forwarding node does not know whether the write was done, and repeating it might do it twice.
- * So each such write is logged with an outcome record that has its request id (backend/outcome_log.h). The node asks
- * the present leader to *recall* the request, and a backend there makes the HTTP answer from that record.
+ * After a failover the forwarding node does not know whether the write was done, and repeating it might do it twice. So
+ * each such write is logged with an outcome record that has its request id (backend/outcome_log.h). The node asks the
+ * present leader to *recall* the request, and a backend there makes the HTTP answer from that record.
  */
 #include "backend/outcome_log.h"
 #include "http_client.h"

@@ -1,9 +1,9 @@
 /*
  * http_txn_range.c - the ranges of POST /v1/txn: the condition "empty", and the steps "scan" and "count".
  *
- * Each scans the range as the transaction sees it, with its own writes. At the commit, the transaction checks that
- * no other client has written into what was scanned (backend/txn.h). So a scan stops at the last entry that is wanted,
- * and later keys cause no conflict. Runs in a backend, inside the body of the transaction.
+ * Each scans the range as the transaction sees it, with its own writes. At the commit, the transaction checks that no
+ * other client has written into what was scanned (backend/txn.h). So a scan stops at the last entry that is wanted, and
+ * later keys cause no conflict. Runs in a backend, inside the body of the transaction.
  */
 #include "backend/txn.h"
 #include "backend/work.h"

@@ -2,8 +2,8 @@
  * metric_page.h - the page /metrics while it is written: http_metrics.c has the page, and metrics_etcd.c adds to it.
  *
  * Prometheus reads this page. It has kvd's metrics, and some under etcd's names, so that alerts for etcd still work.
- * Both parts need the same values of the command STATS and the same format, Prometheus' text or
- * OpenMetrics. So they share this state and these writers.
+ * Both parts need the same values of the command STATS and the same format, Prometheus' text or OpenMetrics. So they
+ * share this state and these writers.
  */
 #ifndef BACKEND_METRIC_PAGE_H
 #define BACKEND_METRIC_PAGE_H

@@ -1,8 +1,8 @@
 /*
  * metric_table.c - the values of STATS as metrics: names with base units, as Prometheus wants them.
  *
- * The command STATS lists plain names with integers. This table adds the type, the labels and the help
- * text that the page /metrics needs (metric_table.h).
+ * The command STATS lists plain names with integers. This table adds the type, the labels and the help text that the
+ * page /metrics needs (metric_table.h).
  *
  * Every value has a row, even one that is not exported: t/monitoring/metrics.t looks for it.
  */

@@ -1,8 +1,8 @@
 /*
  * metric_table.h - maps the values of STATS to Prometheus metrics.
  *
- * The command STATS lists plain names with integers. Prometheus, which reads /metrics, also wants a
- * type, a help text, labels, and base units such as seconds. This table adds them, so nothing is counted twice.
+ * The command STATS lists plain names with integers. Prometheus, which reads /metrics, also wants a type, a help text,
+ * labels, and base units such as seconds. This table adds them, so nothing is counted twice.
  */
 #ifndef BACKEND_METRIC_TABLE_H
 #define BACKEND_METRIC_TABLE_H
