@@ -2,8 +2,8 @@
  * lease_keep.c - a thread that renews one lease, on a connection of its own.
  *
  * The server deletes the keys of a lease, and so releases its locks, unless it is renewed in time. The program or its
- * handle may be busy for longer. So this *keeper* renews it through a second handle with the same options,
- * and calls the program back if the lease is lost.
+ * handle may be busy for longer. So this *keeper* renews it through a second handle with the same options, and calls
+ * the program back if the lease is lost.
  *
  * The thread blocks all signals. It ends when the lease is lost or keeper_stop() asks it to.
  */

@@ -1,8 +1,8 @@
 /*
  * lock.c - the calls for locks and elections.
  *
- * A lock is a queue of keys on the server, and the client with the first key holds it. Each key is on a
- * lease, so a dead client drops out of the queue.
+ * A lock is a queue of keys on the server, and the client with the first key holds it. Each key is on a lease, so a
+ * dead client drops out of the queue.
  *
  * Runs in the client's threads. A call joins the queue on the handle's own connection. If it has to wait, it does so on
  * a copy of the handle, because the thread that holds the lock may need the original to release it.

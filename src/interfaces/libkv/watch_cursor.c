@@ -2,9 +2,9 @@
  * watch_cursor.c - the cursor of a watch: a version for each piece of the watched range, and the shard to ask for it.
  *
  * A *watch* delivers the changes of some keys, and must resume at its *cursor* without losing or repeating one. Each
- * shard counts versions by itself, so one number is not enough: the range is divided into *pieces*, whose bounds
- * are keys or hash slots. A piece is *new* until it has a version, and its initial keys are delivered if
- * the program wants them.
+ * shard counts versions by itself, so one number is not enough: the range is divided into *pieces*, whose bounds are
+ * keys or hash slots. A piece is *new* until it has a version, and its initial keys are delivered if the program wants
+ * them.
  *
  * Pure functions. They follow the client's rules in doc/dev/protocol-watch.md, "Several shards". A piece may have
  * moved: a shard that is asked for a version that is not its own names the next shard to ask.
