@@ -32,7 +32,7 @@ resp_lacks_login(RespClient *k)
 
 /* ---- refusals */
 
-/* A MULTI that was opened before a login became necessary does not survive this. */
+/* Refuses an unauthenticated client. A MULTI that was opened before a login became necessary fails, too. */
 static Status
 refuse_without_login(RespClient *k, const RespRequest *r)
 {
@@ -101,7 +101,10 @@ refuse_from_client(RespClient *k, const RespRequest *r)
 	return resp_error(k, "ERR only the nodes of shards send KVD %.*s", RESP_SHOWN(r->arg[1]));
 }
 
-/* A SELECT travels inside of its MULTI, and the sender reads the answer. */
+/*
+ * Returns true if the command cannot run on a shared link. A SELECT inside a MULTI can, because it travels with the
+ * MULTI, and the sending node reads its answer.
+ */
 static bool
 needs_own_connection(const RespClient *k, const RespCommand *c)
 {
@@ -143,7 +146,10 @@ refusal_of(RespClient *k, const RespRequest *r)
 	return resp_select_forbids(k, c) ? refuse_without_database : NULL;
 }
 
-/* The request may have taken effect already, or it belongs to a MULTI that another node checks. */
+/*
+ * Returns true if the request must not be refused here: it may have taken effect already, or it belongs to a MULTI that
+ * another node checks.
+ */
 static bool
 is_past_refusal(const RespClient *k)
 {
@@ -156,7 +162,8 @@ static inline void
 count_request(const RespClient *k, const RespCommand *c)
 {
 	count_command(c->counts);
-	activity_requests(c->name, !k->called); /* a call is one request of its own protocol */
+	/* A CALL has already been counted as one request of its own protocol. */
+	activity_requests(c->name, !k->called);
 }
 
 RespHandler

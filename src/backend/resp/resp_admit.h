@@ -14,14 +14,17 @@
 #include "storage/limit_reads.h"
 
 /*
- * Call this before each attempt of the present request. If its connection may not send it, the result is the function
- * that refuses it; otherwise it is NULL.
+ * Admits the present request if that has not happened yet. Call this before each attempt. Returns the function that
+ * refuses the request if its connection may not send it, and otherwise NULL.
  */
 RespHandler resp_admit(RespClient *k, const RespRequest *r);
 /* Admit a later request of the input that has run together with the present one. */
 void resp_admit_joined(RespClient *k, const RespRequest *r);
 
-/* Mark the request with this last argument as admitted. True: it was not before, so the caller has to count it. */
+/*
+ * Marks the request whose last argument is `last` as admitted. Returns true if it was not admitted before, in which
+ * case the caller has to count it.
+ */
 static inline bool
 resp_admit_through(RespClient *k, Slice last)
 {
@@ -33,10 +36,13 @@ resp_admit_through(RespClient *k, Slice last)
 	return true;
 }
 
-/* Does the client have to log in first? This may end the read that is open. */
+/* Returns true if the client has to log in first. This may end the client's open read. */
 bool resp_lacks_login(RespClient *k);
 
-/* As in backend/attempt.h. An abandoned attempt does not count as a use of the keys of a cache either. */
+/*
+ * These wrap attempt_begin() and attempt_end() of backend/attempt.h, so that an abandoned attempt also does not count
+ * as a use of the keys of a cache.
+ */
 static inline void
 resp_attempt_begin(Attempt *a)
 {

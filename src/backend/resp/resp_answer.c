@@ -23,7 +23,8 @@
 #include "stats/resp_stats.h"
 #include "resp_version.h"
 
-#define NUMBER_MAX 24 /* a type, a number of 64 bits, CR LF */
+/* The room for a type byte, a 64-bit number and CR LF. */
+#define NUMBER_MAX 24
 
 /* Write `type`, n and CR LF at p. Returns the number of bytes. */
 static inline size_t
@@ -72,7 +73,10 @@ resp_int(RespClient *k, int64_t n)
 	return number(k, ':', n);
 }
 
-/* The next string does not count as memory yet, so a single value is never refused for it. */
+/*
+ * Checks that a large output may grow by `more` bytes. These do not count against the limit on memory yet, so that a
+ * single value is never refused for it.
+ */
 static Status
 check_large(RespClient *k, size_t more)
 {
@@ -246,13 +250,15 @@ resp_error(RespClient *k, const char *fmt, ...)
 }
 
 /*
- * Clients do a command again by themselves after LOADING, READONLY, MASTERDOWN, CLUSTERDOWN, TRYAGAIN, NOREPLICAS and
- * "ERR max number of clients reached". So these say "certainly not done"; what may have been done is none of them.
+ * The error for each Status. Clients repeat a command by themselves after LOADING, READONLY, MASTERDOWN, CLUSTERDOWN,
+ * TRYAGAIN, NOREPLICAS and "ERR max number of clients reached". So these errors mean "certainly not done", and a write
+ * that may have been done must get none of them.
  */
 static const struct {
 	Status st;
 	const char *code;
-	const char *text; /* NULL: the status detail */
+	/* The message, or NULL if the status detail is used. */
+	const char *text;
 } errors[] = {
 	{ ST_NOT_LEADER, "MASTERDOWN", "No leader is known, it cannot be reached, or this node is behind it." },
 	{ ST_STARTING, "LOADING", NULL },
@@ -297,7 +303,7 @@ leader_known(void)
 	return address[0] != '\0';
 }
 
-/* To the first node of the shard that has the key, as clients of Redis Cluster go. False: where it is is not known. */
+/* Answers MOVED with the first node of the shard that has the key. Returns false if no address of it is known. */
 static bool
 say_moved(RespClient *k, Status *st)
 {
@@ -318,7 +324,7 @@ say_moved(RespClient *k, Status *st)
 	return true;
 }
 
-/* Is a command refused so before it does anything? */
+/* Returns true if a command that fails with st counts as rejected, which means that it has not begun. */
 static bool
 rejects(Status st)
 {
@@ -332,8 +338,9 @@ resp_refuse(RespClient *k, Status st)
 	Status said;
 
 	if ((st == ST_BATCH_TOO_LARGE || st == ST_DENIED || st == ST_RUN_AGAIN) && k->txn != NULL)
-		return st;                        /* the whole transaction is refused */
-	if (st == ST_NOT_LEADER && k->called) /* its client sends it to the next leader, with a new id */
+		return st; /* the whole transaction is refused */
+	/* The sender of the CALL repeats it at the next leader, with a new request id. */
+	if (st == ST_NOT_LEADER && k->called)
 		outcome_log_give_up();
 	if (k->cut_off || outcome_log_gave_up())
 		return ST_CLOSED;
@@ -355,7 +362,8 @@ resp_refuse(RespClient *k, Status st)
 		audit_error(st);
 		return put_line(&k->client.out, "CROSSSLOT", status_detail());
 	}
-	if (st == ST_WRONG_SHARD && resp_is_plain(k) && k->router.tries.n > 0) /* it has followed for too long */
+	/* The request has been following moving ranges for too long. */
+	if (st == ST_WRONG_SHARD && resp_is_plain(k) && k->router.tries.n > 0)
 		st = route_time_is_over(FIRST_SHARD);
 	if (st == ST_WRONG_SHARD && say_moved(k, &said))
 		return said;

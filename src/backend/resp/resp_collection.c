@@ -18,15 +18,19 @@
 #include "resp_select.h"
 #include "resp_timing.h"
 
-/* An answer takes at least so many bytes for each element. */
+/* Each element takes at least this many bytes in an answer. */
 #define ELEMENT_BYTES_MIN 6
-#define ELEMENT_COST 64 /* besides its bytes (backend/work.h) */
+/* The work that an element counts for, in addition to its bytes (backend/work.h). */
+#define ELEMENT_COST 64
 
 _Static_assert(RESP_WHEN_FULL(RESP_UPDATES) == FULL_UPDATES && RESP_WHEN_FULL(RESP_MOVES) == FULL_ALLOWS &&
 				   RESP_WHEN_FULL(RESP_REMOVES) == FULL_IGNORES,
 			   "the flags are the rules");
 
-/* In a transaction, an error is the command's answer only if the command has changed nothing. */
+/*
+ * Replaces a failed command's partial answer by its error. If the command has changed something in a transaction, the
+ * whole transaction fails instead.
+ */
 static Status
 answer_failure(RespClient *k, Status st, size_t mark, size_t opened, size_t writes)
 {
@@ -45,7 +49,10 @@ answer_failure(RespClient *k, Status st, size_t mark, size_t opened, size_t writ
 	return resp_refuse(k, st);
 }
 
-/* As in Redis, a look at what a key is does not use it, and TOUCH uses it in spite of CLIENT NO-TOUCH. */
+/*
+ * Runs the command. As in Redis, inspecting a key does not count as a use of it, and TOUCH counts in spite of CLIENT
+ * NO-TOUCH.
+ */
 static Status
 run_and_note_use(RespClient *k, const RespRequest *r, RespHandler run)
 {
@@ -57,7 +64,10 @@ run_and_note_use(RespClient *k, const RespRequest *r, RespHandler run)
 	return st;
 }
 
-/* Rule M19 also holds for a write that finds nothing to change, and so never reaches the log. */
+/*
+ * A shard that takes no writes (rule M19) also has to refuse a write that finds nothing to change, and so never reaches
+ * the log.
+ */
 static Status
 check_empty_write(Txn *t, const RespRequest *r)
 {

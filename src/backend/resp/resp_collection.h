@@ -14,8 +14,8 @@
  *
  * From its first call of a function below, a command may return any Status. resp_call() then takes back what it has
  * answered so far, and answers the error. If the command has written something by then, its whole transaction fails. So
- * open all keys and check all arguments before the first change. resp_call() also closes the collections.
- * Any command may return WRONG_TYPE and BAD_REQUEST so.
+ * open all keys and check all arguments before the first change. resp_call() also closes the collections. Any command
+ * may return WRONG_TYPE and BAD_REQUEST in this way.
  */
 #ifndef BACKEND_RESP_COLLECTION_H
 #define BACKEND_RESP_COLLECTION_H
@@ -25,13 +25,13 @@
 
 /* Runs a command's function. Every command runs through this, also inside of EXEC or a script. */
 KV_CHECK Status resp_call(RespClient *k, const RespRequest *r, RespHandler run);
-/* The same in the body of a transaction. */
+/* Calls resp_call() with t as the client's transaction. This is for the body of a transaction. */
 KV_CHECK Status resp_call_in(Txn *t, const RespRequest *r, RespHandler run);
 
 /* op_collection_open() and op_collection_replace() for a client's key, in the client's database. */
 KV_CHECK Status resp_open(RespClient *k, Slice key, CollectionType type, Collection **c);
 KV_CHECK Status resp_replace(RespClient *k, Slice key, CollectionType type, Collection **c);
-/* resp_open() that is DENIED without the permission to write, also if the command would change nothing. */
+/* Like resp_open(), but returns DENIED without the permission to write, even if the command would change nothing. */
 KV_CHECK Status resp_open_to_write(RespClient *k, Slice key, CollectionType type, Collection **c);
 
 static inline KV_CHECK Status
@@ -40,14 +40,17 @@ resp_save(Collection *c, Cause cause)
 	return op_collection_save(c, cause);
 }
 
-/* VALUE_TOO_LARGE: one of n arguments is longer than max_value_size. */
+/* Returns VALUE_TOO_LARGE if one of the n arguments is longer than max_value_size. */
 KV_CHECK Status resp_check_elements(RespClient *k, const Slice *arg, int n);
-/* resp_bulk() for answers of any length. BATCH_TOO_LARGE once they exceed TXN_ANSWERS_MAX. */
+/*
+ * Appends one element of a long answer as a bulk string. Returns BATCH_TOO_LARGE once the output would exceed
+ * TXN_ANSWERS_MAX.
+ */
 KV_CHECK Status resp_element(RespClient *k, Slice s);
-/* The same error at once, if an answer of n elements cannot fit. */
+/* Returns BATCH_TOO_LARGE if an answer of n elements cannot fit into TXN_ANSWERS_MAX, even if they are empty. */
 KV_CHECK Status resp_expect_elements(RespClient *k, uint64_t n);
 
-/* What CONFIG SET has made of Redis' parameters on this node. */
+/* Returns Redis' limits for its compact encodings, as CONFIG SET has set them on this node. */
 EncodingLimits resp_encoding_limits(void);
 
 #endif

@@ -25,10 +25,15 @@
 #define SETS (RESP_CURSORS / WAYS)
 #define SHORT_MASK ((UINT64_C(1) << RESP_CURSOR_SHORT_BITS) - 1)
 
-/* The backend that ends a page writes all fields. One that reads the position clears `awaited`. */
+/*
+ * One stored position in shared memory. The backend that ends a page of a scan writes all fields. A backend that reads
+ * the position clears `awaited`.
+ */
 typedef struct CursorSlot {
-	_Atomic uint64_t number;  /* 0: the slot is free */
-	_Atomic uint64_t awaited; /* the hash of the owner, until the scan has gone on from here; then 0 */
+	/* The cursor, or 0 if the slot is free. */
+	_Atomic uint64_t number;
+	/* The hash of the owner's name until the scan has continued from this position, and then 0. */
+	_Atomic uint64_t awaited;
 	_Atomic uint64_t checksum;
 	_Atomic uint64_t len;
 	_Atomic uint64_t key[WORDS];
@@ -51,7 +56,8 @@ resp_shmem_size(void)
 Status
 resp_shmem_init(void *mem)
 {
-	uint64_t first; /* random, so that no number of before is taken for a new one */
+	/* The first number is random, so that a cursor from before a restart is not taken for a new one. */
+	uint64_t first;
 
 	KV_TRY(proc_random(&first, sizeof first));
 	shared = fresh_memory_clear(mem, sizeof *shared);
@@ -71,7 +77,7 @@ store(_Atomic uint64_t *word, uint64_t value)
 	atomic_store_explicit(word, value, memory_order_relaxed);
 }
 
-/* words: the length, then the key with zeros behind it. */
+/* Returns the checksum of a slot. `words` contains the key's length, and then the key, padded with zeros. */
 static uint64_t
 checksum(uint64_t number, const char *owner, const uint64_t words[1 + WORDS])
 {
@@ -79,8 +85,9 @@ checksum(uint64_t number, const char *owner, const uint64_t words[1 + WORDS])
 }
 
 /*
- * A free slot goes first. Then comes the oldest position from which a scan has gone on, because only a repeated request
- * needs it. Otherwise the owner with the most positions loses its oldest one; the new position counts, too.
+ * Chooses the slot for a new position. A free slot is best. Next is the oldest position from which a scan has
+ * continued, because only a repeated request needs it. Otherwise the owner with the most positions, counting the new
+ * one, loses its oldest.
  */
 static CursorSlot *
 slot_to_take(uint64_t number, uint64_t owner_hash)
@@ -104,7 +111,7 @@ slot_to_take(uint64_t number, uint64_t owner_hash)
 	return best;
 }
 
-/* NULL: no slot has this number. */
+/* Returns the slot with this cursor, or NULL. */
 static CursorSlot *
 slot_of(uint64_t number)
 {
@@ -116,7 +123,7 @@ slot_of(uint64_t number)
 	return NULL;
 }
 
-/* The numbers wrap around, and a slow scan may still have one of the last round. */
+/* Returns a cursor that no slot has. The numbers wrap around, and a slow scan may still use one of the last round. */
 static uint64_t
 unused_number(bool is_short)
 {

@@ -16,7 +16,7 @@
 #include "common/bytes.h"
 
 #define RESP_CURSORS 16384
-/* Longest position. */
+/* The maximum length of a stored position, in bytes. */
 #define RESP_CURSOR_KEY_MAX 112
 /*
  * Programs read cursors into an int, so numbers stay below 2^31. They begin at RESP_CURSOR_LEAST. A short one has
@@ -25,9 +25,15 @@
 #define RESP_CURSOR_LEAST (UINT64_C(1) << 30)
 #define RESP_CURSOR_SHORT_BITS 24
 
-/* Keep a position, at most RESP_CURSOR_KEY_MAX bytes. Returns its number, never 0. */
+/*
+ * Stores the position of a scan, a key of at most RESP_CURSOR_KEY_MAX bytes, for the user `owner`. Returns its cursor,
+ * which is never 0.
+ */
 uint64_t resp_cursor_put(const char *owner, Slice key, bool is_short);
-/* Replace *key by the position with this number. *known false: this owner has none. OUT_OF_MEMORY. */
+/*
+ * Replaces *key by the position that is stored under this cursor. *known is false if this owner has no such cursor.
+ * Fails only with OUT_OF_MEMORY.
+ */
 KV_CHECK Status resp_cursor_get(const char *owner, uint64_t number, Buf *key, bool *known);
 
 #endif

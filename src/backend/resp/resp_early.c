@@ -31,7 +31,10 @@ resp_early_note(RespClient *k, const RespRequest *r)
 		k->early_term = atomic_load(&nodestate()->term);
 }
 
-/* Does the node that gets this client's requests lead in that term? Without an answer, it does not. */
+/*
+ * Returns true if the node that gets this client's requests leads in `term`, or if they are not forwarded. Returns
+ * false if that node does not answer.
+ */
 static bool
 leader_has_term(RespClient *k, uint64_t term)
 {

@@ -10,9 +10,15 @@
 
 #include "resp_client.h"
 
-/* Call this before a request is written or forwarded. */
+/*
+ * Remembers the Raft term if this is a SET that may be answered before its sync. Call this before a request is written
+ * or forwarded.
+ */
 void resp_early_note(RespClient *k, const RespRequest *r);
-/* After the leader has applied those SETs. OUTCOME_UNKNOWN: the term has changed since then. It may park. */
+/*
+ * Returns OUTCOME_UNKNOWN if the term has changed since a SET of this client was answered before its sync. Call this
+ * after the leader has applied such SETs. The client may park.
+ */
 KV_CHECK Status resp_early_confirm(RespClient *k);
 
 #endif

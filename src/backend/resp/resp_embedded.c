@@ -2,11 +2,11 @@
  * resp_embedded.c - runs Redis commands for a client of another protocol: CALL and POST /v1/call. A backend.
  *
  * kvctl, libkv and HTTP clients use Redis' commands, too, for example on hashes and lists. So that no command is
- * written twice, their *call* is fed to the Redis dispatcher through a *guest*: a RespClient without a socket. It has
- * the identity of the real client, and forwards to the leader and to other shards as any Redis client does.
+ * written twice, their *call* is fed to the Redis dispatcher through an embedded client: a RespClient without a socket.
+ * It has the identity of the real client, and forwards to the leader and to other shards as any Redis client does.
  *
- * Calls are independent of each other, although the guest and its connections to other nodes are reused. So commands
- * that need a lasting Redis connection, such as WATCH and SUBSCRIBE, are refused.
+ * Calls are independent of each other, although the embedded client and its connections to other nodes are reused. So
+ * commands that need a lasting Redis connection, such as WATCH and SUBSCRIBE, are refused.
  */
 #include <stdlib.h>
 
@@ -28,7 +28,10 @@
 
 #define KEPT_BYTES 65536
 
-/* The first row that begins the name of a command says whether a call may have it. Without a row it may. */
+/*
+ * Which commands a CALL may contain. The first row whose text begins the command's name decides, and a command without
+ * such a row is allowed.
+ */
 static const struct {
 	const char *begins;
 	bool allowed;
@@ -47,7 +50,7 @@ static const struct {
 	{ "wait", false },        { "monitor", false },
 };
 
-/* These are about the node that is asked, so a follower answers them also if it forwards nothing. */
+/* Returns true for commands about the node that is asked. A follower answers them even if it forwards nothing. */
 static bool
 is_about_node(const RespCommand *c)
 {
@@ -69,7 +72,7 @@ is_allowed(const RespCommand *c)
 	return true;
 }
 
-/* Take one command off the front. *c NULL: there is none of this name. */
+/* Takes one command off the front of *in. *c is NULL if its name is unknown. */
 static Status
 take_command(Slice *in, const RespCommand **c)
 {
@@ -90,7 +93,10 @@ take_command(Slice *in, const RespCommand **c)
 	return ST_OK;
 }
 
-/* *writes: one of them may change something. *needs_leader: one of them is not about this node. */
+/*
+ * Checks that a CALL may contain these commands. Sets *writes if one of them may change something, and *needs_leader if
+ * one of them is not about this node.
+ */
 static Status
 check_commands(Slice in, bool *writes, bool *needs_leader)
 {
@@ -126,8 +132,9 @@ check_call(int database)
 }
 
 /*
- * Redis' answers have no versions, but the host's local reads must see what the leader has written (rule A7). If the
- * backend that has written cannot tell the versions, the call fails as if its answer had been lost.
+ * Asks the leader for the versions of the forwarded writes. Redis' answers have none, but the real client's local reads
+ * must see its writes (rule A7). If the backend that has written cannot tell the versions, the call fails as if its
+ * answer had been lost.
  */
 static Status
 learn_forwarded_writes(RespClient *guest, RespLink *link)
@@ -193,7 +200,7 @@ run_commands(RespClient *guest, Client *host, int database, Slice commands)
 	return st == ST_OK && c->closing ? status_fail(ST_CLOSED, "a command has ended the call") : st;
 }
 
-/* NULL: there is no memory. */
+/* Returns the current client's embedded client, which is created on first use, or NULL if memory is short. */
 static RespClient *
 my_embedded(void)
 {
@@ -220,7 +227,7 @@ describe_one(const RespRequest *r, int database, EmbeddedCall *kind, uint16_t *s
 	RespKeys keys = resp_keys(r);
 	RouteDestination place;
 
-	/* Such as PING, INFO and COMMAND DOCS: they only tell of the server. */
+	/* Commands such as PING, INFO and COMMAND DOCS only report on the server. */
 	if ((r->command->flags & (RESP_PURE | RESP_IN_SCRIPT)) != 0 && (r->command->flags & RESP_ADMIN) == 0)
 		*kind = EMBEDDED_READS;
 	/* What spans all shards, or goes to a named one, has no single log that could tell its outcome. */

@@ -10,7 +10,8 @@
 typedef struct Named {
 	const RespRequest *request;
 	RespClient *client;
-	RespKeys keys; /* known from the first item on */
+	/* The request's keys, which are set when the first one is asked for. */
+	RespKeys keys;
 } Named;
 
 static const Slice *
@@ -45,7 +46,10 @@ resp_forecast_queued(void *arg, size_t i, Prefetch *p)
 	return true;
 }
 
-/* Adds the request at RespClient.forecast_until. False: it has not come, or later ones may use another database. */
+/*
+ * Adds the first key of the request at RespBatch.forecast_until to the prefetch. Returns false if that request has not
+ * arrived completely, or if later ones may use another database.
+ */
 static bool
 add_pipelined(RespClient *k, RespParser *parser, Prefetch *p)
 {
@@ -67,7 +71,10 @@ add_pipelined(RespClient *k, RespParser *parser, Prefetch *p)
 	return (r.command->flags & RESP_SELECTS) == 0;
 }
 
-/* Each request is looked at once, and only when the pipeline has reached the end of the last forecast. */
+/*
+ * Adds the keys of the following requests to the prefetch. Each request is parsed for this only once, when the pipeline
+ * has passed the end of the last forecast.
+ */
 static void
 add_pipeline(RespClient *k, Prefetch *p)
 {

@@ -12,18 +12,21 @@
 #include "resp_commands.h"
 #include "resp_multi.h"
 
-/* Adds the request's first key and field, if it has any. The request's own forecast has its other keys. */
+/* Adds the request's first key and field, if it has any, to the prefetch. Its other keys are added when it runs. */
 void resp_forecast_first(Prefetch *p, const RespRequest *r, int database);
-/* Calls `run` under a forecast of the request's keys, and of the requests that follow in the pipeline. */
+/*
+ * Calls `run`. If it waits for the disk, the keys of the request and of those after it in the pipeline are prefetched.
+ */
 KV_CHECK Status resp_run_forecast(RespClient *k, const RespRequest *r, RespHandler run);
 
 typedef struct QueueForecast {
 	const RespClient *client;
 	const Queued *queue;
 	size_t n;
-	Slice *args; /* of the next item */
+	/* The arguments of the next request in the queue. */
+	Slice *args;
 } QueueForecast;
-/* A ForecastItem for the requests of a MULTI. */
+/* Adds the first key of the i-th request of a MULTI to the prefetch. This is a ForecastItem; arg is a QueueForecast. */
 bool resp_forecast_queued(void *arg, size_t i, Prefetch *p);
 
 #endif

@@ -11,7 +11,10 @@
 #include "common/kv_assert.h"
 #include "resp_client.h"
 
-/* A request has ended without an interruption. Its write, or its way to another node, may still wait for later ones. */
+/*
+ * Checks the client's state after a request has ended without an interruption. The request may still wait to be logged
+ * or forwarded together with later ones.
+ */
 static inline void
 resp_assert_between_requests(const RespClient *k)
 {
@@ -28,7 +31,10 @@ resp_assert_between_requests(const RespClient *k)
 	KV_DEBUG_ASSERT(!client_is_interrupted(c) && !k->router.rewinds && !route_is_asking(&k->router));
 }
 
-/* resp_handle() returns with st. Other clients run next, and the input is reused unless this client is parked. */
+/*
+ * Checks the client's state before resp_handle() returns st. Other clients run next, and the input is reused unless
+ * this client is parked.
+ */
 static inline void
 resp_assert_after_batch(const RespClient *k, Status st)
 {

@@ -11,8 +11,9 @@
 #include "resp_commands.h"
 
 /*
- * Run a request together with those that follow it in the input, if they join, and use these up. REQUIRES that the
- * request may run here and now. *taken false: nothing was done or answered, so run the request alone.
+ * Runs a request in one transaction with suitable requests that follow it in the input, and consumes those. If *taken
+ * is false, nothing was done or answered, and the caller runs the request alone. REQUIRES that the request may run on
+ * this node now.
  */
 KV_CHECK Status resp_join(RespClient *k, const RespRequest *r, bool *taken);
 

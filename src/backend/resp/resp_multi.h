@@ -13,13 +13,18 @@
 
 /* Has the client said MULTI? Then its requests wait for EXEC. */
 bool resp_queueing(const RespClient *k);
-/* Keep the request and answer QUEUED. *taken false: it is one of those that are carried out at once. */
+/* Queues the request for EXEC and answers QUEUED. *taken is false for a command that runs at once even inside MULTI. */
 KV_CHECK Status resp_queue(RespClient *k, const RespRequest *r, bool *taken);
-/* A request was refused while others wait: EXEC will do none of them. */
+/* Notes that a request was refused. If a MULTI is open, its EXEC will then run nothing. */
 void resp_queue_spoil(RespClient *k);
-/* Is the request queued or WATCH, for a client whose transactions go to the shard of their keys? */
+/*
+ * Returns true if the request is WATCH or will be queued, and the client's transactions go to the shard of their keys.
+ */
 bool resp_multi_follows_keys(const RespClient *k, const RespRequest *r);
-/* For such a request. *refused: its keys are in another shard than the earlier ones, and it is answered. */
+/*
+ * Checks that the keys of a WATCH or a queued request are in the same shard as the transaction's earlier keys. If not,
+ * the request is answered with an error, and *refused is set.
+ */
 KV_CHECK Status resp_multi_check_keys(RespClient *k, const RespRequest *r, bool *refused);
 
 /* The database that is selected once this request and those that wait have run. */
@@ -30,29 +35,36 @@ void resp_queue_visit(RespClient *k, QueuedVisit visit);
 /* Forget MULTI and WATCH, and give their memory back. */
 void resp_multi_end(RespClient *k);
 
-/* For resp_rerun.c, which keeps a MULTI that has ended. The first function accepts NULL. */
+/*
+ * resp_multi_free() frees the state of a MULTI, and accepts NULL. It and the next two functions serve resp_rerun.c,
+ * which keeps a MULTI that has ended.
+ */
 void resp_multi_free(struct RespMulti *m);
-/* RespClient.database and lacks_database, as they were at its MULTI. */
+/* Returns the values that RespClient.database and lacks_database had when this MULTI began. */
 void resp_multi_first_database(const struct RespMulti *m, int *database, bool *lacks_database);
-/* Put RespClient.multi back to just before its EXEC, or else to before its MULTI. What is watched stays. */
+/*
+ * Restores RespClient.multi to just before its EXEC if to_exec is set, or else to before its MULTI. Watched keys stay.
+ */
 void resp_multi_go_back(RespClient *k, bool to_exec);
 
 /* A request in the queue; its arguments are the next n of RespMulti.args. */
 typedef struct Queued {
 	const struct RespCommand *command;
 	int n;
-	bool answered; /* by the transaction, here or at the leader */
-	size_t answer; /* if so: where its answer ends, counted from the beginning of the first one */
+	/* True if the transaction has produced this request's answer, here or at the leader. */
+	bool answered;
+	/* If `answered` is set: the offset at which the answer ends, counted from the beginning of the first answer. */
+	size_t answer;
 } Queued;
 /* Is EXEC running after WATCH? */
 bool resp_multi_executes_watched(const RespClient *k);
 /* Is EXEC running? */
 bool resp_multi_executes(const RespClient *k);
-/* The same, and one of its commands is a script that may write. */
+/* Returns true if EXEC is running, and one of its commands is a script that may write. */
 bool resp_multi_executes_script(const RespClient *k);
-/* REQUIRES that. resp_anchor_add() for all keys that are watched or queued. */
+/* Calls resp_anchor_add() for all keys that are watched or queued. REQUIRES that EXEC is running. */
 KV_CHECK Status resp_multi_find_anchor(const RespClient *k, RespAnchor *a);
-/* REQUIRES that, too. A script has found the first key of the transaction. */
+/* Records the transaction's first key, which a script has found. REQUIRES that EXEC is running. */
 KV_CHECK Status resp_multi_set_anchor(RespClient *k, const RespAnchor *a);
 
 #endif

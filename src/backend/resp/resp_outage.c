@@ -23,7 +23,8 @@
 #define WORKER_WORDS 1024
 #define ANY_USER "*"
 
-enum { OUTAGE_AUTO, OUTAGE_ERROR, OUTAGE_CLOSE }; /* of the setting */
+/* The values of the setting redis_outage. */
+enum { OUTAGE_AUTO, OUTAGE_ERROR, OUTAGE_CLOSE };
 
 typedef enum Sign { SIGN_OF_PROGRAM, SIGN_OF_WORKER } Sign;
 
@@ -83,7 +84,10 @@ resp_outage_note_program(void)
 	note(SIGN_OF_PROGRAM, identity()->user);
 }
 
-/* On the node's own machine, it is more likely an operator who asks. */
+/*
+ * Notes that a load balancer has checked this node from the client's address, so clients from there count as programs.
+ * A check from the node's own machine is more likely an operator's, and is ignored.
+ */
 void
 resp_outage_note_balancer(void)
 {
@@ -97,14 +101,17 @@ resp_outage_is_worker(void)
 	return is_noted(SIGN_OF_WORKER, identity()->user);
 }
 
-/* An error would end the worker of a queue, which has further connections. */
+/*
+ * Returns true if the setting demands a close, or if the client belongs to a job queue's worker, which an error would
+ * end.
+ */
 static bool
 prefers_close(void)
 {
 	return config.redis_outage == OUTAGE_CLOSE || resp_outage_is_worker();
 }
 
-/* Older libraries do not name themselves. */
+/* Returns true if the client seems to be a program. Older libraries do not name themselves, so the signs count, too. */
 static bool
 is_program(void)
 {
@@ -112,7 +119,10 @@ is_program(void)
 		   is_noted(SIGN_OF_PROGRAM, identity()->user) || is_noted(SIGN_OF_PROGRAM, ANY_USER);
 }
 
-/* A library may repeat the request of a closed connection. So after a mere failover, an unknown outcome is told. */
+/*
+ * Returns true if st means that the cluster is unavailable. After a mere failover, an unknown outcome is reported as an
+ * error, because a library may repeat the request of a closed connection.
+ */
 static bool
 is_outage(const RespClient *k, Status st)
 {
@@ -121,7 +131,7 @@ is_outage(const RespClient *k, Status st)
 	return (st == ST_OUTCOME_UNKNOWN || st == ST_BUSY || st == ST_TIMEOUT) && leaderless_lacks_majority();
 }
 
-/* This node stops, joins or was removed, so any client is better served by another one. */
+/* Returns true if this node stops, joins or was removed, so that any client is better served by another node. */
 static bool
 is_planned(const RespClient *k, Status st)
 {
@@ -187,7 +197,10 @@ resp_outage_ends_wait(const RespClient *k)
 	return resp_owns_connection(k) && leaderless_is_removed();
 }
 
-/* A PUBLISH may borrow a backend by chance. The pool only passes that answer on, so it is decided here. */
+/*
+ * Returns true if a borrowed backend has lost the outcome of a PUBLISH. The pool only relays the answer, so the
+ * borrowed backend has to decide on the close.
+ */
 static bool
 has_lost_borrowed_message(const RespClient *k, Status st)
 {
@@ -195,7 +208,7 @@ has_lost_borrowed_message(const RespClient *k, Status st)
 		   !k->router.from_node;
 }
 
-/* A blocking command reads the answers of its tries itself, and waits on. */
+/* A blocking command is never closed here, because it reads the answers of its tries itself, and continues to wait. */
 bool
 resp_outage_closes(const RespClient *k, Status st)
 {

@@ -15,26 +15,38 @@
 size_t resp_outage_shmem_size(void);
 void resp_outage_shmem_init(void *mem);
 
-/* The client has sent a blocking command, so its user and address are those of a queue's worker. */
+/*
+ * Notes that the client has sent a blocking command. Clients with its user and address then count as workers of a job
+ * queue.
+ */
 void resp_outage_note_worker(void);
 bool resp_outage_is_worker(void);
-/* The client has looked for the master, so they are those of a program. */
+/*
+ * Notes that the client has looked for the master. Clients with its user and address then count as programs, and not as
+ * people.
+ */
 void resp_outage_note_program(void);
-/* Is the client to be closed without a word, and not refused with `st`? */
+/* Returns true if the client's connection is to be closed without an answer, instead of getting the error for `st`. */
 bool resp_outage_closes(const RespClient *k, Status st);
 /* Is a client in a blocking command to be closed, because no leader will ever come to this node? */
 bool resp_outage_ends_wait(const RespClient *k);
 /*
- * Does a blocking pop that is in doubt wait for a leader without a limit? An error would end its worker, and a closed
- * connection would hide that an element may be lost.
+ * Returns true if a blocking pop whose outcome is in doubt waits for a leader without a time limit. An error would end
+ * the worker that sent it, and a closed connection would hide that an element may be lost.
  */
 bool resp_outage_pop_waits(const RespClient *k);
-/* PoolKind.owes_outcome() */
+/* Returns true if the client still has to learn the outcome of a write that is under way (PoolKind.owes_outcome()). */
 bool resp_outage_owes_outcome(const Client *c);
-/* CLOSED: another client has killed this one. If it is owed an outcome, it is only dismissed (Client.is_dismissed). */
+/*
+ * Returns CLOSED if CLIENT KILL has named this client. If the client still has to learn the outcome of a write, this
+ * only sets Client.is_dismissed, and the connection closes after that answer.
+ */
 KV_CHECK Status resp_outage_check_kill(RespClient *k);
 
-/* Note whether the present request, whose command has these flags, may change data. It may have been read before. */
+/*
+ * Notes whether the present request, whose command has these flags, may change data. This may be called more than once
+ * for a request.
+ */
 static inline void
 resp_outage_note_request(RespClient *k, int64_t flags, bool in_multi)
 {
@@ -53,7 +65,9 @@ resp_outage_follows_write(const RespClient *k)
 	return k->batch.first_write_end != 0 && k->batch.first_write_end <= k->router.safe_in;
 }
 
-/* May the next request run? Of a dismissed client, only those that may have taken effect are still answered. */
+/*
+ * Returns true if the next request may run. After CLIENT KILL, only requests that may have taken effect are answered.
+ */
 static inline bool
 resp_outage_may_go_on(const RespClient *k)
 {
@@ -63,7 +77,7 @@ resp_outage_may_go_on(const RespClient *k)
 						   route_is_asking(&k->router) || k->continues != NULL);
 }
 
-/* False: the setting demands an error for every client. */
+/* Returns false if the setting redis_outage demands an error for every client, instead of a closed connection. */
 bool resp_outage_may_close(void);
 
 #endif

@@ -11,26 +11,33 @@
 
 #include "resp_commands.h"
 
-/* So often a waiting client looks whether the pause has ended. */
+/* The interval at which a paused client checks whether the pause has ended. */
 #define RESP_PAUSE_LOOK_NS (50 * MS_NS)
 
-/* Times of clock_mono_ns(); 0: no pause. CLIENT PAUSE and UNPAUSE write both, and any backend ends one that is over. */
+/*
+ * When the pause ends, by clock_mono_ns(), or 0 without a pause. This is shared memory. CLIENT PAUSE and UNPAUSE write
+ * both fields, and any backend clears a pause that is over.
+ */
 typedef struct RespPause {
-	_Atomic uint64_t writes_until_ns; /* never before the other one */
+	/* The end of the pause for writes, which is never earlier than all_until_ns. */
+	_Atomic uint64_t writes_until_ns;
 	_Atomic uint64_t all_until_ns;
 } RespPause;
 extern RespPause *resp_pause;
 
-/* False: there is certainly no pause. */
+/* Returns false if there is certainly no pause. This costs one load. */
 static inline bool
 resp_may_be_paused(void)
 {
 	return atomic_load_explicit(&resp_pause->writes_until_ns, memory_order_relaxed) != 0;
 }
 
-/* Does this command have to wait now? EXEC is not looked into. */
+/* Returns true if CLIENT PAUSE makes this command wait now. The commands queued for an EXEC are not considered. */
 bool resp_pause_holds(const RespCommand *c);
-/* Answer the requests before this one, and park if it has to wait. A blocking pop also waits just before a stop. */
+/*
+ * If the request has to wait for the end of a pause, answers the requests before it and parks. A blocking pop also
+ * waits while the node is about to stop.
+ */
 KV_CHECK Status resp_pause_wait(RespClient *k, const RespRequest *r);
 
 #endif

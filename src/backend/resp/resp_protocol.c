@@ -3,7 +3,7 @@
  *
  * One port serves several protocols, so the code for connections knows each only as a table of functions (Protocol in
  * backend/client.h). This file has that table for Redis: it recognizes the first bytes, and makes and frees a client.
- * It also lays out the shared memory of pub/sub and some other tables, for so many processes (*slots*).
+ * It also lays out the shared memory of pub/sub and some other tables, for a given number of process slots.
  */
 #include <stdlib.h>
 
@@ -64,7 +64,10 @@ begin(void)
 	return &k->client;
 }
 
-/* Whatever else begins so is looked for first. In a frame of the binary protocol bytes 2 and 3 are zero. */
+/*
+ * Recognizes the first bytes of a Redis connection. Other protocols that begin with a letter are tested earlier. In a
+ * frame of the binary protocol, bytes 2 and 3 are zero.
+ */
 static Beginning
 begins(Slice came, bool all)
 {
@@ -79,7 +82,7 @@ begins(Slice came, bool all)
 			   : BEGINS_OTHERWISE;
 }
 
-/* It begins with KVD PASSED. */
+/* Returns true if the connection begins with KVD PASSED, which only another node sends. */
 static bool
 from_node(Slice came)
 {
@@ -87,8 +90,9 @@ from_node(Slice came)
 }
 
 /*
- * A Redis that stops gives no answer either. One that starts accepts AUTH, so libraries take an error to it for final:
- * the postmaster holds a client that gets no answer. Other nodes decide by the answer whether they try again.
+ * Writes the error for a connection that is refused. While the node starts or stops, clients usually get none: a Redis
+ * that stops gives none either, and libraries take an error to AUTH for final. The postmaster holds such a client.
+ * Other nodes always get the error, because it tells them whether to try again.
  */
 static Status
 refuse(Buf *out, Slice came, Status code, const char *text)

@@ -1,7 +1,7 @@
 /*
  * resp_receipt.h - makes a write safe to repeat after a lost answer, by storing that answer under a key.
  *
- * The sender gives each attempt (*try*) a *ticket*: a random id and a serial number. If the try writes, the same log
+ * The sender gives each attempt (*try*) a retry id: a random part and a serial number. If the try writes, the same log
  * record stores a *receipt* with the answer. After a lost answer, the sender asks whoever leads then for that receipt.
  * If there is none, the leader stores one that says "not done", so that a late copy of the try is refused.
  *
@@ -14,39 +14,59 @@
 
 #include "resp_commands.h"
 
-/* A ticket is text of this length. */
+/* The length of a retry id, which is text. */
 #define RETRY_ID_SIZE 48
-/* A receipt is certainly still there so long after its try was sent. */
+/* A receipt is certainly still stored for this many ms after its request was sent. */
 #define RECEIPT_TRUSTED_MS 60000
-/* The answer of a receipt whose try has done nothing, and never will. */
+/* The answer in a receipt whose request has done nothing, and never will. */
 #define RECEIPT_NOT_DONE "+NOTDONE\r\n"
 
 typedef struct RetryId {
-	char text[RETRY_ID_SIZE + 1]; /* empty: there is none */
-	uint32_t id;                  /* among those of this process */
+	/* The retry id, or an empty string if there is none. */
+	char text[RETRY_ID_SIZE + 1];
+	/* The index of the retry id's random part among those of this process. */
+	uint32_t id;
 } RetryId;
 
-/* Make a ticket for one try. No other try uses its id until retry_id_end(), which does nothing without a ticket. */
+/*
+ * retry_id_begin() makes a retry id for one try of a request. No other try uses its random part until retry_id_end(),
+ * which does nothing if t is empty.
+ */
 KV_CHECK Status retry_id_begin(RetryId *t);
 void retry_id_end(RetryId *t);
-/* The ids that have ended are not used again. */
+/* Prevents the reuse of the random parts that retry_id_end() has released so far. */
 void retry_id_forget_all(void);
-/* DENIED: the client may write no key, and so no receipt. */
+/* Returns DENIED if the client may write no key at all, because it then may not write a receipt either. */
 KV_CHECK Status receipt_check_user(void);
-/* For a write that also works without a receipt. NO_SPACE: a confined user needs the rest of its budget for others. */
+/*
+ * Call this for a write that also works without a receipt. Returns NO_SPACE if the user is confined to size limits and
+ * has spent half of its budget for receipts, because the rest is kept for writes that need one.
+ */
 KV_CHECK Status receipt_check_spare(Txn *t);
 
-/* These REQUIRE a transaction, and a ticket of RETRY_ID_SIZE bytes. */
-/* Has this ticket, or a later one with its id, left a receipt? */
+/* The following functions REQUIRE a transaction, and a retry id of RETRY_ID_SIZE bytes. */
+/* Sets *exists if a receipt is stored for this retry id, or for a later one with the same random part. */
 KV_CHECK Status receipt_exists(Txn *t, Slice retry_id, bool *exists);
-/* The answer of the step with this ticket, which is empty if it was too large. NOT_FOUND. DENIED: another user's. */
+/*
+ * Gets the answer that receipt_store_step() has stored for this retry id. It is empty if it was too large. Returns
+ * NOT_FOUND if there is no such receipt, and DENIED if it belongs to another user.
+ */
 KV_CHECK Status receipt_get(Txn *t, Slice retry_id, Slice *answer);
-/* Store the answer of a try that has written. If the try is too late, the transaction fails. */
+/*
+ * Both store the answer of a request that has written. If a receipt for this retry id or a later one exists, the
+ * request is too late, and the transaction fails.
+ */
 KV_CHECK Status receipt_store(Txn *t, Slice retry_id, Slice answer);
 KV_CHECK Status receipt_store_step(Txn *t, Slice retry_id, Slice answer);
-/* Has the transaction with this ticket written here? If not, it never will. */
+/*
+ * Sets *done if the transaction with this retry id has written on this shard. If it has not, a receipt is stored that
+ * keeps it from ever doing so.
+ */
 KV_CHECK Status receipt_settle(Txn *t, Slice retry_id, bool *done);
-/* Append the stored answer, or RECEIPT_NOT_DONE. keys: those of the try. BAD_REQUEST: the answer is not known here. */
+/*
+ * Appends the answer that is stored for this retry id, or else stores and appends RECEIPT_NOT_DONE. `keys` are the keys
+ * of the original request. Returns BAD_REQUEST if this shard cannot know the answer.
+ */
 KV_CHECK Status receipt_recall(RespClient *k, Slice retry_id, RespKeys keys);
 
 #endif

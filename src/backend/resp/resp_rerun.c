@@ -13,10 +13,12 @@
 
 /* An element of RespClient.earlier_states: the connection before a request that has changed it. */
 typedef struct EarlierState {
-	size_t end; /* of the request in the input */
+	/* The offset in the input at which the request ends. */
+	size_t end;
 	int database;
 	bool lacks_database;
-	struct RespMulti *multi; /* that the request has ended, or NULL */
+	/* The MULTI that the request has ended, or NULL. */
+	struct RespMulti *multi;
 } EarlierState;
 
 static EarlierState *
@@ -67,7 +69,7 @@ resp_rerun_forget(RespClient *k)
 	buf_free(&k->earlier_states);
 }
 
-/* The records of a single node are never dropped. */
+/* Saves a state if requests may have to run again, and returns true if it did. A single node never drops records. */
 static bool
 save(RespClient *k, const EarlierState *state)
 {
@@ -96,8 +98,8 @@ resp_rerun_save_multi(RespClient *k)
 }
 
 /*
- * A client that has reset its connection has given its writes up (rule G8). One that has only closed its side may still
- * want its answers, but a blocking pop must take nothing for it (rule B2).
+ * Checks that a dropped write may run again. A client that has reset its connection has given its writes up (rule G8).
+ * One that has only closed its side may still want its answers, but a blocking pop must take nothing for it (rule B2).
  */
 static Status
 check_still_wanted(const RespClient *k)

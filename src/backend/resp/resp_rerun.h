@@ -11,17 +11,29 @@
 
 #include "resp_client.h"
 
-/* Set Client.leader_wait. for_pop: the only write to wait for is that of a blocking command, or like one. */
+/*
+ * Sets for how long the client's writes wait for a new leader (Client.leader_wait). for_pop means that the only such
+ * write is that of a blocking pop, or is treated like one, and so may wait without a limit.
+ */
 void resp_rerun_set_limit(RespClient *k, bool for_pop);
-/* The same for a request that may be repeated. A worker's request waits as a pop does, unless others are under way. */
+/*
+ * Calls resp_rerun_set_limit() for an idempotent request. If a job queue's worker has sent it, and no other request is
+ * under way, it waits as long as a blocking pop does.
+ */
 void resp_rerun_set_limit_for_idempotent(RespClient *k);
-/* Is the request that ends at `end` in the input a worker's, and are no others under way? */
+/*
+ * Returns true if a job queue's worker has sent the request that ends at the offset `end` of the input, and no other
+ * request of the connection is under way.
+ */
 bool resp_rerun_is_lone_worker_request(const RespClient *k, size_t end);
 
-/* Free the earlier states. */
+/* Frees the saved states of the connection in RespClient.earlier_states. */
 void resp_rerun_forget(RespClient *k);
 
-/* All requests before this offset of the input have run. Unless answers are held, none of them will run again. */
+/*
+ * Notes that all requests before the offset `at` of the input have run. Unless answers are held, none of them will run
+ * again.
+ */
 static inline void
 resp_rerun_mark(RespClient *k, size_t at)
 {
@@ -32,17 +44,23 @@ resp_rerun_mark(RespClient *k, size_t at)
 		resp_rerun_forget(k);
 }
 
-/* The present request is about to select another database. */
+/* Saves the client's database for a rerun, before the present request selects another one. */
 void resp_rerun_save_database(RespClient *k);
-/* The present request ends RespClient.multi. True: this module has taken it, and frees it later. */
+/*
+ * Saves RespClient.multi for a rerun, before the present request ends it. Returns true if this module now owns the
+ * MULTI, and will free it.
+ */
 bool resp_rerun_save_multi(RespClient *k);
 
 /*
- * The next held answer is of a record that was dropped. Let route_takes() rewind to its request. CLOSED: the client has
- * given the request up, or may have.
+ * Call this when the next held answer belongs to a record that a new leader has dropped. It prepares route_takes() to
+ * rewind to that request. Returns CLOSED if the client has, or may have, given the request up.
  */
 KV_CHECK Status resp_rerun_prepare(RespClient *k);
-/* route_takes() has done so. Restore the connection as it was before that request, which ends at `end` in the input. */
+/*
+ * Restores the connection to its state before the dropped request, which ends at the offset `end` of the input. Call
+ * this after route_takes() has decided to rewind.
+ */
 void resp_rerun_restore(RespClient *k, size_t end);
 
 #endif

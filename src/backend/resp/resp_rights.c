@@ -12,7 +12,10 @@
 #include "syntax/resp_options.h"
 #include "scripts/resp_builtin.h"
 
-/* Does it write its keys, and tell nothing of what they had? A transaction reads the TTL that it keeps. */
+/*
+ * Returns true if the request writes its keys and reveals nothing of their old values. KEEPTTL in a transaction does
+ * not qualify, because it reads the TTL.
+ */
 static bool
 writes_blindly(const RespRequest *r, RespKeys keys, bool in_txn)
 {
@@ -32,7 +35,10 @@ resp_needs_more_in_txn(const RespRequest *r)
 		   !writes_blindly(r, resp_keys(r), true) && writes_blindly(r, resp_keys(r), false);
 }
 
-/* A command with several key specifications has the first one for its first key, and the last one for the others. */
+/*
+ * Checks the permission for each key. If the command has several key specifications, the first one applies to its first
+ * key, and the last one to the others.
+ */
 static Status
 check_keys(const RespRequest *r, bool in_txn)
 {
@@ -64,7 +70,9 @@ check_prefix(Slice prefix, unsigned wanted)
 	return st;
 }
 
-/* pattern NULL: the one of KEYS or SCAN. */
+/*
+ * Checks the permission to read all names that a pattern can match. If `pattern` is NULL, that of KEYS or SCAN is used.
+ */
 static Status
 check_pattern(const RespRequest *r, const Slice *pattern)
 {
@@ -95,7 +103,7 @@ check_channels(const RespRequest *r)
 	return ST_OK;
 }
 
-/* Every user may run the built-in scripts. */
+/* Returns true if the request has a script that is not built in. Every user may run the built-in scripts. */
 static bool
 needs_lua(const RespRequest *r)
 {

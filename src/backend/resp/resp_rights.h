@@ -9,14 +9,18 @@
 
 #include "resp_commands.h"
 
-/* May the client send this command with any arguments at all? DENIED says what is missing. */
+/*
+ * Returns DENIED if the client may not send this command with any arguments. The detail names the missing permission.
+ */
 KV_CHECK Status resp_check_command(const RespCommand *c);
 /*
- * Check the command, and the keys, channels and patterns that the request names. DENIED says what is missing. REQUIRES
- * that the arity has been checked.
+ * Check the command, and the keys, channels and patterns that the request names. Returns DENIED, with the missing
+ * permission in the detail, if the client may not send it. REQUIRES that the arity has been checked.
  */
 KV_CHECK Status resp_check_rights(const RespRequest *r, bool in_txn);
-/* Does it need the permission to read in a transaction, but not alone? */
+/*
+ * Returns true if the request needs the permission to read in a transaction, but not alone, as SET with KEEPTTL does.
+ */
 bool resp_needs_more_in_txn(const RespRequest *r);
 
 #endif

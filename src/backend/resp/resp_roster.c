@@ -2,8 +2,8 @@
  * resp_roster.c - publishes the state of each Redis connection in shared memory (resp_roster.h).
  *
  * Commands such as CLIENT LIST and INFO report on connections that other processes serve. So each connection keeps a
- * *card*, with its database, subscriptions and the like, in its row of the shared table of connections (its *seat*).
- * This file also keeps each process's hits and misses, and the Lua functions that have been running for long.
+ * client entry, with its database, subscriptions and the like, in its row of the shared table of connections (its
+ * *seat*). This file also keeps each process's hits and misses, and the Lua functions that have been running for long.
  */
 #include "resp_roster.h"
 
@@ -25,14 +25,15 @@
 
 _Static_assert(SEAT_SUBSCRIPTION_KINDS == SUBSCRIPTION_KINDS, "an entry counts each kind");
 
-/* One for each slot. */
+/* The counters of one process slot, in shared memory. Only the slot's process writes them. */
 typedef struct SlotState {
-	_Alignas(64) _Atomic uint64_t lookups[2]; /* misses, hits: of all clients that the slot has had */
+	/* The misses and the hits of all clients that the slot has served. */
+	_Alignas(64) _Atomic uint64_t lookups[2];
 } SlotState;
 
 /*
- * Long functions are rare, so slots share these places, and the last writer wins. A reader takes `function` only if the
- * checksum fits.
+ * The number of entries that describe long-running functions. These are rare, so processes share the entries, and the
+ * last writer wins. A reader uses an entry only if its checksum is right.
  */
 #define FUNCTION_SLOTS 64
 typedef struct FunctionSlot {
@@ -177,7 +178,10 @@ add_word(Buf *all, uint32_t hash, uint32_t keys)
 	return keys > 0 ? buf_append(all, &word, sizeof word) : ST_OK;
 }
 
-/* Append a u64 for each hash: the hash, and below it the number of keys that it stands for. */
+/*
+ * Appends a u64 for each hash of keys that clients wait for. The high half is the hash, and the low half is the number
+ * of keys that it stands for.
+ */
 static Status
 gather_blocking_keys(Buf *all)
 {
@@ -305,7 +309,10 @@ resp_roster_show_function(const Slice *word, int n, uint64_t began_ns)
 	place->checksum = hash64(f, sizeof *f, 0);
 }
 
-/* Its arguments may be any keys and values of that user. */
+/*
+ * Returns true if the function still runs, and the client may see it. Its arguments may contain any keys and values of
+ * its user.
+ */
 static bool
 may_see_function(const RunningFunction *f)
 {
@@ -365,7 +372,7 @@ resp_roster_asked(void)
 	return my_client->seat >= 0 && seat_is_asked(my_client->seat);
 }
 
-/* AttemptCounter */
+/* The AttemptCounter for hits and misses. */
 static void
 add_lookups(uint32_t hit, uint64_t more)
 {

@@ -12,7 +12,10 @@
 #include "resp_answer.h"
 #include "resp_commands.h"
 
-/* Call this before anything can refuse the SELECT. One that names the present database may fail without harm. */
+/*
+ * Marks the connection as having no database, until the SELECT succeeds. Call this before anything can refuse the
+ * SELECT. A SELECT of the present database sets no mark, because its failure does no harm.
+ */
 static inline void
 resp_select_begin(RespClient *k, const RespRequest *r)
 {
@@ -21,7 +24,10 @@ resp_select_begin(RespClient *k, const RespRequest *r)
 	k->lacks_database |= r->n != 2 || !integer_parse(r->arg[1], &n) || n != k->database;
 }
 
-/* Does the command have to be refused? Channels, stored scripts and libraries belong to no database. */
+/*
+ * Returns true if the command has to be refused because the client's last SELECT failed. Commands on channels, stored
+ * scripts and libraries are allowed, because those belong to no database.
+ */
 static inline bool
 resp_select_forbids(const RespClient *k, const RespCommand *c)
 {

@@ -17,7 +17,7 @@ begins_with(const RespCommand *c, const char *prefix)
 	return strncmp(c->name, prefix, strlen(prefix)) == 0;
 }
 
-/* "client|list" becomes "CLIENT LIST". */
+/* Begins the summary of a request. A name such as "client|list" becomes "CLIENT LIST". */
 static void
 describe_command(const RespClient *k, const char *name, RequestSummary *note)
 {
@@ -69,7 +69,9 @@ describe(const RespClient *k, const RespRequest *r, RequestSummary *note)
 	}
 }
 
-/* False: no command has run since the last lap, or it will run again. */
+/*
+ * Describes the request that has just run. Returns false if none has run since the last lap, or if it will run again.
+ */
 static bool
 describe_last(const RespClient *k, RequestSummary *note)
 {
@@ -82,7 +84,10 @@ describe_last(const RespClient *k, RequestSummary *note)
 	return true;
 }
 
-/* requests: so many were served together. RespTiming.weight calls of their command are to be timed now. */
+/*
+ * Ends the lap of `requests` requests that were served together, and adds the time of RespTiming.weight calls to the
+ * statistics of their command.
+ */
 static void
 end_timing(RespClient *k, const RequestSummary *note, uint32_t requests)
 {
@@ -201,7 +206,9 @@ resp_timing_show(const RespClient *k, const RespRequest *r, bool from_script)
 	RespKeys keys = resp_keys(r);
 	RequestSummary note;
 
-	/* As in Redis. Their arguments may hold passwords and the proofs of nodes. */
+	/*
+	 * As in Redis, these commands are not shown, because their arguments may contain passwords and the proofs of nodes.
+	 */
 	if ((c->flags & RESP_ADMIN) != 0 || begins_with(c, "kvd") || begins_with(c, "acl") ||
 		begins_with(c, "sentinel"))
 		return;

@@ -13,11 +13,11 @@
 #include "resp_commands.h"
 #include "stats/resp_stats.h"
 
-/* For the functions below */
+/* These two are only for the inline functions below. */
 void resp_timing_end_lap(RespClient *k);
 void resp_timing_note_waiting(RespClient *k);
 
-/* The client's request is about to run. */
+/* Counts a request that is about to run for the first time, and decides whether it is timed as a sample. */
 static inline void
 resp_timing_begin(RespClient *k, const RespCommand *c)
 {
@@ -28,7 +28,7 @@ resp_timing_begin(RespClient *k, const RespCommand *c)
 	t->weight = resp_stats_count(t->row, 1);
 }
 
-/* The same for a request that runs again, and was counted before. */
+/* Like resp_timing_begin(), but for a request that runs again, and so is not counted a second time. */
 static inline void
 resp_timing_resume(RespClient *k, const RespCommand *c)
 {
@@ -38,7 +38,10 @@ resp_timing_resume(RespClient *k, const RespCommand *c)
 		k->timing.weight = 1;
 }
 
-/* The last request has run, and its arguments are still in the parser. last: so has the whole batch. */
+/*
+ * Ends the timing of the request that has just run, whose arguments must still be in the parser. `last` says that it
+ * was the last request of the batch.
+ */
 static inline void
 resp_timing_end(RespClient *k, bool last)
 {
@@ -59,7 +62,10 @@ resp_timing_end(RespClient *k, bool last)
 	t->fails = 0;
 }
 
-/* The batch has parked, and its lap goes on. A request that has run is ended when the batch continues. */
+/*
+ * Call this when the client has parked. The stopwatch keeps running, and the timing of a request that has already run
+ * ends when the batch continues.
+ */
 static inline void
 resp_timing_park(RespClient *k)
 {
@@ -70,13 +76,16 @@ resp_timing_park(RespClient *k)
 }
 
 uint32_t resp_timing_row_of_get(void);
-/* Time n GETs that were looked up together, and count those just admitted. key: the first, as the client named it. */
+/*
+ * Times n GETs that were looked up together, and counts the `admitted` ones that were not counted before. `key` is the
+ * first key, as the client sent it.
+ */
 void resp_timing_gets(RespClient *k, Slice key, uint32_t n, uint32_t admitted);
-/* A request comes after MULTI. */
+/* Notes a request that comes after MULTI. The first key and script are kept to describe the EXEC in the slow log. */
 void resp_timing_queue(RespClient *k, const RespRequest *r);
 /* Run a command for a script, for EXEC, or with others in one transaction, as resp_call() does, and time it. */
 KV_CHECK Status resp_timing_call(RespClient *k, const RespRequest *r, RespHandler run);
-/* REQUIRES monitor_wants(). */
+/* Shows the request to the clients that have sent MONITOR. REQUIRES monitor_wants(). */
 void resp_timing_show(const RespClient *k, const RespRequest *r, bool from_script);
 
 #endif

@@ -22,7 +22,7 @@ resp_version(void)
 	return resp_as_7_0() ? "7.0.15" : "7.4.7";
 }
 
-/* The same with a byte for each part. */
+/* Returns the reported version of Redis as a number, with one byte each for major, minor and patch. */
 static inline int
 resp_version_number(void)
 {
