@@ -60,7 +60,10 @@ resp_anchor_add_key(const RespClient *k, RespAnchor *a, Slice key, int database)
 	return ST_OK;
 }
 
-/* The prefix of the request's pattern, if that tells its shard. A client of Redis Cluster asks each shard itself. */
+/*
+ * Finds the prefix of the request's pattern if that determines a shard, and otherwise leaves *prefix empty. A client of
+ * Redis Cluster asks each shard itself.
+ */
 static Status
 placing_prefix(const RespClient *k, const RespRequest *r, Buf *prefix)
 {
@@ -123,7 +126,7 @@ keep_with_pattern(const RespClient *k, const RespRequest *r)
 	return st;
 }
 
-/* A transaction knows the key of a command that has only one. Scripts and batches report their own. */
+/* A transaction already knows the key of a command that has only one. Scripts and batches report their own keys. */
 Status
 resp_keep_together(const RespClient *k, const RespRequest *r)
 {

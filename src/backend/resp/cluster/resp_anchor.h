@@ -9,11 +9,16 @@
 
 #include "resp_commands.h"
 
-/* All zero: there is none yet. Free the key. */
+/*
+ * The first key of a transaction, which decides its shard. All zero means that there is none yet. The owner frees
+ * `key`.
+ */
 typedef struct RespAnchor {
 	Buf key;
-	int database;  /* one that is whole decides the shard without a key */
-	bool any_slot; /* the keys need only be in one shard */
+	/* The key's database. A database that is wholly in one shard decides the shard even without a key. */
+	int database;
+	/* True if the keys only have to be in one shard, and not in one hash slot. */
+	bool any_slot;
 } RespAnchor;
 
 static inline bool
@@ -22,23 +27,35 @@ resp_anchor_is_set(const RespAnchor *a)
 	return a->key.len > 0 || a->database != 0;
 }
 
-/* As RouteRequest.key. */
+/* Returns the anchor's key in the form of RouteRequest.key, whose data is NULL if there is no key. */
 static inline Slice
 resp_anchor_key(const RespAnchor *a)
 {
 	return a->key.len > 0 ? slice_buf(&a->key) : slice_of(NULL, 0);
 }
 
-/* The key becomes the anchor, or has to be with it. CROSS_SHARD names both. */
+/*
+ * Makes the key the anchor if there is none yet. Otherwise returns CROSS_SHARD if the two keys cannot be in one
+ * transaction.
+ */
 KV_CHECK Status resp_anchor_add_key(const RespClient *k, RespAnchor *a, Slice key, int database);
-/* The same for all keys of a request. Where keys are ordered, the prefix of a pattern counts as a key. */
+/*
+ * Calls resp_anchor_add_key() for all keys of a request. Where keys are ordered, the prefix of a pattern counts as a
+ * key.
+ */
 KV_CHECK Status resp_anchor_add(const RespClient *k, RespAnchor *a, const RespRequest *r, int database);
-/* The shard that has it by this node's map. REQUIRES that it is set. */
+/* Returns the shard that has the anchor, according to this node's map. REQUIRES that the anchor is set. */
 uint16_t resp_anchor_shard(const RespAnchor *a);
 
-/* The command lacks keys of another shard. Returns BAD_REQUEST, and its MULTI or script writes nothing. */
+/*
+ * Fails a command that would need keys of another shard. Returns BAD_REQUEST with the detail `why`, and makes the
+ * surrounding MULTI or script write nothing.
+ */
 KV_CHECK Status resp_refuse_whole(const RespClient *k, const char *why);
-/* The command has run. Record the keys that it needs in one shard, also unused ones. */
+/*
+ * Call this after a command has run. It records the keys that the command needs in one shard, including those that it
+ * has not used.
+ */
 KV_CHECK Status resp_keep_together(const RespClient *k, const RespRequest *r);
 
 #endif

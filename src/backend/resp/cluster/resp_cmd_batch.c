@@ -30,7 +30,10 @@ is_allowed(const RespRequest *r)
 		   (resp_is_simple(r) || (r->command->flags & message) == message);
 }
 
-/* The command whose count is the word *at. False: there is none that may run here. */
+/*
+ * Takes the command whose number of words is batch->arg[*at], and advances *at. Returns false at the end, or if the
+ * command is malformed or not allowed in a batch.
+ */
 static bool
 take_command(const RespRequest *batch, int *at, RespRequest *r)
 {

@@ -23,9 +23,11 @@
 #include "resp_endpoints.h"
 #include "resp_slot_guess.h"
 
-#define ID_PARTS 5 /* of 8 hexadecimal digits */
+/* A node's id consists of this many groups of 8 hexadecimal digits. */
+#define ID_PARTS 5
 #define ID_SIZE (8 * ID_PARTS + 1)
-#define NODES_MAX 64 /* of a shard; addresses behind these are not told */
+/* The most nodes of one shard that are reported. Further addresses are left out. */
+#define NODES_MAX 64
 
 typedef struct ClusterNode {
 	char host[MEMBERSHIP_ADDRESS_MAX + 1];
@@ -34,7 +36,7 @@ typedef struct ClusterNode {
 	bool self, down;
 } ClusterNode;
 
-/* Of a shard, the master first. */
+/* The nodes of one shard, with the master first. */
 typedef struct ClusterNodes {
 	int n;
 	ClusterNode node[NODES_MAX];
@@ -57,7 +59,7 @@ make_id(Slice address, char id[ID_SIZE])
 	}
 }
 
-/* False: it is no address that anybody can use. */
+/* Makes a node from an address. Returns false if the address is too long or malformed. */
 static bool
 take_node(Slice address, ClusterNode *out)
 {
@@ -72,7 +74,10 @@ take_node(Slice address, ClusterNode *out)
 	return address_split(text, 0, out->host, &out->port) == ST_OK;
 }
 
-/* The node with this address, else the only one with its port: the map may have a name where the node has a number. */
+/*
+ * Returns the index of the node with this address, or else of the only one with its port, because the map may have a
+ * host name where the node has a number. Returns -1 if there is none.
+ */
 static int
 find_place(const ClusterNodes *c, const RespEndpoint *p)
 {
@@ -89,7 +94,10 @@ find_place(const ClusterNodes *c, const RespEndpoint *p)
 	return same == 1 ? found : -1;
 }
 
-/* The map has no standby, except one that was a voter a moment ago. Returns its place; -1: it has none. */
+/*
+ * Adds a standby to the nodes, and returns its index, or -1 if that fails. The map lists a standby only if it was a
+ * voter a moment ago.
+ */
 static int
 add_standby(ClusterNodes *c, const char *address)
 {
@@ -152,7 +160,7 @@ nodes_of(const RespClient *k, const ShardInfo *s, ClusterNodes *out)
 
 /* ---- slots */
 
-/* Slots [*first, *end) of a range of the map. False: it has none. */
+/* Finds the slots [*first, *end) of one range of the map. Returns false if it has none. */
 static bool
 slots_of(size_t range, unsigned *first, unsigned *end)
 {
@@ -184,8 +192,9 @@ count_ranges(uint16_t shard)
 /* ---- answers */
 
 /*
- * May the command be answered? A client that asks for slots goes to the right shard by itself, so it needs the newest
- * map. That can't be read within a read, as in MULTI. Maps that were looked up before this call are void.
+ * Returns true if keys are divided by slots, and then marks the client as one of Redis Cluster. Such a client goes to
+ * the right shard by itself, so the map is refreshed, unless a read is open, as in MULTI. Earlier pointers into the map
+ * are invalid afterwards.
  */
 static bool
 has_slots(RespClient *k)
@@ -199,7 +208,7 @@ has_slots(RespClient *k)
 	return true;
 }
 
-/* The same for a command that tells no route, and so leaves a plain client plain. */
+/* Like has_slots(), for a command that reveals no routes, and so does not turn a plain client into a cluster client. */
 static bool
 has_slots_to_describe(RespClient *k)
 {
@@ -328,7 +337,7 @@ cmd_cluster_shards(RespClient *k, const RespRequest *r)
 	return ST_OK;
 }
 
-/* A line of CLUSTER NODES. There is no bus: its port is told as 0. */
+/* Appends one line of CLUSTER NODES. kvd has no cluster bus, so its port is reported as 0. */
 static Status
 put_line(Buf *b, const ClusterNodes *nodes, int i, uint16_t shard)
 {
@@ -483,7 +492,7 @@ count_slot(RespClient *k, uint16_t slot, uint64_t *count)
 	return st;
 }
 
-/* Of a slot that another shard has: 0, as there. */
+/* As in Redis, the count is 0 for a slot of another shard. */
 static Status
 cmd_cluster_countkeysinslot(RespClient *k, const RespRequest *r)
 {
@@ -522,7 +531,7 @@ cmd_readwrite(RespClient *k, const RespRequest *r)
 	return set_readonly(k, false);
 }
 
-/* ASKING: slots move at once. */
+/* Answers ASKING, which has nothing to do, because slots move at once. */
 static Status
 cmd_cluster_mode(RespClient *k, const RespRequest *r)
 {

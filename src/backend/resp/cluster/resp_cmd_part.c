@@ -1,11 +1,11 @@
 /*
  * resp_cmd_part.c - KVD PART, an internal command: runs a command on this shard's keys only. Runs in a backend.
  *
- * Commands such as MGET, KEYS and SCAN need keys of several shards. The client's node sends each shard a subrequest,
- * a *part*, and merges the answers. This file is the receiving end; resp_part.h has the format.
+ * Commands such as MGET, KEYS and SCAN need keys of several shards. The client's node sends each shard a subrequest, a
+ * *part*, and merges the answers. This file is the receiving end; resp_part.h has the format.
  *
  * A range that moves between shards meanwhile could be missed, or counted twice. So a part of KEYS or DBSIZE also
- * returns its *coverage*, a checksum of the ranges that this shard had, which the sender adds up. A *place* is a
+ * returns its *coverage*, a checksum of the ranges that this shard had, which the sender adds up. A sort key is a
  * position in the order by which keys are divided: a key, with its slot in front if keys are hashed.
  */
 #include "resp_part.h"
@@ -92,14 +92,15 @@ resp_part_whole_coverage(const RespClient *k, const RespRequest *r, const PartBo
 	return sum;
 }
 
-/* The ranges of one database that the shard has at the snapshot, one after the other. */
+/* An iterator over the ranges of one database that this shard owns at the snapshot. */
 typedef struct OwnRanges {
 	uint32_t next;
-	Slice start, end; /* places */
+	/* The sort keys that bound the present range. */
+	Slice start, end;
 	PartBounds memory;
 } OwnRanges;
 
-/* NOT_FOUND: there is no more. */
+/* Advances to the next range that this shard owns. Returns NOT_FOUND after the last one. */
 static Status
 next_own(RespClient *k, int database, OwnRanges *own)
 {

@@ -15,13 +15,15 @@
 #include "resp_outage.h"
 
 #define ID_SIZE 41
-#define NODE_FIELDS 11 /* that put_node() writes */
+/* The number of fields that put_node() writes. */
+#define NODE_FIELDS 11
 #define COUNT(array) (sizeof(array) / sizeof *(array))
 
-/* All values are strings. */
+/* A name and its value in an answer of SENTINEL. Numbers are sent as strings, too. */
 typedef struct Field {
 	const char *name;
-	const char *text; /* NULL: the number */
+	/* The value, or NULL if `number` is the value. */
+	const char *text;
 	uint64_t number;
 } Field;
 
@@ -38,7 +40,7 @@ put_fields(RespClient *k, const Field *f, size_t n)
 	return ST_OK;
 }
 
-/* 40 digits, the same whichever node is asked. */
+/* Makes a node's id of 40 hexadecimal digits, which is the same whichever node is asked. */
 static void
 make_id(uint64_t node, char id[ID_SIZE])
 {
@@ -138,7 +140,10 @@ put_sentinel(RespClient *k, const RespEndpoints *all, const RespEndpoint *p)
 	return put_fields(k, fields, COUNT(fields));
 }
 
-/* The client may continue here with a new connection, and its library expects a failed master to close that. */
+/*
+ * Describes the cluster for a client that looks for the master, and notes that it is a program. It may continue here on
+ * a new connection, and its library expects a failed master to close that connection.
+ */
 static void
 find_master(RespClient *k, RespEndpoints *p)
 {

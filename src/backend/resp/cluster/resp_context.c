@@ -49,7 +49,10 @@ put_table(Buf *out)
 	return table != NULL ? ownership_encode_ranges(table, out) : ST_OK;
 }
 
-/* The answers beside it are valid, so a failure must not end the connection. */
+/*
+ * Uses the ranges that another shard has sent as hints. The answers that came with them are valid, so a failure must
+ * not close the connection.
+ */
 static void
 take_table(Slice table)
 {
@@ -57,7 +60,7 @@ take_table(Slice table)
 		elog(LOG_LEVEL_WARNING, "cannot use the ranges that another shard has told: %s", status_detail());
 }
 
-/* PoolKind.put_context() */
+/* Encodes the connection's state, which travels with its forwarded requests (PoolKind.put_context()). */
 static Status
 put_context(const Client *c, Buf *out)
 {
@@ -113,7 +116,10 @@ resp_take_back_context(Router *router, Slice context, bool local)
 	return ST_OK;
 }
 
-/* PoolKind.take_context(). For WAIT, only the client's own node looks at the term and asks the other shards. */
+/*
+ * Sets up a linked client from the connection state that came with its requests (PoolKind.take_context()). For WAIT,
+ * only the client's own node checks the term and asks the other shards.
+ */
 static Status
 take_context(Client *c, Slice context, bool from_node)
 {
@@ -122,7 +128,7 @@ take_context(Client *c, Slice context, bool from_node)
 	KV_TRY(check(context));
 	if (k->continues != NULL)
 		return status_fail(ST_BAD_REQUEST, "the last forwarded request of this client is unfinished");
-	/* Rule O8: what the context does not carry, no earlier frame has set. */
+	/* Rule O8: an earlier frame of another client must have left no state that the context does not overwrite. */
 	KV_ASSERT(k->reply == REPLY_ON && !k->mutes && k->name.len == 0 && !k->wants_debugger && !k->monitors);
 	KV_ASSERT(k->tracking == NULL && k->subscriptions == NULL && k->block == NULL && k->span == NULL);
 	resp_multi_end(k);

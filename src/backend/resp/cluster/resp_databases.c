@@ -73,7 +73,10 @@ check_database(RespClient *k, int database)
 	return op_shard_read(&k->client, slice_of(&space, 1), range_space_end(space));
 }
 
-/* The request was routed by the database `placing`, and follows that one while it is whole. */
+/*
+ * Checks that this shard has all of `database`. The request was routed by the database `placing`, so it gets
+ * WRONG_SHARD, and follows, only if that database is whole in another shard.
+ */
 static Status
 check_with(RespClient *k, int placing, int database)
 {

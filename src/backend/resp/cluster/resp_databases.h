@@ -10,19 +10,28 @@
 
 #include "resp_commands.h"
 
-/* The database in which the request's keys decide its shard. */
+/* Returns the database that, together with the request's keys, decides the request's shard. */
 int resp_placing_database(const RespClient *k, const RespRequest *r);
 /* Is the client's database in one shard, so that this request need not span the shards? */
 bool resp_is_for_one_shard(const RespClient *k, const RespRequest *r);
-/* Is it from a node that would have divided it? That node may not know yet that a database is divided. */
+/*
+ * Returns true if the request comes from a node that would itself have divided it among the shards. For the databases 1
+ * to 15, that node may not know yet that they are divided.
+ */
 bool resp_sender_would_span(const RespClient *k, const RespRequest *r);
-/* The database whose shard runs this SWAPDB. */
+/* Returns the database whose shard runs this SWAPDB, which is the higher one of the two. */
 int resp_swapped_database(const RespRequest *r);
-/* A command reads `key` in the client's database, and writes `target` in another one. BAD_REQUEST: they are apart. */
+/*
+ * For a command that reads `key` in the client's database and writes `target` in `database`: returns BAD_REQUEST if the
+ * two are in different shards.
+ */
 KV_CHECK Status resp_check_databases(const RespClient *k, Slice key, Slice target, int database);
-/* REQUIRES a read. Has this shard all keys of both databases? BAD_REQUEST: no shard has. WRONG_SHARD. */
+/*
+ * Checks that this shard has all keys of both databases. Returns BAD_REQUEST if no single shard has them, and
+ * WRONG_SHARD if the request has to follow a database to another shard. REQUIRES an open read.
+ */
 KV_CHECK Status resp_check_whole_databases(RespClient *k, int one, int other);
-/* The same for all databases. */
+/* Like resp_check_whole_databases(), but checks that this shard has all keys of all databases. */
 KV_CHECK Status resp_check_all_databases(RespClient *k);
 
 #endif

@@ -36,7 +36,9 @@ take(const Client *c, const ReplView *v, const ReplPeer *p, RespEndpoint *out)
 	take_address(c, p, out);
 }
 
-/* Where no other node names this one, it knows its own address. */
+/*
+ * Completes this node's own entry. If the membership has no address for it, the node uses the one that it knows itself.
+ */
 static void
 take_self(const Client *c, RespEndpoint *out)
 {

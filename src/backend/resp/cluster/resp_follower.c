@@ -11,17 +11,20 @@
 #include "replication/leaderless.h"
 #include "resp_commands.h"
 
-/* So many later requests of a batch are searched for one that needs the leader. */
+/* The number of later requests in the input that are searched for one that needs the leader. */
 #define LOOK_AHEAD 64
 
-/* WATCH and tracking rely on the order of the leader's answers. */
+/* Returns true if the client's reads must go to the leader. WATCH and tracking rely on the order of its answers. */
 static bool
 is_bound_to_leader(const RespClient *k)
 {
 	return k->multi != NULL || k->tracking != NULL || k->reply != REPLY_ON || k->called;
 }
 
-/* FollowerRequest.visits_leader(). A batch that has to go there anyway goes whole, in one round trip. */
+/*
+ * Returns true if a later request of the pipeline needs the leader (FollowerRequest.visits_leader()). The reads then go
+ * there, too, in the same round trip.
+ */
 static bool
 visits_leader(const Client *c)
 {
@@ -46,7 +49,10 @@ visits_leader(const Client *c)
 	return found;
 }
 
-/* The positions of SCAN and the counts of keys are the leader's. But old data can still be listed in an outage. */
+/*
+ * Returns true if this follower may run a command without keys, such as SCAN. Normally the leader has the cursors and
+ * the counts of keys, but stale data can still be listed in an outage.
+ */
 static bool
 lists_without_leader(const RespClient *k, const RespCommand *c, bool may_be_stale)
 {

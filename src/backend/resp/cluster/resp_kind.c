@@ -24,7 +24,10 @@
 
 #define LOOK_MS 5
 
-/* A client of Redis Cluster never asks for a key that this shard has never had. */
+/*
+ * Returns true if the connection counts as a plain client. A client of Redis Cluster never asks for a key that this
+ * shard has never had.
+ */
 static bool
 is_taken_for_plain(const RespClient *k)
 {
@@ -86,7 +89,7 @@ resp_kind_await_or_refuse(RespClient *k)
 		g->question = slots_ask_nodes();
 		g->asked_ms = clock_mono_ms();
 	}
-	/* The file is looked at again, since the mapper may have removed it just before it answered. */
+	/* slots_are_unread() is checked again, since the mapper may have removed its file just before it answered. */
 	if ((!slots_nodes_were_asked(g->question) && clock_mono_ms() - g->asked_ms < RESP_PATIENCE_MS) ||
 		!slots_are_unread())
 		return client_park_for_ms(&k->client, LOOK_MS);

@@ -11,18 +11,26 @@
 
 #include "resp_client.h"
 
-/* Of the setting redis_clients. */
+/* The values of the setting redis_clients. */
 enum { CLIENTS_AUTO, CLIENTS_PLAIN, CLIENTS_CLUSTER };
 
-/* False for a request that another node has forwarded: the client's own node asks the shards. */
+/*
+ * Returns true if the client takes all shards for one server. Returns false for a request that another node has
+ * forwarded, because the client's own node asks the shards.
+ */
 bool resp_is_plain(const RespClient *k);
-/* The same of the client whose request this is, also if another node has forwarded it. */
+/*
+ * Returns true if the client that sent this request takes all shards for one server, even if the request was forwarded.
+ */
 bool resp_is_for_plain(const RespClient *k);
-/* The client reads which node has which slots. */
+/* Notes that the client has read which node has which slots, which shows that clients of Redis Cluster exist. */
 void resp_kind_note_map_read(const RespClient *k);
 /* Would this request about all keys cover only one shard, although no client of Redis Cluster is known to exist? */
 bool resp_kind_is_in_doubt(const RespClient *k, const RespRequest *r);
-/* Then it parks while the other nodes are asked. If the doubt remains, it is refused. */
+/*
+ * Call this if resp_kind_is_in_doubt(). The request parks while the other nodes are asked whether they know a client of
+ * Redis Cluster. If none does, the request is refused.
+ */
 KV_CHECK Status resp_kind_await_or_refuse(RespClient *k);
 
 #endif

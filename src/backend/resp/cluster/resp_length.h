@@ -11,10 +11,16 @@
 
 #include "common/bytes.h"
 
-/* Bytes of the answer at the front of `in`, with all that is in it; 0 while it is not whole. False: it is none. */
+/*
+ * Sets *len to the length of the answer at the front of `in`, including nested elements, or to 0 if it is incomplete.
+ * Returns false if the bytes are not a valid answer.
+ */
 bool resp_answer_length(Slice in, size_t *len);
 
-/* Take a line with a number off the front of an answer: an integer, or how many elements follow. False: it is none. */
+/*
+ * Takes a line with a number off the front of *in, such as an integer answer or the header of an array. Returns false
+ * if there is no such line.
+ */
 bool resp_take_number(Slice *in, int64_t *n);
 
 #endif

@@ -40,7 +40,10 @@ tells_no_touch(const RespLink *l, bool fresh)
 	return resp_client(l->link.router->client)->no_touch != (!fresh && l->no_touch);
 }
 
-/* What the other node has to know before the next requests; *n: requests that say so. */
+/*
+ * Appends the requests that tell the other node the client's state, such as HELLO and SELECT. *n is their number.
+ * `fresh` means that the connection is new.
+ */
 static Status
 put_greeting(const RespLink *l, bool fresh, Buf *out, int *n)
 {
@@ -73,7 +76,7 @@ put_greeting(const RespLink *l, bool fresh, Buf *out, int *n)
 	return ST_OK;
 }
 
-/* RelayKind.put_ask(): KVD AUTH has the same payload and answer as AUTH of the binary protocol. */
+/* Appends KVD AUTH, which has the same payload and answer as AUTH of the binary protocol (RelayKind.put_ask()). */
 static Status
 put_ask(Buf *out, Slice payload)
 {
@@ -82,7 +85,7 @@ put_ask(Buf *out, Slice payload)
 	return redis_put_command(out, words, 3);
 }
 
-/* RelayKind.ask() */
+/* Sends KVD AUTH with this payload, and waits for the answer (RelayKind.ask()). Returns false if none comes. */
 static bool
 ask(Relay *r, Slice payload, Slice *answer, uint64_t deadline_ns)
 {
@@ -105,7 +108,7 @@ ask(Relay *r, Slice payload, Slice *answer, uint64_t deadline_ns)
 	return true;
 }
 
-/* Does the answer that has come refuse the connection for lack of room? Tells the relay. */
+/* Returns true, and tells the relay, if the other node has refused the connection because it has too many clients. */
 static bool
 is_full(Relay *r)
 {
@@ -116,7 +119,9 @@ is_full(Relay *r)
 	return full;
 }
 
-/* Before the greeting, which a stranger gets no answer to. */
+/*
+ * Authenticates the connection. This comes before the greeting, which an unauthenticated client would get no answer to.
+ */
 static bool
 speak(Relay *r, bool fresh, uint64_t deadline_ns)
 {
@@ -147,7 +152,7 @@ has_write(const Relay *r)
 	return n > 0;
 }
 
-/* RelayKind.prepare() */
+/* Authenticates the connection, and tells the other node the client's state (RelayKind.prepare()). */
 static bool
 greet(Relay *r, bool fresh, uint64_t deadline_ns)
 {
@@ -193,7 +198,10 @@ resp_last_answer(Slice in, uint64_t answers, size_t *at, size_t *len)
 	return true;
 }
 
-/* RelayKind.answer() */
+/*
+ * Finds the length of an item's answers in `in`, and sets *refused if the item has to be sent again
+ * (RelayKind.answer()).
+ */
 static bool
 answer_to(const RelayItem *i, Slice in, size_t *len, bool *refused)
 {
@@ -203,7 +211,7 @@ answer_to(const RelayItem *i, Slice in, size_t *len, bool *refused)
 		return false;
 	if (*len == 0)
 		return true;
-	/* MOVED: its keys are on their way, and that node has not heard where they are. */
+	/* MOVED means that the keys are being moved, and that the other node has not heard yet where they are. */
 	*refused = slice_has_prefix(slice_of(in.data + at, *len), slice_str("-MASTERDOWN ")) ||
 			   ((i->tag & RESP_TAG_TAKES_MOVED) == 0 &&
 				slice_has_prefix(slice_of(in.data + at, *len), slice_str("-MOVED "))) ||

@@ -12,19 +12,30 @@
 #include "resp_client.h"
 
 typedef struct RespLink {
-	RouteLink link;        /* comes first */
-	int version, database; /* as the other node was told */
-	bool no_touch;         /* the same */
-	bool wrote;            /* it has carried a write */
-	uint64_t connections;  /* how many it has begun */
+	/* This member must come first, because pointers to it are cast to RespLink. */
+	RouteLink link;
+	/* The protocol version and the database that the other node was last told. */
+	int version, database;
+	/* The state of CLIENT NO-TOUCH that the other node was last told. */
+	bool no_touch;
+	/* True if the connection has carried a write. */
+	bool wrote;
+	/* How many connections have been opened so far. */
+	uint64_t connections;
 } RespLink;
 
-/* RelayItem.tag is the number of its answers, and this bit if MOVED is for the client and no reason to try again. */
+/*
+ * RelayItem.tag is the number of answers that the item gets. This bit is added if MOVED is to be passed to the client,
+ * instead of causing another try.
+ */
 #define RESP_TAG_TAKES_MOVED (UINT64_C(1) << 63)
 
 extern const RelayKind resp_relay_kind;
 
-/* Of several answers the last one's place in `in`. False as resp_answer_length(); *len 0: not all have come. */
+/*
+ * Finds the offset and length of the last of `answers` answers in `in`. *len is 0 if they have not all arrived. Returns
+ * false if the bytes are malformed.
+ */
 bool resp_last_answer(Slice in, uint64_t answers, size_t *at, size_t *len);
 
 #endif

@@ -2,11 +2,11 @@
  * resp_recall.c - rebuilds the answers to a forwarded pipeline after they were lost. Runs in a backend on a leader.
  *
  * After a failover the forwarding node does not know which writes were done, and repeating them might do them twice. So
- * such writes are logged with *notes*, which have the request id and the answers (backend/outcome_log.h). The node
- * sends the pipeline again as a *recall*, and the leader searches its log for the notes instead of running the
+ * such writes are logged with outcome records, which have the request id and the answers (backend/outcome_log.h). The
+ * node sends the pipeline again as a *recall*, and the leader searches its log for those records instead of running the
  * requests.
  *
- * All requests up to the last one that took effect are answered, with an error if no note has kept the answer. The
+ * All requests up to the last one that took effect are answered, with an error if no record has kept the answer. The
  * later ones have done nothing, so their sender repeats them.
  */
 #include "backend/outcome_log.h"
@@ -18,17 +18,22 @@
 #include "resp_steps.h"
 
 typedef struct Recalled {
-	size_t end;     /* of the request, in the input */
-	int64_t flags;  /* of its command */
-	size_t at, len; /* of its answer in Client.out. A length of 0 means that there is none */
+	/* The offset in the input at which the request ends. */
+	size_t end;
+	/* The flags of the request's command. */
+	int64_t flags;
+	/* The offset and length of the request's answer in Client.out. A length of 0 means that there is none. */
+	size_t at, len;
 	bool is_too_large;
-	size_t messages_len; /* of its requests for the other shards, which follow the answer */
+	/* The length of the requests for the other shards, which follow the answer. */
+	size_t messages_len;
 } Recalled;
 
 typedef struct Recall {
 	RespClient *k;
 	ARRAY_OF(Recalled) requests;
-	size_t done; /* so many of them get an answer */
+	/* The number of requests, from the first one on, that get an answer. */
+	size_t done;
 } Recall;
 
 static Recalled *
@@ -56,7 +61,7 @@ list_requests(Recall *r, RespParser *parser)
 	return ST_OK;
 }
 
-/* How many requests end at this byte or before? */
+/* Returns how many requests end at or before the offset `end` of the input. */
 static size_t
 count_until(const Recall *r, size_t end)
 {
@@ -74,7 +79,10 @@ count_until(const Recall *r, size_t end)
 	return low;
 }
 
-/* The answers from `mark` on in Client.out are those of the last of the first `count` requests. */
+/*
+ * Assigns the answers from the offset `mark` of Client.out to consecutive requests, of which the last has the index
+ * count - 1.
+ */
 static Status
 assign_answers(Recall *r, size_t mark, size_t count)
 {
@@ -93,7 +101,10 @@ assign_answers(Recall *r, size_t mark, size_t count)
 	return ST_OK;
 }
 
-/* OutcomeVisit. A request may have run several times, so a later entry replaces an earlier one. */
+/*
+ * Takes the answers from one entry of an outcome record (OutcomeVisit). A request may have run several times, so a
+ * later entry replaces an earlier one.
+ */
 static Status
 take_entry(void *recall, const OutcomeEntry *e, const WriteOutcome *outcome)
 {
@@ -127,7 +138,10 @@ take_entry(void *recall, const OutcomeEntry *e, const WriteOutcome *outcome)
 	return buf_append_slice(out, messages);
 }
 
-/* failure: why the log could not be searched, or NULL. Notes leave out the usual answers inside a MULTI. */
+/*
+ * Answers a request for which no outcome record has an answer. The records leave out the usual answers inside a MULTI.
+ * `failure` says why the log could not be searched, or is NULL.
+ */
 static Status
 answer_without_outcome(RespClient *k, const Recalled *one, bool is_queued, const char *failure)
 {
@@ -144,7 +158,10 @@ answer_without_outcome(RespClient *k, const Recalled *one, bool is_queued, const
 	return resp_put_error(out, st, failure != NULL ? failure : status_detail());
 }
 
-/* A call without an answer has done nothing, and is repeated. That is right for a pop that has found nothing. */
+/*
+ * Answers a request by sending its KVD STEP requests again. A CALL without an answer counts as not done, and is
+ * repeated, which is right for a pop that has found nothing.
+ */
 static Status
 answer_from_steps(RespClient *k, const Recalled *one, Slice steps)
 {
@@ -160,7 +177,10 @@ answer_from_steps(RespClient *k, const Recalled *one, Slice steps)
 	return ST_OK;
 }
 
-/* The old leader may have failed before all shards had the messages of a transaction. */
+/*
+ * Appends a logged answer. The messages of a transaction are sent again first, because the old leader may have failed
+ * before all shards had them.
+ */
 static Status
 answer_from_outcome(RespClient *k, const Recalled *one, Slice found)
 {
@@ -173,7 +193,9 @@ answer_from_outcome(RespClient *k, const Recalled *one, Slice found)
 	return resp_put_error(&k->client.out, ST_OUTCOME_UNKNOWN, status_detail());
 }
 
-/* found: the answers of the notes, in the order of the log. */
+/*
+ * Answers the requests in their order. `found` contains the answers from the outcome records, in the order of the log.
+ */
 static Status
 answer_in_order(const Recall *r, Slice found, const char *failure)
 {
@@ -218,7 +240,8 @@ resp_recall(Client *c)
 	Recall r = { .k = resp_client(c) };
 	Status st;
 
-	r.k->read_unnamed = r.k->tracks_script; /* no note says what a script has read */
+	/* No outcome record says what a script has read. */
+	r.k->read_unnamed = r.k->tracks_script;
 	if (c->pooled)
 		return route_recall_borrowed(&r.k->router);
 	st = list_requests(&r, &parser);

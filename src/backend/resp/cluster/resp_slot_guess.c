@@ -19,7 +19,7 @@
 #include "resp_kind.h"
 
 #define CHANCE_MAX 1e-6
-/* SCAN and KEYS give any client keys of this shard alone. For so long after them, its keys prove nothing. */
+/* SCAN and KEYS give any client keys of this shard alone. So for this long after them, its keys prove nothing. */
 #define LISTED_NS UINT64_C(60000000000)
 
 static bool
@@ -38,7 +38,7 @@ first_slot(const Ownership *o, uint32_t range)
 	return (unsigned) o->range[range].start.bytes[0] << 8 | o->range[range].start.bytes[1];
 }
 
-/* How likely is it that a client without a map has used only such slots? */
+/* Returns the probability that a client without a map would have used only slots that this shard has or had. */
 static double
 chance(const RespClient *k, const Ownership *o)
 {
@@ -89,7 +89,10 @@ receivers(void)
 	return shards;
 }
 
-/* The client has just connected, has read the map, or uses keys and so gets MOVED. */
+/*
+ * Notes which shards the client may know. This is called when it has just connected, has read the map, or uses keys and
+ * so would get MOVED.
+ */
 static void
 note_shards(RespClient *k)
 {
@@ -102,7 +105,10 @@ note_shards(RespClient *k)
 		k->guess.shards |= bit_of(r[i].shard);
 }
 
-/* A plain client may read in the order of slots what another connection of its pool has listed. */
+/*
+ * Returns true if clients are presumed plain, so that no guess is made. A plain client may read, in the order of slots,
+ * what another connection of its pool has listed.
+ */
 static bool
 expects_plain_clients(void)
 {

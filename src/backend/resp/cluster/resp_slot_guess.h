@@ -14,16 +14,17 @@
 
 #include "resp_client.h"
 
-/* Call one of these before a request is routed, where there are shards. They may change k->routes. */
+/* With shards, call one of these before a request is routed. They note its key, and may change Router.knows_shards. */
 void resp_slot_guess_request(RespClient *k, const RespRequest *r);
 void resp_slot_guess_key(RespClient *k, Slice key);
-/* The client has sent a command that only cluster clients send: it gets MOVED from now on. */
+/* Notes that the client has sent a command that only clients of Redis Cluster send. It gets MOVED from now on. */
 void resp_slot_guess_settle(RespClient *k);
-/* The client has left. */
+/* Frees the guess when the client has left. */
 void resp_slot_guess_end(RespClient *k);
 /*
- * Is the request about all keys of this shard, which has given slots to a new shard since the connection last used a
- * key? A client that sends it to every shard of an old map would miss keys. True only once for each new shard.
+ * Returns true if the request is about all keys of this shard, which has given slots to a new shard since the
+ * connection last used a key. A client that sends it to every shard of an old map would miss keys. The result is true
+ * only once for each new shard.
  */
 bool resp_slot_guess_is_stale(RespClient *k, const RespRequest *r);
 

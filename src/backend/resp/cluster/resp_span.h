@@ -15,13 +15,19 @@
 
 /* May this request have keys in several shards or slots? */
 bool resp_may_span(const RespClient *k, const RespRequest *r);
-/* REQUIRES resp_may_span(). False: one shard can answer it in the usual way. */
+/*
+ * Returns true if the request has to be divided among shards, and false if one shard can answer it in the usual way.
+ * REQUIRES resp_may_span().
+ */
 bool resp_has_to_span(const RespClient *k, const RespRequest *r);
-/* The client's mistake or missing permission that would make one of the shards refuse its part. */
+/*
+ * Checks the sizes of the keys, and for a write the permissions, so that no shard refuses its subrequest while the
+ * others run theirs.
+ */
 KV_CHECK Status resp_span_check_keys(RespClient *k, const RespRequest *r);
-/* Run it, and append its answer. It may park. */
+/* Runs the request on all shards that it concerns, and appends the merged answer. The client may park. */
 KV_CHECK Status resp_span(RespClient *k, const RespRequest *r);
-/* The client leaves. */
+/* Frees RespClient.span, if there is one. */
 void resp_span_end(RespClient *k);
 
 #endif

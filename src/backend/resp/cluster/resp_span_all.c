@@ -19,7 +19,7 @@ begin(RespClient *k, const RespRequest *r)
 	return resp_part_bounds(r, &k->span->bounds);
 }
 
-/* By the map, which may be behind. */
+/* Returns true if the shard has keys within the bounds, according to this node's map, which may be outdated. */
 static bool
 has_some(uint16_t shard, int database, const PartBounds *b)
 {

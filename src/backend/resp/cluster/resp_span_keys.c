@@ -15,9 +15,11 @@
 
 /* An element of RespSpan.keys. */
 typedef struct SpanKey {
-	uint16_t shard; /* that was last asked for it */
+	/* The shard that was last asked for the key. */
+	uint16_t shard;
 	bool is_done;
-	uint32_t at, len; /* of its answer in RespSpan.elements */
+	/* The offset and length of the key's answer in RespSpan.elements. */
+	uint32_t at, len;
 } SpanKey;
 
 static SpanKey *
@@ -37,7 +39,7 @@ begin(RespClient *k, const RespRequest *r)
 	return ST_OK;
 }
 
-/* RouteQuestion.at counts the keys of a shard. */
+/* Makes a subrequest for each shard that has unfinished keys. RouteQuestion.at counts the shard's keys. */
 static Status
 ask(RespClient *k, const RespRequest *r)
 {

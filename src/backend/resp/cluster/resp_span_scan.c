@@ -1,12 +1,12 @@
 /*
  * resp_span_scan.c - SCAN over all shards, for a client that takes them for one server. Runs in a backend.
  *
- * A page is filled by subrequests (*parts*) to one shard after the other. The scan advances by *places*, positions in
- * the order of all keys, and not by shards. So it misses no key that moves to another shard meanwhile. The shard that
- * ends a page keeps its position, and its id is in the upper bits of the cursor. So the client may continue at any
- * node.
+ * A page is filled by subrequests (*parts*) to one shard after the other. The scan advances by sort keys, which are
+ * positions in the order of all keys, and not by shards. So it misses no key that moves to another shard meanwhile. The
+ * shard that ends a page keeps its position, and its id is in the upper bits of the cursor. So the client may continue
+ * at any node.
  *
- * A part answers with a cursor, the keys, and the place at which another shard has to continue, or null.
+ * A part answers with a cursor, the keys, and the sort key at which another shard has to continue, or null.
  */
 #include <stdio.h>
 
@@ -63,7 +63,10 @@ begin(RespClient *k, const RespRequest *r)
 	return buf_set(&s->place, slice_buf(&s->bounds.start));
 }
 
-/* A scan starts again if the shard that kept its position was removed. A cursor without a shard is of the first one. */
+/*
+ * Returns the shard to ask next. A scan starts again if the shard that kept its position was removed. A cursor without
+ * a shard's id belongs to FIRST_SHARD.
+ */
 static uint16_t
 next_shard(RespSpan *s, int database)
 {

@@ -14,51 +14,62 @@
 
 typedef struct RespSpan {
 	const struct SpanKind *kind;
-	bool asks;         /* the questions of a round are open */
-	bool is_complete;  /* the rounds so far have given the whole answer */
-	bool has_advanced; /* the next round need not wait for a move */
+	/* True while the subrequests of a round are under way. */
+	bool asks;
+	/* True if the rounds so far have given the whole answer. */
+	bool is_complete;
+	/* True if the last round has made progress, so that the next one need not wait for a move to end. */
+	bool has_advanced;
 	RouteTries tries;
-	int parts_done; /* in all rounds */
+	/* The number of subrequests that shards have carried out, in all rounds. */
+	int parts_done;
 
-	/* What the answer is made of. */
-	uint8_t type; /* the first byte of the parts' answers */
+	/* The next fields collect the answer. `type` is the first byte of the shards' answers, and so their RESP type. */
+	uint8_t type;
 	int64_t count;
 	Buf elements;
-	bool lacks_weights; /* a shard has not told of how many keys it has chosen one */
+	/* For RANDOMKEY: true if a shard has not said among how many keys it has chosen. */
+	bool lacks_weights;
 
-	Buf keys;          /* resp_span_keys.c */
-	PartBounds bounds; /* of a command about all keys */
-	uint64_t coverage; /* resp_span_all.c: what is still missing */
-	uint64_t cursor;   /* resp_span_scan.c, as the next one */
+	/* For a command that names its keys: a SpanKey for each (resp_span_keys.c). */
+	Buf keys;
+	/* For a command about all keys: the range of sort keys that it concerns. */
+	PartBounds bounds;
+	/* The checksum of the ranges that no shard has covered yet, which is 0 when all are covered (resp_span_all.c). */
+	uint64_t coverage;
+	/* For SCAN: the cursor, and in `place` the sort key, at which the scan continues (resp_span_scan.c). */
+	uint64_t cursor;
 	Buf place;
 } RespSpan;
 
 typedef struct SpanKind {
-	/* Not OK: the request is refused. */
+	/* Prepares the command before the first round. A failure refuses the request. */
 	Status (*begin)(RespClient *k, const RespRequest *r);
-	/* Open the questions of a round. */
+	/* Creates the subrequests of one round, with route_question(). */
 	Status (*ask)(RespClient *k, const RespRequest *r);
-	/* A shard has done its part. */
+	/* Merges the answer of a shard that has carried out its subrequest. */
 	Status (*take)(RespClient *k, const RespRequest *r, uint16_t shard, Slice answer);
 	Status (*answer)(RespClient *k, const RespRequest *r);
 } SpanKind;
 
 extern const SpanKind span_of_keys, span_of_all, span_of_scan;
 
-/* Is it a SCAN whose last page has spanned the shards? That may have been on another connection. */
+/* Returns true for a SCAN whose cursor comes from a page that spanned the shards, perhaps on another connection. */
 bool span_continues_scan(const RespRequest *r);
 
-/* Begin KVD PART for a command of so many words. */
+/*
+ * Appends the beginning of KVD PART for a command of `words` words. `place` is the sort key at which a SCAN continues.
+ */
 KV_CHECK Status span_put_head(Buf *out, Slice place, size_t words);
-/* BATCH_TOO_LARGE: an answer of so many bytes exceeds command_memory or user_memory. */
+/* Returns BATCH_TOO_LARGE if an answer of this size exceeds command_memory or user_memory. */
 KV_CHECK Status span_check_memory(size_t bytes);
-/* Add to RespSpan.elements. BATCH_TOO_LARGE */
+/* Appends to RespSpan.elements. Returns BATCH_TOO_LARGE if the merged answer becomes too large. */
 KV_CHECK Status span_keep(RespSpan *s, Slice elements);
-/* Has the question done nothing, because keys or the lead have moved? */
+/* Returns true if the subrequest has done nothing, because its keys or the leadership have moved. */
 bool span_has_moved(const RouteQuestion *q);
 /* Does the shard's answer begin with this text? */
 bool span_answers_with(const RouteQuestion *q, const char *text);
-/* PROTOCOL: a shard's answer has not the form that its part has. */
+/* Returns PROTOCOL, with the detail that a shard has answered its subrequest in an unknown form. */
 KV_CHECK Status span_bad_answer(void);
 
 #endif

@@ -20,7 +20,10 @@ bool resp_may_split(const RespClient *k, const RespRequest *r);
 /* Can no move separate the keys of the request from `key`? */
 bool resp_keys_stay_with(const RespRequest *r, Slice key);
 
-/* Outside of MULTI. *taken: the request is split, alone or as the first one of a batch. It may park. */
+/*
+ * Splits a request outside of MULTI among the shards if that is needed or pays, alone or with the requests after it.
+ * Sets *taken if it does. The client may park.
+ */
 KV_CHECK Status resp_split_request(RespClient *k, const RespRequest *r, bool *taken);
 
 /* The requests of a MULTI without WATCH. */
@@ -31,12 +34,15 @@ typedef struct SplitQueue {
 } SplitQueue;
 
 bool resp_splits_multi(const RespClient *k, const SplitQueue *queue);
-/* REQUIRES resp_splits_multi(). End the MULTI, run it, and answer `exec`. It may park. */
+/*
+ * Ends the MULTI, runs its commands in their shards, and answers `exec`. The client may park. REQUIRES
+ * resp_splits_multi().
+ */
 KV_CHECK Status resp_split_multi(RespClient *k, const RespRequest *exec, const SplitQueue *queue);
 
 /* May a request that is being split have changed a key? */
 bool resp_split_has_written(const RespClient *k);
-/* The client leaves. */
+/* Frees RespClient.split, if there is one. */
 void resp_split_end(RespClient *k);
 
 #endif

@@ -31,7 +31,7 @@ resp_split_has_written(const RespClient *k)
 	return s != NULL && s->kind != SPLIT_MESSAGES && has_written(split_next(s), split_end(s));
 }
 
-/* Nothing of the request is done. */
+/* Answers with the failure of a request of which nothing is done. */
 static Status
 refuse(RespClient *k, const SplitFailure *f)
 {
@@ -109,7 +109,10 @@ split_answer_next(RespClient *k, const RespRequest *r)
 	return ST_OK;
 }
 
-/* As in an atomic MULTI, a mistake is the answer to its command, but these two refuse all commands. */
+/*
+ * Returns true if the failure refuses the whole MULTI. As in an atomic MULTI, other mistakes are only the answer to
+ * their own command.
+ */
 static bool
 refuses_multi(const SplitFailure *f)
 {
@@ -149,7 +152,7 @@ answer_queued(RespClient *k, const RespRequest *r)
 	return resp_simple(k, "QUEUED");
 }
 
-/* A further MULTI of the batch. */
+/* Answers the MULTI that begins a further transaction of the batch. */
 static Status
 answer_multi(RespClient *k, const RespRequest *r)
 {

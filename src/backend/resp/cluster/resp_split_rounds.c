@@ -22,9 +22,9 @@
 #include "resp_split_state.h"
 #include "resp_steps.h"
 
-/* While more answers than this wait for earlier ones, only the shards of the next command are asked. */
+/* While more bytes of answers than this wait for earlier answers, only the shards of the next command are asked. */
 #define EARLY_BYTES ((size_t) 1 << 20)
-/* While more than this for each shard do, a batch continues command by command. */
+/* While more bytes of answers than this for each shard wait, a batch continues command by command. */
 #define EARLY_BYTES_MAX ((size_t) 2 << 20)
 
 Status
@@ -141,7 +141,7 @@ choose_pieces(RespClient *k, const SplitCommand *c, uint32_t stage, bool adds_sh
 	return ST_OK;
 }
 
-/* Of the command as this shard gets it; 0: it gets none. */
+/* Returns the number of words in the command as this shard gets it, or 0 if it gets none of its pieces. */
 static size_t
 words_for(const RespSplit *s, const SplitCommand *c, uint16_t shard)
 {
@@ -171,7 +171,7 @@ put_command(const RespSplit *s, const SplitCommand *c, RouteQuestion *q)
 	return ST_OK;
 }
 
-/* RouteQuestion.at counts the commands that write. */
+/* Encodes the subrequest for one shard. RouteQuestion.at counts its commands that write. */
 static Status
 put_subrequest(const RespSplit *s, RouteQuestion *q)
 {
@@ -259,7 +259,10 @@ is_due_at(const RespClient *k, const SplitPiece *p, uint16_t shard)
 	return (k->split->kind == SPLIT_MESSAGES ? p->shard : split_shard_of(k, p->key)) == shard;
 }
 
-/* If the shard has not answered, its later pieces fail, too. Each would wait again, or overtake a write in doubt. */
+/*
+ * Fails the pieces of a failed subrequest. If the shard has not answered, its later pieces fail, too, because each
+ * would wait again, or overtake a write that is in doubt.
+ */
 static Status
 take_failure(RespClient *k, const RouteQuestion *q)
 {
@@ -364,7 +367,11 @@ skip_removed_shard(const RespClient *k, uint16_t shard)
 
 typedef struct Round {
 	bool has_advanced;
-	bool was_refused; /* a batch as a whole. That must not change an answer, so each command is tried alone */
+	/*
+	 * True if a shard has refused a batch as a whole. That must not change an answer, so each command is then tried
+	 * alone.
+	 */
+	bool was_refused;
 } Round;
 
 static Status

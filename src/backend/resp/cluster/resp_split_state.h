@@ -16,19 +16,28 @@ typedef enum SplitKind { SPLIT_PIPELINE, SPLIT_MULTI, SPLIT_MESSAGES } SplitKind
 
 /* One key of a command, or the copy of a message for one shard. */
 typedef struct SplitPiece {
-	Slice words;    /* its arguments, as they are sent */
-	Slice key;      /* in `words` */
-	uint32_t stage; /* it is sent when all pieces of earlier stages have ended */
-	uint16_t shard; /* that was last asked for it */
-	bool is_asked;  /* in the present round */
+	/* The piece's arguments, encoded as they are sent. */
+	Slice words;
+	/* The key, which points into `words`. */
+	Slice key;
+	/* The piece is sent only when all pieces with a lower stage have ended. */
+	uint32_t stage;
+	/* The shard to which the piece was last sent. */
+	uint16_t shard;
+	/* True if the piece is sent in the present round. */
+	bool is_asked;
 	bool has_ended;
-	Slice answer; /* the element for this key, or else the shard's answer to the command */
+	/* The element of the shard's answer that belongs to this key, or else the shard's whole answer to the command. */
+	Slice answer;
 } SplitPiece;
 
 typedef struct SplitFailure {
-	Slice text;     /* data NULL: there is no failure */
-	Status outcome; /* OK: the text is an error that the shard has answered */
-	uint16_t shard; /* 0: this node has refused the command */
+	/* The error message. Its data is NULL if there is no failure. */
+	Slice text;
+	/* The status of the failure, or OK if `text` is an error that the shard has answered. */
+	Status outcome;
+	/* The shard that has failed, or 0 if this node has refused the command. */
+	uint16_t shard;
 } SplitFailure;
 
 /* What one shard has answered to one command. */
@@ -41,33 +50,46 @@ typedef struct SplitAnswer {
 typedef struct SplitCommand {
 	const RespCommand *row;
 	size_t input_bytes;
-	bool joins_previous; /* in one MULTI */
+	/* True if the command is in the same MULTI as the previous one. */
+	bool joins_previous;
 	SplitPiece *piece, *end;
 	size_t words_of_piece;
-	size_t left; /* pieces that have not ended */
+	/* The number of pieces that have not ended. */
+	size_t left;
 	bool may_have_written;
-	uint8_t type;         /* the first byte of the shards' answers */
-	int64_t sum;          /* of their numbers */
-	SplitFailure failure; /* the first one */
+	/* The first byte of the shards' answers, and so their RESP type. */
+	uint8_t type;
+	/* The sum of the numbers that the shards have answered. */
+	int64_t sum;
+	/* The first failure of one of the command's pieces. */
+	SplitFailure failure;
 	SplitAnswer *answers;
 } SplitCommand;
 
 typedef struct RespSplit {
 	SplitKind kind;
 	ARRAY_OF(SplitCommand) commands;
-	size_t next;       /* the first command whose answer the client lacks */
-	size_t pieces;     /* of all commands */
-	KeyTable keys;     /* resp_split.c */
-	bool goes_singly;  /* the round has only the next command, or its MULTI */
-	bool stays_single; /* so has each further one */
-	bool asks;         /* the questions of a round are open */
-	size_t queued;     /* commands of the next MULTI that have got their QUEUED */
+	/* The index of the first command that has not been answered to the client. */
+	size_t next;
+	/* The number of pieces of all commands. */
+	size_t pieces;
+	/* A KeyStage for each key, which orders the commands on that key (resp_split.c). */
+	KeyTable keys;
+	/* True if the present round has only the next command, or its MULTI. */
+	bool goes_singly;
+	/* True if every further round has only one command or MULTI. */
+	bool stays_single;
+	/* True while the subrequests of a round are under way. */
+	bool asks;
+	/* How many commands of the next MULTI have been answered with QUEUED. */
+	size_t queued;
 	const RespCommand *multi_row, *exec_row;
 	bool round_writes;
 	int round_ms;
 	RouteTries tries;
 	Arena memory;
-	size_t answer_bytes; /* in SplitCommand.answers of all commands */
+	/* The bytes in SplitCommand.answers of all commands. */
+	size_t answer_bytes;
 } RespSplit;
 
 static inline SplitCommand *
@@ -99,11 +121,14 @@ split_writes(const SplitCommand *c)
 }
 
 /* ---- resp_split_rounds.c */
-/* Have *bytes point to a copy in `memory`. */
+/* Copies *bytes into `memory`, and makes *bytes point to the copy. */
 KV_CHECK Status split_keep(Arena *memory, Slice *bytes);
 void split_free_answers(RespSplit *s, SplitCommand *c);
 uint16_t split_shard_of(const RespClient *k, Slice key);
-/* Ask the shards until all pieces of `c` have ended. PARKED: the client has parked. Others close the connection. */
+/*
+ * Asks the shards until all pieces of `c` have ended. Returns PARKED if the client has parked. Any other failure closes
+ * the connection.
+ */
 KV_CHECK Status split_run(RespClient *k, const SplitCommand *c);
 
 /* ---- resp_split_answer.c. These are RespHandlers for resp_continue_with(). */

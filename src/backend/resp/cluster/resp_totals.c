@@ -19,8 +19,10 @@
 /* An older release ignores the last word of these, as it does any unknown section. */
 #define QUESTION_RECENT "*4\r\n$4\r\nINFO\r\n$8\r\nkeyspace\r\n$5\r\nlocal\r\n$6\r\nrecent\r\n"
 #define QUESTION_BRIEF "*4\r\n$4\r\nINFO\r\n$8\r\nkeyspace\r\n$5\r\nlocal\r\n$7\r\nbriefly\r\n"
-#define PATIENCE_MS 3000 /* exporters have to get the rest of INFO in time */
-#define EXACT_MS 6000    /* for a count that goes up to its bound, and then waits for the reaper */
+/* The wait for other shards is short, because exporters have to get the rest of INFO in time. */
+#define PATIENCE_MS 3000
+/* The wait for exact numbers allows for a count that goes up to its bound, and then waits for the reaper. */
+#define EXACT_MS 6000
 
 bool
 resp_totals_may_span(const RespClient *k)

@@ -10,12 +10,12 @@
 #include "backend/key_count.h"
 #include "resp_commands.h"
 
-/* A bare INFO waits so long for another shard. */
+/* How long an INFO without arguments waits for another shard, in ms. */
 #define RESP_TOTALS_BRIEF_MS 250
 
 /* Does the client take several shards for one server, and may its request wait for them? */
 bool resp_totals_may_span(const RespClient *k);
-/* Add what the other shards show to this client. TIMEOUT names one that has failed. */
+/* Adds the numbers of keys that the other shards show to this client to `total`. Returns TIMEOUT if a shard fails. */
 KV_CHECK Status resp_totals_add_others(RespClient *k, bool briefly, bool exact,
 									   KeyCount total[RESP_DATABASES]);
 

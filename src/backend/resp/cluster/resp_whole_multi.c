@@ -14,10 +14,16 @@
 #include "resp_rerun.h"
 #include "resp_split.h"
 
-/* A refusal takes back the answers to them, so those have to be in the last piece of their frame. */
+/*
+ * The most commands of a MULTI that is forwarded whole. A refusal takes back their answers, so those have to be in the
+ * last piece of their frame.
+ */
 #define QUEUED_MAX 512
 
-/* All that would make this node answer one of the requests itself. After a refusal, it finds the cause. */
+/*
+ * Returns true if this node might have to answer one of the MULTI's requests itself. After a refusal by another node,
+ * the MULTI is queued here, which finds the cause.
+ */
 static bool
 must_answer_locally(const RespClient *k)
 {
@@ -40,7 +46,10 @@ resp_take_ahead(const Client *c, RespParser *parser, size_t *at, RespRequest *r)
 	return r->command != NULL && resp_has_arity(r->command, r->n) ? r->command : NULL;
 }
 
-/* *end: of the EXEC. ROUTE_HERE: the requests have no one place, they are split, or there is no EXEC. */
+/*
+ * Returns the one destination of all requests up to the next EXEC, and in *end the offset after that EXEC. Returns
+ * ROUTE_HERE if they have no common destination, if they are split, or if the EXEC has not arrived.
+ */
 static RouteDestination
 find_exec(const RespClient *k, RespParser *parser, size_t *end)
 {
