@@ -14,47 +14,68 @@
 /* ---- resp_cmd_try.c: for the functions of the commands */
 
 typedef struct RespWait {
-	int64_t timeout_ms; /* 0: for ever */
-	int keys;           /* so many of the command's keys are waited for, from the first one on */
-	/* The command takes what it finds, so a change wakes only one waiter. REQUIRES that none of the keys exists. */
+	/* The command's timeout, or 0 if it waits for ever. */
+	int64_t timeout_ms;
+	/* How many of the command's keys are waited for, from the first one on. */
+	int keys;
+	/*
+	 * True if the command takes what it finds, so that a change wakes only one waiter. REQUIRES that none of the keys
+	 * exists.
+	 */
 	bool in_line;
-	Slice last_words; /* they replace the last arguments in later tries; each begins with a space */
+	/* Words that replace the command's last arguments in later tries. Each begins with a space. */
+	Slice last_words;
 } RespWait;
 
-/* Is this a try? Otherwise the command has to answer at once. */
+/* Returns true if the running command may wait by resp_block_wait(). In MULTI or a script it has to answer at once. */
 bool resp_may_block(void);
-/* Has the command waited already? Then a try that finds nothing must write nothing, or it would wake itself. */
+/*
+ * Returns true if the running command has waited before. If it finds nothing again, it must write nothing, or it would
+ * wake itself.
+ */
 bool resp_has_blocked(void);
-/* The try has found nothing in so many of its keys. */
+/* Notes that the running command has found nothing in its first `keys` keys. */
 void resp_block_passes(int keys);
-/* REQUIRES resp_may_block(). In place of an answer. */
+/* Says what the running command waits for. Call this instead of appending an answer. REQUIRES resp_may_block(). */
 KV_CHECK Status resp_block_wait(RespClient *k, const RespWait *wait);
-/* A timeout in seconds with a fraction, and one in whole milliseconds. BAD_REQUEST: the text is Redis'. */
+/*
+ * These parse a timeout, in seconds with a fraction or in whole milliseconds. They return BAD_REQUEST, with Redis'
+ * message, if it is invalid.
+ */
 KV_CHECK Status resp_timeout_seconds(Slice arg, int64_t *ms);
 KV_CHECK Status resp_timeout_ms(Slice arg, int64_t *ms);
 
 /* ---- resp_cmd_try.c: for resp_block.c */
 
-/* KVD TRY, RECALL and AWAIT have so many arguments before the command. */
+/* The number of words before the blocking command in KVD TRY, RECALL and AWAIT. */
 #define RESP_TRY_WORDS 3
-/* KVD AWAIT waits at most so long. Older releases refuse more than the second time. */
+/* The longest wait of KVD AWAIT, in ms. Older releases refuse more than RESP_AWAIT_BRIEF_MS. */
 #define RESP_AWAIT_MS 25000
 #define RESP_AWAIT_BRIEF_MS 1000
 
-/* Run one try on this node, in a transaction. *waits: as far as is known before the commit, it has found nothing. */
+/*
+ * Runs a blocking command once on this node, in a transaction, without blocking. `again` says that it has waited
+ * before. *waits is set if it has found nothing, as far as is known before the commit.
+ */
 KV_CHECK Status resp_try(RespClient *k, const RespRequest *r, bool again, bool *waits);
-/* Run a try, and throw its writes and its answer away. Returns at which key it has ended, from 1 on; 0: it waits. */
+/*
+ * Runs a blocking command once, and discards its writes and its answer. Returns the position of the key at which it
+ * ended, from 1 on, or 0 if it would wait.
+ */
 int resp_would_answer(RespClient *k, RespRequest *r, bool again);
-/* The timeout that a try would tell. False: the command has none, or a wrong one. */
+/* Finds the timeout of a blocking command in its arguments. Returns false if it has none, or an invalid one. */
 bool resp_timeout_of(const RespRequest *r, int64_t *ms);
-/* Does the answer of a try say that the command has to wait? wait->last_words points into it. */
+/*
+ * Returns true, and fills *wait, if the answer of a try says that the command has to wait. wait->last_words points into
+ * the answer.
+ */
 bool resp_try_waits(Slice answer, RespWait *wait);
 
 /* ---- resp_cmd_xread.c */
 
-/* Is it XREADGROUP, and of which group? REQUIRES that a try has accepted the arguments. */
+/* Returns true if the request is XREADGROUP, and sets *group. REQUIRES that a try has accepted the arguments. */
 bool resp_reads_for_group(const RespRequest *r, Slice *group);
-/* The value of an option of XREAD or XREADGROUP. False: the request does not have it. */
+/* Finds the value of an option of XREAD or XREADGROUP. Returns false if the request does not have the option. */
 bool resp_read_option(const RespRequest *r, const char *name, Slice *value);
 
 /* ---- resp_block.c */
@@ -63,16 +84,25 @@ bool resp_read_option(const RespRequest *r, const char *name, Slice *value);
 bool resp_runs_in_tries(const RespClient *k, const RespRequest *r);
 /* Run a command that is RESP_BLOCKS. REQUIRES that it is not in MULTI or in a script. */
 KV_CHECK Status resp_block(RespClient *k, const RespRequest *r);
-/* Answer resp_would_answer() as soon as it is not 0, or after `ms`. REQUIRES that the keys are valid. */
+/*
+ * Carries out KVD AWAIT: answers with the result of resp_would_answer() as soon as that is not 0, or after `ms`.
+ * REQUIRES that the keys are valid.
+ */
 KV_CHECK Status resp_block_look(RespClient *k, const RespRequest *r, int ms);
-/* *taken: the keys of this LMPOP or ZMPOP may be apart, so it takes the steps of its blocking sibling. */
+/*
+ * If the keys of this LMPOP or ZMPOP may be in several shards, runs it in the way of BLMPOP or BZMPOP, but without
+ * waiting, and sets *taken.
+ */
 KV_CHECK Status resp_block_span_mpop(RespClient *k, const RespRequest *r, bool *taken);
-/* The client leaves. */
+/* Ends and frees the client's blocking command, if there is one. */
 void resp_block_end(RespClient *k);
 
 /* ---- resp_block_line.c */
 
-/* Protocol.stall(). A waiter leaves its lines, and returns to its old places when it runs again. */
+/*
+ * Takes a stalled client out of the queues of waiters for its keys (Protocol.stall()). It gets its old positions back
+ * when it runs again.
+ */
 void resp_block_stall(Client *c);
 size_t resp_block_shmem_size(void);
 void resp_block_shmem_init(void *mem);

@@ -12,12 +12,18 @@
 #include "resp_block_state.h"
 #include "types/collection.h"
 
-/* Tries that are under way together may overtake each other. So few elements are not worth that. */
+/*
+ * A key with at most this many elements is served one waiter at a time. Tries that are under way together may overtake
+ * each other, which is not worth it for a few elements.
+ */
 #define ONE_BY_ONE_MAX 4
 #define CLAIM_CELLS 512
 #define CLAIMS_MASK UINT64_C(0xffffff)
 
-/* Shared memory, which any backend writes. A cell has a hash of a key and its version, and the claims below that. */
+/*
+ * The claims of waiters on elements, in shared memory that any backend writes. A cell has a hash of a key and its
+ * version in the high bits, and the number of claims in CLAIMS_MASK.
+ */
 static _Atomic uint64_t *claims;
 
 size_t
@@ -74,7 +80,9 @@ resp_block_stall(Client *c)
 		c->park.until_ns = 1;
 }
 
-/* A waiter that ignores a key of another type leaves the lines, or it would hold up those who want that type. */
+/*
+ * A waiter that ignores a key of another type leaves the queues, or it would hold up the waiters that want that type.
+ */
 bool
 block_renew_interests(RespClient *k)
 {
@@ -91,7 +99,9 @@ block_renew_interests(RespClient *k)
 	return true;
 }
 
-/* Returns how many claims this version of the key has now. A wrong number costs only a try, or a short wait. */
+/*
+ * Adds a claim, and returns how many this version of the key has now. A wrong number costs only a try, or a short wait.
+ */
 static uint64_t
 claim(Slice key, const Entry *e)
 {
@@ -106,7 +116,7 @@ claim(Slice key, const Entry *e)
 	return now & CLAIMS_MASK;
 }
 
-/* How many elements can be popped from it? */
+/* Returns how many elements can be popped from the entry, which is 0 unless it is a list or a sorted set. */
 static uint64_t
 elements_of(const Entry *e)
 {
@@ -133,7 +143,7 @@ begin_look(Client *c)
 	return op_begin_read(c, &local) == ST_OK;
 }
 
-/* A look is not worth a wait. */
+/* Ends a read of the local copy. If the read would have had to wait, that is cancelled, because it is only a hint. */
 static void
 end_look(Client *c)
 {

@@ -24,9 +24,11 @@
 #include "resp_pause.h"
 #include "resp_roster.h"
 
-/* A backend that sleeps has to wait for the answers of all shards, so it asks them for so long at a time. */
+/*
+ * A backend outside the pool sleeps until all shards have answered, so it lets them wait only this many ms at a time.
+ */
 #define SLEEPER_MS 50
-/* After so many tries in a row that have found nothing, each further one comes after a pause. */
+/* After this many consecutive tries that have found nothing, each further one comes after a pause. */
 #define PROMPT_TRIES 3
 #define PAUSE_NS (20 * MS_NS)
 /*
@@ -42,7 +44,7 @@ shards_of_keys(const RespBlock *b)
 	return b->span.shards.items;
 }
 
-/* Does the number of keys stand before them? */
+/* Returns true if the command has the number of its keys as an argument before them, as BLMPOP does. */
 static bool
 counts_keys(const RespRequest *r)
 {
@@ -69,13 +71,17 @@ block_begin_span(RespClient *k)
 	if (st != ST_OK)
 		return resp_refuse(k, st);
 	block_remove_interests(k);
-	block_set_deadline(b, resp_timeout_of(&b->inner, &ms) ? ms : 1); /* a try reports a wrong one */
+	/* An invalid timeout is reported by the first try. */
+	block_set_deadline(b, resp_timeout_of(&b->inner, &ms) ? ms : 1);
 	KV_TRY(buf_append(&b->span.words.buf, b->inner.arg, (size_t) b->inner.n * sizeof(Slice)));
 	b->span.whole = (RespRequest){ b->inner.command, b->inner.n, b->span.words.items };
 	return buf_reserve(&b->span.shards.buf, (size_t) b->inner.n * sizeof(uint16_t));
 }
 
-/* Only a client with an interest can be woken in a pool. No write has the empty key, so this one matches none. */
+/*
+ * Returns an interest that no write matches, because it is for the empty key. A pooled client needs some interest to be
+ * woken.
+ */
 static Interest
 idle_interest(void)
 {
@@ -84,7 +90,7 @@ idle_interest(void)
 	return interest_key(slice_of(&space, 1));
 }
 
-/* A CLIENT UNBLOCK that has come during the round stays in force. */
+/* Marks the client as blocked. A CLIENT UNBLOCK that has come during the round stays in force. */
 static void
 mark_blocked(const RespClient *k)
 {
@@ -107,7 +113,10 @@ block_end_span(RespClient *k)
 	buf_free(&span->shards.buf);
 }
 
-/* Have RespBlock.inner be the command with only those keys that are in `shard`, or for 0 with the key at `index`. */
+/*
+ * Makes RespBlock.inner the command with only the keys that are in `shard`. If shard is 0, it gets only the key at
+ * `index`.
+ */
 static void
 narrow(RespBlock *b, uint16_t shard, size_t index)
 {
@@ -153,7 +162,10 @@ open_questions(RespClient *k)
 	return st;
 }
 
-/* The index of the key that the shard has named, or SIZE_MAX. An error names the first one, whose try tells it. */
+/*
+ * Returns the index of the key that the shard has named, or SIZE_MAX. An error counts as naming the shard's first key,
+ * whose try will report it.
+ */
 static size_t
 key_named_by(const RespBlock *b, const RouteQuestion *q)
 {
@@ -170,10 +182,14 @@ key_named_by(const RespBlock *b, const RouteQuestion *q)
 }
 
 typedef struct Round {
-	size_t ready;    /* the first key that is worth a try; SIZE_MAX: none */
-	bool has_failed; /* a question has */
-	uint16_t down;   /* a shard that was not reached in time; 0: none */
-	int shards;      /* that were asked */
+	/* The index of the first key that is worth a try, or SIZE_MAX if there is none. */
+	size_t ready;
+	/* True if the question to some shard has failed. */
+	bool has_failed;
+	/* A shard that was not reached in time, or 0. */
+	uint16_t down;
+	/* The number of shards that were asked. */
+	int shards;
 } Round;
 
 static Round
@@ -191,7 +207,10 @@ look_at_answers(const RespClient *k)
 	return round;
 }
 
-/* The earlier key comes first. But a client that has been waiting is served by whatever key gets an element. */
+/*
+ * Returns true if the round can end before all shards have answered. Normally the shards of all earlier keys must have
+ * answered, but a client that has been waiting is served by whichever key gets an element.
+ */
 static bool
 is_decided(const RespClient *k, const Round *round)
 {
@@ -206,7 +225,10 @@ is_decided(const RespClient *k, const Round *round)
 	return true;
 }
 
-/* A pop waits for a shard that is down. At its timeout, it does not call several shards empty if one was not seen. */
+/*
+ * Returns true if the pop has to fail because a shard is down. A blocking pop waits for such a shard, but at its
+ * timeout it must not report several shards as empty if one was not reached.
+ */
 static bool
 reports_outage(const RespClient *k, const Round *round, uint64_t now)
 {
@@ -275,7 +297,9 @@ await_ms(const RespClient *k)
 												   : (int) min_u64(SLEEPER_MS, (uint64_t) block_await_ms(k));
 }
 
-/* Earlier answers leave before a wait, and a client that has closed is noticed. */
+/*
+ * Begins a round of questions. Before a wait the client parks, so that earlier answers are sent and a close is noticed.
+ */
 static Status
 begin_round(RespClient *k)
 {

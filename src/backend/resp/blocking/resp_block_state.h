@@ -13,96 +13,135 @@
 #include "resp_receipt.h"
 #include "resp_roster.h"
 
-/* So often a waiter tries if it cannot rely on being woken. */
+/* The interval at which a blocked client tries its command if it cannot rely on being woken. */
 #define BLOCK_POLL_NS (250 * MS_NS)
 
-/* A step that parks runs again. */
+/* The states of a blocking command. A try is one run of the command without blocking. A step that parks runs again. */
 typedef enum BlockStep {
-	BLOCK_WAITS,    /* no try is under way */
-	BLOCK_TRIES,    /* a try is due, and has done nothing yet */
-	BLOCK_COMMITS,  /* it has run here, and its answer is held */
-	BLOCK_FORWARDS, /* it runs at RespBlock.place */
-	BLOCK_RECALLS,  /* its answer was lost, and that place is asked for the receipt */
-	BLOCK_AWAITS,   /* another shard waits for the keys */
-	BLOCK_SPANS,    /* several shards are asked which key to try */
+	BLOCK_WAITS,   /* no try is under way */
+	BLOCK_TRIES,   /* a try is due, and has done nothing yet */
+	BLOCK_COMMITS, /* it has run here, and its answer is held */
+	/* The try runs at RespBlock.destination. */
+	BLOCK_FORWARDS,
+	/* The try's answer was lost, and the destination is asked for its receipt. */
+	BLOCK_RECALLS,
+	BLOCK_AWAITS, /* another shard waits for the keys */
+	BLOCK_SPANS,  /* several shards are asked which key to try */
 	BLOCK_ANSWERED
 } BlockStep;
 
-/* resp_block_span.c */
+/* The state of a blocking pop whose keys are in several shards or slots (resp_block_span.c). */
 typedef struct BlockSpan {
-	/* The client's command, while RespBlock.inner has only some keys; n 0: it does not span. */
+	/*
+	 * The client's command, while RespBlock.inner has only some of its keys. whole.n is 0 if the command does not span
+	 * shards.
+	 */
 	RespRequest whole;
-	ARRAY_OF(Slice) words;     /* of `whole` */
-	ARRAY_OF(uint16_t) shards; /* which one was asked for each key */
-	char count[24];            /* of the keys of RespBlock.inner */
-	bool asks;                 /* questions are open */
-	bool waits;                /* no key had an element, so the shards wait for one */
-	bool met_outage;           /* the last round has not reached a shard */
-	int tries;                 /* since then */
-	bool can_wake;             /* the client has the interest by which CLIENT UNBLOCK wakes it */
-	bool at_once; /* it stands for LMPOP or ZMPOP, so it answers as soon as all keys are found empty */
+	/* The arguments of `whole`. */
+	ARRAY_OF(Slice) words;
+	/* For each key, the shard that was asked about it. */
+	ARRAY_OF(uint16_t) shards;
+	/* The number of keys in RespBlock.inner as text, for commands that have this argument. */
+	char count[24];
+	/* True while the shards' answers of a round are awaited. */
+	bool asks;
+	/* True if no key had an element, so that the shards are asked to wait for one. */
+	bool waits;
+	/* True if the last round has failed to reach a shard. */
+	bool met_outage;
+	/* The number of tries since the last round in which no key had an element. */
+	int tries;
+	/* True if the client has registered the interest by which CLIENT UNBLOCK wakes it. */
+	bool can_wake;
+	/* True if the command stands for LMPOP or ZMPOP, and so answers as soon as all keys are found empty. */
+	bool at_once;
 } BlockSpan;
 
 typedef struct RespBlock {
-	RespRequest inner; /* the client's command */
+	/* The client's command. */
+	RespRequest inner;
 	BlockStep step;
-	bool only_looks;  /* it is KVD AWAIT */
-	bool again;       /* a try has told it what to wait for */
-	bool due;         /* a try is worth it, even without another change */
-	bool has_parked;  /* in BLOCK_WAITS, since it began or last waited at another shard */
-	bool tried_last;  /* it has looked once after its deadline */
-	uint32_t changes; /* wait_changes() before the last look */
+	/* True for KVD AWAIT, which only waits for an element, and pops nothing. */
+	bool only_looks;
+	/* True once a try has found nothing, and has said what to wait for. */
+	bool again;
+	/* True if a try is worthwhile even without another change of the keys. */
+	bool due;
+	/* True if the client has parked since the command began, or since it last waited at another shard. */
+	bool has_parked;
+	/* True if the command has made its one last try after its deadline. */
+	bool tried_last;
+	/* The value of wait_changes() before the keys were last checked. */
+	uint32_t changes;
 	RespWait wait;
-	Buf last_words; /* of the first try: some arguments point into it */
+	/* A copy of RespWait.last_words from the first try. Some arguments of `inner` point into it. */
+	Buf last_words;
 	uint64_t began_ns, deadline_ns;
-	uint64_t not_before_ns; /* of the next try */
-	int failures;           /* tries in a row that no leader has run */
+	/* The earliest time for the next try. */
+	uint64_t not_before_ns;
+	/* The number of consecutive tries that no leader has run. */
+	int failures;
 
-	/* resp_block_line.c */
-	int interests;       /* in so many keys */
-	bool in_line;        /* ... and of which kind */
-	bool has_woken_next; /* since it last parked */
-	uint64_t since_ns;   /* its place in the lines */
+	/* The next fields belong to resp_block_line.c. `interests` is the number of keys whose changes wake the client. */
+	int interests;
+	/* True if the client stands in the keys' queues, in which a change wakes only the first waiter. */
+	bool in_line;
+	/* True if the client has woken the next waiter since it last parked. */
+	bool has_woken_next;
+	/* When the client began to wait, which decides its position in the queues. */
+	uint64_t since_ns;
 
-	/* resp_block_try.c */
+	/* The next fields belong to resp_block_try.c. `destination` is where the present try runs. */
 	RouteDestination destination;
-	Buf answer;         /* of the try */
-	bool found_nothing; /* so says the try that has run here */
+	/* The answer of the present try. */
+	Buf answer;
+	/* True if the try has run on this node, and has found nothing. */
+	bool found_nothing;
 	int await_ms;
 	RetryId retry_id;
 	uint64_t sent_ns;
 
 	BlockSpan span;
 
-	Slice arg[]; /* KVD, two words, and the arguments of `inner`. Their bytes follow */
+	/*
+	 * The words of the internal request: KVD, two more words, and the arguments of `inner`. Their bytes follow the
+	 * array.
+	 */
+	Slice arg[];
 } RespBlock;
 
 /* ---- resp_block.c */
 
-/* Choose BLOCK_TRIES, unless the client has closed. */
+/* Moves to the step BLOCK_TRIES. Returns CLOSED instead if the client has closed its connection. */
 KV_CHECK Status block_begin_try(RespClient *k);
-/* Answer that the wait is over. */
+/* Answers a blocking command whose wait has ended without an element, by its timeout or by CLIENT UNBLOCK. */
 KV_CHECK Status block_give_up(RespClient *k, RespBlocked state);
 
 /* ---- resp_block_span.c */
 
 bool block_has_to_span(const RespClient *k);
-/* Choose BLOCK_SPANS, which from then on takes the place of BLOCK_WAITS. */
+/* Moves to the step BLOCK_SPANS, which from then on replaces BLOCK_WAITS. */
 KV_CHECK Status block_begin_span(RespClient *k);
 KV_CHECK Status block_span(RespClient *k);
 void block_end_span(RespClient *k);
 
 /* ---- resp_block_line.c */
 
-/* Have the interests that RespBlock.wait names. True: they are new, so the client has to look again. */
+/*
+ * Registers the client as a waiter for the keys that RespBlock.wait names. Returns true if the registration is new, in
+ * which case the keys have to be checked again.
+ */
 bool block_renew_interests(RespClient *k);
 void block_remove_interests(RespClient *k);
 /*
- * Look at a follower's own copy of the keys. False: a try would find nothing. If there is enough for further waiters,
- * the next one is woken now.
+ * Checks a follower's own copy of the keys. Returns false if a try at the leader would find nothing. If there are
+ * enough elements for further waiters, the next one is woken now.
  */
 bool block_look_at_copy(RespClient *k);
-/* Claim an element of the key with this index, or of a later one. False: other waiters have claimed them all. */
+/*
+ * Claims an element of the key with the index `first`, or of a later key. Returns false if other waiters have claimed
+ * them all.
+ */
 bool block_claim_element(RespClient *k, int first);
 
 /* ---- resp_block_try.c. Each function does the step of its name, and chooses the next one. */
@@ -113,13 +152,19 @@ KV_CHECK Status block_forward(RespClient *k);
 KV_CHECK Status block_recall(RespClient *k);
 KV_CHECK Status block_await(RespClient *k);
 void block_set_deadline(RespBlock *b, int64_t timeout_ms);
-/* How long another shard may wait for the keys before it answers. */
+/* Returns for how many ms another shard may wait for the keys before it answers KVD AWAIT. */
 int block_await_ms(const RespClient *k);
-/* Choose BLOCK_AWAITS. */
+/* Moves to the step BLOCK_AWAITS, in which `shard` waits for the keys. */
 void block_begin_await(RespClient *k, RouteDestination shard);
-/* A try has run here, and has appended its answer from `mark` on, or holds it. Choose BLOCK_COMMITS. */
+/*
+ * Moves to the step BLOCK_COMMITS after a try has run on this node. The try's answer is in the output from the offset
+ * `mark` on, or is held until the commit.
+ */
 KV_CHECK Status block_tried_here(RespClient *k, size_t mark, bool found_nothing);
-/* No leader can run a try now. Choose BLOCK_WAITS, and try later. False: the command does not block. */
+/*
+ * Call this if no leader can run a try now. Moves to BLOCK_WAITS, and schedules another try. Returns false if the
+ * command cannot wait.
+ */
 bool block_postpone(RespClient *k);
 
 #endif

@@ -21,9 +21,9 @@
 /* A try that no leader has run is repeated after a pause, which doubles up to 16 times this. */
 #define RETRY_NS (50 * MS_NS)
 #define RETRY_DOUBLINGS 4
-/* The answer to KVD AWAIT may be so late. */
+/* How many ms after its own timeout the answer to KVD AWAIT may still arrive. */
 #define AWAIT_GRACE_MS 5000
-/* A client may close its side right after a request, and still read. Its first try goes on for so long. */
+/* A client may close its side right after a request, and still read. So its first try continues for this long. */
 #define HALF_CLOSED_NS (1000 * MS_NS)
 
 static bool
@@ -61,7 +61,7 @@ begins(Slice answer, const char *text)
 	return slice_has_prefix(answer, slice_str(text));
 }
 
-/* Does it say that nothing was done, and that a leader may do it later? */
+/* Returns true if a try's answer says that nothing was done, and that a leader may do it later. */
 static bool
 lacks_leader(const RespClient *k, Slice answer)
 {
@@ -97,7 +97,7 @@ block_postpone(RespClient *k)
 	return true;
 }
 
-/* Have the last arguments be the words of the first try. */
+/* Replaces the command's last arguments by the words that the first try has returned. */
 static Status
 fix_arguments(RespBlock *b)
 {
@@ -130,7 +130,7 @@ wait_as_told(RespBlock *b)
 	return fix_arguments(b);
 }
 
-/* Was it that of LMPOP or ZMPOP, with all keys? */
+/* Returns true if this is the only try of an LMPOP or ZMPOP, because it had all keys. */
 static bool
 is_last_try(const RespBlock *b)
 {
@@ -144,7 +144,7 @@ answer_empty(RespClient *k)
 	return resp_null_array(k);
 }
 
-/* The try is over. */
+/* Handles the answer of a finished try: the command waits, tries again later, or passes the answer to the client. */
 static Status
 use_answer(RespClient *k)
 {
@@ -169,7 +169,10 @@ use_answer(RespClient *k)
 
 /* ---- a try on this node */
 
-/* RespHandler. The next waiter is woken before the commit, so that both pops share a sync. */
+/*
+ * The RespHandler that runs a try on this node. The next waiter is woken before the commit, so that both pops share a
+ * sync.
+ */
 static Status
 try_here(RespClient *k, const RespRequest *unused)
 {
@@ -203,7 +206,7 @@ block_commit(RespClient *k)
 
 /* ---- questions to other processes */
 
-/* Rule B2. */
+/* Makes the present wait end if the client closes its connection, so that nothing is popped for it (rule B2). */
 static void
 end_with_client(RespClient *k)
 {
@@ -216,7 +219,7 @@ end_with_client(RespClient *k)
 		park->until_ns = from_ns;
 }
 
-/* Run KVD `name` `word` and the command at RespBlock.place. Its answer is appended, and not sent. */
+/* Runs KVD `name` `word` with the blocking command at RespBlock.destination. The answer is appended, but not sent. */
 static Status
 ask(RespClient *k, const char *name, const char *word, RespHandler here)
 {
@@ -312,7 +315,10 @@ block_forward(RespClient *k)
 	return ST_OK;
 }
 
-/* For a try without a note. RespBlock.answer has an unknown outcome, and stays if the receipt says no more. */
+/*
+ * Asks for the receipt of a try that has no outcome record. RespBlock.answer has the error "outcome unknown", which
+ * stays unless the receipt tells more.
+ */
 Status
 block_recall(RespClient *k)
 {
@@ -355,7 +361,7 @@ block_recall(RespClient *k)
 
 /* ---- keys of another shard */
 
-/* RespHandler: the keys have come to this shard, so there is no need to wait elsewhere. */
+/* The RespHandler for KVD AWAIT if the keys have come to this shard. It answers that a try is worthwhile. */
 static Status
 await_here(RespClient *k, const RespRequest *r)
 {
@@ -385,7 +391,7 @@ block_begin_await(RespClient *k, RouteDestination shard)
 	b->step = BLOCK_AWAITS;
 }
 
-/* RouteRequest.put() */
+/* Encodes the internal request in RespBlock.arg (RouteRequest.put()). */
 static Status
 put_question(const void *block, Buf *out)
 {
@@ -394,7 +400,10 @@ put_question(const void *block, Buf *out)
 	return redis_put_command(out, b->arg, (size_t) b->inner.n + RESP_TRY_WORDS);
 }
 
-/* Without a link each waiter would keep a borrowed backend, and those are few. So it polls an older shard. */
+/*
+ * Sends KVD AWAIT on a shared link. An older shard that takes no link is polled instead, because each waiter would
+ * otherwise keep one of the few borrowed backends.
+ */
 static Status
 await_on_link(RespClient *k, const char *ms)
 {

@@ -27,11 +27,13 @@
 
 #define WAIT_ANSWER "+WAIT"
 
-/* Of the try that runs now. */
+/* The state of the try that runs now. */
 static CLIENT_STATE struct {
 	bool runs, again, waits;
-	int passed;     /* resp_block_passes() */
-	Slice retry_id; /* empty: it has none */
+	/* The number of keys in which the try has found nothing (resp_block_passes()). */
+	int passed;
+	/* The try's retry id, which is empty if it stores no receipt. */
+	Slice retry_id;
 } current;
 
 /* ---- for the commands */
@@ -101,7 +103,9 @@ resp_timeout_ms(Slice arg, int64_t *ms)
 	return check_timeout(*ms);
 }
 
-/* It follows keys at fixed places. Otherwise it is an option, or the first argument. */
+/*
+ * The timeout is the last argument if the keys have fixed positions. Otherwise it is an option, or the first argument.
+ */
 bool
 resp_timeout_of(const RespRequest *r, int64_t *ms)
 {
@@ -149,7 +153,7 @@ resp_try_waits(Slice answer, RespWait *wait)
 	return true;
 }
 
-/* RespHandler, inside a transaction. */
+/* The RespHandler that runs a try inside its transaction, and stores a receipt if it has a retry id and has written. */
 static Status
 run_try(RespClient *k, const RespRequest *r)
 {
@@ -180,7 +184,7 @@ resp_try(RespClient *k, const RespRequest *r, bool again, bool *waits)
 	return st;
 }
 
-/* The blocking command in KVD TRY, RECALL or AWAIT. False: there is none. */
+/* Finds the blocking command inside KVD TRY, RECALL or AWAIT. Returns false if there is no valid one. */
 static bool
 find_inner(const RespRequest *r, RespRequest *inner)
 {
@@ -209,15 +213,16 @@ cmd_kvd_try(RespClient *k, const RespRequest *r)
 
 	if (!find_inner(r, &inner) || (!again && !resp_is_word(word, "first")))
 		return resp_error(k, "ERR syntax error");
-	resp_outage_note_worker(); /* it may come here when its node stops */
-	/* The sender learns only from its link whether the try gets a note. If it does, it asks for no receipt. */
+	/* The worker may connect to this node when its own node stops. */
+	resp_outage_note_worker();
+	/* The sender learns only from its link whether the try gets an outcome record. If so, it asks for no receipt. */
 	current.retry_id = slice_of(word.data + word.len, outcome_log_is_on() ? 0 : retry_id);
 	st = resp_try(k, &inner, again, &waits);
 	current.retry_id = slice_of(NULL, 0);
 	return st;
 }
 
-/* It has no keys for routing, because a receipt stays in the shard that has run the try. */
+/* KVD RECALL has no keys for routing, because a receipt stays in the shard that has run the try. */
 static Status
 cmd_kvd_recall(RespClient *k, const RespRequest *r)
 {
@@ -231,7 +236,7 @@ cmd_kvd_recall(RespClient *k, const RespRequest *r)
 
 /* ---- waiting for a node of another shard */
 
-/* TxnBody: a try whose writes and whose answer are thrown away. */
+/* The TxnBody for a try without effect. It fails with NOT_FOUND, so that the writes and the answer are discarded. */
 static Status
 try_without_effect(Txn *t, void *request)
 {
@@ -252,7 +257,7 @@ resp_would_answer(RespClient *k, RespRequest *r, bool again)
 	return current.passed + 1;
 }
 
-/* It takes nothing, so a client that leaves meanwhile loses no element, and a lost answer does no harm. */
+/* KVD AWAIT pops nothing, so a client that leaves meanwhile loses no element, and a lost answer does no harm. */
 static Status
 cmd_kvd_await(RespClient *k, const RespRequest *r)
 {
