@@ -29,7 +29,7 @@ hang_up(RespAnnounced *a)
 	a->check_ns = 0;
 }
 
-/* Is there another node to tell? A new term ends what the last leader was told. */
+/* Returns true if another node leads. After a new term, what the last leader was told no longer counts. */
 static bool
 has_leader_to_tell(RespClient *k, RespAnnounced *a)
 {
@@ -81,7 +81,7 @@ ask(RespClient *k, bool listen, SubscriptionKind kind, Slice names, size_t n, Ls
 	return ST_OK;
 }
 
-/* All subscriptions of one kind. *failed: the leader does not know them. */
+/* Reports all subscriptions of one kind to the leader. Sets *failed if the leader has not taken them. */
 static Status
 announce_kind(RespClient *k, SubscriptionKind kind, Lsn *position, bool *failed)
 {

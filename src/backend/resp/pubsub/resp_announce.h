@@ -13,31 +13,45 @@
 
 #include "resp_tally.h"
 
-/* resp_announce_check() has to be called when the leader changes, and outside of the pool also so often. */
+/*
+ * The interval at which a backend outside the pool calls resp_announce_check(). It is also called when the leader
+ * changes.
+ */
 #define RESP_ANNOUNCE_CHECK_NS UINT64_C(1000000000)
 
-/* It begins as zeros. */
+/* What the leader has been told about a client's subscriptions at a follower. It begins as zeros. */
 typedef struct RespAnnounced {
-	TallyShare share; /* of a pooled client. The rest is for any other */
+	/*
+	 * A pooled client's part in its process's counts of subscribers. The other fields are for a client outside the
+	 * pool.
+	 */
+	TallyShare share;
 	Router router;
-	RouteLink *link;     /* on which the leader knows all subscriptions; NULL: it does not */
-	uint64_t connection; /* RespLink.connections then */
-	uint64_t term;       /* of the last try */
-	uint64_t check_ns;   /* the next look at the connection, or the next try */
+	/* The connection on which the leader knows all subscriptions, or NULL if the leader does not know them. */
+	RouteLink *link;
+	/* The value of RespLink.connections when the leader was told, which reveals a reconnection. */
+	uint64_t connection;
+	/* The Raft term of the last try to tell the leader. */
+	uint64_t term;
+	/* When the connection is checked next, or the leader is tried again. */
+	uint64_t check_ns;
 } RespAnnounced;
 
 /*
- * The client has just subscribed to these names (`listen`), or is about to unsubscribe. *position: what the leader had
- * applied then; 0 if this node leads or the leader was not reached. BATCH_TOO_LARGE: the leader's table is full.
- * It may park, and is then called again with the same names.
+ * Tells the leader that the client has just subscribed to these names (`listen`), or is about to unsubscribe. *position
+ * is the log position that the leader had applied, or 0 if this node leads or the leader was not reached. Returns
+ * BATCH_TOO_LARGE if the leader's table is full. If the client parks, call this again with the same names.
  */
 KV_CHECK Status resp_announce(RespClient *k, bool listen, SubscriptionKind kind, const Slice *names, size_t n,
 							  Lsn *position);
-/* Tell a leader everything if it does not know it. OUT_OF_MEMORY. */
+/* Tells the leader all of the client's subscriptions, unless it knows them already. It may fail with OUT_OF_MEMORY. */
 KV_CHECK Status resp_announce_check(RespClient *k);
-/* Have the leader forget everything. The next check tells it anew. */
+/* Makes the leader forget the client's subscriptions. The next resp_announce_check() reports those that are left. */
 void resp_announce_end(RespClient *k);
-/* A subscription ends, whether or not resp_announce() was told. */
+/*
+ * resp_announce_drop() takes a subscription that ends out of the process's counts, whether or not resp_announce() was
+ * called for it.
+ */
 struct Subscription;
 void resp_announce_drop(RespClient *k, SubscriptionKind kind, struct Subscription *s);
 

@@ -18,7 +18,7 @@
 #include "storage/size_limit.h"
 
 #define PATIENCE_MS 1000
-/* So many short answers and the first invalidation still fit into one packet. */
+/* The most requests that share one barrier. This many short answers and the first invalidation fit into one packet. */
 #define REQUESTS_MAX 256
 /* Longer answers leave without their invalidations, so that a pipeline cannot fill the memory. */
 #define WITHHELD_BYTES_MAX ((size_t) 32 << 20)
@@ -52,7 +52,10 @@ make_due(RespClient *k, bool own_shard, bool other_shards)
 	withhold(k, true);
 }
 
-/* QueuedVisit. A script, or a command without keys such as FLUSHDB, may change any key. */
+/*
+ * A QueuedVisit that makes a barrier due if the request may change a tracked key. A script, or a command without keys
+ * such as FLUSHDB, may change any key.
+ */
 static void
 note_request(RespClient *k, const RespRequest *r, int database)
 {
@@ -111,7 +114,7 @@ find_position(RespClient *k, Barrier *b)
 	return ST_OK;
 }
 
-/* The appended invalidations must survive a later request that is read again. */
+/* Appends the invalidations up to `position`, in such a way that they survive if a later request is parsed again. */
 static Status
 read_log(RespClient *k, Lsn position)
 {

@@ -17,35 +17,52 @@
 
 typedef enum BarrierStep {
 	BARRIER_NONE,
-	BARRIER_DUE, /* there was such a write. In the later steps, it has its answer */
+	/* A write may have changed a key that the client caches. In the later steps, that write has its answer. */
+	BARRIER_DUE,
 	BARRIER_ASKS_LEADER,
 	BARRIER_AWAITS_SHARDS,
 	BARRIER_READS_LOG
 } BarrierStep;
 
-/* A part of RespTracking. All zero: no barrier is due. */
+/* The wait for the invalidations that a tracking client's own writes cause. All zero means that no wait is due. */
 typedef struct Barrier {
 	BarrierStep step;
-	size_t write_end;     /* the last such write ends here in the input */
-	unsigned requests;    /* that were admitted since the first one */
-	bool own_shard;       /* these writes may have changed keys of this shard */
-	bool other_shards;    /* ... or of others */
-	bool at_follower;     /* this node did not lead when one of them came */
-	uint64_t shard_table; /* shard_number() at the first one */
-	Lsn position;         /* this node has to apply the log up to here */
+	/* The offset in the input at which the last such write ends. */
+	size_t write_end;
+	/* The number of requests that were admitted since the first such write. */
+	unsigned requests;
+	/* True if the writes may have changed keys of this shard. */
+	bool own_shard;
+	/* True if the writes may have changed keys of other shards. */
+	bool other_shards;
+	/* True if this node did not lead when one of the writes came. */
+	bool at_follower;
+	/* The value of shard_number() at the first write. */
+	uint64_t shard_table;
+	/* This node has to apply the log up to this position before the answers leave. */
+	Lsn position;
 } Barrier;
 
-/* All of these REQUIRE that the client tracks. */
+/* All of these functions REQUIRE that CLIENT TRACKING is on. */
 
-/* Before each attempt of a request: pass the barrier if it stands before this request. It may park. */
+/*
+ * Call this before each attempt of a request. If the invalidations of the client's earlier writes have to precede the
+ * request, this waits for them. The client may park.
+ */
 KV_CHECK Status resp_barrier_before(RespClient *k, const RespRequest *r);
-/* After that: have a barrier follow the request if it may change a tracked key. */
+/*
+ * Notes that the request's answer has to wait for its invalidations, if it may change a tracked key. Call this after
+ * resp_barrier_before().
+ */
 void resp_barrier_note(RespClient *k, const RespRequest *r);
-/* Between two requests: pass the barrier if one is due. It may park. */
+/*
+ * Between two requests, waits for the invalidations of the client's own writes, if any are due, and appends them. The
+ * client may park.
+ */
 KV_CHECK Status resp_barrier_pass(RespClient *k);
-/* A batch continues. If it has parked inside of the barrier, pass that first. */
+/* Call this when a parked batch continues. It finishes a wait for invalidations that had begun. */
 KV_CHECK Status resp_barrier_resume(RespClient *k);
-/* The batch parks or ends: decide whether its answers so far may leave. */
+/* Call this when the batch parks or ends. It decides whether the answers so far may be sent, or are withheld. */
 void resp_barrier_leave(RespClient *k);
 
 #endif

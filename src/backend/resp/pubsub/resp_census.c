@@ -106,7 +106,10 @@ resp_census(RespClient *k, Census *c)
 
 /* ---- SPUBLISH */
 
-/* RespHandler. The message is committed, so a shard that does not answer only goes uncounted. */
+/*
+ * The RespHandler that adds the other shards' subscribers to the answer of SPUBLISH. The message is committed, so a
+ * shard that does not answer only goes uncounted.
+ */
 static Status
 add_receivers(RespClient *k, const RespRequest *unused)
 {
@@ -126,7 +129,7 @@ add_receivers(RespClient *k, const RespRequest *unused)
 	return buf_append_slice(&k->client.out, slice_buf(&k->held));
 }
 
-/* RespHandler */
+/* The RespHandler that commits the SPUBLISH, and then asks the other shards for their subscribers. */
 static Status
 commit_and_count(RespClient *k, const RespRequest *r)
 {

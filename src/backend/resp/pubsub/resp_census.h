@@ -12,22 +12,32 @@
 #include "resp_commands.h"
 
 typedef struct CensusRow {
-	Slice name; /* comes first: common/key_table.h */
+	/* The channel or pattern. It must come first, as the key of common/key_table.h. */
+	Slice name;
 	int64_t subscribers;
 } CensusRow;
 
-/* The caller frees `rows`. */
+/* A count of the subscribers of channels or patterns. The caller frees `rows`. */
 typedef struct Census {
 	SubscriptionKind kind;
-	const Slice *names; /* each gets a row */
-	size_t n;           /* 0: all names that have subscribers */
-	KeyTable rows;      /* CensusRow[] */
+	/* The names to count. Each gets a row. */
+	const Slice *names;
+	/* The number of names. With 0, all names that have subscribers are counted. */
+	size_t n;
+	/* The result, a table of CensusRow. */
+	KeyTable rows;
 } Census;
 
 KV_CHECK Status resp_census_of_shard(Census *c);
-/* It may park, and is then called again. TIMEOUT: a shard has not answered. */
+/*
+ * Counts the subscribers of this shard, and for a plain client those of all shards. If the client parks, call this
+ * again. Returns TIMEOUT if a shard has not answered.
+ */
 KV_CHECK Status resp_census(RespClient *k, Census *c);
-/* The run has only the SPUBLISH `r`. Commit it, and answer with the subscribers of all shards. It may park. */
+/*
+ * Commits the SPUBLISH `r`, and answers with the number of subscribers in all shards. The client may park. REQUIRES
+ * that no other write waits.
+ */
 KV_CHECK Status resp_census_of_receivers(RespClient *k, const RespRequest *r);
 
 #endif

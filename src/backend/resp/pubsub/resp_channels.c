@@ -22,18 +22,24 @@
 #define BUCKETS 16384
 #define LOG_NS UINT64_C(60000000000)
 #define SWEEP_NS UINT64_C(100000000)
-#define TEXT_HEAD 8 /* before the bytes of a name: its number, and their length */
+/* The header before the bytes of a name in Channels.text: the name's number and its length. */
+#define TEXT_HEAD 8
 
 typedef struct Name {
-	uint32_t next;  /* in its bucket, or among the free ones */
-	uint32_t count; /* 0: it is free */
-	uint32_t at;    /* of its head in Channels.text */
+	/* The next name in the same bucket, or in the list of free names. */
+	uint32_t next;
+	/* The number of subscribers, or 0 if the entry is free. */
+	uint32_t count;
+	/* The offset of the name's header in Channels.text. */
+	uint32_t at;
 	unsigned bucket : 15, account : 15, kind : 2;
 } Name;
 
 typedef struct Member {
-	uint32_t name;    /* of a free one: the next free one */
-	signed slot : 19; /* -1: it is free */
+	/* The number of the Name, or for a free member that of the next free member. */
+	uint32_t name;
+	/* The slot of the subscriber's process, or -1 if the member is free. */
+	signed slot : 19;
 	unsigned account : 13;
 } Member;
 
@@ -45,7 +51,8 @@ typedef struct Account {
 } Account;
 
 typedef struct Owner {
-	uint32_t generation; /* of the slot, when its members joined */
+	/* The generation of the process slot when its members were added. */
+	uint32_t generation;
 	uint32_t members;
 } Owner;
 
@@ -54,13 +61,14 @@ typedef struct Channels {
 	_Atomic uint32_t members;
 	_Atomic uint64_t pattern_changes;
 	uint64_t swept_ns;
-	_Atomic uint64_t next_log_ns; /* any backend that is refused writes it */
+	/* When a refusal may next be logged. Any backend that is refused writes this, without the lock. */
+	_Atomic uint64_t next_log_ns;
 	uint32_t names[SUBSCRIPTION_KINDS];
 	uint32_t names_used, free_name, members_used, free_member;
 	uint32_t text_used, text_live;
 	uint32_t bucket[BUCKETS];
 	Account account[SHARE_ACCOUNTS];
-	/* What follows is not cleared at a start. */
+	/* The arrays `name`, `member` and `text` are not cleared at a start. */
 	Name name[RESP_SUBSCRIPTIONS_MAX + 1];
 	Member member[RESP_SUBSCRIPTIONS_MAX + 1];
 	uint8_t text[RESP_CHANNEL_BYTES];
@@ -69,7 +77,7 @@ typedef struct Channels {
 
 static Channels *sh;
 
-/* The copy of the patterns, as of Channels.pattern_changes. */
+/* This process's copy of the patterns, and the value of Channels.pattern_changes when it was made. */
 static CLIENT_STATE struct {
 	Buf list;
 	uint64_t changes;
@@ -103,7 +111,7 @@ bucket_of(Slice text)
 	return (uint16_t) (hash64(text.data, text.len, 0) % BUCKETS);
 }
 
-/* 0: there is none. */
+/* Returns the number of the Name with this text, or 0 if there is none. */
 static uint32_t
 find_name(SubscriptionKind kind, Slice text)
 {
@@ -132,14 +140,17 @@ pack_text(void)
 	sh->text_used = to;
 }
 
-/* May a user that has `own` of the `used` take `more`? */
+/*
+ * Returns true if a user that has `own` of the `used` units may take `more`. A user may have half of what the others
+ * leave of `size`.
+ */
 static bool
 is_within_share(size_t own, size_t more, size_t used, size_t size)
 {
 	return own + more <= (size - (used - own)) / 2;
 }
 
-/* 0: there is no room for its bytes. */
+/* Adds a Name, and returns its number. Returns 0 if there is no room for its bytes. */
 static uint32_t
 add_name(SubscriptionKind kind, Slice text, uint16_t account)
 {
@@ -187,7 +198,7 @@ drop_name(uint32_t i)
 	sh->names[n->kind]--;
 }
 
-/* 0: there is no room. */
+/* Adds one subscriber of a name, and returns the number of its Member. Returns 0 if there is no room. */
 static uint32_t
 add_member(SubscriptionKind kind, Slice text)
 {

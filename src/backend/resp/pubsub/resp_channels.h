@@ -12,9 +12,13 @@
 #include "common/coding.h"
 #include "syntax/resp_match.h"
 
-/* A user may have half of what the other users leave of these (rule P7). */
+/*
+ * The most subscriptions in the table. Of this and the next limit, a user may have half of what the other users leave
+ * (rule P7).
+ */
 #define RESP_SUBSCRIPTIONS_MAX 131072
-#define RESP_CHANNEL_BYTES ((size_t) 4 << 20) /* for all different names, each with 8 bytes more */
+/* The room for all different names of channels and patterns. Each name takes 8 bytes more than its length. */
+#define RESP_CHANNEL_BYTES ((size_t) 4 << 20)
 
 /* Nodes send these numbers: never renumber. */
 typedef enum SubscriptionKind {
@@ -27,22 +31,31 @@ typedef enum SubscriptionKind {
 size_t resp_channels_shmem_size(int slots);
 void resp_channels_shmem_init(void *mem, int slots);
 
-/* Count one subscriber, for my_client's user. BATCH_TOO_LARGE: that user's share is used up, and *member is 0. */
+/*
+ * Counts one subscriber of this name for my_client's user, and sets *member to a handle for resp_channels_leave().
+ * Returns BATCH_TOO_LARGE, with *member 0, if the user's share of the table is used up.
+ */
 KV_CHECK Status resp_channels_join(SubscriptionKind kind, Slice name, uint32_t *member);
-/* That failure, whose text begins with RESP_CHANNELS_FULL. */
+/* Returns BATCH_TOO_LARGE, with a detail that begins with RESP_CHANNELS_FULL. */
 Status resp_channels_full(void);
 #define RESP_CHANNELS_FULL "all clients together"
-/* Only the process that has joined may call this. Nothing happens for 0. */
+/* Takes a subscriber out of the counts. Only the process that has added it may call this. A member of 0 is ignored. */
 void resp_channels_leave(uint32_t member);
 
 uint32_t resp_channels_subscribers(SubscriptionKind kind, Slice name);
-/* The subscribers of a channel, and of all patterns that match it. OUT_OF_MEMORY, or as resp_match_next(). */
+/*
+ * Counts the subscribers of a channel, and of all patterns that match it. Fails with OUT_OF_MEMORY, or as
+ * resp_match_next() does.
+ */
 KV_CHECK Status resp_channels_receivers(Slice channel, RespMatchBudget *budget, uint32_t *n);
 /* How many different names have subscribers. */
 uint32_t resp_channels_names(SubscriptionKind kind);
-/* Replace *list by these names, for resp_channels_next(). OUT_OF_MEMORY. */
+/*
+ * Replaces *list by the names of this kind that have subscribers, for resp_channels_next(). Fails only with
+ * OUT_OF_MEMORY.
+ */
 KV_CHECK Status resp_channels_list(SubscriptionKind kind, Buf *list);
-/* False: the list has no more. */
+/* Takes the next name and its count from a list of resp_channels_list(). Returns false at the end. */
 bool resp_channels_next(Reader *list, Slice *name, uint32_t *subscribers);
 
 #endif

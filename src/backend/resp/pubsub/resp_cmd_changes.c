@@ -22,8 +22,10 @@ typedef struct RespChanges {
 	Watch *watch;
 	Scope scope;
 	uint64_t cursor;
-	uint64_t until_ns; /* of the request's wait */
-	bool had_keys;     /* at the last answer */
+	/* Until when the present request waits for an event. */
+	uint64_t until_ns;
+	/* True if the last answer said that this shard still has keys. */
+	bool had_keys;
 	Buf answer;
 } RespChanges;
 
@@ -50,7 +52,7 @@ has_keys(void)
 	return false;
 }
 
-/* FeedRangeVisit */
+/* A FeedRangeVisit that adds a range of the scope to the watch. */
 static Status
 add_range(void *arg, const FeedRange *range)
 {
@@ -76,7 +78,7 @@ open_watch(RespChanges *c)
 	return scope_each_range(&c->scope, add_range, c);
 }
 
-/* EventVisit */
+/* An EventVisit that adds an event to the answer, if the asker wants it and may read its key. */
 static Status
 put_event(void *arg, const Event *e)
 {
@@ -90,11 +92,12 @@ put_event(void *arg, const Event *e)
 	return c->answer.len <= CHANGES_BYTES_MAX ? scope_put_event(&c->answer, e) : ST_SNAPSHOT_GONE;
 }
 
-/* Complete the answer, or park. */
+/* Completes the answer in c->answer, or parks the client until there is an event. */
 static Status
 gather(RespClient *k, RespChanges *c)
 {
-	bool has = has_keys(); /* before the page, which then has the last changes of keys that have left */
+	/* This is checked before the page is read, which then has the last changes of keys that have left. */
+	bool has = has_keys();
 	FeedPage page;
 
 	if (!replstate_may_lead())
@@ -114,7 +117,7 @@ gather(RespClient *k, RespChanges *c)
 	return ST_OK;
 }
 
-/* RespHandler */
+/* The RespHandler that answers KVD CHANGES, and is called again after the client has parked. */
 static Status
 answer(RespClient *k, const RespRequest *unused)
 {

@@ -13,7 +13,7 @@
 #include "resp_commands.h"
 #include "resp_feed.h"
 
-/* Writers wake nobody. The ring is looked at so often: while records come, and while none do. */
+/* Writers wake no monitor, so the ring is polled. These are the intervals while records come, and while none do. */
 #define BUSY_LOOK_NS (2 * MS_NS)
 #define IDLE_LOOK_NS (20 * MS_NS)
 
@@ -28,7 +28,7 @@ put_byte(Buf *out, uint8_t c)
 	return c >= ' ' && c <= '~' ? buf_append(out, &c, 1) : buf_printf(out, "\\x%02x", c);
 }
 
-/* len: of the whole word. */
+/* Appends the part `shown` of a word in quotes. `len` is the length of the whole word. */
 static Status
 put_word(Buf *out, Slice shown, size_t len)
 {

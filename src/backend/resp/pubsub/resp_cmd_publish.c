@@ -32,14 +32,17 @@ check_message(const RespRequest *r, ChannelSpace space)
 	return resp_check_value(r->arg[r->n - 1]);
 }
 
-/* RespMatchBudget.spent() */
+/* Counts the steps of matching patterns as work of the client (RespMatchBudget.spent()). */
 static Status
 count_steps(void *client, size_t steps)
 {
 	return work_go_on(client, steps);
 }
 
-/* The patterns are those of other clients, so only its time limits the publisher. */
+/*
+ * Counts the subscribers that get the message. The patterns are those of other clients, so the publisher is limited
+ * only by its time, and not by a budget of steps.
+ */
 static Status
 count_receivers(RespClient *k, ChannelSpace space, Slice channel, uint32_t *n)
 {
@@ -104,7 +107,9 @@ cmd_publish(RespClient *k, const RespRequest *r)
 	return publish(k, r, CHANNEL_PLAIN);
 }
 
-/* RespHandler, inside a transaction. */
+/*
+ * The RespHandler that publishes a message with a retry id, unless it has a receipt already. It runs in a transaction.
+ */
 static Status
 publish_once(RespClient *k, const RespRequest *r)
 {

@@ -15,7 +15,8 @@
 #include "resp_subscribe.h"
 #include "syntax/resp_word.h"
 
-#define PATTERN_STEPS 32 /* for each byte of the names, as in KEYS */
+/* The steps that matching a pattern may take for each byte of the names, as in KEYS. */
+#define PATTERN_STEPS 32
 
 /* A node that has lost the lead must not give its own counts to a follower. */
 static Status
@@ -59,14 +60,14 @@ put_names(RespClient *k, const Buf *names)
 	return ST_OK;
 }
 
-/* The census has parked or failed. */
+/* Handles a count of subscribers that has parked or failed with st. */
 static Status
 without_census(RespClient *k, Status st)
 {
 	return client_is_parked(&k->client) ? st : resp_feed_refuse(k, st);
 }
 
-/* RespHandler */
+/* The RespHandler that answers PUBSUB CHANNELS, and is called again after the client has parked. */
 static Status
 answer_channels(RespClient *k, const RespRequest *r)
 {
@@ -96,7 +97,7 @@ cmd_channels(RespClient *k, const RespRequest *r)
 	return st == ST_OK ? resp_continue_with(k, r, answer_channels) : resp_refuse(k, st);
 }
 
-/* Names and counts: of each name that was asked for, or else of each row. */
+/* Appends names and their counts: those that were asked for if as_asked is set, or else all rows. */
 static Status
 put_counts(RespClient *k, const Census *c, bool as_asked)
 {
@@ -112,7 +113,7 @@ put_counts(RespClient *k, const Census *c, bool as_asked)
 	return ST_OK;
 }
 
-/* RespHandler */
+/* The RespHandler that answers PUBSUB NUMSUB, and is called again after the client has parked. */
 static Status
 answer_numsub(RespClient *k, const RespRequest *r)
 {
@@ -135,7 +136,7 @@ cmd_numsub(RespClient *k, const RespRequest *r)
 	return st == ST_OK ? resp_continue_with(k, r, answer_numsub) : resp_refuse(k, st);
 }
 
-/* RespHandler */
+/* The RespHandler that answers PUBSUB NUMPAT, and is called again after the client has parked. */
 static Status
 answer_numpat(RespClient *k, const RespRequest *unused)
 {
@@ -217,7 +218,8 @@ static Status
 cmd_listen(RespClient *k, const RespRequest *r)
 {
 	bool listen = resp_command_is(r->command, "kvd|listen");
-	Lsn applied = kvstore_applied(); /* first, so that the subscriber gets each message that counts it */
+	/* The position is read first, so that the subscriber gets each message whose answer counts it. */
+	Lsn applied = kvstore_applied();
 	SubscriptionKind kind;
 	Status st;
 

@@ -30,7 +30,7 @@ kind_of(const RespRequest *r)
 	return name[0] == 's' && !resp_command_is(r->command, "subscribe") ? TO_SHARD_CHANNEL : TO_CHANNEL;
 }
 
-/* The number in a confirmation. Shard channels are counted apart. */
+/* Returns the number of subscriptions that a confirmation reports. Shard channels are counted separately. */
 static size_t
 count(const RespClient *k, SubscriptionKind kind)
 {
@@ -46,7 +46,10 @@ subscription_at(const RespClient *k, SubscriptionKind kind, size_t i)
 
 /* ---- subscribing */
 
-/* Does it get messages from the log? Sentinel's clients must be served without a login, and by any release. */
+/*
+ * Returns true if the subscription gets messages from the log. Sentinel's clients must be served without a login, and
+ * by any release.
+ */
 static bool
 needs_log(SubscriptionKind kind, Slice name)
 {
@@ -103,7 +106,7 @@ announce_new(RespClient *k, SubscriptionKind kind, size_t first)
 	return st;
 }
 
-/* Nothing of a refused command stays. */
+/* Refuses a SUBSCRIBE with st, and ends the subscriptions from the index `first` on, which it has added. */
 static Status
 refuse_new(RespClient *k, SubscriptionKind kind, size_t first, Status st)
 {
@@ -116,7 +119,7 @@ refuse_new(RespClient *k, SubscriptionKind kind, size_t first, Status st)
 	return resp_feed_refuse(k, status_fail(st, "%s", why));
 }
 
-/* RespHandler */
+/* The RespHandler that tells the leader of the new subscriptions, and then confirms them to the client. */
 static Status
 confirm_new(RespClient *k, const RespRequest *r)
 {
@@ -147,7 +150,10 @@ mark_new(RespClient *k, SubscriptionKind kind, bool is_new)
 		subscription_at(k, kind, i)->is_new = is_new;
 }
 
-/* RespHandler. A shard of an older release sends no events, so its channels are refused as before. */
+/*
+ * The RespHandler that waits until the events of other shards arrive. A shard of an older release sends no events, so
+ * its shard channels are refused.
+ */
 static Status
 await_other_shards(RespClient *k, const RespRequest *r)
 {
@@ -227,7 +233,7 @@ copy_names(const RespClient *k, SubscriptionKind kind, Arena *memory, Buf *names
 	return ST_OK;
 }
 
-/* Without arguments it ends all subscriptions of its kind. */
+/* Ends the subscriptions that the request names, or without arguments all of its kind. */
 static Status
 unsubscribe_named(RespClient *k, const RespRequest *r)
 {

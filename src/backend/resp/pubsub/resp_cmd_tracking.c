@@ -3,8 +3,7 @@
  *
  * A client that caches values turns *tracking* on, and is then sent an invalidation when such a key changes. This file
  * checks the options, and resp_tracking.c follows the keys. REDIRECT names another connection, perhaps of another
- * process. So it is looked up in the shared table of connections, where each has a row (*seat*) with its state
- * (*card*).
+ * process. So it is looked up in the shared table of connections, where each has a row (*seat*) with its client entry.
  */
 #include <stdlib.h>
 
@@ -19,7 +18,7 @@
 
 #define PREFIXES_MAX 256
 
-/* What CLIENT TRACKING asks for. The functions that check it fail with Redis' words. */
+/* The arguments of CLIENT TRACKING. The functions that check them fail with Redis' messages. */
 typedef struct Wish {
 	TrackingOptions o;
 	Slice prefix[PREFIXES_MAX];
@@ -93,7 +92,10 @@ take_options(RespClient *k, const RespRequest *r, Wish *w)
 #define SWITCH_BACK                                                                                          \
 	"before disabling tracking for this client, and then re-enabling it with a different mode."
 
-/* before: NULL if tracking is off. */
+/*
+ * Checks that the requested modes go together, and with the present options `before`, which are NULL if tracking is
+ * off.
+ */
 static Status
 check_modes(const TrackingOptions *before, const Wish *w)
 {
@@ -139,7 +141,7 @@ check_prefixes(const struct RespTracking *t, const Wish *w)
 	return ST_OK;
 }
 
-/* *broken: it has failed half way. */
+/* Turns tracking on, or changes it. *broken is set after a failure that has left tracking half set up. */
 static Status
 turn_on(RespClient *k, const Wish *w, bool *broken)
 {
@@ -156,7 +158,10 @@ turn_on(RespClient *k, const Wish *w, bool *broken)
 	return ST_OK;
 }
 
-/* RespHandler. While a shard does not answer, the keys of other shards are invalidated as soon as they are read. */
+/*
+ * The RespHandler that waits for the events of other shards before it answers. While a shard does not answer, the keys
+ * of other shards are invalidated as soon as they are read.
+ */
 static Status
 await_other_shards(RespClient *k, const RespRequest *unused)
 {
@@ -179,7 +184,8 @@ cmd_tracking(RespClient *k, const RespRequest *r)
 		st = resp_mistake("syntax error");
 	if (broken) {
 		resp_tracking_end(k);
-		k->client.closing |= was_on; /* it must not go on trusting its cache */
+		/* The client must not continue to trust its cache. */
+		k->client.closing |= was_on;
 	}
 	resp_feed_settle(k);
 	if (st == ST_OK && k->tracking != NULL)

@@ -63,7 +63,7 @@ same_address(const RespEndpoint *a, const RespEndpoint *b)
 	return a->port == b->port && strcmp(a->host, b->host) == 0;
 }
 
-/* NULL: no follower has this address. */
+/* Returns the follower with the address of `wanted`, or NULL. */
 static const RespEndpoint *
 find_follower(const RespEndpoints *all, const RespEndpoint *wanted)
 {

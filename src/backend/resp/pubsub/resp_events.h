@@ -12,9 +12,12 @@
 
 typedef Status (*RespEventEmit)(void *arg, const char *channel, const char *message);
 
-/* Is this a channel of Sentinel? As a pattern: does it match one? */
+/* Returns true if `name` is a channel of Sentinel, or, with is_pattern, matches one. */
 bool resp_events_have(Slice name, bool is_pattern);
-/* Emit the events that lead from one state to the other. REQUIRES that `now` has a leader. master: its name. */
+/*
+ * Emits the Sentinel messages for the change of the cluster from `before` to `now`. `master` is the master's name in
+ * them. REQUIRES that `now` has a leader.
+ */
 KV_CHECK Status resp_events_between(const RespEndpoints *before, const RespEndpoints *now, const char *master,
 									RespEventEmit emit, void *arg);
 

@@ -33,14 +33,22 @@
 #define RARE_LOOK_NS (10 * LOOK_NS)
 
 struct RespFeed {
-	Watch *watch;    /* NULL: it has failed, and is opened again at `cursor` */
-	uint64_t cursor; /* all changes below it are delivered */
-	bool fragment;   /* and so is a part of the next one */
-	bool tracks;     /* the options of the watch follow from this and from `classes` */
+	/* The reader of the log, or NULL if it has failed and has to be opened again at `cursor`. */
+	Watch *watch;
+	/* All changes below this cursor have been delivered. */
+	uint64_t cursor;
+	/* True if a part of the change at `cursor` has been delivered, too. */
+	bool fragment;
+	/* True if the watch was opened for tracking. Its options follow from this and from `classes`. */
+	bool tracks;
 	int64_t classes;
-	bool outdated; /* it has ranges that nobody needs */
-	bool cut_off;  /* this node has no leader, and the client's keys have been invalidated */
-	/* Of the command that has parked in resp_feed_catch_up(); else 0. */
+	/* True if the watch has ranges or options that are no longer needed. */
+	bool outdated;
+	/* True if this node has no leader, and the client's keys have been invalidated for that. */
+	bool cut_off;
+	/*
+	 * While a command is parked in resp_feed_catch_up(): its deadline, and the cursor that it reads up to. Otherwise 0.
+	 */
 	uint64_t gives_up_ns, catches_up_to;
 };
 
@@ -56,7 +64,7 @@ hears_of_keys(const RespClient *k)
 	return k->subscriptions != NULL && k->subscriptions->hears_of_keys;
 }
 
-/* The setting, or 0 if it gives this client no notification. */
+/* Returns the setting notify_keyspace_events, or 0 if it gives this client no notification. */
 static int64_t
 classes_wanted(const RespClient *k)
 {
@@ -163,8 +171,8 @@ resp_feed_classes(const RespClient *k)
 }
 
 /*
- * When to look although nothing wakes the client: its login may expire, and settings may change. Clients have the same
- * times, so that a pool backend wakes rarely.
+ * Returns when to check the client even if nothing wakes it, because its login may expire and settings may change. All
+ * clients get the same times, so that a pool backend wakes rarely.
  */
 static uint64_t
 next_due_ns(const RespClient *k)
@@ -211,7 +219,7 @@ resp_feed_end(RespClient *k)
 
 /* ---- reading */
 
-/* EventVisit */
+/* An EventVisit that passes an event to the client's tracking and subscriptions. */
 static Status
 take_event(void *arg, const Event *e)
 {
@@ -222,7 +230,10 @@ take_event(void *arg, const Event *e)
 	return resp_subscribed_to_log(k) ? resp_subscriptions_event(k, e) : ST_OK;
 }
 
-/* *more: there is more below `until`. A failure closes the watch. */
+/*
+ * Reads one page of the watch, and appends its messages. *more is set if there is more below the cursor `until`. A
+ * failure closes the watch.
+ */
 static Status
 read_page(RespClient *k, uint64_t until, bool *more)
 {
@@ -247,7 +258,7 @@ read_page(RespClient *k, uint64_t until, bool *more)
 	return resp_tracking_flush(k);
 }
 
-/* TIMEOUT: this node has not applied the log up to there in time. */
+/* Parks the client until the log is applied up to `position`. Returns TIMEOUT after CATCH_UP_MS. */
 static Status
 await_position(RespClient *k, Lsn position)
 {
@@ -263,7 +274,7 @@ await_position(RespClient *k, Lsn position)
 					   (Park){ .on = PARK_LOG, .position = position, .until_ns = f->gives_up_ns });
 }
 
-/* The messages stay in the output when the command yields. */
+/* Reads the watch up to the present. If the command yields, the messages so far stay in the output. */
 static Status
 read_pages(RespClient *k)
 {
@@ -330,7 +341,10 @@ resp_feed_put_invalidations(RespClient *k, Lsn position)
 	return resp_tracking_put_mail(k);
 }
 
-/* Send the backlog of this moment. The socket is the flow control. *more: a pooled client has to continue later. */
+/*
+ * Sends the messages for all that is applied now. The socket is the flow control. *more is set if a pooled client has
+ * to continue later.
+ */
 static Status
 read_applied(RespClient *k, bool *more)
 {
@@ -366,13 +380,13 @@ is_behind(void)
 	return replview_is_behind(&v);
 }
 
-/* The watch has failed with `st`. Not OK closes the connection. */
+/* Handles the failure `st` of the watch. The connection is closed unless this returns OK. */
 static Status
 recover(RespClient *k, Status st)
 {
 	struct RespFeed *f = k->feed;
 	bool waits = st == ST_NOT_LEADER || st == ST_STARTING;
-	/* A client of Sentinel is there to hear of the next leader. It misses nothing, because its cursor stays. */
+	/* A client of Sentinel stays connected, to hear of the next leader. It misses nothing, because its cursor stays. */
 	bool stays = resp_subscribed_to_log(k) ? waits && !f->fragment && resp_subscribed_to_sentinel(k)
 										   : waits || st == ST_SNAPSHOT_GONE;
 
@@ -395,7 +409,9 @@ recover(RespClient *k, Status st)
 	return resp_tracking_flush(k);
 }
 
-/* The events before a gap are still sent. Not OK closes the connection. */
+/*
+ * Appends the messages of other shards, including those before a gap. The connection is closed unless this returns OK.
+ */
 static Status
 put_remote(RespClient *k)
 {

@@ -15,20 +15,27 @@
 #include "resp_keyspace.h"
 
 /*
- * Have the watch open, as the client's tracking needs it. Call it before ranges are added. REQUIRES no read. BUSY: the
- * cluster keeps no history yet. NOT_LEADER: this node is cut off, and `even_cut_off` is not set.
+ * Opens the client's reader of the log, with the options that its subscriptions and tracking need. Call this before
+ * ranges are added. Returns BUSY if the cluster keeps no history yet, and NOT_LEADER if this node is cut off and
+ * even_cut_off is not set. REQUIRES that no read is open.
  */
 KV_CHECK Status resp_feed_open(RespClient *k, bool even_cut_off);
-/* resp_refuse() for a command that needs the feed. No other node can serve it for this client. */
+/* Refuses a command such as SUBSCRIBE, which no other node can serve for this client, so it is not routed again. */
 KV_CHECK Status resp_feed_refuse(RespClient *k, Status st);
-/* FeedRangeVisit for a RespClient. They do nothing while the watch is closed: it gets all ranges when it is opened. */
+/*
+ * These add a range to the client's watch, or remove it. They are FeedRangeVisit functions for a RespClient. They do
+ * nothing while the watch is closed, because it gets all ranges when it is opened.
+ */
 KV_CHECK Status resp_feed_add(void *client, const FeedRange *range);
 KV_CHECK Status resp_feed_remove(void *client, const FeedRange *range);
-/* Ranges have been given up without resp_feed_remove(): the watch is opened anew before it is used again. */
+/* Notes that ranges were given up without resp_feed_remove(), so that the watch is opened again before its next use. */
 void resp_feed_outdate(RespClient *k);
 /* The classes of notifications that the watch was opened for. REQUIRES resp_feed_open(). */
 int64_t resp_feed_classes(const RespClient *k);
-/* Subscriptions or tracking have changed: close what is not needed, and tell the backend how to wait. */
+/*
+ * Call this after subscriptions or tracking have changed. It closes what is no longer needed, and tells the backend
+ * whether the client waits for messages.
+ */
 void resp_feed_settle(RespClient *k);
 /* Have resp_feed_put_due() called as soon as the present requests are answered. */
 static inline void
@@ -37,16 +44,17 @@ resp_feed_hurry(RespClient *k)
 	k->client.due_ns = 1;
 }
 
-/* Protocol.put_due() */
+/* Appends the messages, notifications and invalidations that are due for the client (Protocol.put_due()). */
 KV_CHECK Status resp_feed_put_due(Client *c);
 /*
- * Inside a command that is RESP_ALONE, and not in a transaction: wait up to a second until this position of the log is
- * applied, and append all that is due by then. A failure of the watch is reported after the command. It may park.
+ * Waits up to a second until the log is applied up to `position`, and appends all messages that are due by then. A
+ * failure of the watch is reported after the command. The client may park. REQUIRES a command that is RESP_ALONE, and
+ * no transaction.
  */
 KV_CHECK Status resp_feed_catch_up(RespClient *k, Lsn position);
 /*
- * Between two requests of a client that tracks: the same wait, and then append the invalidations up to there. If that
- * fails, everything is invalidated. It may park.
+ * Waits up to a second until the log is applied up to `position`, and appends the invalidations up to there. If that
+ * fails, everything is invalidated. The client may park. Call this between two requests of a client that tracks.
  */
 KV_CHECK Status resp_feed_put_invalidations(RespClient *k, Lsn position);
 /* End all subscriptions and tracking, without an answer. */

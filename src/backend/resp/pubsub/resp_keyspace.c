@@ -13,11 +13,12 @@
 #include "storage/wait.h"
 
 #define DATABASES (KEYSPACE_LAST - KEYSPACE_USER + 1)
-#define HEAD_MAX 24 /* "__keyspace@15__:" */
+/* The room for the beginning of a channel, such as "__keyspace@15__:". */
+#define HEAD_MAX 24
 
 /* ---- classes */
 
-/* In the order of the setting's choices. */
+/* The classes of notifications, in the order of the choices of the setting notify_keyspace_events. */
 static const struct {
 	char letter;
 	const char *word;
@@ -72,7 +73,8 @@ resp_keyspace_words(Slice letters, int64_t *classes, char out[NOTIFY_TEXT_MAX])
 /* ---- events */
 
 typedef struct Notification {
-	int64_t in_class; /* 0: there is none */
+	/* The NOTIFY_ class of the notification, or 0 if there is no notification. */
+	int64_t in_class;
 	const char *name;
 } Notification;
 
@@ -142,7 +144,7 @@ static const Notification by_cause[CAUSE_LAST + 1][2] = {
 	[CAUSE_XGROUP_DELCONSUMER] = { { NOTIFY_STREAM, "xgroup-delconsumer" } },
 };
 
-/* Up to three. The others stay as they are. */
+/* Fills in the notifications for an event, which are at most three. Unused entries of `out` are not changed. */
 static void
 notifications_of(const Event *e, Notification out[3])
 {
@@ -235,7 +237,7 @@ resp_visit_prefix(uint8_t space, Slice prefix, bool whole, FeedRangeVisit visit,
 	return st;
 }
 
-/* The keys, and the messages that report their earlier causes. */
+/* Visits the range of the keys, and that of the messages which report their earlier causes. */
 static Status
 visit_keys(int database, Slice prefix, bool whole, FeedRangeVisit visit, void *arg)
 {
@@ -267,7 +269,7 @@ resp_keyspace_ranges(Slice prefix, bool whole, FeedRangeVisit visit, void *arg)
 	return ST_OK;
 }
 
-/* Some bytes with which everything ends that matches the pattern. */
+/* Returns a suffix that every text has which matches the pattern. It may be empty. */
 static Slice
 suffix_of(Slice pattern)
 {

@@ -26,26 +26,37 @@ enum {
 	NOTIFY_NEW = 1 << 12
 };
 
-/* All channels of notifications begin so. */
+/* All channels of keyspace notifications begin with this. */
 #define NOTIFY_PREFIX "__key"
 #define NOTIFY_TEXT_MAX 128
 
 /* The classes as CONFIG GET shows them. */
 void resp_keyspace_letters(int64_t classes, char out[NOTIFY_TEXT_MAX]);
-/* Translate the letters of CONFIG SET into classes, and into the words of the setting. BAD_REQUEST. */
+/*
+ * Translates the letters of CONFIG SET into classes, and into the words of the setting. Returns BAD_REQUEST for an
+ * unknown letter.
+ */
 KV_CHECK Status resp_keyspace_words(Slice letters, int64_t *classes, char out[NOTIFY_TEXT_MAX]);
 
 typedef Status (*KeyspaceEmit)(void *arg, Slice channel, Slice message);
-/* Emit the notifications that an event of the feed gives with these classes. scratch: memory for the channels. */
+/*
+ * Emits the keyspace notifications that a change gives if these classes are on. `scratch` is memory for the channels.
+ */
 KV_CHECK Status resp_keyspace_notify(const Event *e, int64_t classes, Buf *scratch, KeyspaceEmit emit,
 									 void *arg);
 
 typedef Status (*FeedRangeVisit)(void *arg, const FeedRange *range);
 /* Visit all keys or channels of `space` that begin with `prefix`; with `whole`, only that one. */
 KV_CHECK Status resp_visit_prefix(uint8_t space, Slice prefix, bool whole, FeedRangeVisit visit, void *arg);
-/* Visit what has to be watched for the notifications whose channels begin with `prefix`, or with `whole` equal it. */
+/*
+ * Visits the ranges of keys that have to be watched for the notifications whose channels begin with `prefix`, or with
+ * `whole` equal it.
+ */
 KV_CHECK Status resp_keyspace_ranges(Slice prefix, bool whole, FeedRangeVisit visit, void *arg);
-/* The FeedRange.filter of these ranges, for a channel or pattern `name` that has this prefix. */
+/*
+ * Returns the FeedRange.filter for the ranges of resp_keyspace_ranges(). `name` is the channel or pattern that has this
+ * prefix.
+ */
 uint64_t resp_keyspace_filter(Slice name, Slice prefix, bool whole);
 
 #endif

@@ -14,19 +14,23 @@
 #include "port/clock.h"
 #include "resp_subscribe.h"
 
-/* Followers take at most about so long to tell a new leader, or a new link, of their subscribers. */
+/* Followers take at most about this many ms to report their subscribers to a new leader, or on a new link. */
 #define RETOLD_MS 250
-/* Links that end all the time make publishers wait only once in this time. */
+/* Links that break all the time make publishers wait only once in this many ms. */
 #define LOSSES_MS 1000
 
 typedef struct Listened {
-	Slice name;  /* comes first: common/key_table.h */
-	Buf members; /* 4 bytes each */
+	/* The channel or pattern. It must come first, as the key of common/key_table.h. */
+	Slice name;
+	/* A u32 handle of resp_channels_join() for each subscriber. */
+	Buf members;
 } Listened;
 
 struct RespListeners {
-	KeyTable of[SUBSCRIPTION_KINDS]; /* Listened[] */
-	uint64_t serial;                 /* of the next request */
+	/* A table of Listened for each kind. */
+	KeyTable of[SUBSCRIPTION_KINDS];
+	/* The serial number that the follower's next KVD LISTEN COUNTS must have. */
+	uint64_t serial;
 };
 
 static Status

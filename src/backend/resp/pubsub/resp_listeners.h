@@ -12,14 +12,20 @@
 #include "resp_client.h"
 
 /*
- * Have so many subscribers of this name in the table of channels. A name that the client may no longer read has none.
- * As resp_channels_join().
+ * Sets how many subscribers of this name a follower has reported on this connection. A name that the client may no
+ * longer read gets none. Fails as resp_channels_join() does.
  */
 KV_CHECK Status resp_listeners_set(RespClient *k, SubscriptionKind kind, Slice name, uint64_t subscribers);
-/* A request of a tally begins. The first one replaces all counts. NOT_FOUND: the request before it has not come. */
+/*
+ * Checks the serial number of a follower's KVD LISTEN COUNTS. Serial 0 replaces all earlier counts. Returns NOT_FOUND
+ * if the request before it has not come.
+ */
 KV_CHECK Status resp_listeners_expect(RespClient *k, uint64_t serial);
 void resp_listeners_end(RespClient *k);
-/* Within work_begin(): just after an election or a broken link, wait for the counts. Fails as work_check_long(). */
+/*
+ * Just after an election or a broken link, sleeps until the followers have had time to report their subscribers. Fails
+ * as work_check_long() does. REQUIRES work_begin().
+ */
 KV_CHECK Status resp_listeners_await(Client *c);
 
 #endif

@@ -22,15 +22,19 @@
 #define ITEM_MAX (RING_BYTES / 2)
 
 typedef struct Unread {
-	_Atomic uint64_t client; /* 0: the seat has no mail */
-	uint64_t at;             /* of that client's oldest item */
+	/* The id of the client that has unread invalidations in this seat, or 0. */
+	_Atomic uint64_t client;
+	/* The position in the ring of that client's oldest item. */
+	uint64_t at;
 } Unread;
 
 /* The holder of the lock MAILBOX writes all fields. A receiver reads Unread.client without it. */
 typedef struct Mailbox {
-	uint64_t end; /* begins at 1 */
+	/* The position after the newest item. It begins at 1. */
+	uint64_t end;
 	uint8_t ring[RING_BYTES];
-	Unread unread[]; /* for each seat */
+	/* One entry for each seat. */
+	Unread unread[];
 } Mailbox;
 
 static Mailbox *sh;
@@ -50,7 +54,7 @@ resp_mailbox_shmem_init(void *mem, int slots)
 		atomic_init(&sh->unread[i].client, 0);
 }
 
-/* The part of the ring from position `at` on, up to `len` bytes or to its end. */
+/* Returns how many of `len` bytes from the position `at` on lie before the point at which the ring wraps. */
 static size_t
 piece_at(uint64_t at, size_t len)
 {
@@ -92,7 +96,7 @@ resp_mailbox_post(int seat, uint64_t id, const Slice *keys, size_t n)
 	lwlock_release(LWLOCK_MAILBOX, 0);
 }
 
-/* Copy the ring from this seat's oldest item on. *lost: that has been overwritten. */
+/* Copies the ring from this seat's oldest unread item on. Sets *lost if that item has been overwritten. */
 static Status
 copy_unread(int seat, Buf *items, bool *lost)
 {

@@ -14,9 +14,15 @@
 size_t resp_mailbox_shmem_size(int slots);
 void resp_mailbox_shmem_init(void *mem, int slots);
 
-/* Send one message of n keys to the client `id`, which has this seat. n 0: all keys. It wakes nobody. */
+/*
+ * Stores one invalidation of n keys, or of all keys if n is 0, for the client `id` in this seat. The caller has to wake
+ * that client.
+ */
 void resp_mailbox_post(int seat, uint64_t id, const Slice *keys, size_t n);
-/* Visit the messages that were sent to the client `id` in this seat. `visit` runs without a lock. OUT_OF_MEMORY. */
+/*
+ * resp_mailbox_take() visits and consumes the invalidations for the client `id` in this seat. `visit` runs without a
+ * lock, and n = 0 means all keys. It fails with OUT_OF_MEMORY, or with the failure of `visit`.
+ */
 typedef Status (*MailVisit)(void *arg, const Slice *keys, size_t n);
 KV_CHECK Status resp_mailbox_take(int seat, uint64_t id, MailVisit visit, void *arg);
 

@@ -10,7 +10,10 @@
 
 #include "resp_client.h"
 
-/* REQUIRES RespClient.monitors. Append the lines that are due, and lower Client.due_ns. Not OK: close. */
+/*
+ * Appends the lines that are due for a MONITOR client, and lowers Client.due_ns to the time of the next poll. After a
+ * failure the caller closes the connection. REQUIRES RespClient.monitors.
+ */
 KV_CHECK Status resp_monitor_put_due(RespClient *k);
 
 #endif

@@ -20,9 +20,11 @@
 #include "common/redis_wire.h"
 #include "resp_feed.h"
 
-#define WAIT_MS "1000" /* of a request at a shard that has no event */
+/* How long KVD CHANGES waits at a shard that has no event. */
+#define WAIT_MS "1000"
 #define REQUEST_MS 3000
-#define PATIENCE_NS (8000 * MS_NS) /* then a shard counts as down */
+/* A shard that has not answered for this long counts as down. */
+#define PATIENCE_NS (8000 * MS_NS)
 #define RETRY_NS (100 * MS_NS)
 #define RARE_RETRY_NS (1000 * MS_NS)
 
@@ -30,22 +32,27 @@ typedef struct Audience {
 	Link all, members, streams;
 	Identity login;
 	bool tracks;
-	bool knows_map; /* so a shard without a stream is a new one */
+	/* True once the map of shards has been followed, so that a shard without a stream is a new one. */
+	bool knows_map;
 	Scope scope;
-	uint64_t barrier; /* the newest one */
+	/* The number of the newest barrier, with which a member waits for all events up to some point in time. */
+	uint64_t barrier;
 } Audience;
 
 typedef enum StreamState { STREAM_UP, STREAM_DOWN, STREAM_OLDER_RELEASE } StreamState;
 
 typedef struct ShardStream {
 	Link all;
-	Audience *audience; /* NULL: the agent is to end */
-	Client *agent;      /* NULL without the pool */
+	/* The clients that share the stream, or NULL if the agent is to end. */
+	Audience *audience;
+	/* The background task that polls the shard, or NULL outside the pool. */
+	Client *agent;
 	uint16_t shard;
 	StreamState state;
 	bool has_no_keys;
 	uint64_t cursor;
-	uint64_t barrier; /* the newest one that it has passed */
+	/* The newest barrier of the audience that this stream has passed. */
+	uint64_t barrier;
 	uint64_t failing_since_ns, retry_ns;
 	/* The request that is under way. */
 	Buf request;
@@ -159,7 +166,8 @@ take_failure(ShardStream *s, Status why)
 		s->state = STREAM_DOWN;
 		lose_events(s);
 	} else if (s->state == STREAM_DOWN && !s->audience->tracks) {
-		lose_events(s); /* for those who have joined since */
+		/* Clients that have joined since the shard went down have to learn of the gap, too. */
+		lose_events(s);
 	}
 	if (s->state != STREAM_UP)
 		pass_barrier(s);
@@ -197,7 +205,9 @@ make_request(ShardStream *s)
 	return redis_put_command(&s->request, word, sizeof word / sizeof *word);
 }
 
-/* Would its answer lack events that are needed now, or keep a barrier waiting? */
+/*
+ * Returns true if the answer to the request under way would lack events that are needed now, or keep a barrier waiting.
+ */
 static bool
 is_outdated(const ShardStream *s)
 {
@@ -252,7 +262,10 @@ end_stream(ShardStream *s)
 		free_stream(s);
 }
 
-/* The stream of a removed shard has to have seen its last keys leave. An answer that is on its way may tell that. */
+/*
+ * Ends the stream if its shard was removed, and returns true if it has. The stream should first see the shard's last
+ * keys leave, which an answer that is on its way may report.
+ */
 static bool
 ends_with_its_shard(ShardStream *s)
 {
@@ -319,7 +332,7 @@ add_stream(Audience *a, uint16_t shard)
 	link_append(&a->streams, &s->all);
 }
 
-/* REQUIRES that my_client has the audience's login. */
+/* Adds a stream for each other shard that has none. REQUIRES that my_client has the audience's login. */
 static void
 follow_map(Audience *a)
 {
@@ -340,7 +353,7 @@ wake_agents(const Audience *a)
 			agent_wake(OWNER_OF(at, ShardStream, all)->agent);
 }
 
-/* NULL: there is no memory. */
+/* Finds or creates the audience for my_client's login. Returns NULL if memory is short. */
 static Audience *
 find_audience(bool tracks)
 {
@@ -402,7 +415,10 @@ remote_add(Remote *m, const FeedRange *range)
 		share_scope(m);
 }
 
-/* A client joins while there is only one shard, too, so that it misses nothing of the second one. */
+/*
+ * Puts the client into the right audience. It joins even while there is only one shard, so that it misses nothing of a
+ * second one.
+ */
 static void
 settle(Remote *m)
 {
@@ -470,7 +486,7 @@ remote_look(Remote *m)
 	return fail_with_gap(m);
 }
 
-/* 0: all streams have passed the member's barrier. */
+/* Returns a shard whose stream has not passed the member's barrier yet, or 0 if there is none. */
 static uint16_t
 awaited_shard(const Remote *m)
 {

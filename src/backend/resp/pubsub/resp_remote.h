@@ -19,10 +19,16 @@
 
 #define REMOTE_POLL_NS (20 * MS_NS)
 
-/* A client's part in an audience. The owner sets the first two members, and the rest begins as zero. */
+/*
+ * The state of a client that gets events from other shards, through streams that it shares with other clients. The
+ * owner sets the first two members, and the rest begins as zero.
+ */
 typedef struct Remote {
 	RespClient *client;
-	/* Tracking takes each event at once, with any my_client. True: wake the client. NULL: events wait in the inbox. */
+	/*
+	 * For a tracking client: takes each event at once, whatever my_client is, and returns true if the client has to be
+	 * woken. If this is NULL, events wait in the inbox.
+	 */
 	bool (*invalidate)(RespClient *k, const Event *e);
 
 	Scope scope;
@@ -30,30 +36,35 @@ typedef struct Remote {
 	Link members;
 	Buf inbox;
 	bool has_gap;
-	uint16_t gap_shard;         /* 0: no shard is to blame */
-	uint64_t barrier, until_ns; /* of remote_await() */
+	/* The shard whose events were missed, or 0 if no particular shard is the cause. */
+	uint16_t gap_shard;
+	/* While remote_await() waits: the number of its barrier, and its deadline. */
+	uint64_t barrier, until_ns;
 } Remote;
 
-/* The client also needs this range. */
+/* Adds a range to those whose events the client gets from other shards. */
 void remote_add(Remote *m, const FeedRange *range);
 /*
- * Inside a command: wait until all events up to now have come. It may park. TIMEOUT: a shard does not answer; a
- * subscriber has a gap then.
+ * Waits, inside a command, until all events of other shards up to now have come. The client may park. Returns TIMEOUT
+ * if a shard does not answer, in which case a subscriber has missed events.
  */
 KV_CHECK Status remote_await(Remote *m);
-/* The same with a shorter wait. */
+/* Like remote_await(), but waits for at most patience_ns. */
 KV_CHECK Status remote_await_within(Remote *m, uint64_t patience_ns);
-/* Between requests: keep up with the map and the login. TIMEOUT: events are missing since the last call. */
+/*
+ * Call this between requests, to follow changes of the map of shards and of the login. Returns TIMEOUT if events were
+ * missed since the last call.
+ */
 KV_CHECK Status remote_look(Remote *m);
-/* Empty the inbox. */
+/* Calls `visit` for each event in the client's inbox, and empties it. */
 KV_CHECK Status remote_deliver(Remote *m, EventVisit visit, void *arg);
-/* Does it get the events of all shards at present? */
+/* Returns true if the client gets the events of all other shards at present. */
 bool remote_covers(const Remote *m);
-/* Does it get them only by a call of remote_look() every REMOTE_POLL_NS? */
+/* Returns true if the client gets the events of other shards only by calling remote_look() every REMOTE_POLL_NS. */
 bool remote_polls(const Remote *m);
 void remote_leave(Remote *m);
 
-/* resp_cmd_changes.c: the other end. */
+/* Frees the state of KVD CHANGES at the shard that answers it (resp_cmd_changes.c). */
 void resp_changes_end(RespClient *k);
 
 #endif

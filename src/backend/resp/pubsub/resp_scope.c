@@ -11,7 +11,7 @@
 
 #define DATABASES (KEYSPACE_LAST - KEYSPACE_USER + 1)
 
-/* 0: the space has neither the keys of a database nor their causes. */
+/* Returns the bit of the database whose keys or causes are in this keyspace, or 0 for any other keyspace. */
 static uint16_t
 database_bit(uint8_t space)
 {
@@ -98,7 +98,7 @@ scope_each_range(const Scope *s, FeedRangeVisit visit, void *arg)
 							: ST_OK;
 }
 
-/* The bounds of a deleted range stay behind, because the user may not be allowed to read them. */
+/* The bounds of a deleted range are not sent, because the user may not be allowed to read them. */
 Status
 scope_put_event(Buf *out, const Event *e)
 {

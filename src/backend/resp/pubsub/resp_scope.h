@@ -14,37 +14,48 @@
 
 typedef struct ScopePrefix {
 	uint8_t used, len;
-	uint8_t bytes[SCOPE_PREFIX_MAX]; /* zero after `len` */
+	/* The prefix. The bytes after `len` are zero. */
+	uint8_t bytes[SCOPE_PREFIX_MAX];
 } ScopePrefix;
 
-/* A superset of some ranges, which only grows. All zero: nothing. It is sent and compared as it lies in memory. */
+/*
+ * A summary of the ranges that subscribers want, which covers at least all of them and only grows. All zero covers
+ * nothing. It is sent and compared as it lies in memory.
+ */
 typedef struct Scope {
-	ScopePrefix keys, channels; /* the latter are shard channels */
-	uint8_t databases[2];       /* u16, a bit for each */
-	uint8_t filter[8];          /* u64, FeedRange.filter of the keys */
-	uint8_t wants;              /* WANTS_* */
+	/* The common prefix of the keys, and that of the shard channels. */
+	ScopePrefix keys, channels;
+	/* A u16 with a bit for each database. */
+	uint8_t databases[2];
+	/* A u64, the FeedRange.filter of the keys. */
+	uint8_t filter[8];
+	/* The WANTS_ flags. */
+	uint8_t wants;
 } Scope;
 
 enum { WANTS_EXPIRY = 1, WANTS_NEW = 2, WANTS_EACH_DELETION = 4, WANTS_INVALIDATIONS = 8 };
 
-/* Two cursors with a meaning of their own. The second one is for a shard that has just been added. */
+/* Two special cursors of KVD CHANGES. CHANGES_FROM_START is for a shard that has just been added. */
 enum { CHANGES_FROM_NOW = 0, CHANGES_FROM_START = 1 };
-/* An answer is a u64 cursor, a byte of these, and events. */
+/* An answer of KVD CHANGES is a u64 cursor, a byte with these flags, and the events. */
 enum { CHANGES_MORE = 1, CHANGES_NO_KEYS = 2, CHANGES_LOST = 4 };
 #define CHANGES_HEAD 9
-/* Of the events in one answer, and of those that wait for one subscriber. One further event may follow. */
+/* The most bytes of events in one answer, and of those that wait for one subscriber. One further event may follow. */
 #define CHANGES_BYTES_MAX ((size_t) 32 << 20)
 
-/* REQUIRES that the range is one name, or all names with a prefix. */
+/* Widens the scope to cover the range. REQUIRES that the range is one name, or all names with a prefix. */
 void scope_add(Scope *s, const FeedRange *r);
 void scope_merge(Scope *s, const Scope *other);
 bool scope_has(const Scope *s, const Event *e);
-/* False: these bytes are no scope. */
+/* Decodes a scope. Returns false if the bytes are malformed. */
 bool scope_read(Slice bytes, Scope *out);
 KV_CHECK Status scope_each_range(const Scope *s, FeedRangeVisit visit, void *arg);
 
 KV_CHECK Status scope_put_event(Buf *out, const Event *e);
-/* It has no version, and its revision is above all cursors. False: no whole event follows. */
+/*
+ * Decodes the next event. It has no version, and its revision is above all cursors. Returns false if no whole event
+ * follows.
+ */
 bool scope_take_event(Reader *r, Event *e);
 
 #endif

@@ -20,12 +20,12 @@
 #include "syntax/resp_match.h"
 #include "storage/history.h"
 
-/* Each publisher matches each pattern, at a cost that grows with both lengths. */
+/* The longest pattern. Each publisher matches each pattern, at a cost that grows with both lengths. */
 #define PATTERN_MAX 1024
 
 /* ---- permissions */
 
-/* FeedRangeVisit */
+/* A FeedRangeVisit that checks the permission to read a range of channels. */
 static Status
 may_read_range(void *arg, const FeedRange *r)
 {
@@ -36,7 +36,7 @@ may_read_range(void *arg, const FeedRange *r)
 						RIGHT_READ);
 }
 
-/* What all channels of a subscription begin with. *whole: it has only that one. */
+/* Finds the prefix of all channels that a subscription matches. *whole is set if it matches only that one channel. */
 static Status
 prefix_of(SubscriptionKind kind, Slice name, Buf *prefix, bool *whole)
 {
@@ -44,7 +44,10 @@ prefix_of(SubscriptionKind kind, Slice name, Buf *prefix, bool *whole)
 	return kind == TO_PATTERN ? resp_match_prefix(name, prefix, whole) : buf_set(prefix, name);
 }
 
-/* Every user may subscribe to these, since each of their messages is checked by its key. */
+/*
+ * Returns true for the channels of keyspace notifications and invalidations. Every user may subscribe to these, since
+ * each of their messages is checked by its key.
+ */
 static bool
 is_about_keys(SubscriptionKind kind, Slice prefix)
 {
@@ -84,10 +87,11 @@ typedef struct RangeWalk {
 	RespClient *client;
 	uint64_t from, filter;
 	FeedRangeVisit visit;
-	size_t done, limit; /* ranges that were visited; those from `limit` on are left out */
+	/* The number of ranges that were visited, and the number after which further ranges are left out. */
+	size_t done, limit;
 } RangeWalk;
 
-/* FeedRangeVisit */
+/* A FeedRangeVisit that gives a range the subscription's cursor and filter, and passes it to RangeWalk.visit. */
 static Status
 walk_range(void *arg, const FeedRange *range)
 {
@@ -106,8 +110,9 @@ walk_range(void *arg, const FeedRange *range)
 }
 
 /*
- * A client that names notifications watches its keys even while they are off. So it has seen all earlier writes when
- * they are switched on, and reports none of them. The pattern * does not pay that price.
+ * Visits the ranges that a subscription needs. A client that names notifications watches its keys even while they are
+ * off. So it has seen all earlier writes when they are switched on, and reports none of them. The pattern * does not
+ * pay that price.
  */
 static Status
 walk_ranges(RangeWalk *w, SubscriptionKind kind, Slice name)
@@ -130,7 +135,7 @@ walk_ranges(RangeWalk *w, SubscriptionKind kind, Slice name)
 	return st;
 }
 
-/* All ranges of a subscription, or none. */
+/* Adds all ranges of a subscription to the watch, or none if that fails. */
 static Status
 watch(RespClient *k, SubscriptionKind kind, Slice name, uint64_t from)
 {
@@ -158,7 +163,7 @@ resp_subscriptions_watch(RespClient *k)
 
 /* ---- subscribing and unsubscribing */
 
-/* NULL: out of memory. */
+/* Allocates empty tables of subscriptions. Returns NULL if memory is short. */
 static struct RespSubscriptions *
 new_subscriptions(void)
 {
@@ -278,7 +283,8 @@ resp_confirm(RespClient *k, const char *command, const Slice *name, size_t count
 
 typedef struct Delivery {
 	RespClient *client;
-	uint64_t revision; /* 0: it is a message of Sentinel */
+	/* The revision of the change, or 0 for a message of Sentinel. */
+	uint64_t revision;
 } Delivery;
 
 static bool
@@ -301,7 +307,7 @@ put_message(RespClient *k, const char *word, const Slice *pattern, Slice channel
 	return resp_bulk(k, message);
 }
 
-/* KeyspaceEmit */
+/* A KeyspaceEmit that appends a message for each of the client's subscriptions that matches the channel. */
 static Status
 deliver(void *arg, Slice channel, Slice message)
 {
@@ -338,7 +344,7 @@ resp_subscriptions_event(RespClient *k, const Event *e)
 	return ST_OK;
 }
 
-/* EventVisit */
+/* An EventVisit that appends the messages for an event of another shard. */
 static Status
 take_remote_event(void *client, const Event *e)
 {
@@ -351,7 +357,7 @@ resp_subscriptions_put_remote(RespClient *k)
 	return remote_deliver(&k->subscriptions->remote, take_remote_event, k);
 }
 
-/* RespEventEmit */
+/* A RespEventEmit that delivers a message of Sentinel. */
 static Status
 deliver_sentinel(void *arg, const char *channel, const char *message)
 {

@@ -19,12 +19,16 @@
 #include "storage/wait.h"
 
 #define PATIENCE_MS 5000
-/* The leader frees a linked client after five seconds of silence. */
+/*
+ * The interval at which a request is sent even without changes. The leader frees a linked client after five seconds of
+ * silence.
+ */
 #define REPEAT_NS (1000 * MS_NS)
 #define NAMES_AT_ONCE 1024
 
 typedef struct Count {
-	Slice name; /* comes first: common/key_table.h */
+	/* The channel or pattern. It must come first, as the key of common/key_table.h. */
+	Slice name;
 	uint32_t subscribers;
 } Count;
 
@@ -32,14 +36,22 @@ typedef struct Tally {
 	Link all;
 	Client *agent;
 	size_t shares;
-	KeyTable counts[SUBSCRIPTION_KINDS];  /* Count[] */
-	KeyTable changed[SUBSCRIPTION_KINDS]; /* Slice[]: the names whose counts have to be sent */
-	bool lost;                            /* the leader has to be told all counts again */
-	uint64_t serial;                      /* of the next request */
-	uint64_t due_ns;                      /* of the next request, even if nothing changes */
-	Buf request;                          /* that is under way */
-	bool is_last;                         /* it has left no change unsent */
-	Link waiting, asked;                  /* shares that wait since, and since before, it was made */
+	/* A table of Count for each kind. */
+	KeyTable counts[SUBSCRIPTION_KINDS];
+	/* For each kind, a table of Slice with the names whose counts have to be sent. */
+	KeyTable changed[SUBSCRIPTION_KINDS];
+	/* True if the leader has to be told all counts again. */
+	bool lost;
+	/* The serial number of the next request. */
+	uint64_t serial;
+	/* When the next request is sent, even if nothing changes. */
+	uint64_t due_ns;
+	/* The request that is under way, which is empty if there is none. */
+	Buf request;
+	/* True if that request has left no change unsent. */
+	bool is_last;
+	/* The clients that wait for the leader: `waiting` began after the present request was made, and `asked` before. */
+	Link waiting, asked;
 } Tally;
 
 static Link tallies = { &tallies, &tallies };
@@ -67,7 +79,7 @@ release(Link *shares)
 	}
 }
 
-/* The leader cannot be told now. Its subscribers still get their messages. */
+/* Stops trying to tell the leader for now, and wakes the waiting clients. Subscribers still get their messages. */
 static void
 give_up(Tally *t)
 {
@@ -203,7 +215,7 @@ free_tally(Tally *t)
 	free(t);
 }
 
-/* A new leader, and a reload, bring a new link. */
+/* Runs the tally's agent. A new leader and a reload both bring a new link, so they cause a request at once. */
 static void
 run(Client *agent, void *tally)
 {
@@ -233,7 +245,7 @@ is_of_my_login(const Tally *t)
 	return identity_same(&t->agent->identity, identity(), false);
 }
 
-/* NULL: there is no memory. */
+/* Finds or creates the tally for my_client's login. Returns NULL if memory is short. */
 static Tally *
 find_tally(void)
 {

@@ -16,32 +16,41 @@
 #include "resp_channels.h"
 #include "resp_client.h"
 
-/* The answer of a leader that lacks an earlier request, and the beginning of that of one whose table is full. */
+/*
+ * TALLY_UNKNOWN is the answer of a leader that has missed an earlier request. TALLY_FULL begins the answer of a leader
+ * whose table of channels is full.
+ */
 #define TALLY_UNKNOWN "+UNKNOWN\r\n"
 #define TALLY_FULL "-ERR " RESP_CHANNELS_FULL
 
-/* A client's part in a tally. All zero: it has none. */
+/*
+ * A client's part in the counts of subscribers that its pool backend sends to the leader. All zero means that it has
+ * none.
+ */
 typedef struct TallyShare {
 	struct Tally *tally;
 	Client *client;
-	Link waits;        /* for the leader's answer, or alone */
-	uint64_t until_ns; /* of that wait; 0: there is none */
+	/* Links the client into a list of the tally while it waits for the leader's answer. */
+	Link waits;
+	/* The deadline of that wait, or 0 if the client does not wait. */
+	uint64_t until_ns;
 	Lsn position;
 	bool refused;
 } TallyShare;
 
-/* Give my_client a part in the tally of its login. OUT_OF_MEMORY. */
+/* Adds my_client to the tally that the clients with its login share. Fails only with OUT_OF_MEMORY. */
 KV_CHECK Status tally_join(TallyShare *s);
-/* Is it still the tally of my_client's login? */
+/* Returns true if the share belongs to the tally of my_client's present login. */
 bool tally_fits(const TallyShare *s);
-/* REQUIRES that all its names are subtracted. */
+/* Takes the client out of its tally. REQUIRES that all its names have been subtracted. */
 void tally_leave(TallyShare *s);
 
 KV_CHECK Status tally_add(TallyShare *s, SubscriptionKind kind, Slice name);
 void tally_subtract(TallyShare *s, SubscriptionKind kind, Slice name);
 /*
- * Park until the leader knows the present counts; call it again then. *position: what the leader had applied before, or
- * 0 if it was not reached. BATCH_TOO_LARGE: the leader's table is full.
+ * Parks the client until the leader knows the present counts. Call it again when the client resumes. *position is the
+ * log position that the leader had applied before, or 0 if it was not reached. Returns BATCH_TOO_LARGE if the leader's
+ * table is full.
  */
 KV_CHECK Status tally_await(TallyShare *s, Lsn *position);
 

@@ -22,7 +22,9 @@
 #include "resp_subscribe.h"
 #include "storage/wait.h"
 
-/* A client that reads more has everything invalidated, and begins anew. */
+/*
+ * The limits on the keys that one client tracks. A client that reads more has everything invalidated, and begins again.
+ */
 #define KEYS_MAX 60000
 #define KEY_BYTES_MAX ((size_t) 16 << 20)
 
@@ -53,7 +55,7 @@ may_read(Slice key)
 
 /* ---- on and off */
 
-/* Remote.invalidate() */
+/* Notes an event of another shard, and returns true if the client has invalidations to get (Remote.invalidate()). */
 static bool
 take_remote_event(RespClient *k, const Event *e)
 {
@@ -61,7 +63,7 @@ take_remote_event(RespClient *k, const Event *e)
 	return k->tracking->all_changed || k->tracking->changed.n > 0;
 }
 
-/* FeedRangeVisit */
+/* A FeedRangeVisit that watches a range on this shard and on the others. */
 static Status
 watch_range(void *client, const FeedRange *range)
 {
@@ -147,7 +149,10 @@ resp_tracking_end(RespClient *k)
 
 /* ---- reads */
 
-/* The entry for a key, in RespTracking.scratch. Empty: there is no memory, and everything is invalidated. */
+/*
+ * Builds the table entry for a key in RespTracking.scratch. If memory is short, the result is empty, and everything is
+ * invalidated.
+ */
 static Slice
 make_entry(struct RespTracking *t, uint8_t space, Slice key)
 {
@@ -212,7 +217,7 @@ is_tracked(const RespCommand *c)
 	return (c->flags & RESP_READ) != 0 || resp_runs_script(c);
 }
 
-/* QueuedVisit */
+/* A QueuedVisit that watches the keys which the request will read, as far as OPTIN and OPTOUT allow. */
 static void
 track_request(RespClient *k, const RespRequest *r, int database)
 {
@@ -274,7 +279,7 @@ resp_tracking_request(RespClient *k, const RespRequest *r)
 		return ST_OK;
 	if ((r->command->flags & RESP_BLOCKS) == 0)
 		note_write(k, r->command);
-	/* A read waits for these anyway, and the watch need not report them. */
+	/* A read waits for earlier writes anyway. If they are committed first, the watch need not report them. */
 	if ((exec || is_tracked(r->command)) && op_writes_wait(&k->client))
 		KV_TRY(resp_commit(k));
 	(void) rights_refresh();
@@ -348,7 +353,7 @@ resp_tracking_prepare(RespClient *k)
 		own_writes_list(&t->own);
 }
 
-/* The place of the tracked prefix with which the key begins; their number if there is none. */
+/* Returns the index of the tracked prefix with which the key begins, or the number of prefixes if there is none. */
 static size_t
 prefix_of(const struct RespTracking *t, Slice key)
 {
@@ -359,7 +364,7 @@ prefix_of(const struct RespTracking *t, Slice key)
 	return i;
 }
 
-/* The client still has the keys whose invalidations are yet to be sent. */
+/* Returns true if invalidations are yet to be sent, so that the client still caches those keys. */
 static bool
 has_unsent(const struct RespTracking *t)
 {
@@ -414,7 +419,7 @@ resp_tracking_lose(RespClient *k)
 
 /* ---- invalidations */
 
-/* Append an invalidation of n keys; n 0: of all. RESP2 can get it only as a subscriber. */
+/* Appends an invalidation of n keys, or of all keys if n is 0. A client of RESP2 can get it only as a subscriber. */
 static Status
 put_invalidation(RespClient *k, const Slice *keys, size_t n)
 {
@@ -478,7 +483,7 @@ invalidate_all(RespClient *k)
 	return invalidate(k, NULL, 0);
 }
 
-/* Sorting brings the keys of each prefix together. */
+/* Sends one invalidation for each prefix of BCAST. Sorting brings the keys of each prefix together. */
 static Status
 invalidate_by_prefix(RespClient *k, Slice *name, size_t n)
 {
@@ -535,7 +540,10 @@ resp_tracking_flush(RespClient *k)
 	return st;
 }
 
-/* MailVisit. This client may have logged in as another user since the redirection began. */
+/*
+ * A MailVisit that appends a redirected invalidation. This client may have logged in as another user since the
+ * redirection began, so an unreadable key invalidates everything instead.
+ */
 static Status
 take_mail(void *arg, const Slice *keys, size_t n)
 {

@@ -20,46 +20,72 @@
 
 typedef struct TrackingOptions {
 	bool bcast, optin, optout, noloop;
-	uint64_t redirect; /* the id of the client that gets the invalidations; 0: this one */
+	/* The id of the client that gets the invalidations, or 0 if this client gets them itself. */
+	uint64_t redirect;
 	int redirect_seat;
 } TrackingOptions;
 
 struct RespTracking {
 	TrackingOptions o;
-	bool caching; /* CLIENT CACHING has turned the default around for the next command */
-	bool broken;  /* the client of `redirect` has left */
+	/* True if CLIENT CACHING has reversed the default for the next command. */
+	bool caching;
+	/* True if the client to which invalidations are redirected has left. */
+	bool broken;
 
-	/* Each is a table of Slice. In `keys` and `changed`, the keyspace stands before each key. */
+	/*
+	 * The prefixes of BCAST. This and the next two are tables of Slice. In `keys` and `changed`, the keyspace stands
+	 * before each key.
+	 */
 	KeyTable prefixes;
-	KeyTable keys;    /* that are watched */
-	KeyTable changed; /* whose invalidations are still to be sent */
+	/* The keys that are watched. */
+	KeyTable keys;
+	/* The keys whose invalidations are still to be sent. */
+	KeyTable changed;
 	bool all_changed;
-	uint32_t databases; /* a bit for each one in which a key has been watched */
+	/* A bit for each database in which a key has been watched. */
+	uint32_t databases;
 	Barrier barrier;
 	Buf scratch;
 	Remote remote;
 
-	/* What the client has cached depends on these. */
+	/*
+	 * The ranges of the shard, the permissions and the user under which the client has cached its keys. A change of
+	 * them may invalidate everything.
+	 */
 	uint64_t shard_table, rights_number;
 	char user[USER_NAME_MAX + 1];
 
-	OwnWrites own;        /* NOLOOP */
-	bool wrote_at_leader; /* since `own` was filled */
+	/* The client's own writes, which NOLOOP does not report. */
+	OwnWrites own;
+	/* True if the client has forwarded a write to the leader since `own` was filled. */
+	bool wrote_at_leader;
 };
 
-/* Turn it on, or change its options. Call resp_tracking_end() if a first call fails. As resp_feed_open(). */
+/*
+ * Turns tracking on, or changes its options. Fails as resp_feed_open() does. If a first call fails, call
+ * resp_tracking_end().
+ */
 KV_CHECK Status resp_tracking_begin(RespClient *k, const TrackingOptions *o);
-/* BCAST: watch a prefix, too. REQUIRES that it overlaps no other one. */
+/* Adds a prefix for BCAST. REQUIRES that it overlaps no other one. */
 KV_CHECK Status resp_tracking_add_prefix(RespClient *k, Slice prefix);
-/* resp_feed_settle() has to follow. */
+/* Turns tracking off. The caller has to call resp_feed_settle() afterwards. */
 void resp_tracking_end(RespClient *k);
-/* Once for each request of a client that tracks: an earlier CLIENT CACHING now belongs to this request. */
+/* Call this once for each request of a client that tracks. An earlier CLIENT CACHING then applies to this request. */
 void resp_tracking_admit(RespClient *k, const RespRequest *r);
-/* Before each attempt of such a request: watch the keys that it will read. It may commit earlier writes. */
+/*
+ * Call this before each attempt of a request of a client that tracks. It watches the keys that the request will read,
+ * and may commit earlier writes.
+ */
 KV_CHECK Status resp_tracking_request(RespClient *k, const RespRequest *r);
-/* NOLOOP at a follower: ask the leader for the versions of forwarded writes. REQUIRES resp_commit(). It may park. */
+/*
+ * For NOLOOP at a follower, asks the leader for the versions of the client's forwarded writes. The client may park.
+ * REQUIRES resp_commit().
+ */
 KV_CHECK Status resp_tracking_learn_writes(RespClient *k);
-/* Invalidations are sent while a command blocks, so NOLOOP has to know the earlier writes first. It may park. */
+/*
+ * Call this before a command blocks. Invalidations are sent while it waits, so NOLOOP has to know the client's earlier
+ * writes first. The client may park.
+ */
 KV_CHECK Status resp_tracking_before_block(RespClient *k, const RespRequest *r);
 
 /* ---- for resp_barrier.c */
@@ -72,7 +98,10 @@ bool resp_runs_script(const struct RespCommand *c);
 /* ---- for resp_feed.c. All but resp_tracking_event() may be called while tracking is off. */
 /* Add all keys and prefixes to a new watch. */
 KV_CHECK Status resp_tracking_watch(RespClient *k);
-/* Before the watch is read. */
+/*
+ * Call this before the watch is read. It marks everything as changed if the shard's ranges or the client's permissions
+ * require that.
+ */
 void resp_tracking_prepare(RespClient *k);
 void resp_tracking_event(RespClient *k, const Event *e);
 /* Changes may be missed, so everything is to be invalidated. */
@@ -83,11 +112,11 @@ KV_CHECK Status resp_tracking_flush(RespClient *k);
 KV_CHECK Status resp_tracking_put_mail(RespClient *k);
 
 /*
- * The leader's backend that has made this client's writes knows their versions. *newest, unless it is NULL, rises so
- * that no write exceeds it. False: the leader has not told them.
+ * Asks the leader's backend that has made this client's writes for their versions. Unless `newest` is NULL, it is
+ * raised so that no write exceeds it. Returns false if the leader has not answered with them.
  */
 bool resp_ask_own_writes(RespClient *k, OwnWrites *own, uint64_t *newest);
-/* The same with a shorter wait for the leader. */
+/* Like resp_ask_own_writes(), but waits for at most timeout_ms. */
 bool resp_ask_own_writes_within(RespClient *k, int timeout_ms, OwnWrites *own, uint64_t *newest);
 
 #endif
