@@ -19,19 +19,26 @@
 typedef struct Locks {
 	const Slice *key;
 	int n;
-	const Slice *arg; /* the owner, a time, and perhaps more */
+	/* The arguments of the script: the lock's owner, a time, and perhaps more. */
+	const Slice *arg;
 } Locks;
 
 struct Builtin {
-	const char *digest; /* SHA-1 of the text as the client sends it, or as it is here */
-	const char *text;   /* without spaces, in lower case, quotes as '; NULL: known by its digest alone */
-	int args;           /* after the keys */
+	/* The SHA-1 of the text as the library sends it, or as it is written here. */
+	const char *digest;
+	/*
+	 * The text without spaces, in lower case, and with single quotes. It is NULL if only the digest identifies the
+	 * script.
+	 */
+	const char *text;
+	/* The number of arguments after the keys. */
+	int args;
 	Status (*run)(RespClient *k, const Locks *l);
 };
 
 /* ---- what they do. The answer is the number of locks that were taken, kept or released ---- */
 
-/* NOT_FOUND: it is free, or somebody else's. */
+/* Reads the i-th lock. Returns NOT_FOUND if it is free, or has another owner. */
 static Status
 get_mine(RespClient *k, const Locks *l, int i, Entry *e)
 {
@@ -70,7 +77,10 @@ deadline(const Locks *l, bool seconds, int64_t from, uint64_t *expire_ms)
 	return ST_OK;
 }
 
-/* All of them, or none. longer: beyond the deadline that there is. */
+/*
+ * Sets the deadline of all locks, or of none if one has another owner. With `longer`, the time is added to the present
+ * deadline.
+ */
 static Status
 keep(RespClient *k, const Locks *l, bool seconds, bool longer)
 {
@@ -106,14 +116,14 @@ keep_s(RespClient *k, const Locks *l)
 	return keep(k, l, true, false);
 }
 
-/* arg[2]: "0" adds to the deadline. */
+/* Extends the locks for redis-py. If arg[2] is "0", the time is added to the present deadline. */
 static Status
 extend(RespClient *k, const Locks *l)
 {
 	return keep(k, l, false, resp_is_word(l->arg[2], "0"));
 }
 
-/* All of them, or none. */
+/* Takes all locks, or none if one is taken. */
 static Status
 acquire(RespClient *k, const Locks *l)
 {
@@ -147,7 +157,7 @@ increment(RespClient *k, const Locks *l)
 	return incrby->run(k, &(RespRequest){ incrby, 3, words });
 }
 
-/* A key that is absent stays so, and the answer is null. */
+/* Increments the key if it exists. Otherwise the answer is null. */
 static Status
 increment_existing(RespClient *k, const Locks *l)
 {
@@ -179,7 +189,9 @@ static const Builtin scripts[] = {
 	{ "68861aa8724846c4d49fb1b44ff4aa7d57e0fe5c", IF_MINE "'del',keys[1]" ELSE_NOT, 1, release },
 	{ "9a986bcc6034fd4f6b064f07ab6b02d8bd2631e2", IF_MINE "'pexpire',keys[1],argv[2]" ELSE_NOT, 2, keep_ms },
 	{ "9d14560700a7bb3af67165b582245aab2b4f080e", IF_MINE "'expire',keys[1],argv[2]" ELSE_NOT, 2, keep_s },
-	/* django-redis: incr() and decr(). If these are refused, it reads and writes, and loses increments */
+	/*
+	 * django-redis: incr() and decr(). If these are refused, the library reads and then writes, and loses increments.
+	 */
 	{ "f4a7da3e5d8ea3b46642af08427151cae0190400",
 	  "localexists=redis.call('exists',keys[1])if(exists==1)then" INCREMENT "elsereturnfalseend", 1,
 	  increment_existing },

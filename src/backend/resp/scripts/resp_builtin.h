@@ -13,15 +13,18 @@
 
 typedef struct Builtin Builtin;
 
-/* NULL: it is none. */
+/* Returns the built-in script with this SHA-1 in hexadecimal digits, or NULL. */
 const Builtin *resp_builtin_of_digest(Slice digits);
-/* The script that this text spells. This node knows the digest of the spelling from now on. NULL: it spells none. */
+/*
+ * Returns the built-in script that this text equals apart from spaces, case and quotes, or NULL. This node knows the
+ * text's digest from then on.
+ */
 const Builtin *resp_builtin_spelled(Slice text);
-/* The digest by which all nodes know it, also those of older releases. */
+/* Returns the digest by which all nodes know the built-in script, including those of older releases. */
 Slice resp_builtin_digits(const Builtin *b);
-/* Does it take so many keys and arguments? */
+/* Returns true if the built-in script accepts the call's numbers of keys and arguments. */
 bool resp_builtin_fits(const Builtin *b, const ScriptCall *call);
-/* REQUIRES a transaction. */
+/* Runs a built-in script, and appends its answer. REQUIRES a transaction. */
 KV_CHECK Status resp_builtin_run(RespClient *k, const Builtin *b, const ScriptCall *call);
 
 #endif

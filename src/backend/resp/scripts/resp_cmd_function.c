@@ -20,7 +20,7 @@
 
 #define PATTERN_MAX 1024
 
-/* Names of functions are of any case. */
+/* Finds a function in the catalog's rows, ignoring the case of its name. */
 static bool
 find_function(Slice rows, Slice name, CatalogRow *row)
 {
@@ -40,7 +40,7 @@ find_library(Slice rows, Slice name, CatalogRow *row)
 	return false;
 }
 
-/* Take the rows of the first library off. Returns how many they are. */
+/* Takes the rows of the first library off *rows, into *own. Returns their number, which is 0 at the end. */
 static size_t
 next_library(Slice *rows, Slice *name, Slice *own)
 {
@@ -59,12 +59,13 @@ next_library(Slice *rows, Slice *name, Slice *own)
 /* What a command keeps while it uses the transaction. */
 typedef struct Work {
 	Buf rows, text, payload;
-	CatalogRow next; /* of the library that is being loaded */
+	/* The catalog row that is being filled in for the library that is being loaded. */
+	CatalogRow next;
 } Work;
 typedef Status (*WithCatalog)(RespClient *k, const RespRequest *r, Work *w);
 static Status call_function(RespClient *k, const RespRequest *r, Work *w);
 
-/* `run` answers, or fails before it has written or answered anything. */
+/* Calls `run` with a copy of the catalog. `run` either answers, or fails before it has written or answered anything. */
 static Status
 with_catalog(RespClient *k, const RespRequest *r, WithCatalog run)
 {
@@ -85,7 +86,8 @@ with_catalog(RespClient *k, const RespRequest *r, WithCatalog run)
 /* ---- FCALL */
 
 typedef struct Called {
-	Slice name; /* comes first: common/key_table.h. As the catalog spells it */
+	/* The function's name as the catalog spells it. It must come first, as the key of common/key_table.h. */
+	Slice name;
 	CatalogRow row;
 } Called;
 
@@ -102,7 +104,7 @@ resp_function_end(void)
 	key_table_free(&known.called);
 }
 
-/* The row lives until the next call. NOT_FOUND. */
+/* Finds the catalog row of a function, which is valid until the next call. Returns NOT_FOUND if there is none. */
 static Status
 find_called(RespClient *k, Slice name, CatalogRow *row)
 {
@@ -175,7 +177,7 @@ remove_library(Buf *rows, Slice name)
 	}
 }
 
-/* ScriptVisit */
+/* A ScriptVisit that adds a function to the catalog in Work.rows. */
 static Status
 add_function(void *arg, const ScriptFunction *f)
 {
@@ -231,7 +233,10 @@ load_library(RespClient *k, const RespRequest *r, Work *w)
 	return resp_bulk(k, w->next.library);
 }
 
-/* With several shards it may be left on some of them, so there it is no error if it is absent. */
+/*
+ * Carries out FUNCTION DELETE. With several shards, a library may be left on only some of them, so its absence is no
+ * error there.
+ */
 static Status
 delete_library(RespClient *k, const RespRequest *r, Work *w)
 {
@@ -257,7 +262,7 @@ delete_all(RespClient *k, Slice rows)
 	return ST_OK;
 }
 
-/* Tools send it to clean up, so everybody may while there is nothing to delete. */
+/* Carries out FUNCTION FLUSH. Tools send it to clean up, so every user may while there is nothing to delete. */
 static Status
 flush_libraries(RespClient *k, const RespRequest *r, Work *w)
 {
@@ -291,7 +296,7 @@ dump_libraries(RespClient *k, const RespRequest *r, Work *w)
 	return resp_bulk(k, slice_buf(&w->payload));
 }
 
-/* Into w->text. */
+/* Reads the next library of a payload of FUNCTION DUMP into w->text. */
 static Status
 read_library(RdbReader *reader, Work *w)
 {
@@ -373,7 +378,7 @@ put_function(RespClient *k, const ScriptFunction *f)
 	return ST_OK;
 }
 
-/* text: NULL, or memory for its code. */
+/* Appends one library for FUNCTION LIST. `text` is scratch space for its code, or NULL if the code is not wanted. */
 static Status
 put_library(RespClient *k, Slice name, Slice rows, size_t functions, Buf *text)
 {
@@ -431,7 +436,7 @@ list_libraries(RespClient *k, const RespRequest *r, Work *w)
 	return ST_OK;
 }
 
-/* Several functions may run at a time, and Redis' answer has room for one. */
+/* Appends the function that has run longest. Several may run at a time, but Redis' answer has room for only one. */
 static Status
 put_running(RespClient *k)
 {

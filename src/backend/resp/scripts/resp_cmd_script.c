@@ -76,7 +76,7 @@ store_if_possible(RespClient *k, const ScriptDigest *d, Slice text, bool for_goo
 
 /* ---- EVAL */
 
-/* Clients then send the text. */
+/* Answers NOSCRIPT, after which clients send the text. */
 static Status
 no_script(RespClient *k)
 {
@@ -233,7 +233,10 @@ cmd_script_load(RespClient *k, const RespRequest *r)
 	return resp_atomic_everywhere(k, r, script_load_text);
 }
 
-/* TxnBody. The built-in scripts stay, so there is nothing to do for a client that has no others. */
+/*
+ * A TxnBody that deletes some stored scripts, and sets *more if others are left. It does nothing for a client that may
+ * use only the built-in scripts.
+ */
 static Status
 flush_step(Txn *t, void *more)
 {

@@ -22,7 +22,11 @@ enum { BUCKETS = 1024, BUCKET_SIZE = 8 };
 #define SCRIPT_BITS UINT64_C(0xff)
 
 static _Atomic uint64_t *entries;
-static _Atomic uint16_t *accounts; /* of each entry. One that several users have loaded has its own */
+/*
+ * For each entry, the account of the user that has loaded it. An entry that several users have loaded gets an account
+ * of its own.
+ */
+static _Atomic uint16_t *accounts;
 
 size_t
 resp_digests_shmem_size(void)

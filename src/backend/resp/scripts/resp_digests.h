@@ -13,10 +13,11 @@
 
 #include "common/sha1.h"
 
-#define RESP_DIGEST_SCRIPTS 255 /* numbers of scripts are below this */
+/* The numbers of built-in scripts are below this. */
+#define RESP_DIGEST_SCRIPTS 255
 
 void resp_digests_put(const uint8_t digest[SHA1_SIZE], size_t script);
-/* False: the digest is not known. */
+/* Finds the number of the built-in script with this digest. Returns false if the digest is not known. */
 bool resp_digests_get(const uint8_t digest[SHA1_SIZE], size_t *script);
 
 #endif

@@ -35,7 +35,10 @@ has_answered(const RouteQuestion *q, const char *start)
 	return q->outcome == ST_OK && slice_has_prefix(slice_buf(&q->answer), slice_str(start));
 }
 
-/* NOTBUSY would be a guess while a shard has not answered. One that was removed meanwhile runs no script. */
+/*
+ * Merges the shards' answers. NOTBUSY would be a guess while a shard has not answered. A shard that was removed
+ * meanwhile runs no script.
+ */
 static Status
 join_answers(RespClient *k)
 {
@@ -57,7 +60,7 @@ join_answers(RespClient *k)
 					  RESP_SHOWN(resp_shard_name(failed->shard)));
 }
 
-/* RespHandler. RespClient.held is not empty if this node has ended a script. */
+/* The RespHandler that waits for the other shards. RespClient.held is not empty if this node has ended a script. */
 static Status
 await_shards(RespClient *k, const RespRequest *unused)
 {

@@ -19,19 +19,25 @@
 #include "port/clock.h"
 #include "resp_roster.h"
 
-#define TEXT_OVERHEAD 1024 /* with script_store_size it keeps the texts below SCRIPT_TEXTS_COUNTED_MAX */
+/*
+ * Each text counts this many bytes more. With script_store_size, that keeps their number below
+ * SCRIPT_TEXTS_COUNTED_MAX.
+ */
+#define TEXT_OVERHEAD 1024
 #define RESERVE_PART 8
-/* A measurement lasts so long, and longer for each text, so that measuring takes about 1 % of a processor. */
+/* A measurement is used for this long, and longer for each text, so that measuring takes about 1 % of a processor. */
 #define MEASURED_NS UINT64_C(100000000)
 #define MEASURED_TEXT_NS UINT64_C(50000)
 #define LOG_NS UINT64_C(60000000000)
 
-/* Any backend writes any field. */
+/* The space that stored scripts take, in shared memory. Any backend writes any field. */
 typedef struct ScriptRoom {
 	_Alignas(64) _Atomic uint64_t used;
-	_Atomic uint64_t measure_ns, log_ns; /* when each is due */
+	/* When the next measurement is due, and when the next warning may be logged. */
+	_Atomic uint64_t measure_ns, log_ns;
 	_Atomic bool has_accounts;
-	_Atomic uint32_t account[SHARE_ACCOUNTS]; /* what each user has stored since the room was used up */
+	/* The bytes that each user has stored since script_store_size was used up. */
+	_Atomic uint32_t account[SHARE_ACCOUNTS];
 } ScriptRoom;
 
 static ScriptRoom *room;
@@ -54,7 +60,7 @@ script_room_measure_again(void)
 	room->measure_ns = 0;
 }
 
-/* True for one backend, which has to do what is due. */
+/* Returns true, for only one backend, if *due_ns has passed, and moves it interval_ns ahead. */
 static bool
 is_due(_Atomic uint64_t *due_ns, uint64_t interval_ns)
 {

@@ -14,9 +14,12 @@
 size_t script_room_shmem_size(void);
 void script_room_shmem_init(void *mem);
 
-/* Count a new text of the client's user. s: a read that is open, and may be renewed. BAD_REQUEST: there is no room. */
+/*
+ * Counts a new script of `bytes` bytes for the client's user. Returns BAD_REQUEST if there is no room. s is an open
+ * read, which may be renewed.
+ */
 KV_CHECK Status script_room_take(Snapshot *s, size_t bytes, bool for_good);
-/* Texts have been deleted. */
+/* Call this after texts of scripts have been deleted, so that their space is measured again. */
 void script_room_measure_again(void);
 
 #endif

@@ -35,7 +35,7 @@ key_of(StoreKey *key, uint8_t tag, const void *name, size_t len)
 	return slice_of(key->bytes, 2 + len);
 }
 
-/* Nobody is notified of these keys. */
+/* Makes the transaction's next write cause no keyspace notification. */
 static Txn *
 silently(Txn *t)
 {
@@ -95,7 +95,10 @@ script_store_put(RespClient *k, const ScriptDigest *d, Slice text, bool for_good
 	return for_good ? ST_OK : txn_set_aside(k->txn, key);
 }
 
-/* Delete from *from on, which moves. OK: *left is 0. NOT_FOUND: all are deleted. BUSY: go on in a new read. */
+/*
+ * Deletes at most *left texts from the key *from on. Returns OK if *left has reached 0, and NOT_FOUND if all are
+ * deleted. BUSY means that the caller has to renew the read, and to continue at the updated *from.
+ */
 static Status
 delete_some(Txn *t, Buf *from, int *left)
 {
