@@ -24,7 +24,7 @@ resp_syntax_error(void)
 	return resp_mistake("syntax error");
 }
 
-/* parent: in capitals, such as "XGROUP". */
+/* Returns BAD_REQUEST with Redis' message for a wrong subcommand. `parent` is in capitals, such as "XGROUP". */
 static inline KV_CHECK Status
 resp_wrong_subcommand(const RespRequest *r, const char *parent)
 {
@@ -33,7 +33,10 @@ resp_wrong_subcommand(const RespRequest *r, const char *parent)
 					   RESP_SHOWN(r->arg[1]), parent);
 }
 
-/* mistake: the text if it is no integer; NULL: the usual one. */
+/*
+ * Parses an integer argument. Otherwise returns BAD_REQUEST with the text `mistake`, or with the usual one if that is
+ * NULL.
+ */
 static inline KV_CHECK Status
 resp_integer(Slice arg, const char *mistake, int64_t *n)
 {
@@ -42,14 +45,17 @@ resp_integer(Slice arg, const char *mistake, int64_t *n)
 	return resp_mistake(mistake != NULL ? mistake : "value is not an integer or out of range");
 }
 
-/* mistake: the text if it is no integer, or below `least`. */
+/* Parses an integer argument of at least `least`. Otherwise returns BAD_REQUEST with the text `mistake`. */
 static inline KV_CHECK Status
 resp_integer_from(Slice arg, int64_t least, const char *mistake, int64_t *n)
 {
 	return integer_parse(arg, n) && *n >= least ? ST_OK : resp_mistake(mistake);
 }
 
-/* Of `count` elements, those from index `start` to `stop`. A negative index counts from the end. Returns how many. */
+/*
+ * Clips the indexes from `start` to `stop`, both included, to `count` elements. A negative index counts from the end.
+ * Returns how many elements that leaves, and in *first the index of the first one.
+ */
 static inline uint64_t
 resp_index_range(int64_t start, int64_t stop, int64_t count, uint64_t *first)
 {

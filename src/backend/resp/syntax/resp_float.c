@@ -26,7 +26,7 @@ resp_float(Slice s, long double *n)
 	*n = strtold(text, &end);
 	if (end != text + s.len || isnan(*n))
 		return false;
-	/* A number that is merely very small is none that was refused: only what became 0 is lost. */
+	/* ERANGE alone is no reason to refuse a tiny number. Only one that has become 0 or infinite is refused. */
 	return errno != ERANGE || (!isinf(*n) && fpclassify(*n) != FP_ZERO);
 }
 

@@ -14,9 +14,15 @@
 /* Room for the longest text: all digits of the largest long double and 17 decimals. */
 #define RESP_FLOAT_TEXT 5120
 
-/* Any form that strtold() takes, without blanks around it. False: it is none, too large, or not a number. */
+/*
+ * Parses a number in any form that strtold() takes, without blanks around it. Returns false if the text is malformed,
+ * out of range, or NaN.
+ */
 bool resp_float(Slice s, long double *n);
-/* 17 decimals without zeros at the end, no exponent, never "-0". n: finite. Returns the length. */
+/*
+ * Formats a finite number with at most 17 decimals, without trailing zeros or an exponent, and never as "-0". Returns
+ * the length.
+ */
 size_t resp_float_text(long double n, char text[RESP_FLOAT_TEXT]);
 
 #endif

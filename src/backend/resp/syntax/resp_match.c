@@ -7,12 +7,13 @@
  */
 #include "resp_match.h"
 
-#define STEPS_PER_BYTE 32 /* ordinary patterns need 2 to 6 */
+/* The steps that a budget gains for each byte of text. Ordinary patterns need 2 to 6. */
+#define STEPS_PER_BYTE 32
 #define ROUND_STEPS (INT64_C(1) << 20)
 
 /*
- * Is c in the class? *at: behind its [, then behind its end. A class that is not closed ends with the pattern; "a-]" is
- * a range, "]" is never a member unless escaped.
+ * Returns true if c is in the character class. *at points after its [, and is moved after its end. A class that is not
+ * closed ends with the pattern. "a-]" is a range, and "]" is a member only if it is escaped.
  */
 static bool
 in_class(const uint8_t **at, const uint8_t *end, uint8_t c)
@@ -38,7 +39,9 @@ in_class(const uint8_t **at, const uint8_t *end, uint8_t c)
 	return in != negated;
 }
 
-/* Does the element at *at, which is no *, take the byte c? Moves behind it. */
+/*
+ * Returns true if the pattern's element at *at, which is not a star, matches the byte c. Moves *at after the element.
+ */
 static bool
 takes(const uint8_t **at, const uint8_t *end, uint8_t c)
 {
@@ -64,11 +67,15 @@ resp_match(Slice pattern, Slice text)
 /* How far a match has come. */
 typedef struct Progress {
 	const uint8_t *p;
-	const uint8_t *after_star; /* the pattern behind the last *, tried from text.data[from] on */
+	/* The pattern after the last star, which is being tried from text.data[from] on. */
+	const uint8_t *after_star;
 	size_t at, from;
 } Progress;
 
-/* False: *steps has fallen below 0 first, and it can go on from *so_far. */
+/*
+ * Continues a match, and sets *matches. Returns false if *steps has fallen below 0 first; the match can then continue
+ * from *so_far.
+ */
 static bool
 finish_match(Slice pattern, Slice text, Progress *so_far, int64_t *steps, bool *matches)
 {

@@ -11,25 +11,31 @@
 
 #include "common/bytes.h"
 
-/* Takes at most as many steps as pattern.len times text.len. */
+/* Returns true if the text matches the glob pattern. This takes at most pattern.len times text.len steps. */
 bool resp_match(Slice pattern, Slice text);
-/* The same, but each byte of the pattern that is tried takes from *steps. If that falls below 0, the result is void. */
+/*
+ * Like resp_match(), but subtracts the steps that it takes from *steps. If that falls below 0, the result is
+ * meaningless.
+ */
 bool resp_match_within(Slice pattern, Slice text, int64_t *steps);
 /*
- * A pattern can cost its length times that of a text. So a command that matches many texts begins with RESP_MATCH_STEPS
- * steps, and gets some more for each byte. BAD_REQUEST: it has used them up.
+ * A match can cost the product of both lengths. So a command that matches many texts begins with a budget of
+ * RESP_MATCH_STEPS steps, and gets more for each byte of text. resp_match_next() returns BAD_REQUEST once they are used
+ * up.
  */
 #define RESP_MATCH_STEPS (INT64_C(1) << 28)
 typedef struct RespMatchBudget {
 	int64_t steps;
-	/* If not NULL, it is told of the steps, also in the middle of a long match. A failure ends the match. */
+	/*
+	 * If not NULL, this is called with the steps taken, also in the middle of a long match. A failure ends the match.
+	 */
 	Status (*spent)(void *arg, size_t steps);
 	void *arg;
 } RespMatchBudget;
 KV_CHECK Status resp_match_next(Slice pattern, Slice text, RespMatchBudget *budget, bool *matches);
 /*
- * Replace *prefix by the bytes with which everything that matches begins. *whole: only these bytes match, and nothing
- * longer. OUT_OF_MEMORY.
+ * Replaces *prefix by the bytes with which every matching text begins. Sets *whole if only exactly these bytes match.
+ * Fails only with OUT_OF_MEMORY.
  */
 KV_CHECK Status resp_match_prefix(Slice pattern, Buf *prefix, bool *whole);
 

@@ -34,7 +34,7 @@ parse_time(Slice arg, int64_t *n)
 	return ST_OK;
 }
 
-/* *n becomes a log time. */
+/* Converts the time argument *n, in this unit, into a deadline in log time. */
 static Status
 to_deadline(const char *command, RespTimeUnit unit, int64_t now_ms, int64_t *n)
 {
@@ -68,9 +68,11 @@ resp_set_deadline(const char *command, Slice when, RespTimeUnit unit, int64_t no
 static const struct Option {
 	const char *name;
 	int flag;
-	int clashes; /* with these; the same one may come again */
+	/* The flags of the options that this one must not be combined with. An option may be repeated. */
+	int clashes;
 	bool set, getex;
-	RespTimeUnit unit; /* of the argument that follows; for TIMES */
+	/* For the options in TIMES: the unit of the argument that follows. */
+	RespTimeUnit unit;
 } options[] = {
 	{ "nx", RESP_NX, RESP_XX | RESP_IF, true, false, { 0 } },
 	{ "xx", RESP_XX, RESP_NX | RESP_IF, true, false, { 0 } },
@@ -83,7 +85,7 @@ static const struct Option {
 	{ "pxat", PXAT, KEEPTTL | PERSIST | (TIMES & ~PXAT), true, true, { .absolute = true } },
 };
 
-/* NULL: it is none, or does not go with those before it. */
+/* Returns the option that `word` names, or NULL if it is unknown or clashes with the flags `before`. */
 static const struct Option *
 find_option(Slice word, bool getex, int before)
 {
@@ -176,14 +178,14 @@ resp_expire_options(const char *command, const Slice *arg, int n, RespTimeUnit u
 bool
 resp_expire_allowed(const RespExpireOptions *o, uint64_t old)
 {
-	/* No deadline is infinitely far away. */
+	/* A key without a deadline counts as expiring infinitely late. */
 	int64_t before = old == 0 || old > INT64_MAX ? INT64_MAX : (int64_t) old;
 
 	return !(o->nx && old != 0) && !(o->xx && old == 0) && !(o->gt && o->at_ms <= before) &&
 		   !(o->lt && old != 0 && o->at_ms >= before);
 }
 
-/* Whatever strtoul() takes. */
+/* A cursor may be anything that strtoull() takes. */
 Status
 resp_scan_cursor(Slice arg, uint64_t *cursor)
 {

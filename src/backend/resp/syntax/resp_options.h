@@ -18,9 +18,12 @@ typedef struct RespTimeUnit {
 
 /* What is to become of a key's deadline. */
 typedef enum RespDeadlineKind {
-	DEADLINE_NONE, /* there is none from now on */
-	DEADLINE_KEEP, /* it stays */
-	DEADLINE_AT    /* resp_set_deadline() with `when` and `unit` */
+	/* The key has no deadline from now on. */
+	DEADLINE_NONE,
+	/* The key keeps its deadline. */
+	DEADLINE_KEEP,
+	/* The key gets the deadline that resp_set_deadline() computes from `when` and `unit`. */
+	DEADLINE_AT
 } RespDeadlineKind;
 
 /* IFEQ, IFNE, IFDEQ or IFDNE, with its argument. */
@@ -29,44 +32,52 @@ typedef struct RespComparison {
 	Slice with;
 } RespComparison;
 
-/* False: `word` is none of them. */
+/* Parses IFEQ, IFNE, IFDEQ or IFDNE with its argument `with`. Returns false if `word` is none of them. */
 bool resp_comparison(Slice word, Slice with, RespComparison *c);
 
-/* Of SET, MSETEX and GETEX. */
+/* The flags for the options of SET, MSETEX and GETEX. */
 #define RESP_NX 1
 #define RESP_XX 2
 #define RESP_GET 4
 #define RESP_IF 8
 typedef struct RespSetOptions {
-	int flags;                 /* RESP_NX, RESP_XX, RESP_GET, RESP_IF */
-	RespComparison comparison; /* with RESP_IF */
+	int flags; /* RESP_NX, RESP_XX, RESP_GET, RESP_IF */
+	/* The condition, if RESP_IF is set. */
+	RespComparison comparison;
 	RespDeadlineKind deadline;
 	Slice when;
 	RespTimeUnit unit;
 } RespSetOptions;
 
-/* Understand arg[0 .. n), the options of SET or GETEX. BAD_REQUEST: the text is Redis'. */
+/* Parses arg[0 .. n), the options of SET or GETEX. Returns BAD_REQUEST, with Redis' message, if they are invalid. */
 KV_CHECK Status resp_set_options(bool getex, const Slice *arg, int n, RespSetOptions *o);
 /*
- * *at_ms: the moment that `when` names, which may be over. now_ms: the present. Both are log time (ipc/logclock.h).
- * BAD_REQUEST: it is no number above 0, or too large; the text is Redis', with the command's name.
+ * Converts the time argument `when` into the deadline *at_ms, which may be in the past. That and now_ms are log time
+ * (ipc/logclock.h). Returns BAD_REQUEST, with Redis' message for `command`, if `when` is not a positive number or is
+ * too large.
  */
 KV_CHECK Status resp_set_deadline(const char *command, Slice when, RespTimeUnit unit, int64_t now_ms,
 								  int64_t *at_ms);
 
-/* Of EXPIRE and its like. */
+/* The options and the deadline of EXPIRE and similar commands. */
 typedef struct RespExpireOptions {
 	bool nx, xx, gt, lt;
-	int64_t at_ms; /* log time; may be over, or below 0 */
+	/* The deadline in log time, which may be in the past, or even negative. */
+	int64_t at_ms;
 } RespExpireOptions;
 
-/* arg[0]: the time, then n - 1 options. BAD_REQUEST: the text is Redis'. */
+/*
+ * Parses the time in arg[0] and the n - 1 options after it. Returns BAD_REQUEST, with Redis' message, if they are
+ * invalid.
+ */
 KV_CHECK Status resp_expire_options(const char *command, const Slice *arg, int n, RespTimeUnit unit,
 									int64_t now_ms, RespExpireOptions *o);
-/* Do the options allow this deadline where `old` is, ms since 1970, 0 none? */
+/*
+ * Returns true if NX, XX, GT and LT allow the new deadline to replace `old`, which is in ms since 1970, or 0 for none.
+ */
 bool resp_expire_allowed(const RespExpireOptions *o, uint64_t old);
 
-/* Of SCAN, HSCAN and their like. */
+/* The options of SCAN, HSCAN and similar commands. */
 typedef struct RespScanOptions {
 	Slice pattern;
 	int64_t count;

@@ -1,9 +1,9 @@
 /*
  * resp_parse.c - parses a request of the Redis protocol into its arguments.
  *
- * A request may arrive in any pieces, so the parser keeps its place between calls. Bulk strings point into the input,
- * and are copied only if the caller needs room before each. A request that is too large is discarded as it arrives, so
- * it takes no memory and the connection can continue (resp_parse.h).
+ * A request may arrive in any pieces, so the parser keeps its position between calls. Bulk strings point into the
+ * input, and are copied only if the caller needs room before each. A request that is too large is discarded as it
+ * arrives, so it takes no memory and the connection can continue (resp_parse.h).
  *
  * The texts of errors are those of Redis, since programs look for them.
  */
@@ -21,7 +21,7 @@ begin_request(RespParser *p)
 	buf_clear(&p->args.buf);
 }
 
-/* What is found from here on is thrown away. */
+/* Marks the request as refused. The rest of it is discarded as it arrives. */
 static void
 refuse(RespParser *p, Status why)
 {
@@ -29,7 +29,7 @@ refuse(RespParser *p, Status why)
 	buf_clear(&p->args.buf);
 }
 
-/* The bytes have moved since they were looked at. */
+/* Adjusts the arguments found so far, after the input has moved to `start`. */
 static void
 follow(RespParser *p, const uint8_t *start)
 {
@@ -39,7 +39,7 @@ follow(RespParser *p, const uint8_t *start)
 		arg[i].data = start + ((uintptr_t) arg[i].data - p->start);
 }
 
-/* False: out of memory, the request is refused. */
+/* Adds an argument. If memory is short, refuses the request and returns false. */
 static bool
 add(RespParser *p, const uint8_t *data, size_t len)
 {
@@ -53,7 +53,7 @@ add(RespParser *p, const uint8_t *data, size_t len)
 
 /* ---- a line of words ------------------------------------------------------ */
 
-/* Between words; only some of these end one. */
+/* Returns true for a byte that is skipped between words. Only some of these bytes end a word. */
 static bool
 is_blank(uint8_t c)
 {
@@ -66,7 +66,7 @@ ends_word(uint8_t c)
 	return c == ' ' || c == '\t' || c == '\r' || c == '\0';
 }
 
-/* One character of a text in double quotes, which begins at *at; it stands for one byte. */
+/* Decodes one character or escape sequence of a text in double quotes, at *at, and advances *at. */
 static uint8_t
 take_character(const uint8_t *line, size_t end, size_t *at)
 {
@@ -88,7 +88,10 @@ take_character(const uint8_t *line, size_t end, size_t *at)
 	return known != NULL ? (uint8_t) bytes[known - letters] : p[1];
 }
 
-/* Append the word at *at to `out`, which has room. False: a quote has no end, or something follows it at once. */
+/*
+ * Appends the word at *at to `out`, which has room. Returns false if a quote is not closed, or is not followed by a
+ * blank.
+ */
 static bool
 take_word(const uint8_t *line, size_t end, size_t *at, Buf *out)
 {
@@ -156,7 +159,7 @@ parse_words(RespParser *p, Slice in, size_t *used)
 
 typedef enum Line { LINE_MORE, LINE_GOOD, LINE_BAD, LINE_ENDLESS } Line;
 
-/* The number in the line that begins at p->at, behind its first byte. GOOD: p->at is behind the line. */
+/* Parses the number after the first byte of the line at p->at. With LINE_GOOD, p->at is moved after the line. */
 static Line
 take_number(RespParser *p, Slice in, int64_t *number)
 {
@@ -182,7 +185,7 @@ take_number(RespParser *p, Slice in, int64_t *number)
 	return LINE_GOOD;
 }
 
-/* What a length in front of an array or of a string is, if it is not good. */
+/* Returns the parser's result for a length that is incomplete or invalid, with the message `endless` or `bad`. */
 static RespFound
 no_number(Line line, const char *endless, const char *bad)
 {
@@ -206,7 +209,7 @@ begin_array(RespParser *p, Slice in)
 	return n > 0 ? RESP_REQUEST : RESP_NOTHING;
 }
 
-/* Its length has come. */
+/* Refuses the request if its next argument, of `len` bytes, exceeds a limit. */
 static void
 check_request_size(RespParser *p, int64_t len)
 {
@@ -241,7 +244,7 @@ begin_string(RespParser *p, Slice in)
 	return RESP_REQUEST;
 }
 
-/* False: not all of it has come. */
+/* Takes the bytes of the present argument. Returns false if they have not all arrived. */
 static bool
 take_string(RespParser *p, Slice in)
 {
@@ -335,7 +338,7 @@ resp_parse(RespParser *p, Slice in, size_t *used)
 	p->start = (uintptr_t) in.data;
 	if (in.len == 0)
 		return RESP_MORE;
-	/* The first byte of a request that is thrown away has gone; only an array can be. */
+	/* The first byte of a request that is being discarded is gone, but only arrays are discarded. */
 	words = p->missing == 0 && in.data[0] != '*';
 	if (words) {
 		found = parse_words(p, in, used);

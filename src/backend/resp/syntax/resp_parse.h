@@ -16,42 +16,64 @@
 #include "common/bytes.h"
 #include "common/status.h"
 
-#define RESP_LINE_MAX 65536                /* bytes of a line of words, or of a length */
-#define RESP_BULK_MAX (INT64_C(512) << 20) /* a longer argument is an error that ends the connection */
-#define RESP_ARGS_MAX INT64_C(0x7fffffff)  /* the same for their number */
+/* The longest inline request, or line with a length, in bytes. */
+#define RESP_LINE_MAX 65536
+/* The longest argument. A longer one is an error that closes the connection. */
+#define RESP_BULK_MAX (INT64_C(512) << 20)
+/* The most arguments of a request. More are an error that closes the connection. */
+#define RESP_ARGS_MAX INT64_C(0x7fffffff)
 
 #define RESP_TOO_LONG "string exceeds maximum allowed size (proto-max-bulk-len)"
 
 typedef enum RespFound {
-	RESP_MORE,    /* not all of a request has come */
-	RESP_REQUEST, /* one whole request */
-	RESP_NOTHING, /* an empty one: no answer */
-	RESP_REFUSED, /* a whole request that was too large, and has been thrown away: status_detail() says why */
-	RESP_BROKEN   /* where the next request begins is unknown: status_detail() says why */
+	/* The request is incomplete, and more input is needed. */
+	RESP_MORE,
+	/* One whole request was parsed. */
+	RESP_REQUEST,
+	/* The request was empty, and gets no answer. */
+	RESP_NOTHING,
+	/* A whole request was too large, and has been discarded. status_detail() says why. */
+	RESP_REFUSED,
+	/* The input is malformed, so the beginning of the next request is unknown. status_detail() says why. */
+	RESP_BROKEN
 } RespFound;
 
-/* Zero for a new connection, but for the limits. Free `args`. */
+/*
+ * The state of parsing a connection's requests. It begins as zeros, except for the limits. The owner frees `args` and
+ * `copies`.
+ */
 typedef struct RespParser {
-	size_t max_value;   /* longest argument, bytes */
-	size_t max_request; /* longest request */
-	size_t room;        /* so many bytes before each argument may be overwritten; more than 1 costs a copy */
-	/* Of the request that is coming: */
-	size_t at;       /* so many of its bytes have been looked at */
-	uintptr_t start; /* where it stood then */
-	int64_t missing; /* arguments of which nothing has been found; 0: the request's first line has not come */
-	int64_t bulk;    /* bytes of the argument that comes now, with the two behind it; 0: its length comes */
-	Status refused;  /* what is wrong with it, as a whole */
+	/* The longest argument that is accepted, in bytes. */
+	size_t max_value;
+	/* The longest request that is accepted, in bytes. */
+	size_t max_request;
+	/* How many bytes before each argument the caller may overwrite. More than 1 costs a copy of the arguments. */
+	size_t room;
+	/* The next fields describe the request that is arriving. `at` is the number of its bytes that have been parsed. */
+	size_t at;
+	/* The address of the input at the last call, which reveals that the buffer has moved. */
+	uintptr_t start;
+	/* The number of arguments that are not complete yet, or 0 before the request's first line has come. */
+	int64_t missing;
+	/* The bytes of the present argument including its CR LF, or 0 while its length is awaited. */
+	int64_t bulk;
+	/* Why the request is being discarded, or OK. */
+	Status refused;
 	ARRAY_OF(Slice) args;
-	Buf copies; /* of words, or if there has to be room; free it, too */
+	/* Copies of the arguments, for an inline request or if `room` is more than 1. */
+	Buf copies;
 } RespParser;
 
 /*
- * Look at what has come since the last call. in: from the first byte on that has not been used up. *used: so many bytes
- * are used up now; the arguments of a request lie in them, or are copied.
+ * Continues to parse one request. `in` begins at the first byte that has not been consumed, and *used is set to the
+ * number of bytes that are consumed now. A request's arguments point into those bytes, or into copies.
  */
 RespFound resp_parse(RespParser *p, Slice in, size_t *used);
 
-/* Of a RESP_REQUEST, until the next call. At least one. */
+/*
+ * Returns the arguments after resp_parse() has found RESP_REQUEST. There is at least one, and they are valid until its
+ * next call.
+ */
 static inline Slice *
 resp_args(const RespParser *p, int *n)
 {
@@ -68,7 +90,7 @@ resp_parse_restart(RespParser *p)
 	p->refused = ST_OK;
 }
 
-/* Has some of a request come? */
+/* Returns true if a part of a request has been parsed, and its rest is still to come. */
 static inline bool
 resp_coming(const RespParser *p)
 {

@@ -11,7 +11,7 @@
 
 #include "common/bytes.h"
 
-/* word: in lower case. Only letters A to Z have a case. */
+/* Returns true if s equals `word`, which is in lower case, ignoring the case of the letters A to Z. */
 static inline bool
 resp_is_word(Slice s, const char *word)
 {
