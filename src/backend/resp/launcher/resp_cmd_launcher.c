@@ -28,7 +28,8 @@
 
 #define PIECE_BYTES 65536
 #define KEEP_ALIVE_MS 1000
-#define BACKENDS_PER_DOWNLOAD 4 /* the others stay free for SAVE, CONFIG SET and large requests */
+/* At most one backend in this many sends a dump. The others stay free for SAVE, CONFIG SET and large requests. */
+#define BACKENDS_PER_DOWNLOAD 4
 #define DUMP_WORDS 3
 #define END_MARK_BYTES 40
 
@@ -37,7 +38,10 @@ typedef struct DumpRequest {
 	Slice word[DUMP_WORDS];
 } DumpRequest;
 
-/* The dump has the data of this point in time. A power cut must not leave it with writes that the store has lost. */
+/*
+ * Builds the request for a dump of the data as of now. The log is synced first, so that a power cut cannot leave the
+ * dump with writes that the store has lost.
+ */
 static void
 fix_snapshot(const char *how, DumpRequest *q)
 {
@@ -72,7 +76,7 @@ cmd_bgrewriteaof(RespClient *k, const RespRequest *r)
 	return resp_launcher_save(k, "BGREWRITEAOF");
 }
 
-/* It begins as the refusal of any other server, and says what works instead. */
+/* Refuses CONFIG REWRITE. The error begins like that of any other kvd server, and then says what works instead. */
 static Status
 cmd_config_rewrite(RespClient *k, const RespRequest *r)
 {
@@ -98,7 +102,7 @@ cmd_replconf(RespClient *k, const RespRequest *r)
 	return resp_ok(k);
 }
 
-/* As from Redis, the client gets line ends meanwhile. */
+/* Waits until the launcher passes the file of the dump. As with Redis, the client gets newlines meanwhile. */
 static Status
 await_file(Client *c, int socket, int *file)
 {
@@ -134,7 +138,10 @@ ask_for_file(Client *c, int *file)
 	return st;
 }
 
-/* It stands between two random marks. After a length instead, redis-cli would leave the tail of a longer file. */
+/*
+ * Sends the dump between two random marks. If its length were sent instead, redis-cli would leave the tail of a longer
+ * file.
+ */
 static Status
 send_file(Client *c, int file)
 {
@@ -158,7 +165,9 @@ send_file(Client *c, int file)
 	return buf_append(&c->out, mark, sizeof mark);
 }
 
-/* Names the backend that lives in this slot, and no later one; 0: there is none. */
+/*
+ * Returns a number that identifies the backend now in this process slot, and no later one. Returns 0 if there is none.
+ */
 static uint64_t
 holder_in(int slot)
 {
@@ -167,7 +176,10 @@ holder_in(int slot)
 	return atomic_load(&s->state) == PROC_LIVE ? (uint64_t) slot << 32 | atomic_load(&s->generation) : 0;
 }
 
-/* The place of a backend that was killed is free. NULL: all are taken. */
+/*
+ * Takes one of the first `places` entries for downloads, or returns NULL if all are taken. The entry of a backend that
+ * was killed counts as free.
+ */
 static _Atomic uint64_t *
 take_place(uint64_t places)
 {

@@ -33,7 +33,8 @@ enum {
 	STREAM_BYTES,
 	HLL_BYTES,
 	SANITIZE,
-	TRACKED_KEYS, /* it bounds the table of each connection */
+	/* The limit on the tracked keys of each connection. */
+	TRACKED_KEYS,
 	VALUES
 };
 
@@ -59,7 +60,7 @@ static const struct {
 	[TRACKED_KEYS] = { FORM_NUMBER, 1000000, 0, INT64_MAX },
 };
 
-/* Of SANITIZE. RESTORE checks every payload, whatever it says. */
+/* The values of sanitize-dump-payload. RESTORE checks every payload, whatever the value is. */
 static const char *const words[] = { "no", "yes", "clients" };
 
 static const struct {

@@ -13,20 +13,26 @@
 
 #define ENCODING_TEXT_MAX 24
 
-/* Postmaster, before fork. */
+/* The postmaster calls these before it forks. */
 size_t resp_encodings_shmem_size(void);
 void resp_encodings_shmem_init(void *mem);
 
-/* The name of the i-th parameter; NULL: there are fewer. Some have two names. */
+/* Returns the name of the i-th parameter, or NULL after the last one. Some parameters appear under two names. */
 const char *resp_encoding_name(size_t i);
 const char *resp_encoding_value(size_t i, char room[ENCODING_TEXT_MAX]);
-/* BAD_REQUEST, in Redis' words. */
+/*
+ * Sets the i-th parameter, or with only_check only checks the value. Returns BAD_REQUEST, with Redis' message, if it is
+ * invalid.
+ */
 KV_CHECK Status resp_encoding_set(size_t i, Slice value, bool only_check);
 
-/* tracking-table-max-keys; UINT64_MAX if that is 0. */
+/* Returns tracking-table-max-keys, or UINT64_MAX if that is 0. */
 uint64_t resp_tracked_keys_max(void);
 
-/* A size as Redis' parameters take it, such as 2048 or 2kb. BAD_REQUEST, in Redis' words. */
+/*
+ * Parses a size as Redis' parameters take it, such as 2048 or 2kb. Returns BAD_REQUEST, with Redis' message, if it is
+ * invalid.
+ */
 KV_CHECK Status resp_parameter_bytes(Slice text, int64_t *n);
 
 #endif

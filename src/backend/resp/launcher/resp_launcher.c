@@ -12,7 +12,8 @@
 #include "port/child.h"
 #include "port/net.h"
 
-#define LOOK_MS 200 /* a signal to stop may come just before the sleep */
+/* The longest sleep, in ms, because a signal to stop may come just before it. */
+#define LOOK_MS 200
 
 /* The launcher writes one line of the Redis protocol, in one piece. */
 static Status

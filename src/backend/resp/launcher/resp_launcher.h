@@ -17,11 +17,15 @@
 	"or later"
 
 /*
- * Sleeps until the launcher has answered. OK: `answer` is the text of a simple string. BAD_REQUEST: it is that of an
- * error. After any other failure the request may still take effect. REQUIRES a launcher, and RESP_BORROWS.
+ * Sends kvd-redis-server a request of n words, and sleeps until it answers. With OK, `answer` is the text of a simple
+ * string, and with BAD_REQUEST that of an error. After any other failure the request may still take effect. REQUIRES a
+ * launcher, and a command with RESP_BORROWS.
  */
 KV_CHECK Status resp_launcher_ask(const Slice *word, size_t n, char answer[LAUNCHER_ANSWER_MAX]);
-/* Asks for SAVE, BGSAVE or BGREWRITEAOF, and gives the client the answer. REQUIRES the same. */
+/*
+ * Asks kvd-redis-server for SAVE, BGSAVE or BGREWRITEAOF, and gives the client the answer. REQUIRES a launcher, and a
+ * command with RESP_BORROWS.
+ */
 KV_CHECK Status resp_launcher_save(RespClient *k, const char *how);
 
 #endif

@@ -17,7 +17,8 @@
 /* A command that has lost its own name. */
 typedef struct Renamed {
 	const RespCommand *command;
-	Slice name; /* empty: it has none */
+	/* The command's new name, which is empty if the command is disabled. */
+	Slice name;
 } Renamed;
 
 /* Internal commands that do the work of a command of Redis. Clients lose them when that command loses its name. */
@@ -43,7 +44,10 @@ row_of(const RespCommand *c)
 	return NULL;
 }
 
-/* "config|get" is the name of a row, but no first word. */
+/*
+ * Finds a top-level command by its original name. "config|get" is the name of a row, but no client may send it as a
+ * word.
+ */
 static const RespCommand *
 find_by_own_name(Slice name)
 {

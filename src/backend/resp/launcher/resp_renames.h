@@ -10,17 +10,23 @@
 
 #include "resp_commands.h"
 
-/* The word GET does not mean that command, so the dispatcher's own parser for GETs must not run. */
+/* True if rename-command has changed what the word GET means, so the dispatcher's own parser for GETs must not run. */
 extern bool resp_get_is_renamed;
 
-/* The command that the first word of a script's or a connection's request names. NULL: there is none. */
+/* Returns the command that a script or a connection reaches under this name after rename-command, or NULL. */
 const RespCommand *resp_find_offered(Slice name);
-/* The same for any kind of client. */
+/*
+ * Like resp_find_offered(), for any kind of client. An embedded client uses the original names, and a borrowed backend
+ * accepts both.
+ */
 const RespCommand *resp_find_sent(const RespClient *k, Slice name);
-/* As these two, for subcommands. They do not find an internal one that would do the work of a renamed command. */
+/*
+ * These two find subcommands, like resp_find_offered() and resp_find_sent(). They do not find an internal subcommand
+ * that would do the work of a renamed command.
+ */
 const RespCommand *resp_find_offered_in_words(const Slice *word, size_t n);
 const RespCommand *resp_find_sent_sub(const RespClient *k, const RespCommand *parent, Slice name);
-/* Can clients reach it, or its parent, under any name? */
+/* Returns true if clients can reach the command, or its parent, under any name. */
 bool resp_is_offered(const RespCommand *c);
 
 #endif
