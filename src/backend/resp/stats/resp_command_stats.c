@@ -16,7 +16,8 @@
 #include "resp_stats.h"
 
 #define ROW_BITS 10
-#define ROWS (1 << ROW_BITS) /* at least twice the commands */
+/* The size of the hash table, which is at least twice the number of commands. */
+#define ROWS (1 << ROW_BITS)
 /* Backends count in different copies, so that they rarely share a cache line. */
 #define STRIPES 4
 #define EXACT_CALLS 1024
@@ -28,7 +29,10 @@ typedef struct Row {
 } Row;
 
 typedef struct Stats {
-	_Alignas(64) _Atomic(const char *) name[ROWS]; /* all backends have a name at the same address */
+	/*
+	 * The name of each row's command. The pointers can be shared, because all backends have a name at the same address.
+	 */
+	_Alignas(64) _Atomic(const char *) name[ROWS];
 	_Atomic uint64_t calls[STRIPES][ROWS];
 	Row row[ROWS];
 } Stats;

@@ -11,14 +11,16 @@
 #include "backend/attempt.h"
 #include "common/hash.h"
 
-/* Scripts can make up any number of codes. Further ones are not counted. */
+/* The most error codes that are counted. Scripts can make up any number of them, and further ones are ignored. */
 #define ERRORS 128
 #define CODE_MAX 32
 
 typedef struct ErrorCount {
-	_Atomic uint64_t hash; /* of the code; 0: free */
+	/* The hash of the code, or 0 if the entry is free. */
+	_Atomic uint64_t hash;
 	_Atomic uint64_t count;
-	_Atomic bool named; /* `code` is complete */
+	/* True once `code` has been written completely. */
+	_Atomic bool named;
 	char code[CODE_MAX];
 } ErrorCount;
 
@@ -26,7 +28,8 @@ typedef struct Stats {
 	_Alignas(64) ErrorCount error[ERRORS];
 } Stats;
 
-static Stats *stats; /* NULL in programs that only encode answers */
+/* The table in shared memory, or NULL in programs that only encode answers. */
+static Stats *stats;
 
 size_t
 resp_stats_shmem_size(void)
@@ -41,7 +44,10 @@ resp_stats_shmem_init(void *mem)
 	resp_command_stats_shmem_init(stats + 1);
 }
 
-/* The code becomes part of a name in INFO, so it has capitals, digits and underscores only. */
+/*
+ * Returns the first word of an error, or "ERR" if that is unsuitable. The code becomes part of a name in INFO, so it
+ * may have only capitals, digits and underscores.
+ */
 static Slice
 code_of(Slice error)
 {
@@ -56,7 +62,7 @@ code_of(Slice error)
 	return slice_of(error.data, len);
 }
 
-/* AttemptCounter */
+/* The AttemptCounter for the error code with this index. */
 static void
 add_errors(uint32_t index, uint64_t n)
 {

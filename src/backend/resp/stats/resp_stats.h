@@ -9,30 +9,42 @@
 
 #include "common/bytes.h"
 
-/* A multiple of 64 bytes; postmaster, before fork. */
+/* The postmaster calls these before it forks. The size is a multiple of 64 bytes. */
 size_t resp_stats_shmem_size(void);
 void resp_stats_shmem_init(void *mem);
 
-/* The first word of the error counts. */
+/* Counts an error under its first word, for INFO errorstats. */
 void resp_stats_count_error(Slice error);
 void resp_stats_reset(void);
-/* The lines of the section errorstats. */
+/* Appends the lines of the section errorstats of INFO. */
 KV_CHECK Status resp_stats_put_errors(Buf *out);
 
 /* ---- resp_command_stats.c */
 
-/* For the functions above */
+/* These three are only for resp_stats.c. */
 size_t resp_command_stats_shmem_size(void);
 void resp_command_stats_shmem_init(void *mem);
 void resp_command_stats_reset(void);
 
-/* The command's row, which is never 0. name: the pointer in its RespCommand. */
+/*
+ * Returns the index of the command's row of statistics, which is never 0. `name` must be the pointer in its
+ * RespCommand.
+ */
 uint32_t resp_stats_row(const char *name);
-/* Returns for how many calls the time of these is to count. Mostly 0: they need not be timed. */
+/*
+ * Counts calls of a command. Returns the number of calls that their time is to stand for as a sample. That is mostly 0,
+ * which means that they need not be timed.
+ */
 uint32_t resp_stats_count(uint32_t row, uint32_t calls);
-/* A script has called the command. This and the next two count only if the attempt is through (backend/attempt.h). */
+/*
+ * Counts a call of the command by a script. This and the next two functions take effect only if the attempt is not
+ * repeated (backend/attempt.h).
+ */
 void resp_stats_count_inner(uint32_t row);
-/* So many calls took this time together. calls 0: it is further time of calls that are timed already. */
+/*
+ * Records that `calls` calls took `ticks` together. With calls = 0, this is further time of calls that are already
+ * timed.
+ */
 void resp_stats_time(uint32_t row, uint64_t ticks, uint32_t calls);
 /* A call that was counted has failed, or was rejected before it began. */
 void resp_stats_count_failure(uint32_t row, bool rejected);
@@ -42,13 +54,16 @@ void resp_stats_count_failure(uint32_t row, bool rejected);
 typedef struct RespCommandStats {
 	const char *name;
 	uint64_t calls, us, failed, rejected;
-	/* i: calls that took at most 2^i microseconds, and more than half of that. */
+	/* bucket[i] counts the calls that took at most 2^i microseconds, and more than half of that. */
 	uint64_t bucket[RESP_STATS_BUCKETS];
-	uint64_t timed; /* their sum */
+	/* The sum of the buckets. */
+	uint64_t timed;
 } RespCommandStats;
-/* The next command that was sent. *row is 0 at first. False: there is none. */
+/*
+ * Gets the statistics of the next command that has been called. *row must be 0 at first. Returns false after the last.
+ */
 bool resp_stats_next(uint32_t *row, RespCommandStats *out);
-/* The lines of the sections commandstats and latencystats. */
+/* These append the lines of the sections commandstats and latencystats of INFO. */
 KV_CHECK Status resp_stats_put_commands(Buf *out);
 KV_CHECK Status resp_stats_put_percentiles(Buf *out);
 
