@@ -64,7 +64,7 @@ ask_words(Ctl *ctl, const kv_bytes *words, int n, kv_answer **out)
 	return code == KV_OK ? EXIT_DONE : ctl_fail(ctl, code);
 }
 
-/* At most four words. */
+/* Calls ask_words() with C strings. REQUIRES at most four words. */
 static int
 ask(Ctl *ctl, const char *const *words, int n, kv_answer **out)
 {
@@ -123,7 +123,8 @@ show_members(Output *out, const kv_answer *maps, const char *const *columns, int
 static const char *const short_columns[] = { "id",      "user",      "address", "protocol",
 											 "command", "waits_for", "idle",    "requests",
 											 "library", "in",        "out",     "name" };
-#define NARROW_COLUMNS 6 /* even a narrow window gets so many */
+/* The number of columns that are shown even if the window is too narrow for them. */
+#define NARROW_COLUMNS 6
 #define COLUMN_GAP 3
 
 Cell
@@ -210,7 +211,7 @@ list_connections(Ctl *ctl)
 	return EXIT_DONE;
 }
 
-/* filter: of CLIENT KILL. */
+/* Closes connections with CLIENT KILL, whose `filter` is "ID" or "USER". Returns an exit code. */
 static int
 end_connections(Ctl *ctl, const char *filter, const char *value)
 {

@@ -14,7 +14,7 @@
 #include "kvctl.h"
 
 #define DEFAULT_COUNT "20"
-/* The table has so many digits of a script's digest, so that it fits 80 columns. */
+/* The number of digits of a script's digest that the table shows, so that it fits 80 columns. */
 #define DIGEST_SHOWN 8
 
 enum { OPT_COUNT, OPT_RESET, OPT_TRACE };
@@ -24,7 +24,7 @@ const char *const slow_columns[] = { "id",         "time_ms",      "total_us", "
 									 "user",       "address",      "command",  "script",    "key",
 									 "key_hidden", "trace",        "hop",      "next_node", "node" };
 
-/* Of a map. NULL: the server does not tell it. */
+/* Returns the field `name` of an entry of the slow log, or NULL if the server does not report it. */
 static const kv_answer *
 field(const kv_answer *entry, const char *name)
 {
@@ -50,7 +50,10 @@ slow_number(const kv_answer *entry, const char *name)
 	return slow_cell(entry, name).i;
 }
 
-/* With "(hidden)" or "..." for people. The cell lives as long as `room`. */
+/*
+ * Returns an entry's key for a table: "(hidden)" if it is hidden, and with "..." if it was cut. The cell may point into
+ * `room`.
+ */
 static Cell
 key_for_people(const kv_answer *entry, Buf *room)
 {
@@ -64,7 +67,7 @@ key_for_people(const kv_answer *entry, Buf *room)
 	return key;
 }
 
-/* "cpu 92%": the kind that has most of the time. */
+/* Writes what took the largest share of the request's time, such as "cpu 92%". */
 static void
 tell_cause(const kv_answer *entry, char *out, size_t size)
 {

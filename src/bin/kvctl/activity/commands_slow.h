@@ -9,17 +9,20 @@
 
 #include "kvctl.h"
 
-/* A table for people has so many digits of a trace. */
+/* The number of digits of a trace id that a table for people shows. */
 #define SLOW_TRACE_SHOWN 8
 
-/* The fields of an entry, and then "node". The first ones are those without the trace. */
+/*
+ * slow_columns has the names of an entry's SLOW_COLUMNS fields, and then "node". The first SLOW_FIRST_COLUMNS are those
+ * that are not about traces.
+ */
 enum { SLOW_FIRST_COLUMNS = 16, SLOW_COLUMNS = 19 };
 extern const char *const slow_columns[SLOW_COLUMNS + 1];
 
 Cell slow_cell(const kv_answer *entry, const char *name);
 int64_t slow_number(const kv_answer *entry, const char *name);
 
-/* commands_slow_trace.c. Returns the exit code. */
+/* commands_slow_trace.c: runs kvctl slow --trace for the trace id `given`, and returns the exit code. */
 int slow_trace(Ctl *ctl, const char *given);
 
 #endif

@@ -21,7 +21,8 @@ typedef struct Found {
 
 typedef struct Search {
 	Ctl *ctl;
-	Slice trace; /* its first digits */
+	/* The leading digits of the trace id that is searched for. */
+	Slice trace;
 	ARRAY_OF(kv_answer *) logs;
 	ARRAY_OF(Found) found;
 	Status failure;
@@ -52,7 +53,7 @@ read_log(Search *s, kv_client *node, const char *name)
 	return ST_OK;
 }
 
-/* MemberVisit */
+/* A MemberVisit that searches one node's slow log, and warns if it cannot be read. */
 static void
 ask_member(void *arg, const char *name, kv_client *node, Status st)
 {
@@ -144,7 +145,10 @@ show(const Search *s)
 	return EXIT_DONE;
 }
 
-/* It also takes a whole traceparent, or its trace id. Empty: it is none of these. */
+/*
+ * Returns the digits to search for, given a trace id of kvd or its start, a W3C traceparent, or the trace id of one.
+ * The result is empty for anything else.
+ */
 static Slice
 parse_trace(const char *given)
 {

@@ -21,7 +21,7 @@
 #define FIRST_WAIT_MS 500
 #define HOT_KEYS_SHOWN 10
 #define USUAL_WINDOW_LINES 24
-/* Lines of a frame that are neither a connection nor a key. */
+/* The number of lines in a frame that show neither a connection nor a key. */
 #define OTHER_LINES 7
 #define CELL_BYTES_MAX 40
 
@@ -30,14 +30,16 @@
 typedef struct Row {
 	const kv_answer *connection;
 	uint64_t id, idle_ms;
-	bool works;               /* it has a request under way, and waits for no change */
-	double requests, in, out; /* a second */
+	/* True if the connection has a request under way that is not waiting for a change. */
+	bool works;
+	/* The connection's requests, received bytes and sent bytes per second. */
+	double requests, in, out;
 } Row;
 
 typedef struct Look {
 	kv_answer *connections;
 	uint64_t at_ms;
-	ARRAY_OF(Row) rows; /* by id */
+	ARRAY_OF(Row) rows; /* A row for each connection, sorted by id. */
 } Look;
 
 static Row *
@@ -55,7 +57,7 @@ by_id(const void *a, const void *b)
 	return (x->id > y->id) - (x->id < y->id);
 }
 
-/* A connection whose request takes long has no rate, but is as much of interest as the busiest. */
+/* Orders rows by their rate of requests. A connection that is stuck in a long request has no rate, but comes first. */
 static int
 busiest_first(const void *a, const void *b)
 {
@@ -77,7 +79,7 @@ look_free(Look *l)
 	l->connections = NULL;
 }
 
-/* before NULL: the connection is new. */
+/* Returns how much the counter `name` has grown per second within `ms`. `before` is NULL for a new connection. */
 static double
 rate(const Row *now, const Row *before, const char *name, uint64_t ms)
 {
@@ -105,7 +107,9 @@ row_of(const kv_answer *connection, const Look *before, uint64_t ms)
 	return r;
 }
 
-/* Replace *look by a new one, whose rates are those since the old one. */
+/*
+ * Fetches the connections again, and replaces *look by them, with the rates since the old list. Returns an exit code.
+ */
 static int
 look_again(Ctl *ctl, Look *look)
 {
@@ -142,7 +146,7 @@ typedef struct Cells {
 	char text[COLUMNS][CELL_BYTES_MAX];
 } Cells;
 
-/* Bytes of the first `most` characters. */
+/* Returns the number of bytes in the first `most` characters of UTF-8 text. */
 static size_t
 bytes_of_characters(Slice text, size_t most)
 {
@@ -168,7 +172,7 @@ set_text(char *cell, Slice text)
 	return st;
 }
 
-/* 512, 1.5k, 20M */
+/* Formats a number of bytes briefly, such as 512, 1.5k or 20M. */
 static void
 set_bytes(char *cell, double bytes)
 {
@@ -262,7 +266,10 @@ put_hot_keys(Buf *frame, const kv_answer *keys)
 	return ST_OK;
 }
 
-/* `sorted` is scratch. lines 0: any number. */
+/*
+ * Writes the text of one frame that fits into `lines` lines, or has all connections if that is 0. `sorted` is scratch
+ * space.
+ */
 static Status
 make_frame(Buf *frame, const Look *look, const kv_answer *keys, size_t lines, Buf *sorted)
 {
@@ -296,7 +303,7 @@ on_signal(int signo)
 static const int signals[] = { SIGINT, SIGTERM, SIGHUP, SIGQUIT };
 #define SIGNALS (sizeof signals / sizeof *signals)
 
-/* What is put back at the end. */
+/* The terminal's modes and the signal handlers that are restored when top ends. */
 typedef struct Screen {
 	bool reads_keys;
 	struct termios modes;
@@ -321,7 +328,7 @@ screen_enter(Screen *s)
 	keys.c_lflag &= ~(tcflag_t) (ICANON | ECHO);
 	keys.c_cc[VMIN] = 1;
 	keys.c_cc[VTIME] = 0;
-	keys.c_cc[VSUSP] = _POSIX_VDISABLE; /* the shell would get these modes */
+	keys.c_cc[VSUSP] = _POSIX_VDISABLE; /* Disable Ctrl-Z, because the shell would inherit these modes. */
 	s->reads_keys = tcsetattr(STDIN_FILENO, TCSANOW, &keys) == 0;
 }
 
@@ -334,7 +341,7 @@ screen_leave(const Screen *s)
 		sigaction(signals[i], &s->actions[i], NULL);
 }
 
-/* False: the user has had enough. */
+/* Waits for `ms` milliseconds. Returns false if the user ends top meanwhile, with q or a signal. */
 static bool
 wait_for(const Screen *s, uint64_t ms)
 {
@@ -349,7 +356,10 @@ wait_for(const Screen *s, uint64_t ms)
 	return !ended;
 }
 
-/* Over the last frame. Lines are cut at the window, and the terminal wraps none whose characters are wide. */
+/*
+ * Draws a frame over the previous one. Lines are cut at the window's width, and wrapping is turned off because of wide
+ * characters.
+ */
 static void
 draw(const Output *o, Slice frame, size_t lines)
 {
