@@ -18,9 +18,11 @@
 
 /* One host of a list: NAME, NAME:PORT, [IPV6]:PORT or IPV6. */
 typedef struct HostText {
-	const char *name, *port; /* port: NULL if it has none */
+	/* The host and its port, which are not terminated by a NUL. `port` is NULL if the host has none. */
+	const char *name, *port;
 	size_t name_len, port_len;
-	bool brackets; /* an IPv6 address that needs them */
+	/* True for an IPv6 address that still needs brackets. */
+	bool brackets;
 } HostText;
 
 static HostText
@@ -45,8 +47,8 @@ host_split(const char *text, size_t len)
 }
 
 /*
- * A URI of hosts. port (may be NULL) is for those that have none, or for all if it replaces theirs; *used: for one at
- * least.
+ * Builds a kv:// URI from a list of hosts. `port` may be NULL. It applies to the hosts without a port, or to all if
+ * `replace` is set. Sets *used if it applied to at least one.
  */
 static Status
 address_uri(const char *hosts, const char *port, bool replace, bool *used, char *out, size_t size)
@@ -86,7 +88,9 @@ socket_uri(const char *path, char *out, size_t size)
 	return at < size ? ST_OK : status_fail(ST_USAGE, "the address is too long");
 }
 
-/* The port is known a moment after the server has its lock. */
+/*
+ * Waits until the pid file of the server in -D has a port, which is known only a moment after the server has its lock.
+ */
 static Status
 await_port(const Ctl *ctl, PidFile *p)
 {
@@ -104,7 +108,7 @@ await_port(const Ctl *ctl, PidFile *p)
 	return ST_CANNOT_CONNECT;
 }
 
-/* A relative path starts from the data directory. */
+/* Builds the URI of the Unix socket in a pid file. A relative path there starts from the data directory. */
 static Status
 directory_socket_uri(const char *dir, const PidFile *p, char *out, size_t size)
 {
@@ -116,7 +120,7 @@ directory_socket_uri(const char *dir, const PidFile *p, char *out, size_t size)
 	return socket_uri(path, out, size);
 }
 
-/* Within this machine nothing has to be encrypted, whatever the environment says of others. */
+/* The URI turns TLS off, because nothing has to be encrypted within this machine, whatever the environment says. */
 Status
 address_of_directory(const Ctl *ctl, const PidFile *p, char *out, size_t size)
 {
@@ -147,7 +151,7 @@ address_of(const Ctl *ctl, char *out, size_t size)
 	if (ctl->port != NULL && ctl->port[0] == '\0')
 		return status_fail(ST_USAGE, "the port after -p is empty");
 	if (ctl->host != NULL || ctl->port != NULL) {
-		/* -D is a directory of this machine. */
+		/* With -D the server is on this machine, so KVD_HOST does not apply. */
 		if (host == NULL && ctl->dir == NULL)
 			host = environment_value("KVD_HOST");
 		if (host == NULL || host[0] == '\0')

@@ -1,15 +1,18 @@
 /*
  * args_files.c - names of files in the shell and in its scripts. kvctl.
  *
- * On a command line, the user's own shell has expanded ~ and has taken pipes and redirections. In kvctl's shell nobody
- * has, although people type the same things there. The table of commands says which arguments are files.
+ * On a command line, the user's own shell has expanded ~ and has taken pipes and redirections. In kvctl's shell that
+ * has not happened, although people type the same things there. The table of commands says which arguments are files.
  */
 #include <stdlib.h>
 #include <unistd.h>
 
 #include "kvctl.h"
 
-/* A script may have made a file or a folder named ~, and keeps using it. */
+/*
+ * Returns true if a leading ~ in `name` stands for the home directory. A script may have made a file or a folder named
+ * ~, and then keeps using that.
+ */
 static bool
 begins_at_coordinator(const Ctl *ctl, const char *name)
 {

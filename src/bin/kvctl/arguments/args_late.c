@@ -43,7 +43,10 @@ has_option(const Command *c, const char *word)
 	return false;
 }
 
-/* The shell takes no options of the whole program, so there a word such as -hello is not -h with a value. */
+/*
+ * Returns true if the word is an option of kvctl as a whole. The shell takes none, so there -hello is not -h with a
+ * value.
+ */
 static bool
 is_program_option(const Ctl *ctl, const char *word)
 {

@@ -14,7 +14,7 @@ is_key_kind(TabKind kind)
 	return kind == TAB_KEY || kind == TAB_KEYS;
 }
 
-/* The option whose name the word begins with, if `after` follows that name. Otherwise NULL. */
+/* Returns the command's option whose name begins `word` and is followed by the character `after`, or NULL. */
 static const ArgSpec *
 find_named_option(const Command *c, const char *word, char after)
 {
@@ -27,7 +27,7 @@ find_named_option(const Command *c, const char *word, char after)
 	return NULL;
 }
 
-/* Do only options and numbers stand between the command and this word? */
+/* Returns true if only options and numbers stand between the command's name and words[i]. */
 static bool
 is_first_argument(const kv_bytes *words, int i)
 {
@@ -37,7 +37,10 @@ is_first_argument(const kv_bytes *words, int i)
 	return true;
 }
 
-/* words[0] is the name of the command. Without a row, it is a Redis command or a mistake. */
+/*
+ * Returns true if words[i] is in a position where a key belongs. words[0] is the command's name. `c` is NULL for a
+ * Redis command or an unknown name.
+ */
 static bool
 is_key(const Command *c, const kv_bytes *words, int i)
 {

@@ -11,11 +11,13 @@
 #define SERVER "--host --port --uri --timeout"
 #define WITHOUT_SERVER "--list --verify --expire --tar"
 
-/* Spaces separate the words of a list. */
+/* Options that some commands ignore. Each list is a string of words with spaces between them. */
 typedef struct Unused {
 	const char *commands;
-	const char *when;    /* one of these actions or options is given; NULL: always */
-	const char *options; /* NULL: all */
+	/* The row applies if one of these actions or options is given, or always if this is NULL. */
+	const char *when;
+	/* The options that are ignored, or NULL for all. */
+	const char *options;
 	const char *advice;
 } Unused;
 
@@ -43,13 +45,16 @@ static const Unused of_program[] = {
 	{ "stop reload status", NULL, SERVER, "; it acts on the server in the directory of -D" },
 };
 
-/* These count only after the command, since an alias may name the server before every command. */
+/*
+ * Options that get a warning only if they follow the command, because an alias may name the server before every
+ * command.
+ */
 static const Unused after_command[] = {
 	{ "backup", WITHOUT_SERVER, SERVER " --dir", "; it asks no server" },
 	{ "trial", NULL, SERVER " --dir", "; it starts a kvd of its own" },
 };
 
-/* Take the first word off a list. */
+/* Moves the first word of *list into `word`. Returns false if the list is empty. */
 static bool
 next_word(const char **list, char word[WORD_SIZE])
 {
@@ -60,7 +65,7 @@ next_word(const char **list, char word[WORD_SIZE])
 	return len > 0;
 }
 
-/* cause: the action or option that makes the row apply, or "". */
+/* Returns true if the row applies to this command. `cause` gets the action or option that makes it apply, or "". */
 static bool
 applies(const Unused *row, const Command *c, const Args *a, char cause[WORD_SIZE])
 {
@@ -75,7 +80,7 @@ applies(const Unused *row, const Command *c, const Args *a, char cause[WORD_SIZE
 	return when == NULL;
 }
 
-/* The first row that has the option counts. */
+/* Warns if the command ignores `option`. The first row that applies and lists the option gives the message. */
 static void
 check_option(Ctl *ctl, const Command *c, const Args *a, const char *option, const Unused *rows, size_t n)
 {
@@ -99,7 +104,7 @@ args_warn_unused(Ctl *ctl, const Command *c, const Args *a)
 			check_option(ctl, c, a, c->option[i].name, of_commands, sizeof of_commands / sizeof *of_commands);
 }
 
-/* Those options in which `ctl` differs from `base`. */
+/* Calls check_option() for each option of the whole program in which `ctl` differs from `base`. */
 static void
 check_program(Ctl *ctl, const Ctl *base, const Command *c, const Args *a, const Unused *rows, size_t n)
 {

@@ -13,7 +13,8 @@
 #include "kvctl.h"
 
 #define KEYS_SHOWN 50
-#define SEPARATORS ":/." /* between the parts of a key */
+/* The characters between the parts of a key. A key is completed up to the next of them. */
+#define SEPARATORS ":/."
 
 static void
 offer(const Offers *to, const char *candidate, size_t len)
@@ -28,7 +29,7 @@ offer_name(const Offers *to, const char *name)
 	offer(to, name, strlen(name));
 }
 
-/* The options among a command's actions are left out. */
+/* Offers the words of a list, except for options, which the list of a command's actions may contain. */
 static void
 offer_list(const Offers *to, const char *list)
 {
@@ -55,7 +56,7 @@ offer_settings(const Offers *to, const char *behind)
 	}
 }
 
-/* What every shell takes as it is. Other keys are not offered: each shell would want them quoted in its own way. */
+/* Returns true if every shell takes the key without quotes. Each shell would need other keys quoted in its own way. */
 static bool
 is_plain(kv_bytes key)
 {
@@ -68,7 +69,10 @@ is_plain(kv_bytes key)
 	return key.len > 0 && s[0] != '-';
 }
 
-/* The first key from `from` on, cut behind the next separator: one read, however many keys begin so. False: no more. */
+/*
+ * Sets *part to the first key from `from` on that begins with `typed`, cut after the next separator. That takes one
+ * read, however many keys share the part. Returns false if there is no such key.
+ */
 static bool
 next_part(kv_client *client, const char *typed, kv_bytes from, Buf *part)
 {
@@ -92,7 +96,10 @@ next_part(kv_client *client, const char *typed, kv_bytes from, Buf *part)
 	return found;
 }
 
-/* Behind all keys that begin with the part, or behind the one key that it is. False: there are none. */
+/*
+ * Changes *part to the first key after all that begin with it, or just after it if it is a whole key. `typed` is the
+ * length of the typed text. Returns false if memory is short.
+ */
 static bool
 move_behind(Buf *part, size_t typed)
 {
@@ -100,7 +107,8 @@ move_behind(Buf *part, size_t typed)
 
 	if (part->len == typed || strchr(SEPARATORS, *last) == NULL || *last == '\0')
 		return buf_append(part, "", 1) == ST_OK;
-	++*last; /* a separator is not the last byte that there is */
+	/* No separator is 0xff, so this cannot overflow. */
+	++*last;
 	return true;
 }
 
@@ -124,7 +132,10 @@ offer_keys(Ctl *ctl, const Offers *to)
 	buf_free(&part);
 }
 
-/* The server's commands, in capitals if the first letter was typed so. Subcommands have a | in their names. */
+/*
+ * Offers the server's Redis commands, in capitals if the first letter was typed so. Subcommands, with a |, are left
+ * out.
+ */
 static void
 offer_redis_commands(Ctl *ctl, bool has_prefix, const Offers *to)
 {
@@ -154,7 +165,10 @@ offer_member(void *to, const char *name)
 	offer_name(to, name);
 }
 
-/* The exit code. `c` may be NULL. */
+/*
+ * Offers the candidates of one kind. Returns EXIT_ABSENT if the caller has to offer files, and otherwise EXIT_DONE. `c`
+ * may be NULL.
+ */
 static int
 offer_kind(Ctl *ctl, const Command *c, Tab tab, const Offers *to)
 {
@@ -200,7 +214,10 @@ offer_kind(Ctl *ctl, const Command *c, Tab tab, const Offers *to)
 	return EXIT_DONE;
 }
 
-/* given: the command's name and its first argument. n arguments are typed so far. */
+/*
+ * Returns what the next argument may be, after n have been typed. `given` has the command's name and its first
+ * argument.
+ */
 static Tab
 expected_argument(const Ctl *ctl, const Command *c, const char *const *given, int n)
 {
@@ -230,7 +247,7 @@ offer_options(const Command *c, const Offers *to)
 		offer_name(to, name);
 }
 
-/* NULL: the command has no such option, or it takes no value. */
+/* Returns the command's option named `word`, or NULL if there is no such option or it takes no value. */
 static const ArgSpec *
 option_with_value(const Command *c, const char *word)
 {

@@ -8,7 +8,7 @@
 
 #include "kvctl.h"
 
-/* Names that other stores have for the same. */
+/* Returns kvctl's command for a name that other stores use, such as "del" for "rm", or NULL if there is none. */
 const char *
 command_synonym(const char *typed)
 {

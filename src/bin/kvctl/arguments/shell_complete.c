@@ -12,21 +12,29 @@
 #include "kv_raw.h"
 #include "kvctl.h"
 
-#define SHOWN_MAX 100 /* names in a list */
+/* The most candidates that are listed. */
+#define SHOWN_MAX 100
 
 /* The word before the cursor. */
 typedef struct Typed {
-	size_t start; /* where it begins in the line */
-	char quote;   /* that it begins with and that is still open; 0: none */
-	bool closed;  /* it has quotes that are closed: nothing is added */
+	/* The offset in the line at which the word begins. */
+	size_t start;
+	/* The quote character that is still open, or 0 if there is none. */
+	char quote;
+	/* True if the word has a closed quote, or one that opens in its middle. Such a word is not completed. */
+	bool closed;
 } Typed;
 
 typedef struct Names {
-	Buf all;       /* as they are shown, a line each */
-	Buf first;     /* the first of them */
-	size_t common; /* that many of its bytes all begin with */
+	/* The escaped candidates as they are listed, one on each line. */
+	Buf all;
+	/* The first candidate. */
+	Buf first;
+	/* The length of the prefix of `first` that all candidates share. */
+	size_t common;
 	size_t n, widest;
-	bool lost; /* no memory */
+	/* True if memory ran out, so that nothing is completed. */
+	bool lost;
 } Names;
 
 static Typed
@@ -76,7 +84,7 @@ take(void *arg, kv_bytes name)
 		names->widest = names->all.len - before;
 }
 
-/* Columns, as many as fit into the window. */
+/* Writes the candidates in as many columns as fit into the window. */
 static Status
 write_list(const Names *names, size_t window, Buf *out)
 {
@@ -98,7 +106,7 @@ write_list(const Names *names, size_t window, Buf *out)
 	return buf_append(out, "\n", 2);
 }
 
-/* Files whose names begin with what was typed; a slash behind folders. */
+/* Collects the files whose names begin with `typed`, with a slash after each folder. */
 static void
 take_files(const char *typed, Names *names)
 {
@@ -125,7 +133,7 @@ take_files(const char *typed, Names *names)
 	free(entry);
 }
 
-/* Does the shell take these bytes as they are? */
+/* Returns true if kvctl's shell would not read these bytes back unchanged without quotes. */
 static bool
 needs_quotes(const char *s, size_t len)
 {
@@ -135,7 +143,7 @@ needs_quotes(const char *s, size_t len)
 	return len == 0 || s[0] == '#' || !utf8_valid(slice_of(s, len));
 }
 
-/* "a \"b\"": without the last quote if more is to be typed. */
+/* Appends the bytes escaped and in double quotes. The closing quote is left out unless `close` is set. */
 static Status
 append_quoted(Buf *out, const char *s, size_t len, bool close)
 {
@@ -152,7 +160,10 @@ append_quoted(Buf *out, const char *s, size_t len, bool close)
 	return close ? buf_append(out, "\"", 1) : ST_OK;
 }
 
-/* What takes the place of the word: all of it if it is the only one, else as much as all have in common. */
+/*
+ * Computes the text that replaces the typed word: the whole candidate if there is only one, and otherwise their common
+ * prefix.
+ */
 static Status
 write_word(const Names *names, const Typed *t, const char *line, size_t len, Completion *out)
 {
@@ -177,7 +188,10 @@ write_word(const Names *names, const Typed *t, const char *line, size_t len, Com
 	return buf_append(&out->text, "", 1);
 }
 
-/* The words before the one that is typed, and that one; w owns them. */
+/*
+ * Splits an unfinished line. *w gets the complete words, *typed the word that is being typed, and *name a leading
+ * \command.
+ */
 static Status
 split_typed(const char *line, size_t len, const Typed *t, Words *w, Buf *typed, Buf *name)
 {
