@@ -24,10 +24,13 @@
 
 typedef struct Child {
 	int shard;
-	pid_t pid; /* 0: it has ended */
-	int code;  /* then its exit code */
+	/* The process that archives this shard, or 0 if it has exited. */
+	pid_t pid;
+	/* The exit code of the process, once it has exited. */
+	int code;
 	bool has_old_key;
-	char addresses[ADDRESSES_MAX]; /* those that it was started with, each between commas */
+	/* The shard's addresses when the process was started, each between commas. */
+	char addresses[ADDRESSES_MAX];
 } Child;
 
 typedef struct Archiver {
@@ -37,11 +40,14 @@ typedef struct Archiver {
 	ShardRun run;
 	void *arg;
 	ARRAY_OF(Child) children;
-	Survey base; /* since this one the ranges have not changed */
+	/* The survey of the shards since which their ranges have not changed. It is valid if has_base is set. */
+	Survey base;
 	bool has_base;
-	bool written; /* there is a set of it */
+	/* True if a set has been written for `base`. */
+	bool written;
 	bool troubled;
-	kv_client *stand_in; /* gives the map while the node that the user named does not; or NULL */
+	/* A client of another shard, which gives the map while the node that the user named does not. May be NULL. */
+	kv_client *stand_in;
 } Archiver;
 
 /* ---- processes */
@@ -148,7 +154,10 @@ knows_addresses(const Child *c, const kv_shard *shard)
 	return true;
 }
 
-/* A process keeps the login and the addresses that it was started with. */
+/*
+ * Stops the child processes whose admin key or addresses are outdated, because a process keeps those that it was
+ * started with.
+ */
 static void
 stop_outdated(Archiver *g, const kv_shard_map *m)
 {
@@ -160,7 +169,10 @@ stop_outdated(Archiver *g, const kv_shard_map *m)
 	}
 }
 
-/* New shards get a process. One that has failed or is outdated is replaced as soon as all shards answer. */
+/*
+ * Starts a process for each new shard, and stops those of removed shards. One that has failed or is outdated is
+ * replaced as soon as all shards answer. Returns an exit code.
+ */
 static int
 follow_shards(Archiver *g, const Survey *s, bool all_answer)
 {
@@ -187,7 +199,7 @@ follow_shards(Archiver *g, const Survey *s, bool all_answer)
 	return code;
 }
 
-/* The worst exit code of those that have ended. *running: one has not. */
+/* Reaps the child processes, and returns the highest exit code among them. Sets *running if one has not exited. */
 static int
 reap_all(Archiver *g, int flags, bool *running)
 {
@@ -206,7 +218,10 @@ reap_all(Archiver *g, int flags, bool *running)
 
 /* ---- sets */
 
-/* Has every folder got as far as the base? Then the base's set goes up to where they are. */
+/*
+ * Returns true if every shard's archive has reached the survey Archiver.base. That survey's set is then extended to
+ * where the archives are.
+ */
 static bool
 measure_folders(Archiver *g)
 {
@@ -234,7 +249,10 @@ same_members(const BackupSet *a, const BackupSet *b)
 	return a->members.buf.len == b->members.buf.len && set_has_members_of(a, b);
 }
 
-/* An archive that is started again goes on with its last set, so that sets do not pile up. */
+/*
+ * Extends the new set back to the start of the last stored one, if shards and ranges are the same. So sets do not pile
+ * up when an archive is restarted.
+ */
 static void
 continue_last_set(Archiver *g)
 {
@@ -253,7 +271,10 @@ continue_last_set(Archiver *g)
 	sets_free(&sets);
 }
 
-/* After measure_folders(), and a later survey that shows the same ranges. */
+/*
+ * Writes the set of Archiver.base. REQUIRES that measure_folders() has succeeded, and that the later survey `now` shows
+ * the same ranges.
+ */
 static Status
 write_set(Archiver *g, const Survey *now)
 {
@@ -292,7 +313,7 @@ close_stand_in(Archiver *g)
 	g->stand_in = NULL;
 }
 
-/* The node that the user named may be down, or removed for good. Any shard can give the map instead. */
+/* Surveys the shards. The node that the user named may be down or removed, and then any known shard gives the map. */
 static int
 survey(Archiver *g, Survey *out, bool *same)
 {
@@ -311,8 +332,9 @@ survey(Archiver *g, Survey *out, bool *same)
 }
 
 /*
- * Surveys the shards. Writes the set if the ranges are those of the base; else the survey becomes the base. A code of
- * libkv. *now: what follow_shards() goes by, which is `scratch` or the base.
+ * Surveys the shards. If their ranges are those of Archiver.base, this writes the set once the archives have reached
+ * it. Otherwise the survey becomes the new base. Points *now at the survey, which is `scratch` or the base. Returns a
+ * code of libkv.
  */
 static int
 advance(Archiver *g, Survey *scratch, const Survey **now)
@@ -399,7 +421,7 @@ static int
 archive_for_good(Archiver *g, Survey *scratch, uint64_t every_ms)
 {
 	NetPoll none = { .fd = -1 };
-	/* So often it looks whether the folders have reached a new set. */
+	/* The interval at which the loop checks whether the folders have reached a new set. */
 	uint64_t tick_ms = store_of(g->root)->poll_ms, due_ns = 0;
 
 	while (!ctl_interrupted) {

@@ -15,11 +15,14 @@
 #include "kv_raw.h"
 #include "port/clock.h"
 
-#define SETTLE_NS UINT64_C(5000000000) /* a range passes from one shard to another within milliseconds */
+/* How long a survey waits for all ranges to have an owner. A handover takes only milliseconds. */
+#define SETTLE_NS UINT64_C(5000000000)
 #define SETTLE_NAP_US 50000
 #define SET_TRIES 5
-#define AGAIN (-1)         /* no exit code: the shards have changed during the backups */
-#define MAP_LAG_US 2500000 /* by then the maps of older servers show a move */
+/* A result in place of an exit code: the shards have changed during the backups, which have to be repeated. */
+#define AGAIN (-1)
+/* The time after which the maps of older servers show a move. */
+#define MAP_LAG_US 2500000
 
 static bool
 is_known(const uint8_t cluster_id[16])
@@ -63,7 +66,10 @@ take_map(Survey *s, const kv_shard_map *m, bool as_table)
 	return ST_OK;
 }
 
-/* Shards hear of a new one a second after the home. Ids are never used again, so a new shard has the highest. */
+/*
+ * Returns true if the map `m` has a shard that was added after `known`. Shards hear of a new one a second after the
+ * coordinator shard. Ids are never reused, so a new shard has the highest.
+ */
 static bool
 names_newer_shard(const kv_shard_map *m, const kv_shard_map *known)
 {
@@ -188,7 +194,10 @@ survey_free(Survey *s)
 
 typedef enum Occupant { OCCUPANT_UNKNOWN, OCCUPANT_SAME, OCCUPANT_OTHER } Occupant;
 
-/* The newest backup in a shard's folder. Free it in any case. path: FS_PATH_MAX bytes. */
+/*
+ * Reads the newest backup of a shard, and writes the shard's folder to `path`, which has FS_PATH_MAX bytes. Free *out
+ * even after a failure.
+ */
 static Status
 newest_of(const char *root, const SetMember *m, char *path, Backup *out)
 {
@@ -213,7 +222,10 @@ occupant_of(const char *root, const SetMember *m, char *path)
 																				  : OCCUPANT_OTHER;
 }
 
-/* If no shard finds its own backups here, the folder is that of other shards, and nothing in it is touched. */
+/*
+ * Creates `root`, and sets aside the folders of shards that were replaced. If no shard finds its own backups in `root`,
+ * that folder belongs to other shards, and nothing in it is touched.
+ */
 static Status
 prepare_folders(Ctl *ctl, const char *root, const Survey *s)
 {
@@ -284,7 +296,7 @@ shard_run(Ctl *ctl, const kv_shard *shard, const char *root, BackupTask task, Sh
 	return code;
 }
 
-/* One id for all, later than every id that is there. */
+/* Chooses one backup id for all shards, which sorts after every id in their folders. */
 static void
 choose_id(const char *root, const BackupSet *set, char id[BACKUP_ID_MAX])
 {
@@ -302,7 +314,7 @@ choose_id(const char *root, const BackupSet *set, char id[BACKUP_ID_MAX])
 	backup_make_id(clock_wall_ms(), newest, id);
 }
 
-/* The backups that were just made become the members' parts. */
+/* Records in each member of the set the backup that was just made of its shard. */
 static Status
 take_backups(const char *root, BackupSet *set)
 {

@@ -13,34 +13,48 @@
 
 /* What all shards say about themselves at about one time. Zero-initialise; free with survey_free(). */
 typedef struct Survey {
-	kv_shard_map shards; /* the names and addresses */
-	BackupSet set;       /* a member for each of them; from and to are its position now */
-	uint64_t finished;   /* the newest move that a shard's map shows as done */
-	bool older;          /* a server of an older release gave its map instead of its table */
-	bool lacks_shard;    /* a shard knows of one that was added after `shards` */
+	/* The map with the names and addresses of the shards. */
+	kv_shard_map shards;
+	/* A member for each shard. Its `from` and `to` are both that shard's current log position. */
+	BackupSet set;
+	/* The number of the newest move that any shard's map shows as finished. */
+	uint64_t finished;
+	/* True if a server of an older release gave its map instead of the table of its own ranges. */
+	bool older;
+	/* True if some shard knows of a shard that was added after `shards` was fetched. */
+	bool lacks_shard;
 } Survey;
 
-/* Is the server one of several shards? An exit code, after a message. */
+/* Sets *in_use if the server is a shard. Returns an exit code, after printing any failure. */
 int shards_in_use(Ctl *ctl, bool *in_use);
 /*
- * A code of libkv, without a message. After a failure it has what was learned: the cluster id of a shard that did not
- * answer is zero. BUSY: keys keep passing between shards.
+ * Asks all shards for their ranges and log positions. Returns a code of libkv and prints nothing. The code is BUSY if
+ * keys keep moving between shards. After a failure, *out has what was learned, and the cluster id of a shard that did
+ * not answer is zero.
  */
 int survey_take(Ctl *ctl, Survey *out);
-/* The survey that closes a set. *same: no keys have changed their shard since `before`. As survey_take(). */
+/* Surveys the shards again like survey_take(), and sets *same if no keys have changed their shard since `before`. */
 int survey_again(Ctl *ctl, const Survey *before, Survey *out, bool *same);
 void survey_free(Survey *s);
-/* Makes `root`, and sets aside folders of earlier shards that had the same names. An exit code, after a message. */
+/*
+ * Creates the folder `root`, and sets aside the folders of earlier shards that had the same names. Returns an exit
+ * code, after printing any failure.
+ */
 int survey_prepare_folders(Ctl *ctl, const char *root, const Survey *s);
 
-/* Of one cluster, which ctl->client is connected to, into this folder. Gives an exit code. */
+/*
+ * Backs up or archives the one cluster that ctl->client is connected to, into the folder `root`. Returns an exit code.
+ */
 typedef int (*ShardRun)(Ctl *ctl, const char *root, const BackupTask *task, void *arg);
-/* Runs it for one shard, with that shard's folder in `root`. */
+/* Connects ctl->client to one shard, and calls `run` with that shard's folder in `root`. Returns an exit code. */
 int shard_run(Ctl *ctl, const kv_shard *shard, const char *root, BackupTask task, ShardRun run, void *arg);
-/* Runs it for each shard; each run makes a backup. If all succeed, these become a set. */
+/* Calls `run` to back up each shard. If all succeed, records the backups as a set. Returns an exit code. */
 int shards_back_up(Ctl *ctl, const char *root, BackupTask task, ShardRun run, void *arg);
 
-/* ---- archive_shards.c: runs it for each shard in a process of its own, and writes sets. every_ms 0: once. */
+/*
+ * archive_shards.c: calls `run` for each shard in a child process, and records sets of the archives that fit together.
+ * If every_ms is 0, it archives once. Returns an exit code.
+ */
 int shards_archive(Ctl *ctl, const char *root, uint64_t every_ms, BackupTask task, ShardRun run, void *arg);
 
 #endif

@@ -1,5 +1,5 @@
 /*
- * backup_source.c - whom a backup is copied from: the cluster's secret, how far its leader is, which node, and how.
+ * backup_source.c - where a backup is copied from: the cluster's secret, how far its leader is, which node, and how.
  *
  * A backup is preferably copied from a follower, which may lag. So the leader is asked for the log position below
  * which all acknowledged writes lie. kvctl authenticates either as a node, with the secret that the nodes share, or
@@ -33,7 +33,7 @@ assign(const char *name, const char *dir, const char *value)
 	return config_apply(slice_of(NULL, 0), slice_of(NULL, 0), false, NULL);
 }
 
-/* Nodes may ask for a certificate, too: the one that this user shows to servers. */
+/* Uses the client certificate from the environment towards nodes too, because they may ask for one. */
 static Status
 take_certificate(void)
 {
@@ -49,7 +49,10 @@ take_certificate(void)
 	return ST_OK;
 }
 
-/* What the server in this directory was started with (kvctl start -c) wins over its files. */
+/*
+ * Applies the peer and TLS settings that the server in `dir` was started with (kvctl start -c). They override its
+ * files.
+ */
 static Status
 take_command_line(const char *dir)
 {
@@ -65,7 +68,7 @@ take_command_line(const char *dir)
 	return st == ST_NOT_FOUND ? ST_OK : st;
 }
 
-/* What the node in this directory uses towards others. */
+/* Adopts the secret and the TLS settings that the node in `dir` uses towards other nodes. */
 static Status
 take_settings(const char *dir)
 {
@@ -81,7 +84,7 @@ take_settings(const char *dir)
 	if (item[0].value[0] == '\0')
 		return ST_OK;
 	for (int i = 0; i < 5; i++) {
-		bool here = i < 4 && item[i].value[0] != '/'; /* a relative path begins there */
+		bool here = i < 4 && item[i].value[0] != '/'; /* A relative path starts in the data directory. */
 
 		if (item[i].value[0] != '\0')
 			KV_TRY(assign(names[i], here ? dir : "", item[i].value));
@@ -133,7 +136,7 @@ take_position(Slice answer, SourceState *s)
 	return buf_append(&s->nodes, "", 1);
 }
 
-/* The library follows NOT_LEADER by itself. */
+/* Asks for the leader's log position with the user's login. libkv follows NOT_LEADER by itself. */
 static int
 ask_as_user(kv_client *client, Slice question, SourceState *s)
 {
@@ -147,7 +150,7 @@ ask_as_user(kv_client *client, Slice question, SourceState *s)
 	return code;
 }
 
-/* For somebody who has the secret and no login. */
+/* Asks for the leader's log position with the cluster's secret, for a user who has that secret but no login. */
 static int
 ask_as_node(Slice question, SourceState *s)
 {
@@ -189,7 +192,7 @@ commit_of(kv_client *client, Lsn *out)
 	return code;
 }
 
-/* An older server tells it only by its metrics, and only to users with the right monitor. */
+/* Reads the leader's log position from the metrics of an older server, which needs the permission monitor. */
 static int
 ask_older(kv_client *client, SourceState *s)
 {
@@ -268,7 +271,10 @@ source_own_client(Ctl *ctl, const SourceState *s)
 
 /* ---- which node */
 
-/* The node with this name, or a sound follower that is in step. It cuts up the text. */
+/*
+ * Copies the address of the node called `name`, or of a healthy, up-to-date follower if `name` is NULL. `nodes` is the
+ * text of the cluster's status, and is modified. Returns false if there is no such node.
+ */
 static bool
 find_node(char *nodes, const char *name, char *address)
 {
@@ -322,7 +328,7 @@ source_node(Ctl *ctl, const SourceState *s, const kv_bytes *node, bool of_shard,
 	return EXIT_DONE;
 }
 
-/* Moves *t to the member that has this value in a column. Its cells are in *text. */
+/* Moves *t to the member that has `value` in `column`, or returns false. The cells point into *text. */
 static bool
 find_member(const SourceState *s, const char *column, const char *value, Buf *text, Table *t)
 {

@@ -20,32 +20,41 @@
 /* Options in the order of the command's table. */
 enum { NODE, ONCE, EVERY, BACKUP_EVERY, SECRET_FILE };
 
-#define GROWN (-1) /* no exit code: begin anew, with all shards */
+/* A result in place of an exit code: the server has become a shard, so the archive starts again for all shards. */
+#define GROWN (-1)
 #define EVERY_MS 10000
 #define BACKUP_EVERY_MS 86400000
 #define BACKUP_RETRY_NS UINT64_C(3600000000000)
-#define OVERDUE_NS UINT64_C(20000000000) /* after the next round should have begun */
+/* A round is overdue this long after the next one should have begun. */
+#define OVERDUE_NS UINT64_C(20000000000)
 #define HOLD_EVERY_NS UINT64_C(60000000000)
 #define LAST_ROUND_S 30
 
 static pid_t main_process;
-static volatile sig_atomic_t terminated; /* by TERM; only the last round follows, and no backup */
+/* Set by SIGTERM. Only one last round follows, and no backup. */
+static volatile sig_atomic_t terminated;
 
 typedef struct Archiving {
 	Ctl *ctl;
 	const BackupTask *task;
-	SourceState state; /* of the last round */
+	/* What the leader reported in the last round. */
+	SourceState state;
 	Repo repo;
 	Archive archive;
 	FetchClient client;
 	uint64_t backup_every_ms;
-	uint64_t no_backup_before_ns; /* after one has failed */
+	/* After a backup has failed, the next one does not start before this time. */
+	uint64_t no_backup_before_ns;
 	Beside backup;
 	SourceLink link;
-	char source[SOURCE_ADDRESS_MAX]; /* the node that `client` is connected to */
-	bool linked;                     /* it logs in as the client does */
-	bool open, troubled;             /* troubled: said once, until it is well again */
-	char name[64];                   /* towards the cluster */
+	/* The address of the node that `client` is connected to. */
+	char source[SOURCE_ADDRESS_MAX];
+	/* True if the log is fetched with the user's login, and not as a node. */
+	bool linked;
+	/* `open` is true while `archive` is open. `troubled` is true from a reported failure until a round succeeds. */
+	bool open, troubled;
+	/* The name under which the cluster knows this archive. */
+	char name[64];
 	uint64_t held_ns;
 } Archiving;
 
@@ -81,7 +90,10 @@ start_backup(Archiving *g)
 	postpone_if_failed(g, beside_start(&g->backup, back_up_beside, g));
 }
 
-/* The archive is open afterwards; where there is no backup that it could go on from, one is made first. */
+/*
+ * Opens the archive, and returns an exit code. A backup is made first if there is none to continue from, or if `again`
+ * is set.
+ */
 static int
 open_archive(Archiving *g, bool again)
 {
@@ -130,7 +142,7 @@ connect_to_node(Archiving *g)
 	return code != KV_OK && strcmp(g->state.leader, address) != 0 ? connect_to(g, g->state.leader) : code;
 }
 
-/* The nodes keep the log from here on for a while, should this program or a node be away. */
+/* Once a minute, asks the nodes to keep the log that is not archived yet, in case this program or a node is away. */
 static void
 renew_hold(Archiving *g)
 {
@@ -148,7 +160,7 @@ renew_hold(Archiving *g)
 		ctl_warn(g->ctl, status_detail());
 }
 
-/* One that is the same after a restart. */
+/* Gives the archive a name that stays the same after a restart, from the host and the folder. */
 static void
 name_archive(Archiving *g)
 {
@@ -162,7 +174,7 @@ name_archive(Archiving *g)
 	snprintf(g->name, sizeof g->name, "%s-%08x", host, sum);
 }
 
-/* A follower's copy of the log is damaged. The archive stays with the leader until that connection ends. */
+/* Fetches from the leader because a follower's log is damaged. The archive stays there until that connection closes. */
 static int
 fetch_from_leader(Archiving *g, uint64_t now_ms)
 {
@@ -200,7 +212,7 @@ fetch_all(Archiving *g, kv_client *client)
 	return code;
 }
 
-/* All that there is by now: first as nodes fetch it, then with the login of the client. */
+/* Archives all log that exists by now. It connects as a node first, and with the user's login if that is refused. */
 static int
 archive_round(Archiving *g, kv_client *client)
 {
@@ -247,7 +259,7 @@ is_backup_due(const Archiving *g, bool *due)
 	return st;
 }
 
-/* Restoring takes the longer, the more log lies behind a backup. */
+/* Starts a new backup if one is due, because a restore takes longer the more log follows its backup. */
 static int
 renew_backup(Archiving *g, bool once)
 {
@@ -273,7 +285,7 @@ renew_backup(Archiving *g, bool once)
 	return EXIT_DONE;
 }
 
-/* Was this server alone, and is now one of several shards? Each of them gets a folder of its own. */
+/* Returns true if the archived server was alone and has become a shard. Each shard then needs its own folder. */
 static bool
 has_grown(const Archiving *g, kv_client *client)
 {
@@ -318,7 +330,7 @@ archive_loop(Archiving *g, uint64_t every_ms, bool once)
 	return code;
 }
 
-/* What the options say; the same for all shards. */
+/* The options of the command, which are the same for all shards. */
 typedef struct Wanted {
 	bool once;
 	uint64_t every_ms, backup_every_ms;
@@ -364,7 +376,9 @@ archive_all(Ctl *ctl, const char *root, BackupTask task, Wanted w)
 	return shards_archive(ctl, root, w.once ? 0 : w.every_ms, task, archive_one, &w);
 }
 
-/* A second TERM, the alarm, and a TERM to a child process end the process at once. */
+/*
+ * The first SIGTERM asks for a last round. A second one, the alarm, or a SIGTERM to a child ends the process at once.
+ */
 static void
 on_term(int signo)
 {
@@ -378,7 +392,7 @@ on_term(int signo)
 	(void) alarm(LAST_ROUND_S);
 }
 
-/* After TERM it copies what was written since the last round, and then ends by that signal. */
+/* Archives until SIGTERM. Then it copies what was written since the last round, and dies by that signal. */
 static int
 archive_until_term(Ctl *ctl, const char *root, BackupTask task, Wanted w)
 {

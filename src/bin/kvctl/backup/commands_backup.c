@@ -39,7 +39,7 @@ show_progress(void *arg, uint64_t bytes, uint64_t of)
 						   : ST_OK;
 }
 
-/* A server that has become a shard meanwhile may have given keys away. */
+/* Returns BUSY if the server has become a shard during the backup, because it may have given keys away. */
 static Status
 check_still_alone(void *arg)
 {
@@ -98,7 +98,10 @@ copy(Ctl *ctl, const Repo *repo, CopyJob *job, Backup *out)
 	return (int) st;
 }
 
-/* First as nodes do, which is faster; then with the login of the client. *linked: it was the second way. */
+/*
+ * Copies a backup from one node. It connects as a node first, which is faster, and with the user's login if that is
+ * refused. *linked says whether the login was used.
+ */
 static int
 copy_from(Ctl *ctl, const Repo *repo, CopyJob *job, Backup *out, bool *linked)
 {
@@ -130,7 +133,7 @@ backup_fail(Ctl *ctl, const char *root, int code)
 						 "free disk space there (kvctl backup FOLDER --expire AGE), then run it again");
 }
 
-/* *led: a leader has answered. An exit code. */
+/* Asks for the leader's log position, and sets *led if a leader has answered. Returns an exit code. */
 static int
 ask_leader(Ctl *ctl, const char *root, SourceState *state, bool *led)
 {
@@ -153,7 +156,10 @@ ask_leader(Ctl *ctl, const char *root, SourceState *state, bool *led)
 	return EXIT_DONE;
 }
 
-/* May another node do better? A follower may also not know a new user yet. */
+/*
+ * Returns true if another node may succeed after this failure. That includes a refused login, because a follower may
+ * not know a new user yet.
+ */
 static bool
 is_fault_of_node(int code)
 {
@@ -161,7 +167,10 @@ is_fault_of_node(int code)
 		   code != ST_BUSY && !ctl_interrupted;
 }
 
-/* Each node has files of its own, so only the node of the newest backup has those that the repository has. */
+/*
+ * Finds the address of the node that the newest backup was copied from, if it is usable. Each node has files of its
+ * own, so only that one has those that the repository already has.
+ */
 static bool
 find_last_node(const Repo *repo, const SourceState *state, char *address)
 {
@@ -173,7 +182,8 @@ find_last_node(const Repo *repo, const SourceState *state, char *address)
 }
 
 typedef struct Sources {
-	const char *address[3]; /* different ones, the best first */
+	/* The distinct addresses of the nodes to try, the best first. */
+	const char *address[3];
 	int n;
 } Sources;
 
@@ -256,7 +266,7 @@ backup_into(Ctl *ctl, const char *root, const BackupTask *task)
 	return code;
 }
 
-/* arg: points to the directory of a drill, or to NULL. */
+/* A ShardRun that makes one backup. `arg` points to the directory of --drill, or to NULL without that option. */
 static int
 backup_one(Ctl *ctl, const char *root, const BackupTask *task, void *arg)
 {

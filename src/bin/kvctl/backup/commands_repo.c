@@ -14,14 +14,17 @@
 #include "port/clock.h"
 #include "scratch/scratch.h"
 
-/* Failures of local files and folders. */
+/* Reports the failure of a local file or folder, and returns the exit code. */
 static int
 fail_here(Ctl *ctl)
 {
 	return ctl_fail_hint(ctl, KV_USAGE, "");
 }
 
-/* For shards that have no span of time in common. *nothing: no backup can be restored either. */
+/*
+ * Prints what can still be restored when there is no period that all shards cover. Sets *nothing if no backup can be
+ * restored either. `f` may be NULL.
+ */
 static Status
 show_fallback(FILE *f, const Repo *repo, const char *head, bool *nothing)
 {
@@ -44,7 +47,10 @@ show_fallback(FILE *f, const Repo *repo, const char *head, bool *nothing)
 	return st;
 }
 
-/* "every moment from A to B can be restored". f NULL: it only finds out whether there is *nothing to restore. */
+/*
+ * Prints "every moment from A to B can be restored" for each such period, and sets *nothing if nothing can be restored.
+ * If `f` is NULL, it prints nothing.
+ */
 static Status
 show_windows(FILE *f, const Repo *repo, const char *head, bool *nothing)
 {
@@ -143,7 +149,10 @@ tell_damage(void *arg, const char *text)
 	fprintf(v->ctl->out.file, "%s\n", address_shown(text, shown, sizeof shown));
 }
 
-/* Beside a complete set, a folder may have nothing to restore: no backup fills that of a removed shard. */
+/*
+ * Returns true if `root` has a complete set of backups. A folder with nothing to restore is then no error, because it
+ * may be that of a removed shard.
+ */
 static bool
 has_set(const char *root)
 {
@@ -255,7 +264,7 @@ repo_tar(Ctl *ctl, const char *root, const char *path)
 	return st == ST_OK ? EXIT_DONE : fail_here(ctl);
 }
 
-/* top: the folder that was named; it is `root` or its parent. */
+/* Lists, verifies or expires the backups in `root`. `top` is the folder that the user named: `root` or its parent. */
 static int
 one_repository(Ctl *ctl, const char *top, const char *root, bool verifying, uint64_t age_ms)
 {
@@ -269,9 +278,9 @@ one_repository(Ctl *ctl, const char *top, const char *root, bool verifying, uint
 	return verifying ? verify(ctl, &repo, top) : list(ctl, &repo);
 }
 
-/* ---- a folder with one of them for each shard */
+/* ---- a folder with a repository for each shard */
 
-/* Each shard of the newest set needs its folder. */
+/* Checks that each shard of the newest set has its folder, and returns an exit code. */
 static int
 verify_members(Ctl *ctl, const char *root)
 {
@@ -298,7 +307,7 @@ repo_command(Ctl *ctl, const char *root, bool verifying, uint64_t age_ms)
 	int code = EXIT_DONE, found = 0, one;
 	Repo repo;
 
-	if (repo_open(&repo, root) == ST_OK) { /* beside it, there may be some of shards that came later */
+	if (repo_open(&repo, root) == ST_OK) { /* it may also have folders of shards that came later */
 		found++;
 		code = one_repository(ctl, root, root, verifying, age_ms);
 	}

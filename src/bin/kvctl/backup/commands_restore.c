@@ -27,17 +27,25 @@ enum { PREFIX, AS, TIME, LSN, REPLACE, BACKUP, WORK_DIR, MISSING };
 typedef struct Restoring {
 	Ctl *ctl;
 	kv_client *to;
-	int first, last, database; /* the Redis databases to restore, and the one at hand */
+	/* The range of Redis databases to restore, and the one that is being restored. */
+	int first, last, database;
 	kv_bytes prefix, as;
 	kv_batch *batch;
-	RedisBatch pieces; /* of collections */
+	/* The Redis commands for keys that `batch` cannot write, such as collections. */
+	RedisBatch pieces;
 	Buf key;
-	bool alone;     /* keys may be on several shards: each is written by itself */
-	bool replace;   /* what is there goes when the first copy has something to bring */
-	bool warns;     /* of keys in other databases */
-	bool others;    /* the backup has keys in other databases */
-	bool has_gap;   /* a recovery had left a range empty before the backup was made */
-	uint32_t named; /* a bit for each database that name_database() has told */
+	/* True if the server has shards, so that each key is written by itself. */
+	bool alone;
+	/* With --replace: the server's keys under the prefix are deleted when the first key is about to be copied. */
+	bool replace;
+	/* True if the user is to be warned about keys in other databases of the backup. */
+	bool warns;
+	/* True if the backup has keys in other databases than 0. */
+	bool others;
+	/* True if a recovery had left a range empty before the backup was made. */
+	bool has_gap;
+	/* A bit for each database that name_database() has announced. */
+	uint32_t named;
 	uint64_t keys, collections, leased;
 } Restoring;
 
@@ -51,7 +59,10 @@ flush(Restoring *r)
 	return code;
 }
 
-/* The TTL that the scan gave is old by as long as the collections before the key took. So this sends the deadline. */
+/*
+ * Copies a string with its absolute deadline, unless it has expired. The TTL from the scan is outdated by the time that
+ * the collections before this key took.
+ */
 static int
 copy_string(Restoring *r, const kv_iter *it, const kv_item *item)
 {
@@ -63,7 +74,10 @@ copy_string(Restoring *r, const kv_iter *it, const kv_item *item)
 	return KV_OK;
 }
 
-/* For what a batch cannot write: collections, very long TTLs, other databases, and keys that have to be absent. */
+/*
+ * Copies a key with Redis commands. This is for what a kv_batch cannot write: collections, very long TTLs, other
+ * databases, and keys that have to be absent.
+ */
 static int
 copy_by_commands(Restoring *r, kv_iter *it, const kv_item *item)
 {
@@ -77,7 +91,7 @@ copy_by_commands(Restoring *r, kv_iter *it, const kv_item *item)
 	return batch_copy_collection(&r->pieces, it, item, r->database, slice_buf(&r->key));
 }
 
-/* The key with the other prefix. */
+/* Copies one key of the backup to the server, with Restoring.as in place of its prefix. */
 static int
 copy_item(Restoring *r, kv_iter *it, const kv_item *item)
 {
@@ -103,7 +117,7 @@ copy_item(Restoring *r, kv_iter *it, const kv_item *item)
 	return code == KV_OK && kv_batch_bytes(r->batch) >= BATCH_BYTES ? flush(r) : code;
 }
 
-/* Is there a key that begins so? OK, NOT_FOUND. */
+/* Returns KV_OK if the server has a key with this prefix, and KV_NOT_FOUND if it has none. */
 static int
 look_for(kv_client *c, const kv_bytes *prefix)
 {
@@ -119,7 +133,7 @@ look_for(kv_client *c, const kv_bytes *prefix)
 	return code;
 }
 
-/* Only database 0 can drop a range. */
+/* Deletes the keys of a range one by one, because only database 0 can drop a range. */
 static int
 delete_each(Restoring *r, kv_range range)
 {
@@ -138,7 +152,10 @@ delete_each(Restoring *r, kv_range range)
 	return code == KV_NOT_FOUND ? (int) batch_send(&r->pieces) : code;
 }
 
-/* Nothing may be mixed with what is there. */
+/*
+ * Makes sure that restored keys are not mixed with existing ones. With --replace it deletes those, with --missing it
+ * does nothing, and otherwise it returns USAGE if there are any.
+ */
 static int
 make_room(Restoring *r)
 {
@@ -161,7 +178,7 @@ make_room(Restoring *r)
 	return code == KV_NOT_FOUND ? KV_OK : code;
 }
 
-/* Before the first write to a database that the user has not asked for by its number. */
+/* Warns, once, before the first write to a database that the user has not asked for by its number. */
 static void
 name_database(Restoring *r)
 {
@@ -175,7 +192,10 @@ name_database(Restoring *r)
 	ctl_warn(r->ctl, text);
 }
 
-/* A wrong prefix or moment must not delete what is there, so room is made only when there is a key to copy. */
+/*
+ * Copies the chosen keys of one database. A wrong prefix or time must not delete anything, so make_room() is called
+ * only when there is a key to copy.
+ */
 static int
 copy_all(Restoring *r, kv_client *from)
 {
@@ -203,7 +223,7 @@ copy_all(Restoring *r, kv_client *from)
 	return code;
 }
 
-/* INFO would tell this, too, but it counts the keys, and so reads all tables of the backup. */
+/* Probes each database above 0 with a scan. INFO would count the keys, and so read all tables of the backup. */
 static bool
 has_keys_in_other_databases(kv_client *from)
 {
@@ -228,7 +248,7 @@ copy_databases(Restoring *r, kv_client *from)
 	return KV_OK;
 }
 
-/* ChecklistReport, for the findings of a backup's copy. */
+/* A ChecklistReport for the temporary server of a backup. It warns if a recovery had emptied a range there. */
 static void
 note_gap(void *arg, const ChecklistFinding *f)
 {
@@ -329,7 +349,10 @@ report(const Restoring *r)
 	output_fact(&r->ctl->out, "keys", CELL_OF_U64(r->keys - kept), text);
 }
 
-/* Only --missing takes all by default, because it neither deletes nor refuses what the server has. named -1: none. */
+/*
+ * Chooses the databases to restore. `named` is the value of --database, or -1. Only --missing takes all by default,
+ * because it neither deletes nor refuses what the server has.
+ */
 static Status
 choose_databases(Restoring *r, int named)
 {
@@ -386,7 +409,8 @@ run_restore(Ctl *ctl, const Args *a)
 		return ctl_fail(ctl, KV_OUT_OF_MEMORY);
 	r.replace = a->option[REPLACE] != NULL;
 	kv_raw_set_database(r.to, r.first);
-	code = r.replace ? KV_OK : make_room(&r); /* before the long part */
+	/* Refuse existing keys now, before the slow restore of the backup. */
+	code = r.replace ? KV_OK : make_room(&r);
 	code = code == KV_OK ? restore_from(&r, &wish) : ctl_fail_hint(ctl, code, "");
 	kv_raw_set_database(r.to, 0);
 	if (code == EXIT_DONE && r.alone && as == prefix && !r.has_gap && r.keys > r.pieces.present)

@@ -21,19 +21,22 @@
 #define HASH_TEXT 16
 
 typedef struct Contents {
-	Lsn at; /* 0: not known */
+	/* The log position at which `hash` was computed, or 0 if it is not known. */
+	Lsn at;
 	char hash[HASH_TEXT + 1];
-	Lsn end; /* a backup that reaches this position contains `at` */
+	/* A backup that reaches this log position contains `at`. */
+	Lsn end;
 } Contents;
 
 typedef struct Hashing {
 	Ctl *ctl;
 	SourceState state;
 	Beside process;
-	Contents *server; /* shared with that process */
+	/* The server's hash, in memory that is shared with `process`, which writes it. */
+	Contents *server;
 } Hashing;
 
-/* "... hash 0123456789abcdef ..." */
+/* Copies the digits of "hash 0123456789abcdef" in `text` to c->hash. Returns false if the text has no such hash. */
 static bool
 take_hash(const char *text, Contents *c)
 {
@@ -45,7 +48,7 @@ take_hash(const char *text, Contents *c)
 	return true;
 }
 
-/* As of a position that is agreed on now. */
+/* Has the replicas hash their contents at a current log position, and stores the hash and the position in *c. */
 static int
 ask_hash(kv_client *client, Contents *c)
 {
@@ -86,7 +89,7 @@ begin_hash(void *arg)
 {
 	Hashing *h = arg;
 
-	beside_end(&h->process); /* of an attempt at another node */
+	beside_end(&h->process); /* end the process of an earlier attempt at another node */
 	KV_TRY((Status) source_ask(h->ctl->client, &h->state));
 	return beside_start(&h->process, hash_beside, h);
 }

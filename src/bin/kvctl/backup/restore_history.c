@@ -16,7 +16,10 @@
 
 #define KEYS_SHOWN 10
 #define KEY_BYTES_SHOWN 100
-/* A question that somebody has forgotten must not let the log grow for days. */
+/*
+ * The longest time for which history is pinned while kvctl waits for an answer. A forgotten prompt must not let the log
+ * grow for days.
+ */
 #define KEPT_WHILE_ASKING_MS 3600000
 
 static const char *const own_options[] = { "--start", "--end", "--shard", "--dry-run", "--yes", NULL };
@@ -63,7 +66,10 @@ restore_history_option(const Args *a)
 	return *name;
 }
 
-/* An unset variable is enough to widen the range, and --replace deletes the newer keys in all of it. */
+/*
+ * Refuses an empty --prefix, --start or --end with --replace. An unset shell variable is enough to widen the range, and
+ * --replace deletes the newer keys in all of it.
+ */
 static int
 check_bounds(Ctl *ctl, const Args *a)
 {
@@ -102,7 +108,7 @@ check_options(Ctl *ctl, const Args *a)
 	return check_bounds(ctl, a);
 }
 
-/* By its name, or else by its number, which is what a node's log prints. */
+/* Finds the id of a shard from its name or from its number, which is what a node's log prints. */
 static Status
 find_shard(kv_client *client, const char *name, int *shard)
 {
@@ -144,7 +150,7 @@ verb_of(kv_bytes difference)
 	return slice_eq(slice_kv(difference), slice_str("changed")) ? "overwrite" : "delete";
 }
 
-/* RevertSteps.each_key. The result of a dry run has all keys. Otherwise a person sees the first ones. */
+/* The callback RevertSteps.each_key. A dry run prints all keys as its result. Otherwise the first ones go to stderr. */
 static void
 show_key(void *arg, int database, kv_bytes difference, kv_bytes key)
 {
@@ -214,8 +220,9 @@ plan(Undo *u)
 }
 
 /*
- * A version stands for the end of its write. So a user who subtracts 1 from the version of a deletion may still be
- * after that deletion, and would conclude that the keys are lost. This only adds a warning, so failures are ignored.
+ * Warns if the version in --at lies within a request that has deleted keys. A version stands for the end of its write.
+ * So a user who subtracts 1 from the version of a deletion may still be after that deletion, and would conclude that
+ * the keys are lost. This only adds a warning, so failures are ignored.
  */
 static void
 warn_if_within_deletion(const Undo *u)
@@ -242,7 +249,7 @@ warn_if_within_deletion(const Undo *u)
 
 /* ---- writing */
 
-/* RevertSteps.after_step */
+/* The callback RevertSteps.after_step, which updates the progress line. */
 static void
 show_progress(void *arg)
 {
@@ -251,7 +258,9 @@ show_progress(void *arg)
 	(void) fprintf(stderr, "\rrestored: %" PRIu64 " keys\033[K", keys_to_write(&u->steps));
 }
 
-/* If the moment is gone or the server is down, the first step after the answer reports it. */
+/*
+ * Keeps the point in history pinned while the user is asked. If that fails, the first step after the answer reports it.
+ */
 static void
 keep_while_asking(void *arg)
 {
@@ -332,7 +341,7 @@ restore_from_history(Ctl *ctl, const Args *a)
 	u.steps.database = database;
 	if (st == ST_OK)
 		st = undo(&u, a);
-	/* After another failure the user needs the moment for the next try. */
+	/* After any other failure, the point in history stays pinned, because the user needs it for the next try. */
 	if (st != ST_OK && st != ST_CONDITION_FAILED && st != ST_DENIED)
 		u.steps.kept_ms = 0;
 	revert_end(&u.steps);

@@ -21,7 +21,8 @@
 typedef struct Source {
 	char root[REPO_ROOT_MAX];
 	uint64_t newest_ms;
-	bool joined; /* it became a shard beside an older one, so what it had before was no part of the store */
+	/* True if this server was added as a shard beside an older one. Its earlier data was no part of the store. */
+	bool joined;
 } Source;
 
 typedef struct Copying {
@@ -97,7 +98,10 @@ add_folders(Copying *c)
 	return ST_OK;
 }
 
-/* Backups from before there were shards are in FOLDER itself. A log position belongs to a single log. */
+/*
+ * Returns true if the wanted state is in backups from before there were shards, which are in the root folder itself.
+ * That is always so for --lsn, because a log position belongs to a single log.
+ */
 static bool
 is_before_shards(const RestoreWish *w)
 {
@@ -124,7 +128,7 @@ newest_first(const void *a, const void *b)
 	return (x < y) - (x > y);
 }
 
-/* A shard that was added after the set has keys that the set has in an older state, or not at all. */
+/* Warns about shards that were added after the set. The set has their keys in an older state, or not at all. */
 static void
 warn_of_later_shards(Copying *c, const BackupSet *set)
 {
@@ -169,7 +173,7 @@ find_sources(Copying *c)
 
 /* ---- copies */
 
-/* The copy checks the keys that begin with the first bytes of the prefix, so that the argument has a bound. */
+/* The most bytes of the prefix that are passed to kvd --link-for, so that the argument has a bounded length. */
 #define CHECKED_PREFIX_MAX 256
 #define ESCAPED_BYTE 4
 
@@ -181,7 +185,7 @@ escape_prefix(kv_bytes prefix, char out[CHECKED_PREFIX_MAX * ESCAPED_BYTE + 1])
 		snprintf(out + i * ESCAPED_BYTE, ESCAPED_BYTE + 1, "\\x%02x", ((const uint8_t *) prefix.data)[i]);
 }
 
-/* kvd --restore knows which newer data of this folder it passes over. */
+/* Repeats the warnings in the output of kvd --restore, which name newer data in `root` that it has skipped. */
 static void
 repeat_warnings(Ctl *ctl, const char *root, Slice said)
 {
@@ -199,7 +203,10 @@ repeat_warnings(Ctl *ctl, const char *root, Slice said)
 	}
 }
 
-/* how: --apart, or --anyway. *dir: valid until the next copy. */
+/*
+ * Restores the backups in `root` into a new temporary directory, and returns an exit code. `how` is kvd's option
+ * --apart or --anyway. *dir gets the directory's path, which is valid until the next call.
+ */
 static int
 make_copy(Copying *c, const char *root, const char *how, const char **dir)
 {
@@ -246,7 +253,10 @@ drop_last_copy(Copying *c)
 	scratch_drop(c->ctl, (ScratchDir *) (void *) (c->copies->data + c->copies->len));
 }
 
-/* *belongs: the copy was a part of the store at that moment. */
+/*
+ * Starts a kvd on the restored copy in `dir`, and adds its ranges to *held. Clears *belongs if that server had not yet
+ * joined the store. Returns an exit code.
+ */
 static int
 ask_ranges(Ctl *ctl, const Source *source, const char *dir, Holdings *held, bool *belongs)
 {
@@ -317,7 +327,7 @@ copy_shards(Copying *c)
 	return code == EXIT_DONE && coverage != COVERAGE_WHOLE ? refuse(c, coverage) : code;
 }
 
-/* Until the shards have a set, the backups from before there were shards are the only complete ones. */
+/* Says how to restore the state from before there were shards, which is the only complete one until there is a set. */
 static void
 advise_before_shards(Copying *c)
 {
@@ -361,8 +371,8 @@ restore_make_copies(Ctl *ctl, const RestoreWish *w, Buf *copies)
 		st = find_sources(&c);
 	if (st != ST_OK)
 		code = ctl_fail_hint(ctl, KV_USAGE, "");
-	else if (c.sets.folders.buf.len ==
-			 0) /* of one server or shard its keys are wanted, whoever had the others */
+	/* For a single server or shard, its keys are restored whichever shards had the others. */
+	else if (c.sets.folders.buf.len == 0)
 		code = make_copy(&c, w->root, "--anyway", &dir);
 	else
 		code = copy_shards(&c);

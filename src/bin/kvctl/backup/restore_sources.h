@@ -10,16 +10,21 @@
 
 #include "scratch/scratch.h"
 
-/* At most one of backup, time_ms and lsn; none: the newest state. */
+/* What the user wants to restore. At most one of backup, time_ms and lsn is set. With none, it is the newest state. */
 typedef struct RestoreWish {
 	const char *root;
 	const char *backup, *lsn;
 	uint64_t time_ms;
-	const char *work_dir; /* NULL: each copy is made in the folder of its backups */
-	kv_bytes prefix;      /* of the keys that will be read from the copies */
+	/* The folder for the temporary copies. If it is NULL, each copy is made in the folder of its backups. */
+	const char *work_dir;
+	/* The prefix of the keys that will be read from the copies. */
+	kv_bytes prefix;
 } RestoreWish;
 
-/* Appends ScratchDir[] that together have each key once. An exit code; drop the copies in any case. */
+/*
+ * Restores backups into temporary directories that together have each key once, and appends a ScratchDir for each to
+ * `copies`. Returns an exit code. The caller has to drop the copies even after a failure.
+ */
 int restore_make_copies(Ctl *ctl, const RestoreWish *w, Buf *copies);
 
 #endif

@@ -12,7 +12,8 @@
 #include "port/clock.h"
 
 #define KEEP_EVERY_MS 30000
-#define WRITE_MS 3600000 /* a step copies whole collections */
+/* The timeout of a step that writes. It is long, because a step copies whole collections. */
+#define WRITE_MS 3600000
 #define TRIES 40
 #define PAUSE_US 250000
 
@@ -44,7 +45,7 @@ word_of(const Buf *b)
 	return (kv_bytes){ b->len > 0 ? (const void *) b->data : "", b->len };
 }
 
-/* A step may be repeated, so it outlasts a failover. */
+/* Returns true for a temporary failure. A step may safely be repeated, so it can outlast a failover. */
 static bool
 passes(Status st)
 {
@@ -91,7 +92,7 @@ take_answer(RevertSteps *r, int database, const kv_answer *a, Buf *cursor)
 	return buf_set(cursor, slice_kv(a->elements[CURSOR].text));
 }
 
-/* The cursor is empty before the first step and after the last one. */
+/* Runs one step of KVD REVERT, and advances the cursor, which is empty before the first step and after the last one. */
 static Status
 step(RevertSteps *r, const char *action, int database, Buf *cursor)
 {
@@ -104,7 +105,7 @@ step(RevertSteps *r, const char *action, int database, Buf *cursor)
 	return st;
 }
 
-/* For the actions that look at no key. */
+/* Sends all shards an action that looks at no key: KEEP or RELEASE. */
 static Status
 tell_shards(RevertSteps *r, const char *action)
 {
@@ -118,7 +119,10 @@ tell_shards(RevertSteps *r, const char *action)
 	return st;
 }
 
-/* Only the shard that has the version answers with another moment. */
+/*
+ * Runs one step of the action BEFORE. Only the shard that has the version answers with another one, which is copied to
+ * `before`.
+ */
 static Status
 ask_for_version_before(const RevertSteps *r, Buf *cursor, char before[sizeof r->moment])
 {

@@ -12,7 +12,7 @@
 
 #define REVERT_DATABASES 16
 
-/* In the order of the server's answer. */
+/* How a key differs now from its state at the chosen point in history. The order is that of the server's answer. */
 typedef enum Difference {
 	KEY_MISSING,
 	KEY_CHANGED,
@@ -25,37 +25,48 @@ typedef enum Difference {
 typedef struct RevertSteps {
 	kv_client *client;
 	char moment[32];
-	Buf start, end;   /* an empty end means none */
-	Difference up_to; /* the differences up to this one are undone */
-	int shard;        /* 0: all */
-	int database;     /* -1: all */
-	uint64_t kept_ms; /* when all shards were last told to keep the moment */
+	/* The range of keys to restore. If `end` is empty, the range has no upper bound. */
+	Buf start, end;
+	/* The kinds of differences from KEY_MISSING up to this one are undone. */
+	Difference up_to;
+	/* The id of the only shard to restore, or 0 for all shards. */
+	int shard;
+	/* The only database to restore, or -1 for all. */
+	int database;
+	/* When all shards were last told to keep the point in history, or 0 if they have not been told. */
+	uint64_t kept_ms;
 	uint64_t count[DIFFERENCES];
-	/* Either may be NULL. The first one gets each key of a plan. */
+	/*
+	 * Callbacks, each of which may be NULL. each_key gets each key of a plan, and after_step is called after each
+	 * request.
+	 */
 	void (*each_key)(void *arg, int database, kv_bytes difference, kv_bytes key);
 	void (*after_step)(void *arg);
 	void *arg;
 } RevertSteps;
 
-/* For all databases and shards, and only what is missing. End it with revert_end(), also after a failure. */
+/*
+ * Prepares to restore `range` to the point `at`: by default only missing keys, in all databases and shards. Call
+ * revert_end() even after a failure.
+ */
 KV_CHECK Status revert_begin(RevertSteps *r, kv_client *client, kv_at at, const kv_range *range);
-/* REQUIRES a moment that is a version. The moment becomes the version before the request that wrote it. */
+/* Changes r->moment to the version just before the request that wrote it. REQUIRES that r->moment is a version. */
 KV_CHECK Status revert_go_before(RevertSteps *r);
-/* Call it often: now and then it tells all shards to keep the moment. */
+/* Tells all shards to keep r->moment in their history, unless they were told in the last 30 seconds. Call it often. */
 KV_CHECK Status revert_keep(RevertSteps *r);
-/* Goes through all keys, and sets the counts. action: "PLAN" or "WRITE". */
+/* Goes through all keys of the range, and sets r->count. `action` is "PLAN" to only compare, or "WRITE" to restore. */
 KV_CHECK Status revert_all(RevertSteps *r, const char *action);
-/* Did a database other than 0 have keys that it lacks now? It looks at the first ones only. */
+/* Returns true if a database other than 0 had keys at r->moment that it lacks now. Only its first keys are examined. */
 bool revert_misses_other_databases(RevertSteps *r);
-/* Lets the moment go. It leaves status_detail() as it is. */
+/* Tells the shards that they need not keep r->moment any more. It leaves status_detail() as it is. */
 void revert_release(RevertSteps *r);
-/* The same, and it frees the range. */
+/* Calls revert_release(), and frees the memory of *r. */
 void revert_end(RevertSteps *r);
 
 /* ---- restore_history.c */
-/* restore --at and restore --before. */
+/* Runs kvctl restore --at or --before, and returns the exit code. */
 int restore_from_history(Ctl *ctl, const Args *a);
-/* The first option of restore that is given, but only works with --at; NULL: none. */
+/* Returns the name of a given option of restore that works only with --at or --before, or NULL if there is none. */
 const char *restore_history_option(const Args *a);
 bool restore_reads_history(const Args *a);
 
