@@ -20,7 +20,10 @@ number_in(const Table *t, const char *name)
 	return strtoull(cell(t, name), NULL, 10);
 }
 
-/* Cuts the text up. *level is raised to the cluster's. False: this is no status. */
+/*
+ * Opens the table of members in a cluster's status, which it modifies, and raises *level to the cluster's feature
+ * level. Returns false if the text is no status.
+ */
 static bool
 open_members(char *status, Table *members, uint64_t *level)
 {
@@ -45,7 +48,10 @@ take_row(Release *r, const Table *member, const char *version)
 	r->holds = number_in(member, "holds") != 0;
 }
 
-/* NodeAsk: what the newest node of the list says of itself. Another node may have its address by now. */
+/*
+ * A NodeAsk that fills the last entry of a Releases with what that node says of itself. It compares the name, because
+ * another node may have the address by now.
+ */
 static bool
 ask_node(kv_client *node, kv_bytes address, void *arg)
 {
@@ -140,7 +146,10 @@ releases_show_level(FILE *f, const Releases *all)
 	fprintf(f, "To raise it to %" PRIu64 ", run kvctl cluster upgrade. That cannot be undone.\n", newest);
 }
 
-/* NodeAsk. A user without the permission monitor learns only the version, and 0.1 knows no level 3. */
+/*
+ * A NodeAsk that stores the cluster's feature level in *found. A user without the permission monitor learns only the
+ * version. Then *found becomes 0 for release 0.1, which lacks level 3, and otherwise stays as it is.
+ */
 static bool
 ask_for_level(kv_client *node, kv_bytes address, void *found)
 {

@@ -12,42 +12,52 @@
 
 #include "kvctl.h"
 
-#define RELEASE_NODES_MAX 16 /* of a cluster */
-#define RELEASE_NAME_MAX 63  /* bytes of a node's name */
+/* The most nodes of one cluster whose releases are listed. */
+#define RELEASE_NODES_MAX 16
+/* The most bytes in a node's name. */
+#define RELEASE_NAME_MAX 63
 
 typedef struct Release {
 	char name[RELEASE_NAME_MAX + 1];
-	char version[64]; /* "": not known */
-	uint64_t level;   /* the newest feature level that the node knows; 0: not known */
-	bool holds;       /* its setting feature_level is hold */
+	/* The node's release of kvd. It is empty if that is not known. */
+	char version[64];
+	/* The newest feature level that the node supports, or 0 if that is not known. */
+	uint64_t level;
+	/* True if the node keeps the cluster's feature level from rising, as with the setting feature_level = hold. */
+	bool holds;
 } Release;
 
 typedef struct Releases {
-	uint64_t level; /* the cluster's; 0: not known */
+	/* The cluster's current feature level, or 0 if it is not known. */
+	uint64_t level;
 	int n;
 	Release node[RELEASE_NODES_MAX];
 } Releases;
 
 /*
- * From the answer to KV_CLUSTER_STATUS. An older server does not know the versions of the others. Then each node is
- * asked, by a connection like `client`.
+ * Fills *out from `status`, the answer to KV_CLUSTER_STATUS. An older server does not know the versions of the other
+ * nodes. Then each node is asked, with the login of `client`.
  */
 void releases_read(Releases *out, kv_client *client, const char *status);
-/* Never NULL: nothing is known of a node that is not listed. */
+/* Returns the entry of the node `name`, or an empty entry if that node is not listed. It is never NULL. */
 const Release *releases_find(const Releases *all, const char *name);
-/* For people: the feature level, and what keeps it from rising. */
+/* Prints the cluster's feature level, and what keeps it from rising. */
 void releases_show_level(FILE *f, const Releases *all);
 
-#define LEVEL_OF_TYPES 3 /* the feature level of collections, leases and history */
+/* The feature level that collections, leases and history need. */
+#define LEVEL_OF_TYPES 3
 #define LEVEL_OF_FIELD_TTLS 4
-#define LEVEL_OF_STREAM_POLICIES 6 /* from here on each node has XDELEX, XACKDEL, DELREF and ACKED */
+/* The feature level from which each node has XDELEX, XACKDEL, DELREF and ACKED. */
+#define LEVEL_OF_STREAM_POLICIES 6
 
 /*
- * "upgrade the other shard, b", if there are shards and one lacks the feature level. only: NULL, or the name of
- * the one shard to look at. It asks each shard, and changes the text of the last failure.
+ * Returns true if there are shards and one is below the feature level, and writes advice such as "upgrade the other
+ * shard, b". `only` names the one shard to ask, or is NULL for all. This overwrites status_detail().
  */
 bool releases_shard_advice(kv_client *client, const char *only, uint64_t level, char *out, size_t size);
-/* Is the cluster, or one of its shards, below this feature level? False if the user may not ask. */
+/*
+ * Returns true if the cluster, or one of its shards, is below this feature level. It is false if the user may not ask.
+ */
 bool releases_lack_level(kv_client *client, uint64_t level);
 
 #endif

@@ -21,10 +21,12 @@ typedef struct Round {
 	ConfigAction action;
 	const char *name, *value;
 	int done, missed;
-	bool is_invalid; /* the first node has refused the name or the value, so no other is asked */
+	/* True if the first node has refused the name or the value, so that no other is asked. */
+	bool is_invalid;
 	Status failure;
 	char why[STATUS_DETAIL_MAX];
-	Buf names; /* of the nodes that were missed */
+	/* The names of the nodes that were missed, for the final message. */
+	Buf names;
 } Round;
 
 int
@@ -72,7 +74,10 @@ put_row(Round *r, const char *node, kv_value *text)
 									   CELL_OF_STR(has_row ? t.cell[RESTART] : "") });
 }
 
-/* Only an older node lacks a setting that kvctl knows. The other nodes may have it. */
+/*
+ * Returns true if a node has refused a setting that kvctl knows. That node is older, and the others may have the
+ * setting.
+ */
 static bool
 node_lacks_setting(const Round *r, Status st)
 {
@@ -99,7 +104,7 @@ note_missed(Round *r, const char *node, Status st)
 		r->failure = ST_OUT_OF_MEMORY;
 }
 
-/* MemberVisit */
+/* A MemberVisit that sends the request to one node, and prints its row or records that it was missed. */
 static void
 ask_node(void *arg, const char *name, kv_client *node, Status st)
 {

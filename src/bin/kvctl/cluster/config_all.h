@@ -11,11 +11,16 @@
 
 typedef enum ConfigAction { ACTION_LIST, ACTION_GET, ACTION_SET, ACTION_RESET, ACTION_RELOAD } ConfigAction;
 
-/* Has one node do it. name: NULL for all settings. *text gets the rows of the settings, except after a reload. */
+/*
+ * Sends a configuration request to one node, and returns a code of libkv. A NULL `name` lists all settings. *text gets
+ * the rows of the settings, except after a reload.
+ */
 int config_ask(kv_client *node, ConfigAction action, const char *name, const char *value, kv_value *text);
-/* text: the answer to a set. The environment and the command line of a server count more than a stored value. */
+/*
+ * Warns if `text`, a node's answer to a set, shows that the server's environment or command line overrides the value.
+ */
 void config_warn_if_overridden(Ctl *ctl, const char *node, const kv_value *text);
-/* Has every node of every shard do it, prints a row for each, and returns the exit code. */
+/* Sends a configuration request to every node of every shard, prints a row for each, and returns the exit code. */
 int config_ask_all(Ctl *ctl, ConfigAction action, const char *name, const char *value);
 
 #endif

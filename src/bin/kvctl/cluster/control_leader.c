@@ -12,8 +12,10 @@
 #include "kvctl.h"
 #include "port/clock.h"
 
-#define ELECTION_MS 10000 /* for a leader, while a majority runs */
-#define ALONE_MS 1500     /* for others to be found */
+/* How long kvctl waits for a leader while a majority of the voters runs. */
+#define ELECTION_MS 10000
+/* How long kvctl waits for a leader while no majority of the voters can be reached. */
+#define ALONE_MS 1500
 #define LOOK_MS 50
 #define LINE_SIZE 512
 
@@ -23,7 +25,7 @@ typedef struct Members {
 	bool leader;
 } Members;
 
-/* False: it does not tell. */
+/* Asks the node for its voters and its leader. Returns false if it does not tell them. */
 static bool
 look(kv_client *client, Members *m)
 {

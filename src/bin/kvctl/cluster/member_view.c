@@ -94,7 +94,10 @@ visit_member(const Tour *t, const char *shard, kv_client *entry, const MemberVie
 	kv_close(node);
 }
 
-/* s: NULL without shards. An empty server may stand at the address of a shard, and must not count as that shard. */
+/*
+ * Visits each member of the shard `s`, which is NULL without shards. An empty server may stand at a shard's address,
+ * and must not count as that shard.
+ */
 static void
 visit_shard(const Tour *t, const kv_shard *s, bool is_connected)
 {

@@ -11,9 +11,10 @@
 #include "common/checklist.h"
 #include "kvctl.h"
 
-#define MEMBER_NAME_TEXT 128 /* SHARD/NODE */
+/* The size of a buffer for a member's name in the form SHARD/NODE. */
+#define MEMBER_NAME_TEXT 128
 
-/* A node's answer to CLUSTER. The strings point into the text. */
+/* A cluster's members as one node reports them in its answer to CLUSTER. The strings point into `text`. */
 typedef struct MemberView {
 	kv_value text;
 	const char *cluster, *node, *leader, *alarm;
@@ -21,20 +22,26 @@ typedef struct MemberView {
 	const char *address[CHECKLIST_MEMBERS_MAX];
 	int members;
 	uint64_t election_ms;
-	uint64_t applied_time_ms; /* of its newest write, since 1970; 0: it is still copying the data */
+	/*
+	 * The time of the node's newest applied write, in ms since 1970. It is 0 while the node is still copying the data.
+	 */
+	uint64_t applied_time_ms;
 } MemberView;
 
 KV_CHECK Status member_view_read(kv_client *node, MemberView *v);
-/* Connects to the i-th member, and makes sure that no other server has answered. Close *node in any case. */
+/*
+ * Connects to member i of `v`, reads that node's own view into *own, and makes sure that no other server has answered.
+ * Close *node in any case.
+ */
 KV_CHECK Status member_view_open(Ctl *ctl, const MemberView *v, int i, kv_client **node, MemberView *own);
 /*
- * It is called for each node. `name` is SHARD/NODE, or NODE without shards. If `st` is not OK, status_detail() says why
- * there is no connection, and `name` may stand for a whole shard.
+ * The callback of member_visit_all() for each node. `name` is SHARD/NODE, or NODE without shards. If `st` is not OK,
+ * status_detail() says why there is no connection, and `name` may stand for a whole shard.
  */
 typedef void (*MemberVisit)(void *arg, const char *name, kv_client *node, Status st);
 /* Visits each member of each shard, until the user interrupts. REQUIRES a connected ctl->client. */
 void member_visit_all(Ctl *ctl, MemberVisit visit, void *arg);
-/* The node that has answered. NULL: it is still joining. */
+/* Returns the entry of the node that has reported this view, or NULL if that node is still joining. */
 const ChecklistMember *member_view_self(const MemberView *v);
 
 #endif
