@@ -21,12 +21,17 @@
 
 typedef struct Visit {
 	Doctor *doctor;
-	const char *shard; /* "" without shards */
-	kv_client *entry;  /* the first node that has answered */
+	/* The name of the shard that is being checked. It is empty without shards. */
+	const char *shard;
+	/* A client of the first node of this shard that has answered. */
+	kv_client *entry;
 	MemberView of_entry, of_leader;
-	const MemberView *view;  /* the better of the two */
-	char where[DOCTOR_NAME]; /* the node that is being checked */
-	bool lacks_service;      /* that node does */
+	/* The list of members to use: the leader's if it could be asked, and otherwise the entry node's. */
+	const MemberView *view;
+	/* The name of the node that is being checked. */
+	char where[DOCTOR_NAME];
+	/* True if the node that is being checked does not run as a service of systemd. */
+	bool lacks_service;
 } Visit;
 
 static void
@@ -56,7 +61,9 @@ name_of_cluster(const Visit *v)
 	return v->shard[0] != '\0' ? v->shard : "cluster";
 }
 
-/* The checklist does not know the data directory. */
+/*
+ * Writes `fix` to out->fix with the real data directory in place of "-D DIR", because the checklist does not know it.
+ */
 static void
 fill_in_directory(const char *fix, const char *dir, DoctorFinding *out)
 {
@@ -85,21 +92,23 @@ add_finding(const Visit *v, const ChecklistFinding *f, bool is_told)
 		doctor_add(v->doctor, f->of_cluster ? name_of_cluster(v) : v->where, &copy);
 }
 
-/* ChecklistReport */
+/* A ChecklistReport for the findings of the checklist that kvctl runs itself. */
 static void
 take_own_finding(void *arg, const ChecklistFinding *f)
 {
 	add_finding(arg, f, false);
 }
 
-/* ChecklistReport */
+/* A ChecklistReport for the findings that a server reports. */
 static void
 take_finding(void *arg, const ChecklistFinding *f)
 {
 	add_finding(arg, f, true);
 }
 
-/* ChecklistReport. Each node may know what concerns its whole shard, but one is enough. */
+/*
+ * A ChecklistReport that keeps only a server's findings about itself. Those about its whole shard come from one node.
+ */
 static void
 take_node_finding(void *arg, const ChecklistFinding *f)
 {
@@ -173,7 +182,10 @@ check_node(Visit *v, kv_client *client, bool with_cluster)
 	return ST_OK;
 }
 
-/* The entry keeps its connection, because the address that it advertises may be useless here. */
+/*
+ * Checks member i of the shard. The entry node is asked on its open connection, because its advertised address may be
+ * unreachable from here.
+ */
 static void
 check_member(Visit *v, int i)
 {
@@ -193,7 +205,10 @@ check_member(Visit *v, int i)
 	kv_close(node);
 }
 
-/* If the leader cannot be asked, check_member() will say why. */
+/*
+ * Points v->view at the leader's list of members, or else at the entry node's. check_member() reports an unreachable
+ * leader.
+ */
 static void
 choose_view(Visit *v)
 {
@@ -216,7 +231,10 @@ lacks_learner(const MemberView *v)
 	return false;
 }
 
-/* A new node restarts to join, and to install its copy. So a learner counts as down only if it stays away. */
+/*
+ * Reads the shard's members, and waits for a learner that is down. A new node restarts to join and to install its copy,
+ * so it counts as down only if it stays away.
+ */
 static Status
 read_settled_view(Visit *v)
 {
@@ -232,7 +250,7 @@ read_settled_view(Visit *v)
 	}
 }
 
-/* addresses: "" for the shard that kvctl is connected to. */
+/* Checks all nodes of one shard. `addresses` is empty for the shard that kvctl is connected to. */
 static void
 check_shard(Doctor *d, const char *shard, const char *addresses)
 {
@@ -274,7 +292,10 @@ check_shards(Doctor *d)
 			else if (!doctor_check_replaced(d, s, i == 0))
 				check_shard(d, s->name, s->addresses);
 		}
-	/* The doctor alone may be behind a firewall, and the coordinator alone may not know yet that a shard is back. */
+	/*
+	 * A silent shard is reported only if both miss it. The doctor may be behind a firewall, and the coordinator shard
+	 * may not know yet that a shard is back.
+	 */
 	if (d->misses_shard && d->silence.text[0] != '\0')
 		doctor_add(d, "shards", &d->silence);
 	if (code == KV_OK && map.self != 0 && !ctl_interrupted)

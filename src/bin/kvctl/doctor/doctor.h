@@ -16,27 +16,35 @@
 #define DOCTOR_ADDRESS 272
 #define DOCTOR_TEXT (2 * CONFIG_TEXT_MAX + FINDING_TEXT)
 
-/* A ChecklistFinding with room for two values of a setting. */
+/*
+ * A problem that a check has found, and its fix. It is like a ChecklistFinding, but has room for two values of a
+ * setting.
+ */
 typedef struct DoctorFinding {
 	Severity severity;
 	const char *check;
 	char text[DOCTOR_TEXT], fix[DOCTOR_TEXT];
-	bool is_told; /* by a server, in its list of findings about shards */
+	/* True if a server has reported this finding, in its list of findings about shards. */
+	bool is_told;
 } DoctorFinding;
 
 typedef struct DoctorSetting {
 	const char *name, *value, *source;
-	bool pending, needs_restart; /* pending: the files have another value */
+	/* `pending` is true if the node's files have another value. needs_restart is true if a change needs a restart. */
+	bool pending, needs_restart;
 } DoctorSetting;
 
-/* A node that has answered. */
+/* A node that has answered kvctl doctor. */
 typedef struct DoctorNode {
-	char name[DOCTOR_NAME]; /* "n1", or with shards "a/n1" */
+	/* The node's name, such as "n1", or "a/n1" in the shard a. */
+	char name[DOCTOR_NAME];
 	char address[DOCTOR_ADDRESS];
 	char version[64];
 	bool lacks_service;
-	kv_value text; /* its answer to CONFIG, cut up */
-	Buf settings;  /* DoctorSetting, which point into the text */
+	/* The node's answer to CONFIG, split in place into the strings that `settings` points to. */
+	kv_value text;
+	/* An array with a DoctorSetting for each setting. Its strings point into `text`. */
+	Buf settings;
 	struct DoctorNode *next;
 } DoctorNode;
 
@@ -46,34 +54,49 @@ typedef struct Doctor {
 	DoctorNode *nodes;
 	int node_count;
 	Buf findings;
-	DoctorFinding silence; /* what the coordinator says of a shard that does not report, or no text */
-	bool misses_shard;     /* no node of some shard has answered */
-	uint64_t settled_ms;   /* when doctor_await_recovery() stops waiting; 0: it has not begun */
+	/* The coordinator shard's finding about a shard that does not report. Its text is empty if there is none. */
+	DoctorFinding silence;
+	/* True if there is a shard of which no node has answered. */
+	bool misses_shard;
+	/* When doctor_await_recovery() stops waiting, or 0 if it has not begun to wait. */
+	uint64_t settled_ms;
 	bool out_of_memory;
-	bool has_prose_fixes; /* they are sentences or empty, and no lines for a shell */
+	/* True if the fixes are sentences or empty, and not command lines for a shell. */
+	bool has_prose_fixes;
 } Doctor;
 
 int run_doctor(Ctl *ctl, const Args *a);
 
-/* Fills node->settings from node->text, and `out` with those that this release knows. */
+/* Parses node->text into node->settings, and assigns the settings that this release knows to `out`. */
 KV_CHECK Status doctor_read_settings(DoctorNode *node, Config *out);
 void doctor_compare_nodes(Doctor *d);
-/* doctor_unformed.c. True: no node accepts clients, as before the cluster has formed. The findings say why. */
+/*
+ * doctor_unformed.c: returns true if no node accepts clients, as before the cluster has formed. It then adds findings
+ * that say why.
+ */
 bool doctor_check_unformed(Doctor *d);
-/* doctor_shards.c */
+/*
+ * doctor_shards.c: adds findings about requests that were refused, or may be, because their keys lie in several shards.
+ */
 void doctor_check_spread(Doctor *d);
-/* True: only other servers answer at the addresses of this shard, which is a finding. */
+/* Returns true, and adds a finding, if only other servers answer at the addresses of this shard. */
 bool doctor_check_replaced(Doctor *d, const kv_shard *shard, bool is_coordinator);
 /* Calls `report` for each finding that the node has about shards. */
 KV_CHECK Status doctor_ask_findings(kv_client *node, ChecklistReport report, void *arg);
-/* Scripts run the doctor right after a start. So the troubles of nodes get a few seconds to end, once in each run. */
+/*
+ * Gives a node's troubles with shards a few seconds to end, because scripts run the doctor right after a start. That
+ * time is shared by all nodes.
+ */
 KV_CHECK Status doctor_await_recovery(Doctor *d, kv_client *node);
 
-/* Keeps the finding, unless --skip names its check. where: a node, a shard, or "cluster". */
+/* Keeps a finding for the report, unless --skip names its check. `where` is a node, a shard, or "cluster". */
 void doctor_add(Doctor *d, const char *where, const DoctorFinding *f);
-/* Prints the findings. People then get "CHECKED checked:", the counts, and the line `rest`. Returns the exit code. */
+/*
+ * Prints the findings, and returns the exit code. A table ends with a summary, which begins with `checked` (such as "3
+ * nodes") and is followed by the line `rest`.
+ */
 int doctor_print(const Doctor *d, const char *checked, const char *rest);
-/* The same for the nodes. */
+/* Prints the findings of kvctl doctor with doctor_print(), and returns the exit code. */
 int doctor_report(const Doctor *d);
 
 #endif

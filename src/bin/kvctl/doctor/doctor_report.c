@@ -12,7 +12,7 @@ typedef struct Entry {
 	DoctorFinding is;
 } Entry;
 
-/* NULL after the last one. */
+/* Returns the finding with index i, or NULL after the last one. */
 static const Entry *
 entry_at(const Doctor *d, size_t i)
 {
@@ -52,7 +52,7 @@ repeats_earlier(const Doctor *d, const Entry *e, bool with_fix)
 	return false;
 }
 
-/* A comment that does not fit into the window gets a line of its own. */
+/* Prints a fix as a command line. If that is too wide for the window, its # comment gets a line of its own. */
 static void
 print_fix(const Output *o, const char *fix)
 {
@@ -66,7 +66,10 @@ print_fix(const Output *o, const char *fix)
 	}
 }
 
-/* Within one fold, a long line would be joined with the next one. */
+/*
+ * Prints an indented, wrapped paragraph. Each gets its own Fold, which would otherwise join a long line with the next
+ * one.
+ */
 static void
 print_paragraph(const Output *o, const char *text)
 {
@@ -96,7 +99,7 @@ print_group(const Doctor *d, const Entry *first)
 	fputc('\n', o->file);
 }
 
-/* Returns how many it has printed. */
+/* Prints the findings of one severity, and returns how many it has printed. */
 static int
 print_findings(const Doctor *d, Severity severity)
 {
@@ -123,7 +126,10 @@ plural(int n)
 	return n == 1 ? "" : "s";
 }
 
-/* Scripts know a shard that is down by the exit code of a check that was not made. The servers only repeat that. */
+/*
+ * Returns true if there is a problem or a warning. While a shard is down, the servers' own findings do not count: they
+ * only repeat that, and scripts expect the exit code for an incomplete check.
+ */
 static bool
 has_found_fault(const Doctor *d)
 {

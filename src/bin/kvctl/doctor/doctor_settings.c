@@ -27,7 +27,7 @@ doctor_read_settings(DoctorNode *node, Config *out)
 	return ST_OK;
 }
 
-/* NULL after the last one. */
+/* Returns the node's setting with index i, or NULL after the last one. */
 static const DoctorSetting *
 setting_at(const DoctorNode *node, size_t i)
 {
@@ -48,7 +48,10 @@ is_derived(const DoctorSetting *s)
 	return is_from(s, SOURCE_MEMORY) || is_from(s, SOURCE_VOLUME) || is_from(s, SOURCE_SMALL);
 }
 
-/* A size that follows from the machine or a setting counts as absent, so that one difference is one finding. */
+/*
+ * Returns the node's setting of this name, or NULL. A size that is derived from the machine or from another setting
+ * counts as absent, so that one difference gives one finding.
+ */
 static const DoctorSetting *
 find_setting(const DoctorNode *node, const char *name)
 {
@@ -60,7 +63,7 @@ find_setting(const DoctorNode *node, const char *name)
 	return NULL;
 }
 
-/* Two releases may have different defaults. */
+/* Returns true if two nodes have the same value, or both have the default, which may differ between releases. */
 static bool
 agree(const DoctorSetting *a, const DoctorSetting *b)
 {
@@ -69,8 +72,9 @@ agree(const DoctorSetting *a, const DoctorSetting *b)
 }
 
 /*
- * The value that most nodes have, and the first node that has it. NULL if no node has the setting. In a tie, a value
- * that somebody has chosen wins, because a node that was added or restored later has the default.
+ * Returns the value of a setting that most nodes have, or NULL if none has it. *owner gets the first node with that
+ * value. In a tie, a value that an operator has chosen wins, because a node that was added or restored later has the
+ * default.
  */
 static const DoctorSetting *
 most_common(const Doctor *d, const char *name, const DoctorNode **owner)
@@ -94,7 +98,10 @@ most_common(const Doctor *d, const char *name, const DoctorNode **owner)
 	return best;
 }
 
-/* After a recovery, new nodes outvote the only one that has a value of kvctl config set. So that gets a choice. */
+/*
+ * Writes the fix that gives the node `value`. If its own value comes from kvctl config set, the fix also offers to give
+ * that to all nodes, because after a recovery the new nodes outnumber the only one that has it.
+ */
 static void
 advise_value(DoctorFinding *f, const DoctorNode *node, const DoctorSetting *s, const char *value)
 {

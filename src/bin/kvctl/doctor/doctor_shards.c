@@ -12,7 +12,8 @@
 #include "port/clock.h"
 
 #define CURES_MAX 8
-#define SETTLE_MS 6000 /* a mapper notices within this time that a trouble is over */
+/* The longest wait for a node's trouble to end. A mapper notices within this time that one is over. */
+#define SETTLE_MS 6000
 #define SETTLE_NAP_US 200000
 
 typedef struct Search {
@@ -20,7 +21,7 @@ typedef struct Search {
 	bool has_other;
 } Search;
 
-/* NodeAsk: true for a node of the shard. */
+/* A NodeAsk that returns true for a node of the wanted shard, and records in the Search if another server answers. */
 static bool
 find_own_node(kv_client *node, kv_bytes address, void *arg)
 {
@@ -75,7 +76,10 @@ doctor_ask_findings(kv_client *node, ChecklistReport report, void *arg)
 	return st == ST_UNKNOWN_COMMAND ? ST_OK : st;
 }
 
-/* ChecklistReport. The doctor checks a shard's silence by itself. */
+/*
+ * A ChecklistReport that sets a bool if the node itself has trouble. A silent shard is ignored, as the doctor checks
+ * that.
+ */
 static void
 note_trouble(void *has_trouble, const ChecklistFinding *f)
 {
@@ -98,7 +102,7 @@ doctor_await_recovery(Doctor *d, kv_client *node)
 	return ST_OK;
 }
 
-/* False: there is no table. A coordinator shard of an earlier release has none. */
+/* Fetches the table `name` from the coordinator shard. Returns false if it gives none, as in an earlier release. */
 static bool
 ask(Doctor *d, const char *name, kv_value *text, Table *t)
 {
@@ -116,7 +120,7 @@ ask(Doctor *d, const char *name, kv_value *text, Table *t)
 	return code == KV_OK;
 }
 
-/* One finding for each cure, with its newest refusal. */
+/* Adds one finding for each distinct cure in the table of refusals, with the newest refusal as its example. */
 static void
 check_refusals(Doctor *d, Table *t)
 {

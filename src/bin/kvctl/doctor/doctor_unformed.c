@@ -28,7 +28,7 @@ typedef struct Founders {
 	Founder node[FOUNDERS_MAX];
 } Founders;
 
-/* NAME@ADDRESS, with commas or blanks between them. This cuts the text up. */
+/* Parses a list of NAME@ADDRESS with commas or blanks between the nodes. It modifies `text`. */
 static void
 read_founders(char *text, bool only_peer_ports, Founders *all)
 {
@@ -81,7 +81,7 @@ probe_founders(Doctor *d, Founders *all, char missing[FINDING_TEXT])
 	}
 }
 
-/* own_words: what the node says, if it is on this machine. */
+/* Adds the finding that a node runs but has no cluster. own_words is the node's own explanation, or NULL. */
 static void
 add_waiting(Doctor *d, const char *name, const char *missing, const char *own_words)
 {
@@ -124,7 +124,7 @@ check_directory(Doctor *d, const char *dir)
 	return true;
 }
 
-/* Is kvctl asked about one of these nodes, and does none of them accept clients? */
+/* Returns true if kvctl's address is that of one of these nodes, and none of them accepts clients. */
 static bool
 are_asked_in_vain(const Ctl *ctl, const Founders *all)
 {
