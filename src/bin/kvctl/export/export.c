@@ -164,7 +164,7 @@ is_in_name(char c)
 	return isalnum((unsigned char) c) || c == '_';
 }
 
-/* Does the Lua code have "server.NAME", "server[" or "= server"? This does not tell comments from code. */
+/* Returns true if the Lua code has "server.NAME", "server[" or "= server". Comments are searched like code. */
 static bool
 uses_valkey_name(Slice code)
 {
@@ -266,13 +266,17 @@ is_host_and_port(const char *name)
 		   port >= 1024 && port <= UINT16_MAX;
 }
 
-/* "redis-8" or "valkey-8.1.3" gets the newest format that this server reads. Others may follow after a comma. */
+/*
+ * Chooses the newest RDB format that a server such as "redis-8" or "valkey-8.1.3" reads. Further servers may follow
+ * after a comma, and go to Export.next_servers. Returns false for an unknown server.
+ */
 static bool
 parse_server(const char *name, Export *e)
 {
 	static const struct {
 		const char *product;
-		unsigned long major, minor; /* from this version on */
+		/* The first version of the product that reads this format. */
+		unsigned long major, minor;
 		RdbFormat format;
 		bool is_valkey;
 	} servers[] = {
@@ -364,7 +368,10 @@ parse_arguments(Export *e, const Args *a)
 							   : ctl_usage(e->ctl, "kvd has the databases 0 to %d", DATABASES - 1);
 }
 
-/* Only the keys tell which format they need, so a file may have to begin again. A pipe cannot. */
+/*
+ * Exports in the format of the first server in --for that can hold the data. Only the keys tell which format they need,
+ * so a file may have to begin again. A pipe cannot.
+ */
 static Status
 export_for_first_that_fits(Export *e, const Args *a)
 {
@@ -421,7 +428,8 @@ run_export(Ctl *ctl, const Args *a)
 	Export e = { .ctl = ctl };
 	int code = parse_arguments(&e, a);
 
-	ctl->administers |= ctl->dir != NULL; /* the dumps of a server whose connections are all in use */
+	/* A dump must succeed even on a server whose ordinary connections are all in use. */
+	ctl->administers |= ctl->dir != NULL;
 	e.server = (Source){ .address = &e.address, .conn = CONN_NONE };
 	if (code == EXIT_DONE && a->option[FOLLOW] != NULL)
 		code = export_follow(&e, a, a->option[REPLACE] != NULL);

@@ -16,23 +16,31 @@
 
 typedef struct ExportKey {
 	Slice name;
-	CollectionType type; /* TYPE_NONE: a string, which is one ITEM_MEMBER */
-	uint64_t count;      /* of elements */
-	uint64_t expire_ms;  /* since 1970; 0: never */
-	bool has_deadlines;  /* of fields */
+	/* The type of the collection, or TYPE_NONE for a string, whose value is passed as one ITEM_MEMBER. */
+	CollectionType type;
+	/* The number of elements of the collection. */
+	uint64_t count;
+	/* When the key expires, in ms since 1970, or 0 if it never does. */
+	uint64_t expire_ms;
+	/* True if the key is a hash with fields that have their own deadlines. */
+	bool has_deadlines;
 } ExportKey;
 
 typedef struct Export Export;
 
-/* Where the keys go. The functions are called in this order; those of a key once for each key. */
+/*
+ * The destination of an export, such as a file or a server. The functions are called in this order, those from
+ * begin_key to end_key once for each key.
+ */
 typedef struct ExportTarget {
 	Status (*open)(Export *e, const char *name);
 	Status (*library)(Export *e, Slice text);
 	Status (*database)(Export *e, int database);
 	Status (*begin_key)(Export *e);
-	Status (*item)(Export *e, const Item *item); /* NULL: it needs no values, and no end_key */
+	/* Takes one element. If it is NULL, the target needs no values, and end_key is not called either. */
+	Status (*item)(Export *e, const Item *item);
 	Status (*end_key)(Export *e);
-	/* Called also after a failure, with its status. */
+	/* Ends the export, and returns its final status. It is called after a failure too, which `st` then has. */
 	Status (*close)(Export *e, Status st);
 } ExportTarget;
 
@@ -41,85 +49,129 @@ extern const ExportTarget export_to_file, export_to_server;
 struct Export {
 	Ctl *ctl;
 	const ExportTarget *target;
-	ExportKey key; /* at hand */
+	/* The key that is being exported. */
+	ExportKey key;
 	RdbWriter writer;
 	uint64_t keys, bytes, leased;
 	Progress progress;
 	bool for_valkey;
-	uint64_t snapshot;      /* of all databases; 0: none is fixed yet, or there are shards */
-	kv_at at;               /* a point in history instead of a snapshot; TTLs are those that were left then */
-	int only;               /* the one database that is exported; -1: all */
-	const kv_bytes *prefix; /* NULL: none */
-	/* With --follow: called before each element, and may send commands. */
+	/* The snapshot at which all databases are read. It is 0 until one is fixed, and always with shards. */
+	uint64_t snapshot;
+	/* A point in history to read instead of a snapshot. Keys then have the TTLs that were left at that point. */
+	kv_at at;
+	/* The one database that is exported, or -1 for all. */
+	int only;
+	/* Only keys with this prefix are exported. NULL means all keys. */
+	const kv_bytes *prefix;
+	/* With --follow, this hook is called before each element. It may send commands to Redis. */
 	Status (*meanwhile)(Export *e);
-	Status (*before_sending)(Export *e); /* of commands that Redis runs at once; may be NULL */
+	/* A hook that is called before a batch of write commands is sent to Redis. May be NULL. */
+	Status (*before_sending)(Export *e);
 	struct Follow *follow;
 	bool told_of_marker, told_of_functions, told_of_stream;
-	/* A file: */
+	/* The following fields are for an export to a file. */
 	OutFile out;
 	bool compresses;
-	const kv_bytes *note;     /* NULL: none */
-	uint64_t keep_free;       /* bytes of its file system */
-	const char *next_servers; /* the rest of the list of --for; NULL: there is none */
-	bool needs_next_server;   /* the data does not fit the format, so the file begins again */
-	/* A server: */
+	/* The text of --note, which is written into the file, or NULL. */
+	const kv_bytes *note;
+	/* The number of bytes that have to stay free on the file system (--keep-free). */
+	uint64_t keep_free;
+	/* The servers of the list in --for that have not been tried yet, or NULL if none is left. */
+	const char *next_servers;
+	/* True if the data does not fit the current format, so that the file has to begin again for the next server. */
+	bool needs_next_server;
+	/* The following fields are for an export to a server. */
 	SourceAddress address;
 	Source server;
-	Buf words;      /* of the command that is being filled */
-	size_t n_words; /* of these */
-	Buf unanswered; /* for each command that waits for its answer: 1 if it writes only a part of its key, and the key */
-	Buf unfinished;      /* the key whose last part is still to come; empty: none */
-	KeyTable incomplete; /* keys of which Redis has refused a part */
-	int selected;        /* the database */
-	bool out_of_step;    /* answers are missing, so the connection is of no use */
+	/* The encoded elements of the command that is being filled, such as the fields and values of an HSET. */
+	Buf words;
+	/* The number of words in `words`. */
+	size_t n_words;
+	/*
+	 * An entry for each command that waits for its answer: a byte that is 1 if the command writes only a part of its
+	 * key, and then the key.
+	 */
+	Buf unanswered;
+	/* The name of the collection whose last part is still to come. It is empty between collections. */
+	Buf unfinished;
+	/* The keys of which Redis has refused a part. */
+	KeyTable incomplete;
+	/* The database that is selected on the connection to Redis. */
+	int selected;
+	/* True if answers were left unread, so that the connection cannot be used any more. */
+	bool out_of_step;
 	bool has_sent;
-	bool takes_deadlines; /* of fields: it has shown that */
-	uint64_t evicted;     /* by Redis, before the export */
-	uint64_t writes;      /* commands that Redis counts as writes, since the connection was opened */
-	uint64_t sent_writes; /* of these */
+	/* True once Redis has shown that it accepts deadlines for the fields of hashes. */
+	bool takes_deadlines;
+	/* The number of keys that Redis had evicted before the export. */
+	uint64_t evicted;
+	/* The number of commands that Redis counts as writes and that were added since the connection was opened. */
+	uint64_t writes;
+	/* How many of the commands in `writes` have been sent. */
+	uint64_t sent_writes;
 	bool target_is_kvd;
 	bool in_transaction;
-	Buf queued; /* as `unanswered`, for all commands of the transaction */
+	/* The key of each command in the open transaction, for messages about the answers to EXEC. */
+	Buf queued;
 	size_t n_queued;
 	uint64_t bytes_before_transaction;
 };
 
 /* With --follow, this key of Redis says which state of kvd it has. kvd's key of this name is left out. */
 #define EXPORT_MARKER "kvd:export"
-/* Redis refuses or drops a key that expires after INT64_MAX. A day is left for the way there, and for its clock. */
+/*
+ * The latest deadline that is exported. Redis refuses or drops a key that expires after INT64_MAX, and a day is left
+ * for delays and for the difference between the clocks.
+ */
 #define DEADLINE_MAX ((uint64_t) INT64_MAX - 86400000)
 
 /* ---- export.c */
-/* All chosen keys, at one snapshot. REQUIRES an open target. */
+/*
+ * Reads all chosen keys, at one snapshot unless there are shards, and gives them to the target. REQUIRES an open
+ * target.
+ */
 KV_CHECK Status export_keys(Export *e);
-/* The key in Export.key. elements NULL: it is a string with this value. */
+/* Gives the key in Export.key to the target, with its `elements`. If they are NULL, the key is the string `value`. */
 KV_CHECK Status export_value(Export *e, Slice value, kv_elements *elements);
-/* kvd's answer to FUNCTION LIST. *list is NULL if kvd has no Lua, and after DENIED. */
+/*
+ * Sets *list to kvd's answer to FUNCTION LIST. If kvd has no Lua or denies the command, *list is NULL and this returns
+ * OK.
+ */
 KV_CHECK Status export_list_libraries(Export *e, kv_answer **list);
 KV_CHECK Status export_library(Export *e, const kv_answer *library);
-/* True after a warning: the key has the name of the marker. */
+/* Returns true if --follow leaves this key out, because it has the name EXPORT_MARKER. It warns the first time. */
 bool export_skips_marker(Export *e, Slice key, int database);
-/* Warnings about the keys that were left out. */
+/* Warns about the keys that the export has left out: those on leases, and those in other databases. */
 void export_warn_of_rest(Export *e, const Args *a);
 
-/* ---- export_server.c, for --follow. BAD_REQUEST: Redis refuses. BUSY: it does so only for now. */
-/* What follows "NAME:" in the answer to INFO, up to the end of the line; empty if there is no such field. */
+/*
+ * ---- export_server.c, for --follow. These return BAD_REQUEST if Redis refuses, and BUSY if it does so only for now.
+ */
+/*
+ * Returns the rest of the line of INFO that begins with `name`, such as "role:". It is empty if there is no such line.
+ */
 Slice info_text(Slice info, const char *name);
-/* 0 if the server does not say it. */
+/* Returns the number in the line of INFO that begins with `name`, or 0 if there is none. */
 uint64_t info_number(Slice info, const char *name);
-/* As source_connect(). */
+/* Connects and logs in like source_connect(), but returns BUSY if Redis has too many clients. */
 KV_CHECK Status server_connect(Source *s);
-/* As source_expect(). */
+/* Reads Redis' next answer like source_expect(), but returns BUSY for a temporary error such as LOADING. */
 KV_CHECK Status server_expect(Source *s, RedisValue *v, Slice *elements);
-/* For this error in answer to HPEXPIRE. */
+/* Returns BAD_REQUEST for Redis' `error` in answer to HPEXPIRE, and explains it if Redis lacks TTLs of fields. */
 KV_CHECK Status server_explain_deadlines(Slice error);
-/* Adds a command that writes. `key` is for messages, and may be empty. */
+/* Adds a write command to those that are pipelined to Redis. `key` is for messages, and may be empty. */
 KV_CHECK Status server_write(Export *e, Slice key, const Slice *word, size_t n);
-/* Takes the answers to all commands that were added. */
+/* Sends all commands that were added, and reads their answers. */
 KV_CHECK Status server_settle(Export *e);
-/* Begins a transaction, which fails if somebody changes this key of this database of kvd meanwhile. */
+/*
+ * Sends WATCH and MULTI. The transaction fails if another client changes the key `watched` before EXEC. `database` is
+ * kvd's number for the database of that key.
+ */
 KV_CHECK Status server_begin(Export *e, int database, Slice watched);
-/* REQUIRES server_settle(). *partly: Redis has run the transaction, and a command of it has failed. */
+/*
+ * Sends EXEC and reads its answers. Sets *partly if Redis has run the transaction, but one of its commands has failed.
+ * REQUIRES that server_settle() has been called.
+ */
 KV_CHECK Status server_commit(Export *e, bool *partly);
 /* Closes the connection, so Redis drops an open transaction. */
 void server_forget(Export *e);

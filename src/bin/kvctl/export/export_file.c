@@ -13,7 +13,10 @@
 
 #define WRITE_BYTES (256u << 10)
 
-/* Others write to the disk meanwhile, so this is asked before each piece. A size of 0 means that it has no bound. */
+/*
+ * Returns USAGE if writing `wanted` bytes would leave less free space than --keep-free. Other programs write too, so
+ * this is called before each piece. A file system that reports a size of 0 has no limit.
+ */
 static Status
 check_space(const Export *e, size_t wanted)
 {

@@ -12,15 +12,22 @@
 #include "port/clock.h"
 
 #define SEND_BYTES (256u << 10)
-/* Redis only queues the commands of a transaction, so a late refusal does no harm. Each sending costs a round trip. */
+/*
+ * The bytes of commands that are buffered inside a transaction. Redis only queues them, so a late refusal does no harm,
+ * and each send costs a round trip.
+ */
 #define QUEUE_BYTES (4u << 20)
 #define COMMAND_WORDS 1024
 #define RESTORE_MAX ((size_t) 512 << 20) /* Redis' default of proto-max-bulk-len */
-/* Redis refuses a field's deadline from 2^46 ms on. A day is left for the way there, and for its clock. */
+/*
+ * The latest deadline that is exported for a field. Redis refuses one from 2^46 ms on, and a day is left for delays and
+ * for the difference between the clocks.
+ */
 #define FIELD_DEADLINE_LAST ((UINT64_C(1) << 46) - 86400000)
 
 #define TOO_MANY_CLIENTS "ERR max number of clients"
-#define CLIENT_LIMIT_MIN (1u << 20) /* the least client-query-buffer-limit */
+/* The smallest value that Redis allows for client-query-buffer-limit. */
+#define CLIENT_LIMIT_MIN (1u << 20)
 
 /* Errors of Redis that pass by themselves, or that have a cure. */
 static const struct {
@@ -89,7 +96,10 @@ take_answer(Export *e, Slice key)
 	return is_refusal(st) && key.len > 0 ? name_key(key, st) : st;
 }
 
-/* Redis closes the connection without a word if a client's command or transaction takes too much memory. */
+/*
+ * Adds advice to the message of a connection that was lost after much data. Redis closes a connection without an error
+ * if the client's command or transaction takes too much memory.
+ */
 static Status
 explain_loss(const Export *e, Status st, size_t sent)
 {
@@ -100,7 +110,7 @@ explain_loss(const Export *e, Status st, size_t sent)
 	return add_cure(st, "if that repeats, raise Redis' client-query-buffer-limit and maxmemory-clients");
 }
 
-/* It takes them all, and fails with the first refusal: Redis has run the commands after that one, too. */
+/* All answers are read before the first refusal is returned, because Redis has run the later commands too. */
 Status
 server_settle(Export *e)
 {
@@ -135,7 +145,10 @@ server_settle(Export *e)
 	return refused == ST_OK ? ST_OK : status_fail(refused, "%s", refusal);
 }
 
-/* In a transaction Redis answers QUEUED, or refuses at once. The real answer is a part of that to EXEC. */
+/*
+ * Records the key of a command in the open transaction, if there is one. Redis now answers only QUEUED or refuses, and
+ * the real answer is a part of the answer to EXEC.
+ */
 static Status
 note_queued(Export *e, Slice key)
 {
@@ -143,7 +156,7 @@ note_queued(Export *e, Slice key)
 	return e->in_transaction ? item_put_string(&e->queued, key) : ST_OK;
 }
 
-/* Call it after each command. The key is empty if the command has none. */
+/* Records that an answer is due. Call it after adding each command. `key` is empty if the command has none. */
 static Status
 note_command(Export *e, Slice key)
 {
@@ -160,7 +173,7 @@ note_write(Export *e, Slice key)
 	return note_command(e, key);
 }
 
-/* The same, and it sends the commands once they are many. */
+/* Records that the answer to a write is due, and sends the buffered commands once they are large enough. */
 static Status
 expect_answer(Export *e, Slice key)
 {
@@ -242,7 +255,10 @@ open_server(Export *e, const char *name)
 		slice_eq(info_text(info.text, "server_mode:"), slice_str("sentinel")))
 		return status_fail(ST_BAD_REQUEST, "%s is a Sentinel: name the master that it watches",
 						   e->address.shown);
-	/* Even one that takes writes would drop them at its next full copy, and counts those of its master. */
+	/*
+	 * A replica is refused even if it accepts writes. It would drop them at its next full copy, and its counters
+	 * include the writes of its master.
+	 */
 	if (e->follow != NULL && slice_eq(info_text(info.text, "role:"), slice_str("slave")))
 		return status_fail(ST_BAD_REQUEST, "Redis at %s is a replica: name its master", e->address.shown);
 	e->for_valkey = info_text(info.text, "valkey_version:").len > 0;
@@ -263,8 +279,8 @@ load_library(Export *e, Slice text)
 }
 
 /*
- * It waits for the answer: after a refusal, the keys would go into the database before. A transaction cannot wait, so
- * it REQUIRES that Redis has the database.
+ * Selects a database in Redis, and waits for the answer, because after a refusal the keys would go into the previous
+ * database. A transaction cannot wait, so there it REQUIRES that Redis has the database.
  */
 static Status
 select_database(Export *e, int database)
@@ -285,7 +301,10 @@ select_database(Export *e, int database)
 	return st == ST_OK ? ST_OK : status_prefix(st, "database %d", database);
 }
 
-/* At least 1 ms, because 0 would mean "never" or "invalid". */
+/*
+ * Formats the milliseconds that are left until expire_ms. The result is at least 1, because 0 means "never" or is
+ * invalid.
+ */
 static Slice
 ttl_text(uint64_t expire_ms, char room[INTEGER_TEXT_MAX])
 {
@@ -304,7 +323,10 @@ server_explain_deadlines(Slice error)
 					   "remove them in kvd with HPERSIST");
 }
 
-/* REQUIRES: the key was just deleted. An older server must get none of its fields, because they would stay forever. */
+/*
+ * Tests with HPEXPIRE whether Redis has TTLs of fields. An older server must get no field of the hash, because the
+ * fields would stay forever. REQUIRES that the key was just deleted.
+ */
 static Status
 try_deadlines(Export *e)
 {
@@ -346,7 +368,10 @@ expire_key(Export *e)
 	return server_write(e, e->key.name, word, 3);
 }
 
-/* The TTL is sent together with each part, so that a key that a killed export leaves behind still expires. */
+/*
+ * Adds the command for the elements in Export.words. The TTL follows each such part, so that a key still expires if the
+ * export is killed halfway.
+ */
 static Status
 add_elements(Export *e)
 {
@@ -442,7 +467,7 @@ end_key(Export *e)
 	return ST_OK;
 }
 
-/* A full Redis with a policy of eviction answers OK, and drops other keys. */
+/* Fails if Redis has evicted keys during the export. A full Redis with an eviction policy reports no error itself. */
 static Status
 check_evictions(Export *e)
 {
@@ -470,7 +495,7 @@ remove_key(Export *e, Slice key)
 	ctl_warn(e->ctl, status_detail());
 }
 
-/* After a failure, no half of a collection may stay. It returns that failure with its text. */
+/* Deletes the collections of which Redis has only a part after a failure. Returns `failure` with its original text. */
 static Status
 remove_incomplete(Export *e, Status failure)
 {
@@ -532,7 +557,10 @@ server_begin(Export *e, int database, Slice watched)
 	return ST_OK;
 }
 
-/* Only the first line. source_answer() would parse a long array again after each piece that arrives. */
+/*
+ * Sends EXEC, and reads only the first line of the answer. source_answer() would parse a long array again after each
+ * piece that arrives.
+ */
 static Status
 take_head_of_exec(Source *s, RedisValue *v)
 {

@@ -21,10 +21,15 @@
 #include "waiting/ending.h"
 
 #define PAUSE_MIN_MS 1000
-#define PAUSE_ROUNDS 3 /* so following takes at most a quarter of the time */
-/* A longer pause makes the next round longer. Without this bound, the lag under a heavy load would grow for ever. */
+/* The pause after a round is this many times the round's duration, so that rounds take a quarter of the time. */
+#define PAUSE_ROUNDS 3
+/*
+ * The pause is at most this many times Follow.pause_ms. A longer pause makes the next round longer, so without a bound
+ * the lag under a heavy load would grow for ever.
+ */
 #define PAUSE_MAX_FACTOR 10
-#define IDLE_MS 4500 /* with its round, the marker's time advances every five seconds */
+/* A round runs after this time even without changes, so the marker's time advances about every five seconds. */
+#define IDLE_MS 4500
 #define LOOK_AROUND_MS 10000
 #define SLOW_FAILURE_MS 5000
 #define NAP_US 20000
@@ -35,13 +40,18 @@
 #define AGAIN "to copy kvd again, empty Redis or add --replace, which deletes Redis' data first"
 
 typedef struct Pace {
-	uint64_t next_ms;   /* no round begins before */
-	uint64_t marked_ms; /* when the last one began; 0: it has failed */
+	/* The earliest time for the next round, by the monotonic clock. */
+	uint64_t next_ms;
+	/* When the last round began. It is 0 before the first round, and after a failure. */
+	uint64_t marked_ms;
 	uint64_t rounds;
 	uint64_t shown_ms;
-	bool is_announced; /* a line has said that kvctl follows, since the last failure */
-	KeyTable told;     /* the failures since the last round */
-	bool has_listened; /* since the last attempt of a round */
+	/* True if a "following" line has been printed since the last failure. */
+	bool is_announced;
+	/* The messages of the failures that were reported since the last successful round. Each is printed once. */
+	KeyTable told;
+	/* True if the watch has been read since the last attempt of a round. */
+	bool has_listened;
 } Pace;
 
 static volatile sig_atomic_t ending, tells_of_ending;
@@ -142,7 +152,10 @@ follow_pin(Follow *f, RevertSteps *pin, kv_at at)
 	return revert_keep(pin);
 }
 
-/* Fails unless Redis has what kvd had at the marker. A marker that is not whole has to wait for its round. */
+/*
+ * Fails unless Redis has what kvd had at the marker. If the marker says that Redis has only a part of the data, the
+ * comparison is postponed until a round has completed it.
+ */
 static Status
 prove_marker(Follow *f)
 {
@@ -165,7 +178,10 @@ prove_marker(Follow *f)
 
 /* ---- the start */
 
-/* Export.meanwhile. The watch is read during the first copy, too, because kvd's history may be shorter than that. */
+/*
+ * The hook Export.meanwhile. The watch is read during the first copy, too, because kvd's history may be shorter than
+ * that.
+ */
 static Status
 meanwhile(Export *e)
 {
@@ -177,14 +193,16 @@ meanwhile(Export *e)
 	return clock_mono_ms() - f->listened_ms >= NAP_US / 1000 ? changes_listen(f) : ST_OK;
 }
 
-/* Export.before_sending. As in a round, another client's write can only slip in during one round trip. */
+/*
+ * The hook Export.before_sending. It checks for other writers, so their writes can slip in only during one round trip.
+ */
 static Status
 check_before_sending(Export *e)
 {
 	return target_check(e->follow, e->sent_writes);
 }
 
-/* TargetKeyVisit */
+/* A TargetKeyVisit that counts keys in *count, and keeps reading the watch meanwhile. */
 static Status
 count_key(Follow *f, Slice key, void *count)
 {
@@ -208,7 +226,10 @@ confirm_deletion(Follow *f, const char *why, uint64_t keys, uint64_t libraries, 
 	return confirm_loss(f->ctl, text);
 }
 
-/* Notes that the chosen keys of Redis are to be deleted, if the user allows it. why: "" if Redis has no marker. */
+/*
+ * Marks the chosen keys of Redis for deletion by the first round, if the user allows it, and sets *doomed to their
+ * number. `why` says why kvctl cannot continue from Redis' marker, and is empty if there is no marker.
+ */
 static Status
 plan_deletion(Follow *f, bool replaces, const char *why, uint64_t *doomed)
 {
@@ -278,7 +299,7 @@ make_first_copy(Follow *f, const Args *a, uint64_t doomed)
 	e->before_sending = NULL;
 	kv_set_timeout(f->ctl->client, before.timeout_ms);
 	KV_TRY(st);
-	/* Otherwise a failure of the first round would make the copy look like the writes of somebody else. */
+	/* Otherwise a failure of the first round would make the copy look like the writes of another client. */
 	KV_TRY(round_renew_marker(f));
 	f->deleted = 0;
 	progress_end(&e->progress, e->keys, e->bytes);
@@ -323,7 +344,10 @@ start(Follow *f, const Args *a, bool replaces)
 
 /* ---- following */
 
-/* Redis may have restarted from an older file, and then lacks changes that kvctl has forgotten. */
+/*
+ * Reconnects to Redis, and rewinds the watch to the marker if necessary. Redis may have restarted from an older file,
+ * and then lacks changes that kvctl has forgotten.
+ */
 static Status
 connect_again(Follow *f)
 {
@@ -374,7 +398,10 @@ run_round(Follow *f, Pace *p, RoundKind kind)
 	return ST_OK;
 }
 
-/* A restart of the server in -D rewrites its key. The watch has a copy of the old one. */
+/*
+ * Reads the admin key of the server in -D again, since a restart rewrites it, and returns true if it has changed. The
+ * watch is closed, because it has a copy of the old key.
+ */
 static bool
 renew_login(Follow *f)
 {
@@ -397,8 +424,9 @@ is_temporary(Status st)
 }
 
 /*
- * New connections to Redis drop an open transaction. They also show whether programs have gone back to Redis while kvd
- * is away. The leader reads from now on, because the nearby node may be the one that is cut off.
+ * Reports a temporary failure, and prepares the next attempt. New connections to Redis drop an open transaction. They
+ * also show whether programs have gone back to Redis while kvd is away. The leader reads from now on, because the
+ * nearby node may be the one that is cut off.
  */
 static void
 prepare_retry(Follow *f, Pace *p)
@@ -417,7 +445,10 @@ prepare_retry(Follow *f, Pace *p)
 	p->is_announced = false;
 }
 
-/* A watch that has ended is opened once between two attempts of a round, so neither side waits for the other. */
+/*
+ * Runs a round if one is due, and otherwise reads the watch. A watch that has ended is reopened only once between two
+ * attempts of a round, so that an outage of kvd or of Redis does not starve the checks of the other.
+ */
 static Status
 step(Follow *f, Pace *p)
 {
@@ -444,14 +475,14 @@ follow(Follow *f, Pace *p)
 			continue;
 		if (st == ST_OK || !(st == ST_LOGIN_FAILED ? renew_login(f) : is_temporary(st)))
 			return st;
-		/* The last round is repeated once if it is the first to find that a connection is lost, unless slowly. */
+		/* The last round is repeated once if it is the first to find a lost connection, unless it failed slowly. */
 		if ((is_last && p->marked_ms == 0) || (ending && clock_mono_ms() - began_ms >= SLOW_FAILURE_MS))
 			return ST_CLOSED;
 		prepare_retry(f, p);
 	}
 }
 
-/* A second signal kills kvctl. */
+/* Follows kvd until SIGINT or SIGTERM, and then runs a last round. The same signal again kills kvctl. */
 static Status
 follow_until_signal(Follow *f, Pace *p)
 {
@@ -490,7 +521,10 @@ test_number(const char *name, uint64_t usual)
 	return text != NULL && integer_parse_u64(slice_str(text), &n) ? n : usual;
 }
 
-/* The unit for systemd gives up after EXIT_REFUSED. At a boot, Redis still loads its data, and kvd has no leader. */
+/*
+ * Returns EXIT_CONNECT in place of EXIT_REFUSED for a temporary failure, because the systemd unit gives up after
+ * EXIT_REFUSED. At a boot, Redis may still load its data, and kvd may have no leader.
+ */
 static int
 exit_code_for_restart(int code, Status st)
 {

@@ -14,7 +14,8 @@
 #include "port/clock.h"
 
 #define PROGRESS_MS 200
-#define LISTEN_MAX_MS 50 /* at a time, so that a round advances under any load */
+/* The longest time for which the watch is read in one call, so that a round advances under any load. */
+#define LISTEN_MAX_MS 50
 #define CATCH_UP_NAP_US 2000
 
 static void
@@ -39,7 +40,10 @@ changes_exist(const Changes *c)
 	return c->keys.n > 0 || c->ranges.n > 0 || c->is_flushed;
 }
 
-/* The keys of the range stay in the table. A round finds that they are absent. */
+/*
+ * Records the deletion of a range. Changed keys in that range stay in the table, and a round finds that they are
+ * absent.
+ */
 static Status
 note_range(Changes *c, Slice start, Slice end)
 {
@@ -131,7 +135,7 @@ explain(Status st)
 	return st;
 }
 
-/* from 0: now. */
+/* Opens a watch on the exported keys at the cursor `from`, or at the present if `from` is 0. */
 static Status
 open_at(const Follow *f, uint64_t from, kv_watch **out)
 {
@@ -149,13 +153,16 @@ open_at(const Follow *f, uint64_t from, kv_watch **out)
 		(Status) kv_raw_watch_open(f->nearby != NULL ? f->nearby : f->ctl->client, &o, databases, out));
 }
 
-/* A place at which the watch has gone on over a new connection. */
+/* A position at which the watch has continued over a new connection, and the last change before it. */
 typedef struct Seam {
 	LastChange last;
 	uint64_t cursor;
 } Seam;
 
-/* REQUIRES that Follow.last and Follow.position have nothing from the new connection. */
+/*
+ * Appends a Seam to Follow.seams if the watch has reconnected. REQUIRES that Follow.last and Follow.position have
+ * nothing from the new connection yet.
+ */
 static Status
 note_seam(Follow *f)
 {
@@ -188,7 +195,10 @@ refuse_old_copy(void)
 					   "kvd lacks writes that it had before, so it runs on an old copy of its data");
 }
 
-/* The watch begins at the seam's last change. It has to give that change, and no other one before the seam. */
+/*
+ * Checks that kvd has the same history as before a reconnection, and returns FOREIGN if not. `watch` begins at
+ * seam->last. It has to report that change, and no other one before seam->cursor.
+ */
 static Status
 check_seam(const Follow *f, const Seam *seam, kv_watch *watch)
 {
@@ -302,7 +312,7 @@ changes_check_cluster(Follow *f, kv_client *client)
 	return ST_OK;
 }
 
-/* A scan tells its snapshot. This one has room for one key, which the user may read. */
+/* Sets *snapshot to kvd's present version, which a scan reports. The scan covers one key that the user may read. */
 static Status
 read_snapshot(const Follow *f, Buf *end, uint64_t *snapshot)
 {

@@ -7,7 +7,7 @@
 #include "common/slice_take.h"
 #include "follow.h"
 
-/* kvctl import is a replica that has no port. So is redis-cli --rdb, but that ends with the snapshot. */
+/* kvctl import appears as a replica without a port. So does redis-cli --rdb, but it leaves after the snapshot. */
 void
 clients_note_imports(Slice replication, Counts *out)
 {
@@ -22,7 +22,10 @@ clients_note_imports(Slice replication, Counts *out)
 	}
 }
 
-/* line: of CLIENT LIST. The name of each blocking pop begins with b. */
+/*
+ * Returns true if a line of CLIENT LIST shows a client that is blocked in XREADGROUP, or in a pop such as BRPOP. The
+ * name of each blocking pop begins with b.
+ */
 static bool
 waits_for_job(Slice line)
 {
@@ -39,7 +42,10 @@ waits_for_job(Slice line)
 	return is_blocked && takes;
 }
 
-/* Counts cannot tell: Redis 7.0 counts a BRPOP when it begins to wait, and later servers when it has taken the job. */
+/*
+ * Fails if a client of Redis is blocked in a pop. The count of writes cannot reveal such a client: Redis 7.0 counts a
+ * BRPOP when it begins to wait, and later servers when it has taken the job.
+ */
 static Status
 refuse_workers(Follow *f)
 {

@@ -1,7 +1,7 @@
 /*
  * follow_compare.c - kvctl export --follow: is Redis still what kvd was at the marker's cursor?
  *
- * An export can resume only if nobody else has changed Redis. The *marker*, which is stored in Redis, says up to
+ * An export can resume only if no other client has changed Redis. The *marker*, which is stored in Redis, says up to
  * which version kvd was copied, and how many writes Redis had counted then (follow_target.c).
  *
  * A comparison answers where counts cannot, such as after a restart of Redis. Each side's value becomes a sum of the
@@ -17,25 +17,31 @@
 #define KEYS_AT_ONCE 2048
 #define BYTES_AT_ONCE (1u << 20)
 #define LISTEN_EVERY_MS 50
-/* The two sides are read at different moments. */
+/* The tolerance for comparing deadlines, because Redis and kvd are read at different times. */
 #define SLACK_MS 30000
 #define HYPERLOGLOG_HEAD 16
 
 typedef struct Digest {
 	CollectionType type;
 	uint64_t sum, items;
-	uint64_t earliest_ms, latest_ms; /* of its deadline; 0: it has none */
+	/* The bounds between which the key's deadline has to lie. Both are 0 if it has none. */
+	uint64_t earliest_ms, latest_ms;
 } Digest;
 
 typedef struct Comparison {
-	Export export; /* comes first: comparison_of() */
+	/* This must be the first member, because comparison_of() casts a pointer to it. */
+	Export export;
 	Follow *follow;
 	RevertSteps pin;
 	int database;
-	Digest digest; /* of the value that is being read */
+	/* The digest of the value that is being read. */
+	Digest digest;
 	Buf item;
-	Buf names; /* the hash of each key of kvd, as uint64_t */
-	/* The keys that Redis is asked for next: */
+	/* A uint64_t for each key of kvd: the hash of its name and database. */
+	Buf names;
+	/*
+	 * The batch of keys that Redis is asked for next: their names, kvd's digests of them, their number and their size.
+	 */
 	Buf asked;
 	Digest wanted[KEYS_AT_ONCE];
 	size_t n, bytes;
@@ -62,14 +68,20 @@ expires_soon(uint64_t expire_ms)
 	return expire_ms != 0 && expire_ms <= clock_wall_ms() + SLACK_MS;
 }
 
-/* Redis begins a TTL at EXEC, so there it is longer by up to the duration of its round. */
+/*
+ * Returns the earliest deadline in kvd that fits the deadline expire_ms in Redis. Redis starts a TTL at EXEC, so its
+ * deadline is later by up to the duration of a round.
+ */
 static uint64_t
 earliest_in_kvd(const Comparison *c, uint64_t expire_ms)
 {
 	return expire_ms == 0 ? 0 : expire_ms - min_u64(expire_ms - 1, c->follow->longest_round_ms);
 }
 
-/* ItemVisit. It leaves out what time or a read changes, and what older formats of streams lack. */
+/*
+ * An ItemVisit that adds one element to Comparison.digest. It leaves out what time or a read changes, and what older
+ * formats of streams lack.
+ */
 static Status
 digest_item(void *comparison, const Item *given)
 {
@@ -122,7 +134,9 @@ ask(Comparison *c, const char *command, Slice key)
 	return redis_put_command(&c->follow->asked.out, (const Slice[]){ slice_str(command), key }, 2);
 }
 
-/* The answer to PTTL. *expire_ms is 0 for never, and in the past if the key is gone. */
+/*
+ * Reads Redis' answer to PTTL as a deadline. *expire_ms is 0 if the key never expires, and in the past if it is gone.
+ */
 static Status
 take_deadline(Comparison *c, uint64_t *expire_ms)
 {
@@ -180,7 +194,10 @@ begin_database(Export *e, int database)
 	return target_select(c->follow, database);
 }
 
-/* The TTL was left at the revision, whose time lies between the last change and the marker. */
+/*
+ * Starts the digest of a key of kvd. Its TTL is what was left at the marker's revision, and the time of that revision
+ * lies between the last change and the marker's time. So the deadline is known only as an interval.
+ */
 static Status
 begin_key(Export *e)
 {
@@ -223,7 +240,10 @@ end_key(Export *e)
 	return c->n == KEYS_AT_ONCE || c->bytes >= BYTES_AT_ONCE ? compare_asked(c) : ST_OK;
 }
 
-/* Export.meanwhile. The comparison may take longer than kvd's history reaches. */
+/*
+ * The hook Export.meanwhile. It reads the watch and pins the compared revision, because the comparison may take longer
+ * than kvd keeps its history.
+ */
 static Status
 keep_up(Export *e)
 {
@@ -245,7 +265,7 @@ compare_hashes(const void *a, const void *b)
 	return (x > y) - (x < y);
 }
 
-/* TargetKeyVisit */
+/* A TargetKeyVisit that returns FOREIGN for a key that only Redis has, unless that key is about to expire. */
 static Status
 check_known(Follow *f, Slice key, void *comparison)
 {

@@ -11,14 +11,19 @@
 /* ---- commands and databases */
 
 typedef struct Rehearsal {
-	Export export; /* comes first: the functions of the target get it */
-	Source redis;  /* in a transaction that never runs */
+	/* This must be the first member, because the target's functions cast a pointer to it. */
+	Export export;
+	/* A connection to Redis, inside a MULTI that is never executed. */
+	Source redis;
 	uint32_t tried;
 } Rehearsal;
 
 enum { TRY_UNLINK = TYPE_STREAM + 1, TRY_PEXPIRE, TRY_HPEXPIRE };
 
-/* Redis checks the name, the number of words and the permissions when it queues a command. */
+/*
+ * Queues one kind of command, once, to see whether Redis refuses it. Redis checks the name, the number of words and the
+ * permissions when it queues a command.
+ */
 static Status
 try_command(Rehearsal *r, int which)
 {
@@ -68,7 +73,7 @@ try_database(Export *e, int database)
 	return target_try_database(e->follow, database);
 }
 
-/* The transaction never runs: the caller closes the connection instead. */
+/* Connects to Redis and sends MULTI. The transaction never runs, because the caller closes the connection instead. */
 static Status
 begin_rehearsal(Source *redis)
 {
@@ -109,7 +114,7 @@ try_flush(Follow *f, Source *redis, bool *may_flush)
 	KV_TRY(source_say(redis, "FLUSHDB ASYNC"));
 	st = server_expect(redis, &v, NULL);
 	*may_flush = st != ST_BAD_REQUEST;
-	/* kvd-redis-server has counted it as a write, and that must not look like one of somebody else. */
+	/* kvd-redis-server has counted the queued FLUSHDB as a write, which must not look like one of another client. */
 	if (st == ST_OK && f->export->target_is_kvd && f->writes_before != UNCOUNTED)
 		f->writes_before++;
 	/* A Redis that is full or busy has checked the name and the permissions before. */
@@ -128,7 +133,7 @@ obstacles_of_flush(Follow *f, bool *may_flush)
 
 /* ---- functions */
 
-/* Takes one map of an answer in RESP2. *value: all bytes of this member; empty if it has none. */
+/* Consumes one map of an answer in RESP2. *value gets the encoded member `name`, or is empty if there is none. */
 static Status
 take_map(Slice *in, const char *name, Slice *value)
 {
@@ -184,7 +189,10 @@ is_loaded(const Follow *f, Slice name)
 	return false;
 }
 
-/* library: one element of Redis' list. *clashes: a library of kvd has its name, or that of one of its functions. */
+/*
+ * Compares one element of Redis' FUNCTION LIST with kvd's libraries. Sets *clashes if kvd uses its name or that of one
+ * of its functions, and *is_same if kvd has a library with the same code.
+ */
 static Status
 find_clash(const Follow *f, Slice library, Slice name, bool *clashes, bool *is_same)
 {

@@ -19,12 +19,13 @@
 #define COLLECTIONS_AT_ONCE 256
 #define LISTEN_EVERY_MS 50
 #define PIN_AFTER_MS 1000
-#define LARGE_COUNT 100000 /* of elements: such a key slows a round noticeably */
+/* A key with at least this number of elements slows a round noticeably. */
+#define LARGE_COUNT 100000
 /* kvd-redis-server limits a transaction more than Redis does. */
 #define KVD_TRANSACTION_BYTES (4u << 20)
 #define KVD_TRANSACTION_COMMANDS 20000
 
-/* Any node that has applied the revision gives the same answer. */
+/* A round reads locally, because any node that has applied its revision gives the same answer. */
 static const kv_read_options any_node = { .read = KV_READ_LOCAL };
 
 static kv_client *
@@ -42,7 +43,10 @@ begin_transaction(Follow *f)
 	return target_check_marker(f); /* from here on, WATCH guards it */
 }
 
-/* The check comes last, so another client's write can only slip in during one round trip. */
+/*
+ * Commits the open transaction, which stores the marker *m. The check for other writers comes just before EXEC, so
+ * another client's write can slip in only during one round trip.
+ */
 static Status
 commit_transaction(Follow *f, const Marker *m)
 {
@@ -98,7 +102,10 @@ split_transaction(Follow *f)
 	return export_to_server.database(f->export, f->database);
 }
 
-/* For failures of reads at the revision. The watch has no gap, so the next round reads at a newer one. */
+/*
+ * Turns SNAPSHOT_GONE from a round's reads into the temporary status BUSY. The watch has no gap, so the next round can
+ * read at a newer revision.
+ */
 static Status
 repeat_if_gone(Status st)
 {
@@ -129,7 +136,10 @@ delete_key(Follow *f, Slice key)
 	return server_write(f->export, key, (const Slice[]){ slice_str("UNLINK"), key }, 2);
 }
 
-/* Sorted by start. Each end is the greatest so far, so only the last range that starts before a key matters. */
+/*
+ * Deleted ranges, sorted by their start. Each end is raised to the greatest end so far, so only the last range that
+ * starts before a key has to be looked at.
+ */
 typedef struct SortedRanges {
 	DeletedRange *all;
 	size_t n;
@@ -157,7 +167,7 @@ ranges_contain(const SortedRanges *r, Slice key)
 	return low > 0 && (r->all[low - 1].end.len == 0 || slice_cmp(key, r->all[low - 1].end) < 0);
 }
 
-/* TargetKeyVisit. ranges NULL: all keys. */
+/* A TargetKeyVisit that deletes the key if it is in the SortedRanges `ranges`, or in any case if that is NULL. */
 static Status
 delete_if_in(Follow *f, Slice key, void *ranges)
 {
@@ -205,7 +215,10 @@ typedef struct Batch {
 	size_t n;
 } Batch;
 
-/* A read of the past gives the TTL that was left then, so the deadline comes from the event. 0: none. */
+/*
+ * Returns a changed key's deadline by kvctl's clock, or 0 if it has none. The deadline comes from the watch event,
+ * because a read of the past gives the TTL that was left then.
+ */
 static uint64_t
 deadline_of(const Follow *f, const ChangedKey *key)
 {
@@ -352,7 +365,7 @@ are_same_libraries(const kv_answer *a, const kv_answer *b)
 	return true;
 }
 
-/* The round trip makes TTLs a little longer, and never shorter. */
+/* Sets Follow.clock_ahead_ms. The round trip makes exported TTLs a little longer, and never shorter. */
 static Status
 compare_clocks(Follow *f)
 {
@@ -383,7 +396,10 @@ round_look_around(Follow *f)
 	return ST_OK;
 }
 
-/* All are deleted first, because a function may have moved to another library. Redis keeps those of others. */
+/*
+ * Reloads kvd's libraries into Redis if they may differ, and puts their names into `names`. All that kvctl has loaded
+ * are deleted first, because a function may have moved to another library. Redis' own libraries stay.
+ */
 static Status
 copy_libraries(Follow *f, Buf *names)
 {

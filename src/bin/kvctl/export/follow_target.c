@@ -1,12 +1,12 @@
 /*
- * follow_target.c - kvctl export --follow: the marker in Redis, and whether somebody else writes there.
+ * follow_target.c - kvctl export --follow: the marker in Redis, and whether another client writes there.
  *
  * The command keeps a Redis up to date in *rounds*, each of which writes kvd's latest changes (follow.h). The *marker*
  * is a key there that says which state of kvd it has.
  *
  * If programs have gone back to Redis and kvd then returns, a late round would overwrite their data. So the marker has
  * the number of writes that Redis has counted, including the round that stores it. If Redis reports another number,
- * somebody else has written, and kvctl stops. A restart of Redis sets its count to 0, and changes its run_id. After a
+ * another client has written, and kvctl stops. A restart of Redis sets its count to 0, and changes its run_id. After a
  * failover, the new master has another run_id and a count of its own. Then only a comparison of the data can tell
  * (follow_compare.c).
  */
@@ -23,8 +23,10 @@
 #define KEEP_ALIVE_MS 1000
 
 typedef struct WriteCommand {
-	Slice key;      /* its name in lower case */
-	uint64_t calls; /* at the last look */
+	/* The name of the command, in lower case. */
+	Slice key;
+	/* How often Redis had run the command at the last check. */
+	uint64_t calls;
 } WriteCommand;
 
 static void
@@ -68,7 +70,7 @@ target_try_database(Follow *f, int database)
 
 /* ---- writes and evictions */
 
-/* Redis counts these as writes even if they only read. */
+/* Returns true for a command that Redis lists as a write, although a call of it may only read. */
 static bool
 is_doubtful(Slice command)
 {
@@ -93,7 +95,7 @@ note_rise(WriteCommand *c, uint64_t calls, Counts *out)
 	c->calls = calls;
 }
 
-/* Each line is "cmdstat_NAME:calls=N,...". */
+/* Adds up the calls of write commands in INFO commandstats, whose lines are "cmdstat_NAME:calls=N,...". */
 static void
 sum_calls(Follow *f, Slice stats, Counts *out)
 {
@@ -133,7 +135,7 @@ read_counts(Follow *f, Counts *out)
 	KV_TRY(server_expect(&f->asked, &v, NULL));
 	out->evicted = info_number(v.text, "evicted_keys:");
 	KV_TRY(source_answer(&f->asked, &v, NULL));
-	/* The INFO before has a line there, unless Redis hides them. */
+	/* The preceding INFO commands have left a line in the statistics, unless Redis hides them. */
 	if (f->write_commands.n > 0 && info_text(v.text, "cmdstat_").len > 0)
 		sum_calls(f, v.text, out);
 	KV_TRY(server_expect(&f->asked, &v, NULL));
@@ -169,7 +171,10 @@ expected_writes(const Follow *f, uint64_t own)
 	return f->writes_before == UNCOUNTED ? UNCOUNTED : f->writes_before + own;
 }
 
-/* Redis' count of changes tells that only if kvctl has not written, and Redis has not saved. */
+/*
+ * Returns true if Redis' count of unsaved changes proves that nothing was written since the last check. It can prove
+ * that only if kvctl has not written, and Redis has not saved.
+ */
 static bool
 is_unchanged(const Follow *f, const Counts *found, uint64_t own)
 {
@@ -243,7 +248,7 @@ check_policy(Follow *f)
 					   (int) policy.len, (const char *) policy.data);
 }
 
-/* All later counts of this connection are compared with these. */
+/* Reads Redis' counters, and keeps them as the baseline for all later checks on this connection. */
 static Status
 note_counts(Follow *f, Counts *found)
 {
@@ -282,7 +287,10 @@ target_connect_again(Follow *f)
 	return target_check(f, 0);
 }
 
-/* Redis does not answer an empty line, also in a transaction. It overtakes the commands that are not sent yet. */
+/*
+ * Sends an empty line to keep a connection alive, ahead of any unsent commands. Redis does not answer such a line, not
+ * even in a transaction.
+ */
 static Status
 send_empty_line(Source *s)
 {
@@ -365,7 +373,10 @@ target_write_marker(Follow *f, Marker *m, Slice libraries)
 						3);
 }
 
-/* A full Redis takes no SET. Without a marker it is not continued either. */
+/*
+ * Stores Follow.marker over a new connection. A full Redis refuses SET, and then the marker is deleted instead, which
+ * also keeps a later export from continuing.
+ */
 static Status
 store_spoiled(Follow *f)
 {
@@ -396,7 +407,7 @@ target_spoil_marker(Follow *f)
 	(void) status_fail(ST_OK, "%s", why);
 }
 
-/* A marker as it is read. */
+/* A marker that is being parsed from its JSON text. */
 typedef struct Parsed {
 	Marker marker;
 	Buf libraries, name, value;
@@ -455,14 +466,17 @@ parse_marker(const Follow *f, Slice text, Parsed *p)
 	return false;
 }
 
-/* This process can finish a round that it has sent in several transactions, unless Redis has lost one of them. */
+/*
+ * Returns true if this process can finish the incomplete round that the marker *m describes. It must have sent that
+ * round itself, and Redis must not have restarted since.
+ */
 static bool
 can_be_completed(const Follow *f, const Marker *m, const Counts *found)
 {
 	return f->base != 0 && m->cursor == f->marker.cursor && strcmp(found->run_id, m->run_id) == 0;
 }
 
-/* Anything but a string is as good as an empty one. */
+/* Reads the marker key from Redis into *v. If it is missing or not a string, v->text is empty. */
 static Status
 get_marker(Follow *f, RedisValue *v)
 {
@@ -502,7 +516,10 @@ target_note_proof(Follow *f)
 	f->marker.evicted = f->export->evicted;
 }
 
-/* Redis' `timeout` may close the idle connection during each comparison, so a proof has to outlast a connection. */
+/*
+ * Copies the counts of the last successful comparison into *m. Redis' `timeout` may close the idle connection during
+ * each comparison, so its result has to outlast a connection.
+ */
 static void
 recall_proof(const Follow *f, Marker *m)
 {
@@ -605,7 +622,7 @@ make_pattern(const kv_bytes *prefix, Buf *out)
 	return buf_append(out, "*", 1);
 }
 
-/* The keys are copied, because a visitor may use the connection. */
+/* Reads one page of SCAN, and advances the cursor. The keys are copied, because a visitor may use the connection. */
 static Status
 scan_page(Follow *f, Slice pattern, Buf *cursor, Buf *keys)
 {
