@@ -29,11 +29,11 @@ csv_cut(void *state, const char *p, size_t n, size_t *used)
 				return false;
 			i = (size_t) (quote - p);
 			c->at = CSV_QUOTE;
-		} else if (c->at == CSV_BREAK) { /* behind a CR: an LF belongs to it */
+		} else if (c->at == CSV_BREAK) { /* after a CR: a following LF belongs to the same line end */
 			*used = i + (p[i] == '\n');
 			c->at = CSV_START;
 			return true;
-		} else if (p[i] == '"' && c->at != CSV_PLAIN) /* opens, or is the second of two */
+		} else if (p[i] == '"' && c->at != CSV_PLAIN) /* an opening quote, or the second of a doubled one */
 			c->at = CSV_QUOTED;
 		else if (p[i] == '\n') {
 			*used = i + 1;
@@ -63,7 +63,7 @@ add_cell(CsvRow *row, size_t from)
 	return ST_OK;
 }
 
-/* The cell that begins with a quote at *p; moves *p behind the closing one. */
+/* Appends the cell that begins with a quote at *p to row->text, and moves *p past the closing quote. */
 static Status
 quoted_cell(CsvRow *row, const char **p, const char *end)
 {
@@ -85,7 +85,7 @@ quoted_cell(CsvRow *row, const char **p, const char *end)
 	return ST_OK;
 }
 
-/* Blanks around a cell are no part of it; one that keeps them stands in quotes. */
+/* Skips spaces. Those around a cell are not part of it, unless they are inside its quotes. */
 static const char *
 skip_blanks(const char *p, const char *end, char delimiter)
 {
@@ -94,7 +94,7 @@ skip_blanks(const char *p, const char *end, char delimiter)
 	return p;
 }
 
-/* The cell that begins at *p, into row->text; moves *p behind it. */
+/* Appends the cell that begins at *p to row->text, and moves *p past it. */
 static Status
 one_cell(CsvRow *row, const char **p, const char *end, char delimiter)
 {
@@ -131,7 +131,7 @@ csv_split(CsvRow *row, const char *text, size_t len, char delimiter)
 	end = text + len;
 	row->n = 0;
 	buf_clear(&row->text);
-	KV_TRY(buf_reserve(&row->text, len + 1)); /* so that it does not move */
+	KV_TRY(buf_reserve(&row->text, len + 1)); /* cells point into it, so it must not move */
 	for (;;) {
 		size_t from = row->text.len;
 

@@ -16,7 +16,10 @@ static const char candidates[] = ",;\t";
 
 /* --- delimiter ------------------------------------------------------------------------------- */
 
-/* Count the candidates outside of quotes in the next row with any text. False: there is none, or it is not complete. */
+/*
+ * Counts each candidate delimiter outside of quotes, in the next row that has any text. Returns false if there is no
+ * such row, or if it is incomplete.
+ */
 static bool
 count_row(Slice *rest, bool whole, size_t count[CANDIDATES])
 {
@@ -37,7 +40,7 @@ count_row(Slice *rest, bool whole, size_t count[CANDIDATES])
 			any = any || (c == NULL && p[i] != ' ');
 			count[c != NULL ? c - candidates : 0] += c != NULL;
 		}
-		/* Behind a quote that closes another one opens again: it was the first of two. */
+		/* A quote right after a closing quote opens again, because the two are one doubled quote. */
 		start = c != NULL || (start && p[i] == ' ') || (p[i] == '"' && !quoted);
 	}
 	if (i == rest->len && !(whole && any))
@@ -60,7 +63,7 @@ csv_find_delimiter(Slice sample, bool whole, char *out)
 	for (int k = 0; k < CANDIDATES; k++)
 		present[k] = even[k] = first[k] > 0;
 	while (rows++ < ROWS_LOOKED_AT && count_row(&sample, whole, count)) {
-		/* A title has no delimiter: what comes behind it decides. */
+		/* A title has no delimiter, so the rows after it decide. */
 		bool title = first[0] + first[1] + first[2] == 0;
 
 		for (int k = 0; k < CANDIDATES; k++) {
@@ -74,7 +77,8 @@ csv_find_delimiter(Slice sample, bool whole, char *out)
 		return status_fail(ST_USAGE,
 						   "there is no comma, semicolon or tab: use --delimiter '|' if that separates the "
 						   "cells, or --delimiter , if there is one column");
-	if (found > 1) { /* several in the first row: the one of which all rows have as many */
+	/* Of several candidates in the first row, keep those that all rows have equally often. */
+	if (found > 1) {
 		found = 0;
 		for (int k = 0; k < CANDIDATES; k++) {
 			present[k] = even[k];
@@ -133,7 +137,7 @@ csv_width(const CsvRow *row)
 	return n;
 }
 
-/* One row into what is known of the table. */
+/* Adds one row to the statistics in *look. */
 static void
 look_at(CsvLook *look, const CsvRow *row)
 {
@@ -173,7 +177,7 @@ csv_look(Slice sample, bool whole, char delimiter, CsvLook *out)
 		if (!csv_cut(&cut, p, left, &used) && !whole)
 			break;
 		if (csv_split(&row, p, used, delimiter) != ST_OK)
-			break; /* it is refused in its turn */
+			break; /* the reader reports this row when it gets there */
 		look_at(out, &row);
 		p += used;
 		left -= used;
@@ -182,7 +186,7 @@ csv_look(Slice sample, bool whole, char delimiter, CsvLook *out)
 	return st;
 }
 
-/* The rows below are of one kind, the first is not: at least two of them, or it is no evidence. */
+/* A word above a column of numbers suggests a heading. Fewer than two rows of numbers are no evidence. */
 bool
 csv_looks_headed(const CsvLook *look)
 {

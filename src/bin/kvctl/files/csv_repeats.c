@@ -1,5 +1,5 @@
 /*
- * csv_repeats.c - does a column that nobody called a key repeat itself? Then each row would replace the one before it.
+ * csv_repeats.c - detects repeated keys in a guessed key column, where each row would replace an earlier one.
  *
  * kvctl load has to guess the key column of a CSV table if the user names none. A key that comes again with another
  * value shows that the guess would lose rows.
@@ -16,7 +16,8 @@
 #define KEYS_REMEMBERED 65536
 
 struct CsvSeen {
-	uint64_t key, value; /* hashes; a key of 0: nothing yet */
+	/* The hashes of a row's key and value. `key` is 0 while the entry is unused. */
+	uint64_t key, value;
 };
 
 Status

@@ -10,7 +10,8 @@
  */
 #include "files.h"
 
-#define LOOK_BYTES (256u << 10) /* a key of 64 KiB as UTF-16, and what is behind it */
+/* How far to search for a zero byte. This covers a key of 64 KiB in UTF-16, and the delimiter after it. */
+#define LOOK_BYTES (256u << 10)
 
 static const struct {
 	const char *name;
@@ -20,7 +21,10 @@ static const struct {
 	{ "windows-1252", ENCODING_CP1252 }, { "latin1", ENCODING_CP1252 },    { "bytes", ENCODING_BYTES },
 };
 
-/* What people take for text by mistake. `text`: its first bytes could begin a text, so a control byte is wanted too. */
+/*
+ * Binary formats that users may mistake for text. If `text` is set, the magic bytes could also begin a text, so the
+ * file has to contain a control byte too.
+ */
 static const struct {
 	const char *magic;
 	uint8_t len;
@@ -76,7 +80,7 @@ find_other(Slice s)
 	return ST_OK;
 }
 
-/* UTF-16 without a mark: letters and zero bytes in turn. */
+/* Returns USAGE if the file looks like UTF-16 without a byte-order mark, in which every other byte is zero. */
 static Status
 find_unmarked(Slice s)
 {
@@ -160,7 +164,7 @@ decode_utf16(const uint8_t *p, size_t n, bool big, bool last, Buf *out, size_t *
 	return ST_OK;
 }
 
-/* WHATWG's windows-1252: the five bytes without a character are control characters. */
+/* Decodes windows-1252 as WHATWG defines it: the five bytes without a character become control characters. */
 static Status
 decode_cp1252(const uint8_t *p, size_t n, Buf *out)
 {

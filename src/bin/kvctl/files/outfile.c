@@ -4,7 +4,7 @@
  * A plain file is written under a name of its own beside the target, synced, and renamed over it; the directory is
  * synced last, since a rename is durable only then (fsync(2)). Links are followed: the link stays, what it points to is
  * replaced. Whatever is no plain file (a device, a FIFO, a descriptor of this process such as /dev/stdout) is written
- * where it is: to replace it would take it away from everybody else.
+ * where it is: to replace it would take it away from all other programs.
  *
  * Invariant: while `doomed` is not empty it names our unfinished file, which a signal that ends the program removes.
  */
@@ -17,15 +17,20 @@
 
 #include "kvctl.h"
 
-#define LINKS_MAX 40   /* of links that point to links, as Linux has it (path_resolution(7)) */
-#define NAMES_MAX 1000 /* names tried: those of programs that were killed may be left over */
+/* The longest chain of symbolic links that is followed, as in Linux (path_resolution(7)). */
+#define LINKS_MAX 40
+/* How many temporary names are tried. Files of programs that were killed may occupy some. */
+#define NAMES_MAX 1000
 
 static char doomed[CTL_PATH_MAX];
 static const int endings[] = { SIGINT, SIGTERM, SIGHUP, SIGQUIT, SIGPIPE, SIGXFSZ, SIGXCPU };
 #define ENDINGS (sizeof endings / sizeof endings[0])
 static struct sigaction before[ENDINGS];
 
-/* SA_RESETHAND: the signal that is raised here ends the program as soon as this returns. */
+/*
+ * A signal handler that removes the unfinished file. Because of SA_RESETHAND, the signal that it raises again ends the
+ * program as soon as it returns.
+ */
 static void
 remove_and_end(int signo)
 {
@@ -34,7 +39,7 @@ remove_and_end(int signo)
 	(void) raise(signo);
 }
 
-/* Signals that are ignored, or that the shell handles, stay as they are. */
+/* Installs remove_and_end(). Signals that are ignored, or that kvctl's shell handles, stay as they are. */
 static void
 watch_signals(void)
 {
@@ -55,7 +60,7 @@ leave_signals(void)
 	doomed[0] = '\0';
 }
 
-/* The descriptor of this process that a path names, -1: none. */
+/* Returns the file descriptor that a path such as /dev/stdout or /dev/fd/3 names, or -1 for any other path. */
 static int
 descriptor_of(const char *path)
 {
@@ -73,7 +78,7 @@ descriptor_of(const char *path)
 	return -1;
 }
 
-/* Put what path points to into `target`, through all links; *fd is a descriptor that it names, or -1. */
+/* Follows all symbolic links, and puts the resulting path into `target`. *fd is the descriptor that it names, or -1. */
 static Status
 follow_links(const char *path, char target[CTL_PATH_MAX], int *fd)
 {
@@ -100,7 +105,10 @@ follow_links(const char *path, char target[CTL_PATH_MAX], int *fd)
 	return status_fail_errno(ST_USAGE, "cannot follow the link \"%s\"", path);
 }
 
-/* Make an empty file beside the target under a name that nobody uses, and note it in `doomed`. */
+/*
+ * Creates an empty file with an unused name beside the target, and records the name in `doomed`. Returns its
+ * descriptor, or -1.
+ */
 static int
 create_beside(const char *target)
 {
@@ -110,7 +118,8 @@ create_beside(const char *target)
 	int fd = -1;
 
 	sigfillset(&all);
-	sigprocmask(SIG_SETMASK, &all, &old); /* no end between the file and the note */
+	/* Block signals, so that a handler never sees a name in `doomed` that is not our file. */
+	sigprocmask(SIG_SETMASK, &all, &old);
 	for (int i = 0; i < NAMES_MAX && fd < 0; i++) {
 		int n = snprintf(doomed, sizeof doomed, "%s.%ld-%d.tmp", target, (long) getpid(), i);
 
@@ -162,7 +171,10 @@ outfile_open(OutFile *o, const char *path)
 	return ST_USAGE;
 }
 
-/* Owner and mode of the file that is replaced. Who may not give the group away does not give it the group's rights. */
+/*
+ * Gives the new file the owner and mode of the one that it replaces. If the group cannot be kept, the group's
+ * permissions are dropped.
+ */
 static void
 keep_mode(const OutFile *o)
 {
@@ -178,7 +190,9 @@ keep_mode(const OutFile *o)
 	(void) fchmod(fd, mode); /* at worst it stays 0600 */
 }
 
-/* Directories that nobody may list, or whose file system syncs none, get a sync of everything. */
+/*
+ * Syncs the directory of `target`. If that cannot be read, or its file system syncs no directories, this calls sync().
+ */
 static Status
 sync_directory(const char *target)
 {

@@ -43,8 +43,9 @@ count_tabs(Slice s)
 }
 
 /*
- * Lines that end with CR alone: a single "line" with several tabs, which is no record. And a byte-order mark may be
- * three bytes of a dump's first key; then all keys behind it are larger.
+ * Examines the start of a TSV file. A single "line" with a CR and several tabs means that lines end with CR alone.
+ * Returns USAGE if the byte-order mark may be three bytes of a dump's first key, which is so if the next key sorts
+ * after it.
  */
 static Status
 begin_tsv(Lines *l)
@@ -67,7 +68,7 @@ begin_tsv(Lines *l)
 	return ST_OK;
 }
 
-/* A cell that goes on in the next line: it opens a quote, and that line has no tab. */
+/* Returns USAGE if a cell seems to continue on the next line: it opens a quote, and that line has no tab. */
 static Status
 doubt_break(Lines *l, const char *line, size_t len)
 {
@@ -79,7 +80,8 @@ doubt_break(Lines *l, const char *line, size_t len)
 		(tab + 2 < line + len && line[len - 1] == '"'))
 		return ST_OK;
 	next = slice_of(l->buf.data + l->at,
-					l->buf.len - l->at); /* what is there: reading more would move the line */
+					/* Use only what is buffered, because reading more would move `line`. */
+					l->buf.len - l->at);
 	end = next.len > 0 ? memchr(next.data, '\n', next.len) : NULL;
 	if (end == NULL || end == next.data || memchr(next.data, '\t', (size_t) (end - next.data)) != NULL)
 		return ST_OK;
@@ -88,7 +90,7 @@ doubt_break(Lines *l, const char *line, size_t len)
 				  "break");
 }
 
-/* Only spaces, or a spreadsheet's empty row. Spaces before a tab are a key, as dump writes it. */
+/* Returns true for a line of spaces, or a spreadsheet's empty row. Spaces before a tab are a key, as dump writes it. */
 static bool
 is_blank_line(const char *line, size_t len)
 {
@@ -125,7 +127,7 @@ tsv_next(Records *r, bool skip, Record *out, bool *found)
 	return tsv_parse(line, len, &r->memory, out);
 }
 
-/* A first line "key TAB value", as a spreadsheet saves a table. The user decides what it is. */
+/* Returns true if the first line is "key TAB value", as a spreadsheet saves it, and the user takes it for a heading. */
 static bool
 is_tsv_heading(const Records *r, const Record *first)
 {

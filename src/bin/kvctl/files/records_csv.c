@@ -36,7 +36,9 @@ is_named(kv_bytes cell, const char *name)
 	return s.len == strlen(name) && strncasecmp((const char *) s.data, name, s.len) == 0;
 }
 
-/* The next row that is not empty; *found = false at the end. One that is skipped may be wrong. */
+/*
+ * Reads the next row that is not empty, and sets *found to false at the end. With `skip`, a malformed row is no error.
+ */
 static Status
 next_row(CsvTable *t, Lines *l, bool skip, CsvRow *row, bool *found)
 {
@@ -81,7 +83,7 @@ find_column(const CsvTable *t, const char *name, const char *option, size_t *out
 							 : status_fail(ST_USAGE, "%s %s: the heading has no such column", option, name);
 }
 
-/* Is each column one that kvctl writes, and the key among them? Then they are noted. */
+/* Returns true if the row is a heading as kvctl writes it, and then records the positions of its columns in *t. */
 static bool
 is_own_heading(CsvTable *t, const CsvRow *row)
 {
@@ -106,7 +108,7 @@ is_own_heading(CsvTable *t, const CsvRow *row)
 	return true;
 }
 
-/* Names of columns that become members of an object have to be there, and to differ. */
+/* Checks the names of the columns that become members of a JSON object. They must be distinct UTF-8 and not empty. */
 static Status
 check_names(const CsvTable *t)
 {
@@ -157,14 +159,14 @@ choose_columns(CsvTable *t, const CsvOptions *o)
 	return t->object && t->headed ? check_names(t) : ST_OK;
 }
 
-/* People often give the column of the keys one of these names. A key may have such a name, too. */
+/* Returns true if the cell is a usual name for a key column. It could also be a key that happens to have that name. */
 static bool
 is_key_name(kv_bytes cell)
 {
 	return is_named(cell, "key") || is_named(cell, "id") || is_named(cell, "name");
 }
 
-/* Does the first row name the columns? */
+/* Decides whether the first row is a heading, and sets t->headed. Returns USAGE if the user has to decide. */
 static Status
 find_heading(CsvTable *t, const CsvOptions *o, const CsvLook *look)
 {
@@ -188,7 +190,7 @@ find_heading(CsvTable *t, const CsvOptions *o, const CsvLook *look)
 	return ST_OK;
 }
 
-/* The line that tells spreadsheets the delimiter: sep=; */
+/* Consumes a first line such as "sep=;", which tells spreadsheets the delimiter, and adopts that delimiter. */
 static Status
 take_separator_line(CsvTable *t, Lines *l, Slice *sample)
 {
@@ -249,7 +251,7 @@ cell_of(const CsvRow *row, size_t column, Buf *memory, kv_bytes *out)
 	return ST_OK;
 }
 
-/* {"name":"cell",...} of all columns but the key. */
+/* Writes all columns of a row but the key as a JSON object: {"name":"cell",...}. */
 static Status
 object_of(const CsvTable *t, const CsvRow *row, Buf *memory, Buf *out)
 {
@@ -271,7 +273,10 @@ object_of(const CsvTable *t, const CsvRow *row, Buf *memory, Buf *out)
 	return buf_append(out, "}", 1);
 }
 
-/* A key that comes again replaces what was stored: only if somebody says that the column is the key. */
+/*
+ * Returns USAGE if an earlier row had this key with another value, unless an option or the heading has named the key
+ * column. The row would otherwise silently replace the earlier one.
+ */
 static Status
 check_repeat(CsvTable *t, const Record *r)
 {
