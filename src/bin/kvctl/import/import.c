@@ -67,7 +67,7 @@ hint_after_failure(const Import *m)
 	return m->defers ? DEFERRED_HINT : "some keys are stored; a new import replaces them";
 }
 
-/* After the commands of a file. */
+/* Ends the replay of a file's commands: checks the caches, restores the deadlines, and counts the imported keys. */
 static Status
 end_replay(Import *m)
 {
@@ -79,7 +79,10 @@ end_replay(Import *m)
 	return import_count_owned(m);
 }
 
-/* A server of an earlier release refuses this. Any other failure is one that the import itself meets and reports. */
+/*
+ * Tells kvd that an import begins. The result is ignored: a server of an earlier release refuses the command, and the
+ * import itself will meet and report any other failure.
+ */
 static void
 announce_import(const Import *m)
 {
@@ -167,7 +170,10 @@ import(Import *m, const char *from, bool names_database)
 	return st == ST_OK ? finish(m, false) : fail(m, st, DEFERRED_HINT);
 }
 
-/* --corrupt-tail is no ARG_SIZE: as in Redis, 0 turns it off, and a small number of bytes is no mistake. */
+/*
+ * Parses the options that say which damage a file may have. --corrupt-tail is not an ARG_SIZE, because 0 turns it off,
+ * as in Redis, and a small number of bytes is no mistake.
+ */
 static int
 parse_tolerance(Import *m, const Args *a, bool is_file)
 {

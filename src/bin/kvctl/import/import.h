@@ -30,78 +30,106 @@
 
 typedef struct SourceAddress {
 	char host[256];
-	uint16_t port; /* 0: `host` is the path of a Unix socket */
+	/* The TCP port, or 0 if `host` is the path of a Unix socket. */
+	uint16_t port;
 	char shown[264];
 	bool tls;
-	const char *ca;         /* or TLS_SYSTEM_CA */
-	const char *cert, *key; /* of kvctl; empty: none */
-	const char *side;       /* "source" or "target", as in the names of those options; NULL: it has none */
+	/* The file of CA certificates that verify the server, or TLS_SYSTEM_CA. */
+	const char *ca;
+	/* The files of kvctl's client certificate and key. Each is empty if it was not given. */
+	const char *cert, *key;
+	/* "source" or "target": how the TLS options begin, as in --source-ca. NULL if the command has no such options. */
+	const char *side;
 	Buf user, password;
-	int database; /* -1: the URL names none */
+	/* The database that the URL names, or -1 if it names none. */
+	int database;
 } SourceAddress;
 
-/* The path of a Unix socket counts as one. */
+/* Returns true if `text` names a Redis server: a redis://, rediss:// or unix:// URL, or the path of a Unix socket. */
 bool source_is_url(const char *text);
-/* USAGE. It overwrites the password in `url`, which `ps` shows to all. */
+/*
+ * Parses the URL of a Redis. Returns USAGE if it is malformed. The password in `url` is overwritten, because `ps` shows
+ * a command line to all users.
+ */
 KV_CHECK Status source_address_parse(const char *url, SourceAddress *out);
-/* Takes the options --SIDE-ca, --SIDE-cert and --SIDE-key, in this order. USAGE. */
+/*
+ * Sets the TLS files of an address. `option` has the values of --SIDE-ca, --SIDE-cert and --SIDE-key, in this order.
+ * Returns USAGE if one is given for a URL without TLS, or a key without a certificate.
+ */
 KV_CHECK Status source_address_set_tls(SourceAddress *a, const char *side, const kv_bytes *const option[3]);
 
 typedef struct Source {
 	const SourceAddress *address;
 	Conn conn;
 	Buf in, out;
-	size_t at; /* what comes before has been taken */
+	/* The offset of the first unread byte in `in`. */
+	size_t at;
 	bool has_answered;
 } Source;
 
-/* Connect and log in, after closing what was open. Close it even if this fails. */
+/* Connects to Redis and logs in, after closing any earlier connection. Call source_close() even if this fails. */
 KV_CHECK Status source_connect(Source *s);
 void source_close(Source *s);
-/* Add a command to `out`; its words are separated by spaces. */
+/* Formats a command, whose words are separated by spaces, and appends it to Source.out without sending it. */
 KV_CHECK Status source_say(Source *s, const char *fmt, ...) KV_PRINTF(2, 3);
 KV_CHECK Status source_send(Source *s);
-/* Receive more bytes. TIMEOUT: none came within wait_ms, or a signal came. CLOSED. */
+/*
+ * Receives more bytes from Redis. Returns TIMEOUT if none came within wait_ms or a signal came, and CLOSED if the
+ * connection is lost.
+ */
 KV_CHECK Status source_receive(Source *s, int wait_ms);
-/* The same, but it waits as long as Redis may be silent, and then fails with CLOSED. */
+/* Waits for more bytes from Redis. Returns CLOSED after a minute of silence, an interrupt or a lost connection. */
 KV_CHECK Status source_await(Source *s);
 static inline Slice
 source_unread(const Source *s)
 {
 	return s->in.len > s->at ? slice_of(s->in.data + s->at, s->in.len - s->at) : slice_of(NULL, 0);
 }
-/* Send `out`, and take the next answer: its first value, and the elements. They live until more is received. */
+/*
+ * Sends the buffered commands, and reads Redis' next answer. *v gets its first value, and *elements (may be NULL) the
+ * encoded elements of an array. Both stay valid until more bytes are received.
+ */
 KV_CHECK Status source_answer(Source *s, RedisValue *v, Slice *elements);
-/* The same, but an error of Redis is BAD_REQUEST. */
+/* Reads the next answer like source_answer(), but returns BAD_REQUEST if that answer is an error. */
 KV_CHECK Status source_expect(Source *s, RedisValue *v, Slice *elements);
 
 /* ---- the import */
 
 #define REPLICATION_ID_MAX 64
-#define IMPORT_STRING_MAX ((size_t) 1 << 30) /* Redis has no larger block of elements */
-#define EOF_MARK_BYTES 40                    /* Redis may send so many after a snapshot */
+/* The longest string that is read from an RDB. Redis has no larger block of elements. */
+#define IMPORT_STRING_MAX ((size_t) 1 << 30)
+/* The length of the end marker that Redis may send after a snapshot. */
+#define EOF_MARK_BYTES 40
 
 typedef struct LeftOut {
 	Slice key;
-	const char *why; /* NULL: the user has been told */
+	/* The message for the user, or NULL if it has been reported already. */
+	const char *why;
 	Status cause;
-	size_t cause_len; /* of the end of `why`, which follows the key's name */
+	/* The length of the cause alone, which is the end of `why`, after the key's name. */
+	size_t cause_len;
 } LeftOut;
 
 #define SAMPLED_FIELDS 8
 
-/* A few fields that have not expired prove that their hash has not. */
+/* A sample of a hash's fields. One field that has not expired proves that the hash still exists. */
 typedef struct FieldSample {
-	/* Checksums of their names; 0: the place is free. */
+	/* Checksums of the names of unexpired and of expired fields. An unused element is 0. */
 	uint32_t live[SAMPLED_FIELDS], expired[SAMPLED_FIELDS];
-	bool some_expired; /* even if they have been deleted since */
-	bool more_expired; /* there may be some that `expired` lacks */
+	/* True if any field has expired, even one that has been deleted since. */
+	bool some_expired;
+	/* True if there may be expired fields that `expired` does not list. */
+	bool more_expired;
 } FieldSample;
 
 typedef struct CopyState {
 	FieldSample fields;
 	bool past_deadline;
-	bool has_shrunk; /* since it got that deadline, so it may have become empty, and then a new key */
+	/*
+	 * True if elements were removed since the key got its deadline. It may then have become empty, and been created
+	 * again without that deadline.
+	 */
+	bool has_shrunk;
 	bool is_deleted;
 } CopyState;
 
@@ -112,19 +140,29 @@ typedef struct NotedCopy {
 
 typedef struct Caches {
 	bool exist[DATABASES];
-	uint64_t made[DATABASES]; /* changes whenever further keys become part of a cache */
-	int coordinator;          /* the shard that keeps those counts */
-	/* A server of an earlier release lacks those counts. */
+	/* For each database, a counter that changes whenever further keys become part of a cache. */
+	uint64_t made[DATABASES];
+	/* The id of the coordinator shard, which keeps the counters in `made`. */
+	int coordinator;
+	/* True if the server is of an earlier release, which has caches but does not keep the counters in `made`. */
 	bool uncounted;
-	uint64_t run; /* a hash of the node's run_id; 0: the node has a cache, or does not tell its evictions */
-	uint64_t evicted; /* by that node since its start */
+	/*
+	 * A hash of the node's run_id, which identifies its current start. It is 0 if the node has a cache, or does not
+	 * report its evictions.
+	 */
+	uint64_t run;
+	/* The number of keys that the node has evicted since its start. It is valid only if `run` is not 0. */
+	uint64_t evicted;
 } Caches;
 
-/* Which damage a file may have. Each member stands for a setting of Redis. */
+/* Which damage an imported file may have. Each member stands for a setting of Redis. */
 typedef struct Tolerance {
-	bool ignores_checksum;  /* rdbchecksum no */
-	bool refuses_truncated; /* aof-load-truncated no */
-	uint64_t corrupt_tail;  /* aof-load-corrupt-tail-max-size */
+	/* True if the checksum of a snapshot is not verified, as with rdbchecksum no. */
+	bool ignores_checksum;
+	/* True if an append-only file that ends inside a command is refused, as with aof-load-truncated no. */
+	bool refuses_truncated;
+	/* A damaged end that is shorter than this many bytes is dropped, as with aof-load-corrupt-tail-max-size. */
+	uint64_t corrupt_tail;
 } Tolerance;
 
 typedef struct Import {
@@ -133,87 +171,142 @@ typedef struct Import {
 	Filling filling;
 	Tolerance tolerance;
 	bool follows;
-	bool skips; /* keys that kvd cannot take are left out */
-	/* Nothing is stored: this is a first pass, or the import goes on only to list its refusals. */
+	/* With --skip-unsupported: keys that kvd cannot store are left out, and the import continues. */
+	bool skips;
+	/*
+	 * True while keys are only checked and nothing is stored: in the first pass over a file, or after a refusal, when
+	 * the import continues only to list further refusals.
+	 */
 	bool checks;
-	bool checked;          /* a first pass has reported all that there is to say */
-	bool defers;           /* commands follow the snapshot, so no key may expire yet, and `owned` is kept */
-	bool spares;           /* they come from a file, and may change only the keys in `owned` */
-	bool has_databases;    /* besides database 0 */
-	bool sharded;          /* a command must not name keys of several slots or shards */
-	bool lacks_field_ttls; /* kvd's release or its feature level does */
-	/* The one database that is imported, and where it goes; -1: all, each to its own number. */
+	/* True after a first pass over the file has printed its warnings, so that the second does not repeat them. */
+	bool checked;
+	/* True if commands follow the snapshot. Deadlines are then deferred, and `owned` is maintained. */
+	bool defers;
+	/* True if the replayed commands come from a file. They may then change only the keys in `owned`. */
+	bool spares;
+	/* True if kvd has other databases than database 0. */
+	bool has_databases;
+	/* True if kvd has shards, so that a command must not name keys of several slots or shards. */
+	bool sharded;
+	/* True if kvd's release or feature level has no TTLs for the fields of hashes. */
+	bool lacks_field_ttls;
+	/*
+	 * The one database of Redis that is imported, and its number in kvd. Both are -1 if all databases are imported,
+	 * each to its own number.
+	 */
 	int only, into;
-	Caches caches;        /* before the first key was stored */
-	Status caches_status; /* not OK: kvd did not tell them */
-	kv_answer *limits;    /* NULL: there is no cache, or the user may not list them */
-	uint64_t term;        /* of the leader that has counted their evictions; 0: kvctl cannot follow those */
-	uint64_t used_caches; /* a bit for each of `limits` that must not evict */
-	uint32_t built_on;    /* a bit for each database that import_check_no_new_cache() has to check */
-	uint64_t looked_ms;   /* by import_look_around() */
+	/* kvd's caches as they were before the first key was stored. */
+	Caches caches;
+	/* The result of asking kvd for `caches`. They are unknown unless it is OK. */
+	Status caches_status;
+	/* kvd's answer to KVD LIMITS. It is NULL if there is no cache, or if the user may not list the limits. */
+	kv_answer *limits;
+	/* The term of the leader that counted the evictions in `limits`, or 0 if kvctl cannot track evictions. */
+	uint64_t term;
+	/* A bit for each cache in `limits` that must not evict, because replayed commands depend on its keys. */
+	uint64_t used_caches;
+	uint32_t built_on; /* a bit for each database that import_check_no_new_cache() has to check */
+	/* When import_look_around() last checked the caches, by the monotonic clock. */
+	uint64_t looked_ms;
 	size_t value_max;
-	kv_shard_map map; /* empty unless `sharded` */
+	/* The map of shards. It is empty unless `sharded` is set. */
+	kv_shard_map map;
 	uint64_t keys, commands, bytes;
-	uint64_t expired;  /* keys that were left out, because their time was over */
-	uint64_t refusals; /* keys that kvd cannot take */
-	Status refusal;    /* of the first one */
-	/* Gets each key or library that is left out, in place of a warning. May be NULL. */
+	/* The number of keys that were left out because they had expired. */
+	uint64_t expired;
+	/* The number of keys that kvd cannot store. */
+	uint64_t refusals;
+	/* The status of the first refusal that fails the import, or OK. */
+	Status refusal;
+	/* A callback that gets each key or library that is left out, in place of a warning. May be NULL. */
 	void (*take_left_out)(void *arg, const LeftOut *entry);
 	void *take_left_out_arg;
-	Arena causes; /* of LeftOut.why */
-	/* Tables of bare keys and of LeftOut, by kvd's database. Those that kvd lacks share the last one. */
+	/* The memory for the texts in LeftOut.why. */
+	Arena causes;
+	/*
+	 * For each database of kvd, `owned` has the names of the keys that this import has written, and `left_out` a
+	 * LeftOut for each key that it skipped. Databases that kvd lacks share the last table of `left_out`.
+	 */
 	KeyTable owned[DATABASES], left_out[DATABASES + 1];
 	KeyTable noted_copies[DATABASES];
 	uint32_t had_keys; /* a bit for each database that was not seen empty before the import */
 	bool told_newer_version;
-	bool met_live_key;  /* expired_check() has refused */
-	bool notes_expired; /* this is a first pass, and it fills `noted_copies` */
+	/* True if expired_check() has refused the import, because an expired copy would replace a live key. */
+	bool met_live_key;
+	/* True during a first pass that records the expired keys in `noted_copies`. */
+	bool notes_expired;
 	Progress progress;
 	SourceAddress address;
 	Source source;
 	char replication_id[REPLICATION_ID_MAX + 1];
-	int selected;    /* the database of the first commands: a replica sends no SELECT of its own */
-	uint64_t offset; /* in Redis' stream of commands: all before it has been added to the batch */
+	/*
+	 * The database that the first replayed commands apply to. A Redis that is itself a replica sends no SELECT before
+	 * them.
+	 */
+	int selected;
+	/* The offset in Redis' replication stream before which all commands have been processed. */
+	uint64_t offset;
 } Import;
 
 /* ---- import.c */
-/* `address` is that of a running Redis, if there is one. It must outlive the import. */
+/* Initializes an import. `address` is that of the running Redis, if there is one, and must outlive the import. */
 void import_open(Import *m, const SourceAddress *address);
-/* Asks the kvd that gets the keys what it can take. */
+/* Makes `client` the destination of the import, and asks that kvd for its features and its largest value. */
 void import_choose_server(Import *m, kv_client *client);
-/* Stores the keys of a file, or of the server if `from` is a URL. */
+/*
+ * Copies the keys of the file `from` into kvd, or those of a running Redis if `from` is a URL. names_database is true
+ * if the URL, and not an option, has chosen a single database.
+ */
 KV_CHECK Status import_copy(Import *m, const char *from, bool names_database);
 void import_close(Import *m);
 
 /* ---- import_limits.c */
-/* Where a database of Redis goes; -1: it is not imported. USAGE: kvd cannot have it. */
+/*
+ * Sets *here to the database of kvd that gets a database of Redis, or to -1 if that one is not imported. Returns USAGE
+ * if kvd has no database of that number.
+ */
 KV_CHECK Status import_database(const Import *m, int database, int *here);
-/* Call this before the first key is stored. A failure matters only to the next function. */
+/* Records kvd's caches. Call it before the first key is stored. import_check_no_cache() reports any failure. */
 void import_note_caches(Import *m);
-/* USAGE: kvd may evict this key unnoticed, and a command of Redis builds on it. NULL: any key of the database. */
+/*
+ * Checks a key in kvd's database `here` whose old value a replayed command depends on. A NULL `key` stands for any key
+ * of the database. Returns USAGE if a cache may evict the key without kvctl noticing.
+ */
 KV_CHECK Status import_check_no_cache(Import *m, int here, const Slice *key);
-/* Whether kvd may evict this key of database 0. */
+/* Whether a key of database 0 lies in a cache, so that kvd may evict it. */
 typedef enum InCache { NOT_IN_CACHE, IN_CACHE, MAYBE_IN_CACHE } InCache;
 InCache import_is_in_cache(kv_client *client, Slice key);
-/* After the last such command. USAGE: their cache has evicted, or their database has got a new one. */
+/*
+ * Call this after the last replayed command. Returns USAGE if a cache with keys that the commands depend on has
+ * evicted, or if their database has got a new cache.
+ */
 KV_CHECK Status import_check_no_new_cache(Import *m);
-/* Between commands. Every few seconds it makes that check early, and fetches the map. */
+/*
+ * Call this between replayed commands. Every few seconds it fetches the map of shards, and checks the caches like
+ * import_check_no_new_cache(), so that a doomed import fails early.
+ */
 KV_CHECK Status import_look_around(Import *m);
-/* These fail with KEY_TOO_LARGE or VALUE_TOO_LARGE. */
+/* These functions check data against kvd's limits. They return KEY_TOO_LARGE or VALUE_TOO_LARGE if it exceeds one. */
 KV_CHECK Status import_check_name(Slice key, bool collection);
-KV_CHECK Status import_check_size(const Import *m, uint64_t bytes); /* of a value or an element */
-KV_CHECK Status import_check_member(uint64_t bytes);                /* of any collection but a list */
-KV_CHECK Status import_check_group(Slice name);                     /* also of a consumer */
+/* Checks the size of a string value or of one element of a collection. */
+KV_CHECK Status import_check_size(const Import *m, uint64_t bytes);
+/* Checks the size of a field name, a member or a stream entry. Elements of lists do not have this limit. */
+KV_CHECK Status import_check_member(uint64_t bytes);
+/* Checks the length of the name of a consumer group or of a consumer. */
+KV_CHECK Status import_check_group(Slice name);
 KV_CHECK Status import_check_request(const Slice *word, size_t n);
 KV_CHECK Status import_check_item(const Import *m, Slice key, CollectionType type, const Item *item);
-/* The slot or the shard of a key. All keys of a command must have the same. */
+/* Returns the slot of a key if keys are hashed, and otherwise its shard. All keys of a command must agree in it. */
 int import_slot_or_shard(const Import *m, int database, Slice key);
 int import_shard_of_place(const Import *m, int place);
-/* Fetch the map again. OUTCOME_UNKNOWN: a write was repeated whose receipt may have left with a shard. */
+/*
+ * Fetches the map of shards again. Returns OUTCOME_UNKNOWN if a write was repeated while a shard was removed, because
+ * the receipt that prevents a second execution may have left with that shard.
+ */
 KV_CHECK Status import_refresh_map(Import *m);
 
 /* ---- import_keys.c */
-/* A warning. The second form is for what a first pass has said already. */
+/* Prints a warning. The macro import_warn() stays silent if a first pass has printed the warnings already. */
 void import_tell(const Import *m, const char *fmt, ...) KV_PRINTF(2, 3);
 #define import_warn(m, ...) ((m)->checked ? (void) 0 : import_tell(m, __VA_ARGS__))
 /* Warns once if this version of the format is newer than those that kvd knows. */
@@ -223,51 +316,58 @@ KV_CHECK Status import_check_payload(Import *m, Slice key, Slice payload);
 KV_CHECK Status import_visit_fields(Slice payload, ItemVisit visit, void *arg);
 KeyTable *import_left_out(Import *m, int here);
 /*
- * kvd cannot take a key, for the cause in status_detail(). Without Import.skips this reports it, and nothing more is
- * stored. With it the report waits for import_list_left_out(), because a later command may replace the key.
+ * Records that kvd cannot store a key, for the cause in status_detail(). Without Import.skips this reports the key at
+ * once, and nothing more is stored. With Import.skips the report waits for import_list_left_out(), because a later
+ * command may replace the key.
  */
 KV_CHECK Status import_leave_out(Import *m, int here, Slice key, Status cause);
 void import_list_left_out(Import *m);
 /* Fails if keys were refused, and the user has not allowed that. */
 KV_CHECK Status import_verdict(Import *m);
-/* Empties the tables of keys. */
+/* Empties the tables Import.owned, Import.left_out and Import.noted_copies. */
 void import_forget_keys(Import *m);
-/* All records up to the end of an RDB. With Import.checks it only checks them. */
+/* Reads all records up to the end of an RDB snapshot, and stores them. With Import.checks it only checks them. */
 KV_CHECK Status import_records(Import *m, RdbReader *r);
-/* One key, from the answer to DUMP. */
+/* Imports the key that `record` names, with the value in `payload`, which is Redis' answer to DUMP. */
 KV_CHECK Status import_payload(Import *m, Slice payload, RdbRecord *record);
 /* Sends a SCRIPT or FUNCTION command, also across a failover. REQUIRES an empty batch. */
 KV_CHECK Status import_send_everywhere(Import *m, const Slice *word, size_t n);
-/* A FUNCTION command. If kvd refuses it, that counts as a key that kvd cannot take. */
+/* Sends a FUNCTION command to kvd. A refusal is handled like a key that kvd cannot store. */
 KV_CHECK Status import_function(Import *m, const Slice *word, size_t n);
 KV_CHECK Status import_library(Import *m, Slice text);
-/* Set Import.keys to the number of owned keys that exist. */
+/* Sets Import.keys to the number of keys in Import.owned that still exist in kvd. */
 KV_CHECK Status import_count_owned(Import *m);
 
 /* ---- import_file.c, import_server.c */
 KV_CHECK Status import_file(Import *m, const char *path);
-/* names_database: the URL has chosen one, and no option. */
+/* Imports a running Redis. names_database is true if the URL, and not an option, has chosen a single database. */
 KV_CHECK Status import_server(Import *m, bool names_database);
 
 /* ---- import_follow.c */
-/* Apply Redis' commands until a signal comes and all before it are stored. */
+/* Applies Redis' replication stream to kvd until SIGINT or SIGTERM, and then until all earlier writes are stored. */
 KV_CHECK Status import_follow(Import *m);
 
 /* ---- import_expired.c */
-/* Sets Import.had_keys. */
+/* Finds out which databases of kvd have keys before the import, and sets Import.had_keys. */
 void expired_begin(Import *m);
 void expired_sample_item(FieldSample *fields, const Item *item);
 bool expired_is_possible(const CopyState *state);
 KV_CHECK Status expired_note(Import *m, int here, Slice key, CopyState state);
-/* A translated command, whose deadline is deferred, writes this key. `key` is one of its words. */
+/*
+ * Updates the recorded expiry state of a key that a replayed command writes. The command must be translated, and its
+ * deadline deferred. `key` is one of its words and is in database `here`. `selected` is the command's own database.
+ */
 KV_CHECK Status expired_note_write(Import *m, int selected, const Slice *word, size_t n, int here, Slice key);
 void expired_note_flush(Import *m, int here);
 void expired_forget(Import *m, int here, Slice key);
-/* Forgets the noted keys. USAGE: some are live in kvd, and this has listed them. */
+/*
+ * Checks that no key that was recorded as expired is live in kvd, and then forgets the recorded keys. Returns USAGE,
+ * after listing the live keys, if there are any.
+ */
 KV_CHECK Status expired_check(Import *m);
 
 /* ---- import_deadlines.c */
-/* The deadline that a key has while commands are replayed, in ms since 1970. */
+/* Returns the far-future deadline that replaces at_ms while commands are replayed. Both are in ms since 1970. */
 uint64_t deadline_deferred(int64_t at_ms);
 bool deadline_is_deferred(int64_t at_ms);
 /* A command whose deadline is deferred. Its words point into the original and into this struct. */
@@ -275,13 +375,13 @@ typedef struct DeferredCommand {
 	Buf words;
 	char digits[INTEGER_TEXT_MAX];
 } DeferredCommand;
-/* If the command sets a deadline, *word and *n become those of one that sets the deferred one. */
+/* If the command sets a deadline, points *word and *n at an equivalent command that sets the deferred deadline. */
 KV_CHECK Status deadline_defer_command(const Slice **word, size_t *n, DeferredCommand *memory);
-/* False: the server runs a release without TTLs of fields. */
+/* Returns false if the server runs a release without TTLs for the fields of hashes. */
 bool knows_field_deadlines(kv_client *client);
-/* Give each key with a deferred deadline its real one. *keys: how many there were. */
+/* Gives each key with a deferred deadline its real one back, and sets *keys to the number of such keys. */
 KV_CHECK Status deadlines_restore(Import *m, uint64_t *keys);
-/* Of any case. */
+/* Returns true if `word` equals `name`, ignoring case. */
 bool word_is(Slice word, const char *name);
 
 #endif

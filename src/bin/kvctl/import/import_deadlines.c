@@ -16,7 +16,8 @@
 #include "port/clock.h"
 
 #define DEFERRAL_MS UINT64_C(5123456789000000)
-#define WINDOW_MS (UINT64_C(1) << 46) /* to the year 4199: all that Redis takes for a field */
+/* Deadlines before this one, in the year 4199, are deferred. Redis accepts no later one for a field. */
+#define WINDOW_MS (UINT64_C(1) << 46)
 #define MS_PER_S 1000
 
 bool
@@ -55,7 +56,7 @@ static const TimeForm forms[] = {
 };
 enum { AT_MS, AT_S, IN_MS, IN_S, FORMS };
 
-/* Replace a time by the deferred deadline. */
+/* Replaces the word *time, which has the given form, by the deferred deadline in ms since 1970. */
 static Status
 defer(Slice *time, const TimeForm *form, DeferredCommand *memory)
 {
@@ -80,7 +81,7 @@ defer_option(Slice *word, size_t first, size_t n, DeferredCommand *memory)
 	return ST_OK;
 }
 
-/* The options of HSETEX may come before or after its fields. */
+/* Defers the deadline of an HSETEX, whose options may come before or after its fields. */
 static Status
 defer_hsetex(Slice *word, size_t n, DeferredCommand *memory)
 {
@@ -95,7 +96,7 @@ defer_hsetex(Slice *word, size_t n, DeferredCommand *memory)
 	return defer_option(word, at + 2 + 2 * (size_t) fields, n, memory);
 }
 
-/* `word` has room for one more. */
+/* Defers the deadline of a RESTORE. REQUIRES that `word` has room for one more word, ABSTTL. */
 static Status
 defer_restore(Slice *word, size_t *n, DeferredCommand *memory)
 {
@@ -136,7 +137,7 @@ deadline_defer_command(const Slice **given, size_t *n, DeferredCommand *memory)
 	for (const TimeForm *form = forms; form < forms + FORMS && *n >= 3; form++)
 		if (word_is(word[0], form->command)) {
 			word[0] = slice_str("PEXPIREAT");
-			*n = 3; /* its condition has held in Redis */
+			*n = 3; /* drop the condition, which has already held in Redis */
 			return defer(&word[2], form, memory);
 		}
 	return ST_OK;
@@ -148,12 +149,17 @@ typedef struct Pass {
 	RedisBatch *batch;
 	RedisBatch asking;
 	int database;
-	Buf keys; /* that `asking` is about, each after its length */
+	/* The keys that the commands in `asking` are about, each after its length. */
+	Buf keys;
 	uint64_t restored;
-	bool shifts; /* fields of hashes may have deferred deadlines */
+	/* True if fields of hashes may have deferred deadlines, too. */
+	bool shifts;
 } Pass;
 
-/* One step for each of the keys. `left` gets those that may need another one. */
+/*
+ * Sends one KVD SHIFT, which restores deadlines of fields, for each key in `all`. Appends to `left` the keys that may
+ * need another one.
+ */
 static Status
 shift_once(Pass *p, Slice all, Buf *left)
 {
@@ -183,7 +189,7 @@ shift_once(Pass *p, Slice all, Buf *left)
 	return ST_OK;
 }
 
-/* Corrects the deferred deadlines of the fields of the keys that have gathered. */
+/* Restores the deferred deadlines of the fields of the hashes in Pass.keys, and empties that list. */
 static Status
 shift_gathered(Pass *p)
 {
@@ -200,7 +206,7 @@ shift_gathered(Pass *p)
 	return st;
 }
 
-/* Look at the deadlines of the keys that have gathered, and correct those that are deferred. */
+/* Reads the deadlines of the keys in Pass.keys, and restores those that are deferred. */
 static Status
 restore_gathered(Pass *p)
 {
@@ -241,7 +247,10 @@ gather(Pass *p, Slice key)
 	return batch_add(&p->asking, p->database, word, 2, true);
 }
 
-/* It reaches all shards, and all keys that the user may read. A snapshot that has ended is replaced by a new one. */
+/*
+ * Restores the deadlines of one database with a scan, which reaches all shards and all keys that the user may read. If
+ * the scan's snapshot is gone, the scan starts again, as long as it makes progress.
+ */
 static Status
 restore_database(Pass *p)
 {
@@ -263,7 +272,10 @@ restore_database(Pass *p)
 	return st == ST_NOT_FOUND ? restore_gathered(p) : st;
 }
 
-/* An older kvd lists the databases other than 0 only by SCAN, which needs the permission to read all keys. */
+/*
+ * Restores the deadlines of one database of an older kvd. Such a server lists databases other than 0 only by SCAN,
+ * which needs the permission to read all keys.
+ */
 static Status
 restore_database_of_older(Pass *p)
 {
@@ -312,7 +324,7 @@ reads_only_some_keys(kv_client *client)
 	return code == KV_DENIED;
 }
 
-/* The keys that this import has stored. It fails at one that the user may write, but not read. */
+/* Restores the deadlines of the keys that this import has stored. Fails at a key that the user may not read. */
 static Status
 restore_owned(Pass *p, const KeyTable *owned)
 {

@@ -12,14 +12,19 @@
 #include "import_replay.h"
 #include "common/cut.h"
 
-/* Where a command has its keys. One that is not listed has only the first argument. */
+/* Which arguments of a command are keys. A command that is not listed has one key, its first argument. */
 typedef struct KeyPositions {
 	const char *name;
-	size_t first, last, step; /* last 0: to the end */
-	size_t count_at;          /* the place of a number, after which come so many more keys; 0: none */
-	size_t written;           /* the place of the only key that it writes; 0: it writes all */
-	const char *option;       /* a word after which comes one more key, the one that it writes */
-	bool independent;         /* it replaces or deletes each key, whatever the others hold */
+	/* The keys are the words from `first` to `last`, `step` apart. If `last` is 0, they continue to the end. */
+	size_t first, last, step;
+	/* The position of a number that says how many further keys follow it, or 0 if the command has no such number. */
+	size_t count_at;
+	/* The position of the only key that the command writes, or 0 if it writes all its keys. */
+	size_t written;
+	/* An option, such as STORE, that is followed by the key that the command writes. May be NULL. */
+	const char *option;
+	/* True if the command replaces or deletes each key, regardless of what the other keys contain. */
+	bool independent;
 } KeyPositions;
 
 static const KeyPositions places[] = {
@@ -61,7 +66,7 @@ typedef struct Touched {
 	Slice key;
 	int database;
 	bool written;
-	/* Not NULL: `key` is a pattern, whose star SORT replaces by each element of this key. */
+	/* If this is not NULL, `key` is a pattern of SORT, whose star stands for each element of the key *sorted. */
 	const Slice *sorted;
 } Touched;
 
@@ -98,7 +103,7 @@ takes_pattern(const Slice *word, size_t at)
 	return word_is(word[0], "sort") && (word_is(word[at], "by") || word_is(word[at], "get"));
 }
 
-/* "user:*->name" gives "user:" and "". False: it has no star, and names no keys. */
+/* Splits a pattern of SORT at its star: "user:*->name" gives "user:" and "". Returns false if there is no star. */
 static bool
 split_pattern(Slice pattern, Slice *before, Slice *after)
 {
@@ -197,7 +202,10 @@ own_pattern(Replay *r, const Touched *t)
 	}
 }
 
-/* arg: points to a bool, true if the command replaces the key anyway. */
+/*
+ * A TouchedVisit that makes the import the owner of a key. `replaces` points to a bool, which is true if the command
+ * replaces the key anyway, so that kvd's old key need not be deleted first.
+ */
 static Status
 own_key(Replay *r, const Touched *t, void *replaces)
 {
@@ -228,7 +236,10 @@ take_back(Replay *r, const Touched *t, void *unused)
 	return ST_OK;
 }
 
-/* A first pass does not know the elements that SORT has, so a pattern stands for every key that it could name. */
+/*
+ * Returns true if the key was left out. A first pass does not know the elements that SORT will see, so a pattern stands
+ * for every key that it could name.
+ */
 static bool
 is_left_out(Replay *r, const Touched *t)
 {
@@ -261,7 +272,10 @@ check_key(Replay *r, const Touched *t, void *command)
 					   (int) (name->len & 63), (const char *) name->data);
 }
 
-/* Redis names its commands by their types. A key whose name is too long for a collection is a string. */
+/*
+ * Returns true if the command may create a collection. The start of a command's name tells its type. For RENAME and
+ * COPY, a source whose name is too long for a collection must be a string.
+ */
 static bool
 may_make_collection(const Slice *word)
 {
@@ -277,7 +291,8 @@ may_make_collection(const Slice *word)
 
 typedef struct Checked {
 	const Slice *word;
-	int place; /* of its first key; -1: none has come */
+	/* The slot or shard of the command's first key, or -1 before that key is visited. */
+	int place;
 } Checked;
 
 static Status
@@ -370,7 +385,7 @@ check_no_cache(Replay *r, const Touched *t, void *unused)
 	return import_check_no_cache(r->import, t->database, t->sorted == NULL ? &t->key : NULL);
 }
 
-/* Each command is first translated as in a first pass, so one that is refused changes nothing. */
+/* Applies a command to its keys. The command is first translated as a dry run, so a refused one changes nothing. */
 static Status
 apply_to_keys(Replay *r, Slice *word, size_t n)
 {
@@ -396,7 +411,10 @@ apply_to_keys(Replay *r, Slice *word, size_t n)
 	return translate_command(r, word, n);
 }
 
-/* MSET and DEL become one command for each key: keys may be in different shards, or one may be left out. */
+/*
+ * Applies a command, and splits MSET and DEL into one command for each key. Their keys may be in different shards, or
+ * one of them may be left out.
+ */
 static Status
 apply_to_each_key(Replay *r, Slice *word, size_t n)
 {
@@ -428,7 +446,7 @@ flush_owned(Replay *r, int database)
 	return ST_OK;
 }
 
-/* A database that may be divided among the shards cannot be flushed in a transaction. */
+/* Empties a database of a kvd with shards. One that may be divided among them cannot be flushed in a transaction. */
 static Status
 flush_in_shards(Replay *r, int database)
 {
@@ -474,7 +492,10 @@ apply_flush(Replay *r, bool all)
 	return ST_OK;
 }
 
-/* A command of a file must not touch what kvd had before. The first pass sees kvd as it was then. */
+/*
+ * Returns BAD_VERSION unless kvd's answer to `question` is 0 or empty, because `command` of a file must not touch what
+ * kvd had before. Only the first pass asks, since it sees kvd as it was before the import.
+ */
 static Status
 require_nothing(Replay *r, const Slice *question, size_t n, const char *command)
 {

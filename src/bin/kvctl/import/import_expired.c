@@ -41,7 +41,7 @@ expired_begin(Import *m)
 	kv_set_allowed(client, 0);
 }
 
-/* A space follows each name. */
+/* Returns true if `word` is in the list `names`, ignoring case. A space must follow each name in the list. */
 static bool
 is_among(Slice word, const char *names)
 {
@@ -64,7 +64,7 @@ is_past(Slice deferred_deadline)
 
 typedef enum FieldChange { FIELD_LIVES, FIELD_KEEPS_TTL, FIELD_EXPIRED, FIELD_DELETED } FieldChange;
 
-/* False: the sample does not have `old`. */
+/* Replaces one element `old` of the sample by `checksum`. Returns false if the sample does not have `old`. */
 static bool
 replace_checksum(uint32_t sample[SAMPLED_FIELDS], uint32_t old, uint32_t checksum)
 {
@@ -85,7 +85,10 @@ has_live_field(const FieldSample *fields)
 	return false;
 }
 
-/* Redis also logs the missing fields of a command that changes the TTLs of several. Then `exists` is false. */
+/*
+ * Records a change of one field in the sample. `exists` is false if the field may be missing: Redis also logs the
+ * missing fields of a command that changes the TTLs of several.
+ */
 static void
 sample_field(FieldSample *fields, Slice name, FieldChange change, bool exists)
 {
@@ -127,7 +130,7 @@ sample_words(FieldSample *fields, const Slice *word, size_t n, size_t step, Fiel
 		sample_field(fields, word[i], change, true);
 }
 
-/* A command with FIELDS n field ..., before or after its options. */
+/* Records in the sample a command that has "FIELDS n field ...", before or after its options. */
 static void
 sample_listed(FieldSample *fields, const Slice *word, size_t n)
 {
@@ -149,7 +152,7 @@ sample_listed(FieldSample *fields, const Slice *word, size_t n)
 		sample_field(fields, word[i], change, step == 2 || count == 1);
 }
 
-/* False: the command is not about the fields of a hash. */
+/* Records a command in the sample. Returns false if the command is not about the fields of a hash. */
 static bool
 sample_command(FieldSample *fields, const Slice *word, size_t n)
 {
@@ -216,7 +219,7 @@ state_of(const Import *m, int here, Slice key)
 	return copy != NULL ? copy->state : (CopyState){ 0 };
 }
 
-/* is_first: the state is that of the command's first key. */
+/* Updates the expiry state of a key that the command writes. is_first is true for the command's first key. */
 static Status
 change_state(CopyState *s, const Slice *word, size_t n, bool is_first)
 {
@@ -269,7 +272,10 @@ expired_note_write(Import *m, int selected, const Slice *word, size_t n, int her
 
 /* ---- which of them kvd has */
 
-/* By the answer to PEXPIRETIME. A deferred deadline is that of a copy, which an unfinished import has left. */
+/*
+ * Returns true if kvd's answer to PEXPIRETIME shows a live key. A key with a deferred deadline does not count, because
+ * an unfinished import has left it.
+ */
 static bool
 is_live(int64_t deadline_ms)
 {

@@ -21,28 +21,36 @@
 
 #define READ_BYTES ((size_t) 256 << 10)
 #define MAGIC_BYTES 6
-#define HEADER_BYTES 512 /* the properties of a snapshot end before that */
+/* The properties at the start of a snapshot end within this number of bytes. */
+#define HEADER_BYTES 512
 #define MANIFEST_BYTES_MAX ((size_t) 1 << 20)
-#define FRESH_S 10 /* a script is not warned of a snapshot that it has just made */
+/* Without a terminal, a snapshot younger than this gets no warning about its age: a script has just made it. */
+#define FRESH_S 10
 
 typedef struct Part {
 	int fd;
-	char name[FS_PATH_MAX]; /* in its folder; "": the user has named this file */
+	/* The name of the file in its folder. It is empty if the user has named this file directly. */
+	char name[FS_PATH_MAX];
 } Part;
 
 typedef struct Files {
 	Import *import;
 	const char *path;
-	ARRAY_OF(Part) parts; /* in the order of their writes. All are open, because Redis may remove them */
-	uint64_t size;        /* of all */
-	bool rereadable;      /* there is a first pass */
+	/* The files to read, in the order of their writes. All are opened at the start, because Redis may remove them. */
+	ARRAY_OF(Part) parts;
+	/* The total size of the parts, in bytes. */
+	uint64_t size;
+	/* True if all parts can be read twice, which allows a first pass that only checks. */
+	bool rereadable;
 	bool has_commands;
 	Replay replay;
-	/* Of the part that is being read: */
+	/* The remaining fields describe the part that is being read. */
 	int fd;
 	Buf in;
-	size_t at;      /* what comes before has been taken */
-	uint64_t bytes; /* that were read */
+	/* The offset of the first unread byte in `in`. */
+	size_t at;
+	/* The number of bytes of this part that have been read into `in` so far. */
+	uint64_t bytes;
 	bool ended;
 } Files;
 
@@ -78,7 +86,10 @@ add_part(Files *f, int fd, const char *name, bool first)
 	return ST_OK;
 }
 
-/* "file NAME seq 1 type b". The type is b for the base, i for commands, and h for a file that is no longer needed. */
+/*
+ * Opens the file of one line of a manifest, such as "file NAME seq 1 type b". The type is b for the base, i for
+ * commands, and h for a file that is no longer needed.
+ */
 static Status
 add_listed_part(Files *f, const char *folder, const Words *w)
 {
@@ -125,7 +136,7 @@ read_manifest(Files *f, const char *folder, const char *path)
 	return st != ST_OK || f->parts.buf.len > 0 ? st : status_fail(ST_CORRUPT, "the manifest lists no file");
 }
 
-/* An FsListFn. */
+/* An FsListFn that copies the name of the folder's manifest to `found`. Returns USAGE at a second manifest. */
 static Status
 note_manifest(void *found, const char *name)
 {
@@ -187,7 +198,7 @@ unread(const Files *f)
 	return f->in.len > f->at ? slice_of(f->in.data + f->at, f->in.len - f->at) : slice_of(NULL, 0);
 }
 
-/* Until so many bytes are unread, or the file ends. */
+/* Reads from the file until at least `wanted` unread bytes are buffered, or the file ends. */
 static Status
 read_ahead(Files *f, size_t wanted)
 {
@@ -214,7 +225,7 @@ read_ahead(Files *f, size_t wanted)
 	return ST_OK;
 }
 
-/* An RdbSource. */
+/* An RdbSource that hands the next bytes of the file to the reader of the snapshot. */
 static Status
 give_bytes(void *files, Slice *bytes)
 {
@@ -291,7 +302,7 @@ warn_of_base(const Files *f)
 		f->path);
 }
 
-/* redis-cli --rdb leaves the mark in a pipe. */
+/* Returns true if `s` is the marker that ends a snapshot, which redis-cli --rdb leaves in a pipe. */
 static bool
 is_eof_mark(Slice s)
 {
@@ -311,7 +322,10 @@ has_command_header(Slice s)
 		   slice_has_prefix(s, slice_str("$"));
 }
 
-/* Redis does not read what follows a dump. But an append-only file may have any name, so commands still count. */
+/*
+ * Skips what follows a dump, with a warning, because Redis does not read it either. Commands are not skipped, since an
+ * append-only file may have any name.
+ */
 static Status
 drop_bytes_after_dump(Files *f)
 {
@@ -367,7 +381,10 @@ read_snapshot(Files *f, bool alone)
 
 /* ---- the commands */
 
-/* A damaged length makes all later commands look like one argument. */
+/*
+ * Returns true if another command begins inside an incomplete one. That is a sign of a damaged length, which makes all
+ * later commands look like one argument.
+ */
 static bool
 hides_commands(Slice cut)
 {
@@ -394,8 +411,9 @@ after_whole_commands(const Files *f)
 }
 
 /*
- * A power failure may leave zeros or old blocks at the end of the last file. As in Redis, the size counts from the last
- * whole command, and an open MULTI is left out too.
+ * Drops a damaged end of the last file, or returns CORRUPT unless it is shorter than --corrupt-tail. A power failure
+ * may leave zeros or old blocks there. As in Redis, the size counts from the last whole command, and an open MULTI is
+ * left out too.
  */
 static Status
 drop_corrupt_tail(Files *f, bool last)
@@ -413,7 +431,10 @@ drop_corrupt_tail(Files *f, bool last)
 	return replay_send(&f->replay);
 }
 
-/* Zeros in the line of a length never end that line, so the command only seems to be cut. */
+/*
+ * Returns true if an incomplete command ends in zero bytes within the line of a length. Such a line never ends, so the
+ * command is damaged and only seems to be truncated.
+ */
 static bool
 has_zeros_in_length(Slice cut)
 {
@@ -424,7 +445,10 @@ has_zeros_in_length(Slice cut)
 	return cut.len > 0 && memchr(cut.data, '\n', cut.len) == NULL && cut.data[cut.len - 1] == '\0';
 }
 
-/* A crash of Redis may cut its last write, which it has not confirmed. Redis drops that, too. */
+/*
+ * Checks the unread bytes at the end of a file. A crash of Redis may truncate its last write, which it has not
+ * confirmed. That write is dropped with a warning, as Redis would drop it. Returns CORRUPT for other damage.
+ */
 static Status
 check_end(Files *f, bool last)
 {
@@ -472,7 +496,8 @@ read_commands(Files *f, bool last)
 		progress_update(&m->progress, m->keys, m->bytes);
 		if (f->ended)
 			return check_end(f, last);
-		KV_TRY(read_ahead(f, 2 * rest.len + 1)); /* a long MULTI is not parsed anew after each read */
+		/* Doubling the input avoids parsing a long MULTI again after each read. */
+		KV_TRY(read_ahead(f, 2 * rest.len + 1));
 	}
 }
 
@@ -501,7 +526,10 @@ copy_rest(Files *f, int to)
 	return ST_OK;
 }
 
-/* Only a first pass can tell which of kvd's keys the commands would replace by expired copies. */
+/*
+ * Copies a pipe that has commands to a temporary file, so that it can be read twice. Only a first pass can tell which
+ * of kvd's keys the commands would replace by expired copies.
+ */
 static Status
 copy_pipe_with_commands(Files *f, Part *part)
 {

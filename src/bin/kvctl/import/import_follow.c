@@ -18,16 +18,19 @@
 
 #define REPORT_NS 1000000000
 #define WAIT_MS 200
-#define SILENCE_NS (UINT64_C(120) * REPORT_NS) /* Redis sends a PING every ten seconds */
+/* The connection counts as lost after this much silence. Redis sends a PING every ten seconds. */
+#define SILENCE_NS (UINT64_C(120) * REPORT_NS)
 #define RECONNECTS 30
 
 typedef struct Follower {
 	Import *import;
-	Source asked; /* a second connection, on which Redis says how far it is */
+	/* A second connection, on which kvctl asks Redis for its replication offset. */
+	Source asked;
 	Replay replay;
 	uint64_t lag, told_lag;
 	uint64_t heard_ns, reported_ns;
-	uint64_t until; /* the offset at which to end; 0: no signal has come */
+	/* One more than the replication offset at which to stop, or 0 while no signal has come. */
+	uint64_t until;
 } Follower;
 
 static volatile sig_atomic_t ending;
@@ -39,7 +42,7 @@ on_signal(int signo)
 	ending = 1;
 }
 
-/* Store all that has come whole. */
+/* Stores all complete commands that have been received, and advances Import.offset past them. */
 static Status
 apply_received(Follower *f)
 {
@@ -55,7 +58,7 @@ apply_received(Follower *f)
 
 /* ---- the lag */
 
-/* How far Redis is. BUSY: it runs a long script, and does not say. */
+/* Asks Redis for its replication offset. Returns BUSY if Redis does not answer because it runs a long script. */
 static Status
 ask_offset(Follower *f, uint64_t *offset)
 {
@@ -99,7 +102,7 @@ show_lag(Follower *f)
 	f->told_lag = f->lag;
 }
 
-/* Tell Redis what is stored, and the user what is not. After a signal, fix the offset at which to end. */
+/* Once a second, acknowledges the stored offset to Redis and shows the lag. After a signal, sets Follower.until. */
 static Status
 report(Follower *f)
 {

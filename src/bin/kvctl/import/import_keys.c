@@ -103,7 +103,7 @@ import_list_left_out(Import *m)
 	arena_free(&m->causes);
 }
 
-/* A program that runs kvctl may have its own name for the option. */
+/* Returns the name of --skip-unsupported for messages. A program that runs kvctl may have its own name for it. */
 static const char *
 skip_option(void)
 {
@@ -151,19 +151,25 @@ typedef struct ImportedKey {
 	Expiry expiry;
 	bool stores;
 	CopyState copy;
-	bool has_expired; /* the key, or one of its fields */
-	Status refusal;   /* the first thing about it that kvd cannot take; status_detail() has the text */
-	bool failed;      /* the failure is kvd's, and names its key */
+	/* True if the key, or one of its fields, has expired. */
+	bool has_expired;
+	/* The first reason why kvd cannot store the key, or OK. status_detail() has the text. */
+	Status refusal;
+	/* True if writing to kvd has failed. The message of such a failure already names its key. */
+	bool failed;
 } ImportedKey;
 
-/* A command that follows may still renew it. */
+/* Returns true if a deadline has passed for good. That is never so while a later command may still renew the key. */
 static bool
 is_over(const Import *m, uint64_t deadline_ms)
 {
 	return !m->defers && deadline_ms <= clock_wall_ms();
 }
 
-/* Call this before any part of the copy is stored. With --follow there is no first pass, so kvd is asked at once. */
+/*
+ * Records whether the key from Redis has expired. Call this before any part of it is stored. With --follow there is no
+ * first pass, so kvd is asked at once.
+ */
 static Status
 note_copy(const ImportedKey *k)
 {
@@ -212,14 +218,16 @@ take_item(void *arg, const Item *item)
 	return st;
 }
 
-/* The reader refuses only sizes that no Redis writes. */
+/*
+ * Turns VALUE_TOO_LARGE from the RDB reader into CORRUPT, because the reader refuses only sizes that no Redis writes.
+ */
 static Status
 damage_if_too_large(Status st)
 {
 	return st == ST_VALUE_TOO_LARGE ? status_prefix(ST_CORRUPT, "a length is damaged") : st;
 }
 
-/* No part of a collection stays. */
+/* Leaves out the current key, and deletes any part of its collection that has been stored already. */
 static Status
 abandon_key(Import *m, Status cause)
 {
@@ -234,7 +242,7 @@ abandon_key(Import *m, Status cause)
 	return batch_send(&m->batch);
 }
 
-/* A key of which nothing is left must not replace a live one. */
+/* Finishes storing a key. A hash whose fields have all expired is skipped, so that it does not replace a live key. */
 static Status
 end_key(Import *m, const ImportedKey *k)
 {
@@ -344,7 +352,10 @@ import_visit_fields(Slice payload, ItemVisit visit, void *arg)
 
 /* ---- all records */
 
-/* A receipt tells nothing of the other shards. But shards take each of these commands twice, even FUNCTION DELETE. */
+/*
+ * With shards the command is simply repeated after a failure, because a receipt tells nothing about the other shards.
+ * Shards accept each of these commands twice, even FUNCTION DELETE.
+ */
 Status
 import_send_everywhere(Import *m, const Slice *word, size_t n)
 {

@@ -23,8 +23,10 @@
 #include "kv_raw.h"
 
 #define LOOK_EVERY_MS 5000
-#define WORD_FRAMING 16    /* bytes that the Redis protocol adds to an argument, at most */
-#define REQUEST_SPARE 1024 /* bytes for the head of a call, a SELECT and a deadline */
+/* The most bytes that the Redis protocol adds to an argument. */
+#define WORD_FRAMING 16
+/* The bytes of a request that are reserved for the header of a CALL, a SELECT and a deadline. */
+#define REQUEST_SPARE 1024
 
 Status
 import_database(const Import *m, int database, int *here)
@@ -37,7 +39,7 @@ import_database(const Import *m, int database, int *here)
 		*here, !m->has_databases ? "only database 0 in these shards" : "the databases 0 to 15");
 }
 
-/* The rest of the line of INFO that begins with `name`; empty if there is none. */
+/* Returns what follows `name` on its line in an answer to INFO, or an empty slice if there is no such line. */
 static Slice
 info_field(const kv_answer *info, const char *name)
 {
@@ -53,7 +55,10 @@ info_field(const kv_answer *info, const char *name)
 	return slice_of(rest.data, len);
 }
 
-/* Evictions reveal a cache that has come and gone, unless another cache explains them. Only a monitor sees them. */
+/*
+ * Reads the count of evictions from an older kvd. It reveals a cache that has come and gone, unless another cache
+ * explains the evictions. Only a user with the monitor permission can see it.
+ */
 static Status
 ask_for_evictions(const Import *m, Caches *c)
 {
@@ -78,7 +83,10 @@ ask_for_evictions(const Import *m, Caches *c)
 	return ST_OK;
 }
 
-/* An earlier release tells only whether a database has a cache now. One that refuses INFO is too old to have any. */
+/*
+ * Asks an earlier release of kvd for its caches. It tells only whether a database has a cache now. A server that
+ * refuses INFO is too old to have any.
+ */
 static Status
 ask_older_server(const Import *m, Caches *c)
 {
@@ -97,7 +105,10 @@ ask_older_server(const Import *m, Caches *c)
 	return ask_for_evictions(m, c);
 }
 
-/* A shard whose table of limits lags may still evict for a cache that was removed. */
+/*
+ * Adds up the shards' answers to KVD CACHES. Returns BUSY if their tables of limits differ, because a shard that lags
+ * may still evict for a cache that was removed.
+ */
 static Status
 add_caches(const kv_answer *shards, Caches *c)
 {
@@ -114,7 +125,7 @@ add_caches(const kv_answer *shards, Caches *c)
 	return ST_OK;
 }
 
-/* A single server becomes the first shard. */
+/* Sets Caches.coordinator. A server without shards keeps the default, because it would become the first shard. */
 static Status
 find_coordinator(const Import *m, Caches *c)
 {
@@ -149,7 +160,10 @@ ask_for_limits(const Import *m, kv_answer **limits)
 							limits);
 }
 
-/* Only the leader counts evictions, and only since its start. Within one term, the counts miss nothing. */
+/*
+ * Sets *term to kvd's current term, or to 0 with shards. Only the leader counts evictions, and only since its start, so
+ * two counts can be compared only within one term.
+ */
 static Status
 ask_for_term(const Import *m, uint64_t *term)
 {
@@ -164,7 +178,10 @@ ask_for_term(const Import *m, uint64_t *term)
 	return st;
 }
 
-/* The second question makes sure that no shard has a cache that the list no longer shows. */
+/*
+ * Records kvd's caches and limits in *m. Asking for the caches again at the end makes sure that no shard still has a
+ * cache that the list of limits no longer shows.
+ */
 static Status
 note_caches(Import *m)
 {
@@ -194,7 +211,10 @@ import_note_caches(Import *m)
 	m->looked_ms = clock_mono_ms();
 }
 
-/* A bit for each of the limits that may evict the key, or any key for NULL. The longest prefix decides. */
+/*
+ * Returns a bit for each cache in `limits` that may evict the key, or any key of the database if `key` is NULL. The
+ * limit with the longest matching prefix applies to a key.
+ */
 static uint64_t
 caches_of(const kv_answer *limits, int database, const Slice *key)
 {
@@ -331,7 +351,7 @@ import_check_no_new_cache(Import *m)
 	return st;
 }
 
-/* A question that fails is left to the next look, or to the last check. */
+/* If kvd cannot be asked now, that is ignored: the next call or the final check asks again. */
 Status
 import_look_around(Import *m)
 {

@@ -17,18 +17,20 @@
 
 #define JOINED_BYTES ((size_t) 256 << 10)
 #define JOINED_COMMANDS 1000
-/* A larger MULTI may exceed a transaction of kvd, so each of its commands is a unit. */
+/* A MULTI above one of these limits may not fit into a transaction of kvd, so it is not kept atomic. */
 #define MULTI_BYTES_MAX ((size_t) 1 << 20)
 #define MULTI_WORDS_MAX 20000
 
 typedef struct Waiting {
-	size_t at; /* in Replay.waiting_bytes */
+	/* The offset of the encoded command in Replay.waiting_bytes. */
+	size_t at;
 	int database;
-	int shard; /* replay_shard() */
+	/* The shard that has the command's keys, or 0 if that is not known. */
+	int shard;
 	bool ends_unit;
 } Waiting;
 
-/* Take a command off the front. NOT_FOUND: it has not come whole. */
+/* Parses one command from the front of *in. Returns NOT_FOUND if it is incomplete, and PROTOCOL if it is malformed. */
 static Status
 take_command(Slice *in, Buf *words, Slice **word, size_t *n)
 {
@@ -133,7 +135,10 @@ by_shard(const void *one, const void *other)
 	return a->shard != b->shard ? a->shard - b->shard : (a->at > b->at) - (a->at < b->at);
 }
 
-/* If the transaction is refused, keys may have moved. */
+/*
+ * Sends the commands of one shard as a transaction. If that is refused, keys may have moved, so each command is sent
+ * alone and the map is fetched again.
+ */
 static Status
 send_to_shard(Replay *r, const Waiting *w, size_t n)
 {
@@ -147,7 +152,10 @@ send_to_shard(Replay *r, const Waiting *w, size_t n)
 	return st != ST_OK || b->repeated ? import_refresh_map(r->import) : ST_OK;
 }
 
-/* Commands for different shards share no key, so their order is free. None passes a command of an unknown shard. */
+/*
+ * Groups the commands by shard, and sends each group. Commands for different shards share no key, so they may be
+ * reordered, but never past a command whose shard is unknown.
+ */
 static Status
 send_to_shards(Replay *r, Waiting *w, size_t n)
 {
@@ -254,7 +262,7 @@ replay_ask(Replay *r, const Slice *word, size_t n, RedisValue *v, Slice *element
 
 /* ---- units */
 
-/* The bytes of the next unit. Sets Replay.atomic. */
+/* Sets *unit to the bytes of the next command, or of the next MULTI up to its EXEC. Also sets Replay.atomic. */
 static Status
 take_unit(Replay *r, Slice in, Slice *unit)
 {

@@ -15,55 +15,69 @@
 
 #include "import.h"
 
-/* Begin with { .import = ... }. Free with replay_free(). */
+/* The state for replaying Redis' commands on kvd. Begin with { .import = ... }, and free with replay_free(). */
 typedef struct Replay {
 	Import *import;
-	int database;          /* that Redis has selected */
-	int here;              /* where the present command goes */
-	bool atomic;           /* its unit has to stay in one transaction */
-	bool malformed;        /* the last failure is that bytes are no command */
-	ARRAY_OF(Slice) words; /* of that command */
-	ARRAY_OF(Slice) made;  /* of a translation */
-	Buf payload;           /* of a RESTORE, if kvd would not take its version or its checksum */
+	/* The database that Redis has selected in its stream of commands. */
+	int database;
+	/* The database of kvd that the current command goes to. */
+	int here;
+	/* True if the current command, or the MULTI that contains it, has to stay in one transaction. */
+	bool atomic;
+	/* True if the last failure was caused by input that is not a well-formed command. */
+	bool malformed;
+	ARRAY_OF(Slice) words; /* The words of the current command. */
+	ARRAY_OF(Slice) made;  /* Scratch space for translating a command, usually the words of the result. */
+	/* A resealed copy of a RESTORE payload whose version or checksum kvd would not accept. */
+	Buf payload;
 	DeferredCommand deferred;
-	Buf waiting, waiting_bytes, waiting_words; /* the commands of the next transaction */
+	/*
+	 * The commands that wait for the next transaction: a Waiting for each, their encoded bytes, and scratch space for
+	 * the words of one.
+	 */
+	Buf waiting, waiting_bytes, waiting_words;
 	RedisBatch asking;
-	KeyTable names;                    /* of commands: does kvd have it? */
-	bool asked_policies, has_policies; /* does each node of kvd know DELREF and ACKED? */
-	/* The streams for which Redis has sent XCLAIM. Each key follows a byte with its database here. */
+	/* A cache that says, for each command name, whether kvd has that command. */
+	KeyTable names;
+	/* Whether kvd has been asked yet, and whether all its nodes know the stream options DELREF and ACKED. */
+	bool asked_policies, has_policies;
+	/* The streams for which Redis has sent XCLAIM. Each entry is one byte with kvd's database, and then the key. */
 	KeyTable claims;
 } Replay;
 
 /* ---- import_replay.c */
-/* Store the commands that have come whole, and take them off the front. A MULTI is whole with its EXEC. */
+/* Applies the complete commands at the front of *in, and removes them from it. A MULTI is complete with its EXEC. */
 KV_CHECK Status replay_commands(Replay *r, Slice *in);
-/* Take off the lines that an append-only file has between its commands, such as "#TS:1798379627". */
+/* Skips the annotation lines that an append-only file has between its commands, such as "#TS:1798379627". */
 void replay_skip_notes(Slice *in);
-/* One command that kvd has, for the database Replay.here. With Import.checks it is replay_check(). */
+/* Queues a command that kvd knows for the database Replay.here. With Import.checks it only calls replay_check(). */
 KV_CHECK Status replay_write(Replay *r, const Slice *word, size_t n);
-/* A command about whole databases, in a transaction of its own. */
+/* Sends the queued commands, and then a command about whole databases in a transaction of its own. */
 KV_CHECK Status replay_write_alone(Replay *r, int database, const Slice *word, size_t n);
 KV_CHECK Status replay_send(Replay *r);
-/* Ask kvd. The answer and its elements live until the next question. */
+/* Sends a read command to kvd, ahead of the queued writes. *v and *elements stay valid until the next such read. */
 KV_CHECK Status replay_ask_aside(Replay *r, const Slice *word, size_t n, RedisValue *v, Slice *elements);
-/* The same for a question about keys. It first stores all that waits, and so splits a MULTI. */
+/* Reads from kvd like replay_ask_aside(), but first stores all queued writes, and so may split a MULTI. */
 KV_CHECK Status replay_ask(Replay *r, const Slice *word, size_t n, RedisValue *v, Slice *elements);
 void replay_free(Replay *r);
 
 /* ---- import_effects.c */
 /* Apply a command of Redis to the database Replay.here. */
 KV_CHECK Status replay_apply(Replay *r, Slice *word, size_t n);
-/* Would kvd take this command, which it has, with these keys and of this size? */
+/* Checks that kvd would accept the keys and the size of a command. REQUIRES that kvd knows the command. */
 KV_CHECK Status replay_check(Replay *r, const Slice *word, size_t n);
-/* The shard that has the keys of this command. 0: not known. */
+/* Returns the shard that has the keys of this command, or 0 if that is not known. */
 int replay_shard(Replay *r, const Slice *word, size_t n);
 
 /* ---- import_translate.c */
-/* Write a command, or others that have the same effect. With Import.checks it fails if kvd cannot hold the result. */
+/*
+ * Queues a command of Redis, or other commands that kvd knows and that have the same effect. With Import.checks it
+ * queues nothing, and fails if kvd could not store the result.
+ */
 KV_CHECK Status translate_command(Replay *r, Slice *word, size_t n);
-/* BAD_VERSION: kvd lacks this command. */
+/* Returns BAD_VERSION if kvd lacks the command `name`. */
 KV_CHECK Status translate_check_known(Replay *r, Slice name);
-/* Returns PROTOCOL. */
+/* Records that the arguments of the command `name` are malformed, and returns PROTOCOL. */
 KV_CHECK Status translate_malformed(Replay *r, Slice name);
 
 /* ---- import_streams.c */
@@ -71,7 +85,10 @@ KV_CHECK Status translate_xadd(Replay *r, Slice *word, size_t n);
 KV_CHECK Status translate_xdelex(Replay *r, Slice *word, size_t n);
 KV_CHECK Status translate_xgroup(Replay *r, Slice *word, size_t n);
 KV_CHECK Status translate_xclaim(Replay *r, Slice *word, size_t n);
-/* Redis 7.0 does not tell its replicas how many entries a group has read. So ask it, after the last command. */
+/*
+ * Copies the entries-read counters of consumer groups from Redis, because Redis 7.0 does not replicate them. Call it
+ * after the last command.
+ */
 KV_CHECK Status groups_copy_counters(Replay *r, Source *redis);
 
 #endif

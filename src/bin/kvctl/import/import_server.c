@@ -29,7 +29,7 @@ read_connection(void *arg, Slice *bytes)
 	return ST_OK;
 }
 
-/* The line before the RDB: "$" and its size, or "$EOF:" and a mark that follows it, too. */
+/* Reads the line before a snapshot: "$" and its size, or "$EOF:" and a marker that is repeated after the snapshot. */
 static Status
 take_rdb_line(Source *s, uint64_t *size, bool *marked)
 {
@@ -56,7 +56,7 @@ take_rdb_line(Source *s, uint64_t *size, bool *marked)
 					   (const char *) line.data);
 }
 
-/* `answer` is "FULLRESYNC ID OFFSET". */
+/* Imports the snapshot that follows Redis' answer to PSYNC. `answer` is "FULLRESYNC ID OFFSET". */
 static Status
 import_snapshot(Import *m, Slice answer)
 {
@@ -84,7 +84,10 @@ import_snapshot(Import *m, Slice answer)
 
 /* ---- SCAN and DUMP */
 
-/* keys: the elements of an answer to SCAN, which are no longer in the connection's buffer. */
+/*
+ * Imports one page of keys with DUMP. `keys` has the elements of an answer to SCAN, and must not point into the
+ * connection's buffer. ask_deadline is the command that reads a key's expiry: PEXPIRETIME or PTTL.
+ */
 static Status
 dump_keys(Import *m, int database, Slice keys, const char *ask_deadline)
 {
@@ -160,7 +163,10 @@ dump_libraries(Import *m)
 	return st;
 }
 
-/* NOT_FOUND: the list of databases ends before this one. An error such as BUSY or LOADING does not mean that. */
+/*
+ * Selects a database of Redis. Returns NOT_FOUND if Redis has no such database or denies it, which ends the list of
+ * databases. An error such as BUSY or LOADING is returned as a failure.
+ */
 static Status
 select_database(Import *m, int database, bool has_keys)
 {
@@ -207,7 +213,7 @@ list_databases(Import *m, Buf *listed)
 	return ST_OK;
 }
 
-/* The databases above 0 that have keys. */
+/* Imports the databases above 0 that INFO has listed as having keys. */
 static Status
 scan_listed(Import *m, const Buf *listed, const char *ask_deadline, Buf *page)
 {
@@ -226,7 +232,10 @@ scan_listed(Import *m, const Buf *listed, const char *ask_deadline, Buf *page)
 	return ST_OK;
 }
 
-/* Without a list, each is tried until SELECT fails. Some servers ignore that command, so it would never fail. */
+/*
+ * Imports the databases above 0 when INFO lists none, by trying each until SELECT fails. Some servers accept any
+ * SELECT, so that is tested first.
+ */
 static Status
 scan_unlisted(Import *m, const char *ask_deadline, Buf *page)
 {
@@ -249,7 +258,7 @@ scan_unlisted(Import *m, const char *ask_deadline, Buf *page)
 	return ST_OK;
 }
 
-/* Redis before 7.0 tells only what is left of a TTL. */
+/* Imports all chosen databases with SCAN and DUMP. Redis before 7.0 lacks PEXPIRETIME, and is asked with PTTL. */
 static Status
 import_by_scan(Import *m)
 {
@@ -276,7 +285,7 @@ import_by_scan(Import *m)
 
 /* ---- either way */
 
-/* The lines of an answer to INFO that begin so. */
+/* Counts the lines of an answer to INFO that begin with `start`. */
 static size_t
 count_lines(Slice text, const char *start)
 {
@@ -288,7 +297,10 @@ count_lines(Slice text, const char *start)
 	return n;
 }
 
-/* The user may take this server, or the URL's database, for all data. */
+/*
+ * Warns if Redis has data that this import does not reach: on other nodes of a cluster, or in other databases than the
+ * one in the URL.
+ */
 static Status
 warn_of_other_data(Import *m, bool names_database)
 {

@@ -16,7 +16,8 @@
 
 #define REDIS_PORT 6379
 #define CONNECT_MS 10000
-#define SILENCE_MS 60000 /* as Redis' repl-timeout */
+/* How long Redis may be silent before the connection counts as lost. This is the default of Redis' repl-timeout. */
+#define SILENCE_MS 60000
 #define RECEIVE_BYTES ((size_t) 256 << 10)
 #define SAID_WORDS 8
 
@@ -52,7 +53,7 @@ decode(const char *p, const char *end, Buf *out)
 	return ST_OK;
 }
 
-/* As for redis-cli, one word alone is a password. */
+/* Parses USER:PASSWORD of a URL, and overwrites the password. As for redis-cli, one word alone is a password. */
 static Status
 parse_login(const char *p, const char *at, SourceAddress *out)
 {
@@ -91,7 +92,7 @@ parse_place(const char *p, SourceAddress *out)
 				 : status_fail(ST_USAGE, "write the server as redis://USER:PASSWORD@HOST:PORT/DATABASE");
 }
 
-/* The path has `len` bytes. */
+/* Parses the address of a Unix socket. The first `len` bytes of `path` are the path, and "?db=N" may follow. */
 static Status
 parse_socket(const char *path, size_t len, SourceAddress *out)
 {
@@ -153,7 +154,10 @@ source_address_set_tls(SourceAddress *a, const char *side, const kv_bytes *const
 
 /* ---- bytes */
 
-/* Redis tells a client nothing when it fails at TLS. With TLS 1.3, that client has even finished its handshake. */
+/*
+ * Adds likely TLS causes to the message of a lost connection, and returns CLOSED. Redis tells a client nothing when TLS
+ * fails, and with TLS 1.3 the client has even finished its handshake.
+ */
 static Status
 add_causes_of_tls(const SourceAddress *a)
 {

@@ -20,7 +20,10 @@ is_policy(Slice word)
 	return word_is(word, "keepref") || word_is(word, "delref") || word_is(word, "acked");
 }
 
-/* Sets Replay.has_policies. Not every user may ask for the level. */
+/*
+ * Finds out once whether kvd knows DELREF and ACKED, and sets Replay.has_policies. It asks for the command XDELEX too,
+ * because not every user may ask for the feature level.
+ */
 static Status
 ask_policies(Replay *r)
 {
@@ -38,7 +41,10 @@ ask_policies(Replay *r)
 
 /* ---- XADD and XTRIM */
 
-/* The words of the option that begins here; 0: it is none. *kept: kvd needs it. */
+/*
+ * Returns the number of words of the XADD or XTRIM option at word[0], or 0 if no option begins there. Sets *kept if the
+ * option has to be forwarded to kvd.
+ */
 static size_t
 option_words(const Slice *word, size_t left, bool *kept)
 {
@@ -91,7 +97,7 @@ translate_xadd(Replay *r, Slice *word, size_t n)
 
 /* ---- groups */
 
-/* XGROUP subcommand key group [consumer or id] */
+/* Checks the lengths of the names in "XGROUP subcommand key group [consumer or id]", and queues the command. */
 Status
 translate_xgroup(Replay *r, Slice *word, size_t n)
 {
@@ -103,10 +109,11 @@ translate_xgroup(Replay *r, Slice *word, size_t n)
 typedef struct Group {
 	Slice name, last_id;
 	bool has_counter;
-	int64_t entries_read; /* -1: not known */
+	/* The number of entries that the group has read, or -1 if that is not known. */
+	int64_t entries_read;
 } Group;
 
-/* The next element of an answer to XINFO GROUPS, in RESP2 or RESP3. */
+/* Parses the next group of an answer to XINFO GROUPS, in RESP2 or RESP3. Returns false at the end. */
 static bool
 take_group(Slice *groups, Group *g)
 {
@@ -129,7 +136,7 @@ take_group(Slice *groups, Group *g)
 	return true;
 }
 
-/* The groups that the stream has in kvd, into Replay.made. */
+/* Asks kvd for the consumer groups of a stream, and copies the elements of the answer into Replay.made. */
 static Status
 ask_groups(Replay *r, Slice key)
 {
@@ -159,7 +166,7 @@ acknowledge(Replay *r, Slice key, Slice group, Slice id)
 	return replay_write(r, (Slice[]){ slice_str("XACK"), key, group, id }, 4);
 }
 
-/* Has a group not read the entry yet, or not acknowledged it? */
+/* Sets *needed if one of the groups in Replay.made has not yet read the entry `id`, or has not acknowledged it. */
 static Status
 ask_needed(Replay *r, Slice key, Slice text, StreamId id, bool *needed)
 {
@@ -175,7 +182,7 @@ ask_needed(Replay *r, Slice key, Slice text, StreamId id, bool *needed)
 	return ST_OK;
 }
 
-/* group NULL: XDELEX. XACKDEL passes over an entry that is not pending in its group. */
+/* Emulates XACKDEL for one entry, or XDELEX if `group` is NULL. XACKDEL skips an entry that is not pending. */
 static Status
 delete_entry(Replay *r, Slice key, const Slice *group, Slice policy, Slice text)
 {
@@ -248,7 +255,10 @@ translate_xclaim(Replay *r, Slice *word, size_t n)
 	return replay_write(r, word, n);
 }
 
-/* A group that Redis has moved after the last command stays as it is. */
+/*
+ * Copies the entries-read counter of Redis' group `theirs` to kvd's group of that name. A group whose last delivered id
+ * differs stays as it is, because Redis has advanced it after the last replayed command.
+ */
 static Status
 copy_counter(Replay *r, Slice key, const Group *theirs)
 {

@@ -29,8 +29,12 @@ translate_malformed(Replay *r, Slice name)
 
 typedef struct Repeating {
 	const char *name;
-	size_t head, step; /* the words before the options and the elements; those of one element */
-	size_t member;     /* which of those is a field or member, from 1 on; 0: none */
+	/*
+	 * `head` is the number of words before the options and the elements. `step` is the number of words in one element.
+	 */
+	size_t head, step;
+	/* Which word of an element, counted from 1, is a field or member whose size is checked. It is 0 if none is. */
+	size_t member;
 } Repeating;
 
 static const Repeating repeating[] = {
@@ -40,7 +44,7 @@ static const Repeating repeating[] = {
 	{ "pfadd", 2, 1, 0 }, { "xdel", 2, 1, 0 },  { "xack", 3, 1, 0 },
 };
 
-/* Of ZADD or GEOADD. */
+/* Returns true if `word` is an option of ZADD or GEOADD. */
 static bool
 is_option(Slice word)
 {
@@ -67,7 +71,7 @@ write_pieces(Replay *r, const Slice *word, size_t n, size_t head, size_t step)
 	return ST_OK;
 }
 
-/* A command that exceeds a request becomes several, if it can. */
+/* Queues a command. One that is too large for a request is split into several, if it has a list of elements. */
 static Status
 write_elements(Replay *r, const Slice *word, size_t n)
 {
@@ -90,7 +94,7 @@ write_elements(Replay *r, const Slice *word, size_t n)
 
 /* ---- strings */
 
-/* DELEX key [condition]; DELIFEQ key value */
+/* Translates "DELEX key [condition]" and "DELIFEQ key value" to a plain DEL. */
 static Status
 translate_delete(Replay *r, Slice *word, size_t n)
 {
@@ -98,7 +102,7 @@ translate_delete(Replay *r, Slice *word, size_t n)
 	return replay_write(r, (Slice[]){ slice_str("DEL"), word[1] }, 2);
 }
 
-/* `option`: all that follow the value. Only a deadline or KEEPTTL stays. */
+/* Queues a SET. `option` has all words that followed the value, of which only a deadline or KEEPTTL is kept. */
 static Status
 write_set(Replay *r, Slice key, Slice value, const Slice *option, size_t options)
 {
@@ -128,7 +132,7 @@ translate_set(Replay *r, Slice *word, size_t n)
 	return write_set(r, word[1], word[2], word + 3, n - 3);
 }
 
-/* MSETEX n key value ... [option ...] */
+/* Translates "MSETEX n key value ... [option ...]" to one SET for each key. */
 static Status
 translate_msetex(Replay *r, Slice *word, size_t n)
 {
@@ -143,7 +147,7 @@ translate_msetex(Replay *r, Slice *word, size_t n)
 	return ST_OK;
 }
 
-/* SETBIT and SETRANGE make a string as long as their offset asks. */
+/* Queues a SETBIT or SETRANGE, after checking that the string will not grow beyond kvd's limit to reach the offset. */
 static Status
 check_offset(Replay *r, Slice *word, size_t n)
 {
@@ -155,7 +159,10 @@ check_offset(Replay *r, Slice *word, size_t n)
 	return replay_write(r, word, n);
 }
 
-/* So does BITFIELD key ... SET|INCRBY type offset value. The offset "#2" counts fields of that type. */
+/*
+ * Queues "BITFIELD key ... SET|INCRBY type offset value", after checking that the string will not grow beyond kvd's
+ * limit. An offset such as "#2" counts fields of that type instead of bits.
+ */
 static Status
 check_bitfield(Replay *r, Slice *word, size_t n)
 {
@@ -178,7 +185,10 @@ typedef struct RestoredHash {
 	bool has_deferred;
 } RestoredHash;
 
-/* The deadlines in a payload are not deferred, and may have passed. So such a field is written again. */
+/*
+ * An ItemVisit that writes a field of a restored hash again, with a deferred deadline. The deadlines inside a RESTORE
+ * payload are not deferred, and may have passed.
+ */
 static Status
 defer_field(void *arg, const Item *field)
 {
@@ -195,7 +205,7 @@ defer_field(void *arg, const Item *field)
 						8);
 }
 
-/* RESTORE key ttl payload. A node of a cluster gets a key that moves to it as RESTORE-ASKING. */
+/* Translates "RESTORE key ttl payload", and RESTORE-ASKING, with which a Redis Cluster moves a key to another node. */
 static Status
 translate_restore(Replay *r, Slice *word, size_t n)
 {
@@ -211,7 +221,7 @@ translate_restore(Replay *r, Slice *word, size_t n)
 	KV_TRY(import_visit_fields(word[3], defer_field, &hash));
 	if (!hash.has_deferred || word_is(word[2], "0"))
 		return ST_OK;
-	/* If all fields had expired, the hash is a new one. */
+	/* If all fields had expired, HSETEX has created a new hash, which lacks the key's own deadline. */
 	for (size_t i = 4; i < n; i++)
 		absolute |= word_is(word[i], "absttl");
 	return replay_write(r, (Slice[]){ slice_str(absolute ? "PEXPIREAT" : "PEXPIRE"), word[1], word[2] }, 3);
@@ -305,7 +315,10 @@ count_members(Replay *r, Slice key, double weight, KeyTable *members)
 	return ST_OK;
 }
 
-/* A member's score is the sum of the weights of the sets that have it. weights NULL: each is 1. */
+/*
+ * Stores the result of AGGREGATE COUNT, in which a member's score is the sum of the weights of the sets that have it.
+ * If `weights` is NULL, each weight is 1.
+ */
 static Status
 store_counts(Replay *r, const Slice *word, size_t sets, const Slice *weights, KeyTable *members)
 {
@@ -355,7 +368,7 @@ translate_aggregate(Replay *r, Slice *word, size_t n)
 	return st;
 }
 
-/* GEOSEARCHSTORE target key ...; Valkey 9 also searches in a polygon. */
+/* Queues "GEOSEARCHSTORE target key ...". Returns BAD_VERSION for BYPOLYGON of Valkey 9, which kvd lacks. */
 static Status
 check_shape(Replay *r, Slice *word, size_t n)
 {
@@ -369,8 +382,10 @@ check_shape(Replay *r, Slice *word, size_t n)
 
 static const struct {
 	const char *name;
-	size_t least;                                          /* of its words */
-	Status (*translate)(Replay *r, Slice *word, size_t n); /* NULL: it changes nothing that kvd keeps */
+	/* The least number of words that the command has, including its name. */
+	size_t least;
+	/* Queues the command or its replacement. It is NULL if the command changes nothing that kvd keeps. */
+	Status (*translate)(Replay *r, Slice *word, size_t n);
 } translations[] = {
 	{ "set", 3, translate_set },
 	{ "msetex", 4, translate_msetex },
