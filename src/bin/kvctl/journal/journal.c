@@ -20,10 +20,13 @@
 
 #define DEFAULT_RATE 1000
 #define DEFAULT_PREFIX "kvd:journal:"
-#define RECENT_KEYS 10000  /* are read back after a pause */
-#define PAUSE_NS SECOND_NS /* a longer pause is reported */
+/* The number of latest keys that are read back after a pause. */
+#define RECENT_KEYS 10000
+/* A time without an acknowledgement is reported if it is longer than this. */
+#define PAUSE_NS SECOND_NS
 #define DELETE_KEYS 500
-#define RETRY_US 10000 /* a client without a server must not spin */
+/* The wait after a failed write, so that a client without a server does not spin. */
+#define RETRY_US 10000
 #define PROGRESS_NS (100 * MS_NS)
 #define LATER_HINT "the keys are kept, so check them later with --check"
 
@@ -33,15 +36,20 @@ typedef struct Writing {
 	Journal *journal;
 	uint64_t interval_ns, until_ns;
 	uint64_t serial;
-	uint64_t waits_since_ns; /* the first attempt since the last acknowledgement; 0: there is none */
-	bool told_cause;         /* of this pause */
-	bool owes_check;         /* there was a pause, and the recent keys have not been read since */
+	/* When the first attempt since the last acknowledgement began, or 0 if there has been none. */
+	uint64_t waits_since_ns;
+	/* True if the cause of the current pause has been printed. */
+	bool told_cause;
+	/* True if there was a pause, and the recent keys have not been read back since. */
+	bool owes_check;
 	uint64_t shown_ns;
-	off_t line[RECENT_KEYS]; /* a ring of the positions in the file */
+	/* A ring with the file offsets of the latest acknowledged keys. */
+	off_t line[RECENT_KEYS];
 } Writing;
 
 static volatile sig_atomic_t stops_writing, tells_of_stop;
-static kv_client *volatile cancelled_client; /* by the second signal */
+/* The client whose request the second signal cancels. */
+static kv_client *volatile cancelled_client;
 
 bool
 journal_is_outage(int code)
@@ -69,7 +77,7 @@ choose_prefix(Journal *j, const char *start)
 	return ST_OK;
 }
 
-/* An evicted key would look like a lost one. */
+/* Returns USAGE if the journal's keys would lie in a cache, where an evicted key would look like a lost one. */
 static Status
 refuse_cache(const Journal *j)
 {
@@ -102,7 +110,7 @@ is_here(const char *address)
 	return host[0] != '\0' && net_is_here(host);
 }
 
-/* A user who may not list the members learns only of the node that has answered. */
+/* Warns if a node runs on this machine. For a user who may not list the members, only the connected node is checked. */
 static void
 warn_of_own_machine(const Journal *j)
 {
@@ -132,7 +140,10 @@ cluster_text(const Journal *j, char out[JOURNAL_CLUSTER_MAX])
 		(void) snprintf(out + 2 * i, 3, "%02x", info.cluster_id[i]);
 }
 
-/* A restored backup has a new id, too. It is checked if it has any key of the journal. */
+/*
+ * Fails if the server belongs to another cluster than the journal. A restored backup has a new id too, so a cluster
+ * with any key of the journal is accepted with a warning.
+ */
 static Status
 check_cluster(const Journal *j)
 {
@@ -164,7 +175,7 @@ report_pause(const Journal *j, uint64_t pause_ns)
 	kv_value_free(&view.text);
 }
 
-/* Returns how long the pause has lasted. */
+/* Ends the current wait for an acknowledgement, and returns how long it has lasted, in nanoseconds. */
 static uint64_t
 end_pause(Writing *w)
 {
@@ -194,7 +205,10 @@ note_acknowledged(Writing *w, const char *key)
 	return st == ST_USAGE ? st : ST_OK;
 }
 
-/* Before the first acknowledgement, a refusal is a mistake of the user. Later it belongs to the experiment. */
+/*
+ * Counts a failed write. Before the first acknowledgement, a refusal is the user's mistake and is returned. Later
+ * failures belong to the experiment.
+ */
 static Status
 note_failure(Writing *w, int code)
 {
@@ -247,7 +261,10 @@ show_writing(Writing *w, uint64_t now_ns)
 		journal_show_progress(w->journal, "%s writes acknowledged; Ctrl-C checks them", count);
 }
 
-/* It stops at the first loss. Writes that an outage has prevented are not made up for. */
+/*
+ * Writes keys at the chosen rate until a signal, the time limit or the first loss. It does not catch up after an
+ * outage.
+ */
 static Status
 write_keys(Writing *w)
 {
@@ -279,7 +296,10 @@ fail(const Journal *j, Status st, const char *hint)
 	return ctl_fail_hint(j->ctl, exit_code_of((int) st) == EXIT_ABSENT ? KV_INTERNAL : (int) st, hint);
 }
 
-/* After a loss among the recent keys, only the older ones remain to be read. */
+/*
+ * Reads back all keys, prints the result, and returns the exit code. After a loss among the recent keys, only the older
+ * ones remain to be read.
+ */
 static int
 check_all(Journal *j, bool has_written)
 {
@@ -302,7 +322,7 @@ check_all(Journal *j, bool has_written)
 	return j->lost > 0 ? EXIT_ABSENT : EXIT_DONE;
 }
 
-/* For a user who may not delete ranges. */
+/* Deletes the keys numbered 1 to `last` with DEL, for a user who may not delete ranges. */
 static Status
 delete_by_name(const Journal *j, uint64_t last)
 {
@@ -322,7 +342,7 @@ delete_by_name(const Journal *j, uint64_t last)
 	return ST_OK;
 }
 
-/* This also deletes the writes whose outcome was unknown. */
+/* Deletes all keys of the journal, including those of writes whose outcome was unknown. Returns an exit code. */
 static int
 delete_keys(Journal *j, uint64_t last)
 {
@@ -356,7 +376,10 @@ interrupt(int number)
 	stops_writing = 1;
 }
 
-/* The first signal ends the writes, and a second one the check. */
+/*
+ * Writes keys, checks them, and deletes them unless `keeps` is set. The first signal ends the writes, and a second one
+ * the check. Returns the exit code.
+ */
 static int
 write_and_check(Writing *w, bool keeps)
 {

@@ -16,7 +16,8 @@
 
 #define HEAD "# kvctl journal 1 "
 #define SEAL "# deleted\n"
-#define LINE_BYTES (JOURNAL_KEY_MAX + JOURNAL_CLUSTER_MAX + 32) /* also the first one */
+/* The size of a buffer for any line of the file, including the header. */
+#define LINE_BYTES (JOURNAL_KEY_MAX + JOURNAL_CLUSTER_MAX + 32)
 #define BATCH_KEYS 500
 #define RETRY_US 100000
 
@@ -49,7 +50,7 @@ journal_create(Journal *j)
 	return flush(j);
 }
 
-/* A check may have left the position anywhere. */
+/* Seeks to the end of the file, because a check may have left the position anywhere. Sets *at to that offset. */
 static Status
 seek_end(const Journal *j, off_t *at)
 {
@@ -102,7 +103,7 @@ journal_open(Journal *j)
 	return ST_OK;
 }
 
-/* A power cut may leave zeros in place of the last lines, as on XFS. */
+/* Returns true if `line` is incomplete and the rest of the file is zeros. A power cut may leave that, as on XFS. */
 static bool
 ends_in_zeros(FILE *file, const char *line)
 {
@@ -115,7 +116,10 @@ ends_in_zeros(FILE *file, const char *line)
 	return c == EOF && !ferror(file);
 }
 
-/* NOT_FOUND: the file ends. A last line without its newline was being written when kvctl was killed. */
+/*
+ * Adds the next line of the file to the batch. Returns NOT_FOUND at the end. A last line without its newline is
+ * ignored, because kvctl was killed while it wrote that.
+ */
 static Status
 read_entry(const Journal *j, Batch *b)
 {

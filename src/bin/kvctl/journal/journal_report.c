@@ -12,7 +12,8 @@
 #include "journal.h"
 #include "port/clock.h"
 
-#define LOSSES_SHOWN 10 /* to people */
+/* The most lost keys that are listed in the output for people. */
+#define LOSSES_SHOWN 10
 #define TEXT 32
 
 enum { EVENT, TIME_MS, PAUSE_MS, LEADER, KEY, ACKNOWLEDGED, LOST, FAILED, UNKNOWN, SLOWEST_MS, COLUMNS };
@@ -58,7 +59,10 @@ journal_report_begin(const Journal *j)
 		output_begin(&j->ctl->out, COLUMNS, columns);
 }
 
-/* Returns the file for a sentence, or NULL after it has printed the row instead. */
+/*
+ * If the output is for a program, prints the row and returns NULL. Otherwise returns the stream for the caller's
+ * sentence.
+ */
 static FILE *
 print_row(const Journal *j, const Cell row[COLUMNS])
 {
