@@ -14,7 +14,7 @@
 
 /* ---- a collection in place of a value */
 
-/* Does a program read the result under way, in a format that cannot mark what is left out? */
+/* Returns true if the current result goes to a program, in a format that cannot mark what is left out. */
 static bool
 output_is_unmarked(const Output *o)
 {

@@ -13,7 +13,7 @@
 
 enum { LIMIT, SIZES, LOCAL, COMPACT, REVISIONS, DATABASE };
 
-/* People get their local time, which --at takes. Programs get milliseconds since 1970. */
+/* Formats a time. A table shows local time, which --at accepts. Other formats have milliseconds since 1970. */
 static Cell
 time_cell(const Ctl *ctl, uint64_t ms, char text[MOMENT_TEXT])
 {
@@ -47,7 +47,10 @@ event_row(Ctl *ctl, kv_bytes key, const kv_history_page *page, size_t i, bool va
 	summary_row(ctl, cells, e->type, e->count);
 }
 
-/* Rows of this page and of those after it. Frees the page. Sets *deletion to the version of the newest one shown. */
+/*
+ * Prints up to `limit` rows from this page and the following ones, and frees the page. Sets *deletion to the version of
+ * the newest deletion that was shown.
+ */
 static int
 show_pages(Ctl *ctl, kv_bytes key, kv_history_options *o, kv_history_page *page, uint64_t limit,
 		   uint64_t *deletion)
@@ -69,7 +72,10 @@ show_pages(Ctl *ctl, kv_bytes key, kv_history_options *o, kv_history_page *page,
 	return code;
 }
 
-/* Programs that read TSV or CSV rely on five columns. */
+/*
+ * Returns true if the column of revisions is printed. It is optional in TSV and CSV, where programs rely on five
+ * columns.
+ */
 static bool
 shows_revisions(const Output *o, const Args *a)
 {
@@ -77,7 +83,7 @@ shows_revisions(const Output *o, const Args *a)
 		   (o->format == FORMAT_AUTO && o->tty);
 }
 
-/* The advice goes to standard error, and only with a table, so the output for programs has no further line. */
+/* Says how to undo a deletion. The advice goes to stderr, and only with a table, so programs see no further line. */
 static void
 advise_undo(Ctl *ctl, kv_bytes key, uint64_t deletion)
 {

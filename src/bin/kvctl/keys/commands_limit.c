@@ -37,7 +37,10 @@ short_cell(const kv_answer *limit, const char *column, char text[SHORT_TEXT_BYTE
 	return CELL_OF_STR(text);
 }
 
-/* One shard after the other may wait for a scan. */
+/*
+ * Fetches the list of limits, and returns an exit code. *limits is NULL after a failure. With shards the timeout is
+ * raised, because one shard after the other may wait for a scan.
+ */
 static int
 ask_limits(Ctl *ctl, kv_answer **limits)
 {
@@ -67,7 +70,10 @@ list_limits(Ctl *ctl)
 	return EXIT_DONE;
 }
 
-/* The size of the limit that has this prefix already. UINT64_MAX: there is none, or it is not measured yet. */
+/*
+ * Returns the measured size of the keys under the existing limit with this prefix, or UINT64_MAX if there is no such
+ * limit or it is not measured yet.
+ */
 static uint64_t
 listed_size(const kv_answer *limits, uint64_t database, kv_bytes prefix)
 {
@@ -81,7 +87,10 @@ listed_size(const kv_answer *limits, uint64_t database, kv_bytes prefix)
 	return UINT64_MAX;
 }
 
-/* A mistyped size or prefix would evict keys at once. Only database 0 has estimates. */
+/*
+ * Asks the user before a cache is set that may evict keys at once, as after a mistyped size or prefix. Only database 0
+ * has estimates of sizes. Returns an exit code.
+ */
 static int
 confirm_cache(Ctl *ctl, uint64_t database, kv_bytes prefix, uint64_t bytes)
 {

@@ -16,7 +16,10 @@
 
 #define SHOWN_SIZE 64
 
-/* The lease of the stored key; 0: none, or the user may not read the key. */
+/*
+ * Sets *lease to the lease that the stored key is attached to. It is 0 if there is none, or the user may not read the
+ * key.
+ */
 static int
 read_lease(Ctl *ctl, kv_bytes key, uint64_t *lease)
 {
@@ -63,7 +66,7 @@ get_in_transaction(kv_txn *txn, kv_bytes key, kv_value *v)
 	return code;
 }
 
-/* A transaction stores the value that it sees again, with the new TTL. */
+/* Changes a TTL inside a transaction, by storing the value that the transaction sees again. */
 static int
 set_in_transaction(kv_txn *txn, kv_bytes key, uint64_t ttl_ms)
 {
@@ -77,7 +80,7 @@ set_in_transaction(kv_txn *txn, kv_bytes key, uint64_t ttl_ms)
 	return code;
 }
 
-/* If ttl_ms is 0, the key loses its TTL, but stays on its lease. */
+/* Sets the TTL of a key, and returns an exit code. If ttl_ms is 0, the key loses its TTL, but stays on its lease. */
 static int
 set_ttl(Ctl *ctl, kv_bytes key, uint64_t ttl_ms)
 {
@@ -110,7 +113,9 @@ set_ttl(Ctl *ctl, kv_bytes key, uint64_t ttl_ms)
 	return code;
 }
 
-/* A bare number would be seconds to a user of Redis, and milliseconds to one of kvctl. */
+/*
+ * The time needs a unit, because a bare number would mean seconds to a user of Redis, and milliseconds to one of kvctl.
+ */
 int
 run_expire(Ctl *ctl, const Args *a)
 {
@@ -130,7 +135,7 @@ run_persist(Ctl *ctl, const Args *a)
 	return set_ttl(ctl, a->positional[0], 0);
 }
 
-/* In a form that expire takes, such as "1h59min58s". From a minute on, it is rounded to seconds. */
+/* Formats a TTL in a form that expire accepts, such as "1h59min58s". From a minute on, it is rounded to seconds. */
 static void
 format_ttl(uint64_t ms, char out[SHOWN_SIZE])
 {

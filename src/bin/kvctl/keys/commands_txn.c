@@ -15,7 +15,8 @@
 #include "kv_raw.h"
 #include "kvctl.h"
 
-#define OPERATION_BYTES_MAX 128 /* what a write adds to a batch besides its key and its value */
+/* The most bytes that a write adds to a batch besides its key and its value. */
+#define OPERATION_BYTES_MAX 128
 
 static int
 fail_transaction(Ctl *ctl, int code)
@@ -54,7 +55,7 @@ key_mget(Ctl *ctl, kv_client *client, const kv_bytes *keys, size_t n, const kv_r
 		} else if (st == ST_NOT_FOUND)
 			st = ST_OK;
 	}
-	for (size_t i = 0; i < n; i++) { /* they stay where they are from now on */
+	for (size_t i = 0; i < n; i++) { /* The buffer no longer grows, so the items can point into it now. */
 		out->items[i].value.data = values.data != NULL ? values.data + at : NULL;
 		at += out->items[i].value.len;
 	}
@@ -65,7 +66,11 @@ key_mget(Ctl *ctl, kv_client *client, const kv_bytes *keys, size_t n, const kv_r
 	return st;
 }
 
-/* Does the condition hold for what the transaction sees? *version: of the value that is there, 0 absent or its own. */
+/*
+ * Checks a write's condition against the value that the transaction sees. Returns KV_NOT_FOUND if KV_IF_PRESENT fails,
+ * and KV_CONDITION_FAILED if another condition does. *version gets the value's version, which is 0 if the key is absent
+ * or the transaction has written it.
+ */
 static int
 judge(kv_txn *t, kv_bytes key, const kv_write_options *o, uint64_t *version)
 {
@@ -91,7 +96,9 @@ judge(kv_txn *t, kv_bytes key, const kv_write_options *o, uint64_t *version)
 										 : status_fail(ST_CONDITION_FAILED, "the condition did not hold");
 }
 
-/* Before a write that may have a condition. */
+/*
+ * Checks the options and the condition of a write in a transaction. A false condition marks the transaction as failed.
+ */
 static int
 admit_write(Ctl *ctl, kv_bytes key, const kv_write_options *o, uint64_t *version)
 {
@@ -104,8 +111,9 @@ admit_write(Ctl *ctl, kv_bytes key, const kv_write_options *o, uint64_t *version
 }
 
 /*
- * After a write: does the transaction still fit into one commit? A person learns at once that it does not. A script is
- * only warned, because it may roll back. Measuring takes long, so it waits until a rough sum has passed the limits.
+ * Checks after a write that the transaction still fits into one commit. If not, an interactive user gets a failure at
+ * once. A script is only warned, because it may roll back. Measuring is slow, so it waits until a rough sum has passed
+ * the limits.
  */
 static int
 check_size(Ctl *ctl, size_t bytes)
@@ -151,7 +159,7 @@ key_delete(Ctl *ctl, kv_client *client, kv_bytes key, const kv_write_options *o,
 
 	if (ctl->txn == NULL)
 		return kv_delete(client, key, o, version);
-	if (o->condition == KV_IF_PRESENT) /* del asks, and goes on */
+	if (o->condition == KV_IF_PRESENT) /* deleting an absent key does not fail the transaction */
 		code = judge(ctl->txn, key, o, version);
 	else
 		code = admit_write(ctl, key, o, version);
@@ -177,7 +185,7 @@ key_incr(Ctl *ctl, kv_client *client, kv_bytes key, int64_t step, const kv_write
 	return kv_txn_put(ctl->txn, key, kv_str(text), o);
 }
 
-/* Not now; the arguments are all right. */
+/* Reports a command that is well formed but not allowed now, and returns the exit code. */
 static int
 refuse(Ctl *ctl, const char *text)
 {
@@ -245,7 +253,10 @@ run_commit(Ctl *ctl, const Args *a)
 	return code == KV_OK ? show_version(ctl, version) : ctl_fail(ctl, code);
 }
 
-/* A failed commit has this code, too, so the caller may take it for a reason to run the script again. */
+/*
+ * Explains the exit code 1 of a script whose commits have all succeeded. A failed commit has that code too, so the user
+ * might otherwise run the script again.
+ */
 void
 txn_explain_exit(Ctl *ctl, int code)
 {

@@ -3,7 +3,7 @@
  *
  * load, import and restore write many keys, and a round trip for each would be slow. CALL is the request of kvd's
  * protocol that carries Redis commands. A large collection goes in several *pieces*. A transaction that must not run
- * twice has an id, its *ticket*. If its answer is lost, the server's *receipt* tells whether it has run.
+ * twice has a retry id. If its answer is lost, the server's *receipt* tells whether it has run.
  */
 #include "redis_batch.h"
 
@@ -19,13 +19,17 @@
 
 #define BATCH_BYTES ((size_t) 256 << 10)
 #define BATCH_COMMANDS 1000
-/* A piece has to fit into one record of the log, although each element of a sorted set writes several parts. */
+/*
+ * The most items in one piece of a collection. A piece has to fit into one log record, although each element of a
+ * sorted set writes several parts.
+ */
 #define PIECE_ITEMS 2048
 #define TRIES 20
 #define PAUSE_NS 250000000
 #define SHOWN_BYTES 100
 #define FILL_WORDS 6
-#define RECEIPT_MS 100000 /* the server certainly remembers a ticket so long */
+/* The server certainly remembers a retry id for this time. */
+#define RECEIPT_MS 100000
 #define MULTI "*1\r\n$5\r\nMULTI\r\n"
 #define RETRY_ID "%016llx%016llx%016llx"
 #define RETRY_ID_SIZE 48
@@ -72,7 +76,7 @@ batch_write(RedisBatch *b, int database, const Slice *word, size_t n, bool repea
 	return batch_add(b, database, word, n, repeatable);
 }
 
-/* Put the command and its key before the text of the failure. */
+/* Puts the failed command and its key before the text in status_detail(), and returns `st`. */
 static Status
 name_command(Slice command, Status st)
 {
@@ -90,7 +94,10 @@ name_command(Slice command, Status st)
 						 n > 2 ? (const char *) word[2].text.data : "");
 }
 
-/* The answer to EXEC has one for each command since MULTI. */
+/*
+ * Fails with the first error in b->answers, including those inside an answer to EXEC. Also updates b->undone and
+ * b->present.
+ */
 static Status
 check_answers(RedisBatch *b)
 {
@@ -171,7 +178,7 @@ batch_send(RedisBatch *b)
 	return st;
 }
 
-/* Only the answer to EXEC counts. */
+/* Sends a MULTI ... EXEC block, and fails if the answer to EXEC is an error. The other answers are ignored. */
 static Status
 call_transaction(RedisBatch *b, const Buf *block)
 {
@@ -198,7 +205,10 @@ make_transaction(RedisBatch *b, bool with_ticket, Buf *block)
 	return buf_append_slice(block, slice_str(EXEC));
 }
 
-/* Has the last transaction run? If not, it never will. Its keys may have moved, so each shard is asked. */
+/*
+ * Finds out after a lost answer whether the last transaction has run, and sets *done if so. If it has not, it never
+ * will. Its keys may have moved, so each shard is asked. Returns OUTCOME_UNKNOWN if kvd cannot tell.
+ */
 static Status
 settle(RedisBatch *b, uint64_t sent_ms, bool *done)
 {
@@ -222,7 +232,7 @@ settle(RedisBatch *b, uint64_t sent_ms, bool *done)
 	return st == ST_OK ? ST_OK : status_prefix(ST_OUTCOME_UNKNOWN, "after a lost answer");
 }
 
-/* Each try has a ticket of its own. */
+/* Sends the batch as a transaction, and repeats it only if it has certainly not run. Each try has a new retry id. */
 static Status
 send_with_retry_id(RedisBatch *b, Buf *block)
 {
@@ -240,7 +250,9 @@ send_with_retry_id(RedisBatch *b, Buf *block)
 	}
 }
 
-/* An older server takes the commands this way. If one of them is wrong, the failure names its key. */
+/*
+ * Sends the batch without a retry id, which an older server accepts. If a command is wrong, the failure names its key.
+ */
 static Status
 send_without_retry_id(RedisBatch *b, Buf *block)
 {
@@ -280,7 +292,7 @@ expiry_from_now(uint64_t ttl_ms)
 	return (Expiry){ .ms = ttl_ms < INT64_MAX - now ? now + ttl_ms : INT64_MAX, .absolute = true };
 }
 
-/* n is at most FILL_WORDS. */
+/* Adds a command to the batch, followed by PX or PXAT if the key expires. REQUIRES n <= FILL_WORDS. */
 static Status
 write_with_expiry(RedisBatch *b, int database, const Slice *given, size_t n, Expiry expiry, bool repeatable)
 {
@@ -295,14 +307,14 @@ write_with_expiry(RedisBatch *b, int database, const Slice *given, size_t n, Exp
 	return batch_write(b, database, word, expiry.ms != 0 ? n + 2 : n, repeatable);
 }
 
-/* What KVD FILL is told of a key's first piece. */
+/* Returns the argument of KVD FILL for a key's first piece: ABSENT keeps an existing key, and NEW replaces it. */
 static Slice
 first_word(const RedisBatch *b)
 {
 	return slice_str(b->if_absent ? "ABSENT" : "NEW");
 }
 
-/* A SET between two transactions would cost a sync of its own. */
+/* Among collections a string is written with KVD FILL too, because a SET between two transactions would cost a sync. */
 Status
 batch_put_string(RedisBatch *b, int database, Slice key, Slice value, Expiry expiry)
 {
@@ -315,7 +327,10 @@ batch_put_string(RedisBatch *b, int database, Slice key, Slice value, Expiry exp
 	return write_with_expiry(b, database, fills ? fill : set, fills ? FILL_WORDS : 3, expiry, !b->if_absent);
 }
 
-/* One piece of several must not run twice, nor after the next one. */
+/*
+ * Writes the gathered items as one piece of the collection. If there are several pieces, each is sent by itself,
+ * because it must not run twice, nor after the next one.
+ */
 static Status
 write_piece(Filling *f, Expiry expiry, bool more)
 {
@@ -349,7 +364,10 @@ filling_end(Filling *f, Expiry expiry)
 	return write_piece(f, expiry, f->more);
 }
 
-/* Only the answer to the first piece tells whether the others may follow. */
+/*
+ * Writes a piece that is not the last. With if_absent, the answer to the first piece tells whether the others may
+ * follow.
+ */
 static Status
 end_piece(Filling *f)
 {
@@ -397,7 +415,8 @@ batch_copy_collection(RedisBatch *b, kv_iter *it, const kv_item *item, int datab
 	Status st = (Status) kv_iter_elements(it, item, &elements);
 
 	KV_TRY(st);
-	if (kv_elements_about(elements)->ttl_ms != 0) /* copying takes time */
+	/* Copying takes time, so the TTL becomes an absolute deadline first. */
+	if (kv_elements_about(elements)->ttl_ms != 0)
 		expiry = expiry_from_now(kv_elements_about(elements)->ttl_ms);
 	while (st == ST_OK && !f.left && (st = (Status) kv_raw_next_item(elements, &next)) == ST_OK)
 		st = filling_add(&f, &next);

@@ -5,7 +5,7 @@
  * batch_send() runs the commands in order, but not atomically: after a failure, any of them may have run.
  *
  * Commands such as RPUSH must not run twice when a failover loses the answer. So batch_send_once() sends them as one
- * transaction with a unique id, the *ticket*. The server records that id as a *receipt*, and kvctl asks for the
+ * transaction with a unique retry id. The server records that id as a *receipt*, and kvctl asks for the
  * receipt before it sends the commands again.
  */
 #ifndef KVCTL_REDIS_BATCH_H
@@ -16,73 +16,104 @@
 
 #define DATABASES 16
 
-/* Begin with { .client = ... }. Free with batch_free(). */
+/* Redis commands that are sent to kvd in one CALL. Begin with { .client = ... }, and free with batch_free(). */
 typedef struct RedisBatch {
 	kv_client *client;
 	Buf commands;
 	size_t count;
-	int database;                     /* of the last command */
-	bool once;                        /* they must not be sent again after a failure */
-	bool fills;                       /* one of them writes a collection */
-	bool timed_fields;                /* the latest collection has a field with a deadline */
-	bool if_absent;                   /* keys that exist are left as they are */
-	uint64_t present;                 /* how many of those there were */
-	bool undone;                      /* batch_send() has failed at an EXEC, none of whose commands has run */
-	bool repeated;                    /* batch_send_once() has found no receipt; the caller resets this */
-	unsigned long long id[2], serial; /* the ticket of batch_send_once() */
+	/* The database of the command that was added last. */
+	int database;
+	/* True if the commands must not be sent again after a failure, because one of them is not repeatable. */
+	bool once;
+	/* True if one of the commands writes a collection. */
+	bool fills;
+	/* True if the latest collection has a field with a deadline. */
+	bool timed_fields;
+	/* The caller sets this to leave existing keys as they are. */
+	bool if_absent;
+	/* The number of keys that were left as they are because of if_absent. */
+	uint64_t present;
+	/* True if batch_send() has failed at an EXEC, and none of that transaction's commands has run. */
+	bool undone;
+	/*
+	 * True if batch_send_once() found no receipt after a failure, and sent the commands again. The caller resets this.
+	 */
+	bool repeated;
+	/* The retry id of batch_send_once(), by which the server recognizes a transaction that it has run. */
+	unsigned long long id[2], serial;
 	kv_value answers;
 } RedisBatch;
 
-/* Add a command. repeatable: running it twice leaves what running it once does. */
+/* Adds a command to the batch. It is `repeatable` if running it twice has the same effect as running it once. */
 KV_CHECK Status batch_add(RedisBatch *b, int database, const Slice *word, size_t n, bool repeatable);
-/* Would so many more bytes make it too large? */
+/* Returns true if the batch should be sent before `more` bytes are added to it. */
 bool batch_is_full(const RedisBatch *b, size_t more);
-/* batch_add(), after sending what is there if that is much. */
+/* Adds a command like batch_add(), but first sends the batch if it is full. */
 KV_CHECK Status batch_write(RedisBatch *b, int database, const Slice *word, size_t n, bool repeatable);
-/* Run the commands, and keep their answers. It fails with the first error among these, and names its key. */
+/*
+ * Runs the commands, and keeps their answers in b->answers. It fails with the first error among these, and names its
+ * key.
+ */
 KV_CHECK Status batch_send(RedisBatch *b);
 /* Run the commands as one transaction, which takes effect once even if a failover loses its answer. */
 KV_CHECK Status batch_send_once(RedisBatch *b);
-/* After so many tries of something repeatable: is another one worthwhile? Then this has paused for it. */
+/*
+ * Returns true, after a pause, if a repeatable request that has ended with `st` is worth another try. `tries` is the
+ * number of tries so far.
+ */
 bool batch_tries_again(Status st, int tries);
-/* One try of KVD SETTLE or KVD CACHES. It fails if any shard does. Free *shards in any case. */
+/*
+ * Sends KVD SETTLE or KVD CACHES once, and sets *shards to the shards' answers. It fails if any shard does. Free
+ * *shards in any case.
+ */
 KV_CHECK Status ask_each_shard(kv_client *client, const kv_bytes *word, size_t n, kv_answer **shards);
 void batch_free(RedisBatch *b);
 
-/* When a key expires: after so many ms, or at so many ms since 1970. 0: never. */
+/*
+ * When a key expires: after `ms` milliseconds, or at `ms` since 1970 if `absolute` is set. If `ms` is 0, it never does.
+ */
 typedef struct Expiry {
 	uint64_t ms;
 	bool absolute;
 } Expiry;
-/* As a point in time. It ends at the latest deadline that there is. */
+/* Returns the absolute Expiry that is ttl_ms from now, or the latest possible deadline if that is earlier. */
 Expiry expiry_from_now(uint64_t ttl_ms);
 KV_CHECK Status batch_put_string(RedisBatch *b, int database, Slice key, Slice value, Expiry expiry);
 
-/* A collection on its way. Set the first six members, give it its items, end it, and free `items`. */
+/*
+ * A collection that is being written to kvd in pieces. Set the first six members, call filling_add() for each item and
+ * then filling_end(), and free `items`.
+ */
 typedef struct Filling {
 	RedisBatch *batch;
 	int database;
 	Slice key;
-	int type;      /* enum kv_type */
-	bool begun;    /* the key has a first piece, which has replaced its old value */
-	uint64_t sent; /* elements of the earlier pieces */
+	/* The type of the collection, an enum kv_type. */
+	int type;
+	/* True once a first piece has been written, which has replaced the key's old value. */
+	bool begun;
+	/* The number of elements in the earlier pieces. */
+	uint64_t sent;
 	Buf items;
-	uint64_t count, elements; /* of these */
-	bool more;                /* further pieces follow after filling_end() */
-	bool left;                /* the key exists, and the batch leaves it as it is */
+	/* The number of items in `items`, and how many of them are elements of the collection. */
+	uint64_t count, elements;
+	/* True if further pieces follow after filling_end(). */
+	bool more;
+	/* True if the key exists already, and is left as it is because of RedisBatch.if_absent. */
+	bool left;
 } Filling;
-/* An ItemVisit. */
+/* An ItemVisit that adds one item to a Filling. It writes the current piece first if that is full. */
 KV_CHECK Status filling_add(void *filling, const Item *item);
-/* Would adding this item first store those before it? */
+/* Returns true if filling_add() would write the current piece before it adds the item `next`. */
 bool filling_is_full(const Filling *f, const Item *next);
 KV_CHECK Status filling_end(Filling *f, Expiry expiry);
 /* Copy the collection that a typed scan has just given as `item`, perhaps from another server, to `key`. */
 KV_CHECK Status batch_copy_collection(RedisBatch *b, kv_iter *it, const kv_item *item, int database,
 									  Slice key);
 
-/* USAGE: the server has no such database. */
+/* Returns USAGE if the server has no database of this number. */
 KV_CHECK Status check_database(kv_client *client, int database);
-/* Has a Redis database other than 0 keys? False also if the server is too old to tell, or the user may not know. */
+/* Returns true if a database other than 0 has keys. It is false if the server is too old to tell, or denies it. */
 bool has_other_databases(kv_client *client);
 
 #endif

@@ -9,13 +9,19 @@
 
 #include "kvctl.h"
 
-/* The value of this key of a map, or an empty answer. */
+/* Returns the value of `key` in an answer that is a map, or an empty answer if the map lacks it. */
 const kv_answer *redis_docs_member(const kv_answer *map, const char *key);
-/* NOT_FOUND: the server has no such command. */
+/* Asks whether the server has the Redis command `name`, and returns NOT_FOUND if it does not. */
 KV_CHECK Status redis_docs_find(Ctl *ctl, const char *name);
-/* Prints the summary and the syntax of the command, or of all its subcommands. False: the server has told none. */
+/*
+ * Prints the summary and the syntax of a Redis command, or of all its subcommands. Returns false if the server gave
+ * none.
+ */
 bool redis_docs_print(Ctl *ctl, FILE *f, const char *name);
-/* Copies the name of a Redis command that is nearer to this word than all of kvctl's. False: the server told none. */
+/*
+ * Copies the name of a Redis command that is nearer to `typed` than all of kvctl's commands. Returns false if there is
+ * none.
+ */
 bool redis_docs_nearest(Ctl *ctl, const char *typed, char *out, size_t size);
 
 #endif

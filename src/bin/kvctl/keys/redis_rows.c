@@ -10,7 +10,7 @@
 #include <ctype.h>
 #include <strings.h>
 
-/* The first row that has the command or its subcommand counts. */
+/* The Redis commands that need special care. The first row that lists a command or its subcommand applies. */
 static const RedisRow rows[] = {
 	{ "flushall", ROW_ALL_KEYS, .loss = "this deletes all keys of all databases" },
 	{ "flushdb", ROW_ALL_KEYS | ROW_LOSES_DATABASE, .loss = "this deletes all keys of database" },

@@ -10,42 +10,57 @@
 #include "kvctl.h"
 
 enum {
-	ROW_ALL_KEYS = 1,  /* with hashed keys, it may cover only one shard */
-	ROW_BLOCKS = 2,    /* it would wait in a client of Redis */
-	ROW_MAY_BLOCK = 4, /* the same, with the word BLOCK */
+	/* The command is about all keys, and may cover only one shard if keys are hashed. */
+	ROW_ALL_KEYS = 1,
+	/* The command blocks when a Redis client sends it. */
+	ROW_BLOCKS = 2,
+	/* The command blocks if its arguments include the word BLOCK. */
+	ROW_MAY_BLOCK = 4,
 	ROW_SHOWS_NODE = 8,
 	ROW_CHANGES_NODE = 16,
-	ROW_NEEDS_PREFIX = 32, /* without the word redis, the shell names its own command for that */
+	/* The shell runs the command only after the word redis. Without that word, it suggests its own command. */
+	ROW_NEEDS_PREFIX = 32,
 	ROW_SELECTS = 64,
-	ROW_LOSES_DATABASE = 128, /* the number of the database follows the text of `loss` */
+	/* The question in RedisRow.loss is followed by the number of the database. */
+	ROW_LOSES_DATABASE = 128,
 	ROW_BEGINS = 256,
-	ROW_HAS_NAMESAKE = 512, /* kvctl has a command of this name, with other arguments */
-	ROW_HAS_SECRET = 1024,  /* its arguments may contain a password */
-	ROW_ENDS = 2048,        /* it ends what MULTI has begun */
+	/* kvctl has a command of the same name, with other arguments. */
+	ROW_HAS_NAMESAKE = 512,
+	/* The arguments of the command may contain a password. */
+	ROW_HAS_SECRET = 1024,
+	/* The command ends the transaction that MULTI has begun. */
+	ROW_ENDS = 2048,
 	ROW_EXECUTES = 4096,
 	ROW_WATCHES = 8192,
 	ROW_UNWATCHES = 16384,
-	ROW_STREAMS = 32768, /* its answers continue until the connection is closed */
+	/* The answers of the command continue until the connection is closed. */
+	ROW_STREAMS = 32768,
 	ROW_ENDS_STREAM = 65536,
-	ROW_DECLINES_WITH_ZERO = 131072, /* the answer 0 says that its condition was false */
-	ROW_DECLINES_WITH_NIL = 262144   /* so does a nil, unless the word GET has asked for the old value */
+	/* The answer 0 means that the command's condition was false. */
+	ROW_DECLINES_WITH_ZERO = 131072,
+	/* A nil answer means that the command's condition was false, unless the word GET has asked for the old value. */
+	ROW_DECLINES_WITH_NIL = 262144
 };
 
 #define SELECT_ADVICE "--database N, or \\db N in the shell"
 
 typedef struct RedisRow {
-	const char *names; /* separated by spaces; a subcommand is written as config|get */
+	/* The commands that this row describes, separated by spaces. A subcommand is written as config|get. */
+	const char *names;
 	unsigned flags;
-	const char *loss;    /* a person is asked with this text */
-	const char *columns; /* of the answer's rows on a terminal, separated by spaces */
-	const char *record;  /* the same, if the whole answer is one row of so many values */
+	/* What the command destroys, as the text with which a user is asked to confirm it. May be NULL. */
+	const char *loss;
+	/* The names of the answer's columns on a terminal, separated by spaces. May be NULL. */
+	const char *columns;
+	/* The names of the columns if the whole answer is one row with that number of values. May be NULL. */
+	const char *record;
 } RedisRow;
 
-/* The row of the command that these words begin with. Never NULL: a command without a row gets an empty one. */
+/* Returns the row of the Redis command that these words begin with, or an empty row if it has none. Never NULL. */
 const RedisRow *redis_row(const kv_bytes *words, int n);
-/* The same for a line of the shell, with or without the word redis. REQUIRES at least one word. */
+/* Like redis_row(), for a line of the shell with or without the word redis. REQUIRES at least one word. */
 const RedisRow *redis_row_of_line(const Words *w);
-/* Might the line contain the password of a Redis command? */
+/* Returns true if a line of the shell may contain the password of a Redis command. */
 bool redis_line_has_secret(const char *line);
 
 #endif
