@@ -25,7 +25,10 @@
 
 extern char **environ; /* NOLINT(readability-redundant-declaration): POSIX has it in no header */
 
-/* Those that say how much memory and disk a server may take on this machine hold for the copy, too. */
+/*
+ * Returns true if this environment variable is hidden from the temporary server. Those that limit its memory and disk
+ * are kept. HOME is kept only if with_coordinator is set.
+ */
 static bool
 is_hidden(const char *variable, bool with_coordinator)
 {
@@ -44,7 +47,10 @@ is_hidden(const char *variable, bool with_coordinator)
 	return is;
 }
 
-/* To be freed. NULL: no memory. HOME has the file of passwords, and also the configuration of rclone. */
+/*
+ * Returns the environment without the hidden variables, for free(), or NULL if memory is short. with_coordinator keeps
+ * HOME, which has the file of passwords but also the configuration of rclone.
+ */
 static char **
 private_environment(bool with_coordinator)
 {
@@ -60,7 +66,7 @@ private_environment(bool with_coordinator)
 	return list;
 }
 
-/* In a process group of its own: Ctrl-C is for kvctl, which ends the copy and removes it. */
+/* Executes the program in a process group of its own, so that Ctrl-C reaches only kvctl, which then cleans up. */
 static _Noreturn void
 become(const char *kvd, const char *const *argv, pid_t parent, bool with_coordinator)
 {
@@ -143,7 +149,10 @@ is_ready(const char *dir, PidFile *p)
 	return pidfile_read(dir, p) == ST_OK && strcmp(p->state, "ready") == 0 && p->port > 0;
 }
 
-/* The copy has the users of the backup. The key in its directory makes kvctl an administrator there. */
+/*
+ * Connects to the temporary server, or returns NULL after a message. That server has the users of the backup, so kvctl
+ * logs in with the admin key in its directory.
+ */
 static kv_client *
 connect_to(Ctl *ctl, const char *dir, const PidFile *p)
 {
@@ -197,7 +206,7 @@ scratch_start(Ctl *ctl, const char *dir, pid_t *pid)
 							   "log_level=warning",
 							   NULL };
 
-		/* Its port is nobody's business. What goes wrong is on standard error. */
+		/* Hide the server's standard output, which announces its port. Failures go to standard error. */
 		(void) dup2(open("/dev/null", O_WRONLY), STDOUT_FILENO);
 		become(kvd, argv, parent, false);
 	}

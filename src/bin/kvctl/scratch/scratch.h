@@ -10,14 +10,15 @@
 
 #include "kvctl.h"
 
-/* ---- scratch_dir.c: its directory */
+/* ---- scratch_dir.c: the temporary directory */
 typedef struct ScratchDir {
-	char path[CTL_PATH_MAX]; /* "": there is none */
+	/* The path of the directory. It is empty if there is none. */
+	char path[CTL_PATH_MAX];
 	int lock;
 } ScratchDir;
 /*
- * A new directory in `place`, which is made if it is missing. number: of the copies that this process makes there. An
- * exit code, after a message.
+ * Creates a temporary directory in the folder `place`, which is made if it is missing. `number` tells apart the
+ * directories that this process makes there. Returns an exit code, after printing any failure.
  */
 int scratch_make(Ctl *ctl, const char *place, size_t number, ScratchDir *out);
 void scratch_drop(Ctl *ctl, ScratchDir *d);
@@ -26,21 +27,27 @@ void scratch_remove(Ctl *ctl, const char *dir);
 /* Removes the directories that killed processes have left in `place`. */
 void scratch_sweep(Ctl *ctl, const char *place);
 /*
- * Between the two calls, signals that would end the program set ctl_interrupted instead, so that it can clean up. The
- * second call then ends it by that signal.
+ * Between these two calls, signals that would end the program set ctl_interrupted instead, so that it can clean up.
+ * scratch_resume_signals() then ends the program by that signal.
  */
 void scratch_defer_signals(void);
 void scratch_resume_signals(void);
 
 /* ---- scratch.c: the server */
-/* Runs a program of kvd. What it writes to `fd` comes into *said, with a NUL if it succeeds. An exit code. */
+/*
+ * Runs one of kvd's programs, and returns an exit code. What it writes to the descriptor `fd` is appended to *said,
+ * with a NUL if it succeeds.
+ */
 int scratch_run(Ctl *ctl, const char *const *argv, int fd, Buf *said);
 /*
- * kvd --restore of `root` into `dir`, with more arguments (at most 8, the last one NULL). What it says comes into
- * *said, with a NUL; its failures stand on standard error. An exit code.
+ * Runs kvd --restore of the backups in `root` into `dir`, and returns an exit code. `more` has at most 8 further
+ * arguments, the last of which is NULL. kvd's output goes to *said, with a NUL, and its failures to standard error.
  */
 int scratch_restore(Ctl *ctl, const char *root, const char *dir, const char *const *more, Buf *said);
-/* Start it, for this machine alone. NULL: after a message. *pid is to be given to scratch_stop(), in any case. */
+/*
+ * Starts a kvd in `dir` that listens only on loopback, and returns a client of it, or NULL after printing the failure.
+ * Pass *pid to scratch_stop() in any case.
+ */
 kv_client *scratch_start(Ctl *ctl, const char *dir, pid_t *pid);
 void scratch_stop(pid_t pid);
 

@@ -24,7 +24,10 @@
 #define REMOVE_TRIES 20
 #define REMOVE_NAP_US 50000
 
-/* Processes of a killed server may go on writing there for a moment. */
+/*
+ * Removes a directory, or warns and returns false. It retries, because processes of a killed server may still write
+ * there.
+ */
 static bool
 remove_tree(Ctl *ctl, const char *dir)
 {
@@ -67,7 +70,7 @@ scratch_drop(Ctl *ctl, ScratchDir *d)
 	d->path[0] = '\0';
 }
 
-/* A server needs a FIFO in its directory, and many network mounts have none. */
+/* Fails unless a FIFO can be made in `dir`. A server needs one there, and many network mounts have none. */
 static Status
 try_fifo(const char *dir)
 {
@@ -115,7 +118,7 @@ scratch_make(Ctl *ctl, const char *place, size_t number, ScratchDir *out)
 
 /* ---- what killed processes have left */
 
-/* Appends the name of the directory, for the directory and for its lock. */
+/* An FsListFn. For a temporary directory or its lock file, it appends the directory's name and a NUL to `names`. */
 static Status
 note_copy(void *names, const char *name)
 {
@@ -130,7 +133,10 @@ note_copy(void *names, const char *name)
 	return buf_append(names, "", 1);
 }
 
-/* An older kvctl made no lock. It made its copies only in folders of backups, which have a lock of their own. */
+/*
+ * Returns true if a dead kvctl of an older release has left `dir`. Such a kvctl made no lock file, and made its copies
+ * only in folders of backups, which have a file "lock".
+ */
 static bool
 is_left_without_lock(const char *place, const char *dir, const char *name)
 {
@@ -140,7 +146,8 @@ is_left_without_lock(const char *place, const char *dir, const char *name)
 	snprintf(path, sizeof path, "%s/lock", place);
 	if (!fs_is_file(path))
 		return false;
-	snprintf(path, sizeof path, "%s/lock", dir); /* a shard of this name */
+	/* If the directory has such a file itself, it is the backup folder of a shard with this name. */
+	snprintf(path, sizeof path, "%s/lock", dir);
 	return !fs_is_file(path) && pid > 0 && kill((pid_t) pid, 0) != 0 && errno == ESRCH;
 }
 
