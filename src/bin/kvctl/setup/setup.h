@@ -20,11 +20,12 @@
 #include "setup_certificate.h"
 
 #define SETUP_ADMINISTRATOR "admin"
-/* In the clients' folder: a line NAME@HOST:PORT/PEER_PORT for each voter. */
+/* The file in the clients' folder that has a line NAME@HOST:PORT/PEER_PORT for each voter. */
 #define SETUP_NODES_FILE "nodes"
-#define SETUP_HOST_MAX 119 /* with brackets and a port, it fits advertise_address */
+/* The longest name of a host. With brackets and a port, it still fits into advertise_address. */
+#define SETUP_HOST_MAX 119
 
-/* The options of the command, in the order of its row. */
+/* The options of kvctl setup, in the order of its row in the command table. */
 enum {
 	SETUP_NAME,
 	SETUP_SETTING,
@@ -33,7 +34,8 @@ enum {
 	SETUP_CA_KEY,
 	SETUP_SHARD_OF,
 	SETUP_RESTORE,
-	SETUP_TIME, /* these three are passed on to kvd --restore */
+	/* This option and the next two are forwarded to kvd --restore. */
+	SETUP_TIME,
 	SETUP_LSN,
 	SETUP_BACKUP,
 	SETUP_NO_START,
@@ -46,17 +48,20 @@ enum {
 
 typedef struct SetupAddress {
 	char host[SETUP_HOST_MAX + 1];
-	char shown[SETUP_HOST_MAX + 3]; /* an IPv6 address has brackets */
+	/* The host as it is written before ":PORT", with brackets around an IPv6 address. */
+	char shown[SETUP_HOST_MAX + 3];
 	unsigned port, peer_port;
 } SetupAddress;
 
 typedef enum BundlePart {
 	BUNDLE_NAME,
 	BUNDLE_ADDRESS,
-	BUNDLE_JOINS,  /* how it becomes a member: "found", or the words after kvctl cluster */
-	BUNDLE_OTHERS, /* HOST:PORT of the other nodes */
+	/* How the node becomes a member: "found", or the words after kvctl cluster, such as "add --standby". */
+	BUNDLE_JOINS,
+	/* The client addresses of the other nodes, as HOST:PORT with commas between them. */
+	BUNDLE_OTHERS,
 	BUNDLE_PASSWORD,
-	/* These become files of their names. */
+	/* The remaining parts are installed as files, under their names in bundle_part_names. */
 	BUNDLE_KEY,
 	BUNDLE_CERTIFICATE,
 	BUNDLE_CA,
@@ -65,7 +70,10 @@ typedef enum BundlePart {
 	BUNDLE_PARTS
 } BundlePart;
 
-/* Each part is text. Those before BUNDLE_KEY are one line, without its end. */
+/*
+ * All that one node needs for its installation. Each part is text, and those before BUNDLE_KEY are one line without a
+ * newline.
+ */
 typedef struct Bundle {
 	Buf part[BUNDLE_PARTS];
 } Bundle;
@@ -74,28 +82,35 @@ typedef struct SetupPath {
 	char text[CTL_PATH_MAX];
 } SetupPath;
 
-/* ---- setup_bundle.c. All failures are for ctl_fail(). */
+/* ---- setup_bundle.c. These functions print nothing, and leave their failures to ctl_fail() */
 
 extern const char *const bundle_part_names[BUNDLE_PARTS];
 
-/* Free the bundle in any case. Each part that was read has a NUL after it. */
+/* Reads and checks a bundle's file. Each part that was read has a NUL after it. Free *b even after a failure. */
 KV_CHECK Status bundle_read(const char *path, Bundle *b);
 KV_CHECK Status bundle_write(const char *path, const Bundle *b);
 void bundle_free(Bundle *b);
-/* Does BUNDLE_JOINS end with this? */
+/* The part BUNDLE_JOINS ends with this text if the bundle is for a standby. */
 #define BUNDLE_STANDBY " --standby"
 bool bundle_is_for_standby(const Bundle *b);
-/* In BUNDLE_SETTINGS, before NAME@HOST:PEER_PORT,... They are comments, so that earlier releases take the bundle. */
+/*
+ * The beginnings of two lines in BUNDLE_SETTINGS that list nodes as NAME@HOST:PEER_PORT,... They are comments there, so
+ * that earlier releases accept the bundle.
+ */
 #define BUNDLE_STANDBYS_LINE "# The standbys: "
 #define BUNDLE_FOUNDER_LINE "# The first voter: "
 
-/* HOST, HOST:PORT or HOST:PORT/PEER_PORT. A final dot of HOST is dropped, as TLS clients do. */
+/*
+ * Parses HOST, HOST:PORT or HOST:PORT/PEER_PORT, or returns USAGE. A final dot of HOST is dropped, as TLS clients do.
+ */
 KV_CHECK Status setup_parse_address(const char *text, SetupAddress *out);
 bool setup_is_loopback(const SetupAddress *at);
 /* Remove the blanks at the ends of lines. If it removes any, a NUL follows the text. */
 void setup_trim_lines(Buf *text);
 SetupPath setup_path(const char *dir, const char *name);
-/* Replace *out by a text file, without carriage returns and a byte order mark. A NUL follows it. */
+/*
+ * Replaces *out by the text of a file, without carriage returns and without a byte-order mark. A NUL follows the text.
+ */
 KV_CHECK Status setup_read_file(const char *path, Buf *out);
 KV_CHECK Status setup_write_file(const char *dir, const char *name, Slice text);
 

@@ -101,9 +101,10 @@ certificate_unlock_key(Slice pem, Buf *out)
 
 /* ---- chains */
 
-/* From a node's certificate up to the root. Free it in any case. */
+/* The chain of certificates from a node's up to the root. Call free_chain() even after a failure. */
 typedef struct Chain {
-	Buf *warnings; /* not NULL: apply OpenSSL's strict rules, and only warn */
+	/* If this is not NULL, OpenSSL's strict rules apply, and each violation only adds a warning here. */
+	Buf *warnings;
 	X509_STORE *store;
 	X509_STORE_CTX *check;
 	STACK_OF(X509) * all;
@@ -131,7 +132,7 @@ advice_for(int error)
 	return error == X509_V_ERR_CERT_NOT_YET_VALID ? "; check the clock of this machine" : "";
 }
 
-/* OpenSSL's callback. 0 ends the check, with a status detail. */
+/* OpenSSL's verification callback. It returns 1 to continue, or 0 to end the check after setting status_detail(). */
 static int
 take_error(int is_ok, X509_STORE_CTX *check)
 {
@@ -167,7 +168,8 @@ build_chain(Chain *c, X509 *x, Slice ca)
 	if (c->warnings != NULL)
 		X509_STORE_CTX_set_flags(c->check, X509_V_FLAG_X509_STRICT | X509_V_FLAG_POLICY_CHECK);
 	X509_STORE_CTX_set_verify_cb(c->check, take_error);
-	(void) status_fail(ST_USAGE, "OpenSSL cannot check the certificate"); /* unless the callback knows more */
+	/* take_error() replaces this text if it knows more. */
+	(void) status_fail(ST_USAGE, "OpenSSL cannot check the certificate");
 	if (X509_verify_cert(c->check) != 1)
 		return ST_USAGE;
 	c->all = X509_STORE_CTX_get0_chain(c->check);
@@ -182,7 +184,7 @@ free_chain(Chain *c)
 	X509_STORE_free(c->store);
 }
 
-/* Of equals, the one that is nearest to the root. */
+/* Returns the certificate of the chain that expires first. In a tie, it is the one nearest to the root. */
 static const X509 *
 first_to_expire(const Chain *c)
 {
@@ -229,7 +231,10 @@ read_authority(const CertificateOrder *order, Parts *p)
 			   : status_fail(ST_USAGE, "the CA's certificate has expired");
 }
 
-/* As OpenSSL's configuration writes them. The common name is among them, for peer_tls = certificate. */
+/*
+ * Lists the certificate's alternative names in OpenSSL's syntax. Unless only_hosts is set, they include the common
+ * name, which peer_tls = certificate needs.
+ */
 static Status
 list_names(const CertificateOrder *order, Buf *out)
 {
@@ -260,7 +265,9 @@ extend(const Parts *p, int kind, const char *value)
 	return added;
 }
 
-/* Python from 3.13 on refuses a chain that lacks the key identifiers or the usage of the CA's key. */
+/*
+ * Adds the X.509 extensions. Python from 3.13 on refuses a chain that lacks the key identifiers or the CA's key usage.
+ */
 static bool
 add_extensions(const Parts *p)
 {
@@ -276,7 +283,7 @@ add_extensions(const Parts *p)
 		   extend(p, NID_subject_alt_name, (const char *) p->names.data);
 }
 
-/* It is valid from yesterday on, since the machines' clocks may differ. */
+/* Sets the certificate's period of validity. It begins a day ago, because the machines' clocks may differ. */
 static bool
 set_validity(const Parts *p, uint64_t valid_s)
 {
@@ -294,7 +301,10 @@ sign(const Parts *p)
 	return X509_sign(p->made, signer, has_own_digest ? NULL : EVP_sha256()) > 0;
 }
 
-/* So the node's own date tells when clients begin to refuse it. certificate_check_chain() reports a broken chain. */
+/*
+ * Shortens the new certificate's validity to that of its chain, so that its own date tells when clients begin to refuse
+ * it. A broken chain is left to certificate_check_chain().
+ */
 static bool
 expire_with_chain(const Parts *p, Slice ca)
 {

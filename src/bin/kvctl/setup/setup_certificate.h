@@ -12,26 +12,36 @@
 #include "common/bytes.h"
 
 typedef struct CertificateOrder {
-	const char *name; /* the common name */
-	/* Names and addresses, a line each. NULL: it is a new CA, which signs itself. */
+	/* The common name in the certificate's subject. */
+	const char *name;
+	/*
+	 * The host names and IP addresses that the certificate is for, one on each line. If this is NULL, the certificate
+	 * is that of a new CA, and signs itself.
+	 */
 	const char *hosts;
-	bool only_hosts; /* otherwise it is also valid for the common name, localhost and 127.0.0.1 */
+	/* Unless this is set, the certificate is also valid for the common name, localhost and 127.0.0.1. */
+	bool only_hosts;
 	Slice key;
-	Slice ca, ca_key;  /* the first certificate of `ca` signs */
-	uint64_t valid_ms; /* it expires earlier if a CA of its chain does */
+	/* The CA's certificates and its key. The first certificate in `ca` signs the new one. */
+	Slice ca, ca_key;
+	/* How long the certificate is valid. It expires earlier if a CA of its chain does. */
+	uint64_t valid_ms;
 } CertificateOrder;
 
 KV_CHECK Status certificate_make_key(Buf *out);
-/* The key without its encryption. OpenSSL asks at the terminal for the passphrase. */
+/* Appends the private key in `pem` without its encryption. OpenSSL asks at the terminal for any passphrase. */
 KV_CHECK Status certificate_unlock_key(Slice pem, Buf *out);
-/* An intermediate CA's certificates follow the new one. */
+/* Makes and signs a certificate, and appends it to `out`. If the CA is an intermediate one, its certificates follow. */
 KV_CHECK Status certificate_issue(const CertificateOrder *order, Buf *out);
 /*
- * Would a client that trusts the file `ca` accept a server with this certificate, until that expires? What only
- * strict clients refuse is added to the warnings (setup_strict.h).
+ * Fails unless a client that trusts `ca` would accept a server with the certificate `pem`, until that expires. What
+ * only strict clients refuse is added to `warnings` (setup_strict.h).
  */
 KV_CHECK Status certificate_check_chain(Slice pem, Slice ca, Buf *warnings);
-/* Is the first certificate valid now, by this machine's clock? *days: for so many more. */
+/*
+ * Fails unless the first certificate in `pem` is valid now, by this machine's clock. Sets *days to the days that it has
+ * left.
+ */
 KV_CHECK Status certificate_check_time(Slice pem, int *days);
 
 #endif

@@ -23,15 +23,18 @@
 #define FIRST_USER_PORT 1024
 #define DAY_MS UINT64_C(86400000)
 #define CA_VALID_MS (7300 * DAY_MS)
-#define NODE_VALID_MS (730 * DAY_MS) /* Apple's systems refuse more than 825 days */
+/* The default validity of a node's certificate. Apple's systems refuse more than 825 days. */
+#define NODE_VALID_MS (730 * DAY_MS)
 #define FOUNDERS_MAX 7
-#define NODES_MAX 99 /* in the life of a folder */
+/* The highest number that a node can get in the life of a folder. */
+#define NODES_MAX 99
 #define SECRET_BYTES 32
 #define PASSWORD_BYTES 16
 
 typedef struct Node {
 	bool exists;
-	bool is_changed; /* it has a new certificate, so its bundle has to be installed */
+	/* True if the node has got a new certificate, so that its bundle has to be installed. */
+	bool is_changed;
 	SetupAddress at;
 	Bundle bundle;
 } Node;
@@ -39,17 +42,25 @@ typedef struct Node {
 typedef struct Folder {
 	const char *dir;
 	const Args *args;
-	bool has_own_ca; /* its key is in the folder */
+	/* True if the CA's key is kept in the folder, and not given by --ca-key. */
+	bool has_own_ca;
 	uint64_t valid_ms;
 	Buf ca, ca_key, secret, password;
-	Buf names;                /* that all certificates have, a line each */
-	Buf settings;             /* that all nodes get */
-	Buf signing_key;          /* ca_key without its encryption */
-	Buf warnings;             /* a line each */
-	bool listens_on_loopback; /* only there, by an option -c */
+	/* The further names that all certificates have, one on each line. */
+	Buf names;
+	/* The lines of kvd.conf that all nodes get. */
+	Buf settings;
+	/* The key in ca_key without its encryption. */
+	Buf signing_key;
+	/* The warnings for the operator, one on each line. */
+	Buf warnings;
+	/* True if an option -c makes the nodes listen only on a loopback address. */
+	bool listens_on_loopback;
 	Buf text;
-	int last, count;          /* the highest number of a node; how many there are */
-	Node node[NODES_MAX + 1]; /* by their numbers */
+	/* The highest number of a node, and the number of nodes that exist. */
+	int last, count;
+	/* The nodes, indexed by their numbers. Element 0 is unused. */
+	Node node[NODES_MAX + 1];
 } Folder;
 
 static const char *
@@ -86,7 +97,10 @@ put_random(Buf *out, size_t n)
 	return buf_append(out, "\n", 1);
 }
 
-/* The certificate's file goes to all nodes and clients. */
+/*
+ * Reads the CA's certificate and key. The certificate's file goes to all nodes and clients, so it must not contain a
+ * key.
+ */
 static Status
 read_authority(Folder *f, const char *path, const char *key_path)
 {
@@ -107,7 +121,7 @@ read_authority(Folder *f, const char *path, const char *key_path)
 	return setup_read_file(f->has_own_ca ? key_path : option(f, SETUP_CA_KEY), &f->ca_key);
 }
 
-/* The folder of an older release lacks this file. */
+/* Reads the validity of new certificates from the folder's file. The folder of an older release lacks that file. */
 static Status
 read_validity(Folder *f, const char *path)
 {
@@ -120,7 +134,7 @@ read_validity(Folder *f, const char *path)
 	return ST_OK;
 }
 
-/* They are checked alone, so that a message has the line of the folder's file. */
+/* Checks the shared settings by themselves, so that a message has the line number in the folder's kvd.conf. */
 static Status
 check_settings(Folder *f)
 {
@@ -145,7 +159,10 @@ read_shared(Folder *f, const char *dir)
 	return setup_read_file(setup_path(dir, CONFIG_FILE).text, &f->settings);
 }
 
-/* Clients that trust several clusters tell their CAs apart by name. */
+/*
+ * Makes the cluster's secret, the administrator's password, and a CA unless --ca names one. The CA's name is unique,
+ * because clients that trust several clusters tell their CAs apart by name.
+ */
 static Status
 make_shared(Folder *f)
 {
@@ -269,7 +286,10 @@ read_folder(Folder *f)
 	return take_options(f);
 }
 
-/* With commas: for clients, or as cluster_members has them. but: all but this node; 0: all but the standbys. */
+/*
+ * Appends the nodes' addresses with commas between them: those for clients, or as cluster_members has them. It lists
+ * all nodes except the one numbered `but`, or, if `but` is 0, all except the standbys.
+ */
 static Status
 list_nodes(const Folder *f, int but, bool as_members, Buf *out)
 {
@@ -287,7 +307,9 @@ list_nodes(const Folder *f, int but, bool as_members, Buf *out)
 	return ST_OK;
 }
 
-/* A voter's bundle names the standbys, and a standby's the first voter (setup_founding.h). */
+/*
+ * Appends the line that names the standbys in a voter's settings, or the first voter in a standby's (setup_founding.h).
+ */
 static Status
 put_founding_line(const Folder *f, bool for_standby, Buf *out)
 {
@@ -336,7 +358,10 @@ put_settings(const Folder *f, int number, Buf *out)
 	return config_apply(slice_buf(out), slice_str(""), false, NULL);
 }
 
-/* A company's CA is often confined to its domain. It then signs only the names that the operator has given. */
+/*
+ * Issues a node's certificate. A company's CA is often confined to its domain. If the chain is refused, the certificate
+ * is issued again with only the names that the operator has given.
+ */
 static Status
 certify(Folder *f, int number)
 {
@@ -367,7 +392,7 @@ certify(Folder *f, int number)
 	return certificate_check_chain(slice_buf(&part[BUNDLE_CERTIFICATE]), order.ca, &f->warnings);
 }
 
-/* The parts that are the node's own. */
+/* Makes the parts of a bundle that belong to its node alone: name, address, way of joining, key and certificate. */
 static Status
 make_bundle(Folder *f, int number, const char *joins)
 {
@@ -382,7 +407,7 @@ make_bundle(Folder *f, int number, const char *joins)
 	return certify(f, number);
 }
 
-/* The parts of all bundles that follow from the folder. */
+/* Fills in the parts of all bundles that follow from the folder, such as the settings, the secret and the CA. */
 static Status
 fill_bundles(Folder *f)
 {
@@ -402,7 +427,7 @@ fill_bundles(Folder *f)
 		KV_TRY(buf_set(&part[BUNDLE_PASSWORD], password));
 		KV_TRY(buf_set(&part[BUNDLE_SECRET], slice_buf(&f->secret)));
 		KV_TRY(buf_set(&part[BUNDLE_CA], slice_buf(&f->ca)));
-		/* So bundle_read() can repair a copy with further blanks. */
+		/* Without blanks at the ends of lines, bundle_read() can repair a copy that has gained some. */
 		setup_trim_lines(&part[BUNDLE_CERTIFICATE]);
 		setup_trim_lines(&part[BUNDLE_CA]);
 		setup_trim_lines(&part[BUNDLE_SETTINGS]);
@@ -412,7 +437,7 @@ fill_bundles(Folder *f)
 
 /* ---- files and words */
 
-/* As one word of a shell. */
+/* Appends `text` as one word for a shell, in quotes if it needs them. */
 static Status
 put_quoted(Buf *out, const char *text)
 {
@@ -424,7 +449,7 @@ put_quoted(Buf *out, const char *text)
 	return buf_append_slice(out, slice_str(quote));
 }
 
-/* They work in the folder of the clients. */
+/* Appends example commands for clients. They work when the current directory is the clients' folder. */
 static Status
 put_client_lines(const Folder *f, Buf *out)
 {
@@ -519,7 +544,7 @@ describe_steps(Folder *f, bool is_new)
 
 /* ---- the commands */
 
-/* FsListFn */
+/* An FsListFn that fails at any file, because a new folder has to be empty. */
 static Status
 refuse_file(void *folder, const char *name)
 {
@@ -567,7 +592,7 @@ add_nodes(Folder *f)
 	return fill_bundles(f);
 }
 
-/* The new node gets a new key. The old bundle stays under another name. */
+/* Prepares kvctl setup replace. The new node gets a new key, and the old bundle is kept under another name. */
 static Status
 replace_node(Folder *f)
 {
@@ -592,7 +617,7 @@ replace_node(Folder *f)
 	return fs_rename(bundle_path(f, number).text, setup_path(f->dir, old).text);
 }
 
-/* The nodes keep their keys. */
+/* Prepares kvctl setup renew, which issues new certificates for all nodes. The nodes keep their keys. */
 static Status
 renew_certificates(Folder *f)
 {
@@ -608,9 +633,11 @@ renew_certificates(Folder *f)
 
 typedef struct Step {
 	const char *name, *arguments;
-	int min, max; /* words, with its name */
+	/* The least and the most words that the subcommand takes, including its name. */
+	int min, max;
 	unsigned options;
-	Status (*prepare)(Folder *f); /* NULL: it runs on a node's machine */
+	/* Prepares the new contents of the folder. It is NULL for a subcommand that runs on a node's machine. */
+	Status (*prepare)(Folder *f);
 } Step;
 
 static const Step steps[] = {

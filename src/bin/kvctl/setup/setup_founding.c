@@ -20,7 +20,10 @@
 #define NODE_MAX (SETUP_HOST_MAX + 64)
 #define PROBE_MS 2000
 
-/* A list NAME@HOST:PEER_PORT,... that follows `after` in the bundle's settings. False: that line is missing. */
+/*
+ * Copies the list NAME@HOST:PEER_PORT,... that follows `after` in the bundle's settings. Returns false if that is
+ * missing.
+ */
 static bool
 read_list(const SetupNode *in, const char *after, char list[LIST_MAX])
 {
@@ -61,7 +64,7 @@ count_nodes(const char *list)
 	return n;
 }
 
-/* Of a node such as n3@HOST:PEER_PORT; 0 at the end of a list. */
+/* Returns the number of a node such as n3@HOST:PEER_PORT, or 0 for the empty text at the end of a list. */
 static long
 number_of(const char *node)
 {
@@ -69,9 +72,9 @@ number_of(const char *node)
 }
 
 /*
- * A bundle of an earlier release has only the standbys' ports for clients, among those of the other voters. Both lists
- * are in the order of the nodes' numbers, so a standby lies where the voters' numbers have a gap. After a wrong guess
- * of its peer port the founder waits, and says for which address.
+ * Infers the list of standbys for a bundle of an earlier release, which has only the standbys' ports for clients, mixed
+ * with those of the other voters. Both lists are in the order of the nodes' numbers, so a standby lies where the
+ * voters' numbers have a gap. After a wrong guess of its peer port the founder waits, and says for which address.
  */
 static Status
 guess_standbys(const SetupNode *in, const char *voters, char list[LIST_MAX])

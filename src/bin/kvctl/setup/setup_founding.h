@@ -13,15 +13,21 @@
 
 #include "setup_node.h"
 
-/* Fills in->founding, before anything is changed. USAGE: --without names no node that can be left out. */
+/*
+ * Fills in->founding with the standbys to wait for and the voters to do without. It changes no file. Returns USAGE if
+ * --without names a node that cannot be left out.
+ */
 KV_CHECK Status founding_plan(SetupNode *in, const Args *a);
-/* As the node's owner. */
+/* Writes in->founding to CONFIG_FOUNDING_FILE in the data directory. Call it as the node's owner. */
 KV_CHECK Status founding_write(SetupNode *in);
-/* Does the first voter run without a cluster? It then makes this standby a member when it founds one. */
+/* Returns true if the first voter runs, but has no cluster yet. It makes this standby a member when it founds one. */
 bool founding_awaits_standby(const SetupNode *in);
-/* Tell the operator of a voter that waits which standbys it waits for. */
+/* Tells the operator of a voter that has no cluster yet which standbys it waits for. */
 void founding_explain(const SetupNode *in, FILE *out);
-/* Before --without takes effect. USAGE: another node of the folder listens for clients, so it has a cluster. */
+/*
+ * Returns USAGE if another node of the bundle listens for clients, and so has a cluster. Call it before --without takes
+ * effect.
+ */
 KV_CHECK Status founding_check_no_cluster(const SetupNode *in);
 
 #endif

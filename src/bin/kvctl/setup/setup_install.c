@@ -20,7 +20,8 @@
 #include "setup_founding.h"
 
 #define PREVIOUS_DIR CONFIG_SETUP_DIR "/previous"
-#define ASK_MS 3000 /* whether the other nodes are a cluster */
+/* The timeout for asking the other nodes whether they are a cluster. */
+#define ASK_MS 3000
 #define PAUSE_MS 300
 #define JOIN_MS 60000
 
@@ -67,7 +68,7 @@ stays(const char *name)
 	return strcmp(name, CONFIG_SETUP_DIR) == 0 || strcmp(name, "lost+found") == 0;
 }
 
-/* FsListFn */
+/* An FsListFn that fails at any file in the data directory, except for setup's own folder and lost+found. */
 static Status
 refuse_file(void *install, const char *name)
 {
@@ -143,7 +144,7 @@ check_all(SetupNode *in, const Args *a)
 
 /* ---- files */
 
-/* FsListFn */
+/* An FsListFn that moves a file of the unused server into PREVIOUS_DIR. */
 static Status
 move_aside(void *install, const char *name)
 {
@@ -154,7 +155,7 @@ move_aside(void *install, const char *name)
 								   setup_path(setup_path(dir, PREVIOUS_DIR).text, name).text);
 }
 
-/* Only the certificates are ever replaced. */
+/* Writes one part of the bundle as a file. Only the certificates ever replace an existing one. */
 static Status
 write_part(const SetupNode *in, BundlePart which)
 {
@@ -166,7 +167,10 @@ write_part(const SetupNode *in, BundlePart which)
 	return setup_write_file(dir, name, slice_buf(&in->bundle.part[which]));
 }
 
-/* The server reads the password only when it makes the directory. */
+/*
+ * Writes the bundle's files, and initializes a new data directory. The password's file is then deleted, because the
+ * server reads it only when it initializes the directory.
+ */
 static Status
 write_files(SetupNode *in)
 {
@@ -204,7 +208,7 @@ make_directory(SetupNode *in)
 	return node_run_as_owner(in, write_files, "the installation");
 }
 
-/* It runs as the caller, who can read the backups. kvd gives the files to the directory's owner. */
+/* Runs kvd --restore as the calling user, who can read the backups. kvd gives the files to the directory's owner. */
 static Status
 restore_data(const SetupNode *in)
 {
@@ -224,7 +228,10 @@ waits_for_cluster(const SetupNode *in)
 	return pidfile_read(in->dir, &p) == ST_OK && strcmp(p.state, "waiting") == 0;
 }
 
-/* The login is taken back, so that no server inherits it. */
+/*
+ * Runs a command of kvctl at the other nodes, as the administrator. The login is removed from the environment
+ * afterwards, so that no server inherits it.
+ */
 static Status
 ask_others(SetupNode *in, Ctl as, const char *const *words)
 {
@@ -244,7 +251,11 @@ ask_others(SetupNode *in, Ctl as, const char *const *words)
 /* What a running cluster says about this node's name. */
 typedef struct Standing {
 	bool is_member, has_lost_data;
-	char leader[SETUP_HOST_MAX + 16]; /* it is asked next, since only it knows of the loss */
+	/*
+	 * The leader's address, or an empty string. The leader is asked next, because only it knows that a member has lost
+	 * its data.
+	 */
+	char leader[SETUP_HOST_MAX + 16];
 } Standing;
 
 static Status
@@ -278,8 +289,9 @@ knows_leader(SetupNode *in)
 }
 
 /*
- * After a recovery, the directories of the old cluster would run without being members, and enough of them would
- * elect a second leader. If nobody answers, the others may just be down, so the node has to start.
+ * Returns USAGE if the running cluster no longer has this node as a member. After a recovery, the directories of the
+ * old cluster would run without being members, and enough of them would elect a second leader. If no node answers, the
+ * others may just be down, so the node has to start.
  */
 static Status
 refuse_former_member(SetupNode *in)
@@ -296,7 +308,10 @@ refuse_former_member(SetupNode *in)
 		in->dir, s.leader, part(in, BUNDLE_NAME));
 }
 
-/* Nodes that wait for their cluster do not listen, and those that are forming it do not serve yet. */
+/*
+ * Returns true if this failure may mean that the cluster has not formed yet. Nodes that wait for their cluster do not
+ * listen, and those that are forming it do not serve.
+ */
 static bool
 may_be_unformed(Status st)
 {
@@ -316,8 +331,9 @@ explain_refusal(const SetupNode *in, Status st)
 }
 
 /*
- * *way is that of the bundle, which may be from before a lost disk or a restore. A running cluster knows better.
- * Unless the bundle says so, a member is replaced only when the leader has found an empty node at its address.
+ * Asks the running cluster how this node has to join, and sets *way to "add" or "replace". *way begins as the bundle's
+ * value, which may be from before a lost disk or a restore. Unless the bundle says so, a member is replaced only when
+ * the leader has found an empty node at its address. *is_answered says whether the cluster has answered.
  */
 static Status
 correct_way(SetupNode *in, const char **way, bool *is_answered)
@@ -367,7 +383,7 @@ join_cluster(SetupNode *in, const char *way)
 		name, way, member, as_standby ? BUNDLE_STANDBY : "");
 }
 
-/* *state: what became of the node. */
+/* Starts the node, and has it join the cluster if necessary. *state gets a phrase that tells the user the result. */
 static Status
 start_node(SetupNode *in, const char **state)
 {

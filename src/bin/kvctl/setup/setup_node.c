@@ -56,8 +56,8 @@ node_run_program(const char *const *words)
 }
 
 /*
- * `as` names the server. What the command prints becomes SetupNode.text, with a NUL after it.
- * A mute command has not told its failure, so that is returned as it is.
+ * Runs a command of kvctl in this process, against the server that `as` names. Its output becomes in->text, with a NUL
+ * after it. With as.mute the command prints no failure, so its status is returned unchanged.
  */
 Status
 node_run_kvctl(SetupNode *in, Ctl as, const char *const *words)
@@ -93,7 +93,10 @@ node_ask(SetupNode *in, const char *const *words)
 	return node_run_kvctl(in, (Ctl){ .dir = in->dir }, words);
 }
 
-/* A child does the step as the node's user, so that root follows no link of that user, and leaves no file. */
+/*
+ * The step runs in a child process as the node's user, so that root follows no symbolic link of that user, and leaves
+ * no file that belongs to root.
+ */
 Status
 node_run_as_owner(SetupNode *in, Status (*step)(SetupNode *in), const char *what)
 {

@@ -22,29 +22,40 @@ typedef struct SetupNode {
 	Bundle bundle;
 	SetupAddress at;
 	const char *dir;
-	const char *backups; /* to restore from, or NULL */
-	SetupPath keys;      /* the folder for them */
+	/* The folder of backups to restore the node from, or NULL. */
+	const char *backups;
+	/* The folder in the data directory for the node's key, certificates and secret. */
+	SetupPath keys;
 	bool is_service;
-	const char *point_option, *point; /* such as --time and its value; NULL: the newest data */
-	uid_t user;                       /* of the node */
+	/*
+	 * The option that chooses the state to restore, such as --time, and its value. Both are NULL for the newest data.
+	 */
+	const char *point_option, *point;
+	/* The user that the node runs as, and that owns its files. */
+	uid_t user;
 	gid_t group;
-	bool is_installed; /* the directory is this node's already */
-	bool has_unused;   /* it is that of a server that nobody has used, such as a package has started */
-	int days;          /* that the certificate has left */
-	Buf founding;      /* the text of CONFIG_FOUNDING_FILE */
-	bool waits;        /* for the cluster to be founded */
+	/* True if the directory has this node's key and data already. */
+	bool is_installed;
+	/* True if the directory belongs to a running server that was never used, such as one that a package has started. */
+	bool has_unused;
+	/* The number of days for which the node's certificate is still valid. */
+	int days;
+	/* The text that is to be written to CONFIG_FOUNDING_FILE. */
+	Buf founding;
+	/* True if the node runs, and waits for its cluster to be founded. */
+	bool waits;
 	Buf text;
 } SetupNode;
 
-/* The directory of -D, or that of the service. */
+/* Returns the node in the directory of -D, or the system's service if -D is not given. */
 SetupNode node_of(Ctl *ctl);
 KV_CHECK Status node_find_owner(SetupNode *in);
 KV_CHECK Status node_run_program(const char *const *words);
 KV_CHECK Status node_run_kvctl(SetupNode *in, Ctl as, const char *const *words);
-/* The same at this node. */
+/* Runs a command of kvctl at this node, and puts its output into in->text. */
 KV_CHECK Status node_ask(SetupNode *in, const char *const *words);
 KV_CHECK Status node_run_as_owner(SetupNode *in, Status (*step)(SetupNode *in), const char *what);
-/* Neither does anything if the node is in that state already. */
+/* These start and stop the node's server. Neither does anything if the server is in that state already. */
 KV_CHECK Status node_start(SetupNode *in);
 KV_CHECK Status node_stop(SetupNode *in);
 

@@ -19,13 +19,16 @@
 #define UNFINISHED_FILE "kvd.recover-alone"
 #define USED_ADDRESSES_FILE "kvd.addresses"
 #define PROBE_MS 2000
-/* A node takes so many election timeouts to find its leader after a start, or to miss it. */
+/* The number of election timeouts that a node needs to find its leader after a start, or to notice that it is gone. */
 #define SETTLE_TIMEOUTS 3
 #define PAUSE_MS 100
 
 /* ---- the checks */
 
-/* Only the standby's link may be cut. This request needs neither TLS nor a login. */
+/*
+ * Returns true if the node at `address` says that it leads. It is asked directly, because only the standby's connection
+ * to it may be cut. This HTTP request needs neither TLS nor a login.
+ */
 static bool
 leads(const char *address)
 {
@@ -66,7 +69,10 @@ refuse_living(const MemberView *v, const char *who, const char *does)
 		who, does, v->node, v->node);
 }
 
-/* Connections to machines that have vanished stay open for a while, so only messages count. */
+/*
+ * Returns BAD_REQUEST if the cluster still has a leader. Connections to machines that have vanished stay open for a
+ * while, so only received messages count.
+ */
 static Status
 check_loss(kv_client *client, MemberView *v)
 {
@@ -75,7 +81,8 @@ check_loss(kv_client *client, MemberView *v)
 	for (int i = 0; i < v->members; i++)
 		if (v->member[i].voter && leads(v->address[i]))
 			return refuse_living(v, v->member[i].name, "still leads the cluster");
-	KV_TRY(member_view_read(client, v)); /* silent machines have taken PROBE_MS each */
+	/* Read the view again, because each silent machine has taken PROBE_MS. */
+	KV_TRY(member_view_read(client, v));
 	while (clock_mono_ms() < end_ms && reaches_majority(v) && !ctl_interrupted) {
 		(void) poll(NULL, 0, PAUSE_MS);
 		KV_TRY(member_view_read(client, v));
@@ -119,7 +126,8 @@ check_standby(Ctl *ctl, kv_client *client, MemberView *v)
 			ST_BAD_REQUEST,
 			"%s is no standby, or was promoted already. For a voter, see \"A majority\" in recovery.md",
 			v->node);
-	KV_TRY(check_loss(client, v)); /* first, because nobody should restore a backup beside a leader */
+	/* This check comes first, so that a restore is never advised while a leader lives. */
+	KV_TRY(check_loss(client, v));
 	if (v->applied_time_ms == 0)
 		return status_fail(ST_BAD_REQUEST,
 						   "this node has not finished copying the data: restore a backup instead");
@@ -127,7 +135,10 @@ check_standby(Ctl *ctl, kv_client *client, MemberView *v)
 	return ST_OK;
 }
 
-/* Appends the shard's argument to the value for shard_addresses. NOT_FOUND: it has none. */
+/*
+ * Appends the argument SHARD=HOST:PORT of this shard to the value for shard_addresses. Returns NOT_FOUND if there is
+ * none.
+ */
 static Status
 add_address(const Args *a, const char *shard, Buf *addresses)
 {
@@ -145,7 +156,10 @@ add_address(const Args *a, const char *shard, Buf *addresses)
 	return ST_NOT_FOUND;
 }
 
-/* The map has only the voters. By it, promoted shards would not find each other, and would wait for silent machines. */
+/*
+ * Checks the arguments SHARD=HOST:PORT, and collects them in `addresses`. The map of shards has only the voters, so
+ * without these arguments promoted shards would not find each other.
+ */
 static Status
 check_addresses(const Ctl *ctl, const Args *a, const kv_shard_map *map, Buf *addresses)
 {
@@ -233,12 +247,15 @@ recover_alone(SetupNode *in)
 	char kvd[CTL_PATH_MAX];
 
 	kvd_path(in->ctl, kvd, sizeof kvd);
-	if (freopen("/dev/null", "w", stdout) == NULL) /* its advice is for voters */
+	if (freopen("/dev/null", "w", stdout) == NULL) /* kvd's advice is meant for voters */
 		return status_fail_errno(ST_USAGE, "cannot open /dev/null");
 	return node_run_program(WORDS(kvd, "-D", in->dir, "--recover-alone", "--fence", "--yes"));
 }
 
-/* A value counts only once, and an earlier promotion may have had the same. */
+/*
+ * Sets shard_addresses. The server applies each value only once, and an earlier promotion may have used the same value,
+ * so the record of that is deleted.
+ */
 static Status
 set_addresses(SetupNode *in, Buf *addresses)
 {

@@ -128,7 +128,10 @@ has_compressed_key(const X509 *x)
 		   ASN1_STRING_get0_data(point)[0] != POINT_CONVERSION_UNCOMPRESSED;
 }
 
-/* A dot may come first, and stands for any subdomain. */
+/*
+ * Returns true if a domain has only printable ASCII, no empty label and no final dot. A first dot, which stands for any
+ * subdomain, is allowed.
+ */
 static bool
 is_plain_domain(const ASN1_STRING *domain)
 {
@@ -203,7 +206,9 @@ strict_check_authority(Buf *warnings, X509 *ca, bool is_root)
 	return ST_OK;
 }
 
-/* It is valid from yesterday on, and its last second counts, too. */
+/*
+ * The advice is two days below the limit, because a certificate is valid from yesterday on, and its last second counts.
+ */
 Status
 strict_check_node(Buf *warnings, const X509 *node)
 {

@@ -16,9 +16,12 @@
 struct x509_st;
 
 KV_CHECK Status strict_warn(Buf *warnings, const char *fmt, ...) KV_PRINTF(2, 3);
-/* A name or an address that a certificate is for. */
+/* Adds a warning if strict clients would refuse this host name or address in a certificate. */
 KV_CHECK Status strict_check_name(Buf *warnings, const char *name);
-/* These two exist only with OpenSSL. */
+/*
+ * These add a warning for each reason why strict clients would refuse a CA's or a node's certificate. They exist only
+ * in a build with OpenSSL.
+ */
 KV_CHECK Status strict_check_authority(Buf *warnings, struct x509_st *ca, bool is_root);
 KV_CHECK Status strict_check_node(Buf *warnings, const struct x509_st *node);
 
