@@ -11,19 +11,23 @@
 #include "kvctl.h"
 
 #define NODE_TIMEOUT_MS 1000
-#define BOUND_SHOWN 32 /* bytes of a key */
-#define RANGES_SHOWN 4 /* of a shard; the others are counted */
+/* The most bytes that are shown of a key that bounds a range. */
+#define BOUND_SHOWN 32
+/* The most ranges of slots that are listed for a shard. The others are only counted. */
+#define RANGES_SHOWN 4
 
 typedef struct Shard {
 	const kv_shard *listed;
 	int up, nodes;
-	int others;                       /* of those that are up: they are not this shard, or not yet */
-	char leader[SHARD_ADDRESSES_MAX]; /* host:port; "": none is known */
+	/* How many of the nodes that are up do not serve as this shard, or not yet. */
+	int others;
+	/* The leader's HOST:PORT. It is empty if no leader is known. */
+	char leader[SHARD_ADDRESSES_MAX];
 	bool sized;
 	kv_size size;
 } Shard;
 
-/* The slot that a range begins with; without one: SHARD_SLOTS, the end. */
+/* Returns the first slot of the range with this index, or SHARD_SLOTS for the index after the last range. */
 static unsigned
 slot_of(const kv_shard_map *m, size_t range)
 {
@@ -35,7 +39,7 @@ slot_of(const kv_shard_map *m, size_t range)
 		   ((const uint8_t *) m->ranges[range].start.data)[1];
 }
 
-/* "0-5460 and 3 more"; *slots: how many in all. */
+/* Describes the slots of the shard `id`, such as "0-5460 and 3 more", and sets *slots to their number. */
 static void
 slots_text(const kv_shard_map *m, int id, uint64_t *slots, char *out, size_t size)
 {
@@ -57,7 +61,7 @@ slots_text(const kv_shard_map *m, int id, uint64_t *slots, char *out, size_t siz
 		snprintf(out + len, size - len, " and %d more", ranges - RANGES_SHOWN);
 }
 
-/* A bound in quotes, cut where it is long. */
+/* Writes a range's bound in quotes, shortened if it is long, and with its database unless that is 0. */
 static void
 bound_text(kv_bytes key, char *out, size_t size)
 {
@@ -73,7 +77,7 @@ bound_text(kv_bytes key, char *out, size_t size)
 	buf_free(&text);
 }
 
-/* "up to "m"" or ""m" to "t" and 2 more", where keys are in order. */
+/* Describes the ranges of the shard `id` where keys are ordered, such as: up to "m", or: "m" to "t" and 2 more. */
 static void
 keys_text(const kv_shard_map *m, int id, char *out, size_t size)
 {
@@ -105,7 +109,7 @@ keys_text(const kv_shard_map *m, int id, char *out, size_t size)
 		snprintf(out + strlen(out), size - strlen(out), " and %d more", ranges - 1);
 }
 
-/* A connection to HOST:PORT, in a second at most; it logs in and encrypts as `like` does. NULL: there is none. */
+/* Connects to HOST:PORT within a second, with the login and TLS settings of `like`. Returns NULL if that fails. */
 static kv_client *
 open_node(kv_client *like, const char *address, size_t len)
 {
@@ -152,7 +156,7 @@ shard_node_is_other(kv_client *node, const kv_shard *listed)
 	return is_other;
 }
 
-/* NodeAsk: count it, and look whether it leads. */
+/* A NodeAsk that counts the node in a Shard, and records its address if it is the leader. */
 static bool
 look_at_node(kv_client *node, kv_bytes address, void *arg)
 {
@@ -173,7 +177,10 @@ look_at_node(kv_client *node, kv_bytes address, void *arg)
 	return false;
 }
 
-/* The nodes of a shard that refuses to serve are up, so its reason is shown. */
+/*
+ * Asks for a shard's size, and returns false if it gives none. If the shard refuses to serve, its reason is printed,
+ * because its nodes appear as up.
+ */
 static bool
 ask_size(Ctl *ctl, kv_client *client, int shard, kv_size *size)
 {
@@ -206,8 +213,8 @@ show(Ctl *ctl, kv_client *client, const kv_shard_map *m)
 
 		s = (Shard){ .listed = &m->shards[i] };
 		(void) shard_ask_nodes(client, m->shards[i].addresses, look_at_node, &s);
-		if (s.others > 0 &&
-			s.others == s.up) { /* else they are followers that have not applied the founding */
+		/* If only some nodes are not this shard, they are followers that have not applied its founding yet. */
+		if (s.others > 0 && s.others == s.up) {
 			snprintf(ranges, sizeof ranges, "shard %s " CHECKLIST_REPLACED, s.listed->name);
 			ctl_warn(ctl, ranges);
 			s.up = 0;

@@ -10,7 +10,10 @@
 #include "commands_shard_spread.h"
 #include "kv_raw.h"
 
-/* NodeAsk: arg is the id of the shard. A server that has lost that shard's data tells no size. */
+/*
+ * A NodeAsk that returns true if the node serves the shard whose id `arg` points to. A server that has lost that
+ * shard's data reports no size.
+ */
 static bool
 serves_shard(kv_client *node, kv_bytes address, void *arg)
 {
@@ -25,7 +28,7 @@ serves_shard(kv_client *node, kv_bytes address, void *arg)
 	return serves;
 }
 
-/* Only the coordinator changes the map, so a request about a lost coordinator would get no answer. */
+/* Refuses to give up a lost coordinator shard. Only that shard changes the map, so the request would get no answer. */
 static int
 check_coordinator(kv_client *client, const Args *a)
 {
@@ -46,7 +49,10 @@ check_coordinator(kv_client *client, const Args *a)
 	return code;
 }
 
-/* The names are the second text, so an older coordinator refuses, and does not begin an ordinary removal. */
+/*
+ * Asks the coordinator shard to give up the shards in `names`, and returns an exit code. The names go into the
+ * request's second text, so that an older coordinator refuses, and does not begin an ordinary removal.
+ */
 static int
 ask_coordinator(Ctl *ctl, kv_client *client, const char *names, bool dry_run, kv_value *text)
 {

@@ -10,7 +10,10 @@
 
 #include "kvctl.h"
 
-/* action: KV_SHARD_PIN, KV_SHARD_UNPIN or KV_SHARD_PINS. Returns the exit code. */
+/*
+ * Runs kvctl shard pin, unpin or pins, and returns the exit code. `action` is KV_SHARD_PIN, KV_SHARD_UNPIN or
+ * KV_SHARD_PINS.
+ */
 int run_shard_pin(Ctl *ctl, int action, const Args *a);
 
 #endif

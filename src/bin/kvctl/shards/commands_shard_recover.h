@@ -11,7 +11,10 @@
 #include "kvctl.h"
 
 int run_shard_rejoin(Ctl *ctl, const Args *a);
-/* After a restore of this prefix: the emptied ranges within it are no problem any more. database -1: in all of them. */
+/*
+ * Tells the server that `prefix` was restored, so that kvctl doctor no longer reports the emptied ranges within it.
+ * `database` is -1 if all databases were restored.
+ */
 void shard_dismiss_restored(Ctl *ctl, kv_client *client, int database, kv_bytes prefix);
 
 #endif

@@ -17,7 +17,11 @@
 #include "common/cut.h"
 
 #define LOOK_NS 200000000L
-#define MAP_LOOKS 50 /* a shard with an old map still refuses keys that are together */
+/*
+ * The most times that kvctl checks whether all shards have the new map. One with an old map still refuses keys that are
+ * together.
+ */
+#define MAP_LOOKS 50
 
 typedef struct Question {
 	int action;
@@ -64,7 +68,7 @@ cell_of(const Ctl *ctl, const char *column, const char *text, char *room, size_t
 	return CELL_OF_STR(text);
 }
 
-/* database -1: the rows of all. */
+/* Prints the rows of a server's table that belong to `database`, or all rows if that is -1. */
 static void
 show_table(Ctl *ctl, char *text, int database)
 {

@@ -24,17 +24,21 @@ typedef enum ShardOption {
 	SHARD_OPTIONS
 } ShardOption;
 
-/* action: KV_SHARD_SPREAD or a later one. Returns the exit code. */
+/*
+ * Runs kvctl shard advise, spread, gather, refusals or move --prefix, and returns the exit code. `action` is
+ * KV_SHARD_SPREAD or a later one.
+ */
 int run_shard_spread(Ctl *ctl, int action, const Args *a);
 
 /* ---- commands_shard_change.c */
 typedef struct MovesLeft {
 	uint64_t moves, bytes;
 	bool paused;
-	bool is_known; /* nothing moves, and each shard that answers has the newest map */
+	/* True if nothing moves, and each shard that answers has the newest map. */
+	bool is_known;
 	char trouble[128];
 } MovesLeft;
-/* Returns a code of libkv. */
+/* Asks how many moves and bytes are still to be done, and returns a code of libkv. */
 int shard_moves_left(kv_client *client, MovesLeft *out);
 /* Prints a server's table of moves that have not begun. */
 void shard_show_planned(Ctl *ctl, char *text);
