@@ -16,11 +16,13 @@
 
 #define HEADER "_HiStOrY_V2_\n"
 #define HEADER_LEN (sizeof HEADER - 1)
-#define BYTES_MAX ((off_t) 1 << 20) /* a larger file keeps only the newest half of this */
+/* A history file above this size is cut to its newest BYTES_MAX / 2 bytes. */
+#define BYTES_MAX ((off_t) 1 << 20)
 
-static char path[CTL_PATH_MAX]; /* empty if no history is kept */
+/* The path of the history file. It is empty if no history is kept. */
+static char path[CTL_PATH_MAX];
 
-/* Writes the header and the newest whole lines. False: errno says why not. */
+/* Rewrites the file with the header and its newest whole lines. Returns false, with errno set, if that fails. */
 static bool
 rewrite(int fd, off_t size)
 {
@@ -54,7 +56,10 @@ append_locked(int fd, Slice text)
 	return text.len == 0 || write(fd, text.data, text.len) == (ssize_t) text.len;
 }
 
-/* A link or a device is left as it is. People who want no history link the file to /dev/null. */
+/*
+ * Appends to the history file. A symbolic link or a device is left alone, because users who want no history link the
+ * file to /dev/null.
+ */
 static void
 append(Slice text)
 {

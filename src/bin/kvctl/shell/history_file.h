@@ -9,7 +9,7 @@
 
 /* Makes the file if it is missing, and returns its path. Returns NULL if no history is kept. */
 const char *history_file_open(void);
-/* After a failure, a message says so, and this shell writes no more history. */
+/* Appends a line to the history file. After a failure it prints a message, and this shell writes no more history. */
 void history_file_append(const char *line);
 
 #endif

@@ -12,12 +12,16 @@
 #include "port/clock.h"
 
 #define ASK_EVERY_MS 10000
-#define ANSWER_MS 2000 /* the prompt waits for this */
+/* The timeout of the requests that the shell makes before a prompt, and so the time for which each may delay it. */
+#define ANSWER_MS 2000
 
 static struct {
-	uint64_t asked_ms; /* when the members were last asked for, or 0 */
-	kv_info named, at; /* the named node and the connected one, as of the last prompt with a connection */
-	bool has_left;     /* the shell has said that the named node is gone, and has not been there since */
+	/* When the members were last asked for, or 0 if they have not been. */
+	uint64_t asked_ms;
+	/* The node that the user named, and the one that was connected, as of the last prompt with a connection. */
+	kv_info named, at;
+	/* True if the shell has said that the named node is gone, and has not been connected to it since. */
+	bool has_left;
 } known;
 
 void
@@ -26,7 +30,7 @@ members_forget(void)
 	memset(&known, 0, sizeof known);
 }
 
-/* Each element of the answer describes a node. */
+/* Gives the client the address of each node in an answer to SENTINEL MASTERS or SENTINEL REPLICAS. */
 static void
 add_nodes(kv_client *client, const kv_answer *nodes)
 {
@@ -42,7 +46,10 @@ add_nodes(kv_client *client, const kv_answer *nodes)
 	}
 }
 
-/* A failure is no reason for a message: the shell then knows only the nodes that it knew before. */
+/*
+ * Asks for the cluster's members, and adds them to the client. A failure is silent, and leaves the nodes that were
+ * known.
+ */
 static void
 learn_members(kv_client *client, int timeout_ms)
 {
@@ -68,7 +75,10 @@ is_same_node(const kv_info *a, const kv_info *b)
 	return a->port == b->port && strcmp(a->host, b->host) == 0;
 }
 
-/* The handle also moves after a redirection and after Ctrl-C, so the named node itself is asked. */
+/*
+ * Tells the user if the shell has moved because the named node is gone. The handle also moves after a redirection and
+ * after Ctrl-C, so that node itself is asked.
+ */
 static void
 tell_if_gone(Ctl *ctl, const kv_info *named, const kv_info *at)
 {
@@ -87,7 +97,7 @@ tell_if_gone(Ctl *ctl, const kv_info *named, const kv_info *at)
 			named->host, named->port);
 }
 
-/* The key of -D logs in only at its own node, so the shell goes back there as soon as it can. */
+/* Reconnects to the node of -D as soon as it answers again, because its admin key logs in only there. */
 static void
 return_to_directory(Ctl *ctl)
 {
@@ -96,7 +106,7 @@ return_to_directory(Ctl *ctl)
 	if (!ctl_uses_key(ctl) || ctl->txn != NULL || !kv_raw_named_host(ctl->client, &named) ||
 		!kv_raw_host_answers(ctl->client, &named, ANSWER_MS))
 		return;
-	(void) ctl_renew_key(ctl); /* each start makes a new one */
+	(void) ctl_renew_key(ctl); /* Each start of the server makes a new admin key. */
 	kv_raw_return_to_named(ctl->client);
 	(void) kv_reconnect(ctl->client); /* the prompt shows a failure */
 }

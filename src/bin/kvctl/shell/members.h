@@ -9,9 +9,12 @@
 
 #include "kvctl.h"
 
-/* Before each prompt: says so if the named node has gone, and asks for the members from time to time. */
+/*
+ * Call this before each prompt. It reports if the node that the user named has gone, and refreshes the list of members
+ * from time to time.
+ */
 void members_follow(Ctl *ctl);
-/* The shell has a new handle. */
+/* Forgets what is known about the cluster's members. Call it when the shell has got a new client handle. */
 void members_forget(void);
 /* Writes " via HOST:PORT" for the prompt if the shell has left its node because that had gone, and otherwise "". */
 void members_describe_detour(Ctl *ctl, char *out, size_t size);

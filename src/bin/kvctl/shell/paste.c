@@ -11,8 +11,10 @@
 #include <termios.h>
 #include <unistd.h>
 
-#define FIRST_BYTE_MS 30 /* a terminal may hand a paste over line by line */
-#define QUIET_MS 300     /* after this pause, the paste has ended */
+/* The wait for the first byte of waiting input. A terminal may deliver a paste line by line. */
+#define FIRST_BYTE_MS 30
+/* A paste has ended when no input has come for this time. */
+#define QUIET_MS 300
 
 static bool is_guarding;
 
@@ -42,7 +44,10 @@ paste_is_waiting(void)
 	return is_guarding && has_input(0);
 }
 
-/* Empty lines do not count. A last line without its end does. */
+/*
+ * Reads the waiting input, and returns the number of its lines. Empty lines do not count, but an unfinished last one
+ * does.
+ */
 static unsigned long
 read_and_count_lines(void)
 {

@@ -9,12 +9,15 @@
 
 #include <stdbool.h>
 
-/* The shell calls this. What waits during a single command is for another shell, or answers a question. */
+/*
+ * Turns on the checks for pasted input. Only the shell calls this: for a single command, waiting input is meant for
+ * another program or answers a question.
+ */
 void paste_guard_begin(void);
 bool paste_is_guarded(void);
-/* This is false outside of the shell. */
+/* Returns true if input is waiting at the shell's terminal. It is always false outside of the shell. */
 bool paste_is_waiting(void);
-/* Reads and forgets the waiting input. If there was any, a message gives the number of its lines and this reason. */
+/* Reads and discards the waiting input. If there was any, a message gives the number of its lines and `reason`. */
 void paste_drop(const char *reason);
 
 #endif

@@ -17,12 +17,16 @@
 #include "port/net.h"
 
 #define READ_BYTES 65536
-#define WAKE_MS 200         /* a Ctrl-C that comes just before a wait is noticed after this time */
-#define WORK_QUIET_MS 2000  /* after this silence, the node is asked for a sign of life */
-#define EVENT_QUIET_MS 5000 /* the same in a wait that may take hours */
+/* The longest single wait, so that a Ctrl-C that comes just before it is noticed after this time. */
+#define WAKE_MS 200
+/* After this much silence during an ordinary command, the node is asked for a sign of life. */
+#define WORK_QUIET_MS 2000
+/* After this much silence during a blocking command or a subscription, the node is asked for a sign of life. */
+#define EVENT_QUIET_MS 5000
 #define SIGN_OF_LIFE_MS UINT64_C(1000)
 #define KEEPALIVE_S 10
-#define CANCEL_MS 2000 /* the server has this time to close a connection that the shell has ended */
+/* The time that the server gets to close a connection that the shell has ended. */
+#define CANCEL_MS 2000
 
 void
 redis_connection_close(RedisConnection *r)
@@ -74,7 +78,7 @@ redis_connection_send(RedisConnection *r, const kv_bytes *words, int n)
 	return st;
 }
 
-/* Waits a moment at most. NOT_FOUND: no whole answer has come yet. */
+/* Takes the next answer if it is complete. Otherwise it waits at most WAKE_MS for more bytes, and returns NOT_FOUND. */
 static Status
 try_receive(RedisConnection *r, Slice *answer)
 {
@@ -158,7 +162,7 @@ prepare(Ctl *ctl, RedisConnection *r, const kv_bytes *words, int n)
 	return v.kind == REDIS_ERROR ? redis_failure(v.text) : ST_OK;
 }
 
-/* The person's yes lasts until the shell ends. */
+/* Asks whether the password may be sent where others could read it. A yes lasts until the shell ends. */
 static Status
 confirm_password(Ctl *ctl, const RedisConnection *r)
 {

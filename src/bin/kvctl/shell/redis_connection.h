@@ -1,8 +1,8 @@
 /*
  * redis_connection.h - the shell's second connection, which speaks Redis' protocol to the same node.
  *
- * A call of kvd's own protocol has one answer, and leaves no state at the server. MULTI, blocking commands, SUBSCRIBE
- * and MONITOR need more. This connection has the encryption and the login of the shell's handle.
+ * A CALL request of kvd's own protocol has one answer, and leaves no state at the server. MULTI, blocking commands,
+ * SUBSCRIBE and MONITOR need more. This connection has the encryption and the login of the shell's handle.
  */
 #ifndef KVCTL_REDIS_CONNECTION_H
 #define KVCTL_REDIS_CONNECTION_H
@@ -16,13 +16,20 @@ typedef struct RedisConnection {
 	kv_info node;
 	int database;
 	Buf in;
-	size_t taken; /* the bytes of `in` that were given out */
+	/* The number of bytes at the start of `in` that have been returned as answers. */
+	size_t taken;
 } RedisConnection;
 
 typedef enum RedisWait {
-	WAIT_FOR_WORK, /* A time limit that the user has chosen applies. Without one, the node has to give signs of life. */
-	WAIT_FOR_EVENT, /* The node has to give signs of life. */
-	WAIT_UNSEEN /* MONITOR would show the requests for signs of life, so only TCP's keepalive watches the node. */
+	/*
+	 * For an ordinary command. A time limit that the user has chosen applies. Without one, the node has to give signs
+	 * of life.
+	 */
+	WAIT_FOR_WORK,
+	/* For a blocking command or a subscription. There is no time limit, but the node has to give signs of life. */
+	WAIT_FOR_EVENT,
+	/* For MONITOR, which would show the requests for signs of life. So only TCP's keepalive watches the node. */
+	WAIT_UNSEEN
 } RedisWait;
 
 /* Connects to the node of ctl->client, logs in, and selects the database. REQUIRES a connected handle. */
@@ -30,9 +37,9 @@ KV_CHECK Status redis_connection_open(Ctl *ctl, int database, RedisConnection *r
 KV_CHECK Status redis_connection_send(RedisConnection *r, const kv_bytes *words, int n);
 /* Waits for the next answer, which is valid until the next call. Ctrl-C ends the wait with a failure. */
 KV_CHECK Status redis_connection_receive(Ctl *ctl, RedisConnection *r, RedisWait wait, Slice *answer);
-/* After Ctrl-C: ends the command, and takes its answer if the server had one already. False: it had none. */
+/* Ends a blocking command after Ctrl-C. Returns true, and sets *answer, if the server had answered already. */
 bool redis_connection_cancel(RedisConnection *r, Slice *answer);
-/* Nothing happens if the connection is closed already. */
+/* Closes the connection and frees its buffer. It may be closed already. */
 void redis_connection_close(RedisConnection *r);
 
 #endif

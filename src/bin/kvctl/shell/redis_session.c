@@ -47,7 +47,9 @@ redis_session_prompt(void)
 	return words[state];
 }
 
-/* The server discards the queue and the watches of a closed connection. */
+/*
+ * Ends the transaction by closing its connection, which makes the server discard the queued commands and the watches.
+ */
 static void
 end_transaction(void)
 {
@@ -95,7 +97,10 @@ exit_code_after(Ctl *ctl, Status st)
 	return st == ST_OK ? EXIT_DONE : ctl_fail(ctl, st);
 }
 
-/* The handle finds a node that takes commands, also after a failover. MONITOR needs no leader. */
+/*
+ * Opens a Redis connection. A PING first moves ctl->client to a node that takes commands, also after a failover.
+ * MONITOR needs no leader, so it skips that.
+ */
 static Status
 open_connection(Ctl *ctl, const RedisRow *row, int database, RedisConnection *r)
 {
@@ -105,7 +110,7 @@ open_connection(Ctl *ctl, const RedisRow *row, int database, RedisConnection *r)
 												  : kv_call(ctl->client, &ping, 1, NULL, &answer);
 
 	kv_answer_free(answer);
-	if (code == KV_OUTCOME_UNKNOWN) /* only that of the PING */
+	if (code == KV_OUTCOME_UNKNOWN) /* only the PING's outcome is unknown */
 		return status_fail(ST_CLOSED, "nothing was done, because the server does not answer");
 	KV_TRY((Status) code);
 	shell_cancel_at(NULL); /* from here on, Ctrl-C has no reason to close the handle's connection */
@@ -129,7 +134,7 @@ check_same_database(int database)
 	return status_fail(ST_USAGE, "the transaction is in database %d", transaction.database);
 }
 
-/* WATCH or MULTI. If a further WATCH fails, the transaction would guard too few keys, so all watches end. */
+/* Runs WATCH or MULTI. If a further WATCH fails, the transaction would guard too few keys, so all watches end. */
 static Status
 begin(Ctl *ctl, const RedisRow *row, const Args *a, int database)
 {
@@ -150,7 +155,10 @@ begin(Ctl *ctl, const RedisRow *row, const Args *a, int database)
 	return was_watching ? status_prefix(st, "no key is watched any more") : st;
 }
 
-/* A command may fail while the others take effect. The line then counts as failed, so that a paste stops. */
+/*
+ * Returns BAD_REQUEST if the answer to EXEC contains an error, although the other commands took effect. The line then
+ * counts as failed, so that a paste stops.
+ */
 static Status
 check_steps(Slice answer)
 {
@@ -230,7 +238,10 @@ redis_session_queue(Ctl *ctl, const RedisRow *row, const Args *a, int database)
 
 /* ---- commands that wait */
 
-/* Ctrl-C must not lose an element that the server has popped at that moment. */
+/*
+ * Runs a blocking command. After Ctrl-C it still waits for an answer, so that an element that was just popped is not
+ * lost.
+ */
 static Status
 block(Ctl *ctl, const RedisRow *row, const Args *a, RedisConnection *r)
 {
@@ -249,7 +260,10 @@ block(Ctl *ctl, const RedisRow *row, const Args *a, RedisConnection *r)
 	return redis_print_answer(ctl, row, answer);
 }
 
-/* A message ends with its channel and its text. A confirmation ends with a number, and is not shown. */
+/*
+ * Prints a subscription's message, which ends with its channel and its text. A confirmation ends with a number, and is
+ * not shown.
+ */
 static Status
 print_message(Ctl *ctl, Slice message)
 {
@@ -265,7 +279,7 @@ print_message(Ctl *ctl, Slice message)
 	return ST_OK;
 }
 
-/* The server has escaped the words in a line of MONITOR already. */
+/* Prints a subscription's message or a line of MONITOR. The server has escaped the words in such a line already. */
 static Status
 print_event(Ctl *ctl, Slice event)
 {
