@@ -9,7 +9,7 @@
 
 #include <string.h>
 
-/* Cut the line at *at into fields; *at moves behind it. How many fields. */
+/* Splits the line at *at into fields, moves *at past it, and returns the number of fields. */
 static int
 take_line(char **at, char *field[ANSWER_FIELDS_MAX])
 {

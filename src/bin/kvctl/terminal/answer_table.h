@@ -10,22 +10,30 @@
 
 #include <stdbool.h>
 
-#define ANSWER_FIELDS_MAX 32 /* a newer server may have more than are known here */
+/* The most columns that are read from a table. A newer server may send more than kvctl knows. */
+#define ANSWER_FIELDS_MAX 32
 
-/* Fields of the first line name those of the others. Points into the text, which is cut up. */
+/*
+ * A reader of a tab-separated table whose first line names the columns. It splits the text in place, and points into
+ * it.
+ */
 typedef struct Table {
 	char *name[ANSWER_FIELDS_MAX];
 	int names;
-	char *next; /* the rows that have not been read */
+	/* The text of the rows that have not been read yet. */
+	char *next;
 	char *cell[ANSWER_FIELDS_MAX];
 } Table;
 
 void table_open(Table *t, char *text);
-/* The next row. False at the table's end, an empty line. */
+/* Advances to the next row. Returns false at the table's end, which is an empty line or the end of the text. */
 bool table_next(Table *t);
-/* Of the row: "" for what the server does not tell. */
+/* Returns the current row's cell in the column `name`, or "" if the server has sent no such column. */
 const char *cell(const Table *t, const char *name);
-/* What follows a table's empty line; NULL: nothing. The text is cut there. */
+/*
+ * Cuts `text` at the empty line that ends its first table, and returns what follows. Returns NULL if there is no such
+ * line.
+ */
 char *table_behind(char *text);
 
 #endif

@@ -2,8 +2,8 @@
  * confirm.c - kvctl: asks before a large deletion, and before using an argument that is probably a mistake.
  *
  * One mistyped prefix can delete much data. So a person at a terminal has to confirm the deletion of all keys, or of
- * more than a thousand. A script cannot answer, so it goes on. But it gets a warning if a bound of the range is empty,
- * because an unset shell variable is enough to delete everything that way.
+ * more than a thousand. A script cannot answer, so it continues. But it gets a warning if a bound of the range is
+ * empty, because an unset shell variable is enough to delete everything that way.
  */
 #include <stdarg.h>
 #include <strings.h>
@@ -20,7 +20,10 @@ confirm_can_ask(const Ctl *ctl)
 	return ctl->source == NULL && isatty(STDIN_FILENO) && isatty(STDOUT_FILENO);
 }
 
-/* A job in the background would be stopped if it read from its terminal. */
+/*
+ * A redirected output still allows a question, but only in the foreground: a background job would be stopped if it read
+ * from its terminal.
+ */
 bool
 confirm_has_person(const Ctl *ctl)
 {
@@ -69,7 +72,8 @@ warn_of_ending(Ctl *ctl, const char *path, bool writes_rdb)
 {
 	static const struct {
 		const char *endings;
-		const char *advice[2]; /* for text, and for an RDB; NULL: the name fits */
+		/* The advice if the file has text, and if it is an RDB. It is NULL where the ending fits the contents. */
+		const char *advice[2];
 	} kinds[] = {
 		{ ".gz.zst.xz.bz2.zip",
 		  { "to compress it, write kvctl dump | gzip > FILE",
@@ -95,7 +99,7 @@ warn_of_ending(Ctl *ctl, const char *path, bool writes_rdb)
 		}
 }
 
-/* How many keys, but no further than one more than goes without asking. */
+/* Counts the keys of a range in *n, but stops at KEYS_WITHOUT_ASKING + 1. Returns a code of libkv. */
 static int
 count_some(kv_client *client, const kv_range *r, uint64_t *n)
 {
@@ -120,7 +124,10 @@ declined(Ctl *ctl)
 	return ctl_fail(ctl, ST_CONDITION_FAILED);
 }
 
-/* A range that is not all keys, but has an empty end. An unset variable is enough for that. */
+/*
+ * Asks or warns if exactly one bound of the range is empty, which an unset variable is enough for. Returns an exit
+ * code.
+ */
 static int
 confirm_open_end(Ctl *ctl, const kv_range *r)
 {

@@ -1,6 +1,6 @@
 /*
- * fold.c - help on a terminal: a line that is wider than the window goes on below its own text, not in the middle of a
- * word. Files and pipes get the lines as they are.
+ * fold.c - help on a terminal: a line that is wider than the window continues below its own text, not in the middle of
+ * a word. Files and pipes get the lines as they are.
  *
  * Help texts are written for a wide window, often as an option and its description. The terminal's own wrapping would
  * break that layout. So the text is collected in memory, its continued lines are joined, and they are wrapped again
@@ -11,10 +11,15 @@
 
 #include "kvctl.h"
 
-#define NARROWEST 40 /* below it nothing is folded */
-#define FULL 96 /* a line of so many columns ends where it does for want of room: the next one continues it */
+/* In a window with fewer columns than this, lines are not folded. */
+#define NARROWEST 40
+/* A line of at least this width was broken for lack of room, so the next line may continue it. */
+#define FULL 96
 
-/* Where the text of a line begins: behind the first two blanks in a row that follow a word, else behind its indent. */
+/*
+ * Returns the column at which a line's text begins: after the first gap of two blanks in an indented line, as between
+ * an option and its description, and otherwise after the indent.
+ */
 static size_t
 text_column(const char *line, size_t len)
 {
@@ -54,7 +59,7 @@ fold_line(FILE *f, const char *line, size_t len, size_t width)
 	fprintf(f, "%.*s\n", (int) len, line);
 }
 
-/* A full line and those that continue it below its text become one line again, in place. */
+/* Joins, in place, each line of at least FULL columns with the lines that continue it below its text. */
 void
 fold_join(char *text)
 {

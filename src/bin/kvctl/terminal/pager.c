@@ -15,10 +15,12 @@
 #include "shell/paste.h"
 
 #define DEFAULT_PAGER "less"
-#define NOT_FOUND 127 /* the shell's exit code when there is no such program */
+/* The exit code of /bin/sh when there is no such program. */
+#define NOT_FOUND 127
 
 static pid_t child;
-static struct sigaction broken_pipe, interrupt; /* as they were */
+/* The actions of SIGPIPE and SIGINT from before the pager started. */
+static struct sigaction broken_pipe, interrupt;
 
 void
 window_size(Output *o)
@@ -60,7 +62,7 @@ in_path(const char *program)
 	return false;
 }
 
-/* NULL: none is wanted, or there is none. */
+/* Returns the pager's command line, or NULL if no pager is wanted or none is installed. */
 static const char *
 pager_command(void)
 {
@@ -71,7 +73,7 @@ pager_command(void)
 		return NULL;
 	if (pager == NULL)
 		return in_path(DEFAULT_PAGER) ? DEFAULT_PAGER : NULL;
-	/* Its first word, when that is a plain name: one that is not there would swallow the result. */
+	/* If the first word is a plain name, check that the program exists. A missing one would swallow the result. */
 	snprintf(program, sizeof program, "%.*s", (int) strcspn(pager, " \t"), pager);
 	if (program[0] == '\0' || strcmp(pager, "cat") == 0 ||
 		(strpbrk(program, "/=$\"'") == NULL && !in_path(program)))
@@ -85,7 +87,9 @@ become_pager(const char *command, bool wrap, const int *pipe_fds)
 	struct sigaction normal = { .sa_handler = SIG_DFL };
 
 	sigaction(SIGPIPE, &normal, NULL);
-	/* less: lines of tables are not wrapped, and text is UTF-8 where no locale is set. What the user has set counts. */
+	/*
+	 * Tell less not to wrap tables, and to assume UTF-8 if no locale is set. The user's own settings take precedence.
+	 */
 	if (!wrap)
 		setenv("LESS", "-S", 0);
 	if (getenv("LC_ALL") == NULL && getenv("LC_CTYPE") == NULL && getenv("LANG") == NULL)
@@ -98,7 +102,10 @@ become_pager(const char *command, bool wrap, const int *pipe_fds)
 	_exit(NOT_FOUND);
 }
 
-/* Who leaves the pager early ends the result, not us; Ctrl-C is the pager's, or the shell's handler has it. */
+/*
+ * Keeps kvctl alive while the pager runs. Leaving the pager early ends only the result, and Ctrl-C is left to the pager
+ * or to the handler of kvctl's shell.
+ */
 static void
 signals_for_pager(void)
 {
@@ -138,7 +145,7 @@ pager_close(FILE *f)
 {
 	int status = 0;
 
-	fclose(f); /* a failure: it was left before the end */
+	fclose(f); /* This fails if the user has left the pager early, which is no error. */
 	while (waitpid(child, &status, 0) < 0 && errno == EINTR)
 		;
 	sigaction(SIGPIPE, &broken_pipe, NULL);

@@ -2,8 +2,8 @@
  * question.h - two variants of input_yes(), kvctl's yes-or-no question before a dangerous change (shell_input.c).
  *
  * One does work while it waits. kvctl restore --at reverts keys to old versions, which the server might discard while
- * the person thinks, unless kvctl keeps renewing its hold on them. The other writes to a given terminal, because
- * nobody would see the question if standard output is redirected.
+ * the person thinks, unless kvctl keeps renewing its hold on them. The other writes to a given terminal, because the
+ * user would not see the question if standard output is redirected.
  */
 #ifndef KVCTL_QUESTION_H
 #define KVCTL_QUESTION_H
