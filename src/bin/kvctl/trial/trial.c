@@ -85,7 +85,7 @@ trial_ask(Trial *t, const char *request, const char *check, const char *what, Re
 	return ST_OK;
 }
 
-/* A wrong address or login fails before anything is made. */
+/* Checks Redis' address and login, so that a wrong one fails before the scratch kvd is created. */
 static Status
 greet(Trial *t)
 {
@@ -105,7 +105,7 @@ greet(Trial *t)
 
 /* ---- the steps */
 
-/* The statistics are read again, so that they have each command of the recording. */
+/* Reads Redis' slow log and settings, and its statistics again, so that they include each recorded command. */
 static Status
 ask_after_watch(Trial *t)
 {
@@ -115,7 +115,9 @@ ask_after_watch(Trial *t)
 	return trial_check_settings(t);
 }
 
-/* What has been recorded is worth a report, also if Redis has gone since. */
+/*
+ * Lets the trial continue after Redis has become unreachable, because what has been recorded is still worth a report.
+ */
 static Status
 do_without_redis(Trial *t, Status cause)
 {

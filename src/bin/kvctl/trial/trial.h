@@ -26,8 +26,10 @@
 #include "port/keeper.h"
 #include "scratch/scratch.h"
 
-#define TRIAL_NAME_MAX 64   /* of a command, with its subcommand */
-#define TRIAL_CLIENT_MAX 72 /* of an address */
+/* The size of a buffer for the name of a command, with its subcommand. */
+#define TRIAL_NAME_MAX 64
+/* The size of a buffer for the address of a client. */
+#define TRIAL_CLIENT_MAX 72
 #define COUNT_TEXT 32
 #define TRIAL_BACKUP_FIX "Let the job run this instead (doc/backup.md): kvctl backup FOLDER"
 #define TRIAL_REPLICA_FIX                                                                                    \
@@ -37,26 +39,36 @@
 
 /* A command that kvd has, or that Redis has run. */
 typedef struct TrialCommand {
-	Slice key; /* in lower case: "get", or "client|list" */
+	/* The name of the command in lower case, such as "get" or "client|list". */
+	Slice key;
 	bool in_kvd, has_subcommands;
 	bool writes, blocks, is_refused_in_multi;
-	/* It works on keys or publishes, and leaves the connection and the server as they are. */
+	/*
+	 * True if the trial replays the command: it works on keys or publishes, and changes neither connection nor server.
+	 */
 	bool is_replayed;
 	bool in_statistics;
-	uint64_t calls, watched;       /* since Redis' start; during --watch */
-	uint64_t us;                   /* the time of all `calls` */
-	char client[TRIAL_CLIENT_MAX]; /* the last one that was watched */
+	/* How often Redis has run the command since its start, and how often during --watch. */
+	uint64_t calls, watched;
+	/* The total time of all `calls`, in microseconds. */
+	uint64_t us;
+	/* The host of the last client that sent the command during --watch. */
+	char client[TRIAL_CLIENT_MAX];
 } TrialCommand;
 
-/* A line of MONITOR. */
+/* A request to Redis, parsed from one line of MONITOR. */
 typedef struct TrialRequest {
 	uint64_t time_us;
 	int database;
 	bool of_script;
-	Slice client; /* "10.0.0.7:51234"; for the command of a script, the client that runs it */
+	/*
+	 * The client's address, such as "10.0.0.7:51234". For a command of a script, it is the client that runs the script.
+	 */
+	Slice client;
 	const Slice *word;
 	size_t n;
-	TrialCommand *command; /* it lives until the next request is parsed */
+	/* The entry of this command in Trial.commands. It is valid until the next request is parsed. */
+	TrialCommand *command;
 	Buf words, bytes;
 } TrialRequest;
 
@@ -66,7 +78,8 @@ typedef struct TrialScratch {
 	pid_t pid;
 	kv_client *client;
 	SourceAddress address;
-	Source redis; /* a connection in the Redis protocol */
+	/* A connection to the scratch kvd in the Redis protocol. */
+	Source redis;
 } TrialScratch;
 
 typedef struct Trial {
@@ -80,45 +93,55 @@ typedef struct Trial {
 	TrialScratch scratch;
 	KeyTable commands;
 	bool has_statistics;
-	bool is_unreachable; /* Redis, since the watch */
+	/* True if Redis could not be asked any more after its requests were recorded. */
+	bool is_unreachable;
 	uint64_t commands_checked, requests_checked;
 	uint64_t longest_script_us;
-	uint64_t write_ns;   /* of one SET at the scratch kvd */
-	bool always_syncs;   /* Redis has appendfsync always */
-	bool high_databases; /* one that kvd lacks is in use */
-	bool many_databases; /* Redis has more than kvd */
-	Buf recording;       /* lines of MONITOR */
-	char imported[128];  /* a sentence, or empty */
+	/* The median time of one SET at the scratch kvd. */
+	uint64_t write_ns;
+	/* True if Redis has appendfsync always. */
+	bool always_syncs;
+	/* True if Redis uses a database whose number is too high for kvd. */
+	bool high_databases;
+	/* True if Redis is configured with more databases than kvd has. */
+	bool many_databases;
+	/* The recorded lines of MONITOR. */
+	Buf recording;
+	/* A sentence about the trial's import for the summary. It is empty if no import has succeeded. */
+	char imported[128];
 } Trial;
 
 /* ---- trial.c */
 int run_trial(Ctl *ctl, const Args *a);
-/* where NULL: Redis' address. fix: sentences, or "". */
+/* Adds a finding to the report. If `where` is NULL, Redis' address is shown. `fix` has whole sentences, or is empty. */
 void trial_add(Trial *t, Severity severity, const char *check, const char *where, const char *fix,
 			   const char *fmt, ...) KV_PRINTF(6, 7);
-/* Opens a new connection, because Redis may have closed an idle one. */
+/* Opens a new connection to Redis, because Redis may have closed an idle one. */
 KV_CHECK Status trial_connect(Trial *t);
 /* Sends `request` to Redis. If Redis refuses it, *v is an error, and a finding says that `what` is not checked. */
 KV_CHECK Status trial_ask(Trial *t, const char *request, const char *check, const char *what, RedisValue *v,
 						  Slice *elements);
-/* What follows `name` in a line of INFO that begins with it. Empty if there is none. */
+/* Returns the rest of the line of INFO that begins with `name`, or an empty slice if there is no such line. */
 Slice trial_info_field(Slice info, const char *name);
-/* The address without its port. */
+/* Copies a client's address to `out`, without its port. */
 void trial_host_of(Slice client, char out[TRIAL_CLIENT_MAX]);
 
 /* ---- trial_scratch.c */
-/* Returns an exit code, after a message. Call trial_scratch_end() in any case. */
+/* Starts the temporary kvd. Returns an exit code, after printing any failure. Call trial_scratch_end() in any case. */
 int trial_scratch_begin(Trial *t);
 void trial_scratch_end(Trial *t);
 
 /* ---- trial_commands.c */
 KV_CHECK Status trial_read_kvd_commands(Trial *t);
-/* is_first: the trial has sent no command of replicas yet, so only this time are those counted. */
+/*
+ * Reads Redis' command statistics into Trial.commands. Commands of replicas and operators that kvd lacks are counted
+ * only if is_first is set, because the trial itself sends some of them later.
+ */
 KV_CHECK Status trial_read_statistics(Trial *t, bool is_first);
-/* Sets r->command, and counts the request there. */
+/* Points r->command at the request's entry in Trial.commands, and counts the request in that entry. */
 KV_CHECK Status trial_note_command(Trial *t, TrialRequest *r);
 KV_CHECK Status trial_report_commands(Trial *t);
-/* "client|list" becomes "CLIENT LIST". */
+/* Formats a command's name for messages: "client|list" becomes "CLIENT LIST". */
 void trial_command_text(Slice name, char out[TRIAL_NAME_MAX]);
 
 /* ---- trial_settings.c */
@@ -132,19 +155,22 @@ KV_CHECK Status trial_check_users(Trial *t);
 KV_CHECK Status trial_check_data(Trial *t, const char *from);
 
 /* ---- trial_monitor.c */
-/* Fills Trial.recording. */
+/* Records Redis' requests with MONITOR into Trial.recording, for at most duration_ms. */
 KV_CHECK Status trial_record(Trial *t, uint64_t duration_ms);
-/* Takes the first line. r->client still has to be that of the line before. PROTOCOL. */
+/*
+ * Parses the first line of MONITOR in *lines, and removes it. r->client must still be that of the previous line, which
+ * the commands of a script inherit. Returns PROTOCOL if the line is malformed.
+ */
 KV_CHECK Status trial_take_request(Slice *lines, TrialRequest *r);
 void trial_request_free(TrialRequest *r);
 
 /* ---- trial_replay.c */
-/* A pipeline fits into the socket, so that sending it never waits for kvctl to read an answer. */
+/* The most bytes in a pipeline. They fit into the socket, so that sending never waits for kvctl to read an answer. */
 #define PIPELINE_BYTES ((size_t) 32 << 10)
 KV_CHECK Status trial_replay(Trial *t);
-/* Parses a line of the recording that has been counted before. */
+/* Parses the next line of the recording a second time, and sets r->command without counting the request again. */
 KV_CHECK Status trial_take_again(Trial *t, Slice *lines, TrialRequest *r);
-/* kvd would close the connection. */
+/* Returns true if the request exceeds kvd's size limits, so that kvd would close the connection. */
 bool trial_is_too_large(const Trial *t, const TrialRequest *r);
 
 /* ---- trial_refusals.c */
@@ -153,22 +179,24 @@ typedef struct Refusals {
 } Refusals;
 
 void refusals_begin(Refusals *all);
-/* The scratch kvd has answered the request with this error. */
+/* Records that the scratch kvd has answered the request with `error`. Errors that depend on the data are ignored. */
 KV_CHECK Status refusals_note(Trial *t, Refusals *all, const TrialRequest *r, Slice error);
-/* The same for a whole text, which has no values. */
+/*
+ * Counts a refusal of the request under the finished message `text`, which must not contain any of the user's values.
+ */
 KV_CHECK Status refusals_count(Refusals *all, const TrialRequest *r, const char *text);
-/* Writes the error as far as it cannot repeat an argument of the request. Each number becomes N. */
+/* Copies an error to `out`, up to where it may begin to repeat an argument of the request. Each number becomes N. */
 void error_without_values(Slice error, const TrialRequest *r, char out[STATUS_DETAIL_MAX]);
-/* Reports and frees them. */
+/* Reports the collected refusals as findings, and frees them. */
 void refusals_end(Trial *t, Refusals *all);
-/* The part of an error before its first quotation, which may be a value or a password. */
+/* Returns the part of an error before its first quotation, because that may be a value or a password. */
 Slice error_before_quote(Slice error);
 
 /* ---- trial_atomic.c */
 KV_CHECK Status trial_check_atomic(Trial *t, Refusals *refusals);
 
 /* ---- trial_scripts.c */
-/* Redis has needed this time for one run of this command, which need not be a script. */
+/* Records that Redis needed `us` microseconds for one run of `command`. Commands that run no script are ignored. */
 void trial_note_duration(Trial *t, Slice command, uint64_t us);
 KV_CHECK Status trial_read_slow_log(Trial *t);
 void trial_report_scripts(Trial *t);
@@ -176,10 +204,11 @@ void trial_report_scripts(Trial *t);
 /* ---- trial_syncs.c */
 typedef struct Writers {
 	KeyTable connections;
-	Slice last; /* the client of the request before */
+	/* The client of the previous request. */
+	Slice last;
 } Writers;
 
-/* Sets Trial.write_ns. */
+/* Measures how long a SET takes at the scratch kvd, and stores the median in Trial.write_ns. */
 KV_CHECK Status trial_measure_write(Trial *t);
 void writers_begin(Writers *w);
 KV_CHECK Status writers_note(Writers *w, const TrialRequest *r);

@@ -11,7 +11,7 @@
 #include "common/kv_assert.h"
 #include "trial.h"
 
-/* A smaller group is far below the limits, so it is not worth a second replay. */
+/* A transaction below both of these sizes is far from kvd's limits, so it is not replayed a second time. */
 #define LARGE_BYTES ((size_t) 1 << 20)
 #define LARGE_WORDS 10000
 
@@ -25,11 +25,14 @@ typedef struct Group {
 typedef struct AtomicCheck {
 	Trial *trial;
 	Refusals *refusals;
-	KeyTable in_multi; /* the addresses of those clients */
+	/* The addresses of the clients that are inside a MULTI. */
+	KeyTable in_multi;
 	Group group;
-	TrialRequest member; /* of the group */
+	/* The request of `group` that is being examined. */
+	TrialRequest member;
 	size_t unanswered;
-	char error[STATUS_DETAIL_MAX]; /* the first one for the group */
+	/* The first error that kvd has answered for `group`, or an empty string. */
+	char error[STATUS_DETAIL_MAX];
 } AtomicCheck;
 
 static Status
@@ -45,7 +48,9 @@ take_answers(AtomicCheck *a)
 	return ST_OK;
 }
 
-/* The commands of a script are not queued in kvd, so they are left out. */
+/*
+ * Queues AtomicCheck.member in the open MULTI. The commands of a script are left out, because kvd does not queue them.
+ */
 static Status
 queue_member(AtomicCheck *a, int *database)
 {
@@ -104,7 +109,10 @@ count_refused_commands(AtomicCheck *a)
 	return ST_OK;
 }
 
-/* has_run: false for the lines of a MULTI whose EXEC was not seen. They may be of several clients of a Unix socket. */
+/*
+ * Checks the collected lines of a transaction, and forgets them. has_run is false for a MULTI whose EXEC was not seen.
+ * Such lines are not checked, because they may be of several clients of a Unix socket.
+ */
 static Status
 end_group(AtomicCheck *a, bool has_run)
 {

@@ -17,7 +17,7 @@
 /* The members of an entry in the answer to COMMAND. */
 enum { NAME, FLAGS = 2, FIRST_KEY, CATEGORIES = 6, SUBCOMMANDS = 9, MEMBERS };
 
-/* If kvd lacks one of these commands, or one of its subcommands, then no program misses it. */
+/* Commands that only operators and replicas send. If kvd lacks one, or a subcommand of one, no program misses it. */
 static const char *const of_operators[] = { "acl",     "bgrewriteaof", "client|import-source",
 											"cluster", "commandlog",   "config",
 											"debug",   "failover",     "hotkeys",
@@ -25,10 +25,13 @@ static const char *const of_operators[] = { "acl",     "bgrewriteaof", "client|i
 											"module",  "pfdebug",      "pfselftest",
 											"psync",   "replconf",     "replicaof",
 											"slaveof", "sync",         "trimslots" };
-/* Clients of Redis Cluster send these. */
+/* Exceptions from of_operators: the clients of Redis Cluster send these subcommands. */
 static const char *const of_programs[] = { "cluster|getkeysinslot", "cluster|replicas", "cluster|slaves" };
 
-/* A command that shows what an operator relies on. Without a text, that goes on working. */
+/*
+ * A command that shows what an operator relies on, with what will break in a cluster and under kvd-redis-server. A text
+ * is NULL where nothing breaks.
+ */
 typedef struct Habit {
 	const char *command;
 	const char *in_cluster, *under_launcher, *fix;
@@ -37,7 +40,7 @@ typedef struct Habit {
 #define NO_DUMP "a cluster writes no dump.rdb, so a backup that copies it will get old data"
 #define NO_STREAM "kvd feeds no replicas, so a replica or a tool that sends it will stop"
 
-/* One call proves no habit, and may have made the dump for this trial. So these change no exit code. */
+/* These are reported only as advice, which changes no exit code: a single call may just have made the trial's dump. */
 static const Habit habits[] = {
 	{ "sync", "backups by redis-cli --rdb will stop", NULL, TRIAL_BACKUP_FIX },
 	{ "bgrewriteaof", "backups of the append-only files will stop", NULL, TRIAL_BACKUP_FIX },
@@ -89,7 +92,7 @@ add_to_name(uint8_t name[TRIAL_NAME_MAX], size_t at, Slice word)
 	return slice_of(name, at);
 }
 
-/* ---- kvd's */
+/* ---- kvd's commands */
 
 static bool
 has_word(const kv_answer *list, const char *word)
@@ -146,9 +149,12 @@ trial_read_kvd_commands(Trial *t)
 	return st;
 }
 
-/* ---- Redis' */
+/* ---- Redis' commands */
 
-/* `line` is "calls=21,usec=175,...". The average time is that of the calls since the last reading. */
+/*
+ * Parses a command's statistics, "calls=21,usec=175,...". It also records the average time of the calls since the last
+ * reading.
+ */
 static Status
 take_counts(Trial *t, TrialCommand *c, Slice line)
 {
@@ -211,7 +217,7 @@ trial_note_command(Trial *t, TrialRequest *r)
 
 /* ---- findings */
 
-/* " in 12 days", or "" if Redis does not tell. */
+/* Writes Redis' uptime as a phrase such as " in 12 days", or "" if Redis does not tell it. */
 static Status
 ask_for_uptime(Trial *t, char *out, size_t size)
 {
@@ -235,7 +241,10 @@ ask_for_uptime(Trial *t, char *out, size_t size)
 	return ST_OK;
 }
 
-/* MONITOR shows the name that rename-command has given, and that name serves as a password. */
+/*
+ * Reports a watched command that Redis' statistics do not list. Its name is not shown: MONITOR shows the name that
+ * rename-command has given, and that name serves as a password.
+ */
 static void
 report_unlisted(Trial *t, const TrialCommand *c)
 {
@@ -265,7 +274,7 @@ report_missing(Trial *t, const TrialCommand *c, const char *uptime)
 			  c->calls == 1 ? "" : "s", uptime, c->watched > 0 ? ", lately for " : "", c->client);
 }
 
-/* MONITOR leaves out the commands of administrators, so nothing shows which parameters they have set. */
+/* Reports that the parameters of CONFIG SET are unchecked, because MONITOR leaves out administrative commands. */
 static void
 report_config_set(Trial *t, const char *uptime)
 {
@@ -289,7 +298,7 @@ report_config_set(Trial *t, const char *uptime)
 			  counted, calls, c->calls == 1 ? "" : "s", uptime);
 }
 
-/* True: nothing more is to be said of this command. */
+/* Reports the command if it is in `habits`. Returns true if nothing more is to be said about it. */
 static bool
 report_habit(Trial *t, const TrialCommand *c, const char *name)
 {

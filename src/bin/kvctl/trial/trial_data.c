@@ -14,11 +14,13 @@
 #define LEFT_OUT_FIX                                                                                         \
 	"Change or delete them in Redis, or import with --skip-unsupported, which lists them all."
 
-#define BEFORE_KEY "key \"" /* as name_key() writes it */
+/* The text before a key's name in a message, as name_key() writes it. */
+#define BEFORE_KEY "key \""
 #define PREFIX_SHOWN 20
 
 typedef struct RefusedKind {
-	Slice key; /* the cause without its numbers */
+	/* The cause of the refusal without its digits, so that similar refusals are counted together. */
+	Slice key;
 	uint64_t count;
 	bool is_of_keys;
 	char example[STATUS_DETAIL_MAX];
@@ -29,7 +31,10 @@ typedef struct DataCheck {
 	KeyTable kinds;
 } DataCheck;
 
-/* A name such as session:TOKEN is a secret. So of `key "NAME"` in the text, only a short prefix is kept. */
+/*
+ * Copies a message, and keeps only a short prefix of the name in `key "NAME"`. A name such as session:TOKEN is a
+ * secret.
+ */
 static void
 mask_key(const char *text, char out[STATUS_DETAIL_MAX])
 {
@@ -57,7 +62,7 @@ note_left_out(void *arg, const LeftOut *entry)
 	uint8_t name[STATUS_DETAIL_MAX];
 	RefusedKind *kind;
 
-	if (entry->cause == ST_USAGE) { /* of import_database() */
+	if (entry->cause == ST_USAGE) { /* import_database() has refused the database */
 		d->trial->high_databases = true;
 		return;
 	}
@@ -90,7 +95,7 @@ report_kind(Trial *t, const RefusedKind *kind)
 				  kind->count == 1 ? "key, namely" : "keys, such as", kind->example);
 }
 
-/* The size of the tables, and of the files of large values. The log is not counted. */
+/* Sets *bytes to the size of the server's tables and files of large values. The log is not counted. */
 static Status
 ask_for_disk_bytes(kv_client *client, uint64_t *bytes)
 {
@@ -133,7 +138,7 @@ describe_import(Trial *t, uint64_t keys, uint64_t took_ns)
 	return ST_OK;
 }
 
-/* What stops this import would stop the real one, if the cause is in the data. */
+/* Reports a failed import. If the cause is in the data, it is a problem, because it would stop the real import too. */
 static void
 report_failure(Trial *t, Status st)
 {

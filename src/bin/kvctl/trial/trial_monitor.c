@@ -30,11 +30,13 @@ end_early(int number)
 
 typedef struct Recorded {
 	uint64_t count;
-	size_t end;      /* of the last whole one in the recording */
-	bool has_answer; /* another line than one of MONITOR follows */
+	/* The offset in the recording at which the last complete line ends. */
+	size_t end;
+	/* True if the next line is not one of MONITOR, but the answer to kvctl's own request. */
+	bool has_answer;
 } Recorded;
 
-/* from: where the new bytes begin. */
+/* Counts the complete lines of MONITOR in *l. `from` is the offset at which the new bytes of the recording begin. */
 static void
 count_lines(const Buf *recording, size_t from, Recorded *l)
 {
@@ -76,7 +78,10 @@ receive_until(Trial *t, uint64_t until_ms, Recorded *l, Progress *progress)
 	}
 }
 
-/* A busy Redis is as silent as an idle one. But its answer to any request comes after all lines until then. */
+/*
+ * Receives the lines that Redis has not sent yet. A busy Redis is as silent as an idle one, so this sends a request,
+ * whose answer comes after all earlier lines.
+ */
 static Status
 receive_rest(Trial *t, Recorded *l, Progress *progress)
 {
@@ -138,7 +143,7 @@ watch(Trial *t, uint64_t duration_ms)
 	return st;
 }
 
-/* Meanwhile Ctrl-C ends only the recording. */
+/* While this records, Ctrl-C ends only the recording and not the trial. */
 Status
 trial_record(Trial *t, uint64_t duration_ms)
 {
@@ -155,7 +160,7 @@ trial_record(Trial *t, uint64_t duration_ms)
 
 /* ---- parsing */
 
-/* Takes the first word with its quotes, and appends its bytes. */
+/* Consumes the first quoted word of *line, and appends its unescaped bytes to r->bytes and its length to r->words. */
 static Status
 take_word(Slice *line, TrialRequest *r)
 {
@@ -191,7 +196,7 @@ take_words(Slice line, TrialRequest *r)
 	return r->n > 0 ? ST_OK : ST_PROTOCOL;
 }
 
-/* The microseconds have leading zeros. */
+/* Consumes a time such as +1339518083.107412. The fraction always has six digits, so the point is just skipped. */
 static bool
 take_time(Slice *line, uint64_t *us)
 {

@@ -14,12 +14,17 @@
 #include "trial.h"
 
 #define TOKENS_TEXT 1024
-#define UNITS " M KM FT MI " /* of distances: kvd has them, but its syntax does not list them */
+/* The units of distances. kvd has them, but its COMMAND DOCS does not list them. */
+#define UNITS " M KM FT MI "
 #define TOKEN_MAX 32
 #define OPTIONS_TEXT 128
-#define ECHO_BYTES 8 /* an error that has so many bytes of an argument repeats that argument */
+/* An error that contains this many bytes of an argument counts as repeating that argument. */
+#define ECHO_BYTES 8
 
-/* The scratch kvd has other data than Redis, so these errors say nothing. A prefix is enough. */
+/*
+ * The beginnings of errors that depend on the data. They are ignored, because the scratch kvd has other data than
+ * Redis.
+ */
 static const char *const of_data[] = {
 	"WRONGTYPE",
 	"NOGROUP",
@@ -39,25 +44,29 @@ static const char *const of_data[] = {
 	"ERR One or more scores can't be converted",
 	"ERR Library '",
 };
-/* These may also mean that kvd has taken an option for a number. */
+/* Errors that may come from the data, but may also mean that kvd has taken an unknown option for a number. */
 static const char *const of_data_or_option[] = { "ERR value is not an integer",
 												 "ERR value is not a valid float" };
 
-/* The tokens of a command. A space comes before and after each of them. */
+/* The option words of one command in Redis and in kvd. In each list, a space comes before and after each word. */
 typedef struct Syntax {
 	Slice key;
 	char of_redis[TOKENS_TEXT], of_kvd[TOKENS_TEXT];
 } Syntax;
 
 typedef struct RefusalGroup {
-	Slice key; /* the text of the finding */
+	/* The text of the finding. */
+	Slice key;
 	uint64_t count;
-	char options[OPTIONS_TEXT], client[TRIAL_CLIENT_MAX]; /* of the first request */
+	/* The options and the client of the first request that was refused in this way. */
+	char options[OPTIONS_TEXT], client[TRIAL_CLIENT_MAX];
 } RefusalGroup;
 
 /* ---- errors without values */
 
-/* Redis' denial quotes the command, which is no value. Of any other quotation, its article goes too. */
+/*
+ * The quotation in Redis' denial of a command is kept, because it is no value. A "the" before a quotation is cut too.
+ */
 Slice
 error_before_quote(Slice error)
 {
@@ -74,7 +83,10 @@ error_before_quote(Slice error)
 	return error;
 }
 
-/* An error has spaces for control characters, may change the case, and may have only the start of an argument. */
+/*
+ * Returns true if `text` begins with an echo of the argument. An error has spaces for control characters, may change
+ * the case, and may have only the start of an argument.
+ */
 static bool
 begins_with_argument(Slice text, Slice argument)
 {
@@ -131,7 +143,7 @@ begins_with_any(Slice error, const char *const *starts, size_t n)
 
 /* ---- options */
 
-/* " WORD ", in upper case. False: it is too long for an option, or it is a sign such as * or ~. */
+/* Writes a word as " WORD ", in upper case. Returns false if it cannot be an option, such as a long word or a sign. */
 static bool
 token_text(Slice word, char out[TOKEN_MAX + 3])
 {
@@ -157,7 +169,7 @@ add_token(char *list, size_t size, const char *token)
 		(void) snprintf(list + len, size - len, "%s", token + (len > 0));
 }
 
-/* A server that refuses COMMAND DOCS has no tokens. */
+/* Collects the option words of a command from a server's COMMAND DOCS. If the server refuses, none are added. */
 static Status
 ask_for_tokens(Source *server, Slice command, char out[TOKENS_TEXT])
 {
@@ -176,7 +188,10 @@ ask_for_tokens(Source *server, Slice command, char out[TOKENS_TEXT])
 	return ST_OK;
 }
 
-/* The replay's connection has answers under way, so this makes another one. */
+/*
+ * Asks kvd and Redis for the option words of a command. It opens another connection to kvd, because that of the replay
+ * has unread answers.
+ */
 static Status
 learn_syntax(Trial *t, Syntax *s)
 {
@@ -225,7 +240,7 @@ count_refusal(Refusals *all, const TrialRequest *r, const char *text, const char
 	return ST_OK;
 }
 
-/* Each missing option is a finding of its own. */
+/* Counts one refusal for each option in the list `missing`, so that each becomes a finding of its own. */
 static Status
 count_missing(Refusals *all, const TrialRequest *r, const char *name, const char *missing)
 {

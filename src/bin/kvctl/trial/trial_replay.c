@@ -14,10 +14,11 @@
 
 typedef enum Asked { ASKED_REQUEST, ASKED_IN_MULTI, ASKED_SIZE, ASKED_SELECT } Asked;
 
-/* A question whose answer has not been read. */
+/* A request to the scratch kvd whose answer has not been read. */
 typedef struct Pending {
 	Asked asked;
-	Slice line, client; /* of the request in the recording */
+	/* The recorded line that has led to this request, and its client. */
+	Slice line, client;
 } Pending;
 
 typedef struct TrialReplay {
@@ -25,7 +26,8 @@ typedef struct TrialReplay {
 	Source *kvd;
 	int database;
 	Buf pending;
-	KeyTable scripts; /* the texts that have been loaded */
+	/* The texts of the scripts that have been loaded into the scratch kvd. */
+	KeyTable scripts;
 	TrialRequest answered;
 	Refusals refusals;
 } TrialReplay;
@@ -54,7 +56,10 @@ report_large_copy(TrialReplay *p)
 			  name);
 }
 
-/* The answers are OK, QUEUED and an array. If the command is refused at once, then the second is its error. */
+/*
+ * Reads the three answers to a command in a MULTI, and sets *v to the command's own. They are OK, QUEUED and an array,
+ * unless the command is refused at once, when the second is its error.
+ */
 static Status
 take_answer_in_multi(Source *kvd, RedisValue *v, Buf *error)
 {
@@ -137,7 +142,10 @@ select_database(TrialReplay *p, Pending q, int database)
 			   (Slice[]){ slice_str("SELECT"), slice_of(digits, integer_format(database, digits)) }, 2);
 }
 
-/* All but one of these answer WRONGTYPE. */
+/*
+ * Asks for the size of the request's key, and then sends the request. It asks once for each type of collection, and the
+ * wrong types answer WRONGTYPE.
+ */
 static Status
 ask_for_elements(TrialReplay *p, Pending q, const TrialRequest *r)
 {
@@ -177,7 +185,7 @@ send_whole(TrialReplay *p, Pending q, const TrialRequest *r)
 	return ask(p, q, r->command->blocks ? ASKED_IN_MULTI : ASKED_REQUEST, r->word, r->n);
 }
 
-/* The commands that need more than TrialCommand.is_replayed says. Each has an argument. */
+/* Commands that are replayed in a special way, whatever TrialCommand.is_replayed says. Each has an argument. */
 static const struct {
 	const char *name;
 	Status (*send)(TrialReplay *p, Pending q, const TrialRequest *r);

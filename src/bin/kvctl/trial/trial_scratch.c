@@ -25,7 +25,9 @@ remove_directory(const void *arg)
 	scratch_drop(t->ctl, &dir);
 }
 
-/* That mode needs an administrator. This one has random keys, so nobody knows a password for them. */
+/*
+ * Makes the server require a login. That needs an administrator, so it adds one with random keys and no known password.
+ */
 static Status
 require_login(kv_client *client)
 {
@@ -46,7 +48,7 @@ require_login(kv_client *client)
 	return (Status) code;
 }
 
-/* Sets the address and the login for the Redis protocol. */
+/* Sets s->address to the scratch kvd, with the admin key as the login for the Redis protocol. */
 static Status
 find_address(TrialScratch *s)
 {

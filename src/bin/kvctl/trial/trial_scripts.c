@@ -7,7 +7,8 @@
  */
 #include "trial.h"
 
-#define SCRIPT_TIMEOUT_US 5000000 /* kvd's default */
+/* The default of kvd's script_timeout. */
+#define SCRIPT_TIMEOUT_US 5000000
 
 static bool
 runs_script(Slice command)
@@ -27,7 +28,9 @@ trial_note_duration(Trial *t, Slice command, uint64_t us)
 		t->longest_script_us = max_u64(t->longest_script_us, us);
 }
 
-/* An entry begins with its id, its time, its microseconds and the words of the request. */
+/*
+ * Records the duration in one entry of SLOWLOG, which begins with its id, its time, its microseconds and the request.
+ */
 static Status
 note_slow_entry(Trial *t, Slice entry)
 {
@@ -58,7 +61,7 @@ trial_read_slow_log(Trial *t)
 	return ST_OK;
 }
 
-/* This is advice, because kvd gives more time to a script that works through many keys. */
+/* A long script is reported only as advice, because kvd gives more time to a script that works through many keys. */
 void
 trial_report_scripts(Trial *t)
 {

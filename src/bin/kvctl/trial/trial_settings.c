@@ -18,7 +18,8 @@
 /* A directive with which kvd-redis-server does not start, unless its value is empty or harmless. */
 typedef struct Refused {
 	const char *name, *harmless;
-	bool is_of_tls; /* it counts only with a tls-port */
+	/* True if the directive matters only when tls-port is set. */
+	bool is_of_tls;
 	const char *fix;
 } Refused;
 
@@ -34,7 +35,7 @@ static const Refused refused[] = {
 	{ "tls-ciphersuites", "", true, ADVICE_TLS_CIPHERS },
 };
 
-/* The value is empty if Redis lacks the setting, or refuses to tell it. */
+/* Reads a setting with CONFIG GET. `out` is empty if Redis lacks the setting, or refuses to tell it. */
 static Status
 ask_for_setting(Trial *t, const char *name, char out[SETTING_TEXT])
 {
@@ -71,7 +72,10 @@ check_directives(Trial *t)
 	return ST_OK;
 }
 
-/* Hosted services deny CONFIG, but INFO has these two as well. A warning would change the exit code of release 0.5. */
+/*
+ * Reads maxmemory and maxmemory-policy. Hosted services deny CONFIG, but INFO has both too. *severity is then only
+ * advice, because a warning would change the exit code of release 0.5.
+ */
 static Status
 ask_for_eviction(Trial *t, Slice info, char limit[SETTING_TEXT], char policy[SETTING_TEXT],
 				 Severity *severity)
@@ -129,7 +133,10 @@ check_notifications(Trial *t)
 	return ST_OK;
 }
 
-/* A line is "slave0:ip=10.0.0.7,port=6379,...". One without a port is a tool, such as this trial. */
+/*
+ * Reports replicas and append-only files. A replica's line in INFO is "slave0:ip=10.0.0.7,port=6379,...". One without a
+ * port is a tool, such as this trial.
+ */
 static void
 check_copies(Trial *t, Slice info)
 {
@@ -158,7 +165,10 @@ check_copies(Trial *t, Slice info)
 				  "a cluster writes no append-only files, so a backup that copies them will get old data");
 }
 
-/* Redis 8 loads modules by default. Their commands and keys are findings of the other steps. */
+/*
+ * Reports loaded modules only as advice, because Redis 8 loads some by default. Other steps find their commands and
+ * keys.
+ */
 static Status
 check_modules(Trial *t)
 {
@@ -173,7 +183,7 @@ check_modules(Trial *t)
 	return ST_OK;
 }
 
-/* A line of the section keyspace is "db3:keys=1,...". */
+/* Checks Redis' INFO for Redis Cluster, replication, eviction, and high databases in lines such as "db3:keys=1,...". */
 static Status
 check_info(Trial *t)
 {

@@ -16,8 +16,10 @@
 #define BATCH_GAP_US 20
 #define SECOND_US 1000000
 #define SAMPLES 200
-#define WAIT_MAX_NS (SECOND_NS / 2) /* of a connection, in one second */
-#define PIPELINE_REQUESTS 10        /* a connection with so many in an average batch uses pipelines */
+/* A connection is reported if it would wait for syncs longer than this in its busiest second. */
+#define WAIT_MAX_NS (SECOND_NS / 2)
+/* A connection whose batches have this many requests on average counts as using pipelines. */
+#define PIPELINE_REQUESTS 10
 
 #define CLUSTER_FIX                                                                                          \
 	"Use pipelines or several connections. A cluster adds a round trip between its nodes. kvd-redis-server " \
@@ -25,11 +27,13 @@
 #define LAUNCHER_FIX "Use pipelines or several connections, or change appendfsync always to everysec."
 
 typedef struct Writer {
-	Slice key; /* the address of the connection */
+	/* The address of the connection. */
+	Slice key;
 	uint64_t last_us;
 	bool in_multi, batch_writes;
 	uint64_t batch_requests;
-	uint64_t batches, requests; /* of the batches that write */
+	/* The number of batches that contain a write, and the number of requests in those batches. */
+	uint64_t batches, requests;
 	uint64_t second_us, in_second, in_busiest_second;
 	char name[TRIAL_CLIENT_MAX];
 } Writer;
@@ -37,7 +41,8 @@ typedef struct Writer {
 /* The slow connections of one host and name. */
 typedef struct SlowClient {
 	Slice key;
-	uint64_t connections, batches; /* the latter of the busiest connection */
+	/* The number of such connections, and the most writing batches that one of them sent in a second. */
+	uint64_t connections, batches;
 } SlowClient;
 
 Status
@@ -119,7 +124,10 @@ is_slowed(const Trial *t, const Writer *c)
 	return c->in_busiest_second * t->write_ns > WAIT_MAX_NS && c->requests < PIPELINE_REQUESTS * c->batches;
 }
 
-/* A line is "id=5 addr=10.0.0.9:51234 ... name=importer ...". Without CLIENT LIST, the findings have no names. */
+/*
+ * Fills in the names of the connections from CLIENT LIST, whose lines are "id=5 addr=10.0.0.9:51234 ... name=importer".
+ * If Redis refuses the command, the findings have no names.
+ */
 static Status
 ask_for_names(Trial *t, Writers *w)
 {
@@ -191,7 +199,7 @@ writers_report(Trial *t, Writers *w)
 {
 	KeyTable clients = { .entry_size = sizeof(SlowClient) };
 	char took[COUNT_TEXT];
-	bool has_names = t->is_unreachable; /* then it has to do without them */
+	bool has_names = t->is_unreachable; /* An unreachable Redis is not asked for names. */
 	Status st = ST_OK;
 
 	if (t->for_launcher && !t->always_syncs)

@@ -12,14 +12,16 @@
 #include "common/slice_take.h"
 #include "trial.h"
 
-/* More than a directive may have, so the launcher refuses a line that is cut here. */
+/*
+ * The most arguments for kvd-redis-server. A directive may have fewer, so it refuses a line that is cut at this limit.
+ */
 #define ARGUMENTS_MAX 256
 #define BEFORE_CAUSE ": user: "
 #define CHECK_FILE "kvd-redis-server --check redis.conf checks your file itself."
 
 /*
- * Appends the words after "user", each with a NUL. redis.conf mostly has the passwords of the hashes. It mostly lacks
- * resetchannels, which Redis lists for each user with less than all channels.
+ * Appends the words after "user" in a line of ACL LIST, each with a NUL, as redis.conf would probably have them. A hash
+ * becomes a made-up password. resetchannels is dropped, which Redis lists for each user with less than all channels.
  */
 static Status
 take_rules(Slice rules, Buf *words)
@@ -76,7 +78,9 @@ ask_launcher(Trial *t, const Buf *words)
 	return st;
 }
 
-/* A user without keys, as doc/trial.md makes it, serves no program. */
+/*
+ * Returns true for the trial's own user if it has no keys, as doc/trial.md creates it. Such a user serves no program.
+ */
 static bool
 is_made_for_trial(const Trial *t, Slice rules)
 {
@@ -86,7 +90,7 @@ is_made_for_trial(const Trial *t, Slice rules)
 		   memchr(rules.data, '~', rules.len) == NULL;
 }
 
-/* *users: how many there are, with default and without the trial's own. */
+/* Checks the lines of ACL LIST, and counts the users in *users, including default but not one made for the trial. */
 static Status
 check_lines(Trial *t, Slice lines, size_t *users)
 {
