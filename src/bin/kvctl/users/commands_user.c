@@ -20,12 +20,14 @@
 #define CHANGES_MAX 256
 #define PASSWORD_MIN 8
 #define PASSWORD_MAX 128
-#define PASSWORD_RANDOM 24 /* characters of one that kvctl makes: 144 bits */
+/* The length of a password that kvctl generates. That is almost 144 random bits. */
+#define PASSWORD_RANDOM 24
 #define TOKEN_BYTES 32
 #define VALID_SIZE 32
 #define TOKEN_PREFIX "kvd_"
 #define TOKEN_SIZE (sizeof TOKEN_PREFIX + 2 * TOKEN_BYTES)
-#define TOKEN_ID_DIGITS 16 /* of its hash */
+/* A token's ID is this many hexadecimal digits from the start of its hash. */
+#define TOKEN_ID_DIGITS 16
 #define DAY_MS UINT64_C(86400000)
 
 /* Options of `user`, in the order of their table (commands.c). */
@@ -51,7 +53,7 @@ enum {
 	OPT_CONFINED
 };
 
-/* What the server is asked to change. */
+/* The changes that the server is asked to make to a user or a token, each as a text WORD=VALUE. */
 typedef struct Changes {
 	kv_bytes text[CHANGES_MAX];
 	size_t n;
@@ -67,7 +69,7 @@ free_changes(Changes *c)
 	c->n = 0;
 }
 
-/* WORD=VALUE */
+/* Adds the change WORD=VALUE to the list. */
 static Status
 add_change(Changes *c, const char *word, kv_bytes value)
 {
@@ -92,7 +94,10 @@ add_text(Changes *c, const char *word, const char *value)
 	return add_change(c, word, (kv_bytes){ value, strlen(value) });
 }
 
-/* A time from now on as the server has it; 0 stays 0. */
+/*
+ * Adds the change "until" with the time `ms` from now, in ms since 1970. If `ms` is 0, it sends 0, which means no
+ * limit.
+ */
 static Status
 add_until(Changes *c, uint64_t ms)
 {
@@ -102,7 +107,10 @@ add_until(Changes *c, uint64_t ms)
 	return add_text(c, "until", text);
 }
 
-/* PREFIX=RIGHTS. The server refuses anything else. */
+/*
+ * Asks if the prefix of a grant PREFIX=PERMISSIONS is probably a mistake. A grant without = is left for the server to
+ * refuse.
+ */
 static int
 confirm_grant(Ctl *ctl, kv_bytes grant)
 {
@@ -126,7 +134,7 @@ confirm_changes(Ctl *ctl, const Args *a)
 	return code;
 }
 
-/* Options that stand for one word each. */
+/* Adds a change for each option of kvctl user that maps directly to one. With `revoke`, permissions are taken away. */
 static Status
 add_options(Changes *c, const Args *a, bool revoke)
 {
@@ -160,12 +168,13 @@ add_options(Changes *c, const Args *a, bool revoke)
 static Status
 random_text(char out[PASSWORD_RANDOM + 1])
 {
-	/* They stand for themselves in a URI. */
+	/* These characters need no escaping in a URI. */
 	static const char letters[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
 	uint8_t bytes[PASSWORD_RANDOM];
 
 	KV_TRY(proc_random(bytes, sizeof bytes));
-	out[0] = letters[bytes[0] % 52]; /* some program would take a - there for an option */
+	/* Begin with a letter, because some programs would take a leading - for an option. */
+	out[0] = letters[bytes[0] % 52];
 	for (size_t i = 1; i < sizeof bytes; i++)
 		out[i] = letters[bytes[i] & 63];
 	out[sizeof bytes] = '\0';
@@ -173,7 +182,7 @@ random_text(char out[PASSWORD_RANDOM + 1])
 	return ST_OK;
 }
 
-/* A person types it twice, unseen. */
+/* Has the user type a new password twice, without echo. Returns USAGE if the two differ. */
 static Status
 type_password(char out[PASSWORD_MAX + 2])
 {
@@ -188,7 +197,10 @@ type_password(char out[PASSWORD_MAX + 2])
 											  : "no password was typed, or one that is too long");
 }
 
-/* The first line of a file. */
+/*
+ * Reads a new password from the first line of a file, and checks its form. "-" is standard input, or a prompt at a
+ * terminal.
+ */
 static Status
 read_password(const char *path, char out[PASSWORD_MAX + 2])
 {
@@ -223,7 +235,9 @@ read_password(const char *path, char out[PASSWORD_MAX + 2])
 	return ST_OK;
 }
 
-/* What the server keeps of a password: ROUNDS,HEX of salt and keys. */
+/*
+ * Adds the change `word` with the password's SCRAM verifier: the rounds, a comma, and the salt and keys in hexadecimal.
+ */
 static Status
 add_verifier(Changes *c, const char *word, const char *password, uint32_t rounds,
 			 const uint8_t salt[SCRAM_SALT])
@@ -246,7 +260,7 @@ add_verifier(Changes *c, const char *word, const char *password, uint32_t rounds
 	return add_text(c, word, text);
 }
 
-/* Rounds and salt of the password that stays: the line NAME TAB salt TAB ROUNDS,HEX. */
+/* Reads the rounds and the salt of the user's existing password from the server's line NAME TAB salt TAB ROUNDS,HEX. */
 static Status
 take_salt(const char *shown, uint32_t *rounds, uint8_t salt[SCRAM_SALT])
 {
@@ -267,7 +281,10 @@ take_salt(const char *shown, uint32_t *rounds, uint8_t salt[SCRAM_SALT])
 	return ST_OK;
 }
 
-/* password: room for it; "" if it need not be shown. Who changes his own types it. */
+/*
+ * Adds the change for a new password. It is read from --password-file, or typed by a user who changes their own, or
+ * else generated. `password` gets a generated one, to be shown, and is otherwise empty.
+ */
 static Status
 add_password(Changes *c, const Args *a, const char *shown, char password[PASSWORD_MAX + 2])
 {
@@ -288,7 +305,7 @@ add_password(Changes *c, const Args *a, const char *shown, char password[PASSWOR
 	return st;
 }
 
-/* ---- what there is ------------------------------------------------------------ */
+/* ---- listing users ------------------------------------------------------------ */
 
 typedef struct Shown {
 	char name[SCRAM_USER_MAX + 1];
@@ -334,7 +351,7 @@ take_fact(Shown *s, const char *word, const char *value)
 	return ST_OK;
 }
 
-/* How long a user or a token is valid yet; 0: always. */
+/* Describes how long a user or a token remains valid, such as "5 d". An until_ms of 0 means "always". */
 static void
 valid_text(uint64_t until_ms, char out[VALID_SIZE])
 {
@@ -366,7 +383,7 @@ show_row(Ctl *ctl, Shown *s)
 	s->connections[0] = '\0';
 }
 
-/* The server's lines NAME TAB WORD TAB VALUE, a row for each user. */
+/* Prints a row for each user from the server's lines NAME TAB WORD TAB VALUE, and returns an exit code. */
 static int
 show_users(Ctl *ctl, char *text)
 {
@@ -422,7 +439,7 @@ users_each(Ctl *ctl, void (*each)(void *arg, const char *name), void *arg)
 
 typedef enum UserAction { LIST, SHOW, ADD, GRANT, REVOKE, SET, PASSWD, DEL, ACTIONS } UserAction;
 static const char *const actions[] = { "list", "show", "add", "grant", "revoke", "set", "passwd", "del" };
-/* What people type who know other programs. */
+/* Other names for the actions, which users of other programs may type. */
 static const struct {
 	const char *word;
 	UserAction is;
@@ -441,7 +458,7 @@ gather(Changes *c, UserAction action, const Args *a, const char *shown, char pas
 	return ST_OK;
 }
 
-/* Then a new password or token may be in force, and has to be shown. */
+/* Returns true if a change may have taken effect, so that a new password or token has to be shown. */
 static bool
 may_be_done(int code)
 {
@@ -471,7 +488,7 @@ change_user(Ctl *ctl, kv_client *client, UserAction action, const Args *a)
 					   name, c.text, c.n, (int) ctl->timeout_ms, &changed);
 	free_changes(&c);
 	kv_value_free(&shown);
-	if (code == KV_OK && changed.len > 0) /* it ends its line */
+	if (code == KV_OK && changed.len > 0) /* drop the final newline */
 		((char *) changed.data)[changed.len - 1] = '\0';
 	if (may_be_done(code) && password[0] != '\0')
 		output_fact(&ctl->out, "password", CELL_OF_STR(password), NULL);
@@ -524,7 +541,7 @@ run_user(Ctl *ctl, const Args *a)
 
 /* ---- tokens --------------------------------------------------------------------- */
 
-/* Lines ID TAB NAME TAB UNTIL. */
+/* Prints the tokens from the server's lines ID TAB NAME TAB UNTIL, and returns an exit code. */
 static int
 show_tokens(Ctl *ctl, kv_client *client)
 {
@@ -553,7 +570,7 @@ show_tokens(Ctl *ctl, kv_client *client)
 	return EXIT_DONE;
 }
 
-/* In hexadecimal. Its first TOKEN_ID_DIGITS are the token's ID. */
+/* Writes the token's SHA-256 in hexadecimal. The first TOKEN_ID_DIGITS digits are the token's ID. */
 static void
 hash_token(const char *token, char hex[2 * SHA256_SIZE + 1])
 {
@@ -604,14 +621,14 @@ add_token(Ctl *ctl, kv_client *client, const char *user, uint64_t valid_ms)
 	return EXIT_DONE;
 }
 
-/* A token is longer than any user's name. */
+/* Returns true if the word has the form of a token. No user's name is that long. */
 static bool
 is_token(kv_bytes word)
 {
 	return word.len == TOKEN_SIZE - 1 && memcmp(word.data, TOKEN_PREFIX, sizeof TOKEN_PREFIX - 1) == 0;
 }
 
-/* Finds the user in the lines ID TAB NAME TAB UNTIL. */
+/* Finds the user that owns the token with this ID, in the server's lines ID TAB NAME TAB UNTIL. */
 static int
 find_token_user(Ctl *ctl, kv_client *client, kv_bytes id, char user[SCRAM_USER_MAX + 1])
 {
@@ -631,7 +648,10 @@ find_token_user(Ctl *ctl, kv_client *client, kv_bytes id, char user[SCRAM_USER_M
 	return code;
 }
 
-/* The arguments are NAME, NAME ID, NAME TOKEN or TOKEN. The token itself is not sent. */
+/*
+ * Runs kvctl token del, whose arguments are NAME, NAME ID, NAME TOKEN or TOKEN. A token itself is never sent, only its
+ * ID.
+ */
 static int
 delete_token(Ctl *ctl, kv_client *client, const Args *a)
 {

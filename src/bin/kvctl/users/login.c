@@ -16,7 +16,7 @@
 #define NAME_SIZE 64
 #define PASSWORD_SIZE 256
 
-/* The user that was named, with a URI or in the environment. "": none. */
+/* Copies the user name from the URI or from KVD_USER. `out` is empty if neither has one. */
 static void
 named_user(const Ctl *ctl, char out[NAME_SIZE])
 {
@@ -59,7 +59,10 @@ ask_password(const char *user, char out[PASSWORD_SIZE])
 	return login_ask_secret(question, out, PASSWORD_SIZE);
 }
 
-/* KV_LOGIN_NEEDED: by the server, or the library. No other node is asked, and no key counts as read. */
+/*
+ * Sends a harmless request, and returns KV_LOGIN_NEEDED if the server or libkv demands a login. The request reaches no
+ * other node, and reads no key.
+ */
 static int
 try_without(kv_client *client)
 {
