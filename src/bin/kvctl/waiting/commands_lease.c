@@ -78,7 +78,7 @@ revoke_lease(Ctl *ctl, const Args *a, uint64_t lease)
 	return KV_OK;
 }
 
-/* kv_lease_visit */
+/* A kv_lease_visit that prints one lease as a row of the Output `out`. */
 static int
 print_lease(const kv_lease_info *lease, void *out)
 {
@@ -92,11 +92,12 @@ print_lease(const kv_lease_info *lease, void *out)
 
 /* One shard's copy of a lease. */
 typedef struct LeaseCopy {
-	kv_lease_info info; /* without its user */
+	/* The lease. Its member `user` is not valid, because that text is copied to the array below. */
+	kv_lease_info info;
 	char user[USER_SHOWN];
 } LeaseCopy;
 
-/* kv_lease_visit */
+/* A kv_lease_visit that appends a LeaseCopy to the Buf `copies`. */
 static int
 keep_copy(const kv_lease_info *lease, void *copies)
 {
@@ -125,7 +126,7 @@ add_shard_name(Buf *names, const kv_shard_map *map, int shard)
 	return buf_printf(names, "%d", shard);
 }
 
-/* People get one row for each lease, with the names of its shards and the time of the copy that ends first. */
+/* Prints one row for each lease, with the names of its shards and the time left in the copy that expires first. */
 static int
 print_joined(Ctl *ctl, const kv_shard_map *map)
 {

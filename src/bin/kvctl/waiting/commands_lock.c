@@ -2,8 +2,8 @@
  * commands_lock.c - lock: run a command under a lock, or list the locks.
  *
  * kvctl lock lets scripts on several machines exclude each other. The lock is a key on a *lease*, which expires unless
- * kvctl renews it, so a holder that dies blocks nobody for long. If the lease is lost, another client may get the
- * lock, so the command is stopped (lock_command.c).
+ * kvctl renews it, so a holder that dies does not block the others for long. If the lease is lost, another client may
+ * get the lock, so the command is stopped (lock_command.c).
  */
 #include "commands_lock.h"
 
@@ -11,7 +11,8 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#define FAREWELL_MS 1000 /* for revoking a lease that is lost: the server is probably out of reach */
+/* The timeout for releasing a lock whose lease is lost. It is short, because the server is probably out of reach. */
+#define FAREWELL_MS 1000
 
 /* Options in the order of the command's table. */
 enum { TTL, WAIT, VALUE, LIST };
@@ -19,13 +20,14 @@ enum { TTL, WAIT, VALUE, LIST };
 typedef struct Locking {
 	Buf name, value;
 	uint64_t ttl_ms, lease;
-	int wait_ms; /* -1: without a limit */
+	/* How long to wait for the lock, or -1 to wait without a limit. */
+	int wait_ms;
 	char **command;
 } Locking;
 
 /* ---- --list */
 
-/* kv_lock_visit */
+/* A kv_lock_visit that prints one holder or waiter as a row of the Output `arg`. */
 static int
 print_waiter(const kv_lock_info *w, void *arg)
 {
@@ -62,7 +64,10 @@ bytes_of(const Buf *b)
 	return (kv_bytes){ b->data, b->len };
 }
 
-/* The option -e is for kvctl's own words, so main() has left all of them alone. */
+/*
+ * Copies one of kvctl lock's own arguments, and decodes its escapes for the option -e. main() has not decoded any word,
+ * because -e must not apply to the command that is run.
+ */
 static Status
 take_word(const Ctl *ctl, kv_bytes word, Buf *out)
 {
@@ -102,7 +107,7 @@ parse(Ctl *ctl, const Args *a, Locking *l)
 	return ST_OK;
 }
 
-/* A person should know why nothing happens. */
+/* Tells a user at a terminal who has the lock, so that the wait is explained. */
 static void
 tell_holder(Ctl *ctl, const Locking *l)
 {
@@ -128,7 +133,10 @@ export_lock(const kv_held *held)
 	return ST_OK;
 }
 
-/* Returns the exit code. The environment is set before the thread that renews the lease exists. */
+/*
+ * Takes the lock, runs the command, and returns the exit code. The environment is set before the thread that renews the
+ * lease exists.
+ */
 static int
 run_locked(Ctl *ctl, const Locking *l, kv_held **held, bool *lost)
 {
@@ -151,7 +159,7 @@ run_locked(Ctl *ctl, const Locking *l, kv_held **held, bool *lost)
 	if (code == KV_DENIED)
 		return ctl_fail_hint(ctl, code, "a lock needs: kvctl user grant USER 'lock:{NAME}/=rw'");
 	(void) ctl_fail(ctl, code);
-	/* The exit code 5 says that the command has run. */
+	/* The exit code 5 is avoided, because it would say that the command has run. */
 	return code == KV_OUTCOME_UNKNOWN || code == KV_NOT_FOUND ? EXIT_REFUSED : exit_code_of(code);
 }
 
@@ -169,7 +177,7 @@ release(Ctl *ctl, const Locking *l, kv_held *held, bool lost)
 		(void) status_prefix((Status) code, "the lock may stay taken until its lease ends");
 		ctl_warn(ctl, kv_error());
 	}
-	(void) kv_lease_revoke(ctl->client, l->lease); /* otherwise it ends by itself */
+	(void) kv_lease_revoke(ctl->client, l->lease); /* If this fails, the lease expires by itself. */
 	kv_set_timeout(ctl->client, info.timeout_ms);
 	(void) unsetenv("KVD_LOCK_TOKEN");
 	(void) unsetenv("KVD_LOCK_KEY");

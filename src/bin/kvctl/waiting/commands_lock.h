@@ -14,23 +14,35 @@
 #define CTL_LEASE_TTL_MS 15000
 
 /* ---- commands_lease.c */
-/* The TTL that was given, or the default. USAGE: it is too short. */
+/*
+ * Sets *ttl_ms to the lease's TTL that the user has given, or else to the default. Returns USAGE if it is below a
+ * second.
+ */
 KV_CHECK Status lease_ttl(bool given, uint64_t given_ms, uint64_t *ttl_ms);
 
 /* ---- lock_command.c */
-/* From now on signals are noted. SIGINT, SIGTERM and SIGHUP also cancel the client's call, until a command runs. */
+/*
+ * Installs handlers that record signals. Until a command runs, SIGINT, SIGTERM and SIGHUP also cancel the client's
+ * request.
+ */
 KV_CHECK Status lock_signals_catch(kv_client *client);
-/* Has one of these three come? */
+/* Returns true if SIGINT, SIGTERM or SIGHUP has come since lock_signals_catch(). */
 bool lock_signals_ended(void);
-/* Restore the handlers. If one of the three came and no command got it, raise it, except for Ctrl-C in the shell. */
+/*
+ * Restores the signal handlers. A SIGINT, SIGTERM or SIGHUP that was not forwarded to a command is raised again, except
+ * for Ctrl-C in the shell.
+ */
 void lock_signals_release(const Ctl *ctl);
-/* Have a thread renew the lease. REQUIRES lock_signals_catch(), as the next two do. */
+/* Starts a thread that renews the lease, and returns a code of libkv. REQUIRES lock_signals_catch(). */
 int lock_keep_lease(Ctl *ctl, uint64_t lease);
-/* Wait until the lease is lost, which is the result, or until a signal comes. */
+/*
+ * Waits until the lease is lost, and returns the code of that loss, or until a signal comes. REQUIRES
+ * lock_signals_catch().
+ */
 int lock_await_loss(Ctl *ctl);
 /*
- * Run the command in a process group of its own, for as long as the lease lasts. Returns its exit code. If *lost is
- * set, it returns EXIT_UNKNOWN after a message.
+ * Runs the command in a process group of its own, for as long as the lease lasts, and returns its exit code. If the
+ * lease is lost, it prints a message, sets *lost and returns EXIT_UNKNOWN. REQUIRES lock_signals_catch().
  */
 int lock_command_run(Ctl *ctl, char *const *command, uint64_t lease, uint64_t ttl_ms, bool *lost);
 

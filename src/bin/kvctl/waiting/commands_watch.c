@@ -14,8 +14,10 @@
 #include "port/clock.h"
 #include "port/fs.h"
 
-#define WAIT_MS 500             /* a signal that comes just before a wait is noticed after this time */
-#define SAVE_EVERY_NS 100000000 /* while changes come without a pause, and no command runs */
+/* The longest single wait, so that a signal that comes just before it is noticed after this time. */
+#define WAIT_MS 500
+/* How often the cursor is saved while changes come without a pause, and no command is run for them. */
+#define SAVE_EVERY_NS 100000000
 #define CURSOR_FILE_MAX (16 << 20)
 
 enum { PREFIX, RANGE, FROM, INITIAL, PREV, KEYS, EXPAND, COUNT, CURSOR_FILE };
@@ -24,13 +26,17 @@ typedef struct Watching {
 	Ctl *ctl;
 	kv_watch_options options;
 	kv_watch *watch;
-	char **command; /* NULL: none */
+	/* The command that is run for each event, or NULL. */
+	char **command;
 	bool prints;
 	uint64_t events_left;
-	const char *path; /* of the cursor file; NULL: none */
-	char *saved;      /* what that file holds; NULL: nothing */
+	/* The path of the cursor file, or NULL without --cursor-file. */
+	const char *path;
+	/* The cursor that the cursor file contains, or NULL if there is no such file yet. */
+	char *saved;
 	uint64_t saved_ns;
-	bool unreachable; /* the user was told, and the watch has not advanced since */
+	/* True if the user was told that the server is unreachable, and the watch has not advanced since. */
+	bool unreachable;
 	uint8_t cluster_id[16];
 } Watching;
 
@@ -78,8 +84,9 @@ parse_arguments(Watching *w, const Args *a)
 		return ctl_usage(w->ctl, "--from is empty; leave it out to begin now");
 	if (w->options.cursor != NULL && strcmp(w->options.cursor, "0") == 0)
 		w->options.cursor = "1"; /* for libkv, 0 is now */
+	/* A short --timeout also makes the watch leave a silent node sooner. */
 	if (w->ctl->timeout_ms < CTL_TIMEOUT_MS)
-		w->options.progress_ms = (int) w->ctl->timeout_ms; /* a silent node is left sooner, too */
+		w->options.progress_ms = (int) w->ctl->timeout_ms;
 	w->path = a->option[CURSOR_FILE] != NULL ? a->option[CURSOR_FILE]->data : NULL;
 	w->prints = a->n == words || !w->ctl->quiet;
 	if (a->n == words)
@@ -94,7 +101,10 @@ parse_arguments(Watching *w, const Args *a)
 
 /* ---- the cursor file */
 
-/* A saved cursor replaces --from and --initial, so the same command line starts a watch and resumes it. */
+/*
+ * Reads the cursor file. A saved cursor replaces --from and --initial, so one command line starts a watch and resumes
+ * it.
+ */
 static Status
 load_cursor(Watching *w)
 {
@@ -180,13 +190,17 @@ print_event(Watching *w, const kv_event *e)
 		cells[4] = e->previous_type == KV_TYPE_STRING
 					   ? CELL_OF_BYTES(e->previous_value)
 					   : summary_cell(w->ctl, e->key, e->previous_type, e->previous_count, before);
+	/* In JSON, a previous collection is null, which looks like a key that was absent. */
 	if (e->previous_version != 0 && values && e->previous_type != KV_TYPE_STRING &&
 		w->ctl->out.now == FORMAT_JSON)
-		warn_of_elements(w->ctl, e->key, e->previous_type); /* its null looks like a key that was absent */
+		warn_of_elements(w->ctl, e->key, e->previous_type);
 	summary_row(w->ctl, cells, e->type, e->count);
 }
 
-/* Not EXIT_DONE: the change is not handled completely, so its cursor must not be saved. */
+/*
+ * Prints the events of one change, and runs the command for each. Any result but EXIT_DONE means that the change was
+ * not handled completely, so its cursor must not be saved.
+ */
 static int
 handle_change(Watching *w, const kv_change *change)
 {
@@ -238,7 +252,7 @@ open_watch(Watching *w, kv_client *client)
 	return code;
 }
 
-/* The server of -D has restarted and rewritten its admin.key. The handle has the new key already. */
+/* Reopens the watch at its cursor after the server of -D has restarted. The handle has the new admin key already. */
 static int
 reopen_watch(Watching *w)
 {
@@ -265,7 +279,7 @@ reopen_watch(Watching *w)
 	return code;
 }
 
-/* No change has come. EXIT_DONE: the watch goes on. */
+/* Handles a result of kv_watch_next() other than a change. Returns EXIT_DONE if the watch continues. */
 static int
 handle_pause(Watching *w, int code)
 {
@@ -281,7 +295,7 @@ handle_pause(Watching *w, int code)
 	if (code == KV_OK || code == KV_TIMEOUT || code == KV_CANNOT_CONNECT)
 		return record_progress(w);
 	(void) snprintf(text, sizeof text, "%s", kv_error());
-	(void) record_progress(w); /* it reports its own failure, and the watch's matters more */
+	(void) record_progress(w); /* This reports its own failure. That of the watch matters more. */
 	return fail_watch(w, status_fail((Status) code, "%s", text));
 }
 
@@ -289,7 +303,7 @@ static int
 follow(Watching *w)
 {
 	int code = record_progress(w);
-	bool pending = false; /* output or cursor wait for the next pause */
+	bool pending = false; /* True while output or the cursor remains to be flushed. */
 
 	while (code == EXIT_DONE && w->events_left > 0 && !ctl_interrupted) {
 		const kv_change *change;
@@ -316,8 +330,9 @@ watch_until_end(Watching *w)
 	kv_set_allowed(client, 0);
 	if (code != KV_OK)
 		return fail_watch(w, code);
+	/* Close the client's idle connection, which would occupy a process of the server. */
 	if (!w->ctl->shell)
-		kv_cancel(client); /* its idle connection would occupy a process of the server */
+		kv_cancel(client);
 	if (w->prints)
 		print_heading(w);
 	watch_signals_catch();

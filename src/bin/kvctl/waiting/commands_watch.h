@@ -15,8 +15,8 @@ void watch_signals_catch(void);
 void watch_signals_release(const Ctl *ctl);
 
 /*
- * Runs the command with the event in its environment and the value on its standard input, and waits for its end.
- * USAGE: it could not be started, or it failed.
+ * Runs the command with the event in its environment and the value on its standard input, and waits for it to exit.
+ * Returns USAGE if it could not be started, or has failed.
  */
 KV_CHECK Status watch_command_run(char *const *command, const char *event_name, const kv_event *e);
 

@@ -11,7 +11,8 @@
 
 #define DUPLICATE_MS 1000
 
-static volatile uint64_t term_ms; /* when the last SIGTERM that counted came; 0: none has */
+/* When the last SIGTERM that was no duplicate came, or 0 if none has. */
+static volatile uint64_t term_ms;
 static void (*volatile on_first_term)(int);
 
 bool

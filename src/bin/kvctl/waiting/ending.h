@@ -10,9 +10,15 @@
 #include <signal.h>
 #include <stdbool.h>
 
-/* For a signal handler, which calls it once for each signal. */
+/*
+ * Returns true if this is a SIGTERM within a second of the first, which does not count. A handler calls it once for
+ * each signal.
+ */
 bool ending_is_duplicate(int signo);
-/* The first such signal calls `handler`, and the second kills kvctl. Interrupted system calls are restarted. */
+/*
+ * Installs a handler: the first signal `signo` calls `handler`, and the second kills kvctl. Interrupted system calls
+ * are restarted. *before gets the old action.
+ */
 void ending_catch(int signo, void (*handler)(int), struct sigaction *before);
 
 #endif

@@ -20,26 +20,31 @@
 #include "port/clock.h"
 #include "port/proc.h"
 
-#define GRACE_PERCENT 15 /* of the TTL, from SIGTERM to SIGKILL. libkv counts the lease as lost at 85 % */
+/* The time from SIGTERM to SIGKILL, in percent of the TTL. libkv counts the lease as lost at 85 % of the TTL. */
+#define GRACE_PERCENT 15
 #define LOOK_MS 100
-#define GROUP_LOOK_MS 5 /* for the end of the command's children */
+/* How often kvctl checks whether the command's children have exited. */
+#define GROUP_LOOK_MS 5
 #define EXIT_CANNOT_RUN 126
 #define EXIT_NO_COMMAND 127
 #define EXIT_SIGNAL 128
 
-/* All but the last are passed on. */
+/* The signals that kvctl catches while the command runs. All but SIGCHLD are forwarded to the command. */
 static const int signals[] = {
 	SIGINT, SIGTERM, SIGHUP, SIGQUIT, SIGUSR1, SIGUSR2, SIGWINCH, SIGTSTP, SIGCHLD
 };
 #define SIGNALS (sizeof signals / sizeof *signals)
-#define ENDINGS 3 /* the first ones; only they are caught while no command runs */
+/* The number of signals at the start of `signals` that end kvctl. Only they are caught while no command runs. */
+#define ENDINGS 3
 
 static struct sigaction before[SIGNALS];
 static size_t installed;
 static int events[2];
-static kv_client *volatile waiting; /* whose call a signal cancels */
+/* The client whose request a signal cancels. It is NULL while a command runs. */
+static kv_client *volatile waiting;
 static volatile sig_atomic_t ending;
-static char lost_why[STATUS_DETAIL_MAX]; /* the renewing thread writes it before it sets has_lost */
+/* Why the lease was lost. The renewing thread writes this before it sets has_lost. */
+static char lost_why[STATUS_DETAIL_MAX];
 static _Atomic bool has_lost;
 
 /* ---- signals */
@@ -57,7 +62,7 @@ on_signal(int signo)
 	errno = saved_errno;
 }
 
-/* A signal that kvctl was told to ignore stays ignored, also by the command. */
+/* Catches the first `count` of `signals`. One that kvctl was told to ignore stays ignored, except for SIGCHLD. */
 static void
 install_handlers(size_t count)
 {
@@ -107,7 +112,7 @@ lock_signals_release(const Ctl *ctl)
 
 /* ---- the lease */
 
-/* kv_lease_lost */
+/* The kv_lease_lost callback, which runs in the renewing thread and records the loss. */
 static void
 on_lost(uint64_t lease, void *arg)
 {
@@ -129,7 +134,10 @@ lease_is_lost(void)
 	return status_fail(ST_LEASE_GONE, "%s", has_lost ? lost_why : "the lease could not be renewed in time");
 }
 
-/* The next signal; 0: none has come in time. A server that restarts writes a new admin.key, which renewals need. */
+/*
+ * Returns the next signal, or 0 if none has come in time. After a timeout it reads admin.key again, because a server
+ * that restarts writes a new one, which the renewals need.
+ */
 static int
 next_signal(Ctl *ctl, int timeout_ms)
 {
@@ -155,12 +163,16 @@ lock_await_loss(Ctl *ctl)
 
 typedef struct Job {
 	Ctl *ctl;
-	pid_t pid;    /* also of its group */
-	int terminal; /* -1: there is none */
+	/* The id of the command's process, and of its process group. */
+	pid_t pid;
+	/* A descriptor of /dev/tty, or -1 if there is no terminal. */
+	int terminal;
 	bool has_terminal, suspended, ended;
-	int status; /* as waitpid() gives it */
+	/* The command's status, as waitpid() gives it. */
+	int status;
 	uint64_t lease, grace_ns;
-	uint64_t lost_ns; /* until then the lease lasts */
+	/* The time until which the lease lasts, by the monotonic clock. */
+	uint64_t lost_ns;
 } Job;
 
 static _Noreturn void
@@ -178,7 +190,10 @@ execute(char *const *command, pid_t parent)
 	child_exit(error == ENOENT ? EXIT_NO_COMMAND : EXIT_CANNOT_RUN);
 }
 
-/* A process outside the foreground group is stopped for this, unless it blocks SIGTTOU. */
+/*
+ * Makes the command's process group, or kvctl's, the terminal's foreground group. SIGTTOU is blocked, because it would
+ * stop a process that does this from the background.
+ */
 static void
 give_terminal(Job *job, bool to_command)
 {
@@ -191,7 +206,10 @@ give_terminal(Job *job, bool to_command)
 	(void) pthread_sigmask(SIG_SETMASK, &mask, NULL);
 }
 
-/* Stop kvctl, and with it the rest of the shell's job if the terminal has not done that. */
+/*
+ * Stops kvctl because the command was suspended. If the command had the terminal, the rest of the shell's job is
+ * stopped too.
+ */
 static void
 suspend(Job *job, int signo)
 {
@@ -221,7 +239,7 @@ reap(Job *job)
 		suspend(job, signo);
 }
 
-/* Returns false when the command has to end. */
+/* Updates job->lost_ns. Returns false if the lease is lost or about to expire, so that the command has to end. */
 static bool
 lease_lasts(Job *job)
 {
@@ -241,7 +259,7 @@ ms_until(uint64_t ns, int most)
 	return ms < (uint64_t) most ? (int) ms : most;
 }
 
-/* False: the lease was lost first. */
+/* Waits for the command to exit, and forwards signals to it. Returns false if the lease was lost first. */
 static bool
 supervise(Job *job)
 {

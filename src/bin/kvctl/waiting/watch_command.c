@@ -17,16 +17,18 @@
 #include "commands_watch.h"
 #include "ending.h"
 
-#define LOOK_MS 20 /* while the pipe is full: how often to check whether the command has ended */
+/* How often to check whether the command has exited, while its pipe is full. */
+#define LOOK_MS 20
 
 extern char **environ;
 
 static const int endings[] = { SIGINT, SIGTERM, SIGHUP };
 #define ENDINGS (sizeof endings / sizeof *endings)
 static struct sigaction before[ENDINGS];
-static volatile sig_atomic_t caught, running; /* a signal's number; the command's process id */
+/* The number of the signal that has come, and the process id of the running command. Each is 0 if there is none. */
+static volatile sig_atomic_t caught, running;
 
-/* The terminal sends Ctrl-C to the command itself. */
+/* Records a signal, and forwards it to the command. SIGINT is not forwarded, because the terminal sends it to both. */
 static void
 on_ending(int signo)
 {
@@ -122,7 +124,10 @@ has_ended(pid_t pid)
 	return waitid(P_PID, (id_t) pid, &info, WEXITED | WNOHANG | WNOWAIT) != 0 || info.si_pid != 0;
 }
 
-/* The command need not read the value. Its children may keep the pipe open after it has ended. */
+/*
+ * Writes the value to the command's standard input. The command need not read it, so this stops when the command has
+ * exited, even if its children keep the pipe open.
+ */
 static void
 write_value(int fd, pid_t pid, Slice value)
 {
