@@ -11,7 +11,8 @@
 #include "common/address_secret.h"
 #include "common/escape.h"
 
-#define MESSAGE_MAX 16384 /* has room for several paths; a longer message is cut */
+/* The size of a formatted message. It has room for several paths, and a longer message is cut. */
+#define MESSAGE_MAX 16384
 
 static void
 print_escaped(FILE *f, Slice text, const char *kept)
@@ -57,7 +58,10 @@ terminal_lines(FILE *f, const char *text)
 	print_escaped(f, slice_str(text), "\t\n");
 }
 
-/* JSON is UTF-8, and escape_json() has left only the controls beyond ASCII, which are within strings. */
+/*
+ * Appends JSON with its remaining control characters as \u escapes. escape_json() has left only those beyond ASCII,
+ * which are all within strings.
+ */
 static Status
 escape_json_controls(Buf *out, Slice text)
 {

@@ -13,12 +13,17 @@
 
 #include "common/bytes.h"
 
-/* A message, or a part of one. It stays on one line: a newline is escaped, unless it ends the format itself. */
+/*
+ * These print a message, or a part of one, with its control characters escaped. A newline is escaped too, unless it
+ * ends the format itself.
+ */
 void terminal_printf(FILE *f, const char *fmt, ...) KV_PRINTF(2, 3);
 void terminal_vprintf(FILE *f, const char *fmt, va_list args) KV_PRINTF(2, 0);
-/* Text whose newlines and tabs are meant. */
+/* Prints text with its control characters escaped, except for newlines and tabs. */
 void terminal_lines(FILE *f, const char *text);
-/* Escape the control characters that lines of JSON, TSV or CSV still have. JSON and TSV keep their meaning. */
+/*
+ * Escapes, in place, the control characters that lines of JSON, TSV or CSV still have. JSON and TSV keep their meaning.
+ */
 KV_CHECK Status terminal_escape(Buf *lines, bool json);
 
 #endif
