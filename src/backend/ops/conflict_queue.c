@@ -1,5 +1,5 @@
 /*
- * conflict_queue.c - makes pool backends take turns when their transactions conflict (backend/conflict_queue.h).
+ * conflict_queue.c - makes pool backends run conflicting transactions in sequence (backend/conflict_queue.h).
  *
  * A *pool backend* is one of a few processes that each serve many clients. Transactions are optimistic, so on a hot key
  * all these processes but one work in vain. After a conflict, a pool backend therefore joins a queue, and runs its next
@@ -14,11 +14,12 @@
 #include "ipc/stop_point.h"
 #include "port/clock.h"
 
-/* After this time, any process may replace the head. */
+/* After this time, any process may replace the head of the conflict queue. */
 #define HEAD_MS 20
 /*
- * A conflict sends a span of attempts through the queue. Each conflict doubles the span, and CALM_ATTEMPTS outside of
- * the queue halve it. So transactions that seldom conflict still use all CPUs.
+ * After a conflict, a pool backend sends its next attempts through the queue; their number is the span. Each conflict
+ * doubles the span, and CALM_ATTEMPTS outside of the queue halve it. So transactions that seldom conflict still use all
+ * CPUs.
  */
 #define SPAN_MIN 8
 #define SPAN_MAX 256
@@ -29,7 +30,8 @@
 _Static_assert(POOL_BACKENDS_MAX < 1 << HEAD_BITS, "the head's number fits");
 
 typedef struct ConflictQueue {
-	uint32_t waiting; /* a bit for each pool backend */
+	/* Has a bit for each pool backend that waits to become the head. */
+	uint32_t waiting;
 	int head;
 	uint64_t expires_ms;
 } ConflictQueue;

@@ -1,15 +1,13 @@
 /*
- * contention_lock.c - contention locks (*turns*) for keys and ranges, in shared memory (contention_lock.h). Runs in
- * backends.
+ * contention_lock.c - contention locks for keys and ranges, in shared memory (contention_lock.h). Runs in backends.
  *
  * Optimistic transactions on a hot key would mostly conflict and run again. So after a conflict they queue for the
- * key's turn. If the owner still meets conflicts, it *insists*: writes outside of transactions then wait for it, too. A
- * turn only saves work, and correctness never depends on it. So keys can share a fixed table by their hash, and ranges
- * are stored approximately.
+ * key's lock. If the owner still meets conflicts, it blocks writes outside of transactions, too. A lock only saves
+ * work, and correctness never depends on it. So keys can share a fixed table by their hash, and ranges are stored
+ * approximately.
  *
- * A turn's word is 0 if it is free, or else the owner's process slot + 1, with flags. A process that has slept takes
- * it with AWAITED, since others may still sleep. The turn of an owner that dies stays taken until it expires
- * (void_ns).
+ * A lock's word is 0 if it is free, or else the owner's process slot + 1, with flags. A process that has slept takes it
+ * with AWAITED, since others may still sleep. The lock of an owner that dies stays taken until it expires (void_ns).
  */
 #include "contention_lock.h"
 
@@ -27,45 +25,59 @@
 #include "port/clock.h"
 #include "port/park.h"
 
-#define KEY_LOCKS 256 /* of keys; a power of two */
+/* The size of the table of locks for single keys. It has to be a power of two. */
+#define KEY_LOCKS 256
 #define RANGE_LOCKS 16
 #define RANGE_LOCKS_OF_USER (RANGE_LOCKS / 2)
-/* A write that waits although its keys are in no range looks so often whether it may go on. */
+/* How often a write that is blocked only by range_lock_block_all_keys() checks whether it may continue. */
 #define STOPPED_LOOK_NS UINT64_C(5000000)
-/* Any other waiter looks so often whether its client has gone. */
+/* How often a process that waits for a lock checks whether its client has disconnected. */
 #define CLIENT_LOOK_NS UINT64_C(60000000)
-/* A turn for ranges names so many of them, and so many bytes of each bound. More are joined, longer ones widened. */
+/* A range lock stores at most SPANS ranges, and BOUND_BYTES of each bound. More are merged, and longer ones widened. */
 #define SPANS 32
 #define ALL_SPANS UINT32_MAX
 #define BOUND_BYTES 63
 
 enum { OWNER = 0x3fffffff, BLOCKS_PLAIN_WRITES = 0x40000000 };
-#define AWAITED 0x80000000U /* somebody may sleep */
+/* A flag in KeyLock.word: a process may be sleeping on the word, so the release has to wake it. */
+#define AWAITED 0x80000000U
 
 typedef struct KeyLock {
 	_Alignas(64) _Atomic uint32_t word;
-	_Atomic uint64_t void_ns; /* from then on anybody may take it; stored by whoever is about to */
-	_Atomic uint32_t name; /* by the owner: contention_lock_of() its key, or for ranges a hash of its user */
+	/*
+	 * The time at which the lock expires, so that any process may take it. A process stores it just before it takes the
+	 * lock, and the owner may extend it.
+	 */
+	_Atomic uint64_t void_ns;
+	/* Written by the owner: contention_lock_of() its key or, in a range lock, a hash of its user's name. */
+	_Atomic uint32_t name;
 } KeyLock;
 
-/* The owner of a turn for ranges writes it. A reader may see a mixture of two, and then waits or goes on by mistake. */
+/*
+ * One end of a locked range, written by the lock's owner. A reader may see a mixture of an old and a new bound, and
+ * then waits or continues by mistake, which does no harm.
+ */
 typedef struct Bound {
 	_Atomic uint8_t len, bytes[BOUND_BYTES];
 } Bound;
 
-/* Its owner writes all but `turn`. */
+/* A range lock in shared memory. Only its owner writes the fields other than `lock`. */
 typedef struct RangeLock {
 	KeyLock lock;
-	_Atomic uint64_t taken_ns; /* it also tells one owner from the next */
+	/* When the lock was taken. This also tells one owner from the next. */
+	_Atomic uint64_t taken_ns;
 	_Atomic uint32_t spans;
-	_Atomic uint32_t written; /* a bit for each span in which it writes */
-	_Atomic uint64_t all_ns;  /* until then it is for all keys */
+	/* Has a bit for each span in which the owner writes. */
+	_Atomic uint32_t written;
+	/* Until this time, the lock blocks the writes of all keys. */
+	_Atomic uint64_t all_ns;
 	Bound first[SPANS], last[SPANS];
 } RangeLock;
 
-/* Writers: backends. */
+/* All contention locks and range locks of the node. They are in shared memory, and backends write them. */
 typedef struct ContentionLocks {
-	_Alignas(64) _Atomic uint64_t blocking_ns; /* somebody may insist until then; 0 nobody */
+	/* The time until which some lock may block writes, or 0 if none does. */
+	_Alignas(64) _Atomic uint64_t blocking_ns;
 	KeyLock lock[KEY_LOCKS];
 	RangeLock ranges[RANGE_LOCKS];
 } ContentionLocks;
@@ -111,7 +123,10 @@ my_owner(void)
 	return (uint32_t) my_slot_no + 1;
 }
 
-/* Sleep until the word may have changed, at most until `until`. False: the waiter has given up (rule P7). */
+/*
+ * Sleeps until the lock's word may have changed, at most until `until`. Returns false if the waiter gives up, because
+ * its deadline has passed or its client has disconnected (rule P7).
+ */
 static bool
 await_lock(KeyLock *t, uint32_t word, uint64_t now, uint64_t until, ContentionWait *w)
 {
@@ -133,7 +148,9 @@ await_lock(KeyLock *t, uint32_t word, uint64_t now, uint64_t until, ContentionWa
 	return true;
 }
 
-/* Returns when the turn ends; 0: it was not taken. */
+/*
+ * Takes a lock for `lasts_ns`, and waits for it until the deadline. Returns when it expires, or 0 if it was not taken.
+ */
 static uint64_t
 take_lock(KeyLock *t, uint64_t lasts_ns, uint64_t deadline_ns)
 {
@@ -194,7 +211,10 @@ release_lock(KeyLock *t)
 
 	while ((word & OWNER) == my_owner())
 		if (atomic_compare_exchange_weak(&t->word, &word, 0)) {
-			/* All of them: plain writes sleep here, too, and take nothing that would wake the next. */
+			/*
+			 * If plain writes sleep here, wake all sleepers: a plain write takes no lock, so it would not wake the next
+			 * one.
+			 */
 			if ((word & AWAITED) != 0)
 				unpark(&t->word, (word & BLOCKS_PLAIN_WRITES) != 0 ? INT32_MAX : 1);
 			return;
@@ -233,7 +253,7 @@ store_bound(Bound *b, Slice key)
 	atomic_store_explicit(&b->len, (uint8_t) key.len, memory_order_relaxed);
 }
 
-/* As slice_cmp() of the bound and the beginning of the key. */
+/* Compares like slice_cmp() the bound with the first BOUND_BYTES of the key. */
 static int
 compare_bound(Bound *b, Slice key)
 {
@@ -244,7 +264,7 @@ compare_bound(Bound *b, Slice key)
 	return slice_cmp(slice_of(bytes, len), cut(key));
 }
 
-/* among: a bit for each span that counts. */
+/* Does a span of the lock overlap the keys from `first` to `last`? `among` has a bit for each span that counts. */
 static bool
 spans_have(RangeLock *t, Slice first, Slice last, uint32_t among)
 {
@@ -268,8 +288,9 @@ has_foreign_keys(Slice from, Slice to)
 }
 
 /*
- * How narrow is the gap between a range and the next one? 0 is one between keyspaces. 1 is one with the keys of other
- * users, who should not wait for the turn. Any other is the narrower, the more bytes its two ends have in common.
+ * Rates the gap between a range and the next one: gaps with higher numbers are merged first. A gap between keyspaces is
+ * 0. A gap with keys of other users, who should not wait for the lock, is 1. Any other gap is 1 plus the number of
+ * bytes that its two ends have in common.
  */
 static size_t
 narrowness(const CheckedRange *before)
@@ -284,7 +305,10 @@ narrowness(const CheckedRange *before)
 	return has_foreign_keys(before[0].last, before[1].first) ? 1 : 1 + n;
 }
 
-/* Join n > 0 ranges. The widest gaps stay: those between keyspaces first, then those between the prefixes of users. */
+/*
+ * Merges n > 0 ranges into at most SPANS spans, and returns their number. The widest gaps stay: first those between
+ * keyspaces, then those between the prefixes of users.
+ */
 static size_t
 join_ranges(const CheckedRange *ranges, size_t n, CheckedRange spans[SPANS])
 {
@@ -329,17 +353,19 @@ range_lock_merge_ranges(RangeCheck *all, RangeCheck *more)
 	return ST_OK;
 }
 
-/* What a turn is to be for. */
+/* The spans that a range lock is to cover, in local memory. */
 typedef struct Spans {
 	CheckedRange span[SPANS];
 	size_t n;
 	uint32_t written;
-	RangeCheck names; /* they point into it */
+	/* Owns the bytes to which the bounds in `span` point. */
+	RangeCheck names;
 } Spans;
 
 /*
- * Hashed keys count by their names, because only then a user's keys lie together. Keys of the system, such as the text
- * of a script, belong to all users, so they count only if there are no others. Without memory the ranges stay.
+ * Computes the spans of a range lock. Hashed keys count by their names without the slot, because only then do a user's
+ * keys lie together. System keys, such as the text of a script, belong to all users, so they count only if there are no
+ * others. If memory runs out, the ranges are used as they are.
  */
 static void
 make_spans(const CheckedRange *ranges, size_t n, RangeCheck *writes, Spans *s)
@@ -375,9 +401,9 @@ store_spans(RangeLock *t, const Spans *s)
 	atomic_store(&t->spans, (uint32_t) s->n);
 }
 
-/* ---- owners of turns for ranges */
+/* ---- owners of range locks */
 
-/* The turn of this process, or the end of the array. */
+/* Returns this process's range lock, or the end of the array if it has none. */
 static RangeLock *
 own_or_end(void)
 {
@@ -396,7 +422,10 @@ own_ranges(void)
 	return t < sh->ranges + RANGE_LOCKS ? t : NULL;
 }
 
-/* The first turn before `end` that another process has for any of these keys, if one of the two writes there. */
+/*
+ * Returns the first range lock before `end` that another process holds on any of these spans, if one of the two
+ * processes writes there. Returns NULL if there is none.
+ */
 static RangeLock *
 overlapping(const Spans *s, const RangeLock *end)
 {
@@ -410,7 +439,10 @@ overlapping(const Spans *s, const RangeLock *end)
 	return NULL;
 }
 
-/* A free turn. A user that has its share waits for one of its own instead. */
+/*
+ * Picks the range lock that a user should take: a free one if possible. A user that already has its share waits for one
+ * of its own instead.
+ */
 static RangeLock *
 range_lock_for_user(uint32_t user)
 {
@@ -431,7 +463,7 @@ range_lock_for_user(uint32_t user)
 	return of_user != NULL ? of_user : &sh->ranges[user % RANGE_LOCKS];
 }
 
-/* Two processes may take different turns for the same keys at once. Then the one with the later turn yields. */
+/* Two processes may take different locks for the same keys at once. The one whose lock is later in the array yields. */
 uint64_t
 range_lock_acquire(const CheckedRange *ranges, size_t n, RangeCheck *writes, uint64_t lasts_ns,
 				   uint64_t deadline_ns)
@@ -513,13 +545,14 @@ contention_locks_block_writes(void)
 	return atomic_load_explicit(&sh->blocking_ns, memory_order_relaxed) != 0;
 }
 
-/* Spare the writes after the last insisting turn their look at the turns. Returns the time. */
+/* Clears blocking_ns once it has passed, so that later writes need not look at the locks. Returns the present time. */
 static uint64_t
 clear_blocking_flag(void)
 {
 	uint64_t blocking = atomic_load(&sh->blocking_ns), now = clock_mono_ns();
 
-	if (blocking != 0 && now >= blocking) /* unless somebody has begun to insist meanwhile */
+	/* The exchange fails if another owner has begun to block writes meanwhile. */
+	if (blocking != 0 && now >= blocking)
 		atomic_compare_exchange_strong(&sh->blocking_ns, &blocking, 0);
 	return now;
 }
@@ -540,7 +573,10 @@ contention_lock_await(Slice key, ContentionWait *w)
 	(void) clear_blocking_flag();
 }
 
-/* Wait for the present owner. in_spans false: only while it stops all writes, which it may shorten but not prolong. */
+/*
+ * Waits for the present owner of a range lock. If in_spans is false, the wait lasts only while the owner blocks all
+ * keys. The owner can shorten that wait, but not prolong it.
+ */
 static void
 await_owner(RangeLock *t, bool in_spans, ContentionWait *w)
 {
@@ -557,7 +593,7 @@ await_owner(RangeLock *t, bool in_spans, ContentionWait *w)
 	}
 }
 
-/* An owner heeds only the turns before its own, so no two owners wait for each other. */
+/* An owner waits only for the range locks before its own in the array, so no two owners wait for each other. */
 bool
 range_lock_await(Slice first, Slice last, ContentionWait *w)
 {

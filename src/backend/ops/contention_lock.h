@@ -1,16 +1,16 @@
 /*
- * contention_lock.h - contention locks (*turns*), by which transactions that want the same key run one after the other.
+ * contention_lock.h - contention locks, by which transactions that want the same key run one after the other.
  *
- * Transactions are optimistic: one runs again if what it has read changes before its commit. On a hot key, most runs
- * would fail so. After a conflict, a transaction therefore takes the key's turn, and other transactions queue for it.
- * *Plain* writes, those outside of transactions, ignore the turn at first. If they cause another conflict, the owner
- * *insists*, and they wait, too.
+ * Transactions are optimistic: one runs again if what it has read changes before its commit. On a hot key, most
+ * attempts would fail so. After a conflict, a transaction therefore takes the key's lock, and other transactions queue
+ * for it. *Plain* writes, those outside of transactions, ignore the lock at first. If they cause another conflict, the
+ * owner blocks them, too.
  *
- * There are also a few turns for ranges of keys. Their owners always insist, also against the writes of transactions.
- * Several can be held at once, unless one owner writes where their ranges overlap. One user has at most half of them.
+ * There are also a few range locks. They always block plain writes, and also the writes of transactions. Several can be
+ * held at once, unless one owner writes where their ranges overlap. One user has at most half of them.
  *
- * Turns only save work, and correctness does not depend on them. A turn expires, in case its owner has died. A
- * transaction that gets no turn in time runs without one. A write that is still waiting at its deadline is refused.
+ * These locks only save work, and correctness does not depend on them. A lock expires, in case its owner has died. A
+ * transaction that gets no lock in time runs without one. A write that is still waiting at its deadline is refused.
  */
 #ifndef BACKEND_CONTENTION_LOCK_H
 #define BACKEND_CONTENTION_LOCK_H
@@ -26,55 +26,64 @@
 
 #define CONTENTION_LOCK_MS 1000
 #define CONTENTION_LOCK_NONE UINT32_MAX
-/* A deadline with which contention_lock_acquire() takes only a free turn. */
+/* A deadline with which contention_lock_acquire() takes the lock only if it is free, and never waits. */
 #define CONTENTION_LOCK_NO_WAIT 0
 
-/* The number of a key's turn. Several keys may queue for one, but only writes of the owner's key wait for it. */
+/*
+ * Returns the number of a key's contention lock. Several keys may share one entry of the lock table, but only writes of
+ * the owner's key are blocked.
+ */
 uint32_t contention_lock_of(Slice key);
-/* Has anybody this turn? */
+/* Does any process hold this contention lock? */
 bool contention_lock_is_held(uint32_t lock);
-/* Wait for it until deadline_ns (clock_mono_ns()), or until the client goes. One at a time; false: go on without. */
+/*
+ * Takes a contention lock, and waits for it until deadline_ns (clock_mono_ns()) or until the client disconnects.
+ * Returns false if it was not taken, and the caller then continues without. A process holds one such lock at a time.
+ */
 bool contention_lock_acquire(uint32_t lock, uint64_t deadline_ns);
-/* The owner: from now on plain writes wait, too. */
+/* Makes plain writes of the key wait for this lock, too. Only the lock's owner may call it. */
 void contention_lock_block_plain_writes(uint32_t lock);
 void contention_lock_release(uint32_t lock);
 
 /*
- * Wait for a turn for these n > 0 ranges, which are in order. Writes into them wait from now on, for `lasts_ns`.
- * `writes` has the range_names() of what the owner writes; NULL: not known.
- * Returns when it ends; 0: go on without. The next four functions do nothing for a process that has no such turn.
+ * Takes a range lock for n > 0 sorted ranges, which blocks writes into them for `lasts_ns`. `writes` has the
+ * range_names() of what the owner writes, or is NULL if that is not known. Returns the time at which the lock expires,
+ * or 0 if it was not taken, and the caller then continues without.
+ *
+ * The functions below that change or release a range lock do nothing in a process that has none.
  */
 uint64_t range_lock_acquire(const CheckedRange *ranges, size_t n, RangeCheck *writes, uint64_t lasts_ns,
 							uint64_t deadline_ns);
-/* The turn is for these ranges from now on. */
+/* Replaces the ranges that this process's range lock covers. */
 void range_lock_set_ranges(const CheckedRange *ranges, size_t n, RangeCheck *writes);
-/* Move the ranges of `more` into `all`, and join them until they are as few as a turn names. */
+/* Moves the ranges of `more` into `all`, and merges neighbours until they are few enough for one range lock. */
 KV_CHECK Status range_lock_merge_ranges(RangeCheck *all, RangeCheck *more);
-/* Writes of all keys wait until then. */
+/* Makes this process's range lock block the writes of all keys until `until_ns`. */
 void range_lock_block_all_keys(uint64_t until_ns);
-/* The turn lasts at least until then. Returns when it ends; 0: this process has none. */
+/* Extends this process's range lock to at least `until_ns`. Returns when it expires, or 0 if the process has none. */
 uint64_t range_lock_extend(uint64_t until_ns);
 void range_lock_release(void);
 
 typedef struct ContentionWait {
 	uint64_t since_ns, deadline_ns;
-	bool gave_up; /* the deadline has passed, or the client has gone: the write must be refused */
+	/* Set if the deadline has passed or the client has disconnected. The write must then be refused. */
+	bool gave_up;
 } ContentionWait;
 
 /*
- * Before a plain write. Does anybody insist? One load. If so, contention_lock_await() each of its keys; no pin over
- * that.
+ * May any lock be blocking writes? This costs one load, so each write asks first. If so, a plain write calls
+ * contention_lock_await() for each of its keys, and must not pin a snapshot meanwhile.
  */
 bool contention_locks_block_writes(void);
 void contention_lock_await(Slice key, ContentionWait *w);
 /*
- * The same for the turns for ranges, before any write of the keys from `first` to `last`. True: it has waited. A write
- * waits for one owner of each turn only, so a line of owners cannot starve it.
+ * Waits for the range locks that block a write of the keys from `first` to `last`. Returns true if it met one. A write
+ * waits for only one owner of each lock, so a queue of owners cannot starve it.
  */
 bool range_lock_await(Slice first, Slice last, ContentionWait *w);
 /*
- * Without a sleep: would contention_lock_await() of `first`, or range_lock_await(), wait now? From before_ns on, only
- * turns for ranges count that were taken earlier.
+ * Would contention_lock_await() of `first`, or range_lock_await(), have to wait now? Never sleeps. From before_ns on,
+ * only range locks count, and only those that were taken earlier.
  */
 bool contention_lock_would_block(Slice first, Slice last, uint64_t before_ns);
 

@@ -26,7 +26,9 @@
 #include "txn_view.h"
 #include "types/collection.h"
 
-/* A line has room for so many bytes of each bound. Longer ones are cut, which widens the range. */
+/*
+ * A line in the server's log shows at most this many bytes of each bound. Longer ones are cut, which widens the range.
+ */
 #define BOUND_SHOWN 200
 #define DIR_SHOWN 200
 /* A deletion with this many bytes is large, however few keys it has. */
@@ -34,7 +36,7 @@
 /* The size of many single keys is estimated from this number of them. */
 #define SAMPLED_KEYS 32
 
-/* ---- before */
+/* ---- before the deletion */
 
 static Status
 measure(Slice first, Slice last, uint64_t *bytes)
@@ -84,8 +86,9 @@ lies_in_cache(const SizeLimits *t, const SizeLimit *l)
 }
 
 /*
- * If the count gives up or fails, the estimate of all keys stays, so the deletion can be undone. It also stays for a
- * deletion in steps, which begins at a key and would count in each step.
+ * Counts the bytes outside of caches where keys are hashed. If the count gives up or fails, *bytes keeps the estimate
+ * of all keys, so the deletion can be undone. It also does for a deletion in steps, which begins at a key and would
+ * otherwise count in each step.
  */
 static Status
 measure_hashed(Slice first, Slice last, uint64_t *bytes)
@@ -97,7 +100,10 @@ measure_hashed(Slice first, Slice last, uint64_t *bytes)
 	return ST_OK;
 }
 
-/* The keys of a cache may go at any time, so history does not grow for their sake (rule Z5). */
+/*
+ * Estimates the bytes of a range outside of caches. Cached keys may go at any time, so history does not grow for their
+ * sake (rule Z5).
+ */
 static Status
 measure_outside_caches(Slice first, Slice last, uint64_t *bytes)
 {
@@ -118,7 +124,7 @@ measure_outside_caches(Slice first, Slice last, uint64_t *bytes)
 	return ST_OK;
 }
 
-/* `measured` is the result of estimating the bytes. */
+/* Has history keep the `bytes` that are about to be deleted, or logs a warning. `measured` is the estimate's status. */
 static void
 pin_history(Status measured, uint64_t bytes)
 {
@@ -139,7 +145,8 @@ deletion_prepare(Slice first, Slice last)
 
 	if (!replstate_may_lead())
 		return;
-	if (my_client->pooled) { /* history may have to write a file */
+	/* History may have to write a file, which would block the pool. */
+	if (my_client->pooled) {
 		(void) client_require_backend(my_client);
 		return;
 	}
@@ -151,7 +158,7 @@ deletion_prepare(Slice first, Slice last)
 	pin_history(st, bytes);
 }
 
-/* ---- the command that undoes it */
+/* ---- the command that undoes a deletion */
 
 static bool
 is_plain(uint8_t c)
@@ -168,7 +175,7 @@ needs_escapes(Slice word)
 	return false;
 }
 
-/* In the quotes of a shell. */
+/* Appends an option with its argument in shell quotes, or nothing if the argument is empty. */
 static Status
 put_option(Buf *out, const char *option, Slice word)
 {
@@ -186,7 +193,7 @@ shown_part(Slice bound)
 	return slice_of(bound.data, bound.len < BOUND_SHOWN ? bound.len : BOUND_SHOWN);
 }
 
-/* Returns the bounds that the command names. A prefix has no *end, and sets *is_prefix. */
+/* Chooses the bounds that the undo command names. If they form a prefix, sets *is_prefix and leaves *end empty. */
 static Status
 choose_bounds(const BulkDeletion *d, Slice *start, Buf *end, bool *is_prefix)
 {
@@ -209,7 +216,10 @@ choose_bounds(const BulkDeletion *d, Slice *start, Buf *end, bool *is_prefix)
 	return ST_OK;
 }
 
-/* kvctl cannot use the port of kvd-redis-server, and another server may have the default one. */
+/*
+ * Appends "kvctl". Under kvd-redis-server it adds the data directory, because kvctl cannot use that server's port, and
+ * another server may have the default one.
+ */
 static Status
 put_kvctl(Buf *out)
 {
@@ -242,7 +252,7 @@ put_restore(Buf *out, const BulkDeletion *d, uint64_t before, Buf *end)
 	return put_option(out, "--end", slice_buf(end));
 }
 
-/* Empty: nothing but a backup undoes it. */
+/* Appends the command that undoes the deletion. Appends nothing if only a backup can undo it. */
 static Status
 put_undo(Buf *out, const BulkDeletion *d, uint64_t version)
 {
@@ -261,7 +271,7 @@ put_undo(Buf *out, const BulkDeletion *d, uint64_t version)
 	return st;
 }
 
-/* ---- was it large? Estimates cannot tell, because they include what history keeps. */
+/* ---- was the deletion large? Estimates cannot tell, because they include what history keeps. */
 
 typedef struct Weight {
 	Snapshot before;
@@ -292,7 +302,7 @@ add_weight(Weight *w, Entry *e)
 	return ST_OK;
 }
 
-/* BUSY ends the weighing, as any failure does: the deletion is large, or may be. */
+/* Adds an entry's weight. Returns BUSY once the deletion is large, which ends the weighing like any failure. */
 static Status
 weigh_entry(Weight *w, Entry *e)
 {
@@ -318,7 +328,7 @@ weigh_range(Weight *w, Slice first, Slice last)
 	return st == ST_NOT_FOUND ? ST_OK : st;
 }
 
-/* From `start` to `end` as clients name keys, which are not hashed unless both are empty. */
+/* Weighs the keys from `start` to `end`, as clients name them. Where keys are hashed, both bounds have to be empty. */
 static Status
 weigh_database(Weight *w, int database, Slice start, Slice end)
 {
@@ -340,7 +350,10 @@ weigh_database(Weight *w, int database, Slice start, Slice end)
 	return st;
 }
 
-/* With a weak ack the version is not known, and a key may be gone already. It counts all the same. */
+/*
+ * Weighs the keys that `ops` delete. With a weak ack the version is not known, so a key may be gone already. Such a key
+ * still counts.
+ */
 static Status
 weigh_step(Weight *w, Slice ops)
 {
@@ -378,7 +391,7 @@ weigh(Weight *w, const BulkDeletion *d)
 	return ST_OK;
 }
 
-/* It looks at the keys as they were before the record. */
+/* May the deletion have been large? This weighs the keys as they were before its record, and says yes if in doubt. */
 static bool
 may_be_large(const BulkDeletion *d, uint64_t version)
 {
@@ -400,7 +413,7 @@ may_be_large(const BulkDeletion *d, uint64_t version)
 	return st != ST_OK;
 }
 
-/* ---- after */
+/* ---- after the deletion */
 
 static const struct {
 	const char *logged, *audited;
@@ -526,7 +539,10 @@ deletion_has_many_keys(Slice ops)
 	return count_deleted_keys(ops, DELETION_LARGE_ITEMS) == DELETION_LARGE_ITEMS;
 }
 
-/* The record itself counts, too, because it can push the state before it out of the history. */
+/*
+ * Adds the weight of one deleted key. Its operation counts, too, because the record can push the state before it out of
+ * the history.
+ */
 static Status
 weigh_deleted_key(Weight *w, const Op *op)
 {
@@ -534,7 +550,8 @@ weigh_deleted_key(Weight *w, const Op *op)
 	Entry e;
 	Status st;
 
-	if (limit != NULL && limit->kind == LIMIT_CACHE) /* rule Z5 */
+	/* History does not grow for the keys of a cache (rule Z5). */
+	if (limit != NULL && limit->kind == LIMIT_CACHE)
 		return ST_OK;
 	w->bytes += op_encoded_size(op);
 	st = kvstore_peek(&w->before, op->key, &e);
@@ -605,9 +622,9 @@ deletion_log_keys(Slice ops, Status outcome, uint64_t version)
 	buf_free(&end);
 }
 
-/* ---- in transactions. The commands that note a deletion delete their ranges silently. */
+/* ---- in transactions. The commands that record a bulk deletion delete their ranges without notifications. */
 
-/* One line undoes a flush, however often the transaction repeats it. */
+/* A repeated flush is recorded only once, because one command undoes it however often the transaction repeats it. */
 Status
 txn_note_deletion(Txn *t, BulkDeletion d)
 {

@@ -22,27 +22,39 @@
 #include "types/collection.h"
 
 #define SPACES (KEYSPACE_LAST - KEYSPACE_USER + 1)
-/* A reader walks so many entries by itself, and the reaper so many between its other duties. */
+/*
+ * A process that needs a count scans up to READER_ENTRIES itself. The reaper scans STEP_ENTRIES between other duties.
+ */
 #define READER_ENTRIES ((int64_t) scaled_bound(8192))
 #define STEP_ENTRIES 16384
 /*
- * The reaper rests so many times as long as it has counted a database; time without the CPU counts in part. For a count
- * that is far off, it may work ahead, and further if many keys are in doubt.
+ * After counting a database, the reaper rests REST_FACTOR times as long; 1 / WAITED_PART of the elapsed time is added
+ * to its CPU time. For a count that is far off, it may cut its rest by AHEAD_NS, or by FAR_AHEAD_NS if MANY_KEYS are in
+ * doubt.
  */
 #define REST_FACTOR 100
 #define WAITED_PART 8
 #define AHEAD_NS (REST_FACTOR * SECOND_NS)
 #define FAR_AHEAD_NS (4 * AHEAD_NS)
 #define MANY_KEYS 500
-/* key_count_renew() may work ahead by a quarter of a second. It gives up after so many keys, or steps. */
+/*
+ * key_count_renew() may exceed its share of time by a quarter of a second. It is meant for up to RENEW_KEYS keys, and
+ * gives up after RENEW_STEPS steps.
+ */
 #define RENEW_AHEAD_NS (AHEAD_NS / 4)
 #define RENEW_KEYS scaled_bound(SCAN_KEYS_MAX)
 #define RENEW_STEPS 512
-/* A count is far off if this part of its keys may have changed. A long count is repeated only after the second part. */
+/*
+ * A count is far off if 1 / FAR_OFF_PART of its keys may have changed. One that took more than LONG_NS is repeated only
+ * if 1 / WORTH_PART may have changed.
+ */
 #define FAR_OFF_PART 12
 #define WORTH_PART 100
 #define LONG_NS (200 * MS_NS)
-/* A change costs as much as so many entries of a walk, and so does a kB of log. A recount begins with some changes. */
+/*
+ * Following one change, or a kB of log, costs as much as scanning RECOUNT_COST entries. Starting a recount costs as
+ * much as RECOUNT_START changes.
+ */
 #define RECOUNT_COST 8
 #define RECOUNT_START 32
 #define RECOUNT_PAGE_BYTES ((size_t) 1 << 20)
@@ -50,32 +62,43 @@
 #define TTL_BUCKETS 40
 
 typedef struct Row {
-	uint64_t checksum; /* of the rest. If it is wrong, there is no count, or somebody is just storing one */
-	/* When the walk began. */
+	/* The checksum of the other fields. If it is wrong, there is no count yet, or a process is just storing one. */
+	uint64_t checksum;
+	/* The log position at which the scan began. The next three fields are as of that time, too. */
 	Lsn at;
 	uint64_t writes, shard_table, clock_ms;
-	uint64_t entries; /* an estimate; 0 after count_if_small() */
+	/* An estimate of the database's entries, or 0 if count_if_small() has made the row. */
+	uint64_t entries;
 	uint64_t took_ns;
-	uint64_t passed; /* keys, deleted keys and old versions */
-	int64_t failure; /* a Status */
+	/* How many entries the scan has passed: keys, deleted keys and old versions. */
+	uint64_t passed;
+	/* The Status with which the scan has ended. */
+	int64_t failure;
 	uint64_t is_large;
 	KeyCount count;
-	/* i: the keys that had 2^i - 1 ms left at least, and twice that at most. */
+	/* Element i counts the keys that had at least 2^i - 1 ms to live, and at most twice that. */
 	uint64_t ends_after[TTL_BUCKETS];
 } Row;
 
 typedef struct Shared {
-	/* Up to then, the reaper and key_count_renew() have used their share of the time. */
+	/* For each database, the time up to which the reaper and key_count_renew() have used their share of time. */
 	_Alignas(64) _Atomic uint64_t rests_until_ns[SPACES];
-	/* A reader sets the time at which it asks, if there is none. The reaper clears it after it has stored the row. */
+	/*
+	 * When a count of each database was asked for, or 0. The first process that asks sets it, and the reaper clears it
+	 * after it has stored the row.
+	 */
 	_Atomic uint64_t wanted_ns[SPACES];
-	Row row[SPACES]; /* whoever has finished a walk */
+	/* The last count of each database. Any process that has finished a scan writes it. */
+	Row row[SPACES];
 } Shared;
 
 typedef struct Walk {
-	uint8_t space; /* 0: none is under way */
-	Buf next;      /* it continues at this key */
-	bool is_long;  /* it may take several steps */
+	/* The keyspace that is being counted, or 0 if no count is under way. */
+	uint8_t space;
+	/* The scan continues at this key. */
+	Buf next;
+	/* The scan may take several steps. */
+	bool is_long;
 	Row row;
 } Walk;
 
@@ -95,7 +118,10 @@ key_count_shmem_init(void *mem)
 	return ST_OK;
 }
 
-/* *all: the sum of the shard's own ranges. *has_range: one of them has the bounds of `range`, which may be NULL. */
+/*
+ * Sets *all to the estimate for this shard's ranges of a keyspace. Unless `range` is NULL, also sets *has_range if one
+ * of them has exactly its bounds.
+ */
 static Status
 estimate_own(Snapshot *s, uint8_t space, const KeyRange *range, EntrySum *all, bool *has_range)
 {
@@ -158,7 +184,7 @@ store_row(uint8_t space, Row *r)
 	shared->row[space - KEYSPACE_USER] = *r;
 }
 
-/* False: there is none, or a move has made it useless. */
+/* Copies the last count of a database. Returns false if there is none, or if a move of ranges has made it useless. */
 static bool
 load_row(uint8_t space, Row *r)
 {
@@ -181,7 +207,7 @@ age_ms(const Row *r)
 	return now > r->clock_ms ? now - r->clock_ms : 0;
 }
 
-/* At most so many keys have expired since the walk. */
+/* Returns an upper bound on the keys that have expired since the count. */
 static uint64_t
 ended_keys(const Row *r)
 {
@@ -192,7 +218,7 @@ ended_keys(const Row *r)
 	return keys;
 }
 
-/* By how many keys the count may be off now. */
+/* Returns by how many keys the count may be off now, or UINT64_MAX if it has failed. */
 static uint64_t
 doubt_of(uint8_t space, const Row *r)
 {
@@ -234,7 +260,7 @@ add_entry(Row *r, const Entry *e)
 	}
 }
 
-/* A hash also ends with its last field. */
+/* Counts a key. A hash also expires with its last field, so that deadline is recorded, too. */
 static void
 add_key(Row *r, Snapshot *s, const Entry *e)
 {
@@ -244,7 +270,7 @@ add_key(Row *r, Snapshot *s, const Entry *e)
 	s->fields_until = 0;
 }
 
-/* BUSY: the credit is used up, and Walk.next says where to continue. */
+/* Counts the keys of a range. Returns BUSY if the credit is used up, and Walk.next then says where to continue. */
 static Status
 walk_range(Walk *w, Snapshot *s, Slice first, Slice end, int64_t *credit)
 {
@@ -258,7 +284,8 @@ walk_range(Walk *w, Snapshot *s, Slice first, Slice end, int64_t *credit)
 		return ST_OK;
 	KV_TRY(kvstore_scan_open(s, first, end, false, false, false, &scan));
 	kvstore_scan_keys_only(scan);
-	*credit = *credit > 0 ? *credit : 0; /* so each scan looks at a key */
+	/* A negative credit is raised to 0, so that each scan looks at one key at least. */
+	*credit = *credit > 0 ? *credit : 0;
 	kvstore_scan_on_credit(scan, credit);
 	for (; (st = kvstore_scan_next(scan, &e)) == ST_OK; --*credit)
 		add_key(&w->row, s, &e);
@@ -269,7 +296,9 @@ walk_range(Walk *w, Snapshot *s, Slice first, Slice end, int64_t *credit)
 	return st == ST_NOT_FOUND ? ST_OK : st;
 }
 
-/* One read, which passes about so many entries. OK: the count is complete. BUSY: it is not. */
+/*
+ * Continues the count for about `entries` entries, in one read. Returns OK if the count is complete, and BUSY if not.
+ */
 static Status
 walk_some(Walk *w, int64_t entries)
 {
@@ -325,7 +354,7 @@ is_large(const Walk *w)
 
 /* ---- the reaper */
 
-/* The database that was asked for first; 0: none. */
+/* Returns the keyspace whose count was asked for first, or 0 if none is wanted. */
 static uint8_t
 next_wanted(void)
 {
@@ -367,7 +396,7 @@ key_count_step(uint64_t *nap_us)
 		return ST_OK;
 	w->row.failure = st;
 	w->row.is_large = is_large(w);
-	/* Each reader meets any other failure by itself. */
+	/* Only damage and disk errors are stored. A process that wants the count meets any other failure by itself. */
 	if (st == ST_OK || st == ST_CORRUPT || st == ST_IO_ERROR)
 		store_row(w->space, &w->row);
 	charge(w->space, began_ns, w->row.took_ns);
@@ -391,7 +420,10 @@ may_end_with_fields(const Entry *e)
 	return e != NULL && e->typed && (e->value.len == 0 || head_has_deadlines(e->value));
 }
 
-/* EventVisit. A deadline that has gone stays in Row.ends_after, and only causes an early walk. */
+/*
+ * An EventVisit that adjusts the count for one change. A removed deadline stays in Row.ends_after, which only causes an
+ * early scan.
+ */
 static Status
 follow_change(void *row, const Event *e)
 {
@@ -423,7 +455,10 @@ recount_pays(uint8_t space, const Row *r)
 		   shortcut_is_on(SHORTCUT_RECOUNT);
 }
 
-/* After a failure the row stays as it is. The walk that follows reports whatever is wrong with the store. */
+/*
+ * Updates a count from the changes in the log. After a failure the row stays as it is, and the scan that follows
+ * reports whatever is wrong with the store.
+ */
 static void
 recount(uint8_t space, Row *r)
 {
@@ -494,7 +529,7 @@ await_count(uint8_t space, uint64_t doubt, uint64_t wait_ns)
 	}
 }
 
-/* BUSY: it is too large. */
+/* Counts a database in one step. Returns BUSY if it is too large for that. */
 static Status
 count_if_small(uint8_t space, KeyCount *out)
 {
@@ -507,7 +542,10 @@ count_if_small(uint8_t space, KeyCount *out)
 	return tell(&w.row, out);
 }
 
-/* Range deletions have removed no more keys than entries. They may have left a small database. */
+/*
+ * Adds to `doubt` the keys that range deletions may have removed, which are no more than the entries that have gone.
+ * Returns UINT64_MAX if the database has to be counted again, for example because it is small now.
+ */
 static uint64_t
 add_lost_ranges(uint8_t space, Row *r, uint64_t doubt)
 {
@@ -520,12 +558,13 @@ add_lost_ranges(uint8_t space, Row *r, uint64_t doubt)
 	st = estimate_own(&s, space, NULL, &all, NULL);
 	kvstore_end_read();
 	r->is_large &= st != ST_OK || (int64_t) all.entries > READER_ENTRIES;
-	if (st != ST_OK || !r->is_large) /* the next count tells of a failure */
+	/* If the estimate has failed, the next count reports that. */
+	if (st != ST_OK || !r->is_large)
 		return UINT64_MAX;
 	return doubt + 1 + r->count.keys / WORTH_PART + expected - min_u64(expected, all.entries);
 }
 
-/* Returns by how many keys the row may be off. UINT64_MAX: it is of no use. */
+/* Loads the last count, and returns by how many keys it may be off. UINT64_MAX means that it is of no use. */
 static uint64_t
 load_with_doubt(uint8_t space, Row *r)
 {
@@ -551,7 +590,10 @@ count_last_now(uint8_t space, KeyCount *out)
 	return st;
 }
 
-/* Each step is charged at once, so that readers who come meanwhile do not all walk, too. BUSY: it is too large. */
+/*
+ * Counts a database in several steps, and returns BUSY if it is too large. Each step's time is charged at once, so that
+ * processes which ask meanwhile do not all scan, too.
+ */
 static Status
 count_in_steps(Walk *w)
 {
@@ -636,5 +678,6 @@ key_count_of_range(Client *c, const KeyRange *range, const EntrySum *sum, uint64
 		*keys = (uint64_t) ((double) count.keys * (double) sum->entries / (double) all.entries + 0.5);
 	else if (st == ST_OK && load_row(space, &row) && row.failure == ST_OK)
 		*keys = min_u64(*keys, row.count.keys + doubt_of(space, &row));
-	return st == ST_CORRUPT ? ST_OK : st; /* the summaries of a damaged table still give an estimate */
+	/* Damage is no failure here, because the summaries of a damaged table still give an estimate. */
+	return st == ST_CORRUPT ? ST_OK : st;
 }

@@ -17,13 +17,16 @@
 #include "storage/wal.h"
 #include "storage/use_table.h"
 
-/* Times are seconds of clock_mono_ns(). */
+/* Since when this node's table of key accesses is complete. Any backend writes it. Times are monotonic seconds. */
 typedef struct Noting {
-	_Alignas(64) _Atomic uint64_t era; /* present_era() as last seen */
-	_Atomic uint32_t since;            /* all accesses from then on are in the table */
+	/* The last value of present_era() that a backend has seen. */
+	_Alignas(64) _Atomic uint64_t era;
+	/* All accesses from this time on are in the table. */
+	_Atomic uint32_t since;
 } Noting;
 
-static Noting *table; /* NULL in programs that only test operations */
+/* Points into shared memory. It is NULL in programs that only test operations. */
+static Noting *table;
 static PROCESS_LOCAL bool ignoring;
 
 size_t
@@ -40,7 +43,10 @@ key_use_shmem_init(void *mem)
 	return use_table_shmem_init(table + 1);
 }
 
-/* It changes when this node gets keys that another node has served: as a new leader, or from another shard. */
+/*
+ * Returns a number that changes when this node gets keys that another node has served: as a new leader, or from another
+ * shard.
+ */
 static uint64_t
 present_era(void)
 {

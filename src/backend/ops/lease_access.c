@@ -27,7 +27,8 @@ lease_client_is_admin(void)
 typedef struct KeyWalk {
 	Snapshot *snapshot;
 	Status (*visit)(Slice key);
-	uint64_t until; /* keys with a higher version are left out */
+	/* Keys with a higher version than this are left out. */
+	uint64_t until;
 } KeyWalk;
 
 static Status
@@ -43,7 +44,7 @@ visit_if_on_lease(void *arg, const Entry *index, bool *stop)
 	return k->visit(slice_of(index->key.data + LEASE_KEY_SIZE, index->key.len - LEASE_KEY_SIZE));
 }
 
-/* renews: the snapshot is that of the open read. */
+/* Visits the keys of a lease. With `renews`, k->snapshot is that of the open read, which is renewed between steps. */
 static Status
 walk_keys(KeyWalk *k, uint64_t id, bool renews)
 {
@@ -65,7 +66,10 @@ check_writable(Slice key)
 	return rights_key(key, RIGHT_WRITE);
 }
 
-/* Apply refuses a change that stays in the name of a client who is not the lease's user. */
+/*
+ * Checks the client's permissions for the keys of a lease that it wants to change. If the lease has no owner and the
+ * check passes, clears change->user: apply refuses a change in the name of a user who is not the owner.
+ */
 static Status
 check_change(Snapshot *s, LeaseChange *change)
 {

@@ -12,11 +12,11 @@
 
 bool lease_client_is_admin(void);
 /*
- * REQUIRES no read. Set the user under whose name the change goes into the log. DENIED: it is a revocation, and would
- * delete a key that the client may not write.
+ * Sets the user under whose name a change of a lease is logged. Returns DENIED if the change is a revocation that would
+ * delete a key that the client may not write. REQUIRES that no read is open.
  */
 KV_CHECK Status lease_name_client(LeaseChange *change);
-/* REQUIRES a read. The lease is revoked in this snapshot: note the deletion of its audited keys. */
+/* Writes the deletion of a revoked lease's audited keys to the audit log. REQUIRES a read that sees the revocation. */
 KV_CHECK Status lease_audit_revocation(Snapshot *s, uint64_t id);
 
 #endif

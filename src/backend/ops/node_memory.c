@@ -32,9 +32,9 @@
 /* If the node has this much memory for each process, what idle backends keep does not matter. */
 #define PLENTY_BYTES ((uint64_t) 32 << 20)
 #define MEASURE_WORKERS_NS (100 * MS_NS)
-/* Whatever the node has, one process keeps at most so many times command_memory of large blocks in memory. */
+/* However much memory the node has, one process keeps at most this multiple of command_memory in large blocks. */
 #define COMMAND_TIMES 3
-/* After its command, a process may keep this fraction of the commands' memory, because dozens may do so at once. */
+/* After its command, a process may keep only 1 / KEPT_PART of the memory for commands, because dozens may do so. */
 #define KEPT_PART 32
 /* A large write needs about twice the size of its temporary files for the log and the tables. */
 #define WRITE_SPACE_TIMES 2
@@ -46,7 +46,10 @@ typedef struct Mapping {
 	size_t bytes;
 } Mapping;
 
-/* The bytes of each slot's process, which only that process writes. A stale value delays one decision by a step. */
+/*
+ * The private bytes of each slot's process, in shared memory. Only that process writes its value. A stale value delays
+ * one decision by a step.
+ */
 static _Atomic uint64_t *published;
 
 static CLIENT_STATE struct {
@@ -199,7 +202,7 @@ exceeds_share_of_memory(void)
 	return process.large_bytes > COMMAND_TIMES * (uint64_t) config.command_memory || node_exceeds_share();
 }
 
-/* LargeBlocks.free() */
+/* The callback LargeBlocks.free(): frees a block in memory, or unmaps its temporary file. */
 static void
 free_large_block(void *block, size_t size)
 {
@@ -229,7 +232,10 @@ map_large_block(size_t bytes)
 	return map_file(bytes, (uint64_t) config.disk_reserve / RESERVE_KEPT_PART);
 }
 
-/* LargeBlocks.resize(). Without room on the disk, the block is in memory, and node_memory_check() bounds that. */
+/*
+ * The callback LargeBlocks.resize(), which moves a block to a temporary file if memory is short. Without room on the
+ * disk, the block stays in memory, and node_memory_check() bounds that.
+ */
 static void *
 resize_large_block(void *block, size_t size, size_t new_size)
 {
@@ -254,7 +260,8 @@ node_memory_start(void)
 {
 	static const LargeBlocks functions = { resize_large_block, free_large_block };
 
-	atomic_store(&published[my_slot_no], 0); /* the slot's last process may have been killed */
+	/* The slot's last process may have been killed before it cleared its value. */
+	atomic_store(&published[my_slot_no], 0);
 	block_reuse_set_large(&functions);
 	process.is_backend = true;
 }
@@ -298,7 +305,10 @@ bytes_of_workers(void)
 	return process.workers_bytes;
 }
 
-/* Shared memory counts only as far as it is taken, because a node with little data really has the rest. */
+/*
+ * Returns the memory that commands may use now. Shared memory counts only as far as it is taken, because a node with
+ * little data really has the rest.
+ */
 static uint64_t
 memory_for_commands_now(void)
 {
@@ -328,7 +338,8 @@ node_memory_check(size_t more)
 {
 	if (!process.is_backend || has_room_for(more))
 		return ST_OK;
-	proc_trim_memory(); /* malloc() may still have the pages of an earlier command */
+	/* malloc() may still have the pages of an earlier command. */
+	proc_trim_memory();
 	process.workers_ns = 0;
 	if (has_room_for(more))
 		return ST_OK;

@@ -8,15 +8,18 @@
 #include "ops_internal.h"
 #include "port/clock.h"
 
-#define PAUSE_NS UINT64_C(50000000) /* a read that has lasted so long ends between two parts */
+/* A scan that has lasted this long pauses between two permitted parts of its range. */
+#define PAUSE_NS UINT64_C(50000000)
 
-/* What is left of the range, and the part that is walked now. */
+/* The state of a scan of the permitted parts of a range: what is left of the range, and the present part. */
 typedef struct AllowedParts {
 	const KeyRange *range;
 	bool reverse, over;
-	Buf from, to; /* reverse: `to` moves down */
+	/* The bounds of what is left. `from` moves up in a forward scan, and `to` moves down in a reverse one. */
+	Buf from, to;
 	bool unbounded;
-	Buf first, last; /* of the part */
+	/* The bounds of the present part. */
+	Buf first, last;
 	KeyRange part;
 	uint64_t until_ns;
 } AllowedParts;
@@ -42,7 +45,7 @@ parts_open(AllowedParts *p, const KeyRange *range, bool reverse)
 	return buf_set(&p->to, range->end);
 }
 
-/* The first part from p->from on, or in reverse the last one before p->to. */
+/* Finds the first permitted part from p->from on or, in reverse, the last one before p->to. */
 static Status
 find_part(AllowedParts *p, bool *found)
 {
@@ -71,7 +74,7 @@ find_part(AllowedParts *p, bool *found)
 	return st;
 }
 
-/* *found false: that was all of them. */
+/* Advances to the next permitted part. *found is false if none is left. */
 static Status
 next_part(AllowedParts *p, bool *found)
 {
@@ -93,7 +96,7 @@ next_part(AllowedParts *p, bool *found)
 	return buf_set(&p->to, slice_buf(&p->first));
 }
 
-/* A part has come to its end. Is it time to end the read, too, or enough? *end as of op_scan(). */
+/* Pauses the scan after a finished part if the caller has `enough`, or the time is up. *end is as for op_scan(). */
 static Status
 part_ended(Client *c, const AllowedParts *p, bool enough, ScanEnd *end)
 {

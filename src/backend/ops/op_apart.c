@@ -1,8 +1,8 @@
 /*
  * op_apart.c - the error CROSS_SHARD: the keys of an atomic operation are in different shards or hash slots.
  *
- * Such an operation is refused, and somebody has to bring its keys together. So the message names two of the keys and
- * the remedy. The refusal is also recorded, so that an operator can list it later. Runs in a backend.
+ * Such an operation is refused, and a user or an operator has to bring its keys together. So the message names two of
+ * the keys and the remedy. The refusal is also recorded, so that an operator can list it later. Runs in a backend.
  */
 #include <ctype.h>
 
@@ -15,14 +15,17 @@
 #include "storage/spread.h"
 #include "txn_view.h"
 
-/* Of a key, so many bytes are shown. */
+/* An error message shows at most this many bytes of a key. */
 #define SHOWN_MAX 40
 
 typedef struct ShownKey {
 	char text[SHOWN_MAX + sizeof "''"];
 } ShownKey;
 
-/* A beginning of the key that a shell takes as one word. Pins are for prefixes, so the advice also works with that. */
+/*
+ * Returns a beginning of the key, quoted as one word of a shell. "kvctl shard pin" takes prefixes, so the advice also
+ * works with a shortened key.
+ */
 static ShownKey
 shown(Slice key)
 {

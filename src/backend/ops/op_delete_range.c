@@ -19,24 +19,30 @@
 #include "storage/range.h"
 #include "storage/session.h"
 
-/* Operations of a step: the record has room for the stamp and its answer too. */
+/* The most bytes for a step's deletions. The record also needs room for the session's OP_STAMP with the answer. */
 #define STEP_BODY_MAX                                                                                        \
 	(KV_RECORD_MAX - WAL_HEADER_SIZE - 8 - OP_HEADER_SIZE - SLOT_KEY_SIZE - 8 - SLOT_ANSWER_MAX)
-/* An answer as the slot keeps it: u64 deleted, u8 more, 7 bytes 0, start of the next step. */
+/* The head of an answer in a session's slot: u64 deleted, u8 more, 7 zero bytes. The start of the next step follows. */
 #define ANSWER_HEAD 16
 
 typedef struct Step {
 	const KeyRange *range;
 	const WriteOptions *options;
 	uint32_t limit;
-	uint32_t count; /* keys that it deletes */
-	Status refused; /* OK; else keys of the range are another shard's, and the step is noted, not done */
+	/* How many keys the step deletes. */
+	uint32_t count;
+	/*
+	 * OK, or the refusal if keys of the range belong to another shard. The step is then logged as refused, and not
+	 * done.
+	 */
+	Status refused;
 	Buf ops, answer;
 	uint32_t generation;
-	uint64_t checked_epoch; /* rights_refresh() before the range was checked */
+	/* The access epoch that rights_refresh() returned before the range was checked. */
+	uint64_t checked_epoch;
 } Step;
 
-/* May the key be written now? Not while its range is on its way to another shard, though it is read. */
+/* Checks that this shard may delete the key now. Returns BUSY while its range is moving, although it can be read. */
 static Status
 check_deletion(const Op *op)
 {
@@ -50,7 +56,9 @@ check_deletion(const Op *op)
 					  : shard_check_request(&w);
 }
 
-/* ScanVisit: encode a delete for each key found, up to the limit; the first key left over goes behind the answer. */
+/*
+ * A ScanVisit that encodes a deletion of each key, up to the limits. The first key left over is appended to the answer.
+ */
 static Status
 add_delete(Client *c, void *arg, const Entry *e, bool *stop)
 {
@@ -68,7 +76,7 @@ add_delete(Client *c, void *arg, const Entry *e, bool *stop)
 	return op_encode(&step->ops, &op);
 }
 
-/* The operations of one step, and the answer to it as far as it is known before. */
+/* Scans the keys of one step, and makes its operations and its answer, except for the version. */
 static Status
 make_step(Client *c, Step *step)
 {
@@ -84,14 +92,15 @@ make_step(Client *c, Step *step)
 	st = op_scan(c, &range, false, true, add_delete, step, &end);
 	kvstore_end_read();
 	KV_TRY(st);
-	if (end == SCAN_PAUSED) /* the last one looked at: it has gone, or goes now */
+	/* The next step begins at the last key that the scan looked at. That key is gone already, or is deleted now. */
+	if (end == SCAN_PAUSED)
 		KV_TRY(buf_append_slice(&step->answer, op_key_at_sort_key(slice_buf(&c->key))));
 	put_u64(step->answer.data, step->count);
 	step->answer.data[8] = step->answer.len > ANSWER_HEAD;
 	return ST_OK;
 }
 
-/* The step is done by now: that there is no memory to say so must not say that it was not. */
+/* Fills *out from an encoded answer. The step is done by now, so a lack of memory is reported as OUTCOME_UNKNOWN. */
 static Status
 tell(Client *c, uint64_t version, Slice answer, DeletedRange *out)
 {
@@ -132,7 +141,7 @@ write_step(Client *c, Step *step, DeletedRange *out)
 	return tell(c, write_ack(o->ack) == ACK_QUORUM ? version : 0, slice_buf(&step->answer), out);
 }
 
-/* The answer that the slot keeps: of this step, or of the same one when it was done before. */
+/* Fills *out from the answer in the session's slot, which comes from this step or from an earlier try of it. */
 static Status
 tell_from_slot(Client *c, const Step *step, uint64_t version, DeletedRange *out)
 {
@@ -157,7 +166,7 @@ tell_from_slot(Client *c, const Step *step, uint64_t version, DeletedRange *out)
 	return st;
 }
 
-/* A stamped step is written also when it deletes nothing: the one it may repeat did. */
+/* Writes a step of a session. It is logged even if it deletes nothing, since it may repeat a try that did. */
 static Status
 write_stamped_step(Client *c, Step *step, DeletedRange *out)
 {
@@ -179,7 +188,7 @@ write_stamped_step(Client *c, Step *step, DeletedRange *out)
 	return st;
 }
 
-/* History has to keep all steps. Where keys are hashed, their range lies in all slots. */
+/* Has history keep the rest of the range, for all further steps. Where keys are hashed, the range lies in all slots. */
 static Status
 prepare_deletion(Client *c, const Step *step)
 {
@@ -198,7 +207,7 @@ prepare_deletion(Client *c, const Step *step)
 	return ST_OK;
 }
 
-/* The step's record is not before the position `since`. */
+/* Reports a step in the server's log. If its record is before the position `since`, the request was a repetition. */
 static void
 log_step(const Step *step, Status st, const DeletedRange *out, Lsn since)
 {
@@ -211,8 +220,8 @@ log_step(const Step *step, Status st, const DeletedRange *out, Lsn since)
 }
 
 /*
- * Each step is a request of its own. A step continues a deletion if the client's last step has left keys over, and
- * their ranges have the same end.
+ * Links a step to the earlier ones of its deletion, so that they can be undone together. A step continues a deletion if
+ * the client's last step has left keys over, and their ranges have the same end.
  */
 static void
 link_step(struct UnfinishedDeletion *d, const KeyRange *range, const DeletedRange *done)
@@ -238,23 +247,27 @@ delete_step(Client *c, const KeyRange *range, uint32_t limit, const WriteOptions
 	if (c->pooled)
 		return client_require_backend(c);
 	KV_TRY(write_admit(step.generation, o->timeout_ms));
-	KV_TRY(replstate_read_barrier(o->timeout_ms)); /* the step deletes the keys that it reads (rule R5) */
-	if (size_limits_had_no_sync())                 /* rule Z4 */
+	/* The step deletes the keys that it reads, so the read has to be linearizable (rule R5). */
+	KV_TRY(replstate_read_barrier(o->timeout_ms));
+	/* The step has to see the SETs that were answered before their sync (rule Z4). */
+	if (size_limits_had_no_sync())
 		KV_TRY(size_limits_await_early(size_limits_early_end(), o->timeout_ms));
-	/* Those keys include what its client has written with a weak ack (rule A7). */
+	/* The step also has to see what its client has written with a weak ack (rule A7). */
 	if (own_version_in_log(c) != 0)
 		KV_TRY(kvstore_wait_applied(c->own_version, o->timeout_ms));
 	step.checked_epoch = rights_refresh();
 	KV_TRY(rights_range(range, RIGHT_WRITE));
 	KV_TRY(rights_flush());
 	if (shard_number() != 0) {
-		shard_unfreeze(step.generation); /* the last try may have met a range that leaves */
+		/* The last try may have met a range that is frozen for a move. */
+		shard_unfreeze(step.generation);
 		step.checked_epoch = rights_refresh();
 		KV_TRY(rights_range(range, RIGHT_WRITE));
 	}
 	st = make_step(c, &step);
 	if ((st == ST_WRONG_SHARD || st == ST_CROSS_SHARD) && o->stamped && kvstore_session_is_own(o->session)) {
-		step.refused = st; /* it may have been done before (storage/session.h) */
+		/* The refusal is logged in the session, because an earlier try may have done the step (storage/session.h). */
+		step.refused = st;
 		step.count = 0;
 		buf_clear(&step.ops);
 		step.answer.len = ANSWER_HEAD;

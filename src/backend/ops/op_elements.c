@@ -12,18 +12,19 @@
 #include "types/fields.h"
 #include "types/items.h"
 
-/* A first page looks for a renewal among so many expired fields. */
+/* The first page of a hash checks at most this many expired fields for a TTL that was extended since the snapshot. */
 #define RENEWAL_LOOKS_MAX 1000
 
 typedef struct Filling {
 	ElementsPage *page;
-	size_t begin; /* of the page in `out` */
+	/* The offset in page->out at which the page begins. */
+	size_t begin;
 	const Snapshot *snapshot;
 	Slice key;
 	Collection *collection;
 } Filling;
 
-/* Rule A10. */
+/* Appends a field with a TTL, and shows its present deadline if that was changed since the snapshot (rule A10). */
 static Status
 put_timed_field(const Filling *f, Item item)
 {
@@ -38,7 +39,7 @@ put_timed_field(const Filling *f, Item item)
 	return st == ST_OK || st == ST_NOT_FOUND ? f->page->put(f->page->out, &item) : st;
 }
 
-/* The item that has no room is where the next page begins. */
+/* Appends an item to the page. If it has no room, the next page begins with it, and NOT_FOUND ends the iteration. */
 static Status
 add_item(void *arg, const Item *item)
 {
@@ -72,8 +73,9 @@ find_head(Client *c, Slice key, ElementsPage *page)
 }
 
 /*
- * All pages of a hash have to leave out the same fields. So a position is a slot, plus the number of slots for each
- * field that had expired at the first page. This takes that part out of page->from.
+ * Restores the first page's view of expired fields from page->from, because all pages of a hash have to leave out the
+ * same fields. A position is a slot, plus the number of slots for each field that had expired at the first page. Only
+ * the slot remains in page->from.
  */
 static Status
 resume_view(Collection *hash, ElementsPage *page)
@@ -120,7 +122,7 @@ show_renewed_fields(const Filling *f)
 	return ST_OK;
 }
 
-/* A first page that names a version continues a scan, and has all the fields that the scan has counted. */
+/* Reads one page. A first page that names a version continues a scan, and has all the fields that the scan counted. */
 static Status
 read_items(Client *c, Slice key, ElementsPage *page)
 {
@@ -149,7 +151,9 @@ read_items(Client *c, Slice key, ElementsPage *page)
 	return ST_OK;
 }
 
-/* The client has passed the first pages on, so it gets the rest of that version even if the key has expired since. */
+/*
+ * Reads a later page of a key that has expired since. The client has already used the first pages, so it gets the rest.
+ */
 static Status
 read_expired_items(Client *c, Slice key, ElementsPage *page)
 {
@@ -173,7 +177,8 @@ op_elements(Client *c, const ReadOptions *o, ElementsPage *page)
 
 	if (st == ST_OK)
 		st = op_key_copy_in(page->key, page->space, &memory, &key);
-	c->snapshot.hides_hashes = o->snapshot == 0 && page->version == 0; /* else the client has seen the key */
+	/* A client that names a snapshot or a version has seen the key, so a hash that has expired since is not hidden. */
+	c->snapshot.hides_hashes = o->snapshot == 0 && page->version == 0;
 	if (st == ST_OK) {
 		bool begun = o->snapshot != 0 && page->version != 0 && page->from != 0 && !c->snapshot.past;
 		Entry head;

@@ -22,26 +22,35 @@
 #include "storage/range.h"
 #include "txn_view.h"
 
-/* The first name after those of all locks. */
+/* The first key name after those of all locks. */
 #define LOCK_KEY_END "lock:|"
-/* Each span divides a range, and each of the 16 databases may need two ranges already. */
+/*
+ * The most spans of lock keys that a flush leaves out. Each splits a range deletion in two, and each of the 16
+ * databases may need two range deletions already.
+ */
 #define SPANS_MAX (KV_BATCH_RANGES_MAX / 2)
 #define SINGLY_MAX scaled_bound(KV_BATCH_OPS_MAX - KV_BATCH_RANGES_MAX)
 
-/* Slots; 0 with ordered keys. */
+/* The first and the last hash slot of a span that contains locks. Both are 0 if keys are not hashed. */
 typedef struct Span {
 	uint16_t first, last;
 } Span;
 
 typedef struct Flush {
 	Client *client;
-	uint32_t from, to;        /* the slots of a step; to 0: this is the whole flush */
-	Span span[SPANS_MAX + 1]; /* ascending */
+	/* The hash slots [from, to) that one step flushes. If `to` is 0, the flush is done in one piece. */
+	uint32_t from, to;
+	/* The spans that contain locks, in ascending order. */
+	Span span[SPANS_MAX + 1];
 	int spans;
-	uint32_t deleted; /* keys within spans */
-	Buf first, last;  /* what is left of one of this shard's ranges */
-	Buf start, end;   /* of a span */
-	Buf keys;         /* that a walk has found, each after its length */
+	/* How many keys within the spans were deleted one by one. */
+	uint32_t deleted;
+	/* What is still to be flushed of one of this shard's ranges. */
+	Buf first, last;
+	/* The bounds of the present span. */
+	Buf start, end;
+	/* The keys that a scan has found, each preceded by its length. */
+	Buf keys;
 	LeaseWalk index;
 } Flush;
 
@@ -90,7 +99,7 @@ add_span(Flush *f, uint16_t slot)
 		join_nearest_spans(f);
 }
 
-/* LeaseWalkVisit */
+/* A LeaseWalkVisit that adds a span for each key of a lock. */
 static Status
 note_leased_key(void *arg, const Entry *index, bool *stop)
 {
@@ -113,7 +122,10 @@ set_name_bound(Buf *bound, const char *name)
 	return buf_printf(bound, "%c%s%s", KEYSPACE_USER, shard_is_hashed() ? RANGE_NAMES_SLOT : "", name);
 }
 
-/* The index of the leases is much shorter than the slots. A lock that is taken meanwhile is a conflict (rule X7). */
+/*
+ * Finds the spans of locks in the index of the leases, which is much shorter than the database. A lock that is taken
+ * meanwhile is a conflict (rule X7).
+ */
 static Status
 find_spans(Flush *f)
 {
@@ -161,7 +173,7 @@ bound_span(Flush *f, Span span)
 
 /* ---- deleting */
 
-/* ScanVisit */
+/* A ScanVisit that collects the keys to delete, which are all but those of locks. */
 static Status
 note_key(Client *c, void *arg, const Entry *e, bool *stop)
 {
@@ -238,7 +250,10 @@ flush_may_use_ranges(void)
 	return kvstore_admit_ranges(kvstore_ranges_max() / 8 * 5, kvstore_range_bytes_max() / 8 * 5) == ST_OK;
 }
 
-/* Thousands of locks would use up the range deletions. So later steps do without them, unless one slot needs them. */
+/*
+ * Flushes the slots of one step. Thousands of locks would use up the store's range deletions. So once those run short,
+ * keys are deleted one by one, unless the step has only one slot.
+ */
 static Status
 delete_step(Flush *f)
 {
@@ -257,7 +272,8 @@ static Status
 flush_space(Client *c, uint8_t space, uint32_t from, uint32_t to)
 {
 	Flush f = { .client = c, .from = from, .to = to };
-	Status st = shard_check_whole(); /* a salvage would bring keys back */
+	/* A range that this shard is getting back from other shards would bring keys back after the flush. */
+	Status st = shard_check_whole();
 	uint32_t next = 0;
 	bool found = true;
 

@@ -12,25 +12,25 @@
 #include "op_wait.h"
 #include "ops_internal.h"
 
-/* Beyond this the client waits before it runs further commands. */
+/* A client with this many held answers waits for them before it runs further commands. */
 #define HELD_ANSWERS_MAX 8192
-/* Larger buffers are freed after use. */
+/* Buffers for held answers are freed after use if they together are larger than this. */
 #define HELD_KEEP_BYTES 16384
 
 typedef struct Held {
 	RecordId needs;
 	uint64_t deadline_ns;
-	/* Its bytes are an answer, or the text of `refusal`. */
+	/* How many bytes the item has in HeldAnswers.bytes. They are an answer, or the text of `refusal`. */
 	size_t len;
 	uint64_t tag;
-	/* It stands for these requests of HeldAnswers.written, if there are any. */
+	/* The requests in HeldAnswers.written for which the item stands. The part is empty for a finished answer. */
 	WritePart part;
 	Status refusal;
 } Held;
 
 /* ---- the versions that outcomes are read from (rule A8) */
 
-/* The clients that keep versions, in the order of HeldAnswers.kept. */
+/* The list of this process's clients that keep old versions readable, ordered by HeldAnswers.kept. */
 static PROCESS_LOCAL struct {
 	HeldAnswers *oldest, *newest;
 } keepers;
@@ -107,7 +107,7 @@ op_hold_answer(Client *c, size_t mark, uint64_t tag)
 	return held_add(c, mark, tag, &(RecordId){ 0 }, 0);
 }
 
-/* The answers to plain writes do not need their operations. */
+/* Copies a part's requests for answering later. Operations are copied only if the outcomes or the logs need them. */
 static Status
 copy_requests(WriteRun *to, const WriteRun *run, const WritePart *part)
 {
@@ -144,7 +144,7 @@ held_add_part(Client *c, const WritePart *part, Status refusal, const RecordId *
 
 /* ---- waiting */
 
-/* Park unless each record is applied, lost or too late. */
+/* Parks the client until the record of each held answer is applied, lost or past its deadline. */
 static Status
 park_for_records(Client *c)
 {
@@ -172,7 +172,8 @@ held_await(Client *c, uint64_t deadline_ns)
 {
 	if (c->pooled)
 		KV_TRY(park_for_records(c));
-	else /* a failure is reported with the answer that is held */
+	/* A failure can be ignored here, because it is reported with the held answer. */
+	else
 		(void) !kvstore_await(&c->held.newest, ACK_QUORUM, deadline_ns);
 	c->held.newest.end = 0;
 	return ST_OK;
@@ -187,7 +188,8 @@ outcome_of(Client *c, Held *h)
 	if (!c->pooled)
 		st = write_await(c, &h->needs, ACK_QUORUM, h->deadline_ns);
 	else if (!write_poll_outcome(c, &h->needs, &h->deadline_ns, &unused,
-								 &st)) /* it was committed just too late */
+								 /* The record was committed just too late to be applied in time. */
+								 &st))
 		st = status_fail(ST_OUTCOME_UNKNOWN, "no majority has the write within the request's time");
 	if (st != ST_OK)
 		outcome_log_give_up();
@@ -243,7 +245,8 @@ op_held_answer(Client *c)
 	for (size_t i = 0; i < n && st == ST_OK; at += h[i++].len)
 		st = answer_item(c, &h[i], slice_of(h[i].len > 0 ? c->held.bytes.data + at : NULL, h[i].len),
 						 outcome_of(c, &h[i]));
-	if (st != ST_OK && c->held.is_dropped) /* the protocol reads the later writes again, too */
+	/* The protocol reads the later writes again, too, so they are dropped from the run. */
+	if (st != ST_OK && c->held.is_dropped)
 		write_run_reset(&c->run);
 	forget_all(c);
 	return st;
@@ -258,7 +261,9 @@ op_held_free(Client *c)
 	held_release_versions(c);
 }
 
-/* The records take effect although their client has gone, so the logs of keys and deletions have to name them. */
+/*
+ * The records take effect although their client has gone, so the audit log and the log of deletions have to name them.
+ */
 void
 op_held_abandon(Client *c)
 {

@@ -20,13 +20,13 @@
 #include "storage/shard.h"
 #include "storage/clock_offset.h"
 
-/* A client's clock may be a little ahead. A read waits for a time that is at most so far in the future. */
+/* A client's clock may be a little ahead. So a read waits for a time that is at most this far in the future. */
 #define CLOCK_AHEAD_MS 1000
 #define BEGIN_WAIT_MS 1000
 #define CLOCK_NAP_US 2000
 #define UNIX_TIME_LEAST 1000000000
 
-/* Why the read of the past that is open cannot be served, once it is known that its keys are this shard's. */
+/* A deferred refusal of the open read of the past. It is reported once the keys are known to be this shard's. */
 static CLIENT_STATE struct {
 	Status status;
 	char text[STATUS_DETAIL_MAX];
@@ -56,7 +56,7 @@ op_read_revision(Client *c)
 
 /* ---- reads at a revision or a time */
 
-/* What was at a time is certain only once log time has passed it (rule T3). */
+/* Waits until log time has passed `time`. Only then is the state at that time certain (rule T3). */
 static Status
 pass_time(uint64_t time)
 {
@@ -79,7 +79,7 @@ pass_time(uint64_t time)
 	return st == ST_OK ? st : st == ST_NOT_LEADER ? replstate_not_leader() : ST_BUSY;
 }
 
-/* On success the read is open, and holds no log. */
+/* Opens a read at the version or time in `o`. On success the read is open, but no longer keeps the log. */
 static Status
 begin_at(Snapshot *s, const ReadOptions *o)
 {
@@ -123,7 +123,10 @@ past_begin_read(Client *c, const ReadOptions *o)
 	return ST_OK;
 }
 
-/* Before the founding, the first shard had all keys and the others had none. */
+/*
+ * Sets *served if this shard had the keys at the snapshot. Before the first ownership table, the shard with the id
+ * FIRST_SHARD had all keys, and the others had none.
+ */
 static Status
 served_at(Snapshot *s, Slice first, Slice end, bool *served)
 {
@@ -160,7 +163,7 @@ past_round_snapshot(Lsn at)
 
 	if (at >= kvstore_applied() || !history_begun() || history_begin_read(&s, &cursor) != ST_OK)
 		return at;
-	/* The read itself reports what is wrong with the snapshot; it needs no log. */
+	/* A failure is ignored: the read itself reports what is wrong with the snapshot, and it needs no log. */
 	if (cursor != at || history_locate(&s, at, &place) != ST_OK)
 		place.cursor = at;
 	history_end_read();
@@ -172,8 +175,10 @@ past_round_snapshot(Lsn at)
 typedef struct Listing {
 	Client *client;
 	HistoryPage *page;
-	Slice key;    /* internal */
-	size_t begin; /* of the page in its buffer */
+	/* The key whose history is listed, in its internal form. */
+	Slice key;
+	/* The offset in page->out at which the page begins. */
+	size_t begin;
 } Listing;
 
 static Status
@@ -270,7 +275,8 @@ compact(uint64_t revision, int timeout_ms)
 		return replstate_not_leader();
 	KV_TRY(kvstore_wait_gate(generation, timeout_ms));
 	KV_TRY(history_require());
-	if (below >= kvstore_applied()) /* a follower may have told the client this revision (rule R5) */
+	/* A follower may have told the client this revision, so catch up before calling it a future one (rule R5). */
+	if (below >= kvstore_applied())
 		KV_TRY(replstate_read_barrier(timeout_ms));
 	if (below >= kvstore_applied())
 		return in_the_future(revision);

@@ -13,13 +13,16 @@
 #include "storage/joined.h"
 #include "txn_view.h"
 
-/* A batch without conditions is a part of a bulk load from one of these sizes on. */
+/* A batch without conditions counts as part of a bulk load if it has this many operations, or this many bytes. */
 #define BULK_OPS 100
 #define BULK_BYTES 131072
-/* Millions of keys take seconds, which counts against stuck_timeout. */
+/* Recording millions of keys takes seconds. So the read is renewed after this many, to stay within stuck_timeout. */
 #define KEYS_PER_RENEWAL 4096
 
-/* A request may name a key that is never judged. Its user has no say in where the keys of others are kept. */
+/*
+ * Records that a key is used together with *first. A request may name a key whose permissions are never checked, so
+ * keys for which the user has no grant are ignored: a user has no say in where the keys of others are kept.
+ */
 static void
 note_key(Cut *first, uint8_t space, Slice key, bool simple)
 {
@@ -66,7 +69,8 @@ op_join_pair(uint8_t space, Slice one, Slice other)
 {
 	Cut first = { 0 };
 
-	if (one.len == 0 || other.len == 0) /* the empty key is absent in every shard */
+	/* The empty key is absent on every shard, so it ties nothing together. */
+	if (one.len == 0 || other.len == 0)
 		return;
 	note_key(&first, space, one, false);
 	note_key(&first, space, other, false);

@@ -16,7 +16,7 @@
 #include "storage/history.h"
 #include "storage/shard.h"
 
-/* How often a grant is tried whose id belongs to a lease that is over, or to another one by chance. */
+/* How often a grant is tried when its id belongs to an expired lease, or by chance to another one. */
 #define GRANT_TRIES 3
 
 static Status
@@ -55,7 +55,7 @@ op_lease_gones(void)
 
 /* ---- writing */
 
-/* Be a leader that may write leases, and knows all users. */
+/* Checks that this node leads, has applied the earlier log, and may write leases. */
 static Status
 prepare(uint32_t generation, int timeout_ms)
 {
@@ -64,7 +64,7 @@ prepare(uint32_t generation, int timeout_ms)
 	return history_require();
 }
 
-/* REQUIRES a read. What became of the change at this version? */
+/* Reads what became of the change of a lease at `version` into *out. REQUIRES an open read. */
 static Status
 read_outcome(const Snapshot *now, LeaseAction action, Lsn version, LeaseRenewal *out)
 {
@@ -82,7 +82,11 @@ read_outcome(const Snapshot *now, LeaseAction action, Lsn version, LeaseRenewal 
 	} else if (action == LEASE_GRANT || !lease_client_is_admin()) {
 		uint64_t left_ms = 1;
 
-		if (lease.user[0] == '\0') /* the client may have been allowed to use it */
+		/*
+		 * The client may have been allowed to use a lease without an owner. If that one has expired, it is gone, not
+		 * denied.
+		 */
+		if (lease.user[0] == '\0')
 			st = lease_left(&then, &lease, &left_ms);
 		if (left_ms > 0 && strcmp(identity()->user, lease.user) != 0)
 			out->status = ST_DENIED;
@@ -133,7 +137,7 @@ op_lease_outcome(Client *c, LeaseAction action, uint64_t version, LeaseRenewal *
 	return read_outcome(&c->snapshot, action, version, out);
 }
 
-/* Make the same change to each lease, in one record. No id is 0. */
+/* Makes the same change to each of `n` leases, in one record. REQUIRES that no id is 0. */
 static Status
 change_all(uint32_t generation, LeaseChange change, LeaseRenewal *leases, uint32_t n, int timeout_ms)
 {
@@ -174,7 +178,8 @@ op_lease_grant(uint64_t id, uint64_t ttl_ms, int timeout_ms, LeaseInfo *out)
 	for (int i = 0; i < GRANT_TRIES && lease.status != ST_OK; i++) {
 		if (id == 0)
 			KV_TRY(op_lease_draw_id(&lease.id));
-		else if (i > 0) /* the lease that has the id may be over */
+		/* The lease that has this id may have expired, so remove it before the next try. */
+		else if (i > 0)
 			KV_TRY(lease_end(generation, &id, 1, timeout_ms, &ended));
 		KV_TRY(change_all(generation, change, &lease, 1, timeout_ms));
 	}
@@ -211,7 +216,7 @@ end_revoked(uint32_t generation, uint64_t id, int timeout_ms, uint64_t *version)
 		LeaseEnded ended;
 
 		KV_TRY(lease_end(generation, &id, 1, timeout_ms, &ended));
-		/* Without a record of its own, the reaper was faster. */
+		/* If lease_end() has written no record, the reaper has deleted the keys first. */
 		*version = shard_version(ended.version != 0 ? ended.version : kvstore_applied() - 1);
 		if (!ended.leaving)
 			return ST_OK;
@@ -244,7 +249,7 @@ op_lease_revoke(uint64_t id, int timeout_ms, uint64_t *version)
 
 /* ---- reading */
 
-/* LEASE_GONE: it is over. */
+/* Fills *out with the lease's state. Returns LEASE_GONE if it has expired. */
 static Status
 describe(Client *c, const Lease *lease, LeaseInfo *out)
 {
@@ -359,7 +364,8 @@ op_lease_keys(Client *c, uint64_t id, Slice after, ScanVisit visit, void *arg, S
 
 	if (st == ST_OK)
 		st = list_some(&l, &w, list_key, end);
-	if (st == ST_OK && *end == SCAN_PAUSED) /* the walk goes on at that key with a zero byte appended */
+	/* w.next is the last key with a zero byte appended, so that byte is removed. */
+	if (st == ST_OK && *end == SCAN_PAUSED)
 		st = buf_set(&c->key, slice_of(w.next.data + LEASE_KEY_SIZE, w.next.len - LEASE_KEY_SIZE - 1));
 	lease_walk_free(&w);
 	buf_free(&l.unused);

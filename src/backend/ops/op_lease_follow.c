@@ -1,12 +1,12 @@
 /*
  * op_lease_follow.c - makes a lease move to another shard with its key, even while that key does not exist.
  *
- * A range that moves takes along the leases of its keys. But a client gets its lease before it writes the key or
- * takes the lock, and a move in between would leave the lease behind. So a grant or a renewal that names a key stores
- * a *note*: a system key that ties the lease to that key's position (storage/lease_anchor.h). The move reads these
- * notes.
+ * A range that moves takes along the leases of its keys. But a client gets its lease before it writes the key or takes
+ * the lock, and a move in between would leave the lease behind. So a grant or a renewal that names a key stores a
+ * *lease anchor*: a system key that ties the lease to that key's position (storage/lease_anchor.h). The move reads
+ * these anchors.
  *
- * If the range is just leaving, the note may come too late. The request then waits for the outcome of the move, and
+ * If the range is just leaving, the anchor may come too late. The request then waits for the outcome of the move, and
  * has to be repeated at the new shard if the key has gone. Runs in a backend of the leader; see backend/lease.h.
  */
 #include "backend/lease.h"
@@ -18,7 +18,10 @@
 #include "storage/lease_anchor.h"
 #include "storage/shard.h"
 
-/* The last pass of a move has the notes from before its FREEZE. A later note has to wait for the outcome. */
+/*
+ * Waits while the key's range is leaving, and then checks that this shard still has it. The last pass of a move copies
+ * only the lease anchors from before its FREEZE record, so a later anchor has to wait for the outcome.
+ */
 static Status
 await_owned(uint32_t generation, Slice key, int timeout_ms)
 {

@@ -21,16 +21,17 @@
 #include "common/config.h"
 #include "port/clock.h"
 
-/* What step 2 has found. */
+/* The result of reading a lock's queue for one waiter. */
 typedef struct Look {
 	LockWaiter *waiter;
 	LockLine line;
-	const LockPosition *own; /* NULL: the key is not in the line */
+	/* The waiter's position in the queue, or NULL if its key is not in the queue. */
+	const LockPosition *own;
 } Look;
 
-/* ---- step 2 */
+/* ---- reading the queue (step 2) */
 
-/* OpRead */
+/* An OpRead that reads the lock's queue and the waiter's lease, and finds the waiter's position. */
 static Status
 read_line(Client *c, void *arg)
 {
@@ -41,7 +42,7 @@ read_line(Client *c, void *arg)
 	size_t n;
 
 	look->own = NULL;
-	/* First, because it tells if another shard has the lock. */
+	/* The queue is read before the lease, because that read tells if another shard has the lock. */
 	KV_TRY(op_lock_line(c, w->prefix, &look->line));
 	KV_TRY(op_lease_get(c, w->lease, &lease));
 	place = lock_positions(&look->line, &n);
@@ -86,7 +87,7 @@ write_op(Client *c, const WriteOptions *o, Op *op)
 	return out.status;
 }
 
-/* token: of COND_CREATED. */
+/* Writes, deletes or checks the waiter's key. `token` is the creation version that COND_CREATED expects. */
 static Status
 write_key(Client *c, const LockWaiter *w, OpKind kind, OpCondition condition, uint64_t token)
 {
@@ -124,8 +125,9 @@ op_lock_release(Client *c, const LockWaiter *w)
 }
 
 /*
- * Step 1, unless the key is in the line, or the waiter will not queue behind others. A stamped request then writes a
- * check that cannot hold. That uses up its serial, so a copy of it that is still on its way does nothing either.
+ * Puts the waiter's key into the queue, unless it is there already, or `queues` is false and the lock is taken. A
+ * request of a session then writes a check that cannot hold. That uses up its serial, so a copy of the request that is
+ * still on its way does nothing either.
  */
 static Status
 join(Client *c, Look *look, bool queues)
@@ -165,7 +167,8 @@ op_lock_try(Client *c, LockWaiter *w)
 	if (queued) {
 		LockWaiter leaving = *w;
 
-		leaving.write.stamped = false; /* join() has used the serial */
+		/* join() has already used the session's serial. */
+		leaving.write.stamped = false;
 		KV_TRY(op_lock_release(c, &leaving));
 	}
 	w->token = 0;
@@ -186,12 +189,13 @@ op_lock_proclaim(Client *c, LockWaiter *w)
 	return write_key(c, w, OP_PUT, COND_CREATED, w->token);
 }
 
-/* ---- step 3 */
+/* ---- waiting (step 3) */
 
-/* An interest in one key. */
+/* One key whose changes wake the waiter. */
 typedef struct Watched {
 	Buf memory;
-	Slice key; /* internal; empty: none */
+	/* The internal key, or an empty slice if none is watched. */
+	Slice key;
 } Watched;
 
 static void
@@ -213,8 +217,8 @@ watch(Watched *watched, Slice key)
 }
 
 /*
- * The answers to earlier requests stay unsent: a caller that may have to follow the lock knows them by their
- * offsets.
+ * Sleeps until a watched key changes, or until the deadline. The answers to earlier requests stay unsent, because a
+ * caller that may have to follow the lock to another shard knows them by their offsets.
  */
 static Status
 sleep_until(Client *c, uint64_t deadline_ns)
@@ -242,7 +246,7 @@ wait_until_first(Client *c, Look *look, uint64_t deadline_ns, Watched *own, Watc
 							   "ask again, or release it");
 		if (own->key.len == 0)
 			KV_TRY(watch(own, look->waiter->key));
-		/* After a new interest the line is read again, because it may have changed before the interest was added. */
+		/* After a new key is watched, the queue is read again, because it may have changed before the watch began. */
 		if (predecessor->key.len == 0 || !slice_eq(op_key_given(predecessor->key), before))
 			KV_TRY(watch(predecessor, before));
 		else

@@ -1,10 +1,9 @@
 /*
- * op_lock_line.c - reads the lines of locks. A backend.
+ * op_lock_line.c - reads the queues of clients' locks. Runs in a backend.
  *
  * A client's distributed lock is the keys with one prefix that are on *leases*, which delete them if their clients die.
- * They form a queue, its *line*, in which each contender has a *place* and the first holds the lock (backend/lock.h).
- * To be fair, a line is in the order in which the keys were created, not in that of their names. So all of it is read
- * and then sorted.
+ * They form a queue (a LockLine), in which the first key holds the lock (backend/lock.h). To be fair, a queue is in the
+ * order in which the keys were created, not in that of their names. So all of it is read and then sorted.
  */
 #include <stdlib.h>
 
@@ -19,7 +18,7 @@ lock_line_free(LockLine *line)
 	*line = (LockLine){ 0 };
 }
 
-/* ScanVisit. A key without a lease does not count. */
+/* A ScanVisit that adds a key to the lock's queue. A key without a lease does not count. */
 static Status
 add_place(Client *c, void *arg, const Entry *e, bool *stop)
 {
@@ -42,7 +41,7 @@ add_place(Client *c, void *arg, const Entry *e, bool *stop)
 	return buf_append(&line->places.buf, &place, sizeof place);
 }
 
-/* Keys that one batch has created have the same token. */
+/* Orders waiters by their tokens. Keys that one batch has created have the same token, and are ordered by name. */
 static int
 compare_places(const void *left, const void *right)
 {
@@ -68,7 +67,7 @@ walk_prefix(Client *c, KeyRange range, ScanVisit visit, void *arg, ScanEnd *end)
 	Status st = slice_prefix_end(range.start, &bound, &range.unbounded);
 
 	range.end = slice_buf(&bound);
-	/* A walk leaves out what may not be read only where keys are ordered, so that is asked for only if it is needed. */
+	/* A scan can skip forbidden keys only where keys are not hashed, so that is asked for only if it is needed. */
 	range.allowed = range.allowed && rights_range(&range, RIGHT_READ) != ST_OK;
 	while (st == ST_OK && (st = op_scan(c, &range, false, true, visit, arg, end)) == ST_OK &&
 		   *end == SCAN_PAUSED) {
@@ -109,7 +108,8 @@ op_lock_holder(Client *c, Slice prefix, LockLine *line, Entry *e)
 typedef struct Listing {
 	LockVisit visit;
 	void *arg;
-	Buf name; /* of the line that is being read */
+	/* The name of the lock whose queue is being read. */
+	Buf name;
 	LockLine line;
 } Listing;
 
@@ -125,7 +125,7 @@ finish_line(Listing *l, bool *stop)
 	return st;
 }
 
-/* ScanVisit */
+/* A ScanVisit that collects the keys of one lock, and reports the lock when the next one begins. */
 static Status
 list_entry(Client *c, void *arg, const Entry *e, bool *stop)
 {
@@ -142,7 +142,7 @@ list_entry(Client *c, void *arg, const Entry *e, bool *stop)
 	return *stop ? ST_OK : add_place(c, &l->line, e, stop);
 }
 
-/* The first place after the keys of a lock. It lives in `memory`. */
+/* Sets *place to the first sort key after the keys of a lock. It lives in `memory`. */
 static Status
 place_after(Slice name, Buf *memory, Slice *place)
 {

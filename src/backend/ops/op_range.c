@@ -14,16 +14,17 @@
 #include "storage/part_keys.h"
 #include "txn_walk.h"
 
-/* For an estimate of some keys of each slot, so many keys of so many slots are looked at. */
+/* To estimate a range that spans all hash slots, SAMPLE_KEYS keys are sampled in each of SAMPLE_SLOTS slots. */
 #define SAMPLE_SLOTS 128
 #define SAMPLE_KEYS 8
-/* Of a key, so many bytes are in an error. */
+/* An error message shows at most this many bytes of a key. */
 #define KEY_SHOWN 64
 
 /* A range in internal keys: [first, last). */
 typedef struct Bounds {
 	Buf first, last;
-	bool slots; /* of each slot only the keys that the client's range has */
+	/* The bounds span several hash slots, and in each only the keys within the client's range count. */
+	bool slots;
 	bool all_slots;
 } Bounds;
 
@@ -34,7 +35,10 @@ bounds_free(Bounds *b)
 	buf_free(&b->last);
 }
 
-/* No upper end means the end of the keyspace. before: the slot, or nothing. */
+/*
+ * Appends the range's bounds as internal keys. `before` is the encoded hash slot, or empty. A range without an upper
+ * end reaches to the end of the keyspace.
+ */
 static Status
 put_bounds(const KeyRange *range, uint8_t space, Slice before, Bounds *b)
 {
@@ -44,7 +48,8 @@ put_bounds(const KeyRange *range, uint8_t space, Slice before, Bounds *b)
 	KV_TRY(buf_append_slice(&b->first, before));
 	KV_TRY(buf_append_slice(&b->first, range->start));
 	if (range->after_start)
-		KV_TRY(buf_append(&b->first, &zero, 1)); /* the next possible key */
+		/* A key with a zero byte appended is the next possible key. */
+		KV_TRY(buf_append(&b->first, &zero, 1));
 	if (range->unbounded)
 		return buf_append_slice(&b->last, range_space_end(space));
 	KV_TRY(buf_append(&b->last, &space, 1));
@@ -52,7 +57,7 @@ put_bounds(const KeyRange *range, uint8_t space, Slice before, Bounds *b)
 	return buf_append_slice(&b->last, range->end);
 }
 
-/* Leave out what an earlier walk has done. */
+/* Narrows the bounds to continue at range->from, where an earlier scan has paused. */
 static Status
 go_on(const KeyRange *range, uint8_t space, bool reverse, Bounds *b)
 {
@@ -77,7 +82,7 @@ op_slot_start(Buf *to, uint8_t space, uint32_t slot)
 	return buf_set(to, slot < SHARD_SLOTS ? slice_of(begin, sizeof begin) : range_space_end(space));
 }
 
-/* Keys of several slots, each of which has a part of the range. */
+/* Sets the bounds for a range of hashed keys that has a part in each of several slots. */
 static Status
 put_slots(const KeyRange *range, uint8_t space, Bounds *b)
 {
@@ -89,7 +94,7 @@ put_slots(const KeyRange *range, uint8_t space, Bounds *b)
 	return op_slot_start(&b->last, space, last + 1);
 }
 
-/* Whatever comes of it, free it. */
+/* Converts a client's range to internal keys. The caller has to free *b even after a failure. */
 static Status
 bounds_of(const KeyRange *range, bool reverse, Bounds *b)
 {
@@ -111,16 +116,19 @@ bounds_of(const KeyRange *range, bool reverse, Bounds *b)
 
 /* ---- what a walk leaves out ------------------------------------------------- */
 
-/* In which slots, and of what shards, an entry may be that is visited. */
+/* The filter of a scan. It skips keys outside the client's range in each hash slot, and keys of other shards. */
 typedef struct Sieve {
 	const KeyRange *range;
-	bool slots; /* Bounds.slots */
-	bool own;   /* only this shard's ranges */
+	/* In each hash slot, only the keys within the client's range pass. */
+	bool slots;
+	/* Only keys in this shard's ranges pass. */
+	bool own;
 	bool reverse;
-	Buf next; /* where the walk goes on behind what it leaves out */
+	/* The key at which the scan continues after keys that are skipped. */
+	Buf next;
 } Sieve;
 
-/* Is the key before the client's range (-1), in it, or behind it (1)? */
+/* Returns -1 if the key is before the client's range, 0 if it is in it, and 1 if it is after it. */
 static int
 side_of(const KeyRange *r, Slice internal)
 {
@@ -132,7 +140,7 @@ side_of(const KeyRange *r, Slice internal)
 	return !r->unbounded && slice_cmp(given, r->end) >= 0;
 }
 
-/* Does a slot's part of the client's range have this key? Else where it begins, or the next one. */
+/* Sets *passes if a hashed key is in the client's range. Otherwise v->next is where the scan can continue. */
 static Status
 sieve_slot(Sieve *v, Slice key, bool *passes)
 {
@@ -163,14 +171,16 @@ sieve(Client *c, Sieve *v, Slice key, bool *passes)
 
 /* ---- walks ------------------------------------------------------------------ */
 
-/* A walk over what the client sees: in a transaction, its own writes are among it. */
+/* A scan of what the client sees. In a transaction, that includes the transaction's own writes. */
 typedef struct Walk {
 	Scan *scan;
-	TxnWalk own; /* if there is a transaction */
+	/* Merges the transaction's writes into the scan. It is used only in a transaction. */
+	TxnWalk own;
 	Sieve sieve;
 	Bounds bounds;
 	bool keys_only;
-	bool at_end; /* of its range */
+	/* The scan has reached the end of its range. */
+	bool at_end;
 } Walk;
 
 static void
@@ -189,7 +199,7 @@ only_own(const KeyRange *range)
 	return range->own || shards_apart();
 }
 
-/* Is all of it this shard's, or does the caller want the part that is? */
+/* Checks that this shard has the whole range, unless the caller wants only this shard's part of it. */
 static Status
 check_range_access(Client *c, const KeyRange *range, const Bounds *b)
 {
@@ -200,7 +210,7 @@ check_range_access(Client *c, const KeyRange *range, const Bounds *b)
 	if (only_own(range))
 		return shard_founded();
 	st = op_shard_read(c, slice_buf(&b->first), slice_buf(&b->last));
-	/* Nobody has all slots: to be sent on would lead round in a circle. */
+	/* No shard has all slots, so forwarding the request would go round in a circle. */
 	if (st == ST_WRONG_SHARD && b->all_slots)
 		return status_fail(ST_CROSS_SHARD,
 						   "the range is on several shards: only keys with the same {tag} are on one");
@@ -221,11 +231,12 @@ open_in(Client *c, const KeyRange *range, bool reverse, bool keys_only, Bounds *
 		kvstore_scan_keys_only(w->scan);
 	if (c->txn == NULL)
 		return ST_OK;
-	KV_TRY(txn_leave_tail(c->txn)); /* a walk does not see it (rule X3) */
+	/* A scan does not see the unapplied log, so the whole transaction has to do without it (rule X3). */
+	KV_TRY(txn_leave_tail(c->txn));
 	return txn_walk_open(&w->own, c->txn, w->scan, slice_buf(&b->first), slice_buf(&b->last), reverse);
 }
 
-/* Not OK: there is nothing to close. */
+/* Checks permissions and shards, and opens the scan. After a failure there is nothing to close. */
 static Status
 open_walk(Client *c, const KeyRange *range, bool reverse, bool keys_only, Walk *w)
 {
@@ -240,7 +251,7 @@ open_walk(Client *c, const KeyRange *range, bool reverse, bool keys_only, Walk *
 	return st;
 }
 
-/* Past what the walk leaves out. A transaction's own writes stand in between: there it goes key by key. */
+/* Yields the next entry that passes the filter. In a transaction it cannot seek, since own writes may lie between. */
 static Status
 next_passing(Client *c, Walk *w, Entry *e)
 {
@@ -270,12 +281,16 @@ next_entry(Client *c, Walk *w, Entry *e)
 	Status st = next_seen(c, w, e);
 
 	w->at_end = st == ST_NOT_FOUND;
-	if (c->walked != NULL && st == ST_OK && e->version != 0) /* 0: the transaction has written it */
+	/* An entry with version 0 is the transaction's own write, whose deadline causes no conflict. */
+	if (c->walked != NULL && st == ST_OK && e->version != 0)
 		range_check_deadline(c->walked, e);
 	return st;
 }
 
-/* Keys with other names lie between the parts that the slots have of the range. They are no conflict (rule P8). */
+/*
+ * Records a scan of hashed keys by its range of names. Keys with other names lie between the parts that the slots have
+ * of the range, and writes of those are no conflict (rule P8).
+ */
 static Status
 note_names(Client *c, const Walk *w)
 {
@@ -288,7 +303,7 @@ note_names(Client *c, const Walk *w)
 	return st;
 }
 
-/* The write that follows depends on the range up to the last key that the walk has looked at (rule X7). */
+/* Records the scanned range for the conflict check, up to the last key that the scan has looked at (rule X7). */
 static Status
 note_walked(Client *c, const Walk *w)
 {
@@ -303,7 +318,7 @@ note_walked(Client *c, const Walk *w)
 							: range_check_add(c->walked, first, reached, true);
 }
 
-/* Close a walk that came to `st`. */
+/* Records what a scan has read, and closes it. Returns `st`, the scan's status, unless the recording fails. */
 static Status
 end_walk(Client *c, Walk *w, Status st)
 {
@@ -315,16 +330,18 @@ end_walk(Client *c, Walk *w, Status st)
 	return c->txn != NULL ? txn_break(c->txn, noted) : noted;
 }
 
-/* One scan or count may take several walks: see pass_hidden(). */
+/* What is left of a scan or count that has to be opened again to skip forbidden keys (pass_hidden()). */
 typedef struct Rest {
-	KeyRange range; /* what is left of it */
-	Buf from;       /* of `range` */
+	/* The part of the range that is still to be scanned. */
+	KeyRange range;
+	/* Owns the bytes of range.from. */
+	Buf from;
 	bool goes_on;
 } Rest;
 
 /*
- * The walk has paused at a key that is outside of the client's range, and that the client may not read. Its name must
- * not be told as the place where to go on. So another walk begins at the next place that the range has.
+ * Handles a scan that has paused at a key outside of the client's range, which the client may not read. The cursor must
+ * not reveal that key. So another scan begins at the next position that the range has.
  */
 static Status
 pass_hidden(Walk *w, Slice key, Rest *rest)
@@ -332,7 +349,8 @@ pass_hidden(Walk *w, Slice key, Rest *rest)
 	bool passes;
 
 	KV_TRY(sieve_slot(&w->sieve, key, &passes));
-	rest->goes_on = w->sieve.next.data[0] == key.data[0]; /* else that was the last slot */
+	/* If the next position is in another keyspace, that was the last slot. */
+	rest->goes_on = w->sieve.next.data[0] == key.data[0];
 	KV_TRY(buf_set(&rest->from, op_sort_key(slice_buf(&w->sieve.next))));
 	rest->range.from = slice_buf(&rest->from);
 	rest->range.after_from = false;
@@ -340,7 +358,7 @@ pass_hidden(Walk *w, Slice key, Rest *rest)
 	return ST_OK;
 }
 
-/* The walk has come to its end, or has done what it may. */
+/* Sets *end for a scan that has ended or paused with `st`. After a pause, Client.key is the cursor. */
 static Status
 tell_end(Client *c, Walk *w, Status st, Rest *rest, ScanEnd *end)
 {
@@ -356,7 +374,7 @@ tell_end(Client *c, Walk *w, Status st, Rest *rest, ScanEnd *end)
 	return buf_set(&c->key, op_sort_key(last));
 }
 
-/* After a walk has been closed: does another one follow? */
+/* Does another scan follow the one that was just closed? If so, renews the read, and otherwise frees *rest. */
 static bool
 walks_on(Client *c, Status st, Rest *rest)
 {
@@ -408,7 +426,8 @@ walk(Client *c, Walk *w, ScanVisit visit, void *arg, Rest *rest, ScanEnd *end)
 	Status st;
 
 	while ((st = next_entry(c, w, &e)) == ST_OK) {
-		if (e.typed && c->txn != NULL) /* the scan has joined all but the transaction's own strings */
+		/* The scan has assembled all strings in chunks, except those that the transaction has written. */
+		if (e.typed && c->txn != NULL)
 			KV_TRY(txn_join_chunks(c->txn, e.key, !w->keys_only, &e));
 		if (e.typed) {
 			KV_TRY(visit_collection(c, w, &e, visit, arg, &stop));
@@ -506,8 +525,8 @@ op_count_now(Client *c, const KeyRange *range, uint32_t limit, uint64_t *count, 
 }
 
 /*
- * Of the keys in all slots of the range, how many does the range itself have? Some keys are looked at, a few behind the
- * beginning of each of a number of slots. Slots are computed from keys, so these are as good as any.
+ * Samples hashed keys to estimate which share of them the range has: *in of *all sampled keys. It looks at the first
+ * few keys of a number of slots. Slots are computed from keys, so these are as good as any.
  */
 static Status
 look_at_some(Client *c, const KeyRange *range, const Bounds *b, uint32_t *all, uint32_t *in)

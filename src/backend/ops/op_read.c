@@ -12,13 +12,17 @@
 #include "contention_lock.h"
 #include "storage/read_time.h"
 
-/* A follower that has not got a version by then, in a set of shards, has its leader say whose it is. */
+/*
+ * With shards, a follower waits this long for a version. Then it leaves the read to its leader, since the version may
+ * be another shard's.
+ */
 #define FOLLOWER_WAIT_MS 200
-#define FOLLOWER_LOOK_MS 20 /* a new base of versions may have come */
+/* The wait is cut into steps of this length, because the shard's base of versions may change meanwhile. */
+#define FOLLOWER_LOOK_MS 20
 
 /*
- * In a set of shards the version may be another one's, which this shard never reaches. Who leads knows: it has applied
- * whatever this shard has told to anybody before now.
+ * Waits for a version on a server with shards, where it may be another shard's that this one never reaches. The leader
+ * need not wait for it: after its barrier it has applied all that this shard has ever reported.
  */
 static Status
 reach_version(Client *c, uint64_t version, const ReadOptions *o)
@@ -38,8 +42,8 @@ reach_version(Client *c, uint64_t version, const ReadOptions *o)
 }
 
 /*
- * The position of a snapshot that clients name, which is the end of what it saw. One inside a write would show half of
- * it. Mostly it is that of this process's last read, which is inside none.
+ * Returns the log position for a snapshot that a client names. A position inside a write would show half of it, so it
+ * is rounded up. Usually it is that of the client's last read, which needs no rounding.
  */
 static Lsn
 snapshot_position(const Client *c, uint64_t snapshot)
@@ -50,8 +54,9 @@ snapshot_position(const Client *c, uint64_t snapshot)
 }
 
 /*
- * Wait for what is asked: have applied at_least, this client's own writes, and the snapshot, if an older one is named:
- * another node may have answered it, which was ahead. The leader has all there is, and waits for none.
+ * Waits until this node has applied `at_least`, the client's own writes, and any snapshot that the request names.
+ * Another node, which was ahead, may have given out that snapshot. A leader has all that exists, so it does not wait
+ * for a snapshot beyond its log.
  */
 static __attribute__((noinline)) Status
 reach(Client *c, const ReadOptions *o)
@@ -73,7 +78,7 @@ reach(Client *c, const ReadOptions *o)
 	return op_await_applied(c, at_least, o->timeout_ms);
 }
 
-/* Be the leader, if that is asked, and have what is asked: mostly nothing in particular. */
+/* Confirms leadership for a linearizable read, and waits for the versions that the read has to see, if any. */
 static inline Status
 check_freshness(Client *c, const ReadOptions *o)
 {
@@ -90,7 +95,10 @@ give_up(Client *c, ReadWay reason)
 	return replstate_not_leader();
 }
 
-/* A follower reads in place of the leader. Log time may stand still here, so a stale read uses the clock (rule R8). */
+/*
+ * Opens a read that a follower serves in place of the leader. Log time may stand still here, so a stale read uses the
+ * clock (rule R8).
+ */
 static Status
 start_granted_read(Client *c, const ReadOptions *o)
 {
@@ -100,7 +108,8 @@ start_granted_read(Client *c, const ReadOptions *o)
 		(o->at_least != 0 && shard_position(o->at_least) >= kvstore_applied()) ||
 		(c->told_version != 0 && shard_position(c->told_version) >= kvstore_applied()))
 		return give_up(c, WAY_COMMAND);
-	rights_refresh(); /* after the wait: what was revoked before this read is known now */
+	/* Refresh after the wait, so that each revocation before this read is known. */
+	rights_refresh();
 	kvstore_begin_read(&c->snapshot, g->time_ms);
 	if (g->way == WAY_STALE)
 		c->snapshot.log_time = kvstore_read_time(&c->snapshot);
@@ -130,11 +139,12 @@ start_read(Client *c, const ReadOptions *o)
 	if (now != 0 && c->op_wait.request.time_ms != 0 && c->op_wait.request.in_at == c->in_at)
 		now = c->op_wait.request.time_ms;
 	KV_TRY(check_freshness(c, o));
-	rights_refresh(); /* after the barrier: what was revoked before this read is known now */
+	/* Refresh after the barrier, so that each revocation before this read is known. */
+	rights_refresh();
 	if (key_accesses_are_tracked && o->freshness == READ_LINEARIZABLE)
 		KV_TRY(op_await_early(c, o->skips_early ? size_limits_early_before_gate() : size_limits_early_end(),
 							  o->timeout_ms));
-	/* Before the snapshot, which then holds at least what the lag is told of. An older one: not known. */
+	/* The lag is taken before the snapshot, so the data is at least that fresh. For an older snapshot it is unknown. */
 	if (o->freshness == READ_LOCAL_TOLD)
 		c->read.lag_ms = (o->snapshot | o->at) == 0 ? replstate_lag_ms() : UINT32_MAX;
 	if (o->at != 0)
@@ -152,7 +162,7 @@ start_read(Client *c, const ReadOptions *o)
 		op_end_read(c);
 		return replstate_not_leader();
 	}
-	/* Only a read of now may serve the requests behind it, and only those that ask for the same freshness. */
+	/* Only a read of the present may serve later requests, and only those that ask for the same freshness. */
 	c->read.is_shared = (o->snapshot | o->at) == 0;
 	c->read.freshness = o->freshness;
 	op_avoid_disk(c, o->avoids_disk);
@@ -170,7 +180,7 @@ op_begin_read_at_once(Client *c)
 	c->read.is_open = c->snapshot.hides_hashes = c->snapshot.joins_chunks = true;
 	c->read.is_shared = false;
 	c->read.freshness = READ_LINEARIZABLE;
-	/* Behind the snapshot, which holds no change that these do not tell of. The first one: as in start_read(). */
+	/* Leadership and permissions are checked after the snapshot, so it contains no change that these checks miss. */
 	if (wal_generation() == generation && rights_are_fresh())
 		return true;
 	op_end_read(c);
@@ -178,9 +188,9 @@ op_begin_read_at_once(Client *c)
 }
 
 /*
- * All requests of a batch were received before the first of them was looked at, so before the barrier that the
- * open read went through (rule R4). Its snapshot was taken after that and before any of them is answered: it is
- * a linearizable answer to each of them, also if the lease has ended since.
+ * All requests of a batch were received before the first of them was looked at, so before the barrier that the open
+ * read went through (rule R4). Its snapshot was taken after that and before any of them is answered: it is a
+ * linearizable answer to each of them, even if the read lease has ended since.
  */
 Status
 op_begin_read(Client *c, const ReadOptions *o)
@@ -197,13 +207,15 @@ op_advance_time(Client *c)
 {
 	Status st;
 
-	if (follower_serves(&c->follower)) /* only the leader can advance the log time */
+	/* Only the leader can advance the log time. */
+	if (follower_serves(&c->follower))
 		return client_is_interrupted(c) ? client_interruption(c) : give_up(c, WAY_EXPIRY);
 	op_await_range(c);
 	KV_TRY(client_interruption(c));
-	if (c->snapshot.now == KVSTORE_ASK_CLOCK) /* it was only the range that was waited for */
+	/* The read has not looked at the clock, so it has only waited for a moving range. */
+	if (c->snapshot.now == KVSTORE_ASK_CLOCK)
 		return ST_OK;
-	/* Only a turn for all keys: it needs the log time to stand still (rule X8). */
+	/* Wait only for a range lock that blocks all keys, because its owner needs log time to stand still (rule X8). */
 	if (contention_locks_block_writes() && c->pooled &&
 		contention_lock_would_block(slice_of("", 0), slice_of("", 0), UINT64_MAX) &&
 		op_pause(c, CONTENTION_LOCK_MS) != ST_TIMEOUT)

@@ -24,34 +24,43 @@
 #include "txn_view.h"
 #include "types/fields.h"
 
-/* Each list ends at so many keys, or bytes of keys and values. */
+/* Each of a step's two lists of keys ends at this many keys, or at this many bytes of keys and values. */
 #define STEP_KEYS 2000
 #define STEP_BYTES ((size_t) 2 << 20)
-/* The size of a collection with parts is guessed. */
+/* The size of a collection with parts is guessed as COLLECTION_BYTES, plus ELEMENT_BYTES for each element. */
 #define COLLECTION_BYTES 16384
 #define ELEMENT_BYTES 256
 #define READ_MS 5000
-/* One collection may be as large as the disk. */
+/* The timeout of a step's write is long, because one collection may be as large as the disk. */
 #define WRITE_MS 3600000
 #define KEEP_EVERY_MS 30000
-/* A user of only some keys keeps a moment until the log after it is so many times history_max_size. */
+/*
+ * A user who may write only some keys can pin a point in history until the log after it is this multiple of
+ * history_max_size.
+ */
 #define KEPT_SIZES 16
 
 typedef struct Listed {
-	Slice key; /* internal */
+	/* The key in its internal form. */
+	Slice key;
 	uint64_t version, expire_ms;
-	uint64_t earliest; /* deadline of a field, in the list of the past; UINT64_MAX: none */
-	size_t size;       /* of the value */
+	/* In the list of the past: the earliest deadline of a hash field, or UINT64_MAX if no field has one. */
+	uint64_t earliest;
+	/* The size of the value in bytes. */
+	size_t size;
 	bool typed, leased;
-	RevertKind kind; /* in Step.writes */
+	/* How the key differs from its old state. This is set only in Step.writes. */
+	RevertKind kind;
 } Listed;
 
 typedef struct List {
 	Arena *memory;
 	ARRAY_OF(Listed) items;
 	size_t bytes;
-	bool weighs;  /* values count towards its size */
-	Buf *ends_at; /* the internal key before which both lists are complete */
+	/* Values count towards `bytes`, and not only keys. */
+	bool weighs;
+	/* The internal key before which both the old and the new list are complete. */
+	Buf *ends_at;
 } List;
 
 typedef struct Step {
@@ -63,11 +72,16 @@ typedef struct Step {
 	List old, new;
 	Buf ends_at, value;
 	ARRAY_OF(Listed) writes;
-	size_t from, to;                /* the part of them that one transaction writes */
-	uint64_t present;               /* of the missing keys, so many have been written by others meanwhile */
-	uint64_t expired[REVERT_ADDED]; /* of each kind, so many have expired meanwhile */
-	uint64_t leased[REVERT_ADDED + 1]; /* and so many have got a lease */
-	uint64_t kept_ms;                  /* when the moment was last kept */
+	/* The items [from, to) of `writes` are those that the present transaction writes. */
+	size_t from, to;
+	/* How many of the keys to write were found to exist, when only missing keys are to be restored. */
+	uint64_t present;
+	/* For each RevertKind, how many keys have expired since they were listed. */
+	uint64_t expired[REVERT_ADDED];
+	/* For each RevertKind, how many keys have been put on a lease since they were listed. */
+	uint64_t leased[REVERT_ADDED + 1];
+	/* When history was last told to keep the point in time that is being restored. */
+	uint64_t kept_ms;
 } Step;
 
 static const Listed *
@@ -95,7 +109,7 @@ weigh(List *l, const Entry *e, uint64_t *earliest)
 	return ST_OK;
 }
 
-/* ScanVisit */
+/* A ScanVisit that adds a key to a list, and sets the list's end when it is full. */
 static Status
 add_key(Client *c, void *arg, const Entry *e, bool *stop)
 {
@@ -147,7 +161,7 @@ check_floor(const Step *s)
 	return history_floor() <= s->then.at ? ST_OK : history_too_old();
 }
 
-/* Txn.get_past */
+/* Reads a key as of the past snapshot, and fails if history has dropped that state. It also serves as Txn.get_past. */
 static Status
 get_past(void *arg, Slice key, Entry *e)
 {
@@ -167,7 +181,7 @@ get_old(Step *s, Slice key, Entry *e)
 	return st == ST_NOT_FOUND ? status_fail(ST_INTERNAL, "a key has vanished from history") : st;
 }
 
-/* Two heads with parts are never the same, because each names its own generation. */
+/* Sets *same if the key has not changed. Two versions of a head with parts always count as different. */
 static Status
 is_same(Client *c, Step *s, const Listed *old, const Listed *new, bool *same)
 {
@@ -202,7 +216,7 @@ has_expired(Step *s, const Listed *old, uint64_t now, bool *expired)
 	return ST_OK;
 }
 
-/* One of the two may be NULL. */
+/* Compares a key's old and new state, counts the difference, and queues the write. One of the two may be NULL. */
 static Status
 compare_key(Client *c, Step *s, const Listed *old, const Listed *new)
 {
@@ -282,7 +296,10 @@ read_past(Client *c, void *arg)
 	return looks_at_keys(s) ? list_keys(c, s, &s->old) : ST_OK;
 }
 
-/* A kept moment is a write, and it keeps the history of everybody's keys. So the permission to read is not enough. */
+/*
+ * Pins or releases the past state in history. A pin is a write, and it keeps the history of all users' keys. So the
+ * permission to read is not enough.
+ */
 static Status
 keep_or_release(Client *c, const Step *s)
 {
@@ -329,7 +346,7 @@ keep_if_live(Collection *present, Collection *copy, Slice field, bool *kept)
 	return fields_set_deadline(copy, field, deadline);
 }
 
-/* A field whose old deadline is over is left as it is now, like such a key. */
+/* Leaves each hash field whose old deadline has passed as it is now, in the same way as an expired key. */
 static Status
 keep_renewed_fields(Txn *t, Collection *present, Slice key)
 {
@@ -350,7 +367,8 @@ keep_renewed_fields(Txn *t, Collection *present, Slice key)
 	}
 	if (st != ST_OK && st != ST_NOT_FOUND)
 		return st;
-	present->view.live_until = 0; /* these fields keep their deadlines, so they may expire meanwhile */
+	/* These fields keep their deadlines, so it is no conflict if they expire meanwhile. */
+	present->view.live_until = 0;
 	return changed ? op_collection_save(copy, CAUSE_RESTORE) : ST_OK;
 }
 
@@ -373,7 +391,7 @@ put_old(Txn *t, Step *s, const Listed *item)
 	return op_collections_close(mark);
 }
 
-/* Each key is read again, because a client may have created it or put it on a lease since it was listed. */
+/* Restores one key. It is read again, because a client may have created it or put it on a lease since it was listed. */
 static Status
 write_key(Txn *t, Step *s, const Listed *item)
 {
@@ -398,7 +416,9 @@ write_key(Txn *t, Step *s, const Listed *item)
 	return expired ? ST_OK : put_old(t, s, item);
 }
 
-/* Txn.keep_moment. The client cannot renew the moment while it waits for this step. */
+/*
+ * The callback Txn.keep_moment. It renews the pin in history, which the client cannot do while it waits for this step.
+ */
 static Status
 keep_while_copying(Client *c, void *arg)
 {
@@ -415,7 +435,7 @@ keep_while_copying(Client *c, void *arg)
 	return st;
 }
 
-/* TxnBody */
+/* A TxnBody that restores the keys from Step.from to Step.to. */
 static Status
 write_keys(Txn *t, void *arg)
 {
@@ -497,7 +517,10 @@ is_wanted_shard(const Revert *r, bool *wanted)
 	return status_fail(ST_BAD_REQUEST, "there is no shard %u", (unsigned) r->shard);
 }
 
-/* REQUIRES that a read at r->at has succeeded, which shows that this shard has the version. */
+/*
+ * Moves r->at to just before the request that wrote this version. REQUIRES that a read at r->at has succeeded, which
+ * shows that this shard has the version.
+ */
 static Status
 go_before_request(Revert *r)
 {

@@ -3,7 +3,7 @@
  *
  * A client that loses an answer sends its write again. So it numbers its writes within a *session*, which remembers
  * their outcomes (storage/session.h). The retry may reach a new leader, so sessions are opened and closed through the
- * log. In a cluster with users, a session belongs to the user who opened it, so that nobody else can use up its
+ * log. In a cluster with users, a session belongs to the user who opened it, so that no other user can use up its
  * numbers. The owner never changes, so the leader can check it before it logs a write, and cache the result.
  */
 #include <string.h>
@@ -17,7 +17,8 @@
 
 /* The session that was last found to be open to `user`. It saves a read for each further write. */
 static CLIENT_STATE struct {
-	uint64_t id; /* 0: none */
+	/* The session's id, or 0 if none is cached. */
+	uint64_t id;
 	char user[USER_NAME_MAX + 1];
 } checked;
 
@@ -42,7 +43,10 @@ open_unowned(Buf *body, uint64_t ttl_ms, int timeout_ms, uint64_t *id)
 	return ST_OK;
 }
 
-/* The first record only supplies a position that no other session has. The second one stores the session under it. */
+/*
+ * Opens a session that belongs to the client's user. The first record only supplies a log position that no other
+ * session has. The second one stores the session under that id.
+ */
 static Status
 open_owned(Buf *body, uint32_t generation, uint64_t ttl_ms, int timeout_ms, uint64_t *id)
 {
@@ -77,7 +81,10 @@ op_session_open(uint64_t *ttl_ms, int timeout_ms, uint64_t *id)
 	return st;
 }
 
-/* May the client use this session? NOT_FOUND: there is none. DENIED: it is another user's. Not within a read. */
+/*
+ * Checks that the client may use a session. Returns NOT_FOUND if there is none, and DENIED if it is another user's.
+ * REQUIRES that no read is open.
+ */
 static Status
 check_owner(uint64_t id, int timeout_ms)
 {
@@ -102,7 +109,7 @@ check_owner(uint64_t id, int timeout_ms)
 }
 
 /*
- * An id that is not found is replaced, too: it may become another user's before the stamp is applied. The log still
+ * An id that is not found is replaced, too: it may become another user's before the write is applied. The log still
  * gives the answer, so a deposed leader cannot call a session expired that its successor has opened.
  */
 Status

@@ -18,9 +18,12 @@
 #include "storage/shard.h"
 #include "storage/part_keys.h"
 
-#define ARRIVAL_MS 500    /* a read waits so long for a range that is about to arrive */
-#define SWITCH_MS 1000    /* longer ago, it may be that the other shard is not reached, and still has it */
-#define TABLE_NAP_US 1000 /* a range that leaves makes writes wait for some tens of milliseconds */
+/* A read waits this long for a range that is about to arrive from another shard. */
+#define ARRIVAL_MS 500
+/* A handover that began longer ago is not waited for: the other shard may be unreachable, and still have the range. */
+#define SWITCH_MS 1000
+/* The interval of polls for a new ownership table. A leaving range makes writes wait some tens of milliseconds. */
+#define TABLE_NAP_US 1000
 
 static WrongShard wrong;
 static Cut wrong_start, wrong_end;
@@ -46,7 +49,7 @@ shard_founded(void)
 										   : status_fail(ST_STARTING, "this shard is being founded");
 }
 
-/* The table does not say who has it: the map does, as far as it is known here. */
+/* Looks up the owner of a sort key in this node's copy of the shard map, when the ownership table does not name it. */
 static void
 ask_map(const Ownership *o, Slice place)
 {
@@ -69,7 +72,10 @@ note_wrong(const Ownership *o, uint32_t at, Slice place)
 
 	wrong = (WrongShard){ .move = r->move, .shard = r->other };
 	wrong.is_salvaged = range_is_salvaged(o, r);
-	/* Not here yet: whoever is sent back has to follow when this very move sends him here again. */
+	/*
+	 * The range has not arrived yet. Name an earlier move, so that a client that is sent back follows again when this
+	 * move sends it here.
+	 */
 	if (r->state == RANGE_COMING)
 		wrong.move--;
 	if (shard_is_hashed() && place.len >= SHARD_SORT_KEY_PREFIX)
@@ -85,7 +91,8 @@ op_wrong_range(Buf *out)
 {
 	Cut start = wrong_start, end = wrong_end;
 
-	if (cut_database(&end) != 0) /* clients correct their map of database 0 */
+	/* Clients correct only their map of database 0. */
+	if (cut_database(&end) != 0)
 		end.len = 0;
 	if (cut_database(&start) != 0 || !seen_bounds_shrink(&start, &end))
 		return ST_OK;
@@ -140,7 +147,7 @@ shard_refuse_range(const Cut *start, const Cut *end, uint16_t shard, uint64_t mo
 	return wrong_shard();
 }
 
-/* The move by which a range comes here that a request waits for; 0: it waits for one that leaves. */
+/* The move that brings the range for which the request waits, or 0 if it waits for a range that is leaving. */
 static CLIENT_STATE uint64_t awaited;
 
 bool
@@ -165,7 +172,7 @@ range_before(const Ownership *o, Slice end)
 			   : i;
 }
 
-/* The ranges that [first, end) touches, internal keys; no end: only `first`. */
+/* Checks who owns the ranges that the internal keys [first, end) touch. Without `end`, only `first` counts. */
 static OwnershipVerdict
 check_ownership(const Ownership *o, Slice first, Slice end, bool write)
 {
@@ -183,14 +190,17 @@ check_ownership(const Ownership *o, Slice first, Slice end, bool write)
 	return OWNERSHIP_WAIT;
 }
 
-/* In a set without further databases, what an older release has left in them is served where it is. */
+/*
+ * Does the ownership table cover this key? If the shards divide only database 0, keys that an older release has left in
+ * other databases are served where they are.
+ */
 static bool
 has_place(Slice key)
 {
 	return key.data[0] == KEYSPACE_USER || (is_database_space(key.data[0]) && shards_take_databases());
 }
 
-/* It was not here by the table as of a snapshot: is it now? */
+/* Has a range that this shard lacked in the table `then` arrived since? */
 static bool
 has_come(const Ownership *then, Slice first, Slice end)
 {
@@ -216,7 +226,8 @@ check_read_access(Client *c, const Ownership *o, Slice first, Slice end)
 	case OWNERSHIP_HERE:
 		return ST_OK;
 	}
-	c->snapshot.time_behind = true; /* op_read_again() */
+	/* This makes op_read_again() repeat the read. */
+	c->snapshot.time_behind = true;
 	return wrong_shard();
 }
 
@@ -318,14 +329,14 @@ op_get_many_checked(Client *c, const Slice *keys, int n, Entry *e, Status *found
 		else if (found[i] == ST_OK)
 			e[i].version = shard_version(e[i].version);
 		note_read(keys[i], found[i]);
-		/* Others are read by themselves. */
+		/* Keys with another status are read again one by one, and audited then. */
 		if (audit_keys_on() && (found[i] == ST_OK || found[i] == ST_NOT_FOUND))
 			audit_key_read(keys[i], found[i]);
 	}
 	return n;
 }
 
-/* The start of a range as an internal key, or the nearer edge of the keyspace if it lies outside. */
+/* Sets *out to the start of range `i` as an internal key, or to the nearer edge of the keyspace if it lies outside. */
 static Status
 bound(const Ownership *o, uint32_t i, uint8_t space, Buf *out)
 {
@@ -396,7 +407,10 @@ shard_pass(Client *c, Slice key, bool reverse, Buf *next, bool *passes)
 	return *passes ? ST_OK : bound(o, reverse ? i : i + 1, key.data[0], next);
 }
 
-/* A connection may have selected its database before the second shard was added. */
+/*
+ * Refuses to store a key in a database that the shards do not divide. A connection may have selected its database
+ * before the second shard was added.
+ */
 static Status
 check_database(const Op *op)
 {
@@ -432,7 +446,7 @@ check_key_op(WriteRun *run, WriteRequest *w, const Op *op)
 	return ST_OK;
 }
 
-/* A part is written together with its head, or with the lease of a staged build, which is checked in its place. */
+/* A part is not checked itself: it is written together with its head, or with the lease of a staged collection. */
 Status
 shard_check_op(WriteRun *run, WriteRequest *w, const Op *op)
 {
@@ -501,7 +515,7 @@ check_keys_access(const Slice *keys, size_t n, size_t step, int database, bool s
 		first = first != NULL ? first : &keys[i];
 		at = ownership_at(o, &place);
 		here = ownership_verdict(o, at, at, false, &wrong_at) == OWNERSHIP_HERE;
-		/* Also if this shard has both slots: the next move may part them. */
+		/* Refuse even if this shard has both slots, because the next move may separate them. */
 		if (first != &keys[i] && by_slot && shard_slot(keys[i]) != shard_slot(*first))
 			return op_refuse_apart(*first, keys[i], database);
 		if (!here) {

@@ -24,7 +24,8 @@
 typedef struct TxnChunks {
 	Txn *txn;
 	ChunkHead head;
-	bool is_new; /* the store has none of them */
+	/* The string is only now being divided, so the store has none of its chunks. */
+	bool is_new;
 	Buf prefix, chunk;
 } TxnChunks;
 
@@ -44,7 +45,7 @@ break_on_failure(Txn *t, Status st)
 
 /* ---- reading */
 
-/* ChunkSource */
+/* A ChunkSource that reads a chunk as the transaction sees it. */
 static Status
 get_chunk(void *arg, size_t number, Slice *chunk)
 {
@@ -61,7 +62,7 @@ tail_may_have(const Txn *t, Slice key)
 		   ahead_names(&t->view, &t->client->snapshot, key);
 }
 
-/* Chunks change only together with their head (rule K1). */
+/* Does the snapshot have the chunks that the reader sees? Chunks change only together with their head (rule K1). */
 static bool
 snapshot_has_chunks(const Txn *t, Slice key)
 {
@@ -130,7 +131,7 @@ op_string_open(Client *c, Slice key, OpenString *s)
 	return ST_OK;
 }
 
-/* In a transaction: get the bytes of a whole string, if they were left out. */
+/* Reads the bytes of an undivided string, if opening it has left them out. REQUIRES a transaction. */
 static Status
 load_whole(OpenString *s)
 {
@@ -200,7 +201,7 @@ write_in_chunk(TxnChunks *c, size_t at, const uint8_t *bytes, size_t n)
 	return put_chunk(c, number, slice_of(c->chunk.data, chunk_length(&c->head, number)));
 }
 
-/* The same for any number of chunks. It reads only those of which some bytes stay. */
+/* Writes `len` bytes, or zeros if `bytes` is NULL, across chunks. It reads only chunks of which some bytes stay. */
 static Status
 write_bytes(TxnChunks *c, size_t at, const uint8_t *bytes, size_t len)
 {
@@ -265,8 +266,8 @@ patch_whole(OpenString *s, Cause cause, size_t length, const StringPatch *patch,
 }
 
 /*
- * A dense HyperLogLog is shorter than other strings in chunks, but PFADD changes only a byte or two of its 12 kB.
- * FLUSHDB deletes all parts, so the keys that it spares stay whole.
+ * Should the string be divided into chunks? A dense HyperLogLog is shorter than other such strings, but PFADD changes
+ * only a byte or two of its 12 kB. FLUSHDB deletes all parts, so the keys that it spares stay whole.
  */
 static bool
 should_divide(const OpenString *s, Cause cause, size_t length)

@@ -3,7 +3,7 @@
  *
  * A *pooled* client shares its process with others, so it must not sleep. To *park* is to return to the event loop
  * until the event comes (backend/park.h). These functions hide the difference, so each operation is written once. A
- * request that is *put back* goes to a worker process, which may sleep.
+ * request that has to sleep needs a borrowed backend.
  *
  * After a park they return PARKED. The request then runs again and makes the same call. Client.op_wait remembers since
  * when it has waited, and for what, so that it does not chase a moving target.
@@ -15,9 +15,9 @@
 
 /* ---- for pooled clients */
 
-/* What is known of the present request's waits. */
+/* Returns the state that the client's present request keeps across its parks. */
 RequestWait *op_wait_of(Client *c);
-/* The time since its first wait. */
+/* Returns the time since the present request first waited. */
 uint64_t op_waited_ms(Client *c);
 /* The request has made progress, so its next wait counts from zero. */
 static inline void
@@ -25,26 +25,31 @@ op_wait_restart(Client *c)
 {
 	c->op_wait.request = (RequestWait){ 0 };
 }
-/* client_park(), after which Client.op_wait stays valid. */
+/* Parks the client like client_park(), but keeps Client.op_wait valid for the request's next run. */
 Status op_park(Client *c, Park park);
-/* Park for an event that wakes nobody. The pauses grow. TIMEOUT after timeout_ms, and status_detail() stays. */
+/*
+ * Parks the client for a pause, to poll for an event that sends no wake-up. The pauses grow. Returns TIMEOUT once the
+ * request has waited for timeout_ms, and leaves status_detail() unchanged.
+ */
 Status op_pause(Client *c, int timeout_ms);
-/* Park until the present tail of the log is applied. A request that needs this again and again is put back. */
+/* Parks until all that is now in the log is applied. A request that does this too often needs a borrowed backend. */
 Status op_retry_after_tail(Client *c, int timeout_ms);
 
 /* ---- for all clients */
 
-/* For the rest of the read that is open: ReadOptions.avoids_disk. */
+/* Sets ReadOptions.avoids_disk for the rest of the open read. */
 void op_avoid_disk(const Client *c, bool avoids);
-/* When a wait of so long ends, counted from the request's first park, or else from now. */
+/*
+ * Returns the deadline of a wait of timeout_ms, counted from the request's first park, or from now if it has had none.
+ */
 uint64_t op_deadline(Client *c, int timeout_ms);
-/* As replstate_read_barrier(). */
+/* Waits until a linearizable read is allowed, like replstate_read_barrier(). A pooled client parks instead. */
 KV_CHECK Status op_await_barrier(Client *c, int timeout_ms);
-/* As kvstore_wait_gate(). */
+/* Waits until the new leader may take writes, like kvstore_wait_gate(). A pooled client parks instead. */
 KV_CHECK Status op_await_gate(Client *c, uint32_t generation, int timeout_ms);
 /* Has a forwarded request waited so long that its sender should repeat it with more time (ipc/cutoff.h)? */
 bool op_returns_to_sender(Client *c);
-/* As kvstore_advance_time(). */
+/* Advances log time to now_ms and waits for that, like kvstore_advance_time(). A pooled client parks instead. */
 KV_CHECK Status op_await_time(Client *c, uint64_t now_ms);
 
 #endif

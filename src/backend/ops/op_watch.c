@@ -26,45 +26,63 @@
 #include "storage/history.h"
 
 #define BARRIER_MS 1000
-/* A client that follows its keys here waits so long for them, or it would be sent to and fro. */
+/* A watch that follows its keys to this shard waits this long for them, or it would bounce between the two shards. */
 #define ARRIVAL_MS 500
 #define ARRIVAL_NAP_US 1000
 #define BOUND_BYTES 64
 
-/* Keys that the client may read. Each bound has a byte for the space, and then the first bytes of a key. */
+/*
+ * A span of keys that the client may read. Each bound has a byte for the keyspace, and then the first bytes of a key.
+ */
 typedef struct ReadableSpan {
 	uint8_t bound[2][1 + BOUND_BYTES];
-	uint8_t len[2]; /* of the keys. 0 at the end: there is no bound */
-	bool hashed;    /* shard_is_hashed() */
+	/* The lengths of the two bounds, without the keyspace byte. If len[1] is 0, the span has no upper bound. */
+	uint8_t len[2];
+	/* The value of shard_is_hashed() when the span was made. */
+	bool hashed;
 } ReadableSpan;
 
 struct Watch {
 	Feed *feed;
 	unsigned flags;
 	WatchRights rights;
-	uint64_t rights_number, rights_until_ms; /* of the permissions by which all ranges were checked */
-	char user[USER_NAME_MAX + 1];            /* whose they were */
-	uint64_t readable;                       /* WATCH_ALLOWED_ONLY: a hash of the parts that may be read */
-	bool begun;                              /* a page was read */
-	bool catches_up;                         /* watch_catch_up() */
-	Lsn until;                               /* watch_catch_up_to(); 0: none */
-	bool suspended;               /* the notifier does not know its deadlines, so it skips no log */
-	uint64_t due;                 /* its next deadline, in log time; 0: none */
-	Watch *next_timed;            /* if it has one */
-	bool may_be_future;           /* the cursor is still to be checked */
-	bool more, fragment;          /* of the last page */
-	ARRAY_OF(ReadableSpan) spans; /* its interests are cut to these */
-	bool hashed;                  /* shard_is_hashed() when they were made */
+	/* The number and the expiry of the permissions by which all ranges were last checked. */
+	uint64_t rights_number, rights_until_ms;
+	/* The user whose permissions were last checked. */
+	char user[USER_NAME_MAX + 1];
+	/* With WATCH_ALLOWED_ONLY: a hash of the parts of the ranges that may be read, to notice when they change. */
+	uint64_t readable;
+	/* At least one page was read. */
+	bool begun;
+	/* Set by watch_catch_up(): pages also read the applied log that the notifier has not matched yet. */
+	bool catches_up;
+	/* The log position up to which the next page reads (watch_catch_up_to()), or 0 for all that is applied. */
+	Lsn until;
+	/* The notifier does not know the watch's deadlines, so the watch must not skip any log. */
+	bool suspended;
+	/* The log time of the next expiry of a watched key, or 0 if there is none. */
+	uint64_t due;
+	/* The next watch in Client.timed_watches. Valid while `due` is not 0. */
+	Watch *next_timed;
+	/* It still has to be checked that the cursor is not in the future. */
+	bool may_be_future;
+	/* Copies of FeedPage.more and FeedPage.fragment from the last page. */
+	bool more, fragment;
+	/* The spans that the client may read. The interests that are registered with the notifier are cut to these. */
+	ARRAY_OF(ReadableSpan) spans;
+	/* The value of shard_is_hashed() when `spans` was made. */
+	bool hashed;
 
-	/* The caller's visitor, and what has reached it, where events are filtered. */
+	/* The caller's visitor. Where events are filtered, `events` and `last_revision` tell what has reached it. */
 	EventVisit visit;
 	void *arg;
 	uint32_t events;
 	uint64_t last_revision;
-	Buf from, to; /* scratch: a part of a range that may be read */
+	/* Scratch space for the bounds of a readable part of a range. */
+	Buf from, to;
 };
 
-/* The client waits for the earliest deadline of all its watches. */
+/* Sets the watch's next deadline, and has the client woken at the earliest deadline of all its watches. */
 static void
 set_due(Watch *w, uint64_t due)
 {
@@ -104,7 +122,8 @@ list_first_range(void *arg, const FeedRange *r, Slice first, Slice last)
 	(void) first;
 	(void) last;
 	watchers_enter(l->client, l->ranges, r);
-	return ST_NOT_FOUND; /* no further range is wanted */
+	/* NOT_FOUND ends the iteration, because only the first range is wanted. */
+	return ST_NOT_FOUND;
 }
 
 static void
@@ -118,7 +137,7 @@ list_page(const Client *c, const Watch *w, const FeedPage *page)
 	}
 }
 
-/* Its ranges change, or it ends. */
+/* Removes the watch from the list of watchers, because its ranges change or it is closed. */
 static void
 unlist(const Watch *w)
 {
@@ -140,7 +159,10 @@ span_overlaps(const ReadableSpan *s, const FeedRange *r)
 	return r->single ? slice_cmp(start, r->start) <= 0 : r->unbounded || slice_cmp(start, r->end) < 0;
 }
 
-/* Hashed keys are not in the order of their names, so a range of them cannot be cut. */
+/*
+ * Visits the interests for a watched range, cut to the spans that the client may read. Hashed keys are not in the order
+ * of their names, so a range of them cannot be cut.
+ */
 static void
 each_interest(const Buf *spans, const FeedRange *r, Slice first, Slice last, void (*visit)(Interest))
 {
@@ -164,7 +186,8 @@ each_interest(const Buf *spans, const FeedRange *r, Slice first, Slice last, voi
 		visit(interest);
 		any = true;
 	}
-	if (!any) /* nobody writes this key, but a grant wakes only backends that have an interest */
+	/* Register a key that no client writes, because a grant wakes only backends that have an interest. */
+	if (!any)
 		visit(interest_key(slice_of("", 1)));
 }
 
@@ -275,7 +298,7 @@ audit_watch(Watch *w, const FeedRange *r, Status st)
 	return st;
 }
 
-/* An empty `end` is no bound. */
+/* Is called for each span of keys that the client may read. An empty `end` means that there is no upper bound. */
 typedef Status (*SpanVisit)(Watch *w, Slice start, Slice end, const void *arg);
 
 /* Visit the spans of a range that the client may read. */
@@ -295,7 +318,7 @@ each_readable_span(Watch *w, Slice start, Slice end, bool unbounded, SpanVisit v
 	return ST_OK;
 }
 
-/* An end that is cut short is left out, so the span can only grow. */
+/* Adds a span to Watch.spans. A long start is cut, and a long end is left out, so the span can only grow. */
 static Status
 keep_span(Watch *w, Slice start, Slice end, const void *unused)
 {
@@ -311,7 +334,7 @@ keep_span(Watch *w, Slice start, Slice end, const void *unused)
 	return buf_append(&w->spans.buf, &s, sizeof s);
 }
 
-/* Rule W7. */
+/* Cuts the watch's interests to the keys that the client may read, so that other writes do not wake it (rule W7). */
 static Status
 narrow_interests(Watch *w)
 {
@@ -388,7 +411,7 @@ hash_readable_parts(void *arg, const FeedRange *r, Slice first, Slice end)
 	return each_readable_span(w, r->start, r->end, r->unbounded, hash_span, NULL);
 }
 
-/* If other keys become readable, or these no longer are, the client's copy would be wrong without its knowing. */
+/* Returns DENIED if the readable parts of the ranges have changed. The client's copy would be wrong without notice. */
 static Status
 check_readable_parts(Watch *w)
 {
@@ -403,7 +426,10 @@ check_readable_parts(Watch *w)
 	return ST_OK;
 }
 
-/* A grant must not deliver what the client has slept through. The grant itself wakes it, so the skip ends there. */
+/*
+ * Skips the log that the client has slept through, which a new grant must not deliver. The grant itself wakes the
+ * client, so the skip ends there.
+ */
 static bool
 skip_all(Lsn *position)
 {
@@ -464,7 +490,7 @@ pass_on_allowed(void *arg, const Event *e)
 	return may_read(e->key, e->key, false) == ST_OK ? pass_on(w, *e) : ST_OK;
 }
 
-/* EventVisit. The deletion of a range does not concern a client that may read none of it. */
+/* An EventVisit that drops the deletion of a range of which the client may read nothing. */
 static Status
 drop_foreign_range(void *arg, const Event *e)
 {
@@ -499,7 +525,7 @@ watch_suspend(Watch *w)
 	set_due(w, 0);
 }
 
-/* The notifier may not have matched all that is applied. */
+/* Skips the log in which the notifier found no match. Returns true if applied log is left that it has not looked at. */
 static bool
 skip_and_read_rest(Lsn *position)
 {
@@ -556,7 +582,7 @@ read_here(Client *c, Watch *w, EventVisit visit, void *arg, FeedPage *page)
 							  away->move - (away->state == PIECE_COMING || away->state == PIECE_EARLIER));
 }
 
-/* Only a leader that has confirmed its term knows that nobody has given out this cursor. */
+/* Refuses a cursor from the future. Only a leader that has confirmed its term knows that no node has given it out. */
 static Status
 check_future(Client *c, Watch *w)
 {
@@ -564,7 +590,8 @@ check_future(Client *c, Watch *w)
 
 	if (highest > shard_version(kvstore_applied())) {
 		if (!wal_generation_open(wal_generation()) || op_await_barrier(c, BARRIER_MS) != ST_OK)
-			return client_is_parked(c) ? ST_PARKED : ST_OK; /* the page before such a cursor is empty */
+			/* Without that confirmation the cursor is accepted for now, and its page is empty. */
+			return client_is_parked(c) ? ST_PARKED : ST_OK;
 		if (highest > shard_version(kvstore_applied()))
 			return status_fail(
 				ST_BAD_REQUEST, "cursor %llu is from the future: this cluster has reached only version %llu",

@@ -16,7 +16,7 @@
 #include "port/clock.h"
 #include "txn_ranges.h"
 
-/* After so many runs that writes under way have spoilt, the ranges count as changed. */
+/* After this many attempts that conflicted with concurrent writes, the ranges count as changed. */
 #define RUNS_MAX 12
 
 typedef struct SeenWrite {
@@ -26,8 +26,10 @@ typedef struct SeenWrite {
 	const SeenRange *ranges;
 	size_t n;
 	RangeRuns runs;
-	bool changed;      /* a range is not as the client saw it */
-	uint64_t since_ns; /* for work_next_walk() */
+	/* One of the ranges is no longer as the client saw it. */
+	bool changed;
+	/* When the scans began. work_next_walk() sets and uses it. */
+	uint64_t since_ns;
 } SeenWrite;
 
 typedef struct Recount {
@@ -35,7 +37,7 @@ typedef struct Recount {
 	uint64_t keys;
 } Recount;
 
-/* ScanVisit: stops at the first key that the client cannot have seen. */
+/* A ScanVisit that counts keys, and stops at the first one that the client cannot have seen. */
 static Status
 count_key(Client *c, void *arg, const Entry *e, bool *stop)
 {
@@ -75,7 +77,7 @@ recount(SeenWrite *w, const SeenRange *seen)
 	return st;
 }
 
-/* *again: the log time had to advance first. */
+/* Scans all ranges again, and sets w->changed. Sets *again if log time had to advance first. */
 static Status
 recount_all(SeenWrite *w, RangeCheck *check, bool *again)
 {
@@ -89,21 +91,24 @@ recount_all(SeenWrite *w, RangeCheck *check, bool *again)
 	for (size_t i = 0; i < w->n && st == ST_OK && !w->changed; i++)
 		st = recount(w, &w->ranges[i]);
 	ranges_end_walks(c, &w->runs);
-	if (st == ST_WRONG_SHARD) { /* it has moved */
+	/* A range that has moved to another shard counts as changed. */
+	if (st == ST_WRONG_SHARD) {
 		w->changed = true;
 		st = ST_OK;
 	}
 	*again = st == ST_OK && !w->changed && c->snapshot.time_behind;
 	if (*again)
-		st = op_advance_time(c); /* rule T3 */
+		/* Rule T3: a key counts as expired only once log time has passed its deadline. */
+		st = op_advance_time(c);
 	w->runs.time_advanced |= *again;
 	op_end_read(c);
 	return st;
 }
 
 /*
- * A group whose ranges have changed gets a condition that never holds, and is logged all the same. So the repeat of a
- * stamped write gets its first answer, although that write itself has changed the ranges.
+ * Adds the client's operations to its run. If the ranges have changed, they get a condition that never holds, and are
+ * logged all the same. So the repeat of a session's write gets its first answer, although that write itself has changed
+ * the ranges.
  */
 static Status
 add_group(const SeenWrite *w)
@@ -127,7 +132,7 @@ add_group(const SeenWrite *w)
 	return op_write_end(w->client, w->options, 0);
 }
 
-/* *again: nothing was written, and it is not known yet whether the ranges have changed. */
+/* Makes one attempt. Sets *again if nothing was written, and it is not known yet whether the ranges have changed. */
 static Status
 run_once(SeenWrite *w, bool last, WriteOutcome *out, bool *again)
 {

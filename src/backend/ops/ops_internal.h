@@ -1,8 +1,8 @@
 /*
  * ops_internal.h - private functions of the reads and writes that all protocols share (backend/ops.h).
  *
- * Plain writes, transactions and scans need the same checks, which protocols should not call by themselves. Ranges
- * move between shards, so each operation is *judged*: checked against the *table* of the ranges that this shard has. A
+ * Plain writes, transactions and scans need the same checks, which protocols should not call by themselves. Ranges move
+ * between shards, so each operation is checked against the ownership table, which lists the ranges of this shard. A
  * shard is *founded* when it gets its first table. A *run* is consecutive writes that share a log record, and a
  * *stamped* write has a session and a serial number that make a retry safe.
  */
@@ -16,83 +16,106 @@
 #include "storage/size_limit.h"
 
 /* ---- op_shard.c */
-/* STARTING: this shard is being founded, and serves nobody. */
+/* Returns STARTING while this shard waits for its first ownership table, and so serves no client. */
 KV_CHECK Status shard_founded(void);
 /*
- * Where is what an operation touches? Notes it in the request, and if it has to wait, in the run. REQUIRES that the
- * shard has a table, whose number the run has noted before.
+ * Checks which shard owns the keys of an operation, and records the result in the request. Sets WriteRun.singly if the
+ * operation has to wait for a moving range. REQUIRES an ownership table, whose number the run has recorded before.
  */
 KV_CHECK Status shard_check_op(WriteRun *run, WriteRequest *w, const Op *op);
-/* All of its operations are judged: WRONG_SHARD, CROSS_SHARD. */
+/*
+ * Gives the verdict on a request after shard_check_op() has seen all its operations. Returns WRONG_SHARD if its keys
+ * belong to another shard, and CROSS_SHARD if they belong to several.
+ */
 KV_CHECK Status shard_check_request(const WriteRequest *w);
-/* The same text again, for what was judged last. */
+/* Returns `judged`, a refusal from the last check of shard ownership, and sets its error text again. */
 KV_CHECK Status shard_refusal(Status judged);
-/* WRONG_SHARD for these places, which `move` took to `shard`; 0: the map tells. REQUIRES a table. */
+/*
+ * Returns WRONG_SHARD for the range from `start` to `end`, which `move` took to `shard`. If `shard` is 0, the shard map
+ * says where the range is. REQUIRES an ownership table.
+ */
 KV_CHECK Status shard_refuse_range(const Cut *start, const Cut *end, uint16_t shard, uint64_t move);
-/* WRONG_SHARD, for a stamped write that was refused for that before, and whose keys are here now. */
+/* Returns WRONG_SHARD for a repeated write of a session that was refused so before, although its keys are here now. */
 KV_CHECK Status shard_was_wrong(void);
 /*
- * Within a read: is an internal key that a walk meets this shard's? *next: else the walk goes on there, or, in reverse,
- * before it.
+ * Sets *passes if this shard owns an internal key that a scan has met. Otherwise the scan continues at *next or, in
+ * reverse, before *next. REQUIRES an open read.
  */
 KV_CHECK Status shard_pass(Client *c, Slice key, bool reverse, Buf *next, bool *passes);
-/* Does this table give [first, end) to this shard, to be read? Internal keys; no end: only `first`. */
+/* Does the ownership table let this shard read the internal keys [first, end)? Without `end`, only `first` counts. */
 struct Ownership;
 bool shard_has(const struct Ownership *o, Slice first, Slice end);
-/* The same by the newest table, as op_shard_read() says it. */
+/* Checks with the newest ownership table that this shard may read [first, end). Fails like op_shard_read(). */
 KV_CHECK Status shard_has_now(Client *c, Slice first, Slice end);
-/* Leader: a request meets a range that leaves. If that takes too long the range stays (kvstore_shard_unfreeze()). */
+/*
+ * Called on a leader when a request meets a range that is frozen for a move. If the move takes too long, the range
+ * stays on this shard (kvstore_shard_unfreeze()).
+ */
 void shard_unfreeze(uint32_t generation);
 /*
- * Leader: does another shard give a range away to this one, by this move, just now? Who is sent on here waits for it,
- * or he would be sent to and fro.
+ * Is another shard handing a range over to this one by `move` right now? Called on a leader. A request that was
+ * forwarded here then waits for the range, or it would bounce between the two shards.
  */
 bool shard_arrives(uint64_t move);
-/* Leader: wait for another table than the one with this number; a little, at most until the deadline. TIMEOUT. */
+/*
+ * Waits briefly on a leader for the ownership table with this number to be replaced. Returns TIMEOUT once the deadline
+ * has passed.
+ */
 KV_CHECK Status shard_wait(uint32_t generation, uint64_t number, uint64_t deadline_ns);
 
-/* Leader: a range is on its way to another shard, and clients write faster to it than it is copied: op_pace.c */
+/* Delays these writes on a leader if clients write to a moving range faster than it is copied (op_pace.c). */
 void shard_slow_down(Slice body);
-/* How many bytes of these operations count for that. */
+/* Returns how many bytes of the operations in `body` count for shard_slow_down(). */
 uint64_t shard_paced_bytes(Slice body);
 
 /* ---- op_history.c */
-/* Take the snapshot of a read with ReadOptions.at. */
+/* Takes the snapshot for a read of the past, at the point that ReadOptions.at names. */
 KV_CHECK Status past_begin_read(Client *c, const ReadOptions *o);
-/* op_shard_read() for such a read. SNAPSHOT_GONE also if the keys have come to this shard since. */
+/*
+ * Checks like op_shard_read() that this shard has the keys, for a read of the past. Also returns SNAPSHOT_GONE if the
+ * keys came to this shard after the snapshot.
+ */
 KV_CHECK Status past_check_shard(Client *c, Slice first, Slice end);
-/* Outside a read: the end of the write that this position lies in, as far as history knows; else the position. */
+/*
+ * Rounds a log position up to the end of the write that contains it. Returns `at` unchanged if history does not know
+ * that write. REQUIRES that no read is open.
+ */
 Lsn past_round_snapshot(Lsn at);
 
-/* ---- op_allowed.c: op_scan() and op_count() of what the client may read, where that is not everything */
+/* ---- op_allowed.c: op_scan() and op_count() for a client that may read only some keys */
 KV_CHECK Status op_scan_allowed(Client *c, const KeyRange *range, bool reverse, bool keys_only,
 								ScanVisit visit, void *arg, ScanEnd *end);
 KV_CHECK Status op_count_allowed(Client *c, const KeyRange *range, uint32_t limit, uint64_t *count,
 								 ScanEnd *end);
 
 /* ---- op_write.c */
-/* Requests of a run that make one log record. */
+/* Consecutive requests of a run of writes that go into one log record. */
 typedef struct WritePart {
-	size_t from, to; /* requests */
-	size_t at, end;  /* their bytes of the run's body */
-	uint32_t first;  /* operation */
+	/* The requests with the indexes [from, to). */
+	size_t from, to;
+	/* The bytes [at, end) of the run's body encode these requests. */
+	size_t at, end;
+	/* The index of the part's first operation within the run. */
+	uint32_t first;
 	uint32_t ops;
 } WritePart;
 
-/* Have the requests of a part answered, which begins at `version` if it was written. */
+/* Answers the requests of a part. `st` is the outcome of its record, which begins at `version` if it was written. */
 KV_CHECK Status write_answer_part(Client *c, const WriteRun *run, const WritePart *part, Status st,
 								  uint64_t version);
-/* Only write their lines for the audit of keys and the log of deletions. */
+/* Writes the lines of a part's requests to the audit log and the log of deletions, without answering them. */
 void write_log_part(const WriteRun *run, const WritePart *part, Status st, uint64_t version);
 /* Forget the requests of the run. */
 void write_run_reset(WriteRun *run);
 /*
- * The run has been checked for permissions and shards. Insert `body`, which has its effects without conditions, in its
- * place, if the watched keys are unchanged. Ahead.needs is the record then. The run stays.
- * CONDITION_FAILED: see Ahead.conflict. DECLINED: this way is closed. Else it fails as write_submit().
+ * Inserts `body` in place of Client.run, provided that the keys which `view` watches are unchanged. `body` has the
+ * run's effects without conditions. On success, view->needs names the new record. The run is not reset.
+ *
+ * Returns CONDITION_FAILED on a conflict, which Ahead.conflict describes, and DECLINED if the run cannot be written
+ * this way. Otherwise it fails like write_submit(). REQUIRES that the run was checked for permissions and shards.
  */
 KV_CHECK Status write_ahead(Client *c, Ahead *view, const Buf *body, uint32_t count);
-/* A step of op_write_commit() that pending_run.c takes, too. */
+/* Writes the operations of a request and their outcome `st` to the audit log, as far as their keys are audited. */
 void write_audit(const WriteRun *run, const WriteRequest *w, Status st);
 
 static inline bool
@@ -102,31 +125,44 @@ op_is_conditional(const Op *op)
 }
 
 /* ---- write_warm_up.c */
-/* No record takes so long from its last check to the log. */
+/* An upper bound on the time from a record's last check to its insertion into the log. */
 #define INSERTION_MS_MAX 60000
 /*
- * Read the keys of conditional operations, and the slots of stamps. Notes how large the values are that requests touch.
- * *hash_expires, if not NULL: one of the keys is a hash that may expire before the insertion.
+ * Reads the keys of the run's conditional operations and the entries of its sessions ahead of apply. Records in each
+ * request how large the values are whose deadlines it changes. Unless hash_expires is NULL, it tells whether one of the
+ * keys is a hash that may expire before the insertion.
  */
 KV_CHECK Status write_warm_up(WriteRun *run, const Submission *record, bool *hash_expires);
-/* write_submit() for such a run. CONDITION_FAILED, if the record is divisible: write its requests apart. */
+/*
+ * Submits like write_submit() a record for which write_warm_up() has found a hash that may expire. If the record is
+ * divisible, CONDITION_FAILED tells the caller to write its requests separately.
+ */
 struct ClientWrite;
 KV_CHECK Status write_before_expiry(struct ClientWrite *w, RecordId *out);
 
 /* ---- write_submit.c */
 typedef struct ClientWrite {
-	Submission record;      /* write_submit() sets its fence */
-	uint64_t checked_epoch; /* rights_refresh() from before its permissions and shards were checked */
-	bool plain;             /* it is no transaction's, so it also waits for the turn of a key */
-	bool holds;             /* kvstore_hold() before the insertion; the caller releases */
-	bool divisible;         /* it has several requests, and the caller can write them apart */
-	bool may_be_early; /* write_submit() may set the ack to ACK_NONE, and then nobody has to wait (rule Z4) */
-	bool early;        /* it has done so */
-	bool over_limit;   /* write_submit() sets it: a size limit has refused the record */
-	bool met_lock;     /* the same: it is BUSY because of a contention lock */
-	/* With Submission.no_sleep: until when it yields to turns, 0 at first. */
+	/* The record to insert. write_submit() sets its fence. */
+	Submission record;
+	/* The access epoch that rights_refresh() returned before the record's permissions and shards were checked. */
+	uint64_t checked_epoch;
+	/* The record is not a transaction's, so it also waits for the contention locks of single keys. */
+	bool plain;
+	/* Call kvstore_hold() before the insertion, so that the outcomes stay readable. The caller releases the hold. */
+	bool holds;
+	/* The record has several requests, and the caller can write them separately. */
+	bool divisible;
+	/* write_submit() may change the ack to ACK_NONE, so that the client is answered before the sync (rule Z4). */
+	bool may_be_early;
+	/* Set by write_submit() if it has changed the ack to ACK_NONE. */
+	bool early;
+	/* Set by write_submit() if a size limit has refused the record. */
+	bool over_limit;
+	/* Set by write_submit() if a contention lock or range lock has blocked a record that may not sleep. */
+	bool met_lock;
+	/* With Submission.no_sleep: points to the time until which the write yields to newly taken locks, 0 at first. */
 	uint64_t *yields_until_ns;
-	/* The requests of a run that the record has, for its note. */
+	/* The requests of the run that the record contains. Their answers go into its outcome record. */
 	const WriteRequest *request;
 	size_t requests;
 } ClientWrite;
@@ -146,46 +182,62 @@ write_of_run(const WriteRun *run, uint32_t generation)
 						  .checked_epoch = run->checked_epoch };
 }
 
-/* Does this node lead in this generation? It waits until what earlier leaders wrote is applied. NOT_LEADER, TIMEOUT. */
+/*
+ * Checks that this node leads in `generation`, and waits until the writes of earlier leaders are applied. Returns
+ * NOT_LEADER if it does not lead, and TIMEOUT if the wait takes too long.
+ */
 KV_CHECK Status write_admit(uint32_t generation, int timeout_ms);
 /*
- * Admit the record, heed size limits, turns and the pace of a move, and submit it. Fails as kvstore_submit(). REQUIRES
- * no read. A pooled client never sleeps here, and is interrupted instead.
+ * Inserts a client's record into the log, after write_admit(), size limits, contention locks and the pacing of a move
+ * have let it pass. Fails like kvstore_submit(). A pooled client never sleeps here: it parks, or needs a borrowed
+ * backend. REQUIRES that no read is open.
  */
 KV_CHECK Status write_submit(ClientWrite *w, RecordId *out);
 /*
- * kvstore_await(), measured for the metrics. Later reads of the client see a weak write (rule A7). NOT_LEADER,
- * only with Client.leader_wait: the next leader has dropped the record, so it is as if write_submit() had refused it.
+ * Waits for a record like kvstore_await(), and measures the wait for the metrics. The client's later reads see the
+ * write even if `ack` is weaker than a quorum (rule A7).
+ *
+ * Only with Client.leader_wait, it returns NOT_LEADER if the next leader has dropped the record. The caller can treat
+ * that like a refusal by write_submit().
  */
 KV_CHECK Status write_await(Client *c, const RecordId *r, Ack ack, uint64_t deadline_ns);
-/* Is this commit one of those whose time is measured? */
+/* Counts a commit, and returns true for the sample of commits whose latency is measured. */
 bool write_is_sampled(void);
-/* Should answers of so many bytes be left to the WAL writer (rule P5)? */
+/* Should the WAL writer send answers of this size after the commit, in place of this backend (rule P5)? */
 bool write_may_delegate(Client *c, size_t bytes);
-/* Have it send Client.out once the record is applied. Client.out is empty afterwards. CLOSED. */
+/*
+ * Has the WAL writer send Client.out once the record is applied, and empties Client.out. Returns CLOSED if the answer
+ * cannot be encrypted.
+ */
 KV_CHECK Status write_delegate(Client *c, const RecordId *r);
 
 /* ---- outcome_log_write.c */
-/* REQUIRES outcome_log_is_on(). kvstore_submit() with the record's note. */
+/* Submits the record like kvstore_submit(), together with its outcome record. REQUIRES outcome_log_is_on(). */
 KV_CHECK Status outcome_log_submit(ClientWrite *w, RecordId *out);
-/* It applies to the next records, and `answer` is not copied. */
+/* Sets the role and the answer that the outcome records of the next writes state. `answer` is not copied. */
 void outcome_log_set_role(RecordRole role, Slice answer);
 
 /* ---- op_lease.c */
-/* May a client's operation with OP_ATTRIBUTES be written? BAD_REQUEST, KEY_TOO_LARGE. */
+/* Checks a client's operation that has OP_ATTRIBUTES. Returns BAD_REQUEST or KEY_TOO_LARGE if it may not be written. */
 KV_CHECK Status lease_check_put(const Op *op);
 
 /* ---- txn_of_run.c */
 /*
- * Write and answer a run with conditions or increments without waiting for apply. *done false: that is not possible
- * now, and nothing has happened. Not OK closes the connection.
+ * Writes and answers a run with conditions or increments without waiting for apply. If *done is false, that is not
+ * possible now, and nothing has happened. On any failure the caller has to close the connection.
  */
 KV_CHECK Status txn_of_run(Client *c, uint32_t generation, bool *done);
 
 /* ---- write_wait.c */
-/* kvstore_await() with ACK_QUORUM, and then the wait for the next leader. It fails as write_await() does. */
+/*
+ * Sleeps until the record is committed or, if this node is deposed, until the next leader has decided its fate. Fails
+ * like write_await().
+ */
 KV_CHECK Status write_sleep_for_outcome(Client *c, const RecordId *r, uint64_t deadline_ns);
-/* The same without the sleep. False: ask again as kvstore_poll() says, but at *again_ns in place of its deadline. */
+/*
+ * Polls for the outcome that write_sleep_for_outcome() would wait for. Returns false if it is not known yet. The caller
+ * then asks again as kvstore_poll() describes, but at *again_ns in place of its deadline.
+ */
 bool write_poll_outcome(Client *c, const RecordId *r, uint64_t *deadline_ns, uint64_t *again_ns,
 						Status *outcome);
 
@@ -197,32 +249,41 @@ held_blocks_writes(const Client *c, uint32_t generation)
 	return c->held.has_record && c->held.generation != generation && c->leader_wait.limit_ms != 0;
 }
 
-/* Take the answer from `mark` on out of Client.out, until the log up to `needs` is applied. OUT_OF_MEMORY. */
+/*
+ * Moves the answer from offset `mark` on out of Client.out, and holds it until the log up to `needs` is applied.
+ * Returns OUT_OF_MEMORY if the answer cannot be stored.
+ */
 KV_CHECK Status held_add(Client *c, size_t mark, uint64_t tag, const RecordId *needs, uint64_t deadline_ns);
-/* The same for a part of Client.run, which is in the log as `record`, or was refused. */
+/* Holds the answers of a part of Client.run. The part is in the log as `record`, unless `refusal` is an error. */
 KV_CHECK Status held_add_part(Client *c, const WritePart *part, Status refusal, const RecordId *record);
-/* In place of kvstore_hold(), for such a part. The second function does nothing while answers are held. */
+/*
+ * These two replace kvstore_hold() and kvstore_release() for a part whose answers are held: they keep the versions from
+ * which its outcomes are read. held_release_versions() does nothing while answers are still held.
+ */
 void held_keep_versions(Client *c);
 void held_release_versions(Client *c);
-/* Wait until the records are settled, and answer nothing. PARKED: the client has parked. */
+/* Waits until the records of the held answers are settled, but sends no answer. Returns PARKED if the client parks. */
 KV_CHECK Status held_await(Client *c, uint64_t deadline_ns);
-/* The part of op_write_commit() for the answers that are held. It gives all of them, or parks. */
+/* Gives all held answers once their records are settled, or parks the client. This is a step of op_write_commit(). */
 KV_CHECK Status op_held_answer(Client *c);
 
 /* ---- op_range.c */
-/* The first place of a slot, as an internal key. After the last slot, it is the end of the keyspace. */
+/* Sets *to to the internal key at which a hash slot begins. The slot after the last gives the end of the keyspace. */
 KV_CHECK Status op_slot_start(Buf *to, uint8_t space, uint32_t slot);
 
 /* ---- write_outcome.c */
 /*
- * REQUIRES a read that began after the record was applied, and versions held since before it was inserted. What became
- * of a request of a run that has conditions or stamps, whose first operation has `version`: a position.
+ * Reads the outcome of a request with conditions or a session. `version` is the log position of its first operation.
+ * REQUIRES a read that began after the record was applied, and versions held since before it was inserted.
  */
 void write_outcome(const WriteRun *run, const WriteRequest *w, uint64_t version, WriteOutcome *out);
-/* Why an operation did not take effect, for people. */
+/* Returns a text for users that says why an operation with this status did not take effect. */
 const char *write_reason(Status st);
 
-/* The ack that a write gets. A node that forwards it needs its version, for the local reads of its client (rule A7). */
+/*
+ * Returns the ack that a write really gets. That is ACK_QUORUM after op_never_answer_early(): a node that forwards the
+ * write needs its version, so that its client's local reads see the write (rule A7).
+ */
 Ack write_ack(Ack asked);
 
 /* Client.own_version, or 0 if a new leader has cut that write off and the log has not grown that far again. */
@@ -232,7 +293,7 @@ own_version_in_log(const Client *c)
 	return c->own_version != 0 && c->own_version < wal_reserved() ? c->own_version : 0;
 }
 
-/* ---- op_shard.c: op_next_own() for a read that is no client's */
+/* ---- op_shard.c: op_next_own() for a snapshot that belongs to no client */
 KV_CHECK Status op_next_own_at(Snapshot *s, uint8_t space, uint32_t *i, Buf *first, Buf *last, bool *found);
 
 #endif

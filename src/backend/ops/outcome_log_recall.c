@@ -2,9 +2,9 @@
  * outcome_log_recall.c - finds out what a forwarded write has done whose answer was lost. Runs in a backend on a
  * leader.
  *
- * Simply repeating the write might do it twice. So each sending, a *try*, has an id, which is logged with its writes
- * in a *note* (backend/outcome_log.h). This file searches the log for those notes. A *fence* makes the log refuse a
- * delayed copy of the try, which could otherwise arrive after the search.
+ * Simply repeating the write might do it twice. So each sending, a *try*, has an id, which is logged with its writes in
+ * an *outcome record* (backend/outcome_log.h). This file searches the log for those records. A *fence* makes the log
+ * refuse a delayed copy of the try, which could otherwise arrive after the search.
  *
  * The id contains a log position, RequestId.since, and a leader accepts a try only if that lies in its own Raft term.
  * So the search can begin there, and end where the next term begins. It also means that only a try of the present term
@@ -21,7 +21,7 @@
 #include "storage/level.h"
 
 #define WAIT_MS 5000
-/* A read of history pins memtables (rule A6), so a new one begins after so much log. */
+/* A read of history pins memtables (rule A6), so the search begins a new read after this much log. */
 #define READ_BYTES ((Lsn) 4 << 20)
 
 typedef struct Search {
@@ -29,7 +29,8 @@ typedef struct Search {
 	OutcomeVisit visit;
 	void *arg;
 	Lsn at, until;
-	uint64_t time; /* the log time at `at`; 0: the search has not begun */
+	/* The log time at position `at`, or 0 if the search has not begun. */
+	uint64_t time;
 } Search;
 
 Status
@@ -47,7 +48,10 @@ outcome_log_lacks_answer(OutcomeEntryKind kind)
 
 /* ---- the fence */
 
-/* A writer that has passed the old fence inserts its record before this one, or looks at the fence again (rule G1). */
+/*
+ * Raises the fence against a delayed copy of the try, and logs a record. A writer that has passed the old fence inserts
+ * its record before this one, or looks at the fence again (rule G1).
+ */
 static Status
 raise_fence(const RequestId *id, uint32_t generation)
 {
@@ -65,7 +69,7 @@ raise_fence(const RequestId *id, uint32_t generation)
 	return st;
 }
 
-/* Afterwards this node has applied each record that the try will ever have. */
+/* Ends a forwarded try for good. Afterwards this node has applied each record that the try will ever have. */
 static Status
 end_try(const RequestId *id)
 {
@@ -80,7 +84,7 @@ end_try(const RequestId *id)
 
 /* ---- the search */
 
-/* What apply has made of the entry's operations, which are the next ones of *ops. */
+/* Reads the outcome of an entry's operations, which are the next ones in *ops, from the applied store. */
 static Status
 read_outcome(const OutcomeEntry *e, Reader *ops, uint64_t version, WriteOutcome *out)
 {

@@ -1,11 +1,11 @@
 /*
  * outcome_log_write.c - logs request ids and answers together with writes. Runs in a backend on a leader.
  *
- * A sender that loses an answer has to learn whether its write was done. So each record of a request with an id gets
- * a *note*, from which any later leader can rebuild the answer (backend/outcome_log.h).
+ * A sender that loses an answer has to learn whether its write was done. So each record of a request with an id gets an
+ * *outcome record*, from which any later leader can rebuild the answer (backend/outcome_log.h).
  *
- * Only a prefix of a pipeline's records may survive a failover. So each note also has the answers of the requests since
- * the last one: a read that came before a surviving write must not run again after it (rule N3).
+ * Only a prefix of a pipeline's records may survive a failover. So each outcome record also has the answers of the
+ * requests since the last one: a read that came before a surviving write must not run again after it (rule N3).
  */
 #include <stdlib.h>
 
@@ -16,7 +16,7 @@
 #include "ops_internal.h"
 #include "storage/level.h"
 
-/* Larger buffers are freed when a try ends. */
+/* The buffers of the outcome log are freed when a try ends, if they together are larger than this. */
 #define KEEP_BYTES 4096
 #define UNKNOWN_WAIT_MS 10000
 
@@ -71,7 +71,7 @@ outcome_log_free(Client *c)
 	c->outcome_log = NULL;
 }
 
-/* From a byte of this client's input to that of the pipeline which the sender knows. */
+/* Converts an offset in this client's input to the offset in the pipeline that the sender knows. */
 static uint32_t
 offset_in_pipeline(const OutcomeLog *n, size_t end)
 {
@@ -79,8 +79,8 @@ offset_in_pipeline(const OutcomeLog *n, size_t end)
 }
 
 /*
- * A recall says so if an answer is missing, so any of them may be dropped. The older ones go first, because so many
- * bytes have been sent off already.
+ * A recall reports a missing answer, so any answer may be dropped here. The older ones go first, because that many
+ * bytes have already been sent off.
  */
 void
 outcome_log_keep_answers(size_t end, Slice answers)
@@ -117,7 +117,7 @@ outcome_log_set_role(RecordRole role, Slice answer)
 	my_client->outcome_log->answer = answer;
 }
 
-/* ---- notes in records of their own */
+/* ---- outcome records that are logged alone */
 
 static Status
 begin_note(OutcomeLog *n, bool is_alone)
@@ -211,9 +211,9 @@ outcome_log_commit_in_place_of_answer(Slice bytes)
 	return ST_OK;
 }
 
-/* ---- the note of a client's record */
+/* ---- the outcome record that goes with a client's writes */
 
-/* The record of op_write_one() or write_ahead() belongs to the request that runs now. */
+/* Returns the entry for the request that runs now, to which a record of op_write_one() or write_ahead() belongs. */
 static OutcomeEntry
 entry_of_present(const OutcomeLog *n)
 {
@@ -242,7 +242,7 @@ last_entry(const OutcomeLog *n, const ClientWrite *w)
 	return e.end == n->continues_at ? (OutcomeEntry){ .kind = OUTCOME_ENTRY_UNKNOWN, .end = e.end } : e;
 }
 
-/* The values that a record touches count as a part of it (storage/op.h). */
+/* Does the outcome record fit into the write's log record? Values whose deadlines change count, too (storage/op.h). */
 static bool
 has_room(const ClientWrite *w, size_t note_bytes)
 {

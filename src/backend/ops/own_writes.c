@@ -21,7 +21,8 @@ typedef struct HandedWrite {
 
 struct RecentWrites {
 	uint32_t generation;
-	uint64_t count; /* of all records in this generation; the newest ones are in the ring */
+	/* How many records the client has written in this generation. The newest of them are in the ring. */
+	uint64_t count;
 	struct {
 		Lsn position;
 		uint32_t ops;
@@ -48,7 +49,8 @@ void
 own_writes_list(OwnWrites *out)
 {
 	const struct RecentWrites *noted = my_client->own_writes;
-	Lsn applied = kvstore_applied(); /* before the generation: rule G3 */
+	/* The applied position has to be read before the generation (rule G3). */
+	Lsn applied = kvstore_applied();
 
 	out->n = 0;
 	if (noted == NULL || wal_generation() != noted->generation)

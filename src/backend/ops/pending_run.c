@@ -13,7 +13,9 @@
 #include "port/clock.h"
 #include "contention_lock.h"
 
-/* Until a delegated answer has left, the connection gets no other. So none is delegated while syncs take so long. */
+/*
+ * No answer is left to the WAL writer while syncs take this long, because the connection gets no other one meanwhile.
+ */
 #define DELEGATE_SYNC_MS 10
 #define ANSWER_BYTES 256
 

@@ -15,9 +15,12 @@
 #include "storage/scan_credit.h"
 #include "storage/part_keys.h"
 
-/* A scan seeks in every level, whereas filters spare a point read most of them. So it needs some parts to pay. */
+/* A scan pays only for at least this many parts: it seeks in every level, whereas filters spare a point read most. */
 #define PARTS_MIN 16
-/* A window opens after so many reads, each at most NEAR from the one before, and is AHEAD_FACTOR times as long. */
+/*
+ * A window is copied after STEPS_MIN reads in a row, each at most NEAR from the one before. It is AHEAD_FACTOR times as
+ * long as that series of reads.
+ */
 #define STEPS_MIN 8
 #define NEAR UINT64_C(4)
 #define AHEAD_FACTOR 4
@@ -28,18 +31,20 @@
 #define ROWS_PER_SCAN 1024
 #define ROW_BYTES_PER_SCAN ((size_t) 256 << 10)
 #define ROWS_BLOCK_BYTES 32768
-#define SLOTS_SPARE 1024 /* the snapshot may have more fields than the transaction sees */
+/* Extra room in the index of slots, because the snapshot may have more fields than the transaction sees. */
+#define SLOTS_SPARE 1024
 #define PREFETCH_SLOTS 8
 
-/* storage/scan_credit.h: what a scan has at first, and what it earns for each point read that it saves. */
+/* The credit (storage/scan_credit.h) that a scan has at first, and what it earns for each point read that it saves. */
 #define CREDIT_FIRST 64
 #define CREDIT_OF_READ INT64_C(4)
-/* backend/work.h */
+/* The cost of one scanned part, in the units of backend/work.h. */
 #define WORK_SCANNED (WORK_LOOK_UP / 16)
 #define COPIES_PER_CHECK 64
 
 typedef struct WindowPosition {
-	uint32_t at, len; /* at 0: the window lacks it */
+	/* The offset and length of a value in PartWindow.bytes. If `at` is 0, the window lacks that part. */
+	uint32_t at, len;
 } WindowPosition;
 
 typedef struct CopiedRow {
@@ -50,7 +55,7 @@ typedef struct CopiedRow {
 
 /* ---- scans and memory */
 
-/* The parts of the read's kind from the name `from` up to `to`. An empty `to` means all further ones. */
+/* Opens a scan of the parts of the read's kind, from the name `from` up to `to`. An empty `to` means no upper bound. */
 static Status
 open_scan(const PartRead *read, Slice from, Slice to, int64_t *credit, Scan **scan)
 {
@@ -78,7 +83,7 @@ name_in(const PartRead *read, const Entry *e)
 	return slice_after(e->key, read->prefix.len + 1);
 }
 
-/* Count what the copies take now. Would there be room for so much more? */
+/* Counts the copies' present memory for the command, and returns whether there is room for `more` bytes. */
 static bool
 has_room(ReadAhead *a, size_t more)
 {
@@ -110,7 +115,7 @@ place_in(const PartWindow *w, uint64_t number)
 	return (WindowPosition *) (void *) w->bytes.data + (number - w->first);
 }
 
-/* NOT_FOUND: it has all. BUSY: more would not pay. */
+/* Copies a scan's parts into the window. Returns NOT_FOUND if it has copied all, and BUSY if more would not pay. */
 static Status
 copy_numbered(PartWindow *w, const PartRead *read, Scan *scan, int64_t *credit)
 {
@@ -148,7 +153,7 @@ fill_window(PartWindow *w, const PartRead *read, uint64_t first, uint64_t span)
 	return work_go_on(read->client, span * WORK_SCANNED + w->bytes.len);
 }
 
-/* The walk has left the window. It moves on in the walk's direction, unless that has not paid lately. */
+/* Moves the window to a read outside of it, in the direction of the reads, unless copying has not paid lately. */
 static Status
 move_window(ReadAhead *a, const PartRead *read, uint64_t number)
 {
@@ -211,7 +216,7 @@ make_index(ReadAhead *a, Buf *index, size_t places)
 	return true;
 }
 
-/* BUSY: it cannot be kept. If it is damaged, its point read says so. */
+/* Copies one field. Returns BUSY if it cannot be kept. If the field is damaged, its point read reports that. */
 static Status
 keep_row(TableRows *t, Slice name, Slice value)
 {
@@ -233,7 +238,10 @@ keep_row(TableRows *t, Slice name, Slice value)
 	return ST_OK;
 }
 
-/* One scan, from the row after the last one that was kept. NOT_FOUND: it has all. BUSY: more would not pay. */
+/*
+ * Copies fields in one scan, starting after the last one that was kept. Returns NOT_FOUND if all are copied, BUSY if
+ * more would not pay, and OK if another scan should follow.
+ */
 static Status
 copy_rows(TableRows *t, const PartRead *read, int64_t *credit)
 {
@@ -277,7 +285,7 @@ load_rows(ReadAhead *a, const PartRead *read)
 	return st == ST_NOT_FOUND || st == ST_BUSY ? ST_OK : st;
 }
 
-/* The address seeds the hash, so that no client can choose names that collide. */
+/* Returns the bucket of a name in the index. The table's address seeds the hash, so no client can choose collisions. */
 static const CopiedRow **
 place_of_name(const TableRows *t, Slice name)
 {
@@ -289,7 +297,9 @@ place_of_name(const TableRows *t, Slice name)
 	return &index[i];
 }
 
-/* Only a complete scan can tell that a field is absent. */
+/*
+ * Are all fields copied and indexed by name? Builds the index if needed. Only then can a field be known to be absent.
+ */
 static bool
 knows_all_names(ReadAhead *a)
 {
@@ -307,7 +317,10 @@ knows_all_names(ReadAhead *a)
 	return true;
 }
 
-/* The first field stays a point read. So a walk, which reads each slot before its field, needs no index of names. */
+/*
+ * Answers the read of a field from the copies. The first field stays a point read. So a command that reads each slot
+ * before its field needs no index of names.
+ */
 static Status
 get_field(ReadAhead *a, PartRead *read)
 {
@@ -376,7 +389,7 @@ read_ahead_get(ReadAhead *a, PartRead *read)
 
 	if (is_due)
 		KV_TRY(work_go_on(read->client, WORK_LOOK_UP));
-	/* The command may need their memory meanwhile. */
+	/* Drop the copies if the command needs their memory by now, or if they are from another snapshot. */
 	if ((is_due && !has_room(a, 0)) || (a->at != 0 && a->at != read->client->snapshot.at)) {
 		read_ahead_free(a);
 		return ST_OK;

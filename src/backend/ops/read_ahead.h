@@ -14,17 +14,20 @@
 #include "backend/client.h"
 #include "types/parts.h"
 
-/* The slots or elements with the numbers [first, first + span). A collection has only one of these kinds. */
+/* Copies of a collection's numbered parts [first, first + span). These are slots or elements, never both. */
 typedef struct PartWindow {
 	uint64_t first, span;
 	uint64_t last_read;
 	bool rises;
-	uint64_t steps; /* so many reads in a row were near the one before */
-	uint64_t pause; /* so many reads outside of the window make no scan */
-	Buf bytes;      /* where each value is, and then the values */
+	/* How many reads in a row were near the one before. */
+	uint64_t steps;
+	/* This many further reads outside of the window do not start a scan. */
+	uint64_t pause;
+	/* The position of each value, followed by the values. */
+	Buf bytes;
 } PartWindow;
 
-/* The fields of a table. Each names its slot, so they also answer for the slots. */
+/* Copies of the fields of a hash, set or sorted set. Each field names its slot, so they answer reads of slots, too. */
 typedef struct TableRows {
 	enum { ROWS_UNWANTED, ROWS_WANTED, ROWS_SOME, ROWS_ALL } state;
 	uint64_t slots;
@@ -34,33 +37,45 @@ typedef struct TableRows {
 	const struct CopiedRow *of_last_slot;
 } TableRows;
 
-/* All zeros at first. */
+/* The parts of one collection that were copied ahead for a command. It begins zeroed. */
 typedef struct ReadAhead {
 	PartWindow window;
 	TableRows rows;
-	Lsn at;        /* of the snapshot */
-	size_t memory; /* that backend/work.h counts */
+	/* The log position of the snapshot from which the copies were made. */
+	Lsn at;
+	/* The bytes of the copies that are counted against the command's memory limit (backend/work.h). */
+	size_t memory;
 	uint32_t served;
 } ReadAhead;
 
 typedef struct PartRead {
 	Client *client;
-	Slice prefix; /* of the generation */
+	/* The key prefix of the collection's parts. */
+	Slice prefix;
 	PartKind kind;
 	Slice name;
-	uint64_t upcoming; /* as in Parts */
-	bool is_known;     /* the result: the copies have answered, with this value or NOT_FOUND */
-	Slice value;       /* it lives until the next call */
+	/* A hint, as in Parts: this element is the first of `upcoming` with consecutive numbers that will be read. */
+	uint64_t upcoming;
+	/* Set by read_ahead_get() if the copies have answered the read, either with `value` or with NOT_FOUND. */
+	bool is_known;
+	/* The part's value, which lives until the next call of read_ahead_get(). */
+	Slice value;
 } PartRead;
 
-/* The command is about to read so many of the `count` fields of its table. */
+/* Announces that the command is about to read `fields` of the `count` fields of its collection. */
 void read_ahead_expect(ReadAhead *a, uint64_t fields, uint64_t count);
 
-/* Call it for each read. False: read_ahead_get() has nothing to say, which is the case for all short commands. */
+/*
+ * Records a read of a part, and has to be called for each. Returns false if read_ahead_get() would not help, as for all
+ * short commands.
+ */
 bool read_ahead_note(ReadAhead *a, const PartRead *read);
-/* REQUIRES that the command sees this part as the snapshot has it. It may renew the read. */
+/*
+ * Tries to answer a read from the copies, and may scan for more first, which may renew the client's read. REQUIRES that
+ * the command sees this part as the snapshot has it.
+ */
 KV_CHECK Status read_ahead_get(ReadAhead *a, PartRead *read);
-/* It is as at first afterwards. */
+/* Frees the copies, and resets *a so that it can be used again. */
 void read_ahead_free(ReadAhead *a);
 
 #endif

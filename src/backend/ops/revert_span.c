@@ -3,10 +3,10 @@
  *
  * A *revert* ("kvctl restore --at") sets a range of keys back to their old versions. The range may be large and lie on
  * several shards. So the client asks for one bounded step at a time, with a cursor, and a step covers only keys of the
- * shard that owns the cursor's position (*place*).
+ * shard that owns the cursor's sort key.
  *
  * Nodes route the request as if the cursor were a key. If keys are hashed, the cursor therefore begins with a {tag},
- * found by trial, that hashes to the slot of its place.
+ * found by trial, that hashes to the slot of that sort key.
  */
 #include "revert_span.h"
 
@@ -15,7 +15,8 @@
 #include "storage/range.h"
 #include "storage/shard.h"
 
-#define TAG_SIZE 8 /* with its braces */
+/* The length of a cursor's {tag}, including its braces. */
+#define TAG_SIZE 8
 #define LETTERS 26
 
 static uint16_t
@@ -54,7 +55,7 @@ put_slot(Buf *out, uint8_t space, uint32_t slot)
 	return buf_set(out, slot < SHARD_SLOTS ? slice_of(key, sizeof key) : range_space_end(space));
 }
 
-/* The internal keys [first, last) among which the wanted ones are. */
+/* Sets the range of internal keys [first, last) that contains all keys to be reverted. */
 static Status
 wanted_bounds(const Revert *r, Buf *first, Buf *last)
 {
@@ -159,7 +160,10 @@ revert_span_find(Client *c, const Revert *r, RevertSpan *span)
 	return ST_OK;
 }
 
-/* The other shards take no step for Revert.shard, so nobody would restore what it has given away. */
+/*
+ * Returns SNAPSHOT_GONE if wanted keys have left this shard since the past snapshot. With Revert.shard the other shards
+ * take no step, so those keys would never be restored.
+ */
 static Status
 check_none_left(Client *c, const Revert *r, RevertSpan *all, RevertSpan *then)
 {
@@ -188,7 +192,7 @@ revert_span_check(Client *c, const Revert *r, const RevertSpan *span)
 	RevertSpan all = { 0 }, then = { 0 };
 	Status st;
 
-	/* A read finds the empty store there, so an undo would take every key for a new one. */
+	/* A read before the first log position finds the empty store, so an undo would take every key for a new one. */
 	if (!r->at_time && shard_position(r->at) < wal_first_lsn(kvstore_control()))
 		return status_fail(
 			ST_SNAPSHOT_GONE,

@@ -14,7 +14,7 @@ typedef struct TextWalk {
 	void *arg;
 } TextWalk;
 
-/* One walk from *from on, which moves. NOT_FOUND: it is over. BUSY: go on in a new read. */
+/* Scans from *from on, and advances it. Returns NOT_FOUND at the end, and BUSY if the scan needs a new read. */
 static Status
 walk_some(Snapshot *s, Buf *from, const TextWalk *w)
 {
@@ -51,7 +51,7 @@ walk(Snapshot *s, Slice digest, const TextWalk *w)
 	return st == ST_NOT_FOUND ? ST_OK : st;
 }
 
-/* ScriptTextVisit */
+/* A ScriptTextVisit that adds up the texts, and ends the scan after SCRIPT_TEXTS_COUNTED_MAX of them. */
 static Status
 count_text(void *arg, Slice digest, const Entry *e)
 {
@@ -79,7 +79,8 @@ script_texts_emit(StatsEmit emit, void *arg)
 	kvstore_begin_read(&s, 0);
 	st = script_texts_measure(&s, &texts);
 	kvstore_end_read();
-	if (st != ST_OK) /* a node with a damaged table still has to tell its other metrics, which report that */
+	/* A node with a damaged table still has to emit its other metrics, which report the damage. */
+	if (st != ST_OK)
 		return ST_OK;
 	KV_TRY(emit(arg, "script.stored", texts.count));
 	return emit(arg, "script.stored_bytes", texts.bytes);

@@ -21,7 +21,7 @@ typedef struct Hint {
 
 static Hint *hints;
 
-/* Where the list has the table of this shard, or else its end. */
+/* Returns the link to this shard's hint in the list, or the link at the end of the list if there is none. */
 static Hint **
 hint_of(uint16_t shard)
 {
@@ -48,7 +48,7 @@ shard_hints_forget(void)
 		drop(&hints);
 }
 
-/* The table is that of `asked`, or without one, the encoded one. */
+/* Stores a shard's ownership table as a hint. The table is fetched from `asked` or, if that is NULL, decoded. */
 static Status
 add_hint(const ShardInfo *asked, Slice encoded)
 {

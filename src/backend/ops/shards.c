@@ -6,7 +6,7 @@
  * could log them. So it saves the configured map in a file, the *plan*. The first leader logs the map and the table
  * from there, which *founds* the shard. The file stays, but from then on the logged map counts. It is little-endian:
  *
- *   u32 checksum of all behind it, u16 format 1, u16 this shard's id, then the map
+ *   u32 checksum of all after it, u16 format 1, u16 this shard's id, then the map
  */
 #include "backend/shards.h"
 
@@ -41,28 +41,40 @@
 #define PLAN_MAX 1048576
 
 /*
- * A try, and how long a client waits for the founding; then it is told that the server starts. Short, since whoever
- * asks whether the server lives waits, too.
+ * FOUND_MS is the timeout of one try to found the shard. A client waits WAIT_MS for the founding, and is then told that
+ * the server is starting. Both are short, because health checks wait, too.
  */
 #define FOUND_MS 500
 #define WAIT_MS 500
-#define PAUSE_US 10000 /* between two looks */
-/* Writes wait so long for a rejoin. Then they are refused at once for a while, so that a pipeline ends. */
+/* The pause between two polls while a client waits for the founding or a rejoin. */
+#define PAUSE_US 10000
+/*
+ * Writes wait REJOIN_WAIT_MS for a restored shard to rejoin. Then they are refused at once for REJOIN_REFUSE_MS, so
+ * that a pipeline ends.
+ */
 #define REJOIN_WAIT_MS 1000
 #define REJOIN_REFUSE_MS 3000
 
-enum { SETTING_AUTO, SETTING_ORDERED, SETTING_HASHED }; /* of `placement` */
+/* The values of the setting `placement`. */
+enum { SETTING_AUTO, SETTING_ORDERED, SETTING_HASHED };
 
-static ShardMap map;                         /* points into map_bytes */
-static ShardMap database_map[CUT_DATABASES]; /* so do these */
-static uint32_t divided; /* a bit for each database that the map gives to several shards */
+/* This process's copy of the shard map. It points into map_bytes. */
+static ShardMap map;
+/* The map of each database alone. These point into map_bytes, too. */
+static ShardMap database_map[CUT_DATABASES];
+/* Has a bit for each database that the map divides among several shards. */
+static uint32_t divided;
 static Buf map_bytes;
-static uint64_t map_of;                /* the table's number when it was read */
-static uint64_t map_version;           /* of the key */
-static CLIENT_STATE bool looked_early; /* before a restored shard had stored its new map */
+/* The number of the ownership table at the time when the map was read. */
+static uint64_t map_of;
+/* The version of the key from which the map was read. */
+static uint64_t map_version;
+/* The map was read before a restored shard had stored its new one. */
+static CLIENT_STATE bool looked_early;
 static uint16_t self;
 static bool apart, grew;
-static bool has_database_keys; /* as of the table with the number map_of */
+/* Whether databases other than 0 have keys, as of the ownership table with the number map_of. */
+static bool has_database_keys;
 
 static Slice
 map_key(void)
@@ -78,7 +90,7 @@ wants_plan(void)
 	return config.shards[0] != '\0' || config.placement == SETTING_HASHED;
 }
 
-/* For `placement = hashed` alone. The shard gets its addresses when it is founded. */
+/* Encodes a map of one shard, for `placement = hashed` without `shards`. It gets its addresses when it is founded. */
 static Status
 put_single_shard(Buf *out)
 {
@@ -139,7 +151,8 @@ shards_keep_plan(void)
 	Buf plan = { 0 };
 	Status st;
 
-	if (!wants_plan()) { /* an initialisation that was cut off may have left one */
+	/* An initialisation that was cut off may have left a plan file. */
+	if (!wants_plan()) {
 		st = fs_unlink(PLAN_FILE);
 		return st == ST_NOT_FOUND ? ST_OK : st;
 	}
@@ -168,7 +181,7 @@ shards_settings_count(void)
 	return same;
 }
 
-/* NOT_FOUND: there is none. *bytes is to be freed, *m points into it. */
+/* Reads the plan file. Returns NOT_FOUND if there is none. On success the caller frees *bytes, into which *m points. */
 static Status
 read_plan(char **bytes, ShardMap *m, uint16_t *id)
 {
@@ -236,8 +249,10 @@ write_map(uint32_t generation, const ShardMap *m, int timeout_ms)
 static Status
 found(uint32_t generation)
 {
-	static Ownership table;      /* large */
-	static uint32_t inserted_in; /* the generation in which this process has logged it */
+	/* The table is too large for the stack. */
+	static Ownership table;
+	/* The generation in which this process has logged the table. */
+	static uint32_t inserted_in;
 	int timeout_ms = my_client->pooled ? 0 : FOUND_MS;
 	ShardMap m = { 0 };
 	char *bytes;
@@ -262,7 +277,7 @@ found(uint32_t generation)
 	return st;
 }
 
-/* Another process may be faster, here or on another node: what counts is that there is a table. */
+/* Founds the shard, or waits briefly until it has an ownership table. Another process or node may be faster. */
 static void
 wait_for_founding(void)
 {
@@ -282,10 +297,12 @@ wait_for_founding(void)
 		} else {
 			replstate_leader_address(leader);
 			if (leader[0] != '\0')
-				return; /* requests that need the leader find it founding the shard */
+				/* Requests that need the leader go there, and it founds the shard. */
+				return;
 		}
 		if (my_client->pooled)
-			return; /* it parks in shards_park() */
+			/* A pooled client parks in shards_park() instead. */
+			return;
 		if (shard_number() == SHARD_AWAITED)
 			procslot_sleep(procslot_prepare_sleep(), PAUSE_US);
 	}
@@ -311,7 +328,10 @@ is_undecided(void)
 	return claim_state() == CLAIM_UNCHECKED || claim_state() == CLAIM_WAITS;
 }
 
-/* The check takes a moment after a start. A process waits for it once, and not for long. */
+/*
+ * Waits for the check that this directory may act as its shard, which takes a moment after a start. A process waits
+ * only once, and at most WAIT_MS.
+ */
 static Status
 wait_for_claim(void)
 {
@@ -329,7 +349,8 @@ wait_for_claim(void)
 			return client_park_for_ms(my_client, PAUSE_US / 1000);
 		procslot_sleep(procslot_prepare_sleep(), PAUSE_US);
 	}
-	if (restored && shard_number() != number) /* the request's snapshot may show ranges that have left */
+	/* The request's snapshot may show ranges that have left. */
+	if (restored && shard_number() != number)
 		return status_fail(ST_STARTING, "this shard has just rejoined the others: try again");
 	return ST_OK;
 }
@@ -358,7 +379,8 @@ shards_serves(void)
 	if (is_undecided())
 		KV_TRY(wait_for_claim());
 	KV_TRY(claim_serves());
-	if (looked_early && config.shard_addresses[0] != '\0') /* this map would lead to the originals */
+	/* The map that was read would lead to the original shards, and not to the restored ones. */
+	if (looked_early && config.shard_addresses[0] != '\0')
 		return status_fail(ST_STARTING, "the shards have just got their new addresses: try again");
 	return ST_OK;
 }
@@ -435,7 +457,7 @@ shards_apart(void)
 	return apart;
 }
 
-/* As if there were no other shard. */
+/* Reduces this process's map to the shard `id` with all keys, as if there were no other shard. */
 static Status
 leave_self(uint16_t id)
 {
@@ -527,7 +549,8 @@ shards_look_again(void)
 	if (read_map(table->self) == ST_OK && (number == map_of || grew || table->placement == PLACEMENT_HASHED ||
 										   map_has_database_keys(&has_database_keys) == ST_OK)) {
 		map_of = number;
-		self = table->self; /* whoever finds it set goes on to look into the map */
+		/* `self` is set only now, because code that finds it set goes on to look into the map. */
+		self = table->self;
 	} else
 		elog(LOG_LEVEL_WARNING, "the map of shards cannot be read: %s", status_detail());
 }
@@ -572,7 +595,7 @@ is_served(const OwnedRange *r)
 	return r->state == RANGE_OWNED || r->state == RANGE_LEAVING;
 }
 
-/* The table knows of a move before the map does. */
+/* The ownership table is checked, too, because it knows of a move before the map does. */
 bool
 shards_database_is_whole(int database)
 {
@@ -611,7 +634,10 @@ shards_self(void)
 	return self;
 }
 
-/* What this shard has given away or got since the map was made, its own table knows. 0: the map tells. */
+/*
+ * Returns the owner of a sort key by this shard's ownership table, if the table knows a later move than `move`. Returns
+ * 0 if the map has to tell.
+ */
 static uint16_t
 owner_by_table(const Cut *place, uint64_t move)
 {
@@ -634,7 +660,7 @@ owner_by_table(const Cut *place, uint64_t move)
 	}
 }
 
-/* REQUIRES a table. */
+/* Returns the last move of a sort key that this shard's ownership table knows. REQUIRES that there is a table. */
 static uint64_t
 last_own_move(const Cut *place)
 {
@@ -651,7 +677,9 @@ true_owner(Cut place)
 	const ShardRange *r = shard_map_ranges(&map, &ranges);
 	const ShardInfo *newer;
 
-	/* A copy refuses the request itself: what is meant for it must not reach the running shards. */
+	/*
+	 * A copied data directory refuses the request itself: what is meant for the copy must not reach the running shards.
+	 */
 	if (shards_check_directory() != ST_OK && shard_map_shard(&map, self) != NULL)
 		return shard_map_shard(&map, self);
 	r += shard_map_find(&map, slice_of(NULL, 0), cut_slice(&place));
@@ -681,7 +709,8 @@ shards_owner_of_sort_key(Slice place, int database)
 bool
 shards_node_is_down(const ShardInfo *s, unsigned place)
 {
-	static Coordinator home; /* few clients ask, so only they have all of map_bytes decoded */
+	/* Few clients ask this, so only they have all of map_bytes decoded. */
+	static Coordinator home;
 	static uint64_t coordinator_version;
 
 	if (coordinator_version != map_version && coordinator_decode(&home, slice_buf(&map_bytes)) != ST_OK)

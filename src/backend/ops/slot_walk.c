@@ -11,7 +11,7 @@
 #include "storage/prefetch.h"
 #include "storage/part_keys.h"
 
-/* A walk reads so many times as far ahead as it has come, so a short one wastes little. */
+/* The prefetch reaches this many times as far ahead as the command has come, so a short walk wastes little. */
 #define AHEAD_FACTOR 4
 
 typedef struct Ahead {
@@ -28,7 +28,7 @@ add_part(Ahead *a, PartKind kind, Slice name)
 		   prefetch_add(&a->parts, slice_buf(&a->key), true);
 }
 
-/* False: the table has no such slot, or the prefetch is full. */
+/* Adds the parts of a slot's field to the prefetch. Returns false if there is no such slot, or the prefetch is full. */
 static bool
 add_slot(Ahead *a, const SlotWalk *w, uint64_t slot)
 {

@@ -12,15 +12,21 @@
 #include "storage/kvstore.h"
 #include "types/parts.h"
 
-/* All zeros before the first read. */
+/* Tracks whether a command reads the slots of a collection in order. It is zeroed before the first read. */
 typedef struct SlotWalk {
-	uint64_t slot;       /* that was read last */
-	uint64_t steps;      /* to a neighbouring slot, without a jump */
-	uint64_t prefetched; /* the parts of all steps below this one were asked for */
+	/* The slot that was read last. */
+	uint64_t slot;
+	/* How many reads in a row went to a neighbouring slot. */
+	uint64_t steps;
+	/* The parts for all steps below this one have been prefetched. */
+	uint64_t prefetched;
 	bool reads_fields, reads_values, reads_deadlines;
 } SlotWalk;
 
-/* Call it before each read of a part with this prefix. REQUIRES a read. Entries of earlier lookups become invalid. */
+/*
+ * Records a read of a part, and may prefetch the next fields. Call it before each read of a part with this prefix.
+ * Entries of earlier lookups become invalid. REQUIRES an open read.
+ */
 void slot_walk_note(SlotWalk *w, const Snapshot *s, Slice prefix, PartKind kind, Slice name);
 
 #endif

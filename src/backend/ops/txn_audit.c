@@ -14,17 +14,23 @@
 #include "txn_parts.h"
 #include "types/collection.h"
 
-/* Of the first thousand further keys and parts, one in so many has to be real progress; and of all, one in so many. */
+/*
+ * Of the keys and parts used since the last audit, one in REAL_PART_OF_FIRST of the first FIRST_USED has to be real
+ * progress, and one in REAL_PART of all.
+ */
 #define FIRST_USED 1000
 #define REAL_PART_OF_FIRST 8
 #define REAL_PART 64
-/* Whether a blindly written entry was stored takes a lookup. One in so many is looked up, and stands for the others. */
+/* Only a lookup tells whether an entry that was written unread existed. One in this many is looked up as a sample. */
 #define SAMPLED_PART 16
 
 typedef struct Tally {
-	size_t stored; /* keys and parts that existed before the transaction */
-	size_t left;   /* new ones that it would leave */
-	size_t absent; /* keys that it has only found absent, as a search for orphans does */
+	/* Counts the keys and parts that existed before the transaction. */
+	size_t stored;
+	/* Counts the new keys and parts that the transaction would leave behind. */
+	size_t left;
+	/* Counts the keys that the transaction has only found absent, as a search for orphans does. */
+	size_t absent;
 	Buf key;
 } Tally;
 
@@ -59,7 +65,10 @@ tally_key(Txn *t, size_t number, Tally *tally)
 	return ST_OK;
 }
 
-/* The parts of a collection that was deleted or replaced are never written. */
+/*
+ * Sets *named if the transaction writes a head that refers to this generation. If not, the collection was deleted or
+ * replaced, and its parts are never written.
+ */
 static Status
 is_named_by_its_head(const Txn *t, const TxnGeneration *g, Buf *scratch, bool *named)
 {
@@ -106,7 +115,10 @@ tally_all(Txn *t, Tally *tally)
 	return ST_OK;
 }
 
-/* A script may build something large, and then use it up. So a fall counts as well, until there is a new rise. */
+/*
+ * Returns the progress since the last audit. A script may build something large, and then use it up. So a fall of
+ * `real` counts as well, until there is a new rise.
+ */
 static size_t
 gain_since(TxnAudit *last, size_t real)
 {

@@ -3,8 +3,8 @@
  *
  * It is logged as a *chain*: adjacent records that take effect together (storage/chain.h). Transactions are optimistic,
  * and this one runs for seconds, so on busy keys each attempt would meet a conflict until its time is over.
- * txn_growth.c therefore notices early that it grows, takes a lock (*turn*) that makes other writers of its keys wait,
- * and gives it more time while it makes progress. txn_chain.c checks it for conflicts, and writes it.
+ * txn_growth.c therefore notices early that it grows, takes a range lock that makes other writers of its keys wait, and
+ * gives it more time while it makes progress. txn_chain.c checks it for conflicts, and writes it.
  */
 #ifndef BACKEND_TXN_LARGE_H
 #define BACKEND_TXN_LARGE_H
@@ -18,62 +18,91 @@ typedef struct LargeRuns {
 	RangeRuns *ranges;
 	uint64_t began_ns;
 	int timeout_ms;
-	bool has_grown;  /* an attempt was large */
-	RangeCheck read; /* a few ranges that contain all keys which they have read */
+	/* One of the request's attempts has grown large. */
+	bool has_grown;
+	/* A few ranges that cover all keys which the attempts have read. */
+	RangeCheck read;
 	Buf scratch;
-	/* Attempts run `lead_ms` in the future (rule V8). The last one ran as of the log time `at_ms`; 0: as of now. */
+	/*
+	 * Attempts run as of a log time `lead_ms` in the future, so that expiring keys do not defeat them (rule V8).
+	 * `at_ms` is that time for the last attempt, or 0 if it ran as of the present.
+	 */
 	uint64_t at_ms, lead_ms;
 } LargeRuns;
 
-/* What txn_audit_progress() has found last. */
+/* The counts from the last call of txn_audit_progress(), with which the next call compares. */
 typedef struct TxnAudit {
-	size_t used, real; /* all keys and parts, and those that count as progress */
+	/* `used` counts all keys and parts of the transaction, and `real` those that count as progress. */
+	size_t used, real;
 	bool has_fallen, has_risen_again;
 } TxnAudit;
 
-/* One attempt. */
+/* What one attempt of a transaction tracks in case it grows too large for one log record. */
 typedef struct TxnLarge {
-	LargeRuns *runs; /* NULL: the transaction may not become a chain */
+	/* The state that the request's attempts share, or NULL if the transaction may not become a chain of records. */
+	LargeRuns *runs;
 	bool is_chain;
-	bool has_grown;      /* it has many keys */
-	bool starts_again;   /* it could not get that turn, or has met a conflict already */
-	size_t parts;        /* that it has written */
-	size_t touched;      /* bytes of the values whose deadlines it has changed */
-	size_t keys_looked;  /* it had so many keys when it last looked for conflicts */
-	size_t keys_covered; /* LargeRuns.read has so many keys of Txn.keys */
-	size_t progress;     /* so many keys and parts it had at progress_ns */
+	/* This attempt has used so many keys that it counts as large. */
+	bool has_grown;
+	/* The attempt has to be repeated, because it could not get its range lock or has already met a conflict. */
+	bool starts_again;
+	/* How many parts of collections the attempt has written. */
+	size_t parts;
+	/* The total bytes of the values whose deadlines the attempt has changed. */
+	size_t touched;
+	/* How many keys the attempt had when it last looked for conflicts. */
+	size_t keys_looked;
+	/* How many keys at the start of Txn.keys are already covered by LargeRuns.read. */
+	size_t keys_covered;
+	/* How many keys and parts the attempt had at progress_ns. */
+	size_t progress;
 	uint64_t progress_ns;
 	TxnAudit audit;
-	/* The hashes of keys that it wanted to delete, and that were absent. They are not in Txn.keys. */
+	/* The hashes of keys that the attempt wanted to delete, and that were absent. These keys are not in Txn.keys. */
 	HashSet absent;
 	/* Deletions that found no key. While they are few, `absent` is not worth a second lookup. */
 	size_t misses;
-	Lsn checked; /* the log below has no conflict; 0: the check begins at the view */
+	/*
+	 * The log below this position is known to have no conflict. If it is 0, the check begins at the transaction's view.
+	 */
+	Lsn checked;
 } TxnLarge;
 
 /* ---- txn_growth.c */
 
-/* Outside a read: make the writers of all that it has read wait, and wait for the writes that are under way. */
+/*
+ * Takes a range lock on all that the transaction has read, and waits for the writes that are already in the log.
+ * REQUIRES that no read is open.
+ */
 KV_CHECK Status growth_hold_writers(Txn *t);
-/* The transaction has made progress, so its timeout begins again. That ends after TXN_PROGRESS_MS. */
+/* Restarts the transaction's timeout, because it has made progress. Progress after TXN_PROGRESS_MS no longer counts. */
 void growth_extend_deadline(const LargeRuns *runs, uint64_t now_ns);
-/* Now and then after the body: they continue to wait. */
+/* Extends the transaction's range lock, if it has one. Call it regularly during long work. */
 void growth_renew_lock(const LargeRuns *runs);
 /*
- * The first try of a forwarded write has an early cutoff (ipc/cutoff.h), at which all its work would be lost.
- * NOT_LEADER: this is such a try, and its sender will repeat it with more time.
+ * Returns NOT_LEADER if this is the first try of a forwarded write, so that its sender repeats it with more time. A
+ * first try has an early cutoff (ipc/cutoff.h), at which all its work would be lost.
  */
 KV_CHECK Status growth_ask_for_time(Txn *t);
-/* At the end of the request. */
+/* Frees the state of a large transaction at the end of its request, and stops keeping the log for it. */
 void growth_end(LargeRuns *runs);
 
 /* ---- txn_chain.c */
 
-/* After the body. `ops` is the result of record_number_ops(). Parts are not considered. */
+/*
+ * Is the transaction too large for one record, or does it need a chain's checks? Call it after the body, with the
+ * result of record_number_ops() as `ops`. Parts of collections are not considered.
+ */
 bool txn_needs_chain(const Txn *t, uint32_t ops);
-/* Search the applied log for writes of what it has read. CONDITION_FAILED: there is one. */
+/*
+ * Searches the applied log for writes of what the transaction has read. Returns CONDITION_FAILED if there is one, or if
+ * the log no longer shows that.
+ */
 KV_CHECK Status txn_check_log(Txn *t);
-/* REQUIRES txn_stage(). Write the chain, and wait for it. CONDITION_FAILED: the body has to run again. */
+/*
+ * Writes the transaction as a chain of records, and waits for it. Returns CONDITION_FAILED if the body has to run
+ * again. REQUIRES that txn_stage() has written the staged parts.
+ */
 KV_CHECK Status txn_write_chain(Txn *t, uint64_t *version);
 
 #endif

@@ -22,19 +22,26 @@
 
 typedef struct Known {
 	Status status;
-	bool own;         /* `version` is a place in the record */
-	uint64_t version; /* OK: of its effect; else the one that the key had, 0 absent */
+	/* `version` is the index of an operation in the run's own record, and not yet a version. */
+	bool own;
+	/*
+	 * If `status` is OK, the version of the request's write. Otherwise the version that the key had, or 0 if it was
+	 * absent.
+	 */
+	uint64_t version;
 	uint64_t number;
 } Known;
 
 typedef struct Attempt {
-	Buf body; /* the effects */
+	/* The encoded effects of the requests: their writes, without conditions. */
+	Buf body;
 	uint32_t effects;
-	RecordId needs; /* their record, or the newest one that was read */
+	/* The record of the effects or, if there are none, the newest record that was read. */
+	RecordId needs;
 	Known request[REQUESTS_MAX];
 } Attempt;
 
-/* False: only apply can evaluate the operation. */
+/* Evaluates one operation, and appends its effect to a->body. Returns false if only apply can evaluate it. */
 static bool
 evaluate(Txn *t, const Op *op, Attempt *a, Known *out)
 {
@@ -64,7 +71,10 @@ evaluate(Txn *t, const Op *op, Attempt *a, Known *out)
 	return op_encode(&a->body, &effect) == ST_OK;
 }
 
-/* Evaluate all requests in a new view, and insert their effects. *again: another write came between. */
+/*
+ * Evaluates all requests in a new view, and inserts their effects. Returns false if that has failed, and sets *again if
+ * the reason was a conflicting write.
+ */
 static bool
 attempt(Client *c, uint32_t generation, Attempt *a, bool *again)
 {
@@ -86,7 +96,7 @@ attempt(Client *c, uint32_t generation, Attempt *a, bool *again)
 	for (Known *k = a->request; known && reader_left(&reader) > 0; k++)
 		known = t.view.sees_tail && op_decode(&reader, &op) == ST_OK && evaluate(&t, &op, a, k);
 	c->txn = NULL;
-	/* A run without effects does not meet the log's fence. */
+	/* A run without effects never passes the log's fence, so the access epoch is checked here. */
 	known = known && !c->snapshot.time_behind && access_epoch() == c->run.checked_epoch;
 	ahead_rely_on(&t.view, &(Entry){ .expire_ms = c->snapshot.fields_until });
 	op_end_read(c);
@@ -97,7 +107,10 @@ attempt(Client *c, uint32_t generation, Attempt *a, bool *again)
 	return known;
 }
 
-/* Not OK closes the connection without these answers, so the client learns that the outcome is unknown. */
+/*
+ * Answers the run's requests with their evaluated outcomes. A failure closes the connection without these answers, so
+ * the client learns that the outcome is unknown.
+ */
 static Status
 answer_all(Client *c, const Attempt *a, size_t n)
 {
@@ -137,7 +150,9 @@ txn_of_run(Client *c, uint32_t generation, bool *done)
 	Attempt a;
 	Status st;
 
-	/* Each request must be one operation, and a stamp counts as one. */
+	/*
+	 * Each request must be exactly one operation. That excludes writes of sessions, whose OP_STAMP counts as one more.
+	 */
 	*done = false;
 	if (c->run.ops != n || n > REQUESTS_MAX || c->run.singly || c->out.len > 0 ||
 		!kvstore_level_allows(LEVEL_CHECKS) || contention_locks_block_writes() ||

@@ -16,29 +16,36 @@
 #include "types/parts.h"
 
 typedef struct TxnPart {
-	Slice key; /* kind and name; comes first: common/key_table.h */
+	/* The part's kind and name. This field has to be the first, as common/key_table.h requires. */
+	Slice key;
 	uint8_t *value;
 	uint32_t len, room;
 	bool deleted;
-	bool was_put; /* the transaction has given it a value, which it may have deleted since */
+	/* The transaction has put a value into this part, even if it has deleted the part again since. */
+	bool was_put;
 } TxnPart;
 
 typedef struct PartSegment PartSegment;
 
-/* One generation of one collection. */
+/* The parts that a transaction has written for one collection, which is identified by its generation number. */
 typedef struct TxnGeneration {
-	Slice prefix; /* of its parts; comes first: common/key_table.h */
-	Slice base;   /* the prefix under which the store has what is not in `parts`; empty: it has nothing */
+	/* The prefix of the parts' keys. This field has to be the first, as common/key_table.h requires. */
+	Slice prefix;
+	/* The prefix under which the store has the parts that are not in `parts`. It is empty if the store has none. */
+	Slice base;
 	uint64_t number;
-	KeyTable parts; /* TxnPart[] */
-	/* The memory that is freed with `parts`, and how many of those are deleted. */
+	/* A TxnPart for each written part that is still in memory. */
+	KeyTable parts;
+	/* `table_bytes` is the memory that is freed with `parts`. `deleted_parts` counts the deletions in `parts`. */
 	size_t table_bytes, deleted_parts;
-	/* PartSegment[]: further written parts, which have moved to temporary files (txn_spill.c). */
+	/* An array of PartSegment: further written parts, which have moved to temporary files (txn_spill.c). */
 	Buf segments;
-	/* Set when the transaction ends */
-	size_t head; /* the number of its key in Txn.keys */
+	/* ---- `head` and `goes` are set when the transaction commits */
+	/* The index of the collection's key in Txn.keys. */
+	size_t head;
 	enum { GENERATION_DROPPED, GENERATION_DELETES, GENERATION_IN_RECORD, GENERATION_STAGED } goes;
-	uint8_t group; /* Txn.group at its first write */
+	/* The value of Txn.group at the first write of this generation. */
+	uint8_t group;
 } TxnGeneration;
 
 static inline TxnGeneration *
@@ -52,17 +59,23 @@ typedef struct PartCursor {
 	size_t segment, at;
 } PartCursor;
 
-/* Gives each part that the transaction has written, and returns false after the last. The cursor begins with zeros. */
+/* Yields the next part that the transaction has written, and returns false after the last. The cursor begins zeroed. */
 bool txn_next_part(const TxnGeneration *g, PartCursor *cursor, TxnPart *out);
-/* Looks for a part in the segments alone. */
+/* Looks for a written part in the generation's temporary files only. Returns false if it is not there. */
 bool spill_find_part(const TxnGeneration *g, Slice kind_and_name, TxnPart *out);
-/* The same for a part that has just entered the table. Its record in a segment is ignored from now on. */
+/*
+ * Looks in the temporary files for a part that has just entered TxnGeneration.parts. If it is there, returns true and
+ * its old state, and that copy is ignored from now on.
+ */
 bool spill_supersede_part(TxnGeneration *g, Slice kind_and_name, TxnPart *old);
-/* After a write: may move the table to a segment, which ends the life of the keys and values in it. */
+/*
+ * Moves the generation's parts to a temporary file if they are a large removal. Call it after a write. The keys and
+ * values in TxnGeneration.parts may be invalid afterwards.
+ */
 void spill_if_large_removal(Txn *t, TxnGeneration *g);
 void spill_free(TxnGeneration *g);
 
-/* Has the transaction written this part? The value lives until its next write of a part. */
+/* Returns true and the part if the transaction has written it. The value lives until the next write of a part. */
 static inline bool
 txn_find_part(const TxnGeneration *g, Slice kind_and_name, TxnPart *out)
 {
@@ -74,35 +87,47 @@ txn_find_part(const TxnGeneration *g, Slice kind_and_name, TxnPart *out)
 }
 
 /* ---- txn_parts.c: inside of a body. A failure breaks the transaction. */
-/* NOT_FOUND. is_new: the store has no part with this prefix. The value lives until the next call. */
+/*
+ * Reads a part as the transaction sees it. Returns NOT_FOUND if it is absent. is_new says that the store has no part
+ * with this prefix. The value lives until the next call.
+ */
 KV_CHECK Status txn_part_get(Txn *t, Slice prefix, bool is_new, Slice kind_and_name, Slice *value);
-/* Does the transaction see this part as the snapshot has it? Its own writes and copies, and the tail, come first. */
+/*
+ * Does the transaction see this part as the snapshot has it? Its own writes and copies, and unapplied writes in the
+ * log, take precedence over the snapshot.
+ */
 bool txn_part_is_as_stored(Txn *t, Slice prefix, bool is_new, PartKind kind, Slice name);
-/* value NULL: delete it. */
+/* Buffers a write of a part, or its deletion if `value` is NULL. is_new says that no stored part has this prefix. */
 KV_CHECK Status txn_part_write(Txn *t, Slice prefix, bool is_new, Slice kind_and_name, const Slice *value);
-/* The same for a generation that the transaction has. */
+/* Buffers a write of a part of `g`, or its deletion if `value` is NULL. */
 KV_CHECK Status txn_generation_write(Txn *t, TxnGeneration *g, Slice kind_and_name, const Slice *value);
 /* Makes `to` a copy of the collection whose head is `from`: *head becomes the copy's head. */
 KV_CHECK Status txn_parts_copy(Txn *t, const Entry *from, Slice to, Buf *head);
-/* Gives a head with parts another generation, in place. */
+/* Overwrites the generation number in the encoded head of a collection with parts. */
 void txn_head_rename(Slice head, uint64_t generation);
-/* Not 0. */
+/* Returns a random generation number for a new collection. It is never 0. */
 uint64_t txn_new_generation(void);
-/* This process's random numbers. */
+/* Returns this process's random number generator, which is seeded at the first call. */
 Prng *txn_random(void);
 void txn_parts_free(Txn *t);
 
 /* ---- txn_stage.c: after the body, outside of a read */
 /*
- * Decides which parts go into the transaction's record, besides `ops` other operations. Txn.staged says whether others
- * are left. *again: run the body again.
+ * Decides which parts go into the transaction's record, besides `ops` other operations. Sets Txn.staged if others have
+ * to be written ahead of it. Sets *again if the body has to run again.
  */
 KV_CHECK Status txn_plan_parts(Txn *t, uint32_t ops, RangeRuns *runs, int timeout_ms, bool *again);
-/* Writes those others in records of their own, and keeps the turn meanwhile. Nothing has taken effect if it fails. */
+/*
+ * Writes the parts that do not fit into the transaction's record in records of their own, and renews the range lock
+ * meanwhile. Nothing has taken effect if it fails.
+ */
 KV_CHECK Status txn_stage(Txn *t, RangeRuns *runs, int timeout_ms, bool *again);
-/* REQUIRES both. The operations on parts that the record has. Txn.staged: some have conditions. */
+/*
+ * Visits the record's operations on parts. With Txn.staged, some of them have conditions. REQUIRES txn_plan_parts()
+ * and, with Txn.staged, txn_stage().
+ */
 KV_CHECK Status txn_each_part(const Txn *t, TxnOpVisit visit, void *arg);
-/* The same in pieces: from the position *next, which begins at 0, to the end of this group. */
+/* Visits the operations of txn_each_part() from position *next to the end of `group`. *next begins at 0. */
 KV_CHECK Status txn_parts_until(const Txn *t, int group, size_t *next, TxnOpVisit visit, void *arg);
 
 #endif

@@ -1,13 +1,12 @@
 /*
- * txn_ranges.c - commits a write only if the ranges that it has scanned are unchanged, and resolves repeated
- * conflicts.
+ * txn_ranges.c - commits a write only if the ranges that it has scanned are unchanged, and resolves repeated conflicts.
  *
  * Conditions on single keys miss phantoms: two clients could each find a prefix empty, and both insert. So the log
- * since the snapshot is searched for writes into the ranges, and the record is inserted exactly where that search
- * ends. Backends of a leader run this, for transactions of the server (op_txn.c) and of clients (op_write_seen.c).
+ * since the snapshot is searched for writes into the ranges, and the record is inserted exactly where that search ends.
+ * Backends of a leader run this, for transactions of the server (op_txn.c) and of clients (op_write_seen.c).
  *
- * After a conflict the transaction runs again. On a busy range it could fail each time, so it then takes a *turn*: a
- * lock with a time limit that makes other writers of these ranges wait.
+ * After a conflict the transaction runs again. On a busy range it could fail each time, so it then takes a range lock,
+ * which has a time limit and makes other writers of these ranges wait.
  */
 #include "txn_ranges.h"
 
@@ -15,24 +14,27 @@
 #include "port/clock.h"
 #include "contention_lock.h"
 
-/* After so many conflicts a request takes the turn. */
+/* After this many conflicts, a request takes a range lock. */
 #define CONFLICTS_FREE 2
-/* It takes the turn at most so often, because other writers pay for it. */
+/* A request takes a range lock at most this often, because other writers pay for it. */
 #define LOCKS_MAX 2
-/* A turn lasts CONTENTION_LOCK_MS and twice as long as the last run took, but at most so long. */
+/* A range lock lasts CONTENTION_LOCK_MS plus twice the time of the last attempt, but at most this long. */
 #define LOCK_MS_MAX 10000
-/* Long work keeps its turn for so long after each step. */
+/* Long work keeps its range lock for this long after each step. */
 #define KEEP_MS 3000
-/* Writes of all keys wait for a run for at most so long (rule P8). */
+/* An attempt blocks the writes of all keys for at most this long (rule P8). */
 #define STOPS_ALL_MS 50
-/* A run that reads for so long takes the turn after its first conflict, and gives up after IN_VAIN_MAX others. */
+/*
+ * An attempt that reads for COSTLY_MS is costly: the request takes a range lock after its first conflict. It gives up
+ * after IN_VAIN_MAX costly attempts whose conflicts no such lock prevents.
+ */
 #define COSTLY_MS 200
 #define IN_VAIN_MAX 3
 
 void
 ranges_begin(Client *c, RangeRuns *runs, RangeCheck *check)
 {
-	/* Where keys expire all the time, the clock would be ahead of the log in each run (rule X8). */
+	/* Where keys expire all the time, the clock would be ahead of log time in each attempt (rule X8). */
 	if (runs->time_advanced)
 		c->snapshot.now = c->snapshot.log_time;
 	range_check_begin(check, &c->snapshot);
@@ -103,8 +105,10 @@ ranges_await_tail(const RangeRuns *runs)
 	tail.term = wal_term();
 	tail.end = wal_inserted();
 	if (wal_generation_open(tail.generation))
-		(void) !kvstore_await(&tail, ACK_QUORUM,
-							  runs->deadline_ns); /* the next run meets the same failure, and reports it */
+		(void) !kvstore_await(
+			&tail, ACK_QUORUM,
+			/* A failure can be ignored, because the next attempt meets it again and reports it. */
+			runs->deadline_ns);
 }
 
 void
@@ -118,7 +122,8 @@ ranges_after_conflict(RangeRuns *runs, RangeCheck *check)
 	/* Any write advances the log time and takes the end of the log, so all of them have to wait. */
 	runs->stops_all |= check->conflict == CONFLICT_OTHER && runs->lock_until_ns != 0;
 	stops_all = runs->stops_all && ranges_are_locked(runs) && runs->read_ns < STOPS_ALL_MS * MS_NS;
-	if (stops_all) /* they would wait for this sync anyway */
+	/* Other writes are blocked during the following wait, too, since they would wait for this sync anyway. */
+	if (stops_all)
 		range_lock_block_all_keys(clock_mono_ns() + CONTENTION_LOCK_MS * MS_NS);
 	ranges_await_tail(runs);
 	if (stops_all)

@@ -16,44 +16,61 @@
 #include "backend/ops.h"
 #include "storage/range_check.h"
 
-/* What the runs of one request have in common. Begin with zeros and the deadline. */
+/* What the attempts of one request that reads ranges have in common. Initialize it with zeros and the deadline. */
 typedef struct RangeRuns {
-	uint64_t deadline_ns;   /* of the request, by clock_mono_ns() */
-	uint64_t began_ns;      /* of the last run */
-	uint64_t read_ns;       /* so long it took until its walks had ended */
-	uint64_t lock_until_ns; /* it has the turn for ranges until then; 0: it has not taken it */
+	/* The request's deadline, by clock_mono_ns(). */
+	uint64_t deadline_ns;
+	/* When the last attempt began. */
+	uint64_t began_ns;
+	/* How long the last attempt took until its scans had ended. */
+	uint64_t read_ns;
+	/* When the request's range lock expires, or 0 if it has none. */
+	uint64_t lock_until_ns;
 	RangeCheck
-		*writes; /* for range_lock_acquire(); the caller sets it around the calls that may take a turn */
+		/*
+		 * The written keys, for range_lock_acquire(). The caller sets this around the calls that may take a range lock.
+		 */
+		*writes;
 	int conflicts, locks;
-	int in_vain;        /* costly runs with a conflict that no turn for their ranges prevents */
-	bool time_advanced; /* the log time has passed the request's arrival */
-	bool stops_all;     /* it needs a turn for all keys */
+	/* Counts the slow attempts that met a conflict which no lock on their ranges can prevent. */
+	int in_vain;
+	/* Log time has been advanced past the request's arrival, so further attempts need not read the clock. */
+	bool time_advanced;
+	/* The request needs its range lock to block the writes of all keys. */
+	bool stops_all;
 } RangeRuns;
 
-/* REQUIRES a read of now. From here on op_scan() and op_count() note in `check` what they walk. */
+/* Makes op_scan() and op_count() record in `check` the ranges that they read. REQUIRES an open read of the present. */
 void ranges_begin(Client *c, RangeRuns *runs, RangeCheck *check);
 void ranges_end_walks(Client *c, RangeRuns *runs);
-/* Has the last run taken so long that the next one should not be left to chance? */
+/* Did the last attempt read for so long that the next one should be protected by a range lock? */
 bool ranges_are_costly(const RangeRuns *runs);
-/* As op_write_one(), if the ranges are as they were. If not, check->conflict says why, and nothing was written. */
+/*
+ * Writes like op_write_one() if the ranges in `check` are unchanged. Otherwise nothing is written, and check->conflict
+ * says why.
+ */
 KV_CHECK Status ranges_write(Client *c, RangeCheck *check, WriteOutcome *out,
 							 Status (*look)(void *arg, uint64_t version), void *arg);
 /*
- * Prepare the next run: wait until it can see the writes under way. After repeated conflicts, or a costly one, also
- * take the turn for the ranges of `check`, so that further writes wait. REQUIRES no read, and no turn of a key.
+ * Prepares the next attempt after a conflict, by waiting until the writes in the log are applied. After repeated
+ * conflicts, or a costly one, it also takes a range lock for `check`, so that further writes wait. REQUIRES that no
+ * read is open and no key's contention lock is held.
  */
 void ranges_after_conflict(RangeRuns *runs, RangeCheck *check);
-/* The same with a turn in any case, before long work that a conflict would spoil. */
+/*
+ * Takes a range lock for `check`, and waits until the writes in the log are applied. Call it before long work that a
+ * conflict would waste.
+ */
 void ranges_before_long_work(RangeRuns *runs, RangeCheck *check);
-/* Only wait for the writes under way. */
+/* Waits until the writes that are now in the log are applied, at most until the request's deadline. */
 void ranges_await_tail(const RangeRuns *runs);
-/* Now and then during that work: the turn goes on. */
+/* Extends the request's range lock, if it has one. Call it regularly during long work. */
 void ranges_renew_lock(RangeRuns *runs);
-/* Before another run. BUSY, TIMEOUT: the request has to give up. */
+/* May the request make another attempt? Returns BUSY after too many futile ones, and TIMEOUT after its deadline. */
 KV_CHECK Status ranges_may_repeat(const RangeRuns *runs);
 /*
- * Do other writes wait for this request? Then a conflict comes from one that was already past the turn. Each writer has
- * only one of these, so such a run does not count towards giving up.
+ * Does the request hold a range lock that has not expired? Then a conflict comes from a write that had already passed
+ * the lock. Each writer has only one such write, so the attempt does not count towards giving up.
  */
 bool ranges_are_locked(const RangeRuns *runs);
 void ranges_end(RangeRuns *runs);

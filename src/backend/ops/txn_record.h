@@ -4,7 +4,7 @@
  * Transactions are optimistic: one may take effect only if the keys that it read are unchanged. As a rule the leader
  * checks that beforehand, and logs only the writes, the *effects*. The next transaction can build on those without
  * waiting for the sync. Where the leader cannot tell, the record also gets conditions on the keys that were read, which
- * are evaluated when it is applied. An operation's *place* is its number within the record, a *sum* is the result of an
+ * are evaluated when it is applied. An operation's *place* is its index within the record, a *sum* is the result of an
  * increment, and the client's *run* is its buffer for the next record.
  */
 #ifndef BACKEND_TXN_RECORD_H
@@ -12,28 +12,42 @@
 
 #include "txn_view.h"
 
-/* Its writes at their places, without conditions. False: only apply knows the result of one, or no memory. */
+/*
+ * Encodes the transaction's writes into `body` in their numbered order, without conditions. Returns false if the result
+ * of one is known only at apply, or if memory runs out.
+ */
 bool record_encode_effects(const Txn *t, Buf *body, uint32_t *count);
-/* Give each operation its place. *writes: does it change anything? Returns how many they are. */
+/*
+ * Gives each operation its index in the record, and returns their count. *writes tells whether any changes something.
+ */
 uint32_t record_number_ops(Txn *t, bool *writes);
-/* The record is applied: what came out for the keys whose sums are wanted. Their entries hold the very text. */
+/*
+ * Reads the results of the increments in Txn.sums after the record was applied at `version`, and stores each as text in
+ * its TxnKey. `arg` is the Txn.
+ */
 KV_CHECK Status record_read_sums(void *arg, uint64_t version);
-/* Put these sums into Client.out. */
+/* Inserts the results of increments that record_read_sums() has read into the answer in Client.out. */
 KV_CHECK Status record_tell_sums(const Txn *t);
-/* The record with its conditions becomes the client's run. That checks permissions, shards and sizes. */
+/*
+ * Encodes the transaction's `n` operations with their conditions into Client.run, which checks permissions, shards and
+ * sizes.
+ */
 KV_CHECK Status record_make_run(Txn *t, uint32_t n, int timeout_ms);
-/* The steps of that, for a caller that adds the operations itself. */
+/* These three are the steps of record_make_run(), for a caller that adds the operations itself. */
 KV_CHECK Status record_begin_run(const Txn *t, const WriteOptions *o);
 KV_CHECK Status record_each_range(const Txn *t, TxnOpVisit visit, void *arg);
 KV_CHECK Status record_end_run(const Txn *t, const WriteOptions *o);
-/* Add the keys that it has read to `check`: those that it writes, or the others. */
+/* Adds the keys that the transaction has read to `check`: with `written` those that it also writes, else the others. */
 KV_CHECK Status record_add_read_keys(const Txn *t, RangeCheck *check, bool written);
 /*
- * The limits of a record are for writes. So very many keys that are only read are checked as ranges are, before the
- * log. `n` is the number of operations with them.
+ * If the transaction only reads very many keys, has them checked like ranges, before the insertion, so that they do not
+ * count against the limits of a record. `n` is the number of operations including these keys.
  */
 KV_CHECK Status record_move_checks_apart(Txn *t, uint32_t n);
-/* If all its writes are set aside, it is one that only reads, and other clients may change what it has read. */
+/*
+ * Makes the transaction read-only if txn_set_aside() has marked all its writes. Other clients may then change what it
+ * has read.
+ */
 KV_CHECK Status record_forget_reads(Txn *t);
 
 #endif

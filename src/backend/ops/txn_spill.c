@@ -18,12 +18,12 @@
 #include "storage/chain.h"
 #include "txn_parts.h"
 
-/* The tables of a transaction are spilled when they have this fraction of command_memory, or TABLES_BYTES_MAX. */
+/* Tables of parts are spilled when they together take command_memory / COMMAND_PART, or TABLES_BYTES_MAX if less. */
 #define COMMAND_PART 8
 #define TABLES_BYTES_MAX ((size_t) 32 << 20)
-/* A table is spilled only if it has this fraction of that size itself. */
+/* A table is spilled only if it alone takes 1 / TABLE_PART of the size at which spilling begins. */
 #define TABLE_PART 8
-/* A table belongs to a removal if this fraction of its parts is deleted. What only adds stays within command_memory. */
+/* A table is spilled only if 1 / DELETED_PART of its parts are deletions. Pure additions stay within command_memory. */
 #define DELETED_PART 4
 /* With 16 bits for each part, of which 6 are set in one word, about one absent part in 250 passes a filter. */
 #define PARTS_PER_FILTER_WORD 4
@@ -74,7 +74,7 @@ filter_bits(uint64_t hash)
 	return bits;
 }
 
-/* Returns the size of the record. */
+/* Decodes a record of a segment into *out, and returns the record's size. */
 static size_t
 decode_record(uint8_t *record, TxnPart *out)
 {
@@ -178,7 +178,7 @@ add_record(PartSegment *s, const TxnPart *p)
 	s->record_bytes += RECORD_HEADER + p->key.len + p->len;
 }
 
-/* Returns false if the table has to stay in memory. */
+/* Writes the generation's table of parts to a new segment. Returns false if the table has to stay in memory. */
 static bool
 write_segment(Txn *t, TxnGeneration *g)
 {

@@ -46,7 +46,7 @@ txn_walk_close(TxnWalk *w)
 	buf_free(&w->own.buf);
 }
 
-/* The next of the own keys, NULL behind the last. */
+/* Returns the next key that the transaction has written, or NULL after the last. */
 static const TxnKey *
 next_own(const TxnWalk *w)
 {
@@ -55,7 +55,9 @@ next_own(const TxnWalk *w)
 	return w->at < ARRAY_COUNT(w->own) ? own[w->at].key : NULL;
 }
 
-/* Negative: the own key comes first. */
+/*
+ * Compares a written key with a stored one in the direction of the walk. The result is negative if `own` comes first.
+ */
 static int
 order(const TxnWalk *w, const TxnKey *own, Slice key)
 {
@@ -80,7 +82,10 @@ look_ahead(TxnWalk *w)
 	return ST_OK;
 }
 
-/* What the transaction has made of a key; theirs: the snapshot's entry, NULL if there is none. False: it is gone. */
+/*
+ * Sets *out to the key as the transaction has written it. `theirs` is the snapshot's entry, or NULL if there is none.
+ * Returns false if the key does not exist after the write.
+ */
 static bool
 own_entry(const TxnKey *k, const Entry *theirs, Entry *out)
 {
@@ -108,7 +113,10 @@ txn_walk_next(TxnWalk *w, Entry *out)
 		KV_TRY(look_ahead(w));
 		if (w->ahead == AHEAD_END && own == NULL)
 			return ST_NOT_FOUND;
-		/* It goes on behind the last key looked at: own ones up to there come now. */
+		/*
+		 * The caller continues after the scan's last key, so the written keys up to there have to come before the
+		 * pause.
+		 */
 		if (w->ahead == AHEAD_PAUSE && (own == NULL || order(w, own, kvstore_scan_last(w->scan)) > 0))
 			return ST_BUSY;
 		c = own == NULL ? 1 : w->ahead != AHEAD_ENTRY ? -1 : order(w, own, w->entry.key);

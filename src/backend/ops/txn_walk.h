@@ -15,17 +15,24 @@ typedef struct TxnOwn {
 
 typedef struct TxnWalk {
 	const Txn *txn;
-	Scan *scan; /* the caller's */
+	/* The scan of the store. The caller owns it. */
+	Scan *scan;
 	bool reverse;
-	ARRAY_OF(TxnOwn) own; /* those it has written in the range, in the order of the walk; ... */
-	size_t at;            /* ... so many have been passed */
-	enum { AHEAD_UNKNOWN, AHEAD_ENTRY, AHEAD_PAUSE, AHEAD_END } ahead; /* of `scan` */
+	/* The keys that the transaction has written in the range, in the order of the walk. */
+	ARRAY_OF(TxnOwn) own;
+	/* How many entries of `own` the walk has passed. */
+	size_t at;
+	/* What was read ahead from `scan`. With AHEAD_ENTRY, `entry` holds it. */
+	enum { AHEAD_UNKNOWN, AHEAD_ENTRY, AHEAD_PAUSE, AHEAD_END } ahead;
 	Entry entry;
 } TxnWalk;
 
-/* t NULL: the snapshot alone. scan: open, over [first, last). Close it in any case; it leaves `scan` open. */
+/*
+ * Opens a walk that merges `scan`, which is open over [first, last), with the writes of `t`. If `t` is NULL, the walk
+ * shows the scan alone. Call txn_walk_close() even after a failure; that leaves `scan` open.
+ */
 KV_CHECK Status txn_walk_open(TxnWalk *w, const Txn *t, Scan *scan, Slice first, Slice last, bool reverse);
-/* As kvstore_scan_next(). Of a key that txn_add() has changed the value is the old one. */
+/* Yields the next entry like kvstore_scan_next(). A key that txn_add() has changed shows its old value. */
 KV_CHECK Status txn_walk_next(TxnWalk *w, Entry *out);
 void txn_walk_close(TxnWalk *w);
 

@@ -6,8 +6,8 @@
  * in the log. The key is looked up at exactly that version, so that a later write cannot hide the outcome (rule A8). If
  * no entry is there, the write has failed, and its conditions are evaluated again to tell why.
  *
- * A write with a *stamp*, the session and serial number that make a retry safe, has its outcome stored with that
- * session (storage/session.h).
+ * A write with a session and a serial number, which make a retry safe, has its outcome stored with that session
+ * (storage/session.h).
  */
 #include <stdlib.h>
 
@@ -16,7 +16,10 @@
 #include "storage/chain.h"
 #include "storage/session.h"
 
-/* Which operation of a group that did not take effect failed first, and why. OK: none of them would fail now. */
+/*
+ * Returns why a group did not take effect, and sets out->failed to its first failing operation. Returns OK if no
+ * operation fails when it is evaluated again.
+ */
 static Status
 find_reason(const WriteRun *run, const WriteRequest *w, uint64_t version, WriteOutcome *out)
 {
@@ -35,7 +38,7 @@ find_reason(const WriteRun *run, const WriteRequest *w, uint64_t version, WriteO
 	return ST_OK;
 }
 
-/* The first operation of a request that leaves an entry if the request takes effect; w->count: there is none. */
+/* Finds the request's first operation that leaves an entry if it takes effect. *place is w->count if there is none. */
 static Status
 first_effect(const WriteRun *run, const WriteRequest *w, Op *op, uint32_t *place)
 {
@@ -84,7 +87,7 @@ number_of(const Entry *e)
 	return (uint64_t) strtoll(text, NULL, 10);
 }
 
-/* REQUIRES a read. What became of a conditional request whose first operation has `version`. */
+/* Reads the outcome of a conditional request whose first operation has `version`. REQUIRES an open read. */
 static Status
 outcome_conditional(const WriteRun *run, const WriteRequest *w, uint64_t version, WriteOutcome *out)
 {
@@ -99,7 +102,8 @@ outcome_conditional(const WriteRun *run, const WriteRequest *w, uint64_t version
 								: kvstore_took_effect(op.key, version + place);
 	if (st == ST_OK && op.kind == OP_INCR && w->count == 1)
 		out->number = number_of(&e);
-	if (st != ST_OK && st != ST_NOT_FOUND) /* it is applied, but what became of it cannot be read */
+	/* The record is applied, but its outcome cannot be read. */
+	if (st != ST_OK && st != ST_NOT_FOUND)
 		return status_prefix(ST_OUTCOME_UNKNOWN, "cannot read the outcome");
 	if (st == ST_NOT_FOUND) {
 		st = find_reason(run, w, version, out);
@@ -112,7 +116,7 @@ outcome_conditional(const WriteRun *run, const WriteRequest *w, uint64_t version
 	return ST_OK;
 }
 
-/* REQUIRES a read. Count the separate operations that took effect; the first one has `version`. */
+/* Counts the separate operations that took effect, of which the first has `version`. REQUIRES an open read. */
 static Status
 outcome_separate(const WriteRun *run, const WriteRequest *w, uint64_t version, WriteOutcome *out)
 {
@@ -132,7 +136,7 @@ outcome_separate(const WriteRun *run, const WriteRequest *w, uint64_t version, W
 	return ST_OK;
 }
 
-/* Keys of a request were another shard's when it came. Are they still? The answer says where they are. */
+/* Returns the refusal of a request whose keys were another shard's when it came. It says where they are now. */
 static Status
 outcome_refused(const WriteRun *run, const WriteRequest *w)
 {
@@ -149,7 +153,10 @@ outcome_refused(const WriteRun *run, const WriteRequest *w)
 	return shard_was_wrong();
 }
 
-/* REQUIRES a read. What became of the stamped request whose first operation has `version`, now or earlier. */
+/*
+ * Reads the outcome of a session's request whose first operation has `version`. If the request is a repeat, that is the
+ * outcome of its first try. REQUIRES an open read.
+ */
 static Status
 outcome_stamped(const WriteRun *run, const WriteRequest *w, uint64_t version, WriteOutcome *out)
 {
@@ -171,7 +178,7 @@ outcome_stamped(const WriteRun *run, const WriteRequest *w, uint64_t version, Wr
 	return ST_OK;
 }
 
-/* REQUIRES a read. A chain is void if one of its conditions has failed. */
+/* Reads the outcome of a chain of records, which is void if one of its conditions has failed. REQUIRES an open read. */
 static Status
 outcome_of_chain(uint64_t version, WriteOutcome *out)
 {
@@ -197,5 +204,6 @@ write_outcome(const WriteRun *run, const WriteRequest *w, uint64_t version, Writ
 	else if (w->conditional)
 		out->status = outcome_conditional(run, w, version, out);
 	else
-		out->version = version; /* such a run has ack QUORUM */
+		/* A run whose outcomes are read has ACK_QUORUM, so the version is final. */
+		out->version = version;
 }

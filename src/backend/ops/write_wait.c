@@ -16,7 +16,7 @@
 #include "port/clock.h"
 #include "replication/leaderless.h"
 
-/* Nobody signals that a shorter log of a later term is committed. */
+/* The interval of polls for a record's fate. Nothing signals that a shorter log of a later term is committed. */
 #define LOOK_MS 20
 
 static bool
@@ -25,7 +25,10 @@ awaits_next_leader(const Client *c, const RecordId *r)
 	return c->leader_wait.limit_ms != 0 && r->end != 0 && wal_generation() != r->generation;
 }
 
-/* All records of one generation share the time. A backend that sleeps must not hold up a stop for long. */
+/*
+ * Should the client stop waiting for the next leader? All records of one generation share the time limit. A backend
+ * that sleeps must not hold up a stop for long.
+ */
 static bool
 has_waited_enough(Client *c, const RecordId *r, uint64_t deadline_ns)
 {
@@ -43,7 +46,7 @@ has_waited_enough(Client *c, const RecordId *r, uint64_t deadline_ns)
 	return now_ns >= w->since_ns + limit_ms * MS_NS || leaderless_is_removed();
 }
 
-/* False: the outcome is still open, and there is time left. */
+/* Sets *outcome once the record's fate is known or the time is up. Returns false if the client should keep waiting. */
 static bool
 poll_next_leader(Client *c, const RecordId *r, uint64_t deadline_ns, Status *outcome)
 {
@@ -69,7 +72,8 @@ write_sleep_for_outcome(Client *c, const RecordId *r, uint64_t deadline_ns)
 	if (st == ST_OK || !awaits_next_leader(c, r))
 		return st;
 	while (!poll_next_leader(c, r, deadline_ns, &st))
-		(void) !kvstore_wait_applied(max_u64(r->end - 1, kvstore_applied()), LOOK_MS); /* only a sleep */
+		/* This call only sleeps. The next poll finds the outcome. */
+		(void) !kvstore_wait_applied(max_u64(r->end - 1, kvstore_applied()), LOOK_MS);
 	return st;
 }
 
@@ -81,7 +85,8 @@ write_poll_outcome(Client *c, const RecordId *r, uint64_t *deadline_ns, uint64_t
 	if (has_ended && *outcome == ST_OK)
 		return true;
 	*again_ns = *deadline_ns;
-	if (awaits_next_leader(c, r)) { /* the gate may have closed only during kvstore_poll() */
+	/* Ask again, because the gate may have closed only during kvstore_poll(). */
+	if (awaits_next_leader(c, r)) {
 		has_ended = poll_next_leader(c, r, *deadline_ns, outcome);
 		*again_ns = clock_mono_ns() + LOOK_MS * MS_NS;
 	}

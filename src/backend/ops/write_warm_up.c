@@ -20,8 +20,10 @@
 #define WARM_UP_RENEW 256
 
 typedef struct Hashes {
-	Buf expired;      /* their keys, by item_put_string() */
-	RangeCheck *live; /* has no ranges, only the earliest deadline that is near */
+	/* The keys of the hashes that have expired, encoded by item_put_string(). */
+	Buf expired;
+	/* Holds the earliest deadline of a hash that will expire soon. It has no ranges. */
+	RangeCheck *live;
 } Hashes;
 
 static Status
@@ -38,7 +40,10 @@ note_hash(Snapshot *snapshot, Slice key, Entry *head, Hashes *hashes)
 	return ST_OK;
 }
 
-/* Read before insertion what applying this operation will read. IO_ERROR: it can't be read. */
+/*
+ * Reads what applying this operation will read, and sets *value to the size of the key's value. Returns IO_ERROR if the
+ * disk cannot be read.
+ */
 static Status
 warm_up_op(Snapshot *snapshot, const Op *op, size_t *value, Hashes *hashes)
 {
@@ -71,12 +76,16 @@ prefetch_rest(const Reader *ops, const Snapshot *snapshot)
 	kvstore_prefetch(&p, snapshot->at);
 }
 
-/* w: the first request of these operations, or NULL if their sizes are known. */
+/*
+ * Reads ahead for all operations, and deletes the expired hashes among their keys. `w` is their first request, whose
+ * touched bytes are added up, or NULL if those are known already.
+ */
 static Status
 warm_up(Slice ops, WriteRequest *w, const Submission *record, RangeCheck *live)
 {
 	Reader reader = reader_of(ops.data, ops.len);
-	size_t value, largest = 0; /* that the run itself has written so far: it may be what is touched */
+	/* `largest` is the largest value that the run has put so far. A later OP_TOUCH may meet that one. */
+	size_t value, largest = 0;
 	Hashes hashes = { .live = live };
 	Status st = ST_OK;
 	Snapshot snapshot;
@@ -101,11 +110,13 @@ warm_up(Slice ops, WriteRequest *w, const Submission *record, RangeCheck *live)
 			largest = op.value.len;
 		if (n % WARM_UP_RENEW != 0)
 			continue;
-		kvstore_end_read(); /* no pin lasts as long as a slow disk takes for all of them */
+		/* Begin a new read, so that no snapshot stays pinned for as long as a slow disk takes for all keys. */
+		kvstore_end_read();
 		kvstore_begin_read(&snapshot, 0);
 	}
 	kvstore_end_read();
-	if (st == ST_IO_ERROR) /* the apply will meet it, and say so */
+	/* Apply will meet the same error, and report it. */
+	if (st == ST_IO_ERROR)
 		st = ST_OK;
 	if (st == ST_OK && hashes.expired.len > 0)
 		st = field_expiry_delete_hashes(slice_buf(&hashes.expired), record);
@@ -119,14 +130,15 @@ write_warm_up(WriteRun *run, const Submission *record, bool *hash_expires)
 	RangeCheck live;
 
 	KV_TRY(warm_up(slice_buf(&run->body), run->requests.items, record, &live));
-	if (run->check != NULL) /* its owner repeats it after a conflict */
+	/* The owner of the range check repeats the write after a conflict. */
+	if (run->check != NULL)
 		range_check_deadline(run->check, &(Entry){ .expire_ms = live.deadline_ms });
 	if (hash_expires != NULL)
 		*hash_expires = run->check == NULL && live.deadline_ms != 0;
 	return ST_OK;
 }
 
-/* CONDITION_FAILED: log time may have reached a deadline first. */
+/* Makes one try to insert the record. Returns CONDITION_FAILED if log time may have reached a hash's deadline first. */
 static Status
 try_before_expiry(ClientWrite *w, RecordId *out)
 {
@@ -161,7 +173,11 @@ write_before_expiry(ClientWrite *w, RecordId *out)
 			return client_require_backend(my_client);
 		tail.end = wal_inserted();
 		if (tries >
-			0) /* a step of a move is a conflict until it is applied. The next try reports a failure */
+			/*
+			 * A step of a move is a conflict until it is applied, so wait for the log. The next try reports any
+			 * failure.
+			 */
+			0)
 			(void) !kvstore_await(&tail, ACK_QUORUM, deadline_ns);
 	}
 	return status_fail(ST_TIMEOUT, "hashes that this write names kept expiring until its time was over: "
