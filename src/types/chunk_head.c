@@ -10,7 +10,7 @@
 #include "common/coding.h"
 #include "common/limits.h"
 
-/* It begins as any head with parts, with a count and a last page of 0. */
+/* The offsets in the head of a string in chunks. It begins like any head with parts, with 0 as count and last page. */
 enum { AT_FORM = 1, AT_GENERATION = 3, AT_LENGTH = 12, AT_CHUNK_BYTES = 16 };
 
 static Status

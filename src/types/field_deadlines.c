@@ -97,7 +97,7 @@ order_key(uint64_t deadline, Slice name, uint8_t room[DEADLINE_SIZE + SHORT_NAME
 	return slice_of(room, DEADLINE_SIZE + name.len);
 }
 
-/* What the cursor is at. NOT_FOUND: it is at the end. */
+/* Decodes the deadline and the field's short name at the cursor. Returns NOT_FOUND if the cursor is at the end. */
 static Status
 order_item(const Order *o, uint64_t *deadline, Slice *name)
 {
@@ -112,7 +112,7 @@ order_item(const Order *o, uint64_t *deadline, Slice *name)
 	return ST_OK;
 }
 
-/* Without any deadline the body is empty, as that of any other hash with parts. */
+/* Encodes the tree of deadlines into the hash's body. Without any deadline the body is empty, as for other hashes. */
 static Status
 order_store(Order *o, Collection *c)
 {
@@ -199,7 +199,7 @@ fields_set_deadline(Collection *c, Slice field, uint64_t deadline)
 	return order_close(&o, order_change(&o, c, name, before, deadline));
 }
 
-/* The cursor goes to the first field whose deadline is not before `from`. */
+/* Opens the tree of deadlines, with the cursor at the first field whose deadline is not before `from`. */
 static Status
 order_open_at(Order *o, Collection *c, uint64_t from)
 {
@@ -314,7 +314,8 @@ fields_is_expired(Collection *c, Slice field, bool *expired)
 	if (c->view.now_ms == 0 || !fields_have_deadlines(c))
 		return ST_OK;
 	if (c->view.live_until != 0 && c->view.live_until <= fields_earliest(c))
-		return ST_OK; /* no deadline can add to what the view has noted */
+		/* The view already depends on the earliest deadline, so this field is live and adds nothing. */
+		return ST_OK;
 	KV_TRY(fields_deadline(c, field, &deadline));
 	note_deadline(&c->view, deadline);
 	*expired = deadline != 0 && deadline <= c->view.now_ms;
@@ -331,7 +332,7 @@ note_cursor(const Order *o, Collection *c)
 	return ST_OK;
 }
 
-/* The count depends on the last field that has expired, and on the next one that will. */
+/* Counts the fields that have not expired. That depends on the last field that has, and on the next one that will. */
 static Status
 count_live(Order *o, Collection *c, uint64_t *live)
 {

@@ -22,8 +22,10 @@ static const ItemKind element_kinds[] = { [TYPE_HASH] = ITEM_FIELD,
 
 typedef struct Walk {
 	Collection *collection;
-	ItemKind kind; /* of the elements */
-	uint64_t skip; /* so many items after the elements are left out */
+	/* The kind of item that the collection's elements become. */
+	ItemKind kind;
+	/* How many of the items that follow the elements are still to be left out. */
+	uint64_t skip;
 	ItemVisit visit;
 	void *arg;
 } Walk;

@@ -9,7 +9,7 @@
 
 #include "types/sequence.h"
 
-/* Close it even if this fails. */
+/* Opens the sequence of a list's elements. Call sequence_close() even if this fails. */
 static Status
 open_list(Sequence *s, Collection *c)
 {
@@ -19,7 +19,7 @@ open_list(Sequence *s, Collection *c)
 	return reader_left(&body) == 0 ? ST_OK : parts_damaged("the head");
 }
 
-/* After changes that have ended with `st`. */
+/* Closes the sequence after changes that have ended with `st`. If that is OK, writes the list's body first. */
 static Status
 store_and_close(Sequence *s, Collection *c, Status st)
 {
@@ -95,11 +95,12 @@ list_walk(Collection *c, ListEnd from, uint64_t skip, uint64_t n, ListVisit visi
 
 typedef struct Finding {
 	const ListSearch *search;
-	uint64_t matches; /* so far, with those that are left out */
+	/* How many matches were found so far, including those that are left out. */
+	uint64_t matches;
 	Buf *indexes;
 } Finding;
 
-/* ListVisit */
+/* A ListVisit that records the index of each match, and ends the walk when there are enough. */
 static Status
 note_match(void *arg, uint64_t index, Slice element)
 {
@@ -119,14 +120,14 @@ list_find(Collection *c, const ListSearch *search, Buf *indexes)
 	return list_walk(c, search->from, 0, n, note_match, &(Finding){ search, 0, indexes });
 }
 
-/* The i-th highest of n indexes that were found from this end. */
+/* Returns the i-th highest of n indexes, which are in the order of a search from the end `from`. */
 static uint64_t
 highest(const uint64_t *index, size_t n, ListEnd from, size_t i)
 {
 	return index[from == LIST_RIGHT ? i : n - 1 - i];
 }
 
-/* From the highest index down, so that the others stay valid. Neighbours go together. */
+/* Removes elements from the highest index down, so that the others stay valid. Neighbours are removed together. */
 static Status
 remove_indexes(Collection *c, const uint64_t *index, size_t n, ListEnd from)
 {
@@ -196,7 +197,10 @@ verify(Collection *c, uint64_t *parts)
 	return st;
 }
 
-/* ElementVisit: take about what the element needs in a listpack from *room. OUT_OF_RANGE: it does not fit. */
+/*
+ * An ElementVisit that takes the element's rough size in a listpack from *room. Returns OUT_OF_RANGE if that is used
+ * up.
+ */
 static Status
 take_room(void *room, const Element *e)
 {
@@ -206,7 +210,10 @@ take_room(void *room, const Element *e)
 	return *left >= 0 ? ST_OK : ST_OUT_OF_RANGE;
 }
 
-/* A size from 0 on counts elements, in at most 8 kB. The sizes -1 to -5 stand for 4 kB to 64 kB. */
+/*
+ * Names the encoding that Redis would use. A list-max-listpack-size from 0 on counts elements, in at most 8 kB. The
+ * sizes -1 to -5 stand for 4 kB to 64 kB.
+ */
 static Status
 encoding(Collection *c, const EncodingLimits *limits, const char **name)
 {

@@ -24,8 +24,8 @@
 /* Besides its values, an entry of a stream has four elements: flags, two for the id, and a count. */
 #define ENTRY_OVERHEAD (4 * SMALLEST_ELEMENT)
 /*
- * Pages are an index, except that they hold a stream's pending entries. So they count a little: less than a byte or
- * two for each score or deadline, which count nowhere else.
+ * A page counts 1 / PAGE_PART of its bytes. Pages are only an index, except that they hold a stream's pending entries.
+ * That share is less than a byte or two for each score or deadline, which count nowhere else.
  */
 #define PAGE_PART 48
 
@@ -49,7 +49,7 @@ read_string(Reader *r)
 	return read_bytes(r, (size_t) min_u64(len, SIZE_MAX));
 }
 
-/* An element of a list, or an entry of a stream. */
+/* Returns the least size in Redis of a list's element or, if the bytes decode as one, of a stream's entry. */
 static size_t
 size_of_element(Slice element)
 {
@@ -66,14 +66,19 @@ size_of_element(Slice element)
 	return pairs > 0 && reader_ok(&r) && reader_left(&r) == 0 ? size : size_of_string(element);
 }
 
-/* In a part, a value of 8 bytes may be a score, and an empty one that of a set. */
+/*
+ * Returns the least size of a value in a part. One of 8 bytes may be a score, and an empty one a set's, so both are 0.
+ */
 static size_t
 size_of_value(Slice value)
 {
 	return value.len == 0 || value.len == SCORE_SIZE ? 0 : size_of_string(value);
 }
 
-/* Older releases have such a collection in parts. It counts no more than those, so it fits the same quota. */
+/*
+ * Measures a large inline hash or sorted set as if it had parts. Older releases store it in parts, and it has to fit
+ * the same quota.
+ */
 static size_t
 size_of_large_body(const Head *h, Reader r)
 {
@@ -99,7 +104,8 @@ redis_size_of_head(Slice head)
 	r = reader_of(h.body.data, h.body.len);
 	if (h.body.len > type_limits.inline_bytes && (h.type == TYPE_HASH || h.type == TYPE_ZSET))
 		return size_of_large_body(&h, r);
-	if (h.type == TYPE_STREAM) { /* its counters */
+	/* Skip the counters of a stream. */
+	if (h.type == TYPE_STREAM) {
 		(void) read_bytes(&r, (size_t) 2 * STREAM_ID_SIZE);
 		(void) read_varint(&r);
 	}
@@ -113,7 +119,10 @@ redis_size_of_head(Slice head)
 	return (size_t) min_u64(size, head.len);
 }
 
-/* A field of a hash with its value, or a member. A set's values are empty, and a sorted set's are scores. */
+/*
+ * Returns the least size of a hash's field with its value, or of a member. A set's values are empty, and a sorted set's
+ * are scores.
+ */
 static size_t
 size_of_field(Slice name, Slice row)
 {
@@ -122,9 +131,11 @@ size_of_field(Slice name, Slice row)
 
 	if (name.len == 0)
 		return 0;
-	(void) read_varint(&r); /* the slot */
+	/* Skip the slot. */
+	(void) read_varint(&r);
 	field = name.data[0] == 0 ? slice_of(name.data + 1, name.len - 1) : read_string(&r);
-	(void) read_u8(&r); /* whether the value has a part of its own */
+	/* Skip the flag that says whether the value has a part of its own. */
+	(void) read_u8(&r);
 	value = read_bytes(&r, reader_left(&r));
 	return size_of_string(field) + size_of_value(value);
 }

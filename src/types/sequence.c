@@ -87,7 +87,7 @@ sequence_close(Sequence *s)
 
 /* ---- inline */
 
-/* The element at this offset. Returns the offset of the next one. */
+/* Decodes the inline element at this offset, and returns the offset of the next one. */
 static size_t
 inline_element(const Sequence *s, size_t at, Slice *element)
 {
@@ -141,7 +141,7 @@ item_of(Run run, uint8_t room[8])
 	return (TreeItem){ .value = slice_of(room, 8), .weight = run.count };
 }
 
-/* The run at the cursor. */
+/* Decodes the run of elements at the cursor. Returns CORRUPT if it is invalid. */
 static Status
 take_run(const Sequence *s, Run *run)
 {
@@ -155,7 +155,9 @@ take_run(const Sequence *s, Run *run)
 	return ST_OK;
 }
 
-/* Go to the run of an element. *before: so many of the run come before that. */
+/*
+ * Moves the cursor to the run that has the element `index`. *before is how many elements of the run precede that one.
+ */
 static Status
 seek_run(Sequence *s, uint64_t index, Run *run, uint64_t *before)
 {
@@ -291,7 +293,7 @@ drop_elements(Sequence *s, Run gone)
 	return ST_OK;
 }
 
-/* Remove up to *n elements of one run, and count them off. */
+/* Removes up to *n elements of one run from index `first` on, and subtracts their number from *n. */
 static Status
 remove_from_run(Sequence *s, uint64_t first, uint64_t *n)
 {

@@ -71,7 +71,7 @@ key_in_group(Key *key, const StreamGroup *g, uint8_t kind)
 	return key_add(key, slice_of(&kind, 1));
 }
 
-/* What the keys of a consumer's or a group's pending entries begin with. */
+/* Builds the prefix of the keys of a consumer's pending entries, or of the whole group's. */
 static Slice
 key_of_pending(Key *key, const StreamGroup *g, uint64_t consumer)
 {
@@ -97,7 +97,7 @@ key_of_name(Key *key, const StreamGroup *g, uint64_t consumer)
 
 /* ---- items */
 
-/* TreeBefore: is the key before the end of those with this prefix? */
+/* A TreeBefore that seeks the end of the keys with this prefix. */
 static Status
 before_end_of(void *prefix, Slice key, bool *before)
 {
@@ -105,7 +105,7 @@ before_end_of(void *prefix, Slice key, bool *before)
 	return ST_OK;
 }
 
-/* The items whose keys begin so are at the positions [*first, *first + *n). */
+/* Finds the positions [*first, *first + *n) of the items whose keys have this prefix. */
 static Status
 span_of(Stream *s, Slice prefix, uint64_t *first, uint64_t *n)
 {
@@ -124,7 +124,7 @@ count_of(Stream *s, Slice prefix, uint64_t *n)
 	return span_of(s, prefix, &first, n);
 }
 
-/* The key at the cursor, after its prefix. NOT_FOUND: it has another one. */
+/* Sets *rest to the cursor's key without `prefix`. Returns NOT_FOUND if the cursor is not at a key with that prefix. */
 static Status
 rest_of_key(const Stream *s, Slice prefix, Slice *rest)
 {
@@ -136,7 +136,7 @@ rest_of_key(const Stream *s, Slice prefix, Slice *rest)
 	return ST_OK;
 }
 
-/* For an item that has to be there. */
+/* Turns NOT_FOUND into CORRUPT, for an item that has to exist. */
 static Status
 needed(Status st)
 {
@@ -151,7 +151,7 @@ seek_index(Stream *s, Slice prefix, uint64_t index, Slice *rest)
 	return needed(rest_of_key(s, prefix, rest));
 }
 
-/* BAD_REQUEST: it has to be new, and is not. */
+/* Adds or replaces an item. Returns BAD_REQUEST if `is_new` is set and the key exists. */
 static Status
 put_item(Stream *s, Slice key, Slice value, bool is_new)
 {
@@ -397,7 +397,7 @@ take_pending(const Stream *s, StreamId id, StreamPending *p)
 	return check_value(&r, p->consumer);
 }
 
-/* The cursor is at a key of key_of_pending(), which ends with this id. */
+/* Reads the pending entry for the cursor's key, which begins with key_of_pending() and ends with `id`. */
 static Status
 follow_pending(Stream *s, const StreamGroup *g, uint64_t consumer, Slice id, StreamPending *p)
 {

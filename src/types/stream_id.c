@@ -10,7 +10,7 @@
 #include "common/integer.h"
 #include "types/stream.h"
 
-/* As in Redis, which allows leading zeros and spaces. */
+/* The longest text of an id, as in Redis, which allows leading zeros and spaces. */
 #define ID_TEXT_MAX 127
 
 bool

@@ -17,7 +17,7 @@ has_gap_from(const Stream *s, StreamId first_id, StreamId id)
 		   (s->lag_as_7_4 || stream_id_cmp(first_id, deleted) <= 0) && stream_id_cmp(id, deleted) <= 0;
 }
 
-/* How many entries were added up to this id. That is known at both ends of the stream only. */
+/* Returns how many entries were added up to this id, or STREAM_READ_UNKNOWN. It is known only at the stream's ends. */
 static int64_t
 added_up_to(const Stream *s, StreamId first_id, StreamId id)
 {

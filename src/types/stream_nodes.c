@@ -12,7 +12,8 @@
 #include "common/integer.h"
 #include "types/stream.h"
 
-#define NODE_OVERHEAD 15 /* the listpack's own bytes, and four small numbers */
+/* The fixed bytes of a node in Redis: the listpack's own bytes, and four small numbers. */
+#define NODE_OVERHEAD 15
 #define SMALL_NUMBER 2
 
 typedef struct Node {
@@ -22,7 +23,8 @@ typedef struct Node {
 
 typedef struct EntrySize {
 	uint64_t bare, packed;
-	uint64_t fields; /* the packed bytes of its fields, also if it leaves them out */
+	/* The bytes of the entry's field names in a listpack, even if the entry leaves them out. */
+	uint64_t fields;
 } EntrySize;
 
 static uint64_t
@@ -38,7 +40,7 @@ size_of_number(int64_t n)
 	return SMALL_NUMBER + sizeof n;
 }
 
-/* A string has its length before it, and the length of both after it. */
+/* Returns a string's size in a listpack, where its length comes before it, and the length of both after it. */
 static uint64_t
 size_of_string(Slice s)
 {
@@ -81,7 +83,7 @@ measure(Stream *s, const Node *node, uint64_t rank, EntrySize *size)
 	return pairs > 0 ? ST_OK : parts_damaged("an entry");
 }
 
-/* `pairs` gets a copy of the first entry. */
+/* Begins a node with the entry at `rank`. `pairs` gets a copy of that entry's fields and values. */
 static Status
 begin_node(Stream *s, uint64_t rank, Buf *pairs, Node *node)
 {
@@ -95,7 +97,10 @@ begin_node(Stream *s, uint64_t rank, Buf *pairs, Node *node)
 	return ST_OK;
 }
 
-/* Most trims remove nothing. So the entries are only read if they would fill a node at the size of the last two. */
+/*
+ * Sets *may if n entries of the size of the last two would fill a node. Most trims remove nothing, and this saves
+ * reading their entries.
+ */
 static Status
 may_fill_node(Stream *s, const Node *node, uint64_t n, uint64_t most_bytes, bool *may)
 {

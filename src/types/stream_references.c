@@ -14,9 +14,11 @@
 
 typedef struct Needed {
 	bool exists;
-	bool is_unread; /* so all later ids are needed, too */
+	/* The group has not read this id yet, so all later ids are needed, too. */
+	bool is_unread;
 	StreamId id;
-	StreamGroup group; /* that needs it */
+	/* The group that needs the id. */
+	StreamGroup group;
 } Needed;
 
 static void
@@ -28,7 +30,7 @@ note_needed(Needed *first, const StreamGroup *g, StreamId id, bool is_unread)
 		*first = (Needed){ true, is_unread, id, *g };
 }
 
-/* The lowest id that a group needs and that is not below `from`. */
+/* Finds the lowest id from `from` on that any group has not read or not acknowledged. */
 static Status
 first_needed(Stream *s, StreamId from, Needed *first)
 {
@@ -64,8 +66,8 @@ stream_is_needed(Stream *s, StreamId id, bool *needed)
 }
 
 /*
- * The group has the entry at *rank pending. Passes that and the following ones that it has pending, up to `end`. A
- * stuck consumer has thousands in a row, and this walk seeks neither the groups nor the next id.
+ * Advances *rank past the entry that the group has pending, and past the following ones that it has pending, up to
+ * `end`. A stuck consumer has thousands in a row, and this walk seeks neither the groups nor the next id.
  */
 static Status
 pass_pending(Stream *s, const Needed *from, uint64_t end, uint64_t *rank)
@@ -132,7 +134,7 @@ stream_acknowledge_everywhere(Stream *s, StreamId id, bool *changed)
 	return ST_OK;
 }
 
-/* As in Redis, an id stays pending if its entry was deleted earlier. */
+/* Acknowledges a group's pending ids from `first` to `last`. As in Redis, one whose entry was deleted stays pending. */
 static Status
 acknowledge_between(Stream *s, const StreamGroup *g, StreamId first, StreamId last)
 {

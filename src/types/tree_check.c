@@ -7,7 +7,7 @@
  */
 #include "tree_page.h"
 
-/* The height bounds the recursion. */
+/* Reads and counts all pages below this one. The height bounds the recursion. */
 static Status
 check_below(const Tree *t, const TreePage *p, int height, uint64_t *pages) /* NOLINT(misc-no-recursion) */
 {

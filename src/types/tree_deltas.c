@@ -6,12 +6,13 @@
  * insertion. The root is written anyway, because it is in the value under the set's key.
  *
  * So if a change only alters the weight of one leaf, the pages between the root and that leaf are not written. Instead,
- * the root's item gets a *note* after the child's number: one byte for the index in each inner page below, and a signed
- * byte for the change. If it has no room, a lower page takes the note. An item's notes are sorted, with distinct
- * indexes.
+ * the root's item gets a *delta* after the child's number: one byte for the index in each inner page below, and a
+ * signed byte for the change. If it has no room, a lower page takes the delta. An item's deltas are sorted, with
+ * distinct indexes.
  *
- * Reading a page passes its parent's notes on to its own items. So a page in memory is exact, and searches need not
- * know of notes. Whoever writes an inner page also writes the pages above it, without the notes that it has taken.
+ * Reading a page passes its parent's deltas on to its own items. So a page in memory is exact, and searches need not
+ * know of deltas. A change that writes an inner page also writes the pages above it, without the deltas that the page
+ * has taken.
  */
 #include "tree_page.h"
 
@@ -42,7 +43,10 @@ compare_indexes(const uint8_t *a, Slice delta)
 	return 0;
 }
 
-/* `room` has `most` bytes, and may hold the item's value already. */
+/*
+ * Merges a delta into the item's deltas, and adjusts its weight. Returns false if they do not fit into `room`, which
+ * has `most` bytes and may hold the item's value already.
+ */
 static bool
 add_note(TreeItem *item, Slice delta, uint8_t *room, size_t most)
 {
@@ -51,7 +55,8 @@ add_note(TreeItem *item, Slice delta, uint8_t *room, size_t most)
 	const uint8_t *old = item->value.data;
 
 	item->weight += (uint64_t) change;
-	if (delta.len == 1) /* the child is the leaf */
+	/* The child is the leaf itself, so the new weight is all that is needed. */
+	if (delta.len == 1)
 		return true;
 	while (at + delta.len <= len && (order = compare_indexes(old + at, delta)) < 0)
 		at += delta.len;
@@ -73,7 +78,7 @@ item_add_delta(TreeItem *item, Slice delta, uint8_t room[VALUE_WITH_DELTAS_MAX])
 	return add_note(item, delta, room, VALUE_WITH_DELTAS_MAX) && item_deltas(*item).len <= DELTAS_BYTES_MAX;
 }
 
-/* In place. REQUIRES room in the page. The item ends at `end`, and its key stays. */
+/* Rewrites the value and weight of the item that ends at `end`, in place. REQUIRES that the page has room for that. */
 static void
 rewrite_item(TreePage *p, size_t end, TreeItem item)
 {
@@ -99,7 +104,8 @@ page_take_deltas(TreePage *p, int height, Slice deltas, uint64_t *weight)
 		return parts_damaged("a page");
 	KV_TRY(buf_reserve(&p->bytes, deltas.len / size * (size + CODING_VARINT64_MAX)));
 	for (const uint8_t *delta = deltas.data; delta < deltas.data + deltas.len; delta += size) {
-		uint8_t room[2 * VALUE_WITH_DELTAS_MAX]; /* a later note may cancel one */
+		/* The room is doubled, because a later delta may cancel an earlier one. */
+		uint8_t room[2 * VALUE_WITH_DELTAS_MAX];
 		TreeItem item;
 		size_t end;
 

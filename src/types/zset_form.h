@@ -13,13 +13,14 @@
 
 #define SCORE_SIZE 8
 
-/* A score in a body or a row: the bits of the double, little-endian. */
+/* Encodes a score as it is stored in a head or a row: the bits of the double, little-endian. */
 static inline Slice
 score_encode(double score, uint8_t room[SCORE_SIZE])
 {
 	uint64_t bits;
 
-	score += 0.0; /* -0 becomes 0 */
+	/* Adding 0.0 turns -0 into 0. */
+	score += 0.0;
 	memcpy(&bits, &score, sizeof bits);
 	put_u64(room, bits);
 	return slice_of(room, SCORE_SIZE);
@@ -61,7 +62,7 @@ zset_inline_size(Slice member)
 {
 	return SCORE_SIZE + varint_len(member.len) + member.len;
 }
-/* All elements of an inline sorted set, as an array in the memory of the Parts. Their members point into the body. */
+/* Decodes all elements of an inline sorted set into an array from parts_alloc(). The members point into the body. */
 KV_CHECK Status zset_inline_entries(Collection *c, ZsetEntry **entries);
 
 #endif

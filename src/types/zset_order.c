@@ -14,7 +14,7 @@
 #include "types/table.h"
 
 #define BUNCH_MAX 32
-/* Edges make each head longer. One in so many insertions into the middle empties them. */
+/* The edges make each head longer. So one in this many insertions into the middle tree empties them. */
 #define EDGES_LAST 64
 
 static uint64_t
@@ -79,7 +79,10 @@ is_bunch(size_t bytes, uint64_t items)
 	return items >= BUNCH_MAX || (items >= 2 && bytes >= type_limits.page_bytes / 2);
 }
 
-/* Move the first n items of a tree to its neighbour; of the middle one, at most a bunch. The front moves only whole. */
+/*
+ * Moves the first n items of a tree to its neighbour, but at most one bunch from the middle tree. The front edge may
+ * only be moved whole.
+ */
 static Status
 pass_items(Order *o, int from, int to, uint64_t n)
 {
@@ -105,7 +108,7 @@ pass_items(Order *o, int from, int to, uint64_t n)
 	return tree_insert_many(&o->cursor, items, (int) got);
 }
 
-/* The first item has been removed, and the next ones will probably follow. */
+/* Refills an empty front edge after the first item was removed, because the next ones will probably follow. */
 static Status
 fill_front(Order *o)
 {
@@ -130,7 +133,7 @@ compare_name(Collection *c, Slice name, Slice member, int *order)
 	return ST_OK;
 }
 
-/* TreeBefore */
+/* A TreeBefore that seeks Order.place. */
 static Status
 is_before(void *order, Slice key, bool *before)
 {
@@ -193,7 +196,7 @@ order_insert(Order *o, ZsetEntry e)
 	const Tree *t;
 
 	KV_TRY(seek_entry(o, e, item.key));
-	/* The back keeps its last item, so that the next higher score needs no search of the middle. */
+	/* The back edge keeps its last item, so that the next higher score needs no search of the middle tree. */
 	while ((t = o->cursor.tree) != &o->tree[MIDDLE] && is_bunch(t->root.bytes.len, tree_weight(t))) {
 		KV_TRY(pass_items(o, (int) (t - o->tree), MIDDLE, tree_weight(t) - (t == &o->tree[BACK])));
 		KV_TRY(seek_bound(o));
@@ -249,7 +252,7 @@ order_move(Order *o, ZsetEntry old, double score)
 	return order_insert(o, e);
 }
 
-/* REQUIRES n > 0. */
+/* Visits n keys from position `first` on in the cursor's tree. REQUIRES n > 0. */
 static Status
 walk_tree(Order *o, uint64_t first, uint64_t n, bool reverse, KeyVisit visit, void *arg)
 {
@@ -266,7 +269,7 @@ walk_tree(Order *o, uint64_t first, uint64_t n, bool reverse, KeyVisit visit, vo
 	}
 }
 
-/* How many of n ranks from `first` on are in this tree? *own: the position of the first one there. */
+/* Returns how many of n ranks from `first` on are in this tree. *own is the position there of the first of them. */
 static uint64_t
 share_of(const Order *o, int which, uint64_t first, uint64_t n, uint64_t *own)
 {

@@ -50,16 +50,19 @@ enum { FRONT, MIDDLE, BACK, TREES };
 typedef struct Order {
 	Collection *c;
 	Tree tree[TREES];
-	TreeCursor cursor; /* in any of them */
-	ZsetBound place;   /* that is being sought */
-	Slice key;         /* of place.at, if it is sought by both and has one */
+	/* A cursor that is used for each of the three trees. */
+	TreeCursor cursor;
+	/* The boundary that is being sought. */
+	ZsetBound place;
+	/* The tree key of place.at, if an entry is sought by both score and member. Otherwise it is empty. */
+	Slice key;
 } Order;
 
-/* Call order_close() even if this fails. */
+/* Opens the trees that order a sorted set with parts. Call order_close() even if this fails. */
 KV_CHECK Status order_open(Order *o, Collection *c);
-/* Returns `st`. */
+/* Frees the trees, and returns `st` unchanged. */
 KV_CHECK Status order_close(Order *o, Status st);
-/* Puts the roots into the body. The changes below do that themselves. */
+/* Encodes the roots of the trees into the collection's body. The functions that change the order call it themselves. */
 KV_CHECK Status order_save(Order *o);
 
 typedef Status (*KeyVisit)(void *arg, Slice key);
@@ -67,7 +70,7 @@ KV_CHECK Status order_walk(Order *o, uint64_t first, uint64_t n, bool reverse, K
 KV_CHECK Status order_count_before(Order *o, const ZsetBound *place, uint64_t *n);
 
 KV_CHECK Status order_insert(Order *o, ZsetEntry e);
-/* CORRUPT: the order does not have the entry, as for the next one. */
+/* These two remove an entry, and move it to another score. They return CORRUPT if the order does not have it. */
 KV_CHECK Status order_remove(Order *o, ZsetEntry e);
 KV_CHECK Status order_move(Order *o, ZsetEntry old, double score);
 KV_CHECK Status order_remove_ranks(Order *o, uint64_t first, uint64_t n);

@@ -8,7 +8,7 @@
 #include "types/table.h"
 #include "zset_order.h"
 
-/* The removal of a range frees the copies of the rows that it has read when they take so many bytes. */
+/* The removal of a range frees the copies of the rows that it has read when they take this many bytes. */
 #define ROW_COPIES_BYTES 65536
 
 /* ---- rows */
@@ -20,7 +20,7 @@ score_in_row(const TableRow *row, double *score)
 	return isnan(*score) ? parts_damaged("a score") : ST_OK;
 }
 
-/* The member lives in the memory of the Parts. */
+/* Decodes the score and the member from a key of the tree. The member lives in the memory of the Parts. */
 static Status
 element_of_key(Collection *c, Slice key, Element *e)
 {
@@ -63,7 +63,7 @@ typedef struct Walk {
 	void *arg;
 } Walk;
 
-/* KeyVisit */
+/* A KeyVisit that passes the key's element to the caller's visitor. */
 static Status
 visit_element(void *walk, Slice key)
 {
@@ -154,7 +154,7 @@ parts_remove(Collection *c, Slice member)
 	return table_remove(c, &row);
 }
 
-/* KeyVisit */
+/* A KeyVisit that removes the key's member from the table. */
 static Status
 remove_row(void *collection, Slice key)
 {
@@ -211,11 +211,12 @@ parts_fill(Collection *c, const ZsetEntry *entries, size_t n)
 typedef struct Check {
 	Collection *c;
 	bool begun;
-	double score; /* of the element before */
+	/* The score of the element that was checked last. */
+	double score;
 	Buf member;
 } Check;
 
-/* KeyVisit: the key follows the one before it, and the table has its member with its score. */
+/* A KeyVisit that checks that the key follows the one before it, and that the table has its member with its score. */
 static Status
 check_key(void *check, Slice key)
 {

@@ -15,18 +15,19 @@
 
 typedef struct ChunkHead {
 	uint64_t generation;
-	size_t length; /* of the string */
+	/* The length of the whole string in bytes. */
+	size_t length;
 	size_t chunk_bytes;
 } ChunkHead;
 
-/* For the value of a typed entry. False if its bytes were left out. */
+/* Is this value of a typed entry the head of a string in chunks? Returns false if the read left its bytes out. */
 static inline bool
 head_is_of_chunks(Slice value)
 {
 	return value.data != NULL && head_type(value) == TYPE_CHUNKS;
 }
 
-/* 0: the string ends before this chunk. */
+/* Returns the length of a chunk, or 0 if the string ends before it. */
 static inline size_t
 chunk_length(const ChunkHead *h, size_t number)
 {
@@ -35,15 +36,15 @@ chunk_length(const ChunkHead *h, size_t number)
 	return left < h->chunk_bytes ? left : h->chunk_bytes;
 }
 
-/* CORRUPT. */
+/* Decodes the head of a string in chunks. Returns CORRUPT if it is damaged. */
 KV_CHECK Status chunk_head_decode(Slice value, ChunkHead *out);
 Slice chunk_head_encode(const ChunkHead *h, uint8_t room[CHUNK_HEAD_SIZE]);
 
-/* NOT_FOUND. *chunk lives until the next call. */
+/* Reads the chunk with this number. Returns NOT_FOUND if it is absent. *chunk lives until the next call. */
 typedef Status (*ChunkSource)(void *arg, size_t number, Slice *chunk);
 /*
- * Replaces `out` by `len` bytes of the string, from `from` on. It asks for their chunks in ascending order. REQUIRES
- * that the string has these bytes. CORRUPT: a chunk is missing, or has the wrong size.
+ * Replaces `out` by `len` bytes of the string, starting at `from`, and asks `source` for their chunks in ascending
+ * order. Returns CORRUPT if a chunk is missing or has the wrong size. REQUIRES that the string has these bytes.
  */
 KV_CHECK Status chunks_copy(const ChunkHead *h, ChunkSource source, void *arg, size_t from, size_t len,
 							Buf *out);

@@ -20,42 +20,45 @@
 
 #include "types/collection.h"
 
-/* It rises by one with each field that was absent and is put. */
+/* Returns a number that rises by one whenever a put adds a field that was absent or had expired. */
 static inline uint64_t
 fields_tally(const Collection *c)
 {
 	return c->count + c->view.reused;
 }
 
-/* NOT_FOUND. */
+/* Reads the value of a field. Returns NOT_FOUND if the field is absent or has expired. */
 KV_CHECK Status fields_get(Collection *c, Slice field, Slice *value);
-/* It reads no long value. */
+/* Sets *there if the field exists and has not expired. A long value is not read for that. */
 KV_CHECK Status fields_have(Collection *c, Slice field, bool *there);
 /* Adds the field, or replaces its value and removes its deadline. fields_tally() tells which. */
 KV_CHECK Status fields_put(Collection *c, Slice field, Slice value);
-/* The same, but a deadline stays. */
+/* Adds the field or replaces its value, like fields_put(), but keeps the field's deadline. */
 KV_CHECK Status fields_put_value(Collection *c, Slice field, Slice value);
-/* An absent field is no error. c->count tells whether it was there. */
+/* Removes a field. An absent field is no error, and a change of c->count tells whether it was there. */
 KV_CHECK Status fields_remove(Collection *c, Slice field);
 /* Removes the field that has expired first. REQUIRES fields_have_expired(). */
 KV_CHECK Status fields_remove_expired(Collection *c);
 /* Removes a random field, each with the same chance. REQUIRES c->count > 0. */
 KV_CHECK Status fields_pop(Collection *c, Slice *field);
-/* TypeOps.each() for callers that need no values. It reads half as much. */
+/* Visits fields like TypeOps.each(), but without their values, which halves the reads. */
 KV_CHECK Status fields_each_name(Collection *c, uint64_t first, uint64_t n, ElementVisit visit, void *arg);
-/* REQUIRES an inline collection. */
+/* Moves the fields of an inline hash or set to parts. REQUIRES an inline collection. */
 KV_CHECK Status fields_move_to_table(Collection *c);
 
 /* ---- field_deadlines.c */
 
-#define FIELDS_SHIFT_AT 8 /* in the body */
+/* The offsets of the shift and of the tree's root in the body of a hash with deadlines. */
+#define FIELDS_SHIFT_AT 8
 #define FIELDS_ROOT_AT 16
 
-/* The result is a deadline again: it is at least 1, and far from any overflow. */
+/* Returns a deadline moved by `by_ms`. The result is a valid deadline: it is at least 1, and cannot overflow. */
 uint64_t fields_shifted(uint64_t deadline, int64_t by_ms);
-/* REQUIRES the body of a hash with deadlines. */
+/* Returns the earliest deadline of a field. REQUIRES the body of a hash with deadlines. */
 uint64_t fields_earliest_in(const uint8_t *body);
-/* Moves all deadlines of fields, if this head has any. CORRUPT. */
+/*
+ * Moves all deadlines of fields in an encoded head by `by_ms`, if it has any. Returns CORRUPT if the head is damaged.
+ */
 KV_CHECK Status fields_shift_head(Buf *head, int64_t by_ms);
 
 static inline bool
@@ -64,7 +67,7 @@ fields_have_deadlines(const Collection *c)
 	return c->type == TYPE_HASH && c->body.len > 0 && !collection_is_inline(c);
 }
 
-/* Of a collection of any type. UINT64_MAX: there is none. */
+/* Returns the earliest deadline of a field, or UINT64_MAX if there is none. The collection may be of any type. */
 static inline uint64_t
 fields_earliest(const Collection *c)
 {
@@ -77,24 +80,27 @@ fields_have_expired(const Collection *c)
 	return fields_earliest(c) <= c->view.now_ms;
 }
 
-/* These two take a collection of any type, and note in its view what their answer depends on. */
+/* These two accept a collection of any type, and record in c->view the deadlines on which their answer depends. */
 KV_CHECK Status fields_is_expired(Collection *c, Slice field, bool *expired);
 KV_CHECK Status fields_count_live(Collection *c, uint64_t *live);
-/* The stored field that has so many before it in the order of deadlines. NOT_FOUND. */
+/* Finds the stored field with this rank in the order of deadlines. Returns NOT_FOUND if too few fields have one. */
 KV_CHECK Status fields_by_deadline(Collection *c, uint64_t rank, Slice *field, uint64_t *deadline);
 /*
- * When the last field expires; UINT64_MAX: never. A result after `exact_until` may be too early. With exact_until 0 no
- * part is read.
+ * Sets *deadline to when the last field expires, or to UINT64_MAX if that is never. A result after `exact_until` may be
+ * too early. With exact_until 0, no part is read.
  */
 KV_CHECK Status fields_last_deadline(Collection *c, uint64_t exact_until, uint64_t *deadline);
-/* 0: the field has none, or is not there. */
+/* Sets *deadline to a field's deadline, or to 0 if the field has none or does not exist. */
 KV_CHECK Status fields_deadline(Collection *c, Slice field, uint64_t *deadline);
-/* 0 removes it. Any other REQUIRES that the field is there. */
+/* Sets a field's deadline, or removes it if `deadline` is 0. Setting one REQUIRES that the field exists. */
 KV_CHECK Status fields_set_deadline(Collection *c, Slice field, uint64_t deadline);
-/* The field with the earliest deadline from `from` to `until`. NOT_FOUND. */
+/* Finds the field with the earliest deadline from `from` to `until`. Returns NOT_FOUND if there is none. */
 KV_CHECK Status fields_first_due(Collection *c, uint64_t from, uint64_t until, Slice *field,
 								 uint64_t *deadline);
-/* REQUIRES fields_have_deadlines(). CORRUPT. Adds the number of their parts to *parts. */
+/*
+ * Verifies the stored deadlines, and adds the number of their parts to *parts. Returns CORRUPT if they are
+ * inconsistent. REQUIRES fields_have_deadlines().
+ */
 KV_CHECK Status fields_check_deadlines(Collection *c, uint64_t *parts);
 
 #endif

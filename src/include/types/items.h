@@ -14,7 +14,10 @@
 
 /* Visit the items from number `first` on. Any status but OK from the visitor ends the walk, and is returned. */
 KV_CHECK Status items_each(Collection *c, uint64_t first, ItemVisit visit, void *arg);
-/* An ItemVisit that adds to a Collection. BAD_REQUEST: the item does not fit its type or its contents, or is there. */
+/*
+ * An ItemVisit that adds an item to a Collection. Returns BAD_REQUEST if the item does not fit the collection's type or
+ * contents, or is already there.
+ */
 KV_CHECK Status items_add(void *collection, const Item *item);
 
 #endif

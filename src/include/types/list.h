@@ -14,24 +14,29 @@ typedef enum ListEnd { LIST_LEFT, LIST_RIGHT } ListEnd;
 
 /* Push n elements, one after the other. */
 KV_CHECK Status list_push(Collection *c, ListEnd end, const Slice *elements, size_t n);
-/* Put an element before this index; count: at the end. */
+/* Inserts an element before this index. An index equal to the count appends it. */
 KV_CHECK Status list_insert(Collection *c, uint64_t index, Slice element);
-/* REQUIRES index < count. */
+/* Replaces the element at this index. REQUIRES index < count. */
 KV_CHECK Status list_set(Collection *c, uint64_t index, Slice element);
-/* Remove so many elements at each end. REQUIRES left + right <= count. */
+/* Removes `left` elements at the left end and `right` at the right end. REQUIRES left + right <= count. */
 KV_CHECK Status list_trim(Collection *c, uint64_t left, uint64_t right);
 
-/* The element lives until the function returns. NOT_FOUND ends the walk, which is then OK. */
+/*
+ * Is called for each element of a walk, which lives until it returns. NOT_FOUND ends the walk, which then returns OK.
+ */
 typedef Status (*ListVisit)(void *arg, uint64_t index, Slice element);
-/* Visit n elements, after skipping some from this end. REQUIRES skip + n <= count. It keeps none in memory. */
+/* Visits n elements, after skipping `skip` from this end, and keeps none in memory. REQUIRES skip + n <= count. */
 KV_CHECK Status list_walk(Collection *c, ListEnd from, uint64_t skip, uint64_t n, ListVisit visit, void *arg);
 
 typedef struct ListSearch {
 	Slice element;
 	ListEnd from;
-	uint64_t skip;    /* so many matches are left out */
-	uint64_t matches; /* stop after so many others; 0: no limit */
-	uint64_t length;  /* look at so many elements; 0: at all */
+	/* How many of the first matches are left out. */
+	uint64_t skip;
+	/* The search stops after this many matches that are not left out. 0 means no limit. */
+	uint64_t matches;
+	/* The search looks at this many elements at most. 0 means all. */
+	uint64_t length;
 } ListSearch;
 
 /* Append the index of each match to `indexes`, as a uint64_t. */

@@ -12,9 +12,9 @@
 
 #include "types/parts.h"
 
-/* The elements of an inline collection. A head with parts counts nothing. */
+/* Returns the least memory that Redis needs for the elements in a head. That is 0 for a collection with parts. */
 size_t redis_size_of_head(Slice head);
-/* False: redis_size_of_part() looks only at the length of the value. */
+/* Does redis_size_of_part() need the bytes of this kind of part? If not, it looks only at the value's length. */
 bool redis_size_needs_value(PartKind kind);
 size_t redis_size_of_part(PartKind kind, Slice name, Slice value);
 

@@ -22,37 +22,43 @@
 #include "types/collection.h"
 #include "types/tree.h"
 
-/* The fields are private. It must not be moved while it is open. */
+/*
+ * The open elements of a list or a stream. The fields are private, and the struct must not be moved while it is open.
+ */
 typedef struct Sequence {
 	Collection *collection;
-	Buf bytes; /* inline: the elements */
+	/* The encoded elements, while the sequence is inline. */
+	Buf bytes;
 	uint64_t low, high;
 	Tree runs;
 	TreeCursor cursor;
-	/* The last look-up: the elements from `index` on begin at this offset, or are `count` numbers from this one. */
+	/*
+	 * Caches the last look-up. Inline, the element `index` begins at offset `at`. With parts, the `count` elements from
+	 * `index` on have consecutive numbers from `at`.
+	 */
 	struct {
 		uint64_t index, at, count;
 	} last;
 } Sequence;
 
-/* The sequence that comes next in the body. An inline one takes all of the rest. Close it even if this fails. */
+/* Opens the sequence that comes next in `body`. An inline one takes all of the rest. Close it even if this fails. */
 KV_CHECK Status sequence_open(Sequence *s, Collection *c, Reader *body);
 KV_CHECK Status sequence_put(const Sequence *s, Buf *body);
 void sequence_close(Sequence *s);
 
-/* REQUIRES index < count. *element lives until the next call that reads or writes a part of this collection. */
+/* Reads an element. It lives until the next read or write of a part of this collection. REQUIRES index < count. */
 KV_CHECK Status sequence_get(Sequence *s, uint64_t index, Slice *element);
-/* The same for a reader that will ask for `wanted` elements in rising order, from this one on. */
+/* Reads like sequence_get(), and announces that `wanted` elements will be read in rising order from this one on. */
 KV_CHECK Status sequence_get_first_of(Sequence *s, uint64_t index, uint64_t wanted, Slice *element);
-/* Put an element before this index; count: at the end. It must not come from sequence_get(). */
+/* Inserts an element before this index, or at the end if index is the count. It must not come from sequence_get(). */
 KV_CHECK Status sequence_insert(Sequence *s, uint64_t index, Slice element);
-/* REQUIRES index < count. */
+/* Replaces the element at this index. REQUIRES index < count. */
 KV_CHECK Status sequence_set(Sequence *s, uint64_t index, Slice element);
-/* REQUIRES first + n <= count. It reads no element. */
+/* Removes n elements from index `first` on, without reading them. REQUIRES first + n <= count. */
 KV_CHECK Status sequence_remove(Sequence *s, uint64_t first, uint64_t n);
-/* Have the elements in parts from now on. Changes do this by themselves when the inline limits are passed. */
+/* Moves the elements to parts. Changes do this by themselves when the limits of the inline form are passed. */
 KV_CHECK Status sequence_use_parts(Sequence *s);
-/* Read all of it. CORRUPT says what is wrong. Adds the number of its parts to *parts. */
+/* Reads and checks the whole sequence, and adds the number of its parts to *parts. Returns CORRUPT if it is damaged. */
 KV_CHECK Status sequence_verify(Sequence *s, uint64_t *parts);
 
 #endif

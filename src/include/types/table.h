@@ -22,25 +22,31 @@
 
 #include "types/collection.h"
 
-/* Its slices live in the memory of the Parts. A removal of another field may change `slot`: read the row again then. */
+/*
+ * A field of a table with its value and slot. The slices live in the memory of the Parts. A removal of another field
+ * may change `slot`, so read the row again after one.
+ */
 typedef struct TableRow {
 	Slice field;
-	/* Empty while it is apart and table_load_value() has not read it. Up to 8 bytes are never apart. */
+	/*
+	 * A long value is stored in a part of its own, and this is empty until table_load_value() has read it. Values of up
+	 * to 8 bytes are never stored apart.
+	 */
 	Slice value;
 	uint64_t slot;
 	bool value_is_apart;
 } TableRow;
 
-/* One read. NOT_FOUND. */
+/* Finds a field's row with one read. Returns NOT_FOUND if the table does not have the field. */
 KV_CHECK Status table_find(Collection *c, Slice field, TableRow *row);
-/* The same for a short name that the table has: CORRUPT if it does not. */
+/* Finds the row for a short name that the table has to have. Returns CORRUPT if it does not. */
 KV_CHECK Status table_by_name(Collection *c, Slice name, TableRow *row);
 /*
- * Two reads. REQUIRES slot < collection_slots(). Hole i stands for slot count + i, so the numbers below the count name
- * each field once.
+ * Reads the row in a slot, with two reads. Hole i stands for slot count + i, so the numbers below the count name each
+ * field once. REQUIRES slot < collection_slots().
  */
 KV_CHECK Status table_at(Collection *c, uint64_t slot, TableRow *row);
-/* The field alone: one read, unless its name is a digest. REQUIRES a table without holes. */
+/* Reads only the field in a slot. That takes one read, unless its name is a digest. REQUIRES a table without holes. */
 KV_CHECK Status table_field_at(Collection *c, uint64_t slot, Slice *field);
 KV_CHECK Status table_load_value(Collection *c, TableRow *row);
 
@@ -48,10 +54,13 @@ KV_CHECK Status table_load_value(Collection *c, TableRow *row);
 KV_CHECK Status table_append(Collection *c, Slice field, Slice value);
 /* Gives the row's field another value. It reads nothing. */
 KV_CHECK Status table_update(Collection *c, const TableRow *row, Slice value);
-/* Decrements c->count. */
+/* Removes the row's field, and decrements c->count. */
 KV_CHECK Status table_remove(Collection *c, const TableRow *row);
 
-/* Reads all slots, fields and values, and calls parts_forget(). CORRUPT. Adds the number of its parts to *parts. */
+/*
+ * Reads and checks all slots, fields and values, and adds the number of their parts to *parts. Returns CORRUPT if they
+ * are damaged. It calls parts_forget().
+ */
 KV_CHECK Status table_check(Collection *c, uint64_t *parts);
 
 #endif

@@ -18,39 +18,43 @@ typedef struct ZsetEntry {
 	double score;
 } ZsetEntry;
 
-/* The order of a sorted set: below 0, 0, or above 0. */
+/* Compares two entries by score and then by member. The result is negative, 0 or positive, as for strcmp(). */
 int zset_compare(ZsetEntry a, ZsetEntry b);
 void zset_sort(ZsetEntry *entries, size_t n);
 
 /* ---- reading */
 
-/* NOT_FOUND, as for the next one. */
+/* These two read a member's score and its rank. They return NOT_FOUND if it is not a member. */
 KV_CHECK Status zset_score(Collection *c, Slice member, double *score);
 KV_CHECK Status zset_rank(Collection *c, Slice member, uint64_t *rank);
 
-/* A place in the order. By member, it is only meaningful if all scores are equal. */
+/* A boundary in the order of a sorted set. One by member alone is meaningful only if all scores are equal. */
 typedef struct ZsetBound {
 	enum { ZSET_BY_SCORE, ZSET_BY_MEMBER, ZSET_BY_BOTH } by;
 	ZsetEntry at;
-	bool after; /* the elements that equal `at` come before the place */
+	/* The boundary lies after the elements that equal `at`, and not before them. */
+	bool after;
 } ZsetBound;
 
-/* How many elements come before a place. */
+/* Sets *n to the number of elements before a boundary. */
 KV_CHECK Status zset_count_before(Collection *c, const ZsetBound *place, uint64_t *n);
 
 /* Visits the ranks first to first + n - 1, which have to exist; `reverse` begins with the last one. */
 KV_CHECK Status zset_walk(Collection *c, uint64_t first, uint64_t n, bool reverse, ElementVisit visit,
 						  void *arg);
-/* The same by slots (types/table.h), for scans and random members. The slots of an inline set are its ranks. */
+/*
+ * Visits n members in the order of their slots (types/table.h), for scans and random members. The slots of an inline
+ * set are its ranks.
+ */
 KV_CHECK Status zset_each_slot(Collection *c, uint64_t first, uint64_t n, ElementVisit visit, void *arg);
 
 /* ---- changing. A member must not point into the body. */
 
-/* REQUIRES that it is no member. */
+/* Adds a member. REQUIRES that the set does not have it yet. */
 KV_CHECK Status zset_insert(Collection *c, ZsetEntry e);
-/* REQUIRES that `old` is a member with its present score. */
+/* Changes a member's score. REQUIRES that `old` is a member with its present score. */
 KV_CHECK Status zset_rescore(Collection *c, ZsetEntry old, double score);
-/* NOT_FOUND. */
+/* Removes a member. Returns NOT_FOUND if the set does not have it. */
 KV_CHECK Status zset_remove(Collection *c, Slice member);
 /* Removes the ranks first to first + n - 1, which have to exist. It may call parts_forget(). */
 KV_CHECK Status zset_remove_ranks(Collection *c, uint64_t first, uint64_t n);
