@@ -13,7 +13,7 @@
 
 #include "interpreter.h"
 
-/* Rounded to the nearest integer, modulo 2^32. */
+/* Returns the argument at this index, rounded to the nearest integer and reduced modulo 2^32. */
 static uint32_t
 bits_at(lua_State *L, int index)
 {
@@ -70,7 +70,7 @@ bit_bxor(lua_State *L)
 	return combine(L, '^');
 }
 
-/* The low half of high:low, after a shift to the right by n, which is 0 to 32. */
+/* Pushes the low half of high:low after a shift to the right by n, which is 0 to 32. */
 static int
 push_shifted(lua_State *L, uint32_t high, uint32_t low, uint32_t n)
 {

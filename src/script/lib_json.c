@@ -18,7 +18,7 @@
 #include "common/escape.h"
 #include "interpreter.h"
 
-/* Each byte of the first text is written as a backslash and the letter of the second. */
+/* In JSON, each byte of `escaped` is written as a backslash and the letter at the same index of `escapes`. */
 static const char escaped[] = "\"\\/\b\f\n\r\t", escapes[] = "\"\\/bfnrt";
 
 /* ---- settings */
@@ -26,7 +26,8 @@ static const char escaped[] = "\"\\/\b\f\n\r\t", escapes[] = "\"\\/bfnrt";
 enum { INVALID_OFF, INVALID_ON, INVALID_NULL };
 
 static const struct {
-	const char *function; /* NULL: it is the next argument of the function before */
+	/* The cjson function that changes the setting, or NULL if it is a further argument of the function before. */
+	const char *function;
 	int usual, least, most;
 	bool is_switch;
 } settings[JSON_SETTINGS] = {
@@ -62,7 +63,10 @@ setting_at(lua_State *L, int index, int which)
 	return value;
 }
 
-/* Its upvalue is the first setting. It changes those that are given, and returns all. */
+/*
+ * Implements cjson's functions for settings. Its upvalue is the index of its first setting. It changes the settings
+ * that are given, and returns all of its settings.
+ */
 static int
 json_setting(lua_State *L)
 {
@@ -146,7 +150,7 @@ encode_number(lua_State *L, int index)
 	put(L, text);
 }
 
-/* Of the table on top of the stack. 0: it is an object. */
+/* Returns the length of the table on top of the stack as a JSON array, or 0 if it has to be encoded as an object. */
 static int
 array_length(lua_State *L)
 {
@@ -213,7 +217,7 @@ encode_table(lua_State *L, int depth)
 	put(L, n > 0 ? "]" : "");
 }
 
-/* It pops the value. */
+/* Appends the value on top of the stack as JSON to the scratch buffer, and pops it. */
 static void
 encode_value(lua_State *L, int depth)
 {
@@ -246,7 +250,7 @@ json_encode(lua_State *L)
 
 /* ---- decoding */
 
-/* Errors name the tokens. Those from T_STRING to T_NULL have pushed their value. */
+/* The tokens of JSON, as error messages name them. Reading one from T_STRING to T_NULL pushes its value. */
 typedef enum Token {
 	T_OBJ_BEGIN,
 	T_OBJ_END,
@@ -264,12 +268,15 @@ typedef enum Token {
 static const char *const token_names[] = { "T_OBJ_BEGIN", "T_OBJ_END", "T_ARR_BEGIN", "T_ARR_END",
 										   "T_COLON",     "T_COMMA",   "T_END",       "T_STRING",
 										   "T_NUMBER",    "T_BOOLEAN", "T_NULL" };
-static const char single_tokens[] = "{}[]:,"; /* its zero byte is T_END */
+/* The tokens of one character, in the order of Token. The terminating zero byte stands for T_END. */
+static const char single_tokens[] = "{}[]:,";
 
 typedef struct Decoder {
 	lua_State *L;
-	const char *text, *next; /* a zero byte ends it */
-	const char *at;          /* where the token begins, or its error is */
+	/* The text, which ends with a zero byte, and the next character to read. */
+	const char *text, *next;
+	/* Where the present token begins, or where its error is. */
+	const char *at;
 	const char *error;
 	Token token;
 	int depth;
@@ -283,7 +290,7 @@ bad_token(Decoder *d, const char *error)
 	return T_ERROR;
 }
 
-/* The number in \uXXXX. -1: it is none. */
+/* Returns the number in an escape \uXXXX at `p`, or -1 if there is no such escape. */
 static long
 code_unit(const char *p)
 {
@@ -451,7 +458,7 @@ decode_table(Decoder *d, Token end)
 	d->depth--;
 }
 
-/* The value that begins with the present token is on the stack afterwards. */
+/* Decodes the value that begins with the present token, and leaves it on the stack. */
 static void
 decode_value(Decoder *d)
 {
@@ -478,7 +485,7 @@ json_decode(lua_State *L)
 	return 1;
 }
 
-/* All tables share the settings. */
+/* Implements cjson.new(). The new table shares its settings with all others. */
 static int
 json_new(lua_State *L)
 {

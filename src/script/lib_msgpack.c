@@ -15,9 +15,10 @@
 #include "common/coding.h"
 #include "interpreter.h"
 
-#define PACK_DEPTH_MAX 16 /* deeper tables become nil */
+/* Tables that are nested deeper than this are packed as nil. */
+#define PACK_DEPTH_MAX 16
 
-/* First bytes. The sizes of a kind follow each other. */
+/* The first bytes of MessagePack's values. The codes for the larger sizes of a kind follow the one that is listed. */
 enum {
 	MP_FIXMAP = 0x80,
 	MP_FIXARRAY = 0x90,
@@ -37,7 +38,7 @@ enum {
 
 /* ---- packing */
 
-/* A first byte, and n in `size` bytes. */
+/* Appends the byte `first`, and then n in `size` big-endian bytes. */
 static void
 put_head(lua_State *L, int first, uint64_t n, size_t size)
 {
@@ -105,7 +106,7 @@ put_count(lua_State *L, int short_form, int long_form, uint64_t n)
 
 static void pack_value(lua_State *L, int depth);
 
-/* It is an array if its keys are 1 to n. */
+/* Packs the table on top of the stack: as an array if its keys are 1 to n, and otherwise as a map. */
 static void
 pack_table(lua_State *L, int depth)
 {
@@ -136,7 +137,7 @@ pack_table(lua_State *L, int depth)
 	}
 }
 
-/* It pops the value. */
+/* Appends the value on top of the stack as MessagePack to the scratch buffer, and pops it. */
 static void
 pack_value(lua_State *L, int depth)
 {
@@ -181,7 +182,7 @@ take(lua_State *L, Reader *r, uint64_t n)
 	return read_bytes(r, (size_t) n);
 }
 
-/* A number of 2^width bytes. */
+/* Reads a big-endian number of 2^width bytes. */
 static uint64_t
 take_number(lua_State *L, Reader *r, int width)
 {
@@ -216,7 +217,8 @@ static void unpack_value(lua_State *L, Reader *r, int depth);
 static void
 unpack_table(lua_State *L, Reader *r, bool map, uint64_t n, int depth)
 {
-	int room = n < 16 ? (int) n : 0; /* a larger count may be a lie */
+	/* A larger count may be a lie, so no memory is reserved for it. */
+	int room = n < 16 ? (int) n : 0;
 
 	if (depth == DEPTH_MAX)
 		luaL_error(L, "Too many nested tables in input.");
@@ -267,7 +269,10 @@ unpack_value(lua_State *L, Reader *r, int depth)
 		luaL_error(L, "Bad data format in input.");
 }
 
-/* The first result is where the next value begins, or -1 at the end. With both numbers 0, it is left out. */
+/*
+ * Unpacks up to `limit` values from `offset` on. The first result is where the next value begins, or -1 at the end. If
+ * both numbers are 0, all values are unpacked, and that result is left out.
+ */
 static int
 unpack_some(lua_State *L, int limit, int offset)
 {

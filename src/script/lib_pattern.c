@@ -15,15 +15,19 @@
 /* string.find takes a pattern without any of these for a plain text. */
 #define MAGIC "$%(*+-.?[^"
 
-enum { SUBJECT = 1, PATTERN, START, IS_PLAIN }; /* the arguments of find and match */
-enum { REPLACEMENT = PATTERN + 1, MOST };       /* those of gsub */
-enum { NEXT_START = PATTERN + 1 };              /* the upvalues of gmatch's iterator */
+/* The stack indexes of the arguments of find and match. */
+enum { SUBJECT = 1, PATTERN, START, IS_PLAIN };
+/* The stack indexes of the further arguments of gsub. */
+enum { REPLACEMENT = PATTERN + 1, MOST };
+/* The upvalues of gmatch's iterator are SUBJECT, PATTERN and NEXT_START. */
+enum { NEXT_START = PATTERN + 1 };
 
 typedef struct Search {
 	lua_State *L;
 	Matcher matcher;
 	Slice pattern;
-	size_t begin, end; /* of the last match */
+	/* The offsets at which the last match begins and ends. */
+	size_t begin, end;
 } Search;
 
 static void
@@ -41,7 +45,8 @@ begin_search(Search *s, lua_State *L, Slice subject, Slice pattern)
 	s->matcher.pause = ask_host;
 	s->matcher.arg = L;
 	s->matcher.steps = 0;
-	ask_host(L); /* the hook counts a search as one instruction, and many may each be too short to pause */
+	/* The hook counts a search as one instruction, and many searches may each be too short to pause. */
+	ask_host(L);
 }
 
 static void
@@ -63,7 +68,7 @@ check_nesting(const Search *s)
 		luaL_error(s->L, "pattern too complex");
 }
 
-/* Is the pattern tied to the place where the search starts? */
+/* Removes a leading '^' from the pattern. Returns true if there was one, which ties a match to the search's start. */
 static bool
 take_anchor(Search *s)
 {
@@ -73,7 +78,7 @@ take_anchor(Search *s)
 	return is_anchored;
 }
 
-/* Look for the first match that begins between these two places. */
+/* Looks for the first match that begins at an offset from `from` to `to`. */
 static bool
 find_match(Search *s, size_t from, size_t to)
 {
@@ -95,7 +100,7 @@ part_of(const Search *s, size_t begin, size_t end)
 	return slice_of(s->matcher.subject.data + begin, end - begin);
 }
 
-/* n counts from 0. The whole match stands in for the first capture of a pattern that has none. */
+/* Pushes capture n, counted from 0. The whole match stands in for the first capture of a pattern that has none. */
 static void
 push_capture(const Search *s, int n)
 {
@@ -113,7 +118,7 @@ push_capture(const Search *s, int n)
 		push_slice(s->L, part_of(s, c->at, c->at + c->len));
 }
 
-/* Returns how many it has pushed, which is at least `least`. */
+/* Pushes the captures of the match, but at least `least` values, and returns their number. */
 static int
 push_captures(const Search *s, int least)
 {
@@ -127,7 +132,10 @@ push_captures(const Search *s, int least)
 
 /* ---- find and match */
 
-/* A negative argument counts from the end. One outside the subject means the nearer end of that. */
+/*
+ * Returns the offset for the argument START. A negative one counts from the end. One outside of the subject means the
+ * nearer end.
+ */
 static size_t
 start_of(const Search *s)
 {
@@ -220,7 +228,10 @@ add_part(Search *s, luaL_Buffer *out, size_t begin, size_t end)
 	luaL_addlstring(out, (const char *) s->matcher.subject.data + begin, end - begin);
 }
 
-/* A percent sign at the end escapes the zero byte that follows each string of Lua. */
+/*
+ * Appends gsub's replacement text, with its captures filled in. A percent sign at the end escapes the zero byte that
+ * follows each string of Lua.
+ */
 static void
 add_template(Search *s, luaL_Buffer *out)
 {
@@ -243,7 +254,7 @@ add_template(Search *s, luaL_Buffer *out)
 	}
 }
 
-/* What a table or a function gives for the match. With nil or false, the match stays. */
+/* Appends the replacement that a table or a function gives for the match. With nil or false, the match stays. */
 static void
 add_computed(Search *s, luaL_Buffer *out)
 {

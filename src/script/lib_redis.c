@@ -14,8 +14,10 @@
 #include "common/escape.h"
 #include "interpreter.h"
 
-#define LOGGED_MAX 1024   /* bytes of a message */
-#define LOG_LINES_MAX 100 /* in a second, of each level */
+/* A message of redis.log() is cut to this many bytes. */
+#define LOGGED_MAX 1024
+/* The most lines of each level that redis.log() writes in a second. */
+#define LOG_LINES_MAX 100
 
 static int
 push_error(lua_State *L, const char *text)
@@ -33,7 +35,7 @@ raise_error(lua_State *L, const char *text)
 
 /* ---- commands */
 
-/* Lua's own conversion would keep only 14 digits. */
+/* Replaces a number on the stack by its text. Lua's own conversion would keep only 14 digits. */
 static void
 number_to_string(lua_State *L, int index)
 {
@@ -43,12 +45,13 @@ number_to_string(lua_State *L, int index)
 	if (interpreter_of(L)->host->as_7_0)
 		(void) double_text(d, DIGITS_ALL, text);
 	else
-		(void) double_text(d == 0 ? 0 : d, DIGITS_FEWEST, text); /* never "-0" */
+		/* A negative zero is written as "0". */
+		(void) double_text(d == 0 ? 0 : d, DIGITS_FEWEST, text);
 	lua_pushstring(L, text);
 	lua_replace(L, index);
 }
 
-/* All arguments as a command. NULL: an error is pushed. */
+/* Returns all arguments as the words of a command. On failure, pushes an error and returns NULL. */
 static const Slice *
 take_words(lua_State *L)
 {
@@ -75,7 +78,7 @@ take_words(lua_State *L)
 	return word;
 }
 
-/* Push the command's answer. False: that is an error. */
+/* Runs the arguments as a command, and pushes its answer. Returns false if the answer is an error. */
 static bool
 call(lua_State *L)
 {
@@ -143,7 +146,7 @@ has_one_string(lua_State *L)
 	return lua_gettop(L) == 1 && lua_type(L, 1) == LUA_TSTRING;
 }
 
-/* A text of one word gets a code. */
+/* Implements redis.error_reply(). A text of only one word gets the code ERR before it. */
 static int
 redis_error_reply(lua_State *L)
 {

@@ -21,8 +21,10 @@ typedef struct Format {
 	const char *next;
 	bool big_endian;
 	size_t alignment;
-	char letter; /* of the present field */
-	size_t size; /* 0 for s and c0 */
+	/* The letter of the present field in the format string. */
+	char letter;
+	/* The size of the present field in bytes. It is 0 for s and c0, whose sizes vary. */
+	size_t size;
 } Format;
 
 static Format
@@ -59,7 +61,7 @@ take_option(Format *f)
 		luaL_argerror(f->L, 1, lua_pushfstring(f->L, "invalid format option '%c'", f->letter));
 }
 
-/* False: the format has ended. */
+/* Advances to the next field of the format. Returns false if the format has ended. */
 static bool
 next_field(Format *f)
 {
@@ -83,7 +85,7 @@ next_field(Format *f)
 	return false;
 }
 
-/* Bytes before the present field, if the fields before it end at `at`. */
+/* Returns the bytes of padding before the present field, if the fields before it end at `at`. */
 static size_t
 padding(const Format *f, size_t at)
 {
@@ -92,7 +94,7 @@ padding(const Format *f, size_t at)
 	return unit == 0 || f->letter == 'c' ? 0 : (unit - (at & (unit - 1))) & (unit - 1);
 }
 
-/* Where the byte with the weight 256^i is. */
+/* Returns the offset within the present field of the byte with the weight 256^i. */
 static size_t
 place(const Format *f, size_t i)
 {
@@ -182,7 +184,7 @@ number_at(const Format *f, const uint8_t *p)
 	return (double) (int64_t) bits;
 }
 
-/* c0 takes its size from the value before it, which is then no result. */
+/* Pops the size for the format c0, which is the value that was unpacked before it. That value is then no result. */
 static size_t
 pop_size(lua_State *L, int results, size_t left)
 {

@@ -46,7 +46,7 @@ is_final(const Matcher *m, size_t end)
 
 /* ---- classes */
 
-/* The first member of a set may be a closing bracket. NULL: there is no end. */
+/* Returns the end of a set in brackets, or NULL if it has none. Its first member may be a closing bracket. */
 static const uint8_t *
 end_of_set(const uint8_t *open)
 {
@@ -58,7 +58,7 @@ end_of_set(const uint8_t *open)
 	return NULL;
 }
 
-/* False: it is malformed. */
+/* Parses the character class at `p`. Returns false, and sets m->error, if it is malformed. */
 static bool
 take_class(Matcher *m, const uint8_t *p, Class *c)
 {
@@ -72,7 +72,10 @@ take_class(Matcher *m, const uint8_t *p, Class *c)
 	return m->error == NULL;
 }
 
-/* A capital letter means the opposite, and a character without a meaning stands for itself. */
+/*
+ * Does the class %letter contain the byte? A capital letter means the opposite class, and a character without a meaning
+ * stands for itself.
+ */
 static bool
 escape_has(uint8_t letter, uint8_t byte)
 {
@@ -123,7 +126,7 @@ class_matches(Matcher *m, Class c, size_t at)
 	return *c.begin == '.' || *c.begin == m->subject.data[at];
 }
 
-/* How many bytes in a row match, up to `most`. Most of a search goes here, so the kinds have their own loops. */
+/* Returns how many bytes in a row match the class, up to `most`. This is the hot loop, so each kind has its own. */
 static size_t
 count_matches(Matcher *m, Class c, size_t at, size_t most)
 {
@@ -205,7 +208,7 @@ match_closing(Matcher *m, size_t at, const uint8_t *p)
 
 /* ---- items that leave no choice. Each returns where it ends in the subject, and moves *p past itself */
 
-/* %bxy */
+/* Matches %bxy: a text from x to the y that balances it. */
 static size_t
 pass_balanced(Matcher *m, size_t at, const uint8_t **p)
 {
@@ -227,7 +230,9 @@ pass_balanced(Matcher *m, size_t at, const uint8_t **p)
 	return depth == 0 ? at : PATTERN_NO_MATCH;
 }
 
-/* %f[set]. Zero bytes surround the subject. */
+/*
+ * Matches %f[set]: the point where a byte outside of the set is followed by one in it. Zero bytes surround the subject.
+ */
 static size_t
 pass_frontier(Matcher *m, size_t at, const uint8_t **p)
 {
@@ -243,7 +248,7 @@ pass_frontier(Matcher *m, size_t at, const uint8_t **p)
 	return !set_has(set, before) && set_has(set, next) ? at : PATTERN_NO_MATCH;
 }
 
-/* %1 to %9 */
+/* Matches %1 to %9: the same text as an earlier capture. */
 static size_t
 pass_earlier_capture(Matcher *m, size_t at, const uint8_t **p)
 {

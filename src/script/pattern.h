@@ -14,40 +14,45 @@
 #define PATTERN_NO_MATCH SIZE_MAX
 
 typedef enum CaptureKind {
-	CAPTURE_OPEN, /* its closing parenthesis has not been reached */
+	/* The capture's closing parenthesis has not been reached yet. */
+	CAPTURE_OPEN,
 	CAPTURE_TEXT,
 	CAPTURE_POSITION
 } CaptureKind;
 
 typedef struct Capture {
 	CaptureKind kind;
-	size_t at, len; /* in the subject */
+	/* The offset and the length of the capture in the subject. */
+	size_t at, len;
 } Capture;
 
-/* The caller sets the members up to `steps`. */
+/* The state of a search in a string. The caller sets the members up to `steps`. */
 typedef struct Matcher {
 	Slice subject;
-	void (*pause)(void *arg); /* called after each fraction of a millisecond of work. It need not return */
+	/* Is called after each fraction of a millisecond of work. It need not return. */
+	void (*pause)(void *arg);
 	void *arg;
-	size_t steps; /* since the last pause */
+	/* The steps of work since the last call of `pause`. */
+	size_t steps;
 
-	const char *error; /* Lua's message if the pattern is malformed, or NULL */
+	/* Lua's error message if the pattern is malformed, and otherwise NULL. */
+	const char *error;
 	int captures;
 	Capture capture[PATTERN_CAPTURES_MAX];
 } Matcher;
 
 /*
- * Where a match ends that begins at `at`, or PATTERN_NO_MATCH, which is also the result with an error. As in Lua 5.1,
- * the pattern ends at its first zero byte, and a mistake in it shows only when the search gets there.
+ * Returns where a match that begins at `at` ends. Returns PATTERN_NO_MATCH if there is none, or on an error. As in Lua
+ * 5.1, the pattern ends at its first zero byte, and a mistake in it shows only when the search gets there.
  *
  * REQUIRES a pattern with a bounded number of the characters in PATTERN_NESTS, because each may take a call in C.
  */
 size_t pattern_match(Matcher *m, size_t at, const char *pattern);
 #define PATTERN_NESTS "()?*+-"
 
-/* Where this plain text begins, from `at` on, or PATTERN_NO_MATCH. */
+/* Returns where this plain text first occurs in the subject from `at` on, or PATTERN_NO_MATCH. */
 size_t pattern_find_text(Matcher *m, size_t at, Slice text);
-/* The caller has done work of its own for the search, about so many bytes of it. */
+/* Counts work that the caller has done for the search, in about one step for each byte. It may call Matcher.pause. */
 void pattern_add_steps(Matcher *m, size_t steps);
 
 #endif

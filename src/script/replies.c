@@ -17,7 +17,8 @@
 #include "common/redis_wire.h"
 #include "interpreter.h"
 
-#define FORMAT_SIZE 3 /* "txt" before a verbatim string */
+/* The length of the format, such as "txt", before a verbatim string. */
+#define FORMAT_SIZE 3
 
 /* ---- from the protocol to Lua. The answers are this server's own. */
 
@@ -43,7 +44,7 @@ reply_push_error(lua_State *L, Slice text)
 	push_wrapped(L, "err", text);
 }
 
-/* The format and a colon stand before the text. */
+/* Pushes a verbatim string as a table. In the answer, its format and a colon stand just before `text`. */
 static void
 push_verbatim(lua_State *L, Slice text)
 {
@@ -91,7 +92,8 @@ push_next(lua_State *L, Slice *answer)
 	} else if (v.kind == REDIS_INTEGER) {
 		lua_pushnumber(L, (lua_Number) v.integer);
 	} else if (v.kind == REDIS_NUMBER) {
-		lua_pushnumber(L, strtod((const char *) v.text.data, NULL)); /* CR ends it */
+		/* The CR after the number ends the conversion. */
+		lua_pushnumber(L, strtod((const char *) v.text.data, NULL));
 		wrap(L, "double");
 	} else if (v.kind >= REDIS_ARRAY) {
 		push_elements(L, type, (int) (v.kind == REDIS_MAP ? v.count / 2 : v.count), answer);
@@ -157,7 +159,7 @@ put_bulk(const Writer *w, Slice s)
 	put_text(w, "\r\n");
 }
 
-/* With spaces for CR and LF, or a script could forge answers. */
+/* Appends a text with spaces in place of CR and LF, or a script could forge answers. */
 static void
 put_in_line(const Writer *w, Slice s)
 {
@@ -175,7 +177,7 @@ put_line(const Writer *w, const char *type, Slice s)
 	put_text(w, "\r\n");
 }
 
-/* As Redis takes the texts of errors and statuses. */
+/* Cuts a text at its first zero byte, as Redis does with errors and statuses. */
 static Slice
 up_to_zero(Slice s)
 {
@@ -208,7 +210,9 @@ reply_put_error(Interpreter *in, Slice text, Slice suffix, Buf *out)
 
 static void put_value(Writer *w);
 
-/* The next functions find the value of their field on top of the stack. False: it is not of their form. */
+/*
+ * The next functions encode the field of a table that is on top of the stack. They return false if its form is wrong.
+ */
 
 static bool
 put_err(Writer *w)
@@ -312,7 +316,7 @@ put_set(Writer *w)
 	return true;
 }
 
-/* It ends before the first nil. */
+/* Encodes the table on top of the stack as an array, which ends before the first nil. */
 static void
 put_array(Writer *w)
 {
@@ -365,7 +369,7 @@ put_table(Writer *w)
 	w->depth--;
 }
 
-/* The value on top of the stack, which stays there. */
+/* Encodes the value on top of the stack, and leaves it there. */
 static void
 put_value(Writer *w)
 {

@@ -15,7 +15,7 @@
 
 /* ---- errors */
 
-/* The message handler of a run: notes where the script is. */
+/* The message handler of a run. It records the source and line at which the error was raised. */
 static int
 note_place(lua_State *L)
 {
@@ -30,7 +30,7 @@ note_place(lua_State *L)
 	return 1;
 }
 
-/* The text of the error on top of the stack, with its code. It lives on the stack. */
+/* Returns the text of the error on top of the stack, with its code. The text lives on the stack. */
 static Slice
 error_text(lua_State *L)
 {
@@ -59,7 +59,7 @@ typedef struct Compilation {
 	unsigned flags;
 } Compilation;
 
-/* InterpreterWork */
+/* An InterpreterWork that compiles a script, and keeps it. */
 static Status
 compile(Interpreter *in, void *arg)
 {
@@ -89,7 +89,8 @@ typedef struct Loading {
 	Slice code;
 	ScriptVisit visit;
 	void *arg;
-	int functions; /* their table, in the registry */
+	/* A reference into Lua's registry, to the table of the functions that were registered so far. */
+	int functions;
 	int count;
 } Loading;
 
@@ -113,7 +114,10 @@ flags_at(lua_State *L, int list)
 	return flags;
 }
 
-/* The key and the value of one named argument are on top of the stack. A callback goes to index 2. */
+/*
+ * Takes one named argument of redis.register_function(), whose key and value are on top of the stack. A callback is
+ * stored at stack index 2.
+ */
 static void
 take_named(lua_State *L, ScriptFunction *f)
 {
@@ -139,7 +143,7 @@ take_named(lua_State *L, ScriptFunction *f)
 		raise_error(L, "unknown argument given to redis.register_function");
 }
 
-/* Afterwards the callback is at index 2. */
+/* Parses the arguments of redis.register_function() into *f, and leaves the callback at stack index 2. */
 static void
 take_arguments(lua_State *L, ScriptFunction *f)
 {
@@ -190,7 +194,7 @@ run_register_function(lua_State *L)
 	return 0;
 }
 
-/* InterpreterWork */
+/* An InterpreterWork that runs a library's code, and keeps the functions that it registers. */
 static Status
 load(Interpreter *in, void *arg)
 {
@@ -284,7 +288,7 @@ put_failure(Interpreter *in, const ScriptCall *call, Buf *out)
 	reply_put_error(in, error_text(in->L), slice_str(place), out);
 }
 
-/* InterpreterWork */
+/* An InterpreterWork that calls a compiled script or function, and encodes its result or its error. */
 static Status
 run(Interpreter *in, void *arg)
 {

@@ -20,7 +20,8 @@
 
 /* ---- proxies */
 
-static char proxy_mark; /* its address is element 1 of a proxy's metatable */
+/* Marks a proxy: the address of this variable is element 1 of a proxy's metatable. */
+static char proxy_mark;
 
 static int
 refuse_write(lua_State *L)
@@ -46,7 +47,10 @@ make_proxy(lua_State *L)
 	lua_replace(L, -2);
 }
 
-/* If the first argument is a proxy, put the real table in its place. No script may get hold of that. */
+/*
+ * If the first argument is a proxy, replaces it by the real table and returns true. No script may get hold of that
+ * table.
+ */
 static bool
 look_behind_proxy(lua_State *L)
 {
@@ -97,12 +101,12 @@ guard_read(lua_State *L)
 	return call_original(L);
 }
 
-/* A call of a function in C, or a comparison, counts as the work on so many bytes. */
+/* A call of a function in C, or a comparison, counts as the work on this many bytes. */
 #define STEP_BYTES 64
 /* A sort of strings that take less than this is quick. */
 #define QUICK_SORT_BYTES ((size_t) 2 << 20)
 
-/* Its upvalue is the function. */
+/* Calls the C function that is its upvalue, and counts that as work. */
 static int
 call_with_check(lua_State *L)
 {
@@ -113,7 +117,10 @@ call_with_check(lua_State *L)
 	return 1;
 }
 
-/* Lua calls the second argument for each element. A function in C runs no instruction, so no hook would come. */
+/*
+ * Guards a function that calls its second argument for each element. A callback in C runs no instruction, so the hook
+ * would never come.
+ */
 static int
 guard_callback(lua_State *L)
 {
@@ -139,7 +146,7 @@ less_with_check(lua_State *L)
 	return 1;
 }
 
-/* Lua's own comparisons call no hook, and those of many or long strings are slow. */
+/* Guards table.sort. Lua's own comparisons call no hook, and those of many or long strings are slow. */
 static int
 guard_sort(lua_State *L)
 {
@@ -162,7 +169,7 @@ guard_sort(lua_State *L)
 	return guard_slow(L);
 }
 
-/* Lua would append nothing, up to two billion times. */
+/* Guards string.rep, in which Lua would append an empty string up to two billion times. */
 static int
 guard_rep(lua_State *L)
 {
@@ -173,7 +180,7 @@ guard_rep(lua_State *L)
 	return call_original(L);
 }
 
-/* Lua would move all elements from that position on, also those that are not there. */
+/* Guards table.insert. For a negative position, Lua would move all elements from there on, even absent ones. */
 static int
 guard_insert(lua_State *L)
 {
@@ -183,7 +190,10 @@ guard_insert(lua_State *L)
 	return guard_write(L);
 }
 
-/* Its handler would run within the hook that has raised an error, where no further hook comes. So the hook jumps. */
+/*
+ * Guards xpcall. Its handler would run within the hook that has raised an error, where no further hook comes. So during
+ * xpcall, the hook stops a script by a jump.
+ */
 static int
 guard_xpcall(lua_State *L)
 {
@@ -198,7 +208,7 @@ guard_xpcall(lua_State *L)
 	return results;
 }
 
-/* Settings of the collector would outlive the run. */
+/* Guards collectgarbage, and ignores changes of the collector's settings, which would outlive the run. */
 static int
 guard_collectgarbage(lua_State *L)
 {
@@ -214,7 +224,7 @@ guard_collectgarbage(lua_State *L)
 
 /* ---- replacements */
 
-/* Its upvalue is the guarded `next`. */
+/* Replaces pairs(), so that it also iterates over proxies. Its upvalue is the guarded `next`. */
 static int
 own_pairs(lua_State *L)
 {
@@ -225,7 +235,7 @@ own_pairs(lua_State *L)
 	return 3;
 }
 
-/* Lua's own overflows when it counts the results (CVE-2025-46817). */
+/* Replaces unpack(), which in Lua overflows when it counts the results (CVE-2025-46817). */
 static int
 own_unpack(lua_State *L)
 {
@@ -243,7 +253,7 @@ own_unpack(lua_State *L)
 	return (int) (last - first + 1);
 }
 
-/* As in Redis, it gives the text of an error that redis.call() has raised. */
+/* Replaces pcall(). As in Redis, it gives the text of an error that redis.call() has raised, and not its table. */
 static int
 own_pcall(lua_State *L)
 {
@@ -266,7 +276,10 @@ own_pcall(lua_State *L)
 
 #define PIECE_BYTES 2048
 
-/* lua_Reader. Lua compiles some long expressions in a time that grows with the square of their length. */
+/*
+ * A lua_Reader that feeds the compiler small pieces, and asks the host between them. Lua compiles some long expressions
+ * in a time that grows with the square of their length.
+ */
 static const char *
 read_piece(lua_State *L, void *arg, size_t *len)
 {
@@ -285,15 +298,18 @@ sandbox_compile(lua_State *L, Slice text, const char *name)
 {
 	int failed;
 
-	if (text.len > SCRIPT_TEXT_MAX) { /* it also keeps the lexer's counts from overflowing (CVE-2025-46819) */
+	/* The limit also keeps the lexer's counts from overflowing (CVE-2025-46819). */
+	if (text.len > SCRIPT_TEXT_MAX) {
 		lua_pushfstring(L, "the text is longer than %d bytes", (int) SCRIPT_TEXT_MAX);
 		return false;
 	}
-	if (text.len > 0 && text.data[0] == LUA_SIGNATURE[0]) { /* Lua does not check bytecode well enough */
+	/* Lua does not check bytecode well enough. */
+	if (text.len > 0 && text.data[0] == LUA_SIGNATURE[0]) {
 		lua_pushliteral(L, "binary chunks are not allowed");
 		return false;
 	}
-	lua_gc(L, LUA_GCSTOP, 0); /* the collector would free strings of the parser (CVE-2025-49844) */
+	/* The collector would free strings that the parser still uses (CVE-2025-49844). */
+	lua_gc(L, LUA_GCSTOP, 0);
 	failed = lua_load(L, read_piece, &text, name);
 	lua_gc(L, LUA_GCRESTART, 0);
 	return failed == 0;
@@ -311,7 +327,7 @@ own_loadstring(lua_State *L)
 	return 2;
 }
 
-/* The generator of POSIX's lrand48(), so that a seed gives the numbers that it gives in Redis. */
+/* Replaces math.random by the generator of POSIX's lrand48(), so that a seed gives the same numbers as in Redis. */
 static int
 own_random(lua_State *L)
 {
@@ -455,7 +471,7 @@ push_common(lua_State *L)
 	}
 }
 
-/* getmetatable("") would lead to the real table of the string library. */
+/* Makes getmetatable("") return a proxy, because it would lead to the real table of the string library. */
 static void
 hide_string_metatable(lua_State *L, int common)
 {
@@ -477,7 +493,7 @@ refuse_unknown_global(lua_State *L)
 	return luaL_error(L, "Script attempted to access nonexistent global variable '%s'", lua_tostring(L, 2));
 }
 
-/* For the table on top of the stack. */
+/* Makes the table on top of the stack raise an error when an absent name is read. */
 static void
 refuse_unknown_names(lua_State *L)
 {
@@ -504,7 +520,8 @@ push_globals(lua_State *L, Globals which, int common)
 		refuse_unknown_names(L);
 	make_proxy(L);
 	lua_pushvalue(L, -1);
-	lua_setfield(L, -3, "server"); /* Valkey's name */
+	/* "server" is Valkey's name for the table `redis`. */
+	lua_setfield(L, -3, "server");
 	lua_setfield(L, -2, "redis");
 	refuse_unknown_names(L);
 }

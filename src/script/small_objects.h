@@ -22,12 +22,13 @@ typedef struct SmallCell SmallCell;
 typedef struct SmallObjects {
 	uint8_t *region;
 	size_t used;
-	SmallCell *free[SMALL_MAX / SMALL_STEP]; /* by size */
+	/* A free list for each size of cell. */
+	SmallCell *free[SMALL_MAX / SMALL_STEP];
 } SmallObjects;
 
-/* REQUIRES size > 0. NULL: the object is too large, or the region is full. */
+/* Allocates an object. Returns NULL if it is too large, or if the region is full. REQUIRES size > 0. */
 void *small_take(SmallObjects *s, size_t size);
-/* `size` is the one with which it was taken. */
+/* Frees an object. `size` has to be the one that was given to small_take(). */
 void small_give_back(SmallObjects *s, void *object, size_t size);
 void small_free_all(SmallObjects *s);
 

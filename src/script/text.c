@@ -39,7 +39,7 @@ is_any(uint8_t c, const char *set)
 	return c != 0 && strchr(set, c) != NULL;
 }
 
-/* Take the next word off `rest`. False: there is none. */
+/* Takes the next word off `rest`. Returns false if there is none. */
 static bool
 next_word(Slice *rest, const char *separators, Slice *word)
 {
@@ -68,7 +68,10 @@ begins_in_any_case(Slice s, const char *prefix)
 	return s.len >= strlen(prefix) && strncasecmp((const char *) s.data, prefix, strlen(prefix)) == 0;
 }
 
-/* The code keeps the end of the line, so that errors count lines as the author does. False: the line has no end. */
+/*
+ * Splits off the first line, and returns false if it has no end. The code keeps the newline, so that errors count lines
+ * as the author does.
+ */
 static bool
 cut_line(Slice text, Slice *line, Slice *code)
 {

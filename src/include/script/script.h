@@ -16,26 +16,34 @@
 #include "common/sha1.h"
 
 #define SCRIPT_TEXT_MAX ((size_t) 1 << 20)
-#define SCRIPT_NAME_MAX 255 /* bytes, of a library's or a function's name */
+/* The longest name of a library or a function, in bytes. */
+#define SCRIPT_NAME_MAX 255
 
 /* ---- text.c: these need no Lua */
 
-/* Stored with functions: never renumber. */
+/* The flags that a script or function declares. They are stored with functions, so never renumber them. */
 typedef enum ScriptFlag {
 	SCRIPT_NO_WRITES = 1,
 	SCRIPT_ALLOW_OOM = 2,
 	SCRIPT_ALLOW_STALE = 4,
 	SCRIPT_NO_CLUSTER = 8,
 	SCRIPT_CROSS_SLOT = 16,
-	SCRIPT_HAS_FLAGS = 32 /* it is a function, or has a line "#!lua": so it has said whether it writes */
+	/* The code is a function, or a script with a line "#!lua". So it has declared whether it writes. */
+	SCRIPT_HAS_FLAGS = 32
 } ScriptFlag;
-/* NULL for SCRIPT_HAS_FLAGS. */
+/* Returns the name of a flag, such as "no-writes", or NULL for SCRIPT_HAS_FLAGS. */
 const char *script_flag_name(unsigned flag);
-/* 0: there is none of this name. */
+/* Returns the ScriptFlag with this name, or 0 if there is none. */
 unsigned script_flag_of(Slice name);
-/* Take the first line "#!lua flags=..." apart, if there is one. BAD_REQUEST. */
+/*
+ * Splits a script into its code and the flags of a first line "#!lua flags=...", if it has one. Returns BAD_REQUEST if
+ * that line is invalid.
+ */
 KV_CHECK Status script_first_line(Slice text, unsigned *flags, Slice *code);
-/* The same for "#!lua name=...", which a library must have. */
+/*
+ * Splits a library into its code and the name in its first line "#!lua name=...". Returns BAD_REQUEST if that line is
+ * missing or invalid.
+ */
 KV_CHECK Status script_library_line(Slice text, Slice *name, Slice *code);
 bool script_is_name(Slice name);
 
@@ -44,7 +52,7 @@ typedef struct ScriptDigest {
 	uint8_t bytes[SHA1_SIZE];
 } ScriptDigest;
 ScriptDigest script_digest(Slice text);
-/* False: these are not 40 hexadecimal digits. */
+/* Parses a SHA-1 digest. Returns false unless the text is 40 hexadecimal digits. */
 bool script_digest_parse(Slice digits, ScriptDigest *out);
 void script_digest_text(const ScriptDigest *d, char out[SCRIPT_DIGITS + 1]);
 
@@ -53,58 +61,77 @@ void script_digest_text(const ScriptDigest *d, char out[SCRIPT_DIGITS + 1]);
 typedef struct ScriptHost {
 	/* Run a command. *answer is in this version of the Redis protocol, and lives until the next call of the host. */
 	Status (*call)(void *arg, const Slice *word, int n, int version, Slice *answer);
-	/* Could the command be run, as far as permissions go? NOT_FOUND: there is no such command. */
+	/* Sets *allowed if the client's permissions allow the command. Returns NOT_FOUND if there is no such command. */
 	Status (*may_call)(void *arg, const Slice *word, int n, bool *allowed);
-	/* May the script go on? It is called every few microseconds. */
+	/* Returns OK if the script may continue. It is called every few microseconds. */
 	Status (*check)(void *arg);
 	void *arg;
-	size_t memory;       /* bytes that one run may take */
-	size_t extra_memory; /* and so many more. The host may raise this during the run */
-	bool has_many_keys;  /* the host sets it when the run has turned out to work through many */
-	uint64_t seed;       /* for math.random, when the interpreter is made */
-	uint64_t second;     /* of a monotonic clock, for the limit of redis.log(). check() may advance it */
-	/* For redis.REDIS_VERSION and REDIS_VERSION_NUM, when the interpreter is made. */
+	/* The bytes of memory that one run of a script may take. */
+	size_t memory;
+	/* Further bytes that the run may take beyond `memory`. The host may raise this during the run. */
+	size_t extra_memory;
+	/* The host sets this when the run has turned out to work through many keys. */
+	bool has_many_keys;
+	/* The seed for math.random. It is used when the interpreter is made. */
+	uint64_t seed;
+	/* The present second of a monotonic clock, for the rate limit of redis.log(). check() may advance it. */
+	uint64_t second;
+	/* The values of redis.REDIS_VERSION and REDIS_VERSION_NUM. They are used when the interpreter is made. */
 	const char *version;
 	int version_number;
-	bool as_7_0; /* numbers and errors have the texts of Redis 7.0 */
+	/* Numbers and errors are formatted as in Redis 7.0. */
+	bool as_7_0;
 } ScriptHost;
 
-/* Was this program built with Lua? The functions below, except the next two, REQUIRE that. */
+/* Was this program built with Lua? The functions that compile, load or run scripts REQUIRE that. */
 bool script_built(void);
 #define SCRIPT_INTERPRETERS 8
-/* The functions below use the interpreter with this number; at first 0. REQUIRES that no script runs. */
+/* Selects the interpreter that the other functions use. At first that is number 0. REQUIRES that no script runs. */
 void script_select(int which);
-/* Another user gets the interpreter. It is closed, and its limit of redis.log() begins anew. */
+/* Closes the selected interpreter before another user gets it, and resets its rate limit of redis.log(). */
 void script_change_user(void);
-/* Forget all that was compiled, and give the memory back. */
+/* Closes the selected interpreter, which forgets all that it has compiled and frees its memory. */
 void script_close(void);
-/* The memory that the present run has added to the interpreter. */
+/* Returns the bytes of memory that the present run has added to the interpreter. */
 size_t script_bytes(void);
 
-/* Ask before each compilation or run: is the script or library ready for script_run()? */
+/*
+ * Is the script or library ready for script_run()? Ask before each compilation or run, because this call closes an
+ * interpreter that keeps too much memory.
+ */
 bool script_is_compiled(const ScriptDigest *d, bool library, unsigned *flags);
-/* BAD_REQUEST: the text has a mistake. */
+/* Compiles a script, and keeps it under its digest. Returns BAD_REQUEST if the text has a mistake. */
 KV_CHECK Status script_compile(const ScriptHost *host, const ScriptDigest *d, Slice text, unsigned *flags);
 
 typedef struct ScriptFunction {
 	Slice name;
-	Slice description; /* data NULL: it has none */
+	/* The function's description. Its data is NULL if there is none. */
+	Slice description;
 	unsigned flags;
 } ScriptFunction;
 typedef Status (*ScriptVisit)(void *arg, const ScriptFunction *f);
-/* Run a library's text, which registers its functions. visit may be NULL. BAD_REQUEST: the text has a mistake. */
+/*
+ * Runs a library's text, which registers its functions, and calls `visit` for each unless that is NULL. Returns
+ * BAD_REQUEST if the text has a mistake.
+ */
 KV_CHECK Status script_load(const ScriptHost *host, const ScriptDigest *d, Slice text, ScriptVisit visit,
 							void *arg);
 
 typedef struct ScriptCall {
 	ScriptDigest digest;
-	Slice function; /* of the library with this digest; data NULL: it is a script */
+	/* The function to call in the library with this digest. Its data is NULL if the digest names a script. */
+	Slice function;
 	const Slice *key, *arg;
 	int keys, args;
-	int version;       /* of the Redis protocol, for the answer */
-	size_t answer_max; /* `out` may grow to so many bytes */
+	/* The version of the Redis protocol for the answer. */
+	int version;
+	/* The output buffer may grow to this many bytes. */
+	size_t answer_max;
 } ScriptCall;
-/* Append what it returns, or its error. Not OK: it was stopped, and `out` may have a part of the answer. */
+/*
+ * Runs a compiled script or function, and appends its result or its error to `out`. A status other than OK means that
+ * it was stopped, and `out` may then have a part of the answer.
+ */
 KV_CHECK Status script_run(const ScriptHost *host, const ScriptCall *call, Buf *out);
 
 #endif
