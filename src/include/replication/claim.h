@@ -4,7 +4,7 @@
  * A restored or copied data directory *claims* to be shard X, as its original does. If both acted as X, the writes to
  * the same keys would be split between them. So before such a node tells other shards its address or moves a range, it
  * looks for the original at the addresses that the shard map has for X. The mapper, the process that updates the map,
- * does that. If the original answers, this node is a copy: it serves nothing until somebody removes CLAIM_COPY_FILE.
+ * does that. If the original answers, this node is a copy: it serves nothing until an operator removes CLAIM_COPY_FILE.
  */
 #ifndef REPLICATION_CLAIM_H
 #define REPLICATION_CLAIM_H
@@ -15,40 +15,69 @@
 #include "common/bytes.h"
 #include "shard/coordinator.h"
 
-/* The data was restored or recovered, and the shard has not taken its place among the others since. */
+/*
+ * This file marks a data directory that was restored or recovered, and whose shard has not rejoined the other shards
+ * yet.
+ */
 #define CLAIM_RESTORED_FILE "kvd.restored"
-/* The original was found running, or this directory is a new one in its place. The file says which. */
+/*
+ * This file keeps a node from serving. Its text gives the reason: the original shard was found running, the shard has
+ * lost its data, or the shard map no longer lists the shard.
+ */
 #define CLAIM_COPY_FILE "kvd.copy"
-/* As claim_awaits of the node: a shard that only shard_addresses names. No shard has this id. */
+/*
+ * The value of NodeState.claim_awaits while the node waits for a shard that only the setting shard_addresses names. No
+ * shard has this id.
+ */
 #define CLAIM_AWAITS_NAMED UINT16_MAX
 
 typedef enum ClaimState {
-	CLAIM_UNCHECKED, /* an ordinary start: the node serves, so that it does not depend on other shards */
+	/* After an ordinary start, the node serves before the check, so that it does not depend on other shards. */
+	CLAIM_UNCHECKED,
 	CLAIM_HOLDS,
-	CLAIM_WAITS, /* restored, or given new addresses: the node serves after the check */
+	/* The node was restored or has new addresses, so it serves only after the check. */
+	CLAIM_WAITS,
 	CLAIM_COPY
 } ClaimState;
 
-/* Postmaster, at each start, before there are other processes. `apart`: the node never meets other shards. */
+/*
+ * Sets the node's ClaimState from the marker files in its data directory. The postmaster calls this at each start,
+ * before there are other processes. If `apart` is true, the node never meets other shards, so its claim holds at once.
+ */
 KV_CHECK Status claim_load(bool apart);
 
-/* ---- any process */
+/* ---- Any process may call the following functions. */
 ClaimState claim_state(void);
-/* STARTING, with the reason: this node does not serve as its shard. */
+/*
+ * Returns STARTING, with the reason, if this node must not serve as its shard because the original shard runs or may
+ * run.
+ */
 KV_CHECK Status claim_serves(void);
-/* Has the claim been checked since this node became the leader? Ranges move here only then. */
+/*
+ * Has this node confirmed, in this generation of its leadership, that no other server runs as its shard? Ranges move to
+ * this shard only then.
+ */
 bool claim_is_checked(uint32_t generation);
-/* A backend has read the map of its shard `id`. */
+/*
+ * A backend calls this after it has read the map of its own shard `id`. It remembers for claim_is_unconfirmed() whether
+ * that map marks the shard as unconfirmed.
+ */
 void claim_look(const Coordinator *own, uint16_t id);
 /* Was this shard restored, and may a shard that has not answered yet have one of its ranges? */
 bool claim_is_unconfirmed(uint32_t generation);
-/* The same, unless the operator has allowed writes. */
+/* Does this shard refuse writes because claim_is_unconfirmed() is true? The setting write_before_rejoin allows them. */
 bool claim_refuses_writes(uint32_t generation);
-/* A server that is no shard: have shards lately taken it for their coordinator? */
+/*
+ * Has a shard recently sent its report to this server, although the server is not a shard? The sender then takes the
+ * server for its coordinator.
+ */
 bool claim_is_disputed(void);
-/* STARTING, with the cures: it takes no writes for that reason. */
+/* Returns STARTING, with advice, if this server takes no writes because claim_is_disputed() is true. */
 KV_CHECK Status claim_check_undisputed(void);
-/* Append what tells this running server from every other one, also from a copy of its directory. */
+/*
+ * Appends the bytes that distinguish this running server from every other one, even from a copy of its directory: its
+ * incarnation, start time, process id and port.
+ */
 KV_CHECK Status claim_put_run(Buf *out);
 
 #endif

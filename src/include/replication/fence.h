@@ -13,19 +13,31 @@
 
 #include "common/bytes.h"
 
-/* For each former cluster a line: its id in hex, a blank, and the notice. */
+/*
+ * A promoted node lists its former clusters in this file. Each line has the cluster's id in hex, a blank, and the
+ * notice with which that cluster's members are refused.
+ */
 #define FENCE_PROMOTED_FILE "kvd.promoted"
-#define FENCE_FILE "kvd.fenced"          /* the notice */
-#define FENCE_LIFTED_FILE "kvd.unfenced" /* a notice that the operator has overruled */
+/* While this file exists, the node does not run. It contains the notice that a standby was promoted. */
+#define FENCE_FILE "kvd.fenced"
+/* An operator renames FENCE_FILE to this name to overrule the notice in it. */
+#define FENCE_LIFTED_FILE "kvd.unfenced"
 #define FENCE_NOTICE_SIZE 160
 
-/* This node, which has that name, leaves its cluster by a promotion. */
+/*
+ * Records in FENCE_PROMOTED_FILE that this node, called `name`, leaves the cluster `cluster_id` because it is promoted.
+ */
 KV_CHECK Status fence_note_promotion(const uint8_t cluster_id[16], const char *name);
-/* The notice for the members of a cluster that this node has left in that way. NOT_FOUND. */
+/*
+ * Gets the notice with which this node refuses the members of a former cluster. Returns NOT_FOUND if this node was not
+ * promoted out of the cluster `cluster_id`.
+ */
 KV_CHECK Status fence_find_promotion(const uint8_t cluster_id[16], char notice[FENCE_NOTICE_SIZE]);
 
 KV_CHECK Status fence_write(const char *notice);
-/* file: FENCE_FILE or FENCE_LIFTED_FILE. The notice is "" if there is no such file. */
+/*
+ * Reads the notice from `file`, which is FENCE_FILE or FENCE_LIFTED_FILE. The notice is "" if the file does not exist.
+ */
 KV_CHECK Status fence_read(const char *file, char notice[FENCE_NOTICE_SIZE]);
 
 #endif

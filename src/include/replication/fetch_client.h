@@ -16,65 +16,89 @@
 #include "storage/control.h"
 
 /*
- * Bytes asked for at once: large enough for a disk, small enough that others get their turn, and that a piece is still
- * in a processor's cache when it is summed and written.
+ * The number of bytes that one request asks for. That is large enough for efficient disk reads. It is small enough not
+ * to delay other work, and to stay in the CPU cache until it is checksummed and written.
  */
 #define FETCH_CHUNK 524288
-/* What a program that is no node calls itself: it may read as a member does. */
+/* The node id that a program sends if it is not a node, such as a backup. It may read as a member does. */
 #define FETCH_NO_NODE 0
-/* In the last field of LOG_READ: no log is wanted, but how far the leader is. */
+/* With this flag in its last field, a LOG_READ request asks for the leader's position instead of log. */
 #define FETCH_ASK_POSITION 0x100
-/* There, too: the log that follows this connection's last answer. So a node can ask before it has that answer. */
+/*
+ * With this flag in its last field, a LOG_READ request asks for the log that follows this connection's previous answer.
+ * So a node can send the request before it has that answer.
+ */
 #define FETCH_ASK_NEXT 0x200
 
 typedef struct FetchClient {
 	Conn conn;
 	uint32_t id;
-	uint32_t unanswered; /* requests */
+	/* The number of requests whose answers have not been read yet. */
+	uint32_t unanswered;
 	Buf out, in;
-	uint64_t distance_us; /* the quickest call on this connection; 0: not known */
-	uint64_t took_us;     /* so long the last answer was waited for, without distance_us */
-	uint8_t slow;         /* a bit for each of the last 8 answers: it took long */
-	uint32_t answer_ms;   /* set by the caller: so long it waits for a byte; 0: ten seconds */
-	uint32_t connect_ms;  /* the same for a connection; 0: three seconds */
-	int command;          /* that was asked last */
-	uint32_t bytes;       /* so many, if it was SNAPSHOT_READ */
-	/* Instead of all that, for fetch_client_call(): somebody else's connection, which stays open. NULL: our own. */
+	/*
+	 * The duration of the quickest call on this connection, which estimates the round trip. It is 0 until a call has
+	 * ended.
+	 */
+	uint64_t distance_us;
+	/* How long the client waited for the last answer, minus distance_us. */
+	uint64_t took_us;
+	/* Has one bit for each of the last 8 answers, which is set if that answer was slow. */
+	uint8_t slow;
+	/* The caller may set how long the client waits for the next byte. With 0 it waits ten seconds. */
+	uint32_t answer_ms;
+	/* The caller may set how long the client waits for a connection. With 0 it waits three seconds. */
+	uint32_t connect_ms;
+	/* The command of the last request. */
+	int command;
+	/* The number of bytes that the answer to SNAPSHOT_READ is expected to have. */
+	uint32_t bytes;
+	/*
+	 * If this function is set, it performs each request over a connection that the caller owns, and `conn` is not used.
+	 * Closing the client leaves that connection open.
+	 */
 	Status (*call)(void *arg, int command, Slice payload, Slice *answer);
 	void *arg;
 } FetchClient;
-/* "host:port" or "[v6]:port". Greets, and makes sure that it is of our cluster. CANNOT_CONNECT, TIMEOUT, FOREIGN. */
+/*
+ * Connects to "host:port" or "[v6]:port", and does the handshake. Returns CANNOT_CONNECT or TIMEOUT if the node is not
+ * reached, and FOREIGN if it does not belong to the cluster of `self`.
+ */
 KV_CHECK Status fetch_client_open(FetchClient *c, const char *address, const Control *self);
-/* The same; who belongs to no cluster (control_blank()) takes whichever is there, and learns its id. */
+/*
+ * Like fetch_client_open(), but if `self` has no cluster yet (control_blank()), it accepts any cluster and stores that
+ * cluster's id in `self`.
+ */
 KV_CHECK Status fetch_client_meet(FetchClient *c, const char *address, Control *self);
 void fetch_client_close(FetchClient *c);
 /*
- * One request and its answer's payload, valid until the next call. NOT_FOUND and CONDITION_FAILED are the other
- * node's; its other failures are CLOSED here, with its words. Whatever leaves the connection in the middle of something
- * closes it.
+ * Sends one request, and sets *answer to the payload of its answer, which is valid until the next call. If the other
+ * node answers NOT_FOUND or CONDITION_FAILED, that status is returned. Its other errors become CLOSED, with its
+ * message. A failure in the middle of a request or an answer closes the connection.
  */
 KV_CHECK Status fetch_client_call(FetchClient *c, int command, Slice payload, Slice *answer);
-/* The other node's words, if the last failure was this refusal of it. NULL: it was another failure. */
+/* Returns the other node's message if the last failure was its answer with the status `refusal`, and NULL otherwise. */
 const char *fetch_client_refusal(Status refusal);
 /*
- * A call in two parts: the other node works on it meanwhile. What the last answer brought is valid until
- * fetch_client_answer(). On a connection of its own, several requests of one command may wait for their answers.
+ * These two functions split fetch_client_call(), so that the caller can work while the other node does. The previous
+ * answer stays valid until fetch_client_answer(). If the client has its own connection, several requests of one command
+ * may be outstanding.
  */
 KV_CHECK Status fetch_client_ask(FetchClient *c, int command, Slice payload);
 KV_CHECK Status fetch_client_answer(FetchClient *c, Slice *answer);
 /*
- * Bytes [at, at + n) of a file of the snapshot that is open on this connection, n <= FETCH_CHUNK, in two parts as
- * above. They stay in `own`, so that other requests may follow at once. CORRUPT: fewer came. CLOSED: the snapshot is
- * gone.
+ * These two functions request and receive the bytes [at, at + n) of a file of the snapshot that is open on this
+ * connection. REQUIRES n <= FETCH_CHUNK. The bytes are kept in `own`, so other requests may follow at once. Receiving
+ * returns CORRUPT if fewer bytes came, and CLOSED if the snapshot is gone.
  */
 KV_CHECK Status fetch_client_ask_bytes(FetchClient *c, uint64_t number, uint64_t at, uint32_t n);
 KV_CHECK Status fetch_client_take_bytes(FetchClient *c, Buf *own, Slice *bytes);
 /*
- * After a request: rest, as long as the last one took, if that was long. The other node, or this machine, is busy then
- * with those whom it serves; one that has time is asked without a pause.
+ * Returns how many microseconds to pause before the next request. A slow answer means that one of the two machines is
+ * busy with its clients, so the pause is as long as that answer took, up to a limit. After a quick answer it is 0.
  */
 uint64_t fetch_client_rest_us(const FetchClient *c);
-/* Did half of the last answers take long? One that is late by chance, or short and quick, does not change that. */
+/* Were at least half of the last 8 answers slow? A single late or quick answer does not change the result. */
 bool fetch_client_is_slowed(const FetchClient *c);
 static inline bool
 fetch_client_is_open(const FetchClient *c)
@@ -83,8 +107,9 @@ fetch_client_is_open(const FetchClient *c)
 }
 
 /*
- * This file has arrived damaged. The other node checks its own, so that it knows if it needs a repair. Answers that are
- * on their way are dropped. An older release refuses the request, so failures are ignored. status_detail() stays.
+ * Tells the other node that its file `number` has arrived damaged, so that it checks whether its own copy needs a
+ * repair. Outstanding answers are discarded. Failures are ignored, because an older release refuses the request.
+ * status_detail() is preserved.
  */
 void fetch_client_report_damage(FetchClient *c, uint64_t number);
 

@@ -10,35 +10,46 @@
 #include "replication/fetch_client.h"
 
 /*
- * While the other node lets its clients go first, they may share the processors and the disk here. A process that wakes
- * up waits for what is running, and a sync for what is being written. So work is done in slices, with a nap after each.
+ * While the other node answers slowly, its clients may be using this machine's CPUs and disk, too. A process that wakes
+ * up has to wait for running work, and a sync for pending writes. So the copy then writes slices of FETCH_SLICE bytes,
+ * and sleeps for FETCH_NAP_US between them.
  */
 #define FETCH_SLICE 65536
 #define FETCH_NAP_US 50
 
 typedef struct FetchFile {
-	const char *path;       /* here; what an earlier attempt has left there is gone on with */
-	uint64_t number, bytes; /* of the snapshot that is open on the connection */
-	/* After each piece: so many bytes have come. May use the connection; not OK ends it. */
+	/* The local file. If an earlier attempt has left a part of it, the copy continues at its end. */
+	const char *path;
+	/* The number and the size of the file in the snapshot that is open on the connection. */
+	uint64_t number, bytes;
+	/*
+	 * Is called after each piece has arrived, with the size of that piece. It may use the connection. An error ends the
+	 * copy.
+	 */
 	Status (*step)(void *arg, uint64_t bytes);
 	void *arg;
-	uint32_t *crc; /* out: CRC-32C of the whole file. NULL: not wanted */
-	int *open;     /* out: the file, open and not synced: that is up to the caller. NULL: synced and closed */
+	/* Unless this is NULL, it receives the CRC-32C of the whole file. */
+	uint32_t *crc;
+	/* Unless this is NULL, it receives the open descriptor, and the caller has to sync and close the file. */
+	int *open;
 } FetchFile;
 
 /*
- * Written and synced (see `open`), not checked. The next piece is on its way while one is written. A file that could
- * not be written is removed: the page cache may have what the disk has not, and who goes on from its end would hear
- * that all is well. CLOSED: the other node has let go of the snapshot, or the connection is lost. IO_ERROR and
- * NO_SPACE are ours.
+ * Copies one file from the other node's snapshot, and syncs it unless f->open is set. The contents are not verified.
+ * The next piece is requested before the current one is written.
+ *
+ * Returns CLOSED if the connection is lost or the other node has released the snapshot. IO_ERROR and NO_SPACE are local
+ * failures. After those the file is removed, because the page cache may have bytes that the disk lacks, and a resumed
+ * copy would not notice.
  */
 KV_CHECK Status fetch_file(FetchClient *c, const FetchFile *f);
 /*
- * The same at the link's full rate, for a caller that asks ahead. It has asked for the first missing piece, and `step`
- * asks for further ones: FETCH_CHUNK bytes each, from the end of what is here.
+ * Like fetch_file(), but at the link's full rate, for a caller that sends the requests itself. The caller has already
+ * requested the first missing piece, and f->step requests further ones. Pieces have FETCH_CHUNK bytes, and begin at the
+ * end of the local file.
  */
 KV_CHECK Status fetch_file_receive(FetchClient *c, const FetchFile *f);
-/* Remove a file that could not be written or synced. Gives `st` back, with the path and the words that it has. */
+/* Removes a file that could not be written or synced. Returns `st`, and puts the path in front of status_detail(). */
 Status fetch_file_drop(const char *path, Status st);
 
 #endif

@@ -15,13 +15,22 @@
 
 typedef enum FirstStart { FIRST_START_CONFIRMED, FIRST_START_UNCONFIRMED, FIRST_START_LOST } FirstStart;
 
-/* Postmaster, before there are other processes: this directory was made from a list of several shards. */
+/*
+ * Records that this data directory was made from a setting `shards` that lists several shards. The postmaster calls
+ * this before there are other processes.
+ */
 void first_start_set_listed(void);
 
-/* A process of shard `id` has read its map. The functions below go by that map. */
+/*
+ * A process calls this after it has read the map of its own shard `id`. first_start_seen() and first_start_serves()
+ * answer according to that map.
+ */
 void first_start_look(const Coordinator *own, uint16_t id);
 FirstStart first_start_seen(void);
-/* STARTING, with the reason: the shard is lost, or has to wait for the others. */
+/*
+ * Returns STARTING, with the reason, if this shard has lost its data, or if it is new and has to wait for the other
+ * shards.
+ */
 KV_CHECK Status first_start_serves(void);
 
 #endif

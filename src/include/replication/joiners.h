@@ -14,30 +14,38 @@
 #include "replication/membership.h"
 #include "storage/wal.h"
 
-/* Between nodes: never renumber. */
+/* How far a member has caught up. Nodes send these values to each other, so never renumber them. */
 typedef enum JoinPhase {
-	JOIN_UNKNOWN, /* an older release */
-	JOIN_WAITING, /* it is not in step, and copies nothing at present */
+	/* The member has not reported its phase, for example because it runs an older release. */
+	JOIN_UNKNOWN,
+	/* The member is behind, but copies nothing at present. */
+	JOIN_WAITING,
 	JOIN_TABLES,
 	JOIN_LOG,
 	JOIN_IN_STEP
 } JoinPhase;
 
-/* ---- consensus worker */
-/* A member has reported that it needs the log from `from` on, and that it has copied `done` bytes. */
+/* ---- The consensus worker calls the following three functions. */
+/* Takes the report of the member `id` that it needs the log from `from` on, and has copied `done` bytes. */
 void joiners_hear(uint64_t id, JoinPhase phase, Lsn from, uint64_t done);
-/* Give up members that were removed or get nowhere, and all of them if the disk is short. */
+/*
+ * Stops keeping log and tables for members that were removed or make no progress, and for all members if the disk is
+ * nearly full.
+ */
 void joiners_tick(const Membership *members);
-/* Was this member given up because of the disk, and has it not been in step since? */
+/* Has this node stopped keeping log for that member for lack of disk space, and has the member not caught up since? */
 bool joiners_lacked_space(uint64_t id);
 
-/* ---- any process: may this member still ask for the tables that it began with? */
+/* Is this member still copying tables, so that it may ask for the rest of them? Any process may call this. */
 bool joiners_wants_tables(uint64_t id);
-/* ---- fetcher: write the list to its file, if it has changed. */
+/* Saves the list of members that are catching up, if it has changed. The fetcher calls this. */
 KV_CHECK Status joiners_save(void);
-/* ---- replay process, before any log is recycled */
+/* Loads the list of members that are catching up. The replay process calls this before any log is recycled. */
 KV_CHECK Status joiners_load(void);
-/* A member that was removed during its copy, or has stalled for too long. Each is named once; 0: none. */
+/*
+ * Returns a member that was removed during its copy or has stalled for too long, or 0 if there is none. Each is
+ * returned only once.
+ */
 uint64_t joiners_take_abandoned(void);
 
 #endif

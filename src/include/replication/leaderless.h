@@ -11,7 +11,7 @@
 
 /* Does this node lack a leader, while another node refuses it as no member? */
 bool leaderless_is_removed(void);
-/* The cause and what to do, as a sentence. NULL: this node knows a leader. */
+/* Returns a sentence that says why this node knows no leader and what to do, or NULL if it knows one. */
 const char *leaderless_reason(void);
 /* Is this node connected to no majority, or has it been without a leader for about an election timeout? */
 bool leaderless_lacks_majority(void);

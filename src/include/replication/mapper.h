@@ -1,9 +1,8 @@
 /*
  * mapper.h - stores, changes and distributes the shard map (shard/coordinator.h).
  *
- * The coordinator shard, called "home" in the code, keeps the authoritative map of which shard owns which keys. It
- * changes the map by conditional writes. Every shard has the map under a system key in its own log, so all its nodes
- * have it.
+ * The coordinator shard keeps the authoritative map of which shard owns which keys. It changes the map by conditional
+ * writes. Every shard has the map under a system key in its own log, so all its nodes have it.
  *
  * The *mapper* process of each shard's leader reports the shard's ranges and addresses to the coordinator, and gets
  * the newest map in return. The coordinator's mapper also lets moves begin. Requests for changes go to the
@@ -17,154 +16,244 @@
 #include "shard/coordinator.h"
 #include "storage/kvstore.h"
 
-/* ---- the map in this shard's log: coordinator_log.c. REQUIRES no read under way */
-/* The newest that this node has applied. *version: for map_store(). NOT_FOUND: there is none; h is empty. */
+/* ---- coordinator_log.c: the shard map in this shard's log. REQUIRES that this process has no read open. */
+/*
+ * Loads the newest shard map that this node has applied. *version gets the version of its key, which map_store() needs.
+ * Returns NOT_FOUND, and leaves h empty, if there is no map.
+ */
 KV_CHECK Status map_load(Coordinator *h, uint64_t *version);
 /*
- * Leader: store it if none was stored since `version` (0: there was none). CONDITION_FAILED; else as kvstore_write().
+ * On a leader, stores h as the shard map if its key still has `version`. Version 0 expects that there is no map.
+ * Returns CONDITION_FAILED if the map has changed meanwhile, and otherwise fails as kvstore_write() does.
  */
 KV_CHECK Status map_store(uint32_t generation, const Coordinator *h, uint64_t version, int timeout_ms);
-/* Any process: what people want of a move that is under way, as far as this node has heard. */
+/* What the operator wants a running move to do, according to this node's shard map. Any process may call map_wish(). */
 typedef enum MapWish {
 	MAP_GO_ON,
-	MAP_REST, /* until they let moves go on */
-	MAP_END   /* if it still can */
+	/* Moves are paused until the operator resumes them. */
+	MAP_REST,
+	/* The move is to be cancelled, if that is still possible. */
+	MAP_END
 } MapWish;
 MapWish map_wish(uint64_t move);
-/* Is this shard the home by this map? Then its map is the true one. */
+/* Is this shard the coordinator according to the map h? Then its map is the authoritative one. */
 bool map_is_coordinator(const Coordinator *h);
-/* This shard's id; 0: it is not founded. */
+/* Returns the id of this node's shard, or 0 if the node is not a shard. */
 uint16_t map_self(void);
-/* A change of h. *changed false: nothing is to be stored. What it fails with map_change() does. */
+/*
+ * A callback that edits the shard map h. It sets *changed if the result has to be stored. map_change() returns its
+ * error.
+ */
 typedef Status (*MapChange)(Coordinator *h, void *arg, bool *changed);
 /*
- * Leader of the home: have the newest map changed and stored with its next version. `change` may be called again. h:
- * what is there now, to be freed in any case. BUSY: another shard is the home.
+ * On the coordinator's leader, applies `change` to the newest shard map, and stores the result with the next version.
+ * After a conflict, `change` is called again. h receives the resulting map, and has to be freed even after a failure.
+ * Returns BUSY if another shard is the coordinator.
  */
 KV_CHECK Status map_change(Coordinator *h, MapChange change, void *arg, int timeout_ms);
 
-/* ---- mapper.c: the process. One turn */
+/* Runs one iteration of the mapper process (mapper.c), and sets *nap_us to the pause before the next one. */
 KV_CHECK Status mapper_step(uint64_t *nap_us);
-/* Ask the home soon: somebody knows something newer than this node's map. Cheap, any process. */
+/*
+ * Wakes the mapper, so that it soon asks the coordinator for a newer shard map. This is cheap, and any process may call
+ * it.
+ */
 void mapper_hurry(void);
 
-/* ---- report.c: the leader of a shard tells the home about it */
+/* ---- report.c: the leader of each shard reports to the coordinator */
 /*
- * The home's side. *news: the map in bytes if the shard has an older one, else empty. Another shard than the home only
- * gives news. BAD_REQUEST.
+ * Handles another shard's report. Only the coordinator enters it into the shard map. Any shard appends its encoded map
+ * to `news` if the reporter's map is older. Returns BAD_REQUEST if the report is invalid.
  */
 KV_CHECK Status map_take_report(Slice report, int timeout_ms, Buf *news);
-/* Does this report only ask a new shard for its map? It answers before its claim holds, which waits for the others. */
+/*
+ * Does this report merely ask for the map while this shard is at its first start? The shard then answers before its own
+ * claim is checked, because that check waits for the other shards.
+ */
 bool map_is_asked_at_first_start(Slice report);
 
-/* ---- announce.c: leader. Store the map that a home with new addresses has sent, if it is newer. BAD_REQUEST. */
+/*
+ * On a leader, stores the shard map that a coordinator with new addresses has sent, if it is newer (announce.c).
+ * Returns BAD_REQUEST if the map is not from this shard's coordinator.
+ */
 KV_CHECK Status map_take_announcement(Slice map, int timeout_ms);
 
-/* ---- readdress.c: is the setting shard_addresses a list of shards? BAD_SETTING. */
+/* Returns BAD_SETTING if the setting shard_addresses is not a valid list of shards (readdress.c). */
 KV_CHECK Status readdress_check_setting(void);
 
 /* ---- shared_copy.c: users, the login mode, size limits and spread rules */
-/* Leader: the answer to SHARED. FOREIGN: the other node has not proved itself, and would need the users. */
+/*
+ * On a leader, appends the answer to the action SHARED, which has this shard's users, size limits and spread rules.
+ * Returns FOREIGN if the asking node needs the users, but has not proved that it knows the cluster's secret.
+ */
 KV_CHECK Status map_shared(Slice request, bool proved, Buf *out);
-/* Leader: the answer to USERS, RULES or LIMITS. BUSY: this is a restored home, whose state may be outdated. */
+/*
+ * On a leader, appends the answer to the action USERS, RULES or LIMITS. Returns BUSY if this shard is a restored
+ * coordinator, whose state may be outdated.
+ */
 KV_CHECK Status map_shared_part(uint8_t action, Slice request, bool proved, Buf *out);
-/* Call it before each change of them. STARTING: this is a restored home, and other shards may have newer ones. */
+/*
+ * Call this before each change of users, size limits or spread rules. Returns STARTING if this shard is a restored
+ * coordinator, because other shards may have newer ones.
+ */
 KV_CHECK Status map_may_change_shared(void);
-/* The time that such a change has to store in SHARED_CHANGE_KEY. */
+/* Gets the time that a change of users, size limits or spread rules has to store in SHARED_CHANGE_KEY. */
 KV_CHECK Status map_shared_change_time(uint64_t *ms);
-/* Leader: the answer to LIBRARIES, which is the list of their keys. FOREIGN: it is not for this client. */
+/*
+ * On a leader, appends the system keys and values of Redis' function libraries, as the answer to LIBRARIES. Returns
+ * FOREIGN if there are users and the caller has not proved that it is a node.
+ */
 KV_CHECK Status map_libraries(bool proved, Buf *out);
 
-/* shared_await.c: the home gives the others a second to copy its size limits, so that they outlast its loss. */
+/*
+ * On the coordinator, waits up to a second until the other shards have copied its size limits, so that a change
+ * survives the loss of the coordinator (shared_await.c).
+ */
 void map_await_limits(void);
 
 /* ---- tables.c */
-/* Which members of a shard lack its newest table. Between nodes: never renumber. */
+/*
+ * Says which kind of member, if any, lacks its shard's newest table of ranges. Nodes send these values to each other,
+ * so never renumber them.
+ */
 typedef enum MemberLack { LACK_NONE, LACK_DOWN_VOTER, LACK_MEMBER } MemberLack;
 typedef struct ShardTable {
 	Ownership table;
-	uint64_t version; /* that the shard has reached */
+	/* The version of keys that the shard has reached. */
+	uint64_t version;
 	MemberLack lack;
-	char member[MEMBERSHIP_NAME_MAX + 1]; /* one of them */
+	/* The name of a member that lacks the table, or "". */
+	char member[MEMBERSHIP_NAME_MAX + 1];
 } ShardTable;
-/* Leader: the answer to TABLE. */
+/* On a leader, appends the answer to the action TABLE: this shard's table of ranges, and which member lacks it. */
 KV_CHECK Status map_table(Buf *out);
-/* Ask a shard for that table. */
+/* Asks the shard s for its table of ranges. */
 struct Ownership;
 KV_CHECK Status map_ask_ranges(const ShardInfo *s, struct Ownership *out);
-/* BAD_REQUEST: that shard runs an older release. */
+/*
+ * Asks the shard s for its table of ranges, its version, and which member lacks that table. Returns BAD_REQUEST if the
+ * shard runs an older release.
+ */
 KV_CHECK Status table_ask(const ShardInfo *s, ShardTable *out);
 
-/* ---- raise_versions.c: leader */
-/* The version that this shard has reached. */
+/* ---- raise_versions.c: only a leader calls these functions */
+/* Returns the version of keys that corresponds to this shard's applied log position. */
 uint64_t map_own_version(void);
-/* This shard takes ranges whose last versions nobody knows. others: the highest version of another shard. */
+/*
+ * Raises this shard's versions far ahead, before it takes ranges whose last versions are unknown. `others` is the
+ * highest version of any other shard.
+ */
 KV_CHECK Status map_raise_versions(uint32_t generation, const Coordinator *h, uint64_t others);
-/* This shard went back in time. It raises its versions unless they are far above `others` already. */
+/*
+ * Raises the versions of a shard that went back in time, unless they are already far above `others`, the highest
+ * version of any other shard.
+ */
 KV_CHECK Status map_overtake_versions(uint32_t generation, uint64_t others);
 
-/* ---- emptied.c: leader */
-/* Log and store that a recovery leaves this range empty. */
+/* ---- emptied.c: only a leader calls these functions */
+/*
+ * Logs a warning that a recovery leaves this range empty. From feature level 7 on, it also stores the range for kvctl
+ * doctor.
+ */
 KV_CHECK Status map_note_emptied(uint32_t generation, const Coordinator *h, const Cut *start, const Cut *end);
-/* The answer to EMPTIED. */
+/*
+ * Answers the action EMPTIED: forgets the emptied ranges within the request's bounds, and appends their number as u32.
+ */
 KV_CHECK Status map_dismiss_emptied(Slice request, Buf *out);
 
 /* ---- users.c */
-/* Leader of a new shard: store the home's users, or some of its scripts. BAD_REQUEST. */
+/*
+ * On the leader of a new shard, stores the users or scripts that the coordinator has sent. Returns BAD_REQUEST if the
+ * list is invalid, or if the shard already owns a range.
+ */
 KV_CHECK Status map_take_given(Slice list, int timeout_ms);
-/* May several shards have users? Not without a secret: they would not tell each other, and no range could move. */
+/*
+ * Returns BAD_REQUEST if this node has no secret, which several shards need in order to have users. Without it they
+ * would not share the users, and no range could move.
+ */
 KV_CHECK Status map_may_have_users(void);
 
-/* ---- give_up.c: leader. End the moves with shards that the home gives up, and append this shard's table. */
+/*
+ * On a leader, ends this shard's moves with the lost shards that the coordinator gives up, and appends this shard's
+ * table of ranges (give_up.c).
+ */
 KV_CHECK Status map_part_with(Slice request, int timeout_ms, Buf *out);
 
-/* ---- findings.c: the losses and lasting outages among shards that this node knows of. REQUIRES no read under way. */
+/*
+ * Calls `report` for each data loss or lasting outage among shards that this node knows of (findings.c). REQUIRES that
+ * this process has no read open.
+ */
 KV_CHECK Status map_findings(ChecklistReport report, void *arg);
-/* As a table, for kvctl doctor. */
+/* Appends the problems of map_findings() as a tab-separated table, for kvctl doctor. */
 KV_CHECK Status map_show_findings(Buf *text);
 
 /* ---- sessions.c */
-/* Leader: how many sessions of clients are open here (u64), and in how many ms the last one ends (u64). */
+/*
+ * On a leader, appends the number of open client sessions as u64, and the milliseconds until the last one ends as u64.
+ */
 KV_CHECK Status map_sessions(Buf *out);
 
-/* ---- pieces.c: what this shard has, cut into pieces that can move. BAD_REQUEST: it is not one of several. */
+/*
+ * Appends this shard's data as small ranges with their sizes, from which a rebalance is planned (pieces.c). Returns
+ * BAD_REQUEST if this server is not a shard.
+ */
 KV_CHECK Status map_pieces(Slice request, bool has_rules, Buf *out);
-/* A sample of this shard's ordered keys in one database. It also works on a server without shards. */
+/*
+ * Appends a sample of this shard's ordered keys in the database that the request names. This also works without shards.
+ */
 KV_CHECK Status map_sample(Slice request, Buf *out);
 
-/* ---- survey.c: appends how many more bytes this node's disk takes, as u64. */
+/* Appends as u64 how many bytes are free on this node's disk beyond disk_reserve (survey.c). */
 KV_CHECK Status map_room(Buf *out);
 
-/* ---- pins.c: leader. Store the given joins (shard/joins.h), and append all. BAD_REQUEST: not at feature level 5. */
+/*
+ * On a leader, stores the given joins (shard/joins.h), and appends all that this shard knows (pins.c). If is_current is
+ * false, they are converted for an older release. Returns BAD_REQUEST below feature level 5.
+ */
 KV_CHECK Status map_joins(Slice given, bool is_current, int timeout_ms, Buf *out);
 
-/* ---- join.c: the leader of an empty cluster founds it as a shard */
+/* ---- join.c: the leader of an empty cluster makes it a shard */
 /*
- * The request says which shard, and has the map. BAD_REQUEST: it cannot become one, and why. Appends where
- * clients reach its nodes, the leader first.
+ * Makes this empty cluster the shard that the request names, with the map in the request. Appends the client addresses
+ * of its nodes, the leader first. Returns BAD_REQUEST, with the reason, if the cluster cannot become that shard.
  */
 KV_CHECK Status map_join(Slice request, int timeout_ms, Buf *addresses);
 
-/* What a shard that is founded by its settings stores as its first map. */
+/* Appends the first shard map that a shard stores if its settings, and not kvctl shard add, have created it. */
 KV_CHECK Status map_encode_first(const ShardMap *m, Buf *out);
 
-/* Does this shard have keys in Redis databases other than 0? REQUIRES no read under way. */
+/*
+ * Sets *any to whether this shard has keys in Redis databases other than 0. REQUIRES that this process has no read
+ * open.
+ */
 KV_CHECK Status map_has_database_keys(bool *any);
 
-/* ---- change.c: what people ask the home for */
+/* ---- change.c: an operator's requests to the coordinator */
 typedef struct MapRequest {
-	uint8_t action; /* ProtoMapAction */
+	/* Holds a ProtoMapAction. */
+	uint8_t action;
 	bool dry_run;
-	bool is_admin;             /* others see no keys */
-	uint32_t database_clients; /* of this node: they have selected a Redis database other than 0 */
-	Slice name, what, more;    /* as the action has them (doc/dev/protocol.md) */
+	/* Only an administrator is shown keys in the answer. */
+	bool is_admin;
+	/* The number of this node's clients that have selected a Redis database other than 0. */
+	uint32_t database_clients;
+	/* The arguments, whose meaning depends on the action (doc/dev/protocol.md). */
+	Slice name, what, more;
 } MapRequest;
-/* Leader of the home. Appends a sentence, or a table, about what was done. BAD_REQUEST: refused, with the reason. */
+/*
+ * On the coordinator's leader, carries out an operator's request, and appends a sentence or a table about the result.
+ * Returns BAD_REQUEST, with the reason, if it refuses.
+ */
 KV_CHECK Status map_request(const MapRequest *q, int timeout_ms, Buf *text);
-/* Any node: the tables "rules" and "refusals" of SHOW. The second asks all nodes. REQUIRES no read under way. */
+/*
+ * These two functions append the tables "rules" and "refusals" of the action SHOW, on any node. The second one asks all
+ * nodes. REQUIRES that this process has no read open.
+ */
 KV_CHECK Status map_show_rules(Buf *text);
 KV_CHECK Status map_show_refusals(bool with_keys, Buf *text);
-/* Any node: tables of shards and moves, as it knows them (doc/dev/protocol.md). */
+/*
+ * Appends the tables of shards and of moves, as far as this node knows them (doc/dev/protocol.md). Any node can answer.
+ */
 KV_CHECK Status map_status(Buf *text);
 
 #endif

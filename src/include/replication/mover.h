@@ -15,7 +15,10 @@
 
 #include "common/status.h"
 
-/* One turn: a step of the move, or a page of what is copied. It does not fail. */
+/*
+ * Runs one iteration of the mover process, which takes one step of a move or copies one page. Sets *nap_us to the pause
+ * before the next iteration. It always returns OK.
+ */
 KV_CHECK Status mover_step(uint64_t *nap_us);
 
 #endif

@@ -14,7 +14,8 @@
 
 typedef struct ShardLink {
 	FetchClient client;
-	char address[MEMBERSHIP_ADDRESS_MAX + 1]; /* of the node that it is connected to */
+	/* The address of the node that the link is connected to, or "". */
+	char address[MEMBERSHIP_ADDRESS_MAX + 1];
 } ShardLink;
 #define SHARD_LINK_CLOSED                                                                                    \
 	{                                                                                                        \
@@ -22,9 +23,9 @@ typedef struct ShardLink {
 	}
 
 /*
- * `addresses`: HOST:PORT of the shard's nodes, separated by commas. *answer lives until the next call. What the shard
- * refuses keeps its code and text. CANNOT_CONNECT, CLOSED, TIMEOUT, NOT_LEADER: no leader was reached; it may have been
- * done.
+ * Sends a request to the leader of a shard. `addresses` lists the shard's nodes as HOST:PORT, separated by commas.
+ * *answer is valid until the next call. A refusal by the shard is returned with its status and message. CANNOT_CONNECT,
+ * CLOSED, TIMEOUT and NOT_LEADER mean that no leader has answered, but the request may still have been carried out.
  */
 KV_CHECK Status link_request(ShardLink *l, Slice addresses, int command, Slice request, Slice *answer);
 void link_close(ShardLink *l);
