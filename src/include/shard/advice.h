@@ -14,18 +14,25 @@
 #include "shard/joins.h"
 #include "shard/spread_rules.h"
 
-/* A key that stands for some of its neighbours. */
+/* One key of a sample. It represents `keys` neighbouring keys, which have `bytes` bytes together. */
 typedef struct SampledKey {
 	uint64_t bytes, keys;
 	Cut key;
-	bool may_be_queue; /* a collection after an import, whose program may not have run yet */
+	/* The key is a collection, and keys were imported recently. It may be a job queue whose program has not run yet. */
+	bool may_be_queue;
 } SampledKey;
 
 typedef struct Advice {
 	SpreadRule rule;
-	bool leave;       /* no rule is safe */
-	bool by_name;     /* each entity has its own joins, so a full list may have lost a veto: never assumed */
-	const Join *seen; /* the reason for `leave`, or for the options of the rule; NULL: no join */
+	/* No rule is safe, so the prefix should stay in one shard. */
+	bool leave;
+	/*
+	 * The entities under the prefix have names and not numbers, so each has joins of its own. A full list of joins may
+	 * have lost a veto, so a rebalance never adopts this advice by itself.
+	 */
+	bool by_name;
+	/* The join that is the reason for `leave` or for the rule's options, or NULL if there is none. */
+	const Join *seen;
 	uint64_t bytes, keys;
 } Advice;
 
@@ -36,15 +43,27 @@ advice_of(const Buf *list, size_t *n)
 	return (const Advice *) (const void *) list->data;
 }
 
-/* A join whose requests might be refused under the rule r, or NULL. Longer rules of `rules` take precedence over r. */
+/*
+ * Returns a join (a pair of prefixes that clients use together) whose requests might be refused under the rule r, or
+ * NULL. Rules with longer prefixes in `rules` take precedence over r.
+ */
 const Join *advice_veto(const SpreadRule *r, const SpreadRules *rules, const Buf *joins);
-/* by: the separator to advise if one is needed; 0: none. */
+/*
+ * Returns the weakest rule under which the prefix can be divided without breaking a join, or the advice to leave it.
+ * `by` is the separator to advise if one is needed, or 0 to advise none.
+ */
 Advice advice_for(const Cut *prefix, uint8_t by, const SpreadRules *rules, const Buf *joins);
-/* Sorts the sample, SampledKey[] of one database, and appends Advice[] in the order of the prefixes. */
+/*
+ * Finds the prefixes that may be divided among shards, and appends Advice[] to `out` in the order of the prefixes.
+ * `sample` is SampledKey[] of one database, and is sorted in place.
+ */
 KV_CHECK Status advice_make(Buf *sample, const SpreadRules *rules, const Buf *joins, Buf *out);
-/* If no sampled key under the rule has its separator: one that they do have. Otherwise 0. */
+/*
+ * If no sampled key under the rule's prefix contains the rule's separator, returns a separator that those keys do
+ * contain. Otherwise returns 0.
+ */
 uint8_t advice_other_separator(const Buf *sample, const SpreadRule *r);
-/* Add what a rebalance may assume of it to the rules. */
+/* Adds to `rules` the entries of `advice` that are safe enough for a rebalance to adopt without asking the operator. */
 KV_CHECK Status advice_assume(const Buf *advice, SpreadRules *rules);
 
 #endif

@@ -16,13 +16,14 @@
 typedef bool (*RangeIsSafe)(void *arg, uint16_t owner, const Cut *start, const Cut *end, uint64_t move);
 
 /*
- * Could the shard do without its copy of range number i? The map has to say that the range has arrived, and each of its
- * present owners that the range is safe there.
+ * May the shard delete its copy of range number i, which has moved away? The map has to show that move, and each
+ * present owner has to confirm through is_safe() that its members have the range.
  */
 bool shard_copy_is_spare(const Ownership *o, uint32_t i, const ShardMap *m, RangeIsSafe is_safe, void *arg);
 /*
- * The next step (DROP or LOSE), by the shard's table and the newest map that it has. False: there is none. Where a
- * range went is forgotten only if the table grows long: until then requests are sent on without the map.
+ * Finds the next clean-up step for ranges that have moved away, and returns false if there is none. DROP deletes a
+ * range's data. LOSE forgets where the range went, and is chosen only if the table grows long, because until then
+ * requests can be forwarded without the map.
  */
 bool shard_clean_up(const Ownership *o, const ShardMap *m, RangeIsSafe is_safe, void *arg, MoveStep *next);
 

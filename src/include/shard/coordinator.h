@@ -1,10 +1,12 @@
 /*
- * coordinator.h - the state of the coordinator shard, called "home" in the code: the shard map and the planned moves.
+ * coordinator.h - the state of the coordinator shard, called "coordinator" in the code: the shard map and the planned
+ * moves.
  *
  * Clients need a map to find their keys, and moves of ranges need one order. So one shard keeps both.
  *
- * The home is the first shard of the map, and stores this state under a system key. The other shards have copies, which
- * may be older. That is safe, because a shard serves by its own table of ranges (shard/ownership.h), not by the map.
+ * The coordinator is the first shard of the map, and stores this state under a system key. The other shards have
+ * copies, which may be older. That is safe, because a shard serves by its own table of ranges (shard/ownership.h), not
+ * by the map.
  *
  * A planned move waits until its source sends no other range and its target receives none. It then gets the next move
  * number, and the target's leader starts it on seeing it in the map. If a shard reports a range with a higher move
@@ -19,50 +21,84 @@
 #include "common/shard_map.h"
 #include "shard/ownership.h"
 
-/* Moves that wait or run. What else is uneven is planned when these are done. */
+/* The maximum number of waiting and running moves. Any remaining imbalance is planned when these are done. */
 #define COORDINATOR_MOVES_MAX 1024
-#define COORDINATOR_WEIGHT 100 /* of a shard whose share nobody has said */
+/* The weight of a shard for which the operator has given none. */
+#define COORDINATOR_WEIGHT 100
 #define COORDINATOR_WEIGHT_MAX 10000
-#define COORDINATOR_FIRST_VERSION 1 /* of the map that each shard makes from its settings */
+/* The version of the first map, which each shard makes from its settings. */
+#define COORDINATOR_FIRST_VERSION 1
 
-/* Stored: never renumber. */
+/* The state of a planned move. These values are stored, so never renumber them. */
 typedef enum CoordinatorMoveState {
 	COORDINATOR_WAITS = 0,
 	COORDINATOR_MOVES = 1,
-	COORDINATOR_ENDS = 2 /* to be cancelled, if it still can be */
+	/* The move is to be cancelled, if that is still possible. */
+	COORDINATOR_ENDS = 2
 } CoordinatorMoveState;
 
 typedef struct CoordinatorMove {
-	uint64_t move;  /* its number; 0: it waits */
-	uint64_t bytes; /* about, when it was planned */
+	/* The number of the move, which is 0 while it waits to begin. */
+	uint64_t move;
+	/* The estimated size of the range when the move was planned. */
+	uint64_t bytes;
 	uint16_t from, to;
 	CoordinatorMoveState state;
-	Cut start, end; /* end.len 0: to the last place */
+	/* The range that moves. An empty end means that the range has no upper bound. */
+	Cut start, end;
 } CoordinatorMove;
 
 typedef struct CoordinatorShard {
-	uint16_t weight; /* its share of the data, relative to the others'; 0: it is being emptied */
-	bool founded;    /* its nodes know that they belong to this set */
-	uint8_t down; /* bit i: its leader does not reach the node at address i + 1; address 0 is the leader's */
-	/* It has stored a later map than the first. A directory of this shard with only the first map is not the same. */
+	/* The shard's share of the data, relative to the other shards. A shard with weight 0 is being emptied. */
+	uint16_t weight;
+	/* The shard's nodes know that they belong to this set of shards. */
+	bool founded;
+	/*
+	 * Bit i is set if the shard's leader does not reach the node at its address i + 1. Address 0 is the leader's own.
+	 */
+	uint8_t down;
+	/*
+	 * The shard has stored a later map than the first one. So a directory of this shard that has only the first map is
+	 * a new one.
+	 */
 	bool has_run;
-	bool lost;        /* set only by the shard itself, in its own copy (replication/first_start.h) */
-	bool unconfirmed; /* it counts only in the shard's own copy, too (replication/mapper/unconfirmed.c) */
+	/*
+	 * The shard has lost its data. A shard stores this flag only for itself, in its own copy of the map
+	 * (replication/first_start.h).
+	 */
+	bool lost;
+	/*
+	 * The shard was restored, and the others have not confirmed its ranges yet. Only its own copy of the map counts for
+	 * this flag (replication/mapper/unconfirmed.c).
+	 */
+	bool unconfirmed;
 } CoordinatorShard;
 
-#define COORDINATOR_DOWN_BITS 8 /* later nodes are taken to be up */
+/* The number of bits in CoordinatorShard.down. Further nodes are assumed to be up. */
+#define COORDINATOR_DOWN_BITS 8
 
-/* Zero-initialise; free with coordinator_free(). */
+/* The shard map with the planned moves. Zero-initialise it, and free it with coordinator_free(). */
 typedef struct Coordinator {
-	ShardMap map;                      /* its version rises with each change of anything here */
-	ARRAY_OF(CoordinatorShard) shards; /* as map.shards */
-	ARRAY_OF(CoordinatorMove) moves;   /* oldest first */
+	/* The version of this map rises with each change of any field of the Coordinator. */
+	ShardMap map;
+	/* Has one entry for each shard, in the order of map.shards. */
+	ARRAY_OF(CoordinatorShard) shards;
+	/* The waiting and running moves, oldest first. */
+	ARRAY_OF(CoordinatorMove) moves;
 	uint64_t last_move;
-	uint16_t last_shard; /* ids are never used again */
-	bool paused;         /* no move begins, and those under way rest unless writes wait for them */
-	bool grew;           /* out of one server or cluster, at feature level 5 (backend/shards.h) */
-	bool checks_loss; /* founded from a list at level 5, and no older release has dropped its notes since */
-	Buf bytes;        /* map points into these, and into: */
+	/* The highest shard id that was ever given. Ids are never reused. */
+	uint16_t last_shard;
+	/* While this is set, no move begins, and running moves pause unless writes are waiting for them. */
+	bool paused;
+	/* The set of shards grew out of one server or cluster at feature level 5 or higher (backend/shards.h). */
+	bool grew;
+	/*
+	 * The has_run flags can show that a shard has lost its data: the set was created from a list of shards at feature
+	 * level 5 or higher, and no older release has dropped the flags since.
+	 */
+	bool checks_loss;
+	/* `map` points into this buffer and into `texts`. */
+	Buf bytes;
 	Arena texts;
 } Coordinator;
 
@@ -79,72 +115,97 @@ coordinator_moves(const Coordinator *h, size_t *n)
 	return h->moves.items;
 }
 
-/* As it is stored: the map's bytes, which a release may have stored alone, and the rest. OUT_OF_MEMORY. */
+/*
+ * Appends h in its stored form: the encoded map, followed by the other fields, which older releases may omit. Fails
+ * only with OUT_OF_MEMORY.
+ */
 KV_CHECK Status coordinator_encode(const Coordinator *h, Buf *out);
-/* CORRUPT, OUT_OF_MEMORY: h is empty then. `bytes` are copied. */
+/*
+ * Decodes a copy of `bytes` into h. Returns CORRUPT if they are invalid, or OUT_OF_MEMORY. After a failure h is empty.
+ */
 KV_CHECK Status coordinator_decode(Coordinator *h, Slice bytes);
 KV_CHECK Status coordinator_copy(Coordinator *to, const Coordinator *from);
 void coordinator_free(Coordinator *h);
 
-/* A set of one shard, which has everything. OUT_OF_MEMORY. */
+/* Makes the empty h a set of one shard, which owns all keys. Fails only with OUT_OF_MEMORY. */
 KV_CHECK Status coordinator_begin(Coordinator *h, Slice name, Slice addresses, Placement placement);
 
-/* ---- changes; the caller raises the version and stores them. BAD_REQUEST says why not; OUT_OF_MEMORY. */
+/*
+ * ---- The following functions change h. The caller then raises the map's version and stores it. They refuse a change
+ * with BAD_REQUEST and the reason, and may fail with OUT_OF_MEMORY.
+ */
 KV_CHECK Status coordinator_add(Coordinator *h, Slice name, Slice addresses, uint16_t weight, uint16_t *id);
 /*
- * Its data goes to the others; one that has none and takes part in no move leaves the map: *left. If it is the home,
- * another one is from now on: it becomes that when it hears of this map, and the old one changes nothing any more.
+ * Sets a shard's weight to 0, so that its data goes to the other shards. If it has no range and takes part in no move,
+ * it also leaves the map, and *left is set. If it is the coordinator, coordinator_heir() takes that role as soon as it
+ * gets this map, and the old coordinator makes no further change.
  */
 KV_CHECK Status coordinator_remove(Coordinator *h, Slice name, bool *left);
-/* Who would be the home without the one that is. NULL: nobody can. */
+/* Returns the shard that would become the coordinator if the present one were removed, or NULL if no shard can. */
 const ShardInfo *coordinator_heir(const Coordinator *h);
-/* Where clients reach a shard's nodes, the leader first. *changed: that was not known. */
+/*
+ * Sets the client addresses of a shard's nodes, the leader first. Sets *changed if they differ from those in the map.
+ */
 KV_CHECK Status coordinator_set_addresses(Coordinator *h, uint16_t id, Slice addresses, bool *changed);
-/* The same without a check against other shards, which may be about to get new addresses, too. */
+/*
+ * Like coordinator_set_addresses(), but does not check whether another shard has one of the addresses, because that
+ * shard may be about to get new ones, too.
+ */
 KV_CHECK Status coordinator_replace_addresses(Coordinator *h, uint16_t id, Slice addresses);
-/* Note CoordinatorShard.down of a shard. Returns whether that is news. */
+/* Sets CoordinatorShard.down of a shard. Returns whether the value has changed. */
 bool coordinator_set_down(Coordinator *h, uint16_t id, uint8_t down);
-/* Set CoordinatorShard.has_run of a shard. Returns whether that is news. */
+/* Sets CoordinatorShard.has_run of a shard. Returns whether the value has changed. */
 bool coordinator_set_has_run(Coordinator *h, uint16_t id);
-/* Is the node at this place of s->addresses down? False if h has other addresses for that shard. */
+/* Is the node with the index `place` in s->addresses down? Returns false if h has other addresses for that shard. */
 bool coordinator_node_is_down(const Coordinator *h, const ShardInfo *s, unsigned place);
-/* Have places go to another shard, when it is their turn. They have to belong to one shard. */
+/* Queues a move of the range [start, end) to the shard `to`. One shard has to own the whole range. */
 KV_CHECK Status coordinator_move(Coordinator *h, const Cut *start, const Cut *end, uint16_t to,
 								 uint64_t bytes);
-/* Give a number to each move that may begin now. How many. */
+/* Gives a number to each waiting move that may begin now. Returns how many have begun. */
 int coordinator_begin_moves(Coordinator *h);
-/* Moves as people name them: all, one by its number, or all that touch some places. */
+/* An operator's selection of moves: all of them, one by its number, or all that overlap a range. */
 typedef struct CoordinatorMoves {
-	uint64_t move; /* 0: whatever number it has, and if it has none yet */
-	bool places;   /* only those that touch [start, end) */
+	/* Selects the move with this number. 0 selects any move, even one that has no number yet. */
+	uint64_t move;
+	/* If this is set, only moves that overlap [start, end) are selected. */
+	bool places;
 	Cut start, end;
 } CoordinatorMoves;
-/* Those that wait are dropped, others end if they still can. How many there were. */
+/* Drops the selected moves that wait, and marks the running ones to be ended. Returns how many moves were selected. */
 int coordinator_cancel(Coordinator *h, const CoordinatorMoves *which);
-/* A shard says that it has these places, since this move. *changed: the map did not know. */
+/*
+ * Records that the shard `id` owns [start, end) since the move with this number, wherever the map has a lower move
+ * number. Sets *changed if there is such a part.
+ */
 KV_CHECK Status coordinator_has(Coordinator *h, uint16_t id, const Cut *start, const Cut *end, uint64_t move,
 								bool *changed);
-/* True if no place has a lower move number in `after`. The places of a shard that `after` does not list may. */
+/*
+ * Returns true if no key has a lower move number in `after` than in `before`. Ranges of a shard that `after` no longer
+ * lists are exempt.
+ */
 bool coordinator_keeps_moves(const Coordinator *before, const Coordinator *after);
 /*
- * The target's side of a move is over, and it has not got the range. A move that was not cancelled waits for its turn
- * again. False: no such move.
+ * Records that a move has ended at its target without the range. Unless it was cancelled, the move waits to begin
+ * again. Returns false if there is no such move.
  */
 bool coordinator_not_moved(Coordinator *h, uint64_t move);
-/* Forget moves that the map shows to be done. How many. */
+/*
+ * Removes the moves that the map shows to be over, or queues them again if the source still has the range. Returns
+ * their number.
+ */
 int coordinator_end_moves(Coordinator *h);
 
-/* ---- questions */
-/* NULL: no shard has this name. */
+/* ---- queries */
+/* Returns the shard with this name, or NULL if there is none. */
 const ShardInfo *coordinator_find(const Coordinator *h, Slice name);
-/* NULL: no shard has this id. */
+/* Returns the state of the shard with this id, or NULL if there is none. */
 CoordinatorShard *coordinator_shard(const Coordinator *h, uint16_t id);
 bool coordinator_has_run(const Coordinator *h, uint16_t id);
-/* How many ranges of the map it has. */
+/* Returns how many ranges of the map the shard `id` owns. */
 size_t coordinator_ranges_of(const Coordinator *h, uint16_t id);
 /* Is shard number i of the map to be emptied, and not empty yet? */
 bool coordinator_is_leaving(const Coordinator *h, size_t i);
-/* The home itself: the first one. 0: there is none. */
+/* Returns the id of the coordinator shard, which is the first in the map, or 0 if the map has no shard. */
 uint16_t coordinator_id(const ShardMap *m);
 
 #endif

@@ -22,79 +22,131 @@
 
 #include "shard/ownership.h"
 
-/* How far the copy of a move is. Positions are the source's. Zero-initialise; copy_free(). */
+/*
+ * How far the target has copied a moving range. All positions are in the source's log. Zero-initialise it, and free it
+ * with copy_free().
+ */
 typedef struct CopyProgress {
-	uint64_t move;    /* 0: there is none */
-	uint64_t since;   /* all changes below this are here, of keys that were copied at all */
-	uint64_t ranges;  /* and all range deletions below this */
-	uint64_t begun;   /* once the pass under way has ended, `since` is this; 0: none is under way */
-	uint64_t least;   /* each page of the pass has to show at least this; not stored */
-	bool copied;      /* the first pass has ended */
-	bool chunks;      /* strings may come in chunks. It is decided before the first page (rule K11) */
-	bool fresh;       /* a pass is wanted that has no page yet; not stored */
-	bool in_parts;    /* `last` is of a part */
-	uint8_t database; /* of `last` */
-	Buf last;         /* the pass under way is done up to this place and with it; empty: nowhere */
+	/* The number of the move, or 0 if there is no copy. */
+	uint64_t move;
+	/* For the keys that were copied, the target has all changes below this position. */
+	uint64_t since;
+	/* The target has all range deletions below this position. */
+	uint64_t ranges;
+	/* `since` gets this value when the current pass ends. It is 0 if no pass is under way. */
+	uint64_t begun;
+	/* Each page of the current pass has to show the source as of this position or later. This field is not stored. */
+	uint64_t least;
+	/* The first pass, which copies all keys, has ended. */
+	bool copied;
+	/* Large strings may arrive in chunks. This is decided before the first page (rule K11). */
+	bool chunks;
+	/* A new pass was requested, and has no page yet. This field is not stored. */
+	bool fresh;
+	/* `last` is the key of a part of a collection, and not a user's key. */
+	bool in_parts;
+	/* The database that `last` belongs to. */
+	uint8_t database;
+	/*
+	 * The current pass has copied everything up to and including this sort key. It is empty if the pass has copied
+	 * nothing yet.
+	 */
+	Buf last;
 } CopyProgress;
 
-/* A page that is wanted. */
+/* The target's request for one page of a moving range. */
 typedef struct CopyAsk {
-	/* Refused (CONDITION_FAILED) unless the source has OUT of just these in force. A salvage gives ATTEMPT_OVER. */
+	/*
+	 * The source answers CONDITION_FAILED unless its current OUT step is of exactly this move and attempt. A salvage
+	 * sends the attempt ATTEMPT_OVER.
+	 */
 	uint64_t move, attempt;
-	uint64_t since;   /* 0: what is there; else only what has changed from this position on, deletions too */
-	uint64_t ranges;  /* range deletions from this position on */
-	uint64_t least;   /* the node has to have applied all below; it waits for that */
-	uint32_t most;    /* bytes of operations, about; one entry in any case */
-	uint32_t wait_ms; /* TIMEOUT */
-	bool chunks;      /* the target takes strings in chunks */
-	bool lazy_zsets;  /* and sorted sets of feature level 8 */
+	/*
+	 * With 0, the page has all existing keys. Otherwise it has only the keys that were changed or deleted from this log
+	 * position on.
+	 */
+	uint64_t since;
+	/* The page includes the range deletions from this log position on. */
+	uint64_t ranges;
+	/* The answering node first waits until it has applied all log below this position. */
+	uint64_t least;
+	/* The approximate limit for the bytes of operations. One entry is sent even if it is larger. */
+	uint32_t most;
+	/* How long the node may wait for `least` before it answers TIMEOUT. */
+	uint32_t wait_ms;
+	/* The target accepts large strings in chunks. */
+	bool chunks;
+	/* The target accepts sorted sets in the format of feature level 8. */
+	bool lazy_zsets;
 	Cut start, end;
-	Slice last;       /* go on behind this place; empty: at the start */
-	bool in_parts;    /* it is of a part */
-	uint8_t database; /* and of this database */
+	/* The page continues after this sort key. If it is empty, the page begins at the start of the range. */
+	Slice last;
+	/* `last` is the key of a part of a collection. */
+	bool in_parts;
+	/* The database that `last` belongs to. */
+	uint8_t database;
 } CopyAsk;
 
-/* What came. Slices point into the answer. */
+/* One page of a moving range, as the source has sent it. The slices point into the answer. */
 typedef struct CopyPage {
-	uint64_t at;      /* it shows the source as of this position */
-	uint64_t ranges;  /* range deletions below this are in it, or were before */
-	uint64_t version; /* the newest that the source had given: `version` of the COPY step */
-	bool more;        /* the pass goes on behind `last` */
-	bool in_parts;    /* which is of a part */
-	uint8_t database; /* and of this database */
-	uint32_t count;   /* operations; 0 is possible, also if there is more */
-	uint32_t rest_us; /* the source has clients to serve: it would rather be left alone for so long */
-	Slice last;       /* a place; empty: no key has been looked at yet */
-	Slice ops;        /* as in the log (storage/op.h): range deletions, then each key once */
+	/* The page shows the source as of this log position. */
+	uint64_t at;
+	/* All range deletions below this log position are in this page or in earlier ones. */
+	uint64_t ranges;
+	/* The newest version that the source had given to a key. It becomes `version` of the COPY step. */
+	uint64_t version;
+	/* The pass continues after `last`. */
+	bool more;
+	/* `last` is the key of a part of a collection. */
+	bool in_parts;
+	/* The database that `last` belongs to. */
+	uint8_t database;
+	/* The number of operations. It may be 0 even if `more` is set. */
+	uint32_t count;
+	/* The source is busy with its clients, and asks for a pause of this length before the next request. */
+	uint32_t rest_us;
+	/* The last sort key that the source has examined. It is empty if the source has examined none yet. */
+	Slice last;
+	/* The operations in the format of the log (storage/op.h): first range deletions, then each key once. */
+	Slice ops;
 } CopyPage;
 
-/* Nothing is here, and the source keeps deletions from `keep` on. The first pass is wanted. */
+/*
+ * Resets p for a move of which the target has nothing yet. The source keeps deletions from the log position `keep` on.
+ * copy_pass() then begins the first pass.
+ */
 void copy_begin(CopyProgress *p, uint64_t move, uint64_t keep);
 /*
- * Go on with the pass under way if all its pages show at least `least` (0: whatever they show), else begin one that
- * does. Nothing that was copied is lost.
+ * Begins a pass whose pages show the source as of the log position `least` or later. A pass that is under way continues
+ * instead if it meets that condition, or if it is the first one. Nothing that was copied is lost.
  */
 void copy_pass(CopyProgress *p, uint64_t least);
-/* Is there a page to ask for, or has the pass ended? */
+/* Returns true if the pass has another page to ask for, and false if it has ended. */
 static inline bool
 copy_goes_on(const CopyProgress *p)
 {
 	return p->fresh || p->begun != 0;
 }
-/* REQUIRES copy_goes_on(). Fills in since, ranges, least, chunks and last, which points into p. */
+/*
+ * Fills in the fields of the next request that follow from the progress. ask->last points into p. REQUIRES
+ * copy_goes_on().
+ */
 void copy_ask(const CopyProgress *p, CopyAsk *ask);
-/* How far it is once this page is in the log. OUT_OF_MEMORY. */
+/* Advances p to the progress that holds once this page is in the target's log. Fails only with OUT_OF_MEMORY. */
 KV_CHECK Status copy_got(CopyProgress *p, const CopyPage *page);
 void copy_free(CopyProgress *p);
 
-/* ---- bytes (dev/protocol-nodes.md, SHARD_READ; dev/formats-ops.md, "Ranges of a shard"). OUT_OF_MEMORY; CORRUPT. */
+/*
+ * ---- Encoding and decoding (dev/protocol-nodes.md, SHARD_READ; dev/formats-ops.md, "Ranges of a shard"). Decoders
+ * return CORRUPT for invalid bytes. Functions that allocate may return OUT_OF_MEMORY.
+ */
 KV_CHECK Status copy_ask_encode(const CopyAsk *a, Buf *out);
 KV_CHECK Status copy_ask_decode(CopyAsk *a, Slice bytes);
-/* What stands in front of `last` and the operations. */
+/* The size of a page's header in bytes. `last` and the operations follow it. */
 #define COPY_PAGE_HEAD 40
 void copy_page_head(const CopyPage *p, uint8_t head[COPY_PAGE_HEAD]);
 KV_CHECK Status copy_page_decode(CopyPage *p, Slice bytes);
-/* Without the move, which the key has. */
+/* Appends the progress without the number of the move, which is part of the key that it is stored under. */
 KV_CHECK Status copy_progress_encode(const CopyProgress *p, Buf *out);
 KV_CHECK Status copy_progress_decode(CopyProgress *p, Slice bytes);
 

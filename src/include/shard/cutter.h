@@ -18,16 +18,21 @@
 
 typedef struct Cutter {
 	const SpreadRules *rules;
-	ARRAY_OF(Cut) bounds; /* ascending */
-	ARRAY_OF(Cut) whole;  /* prefixes, ascending, and none inside another */
+	/* The cuts at which a piece has to end, in ascending order. */
+	ARRAY_OF(Cut) bounds;
+	/* The prefixes that must not be divided, in ascending order. None of them contains another. */
+	ARRAY_OF(Cut) whole;
 } Cutter;
 
-/* whole: joins whose families are never cut. Call cutter_free() also after a failure. */
+/*
+ * Prepares a Cutter. `whole` is a list of joins (Join[]) whose prefixes must not be divided. Call cutter_free() even
+ * after a failure.
+ */
 KV_CHECK Status cutter_make(Cutter *c, const SpreadRules *rules, const Buf *whole);
 void cutter_free(Cutter *c);
-/* The first place at or after `wanted` where a piece may end, but at most `end`. */
+/* Returns the first cut at or after `wanted` at which a piece of keys may end, but no later one than `end`. */
 Cut cutter_allow(const Cutter *c, const Cut *wanted, const Cut *end);
-/* Where a piece that begins at `start` ends at the latest. */
+/* Returns the cut at which a piece that begins at `start` has to end at the latest, which is at most `end`. */
 Cut cutter_bound(const Cutter *c, const Cut *start, const Cut *end);
 
 #endif

@@ -1,9 +1,9 @@
 /*
  * give_up.h - what giving up lost shards does to the map, and to the moves of the shards that remain.
  *
- * If a shard is gone for good, nobody serves its keys until an operator gives it up. A range that was moving may belong
- * to either side. So the remaining shards first end those moves, and their own tables of ranges then show what is lost.
- * The *home* is the coordinator shard, and `Home` its map of which shard owns which keys.
+ * If a shard is gone for good, no shard serves its keys until an operator gives it up. A range that was moving may
+ * belong to either side. So the remaining shards first end those moves, and their own tables of ranges then show what
+ * is lost. A `Coordinator` is the coordinator shard's map of which shard owns which keys.
  *
  * Pure. The lost shards are those with CoordinatorShard.lost in a working copy of the map, which is never stored.
  */
@@ -13,20 +13,33 @@
 #include "shard/coordinator.h"
 
 bool give_up_is_lost(const Coordinator *h, uint16_t id);
-/* The next step that ends a move between the shard with this table and a lost one. False: no such move is left. */
+/*
+ * Finds the next step that ends a move between a lost shard and the shard with the table o. Returns false if no such
+ * move is left.
+ */
 bool give_up_next_step(const Coordinator *h, const Ownership *o, MoveStep *next);
-/* Record in h what this shard has. A move from a lost shard may have ended before the home heard of it. */
+/*
+ * Records in the map h the ranges that the shard with the table o owns. A move from a lost shard may have ended before
+ * the coordinator heard of it.
+ */
 KV_CHECK Status give_up_learn_owned(Coordinator *h, const Ownership *o);
 /*
- * Record in h what this shard has handed to a lost one. REQUIRES give_up_learn_owned() with all tables. BUSY: this
- * shard serves a range that another one has got since, so its table cannot be relied on yet.
+ * Records in the map h the ranges that the shard with the table o has handed to a lost shard. REQUIRES that
+ * give_up_learn_owned() has seen all tables. Returns BUSY if the shard serves a range that another shard has got since,
+ * because its table is not reliable yet.
  */
 KV_CHECK Status give_up_learn_given(Coordinator *h, const Ownership *o);
-/* Where range number i of the map begins. After the last range, the cut is empty. */
+/* Returns the start of range number i of the map, or an empty cut if i is past the last range. */
 Cut give_up_start(const Coordinator *h, size_t i);
-/* The first range of the map from number *at on that a lost shard has, joined with its like. False: there is none. */
+/*
+ * Finds the first range of a lost shard from index *at of the map on, merged with the following ranges of the same
+ * shard, and advances *at. Returns false if there is none.
+ */
 bool give_up_next_range(const Coordinator *h, size_t *at, uint16_t *shard, Cut *start, Cut *end);
-/* Drop the moves from and to this shard that wait. The others are to end, or are dropped, too, if they have `ended`. */
+/*
+ * Drops the waiting moves from and to the shard `id`. Its running moves are marked to be ended, or are dropped as well
+ * if `ended` is true.
+ */
 void give_up_moves(Coordinator *h, uint16_t id, bool ended);
 
 #endif

@@ -15,23 +15,33 @@
 
 #include "shard/prefix.h"
 
-#define JOINS_MAX 4096 /* of a longer list, the prefixes that have the most lose some */
+/* The maximum length of a list of joins. In a longer list, the prefixes with the most joins lose some. */
+#define JOINS_MAX 4096
 #define JOIN_PINS_MAX 1024
-#define JOIN_KEPT_MS (UINT64_C(8) * 86400000) /* longer than the pause of a weekly job */
+/* A recorded join expires after eight days, which is longer than the pause of a weekly job. */
+#define JOIN_KEPT_MS (UINT64_C(8) * 86400000)
 
-/* Stored: never renumber. */
+/* Why two key prefixes belong together. These values are stored, so never renumber them. */
 typedef enum JoinKind {
-	JOIN_USED = 0,    /* an atomic operation has used keys of both families */
-	JOIN_ENTITY = 1,  /* it has used keys with the same number, such as user:7:name and user:7:mail */
-	JOIN_PINNED = 2,  /* by an operator; it does not expire */
-	JOIN_UNPINNED = 3 /* it overrides older copies of the pin */
+	/* An atomic request has used keys of both prefixes. */
+	JOIN_USED = 0,
+	/* An atomic request has used keys with the same number, such as user:7:name and user:7:mail. */
+	JOIN_ENTITY = 1,
+	/* An operator has pinned the prefixes together. A pin does not expire. */
+	JOIN_PINNED = 2,
+	/* An operator has removed the pin. This entry overrides older copies of the pin. */
+	JOIN_UNPINNED = 3
 } JoinKind;
 
 typedef struct Join {
-	uint64_t time_ms; /* by the wall clock */
-	uint8_t kind;     /* JoinKind */
-	bool simple;      /* by simple commands, which independent keys allow over several shards */
-	Cut family[2];    /* ascending; unused bytes are zero */
+	/* When the join was recorded, by the wall clock. */
+	uint64_t time_ms;
+	/* Holds a JoinKind. */
+	uint8_t kind;
+	/* The request had only simple commands such as MSET, which may span shards if the keys are declared independent. */
+	bool simple;
+	/* The two key prefixes, in ascending order. Their unused bytes are zero. */
+	Cut family[2];
 } Join;
 
 static inline Join *
@@ -41,7 +51,7 @@ joins_of(const Buf *list, size_t *n)
 	return (Join *) (void *) list->data;
 }
 
-/* Do all keys of both families have to be in one shard? */
+/* Does this join require all keys of both its prefixes to be in one shard? */
 static inline bool
 join_binds(const Join *j)
 {
@@ -54,36 +64,50 @@ join_is_separator(uint8_t c)
 	return c == ':' || c == '/';
 }
 
-/* The length of "user:7:" in user:7:name. 0: no separator follows a digit. */
+/*
+ * Returns the length of the key up to and including the first separator after a digit, such as "user:7:" of
+ * user:7:name. Returns 0 if there is no such separator.
+ */
 size_t join_entity_length(Slice key);
 Join join_of_prefixes(JoinKind kind, Cut one, Cut other);
-/* False: no rebalance would separate the two keys anyway. */
+/*
+ * Makes the join for two keys that one atomic request has used. Returns false if no rebalance would separate the keys
+ * anyway.
+ */
 bool join_of_keys(const Cut *one, const Cut *other, Join *out);
-/* KEYS or SCAN with the prefix P is recorded as a join of the keys P and P followed by this. */
+/* KEYS or SCAN with the prefix P is recorded as a join of two keys: P, and P with this suffix. */
 #define JOIN_PATTERN_END "*"
-/* Does the family stand for all keys that begin with it? If not, it is one key, such as the queue celery. */
+/*
+ * Does j->family[side] stand for all keys that begin with it? If not, it is a single key, such as the queue "celery".
+ */
 bool join_family_is_prefix(const Join *j, int side);
-/* Has [start, end) some keys of the join, but not all? */
+/* Does the range [start, end) contain some, but not all, of the keys that the join keeps together? */
 bool join_is_divided(const Join *j, const Cut *start, const Cut *end);
 
-/* Notes that keys were imported, whose programs kvd has not seen. All releases keep it, and find no pin in it. */
+/*
+ * This entry in a list of joins records that keys were imported, whose programs kvd has not seen yet. It looks like a
+ * removed pin, so all releases keep it.
+ */
 #define JOIN_OF_IMPORT ((Join){ .kind = JOIN_UNPINNED })
-/* Was that less than JOIN_KEPT_MS ago? */
+/* Does the list record an import that is less than JOIN_KEPT_MS old? */
 bool joins_have_import(const Buf *list, uint64_t now_ms);
 
 /*
- * The note that the operator has declared a rule for this prefix against the joins, or later without having to.
- * Like that of an import, all releases keep it. It is newer than the notes of the list.
+ * Returns the list entry which records whether the operator has forced the rule for this prefix against the joins. It
+ * is newer than the opposite entry of `list`. It looks like a removed pin, so all releases keep it.
  */
 Join join_of_override(const Buf *list, const Cut *prefix, bool overrides, uint64_t now_ms);
 bool joins_are_overridden(const Buf *list, const Cut *prefix);
 
-/* Keep the newest copy of each join, and drop the expired ones. */
+/* Sorts the list, keeps only the newest copy of each join, drops expired joins, and shortens the list to JOINS_MAX. */
 void joins_tidy(Buf *list, uint64_t now_ms);
-/* For a reader below feature level 6, which knows neither `simple` nor families in the databases 1 to 15. */
+/*
+ * Converts the list for a reader below feature level 6, which knows neither `simple` nor prefixes in the databases 1 to
+ * 15.
+ */
 void joins_make_old(Buf *list);
 KV_CHECK Status joins_encode(const Buf *list, Buf *out);
-/* Appends to the list. BAD_REQUEST. */
+/* Appends the decoded joins to the list. Returns BAD_REQUEST if the bytes are invalid. */
 KV_CHECK Status joins_decode(Buf *list, Slice bytes);
 
 #endif

@@ -15,46 +15,66 @@
 #include "shard/ownership.h"
 
 typedef enum MoverWants {
-	MOVER_LOG,     /* put `step` into this shard's log; tell what the range is then, and whether it held */
-	MOVER_ASK,     /* have the source's leader put `step` into its log; tell what the range is there then */
-	MOVER_COPY,    /* copy what there is, from where the progress stands */
-	MOVER_CHANGES, /* copy what has changed since, from a node of the source that has applied `least` */
-	MOVER_SETTLED, /* the move is over on both sides: `moved` */
-	MOVER_LEFT     /* another mover carries on, or another move does */
+	/* Write `step` to this shard's log. Report the range's state afterwards, and whether the step took effect. */
+	MOVER_LOG,
+	/* Have the source's leader write `step` to its log. Report the range's state at the source afterwards. */
+	MOVER_ASK,
+	/* Copy all keys of the range, continuing from the stored progress. */
+	MOVER_COPY,
+	/* Copy what has changed since the last pass, from a node of the source that has applied the position `least`. */
+	MOVER_CHANGES,
+	/* The move is over at both shards. `moved` says whether the range has arrived. */
+	MOVER_SETTLED,
+	/* Stop, because another mover or another move has taken over. */
+	MOVER_LEFT
 } MoverWants;
 
-/* What a shard says about the range after a step. */
+/* The state of a moving range that a shard reports after a step. */
 typedef struct MoverView {
 	RangeState state;
 	uint64_t move, attempt, freeze, keep;
-	uint64_t fence;    /* the source: all that was judged before the step lies below this position */
-	uint64_t position; /* the source: of the step's record */
-	uint64_t version;  /* of the step's record there */
-	uint64_t time;     /* log time there */
+	/* At the source, every write that was admitted before the step lies below this log position. */
+	uint64_t fence;
+	/* The position of the step's record in the source's log. */
+	uint64_t position;
+	/* The version of the step's record at the reporting shard. */
+	uint64_t version;
+	/* The log time at the reporting shard. */
+	uint64_t time;
 } MoverView;
 
-/* How far the copy is that an earlier attempt has left at the target; move 0: there is none. */
+/* The progress of the copy that an earlier attempt has left at the target. `move` is 0 if there is no copy. */
 typedef struct MoverProgress {
 	uint64_t move, since;
 } MoverProgress;
 
 typedef struct MoverTold {
-	MoverView view;         /* LOG, ASK: right behind the step's record, whatever came later */
-	MoverProgress progress; /* LOG of COMING: as of then or later, never earlier */
-	bool held;              /* LOG, COPY, CHANGES: all that was logged here counted */
-	bool low;               /* the same: it did not, for its version */
-	uint64_t version;       /* COPY, CHANGES: the source's newest that it has seen */
-	uint64_t since;         /* COPY, CHANGES: all changes below this position of the source are here */
-	bool settled_enough;    /* CHANGES: this round was so short that writes may wait for one more */
+	/* After MOVER_LOG or MOVER_ASK: the range's state directly after the step's record, whatever came later. */
+	MoverView view;
+	/* After the step COMING: the progress of the copy as of that record or later, never earlier. */
+	MoverProgress progress;
+	/* After MOVER_LOG, MOVER_COPY or MOVER_CHANGES: everything that was logged at this shard has taken effect. */
+	bool held;
+	/* A record that was logged at this shard had no effect, because its version was too low. */
+	bool low;
+	/* After MOVER_COPY or MOVER_CHANGES: the newest version that was seen at the source. */
+	uint64_t version;
+	/* After MOVER_COPY or MOVER_CHANGES: the target has all changes below this position of the source's log. */
+	uint64_t since;
+	/* After MOVER_CHANGES: this round was so short that writes may be blocked for one more. */
+	bool settled_enough;
 } MoverTold;
 
 typedef struct Mover {
 	MoverWants wants;
-	MoveStep step;  /* LOG, ASK */
-	uint64_t least; /* CHANGES */
-	bool moved;     /* SETTLED */
+	/* The step to log for MOVER_LOG and MOVER_ASK. */
+	MoveStep step;
+	/* For MOVER_CHANGES, the log position that the source's node must have applied. */
+	uint64_t least;
+	/* For MOVER_SETTLED, whether the range has arrived at the target. */
+	bool moved;
 
-	/* its own */
+	/* The remaining fields are private to the state machine. */
 	int phase, again;
 	uint16_t source, target;
 	bool cancel, salvages;
@@ -62,13 +82,19 @@ typedef struct Mover {
 	MoverProgress progress;
 } Mover;
 
-/* The move of [start, end) from `source` to `target`, where this runs. cancel: it is to be ended, if it still can. */
+/*
+ * Starts the state machine for the move of [start, end) from `source` to `target`, the shard on which it runs. With
+ * `cancel`, it ends the move if that is still possible.
+ */
 void mover_begin(Mover *m, uint64_t move, uint16_t source, uint16_t target, const Cut *start, const Cut *end,
 				 bool cancel);
-/* The same for a range of this shard, of which `keeper` still has a copy (shard/salvage.h). */
+/*
+ * Starts the state machine to recover a lost range of `target` from the shard `keeper`, which still has a copy
+ * (shard/salvage.h).
+ */
 void mover_begin_salvage(Mover *m, uint64_t move, uint16_t keeper, uint16_t target, const Cut *start,
 						 const Cut *end);
-/* What m->wants was done: then look at m->wants again. */
+/* Reports the result of the action m->wants. Afterwards m->wants has the next action. */
 void mover_told(Mover *m, const MoverTold *told);
 
 #endif

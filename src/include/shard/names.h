@@ -11,13 +11,13 @@
 
 #include "common/bytes.h"
 
-/* 1 to SHARD_NAME_MAX letters, digits, dots, dashes, underscores. */
+/* Does the name consist of 1 to SHARD_NAME_MAX letters, digits, dots, dashes or underscores? */
 bool shard_name_ok(Slice name);
-/* HOST:PORT; a host with colons stands in brackets. */
+/* Does the address have the form HOST:PORT? A host that contains colons has to be in brackets. */
 bool shard_address_ok(Slice address);
-/* Does only the same machine reach it (127.0.0.1)? */
+/* Is this a loopback address, such as 127.0.0.1:7400, which only the same machine reaches? */
 bool shard_address_is_local(Slice address);
-/* Take the next one off addresses that commas separate. False: there is none. */
+/* Takes the first address off the comma-separated list *rest. Returns false if the list is empty. */
 bool shard_next_address(Slice *rest, Slice *one);
 
 #endif

@@ -14,25 +14,30 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* As `version` of STEP_PACE: the target takes strings in chunks. */
+/* A STEP_PACE with this value in `version` tells the source that the target accepts large strings in chunks. */
 #define PACE_TAKES_CHUNKS UINT64_MAX
 
-typedef struct MovePace { /* zero-initialise */
-	uint64_t rate;        /* bytes a second that clients may write; 0: as fast as they can */
-	uint64_t shortest_ns; /* of the rounds since the rate was changed; 0: none */
-	int longer;           /* rounds since then */
-	bool hurry;           /* the copy does not rest any more */
+/* Zero-initialise this at the start of a move. */
+typedef struct MovePace {
+	/* The bytes a second that clients may write to the moving range, or 0 for no limit. */
+	uint64_t rate;
+	/* The duration of the shortest round since the rate was changed, or 0 if there was none. */
+	uint64_t shortest_ns;
+	/* The number of rounds since the shortest one. */
+	int longer;
+	/* The copy no longer pauses for clients, because it does not catch up. */
+	bool hurry;
 } MovePace;
 
 /*
- * A piece of the copy took a process so much work, and others kept it from the processors for so long: how long to rest
- * before the next piece, in microseconds. 0: there is room for both.
+ * Returns how many microseconds the copy should pause, after its last piece of work took worked_ns of CPU time and
+ * waited queued_ns for a CPU. Returns 0 if there is enough CPU for both the copy and the clients.
  */
 uint64_t pace_rest_us(uint64_t worked_ns, uint64_t queued_ns);
 
 /*
- * A round has brought so many bytes, and was too long for writes to wait for one like it. False: it does not help that
- * they are slowed. Then *p is as at the beginning.
+ * Adjusts the pace after a round that has copied `bytes` in took_ns, and was too long to block writes for another like
+ * it. Returns false, and resets *p, if even the lowest write rate does not shorten the rounds.
  */
 bool pace_after_round(MovePace *p, uint64_t took_ns, uint64_t bytes);
 

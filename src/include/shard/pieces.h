@@ -13,36 +13,52 @@
 #include "shard/plan.h"
 #include "shard/spread_rules.h"
 
-/* Of pieces that are pinned together, the highest kind applies to all. */
+/*
+ * How a rebalance may move a piece of keys. If pieces are pinned together, the highest kind among them applies to all.
+ */
 typedef enum PieceKind {
-	PIECE_SPREAD, /* it may move alone, as each slot may */
-	PIECE_WHOLE,  /* it may move with its group: a quota, a pin, or the databases 1 to 15 */
-	PIECE_PLACED, /* it stays where an operator has moved it */
-	PIECE_REST    /* it stays */
+	/* The piece may move alone, as each hash slot may. */
+	PIECE_SPREAD,
+	/* The piece may move only with its group: a quota, a pin, or the databases 1 to 15. */
+	PIECE_WHOLE,
+	/* The piece stays where an operator has moved it. */
+	PIECE_PLACED,
+	/* No rule lets the piece move, so it stays. */
+	PIECE_REST
 } PieceKind;
 
 typedef struct PlacedPiece {
 	Cut start, end;
 	PlanPiece plan;
 	PieceKind kind;
-	const SpreadRule *rule; /* that spreads or has placed it, or NULL */
+	/* The rule that spreads or has placed this piece, or NULL. */
+	const SpreadRule *rule;
 	bool has_quota, pinned;
-	/* For together.c alone */
+	/* Only together.c and its helpers use the remaining fields. */
 	size_t group;
-	bool scattered; /* its shard has its group in several ranges */
-	bool glued;     /* it moves with the piece before it */
+	/* The piece's shard has the piece's group in several separate ranges. */
+	bool scattered;
+	/* The piece moves together with the piece before it. */
+	bool glued;
 } PlacedPiece;
 
 typedef struct Pieces {
-	PlacedPiece *piece; /* in the order of their places */
+	/* The pieces, in the order of their keys. */
+	PlacedPiece *piece;
 	size_t n;
 } Pieces;
 
-/* Those that have keys with the prefix. */
+/* Returns the pieces that overlap the keys with this prefix. */
 Pieces pieces_under(Pieces all, const Cut *prefix);
-/* Sets `kind`, `rule` and `has_quota` of ordered pieces. quotas: for each, a join of its prefix with itself. */
+/*
+ * Sets `kind`, `rule` and `has_quota` of each piece of ordered keys. For each quota, `quotas` has a join of its prefix
+ * with itself.
+ */
 void pieces_classify(Pieces all, const SpreadRules *rules, const Buf *quotas, const Buf *joins);
-/* The shard with most bytes in pieces of at least this kind, among those that have a weight. 0: none has any. */
+/*
+ * Returns the shard with the most bytes in pieces whose kind is at least `least`, or 0 if no shard has such a piece.
+ * Shards with weight 0 are ignored.
+ */
 uint16_t pieces_main_shard(Pieces all, PieceKind least, const PlanShard *shards, size_t n_shards);
 
 #endif

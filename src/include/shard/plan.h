@@ -12,19 +12,26 @@
 
 #include "common/shard_map.h"
 
-/* Nothing moves for less than this part of a shard's share: else data would go to and fro for ever. */
+/*
+ * Nothing moves while each shard is within this percentage of its share. Otherwise data would move back and forth for
+ * ever.
+ */
 #define PLAN_MARGIN_PERCENT 4
 
 typedef struct PlanShard {
 	uint16_t id;
-	uint32_t weight; /* its share, relative to the others'; 0: it is to be emptied */
+	/* The shard's share of the data, relative to the other shards. A shard with weight 0 is to be emptied. */
+	uint32_t weight;
 } PlanShard;
 
 typedef struct PlanPiece {
 	uint64_t bytes;
-	uint16_t shard; /* has it now */
-	uint16_t to;    /* filled in: should have it */
-	bool stays;     /* it must not move */
+	/* The shard that has the piece now. */
+	uint16_t shard;
+	/* The plan sets this to the shard that should have the piece. */
+	uint16_t to;
+	/* The piece must not move. */
+	bool stays;
 } PlanPiece;
 
 /* A run of pieces, [first, first + n), that goes from one shard to another. */
@@ -35,8 +42,9 @@ typedef struct PlannedMove {
 } PlannedMove;
 
 /*
- * Pieces in the order of their places; each belongs to one of the shards. Fills in `to` of each, and appends what has
- * to move, PlannedMove[], to `moves`. USAGE: no shard has a weight. OUT_OF_MEMORY.
+ * Plans which pieces move so that each shard has its share. The pieces are in key order, and each belongs to one of
+ * `shards`. Sets `to` of each piece, and appends PlannedMove[] to `moves`. Returns USAGE if no shard has a weight, and
+ * may fail with OUT_OF_MEMORY.
  */
 KV_CHECK Status plan_balance(const PlanShard *shards, size_t n_shards, PlanPiece *pieces, size_t n_pieces,
 							 Buf *moves);

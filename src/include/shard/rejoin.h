@@ -15,30 +15,38 @@
 #include "shard/coordinator.h"
 #include "shard/shared_version.h"
 
-/* Moves that began after a backup have numbers that the restored coordinator does not know. */
+/*
+ * A restored coordinator skips this many move numbers, because it does not know the moves that began after its backup.
+ */
 #define REJOIN_MOVES_SKIPPED 1000
 
 /*
- * A restored coordinator gives its map a version above all that its original can have given. Any map with a version
- * between these two is therefore a later one of the original. Both 0: no version was skipped.
+ * The map versions that a restored coordinator has skipped, to get above all that it can have used before the restore.
+ * A map whose version lies strictly between the two fields is therefore later than the backup. Both are 0 if none were
+ * skipped.
  */
 typedef struct SkippedVersions {
 	uint64_t after, before;
 } SkippedVersions;
 
-/* What another shard has said. A shard that could not be asked has no answer. */
+/* What another shard has told a rejoining shard. A shard that could not be asked has no RejoinAnswer. */
 typedef struct RejoinAnswer {
 	Slice name;
 	Coordinator map;
-	const Ownership *table; /* NULL: an older release does not tell it */
+	/* The answering shard's table of ranges, or NULL if it runs an older release that does not send it. */
+	const Ownership *table;
 	SharedVersion shared;
-	/* Its map shows that this shard has run in another directory (replication/first_start.h). */
+	/*
+	 * The answering shard's map shows that this shard has run before, in another data directory
+	 * (replication/first_start.h).
+	 */
 	bool shows_loss;
 } RejoinAnswer;
 
 typedef enum RejoinOriginal {
 	ORIGINAL_ABSENT,
-	ORIGINAL_UNSURE, /* something is at one of its addresses, and does not tell what it is */
+	/* A server is at one of the original shard's addresses, but does not identify itself. */
+	ORIGINAL_UNSURE,
 	ORIGINAL_RUNS
 } RejoinOriginal;
 
@@ -47,57 +55,97 @@ typedef struct RejoinFacts {
 	const Coordinator *map;
 	SharedVersion shared;
 	SkippedVersions skipped;
-	bool is_restored;    /* the directory has kvd.restored. Without it, only the addresses are new */
-	bool is_empty;       /* the shard has lost its data, and the operator has accepted that */
-	bool is_readdressed; /* shard_addresses has a value that has not counted yet */
-	bool is_serving;     /* an earlier round of this leader has ended with REJOIN_READ_ONLY */
-	/* Feature level 6: a coordinator's map tells whether that shard was restored itself. */
+	/* The data directory has the file kvd.restored. Without that file, only the shard's addresses are new. */
+	bool is_restored;
+	/* The shard has lost its data, and the operator has accepted that. */
+	bool is_empty;
+	/* The setting shard_addresses has a value that has not been applied yet. */
+	bool is_readdressed;
+	/* The shard already serves reads, because an earlier round of this leader has ended with REJOIN_READ_ONLY. */
+	bool is_serving;
+	/*
+	 * The shard is at feature level 6 or higher, where a coordinator's map tells whether the coordinator was restored
+	 * itself.
+	 */
 	bool notes_restores;
 	RejoinOriginal original;
-	const ShardInfo *named; /* by shard_addresses. Their ids mean nothing */
+	/* The shards that the setting shard_addresses names. Their ids mean nothing. */
+	const ShardInfo *named;
 	size_t named_count;
-	bool is_separate_set; /* that setting has moved all shards of the backup to other addresses */
+	/* The setting shard_addresses has moved all shards of the backup to other addresses. */
+	bool is_separate_set;
 	const RejoinAnswer *answer;
 	size_t answers;
 	uint64_t wall_ms;
 } RejoinFacts;
 
 typedef enum RejoinVerdict {
-	REJOIN_SERVE,     /* no further answer can change this shard's ranges */
-	REJOIN_READ_ONLY, /* an answer is missing, so the shard could have to drop a write */
-	REJOIN_WAIT, /* it serves nothing and changes nothing, until `awaited` answers or the original is known */
-	REJOIN_AGAIN,   /* an answer changes what it serves: it stops serving, and decides again */
-	REJOIN_COPY,    /* its original runs */
-	REJOIN_UNLISTED /* it was removed from the set after its backup */
+	/* The shard serves reads and writes, because no further answer can change its ranges. */
+	REJOIN_SERVE,
+	/* The shard serves only reads, because a missing answer could force it to drop a write. */
+	REJOIN_READ_ONLY,
+	/*
+	 * The shard serves nothing and changes nothing, until `awaited` answers or it is known whether the original runs.
+	 */
+	REJOIN_WAIT,
+	/* An answer changes the shard's ranges, so it stops serving and decides again. */
+	REJOIN_AGAIN,
+	/* The shard is a copy, because its original still runs. */
+	REJOIN_COPY,
+	/* The shard was removed from the set after its backup was made. */
+	REJOIN_UNLISTED
 } RejoinVerdict;
 
-/* Zero-initialise; free with rejoin_plan_free(). Unless the shard is to serve, only the first three fields count. */
+/*
+ * What a rejoining shard has to do. Zero-initialise it, and free it with rejoin_plan_free(). Unless the shard is to
+ * serve, only the first three fields are valid.
+ */
 typedef struct RejoinPlan {
 	RejoinVerdict verdict;
-	const ShardInfo *awaited;  /* in `map`, or in RejoinFacts.named. NULL: no particular shard */
-	const ShardInfo *objector; /* it has continued without a move of this backup, so the wait has no end */
-	/* In this order: take the shared state, log the steps of rejoin_next_step(), store `skipped`, and store the map. */
-	const RejoinAnswer *shared_from; /* NULL: this shard keeps its own */
+	/*
+	 * The shard whose answer is missing, or NULL if there is no particular one. It points into `map` or
+	 * RejoinFacts.named.
+	 */
+	const ShardInfo *awaited;
+	/*
+	 * A shard that has continued without a move which this backup contains, so that waiting will not help. It may be
+	 * NULL.
+	 */
+	const ShardInfo *objector;
+	/*
+	 * The caller carries out the rest in this order: it takes the shared state, logs the steps of rejoin_next_step(),
+	 * stores `skipped`, and stores the map.
+	 */
+	/* The answer whose users, limits and rules this shard takes, or NULL if it keeps its own. */
+	const RejoinAnswer *shared_from;
 	Coordinator map;
 	Coordinator
-		given; /* only its ranges count: those that other shards have handed to this one, and still keep */
+		/*
+		 * The ranges that other shards have handed to this one, and of which they still keep a copy. Its other fields
+		 * mean nothing.
+		 */
+		given;
 	SkippedVersions skipped;
 	bool stores_map;
 } RejoinPlan;
 
-/* OUT_OF_MEMORY. */
+/* Decides from the facts whether a rejoining shard may serve, and with which map. Fails only with OUT_OF_MEMORY. */
 KV_CHECK Status rejoin_decide(const RejoinFacts *f, RejoinPlan *plan);
 void rejoin_plan_free(RejoinPlan *plan);
 
 /*
- * The next step that makes the table agree with the plan. False: it agrees. A range that has left is handed over, but
- * its entries are kept. A range that has arrived is left to the mover (shard/salvage.h).
+ * Finds the next step that makes the table of ranges agree with the plan, and returns false if it already agrees. A
+ * range that has left is handed over, but its entries are kept. A range that has arrived is left to the mover
+ * (shard/salvage.h).
  */
 bool rejoin_next_step(const Ownership *o, const RejoinPlan *plan, bool is_empty, MoveStep *next);
 
-/* Does `a` know a later move of some place than `b`? */
+/* Does the map a have a higher move number than the map b for any key? */
 bool rejoin_knows_move(const ShardMap *a, const ShardMap *b);
-/* The one order of maps. */
+/*
+ * Is the map a later than the map b? Shard ids and move numbers decide before versions, because a restore raises the
+ * version of an old map.
+ */
 bool rejoin_is_later(const Coordinator *a, const Coordinator *b, SkippedVersions skipped);
 
 #endif

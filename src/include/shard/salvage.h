@@ -13,18 +13,25 @@
 #include "shard/ownership.h"
 
 typedef enum SalvageVerdict {
-	SALVAGE_COPY,    /* `shard` keeps the newest copy */
-	SALVAGE_NOTHING, /* no shard keeps one */
-	SALVAGE_WAIT     /* `shard` still serves the range. It was restored, too, and is about to hand it over */
+	/* `shard` keeps the newest copy of the range. */
+	SALVAGE_COPY,
+	/* No shard keeps a copy of the range. */
+	SALVAGE_NOTHING,
+	/* `shard` still serves the range. It was restored, too, and is about to hand the range over. */
+	SALVAGE_WAIT
 } SalvageVerdict;
 
 typedef struct Salvage {
 	SalvageVerdict verdict;
 	uint16_t shard;
-	Cut end; /* the verdict applies to the places up to here */
+	/* The verdict applies only to the keys before this cut. */
+	Cut end;
 } Salvage;
 
-/* For the first places of [start, end). REQUIRES the tables of all other shards: any may have the only copy. */
+/*
+ * Chooses the shard from which to recover the first part of the lost range [start, end). REQUIRES the tables of all
+ * other shards, because any of them may have the only copy.
+ */
 Salvage salvage_choose(const Ownership *const *tables, size_t n, const Cut *start, const Cut *end);
 
 #endif

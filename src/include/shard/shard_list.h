@@ -15,17 +15,23 @@
 #include "common/shard_map.h"
 #include "shard/ownership.h"
 
-/* More do not fit into the setting with names and addresses that anybody uses. */
+/*
+ * The maximum number of shards in the setting `shards`. More would not fit into it with realistic names and addresses.
+ */
 #define SHARD_LIST_MAX 256
 
 /*
- * Append the first map of these shards, as its bytes. BAD_SETTING says what is wrong with the list, or that
- * several shards are to be ordered: what has no keys yet cannot be cut between them. OUT_OF_MEMORY.
+ * Parses the setting `shards`, and appends the encoded first shard map. Returns BAD_SETTING if the list is invalid, or
+ * if several shards are to have ordered keys, which cannot be divided before there are any. May fail with
+ * OUT_OF_MEMORY.
  */
 KV_CHECK Status shard_list_map(const char *shards, Placement placement, Buf *out);
-/* 0: no shard has this name. */
+/* Returns the id of the shard with this name, or 0 if there is none. */
 uint16_t shard_list_id(const ShardMap *m, const char *name);
-/* What one of the shards has at the beginning. False: a bound or the number of ranges is too large for a table. */
+/*
+ * Builds the first table of ranges of the shard `id` from the first map. Returns false if a bound is too long or the
+ * ranges are too many for a table.
+ */
 bool shard_list_ownership(const ShardMap *m, uint16_t id, Ownership *o);
 
 #endif

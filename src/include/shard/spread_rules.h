@@ -17,28 +17,41 @@
 #define SPREAD_RULES_MAX 256
 #define SPREAD_BYTES_MAX (1 + SPREAD_RULES_MAX * (5 + CUT_MAX))
 
-/* Stored: never renumber. */
+/* The origin or state of a rule for a key prefix. These values are stored, so never renumber them. */
 typedef enum SpreadState {
-	SPREAD_DECLARED = 0,  /* by an operator */
-	SPREAD_ASSUMED = 1,   /* by a rebalance, from the advice */
-	SPREAD_GATHERING = 2, /* its keys are returning to the rest */
-	SPREAD_GATHERED = 3,  /* its keys stay, and it is never assumed again */
-	SPREAD_PLACED = 4     /* an operator has moved it whole, and it stays there */
+	/* An operator has allowed the prefix to be divided among shards. */
+	SPREAD_DECLARED = 0,
+	/* A rebalance has concluded from the use of the keys that the prefix may be divided. */
+	SPREAD_ASSUMED = 1,
+	/* The prefix's keys are being moved back into one shard. */
+	SPREAD_GATHERING = 2,
+	/* The prefix's keys stay together, and a rebalance never assumes a rule for it again. */
+	SPREAD_GATHERED = 3,
+	/* An operator has moved the whole prefix to one shard, and it stays there. */
+	SPREAD_PLACED = 4
 } SpreadState;
 
 typedef struct SpreadRule {
-	uint8_t state;    /* SpreadState */
-	bool independent; /* simple commands may run per shard */
-	uint8_t by;       /* keys that are equal up to this byte after the prefix stay together; 0: none */
-	Cut prefix;       /* with its database */
+	/* Holds a SpreadState. */
+	uint8_t state;
+	/* Simple commands such as MSET may span shards, and then run in each shard separately. */
+	bool independent;
+	/*
+	 * Keys that are equal up to the first occurrence of this separator after the prefix stay in one shard. 0 means that
+	 * there is no separator.
+	 */
+	uint8_t by;
+	/* The key prefix, including its database. */
+	Cut prefix;
 } SpreadRule;
 
 typedef struct SpreadRules {
 	size_t n;
-	SpreadRule rule[SPREAD_RULES_MAX]; /* ascending */
+	/* The rules, in ascending order of their prefixes. */
+	SpreadRule rule[SPREAD_RULES_MAX];
 } SpreadRules;
 
-/* May a rebalance divide its keys? r may be NULL. */
+/* May a rebalance divide the keys under this rule among shards? r may be NULL. */
 static inline bool
 rule_spreads(const SpreadRule *r)
 {
@@ -51,19 +64,25 @@ rules_are_equal(const SpreadRules *a, const SpreadRules *b)
 	return a->n == b->n && memcmp(a->rule, b->rule, a->n * sizeof a->rule[0]) == 0;
 }
 
-/* The rule that applies to a place, or NULL. */
+/* Returns the rule with the longest prefix that contains the key `place`, or NULL. */
 const SpreadRule *rules_at(const SpreadRules *t, const Cut *place);
-/* The length of the place's key up to and with the rule's separator. 0: it has none, or r is NULL. */
+/*
+ * Returns the length of the key `place` up to and including the first separator r->by after the rule's prefix. Returns
+ * 0 if there is no such separator, or if r is NULL.
+ */
 size_t rule_entity_length(const SpreadRule *r, const Cut *place);
-/* Appends the command of kvctl that brings the keys at two places into one shard. */
+/* Appends the kvctl command that brings the two keys into one shard. */
 KV_CHECK Status rules_put_cure(const SpreadRules *t, const Cut place[2], Buf *text);
 bool rules_have(const SpreadRules *t, SpreadState state);
-/* Add a rule, or replace the one with its prefix. BAD_REQUEST: the table is full. */
+/* Adds a rule, or replaces the one with the same prefix. Returns BAD_REQUEST if the table is full. */
 KV_CHECK Status rules_set(SpreadRules *t, const SpreadRule *r);
 void rules_remove(SpreadRules *t, size_t i);
 
 KV_CHECK Status rules_encode(const SpreadRules *t, Buf *out);
-/* No bytes are an empty table. BAD_REQUEST: the table is empty then. */
+/*
+ * Decodes a table of rules. Empty bytes give an empty table. Returns BAD_REQUEST, and an empty table, if the bytes are
+ * invalid.
+ */
 KV_CHECK Status rules_decode(Slice bytes, SpreadRules *out);
 
 #endif

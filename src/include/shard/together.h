@@ -18,21 +18,30 @@
 typedef struct Together {
 	const PlanShard *shards;
 	size_t n_shards;
-	Pieces all;               /* after pieces_classify(), if keys are ordered */
-	const SpreadRules *rules; /* NULL: keys are hashed */
-	/* The result, besides plan.to of each piece */
-	bool empties;       /* a shard is being emptied; other ordered keys then move only for its sake */
-	uint64_t returning; /* bytes that first return to such a shard */
-	const PlacedPiece *obstacle; /* the largest piece that keeps its shard well above its share; NULL: none */
-	const PlacedPiece *parted;   /* a piece of a group that needs several moves; NULL: none */
+	/* The pieces of all shards. If keys are ordered, pieces_classify() must have classified them. */
+	Pieces all;
+	/* The spread rules, or NULL if keys are hashed. */
+	const SpreadRules *rules;
+	/* The remaining fields are results, besides plan.to of each piece. */
+	/* A shard is being emptied. Other ordered keys then move only as far as that requires. */
+	bool empties;
+	/* The bytes that first have to return to a shard that is being emptied, so that its keys can leave as one range. */
+	uint64_t returning;
+	/* The largest piece that keeps its shard well above its share, or NULL. */
+	const PlacedPiece *obstacle;
+	/* A piece of a group that is divided for a while because it needs several moves, or NULL. */
+	const PlacedPiece *parted;
 } Together;
 
-/* Of the joins, it obeys the pins. Fails as plan_balance() does. */
+/*
+ * Plans a rebalance by setting plan.to of each piece. Prefixes that `joins` pins together end up in one shard. Fails as
+ * plan_balance() does.
+ */
 KV_CHECK Status plan_together(Together *t, const Buf *joins);
 /*
- * Have the planned moves wait. Neighbours that go the same way are one move. When the list or a shard's table is full,
- * the rest is left for the next plan. cost: what each piece counts for beyond its data. Fails as coordinator_move()
- * does.
+ * Queues the planned moves in h. Adjacent pieces with the same source and target become one move. When the queue or a
+ * shard's table is full, the remaining moves are left for the next plan. `cost` is the number of bytes that was added
+ * to each piece's real size. Fails as coordinator_move() does.
  */
 KV_CHECK Status together_add_moves(const Together *t, uint64_t cost, Coordinator *h);
 
