@@ -16,13 +16,19 @@
 
 #define CANDIDATE_KEYS 64
 #define CANDIDATE_PART 64
-#define BULK_PART 8     /* a prefix to leave is named by a longer one that lacks less than this part of it */
-#define ENTITIES_MIN 16 /* fewer are rather queues or versions than users */
-#define ASSUMED_MAX (SPREAD_RULES_MAX / 2) /* the operator keeps room */
+/* If a longer prefix lacks less than 1/BULK_PART of the bytes of a prefix to leave, the advice names the longer one. */
+#define BULK_PART 8
+/* With fewer entities than this, the names are more likely queues or versions than users. */
+#define ENTITIES_MIN 16
+/* A rebalance assumes at most this many rules, which leaves room for the operator's. */
+#define ASSUMED_MAX (SPREAD_RULES_MAX / 2)
 
 /* ---- vetoes */
 
-/* The queue celery is one key, so it says nothing about celery-task-meta-. */
+/*
+ * Does the rule r apply to any key of j->family[side]? A single key, such as the queue "celery", says nothing about the
+ * longer prefix "celery-task-meta-".
+ */
 static bool
 concerns(const Join *j, int side, const SpreadRule *r, const SpreadRules *rules)
 {
@@ -46,7 +52,10 @@ is_independent(const Join *j, int side, const SpreadRule *r, const SpreadRules *
 	return other != NULL && other->independent;
 }
 
-/* Does the prefix include the number of a JOIN_ENTITY? Earlier releases took the 1 of api:v1: for one, too. */
+/*
+ * Does the prefix include the number of the JOIN_ENTITY j, as user:7: does? Earlier releases also took the 1 of api:v1:
+ * for such a number.
+ */
 static bool
 is_inside_entity(const Cut *prefix, const Join *j)
 {
@@ -107,7 +116,7 @@ advice_for(const Cut *prefix, uint8_t by, const SpreadRules *rules, const Buf *j
 	return a;
 }
 
-/* ---- candidates */
+/* ---- the search for prefixes to advise */
 
 typedef struct Search {
 	const SpreadRules *rules;
@@ -117,7 +126,7 @@ typedef struct Search {
 	Buf *out;
 } Search;
 
-/* The sampled keys with one prefix of `len` bytes. */
+/* The sampled keys that share one prefix of `len` bytes. */
 typedef struct Branch {
 	const SampledKey *first, *end;
 	size_t len;
@@ -143,7 +152,10 @@ branch_at(const SampledKey *first, const SampledKey *end, size_t len)
 	return b;
 }
 
-/* The next length above `len` at which a candidate ends, or 0. The e of e5d20c is no prefix, but a part of a number. */
+/*
+ * Returns the next length above `len` at which a prefix of the key is worth considering, or 0. Such a prefix ends at
+ * punctuation or before the first digit. The e of e5d20c is no prefix, but part of a hex number.
+ */
 static size_t
 next_length(const Search *s, Slice key, size_t len)
 {
@@ -158,7 +170,7 @@ next_length(const Search *s, Slice key, size_t len)
 	return 0;
 }
 
-/* Does the rule's separator divide the branch into many entities? */
+/* Does the rule's separator divide these keys into at least ENTITIES_MIN groups, such as user:7: and user:8:? */
 static bool
 has_entities(const Branch *b, const SpreadRule *r)
 {
@@ -173,7 +185,10 @@ has_entities(const Branch *b, const SpreadRule *r)
 	return count == ENTITIES_MIN;
 }
 
-/* Joins take shop:1: for an entity, although it is a whole cache, and do not know that user:ann: is one. */
+/*
+ * Returns the advice with its separator corrected by the sampled keys. Joins take shop:1: for one entity even if it is
+ * a whole cache, and do not recognise user:ann: as an entity.
+ */
 static Advice
 correct_separator(const Search *s, const Branch *b, const Advice *a)
 {
@@ -221,7 +236,10 @@ advise_branch(const Search *s, const Branch *b)
 	return a;
 }
 
-/* May the requests that were seen also have keys outside the prefix, which are rare or do not exist yet? */
+/*
+ * Is the advised prefix unusable or too long? It is too long if the observed requests may also have keys outside it,
+ * which are rare or do not exist yet.
+ */
 static bool
 is_too_narrow(const Advice *a)
 {
@@ -234,7 +252,10 @@ is_too_narrow(const Advice *a)
 	return !prefix_contains(prefix, &a->seen->family[0]);
 }
 
-/* A longer prefix is not taken if it would leave out keys that are written together with its own. */
+/*
+ * Extends the branch's prefix to what all its keys share, and returns the advice. A longer prefix is not advised if it
+ * would leave out keys that are written together with its own.
+ */
 static Advice
 lengthen(const Search *s, Branch *b)
 {
@@ -253,7 +274,7 @@ lengthen(const Search *s, Branch *b)
 	return best;
 }
 
-/* Only the last advice can be withdrawn. */
+/* Removes the advice a from the output if it is the last entry, and returns whether it was. */
 static bool
 withdraw(const Search *s, const Advice *a)
 {
@@ -266,7 +287,9 @@ withdraw(const Search *s, const Advice *a)
 	return true;
 }
 
-/* above: the advice for the branch itself. Only better advice is listed below it. */
+/*
+ * Appends advice for the longer prefixes within `parent`, if it is better than `above`, the advice for `parent` itself.
+ */
 static Status
 search_below(const Search *s, const Branch *parent, const Advice *above)
 {
@@ -297,7 +320,10 @@ by_key(const void *a, const void *b)
 	return cut_compare(&((const SampledKey *) a)->key, &((const SampledKey *) b)->key);
 }
 
-/* The advice for all keys replaces that from `mark` on. keep_safe: except what a rebalance may assume. */
+/*
+ * Replaces the advice in `out` from the offset `mark` on by one advice for all keys. With keep_safe, the entries that a
+ * rebalance may adopt by itself stay.
+ */
 static Status
 advise_all(const Advice *for_all, bool keep_safe, size_t mark, Buf *out)
 {

@@ -30,7 +30,8 @@ enum {
 #undef X
 		SHARD_BUG_COUNT
 };
-extern int shard_bug; /* the one that is on */
+/* The SHARD_BUG_ constant of the mistake that is switched on. */
+extern int shard_bug;
 #define SHARD_BUG(name) (shard_bug == SHARD_BUG_##name)
 #else
 #define SHARD_BUG(name) false

@@ -2,8 +2,8 @@
  * coordinator.c - edits the shard map and its queue of planned moves (shard/coordinator.h).
  *
  * Clients need a map of which shard owns which keys, and moves of key ranges need one order. So one shard keeps both:
- * the coordinator, called "home" in the code. This file adds and removes shards, queues and numbers moves, and records
- * their results. For each range the higher move number wins, so a shard's report may arrive late or twice.
+ * the coordinator. This file adds and removes shards, queues and numbers moves, and records their results. For each
+ * range the higher move number wins, so a shard's report may arrive late or twice.
  *
  * It changes a decoded copy in memory and does no I/O. The caller stores the result by compare-and-swap, and can simply
  * repeat the change after a conflict.
@@ -19,14 +19,14 @@ infos(const Coordinator *h, size_t *n)
 	return (ShardInfo *) (void *) h->map.shards.data;
 }
 
-/* Is `end`, as the end of a range, behind the place `at`? */
+/* Is the range end `end` after the key `at`? An empty end is after all keys. */
 static bool
 ends_behind(Slice end, Slice at)
 {
 	return end.len == 0 || slice_cmp(at, end) < 0;
 }
 
-/* Texts that the map points to live as long as it. */
+/* Copies a string into memory that lives as long as h, so that the map can point to it. */
 static Status
 keep(Coordinator *h, Slice s, Slice *out)
 {
@@ -51,7 +51,7 @@ coordinator_free(Coordinator *h)
 	*h = (Coordinator){ 0 };
 }
 
-/* ---- questions */
+/* ---- queries */
 
 const ShardInfo *
 coordinator_find(const Coordinator *h, Slice name)
@@ -171,7 +171,10 @@ coordinator_begin(Coordinator *h, Slice name, Slice addresses, Placement placeme
 	return buf_append(&h->map.ranges, &all, sizeof all);
 }
 
-/* Others than this machine would be sent to themselves. */
+/*
+ * Refuses a new shard if only one of it and the coordinator has a loopback address. Clients on other machines would be
+ * redirected to their own machine.
+ */
 static Status
 check_reach(const Coordinator *h, Slice addresses)
 {
@@ -211,7 +214,7 @@ coordinator_add(Coordinator *h, Slice name, Slice addresses, uint16_t weight, ui
 	return append_shard(h, *id, name, addresses, (CoordinatorShard){ .weight = weight });
 }
 
-/* Does any move concern it? */
+/* Is the shard `id` the source or the target of any waiting or running move? */
 static bool
 is_moving(const Coordinator *h, uint16_t id)
 {
@@ -256,7 +259,10 @@ swap_shards(Coordinator *h, size_t a, size_t b)
 	coordinator_shards(h)[b] = more;
 }
 
-/* Number i becomes the first one, the others stay in the order of their ids. Where the old first one is then. */
+/*
+ * Makes the shard at index i the first one, and keeps the others in the order of their ids. Returns the new index of
+ * the former first shard.
+ */
 static size_t
 put_first(Coordinator *h, size_t i)
 {
@@ -366,7 +372,10 @@ append_range(Coordinator *h, Buf *out, Slice start, uint16_t shard, uint64_t mov
 	ShardRange r = { .shard = shard, .move = move };
 	const ShardRange *last = (const ShardRange *) (const void *) out->data + n - (n > 0);
 
-	/* Never with another number: who has a part of it may say by a lower one where that went. */
+	/*
+	 * Ranges with different move numbers are never merged. A later report with a number between the two would be
+	 * ignored for the older part.
+	 */
 	if (n > 0 && last->shard == shard && last->move == move)
 		return ST_OK;
 	KV_TRY(keep(h, start, &r.start));
@@ -428,7 +437,7 @@ coordinator_keeps_moves(const Coordinator *before, const Coordinator *after)
 
 /* ---- moves */
 
-/* The shard that has all of these places; 0: several have them. */
+/* Returns the shard that owns all of [start, end), or 0 if several shards own parts of it. */
 static uint16_t
 owner_of(const Coordinator *h, Slice start, Slice end)
 {
@@ -449,7 +458,10 @@ overlap(const CoordinatorMove *m, Slice start, Slice end)
 	return ends_behind(end, cut_slice(&m->start)) && ends_behind(cut_slice(&m->end), start);
 }
 
-/* Would a bound of a move cut one of the ranges in which this shard has all places, or none? */
+/*
+ * Would a move with this bound split an entry in the table of the shard `id`? An entry is a run of keys that the shard
+ * owns wholly or not at all.
+ */
 static bool
 cuts_range(const Coordinator *h, uint16_t id, const Cut *bound)
 {
@@ -469,7 +481,10 @@ cuts_of(const Coordinator *h, uint16_t id, const CoordinatorMove *m)
 	return (size_t) cuts_range(h, id, &m->start) + cuts_range(h, id, &m->end);
 }
 
-/* A move that does not fit into the table of a shard would wait for ever, and all later ones with it. */
+/*
+ * Refuses the move `next` if it would overflow the table of ranges of the shard `id`. Such a move would wait for ever,
+ * and all later ones with it.
+ */
 static Status
 check_table_room(const Coordinator *h, uint16_t id, const CoordinatorMove *next)
 {
@@ -519,7 +534,7 @@ coordinator_move(Coordinator *h, const Cut *start, const Cut *end, uint16_t to, 
 	return buf_append(&h->moves.buf, &move, sizeof move);
 }
 
-/* One into and one out of a shard at a time. */
+/* May the move `next` begin? A shard sends at most one range at a time, and receives at most one. */
 static bool
 may_begin(const CoordinatorMove *m, size_t n, const CoordinatorMove *next)
 {
@@ -541,7 +556,7 @@ is_founded(const Coordinator *h, uint16_t id)
 	return false;
 }
 
-/* Those that wait for what went elsewhere meanwhile. */
+/* Drops the waiting moves whose source no longer owns the whole range. */
 static void
 drop_outdated(Coordinator *h)
 {
@@ -599,7 +614,7 @@ coordinator_cancel(Coordinator *h, const CoordinatorMoves *which)
 	return were;
 }
 
-/* Does the map say that all of it has moved, by this move or a later one? */
+/* Does the map show the number of this move, or of a later one, for the move's whole range? */
 static bool
 is_done(const Coordinator *h, const CoordinatorMove *m)
 {

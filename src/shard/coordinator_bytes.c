@@ -1,9 +1,9 @@
 /*
  * coordinator_bytes.c - encodes and decodes the shard map together with the coordinator's state.
  *
- * The coordinator shard, called "home" in the code, keeps the authoritative map of which shard owns which keys. The
- * planned moves of ranges are in the same value, so one write changes both (shard/coordinator.h). Shards that run
- * different releases exchange this value, so newer flags use bytes that older releases tolerate.
+ * The coordinator shard keeps the authoritative map of which shard owns which keys. The planned moves of ranges are in
+ * the same value, so one write changes both (shard/coordinator.h). Shards that run different releases exchange this
+ * value, so newer flags use bytes that older releases tolerate.
  *
  * Little-endian (doc/dev/formats-ops.md): the map (common/shard_map.c), then, if anything follows:
  *
@@ -103,7 +103,7 @@ decode_move(Coordinator *h, Reader *r)
 	return buf_append(&h->moves.buf, &m, sizeof m);
 }
 
-/* What follows the map. */
+/* Decodes the coordinator's fields that follow the shard map. */
 static Status
 decode_rest(Coordinator *h, Reader *r)
 {
@@ -136,7 +136,10 @@ decode_rest(Coordinator *h, Reader *r)
 			   : status_fail(ST_CORRUPT, "what follows the map of shards is cut off");
 }
 
-/* A map alone, as it was founded: nothing has changed since. */
+/*
+ * Fills in the coordinator's fields for a map that was stored without them. Such a map has not changed since its shards
+ * were created.
+ */
 static Status
 assume_rest(Coordinator *h)
 {

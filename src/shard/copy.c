@@ -44,7 +44,7 @@ copy_begin(CopyProgress *p, uint64_t move, uint64_t keep)
 	*p = (CopyProgress){ .move = move, .since = keep, .ranges = keep, .last = p->last };
 }
 
-/* The first pass need not show all that lies below `least`: what it misses is in the next one. */
+/* A running first pass continues even if it misses changes below `least`, because the next pass brings them. */
 void
 copy_pass(CopyProgress *p, uint64_t least)
 {
@@ -58,7 +58,10 @@ copy_pass(CopyProgress *p, uint64_t least)
 	p->fresh = true;
 }
 
-/* A page shows the range deletions that are here at least: it is no older than the entries of those before it. */
+/*
+ * The source must have applied at least the range deletions that are here, so that a page is never older than the
+ * earlier ones.
+ */
 void
 copy_ask(const CopyProgress *p, CopyAsk *ask)
 {
@@ -74,7 +77,8 @@ copy_ask(const CopyProgress *p, CopyAsk *ask)
 Status
 copy_got(CopyProgress *p, const CopyPage *page)
 {
-	if (p->fresh) { /* if it has no entries yet, those that follow may be older than it */
+	/* The pass's later pages may be older than this one if it has no entries yet. */
+	if (p->fresh) {
 		p->begun = page->ranges;
 		p->fresh = false;
 	}
@@ -98,7 +102,7 @@ copy_free(CopyProgress *p)
 	buf_free(&p->last);
 }
 
-/* ---- bytes */
+/* ---- encoding and decoding */
 
 Status
 copy_ask_encode(const CopyAsk *a, Buf *out)

@@ -10,9 +10,9 @@
 #include "common/coding.h"
 #include "shard/ownership.h"
 
-/* OUT_OF_MEMORY. */
+/* Appends a cut as its u8 length and its bytes. Fails only with OUT_OF_MEMORY. */
 KV_CHECK Status cut_encode(const Cut *c, Buf *out);
-/* What is too long fails the reader. */
+/* Reads a cut. If the cut is too long, the reader is marked as failed. */
 void cut_decode(Reader *r, Cut *c);
 
 #endif

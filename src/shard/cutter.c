@@ -88,7 +88,7 @@ cutter_free(Cutter *c)
 	buf_free(&c->whole.buf);
 }
 
-/* If the cut lies among keys that stay together: their prefix. Otherwise the cut itself. */
+/* If the cut lies among keys that must stay together, returns their common prefix. Otherwise returns the cut itself. */
 static Cut
 prefix_around(const Cutter *c, const Cut *cut)
 {

@@ -2,8 +2,8 @@
  * give_up.c - which ranges are lost with a shard, and how its moves end without it.
  *
  * A move of a key range needs both of its shards, so it would never end if one is gone for good. When an operator gives
- * that shard up, this file chooses the steps by which the other ends the move alone. The shard map (`Home`) may lag
- * behind the moves, so it is corrected from each remaining shard's own table (`Ownership`). See shard/give_up.h.
+ * that shard up, this file chooses the steps by which the other ends the move alone. The shard map (`Coordinator`) may
+ * lag behind the moves, so it is corrected from each remaining shard's own table (`Ownership`). See shard/give_up.h.
  */
 #include "shard/give_up.h"
 
@@ -44,7 +44,10 @@ give_up_start(const Coordinator *h, size_t i)
 	return c;
 }
 
-/* A move that has not reached this shard yet is ended, too. Else it could begin later, and never end. */
+/*
+ * This also ends the moves in the map that have not reached this shard yet. Otherwise they could begin later, and never
+ * end.
+ */
 bool
 give_up_next_step(const Coordinator *h, const Ownership *o, MoveStep *next)
 {
@@ -90,7 +93,7 @@ give_up_learn_owned(Coordinator *h, const Ownership *o)
 
 		if (r->move > h->last_move)
 			h->last_move = r->move;
-		/* While it is part of a move out, the number is that move's. */
+		/* While a range is moving out, it has that move's number, which the map must not get yet. */
 		if (is_here(r) && r->move > 0)
 			KV_TRY(coordinator_has(h, o->self, &r->start, &end, r->move - (r->attempt != ATTEMPT_OVER),
 								   &changed));
@@ -98,7 +101,10 @@ give_up_learn_owned(Coordinator *h, const Ownership *o)
 	return ST_OK;
 }
 
-/* A table joins the ranges that went to one shard, although some may have moved on. So only the map's owner counts. */
+/*
+ * A table merges the ranges that went to one shard, although some may have moved on. So a handover counts only where
+ * the map still names this shard as the owner.
+ */
 Status
 give_up_learn_given(Coordinator *h, const Ownership *o)
 {

@@ -15,13 +15,14 @@
 #include "cut_bytes.h"
 
 #define JOIN_HEAD 9
-#define SIMPLE_BIT 4 /* in the stored kind */
+/* This bit of the stored kind holds Join.simple. */
+#define SIMPLE_BIT 4
 
 _Static_assert((JOINS_MAX & (JOINS_MAX - 1)) == 0, "keep_fairly() finds a share bit by bit");
 
 /* ---- families */
 
-/* Is the digit at i that of a version, as in api:v1:? It numbers nothing. */
+/* Is the digit at index i part of a version name, as in api:v1:? Such a digit is not an id. */
 static bool
 is_version(Slice key, size_t i)
 {
@@ -68,7 +69,7 @@ begin_alike(Slice one, Slice other, size_t n)
 	return n > 0 && slice_has_prefix(other, slice_of(one.data, n));
 }
 
-/* Is `one` a key such as user:7:name, and `other` another key of that user, or user:7? */
+/* Is `one` a key such as user:7:name, and `other` either user:7 or another key of that user? */
 static bool
 is_of_entity(Slice one, Slice other)
 {
@@ -173,7 +174,7 @@ pins_first(const void *a, const void *b)
 	return order != 0 ? order : compare_subjects(x, y);
 }
 
-/* How many of the sorted joins agree with the first one in the byte `depth` of their first family? */
+/* Counts the leading joins of the sorted list whose first prefix has the same byte at index `depth`. */
 static size_t
 branch_length(const Join *j, size_t n, size_t depth)
 {
@@ -184,7 +185,7 @@ branch_length(const Join *j, size_t n, size_t depth)
 	return i;
 }
 
-/* How many joins are left if each branch keeps at most `share`? */
+/* Returns how many joins remain if each group with the same byte at index `depth` keeps at most `share`. */
 static size_t
 left_with(const Join *j, size_t n, size_t depth, size_t share)
 {
@@ -198,8 +199,9 @@ left_with(const Join *j, size_t n, size_t depth, size_t share)
 }
 
 /*
- * Move `room` of the n sorted joins to the front. Their first families agree in `depth` bytes. The branches after those
- * get equal shares, so a program that makes ever new families displaces only its own (rule P7).
+ * Moves the `room` joins to keep to the front of the n sorted ones, whose first prefixes agree in `depth` bytes. Each
+ * value of the next byte gets an equal share. So a program that keeps making new prefixes displaces only its own joins
+ * (rule P7).
  */
 static void
 keep_fairly(Join *j, size_t n, size_t depth, size_t room)
@@ -230,7 +232,7 @@ keep_fairly(Join *j, size_t n, size_t depth, size_t room)
 	}
 }
 
-/* Leave JOINS_MAX of the n joins, with all pins among them. */
+/* Moves the JOINS_MAX joins to keep, including all pins, to the front of the n joins. */
 static void
 shorten(Join *j, size_t n)
 {
@@ -275,7 +277,10 @@ joins_have_import(const Buf *list, uint64_t now_ms)
 	return false;
 }
 
-/* It lifts a pin that nobody makes: of the prefix and one of the two highest keys. */
+/*
+ * Returns the list entry which says whether the operator has forced the rule for this prefix. It has the form of a
+ * removed pin that no operator would make: between the prefix and one of two very high keys.
+ */
 static Join
 override_note(const Cut *prefix, bool overrides)
 {
@@ -285,7 +290,7 @@ override_note(const Cut *prefix, bool overrides)
 	return join_of_prefixes(JOIN_UNPINNED, *prefix, mark);
 }
 
-/* 0: there is no such note. */
+/* Returns the time of the list's override_note() entry for these arguments, or 0 if there is none. */
 static uint64_t
 time_of_override(const Buf *list, const Cut *prefix, bool overrides)
 {

@@ -93,7 +93,10 @@ mover_begin_salvage(Mover *m, uint64_t move, uint16_t keeper, uint16_t target, c
 	enter(m, COMING);
 }
 
-/* The source has said what the range is there. True: it is still ours to copy. */
+/*
+ * Returns true if the source's view shows that this attempt may continue to copy. Otherwise it enters the phase that
+ * follows, and returns false.
+ */
 static bool
 is_ours(Mover *m, const MoverView *v)
 {
@@ -104,7 +107,8 @@ is_ours(Mover *m, const MoverView *v)
 		return false;
 	}
 	if (v->move > m->step.move || (v->move == m->step.move && v->attempt == ATTEMPT_OVER)) {
-		enter(m, FORGET); /* cancelled, or the range has gone another way since */
+		/* The move was cancelled, or a later move has taken the range. */
+		enter(m, FORGET);
 		return false;
 	}
 	if (v->move != m->step.move || v->attempt != m->attempt) {
@@ -114,7 +118,10 @@ is_ours(Mover *m, const MoverView *v)
 	return true;
 }
 
-/* After OUT: can what is here be gone on with? Not if the source may have forgotten deletions since. */
+/*
+ * Resumes the copy of an earlier attempt after the step OUT. If the source may have forgotten deletions since that
+ * copy, it is wiped first.
+ */
 static void
 begin_copy(Mover *m, const MoverView *v)
 {
@@ -152,14 +159,15 @@ told_by_source(Mover *m, const MoverView *v)
 		}
 		enter(m, ROUND);
 		break;
-	default: /* KEEP; GONE that did not hold, since the freeze had ended */
+	/* The step was KEEP, or a GONE that had no effect because the freeze had ended. */
+	default:
 		m->least = 0;
 		enter(m, ROUND);
 		break;
 	}
 }
 
-/* A round of changes is here. */
+/* Chooses the next phase after the first copy or a round of changes has arrived. */
 static void
 after_changes(Mover *m, const MoverTold *t)
 {
@@ -173,7 +181,7 @@ after_changes(Mover *m, const MoverTold *t)
 		enter(m, t->settled_enough ? FREEZE : KEEP);
 }
 
-/* Something was put into the log here. */
+/* Chooses the next phase after a step was written to this shard's log. */
 static void
 after_log(Mover *m, const MoverTold *t)
 {
@@ -186,7 +194,8 @@ after_log(Mover *m, const MoverTold *t)
 			break;
 		}
 		m->moved = t->view.state != RANGE_NONE;
-		enter(m, DROP); /* it came already, or was forgotten */
+		/* The range has already arrived, or its move was already ended here. */
+		enter(m, DROP);
 		break;
 	case WIPE:
 		enter(m, SHARD_BUG(ASK) ? OUT : COPY);
@@ -201,7 +210,8 @@ after_log(Mover *m, const MoverTold *t)
 		m->moved = true;
 		enter(m, DROP);
 		break;
-	default: /* FORGET */
+	/* The phase is FORGET. */
+	default:
 		enter(m, DROP);
 		break;
 	}
@@ -222,7 +232,8 @@ mover_told(Mover *m, const MoverTold *t)
 		return;
 	}
 	if (!t->held && m->phase != COMING && m->phase != OWN && m->phase != FORGET && !SHARD_BUG(LOOK)) {
-		leave(m, MOVER_LEFT); /* a newer attempt has begun here */
+		/* A newer attempt has begun at this shard. */
+		leave(m, MOVER_LEFT);
 		return;
 	}
 	if (m->wants == MOVER_LOG)

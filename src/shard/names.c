@@ -32,7 +32,7 @@ shard_name_ok(Slice s)
 	return s.len > 0 && s.len <= SHARD_NAME_MAX;
 }
 
-/* HOST:PORT; a host with colons stands in brackets. */
+/* The port has to be between 1 and 65535. */
 bool
 shard_address_ok(Slice s)
 {

@@ -41,11 +41,12 @@ version_of_position(const VersionBase *base, uint32_t n, uint64_t position)
 	return position;
 }
 
-/* Between the last version of a base and the first of the next one there are versions that nothing has. */
+/* The versions between the last one of a base and the first one of the next base belong to no position. */
 uint64_t
 position_of_version(const VersionBase *base, uint32_t n, uint64_t version)
 {
-	uint64_t before = UINT64_MAX; /* positions of this base end here */
+	/* The last position of the base that the loop examines. */
+	uint64_t before = UINT64_MAX;
 
 	for (uint32_t i = n; i > 0; i--) {
 		uint64_t from = base[i - 1].from, add = base[i - 1].add;
@@ -71,8 +72,8 @@ ownership_version_low(const Ownership *o, const MoveStep *s, uint64_t position)
 }
 
 /*
- * Versions from behind this position on are above `version`, with room above it: a source that goes on writing makes
- * this necessary again only after so many bytes of log.
+ * Makes the versions from this log position on higher than `version`. It leaves a margin of 2^32, so a source that
+ * continues to write needs another raise only after that many bytes of log.
  */
 static void
 raise_base(Ownership *o, uint64_t version, uint64_t position)
@@ -137,7 +138,9 @@ ownership_find(const Ownership *o, Slice prefix, Slice key)
 	return low;
 }
 
-/* Have a range begin at the cut. REQUIRES room for one more. */
+/*
+ * Splits the table so that a range begins at the cut, and returns that range's index. REQUIRES room for one more range.
+ */
 static uint32_t
 split(Ownership *o, const Cut *c)
 {
@@ -152,8 +155,8 @@ split(Ownership *o, const Cut *c)
 }
 
 /*
- * Would one range say the same as these two neighbours? Never one that moves. What is gone but not dropped is part of a
- * move: its mover may ask again, and has to hear that it is gone by this very move.
+ * May these two adjacent ranges be merged? A range that is part of a move never is. That includes one that is GONE but
+ * not dropped, because its mover may ask again, and has to hear the number of its own move.
  */
 static bool
 joins(const OwnedRange *a, const OwnedRange *b)
@@ -162,7 +165,9 @@ joins(const OwnedRange *a, const OwnedRange *b)
 		   b->attempt == ATTEMPT_OVER && (a->state != RANGE_GONE || (a->dropped && b->dropped));
 }
 
-/* The higher move stays: what an older one still asks for does not count. */
+/*
+ * Merges adjacent ranges where possible. The higher move number stays, so late steps of an older move have no effect.
+ */
 static void
 join(Ownership *o)
 {
@@ -178,12 +183,13 @@ join(Ownership *o)
 		if (o->range[i].move > last->move)
 			last->move = o->range[i].move;
 		if (o->range[i].gone_version != last->gone_version)
-			last->gone_version = last->gone_time = 0; /* both are dropped, so no mover asks for them */
+			/* Both ranges are dropped, so no mover asks for these values. */
+			last->gone_version = last->gone_time = 0;
 	}
 	o->n = n;
 }
 
-/* Does no range begin at the cut yet? The end of all is none. */
+/* Would the cut split a range of the table? An empty cut, which means no bound, never does. */
 static bool
 is_new(const Ownership *o, const Cut *c)
 {
@@ -191,8 +197,8 @@ is_new(const Ownership *o, const Cut *c)
 }
 
 /*
- * The ranges from start to end become entries of their own: [*first, *last]. False: no room, or none between them. What
- * is an entry already always finds room: a move that has begun can end.
+ * Splits the table so that [start, end) consists of the whole entries *first to *last. Returns false if the range is
+ * empty or the table is full. Existing bounds need no room, so a move that has begun can always end.
  */
 static bool
 isolate(Ownership *o, const Cut *start, const Cut *end, uint32_t *first, uint32_t *last)
@@ -239,21 +245,21 @@ ownership_verdict(const Ownership *o, uint32_t first, uint32_t last, bool write,
 
 /* ---- steps */
 
-/* Is (move, attempt) of the step newer than what the range knows? */
+/* Is the step's move, with this attempt, newer than the move and attempt that the range has? */
 static bool
 is_newer(const MoveStep *s, uint64_t attempt, const OwnedRange *r)
 {
 	return s->move > r->move || (s->move == r->move && attempt > r->attempt);
 }
 
-/* Is it the very attempt that the range knows? */
+/* Does the step belong to exactly the move and attempt that the range has? */
 static bool
 is_this(const MoveStep *s, const OwnedRange *r)
 {
 	return s->move == r->move && s->attempt == r->attempt;
 }
 
-/* Does the step hold for this range, all of which it concerns? */
+/* May the step be applied to the range r, which lies entirely within the step's bounds? */
 static bool
 holds(const MoveStep *s, const OwnedRange *r)
 {
@@ -295,7 +301,7 @@ holds(const MoveStep *s, const OwnedRange *r)
 	return false;
 }
 
-/* The range once the step's move is over here. */
+/* Returns r in the given state, with the step's move marked as over at this shard. */
 static OwnedRange
 over(const MoveStep *s, const OwnedRange *r, RangeState state, uint16_t other)
 {
@@ -304,7 +310,7 @@ over(const MoveStep *s, const OwnedRange *r, RangeState state, uint16_t other)
 	};
 }
 
-/* What the range is after a step that holds. */
+/* Applies a step to the range r. REQUIRES holds(). */
 static void
 carry_out(const MoveStep *s, uint64_t position, OwnedRange *r)
 {
@@ -366,8 +372,8 @@ carry_out(const MoveStep *s, uint64_t position, OwnedRange *r)
 }
 
 /*
- * was_here, move: of the first place of the step, before the step. All of this follows from holds() and carry_out(),
- * whatever the step says, so no record of the log can make it fail.
+ * Asserts the table's invariants after a step. was_here and `move` describe the step's first key before the step. The
+ * invariants follow from holds() and carry_out() for any step, so no log record can violate them.
  */
 static void
 assert_after_step(const Ownership *o, const MoveStep *s, bool held, bool was_here, uint64_t move)
@@ -386,8 +392,8 @@ assert_after_step(const Ownership *o, const MoveStep *s, bool held, bool was_her
 }
 
 /*
- * Only COMING may begin where several ranges are: they become one. A source's range lies within one of its own, since
- * those that tell the same are joined; if it does not, the plan was made by an old map.
+ * Only COMING may cover several entries of the table, which then become one. At a source, equal neighbours are merged,
+ * so a range that spans entries was planned from an outdated map, and the step has no effect.
  */
 bool
 ownership_step(Ownership *o, const MoveStep *s, uint64_t position)
@@ -411,7 +417,8 @@ ownership_step(Ownership *o, const MoveStep *s, uint64_t position)
 		if (s->kind == STEP_BASE)
 			raise_base(o, s->version, position);
 	}
-	join(o); /* also what was cut for a step that does not hold */
+	/* This also undoes the splits for a step that had no effect. */
+	join(o);
 	assert_after_step(o, s, good, was_here, move);
 	return good;
 }

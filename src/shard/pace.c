@@ -7,13 +7,13 @@
 #include "shard/pace.h"
 
 #define SECOND_NS 1e9
-/* A round that is shorter by less than this part is not shorter. */
+/* A round counts as shorter only if it saves more than 1/SHORTER_PART of the time. */
 #define SHORTER_PART 8
 #define ROUNDS 3
 #define RATE_LEAST 65536
-/* Where processors are short: so many times what the copy has queued for them, ... */
+/* When CPUs are scarce, the copy pauses this many times as long as it has waited for one. */
 #define REST_QUEUED 8
-/* ... but that it gets this part of one. */
+/* The pause is at most this many times the copy's own CPU time, so the copy always gets a share of a CPU. */
 #define REST_WORKED 15
 #define REST_MIN_US 500
 
@@ -43,7 +43,7 @@ pace_after_round(MovePace *p, uint64_t took_ns, uint64_t bytes)
 		*p = (MovePace){ 0 };
 		return false;
 	}
-	/* Half of what can be copied: then each round brings half as much as the one before. */
+	/* If clients write at half the rate of the copy, each round has half as much to copy as the one before. */
 	*p = (MovePace){ .hurry = true, .rate = (p->rate == 0 || p->rate > copied ? copied : p->rate) / 2 };
 	p->rate = p->rate < RATE_LEAST ? RATE_LEAST : p->rate;
 	return true;

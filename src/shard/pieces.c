@@ -26,7 +26,10 @@ pieces_under(Pieces all, const Cut *prefix)
 	return (Pieces){ all.piece + first, end - first };
 }
 
-/* A piece may reach over the rule's bounds: in a pin, a quota or a tag, or at a shard of an earlier release. */
+/*
+ * Classifies the pieces under the rule's prefix. A piece may extend beyond that prefix because of a pin, a quota or a
+ * tag, or if a shard of an earlier release has cut it.
+ */
 static void
 apply_rule(Pieces all, const SpreadRule *r)
 {
@@ -106,7 +109,8 @@ pieces_classify(Pieces all, const SpreadRules *rules, const Buf *quotas, const B
 
 	for (size_t i = 0; i < all.n; i++)
 		all.piece[i].kind = PIECE_REST;
-	for (size_t i = 0; i < rules->n; i++) /* longer prefixes come later */
+	/* Longer prefixes come later, and so take precedence. */
+	for (size_t i = 0; i < rules->n; i++)
 		apply_rule(all, &rules->rule[i]);
 	if (is_exactly(under, &databases) && is_in_one_shard(under) && may_leave_rest(&databases, rules, joins))
 		make_whole(under, true);

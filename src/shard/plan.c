@@ -18,9 +18,11 @@ typedef struct Account {
 } Account;
 
 typedef struct Plan {
-	Account *accounts; /* by id ascending */
+	/* One account for each shard, in ascending order of ids. */
+	Account *accounts;
 	size_t n;
-	uint16_t taker; /* of the run that is being given away, 0: none */
+	/* The shard that receives the current run of pieces, or 0 if there is none. */
+	uint16_t taker;
 	uint16_t giver;
 } Plan;
 
@@ -40,7 +42,7 @@ account_of(const Plan *p, uint16_t id)
 	return bsearch(&key, p->accounts, p->n, sizeof key, by_id);
 }
 
-/* total * weight / sum without overflow. */
+/* Returns total * weight / sum, without overflow. */
 static uint64_t
 share_of(uint64_t total, uint32_t weight, uint64_t sum)
 {
@@ -87,7 +89,10 @@ open_accounts(Plan *p, const PlanShard *shards, size_t n, const PlanPiece *piece
 	return ST_OK;
 }
 
-/* Does anybody lack, or have too much of, more than the margin? Then all go to their shares. */
+/*
+ * Is any shard further from its share than the margin, or still to be emptied? Then all shards are brought to their
+ * shares.
+ */
 static bool
 is_uneven(const Plan *p)
 {
@@ -100,7 +105,7 @@ is_uneven(const Plan *p)
 	return false;
 }
 
-/* What it has above its share, or less than 0. */
+/* Returns the bytes that the shard has above its share. The result is negative if it has less. */
 static int64_t
 excess(const Account *a)
 {
@@ -121,14 +126,19 @@ neediest(const Plan *p, bool also_givers)
 	return best;
 }
 
-/* Is giving it away better than keeping it? Half a piece too much on either side is as even as it gets. */
+/*
+ * Would giving away a piece of this size bring the shard closer to its share? That needs a surplus of half the piece.
+ */
 static bool
 is_too_much(const Account *a, uint64_t bytes)
 {
 	return a->has >= a->share && a->has - a->share >= bytes - bytes / 2;
 }
 
-/* The run goes on to the same taker until that has enough. */
+/*
+ * Returns the shard that should receive the piece. Consecutive pieces go to the same shard until that shard has its
+ * share.
+ */
 static Account *
 choose_taker(Plan *p, const PlanPiece *piece)
 {
@@ -142,8 +152,8 @@ choose_taker(Plan *p, const PlanPiece *piece)
 }
 
 /*
- * Does it go there? Not if nobody lacks more than half of it: it could go to and fro. But the halves of many shards add
- * up: who has two of them too many gives one away.
+ * Should a piece of this size move? The target has to lack more than half of it, or it could move back and forth. But
+ * many small deficits add up, so a shard with a surplus of two such pieces also gives one away.
  */
 static bool
 is_worth_it(const Account *from, const Account *to, uint64_t bytes)
@@ -154,7 +164,10 @@ is_worth_it(const Account *from, const Account *to, uint64_t bytes)
 		   (excess(from) >= 2 * piece && excess(to) + piece < excess(from));
 }
 
-/* From the end of each giver's ranges. */
+/*
+ * Assigns the piece to another shard if its own has too much. The caller goes through the pieces from the last to the
+ * first.
+ */
 static void
 give(Plan *p, PlanPiece *piece)
 {

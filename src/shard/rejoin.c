@@ -2,8 +2,8 @@
  * rejoin.c - the decision of a shard that comes back: which map counts, and whether it may serve and write.
  *
  * A restore, or the promotion of a standby, takes one shard back in time, so it may claim key ranges that have moved
- * away since. This file takes the latest shard map (`Home`) among its own and those that the other shards have sent. It
- * then merges the others into it: for each range, the higher move number wins.
+ * away since. This file takes the latest shard map (`Coordinator`) among its own and those that the other shards have
+ * sent. It then merges the others into it: for each range, the higher move number wins.
  *
  * While a shard that may know of a further move has not answered, the verdict is at best read-only. The caller does all
  * I/O. README.md has the verdicts and an example.
@@ -35,7 +35,10 @@ is_skipped(SkippedVersions skipped, uint64_t version)
 	return version > skipped.after && version < skipped.before;
 }
 
-/* A restore raises the version of an old map. So the numbers of shards and of moves, which it cannot raise, lead. */
+/*
+ * A restore raises the version of an old map. So the numbers of shards and of moves, which it cannot raise, are
+ * compared first.
+ */
 bool
 rejoin_is_later(const Coordinator *a, const Coordinator *b, SkippedVersions skipped)
 {
@@ -52,14 +55,20 @@ rejoin_is_later(const Coordinator *a, const Coordinator *b, SkippedVersions skip
 
 /* ---- the map to take */
 
-/* A map without this shard is from before it was added, or from after it was removed. Neither can be taken. */
+/*
+ * Does the answer's map list this shard? If not, it is from before the shard was added or after it was removed, and
+ * cannot be taken.
+ */
 static bool
 lists_self(const RejoinFacts *f, const RejoinAnswer *a)
 {
 	return coordinator_shard(&a->map, f->table->self) != NULL;
 }
 
-/* NULL: only a directory that has lost its data has a map. */
+/*
+ * Returns the latest of this shard's map and the answers' maps. Returns NULL if this shard has lost its data and no
+ * answer has a usable map.
+ */
 static const Coordinator *
 latest_map(const RejoinFacts *f)
 {
@@ -74,7 +83,10 @@ latest_map(const RejoinFacts *f)
 	return latest;
 }
 
-/* Two maps can each know a move that the other lacks. For each place, the higher move number is the later truth. */
+/*
+ * Merges the moves of the map `other` into `into`, since each may know a move that the other lacks. For each key, the
+ * higher move number wins.
+ */
 static Status
 merge_moves(Coordinator *into, const Coordinator *other, bool *changed)
 {
@@ -94,7 +106,10 @@ merge_moves(Coordinator *into, const Coordinator *other, bool *changed)
 	return ST_OK;
 }
 
-/* Only the source may know of a handover to this shard, because it is the target that tells the coordinator. */
+/*
+ * Adds to the plan the ranges that another shard has handed to this one and still keeps. Only the source may know of
+ * such a move, because it is the target that tells the coordinator.
+ */
 static Status
 merge_given(RejoinPlan *plan, uint16_t self, const Ownership *theirs)
 {
@@ -113,8 +128,9 @@ merge_given(RejoinPlan *plan, uint16_t self, const Ownership *theirs)
 }
 
 /*
- * The same once the source has deleted its copy. Its table has then joined the range with others, which may have moved
- * on. So this counts only where the map still names the source, and REQUIRES that no shard is silent.
+ * Like merge_given(), but also for ranges whose copy the source has deleted. Its table has merged those with other
+ * ranges, which may have moved on. So a range counts only where the map still names the source. REQUIRES that no needed
+ * answer is missing.
  */
 static Status
 merge_dropped(RejoinPlan *plan, uint16_t self, const Ownership *theirs)
@@ -151,7 +167,10 @@ merge_answers(const RejoinFacts *f, RejoinPlan *plan)
 	return ST_OK;
 }
 
-/* Other shards take only a map with a higher version, and may have any that the original gave. */
+/*
+ * Raises the version of a rejoining coordinator's map. Other shards take only a higher version than theirs, and may
+ * have any that the original gave.
+ */
 static void
 renew_as_coordinator(const RejoinFacts *f, RejoinPlan *plan)
 {
@@ -186,7 +205,10 @@ coordinator_of(const Coordinator *h)
 	return shard_map_shard(&h->map, coordinator_id(&h->map));
 }
 
-/* A coordinator that was not restored knows each move that has ended. Of one under way, only its two shards know. */
+/*
+ * Is the coordinator's answer alone enough? A coordinator that was not restored knows each move that has ended. But
+ * only the two shards of a running move know how far it is.
+ */
 static bool
 coordinator_knows_all(const RejoinFacts *f, const Coordinator *h)
 {
@@ -208,8 +230,9 @@ coordinator_knows_all(const RejoinFacts *f, const Coordinator *h)
 }
 
 /*
- * A shard that may know of a further move. NULL: there is none. A coordinator that does not list this shard
- * counts, too: it either takes a later map that does, or it gives this shard's ranges to the older shards for good.
+ * Returns a shard that has not answered and may know of a further move, or NULL. A coordinator that does not list this
+ * shard counts, too: it will either take a later map that does, or give this shard's ranges to the older shards for
+ * good.
  */
 static const ShardInfo *
 missing_answer(const RejoinFacts *f, const Coordinator *h)
@@ -246,7 +269,10 @@ was_removed(const RejoinFacts *f, const Coordinator *latest)
 	return false;
 }
 
-/* A shard with only its first map may have lost its data without knowing it, so its state never counts. */
+/*
+ * Returns the answer with the newest users, limits and rules, or NULL if none supersedes this shard's own. A shard with
+ * only its first map may have lost its data without knowing it, so its state never counts.
+ */
 static const RejoinAnswer *
 newest_shared(const RejoinFacts *f)
 {
@@ -264,7 +290,7 @@ newest_shared(const RejoinFacts *f)
 
 /* ---- a backup from an abandoned history */
 
-/* Does the map have a move to or from this shard that its table knows nothing of? */
+/* Does the map show a move to or from the shard with the table o, which that table does not know? */
 static bool
 is_unknown_to(const Ownership *o, const OwnedRange *r, const ShardRange *mapped)
 {
@@ -293,8 +319,9 @@ denies_move(const Ownership *theirs, const Coordinator *own, const Coordinator *
 }
 
 /*
- * If both shards of a move have gone back to before it, the set continues without that move. A backup that has it would
- * win by its higher number, and take the range from a shard that has served it since. NULL: there is no such shard.
+ * Returns a shard that has continued without a move of this backup, or NULL. That happens if both shards of the move
+ * have gone back to before it. The backup would win by its higher move number, and take the range from a shard that has
+ * served it since.
  */
 static const ShardInfo *
 find_objector(const RejoinFacts *f, const Coordinator *merged)
@@ -309,7 +336,10 @@ find_objector(const RejoinFacts *f, const Coordinator *merged)
 
 /* ---- the decision */
 
-/* No move that this shard has known may be forgotten, or a range that has left could get a second owner. */
+/*
+ * Asserts that the map h lists this shard, and forgets no move that it knew. Otherwise a range that has left could get
+ * a second owner.
+ */
 static void
 assert_no_move_forgotten(const RejoinFacts *f, const Coordinator *h)
 {
@@ -317,7 +347,10 @@ assert_no_move_forgotten(const RejoinFacts *f, const Coordinator *h)
 	KV_ASSERT(coordinator_shard(h, f->table->self) != NULL);
 }
 
-/* An empty directory knows neither its ranges nor who has to log in, so it serves nothing until it is told. */
+/*
+ * Does this shard have to wait for more answers? An empty directory knows neither its ranges nor its users, so it
+ * serves nothing until other shards have told it.
+ */
 static bool
 must_wait(const RejoinFacts *f, RejoinPlan *plan)
 {
@@ -350,7 +383,8 @@ plan_restored(const RejoinFacts *f, RejoinPlan *plan)
 		plan->verdict = REJOIN_WAIT;
 	else if (f->is_serving &&
 			 ((plan->stores_map && is_coordinator) || rejoin_next_step(f->table, plan, false, &step)))
-		plan->verdict = REJOIN_AGAIN; /* a later map may also lead to its original */
+		/* A later map may also have the address of this shard's original. */
+		plan->verdict = REJOIN_AGAIN;
 	else if ((plan->awaited = missing_answer(f, &plan->map)) != NULL)
 		plan->verdict = REJOIN_READ_ONLY;
 	return ST_OK;

@@ -9,17 +9,23 @@
  */
 #include "shard/rejoin.h"
 
-/* No mover's attempt is newer, so a mover of the time before the loss cannot interfere. */
+/*
+ * The attempt number of a rejoin's steps. No mover's attempt is newer, so a mover from before the restore cannot
+ * interfere.
+ */
 #define REJOIN_ATTEMPT (ATTEMPT_OVER - 1)
 
-/* Has `move` taken the range, or brought it, without the table knowing? */
+/* Has the move with this number taken or brought the range r, without the table showing it? */
 static bool
 is_news(uint64_t move, const OwnedRange *r)
 {
 	return move > r->move || (move == r->move && r->attempt != ATTEMPT_OVER);
 }
 
-/* It names no target. So other shards can tell these entries, which are a backup's, from those of a true handover. */
+/*
+ * Sets s to the next of the steps OUT, FREEZE and GONE that give the range away. They name no target, so other shards
+ * can tell this copy, which is from a backup, from that of a real handover.
+ */
 static bool
 give_away(const OwnedRange *r, uint64_t move, MoveStep *s)
 {
@@ -40,7 +46,10 @@ end_as(StepKind kind, const OwnedRange *r, MoveStep *s)
 	return true;
 }
 
-/* For places that lie in one range of the table and of both maps. */
+/*
+ * Chooses the step for keys that lie within one range of the table, of the plan's map, and of the plan's `given`.
+ * Returns false if no step is needed.
+ */
 static bool
 step_for(const Ownership *o, const OwnedRange *r, const ShardRange *mapped, uint64_t given, MoveStep *s)
 {
@@ -77,7 +86,7 @@ rejoin_next_step(const Ownership *o, const RejoinPlan *plan, bool is_empty, Move
 		r = ownership_piece(o, &s.start, &s.end);
 		mapped = shard_map_piece(&plan->map.map, &s.start, &s.end);
 		given = shard_map_piece(&plan->given.map, &s.start, &s.end);
-		/* Another shard must not take the nothing that an empty one has for a copy of the range. */
+		/* An empty shard drops its kept ranges, so that no other shard takes them for a copy of the data. */
 		if (is_empty && range_is_kept(r) ? end_as(STEP_DROP, r, &s)
 										 : step_for(o, r, mapped, given->move, &s)) {
 			*next = s;

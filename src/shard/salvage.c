@@ -22,7 +22,10 @@ is_newer(const OwnedRange *a, uint16_t a_id, const OwnedRange *b, uint16_t b_id)
 	return a->other == 0 ? b->other == a_id : a->other != b_id;
 }
 
-/* Also lowers out->end to where a table changes. Returns the range that has decided, if any. */
+/*
+ * Chooses the best copy of the key at `place`, and lowers out->end to the next bound in any table. Returns the table
+ * entry that has decided, or NULL.
+ */
 static const OwnedRange *
 choose_at(const Ownership *const *tables, size_t n, const Cut *place, Salvage *out)
 {

@@ -20,7 +20,7 @@ is_blank(uint8_t c)
 	return c == ' ' || c == '\t';
 }
 
-/* Cut what stands before the next separator off *rest. */
+/* Removes the text up to and including the next separator from *rest, and returns it without the separator. */
 static Slice
 take(Slice *rest, bool (*separates)(uint8_t))
 {
@@ -35,7 +35,7 @@ take(Slice *rest, bool (*separates)(uint8_t))
 	return one;
 }
 
-/* Do these addresses, separated by commas, contain this one? */
+/* Does the comma-separated list `addresses` contain the address `one`? */
 static bool
 names_address(Slice addresses, Slice one)
 {

@@ -2,11 +2,11 @@
  * shared_version.c - decides which of two shards has the newer users, login mode, size limits and spread rules.
  *
  * *Spread rules* say which key prefixes may be divided among shards. Each shard has a copy of all this state, and one
- * that was restored from a backup must not bring back a deleted user. So the coordinator shard *stamps* each change
- * with a higher number (shard/shared_version.h).
+ * that was restored from a backup must not bring back a deleted user. So the coordinator shard gives each change a
+ * higher number (shard/shared_version.h).
  *
- * A coordinator that was not restored wins, unless the other's stamp is higher. Otherwise the higher stamp wins, and a
- * change that has no stamp yet counts by its time. Stamps follow the wall clock, so the two can be compared.
+ * A coordinator that was not restored wins, unless the other's number is higher. Otherwise the higher number wins, and
+ * a change that has no number yet counts by its time. The numbers follow the wall clock, so the two can be compared.
  */
 #include "shard/shared_version.h"
 
@@ -16,7 +16,10 @@ is_authority(const SharedVersion *v)
 	return v->is_coordinator && !v->is_restored;
 }
 
-/* A coordinator without a stamp is too old to make one, so nothing can be ahead of it. */
+/*
+ * Does v have a higher number than the coordinator? A coordinator without a number is too old to make one, so no shard
+ * counts as ahead of it.
+ */
 static bool
 is_ahead(const SharedVersion *v, const SharedVersion *coordinator)
 {
@@ -40,7 +43,7 @@ shared_supersedes(const SharedVersion *theirs, const SharedVersion *own)
 		return rank_of(theirs) > rank_of(own);
 	if (theirs->number != 0 && theirs->number == own->number && theirs->is_changed != own->is_changed)
 		return theirs->is_changed;
-	/* The stamps cannot decide. A shard that was never lost does not go back in time. */
+	/* The numbers cannot decide. A shard that was never lost does not go back in time. */
 	if (theirs->is_restored != own->is_restored)
 		return own->is_restored;
 	return theirs->is_coordinator;

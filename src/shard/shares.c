@@ -12,12 +12,16 @@
 
 #include <stdlib.h>
 
-#define UNEVEN_PART 8 /* a shard is well above its share with this part of it more */
+/* A shard is well above its share if it exceeds it by more than 1/UNEVEN_PART. */
+#define UNEVEN_PART 8
 #define WEIGHT_SCALE 1000000
-/* However much else a shard has, it gets about this part of what its weight says of each declared prefix. */
+/*
+ * Of each prefix that an operator has spread, a shard gets at least about this fraction of its weighted share, however
+ * much other data it has.
+ */
 #define DECLARED_LEAST 0.85
 
-/* The pieces that one call of plan_balance() sees. */
+/* Selects the pieces that one call of plan_balance() sees. */
 typedef struct Round {
 	enum { OF_ALL, OF_UNSPREAD, OF_RULE } of;
 	const SpreadRule *rule;
@@ -30,7 +34,7 @@ takes_part(const PlacedPiece *p, Round r)
 		   (r.of == OF_UNSPREAD ? p->kind != PIECE_SPREAD : p->kind == PIECE_SPREAD && p->rule == r.rule);
 }
 
-/* shard 0: any. */
+/* Returns the bytes of the selected pieces that the plan so far assigns to `shard`, or to any shard if that is 0. */
 static uint64_t
 bytes_at(const Together *t, uint16_t shard, Round r)
 {
@@ -58,7 +62,10 @@ share_of(const Together *t, const PlanShard *s)
 	return (uint64_t) (part_of(t, s) * (double) bytes_at(t, 0, (Round){ .of = OF_ALL }));
 }
 
-/* plan.c sees pieces that are glued as one, and each at the shard that it is to have so far. */
+/*
+ * Builds the input of plan_balance(). Pieces that must move together become one unit, at the shard that the plan has
+ * for them so far.
+ */
 static Status
 make_units(const Together *t, Round r, Buf *units)
 {
@@ -77,7 +84,7 @@ make_units(const Together *t, Round r, Buf *units)
 	return ST_OK;
 }
 
-/* Its pieces stay in later rounds. */
+/* Balances the pieces that r selects, and fixes them so that later rounds do not move them again. */
 static Status
 balance(const Together *t, const PlanShard *shards, Round r)
 {
@@ -104,7 +111,10 @@ balance(const Together *t, const PlanShard *shards, Round r)
 	return st;
 }
 
-/* Whole groups leave a shard only if giving away all its spread keys would not be enough. */
+/*
+ * Fixes the pieces that must not leave the shard s. Whole groups leave only if giving away all its spread keys would
+ * not be enough.
+ */
 static void
 hold_back(const Together *t, const PlanShard *s)
 {
@@ -115,7 +125,10 @@ hold_back(const Together *t, const PlanShard *s)
 			p->plan.stays = true;
 }
 
-/* The weights by which the spread keys fill what the others leave of each shard's share. */
+/*
+ * Computes weights by which the spread keys fill what the other keys leave of each shard's share. Each shard keeps at
+ * least the fraction `least` of its own weight.
+ */
 static void
 weigh_room(const Together *t, double least, PlanShard *out)
 {
@@ -153,7 +166,10 @@ balance_rules(const Together *t, SpreadState state)
 	return st;
 }
 
-/* Spread pieces are small, so what is not spread is the better explanation if the shard has much of it. */
+/*
+ * If the shard s stays well above its share, sets t->obstacle to its largest piece. Spread pieces are small, so the
+ * other pieces are the better explanation if the shard has enough of them.
+ */
 static void
 find_obstacle(Together *t, const PlanShard *s)
 {

@@ -10,7 +10,10 @@
 
 #include "shard/together.h"
 
-/* Sets plan.to of the pieces that do not stay, and t->obstacle. Fails as plan_balance() does. */
+/*
+ * Sets plan.to of the pieces that may move, so that each shard gets its share, and sets t->obstacle. Fails as
+ * plan_balance() does.
+ */
 KV_CHECK Status shares_balance(Together *t);
 
 #endif

@@ -54,7 +54,10 @@ apply_pin(const Together *t, const Join *j)
 	}
 }
 
-/* If the other databases are next to the rest, they leave with it. */
+/*
+ * Is p a piece of the databases 1 to 15 that directly follows keys without a rule in the same shard? Then it leaves
+ * together with them.
+ */
 static bool
 are_databases_of_rest(const PlacedPiece *p)
 {
@@ -67,7 +70,8 @@ unite_staying(const Together *t)
 {
 	size_t rest = NO_PIECE, placed[SPREAD_RULES_MAX];
 
-	memset(placed, UINT8_MAX, sizeof placed); /* NO_PIECE */
+	/* This sets each element to NO_PIECE. */
+	memset(placed, UINT8_MAX, sizeof placed);
 	for (size_t i = 0; i < t->all.n; i++) {
 		const PlacedPiece *p = &t->all.piece[i];
 		size_t *group = p->kind == PIECE_PLACED ? &placed[p->rule - t->rules->rule] : &rest;
@@ -87,7 +91,7 @@ by_group(const void *a, const void *b)
 	return x->plan.shard != y->plan.shard ? x->plan.shard - y->plan.shard : (x > y) - (x < y);
 }
 
-/* `order` ends with NULL. */
+/* Fills `order` with all pieces, sorted by group and then by shard. The caller has put a NULL after them. */
 static void
 sort_by_group(const Together *t, PlacedPiece **order)
 {
@@ -100,12 +104,14 @@ sort_by_group(const Together *t, PlacedPiece **order)
 
 /* ---- what becomes of a group */
 
-/* What one shard has of a group. */
+/* The pieces of one group that lie in one shard. */
 typedef struct Holding {
-	PlacedPiece **first, **end; /* in the order of sort_by_group() */
+	/* The pieces, as a part of the array from sort_by_group(). */
+	PlacedPiece **first, **end;
 	uint16_t shard;
 	uint64_t bytes;
-	PieceKind kind; /* the highest */
+	/* The highest kind among the pieces. */
+	PieceKind kind;
 	bool scattered;
 } Holding;
 
@@ -133,7 +139,9 @@ is_leaving(const Together *t, uint16_t shard)
 	return false;
 }
 
-/* Of the shards that remain, the one whose part of the group is hardest to move. 0: none has a part. */
+/*
+ * Returns the shard whose part of the group is hardest to move, or 0 if only shards that are being emptied have a part.
+ */
 static uint16_t
 best_shard(const Together *t, PlacedPiece **group)
 {
@@ -164,7 +172,10 @@ assign_holding(Together *t, const Holding *h, uint16_t to)
 		t->parted = *h->first;
 }
 
-/* Let the holding move as one range, now or in the next plan. to 0: anywhere. False: that would divide another one. */
+/*
+ * Lets the holding move as one range with all that lies between its pieces, now or in the next plan. If `to` is 0, any
+ * shard may get it. Returns false if that would divide another group.
+ */
 static bool
 make_one_range(Together *t, const Holding *h, uint16_t to)
 {
@@ -183,7 +194,10 @@ make_one_range(Together *t, const Holding *h, uint16_t to)
 	return true;
 }
 
-/* No shard leaves: a pin comes together, and a group may move only if it is one range. */
+/*
+ * Plans one shard's part of a group while no shard is being emptied. A divided group is united at the shard `best`. A
+ * whole group may move only if it is one range.
+ */
 static void
 settle_pin(Together *t, const Holding *h, uint16_t best, bool is_all)
 {
@@ -193,7 +207,10 @@ settle_pin(Together *t, const Holding *h, uint16_t best, bool is_all)
 		(void) make_one_range(t, h, 0);
 }
 
-/* A group without keys is not worth a copy of all that lies between its pieces, unless programs join keys. */
+/*
+ * Plans how a group leaves a shard that is being emptied. A group without keys is not worth copying all that lies
+ * between its pieces, unless clients use keys together.
+ */
 static void
 settle_leaving(Together *t, const Holding *h, uint16_t best, bool has_joins)
 {
