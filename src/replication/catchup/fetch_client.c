@@ -20,11 +20,15 @@
 #include "replication/address.h"
 
 #define FETCH_CONNECT_MS 3000
-#define FETCH_ANSWER_MS 10000 /* without a byte: a leader's disk may be slow */
-#define FETCH_CALM_US 2000    /* a megabyte from the page cache over loopback or a fast network */
+/* The default time limit for the next byte. It is long, because a leader's disk may be slow. */
+#define FETCH_ANSWER_MS 10000
+/*
+ * An answer that takes this long counts as slow. That suffices for a megabyte from the page cache over a fast network.
+ */
+#define FETCH_CALM_US 2000
 #define FETCH_REST_MAX_US 50000
 #define FETCH_NAME "kvd fetcher"
-/* HELLO's answer, doc/dev/protocol.md */
+/* The fixed size of the answer to HELLO, and the offset of the cluster id in it (doc/dev/protocol.md). */
 #define HELLO_HEAD 58
 #define AT_CLUSTER_ID 32
 
@@ -47,7 +51,7 @@ patience_ms(const FetchClient *c)
 	return c->answer_ms != 0 ? c->answer_ms : FETCH_ANSWER_MS;
 }
 
-/* Wait until it can be read or written; TIMEOUT at the deadline. */
+/* Waits until the connection can be read or written, as `want` says. Returns TIMEOUT at the deadline. */
 static Status
 wait_for(const FetchClient *c, int want, uint64_t until_ns)
 {
@@ -57,7 +61,8 @@ wait_for(const FetchClient *c, int want, uint64_t until_ns)
 		return status_fail_errno(ST_IO_ERROR, "cannot wait for the other node");
 	if (ready == 0 && clock_mono_ns() >= until_ns)
 		return status_fail(ST_TIMEOUT, "the other node did not answer within %u ms", patience_ms(c));
-	return ST_OK; /* also after a signal */
+	/* A signal also ends the wait, and the caller tries again. */
+	return ST_OK;
 }
 
 static uint64_t
@@ -86,7 +91,7 @@ send_all(FetchClient *c)
 	return ST_OK;
 }
 
-/* Until `in` holds `want` bytes. */
+/* Receives until c->in has `want` bytes. */
 static Status
 receive(FetchClient *c, size_t want)
 {
@@ -109,8 +114,8 @@ receive(FetchClient *c, size_t want)
 }
 
 /*
- * What it says instead of an answer. Its troubles are not ours: only what a caller asks about keeps its
- * code.
+ * Converts the other node's error answer to a status. Only NOT_FOUND and CONDITION_FAILED keep their code. The rest
+ * become CLOSED, so that they are not mistaken for this node's own failures.
  */
 static Status
 told(const ProtoHeader *h, const uint8_t *payload)
@@ -139,7 +144,8 @@ fetch_client_ask(FetchClient *c, int command, Slice payload)
 
 	c->out.len = 0;
 	c->command = command;
-	if (c->call != NULL) /* one request at a time: it leaves when the answer is wanted */
+	/* c->call takes one request at a time, so with it the request is sent when its answer is wanted. */
+	if (c->call != NULL)
 		return buf_append_slice(&c->out, payload);
 	st = proto_begin(&c->out, &at);
 	if (st == ST_OK)
@@ -245,7 +251,8 @@ fetch_client_take_bytes(FetchClient *c, Buf *own, Slice *bytes)
 	KV_TRY(st);
 	if (bytes->len != c->bytes)
 		return status_fail(ST_CORRUPT, "the other node's file is shorter than its list says");
-	if (c->call != NULL) { /* it is somebody else's memory */
+	/* With c->call, the answer is in memory that belongs to the caller. */
+	if (c->call != NULL) {
 		KV_TRY(buf_set(own, *bytes));
 		*bytes = slice_buf(own);
 		return ST_OK;
@@ -280,7 +287,8 @@ greet(FetchClient *c, Control *self)
 
 	memcpy(hello, PROTO_MAGIC, 4);
 	put_u16(hello + 4, PROTO_VERSION);
-	put_u16(hello + 6, PROTO_HELLO_ADMIN); /* a follower that catches up must not wait for clients to leave */
+	/* A follower that catches up must not wait for clients to free a connection. */
+	put_u16(hello + 6, PROTO_HELLO_ADMIN);
 	put_u16(hello + 8, sizeof FETCH_NAME - 1);
 	memcpy(hello + 10, FETCH_NAME, sizeof FETCH_NAME - 1);
 	KV_TRY(fetch_client_call(c, PROTO_HELLO, slice_of(hello, sizeof hello), &answer));
@@ -301,7 +309,7 @@ fetch_client_open(FetchClient *c, const char *address, const Control *self)
 	return fetch_client_meet(c, address, &same);
 }
 
-/* kvctl may have reached the node by its Unix socket, whose address is PATH:0. */
+/* Opens a socket to the address. kvctl may have reached the node by its Unix socket, whose address is PATH:0. */
 static Status
 dial(const char *address, uint32_t connect_ms, char host[MEMBERSHIP_ADDRESS_MAX + 1], int *fd)
 {
@@ -315,7 +323,7 @@ dial(const char *address, uint32_t connect_ms, char host[MEMBERSHIP_ADDRESS_MAX 
 	return net_connect(host, port, connect_ms != 0 ? (int) connect_ms : FETCH_CONNECT_MS, fd);
 }
 
-/* Connect and greet, encrypted or not. */
+/* Connects, with or without encryption, and does the handshake. */
 static Status
 meet(FetchClient *c, const char *address, Control *self, bool encrypted)
 {
@@ -327,7 +335,8 @@ meet(FetchClient *c, const char *address, Control *self, bool encrypted)
 	fetch_client_close(c);
 	KV_TRY(dial(address, c->connect_ms, host, &fd));
 	net_tune(fd, 0, FETCH_ANSWER_MS);
-	net_reset_on_close(fd); /* a request to another shard that is given up must not arrive later */
+	/* An abandoned request to another shard must not arrive later. */
+	net_reset_on_close(fd);
 	conn_open(&c->conn, fd);
 	st = t != NULL ? tls_connect(&c->conn, t, host) : ST_OK;
 	if (st == ST_OK)
@@ -342,7 +351,7 @@ fetch_client_meet(FetchClient *c, const char *address, Control *self)
 {
 	Status st = meet(c, address, self, tls_nodes() != TLS_NODES_PLAIN);
 
-	/* One that does not encrypt yet. */
+	/* The other node may not use encryption yet. */
 	if (st == ST_CLOSED && tls_nodes() == TLS_NODES_PREFER)
 		st = meet(c, address, self, false);
 	return st;

@@ -28,7 +28,10 @@
 #define NO_SPACE_PAUSE_MS 5000
 #define LOOK_US 100000
 
-/* A node without data is of no use. So it may take half of the reserve, although it then refuses to lead. */
+/*
+ * A node that has discarded its data is of no use. So the fetched tables may take half of the disk reserve, although
+ * the node then refuses to lead.
+ */
 FetchFit
 fetch_fit_of(FetchSpace s)
 {
@@ -66,7 +69,10 @@ fetch_has_discarded(void)
 
 /* ---- fetcher */
 
-/* Without tables and log, only this file says that the node belongs to a cluster. It may not have found space. */
+/*
+ * Checks that the file of members lists other nodes. Without tables and log, only that file says that the node belongs
+ * to a cluster, and a full disk may have left it outdated.
+ */
 static Status
 check_members_file(void)
 {

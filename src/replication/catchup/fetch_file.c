@@ -22,7 +22,8 @@
 typedef struct Filling {
 	FetchClient *client;
 	const FetchFile *file;
-	bool asked_ahead; /* by the caller */
+	/* The caller sends the requests for the pieces itself. */
+	bool asked_ahead;
 	int fd;
 	uint64_t at, flushed;
 	uint32_t crc;
@@ -43,7 +44,10 @@ ask(const Filling *f, uint64_t at)
 	return fetch_client_ask_bytes(f->client, f->file->number, at, piece_size(f, at));
 }
 
-/* What an earlier attempt has left, as the disk has it. */
+/*
+ * Continues after the bytes that an earlier attempt has left in the file. Their checksum is computed from the disk, not
+ * from the page cache.
+ */
 static Status
 begin(Filling *f)
 {
@@ -71,7 +75,7 @@ begin(Filling *f)
 	return ST_OK;
 }
 
-/* What has gathered goes to the disk once it is `writeback` bytes. */
+/* Appends a piece to the file, and starts writeback once `writeback` bytes have accumulated. */
 static Status
 write_bytes(Filling *f, Slice piece, uint64_t writeback)
 {
@@ -145,10 +149,12 @@ copy_file(FetchClient *c, const FetchFile *file, bool asked_ahead)
 	buf_free(&f.piece);
 	if (file->crc != NULL)
 		*file->crc = f.crc;
-	if (st != ST_IO_ERROR && st != ST_NO_SPACE) /* the other node's failures have other codes */
+	/* Only these two codes are local failures. The other node's failures have other codes. */
+	if (st != ST_IO_ERROR && st != ST_NO_SPACE)
 		return st;
 	st = fetch_file_drop(file->path, st);
-	fetch_client_close(c); /* a piece may be on its way */
+	/* The answer for the next piece may still be on its way. */
+	fetch_client_close(c);
 	return st;
 }
 

@@ -11,88 +11,130 @@
 #include "storage/control.h"
 #include "storage/transfer.h"
 
-/* Appended at once: as much as a leader sends at once. */
+/* The number of bytes of fetched log that are appended at once. A leader sends as many at once. */
 #define FETCH_PIECE 262144
 
 /* ---- fetch_proof.c */
-/* After HELLO, whose answer is `hello`: both sides prove to know the cluster's secret, if there is one. CLOSED. */
+/*
+ * Both nodes prove that they know the cluster's secret, if there is one. `hello` is the answer to HELLO. Returns CLOSED
+ * if a required proof fails.
+ */
 KV_CHECK Status fetch_prove(FetchClient *c, const Control *self, Slice hello);
 
-/* ---- fetch.c: the order */
+/* ---- fetch.c: the consensus worker's order to fetch log or tables */
 typedef struct FetchJob {
-	uint64_t no; /* of the order */
+	/* The number of the order that this job carries out. */
+	uint64_t no;
 	FetchOrder order;
-	bool older_source; /* it has refused FETCH_ASK_NEXT */
-	bool tries_log;    /* the order is for tables, but the other node may have the log after all */
-	/* For fetch_source.c */
-	bool recalled; /* the order's address was replaced by that of an earlier attempt */
+	/* The other node has refused FETCH_ASK_NEXT, because it runs an older release. */
+	bool older_source;
+	/* The order is for tables, but the job first tries whether the other node has the log after all. */
+	bool tries_log;
+	/* The remaining fields belong to fetch_source.c. */
+	/* The order's address was replaced by that of the node at which an earlier attempt began. */
+	bool recalled;
 	uint64_t patience_ms, failing_ms, received;
 } FetchJob;
-/* Does the order still stand? */
+/* Does the consensus worker still want this job done? */
 bool fetch_stands(const FetchJob *job);
-/* BUSY, for a job whose order does not stand. */
+/* Returns BUSY, as the result of a job whose order was withdrawn or replaced. */
 Status fetch_not_ordered(void);
-/* The order is done, unless there is another one by now. */
+/* Marks the job's order as done, unless another order has replaced it. */
 void fetch_end(const FetchJob *job);
-/* Sleep, but not past the end of the order. */
+/* Sleeps for `us` microseconds, or until the job's order ends. */
 void fetch_nap(const FetchJob *job, uint64_t us);
 
 /* ---- fetch_log.c */
-/* One answer to LOG_READ is appended. *done: there is no more. NOT_FOUND: the log here is gone there. */
+/*
+ * Appends the log from one answer to LOG_READ, and sets *done if there is no more. Returns NOT_FOUND if the other node
+ * no longer has the log that this node needs.
+ */
 KV_CHECK Status fetch_log(FetchJob *job, FetchClient *c, bool *done);
-/* Append a range of whole records at our end, piece by piece. BUSY: the order does not stand any more. */
+/*
+ * Appends whole records at `at`, the end of this node's log, piece by piece. Returns BUSY if the job's order has ended.
+ */
 KV_CHECK Status fetch_append(const FetchJob *job, Slice records, Lsn at);
 
 /* ---- fetch_snapshot.c */
-/* All tables into FETCH_INCOMING, checked and marked complete. CONDITION_FAILED: they hold no more than we have. */
+/*
+ * Copies and verifies all tables of the other node into FETCH_INCOMING, and exits the process so that the node installs
+ * them. Returns CONDITION_FAILED if they contain no more than this node has.
+ */
 KV_CHECK Status fetch_snapshot(const FetchJob *job, FetchClient *c);
 
 /* ---- fetch_discard.c */
 typedef struct FetchSpace {
-	uint64_t left;    /* free bytes */
-	uint64_t missing; /* bytes that have to be fetched */
-	uint64_t own;     /* bytes that discarding this node's data would free */
-	uint64_t reserve; /* disk_reserve */
+	/* The free bytes on the disk. */
+	uint64_t left;
+	/* The bytes that have to be fetched. */
+	uint64_t missing;
+	/* The bytes that discarding this node's data would free. */
+	uint64_t own;
+	/* The setting disk_reserve. */
+	uint64_t reserve;
 	bool has_discarded;
 } FetchSpace;
-/* A pure function. */
+/*
+ * Decides whether the leader's tables fit beside this node's data, only instead of it, or not at all. It does no I/O.
+ */
 FetchFit fetch_fit_of(FetchSpace space);
 /*
- * NO_SPACE, after a pause, if `missing` bytes do not fit; or the node restarts to discard its data. `linked` bytes of
- * its own files would stay then.
+ * Returns NO_SPACE, after a pause, if `missing` bytes do not fit on the disk. If discarding this node's data helps and
+ * is allowed, the node restarts for that instead. `linked` bytes of its own files would not be freed.
  */
 KV_CHECK Status fetch_check_space(const FetchJob *job, FetchClient *c, uint64_t missing, uint64_t linked);
-/* At a start, before fetched tables are installed: discard the data if that was decided. */
+/*
+ * Discards this node's log and tables if that was decided before the restart. Call it at a start, before fetched tables
+ * are installed.
+ */
 KV_CHECK Status fetch_discard_at_start(const Control *self);
-/* Fetched tables and their log are in place. */
+/* Removes the marker of discarded data. Call it once the fetched tables and their log are installed. */
 KV_CHECK Status fetch_discard_end(void);
 
 /* ---- fetch_install.c */
-/* Durably: this node may lack what it has acknowledged (rule L5). */
+/* Durably records in the vote file that this node may lack log which it has acknowledged (rule L5). */
 KV_CHECK Status fetch_set_recovering(const Control *self);
 
 /* ---- fetch_source.c */
-/* The job has begun to copy so many bytes of tables. */
+/*
+ * Saves the address of the node from which the job has begun to copy `bytes` bytes of tables, so that a later job can
+ * resume there.
+ */
 KV_CHECK Status fetch_source_save(const FetchJob *job, uint64_t bytes);
-/* Let a new job continue at that node: with its tables, or with its log if they are installed. */
+/*
+ * Lets a new job continue at the node that fetch_source_save() has recorded: with its tables, or with its log if those
+ * are installed.
+ */
 KV_CHECK Status fetch_source_recall(FetchJob *job);
-/* After each failure: is it time to turn to the leader? `received` is any number that changes with progress. */
+/*
+ * Call this after each failure. Returns true if a resumed job should give up its source and ask the leader. `received`
+ * is any number that changes with progress.
+ */
 bool fetch_source_is_lost(FetchJob *job, Status failure, uint64_t received);
 void fetch_source_forget(void);
 
 /* ---- fetch_stock.c */
 typedef struct FetchItem {
 	TransferFile file;
-	uint64_t place; /* in the list */
-	uint64_t asked; /* bytes that are here, or that were asked for */
+	/* The index of the file in the other node's list. */
+	uint64_t place;
+	/* The bytes of the file that are here already, or that have been requested. */
+	uint64_t asked;
 	bool checked;
-	bool own; /* this node has the same file, so the one here is a link to it, unless that was damaged */
+	/* This node has the same file among its own, so the incoming file is a link to it, unless that was damaged. */
+	bool own;
 } FetchItem;
-/* Fill in an item for each of the list's n files, in the order of copying. Remove files that are not in the list. */
+/*
+ * Fills in an item for each of the list's n files, in the order of copying. Removes the files in FETCH_INCOMING that
+ * are not in the list.
+ */
 KV_CHECK Status fetch_stock_take(const TransferList *list, FetchItem *items, uint64_t n);
-/* Then link the files that this node has among its own, so that they need not be fetched. Their check is still due. */
+/*
+ * After fetch_stock_take(), links the listed files that this node already has, so that they need not be fetched. They
+ * still have to be verified.
+ */
 KV_CHECK Status fetch_stock_link_own(FetchItem *items, uint64_t n);
-/* The item's file is complete, synced and checked. */
+/* Records that the item's file is complete, synced and verified. */
 KV_CHECK Status fetch_stock_add(const FetchItem *item);
 
 /* ---- fetch_incoming.c: files of FETCH_INCOMING that are not tables. Format: doc/dev/formats-manifest.md */
@@ -101,13 +143,19 @@ typedef struct FetchComplete {
 	uint64_t term, log_time;
 	bool repair;
 } FetchComplete;
-/* Everything is there and synced; after this the next start installs it. */
+/* Records that all fetched files are present and synced, so that the next start installs them. */
 KV_CHECK Status fetch_mark_complete(const FetchComplete *c, const Control *self);
-/* NOT_FOUND, CORRUPT. */
+/*
+ * Reads what fetch_mark_complete() has written. Returns NOT_FOUND if the copy is not complete, and CORRUPT if the
+ * marker is invalid.
+ */
 KV_CHECK Status fetch_read_complete(FetchComplete *out, const Control *self);
 KV_CHECK Status fetch_write_plan(const TransferPlan *plan);
 KV_CHECK Status fetch_read_plan(TransferPlan *out);
-/* All of it at once, for good; what takes its time is done under another name, at the next start if need be. */
+/*
+ * Removes FETCH_INCOMING atomically and durably. The folder is renamed first, and its files are deleted under the new
+ * name, at the next start if necessary.
+ */
 KV_CHECK Status fetch_remove_incoming(void);
 KV_CHECK Status fetch_remove_gone(void);
 

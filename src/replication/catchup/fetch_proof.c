@@ -3,9 +3,9 @@
  * secret.
  *
  * A replica that is far behind copies log and tables through another node's client port. That node must not give the
- * data to a stranger. What it sends becomes this replica's data, so it has to prove itself as well. Both send HMACs
- * over random bytes (port/node_proof.h). Without a secret this step is skipped. With peer_auth = prefer, which is for
- * introducing a secret node by node, a failed proof is tolerated.
+ * data to an unauthenticated client. What it sends becomes this replica's data, so it has to prove itself as well. Both
+ * send HMACs over random bytes (port/node_proof.h). Without a secret this step is skipped. With peer_auth = prefer,
+ * which is for introducing a secret node by node, a failed proof is tolerated.
  *
  * Runs in the fetcher, the process that copies. The other end: backend/kv/cmd_auth.c; format:
  * doc/dev/protocol-nodes.md.
@@ -13,7 +13,7 @@
 #include "fetch_internal.h"
 #include "port/node_proof.h"
 
-/* HELLO's answer, doc/dev/protocol.md */
+/* The offset of the node's incarnation in the answer to HELLO (doc/dev/protocol.md). */
 #define AT_INCARNATION 48
 
 static Status
@@ -37,7 +37,7 @@ fetch_prove(FetchClient *c, const Control *self, Slice hello)
 	if (!secret_known())
 		return ST_OK;
 	st = exchange(c, self, get_u64(hello.data + AT_INCARNATION));
-	/* One that does not know the secret yet decides by itself whether it gives us anything. */
+	/* A node that does not know the secret yet decides by itself whether it sends any data. */
 	if (st == ST_OK || (!secret_required() && fetch_client_is_open(c)))
 		return ST_OK;
 	return status_prefix(ST_CLOSED,

@@ -1,5 +1,5 @@
 /*
- * fetch_shared.h - the shared memory behind replication/fetch.h; who writes what: fetch.c.
+ * fetch_shared.h - the shared memory behind replication/fetch.h; fetch.c says which process writes what.
  *
  * A replica that is far behind copies log or tables from another node. The consensus worker, which runs Raft, must not
  * wait for that. So it leaves an *order* here for the fetcher process, which reports each *piece* of log that it has
@@ -12,15 +12,24 @@
 
 #include "replication/fetch.h"
 
-/* A member that joins. The consensus worker writes all fields, and before its start the replay process. */
+/*
+ * A member that is catching up, and for which this node keeps log. The consensus worker writes all fields, and before
+ * its start the replay process does.
+ */
 typedef struct Joiner {
-	_Atomic uint64_t id;     /* 0: the place is free */
-	_Atomic Lsn from;        /* the log is kept from here on; 0: it was given up */
-	_Atomic uint32_t tables; /* it has not installed them yet */
-	uint64_t reported;       /* changes when its copy of tables gets further */
-	uint64_t moved_ms;       /* when it last got further */
+	/* The member's id, or 0 if this entry is free. */
+	_Atomic uint64_t id;
+	/* The log is kept from this position on. It is 0 if no more log is kept for the member. */
+	_Atomic Lsn from;
+	/* The member has not installed the copied tables yet. */
+	_Atomic uint32_t tables;
+	/* A number that changes whenever the member's copy of tables makes progress. */
+	uint64_t reported;
+	/* When the member last made progress, by the monotonic clock. */
+	uint64_t moved_ms;
 	bool lacked_space;
-	_Atomic uint64_t abandoned; /* a member whose tables are to be removed; the fetcher resets it */
+	/* A member for which the kept tables are to be removed. The fetcher resets this to 0. */
+	_Atomic uint64_t abandoned;
 } Joiner;
 
 typedef struct FetchShared {
@@ -29,13 +38,17 @@ typedef struct FetchShared {
 	uint64_t no;
 	FetchOrder order;
 	FetchPiece piece;
-	/* The fetcher writes these: see FetchProgress. */
+	/* The fetcher writes the following fields. FetchProgress describes them. */
 	_Atomic uint64_t flushed, done, total;
 	_Atomic uint32_t of_log;
 	_Atomic bool wants_tables;
-	_Atomic FetchFit fit;         /* the fetcher sets it, and both may reset it */
-	_Atomic bool discard_allowed; /* consensus worker */
-	/* The consensus worker sets these, and the fetcher clears them. */
+	/*
+	 * Whether the leader's tables fit on the disk. The fetcher sets this, and it or the consensus worker may reset it.
+	 */
+	_Atomic FetchFit fit;
+	/* The consensus worker sets this while the node may discard its data. */
+	_Atomic bool discard_allowed;
+	/* The consensus worker sets these two flags, and the fetcher clears them. */
 	_Atomic uint32_t sweep_wanted, caught_up;
 	Joiner joiners[MEMBERSHIP_NODES_MAX];
 } FetchShared;

@@ -24,22 +24,30 @@
 #include "replication/fetch_file.h"
 #include "storage/kvstore.h"
 
-#define OPEN_ANSWER 48 /* F, term, log time, tables, their bytes, the list's bytes */
+/*
+ * The size of the answer to SNAPSHOT_OPEN, which has six u64: the tables' end in the log, the term, the log time, the
+ * number of files, their bytes, and the bytes of their list.
+ */
+#define OPEN_ANSWER 48
 
 typedef struct Incoming {
 	const FetchJob *job;
 	FetchClient *client;
 	TransferSum sum;
 	TransferList *list;
-	FetchItem *items;     /* sum.files of them */
-	uint64_t asking;      /* the first item that was not asked for in full */
-	uint64_t done, total; /* bytes */
-	uint64_t linked;      /* the bytes of `done` that this node has among its own files */
+	/* One item for each of the sum.files files. */
+	FetchItem *items;
+	/* The index of the first item that has not been requested completely. */
+	uint64_t asking;
+	/* The bytes of the files that are here so far, and of all files. */
+	uint64_t done, total;
+	/* The bytes of `done` that were linked from this node's own files. */
+	uint64_t linked;
 } Incoming;
 
 /* ---- files */
 
-/* Keep replication_window on its way, also across the ends of files. */
+/* Sends requests until replication_window bytes are outstanding, continuing across the ends of files. */
 static Status
 ask_ahead(Incoming *in)
 {
@@ -63,7 +71,8 @@ after_piece(void *arg, uint64_t bytes)
 
 	if (!fetch_stands(in->job))
 		return fetch_not_ordered();
-	if (in->items == NULL) /* it is a piece of the list */
+	/* Before there are items, the piece belongs to the list of files. */
+	if (in->items == NULL)
 		return ST_OK;
 	in->done += bytes;
 	atomic_store(&fetch_sh->done, in->done);
@@ -81,7 +90,9 @@ remove_list(void)
 	return fs_is_file(path) ? fs_unlink(path) : ST_OK;
 }
 
-/* Where the tables of an earlier attempt end. 0: it has left no list that is of use. */
+/*
+ * Returns the log position at which the tables of an earlier attempt end, or 0 if that attempt has left no usable list.
+ */
 static Lsn
 earlier_tables(const Incoming *in)
 {
@@ -108,7 +119,8 @@ open_remote(Incoming *in)
 	put_u64(ask + 16, self->node_incarnation);
 	put_u64(ask + 24, earlier);
 	st = fetch_client_call(in->client, PROTO_SNAPSHOT_OPEN, slice_of(ask, sizeof ask), &a);
-	if (st == ST_CLOSED && fetch_client_refusal(ST_BAD_REQUEST) != NULL) /* an older release */
+	/* An older release refuses the longer request. */
+	if (st == ST_CLOSED && fetch_client_refusal(ST_BAD_REQUEST) != NULL)
 		st = fetch_client_call(in->client, PROTO_SNAPSHOT_OPEN, slice_of(ask, 24), &a);
 	KV_TRY(st);
 	if (a.len != OPEN_ANSWER)
@@ -162,7 +174,10 @@ take_stock(Incoming *in)
 	return ST_OK;
 }
 
-/* The disk may be too full even for the list. Then no file counts as being here. */
+/*
+ * Fetches the list of files, and checks that the missing ones fit on the disk. If the disk is too full even for the
+ * list, all files count as missing.
+ */
 static Status
 prepare(Incoming *in)
 {
@@ -195,7 +210,10 @@ log_begin(const Incoming *in)
 			 (in->done - in->linked) >> 20);
 }
 
-/* The consensus worker tells all members, which then keep the log after these tables. */
+/*
+ * Publishes where the fetched tables end. The consensus worker tells all members, which then keep the log after that
+ * position.
+ */
 static void
 announce(const Incoming *in)
 {
@@ -205,7 +223,10 @@ announce(const Incoming *in)
 	procslot_wake(PROC_CONSENSUS);
 }
 
-/* A wrong file is removed. So is the list, so that the next attempt asks for the other node's newest tables. */
+/*
+ * Receives and verifies one file. A damaged file is removed together with the list, so that the next attempt asks for
+ * the other node's newest tables.
+ */
 static Status
 get_file(Incoming *in, const FetchItem *item)
 {
@@ -228,7 +249,10 @@ get_file(Incoming *in, const FetchItem *item)
 					   status_detail());
 }
 
-/* A damaged file of this node is fetched after all. An empty file takes its place, so that it is not linked again. */
+/*
+ * Verifies a file that was linked from this node's own. If it is damaged, an empty file replaces the link, so that the
+ * next attempt fetches it instead of linking it again.
+ */
 static Status
 check_own_file(Incoming *in, FetchItem *item)
 {
@@ -248,7 +272,10 @@ check_own_file(Incoming *in, FetchItem *item)
 	return status_fail(ST_BUSY, "one of this node's own files has to be fetched, too");
 }
 
-/* This comes before any request, whose answer would have to wait for it. The members see it as progress. */
+/*
+ * Verifies the files that were linked from this node's own. This comes before any request, whose answer would have to
+ * wait for it. The members see it as progress.
+ */
 static Status
 check_own_files(Incoming *in)
 {
@@ -268,7 +295,10 @@ check_own_files(Incoming *in)
 	return ST_OK;
 }
 
-/* Tables that end where this node's do would only bring it to the same stall again. */
+/*
+ * For a node that waits for disk space, checks whether the other node's tables would fit. That is skipped unless they
+ * end after this node's, since they would only lead to the same stall. It never returns OK.
+ */
 static Status
 measure_for_stalled(Incoming *in)
 {
@@ -308,13 +338,14 @@ fetch_snapshot(const FetchJob *job, FetchClient *c)
 
 	transfer_list_free(in.list);
 	free(in.items);
-	if (st == ST_NOT_FOUND) /* only LOG_READ's has a meaning for our caller */
+	/* The caller would take NOT_FOUND for the answer to LOG_READ. */
+	if (st == ST_NOT_FOUND)
 		return status_fail(ST_CLOSED, "%s", status_detail());
 	KV_TRY(st);
 	mark = (FetchComplete){ in.sum.flushed, in.sum.term, in.sum.log_time, job->order.repair };
 	if (!fetch_stands(job))
 		return fetch_not_ordered();
-	/* C5: again, it may have moved meanwhile. */
+	/* Rule C5: the tables must be newer than the commit position, which may have moved during the copy. */
 	if (mark.flushed <= wal_commit() && !mark.repair)
 		return status_fail(ST_CONDITION_FAILED,
 						   "the other node's tables are no longer newer than this node's log");

@@ -38,7 +38,7 @@ fetch_source_forget(void)
 		elog(LOG_LEVEL_WARNING, "%s", status_detail());
 }
 
-/* A repair takes the leader's tables, since only those are known to be right. */
+/* A repair does not resume at an earlier source, because only the leader's tables are known to be right. */
 Status
 fetch_source_recall(FetchJob *job)
 {

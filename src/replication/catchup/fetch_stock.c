@@ -24,9 +24,11 @@
 #define ID_SIZE sizeof(uint64_t)
 
 typedef struct Survey {
-	FetchItem *items; /* sorted by id */
+	/* The listed files, sorted by id. */
+	FetchItem *items;
 	uint64_t n;
-	Buf useless; /* paths, each with its NUL */
+	/* The paths of the files to remove, each with its NUL. */
+	Buf useless;
 } Survey;
 
 static int
@@ -35,7 +37,10 @@ by_id(const void *a, const void *b)
 	return u64_order(&((const FetchItem *) a)->file.file_id, &((const FetchItem *) b)->file.file_id);
 }
 
-/* The list begins with the newest tables. Compaction replaces those first, so they are copied last. */
+/*
+ * Orders the files for copying. The list begins with the newest tables. Compaction replaces those first, so they are
+ * copied last.
+ */
 static int
 oldest_first(const void *a, const void *b)
 {
@@ -73,7 +78,10 @@ look_at(void *arg, const char *name)
 	return st;
 }
 
-/* Ids of files that are gone are dropped durably, because such a file may be fetched again. */
+/*
+ * Marks the items that the file CHECKED lists as verified. The ids of missing or incomplete files are dropped durably,
+ * because such a file may be fetched again.
+ */
 static Status
 read_checked(const Survey *s)
 {
@@ -97,12 +105,12 @@ read_checked(const Survey *s)
 	return st;
 }
 
-/* Whatever the folder and CHECKED contain, the copy continues from a state that it could have reached. */
+/* Asserts that the copy continues from a state that it could have reached, whatever the folder and CHECKED contain. */
 static void
 assert_before_copying(const FetchItem *items, uint64_t n)
 {
 	for (uint64_t i = 0; i < n; i++) {
-		/* A checked file is installed without another look. */
+		/* A checked file is installed without further verification. */
 		KV_ASSERT(!items[i].checked || items[i].asked == items[i].file.bytes);
 		KV_DEBUG_ASSERT(items[i].asked <= items[i].file.bytes && items[i].place == n - 1 - i);
 	}
@@ -132,7 +140,10 @@ fetch_stock_take(const TransferList *list, FetchItem *items, uint64_t n)
 	return ST_OK;
 }
 
-/* A file that cannot be linked is fetched: a compaction has just removed it, or the file system has no links. */
+/*
+ * Links one of this node's own files into the incoming directory. If that fails, the file is fetched: a compaction has
+ * just removed it, or the file system has no links.
+ */
 static void
 link_own(FetchItem *item, const TransferFile *own)
 {

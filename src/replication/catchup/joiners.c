@@ -23,9 +23,11 @@
 #include "storage/kvstore.h"
 
 #define JOINERS_FILE "kvd.joiners"
-#define ROW_SIZE ((size_t) 16) /* id, position */
+/* A row of the file has a member's u64 id, and the u64 log position that is kept for it. */
+#define ROW_SIZE ((size_t) 16)
 #define FILE_SIZE (MEMBERSHIP_NODES_MAX * ROW_SIZE)
-#define PATIENCE_MS 3600000 /* without progress */
+/* A member is given up after this long without progress. */
+#define PATIENCE_MS 3600000
 
 static Joiner *
 find(uint64_t id)
@@ -78,7 +80,10 @@ forget(Joiner *j)
 	atomic_store(&j->id, 0);
 }
 
-/* Its connection may still be open, and the backend there has tables and log of its own. */
+/*
+ * Stops keeping log and tables for a member. Its connection may still be open, so the backend that serves it has to
+ * release its own tables and log, too.
+ */
 static void
 abandon(Joiner *j)
 {
@@ -123,11 +128,12 @@ joiners_hear(uint64_t id, JoinPhase phase, Lsn from, uint64_t done)
 		hear_of_tables(id, from, done);
 	else if (j != NULL && phase == JOIN_IN_STEP)
 		forget(j);
-	else if (kept != 0 && from >= kept) /* it has installed the tables */
+	else if (kept != 0 && from >= kept)
+		/* The member has installed the tables. */
 		keep(j, from, false);
 }
 
-/* Log is kept only for members, and for each in one row. Otherwise no report would ever release it. */
+/* Asserts that log is kept only for members, and for each in one entry. Otherwise no report would ever release it. */
 static void
 assert_after_tick(const Membership *members)
 {
@@ -182,7 +188,8 @@ joiners_wants_tables(uint64_t id)
 Status
 joiners_save(void)
 {
-	static uint8_t saved[FILE_SIZE] = { 1 }; /* at first it equals no list */
+	/* The initial value equals no list, so the first call always saves. */
+	static uint8_t saved[FILE_SIZE] = { 1 };
 	uint8_t rows[FILE_SIZE] = { 0 };
 	size_t len = 0;
 	Status st;

@@ -24,14 +24,19 @@
 #include "replication/fetch.h"
 #include "replication/joiners.h"
 
-#define HOLD_TRIES 5 /* log retired between the list and our hold on it: take a newer list */
+/* How often a snapshot is listed again if the log after it was recycled before it could be held. */
+#define HOLD_TRIES 5
 
 #define DIR_MAX 80
 
-static char dir[DIR_MAX]; /* "": nothing open */
-static uint64_t reader;   /* the member that it is for, or 0 */
-static bool lasting;      /* it outlasts the connection */
-static bool may_last;     /* it will, once a table or a value file has been read */
+/* The directory of the open snapshot, or "" if none is open. */
+static char dir[DIR_MAX];
+/* The member that the open snapshot is for, or 0. */
+static uint64_t reader;
+/* The snapshot is kept when the connection ends, so that the member can resume its copy. */
+static bool lasting;
+/* `lasting` is to be set once a table or a value file has been read. */
+static bool may_last;
 static unsigned opened;
 static int file = -1;
 static uint64_t file_number;
@@ -40,7 +45,8 @@ static void
 close_file(void)
 {
 	if (file >= 0 && fs_close(file) != ST_OK)
-		elog(LOG_LEVEL_WARNING, "%s", status_detail()); /* only read through it */
+		/* The file was only read, so no data is lost. */
+		elog(LOG_LEVEL_WARNING, "%s", status_detail());
 	file = -1;
 }
 
@@ -52,7 +58,10 @@ member_of(const char *name)
 	return dot != NULL ? strtoull(dot + 1, NULL, 16) : 0;
 }
 
-/* NOT_FOUND: a newer connection has taken the directory, or it was swept. */
+/*
+ * Renames a snapshot's directory so that it is kept for its member to resume. Returns NOT_FOUND if a newer connection
+ * has taken the directory, or if it was removed.
+ */
 static Status
 set_aside(const char *path)
 {
@@ -128,7 +137,10 @@ note_earlier(void *path, const char *name)
 	return ST_OK;
 }
 
-/* The backend of the earlier connection may not have noticed its end, so the directory is taken from it. */
+/*
+ * Takes over the snapshot of this member's earlier connection by renaming its directory, since that connection's
+ * backend may not have noticed its end. Returns NOT_FOUND if there is none.
+ */
 static Status
 take_earlier(TransferSum *out)
 {
@@ -188,7 +200,8 @@ snapshot_read(uint64_t number, uint64_t offset, size_t length, Buf *out)
 	Status st = read_file(number, offset, length, out);
 
 	if (out->len - before < length)
-		lasting = may_last = false; /* the next attempt would fail at the same place */
+		/* A resumed copy would fail at the same offset. */
+		lasting = may_last = false;
 	/* A member without room reads only the list, over and over. Its snapshot must not keep this node's dead files. */
 	lasting = lasting || (may_last && number != TRANSFER_LIST);
 	return st;
@@ -200,7 +213,7 @@ snapshot_list(TransferList **out)
 	return transfer_list_read(dir, out);
 }
 
-/* The check looks for a table under the name that a receiver gives it. */
+/* transfer_verify() looks for a table under the name that a receiver gives it, so that name is linked first. */
 Status
 snapshot_verify(const TransferList *list, uint64_t i)
 {
@@ -235,11 +248,13 @@ snapshot_check_file(uint64_t number)
 	return st;
 }
 
-/* ---- house-keeping */
+/* ---- removing abandoned snapshots */
 typedef struct Sweep {
 	bool all, at_start;
-	uint64_t abandoned; /* a member, or 0 */
-	Buf names;          /* NUL-terminated, one after another */
+	/* A member whose snapshots are to be removed, or 0. */
+	uint64_t abandoned;
+	/* The names of the directories without an owner, each with its NUL. */
+	Buf names;
 } Sweep;
 
 static bool

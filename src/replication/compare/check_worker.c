@@ -1,13 +1,12 @@
 /*
- * check_worker.c - the checker process: hashes a range of keys as of a HASH record (rule C7), without
- * haste.
+ * check_worker.c - the checker process: hashes a range of keys as of a HASH record (rule C7).
  *
  * A replica whose data differs would go unnoticed until it leads. So the leader logs a HASH record, and all replicas
  * hash their data as of that position. The consensus worker, which runs Raft, must not read tables. It passes the range
  * here as an *order*, and gets the hash back as a *report*.
  *
- * Checker process; what it finds is in shared memory, written by it alone. It rests as long
- * as it works, so that it never takes more than half of a core from those who serve.
+ * Only the checker writes its results to shared memory. It sleeps as long as it works, so it never takes more than half
+ * of a core from the processes that serve clients.
  */
 #include <stdatomic.h>
 #include <string.h>
@@ -22,22 +21,30 @@
 #include "storage/kvstore.h"
 
 #define IDLE_US 200000
-#define POLL_US 1000              /* at first, for the HASH record of an order: applying it wakes nobody */
-#define WORK_NS UINT64_C(5000000) /* at a stretch */
+/*
+ * The first interval at which the checker polls for the HASH record of an order. Applying that record wakes no process.
+ */
+#define POLL_US 1000
+/* The checker works this long before it pauses. */
+#define WORK_NS UINT64_C(5000000)
 
-/* Each part has a sequence number: odd while the part is being written, 0 before the first time. */
+/*
+ * The checker's shared memory. The order and the report each have a sequence number, which is odd while they are being
+ * written, and 0 before the first write.
+ */
 typedef struct CheckShared {
-	/* The consensus worker writes these. */
+	/* The consensus worker writes the order and its sequence number. */
 	_Atomic uint32_t order_seq;
 	CheckOrder order;
-	/* The checker writes these. */
+	/* The checker writes the remaining fields. */
 	_Atomic uint32_t report_seq;
 	CheckReport report;
 	_Atomic uint64_t steps;
 } CheckShared;
 
 typedef struct Work {
-	uint32_t seq; /* of its order */
+	/* The sequence number of the order that is being carried out. */
+	uint32_t seq;
 	uint64_t since_ns;
 } Work;
 
@@ -65,7 +72,10 @@ write_part(_Atomic uint32_t *seq, void *part, const void *from, size_t size)
 	atomic_fetch_add(seq, 1);
 }
 
-/* Returns its sequence number, or 0 if it is being written. The writer wakes the reader afterwards. */
+/*
+ * Copies a part of the shared memory to `out`. Returns its sequence number, or 0 if it is being written. The writer
+ * wakes the reader afterwards.
+ */
 static uint32_t
 read_part(_Atomic uint32_t *seq, const void *part, void *out, size_t size)
 {
@@ -95,7 +105,10 @@ check_steps(void)
 	return atomic_load(&sh->steps);
 }
 
-/* Called every now and then while tables are read. */
+/*
+ * Is called regularly while tables are hashed. It pauses as long as the checker has worked, and fails if the node stops
+ * or a new order has come.
+ */
 static Status
 rest(void *arg)
 {
@@ -114,7 +127,10 @@ rest(void *arg)
 	return ST_OK;
 }
 
-/* A node stops counting as damaged when it has read all ranges since, one after the other. */
+/*
+ * Records that the range [from, to) was readable. The node stops counting as damaged once it has read all ranges in
+ * sequence since the damage.
+ */
 static void
 note_readable(const HashBound *from, const HashBound *to)
 {
@@ -169,8 +185,8 @@ check_step(uint64_t *nap_us)
 		return ST_OK;
 	if (st != ST_OK) {
 		/*
-		 * A damaged table is what this is here to find; others hold it whole. The node goes on as with any
-		 * read. SNAPSHOT_GONE is no fault: a newer HASH record has come, as when the node catches up.
+		 * The comparison exists to find damaged tables, and other nodes have intact ones, so this node continues.
+		 * SNAPSHOT_GONE is no fault: a newer HASH record has come, for example while the node catches up.
 		 */
 		elog(st == ST_SNAPSHOT_GONE ? LOG_LEVEL_INFO : LOG_LEVEL_ERROR,
 			 "cannot hash this node's contents as of log position %llu: %s", (unsigned long long) o.lsn,
@@ -178,7 +194,8 @@ check_step(uint64_t *nap_us)
 		r.failed = st == ST_SNAPSHOT_GONE;
 		r.damaged = st == ST_CORRUPT || st == ST_IO_ERROR;
 		if (!r.failed && !r.damaged)
-			return st; /* no memory: later */
+			/* After a lack of memory, for example, the order is tried again later. */
+			return st;
 	}
 	done_seq = w.seq;
 	write_part(&sh->report_seq, &sh->report, &r, sizeof r);

@@ -11,7 +11,8 @@
 #include "storage/absent_log.h"
 #include "storage/kvstore.h"
 
-#define SILENT_TIMEOUTS 2 /* a healthy member reports once in an election timeout */
+/* A member counts as silent after this many election timeouts. A healthy one reports once in each. */
+#define SILENT_TIMEOUTS 2
 
 /* Where each member's log ended when it was last heard, in the order of Raft's peers. */
 static struct {
@@ -28,7 +29,10 @@ is_heard(const RaftPeer *p, uint64_t us)
 		   (ailments_says_healthy(p->id) || us < heard_us + SILENT_TIMEOUTS * cons.raft.timing.election_us);
 }
 
-/* 0 if the member needs no more than a leader keeps for its followers. */
+/*
+ * Returns the position from which this node keeps log for the member p. Returns 0 if it keeps no more for it than a
+ * leader does for its followers.
+ */
 static Lsn
 needed_by(int place, const RaftPeer *p, uint64_t us)
 {
@@ -46,7 +50,7 @@ needed_by(int place, const RaftPeer *p, uint64_t us)
 		return 0;
 	if (written - min_u64(written, end) <= absent_log_most())
 		return end;
-	/* It is too far behind, as far as this node knows. But it may have got further under another leader. */
+	/* The member is too far behind, as far as this node knows. But it may have got further under another leader. */
 	if (cons.raft.role != RAFT_LEADER)
 		return 0;
 	return max_u64(end, written - min_u64(written, (uint64_t) config.wal_keep_max));

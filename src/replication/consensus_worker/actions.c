@@ -26,11 +26,13 @@
 #include "storage/level.h"
 #include "wake_ups.h"
 
-#define RESULTS 4 /* of one step's actions: TERM_BEGUN, CONFIG_APPENDED, APPENDED, DURABLE */
+/* The most events that the actions of one Raft step cause: TERM_BEGUN, CONFIG_APPENDED, APPENDED and DURABLE. */
+#define RESULTS 4
 
 static RaftEvent results[RESULTS];
 static int nresults;
-static MembershipAt appended; /* what CONFIG_APPENDED is about */
+/* The list of members that the pending RAFT_EV_CONFIG_APPENDED refers to. */
+static MembershipAt appended;
 
 static void
 add_result(RaftEventKind kind, uint64_t pos, uint64_t end)
@@ -94,7 +96,7 @@ append_config(const RaftConfig *c)
 	Status st = ST_OK;
 
 	if (cons.alone_without_end && !membership_alone(&next.members, cons.raft.self)) {
-		/* That waits until everything is on the disk: not for one that takes nothing. */
+		/* gate_change_alone() waits until the log is synced, which a full disk would never allow. */
 		if (wal_out_of_space())
 			st = status_fail(ST_NO_SPACE, "no space for the log");
 		else
@@ -141,11 +143,12 @@ order_fetch(const RaftOut *o)
 	Member newer;
 
 	cons.fetch_ordered = true;
-	/* It may have joined or moved in the log that this node lacks. */
+	/* The source node may have joined or moved in the part of the log that this node lacks. */
 	if (peers_describe(o->fetch_id, &newer) && newer.client_address[0] != '\0')
 		from = &newer;
 	if (from == NULL)
-		return; /* over at once; the leader's next heartbeat asks again */
+		/* Without a source the fetch ends at once, and the leader's next heartbeat orders it again. */
+		return;
 	memcpy(order.address, from->client_address, sizeof order.address);
 	peers_direct_address(from->incarnation, order.direct_address);
 	elog(LOG_LEVEL_LOG, "this node is far behind: fetching %s from node %s at %s",
@@ -239,7 +242,8 @@ actions_carry_out(const RaftEvent *e, const RaftOut *o, Slice bytes)
 	if (o->fetch)
 		order_fetch(o);
 	if (o->begin_term)
-		(void) actions_begin_term(); /* tried again each turn */
+		/* After a failure, each iteration tries again. */
+		(void) actions_begin_term();
 	if (o->append_config)
 		append_config(&o->config);
 	if (o->open_gate)

@@ -20,17 +20,22 @@
 #include "storage/chain.h"
 #include "storage/kvstore.h"
 
-/* A node is behind when it lacks what was committed so long ago. Shorter lags come and go on a busy machine. */
+/*
+ * A node is behind if it has not applied what was committed this many election timeouts ago. Shorter lags come and go
+ * on a busy machine.
+ */
 #define BEHIND_TIMEOUTS 3
 #define BEHIND_LEAST_US UINT64_C(3000000)
 #define REPORT_LASTS_TIMEOUTS 2
-#define HAND_OVER_AGAIN_TIMEOUTS 3 /* a hand-over that fails stops writes for one election timeout */
+/* The election timeouts between two attempts to hand over. A failed attempt stops writes for one. */
+#define HAND_OVER_AGAIN_TIMEOUTS 3
 #define WARN_AGAIN_US UINT64_C(60000000)
-#define RESERVE_SHIFT 32 /* a report has the reserve in pos_term, in MB, above the bits of standing_put() */
+/* A report has the node's disk reserve in MB in pos_term, from this bit on. standing_put() uses the lower bits. */
+#define RESERVE_SHIFT 32
 #define ALL_AILMENTS (AILS_DAMAGED | AILS_FULL | AILS_BEHIND | AILS_NO_SECOND_COPY | AILS_NO_COPY)
 #define ANY_ROOM ((ChainRoom){ UINT64_MAX, UINT64_MAX })
 
-/* What other members have said, by their places in the configuration. */
+/* The other members' last reports, by their index in the configuration. */
 static struct {
 	uint64_t id, us;
 	Ailments ailments;
@@ -38,7 +43,8 @@ static struct {
 } reports[MEMBERSHIP_NODES_MAX];
 
 static Ailments own;
-static uint64_t behind_at_us = UINT64_MAX; /* from then on this node is behind, unless it gets further */
+/* From this time on, this node counts as behind unless it makes progress. */
+static uint64_t behind_at_us = UINT64_MAX;
 
 static uint64_t
 timeouts_us(int n)
@@ -48,7 +54,7 @@ timeouts_us(int n)
 
 /* ---- this node */
 
-/* For how long has something been committed that this leader has not applied? */
+/* Returns for how many microseconds this leader has had committed log that it has not applied. */
 static uint64_t
 leader_lag_us(uint64_t us)
 {
@@ -63,8 +69,9 @@ leader_lag_us(uint64_t us)
 }
 
 /*
- * Time without a leader does not make a node behind, and neither does a pause of this process. A short gap does not
- * start the count anew, because a node on a thin link misses its leader between two large messages.
+ * Returns for how many microseconds this node has had a leader. Time without a leader does not make a node behind, and
+ * neither does a pause of this process. A short gap does not reset the count, because a node on a slow link misses its
+ * leader between two large messages.
  */
 static uint64_t
 with_leader_us(uint64_t us)
@@ -106,7 +113,7 @@ examine(uint64_t us)
 					   (atomic_load(&nodestate()->damaged) != 0 ? AILS_DAMAGED : 0));
 }
 
-/* A full disk is logged where it is found. */
+/* Logs how this node's health has changed. A full disk is left out, because the code that detects it logs it. */
 static void
 log_change(Ailments now)
 {
@@ -132,7 +139,7 @@ ailments_tell(uint64_t id)
 	if (id == cons.raft.self || (child_retire && own == 0))
 		return;
 	standing_put(&m);
-	/* Older releases ignore these two, and leave them at 0. */
+	/* Older releases ignore these two values, and send 0. */
 	m.stamp_us = chain_own_room();
 	m.pos_term |= chain_own_reserve() >> 20 << RESERVE_SHIFT;
 	peers_send(&m);
@@ -149,7 +156,8 @@ tell_members(uint64_t us, bool changed)
 	for (int i = 0; i < cons.current.members.n; i++)
 		ailments_tell(cons.current.members.node[i].incarnation);
 	if (cons.raft.leader != 0 && membership_find(&cons.current.members, cons.raft.leader) == NULL)
-		ailments_tell(cons.raft.leader); /* it has joined in the log that this node lacks */
+		/* The leader has joined in the part of the log that this node lacks. */
+		ailments_tell(cons.raft.leader);
 }
 
 void
@@ -159,7 +167,10 @@ ailments_tell_news(uint64_t us)
 		tell_members(us, false);
 }
 
-/* The lower, the better a leader: twice what the node has reported, or 1 if it is silent. */
+/*
+ * Ranks a member as a leader, where lower is better. Returns twice the Ailments that it has recently reported, or 1 if
+ * it is silent.
+ */
 static int
 rank_of(uint64_t id)
 {
@@ -216,8 +227,8 @@ least_room(ChainRoom a, ChainRoom b)
 }
 
 /*
- * A large write must not fill the disk of a healthy member, be it a standby. One that ails already holds back no write,
- * large or small, unless the majority needs it.
+ * Returns how much disk space a large write may use at the followers. It must not fill the disk of a healthy member,
+ * even of a standby. A member that is already unhealthy holds back no write, unless the majority needs it.
  */
 static ChainRoom
 room_of_followers(void)
@@ -253,10 +264,11 @@ ailments_message(const RaftMsg *m)
 			reports[i].room = room_in_report(m);
 			reports[i].ailments = (Ailments) (m->flags & ALL_AILMENTS);
 		}
-	chain_set_followers_room(room_of_followers()); /* a large write may come before the next turn */
+	/* A large write may come before the next iteration. */
+	chain_set_followers_room(room_of_followers());
 }
 
-/* ---- who leads */
+/* ---- choosing a successor */
 
 static bool
 leads_better(const RaftPeer *a, const RaftPeer *b)
@@ -272,7 +284,7 @@ leads_better(const RaftPeer *a, const RaftPeer *b)
 	return a->acked > b->acked;
 }
 
-/* The best of the followers that have answered a message of this time or later. */
+/* Returns the best successor among the followers that have answered a message sent at since_us or later, or 0. */
 static uint64_t
 successor_heard_since(uint64_t since_us)
 {
@@ -298,7 +310,7 @@ ailments_successor(void)
 
 /*
  * A follower that has just hung looks healthy for an election timeout. So all followers are asked first, as for a read.
- * The best one has a quarter of that time to answer, and then another one is taken.
+ * The best one has a quarter of an election timeout to answer, and then another one is taken.
  */
 bool
 ailments_poll_successor(uint64_t us, uint64_t *successor)
@@ -322,7 +334,7 @@ may_succeed(uint64_t id)
 	return id != 0 && (own != 0 ? ailments_of(id) < own : rank_of(id) == 0);
 }
 
-/* The lead only goes to a node that ails less, or from a stopping one to a healthy one: never in a circle. */
+/* Hands the lead to a healthier node, or from a stopping node to a healthy one. So the lead never moves in a circle. */
 static void
 give_up_lead(uint64_t us)
 {
@@ -333,7 +345,8 @@ give_up_lead(uint64_t us)
 	if (term != cons.raft.vote.term) {
 		term = cons.raft.vote.term;
 		again_us = 0;
-		warn_us = us + timeouts_us(1); /* the others have to answer a new leader first */
+		/* The other nodes have to answer a new leader first. */
+		warn_us = us + timeouts_us(1);
 	}
 	if (us < again_us || cons.raft.transferring)
 		return;

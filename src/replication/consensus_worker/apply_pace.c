@@ -17,11 +17,12 @@
 #include "storage/prefetch.h"
 
 #define LAG_ALLOWED_MS 200
-/* Beyond that lag, a follower applies so many bytes for each one that it acknowledges. */
+/* While its lag exceeds LAG_ALLOWED_MS, a follower applies this many bytes for each byte that it acknowledges. */
 #define APPLIED_PER_ACKNOWLEDGED 2
-#define DELAY_MAX_US UINT64_C(2000000) /* well within the timeout of a write */
+/* The longest delay of an acknowledgement, which is well within the timeout of a write. */
+#define DELAY_MAX_US UINT64_C(2000000)
 #define LEADER_LAG_MAX_MS 1000
-/* The successor may be as far behind, and hand the lead back. */
+/* The pause before a lagging leader hands over again. Its successor may be as far behind, and hand the lead back. */
 #define HAND_OVER_AGAIN_US UINT64_C(60000000)
 
 static bool
@@ -30,7 +31,10 @@ lags_by(uint64_t ms)
 	return kvstore_apply_cold_ms() > ms && lag_ms(kvstore_taken(), now_us()) > ms;
 }
 
-/* The leader promotes a learner by what it acknowledges, so that must not be ahead of a backlog of apply. */
+/*
+ * Returns the position that a learner may acknowledge. The leader promotes a learner by that position, so it must not
+ * run ahead of a backlog of apply.
+ */
 static Lsn
 durable_of_learner(Lsn durable)
 {

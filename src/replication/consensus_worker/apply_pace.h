@@ -1,5 +1,5 @@
 /*
- * apply_pace.h - keeps short what a new leader has to apply before it can serve. Consensus worker only.
+ * apply_pace.h - limits the backlog that a new leader has to apply before it can serve. Consensus worker only.
  *
  * A follower can store log faster than it applies it, and a failover would wait for that backlog. So a follower that
  * lags because of disk reads acknowledges the log more slowly. That slows the writers if no majority keeps up.
@@ -9,9 +9,12 @@
 
 #include "storage/wal.h"
 
-/* The log is durable up to here. Returns how much of that Raft may know now, and so acknowledge. */
+/*
+ * Returns how much of the log that is durable up to `durable` Raft may acknowledge now. That is less if this follower
+ * lags in applying.
+ */
 Lsn apply_pace_durable(Lsn durable);
-/* A new leader that is far behind in applying lets another node lead. */
+/* Hands the lead to another node if this node is a new leader that is far behind in applying the log. */
 void apply_pace_tick(uint64_t us);
 
 #endif

@@ -1,7 +1,7 @@
 /*
  * clocks.c - log time follows the wall clocks of the majority, and a clock that differs is reported (rules T2 and T5).
  *
- * TTLs expire by *log time*, the time that the leader stamps on log records. If that were simply the leader's wall
+ * TTLs expire by *log time*, the time that the leader writes into log records. If that were simply the leader's wall
  * clock, one machine whose clock is a day ahead would expire a day's keys at once.
  *
  * So each Raft message carries its sender's wall clock; a leader's carries the cluster's time instead. The leader
@@ -25,13 +25,19 @@
 #include "storage/kvstore.h"
 
 #define READING_LASTS_MS 600000
-/* A delay makes a clock seem slow. So for this long, only a later time replaces a reading. */
+/*
+ * A delayed message makes its sender's clock seem slow. So for this long, only a later time replaces a clock reading.
+ */
 #define BEST_OF_MS 500
-/* A difference counts after so many ticks in a row. The leader follows a step before anybody is reported for it. */
+/*
+ * A clock difference counts after this many ticks in a row. STEP_TICKS is the lower one, so the leader follows a step
+ * of the clocks before any node is reported as wrong.
+ */
 #define STEP_TICKS 4
 #define WRONG_TICKS 10
 #define WRONG_MS (2 * LOGCLOCK_SLEW_MAX_MS)
-#define QUEUED_US 1000000 /* a longer round trip means that messages wait on the link */
+/* A longer round trip than this means that messages are queued on the link. */
+#define QUEUED_US 1000000
 
 typedef struct Reading {
 	uint64_t id, heard_ms;
@@ -41,21 +47,26 @@ typedef struct Reading {
 /* A majority of the voters' clocks shows `earliest` or later, and a majority shows `latest` or earlier. */
 typedef struct Span {
 	int64_t earliest, latest;
-	int64_t nearest; /* the clock between these two that is closest to a given time */
+	/* The voter's clock between these two that is closest to a given time. */
+	int64_t nearest;
 } Span;
 
 static Reading readings[RAFT_NODES_MAX];
-/* The log time of the newest term that this process has led or heard of. Term 0: there is none. */
+/*
+ * The log time of the newest term that this process has led or heard of, minus the monotonic clock. `term` is 0 if
+ * there is none.
+ */
 static struct {
 	uint64_t term;
 	int64_t less_mono_ms;
 } known;
-/* The last message of the newest leader: its stamp, and when it was sent by the own clock. */
+/* The last message of the newest leader: the leader's time stamp in it, and when it was sent by this node's clock. */
 static struct {
 	uint64_t id, term, stamp_us, sent_us;
 } stream;
 static uint64_t last_leader;
-static uint64_t led_term; /* the log clock runs for this term */
+/* The term for which this node has started the log clock. */
+static uint64_t led_term;
 
 static int64_t
 mono_ms(void)
@@ -77,7 +88,7 @@ leads(void)
 
 /* ---- the other nodes' clocks */
 
-/* The node's reading, or else the oldest one. */
+/* Returns the clock reading of the node `id`. If there is none, returns the oldest entry, which may be reused. */
 static Reading *
 place_of(uint64_t id)
 {
@@ -103,8 +114,9 @@ read_clock(uint64_t id, int64_t *out)
 }
 
 /*
- * A leader's message was sent as much later than the last one as their stamps say. A tenth is added, because the two
- * clocks may run at different rates. That would in time hide a lasting queue, so it is left out while there is one.
+ * Estimates when a message was sent, by this node's clock. Two messages of a leader were sent as far apart as their
+ * time stamps say. A tenth is added, because the two clocks may run at different rates. That would in time hide a
+ * lasting queue, so it is left out while messages are queued.
  */
 static uint64_t
 sent_us(const RaftMsg *m)
@@ -112,7 +124,8 @@ sent_us(const RaftMsg *m)
 	uint64_t sent = now_us(), passed = m->stamp_us > stream.stamp_us ? m->stamp_us - stream.stamp_us : 0;
 
 	if (m->kind == RAFT_APPEND_REPLY)
-		return m->stamp_us; /* of the own message that it answers */
+		/* A reply echoes the time stamp of this node's own message. */
+		return m->stamp_us;
 	if (m->stamp_us == 0 || m->term < stream.term)
 		return sent;
 	passed += (m->flags & RAFT_QUEUED) != 0 ? 0 : passed / 10;
@@ -132,7 +145,10 @@ clocks_new_link(uint64_t id)
 		stream.id = 0;
 }
 
-/* A delay makes log time seem earlier. So only a prompt message of the term's leader may set it back. */
+/*
+ * Takes the log time from a message. A delay makes log time seem earlier, so only a prompt message of the term's leader
+ * may set it back.
+ */
 static void
 hear_log_time(const RaftMsg *m, bool delayed)
 {
@@ -146,7 +162,10 @@ hear_log_time(const RaftMsg *m, bool delayed)
 	}
 }
 
-/* A reading falls only by as much as the known delay of the message does not explain. */
+/*
+ * Returns the new value of a clock reading. It falls below `before` only by as much as the message's known delay does
+ * not explain.
+ */
 static int64_t
 without_delay(int64_t before, int64_t heard, uint64_t delay_ms)
 {
@@ -209,7 +228,10 @@ by_time(const void *a, const void *b)
 	return (*x > *y) - (*x < *y);
 }
 
-/* Returns false if too few clocks are known. The span is the own clock then. */
+/*
+ * Computes the span of wall times that a majority of the voters supports. Returns false, with this node's own time as
+ * the span, if too few clocks are known.
+ */
 static bool
 majority(int64_t near, Span *out)
 {
@@ -250,7 +272,10 @@ set_offset(int64_t offset, int64_t before)
 	logclock_lead(offset);
 }
 
-/* Wall clocks say how long the last record is ago only if no monotonic clock has run since its term. */
+/*
+ * The wall clocks decide how long ago the last record was written only if this process has not followed log time since
+ * that record's term.
+ */
 void
 clocks_begin_term(uint64_t last_ms)
 {
@@ -274,7 +299,8 @@ void
 clocks_log_offset(void)
 {
 	static uint32_t generation;
-	static Lsn end; /* of the last record of that generation */
+	/* The end of the last offset record that was inserted in `generation`. */
+	static Lsn end;
 	int64_t offset;
 
 	if (!leads()) {
@@ -293,7 +319,10 @@ clocks_log_offset(void)
 	procslot_wake(PROC_WALWRITER);
 }
 
-/* Returns the wall time that log time is to approach, if it shows `now`. */
+/*
+ * Returns the wall time that the log clock should approach, given that it shows `now`. A large and lasting difference
+ * changes the clock offset instead.
+ */
 static int64_t
 steer(int64_t now)
 {

@@ -22,30 +22,44 @@
 #include "storage/kvstore.h"
 
 #define REPAIR_RETRY_US UINT64_C(2000000)
-#define RANGE_US UINT64_C(1000000) /* a regular comparison takes a range of hash_check_rate in this time */
+/* A regular comparison hashes one range of hash_check_rate bytes in this time. */
+#define RANGE_US UINT64_C(1000000)
 #define RANGE_TRIES 3
 #define ORDER_REPEAT_US UINT64_C(500000)
-#define ORDER_WAIT_US UINT64_C(5000000) /* a HASH record without an order is of a round that has ended */
+/* A HASH record that gets no order within this time belongs to a round that has ended. */
+#define ORDER_WAIT_US UINT64_C(5000000)
 
-/* Leader: the comparison under way. */
+/* The comparison that this node runs as the leader. */
 static struct {
 	bool running, regular;
-	bool again;          /* a command waits for its end */
-	Lsn first_lsn;       /* of its first round in this term */
-	bool in_round;       /* else the next range begins at next_us */
-	CheckVerdict so_far; /* its hash, entries and next are the cursor */
-	int tries;           /* of this range that too few nodes have answered */
+	/* A command has asked for another comparison, which begins when this one ends. */
+	bool again;
+	/* The log position of the comparison's first round in this term. */
+	Lsn first_lsn;
+	/* A range is being compared. Otherwise the next range begins at next_us. */
+	bool in_round;
+	/* The result so far. Its fields hash, entries and next say where to continue. */
+	CheckVerdict so_far;
+	/* How often too few nodes have answered for the current range. */
+	int tries;
 	uint64_t round_us, next_us, repeat_us;
 } pass;
 
-static CheckOrder order;     /* the newest that this node's checker was given */
-static CheckRound current;   /* leader: the newest round */
-static CheckVerdict verdict; /* of the newest comparison that has ended or found a difference */
+/* The newest order that this node's checker process was given. */
+static CheckOrder order;
+/* On a leader, the newest round of a comparison. */
+static CheckRound current;
+/* The result of the newest comparison that has ended or has found a difference. */
+static CheckVerdict verdict;
 static char verdict_text[160];
-static Lsn ended_lsn;       /* the first round of the newest comparison that has ended */
-static uint64_t verdict_ms; /* wall clock */
-static uint64_t begun_us;   /* when the last one was begun, or this node began to lead */
-static uint64_t led_term;   /* in which that was */
+/* The log position of the first round of the newest comparison that has ended. */
+static Lsn ended_lsn;
+/* When this node announced `verdict`, by the wall clock. */
+static uint64_t verdict_ms;
+/* When the last comparison began, or when this node began to lead. */
+static uint64_t begun_us;
+/* The term in which begun_us was set. */
+static uint64_t led_term;
 static uint64_t ranges;
 
 static void
@@ -79,8 +93,8 @@ has_older_member(void)
 }
 
 /*
- * A comparison on command has one range, because a backup's drill needs the hash of all contents at one position. A
- * node of an older release can only hash everything.
+ * Returns how many bytes the next round hashes. A comparison on command has only one range, because a backup's drill
+ * needs the hash of all contents at one position. A node of an older release can only hash everything.
  */
 static uint64_t
 range_bytes(void)
@@ -125,7 +139,7 @@ compare_begin(Lsn *lsn)
 {
 	if (cons.raft.role != RAFT_LEADER || !cons.gate_open)
 		return status_fail(ST_NOT_LEADER, "%s", "");
-	/* If each command started anew, a script that repeats it would never get a verdict on a large store. */
+	/* If each command restarted the comparison, a script that repeats it would never get a result on a large store. */
 	if (led_term == cons.raft.vote.term && pass.running && !pass.regular && !has_older_member()) {
 		pass.again = true;
 		*lsn = order.lsn + 1;
@@ -143,7 +157,7 @@ compare_suspects(uint64_t id)
 	return check_differs(&verdict, id);
 }
 
-/* The last verdict. A member that has met a damaged block differs as well, without a comparison. */
+/* Returns the last comparison's result, in which members that have met a damaged block also count as differing. */
 static CheckVerdict
 verdict_with_damage(void)
 {
@@ -232,7 +246,10 @@ is_about_members(const CheckVerdict *v)
 	return v->ndiffer == 0;
 }
 
-/* The later verdict wins. A node that has missed the end of an alarm gets it as the answer. */
+/*
+ * Takes another node's result of a comparison if it is later than this node's. If it is earlier, the sender gets this
+ * node's, because it may have missed the end of an alarm.
+ */
 static void
 hear_verdict(const CheckVerdict *v, uint64_t from)
 {
@@ -262,7 +279,10 @@ announce(void)
 		 "%s", verdict_text);
 }
 
-/* A difference raises the alarm at once. The other ranges follow all the same, since further nodes may differ. */
+/*
+ * Adds the result for one range to the comparison. A difference raises the alarm at once, but the other ranges still
+ * follow, since further nodes may differ.
+ */
 static void
 end_round(const CheckVerdict *v, uint64_t us)
 {
@@ -283,7 +303,10 @@ end_round(const CheckVerdict *v, uint64_t us)
 		announce();
 }
 
-/* A node that had no order has hashed everything. That counts only if everything was ordered. */
+/*
+ * Takes a node's hash for the current round. A node that had no order has hashed everything, which counts only if
+ * everything was ordered.
+ */
 static void
 hear_report(uint64_t id, CheckReport r)
 {
@@ -303,7 +326,7 @@ checker_got_further(void)
 	return steps != before;
 }
 
-/* A node that catches up may need hours to get to the HASH record. */
+/* Can the node `id` report its hash soon? A node that is catching up may need hours to get to the HASH record. */
 static bool
 can_answer(uint64_t id)
 {
@@ -334,7 +357,10 @@ judge(uint64_t us)
 		send_order(us);
 }
 
-/* A regular comparison may take longer than a term, so a new leader continues at the range that it was last given. */
+/*
+ * Lets a new leader continue a regular comparison at the range that it was last given, since a comparison may take
+ * longer than a term.
+ */
 static void
 take_over(void)
 {
@@ -380,7 +406,7 @@ lead(uint64_t us)
 
 /* ---- follower */
 
-/* Reports may be lost: the newest is repeated for a while. */
+/* Sends this node's newest hash to the leader. Messages may be lost, so it is repeated for a while. */
 static void
 tell_leader(uint64_t us)
 {
@@ -423,10 +449,14 @@ compare_begin_repair(void)
 		return;
 	elog(LOG_LEVEL_ERROR, "this node's contents differ from the majority's: fetching the leader's tables");
 	cons.repairing = true;
-	consensus_persist_vote(); /* as after damage: it takes part again when it has all that is committed (rule L5) */
+	/* As after damage, the node votes again only when it has all that is committed (rule L5). */
+	consensus_persist_vote();
 }
 
-/* The leader repeats its order until it has the report. */
+/*
+ * Passes the leader's order to the checker. The leader repeats an order until it has the hash, and is told whether the
+ * checker makes progress.
+ */
 static void
 hear_order(const CheckOrder *o, uint64_t leader)
 {
@@ -442,9 +472,12 @@ hear_order(const CheckOrder *o, uint64_t leader)
 							   .pos = o->lsn });
 }
 
-/* ---- both */
+/* ---- leader and follower */
 
-/* A HASH record without an order is of an older leader, or it was replayed. Without a peer port, backends hash. */
+/*
+ * Handles a HASH record for which no order has come. It is from a leader of an older release, or it was replayed.
+ * Without a peer port, backends compute the hash instead.
+ */
 static void
 look_for_unordered(uint64_t us)
 {

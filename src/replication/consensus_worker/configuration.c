@@ -17,7 +17,8 @@
 
 #define SAVE_AGAIN_MS 1000
 
-static uint64_t save_again_ms; /* 0: the file of members is written */
+/* When to try again to write the file of members, or 0 if it is written. */
+static uint64_t save_again_ms;
 
 RaftConfig
 raft_config_of(const MembershipAt *m)
@@ -44,7 +45,8 @@ configuration_members(const RaftConfig *c)
 
 		if (known == NULL)
 			known = membership_find(&cons.current.members, c->member[i].id);
-		KV_ASSERT(known != NULL); /* only kvctl or raft itself proposes */
+		/* A proposal comes from kvctl, which names its members, or from Raft, which adds none. */
+		KV_ASSERT(known != NULL);
 		m.node[i] = *known;
 		m.node[i].voter = c->member[i].voter;
 		m.node[i].standby = c->member[i].standby;
@@ -52,7 +54,7 @@ configuration_members(const RaftConfig *c)
 	return m;
 }
 
-/* "n1, n2, n3 (learner)" */
+/* Logs the members, as in "n1, n2, n3 (learner)". */
 static void
 log_members(void)
 {
@@ -68,7 +70,10 @@ log_members(void)
 	elog(LOG_LEVEL_LOG, "members: %s", text);
 }
 
-/* The log and the tables decide who is a member (rule C2). The file is a copy, so it can wait for space. */
+/*
+ * Writes the file of members. It is only a copy, because the log and the tables decide who is a member (rule C2). So it
+ * can wait for disk space.
+ */
 static void
 save_members(void)
 {
@@ -81,7 +86,7 @@ save_members(void)
 	save_again_ms = st == ST_OK ? 0 : clock_mono_ms() + SAVE_AGAIN_MS;
 }
 
-/* The node may have stopped before it could write the file. */
+/* Is the file of members older than the configuration? The node may have stopped before it could write the file. */
 static bool
 file_is_outdated(void)
 {
@@ -119,7 +124,8 @@ configuration_follow(const MembershipAt *incoming)
 		cons.current = *incoming;
 	} else {
 		KV_ASSERT(cons.previous.members.n > 0 && cons.previous.start == cons.raft.config.start);
-		cons.current = cons.previous; /* truncated (rule C2) */
+		/* The record of the current configuration was truncated (rule C2). */
+		cons.current = cons.previous;
 		cons.previous = (MembershipAt){ 0 };
 	}
 	use_members();

@@ -1,11 +1,11 @@
 /*
- * consensus_internal.h - what the files of the consensus worker share. Private to the room.
+ * consensus_internal.h - what the files of the consensus worker share. Private to this folder.
  *
  * The consensus worker is the process that runs Raft for this node. The Raft code does no I/O, so that it can be
- * simulated. These files give it events, and carry out its decisions. A *turn* is one iteration of the worker's loop.
- * The *gate* admits clients' writes to the log, once a leader has logged its first record, the TERM record.
+ * simulated. These files give it events, and carry out its decisions. The *gate* admits clients' writes to the log,
+ * once a leader has logged its first record, the TERM record.
  *
- * Reading order: consensus.c (start, the turn, stop), raft_host.c (events to raft), actions.c (what raft says is
+ * Reading order: consensus.c (start, main loop, stop), raft_host.c (events to raft), actions.c (what raft says is
  * done), then the rest as README.md lists it.
  */
 #ifndef REPLICATION_CONSENSUS_INTERNAL_H
@@ -19,135 +19,188 @@
 #include "replication/replstate.h"
 #include "storage/control.h"
 
-/* Everything is the consensus worker's own memory. */
+/* The state of the consensus worker. All of it is private memory of that process. */
 typedef struct Consensus {
 	Raft raft;
 	const Control *control;
-	MembershipAt current, previous; /* as raft.config and raft.previous, with names and addresses */
-	Membership proposed;            /* of the change under way; n 0: none */
+	/* The members of raft.config and raft.previous, with their names and addresses. */
+	MembershipAt current, previous;
+	/* The members after the change that is being proposed. Its n is 0 if there is no such change. */
+	Membership proposed;
 	bool gate_open;
-	bool alone_without_end; /* wal_alone() */
-	bool term_wanted;       /* elected; the TERM record could not be put yet */
+	/* This node is the only voter, so a sync of its own log commits. See wal_alone(). */
+	bool alone_without_end;
+	/* This node was elected, but could not insert its TERM record yet. */
+	bool term_wanted;
 	bool truncating;
-	bool fetch_ordered; /* raft has ordered a fetch and was not told that it ended */
-	bool repairing;     /* tables of the leader are to take the place of ours (compare.c) */
-	uint64_t last_time; /* newest log time seen in the log */
+	/* Raft has ordered a fetch, and has not been told of its end yet. */
+	bool fetch_ordered;
+	/* This node's tables are to be replaced by the leader's (compare.c). */
+	bool repairing;
+	/* The newest log time that was seen in the log. */
+	uint64_t last_time;
 	uint64_t durable_told, end_told;
 	uint64_t elections, terms_led;
-	uint64_t progress_us; /* when the leader's own disk last got further, or had nothing to do */
+	/* When the leader's own disk last made progress, or had nothing to write. */
+	uint64_t progress_us;
 	Lsn progress_at;
-	uint64_t sent_after_ns; /* of the messages of this turn */
+	/* The messages of the current iteration count as sent no later than this monotonic time. */
+	uint64_t sent_after_ns;
 } Consensus;
 
 extern Consensus cons;
 
 uint64_t now_us(void);
 
-/* ---- raft_host.c: raft hears and is obeyed */
+/* ---- raft_host.c: passes events to Raft */
 /*
- * Give raft the event, then do what it says. `bytes` stand at e->append->head.pos (EV_APPEND); incoming: the
- * configuration in them, or NULL.
+ * Gives Raft the event, and carries out the actions that Raft returns. For RAFT_EV_APPEND, `bytes` is the log from
+ * e->append->head.pos on, and `incoming` is the list of members in those bytes, or NULL.
  */
 void consensus_event(RaftEvent *e, Slice bytes, const MembershipAt *incoming);
-/* The same for events without bytes. */
+/* Like consensus_event(), for an event without log bytes. */
 void consensus_tell(RaftEventKind kind, uint64_t id, uint64_t pos, uint64_t end);
-/* Write the leader's TERM record if that is still to be done. False: not possible yet, see the status detail. */
+/*
+ * Inserts a new leader's TERM record if that is still to be done. Returns false, with the reason in status_detail(), if
+ * it is not possible yet.
+ */
 bool consensus_retry_term(void);
-/* Ask raft for a change; a refusal's text is the status detail. */
+/* Proposes the list of members m to Raft. Returns NOT_LEADER or BAD_REQUEST, with the reason, if Raft refuses. */
 KV_CHECK Status consensus_propose(const Membership *m);
-/* to 0: ailments_successor(). */
+/* Asks Raft to hand the lead to the node `to`, or to ailments_successor() if `to` is 0. */
 KV_CHECK Status consensus_transfer(uint64_t to);
-/* What raft would say, without doing it. */
+/* Returns how Raft would answer a proposal or a transfer of the lead, without changing its state. */
 RaftProposal consensus_would(RaftEventKind kind, const RaftConfig *config, uint64_t id);
 
-/* ---- actions.c: what raft says is done */
+/* ---- actions.c: carries out the actions that Raft returns */
 void actions_carry_out(const RaftEvent *e, const RaftOut *o, Slice bytes);
-/* What came of it and raft has to hear before any other event; false: nothing more. `config`: of CONFIG_APPENDED. */
+/*
+ * Takes the next event that the last actions have caused, which Raft has to get before any other. Returns false if
+ * there is none. For RAFT_EV_CONFIG_APPENDED, *config gets the new members.
+ */
 bool actions_result(RaftEvent *e, MembershipAt *config);
-/* Write the TERM record; false: not possible yet. Gives a result. */
+/* Inserts the TERM record, and queues an event for actions_result(). Returns false if that is not possible yet. */
 bool actions_begin_term(void);
-/* raft.vote to both copies of the vote file. */
+/* Writes raft.vote to both copies of the vote file. */
 void consensus_persist_vote(void);
 
 /* ---- configuration.c */
 RaftConfig raft_config_of(const MembershipAt *m);
-/* Names and addresses of raft's configuration: from the change under way, else from the current members. */
+/*
+ * Returns the members of Raft's configuration c with names and addresses. Those come from the proposed change, or else
+ * from the current members.
+ */
 Membership configuration_members(const RaftConfig *c);
-/* Raft's configuration may have changed: use it. incoming: the one that the event brought, or NULL. */
+/*
+ * Updates the members and the connections if Raft's configuration has changed. `incoming` is the list of members that
+ * the last event brought, or NULL.
+ */
 void configuration_follow(const MembershipAt *incoming);
 /*
- * Tell the others which feature level the cluster has: that of the newest configuration that is committed, so that it
- * never falls. Whenever commit or the configuration has moved.
+ * Publishes the cluster's feature level to the other processes. It is that of the newest committed configuration, so it
+ * never falls. Call this whenever the commit position or the configuration has changed.
  */
 void configuration_publish_level(void);
-/* Write the file of members, if a full disk has prevented that. */
+/* Writes the file of members if it is outdated, for example because the disk was full. */
 void configuration_tick(void);
 
 /* ---- gate.c: may clients write? */
 void gate_open(void);
 void gate_close(void);
-/* Tell readers how long raft's lease lasts. */
+/* Publishes to the reading processes how long the leader's read lease lasts. */
 void gate_publish_lease(void);
-/* Is this node the only voter, so that its own disk commits? REQUIRES a closed gate. */
+/* Sets whether this node is the only voter, so that a sync of its own log commits. REQUIRES a closed gate. */
 void gate_set_alone(bool alone);
-/* The same while clients write: closes the gate for a moment. */
+/* Like gate_set_alone(), but while clients may write. It closes the gate for a moment. */
 void gate_change_alone(bool alone);
-/* Alone again, once everything is committed that was inserted while others counted. */
+/*
+ * Repeats waiting lease renewals. Also lets this node commit alone, once the configuration that makes it the only voter
+ * is committed.
+ */
 void gate_tick(void);
 
 /* ---- clocks.c: log time and the nodes' wall clocks */
-/* Note the clocks in a message of Raft. Returns when it was sent, by the own monotonic clock in ns. */
+/*
+ * Records the clock readings in a Raft message. Returns when the message was sent, in nanoseconds of this node's
+ * monotonic clock.
+ */
 uint64_t clocks_hear(const RaftMsg *m);
-/* Put the clocks into a message that is about to be sent. */
+/* Puts this node's wall time and log time into a message that is about to be sent. */
 void clocks_tell(RaftMsg *m);
-/* A connection to or from this node has begun or ended, so nothing waits in it. */
+/*
+ * Call this when a connection with the node `id` has begun or ended. No message is queued on it then, so the estimate
+ * of its delay starts again.
+ */
 void clocks_new_link(uint64_t id);
 /* Start the log clock of a new term. last_ms is the newest time in the log. */
 void clocks_begin_term(uint64_t last_ms);
-/* Every LOGCLOCK_TICK_MS: steer the log clock, and check the own wall clock. */
+/* Steers the log clock on a leader, and checks this node's wall clock. Call it every LOGCLOCK_TICK_MS. */
 void clocks_tick(void);
-/* Writes a text for people if that member's clock is known to be wrong. */
+/* Writes a text for operators to `out` if the wall clock of the member `id` is known to be wrong. */
 void clocks_describe(uint64_t id, char *out, size_t size);
-/* Every iteration: the leader logs its clock offset if the log has another one. */
+/* On a leader, logs the clock offset if it differs from the one in the log. Call it in every iteration. */
 void clocks_log_offset(void);
 
 /* ---- history_begin.c */
-/* Log the beginning of history, if that is due. Costs a few loads otherwise. */
+/* Logs the record that begins history, if that is due. Otherwise it costs only a few loads. */
 void history_begin_tick(void);
 
 /* ---- read_rounds.c */
-/* Do readers wait for a round that raft has to begin (RAFT_EV_READ)? Refuses them if this node does not lead. */
+/*
+ * Returns true if readers wait for a new ReadIndex round, for which Raft has to get RAFT_EV_READ. If this node does not
+ * lead, it refuses those readers.
+ */
 bool read_rounds_begin(void);
-/* Followers whose readers wait get the log and the commit position in this turn. */
+/* Has Raft send the log and the commit position in this iteration to the followers whose readers wait. */
 void read_rounds_hurry_followers(void);
-/* A majority confirmed that this node led at until_us; reads may be answered when `index` is applied. */
+/*
+ * Releases the reads whose round began before until_us, when a majority has confirmed that this node led. They may be
+ * answered once the position `index` is applied.
+ */
 void read_rounds_confirm(uint64_t until_us, uint64_t index);
 
 /* ---- assemble.c */
-/* A piece of a leader's stream. */
+/* Takes a piece of a leader's log stream, which may end in the middle of a record. */
 void assemble_piece(const PeerEvent *e);
-/* An APPEND without bytes: what came before it comes first, else it claims what raft has not got. */
+/*
+ * Handles an APPEND message without log bytes. Earlier pieces go to Raft first, so that the message does not refer to
+ * log that Raft has not got.
+ */
 void assemble_empty(const RaftMsg *m);
-/* What it began ended: forget the rest of a record. */
+/* Discards the incomplete record from the node `id`, whose connection has ended. */
 void assemble_lost(uint64_t id);
-/* Give raft what is whole and has room in the ring. Called every turn. */
+/* Gives Raft the complete records for which the log ring has room. Call it in every iteration. */
 void assemble_feed(void);
 
 /* ---- moves.c: addresses of members that change */
-/* This node by its settings, as a voter. BAD_SETTING. */
+/*
+ * Describes this node as a voter, with the name and addresses from its settings. Returns BAD_SETTING if they give no
+ * valid address.
+ */
 KV_CHECK Status moves_self(Member *m);
-/* After peers_set_members(). */
+/*
+ * Loads the saved addresses of moved members, and logs where settings and configuration differ. Call it after
+ * peers_set_members().
+ */
 void moves_start(void);
 void moves_tick(uint64_t us);
-/* Leader: have addresses and the feature level recorded that differ from the configuration. */
+/*
+ * On a leader, proposes a new configuration if members' addresses or the feature level differ from the recorded ones.
+ */
 void moves_record(uint64_t us);
 
 /* ---- upgrade.c: when the feature level rises (rule C10) */
-/* The level that the cluster is to have without a confirmation. It never falls. */
+/*
+ * Returns the feature level that the cluster should have without an operator's confirmation. It is never below the
+ * current one.
+ */
 uint32_t upgrade_level_due(void);
-/* The level that a confirmation gives; the cluster's if it has the newest. BAD_REQUEST names a member in the way. */
+/*
+ * Gets the feature level that the cluster has after an operator's confirmation. Returns BAD_REQUEST, and names the
+ * member, if a member that is older or not connected keeps the level from rising.
+ */
 KV_CHECK Status upgrade_level_confirmed(uint32_t *level);
-/* At the start: log it if this node keeps the level from rising. */
+/* At the start, logs a message if this node's setting keeps the feature level from rising. */
 void upgrade_say_held(void);
 
 /* ---- admin.c */
@@ -156,64 +209,101 @@ void admin_tick(void);
 /* ---- compare.c: the replicas' contents (rule C7) */
 void compare_tick(uint64_t us);
 void compare_message(const RaftMsg *m);
-/* Leader: have the contents compared as of *lsn or later. compare_show() tells the verdict. NOT_LEADER, BUSY. */
+/*
+ * On a leader, starts a comparison of the replicas' contents as of the position *lsn or later. compare_show() gives the
+ * result. Returns NOT_LEADER on other nodes, and may return BUSY.
+ */
 KV_CHECK Status compare_begin(Lsn *lsn);
-/* Leader: tell the node of this name to install our tables. BAD_REQUEST with the reason. */
+/*
+ * On a leader, tells the node `name` to replace its tables by the leader's. Returns BAD_REQUEST, with the reason, if
+ * that is not allowed.
+ */
 KV_CHECK Status compare_repair(const char *name, bool dry_run);
-/* Leader: may it be repaired itself, once the node `successor` leads? BAD_REQUEST with the reason. */
+/*
+ * Checks whether this leader may be repaired itself, and chooses the node that has to lead meanwhile. Returns
+ * BAD_REQUEST, with the reason, if it may not.
+ */
 KV_CHECK Status compare_may_repair_self(uint64_t *successor);
-/* Follower: install the leader's tables. */
+/* Makes this follower replace its tables by the leader's. */
 void compare_begin_repair(void);
-/* Has the newest verdict that this node gave found other contents there than at a majority? */
+/* Has the newest comparison found that the contents of the node `id` differ from the majority's? */
 bool compare_suspects(uint64_t id);
 void compare_show(ReplView *v);
 
 /* ---- wanted_time.c: processes wait for a log time */
-#define WANTED_TIME_MSG (RAFT_HOST_KINDS + 10) /* follower to leader: the earliest one in clock_ms; 0: none */
+/*
+ * With this message, a follower tells the leader the earliest log time that its processes wait for. The time is in
+ * clock_ms, and is 0 if none waits.
+ */
+#define WANTED_TIME_MSG (RAFT_HOST_KINDS + 10)
 void wanted_time_message(const RaftMsg *m);
-/* Returns when it needs the next turn; UINT64_MAX: at no particular time. */
+/*
+ * Makes log time advance for the processes that wait for it. Returns when to call it again, in microseconds, or
+ * UINT64_MAX if no time is due.
+ */
 uint64_t wanted_time_tick(uint64_t us);
 
 /* ---- ailments.c: nodes that are behind, full or damaged (rule C8) */
-#define AILMENTS_MSG (RAFT_HOST_KINDS + 16) /* to all members: the sender's Ailments in `flags` */
+/* Each node sends this message to all members, with its Ailments in `flags`. */
+#define AILMENTS_MSG (RAFT_HOST_KINDS + 16)
 void ailments_tick(uint64_t us);
 void ailments_message(const RaftMsg *m);
 Ailments ailments_of(uint64_t id);
 /* Does any member wait for the others to get further than it is, so that it may discard its data (rule C18)? */
 bool ailments_member_waits(void);
-/* Has this other member said lately that it is healthy? */
+/* Has the other member `id` recently reported that it is healthy? */
 bool ailments_says_healthy(uint64_t id);
-/* Send this node's report, which has its Standing, too: to one member, or to all if the Standing has changed. */
+/*
+ * These two functions send this node's report of its health and its Standing. The first sends it to one member, and the
+ * second to all members while this node catches up.
+ */
 void ailments_tell(uint64_t id);
 void ailments_tell_news(uint64_t us);
-/* This node had a leader at `led_us`. When did it last keep up with it? Waiters end three election timeouts later. */
+/*
+ * Returns when this node last kept up with the leader that it had at the time led_us. Waiting clients are ended three
+ * election timeouts later.
+ */
 uint64_t ailments_in_step_us(uint64_t led_us);
-/* Leader: the healthiest node that can take over now, then the preferred one, then the furthest. 0: none. */
+/*
+ * On a leader, returns the best node that can take over now, or 0 if there is none. Health decides first, then
+ * leader_priority, then the length of the log.
+ */
 uint64_t ailments_successor(void);
-/* The same among the followers that answer now. False: they have been asked, so call this again after a turn. */
+/*
+ * Like ailments_successor(), but chooses among the followers that answer now. Returns false while their answers are
+ * outstanding, so call it again in a later iteration.
+ */
 bool ailments_poll_successor(uint64_t us, uint64_t *successor);
 
 /* ---- standing.c: how far a node's copy is, and how fit it is to lead */
 typedef struct Standing {
 	JoinPhase phase;
 	uint8_t priority;
-	uint8_t reaches; /* other voters that it is connected to */
-	Lsn needs;       /* the log from here on */
+	/* The number of other voters that the node is connected to. */
+	uint8_t reaches;
+	/* The node needs the log from this position on. */
+	Lsn needs;
 	ReplCopy copy;
 } Standing;
-/* Look at this node. Returns whether the members should hear of it at once. */
+/* Updates this node's own Standing. Returns whether the members should hear of it at once. */
 bool standing_examine(uint64_t us);
-/* The leader has told this node to catch up, and has committed so much. */
+/* Records the leader's commit position when it tells this node to catch up. */
 void standing_leader_said(Lsn commit);
 void standing_put(RaftMsg *m);
 void standing_message(const RaftMsg *m);
-/* Its connection has ended. It may come back with an older release, so only its priority is remembered. */
+/*
+ * Call this when the connection to the member `id` has ended. The member may come back with an older release, so only
+ * its priority is remembered.
+ */
 void standing_lost(uint64_t id);
-/* The newest report, however old; all zero if there is none. */
+/* Returns the newest report of the node `id`, however old it is. All fields are zero if there is none. */
 const Standing *standing_of(uint64_t id);
 
 /* ---- no_space.c: a follower whose disk is too full to catch up (rule C18) */
-/* Before each look at this node's ailments. Returns those that come from the size of the leader's tables. */
+/*
+ * Returns the ailments that this node has because the leader's tables do not fit on its disk. Call it before each check
+ * of this node's health.
+ */
 Ailments no_space_tick(uint64_t us);
 
 /* ---- absent.c: the log that other members need (rule C19) */
@@ -221,25 +311,35 @@ void absent_tick(uint64_t us);
 
 /* ---- preferred.c: leader_priority (rule C14) */
 void preferred_tick(uint64_t us);
-/* In each turn, since a lead may be short. */
+/*
+ * Counts it if a node loses the lead to one with a lower priority. Call it in every iteration, since a lead may be
+ * short.
+ */
 void preferred_count_setbacks(uint64_t us);
 
 /* ---- gone.c: the leader's process has ended (rule R6) */
-#define GONE_MSG (RAFT_HOST_KINDS + 11) /* if the sender led in `term`, it has been started again since */
+/* This message says that the sender has restarted, so it no longer leads in `term`. */
+#define GONE_MSG (RAFT_HOST_KINDS + 11)
 void gone_noticed(uint64_t id);
-/* For each new connection to a member. */
+/*
+ * Sends GONE_MSG to the member `id` if this node may have led before its restart. Call it for each new connection to a
+ * member.
+ */
 void gone_tell(uint64_t id);
 void gone_message(const RaftMsg *m);
 
 /* ---- report.c */
-/* A message came from this node. */
+/* Records that a message has just come from the node `id`. */
 void report_heard(uint64_t id);
-/* When the newest came; 0: none did. */
+/* Returns when the last message came from the node `id`, or 0 if none has. */
 uint64_t report_heard_us(uint64_t id);
 void report_tick(uint64_t us);
 
 /* ---- fencing.c */
-/* Before this node votes or serves: ask its standbys whether one was promoted. FOREIGN: this node is fenced. */
+/*
+ * Asks the cluster's standbys whether one of them was promoted, before this node votes or serves. Returns FOREIGN if
+ * one was, so that this node must not run.
+ */
 KV_CHECK Status fencing_start(void);
 void fencing_tick(void);
 

@@ -18,9 +18,9 @@
 #include "port/clock.h"
 #include "replication/fence.h"
 
-/* A distant standby needs several round trips to answer. */
+/* The shortest time that a start waits for its standbys. A distant one needs several round trips to answer. */
 #define ASK_MS_MIN 2000
-/* A member tries to connect at least once a second. */
+/* How long a fenced node stays up to tell the other members. Each of them tries to connect at least once a second. */
 #define TELL_MS 2500
 #define NAP_US 2000
 
@@ -32,7 +32,10 @@ has_new_notice(void)
 	return peers_fence_notice()[0] != '\0' && strcmp(peers_fence_notice(), lifted) != 0;
 }
 
-/* The events stay for the first turn, so peers_wait() would not sleep. */
+/*
+ * Drives the connections, and sleeps briefly. Their events are left for the main loop, so peers_wait() itself would not
+ * sleep.
+ */
 static void
 tend_connections(void)
 {

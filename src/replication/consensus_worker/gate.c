@@ -19,7 +19,8 @@
 #include "storage/kvstore.h"
 #include "storage/lease_repeat.h"
 
-#define CLOSE_GATE_MS 1000 /* rule G2: an insertion is a copy in memory */
+/* How long closing the gate waits for running insertions, each of which is only a copy in memory (rule G2). */
+#define CLOSE_GATE_MS 1000
 
 /* Sync everything inserted so far, in this process. */
 static void
@@ -36,8 +37,8 @@ gate_set_alone(bool alone)
 	if (alone == cons.alone_without_end)
 		return;
 	/*
-	 * This node's own majority promised what was inserted so far, so that is committed before other voters count.
-	 * Raft commits what is inserted from here on: it counts the voters of the newest configuration.
+	 * What was inserted so far was promised by the old set of voters, so it is synced before the set changes. Raft
+	 * commits what is inserted from here on, by the voters of the newest configuration.
 	 */
 	flush_all();
 	wal_set_alone_limit(alone ? UINT64_MAX : wal_inserted());
@@ -59,7 +60,8 @@ gate_close(void)
 		child_exit(EXIT_FATAL);
 	}
 	cons.gate_open = false;
-	kvstore_commit_moved(); /* waiting writers check again (rule G3) */
+	/* Waiting writers then check again whether this node leads (rule G3). */
+	kvstore_commit_moved();
 }
 
 void
@@ -82,7 +84,8 @@ gate_open(void)
 	atomic_store(&nodestate()->listeners_lost_ms, clock_mono_ms());
 	wal_open_gate();
 	cons.gate_open = true;
-	history_begin_tick(); /* in a new cluster, before any client writes */
+	/* In a new cluster, history has to begin before any client writes. */
+	history_begin_tick();
 	atomic_store(&nodestate()->gate_open, 1);
 }
 
@@ -98,7 +101,8 @@ gate_change_alone(bool alone)
 	gate_set_alone(alone);
 	if (reopen) {
 		gate_open();
-		gate_publish_lease(); /* nothing has changed for raft, so raft would not ask for it again */
+		/* Nothing has changed for Raft, so it would not publish the lease again. */
+		gate_publish_lease();
 	}
 }
 

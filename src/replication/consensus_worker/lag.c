@@ -13,14 +13,15 @@
 
 typedef struct Ring {
 	uint64_t every_us;
-	unsigned taken; /* ever */
+	/* The number of samples that were ever taken. */
+	unsigned taken;
 	struct {
 		uint64_t us;
 		Lsn end;
 	} sample[SAMPLES];
 } Ring;
 
-/* Ten seconds, eight minutes, eight hours. */
+/* The three rings reach back about ten seconds, eight minutes and eight hours. */
 static Ring rings[] = { { .every_us = 20000 }, { .every_us = 1000000 }, { .every_us = 60000000 } };
 #define RINGS (sizeof rings / sizeof *rings)
 
@@ -31,7 +32,8 @@ lag_note(Lsn end, uint64_t us)
 		Ring *r = &rings[i];
 
 		if (r->taken > 0 && us - r->sample[(r->taken - 1) % SAMPLES].us < r->every_us)
-			return; /* a coarser ring samples only when this one does */
+			/* A coarser ring takes a sample only when this one does. */
+			return;
 		r->sample[r->taken % SAMPLES].us = us;
 		r->sample[r->taken % SAMPLES].end = end;
 		r->taken++;
@@ -52,7 +54,8 @@ lag_ms(Lsn acked, uint64_t us)
 		if (at < n && r->sample[(r->taken - n + at) % SAMPLES].us < since)
 			since = r->sample[(r->taken - n + at) % SAMPLES].us;
 		if (at > 0)
-			break; /* this ring has seen the byte come */
+			/* This ring reaches back to before the byte was written, so no coarser one is needed. */
+			break;
 	}
 	return (us - since) / 1000;
 }

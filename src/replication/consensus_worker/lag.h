@@ -11,9 +11,15 @@
 
 #include "storage/wal.h"
 
-/* The log ends here now, at `us` (monotonic). Often: what is too early is left out. */
+/*
+ * Records that the log ends at `end` at the monotonic time `us`. It may be called often, because samples that follow
+ * too closely are skipped.
+ */
 void lag_note(Lsn end, uint64_t us);
-/* Age of the oldest byte at or above `acked`, a position below the end of the log; eight hours at most. */
+/*
+ * Returns how many milliseconds ago the log byte at `acked` was written, up to about eight hours. `acked` is below the
+ * end of the log.
+ */
 uint64_t lag_ms(Lsn acked, uint64_t us);
 
 #endif

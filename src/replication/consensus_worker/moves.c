@@ -20,14 +20,20 @@
 #include "replication/leaderless.h"
 #include "storage/level.h"
 
-/* A removed node loses its connections, and learns why only when it has dialled again. */
+/*
+ * How long a lost majority must last before it is logged. A removed node also loses its connections, and learns why
+ * only when it has connected again.
+ */
 #define REDIAL_US UINT64_C(3000000)
-#define NO_CONTACT_US UINT64_C(15000000)        /* so long without any other member: say what may help */
-#define NO_CONTACT_AGAIN_US UINT64_C(600000000) /* and how often */
+/* After this long without contact to other members, the log says what may help. */
+#define NO_CONTACT_US UINT64_C(15000000)
+/* The pause before such a warning is repeated. */
+#define NO_CONTACT_AGAIN_US UINT64_C(600000000)
 
 typedef struct Trouble {
 	uint64_t since_us, said_us;
-	bool at_once; /* it need not last */
+	/* The problem is logged at once, and not only after NO_CONTACT_US. */
+	bool at_once;
 } Trouble;
 
 Status
@@ -38,7 +44,10 @@ moves_self(Member *m)
 	return address_of_self(m->peer_address, m->client_address);
 }
 
-/* What this node is to be called in the configuration; false: as it is. Nobody guesses better than who recorded it. */
+/*
+ * Puts this node's addresses from its settings into m, and returns false if the settings give none. A guessed peer
+ * address does not replace a recorded one.
+ */
 static bool
 own_addresses(Member *m)
 {
@@ -53,8 +62,9 @@ own_addresses(Member *m)
 }
 
 /*
- * The configuration from before the log gets a record of its own; so do a feature level that all know by now, and new
- * addresses: this node's by its settings, and those at which it reached others. Who votes stays as it is.
+ * This logs a configuration in three cases: the current one has no log record yet, the feature level is due to rise, or
+ * addresses have changed. This node's addresses come from its settings, and the others' are those at which it has
+ * reached them. The voters stay the same.
  */
 void
 moves_record(uint64_t us)
@@ -84,7 +94,10 @@ moves_record(uint64_t us)
 		elog(LOG_LEVEL_DEBUG, "cannot record the members' addresses or level yet: %s", status_detail());
 }
 
-/* Who was found elsewhere is looked for there after a restart, too: the configuration has to wait for a leader. */
+/*
+ * Saves the new addresses of other members in a file, so that a restart finds them. The configuration can record them
+ * only when there is a leader.
+ */
 static void
 remember_addresses(void)
 {
@@ -111,7 +124,10 @@ recall_addresses(void)
 			 status_detail());
 }
 
-/* All nodes wait equally long for a leader: as long as the first one said. */
+/*
+ * Logs it if the setting election_timeout has no effect, because all nodes use the value that the cluster was founded
+ * with.
+ */
 static void
 say_how_long(void)
 {
@@ -124,7 +140,10 @@ say_how_long(void)
 			 item.value, (unsigned) ms);
 }
 
-/* Nobody can tell the others but this node, so its own log says that it does. */
+/*
+ * Logs where this node's settings disagree with the cluster's configuration, for example because its address has
+ * changed.
+ */
 static void
 say_where_we_are(void)
 {
@@ -161,7 +180,10 @@ say_where_we_are(void)
 		 was->peer_address, self.peer_address);
 }
 
-/* True when `fine` has been false for NO_CONTACT_US, and then now and again. */
+/*
+ * Returns true when a warning is due: after `fine` has been false for NO_CONTACT_US, and then every
+ * NO_CONTACT_AGAIN_US.
+ */
 static bool
 lasts(Trouble *t, bool fine, uint64_t us)
 {
@@ -174,7 +196,10 @@ lasts(Trouble *t, bool fine, uint64_t us)
 	return true;
 }
 
-/* True: the others refuse this node, so advice about a lost majority or about addresses would mislead. */
+/*
+ * Warns, and returns true, if the other nodes refuse this one as removed. Advice about a lost majority or about
+ * addresses would then mislead.
+ */
 static bool
 watch_removal(uint64_t us)
 {
@@ -188,7 +213,10 @@ watch_removal(uint64_t us)
 	return removed;
 }
 
-/* A node that has just started waits longer: the others may be starting, too. */
+/*
+ * Warns if this node has no leader and reaches no majority. A node that has just started waits longer, because the
+ * others may be starting, too.
+ */
 static void
 watch_majority(uint64_t us)
 {
@@ -204,7 +232,8 @@ watch_majority(uint64_t us)
 	}
 	if (up > membership_voters(m) / 2)
 		reached_us = us;
-	if (cons.raft.leader != 0) /* the next loss is logged soon */
+	/* Once there was a leader, its next loss is logged soon. */
+	if (cons.raft.leader != 0)
 		lost = (Trouble){ .at_once = true };
 	if (lasts(&lost, cons.raft.leader != 0 || us - reached_us < REDIAL_US, us))
 		elog(
@@ -214,18 +243,23 @@ watch_majority(uint64_t us)
 			up, membership_voters(m));
 }
 
-/* What only this node can see, and only a person can mend: no member is found, or none finds this node. */
+/*
+ * Warns if this node reaches no member, or if no member reaches it. Only this node can see that, and only an operator
+ * can mend it.
+ */
 static void
 watch_contact(uint64_t us)
 {
 	static Trouble nobody_found, not_found;
 	static uint64_t looked_us, resumed_us;
 	const Membership *m = &cons.current.members;
-	uint64_t silence_us = NO_CONTACT_US + UINT64_C(3000) * m->election_ms; /* an election may be silent */
+	/* Members may be silent during an election. */
+	uint64_t silence_us = NO_CONTACT_US + UINT64_C(3000) * m->election_ms;
 	bool reaches = m->n == 1, hears;
 	Member self;
 
-	if (looked_us != 0 && us - looked_us >= silence_us) /* the machine was paused, so it could hear nobody */
+	/* After so long a gap the machine was paused, so it could not hear any member. */
+	if (looked_us != 0 && us - looked_us >= silence_us)
 		resumed_us = us;
 	looked_us = us;
 	hears = reaches || (resumed_us != 0 && us - resumed_us < silence_us);

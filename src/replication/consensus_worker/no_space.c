@@ -11,7 +11,10 @@
 #include "consensus_internal.h"
 #include "storage/transfer.h"
 
-/* A shorter lack of space often ends by itself, when old log or the input of a compaction is removed. */
+/*
+ * A lack of disk space counts as a stall after this long. A shorter one often ends by itself, when old log or the input
+ * of a compaction is removed.
+ */
 #define STALL_US UINT64_C(5000000)
 #define ASK_AGAIN_US UINT64_C(6000000)
 
@@ -28,7 +31,10 @@ has_stalled(uint64_t us)
 	return us - since_us >= STALL_US;
 }
 
-/* This replaces an order for log, which Raft gives again when this one has ended. */
+/*
+ * Orders the fetcher to check whether the leader's tables fit on the disk. This replaces an order for log, which Raft
+ * gives again afterwards.
+ */
 static void
 ask_for_fit(uint64_t us)
 {
@@ -76,7 +82,7 @@ no_space_tick(uint64_t us)
 	if (!stalled && !has_order && cons.raft.leader != 0)
 		fetch_forget_fit();
 	fit = fetch_fit();
-	/* The reports of this node are those of an ailing one from the turn in which `reached` last moves. */
+	/* This node reports itself as unhealthy from the iteration in which `reached` last moves. */
 	if (!was_waiting)
 		reached = max_u64(reached, max_u64(cons.raft.end, standing_of(cons.raft.self)->needs));
 	was_waiting = fit == FETCH_FITS_INSTEAD;

@@ -13,9 +13,11 @@
 #include "consensus_internal.h"
 #include "lag.h"
 
-#define FIT_TIMEOUTS UINT64_C(10) /* all times are in election timeouts */
+/* A preferred node has to be fit for this many election timeouts before it gets the lead. */
+#define FIT_TIMEOUTS UINT64_C(10)
 #define SETBACKS_MAX 7
-#define FORGIVEN_TIMEOUTS 1800 /* after the last setback */
+/* The count of setbacks is reset this many election timeouts after the last one. */
+#define FORGIVEN_TIMEOUTS 1800
 
 static int setbacks;
 static uint64_t setback_us;
@@ -41,7 +43,10 @@ preferred_count_setbacks(uint64_t us)
 	leader = cons.raft.leader;
 }
 
-/* A node that reaches fewer voters than this one would cut one of them off. */
+/*
+ * Is the follower p healthy, caught up and well connected enough to lead? A node that reaches fewer voters than this
+ * one would cut one of them off.
+ */
 static bool
 is_fit(const RaftPeer *p)
 {
@@ -52,7 +57,7 @@ is_fit(const RaftPeer *p)
 		   s->reaches >= standing_of(cons.raft.self)->reaches;
 }
 
-/* The fit node with the highest priority above this node's, or NULL. */
+/* Returns the fit follower with the highest leader_priority above this node's, or NULL. */
 static const RaftPeer *
 favourite(void)
 {
@@ -65,7 +70,7 @@ favourite(void)
 	return best;
 }
 
-/* Writes wait until the successor has all of the log. */
+/* Is the follower p close enough to take over at once? Writes wait until the successor has all of the log. */
 static bool
 takes_over_quickly(const RaftPeer *p, uint64_t us)
 {

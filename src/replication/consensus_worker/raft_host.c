@@ -13,7 +13,8 @@
 #include "consensus_internal.h"
 #include "ipc/lwlock.h"
 
-static RaftProposal answered; /* to the last PROPOSE or TRANSFER */
+/* Raft's answer to the last RAFT_EV_PROPOSE or RAFT_EV_TRANSFER. */
+static RaftProposal answered;
 
 static void
 one_event(RaftEvent *e, Slice bytes, const MembershipAt *incoming)
@@ -30,7 +31,7 @@ one_event(RaftEvent *e, Slice bytes, const MembershipAt *incoming)
 	configuration_follow(incoming);
 }
 
-/* What the fetcher appended: raft has to know of it before anything else happens to the log. */
+/* Tells Raft of the log that the fetcher has appended. Raft has to know of it before anything else changes the log. */
 static void
 take_piece(void)
 {
@@ -42,7 +43,8 @@ take_piece(void)
 	if (!fetch_piece(&p))
 		return;
 	a.head.pos = p.pos;
-	a.head.end = a.head.commit = p.end; /* only committed log is fetched */
+	/* Only committed log is fetched. */
+	a.head.end = a.head.commit = p.end;
 	a.nterms = p.nterms;
 	memcpy(a.terms, p.terms, p.nterms * sizeof a.terms[0]);
 	if (p.has_config) {
@@ -132,7 +134,8 @@ consensus_propose(const Membership *m)
 	cons.proposed = *m;
 	answered = RAFT_NO_ANSWER;
 	consensus_event(&e, slice_of(NULL, 0), NULL);
-	cons.proposed.n = 0; /* addresses may change until raft proposes something by itself */
+	/* The proposal's addresses may be outdated by the time Raft proposes a change by itself. */
+	cons.proposed.n = 0;
 	return proposal_status(answered);
 }
 

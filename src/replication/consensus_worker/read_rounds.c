@@ -2,7 +2,7 @@
  * read_rounds.c - linearizable reads without a lease: ReadIndex (Ongaro's thesis, 6.4).
  *
  * A leader whose read lease has expired may have been replaced, so it must hear from a majority before it answers a
- * read. To let all waiting readers share that round trip, each takes a *ticket*, its number in the order of arrival
+ * read. To let all waiting readers share that round trip, each takes a ticket number in the order of arrival
  * (state/replstate_reads.c).
  *
  * The consensus worker, the process that runs Raft, starts a *round* by noting the newest ticket and the time. Once a
@@ -13,7 +13,8 @@
 #include "consensus_internal.h"
 #include "storage/chain.h"
 
-#define READ_ROUNDS 16 /* under way at once; later tickets join the newest round */
+/* The most ReadIndex rounds that run at once. Further readers join the newest round. */
+#define READ_ROUNDS 16
 
 static struct {
 	uint64_t ticket, us;
@@ -35,7 +36,7 @@ read_rounds_confirm(uint64_t until_us, uint64_t index)
 	replstate_reads_confirmed(ticket, chain_visible_end(index));
 }
 
-/* This node does not lead: position 0 tells all readers so. */
+/* Refuses all waiting readers, because this node does not lead. The position 0 tells them so. */
 static void
 refuse_all(void)
 {

@@ -22,7 +22,8 @@
 
 static struct {
 	uint64_t id, us;
-} heard[MEMBERSHIP_NODES_MAX]; /* by place in the configuration when it came; another's is overwritten */
+	/* When each member was last heard. An entry has the index that its member had in the configuration at that time. */
+} heard[MEMBERSHIP_NODES_MAX];
 
 void
 report_heard(uint64_t id)
@@ -42,7 +43,8 @@ report_heard_us(uint64_t id)
 	uint64_t newest = 0;
 
 	for (int i = 0; i < MEMBERSHIP_NODES_MAX;
-		 i++) /* it may have had another place in an earlier configuration */
+		 /* The member may have had another index in an earlier configuration. */
+		 i++)
 		if (heard[i].id == id && heard[i].us > newest)
 			newest = heard[i].us;
 	return newest;
@@ -99,7 +101,7 @@ show_peer(const Member *m, uint64_t us, ReplPeer *out)
 		memcpy(out->client_address, at.client_address, sizeof out->client_address);
 	}
 	snprintf(out->trouble, sizeof out->trouble, "%s", peers_trouble(m->incarnation));
-	/* It became a member while the connection stood already; raft is told of that in the next turn. */
+	/* The node became a member while it was already connected. Raft hears of that connection in the next iteration. */
 	if (out->state == REPL_DOWN && out->trouble[0] == '\0')
 		out->state = REPL_PROBE;
 	if (out->trouble[0] == '\0')
@@ -118,8 +120,8 @@ show_peer(const Member *m, uint64_t us, ReplPeer *out)
 }
 
 /*
- * How often the leader changed, and how long there was none. A leader is missed from its last message on: that is when
- * clients stopped being served, long before anybody called an election.
+ * Updates how often the leader has changed, and for how long there was none. That time counts from a leader's last
+ * message, when clients stopped being served, and not from the election.
  */
 static void
 follow_leaders(ReplView *v, uint64_t us)
@@ -133,11 +135,13 @@ follow_leaders(ReplView *v, uint64_t us)
 		term = r->vote.term;
 		v->leader_changes++;
 		if (gone)
-			patience_us = 0; /* its successor came sooner than an election timeout (rule R6) */
+			/* The successor of a dead leader came sooner than an election timeout (rule R6). */
+			patience_us = 0;
 	}
 	gone = r->leader_gone;
 	if (seen_us == 0 || (r->leader == r->self && self_term == term))
-		seen_us = newest = us; /* one that leads needs no messages */
+		/* A node that leads needs no messages to know of a leader. */
+		seen_us = newest = us;
 	else if (r->leader != 0)
 		newest = r->leader == r->self ? us : report_heard_us(r->leader);
 	self_term = r->leader == r->self ? term : 0;
@@ -148,7 +152,10 @@ follow_leaders(ReplView *v, uint64_t us)
 	v->leaderless_ms = (missed_us + (us > seen_us + patience_us ? us - seen_us : 0)) / 1000;
 }
 
-/* That is still true after a restart, when no leader may be there to tell how far behind this node is. */
+/*
+ * Has this node applied the configuration m, and is it a member there? That stays true after a restart, when no leader
+ * may be there to tell how far behind this node is.
+ */
 static bool
 is_applied_with_self(const MembershipAt *m)
 {
@@ -195,12 +202,15 @@ publish(uint64_t us)
 	compare_show(&v);
 	publish_standing(&v);
 	replstate_publish(&v);
-	/* That stays so if the others can no longer be reached, and thus no longer say it. */
+	/* was_removed stays set if the other nodes can no longer be reached to repeat their refusal. */
 	if (v.leader != 0 || leaderless_is_removed())
 		atomic_store(&nodestate()->was_removed, v.leader == 0);
 }
 
-/* Requests wait for these, so they cannot wait for the next view. */
+/*
+ * Publishes how far the other members have the log. Requests wait for these positions, so they are not delayed until
+ * the next view.
+ */
 static void
 publish_copies(void)
 {
@@ -220,7 +230,10 @@ publish_copies(void)
 	replstate_publish_copies(descending);
 }
 
-/* Changes when the state of a member does: kvctl chooses by it whom a backup is copied from. */
+/*
+ * Returns a hash of the members' states, so that a change is published at once. kvctl chooses the source of a backup by
+ * these states.
+ */
 static uint64_t
 states_of_members(void)
 {

@@ -10,8 +10,10 @@
 #include "common/config.h"
 #include "consensus_internal.h"
 
-#define RATE_LEAST_US UINT64_C(1000000) /* the time left is computed from at least so long a period */
-#define RATE_SPAN_US UINT64_C(30000000) /* and from at most twice this */
+/* The remaining time of a copy is estimated from at least this long a period. */
+#define RATE_LEAST_US UINT64_C(1000000)
+/* The remaining time of a copy is estimated from at most twice this period. */
+#define RATE_SPAN_US UINT64_C(30000000)
 
 /* The members' newest reports. */
 static struct {
@@ -19,7 +21,7 @@ static struct {
 	Standing standing;
 } reports[MEMBERSHIP_NODES_MAX];
 
-/* So many bytes of tables and log were missing at that time. */
+/* At the time `us`, this node lacked `missing` bytes of tables and log. */
 typedef struct Sample {
 	uint64_t us, missing;
 } Sample;
@@ -33,7 +35,10 @@ standing_leader_said(Lsn commit)
 	leader_commit = commit;
 }
 
-/* What is missing includes the log that is written meanwhile, so the estimate allows for the clients' writes. */
+/*
+ * Estimates the remaining time of this node's copy. Returns 0 if there is no estimate, and UINT64_MAX if the copy does
+ * not catch up. The missing bytes include the log that clients write meanwhile.
+ */
 static uint64_t
 time_left_ms(Sample now, bool begins)
 {
@@ -85,7 +90,8 @@ standing_examine(uint64_t us)
 	Standing s = { .phase = JOIN_WAITING, .priority = (uint8_t) config.leader_priority };
 	bool changed;
 
-	s.needs = cons.repairing ? 0 : wal_durable(); /* a repair discards this node's log */
+	/* A repair discards this node's log. */
+	s.needs = cons.repairing ? 0 : wal_durable();
 	for (int i = 0; i < cons.raft.npeers; i++)
 		s.reaches += cons.raft.peer[i].up && raft_is_voter(&cons.raft.config, cons.raft.peer[i].id);
 	if (fetch_active())

@@ -13,8 +13,10 @@
 #include "storage/level.h"
 
 typedef struct Survey {
-	uint32_t known;       /* the newest level that all members know; 0: one is not connected */
-	const Member *oldest; /* it knows no newer one; NULL: all know what this node knows */
+	/* The newest feature level that all members know, or 0 if a member is not connected. */
+	uint32_t known;
+	/* A member that knows no level above `known`, or NULL if all know the same levels as this node. */
+	const Member *oldest;
 	bool held;
 } Survey;
 

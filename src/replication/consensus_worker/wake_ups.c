@@ -26,9 +26,9 @@
 #define ENDLESS_US UINT64_C(3600000000)
 #define APPLY_BYTES 262144
 #define NO_READER_US UINT64_C(1000000)
-/* While readers come, the shared state changes only so often. */
+/* While readers keep coming, the shared state of readers is changed at most once in this time. */
 #define LOOK_US UINT64_C(100000)
-/* A follower is busy once commit has moved so many times without such a pause. */
+/* A follower is busy once the commit position has moved this many times without a pause of BUSY_PAUSE_US. */
 #define BUSY_COMMITS 64
 #define BUSY_PAUSE_US UINT64_C(100000)
 
@@ -56,7 +56,10 @@ is_busy(uint64_t us)
 	return shortcut_hook.endless ? stop_point_skips("busy-follower") : moves >= BUSY_COMMITS;
 }
 
-/* A learner acknowledges only what it has applied. The age of a stale read must not depend on earlier reads. */
+/*
+ * May this node defer applying the log? A learner may not, because it acknowledges only what it has applied. Nor may a
+ * node with stale reads, whose age must not depend on earlier reads.
+ */
 static bool
 may_be_late(void)
 {
@@ -84,7 +87,10 @@ is_busy_without_readers(uint64_t us)
 	return readers_state() == READERS_ABSENT;
 }
 
-/* Returns when the replay process has to be woken; UINT64_MAX: nothing waits for that. */
+/*
+ * Defers applying the log in batches while `late` is true. Returns when the replay process has to be woken, or
+ * UINT64_MAX if no log waits for that.
+ */
 static uint64_t
 pace_apply(bool late, uint64_t us)
 {
@@ -126,7 +132,10 @@ own_sync_matters(void)
 	return false;
 }
 
-/* True: a sync may have ended unnoticed, and matters now. */
+/*
+ * Chooses up to which position the end of a sync does not wake this worker. Returns true if a sync may have ended
+ * unnoticed, and matters now.
+ */
 static bool
 choose_quiet_syncs(void)
 {
@@ -155,7 +164,7 @@ wake_ups_hear(const RaftMsg *m)
 		readers_note();
 }
 
-/* ---- a turn */
+/* ---- each iteration */
 
 uint64_t
 wake_ups_tick(uint64_t us)

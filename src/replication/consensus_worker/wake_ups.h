@@ -3,21 +3,27 @@
  *
  * Waking a process for each sync and each commit costs CPU time. So a leader's consensus worker, the process that runs
  * Raft, is not woken for a sync that cannot commit anything, and a busy follower without readers applies the log in
- * batches. A *turn* is one iteration of the worker's event loop.
+ * batches.
  */
 #ifndef CONSENSUS_WORKER_WAKE_UPS_H
 #define CONSENSUS_WORKER_WAKE_UPS_H
 
 #include "replication/raft.h"
 
-/* How long work may wait at a follower without readers. */
+/* Returns how many microseconds a follower without readers may defer its work. */
 uint64_t wake_ups_delay_us(uint64_t heartbeat_us);
-/* In each turn, after commit has moved. Returns when the next turn is due, in microseconds. */
+/*
+ * Decides whether this follower defers applying the log. Call it in every iteration, after the commit position has
+ * moved. Returns when the next call is due, in microseconds.
+ */
 uint64_t wake_ups_tick(uint64_t us);
-/* For each message of Raft that leaves, and each that comes. */
+/*
+ * These two functions set and read the flag RAFT_URGENT. Call the first for each outgoing Raft message, and the second
+ * for each incoming one.
+ */
 void wake_ups_tell(RaftMsg *m);
 void wake_ups_hear(const RaftMsg *m);
-/* The last call before the worker sleeps. Returns when it has to wake up at the latest, in microseconds. */
+/* Call this last before the consensus worker sleeps. Returns when it has to wake up at the latest, in microseconds. */
 uint64_t wake_ups_before_sleep(void);
 
 #endif

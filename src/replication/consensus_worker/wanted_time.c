@@ -1,5 +1,5 @@
 /*
- * wanted_time.c - log time moves on for processes that wait for it, also while nobody writes.
+ * wanted_time.c - log time moves on for processes that wait for it, also while no client writes.
  *
  * Keys expire by *log time*, the highest time stamp in the log, so that all replicas agree. Without new records that
  * time stands still, and a process that waits for an expiry would not see it.
@@ -16,7 +16,7 @@
 #define RECORDS_APART_US 10000
 #define FOR_WAITING_MEMBER_MS 1000
 
-/* The leader's: by the members' places in the configuration. 0: none. */
+/* On a leader, the earliest log time that each member waits for, or 0. The index is that in the configuration. */
 static uint64_t wanted_by[MEMBERSHIP_NODES_MAX];
 
 void
@@ -47,7 +47,7 @@ tell_leader(uint64_t us)
 	return again_us;
 }
 
-/* The earliest time after `reached` that any node waits for; 0: none. */
+/* Returns the earliest log time after `reached` that any node waits for, or 0 if there is none. */
 static uint64_t
 earliest_after(uint64_t reached)
 {
@@ -58,7 +58,7 @@ earliest_after(uint64_t reached)
 	for (int i = 0; i < cons.current.members.n; i++)
 		if (wanted_by[i] > reached && (earliest == 0 || wanted_by[i] < earliest))
 			earliest = wanted_by[i];
-	/* Rule C18: the healthy members have to get further than the one that waits, also while nobody writes. */
+	/* Rule C18: the healthy members have to get further than the one that waits, even while no client writes. */
 	if (ailments_member_waits() && (earliest == 0 || earliest > reached + FOR_WAITING_MEMBER_MS))
 		earliest = reached + FOR_WAITING_MEMBER_MS;
 	return earliest;
@@ -67,12 +67,14 @@ earliest_after(uint64_t reached)
 static uint64_t
 move_time(uint64_t us)
 {
-	static uint64_t stamp, allowed_us; /* of the last TIME record, and when the next one may follow */
+	/* The log time of the last TIME record, and when the next record may follow. */
+	static uint64_t stamp, allowed_us;
 	static uint32_t generation;
 	uint64_t applied = kvstore_applied_time(), wanted, now;
 
 	if (generation != wal_generation())
-		stamp = 0; /* that record may have been cut off */
+		/* The last TIME record may have been truncated. */
+		stamp = 0;
 	generation = wal_generation();
 	wanted = earliest_after(stamp > applied ? stamp : applied);
 	if (wanted == 0)
@@ -83,7 +85,8 @@ move_time(uint64_t us)
 	if (us < allowed_us)
 		return allowed_us;
 	allowed_us = us + RECORDS_APART_US;
-	if (!wal_out_of_space() && kvstore_insert_time(generation, now) == ST_OK) /* else it is tried again */
+	/* After a failure, a later call tries again. */
+	if (!wal_out_of_space() && kvstore_insert_time(generation, now) == ST_OK)
 		stamp = now;
 	return allowed_us;
 }

@@ -1,9 +1,9 @@
 /*
  * announce.c - tells the other shards that the coordinator shard has new addresses.
  *
- * The coordinator shard, called "home" in the code, keeps the authoritative map of which shard owns which keys. The
- * others normally ask it for the map, which they cannot do once its addresses have changed. So its mapper process
- * sends them the map, and a backend of each leader stores it.
+ * The coordinator shard keeps the authoritative map of which shard owns which keys. The others normally ask it for the
+ * map, which they cannot do once its addresses have changed. So its mapper process sends them the map, and a backend of
+ * each leader stores it.
  */
 #include "mapper_internal.h"
 
@@ -64,7 +64,7 @@ announce_map(const Coordinator *h)
 	return st;
 }
 
-/* Only this shard's own home may replace its map. */
+/* Does the map `news` come from a coordinator that this shard's own map knows? No other sender may replace the map. */
 static bool
 is_from_coordinator(const Coordinator *own, const Coordinator *news)
 {

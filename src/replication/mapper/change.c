@@ -1,9 +1,9 @@
 /*
  * change.c - handles an operator's requests to add or remove shards, and to move data.
  *
- * The coordinator shard, called "home" in the code, keeps the authoritative map of which shard owns which keys. A
- * backend of its leader checks the request against that map, stores the change, and answers. The work itself may take
- * long, so the mapper processes of the shards carry it out afterwards.
+ * The coordinator shard keeps the authoritative map of which shard owns which keys. A backend of its leader checks the
+ * request against that map, stores the change, and answers. The work itself may take long, so the mapper processes of
+ * the shards carry it out afterwards.
  */
 #include <stdio.h>
 
@@ -18,9 +18,11 @@
 #include "storage/level.h"
 #include "storage/spread.h"
 
-#define SPREAD_MS 5000 /* a new map is everywhere after a second, if all are up */
+/* How long a request waits for the other shards to get a new map. That takes a second if all are up. */
+#define SPREAD_MS 5000
 #define SPREAD_NAP_US 100000
-#define FIRST_NAME "s1" /* of the cluster that was alone until now; else: */
+/* The name that a single cluster gets as the first shard. It gets FIRST_NAME_ELSE if the new shard has this name. */
+#define FIRST_NAME "s1"
 #define FIRST_NAME_ELSE "s0"
 
 static Status
@@ -36,10 +38,11 @@ none_yet(void)
 typedef struct Addition {
 	Slice name, addresses;
 	uint16_t weight, id;
-	bool is_current; /* the new shard is at feature level 5 */
+	/* The new shard is at feature level 5 or higher. */
+	bool is_current;
 } Addition;
 
-/* MapChange */
+/* A MapChange that adds the shard which the Addition in `arg` describes. */
 static Status
 add_shard(Coordinator *h, void *arg, bool *changed)
 {
@@ -61,7 +64,10 @@ take_weight(Slice text, uint16_t *weight)
 	return ST_OK;
 }
 
-/* Would it be one? *addresses: where its nodes are. */
+/*
+ * Asks the new cluster whether it could become a shard, without changing it. `addresses` gets the addresses of its
+ * nodes.
+ */
 static Status
 try_shard(const Coordinator *h, const Addition *a, Buf *addresses)
 {
@@ -75,7 +81,10 @@ try_shard(const Coordinator *h, const Addition *a, Buf *addresses)
 	return st == ST_OK ? ST_OK : status_prefix(ST_BAD_REQUEST, "this cannot become a shard");
 }
 
-/* Databases other than 0 need feature level 5 in all shards. */
+/*
+ * Checks that the new shard's feature level fits the use of Redis databases other than 0, which need level 5 in all
+ * shards.
+ */
 static Status
 check_release(Coordinator *h, Addition *a, const MapRequest *q)
 {
@@ -95,7 +104,7 @@ check_release(Coordinator *h, Addition *a, const MapRequest *q)
 	return check_database_clients(q->database_clients);
 }
 
-/* A cluster that was alone becomes the first shard, as it is. */
+/* Builds the first shard map, in which this cluster is the only shard. `other` is the name of the shard to be added. */
 static Status
 first_coordinator(Coordinator *h, Slice other)
 {
@@ -115,11 +124,13 @@ first_coordinator(Coordinator *h, Slice other)
 static Status
 found_first(Coordinator *h, int timeout_ms)
 {
-	static Ownership table; /* large */
+	/* This is too large for the stack. */
+	static Ownership table;
 	uint32_t generation = wal_generation();
 	uint64_t version = 0;
 	Coordinator old = { 0 };
-	Status st = map_load(&old, &version); /* a try that was cut off may have left one */
+	/* An interrupted attempt may have left a map. */
+	Status st = map_load(&old, &version);
 
 	coordinator_free(&old);
 	h->map.version = 1;
@@ -133,7 +144,7 @@ found_first(Coordinator *h, int timeout_ms)
 	return st;
 }
 
-/* What is true of the new shard after it was stored. */
+/* Sets up the new shard after it was stored in the map, and appends the answer for the operator. */
 static Status
 say_added(const Addition *a, int timeout_ms, Buf *text)
 {
@@ -174,7 +185,8 @@ add(const MapRequest *q, int timeout_ms, Buf *text)
 		st = buf_printf(text, "%.*s would be a shard", (int) a.name.len, (const char *) a.name.data);
 	} else if (st == ST_OK) {
 		if (first) {
-			st = coordinator_remove(&h, a.name, &changed); /* it was there for the question only */
+			/* The new shard was in this map only for the checks. */
+			st = coordinator_remove(&h, a.name, &changed);
 			h.last_shard = coordinator_id(&h.map);
 		}
 		if (st == ST_OK && first)
@@ -191,7 +203,7 @@ add(const MapRequest *q, int timeout_ms, Buf *text)
 
 /* ---- moves */
 
-/* "5" or "0-99". */
+/* Parses a hash slot such as "5", or a range of slots such as "0-99". */
 static Status
 take_slots(Slice text, Cut *start, Cut *end)
 {
@@ -263,7 +275,7 @@ move_range(Coordinator *h, const MapRequest *q)
 	return coordinator_move(h, &start, &end, to->id, 0);
 }
 
-/* All, one by its number, or those of some places. */
+/* Cancels the moves that the request selects: all of them, one by its number, or those that overlap a range. */
 static Status
 cancel(Coordinator *h, const MapRequest *q, bool *changed)
 {
@@ -284,7 +296,10 @@ cancel(Coordinator *h, const MapRequest *q, bool *changed)
 	return status_fail(ST_BAD_REQUEST, "no such move waits or is under way: see kvctl shard moves");
 }
 
-/* MapChange: arg has the moves that were planned, CoordinatorMove[]. Those that do not fit any more are left out. */
+/*
+ * A MapChange that queues the moves in `arg`, a Buf of CoordinatorMove[]. Moves that no longer fit the map are left
+ * out.
+ */
 static Status
 add_planned(Coordinator *h, void *arg, bool *changed)
 {
@@ -344,9 +359,9 @@ plan_moves(bool dry_run, bool force, int timeout_ms, Buf *text, size_t *planned)
 	return st;
 }
 
-/* ---- others */
+/* ---- other requests */
 
-/* MapChange: arg is the request. */
+/* A MapChange that carries out the MapRequest in `arg`. */
 static Status
 change(Coordinator *h, void *arg, bool *changed)
 {
@@ -371,7 +386,7 @@ change(Coordinator *h, void *arg, bool *changed)
 	}
 }
 
-/* Version of the map in an answer to STATUS: the first field of the second line. */
+/* Returns the map's version from an answer to STATUS, where it is the first field of the second line. */
 static uint64_t
 version_told(Slice status)
 {
@@ -383,7 +398,7 @@ version_told(Slice status)
 	return n;
 }
 
-/* Wait until shards first to end - 1 have this map, but not for long. */
+/* Waits up to SPREAD_MS until the shards with the indexes first to end - 1 have the map h. Returns whether they do. */
 static bool
 know(const Coordinator *h, size_t first, size_t end)
 {
@@ -406,17 +421,21 @@ know(const Coordinator *h, size_t first, size_t end)
 	return i >= end;
 }
 
-/* What is left after that sends nobody to a shard that was removed. */
+/* Once all shards have the map, none of them redirects a client to a shard that was removed. */
 bool
 all_know(const Coordinator *h)
 {
 	size_t n;
 
 	(void) shard_map_shards(&h->map, &n);
-	return know(h, 1, n); /* the home does */
+	/* The coordinator, at index 0, has the map already. */
+	return know(h, 1, n);
 }
 
-/* nodes: where the shard that was removed is. Clients may still ask it what became of their last writes. */
+/*
+ * Appends how long the removed shard at the addresses `nodes` should keep running. Clients may still ask it what became
+ * of their last writes.
+ */
 static Status
 say_until_when(Slice nodes, Buf *text)
 {
@@ -431,7 +450,7 @@ say_until_when(Slice nodes, Buf *text)
 		open == 1 ? "client" : "clients");
 }
 
-/* before: the map as it was. */
+/* Appends the answer to a request to remove a shard. `before` is the map before that request. */
 static Status
 say_removed(const Coordinator *h, const Coordinator *before, const MapRequest *q, Buf *text)
 {
@@ -456,7 +475,10 @@ say_removed(const Coordinator *h, const Coordinator *before, const MapRequest *q
 					  (int) q->name.len, (const char *) q->name.data);
 }
 
-/* The home is to be removed: does the next one have all that it needs? */
+/*
+ * If the request removes the coordinator, checks that its successor has the users and the rules, and sends it the
+ * joins.
+ */
 static Status
 check_heir(const Coordinator *h, const MapRequest *q)
 {
@@ -491,7 +513,8 @@ try_removal(const MapRequest *q, Buf *notes)
 			st = status_prefix(ST_BAD_REQUEST, "the shard cannot be emptied");
 		if (h.map.placement == PLACEMENT_HASHED || planned != ST_OK)
 			buf_clear(notes);
-		if (st == ST_OK && planned != ST_OK) /* the mapper plans again */
+		/* A failed plan does not refuse the removal, because the mapper plans again. */
+		if (st == ST_OK && planned != ST_OK)
 			st = buf_printf(
 				notes,
 				"Nothing moves yet (%s). If a shard is lost for good, kvctl shard remove NAME --force "
@@ -561,7 +584,7 @@ change_and_say(const MapRequest *q, int timeout_ms, Buf *text)
 	return st;
 }
 
-/* These requests are also for a server that is no shard yet. */
+/* Handles the requests about pins, spread rules and warnings, which also work on a server that is not a shard yet. */
 static Status
 about_prefixes(const MapRequest *q, Buf *text)
 {

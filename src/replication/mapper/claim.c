@@ -28,7 +28,8 @@
 
 #define NEW_COPY_FILE CLAIM_COPY_FILE ".new"
 
-static Buf checked_addresses; /* what the map said of this shard at the last check */
+/* This shard's addresses in the map at the last check. */
+static Buf checked_addresses;
 
 static void
 set_state(ClaimState state)
@@ -50,7 +51,7 @@ copy_file_says(const char *reason)
 	return says;
 }
 
-/* Why a node with CLAIM_COPY_FILE serves nothing, and what to do. */
+/* Returns a text that says why a node with CLAIM_COPY_FILE serves nothing, and what to do. */
 static const char *
 copy_reason(void)
 {
@@ -107,7 +108,10 @@ claim_is_checked(uint32_t generation)
 	return claim_state() == CLAIM_HOLDS && atomic_load(&nodestate()->claim_generation) == generation;
 }
 
-/* The original goes on writing. If this copy replaces it later, the shard goes back in time as by a restore. */
+/*
+ * This also creates CLAIM_RESTORED_FILE. The original continues to write, so if this copy replaces it later, the shard
+ * goes back in time as after a restore.
+ */
 Status
 claim_become_copy(const OriginalSearch *search)
 {
@@ -143,8 +147,9 @@ claim_check_unlisted(void)
 }
 
 /*
- * If the operator accepts the loss, the shard rejoins as if it had been restored from an empty backup. A stop may come
- * between any two steps. So the file to remove appears last, and until then its other name holds the shard back.
+ * Stops this node from serving, because its shard has lost its data. If the operator accepts the loss by removing
+ * CLAIM_COPY_FILE, the shard rejoins as if it had been restored from an empty backup. A crash may come between any two
+ * steps, so that file appears last, and until then NEW_COPY_FILE holds the shard back.
  */
 static Status
 become_lost(void)
@@ -186,7 +191,10 @@ remove_marker(const char *name)
 	return st == ST_OK ? fs_sync_dir(".") : st;
 }
 
-/* Until now, shard_addresses has also applied to each later map. */
+/*
+ * Ends a rejoin, and marks the setting shard_addresses as applied. Until now, that setting was also applied to each
+ * later map.
+ */
 static Status
 end_rejoin(void)
 {
@@ -212,8 +220,9 @@ rejoin(uint32_t generation, const Coordinator *h, uint16_t id, bool is_serving)
 }
 
 /*
- * An ordinary start. If this directory was copied long ago, only a newer map has the addresses of its original. And
- * only a newer map shows that this shard was given up, which it has to know before it acknowledges a write.
+ * Looks for this shard's original after an ordinary start, and asks one other shard for its map. If this directory was
+ * copied long ago, only a newer map has the original's addresses. And only a newer map shows that this shard was given
+ * up, which it has to know before it acknowledges a write.
  */
 static Status
 check_original(uint32_t generation, Coordinator *h, const ShardInfo *self)
@@ -254,7 +263,7 @@ check(uint32_t generation, Coordinator *h, const ShardInfo *self)
 	return check_original(generation, h, self);
 }
 
-/* Somebody who removes the file wants the check once more. */
+/* Makes the node check its claim again if an operator has removed CLAIM_COPY_FILE. */
 static Status
 look_at_copy_file(void)
 {
@@ -300,7 +309,7 @@ claim_check(uint32_t generation, uint16_t id)
 	return ST_OK;
 }
 
-/* The steps of become_lost() in reverse. */
+/* Removes the marker files, by the steps of become_lost() in reverse order. */
 static Status
 remove_all_markers(void)
 {

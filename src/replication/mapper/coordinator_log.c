@@ -2,8 +2,8 @@
  * coordinator_log.c - reads and changes this shard's stored copy of the shard map, and related system keys.
  *
  * They are written through the log, so all nodes of the shard have them. Backends and the mapper process may change
- * them at the same time, so a change is a compare-and-swap on the key's version. `Home` is the decoded map with its
- * pending moves (shard/coordinator.h).
+ * them at the same time, so a change is a compare-and-swap on the key's version. `Coordinator` is the decoded map with
+ * its pending moves (shard/coordinator.h).
  */
 #include "mapper_internal.h"
 
@@ -76,7 +76,7 @@ map_wish(uint64_t move)
 	return wish;
 }
 
-/* Has the write at `version` taken effect? */
+/* Returns OK if the conditional write of `key` at `version` has taken effect, and CONDITION_FAILED if it has not. */
 static Status
 look(Slice key, uint64_t version)
 {
@@ -102,7 +102,8 @@ system_key_store(uint32_t generation, Slice key, Slice value, uint64_t version, 
 	uint64_t at = 0;
 	Status st;
 
-	put_u64(expected, shard_version(version)); /* conditions name what clients see */
+	/* A condition names the version that clients see. */
+	put_u64(expected, shard_version(version));
 	op.expected = slice_of(expected, version == 0 ? 0 : sizeof expected);
 	st = op_encode(&body, &op);
 	if (st == ST_OK) {
@@ -118,8 +119,9 @@ system_key_store(uint32_t generation, Slice key, Slice value, uint64_t version, 
 }
 
 /*
- * The coordinator's own changes forget no move. A copy of its map may: a restored coordinator cannot learn of a move
- * whose two shards have gone back as well. For a shard that comes back, rejoin_decide() asserts this.
+ * Asserts in debug builds that the coordinator's own change h forgets no move. A copy of its map may forget one,
+ * because a restored coordinator cannot learn of a move whose two shards have gone back as well. For a rejoining shard,
+ * rejoin_decide() has the assertion.
  */
 static void
 assert_keeps_moves(const Coordinator *h, uint64_t version)
@@ -139,8 +141,8 @@ assert_keeps_moves(const Coordinator *h, uint64_t version)
 }
 
 /*
- * No node could start with a map that it cannot read, such as one whose ranges do not cover each place once.
- * The old map is still good, so a server refuses the change and continues.
+ * Refuses to store a map that cannot be decoded, such as one whose ranges do not cover each key once. No node could
+ * start with such a map. The old map is still good, so the server continues.
  */
 static Status
 check_before_store(const Coordinator *h, Slice bytes, uint64_t version)

@@ -3,11 +3,14 @@
  *
  * During a rolling upgrade, shards may differ in their *feature level*, the version of the formats that all their nodes
  * know. A shard below level 6 cannot read a shard map in which a range begins inside those databases. So the
- * coordinator shard ("home" in the code) asks every shard before it makes the first such range, and each new one later.
+ * coordinator shard asks every shard before it makes the first such range, and each new one later.
  */
 #include "mapper_internal.h"
 
-/* Only a shard at feature level 6 tells its rules. */
+/*
+ * Returns BAD_REQUEST unless the shard at these addresses is at feature level 6 or higher. Only such a shard answers
+ * the action RULES.
+ */
 static Status
 check_level(Slice name, Slice addresses)
 {

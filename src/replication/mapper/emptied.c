@@ -4,7 +4,7 @@
  * A shard that is restored from a backup may own a range of keys of which no shard has a copy any more. It then serves
  * the range as empty. That loss must not be silent. So once all members support it (feature level 7), the range is
  * first recorded in a system key, and kvctl doctor reports it. When an operator has restored the keys or accepts the
- * loss, the coordinator shard ("home" in the code) has the shards *dismiss* the range, which deletes the record.
+ * loss, the coordinator shard has the shards *dismiss* the range, which deletes the record.
  *
  * The value of EMPTIED_KEY (doc/dev/formats-ops.md) is u8 format 1, u64 the time of the oldest entry, and then the
  * start and the end of each range, each as u8 length and bytes.
@@ -46,7 +46,10 @@ next_cuts(Reader *r, Cut *start, Cut *end)
 		   cut_from_bytes(read_bytes(r, read_u8(r)), end) && reader_ok(r);
 }
 
-/* *ranges reads from *value, which has at least its head afterwards. */
+/*
+ * Loads the stored list of emptied ranges into *value, or an empty list if there is none. *ranges then reads its
+ * entries.
+ */
 static Status
 load(Buf *value, uint64_t *version, Reader *ranges)
 {
@@ -67,7 +70,10 @@ covers(const Cut *first, const Cut *last, const Cut *start, const Cut *end)
 		   (last->len == 0 || (end->len > 0 && slice_cmp(cut_slice(end), cut_slice(last)) <= 0));
 }
 
-/* Removes the ranges that lie within [first, last), counts them, and adds that range itself if `adds`. */
+/*
+ * Removes the stored ranges that lie within [first, last), and counts them in *removed. With `adds`, it then stores
+ * [first, last) itself.
+ */
 static Status
 rewrite(uint32_t generation, const Cut *first, const Cut *last, bool adds, uint32_t *removed)
 {
@@ -172,7 +178,10 @@ map_dismiss_emptied(Slice request, Buf *out)
 	return buf_append(out, count, sizeof count);
 }
 
-/* An older release refuses the request, and has noted no range. */
+/*
+ * Sends the request to dismiss emptied ranges to the shard s, and adds its answer to *count. An older release refuses
+ * the request, which is no error, because it records no such ranges.
+ */
 static Status
 dismiss_at(const ShardInfo *s, Slice request, uint32_t *count)
 {
@@ -209,7 +218,10 @@ emptied_check_removal(const ShardInfo *s)
 		(int) s->name.len, (const char *) s->name.data);
 }
 
-/* Keys with a prefix lie in all slots, so only a restore of everything fills a range of slots. */
+/*
+ * Has the requested shards dismiss their emptied ranges. With hashed keys, a request for only some keys dismisses
+ * nothing: keys with a prefix lie in all slots, so only a full restore refills a range of slots.
+ */
 static Status
 dismiss(const Coordinator *h, const MapRequest *q, Buf *request, Buf *text)
 {

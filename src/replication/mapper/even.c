@@ -7,14 +7,15 @@
  * separate them, unless the operator forces the rule.
  *
  * The plan comes with notes that tell the operator why the shards stay uneven. This runs in a backend or the mapper
- * process of the coordinator shard ("home" in the code).
+ * process of the coordinator shard.
  */
 #include "survey.h"
 
 #include "storage/level.h"
 #include "storage/spread.h"
 
-#define NOTED_BYTES 131072 /* a smaller piece that cannot be divided needs no explanation */
+/* An indivisible piece that is smaller than this is not explained to the operator. */
+#define NOTED_BYTES 131072
 #define NOTED_COMMANDS 8
 
 static Status
@@ -39,8 +40,9 @@ explain_veto(const SpreadRule *r, const Join *veto, Buf *notes)
 }
 
 /*
- * Programs may arrive after a rule, so each plan checks all rules again. The stored rule remains, since its keys may be
- * apart. But no more of them move, also if a shorter rule would spread them.
+ * Takes the rules that joins now contradict out of this plan. Programs may arrive after a rule, so each plan checks all
+ * rules again. The stored rule remains, since its keys may be apart. But no more of them move, even if a shorter rule
+ * would spread them.
  */
 static Status
 drop_vetoed(Survey *s, Buf *notes)
@@ -71,7 +73,7 @@ moves_any(const Survey *s, const SpreadRule *r)
 	return false;
 }
 
-/* An assumption is told and stored once its keys move, or if they are apart already. */
+/* Stores and reports the rules that this plan has assumed, if their keys move or are already in several shards. */
 static Status
 keep_assumed(const Survey *s, bool dry_run, Buf *notes)
 {
@@ -96,9 +98,12 @@ keep_assumed(const Survey *s, bool dry_run, Buf *notes)
 	return dry_run || !kvstore_level_allows(LEVEL_CHUNKS) ? ST_OK : rules_store(&s->stored, &rules);
 }
 
-/* ---- notes */
+/* ---- explanations for the operator */
 
-/* The commands for the advised prefixes that are not spread. leave: for those to leave, and those gathered. */
+/*
+ * Appends kvctl commands for the advised prefixes that are not spread yet. With `leave`, it covers instead the prefixes
+ * that need --force: those advised to leave, and those with a rule against spreading.
+ */
 static Status
 put_commands(const Survey *s, bool leave, Buf *notes, size_t *count)
 {
@@ -186,7 +191,10 @@ explain(const Coordinator *h, Survey *s, Buf *notes)
 	return t->obstacle != NULL ? explain_obstacle(h, s, notes) : ST_OK;
 }
 
-/* next: s->plan before it was made. Data that returns to a leaving shard gets its final one only in the next plan. */
+/*
+ * Checks the disk space for the plan that will follow this one, because data that returns to a leaving shard gets its
+ * final shard only then. `next` is a copy of s->plan from before the planning.
+ */
 static Status
 check_final_room(const Coordinator *h, const Survey *s, Together *next)
 {
@@ -200,7 +208,10 @@ check_final_room(const Coordinator *h, const Survey *s, Together *next)
 	return survey_check_room(h, next);
 }
 
-/* A removal is checked by a dry run. Once it has begun, a move waits for space at its target, and says so. */
+/*
+ * Makes the plan, and checks the disk space at its targets where necessary. A removal is checked by a dry run. Once it
+ * has begun, a move waits for space at its target, and says so.
+ */
 static Status
 plan_within_room(const Coordinator *h, Survey *s, bool dry_run)
 {

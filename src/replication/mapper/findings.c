@@ -21,7 +21,10 @@ typedef struct Lister {
 	void *arg;
 } Lister;
 
-/* A rule writes the text, and calls this. With f->of_cluster, the doctor shows the finding once for the shard. */
+/*
+ * Reports the finding f, whose text a check has filled in, with the command that fixes it. With f->of_cluster, the
+ * doctor shows it once for the shard.
+ */
 static void
 tell(const Lister *to, ChecklistFinding *f, const char *fix)
 {
@@ -93,7 +96,10 @@ no_range_is_emptied(const Lister *to, ChecklistFinding *f)
 	return st;
 }
 
-/* The texts of a former leader stay in its shared memory. */
+/*
+ * Reports a lost range that waits for its copy. Only a leader does, because a former leader's text stays in its shared
+ * memory.
+ */
 static Status
 no_salvage_waits(const Lister *to, ChecklistFinding *f)
 {
@@ -113,7 +119,8 @@ no_copy_is_kept(const Lister *to, ChecklistFinding *f)
 
 static const struct Rule {
 	Status (*run)(const Lister *to, ChecklistFinding *f);
-	bool is_for_doctor; /* false: the doctor looks for itself, which is more up to date */
+	/* This is false if kvctl doctor makes the check itself, which is more up to date. */
+	bool is_for_doctor;
 } rules[] = {
 	{ no_range_is_emptied, true }, { no_salvage_waits, true }, { no_shard_is_replaced, false },
 	{ all_shards_report, true },   { no_shard_strays, true },  { mapper_succeeds, true },
@@ -140,7 +147,10 @@ typedef struct Rows {
 	Status st;
 } Rows;
 
-/* A text may quote another node, or a key. */
+/*
+ * Appends a field of a table and the character `end`. Tabs and newlines become blanks, because a text may quote a key
+ * or another node.
+ */
 static Status
 put_field(const char *field, char end, Buf *text)
 {
@@ -149,7 +159,7 @@ put_field(const char *field, char end, Buf *text)
 	return buf_append(text, &end, 1);
 }
 
-/* ChecklistReport */
+/* A ChecklistReport that appends the finding as a row to the Rows in `arg`. */
 static void
 put_row(void *arg, const ChecklistFinding *f)
 {

@@ -2,14 +2,14 @@
  * first_start.c - tells the first start of a shard from a start after the loss of all its directories.
  *
  * Both begin with an empty directory, but a shard that has lost its data must not serve its keys as absent. So the
- * shard map, of which every shard has a copy, notes which shards have run (replication/first_start.h).
+ * shard map, of which every shard has a copy, records which shards have run (replication/first_start.h).
  *
  * If another shard's map or report shows that this shard has run, and its own map does not, its data is lost. The
  * leader checks that before it acts on either. With a new directory it also asks for the others' maps. Unless
  * wait_for_shards is set, it serves meanwhile, because the other shards may not exist yet.
  *
- * A release that does not know the notes drops them when it stores a map, and Home.checks_loss with them. A directory
- * with such a map cannot be new, so its shard neither waits nor counts as lost.
+ * A release that does not know these flags drops them when it stores a map, and Coordinator.checks_loss with them. A
+ * directory with such a map cannot be new, so its shard neither waits nor counts as lost.
  */
 #include <stdio.h>
 
@@ -19,9 +19,10 @@
 
 static bool listed;
 static FirstStart seen;
-/* A refusal may reach a client through others. */
+/* This shard's name for error messages, which may reach a client through other shards. */
 static char own_name[sizeof "shard " + SHARD_NAME_MAX] = "this shard";
-static bool has_answered[SHARD_ID_MAX + 1]; /* in the mapper */
+/* The mapper marks here, by shard id, which shards have sent their maps. */
+static bool has_answered[SHARD_ID_MAX + 1];
 
 void
 first_start_set_listed(void)
@@ -36,7 +37,10 @@ is_first_map(const Coordinator *h)
 	return h->map.version == COORDINATOR_FIRST_VERSION;
 }
 
-/* A shard waits for the coordinator's note, too. So each shard that has served knows that all others have run. */
+/*
+ * A shard also waits until the map says that the coordinator has run. So each shard that has served knows that all
+ * others have run.
+ */
 FirstStart
 first_start_of(const Coordinator *own, uint16_t id)
 {
@@ -51,7 +55,7 @@ first_start_of(const Coordinator *own, uint16_t id)
 	return FIRST_START_UNCONFIRMED;
 }
 
-/* A directory of an older feature level is not new. The level is 0 until the node knows it. */
+/* May this data directory be new? One of an older feature level is not. The level is 0 until the node knows it. */
 static bool
 may_be_new(void)
 {
@@ -116,9 +120,12 @@ first_start_serves(void)
 	return ST_OK;
 }
 
-/* ---- the notes in the map */
+/* ---- recording in the map which shards have run */
 
-/* The settings of a set that grew from one server name no other shard. */
+/*
+ * Does the map h record which shards have run? A set that grew from one server needs no such record, because its
+ * settings name no other shard.
+ */
 static bool
 takes_deltas(const Coordinator *h)
 {
@@ -134,7 +141,11 @@ first_start_note(Coordinator *h, uint16_t id, uint64_t version)
 	if (!takes_deltas(h) || id == coordinator_id(&h->map) || version == 0)
 		return false;
 	if (version ==
-		COORDINATOR_FIRST_VERSION) /* it needs a later map, which tells its directory from a new one */
+		/*
+		 * A shard with the first map needs a later one before it is recorded, to distinguish its directory from a new
+		 * one.
+		 */
+		COORDINATOR_FIRST_VERSION)
 		return is_first_map(h);
 	changed = coordinator_set_has_run(h, id);
 	(void) shard_map_shards(&h->map, &n);
@@ -160,7 +171,10 @@ first_start_accept(Coordinator *own, uint16_t id)
 
 /* ---- signs of a loss */
 
-/* Shard `id` has a note in some map. Must another directory of the coordinator have made it? */
+/*
+ * Some map says that the shard `id` has run. Does this coordinator's map lack that fact, so that another directory of
+ * the coordinator must have recorded it?
+ */
 static bool
 lacks_note(const Coordinator *coordinator, uint16_t id)
 {
@@ -178,7 +192,8 @@ first_start_shows_loss(const Coordinator *own, uint16_t id, const Coordinator *o
 	if (!own->checks_loss || coordinator_has_run(own, id) || other->map.version <= COORDINATOR_FIRST_VERSION)
 		return false;
 	if (id !=
-		coordinator_id(&own->map)) /* a removed shard has no note any more, and others have its first range */
+		/* A removed shard has no has_run flag any more, and other shards have its first range. */
+		coordinator_id(&own->map))
 		return is_first_map(own) && (coordinator_has_run(other, id) || coordinator_shard(other, id) == NULL);
 	for (size_t i = 0; i < n; i++)
 		if (coordinator_shards(other)[i].has_run && lacks_note(own, s[i].id))
@@ -186,7 +201,10 @@ first_start_shows_loss(const Coordinator *own, uint16_t id, const Coordinator *o
 	return is_first_map(own);
 }
 
-/* The write fails if the log has a later map than `own`. */
+/*
+ * Stores in this shard's map that the shard has lost its data, and then returns STARTING. The write fails if the log
+ * has a later map than `own`.
+ */
 static Status
 mark_lost(uint32_t generation, uint16_t id, Coordinator *own, uint64_t version)
 {
@@ -213,7 +231,7 @@ first_start_compare(uint32_t generation, uint16_t id, const Coordinator *other)
 	return st;
 }
 
-/* A refusal also keeps the reporter from replacing its users with those of an empty directory. */
+/* A refusal here also keeps the reporting shard from replacing its users with those of this empty directory. */
 Status
 first_start_check_report(Coordinator *own, uint64_t version, const Reporter *from)
 {

@@ -9,7 +9,7 @@
  * process finds nothing left to move. If the rule lets commands such as MSET run per shard (*independent*), that lasts
  * until then, because the keys may still be apart.
  *
- * It runs in a backend or the mapper of the coordinator shard, which the code calls "home".
+ * It runs in a backend or the mapper of the coordinator shard.
  */
 #include "survey.h"
 
@@ -25,7 +25,10 @@ main_shard(const Together *t, Pieces among, PieceKind least)
 	return pieces_main_shard(among, least, t->shards, t->n_shards);
 }
 
-/* The shard of a neighbour that stays. Without one, that of the rest, or else the one that has most of the keys. */
+/*
+ * Chooses the shard in which the pieces `under` are gathered: that of an adjacent piece which stays. Without one, it is
+ * the shard of the keys that have no rule, or else the one with most of the pieces' bytes.
+ */
 static uint16_t
 neighbours_shard(const Together *t, Pieces under)
 {
@@ -43,7 +46,10 @@ neighbours_shard(const Together *t, Pieces under)
 	return of_rest != 0 ? of_rest : main_shard(t, under, PIECE_SPREAD);
 }
 
-/* to 0: to the neighbours. A piece of an older shard may reach over the prefix. */
+/*
+ * Assigns all keys with the prefix to the shard `to`, or to their neighbours' shard if `to` is 0. A piece from a shard
+ * of an older release may extend beyond the prefix, and is trimmed.
+ */
 static void
 plan_prefix(Together *t, const Cut *prefix, uint16_t to)
 {
@@ -61,7 +67,10 @@ plan_prefix(Together *t, const Cut *prefix, uint16_t to)
 	}
 }
 
-/* database -1: in all. */
+/*
+ * Assigns the keys that are not spread to the shard that has most of those without a rule. Database -1 means all
+ * databases.
+ */
 static void
 plan_rest(Together *t, int database)
 {
@@ -76,7 +85,10 @@ plan_rest(Together *t, int database)
 
 /* ---- rules */
 
-/* The new rule replaces those under it. But keys stay independent for as long as they may be apart. */
+/*
+ * Sets a rule that replaces those under its prefix. But keys stay independent for as long as they may be in several
+ * shards.
+ */
 static Status
 set_rule(SpreadRules *rules, const Cut *prefix, SpreadState state)
 {
@@ -115,7 +127,7 @@ moves_under(const Cut *prefix)
 
 /* ---- requests */
 
-/* MapChange: arg is CoordinatorMoves. */
+/* A MapChange that cancels the moves which the CoordinatorMoves in `which` selects. */
 static Status
 cancel_moves(Coordinator *h, void *which, bool *changed)
 {
@@ -123,7 +135,10 @@ cancel_moves(Coordinator *h, void *which, bool *changed)
 	return ST_OK;
 }
 
-/* For a prefix without keys. It is probably mistyped, unless it has a rule. */
+/*
+ * Refuses to gather a prefix that has no keys, because it is probably mistyped. A rule under that prefix, or --force,
+ * allows it.
+ */
 static Status
 check_has_rule(const Survey *s, const RuleRequest *r)
 {
@@ -147,7 +162,7 @@ has_keys_or_moves(Pieces under)
 	return false;
 }
 
-/* With hashed keys, or without shards, only the rule changes. */
+/* Gathers a prefix by only changing its rule, which is all there is to do with hashed keys or without shards. */
 static Status
 end_rule(Survey *s, const RuleRequest *r, Buf *text)
 {
@@ -185,7 +200,10 @@ plan_request(Coordinator *h, Survey *s, const RuleRequest *r, uint16_t to)
 	return together_add_moves(&s->plan, 0, h);
 }
 
-/* Moves that still spread the prefix are cancelled, and the mapper plans once they have ended. */
+/*
+ * Plans and queues the moves that gather the requested keys. Moves that are still spreading the prefix are cancelled
+ * instead, and the mapper plans once they have ended.
+ */
 static Status
 move_keys(Coordinator *h, Survey *s, const RuleRequest *r, uint16_t to, Buf *text)
 {
@@ -214,7 +232,7 @@ move_keys(Coordinator *h, Survey *s, const RuleRequest *r, uint16_t to, Buf *tex
 								: buf_printf(text, "the keys are there already: nothing has to move");
 }
 
-/* Will the shard have all keys of the family once it has the prefix? */
+/* Will the shard `to` have all keys that begin with `family`, once it has got `prefix`? */
 static bool
 ends_up_at(const Coordinator *h, const Cut *family, const Cut *prefix, uint16_t to)
 {

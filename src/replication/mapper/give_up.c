@@ -1,22 +1,23 @@
 /*
  * give_up.c - kvctl shard remove --force: the remaining shards continue without those that are lost.
  *
- * If a shard is gone for good, nobody serves its keys until another shard takes its ranges. The coordinator shard,
- * called "home" in the code, keeps the authoritative map of which shard owns which keys.
+ * If a shard is gone for good, no shard serves its keys until another shard takes its ranges. The coordinator shard
+ * keeps the authoritative map of which shard owns which keys.
  *
- * A backend of the home's leader does all of it, in this order. After a stop at any point, the command can be repeated.
+ * A backend of the coordinator's leader does all of it, in this order. After a stop at any point, the command can be
+ * repeated.
  *
  *   1. It makes sure that the lost shards do not run, and that all others answer.
  *   2. The map gives the lost shards no share, so no further move to them begins.
  *   3. Each other shard ends its moves with them, and reports the ranges that it owns. Only now is the loss certain.
- *   4. The home takes those ranges empty, by a move number above all that were given. But where a shard still keeps
- *      its copy from a move, the home fetches (*salvages*) that after step 5.
+ *   4. The coordinator takes those ranges empty, by a move number above all that were given. But where a shard still
+ *      keeps its copy from a move, the coordinator fetches that copy after step 5.
  *   5. The lost shards leave the map. One that returns finds itself unlisted, and serves nothing.
  *
- * The home takes the ranges itself, because its log then decides between two such commands that run at once.
+ * The coordinator takes the ranges itself, because its log then decides between two such commands that run at once.
  *
- * PART WITH, little-endian (doc/dev/protocol.md): u8 1 only to ask, then the home's map, in which the lost shards are
- * marked. The answer is the highest shard id in the own map (u16), the shard's version (u64), and the table.
+ * PART WITH, little-endian (doc/dev/protocol.md): u8 1 only to ask, then the coordinator's map, in which the lost
+ * shards are marked. The answer is the highest shard id in the own map (u16), the shard's version (u64), and the table.
  */
 #include <stdlib.h>
 
@@ -35,14 +36,19 @@
 #define ANSWER_MS 6000
 #define NAME(s) (int) (s)->name.len, (const char *) (s)->name.data
 
-static Ownership table; /* large */
+/* This is too large for the stack. */
+static Ownership table;
 
-/* What the remaining shards have told. */
+/* What the remaining shards have told the coordinator while it gives up the lost ones. */
 typedef struct Remains {
-	Coordinator known;    /* the working copy, with the marks */
-	ARRAY_OF(Cut) copies; /* the start and the end of each copy that one of them keeps */
-	uint16_t waiting;     /* one that waits for a copy, which a lost shard may have had */
-	uint64_t highest;     /* of their versions */
+	/* A working copy of the map, in which the lost shards are marked. */
+	Coordinator known;
+	/* The start and the end of each copy of a range that a remaining shard keeps. */
+	ARRAY_OF(Cut) copies;
+	/* A shard that waits for the copy of a range, which a lost shard may have had. It is 0 if none waits. */
+	uint16_t waiting;
+	/* The highest version that a remaining shard has reached. */
+	uint64_t highest;
 } Remains;
 
 /* ---- each shard that remains */
@@ -99,7 +105,7 @@ map_part_with(Slice request, int timeout_ms, Buf *out)
 	return ownership_encode_ranges(own_table(), out);
 }
 
-/* ---- the home: which shards are lost */
+/* ---- the coordinator: which shards are lost */
 
 static Status
 mark_lost(Coordinator *h, Slice names)
@@ -143,7 +149,7 @@ check_not_running(const ShardInfo *s)
 	return ST_OK;
 }
 
-/* ---- the home: which ranges are lost */
+/* ---- the coordinator: which ranges are lost */
 
 static Status
 decode_table(const Buf *answer)
@@ -179,7 +185,10 @@ ask_for_table(const Coordinator *h, const ShardInfo *s, Slice request, int timeo
 	return ST_OK;
 }
 
-/* tables: an answer to PART WITH for each shard of h, or nothing. */
+/*
+ * Calls `learn` with the table of ranges of each shard of h. tables[i] is that shard's answer to PART WITH, or is
+ * empty.
+ */
 static Status
 learn_from(Coordinator *h, const Buf *tables, Status (*learn)(Coordinator *h, const Ownership *o))
 {
@@ -199,7 +208,10 @@ learn_from(Coordinator *h, const Buf *tables, Status (*learn)(Coordinator *h, co
 	return ST_OK;
 }
 
-/* After ask_for_table(). Below feature level 7, the mover of an older node would not salvage. */
+/*
+ * Adds the kept copies and the version from an answer of ask_for_table() to r. Below feature level 7 copies are
+ * ignored, because the mover of an older node would not fetch them.
+ */
 static Status
 note_copies(Remains *r, const Buf *answer)
 {
@@ -216,7 +228,10 @@ note_copies(Remains *r, const Buf *answer)
 	return ST_OK;
 }
 
-/* Afterwards r->known shows which ranges the lost shards have. */
+/*
+ * Has all remaining shards end their moves with the lost ones, unless only_ask is set, and collects their tables.
+ * Afterwards r->known shows which ranges the lost shards have.
+ */
 static Status
 ask_remaining(Remains *r, bool only_ask, int timeout_ms)
 {
@@ -249,7 +264,10 @@ ask_remaining(Remains *r, bool only_ask, int timeout_ms)
 	return st;
 }
 
-/* A part of a lost range, of which some shard has a copy either wholly or not at all. Zero it before the first call. */
+/*
+ * A part of a lost range, of which some shard has a copy either wholly or not at all. Zero it before the first call of
+ * next_piece().
+ */
 typedef struct LostPiece {
 	size_t at;
 	uint16_t shard;
@@ -279,7 +297,10 @@ next_piece(const Remains *r, LostPiece *p)
 	return true;
 }
 
-/* Appends nothing if there is no such piece. */
+/*
+ * Appends a sentence that lists the lost pieces with a copy, or those without one, and counts them. It appends nothing
+ * if there is no such piece.
+ */
 static Status
 put_pieces(const Remains *r, bool has_copy, Buf *text, size_t *count)
 {
@@ -327,14 +348,16 @@ put_loss(const Remains *r, const MapRequest *q, Buf *text)
 					  NAME(shard_map_shard(m, map_self())));
 }
 
-/* ---- the home: the changes */
+/* ---- the coordinator: the changes */
 
 typedef struct Parting {
-	Coordinator *known; /* the working copy, with the marks */
-	uint64_t move;      /* by which the home takes the ranges */
+	/* A working copy of the map, in which the lost shards are marked. */
+	Coordinator *known;
+	/* The move number with which the coordinator takes the lost ranges. */
+	uint64_t move;
 } Parting;
 
-/* MapChange */
+/* A MapChange that sets the weights of the lost shards to 0, and cancels their moves. */
 static Status
 close_shards(Coordinator *h, void *arg, bool *changed)
 {
@@ -351,7 +374,7 @@ close_shards(Coordinator *h, void *arg, bool *changed)
 	return ST_OK;
 }
 
-/* MapChange */
+/* A MapChange that reserves a move number above all that were given, and puts it into the Parting in `arg`. */
 static Status
 reserve_number(Coordinator *h, void *arg, bool *changed)
 {
@@ -370,7 +393,10 @@ range_at(const Cut *place)
 	return o->range[ownership_at(o, place)];
 }
 
-/* COMING wakes the mover, whose own attempt may overtake this one. Then the WIPE has done nothing. */
+/*
+ * Makes this shard own the range of s, without any data. COMING wakes the mover, whose own attempt may overtake this
+ * one. The WIPE then has no effect, and the steps are repeated.
+ */
 static Status
 take_empty(MoveStep *s, int timeout_ms)
 {
@@ -396,7 +422,10 @@ take_empty(MoveStep *s, int timeout_ms)
 					   OWNERSHIP_RANGES_MAX);
 }
 
-/* After a stop, the range may be salvaged already. This shard's own copy counts, too (range_is_salvaged()). */
+/*
+ * Marks the range of s as one that the mover has to fetch from a kept copy, which may be this shard's own
+ * (range_is_salvaged()). An interrupted command may have done that already.
+ */
 static Status
 take_for_salvage(MoveStep *s, int timeout_ms)
 {
@@ -423,7 +452,8 @@ take_ranges(const Remains *r, uint64_t move, int timeout_ms)
 		MoveStep s = { .other = p.shard, .move = move, .start = p.start, .end = p.end };
 
 		if (s.end.len == 0 && !r->known.grew && range_at(&s.start).state == RANGE_NONE)
-			KV_TRY(check_databases()); /* as for a move: it would wipe what an older release has left there */
+			/* As in a move, taking the range would wipe the databases that an older release has left here. */
+			KV_TRY(check_databases());
 		if (is_first)
 			KV_TRY(map_raise_versions(wal_generation(), &r->known, r->highest));
 		KV_TRY(p.has_copy ? take_for_salvage(&s, timeout_ms) : take_empty(&s, timeout_ms));
@@ -431,7 +461,7 @@ take_ranges(const Remains *r, uint64_t move, int timeout_ms)
 	return ST_OK;
 }
 
-/* MapChange */
+/* A MapChange that gives the ranges of the lost shards to the coordinator, and removes those shards from the map. */
 static Status
 remove_shards(Coordinator *h, void *arg, bool *changed)
 {
@@ -462,7 +492,7 @@ remove_shards(Coordinator *h, void *arg, bool *changed)
 	return ST_OK;
 }
 
-/* The working copy is made again, from the map that allows no further move. */
+/* Gives the lost shards up. The working copy is loaded again once the stored map allows no further move to them. */
 static Status
 carry_out(Remains *r, Slice names, int timeout_ms, Coordinator *stored)
 {
@@ -512,7 +542,8 @@ give_up_shards(const MapRequest *q, int timeout_ms, Buf *text)
 		st = put_loss(&r, q, text);
 	if (st == ST_OK && !q->dry_run) {
 		elog(LOG_LEVEL_WARNING, "%.*s", (int) (text->len - at), (const char *) text->data + at);
-		(void) all_know(&stored); /* so that the next request finds the new owner at any node */
+		/* This lets the next request find the new owner at any node. */
+		(void) all_know(&stored);
 	}
 	coordinator_free(&r.known);
 	buf_free(&r.copies.buf);

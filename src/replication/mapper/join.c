@@ -1,8 +1,8 @@
 /*
  * join.c - adds an empty cluster to a set of shards.
  *
- * For kvctl shard add, the coordinator shard ("home" in the code) sends its shard map to the new cluster's leader. That
- * leader stores the map and *founds* the shard, which owns no range yet. The coordinator then notes that in the map.
+ * For kvctl shard add, the coordinator shard sends its shard map to the new cluster's leader. That leader stores the
+ * map and *founds* the shard, which owns no range yet. The coordinator then notes that in the map.
  *
  * The two have separate logs, so a failure may come in between. The coordinator therefore repeats its request, and a
  * cluster that is this shard already answers with success. The request, little-endian (doc/dev/protocol.md):
@@ -37,7 +37,7 @@ join_ask(ShardLink *l, const Coordinator *h, const ShardInfo *s, bool dry_run, B
 	return st;
 }
 
-/* MapChange */
+/* A MapChange that marks the shard whose id is in `arg` as founded. */
 static Status
 note_founded(Coordinator *h, void *arg, bool *changed)
 {
@@ -73,7 +73,7 @@ join_found(uint16_t id, int timeout_ms)
 
 /* ---- the new shard's side */
 
-/* Is there any key from this keyspace to that one? */
+/* Sets *any to whether there is a key in the keyspaces `from` to `to`. */
 static Status
 has_keys(uint8_t from, uint8_t to, bool *any)
 {
@@ -90,7 +90,8 @@ has_keys(uint8_t from, uint8_t to, bool *any)
 		kvstore_scan_close(sc);
 	}
 	kvstore_end_read();
-	*any = st == ST_OK || st == ST_BUSY; /* so many deleted keys are as good as one */
+	/* BUSY means that the scan has met very many deleted keys, which counts as having keys. */
+	*any = st == ST_OK || st == ST_BUSY;
 	return *any || st == ST_NOT_FOUND ? ST_OK : st;
 }
 
@@ -113,7 +114,10 @@ check_databases(void)
 	return ST_OK;
 }
 
-/* A node that cannot tell, such as one of an older release, must not keep the cluster from growing. */
+/*
+ * Returns how many clients of the node at this address have selected a database other than 0. A node that cannot tell,
+ * such as one of an older release, counts as 0, so that it does not keep the cluster from growing.
+ */
 static uint32_t
 database_clients_at(const char *address)
 {
@@ -169,7 +173,8 @@ map_encode_first(const ShardMap *m, Buf *out)
 	Buf nodes = { 0 };
 	Status st;
 
-	if (m->placement == PLACEMENT_HASHED && s->addresses.len > 0) /* by the list `shards` */
+	/* Hashed shards with addresses come from the list in the setting `shards`. */
+	if (m->placement == PLACEMENT_HASHED && s->addresses.len > 0)
 		return first_start_encode_map(m, out);
 	st = s->addresses.len > 0 ? buf_set(&nodes, s->addresses) : own_nodes(s->addresses, &nodes);
 	if (st == ST_OK)
@@ -192,7 +197,7 @@ check_empty(void)
 			   : ST_OK;
 }
 
-/* It belongs to a set: is it the one that asks, and this the shard that is meant? */
+/* For a cluster that is a shard already, returns BAD_REQUEST unless it is the shard `id` of the set that asks. */
 static Status
 check_same(const Coordinator *asking, uint16_t id)
 {
@@ -220,11 +225,13 @@ check_same(const Coordinator *asking, uint16_t id)
 static Status
 found(const Coordinator *h, uint16_t id, int timeout_ms)
 {
-	static Ownership table; /* large */
+	/* This is too large for the stack. */
+	static Ownership table;
 	uint32_t generation = wal_generation();
 	uint64_t version = 0;
 	Coordinator old = { 0 };
-	Status st = map_load(&old, &version); /* a try that was cut off may have left one */
+	/* An interrupted attempt may have left a map. */
+	Status st = map_load(&old, &version);
 
 	coordinator_free(&old);
 	if (st == ST_OK || st == ST_NOT_FOUND)

@@ -19,22 +19,32 @@
 #include "storage/level.h"
 #include "storage/shard.h"
 
-/* A healthy member has a step after a round trip, and its leader publishes that a moment later. */
+/*
+ * How long the removal of a shard waits for members to confirm a range. A healthy member has it after a round trip, and
+ * its leader publishes that a moment later.
+ */
 #define REMOVAL_WAIT_MS 2000
 #define NAP_US 50000
-#define LASTS_NS (15 * SECOND_NS) /* so long, a member may be restarting or catching up */
+/* A kept copy is reported only after this time, during which a member may be restarting or catching up. */
+#define LASTS_NS (15 * SECOND_NS)
 
-/* Zero-initialise, except for the first two fields. */
+/*
+ * The state of asking other shards whether their members have certain ranges. Set the first two fields, and zero the
+ * rest.
+ */
 typedef struct Inquiry {
 	const Coordinator *map;
 	MemberLack tolerated;
-	uint16_t asked; /* the shard whose answer is in `owner` */
+	/* The shard whose answer is in the variable `owner`. */
+	uint16_t asked;
 	Status answered;
 	bool is_silent[SHARD_ID_MAX + 1];
-	char why[STATUS_DETAIL_MAX]; /* the last range that was not safe */
+	/* Why the last range that was found unsafe is so. */
+	char why[STATUS_DETAIL_MAX];
 } Inquiry;
 
-static ShardTable owner; /* large */
+/* The answer of the shard that was asked last. It is too large for the stack. */
+static ShardTable owner;
 
 static bool
 has_range(const Ownership *o, const Cut *first, const Cut *last, uint64_t move)
@@ -53,7 +63,10 @@ has_range(const Ownership *o, const Cut *first, const Cut *last, uint64_t move)
 	return true;
 }
 
-/* RangeIsSafe. An older release neither answers nor salvages, so a copy would be of no use to it. */
+/*
+ * A RangeIsSafe that asks the shard `id`, with the Inquiry in `arg`. A shard of an older release counts as safe,
+ * because it would never fetch a kept copy.
+ */
 static bool
 is_safe(void *arg, uint16_t id, const Cut *start, const Cut *end, uint64_t move)
 {
@@ -103,7 +116,8 @@ kept_clean_up(uint32_t generation, const Coordinator *h)
 	MoveStep s;
 
 	for (uint32_t left = shard_table(&number)->n; left > 0; left--) {
-		static Ownership table; /* the question about this shard would replace the process's copy */
+		/* A copy is needed, because asking for this shard's own table would replace the process's cached one. */
+		static Ownership table;
 
 		table = *shard_table(&number);
 		if (!shard_clean_up(&table, &h->map, is_safe, &q, &s))
@@ -114,7 +128,10 @@ kept_clean_up(uint32_t generation, const Coordinator *h)
 	return ST_OK;
 }
 
-/* The first range from number i on that is kept, and begins before `end`. o->n: there is none. */
+/*
+ * Returns the index of the first range from i on whose copy is kept and that begins before `end`, or o->n if there is
+ * none.
+ */
 static uint32_t
 next_kept(const Ownership *o, uint32_t i, const Cut *end)
 {
@@ -149,7 +166,10 @@ kept_check_return(const Coordinator *h, const Cut *start, const Cut *end)
 	return check_spare(h, shard_table(&number), start, end);
 }
 
-/* The silent shard `s` may keep the only copy of a range, so each shard with keys has to show that it needs none. */
+/*
+ * Checks whether the shard s may be removed although it does not answer. It may keep the only copy of a range, so each
+ * shard with keys has to show that it needs none.
+ */
 static Status
 check_unneeded(const Coordinator *h, const ShardInfo *s)
 {
@@ -174,7 +194,8 @@ check_unneeded(const Coordinator *h, const ShardInfo *s)
 Status
 kept_check_removal(const Coordinator *h, const ShardInfo *s)
 {
-	static ShardTable leaving; /* large */
+	/* This is too large for the stack. */
+	static ShardTable leaving;
 	uint64_t until = clock_mono_ns() + REMOVAL_WAIT_MS * MS_NS;
 	const Cut all = { 0 };
 	Status st;

@@ -1,8 +1,8 @@
 /*
  * mapper.c - the process that keeps the map of shards up to date.
  *
- * Each node needs the map to route requests. The coordinator shard, called "home" in the code, keeps the
- * authoritative map of which shard owns which keys.
+ * Each node needs the map to route requests. The coordinator shard keeps the authoritative map of which shard owns
+ * which keys.
  *
  * On each shard's leader, this process reports the shard's ranges and addresses to the coordinator about once a second,
  * or less often if there are many shards. It writes any newer map from the answer to its own log, so that all nodes of
@@ -21,17 +21,22 @@
 #include "storage/joined.h"
 #include "storage/spread.h"
 
-#define PAUSE_US 1000000 /* between two reports, ... */
-/* ... and so much more for each shard: the home is asked 200 times a second at most. */
+/* The basic pause between two reports to the coordinator. */
+#define PAUSE_US 1000000
+/* Each shard of the map adds this much to the pause, so the coordinator gets at most about 200 reports a second. */
 #define PAUSE_SHARD_US 5000
-#define HURRY_US 100000                  /* somebody is in a hurry: not more often than that */
-#define LEAVE_NS UINT64_C(1000000000)    /* between two plans: for a shard that leaves, ... */
-#define BALANCE_NS UINT64_C(60000000000) /* ... and for the setting rebalance */
+/* The shortest interval between two iterations, however often mapper_hurry() is called. */
+#define HURRY_US 100000
+/* The interval between two plans while a shard is being emptied. */
+#define LEAVE_NS UINT64_C(1000000000)
+/* The interval between two plans for the setting rebalance. */
+#define BALANCE_NS UINT64_C(60000000000)
 #define COMPLAIN_NS UINT64_C(60000000000)
 
 static ShardLink coordinator_link = SHARD_LINK_CLOSED;
 static Buf report;
-static uint32_t heard_generation; /* the home has taken a report of this leader */
+/* The generation of this leader in which the coordinator has taken its report. */
+static uint32_t heard_generation;
 
 void
 mapper_hurry(void)
@@ -45,7 +50,7 @@ mapper_report_again(void)
 	heard_generation = 0;
 }
 
-/* A trouble that lasts is told once a minute. */
+/* Records a failure of the mapper for kvctl doctor, and logs it at most once a minute. */
 static void
 complain(const char *what)
 {
@@ -61,7 +66,7 @@ complain(const char *what)
 	elog(LOG_LEVEL_WARNING, "%s: %s; trying again", what, why);
 }
 
-/* Half as long to half as long again, so that shards do not ask at the same time. */
+/* Returns a random time between 0.5 and 1.5 times `us`, so that shards do not ask at the same time. */
 static uint64_t
 with_jitter(uint64_t us)
 {
@@ -72,7 +77,7 @@ with_jitter(uint64_t us)
 	return us / 2 + random % us;
 }
 
-/* Put a newer map into this shard's log. *home: who keeps it. */
+/* Stores the newer map `news` in this shard's log. *coordinator gets the id of the coordinator in that map. */
 static Status
 learn(uint32_t generation, const Coordinator *own, uint16_t self, Slice news, uint64_t version,
 	  uint16_t *coordinator)
@@ -95,8 +100,8 @@ learn(uint32_t generation, const Coordinator *own, uint16_t self, Slice news, ui
 }
 
 /*
- * Whom to tell: the home. If it is not reached the others are asked in turn, as the home may be another one by now. All
- * give newer maps.
+ * Returns the shard to report to, which is normally the coordinator. With `next`, after a report in vain, the other
+ * shards are tried in turn, because the coordinator may have changed. Any of them returns a newer map.
  */
 static const ShardInfo *
 whom_to_ask(const Coordinator *h, uint16_t self, bool next)
@@ -111,7 +116,10 @@ whom_to_ask(const Coordinator *h, uint16_t self, bool next)
 	return s + turn % n;
 }
 
-/* *users: this shard has those of the home. */
+/*
+ * Sends this shard's report, and stores any newer map from the answer. Sets *users if this shard has the coordinator's
+ * users.
+ */
 static Status
 report_to_coordinator(uint32_t generation, const Coordinator *h, uint64_t version, uint16_t self, bool *users)
 {
@@ -141,7 +149,7 @@ found_shards(const Coordinator *h)
 			complain("a new shard could not be founded yet");
 }
 
-/* Is there a shard that is to be emptied and is not? */
+/* Is any shard to be emptied, but not empty yet? */
 static bool
 is_leaving(const Coordinator *h)
 {
@@ -154,7 +162,9 @@ is_leaving(const Coordinator *h)
 	return false;
 }
 
-/* Plan moves without being asked: for shards that leave, and for all if the setting says so. */
+/*
+ * Plans moves without a request: for shards that are being removed, and for all shards if the setting rebalance is on.
+ */
 static void
 plan(const Coordinator *h)
 {
@@ -176,7 +186,10 @@ plan(const Coordinator *h)
 	buf_free(&text);
 }
 
-/* before: the map before the home's own report. The others may know no address that reaches the home now. */
+/*
+ * Sends the map to the other shards if the coordinator's addresses have all changed, since they may know none that
+ * reaches it. `before` is the map before the coordinator's own report.
+ */
 static Status
 tell_others(const Coordinator *before)
 {
@@ -208,7 +221,8 @@ report_to_self(uint32_t generation, const Coordinator *h)
 	found_shards(h);
 	if (shared_lead(generation, h) != ST_OK)
 		complain("users, limits and rules cannot be brought up to date");
-	if (claim_refuses_writes(generation)) /* a plan would rest on an outdated map, and change the rules */
+	/* While this shard is unconfirmed, a plan would be based on an outdated map, and would change the rules. */
+	if (claim_refuses_writes(generation))
 		return st;
 	if (h->moves.buf.len > 0 || !rules_have(spread_rules(), SPREAD_GATHERING))
 		plan(h);
@@ -217,7 +231,7 @@ report_to_self(uint32_t generation, const Coordinator *h)
 	return st;
 }
 
-/* Moves that bring something here, and that this shard has not begun. */
+/* Logs the step COMING for each running move to this shard that has not begun here. */
 static Status
 begin_moves(uint32_t generation, const Coordinator *h)
 {
@@ -238,7 +252,8 @@ begin_moves(uint32_t generation, const Coordinator *h)
 		if (r->move >= s.move)
 			continue;
 		if (s.end.len == 0 && !h->grew && !range_is_kept(r))
-			KV_TRY(check_databases()); /* the move would wipe what an older release has left there */
+			/* The move would wipe the databases that an older release has left here. */
+			KV_TRY(check_databases());
 		if (kept_check_return(h, &s.start, &s.end) == ST_OK)
 			KV_TRY(kvstore_shard_step(generation, &s, MAPPER_TIMEOUT_MS, &position));
 		else
@@ -247,7 +262,10 @@ begin_moves(uint32_t generation, const Coordinator *h)
 	return ST_OK;
 }
 
-/* Clients can still log in at its nodes, so it goes on copying the users. */
+/*
+ * Returns whether the map no longer lists this shard, and logs that once. Clients can still log in at its nodes, so the
+ * shard continues to copy the users.
+ */
 static bool
 notice_removal(const Coordinator *h, uint16_t self)
 {
@@ -278,7 +296,8 @@ keep_up(uint32_t generation, uint64_t *nap_us)
 		st = users ? report_to_self(generation, &h)
 				   : report_to_coordinator(generation, &h, version, o->self, &users);
 	}
-	if (salvages) /* this report has lacked a range that the own map has */
+	/* During a salvage, the report lacks a range that this shard's own map shows, so the next one is complete again. */
+	if (salvages)
 		mapper_report_again();
 	if (st == ST_OK && o != NULL)
 		st = map_load(&h, &version);
@@ -289,7 +308,8 @@ keep_up(uint32_t generation, uint64_t *nap_us)
 		*nap_us = HURRY_US;
 	if (is_member)
 		st = kept_clean_up(generation, &h);
-	if (st == ST_OK && is_member && users) /* else anybody could read here what needs a login at the home */
+	/* Without the coordinator's users, any client could read keys here that need a login there. */
+	if (st == ST_OK && is_member && users)
 		st = begin_moves(generation, &h);
 	coordinator_free(&h);
 	return st;
@@ -327,8 +347,9 @@ mapper_step(uint64_t *nap_us)
 	}
 	if (claim_state() == CLAIM_COPY)
 		return ST_OK;
+	/* If this node no longer leads, the new leader updates the map. */
 	if (keep_up(generation, nap_us) != ST_OK && claim_state() != CLAIM_COPY &&
-		wal_generation_open(generation)) /* else another node sees to it */
+		wal_generation_open(generation))
 		complain("the map of shards cannot be brought up to date");
 	joined_save(0);
 	*nap_us = with_jitter(*nap_us);

@@ -19,14 +19,20 @@
 #define CONNECT_MS 3000
 #define SILENCE_NS UINT64_C(1000000000)
 #define ANSWER_MS 2000
-#define RUN_SIZE 24 /* u64 incarnation, u64 time of the start, u32 process id, u32 port */
+/*
+ * The size of the bytes that identify a running server: u64 incarnation, u64 start time, u32 process id and u32 port.
+ */
+#define RUN_SIZE 24
 #define STATUS_SELF_FIELD 4
 
 typedef enum Finding {
-	FOUND_NOTHING, /* no server, or one that is not this shard */
-	FOUND_OURS,    /* this node, or a member of its cluster */
+	/* There is no server at the address, or one that is not this shard. */
+	FOUND_NOTHING,
+	/* The server is this node, or a member of its cluster. */
+	FOUND_OURS,
 	FOUND_ORIGINAL,
-	FOUND_UNSURE /* something is there and does not tell; status_detail() says why */
+	/* A server is there, but does not identify itself. status_detail() says why. */
+	FOUND_UNSURE
 } Finding;
 
 static void
@@ -55,7 +61,10 @@ ask(FetchClient *c, ProtoMapAction action, Slice *answer)
 	return fetch_client_call(c, PROTO_SHARD_MAP, slice_of(request, sizeof request), answer);
 }
 
-/* It has this cluster's id. A copy of a directory has the incarnation of its original, too. */
+/*
+ * Identifies a server that has this cluster's id. A copied directory also has its original's incarnation, so the start
+ * time, process id and port are compared.
+ */
 static Finding
 identify_in_cluster(FetchClient *c)
 {
@@ -66,7 +75,8 @@ identify_in_cluster(FetchClient *c)
 	if (ask(c, PROTO_MAP_RUN, &answer) != ST_OK || answer.len != RUN_SIZE) {
 		if (!fetch_client_is_open(c))
 			return FOUND_UNSURE;
-		replstate_view(&v); /* it runs an older release, so it is not this node */
+		/* The server runs an older release, so it is not this node. */
+		replstate_view(&v);
 		return v.n > 1 ? FOUND_OURS : FOUND_ORIGINAL;
 	}
 	own_run(run);
@@ -75,7 +85,7 @@ identify_in_cluster(FetchClient *c)
 	return FOUND_ORIGINAL;
 }
 
-/* The name of the shard that gave this answer to STATUS: a field of the second line. */
+/* Returns the name of the shard that gave this answer to STATUS, which is a field of the second line. */
 static Slice
 name_in_status(Slice status)
 {
@@ -90,7 +100,10 @@ name_in_status(Slice status)
 	return slice_of(status.data + at, end - at);
 }
 
-/* A node without a leader may be what is left of a lost majority, or be in an election. */
+/*
+ * Identifies a server with another cluster id by its shard's name. Without a leader the result is unsure, because the
+ * node may be what is left of a lost majority, or be in an election.
+ */
 static Finding
 identify_other_cluster(FetchClient *c, Slice name)
 {
@@ -104,8 +117,8 @@ identify_other_cluster(FetchClient *c, Slice name)
 }
 
 /*
- * A server that hangs, or that refuses this node, keeps a silent connection. A machine that is down accepts none, and a
- * proxy in front of a stopped server closes it.
+ * Does a server at this address accept a connection and keep it open? One that hangs, or that refuses this node, does.
+ * A machine that is down accepts none, and a proxy in front of a stopped server closes it.
  */
 static bool
 keeps_connection(const char *address)
@@ -157,7 +170,8 @@ original_search(OriginalSearch *search, Slice addresses)
 
 		snprintf(address, sizeof address, "%.*s", (int) one.len, (const char *) one.data);
 		finding = identify(address, search->shard->name);
-		if (finding == FOUND_OURS && !search->restored) { /* a member that does not answer is no original */
+		/* If these addresses are of this cluster, a member among them that does not answer is no original. */
+		if (finding == FOUND_OURS && !search->restored) {
 			search->unsure = was_unsure;
 			return;
 		}

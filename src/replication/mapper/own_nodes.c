@@ -18,7 +18,8 @@
 #include "replication/address.h"
 #include "shard/names.h"
 
-#define RESOLVED_MAX 8 /* addresses of a name */
+/* The most addresses of one host name that are compared. */
+#define RESOLVED_MAX 8
 
 static bool
 is_loopback(const char *host)
@@ -62,7 +63,7 @@ is_same(Slice a, Slice b)
 	return false;
 }
 
-/* As the map calls it, if it does. */
+/* Returns the entry of the list `known` that means the same node as `address`, or `address` itself if there is none. */
 static Slice
 known_as(Slice known, Slice address)
 {
@@ -90,7 +91,10 @@ has_others(Slice known)
 	return false;
 }
 
-/* False: others could not reach it there, and the map knows better. */
+/*
+ * Could clients use this address? A loopback address is of no use if `others` is true, which says that the map has real
+ * ones.
+ */
 static bool
 is_usable(const char *address, bool others)
 {
@@ -149,7 +153,8 @@ own_nodes(Slice known, Buf *out)
 	replstate_view(&v);
 	if (!is_usable(self, others))
 		return buf_append_slice(out, known);
-	KV_TRY(append(out, known_as(known, slice_str(self)))); /* it leads */
+	/* This node leads, so it comes first. */
+	KV_TRY(append(out, known_as(known, slice_str(self))));
 	for (int i = 0; i < v.n; i++) {
 		if (v.peer[i].id == v.self || v.peer[i].standby)
 			continue;

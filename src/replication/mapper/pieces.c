@@ -25,24 +25,31 @@
 #include "storage/shard.h"
 #include "storage/part_keys.h"
 
-#define PIECES_WANTED 256 /* of ordered keys in a shard: so evenly can it give away */
+/* A shard cuts its ordered keys into about this many pieces, which bounds how evenly it can give them away. */
+#define PIECES_WANTED 256
 #define PIECE_BYTES_MIN scaled_bound(65536)
-#define SPREAD_PIECES 64       /* at least, of each spread prefix, ... */
-#define SPREAD_PIECES_ALL 2048 /* ... but about so many of all */
+/* Each spread prefix is cut into at least about this many pieces, within the limit SPREAD_PIECES_ALL. */
+#define SPREAD_PIECES 64
+/* With many spread prefixes, they share about this many pieces. */
+#define SPREAD_PIECES_ALL 2048
 #define SPREAD_BYTES_MIN 256
 #define SAMPLE_PIECES 512
-#define SAMPLE_KEYS 32    /* of each piece */
-#define WALKED_SLOTS 1024 /* at most */
-#define PROBED_KEYS 1024  /* in the search for a bare key */
+/* A sample has at most this many keys of each piece. */
+#define SAMPLE_KEYS 32
+/* The keys of at most this many hash slots are read to measure them. */
+#define WALKED_SLOTS 1024
+/* find_key() examines at most this many keys. */
+#define PROBED_KEYS 1024
 #define HEAD 10
-#define RENEW 64 /* estimates in one read: a pin does not last long */
+/* The snapshot is renewed after this many estimates, so that it does not pin old data for long. */
+#define RENEW 64
 
 /* ---- sizes */
 
-/* Internal keys. */
+/* A function that adds the size of the range [start, end) of internal keys to *bytes. */
 typedef Status (*Measure)(Snapshot *s, Slice start, Slice end, uint64_t *bytes);
 
-/* Measure: with all that is dead, so that a longer range never has less. */
+/* A Measure that estimates the stored bytes including dead entries, so that a longer range is never smaller. */
 static Status
 stored_bytes(Snapshot *s, Slice start, Slice end, uint64_t *bytes)
 {
@@ -55,7 +62,10 @@ stored_bytes(Snapshot *s, Slice start, Slice end, uint64_t *bytes)
 	return ST_OK;
 }
 
-/* The keys and their parts. */
+/*
+ * Sets *bytes to the size of the keys in [start, end) and of their collections' parts, as the function `how` measures
+ * it.
+ */
 static Status
 measure(Measure how, Snapshot *s, const Cut *start, const Cut *end, uint64_t *bytes)
 {
@@ -104,7 +114,10 @@ put_piece(const Cut *start, const Cut *end, uint64_t bytes, Buf *out)
 	return buf_append(out, end->bytes, end->len);
 }
 
-/* Slots are too many to walk through each. Only those above `usual` bytes are. */
+/*
+ * Appends each hash slot of [start, end) as a piece. There are too many slots to read each, so only those whose
+ * estimate exceeds `usual` bytes are read.
+ */
 static Status
 cut_slots(const Cut *start, const Cut *end, uint64_t usual, Snapshot *s, Buf *out)
 {
@@ -128,8 +141,9 @@ cut_slots(const Cut *start, const Cut *end, uint64_t usual, Snapshot *s, Buf *ou
 }
 
 /*
- * A cut between start and end with about `wanted` bytes in front of it. False: what is there is one piece. A byte of it
- * is found by halving, then the next one, until it is near enough: a short cut is better than an exact one.
+ * Finds a cut between start and end with about `wanted` bytes before it. *found is false if the range should stay one
+ * piece. Each byte of the cut is found by binary search, until the size is close enough, because a short cut is better
+ * than an exact one.
  */
 static Status
 next_cut(const Cut *start, const Cut *end, uint64_t wanted, Cut *out, bool *found)
@@ -143,7 +157,8 @@ next_cut(const Cut *start, const Cut *end, uint64_t wanted, Cut *out, bool *foun
 	if (bytes < 2 * wanted)
 		return ST_OK;
 	for (int i = at.len, limit = i + CUT_MAX; i < limit; i++) {
-		int low = -1, high = 256; /* the byte: with low there is too little in front, with high too much */
+		/* With the byte `low` there is too little data before the cut, and with `high` there is enough. */
+		int low = -1, high = 256;
 
 		at.len = (uint8_t) (i + 1);
 		while (high - low > 1) {
@@ -168,14 +183,18 @@ next_cut(const Cut *start, const Cut *end, uint64_t wanted, Cut *out, bool *foun
 			if (bytes <= wanted + wanted / 4)
 				return ST_OK;
 		}
-		if (low < 0) /* The bytes before this one are a large key, and no cut is closer to it. */
+		/* If every byte value is too high, the bytes so far are a large key, and no cut is closer to it. */
+		if (low < 0)
 			break;
 		at.bytes[i] = (uint8_t) low;
 	}
 	return ST_OK;
 }
 
-/* Of the first keys in [start, end): is there any, or with a rule, any without its separator? */
+/*
+ * Sets *found if [start, end) has a key. With a rule in bare_of, only a key without that rule's separator counts. At
+ * most PROBED_KEYS keys are examined.
+ */
 static Status
 find_key(const Cut *start, const Cut *end, const SpreadRule *bare_of, Snapshot *s, bool *found)
 {
@@ -198,8 +217,9 @@ find_key(const Cut *start, const Cut *end, const SpreadRule *bare_of, Snapshot *
 }
 
 /*
- * Does the bare key exist, or is it to be expected, because its entity has other keys and a neighbour has a bare one?
- * To expect it always would leave only nine pieces of any prefix whose numbers begin at 1.
+ * Sets *expected if the key without the entity's separator, such as user:7 for user:7:, exists or is likely to. It is
+ * likely if the entity has other keys, and a neighbour has such a key. Expecting it always would leave only nine pieces
+ * of any prefix whose numbers begin at 1.
  */
 static Status
 expects_bare_key(const SpreadRule *r, const Cut *entity, Snapshot *s, bool *expected)
@@ -217,8 +237,8 @@ expects_bare_key(const SpreadRule *r, const Cut *entity, Snapshot *s, bool *expe
 }
 
 /*
- * In the order of bytes, user:73 lies between user:7 and user:7:cart. So if such a bare key is a beginning of the cut,
- * the cut moves after the keys that continue it with the separator.
+ * Moves the cut so that it does not separate a key such as user:7 from user:7:cart. In byte order, user:73 lies between
+ * those two. So if the cut begins with such a key, it moves after the keys that continue that key with the separator.
  */
 static Status
 keep_bare_key(const SpreadRule *r, Snapshot *s, Cut *cut)
@@ -237,7 +257,10 @@ keep_bare_key(const SpreadRule *r, Snapshot *s, Cut *cut)
 	return ST_OK;
 }
 
-/* Between two bounds of the cutter. Keys that stay are cut, too, because short pieces are measured better. */
+/*
+ * Cuts the keys between two bounds of the cutter into pieces of about `usual` bytes, or smaller ones under a spread
+ * rule. Keys that will not move are cut, too, because short pieces are measured better.
+ */
 static Status
 cut_by_size(const Cutter *c, const Cut bound[2], uint64_t usual, Snapshot *s, Buf *out)
 {
@@ -320,7 +343,10 @@ cut_ranges(const Cutter *c, Buf *out)
 	return st;
 }
 
-/* A home below feature level 6 sends no rules, and expects that no cut divides the keys with one number. */
+/*
+ * Adds a rule with a separator for each JOIN_ENTITY in the list. A coordinator below feature level 6 sends no rules,
+ * and expects that no cut divides the keys with one number.
+ */
 static Status
 rules_of_entities(const Buf *list, SpreadRules *rules)
 {
@@ -346,7 +372,8 @@ map_pieces(Slice request, bool has_rules, Buf *out)
 	const Ownership *o = shard_table(&number);
 	Status st;
 
-	if (o != NULL && ownership_has_salvaged(o)) /* a plan would take the range for empty */
+	/* During a salvage, a plan would take the missing range for empty. */
+	if (o != NULL && ownership_has_salvaged(o))
 		return status_fail(ST_BUSY, "it is getting a range back from the other shards: see kvctl doctor");
 	KV_TRY(rules_decode(has_rules ? read_bytes(&r, read_u32(&r)) : slice_of(NULL, 0), &rules));
 	if (!reader_ok(&r))
@@ -370,7 +397,10 @@ typedef struct LastKey {
 	bool is_collection;
 } LastKey;
 
-/* The last keys of a piece, descending. *keys: about how many the piece has. */
+/*
+ * Reads up to SAMPLE_KEYS last keys of a piece, in descending order. *keys gets an estimate of the number of all its
+ * keys.
+ */
 static Status
 read_last_keys(const Cut bound[2], Snapshot *s, LastKey key[SAMPLE_KEYS], size_t *n, uint64_t *keys)
 {
@@ -393,7 +423,10 @@ read_last_keys(const Cut bound[2], Snapshot *s, LastKey key[SAMPLE_KEYS], size_t
 	return st == ST_NOT_FOUND || st == ST_BUSY ? ST_OK : st;
 }
 
-/* The last key may outweigh all others, so it stands only for itself. */
+/*
+ * Appends the last keys of a piece to the sample, each with a share of the piece's size. The very last key may outweigh
+ * all others, so it stands only for itself.
+ */
 static Status
 sample_piece(const Cut bound[2], Snapshot *s, Buf *out)
 {
@@ -419,7 +452,7 @@ sample_piece(const Cut bound[2], Snapshot *s, Buf *out)
 	return ST_OK;
 }
 
-/* The part of [start, end) that lies in the database. */
+/* Appends a sample of the part of [start, end) that lies in the database. */
 static Status
 sample_range(const Cut *database, const Cut *start, const Cut *end, Snapshot *s, Buf *out)
 {

@@ -2,9 +2,8 @@
  * pins.c - collects which key prefixes have to stay in one shard, and adds an operator's pins.
  *
  * A transaction needs all its keys in one shard. Each shard therefore records the pairs of prefixes that clients use
- * together, the *joins* (shard/joins.h). A *pin* is a join that an operator has asked for. A join stays with the
- * shard that noted it, and the coordinator shard ("home") stores what it collects. A backend or the mapper process
- * runs this.
+ * together, the *joins* (shard/joins.h). A *pin* is a join that an operator has asked for. A join stays with the shard
+ * that recorded it, and the coordinator shard stores what it collects. A backend or the mapper process runs this.
  */
 #include "mapper_internal.h"
 
@@ -92,7 +91,8 @@ joins_hand_over(Slice addresses)
 
 	if (st == ST_BAD_REQUEST)
 		st = hand_over(addresses, false);
-	return st == ST_BAD_REQUEST ? ST_OK : st; /* an older release */
+	/* A shard of an older release knows no joins. */
+	return st == ST_BAD_REQUEST ? ST_OK : st;
 }
 
 Status
@@ -139,7 +139,10 @@ put_pins(const Buf *list, Buf *text)
 	return ST_OK;
 }
 
-/* The change is newer than all before it, also if another node's clock was ahead. */
+/*
+ * Returns a time for a change of the pins that is later than all entries of the list, even if another node's clock was
+ * ahead.
+ */
 static uint64_t
 next_time(const Buf *list)
 {

@@ -15,12 +15,21 @@
 #include "storage/level.h"
 #include "storage/shard.h"
 
-#define FLOOR_FIRST (UINT64_C(1) << 46)        /* the longest jump of a restore */
-#define FLOOR_SINCE_MS UINT64_C(1767225600000) /* 2026 */
-#define FLOOR_PER_MS 4096 /* as in a restore, a shard is taken to write at most 4 MB a second on average */
-/* 34 years. Even with a wrong clock, a double can hold each version. */
+/* The bound for versions starts at the longest jump of a restore. */
+#define FLOOR_FIRST (UINT64_C(1) << 46)
+/* The bound for versions grows from the start of the year 2026 on. */
+#define FLOOR_SINCE_MS UINT64_C(1767225600000)
+/*
+ * The bound grows by this much each millisecond. As in a restore, a shard is assumed to write at most 4 MB a second on
+ * average.
+ */
+#define FLOOR_PER_MS 4096
+/* The bound stops growing after 34 years. So a double can hold each version, even if the clock is wrong. */
 #define FLOOR_MS_MAX (UINT64_C(1) << 40)
-/* No other shard knows how often the lost one was restored. The home also has to pass what that shard gained here. */
+/*
+ * How far versions jump beyond the known ones, since no other shard knows how often the lost one was restored. The
+ * coordinator jumps further, because it also has to pass what the lost shard gained by such a jump.
+ */
 #define LEAD (4 * HISTORY_JUMP)
 #define COORDINATOR_LEAD (8 * LEAD)
 
@@ -40,7 +49,7 @@ map_own_version(void)
 	return ownership_version(shard_table(&number), kvstore_applied());
 }
 
-/* The steps concern the whole shard, but have to name one range of its table. */
+/* Logs a NEWBASE or BASE step. It concerns the whole shard, but has to name one range of the table. */
 static Status
 take_step(uint32_t generation, StepKind kind, uint64_t version)
 {
@@ -73,7 +82,10 @@ map_raise_versions(uint32_t generation, const Coordinator *h, uint64_t others)
 	return raise_above(generation, known + (map_is_coordinator(h) ? COORDINATOR_LEAD : LEAD));
 }
 
-/* Half a jump is enough, so that a repeated call does nothing although the others have written meanwhile. */
+/*
+ * A lead of half HISTORY_JUMP is enough, so that a repeated call does nothing although the other shards have written
+ * meanwhile.
+ */
 Status
 map_overtake_versions(uint32_t generation, uint64_t others)
 {

@@ -20,7 +20,7 @@
 #define USED_FILE "kvd.addresses"
 #define USED_MAX 65536
 
-/* *list points into *bytes. */
+/* Parses the setting shard_addresses into *list, which points into *bytes. */
 static Status
 parse(Buf *bytes, ShardMap *list)
 {
@@ -127,7 +127,10 @@ have_common_address(Slice a, Slice b)
 	return false;
 }
 
-/* Only the first round of a rejoin sees the old addresses. A mapper that starts later takes the safe answer. */
+/*
+ * The result is remembered, because only the first round of a rejoin sees the old addresses. A mapper that starts later
+ * returns false, which is safe.
+ */
 bool
 readdress_moves_all(const Coordinator *stored, const Coordinator *readdressed)
 {

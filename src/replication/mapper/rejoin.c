@@ -20,7 +20,7 @@
 
 #define NAME(s) (int) (s)->name.len, (const char *) (s)->name.data
 
-/* What belongs to an answer, besides what the decision needs. */
+/* The parts of another shard's answer that RejoinAnswer only points to or summarises. */
 typedef struct Reply {
 	ShardTable table;
 	SharedState shared;
@@ -29,15 +29,19 @@ typedef struct Reply {
 typedef struct Round {
 	uint16_t id;
 	bool is_serving, is_separate_set;
-	Coordinator own; /* with the addresses of shard_addresses */
+	/* This shard's map, with the addresses from the setting shard_addresses. */
+	Coordinator own;
 	uint64_t version;
 	SharedState shared;
 	OriginalSearch search;
-	const ShardInfo *named; /* by shard_addresses */
+	/* The shards that the setting shard_addresses names. */
+	const ShardInfo *named;
 	size_t named_count;
 	ARRAY_OF(RejoinAnswer) answers;
-	ARRAY_OF(Reply *) replies; /* as `answers` */
-	ARRAY_OF(Slice) tried;     /* the addresses that were asked */
+	/* Has one entry for each of `answers`, in the same order. */
+	ARRAY_OF(Reply *) replies;
+	/* The address lists of the shards that were asked. */
+	ARRAY_OF(Slice) tried;
 } Round;
 
 static RejoinAnswer *
@@ -94,7 +98,10 @@ was_asked(const Round *r, const ShardInfo *s)
 	return slice_eq(s->name, r->search.shard->name);
 }
 
-/* Shards without a common secret never shared their users, so a refusal of those does not spoil the answer. */
+/*
+ * Gets the users, rules and limits of the shard s. Shards without a common secret never shared their users, so a
+ * refusal is no error, unless this shard has lost its data.
+ */
 static Status
 ask_shared(const Round *r, const ShardInfo *s, const RejoinAnswer *a, SharedState *out)
 {
@@ -102,7 +109,8 @@ ask_shared(const Round *r, const ShardInfo *s, const RejoinAnswer *a, SharedStat
 	ShardLink link = SHARD_LINK_CLOSED;
 	Status st;
 
-	if (known != NULL) /* for an older release, which does not tell */
+	/* An older release sends no version, so these values stay. */
+	if (known != NULL)
 		out->version = (SharedVersion){ .is_coordinator = known->id == coordinator_id(&a->map.map),
 										.is_restored = unconfirmed_is_noted(&a->map, known->id) };
 	st = shared_ask(&link, s->addresses, &r->shared, out);
@@ -110,7 +118,10 @@ ask_shared(const Round *r, const ShardInfo *s, const RejoinAnswer *a, SharedStat
 	return st == ST_FOREIGN && first_start_of(&r->own, r->id) != FIRST_START_LOST ? ST_OK : st;
 }
 
-/* Another shard may have got the address, so an answer counts for the shard that gave it. */
+/*
+ * Asks the shard s for its map, its table of ranges and its users. Another shard may have got the address, so the
+ * answer counts for the shard that gave it.
+ */
 static Status
 hear(const Round *r, const ShardInfo *s, RejoinAnswer *a, Reply *reply)
 {
@@ -126,14 +137,18 @@ hear(const Round *r, const ShardInfo *s, RejoinAnswer *a, Reply *reply)
 		return ST_NOT_FOUND;
 	a->table = st == ST_OK ? table : NULL;
 	sender = st == ST_OK ? shard_map_shard(&a->map.map, table->self) : coordinator_find(&a->map, s->name);
-	a->name = sender != NULL ? sender->name : slice_str(""); /* a removed shard speaks for nobody */
+	/* The answer of a removed shard counts for no shard. */
+	a->name = sender != NULL ? sender->name : slice_str("");
 	KV_TRY(ask_shared(r, s, a, &reply->shared));
 	a->shared = reply->shared.version;
 	a->shows_loss = first_start_shows_loss(&r->own, r->id, &a->map);
 	return ST_OK;
 }
 
-/* A shard that fails any of the questions has not answered. */
+/*
+ * Asks the shard s once in this round, and records its answer. A shard that fails any of the questions has not
+ * answered.
+ */
 static Status
 ask(Round *r, const ShardInfo *s)
 {
@@ -154,7 +169,8 @@ ask(Round *r, const ShardInfo *s)
 		return ST_OK;
 	}
 	self = shard_map_shard(&a.map.map, r->id);
-	if (self != NULL && !r->is_serving) /* the original may have got other addresses after the backup */
+	/* The original may have got other addresses after the backup. */
+	if (self != NULL && !r->is_serving)
 		original_search(&r->search, self->addresses);
 	KV_TRY(buf_append(&r->replies.buf, (const void *) &reply, sizeof(Reply *)));
 	KV_TRY(buf_append(&r->answers.buf, &a, sizeof a));
@@ -169,7 +185,10 @@ ask_each(Round *r, const ShardInfo *s, size_t n)
 	return ST_OK;
 }
 
-/* Shards that were added or got new addresses after the backup are in shard_addresses, or in the maps of the others. */
+/*
+ * Asks all shards in this shard's map, in shard_addresses, and in the later maps of the others. The last two name the
+ * shards that were added or got new addresses after the backup.
+ */
 static Status
 ask_all(Round *r)
 {
@@ -245,7 +264,10 @@ take_shared(uint32_t generation, const Round *r, const RejoinFacts *f, const Rej
 	return ST_OK;
 }
 
-/* All shards get each FUNCTION LOAD, so one that was never lost has the newest libraries. The coordinator is first. */
+/*
+ * Takes the function libraries of the first shard that was not restored, or of any shard if this one is empty. All
+ * shards get each FUNCTION LOAD, so one that was never lost has the newest libraries.
+ */
 static Status
 take_libraries(uint32_t generation, const RejoinFacts *f, const Coordinator *h)
 {
@@ -269,7 +291,10 @@ highest_version(const Round *r)
 	return highest;
 }
 
-/* The map is stored last, because another leader knows only by the map that a loss is not settled yet. */
+/*
+ * Carries out the plan of a rejoin. The map is stored last, because another leader knows only from the map that a loss
+ * is not settled yet.
+ */
 static Status
 carry_out(uint32_t generation, const Round *r, const RejoinFacts *f, RejoinPlan *plan)
 {
@@ -300,11 +325,15 @@ carry_out(uint32_t generation, const Round *r, const RejoinFacts *f, RejoinPlan 
 	return ST_OK;
 }
 
-/* The map is read again, because a backend may have stored a newer one that the others have fetched already. */
+/*
+ * Fills in the facts for rejoin_decide(). The map is read again, because a backend may have stored a newer one that the
+ * other shards have fetched already.
+ */
 static Status
 collect_facts(Round *r, Coordinator *now, RejoinFacts *f)
 {
-	static Ownership table; /* the steps replace the process's copy */
+	/* A copy is needed, because each step replaces the process's cached table. */
+	static Ownership table;
 	uint64_t number;
 
 	KV_TRY(map_load(now, &r->version));

@@ -1,9 +1,9 @@
 /*
  * rejoin_coordinator.c - keeps a restored coordinator shard from overwriting a later shard map with its old one.
  *
- * The other shards take the map of the coordinator ("home" in the code) only if its version is higher than theirs. So a
- * restored coordinator jumps to a version above all that it can have used. But a shard that was down at that moment may
- * have a map from after the backup, with moves that must not be forgotten.
+ * The other shards take the map of the coordinator only if its version is higher than theirs. So a restored coordinator
+ * jumps to a version above all that it can have used. But a shard that was down at that moment may have a map from
+ * after the backup, with moves that must not be forgotten.
  *
  * Such a map has one of the versions that the jump skipped, and the coordinator has to take it first. Until all shards
  * have answered, CLAIM_RESTORED_FILE keeps the bounds of these SkippedVersions (shard/rejoin.h) as two u64. Only the
@@ -60,7 +60,10 @@ rejoin_check_shard(const Coordinator *own, const ShardInfo *s, bool *answers)
 	return status_fail(ST_BUSY, "it was restored, and has not taken this shard's later map yet");
 }
 
-/* Only the older shards, or the operator, can tell whether the whole set is meant to return to a time without it. */
+/*
+ * Returns BUSY for a shard that is newer than the restored coordinator's backup. Only the older shards, or the
+ * operator, can tell whether the whole set is meant to return to a time without it.
+ */
 static Status
 refuse_newer_shard(void)
 {
@@ -69,7 +72,10 @@ refuse_newer_shard(void)
 		"the coordinator was restored from a backup that is older than this shard, and waits for the others");
 }
 
-/* A shard that cannot be asked has to get the new map all the same, because only then does it tell its address. */
+/*
+ * A reporting shard that cannot be asked gets the restored coordinator's map all the same, because only then does it
+ * report its address.
+ */
 Status
 rejoin_check_report(const Coordinator *own, const Reporter *from)
 {
@@ -110,7 +116,7 @@ rejoin_offer_map(const Coordinator *own, const Coordinator *news)
 	return st;
 }
 
-/* With that map, the home's mapper can ask those shards, and compares its ranges again. */
+/* With the offered map, the coordinator's mapper can ask the shards in it, and compares its ranges again. */
 Status
 rejoin_take_offer(uint32_t generation, const Coordinator *own, uint64_t version, Coordinator *offer,
 				  int timeout_ms)

@@ -20,11 +20,14 @@
 #define DISPUTE_ADVICE                                                                                       \
 	"To let it take the lost shard's place, run kvctl shard rejoin NAME HOST:PORT here, with the "           \
 	"address of another shard. To continue alone, stop those shards"
-/* A shard that finds no coordinator asks the others in turn, so its reports can be some seconds apart. */
+/*
+ * A server refuses writes for this long after another shard's report. A shard that finds no coordinator asks the others
+ * in turn, so its reports can be some seconds apart.
+ */
 #define DISPUTE_NS (10 * SECOND_NS)
 #define NAME(s) (int) (s)->name.len, (const char *) (s)->name.data
 
-/* ---- while shards report to it */
+/* ---- while shards report to this server */
 
 bool
 claim_is_disputed(void)
@@ -77,7 +80,7 @@ check_place(const Coordinator *h, const ShardInfo *s, bool has_keys)
 	return ST_OK;
 }
 
-/* The table that this shard had before any move. The mapper then makes it agree with the map. */
+/* Builds the table of ranges that the shard `id` had before any move. The mapper then makes it agree with the map. */
 static Status
 first_table(const Coordinator *h, uint16_t id, bool has_keys, Ownership *table)
 {
@@ -100,7 +103,9 @@ first_table(const Coordinator *h, uint16_t id, bool has_keys, Ownership *table)
 	return ST_OK;
 }
 
-/* The marker comes first, so the shard never serves by its first table. */
+/*
+ * Makes this server the shard again. The marker of a restore comes first, so the shard never serves by its first table.
+ */
 static Status
 found(Coordinator *h, const Ownership *table, bool has_keys, int timeout_ms)
 {
@@ -122,7 +127,8 @@ found(Coordinator *h, const Ownership *table, bool has_keys, int timeout_ms)
 static Status
 rejoin(const MapRequest *q, Coordinator *h, int timeout_ms, Buf *text)
 {
-	static Ownership table; /* large */
+	/* This is too large for the stack. */
+	static Ownership table;
 	const ShardInfo *s;
 	Placement placement;
 	bool has_keys;

@@ -22,8 +22,9 @@ own_table(void)
 }
 
 /*
- * The target of a move may have copied writes that the restored source lacks. So the source ends the attempt, and keeps
- * deletions only from now on. The target's next attempt then cannot continue with its copy, and begins with WIPE.
+ * Makes the moves out of this shard copy again from the start, because their targets may have copied writes that this
+ * restored source lacks. It ends each attempt, and keeps deletions only from now on. The target's next attempt then
+ * cannot resume its copy, and begins with WIPE.
  */
 static Status
 outdate_copies(uint32_t generation)
@@ -48,7 +49,10 @@ outdate_copies(uint32_t generation)
 	return ST_OK;
 }
 
-/* A step that does not hold is no error of the log, so the table has to show that it did. */
+/*
+ * Logs a step of the rejoin. Logging succeeds even if the step has no effect, so this returns BUSY if the table has not
+ * changed.
+ */
 static Status
 take_step(uint32_t generation, const Coordinator *h, const MoveStep *s)
 {
@@ -69,7 +73,10 @@ take_step(uint32_t generation, const Coordinator *h, const MoveStep *s)
 	return st;
 }
 
-/* A round may be repeated often, and a shard can raise its versions only so many times. */
+/*
+ * Raises this shard's versions at most once in each generation. A round may be repeated often, and a shard can raise
+ * its versions only a limited number of times.
+ */
 static Status
 raise_once(uint32_t generation, const Coordinator *h, uint64_t others)
 {
@@ -110,7 +117,10 @@ has_move(const Coordinator *h, uint64_t move)
 	return false;
 }
 
-/* A home may be lost before anybody has its map with a move to it. Then only the source knows of that move. */
+/*
+ * A coordinator may be lost before any other shard has its map with a move to it. Then only the source knows of that
+ * move.
+ */
 Status
 rejoin_add_given_ranges(Coordinator *h)
 {

@@ -1,8 +1,8 @@
 /*
  * report.c - a shard's regular report to the coordinator: its addresses, the ranges that arrived, and failed moves.
  *
- * The coordinator shard, called "home" in the code, keeps the authoritative map of which shard owns which keys. But
- * only a shard's own log decides what it owns, so the map is updated from these reports.
+ * The coordinator shard keeps the authoritative map of which shard owns which keys. But only a shard's own log decides
+ * what it owns, so the map is updated from these reports.
  *
  * Little-endian (doc/dev/protocol.md, SHARD_MAP):
  *
@@ -22,11 +22,12 @@
 
 #define REMOVED "this shard was removed: its nodes can be stopped"
 #define RANGE_HEAD 10
-#define STATE (UINT64_C(1) << 63) /* no move has such a number */
+/* This bit marks a report's entry that has the shard's state instead of a move. No move has so high a number. */
+#define STATE (UINT64_C(1) << 63)
 #define IS_NOTED (UINT64_C(1) << 8)
 #define ANSWER_MS 2000
 
-/* Does the map know of all these places who has them since this move, or a newer one? */
+/* Does the map already have r's move number, or a higher one, for all keys from r->start to `end`? */
 static bool
 is_known(const ShardMap *m, const OwnedRange *r, const Cut *end)
 {
@@ -51,7 +52,7 @@ put_ranges(const ShardMap *m, const Ownership *o, bool all, Buf *out, uint32_t *
 		if ((r->state != RANGE_OWNED && r->state != RANGE_LEAVING) ||
 			(all ? r->move == 0 : is_known(m, r, &end)))
 			continue;
-		/* While it is part of a move out, the number is that move's. */
+		/* While a range is moving out, it has that move's number, which the map must not get yet. */
 		if (r->attempt != ATTEMPT_OVER)
 			continue;
 		put_u64(head, r->move);
@@ -65,17 +66,17 @@ put_ranges(const ShardMap *m, const Ownership *o, bool all, Buf *out, uint32_t *
 	return ST_OK;
 }
 
-/* Can this move not bring its range here any more? `o`: the table here. */
+/* Is it certain that the move m will not bring its range to this shard, whose table is o? */
 static bool
 report_is_in_vain(const Ownership *o, const CoordinatorMove *m)
 {
 	const OwnedRange *r = &o->range[ownership_find(o, slice_of(NULL, 0), cut_slice(&m->start))];
 	bool elsewhere = r->state == RANGE_NONE || r->state == RANGE_GONE;
 
-	/* The range came by a move that a restored home did not know of. */
+	/* The range came by a move that a restored coordinator did not know of. */
 	if (r->state == RANGE_OWNED && r->move < m->move)
 		return true;
-	/* Never begun and not to be begun, or forgotten. */
+	/* The move has not begun and is cancelled, or this shard has already ended it. */
 	return elsewhere && (m->state == COORDINATOR_ENDS || (r->state == RANGE_NONE && r->move >= m->move));
 }
 
@@ -125,10 +126,14 @@ report_make(const Coordinator *h, bool is_first, Buf *out)
 		return status_fail(ST_INTERNAL, "this node belongs to no shard");
 	put_u16(head, o->self);
 	put_u64(head + 12, h->map.version);
-	if (self == NULL) /* a removed shard only asks for news */
+	/* A removed shard only asks for a newer map. */
+	if (self == NULL)
 		return buf_append(out, head, sizeof head);
 	st = own_nodes(self->addresses, &addresses);
-	/* Only news: else a shard that was replaced would take its place back before it hears of that. */
+	/*
+	 * Only changed addresses are reported. Otherwise a shard that was replaced would put its own back before it hears
+	 * of that.
+	 */
 	if (!(is_first && config.shard_addresses[0] != '\0') && slice_eq(slice_buf(&addresses), self->addresses))
 		buf_clear(&addresses);
 	if (st == ST_OK)
@@ -169,14 +174,17 @@ send_empty(const ShardInfo *other, uint16_t self, uint64_t version, Coordinator 
 	return st;
 }
 
-/* A report without addresses, ranges, moves or a version changes nothing there. */
+/* This sends a report without addresses, ranges, moves or a version, which changes nothing at the other shard. */
 Status
 report_ask_for_map(const ShardInfo *other, uint16_t self, Coordinator *out)
 {
 	return send_empty(other, self, 0, out);
 }
 
-/* Only a server without a map gets the version, because a shard might take it for news. Its answer is a refusal. */
+/*
+ * The server is probed first, and only one without a map gets a report with a version. A real shard might take that
+ * version for news. The server's answer is always a refusal.
+ */
 void
 report_to_plain_server(const Coordinator *h, Slice address)
 {
@@ -188,7 +196,7 @@ report_to_plain_server(const Coordinator *h, Slice address)
 	coordinator_free(&theirs);
 }
 
-/* ---- the home's side */
+/* ---- the coordinator's side */
 
 static void
 take_cut(Reader *r, size_t len, Cut *out)
@@ -225,7 +233,7 @@ take_ranges(Coordinator *h, uint16_t id, Reader *r, uint32_t n, bool *changed)
 	return ST_OK;
 }
 
-/* Returns whether anything has changed. */
+/* Enters a report's n failed moves and its unreachable nodes into h. Returns whether h has changed. */
 static bool
 take_moves(Coordinator *h, uint16_t id, Reader *r, uint32_t n)
 {
@@ -243,7 +251,10 @@ take_moves(Coordinator *h, uint16_t id, Reader *r, uint32_t n)
 	return coordinator_set_down(h, id, down) || changed;
 }
 
-/* The home's side, for map_change(): arg is the report, a Slice. */
+/*
+ * A MapChange that enters a shard's report into the coordinator's map, and ends and begins moves. `arg` points to the
+ * report, a Slice.
+ */
 static Status
 report_take(Coordinator *h, void *arg, bool *changed)
 {
@@ -268,7 +279,10 @@ report_take(Coordinator *h, void *arg, bool *changed)
 	return ST_OK;
 }
 
-/* Such a shard still gets newer maps. They tell it of its removal, and where to copy the users from. */
+/*
+ * Is this report from a shard that the map h no longer lists? Such a shard still gets newer maps, which tell it of its
+ * removal, and where to copy the users from.
+ */
 static bool
 is_of_removed_shard(const Coordinator *h, Slice report)
 {
@@ -294,7 +308,10 @@ map_is_asked_at_first_start(Slice report)
 		   report.len == REPORT_HEAD && get_u64(report.data + 12) == 0;
 }
 
-/* A range may have arrived here that the home has not heard of. Its source may be the shard that asks. */
+/*
+ * Adds to h the ranges that have arrived at this shard, but that the coordinator has not heard of. Their source may be
+ * the shard that asks for the map.
+ */
 static Status
 add_own_ranges(Coordinator *h)
 {
@@ -329,10 +346,11 @@ map_take_report(Slice report, int timeout_ms, Buf *news)
 		shard_trouble_note_report(get_u16(report.data));
 	if (st == ST_OK)
 		st = check_reporter(&h, version, report);
-	/* At another shard, whoever asks hears which one is the home. */
+	/* A shard that is not the coordinator only returns its map, which names the coordinator. */
 	if (st == ST_OK && map_is_coordinator(&h) && !is_of_removed_shard(&h, report))
 		st = map_change(&h, report_take, &report, timeout_ms);
-	if (st == ST_OK && get_u64(report.data + 12) == 0) /* report_ask_for_map() */
+	/* A report with version 0 is from report_ask_for_map(). */
+	if (st == ST_OK && get_u64(report.data + 12) == 0)
 		st = add_own_ranges(&h);
 	if (st == ST_OK && get_u64(report.data + 12) == 0 && map_self() != 0 &&
 		get_u16(report.data) == coordinator_id(&h.map))

@@ -6,7 +6,7 @@
  * requests is refused with advice, unless the operator forces it. With the option *independent*, MSET and simple
  * transactions may span shards, and are atomic only within each.
  *
- * A backend of the coordinator shard ("home" in the code) runs this.
+ * A backend of the coordinator shard runs this.
  */
 #include "survey.h"
 
@@ -92,8 +92,9 @@ check_spread(const Coordinator *h, const Survey *s, const RuleRequest *r)
 }
 
 /*
- * A rebalance obeys the joins, unless the operator has forced this rule. That also covers later joins. Each declaration
- * gets a note if the disk has room, so that joined_note_old_rules() cannot take it for one of release 0.4.
+ * Records among the joins whether the operator has forced this rule, in which case a rebalance ignores the joins
+ * against it, even later ones. Each declaration gets such an entry if the disk has room, so that
+ * joined_note_old_rules() cannot take the rule for one of release 0.4.
  */
 static Status
 note_override(Survey *s, const RuleRequest *r)

@@ -24,7 +24,7 @@
 #define REFUSALS_SHOWN 32
 #define ANSWER_MS 2000
 
-/* Two fields: the key, and its database. */
+/* Appends a prefix as two fields of a table: its key, and its database. */
 static Status
 put_prefix(const Cut *prefix, Buf *text)
 {
@@ -126,7 +126,10 @@ show_advice(const Coordinator *h, int database, Buf *text)
 
 /* ---- refusals */
 
-/* A node of an earlier release keeps none. *silent: so many nodes have not answered. */
+/*
+ * Appends to `list` the requests that the shard's nodes have refused for spanning shards. Nodes that do not answer are
+ * added to *silent. A node of an earlier release keeps no such list.
+ */
 static void
 ask_for_refusals(const Coordinator *h, const ShardInfo *shard, Buf *list, unsigned *silent)
 {
@@ -152,7 +155,7 @@ is_of_prefix(const ApartKeys *a)
 	return cut_compare(&a->key[0], &a->key[1]) == 0;
 }
 
-/* Nothing if the request would work now. */
+/* Appends the command that would make the refused request work, or nothing if it would work now. */
 static Status
 put_cure(const Coordinator *h, const ApartKeys *a, bool with_keys, Buf *text)
 {
@@ -167,7 +170,8 @@ put_cure(const Coordinator *h, const ApartKeys *a, bool with_keys, Buf *text)
 				   : rules_put_cure(spread_rules(), a->key, text);
 	if (prefix_is_in_one_shard(&h->map, a->key))
 		return ST_OK;
-	if (!with_keys) /* this prefix comes from a client's pattern, and not from a rule */
+	/* This prefix comes from a client's pattern and not from a rule, so only an administrator may see it. */
+	if (!with_keys)
 		return buf_printf(text, "kvctl shard refusals  # as an administrator, for the prefix to gather");
 	KV_TRY(buf_printf(text, "kvctl shard gather "));
 	return prefix_put_arguments(a->key, text);
@@ -228,9 +232,9 @@ map_show_refusals(bool with_keys, Buf *text)
 	return st;
 }
 
-/* ---- the rest */
+/* ---- the shards that have the keys without a rule */
 
-/* The map alone tells this, so the pieces have no sizes. */
+/* Cuts the map's ranges into pieces at the cutter's bounds. No shard is asked, so the pieces have no sizes. */
 static Status
 cut_map(const ShardMap *map, const Cutter *c, Buf *placed)
 {
@@ -272,7 +276,10 @@ put_rest(const Coordinator *h, Survey *s, Cutter *c, Buf *text)
 	return ST_OK;
 }
 
-/* The table is empty during moves, and below feature level 6, where assumed rules are not stored. */
+/*
+ * Appends the table of the shards that have keys without a spread rule. It is empty during moves, and below feature
+ * level 6, where assumed rules are not stored.
+ */
 static Status
 show_rest(const Coordinator *h, Buf *text)
 {

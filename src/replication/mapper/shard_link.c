@@ -4,7 +4,7 @@
  * The shard map lists a shard's nodes, but its leader may change at any time. So this file tries the nodes in turn,
  * beginning with the one that answered last. A *link* is the connection, which is kept for the next request.
  *
- * Any of its nodes may be asked first: one that does not lead says who does. Backends and the mapper.
+ * Any node may be asked first, because one that does not lead names the leader. Backends and the mapper run this.
  */
 #include <stdio.h>
 
@@ -14,7 +14,8 @@
 #include "shard/names.h"
 #include "storage/kvstore.h"
 
-#define HINTS_MAX 3 /* followed one after the other: two nodes may take each other for the leader */
+/* The most nodes that are asked in one chain of redirections, since two nodes may take each other for the leader. */
+#define HINTS_MAX 3
 
 void
 link_close(ShardLink *l)
@@ -32,14 +33,17 @@ connect_to(ShardLink *l, const char *address)
 	if (fetch_client_is_open(&l->client) && strcmp(l->address, address) == 0)
 		return ST_OK;
 	link_close(l);
-	memset(self.cluster_id, 0, sizeof self.cluster_id); /* each shard has one of its own */
+	/* Each shard has its own cluster id, so any id is accepted. */
+	memset(self.cluster_id, 0, sizeof self.cluster_id);
 	st = fetch_client_meet(&l->client, address, &self);
 	if (st == ST_OK)
 		snprintf(l->address, sizeof l->address, "%s", address);
 	return st;
 }
 
-/* The answer was a refusal: as it was said. */
+/*
+ * If the failure st was the other node's answer, returns the status and message of that answer. Otherwise returns st.
+ */
 static Status
 refusal(const FetchClient *c, Status st)
 {
@@ -65,7 +69,7 @@ ask(ShardLink *l, const char *address, int command, Slice request, Slice *answer
 	return st == ST_OK ? ST_OK : refusal(&l->client, st);
 }
 
-/* May another node know more? */
+/* After this failure at one node, is it worth asking another node of the shard? */
 static bool
 goes_on(Status st)
 {
@@ -73,7 +77,7 @@ goes_on(Status st)
 		   st == ST_STARTING || st == ST_SHUTTING_DOWN || st == ST_TOO_MANY_CONNECTIONS;
 }
 
-/* A node, and whoever it takes for the leader. */
+/* Sends the request to the node `first`, and follows its redirections to the leader. */
 static Status
 ask_from(ShardLink *l, Slice first, int command, Slice request, Slice *answer)
 {
@@ -117,7 +121,8 @@ link_request(ShardLink *l, Slice addresses, int command, Slice request, Slice *a
 
 	if (addresses.len == 0)
 		return status_fail(ST_CANNOT_CONNECT, "no address of the other shard is known");
-	if (is_with(l, addresses)) /* who answered last time */
+	/* The node that answered last time is asked first. */
+	if (is_with(l, addresses))
 		st = ask_from(l, slice_str(l->address), command, request, answer);
 	while (goes_on(st) && shard_next_address(&addresses, &one))
 		st = ask_from(l, one, command, request, answer);

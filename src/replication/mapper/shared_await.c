@@ -1,10 +1,9 @@
 /*
  * shared_await.c - waits until the other shards have copied a change of the spread rules or the size limits.
  *
- * Both tables are changed at the coordinator shard ("home" in the code), and the other shards copy them in the
- * background (shared_copy.c). A change that only the coordinator has would be lost with it. So after a change, the
- * coordinator polls each shard until its table is equal, for about a second in all. A shard that fails is no error:
- * it copies the table when it is back.
+ * Both tables are changed at the coordinator shard, and the other shards copy them in the background (shared_copy.c). A
+ * change that only the coordinator has would be lost with it. So after a change, the coordinator polls each shard until
+ * its table is equal, for about a second in all. A shard that fails is no error: it copies the table when it is back.
  *
  * rules_await() is for callers that depend on the copies. It waits longer, and fails if a shard lacks the rules. This
  * file also stores and serves the rules, which say which prefixes may be divided among shards (shard/spread_rules.h).
@@ -18,12 +17,16 @@
 #include "storage/spread.h"
 
 #define NAP_US 50000
-#define COPY_WAIT_MS 1000 /* less than a node waits that has forwarded the change */
+/* How long a change waits for the other shards to copy it. A node that has forwarded the change waits longer. */
+#define COPY_WAIT_MS 1000
 #define COPY_ASK_MS 250
 
-/* ---- after a change, so that it outlasts the loss of the home */
+/* ---- after a change, so that it outlasts the loss of the coordinator */
 
-/* A shard that fails copies the table when it is back. */
+/*
+ * Waits until the shard s has an equal table, or until until_ns. A failure is ignored, because the shard copies the
+ * table when it is back.
+ */
 static void
 await_table_at(const ShardInfo *s, ProtoMapAction action, Slice table, uint64_t until_ns)
 {
@@ -38,7 +41,10 @@ await_table_at(const ShardInfo *s, ProtoMapAction action, Slice table, uint64_t 
 	link_close(&link);
 }
 
-/* action: RULES or LIMITS. */
+/*
+ * On the coordinator, briefly waits until the other shards have its spread rules or its size limits. `action` is
+ * PROTO_MAP_RULES or PROTO_MAP_LIMITS.
+ */
 static void
 await_table(ProtoMapAction action)
 {

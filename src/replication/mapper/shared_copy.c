@@ -5,9 +5,9 @@
  * process copies this state in the background. A shard that was restored must not spread its old state. *Spread rules*
  * say which key prefixes may be divided among shards.
  *
- * So the state carries a *stamp*: a rising number, and the hash of the content that got this number. A shard copies
- * only a newer state (shard/shared_version.h). Commands that change the content merely note the time, and the mapper of
- * the coordinator shard stamps it afterwards. A shard has one active mapper, so two copies never mix.
+ * So the state carries a version stamp: a rising number, and the hash of the content that got this number. A shard
+ * copies only a newer state (shard/shared_version.h). Commands that change the content merely note the time, and the
+ * mapper of the coordinator shard stamps it afterwards. A shard has one active mapper, so two copies never mix.
  *
  * SHARED, little-endian (doc/dev/protocol.md). The request: u64 number of the stamp, u16 shard, hash of the users. The
  * answer: the stamp, u64 time of the last change, u8 flags, u32 length of the rules, u32 of the limits, both tables,
@@ -99,7 +99,9 @@ hash_content(const SharedState *s, uint8_t hash[SHA256_SIZE])
 	sha256_end(&h, hash);
 }
 
-/* `out` keeps its zeros if the key is absent. */
+/*
+ * Loads a system key whose value has exactly `size` bytes. `out` is unchanged if the key is absent or has another size.
+ */
 static Status
 load_fixed(Slice key, uint8_t *out, size_t size)
 {
@@ -114,8 +116,8 @@ load_fixed(Slice key, uint8_t *out, size_t size)
 }
 
 /*
- * The time is above the stamp, whatever the clock says. A restored shard ignores the clock: its outdated state with
- * one change would outrank the shards that were never lost.
+ * The time is above the state's current number, whatever the clock says. A restored shard ignores the clock, because
+ * its outdated state with one change would otherwise outrank the shards that were never lost.
  */
 Status
 map_shared_change_time(uint64_t *ms)
@@ -129,7 +131,10 @@ map_shared_change_time(uint64_t *ms)
 	return ST_OK;
 }
 
-/* The stamp is read first, so the content is never older. */
+/*
+ * Loads this shard's users, rules and limits with their version. The version is read first, so the content is never
+ * older than it.
+ */
 Status
 shared_load(const Coordinator *h, SharedState *out)
 {
@@ -150,8 +155,9 @@ shared_load(const Coordinator *h, SharedState *out)
 									.is_coordinator = map_is_coordinator(h),
 									.is_restored = is_restored() };
 	/*
-	 * A change that was undone counts, too. A backup may have that change, and would outrank the stamp. The time in the
-	 * backup of another shard does not count, since it may only show that the clock was ahead of the coordinator's.
+	 * A change that was undone counts, too. A backup may have that change, and would outrank the state's number. The
+	 * time in the backup of another shard does not count, since it may only show that the clock was ahead of the
+	 * coordinator's.
 	 */
 	if (out->version.is_coordinator || !out->version.is_restored)
 		out->version.is_changed |= out->version.changed_ms > out->version.number;
@@ -204,7 +210,10 @@ map_shared(Slice request, bool proved, Buf *out)
 	return st;
 }
 
-/* An older release takes whatever the coordinator has. */
+/*
+ * A restored coordinator refuses, because an older release, which sends these requests, takes whatever the coordinator
+ * has.
+ */
 Status
 map_shared_part(uint8_t action, Slice request, bool proved, Buf *out)
 {
@@ -216,7 +225,8 @@ map_shared_part(uint8_t action, Slice request, bool proved, Buf *out)
 		return refuse_as_restored(ST_BUSY);
 	if (action == PROTO_MAP_USERS)
 		return map_users(request, proved, out);
-	if (request.len > 0) /* the coordinator has a change, and waits until it is here */
+	/* A request that is not empty says that the coordinator has a change, and waits until this shard has copied it. */
+	if (request.len > 0)
 		mapper_hurry();
 	return action == PROTO_MAP_RULES ? map_rules(out) : size_limits_encode(size_limits(), out);
 }
@@ -246,7 +256,10 @@ decode(Slice answer, SharedState *out)
 	return buf_set(&out->users, read_bytes(&r, reader_left(&r)));
 }
 
-/* BAD_REQUEST means that the release or the feature level has no such part. */
+/*
+ * Asks a shard for its users, rules or limits alone. `out` is unchanged if the answer is BAD_REQUEST, which means that
+ * its release or feature level has no such part.
+ */
 static Status
 ask_part(ShardLink *l, Slice addresses, ProtoMapAction action, Slice request, Buf *out)
 {
@@ -325,7 +338,10 @@ take_tables(uint32_t generation, const SharedState *own, const SharedState *thei
 	return put_key(generation, size_limits_key(), slice_buf(&theirs->limits));
 }
 
-/* The stamp comes last. After a stop in between, the content merely counts as changed. */
+/*
+ * Replaces this shard's users, rules and limits by `theirs`. The version is written last, so after a crash in between,
+ * the content merely counts as changed.
+ */
 Status
 shared_take(uint32_t generation, const SharedState *own, const SharedState *theirs)
 {
@@ -345,11 +361,11 @@ shared_take(uint32_t generation, const SharedState *own, const SharedState *thei
 	return put_key(generation, stamp_key(), slice_of(theirs->stamp, SHARED_STAMP_SIZE));
 }
 
-/* ---- the mapper's turn */
+/* ---- the mapper's regular work */
 
 /*
- * Were these users the same at the last look? Clients change users at one shard after the other, and must not find
- * their change done already.
+ * Is this list of users the same as in the previous call? Clients change users at one shard after the other, and must
+ * not find their change copied already.
  */
 static bool
 is_settled(const Buf *users)
@@ -383,7 +399,10 @@ shared_follow(ShardLink *l, uint32_t generation, const Coordinator *h, const Sha
 	return st;
 }
 
-/* A new directory makes no stamp before it knows that it is the first of its shard. Its state would replace all. */
+/*
+ * Gives the users, rules and limits a new number if they have changed. A new directory does not do so before it knows
+ * that it is its shard's first, because its state would replace that of all shards.
+ */
 static Status
 stamp_changes(uint32_t generation, const Coordinator *h)
 {

@@ -15,7 +15,10 @@
 #define METRIC "shard.slots_unread"
 #define ANSWER_MS 2000
 
-/* A client that has read the slots at a node that is down reads them again at another one. */
+/*
+ * Asks one node whether a client has read the map of hash slots there. A node that is down is skipped, because its
+ * clients read the map again at another node.
+ */
 static void
 ask_node(Slice address)
 {

@@ -2,10 +2,10 @@
  * status.c - shards and moves as tables: fields separated by tabs, a header line each, an empty line between them.
  *
  * An operator needs to see which shards exist, and how far the moves of key ranges between them are. The tables are
- * made from this node's copy of the shard map (`Home`). A *cut* is a bound of a range. This file also asks other nodes
- * for their tables, to learn which shard they are, or whether they have lost their data.
+ * made from this node's copy of the shard map (`Coordinator`). A *cut* is a bound of a range. This file also asks other
+ * nodes for their tables, to learn which shard they are, or whether they have lost their data.
  *
- * Any node, from what it knows.
+ * Any node can make the tables, from what it knows.
  */
 #include <stdio.h>
 
@@ -17,9 +17,10 @@
 #include "storage/shard.h"
 
 #define ANSWER_MS 2000
-#define STATE_LOST "lost" /* only a shard's own map says so */
+/* Only a shard's own map shows this state. */
+#define STATE_LOST "lost"
 
-/* Where a slot begins; an end without bytes is behind the last one. */
+/* Returns the hash slot at which the cut lies. An empty cut is slot 0 as a start, and SHARD_SLOTS as an end. */
 static unsigned
 slot_of(const Cut *c, bool end)
 {
@@ -114,7 +115,10 @@ put_shards(const Coordinator *h, Buf *text)
 	return ST_OK;
 }
 
-/* Only the node whose mover brings the range knows. */
+/*
+ * Appends the progress fields of a move's row. They are empty if p is NULL, since only the node whose mover receives
+ * the range knows them.
+ */
 static Status
 put_progress(const MoveProgress *p, Buf *text)
 {
@@ -125,7 +129,10 @@ put_progress(const MoveProgress *p, Buf *text)
 					  move_trouble_text(p->trouble));
 }
 
-/* The map has no size for a move that an operator has asked for. Its source tells one once it has begun. */
+/*
+ * Returns the size of a move in bytes. The map has none for a move that an operator has asked for, so its source
+ * estimates one once the move has begun.
+ */
 static uint64_t
 size_of_move(const CoordinatorMove *m)
 {
@@ -137,7 +144,10 @@ size_of_move(const CoordinatorMove *m)
 	return range_size_here(&m->start, &m->end);
 }
 
-/* The mover of such a move has not begun, because the mapper holds it back (kept_copies.c). */
+/*
+ * Has the move m to this shard not begun because it would wipe a kept copy? The mapper holds such a move back
+ * (kept_copies.c).
+ */
 static bool
 waits_for_member(const CoordinatorMove *m)
 {
@@ -177,7 +187,10 @@ put_moves_table(const Coordinator *h, Buf *text)
 	return ST_OK;
 }
 
-/* A shard that is being removed has a line until it is empty, so that whoever waits for the moves waits for it. */
+/*
+ * Appends a row for each shard that is being emptied but has no planned move. So a program that waits for the end of
+ * all moves also waits for that shard.
+ */
 static Status
 put_unplanned(const Coordinator *h, Buf *text)
 {
@@ -241,7 +254,10 @@ map_status(Buf *text)
 
 /* ---- what another node says of itself */
 
-/* The answer to STATUS, with a NUL after it. False: there is none. */
+/*
+ * Puts the answer of the node at this address to STATUS into `text`, with a NUL after it. Returns false if there is no
+ * answer.
+ */
 static bool
 ask_for_status(Slice address, Buf *text)
 {

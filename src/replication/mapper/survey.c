@@ -1,9 +1,9 @@
 /*
  * survey.c - collects from all shards what the coordinator needs to plan a rebalance or to give advice.
  *
- * Each shard knows only its own data. It is asked for the prefixes that clients use together (*joins*), a sample of
- * its keys, its movable ranges with their sizes (*pieces*), and its free space. This runs in a backend or the mapper
- * process of the coordinator shard ("home" in the code).
+ * Each shard knows only its own data. It is asked for the prefixes that clients use together (*joins*), a sample of its
+ * keys, its movable ranges with their sizes (*pieces*), and its free space. This runs in a backend or the mapper
+ * process of the coordinator shard.
  */
 #include "survey.h"
 
@@ -40,8 +40,9 @@ ask(const ShardInfo *s, ProtoMapAction action, Slice request, Buf *out)
 }
 
 /*
- * With ordered keys, each shard allows a whole quota. A quota that is divided already is not gathered, because its keys
- * may exceed its limit or one shard's disk.
+ * Appends the prefixes of the quotas that lie in one shard, which a plan keeps whole, because each shard allows the
+ * whole quota. A quota that is divided already is not gathered, because its keys may exceed its limit or one shard's
+ * disk.
  */
 Status
 survey_quotas(const ShardMap *map, Buf *quotas)
@@ -176,7 +177,7 @@ take_pieces(const Coordinator *h, Slice answer, uint16_t shard, Buf *placed)
 	return ST_OK;
 }
 
-/* A shard of an earlier release knows no rules, and cuts by the joins. */
+/* Asks a shard of an earlier release for its pieces. It knows no spread rules, and cuts by the joins. */
 static Status
 ask_older(const ShardInfo *shard, const Survey *s, Buf *answer)
 {
@@ -210,7 +211,10 @@ pieces_of(const Coordinator *h, const ShardInfo *shard, Slice request, Survey *s
 	return at_shard(shard, st);
 }
 
-/* u32 length of the rules, the rules, and the joins whose families stay whole. */
+/*
+ * Builds the request for a shard's pieces: the u32 length of the rules, the rules, and the joins whose prefixes must
+ * stay whole.
+ */
 static Status
 make_request(const Survey *s, bool obeys_pins, Buf *request)
 {
@@ -280,7 +284,10 @@ map_room(Buf *out)
 	return buf_append(out, bytes, sizeof bytes);
 }
 
-/* A node that is down or older cannot tell. A move waits if its target's disk becomes full. */
+/*
+ * Returns the least free disk space among the shard's nodes, or UINT64_MAX if none tells it. Nodes that are down or
+ * older are skipped, since a move waits if its target's disk becomes full.
+ */
 static uint64_t
 room_of(const ShardInfo *shard)
 {

@@ -17,7 +17,10 @@
 #define HEAD 2
 #define ANSWER_MS 2000
 
-/* A learner cannot continue alone, so it does not count. */
+/*
+ * Returns the worst kind of member that has not acknowledged the log at `position`, and sets *name to such a member. A
+ * learner cannot continue alone, so it does not count.
+ */
 static MemberLack
 find_lagging(const ReplView *v, uint64_t position, const char **name)
 {
@@ -49,7 +52,8 @@ own_table(ShardTable *out)
 	out->table = *o;
 	out->version = map_own_version();
 	replstate_view(&v);
-	out->lack = find_lagging(&v, shard_table_position(), &name); /* after the table, so it is not older */
+	/* The view is read after the table, so it is not older. */
+	out->lack = find_lagging(&v, shard_table_position(), &name);
 	snprintf(out->member, sizeof out->member, "%s", name);
 	return ST_OK;
 }
@@ -57,7 +61,8 @@ own_table(ShardTable *out)
 Status
 map_table(Buf *out)
 {
-	static ShardTable own; /* large */
+	/* This is too large for the stack. */
+	static ShardTable own;
 	uint8_t version[8];
 
 	KV_TRY(own_table(&own));
@@ -111,7 +116,8 @@ table_ask(const ShardInfo *s, ShardTable *out)
 Status
 map_ask_ranges(const ShardInfo *s, Ownership *out)
 {
-	static ShardTable told; /* large */
+	/* This is too large for the stack. */
+	static ShardTable told;
 
 	KV_TRY(table_ask(s, &told));
 	*out = told.table;

@@ -17,22 +17,28 @@
 #include "shard/names.h"
 
 #define LASTS_NS (15 * SECOND_NS)
-#define PROBE_AFTER_NS (3 * SECOND_NS) /* of silence, beyond ... */
-/* ... the longest pause between two reports, for each shard of the map. */
+/* The coordinator probes a shard that has been silent this much longer than the pause between two reports. */
+#define PROBE_AFTER_NS (3 * SECOND_NS)
+/* The longest pause between two reports grows by this much for each shard of the map. */
 #define PAUSE_SHARD_NS UINT64_C(8000000)
-#define PROBE_REST 10 /* a probe of a dead machine is slow, so the next one waits so many times as long */
-#define MENDED_NS (2 * SECOND_NS) /* some work is not tried in each turn */
+/* A probe of a dead machine is slow, so the next probe waits this many times as long as the last one took. */
+#define PROBE_REST 10
+/* A problem counts as over after this long without it, because some work is not tried in each iteration. */
+#define MENDED_NS (2 * SECOND_NS)
 
-/* Zero: it has not begun. */
+/* When a problem was first and last seen. Both times are 0 while there is no problem. */
 typedef struct Lasting {
 	uint64_t since_ns, last_ns;
 } Lasting;
 
 static Lasting failing, stuck;
-static bool has_failed; /* since the last look */
+/* The mapper has failed since the last call of troubles_watch(). */
+static bool has_failed;
 static char failure[FINDING_TEXT];
-static uint64_t heard_ns[SHARD_ID_MAX + 1]; /* 0: this leader has not listened for it yet */
-static bool is_replaced[SHARD_ID_MAX + 1];  /* another server has answered at its address since */
+/* When each shard last reported, by its id. It is 0 if this leader has not begun to watch that shard. */
+static uint64_t heard_ns[SHARD_ID_MAX + 1];
+/* Marks the shards at whose address another server has answered since their last report. */
+static bool is_replaced[SHARD_ID_MAX + 1];
 static uint16_t highest_watched;
 
 static bool
@@ -60,15 +66,19 @@ watch_move(uint64_t now)
 	bool is_stuck;
 
 	move_progress(&p);
+	/* A wait for the copy of a lost range is reported separately. */
 	is_stuck = p.trouble != MOVE_NO_TROUBLE && p.trouble != MOVE_PACED && p.trouble != MOVE_RANGES &&
-			   p.trouble != MOVE_NO_COPY; /* a salvage has a finding of its own */
+			   p.trouble != MOVE_NO_COPY;
 	if (lasts(&stuck, is_stuck, now) && is_stuck)
 		(void) snprintf(text, sizeof text, "move %llu makes no progress: %s", (unsigned long long) p.move,
 						move_trouble_text(p.trouble));
 	shard_trouble_set(SHARD_TROUBLE_MOVE, text);
 }
 
-/* Asks one node of one silent shard, each in its turn. */
+/*
+ * Asks one node of the silent shard s whether another server has replaced it. `turn` selects the node, so that each is
+ * asked in turn.
+ */
 static void
 probe(const Coordinator *h, const ShardInfo *s, size_t turn)
 {
@@ -85,7 +95,9 @@ probe(const Coordinator *h, const ShardInfo *s, size_t turn)
 		report_to_plain_server(h, one);
 }
 
-/* True: the text is about a shard that is replaced. */
+/*
+ * Writes a problem to `text` if a shard is silent or was replaced. Returns true if the text is about a replaced shard.
+ */
 static bool
 watch_shards(const Coordinator *h, uint64_t now, char text[FINDING_TEXT])
 {
@@ -138,7 +150,7 @@ troubles_watch(bool leads)
 	shard_trouble_set(SHARD_TROUBLE_MAPPER, lasts(&failing, has_failed && leads, now) ? failure : "");
 	has_failed = false;
 	watch_move(now);
-	/* A map that cannot be read makes the mapper's turn fail, which is a trouble of its own. */
+	/* A map that cannot be read makes the mapper's iteration fail, which is reported separately. */
 	if (leads && claim_serves() == ST_OK && map_load(&h, &version) == ST_OK && map_is_coordinator(&h)) {
 		is_other = watch_shards(&h, now, text);
 	} else {

@@ -16,7 +16,8 @@
 #include "ipc/procslot.h"
 #include "port/fs.h"
 
-static bool is_noted_in_map; /* in a backend, as of claim_look() */
+/* In a backend, whether the map marked this shard as unconfirmed at the last claim_look(). */
+static bool is_noted_in_map;
 
 bool
 unconfirmed_can_be_noted(void)

@@ -23,11 +23,15 @@
 #include "storage/shard.h"
 
 #define HEAD 16
-#define SCRIPT_TAG 'x'     /* backend/script_texts.h */
-#define GIVEN_BYTES 262144 /* a request ends with the entry that passes this size */
-#define WRITE_OPS 64       /* in one record */
+/* The byte after the keyspace in the system keys of Lua scripts (backend/script_texts.h). */
+#define SCRIPT_TAG 'x'
+/* A request that gives users or scripts to a shard ends with the entry that passes this size. */
+#define GIVEN_BYTES 262144
+/* The most operations in one log record. */
+#define WRITE_OPS 64
 
-static const uint8_t tags[] = { 'a', 't', 'u' }; /* behind the keyspace: the mode, tokens, users */
+/* The bytes after the keyspace in the system keys of the login mode, of tokens, and of users. */
+static const uint8_t tags[] = { 'a', 't', 'u' };
 
 static Status
 put_entry(const Entry *e, Buf *out)
@@ -42,7 +46,10 @@ put_entry(const Entry *e, Buf *out)
 	return buf_append_slice(out, e->value);
 }
 
-/* One walk from *from on. BUSY: go on behind *from. */
+/*
+ * Appends the entries from the key *from up to `end` to the list. Returns NOT_FOUND at the end. Returns BUSY, with
+ * *from advanced, if it has to be called again.
+ */
 static Status
 walk(Buf *from, Slice end, Buf *out)
 {
@@ -145,7 +152,7 @@ typedef struct User {
 	uint64_t expire_ms;
 } User;
 
-/* False: no more, or what follows is not sound. */
+/* Reads the next entry of a list of users. Returns false at the end, or if the entry is invalid. */
 static bool
 next_user(Reader *r, User *out)
 {
@@ -198,7 +205,7 @@ change_user(Changes *c, const User *u, bool gone)
 	return write_changes(c, WRITE_OPS);
 }
 
-/* Is all of it understood? What is not in the list is deleted here, so half a list must not be taken over. */
+/* Is the whole list valid? Users that a list lacks are deleted here, so half a list must not be taken over. */
 static bool
 is_sound(Slice list)
 {
@@ -211,7 +218,7 @@ is_sound(Slice list)
 	return true;
 }
 
-/* Both are in the order of keys. */
+/* Writes the differences that turn the list `own` into the list `coordinator`. Both are sorted by key. */
 static Status
 take_over(Changes *c, Slice own, Slice coordinator)
 {
@@ -248,7 +255,10 @@ users_take(uint32_t generation, Slice own, Slice theirs)
 	return st;
 }
 
-/* Each shard converts deadlines by its own clock, so they may differ although nothing was changed. */
+/*
+ * Adds a list of users to the hash, without their deadlines. Each shard converts those by its own clock, so they may
+ * differ although nothing was changed.
+ */
 void
 users_add_to_hash(Slice list, Sha256 *h)
 {
@@ -263,7 +273,7 @@ users_add_to_hash(Slice list, Sha256 *h)
 	}
 }
 
-/* *answer: the users of the shard at these addresses, or nothing if it has none or `known` alone. */
+/* Gets the users of the shard at these addresses. *answer is empty if it has none, or if its list equals `known`. */
 static Status
 ask_users(ShardLink *l, Slice addresses, Slice known, Slice *answer)
 {
@@ -273,7 +283,10 @@ ask_users(ShardLink *l, Slice addresses, Slice known, Slice *answer)
 	return map_call(l, addresses, PROTO_MAP_USERS, slice_of(hash, sizeof hash), answer);
 }
 
-/* Whoever knows no users gets the list of any shard that has some: FOREIGN if it is not for this node. */
+/*
+ * Sets *some to whether the shard at these addresses has any users. FOREIGN also means that it has some, which it does
+ * not show to this node.
+ */
 static Status
 has_some(ShardLink *l, Slice addresses, bool *some)
 {

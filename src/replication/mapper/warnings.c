@@ -2,7 +2,7 @@
  * warnings.c - warns an operator of what clients would lose by a change of the shards, one line for each loss.
  *
  * For example, adding the first shard ends etcd's API for good, and a move may separate keys that transactions use
- * together. A backend of the coordinator shard ("home" in the code) runs this.
+ * together. A backend of the coordinator shard runs this.
  */
 #include "mapper_internal.h"
 
@@ -74,7 +74,10 @@ warn_of_joins(const Buf *list, const SpreadRules *rules, const Cut *start, const
 	return ST_OK;
 }
 
-/* With hashed keys the shards divide a limit instead. */
+/*
+ * Warns that a size limit applies in each shard separately once its keys are divided. With hashed keys the shards
+ * divide the limit instead.
+ */
 static Status
 warn_of_limits(const Coordinator *h, Buf *text)
 {

@@ -12,40 +12,54 @@
 #include "shard/mover.h"
 #include "shard/salvage.h"
 
-/* ---- source.c: the shard that has the range. One connection */
-/* From now on it is this one. */
+/* ---- source.c: requests to the shard from which a range is moving, over one connection */
+/* Directs all further requests to the shard with this id. */
 void source_choose(uint16_t shard);
-/* Have its leader log a step; what the range is then. A failure may have come after it was done: ask again. */
+/*
+ * Has the source's leader log a step, and gets the range's state afterwards. A failed request may have taken effect,
+ * and can be repeated.
+ */
 KV_CHECK Status source_step(const MoveStep *s, MoverView *view);
-/* A page of the copy, from any of its nodes; valid until the next call of this file but source_ask_ahead(). */
+/*
+ * Gets a page of the range from any node of the source. The page is valid until the next call of a source_ function
+ * other than source_ask_ahead().
+ */
 KV_CHECK Status source_page(const CopyAsk *ask, CopyPage *page);
-/* source_page() will be called for this next: the source may begin. Nothing is promised. */
+/*
+ * Sends the request that source_page() will be called with next, so that the source can begin early. Failures are
+ * ignored.
+ */
 void source_ask_ahead(const CopyAsk *ask);
-/* How long to rest before the next page: as long as the last one took, if the source is busy. */
+/*
+ * Returns how many microseconds to pause before the next page. If the source is busy, that is about as long as the last
+ * page took.
+ */
 uint64_t source_rest_us(void);
 void source_leave(void);
 /*
- * Was its wall time within a second of this shard's? now: at the last step; else at any step of this move. The time
- * that the answer was on its way is in its favour.
+ * Was the source's wall time within a second of this shard's? With `now`, only the last step counts, and otherwise any
+ * step of this move. The round trip is not counted as a difference.
  */
 bool source_time_agrees(bool now);
-/* How many clients its leader serves; as of the last step. */
+/* Returns how many clients the source's leader served at the last step. */
 uint32_t source_clients(void);
 
 /* ---- salvage.c */
 /*
- * Decides the first part of a salvaged range, and lowers range->end to that part. *keeper has a copy of it. If that is
- * 0, no shard has one, and this shard serves the part now. BUSY: a shard has to answer first.
+ * Looks for a copy of the first part of a range that this shard has lost, and lowers range->end to that part. *keeper
+ * gets the shard that has the copy. If it is 0, no shard has one, and this shard now serves the part without it.
+ * Returns BUSY if another shard has to answer first.
  */
 KV_CHECK Status salvage_find(uint32_t generation, MoveStep *range, uint16_t *keeper);
 
-/* ---- welcome.c: clients come with a range */
-typedef struct Welcome { /* zero: none is prepared */
+/* ---- welcome.c: spare backends for the clients that come with a range */
+/* Zero-initialise this at the start of a move. */
+typedef struct Welcome {
 	int turns;
 } Welcome;
 /*
- * Does a backend wait for each client that may come from the source, as far as there can be? If not, more are being
- * started: ask again after *nap_us.
+ * Returns true if a spare backend waits for each client that may come from the source, or if no more can be started.
+ * Otherwise it has more started, and should be called again after *nap_us.
  */
 bool welcome_ready(Welcome *w, uint64_t *nap_us);
 

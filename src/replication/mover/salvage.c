@@ -19,7 +19,10 @@
 
 #define LOG_MS 10000
 
-/* An older release keeps no copies. */
+/*
+ * Collects the tables of ranges of all other shards. Returns BUSY if one does not answer. A shard of an older release
+ * is skipped, because it keeps no copies.
+ */
 static Status
 ask_all(const Coordinator *h, ShardTable *answers, const Ownership **tables, size_t *n)
 {
@@ -58,7 +61,10 @@ choose(const Coordinator *h, const MoveStep *range, Salvage *out)
 	return st;
 }
 
-/* The note comes before OWN, so a stop cannot hide the loss. Entries that this shard had earlier are served again. */
+/*
+ * Begins to serve a lost range of which no shard has a copy. If this shard had the range earlier, those entries are
+ * served again. Otherwise the loss is recorded before OWN, so that a crash cannot hide it.
+ */
 static Status
 take_without_copy(uint32_t generation, const Coordinator *h, MoveStep *s)
 {

@@ -17,23 +17,31 @@
 #include "storage/op.h"
 #include "types/fields.h"
 
-#define STEP_HEAD 8 /* action, three times 0, u32 deadline */
+/* The size of a step request's header: u8 action, three zero bytes, and u32 deadline. */
+#define STEP_HEAD 8
 #define STEP_MS 5000
-#define ANSWER_MS 6000 /* more than the source waits itself; a node that does not say anything is left */
+/* The time limit for an answer, which is longer than the source's own wait. After it, another node is tried. */
+#define ANSWER_MS 6000
 #define TIME_DIFFERS_MS 1000
 
 static struct {
 	uint16_t shard;
-	Buf addresses; /* empty: to be looked up */
+	/* The addresses of the source's nodes. If this is empty, they are read from the shard map again. */
+	Buf addresses;
 	ShardLink link;
 	Buf request;
-	bool ahead; /* a page was asked for by `page`, and its answer is not read yet */
+	/* The request in `page` was sent in advance, and its answer has not been read yet. */
+	bool ahead;
 	Buf page;
 	uint64_t differs_ms;
-	bool agreed;      /* the two shards' wall times have been equal during this move */
-	int64_t shift_ms; /* what turns a log time of the source into one of this shard */
-	Buf shifted;      /* the operations of a page after that */
-	Buf head;         /* of one of them */
+	/* The two shards' wall times have agreed at some step of this move. */
+	bool agreed;
+	/* Adding this to a log time of the source gives a log time of this shard. */
+	int64_t shift_ms;
+	/* The operations of the last page, with their deadlines shifted by shift_ms. */
+	Buf shifted;
+	/* A copy of one collection's head, in which the deadlines are shifted. */
+	Buf head;
 	uint32_t clients;
 } source = { .link = SHARD_LINK_CLOSED };
 
@@ -101,7 +109,8 @@ request(int command, Slice *answer)
 {
 	Status st = source.addresses.len > 0 ? ST_OK : look_up();
 
-	if (source.ahead) /* for nobody any more */
+	/* A page that was requested in advance is no longer wanted. */
+	if (source.ahead)
 		(void) !fetch_client_answer(&source.link.client, answer);
 	source.ahead = false;
 	source.link.client.answer_ms = ANSWER_MS;
@@ -109,13 +118,15 @@ request(int command, Slice *answer)
 		st = link_request(&source.link, slice_buf(&source.addresses), command, slice_buf(&source.request),
 						  answer);
 	if (st != ST_OK)
-		buf_clear(&source.addresses); /* its nodes may be elsewhere by now */
+		/* The source's nodes may have other addresses by now. */
+		buf_clear(&source.addresses);
 	return st;
 }
 
 /*
- * The time there was asked for at `before` and known here at `after`, log times of this shard. The difference of the
- * two offsets counts only when it explains the difference of the log times: one shard may see a clock's step first.
+ * Compares the source's log time `there` with this shard's, which was `before` at the request and `after` at the
+ * answer. Once the clocks have agreed, a new difference of the clock offsets counts only if it explains the difference
+ * of the log times, because one shard may see a clock's step first.
  */
 static void
 compare_times(uint64_t there, int64_t offset_there, uint64_t before, uint64_t after)
@@ -170,7 +181,7 @@ source_ask_ahead(const CopyAsk *ask)
 				   fetch_client_ask(&source.link.client, PROTO_SHARD_READ, slice_buf(&source.page)) == ST_OK;
 }
 
-/* The page gets the deadlines in this shard's log time (rule T5). */
+/* Decodes a page, and converts its deadlines to this shard's log time (rule T5). */
 static Status
 decode_page(CopyPage *page, Slice answer)
 {

@@ -10,10 +10,12 @@
 #include "ipc/procslot.h"
 #include "mover_internal.h"
 
-#define CLIENTS_MAX 128 /* others get theirs as they come */
+/* The most spare backends that are started in advance. Further clients get theirs when they connect. */
+#define CLIENTS_MAX 128
 #define STEP 2
 #define STEP_US 20000
-#define TURNS_MAX 100 /* there may be no more processes */
+/* The most calls that ask for more backends, because a limit on processes may prevent any more. */
+#define TURNS_MAX 100
 
 bool
 welcome_ready(Welcome *w, uint64_t *nap_us)
@@ -24,7 +26,8 @@ welcome_ready(Welcome *w, uint64_t *nap_us)
 	if (config.spare_backends == 0)
 		return true;
 	if (waiting >= wanted || w->turns == TURNS_MAX) {
-		procslot_expect_clients(waiting < wanted ? waiting : wanted); /* so that none of them leaves now */
+		/* This keeps the waiting backends from exiting now. */
+		procslot_expect_clients(waiting < wanted ? waiting : wanted);
 		return true;
 	}
 	w->turns++;

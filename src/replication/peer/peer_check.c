@@ -24,7 +24,10 @@ refuse_unknown(const PeerHello *h)
 					   h->name);
 }
 
-/* Rule C16 */
+/*
+ * Refuses a node of another cluster. If this node was promoted out of that cluster, the refusal tells the node to stop
+ * (rule C16).
+ */
 static Status
 refuse_other_cluster(const PeerHello *h)
 {
@@ -38,7 +41,7 @@ refuse_other_cluster(const PeerHello *h)
 	return status_fail(ST_FOREIGN, "node %s belongs to another cluster", peer_self.name);
 }
 
-/* Rule C1 */
+/* A node is identified by its cluster id and its incarnation, not by its name or address (rule C1). */
 Status
 peer_check_hello(const PeerHello *h)
 {
@@ -49,7 +52,10 @@ peer_check_hello(const PeerHello *h)
 		return h->expected == 0 || h->expected == self
 				   ? ST_OK
 				   : status_fail(ST_FOREIGN, "another node has this address");
-	/* It dials another one at what is its own address now: that one has moved, or it took a lost one's place. */
+	/*
+	 * This node has dialled another member at what is now its own address. That member has moved, or this node has
+	 * replaced it.
+	 */
 	if (h->self == self && h->expected != self && strcmp(h->peer_address, peer_self.peer_address) == 0)
 		return status_fail(ST_FOREIGN,
 						   "this node connected to itself: it has the address that another node had");
@@ -69,7 +75,7 @@ peer_check_hello(const PeerHello *h)
 			"node %s has lost its data directory. To let it join again with an empty one: kvctl "
 			"cluster replace %s %s",
 			peer_self.name, peer_self.name, peer_self.peer_address);
-	/* Who goes by a newer configuration knows better who is a member; one that was removed goes by an older one. */
+	/* A caller with a newer configuration knows better who is a member. A removed node has an older one. */
 	if (peer_self.blank || membership_find(&peer_self.members, h->self) != NULL ||
 		h->config_at > peer_self.at)
 		return ST_OK;
@@ -84,8 +90,8 @@ peer_check_same(const PeerHello *h)
 }
 
 /*
- * Who moved while another one did is found through those that both reach. Who goes by an older configuration than ours
- * does not know the addresses in it: the leader that could send it may be the one that it looks for.
+ * Two nodes that have both moved find each other through the nodes that both reach. A caller with an older
+ * configuration also gets the recorded addresses, because it may be looking for the very leader that could send them.
  */
 void
 peer_check_moved(const PeerHello *h, PeerAnswer *a)

@@ -1,8 +1,8 @@
 /*
  * peer_locations.c - where another node may be found.
  *
- * A member may come back at another address than the recorded one. So one candidate address, a *place*, is kept for
- * each source that names one, such as the node itself or another member. They are tried in turn (peer_locations.h).
+ * A member may come back at another address than the recorded one. So one candidate address is kept for each source
+ * that names one, such as the node itself or another member. They are tried in turn (peer_locations.h).
  *
  * This runs in the process that sends Raft's heartbeats, or before the node has a cluster, and must not block. So a
  * separate process resolves host names. The previous result is used meanwhile, and also if the lookup fails.
@@ -17,9 +17,9 @@
 #include "port/clock.h"
 #include "replication/address.h"
 
-/* ---- which of them */
+/* ---- choosing among the addresses */
 
-/* Is it the first with this address? */
+/* Does the source i have an address that no earlier source has? */
 static bool
 counts(const PeerLocations *p, int i)
 {
@@ -77,7 +77,8 @@ locations_tidy(PeerLocations *p)
 {
 	for (int i = 0; i < PLACES; i++)
 		if (p->by[i].lookup.pid > 0)
-			(void) location_take(&p->by[i]); /* for the next attempt; without any, the old ones do */
+			/* The result is for the next attempt. After a failure the old addresses stay. */
+			(void) location_take(&p->by[i]);
 }
 
 void
@@ -87,9 +88,12 @@ locations_drop(PeerLocations *p)
 		net_lookup_drop(&p->by[i].lookup);
 }
 
-/* ---- one of them */
+/* ---- resolving one address */
 
-/* How old a name's addresses may get. With delayed look-ups (port/net_lookup.c) a test has one for each connection. */
+/*
+ * Returns how long the resolved addresses of a host name stay valid. A test with delayed lookups (port/net_lookup.c)
+ * gets a new lookup for each connection.
+ */
 static uint64_t
 names_last_ns(void)
 {

@@ -3,13 +3,13 @@
  *
  * Each node sends Raft's messages on connections that it opens itself, one to each other node. A dead node must not
  * delay the heartbeats to the others. So each connection is a non-blocking state machine, which reconnects with
- * exponential backoff. The *user* is the caller of replication/peers.h. A *blank* node has no cluster yet.
+ * exponential backoff. A *blank* node has no cluster yet.
  *
- * The consensus worker runs this, or the process that waits in its place on a blank node. After each failed attempt,
- * the node's next known address (*place*) is tried (peer_locations.c).
+ * The consensus worker runs this, or the process that waits instead of it on a blank node. After each failed attempt,
+ * the node's next known address is tried (peer_locations.c).
  *
- * Invariant: the user hears UP and DOWN in turn, beginning with UP; and UP again when a node becomes a member
- * while the connection to it stands.
+ * Invariant: the caller of replication/peers.h hears UP and DOWN in turn, beginning with UP; and UP again when a node
+ * becomes a member while the connection to it stands.
  */
 #include <errno.h>
 #include <stdio.h>
@@ -22,8 +22,10 @@
 #include "replication/address.h"
 
 static PeerOut outs[PEERS_OUT_MAX];
-static int high;   /* places from here on were never used: nobody looks at them */
-static int polled; /* places that stood in the last poll */
+/* The entries of `outs` from this index on were never used, so loops skip them. */
+static int high;
+/* The number of entries of `outs` that were in the last poll. */
+static int polled;
 
 static bool
 has_fd(const PeerOut *o)
@@ -88,7 +90,10 @@ disconnect(PeerOut *o)
 	enter(o, OUT_IDLE);
 }
 
-/* Where to try next: all that a name stands for, then the next address that is known of the node. */
+/*
+ * Advances to the address for the next attempt: first all addresses of the host name, and then the node's next known
+ * address.
+ */
 static void
 move_on(PeerOut *o)
 {
@@ -100,7 +105,10 @@ move_on(PeerOut *o)
 	}
 }
 
-/* Try again later; the pause doubles, and is drawn from [1/2, 1) of itself so that two nodes do not stay in step. */
+/*
+ * Closes the connection, and schedules the next attempt. The pause doubles each time, and a random 50 to 100 percent of
+ * it is used, so that two nodes do not retry in lockstep.
+ */
 static void
 give_up(PeerOut *o, const char *why)
 {
@@ -114,13 +122,14 @@ give_up(PeerOut *o, const char *why)
 	else
 		move_on(o);
 	if (o->purpose == PEER_IDENTIFY && p->to_next > 0)
-		return; /* not tried everywhere yet: at once */
+		/* The host name has further addresses, which are tried at once. */
+		return;
 	o->retry_ns =
 		o->began_ns + peers_ms(o->pause_ms / 2) + prng_below(&peer_self.prng, peers_ms(o->pause_ms / 2) + 1);
 	o->pause_ms = o->pause_ms * 2 < PEERS_PAUSE_MAX_MS ? o->pause_ms * 2 : PEERS_PAUSE_MAX_MS;
 	snprintf(o->trouble, sizeof o->trouble, "%s", why);
 	memcpy(p->trouble, o->trouble, sizeof p->trouble);
-	/* Nodes that start together miss each other a little at first: that is no news. */
+	/* Nodes that start together miss each other at first, which is not worth a log line. */
 	if (o->purpose != PEER_MEMBER || (!stood && (strcmp(p->trouble, p->logged) == 0 ||
 												 o->began_ns - o->down_ns < peers_ms(PEERS_QUIET_MS))))
 		return;
@@ -129,8 +138,9 @@ give_up(PeerOut *o, const char *why)
 }
 
 /*
- * After connect() has failed. When a process ends, its system closes its connections and refuses new ones. A pause or a
- * cut link does neither, a firewall resets instead of closing, and a proxy that runs accepts connections (rule R6).
+ * Handles a failed connect(), and detects that the other node's process has ended: its system then closes its
+ * connections and refuses new ones. A pause or a cut link does neither, a firewall resets instead of closing, and a
+ * running proxy accepts connections (rule R6).
  */
 static void
 not_connected(PeerOut *o)
@@ -167,9 +177,12 @@ peer_out_close_all(void)
 			peer_out_free(&outs[i]);
 }
 
-/* ---- who the others are */
+/* ---- the other nodes and their addresses */
 
-/* There is news of where it is, or that it lives: a connection that does not stand is tried now, there first. */
+/*
+ * Makes the next attempt to connect due at once, after news of the node's address or a sign of life. Unless `first` is
+ * -1, the address from that source is tried first.
+ */
 static void
 dial_now(PeerOut *o, int first)
 {
@@ -195,7 +208,7 @@ set_address(PeerOut *o, const char *name, const char *address)
 static void
 set_member(PeerOut *o, bool member)
 {
-	/* When the connection came up, before this, the user had nothing to remember it by. */
+	/* The caller of peers.h could not use the earlier UP event, because the node was no member then. */
 	if (member && !o->member && o->was_up)
 		o->ev_up = true;
 	if (member)
@@ -219,7 +232,8 @@ peer_out_members(const Membership *m)
 		if (o == NULL)
 			o = new_out(PEER_MEMBER, node->incarnation);
 		if (o == NULL)
-			continue; /* places of nodes that left are free again in a moment; see peer_out_poll() */
+			/* The entries of nodes that have left become free in a moment; see peer_out_poll(). */
+			continue;
 		set_address(o, node->name, node->peer_address);
 		address_listed(config.cluster_members, node->name, listed);
 		(void) locations_set(&o->places, LOCATION_LISTED, listed);
@@ -229,7 +243,10 @@ peer_out_members(const Membership *m)
 			set_member(&outs[i], membership_find(m, outs[i].id) != NULL);
 }
 
-/* What a node says of its address. Whoever listens everywhere and was not told it says "this machine". */
+/*
+ * Returns the address that a node names in its hello. A remote node that names a loopback address does not know its
+ * own, so `seen` is returned instead.
+ */
 static const char *
 said_by(const PeerHello *h, const char *from, const char *seen)
 {
@@ -262,10 +279,13 @@ peer_out_heard(const PeerHello *h, const char *from)
 		return;
 	location_seen(h->peer_address, from, seen);
 	said = said_by(h, from, seen);
-	/* It says the same as long as it runs: what stands there is a connection to its former life. */
+	/* A node names the same address as long as it runs, so the existing connection is to its previous run. */
 	if (has_fd(o) && o->places.now == LOCATION_SAID && strcmp(place(o)->address, said) != 0)
 		disconnect(o);
-	/* A machine that is gone does not even refuse: who is heard from another one is not awaited there any longer. */
+	/*
+	 * A machine that is gone does not even refuse connections. So the attempt ends when the node is heard from another
+	 * machine.
+	 */
 	if ((o->state == OUT_CONNECTING || o->state == OUT_GREETING) && o->places.now == LOCATION_SEEN &&
 		strcmp(place(o)->address, seen) != 0)
 		disconnect(o);
@@ -329,7 +349,10 @@ peer_out_flush(void)
 			push(&outs[i]);
 }
 
-/* The head of the message has announced its bytes and may have left, so only a new connection can do without them. */
+/*
+ * Closes the connections that wait to send log beyond `to`. The message's header has announced those bytes and may have
+ * been sent, so only a new connection can omit them.
+ */
 void
 peer_out_drop_log_beyond(uint64_t to)
 {
@@ -399,7 +422,8 @@ resolved(PeerOut *o)
 	if (st == ST_OK) {
 		connect_now(o);
 	} else if (st != ST_BUSY) {
-		o->pause_ms = PEERS_PAUSE_MAX_MS; /* looking up a name is dear */
+		/* Looking up a name is expensive, so the pause is the longest. */
+		o->pause_ms = PEERS_PAUSE_MAX_MS;
 		give_up(o, status_detail());
 	}
 }
@@ -457,7 +481,10 @@ form(PeerOut *o)
 	push(o);
 }
 
-/* What a member knows of others that have moved; it may also be the one that refuses us, being not who was meant. */
+/*
+ * Takes the addresses of moved members from a member's answer. That also works if the answer is a refusal because
+ * another node was expected.
+ */
 static void
 learn(const PeerAnswer *a)
 {
@@ -487,7 +514,10 @@ stands(PeerOut *o, const PeerAnswer *a)
 			 o->places.by[LOCATION_RECORDED].address);
 }
 
-/* Does the other node know the secret, if it has to? Then it is told that we do. False: this attempt is over. */
+/*
+ * Checks the other node's certificate and its proof of the secret, and queues this node's last proof. Returns false if
+ * the attempt has ended.
+ */
 static bool
 trusted(PeerOut *o, const PeerAnswer *a, Slice bytes)
 {
@@ -547,7 +577,7 @@ answered(PeerOut *o, const PeerAnswer *a, Slice bytes)
 	}
 }
 
-/* Why did it leave before its answer? */
+/* Returns the message for a node that has closed the connection before answering the hello. */
 static const char *
 silence(void)
 {
@@ -557,7 +587,7 @@ silence(void)
 			   : "it closed the connection without an answer";
 }
 
-/* Nothing but the answer to our hello comes back on these connections. */
+/* Reads from an outgoing connection, on which only the answer to the hello is expected. */
 static void
 receive(PeerOut *o)
 {
@@ -591,7 +621,7 @@ receive(PeerOut *o)
 
 /* ---- polling */
 
-/* When something is to be done without an event from the socket; 0 never. */
+/* Returns when the connection's next timer is due, in nanoseconds, or 0 if it has none. */
 static uint64_t
 due(const PeerOut *o)
 {
@@ -614,13 +644,16 @@ due(const PeerOut *o)
 static void
 on_time(PeerOut *o, uint64_t now)
 {
-	/* Nobody came back for the answer. */
+	/* The entry is freed if no caller fetches its answer. */
 	if (o->purpose == PEER_IDENTIFY && (o->state == OUT_ANSWERED || o->trouble[0] != '\0')) {
 		if (now - o->began_ns > peers_ms(PEERS_LINGER_MS))
 			peer_out_free(o);
 		return;
 	}
-	/* One that we do not know yet lasts as long as it is connected to us. */
+	/*
+	 * The connection to a node that is no member yet lasts as long as that node is connected here with a newer
+	 * configuration.
+	 */
 	if (o->purpose == PEER_MEMBER && !o->member && now >= o->gone_ns) {
 		if (!peer_in_ahead(o->id)) {
 			peer_out_free(o);

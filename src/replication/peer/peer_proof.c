@@ -5,7 +5,7 @@
  * message (the *hello*), one in its answer, and one after that. Each covers what was said before, with random bytes, so
  * a recorded handshake cannot be replayed (peer_proof.h). `line` selects one of the secrets in peer_secret_file.
  *
- * The consensus worker runs this, or the process that waits in its place while the node has no cluster yet.
+ * The consensus worker runs this, or the process that waits instead of it while the node has no cluster yet.
  */
 #include "peer_proof.h"
 
@@ -15,7 +15,10 @@
 
 _Static_assert(PEER_PROOF_FIELD == 1 + SECRET_NONCE + SECRET_PROOF, "kind, random bytes, proof");
 
-/* No answer passes for a hello, and no proof of one step for that of another. */
+/*
+ * Returns the text that a handshake message's proof covers. Hellos and answers have different labels, so a proof for
+ * one step never passes for another.
+ */
 static SecretClaim
 claim(Slice hello, Slice said)
 {
@@ -25,7 +28,8 @@ claim(Slice hello, Slice said)
 Status
 peer_proof_add(uint8_t bytes[PEER_HELLO_MAX], size_t *len, Slice hello, int line)
 {
-	size_t at = *len - 4; /* the checksum goes to the new end */
+	/* The proof overwrites the checksum, which moves to the new end. */
+	size_t at = *len - 4;
 	SecretClaim c;
 
 	KV_ASSERT(*len + PEER_PROOF_FIELD <= PEER_HELLO_MAX);

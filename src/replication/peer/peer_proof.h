@@ -15,15 +15,19 @@
 #include "port/secret.h"
 
 /*
- * Put random bytes and a proof by the secret of that line at the end of a hello, or of an answer to `hello` that was
- * encoded with proof_at set. *len is its length, and grows.
+ * Appends random bytes and a proof to a handshake message, and increases its length *len. The proof uses the secret in
+ * this line of peer_secret_file. If `hello` is empty, the message is a hello. Otherwise it is the answer to `hello`,
+ * encoded with proof_at set.
  */
 KV_CHECK Status peer_proof_add(uint8_t bytes[PEER_HELLO_MAX], size_t *len, Slice hello, int line);
-/* The line of the secret that the hello's proof was made with; SECRET_NONE: there is no proof, or one of a stranger. */
+/*
+ * Returns the line of peer_secret_file whose secret has made the hello's proof. Returns SECRET_NONE if the hello has no
+ * proof, or one by an unknown secret.
+ */
 int peer_proof_hello(Slice hello, const PeerHello *h);
-/* Is there a proof in the answer to our hello, made with the secret that we use? */
+/* Does the answer to this node's hello have a proof that was made with the secret which this node uses? */
 bool peer_proof_answer(Slice hello, Slice answer, const PeerAnswer *a);
-/* What the connecting node has to send next: it has seen this answer. */
+/* Computes the proof that the connecting node sends last, to show that it has seen this answer. */
 void peer_proof_last(Slice hello, Slice answer, int line, uint8_t proof[SECRET_PROOF]);
 
 #endif

@@ -12,7 +12,10 @@
 #include "replication/replstate.h"
 #include "port/clock.h"
 
-/* A removed node may never get the record that removes it. It learns of that only when the others refuse it. */
+/*
+ * Does another node refuse this one as removed or replaced? A removed node may never get the record that removes it,
+ * and learns of that only from such a refusal.
+ */
 static bool
 is_refused(const ReplView *v)
 {

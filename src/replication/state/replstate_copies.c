@@ -2,11 +2,11 @@
  * replstate_copies.c - how many other members have the log up to a position, for those who wait for that.
  *
  * Redis' WAIT blocks until n replicas have a write, but only the consensus worker, which runs Raft, hears from them. It
- * publishes their log positions in shared memory in descending order, so element (*place*) n - 1 is what n of them
- * have. A waiter sets the bit of its place, and is woken only when that place changes, not at each acknowledgement.
+ * publishes their log positions in shared memory in descending order, so element n - 1 is what n of them have. A waiter
+ * sets the bit of its element, and is woken only when that element changes, not at each acknowledgement.
  *
- * No lost wake-up: a waiter sets its bit before it reads the place, and the worker stores the place before it reads the
- * bits. All of these accesses are sequentially consistent.
+ * No lost wake-up: a waiter sets its bit before it reads the element, and the worker stores the element before it reads
+ * the bits. All of these accesses are sequentially consistent.
  */
 #include "common/kv_assert.h"
 #include "ipc/procslot.h"
