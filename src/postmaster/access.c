@@ -13,11 +13,12 @@
 #include "postmaster_internal.h"
 
 typedef struct Place {
-	const char *dir, *prefix; /* files whose names begin so */
+	/* The check covers the files in `dir` whose names begin with `prefix`. */
+	const char *dir, *prefix;
 	bool write;
 } Place;
 
-/* kvd.conf is the operator's, who may keep it from being written. */
+/* The files to check. kvd.conf only has to be readable, because an operator may protect it from writes. */
 static const Place places[] = {
 	{ ".", "kvd.conf", false }, { ".", "kvd.", true },   { ".", "MANIFEST-", true }, { ".", "CURRENT", true },
 	{ ".", "wal", true },       { ".", "tables", true }, { ".", "values", true },    { "wal", "", true },
@@ -33,7 +34,8 @@ look_at(void *arg, const char *name)
 	if (strncmp(name, p->prefix, strlen(p->prefix)) != 0 || (p->write && strcmp(name, places[0].prefix) == 0))
 		return ST_OK;
 	if ((size_t) snprintf(path, sizeof path, "%s/%s", p->dir, name) >= sizeof path)
-		return ST_OK; /* none of ours */
+		/* kvd makes no file with so long a name. */
+		return ST_OK;
 	return fs_may_use(strcmp(p->dir, ".") == 0 ? name : path, p->write);
 }
 

@@ -16,7 +16,9 @@
 static const struct {
 	const char *state, *lines;
 } messages[] = {
-	/* The wait has no end that the node could bring about, and an upgrade of the package waits for READY. */
+	/*
+	 * This state reports READY, because the node cannot end its wait by itself, and a package upgrade waits for READY.
+	 */
 	{ PIDFILE_WAITING, "READY=1\nSTATUS=waiting to become a member of a cluster" },
 	{ "starting", "STATUS=starting: replaying the log" },
 	{ "ready", "READY=1\nSTATUS=serving clients" },

@@ -16,7 +16,8 @@
 #include "port/net.h"
 #include "postmaster_internal.h"
 
-#define WAIT_S 30 /* DHCP takes seconds; kvctl start waits for a minute */
+/* The longest wait for an address, in seconds. DHCP takes seconds, and kvctl start waits for a minute. */
+#define WAIT_S 30
 #define LOOK_MS 100
 
 static void

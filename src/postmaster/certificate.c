@@ -5,7 +5,8 @@
  * An expired certificate locks clients out, although the server itself sees no error. So the files are checked each
  * minute, and the log warns daily from two weeks before the end.
  *
- * Postmaster. Backends follow the files by themselves (port/tls.h); here it is said what is wrong with them.
+ * This runs in the postmaster, which logs what is wrong with the files. Backends reload them by themselves
+ * (port/tls.h).
  */
 #include "common/config.h"
 #include "common/elog.h"
@@ -16,13 +17,14 @@
 
 #define LOOK_NS UINT64_C(60000000000)
 #define DAY_S 86400
-#define WARN_S 1209600 /* 14 days before the end */
+/* Warnings begin this many seconds, which is 14 days, before a certificate expires. */
+#define WARN_S 1209600
 #define DAY_NS UINT64_C(86400000000000)
 #define NEW_FILE ". A new file is used as soon as it is there"
 
 static uint64_t looked_ns, warned_ns;
 
-/* True: it has warned. */
+/* Warns if a certificate is not valid yet, has expired, or expires soon. Returns whether it has warned. */
 static bool
 warn_of_period(const TlsValidity *v)
 {
@@ -41,7 +43,7 @@ warn_of_period(const TlsValidity *v)
 	return v->begins.at > now || left <= WARN_S;
 }
 
-/* True: it has warned. */
+/* Warns if the certificate's key usage or host names will make clients refuse it. Returns whether it has warned. */
 static bool
 warn_of_use(const TlsValidity *v)
 {
@@ -67,7 +69,7 @@ warn_of_use(const TlsValidity *v)
 	return warned;
 }
 
-/* At most once a day, until the files are loaded again. */
+/* Logs the certificate's problems, at most once a day unless the files are loaded again. */
 static void
 warn(void)
 {
@@ -96,7 +98,7 @@ warn_of_open_key(void)
 								  : "chmod 600 it");
 }
 
-/* True: there is another one now. */
+/* Reloads the certificate if its files have changed. Returns true if a new certificate is in use. */
 static bool
 follow(void)
 {

@@ -28,7 +28,7 @@ is_loopback(const char *host)
 		   strcmp(host, "localhost") == 0;
 }
 
-/* Can another machine reach one of them? */
+/* Can another machine reach any address in this list? */
 static bool
 is_open(const char *addresses)
 {
@@ -41,7 +41,7 @@ is_open(const char *addresses)
 	return false;
 }
 
-/* Why this node does not encrypt what it says to others, and what to do. */
+/* Returns a text that says why this node does not encrypt its traffic to other nodes, and what to do. */
 static const char *
 plain_text_reason(void)
 {
@@ -52,7 +52,10 @@ plain_text_reason(void)
 			   : "it has no peer_secret_file. To encrypt: kvd --make-secret FILE, then set peer_secret_file";
 }
 
-/* Shards talk to each other at the port for clients. Nodes that only this machine reaches need no secret. */
+/*
+ * Logs it if this node talks to other nodes in plain text. Shards do so at the client port. It is no warning for a node
+ * without a secret that only this machine reaches.
+ */
 static void
 warn_plain_text(void)
 {
@@ -92,7 +95,7 @@ exposure_warn_open(void)
 {
 	static bool looked;
 
-	/* A node that joins has no users until it has caught up. With a secret it admits nobody meanwhile. */
+	/* A node that joins has no users until it has caught up. With a secret it admits no client meanwhile. */
 	if (looked || (secret_known() && replstate_lag_ms() == UINT32_MAX))
 		return;
 	looked = true;

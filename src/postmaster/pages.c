@@ -1,5 +1,5 @@
 /*
- * pages.c - the node takes its shared memory as it needs it, in large pages as far as they can be had (huge_pages).
+ * pages.c - the node takes its shared memory as it needs it, in large pages where they are available (huge_pages).
  *
  * Taking all memory at the start would waste it on a small node, but the first touch of a page delays a client. To
  * *take* a page is to have the kernel allocate it. Large pages keep the page tables of the many processes small.
@@ -22,36 +22,55 @@
 #include "storage/give_back.h"
 #include "storage/growing.h"
 
-enum { HUGE_TRY, HUGE_ON, HUGE_OFF }; /* huge_pages */
+/* The values of the setting huge_pages. */
+enum { HUGE_TRY, HUGE_ON, HUGE_OFF };
 
-/* At most half of the worker's time, in pieces that a waiting flush does not notice. */
+/*
+ * The worker takes pages in slices with equally long pauses. So it spends at most half of its time on that, and a
+ * waiting flush hardly notices.
+ */
 #define SLICE_NS UINT64_C(20000000)
 #define PAUSE_US UINT64_C(20000)
-/* Some thousand large pages: what a backend touches ahead. */
+/* The time limit for touching pages in advance, which is enough for some thousand large pages. */
 #define VISIT_NS UINT64_C(50000000)
-/* Between two rounds: doubled while some are missing. */
+/*
+ * The first and the longest pause between two rounds of merging pages. The pause doubles while some pages stay small.
+ */
 #define AGAIN_FIRST_NS UINT64_C(1000000000)
 #define AGAIN_LAST_NS UINT64_C(3600000000000)
 
-/* A part is taken as far again as it is used, which lasts steady writers as long as they have written. Bounds: */
-#define AHEAD_LEAST ((size_t) 2 << 20) /* for the first writes, until the worker wakes */
+/*
+ * For a growing part of shared memory, as much is taken ahead as is already used, within the following bounds. That
+ * lasts steady writers as long as they have written so far.
+ */
+/* The minimum is enough for the first writes, until the worker wakes up. */
+#define AHEAD_LEAST ((size_t) 2 << 20)
 #define AHEAD_MOST ((size_t) 128 << 20)
-#define THRIFTY_USED ((size_t) 1 << 20) /* a small server uses a part so far in small pages */
+/* A small server takes no pages ahead for a part until it uses this many bytes of it. */
+#define THRIFTY_USED ((size_t) 1 << 20)
 
 typedef enum PageKind { PAGE_UNTAKEN, PAGE_SMALL, PAGE_LARGE } PageKind;
 
 static char *memory;
-static size_t page_count; /* of the size of a large one */
-static ProcLarge large;   /* as it was mapped */
-/* Of each page. Shared, and outlives a restart. The postmaster writes before it forks, then the compaction worker. */
+/* The size of the shared memory, in large pages. */
+static size_t page_count;
+/* Which large pages the mapping got when it was made. */
+static ProcLarge large;
+/*
+ * The PageKind of each page. The array is shared, and outlives a restart. The postmaster writes it before it forks, and
+ * then the compaction worker does.
+ */
 static _Atomic uint8_t *kinds;
-static bool changed;   /* since the figures were set */
-static bool keeps_all; /* the pages are reserved, or the system has refused to take one back */
+/* `kinds` has changed since show() last published the totals. */
+static bool changed;
+/* No page is given back, because the pages are reserved, or because the system has refused to take one back. */
+static bool keeps_all;
 
-/* One look at all that is taken, in slices. */
+/* The state of the round that merges all taken pages into large ones. It runs in slices. */
 static struct {
 	size_t at;
-	uint64_t due_ns, again_ns; /* when it begins; the pause before it */
+	/* When the next round begins, and the length of the pause before it. */
+	uint64_t due_ns, again_ns;
 } look;
 
 size_t
@@ -101,7 +120,7 @@ page_at(size_t i)
 	return memory + i * proc_large_page();
 }
 
-/* Set the figures. True: all that is taken is large. */
+/* Publishes how much memory is taken, and how much of it is in large pages. Returns true if all of it is. */
 static bool
 show(void)
 {
@@ -134,7 +153,7 @@ take(size_t i)
 		look.due_ns = clock_mono_ns() + AGAIN_FIRST_NS;
 }
 
-/* Take the pages that have a byte of [from, to). False: the time was over first. */
+/* Has the kernel allocate the pages that overlap [from, to). Returns false if until_ns came first. */
 static bool
 take_range(const void *from, const void *to, uint64_t until_ns)
 {
@@ -169,11 +188,15 @@ take_ahead(const Growing *g, uint64_t until_ns)
 						 take_range(p, p + (wanted - to_end), until_ns));
 }
 
-/* All around the growing parts, and what they need. False: the time was over first. */
+/*
+ * Has the kernel allocate the memory between the growing parts, and what each part will soon need. Returns false if
+ * until_ns came first.
+ */
 static bool
 take_needed(bool attached, uint64_t until_ns)
 {
-	Growing parts[1 + GROWING_PARTS] = { activity_memory() }; /* in the order of their addresses */
+	/* The parts are in the order of their addresses. */
+	Growing parts[1 + GROWING_PARTS] = { activity_memory() };
 	const void *from = memory;
 	/* What lies between the parts is mostly for connections. A small server leaves it to the first touch. */
 	bool is_thrifty = config.small_defaults && !give_back_was_ever_busy();
@@ -190,7 +213,9 @@ take_needed(bool attached, uint64_t until_ns)
 	return true;
 }
 
-/* The whole pages within these bytes are [*first, the result). */
+/*
+ * Finds the pages that lie wholly within `part`. Sets *first to the first index, and returns the index after the last.
+ */
 static size_t
 pages_within(Slice part, size_t *first)
 {
@@ -246,7 +271,8 @@ void
 pages_begin(void)
 {
 	look.again_ns = AGAIN_FIRST_NS;
-	(void) take_needed(false, clock_mono_ns() + VISIT_NS); /* the worker does the rest */
+	/* The compaction worker takes the rest. */
+	(void) take_needed(false, clock_mono_ns() + VISIT_NS);
 	show();
 }
 
@@ -277,7 +303,7 @@ pages_step(void)
 		return PAUSE_US;
 	if (large.fixed || clock_mono_ns() < look.due_ns)
 		return UINT64_MAX;
-	/* After OUT_OF_MEMORY the next one would not get any either. */
+	/* After OUT_OF_MEMORY, the next page would not get a large page either. */
 	for (; look.at < page_count && st != ST_OUT_OF_MEMORY; look.at++) {
 		if (kinds[look.at] == PAGE_UNTAKEN)
 			continue;

@@ -3,7 +3,7 @@
  *
  * It ends *leases* that were not renewed, which deletes their keys. It evicts keys to keep size limits, and counts
  * keys. It sweeps *parts*, the stored elements that a deleted collection leaves behind. And it saves *joins*, the
- * notes on which keys clients use together, so that a rebalance keeps those in one shard (storage/joined.h). The
+ * records of which keys clients use together, so that a rebalance keeps those in one shard (storage/joined.h). The
  * process is started only once the node has had such work.
  *
  * The work is in storage/lease/reaper.c, storage/limit and storage/parts/sweeper.c. All of it can be repeated, so the

@@ -12,21 +12,34 @@
 #include <stdbool.h>
 
 typedef struct SparesView {
-	int wanted;       /* spare_backends */
-	int expected;     /* clients that will come soon: each shall find one */
-	int room;         /* processes that may be started for new clients */
-	int returning;    /* connections of the pool that wait for a backend */
-	int process_room; /* processes that may be started for those */
-	int waiting;      /* backends without a client */
-	int coming; /* have just been forked, or are about to end, which makes room: worth a moment of waiting */
-	/* Clients stay in the queue and nobody takes any, though somebody waits: a stopped process. */
+	/* The setting spare_backends. */
+	int wanted;
+	/* The number of clients that will connect soon, each of which should find a waiting backend. */
+	int expected;
+	/* How many more processes may be started for new clients. */
+	int room;
+	/* The number of the pool's connections that wait for a backend of their own. */
+	int returning;
+	/* How many more processes may be started for the connections in `returning`. */
+	int process_room;
+	/* The number of backends that wait for a client. */
+	int waiting;
+	/*
+	 * The number of backends that were just forked, or that are about to end and so make room. They are worth a short
+	 * wait.
+	 */
+	int coming;
+	/*
+	 * Clients stay in the accept queue although a backend waits for them, which suggests that its process is stopped.
+	 */
 	bool ignored;
-	int connection_room; /* by max_connections alone */
+	/* How many more connections max_connections allows, regardless of other limits. */
+	int connection_room;
 } SparesView;
 
-/* How many to start now. */
+/* Returns how many spare backends the postmaster should start now. */
 int spares_to_start(const SparesView *v);
-/* Is it the postmaster who accepts clients, to give each its process or a reason why there is none? */
+/* Does the postmaster have to accept clients itself, to fork a backend for each or to tell it why there is none? */
 bool spares_leave_clients(const SparesView *v);
 
 #endif

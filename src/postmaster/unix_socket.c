@@ -29,7 +29,7 @@ static struct {
 } sockets[] = { { "unix_socket", config.unix_socket, false },
 				{ "unix_socket_redis", config.unix_socket_redis, false } };
 
-/* The private socket and its folder, if the data directory cannot contain a socket. */
+/* The path of kvctl's socket and of its folder, if the data directory cannot contain a socket. */
 static char substitute[sizeof config.unix_socket], substitute_dir[sizeof substitute - sizeof "/kvctl.sock"];
 
 static bool
@@ -54,7 +54,7 @@ find_group(gid_t *id)
 	return ST_OK;
 }
 
-/* A file that cannot be read fails the start later. */
+/* Does the file of members list other nodes? If it cannot be read, the start fails later anyway. */
 static bool
 has_other_members(void)
 {
@@ -108,7 +108,10 @@ unix_socket_check_alone(void)
 	return ST_OK;
 }
 
-/* The name follows from the data directory, so that the next start clears up after a server that was killed. */
+/*
+ * Makes kvctl's socket in a temporary folder, and returns whether that has worked. The folder's name follows from the
+ * data directory, so the next start cleans up after a server that was killed.
+ */
 static bool
 listen_elsewhere(int backlog, int *fd)
 {
@@ -133,7 +136,10 @@ listen_elsewhere(int backlog, int *fd)
 	return false;
 }
 
-/* Only kvctl and the launcher use it, and postmaster.pid tells them where it is. */
+/*
+ * Listens on the socket that only kvctl and the launcher use. It may be outside the data directory, since
+ * postmaster.pid tells them where it is.
+ */
 static Status
 listen_privately(gid_t group, int backlog, int *fd)
 {

@@ -14,12 +14,15 @@
 
 #define PREFIX "KVD_"
 #define NAME_SIZE 64
-/* Clients have variables with this prefix, too, and KVD_HOST is two changes away from KVD_PORT. */
+/*
+ * A name counts as mistyped only if it has at least this many letters for each changed one. Clients have variables with
+ * the prefix KVD_, too, and KVD_HOST is two changes away from KVD_PORT.
+ */
 #define LETTERS_PER_CHANGE 4
 
 extern char **environ; /* NOLINT(readability-redundant-declaration): POSIX has it in no header */
 
-/* typed: what follows the prefix. */
+/* Warns if an environment variable nearly names a setting. `typed` is its name after the prefix KVD_. */
 static void
 check_variable(const char *typed, size_t len)
 {

@@ -29,28 +29,34 @@
 #include "storage/level.h"
 #include "storage/transfer.h"
 
-#define PIECE 1048576 /* bytes of the file that are read, and of a record that are written, at once */
-#define KEY_SHOWN 60  /* bytes in a message */
+/* The number of bytes that are read from the file at once, and the usual limit for one log record. */
+#define PIECE 1048576
+/* An error message shows at most this many bytes of a key. */
+#define KEY_SHOWN 60
 #define RECORD_OPS 4096
 #define WRITE_MS 600000
-#define LAST_LINE "{\"kvd-export\":\"complete\"}" /* of contrib/etcd-export */
+/* The line with which contrib/etcd-export ends a complete export. */
+#define LAST_LINE "{\"kvd-export\":\"complete\"}"
 #define LOGINS_LINE "{\"kvd-export\":\"logins\"}"
 #define REVISION_MAX (INT64_C(1) << 50)
 
 typedef struct KnownLease {
-	Slice key; /* the bytes of the id */
+	/* The bytes of `id`, as the key in the hash table. */
+	Slice key;
 	int64_t id, ttl;
 } KnownLease;
 
 static struct {
 	const char *path;
 	int fd;
-	uint64_t start; /* of the text, after a byte-order mark */
+	/* The offset at which the file's text begins, after a byte-order mark. */
+	uint64_t start;
 	bool is_snapshot;
 	EtcdSnapshot snapshot;
 	EtcdUsers users;
 	Control control;
-	KeyTable leases; /* those that live */
+	/* The leases that have not ended, as KnownLease entries. */
+	KeyTable leases;
 	uint64_t revision, announced;
 	Lsn jump;
 } job = { .leases.entry_size = sizeof(KnownLease) };
@@ -58,13 +64,17 @@ static struct {
 /* ---- reading the file */
 
 typedef struct Pass {
-	Status (*key)(struct Pass *p, const KeyValue *kv); /* NULL: the first pass */
+	/* Is called for each key. It is NULL in the first pass, which only checks the file. */
+	Status (*key)(struct Pass *p, const KeyValue *kv);
 	uint64_t line, keys, left_out;
 	Buf text, memory;
-	Buf last; /* key */
-	Buf body; /* of the next record */
+	/* The last key that was read. */
+	Buf last;
+	/* The operations of the next log record. */
+	Buf body;
 	uint32_t ops;
-	bool complete; /* LAST_LINE was read */
+	/* The line LAST_LINE has been read. */
+	bool complete;
 } Pass;
 
 static Status
@@ -99,7 +109,7 @@ refuse_key(const KeyValue *kv)
 	return st;
 }
 
-/* arg: the Pass. */
+/* Checks the size of a key and its value, counts the key, and hands it to the Pass in `arg`. */
 static Status
 take_key(void *arg, const KeyValue *kv)
 {
@@ -154,7 +164,7 @@ note_page(const ExportLine *page)
 	return ST_OK;
 }
 
-/* A page may begin with keys that the one before has had. */
+/* Reads the keys of one page of an export. It skips keys that the previous page already had. */
 static Status
 read_keys(Pass *p, ExportLine *page)
 {
@@ -199,7 +209,7 @@ read_line(Pass *p)
 	return read_keys(p, &line);
 }
 
-/* The piece continues the line in Pass.text. An empty one is the end of the file. */
+/* Splits a piece of the file into lines, continuing the line in p->text. An empty piece means the end of the file. */
 static Status
 read_piece(Pass *p, Slice piece)
 {
@@ -235,7 +245,7 @@ read_file(Pass *p)
 	return st == ST_BAD_REQUEST ? status_prefix(st, "%s, line %" PRIu64, job.path, p->line) : st;
 }
 
-/* ---- either */
+/* ---- checking a snapshot or an export */
 
 static Status
 check_start(void)
@@ -319,7 +329,10 @@ make_room(Pass *p, size_t bytes)
 	return p->ops == RECORD_OPS || p->body.len + bytes > PIECE ? write_record(p) : ST_OK;
 }
 
-/* This process is the only writer, so it knows the entry's version. The distance counts modulo 2^64. */
+/*
+ * Adds a key with etcd's revisions to the next record. This process is the only writer, so it knows the entry's
+ * version, and can store the distance to etcd's revision, modulo 2^64.
+ */
 static Status
 write_key(Pass *p, const KeyValue *kv)
 {
@@ -346,7 +359,7 @@ write_key(Pass *p, const KeyValue *kv)
 	return op_encode(&p->body, &op);
 }
 
-/* arg: the Pass. */
+/* Adds an operation to the next record of the Pass in `arg`. */
 static Status
 write_op(void *arg, const Op *op)
 {
@@ -400,7 +413,8 @@ write_all(void)
 	st = job.is_snapshot ? etcd_snapshot_keys(&job.snapshot, take_key, &p) : read_file(&p);
 	if (st == ST_OK)
 		st = import_logins_write(&job.users, write_op, &p);
-	if (st == ST_OK) /* they come last, so the import takes nothing of their TTL */
+	/* The leases come last, so that the import uses up none of their TTL. */
+	if (st == ST_OK)
 		st = write_leases(&p);
 	buf_free(&p.body);
 	KV_TRY(st);
@@ -412,7 +426,7 @@ write_all(void)
 	return ST_OK;
 }
 
-/* ---- all of it */
+/* ---- the whole import */
 
 static Status
 begin_again(void *arg)

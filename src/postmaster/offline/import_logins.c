@@ -23,7 +23,7 @@ mode_for(const EtcdUsers *users)
 	return users->logins ? USER_MODE_REQUIRED : (UserMode) config.first_auth;
 }
 
-/* It takes the place of an imported user of that name. */
+/* Adds the administrator from the setting first_user, which replaces an imported user of that name. */
 static Status
 add_first_user(EtcdUsers *users)
 {
@@ -35,7 +35,8 @@ add_first_user(EtcdUsers *users)
 	u = key_table_entry(&users->all, slice_str(config.first_user));
 	if (u == NULL)
 		return ST_OUT_OF_MEMORY;
-	if (u->is_group) /* its members would become administrators */
+	/* If first_user named a role, that role's members would become administrators. */
+	if (u->is_group)
 		return status_fail(ST_BAD_SETTING,
 						   "first_user is the name of a role of this etcd: choose another name");
 	u->had_password = false;
@@ -43,7 +44,10 @@ add_first_user(EtcdUsers *users)
 	return user_encode(&first, &u->stored);
 }
 
-/* Without users and logins nothing is written here, and the first start follows the settings. */
+/*
+ * Does etcd have users or require logins? If not, the import writes no login state, and the first start follows the
+ * settings.
+ */
 static bool
 has_any(const EtcdUsers *users)
 {

@@ -2,9 +2,9 @@
  * jump.c - raises the versions of a data directory, offline: for kvd --restore, --recover-alone and --import-etcd.
  *
  * Clients may know versions, cursors, sessions and fencing tokens from writes that this directory lacks. If new writes
- * got the same versions, a compare by version would succeed wrongly, and a watch would skip changes. Versions come
- * from log positions. So the log is replayed into tables, and begins anew at a far higher position: the *jump*. How
- * far the lost writes went is unknown, so the distance is a generous estimate.
+ * got the same versions, a compare by version would succeed wrongly, and a watch would skip changes. Versions come from
+ * log positions. So the log is replayed into tables, and begins again at a far higher position: the *jump*. How far the
+ * lost writes went is unknown, so the distance is a generous estimate.
  *
  * The engine's shared memory is set up for a single start, so each stage that opens the engine is a process of its
  * own.
@@ -24,7 +24,10 @@
 #include "storage/kvstore.h"
 
 #define FLUSH_MS 86400000
-/* A jump is longer by so much for each second since the newest known position, as others wrote meanwhile. */
+/*
+ * The log jumps this many bytes further for each second since its newest known position, to cover the writes that were
+ * lost meanwhile.
+ */
 #define JUMP_SECOND (UINT64_C(1) << 22)
 #define JUMP_SECONDS_MAX (UINT64_C(1) << 24)
 
@@ -93,7 +96,7 @@ fork_replay(const Replay *r, pid_t *pid)
 	child_exit(st == ST_OK ? 0 : EXIT_FATAL);
 }
 
-/* One process replays, another one writes tables, as in a start. */
+/* Replays the log into tables. As in a normal start, one process replays, and another one writes the tables. */
 static Status
 replay_stage(void *arg)
 {
@@ -110,14 +113,16 @@ replay_stage(void *arg)
 		child_poll(NULL, NULL, 0, 2);
 	}
 	if (end.pid == replayer && end.signal == 0 && end.code == 0) {
-		if (compactor == 0) /* it had nothing to write, and ended before the other one was started */
+		/* The replay may have had nothing to write, and have ended before the compactor was started. */
+		if (compactor == 0)
 			return ST_OK;
 		child_signal(compactor, CHILDSIG_STOP_WORKER);
 		while (!child_reap(&end))
 			child_poll(NULL, NULL, 0, 2);
 		return ST_OK;
 	}
-	if (end.pid != replayer || compactor != 0) /* it may have failed before the other one was started */
+	/* The replay may have failed before the compactor was started. */
+	if (end.pid != replayer || compactor != 0)
 		child_signal(end.pid == replayer ? compactor : replayer, SIGKILL);
 	return status_fail(ST_INTERNAL, "%s, as said above",
 					   end.pid == replayer ? "the log could not be replayed" : "tables could not be written");

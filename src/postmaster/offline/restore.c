@@ -6,10 +6,10 @@
  * so that a version which a client remembers cannot match a new write.
  *
  * Offline. First all that can be seen without reading tables is checked; then, in this order:
- *   marker; tables copied and checked; tables and log in their places; the log replayed into tables; the jump
+ *   marker; tables copied and checked; tables and log installed; the log replayed into tables; the jump
  *   (jump.c); this node alone in its configuration; kvd.control; marker away.
  * Cut off anywhere, the directory has the marker and no kvd.control: a start is refused, and the same command begins
- * anew.
+ * again.
  *
  * The directory gets a new cluster id, so that old nodes which still run do not take it for a member.
  */
@@ -41,16 +41,22 @@
 static struct {
 	Repo repo;
 	Target from;
-	Control control; /* of the new directory */
+	/* The contents of the new directory's kvd.control. */
+	Control control;
 	Lsn jump;
-	uint64_t below_version; /* --lsn; 0: none */
-	bool hash;              /* tell the hash of all contents */
-	bool apart;             /* one shard by itself */
-	bool links;             /* make a linked copy (storage/linked_copy.h) */
-	Buf prefix;             /* of the keys that will be read from it */
+	/* The value of --lsn, or 0 if it was not given. */
+	uint64_t below_version;
+	/* Print the hash of all contents. */
+	bool hash;
+	/* The shard is restored by itself, and never meets other shards. */
+	bool apart;
+	/* Link the backup's files instead of copying them (storage/linked_copy.h). */
+	bool links;
+	/* The prefix of the keys that will be read from a linked copy. */
+	Buf prefix;
 } todo;
 
-/* ---- what people see */
+/* ---- the progress display */
 
 typedef struct Told {
 	const char *what;
@@ -126,7 +132,10 @@ damaged(const char *why)
 		why);
 }
 
-/* The backups from before there were shards may be the only complete ones. */
+/*
+ * Refuses a backup folder that is divided among shards. The error names the options for the last state before there
+ * were shards, whose backups may be the only complete ones.
+ */
 static Status
 check_undivided(const char *repo)
 {
@@ -163,7 +172,8 @@ restore_check(const char *repo, const Wish *wish)
 	if (newest)
 		KV_TRY(check_undivided(repo));
 	KV_TRY(target_find(&todo.repo, wish, &todo.from));
-	KV_TRY(check_space(0)); /* disk_reserve is not known before the settings are read */
+	/* disk_reserve is not known before the settings are read. */
+	KV_TRY(check_space(0));
 	moment_text_exact(todo.from.until_ms, moment);
 	printf("restoring everything that was written up to %s, log position %" PRIu64 "\n", moment,
 		   todo.from.end.at);
@@ -186,7 +196,7 @@ restore_check(const char *repo, const Wish *wish)
 
 /* ---- stage 1: files */
 
-/* Each byte is read once: copied, and compared with its sum. */
+/* Copies the backup's files into FETCH_INCOMING and verifies their checksums in the same pass, or only links them. */
 static Status
 copy_files(void)
 {
@@ -221,7 +231,10 @@ install_tables(void)
 	return fs_remove_dir(FETCH_INCOMING);
 }
 
-/* Records up to the end, gathered so that the files are not opened for each. */
+/*
+ * Copies the backup's log records up to the restore point. They are written in batches, so that the log files are not
+ * opened for each record.
+ */
 static Status
 import_records(LogChain *chain)
 {
@@ -260,7 +273,7 @@ copy_log(void)
 
 /* ---- stages that open the engine */
 
-/* What replicas agree on when they compare their contents there (rule C7). */
+/* Prints the hash of all contents, which is the one that replicas compare at this log position (rule C7). */
 static Status
 tell_hash(void)
 {
@@ -281,7 +294,10 @@ check_replayed(void)
 	return todo.hash ? tell_hash() : ST_OK;
 }
 
-/* Only the restored store knows whether its versions are log positions. A drill means a position. */
+/*
+ * Refuses --lsn if the restored shard's versions are not log positions, which only the restored store knows. A drill is
+ * exempt, because it does mean a position.
+ */
 static Status
 check_versions(void)
 {
@@ -294,7 +310,7 @@ check_versions(void)
 					   "--lsn cannot find one. Use --time, with the time that kvctl history shows");
 }
 
-/* The log begins anew; where the data knows of a cluster, this node is the only member. */
+/* Begins a new log at the raised position. If the data belongs to a cluster, this node becomes its only member. */
 static Status
 begin_again(void *arg)
 {
@@ -324,7 +340,7 @@ begin_again(void *arg)
 							  : alone_begin(&todo.control, &log, &vote, &now.members);
 }
 
-/* ---- all of it */
+/* ---- the whole restore */
 
 static Status
 make_control(void)
@@ -357,7 +373,10 @@ restore_start_options(void)
 	return text;
 }
 
-/* kvctl setup brings the settings, starts the node and has the others join, so it leaves fewer steps. */
+/*
+ * Prints the operator's next steps. kvctl setup brings the settings, starts the node and has the others join, so it
+ * leaves fewer steps.
+ */
 static void
 tell_what_next(const char *shown)
 {
@@ -425,7 +444,10 @@ run_engine_stages(void)
 	return jump_stage("beginning a new log", begin_again, NULL);
 }
 
-/* The engine knows a linked file only by its new name. So after its failure, the backup's checksums name the file. */
+/*
+ * Returns the failure of the engine, or a better one that names the damaged file of the backup. The engine knows a
+ * linked file only by its new name, so the backup's checksums are verified to find it.
+ */
 static Status
 blame_linked_file(Status failure)
 {
@@ -441,13 +463,15 @@ blame_linked_file(Status failure)
 static Status
 restore_all(void)
 {
-	if (config.block_cache_size > CACHE) /* memory takes time to be had, and nobody reads twice */
+	/* A large cache takes time to allocate, and no block is read twice. */
+	if (config.block_cache_size > CACHE)
 		config.block_cache_size = CACHE;
 	KV_TRY(check_space(config.disk_reserve));
 	KV_TRY(make_control());
 	KV_TRY(initdir_make_marker(RESTORE_MARKER));
 	KV_TRY(initdir_sweep());
-	KV_TRY(remove_old_marker(SHARDS_APART_FILE)); /* of a restore that was cut off */
+	/* An interrupted restore may have left this marker. */
+	KV_TRY(remove_old_marker(SHARDS_APART_FILE));
 	KV_TRY(todo.links ? initdir_make_marker(LINKED_COPY_FILE) : remove_old_marker(LINKED_COPY_FILE));
 	KV_TRY(copy_files());
 	KV_TRY(config_write_sample_file("."));
@@ -457,8 +481,10 @@ restore_all(void)
 	KV_TRY(copy_log());
 	KV_TRY(blame_linked_file(run_engine_stages()));
 	KV_TRY(fs_sync_dir("."));
-	store_end(); /* a table is not given to the owner while its download is a second name of it */
-	KV_TRY(fs_give_to_owner(".")); /* the service that runs there may not be root's */
+	/* A table cannot be given to the owner while its downloaded file is a second link to it. */
+	store_end();
+	/* The service that will use the directory may not run as root. */
+	KV_TRY(fs_give_to_owner("."));
 	KV_TRY(control_write(&todo.control));
 	return fs_give_to_owner(".");
 }
@@ -467,7 +493,8 @@ Status
 restore_do(const char *shown, bool hash)
 {
 	char why[STATUS_DETAIL_MAX];
-	bool unread; /* a remote has not delivered a file */
+	/* A remote store has failed to deliver a file. */
+	bool unread;
 	Status st;
 
 	todo.hash = hash;
@@ -476,13 +503,14 @@ restore_do(const char *shown, bool hash)
 	unread = store_failure() != ST_OK;
 	store_end();
 	if (st == ST_OK) {
-		if (initdir_tidy() != ST_OK) /* only the marker is left: the first start removes it */
+		/* If this fails, only the marker is left, and the first start removes it. */
+		if (initdir_tidy() != ST_OK)
 			fprintf(stderr, "kvd: %s\n", status_detail());
 		tell_what_next(shown);
 		tell_about_shard();
 		return ST_OK;
 	}
-	/* The marker stays: no server starts there without data. */
+	/* The marker stays, so that no server starts in the directory without its data. */
 	if (st == ST_CORRUPT && initdir_sweep() == ST_OK)
 		return damaged(why);
 	if (st == ST_USAGE && initdir_sweep() == ST_OK)

@@ -89,7 +89,8 @@ restore_snapshot_do(const char *shown, bool hash)
 	Status st, removed;
 
 	KV_TRY(initdir_make_marker(RESTORE_MARKER));
-	KV_TRY(fs_remove_tree(UNPACKED)); /* of a restore that was cut off */
+	/* An interrupted restore may have left this folder. */
+	KV_TRY(fs_remove_tree(UNPACKED));
 	st = unpack_and_restore(shown, hash);
 	removed = fs_remove_tree(UNPACKED);
 	return st != ST_OK ? st : removed;
