@@ -12,42 +12,68 @@
 #include "replication/fetch_client.h"
 #include "storage/hold.h"
 
-/* A position that the backup has to reach, and that is chosen only once the backup's beginning is fixed. */
+/*
+ * Callbacks that choose the log position which a backup has to reach. backup_copy() calls `begin` once the backup's
+ * tables are fixed.
+ */
 typedef struct CopyGoal {
 	Status (*begin)(void *arg);
-	/* Never waits. It is called until it sets *at_least, which is 0 before. */
+	/* This is called repeatedly until it changes *at_least from 0 to the position. It must not block. */
 	Status (*poll)(void *arg, Lsn *at_least);
 	void *arg;
 } CopyGoal;
 
 typedef struct CopyJob {
-	const char *address; /* of the node, host:port for clients */
-	uint64_t node;       /* its id; 0: not known */
-	/* Instead of a connection of its own: one that is open, and the cluster that it leads to. NULL: its own. */
+	/* The node to copy from, as the HOST:PORT of its client port. */
+	const char *address;
+	/* The id of that node, or 0 if it is unknown. */
+	uint64_t node;
+	/*
+	 * An open connection to use, with the id of its cluster in cluster_id. If it is NULL, backup_copy() connects to
+	 * `address`.
+	 */
 	const FetchClient *via;
 	uint8_t cluster_id[16];
-	uint16_t shard;       /* 0: the server is not one of several */
-	const char *id;       /* that the backups of a set share; NULL: the time when this one is done */
-	Lsn at_least;         /* everything below has to be in it; 0: what the node has */
-	uint64_t rate;        /* most bytes in a second; 0: no bound */
-	const CopyGoal *goal; /* NULL: none */
-	bool may_extend;      /* the newest backup's tables may stand in for those of another node */
-	/* Told now and then: bytes copied, of how many. Not OK ends it. */
+	/* The id of the node's shard, or 0 if the server has no shards. */
+	uint16_t shard;
+	/*
+	 * The id for the backup, which all backups of a set share. If it is NULL, the id is the time at which the backup is
+	 * done.
+	 */
+	const char *id;
+	/* The backup has to contain the log below this position. With 0, it ends with what the node has. */
+	Lsn at_least;
+	/* The most bytes to copy per second, or 0 for no limit. */
+	uint64_t rate;
+	/* Callbacks that raise at_least during the copy, or NULL. */
+	const CopyGoal *goal;
+	/* If the newest backup is from another node, the new one may reuse its tables and add only log. */
+	bool may_extend;
+	/*
+	 * This is called regularly with the bytes copied and their total, unless it is NULL. A failure that it returns
+	 * cancels the backup.
+	 */
 	Status (*progress)(void *arg, uint64_t bytes, uint64_t of);
-	/* Asked before the backup gets its name. Not OK: there is no backup. NULL: nobody is asked. */
+	/* This is called before the backup gets its final name, unless it is NULL. If it fails, no backup is made. */
 	Status (*approve)(void *arg);
 	void *arg;
-	/* out */
-	uint64_t files, new_files, new_bytes; /* tables and value files; those that were not there yet */
-	const char *why_all;                  /* why they could not; else NULL */
+	/* backup_copy() sets the remaining fields. */
+	/* The number of tables and value files in the backup, the number that had to be copied, and the bytes copied. */
+	uint64_t files, new_files, new_bytes;
+	/* Why the tables of the newest backup could not be reused in spite of may_extend, or else NULL. */
+	const char *why_all;
 } CopyJob;
 
 /*
- * REQUIRES repo_open_to_write(). *out: the new backup, free it also after a failure. USAGE: it is of another cluster
- * than those that are there. Where the node asks for a secret, secret_load() has to have found it.
+ * Makes a backup of a running node in `r`, and describes it in *out. Call backup_free() for that, also after a failure.
+ * Returns USAGE if `r` has backups of another cluster. REQUIRES repo_open_to_write(), and secret_load() if the node
+ * asks for the cluster's secret.
  */
 KV_CHECK Status backup_copy(const Repo *r, CopyJob *job, Backup *out);
-/* Tell the cluster of a backup or an archive. leader: host:port for clients. via: as in CopyJob, to the leader. */
+/*
+ * Reports a backup, or the progress of an archive, to the cluster's leader. `leader` is the HOST:PORT of its client
+ * port. `via` is an open connection to it, or NULL. The connection is closed afterwards.
+ */
 KV_CHECK Status backup_tell(const uint8_t cluster_id[16], const char *leader, const FetchClient *via,
 							const Hold *h);
 

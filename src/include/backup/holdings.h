@@ -15,28 +15,36 @@ typedef struct HeldRange {
 	uint16_t shard;
 } HeldRange;
 
-/* Zero-initialise; free with holdings_free(). */
+/* The key ranges of all shards, as each shard reports its own. Begin with zeros, and free it with holdings_free(). */
 typedef struct Holdings {
-	ARRAY_OF(HeldRange) ranges; /* ascending; neighbours of one shard are joined */
-	/* The newest move that took a range from a shard; it shows keys that left and came back. */
+	/* The ranges in ascending order. Adjacent ranges of one shard are merged. */
+	ARRAY_OF(HeldRange) ranges;
+	/* The number of the newest move that took a range away from a shard. It reveals keys that left and came back. */
 	uint64_t departed;
-	uint64_t begun; /* the newest move that a shard has heard of */
+	/* The number of the newest move that any shard knows of. */
+	uint64_t begun;
 } Holdings;
 
 typedef enum Coverage {
-	COVERAGE_WHOLE,  /* each key is on exactly one shard */
-	COVERAGE_GAP,    /* some keys are on no shard */
-	COVERAGE_OVERLAP /* some keys are on two */
+	/* Each key is on exactly one shard. */
+	COVERAGE_WHOLE,
+	/* Some keys are on no shard. */
+	COVERAGE_GAP,
+	/* Some keys are on two shards. */
+	COVERAGE_OVERLAP
 } Coverage;
 
-/* An empty end stands for the end of all keys. CORRUPT: a bound is too long. */
+/*
+ * Records that `shard` has the range [start, end). An empty end means after all keys. Returns CORRUPT if a bound is too
+ * long.
+ */
 KV_CHECK Status holdings_add(Holdings *h, uint16_t shard, Slice start, Slice end);
-/* Adds what a shard serves by its encoded table. CORRUPT. */
+/* Adds the ranges that a shard serves, from its encoded ownership table. Returns CORRUPT if the table is invalid. */
 KV_CHECK Status holdings_add_table(Holdings *h, Slice table);
 Coverage holdings_coverage(const Holdings *h);
 /* Does this shard have any keys? */
 bool holdings_has_shard(const Holdings *h, uint16_t shard);
-/* Has no range changed its shard between the two? */
+/* Returns whether no range has changed its shard between the two states, not even to come back. */
 bool holdings_unchanged(const Holdings *before, const Holdings *after);
 void holdings_free(Holdings *h);
 

@@ -1,5 +1,5 @@
 /*
- * log_file.h - a stretch of the log in a file of its own: records as they are, behind a header
+ * log_file.h - a stretch of the log in a file of its own: records as they are, after a header
  * (doc/dev/formats-backup.md).
  *
  * Backups and the archive keep log in such files, for a restore to replay. The header names the cluster and the first
@@ -16,34 +16,41 @@
 
 #define LOG_FILE_HEAD 64
 
-/* A place between two records. */
+/* A position in the log between two records. */
 typedef struct LogPoint {
 	Lsn at;
-	uint64_t term, time; /* of the record before it; log time reached there */
+	/* The term of the record before the position, and the log time that was reached there. */
+	uint64_t term, time;
 } LogPoint;
 
 /* ---- reading */
 typedef struct LogFile {
 	uint8_t cluster_id[16];
-	LogPoint from, now; /* where the file begins; behind the last record that was read */
+	/* The point at which the file begins, and the point after the last record that was read. */
+	LogPoint from, now;
 	/* private */
 	int fd;
-	uint64_t size, read_to; /* bytes of the file; up to there they are, or were, in `buf` */
+	/* The size of the file, and the offset up to which it has been read into `buf`. */
+	uint64_t size, read_to;
 	Buf buf;
 	size_t used;
 	char path[FS_PATH_MAX];
 } LogFile;
 
-/* CORRUPT, FOREIGN. Close it only after OK. */
+/*
+ * Opens a file of log records, and reads its header. Returns CORRUPT if that is damaged, and FOREIGN for an unknown
+ * format. Call log_file_end() only after OK.
+ */
 KV_CHECK Status log_file_read(const char *path, LogFile *f);
 /*
- * The next record and its bytes, valid until the next call. NOT_FOUND: the file ends behind a whole record, or, with
- * `torn` not NULL, in the middle of one (*torn): it was being written. CORRUPT otherwise.
+ * Reads the next record and its raw bytes, which are valid until the next call. Returns NOT_FOUND at the end of the
+ * file. An incomplete or invalid record is CORRUPT if `torn` is NULL. Otherwise it counts as a write that was
+ * interrupted: the result is NOT_FOUND, and *torn is set.
  */
 KV_CHECK Status log_file_next(LogFile *f, WalRecord *out, Slice *raw, bool *torn);
 /*
- * Passes over records, checking each, until `to` or the end of the file; f->now says where. Behind `sound` one that is
- * cut off counts as the end: it was being written. CORRUPT otherwise.
+ * Reads and checks records up to the position `to` or the end of the file, and leaves f->now there. From the position
+ * `sound` on, an incomplete or invalid record counts as the end. Before it, such a record is CORRUPT.
  */
 KV_CHECK Status log_file_pass(LogFile *f, Lsn to, Lsn sound);
 void log_file_end(LogFile *f);
@@ -51,25 +58,35 @@ void log_file_end(LogFile *f);
 /* ---- writing, from a running node */
 typedef struct LogWriter {
 	uint8_t cluster_id[16];
-	LogPoint now;   /* behind the last record that was written */
-	uint64_t bytes; /* of the file */
-	int fd;         /* -1: not open */
+	/* The point after the last record that was written. */
+	LogPoint now;
+	/* The size of the file, with its header. */
+	uint64_t bytes;
+	/* The file's descriptor, or -1 if it is not open. */
+	int fd;
 } LogWriter;
 
-/* A new file that begins at this point. */
+/* Creates or replaces the file `path`, for the log from the point `from` on. */
 KV_CHECK Status log_writer_begin(LogWriter *w, const char *path, const uint8_t cluster_id[16],
 								 const LogPoint *from);
-/* `path` has what f has read to its end: go on behind the last whole record. */
+/*
+ * Opens `path`, which has the content that `f` has read, for appending. It cuts the file off after the last record that
+ * `f` has read.
+ */
 KV_CHECK Status log_writer_go_on(LogWriter *w, const char *path, const LogFile *f);
 /*
- * What the node has behind our last record: whole records, 4 MB or one at most. *more: it has more than that. Checked,
- * written, not synced. NOT_FOUND: it no longer has the log from here. CONDITION_FAILED: not yet, or it has another log.
+ * Fetches the next whole records from the node, at most 4 MB or else one record. It checks and appends them, but does
+ * not sync. *more is set if the node has further log. Returns NOT_FOUND if the node no longer has the log from this
+ * position, and CONDITION_FAILED if it does not have it yet, or has another log.
  */
 KV_CHECK Status log_writer_fetch(LogWriter *w, FetchClient *c, bool *more);
-/* The same for whole records that are at hand. */
+/*
+ * Checks whole records that the caller already has, and appends them without a sync. Returns CORRUPT if they do not
+ * continue the file.
+ */
 KV_CHECK Status log_writer_append(LogWriter *w, Slice records);
 KV_CHECK Status log_writer_sync(LogWriter *w);
-/* After a failure, too. */
+/* Closes the file if it is open. Call it after a failure, too. */
 KV_CHECK Status log_writer_close(LogWriter *w);
 
 #endif

@@ -9,7 +9,11 @@
 
 #include "common/moment.h"
 
-/* For an option (moment_ask.c). If the readings differ, a person is asked; a script gets the later, and a warning. */
+/*
+ * Parses the point in time that a user has given in an option (moment_ask.c). If the local time occurs twice, it asks
+ * at the terminal. Without a terminal it takes the later one, and prints a warning. Returns USAGE for an invalid text
+ * or answer.
+ */
 KV_CHECK Status moment_ask(const char *program, const char *text, uint64_t *ms);
 /* Names a function that moment_ask() calls before its question. */
 void moment_prepare_question_with(void (*prepare)(void));

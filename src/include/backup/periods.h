@@ -11,56 +11,78 @@
 
 #include "backup/set.h"
 
-/* Moments so close to one at which keys passed between shards are not restored: clocks of leaders differ. */
+/*
+ * Times within this many milliseconds of a range's handover between shards are not restored, because the leaders'
+ * clocks differ.
+ */
 #define PASSING_MS 2000
 
 typedef enum MarkKind {
-	MARK_HANDOVER, /* the shard has given or taken keys */
-	MARK_FOUNDING, /* the server has become a shard */
-	MARK_MAP,      /* it has stored a map; there is a mark for each shard in that */
-	MARK_DAMAGE    /* its log cannot be read from here up to the next set */
+	/* The shard has given a range to another shard, or taken one. */
+	MARK_HANDOVER,
+	/* The server has become a shard. */
+	MARK_FOUNDING,
+	/* The shard has stored a shard map. There is one such event for each shard that the map names. */
+	MARK_MAP,
+	/* The shard's log cannot be read from here up to the next set of backups. */
+	MARK_DAMAGE
 } MarkKind;
 
-/* Something in a shard's log. */
+/* An event in a shard's log that affects which times all shards can be restored to. */
 typedef struct Mark {
 	MarkKind kind;
 	uint64_t ms;
-	Lsn end;          /* of its record */
-	uint64_t version; /* MAP */
-	uint16_t shard;   /* MAP */
+	/* The log position at which the event's record ends. */
+	Lsn end;
+	/* For MARK_MAP, this is the version of the shard map. */
+	uint64_t version;
+	/* For MARK_MAP, this is the id of one shard in the map. */
+	uint16_t shard;
 } Mark;
 
-/* What one shard's folder has. */
+/* What one shard's folder of backups offers: the periods that it can restore, and the events in its log. */
 typedef struct Timeline {
 	uint8_t cluster_id[16];
 	ARRAY_OF(RepoWindow) windows;
-	ARRAY_OF(Mark) marks; /* none are needed between sets that are alike */
+	/* The events in the shard's log. None are needed between two sets for which sets_are_alike() is true. */
+	ARRAY_OF(Mark) marks;
 } Timeline;
 
 typedef struct Timelines {
-	const BackupSet *set; /* oldest first */
+	/* The sets of backups, oldest first. */
+	const BackupSet *set;
 	size_t sets;
 	const Timeline *folder;
 	size_t folders;
 } Timelines;
 
 typedef enum PeriodKind {
-	PERIOD_WHOLE,  /* it can be restored */
-	PERIOD_MOVING, /* some keys might be on two shards, or on none */
-	PERIOD_LACKING /* a shard of that time has no backup of it, or it is not known which shards there were */
+	/* All shards can be restored to any time of the period. */
+	PERIOD_WHOLE,
+	/* A range was being handed over, so some keys might be on two shards, or on none. */
+	PERIOD_MOVING,
+	/* A shard of that time has no backup of it, or it is not known which shards there were. */
+	PERIOD_LACKING
 } PeriodKind;
 
 typedef struct Period {
-	uint64_t from_ms, until_ms; /* both belong to it */
+	/* The first and the last millisecond of the period, both inclusive. */
+	uint64_t from_ms, until_ms;
 	PeriodKind kind;
 } Period;
 
 /* ---- periods.c; pure */
-/* Do they have the same shards, and have no keys changed their shard between them? */
+/* Returns whether two sets of backups have the same shards, and no keys have changed their shard between them. */
 bool sets_are_alike(const BackupSet *earlier, const BackupSet *later);
-/* Divide this time into periods, oldest first, in an empty buffer. Neighbours differ in kind. */
+/*
+ * Divides the time from from_ms to until_ms into periods that can or cannot be restored. It fills the empty buffer with
+ * Period elements, oldest first, in which neighbours differ in kind.
+ */
 KV_CHECK Status periods_of(const Timelines *t, uint64_t from_ms, uint64_t until_ms, Buf *periods);
-/* The whole moment that is nearest to `ms`, at or after it, or at or before it. 0: there is none. */
+/*
+ * Returns the restorable time that is nearest to `ms`: at or after it if `later`, and otherwise at or before it.
+ * Returns 0 if there is none.
+ */
 uint64_t periods_nearest(const Buf *periods, uint64_t ms, bool later);
 
 static inline const Period *
@@ -71,7 +93,10 @@ periods_list(const Buf *periods, size_t *n)
 }
 
 /* ---- timelines.c */
-/* periods_of() for these folders. It reads log only where this time is not within sets that are alike. */
+/*
+ * Reads the shards' folders, and calls periods_of() for them. It reads log only for times that are neither within a set
+ * nor between two alike sets.
+ */
 KV_CHECK Status sets_periods(const Sets *s, uint64_t from_ms, uint64_t until_ms, Buf *periods);
 
 #endif

@@ -20,16 +20,24 @@ typedef struct SetMember {
 	uint16_t shard;
 	char name[SHARD_NAME_MAX + 1];
 	uint8_t cluster_id[16];
-	char backup[BACKUP_ID_MAX]; /* "": the set is one of the archive */
-	Lsn from, to;               /* the shard has its ranges at each position between them */
+	/* The id of this shard's backup in the set, or "" if the set describes archived log. */
+	char backup[BACKUP_ID_MAX];
+	/* At each log position between these two, the shard has exactly the ranges that the set lists for it. */
+	Lsn from, to;
 } SetMember;
 
-/* Zero-initialise; free with set_free(). */
+/*
+ * A set records which backups or archived log of several shards belong together. Begin with zeros, and free it with
+ * set_free().
+ */
 typedef struct BackupSet {
-	uint64_t since_ms; /* when the ranges were first seen */
-	uint64_t until_ms; /* all shards' folders have everything that was written before */
+	/* When the shards were first seen with these ranges. */
+	uint64_t since_ms;
+	/* The folders of all shards have all writes from before this time. */
+	uint64_t until_ms;
 	Holdings map;
-	ARRAY_OF(SetMember) members; /* ascending by shard; at least one */
+	/* One member for each shard, by ascending shard id. There is at least one. */
+	ARRAY_OF(SetMember) members;
 } BackupSet;
 
 static inline SetMember *
@@ -40,41 +48,55 @@ set_members(const BackupSet *s, size_t *n)
 }
 
 /* ---- set_file.c */
-/* Into the folder of every member in `root`. A set of the archive replaces its earlier version. */
+/*
+ * Writes the set into the folder of each of its shards in `root`. A set of archived log replaces its earlier version.
+ */
 KV_CHECK Status set_write(const char *root, const BackupSet *s);
-/* NULL: this cluster is no member. */
+/* Returns the set's member for the shard with this cluster id, or NULL if it has none. */
 const SetMember *set_member(const BackupSet *s, const uint8_t cluster_id[16]);
-/* Is each member of `other` one of `s`? */
+/* Returns whether each shard of `other` is also a member of `s`. */
 bool set_has_members_of(const BackupSet *s, const BackupSet *other);
 void set_free(BackupSet *s);
 
 /* ---- sets.c: the sets that several shards' folders have */
 typedef struct BackupEnd {
 	char id[BACKUP_ID_MAX];
-	Lsn end;          /* 0: its BACKUP cannot be read */
-	bool in_set_only; /* it is restored by default only as a part of a set */
+	/* The log position at which the backup ends, or 0 if its file BACKUP cannot be read. */
+	Lsn end;
+	/* By default, the backup is restored only as a part of a set. */
+	bool in_set_only;
 } BackupEnd;
 
 typedef struct ShardFolder {
 	Repo repo;
 	uint8_t cluster_id[16];
-	ARRAY_OF(BackupEnd) backups; /* oldest first */
+	/* The folder's backups, oldest first. */
+	ARRAY_OF(BackupEnd) backups;
 	ArchiveIndex index;
-	uint64_t newest_ms; /* it has no moment after this one */
+	/* The folder has no data from after this time. */
+	uint64_t newest_ms;
 } ShardFolder;
 
-/* Free with sets_free(), also after a failure. */
+/* The backup folders of several shards, with their sets. Call sets_free(), also after a failure. */
 typedef struct Sets {
-	ARRAY_OF(BackupSet) sets;      /* oldest first */
-	ARRAY_OF(ShardFolder) folders; /* one for each cluster */
-	bool sharded;                  /* a backup or a set says that these are shards */
-	/* When the newest set ends among the folders beside these that share no shard with them; 0: there is none. */
+	/* The sets of all folders, oldest first. */
+	ARRAY_OF(BackupSet) sets;
+	/* One folder for each shard. */
+	ARRAY_OF(ShardFolder) folders;
+	/* A backup or a set shows that these folders belong to shards. */
+	bool sharded;
+	/*
+	 * The latest until_ms of a set in the neighbouring folders that share no shard with these, or 0 if there is none.
+	 */
 	uint64_t unrelated_ms;
 } Sets;
 
-/* Of this folder, which becomes the first one, and of the other shards whose folders are in the same parent. */
+/*
+ * Reads the sets of the folder `r`, which becomes the first of out->folders, and those of the related shards whose
+ * folders have the same parent.
+ */
 KV_CHECK Status sets_of_shard(const Repo *r, Sets *out);
-/* Of all folders in `root`. */
+/* Reads the sets of all shard folders in `root`. */
 KV_CHECK Status sets_of_root(const char *root, Sets *out);
 void sets_free(Sets *s);
 
@@ -92,25 +114,45 @@ sets_folders(const Sets *s, size_t *n)
 	return s->folders.items;
 }
 
-/* NULL: the folder of this cluster is not here. */
+/* Returns the folder of the shard with this cluster id, or NULL if `s` does not have it. */
 const ShardFolder *sets_folder(const Sets *s, const uint8_t cluster_id[16]);
-/* The backup that restores this member. alone: without archived log. NULL: the folder does not reach the set. */
+/*
+ * Returns the backup in `f` from which this member of a set is restored, or NULL if the folder lacks the needed data.
+ * With `alone`, archived log does not count.
+ */
 const BackupEnd *set_base(const ShardFolder *f, const SetMember *m, bool alone);
-/* Do all folders that are here reach it? */
+/*
+ * Returns whether each folder in `s` has the data for its member of `set`. Members without a folder are skipped. With
+ * `alone`, archived log does not count.
+ */
 bool set_is_complete(const Sets *s, const BackupSet *set, bool alone);
-/* The newest complete one. NULL: there is none, or an older kvctl, which writes no sets, has made newer backups. */
+/*
+ * Returns the newest set for which set_is_complete() is true. Returns NULL if there is none, or if an older kvctl,
+ * which writes no sets, has made newer backups.
+ */
 const BackupSet *sets_newest(const Sets *s, bool alone);
-/* The one with a backup whose id begins so. NULL: none, or several. */
+/* Returns the set with a backup whose id begins with `id`, or NULL if none or several have one. */
 const BackupSet *sets_named(const Sets *s, const char *id);
 
 /* ---- moments.c */
-/* As repo_windows(); for one of several shards only the moments that all of them can be restored to. */
+/*
+ * Works like repo_windows(), but for the folder of a shard it gives only the times to which all shards can be restored.
+ */
 KV_CHECK Status repo_common_windows(const Repo *r, Buf *windows, size_t *n);
-/* Does this folder have the moment? A whole second is raised to the first moment, if that lies within it. */
+/*
+ * Sets *has if this folder can restore the time *ms. If *ms is a whole second, and a restorable period begins within
+ * that second, *ms is raised to that beginning.
+ */
 KV_CHECK Status repo_has_moment(const Repo *r, uint64_t *ms, bool *has);
-/* Appends the options of kvd --restore that work for all shards, such as "--backup ID". Nothing: none are known. */
+/*
+ * Appends options of kvd --restore that work for all shards, such as "--backup ID". It appends nothing if it knows
+ * none.
+ */
 KV_CHECK Status sets_advice(const Sets *s, Buf *options);
-/* The same for the newest moment in `root` itself, which has the backups from before there were shards. */
+/*
+ * Appends the option --time with the newest restorable time of `root` itself, which has the backups from before there
+ * were shards. It appends nothing if there is none.
+ */
 KV_CHECK Status repo_advice(const char *root, Buf *options);
 
 #endif

@@ -11,33 +11,46 @@
 #include "common/bytes.h"
 
 #define SNAPSHOT_FORMAT 1
-#define SNAPSHOT_LABEL "KVD-SNAPSHOT" /* the archive's first file */
+/* The name of the first file in a snapshot's tar archive. */
+#define SNAPSHOT_LABEL "KVD-SNAPSHOT"
 
-/* ---- snapshot_write.c: a backend, outside a read */
+/* ---- snapshot_write.c. A backend calls these while it has no read open. */
 
 typedef struct SnapshotWriter SnapshotWriter;
-/* The snapshot has all that this node has applied by now. BUSY: this process writes one already. */
+/* Begins a snapshot of all that this node has applied by now. Returns BUSY if this process is already writing one. */
 KV_CHECK Status snapshot_writer_open(SnapshotWriter **out);
-/* False: the end of its log is not in the files yet. Ask again soon. */
+/*
+ * Returns whether all log that the snapshot needs is committed and written to the node's files. If not, ask again soon.
+ */
 bool snapshot_writer_is_ready(const SnapshotWriter *w);
-/* Bytes that are still to come. */
+/* Returns how many bytes of the snapshot are still to come. */
 uint64_t snapshot_writer_left(const SnapshotWriter *w);
 /*
- * REQUIRES that it is ready. Append the next `most` bytes, or the rest. CORRUPT: a file of this node is damaged.
- * NOT_FOUND: the node needed the room, and has removed files that were still to be read.
+ * Appends the next `most` bytes of the snapshot, or its rest, to `out`. REQUIRES snapshot_writer_is_ready(). Returns
+ * CORRUPT if a file of this node is damaged, and NOT_FOUND if the node needed space and has removed files that were
+ * still to be read.
  */
 KV_CHECK Status snapshot_writer_next(SnapshotWriter *w, size_t most, Buf *out);
-/* Release the tables and the log. May be NULL. */
+/* Frees the writer, which may be NULL, and releases the tables and the log that it has kept. */
 void snapshot_writer_close(SnapshotWriter *w);
 
 /* ---- snapshot_read.c. The messages do not name the file. */
 
-/* Is this the beginning of a snapshot, even of a damaged one? Give it SNAPSHOT_HEAD bytes, if the file has so many. */
+/*
+ * snapshot_file_recognizes() returns whether `head` begins a snapshot, even a damaged one. Give it this many bytes, or
+ * the whole file if that is shorter.
+ */
 #define SNAPSHOT_HEAD 1024
 bool snapshot_file_recognizes(Slice head);
-/* Read all of it. CORRUPT: it is cut short or damaged. FOREIGN: it has a newer format. */
+/*
+ * Checks the size and the checksum of a whole snapshot file. Returns CORRUPT if it is truncated or damaged, and FOREIGN
+ * for a newer format.
+ */
 KV_CHECK Status snapshot_file_check(int fd);
-/* REQUIRES the check. Make `folder`, which must not exist, a folder of backups. Nothing is synced. */
+/*
+ * Unpacks a snapshot into `folder`, which must not exist and becomes a folder of backups. Nothing is synced. REQUIRES
+ * that snapshot_file_check() has succeeded.
+ */
 KV_CHECK Status snapshot_file_unpack(int fd, const char *folder);
 
 #endif

@@ -17,86 +17,119 @@
 #define STORE_REMOTE_PREFIX "rclone:"
 #define STORE_HOLDER_MAX 256
 
-/* Paths that come back have FS_PATH_MAX bytes. A missing file is NOT_FOUND, and so is a remote folder without files. */
+/*
+ * The operations of a place for backups: a local folder, or a remote of rclone. Buffers that receive a path have
+ * FS_PATH_MAX bytes. A missing file gives NOT_FOUND, and so does a remote folder without files.
+ */
 typedef struct Store {
 	/* ---- names */
-	/* USAGE: this cannot be a folder of backups. */
+	/* Returns USAGE if `root` cannot name a folder of backups. */
 	Status (*check_name)(const char *root);
-	/* A name for the same place that stays valid when the working directory changes. */
+	/* Writes to `out` a name for `root` that stays valid when the working directory changes. */
 	Status (*anchor)(const char *root, char *out, size_t size);
 	void (*parent)(const char *root, char *out);
 
 	/* ---- reading */
 	Status (*list)(const char *folder, FsListFn fn, void *arg);
 	Status (*size)(const char *path, uint64_t *bytes);
-	/* A local file with the same name and content. It stays until the next call. */
+	/*
+	 * Writes to `local` the path of a local file with the name and content of `path`. That file stays until the next
+	 * call.
+	 */
 	Status (*fetch)(const char *path, char *local);
-	/* The same for a file that another process keeps replacing: nothing that is remembered is used. */
+	/* Works like `fetch`, but uses no cached listing or copy. It is for a file that another process keeps replacing. */
 	Status (*fetch_newest)(const char *path, char *local);
-	/* These paths, each with its NUL, will be fetched in this order. The caller checks their contents. */
+	/*
+	 * Announces that these paths, each with its NUL, will be fetched in this order. The caller has to check their
+	 * contents.
+	 */
 	Status (*expect)(Slice paths);
-	/* What others have changed in this folder is seen from now on. */
+	/* Drops what is cached about this folder, so that changes by other processes become visible. */
 	Status (*refresh)(const char *folder);
 
 	/* ---- writing */
 	Status (*free_space)(const char *root, uint64_t *bytes);
 	Status (*mkdir)(const char *folder);
-	/* A local folder in which files for `root` are written, under the same names. */
+	/* Writes to `out` the local folder in which files for `root` are prepared, under the same names. */
 	Status (*workplace)(const char *root, char *out);
-	/* Takes a synced and closed file out of the workplace. */
+	/* Moves the local file, which is synced and closed, to `path`. A remote may delay that until `sync`. */
 	Status (*put)(const char *local, const char *path);
-	/* Never waits. *ready: the next `put` will not wait either; with `all`, everything that was put has arrived. */
+	/*
+	 * Sets *ready if the next `put` will not block, or with `all`, if all files that were put have arrived. It never
+	 * waits.
+	 */
 	Status (*poll)(bool all, bool *ready);
-	/* The file of this name in the workplace gets the stored content, so that it can be continued. */
+	/* Gives the local working file `local` the stored content of `path`, so that the caller can append to it. */
 	Status (*check_out)(const char *path, const char *local);
-	/* Stores that file, which is synced and closed, as it is now. */
+	/*
+	 * Stores the current content of the local working file, which is synced and closed, as `path`. The local file
+	 * stays.
+	 */
 	Status (*check_in)(const char *local, const char *path);
-	/* Durable at once; readers get the old content or the new one. */
+	/* Replaces the file `path` durably. Readers get either the old content or the new one. */
 	Status (*replace)(const char *path, const void *data, size_t len);
-	/* A file, or a folder with all that is in it. A missing one is no failure. */
+	/* Removes a file, or a folder with all its contents. A missing one is no failure. */
 	Status (*remove)(const char *path);
-	/* All that was put or removed in this folder is durable. */
+	/* Makes all earlier calls of `put` and `remove` in this folder durable. */
 	Status (*sync)(const char *folder);
-	/* Gives a folder of backups a name that is free. */
+	/* Renames a whole folder of backups to `to`, which must not exist. */
 	Status (*rename)(const char *root, const char *to);
 
 	/* ---- the folder of one backup, which counts as a whole or not at all */
 	Status (*publish)(const char *local, const char *folder);
 	bool (*is_published)(const char *folder);
-	/* The opposite of `publish`. It is durable; `remove` takes away the rest, which is at `rest`. */
+	/*
+	 * The opposite of `publish`: it durably makes the folder stop counting as a backup. Its files are then at the path
+	 * `rest`, for `remove`.
+	 */
 	Status (*withdraw)(const char *folder, char *rest);
 
-	/* ---- one process at a time. folder: "" or REPO_LOG. BUSY: `holder` says which process has it. */
+	/*
+	 * ---- locks. `folder` is "" for backups, or REPO_LOG for the archive. With BUSY, `holder` describes the process
+	 * that has the lock.
+	 */
 	Status (*lock)(const char *root, const char *folder, int *lock, char holder[STORE_HOLDER_MAX]);
 	void (*unlock)(int lock);
 
-	/* A file of the archive is ended at the first size in any case, and at the second size when a round ends. */
+	/*
+	 * The archive begins a new file as soon as the current one has log_file_max bytes, or after a fetch if it has
+	 * log_file_enough.
+	 */
 	uint64_t log_file_max, log_file_enough;
-	/* A process that waits for a change looks no more often than this. */
+	/* A process that waits for a change in the store checks at most once in this many milliseconds. */
 	uint64_t poll_ms;
 } Store;
 
-/* A local folder that exists keeps its meaning, whatever its name. */
+/*
+ * Returns the remote store for a path that begins with "rclone:", unless a local folder has that name, and otherwise
+ * the local store.
+ */
 const Store *store_of(const char *path);
-/* Has it the form REMOTE:PATH, while nothing here has the name of its first part? */
+/* Returns whether the first component of `path` has a colon, as in REMOTE:PATH, and is not a local folder. */
 bool store_looks_remote(const char *path);
 
 KV_CHECK Status store_list(const char *folder, FsListFn fn, void *arg);
-/* As fs_open() with FS_READ, and as fs_read_file(). */
+/* These two fetch a file from its store, and then work like fs_open() with FS_READ and like fs_read_file(). */
 KV_CHECK Status store_open(const char *path, int *fd);
 KV_CHECK Status store_read_file(const char *path, size_t max, char **out, size_t *len);
 
-/* Receives what a person should know although nothing has failed yet. Without one, kvd's standard error does. */
+/* A callback for warnings about a store, such as a slow remote. Without one, they go to standard error. */
 typedef void (*StoreWarn)(void *arg, const char *text);
 void store_warn_with(StoreWarn fn, void *arg);
-/* A remote warns if the archive's round still waits for it at this monotonic time. 0: there is no round. */
+/*
+ * Makes the remote store warn if the archive is still waiting for it at the monotonic time `ns`. A value of 0 turns
+ * that off.
+ */
 void store_round_due(uint64_t ns);
 
-/* The failure of rclone that all calls repeat. OK: there is none. */
+/* Returns the failure of rclone that all calls to a remote now repeat, or OK if there is none. */
 KV_CHECK Status store_failure(void);
-/* Later calls try again. */
+/* Forgets the failure of rclone, so that later calls try the remote again. */
 void store_resume(void);
-/* At the end of a command: stops transfers, forgets all, and removes the temporary files. */
+/*
+ * Stops the transfers to and from a remote, drops its caches, and removes the temporary files. Call it at the end of a
+ * command.
+ */
 void store_end(void);
 
 #endif

@@ -11,30 +11,45 @@
 #include "backup/archive.h"
 #include "backup/repository.h"
 
-/* Everything zero: the newest moment that there is. */
+/* The state that a user wants to restore. If all fields are zero, that is the newest state. */
 typedef struct Wish {
-	const char *backup; /* id, or how it begins: as that backup ended, unless one of the others says when */
-	uint64_t time_ms;   /* all that was written up to then */
-	Lsn lsn;            /* all that has a lower version */
-	bool anyway;        /* also where keys were passing between shards: only this one is wanted */
-	bool apart;         /* one shard by itself; so it is with `anyway`, too */
+	/*
+	 * The id of the backup to use, or a prefix of it. The restore stops at that backup's end, unless time_ms or lsn is
+	 * set.
+	 */
+	const char *backup;
+	/* Restore all writes up to this time, in milliseconds since 1970. */
+	uint64_t time_ms;
+	/* Restore all writes whose version is lower than this log position. */
+	Lsn lsn;
+	/* Restore this one shard even to a time at which keys were moving between shards. */
+	bool anyway;
+	/* Restore this shard by itself, without regard to the backups of the others. `anyway` implies this. */
+	bool apart;
 	const char
-		*link_for; /* make a linked copy (storage/linked_copy.h) for this prefix, which has C escapes */
+		/* Make a linked copy (storage/linked_copy.h) for this key prefix, which is written with C escapes. */
+		*link_for;
 } Wish;
 
 typedef struct Target {
 	Backup backup;
 	ArchiveIndex index;
-	LogPoint end;       /* the log is replayed up to here */
-	uint64_t end_ms;    /* the wall time of the last record */
-	uint64_t until_ms;  /* for people: all that was written before is there */
-	bool clock_was_set; /* after that time, so the clock may have been wrong then */
-	char note[768];     /* for people: lines about the other shards; "": none */
+	/* The point up to which the log is replayed. */
+	LogPoint end;
+	/* The wall time of the last record that is replayed. */
+	uint64_t end_ms;
+	/* The restored state has all writes from before this time. It is only for messages. */
+	uint64_t until_ms;
+	/* The server's clock was set after the restored time, so it may have been wrong then. */
+	bool clock_was_set;
+	/* Lines for the user about the other shards, or "" if there are none. */
+	char note[768];
 } Target;
 
 /*
- * Reads the log up to there. Free it, also after a failure. USAGE: no backup or archived log reaches that moment, or
- * keys passed between shards just then; and which ones can be restored.
+ * Chooses the backup and the log position for a restore, and reads the log up to there. Returns USAGE if no backup or
+ * archived log reaches the wanted state, or if keys were moving between shards then. The message says what can be
+ * restored. Call target_free(), also after a failure.
  */
 KV_CHECK Status target_find(const Repo *r, const Wish *w, Target *out);
 void target_free(Target *t);
