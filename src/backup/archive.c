@@ -15,9 +15,9 @@
 #include "port/clock.h"
 #include "port/net.h"
 
-#define WAIT_MS 10000 /* for a follower to get what the leader has */
+#define WAIT_MS 10000 /* How long to wait for a follower to get the log that the leader has. */
 
-/* The newest file is closed afterwards, and the store has all of it. */
+/* Syncs and closes the archive's newest file, and stores it if it has grown. */
 static Status
 store_file(Archive *a)
 {
@@ -49,8 +49,9 @@ begin_file(Archive *a, const uint8_t cluster_id[16], const LogPoint *from)
 }
 
 /*
- * Where the newest file certainly is on disk. What a sync has failed for may be in the page cache and nowhere else, and
- * the next sync would say that all is well: so it is fetched again. Without STATE, behind the last whole record.
+ * Reopens the newest file for appending, at the position that STATE records as synced, or without STATE after its last
+ * whole record. Later bytes are fetched again, because after a failed sync they may be only in the page cache, and the
+ * next sync would report success.
  */
 static Status
 go_on(Archive *a, const ArchiveIndex *x)
@@ -74,7 +75,10 @@ go_on(Archive *a, const ArchiveIndex *x)
 	return st;
 }
 
-/* Where the archive ends; where there is none yet, behind the newest backup. */
+/*
+ * Positions the writer at the end of the archive. With `again`, or without an archive, it begins a file at the end of
+ * the newest backup.
+ */
 static Status
 find_end(Archive *a, const Backup *newest, bool again)
 {
@@ -146,7 +150,7 @@ archive_open(Archive *a, const Repo *r, bool again)
 	return st;
 }
 
-/* A file that has `enough` bytes is ended. */
+/* Stores the newest file and writes STATE. If the file has at least `enough` bytes, it then begins the next one. */
 static Status
 sync_all(Archive *a, uint64_t enough)
 {
@@ -176,7 +180,10 @@ open_file(Archive *a)
 	return fs_open(path, FS_WRITE, &a->log.fd);
 }
 
-/* CONDITION_FAILED: this node has not got so far yet, as another one that was read before. */
+/*
+ * Fetches one piece of log, and sets *more if the caller should fetch again. Until give_up_ns it tolerates
+ * CONDITION_FAILED, which means that this node has less log than one that was read before.
+ */
 static Status
 fetch_some(Archive *a, FetchClient *c, uint64_t give_up_ns, bool *more)
 {
@@ -185,7 +192,7 @@ fetch_some(Archive *a, FetchClient *c, uint64_t give_up_ns, bool *more)
 	Status st;
 
 	*more = true;
-	if (a->log.bytes >= max) /* it could not be stored in the round before, and must not grow meanwhile */
+	if (a->log.bytes >= max) /* The file could not be stored last time, and must not grow further. */
 		return sync_all(a, max);
 	st = log_writer_fetch(&a->log, c, more);
 	if (st == ST_OK && (*more || a->log.bytes >= max))
@@ -221,7 +228,7 @@ void
 archive_close(Archive *a)
 {
 	if (log_writer_close(&a->log) != ST_OK)
-		(void) status_detail(); /* what counts was synced */
+		(void) status_detail(); /* all that counts was synced earlier */
 	if (a->lock >= 0)
 		a->repo->store->unlock(a->lock);
 	a->lock = -1;

@@ -134,7 +134,7 @@ list_files(const Repo *r, ArchiveIndex *out)
 	return ST_OK;
 }
 
-/* STATE is read first: a running archive writes it after the log that it speaks of. */
+/* STATE is read first, because a running archive writes it after the log that it describes. */
 Status
 archive_index(const Repo *r, ArchiveIndex *out)
 {
@@ -175,7 +175,7 @@ archive_index_free(ArchiveIndex *x)
 	x->n = 0;
 }
 
-/* The file that has what comes behind `at`. NULL: none. */
+/* Returns the archive's file that has the log from the position `at` on, or NULL if none has. */
 static const ArchiveFile *
 file_behind(const ArchiveIndex *x, Lsn at)
 {
@@ -235,7 +235,10 @@ archive_complete_until(const ArchiveIndex *x, const Backup *b, Lsn end, uint64_t
 
 /* ---- one stream */
 
-/* Where its tables end. A server that was new then has no such time: that of its first record. */
+/*
+ * That is the log time at the end of the backup's tables. A server that was new has none, so the time of its first
+ * record counts.
+ */
 Status
 backup_first_moment(const Repo *r, const Backup *b, uint64_t *ms)
 {
@@ -272,7 +275,10 @@ log_chain_open(LogChain *c, const Repo *r, const Backup *b, const ArchiveIndex *
 	return ST_OK;
 }
 
-/* The next record of the file. One that is cut off counts as the end where it may have been under way. */
+/*
+ * Reads the next record of the current file. An incomplete one counts as the end only in the unsynced part of the
+ * archive's newest file.
+ */
 static Status
 next_here(LogChain *c, WalRecord *out, Slice *raw)
 {
@@ -283,7 +289,7 @@ next_here(LogChain *c, WalRecord *out, Slice *raw)
 	return log_file_next(&c->file, out, raw, growing ? &torn : NULL);
 }
 
-/* Go over to the archive's file that goes on here. NOT_FOUND: there is none. */
+/* Switches to the archive's file that continues at the current position. Returns NOT_FOUND if there is none. */
 static Status
 go_over(LogChain *c)
 {

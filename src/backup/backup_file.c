@@ -18,7 +18,7 @@
 #define NAME "BACKUP"
 #define FIELDS_MAX 4
 
-/* Numbers, in the order of their lines. */
+/* The numeric lines of BACKUP, in their order, each with its field of Backup. */
 #define NUMBERS(X)                                                                                           \
 	X("crc_seed", control.crc_seed)                                                                          \
 	X("began", began_ms)                                                                                     \
@@ -115,14 +115,17 @@ backup_write(const char *dir, const Backup *b)
 
 /* ---- reading */
 
-/* Cut the line at *at into fields; *at moves behind it. How many; more than FIELDS_MAX count as one more. */
+/*
+ * Splits the line at *at into fields in place, and advances *at to the next line. Returns the number of fields, at most
+ * FIELDS_MAX + 1.
+ */
 static int
 take_fields(char **at, const char *field[FIELDS_MAX])
 {
 	char *p = *at;
 	int n = 0;
 
-	*at = strchr(p, '\n') + 1; /* the text ends with one */
+	*at = strchr(p, '\n') + 1; /* the text ends with a newline */
 	(*at)[-1] = '\0';
 	while (p != NULL && n <= FIELDS_MAX) {
 		char *tab = strchr(p, '\t');
@@ -153,7 +156,7 @@ take_u32(const char *text, uint32_t *out)
 	return ok;
 }
 
-/* Letters, digits, dots: it becomes part of a path. */
+/* Returns whether a file name is safe as part of a path: letters, digits and dots, but no dot at the start. */
 static bool
 name_ok(const char *name)
 {
@@ -187,7 +190,10 @@ take_file(Backup *b, size_t *room, const char *const field[FIELDS_MAX])
 	return true;
 }
 
-/* Lines of a later kvd that this one does not know are passed over: the format says what must be known. */
+/*
+ * Stores one line of BACKUP in *b, and returns false if it is invalid. Unknown lines are skipped, because the format
+ * number says what a reader has to know.
+ */
 static bool
 take_line(Backup *b, size_t *room, const char *const field[FIELDS_MAX], int n)
 {
@@ -236,7 +242,7 @@ decode(Backup *b, char *text, const char *end)
 		   backup_find(b, BACKUP_LIST) != NULL && backup_find(b, BACKUP_LOG) != NULL;
 }
 
-/* The last line has the sum of all before it. NULL: it has not. */
+/* Returns the start of the last line if that has the SHA-256 of all text before it, and otherwise NULL. */
 static char *
 end_of(char *text, size_t len)
 {

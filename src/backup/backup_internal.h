@@ -19,39 +19,47 @@
 
 /* ---- store.c, store_folder.c, store_remote.c */
 extern const Store store_folder, store_remote;
-/* The last name of the path. folder: gets what is before it, FS_PATH_MAX bytes. */
+/* Returns the last component of `path`, and writes what precedes its slash to `folder`, which has FS_PATH_MAX bytes. */
 const char *store_split(const char *path, char *folder);
 KV_CHECK Status store_ignore_name(void *arg, const char *name);
 
 /* ---- repository.c */
-/* "There is no folder", with the right spelling if a remote seems to be meant. */
+/*
+ * Returns `code` with the message that the folder `root` does not exist, and with a hint if a remote seems to be meant.
+ */
 KV_CHECK Status repo_is_missing(Status code, const char *root);
-/* The store's workplace for this folder. */
+/* Sets *out to the local folder in which files for `r` are prepared. For a local repository that is the same folder. */
 KV_CHECK Status repo_workplace(const Repo *r, Repo *out);
-/* Announces that the backup's tables and value files will be read. except: sorted by name. */
+/*
+ * Tells the store that the backup's tables and value files will be read, without the `n` files in `except`, which is
+ * sorted by name.
+ */
 KV_CHECK Status backup_expect(const Repo *r, const Backup *b, const BackupFile *except, size_t n);
-/* Has it the form of an id, 20261218T145900Z? */
+/* Returns whether `name` has the form of a backup's id, such as 20261218T145900Z. */
 bool backup_is_id(const char *name);
-/* Is it 16 hexadecimal digits and this ending? Other names in our folders are not ours, and are left alone. */
+/*
+ * Returns whether `name` is 16 hexadecimal digits and this ending. Files with other names are not kvd's, and are left
+ * alone.
+ */
 bool repo_is_numbered(const char *name, const char *ending);
-/* The folder that has this one in it. out: FS_PATH_MAX bytes. */
+/* Writes the path of the folder that contains the repository to `out`, which has FS_PATH_MAX bytes. */
 void repo_parent(const Repo *r, char *out);
 
 /* ---- backup_file.c */
-/* The text of BACKUP, into an empty buffer. */
+/* Writes the text of the backup's file BACKUP into the empty buffer `out`. */
 KV_CHECK Status backup_encode(const Backup *b, Buf *out);
 
 /* ---- tar.c */
 #define TAR_BLOCK 512
-/* The header of a file in a tar archive. OUT_OF_RANGE: the file is too large for it. */
+/* Builds the header block of a file in a tar archive. Returns OUT_OF_RANGE if the file has 8 GB or more. */
 KV_CHECK Status tar_head(const char *name, uint64_t bytes, uint64_t time_ms, char h[TAR_BLOCK]);
 
 /* ---- archive.c */
-/* BUSY: a process archives into this folder. */
+/* Returns BUSY if a process is archiving log into this folder. */
 KV_CHECK Status archive_check_idle(const Repo *r);
 
 /* ---- verify.c */
-/* CORRUPT: a table or value file is missing, or has another size than the backup says. */
+/* Returns CORRUPT if a table or value file of the backup is missing, or has another size than BACKUP lists. */
 KV_CHECK Status backup_check_sizes(const Repo *r, const Backup *b);
 
 /* ---- set_file.c */
@@ -59,44 +67,60 @@ KV_CHECK Status backup_check_sizes(const Repo *r, const Backup *b);
 void set_file_name(const BackupSet *s, char out[SET_NAME_MAX]);
 bool set_is_file_name(const char *name);
 KV_CHECK Status set_encode(const BackupSet *s, Buf *out);
-/* The file of this name in sets/. Free it only after OK. CORRUPT, FOREIGN. */
+/*
+ * Reads the set in the file sets/NAME. Returns CORRUPT if it is damaged, and FOREIGN for an unknown format. Call
+ * set_free() only after OK.
+ */
 KV_CHECK Status set_read(const Repo *r, const char *name, BackupSet *out);
 
 /* ---- log_file.c */
 void log_head_encode(const uint8_t cluster_id[16], const LogPoint *from, uint8_t out[LOG_FILE_HEAD]);
 
 /* ---- archive_index.c */
-/* Below `end` everything is on disk; all that was written before until_ms is there. */
+/*
+ * Replaces the archive's file STATE, which records that the log below `end` is on disk, and has all writes from before
+ * until_ms.
+ */
 KV_CHECK Status archive_write_state(const Repo *r, const uint8_t cluster_id[16], Lsn end, uint64_t until_ms);
-/* Announces that the files from this one on will be read. */
+/* Tells the store that the archive's files from the index `first` on will be read. */
 KV_CHECK Status archive_expect(const Repo *r, const ArchiveIndex *x, size_t first);
-/* How far the archive goes on without a gap from here. */
+/* Returns the log position up to which the archive continues from `at` without a gap. */
 Lsn archive_reaches(const ArchiveIndex *x, Lsn at);
-/* A log that is read from this backup up to `end`, at end_ms, has all that was written before the result. */
+/*
+ * Returns the time before which all writes are contained in backup `b` and its log up to `end`. end_ms is the time of
+ * the last record.
+ */
 uint64_t archive_complete_until(const ArchiveIndex *x, const Backup *b, Lsn end, uint64_t end_ms);
 
-/* The oldest moment that can be restored from this backup. */
+/* Sets *ms to the earliest time that can be restored from this backup. */
 KV_CHECK Status backup_first_moment(const Repo *r, const Backup *b, uint64_t *ms);
 
 /* ---- passing.c */
-/* Append the marks that a record of this time gives. */
+/*
+ * Appends to `marks` a Mark for each event in this record, whose wall time is `ms`: a handover, a founding, or a shard
+ * map.
+ */
 KV_CHECK Status passing_add_marks(const WalRecord *r, uint64_t ms, Buf *marks);
-/* Has an older kvctl marked this backup as made while keys passed? */
+/* Returns whether an older kvctl has marked this backup as made while keys moved between shards. */
 bool passing_marked(const Repo *r, const char *id);
-/* Is it a record by which keys pass? */
+/* Returns whether the record hands a range over, at the old shard or at the new one. */
 bool passing_is(const WalRecord *r);
-/* Does it store a map with a shard that the set lacks? */
+/* Returns whether the record stores a shard map that names a shard which is not in `set`. */
 bool passing_adds_shard(const WalRecord *r, const BackupSet *set);
-/* Up to when all shards have everything whose folders stand beside this one; end_ms: this one has. */
+/*
+ * Returns the time up to which all backup folders next to `r` have all writes, but at most end_ms, which is that time
+ * for `r`.
+ */
 uint64_t passing_others_end(const Repo *r, uint64_t end_ms);
 /*
- * Did keys pass close to the time from from_ms to until_ms? at: when they did, ascending. *before, *after: the nearest
- * whole seconds that are far enough from it.
+ * Returns whether one of the `n` ascending handover times in `at` is within PASSING_MS of the period from from_ms to
+ * until_ms. If so, *before and *after become the nearest whole seconds, in milliseconds, that are far enough from the
+ * handovers.
  */
 bool passing_is_near(const uint64_t *at, size_t n, uint64_t from_ms, uint64_t until_ms, uint64_t *before,
 					 uint64_t *after);
 
-/* The place behind a record that stands at *p. */
+/* Advances *p past the record `r`, which begins at *p. */
 static inline void
 log_point_pass(LogPoint *p, const WalRecord *r)
 {
@@ -106,9 +130,9 @@ log_point_pass(LogPoint *p, const WalRecord *r)
 }
 
 /* ---- own_files.c */
-/* Is it a name that file systems, NAS boxes and desktops put into any folder? */
+/* Returns whether file systems, NAS boxes or desktops put such a name into any folder, as with Thumbs.db. */
 bool repo_is_clutter(const char *name);
-/* The name without the ending that it has while it is being written. out: FS_PATH_MAX bytes. */
+/* Writes `name` to `out` (FS_PATH_MAX bytes) without the temporary ending that a file has while it is being written. */
 void repo_final_name(const char *name, char *out);
 /* Does the folder contain something that kvctl does not write? False, too, if it cannot be listed. */
 bool repo_has_foreign(const char *folder);

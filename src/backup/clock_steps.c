@@ -1,5 +1,5 @@
 /*
- * clock_steps.c - looks for a second place at which the server's clocks showed the time of a restore.
+ * clock_steps.c - looks for a second log position at which the server's clocks showed the time of a restore.
  *
  * If the clocks were set back, one time of day occurs twice in the log, and a restore to that time is ambiguous. Such
  * a step shows as a change of the *clock offset*, the difference between the log's time and the wall clock.
@@ -23,12 +23,14 @@ typedef struct Pass {
 	const Repo *repo;
 	Target *target;
 	uint64_t wall_ms;
-	int64_t used; /* the offset by which the target was found */
+	int64_t used; /* The clock offset with which the target was found. */
 	LogPoint now;
 	int64_t offset;
 } Pass;
 
-/* Did clocks with this offset show the time between the present place and a later log time? */
+/*
+ * Returns whether clocks with this offset showed the wanted time between the current position and the log time `until`.
+ */
 static bool
 shows_time(const Pass *p, int64_t offset, uint64_t until)
 {
@@ -80,7 +82,10 @@ pass_record(Pass *p, const Backup *b, const WalRecord *record)
 	return record->end <= t->backup.end ? refuse_unknown(p) : ST_OK;
 }
 
-/* Log that cannot be read counts as missing, because damage there must not prevent this restore. */
+/*
+ * Checks the log from backup `b` on, up to the position `until`. Log that cannot be read counts as missing, because
+ * damage there must not prevent this restore.
+ */
 static Status
 pass_log(Pass *p, const Backup *b, Lsn until)
 {
@@ -98,7 +103,7 @@ pass_log(Pass *p, const Backup *b, Lsn until)
 	return st;
 }
 
-/* before: the previous backup, or NULL. */
+/* Advances the check to the end of the backup `b`. `before` is the previous backup, or NULL. */
 static Status
 pass_to_end_of(Pass *p, const Backup *before, const Backup *b)
 {

@@ -10,7 +10,10 @@
 
 #include "backup/target.h"
 
-/* The target was found for wall_ms with this clock offset. USAGE: the time is ambiguous. Sets t->clock_was_set. */
+/*
+ * Returns USAGE if the server's clocks showed wall_ms twice, which makes a restore to that time ambiguous. `t` was
+ * found for wall_ms with the clock offset `offset`. It may set t->clock_was_set.
+ */
 KV_CHECK Status clock_steps_check(const Repo *r, uint64_t wall_ms, int64_t offset, Target *t);
 
 #endif

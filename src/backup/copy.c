@@ -25,9 +25,10 @@
 #include "replication/fetch_file.h"
 
 #define OPEN_ANSWER 64
-#define LOG_EVERY_NS UINT64_C(1000000000) /* in between the log is read this often */
+#define LOG_EVERY_NS UINT64_C(1000000000) /* While files are copied, new log is fetched at this interval. */
 #define STORE_NAP_NS 10000000
-#define WAIT_FOR_LOG_MS 30000 /* a follower that is behind gets what the leader had within this time */
+#define WAIT_FOR_LOG_MS                                                                                      \
+	30000 /* A follower that is behind has this long to get the log that the leader had. */
 
 typedef struct Copy {
 	const Repo *repo;
@@ -35,21 +36,22 @@ typedef struct Copy {
 	CopyJob *job;
 	Backup *b;
 	FetchClient client;
-	Control self; /* who we are to the node: no node, of its cluster */
+	Control self; /* The identity that this client presents: the node's cluster, but no node of it. */
 	char dir[FS_PATH_MAX];
 	TransferSum sum;
 	TransferList *list;
-	Backup before; /* the newest one: sums of files that are there, sorted by name */
+	/* The newest existing backup, with its files sorted by name. It has the checksums of files that need no copying. */
+	Backup before;
 	struct {
 		Beside work;
 		uint64_t i;
-		int fd; /* -1: there is none */
+		int fd; /* The file's descriptor, or -1 if no file is being checked. */
 		char part[FS_PATH_MAX], path[FS_PATH_MAX];
-	} last; /* file that has come */
+	} last; /* the file that has arrived last, which a child checks and syncs */
 	LogWriter log;
 	uint64_t log_read_ns;
 	bool awaits_goal;
-	uint64_t done, total; /* bytes */
+	uint64_t done, total; /* The bytes that were copied, and their expected total. */
 	uint64_t paced_ns, paced_bytes;
 } Copy;
 
@@ -64,7 +66,10 @@ rest(uint64_t until_ns)
 		net_poll(&none, 1, until_ns);
 }
 
-/* After each piece: no faster than was asked for. A node that is busy with its clients lets us wait by itself. */
+/*
+ * Counts the bytes of a piece, sleeps to keep to the job's rate, and reports the progress. A node that is busy with its
+ * clients also slows the copy by itself.
+ */
 static Status
 count(Copy *c, uint64_t bytes)
 {
@@ -115,7 +120,10 @@ begin_log(Copy *c)
 	return catch_up(c);
 }
 
-/* Everything that was acknowledged when the backup began. */
+/*
+ * Fetches the log up to job->at_least, so that the backup has all writes that were acknowledged when it began, and
+ * syncs it.
+ */
 static Status
 end_log(Copy *c)
 {
@@ -180,7 +188,7 @@ after_piece(void *arg, uint64_t bytes)
 	return c->log.fd >= 0 && clock_mono_ns() - c->log_read_ns > LOG_EVERY_NS ? catch_up(c) : ST_OK;
 }
 
-/* NULL: the newest backup has no file of this name. */
+/* Returns the newest backup's entry for the file with this name, or NULL if it has none. */
 static const BackupFile *
 known_file(const Copy *c, const char *name)
 {
@@ -193,8 +201,8 @@ known_file(const Copy *c, const char *name)
 }
 
 /*
- * *there: among those that are whole. Its sum is that of an earlier backup; one that was cut off has left none, so that
- * its files are checked again.
+ * Sets *there if the repository already has an intact copy of file i, and then *crc to its checksum. That comes from
+ * the newest backup. An interrupted backup has recorded none, so its files are checked again.
  */
 static Status
 look_for(Copy *c, uint64_t i, const BackupFile *wanted, const char *path, uint32_t *crc, bool *there)
@@ -208,7 +216,7 @@ look_for(Copy *c, uint64_t i, const BackupFile *wanted, const char *path, uint32
 	if (st == ST_NOT_FOUND)
 		return ST_OK;
 	KV_TRY(st);
-	if (bytes != wanted->bytes) /* not as it was made: the new copy takes its place */
+	if (bytes != wanted->bytes) /* The file is damaged, and the new copy will replace it. */
 		return ST_OK;
 	*there = known != NULL;
 	if (known != NULL) {
@@ -222,7 +230,7 @@ look_for(Copy *c, uint64_t i, const BackupFile *wanted, const char *path, uint32
 	return st == ST_OK ? backup_file_sum(local, NULL, &bytes, crc) : st == ST_CORRUPT ? ST_OK : st;
 }
 
-/* arg: how many bytes were checked at the last nap. */
+/* Sleeps briefly between pieces of a check. `arg` points to the bytes that had been checked at the last sleep. */
 static void
 nap_between_slices(void *arg, uint64_t bytes)
 {
@@ -234,7 +242,7 @@ nap_between_slices(void *arg, uint64_t bytes)
 	*napped_at = bytes;
 }
 
-/* In a process of its own, while the next file comes. */
+/* Checks and syncs the file that has arrived last. It runs in a child process while the next file is copied. */
 static Status
 check_and_sync(void *arg)
 {
@@ -248,7 +256,10 @@ check_and_sync(void *arg)
 	return fs_sync(c->last.fd);
 }
 
-/* Log is read meanwhile, so the node need not keep it, and does not take the connection for an idle one. */
+/*
+ * Waits until the store can take another file, or with `all` until all have arrived and the goal is known. Log is
+ * fetched meanwhile, so the node need not keep it, and does not take the connection for an idle one.
+ */
 static Status
 wait_for_store(Copy *c, bool all)
 {
@@ -263,7 +274,7 @@ wait_for_store(Copy *c, bool all)
 	}
 }
 
-/* The last file that has come is put among the others, once it is checked and on disk. */
+/* Waits until the file that has arrived last is checked and synced, and moves it into files/. */
 static Status
 settle(Copy *c)
 {
@@ -370,7 +381,10 @@ open_snapshot(Copy *c)
 	return ST_OK;
 }
 
-/* *needed: the bytes of the files that the store lacks. The others are announced, if they have to be checked. */
+/*
+ * Adds to *needed the bytes of the files that the store lacks. It announces those that are there but have to be
+ * checked.
+ */
 static Status
 survey_files(const Copy *c, uint64_t *needed)
 {
@@ -434,7 +448,10 @@ get_list(Copy *c)
 
 /* ---- after a failover: the tables of the newest backup, which are another node's, and all log since */
 
-/* As much as the node may lack, from that backup and from the archive. */
+/*
+ * Copies log from the previous backup and from the archive into the new backup, as far as the node may no longer have
+ * it.
+ */
 static Status
 take_stored_log(Copy *c, const ArchiveIndex *index)
 {
@@ -461,7 +478,10 @@ take_stored_log(Copy *c, const ArchiveIndex *index)
 	return st;
 }
 
-/* NOT_FOUND, CONDITION_FAILED: the node does not continue it. */
+/*
+ * Begins the new backup's log with the stored log since the previous backup's tables, and fetches the next piece from
+ * the node. Returns NOT_FOUND or CONDITION_FAILED if the node's log does not continue it.
+ */
 static Status
 continue_log(Copy *c)
 {
@@ -520,7 +540,10 @@ take_stored_files(Copy *c)
 	return wait_for_store(c, true);
 }
 
-/* *why_not stays NULL if it has worked. The bound on the log also bounds the time of a restore. */
+/*
+ * Tries to build the backup from the tables of the newest one, and sets *why_not if that is not possible. The log since
+ * then may be at most as large as the tables, which bounds the time of a restore.
+ */
 static Status
 extend_newest(Copy *c, const char **why_not)
 {
@@ -563,9 +586,9 @@ get_tables(Copy *c)
 	return get_list(c);
 }
 
-/* ---- all of it */
+/* ---- the whole backup */
 
-/* The newest backup says which cluster's this repository is, and has the sums of most files. */
+/* Reads the newest backup, which tells whose cluster the repository belongs to, and has the checksums of most files. */
 static Status
 look_back(Copy *c)
 {
@@ -596,7 +619,7 @@ confirm_files(const Copy *c)
 	return st == ST_CORRUPT ? status_prefix(ST_IO_ERROR, "no backup was made, so run it again") : st;
 }
 
-/* Everything is there: BACKUP, then the name. */
+/* Completes the backup once all its files are stored: it writes BACKUP, and then gives the folder its final name. */
 static Status
 finish(Copy *c)
 {
@@ -627,7 +650,7 @@ copy_all(Copy *c)
 
 	KV_TRY(repo_workplace(c->repo, &c->work));
 	repo_backup_dir(&c->work, REPO_UNFINISHED, c->dir);
-	KV_TRY(fs_remove_tree(c->dir)); /* of one that was cut off */
+	KV_TRY(fs_remove_tree(c->dir)); /* left by an interrupted backup */
 	if (c->job->via != NULL) {
 		c->client = *c->job->via;
 		memcpy(c->self.cluster_id, c->job->cluster_id, sizeof c->self.cluster_id);
@@ -646,7 +669,8 @@ copy_all(Copy *c)
 	KV_TRY(end_log(c));
 	if (c->job->approve != NULL)
 		KV_TRY(c->job->approve(c->job->arg));
-	KV_TRY(repo_remove_own(incoming)); /* what an earlier one left of files that are no longer needed */
+	KV_TRY(repo_remove_own(
+		incoming)); /* An earlier backup may have left partial files that are no longer needed. */
 	return finish(c);
 }
 

@@ -5,7 +5,7 @@
  * *window* is a period in which every point in time (*moment*) can be restored.
  *
  * An old backup is first withdrawn in one atomic step. Then the files and the log that no remaining backup needs are
- * deleted. That is computed anew each time, so an interrupted run only leaves garbage for the next one.
+ * deleted. That is computed again each time, so an interrupted run only leaves garbage for the next one.
  */
 #include <stdio.h>
 #include <stdlib.h>
@@ -30,7 +30,7 @@ free_all(Backups *all)
 	free(all->b);
 }
 
-/* Oldest first. Free them after a failure, too. */
+/* Reads all backups, oldest first. Call free_all(), also after a failure. */
 static Status
 read_all(const Repo *r, Backups *all)
 {
@@ -161,7 +161,7 @@ name_order(const void *a, const void *b)
 	return strcmp(a, b);
 }
 
-/* Names in files/ that a backup from `first` on needs, sorted. */
+/* Allocates the sorted array of the file names that the backups from the index `first` on need. */
 static Status
 needed_files(const Backups *all, size_t first, char (**names)[24], size_t *n)
 {
@@ -182,7 +182,7 @@ needed_files(const Backups *all, size_t first, char (**names)[24], size_t *n)
 typedef struct Sweep {
 	char (*names)[24];
 	size_t n;
-	Buf useless; /* names, NUL-terminated */
+	Buf useless; /* The names of the files to remove, each with its NUL. */
 } Sweep;
 
 static Status
@@ -193,7 +193,7 @@ note_useless(void *arg, const char *name)
 
 	repo_final_name(name, final); /* the two differ after an interrupted upload, which no backup needs */
 	if (!repo_is_numbered(final, ".kvt") && !repo_is_numbered(final, ".kvv"))
-		return ST_OK; /* none of ours */
+		return ST_OK; /* not a file of kvd */
 	return bsearch(name, s->names, s->n, sizeof *s->names, name_order) != NULL
 			   ? ST_OK
 			   : buf_append(&s->useless, name, strlen(name) + 1);
@@ -233,7 +233,9 @@ remove_files(const Repo *r, const Backups *all, size_t first, uint64_t *bytes)
 	return st;
 }
 
-/* What lies before the end of the oldest backup; never the newest file, which may be growing. */
+/*
+ * Removes the archive's files that end before the oldest backup does, but never the newest file, which may be growing.
+ */
 static Status
 remove_log(const Repo *r, const Backup *oldest, uint64_t *bytes)
 {
@@ -266,7 +268,10 @@ remove_backup(const Repo *r, const char *id)
 	return repo_remove_own(dir);
 }
 
-/* What is left of a backup whose upload or removal was cut off. Other programs name folders by the time, too. */
+/*
+ * Removes what is left of a backup whose upload or removal was interrupted. A folder with foreign files stays, because
+ * other programs name folders by the time, too.
+ */
 static Status
 remove_if_unpublished(void *repo, const char *name)
 {
@@ -278,7 +283,10 @@ remove_if_unpublished(void *repo, const char *name)
 																						: ST_OK;
 }
 
-/* All moments since then stay: that takes the newest backup before it, too. */
+/*
+ * Returns the index of the oldest backup to keep. That is the newest one done by before_ms, because all later times
+ * have to stay restorable.
+ */
 static size_t
 first_to_keep(const Backups *all, uint64_t before_ms)
 {
@@ -291,7 +299,10 @@ first_to_keep(const Backups *all, uint64_t before_ms)
 
 /* ---- shards */
 
-/* The last complete set that began before that time, else the oldest: it and all later ones stay. NULL: none. */
+/*
+ * Returns the oldest set to keep: the last complete one that began by before_ms, or else the oldest complete one.
+ * Returns NULL if none is complete.
+ */
 static const BackupSet *
 first_set_to_keep(const Sets *s, uint64_t before_ms)
 {
@@ -304,7 +315,9 @@ first_set_to_keep(const Sets *s, uint64_t before_ms)
 	return found;
 }
 
-/* Lowers *first to the oldest backup that these sets need. False: none of them has this shard. */
+/*
+ * Lowers *first to the oldest backup that the sets from `from` on need. Returns false if none of them has this shard.
+ */
 static bool
 keep_for_sets(const Sets *s, const BackupSet *from, const Backups *all, size_t *first)
 {
@@ -350,7 +363,10 @@ remove_if_backup(void *repo, const char *name)
 	return strcmp(name, REPO_UNFINISHED) == 0 ? repo_remove_own(dir) : remove_if_unpublished(repo, name);
 }
 
-/* The sets go last: if this is cut off, they tell the next expiry to go on. Foreign files stay. */
+/*
+ * Removes all of a shard's folder except foreign files. The sets go last, so that after an interruption they tell the
+ * next expiry to continue.
+ */
 static Status
 remove_shard(Repo *r, const Backups *all, uint64_t *bytes)
 {
@@ -389,7 +405,7 @@ remove_before(Repo *r, const Backups *all, size_t first, size_t *backups, uint64
 	return r->store->sync(r->root);
 }
 
-/* The backup `first` takes the place of all older ones. It may be damaged only if they all are. */
+/* Returns CORRUPT if the backup `first`, which is to replace all older ones, is damaged while an older one is not. */
 static Status
 check_successor(const Repo *r, const Backups *all, size_t first)
 {

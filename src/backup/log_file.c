@@ -62,7 +62,7 @@ log_file_read(const char *path, LogFile *f)
 	return st;
 }
 
-/* More of the file behind what has not been used. *more false: there is none. */
+/* Reads the next piece of the file into f->buf, after its unused bytes. It clears *more at the end of the file. */
 static Status
 fill(LogFile *f, bool *more)
 {
@@ -132,6 +132,6 @@ void
 log_file_end(LogFile *f)
 {
 	if (fs_close(f->fd) != ST_OK)
-		(void) status_detail(); /* only read through it */
+		(void) status_detail(); /* the file was only read */
 	buf_free(&f->buf);
 }

@@ -4,7 +4,7 @@
  * Backups and the archive fetch their log with this (backup/log_file.h). Each record is checked before it is written,
  * so that damage or a gap shows now, and not at a restore.
  *
- * One process. Only committed log comes, which is the same on all nodes: it does not matter whom it is read from.
+ * One process. Only committed log comes, which is the same on all nodes: it does not matter which node it is read from.
  */
 #include "backup/log_file.h"
 #include "backup_internal.h"
@@ -35,7 +35,7 @@ log_writer_go_on(LogWriter *w, const char *path, const LogFile *f)
 	return fs_truncate(w->fd, w->bytes);
 }
 
-/* Are these whole records that belong behind ours? *to: where they end. */
+/* Checks that `records` are whole, valid records that continue the log at *to, and advances *to past them. */
 static Status
 check(Slice records, LogPoint *to)
 {

@@ -35,7 +35,7 @@ repo_has_moment(const Repo *r, uint64_t *ms, bool *has)
 	return st;
 }
 
-/* Only what the folder has, too, stays in *common. */
+/* Reduces the periods in *common to the times that the folder `r` can restore, too. */
 static Status
 intersect(Buf *common, const Repo *r)
 {
@@ -58,14 +58,19 @@ intersect(Buf *common, const Repo *r)
 	return st;
 }
 
-/* Are there backups from before sets were written? Their history has no record of moves. */
+/*
+ * Returns whether the folder has backups from before sets were written. Moves between shards were not recorded for
+ * those.
+ */
 static bool
 has_older_backups(const ShardFolder *f)
 {
 	return f->backups.buf.len > 0 && !(f->backups.items)->in_set_only;
 }
 
-/* The whole periods up to the end of this set, as far as the folder has them. */
+/*
+ * Fills `windows` with the periods up to the end of the set `newest` that all shards, and the folder `r`, can restore.
+ */
 static Status
 common_windows(const Sets *s, const BackupSet *newest, const Repo *r, Buf *windows)
 {

@@ -9,7 +9,8 @@
 
 #include "remote_internal.h"
 
-#define CUT_UPLOAD ".39329f26.partial" /* rclone appends such an ending while it uploads */
+/* An example of the ending that rclone appends to a file's name while it uploads. */
+#define CUT_UPLOAD ".39329f26.partial"
 
 bool
 repo_is_clutter(const char *name)
@@ -53,7 +54,7 @@ is_own(const char *stored)
 }
 
 typedef struct Survey {
-	Buf own; /* names, each with its NUL */
+	Buf own; /* The names of the files that kvctl has written, each with its NUL. */
 	bool foreign, clutter;
 } Survey;
 
@@ -68,7 +69,10 @@ note(void *arg, const char *name)
 	return ST_OK;
 }
 
-/* Clutter describes the files beside it. Without any of ours, a hidden name may be another program's data. */
+/*
+ * Sorts the folder's names into kvctl's own, clutter and foreign ones. Without any own file, clutter counts as foreign,
+ * because a hidden name may be another program's data.
+ */
 static Status
 survey(const char *folder, Survey *s)
 {

@@ -17,7 +17,8 @@
 #include "storage/op.h"
 
 #define SECOND 1000u
-#define APART "APART" /* an empty file */
+/* An older kvctl put an empty file of this name into a backup that it made while keys moved between shards. */
+#define APART "APART"
 
 bool
 passing_is(const WalRecord *r)
@@ -33,7 +34,7 @@ passing_is(const WalRecord *r)
 		   (step.kind == STEP_GONE || step.kind == STEP_OWN);
 }
 
-/* The map that the record stores; else one without shards. The caller frees it. */
+/* Returns the shard map that the record stores, or else a map without shards. The caller frees it. */
 static ShardMap
 map_of(const WalRecord *r)
 {
@@ -63,7 +64,10 @@ passing_adds_shard(const WalRecord *r, const BackupSet *set)
 	return known < shards;
 }
 
-/* The founding has 0 in the place of a StepKind (doc/dev/formats-ops.md). */
+/*
+ * Returns whether the record makes the server a shard. Such an operation has 0 in place of a StepKind
+ * (doc/dev/formats-ops.md).
+ */
 static bool
 is_founding(const WalRecord *r)
 {
@@ -106,9 +110,9 @@ passing_marked(const Repo *r, const char *id)
 	return r->store->size(path, &bytes) == ST_OK;
 }
 
-/* ---- the other shards' backups, which stand beside this one's */
+/* ---- the backups of the other shards, in the neighbouring folders */
 
-/* Up to when this folder has everything; 0: it is no folder of backups. */
+/* Returns the latest time that the folder `root` can restore, or 0 if it has no readable backups. */
 static uint64_t
 end_of(const char *root)
 {
@@ -138,7 +142,7 @@ passing_others_end(const Repo *r, uint64_t end_ms)
 	return end_ms;
 }
 
-/* ---- is a moment far enough from them? */
+/* ---- is a point in time far enough from all handovers? */
 
 bool
 passing_is_near(const uint64_t *at, size_t n, uint64_t from_ms, uint64_t until_ms, uint64_t *before,
@@ -153,7 +157,7 @@ passing_is_near(const uint64_t *at, size_t n, uint64_t from_ms, uint64_t until_m
 		}
 	if (first == n)
 		return false;
-	/* One after the other may pass: there has to be room between them. */
+	/* Handovers may follow each other so closely that no restorable second lies between them. */
 	while (first > 0 && at[first] - at[first - 1] <= PASSING_MS * 2 + SECOND)
 		first--;
 	while (last + 1 < n && at[last + 1] - at[last] <= PASSING_MS * 2 + SECOND)

@@ -7,7 +7,7 @@
  *
  * There are three inputs. A *window* is a period that one folder covers. A *set* records a period in which all shards
  * kept their ranges. A *mark* is an event in a shard's log, such as a handover. The answer changes only at their edges,
- * so only those times are judged.
+ * so only those times are evaluated.
  */
 #include "backup/periods.h"
 
@@ -15,11 +15,12 @@
 
 #include "common/integer.h"
 
-/* A moment, and the sets around it. Each may be NULL. */
+/* A point in time, and the sets of backups around it. */
 typedef struct Moment {
 	const Timelines *all;
 	uint64_t ms;
-	const BackupSet *before, *after; /* the last one that has begun; the first one that has not ended */
+	/* The last set that has begun by this time, and the first that has not ended before it. Each may be NULL. */
+	const BackupSet *before, *after;
 } Moment;
 
 static const Mark *
@@ -53,8 +54,9 @@ is_within_sets(const Moment *m)
 /* ---- handovers */
 
 /*
- * A set shows the ranges of its time, and of all earlier times if no keys had moved yet. A shard gets these ranges if
- * its clock puts the handover on the same side of the moment as its log puts it of the set.
+ * Returns whether this handover in the log of `f` prevents a restore to the time of `m`. A set shows the ranges of its
+ * time, and of all earlier times if no keys had moved yet. The restored shard has these ranges if its clock puts the
+ * handover on the same side of that time as its log puts it of the set.
  */
 static bool
 is_in_the_way(const Moment *m, const Timeline *f, const Mark *handover)
@@ -125,7 +127,10 @@ member_by_id(const BackupSet *set, uint16_t shard)
 	return NULL;
 }
 
-/* is_named: the map of that moment has the shard. Otherwise it may have been added later, and is then not needed. */
+/*
+ * Returns whether this shard allows a restore to the time of `m`. is_named says that the shard map of that time has the
+ * shard. Otherwise it may have been added later, and is then not needed.
+ */
 static bool
 shard_has(const Moment *m, uint16_t shard, bool is_named)
 {
@@ -160,7 +165,10 @@ members_have(const Moment *m, const BackupSet *set, bool are_named)
 	return true;
 }
 
-/* The marks of one map follow each other. */
+/*
+ * One shard map in a log, as its consecutive MARK_MAP events from `first` on. `limit` is the end of the whole array of
+ * events.
+ */
 typedef struct StoredMap {
 	const Mark *first, *limit;
 } StoredMap;
@@ -175,14 +183,20 @@ shards_of_map_have(const Moment *m, StoredMap map, bool are_named)
 	return true;
 }
 
-/* Shards that the settings have named were never a single server, so there is no earlier state without them. */
+/*
+ * Returns whether this is a first map that already has several shards, as the settings create it. Such shards were
+ * never a single server, so there is no earlier state without them.
+ */
 static bool
 is_from_settings(StoredMap map)
 {
 	return map.first->version == 1 && map.first + 1 < map.limit && map.first[1].end == map.first->end;
 }
 
-/* The newest or the oldest map that any shard has stored in this time. */
+/*
+ * Returns the newest or the oldest shard map that any shard has stored in this period. Its `first` is NULL if there is
+ * none.
+ */
 static StoredMap
 find_map(const Timelines *all, uint64_t from_ms, uint64_t until_ms, bool newest)
 {
@@ -200,7 +214,7 @@ find_map(const Timelines *all, uint64_t from_ms, uint64_t until_ms, bool newest)
 	return best;
 }
 
-/* Would a newer map since then be known? */
+/* Returns whether some folder has all log from `ms` to the time of `m`, so that a newer shard map would be known. */
 static bool
 is_logged_since(const Moment *m, uint64_t ms)
 {
@@ -210,7 +224,10 @@ is_logged_since(const Moment *m, uint64_t ms)
 	return false;
 }
 
-/* Between sets, the last map tells the shards. After a gap in the log, the next one does. */
+/*
+ * Returns whether all shards that existed at the time of `m` can be restored to it. Between sets, the last shard map
+ * says which those are. After a gap in the log, the next one does.
+ */
 static bool
 all_shards_have(const Moment *m)
 {

@@ -2,7 +2,7 @@
  * rclone.c - starts rclone, remembers its failure, and owns the temporary folder.
  *
  * Backups reach remote storage through the program rclone. It gets the user's environment, so its own settings apply:
- * credentials, retries, timeouts, bandwidth. After one failure all further calls fail, so that nobody takes an
+ * credentials, retries, timeouts, bandwidth. After one failure all further calls fail, so that no caller takes an
  * unreachable file for a missing one. A watchdog process, the *keeper*, removes the temporary folder however this
  * process ends. After a power cut the next command removes it.
  */
@@ -21,12 +21,12 @@
 
 static struct {
 	pid_t owner;
-	char start[RCLONE_DIR_MAX]; /* the working directory at first use; "": not known yet */
-	char place[TEMP_MAX];       /* of temporary files */
-	char dir[FS_PATH_MAX];      /* our folder there; "": not made yet */
+	char start[RCLONE_DIR_MAX]; /* The working directory at the first use, or "" before that. */
+	char place[TEMP_MAX];       /* The absolute path of the system's folder for temporary files. */
+	char dir[FS_PATH_MAX];      /* This process's own folder in `place`, or "" until it is created. */
 	int lock;
 	Keeper keeper;
-	bool has_bucket; /* a listing has found the remote's folder or its bucket */
+	bool has_bucket; /* A listing has found the remote's folder or its bucket. */
 	Status failure;
 	char why[STATUS_DETAIL_MAX];
 } state;
@@ -87,7 +87,10 @@ rclone_anchor(void)
 					   TEMP_MAX - 1);
 }
 
-/* A file that a kill catches before its unlink goes with our folder. A keeper may outlive that folder. */
+/*
+ * Returns the folder for the temporary files of rclone's input and output. In this process's own folder they are
+ * cleaned up even after a kill. A watchdog may outlive that folder, so it uses the system's.
+ */
 static const char *
 place_of_streams(void)
 {
@@ -204,7 +207,7 @@ rclone_try(const char *const *words, Slice input)
 
 /* ---- the temporary folder */
 
-/* What cannot be removed now is removed by the next command. */
+/* Removes the temporary folder. What cannot be removed now is removed by the next command. */
 static void
 remove_temp(const void *dir)
 {
@@ -230,7 +233,10 @@ sweep_one(void *arg, const char *name)
 	return fs_close(fd);
 }
 
-/* The lock gets its name once it is held, so no other command takes a new folder for an abandoned one. */
+/*
+ * Creates the temporary folder, its lock and its watchdog, after removing abandoned folders. The lock file gets its
+ * name once it is held, so no other command takes the new folder for an abandoned one.
+ */
 static Status
 make_temp(void)
 {
@@ -238,7 +244,7 @@ make_temp(void)
 	pid_t holder;
 
 	KV_TRY(rclone_anchor());
-	(void) !fs_list(state.place, sweep_one, NULL); /* a place may be usable without being listable */
+	(void) !fs_list(state.place, sweep_one, NULL); /* the folder may be usable without being listable */
 	snprintf(dir, sizeof dir, "%s/" TEMP_PREFIX "XXXXXX", state.place);
 	KV_TRY(program_make_temp_dir(dir));
 	memcpy(state.dir, dir, sizeof dir);

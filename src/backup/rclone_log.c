@@ -11,12 +11,19 @@
 #include "port/child.h"
 #include "remote_internal.h"
 
-#define STAMP_LEN 20 /* "2026/12/18 14:59:07 " */
-/* A long complaint names the operation first and the cause last. */
+#define STAMP_LEN                                                                                            \
+	20 /* The length of the time that begins a line of rclone's log, such as "2026/12/18 14:59:07 ". */
+/*
+ * A long message of rclone is cut to this many bytes of its start and of its end, which name the operation and the
+ * cause.
+ */
 #define COMPLAINT_HEAD 70
 #define COMPLAINT_TAIL 170
 
-/* A message of rclone's log begins with its time, and may have several lines. NULL: none follows. */
+/*
+ * Returns the next message in rclone's log, or NULL if none follows. A message begins with its time, and may have
+ * several lines.
+ */
 static char *
 next_message(char *text)
 {
@@ -30,7 +37,10 @@ next_message(char *text)
 	return NULL;
 }
 
-/* The last message about a file, or else the last one: rclone's summary does not name the file. */
+/*
+ * Returns the last message in rclone's log about a failed file, or else the last message. rclone's summary does not
+ * name the file.
+ */
 static char *
 choose_message(char *log)
 {
@@ -47,7 +57,7 @@ choose_message(char *log)
 	return of_file != NULL ? of_file : last;
 }
 
-/* What rclone complains of, on one line and without its level. */
+/* Returns the most telling message of rclone's log, on one line and without its level. It overwrites `log`. */
 static const char *
 complaint_in(char *log)
 {

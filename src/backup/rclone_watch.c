@@ -23,7 +23,8 @@ static void *warn_arg;
 static struct {
 	Program probe;
 	uint64_t next_probe_ns;
-	uint64_t due_ns; /* 0: the work has no deadline */
+	/* The monotonic time from which the archive counts as delayed, or 0 if the work has no deadline. */
+	uint64_t due_ns;
 	uint64_t no_delay_before_ns;
 } watch;
 

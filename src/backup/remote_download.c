@@ -12,14 +12,17 @@
 #include "remote_internal.h"
 
 #define BATCHES 16
-#define KEPT_BYTES (16U << 20) /* of the batches that were read, besides the current one */
-#define DROPPED '\n'           /* in place of the first byte of a name */
+#define KEPT_BYTES                                                                                           \
+	(16U << 20) /* The most bytes of finished batches that are kept, besides the current batch. */
+/* This replaces the first byte of an object's name in a batch when the local copy is out of date. */
+#define DROPPED '\n'
 
 typedef struct Batch {
-	unsigned number; /* 0: this place is free */
-	bool ahead;      /* it was started for the plan, and nothing of it was asked for yet */
-	Rclone rclone;   /* its object is the folder that the files are fetched from */
-	Buf objects;     /* each with its NUL */
+	unsigned number; /* The batch's sequence number, or 0 if this element of `batches` is free. */
+	bool ahead;      /* The batch was started to read ahead, and none of its files has been asked for yet. */
+	/* The rclone that downloads the batch. Its `object` is the remote folder that the files come from. */
+	Rclone rclone;
+	Buf objects; /* The names of the batch's objects, each with its NUL. */
 	size_t files;
 	uint64_t bytes;
 	char dir[FS_PATH_MAX];
@@ -28,8 +31,8 @@ typedef struct Batch {
 static Batch batches[BATCHES];
 static unsigned started;
 static unsigned records_missed;
-static Buf plan;       /* objects, each with its NUL */
-static size_t planned; /* the plan is under way up to here */
+static Buf plan;       /* The objects that the reader has announced, in order and each with its NUL. */
+static size_t planned; /* The offset in `plan` up to which downloads have been started. */
 
 static char *
 find_name(const Buf *names, const char *object)
@@ -59,7 +62,7 @@ discard(Batch *b)
 	*b = (Batch){ .number = 0 };
 }
 
-/* If no place is free, the oldest batch goes. */
+/* Returns an empty batch. If none is free, it discards the oldest one that is neither `current` nor reading ahead. */
 static Batch *
 new_batch(const Batch *current)
 {
@@ -68,14 +71,14 @@ new_batch(const Batch *current)
 	for (size_t i = 0; i < BATCHES; i++)
 		if (&batches[i] != current && !batches[i].ahead && (b == NULL || batches[i].number < b->number))
 			b = &batches[i];
-	if (b == NULL) /* fewer batches are ahead than there are places */
+	if (b == NULL) /* This cannot happen, because fewer than BATCHES batches read ahead. */
 		b = batches;
 	discard(b);
 	b->number = ++started;
 	return b;
 }
 
-/* The largest batches go first. */
+/* Discards finished batches other than `current`, the largest first, until they take at most KEPT_BYTES. */
 static void
 trim(const Batch *current)
 {
@@ -100,7 +103,7 @@ is_full(const Batch *b)
 	return b->bytes >= REMOTE_BATCH_BYTES || b->files >= REMOTE_BATCH_FILES;
 }
 
-/* Leaves out what the remote lacks, and what is here or on its way. */
+/* Adds an object to the batch, unless the remote lacks it or another batch has it. */
 static Status
 add(Batch *b, const char *object)
 {
@@ -113,7 +116,10 @@ add(Batch *b, const char *object)
 	return buf_append(&b->objects, object, strlen(object) + 1);
 }
 
-/* The reader of a plan compares each file with checksums of its own, so rclone need not compute any. */
+/*
+ * Starts rclone to download the batch from the folder `from`. The reader of announced files (of_plan) compares its own
+ * checksums, so rclone need not compute any.
+ */
 static Status
 start(Batch *b, const char *from, bool of_plan)
 {
@@ -169,7 +175,7 @@ read_ahead(const Batch *current)
 	return ST_OK;
 }
 
-/* The small files that say what a folder of backups has. */
+/* Returns whether the object is one of the small files that describe a folder of backups: BACKUP, STATE or a set. */
 static bool
 is_record(const char *object)
 {
@@ -178,7 +184,10 @@ is_record(const char *object)
 	return strcmp(name, BACKUP_RECORD) == 0 || strcmp(name, ARCHIVE_STATE) == 0 || set_is_file_name(name);
 }
 
-/* A backup reads one record. A command that asks for a second one will read them all. */
+/*
+ * Starts the download of an object that was not announced. Making a backup reads one descriptive file, but a command
+ * that asks for a second one will read them all, so those are added.
+ */
 static Status
 start_unplanned(Batch *b, const char *object)
 {
@@ -194,7 +203,10 @@ start_unplanned(Batch *b, const char *object)
 	return st == ST_OK ? start(b, listing_base(), false) : st;
 }
 
-/* rclone passes over a file that is not there. */
+/*
+ * Waits for the batch, and writes the path of the object's copy to `local`. Returns NOT_FOUND if there is none, because
+ * rclone silently skips a missing file.
+ */
 static Status
 await(Batch *b, const char *object, char *local)
 {

@@ -9,7 +9,7 @@
 
 #include "remote_internal.h"
 
-static char asked[FS_PATH_MAX]; /* the folder that `known` is about */
+static char asked[FS_PATH_MAX]; /* The folder whose features are in `known`. */
 static RemoteFeatures known;
 
 static bool
@@ -22,8 +22,8 @@ has_feature(const Buf *features, const char *name)
 }
 
 /*
- * A wrapper such as crypt hides its path, but passes on features of its store. Among the stores without buckets and
- * public links, a local disk is the one that keeps metadata of users.
+ * Sets known.is_local and known.local_path. A wrapper such as crypt hides its path, but shows the features of its
+ * store. Among the stores without buckets and public links, only a local disk keeps user metadata.
  */
 static void
 find_local_path(const Buf *features)
@@ -43,8 +43,9 @@ find_local_path(const Buf *features)
 }
 
 /*
- * Buckets cannot rename, and need not. With PartialUploads rclone stages by itself. Services with public links replace
- * a file as a whole, and would keep each deleted one in their trash.
+ * Asks rclone for the features of `folder`, unless they are in `known`. Three kinds of stores need no staged uploads:
+ * buckets, which cannot rename; those with PartialUploads, where rclone stages by itself; and services with public
+ * links, which replace a file as a whole and would keep each deleted one in their trash.
  */
 static Status
 ask_about(const char *folder)

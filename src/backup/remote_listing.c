@@ -11,15 +11,15 @@
 
 #include "remote_internal.h"
 
-#define DEPTH "4" /* SHARD/backups/ID/BACKUP */
+#define DEPTH "4" /* A listing has this many levels, which reach SHARD/backups/ID/BACKUP. */
 
 typedef struct Object {
 	char *name;
 	uint64_t bytes;
 } Object;
 
-static char base[FS_PATH_MAX]; /* "": nothing is listed */
-static Buf objects;            /* Object[], by name */
+static char base[FS_PATH_MAX]; /* The folder whose listing is cached, or "" if there is none. */
+static Buf objects;            /* The cached listing, an array of Object sorted by name. */
 
 static Object *
 all(size_t *n)
@@ -36,7 +36,7 @@ remote_is_within(const char *object, const char *name)
 	return strncmp(object, name, len) == 0 && (object[len] == '\0' || object[len] == '/');
 }
 
-/* The place of the first object that is not before this name. */
+/* Returns the index of the first object whose name is not before `name`. */
 static size_t
 place_of(const char *name)
 {
@@ -74,7 +74,10 @@ append(const char *name, uint64_t bytes)
 	return ST_OK;
 }
 
-/* Each line has a size, a semicolon and a path. A path that is too long for us is none of ours. */
+/*
+ * Adds the output of rclone lsf to the listing. Each line has a size, a semicolon and a path. A path that is too long
+ * is cut, because it cannot be one of kvd's.
+ */
 static Status
 take_lines(const char *folder, const char *text)
 {

@@ -21,7 +21,7 @@
 #define VALID_MS 300000
 #define TEXT_MAX 128
 
-static Keeper keepers[2]; /* of backups, and of the archive */
+static Keeper keepers[2]; /* The watchdogs of the lock for backups, and of the lock for the archive. */
 
 static Slice
 describe_holder(char text[TEXT_MAX])
@@ -39,17 +39,24 @@ renew(const void *object)
 	char text[TEXT_MAX];
 
 	(void) rclone_try(WORDS("rcat", RCLONE_BRIEFLY, "--", object),
-					  describe_holder(text)); /* it has several tries */
+					  /* A failure is ignored, because several renewals are tried before the lock lapses. */
+					  describe_holder(text));
 }
 
-/* An object that stays lapses by itself, so nobody waits long for a remote that does not answer. */
+/*
+ * Deletes a lock object. It does not wait long for a remote that does not answer, because a lock that stays lapses by
+ * itself.
+ */
 static void
 release(const void *object)
 {
 	(void) rclone_try(WORDS("deletefile", RCLONE_BRIEFLY, "--", object), slice_of(NULL, 0));
 }
 
-/* For an object that names no plausible time, such as an empty one, the store's own time of it counts. */
+/*
+ * Checks a lock object that has no plausible time in it, such as an empty one, by the store's own modification time.
+ * Returns BUSY if it is recent, and otherwise removes it.
+ */
 static Status
 check_undated(const char *object, long pid, char holder[STORE_HOLDER_MAX])
 {
@@ -75,7 +82,10 @@ check_undated(const char *object, long pid, char holder[STORE_HOLDER_MAX])
 	return st;
 }
 
-/* BUSY: the object's process may be at work. rest: its name from the machine on. */
+/*
+ * Returns BUSY if the process of this lock object may still be running, and otherwise removes the object. `rest` is the
+ * end of its name, MACHINE-PID.
+ */
 static Status
 check_other(const char *object, const char *rest, char holder[STORE_HOLDER_MAX])
 {

@@ -10,8 +10,9 @@
 #include "common/address_secret.h"
 #include "remote_internal.h"
 
-#define OWN_REMOTE "kvdremote" /* stands for one that is named only by its type, such as :s3 */
-#define SECRET_MIN 4           /* a shorter text would be found within ordinary words */
+/* The name that rclone gets for a remote that the user has named only by its type, such as :s3. */
+#define OWN_REMOTE "kvdremote"
+#define SECRET_MIN 4 /* Shorter secrets are not masked, because they would be found within ordinary words. */
 
 static const char *
 options_of(const char *object)
@@ -35,7 +36,7 @@ remote_path_part(const char *object)
 	return p + 1;
 }
 
-/* Appends it without its quotes, and a NUL. */
+/* Appends the option's value without its quotes, and a NUL. An option without a value gives "true". */
 static Status
 put_value(Buf *out, const AddressOption *o)
 {
@@ -49,7 +50,10 @@ put_value(Buf *out, const AddressOption *o)
 	return buf_append(out, "", 1);
 }
 
-/* Releases of rclone differ in whether a hyphen in the remote's name becomes an underscore, so both are set. */
+/*
+ * Appends an option as the variable RCLONE_CONFIG_REMOTE_NAME. Releases of rclone differ in whether a hyphen in the
+ * remote's name becomes an underscore, so both forms are set.
+ */
 static Status
 put_setting(Buf *variables, Slice remote, const AddressOption *o)
 {

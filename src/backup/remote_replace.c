@@ -12,7 +12,7 @@
 
 #include "remote_internal.h"
 
-/* An object of the same size and time may have another content. */
+/* These options make rclone always copy, because an object of the same size and time may have another content. */
 #define IN_ANY_CASE "--ignore-times", "--ignore-existing=false", "--"
 
 static Status
@@ -61,6 +61,6 @@ remote_replace(const char *local, const char *object)
 	KV_TRY(store_folder.size(local, &bytes));
 	st = write_object(local, object, remote_staged_name(object, staged));
 	if (st != ST_OK)
-		listing_end(); /* nobody knows which of the two objects are there now */
+		listing_end(); /* it is unknown which of the two objects exist now */
 	return st == ST_OK ? listing_note(object, bytes) : st;
 }

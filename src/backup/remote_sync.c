@@ -28,7 +28,7 @@ sync_file(const char *path)
 	return st != ST_OK ? st : closed;
 }
 
-/* rclone may have made each folder above the file that this user can write to. The path is cut up. */
+/* Syncs each writable folder above the file, because rclone may have created it. It overwrites `path`. */
 static Status
 sync_folders(char *path)
 {
@@ -40,7 +40,7 @@ sync_folders(char *path)
 	return ST_OK;
 }
 
-/* False if the object has no path that we know. */
+/* Writes the object's path on this machine to `path`. Returns false if that is not known. */
 static bool
 local_path(const RemoteFeatures *f, const char *object, char path[FS_PATH_MAX])
 {

@@ -13,7 +13,7 @@
 #include "remote_internal.h"
 
 typedef struct Upload {
-	char dir[FS_PATH_MAX]; /* "": there is none */
+	char dir[FS_PATH_MAX]; /* The temporary folder with the batch's files, or "" if there is none. */
 	char to[FS_PATH_MAX];
 	size_t files;
 	uint64_t bytes;
@@ -22,10 +22,12 @@ typedef struct Upload {
 
 static Upload filling, moving[REMOTE_TRANSFERS];
 static unsigned made;
-static Buf doomed; /* lines: names below `doomed_in` */
+static Buf
+	doomed; /* The objects that wait for their removal, one to a line, with names relative to `doomed_in`. */
 static char doomed_in[FS_PATH_MAX];
-static Buf unsynced; /* objects that were written or removed, each with its NUL */
-static Buf emptied;  /* folders, each with its NUL */
+static Buf
+	unsynced; /* The objects that were written or removed since the last upload_sync(), each with its NUL. */
+static Buf emptied; /* The folders to remove if they are empty, each with its NUL. */
 
 static void
 discard(Upload *u)
@@ -45,7 +47,10 @@ finish(Upload *u)
 	return ST_OK;
 }
 
-/* An object of the same size and time may be damaged, so it is replaced in any case. */
+/*
+ * Starts the upload of the batch that is being filled. An existing object of the same size and time may be damaged, so
+ * it is always replaced.
+ */
 static Status
 send_filled(void)
 {

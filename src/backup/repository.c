@@ -90,7 +90,10 @@ note_next(void *arg, const char *name)
 	return ST_OK;
 }
 
-/* A NAS mirrors our folders in @eaDir and #recycle. Names of shards may begin with a dot. */
+/*
+ * Clutter is skipped, because a NAS mirrors the folders in @eaDir and #recycle. But names of shards may begin with a
+ * dot.
+ */
 bool
 repo_next_part(const char *root, char *name, char *path)
 {
@@ -353,7 +356,7 @@ repo_backups(const Repo *r, Buf *ids, size_t *n)
 	return ST_OK;
 }
 
-/* A BackupFile begins with its name. */
+/* id_order() can compare a name with a BackupFile, because that struct begins with its name. */
 Status
 backup_expect(const Repo *r, const Backup *b, const BackupFile *except, size_t n)
 {
@@ -376,7 +379,10 @@ backup_expect(const Repo *r, const Backup *b, const BackupFile *except, size_t n
 	return st;
 }
 
-/* Which of the ids is meant. NULL: none, or several. */
+/*
+ * Returns the id that equals `wanted`, or the only one that begins with it, or the newest if `wanted` is NULL. Returns
+ * NULL if none or several match, and *matches says how many.
+ */
 static const char *
 choose(const Buf *ids, size_t n, const char *wanted, size_t *matches)
 {

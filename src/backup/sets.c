@@ -47,7 +47,10 @@ sets_folder(const Sets *s, const uint8_t cluster_id[16])
 
 /* ---- one folder */
 
-/* A damaged backup keeps its place: a restore must report it, not pass over it. */
+/*
+ * Adds the backup `id` to the folder's list. A damaged one is listed, too, because a restore must report it and not
+ * skip it.
+ */
 static Status
 add_backup(ShardFolder *f, const char *id, bool *sharded)
 {
@@ -68,7 +71,10 @@ add_backup(ShardFolder *f, const char *id, bool *sharded)
 	return buf_append(&f->backups.buf, &e, sizeof e);
 }
 
-/* A damaged STATE is left to those who read the log. */
+/*
+ * Reads the backups and the archive's index of one folder. A damaged STATE is left for the code that reads the log to
+ * report.
+ */
 static Status
 read_folder(const Repo *r, ShardFolder *f, bool *sharded)
 {
@@ -89,7 +95,7 @@ read_folder(const Repo *r, ShardFolder *f, bool *sharded)
 	return st;
 }
 
-/* Takes it over. Of two versions of a set, the one that goes further stays. */
+/* Adds a set to `s`, which takes over its memory. Of two versions of one set, the one that ends later stays. */
 static Status
 add_set(Sets *s, BackupSet *set)
 {
@@ -121,7 +127,7 @@ add_set(Sets *s, BackupSet *set)
 typedef struct Reading {
 	const Repo *repo;
 	Sets *into;
-	bool strict; /* a damaged file is a failure */
+	bool strict; /* A damaged set file is a failure, instead of being skipped. */
 } Reading;
 
 static Status
@@ -139,7 +145,7 @@ read_set(void *arg, const char *name)
 	return st == ST_NOT_FOUND || (st == ST_CORRUPT && !r->strict) ? ST_OK : st;
 }
 
-/* Into empty Sets. */
+/* Reads one folder and its sets into *out, which has to be empty. With `strict`, a damaged set file is a failure. */
 static Status
 read_one(const Repo *r, bool strict, Sets *out)
 {
@@ -159,7 +165,7 @@ read_one(const Repo *r, bool strict, Sets *out)
 	return st == ST_NOT_FOUND ? ST_OK : st;
 }
 
-/* ---- several */
+/* ---- several folders */
 
 static bool
 mentions(const Sets *s, const uint8_t cluster_id[16])
@@ -173,7 +179,10 @@ mentions(const Sets *s, const uint8_t cluster_id[16])
 	return false;
 }
 
-/* Moves the folder and the sets of `one`. Of two copies of a shard's folder the newer counts, but never for `own`. */
+/*
+ * Moves the folder and the sets of `one` into `all`. Of two copies of a shard's folder the newer one counts, but `own`
+ * is never replaced.
+ */
 static Status
 merge(Sets *all, Sets *one, const ShardFolder *own)
 {
@@ -212,7 +221,10 @@ note_unrelated(Sets *all, const Sets *one)
 			all->unrelated_ms = set[i].until_ms;
 }
 
-/* related: only folders of the same shards as the first one of *all; then what cannot be read is somebody else's. */
+/*
+ * Adds the folder `path` and its sets to `all`. With `related`, it does so only if a set links that folder with the
+ * first one of `all`, and ignores a folder that cannot be read.
+ */
 static Status
 add_part(Sets *all, const char *path, bool related)
 {
@@ -246,7 +258,10 @@ add_parts(Sets *all, const char *root, bool related)
 	return ST_OK;
 }
 
-/* By the log of the first shard, which stays when others come and go: clocks of two machines may differ. */
+/*
+ * Orders two sets by the log position of their first shard, and otherwise by time. Positions come first because the
+ * clocks of two machines may differ.
+ */
 static int
 set_order(const void *x, const void *y)
 {

@@ -21,7 +21,7 @@
 
 static uint8_t piece[PIECE];
 
-/* Either mark is enough, so a damaged one is reported as damage. */
+/* The label's name or its text is enough, so a snapshot with damage in one of them is reported as damaged. */
 bool
 snapshot_file_recognizes(Slice head)
 {
@@ -50,7 +50,7 @@ piece_size(uint64_t left)
 
 /* ---- checking */
 
-/* The number that follows `before` in the label's text. */
+/* Parses the number that follows `before` in the label's text. Returns false if there is none. */
 static bool
 find_number(const char *label, const char *before, uint64_t *value)
 {
@@ -108,7 +108,7 @@ snapshot_file_check(int fd)
 
 typedef struct Member {
 	char name[NAME_SIZE + 1];
-	uint64_t at, bytes; /* of its contents */
+	uint64_t at, bytes; /* The offset and the size of the file's contents in the archive. */
 } Member;
 
 static bool
@@ -123,7 +123,7 @@ is_plain(Slice name)
 	return name.len > 0;
 }
 
-/* Is it files/NAME or backups/ID/NAME? */
+/* Returns whether `path` has the form files/NAME or backups/ID/NAME. */
 static bool
 is_in_backup(Slice path)
 {
@@ -134,7 +134,10 @@ is_in_backup(Slice path)
 	return slice_eq(folder, slice_str(REPO_FILES)) && is_plain(path);
 }
 
-/* The name is empty at the end of the archive. */
+/*
+ * Reads the tar header at the offset `at`. m->name is empty at the end of the archive. Returns CORRUPT for a file that
+ * no backup has.
+ */
 static Status
 read_member(int fd, uint64_t at, Member *m)
 {

@@ -22,24 +22,25 @@
 
 #define PIECE 262144
 #define NAME_MAX_TAR 100
-#define ARCHIVE_END ((uint64_t) 2 * TAR_BLOCK) /* zeros */
+#define ARCHIVE_END ((uint64_t) 2 * TAR_BLOCK) /* A tar archive ends with this many zero bytes. */
 
-enum { FILE_LOG, FILE_LIST, FIRST_TABLE }; /* places in Backup.files */
+enum { FILE_LOG, FILE_LIST, FIRST_TABLE }; /* The indexes of files in Backup.files. */
 
 struct SnapshotWriter {
 	Backup backup;
 	TransferList *list;
 	WalReader *log;
 	LogPoint log_end;
-	size_t file;       /* that is being read; nfiles: BACKUP is next */
-	uint64_t at;       /* in that file */
-	uint64_t sent, of; /* bytes of the snapshot */
-	Slice ready;       /* made, and not sent yet. It lies in `made` or in the log's reader */
+	size_t file; /* The index of the file that is being read. If it equals backup.nfiles, BACKUP is next. */
+	uint64_t at; /* The offset in that file. */
+	uint64_t sent, of; /* The bytes of the snapshot that were sent, and its total size. */
+	Slice ready; /* The bytes that are ready but not sent yet. They lie in `made` or in the log's reader. */
 	Buf made;
 	Sha256 hash;
 };
 
-static bool is_open; /* a process has only one set of links, and one hold on the log */
+/* A snapshot is being written. A process has only one set of links to tables, and one hold on the log. */
+static bool is_open;
 
 static uint64_t
 in_blocks(uint64_t bytes)
@@ -56,7 +57,7 @@ put_zeros(SnapshotWriter *w, uint64_t n)
 	return ST_OK;
 }
 
-/* It first fills the last block of the file before. REQUIRES that nothing is ready. */
+/* Pads the previous file to a whole block, and appends the tar header of the next. REQUIRES that w->ready is empty. */
 static Status
 put_head(SnapshotWriter *w, const char *name, bool is_shared, uint64_t bytes)
 {
@@ -116,7 +117,10 @@ describe(SnapshotWriter *w, const TransferSum *sum)
 	return ST_OK;
 }
 
-/* Two numbers of BACKUP are not known yet. They get the most room that they can need, and zeros fill what is left. */
+/*
+ * Computes the snapshot's total size. Two numbers of BACKUP are not known yet, so they get the most room that they can
+ * need, and zeros later fill what is left.
+ */
 static Status
 measure(SnapshotWriter *w)
 {
@@ -206,7 +210,9 @@ snapshot_writer_close(SnapshotWriter *w)
 
 /* ---- the files. Each of these functions makes some bytes ready. */
 
-/* *content: what of them belongs to the file. */
+/*
+ * Makes the header or the next record of the file LOG ready. *content is the part of w->ready that belongs to the file.
+ */
 static Status
 read_log(SnapshotWriter *w, Slice *content)
 {

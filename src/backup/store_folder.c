@@ -52,7 +52,7 @@ anchor(const char *root, char *out, size_t size)
 	return ST_OK;
 }
 
-/* The system resolves it, so a slash at the end, "." and links lead to the same place. */
+/* The path ROOT/.. is resolved by the system, so it is right even with a final slash, "." or links. */
 static void
 parent(const char *root, char *out)
 {
@@ -100,7 +100,7 @@ always_ready(bool all, bool *ready)
 	return ST_OK;
 }
 
-/* The workplace is the folder itself. */
+/* Does nothing, because a local repository's files are written where they stay. */
 static Status
 in_place(const char *from, const char *to)
 {
@@ -119,7 +119,10 @@ publish(const char *local, const char *folder)
 	return fs_sync_dir(backups);
 }
 
-/* Its name says so. If BACKUP is missing in it, that is damage, unless the folder is another program's. */
+/*
+ * In a local repository, the folder's name makes it a backup. A missing BACKUP is damage, unless the folder is another
+ * program's.
+ */
 static bool
 is_published(const char *folder)
 {

@@ -24,7 +24,10 @@ forget(bool own)
 	rclone_watch_end(own);
 }
 
-/* Every call begins here. */
+/*
+ * Converts a path "rclone:REMOTE:PATH" into rclone's name for it. Every call of this store begins here, so this also
+ * drops the state of a parent process, and returns any earlier failure.
+ */
 static Status
 object_of(const char *path, char *out)
 {
@@ -65,7 +68,7 @@ anchor(const char *root, char *out, size_t size)
 	return rclone_anchor();
 }
 
-/* A folder at the top of a remote stands alone: its neighbours are other buckets. */
+/* A folder at the top of a remote counts as its own parent, because its neighbours are other buckets. */
 static void
 parent(const char *root, char *out)
 {
@@ -130,7 +133,10 @@ size(const char *path, uint64_t *bytes)
 	return look_up(path, object, bytes);
 }
 
-/* A running archive may have staged or renamed the object since it was listed. */
+/*
+ * This lists the folder again if the object is missing, because a running archive may have staged or renamed it since
+ * the listing.
+ */
 static Status
 fetch(const char *path, char *local)
 {
@@ -189,7 +195,7 @@ refresh(const char *path)
 
 /* ---- writing */
 
-/* Few remotes say it. A full one refuses an upload. */
+/* Reports unlimited space, because few remotes tell theirs. A full one refuses an upload. */
 static Status
 free_space(const char *root, uint64_t *bytes)
 {
@@ -197,7 +203,10 @@ free_space(const char *root, uint64_t *bytes)
 	return check_name(root);
 }
 
-/* A folder appears with its first object. What follows will use this one, so it is listed as a whole. */
+/*
+ * Creates nothing, because a remote folder appears with its first object. It lists the folder as a whole for the calls
+ * that follow.
+ */
 static Status
 make_folder(const char *path)
 {
@@ -264,7 +273,7 @@ replace(const char *path, const void *data, size_t len)
 	return check_in(local, path);
 }
 
-/* A staged object must not stay, because it would count in its place. */
+/* Queues the removal of an object and of its staged copy, which would otherwise count in its place. */
 static Status
 remove_object(const char *object)
 {
@@ -305,7 +314,10 @@ sync_all(const char *folder)
 	return upload_sync();
 }
 
-/* At any moment one of the two has all backups, and the old name is free only when nothing else is left there. */
+/*
+ * Copies the folder and then deletes the old one. At any time one of the two has all backups, and the old name is free
+ * only when nothing else is left there.
+ */
 static Status
 rename_root(const char *root, const char *to)
 {
@@ -385,7 +397,7 @@ lock(const char *root, const char *folder, int *out, char holder[STORE_HOLDER_MA
 	return ST_OK;
 }
 
-/* Changes that were not synced must not happen after the lock is gone. */
+/* Discards unfinished uploads and removals first, because they must not happen after the lock is gone. */
 static void
 unlock(int held)
 {

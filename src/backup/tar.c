@@ -11,7 +11,8 @@
 
 #define BLOCK TAR_BLOCK
 #define PIECE 1048576
-#define SIZE_MAX_TAR (UINT64_C(1) << 33) /* eleven octal digits */
+/* The size field of a tar header has eleven octal digits, so a file has to be smaller than this. */
+#define SIZE_MAX_TAR (UINT64_C(1) << 33)
 
 typedef struct Tar {
 	const Repo *repo;
@@ -70,7 +71,10 @@ put_pieces(const Tar *t, int fd, uint64_t *bytes, uint32_t *crc)
 	return t->to->write(t->to->arg, zeros, (size_t) (BLOCK - *bytes % BLOCK) % BLOCK);
 }
 
-/* f NULL: BACKUP itself, which was checked when it was read. */
+/*
+ * Writes the file `path` to the archive as `name`, and compares it with its entry `f`. `f` is NULL for BACKUP itself,
+ * which was checked when it was read.
+ */
 static Status
 put_file(const Tar *t, const char *path, const char *name, const BackupFile *f)
 {

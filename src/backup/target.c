@@ -1,5 +1,5 @@
 /*
- * target.c - from a moment to the backup before it, and the place in the log where to stop.
+ * target.c - from a moment to the backup before it, and the log position at which to stop.
  *
  * A restore unpacks a backup, and replays log up to the wanted point in time (*moment*). This file reads that log
  * beforehand, so that an impossible request (*wish*) is refused, with the periods (*windows*) that would work. Log may
@@ -18,28 +18,35 @@
 #include "ipc/logclock.h"
 #include "storage/clock_offset.h"
 
-#define WINDOWS_TOLD 3 /* the newest ones; a message has no room for more */
+/* A refusal names this many of the newest restorable periods, because a message has no room for more. */
+#define WINDOWS_TOLD 3
 /* The bases of a shard's versions (shard/ownership.h) are known only when its tables and log have been restored. */
 #define NO_VERSION                                                                                           \
 	"--lsn takes a log position, and a shard that has received keys gives higher versions: use --time there"
 
-/* Why a wish cannot be granted. */
+/* Why the wanted state cannot be restored: its data is missing, or keys were moving between shards. */
 typedef enum Obstacle { OBSTACLE_NONE, OBSTACLE_MISSING, OBSTACLE_PASSING } Obstacle;
 
 typedef struct Search {
 	const Repo *repo;
 	const Sets *sets;
 	Wish wish;
-	const BackupSet *set; /* whose newest state is wanted; NULL: another state */
-	bool has_sets;        /* then periods.c judges a time. Else only this shard's own log can */
-	/* out */
+	const BackupSet *set; /* The set whose newest state is wanted, or NULL if another state is. */
+	/*
+	 * A complete set exists, so periods.c decides whether a time is restorable. Otherwise only this shard's own log
+	 * can.
+	 */
+	bool has_sets;
+	/* search() sets the remaining fields. */
 	Obstacle obstacle;
-	uint64_t before_ms, after_ms; /* PASSING: the nearest moments that are far enough from it */
-	bool moved;                   /* PASSING: as in Walk */
-	int64_t clock_offset;         /* at the end that was found */
+	/* With OBSTACLE_PASSING, these are the nearest times that are far enough from the handover. */
+	uint64_t before_ms, after_ms;
+	/* With OBSTACLE_PASSING, this says that keys moved, and not only that a shard was added. */
+	bool moved;
+	int64_t clock_offset; /* The clock offset at the end position that was found. */
 } Search;
 
-/* Is its state, before any log, not yet beyond what is wanted? */
+/* Sets *does if the state of the backup's tables, before any log, is not later than the wanted one. */
 static Status
 begins_before(const Repo *r, const Backup *b, const Wish *w, bool *does)
 {
@@ -51,7 +58,7 @@ begins_before(const Repo *r, const Backup *b, const Wish *w, bool *does)
 	return ST_OK;
 }
 
-/* The newest backup that does; out->nfiles is 0 if none does. */
+/* Reads the newest backup that begins before the wanted state into *out. out->nfiles is 0 if there is none. */
 static Status
 choose_before(const Repo *r, const Wish *w, Backup *out)
 {
@@ -82,7 +89,10 @@ choose_before(const Repo *r, const Wish *w, Backup *out)
 	return st;
 }
 
-/* Without a set: the newest backup that an older kvctl has made, and has not marked. */
+/*
+ * Chooses a backup when no set is usable: the newest that may be restored outside a set, as those of an older kvctl
+ * may.
+ */
 static Status
 choose_without_set(const Search *s, const ShardFolder *own, Backup *out)
 {
@@ -124,7 +134,9 @@ choose_newest(Search *s, Backup *out)
 	return repo_find(s->repo, set_base(own, m, false)->id, out);
 }
 
-/* The id of any backup of a set stands for all of them. */
+/*
+ * Reads the backup that the user has named. The id of any backup of a set stands for this shard's backup in that set.
+ */
 static Status
 choose_named(const Search *s, Backup *out)
 {
@@ -145,7 +157,10 @@ choose(Search *s, Backup *out)
 	return s->wish.anyway ? repo_find(s->repo, NULL, out) : choose_newest(s, out);
 }
 
-/* A batch is done as a whole, or not at all. */
+/*
+ * Returns whether the restore includes this record, whose wall time is `time`. A batch is included as a whole, or not
+ * at all.
+ */
 static bool
 is_wanted(const Wish *w, uint64_t time, const WalRecord *record)
 {
@@ -158,12 +173,16 @@ typedef struct Walk {
 	const Search *search;
 	LogChain chain;
 	int64_t clock_offset;
-	int64_t end_offset;        /* at the last record that is wanted */
-	Lsn offset_from;           /* the backup has the offset that was in force here */
-	uint64_t time;             /* the wall time that the chain has reached */
-	bool stopped;              /* a record is there that is not wanted */
-	ARRAY_OF(uint64_t) passed; /* when keys passed between shards, after the set that is wanted */
-	bool moved;                /* false: the times are only those at which a shard was added */
+	int64_t end_offset; /* The clock offset at the last record that is wanted. */
+	/* The backup's clock offset is that of this position, so only later records change it. */
+	Lsn offset_from;
+	uint64_t time; /* The wall time that the chain has reached. */
+	bool stopped;  /* The walk has met a record that is not wanted. */
+	/*
+	 * The times at which keys moved between shards or a shard was added. With a wanted set, only those after it count.
+	 */
+	ARRAY_OF(uint64_t) passed;
+	bool moved; /* Keys have moved. Otherwise `passed` has only times at which a shard was added. */
 } Walk;
 
 static Status
@@ -208,7 +227,7 @@ walk_to_end(Walk *walk, const Wish *w, Target *t)
 	return ST_OK;
 }
 
-/* What comes right behind it: did keys pass there? A log that is damaged there is as good as one that ends. */
+/* Reads on past the target, to find handovers shortly after it. Damaged log there counts as the end of the log. */
 static void
 look_behind(Walk *walk, const Wish *w, const Target *t)
 {
@@ -217,7 +236,8 @@ look_behind(Walk *walk, const Wish *w, const Target *t)
 
 	while (walk->time <= end + PASSING_MS && step(walk, &record) == ST_OK)
 		if (passing_is(&record))
-			end = walk->time + PASSING_MS + 1000; /* a good moment has to be found behind it */
+			end = walk->time + PASSING_MS +
+				  1000; /* The advice needs a restorable time after this handover, too. */
 }
 
 static Status
@@ -234,7 +254,7 @@ walk(const Repo *r, const Wish *w, Target *t, Walk *walk)
 	return st == ST_NOT_FOUND ? ST_OK : st;
 }
 
-/* Is it unclear, at the end that was found, which shard has which keys? */
+/* Returns whether it is unclear, at the end position that was found, which shard has which keys. */
 static bool
 is_passing(Search *s, const Target *t, const Walk *walk)
 {
@@ -242,7 +262,8 @@ is_passing(Search *s, const Target *t, const Walk *walk)
 	size_t n = ARRAY_COUNT(walk->passed);
 	uint64_t end = t->until_ms, from = end;
 
-	if (s->wish.anyway || s->wish.backup != NULL || n == 0) /* a backup that is named is meant */
+	if (s->wish.anyway || s->wish.backup != NULL ||
+		n == 0) /* A backup that the user has named is restored as it is. */
 		return false;
 	if (s->has_sets && s->wish.time_ms != 0)
 		return false;
@@ -254,14 +275,17 @@ is_passing(Search *s, const Target *t, const Walk *walk)
 	return passing_is_near(at, n, from, end, &s->before_ms, &s->after_ms);
 }
 
-/* The log ended before that moment: was everything until then in it? */
+/* For a log that has ended before any unwanted record, returns whether it has all writes up to the wanted state. */
 static bool
 was_covered(const Wish *w, const Target *t)
 {
 	return (w->time_ms == 0 || w->time_ms <= t->until_ms) && (w->lsn == 0 || w->lsn <= t->end.at);
 }
 
-/* OK also when there is an obstacle. Free the target in any case. */
+/*
+ * Looks for the target, and sets s->obstacle. It returns OK also if there is an obstacle. The caller always frees the
+ * target.
+ */
 static Status
 search(Search *s, Target *t)
 {
@@ -299,7 +323,7 @@ has_time(const Sets *sets, const Repo *r, uint64_t ms)
 
 /* ---- refusals. Each moment that they name can be restored. */
 
-/* The last set that began by then. NULL: there is none. */
+/* Returns the last set that had begun by the time `ms`, or NULL if there is none. */
 static const BackupSet *
 set_before(const Sets *s, uint64_t ms)
 {
@@ -333,7 +357,10 @@ advise_times(const Search *s, Buf *advice)
 	return st;
 }
 
-/* A shard that was added after the newest set has no link to the others. OK: they have nothing to offer either. */
+/*
+ * Refuses the restore of a shard that no set has, as after it was added, with advice to restore the neighbouring
+ * shards. Returns OK if that is not the case, or they have nothing to offer.
+ */
 static Status
 refuse_unlinked(const Search *s, const char *why)
 {
@@ -347,7 +374,8 @@ refuse_unlinked(const Search *s, const char *why)
 		sets_folders(s->sets, &n)->backups.buf.len == 0)
 		return ST_OK;
 	repo_parent(s->repo, parent);
-	if (sets_of_root(parent, &beside) == ST_OK) /* what cannot be read there may be somebody else's */
+	if (sets_of_root(parent, &beside) ==
+		ST_OK) /* A folder that cannot be read there may belong to another cluster. */
 		st = sets_advice(&beside, &advice);
 	if (st == ST_OK && advice.len > 0)
 		st = status_fail(ST_USAGE,
@@ -391,7 +419,7 @@ refuse_passing(const Search *s, const Target *t)
 	return st;
 }
 
-/* "every moment from A to B, or C to D"; positions if a position was asked for. */
+/* Appends "every moment from A to B, or C to D", with log positions instead if a position was asked for. */
 static Status
 advise_windows(const Search *s, Buf *advice)
 {
@@ -452,7 +480,10 @@ refuse_missing(const Search *s)
 
 /* ---- what else has to be restored */
 
-/* Does the member's folder end before a moment that lies after the set? Then it was removed. */
+/*
+ * Returns whether the wanted time is after both the set and the end of this member's folder, which means that the shard
+ * was removed.
+ */
 static bool
 ends_before(const Search *s, const BackupSet *set, const SetMember *m)
 {
@@ -461,7 +492,7 @@ ends_before(const Search *s, const BackupSet *set, const SetMember *m)
 	return f != NULL && s->wish.time_ms > set->until_ms && s->wish.time_ms > f->newest_ms;
 }
 
-/* Append to the note. What does not fit is cut off. */
+/* Appends to t->note. What does not fit is cut off. */
 static void KV_PRINTF(2, 3) add_note(Target *t, const char *fmt, ...)
 {
 	size_t len = strlen(t->note);
@@ -472,7 +503,10 @@ static void KV_PRINTF(2, 3) add_note(Target *t, const char *fmt, ...)
 	va_end(args);
 }
 
-/* The newest set is right if all shards are restored. One that is lost alone may have a later backup. */
+/*
+ * Warns if this shard has a backup that is newer than the target. The newest set is right if all shards are restored,
+ * but a shard that alone is lost may use a later backup.
+ */
 static void
 note_newer_backup(const Search *s, Target *t)
 {
@@ -533,7 +567,10 @@ note_shards(const Search *s, Target *t)
 	add_note(t, "\n");
 }
 
-/* A whole second stands for the first moment in it that can be restored. One shard by itself needs no others. */
+/*
+ * Sets *obstacle if the shards cannot all be restored to the wanted time. A whole second stands for the first
+ * restorable time in it. With `apart`, missing data of other shards is no obstacle.
+ */
 static Status
 check_time(Search *s, Obstacle *obstacle)
 {
@@ -554,7 +591,10 @@ check_time(Search *s, Obstacle *obstacle)
 	return st;
 }
 
-/* If all shards were replaced between two runs, no set links the new ones to the old ones. */
+/*
+ * Refuses the restore because unrelated shards have newer backups next to this one. If all shards were replaced between
+ * two backups, no set links the new ones to the old ones.
+ */
 static Status
 refuse_replaced(const Search *s)
 {

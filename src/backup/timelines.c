@@ -17,7 +17,9 @@ typedef struct Stretch {
 	uint64_t from_ms;
 } Stretch;
 
-/* It moves s->from on. */
+/*
+ * Appends the events of the stretch `s` to `marks`, as far as the log from backup `b` on reaches, and advances s->from.
+ */
 static Status
 read_from_backup(const ShardFolder *f, const Backup *b, Stretch *s, Buf *marks)
 {
@@ -69,7 +71,7 @@ read_stretch(const ShardFolder *f, Stretch s, Buf *marks)
 	return buf_append(marks, &(Mark){ .kind = MARK_DAMAGE, .ms = s.from_ms }, sizeof(Mark));
 }
 
-/* Between two sets, of which either may be NULL. */
+/* Appends the events in a shard's log between two sets to `marks`. Either set may be NULL. */
 static Status
 read_between(const ShardFolder *f, const BackupSet *before, const BackupSet *after, Buf *marks)
 {

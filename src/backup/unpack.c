@@ -14,7 +14,8 @@
 #include "common/kv_assert.h"
 #include "port/beside.h"
 
-#define PIECE 524288 /* still in a processor's cache when it is summed and written */
+#define PIECE                                                                                                \
+	524288 /* A piece of this size is still in the CPU's cache when it is checksummed and written. */
 #define WRITEBACK (16 * PIECE)
 
 typedef struct Unpack {
@@ -22,9 +23,9 @@ typedef struct Unpack {
 	const Backup *backup;
 	const char *to;
 	const BackupProgress *progress;
-	bool links; /* for backup_link() */
+	bool links; /* Tables and value files are linked instead of copied, for backup_link(). */
 	Beside sync;
-	int last; /* the file that is synced; -1: none */
+	int last; /* The descriptor of the file that a child is syncing, or -1 if there is none. */
 	char last_path[FS_PATH_MAX];
 } Unpack;
 
@@ -34,7 +35,7 @@ sync_file(void *arg)
 	return fs_sync(((const Unpack *) arg)->last);
 }
 
-/* The file before this one is on disk. */
+/* Waits until the previous file is synced, and closes it. */
 static Status
 settle(Unpack *u)
 {
@@ -48,7 +49,7 @@ settle(Unpack *u)
 	return st == ST_OK ? ST_OK : status_prefix(st, "writing %s", u->last_path);
 }
 
-/* from == to: the bytes are there already. */
+/* Copies a file, and computes its checksum. If `from` equals `to`, the bytes are there already, and are only read. */
 static Status
 copy_pieces(const Unpack *u, int from, int to, uint32_t *crc)
 {
@@ -72,7 +73,10 @@ copy_pieces(const Unpack *u, int from, int to, uint32_t *crc)
 	return ST_OK;
 }
 
-/* A file of a folder of backups is never shared. rclone's settings may give a download another mode or owner. */
+/*
+ * Hard-links a downloaded copy to `to`, and returns whether it did. It never links a file of a local repository, or a
+ * download to which rclone's settings gave another mode or owner.
+ */
 static bool
 link_download(const char *from, const char *local, const char *to)
 {
@@ -82,7 +86,9 @@ link_download(const char *from, const char *local, const char *to)
 		   fs_link(local, to) == ST_OK;
 }
 
-/* *out is open, and not synced. */
+/*
+ * Copies a file of the backup to `to`, and computes its checksum. The new file stays open in *out, and is not synced.
+ */
 static Status
 copy_file(const Unpack *u, const char *from, const char *to, uint32_t *crc, int *out)
 {
@@ -98,15 +104,16 @@ copy_file(const Unpack *u, const char *from, const char *to, uint32_t *crc, int 
 	if (st == ST_OK) {
 		st = copy_pieces(u, linked ? *out : in, *out, crc);
 		if (st != ST_OK && fs_close(*out) != ST_OK)
-			(void) status_detail(); /* it failed before */
+			(void) status_detail(); /* the earlier failure is reported */
 	}
 	closed = fs_close(in);
 	return st != ST_OK ? status_prefix(st, "copying \"%s\" to %s", from, to) : closed;
 }
 
 /*
- * A hard link keeps the file even if its backup expires meanwhile. But root gives the files of another user's directory
- * to that user, which would change the backup's own file.
+ * Links `from` to `to`, and returns whether that has worked. A hard link keeps the file even if its backup expires
+ * meanwhile. But in another user's directory it makes a symbolic link, because root gives the files there to that user,
+ * which would change the backup's own file.
  */
 static bool
 link_file(const char *from, const char *to)
@@ -152,7 +159,7 @@ unpack_all(const Repo *r, const Backup *b, const char *to, const BackupProgress 
 		st = settle(&u);
 	beside_end(&u.sync);
 	if (u.last >= 0 && fs_close(u.last) != ST_OK)
-		(void) status_detail(); /* it failed before */
+		(void) status_detail(); /* the earlier failure is reported */
 	return st;
 }
 

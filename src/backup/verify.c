@@ -81,7 +81,10 @@ check_file(const Repo *r, const Backup *b, const BackupFile *f, const BackupProg
 	return crc == f->crc ? ST_OK : backup_file_damaged(path);
 }
 
-/* The list of tables is what BACKUP says, and names the files that it has. */
+/*
+ * Checks that the file LIST describes the same state as BACKUP, and that the backup has each table and value file that
+ * it names.
+ */
 static Status
 check_list(const Repo *r, const Backup *b)
 {
@@ -103,7 +106,8 @@ check_list(const Repo *r, const Backup *b)
 		const BackupFile *known;
 
 		transfer_fetched_path("", &f, path, sizeof path);
-		known = &b->files[next]; /* as a rule they are in its order, with LIST and LOG before or after them */
+		/* BACKUP usually has the files in the order of the list, with LIST and LOG before or after them. */
+		known = &b->files[next];
 		if (strcmp(known->name, path + 1) != 0)
 			known = backup_find(b, path + 1);
 		if (known == NULL || known->bytes != f.bytes)
@@ -136,7 +140,7 @@ check_log(const Repo *r, const Backup *b)
 	return st;
 }
 
-/* One of the large files: is it there, and as long as it was? */
+/* Returns CORRUPT if a table or value file is missing, or has another size than `f` says. */
 static Status
 check_size(const Repo *r, const Backup *b, const BackupFile *f)
 {
@@ -187,7 +191,7 @@ typedef struct Verify {
 	const BackupProgress *progress;
 	void (*finding)(void *arg, const char *text);
 	void *arg;
-	BackupFile *seen; /* sorted by name: files that were read for another backup */
+	BackupFile *seen; /* The files that were read for earlier backups, sorted by name. */
 	size_t nseen, found;
 } Verify;
 
@@ -198,8 +202,9 @@ name_order(const void *a, const void *b)
 }
 
 /*
- * Damage is told, and it goes on. The operator removes damaged files. So other failures end the check: a store that
- * cannot be reached, a file of a newer release, or one that this user may not read.
+ * If `st` means damage, reports it as a finding and returns OK, so that the check continues. The operator removes
+ * damaged files, so other failures end the check instead: an unreachable store, a file of a newer release, or one that
+ * this user may not read.
  */
 static Status
 note(Verify *v, Status st)
@@ -264,7 +269,7 @@ verify_backup(Verify *v, const char *id)
 	return st;
 }
 
-/* Everything that can be reached from the oldest backup on, record by record. */
+/* Checks each record in each file of the archive. */
 static Status
 verify_archive(Verify *v, const ArchiveIndex *x)
 {
