@@ -283,7 +283,7 @@ Status
 resp_put_error(Buf *out, Status st, const char *text)
 {
 	st = status_for_client(st);
-	/* Clients compare Redis' words for max_connections exactly. Any other limit is named after them. */
+	/* Clients compare Redis' message for max_connections exactly. The name of any other limit follows that message. */
 	if (st == ST_TOO_MANY_CONNECTIONS && strstr(text, MAX_CONNECTIONS_NAMED) == NULL)
 		return put_line(out, "ERR max number of clients reached:", text);
 	if (st == ST_LOGIN_NEEDED && config.redis_only)

@@ -28,7 +28,10 @@ KV_CHECK Status resp_call(RespClient *k, const RespRequest *r, RespHandler run);
 /* Calls resp_call() with t as the client's transaction. This is for the body of a transaction. */
 KV_CHECK Status resp_call_in(Txn *t, const RespRequest *r, RespHandler run);
 
-/* op_collection_open() and op_collection_replace() for a client's key, in the client's database. */
+/*
+ * These call op_collection_open() and op_collection_replace() for a key in the client's database. resp_call() closes
+ * the collection.
+ */
 KV_CHECK Status resp_open(RespClient *k, Slice key, CollectionType type, Collection **c);
 KV_CHECK Status resp_replace(RespClient *k, Slice key, CollectionType type, Collection **c);
 /* Like resp_open(), but returns DENIED without the permission to write, even if the command would change nothing. */

@@ -173,7 +173,8 @@ typedef struct RespKeyPositions {
 
 /* One row of a table of commands: all that the server knows of a command. Each file of commands ends with its table. */
 typedef struct RespCommand {
-	const char *name; /* in lower case */
+	/* The name in lower case, such as "get" or "client|list". */
+	const char *name;
 	RespHandler run;
 	/* The number of arguments, including the name. A negative value -n means at least n. */
 	int arity;

@@ -21,7 +21,8 @@
 #include "port/proc.h"
 
 #define WORDS (RESP_CURSOR_KEY_MAX / 8)
-#define WAYS 16 /* slots in a set */
+/* The number of slots in one set of the table of cursors. */
+#define WAYS 16
 #define SETS (RESP_CURSORS / WAYS)
 #define SHORT_MASK ((UINT64_C(1) << RESP_CURSOR_SHORT_BITS) - 1)
 
@@ -40,7 +41,7 @@ typedef struct CursorSlot {
 } CursorSlot;
 
 typedef struct SharedCursors {
-	/* Number of the next position; each backend that ends a page adds 1. */
+	/* The counter from which the next cursor is made. Each backend that ends a page adds 1. */
 	_Alignas(64) _Atomic uint64_t next;
 	_Alignas(64) CursorSlot set[SETS][WAYS];
 } SharedCursors;

@@ -230,7 +230,7 @@ describe_one(const RespRequest *r, int database, EmbeddedCall *kind, uint16_t *s
 	/* Commands such as PING, INFO and COMMAND DOCS only report on the server. */
 	if ((r->command->flags & (RESP_PURE | RESP_IN_SCRIPT)) != 0 && (r->command->flags & RESP_ADMIN) == 0)
 		*kind = EMBEDDED_READS;
-	/* What spans all shards, or goes to a named one, has no single log that could tell its outcome. */
+	/* A command that spans all shards, or goes to a named one, has no single log that could tell its outcome. */
 	if ((r->command->flags & (RESP_WRITE | RESP_ATOMIC)) == 0 ||
 		(r->command->flags & (RESP_ALL_KEYS | RESP_ALL_DATABASES | RESP_ADDRESSED)) != 0)
 		return;

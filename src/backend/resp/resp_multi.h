@@ -11,7 +11,7 @@
 #include "resp_client.h"
 #include "cluster/resp_anchor.h"
 
-/* Has the client said MULTI? Then its requests wait for EXEC. */
+/* Returns true if the client has sent MULTI, so that its requests are queued for EXEC. */
 bool resp_queueing(const RespClient *k);
 /* Queues the request for EXEC and answers QUEUED. *taken is false for a command that runs at once even inside MULTI. */
 KV_CHECK Status resp_queue(RespClient *k, const RespRequest *r, bool *taken);
@@ -27,7 +27,7 @@ bool resp_multi_follows_keys(const RespClient *k, const RespRequest *r);
  */
 KV_CHECK Status resp_multi_check_keys(RespClient *k, const RespRequest *r, bool *refused);
 
-/* The database that is selected once this request and those that wait have run. */
+/* Returns the database that is selected once the queued requests and this one have run. */
 int resp_database_after(const RespClient *k, const RespRequest *r);
 /* Visit the requests that wait, each with the database in which it will run. */
 typedef void (*QueuedVisit)(RespClient *k, const RespRequest *r, int database);

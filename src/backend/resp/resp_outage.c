@@ -28,7 +28,10 @@ enum { OUTAGE_AUTO, OUTAGE_ERROR, OUTAGE_CLOSE };
 
 typedef enum Sign { SIGN_OF_PROGRAM, SIGN_OF_WORKER } Sign;
 
-/* Shared memory: a bit for each hash of a sign, a user and an address. Any backend sets them; none clears them. */
+/*
+ * The kinds of clients that were seen, in shared memory: a bit for each hash of a Sign, a user and an address. Any
+ * backend sets bits, and none clears them.
+ */
 static _Atomic uint64_t *workers;
 
 size_t
@@ -141,8 +144,8 @@ is_planned(const RespClient *k, Status st)
 }
 
 /*
- * May this request, or another one of its pipeline, have changed data? A library would send it a second time. A
- * message may be repeated, because publishers such as socket.io exit after an error.
+ * Returns true if this request, or another one of its pipeline, may have changed data, which a library would repeat
+ * after a close. A published message does not count, because publishers such as socket.io exit after an error.
  */
 static bool
 may_have_written(const RespClient *k, Status st)

@@ -58,7 +58,10 @@ resp_outage_note_request(RespClient *k, int64_t flags, bool in_multi)
 		*first_end = (in_multi ? (flags & RESP_EXECUTES) != 0 : writes) ? k->client.in_at : 0;
 }
 
-/* Has an earlier write of this pipeline ended? After a close, redis-py sends a whole pipeline again. */
+/*
+ * Returns true if an earlier write of this pipeline has finished. After a close, redis-py would send it again with the
+ * whole pipeline.
+ */
 static inline bool
 resp_outage_follows_write(const RespClient *k)
 {

@@ -28,7 +28,7 @@ states_of(const RespClient *k, size_t *n)
 	return (EarlierState *) (void *) k->earlier_states.data;
 }
 
-/* The sender of a forwarded request or of a call asks the next leader by itself. */
+/* Forwarded requests and CALLs do not wait, because their sender asks the next leader by itself. */
 void
 resp_rerun_set_limit(RespClient *k, bool for_pop)
 {

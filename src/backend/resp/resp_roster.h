@@ -13,7 +13,7 @@
 #include "pubsub/resp_channels.h"
 #include "resp_client.h"
 
-/* The user of the client that is served, as Redis calls it: "default" if nobody has logged in. */
+/* Returns the current client's user as Redis names it, which is "default" without a login. */
 const char *resp_user(void);
 /* These update the client entry of the current client in shared memory, which CLIENT LIST shows. */
 void resp_roster_enter(const RespClient *k);

@@ -178,7 +178,7 @@ resp_timing_call(RespClient *k, const RespRequest *r, RespHandler run)
 {
 	RespTiming *t = &k->timing;
 	const Buf *out = &k->client.out;
-	/* A blocking command tries with a copy of its arguments. */
+	/* A blocking command runs with a copy of its arguments, but is still the client's own request. */
 	bool inner = r->arg != k->parser.args.items &&
 				 (r->command != t->command || (r->command->flags & RESP_BLOCKS) == 0);
 	uint32_t outer = t->fails, row = inner ? resp_stats_row(r->command->name) : outer;
