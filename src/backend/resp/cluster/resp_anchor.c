@@ -117,7 +117,7 @@ keep_with_pattern(const RespClient *k, const RespRequest *r)
 	Buf prefix = { 0 };
 	Status st = resp_pattern_prefix(r, &prefix);
 
-	/* The pair tells a prefix from a key (shard/joins.h). */
+	/* The prefix is recorded together with itself plus JOIN_PATTERN_END, which tells it from a key (shard/joins.h). */
 	if (st == ST_OK && prefix.len > 0 && (st = buf_append(&prefix, JOIN_PATTERN_END, 1)) == ST_OK) {
 		txn_join_named(k->txn, resp_space(k->database), slice_of(prefix.data, prefix.len - 1));
 		op_join_pair(resp_space(k->database), slice_of(prefix.data, prefix.len - 1), slice_buf(&prefix));

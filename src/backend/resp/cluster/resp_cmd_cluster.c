@@ -233,7 +233,7 @@ put_slots_node(RespClient *k, const ClusterNode *n)
 	return resp_array(k, 0);
 }
 
-/* CLUSTER SLOTS has no way to say that a replica is down. */
+/* Removes the replicas that are down, because CLUSTER SLOTS has no way to mark them. */
 static void
 drop_dead_replicas(ClusterNodes *nodes)
 {
@@ -289,7 +289,8 @@ put_shards_node(RespClient *k, const ClusterNode *n, bool master)
 	KV_TRY(resp_text(k, "role"));
 	KV_TRY(resp_text(k, master ? "master" : "replica"));
 	KV_TRY(resp_text(k, "replication-offset"));
-	KV_TRY(resp_int(k, n->self ? (int64_t) kvstore_applied() : 0)); /* clients need the field; 0: not known */
+	/* Clients need this field. For other nodes the offset is not known, and is reported as 0. */
+	KV_TRY(resp_int(k, n->self ? (int64_t) kvstore_applied() : 0));
 	KV_TRY(resp_text(k, "health"));
 	return resp_text(k, n->down ? "fail" : "online");
 }

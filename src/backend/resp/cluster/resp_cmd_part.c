@@ -184,7 +184,7 @@ resp_part_unwrap(RespClient *k, RespRequest *r)
 		*r = (RespRequest){ c, n, r->arg + RESP_PART_WORDS };
 }
 
-/* A borrowed backend of the node that asks relays the part if the other node takes no link. */
+/* If the other node accepts no link, a borrowed backend of the asking node relays the subrequest. */
 Status
 resp_part_route(RespClient *k, const RespRequest *r, bool *taken)
 {

@@ -115,7 +115,8 @@ put_replica(RespClient *k, const RespEndpoints *all, const RespEndpoint *p)
 		{ "slave-priority", NULL, 100 },
 	};
 	const Field offset = { "slave-repl-offset", NULL, p->acked }, last = { "replica-announced", NULL, 1 };
-	size_t knows_offset = p->acked != 0; /* a follower knows only its own */
+	/* A follower knows only its own offset. */
+	size_t knows_offset = p->acked != 0;
 
 	snprintf(name, sizeof name, "%s:%u", p->host, p->port);
 	KV_TRY(put_node(k, all, p, slice_str(name), p->in_step ? "slave" : "slave,s_down",

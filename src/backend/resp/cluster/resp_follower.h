@@ -16,7 +16,7 @@
  * PARKED if the client has to wait for the follower to catch up.
  */
 KV_CHECK Status resp_follower_destination(RespClient *k, const RespRequest *r, RouteDestination *destination);
-/* May consecutive GETs be looked up together here? */
+/* Returns true if this follower may answer the client's consecutive GETs from its own store, in one lookup. */
 bool resp_follower_takes_gets(RespClient *k);
 /*
  * Returns true if the read that ends at the offset `end` of the input is not yet in the follower's metrics, and marks

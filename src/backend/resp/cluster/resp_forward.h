@@ -14,7 +14,7 @@
 /* For how long a Redis client waits for a leader, in ms. Libraries for Redis give up sooner than libkv does. */
 #define RESP_PATIENCE_MS 10000
 
-/* May the leader take long over this command? */
+/* Returns true if the leader may take long over this command, so that forwarding has to wait longer for it. */
 bool resp_may_be_slow(const struct RespCommand *c);
 /* Returns true for a script, an EXEC, or a command that may become a large write (RouteRequest.is_heavy). */
 bool resp_is_heavy(const RespRequest *r);

@@ -25,7 +25,10 @@ bool resp_is_plain(const RespClient *k);
 bool resp_is_for_plain(const RespClient *k);
 /* Notes that the client has read which node has which slots, which shows that clients of Redis Cluster exist. */
 void resp_kind_note_map_read(const RespClient *k);
-/* Would this request about all keys cover only one shard, although no client of Redis Cluster is known to exist? */
+/*
+ * Returns true if a request such as KEYS or FLUSHALL would cover only this shard, although no client of Redis Cluster
+ * is known to exist. The client may then have meant all shards.
+ */
 bool resp_kind_is_in_doubt(const RespClient *k, const RespRequest *r);
 /*
  * Call this if resp_kind_is_in_doubt(). The request parks while the other nodes are asked whether they know a client of

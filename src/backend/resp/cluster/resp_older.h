@@ -20,7 +20,7 @@ bool resp_asks_for_upgrade(Slice answer);
  * upgrade, the text is extended to say what needs the upgrade.
  */
 KV_CHECK Status resp_put_forwarded(Buf *out, RouteDestination place, Slice answer);
-/* Has resp_put_forwarded() named a shard in this answer? */
+/* Returns true if resp_put_forwarded() has extended this error to name a shard that needs an upgrade. */
 bool resp_names_older_shard(Slice answer);
 /* Returns the shard's name, which is empty if the map has no such shard. */
 Slice resp_shard_name(uint16_t shard);

@@ -13,7 +13,7 @@
 
 #include "resp_commands.h"
 
-/* May this request have keys in several shards or slots? */
+/* Returns true if this request is allowed to have keys in several shards or slots, and to be divided among them. */
 bool resp_may_span(const RespClient *k, const RespRequest *r);
 /*
  * Returns true if the request has to be divided among shards, and false if one shard can answer it in the usual way.

@@ -61,7 +61,10 @@ ask(RespClient *k, const RespRequest *r)
 	return ST_OK;
 }
 
-/* Does this answer replace the one chosen so far? Unless all shards tell their weights, each has the same chance. */
+/*
+ * For RANDOMKEY: returns true if this shard's key replaces the one chosen so far. `told` has the shard's number of keys
+ * as its weight. Unless all shards tell their weights, each has the same chance.
+ */
 static bool
 is_chosen(RespSpan *s, Slice told)
 {
@@ -76,7 +79,10 @@ is_chosen(RespSpan *s, Slice told)
 	return hash_mix(clock_mono_ns()) % (uint64_t) s->count < (uint64_t) weight;
 }
 
-/* Numbers are added, and arrays are joined. Of other answers that are not null, one is chosen. */
+/*
+ * Merges one shard's answer. Numbers are added, and arrays are concatenated. Of other answers that are not null, one is
+ * chosen.
+ */
 static Status
 merge(RespSpan *s, Slice answer, Slice weight)
 {

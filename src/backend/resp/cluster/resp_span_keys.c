@@ -13,7 +13,7 @@
 #include "resp_length.h"
 #include "resp_span_state.h"
 
-/* An element of RespSpan.keys. */
+/* The progress of one key of a command that is divided among shards. RespSpan.keys is an array of these. */
 typedef struct SpanKey {
 	/* The shard that was last asked for the key. */
 	uint16_t shard;

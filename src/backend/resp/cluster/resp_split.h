@@ -15,9 +15,12 @@
 
 #include "resp_multi.h"
 
-/* Is the request simple, are all its keys independent, and may this client's requests be split? */
+/*
+ * Returns true if the request may run in several shards without atomicity: resp_is_simple() is true, the operator has
+ * declared all its keys independent, and this client's requests may be split.
+ */
 bool resp_may_split(const RespClient *k, const RespRequest *r);
-/* Can no move separate the keys of the request from `key`? */
+/* Returns true if no move between shards can separate the request's keys from `key`. */
 bool resp_keys_stay_with(const RespRequest *r, Slice key);
 
 /*

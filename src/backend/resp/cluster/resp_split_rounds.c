@@ -244,7 +244,7 @@ is_unknown(const RouteQuestion *q)
 	return q->outcome == ST_OUTCOME_UNKNOWN || span_answers_with(q, "-ERR outcome unknown");
 }
 
-/* Has the shard refused these commands, and may take others? */
+/* Returns true if the shard has refused these commands without effect, and may still accept others. */
 static bool
 is_refusal(const RouteQuestion *q)
 {
