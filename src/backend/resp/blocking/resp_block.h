@@ -80,7 +80,10 @@ bool resp_read_option(const RespRequest *r, const char *name, Slice *value);
 
 /* ---- resp_block.c */
 
-/* Does the request have to run by resp_block()? Otherwise it is routed and run as any other. */
+/*
+ * Returns true if the request may wait for its keys, and so has to run by resp_block(). Otherwise it is routed and run
+ * like any other.
+ */
 bool resp_runs_in_tries(const RespClient *k, const RespRequest *r);
 /* Run a command that is RESP_BLOCKS. REQUIRES that it is not in MULTI or in a script. */
 KV_CHECK Status resp_block(RespClient *k, const RespRequest *r);

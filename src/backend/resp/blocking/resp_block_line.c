@@ -170,7 +170,10 @@ block_claim_element(RespClient *k, int first)
 	return may_try || !found;
 }
 
-/* A try that is left out saves a round trip, whose outcome a failover could leave unknown. */
+/*
+ * If the copy shows no element, the try at the leader is skipped. That saves a round trip, whose outcome a failover
+ * could leave unknown.
+ */
 bool
 block_look_at_copy(RespClient *k)
 {

@@ -32,8 +32,8 @@
 #define PROMPT_TRIES 3
 #define PAUSE_NS (20 * MS_NS)
 /*
- * A pop has to hear from the shards of its earlier keys before it takes a later one. After one of them has had its
- * whole time in vain, the connection's pops give it only BRIEF_MS, until it answers or BRIEF_FOR_NS have passed.
+ * A pop has to hear from the shards of its earlier keys before it takes a later key. After such a shard has timed out,
+ * the connection's pops wait only BRIEF_MS for it, until it answers or BRIEF_FOR_NS have passed.
  */
 #define BRIEF_MS 250
 #define BRIEF_FOR_NS (60000 * MS_NS)
@@ -292,7 +292,7 @@ await_ms(const RespClient *k)
 
 	if (!b->span.waits)
 		return b->again;
-	/* A shard that returns during the round begins its wait only then. */
+	/* A shard that comes back from an outage during the round only then begins its wait, so the wait is kept short. */
 	return k->client.pooled && !b->span.met_outage ? block_await_ms(k)
 												   : (int) min_u64(SLEEPER_MS, (uint64_t) block_await_ms(k));
 }

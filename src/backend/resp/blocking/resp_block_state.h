@@ -18,15 +18,20 @@
 
 /* The states of a blocking command. A try is one run of the command without blocking. A step that parks runs again. */
 typedef enum BlockStep {
-	BLOCK_WAITS,   /* no try is under way */
-	BLOCK_TRIES,   /* a try is due, and has done nothing yet */
-	BLOCK_COMMITS, /* it has run here, and its answer is held */
+	/* No try is under way, and the client waits for a change of its keys. */
+	BLOCK_WAITS,
+	/* A try is due, and has done nothing yet. */
+	BLOCK_TRIES,
+	/* The try has run on this node, and its answer is held until the commit. */
+	BLOCK_COMMITS,
 	/* The try runs at RespBlock.destination. */
 	BLOCK_FORWARDS,
 	/* The try's answer was lost, and the destination is asked for its receipt. */
 	BLOCK_RECALLS,
-	BLOCK_AWAITS, /* another shard waits for the keys */
-	BLOCK_SPANS,  /* several shards are asked which key to try */
+	/* Another shard has the keys, and waits for them on this client's behalf. */
+	BLOCK_AWAITS,
+	/* The keys are in several shards, which are asked which key to try. */
+	BLOCK_SPANS,
 	BLOCK_ANSWERED
 } BlockStep;
 

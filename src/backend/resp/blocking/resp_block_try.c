@@ -369,7 +369,10 @@ await_here(RespClient *k, const RespRequest *r)
 	return resp_int(k, 1);
 }
 
-/* A backend that sleeps for the answer notices nothing else, and the timers of a subscriber do not run meanwhile. */
+/*
+ * The wait is brief outside the pool, where the backend notices nothing else while it sleeps for the answer, and for a
+ * subscriber, whose timers do not run meanwhile.
+ */
 int
 block_await_ms(const RespClient *k)
 {

@@ -86,7 +86,7 @@ resp_timeout_seconds(Slice arg, int64_t *ms)
 	if (!resp_float(arg, &n))
 		return status_fail(ST_BAD_REQUEST, "timeout is not a float or out of range");
 	n *= 1000;
-	/* Redis 7.0 calls a number that does not fit negative. */
+	/* Redis 7.0 reports a timeout that does not fit into 64 bits as negative. */
 	*ms = n > (long double) INT64_MIN && n < (long double) INT64_MAX ? (int64_t) n : -1;
 	if (n >= (long double) INT64_MAX && !resp_as_7_0())
 		*ms = INT64_MAX;
