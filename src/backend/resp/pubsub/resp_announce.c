@@ -138,7 +138,10 @@ resp_announce_drop(RespClient *k, SubscriptionKind kind, Subscription *s)
 	s->tallied = false;
 }
 
-/* On a follower, have all subscriptions in the tally of the client's login. They stay there if this node is elected. */
+/*
+ * On a follower, adds all of the client's subscriptions to the counts that clients with its login share. They stay
+ * there if this node is elected.
+ */
 static Status
 join_tally(RespClient *k)
 {

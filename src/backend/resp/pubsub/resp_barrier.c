@@ -20,7 +20,10 @@
 #define PATIENCE_MS 1000
 /* The most requests that share one barrier. This many short answers and the first invalidation fit into one packet. */
 #define REQUESTS_MAX 256
-/* Longer answers leave without their invalidations, so that a pipeline cannot fill the memory. */
+/*
+ * The most bytes of answers that wait for their invalidations. More are sent without them, so that a pipeline cannot
+ * fill the memory.
+ */
 #define WITHHELD_BYTES_MAX ((size_t) 32 << 20)
 
 static bool
@@ -29,7 +32,7 @@ writes_keys(const RespCommand *c)
 	return (c->flags & (RESP_WRITE | RESP_ATOMIC)) != 0 && (c->flags & RESP_PUBSUB) == 0;
 }
 
-/* With CLIENT REPLY OFF there is no answer to withhold. */
+/* Sets whether the client's answers are withheld. With CLIENT REPLY OFF there is no answer to withhold. */
 static void
 withhold(RespClient *k, bool wanted)
 {

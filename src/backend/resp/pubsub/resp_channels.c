@@ -56,7 +56,10 @@ typedef struct Owner {
 	uint32_t members;
 } Owner;
 
-/* The holder of the lock CHANNELS writes all fields. Only the atomic ones are read without it. */
+/*
+ * The table of subscribers in shared memory. The holder of the lock CHANNELS writes all fields, and only the atomic
+ * ones are read without it.
+ */
 typedef struct Channels {
 	_Atomic uint32_t members;
 	_Atomic uint64_t pattern_changes;

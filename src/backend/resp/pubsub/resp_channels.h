@@ -20,7 +20,7 @@
 /* The room for all different names of channels and patterns. Each name takes 8 bytes more than its length. */
 #define RESP_CHANNEL_BYTES ((size_t) 4 << 20)
 
-/* Nodes send these numbers: never renumber. */
+/* What a subscription names. Nodes send these numbers to each other, so they must never change. */
 typedef enum SubscriptionKind {
 	TO_CHANNEL,
 	TO_PATTERN,
@@ -48,7 +48,7 @@ uint32_t resp_channels_subscribers(SubscriptionKind kind, Slice name);
  * resp_match_next() does.
  */
 KV_CHECK Status resp_channels_receivers(Slice channel, RespMatchBudget *budget, uint32_t *n);
-/* How many different names have subscribers. */
+/* Returns how many different names of this kind have subscribers. */
 uint32_t resp_channels_names(SubscriptionKind kind);
 /*
  * Replaces *list by the names of this kind that have subscribers, for resp_channels_next(). Fails only with

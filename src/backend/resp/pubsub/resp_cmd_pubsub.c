@@ -18,7 +18,10 @@
 /* The steps that matching a pattern may take for each byte of the names, as in KEYS. */
 #define PATTERN_STEPS 32
 
-/* A node that has lost the lead must not give its own counts to a follower. */
+/*
+ * Checks that the client may be given counts of subscribers. A node that has lost the lead must not give its own counts
+ * to a follower.
+ */
 static Status
 check_asker(const RespClient *k)
 {

@@ -17,7 +17,10 @@
 #include "resp_subscribe.h"
 #include "storage/history.h"
 
-/* Limits for subscriptions that need no permission. Every publisher pays for such patterns. */
+/*
+ * The limits on subscriptions to Sentinel's channels, which need no permission. Every publisher has to match such
+ * patterns.
+ */
 enum { SENTINEL_SUBSCRIPTIONS_MAX = 64, SENTINEL_NAME_MAX = 64 };
 
 static SubscriptionKind

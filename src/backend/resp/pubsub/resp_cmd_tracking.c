@@ -250,7 +250,8 @@ put_flags(RespClient *k, const struct RespTracking *t)
 static Status
 put_prefixes(RespClient *k, const KeyTable *prefixes)
 {
-	Slice sorted[PREFIXES_MAX + 1]; /* the empty one may have come last */
+	/* There is room for one more, because the empty prefix may have been added last. */
+	Slice sorted[PREFIXES_MAX + 1];
 
 	for (size_t i = 0; i < prefixes->n; i++)
 		sorted[i] = *(const Slice *) key_table_at(prefixes, i);
@@ -288,8 +289,9 @@ newest_told(Client *c, uint64_t *version)
 }
 
 /*
- * KVD WRITTEN: a follower asks which records its connection has written here, for NOLOOP or after a call. A handover
- * empties that list. So a last pair without operations has a version that none of those writes exceeds.
+ * Carries out KVD WRITTEN, with which a follower asks which records its connection has written here, for NOLOOP or
+ * after a CALL. A handover empties that list. So the answer ends with a pair without operations, whose version none of
+ * those writes exceeds.
  */
 static Status
 cmd_kvd_written(RespClient *k, const RespRequest *r)

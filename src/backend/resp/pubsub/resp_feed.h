@@ -30,7 +30,7 @@ KV_CHECK Status resp_feed_add(void *client, const FeedRange *range);
 KV_CHECK Status resp_feed_remove(void *client, const FeedRange *range);
 /* Notes that ranges were given up without resp_feed_remove(), so that the watch is opened again before its next use. */
 void resp_feed_outdate(RespClient *k);
-/* The classes of notifications that the watch was opened for. REQUIRES resp_feed_open(). */
+/* Returns the classes of keyspace notifications that the client's watch was opened for. REQUIRES resp_feed_open(). */
 int64_t resp_feed_classes(const RespClient *k);
 /*
  * Call this after subscriptions or tracking have changed. It closes what is no longer needed, and tells the backend

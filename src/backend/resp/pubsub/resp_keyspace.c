@@ -28,7 +28,8 @@ static const struct {
 	{ 't', "stream" },   { 'd', "module" },   { 'n', "new" },     { 'm', "keymiss" },
 };
 #define CLASSES (sizeof classes_known / sizeof *classes_known)
-#define NOTIFY_ALL (NOTIFY_NEW - NOTIFY_GENERIC) /* the letter A: from generic to module */
+/* The classes that the letter A stands for: those from generic to module. */
+#define NOTIFY_ALL (NOTIFY_NEW - NOTIFY_GENERIC)
 
 static int64_t
 class_of(uint8_t letter)
@@ -284,7 +285,10 @@ suffix_of(Slice pattern)
 	return slice_of(pattern.data + at, pattern.len - at);
 }
 
-/* If the prefix ends within the head, the suffix may have the head's colon. Only what follows belongs to the key. */
+/*
+ * If the prefix ends within "__keyspace@0__:", the suffix may contain that colon. Only what follows it belongs to the
+ * key.
+ */
 uint64_t
 resp_keyspace_filter(Slice name, Slice prefix, bool whole)
 {

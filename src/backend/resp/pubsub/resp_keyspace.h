@@ -30,7 +30,7 @@ enum {
 #define NOTIFY_PREFIX "__key"
 #define NOTIFY_TEXT_MAX 128
 
-/* The classes as CONFIG GET shows them. */
+/* Writes the letters for these classes of notifications, as CONFIG GET shows them. */
 void resp_keyspace_letters(int64_t classes, char out[NOTIFY_TEXT_MAX]);
 /*
  * Translates the letters of CONFIG SET into classes, and into the words of the setting. Returns BAD_REQUEST for an

@@ -18,7 +18,10 @@
 #define RING_BYTES ((size_t) 256 << 10)
 #define ITEM_HEAD 12
 #define KEY_HEAD 4
-/* A larger message would overwrite the mail of others, so it invalidates all keys instead. */
+/*
+ * The largest invalidation in the ring. A larger one would overwrite those of other clients, so it is replaced by one
+ * for all keys.
+ */
 #define ITEM_MAX (RING_BYTES / 2)
 
 typedef struct Unread {
@@ -28,7 +31,10 @@ typedef struct Unread {
 	uint64_t at;
 } Unread;
 
-/* The holder of the lock MAILBOX writes all fields. A receiver reads Unread.client without it. */
+/*
+ * The ring of redirected invalidations, in shared memory. The holder of the lock MAILBOX writes all fields. A receiver
+ * reads Unread.client without it.
+ */
 typedef struct Mailbox {
 	/* The position after the newest item. It begins at 1. */
 	uint64_t end;

@@ -89,7 +89,7 @@ KV_CHECK Status resp_tracking_learn_writes(RespClient *k);
 KV_CHECK Status resp_tracking_before_block(RespClient *k, const RespRequest *r);
 
 /* ---- for resp_barrier.c */
-/* May the client have cached anything, and does it get the invalidations of its own writes? */
+/* Returns true if the client may have cached anything, and gets the invalidations that its own writes cause. */
 bool resp_tracking_tells_own_writes(const RespClient *k);
 /* May the client have cached a key of this name, in any database? */
 bool resp_tracking_has_name(RespClient *k, Slice key);
@@ -104,7 +104,7 @@ KV_CHECK Status resp_tracking_watch(RespClient *k);
  */
 void resp_tracking_prepare(RespClient *k);
 void resp_tracking_event(RespClient *k, const Event *e);
-/* Changes may be missed, so everything is to be invalidated. */
+/* Marks the client's whole cache as invalid, because changes may have been missed. */
 void resp_tracking_lose(RespClient *k);
 /* Send the invalidations that have gathered. REQUIRES that all requests so far have their answers. */
 KV_CHECK Status resp_tracking_flush(RespClient *k);
