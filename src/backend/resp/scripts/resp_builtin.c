@@ -65,7 +65,7 @@ release(RespClient *k, const Locks *l)
 	return resp_int(k, released);
 }
 
-/* The deadline that is arg[1] after `from`, ms since 1970. */
+/* Computes the deadline that lies l->arg[1] after `from`, in ms since 1970. */
 static Status
 deadline(const Locks *l, bool seconds, int64_t from, uint64_t *expire_ms)
 {

@@ -5,7 +5,7 @@
  * *catalog*, has a row for each function, so that FCALL finds its library without compiling all of them.
  *
  * A function runs with its caller's permissions. So only administrators change libraries: any other user could replace
- * a function that somebody with more permissions calls.
+ * a function that a user with more permissions calls.
  */
 #include <strings.h>
 
@@ -56,7 +56,7 @@ next_library(Slice *rows, Slice *name, Slice *own)
 	return n;
 }
 
-/* What a command keeps while it uses the transaction. */
+/* The copy of the catalog and the buffers that a command of FUNCTION keeps while it uses the transaction. */
 typedef struct Work {
 	Buf rows, text, payload;
 	/* The catalog row that is being filled in for the library that is being loaded. */

@@ -83,7 +83,9 @@ no_script(RespClient *k)
 	return resp_error(k, "NOSCRIPT No matching script. Please use EVAL.");
 }
 
-/* A plain client may use EVALSHA for any key once it has sent the text. So a new text also goes to the other shards. */
+/*
+ * Stores a script's text. A plain client may then use EVALSHA for any key, so a new text also goes to the other shards.
+ */
 static Status
 store_everywhere(RespClient *k, const ScriptDigest *d, Slice text)
 {

@@ -2,11 +2,11 @@
  * resp_script_room.c - limits the space that stored Lua scripts take (resp_script_room.h). Runs in backends of the
  * leader.
  *
- * A program that puts its values into its scripts stores ever new texts. Once their sum reaches script_store_size,
- * each user has only a *reserve*, so that one such program does not make the scripts of all users fail.
+ * A program that puts its values into its scripts stores ever new texts. Once their sum reaches script_store_size, each
+ * user has only a *reserve*, so that one such program does not make the scripts of all users fail.
  *
  * The sum is measured now and then, and new texts are added to it in between. It is only nearly right, because
- * transactions may fail or run again. Reserves begin anew on a node that starts, and when there is room again.
+ * transactions may fail or run again. Reserves begin again on a node that starts, and when there is room again.
  */
 #include "resp_script_room.h"
 
