@@ -56,7 +56,7 @@ resp_set_deadline(const char *command, Slice when, RespTimeUnit unit, int64_t no
 
 /* ---- SET, GETEX ----------------------------------------------------------- */
 
-/* Options that are no flag of RespSetOptions. */
+/* The flags of the options that do not appear in RespSetOptions.flags. */
 #define KEEPTTL 512
 #define PERSIST 16
 #define EX 32

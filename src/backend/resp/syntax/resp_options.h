@@ -26,7 +26,7 @@ typedef enum RespDeadlineKind {
 	DEADLINE_AT
 } RespDeadlineKind;
 
-/* IFEQ, IFNE, IFDEQ or IFDNE, with its argument. */
+/* The condition IFEQ, IFNE, IFDEQ or IFDNE on a key's value or its digest, with the argument to compare with. */
 typedef struct RespComparison {
 	bool differs, of_digest;
 	Slice with;
@@ -41,7 +41,8 @@ bool resp_comparison(Slice word, Slice with, RespComparison *c);
 #define RESP_GET 4
 #define RESP_IF 8
 typedef struct RespSetOptions {
-	int flags; /* RESP_NX, RESP_XX, RESP_GET, RESP_IF */
+	/* Any of RESP_NX, RESP_XX, RESP_GET and RESP_IF. */
+	int flags;
 	/* The condition, if RESP_IF is set. */
 	RespComparison comparison;
 	RespDeadlineKind deadline;
@@ -87,8 +88,9 @@ typedef struct RespScanOptions {
 } RespScanOptions;
 
 /*
- * These two fail with BAD_REQUEST and Redis' text. arg[0 .. n) follow the cursor. `own` is the option that only this
- * command has: "type", one that asks for only_names such as "novalues", or NULL.
+ * These parse the cursor and the options of a scan, and return BAD_REQUEST with Redis' message if they are invalid.
+ * arg[0 .. n) follow the cursor. `own` is the option that only this command has: "type", one that sets only_names such
+ * as "novalues", or NULL.
  */
 KV_CHECK Status resp_scan_cursor(Slice arg, uint64_t *cursor);
 KV_CHECK Status resp_scan_options(const Slice *arg, int n, const char *own, RespScanOptions *o);

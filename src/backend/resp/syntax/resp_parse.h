@@ -1,8 +1,8 @@
 /*
  * resp_parse.h - requests of the Redis protocol: an array of bulk strings, or a line of words. Pure.
  *
- * A request may arrive in any pieces, so the parser keeps its place between calls. Lengths come from the client, so no
- * memory is reserved for what they announce, and a request that is too large is discarded as it arrives.
+ * A request may arrive in any pieces, so the parser keeps its position between calls. Lengths come from the client, so
+ * no memory is reserved for what they announce, and a request that is too large is discarded as it arrives.
  *
  * Arguments point into the input. They are copied only from a line of words, or if the caller needs more than one byte
  * of `room` before each, where it writes the prefix of an internal key.
@@ -97,7 +97,7 @@ resp_coming(const RespParser *p)
 	return p->at > 0 || p->missing > 0;
 }
 
-/* Is a request under way of which bytes have been thrown away? */
+/* Returns true if the request that is arriving was refused, and is being discarded. */
 static inline bool
 resp_refusing(const RespParser *p)
 {
