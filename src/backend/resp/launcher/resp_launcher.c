@@ -1,8 +1,8 @@
 /*
  * resp_launcher.c - asks kvd-redis-server (resp_launcher.h). A backend that may sleep.
  *
- * That program, the *launcher*, starts kvd in the place of redis-server. It writes the dumps and owns the directives
- * that kvd lacks, so SAVE and CONFIG SET send it a request and wait.
+ * That program, the *launcher*, starts kvd instead of redis-server. It writes the dumps and owns the directives that
+ * kvd lacks, so SAVE and CONFIG SET send it a request and wait.
  *
  * Each request brings a pipe for its answer, so backends share the launcher's socket without a lock.
  */

@@ -14,7 +14,7 @@
 #include "common/elog.h"
 #include "port/launcher_link.h"
 
-/* A command that has lost its own name. */
+/* A command that rename-command has renamed or disabled. */
 typedef struct Renamed {
 	const RespCommand *command;
 	/* The command's new name, which is empty if the command is disabled. */
