@@ -18,7 +18,10 @@
 #define ROW_BITS 10
 /* The size of the hash table, which is at least twice the number of commands. */
 #define ROWS (1 << ROW_BITS)
-/* Backends count in different copies, so that they rarely share a cache line. */
+/*
+ * The number of copies of each count of calls. Backends count in different copies, so that they rarely share a cache
+ * line.
+ */
 #define STRIPES 4
 #define EXACT_CALLS 1024
 #define SAMPLE 64
@@ -186,7 +189,10 @@ resp_stats_put_commands(Buf *out)
 	return ST_OK;
 }
 
-/* The upper bound of the bucket that has this share of the calls, in thousandths. */
+/*
+ * Returns the time in microseconds within which `share` thousandths of the calls have ended, rounded up to a bucket's
+ * bound.
+ */
 static double
 percentile_us(const RespCommandStats *s, uint64_t share)
 {

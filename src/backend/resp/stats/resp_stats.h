@@ -46,7 +46,7 @@ void resp_stats_count_inner(uint32_t row);
  * timed.
  */
 void resp_stats_time(uint32_t row, uint64_t ticks, uint32_t calls);
-/* A call that was counted has failed, or was rejected before it began. */
+/* Notes that a counted call has failed, or with `rejected` that it was refused before it began. */
 void resp_stats_count_failure(uint32_t row, bool rejected);
 
 #define RESP_STATS_BUCKETS 28
