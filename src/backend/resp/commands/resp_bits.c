@@ -16,7 +16,8 @@ resp_range(int64_t *from, int64_t *to, uint64_t len)
 	*from = *from < 0 ? *from + n : *from;
 	*to = *to < 0 ? *to + n : *to;
 	*from = *from < 0 ? 0 : *from;
-	*to = *to < 0 ? 0 : *to; /* so -100 is the first of five, too: as in Redis */
+	/* As in Redis, an end before the string's start means its first position, such as -100 in five bytes. */
+	*to = *to < 0 ? 0 : *to;
 	*to = *to >= n ? n - 1 : *to;
 	return *from <= *to;
 }
@@ -27,7 +28,7 @@ bits_get(Slice s, uint64_t at)
 	return at / 8 < s.len && (s.data[at / 8] >> (7 - at % 8) & 1) != 0;
 }
 
-/* Byte i of s without the bits that are not in from .. to. */
+/* Returns byte i of s, with the bits outside the range from `from` to `to` cleared. */
 static uint8_t
 masked(Slice s, uint64_t i, uint64_t from, uint64_t to)
 {
@@ -110,7 +111,7 @@ bits_combine(BitsOp op, uint8_t *into, size_t len, Slice s)
 
 /* ---- fields --------------------------------------------------------------- */
 
-/* The lowest bits of v, as the number that they are in such a field. */
+/* Returns the number that the low f.bits bits of v stand for in this field, with sign extension if it is signed. */
 static int64_t
 as_field(BitField f, uint64_t v)
 {
@@ -154,8 +155,8 @@ field_step(BitField f, int64_t n, int64_t step, FieldOverflow overflow, int64_t 
 	bool below = !above && (n < min || (step < 0 && 0 - (uint64_t) step > (uint64_t) n - (uint64_t) min));
 
 	/*
-	 * An unsigned field takes a negative number for a very large one. So does Redis where the distance to the largest
-	 * number of a signed field is more than 64 bits hold.
+	 * An unsigned field treats a negative number as a very large one. Redis does so, too, for a signed field if the
+	 * distance to its largest number does not fit into 64 bits.
 	 */
 	if (n < min && (!f.is_signed || n < max - INT64_MAX)) {
 		above = true;

@@ -12,21 +12,21 @@
 #include "common/bytes.h"
 
 /*
- * Places from `from` to `to`, both included, of `len` ones; negative ones count from the end (-1: the last). They are
- * moved into what is there. False: nothing is between them.
+ * Clips the positions from *from to *to, both included, to a length of `len`. Negative positions count from the end,
+ * where -1 is the last. Returns false if the range is empty.
  */
 bool resp_range(int64_t *from, int64_t *to, uint64_t len);
 
 bool bits_get(Slice s, uint64_t at);
-/* Number of ones in the bits from .. to, which are in s. */
+/* Returns the number of set bits from `from` to `to`, both included, which must lie within s. */
 uint64_t bits_count(Slice s, uint64_t from, uint64_t to);
-/* The first such bit in from .. to, which are in s; -1: there is none. */
+/* Returns the position of the first bit that equals `bit` from `from` to `to`, which must lie within s, or -1. */
 int64_t bits_find(Slice s, bool bit, uint64_t from, uint64_t to);
 
 typedef enum BitsOp { BITS_AND, BITS_OR, BITS_XOR, BITS_NOT } BitsOp;
 /*
- * into = into OP s, or NOT s, where bytes that s has not are zeros. `into` is as long as the longest source; the first
- * source was copied to it.
+ * Computes into = into OP s, or into = NOT s, where s is padded with zeros. `into` has `len` bytes, as many as the
+ * longest source, and begins as a copy of the first source.
  */
 void bits_combine(BitsOp op, uint8_t *into, size_t len, Slice s);
 
@@ -34,17 +34,19 @@ void bits_combine(BitsOp op, uint8_t *into, size_t len, Slice s);
 typedef enum FieldOverflow { FIELD_WRAP, FIELD_SATURATE, FIELD_FAIL } FieldOverflow;
 
 typedef struct BitField {
-	uint64_t at; /* its first bit */
-	int bits;    /* signed: 1 .. 64; unsigned: 1 .. 63 */
+	/* The position of the field's first bit. */
+	uint64_t at;
+	/* The width: 1 to 64 bits if it is signed, and 1 to 63 otherwise. */
+	int bits;
 	bool is_signed;
 } BitField;
 
 int64_t field_get(Slice s, BitField f);
-/* f is in data. Of n as many bits as it has. */
+/* Writes the low f.bits bits of n into the field, which must lie within `data`. */
 void field_set(uint8_t *data, BitField f, int64_t n);
 /*
- * What the field holds after a step from n, or, with step 0, after n is written into it. False: it does not fit, and
- * overflow is FIELD_FAIL.
+ * Computes the field's value after adding `step` to n, or with step 0 after writing n. Returns false if the result does
+ * not fit and `overflow` is FIELD_FAIL.
  */
 bool field_step(BitField f, int64_t n, int64_t step, FieldOverflow overflow, int64_t *result);
 

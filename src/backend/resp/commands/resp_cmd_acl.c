@@ -25,7 +25,8 @@
 
 typedef struct Rules {
 	bool on, no_password;
-	Buf keys, channels, commands; /* words, each after a space */
+	/* The words of the rules, each after a space. */
+	Buf keys, channels, commands;
 } Rules;
 
 static void
@@ -51,7 +52,9 @@ add_pattern(Buf *out, const char *mark, Slice prefix)
 	return buf_append(out, "*", 1);
 }
 
-/* RightsVisit. Redis has no word for a grant that allows nothing. */
+/*
+ * A RightsVisit that adds the patterns for one grant to Rules. Redis has no notation for a grant that allows nothing.
+ */
 static Status
 add_grant(void *rules, Slice prefix, unsigned granted)
 {
@@ -62,7 +65,10 @@ add_grant(void *rules, Slice prefix, unsigned granted)
 	return add_pattern(&r->channels, (granted & RIGHTS_OF_KEYS) != 0 ? "&" : "%&", prefix);
 }
 
-/* A login that is not valid is an answer, but a failure to read the user is not. */
+/*
+ * Derives the current user's rules. An invalid login gives the rules of a disabled user, but a failure to read the user
+ * is returned.
+ */
 static Status
 read_rules(Rules *r)
 {
@@ -87,7 +93,7 @@ put_words(RespClient *k, const char *field, const Buf *words)
 	return resp_bulk(k, words->len > 0 ? slice_after(slice_buf(words), 1) : slice_str(""));
 }
 
-/* Nobody gets to see what proves a password. */
+/* Appends the answer of ACL GETUSER. The list of passwords is always empty, because no client may see their hashes. */
 static Status
 put_fields(RespClient *k, const Rules *r)
 {
@@ -106,7 +112,7 @@ put_fields(RespClient *k, const Rules *r)
 	return resp_array(k, 0);
 }
 
-/* UserAsk */
+/* The UserAsk that answers ACL GETUSER, with the permissions of that user. */
 static Status
 put_user(void *client, Slice name)
 {
@@ -132,7 +138,7 @@ make_line(Slice name, Rules *r, Buf *line)
 	return buf_append_slice(line, slice_buf(&r->commands));
 }
 
-/* UserAsk */
+/* The UserAsk that appends one line of ACL LIST, with the permissions of that user. */
 static Status
 put_line(void *client, Slice name)
 {
@@ -203,7 +209,7 @@ typedef struct DryRun {
 	RespRequest request;
 } DryRun;
 
-/* UserAsk */
+/* The UserAsk that answers ACL DRYRUN, with the permissions of that user. */
 static Status
 put_verdict(void *arg, Slice name)
 {
@@ -299,7 +305,8 @@ put_refusal(RespClient *k, const Refusal *r)
 	KV_TRY(resp_map(k, 10));
 	KV_TRY(put_number_field(k, "count", r->count));
 	KV_TRY(put_text_field(k, "reason", reasons[r->reason]));
-	KV_TRY(put_text_field(k, "context", "unknown")); /* node-redis finds the fields by their places */
+	/* node-redis finds the fields by their positions, so this one cannot be left out. */
+	KV_TRY(put_text_field(k, "context", "unknown"));
 	KV_TRY(resp_text(k, "object"));
 	KV_TRY(resp_bulk(k, slice_of(r->object, r->object_len)));
 	KV_TRY(put_text_field(k, "username", r->user[0] != '\0' ? r->user : USER_ANYBODY));
@@ -336,7 +343,7 @@ cmd_acl_log(RespClient *k, const RespRequest *r)
 	return ST_OK;
 }
 
-/* A follower's copy of the users may lack the last change. */
+/* These commands run at the leader, because a follower's copy of the users may lack the last change. */
 #define OF_USERS (RESP_ALONE | RESP_LEADER)
 
 const RespCommand resp_acl_commands[] = {

@@ -94,7 +94,7 @@ cmd_kvd_hotkeys(RespClient *k, const RespRequest *r)
 	return st;
 }
 
-/* As in Redis, the question itself is no access. */
+/* Carries out OBJECT FREQ. As in Redis, the command itself does not count as an access of the key. */
 static Status
 cmd_object_freq(RespClient *k, const RespRequest *r)
 {

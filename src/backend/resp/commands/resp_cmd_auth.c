@@ -17,7 +17,10 @@
 	"ERR AUTH <password> called without any password configured for the default user. Are you sure your "    \
 	"configuration is correct?"
 
-/* Redis' own user, who needs no password as long as nobody has given it one and nobody has to log in. */
+/*
+ * Returns true if `user` is "default" and needs no password, which holds while that user has none and no login is
+ * required.
+ */
 static bool
 is_anybody(Slice user)
 {
@@ -45,9 +48,11 @@ resp_log_in(RespClient *k, Slice user, Slice password, bool *good)
 	*good = st == ST_OK;
 	if (client_is_parked(&k->client))
 		return st;
-	resp_roster_enter(k); /* as somebody else now */
+	/* The client entry shows the new user. */
+	resp_roster_enter(k);
 	if (k->feed != NULL)
-		resp_feed_hurry(k); /* other keys may wake it now (rule W7) */
+		/* The new user's permissions decide which keys may wake the client (rule W7). */
+		resp_feed_hurry(k);
 	if (st == ST_OK)
 		return ST_OK;
 	return st == ST_LOGIN_FAILED ? resp_error(k, WRONG_PASSWORD) : resp_refuse(k, st);
@@ -66,7 +71,8 @@ resp_close_for_login(RespClient *k)
 void
 resp_wipe(RespClient *k)
 {
-	if (!client_is_interrupted(&k->client)) /* else it runs again from these bytes */
+	/* An interrupted request runs again from these bytes, so they have to stay. */
+	if (!client_is_interrupted(&k->client))
 		client_wipe(&k->client);
 	secret_wipe(k->parser.copies.data, k->parser.copies.cap);
 }
@@ -91,7 +97,10 @@ cmd_auth(RespClient *k, const RespRequest *r)
 	return st;
 }
 
-/* KVD AUTH: AUTH of the binary protocol, mechanism 4. */
+/*
+ * Carries out KVD AUTH, with which another node logs in. The payload is that of AUTH in the binary protocol, with
+ * mechanism 4.
+ */
 static Status
 cmd_kvd_auth(RespClient *k, const RespRequest *r)
 {
@@ -101,7 +110,8 @@ cmd_kvd_auth(RespClient *k, const RespRequest *r)
 					? login_node(&k->client, &k->node, request, &answer)
 					: status_fail(ST_BAD_REQUEST, "KVD AUTH is for nodes");
 
-	resp_roster_enter(k); /* it may speak for somebody else now */
+	/* The node may now forward requests for another user. */
+	resp_roster_enter(k);
 	st = st == ST_OK ? resp_bulk(k, slice_buf(&answer)) : resp_refuse(k, st);
 	buf_free(&answer);
 	return st;

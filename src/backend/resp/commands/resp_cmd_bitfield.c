@@ -31,15 +31,17 @@ typedef struct ByteRange {
 	Step *step;
 } ByteRange;
 
-/* The steps run on a copy of only the bytes that they use. */
+/* A copy of only those bytes of the string that the subcommands of BITFIELD use. */
 typedef struct Excerpt {
 	ARRAY_OF(ByteRange)
-	places;       /* ascending. After read_excerpt(), each begins where its bytes are not in an earlier one */
-	Buf old, new; /* the bytes of the places, one after the other */
+	/* The ranges of bytes in ascending order. After read_excerpt(), no range overlaps an earlier one. */
+	places;
+	/* The bytes of all ranges, one after the other, before and after the subcommands have run. */
+	Buf old, new;
 	ARRAY_OF(StringPatch) patches;
 } Excerpt;
 
-/* "u8", "i64" */
+/* Parses the type of a field, such as "u8" or "i64". */
 static Status
 take_type(Slice arg, BitField *f)
 {
@@ -55,7 +57,7 @@ take_type(Slice arg, BitField *f)
 	return ST_OK;
 }
 
-/* "100"; "#2": the third field of this width. */
+/* Parses the offset of a field: "100" is a bit offset, and "#2" means the third field of this width. */
 static Status
 take_offset(Slice arg, BitField *f)
 {
@@ -81,7 +83,9 @@ take_overflow(Slice arg, FieldOverflow *o)
 	return resp_mistake("Invalid OVERFLOW type specified");
 }
 
-/* One subcommand at arg[*i], moves behind it. *is_step false: it only says what happens on overflow. */
+/*
+ * Parses the subcommand at r->arg[*i], and moves *i after it. *is_step is false for OVERFLOW, which only sets a mode.
+ */
 static Status
 take_step(const RespRequest *r, int *i, Step *s, bool *is_step)
 {
@@ -109,7 +113,10 @@ take_step(const RespRequest *r, int *i, Step *s, bool *is_step)
 	return ST_OK;
 }
 
-/* All of them, before any takes effect. *last: the highest bit that one writes; -1: none does. */
+/*
+ * Parses all subcommands, before any takes effect. *last is the highest bit that one of them writes, or -1 if none
+ * writes.
+ */
 static Status
 take_steps(const RespRequest *r, Buf *steps, int64_t *last)
 {
@@ -130,7 +137,10 @@ take_steps(const RespRequest *r, Buf *steps, int64_t *last)
 	return ST_OK;
 }
 
-/* SET answers what was there, INCRBY what is there now, and null if it does not fit. */
+/*
+ * Runs one subcommand. SET answers with the old number, and INCRBY with the new one. Both answer null if the number
+ * does not fit and the mode is FAIL.
+ */
 static Status
 run_step(RespClient *k, const Step *s, Buf *value)
 {
@@ -167,7 +177,7 @@ list_places(Step *step, size_t n, Buf *places)
 	return ST_OK;
 }
 
-/* Afterwards the steps name their bits in the excerpt. */
+/* Reads the bytes that the subcommands use, and changes their bit offsets to offsets within that copy. */
 static Status
 read_excerpt(OpenString *s, Excerpt *x)
 {
@@ -221,9 +231,11 @@ run_steps(RespClient *k, Slice key, Buf *steps, int64_t last, Excerpt *x)
 		st = list_places(step, n, &x->places.buf);
 	if (st == ST_OK)
 		st = read_excerpt(&s, x);
-	if (st != ST_OK) /* BITFIELD_RO: a read answers its own failures */
+	/* This also runs as BITFIELD_RO, and a read has to answer its own failures. */
+	if (st != ST_OK)
 		return k->txn == NULL ? resp_refuse(k, st) : st;
-	if (last >= 0) /* also if nothing is written */
+	/* A writing subcommand needs the permission even if it changes nothing. */
+	if (last >= 0)
 		KV_TRY(rights_key(resp_internal(k, key), RIGHTS_OF_KEYS));
 	KV_TRY(resp_array(k, n));
 	for (size_t i = 0; i < n; i++)

@@ -13,7 +13,7 @@
 #include "resp_version.h"
 #include "syntax/resp_word.h"
 
-/* BITPOS reads so many bytes first, and then so many times as much in each step. */
+/* BITPOS reads FIND_BYTES bytes first, and FIND_GROWTH times as many in each further step. */
 #define FIND_BYTES 512
 #define FIND_GROWTH 8
 
@@ -34,7 +34,7 @@ resp_bad_offset(RespClient *k)
 	return resp_error(k, "ERR bit offset is not an integer or out of range");
 }
 
-/* Opens the string, and gives the byte that has this bit: 0 if there is none. */
+/* Opens the string, and reads the byte that contains this bit. *byte is 0 if the string is shorter or absent. */
 static Status
 read_byte(RespClient *k, Slice key, uint64_t bit, OpenString *s, uint8_t *byte)
 {
@@ -64,7 +64,8 @@ cmd_setbit(RespClient *k, const RespRequest *r)
 	if (at / 8 >= (uint64_t) config.max_value_size)
 		return resp_too_long(k);
 	KV_TRY(read_byte(k, r->arg[1], at, &s, &byte));
-	KV_TRY(rights_key(resp_internal(k, r->arg[1]), RIGHTS_OF_KEYS)); /* also if nothing is written */
+	/* The permission is needed even if the bit does not change. */
+	KV_TRY(rights_key(resp_internal(k, r->arg[1]), RIGHTS_OF_KEYS));
 	old = bits_get(slice_of(&byte, 1), at % 8);
 	grows = at / 8 >= s.length;
 	field_set(&byte, (BitField){ .at = at % 8, .bits = 1 }, bit);
@@ -96,7 +97,10 @@ typedef struct BitRange {
 	bool bits;
 } BitRange;
 
-/* False: an error was answered. */
+/*
+ * Parses an integer argument. Otherwise answers with an error, puts the result of that into *answered, and returns
+ * false.
+ */
 static bool
 take_place(RespClient *k, Slice arg, int64_t *n, Status *answered)
 {
@@ -106,7 +110,7 @@ take_place(RespClient *k, Slice arg, int64_t *n, Status *answered)
 	return false;
 }
 
-/* BIT or BYTE, if there is such an argument. False: an error was answered. */
+/* Parses the optional last argument BIT or BYTE at index i. Returns false if it has answered a syntax error. */
 static bool
 take_unit(RespClient *k, const RespRequest *r, int i, bool *bits, Status *answered)
 {
@@ -117,7 +121,7 @@ take_unit(RespClient *k, const RespRequest *r, int i, bool *bits, Status *answer
 	return false;
 }
 
-/* The range in bits, cut to a string of `len` bytes. False: nothing is in it. */
+/* Converts the range to bit positions, clipped to a string of `len` bytes. Returns false if it is empty. */
 static bool
 to_bits(BitRange *range, size_t len)
 {
@@ -130,14 +134,14 @@ to_bits(BitRange *range, size_t len)
 	return true;
 }
 
-/* The answer if the key has no string. */
+/* Answers a command whose key could not be opened: with if_absent if st is NOT_FOUND, and otherwise with the error. */
 static Status
 answer_without_value(RespClient *k, Status st, int64_t if_absent)
 {
 	return st == ST_NOT_FOUND ? resp_int(k, if_absent) : resp_refuse(k, st);
 }
 
-/* Two places before the end in the wrong order give 0. Redis 7.0 stops checking the arguments once it has an answer. */
+/* Two negative positions in the wrong order give 0. Redis 7.0 stops checking the arguments once it has an answer. */
 static Status
 cmd_bitcount(RespClient *k, const RespRequest *r)
 {
@@ -172,7 +176,10 @@ cmd_bitcount(RespClient *k, const RespRequest *r)
 											(uint64_t) (range.to - range.from / 8 * 8)));
 }
 
-/* As bits_find(), at a cost that grows with the distance to the bit. */
+/*
+ * Finds a bit like bits_find(), but reads the string in growing pieces, so that the cost follows the distance to the
+ * bit.
+ */
 static Status
 find_bit(OpenString *s, bool bit, uint64_t from, uint64_t to, int64_t *found)
 {
@@ -190,7 +197,10 @@ find_bit(OpenString *s, bool bit, uint64_t from, uint64_t to, int64_t *found)
 	return ST_OK;
 }
 
-/* Without an end zeros follow the string: the first 0 of ones only is behind them. */
+/*
+ * Without an end argument, the string counts as followed by zeros. So in a string of ones, the first 0 is after its
+ * end.
+ */
 static Status
 cmd_bitpos(RespClient *k, const RespRequest *r)
 {
@@ -229,7 +239,7 @@ static const char *const names[] = {
 	[BITS_AND] = "and", [BITS_OR] = "or", [BITS_XOR] = "xor", [BITS_NOT] = "not"
 };
 
-/* Lay the value of a source over those before it. */
+/* Combines the value of one source key of BITOP with the result so far in *value. */
 static Status
 add_source(RespClient *k, BitsOp op, Slice key, bool first, Buf *value)
 {

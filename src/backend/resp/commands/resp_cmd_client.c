@@ -71,7 +71,10 @@ cmd_client_setinfo(RespClient *k, const RespRequest *r)
 
 /* ---- CLIENT INFO, LIST ---------------------------------------------------- */
 
-/* A connection of another protocol has no card, and is shown as a new Redis connection would be. */
+/*
+ * Returns a connection's client entry. A connection of another protocol has none, and is shown like a new Redis
+ * connection.
+ */
 static RespClientEntry
 entry_of_client(const ConnectionView *v)
 {
@@ -110,7 +113,10 @@ put_state(const RespClientEntry *c, Buf *b)
 					  c->database, n[TO_CHANNEL], n[TO_PATTERN], n[TO_SHARD_CHANNEL], c->queued);
 }
 
-/* Only a connection's own process sees its buffers. All answers are in one, so Redis' list of further ones is empty. */
+/*
+ * Appends the sizes of the buffers, which only a connection's own process sees. All answers are in one buffer, so
+ * Redis' list of further buffers is empty.
+ */
 static Status
 put_buffers(const Client *c, const RespRequest *r, Buf *b)
 {
@@ -134,8 +140,9 @@ put_beyond_redis(const ConnectionView *v, Buf *b)
 }
 
 /*
- * One line of name=value. Libraries parse that of CLIENT INFO strictly: some need the buffers, and others refuse a
- * field that this version of Redis lacks. `own` and `r` are the client and the request of CLIENT INFO, or NULL.
+ * Appends one connection's line of name=value. Libraries parse that of CLIENT INFO strictly: some need the buffers, and
+ * others refuse a field that this version of Redis lacks. `own` and `r` are the client and the request of CLIENT INFO,
+ * or NULL for CLIENT LIST.
  */
 static Status
 put_line(const ConnectionView *v, const RespClientEntry *c, const Client *own, const RespRequest *r, Buf *b)
@@ -185,7 +192,7 @@ cmd_client_info(RespClient *k, const RespRequest *r)
 	return answer_lines(k, put_line(&v, &c, &k->client, r, &b), &b);
 }
 
-/* No connection has one of the types for replication, because that has its own port. */
+/* Returns true for a TYPE of CLIENT LIST or KILL. No connection has a type for replication, which uses its own port. */
 static bool
 is_a_type(Slice word)
 {
@@ -202,7 +209,8 @@ is_of_type(const RespClientEntry *c, Slice type)
 typedef struct Listing {
 	const RespRequest *request;
 	bool by_id, by_type;
-	ARRAY_OF(uint64_t) ids; /* ascending: the numbers behind CLIENT LIST ID */
+	/* The ids that follow CLIENT LIST ID, in ascending order. */
+	ARRAY_OF(uint64_t) ids;
 	Buf lines;
 } Listing;
 
@@ -270,12 +278,14 @@ cmd_client_list(RespClient *k, const RespRequest *r)
 /* ---- CLIENT KILL ---------------------------------------------------------- */
 
 typedef struct Victims {
-	int64_t id, least_age;                    /* 0: any. The age is in seconds */
-	Slice address, local_address, user, type; /* data NULL: any */
+	/* The connection's id, and its least age in seconds. 0 matches any connection. */
+	int64_t id, least_age;
+	/* Each of these matches any connection if its data is NULL. */
+	Slice address, local_address, user, type;
 	bool skip_me;
 } Victims;
 
-/* False: no option, or not its value. */
+/* Parses one option of CLIENT KILL with its value. Returns false if either is invalid. */
 static bool
 take_option(Slice name, Slice value, Victims *v)
 {
@@ -318,7 +328,7 @@ is_victim(const void *arg, const ConnectionView *v)
 		   !(x->skip_me && v->seat == my_client->seat);
 }
 
-/* A request that makes no sense names none of the user's own connections, so it needs the permission. */
+/* Refuses a malformed CLIENT KILL. It names none of the user's own connections, so the permission is checked first. */
 static Status
 refuse_kill(RespClient *k, const RespRequest *r)
 {
@@ -346,7 +356,8 @@ cmd_client_kill(RespClient *k, const RespRequest *r)
 	if (st != ST_OK)
 		return resp_refuse(k, st);
 	if (k->called && k->client.closing &&
-		activity_read(my_client->seat, &own)) /* a call cannot close its connection */
+		/* An embedded client cannot close its real client's connection in the usual way. */
+		activity_read(my_client->seat, &own))
 		activity_end(&own);
 	if (r->n > 3)
 		return resp_int(k, (int64_t) ended);

@@ -16,7 +16,7 @@
 #include "resp_version.h"
 #include "syntax/resp_word.h"
 
-/* The part of a name in front of its '|'; all, if it has none. */
+/* Returns the length of a command's name before its '|', or of the whole name if it has none. */
 static size_t
 parent_length(const char *name)
 {
@@ -42,7 +42,7 @@ is_listed_first_word(const RespCommand *c)
 	return !is_child(c) && resp_is_offered(c);
 }
 
-/* COMMAND also takes names such as "config|get". NULL: clients cannot reach one by this name. */
+/* Returns the command that clients reach under this name, or NULL. COMMAND also accepts names such as "config|get". */
 static const RespCommand *
 find_offered(Slice name)
 {
@@ -65,9 +65,10 @@ count_children(const RespCommand *parent)
 
 /* ---- COMMAND INFO --------------------------------------------------------- */
 
-/* As Redis knows them; a command that is neither READ nor WRITE looks at no key. */
+/* Redis' flag and ACL category for each of kvd's flags. A command that neither reads nor writes uses no key. */
 static const struct {
-	int flags; /* any of these */
+	/* The row applies to a command that has any of these flags. */
+	int flags;
 	const char *flag, *category;
 } words[] = {
 	{ RESP_READ, "readonly", "@read" },  { RESP_WRITE | RESP_ATOMIC, "write", "@write" },
@@ -77,7 +78,10 @@ static const struct {
 };
 #define WORDS (sizeof words / sizeof *words)
 
-/* The other categories of Redis' ACL have a group of commands, with some exceptions. */
+/*
+ * The other categories of Redis' ACL. Each has the commands of one group, plus those in `also`, minus those in
+ * `except`.
+ */
 static const struct {
 	const char *category, *group, *also, *except;
 } group_categories[] = {
@@ -101,7 +105,7 @@ static const struct {
 };
 #define GROUP_CATEGORIES (sizeof group_categories / sizeof *group_categories)
 
-/* Besides the commands for administrators. */
+/* The commands in the category @dangerous, in addition to those for administrators. */
 #define DANGEROUS "flushall flushdb info keys lastsave restore restore-asking role sort sort_ro swapdb"
 
 typedef struct Words {
@@ -109,7 +113,10 @@ typedef struct Words {
 	const char *word[WORDS + GROUP_CATEGORIES + 2];
 } Words;
 
-/* These read or write in the log, but Redis gives "readonly" and "write" only to commands on keys and libraries. */
+/*
+ * These commands read or write in kvd, but Redis gives the flags "readonly" and "write" only to commands on keys and
+ * libraries.
+ */
 static const char *const without_keys[] = {
 	"cluster|countkeysinslot", "eval",    "evalsha",       "fcall",        "function|dump", "function|list",
 	"function|stats",          "publish", "script|exists", "script|flush", "script|load",   "spublish"
@@ -126,7 +133,7 @@ shown_flags(const RespCommand *c)
 	return c->flags;
 }
 
-/* The flags of a command, or its categories. */
+/* Returns Redis' flags for a command, or with `categories` its ACL categories. */
 static Words
 words_of(const RespCommand *c, bool categories)
 {
@@ -177,7 +184,7 @@ put_spec_flags(RespClient *k, const char *flags)
 	return resp_begin_before(k, mark, resp_set, n);
 }
 
-/* One step of the search for keys. So many fields follow. */
+/* Appends the beginning of one step of a key specification, after which the caller appends `fields` fields. */
 static Status
 begin_search_step(RespClient *k, const char *step, const char *type, size_t fields)
 {
@@ -291,7 +298,7 @@ cmd_command_count(RespClient *k, const RespRequest *r)
 
 /* ---- COMMAND DOCS --------------------------------------------------------- */
 
-/* What redis-cli checks a word by while it is typed. */
+/* Returns the type of the argument with this name, by which redis-cli checks a word while it is typed. */
 static const char *
 type_of(Slice name)
 {
@@ -376,7 +383,7 @@ put_docs(RespClient *k, const RespCommand *c)
 	return ST_OK;
 }
 
-/* Of unknown commands nothing is said. */
+/* Carries out COMMAND DOCS. Unknown commands are left out of the answer. */
 static Status
 cmd_command_docs(RespClient *k, const RespRequest *r)
 {
@@ -396,7 +403,10 @@ cmd_command_docs(RespClient *k, const RespRequest *r)
 
 /* ---- COMMAND LIST, GETKEYS ------------------------------------------------ */
 
-/* What COMMAND LIST is to name: by is "pattern", "aclcat", "module" or NULL. */
+/*
+ * Returns true if COMMAND LIST names c under the filter `by` with the value `what`. `by` is "pattern", "aclcat",
+ * "module" or NULL.
+ */
 static bool
 listed(const RespCommand *c, const char *by, Slice what)
 {
@@ -508,7 +518,7 @@ cmd_command_getkeys(RespClient *k, const RespRequest *r)
 
 /* ---- HELP ----------------------------------------------------------------- */
 
-/* `text` in capital letters, and what follows. */
+/* Appends a line of help: `text` in capital letters, followed by `rest`. */
 static Status
 put_help_line(RespClient *k, const char *text, const char *rest)
 {

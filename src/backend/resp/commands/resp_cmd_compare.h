@@ -10,9 +10,12 @@
 #include "resp_client.h"
 #include "syntax/resp_options.h"
 
-/* resp_get() in a transaction. It is DENIED without the permission to write, also if the condition would not hold. */
+/*
+ * Calls resp_get() in a transaction. Returns DENIED without the permission to write, even if the condition would not
+ * hold.
+ */
 KV_CHECK Status resp_get_to_compare(RespClient *k, Slice key, Entry *e);
-/* BAD_REQUEST: the digest has the wrong length. */
+/* Sets *holds if the value meets the condition. Returns BAD_REQUEST if the condition's digest has the wrong length. */
 KV_CHECK Status resp_comparison_holds(const RespComparison *c, Slice value, bool *holds);
 
 #endif

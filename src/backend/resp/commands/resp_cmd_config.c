@@ -41,9 +41,12 @@ typedef struct Parameter {
 	const char *(*tell_client)(const RespClient *k);
 	const int64_t *number;
 	int64_t unit;
-	const char *setting; /* NULL: it can't be changed here */
-	const char *instead; /* what to do then; NULL: nothing */
-	bool is_not_needed;  /* with redis_only, any value is accepted and ignored */
+	/* The setting of kvd that CONFIG SET changes, or NULL if the parameter cannot be changed in that way. */
+	const char *setting;
+	/* Advice that is appended to the refusal of CONFIG SET, or NULL. */
+	const char *instead;
+	/* True if any value is accepted and ignored with the setting redis_only. */
+	bool is_not_needed;
 } Parameter;
 
 static const char *
@@ -148,7 +151,7 @@ static const Parameter parameters[] = {
 };
 #define PARAMETERS (sizeof parameters / sizeof *parameters)
 
-/* Its value is letters, and that of its setting words. */
+/* Returns true for notify-keyspace-events, whose value is letters, whereas that of kvd's setting is words. */
 static bool
 is_about_notifications(const Parameter *p)
 {
@@ -171,14 +174,17 @@ value_of(const RespClient *k, const Parameter *p, char room[VALUE_MAX])
 	return room;
 }
 
-/* The parameters above come first, then those of encodings. NULL: there is no such one. */
+/*
+ * Returns the name of the i-th parameter, or NULL after the last one. Those in `parameters` come before those of
+ * encodings.
+ */
 static const char *
 name_at(size_t i)
 {
 	return i < PARAMETERS ? parameters[i].name : resp_encoding_name(i - PARAMETERS);
 }
 
-/* The place of a name among those; after the last one: it is not there. */
+/* Returns the index of a parameter for name_at(). For an unknown name, that is the index after the last one. */
 static size_t
 place_of(Slice name)
 {
@@ -189,7 +195,10 @@ place_of(Slice name)
 	return i;
 }
 
-/* The launcher publishes the first values of encodings, too, but the server changes them. */
+/*
+ * Returns true if kvd-redis-server, and not this server, is in charge of the parameter. It also publishes the first
+ * values of the encodings, but the server changes those.
+ */
 static bool
 is_launchers(const LauncherPairs *directives, Slice name)
 {
@@ -200,7 +209,10 @@ is_launchers(const LauncherPairs *directives, Slice name)
 	return at < PARAMETERS && launcher_pairs_find(directives, name) != NULL;
 }
 
-/* The name by which it is asked for: as it was written, or its own if that was a pattern. False: it is not. */
+/*
+ * Returns true if CONFIG GET asks for the parameter `own`. *name is the name for the answer: as the client wrote it, or
+ * `own` if a pattern has matched.
+ */
 static bool
 asked_for(const char *own, const RespRequest *r, Slice *name)
 {
@@ -245,7 +257,7 @@ cmd_config_get(RespClient *k, const RespRequest *r)
 	return resp_begin_before(k, mark, resp_map, n);
 }
 
-/* *n is in the unit of the setting. A bare number has the unit that it has in Redis. */
+/* Parses a parameter's value into *n, in the unit of kvd's setting. A bare number has the unit that it has in Redis. */
 static Status
 read_number(const Parameter *p, Slice value, int64_t *n)
 {
@@ -267,7 +279,10 @@ read_number(const Parameter *p, Slice value, int64_t *n)
 	return ST_OK;
 }
 
-/* Job queues ask for noeviction at their start. It is the policy of all keys outside of caches. */
+/*
+ * Accepts the policy noeviction, which job queues set at their start, unless the whole database is a cache. It is the
+ * policy of all keys outside of caches.
+ */
 static Status
 check_no_eviction(const RespClient *k)
 {
@@ -297,7 +312,10 @@ has_value(const RespClient *k, const Parameter *p, Slice value)
 	return slice_eq(value, present) && (p->number == NULL || *p->number % p->unit == 0);
 }
 
-/* BAD_REQUEST: why it can't have this value. A value that it has already is always good. */
+/*
+ * Sets a parameter, or with only_check only checks the value. Returns BAD_REQUEST with the reason if it is refused. The
+ * present value is always accepted.
+ */
 static Status
 set_parameter(const RespClient *k, const Parameter *p, Slice value, bool only_check)
 {
@@ -333,7 +351,10 @@ set_pair(const RespClient *k, const RespRequest *r, int i, size_t at, bool only_
 						   : resp_encoding_set(at - PARAMETERS, r->arg[i + 1], only_check);
 }
 
-/* Of the pairs that are the server's. *refused: the client has an error. */
+/*
+ * Sets or checks those pairs of CONFIG SET for which this server is in charge. Sets *refused if it has answered an
+ * error.
+ */
 static Status
 set_own_pairs(RespClient *k, const RespRequest *r, const LauncherPairs *directives, bool only_check,
 			  bool *refused)
@@ -357,7 +378,10 @@ set_own_pairs(RespClient *k, const RespRequest *r, const LauncherPairs *directiv
 	return ST_OK;
 }
 
-/* They go in one request, so that maxmemory is never applied without the policy beside it. */
+/*
+ * Sends kvd-redis-server the pairs for which it is in charge. They go in one request, so that maxmemory is never
+ * applied without its policy.
+ */
 static Status
 set_launchers_pairs(const RespRequest *r, const LauncherPairs *directives, char answer[LAUNCHER_ANSWER_MAX])
 {

@@ -26,7 +26,8 @@ cmd_ping(RespClient *k, const RespRequest *r)
 {
 	if (r->n > 2)
 		return resp_error(k, "ERR wrong number of arguments for 'ping' command");
-	if (k->txn == NULL && k->reply == REPLY_ON) /* messages would be dropped with the answer */
+	/* With CLIENT REPLY OFF, the messages would be dropped with the answer. */
+	if (k->txn == NULL && k->reply == REPLY_ON)
 		KV_TRY(resp_feed_catch_up(k, 0));
 	if (resp_only_listens(k)) {
 		KV_TRY(resp_array(k, 2));
@@ -60,7 +61,7 @@ cmd_select(RespClient *k, const RespRequest *r)
 	return resp_ok(k);
 }
 
-/* What was sent behind it is not looked at. */
+/* Carries out QUIT. Requests that were sent after it are ignored. */
 static Status
 cmd_quit(RespClient *k, const RespRequest *r)
 {
@@ -92,13 +93,14 @@ cmd_client_setname(RespClient *k, const RespRequest *r)
 	return resp_ok(k);
 }
 
-/* Each is NULL if HELLO lacks the option. */
+/* The options of HELLO. Each member is NULL if its option is absent. */
 typedef struct HelloOptions {
-	const Slice *login; /* the user, then the password */
+	/* Points to two arguments: the user, then the password. */
+	const Slice *login;
 	const Slice *name;
 } HelloOptions;
 
-/* This only reads them, so that a refused HELLO leaves the connection as it was. */
+/* Parses the options of HELLO without applying them, so that a refused HELLO leaves the connection as it was. */
 static Status
 hello_options(const RespRequest *r, HelloOptions *o)
 {
@@ -120,7 +122,8 @@ hello_options(const RespRequest *r, HelloOptions *o)
 bool
 resp_says_master(const RespClient *k, bool leads)
 {
-	enum { ROLE_REPLICA, ROLE_MASTER }; /* of the setting */
+	/* The values of the setting redis_follower_role. */
+	enum { ROLE_REPLICA, ROLE_MASTER };
 
 	return leads || (config.redis_follower_role == ROLE_MASTER && route_forwards(&k->router, false));
 }
@@ -180,11 +183,12 @@ cmd_hello(RespClient *k, const RespRequest *r)
 {
 	Status st = say_hello(k, r);
 
-	resp_wipe(k); /* there may have been a password in it */
+	/* HELLO may have contained a password. */
+	resp_wipe(k);
 	return st;
 }
 
-/* As a new connection. */
+/* Carries out RESET, which gives the connection the state of a new one. */
 static Status
 cmd_reset(RespClient *k, const RespRequest *r)
 {
@@ -221,8 +225,9 @@ resp_refuse_closed(RespClient *k)
 }
 
 /*
- * KVD PASSED. A port that is closed to Redis clients lets a connection in that begins so. It has to prove the cluster's
- * secret then. Nodes without a secret can prove nothing, so they take each other's word.
+ * Carries out KVD PASSED, which marks the connection as another node's. A port that is closed to Redis clients admits a
+ * connection that begins with it, which then has to prove the cluster's secret. Nodes without a secret can prove
+ * nothing, so they trust each other.
  */
 static Status
 cmd_kvd_passed(RespClient *k, const RespRequest *r)
@@ -234,12 +239,16 @@ cmd_kvd_passed(RespClient *k, const RespRequest *r)
 	if (closed && !has_other_nodes())
 		return resp_refuse_closed(k);
 	k->router.from_node = k->client.keeps_writes = true;
-	op_never_answer_early(); /* this connection does not tell whether WAIT there knows of such answers (rule Z4) */
+	/* This connection does not say whether WAIT at the other node knows of early answers (rule Z4). */
+	op_never_answer_early();
 	k->needs_proof |= closed && secret_known();
 	return k->needs_proof ? resp_simple(k, RESP_PROVE) : resp_ok(k);
 }
 
-/* KVD SHARD id: a server with another data directory may stand at the address of a shard. */
+/*
+ * Carries out KVD SHARD id, which checks this node's shard, because a server with another data directory may be at a
+ * shard's address.
+ */
 static Status
 cmd_kvd_shard(RespClient *k, const RespRequest *r)
 {

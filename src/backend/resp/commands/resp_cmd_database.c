@@ -20,8 +20,8 @@
 #include "storage/part_keys.h"
 
 /*
- * So many keys are deleted one by one. A deletion of a range costs reads a little until it is worked off, and only so
- * many are kept: tests of clients flush some keys many times a minute.
+ * A database of at most FEW keys is emptied key by key. A range deletion slows reads a little until it is compacted
+ * away, and only a limited number are kept, while test suites flush a few keys many times a minute.
  */
 #define FEW 1000
 #define FEW_BYTES (KV_VALUE_MAX / 2 / RESP_DATABASES)
@@ -49,11 +49,12 @@ flush_with_parts(RespClient *k, int database)
 }
 
 typedef struct Few {
-	Buf keys; /* each after its length */
+	/* The keys, each after its length as a u32. */
+	Buf keys;
 	uint32_t n;
 } Few;
 
-/* ScanVisit */
+/* A ScanVisit that collects the keys to delete, and stops when there are too many. */
 static Status
 note_key(Client *c, void *arg, const Entry *e, bool *stop)
 {
@@ -70,7 +71,8 @@ note_key(Client *c, void *arg, const Entry *e, bool *stop)
 }
 
 /*
- * The walk shows the transaction's own writes, so it ends before the first deletion. many: deletes a larger database.
+ * Empties a small database key by key, and calls `many` for a larger one. The scan shows the transaction's own writes,
+ * so it ends before the first deletion.
  */
 static Status
 flush_one(RespClient *k, int database, Status (*many)(RespClient *k, int database))
@@ -97,8 +99,9 @@ flush_few(RespClient *k, int database)
 }
 
 /*
- * A range deletion needs no walk over the keys, so MULTI and scripts prefer it until history would soon yield. Where
- * keys are hashed they have no choice, because their walks stay in one slot.
+ * Empties a database inside MULTI or a script. A range deletion needs no scan, so it is preferred unless there are so
+ * many that history would soon be given up. Where keys are hashed there is no choice, because a scan there stays in one
+ * slot.
  */
 static Status
 flush_in_transaction(RespClient *k, int database)
@@ -121,7 +124,7 @@ note_flush(RespClient *k, const RespRequest *r)
 													 .database = k->database });
 }
 
-/* REQUIRES a transaction. one: how one database is emptied. */
+/* Carries out FLUSHDB or FLUSHALL, and calls `one` to empty each database. REQUIRES a transaction. */
 static Status
 flush(RespClient *k, const RespRequest *r, Status (*one)(RespClient *k, int database))
 {
@@ -148,7 +151,7 @@ flush(RespClient *k, const RespRequest *r, Status (*one)(RespClient *k, int data
 	return resp_part_add_coverage(k, r, mark);
 }
 
-/* RESP_ATOMIC */
+/* Carries out a flush that is the only command of its transaction. */
 static Status
 flush_alone(RespClient *k, const RespRequest *r)
 {
@@ -156,16 +159,21 @@ flush_alone(RespClient *k, const RespRequest *r)
 	return flush(k, r, flush_few);
 }
 
-/* A flush outside of MULTI and scripts. */
+/* The progress of a flush outside of MULTI and scripts, which may take several transactions. */
 typedef struct Steps {
 	RespClient *k;
 	const RespRequest *r;
-	uint64_t table;       /* shard_number() before the first step */
-	uint32_t done, slots; /* so many slots are empty, and the next step takes so many */
+	/* The value of shard_number() before the first step. */
+	uint64_t table;
+	/* The number of hash slots that have been emptied, and the number that the next step empties. */
+	uint32_t done, slots;
 	bool has_written;
 } Steps;
 
-/* The first step that writes logs how to undo them all. The last one empties the other databases, and answers. */
+/*
+ * Empties the next slots. The first step that writes logs how to undo all steps. The last step empties the other
+ * databases, and answers.
+ */
 static Status
 take_step(const Steps *s)
 {
@@ -186,14 +194,15 @@ take_step(const Steps *s)
 	return resp_part_add_coverage(k, s->r, mark);
 }
 
-/* TxnBody */
+/* The TxnBody for the whole flush, or for one of its steps. */
 static Status
 run_step(Txn *t, void *steps)
 {
 	const Steps *s = steps;
 	Status st;
 
-	route_forget_refusal(&s->k->router); /* of an earlier run of this body */
+	/* An earlier attempt of this transaction may have left a refusal. */
+	route_forget_refusal(&s->k->router);
 	if (s->slots == SHARD_SLOTS)
 		return resp_call_in(t, s->r, flush_alone);
 	s->k->txn = t;
@@ -202,7 +211,10 @@ run_step(Txn *t, void *steps)
 	return st;
 }
 
-/* A step that is too large is halved. Each slot is emptied once and atomically, as if it were in a shard of its own. */
+/*
+ * Flushes the hash slots in several transactions, and halves a step that is too large. Each slot is emptied once and
+ * atomically, as if it were in a shard of its own.
+ */
 static Status
 flush_in_steps(Steps *s)
 {
@@ -217,7 +229,8 @@ flush_in_steps(Steps *s)
 			deletion_note_step(&first_step, version);
 			s->has_written |= version != 0;
 			s->done += s->slots;
-			s->slots = s->done & -s->done; /* the second half that is due now */
+			/* The next step is the second half of the smallest range that was halved and is unfinished. */
+			s->slots = s->done & -s->done;
 		} else if (st == ST_BATCH_TOO_LARGE && s->slots > 1) {
 			s->slots /= 2;
 		} else {
@@ -231,7 +244,7 @@ flush_in_steps(Steps *s)
 	return ST_OK;
 }
 
-/* It is one transaction, unless too many hashed keys lie between locks. */
+/* Flushes in one transaction, or in several if too many hashed keys lie between the keys of locks, which stay. */
 static Status
 flush_outside_transaction(RespClient *k, const RespRequest *r)
 {

@@ -19,7 +19,9 @@
 #include "types/items.h"
 
 #define NOT_INTEGER "ERR value is not an integer or out of range"
-/* What a payload may grow to when it is unpacked; each item counts for some bytes more than it has. */
+/*
+ * The most bytes that a payload may have when it is unpacked. Each item counts for ITEM_COST bytes more than its size.
+ */
 #define UNPACKED_MAX ((size_t) 512 << 20)
 #define ITEM_COST 64
 #define FREQUENCY_MAX 255
@@ -39,7 +41,7 @@ write_item(void *writer, const Item *item)
 	return rdb_write_item(writer, item);
 }
 
-/* string NULL: the key is a collection. */
+/* Answers DUMP. `string` is the key's value, or NULL if the key is a collection. */
 static Status
 write_value(RespClient *k, Slice key, const Slice *string, RdbWriter *w)
 {
@@ -87,7 +89,10 @@ typedef struct Restore {
 	size_t unpacked;
 } Restore;
 
-/* Returns the error, or NULL. IDLETIME and FREQ are ignored: a cache counts reads itself. */
+/*
+ * Parses the options of RESTORE, and returns the text of an error, or NULL. IDLETIME and FREQ are ignored, because a
+ * cache counts reads itself.
+ */
 static const char *
 parse_options(const RespRequest *r, Restore *q)
 {
@@ -115,7 +120,10 @@ parse_options(const RespRequest *r, Restore *q)
 	return NULL;
 }
 
-/* Returns the error, or NULL. A time of 0 gives no deadline. */
+/*
+ * Parses a TTL, or with `absolute` a deadline, and returns the text of an error, or NULL. A time of 0 gives no
+ * deadline.
+ */
 static const char *
 parse_deadline(const RespClient *k, Slice arg, bool absolute, uint64_t *expire_ms)
 {
@@ -180,10 +188,11 @@ put_string(void *arg, const Item *item)
 typedef struct Target {
 	RespClient *k;
 	Collection *collection;
-	bool lacks_level; /* that is why an item was refused */
+	/* True if an item was refused because the cluster's feature level is too low. */
+	bool lacks_level;
 } Target;
 
-/* ItemVisit. A field that has expired does not come back (rule K10). */
+/* An ItemVisit that adds an item to the collection. A field that has expired does not come back (rule K10). */
 static Status
 add_live_item(void *arg, const Item *item)
 {
@@ -250,7 +259,7 @@ cmd_restore(RespClient *k, const RespRequest *r)
 
 /* ---- KVD FILL key type NEW|ABSENT|ANY|count items [PX ms | PXAT ms] */
 
-/* c NULL: only check them. */
+/* Adds the encoded items to the collection c. If c is NULL, it only checks their sizes. */
 static Status
 add_items(RespClient *k, Slice items, Collection *c)
 {
@@ -265,7 +274,9 @@ add_items(RespClient *k, Slice items, Collection *c)
 	return ST_OK;
 }
 
-/* As SET, but as a transaction: so it shares a sync with the collections before and after it. */
+/*
+ * Stores a string like SET, but in the transaction, so that it shares a sync with the collections before and after it.
+ */
 static Status
 fill_string(RespClient *k, Slice key, Slice value, uint64_t expire_ms)
 {
@@ -310,7 +321,7 @@ cmd_kvd_fill(RespClient *k, const RespRequest *r)
 		return fill_string(k, r->arg[2], r->arg[5], expire_ms);
 	KV_TRY(fresh ? resp_replace(k, r->arg[2], type, &c) : resp_open(k, r->arg[2], type, &c));
 	KV_TRY(add_items(k, r->arg[5], NULL));
-	/* If the first pieces were evicted, the rest goes, too. */
+	/* If the first pieces were evicted, the later ones are dropped, too. */
 	if (!fresh && !c->exists && is_in_cache(k, r->arg[2]))
 		return resp_int(k, 0);
 	if (!fresh && !any && (!c->exists || c->count != count))

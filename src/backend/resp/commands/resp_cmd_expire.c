@@ -32,7 +32,7 @@ options_of(RespClient *k, const RespRequest *r, RespExpireOptions *o)
 	return resp_expire_options(units[i].name, r->arg + 2, r->n - 2, units[i].unit, resp_now(k), o);
 }
 
-/* RESP_ATOMIC: with NX, XX, GT or LT it depends on the deadline that is there. */
+/* Carries out EXPIRE with NX, XX, GT or LT. It depends on the present deadline, so it runs in a transaction. */
 static Status
 expire_if(RespClient *k, const RespRequest *r)
 {
@@ -86,7 +86,10 @@ cmd_persist(RespClient *k, const RespRequest *r)
 
 /* ---- TTL, PTTL, EXPIRETIME, PEXPIRETIME ----------------------------------- */
 
-/* -2: no such key; -1: no deadline. from_now: ms that are left, else ms since 1970. */
+/*
+ * Answers with a key's remaining time if from_now is set, and otherwise with its deadline since 1970, in ms or seconds.
+ * The answer is -2 for an absent key, and -1 for a key without a deadline.
+ */
 static Status
 answer_deadline(RespClient *k, const RespRequest *r, bool from_now, bool seconds)
 {

@@ -65,13 +65,14 @@ collection_encoding_of(RespClient *k, Slice key)
 
 #define EMBSTR_MAX 44
 
-/* As Redis would store it if it came by SET. */
+/* Answers with the encoding that Redis would use. For a string, it assumes that SET has stored it. */
 static Status
 cmd_object_encoding(RespClient *k, const RespRequest *r)
 {
 	int64_t n;
 	OpenString s;
-	Slice start; /* one byte more than an "embstr" has */
+	/* The beginning of the value, with up to one byte more than an "embstr" has. */
+	Slice start;
 	Status st = resp_open_string(k, r->arg[2], &s);
 
 	if (st == ST_OK)
@@ -137,7 +138,10 @@ cmd_renamenx(RespClient *k, const RespRequest *r)
 	return rename_key(k, r, true);
 }
 
-/* COPY, MOVE: into a key of some database, unless there is one already. *done: it was copied. */
+/*
+ * Copies a key into `database`, for COPY and MOVE. An existing target is overwritten only with `replace`. Sets *done if
+ * the key was copied.
+ */
 static Status
 copy_key(RespClient *k, Cause cause, Slice from, Slice to, int database, bool replace, bool *done)
 {
@@ -160,7 +164,10 @@ copy_key(RespClient *k, Cause cause, Slice from, Slice to, int database, bool re
 	return op_put_copy(k->txn, &e, resp_internal_in(to, database), cause);
 }
 
-/* False: an error was answered. */
+/*
+ * Parses the number of a database. Otherwise answers with an error, puts the result of that into *answered, and returns
+ * false.
+ */
 static bool
 take_database(RespClient *k, Slice arg, int *database, Status *answered)
 {

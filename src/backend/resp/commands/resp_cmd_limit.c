@@ -15,7 +15,7 @@
 #include "syntax/resp_word.h"
 #include "shard/coordinator.h"
 
-/* A list waits so long for sizes that include the newest writes, and for each other shard. */
+/* KVD LIMITS waits MEASURE_MS for sizes that include the newest writes, and SHARD_MS for each other shard. */
 #define MEASURE_MS 2000
 #define SHARD_MS 3000
 
@@ -117,13 +117,14 @@ cmd_kvd_unlimit(RespClient *k, const RespRequest *r)
 
 /* ---- the list */
 
-/* The first two are null while a shard has not measured the limit. */
+/* The counts that KVD LIMITS reports for a limit. The first two are null while a shard has not measured the limit. */
 static const char *const counts[] = { "size", "keys", "hits", "misses", "evicted", "refused" };
 enum { MEASURED_COUNTS = 2, COUNTS = sizeof counts / sizeof *counts, MEMBERS = 5 + COUNTS };
 
 typedef struct Row {
 	uint64_t count[COUNTS];
-	size_t measured; /* by so many shards */
+	/* The number of shards that have measured the limit. */
+	size_t measured;
 } Row;
 
 typedef struct Listing {
@@ -132,7 +133,7 @@ typedef struct Listing {
 	size_t shards;
 } Listing;
 
-/* One map of another shard's list, which has the members in the order of put_row(). */
+/* Adds one map of another shard's list to the totals. Its members are in the order of put_row(). */
 static Status
 add_row(Listing *all, Slice *in)
 {

@@ -5,7 +5,7 @@
  * (backend/txn.h), which first compares the versions of the keys of WATCH, and runs again after a conflict.
  *
  * Commands about the connection or the server (CLIENT, INFO, CONFIG) cannot be rolled back. So they run once, after the
- * commit, and their answers are inserted at their places. Those that are safe to repeat (RESP_PURE) run inside the
+ * commit, and their answers are inserted at their positions. Those that are safe to repeat (RESP_PURE) run inside the
  * transaction, since SELECT affects the commands after it.
  *
  * A follower keeps the queue itself, so that a failover does not lose it. It asks the leader for the versions of
@@ -67,7 +67,7 @@ resp_database_after(const RespClient *k, const RespRequest *r)
 	return selected_by(r, resp_queueing(k) && !k->in_script ? k->multi->database : k->database);
 }
 
-/* For CLIENT LIST. */
+/* Publishes the numbers of queued commands and watched keys, for CLIENT LIST. */
 void
 multi_show_state(const struct RespMulti *m)
 {
@@ -121,7 +121,7 @@ resp_multi_first_database(const struct RespMulti *m, int *database, bool *lacks_
 	*lacks_database = m->lacked_database;
 }
 
-/* An EXEC that has run a transaction had not seen a changed key before. */
+/* If an EXEC has run its transaction, no watched key was known to have changed before it, so `changed` is cleared. */
 void
 resp_multi_go_back(RespClient *k, bool to_exec)
 {
@@ -198,7 +198,7 @@ keep_request(struct RespMulti *m, const RespRequest *r)
 	return ST_OK;
 }
 
-/* kvctl needs a ticket for SWAPDB, which it sends as the only write of its transaction. */
+/* Returns true if c may be queued. SWAPDB may only follow KVD ONCE, because kvctl needs a retry id for it. */
 static bool
 may_queue(const struct RespMulti *m, const RespCommand *c)
 {
@@ -277,7 +277,10 @@ resp_multi_follows_keys(const RespClient *k, const RespRequest *r)
 		   route_crosses_shards(&k->router);
 }
 
-/* A plain client expects no refusal of WATCH, so its EXEC may be on the way, and must not run unguarded. */
+/*
+ * Handles a refused WATCH. A plain client expects no refusal, so its EXEC may be on the way, and must not run
+ * unguarded.
+ */
 static Status
 fail_watch(RespClient *k)
 {
@@ -290,7 +293,7 @@ fail_watch(RespClient *k)
 	return ST_OK;
 }
 
-/* EXEC checks the keys if it does not split them after all. */
+/* Returns true if the keys may be in other shards, because the MULTI may be split. Otherwise EXEC checks them. */
 static bool
 may_stay_apart(const RespClient *k, const RespRequest *r)
 {
@@ -344,10 +347,13 @@ resp_multi_check_keys(RespClient *k, const RespRequest *r, bool *refused)
 typedef struct Exec {
 	RespClient *k;
 	struct RespMulti *m;
-	int database; /* before EXEC, as the next one */
+	/* The client's database before EXEC. lacks_database is from that time, too. */
+	int database;
 	bool lacks_database;
-	size_t mark, begin; /* of the answer, and of those in it, in `out` */
-	bool refused;       /* by the leader, whose answer is in `out` */
+	/* The offsets in the output at which the answer of EXEC begins, and at which its elements begin. */
+	size_t mark, begin;
+	/* True if the output already has the whole answer: an error, or null because a watched key has changed. */
+	bool refused;
 } Exec;
 
 static bool
@@ -474,7 +480,7 @@ may_write(const struct RespMulti *m)
 	return false;
 }
 
-/* One slow command after the other must not hold the read's memtables and files, nor run without end. */
+/* Renews the read and checks the time, so that slow commands neither pin memtables and files nor run without end. */
 static Status
 between_commands(Txn *t, RespClient *k, const Queued *done, uint64_t until_ns)
 {
@@ -486,7 +492,7 @@ between_commands(Txn *t, RespClient *k, const Queued *done, uint64_t until_ns)
 					   EXEC_MS_MAX / 1000);
 }
 
-/* A receipt ends the transaction as a changed key of WATCH does. So nothing may have been written before. */
+/* KVD ONCE has to come first, because an existing receipt ends the transaction as a changed key of WATCH does. */
 static Status
 cmd_kvd_once(RespClient *k, const RespRequest *r)
 {
@@ -494,12 +500,13 @@ cmd_kvd_once(RespClient *k, const RespRequest *r)
 		r->arg[2].len != RETRY_ID_SIZE)
 		return resp_error(k, "ERR KVD ONCE takes a ticket, and is the first command after MULTI");
 	k->multi->retry_id = r->arg[2];
-	txn_allow_any_slot(k->txn); /* kvctl combines unrelated commands, which also must not join their keys */
+	/* kvctl combines unrelated commands, whose keys also must not be co-located because of that. */
+	txn_allow_any_slot(k->txn);
 	KV_TRY(receipt_exists(k->txn, r->arg[2], &k->multi->changed));
 	return resp_ok(k);
 }
 
-/* A receipt has no answers, so it may only stand for a transaction in which no command has failed. */
+/* Stores the receipt of KVD ONCE. It has no answers, so it may only stand for a transaction without failed commands. */
 static Status
 end_once(Txn *t, const Exec *x)
 {
@@ -577,7 +584,10 @@ run_other(RespClient *k, const RespRequest *r)
 	return st;
 }
 
-/* Answers of the transaction, and between them what comes now. */
+/*
+ * Builds the answer of EXEC, and runs the commands that were not in the transaction. After a park it resumes at
+ * m->next.
+ */
 static Status
 run_others(RespClient *k, struct RespMulti *m)
 {
@@ -639,7 +649,7 @@ goes_to_all_shards(const struct RespMulti *m)
 	return false;
 }
 
-/* Versions mean nothing in another shard, so keys that have moved since WATCH count as changed. */
+/* Returns true if the watched keys have moved to another shard, where their versions mean nothing. */
 static bool
 has_moved(Exec *x, RouteDestination destination)
 {
@@ -667,7 +677,7 @@ run_here(void *arg)
 	return x->m->changed ? ST_OK : resp_tell_other_shards(x->k);
 }
 
-/* All requests that the leader needs. */
+/* Encodes the requests for the leader: KVD WATCHED, MULTI, the commands and EXEC. *requests is their number. */
 static Status
 put_block(const struct RespMulti *m, Buf *out, int *requests)
 {
@@ -698,7 +708,7 @@ put_block(const struct RespMulti *m, Buf *out, int *requests)
 	return redis_put_command(out, &exec, 1);
 }
 
-/* The leader has run the transaction: `answers` are the elements of its array. What it has selected counts here too. */
+/* Takes the elements of the leader's answer to EXEC. A SELECT among the commands takes effect here, too. */
 static Status
 take_answers(const Exec *x, Slice answers)
 {
@@ -725,7 +735,7 @@ take_answers(const Exec *x, Slice answers)
 	return buf_append_slice(&x->k->client.out, answers);
 }
 
-/* An attempt on this node may have taken the head of the array back, or selected another database. */
+/* Begins the answer again. An attempt on this node may have removed its header, or selected another database. */
 static Status
 begin_answer(const Exec *x)
 {
@@ -734,7 +744,7 @@ begin_answer(const Exec *x)
 	return resp_array(x->k, ARRAY_COUNT(x->m->queue));
 }
 
-/* RouteThere */
+/* Has the node at `destination` run the transaction, and appends its answer (RouteThere). */
 static Status
 exec_there(void *arg, RouteDestination destination, bool *elected)
 {
@@ -772,7 +782,7 @@ exec_there(void *arg, RouteDestination destination, bool *elected)
 	return buf_append_slice(&k->client.out, answer);
 }
 
-/* RouteHere. If the only keys are those that a script finds, the transaction follows them. */
+/* Runs the transaction on this node (RouteHere), or follows the keys that a script finds to their shard. */
 static Status
 exec_here(void *arg)
 {

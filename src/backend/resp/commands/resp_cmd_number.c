@@ -92,7 +92,8 @@ cmd_incrbyfloat(RespClient *k, const RespRequest *r)
 
 typedef struct Increment {
 	bool has_step, is_float, saturates;
-	bool only_first_deadline; /* ENX */
+	/* True with the option ENX, which sets a deadline only if the key has none. */
+	bool only_first_deadline;
 	const Slice *lower, *upper;
 	struct {
 		int64_t step, least, most;
@@ -116,7 +117,7 @@ take_step(Slice option, Slice value, Increment *c)
 	return isinf(c->real.step) ? resp_mistake("BYFLOAT increment cannot be Infinity") : ST_OK;
 }
 
-/* An option and its value. */
+/* Parses the option of INCREX in arg[0], with its value in arg[1]. */
 static Status
 take_pair(const Slice *arg, Increment *c)
 {
@@ -176,7 +177,7 @@ parse_increment(const RespClient *k, const RespRequest *r, Increment *c)
 	return c->only_first_deadline ? resp_mistake("ENX flag requires an expiration") : ST_OK;
 }
 
-/* `old` is all zero for a new key. */
+/* Stores the result of INCREX, and sets its deadline. `old` is all zero for a new key. */
 static Status
 store_sum(RespClient *k, Slice key, const Increment *c, const Entry *old, Slice sum)
 {
@@ -190,7 +191,10 @@ store_sum(RespClient *k, Slice key, const Increment *c, const Entry *old, Slice 
 	return expires || persists ? txn_touch(k->txn, key, expires ? resp_expire_ms(c->at_ms) : 0) : ST_OK;
 }
 
-/* These two answer, and put the new value into `text`. *len stays 0 if the bounds refuse the step. */
+/*
+ * add_whole() and add_real() append the answer of INCREX, and put the new value into `text`. *len stays 0 if the bounds
+ * refuse the step.
+ */
 static Status
 add_whole(RespClient *k, const Increment *c, Slice value, char text[RESP_FLOAT_TEXT], size_t *len)
 {

@@ -10,7 +10,7 @@
 #include "resp_commands.h"
 #include "syntax/resp_word.h"
 
-/* No two keys share a value. */
+/* Carries out OBJECT IDLETIME and REFCOUNT. The latter is always 1, because no two keys share a value. */
 static Status
 cmd_object_number(RespClient *k, const RespRequest *r)
 {

@@ -18,9 +18,11 @@
 #include "syntax/resp_word.h"
 
 #define PAUSE_MS_MAX (INT64_MAX / (int64_t) MS_NS)
-#define TRIED_AT 3 /* KVD TRY word command ... */
+/* The index of the blocking command's name in "KVD TRY word command ...". */
+#define TRIED_AT 3
 
-static RespPause none; /* for programs that have no shared memory */
+/* Stands in for shared memory in programs that have none. */
+static RespPause none;
 RespPause *resp_pause = &none;
 
 size_t
@@ -47,7 +49,7 @@ lasts(_Atomic uint64_t *until_ns)
 	return false;
 }
 
-/* KVD TRY is a blocking command that a follower forwards. */
+/* Returns true if CLIENT PAUSE WRITE applies to the command. KVD TRY is a blocking command that a follower forwards. */
 static bool
 writes(const RespCommand *c)
 {
@@ -68,7 +70,7 @@ resp_pause_holds(const RespCommand *c)
 
 static bool queue_is_held;
 
-/* QueuedVisit */
+/* A QueuedVisit that sets queue_is_held if the queued command has to wait. */
 static void
 look_at_queued(RespClient *k, const RespRequest *r, int database)
 {
@@ -82,7 +84,7 @@ has_to_wait(RespClient *k, const RespRequest *r)
 	bool tries = r->n > TRIED_AT && resp_command_is(r->command, "kvd|try");
 	const RespCommand *tried = tries ? resp_find(r->arg[TRIED_AT]) : NULL;
 
-	/* Its pool backend has let it pass. It may belong to the EXEC that has begun the pause. */
+	/* The pool backend has already let the request pass. It may belong to the EXEC that has begun the pause. */
 	if (client_is_borrowed(&k->client) && !writes(r->command) && !resp_queueing(k))
 		return false;
 	if (tried != NULL) /* a follower forwards XREAD in this way, too */
@@ -93,7 +95,10 @@ has_to_wait(RespClient *k, const RespRequest *r)
 	return queue_is_held || resp_pause_holds(r->command);
 }
 
-/* A worker drops the job that it is just getting if any of its connections closes (rule P9). */
+/*
+ * Returns true if a blocking pop has to wait because the node is about to stop. A worker drops the job that it is just
+ * getting if any of its connections closes (rule P9).
+ */
 static bool
 waits_for_stop(const RespClient *k, const RespCommand *c)
 {
@@ -103,7 +108,7 @@ waits_for_stop(const RespClient *k, const RespCommand *c)
 		   !resp_is_forwarded(k) && clock_mono_ms() >= from_ms;
 }
 
-/* A CALL is a request of another protocol. */
+/* A CALL does not wait here, because it is a request of another protocol. */
 Status
 resp_pause_wait(RespClient *k, const RespRequest *r)
 {
@@ -115,7 +120,7 @@ resp_pause_wait(RespClient *k, const RespRequest *r)
 					   (Park){ .on = PARK_CHANGE, .until_ns = clock_mono_ns() + RESP_PAUSE_LOOK_NS });
 }
 
-/* A later pause never shortens an earlier one. */
+/* Moves the end of a pause to end_ns, unless it is later already. A new pause never shortens an earlier one. */
 static void
 prolong(_Atomic uint64_t *until_ns, uint64_t end_ns)
 {

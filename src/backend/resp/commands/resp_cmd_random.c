@@ -3,8 +3,8 @@
  *
  * Keys are stored in order, without an index by number, so a uniform choice has to scan them. That is too slow for a
  * large database. But the store can estimate how many entries lie before a given key. So a random rank is drawn, and a
- * key prefix with about that rank (a *place*) is built byte by byte, by binary search over those estimates. One of the
- * keys just after it is returned.
+ * key prefix with about that rank is built byte by byte, by binary search over those estimates. One of the keys just
+ * after it is returned.
  */
 #include "cluster/resp_part.h"
 #include "common/prng.h"
@@ -12,11 +12,13 @@
 #include "resp_answer.h"
 #include "resp_commands.h"
 
-/* So many keys are counted and chosen from exactly. */
+/* In a database of up to this many keys, the key is chosen uniformly. */
 #define FEW 4096
-/* Of a place that is known to about so many entries one of the next keys is taken. */
+/*
+ * The search for a prefix ends once its rank is known to about this many entries. One of the next NEAR keys is taken.
+ */
 #define NEAR 64
-/* Bytes of a place behind what all keys begin with. */
+/* The most bytes that the search adds to the prefix which all keys have in common. */
 #define PLACE_BYTES 16
 
 static KeyRange
@@ -45,10 +47,11 @@ random_below(uint64_t n, uint64_t *out)
 
 typedef struct Pick {
 	uint64_t skip;
-	Buf key; /* the last one that was met */
+	/* The sort key of the last key that was visited. */
+	Buf key;
 } Pick;
 
-/* ScanVisit */
+/* A ScanVisit that skips Pick.skip keys, and stops at the next one. */
 static Status
 pick(Client *c, void *arg, const Entry *e, bool *stop)
 {
@@ -60,7 +63,10 @@ pick(Client *c, void *arg, const Entry *e, bool *stop)
 	return buf_set(&p->key, op_sort_key(e->key));
 }
 
-/* Its place. Empty if there is none; the last one if there are not so many. */
+/*
+ * Sets *key to the sort key of the key after the first `skip` in the range, or of the last one if there are fewer. It
+ * is empty if there is no key.
+ */
 static Status
 key_at(RespClient *k, const KeyRange *all, bool reverse, uint64_t skip, Buf *key)
 {
@@ -74,7 +80,7 @@ key_at(RespClient *k, const KeyRange *all, bool reverse, uint64_t skip, Buf *key
 	buf_clear(&p.key);
 	while ((st = op_scan(c, &range, reverse, true, pick, &p, &end)) == ST_OK && end == SCAN_PAUSED &&
 		   p.key.len == 0) {
-		/* one read met nothing but deleted keys: go on in another one */
+		/* This read has met only deleted keys, so the scan continues in a new one. */
 		st = buf_set(&at, slice_buf(&c->key));
 		if (st != ST_OK)
 			break;
@@ -92,7 +98,7 @@ key_at(RespClient *k, const KeyRange *all, bool reverse, uint64_t skip, Buf *key
 	return st;
 }
 
-/* ---- a place among many --------------------------------------------------- */
+/* ---- a random position among many keys ------------------------------------ */
 
 static Status
 entries_before(RespClient *k, const Buf *place, uint64_t *n)
@@ -102,13 +108,17 @@ entries_before(RespClient *k, const Buf *place, uint64_t *n)
 	uint32_t cuts;
 
 	range.end = slice_buf(place);
-	range.unbounded = place->len == 0; /* all */
+	/* An empty prefix stands for the whole database. */
+	range.unbounded = place->len == 0;
 	KV_TRY(op_estimate(&k->client, &range, &sum, &cuts));
 	*n = sum.entries;
 	return ST_OK;
 }
 
-/* Append the largest byte with which at most `rank` entries lie before the place. *before: how many. */
+/*
+ * Appends to the prefix `place` the largest byte with which at most `rank` entries lie before it. *before is their
+ * number.
+ */
 static Status
 next_byte(RespClient *k, uint64_t rank, Buf *place, uint64_t *before)
 {
@@ -132,7 +142,7 @@ next_byte(RespClient *k, uint64_t rank, Buf *place, uint64_t *before)
 	return ST_OK;
 }
 
-/* What all keys begin with. */
+/* Sets `place` to the prefix that all sort keys of the database have in common. */
 static Status
 common_beginning(RespClient *k, Buf *place)
 {
@@ -163,7 +173,7 @@ random_place(RespClient *k, Buf *place)
 	return ST_OK;
 }
 
-/* *counted: the keys, or FEW if there may be more. */
+/* Chooses a random key, whose sort key goes into *key. *counted is the number of keys, or FEW if there may be more. */
 static Status
 choose(RespClient *k, Buf *place, Buf *key, uint64_t *counted)
 {

@@ -24,7 +24,7 @@ resp_too_long(RespClient *k)
 	return resp_error(k, "ERR " RESP_TOO_LONG);
 }
 
-/* Put `part` at a place of the value, with zeros in between, and answer the new length. */
+/* Writes `part` at the offset `at` of the string, padding it with zeros, and answers with the new length. */
 static Status
 change(RespClient *k, Cause cause, OpenString *s, size_t at, Slice part)
 {
@@ -95,7 +95,10 @@ typedef struct LcsOptions {
 	int64_t min_len;
 } LcsOptions;
 
-/* False: an error was answered. */
+/*
+ * Parses the options of LCS. Otherwise answers with an error, puts the result of that into *answered, and returns
+ * false.
+ */
 static bool
 lcs_options(RespClient *k, const RespRequest *r, LcsOptions *o, Status *answered)
 {
@@ -154,7 +157,7 @@ answer_parts(RespClient *k, const LcsOptions *o, const LcsPart *part, size_t n, 
 	return resp_int(k, len);
 }
 
-/* The subsequence itself, of the string that is b. */
+/* Answers with the common subsequence itself, whose bytes are taken from the string b. */
 static Status
 answer_common(RespClient *k, Slice b, const LcsPart *part, size_t n)
 {
@@ -204,7 +207,8 @@ cmd_lcs(RespClient *k, const RespRequest *r)
 
 	st = resp_get(k, r->arg[1], &e);
 	if (st == ST_OK)
-		st = buf_append_slice(&a, e.value); /* the next look-up may take its place */
+		/* The value is copied, because the next lookup may invalidate it. */
+		st = buf_append_slice(&a, e.value);
 	e = (Entry){ 0 };
 	if (st == ST_OK || st == ST_NOT_FOUND)
 		st = resp_get(k, r->arg[2], &e);

@@ -23,7 +23,7 @@ enum { CURSOR = 2, ACTION, SCOPE, MOMENT, START, END, SHARD, WORDS };
 static const char *const actions[] = { "plan", "write", "keep", "release", "before" };
 static const char *const kinds[REVERT_KINDS] = { "missing", "changed", "added", "expired", "leased" };
 
-/* n: it is none of the first n words. */
+/* Returns the index of `word` among the first n words, or n if it is none of them. */
 static int
 number_of(Slice word, const char *const *words, int n)
 {
@@ -63,7 +63,7 @@ parse(const RespRequest *r, Revert *q)
 	return ST_OK;
 }
 
-/* Revert.visit: its kind, its length, the key. */
+/* Appends a key to the Buf `keys` as its kind, its length and its bytes (Revert.visit). */
 static Status
 note_key(void *keys, RevertKind kind, Slice key)
 {
@@ -90,7 +90,7 @@ put_keys(RespClient *k, const Revert *q, const Buf *keys)
 	return ST_OK;
 }
 
-/* The moment is repeated in a form that stays the same, unlike "5min ago". */
+/* Answers KVD REVERT. The point in time is repeated in an absolute form, which stays the same, unlike "5min ago". */
 static Status
 answer(RespClient *k, const Revert *q, const Buf *keys)
 {

@@ -24,13 +24,16 @@
 #include "syntax/resp_word.h"
 #include "storage/range.h"
 
-/* A page of SCAN looks at so many keys at least: clients ask for ten, most of which may not match. */
+/*
+ * A page of SCAN that is not full examines at least this many keys, because clients ask for ten, and most may not
+ * match.
+ */
 #define PAGE_LOOKS 1000
 #define DIVIDED "several shards have keys of this range: name a prefix that one shard has, or "
 
 /*
- * Clients of Redis Cluster ask each shard for its keys. The command of a plain client spans the shards, but cannot do
- * so in MULTI or in a script.
+ * Returns true if the command covers only this shard's keys. Clients of Redis Cluster ask each shard for its own. The
+ * command of a plain client spans the shards, but cannot do so in MULTI or in a script.
  */
 static bool
 wants_own_keys(const RespClient *k)
@@ -39,7 +42,10 @@ wants_own_keys(const RespClient *k)
 						  (!resp_is_for_plain(k) || (!resp_multi_executes(k) && !k->in_script)));
 }
 
-/* A request follows a whole database. It is also routed again if it was sent here just before that was divided. */
+/*
+ * Turns WRONG_SHARD or CROSS_SHARD into an error that says what to do, unless the request can be routed again. It can
+ * if its database is whole, or was divided just after the request was sent here.
+ */
 static Status
 whole_or_refused(const RespClient *k, Slice prefix, Status st)
 {
@@ -69,18 +75,28 @@ resp_check_all_here(RespClient *k)
 typedef struct Walk {
 	RespClient *k;
 	Slice pattern;
-	bool all;   /* the pattern matches whatever is in the range */
-	bool typed; /* only keys of `type` match */
+	/* True if the pattern matches every key in the range. */
+	bool all;
+	/* True if only keys of `type` match. */
+	bool typed;
 	CollectionType type;
 	KeyRange range;
-	Buf start, end, from; /* of the range */
-	int64_t limit;        /* so many keys are wanted */
+	/* The memory for the bounds of `range`. */
+	Buf start, end, from;
+	/* The number of keys that a page should have, or 0 for all keys. */
+	int64_t limit;
 	int64_t found, looks;
 	RespMatchBudget budget;
-	size_t steps; /* of matches, since the last check */
-	Buf last;     /* the beginning of the key before, as far as a cursor can hold it; with a limit */
-	Buf next;     /* where the next page begins; empty: there is none */
-	Buf border;   /* a part of SCAN ends at this place, where its shard's range ends; empty: nowhere */
+	/* The steps that matching has taken since the last work_check(). */
+	size_t steps;
+	/* For a page: the beginning of the previous key, as much as a cursor can store. */
+	Buf last;
+	/* Where the next page begins. It is empty if there is none. */
+	Buf next;
+	/*
+	 * For a subrequest of SCAN: the sort key at which this shard's range ends. It is empty if there is no such bound.
+	 */
+	Buf border;
 } Walk;
 
 static Slice
@@ -104,7 +120,10 @@ walk_free(Walk *w)
 	buf_free(&w->border);
 }
 
-/* RespMatchBudget.spent(). The read cannot be renewed in the middle of a walk. */
+/*
+ * Checks the limits on work while patterns are matched (RespMatchBudget.spent()). The read cannot be renewed in the
+ * middle of a scan.
+ */
 static Status
 count_steps(void *arg, size_t steps)
 {
@@ -117,7 +136,10 @@ count_steps(void *arg, size_t steps)
 	return work_check(&w->k->client);
 }
 
-/* The range is all that may match, wherever the walk begins: permissions are checked for it. Free it in any case. */
+/*
+ * Sets the range to all keys that may match, wherever the scan begins, because permissions are checked for that range.
+ * The caller frees w, even after a failure.
+ */
 static Status
 walk_begin(Walk *w)
 {
@@ -158,8 +180,8 @@ cut(Slice key)
 }
 
 /*
- * May the page end before this key? A cursor holds only the beginning of a long one. The next page goes on there, so it
- * would begin again with the keys of this page that begin so, too, perhaps for ever.
+ * Returns true if the page may end before this key. A cursor stores only the beginning of a long key. If a key of this
+ * page began in the same way, the next page would repeat it, perhaps for ever.
  */
 static bool
 may_end_before(const Walk *w, Slice key)
@@ -201,7 +223,7 @@ visit(Client *c, void *arg, const Entry *e, bool *stop)
 	return resp_bulk(w->k, key);
 }
 
-/* All of it, or a page. */
+/* Appends all matching keys, or one page of them if w->limit is set. */
 static Status
 walk(Walk *w)
 {
@@ -213,7 +235,7 @@ walk(Walk *w)
 								op_scan(c, &w->range, false, true, visit, w, &end)));
 		if (end != SCAN_PAUSED || is_beyond_border(w, slice_buf(&c->key)))
 			return ST_OK;
-		/* The read has lasted long enough: go on in another one, behind the last key. */
+		/* The read has lasted long enough, so the scan continues in a new one, after the last key. */
 		KV_TRY(buf_set(&w->from, slice_buf(&c->key)));
 		w->range.from = slice_buf(&w->from);
 		w->range.after_from = true;
@@ -275,7 +297,7 @@ answer_page(RespClient *k, const Walk *w, size_t at)
 	return ST_OK;
 }
 
-/* Where another shard has to continue the page (cluster/resp_span_scan.c). */
+/* Appends the sort key at which another shard has to continue the page, or null (cluster/resp_span_scan.c). */
 static Status
 answer_next_place(RespClient *k, const Walk *w, bool is_here)
 {
@@ -283,11 +305,14 @@ answer_next_place(RespClient *k, const Walk *w, bool is_here)
 		return resp_bulk(k, slice_buf(&w->from));
 	if (w->next.len > 0 || w->border.len == 0)
 		return resp_null(k);
-	/* The client may read all keys that can match, so a hidden border lies beyond them. */
+	/* The client may read all keys that can match, so an end of the range that is hidden from it lies beyond them. */
 	return seen_bound_is_hidden(slice_buf(&w->border)) ? resp_null(k) : resp_bulk(k, slice_buf(&w->border));
 }
 
-/* An unknown cursor, such as another user's, begins anew: a key may come twice, but must not be missed. */
+/*
+ * Answers one page of SCAN. An unknown cursor, such as another user's, begins the scan again, because a key may come
+ * twice, but must not be missed.
+ */
 static Status
 scan(RespClient *k, const RespRequest *r, uint64_t cursor, const RespScanOptions *o)
 {

@@ -26,8 +26,10 @@
 #include "resp_time.h"
 #include "syntax/resp_word.h"
 
-#define SAVE_MS 600000    /* a checkpoint writes out at most all memtables */
-#define ENTRY_OVERHEAD 32 /* MEMORY USAGE: version, deadline, lengths and links in memory */
+/* How long SAVE waits for its checkpoint, which writes out at most all memtables. */
+#define SAVE_MS 600000
+/* The bytes that MEMORY USAGE adds for a key's version, deadline, lengths and links in memory. */
+#define ENTRY_OVERHEAD 32
 
 static Status
 cmd_time(RespClient *k, const RespRequest *r)
@@ -72,7 +74,8 @@ cmd_bgsave(RespClient *k, const RespRequest *r)
 		return resp_launcher_save(k, "BGSAVE");
 	if (launcher_has_left_dump())
 		return resp_error(k, "ERR " LAUNCHER_DUMPS_ENDED);
-	st = op_checkpoint(false, 1, &at); /* it goes on by itself */
+	/* The checkpoint continues after this short wait has ended. */
+	st = op_checkpoint(false, 1, &at);
 	return st == ST_OK || st == ST_TIMEOUT ? resp_simple(k, "Background saving started") : resp_refuse(k, st);
 }
 
@@ -146,7 +149,8 @@ ask_launcher_to_stop(RespClient *k, const char *dump)
 	KV_TRY(launcher_send(words, sizeof words / sizeof *words, k->called ? STDIN_FILENO : c->conn.fd));
 	if (k->called)
 		return ST_OK;
-	c->input_ended = true; /* else the backend might shut the socket down, which ends the copy, too */
+	/* Otherwise the backend might shut the socket down, which would also end the launcher's copy. */
+	c->input_ended = true;
 	tls_omit_goodbye(&c->conn);
 	return ST_OK;
 }
@@ -182,7 +186,7 @@ cmd_shutdown(RespClient *k, const RespRequest *r)
 
 /* ---- what Redis has and kvd has no need of --------------------------------- */
 
-/* For tools that clean up: there is nothing. */
+/* Tools send such commands to clean up, and kvd has nothing to clean. */
 Status
 resp_cmd_nothing_to_do(RespClient *k, const RespRequest *r)
 {

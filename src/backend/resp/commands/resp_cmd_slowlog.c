@@ -35,7 +35,10 @@ put_key(RespClient *k, const RequestSummary *n)
 	return resp_bulk(k, slice_of(text, SLOW_KEY_BYTES + (size_t) more));
 }
 
-/* Where Redis has the arguments: the command, its script, its first key, and how many are left out. */
+/*
+ * Appends what stands where Redis has the arguments: the command, its script, its first key, and how many arguments are
+ * left out.
+ */
 static Status
 put_words(RespClient *k, const RequestSummary *n)
 {
@@ -75,7 +78,7 @@ put_bytes(RespClient *k, const char *name, Slice bytes)
 	return bytes.len > 0 ? resp_bulk(k, bytes) : resp_null(k);
 }
 
-/* The names are those of GET /v1/slow. */
+/* Appends an entry of SLOWLOG DETAILS, whose fields have the names of GET /v1/slow. */
 static Status
 put_details(RespClient *k, const SlowEntry *e)
 {
@@ -164,7 +167,9 @@ cmd_slowlog_reset(RespClient *k, const RespRequest *r)
 
 /* ---- LATENCY */
 
-/* Is it among the arguments after the subcommand, or are there none? */
+/*
+ * Returns true if the name, or its parent command, is among the arguments after the subcommand, or if there are none.
+ */
 static bool
 is_asked_for(const RespRequest *r, const char *name)
 {

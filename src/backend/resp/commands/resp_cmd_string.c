@@ -33,7 +33,7 @@ cmd_strlen(RespClient *k, const RespRequest *r)
 	return resp_int(k, st == ST_OK ? (int64_t) e.value.len : 0);
 }
 
-/* One after the other where they can't be looked up together. */
+/* Appends the values for MGET in a transaction, where the keys have to be looked up one by one. */
 static Status
 values_in_txn(RespClient *k, const RespRequest *r)
 {
@@ -87,7 +87,7 @@ cmd_mget(RespClient *k, const RespRequest *r)
 
 /* ---- SET ------------------------------------------------------------------ */
 
-/* The deadline that a value gets. BAD_REQUEST */
+/* Applies the expiry options of SET to `op`. Returns BAD_REQUEST if the time is invalid. */
 static Status
 set_deadline(const RespClient *k, const RespRequest *r, const RespSetOptions *o, Op *op)
 {
@@ -102,7 +102,10 @@ set_deadline(const RespClient *k, const RespRequest *r, const RespSetOptions *o,
 	return ST_OK;
 }
 
-/* RESP_ATOMIC: the old value is the answer, whether the new one is set or not. */
+/*
+ * Carries out SET with GET, or GETSET, in a transaction. The answer is the old value, whether or not the new one is
+ * set.
+ */
 static Status
 put_and_get(RespClient *k, Op *op, int flags)
 {
@@ -122,7 +125,7 @@ put_and_get(RespClient *k, Op *op, int flags)
 	return txn_do(k->txn, op, &outcome);
 }
 
-/* RESP_ATOMIC. An absent key differs from every value. */
+/* Carries out SET with IFEQ or a similar condition, in a transaction. An absent key differs from every value. */
 static Status
 put_if(RespClient *k, Op *op, const RespSetOptions *o)
 {
@@ -166,7 +169,7 @@ cmd_getset(RespClient *k, const RespRequest *r)
 	return put_and_get(k, &(Op){ .kind = OP_PUT, .key = r->arg[1], .value = r->arg[2] }, 0);
 }
 
-/* One value; the condition and how it is answered belong together. */
+/* Writes one value. `says` has to suit the operation's condition. */
 static Status
 put(RespClient *k, Op *op, RespSays says)
 {
@@ -204,7 +207,7 @@ cmd_setnx(RespClient *k, const RespRequest *r)
 	return put(k, &op, RESP_ONE_OR_ZERO);
 }
 
-/* SETEX, PSETEX: the time comes before the value. */
+/* Carries out SETEX and PSETEX, in which the time comes before the value. */
 static Status
 put_until(RespClient *k, const RespRequest *r, bool seconds)
 {
@@ -256,7 +259,7 @@ cmd_msetnx(RespClient *k, const RespRequest *r)
 	return put_pairs(k, r, COND_ABSENT, RESP_ONE_OR_ZERO);
 }
 
-/* RespKeyPositions.find */
+/* Returns the keys of MSETEX, whose pairs of key and value follow their count (RespKeyPositions.find). */
 static RespKeys
 counted_pairs(const RespRequest *r)
 {
@@ -267,7 +270,7 @@ counted_pairs(const RespRequest *r)
 	return (RespKeys){ r->arg + 2, 2 * (size_t) n, 2 };
 }
 
-/* `op` gets the deadline. */
+/* Checks the arguments of MSETEX, parses its options into *o, and sets the deadline of `op`. */
 static Status
 check_msetex(RespClient *k, const RespRequest *r, RespKeys pairs, RespSetOptions *o, Op *op)
 {
@@ -336,7 +339,7 @@ cmd_getdel(RespClient *k, const RespRequest *r)
 	return txn_delete(k->txn, resp_internal(k, r->arg[1]));
 }
 
-/* Of an absent key nobody looks at the time. */
+/* Carries out GETEX. The time argument is not checked if the key is absent. */
 static Status
 cmd_getex(RespClient *k, const RespRequest *r)
 {

@@ -4,7 +4,7 @@
  * The database is the first byte of each stored key, its *keyspace*, so there is no pointer to exchange. The command
  * lists the keys of both databases, and writes each again. The keys of kvd's own locks stay where they are, or a lock
  * could get a second holder (backend/flush.h). The scanned ranges are checked as in any transaction (backend/txn.h), so
- * a key that somebody adds meanwhile makes the command run again.
+ * a key that another client adds meanwhile makes the command run again.
  */
 #include "backend/collection.h"
 #include "backend/deletion.h"
@@ -16,15 +16,19 @@
 #include "resp_commands.h"
 #include "resp_multi.h"
 
-/* Keys of a database in their order: of each its length (uint32_t), a byte for its keyspace, the key. */
+/*
+ * The keys of a database in their order. Each is stored as its length (uint32_t), a byte for its keyspace, and the key.
+ */
 typedef struct Names {
 	Buf bytes;
-	size_t at; /* of the next one */
+	/* The offset in `bytes` of the next key to take. */
+	size_t at;
 	uint32_t n;
-	Buf last; /* the walk has paused after this key */
+	/* The key after which the scan has paused. */
+	Buf last;
 } Names;
 
-/* ScanVisit */
+/* A ScanVisit that adds a key to Names, unless it is the key of a lock. */
 static Status
 add_name(Client *c, void *arg, const Entry *e, bool *stop)
 {
@@ -59,7 +63,7 @@ collect(RespClient *k, int database, Names *names)
 	}
 }
 
-/* The next key without its keyspace, a byte of which is before it; empty at the end. */
+/* Returns the next key without the byte of its keyspace, which stands before it. The result is empty at the end. */
 static Slice
 next_name(const Names *names)
 {
@@ -77,7 +81,7 @@ skip_name(Names *names, Slice name)
 	names->at += sizeof(uint32_t) + 1 + name.len;
 }
 
-/* What the key has in one database, if anything, becomes what it has in the other. */
+/* Makes the key in `database` a copy of the entry e if `there` is set, and otherwise deletes it. */
 static Status
 put_or_delete(RespClient *k, Slice key, int database, bool there, const Entry *e)
 {
@@ -97,12 +101,14 @@ exchange(RespClient *k, Slice key, int a, int b)
 	bool a_is_lock = st == ST_OK && flush_spares(&in_a);
 
 	if (st == ST_OK)
-		st = buf_set(&value, in_a.value); /* lives on over the next look-up */
+		/* The value is copied, because it has to outlast the next lookup. */
+		st = buf_set(&value, in_a.value);
 	in_a.value = slice_buf(&value);
 	if (st == ST_OK || st == ST_NOT_FOUND)
 		st = txn_get_any(k->txn, resp_internal_in(key, b), &in_b);
 	found_b = st;
-	if (st == ST_OK && (a_is_lock || flush_spares(&in_b))) { /* its namesake stays, too */
+	/* A lock's key stays where it is, and so does the key of the same name in the other database. */
+	if (st == ST_OK && (a_is_lock || flush_spares(&in_b))) {
 		buf_free(&value);
 		return ST_OK;
 	}

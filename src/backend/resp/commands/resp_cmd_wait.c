@@ -27,24 +27,31 @@
 #include "storage/wal_defer.h"
 
 #define WAITAOF_WORDS 4
-/* A waiting client looks so often for what wakes nobody: CLIENT UNBLOCK, or a member that was removed. */
+/*
+ * The interval at which a waiting client checks for events that do not wake it: CLIENT UNBLOCK, or a member that was
+ * removed.
+ */
 #define LOOK_NS (100 * MS_NS)
-/* The leader's own sync is looked at again after this part of the time so far. */
+/* The leader's own sync is checked again after a pause of about the time so far, divided by this. */
 #define SYNC_PAUSE_PART 8
-/* The first round leaves this time for the answers. Even a shorter timeout gives other nodes so long. */
+/*
+ * The first round ends this long before the timeout, to leave time for the answers. Other nodes get this long even with
+ * a shorter timeout.
+ */
 #define ANSWER_NS (250 * MS_NS)
-/* A client may close its side right after a request, and still read. Its wait continues for so long (rule P7). */
+/* A client may close its side right after a request, and still read. So its wait continues for this long (rule P7). */
 #define HALF_CLOSED_NS (1000 * MS_NS)
 
 typedef struct Question {
 	RespClient *k;
 	const RespRequest *request;
-	bool is_refused; /* the output has the error */
+	/* True if the output already has an error as the answer. */
+	bool is_refused;
 } Question;
 
 /* ---- at the leader */
 
-/* What is applied is on a majority, so that many other nodes have it. */
+/* Returns how many other nodes certainly have an applied write, because that is on a majority. */
 static int
 certain_copies(const ReplView *v)
 {
@@ -55,7 +62,10 @@ certain_copies(const ReplView *v)
 	return voters / 2;
 }
 
-/* The leader may be holding the log back from a follower that no commit needs. The view may be 100 ms old. */
+/*
+ * Has the log up to `at` sent to all followers now. The leader may be holding it back from those that no commit needs.
+ * The view may be 100 ms old.
+ */
 static void
 hurry_replicas(const ReplView *v, Lsn at)
 {
@@ -70,7 +80,7 @@ end_of_patience(const CopiesWait *w)
 	return max_u64(w->timeout_ns, w->began_ns + ANSWER_NS);
 }
 
-/* The time that another node, or the log, has for its answer. */
+/* Returns the time that another node, or the log, still has for its answer. */
 static int
 patience_left_ms(const CopiesWait *w)
 {
@@ -79,7 +89,10 @@ patience_left_ms(const CopiesWait *w)
 	return end_ns > now_ns ? (int) ((end_ns - now_ns) / MS_NS) + 1 : 0;
 }
 
-/* All that the client has written is applied, or was answered early (rule Z4). */
+/*
+ * Sets the log position that the replicas have to reach. All of the client's writes are applied, except those that were
+ * answered before their sync, which are waited for here (rule Z4).
+ */
 static Status
 find_position(RespClient *k)
 {
@@ -97,7 +110,10 @@ find_position(RespClient *k)
 	return ST_OK;
 }
 
-/* copies: of so many other nodes; 0: only the leader's own sync is missing. */
+/*
+ * Parks or sleeps for a while, or until `copies` other nodes have the position. With 0, only the leader's own sync is
+ * missing.
+ */
 static Status
 pause_for(Client *c, const CopiesWait *w, int copies, uint64_t now_ns)
 {
@@ -129,7 +145,10 @@ is_unblocked(const CopiesWait *w)
 	return w->is_marked && resp_roster_blocked() != BLOCKED;
 }
 
-/* The time is over before the truth is known. A number that is too low promises nothing. */
+/*
+ * Lowers the result to `followers` and no local copy, because the time is over before the truth is known. A number that
+ * is too low promises nothing.
+ */
 static Status
 settle_for(CopiesWait *w, int followers)
 {
@@ -138,7 +157,7 @@ settle_for(CopiesWait *w, int followers)
 	return ST_OK;
 }
 
-/* RouteHere */
+/* Waits on this node, as the leader, until enough replicas have the client's writes (RouteHere). */
 static Status
 wait_here(void *question)
 {
@@ -177,7 +196,7 @@ wait_here(void *question)
 
 /* ---- at other nodes */
 
-/* RouteRequest.put(). The other node gets the time that is left. */
+/* Encodes the WAIT for another node, with the time that is left as its timeout (RouteRequest.put()). */
 static Status
 put_question(const void *question, Buf *out)
 {
@@ -207,7 +226,7 @@ keep_lowest(CopiesWait *w, Slice answer)
 	return ST_OK;
 }
 
-/* True: no other node is waited for any longer. */
+/* Returns true, and cancels the question under way, if the time for other nodes is over or the client was unblocked. */
 static bool
 stops_asking(RespClient *k)
 {
@@ -218,7 +237,10 @@ stops_asking(RespClient *k)
 	return true;
 }
 
-/* The writes that a leader has answered are on a majority, unless it answered early. */
+/*
+ * Lowers the result for a destination that has not answered in time. The writes that a leader has answered are on a
+ * majority, unless it answered them before their sync.
+ */
 static Status
 settle_without(RespClient *k, RouteDestination destination)
 {
@@ -228,7 +250,7 @@ settle_without(RespClient *k, RouteDestination destination)
 	return settle_for(&k->copies, destination == ROUTE_LEADER && k->early_term == 0 ? certain_copies(&v) : 0);
 }
 
-/* RouteThere */
+/* Has the node at `destination` wait, and keeps the lowest counts (RouteThere). */
 static Status
 wait_there(void *question, RouteDestination destination, bool *elected)
 {
@@ -329,7 +351,7 @@ answer(const Question *q, Status st)
 	return resp_int(q->k, q->k->copies.followers);
 }
 
-/* RespHandler */
+/* The RespHandler that waits for all shards and answers. It is called again after the client has parked. */
 static Status
 continue_wait(RespClient *k, const RespRequest *r)
 {

@@ -15,7 +15,7 @@
 #include "resp_field_watch.h"
 #include "resp_multi_state.h"
 
-/* KVD VERSIONS renews its read after so many keys. */
+/* KVD VERSIONS renews its read after this many keys. */
 #define VERSIONS_RENEW 256
 
 static RouteDestination
@@ -25,7 +25,10 @@ shard_of(const RespClient *k)
 									k->multi->anchor.database);
 }
 
-/* A peek leaves out what is in a value file, but the head of a hash has its earliest deadline. */
+/*
+ * Returns true if a peek has left out a collection's head, which is in a value file. WATCH needs the head of a hash for
+ * its earliest deadline.
+ */
 static bool
 lacks_head(Status found, const Entry *e)
 {
@@ -47,7 +50,7 @@ begin_watch(Client *c, Slice key, Status found, const Entry *e)
 	return found == ST_OK ? field_watch_begin(c, key, e) : ABSENT_AT | c->snapshot.at;
 }
 
-/* Which version has each new key now? */
+/* The TxnBody that notes the present version of each key that WATCH has just added. */
 static Status
 look_at_watched(Txn *t, void *arg)
 {
@@ -66,7 +69,7 @@ look_at_watched(Txn *t, void *arg)
 	return ST_OK;
 }
 
-/* RouteHere */
+/* Gets the versions of the newly watched keys on this node (RouteHere). */
 static Status
 watch_here(void *arg)
 {
@@ -84,7 +87,7 @@ put_versions_request(const struct RespMulti *m, Buf *out)
 	return ST_OK;
 }
 
-/* RouteThere */
+/* Asks the node at `destination` for the versions of the newly watched keys (RouteThere). */
 static Status
 watch_there(void *arg, RouteDestination destination, bool *elected)
 {
@@ -103,17 +106,19 @@ watch_there(void *arg, RouteDestination destination, bool *elected)
 	if (st != ST_OK || *elected)
 		return st;
 	if (answer.data[0] == '-')
-		return buf_append_slice(&k->client.out, answer); /* the leader's refusal is the client's */
+		/* The leader's refusal is passed to the client. */
+		return buf_append_slice(&k->client.out, answer);
 	if (!resp_take_number(&answer, &n) || n != (int64_t) (m->watches.n - m->settled))
 		return status_fail(ST_BUSY, "the leader does not report versions now");
-	if (m->settled == 0 && destination > ROUTE_LEADER) /* it may have followed its keys */
+	/* The request may have followed its keys to another shard. */
+	if (m->settled == 0 && destination > ROUTE_LEADER)
 		m->watched_shard = destination;
 	for (size_t i = m->settled; i < m->watches.n && resp_take_number(&answer, &n); i++)
 		((Watch *) key_table_at(&m->watches, i))->version = (uint64_t) n;
 	return ST_OK;
 }
 
-/* Is it an internal key of a database? */
+/* Returns true if the bytes are a valid internal key in one of the 16 databases. */
 static bool
 is_internal(Slice key)
 {
@@ -121,7 +126,7 @@ is_internal(Slice key)
 		   key.data[0] < KEYSPACE_USER + RESP_DATABASES;
 }
 
-/* KVD VERSIONS key ...: Watch.version of each. */
+/* Carries out KVD VERSIONS key ..., which answers with Watch.version for each internal key. */
 static Status
 cmd_kvd_versions(RespClient *k, const RespRequest *r)
 {
@@ -141,7 +146,7 @@ cmd_kvd_versions(RespClient *k, const RespRequest *r)
 			st = op_get_any(&k->client, r->arg[i], &e);
 		if (st != ST_OK && st != ST_NOT_FOUND) {
 			k->client.out.len = mark;
-			/* No node forwards it to another shard. */
+			/* No node forwards KVD VERSIONS to another shard. */
 			k->router.final |= st == ST_WRONG_SHARD && !k->client.linked;
 			return resp_refuse(k, st);
 		}
@@ -150,7 +155,7 @@ cmd_kvd_versions(RespClient *k, const RespRequest *r)
 	return ST_OK;
 }
 
-/* One more, unless it is watched already. Keys and requests share their bound. */
+/* Adds a watched key, unless it is watched already. Watched keys and queued requests share QUEUE_BYTES_MAX. */
 static Status
 add_watch(struct RespMulti *m, Slice key, uint64_t version)
 {
@@ -170,7 +175,7 @@ add_watch(struct RespMulti *m, Slice key, uint64_t version)
 	return ST_OK;
 }
 
-/* Nothing more is to be found out about the watched keys. failed: the next EXEC must not go through. */
+/* Marks all watched keys as having their versions. With `failed`, the next EXEC does nothing. */
 static void
 settle(struct RespMulti *m, bool failed)
 {
@@ -180,7 +185,7 @@ settle(struct RespMulti *m, bool failed)
 	m->changed |= failed;
 }
 
-/* KVD WATCHED key version ...: as if WATCH had found these versions. */
+/* Carries out KVD WATCHED key version ..., which acts as if WATCH had found these versions. */
 static Status
 cmd_kvd_watched(RespClient *k, const RespRequest *r)
 {
@@ -233,7 +238,8 @@ cmd_watch(RespClient *k, const RespRequest *r)
 		st = multi_at_leader(k, watch_here, watch_there, k);
 	if (client_is_interrupted(&k->client))
 		return st;
-	refused = k->client.out.len > mark; /* by the leader */
+	/* An answer in the output is the leader's refusal. */
+	refused = k->client.out.len > mark;
 	settle(k->multi, st != ST_OK || refused);
 	if (k->multi != NULL)
 		multi_show_state(k->multi);
@@ -251,7 +257,7 @@ cmd_unwatch(RespClient *k, const RespRequest *r)
 	return resp_ok(k);
 }
 
-/* Is every watched key as it was? */
+/* Sets m->changed if a watched key has changed since WATCH. */
 Status
 multi_compare_watched(Txn *t, struct RespMulti *m)
 {
@@ -263,7 +269,7 @@ multi_compare_watched(Txn *t, struct RespMulti *m)
 
 		if (st != ST_OK && st != ST_NOT_FOUND)
 			return st;
-		/* The client may have seen it while it was there. */
+		/* The key may have been created and deleted again, and the client may have seen it meanwhile. */
 		if (st == ST_NOT_FOUND && (w->version & ABSENT_AT) != 0) {
 			KV_TRY(txn_see_own_applied(t, w->key));
 			KV_TRY(kvstore_stayed_absent(&txn_client(t)->snapshot, w->key, w->version - ABSENT_AT, &same));

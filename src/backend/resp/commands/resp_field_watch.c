@@ -16,7 +16,7 @@
 #include "storage/part_keys.h"
 #include "types/fields.h"
 
-/* WATCH puts the removal of expired fields off for so long, but at most until they are so old. */
+/* WATCH puts off the removal of expired fields for SPARED_MS, but at most until they are OVERDUE_MS_MAX overdue. */
 #define SPARED_MS 1000
 #define OVERDUE_MS_MAX 5000
 #define GRACE_MS 200
@@ -24,7 +24,10 @@
 #define OVERDUE (UINT64_C(1) << 61)
 #define VERSION_BITS 40
 #define VERSION_MASK ((UINT64_C(1) << VERSION_BITS) - 1)
-/* Beyond these 35 minutes, EXEC may fail needlessly until the reaper has caught up. */
+/*
+ * The largest age of a deadline that fits into a watched version, about 35 minutes. Beyond it, EXEC may fail needlessly
+ * until the reaper has caught up.
+ */
 #define AGE_MS_MAX ((OVERDUE >> VERSION_BITS) - 1)
 
 uint64_t
@@ -47,7 +50,10 @@ field_watch_has_version(uint64_t watched, const Entry *e)
 	return (watched & OVERDUE) != 0 ? ((watched ^ e->version) & VERSION_MASK) == 0 : watched == e->version;
 }
 
-/* Any word may be the name of a field, also an argument of a script. */
+/*
+ * Sets *expired if a field has expired between `from` and `now` that makes EXEC fail. Any of the words may be the name
+ * of a field, even an argument of a script.
+ */
 static Status
 find_expired(Collection *hash, uint64_t from, uint64_t now, const Buf *words, bool *expired)
 {

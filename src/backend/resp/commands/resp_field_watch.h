@@ -12,11 +12,11 @@
 
 /* Returns what WATCH keeps of a key that exists: a number below 2^62, which is mostly its version. */
 uint64_t field_watch_begin(Client *c, Slice key, const Entry *e);
-/* Does the key still have that version? */
+/* Returns true if the entry still has the version in `watched`, a result of field_watch_begin(). */
 bool field_watch_has_version(uint64_t watched, const Entry *e);
 /*
- * Has a field expired since the WATCH, so that EXEC must fail? `words` are those of all queued requests.
- * REQUIRES field_watch_has_version().
+ * Sets *expired if a field of the watched hash has expired since the WATCH, so that EXEC must fail. `words` are the
+ * arguments of all queued requests. REQUIRES field_watch_has_version().
  */
 KV_CHECK Status field_watch_check(Txn *t, Slice key, uint64_t watched, const Entry *e, const Buf *words,
 								  bool *expired);

@@ -11,7 +11,9 @@
 #include "backend/work.h"
 #include "ipc/scaled_bound.h"
 
-/* An exact count ends after so many walks, or keys. It then waits for the reaper's count. */
+/*
+ * An exact count ends after COUNT_WALKS scans or COUNT_KEYS keys. It then waits COUNT_WAIT_MS for the reaper's count.
+ */
 #define COUNT_WALKS 33
 #define COUNT_KEYS scaled_bound(UINT64_C(32) * SCAN_KEYS_MAX)
 #define COUNT_WAIT_MS 2500
@@ -22,7 +24,7 @@ typedef struct Count {
 	KeyCount found;
 } Count;
 
-/* ScanVisit */
+/* A ScanVisit that counts a key and its TTL. */
 static Status
 count_key(Client *c, void *arg, const Entry *e, bool *stop)
 {
@@ -40,7 +42,7 @@ count_key(Client *c, void *arg, const Entry *e, bool *stop)
 	return ST_OK;
 }
 
-/* One walk; adds to *n. A local read does not advance log time, so it asks the clock. */
+/* Scans once, and adds the keys to *n. A local read does not advance log time, so it uses the clock for expiry. */
 static Status
 count_some(Client *c, const KeyRange *range, Count *n, ScanEnd *end)
 {
@@ -53,7 +55,10 @@ count_some(Client *c, const KeyRange *range, Count *n, ScanEnd *end)
 	return ST_OK;
 }
 
-/* A read that is behind the time runs again anyway. */
+/*
+ * Counts keys up to the bounds. It stops early if the read's log time is outdated, because such a read runs again
+ * anyway.
+ */
 static Status
 count_exactly(Client *c, KeyRange range, Count *n, ScanEnd *end)
 {

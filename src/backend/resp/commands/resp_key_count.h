@@ -11,8 +11,9 @@
 #include "resp_client.h"
 
 /*
- * Count exactly, in the read that is open. Beyond some millions of keys, the result is that of backend/key_count.h,
- * and another read may be open afterwards. Only with_ttls fills in the other numbers.
+ * Counts the keys of a database exactly, in the open read. Beyond some millions of keys, the result is the background
+ * count of backend/key_count.h, and another read may be open afterwards. The numbers about TTLs are filled in only with
+ * with_ttls.
  */
 KV_CHECK Status resp_count_keys(RespClient *k, int database, bool with_ttls, KeyCount *out);
 

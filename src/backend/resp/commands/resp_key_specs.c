@@ -27,7 +27,8 @@
 /* clang-format on */
 
 static const struct {
-	const char *names; /* separated by spaces */
+	/* The names of the commands, separated by spaces. */
+	const char *names;
 	KeySpec spec[KEY_SPECS_MAX];
 } rows[] = {
 	{ "exists hexists hlen hstrlen llen memory|usage object|encoding object|freq object|idletime "
@@ -131,7 +132,7 @@ resp_key_flags(const RespRequest *r, bool is_first)
 	KeySpec spec[KEY_SPECS_MAX];
 	size_t n = resp_key_specs(r->command, spec);
 
-	/* These have variable_flags. */
+	/* The flags of these commands depend on their arguments (variable_flags). */
 	if (resp_command_is(r->command, "set"))
 		return has_word(r, 3, "get") ? UPDATES : REPLACES;
 	if (resp_command_is(r->command, "bitfield"))

@@ -13,25 +13,35 @@
 
 typedef enum KeySearch {
 	KEYS_IN_RANGE,
-	KEYS_COUNTED, /* their number comes first */
-	KEYS_UNKNOWN  /* only COMMAND GETKEYS finds them */
+	/* An argument with the number of keys precedes them. */
+	KEYS_COUNTED,
+	/* Only COMMAND GETKEYS can find the keys. */
+	KEYS_UNKNOWN
 } KeySearch;
 
 typedef struct KeySpec {
-	const char *flags; /* Redis' words, separated by spaces */
+	/* Redis' flags for the keys, such as RO, separated by spaces. */
+	const char *flags;
 	KeySearch search;
-	int index;           /* of the first argument, or where the search for the keyword starts */
-	const char *keyword; /* the keys follow it; NULL: none */
-	int last;            /* of a range: from its first key on; if negative, from the end of the request */
+	/* The index of the first argument, or of that at which the search for the keyword starts. */
+	int index;
+	/* The word that the keys follow, or NULL. */
+	const char *keyword;
+	/* For a range: the last key, counted from its first key, or if negative from the end of the request. */
+	int last;
 	int step;
-	int limit; /* 2: the keys are only the first half of the range */
+	/* If this is 2, the keys are only the first half of the range. */
+	int limit;
 } KeySpec;
 
-/* names: separated by spaces. */
+/* Returns true if the command's name is one of `names`, which are separated by spaces. */
 bool resp_command_is_among(const RespCommand *c, const char *names);
-/* Returns how many specifications the command has. */
+/* Fills in the command's key specifications, as COMMAND INFO reports them, and returns their number. */
 size_t resp_key_specs(const RespCommand *c, KeySpec out[KEY_SPECS_MAX]);
-/* The flags of a request's first key, or of its others. REQUIRES that it has keys, and the right arity. */
+/*
+ * Returns Redis' flags for the request's first key, or for its other keys. REQUIRES that it has keys, and the right
+ * arity.
+ */
 const char *resp_key_flags(const RespRequest *r, bool is_first);
 
 #endif

@@ -12,10 +12,11 @@
 
 typedef struct Table {
 	Slice a, b;
-	uint32_t *above, *row; /* common lengths of a[0 .. i - 1), and of a[0 .. i), with each beginning of b */
+	/* The lengths of the longest common subsequences of a[0 .. i - 1), and of a[0 .. i), with each prefix of b. */
+	uint32_t *above, *row;
 	/*
-	 * Bit i * (b.len + 1) + j: the way back from a[0 .. i) and b[0 .. j), which end in different bytes, leaves out the
-	 * last byte of a, not that of b. NULL: only the length is wanted.
+	 * Bit i * (b.len + 1) + j is set if the traceback from a[0 .. i) and b[0 .. j), which end in different bytes, drops
+	 * the last byte of a, and not that of b. This is NULL if only the length is wanted.
 	 */
 	uint8_t *up;
 } Table;
@@ -38,7 +39,7 @@ fill_row(Table *t, size_t i)
 	}
 }
 
-/* From the ends of both strings to the beginning of one. */
+/* Traces the table back from the ends of both strings, and appends the common parts, the last one first. */
 static Status
 go_back(const Table *t, Buf *parts)
 {

@@ -9,7 +9,7 @@
 
 #include "common/bytes.h"
 
-/* Most pairs of bytes that are compared: (a.len + 1) * (b.len + 1). One bit is kept of each. */
+/* The limit on (a.len + 1) * (b.len + 1), the pairs of bytes that LCS compares. It keeps one bit for each pair. */
 #define RESP_LCS_PAIRS_MAX 134217728
 
 /* Equal bytes that follow each other in both: a[a .. a + len) and b[b .. b + len). */
@@ -18,8 +18,9 @@ typedef struct LcsPart {
 } LcsPart;
 
 /*
- * *len: how long it is. parts: LcsPart[] is appended, the last part first; NULL: not wanted. Of several subsequences
- * that long it is the one that Redis finds. OUT_OF_MEMORY; OUT_OF_RANGE: more than RESP_LCS_PAIRS_MAX.
+ * Finds the longest common subsequence of a and b, and sets *len to its length. Unless `parts` is NULL, its LcsParts
+ * are appended, the last one first. Among several of that length, it is the one that Redis finds. Returns OUT_OF_RANGE
+ * for more than RESP_LCS_PAIRS_MAX pairs, or OUT_OF_MEMORY.
  */
 KV_CHECK Status resp_lcs(Slice a, Slice b, uint32_t *len, Buf *parts);
 

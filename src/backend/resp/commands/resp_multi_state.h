@@ -11,46 +11,67 @@
 #include "common/key_table.h"
 #include "resp_multi.h"
 
-/* Requests that wait for EXEC, with their arguments: what one transaction can write, and a little. */
+/* The most bytes of the requests that wait for EXEC. This is more than one transaction can write. */
 #define QUEUE_BYTES_MAX (2 * (size_t) KV_RECORD_MAX)
 
 typedef struct Watch {
-	Slice key; /* comes first: common/key_table.h. Internal */
-	/* field_watch_begin(), or ABSENT_AT and the snapshot at which it was absent. Leaders of older releases say 0. */
+	/* The internal key. It must come first, as the key of common/key_table.h. */
+	Slice key;
+	/*
+	 * The result of field_watch_begin(), or for an absent key ABSENT_AT combined with the snapshot at which it was
+	 * absent. Leaders of older releases report 0 for an absent key.
+	 */
 	uint64_t version;
 } Watch;
 #define ABSENT_AT (UINT64_C(1) << 62)
 
 struct RespMulti {
-	Slice retry_id;       /* of KVD ONCE, in this attempt; empty: none */
-	bool open;            /* MULTI was said */
-	bool spoiled;         /* a request was refused: EXEC does nothing */
-	bool changed;         /* a watched key is not as it was */
-	bool executes;        /* EXEC has come */
-	bool is_atomic;       /* a request with keys has come that may not be split (resp_split.h) */
-	bool lacked_database; /* RespClient.lacks_database at MULTI */
+	/* The retry id of KVD ONCE in this attempt, which is empty if there is none. */
+	Slice retry_id;
+	/* True if the client has sent MULTI. */
+	bool open;
+	/* True if a queued request was refused, so that EXEC does nothing. */
+	bool spoiled;
+	/* True if a watched key has changed. */
+	bool changed;
+	/* True once EXEC has come. */
+	bool executes;
+	/* True if a queued request has keys and may not be split among shards (resp_split.h). */
+	bool is_atomic;
+	/* The value of RespClient.lacks_database at MULTI. */
+	bool lacked_database;
 	int first_database;
-	int database; /* that is selected after the requests that wait */
+	/* The database that is selected after the queued requests have run. */
+	int database;
 	KeyTable watches;
-	size_t settled; /* so many of them have their versions */
+	/* How many of the watched keys have their versions. */
+	size_t settled;
 	ARRAY_OF(Queued) queue;
-	ARRAY_OF(Slice) args; /* in `memory` */
-	Arena memory;         /* a byte stands before each argument */
+	/* The arguments of all queued requests, whose bytes are in `memory`. */
+	ARRAY_OF(Slice) args;
+	/* The bytes of the arguments, with room before each. */
+	Arena memory;
 	size_t bytes;
-	size_t watch_bytes; /* `bytes` at MULTI */
+	/* The value of `bytes` at MULTI. */
+	size_t watch_bytes;
 	RespAnchor anchor;
 	RouteDestination
-		watched_shard; /* that has told the versions, by route_destination_of_key(); 0: another node knows */
+		/*
+		 * The shard that has told the watched versions, as route_destination_of_key() names it, or 0 if only another
+		 * node knows.
+		 */
+		watched_shard;
 
-	/* The transaction is done, and the other commands run. One of them may park. */
+	/* True once the transaction is done, and the commands that are not part of it run. One of those may park. */
 	bool committed;
 	size_t next;
-	Buf results, answer; /* of the transaction's commands; of EXEC, up to `next` */
+	/* The answers of the transaction's commands, and the answer of EXEC up to the request with the index `next`. */
+	Buf results, answer;
 };
 
 /* ---- resp_cmd_multi.c */
 
-/* Have RespClient.multi. */
+/* Creates RespClient.multi, unless it exists. */
 KV_CHECK Status multi_make(RespClient *k);
 void multi_show_state(const struct RespMulti *m);
 KV_CHECK Status multi_at_leader(RespClient *k, RouteHere here, RouteThere there, void *arg);

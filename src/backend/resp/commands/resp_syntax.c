@@ -7,7 +7,7 @@
  */
 #include "resp_syntax.h"
 
-/* Up to the first `c` outside of brackets, or all. */
+/* Returns the offset of the first `c` outside of brackets, or s.len if there is none. */
 static size_t
 up_to(Slice s, uint8_t c)
 {
@@ -27,7 +27,7 @@ is_token(Slice word)
 	return word.len > 0 && word.data[0] >= 'A' && word.data[0] <= 'Z';
 }
 
-/* What a text without brackets around it is. */
+/* Determines the kind and the contents of a part, whose enclosing brackets have been removed. */
 static void
 classify(Slice text, SyntaxPart *out)
 {
@@ -54,7 +54,7 @@ classify(Slice text, SyntaxPart *out)
 	}
 }
 
-/* The length of what stands in front and again behind it as in "key value [key value ...]"; 0: nothing. */
+/* Returns the length of a beginning of s that is then repeated in brackets, as in "key value [key value ...]", or 0. */
 static size_t
 repeated_front(Slice s)
 {

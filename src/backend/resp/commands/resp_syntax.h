@@ -16,21 +16,29 @@
 #include "common/bytes.h"
 
 typedef enum SyntaxKind {
-	SYNTAX_VALUE, /* name */
-	SYNTAX_TOKEN, /* token alone */
+	/* A value, which has a name. */
+	SYNTAX_VALUE,
+	/* A fixed word without a value. */
+	SYNTAX_TOKEN,
 	SYNTAX_ONE_OF,
-	SYNTAX_BLOCK /* of parts that stand together */
+	/* Several parts that stand together. */
+	SYNTAX_BLOCK
 } SyntaxKind;
 
 typedef struct SyntaxPart {
 	SyntaxKind kind;
 	bool optional, repeated;
-	Slice name;  /* of a value; "" of others */
-	Slice token; /* the word in front of a value, or a token; "" none */
-	Slice text;  /* of ONE_OF and BLOCK: take it apart with syntax_next(), ONE_OF with `alternatives` */
+	/* The name of a value, and "" for other kinds. */
+	Slice name;
+	/* The fixed word before a value, or the token itself. It is "" if there is none. */
+	Slice token;
+	/*
+	 * The contents of a SYNTAX_ONE_OF or SYNTAX_BLOCK, for syntax_next(). A SYNTAX_ONE_OF needs `alternatives` there.
+	 */
+	Slice text;
 } SyntaxPart;
 
-/* Take the next part off the front of *rest. False: there is none. */
+/* Takes the next part of a command's syntax off the front of *rest. Returns false if there is none. */
 bool syntax_next(Slice *rest, bool alternatives, SyntaxPart *out);
 int syntax_count(Slice text, bool alternatives);
 

@@ -11,7 +11,7 @@
 #include "ipc/logclock.h"
 
 #define CACHE_LINE 64
-/* A clock that is further behind the last answer has been corrected, and counts again. */
+/* A clock that is at least this far behind the last answer has been corrected, and is followed again. */
 #define AHEAD_US_MAX UINT64_C(1000000)
 
 static _Atomic uint64_t *last_us;

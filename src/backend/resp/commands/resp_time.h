@@ -14,8 +14,8 @@ size_t resp_time_shmem_size(void);
 void resp_time_shmem_init(void *mem);
 
 /*
- * Microseconds since 1970. Each call on this node gives more than the one before, unless the clock is set back by more
- * than a second.
+ * Returns microseconds since 1970. Each call on this node returns more than the one before, unless the clock is set
+ * back by more than a second.
  */
 uint64_t resp_time_us(void);
 

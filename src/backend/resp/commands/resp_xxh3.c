@@ -21,7 +21,8 @@
 #define MIX_2 UINT64_C(0x9FB21C651E98DF25)
 
 #define LANES ((size_t) 8)
-#define STRIPE ((size_t) 64) /* bytes */
+/* The size of a stripe, in bytes. */
+#define STRIPE ((size_t) 64)
 #define STRIPES_IN_BLOCK 16
 
 static const uint8_t secret[] = {
@@ -45,7 +46,7 @@ rotated(uint64_t x, int n)
 	return x << n | x >> (64 - n);
 }
 
-/* The exclusive or of both halves of the product of 128 bits. */
+/* Returns the exclusive or of the two halves of the 128-bit product. */
 static uint64_t
 folded_product(uint64_t a, uint64_t b)
 {
