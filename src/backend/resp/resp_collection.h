@@ -23,7 +23,10 @@
 #include "backend/collection.h"
 #include "resp_client.h"
 
-/* Runs a command's function. Every command runs through this, also inside of EXEC or a script. */
+/*
+ * Runs a command's function, closes the collections that it has opened, and turns its failure into an error answer.
+ * Reads and all commands inside a transaction, EXEC or a script run through this.
+ */
 KV_CHECK Status resp_call(RespClient *k, const RespRequest *r, RespHandler run);
 /* Calls resp_call() with t as the client's transaction. This is for the body of a transaction. */
 KV_CHECK Status resp_call_in(Txn *t, const RespRequest *r, RespHandler run);
