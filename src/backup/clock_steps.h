@@ -1,5 +1,6 @@
 /*
- * clock_steps.h - does a time of day still name one state after the server's clocks were set (rule T5)?
+ * clock_steps.h - does a time of day still name one state after the server's clocks were set (rule T5: a clock step
+ * becomes an offset)?
  *
  * If the clocks were set back, one time of day occurs twice in the log, and a restore to it might give the wrong data.
  * So such a time is refused. The *clock offset* is the difference between the log's time, which never goes back, and

@@ -605,7 +605,10 @@ look_back(Copy *c)
 	return ST_OK;
 }
 
-/* The store is asked again, so a backup never rests on a file that was removed meanwhile, or never arrived. */
+/*
+ * Lists the stored files again, and checks that the backup's are all there. So a backup never relies on a file that was
+ * removed meanwhile, or never arrived.
+ */
 static Status
 confirm_files(const Copy *c)
 {

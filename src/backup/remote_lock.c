@@ -39,8 +39,7 @@ renew(const void *object)
 	char text[TEXT_MAX];
 
 	(void) rclone_try(WORDS("rcat", RCLONE_BRIEFLY, "--", object),
-					  /* A failure is ignored, because several renewals are tried before the lock lapses. */
-					  describe_holder(text));
+					  describe_holder(text)); /* the next renewal tries again */
 }
 
 /*

@@ -228,7 +228,8 @@ read_log(SnapshotWriter *w, Slice *content)
 		return ST_OK;
 	}
 	if (w->log == NULL) {
-		wal_sync_below(w->backup.end); /* rule L12 */
+		/* Rule L12: log whose sync was deferred has to be synced before a backup has it. */
+		wal_sync_below(w->backup.end);
 		KV_TRY(wal_reader_open(w->log_end.at, w->backup.end, &w->log));
 	}
 	st = wal_reader_next_raw(w->log, &record, &w->ready);

@@ -20,7 +20,10 @@
 
 /* A refusal names this many of the newest restorable periods, because a message has no room for more. */
 #define WINDOWS_TOLD 3
-/* The bases of a shard's versions (shard/ownership.h) are known only when its tables and log have been restored. */
+/*
+ * This advice is added to a refusal of --lsn for a shard. Its versions cannot be converted to log positions, because
+ * their bases (shard/ownership.h) are known only after the restore.
+ */
 #define NO_VERSION                                                                                           \
 	"--lsn takes a log position, and a shard that has received keys gives higher versions: use --time there"
 

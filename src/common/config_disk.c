@@ -18,7 +18,10 @@
  * about half of the volume for data.
  */
 #define WHOLE_VOLUME (2048 * MB)
-/* The defaults on an ordinary volume. `memory` may have raised the last two, which a small volume has no room for. */
+/*
+ * The defaults on a volume of ordinary size. The setting `memory` may have raised the last two, which a small volume
+ * has no room for.
+ */
 #define ORDINARY_SEGMENT (16 * MB)
 #define ORDINARY_KEEP (64 * MB)
 #define ORDINARY_KEEP_MAX (1024 * MB)
@@ -28,7 +31,7 @@
 #define ORDINARY_RESERVE (384 * MB)
 
 #define FLUSH_LEAST (2 * MB)
-/* The largest record has to fit twice, in the log and in a table. */
+/* The lowest default of disk_reserve. The largest record has to fit into it twice, in the log and in a table. */
 #define RESERVE_LEAST (36 * MB)
 
 static void

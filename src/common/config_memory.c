@@ -37,9 +37,9 @@
 /* The processes that serve no client use at least WORKERS_IDLE, and may grow by WORKERS_GROWTH at any time. */
 #define WORKERS_IDLE (4 * MB)
 #define WORKERS_GROWTH (12 * MB)
-/* All commands together get this much in any case. */
+/* All commands together may use at least this much private memory, however low the limit is. */
 #define COMMANDS_LEAST (16 * MB)
-/* Commands leave this fraction of the limit to the system's page cache. */
+/* Commands leave 1/32 of the memory limit to the system's page cache. */
 #define PAGE_CACHE_PART 32
 #define COMMAND_PART 8
 #define COMMAND_MIN                                                                                          \
@@ -51,7 +51,7 @@
 #define CACHE_MIN (8 * MB)
 /* The block cache shrinks below CACHE_MIN, down to this size, only if that keeps the node within `memory`. */
 #define CACHE_SQUEEZED MB
-/* A large `memory` gives these fractions to each memtable and to the list of tables. */
+/* If the setting `memory` is large, each memtable gets 1/32 of it, and metadata_size 1/16. */
 #define MEMTABLE_PART 32
 #define METADATA_PART 16
 /*

@@ -23,7 +23,7 @@
 /* A number whose decimal exponent is at most this far from 0 is printed without an exponent. */
 #define PLAIN_EXPONENT_MAX 3
 
-/* The number is digits times 10 to the power of scale. */
+/* A decimal number, whose value is `digits` times 10 to the power of `scale`. */
 typedef struct Decimal {
 	uint64_t digits;
 	int scale;

@@ -23,7 +23,7 @@ typedef struct Bucket {
 	uint32_t hash;
 } Bucket;
 
-/* Every entry begins with its key. */
+/* Returns the key of the entry with this index. Every entry begins with its key. */
 static Slice
 key_of(const KeyTable *t, uint32_t number)
 {

@@ -261,7 +261,7 @@ name_number(const char *word, const char *names)
 	return 0;
 }
 
-/* The parts of a date in words. Their order depends on the locale. */
+/* The kinds of words in a date as date(1) prints it. Their order depends on the locale. */
 enum { WORD_WEEKDAY, WORD_MONTH, WORD_DAY, WORD_YEAR, WORD_CLOCK, WORD_HALF, WORD_ZONE, WORD_KINDS };
 #define MONTHS "JanFebMarAprMayJunJulAugSepOctNovDec"
 

@@ -245,7 +245,7 @@ next_element(const PbField *f, PbValue *v)
 	return f->type < PB_BYTES ? pb_next_number(&v->list, &v->number) : pb_next(&v->list, &v->bytes);
 }
 
-/* REQUIRES that `v` holds the first element. */
+/* Appends a repeated field as a JSON array. REQUIRES that `v` holds its first element. */
 static Status
 print_list(const PbField *f, PbValue *v, int depth, Buf *out)
 {

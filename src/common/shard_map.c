@@ -19,7 +19,9 @@
 #define SHARD_HEADER 6
 #define RANGE_HEADER 12
 
-/* CRC-16/XMODEM: polynomial 0x1021, no reflection, begins with 0. Four bits at a time. */
+/*
+ * Returns the CRC-16/XMODEM of `s`: polynomial 0x1021, no reflection, initial value 0. It handles four bits at a time.
+ */
 static uint16_t
 crc16(Slice s)
 {

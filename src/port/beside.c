@@ -1,9 +1,9 @@
 /*
  * beside.c - one piece of work in a process of its own.
  *
- * A backup or a restore runs some of its steps *beside* its main work, in a forked child (port/beside.h). If such a
- * step fails, the parent has to report why, but an exit code cannot carry a message. So the child leaves its Status
- * and the error's text in a page of shared memory.
+ * A backup or a restore runs some of its steps in parallel with its main work, in a forked child (port/beside.h). If
+ * such a step fails, the parent has to report why, but an exit code cannot carry a message. So the child leaves its
+ * Status and the error's text in a page of shared memory.
  *
  * For tools and offline commands.
  */

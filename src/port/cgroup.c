@@ -86,7 +86,7 @@ cgroup_memory_bytes(void)
 	return min_u64(lowest("", "0::", memory_of), lowest("/memory", ":memory:", memory_of));
 }
 
-/* Version 1 mostly mounts two controllers together, and has the link "cpu" to them. */
+/* Version 1 of control groups mostly mounts the controllers cpu and cpuacct together, with the link "cpu" to them. */
 uint64_t
 cgroup_cpus(void)
 {

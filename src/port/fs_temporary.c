@@ -9,7 +9,10 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
-/* Returns 0 or an error number. Without blocks, a write to the memory would get SIGBUS when the disk is full. */
+/*
+ * Allocates the file's blocks, and maps it. Returns 0 or an errno value. Without blocks, a write to the memory would
+ * get SIGBUS when the disk is full.
+ */
 static int
 allocate_and_map(int fd, size_t bytes, void **out)
 {

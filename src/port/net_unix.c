@@ -32,7 +32,7 @@ close_with_errno(int fd)
 	return -1;
 }
 
-/* A socket that is bound or connected to the path; -1 with errno. */
+/* Returns a non-blocking socket that is bound (with `binds`) or connected to the path, or -1 with errno. */
 static int
 open_at(const char *path, bool binds)
 {
@@ -74,7 +74,7 @@ remove_abandoned(const char *path)
 					   "another program uses the socket \"%s\": end it, or choose another path", path);
 }
 
-/* Nobody can connect before listen(), so the permissions are set in time. */
+/* No client can connect before listen(), so the permissions are set in time. */
 Status
 net_unix_listen(const char *path, mode_t mode, gid_t group, int backlog, int *fd)
 {
@@ -117,7 +117,7 @@ net_unix_connect(const char *path, int *fd)
 	return *fd >= 0 ? ST_OK : status_fail_errno(ST_CANNOT_CONNECT, "cannot connect to the socket %s", path);
 }
 
-/* The ends of a pair of sockets have no path. They may carry the bytes of a remote client. */
+/* The ends of a socketpair() have no path, so they do not count. They may carry the bytes of a remote client. */
 bool
 net_unix_accepted(int fd, char *out, size_t size)
 {

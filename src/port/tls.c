@@ -51,7 +51,10 @@ no_passphrase(char *to, int size, int writing, void *arg)
 	return 0; /* never prompt for a passphrase */
 }
 
-/* From 3.5 on, OpenSSL prefers a key exchange that resists quantum computers, which a list of ours would turn off. */
+/*
+ * Returns whether OpenSSL is 3.5 or later. It then prefers a key exchange that resists quantum computers, which kvd's
+ * own list of groups would turn off.
+ */
 static bool
 has_better_groups(void)
 {

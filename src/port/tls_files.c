@@ -223,5 +223,5 @@ tls_use_ca(TlsContext *t, const char *ca, bool server)
 }
 
 #else
-typedef int tls_files_is_empty; /* ISO C wants something here */
+typedef int tls_files_is_empty; /* ISO C forbids an empty source file. */
 #endif

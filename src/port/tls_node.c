@@ -21,7 +21,7 @@
 
 #define NAME "kvd node "
 
-/* Choices of peer_tls, in their order. */
+/* The values of the setting peer_tls, in their order. */
 enum { PEER_TLS_AUTO, PEER_TLS_OFF, PEER_TLS_PREFER, PEER_TLS_REQUIRE, PEER_TLS_CERTIFICATE };
 
 static Status check_contexts(void);

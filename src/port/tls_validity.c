@@ -100,5 +100,5 @@ tls_find_validity(TlsContext *t, const TlsOptions *f)
 }
 
 #else
-typedef int tls_validity_is_empty; /* ISO C wants something here */
+typedef int tls_validity_is_empty; /* ISO C forbids an empty source file. */
 #endif

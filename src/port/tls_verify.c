@@ -186,5 +186,5 @@ tls_user(const Conn *c, char *out, size_t size)
 }
 
 #else
-typedef int tls_verify_is_empty; /* ISO C wants something here */
+typedef int tls_verify_is_empty; /* ISO C forbids an empty source file. */
 #endif

@@ -261,7 +261,10 @@ is_wanted(const Accounts *all, const char *name)
 	return false;
 }
 
-/* After CONFIG SET, the server may listen on more addresses than protected mode allows without a password. */
+/*
+ * Returns whether only local clients may skip the login. That is needed if CONFIG SET has removed the password of a
+ * protected server that listens on other addresses than the loopback.
+ */
 static bool
 admits_only_locals(const Accounts *all)
 {

@@ -18,11 +18,11 @@
 #define DEFAULT_USER "default"
 #define USERS_HELP " Change the line, or remove it and add the user with kvctl user add (doc/users.md)"
 
-/* The rules that may follow +@all. The last three make up kvd's no-flush. */
+/* The ACL rules that may follow +@all. The last three together make up kvd's no-flush. */
 #define REMOVALS "-@admin -@scripting -flushall -flushdb -swapdb"
 enum { NO_ADMIN = 1, NO_SCRIPTS = 2, NO_FLUSH = 4 | 8 | 16 };
 
-/* What the rules of a line have said so far. */
+/* The state of a user while the rules of its ACL line are read. */
 typedef struct Rules {
 	Account account;
 	const char *origin;

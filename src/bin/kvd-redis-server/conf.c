@@ -173,7 +173,10 @@ is_option(const char *argument)
 	return strncmp(argument, "--", 2) == 0;
 }
 
-/* As in Redis, "--port 1" may be one argument, and a first value may begin with dashes, except that of --save. */
+/*
+ * Takes the option at argv[*i] with its values as a directive, and advances *i. As in Redis, "--port 1" may be one
+ * argument, and a first value may begin with dashes, except that of --save.
+ */
 static Status
 take_option(int argc, char **argv, int *i)
 {

@@ -19,7 +19,7 @@ typedef enum Class {
 	REFUSED
 } Class;
 
-/* What CONFIG does with a translated directive. */
+/* What CONFIG GET and CONFIG SET can do with a directive that is translated for kvd. */
 typedef enum Reach {
 	/* CONFIG GET shows the value, but only a restart changes it. */
 	AT_START,

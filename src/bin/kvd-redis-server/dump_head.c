@@ -164,7 +164,7 @@ dump_head_servers(const char *list)
 	return newest != NULL ? newest : ending_with_deadlines("redis-7", is_called_valkey);
 }
 
-/* The versions are those of rdb_server_has_short_sizes(). */
+/* The two versions are those from which rdb_server_has_short_sizes() is true. */
 bool
 dump_head_needs_own_format(const char *servers)
 {

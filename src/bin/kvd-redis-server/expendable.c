@@ -24,12 +24,13 @@
 #define MARGIN_PART 8
 #define GROWTH_PART                                                                                          \
 	4 /* After a failed rewrite, the next one waits until the available space has grown by a quarter. */
-#define DUMP_PER_STORE_MAX 2 /* No dump is larger than twice the store. */
+#define DUMP_PER_STORE_MAX                                                                                   \
+	2 /* A dump is assumed to be at most this many times as large as the data directory. */
 
 static bool
 	applies; /* The next automatic rewrite makes expendable files on the data directory's file system. */
 static bool exist;     /* Expendable append-only files exist now. */
-static bool is_logged; /* The log has said that there is no room. */
+static bool is_logged; /* The warning that there is no space for a rewrite has been logged. */
 static uint64_t room_needed, shortage_ms;
 
 /* ---- which files are expendable */

@@ -75,7 +75,10 @@ find_address(const char *host)
 	return is_here ? text_of("%s", digits) : NULL;
 }
 
-/* As Redis does, skip an IPv6 address if the kernel has no IPv6 at all. */
+/*
+ * Returns whether the kernel lacks the address family of `host` altogether. As in Redis, such an IPv6 address is
+ * skipped.
+ */
 static bool
 lacks_family_of(const char *host)
 {

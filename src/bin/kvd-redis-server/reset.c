@@ -18,7 +18,8 @@
 #include "launcher.h"
 #include "port/fs.h"
 
-#define MARK_OBSOLETE "obsolete" /* the list of Redis' files that the reset removes */
+/* This file in the new data directory lists the files of Redis that the reset removes. */
+#define MARK_OBSOLETE "obsolete"
 
 static bool is_advised;
 

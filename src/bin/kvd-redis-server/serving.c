@@ -19,9 +19,10 @@
 #include "common/redis_wire.h"
 #include "launcher.h"
 
-#define ANSWER_MAX 512 /* a pipe takes so many bytes in one piece */
+#define ANSWER_MAX                                                                                           \
+	512 /* The longest answer to a backend. A pipe takes this many bytes in one atomic write. */
 
-/* The first SHUTDOWN. Its socket and those of later ones stay open until this process exits. */
+/* The first SHUTDOWN that a client has sent. Its socket and those of later ones stay open until this process exits. */
 static struct {
 	bool has_come;
 	LastDump dump;

@@ -221,7 +221,7 @@ store_is_temporary(void)
 	return store_is_unwanted() && access(".", W_OK) != 0 && access(usual_name(), F_OK) != 0;
 }
 
-/* Processes that were killed with the launcher may still make a file. */
+/* The removal is retried, because processes that were killed with the launcher may still create a file. */
 void
 store_remove_if_temporary(void)
 {
@@ -263,7 +263,10 @@ start_remover(void)
 	child_exit(EXIT_SUCCESS);
 }
 
-/* A container with a read-only root often has only /dev/shm. */
+/*
+ * Creates a temporary folder for the data. /dev/shm is tried, too, because a container with a read-only root often has
+ * only that.
+ */
 static Status
 make_temporary(const char **store)
 {

@@ -14,7 +14,8 @@
 #include "common/redis_events.h"
 #include "directive.h"
 
-#define SCRIPT_MS_LEAST 5000 /* kvd's default, which no directive lowers: Redis ends no script at its limit */
+/* This is kvd's default script_timeout. No directive lowers it, because Redis does not end a script at its limit. */
+#define SCRIPT_MS_LEAST 5000
 #define OUTPUT_CLASSES 3
 /* Each class of client-output-buffer-limit has this many words: its name, two sizes and a time. */
 #define OUTPUT_WORDS 4
@@ -93,7 +94,7 @@ parse_file_name(const Directive *d, Value *v)
 			   : status_fail(ST_USAGE, "the value has to be a name without a path");
 }
 
-/* As in Redis, the lines of a start add up until an empty one comes, and CONFIG SET replaces them. */
+/* As in Redis, several save lines add up until an empty one comes, and CONFIG SET replaces them all. */
 Status
 parse_save(const Directive *d, Value *v)
 {
@@ -169,7 +170,7 @@ parse_policy(const Directive *d, Value *v)
 	return ST_OK;
 }
 
-/* Valkey's other formats are text for people. */
+/* Every format but json becomes text, because Valkey's other formats are text for people. */
 Status
 parse_log_format(const Directive *d, Value *v)
 {
@@ -187,7 +188,7 @@ parse_databases(const Directive *d, Value *v)
 	return ST_OK;
 }
 
-/* Zero and below mean no limit. */
+/* A time of zero or less means no limit. */
 Status
 parse_script_time(const Directive *d, Value *v)
 {

@@ -108,7 +108,7 @@ typedef struct Backup {
 	/* The file LOG has the log from `flushed` up to this position. */
 	Lsn end;
 	uint64_t end_term, end_time;
-	/* How many milliseconds log time was ahead of wall time (rule T5). */
+	/* How many milliseconds log time was ahead of wall time. Rule T5 converts every time of day by this offset. */
 	int64_t clock_offset;
 	/* All files of the backup except BACKUP itself: tables, value files, LIST and LOG. */
 	BackupFile *files;

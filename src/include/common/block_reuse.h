@@ -17,7 +17,7 @@
 #define LARGE_BLOCK_MIN ((size_t) 256 << 10)
 
 typedef struct LargeBlocks {
-	/* As realloc(), for a new_size of at least LARGE_BLOCK_MIN. `block` has `size` bytes, or is NULL. */
+	/* Works like realloc(), for a new_size of at least LARGE_BLOCK_MIN. `block` has `size` bytes, or is NULL. */
 	void *(*resize)(void *block, size_t size, size_t new_size);
 	void (*free)(void *block, size_t size);
 } LargeBlocks;
@@ -35,9 +35,9 @@ void block_reuse_set_large(const LargeBlocks *functions);
 void block_reuse_start(void);
 /* Allocates a block of at least *size bytes, and sets *size to its real size. Returns NULL if there is no memory. */
 void *block_reuse_take(size_t *size);
-/* As realloc(), for a new_size above BLOCK_REUSE_MAX. `block` has `size` bytes, or is NULL. */
+/* Works like realloc(), for a new_size above BLOCK_REUSE_MAX. `block` has `size` bytes, or is NULL. */
 void *block_reuse_resize(void *block, size_t size, size_t new_size);
-/* Free a block of `size` bytes. It may be NULL if size is 0. */
+/* Frees a block of `size` bytes, or keeps it for reuse if it is small. `block` may be NULL if `size` is 0. */
 void block_reuse_free(void *block, size_t size);
 
 /* Adds `size` bytes, which the caller has allocated in another way, to the count of block_reuse_taken(). */

@@ -26,7 +26,10 @@
 /* The texts of two findings that both the coordinator shard and kvctl doctor report, after a shard's name. */
 #define CHECKLIST_REPLACED "is missing: the server at its address is empty, or is another shard"
 #define CHECKLIST_SILENT "does not report to the coordinator shard"
-/* kvctl restore looks for this finding in a backup. */
+/*
+ * This text is part of the finding about key ranges that a recovery has left empty. kvctl restore looks for this
+ * finding in a backup.
+ */
 #define CHECKLIST_EMPTIED "keys are missing, because a recovery has left"
 #define CHECKLIST_FIX_SILENT_SHARD                                                                           \
 	"sudo systemctl start kvd  # on its nodes; if they are lost, see \"A shard\" in recovery.md"
@@ -89,7 +92,7 @@ typedef struct Checklist {
 
 /* Call this for each metric of STATS. It ignores those that no rule needs. */
 void checklist_take_metric(Checklist *c, const char *name, uint64_t value);
-/* Calls c->report for each finding. */
+/* Applies all rules of the production checklist to the facts in `c`, and calls c->report for each finding. */
 void checklist_run(const Checklist *c);
 /*
  * Returns whether the node is known to run without systemd, as after kvctl start -D. Releases up to 0.5 do not report

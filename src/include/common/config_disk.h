@@ -20,7 +20,10 @@ typedef struct DiskNamed {
 		table_size, disk_reserve, spare_backends;
 } DiskNamed;
 
-/* Lowers the defaults of a server that has small_defaults. */
+/*
+ * Lowers the defaults of the log, the history and the spare backends if c->small_defaults is on. Settings in `named`
+ * keep their values.
+ */
 void config_disk_make_small(Config *c, DiskNamed named);
 /* Lowers the defaults to fit a volume of `volume` bytes. It changes nothing if `volume` is 0, which means unknown. */
 void config_disk_fit(Config *c, DiskNamed named, int64_t volume);

@@ -34,7 +34,7 @@ typedef struct MemoryNamed {
  * that the settings that are not in `named` have their defaults in *c.
  */
 void config_memory_fit(Config *c, MemoryNamed named, MemoryLimits limits);
-/* The sum of wal_buffers, the memtables, block_cache_size and metadata_size. */
+/* Returns the bytes of wal_buffers, all memtables, block_cache_size and metadata_size together. */
 int64_t config_memory_parts(const Config *c);
 /*
  * Returns the size of all shared memory, in bytes, that a node with these settings has once it has touched all of it.

@@ -115,7 +115,7 @@ extern const ItemColumn item_columns[ITEM_KINDS][ITEM_PARTS_MAX + 1];
 KV_CHECK Status item_encode(Buf *out, const Item *item);
 /* Reads one item, which then points into the reader's bytes. Returns BAD_REQUEST if it is malformed. */
 KV_CHECK Status item_decode(Reader *r, Item *item);
-/* Append a string after its varint length. */
+/* Appends the length of `s` as a varint, and then its bytes. */
 KV_CHECK Status item_put_string(Buf *out, Slice s);
 KV_CHECK Status item_put_varint(Buf *out, uint64_t n);
 

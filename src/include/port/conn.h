@@ -25,7 +25,7 @@
 
 #include "common/status.h"
 
-/* What conn_recv() and conn_send() return instead of a number of bytes. */
+/* The codes that conn_recv() and conn_send() return instead of a number of bytes. */
 enum {
 	/* The other side has closed its sending direction, and all its bytes were received. */
 	CONN_END = 0,

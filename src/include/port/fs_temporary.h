@@ -17,11 +17,11 @@
  * read a page, the process gets SIGBUS.
  */
 KV_CHECK Status fs_map_temporary(const char *path, size_t bytes, void **out);
-/* Hint: the memory is used at random, so a fault should read only its own page. `memory` is a whole mapping. */
+/* Tells the kernel that this whole mapping is used at random, so that a page fault reads only its own page. */
 void fs_expect_random_access(void *memory, size_t bytes);
-/* Hint: all of this mapping is about to be read. */
+/* Tells the kernel that all of this mapping is about to be read. */
 void fs_expect_whole_read(void *memory, size_t bytes);
-/* Unmaps the memory, which frees the file. */
+/* Unmaps memory of fs_map_temporary(), which frees its file. */
 void fs_unmap_temporary(void *memory, size_t bytes);
 
 #endif

@@ -158,9 +158,15 @@ void launcher_directives(LauncherPairs *out);
  * BUSY if the socket does not take the request.
  */
 KV_CHECK Status launcher_send(const Slice *word, size_t n, int answer_fd);
-/* Publishes how much free space the server wants, and asks for more if `left` is less. This never waits. */
+/*
+ * Tells kvd-redis-server how many free bytes of disk the server wants, and asks it to free some if `left` is less. This
+ * never waits.
+ */
 void launcher_note_free_space(uint64_t left, uint64_t wanted);
-/* Asks for disk space, and waits for it for a limited time. Returns false at once if the launcher can free none. */
+/*
+ * Asks kvd-redis-server to free disk space, and waits for that for a limited time. Returns false at once if it can free
+ * none.
+ */
 bool launcher_await_space(void);
 
 static inline bool

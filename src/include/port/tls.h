@@ -71,7 +71,7 @@ typedef struct TlsLimit {
 	char what[448];
 } TlsLimit;
 
-/* What the other side of a connection will find when it checks certificates. */
+/* When, and for which uses, the other side of a connection will accept this side's certificates. */
 typedef struct TlsValidity {
 	/* The latest start of validity among the certificates of the chain. */
 	TlsLimit begins;
@@ -204,7 +204,7 @@ tls_connect_node(Conn *c, const char *host, bool plain)
 KV_CHECK Status tls_check_name(const Conn *c, const char *node);
 /*
  * Returns whether the connection is as secure as peer_tls demands between nodes: encrypted, or also with a node's
- * certificate (rule C12).
+ * certificate (rule C12: nodes with a secret accept no plain text).
  */
 bool tls_node_suffices(const Conn *c);
 /*
