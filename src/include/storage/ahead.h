@@ -19,58 +19,72 @@
 #define AHEAD_SMALL_VALUE 1024
 
 typedef enum AheadConflict {
-	AHEAD_UNSURE,       /* none is known: write with conditions, which says why */
-	AHEAD_CHANGED,      /* another write has changed a watched key since the view began */
-	AHEAD_MAYBE_CHANGED /* an operation whose condition may fail has named one */
+	/* No conflict is known. The caller should write with conditions instead, whose outcome tells the reason. */
+	AHEAD_UNSURE,
+	/* Another write has changed a watched key since the view began. */
+	AHEAD_CHANGED,
+	/* An operation whose condition may fail has named a watched key. */
+	AHEAD_MAYBE_CHANGED
 } AheadConflict;
 
-/* One view of the data, and what was read through it. Free it with ahead_free(). */
+/*
+ * A transaction's view of the data, which includes logged writes that are not applied yet, and what was read through
+ * it. Free it with ahead_free().
+ */
 typedef struct Ahead {
-	Lsn at;               /* it shows the log below this position */
-	bool sees_tail;       /* false: it shows the snapshot alone, whatever the tail has */
-	RecordId needs;       /* what was read, and what was inserted, depends on the log up to here */
-	uint64_t deadline_ms; /* the earliest deadline of the values that were read; 0: none */
-	Buf watched;          /* the keys of ahead_watch() */
-	Arena memory;         /* of operations that were copied from the tail */
-	size_t copied;        /* their bytes */
-	/* Why its record was not inserted, and the key's tag. */
+	/* The view shows the log below this position. */
+	Lsn at;
+	/* If this is false, the view shows the snapshot alone, and ignores the log that is not applied yet. */
+	bool sees_tail;
+	/* What was read and inserted depends on the log up to the end of this record. */
+	RecordId needs;
+	/* The earliest deadline of the values that were read, or 0 if none has a deadline. */
+	uint64_t deadline_ms;
+	/* The hashes and tags of the keys that were passed to ahead_watch(). */
+	Buf watched;
+	/* The memory of the operations that were copied from the log. */
+	Arena memory;
+	/* The number of bytes that were copied from the log. */
+	size_t copied;
+	/* Why the view's record was not inserted, and the tag that ahead_watch() got for the conflicting key. */
 	AheadConflict conflict;
 	size_t conflict_tag;
 } Ahead;
 
 /*
- * REQUIRES a linearizable read of now, and wal_generation() as of before that read. If the tail cannot be read, the
- * view shows the snapshot alone.
+ * Begins a view of the snapshot plus the log that is not applied yet. If that log cannot be read, the view shows the
+ * snapshot alone. REQUIRES a linearizable read of the present, and a wal_generation() from before that read.
  */
 void ahead_begin(Ahead *a, const Snapshot *s, uint32_t generation);
-/* From now on the view shows the snapshot alone. False: something was read from the tail already. */
+/* Makes the view show the snapshot alone. Returns false if something was already read from the unapplied log. */
 bool ahead_fall_back(Ahead *a, const Snapshot *s);
 /*
- * As kvstore_get(), or as kvstore_peek() without `with_value`. BUSY: only applying the tail will tell (rule X2). That
- * never happens to a view of the snapshot alone.
+ * Reads a key through the view, like kvstore_get(), or like kvstore_peek() without `with_value`. Returns BUSY if the
+ * key's state is known only once the log is applied (rule X2). That never happens to a view of the snapshot alone.
  */
 KV_CHECK Status ahead_get(Ahead *a, Snapshot *s, Slice key, bool with_value, Entry *out);
-/* ahead_get() does this for each entry: ahead_validate() is to check that it has not expired (rule X5). */
+/* Makes ahead_validate() check that this entry has not expired (rule X5). ahead_get() calls this for each entry. */
 static inline void
 ahead_rely_on(Ahead *a, const Entry *e)
 {
 	if (e->expire_ms != 0 && (a->deadline_ms == 0 || e->expire_ms < a->deadline_ms))
 		a->deadline_ms = e->expire_ms;
 }
-/* Would ahead_get() probably say BUSY? A hint. */
+/* Returns true if ahead_get() would probably return BUSY for this key. This is only a hint. */
 bool ahead_is_opaque(const Ahead *a, const Snapshot *s, Slice key);
-/* May the view have an operation on this key that the snapshot lacks? */
+/* Returns true if the view may have an operation on this key that the snapshot lacks. */
 bool ahead_names(const Ahead *a, const Snapshot *s, Slice key);
-/* Have ahead_validate() check this key. `tag` is the caller's name for it. OUT_OF_MEMORY. */
+/* Makes ahead_validate() check this key. `tag` is the caller's number for the key. May return OUT_OF_MEMORY. */
 KV_CHECK Status ahead_watch(Ahead *a, Slice key, size_t tag);
 
 /*
- * For kvstore_submit(): is all that is watched still as it was read? It checks the log from *at on. The record may go
- * to the new *at (0: anywhere), with the time *stamp. CONDITION_FAILED.
+ * Checks the log from *at on for changes of the watched keys, for kvstore_submit(). On success the record may be
+ * inserted at the new *at, or anywhere if that is 0, with the log time *stamp. Returns CONDITION_FAILED if something
+ * that was read may have changed or expired.
  */
 KV_CHECK Status ahead_validate(Ahead *a, Lsn *at, uint64_t *stamp);
 void ahead_free(Ahead *a);
-/* For the metrics: so many operations were left out of the log because they would have failed. */
+/* Counts `n` operations for the metrics that were left out of the log because they would have failed. */
 void ahead_count_failures(uint64_t n);
 
 #endif

@@ -14,7 +14,7 @@
 #include "storage/op.h"
 #include "storage/wal.h"
 
-/* The operations of one chain take at most so many bytes. */
+/* The most bytes that the operations of one chain may take. */
 #define CHAIN_BYTES_MAX ((size_t) 2 << 30)
 
 /* The positions [start, end) of a chain's records. `start` is the revision of the write. */
@@ -37,14 +37,14 @@ chain_has_op(const WalRecord *record)
 		   op_header_kind(record->body.data) == OP_CHAIN;
 }
 
-/* The span in the value of an OP_CHAIN, or of the entry that it leaves. */
+/* Decodes the span in the value of an OP_CHAIN, or of the entry that the operation leaves. */
 static inline ChainSpan
 chain_decode_span(const uint8_t *value)
 {
 	return (ChainSpan){ get_u64(value), get_u64(value + sizeof(Lsn)) };
 }
 
-/* The chain to which a record belongs. Its start is 0 if there is none. */
+/* Returns the span of the chain to which a record belongs. Its start is 0 if the record is in no chain. */
 static inline ChainSpan
 chain_of_record(const WalRecord *record)
 {
@@ -54,50 +54,62 @@ chain_of_record(const WalRecord *record)
 
 /* ---- chain_apply.c */
 
-/* Within a read: the chain with start < position < end, if it has taken effect. Otherwise out->start is 0. */
+/*
+ * Sets *out to the chain with start < position < end, if that chain has taken effect. Otherwise out->start is 0.
+ * REQUIRES an open read.
+ */
 KV_CHECK Status chain_around(Lsn position, ChainSpan *out);
-/* How far apply has read the log. That is beyond kvstore_applied() while a chain is not complete. */
+/* Returns how far apply has read the log. That is beyond kvstore_applied() while a chain is not complete. */
 Lsn kvstore_taken(void);
-/* After the replay of a log that nothing will continue: a chain at its end is void. */
+/* Discards an incomplete chain at the end of the log. Call this after replaying a log that nothing will continue. */
 void chain_abandon_at_end(void);
 
 /* ---- chain_submit.c */
 
 typedef struct ChainCut {
-	size_t end; /* of the record's operations in Submission.body */
+	/* The offset in Submission.body at which this record's operations end. */
+	size_t end;
 	uint32_t ops;
 	size_t weight;
 } ChainCut;
 
-/* Submission.chain. The body is one group. */
+/* Says how a large write is cut into records, for Submission.chain. The submitted body is one atomic group. */
 typedef struct ChainPlan {
-	ARRAY_OF(ChainCut) cuts; /* one for each record */
+	/* There is one cut for each record. */
+	ARRAY_OF(ChainCut) cuts;
 	/* Called repeatedly until other writers are stopped, so that check() has little left to do. */
 	Status (*prepare)(void *arg);
-	/* Called when they are stopped, and all the log is applied. Is the write still right, and what is its time? */
+	/*
+	 * Called when other writers are stopped and all of the log is applied. It fails if the write is no longer valid,
+	 * and otherwise sets *stamp to the write's log time.
+	 */
 	Status (*check)(void *arg, uint64_t *stamp);
 	void *arg;
 } ChainPlan;
 
-/* The body has got a further operation of so many bytes. `touched` is the length of the value of an OP_TOUCH. */
+/*
+ * Extends the plan by one more operation, whose encoded size is `bytes`. For an OP_TOUCH, `touched` is the length of
+ * the key's value.
+ */
 KV_CHECK Status chain_plan_add(ChainPlan *plan, size_t bytes, size_t touched);
 /*
- * On a leader: what a read has to wait for, if the log is committed up to `commit`. That is less while `commit` lies
- * within a chain, because no node shows any of it yet.
+ * Returns the position for which a read on the leader has to wait, if the log is committed up to `commit`. That is less
+ * than `commit` while it lies within a chain, because no node shows any of the chain yet.
  */
 Lsn chain_visible_end(Lsn commit);
 
-/* ---- chain_space.c, which explains the unit of room. 0 stands for a room that is not known. */
+/* ---- chain_space.c, which explains the unit of room. A room of 0 is not known. */
 
 uint64_t chain_own_room(void);
-/* So many bytes of that are only for deletions. It depends on the node's own disk_reserve. */
+/* Returns how many bytes of chain_own_room() only deletions may use. That depends on this node's disk_reserve. */
 uint64_t chain_own_reserve(void);
 
 typedef struct ChainRoom {
 	uint64_t for_deletions;
-	uint64_t for_writes; /* without the reserve */
+	/* The room without the reserve that only deletions may use. */
+	uint64_t for_writes;
 } ChainRoom;
-/* On a leader: no chain begins that needs more. */
+/* Tells the leader how much disk room its followers have. It begins no chain that needs more. */
 void chain_set_followers_room(ChainRoom room);
 
 #endif

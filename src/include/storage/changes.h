@@ -5,8 +5,8 @@
  * *cursor*. A logged operation may have failed its condition, so the feed asks the store what took effect. Expiry is
  * not logged, so the feed also tracks the next deadlines of its keys.
  *
- * Events come in *pages*. Between two pages, a feed holds no snapshot, lock or log, so a slow watcher blocks nobody.
- * Backends use it through backend/watch.h, which adds permissions and waiting.
+ * Events come in *pages*. Between two pages, a feed holds no snapshot, lock or log, so a slow watcher blocks no other
+ * process. Backends use it through backend/watch.h, which adds permissions and waiting.
  *
  * All versions, revisions and cursors here are those that clients see (storage/shard_head.h).
  */
@@ -16,84 +16,124 @@
 #include "shard/ownership.h"
 #include "storage/entry.h"
 
-/* On the wire: never renumber. */
+/* The kinds of events that a watcher gets. The numbers are sent to clients: never renumber. */
 typedef enum EventKind {
 	EVENT_PUT = 1,
 	EVENT_DELETE = 2,
 	EVENT_EXPIRE = 3,
-	EVENT_RANGE = 4, /* all keys of [key, end) were deleted */
+	/* All keys of [key, end) were deleted. */
+	EVENT_RANGE = 4,
 	EVENT_MESSAGE = 5
 } EventKind;
 
-/* Of EVENT_DELETE. On the wire: never renumber. */
+/* Why an EVENT_DELETE happened. The numbers are sent to clients: never renumber. */
 typedef enum DeleteReason { REASON_DELETED = 0, REASON_LEASE_ENDED = 1 } DeleteReason;
 
-/* It lives only while the function runs that it is given to. */
+/* One event for a watcher. It is valid only during the call of the EventVisit that gets it. */
 typedef struct Event {
 	EventKind kind;
 	DeleteReason reason;
-	uint8_t cause; /* cause_of() its operation (storage/message.h); 0 for expiry and for initial keys */
-	uint8_t space; /* keyspace, or the space of a channel */
-	/* The events of one write are one change. When all of them are delivered, revision + 1 is a cursor. */
-	uint64_t revision, time;
-	/* Of its change in this page; so a change that continues from the last page has a second one. */
-	bool first;
-	Slice key; /* as clients name it; RANGE: the start; MESSAGE: the channel's name */
-	Slice end; /* RANGE; empty: to the last key */
+	/* The cause_of() the event's operation (storage/message.h). It is 0 for expiry and for initial keys. */
+	uint8_t cause;
+	/* The keyspace of the key, or the ChannelSpace of a message. */
+	uint8_t space;
 	/*
-	 * All kinds have a version; that of EXPIRE is the revision. PUT has value, deadline and attributes, MESSAGE the
-	 * payload as its value, EXPIRE the deadline that has passed. entry.key is the internal key, but empty for RANGE.
+	 * The revision and the log time of the write. All events of one write form one change. Once they are all delivered,
+	 * revision + 1 is a cursor.
+	 */
+	uint64_t revision, time;
+	/* True for the first event of its change in this page. A change that spans pages has such an event in each. */
+	bool first;
+	/* The key as clients name it. For EVENT_RANGE this is the start, and for EVENT_MESSAGE the channel's name. */
+	Slice key;
+	/* The end of an EVENT_RANGE. If it is empty, the range includes the last key. */
+	Slice end;
+	/*
+	 * Every kind of event has entry.version, which for EVENT_EXPIRE is the revision. EVENT_PUT also has value, deadline
+	 * and attributes. EVENT_MESSAGE has its payload as the value, and EVENT_EXPIRE the deadline that has passed.
+	 * entry.key is the internal key, but is empty for EVENT_RANGE.
 	 */
 	Entry entry;
-	const Entry *previous; /* what was live before; NULL: nothing, or FEED_PREVIOUS is not set */
+	/* The key's live entry before the event. It is NULL if there was none, or if FEED_PREVIOUS is not set. */
+	const Entry *previous;
 } Event;
 
 typedef Status (*EventVisit)(void *arg, const Event *e);
 
 enum {
 	FEED_PREVIOUS = 1,
-	FEED_KEYS_ONLY = 2, /* entries have empty values, also previous ones. Messages keep their payload */
+	/* Entries have empty values, and so do previous entries. Messages keep their payload. */
+	FEED_KEYS_ONLY = 2,
 	/*
-	 * A range deletion gives an EVENT_DELETE for each key that was live. That happens without this flag, too, for a
-	 * watched single key, and where keys are hashed for the deletion of all keys of a shard.
+	 * A range deletion gives an EVENT_DELETE for each key that was live. Even without this flag, it does so for a
+	 * watched single key, and for the deletion of all keys of a shard whose keys are hashed.
 	 */
 	FEED_EXPAND = 4,
-	FEED_NEVER_EXPAND = 8, /* a range deletion that touches anything watched gives one EVENT_RANGE, not cut */
-	FEED_INITIAL = 16,     /* begin with all keys as of the cursor, as one change of EVENT_PUTs */
+	/* A range deletion that touches anything watched gives one EVENT_RANGE with its full bounds. */
+	FEED_NEVER_EXPAND = 8,
+	/* The feed begins with all keys as of the cursor, as one change of EVENT_PUTs. */
+	FEED_INITIAL = 16,
 	FEED_NO_EXPIRY = 32,
 	/* The reader discards EVENT_PUTs, so they may lack their values and previous entries. */
 	FEED_BARE_PUTS = 128,
-	/* A typed entry has its head as its value, even with FEED_KEYS_ONLY. Else that is empty. */
+	/*
+	 * A collection's entry has its head as its value, even with FEED_KEYS_ONLY. Without this flag the value is empty.
+	 */
 	FEED_HEADS = 64
 };
 
 #define FEED_RANGES_MAX 65536
 #define FEED_PIECES_MAX 4096
 
-/* Keys as clients name them, without a slot; or names of channels. Ranges may overlap: each event comes once. */
+/*
+ * A watched range of keys as clients name them, without a hash slot, or of channel names. Ranges may overlap, and each
+ * event still comes once.
+ */
 typedef struct FeedRange {
-	uint8_t space;    /* a keyspace of users or a ChannelSpace; 0: KEYSPACE_USER */
-	Slice start, end; /* [start, end) */
-	bool single;      /* only the key `start` */
-	bool unbounded;   /* to the last key */
-	uint64_t from;    /* changes below this cursor are left out; 0: none are */
-	uint64_t filter;  /* as in an Interest (storage/wait.h); not with `single`. What it excludes may come */
+	/* The keyspace of a database, or a ChannelSpace. The value 0 stands for KEYSPACE_USER. */
+	uint8_t space;
+	/* The range is [start, end). */
+	Slice start, end;
+	/* If this is true, only the key `start` is watched. */
+	bool single;
+	/* If this is true, the range has no end. */
+	bool unbounded;
+	/* Changes below this cursor are left out. With 0, no change is left out. */
+	uint64_t from;
+	/*
+	 * A filter as in Interest (storage/wait.h), which must not be combined with `single`. Events that it excludes may
+	 * still come.
+	 */
+	uint64_t filter;
 } FeedRange;
 
-/* With several shards a cursor has pieces. Each reaches to the next one's start; the first start is empty. */
+/*
+ * With several shards, a cursor has a version for each piece of the key space. A piece reaches to the start of the next
+ * one, and the first start is empty.
+ */
 typedef struct CursorPiece {
-	Cut start;        /* a place (common/shard_map.h) */
-	uint64_t version; /* 0: from now */
-	bool no_initial;  /* FEED_INITIAL does not apply to it */
+	/* The sort key at which the piece begins (common/shard_map.h). */
+	Cut start;
+	/* The version from which the piece's changes are wanted, or 0 for the changes from now on. */
+	uint64_t version;
+	/* If this is true, FEED_INITIAL does not apply to this piece. */
+	bool no_initial;
 } CursorPiece;
 
-/* Which shard has the next change of a piece. On the wire: never renumber. */
+/*
+ * Says which shard has the next change of a cursor's piece. The names in backquotes are fields of FeedPiece. The
+ * numbers are sent to clients: never renumber.
+ */
 typedef enum PieceState {
 	PIECE_HERE = 0,
-	PIECE_HANDED_ON = 1, /* this shard has delivered it up to `version`, where `move` took it to `shard` */
-	PIECE_EARLIER = 2,   /* its version is from before `move` brought it here from `shard` */
-	PIECE_ELSEWHERE = 3, /* `move` took it to `shard`; 0: the map tells */
-	PIECE_COMING = 4     /* `move` is about to bring it here from `shard` */
+	/* This shard has delivered the piece up to `version`, where `move` took it to `shard`. */
+	PIECE_HANDED_ON = 1,
+	/* The piece's version is from before `move` brought it here from `shard`. */
+	PIECE_EARLIER = 2,
+	/* The move `move` took the piece to `shard`. If that is 0, the map of shards tells where it is. */
+	PIECE_ELSEWHERE = 3,
+	/* The move `move` is about to bring the piece here from `shard`. */
+	PIECE_COMING = 4
 } PieceState;
 
 typedef struct FeedPiece {
@@ -103,19 +143,32 @@ typedef struct FeedPiece {
 	PieceState state;
 } FeedPiece;
 
-/* What one page came to. */
+/* The result of reading one page of a feed. */
 typedef struct FeedPage {
-	uint64_t cursor;   /* all changes below it are delivered; with pieces, of those that are here */
-	uint64_t time;     /* log time there, or a moment later; 0: this node has not reached the cursor */
-	uint64_t revision; /* of the change that `fragment` is about */
+	/* All changes below this cursor are delivered. With several shards, this covers only the pieces that are here. */
+	uint64_t cursor;
+	/* The log time at the cursor, or slightly later. It is 0 if this node has not reached the cursor. */
+	uint64_t time;
+	/* The revision of the change to which `fragment` refers. */
+	uint64_t revision;
 	uint32_t events;
-	bool fragment; /* the last change continues in the next page */
-	bool initial;  /* the page is the initial change, or a fragment of it, and may have no event */
-	bool more;     /* there is more to read without waiting */
-	bool moved;    /* the state of a piece has changed since the last page */
-	/* Set by watch_read(): it has events, ends a fragment, is initial or has moved. Else it is progress. */
+	/* True if the last change continues in the next page. */
+	bool fragment;
+	/* True if the page has the initial keys, or a fragment of them. It may then have no event. */
+	bool initial;
+	/* True if there is more to read without waiting. */
+	bool more;
+	/* True if the state of a piece has changed since the last page. */
+	bool moved;
+	/*
+	 * watch_read() sets this if the page has events, ends a fragment, is initial or has `moved` set. Otherwise the page
+	 * only reports progress.
+	 */
 	bool news;
-	/* Where this server is one of several shards: the pieces that hold watched keys, ascending. */
+	/*
+	 * True if this server is one of several shards. `pieces` then lists the pieces with watched keys, in ascending
+	 * order.
+	 */
 	bool sharded;
 	const FeedPiece *pieces;
 	uint32_t npieces;
@@ -123,56 +176,78 @@ typedef struct FeedPage {
 
 typedef struct Feed Feed;
 
-/* Which keys does a feed deliver where keys are divided among shards? See WatchShards (backend/watch.h). */
+/* Says which keys a feed delivers where keys are divided among shards. See WatchShards (backend/watch.h). */
 typedef enum FeedShards { FEED_WHOLE, FEED_PIECES, FEED_OWN } FeedShards;
 
 typedef struct FeedOptions {
 	unsigned flags;
-	uint64_t cursor;           /* 0: what is applied now */
-	const CursorPiece *pieces; /* in place of `cursor` */
+	/* The cursor at which the feed begins, or 0 for what is applied now. */
+	uint64_t cursor;
+	/* A cursor with a version for each piece, which replaces `cursor` if npieces is not 0. */
+	const CursorPiece *pieces;
 	uint32_t npieces;
 	size_t page_bytes;
-	uint64_t page_ns;      /* a page ends after so long; 0: 50 ms */
-	size_t deadline_bytes; /* memory for the next deadlines */
+	/* The time after which a page ends. The value 0 stands for 50 ms. */
+	uint64_t page_ns;
+	/* The memory that the feed may use for the next deadlines of its keys. */
+	size_t deadline_bytes;
 	FeedShards shards;
 	/*
-	 * Not 0, without shards: the reader needs only the changes from this version on. The feed begins before it, at
-	 * `cursor`, as far as the node has that log, even if COMPACT has passed it. So that version's write is whole.
+	 * If this is not 0, the reader needs only the changes from this version on. That works only without shards. The
+	 * feed still begins at `cursor`, as far as the node has that log, even if COMPACT has passed it. So the write that
+	 * has this version is delivered whole.
 	 */
 	uint64_t needed;
-	/* Changes the bounds of a piece to those that the reader may see. False: none of it is left. May be NULL. */
+	/*
+	 * Changes the bounds of a piece to those that the reader may see, and returns false if nothing of the piece is
+	 * left. This may be NULL.
+	 */
 	bool (*disguise)(Cut *start, Cut *end);
 } FeedOptions;
 
-/* BAD_REQUEST: the pieces are not in order. OUT_OF_MEMORY. */
+/*
+ * Opens a feed. Returns BAD_REQUEST if the cursor's pieces are not in order, BATCH_TOO_LARGE if they are too many, or
+ * OUT_OF_MEMORY.
+ */
 KV_CHECK Status changes_open(const FeedOptions *o, Feed **out);
 void changes_close(Feed *f);
 
-/* A range, and the internal keys [first, last) that contain its keys. */
+/* A visitor that gets a watched range, and the internal keys [first, last) that contain the range's keys. */
 typedef Status (*RangeVisit)(void *arg, const FeedRange *r, Slice first, Slice last);
-/* Ranges are counted. `added` (may be NULL) is called for one that is new, `removed` for one that goes. */
+/*
+ * Add a watched range and remove one. Ranges are reference-counted: `added` is called when a range is new, and
+ * `removed` when its last reference goes. Both may be NULL.
+ */
 KV_CHECK Status changes_add(Feed *f, const FeedRange *r, RangeVisit added, void *arg);
 KV_CHECK Status changes_remove(Feed *f, const FeedRange *r, RangeVisit removed, void *arg);
 KV_CHECK Status changes_each_range(const Feed *f, RangeVisit visit, void *arg);
 uint32_t changes_ranges(const Feed *f);
 
 /*
- * Read the next page, of log below `until`, which is a value of kvstore_applied(). REQUIRES no read. `skip` (may be
- * NULL) is wait_skip() (storage/wait.h), for a caller that has interests in all ranges and in changes_due().
- * SNAPSHOT_GONE: the cursor is too old. WRONG_SHARD, CROSS_SHARD: with FEED_WHOLE; page->pieces is then the first piece
- * that is not here, and the call may be repeated. After any other failure the feed can only be closed.
+ * Reads the next page of events from the log below `until`, which is a value of kvstore_applied(). REQUIRES that no
+ * read is open. `skip` is NULL, or wait_skip() (storage/wait.h) if the caller has interests in all ranges and in the
+ * time changes_due().
+ *
+ * Returns SNAPSHOT_GONE if the cursor is too old. With FEED_WHOLE, it returns WRONG_SHARD or CROSS_SHARD if watched
+ * keys are on another shard. page->pieces is then the first piece that is not here, and the call may be repeated. After
+ * any other failure the feed can only be closed.
  */
 KV_CHECK Status changes_read(Feed *f, uint64_t until, bool (*skip)(uint64_t *position), EventVisit visit,
 							 void *arg, FeedPage *page);
-/* After a page: the log time at which a watched key may expire; 0: none does. */
+/* Returns the log time at which the next watched key may expire, or 0 if there is none. Call this after a page. */
 uint64_t changes_due(const Feed *f);
-/* Between pages: move over log as changes_read() does, but read nothing. */
+/*
+ * Moves the feed over the log that `skip` allows, as changes_read() does, but reads nothing. Call this between pages.
+ */
 void changes_skip(Feed *f, bool (*skip)(uint64_t *position));
-/* Between pages: skipped log may have given deadlines to keys that matter from now on. The feed looks for them. */
+/*
+ * Makes the feed search for its keys' deadlines again, because skipped log may have set deadlines that matter from now
+ * on. Call this between pages.
+ */
 void changes_find_deadlines(Feed *f);
-/* After a page: the position that has to be applied before the feed goes on; 0: there is none. */
+/* Returns the position that has to be applied before the feed can continue, or 0. Call this after a page. */
 uint64_t changes_awaited(const Feed *f);
-/* After a page: the highest cursor that this shard is to deliver from. */
+/* Returns the highest cursor from which this shard has to deliver any watched keys. Call this after a page. */
 uint64_t changes_highest(const Feed *f);
 
 #endif

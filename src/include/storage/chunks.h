@@ -20,26 +20,38 @@ entry_is_chunked(const Entry *e)
 	return e->typed && head_is_of_chunks(e->value);
 }
 
-/* ---- parts/chunks.c: within a read, unless a superversion is given. CORRUPT: a chunk is missing. */
+/* ---- parts/chunks.c. These REQUIRE an open read or a superversion, and return CORRUPT if a chunk is missing. */
 
-/* chunks_copy() as of a position. A write's chunks come after its head, so `at` must not lie within that write. */
+/*
+ * Copies `len` bytes at offset `from` of a chunked string, as of the position `at`, like chunks_copy(). A write's
+ * chunks come after its head, so `at` must not lie within that write.
+ */
 KV_CHECK Status chunks_read(Lsn at, Slice key, const ChunkHead *h, size_t from, size_t len, Buf *out);
-/* The whole string, for apply. It leaves the results of earlier lookups valid. */
+/* Reads a whole chunked string into `out`, for apply. The results of earlier lookups stay valid. */
 KV_CHECK Status chunks_read_all(const struct Superversion *sv, Lsn at, Slice key, Slice head, Buf *out);
-/* If *e may be the head of a string, and its bytes were left out, read them. Its version is a position. */
+/*
+ * Reads the value of *e if it was left out and may be the head of a chunked string. REQUIRES that e->version is a log
+ * position.
+ */
 KV_CHECK Status chunks_complete_head(Slice key, Entry *e);
-/* If *e is the head of a string, make it a plain entry with its value in `memory`. NULL leaves the value out. */
+/*
+ * If *e is the head of a chunked string, turns it into a plain entry whose value is in `memory`. If `memory` is NULL,
+ * the value is left out.
+ */
 KV_CHECK Status chunks_join(Lsn at, Slice key, Buf *memory, Entry *e);
-/* Before so many bytes are joined. If that is slow, and the process serves other clients, it fails as a cold read. */
+/*
+ * Call this before joining `len` bytes of chunks. Returns TIMEOUT, like a read that would wait for the disk, if that is
+ * slow and the process serves other clients.
+ */
 KV_CHECK Status chunks_check_quick(size_t len);
 
 /* ---- read.c */
 
-/* Memory for one value. The next kvstore_get() may use it again, and the end of the read frees it. */
+/* Returns a buffer for one value. The next kvstore_get() may reuse it, and the end of the read frees it. */
 Buf *kvstore_value_memory(void);
 /*
- * Some bytes of a plain value that the snapshot has. They live as those of kvstore_get(). *whole is set if all of the
- * value was at hand. REQUIRES that the value has these bytes.
+ * Sets *out to `len` bytes at offset `from` of a plain value in the snapshot. They stay valid as long as the result of
+ * kvstore_get(). *whole is set if the entire value was at hand. REQUIRES that the value has these bytes.
  */
 KV_CHECK Status kvstore_get_range(const Snapshot *s, Slice key, size_t from, size_t len, Slice *out,
 								  Slice *whole);

@@ -12,15 +12,15 @@
 #include "storage/history.h"
 #include "storage/wal.h"
 
-/* The consensus worker of the leader logs a new offset. It fails as wal_insert() does. */
+/* Logs a new clock offset, and fails as wal_insert() does. The leader's consensus worker calls this. */
 KV_CHECK Status clock_offset_insert(uint32_t generation, int64_t offset_ms, Lsn *end);
-/* The holder of APPLY passes each entry of the system keyspace. */
+/* Publishes the clock offset if this entry stores it. Apply passes each entry of the system keyspace. */
 void clock_offset_apply(const Entry *e);
-/* The start takes the offset from the tables, once they are open. */
+/* Loads the clock offset from the tables. The start calls this once they are open. */
 KV_CHECK Status clock_offset_open(void);
 /*
- * history_locate_time() for a time of day, in a read of history from `floor`. SNAPSHOT_GONE also if the clocks were set
- * since that time, or have shown it twice.
+ * Works like history_locate_time(), but for a wall-clock time, within a read of history from `floor`. It also returns
+ * SNAPSHOT_GONE if setting the clocks has made that time ambiguous.
  */
 KV_CHECK Status clock_offset_locate(const Snapshot *s, Lsn floor, uint64_t wall_ms, HistoryPosition *out);
 /* Sets *offset_ms if this record sets the offset. */

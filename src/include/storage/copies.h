@@ -12,20 +12,37 @@
 
 #include "storage/wal.h"
 
-/* Keep the log from this position on for joining members; 0: there are none. */
+/* Keeps the log from this position on for members that are joining. Pass 0 if there are none. */
 void copies_keep_log(Lsn from);
-/* As kvstore_hold_log(), for a backend that serves a member. On a short disk it is kvstore_lend_log(). */
+/*
+ * Works like kvstore_hold_log(), for a backend that serves a copying member. If disk space is short, it works like
+ * kvstore_lend_log() instead.
+ */
 KV_CHECK bool copies_hold_log(Lsn from);
-/* Has the disk become short within the last seconds? Then all that is kept for copies has to be released. */
+/*
+ * Returns true if disk space has become short in the last seconds, so all that is kept for copies has to be released.
+ */
 bool copies_are_refused(void);
-/* WAL writer: writes would be refused if `spare` more bytes were used. */
+/*
+ * Decides whether disk space is too short for copies. Writes would be refused if `spare` more bytes were used. The WAL
+ * writer calls this.
+ */
 void copies_check_space(uint64_t spare, uint64_t now_ms);
-/* Backends keep at most wal_keep_max until they are asked again. One whose member has stalled never lets go. */
+/*
+ * Limits the log that backends keep for copying members to wal_keep_max, until they ask for it again. A backend whose
+ * member has stalled would never release that log itself.
+ */
 void copies_weaken_holds(void);
-/* Compaction worker: tells whether a copy or a backup has links to the files, so that deleting them frees no space. */
+/*
+ * Records whether a copy or a backup has links to the table files, so that deleting them frees no space. The compaction
+ * worker calls this.
+ */
 void copies_note_export(bool exists);
 bool copies_are_exported(void);
-/* Compaction worker: does an absent member need room here, for its log or for its next attempt to copy the tables? */
+/*
+ * Returns true if an absent member needs disk space here, for its log or for its next attempt to copy the tables. The
+ * compaction worker calls this.
+ */
 bool copies_need_room(void);
 
 #endif

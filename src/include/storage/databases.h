@@ -18,7 +18,7 @@ is_database_space(uint8_t space)
 	return space >= KEYSPACE_USER && space <= KEYSPACE_LAST;
 }
 
-/* These take an internal key of any database. */
+/* Converts an internal key of any database to a Cut, the form in which the bounds of shards' ranges are given. */
 static inline Cut
 cut_of_internal(Slice key)
 {

@@ -14,11 +14,15 @@
 #include "storage/entry.h"
 
 #define DEADLINE_STEPS 32
-#define DEADLINE_SAMPLES 1024 /* the error of a share is about 1.5 % of the entries that have a deadline */
+/* With this many samples, the error of a share is about 1.5 % of the entries that have a deadline. */
+#define DEADLINE_SAMPLES 1024
 
 typedef struct Deadlines {
-	uint64_t bytes; /* of the keys and values that have a deadline, values in value files included */
-	/* By at[i], i / DEADLINE_STEPS of them have expired. The first and the last are exact. */
+	/* The bytes of the keys and values that have a deadline, including values in value files. */
+	uint64_t bytes;
+	/*
+	 * By the log time at[i], i / DEADLINE_STEPS of these entries have expired. The first and the last time are exact.
+	 */
 	uint64_t at[DEADLINE_STEPS + 1];
 } Deadlines;
 
@@ -28,13 +32,13 @@ typedef struct DeadlineSample {
 	uint64_t sample[DEADLINE_SAMPLES];
 } DeadlineSample;
 
-/* Of its key and its value, also if that is in a value file. */
+/* Returns the size of an entry's key and value, even if the value is in a value file. */
 uint64_t deadlines_entry_bytes(const Entry *e);
-/* REQUIRES e->expire_ms != 0. */
+/* Adds an entry's deadline to the sample. REQUIRES e->expire_ms != 0. */
 void deadlines_add(DeadlineSample *s, const Entry *e);
-/* REQUIRES at least one entry. */
+/* Computes the quantiles of the sampled deadlines. REQUIRES that at least one entry was added. */
 void deadlines_summarize(DeadlineSample *s, Deadlines *out);
-/* The share of them that has expired at this log time, 0 to 1. */
+/* Returns the share of the entries with a deadline that have expired at this log time, from 0 to 1. */
 double deadlines_passed(const Deadlines *d, uint64_t now_ms);
 
 #endif

@@ -11,14 +11,14 @@
 #include "ipc/shortcut.h"
 #include "storage/sstable.h"
 
-/* The read that a lookup has started last. All zeros: none. */
+/* The disk read that a lookup has started last. It is all zeros if none was started. */
 typedef struct StartedRead {
 	uint64_t file, offset;
 } StartedRead;
 
 /*
- * While this is set, only the read that it names waits for the disk. Another read that would wait is started, is noted
- * there, and fails with TIMEOUT. A large read is only started, and fails with BUSY.
+ * While this is not NULL, only the read that it names waits for the disk. Any other read that would wait is started, is
+ * recorded in *disk_started, and fails with TIMEOUT. A large read is only started, and fails with BUSY.
  */
 extern PROCESS_LOCAL StartedRead *disk_started;
 /* Each read that waits for the disk sets this, and a prefetch clears it. */

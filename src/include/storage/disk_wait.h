@@ -12,7 +12,10 @@
  * That is neither damage nor an I/O error. Look-ups of the system's keys still wait, and with NULL all reads do.
  */
 void kvstore_refuse_disk(void (*refusal)(void));
-/* REQUIRED with that: what is called instead for a string that is too large to be quick, even if it is in memory. */
+/*
+ * Sets the callback that replaces the one of kvstore_refuse_disk() for a string that is too large to read quickly, even
+ * from memory. A process that uses kvstore_refuse_disk() is REQUIRED to call this, too.
+ */
 void kvstore_refuse_large(void (*refusal)(void));
 
 #endif

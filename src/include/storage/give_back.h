@@ -13,18 +13,23 @@
 #include "common/page_owner.h"
 
 typedef struct Load {
-	bool is_light; /* else the node acts as if it never gave anything back */
-	/* With a light load, the pages of so many bytes are kept ready: in the ring and a memtable; in the block cache. */
+	/* True if the load is light. Otherwise the node acts as if it never released any memory. */
+	bool is_light;
+	/*
+	 * With a light load, these bytes are kept resident ahead of their use: write_ahead in the log's ring and in the
+	 * active memtable, and cache_ahead in the block cache.
+	 */
 	size_t write_ahead, cache_ahead;
 } Load;
 
 /*
- * Call it between the worker's steps. owner NULL: the system takes no pages back. `requests` are those of the last
- * second. True: it waits for readers, so call it again soon.
+ * Releases unused memory if that is due. The compaction worker calls this between its steps. `owner` is NULL if the
+ * system takes no pages back, and `requests` is the number of requests in the last second. Returns true if it waits for
+ * readers, and should be called again soon.
  */
 bool give_back_step(const PageOwner *owner, uint64_t requests);
 Load give_back_load(void);
-/* Has the node had a heavy load, large files or many requests since this worker began? */
+/* Returns true if the node has had a heavy load, large files or many requests since this compaction worker began. */
 bool give_back_was_ever_busy(void);
 
 #endif

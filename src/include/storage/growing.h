@@ -13,23 +13,33 @@
 
 #include "common/bytes.h"
 
-/* The log's ring, the list of tables, the memtables, the cache's index and its blocks. */
+/* The number of areas: the log's ring, the list of tables, the memtables, the block cache's index and its blocks. */
 #define GROWING_PARTS 5
 
-/* Use began at the offset `first`, and goes on at 0 when it reaches the end. `used` is an estimate, and may fall. */
+/*
+ * An area of shared memory that fills gradually. Use began at the offset `first`, and wraps around to 0 at the end.
+ * `used` is an estimate, and may fall.
+ */
 typedef struct Growing {
 	Slice memory;
 	size_t first, used;
-	size_t ahead; /* pages are taken so far beyond `used`; 0: as far again as it is used */
+	/* The bytes beyond `used` whose pages are made resident. The value 0 stands for as many as `used`. */
+	size_t ahead;
 } Growing;
 
-/* In the order of their addresses. Without `attached` (the postmaster, which has just made them) nothing is used. */
+/*
+ * Describes the growing areas, in the order of their addresses. The postmaster, which has just created them, passes
+ * false for `attached`, and then their use is not measured.
+ */
 void growing_parts(bool attached, Growing out[GROWING_PARTS]);
 
 struct Version;
-/* Of tables, and of the values that they refer to. */
+/* Returns the bytes of the tables, and of the values that they refer to. */
 uint64_t growing_file_bytes(const struct Version *v);
-/* The default block cache grows with the files: at its start, and under SUPERVERSION for each new Version. */
+/*
+ * The default block cache grows with the files. Call the first function when the cache starts, and the second one for
+ * each new Version, under the lock SUPERVERSION.
+ */
 void growing_cache_init(void);
 void growing_cache_follow(const struct Version *v);
 

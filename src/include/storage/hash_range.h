@@ -12,10 +12,11 @@
 
 #include "storage/wal.h"
 
-#define HASH_BOUND_MAX 256 /* keys that share so many bytes are in one range */
+/* Keys that share this many first bytes are always in the same range. */
+#define HASH_BOUND_MAX 256
 #define HASH_ALL UINT64_MAX
 
-/* Where a range begins. An empty bound is the first key as a start, and after the last key as an end. */
+/* The bound of a range that is hashed. An empty start means the first key, and an empty end lies after the last key. */
 typedef struct HashBound {
 	uint32_t len;
 	uint8_t key[HASH_BOUND_MAX];
@@ -23,7 +24,8 @@ typedef struct HashBound {
 
 typedef struct HashCursor {
 	HashBound at;
-	uint64_t hash, entries; /* of all before it */
+	/* The hash and the number of all entries before `at`. */
+	uint64_t hash, entries;
 } HashCursor;
 
 static inline bool
@@ -32,7 +34,10 @@ hash_bound_eq(const HashBound *a, const HashBound *b)
 	return slice_eq(slice_of(a->key, a->len), slice_of(b->key, b->len));
 }
 
-/* As kvstore_content_hash(): advance the cursor over about `bytes` of entries, and over one at least. */
+/*
+ * Hashes the next range of keys as kvstore_content_hash() does. The cursor advances over about `bytes` of entries, and
+ * over at least one entry.
+ */
 KV_CHECK Status kvstore_hash_range(Lsn lsn, uint64_t log_time, uint64_t bytes, Status (*between)(void *arg),
 								   void *arg, HashCursor *cursor);
 

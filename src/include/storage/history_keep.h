@@ -15,14 +15,13 @@
 #include "storage/kvstore.h"
 
 /*
- * On the leader. None of these waits for the log. They fail as wal_insert() does.
- *
- * Within a read: this user needs the state at this position for a few minutes from now on.
+ * Keeps the state at the position `at` readable for this user for a few minutes from now. REQUIRES an open read. This
+ * function and the next two run on the leader, do not wait for their commit, and fail as wal_insert() does.
  */
 KV_CHECK Status history_keep(Snapshot *now, Lsn at, Slice user);
-/* This user needs it no longer. What other users keep stays. */
+/* Ends this user's history_keep() of the position. What other users keep stays. */
 KV_CHECK Status history_let_go(Lsn at, Slice user);
-/* So many bytes are about to be deleted. If that is much, the present state is kept for history_retention. */
+/* Call this before `bytes` of data are deleted. If that is much, the present state is kept for history_retention. */
 KV_CHECK Status history_keep_deleted(uint64_t bytes);
 
 #endif

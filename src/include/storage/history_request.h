@@ -15,12 +15,15 @@
 
 #include "storage/kvstore.h"
 
-/* On the leader: the write with the revision `step` continues the one at `first`. Fails as wal_insert() does. */
+/*
+ * Logs that the deletion step with the revision `step` continues the one at `first`. Runs on the leader, and fails as
+ * wal_insert() does.
+ */
 KV_CHECK Status history_link_step(Lsn step, Lsn first);
 /*
  * Sets *before to the last position before the request that wrote `version`. If no write has that version, *before is
- * the version itself. REQUIRES that the version is applied, and that no read is open. SNAPSHOT_GONE: history no longer
- * has the beginning of the request.
+ * the version itself. REQUIRES that the version is applied, and that no read is open. Returns SNAPSHOT_GONE if history
+ * no longer has the beginning of the request.
  */
 KV_CHECK Status history_before_request(Lsn version, Lsn *before);
 

@@ -16,27 +16,36 @@
 #include "storage/wal.h"
 
 #define HOLD_NAME_MAX 64
-#define HOLD_TTL_MS 3600000 /* renewed while the archive is at work */
+/* The TTL of an archive's hold on the log. A working archive renews it. */
+#define HOLD_TTL_MS 3600000
 
-/* On the wire, too. */
+/* What a Hold describes. These numbers are also sent over the network. */
 typedef enum HoldKind { HOLD_ARCHIVE, HOLD_BACKUP } HoldKind;
 typedef struct Hold {
 	HoldKind kind;
-	Lsn from;          /* where it ends */
-	uint64_t until_ms; /* everything that was written before is in it; by the clock of who made it */
-	Slice name;        /* of the archive; empty for a backup */
+	/* The log position at which the archive or backup ends. */
+	Lsn from;
+	/*
+	 * The archive or backup has everything that was written before this time, by the clock of the program that made it.
+	 */
+	uint64_t until_ms;
+	/* The name of the archive. It is empty for a backup. */
+	Slice name;
 } Hold;
 
-/* The operation that notes it. BAD_REQUEST: the name. */
+/* Appends the operation that stores the hold. Returns BAD_REQUEST if the name is not valid for its kind. */
 KV_CHECK Status hold_encode(Buf *body, const Hold *h);
-/* Backend, when that operation is applied: STATS shows a backup at once. */
+/* A backend calls this once the operation of hold_encode() is applied, so that STATS shows a backup at once. */
 void hold_written(const Hold *h);
 /*
- * A restored or recovered store is a new cluster, which the old folders do not protect. This is the entry after which
- * older holds no longer count, as a source for lsm_flush(). Do not close it.
+ * Returns an iterator for lsm_flush() with one entry, which makes all older holds void. A restored or recovered store
+ * is a new cluster, which the old backups and archives do not protect. Do not close the iterator.
  */
 Iter hold_mark_new_cluster(uint64_t version);
-/* Compaction worker, now and then, outside of reads: what the keys say is published for the WAL writer and STATS. */
+/*
+ * Reads the stored holds, and publishes them for the WAL writer and STATS. The compaction worker calls this now and
+ * then, outside of reads.
+ */
 KV_CHECK Status hold_look(void);
 
 #endif

@@ -6,7 +6,7 @@
  * old leader can neither end nor renew a lease, and a new one knows what is left of it.
  *
  * Deadlines of leases are in *steady time*: the time stamps of the log, less their jumps at an election or at the
- * arrival of a range from another shard (storage/history.h). It passes only under a leader, since nobody can renew a
+ * arrival of a range from another shard (storage/history.h). It passes only under a leader, since no client can renew a
  * lease without one.
  *
  * State, in the system keyspace (doc/dev/formats-leases.md):
@@ -29,7 +29,10 @@
 #include "storage/lease_format.h"
 #include "storage/memtable.h"
 
-/* What an operation's index key takes of a memtable. It counts like a value that is touched (storage/op.h). */
+/*
+ * Returns the bytes of memtable that an operation's lease index key takes. They count like the value of an OP_TOUCH
+ * (storage/op.h).
+ */
 static inline size_t
 lease_index_cost(const Op *op)
 {
@@ -37,59 +40,81 @@ lease_index_cost(const Op *op)
 }
 
 /* ---- lease_read.c: within a read */
-/* NOT_FOUND: it has ended, or never was. */
+/* Reads a lease. Returns NOT_FOUND if the lease has ended, or never existed. */
 KV_CHECK Status lease_get(Snapshot *s, uint64_t id, Lease *out);
-/* What is left of it, ms; 0: it is over. Sets s->time_behind as a read of a key does (rule T3). */
+/*
+ * Sets *left_ms to the lease's remaining time, or to 0 if it has expired. Sets s->time_behind if only the clock, and
+ * not yet log time, has passed the deadline (rule T3).
+ */
 KV_CHECK Status lease_left(Snapshot *s, const Lease *lease, uint64_t *left_ms);
 
-/* A walk over leases, or over index keys, that goes on through several reads. Zero it first; lease_walk_free(). */
+/*
+ * A scan over leases or their index keys, which may span several reads. Zero it first, and free it with
+ * lease_walk_free().
+ */
 typedef struct LeaseWalk {
 	Buf next, end;
 	bool done;
 } LeaseWalk;
-/* Over the leases with ids above `after`. OUT_OF_MEMORY. */
+/* Begins a scan over the leases with ids above `after`. May return OUT_OF_MEMORY. */
 KV_CHECK Status lease_walk_leases(LeaseWalk *w, uint64_t after);
-/* Over the index keys of one lease, from behind this internal key on; empty: from the first. */
+/* Begins a scan over the index keys of one lease, after the internal key `after`. An empty key starts at the first. */
 KV_CHECK Status lease_walk_keys(LeaseWalk *w, uint64_t id, Slice after);
-/* Over the index keys of all leases. */
+/* Begins a scan over the index keys of all leases. */
 KV_CHECK Status lease_walk_index(LeaseWalk *w);
-/* As far as one read may go, or until the visitor sets *stop. The entry at which it stopped comes again. */
+/*
+ * The visitor of lease_walk_on(), which continues a scan as far as one read may go, or until the visitor sets *stop.
+ * The entry at which the visitor stopped comes again in the next call.
+ */
 typedef Status (*LeaseWalkVisit)(void *arg, const Entry *e, bool *stop);
 KV_CHECK Status lease_walk_on(LeaseWalk *w, Snapshot *s, LeaseWalkVisit visit, void *arg);
 void lease_walk_free(LeaseWalk *w);
-/* For an index key: the entry of the key that it names, as kvstore_peek(). NOT_FOUND: it is not on that lease. */
+/*
+ * Looks up the key that a lease's index key names, like kvstore_peek(). Returns NOT_FOUND if that key is no longer on
+ * the lease.
+ */
 KV_CHECK Status lease_indexed_entry(Snapshot *s, Slice index_key, Entry *out);
 
 /* ---- lease_end.c: on the leader, without a read under way */
 typedef struct LeaseEnded {
-	uint64_t version; /* of the last record that was written; 0: none was */
-	uint64_t expired; /* leases that have ended without a revocation */
-	bool leaving;     /* keys of one lie in a range that is leaving: call again in a moment */
+	/* The version of the last record that was written, or 0 if none was. */
+	uint64_t version;
+	/* The number of leases that have ended without a revocation. */
+	uint64_t expired;
+	/* True if a lease has keys in a range that is leaving this shard. The caller should try again shortly. */
+	bool leaving;
 } LeaseEnded;
 /*
- * End those of these leases that are over, and settle those whose move has ended. Keys in a range that is still
- * coming stay, and so does their lease. Fails as kvstore_write(); a part may be done then.
+ * Deletes those of these leases that have expired or were revoked, with their keys. Leases whose move has ended get
+ * their whole TTL. Keys in a range that is still coming stay, and so does their lease. Fails as kvstore_write() does,
+ * and some of the work may be done then.
  */
 KV_CHECK Status lease_end(uint32_t generation, const uint64_t *ids, size_t n, int timeout_ms,
 						  LeaseEnded *out);
 /*
- * For a caller that does not sleep, without shards: make the next record that lease_end() would write for this lease.
- * *count 0: it has ended, or is not over. The caller frees *body, also after a failure.
+ * Builds the next record that lease_end() would write for this lease, for a caller that must not sleep, on a server
+ * without shards. *count is 0 if the lease has ended, or is still alive. The caller frees *body, also after a failure.
  */
 KV_CHECK Status lease_end_record(uint64_t id, Buf *body, uint32_t *count);
-/* One step of lease_walk_index(): delete the index keys whose keys have left their leases. */
+/* Does one step of a scan from lease_walk_index(), and deletes the index keys whose keys have left their leases. */
 KV_CHECK Status lease_sweep(uint32_t generation, LeaseWalk *w, int timeout_ms);
-/* Before a range that had left is served again: delete its keys whose leases have ended meanwhile (rule E3). */
+/*
+ * Deletes the keys of a range whose leases have ended while the range was away. Call this before the range is served
+ * again (rule E3).
+ */
 KV_CHECK Status lease_release_orphans(uint32_t generation, const Cut *start, const Cut *end, int timeout_ms);
 
 /* ---- lease_disown.c: on the leader, without a read under way */
-/* Take this user's name off its leases. They live on, and only administrators can renew or revoke them. */
+/* Removes this user's name from its leases. They live on, and only administrators can renew or revoke them. */
 KV_CHECK Status lease_disown(uint32_t generation, Slice user, int timeout_ms);
 
 /* ---- reaper.c */
-/* Any process, also the postmaster: has this node had a lease or a part since its start? Then it runs a reaper. */
+/*
+ * Returns true if this node needs a reaper process: it has had a lease or a collection's part since its start, has size
+ * limits, or has to store which keys are used together. Any process may call this, also the postmaster.
+ */
 bool reaper_is_needed(void);
-/* One turn of the reaper. */
+/* Does one iteration of the reaper's work on leases, and sets *nap_us to the time until the next one. */
 KV_CHECK Status reaper_step(uint64_t *nap_us);
 
 #endif

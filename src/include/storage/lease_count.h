@@ -11,7 +11,10 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* Counts one more lease. False: the user has `most` already. Users whose names hash alike share a count. */
+/*
+ * Counts one more lease for the user. Returns false instead if the user has `most` already. Users whose names hash
+ * alike share a count.
+ */
 bool lease_count_grant(const char *user, uint32_t most);
 
 #endif

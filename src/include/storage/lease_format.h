@@ -21,52 +21,64 @@
 #define LEASE_KEY_MAX 65000
 #define LEASE_INTERNAL_KEY_MAX (LEASE_KEY_MAX + 3)
 
-#define LEASE_REVOKED 0 /* as a deadline */
+/* The deadline that marks a lease as revoked. */
+#define LEASE_REVOKED 0
 
 typedef struct Lease {
 	uint64_t id;
 	uint64_t ttl_ms;
 	uint64_t deadline;
-	uint64_t move;    /* that brings keys of it; 0: it is not arriving */
-	uint64_t version; /* of its entry: a position */
+	/* The number of the move that brings keys of this lease from another shard, or 0 if there is none. */
+	uint64_t move;
+	/* The version of the lease's stored entry, as a log position. */
+	uint64_t version;
 	char user[SCRAM_USER_MAX + 1];
 } Lease;
 
-/* In the log: never renumber. */
+/* What an OP_LEASE does. The numbers are in the log: never renumber. */
 typedef enum LeaseAction {
-	LEASE_GRANT = 1,  /* ttl_ms, user. If that lease is there already, this renews it */
-	LEASE_RENEW = 2,  /* user or any_user */
-	LEASE_REVOKE = 3, /* the same */
-	LEASE_BRING = 4,  /* ttl_ms, user, move: in a page of a move */
-	LEASE_SETTLE = 5  /* move: it has ended */
+	/* Grants a lease with `ttl_ms` to `user`. If that lease exists already, this renews it. */
+	LEASE_GRANT = 1,
+	/* Renews a lease that belongs to `user`, or any lease with `any_user`. */
+	LEASE_RENEW = 2,
+	/* Revokes a lease that belongs to `user`, or any lease with `any_user`. */
+	LEASE_REVOKE = 3,
+	/* Copies a lease with `ttl_ms` and `user` to this shard, in a page of the move `move`. */
+	LEASE_BRING = 4,
+	/* Gives a lease its whole TTL, because the move `move` that brought it has ended. */
+	LEASE_SETTLE = 5
 } LeaseAction;
 
 /* The contents of an OP_LEASE. */
 typedef struct LeaseChange {
 	LeaseAction action;
 	uint64_t id, ttl_ms, move;
-	bool any_user; /* an administrator asks */
+	/* True if an administrator asks, who may change the leases of all users. */
+	bool any_user;
 	Slice user;
 } LeaseChange;
 
 /*
- * The internal key of a lease. A waiter that wants to learn of the lease's end watches this key: each operation that
- * revokes or ends the lease names it. Renewals name it, too.
+ * Returns the internal key of a lease. A waiter that wants to learn of the lease's end watches this key: each operation
+ * that revokes or ends the lease names it. Renewals name it, too.
  */
 Slice lease_key(uint64_t id, uint8_t out[LEASE_KEY_SIZE]);
-/* The index key of an internal key. out: LEASE_KEY_SIZE + key.len bytes. */
+/*
+ * Returns the index key which records that the internal key `key` is on the lease `id`. `out` needs LEASE_KEY_SIZE +
+ * key.len bytes.
+ */
 Slice lease_index_key(uint64_t id, Slice key, uint8_t *out);
-/* The id in a key of either kind. */
+/* Returns the lease's id from the key of a lease, or from an index key. */
 uint64_t lease_id_of(Slice key);
 #define LEASE_VALUE_MAX (24 + SCRAM_USER_MAX)
 Slice lease_encode(const Lease *lease, uint8_t out[LEASE_VALUE_MAX]);
-/* CORRUPT. */
+/* Decodes a stored lease. Returns CORRUPT if the entry is malformed. */
 KV_CHECK Status lease_decode(const Entry *e, Lease *out);
-/* Append the operation to a record's body. flags: 0 or OP_GROUPED. OUT_OF_MEMORY. */
+/* Appends an OP_LEASE to a record's body. `flags` is 0 or OP_GROUPED. May return OUT_OF_MEMORY. */
 KV_CHECK Status lease_encode_change(Buf *body, const LeaseChange *change, uint8_t flags);
-/* REQUIRES a sound OP_LEASE. */
+/* Decodes an OP_LEASE. REQUIRES that lease_op_is_sound() accepts it. */
 LeaseChange lease_change_of(const Op *op);
-/* For op_decode(): of an OP_LEASE or an OP_RELEASE. */
+/* Returns true if an OP_LEASE or an OP_RELEASE is well formed. op_decode() calls this. */
 bool lease_op_is_sound(const Op *op);
 
 #endif

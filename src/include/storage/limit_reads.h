@@ -10,11 +10,13 @@
 
 #include <stdbool.h>
 
-/* From now on, this process holds back what size_limits_note_read() is told. */
+/* Makes this process buffer the reads that it passes to size_limits_note_read(), until limit_reads_release(). */
 void limit_reads_hold(void);
-/* Ends that. The reads that were held are counted, or dropped. */
+/*
+ * Ends the buffering that limit_reads_hold() began. The buffered reads are counted if `count` is true, or else dropped.
+ */
 void limit_reads_release(bool count);
-/* While it is on, the reads of this process count for no limit, and their data stays out of the block cache. */
+/* While `is_on` is true, this process's reads count for no size limit, and their data stays out of the block cache. */
 void limit_reads_pass_by(bool is_on);
 
 #endif

@@ -11,9 +11,12 @@
 
 #include "storage/kvstore.h"
 
-/* Do all keys of [start, end), as clients name them, belong to caches? */
+/* Returns true if all keys of [start, end), as clients name them, belong to caches. */
 bool limit_range_is_cached(uint8_t space, Slice start, Slice end);
-/* Within a read: the bytes of the internal keys of [first, last) outside of caches. BUSY: too much to count. */
+/*
+ * Sets *bytes to the size of the data in the internal key range [first, last) that belongs to no cache. Returns BUSY if
+ * there is too much to count. REQUIRES an open read.
+ */
 KV_CHECK Status limit_count_uncached(Slice first, Slice last, uint64_t *bytes);
 
 #endif

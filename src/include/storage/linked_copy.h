@@ -10,21 +10,22 @@
 
 #include "common/bytes.h"
 
-/* This empty file marks such a directory. */
+/* This empty file marks a data directory whose files are links into a backup. */
 #define LINKED_COPY_FILE "kvd.linked"
 
 /*
- * Reads all that the tables have for the system, and for the keys with this prefix in any database. So damage shows
- * before the live server is changed. REQUIRES kvstore_open(), and no compaction worker. CORRUPT.
+ * Reads all system keys from the tables, and all keys with this prefix in any database, so that damage shows before the
+ * live server is changed. Returns CORRUPT if there is damage. REQUIRES kvstore_open(), and that no compaction worker
+ * runs.
  */
 KV_CHECK Status linked_copy_verify(Slice prefix);
 
 /* ---- the compaction worker */
 
-/* Looks for the marker. */
+/* Checks whether the data directory has LINKED_COPY_FILE. linked_copy_is_open() returns the result. */
 void linked_copy_open(void);
 bool linked_copy_is_open(void);
-/* A merge would copy linked files. It is worth that only if a long log has piled up tables in level 0. */
+/* Returns true if a long log has piled up tables in level 0. Only then is a merge worth copying the linked files. */
 bool linked_copy_may_merge(void);
 
 #endif

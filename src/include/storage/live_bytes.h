@@ -11,8 +11,8 @@
 #include "storage/kvstore.h"
 
 /*
- * Adds them to *bytes. It walks over the last keys of [start, end), at most 256 live ones. Only the rest is estimated,
- * and old versions count there.
+ * Adds the size of the live data in [start, end) to *bytes. It scans the last keys of the range, at most 256 live ones.
+ * Only the rest is estimated, and old versions count there.
  */
 KV_CHECK Status kvstore_live_bytes(Snapshot *s, Slice start, Slice end, uint64_t *bytes);
 

@@ -11,16 +11,19 @@
 #include "storage/disk_ahead.h"
 #include "storage/lsm.h"
 
-/* A seek ignores the filters. */
+/*
+ * What a prefetch has to load for a key: its entry, its value too, or the start of a scan. A seek ignores the filters.
+ */
 typedef enum LsmNeed { LSM_NEED_ENTRY, LSM_NEED_VALUE, LSM_NEED_SEEK } LsmNeed;
 
 typedef struct LsmWanted {
 	Slice key;
 	LsmNeed need;
-	StartedRead started; /* zeros at first */
+	/* The disk read that was last started for this key. The caller zeroes it. */
+	StartedRead started;
 } LsmWanted;
 
-/* REQUIRES a pin. Overwrites the array. */
+/* Loads the table blocks of `n` keys with overlapping disk reads. Overwrites the array. REQUIRES a pin. */
 void lsm_prefetch(const Version *v, LsmWanted *wanted, int n, uint64_t snapshot);
 
 #endif

@@ -25,13 +25,16 @@
 #define MESSAGE_KEY_SIZE 2
 #define MESSAGE_HEADER_SIZE 4
 
-/* The first byte of a channel. In the log: never renumber. */
+/* The first byte of a channel. The numbers are in the log: never renumber. */
 typedef enum ChannelSpace {
-	CHANNEL_PLAIN = 0xc0, /* PUBLISH */
-	CHANNEL_SHARD = 0xc1, /* SPUBLISH */
+	/* The channels of PUBLISH. */
+	CHANNEL_PLAIN = 0xc0,
+	/* The channels of SPUBLISH. */
+	CHANNEL_SHARD = 0xc1,
 	/*
-	 * Plus a keyspace of users, and then a key as clients name it: the message's cause happened to that key. It
-	 * reports a command whose write was merged with a later one of the same transaction.
+	 * This number plus a database's keyspace begins a channel whose name is a key, as clients name it. The message says
+	 * that its cause happened to that key. It reports a command whose write was merged with a later one of the same
+	 * transaction.
 	 */
 	CHANNEL_CAUSES = 0xe0
 } ChannelSpace;
@@ -41,8 +44,10 @@ typedef enum ChannelSpace {
  * ignores it. In the log: never renumber. A reader treats a number that it does not know as CAUSE_KIND.
  */
 typedef enum Cause {
-	CAUSE_KIND = 0,   /* the kind and the flags of the operation say it */
-	CAUSE_SILENT = 1, /* no event of its own */
+	/* The cause follows from the kind and the flags of the operation. */
+	CAUSE_KIND = 0,
+	/* The operation has no keyspace event of its own. */
+	CAUSE_SILENT = 1,
 	CAUSE_SET = 2,
 	CAUSE_SET_EXPIRE = 3,
 	CAUSE_DEL = 4,
@@ -61,7 +66,7 @@ typedef enum Cause {
 	CAUSE_INCRBY_EXPIRE = 17,
 	CAUSE_RESTORE = 18,
 	CAUSE_PFADD = 19,
-	/* From here on, commands on collections. One that deletes the key has removed the last element. */
+	/* The causes from here on are commands on collections. If one deletes the key, it has removed the last element. */
 	CAUSE_HSET = 20,
 	CAUSE_HDEL = 21,
 	CAUSE_HINCRBY = 22,
@@ -107,7 +112,8 @@ typedef enum Cause {
 	CAUSE_HEXPIRE = 62,
 	CAUSE_HPERSIST = 63,
 	CAUSE_HEXPIRED = 64,
-	CAUSE_EVICTED = 65, /* a cache has deleted the key, which may have any type */
+	/* A cache has evicted the key, which may have any type. */
+	CAUSE_EVICTED = 65,
 	CAUSE_FIRST_TYPED = CAUSE_HSET,
 	CAUSE_LAST = CAUSE_EVICTED
 } Cause;
@@ -118,7 +124,7 @@ message_key(void)
 	return slice_of(MESSAGE_KEY, MESSAGE_KEY_SIZE);
 }
 
-/* The next three REQUIRE a sound operation. */
+/* Returns the channel of an OP_MESSAGE. This function and the next two REQUIRE a well-formed operation. */
 static inline Slice
 message_channel(const Op *op)
 {
@@ -133,14 +139,14 @@ message_payload(const Op *op)
 	return slice_of(op->value.data + before, op->value.len - before);
 }
 
-/* What a watcher's keys and ranges are compared with: the channel of a message, else the key. */
+/* Returns what a watcher's keys and ranges are compared with: the channel of a message, or else the operation's key. */
 static inline Slice
 op_watched_key(const Op *op)
 {
 	return op->kind == OP_MESSAGE ? message_channel(op) : op->key;
 }
 
-/* Is this first byte that of a channel, not of a stored key? */
+/* Returns true if this first byte belongs to a channel, and not to a stored key. */
 static inline bool
 is_channel_space(uint8_t space)
 {
@@ -148,11 +154,11 @@ is_channel_space(uint8_t space)
 		   (space >= CHANNEL_CAUSES + KEYSPACE_USER && space <= CHANNEL_CAUSES + KEYSPACE_LAST);
 }
 
-/* Makes *op a message. Its value is built in `value`, which is cleared first. OUT_OF_MEMORY. */
+/* Makes *op an OP_MESSAGE. Its value is built in `value`, which is cleared first. May return OUT_OF_MEMORY. */
 KV_CHECK Status message_make(uint8_t space, Slice name, Slice payload, Buf *value, Op *op);
-/* For op_is_sound(). */
+/* Returns true if an OP_MESSAGE is well formed. op_is_sound() calls this. */
 bool message_is_sound(const Op *op);
-/* The cause of an operation, never CAUSE_KIND. */
+/* Returns the cause of an operation with these header fields. The result is never CAUSE_KIND. */
 Cause cause_of(OpKind kind, uint8_t flags, uint8_t cause);
 
 #endif

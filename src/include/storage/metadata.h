@@ -10,9 +10,12 @@
 
 #include <stdbool.h>
 
-/* Is metadata_size the reason for kvstore_no_space()? */
+/* Returns true if the list of tables has filled metadata_size, which is one reason for kvstore_no_space(). */
 bool kvstore_metadata_is_full(void);
-/* Compaction worker, before its first step and after each: loads or saves when the entries of each table expire. */
+/*
+ * Load and save the summaries of when each table's entries expire. The compaction worker loads them before its first
+ * step, and saves them after each step.
+ */
 void kvstore_load_deadlines(void);
 void kvstore_save_deadlines(void);
 

@@ -16,30 +16,39 @@
 #include "common/status.h"
 
 /* ---- the notifier */
-/* OUT_OF_MEMORY. */
+/* Initializes the notifier, and makes the backends send their interests again. May return OUT_OF_MEMORY. */
 KV_CHECK Status notifier_start(void);
 /*
- * Read the queues, match new records, and wake backends. Returns the monotonic time until which it may sleep; 0: not.
+ * Reads the backends' queues, matches new records, and wakes backends. Returns the monotonic time until which the
+ * notifier may sleep, or 0 if it must not sleep.
  */
 uint64_t notifier_round(void);
-/* A round, and the sleep after it. True: it has slept for long, and nobody has woken it. */
+/* Runs notifier_round(), and then sleeps. Returns true if the sleep was long and no process woke the notifier. */
 bool notifier_tick(void);
-/* Free its memory. */
+/* Frees the notifier's memory. */
 void notifier_end(void);
 
 /* ---- the consensus worker */
-/* This node has another role or another leader: end all sleeps with WOKEN_ROLE. */
+/* Ends all sleeps in wait_sleep() with WOKEN_ROLE. Call this when the node has another role or another leader. */
 void notifier_role_changed(void);
-/* The earliest log time that a process of this node waits for; 0: none. The consensus worker is woken for a new one. */
+/*
+ * Returns the earliest log time that a process of this node waits for, or 0 if there is none. The consensus worker is
+ * woken when there is a new such time.
+ */
 uint64_t notifier_wanted_time(void);
 
 /* ---- any process */
 typedef struct NotifierStats {
-	uint64_t waiters;   /* clients that have interests */
-	uint64_t interests; /* as far as the notifier knows them */
-	uint64_t wakeups;   /* hits that it has given since the node started */
-	uint64_t lag_bytes; /* applied log that it has yet to match */
-	uint64_t pause_us;  /* see wait_pause() */
+	/* The number of clients that wait for changes. */
+	uint64_t waiters;
+	/* The number of keys and ranges that clients wait for, as far as the notifier knows them. */
+	uint64_t interests;
+	/* The number of times that the notifier has told a client of a match since the node started. */
+	uint64_t wakeups;
+	/* The bytes of applied log that the notifier has yet to match. */
+	uint64_t lag_bytes;
+	/* The pause that watchers make between their pages under load. See wait_pause(). */
+	uint64_t pause_us;
 } NotifierStats;
 void notifier_stats(NotifierStats *out);
 

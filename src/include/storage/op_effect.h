@@ -12,28 +12,38 @@
 #include "common/integer.h"
 #include "storage/op.h"
 
-/* Where and when the operation runs. A transaction does not know the first three yet, and leaves them 0. */
+/* Where and when an operation runs. A transaction does not know the first three fields yet, and leaves them 0. */
 typedef struct OpContext {
-	uint64_t version;   /* of the new entry */
-	uint64_t distance;  /* the place of the operation in its group */
-	uint64_t revision;  /* of the group, as clients see it */
-	uint64_t now_ms;    /* log time */
-	bool keeps_expired; /* a deadline that is over leaves the entry, not a deletion (rule F7) */
-	/* If op_needs_value() and the old entry is the head of a string in chunks: that string. Otherwise NULL. */
+	/* The version of the new entry. */
+	uint64_t version;
+	/* The index of the operation in its atomic group. */
+	uint64_t distance;
+	/* The revision of the atomic group, as clients see it. */
+	uint64_t revision;
+	/* The log time at which the operation runs. */
+	uint64_t now_ms;
+	/* If this is true, a write whose deadline has passed leaves its entry instead of a deletion (rule F7). */
+	bool keeps_expired;
+	/*
+	 * The whole string, if op_needs_value() and the old entry is the head of a chunked string. Otherwise this is NULL.
+	 */
 	const Slice *joined;
 } OpContext;
 
 typedef struct OpEffect {
-	bool writes;    /* false: the key stays as it is, and `after` is undefined */
-	Entry after;    /* its slices point into the operation, the old entry or `digits` */
-	int64_t number; /* the result of an increment; else 0 */
+	/* If this is false, the key stays as it is, and `after` is undefined. */
+	bool writes;
+	/* The key's new entry. Its slices point into the operation, the old entry or `digits`. */
+	Entry after;
+	/* The result of an increment, or 0 for other operations. */
+	int64_t number;
 	char digits[INTEGER_TEXT_MAX + 2];
 } OpEffect;
 
 /*
- * `before` is the key's live entry with the version that clients see, or NULL if it has none. Its value may be left out
- * unless op_needs_value(). Returns what a client is told: OK, NOT_FOUND, CONDITION_FAILED, WRONG_TYPE, NOT_INTEGER or
- * OUT_OF_RANGE. It sets no text.
+ * Computes what an operation does to its key. `before` is the key's live entry with the version that clients see, or
+ * NULL if it has none. Its value may be left out unless op_needs_value(). Returns what a client is told: OK, NOT_FOUND,
+ * CONDITION_FAILED, WRONG_TYPE, NOT_INTEGER or OUT_OF_RANGE. It sets no error message.
  */
 KV_CHECK Status op_effect(const Op *op, const Entry *before, const OpContext *at, OpEffect *out);
 

@@ -1,5 +1,5 @@
 /*
- * prefetch.h - reads the blocks of many keys at the same time, so that the lookups that follow do not wait in turn.
+ * prefetch.h - reads the blocks of many keys at the same time, so that the lookups that follow do not wait one by one.
  *
  * A loop over keys asks before each lookup whether a prefetch is due, which costs nothing while the data is in memory:
  *
@@ -24,48 +24,57 @@
 
 typedef struct Prefetch {
 	Buf keys;
-	Buf fields; /* forecast_add_field() */
+	/* The fields and members that forecast_add_field() has added. */
+	Buf fields;
 	int n;
 } Prefetch;
 
-/* Has a read of this process waited for the disk since its last prefetch? */
+/* Returns true if a prefetch pays, because a read of this process has waited for the disk since the last one. */
 bool prefetch_is_due(void);
-/* Copies an internal key. with_value: for kvstore_get(), not only kvstore_peek(). False: p takes no further keys. */
+/*
+ * Adds a copy of an internal key to the prefetch. Pass `with_value` if kvstore_get() will follow, and not only
+ * kvstore_peek(). Returns false if `p` takes no further keys.
+ */
 bool prefetch_add(Prefetch *p, Slice key, bool with_value);
-/* The same for the place where a scan will begin. */
+/* Adds the key at which a scan will begin. Returns false if `p` takes no further keys. */
 bool prefetch_add_seek(Prefetch *p, Slice start);
-/* The same for all keys that applying these encoded operations will read. */
+/* Adds all keys that applying these encoded operations will read. Returns false if `p` takes no further keys. */
 bool prefetch_add_ops(Prefetch *p, Slice ops);
 /*
- * REQUIRES a read or a pin. Brings filters, index blocks and data of the versions below `at` into memory, and empties
- * p. Entries of earlier lookups stay valid.
+ * Loads the filters, index blocks and data for the keys of `p`, as of the snapshot `at`, and empties `p`. Entries of
+ * earlier lookups stay valid. REQUIRES a read or a pin.
  */
 void kvstore_prefetch(Prefetch *p, Lsn at);
 
 /*
- * A forecast does the same for code whose lookups are far from its list of keys. Between forecast_begin() and
+ * A forecast prefetches keys for code whose lookups are far from its list of keys. Between forecast_begin() and
  * forecast_end(), kvstore_get() and kvstore_peek() prefetch its next items when that is due. Forecasts nest.
  *
- * ForecastItem adds the key of item i, if that has one. It is called once for each i, in order. False: no item is left.
+ * A ForecastItem adds the key of item i to `p`, if the item has one. It is called once for each i, in order, and
+ * returns false if no item is left.
  */
 typedef bool (*ForecastItem)(void *arg, size_t i, Prefetch *p);
 typedef struct Forecast {
-	ForecastItem item; /* NULL after the last one */
+	/* The function that adds the next item, or NULL after the last item. */
+	ForecastItem item;
 	void *arg;
 	size_t next;
 	struct Forecast *outer;
 } Forecast;
 
-extern PROCESS_LOCAL Forecast *forecasts; /* the innermost one */
+/* The innermost forecast of this process, or NULL. */
+extern PROCESS_LOCAL Forecast *forecasts;
 
 void forecast_begin(Forecast *f, ForecastItem item, void *arg);
-/* Returns st. */
+/* Ends the forecast, and returns `st` unchanged. */
 KV_CHECK Status forecast_end(const Forecast *f, Status st);
-/* For a ForecastItem that has added this key: if it is a large collection, this field or member will be read, too. */
+/*
+ * Also prefetches this field or member if `key` is a large collection. A ForecastItem calls this after adding the key.
+ */
 void forecast_add_field(Prefetch *p, Slice key, Slice field);
 void forecast_prefetch(Lsn at);
 
-/* For how long has apply not caught up, since it waited for the disk? 0: it has caught up. */
+/* Returns for how many ms apply has been behind since it waited for the disk, or 0 if it has caught up. */
 uint64_t kvstore_apply_cold_ms(void);
 
 #endif

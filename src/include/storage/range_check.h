@@ -19,29 +19,36 @@
 #include "common/arena.h"
 #include "storage/kvstore.h"
 
-/* Internal keys: [first, last). */
+/* The range [first, last) of internal keys. */
 typedef struct CheckedRange {
 	Slice first, last;
 } CheckedRange;
 
 typedef enum RangeConflict {
 	CONFLICT_NONE,
-	CONFLICT_WRITE, /* an operation names a key of the ranges; it may be one whose condition fails */
-	CONFLICT_OTHER  /* a key has expired, a range has moved, or other records came first too often */
+	/* An operation names a key in the ranges. Its condition may still fail. */
+	CONFLICT_WRITE,
+	/* A key has expired, a range has moved, or other records came first too often. */
+	CONFLICT_OTHER
 } RangeConflict;
 
 typedef struct RangeCheck {
 	ARRAY_OF(CheckedRange) ranges;
-	bool sorted;  /* they are in order, and do not touch each other */
-	Arena memory; /* of their keys */
+	/* True if the ranges are in order, and do not touch each other. */
+	bool sorted;
+	/* The memory of the ranges' keys. */
+	Arena memory;
 	size_t bytes;
-	Lsn checked;          /* the log below this position has no conflict */
-	uint64_t time_ms;     /* the log time there is at most this */
-	uint64_t deadline_ms; /* the earliest one of the keys that were live in the ranges; 0: none */
+	/* The log below this position has no conflict. */
+	Lsn checked;
+	/* An upper bound of the log time at `checked`. */
+	uint64_t time_ms;
+	/* The earliest deadline of the keys that were live in the ranges, or 0 if none has a deadline. */
+	uint64_t deadline_ms;
 	RangeConflict conflict;
 } RangeCheck;
 
-/* REQUIRES a read of what is applied now. */
+/* Begins a check for changes since the snapshot `s`. REQUIRES a read of what is applied now. */
 static inline void
 range_check_begin(RangeCheck *c, const Snapshot *s)
 {
@@ -54,7 +61,7 @@ range_check_is_empty(const RangeCheck *c)
 	return c->ranges.buf.len == 0;
 }
 
-/* An entry of the ranges was read as live. */
+/* Records the deadline of an entry that was read as live in the ranges, so that its expiry counts as a conflict. */
 static inline void
 range_check_deadline(RangeCheck *c, const Entry *e)
 {
@@ -62,30 +69,41 @@ range_check_deadline(RangeCheck *c, const Entry *e)
 		c->deadline_ms = e->expire_ms;
 }
 
-/* Check [first, last), or with `with_last` also `last` itself. The keys are copied. BATCH_TOO_LARGE, OUT_OF_MEMORY. */
+/*
+ * Adds the range [first, last) to the check, and with `with_last` also the key `last`. The keys are copied. Returns
+ * BATCH_TOO_LARGE if the ranges take too much memory, or OUT_OF_MEMORY.
+ */
 KV_CHECK Status range_check_add(RangeCheck *c, Slice first, Slice last, bool with_last);
 /*
- * Where keys are hashed, a range of names has a part in each slot. It is written as a range of a slot that does not
- * exist, so that it has no keys with other names. This gives the names of a range of one slot, or else all names.
- * Other keys than hashed ones stay as they are. The result lives until the next call.
+ * Where keys are hashed, a range of client keys has a part in each hash slot. Such a range is written with this slot,
+ * which does not exist, so that it contains no other keys. range_names() converts a range within one slot to that form,
+ * and any wider range to the range of all client keys. Keys that are not hashed stay as they are. The result is valid
+ * until the next call.
  */
 #define RANGE_NAMES_SLOT "\xff\xff"
 CheckedRange range_names(Slice first, Slice last);
-/* Does a range have `key`, or, if `end` is not empty, a key of [key, end)? */
+/* Returns true if a checked range contains `key`, or, if `end` is not empty, any key of [key, end). */
 bool range_check_has(RangeCheck *c, Slice key, Slice end);
-/* Does this write name a key of the ranges, or is it a step of a move that can change what is served? */
+/*
+ * range_check_meets() returns true if an operation names a key in the checked ranges, or is a step of a move that can
+ * change which keys are served.
+ */
 struct Op;
 bool range_check_meets(RangeCheck *c, const struct Op *op);
-/* The ranges in order, joined where they touch. They live until the next range_check_add(). */
+/* Returns the ranges in order, merged where they touch. They are valid until the next range_check_add(). */
 const CheckedRange *range_check_ranges(RangeCheck *c, size_t *n);
 /*
- * REQUIRES no read, and no kvstore_hold(). Check what has been applied since the snapshot, also if it has left the
- * ring. `generation` is the gate's. CONDITION_FAILED: `conflict` says why. Failures of reading.
+ * Checks what has been applied since the snapshot, even if it has left the log's ring. `generation` is from
+ * wal_generation(). Returns CONDITION_FAILED on a conflict, and c->conflict says why. Reading may fail, too. REQUIRES
+ * that no read is open, and no kvstore_hold().
  */
 KV_CHECK Status range_check_applied(RangeCheck *c, uint32_t generation);
-/* For kvstore_submit(): check the rest of the log. The record may go to *at, with the time *stamp. Fails as above. */
+/*
+ * Checks the rest of the log, for kvstore_submit(). On success the record may be inserted at *at, with the log time
+ * *stamp. Returns CONDITION_FAILED on a conflict, and NOT_LEADER if the generation has changed.
+ */
 KV_CHECK Status range_check_validate(RangeCheck *c, uint32_t generation, Lsn *at, uint64_t *stamp);
-/* Note the conflict. Returns CONDITION_FAILED. */
+/* Stores the kind of conflict in `c`, and returns CONDITION_FAILED. */
 Status range_check_conflict(RangeCheck *c, RangeConflict kind);
 void range_check_free(RangeCheck *c);
 

@@ -1,9 +1,9 @@
 /*
- * readers.h - does anybody read at this node, or wait for its apply?
+ * readers.h - tracks whether any process reads at this node, or waits for its apply.
  *
- * Receiving and applying each log record at once costs a busy follower many wake-ups. If nobody reads there, it can do
- * both later, in batches. The Raft process (the consensus worker) decides that after a time without readers. A read or
- * a watch should not suffer that delay. So any reader withdraws the decision, and wakes the worker and the *replay
+ * Receiving and applying each log record at once costs a busy follower many wake-ups. If no process reads there, it can
+ * do both later, in batches. The Raft process (the consensus worker) decides that after a time without readers. A read
+ * or a watch should not suffer that delay. So any reader withdraws the decision, and wakes the worker and the *replay
  * process*, which applies the log (rule C17).
  */
 #ifndef STORAGE_READERS_H
@@ -12,22 +12,28 @@
 #include <stdbool.h>
 
 typedef enum ReadersState {
-	READERS_SEEN,    /* one has come since readers_begin_looking(). A node that never follows stays here */
-	READERS_LOOKING, /* none has come since */
-	READERS_ABSENT   /* and the consensus worker relies on that */
+	/* A reader has come since readers_begin_looking(). A node that never follows stays in this state. */
+	READERS_SEEN,
+	/* No reader has come since readers_begin_looking(). */
+	READERS_LOOKING,
+	/* No reader has come, and the consensus worker relies on that. */
+	READERS_ABSENT
 } ReadersState;
 
-/* This process reads, or has just said in shared memory that it waits for apply. As a rule it costs one load. */
+/* Announces that this process reads, or has just published that it waits for apply. This usually costs one load. */
 void readers_note(void);
 
 /* ---- the consensus worker */
 
 ReadersState readers_state(void);
-/* From any state to READERS_LOOKING. */
+/* Sets the state to READERS_LOOKING, whatever it was. */
 void readers_begin_looking(void);
-/* From READERS_LOOKING to READERS_ABSENT. If a process still waits for apply, to READERS_SEEN instead. */
+/* Changes the state from READERS_LOOKING to READERS_ABSENT, or to READERS_SEEN if a process still waits for apply. */
 void readers_declare_absent(void);
-/* True: a move of commit does not wake the replay process. False: it does again, and this call wakes it if need be. */
+/*
+ * While `deferred` is true, an advance of the commit position does not wake the replay process. Passing false ends
+ * that, and wakes the process if it has work.
+ */
 void readers_defer_apply(bool deferred);
 
 #endif

@@ -10,9 +10,15 @@
 
 #include <stdint.h>
 
-/* Each step of the WAL writer. If the data is larger than memory, it asks for a flush when replay is costly. */
+/*
+ * Asks for an early flush if the data is larger than memory and a start would replay the log slowly. The WAL writer
+ * calls this in each step.
+ */
 void replay_cost_check(uint64_t now_ms);
-/* Flushes if replay is costly. REQUIRES that the WAL writer and the compaction worker still run. */
+/*
+ * Flushes the memtables if the next start would replay the log slowly. REQUIRES that the WAL writer and the compaction
+ * worker still run.
+ */
 void replay_cost_before_stop(void);
 
 #endif

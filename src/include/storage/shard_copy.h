@@ -17,16 +17,22 @@
 #include "storage/submit.h"
 
 /*
- * Source, any node, any process without a read under way: append a page, as copy_page_decode() reads it. Bounded in
- * time and bytes, so a page may bring little of what there is, or nothing, and say that there is more.
- * CONDITION_FAILED: the range is not to be copied by this attempt, or deletions since then are not kept. TIMEOUT: this
- * node has not applied so much, or not heard of the attempt yet. What is in `out` after a failure is scratch.
+ * Appends one page of a moving range to `out`, as copy_page_decode() reads it. Time and bytes are bounded, so a page
+ * may have little or nothing, and say that there is more. Any process on any node of the source may call this, outside
+ * of a read.
+ *
+ * Returns CONDITION_FAILED if this attempt is not to copy the range, or if the deletions since the last pass are not
+ * kept. Returns TIMEOUT if this node has not applied enough log, or does not know the attempt yet. After a failure the
+ * contents of `out` are undefined.
  */
 KV_CHECK Status shard_read_page(const CopyAsk *ask, Buf *out);
-/* How much the move of shard_paced_move() has to copy because of this write. */
+/* Returns how many bytes the move of shard_paced_move() has to copy because of this write. */
 uint64_t shard_copied_bytes(const Op *op);
 
-/* Pages that are in the log, and nobody has waited for, oldest first. Zero: there is none. */
+/*
+ * The capacity of CopyBehind, which lists the pages of a move that are logged but not yet awaited, oldest first. A
+ * zeroed CopyBehind is empty.
+ */
 #define COPY_BEHIND_MAX 4
 typedef struct CopyBehind {
 	RecordId page[COPY_BEHIND_MAX];
@@ -34,26 +40,32 @@ typedef struct CopyBehind {
 } CopyBehind;
 
 /*
- * Target, on its leader: put a page into the log with `progress`, which copy_got() made of it, and wait until that is
- * applied. step: as the mover has it; this sets `kind` and `version`. *position: of the record. Whether it held, the
- * table says then: it did if the range is COMING by this move and attempt, and not ownership_version_low(step,
- * *position). BAD_REQUEST: the page is not for this range. BUSY: too many range deletions at once, try again. Else as
- * kvstore_write().
- * behind not NULL: it notes this page there, and waits only for older ones: for the one before if clients write here,
- * too, else for the one COPY_BEHIND_MAX pages ago. Then the table says only that the range was still coming; the pass
- * has to end with a page that is waited for.
+ * Logs a page of a move on the target's leader, and waits until it is applied. `progress` is what copy_got() made of
+ * the page. `step` is the mover's, and this function sets its `kind` and `version`. *position is set to the record's.
+ * The page took effect if the table then has the range COMING by this move and attempt, and ownership_version_low(step,
+ * *position) is false.
+ *
+ * Returns BAD_REQUEST if the page is not for this range, and BUSY if there are too many range deletions at once, so
+ * that the caller should try again. Otherwise it fails as kvstore_write() does.
+ *
+ * If `behind` is not NULL, the page is added to it, and the function waits only for older pages: for the previous one
+ * if clients write here, too, or else for the one COPY_BEHIND_MAX pages ago. The table then says only that the range
+ * was still coming, so the pass has to end with a page that is awaited.
  */
 KV_CHECK Status kvstore_shard_copy(uint32_t generation, MoveStep *step, const CopyProgress *progress,
 								   const CopyPage *page, int timeout_ms, CopyBehind *behind,
 								   uint64_t *position);
 
 /*
- * Target: is there room for the range deletions of one more page? The copy leaves a quarter of what there can be to
- * clients of this shard. They are worked off meanwhile.
+ * Returns true if the target of a move has room for the range deletions of one more page. The copy leaves a quarter of
+ * the capacity for range deletions to this shard's clients. Earlier range deletions are removed in the background.
  */
 bool kvstore_shard_admits(void);
 
-/* Target, without a read under way: how far the copy of this move is. Nothing is here: out->move is 0. */
+/*
+ * Reads how far the copy of this move has come, on its target. out->move is 0 if nothing has been copied. REQUIRES that
+ * no read is open.
+ */
 KV_CHECK Status kvstore_shard_progress(uint64_t move, CopyProgress *out);
 
 #endif

@@ -13,34 +13,55 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* What every request looks at. In shared memory; writers: holder of APPLY, and kvstore_shard_await() at the start. */
+/*
+ * The state of sharding that every request checks, in shared memory. The process that applies the log writes it, and so
+ * does kvstore_shard_await() at the start.
+ */
 typedef struct ShardHead {
-	_Atomic uint64_t number; /* of the table published last, from 1 on; 0: none, this shard has everything */
-	_Atomic uint32_t hashed; /* places begin with the key's slot; constant once there is a table */
-	_Atomic uint32_t bases;  /* how often versions were raised */
-	_Atomic uint32_t rising; /* they will be soon: tell no version of what is not applied yet */
-	_Atomic uint64_t paced_until_ns; /* writes to a range that moves are slowed; 0: never were */
-	_Atomic uint64_t map_version;    /* of the last write of the map of shards since the start; 0: none */
+	/* The number of the newest table of ranges, from 1 on. It is 0 if there is no table, so this node has all keys. */
+	_Atomic uint64_t number;
+	/* Not 0 if sort keys begin with the key's hash slot. This is constant once there is a table. */
+	_Atomic uint32_t hashed;
+	/* How often the versions that clients see were raised by an offset. */
+	_Atomic uint32_t bases;
+	/*
+	 * Not 0 if versions will soon be raised. Clients must then not be told the version of a write that is not applied.
+	 */
+	_Atomic uint32_t rising;
+	/* The monotonic time until which writes to a moving range are slowed, or 0 if they never were. */
+	_Atomic uint64_t paced_until_ns;
+	/* The version of the last write of the map of shards since the start, or 0 if there was none. */
+	_Atomic uint64_t map_version;
 } ShardHead;
 extern const ShardHead *shard_head;
 
-#define SHARD_AWAITED UINT64_MAX /* number: there will be a table, and nobody is served before */
+/* The value of ShardHead.number while a table of ranges is still to come. No client is served until then. */
+#define SHARD_AWAITED UINT64_MAX
 
-/* False only in a server that is built to measure what judging costs (contrib/kvbench/bench_rights). */
+/*
+ * ACCESS_IS_CHECKED is false only in a server that is built to measure what the checks of permissions and shards cost
+ * (contrib/kvbench/bench_rights).
+ */
 #ifdef KVD_UNJUDGED
 #define ACCESS_IS_CHECKED false
 #else
 #define ACCESS_IS_CHECKED true
 #endif
 
-/* 0: this shard has everything, ask no more. Rises with each change of the table. */
+/*
+ * Returns the number of the shard's table of ranges, which rises with each change. It is 0 if this node has all keys,
+ * so that no further check is needed.
+ */
 static inline uint64_t
 shard_number(void)
 {
 	return ACCESS_IS_CHECKED ? atomic_load_explicit(&shard_head->number, memory_order_acquire) : 0;
 }
 
-/* A copy of the map with a lower version is out of date. The write may become readable a moment later. */
+/*
+ * Returns the version of the last write of the map of shards. A copy with a lower version is out of date. That write
+ * may become readable only slightly later.
+ */
 static inline uint64_t
 shard_map_version(void)
 {
@@ -59,18 +80,18 @@ shard_rising(void)
 	return atomic_load_explicit(&shard_head->rising, memory_order_relaxed) != 0;
 }
 
-/* Perhaps: shard_paced_move() knows. */
+/* Returns true if writes to a moving range may be slowed. shard_paced_move() has the exact answer. */
 static inline bool
 shard_is_paced(void)
 {
 	return atomic_load_explicit(&shard_head->paced_until_ns, memory_order_relaxed) != 0;
 }
 
-/* For the two functions below. */
+/* These are the slow paths of shard_version() and shard_position(), for a shard whose versions were raised. */
 uint64_t shard_raised_version(uint64_t position);
 uint64_t shard_raised_position(uint64_t version);
 
-/* What clients see of a position that is applied, or of a snapshot. */
+/* Converts an applied log position, or a snapshot, to the version that clients see. */
 static inline uint64_t
 shard_version(uint64_t position)
 {
@@ -79,7 +100,7 @@ shard_version(uint64_t position)
 	return shard_raised_version(position);
 }
 
-/* Of a version that a client hands back: the last position whose version is not above it. */
+/* Converts a version from a client to a log position: the last one whose version is not above it. */
 static inline uint64_t
 shard_position(uint64_t version)
 {

@@ -9,7 +9,7 @@
 
 #include <stdint.h>
 
-/* Any process. The result is in bytes a second, and 0 if there is no limit. */
+/* Returns how many bytes a second may be added to the log, or 0 if there is no limit. Any process may call this. */
 uint64_t space_rate_now(void);
 
 #endif

@@ -22,16 +22,20 @@ spread_key(void)
 	return slice_of(SPREAD_KEY, sizeof SPREAD_KEY - 1);
 }
 
-/* Is a client's key, without keyspace and slot, under an independent prefix? database: 0 to 15. Cheap. */
+/*
+ * Returns true if a client's key is under an independent prefix, whose commands may run per shard. The key has no
+ * keyspace or hash slot, and `database` is 0 to 15. The call is cheap.
+ */
 bool spread_is_independent(unsigned database, Slice key);
-/* Is any prefix independent? */
+/* Returns true if any prefix is declared independent. */
 bool spread_has_independent(void);
-/* This process's copy. The next call of a function above, or of this one, may change it. */
+/* Returns this process's copy of the rules. The next call of this function or of the two above may change the copy. */
 const SpreadRules *spread_rules(void);
 
 /*
- * Leader: store `rules` if the stored ones are still `before`. REQUIRES no read under way, and that neither is the copy
- * of spread_rules(). BUSY: they have changed. Otherwise it fails as kvstore_write() does.
+ * Stores `rules` if the stored ones are still `before`. Runs on the leader. Returns BUSY if they have changed, and
+ * otherwise fails as kvstore_write() does. REQUIRES that no read is open, and that neither argument is the result of
+ * spread_rules().
  */
 KV_CHECK Status spread_store(const SpreadRules *before, const SpreadRules *rules, int timeout_ms);
 
@@ -39,7 +43,7 @@ KV_CHECK Status spread_store(const SpreadRules *before, const SpreadRules *rules
 size_t spread_shmem_size(void);
 void spread_shmem_init(void *mem);
 KV_CHECK Status spread_open(void);
-/* An entry of the system's keyspace is applied. */
+/* Publishes the spread rules if this entry stores them. Apply passes each entry of the system keyspace. */
 void spread_apply(const Entry *e);
 
 #endif

@@ -15,23 +15,29 @@ typedef struct TrashRun {
 	uint64_t first, count;
 } TrashRun;
 
-/* The trash of any number of generations. Begin with zeros, and end with trash_free(). */
+/* The trimmed elements of any number of collections, by generation. Zero it first, and free it with trash_free(). */
 typedef struct Trash {
 	KeyTable generations;
 } Trash;
 
-/* False: it is no valid trash part. */
+/* Decodes the run of trimmed elements that a trash part names. Returns false if this is no valid trash part. */
 bool trash_decode(const PartKey *part, Slice value, TrashRun *out);
-/* Within a read. NOT_FOUND: the snapshot has no valid trash part under this key. */
+/*
+ * Reads the run of trimmed elements that the trash part `key` names. Returns NOT_FOUND if the snapshot has no valid
+ * trash part there. REQUIRES an open read.
+ */
 KV_CHECK Status trash_read(Snapshot *s, Slice key, TrashRun *out);
-/* The range of the keys of a run's elements. */
+/* Sets [start, end) to the keys of a run of trimmed elements. `prefix` is the key prefix of their generation. */
 KV_CHECK Status trash_bounds(Slice prefix, TrashRun run, Buf *start, Buf *end);
 
-/* Adds the entry if it is a trash part. */
+/* Adds the entry's run of trimmed elements to `t`, if the entry is a trash part. */
 KV_CHECK Status trash_note(Trash *t, Slice key, Slice value);
-/* Within a read: adds the readable trash parts of a generation, unless `t` has that generation already. */
+/*
+ * Adds the readable trash parts of the generation with this key prefix, unless `t` has that generation already.
+ * REQUIRES an open read.
+ */
 KV_CHECK Status trash_load(Trash *t, Snapshot *s, Slice prefix);
-/* Is it the key of a trash part, or of an element that one in `t` names? */
+/* Returns true if the key is that of a trash part, or of an element that `t` lists as trimmed. */
 bool trash_has(const Trash *t, Slice key);
 void trash_free(Trash *t);
 

@@ -11,18 +11,21 @@
 
 #include "common/bytes.h"
 
-/* Of one use, as nodes send it (doc/dev/protocol-nodes.md). */
+/* The size of one reported use of a key, as nodes send it (doc/dev/protocol-nodes.md). */
 #define USE_REPORT_BYTES 6
 
-/* Postmaster, before fork. */
+/* The postmaster calls these two functions before it forks. */
 size_t use_report_shmem_size(void);
 void use_report_shmem_init(void *mem);
 
-/* How many uses wait. */
+/* Returns how many uses of keys wait to be reported to the leader. */
 size_t use_report_waiting(void);
-/* Takes the oldest uses that fit, and returns their bytes. */
+/* Moves the oldest queued uses that fit into `room` bytes to `out`, and returns the number of bytes written. */
 size_t use_report_take(uint8_t *out, size_t room);
-/* On the leader. `now` is as for use_table_touch(). False: the follower has lost some uses. */
+/*
+ * Counts the uses of keys that a follower has reported, on the leader. `now` is as for use_table_touch(). Returns false
+ * if the follower has lost some uses.
+ */
 bool use_report_apply(Slice uses, uint32_t now);
 
 #endif

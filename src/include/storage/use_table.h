@@ -11,13 +11,19 @@
 
 #include "common/bytes.h"
 
-/* Postmaster, before fork. The room for growth is a mapping of its own, which takes memory only when it is used. */
+/*
+ * The postmaster calls these two functions before it forks. The table grows into a separate mapping, which takes memory
+ * only when it is used.
+ */
 size_t use_table_shmem_size(void);
 KV_CHECK Status use_table_shmem_init(void *mem);
 
-/* Keys are internal keys, and `now` is in seconds of the monotonic clock. reports: storage/use_report.h. */
+/*
+ * Resets the idle time of these internal keys. `now` is in seconds of the monotonic clock. With `reports`, the uses are
+ * also queued for the leader (storage/use_report.h).
+ */
 void use_table_touch(const Slice *keys, int n, uint32_t now, bool reports);
-/* Seconds since the last use_table_touch(). The answer may be too low, but is never too high. */
+/* Returns the seconds since the key's last use_table_touch(). The result may be too low, but is never too high. */
 uint32_t use_table_idle(Slice key, uint32_t now);
 
 #endif

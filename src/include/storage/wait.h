@@ -35,7 +35,7 @@
 #include "port/conn.h"
 #include "storage/waiter.h"
 
-/* The waiter of the client that runs. The functions below are about this one. */
+/* The waiting state of the client that is running. The functions below act on it. */
 extern PROCESS_LOCAL Waiter *my_waiter;
 
 /* ---- interests */
@@ -46,23 +46,27 @@ extern PROCESS_LOCAL Waiter *my_waiter;
 typedef enum InterestKind {
 	INTEREST_KEY,
 	/*
-	 * A place in the key's line: a change wakes only the client that has waited longest. Whenever that one leaves the
-	 * line, or dies, the next one is woken. So a waiter that does not use a change has to leave.
+	 * The client joins a queue for the key, and a change wakes only the client that has waited longest. When that
+	 * client leaves the queue or dies, the next one is woken. So a client that does not use a change has to leave.
 	 */
 	INTEREST_FIRST,
-	INTEREST_RANGE /* [key, end) */
+	/* The client waits for a change of any key in [key, end). */
+	INTEREST_RANGE
 } InterestKind;
 
 typedef struct Interest {
 	InterestKind kind;
-	Slice key, end;    /* `end` of INTEREST_FIRST names one of the key's lines */
-	uint64_t filter;   /* 0: none */
-	uint64_t since_ns; /* INTEREST_FIRST: it has waited since this clock_mono_ns(); 0: since now */
+	/* The key, or the bounds of a range. For INTEREST_FIRST, `end` names one of the key's queues. */
+	Slice key, end;
+	/* FILTER_EXPIRY or a result of filter_of_suffix(), or 0 for no filter. */
+	uint64_t filter;
+	/* For INTEREST_FIRST, the clock_mono_ns() since which the client has waited. The value 0 stands for now. */
+	uint64_t since_ns;
 } Interest;
 
 /* A filter for the operations that give a key a deadline, or delete it with its lease. */
 #define FILTER_EXPIRY UINT64_C(1)
-/* A filter for the keys that end with `suffix`, and perhaps a few others. */
+/* Returns a filter for the keys that end with `suffix`. A few other keys may pass it, too. */
 uint64_t filter_of_suffix(Slice suffix);
 
 static inline Interest
@@ -77,7 +81,10 @@ interest_first(Slice key)
 	return (Interest){ .kind = INTEREST_FIRST, .key = key };
 }
 
-/* A key may have several lines. A change wakes the first client of each. */
+/*
+ * Returns an interest in the queue named `line`. A key may have several queues, and a change wakes the first client of
+ * each.
+ */
 static inline Interest
 interest_first_in(Slice key, Slice line)
 {
@@ -90,22 +97,31 @@ interest_range(Slice start, Slice end)
 	return (Interest){ .kind = INTEREST_RANGE, .key = start, .end = end };
 }
 
-/* The interests that follow count for this user (backend/share.h). Beyond its share, a client waits for everything. */
+/*
+ * Charges the client's next interests to this user's account (backend/share.h). Beyond the user's share, a client is
+ * woken by every change.
+ */
 void wait_charge_to(uint16_t account);
-/* The bytes are copied. Interests are counted: one that was added twice stays until it is removed twice. */
+/*
+ * Makes the client wait for this key or range, whose bytes are copied. Interests are counted: one that was added twice
+ * stays until it is removed twice.
+ */
 void wait_add(Interest interest);
-/* Nothing happens if there is no such interest. */
+/* Removes an interest that wait_add() has added. Nothing happens if there is no such interest. */
 void wait_remove(Interest interest);
 /*
- * Wait also for this log time (ms since 1970; 0: for none). It replaces the previous one. The leader inserts a TIME
- * record when it comes, also for a follower. From then on each sleep ends at once with WOKEN_CHANGE, until another time
- * is set.
+ * Makes the client also wait for this log time, in ms since 1970. It replaces the previous time, and 0 sets none. The
+ * leader inserts a TIME record when the time comes, also for a follower. From then on each sleep ends at once with
+ * WOKEN_CHANGE, until another time is set.
  */
 void wait_set_time(uint64_t log_time);
-/* Withdraw all interests and the time, whichever part of the backend added them. */
+/* Withdraws all of the client's interests and its time, whichever part of the backend added them. */
 void wait_clear(void);
 
-/* It rises whenever an interest may have matched. Note it before a look, and look again when it differs. */
+/*
+ * Returns a counter that rises whenever an interest may have matched. Read it before checking the data, and check again
+ * when it differs.
+ */
 static inline uint32_t
 wait_changes(void)
 {
@@ -114,59 +130,74 @@ wait_changes(void)
 
 /* ---- sleeping */
 
-/* Why a sleep has ended; several may be set. */
+/* The reasons why wait_sleep() has ended. Several may be set. */
 enum {
-	WOKEN_CHANGE = 1, /* an interest may have matched, or the time has come: look again */
+	/* An interest may have matched, or the awaited log time has come. The caller should check again. */
+	WOKEN_CHANGE = 1,
 	WOKEN_DEADLINE = 2,
 	WOKEN_POSITION = 4,
-	WOKEN_ROLE = 8,    /* this node has another role or another leader than at the previous sleep */
-	WOKEN_SIGNAL = 16, /* child_stop or child_reload is set; once: child_retire is (ipc/childsig.h) */
-	WOKEN_CLIENT = 32, /* WaitSleep.client has bytes, or has ended */
-	WOKEN_OTHER = 64   /* the same for WaitSleep.other */
+	/* This node has another role or another leader than at the previous sleep. */
+	WOKEN_ROLE = 8,
+	/* child_stop or child_reload is set (ipc/childsig.h). child_retire is reported, too, but only once. */
+	WOKEN_SIGNAL = 16,
+	/* The connection WaitSleep.client has input, or has closed. */
+	WOKEN_CLIENT = 32,
+	/* The connection WaitSleep.other has input, or has closed. */
+	WOKEN_OTHER = 64
 };
 
 #define WAIT_FOREVER UINT64_MAX
 
 typedef struct WaitSleep {
-	uint64_t deadline_ns; /* of clock_mono_ns(), or WAIT_FOREVER. If it has passed (0), the call only looks */
-	Lsn position;         /* end when kvstore_applied() >= position; 0: never */
-	const Conn *client, *other; /* NULL: none. Bytes that TLS holds count, too */
+	/* A time of clock_mono_ns(), or WAIT_FOREVER. If it has passed, as 0 has, wait_sleep() only checks and returns. */
+	uint64_t deadline_ns;
+	/* The sleep ends when kvstore_applied() reaches this position, unless it is 0. */
+	Lsn position;
+	/* Connections whose input ends the sleep, including bytes that TLS has buffered. Each may be NULL. */
+	const Conn *client, *other;
 } WaitSleep;
 
-/* Returns WOKEN_* bits, never 0. REQUIRES no pin, and no answer that is left to the WAL writer (rule P5). */
+/*
+ * Sleeps until an interest may have matched, or another WOKEN_* reason arises. Returns those bits, and never 0.
+ * REQUIRES no pin, and no answer that is left to the WAL writer (rule P5).
+ */
 unsigned wait_sleep(const WaitSleep *how);
 
 /*
- * Call it after sending a page of events that was not full. While the notifier wakes too many processes it publishes a
- * pause, and for so long no change ends this backend's sleep. So pages grow, and writers keep the processors. Usually
- * the pause is 0. A backend that stands in a line never pauses.
+ * Call this after sending a page of events that was not full. While the notifier wakes too many processes, it publishes
+ * a pause, during which no change ends this backend's sleep. So pages grow, and writers keep the processors. Usually
+ * the pause is 0. A backend that queues for a key (INTEREST_FIRST) never pauses.
  */
 void wait_pause(void);
 
-/* Any process: end the present or the next sleep of this slot with WOKEN_CHANGE, with or without interests. */
+/*
+ * Ends the current or the next sleep of the process in this slot with WOKEN_CHANGE, with or without interests. Any
+ * process may call this.
+ */
 void wait_poke(int slot);
-/* The same. A pool backend also wakes the client in this seat, if that client has an interest. */
+/* Works like wait_poke(). A pool backend also wakes the client in this seat, if that client has an interest. */
 void wait_poke_client(int slot, int seat);
-/* The same. A pool backend also wakes all clients that read the log. */
+/* Works like wait_poke(). A pool backend also wakes all its clients that read the log. */
 void wait_poke_readers(int slot);
 
 /*
- * A pool backend calls this in place of wait_sleep(), and procslot_wake() tells it when. `wake` is called for each
- * waiter with a change, and must not change any interest. `seat_of_client` gives the seat of the client that runs, or
- * -1. True: this node has another role or another leader than at the previous call.
+ * Calls `wake` for each waiting client of a pool backend that has a change. The pool backend calls this instead of
+ * wait_sleep(), when procslot_wake() has woken it. `wake` must not change any interest. `seat_of_client` returns the
+ * seat of the running client, or -1. Returns true if this node has another role or another leader than at the previous
+ * call.
  */
 bool wait_look_for_all(int (*seat_of_client)(void), void (*wake)(Waiter *w));
 
-/* ---- for those who read the log */
+/* ---- for clients that read the log */
 
 /*
- * Move a cursor up over log that is known to match no interest of this client, the time included. Call it before the
+ * Moves a cursor up over log that is known to match no interest of this client, the time included. Call it before the
  * floor is checked. Returns true if the caller has to read the log from *cursor up to kvstore_applied(), in as many
  * pages as it likes. Returns false if it may sleep: *cursor is then the progress to report.
  *
- * It uses what the last wait_sleep() or wait_look_for_all() learned, and serves any number of cursors. A backend that
- * is too busy to sleep calls wait_sleep() with a deadline of 0 between its pages. A cursor that it moves ends on a
- * record's boundary. Add the interests in keys, and set the time, before the call.
+ * The function uses what the last wait_sleep() or wait_look_for_all() learned, and serves any number of cursors. A
+ * backend that is too busy to sleep calls wait_sleep() with a deadline of 0 between its pages. A cursor that it moves
+ * ends on a record's boundary. Add the interests in keys, and set the time, before the call.
  */
 bool wait_skip(Lsn *cursor);
 

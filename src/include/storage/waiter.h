@@ -2,7 +2,7 @@
  * waiter.h - the state that storage/wait.h keeps for each client. Only storage/notify uses its fields.
  *
  * A *waiter* is a client that sleeps until one of some keys or ranges, its *interests*, changes. It sends them in
- * *notes* to the notifier process, which reads the log for all waiters. It also keeps them here, so that it can tell a
+ * messages to the notifier process, which reads the log for all waiters. It also keeps them here, so that it can tell a
  * notifier that was restarted. It remembers which log had no match, so that a watch need not read that log.
  */
 #ifndef STORAGE_WAITER_H
@@ -10,12 +10,13 @@
 
 #include "storage/wal.h"
 
-/* All zero: empty. */
+/* An interval tree of the keys and ranges that clients wait for. A zeroed index is empty. */
 typedef struct InterestIndex {
 	struct Topic *root;
 	size_t members;
 	uint64_t topics_made;
-	uint64_t steps; /* overlapping topics that searches have looked at; the caller may reset it */
+	/* The number of overlapping nodes that searches have visited. The caller may reset it. */
+	uint64_t steps;
 } InterestIndex;
 
 /* The interests of one waiter in an index. */
@@ -23,30 +24,46 @@ typedef struct Holder {
 	struct TopicMember *members;
 } Holder;
 
-/* Log in which no record matches an interest. */
+/* A range [from, to) of the log in which no record matches an interest of the client. */
 typedef struct Unmatched {
 	Lsn from, to;
 } Unmatched;
 
-/* All zero: it has no interest. It must not move while it has one. */
+/*
+ * The state of a client that waits for changes. A zeroed Waiter has no interest. It must not move in memory while it
+ * has one.
+ */
 typedef struct Waiter {
 	InterestIndex index;
 	Holder holder;
 	uint64_t time;
-	/* The client reads the log below now.from itself, except for `before`. The notifier moves now.to. */
+	/*
+	 * The two ranges of log that the client may skip. It reads the log below now.from itself, except for `before`.
+	 * now.to advances as the notifier matches the log.
+	 */
 	Unmatched before, now;
-	uint64_t last_note;        /* the serial number of its newest note that adds an interest */
-	struct Waiter *next_alike; /* has the same mark */
-	uint32_t number;           /* unique in its process while it is entered */
-	uint32_t changes;          /* wait_changes() */
+	/* The serial number of this waiter's newest message to the notifier that adds an interest. */
+	uint64_t last_note;
+	/* The next waiter of this process whose number is equal modulo WAIT_MARKS. */
+	struct Waiter *next_alike;
+	/* A number that is unique in the process while `entered` is true. */
+	uint32_t number;
+	/* The counter that wait_changes() returns. */
+	uint32_t changes;
 	int lines;
 	uint16_t account;
-	bool entered;     /* it is in the table of its process */
-	bool everything;  /* an interest could not be kept */
-	bool late;        /* its notes wait for room, so it may miss changes */
-	bool woken;       /* it has a change that has not been reported */
-	bool reads_log;   /* it has called wait_skip() */
-	bool before_used; /* ... since `before` was set */
+	/* True if the waiter is in its process's table of waiters. */
+	bool entered;
+	/* True if an interest could not be kept, so that every change wakes the client. */
+	bool everything;
+	/* True while the waiter's messages wait for room in the notifier's queue, so that it may miss changes. */
+	bool late;
+	/* True if the waiter has a change that has not been reported to the client. */
+	bool woken;
+	/* True if the client has called wait_skip(). */
+	bool reads_log;
+	/* True if the client has called wait_skip() since `before` was set. */
+	bool before_used;
 } Waiter;
 
 #endif

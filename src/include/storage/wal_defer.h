@@ -12,26 +12,29 @@
 #include "storage/wal.h"
 
 /*
- * From now on, flushes are deferred while *is_wanted is true. Anybody may change that word at any time, and calls
- * wal_defer_settle() after clearing it. For a node that has no peers; the postmaster, before any fork.
+ * Makes flushes leave out their sync while *is_wanted is true. Any process may change that flag at any time, and calls
+ * wal_defer_settle() after clearing it. The postmaster calls this before it forks, on a node without peers.
  */
 void wal_defer_follow(const _Atomic bool *is_wanted);
 bool wal_defers(void);
-/* Would a flush that begins now return without waiting for the disk? A hint. */
+/* Returns true if a flush that begins now would not wait for the disk. This is only a hint. */
 bool wal_defer_has_time(void);
 
-/* The end of the log that a power cut cannot take. Without deferred flushes it is wal_durable(). */
+/* Returns the end of the log that survives a power cut. Without deferred syncs this is wal_durable(). */
 Lsn wal_synced(void);
 /*
  * Returns when the disk has the log below `end`, which is at most wal_durable(). A failure stops the node. REQUIRES
  * that the caller has neither WAL_SEGMENT nor a later lock.
  */
 void wal_sync_below(Lsn end);
-/* The same without waiting: the WAL writer does it. */
+/* Asks the WAL writer to sync the log below `end`, and does not wait for that. */
 void wal_request_sync(Lsn end);
-/* Syncs all that was deferred, and also a flush that is under way and has still seen the word as true. */
+/*
+ * Syncs all log whose sync was deferred. That includes a flush under way that still saw the flag of wal_defer_follow()
+ * as true.
+ */
 void wal_defer_settle(void);
-/* WAL writer: how long it may sleep before the next sync is due, and at most most_ms. */
+/* Returns how many ms the WAL writer may sleep before the next sync is due, and at most most_ms. */
 uint32_t wal_defer_nap(uint32_t most_ms);
 
 #endif
