@@ -17,7 +17,7 @@
 
 /* The step of AUTH, mechanism 4, that sets the cutoff (doc/dev/protocol-nodes.md). */
 #define CUTOFF_AUTH_STEP 4
-/* This cutoff means "never". It also asks whether later steps may carry a trace (backend/trace.h). */
+/* This cutoff means "never". Sending it also asks whether later AUTH steps may carry a trace (backend/trace.h). */
 #define CUTOFF_ASKS_FOR_TRACES UINT64_MAX
 
 /*
@@ -28,36 +28,48 @@
 #define CUTOFF_MARGIN_NS UINT64_C(2000000000)
 
 typedef struct Cutoff {
-	/* Monotonic; 0: there is none. A signal handler may write it. */
+	/* The monotonic time from which writes are refused, or 0 if there is no cutoff. A signal handler may write it. */
 	_Atomic uint64_t at_ns;
-	/* A write came too late. The requests after it are refused as well, so that they are sent again in order. */
+	/*
+	 * True if a write came too late. The requests after it are refused as well, so that they are sent again in order.
+	 */
 	bool missed;
 	uint64_t clock_began_ns;
 	/*
-	 * Of requests with an id (storage/outcome_record.h): their fence, and RequestId.since. Otherwise the fence is NULL.
+	 * While requests have an id (storage/outcome_record.h), these are the id's request_fence() and its RequestId.since.
+	 * Otherwise `fence` is NULL.
 	 */
 	const _Atomic uint64_t *fence;
 	uint64_t since;
 } Cutoff;
 
-/* Of the client that runs; never NULL. */
+/* The cutoff of the client that is running. It is never NULL. */
 extern PROCESS_LOCAL Cutoff *cutoff;
 
-/* The connection's clock, in ms. */
+/* Returns the time on the connection's clock in ms. The first call starts that clock. */
 uint64_t cutoff_clock_ms(void);
-/* Writes are refused from this moment of the connection's clock on. 0: never. */
+/* Refuses the connection's writes from this time of cutoff_clock_ms() on. The value 0 removes the cutoff. */
 void cutoff_set(uint64_t clock_ms);
-/* The same by clock_mono_ns(). */
+/* Refuses the connection's writes from this time of clock_mono_ns() on. The value 0 removes the cutoff. */
 void cutoff_set_at(uint64_t mono_ns);
-/* The client has given up already. A signal handler may call this. */
+/* Refuses the connection's writes from now on, because the client has given up. A signal handler may call this. */
 void cutoff_now(void);
-/* Call this before a write enters the log. True: it comes too late. */
+/* Returns true if the connection's cutoff has passed. Call this before a write enters the log. */
 bool cutoff_refuses(void);
-/* When is a write refused that has been busy since then? UINT64_MAX: never. */
+/*
+ * Returns the monotonic time at which a write that has been busy since since_ns is refused, or UINT64_MAX if there is
+ * no cutoff.
+ */
 uint64_t cutoff_for_busy(uint64_t since_ns);
-/* Call this now and then while it is busy. True: it is refused. */
+/*
+ * Returns true if a write that has been busy since since_ns has to be refused. Call this now and then during the work.
+ */
 bool cutoff_refuses_busy(uint64_t since_ns);
-/* The same for rule N2. This leader's own log begins at gate_from, and ends at log_end. REQUIRES a fence. */
+/*
+ * Returns true if the writes of a request with an id have to be refused, because the request was meant for another
+ * leader or its outcome has been asked for (rule N2). This leader's own log begins at gate_from, and ends at log_end.
+ * REQUIRES that Cutoff.fence is set.
+ */
 bool cutoff_is_fenced(uint64_t gate_from, uint64_t log_end);
 
 static inline uint64_t

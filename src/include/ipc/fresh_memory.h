@@ -10,9 +10,15 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-/* The postmaster says true while it makes the parts of a new mapping. After a crash it uses the old one again. */
+/*
+ * Says whether shared memory is a new mapping, which has only zeros. The postmaster passes true while it initializes
+ * such a mapping. After a crash it reuses the old one.
+ */
 void fresh_memory_set(bool is_fresh);
-/* For a large table that a small server hardly uses, before anything is written to it. Returns mem. */
+/*
+ * Zeroes the memory unless the mapping is new, and returns `mem`. Use it for a large table that a small server hardly
+ * uses, before anything is written to the table.
+ */
 void *fresh_memory_clear(void *mem, size_t bytes);
 
 #endif

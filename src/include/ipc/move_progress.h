@@ -4,7 +4,7 @@
  * The *mover* is a background process without a client. A move can take long or get stuck, so it publishes its phase
  * and its trouble for the processes that answer an operator's questions.
  *
- * Shared memory; the mover writes it (replication/mover.h). Readers may see fields of two moments.
+ * Shared memory; the mover writes it (replication/mover.h). Readers may see fields of two different points in time.
  */
 #ifndef IPC_MOVE_PROGRESS_H
 #define IPC_MOVE_PROGRESS_H
@@ -13,53 +13,74 @@
 #include <stdint.h>
 
 typedef enum MovePhase {
-	MOVE_NONE,     /* nothing comes here by this node */
-	MOVE_BEGINS,   /* both shards are asked how far the move is */
-	MOVE_COPIES,   /* what there is */
-	MOVE_FOLLOWS,  /* what has changed meanwhile */
-	MOVE_SWITCHES, /* writes wait, or the source has given the range away */
-	MOVE_RESTS,    /* somebody has paused moves */
+	/* This node is not bringing any range here. */
+	MOVE_NONE,
+	/* The mover asks both shards how far the move is. */
+	MOVE_BEGINS,
+	/* The mover copies the existing keys. */
+	MOVE_COPIES,
+	/* The mover copies what has changed during the copy. */
+	MOVE_FOLLOWS,
+	/* Writes to the range wait, or the source has given the range away. */
+	MOVE_SWITCHES,
+	/* An operator has paused moves. */
+	MOVE_RESTS,
 	MOVE_PHASES
 } MovePhase;
 
-/* Why it does not get on. */
+/* The reason why a move makes no progress, or is slow. */
 typedef enum MoveTrouble {
 	MOVE_NO_TROUBLE,
-	MOVE_NO_SOURCE, /* its leader is not reached, or refuses */
-	MOVE_NO_LOG,    /* this shard cannot write */
-	MOVE_TOO_FAST,  /* more is written to the range than can be copied, also if writes are slowed */
-	MOVE_NO_ROOM,   /* this shard's disk is nearly full */
-	MOVE_CLOCKS,    /* the two shards' times differ: keys would live longer or shorter than they should */
-	MOVE_PACED,     /* it does: the source slows writes to the range, which are faster than the copy */
-	MOVE_RANGES,    /* this shard still works on range deletions that have come */
-	MOVE_NO_BASES,  /* this shard cannot raise its versions again: OWNERSHIP_BASES_MAX */
-	MOVE_KEPT,      /* it would wipe a copy that is still needed (replication/mapper/kept_copies.c) */
-	MOVE_NO_COPY,   /* a salvage waits for a shard that may have a copy */
+	/* The source shard's leader cannot be reached, or refuses. */
+	MOVE_NO_SOURCE,
+	/* This shard cannot write to its log. */
+	MOVE_NO_LOG,
+	/* More is written to the range than can be copied, even though writes are slowed. */
+	MOVE_TOO_FAST,
+	/* This shard's disk is nearly full. */
+	MOVE_NO_ROOM,
+	/* The two shards' times differ, so keys would live longer or shorter than they should. */
+	MOVE_CLOCKS,
+	/* The move progresses, but the source slows writes to the range, because they are faster than the copy. */
+	MOVE_PACED,
+	/* This shard is still working on range deletions that it has received. */
+	MOVE_RANGES,
+	/* This shard cannot raise its versions again, because it has reached OWNERSHIP_BASES_MAX. */
+	MOVE_NO_BASES,
+	/* The move would wipe a copy that is still needed (replication/mapper/kept_copies.c). */
+	MOVE_KEPT,
+	/* The salvage of a lost range waits for a shard that may have a copy. */
+	MOVE_NO_COPY,
 	MOVE_TROUBLES
 } MoveTrouble;
 
 typedef struct MoveProgress {
-	uint64_t move; /* 0: none */
+	/* The number of the move, or 0 if there is none. */
+	uint64_t move;
 	uint16_t source;
 	MovePhase phase;
-	uint64_t phase_ns; /* monotonic clock: in this phase since then */
+	/* The monotonic time at which the current phase began. */
+	uint64_t phase_ns;
 	MoveTrouble trouble;
-	uint64_t since_ms; /* wall clock: this node works on it since then */
-	uint64_t bytes;    /* copied since then */
-	uint64_t rate;     /* bytes a second, of late */
+	/* The wall-clock time at which this node began to work on the move. */
+	uint64_t since_ms;
+	/* The bytes that were copied since since_ms. */
+	uint64_t bytes;
+	/* The recent copy rate, in bytes a second. */
+	uint64_t rate;
 } MoveProgress;
 
 size_t move_progress_shmem_size(void);
 void move_progress_shmem_init(void *mem);
 
 void move_progress(MoveProgress *out);
-/* For people: "copies"; "" for none. */
+/* Returns a word for people, such as "copies". It is empty for MOVE_NONE. */
 const char *move_phase_name(MovePhase phase);
-/* Half a sentence: "this shard cannot write"; "" for none. */
+/* Returns a clause for messages, such as "this shard cannot write". It is empty for MOVE_NO_TROUBLE. */
 const char *move_trouble_text(MoveTrouble trouble);
 
 /* ---- the mover */
-/* It works on this move from now on; said again: it goes on with it. */
+/* Publishes that the mover works on this move. If it is the same move as before, the counters continue. */
 void move_progress_begin(uint64_t move, uint16_t source);
 void move_progress_phase(MovePhase phase);
 void move_progress_trouble(MoveTrouble trouble);

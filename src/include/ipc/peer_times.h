@@ -14,19 +14,29 @@
 
 /* The consensus worker writes all fields. */
 typedef struct PeerTimes {
-	_Atomic uint64_t id; /* of the member; 0: free */
+	/* The member's id, or 0 if this entry is free. */
+	_Atomic uint64_t id;
 	_Atomic uint64_t down_ms;
 	TimeCounts round_trips;
-	uint64_t seen_ms, answered_us; /* only the consensus worker reads these */
+	/*
+	 * The times of the last peer_times_see(), and of the newest answered message. Only the consensus worker reads them.
+	 */
+	uint64_t seen_ms, answered_us;
 } PeerTimes;
 
 size_t peer_times_shmem_size(void);
 void peer_times_shmem_init(void *mem);
-/* Consensus worker, again and again for each other member. The time since the last call counts if it is down. */
+/*
+ * Adds the time since the last call to the member's downtime if `down` is true. The consensus worker calls this
+ * regularly for each other member.
+ */
 void peer_times_see(uint64_t id, bool down, uint64_t now_ms);
-/* Consensus worker: the member has answered a message that was sent at sent_us. Only the first answer counts. */
+/*
+ * Records the round trip of a message that was sent at sent_us. Only the member's first answer to it counts. The
+ * consensus worker calls this.
+ */
 void peer_times_answered(uint64_t id, uint64_t sent_us, uint64_t now_us);
-/* Any process. NULL: nothing is known of the member. */
+/* Returns the times of a member, or NULL if nothing is known of it. Any process may call this. */
 const PeerTimes *peer_times_of(uint64_t id);
 
 #endif

@@ -14,22 +14,27 @@
 
 #include "common/status.h"
 
-/* Each has a row in rare_way.c. */
+/* The rare code paths that a test can force. Each has a row in rare_way.c. */
 typedef enum RareWay {
-	RARE_COLD,   /* a lookup would wait for the disk */
-	RARE_BUDGET, /* a request has used up its time in the pool */
-	RARE_YIELD,  /* a client's slice ends after one request */
-	RARE_WAKE,   /* a parked client runs before its event */
-	RARE_REFUSE, /* a frame gets NOT_LEADER before it runs */
+	/* A lookup acts as if it would wait for the disk. */
+	RARE_COLD,
+	/* A request acts as if it had used up its time in the pool. */
+	RARE_BUDGET,
+	/* A client's time slice ends after one request. */
+	RARE_YIELD,
+	/* A parked client runs before the event that it waits for. */
+	RARE_WAKE,
+	/* A frame gets NOT_LEADER before it runs. */
+	RARE_REFUSE,
 	RARE_WAYS
 } RareWay;
 
-/* The postmaster sets them before it forks. */
+/* Says which rare paths KVD_TEST_PATHS has switched on. The postmaster sets this before it forks. */
 extern bool rare_way_is_on[RARE_WAYS];
 
 bool rare_way_draw(RareWay way);
 
-/* Does the request have to take this way now? That is counted. */
+/* Returns true if a test forces the request into this rare path now, and counts that. */
 static inline bool
 rare_way_is_forced(RareWay way)
 {
@@ -38,12 +43,12 @@ rare_way_is_forced(RareWay way)
 
 /* ---- for shortcut.c, which reads KVD_TEST_PATHS */
 
-/* A multiple of 64 bytes. */
+/* Returns the size of the shared counters, which is a multiple of 64 bytes. */
 size_t rare_way_shmem_size(void);
 void rare_way_shmem_init(void *mem);
-/* False: the word is neither that of a way, nor seed=NUMBER. */
+/* Obeys one word of KVD_TEST_PATHS. Returns false if the word is neither the name of a rare path nor seed=NUMBER. */
 bool rare_way_take_word(const char *word);
-/* Tell STATS the counters of the ways that are on. */
+/* Passes the counter of each rare path that is switched on to `emit`, for STATS. */
 KV_CHECK Status rare_way_emit(Status (*emit)(void *arg, const char *name, uint64_t value), void *arg);
 
 #endif

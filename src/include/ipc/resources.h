@@ -12,15 +12,18 @@
 #include "port/proc_cpu.h"
 
 typedef struct Resources {
-	uint64_t private_bytes;  /* of all processes; 0 where the system does not tell */
-	uint64_t resident_bytes; /* these, and the shared memory that is taken */
+	/* The private memory of all processes, or 0 where the system does not report it. */
+	uint64_t private_bytes;
+	/* private_bytes plus the resident part of shared memory. */
+	uint64_t resident_bytes;
 	bool cpu_known;
-	ProcCpu cpu; /* since the server started. It never falls */
+	/* The CPU time since the server started. It never falls. */
+	ProcCpu cpu;
 } Resources;
 
 size_t resources_shmem_size(void);
 void resources_shmem_init(void *mem);
-/* Any backend. The result may be a tenth of a second old. */
+/* Reports the node's memory and CPU time. The result may be a tenth of a second old. Any backend may call this. */
 void resources_measure(Resources *out);
 /* Returns the highest number that any backend has passed since the node started. */
 uint64_t resources_note_peak(uint64_t used_bytes);

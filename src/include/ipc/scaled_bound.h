@@ -10,11 +10,11 @@
 
 #include <stdint.h>
 
-/* The postmaster sets it before it forks. */
+/* The number of times that scaled_bound() halves a bound. The postmaster sets it before it forks. */
 extern unsigned scaled_bound_shift;
 void scaled_bounds_from_environment(void);
 
-/* It rounds up, so no bound becomes 0. */
+/* Returns the bound, lowered as a test has asked. The result is rounded up, so no bound becomes 0. */
 static inline uint64_t
 scaled_bound(uint64_t bound)
 {

@@ -15,27 +15,39 @@
 #include "common/checklist.h"
 
 typedef enum ShardTrouble {
-	SHARD_TROUBLE_OTHER,   /* the coordinator finds another server at a shard's address */
-	SHARD_TROUBLE_SILENT,  /* the coordinator does not hear of another shard */
-	SHARD_TROUBLE_MAPPER,  /* the mapper fails again and again */
-	SHARD_TROUBLE_MOVE,    /* the move to this shard makes no progress */
-	SHARD_TROUBLE_KEPT,    /* this shard cannot delete its copy of a range that has moved away */
-	SHARD_TROUBLE_SALVAGE, /* the mover cannot get a range back yet */
+	/* The coordinator shard finds another server at a shard's address. */
+	SHARD_TROUBLE_OTHER,
+	/* The coordinator shard does not hear from another shard. */
+	SHARD_TROUBLE_SILENT,
+	/* The mapper fails repeatedly. */
+	SHARD_TROUBLE_MAPPER,
+	/* The move to this shard makes no progress. */
+	SHARD_TROUBLE_MOVE,
+	/* This shard cannot delete its copy of a range that has moved away. */
+	SHARD_TROUBLE_KEPT,
+	/* The mover cannot get a lost range back yet. */
+	SHARD_TROUBLE_SALVAGE,
 	SHARD_TROUBLES
 } ShardTrouble;
 
 size_t shard_trouble_shmem_size(void);
 void shard_trouble_shmem_init(void *mem);
 
-/* text "": the trouble is over. */
+/* Publishes the message for this kind of trouble. An empty text says that the trouble is over. */
 void shard_trouble_set(ShardTrouble kind, const char *text);
-/* False: there is no such trouble. */
+/* Copies the message for this kind of trouble to `text`. Returns false if there is no such trouble. */
 bool shard_trouble_get(ShardTrouble kind, char text[FINDING_TEXT]);
 
-/* Any backend: this shard has reported here. The mapper takes the note away. */
+/*
+ * Sets the flag which says that `shard` has reported to this node. Any backend may call this. The mapper tests and
+ * clears the flag with shard_trouble_take_report().
+ */
 void shard_trouble_note_report(uint16_t shard);
 bool shard_trouble_take_report(uint16_t shard);
-/* Any backend of a server without shards: a shard has taken it for its coordinator. Monotonic; 0: never. */
+/*
+ * A backend of a server without shards calls the first function when a shard has mistaken this server for its
+ * coordinator. The second one returns the monotonic time of the last such call, or 0 if there was none.
+ */
 void shard_trouble_note_stray(void);
 uint64_t shard_trouble_stray_ns(void);
 

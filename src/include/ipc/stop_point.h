@@ -1,5 +1,5 @@
 /*
- * stop_point.h - named places at which a test can hold a process (src/test/README.md).
+ * stop_point.h - named points in the code at which a test can hold a process (src/test/README.md).
  *
  * A test of a race needs a process to pause at an exact line, which sleeping cannot ensure. The test controls that
  * with files in the directory that KVD_TEST_STOP_POINTS names. A process that reaches the point NAME looks for
@@ -12,11 +12,13 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-/* The postmaster sets it before it forks. NULL: no process stops. */
+/*
+ * The directory in which a test arms stop points, or NULL if no process stops. The postmaster sets it before it forks.
+ */
 extern const char *stop_point_dir;
 
 void stop_point_wait(const char *name);
-/* For work that is left out while its process continues: does the file NAME.any exist? */
+/* Returns true if a test has created the file NAME.any, which asks the process to skip the work of that name. */
 bool stop_point_skips(const char *name);
 
 static inline void

@@ -14,12 +14,18 @@
 #include "port/ticks.h"
 
 typedef enum SpentKind {
-	SPENT_CPU,        /* all that is no wait, and so also the time without a free processor */
-	SPENT_DISK,       /* reads of files, and pauses that let compaction catch up */
-	SPENT_SYNC,       /* until the log is on the disks of a majority */
-	SPENT_CONFLICTS,  /* attempts that had to be repeated, and waits for other transactions */
-	SPENT_OTHER,      /* any other wait, mostly for another node */
-	SPENT_ON_PURPOSE, /* waits that are the client's own doing. They do not count */
+	/* All time that is not a wait. This includes the time in which no processor was free. */
+	SPENT_CPU,
+	/* Reads of files, and pauses that let compaction catch up. */
+	SPENT_DISK,
+	/* Waits until the log is on the disks of a majority. */
+	SPENT_SYNC,
+	/* Attempts that had to be repeated, and waits for other transactions. */
+	SPENT_CONFLICTS,
+	/* Any other wait, mostly for another node. */
+	SPENT_OTHER,
+	/* Waits that the client itself has caused. They do not count in the total. */
+	SPENT_ON_PURPOSE,
 	SPENT_KINDS
 } SpentKind;
 
@@ -29,7 +35,10 @@ typedef struct Lap {
 
 typedef struct Stopwatch {
 	uint64_t began;
-	uint64_t waits_of; /* `waits` counts only if this equals `began`, so a restart is one store */
+	/*
+	 * The value of `began` to which `waits` belongs. If the two differ, `waits` is stale, so a restart takes one store.
+	 */
+	uint64_t waits_of;
 	Lap waits;
 	uint64_t wait_began;
 	int depth;
@@ -49,20 +58,20 @@ stopwatch_wait(void)
 		stopwatch.wait_began = ticks_now();
 }
 void stopwatch_waited(SpentKind kind);
-/* All of the lap so far was in vain, because of a conflict. */
+/* Counts all time of the current lap so far as SPENT_CONFLICTS, except for SPENT_ON_PURPOSE. */
 void stopwatch_conflict(void);
-/* End the lap, and begin the next. */
+/* Returns the times since the stopwatch was last restarted, and restarts it. */
 Lap stopwatch_lap(void);
 
-/* Without SPENT_ON_PURPOSE. */
+/* Returns the sum of a lap's ticks, without SPENT_ON_PURPOSE. */
 uint64_t lap_total(const Lap *lap);
 void lap_add(Lap *sum, const Lap *more);
-/* The time of this kind counts as another from now on. */
+/* Moves all of a lap's time of the kind `from` to the kind `to`. */
 void lap_move(Lap *lap, SpentKind from, SpentKind to);
-/* The same as stopwatch_conflict(). */
+/* Moves all of a lap's time to SPENT_CONFLICTS, except for SPENT_ON_PURPOSE. */
 void lap_conflict(Lap *lap);
 
-/* Postmaster, before fork: find the length of a tick. It takes a millisecond. */
+/* Measures the length of a tick, which takes a millisecond. The postmaster calls this before it forks. */
 void ticks_calibrate(void);
 uint64_t ticks_to_us(uint64_t ticks);
 uint64_t ticks_of_us(uint64_t us);

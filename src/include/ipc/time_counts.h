@@ -12,13 +12,14 @@
 
 #define TIME_BOUNDS 12
 
-/* Any process adds, and any reads. The sum and the usual buckets share a cache line. */
+/* A histogram of durations. Any process may add to it and read it. The sum and the usual buckets share a cache line. */
 typedef struct TimeCounts {
 	_Atomic uint64_t sum_ns;
-	_Atomic uint64_t bucket[TIME_BOUNDS + 1]; /* the last one has what is above all bounds */
+	/* The number of durations in each bucket. The last bucket counts those above all bounds. */
+	_Atomic uint64_t bucket[TIME_BOUNDS + 1];
 } TimeCounts;
 
-/* The upper bound of a bucket. */
+/* Returns the upper bound of a bucket. */
 static inline uint32_t
 time_bound_ms(int bucket)
 {
