@@ -1,5 +1,5 @@
 /*
- * cutoff.c - the moment from which a backend logs no more writes for its client (ipc/cutoff.h).
+ * cutoff.c - the time from which a backend logs no more writes for its client (ipc/cutoff.h).
  *
  * A node forwards its clients' writes to the leader, where a *backend* process logs them. A delayed write must not
  * take effect after the forwarding node has given up, because it could overwrite a newer value. So that node sets a

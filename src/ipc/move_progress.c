@@ -11,9 +11,9 @@
 
 #include "port/clock.h"
 
-#define RATE_PART 4 /* a new second counts for a quarter */
+#define RATE_PART 4 /* Each new second counts for a quarter of the average rate. */
 
-/* Writer: the mover. */
+/* The shared form of MoveProgress. Only the mover writes it. */
 typedef struct Shared {
 	_Atomic uint64_t move, since_ms, phase_ns, bytes, rate;
 	_Atomic uint32_t source, phase, trouble;
@@ -21,7 +21,7 @@ typedef struct Shared {
 
 static Shared *sh;
 
-/* The second under way. */
+/* The start of the second for which the copy rate is being measured, and its bytes so far. */
 static uint64_t second_ns, second_bytes;
 
 size_t
@@ -85,7 +85,7 @@ move_trouble_text(MoveTrouble trouble)
 void
 move_progress_begin(uint64_t move, uint16_t source)
 {
-	if (atomic_load(&sh->move) != move) { /* else this process goes on with it */
+	if (atomic_load(&sh->move) != move) { /* Otherwise the counters continue. */
 		atomic_store(&sh->source, source);
 		atomic_store(&sh->since_ms, clock_wall_ms());
 		atomic_store(&sh->bytes, 0);
@@ -102,7 +102,8 @@ void
 move_progress_phase(MovePhase phase)
 {
 	if (atomic_load(&sh->phase) != (uint32_t) phase)
-		atomic_store(&sh->phase_ns, clock_mono_ns()); /* first: who sees the phase sees this one */
+		/* This comes first, so a reader of the new phase sees its time. */
+		atomic_store(&sh->phase_ns, clock_mono_ns());
 	atomic_store(&sh->phase, phase);
 }
 

@@ -9,9 +9,9 @@
 
 #include <string.h>
 
-#define ROWS 32 /* more than a cluster has members */
+#define ROWS 32 /* This is more than a cluster has members. */
 
-static PeerTimes unshared[ROWS], *rows = unshared; /* tests run without a postmaster */
+static PeerTimes unshared[ROWS], *rows = unshared; /* Tests run without a postmaster. */
 
 size_t
 peer_times_shmem_size(void)

@@ -3,7 +3,7 @@
  *
  * A process that serves many clients has paths, the *rare ways*, that only load or unlucky timing reaches: for
  * example, a lookup that would wait for the disk. Ordinary tests would miss them. A word in the variable
- * KVD_TEST_PATHS forces its way once in so many times, and a counter shows the test that it was taken.
+ * KVD_TEST_PATHS forces its way at a fixed rate, and a counter shows the test that it was taken.
  *
  * The draws are numbered in shared memory, and each is a hash of its number and a seed. So a seed gives the same
  * sequence, whichever process draws.

@@ -19,13 +19,13 @@
 
 /* Any backend writes any field. */
 typedef struct Measured {
-	_Alignas(64) _Atomic uint64_t at_ns; /* 0: never */
+	_Alignas(64) _Atomic uint64_t at_ns; /* When the sum was last measured, or 0 if never. */
 	_Atomic uint64_t private_bytes, peak_bytes;
 	_Atomic uint64_t user_ms, system_ms;
 	_Atomic bool cpu_known;
 } Measured;
 
-static Measured unshared, *last = &unshared; /* tests run backends without a postmaster */
+static Measured unshared, *last = &unshared; /* Tests run backends without a postmaster. */
 
 size_t
 resources_shmem_size(void)
@@ -50,8 +50,8 @@ raise_to(_Atomic uint64_t *highest, uint64_t value)
 }
 
 /*
- * The time of a process that ends goes to the postmaster. The postmaster is asked first, so such a process may be
- * missed once, but never counts twice.
+ * Measures all processes, and stores the sums in shared memory. The CPU time of a process that ends goes to the
+ * postmaster. The postmaster is asked first, so such a process may be missed once, but never counts twice.
  */
 static void
 measure(void)

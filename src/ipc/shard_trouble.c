@@ -12,16 +12,18 @@
 #include "common/shard_map.h"
 #include "port/clock.h"
 
-/* The mapper writes the text that is not shown, and then shows it. So a reader never waits for it. */
+/*
+ * A message with two buffers. Its writer fills the one that is not shown, and then switches. So a reader never waits.
+ */
 typedef struct Texts {
-	_Atomic uint32_t changes; /* its lowest bit says which text is shown */
+	_Atomic uint32_t changes; /* The lowest bit says which text is shown. */
 	_Atomic char text[2][FINDING_TEXT];
 } Texts;
 
 typedef struct Shared {
 	Texts of[SHARD_TROUBLES];
 	_Atomic uint64_t stray_ns;
-	_Atomic uint64_t reported[SHARD_ID_MAX / 64 + 1]; /* a bit for each shard */
+	_Atomic uint64_t reported[SHARD_ID_MAX / 64 + 1]; /* A bit for each shard that has reported. */
 } Shared;
 
 static Shared *sh;
@@ -92,5 +94,5 @@ shard_trouble_note_stray(void)
 uint64_t
 shard_trouble_stray_ns(void)
 {
-	return sh != NULL ? atomic_load(&sh->stray_ns) : 0; /* programs without a postmaster write, too */
+	return sh != NULL ? atomic_load(&sh->stray_ns) : 0; /* Programs without a postmaster write, too. */
 }

@@ -15,7 +15,10 @@
 #include "ipc/rare_way.h"
 
 typedef struct Taken {
-	/* The slot's owner; its next owner counts on. For tests. */
+	/*
+	 * How often each fast path was taken, for tests. The slot's process writes the counts, and its successor continues
+	 * them.
+	 */
 	_Alignas(64) _Atomic uint32_t times[SHORTCUTS];
 } Taken;
 
@@ -58,7 +61,8 @@ ShortcutHook shortcut_hook = { .strict = true };
 #else
 ShortcutHook shortcut_hook;
 #endif
-static Taken *taken; /* by slot; NULL in a program that has only the engine */
+/* The counters by process slot, or NULL in a program that has only the engine. */
+static Taken *taken;
 
 static Status
 obey(const char *word)

@@ -1,5 +1,5 @@
 /*
- * stop_point.c - holds a process at a named place until a test releases it.
+ * stop_point.c - holds a process at a named point until a test releases it.
  *
  * A test of a race needs a process to pause at an exact line, which sleeping cannot ensure. The test *arms* the point
  * by creating a file. The process renames that file to show that it has arrived, and waits until the test removes it
@@ -17,7 +17,10 @@
 
 const char *stop_point_dir;
 
-/* The test may have removed the file again, and then does not ask. */
+/*
+ * Writes this process's id into the file `held`. Errors are ignored, because a test that has already removed the file
+ * does not need the id.
+ */
 static void
 tell_pid(const char *held)
 {
@@ -40,7 +43,7 @@ stop_point_wait(const char *name)
 		snprintf(armed, sizeof armed, "%s/%s.any", stop_point_dir, name);
 	snprintf(held, sizeof held, "%s.held", armed);
 	if (!fs_is_file(armed) || fs_rename(armed, held) != ST_OK)
-		return; /* not armed, or no longer */
+		return; /* The point is not armed, or no longer. */
 	tell_pid(held);
 	while (fs_is_file(held))
 		child_poll(NULL, NULL, 0, LOOK_MS);

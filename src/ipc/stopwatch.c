@@ -97,7 +97,7 @@ lap_conflict(Lap *lap)
 
 /* ---- the length of a tick */
 
-/* Both clocks at one moment. Of several readings it takes the one that was interrupted least. */
+/* Reads both clocks at the same time. Of several readings it takes the one that was interrupted least. */
 static void
 read_both(uint64_t *ticks, uint64_t *ns)
 {
