@@ -14,7 +14,7 @@
 
 #include "rdb_internal.h"
 
-/* Redis' defaults. */
+/* The limits of the compact encodings, which are Redis' defaults. */
 #define ELEMENTS_MOST 512
 #define ELEMENT_BYTES 64
 #define LIST_BLOCK_BYTES 8192

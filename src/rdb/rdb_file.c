@@ -8,7 +8,7 @@
 #include "rdb_internal.h"
 
 #define HEADER_SIZE 9
-#define PAYLOAD_TRAILER 10 /* version and checksum */
+#define PAYLOAD_TRAILER 10 /* The trailer is a version and a checksum. */
 #define VERSION_WITH_CHECKSUM 5
 #define VERSION_REDIS_8_8 14
 
@@ -59,7 +59,7 @@ rdb_open_payload(Slice payload, Slice *body)
 					   rdb_newest_version(version));
 }
 
-/* The nearest version that every release of kvd takes. */
+/* Returns the nearest RDB version that every release of kvd accepts. */
 static int
 portable_version(int version)
 {
@@ -143,7 +143,7 @@ rdb_skip_module_data(RdbReader *r)
 	uint8_t number[8];
 	uint64_t kind;
 
-	KV_TRY(rdb_skip_lengths(r, 1)); /* the module's id */
+	KV_TRY(rdb_skip_lengths(r, 1)); /* This is the module's id. */
 	do {
 		KV_TRY(rdb_read_length(r, &kind));
 		if (kind == MODULE_SIGNED || kind == MODULE_UNSIGNED)
@@ -211,7 +211,10 @@ fail_unknown(uint8_t first)
 					   first);
 }
 
-/* Another server's opcode looks like the type of a key. That no name follows it is no damage. */
+/*
+ * Reads the name that follows a record's first byte. Another server's opcode looks like the type of a key, so a missing
+ * name after an unknown byte is not reported as damage.
+ */
 static Status
 read_name(RdbReader *r, uint8_t first)
 {
@@ -221,7 +224,7 @@ read_name(RdbReader *r, uint8_t first)
 	return !known && (st == ST_CORRUPT || st == ST_VALUE_TOO_LARGE) ? fail_unknown(first) : st;
 }
 
-/* An opcode below OPCODE_SLOT_INFO, which only one of the two servers has. */
+/* Handles an opcode below OPCODE_SLOT_INFO, which only one of Redis and Valkey has. */
 static Status
 read_own_opcode(RdbReader *r, uint8_t opcode)
 {
@@ -251,7 +254,7 @@ is_opcode(const RdbReader *r, uint8_t first)
 	return first >= OPCODE_FIRST || (first == OPCODE_ENTERPRISE_IDLE && !rdb_is_valkey(r->version));
 }
 
-/* An opcode that is no record of its own. */
+/* Handles an opcode that gives the caller no record of its own. */
 static Status
 read_opcode(RdbReader *r, uint8_t opcode, RdbRecord *record)
 {

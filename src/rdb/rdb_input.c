@@ -7,7 +7,7 @@
  */
 #include "rdb_internal.h"
 
-#define CRC64_POLYNOMIAL UINT64_C(0x95ac9329ac4bc9b5) /* Jones', reflected */
+#define CRC64_POLYNOMIAL UINT64_C(0x95ac9329ac4bc9b5) /* This is Jones' polynomial, reflected. */
 
 /* crc_table[k][b] is the checksum of the byte b and k zeros. It is filled before main(), so threads may share it. */
 static uint64_t crc_table[8][256];
@@ -60,7 +60,7 @@ rdb_reader_free(RdbReader *r)
 	key_table_free(&r->templates);
 }
 
-/* At least one byte, and at most `most`. */
+/* Takes at least one byte from the input, and at most `most`. Returns CORRUPT at the end of the input. */
 static Status
 take_some(RdbReader *r, uint64_t most, Slice *some)
 {
@@ -71,7 +71,7 @@ take_some(RdbReader *r, uint64_t most, Slice *some)
 	*some = slice_of(r->bytes.data, most < r->bytes.len ? (size_t) most : r->bytes.len);
 	r->bytes = slice_of(r->bytes.data + some->len, r->bytes.len - some->len);
 	r->offset += some->len;
-	if (r->version != 0) /* the checksum of a payload is checked before it is read */
+	if (r->version != 0) /* The checksum of a payload is checked before it is read. */
 		r->crc = rdb_crc64(r->crc, *some);
 	return ST_OK;
 }

@@ -34,22 +34,29 @@ enum {
 	RDB_HASH_LISTPACK = 16,
 	RDB_ZSET_LISTPACK = 17,
 	RDB_LIST_LISTPACKS = 18,
-	RDB_STREAM_2 = 19, /* with counters */
+	/* A stream with additional counters. */
+	RDB_STREAM_2 = 19,
 	RDB_SET_LISTPACK = 20,
-	RDB_STREAM_3 = 21, /* with the time at which each consumer was active */
-	/* Valkey: */
+	/* A stream that also has the time at which each consumer was active. */
+	RDB_STREAM_3 = 21,
+	/* The next three encodings are Valkey's. */
 	RDB_HASH_DEADLINES_VALKEY = 22,
 	RDB_PATH_HASH_VALKEY = 23,
 	RDB_SET_DEADLINES_VALKEY = 24,
-	/* Redis: */
-	RDB_HASH_DEADLINES_RC = 22, /* of the release candidates of 7.4 */
+	/* The remaining encodings are Redis'. */
+	/* The two encodings that end in _RC are from the release candidates of Redis 7.4. */
+	RDB_HASH_DEADLINES_RC = 22,
 	RDB_HASH_LISTPACK_DEADLINES_RC = 23,
 	RDB_HASH_DEADLINES = 24,
-	RDB_HASH_LISTPACK_DEADLINES = 25, /* a hash keeps this form after its last deadline is removed */
-	RDB_STREAM_4 = 26,                /* with the ids of idempotent producers */
-	RDB_STREAM_5 = 27,                /* with pending entries that have no consumer */
+	/* A hash keeps this encoding after its last deadline is removed. */
+	RDB_HASH_LISTPACK_DEADLINES = 25,
+	/* A stream that also has the ids of idempotent producers. */
+	RDB_STREAM_4 = 26,
+	/* A stream that may have pending entries without a consumer. */
+	RDB_STREAM_5 = 27,
 	RDB_ARRAY = 28,
-	RDB_HASH_LISTPACK_OWN_TEMPLATE = 29, /* in a payload, with the names of its fields */
+	/* A hash with a template in a payload, which includes the names of its fields. */
+	RDB_HASH_LISTPACK_OWN_TEMPLATE = 29,
 	RDB_HASH_LISTPACK_TEMPLATE = 30,
 	RDB_HASH_OWN_TEMPLATE = 31,
 	RDB_HASH_TEMPLATE = 32,
@@ -58,10 +65,14 @@ enum {
 
 /* The first byte of a record of a file. From OPCODE_SLOT_INFO on, Redis and Valkey agree. */
 enum {
-	OPCODE_ENTERPRISE_IDLE = 107, /* Redis */
-	OPCODE_FIRST = 240,           /* other lower bytes begin a key */
-	OPCODE_TEMPLATE = 242,        /* Redis */
-	OPCODE_KEY_METADATA = 243,    /* Redis */
+	/* Only Redis has this opcode. */
+	OPCODE_ENTERPRISE_IDLE = 107,
+	/* Any other byte below this one begins a key. */
+	OPCODE_FIRST = 240,
+	/* Only Redis has this opcode. */
+	OPCODE_TEMPLATE = 242,
+	/* Only Redis gives the byte this meaning. */
+	OPCODE_KEY_METADATA = 243,
 	OPCODE_SLOT_IMPORT_VALKEY = 243,
 	OPCODE_SLOT_INFO = 244,
 	OPCODE_MODULE_DATA = 247,
@@ -79,11 +90,15 @@ enum {
 #define RDB_LENGTH_14 0x40
 #define RDB_LENGTH_32 0x80
 #define RDB_LENGTH_64 0x81
-/* No length: a string is an integer of 1, 2 or 4 bytes (0 to 2), or compressed (3). */
+/*
+ * These bits say that no length follows. With 0 to 2 added, the string is an integer of 1, 2 or 4 bytes. With 3 added,
+ * it is compressed.
+ */
 #define RDB_SPECIAL 0xc0
 
 #define SPECIAL_COMPRESSED 3
-#define LZF_LITERALS 32 /* a lower control byte begins a run of plain bytes */
+/* An LZF control byte below this one begins a run of literal bytes. */
+#define LZF_LITERALS 32
 #define LZF_LONG_MATCH 7
 
 #define RDB_ID_SIZE 16
@@ -94,7 +109,7 @@ enum {
 #define LISTPACK_HEADER 6
 #define PACKED_END 0xff
 
-/* A signed little-endian integer of 1 to 8 bytes. */
+/* Decodes a signed little-endian integer of 1 to 8 bytes. */
 static inline int64_t
 rdb_signed(Slice bytes)
 {
@@ -107,7 +122,7 @@ rdb_signed(Slice bytes)
 
 /* ---- rdb_input.c */
 
-/* Returns CORRUPT. */
+/* Returns CORRUPT, with the message that `what` is damaged. */
 KV_CHECK Status rdb_damaged(const char *what);
 KV_CHECK Status rdb_read_raw(RdbReader *r, void *out, size_t n);
 KV_CHECK Status rdb_read_u64(RdbReader *r, uint64_t *n);
@@ -115,7 +130,7 @@ KV_CHECK Status rdb_read_length(RdbReader *r, uint64_t *n);
 KV_CHECK Status rdb_skip_lengths(RdbReader *r, int n);
 
 /* ---- rdb_file.c */
-/* The value of a module's key, or a module's own state. */
+/* Skips the value of a module's key, or a module's own state. */
 KV_CHECK Status rdb_skip_module_data(RdbReader *r);
 
 /* ---- rdb_packed.c: the encodings that keep many elements in one string */
@@ -125,11 +140,16 @@ typedef enum PackedKind { PACKED_LISTPACK, PACKED_ZIPLIST, PACKED_ZIPMAP, PACKED
 typedef struct Packed {
 	PackedKind kind;
 	Reader rest;
-	size_t width;  /* of an intset's numbers */
-	bool at_value; /* of a zipmap */
+	/* The size of each number of an intset, in bytes. */
+	size_t width;
+	/* For a zipmap, true if the next element is a value and not a field. */
+	bool at_value;
 } Packed;
 
-/* An integer comes as its digits, too. The text may lie in the element, which therefore must not be copied. */
+/*
+ * One element of a packed encoding, as text. An integer comes as its digits. `text` may point into `digits`, so the
+ * struct must not be copied.
+ */
 typedef struct PackedElement {
 	Slice text;
 	char digits[INTEGER_TEXT_MAX];
@@ -144,51 +164,64 @@ packed_has_more(const Packed *p)
 	return reader_left(&p->rest) > 0;
 }
 
-/* It is CORRUPT if none is left. */
+/* Reads the next element. Returns CORRUPT if none is left. */
 KV_CHECK Status packed_next(Packed *p, PackedElement *e);
 KV_CHECK Status packed_next_integer(Packed *p, int64_t *n);
-/* Append one element of a listpack. */
+/* These two functions append one element to a listpack. */
 KV_CHECK Status listpack_put_string(Buf *out, Slice s, bool has_short_size);
 KV_CHECK Status listpack_put_integer(Buf *out, int64_t n);
-/* The same in the shortest form, in which the digits of an integer become a number. */
+/* Appends one element to a listpack in its shortest form, in which the digits of an integer become a number. */
 KV_CHECK Status listpack_put_shortest(Buf *out, Slice s, bool has_short_size);
-/* Write a listpack or a ziplist. REQUIRES fewer than 65,535 elements, and none that listpack_is_ambiguous(). */
+/*
+ * These three functions write a listpack or a ziplist. They REQUIRE fewer than 65,535 elements, and none for which
+ * listpack_is_ambiguous() is true.
+ */
 KV_CHECK Status packed_begin(RdbBlock *b, PackedKind kind);
 KV_CHECK Status packed_add(RdbBlock *b, Slice s);
 KV_CHECK Status packed_end(RdbBlock *b);
 
-/* See rdb_server_has_short_sizes(). */
+/*
+ * Returns true if servers differ in how they encode a listpack string of this length. See rdb_server_has_short_sizes().
+ */
 static inline bool
 listpack_is_ambiguous(Slice s)
 {
 	return s.len == 16378 || s.len == 2097146;
 }
 
-/* ---- rdb_lzf.c. `places` begins empty, and serves many calls. The result may be longer than `s`. */
+/*
+ * ---- rdb_lzf.c. `places` is a hash table that begins empty and serves many calls. The result may be longer than `s`.
+ */
 KV_CHECK Status lzf_compress(Slice s, Buf *places, Buf *out);
 
 /* ---- rdb_compact.c */
-/* After the plain beginning of a collection. The others REQUIRE that this has set RdbCompact.step. */
+/*
+ * Chooses whether a collection gets a compact encoding. Call this after writing its plain beginning. The next two
+ * functions REQUIRE that it has set RdbCompact.step.
+ */
 KV_CHECK Status compact_begin(RdbWriter *w, CollectionType type);
-/* *is_taken: the plain form of the item is not needed. */
+/* Passes an item to the compact encoding. Sets *is_taken if the item need not be written in plain form. */
 KV_CHECK Status compact_item(RdbWriter *w, const Item *item, bool *is_taken);
 KV_CHECK Status compact_end(RdbWriter *w);
 
 /* ---- rdb_value.c */
-/* True if the byte begins a kind of value that kvd can read, or at least name. */
+/* Returns true if the byte begins a kind of value that kvd can read, or at least name. */
 bool rdb_knows_encoding(int version, uint8_t encoding);
-/* Why kvd refuses a kind of value that it cannot pass over. NULL: it can, or it has no name for the kind. */
+/*
+ * Returns why kvd refuses a kind of value that it cannot even skip. Returns NULL if kvd can read or skip that kind, or
+ * has no name for it.
+ */
 const char *rdb_encoding_refusal(int version, uint8_t encoding);
 
 /* ---- rdb_write.c */
 KV_CHECK Status rdb_put_length(Buf *out, uint64_t n);
-/* Appends to w->out, compressed if that is wanted and shorter. */
+/* Appends a string to w->out, compressed if that is wanted and shorter. */
 KV_CHECK Status rdb_write_string(RdbWriter *w, Slice s);
-/* Append the version and the checksum of a payload. */
+/* Appends the version `number` and the checksum to a payload. */
 KV_CHECK Status rdb_seal(Buf *out, uint16_t number);
 
 /* ---- rdb_template.c */
-/* The record after OPCODE_TEMPLATE. */
+/* Reads and remembers the hash template that follows an OPCODE_TEMPLATE. */
 KV_CHECK Status rdb_read_template(RdbReader *r);
 KV_CHECK Status rdb_read_packed_template_hash(RdbReader *r, ItemVisit visit, void *arg);
 KV_CHECK Status rdb_read_template_hash(RdbReader *r, ItemVisit visit, void *arg);

@@ -2,7 +2,7 @@
  * rdb_lzf.c - compresses a string as Redis' files have it. Pure. rdb_input.c has the other direction.
  *
  * Redis must be able to read kvd's compressed dumps, so the format is its LZF: literal bytes, and references to earlier
- * bytes. A hash table remembers the last *place* of each sequence of three bytes. Each candidate is compared with the
+ * bytes. A hash table remembers the last offset of each sequence of three bytes. Each candidate is compared with the
  * input, so the table need not be cleared between strings.
  */
 #include "rdb_internal.h"
@@ -45,7 +45,10 @@ put_match(uint8_t *to, size_t back, size_t len)
 	return to;
 }
 
-/* A place is the low 16 bits of an offset. One that an earlier string has left is only a bad candidate. */
+/*
+ * Writes the LZF form of `s` to `to`, and returns its end. The hash table `place` has the low 16 bits of offsets. An
+ * entry that an earlier string has left is only a bad candidate.
+ */
 static uint8_t *
 compress(Slice s, uint16_t *place, uint8_t *to)
 {
@@ -83,7 +86,8 @@ lzf_compress(Slice s, Buf *places, Buf *out)
 		places->len = places_bytes;
 	}
 	buf_clear(out);
-	KV_TRY(buf_reserve(out, s.len + s.len / LZF_LITERALS + 1)); /* a match pays for the run that it ends */
+	/* A match pays for the run of literals that it ends. */
+	KV_TRY(buf_reserve(out, s.len + s.len / LZF_LITERALS + 1));
 	out->len = (size_t) (compress(s, (uint16_t *) (void *) places->data, out->data) - out->data);
 	return ST_OK;
 }

@@ -10,7 +10,7 @@
 
 #define ZIPLIST_HEADER 10
 #define INTSET_HEADER 8
-#define ZIP_LONG 254 /* a length of four bytes follows */
+#define ZIP_LONG 254 /* This byte says that a length of four bytes follows. */
 
 /* The first byte of a listpack's element. */
 #define LP_SHORT_STRING 0x80
@@ -69,14 +69,17 @@ take_integer(Reader *r, size_t bytes, PackedElement *e)
 	return rdb_integer_text(rdb_signed(read_bytes(r, bytes)), e->digits);
 }
 
-/* An element of a listpack ends with its own size, in so many bytes. */
+/* Returns the number of bytes in which an element of a listpack stores its own size, at its end. */
 static size_t
 back_bytes(size_t size)
 {
 	return size <= 127 ? 1 : size < 16383 ? 2 : size < 2097151 ? 3 : size < 268435455 ? 4 : 5;
 }
 
-/* For 16,383 and its like, Redis 7 begins with a needless zero, and newer servers do not. */
+/*
+ * Skips the size at the end of a listpack's element. For 16,383 and similar sizes, Redis 7 begins with a needless zero,
+ * and newer servers do not.
+ */
 static void
 skip_size(Reader *r, size_t size)
 {
@@ -131,7 +134,7 @@ next_of_ziplist(Reader *r, PackedElement *e)
 	} integers[] = { { 0xc0, 2 }, { 0xd0, 4 }, { 0xe0, 8 }, { 0xf0, 3 }, { 0xfe, 1 } };
 	uint8_t first;
 
-	(void) take_zip_length(r); /* of the element before */
+	(void) take_zip_length(r); /* This is the length of the previous element. */
 	first = read_u8(r);
 	if (first < RDB_LENGTH_14)
 		return read_bytes(r, first);
@@ -149,7 +152,7 @@ next_of_ziplist(Reader *r, PackedElement *e)
 	return rdb_integer_text((first & 0x0f) - 1, e->digits);
 }
 
-/* A value has unused bytes after it, and their number before it. */
+/* Reads the next field or value of a zipmap. A value has unused bytes after it, and their number before it. */
 static Slice
 next_of_zipmap(Packed *p)
 {

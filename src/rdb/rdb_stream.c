@@ -22,7 +22,7 @@ typedef struct StreamInput {
 } StreamInput;
 
 typedef struct Pending {
-	StreamId id; /* comes first: compare_pending() */
+	StreamId id; /* This must come first, for compare_pending(). */
 	uint64_t delivered_ms, deliveries;
 	bool owned;
 } Pending;
@@ -58,7 +58,7 @@ typedef struct Node {
 	StreamId id;
 } Node;
 
-/* to NULL: skip it. */
+/* Appends the next element to `to`, or skips it if `to` is NULL. */
 static Status
 copy_string(Packed *from, Buf *to)
 {
@@ -68,7 +68,10 @@ copy_string(Packed *from, Buf *to)
 	return to != NULL ? item_put_string(to, e.text) : ST_OK;
 }
 
-/* A deleted entry is not copied: no limit would count its bytes, and many entries may share one long field. */
+/*
+ * Reads the fields and values of a stream's entry. A deleted entry is not copied, because no limit would count its
+ * bytes, and many entries may share one long field.
+ */
 static Status
 read_pairs(RdbReader *r, Node *node, int64_t flags)
 {
@@ -129,7 +132,7 @@ read_node(StreamInput *s)
 	KV_TRY(packed_next(&node.rest, &skipped));
 	KV_TRY(packed_next_integer(&node.rest, &node.field_count));
 	node.fields = node.rest;
-	for (int64_t left = node.field_count; left >= 0; left--) /* a zero follows the fields */
+	for (int64_t left = node.field_count; left >= 0; left--) /* A zero follows the fields. */
 		KV_TRY(packed_next(&node.rest, &skipped));
 	while (packed_has_more(&node.rest))
 		KV_TRY(read_entry(s, &node));
@@ -146,7 +149,7 @@ read_counters(StreamInput *s)
 	if (item.count != s->entries || stream_id_cmp(item.id, s->last_entry) < 0)
 		return rdb_damaged("the length or the last id of a stream");
 	if (s->encoding >= RDB_STREAM_2) {
-		KV_TRY(rdb_skip_lengths(s->reader, 2)); /* the first id */
+		KV_TRY(rdb_skip_lengths(s->reader, 2)); /* This is the stream's first id. */
 		KV_TRY(read_id(s->reader, &item.deleted_id));
 		KV_TRY(rdb_read_length(s->reader, &item.count));
 	}
@@ -181,7 +184,10 @@ read_pending(RdbReader *r, size_t *count)
 	return ST_OK;
 }
 
-/* *unowned: so many pending entries of the group have no consumer yet. */
+/*
+ * Reads a consumer and its pending entries. *unowned is the number of the group's pending entries that have no consumer
+ * yet.
+ */
 static Status
 read_consumer(StreamInput *s, size_t *unowned)
 {
@@ -193,7 +199,7 @@ read_consumer(StreamInput *s, size_t *unowned)
 	item.member = slice_buf(&r->second);
 	KV_TRY(rdb_read_u64(r, &item.time_ms));
 	if (s->encoding >= RDB_STREAM_3)
-		KV_TRY(rdb_read_u64(r, &n)); /* when it was active */
+		KV_TRY(rdb_read_u64(r, &n)); /* This is when the consumer was last active. */
 	KV_TRY(s->visit(s->arg, &item));
 	KV_TRY(rdb_read_length(r, &n));
 	for (item.kind = ITEM_PENDING; n > 0; n--) {
@@ -242,13 +248,13 @@ read_group(StreamInput *s)
 	return unowned == 0 && n == 0 ? ST_OK : rdb_damaged("a group of a stream");
 }
 
-/* What Redis 8.6 remembers so that a producer may repeat an XADD. kvd has no use for it. */
+/* Skips what Redis 8.6 remembers so that a producer may repeat an XADD. kvd has no use for it. */
 static Status
 skip_producers(RdbReader *r)
 {
 	uint64_t producers, ids;
 
-	KV_TRY(rdb_skip_lengths(r, 2)); /* for how long, and how many */
+	KV_TRY(rdb_skip_lengths(r, 2)); /* These say for how long ids are kept, and how many. */
 	KV_TRY(rdb_read_length(r, &producers));
 	for (; producers > 0; producers--) {
 		KV_TRY(rdb_read_string(r, &r->first));
@@ -258,7 +264,7 @@ skip_producers(RdbReader *r)
 			KV_TRY(rdb_skip_lengths(r, 2));
 		}
 	}
-	return rdb_skip_lengths(r, 2); /* statistics */
+	return rdb_skip_lengths(r, 2); /* These are statistics. */
 }
 
 Status

@@ -8,12 +8,13 @@
  */
 #include "rdb_internal.h"
 
-/* What a template takes beyond its names: its entry, its id, and its places in the index. */
+/* The bytes that a template takes beyond its names: its entry, its id, and its buckets in the index. */
 #define TEMPLATE_COST 64
 
 typedef struct Template {
 	Slice id;
-	size_t at, size; /* in RdbReader.template_names, where each name follows its length of four bytes */
+	/* The range in RdbReader.template_names, where each name follows its length of four bytes. */
+	size_t at, size;
 } Template;
 
 static Status

@@ -14,10 +14,10 @@
 #define SCORE_NAN 253
 #define SCORE_INFINITE 254
 #define SCORE_MINUS_INFINITE 255
-/* A node of a list is one element, or a listpack. */
+/* The kinds of a list's node, which is one element or a listpack. */
 #define NODE_PLAIN 1
 #define NODE_PACKED 2
-/* The other elements of an array are strings. */
+/* The kinds of an array's numeric elements. All other elements are strings. */
 #define ARRAY_INTEGER 1
 #define ARRAY_DOUBLE 2
 
@@ -26,7 +26,8 @@ typedef struct Encoding {
 	Status (*read)(const Value *v);
 	CollectionType type;
 	PackedKind packed;
-	const char *lacks; /* why kvd stores no such value: `read` only passes over it, if there is one */
+	/* Why kvd stores no such value, or NULL. If this is set, `read` only skips the value, or is NULL. */
+	const char *lacks;
 } Encoding;
 
 struct Value {
@@ -77,7 +78,7 @@ read_score(RdbReader *r, double *score)
 	return isnan(*score) ? rdb_damaged("a score") : ST_OK;
 }
 
-/* One string, or one element of a collection that is not packed. */
+/* Reads a string value, or one element of a collection that is not packed. */
 static Status
 read_element(const Value *v)
 {
@@ -95,7 +96,7 @@ read_element(const Value *v)
 	return v->visit(v->arg, &item);
 }
 
-/* 0 and -1 stand for none. */
+/* Gives a hash field its deadline. The values 0 and -1 stand for no deadline. */
 static void
 give_deadline(Item *field, uint64_t deadline)
 {
@@ -144,7 +145,7 @@ read_list_node(const Value *v)
 	return container == NODE_PLAIN ? read_element(v) : read_packed(v);
 }
 
-/* A number, and then so many elements or nodes. */
+/* Reads a count, and then that many elements or nodes. */
 static Status
 read_series(const Value *v)
 {
@@ -164,7 +165,7 @@ read_stream(const Value *v)
 	return rdb_read_stream(v->reader, v->byte, v->visit, v->arg);
 }
 
-/* The earliest deadline comes first. */
+/* Reads a packed hash whose fields have deadlines. The earliest deadline comes first, and is skipped. */
 static Status
 read_packed_with_deadlines(const Value *v)
 {
@@ -237,7 +238,10 @@ skip_module(const Value *v)
 	return rdb_skip_module_data(v->reader);
 }
 
-/* The number of elements, and perhaps the place of the last insertion. Each element has an index and a kind. */
+/*
+ * Skips an array of Redis 8. It has the number of its elements, and perhaps the position of the last insertion. Each
+ * element has an index and a kind.
+ */
 static Status
 skip_array(const Value *v)
 {
@@ -261,7 +265,7 @@ skip_array(const Value *v)
 #define OWN_TEMPLATE                                                                                         \
 	"it is a hash with a template, which kvd reads only from a snapshot; import a dump instead"
 
-/* Those that both servers have, and those of Redis. */
+/* The encodings that Redis and Valkey share, and those of Redis alone. */
 static const Encoding encodings[RDB_ENCODINGS] = {
 	[RDB_STRING] = { .read = read_element, .type = TYPE_NONE },
 	[RDB_LIST] = { .read = read_series, .type = TYPE_LIST },

@@ -10,11 +10,11 @@
 #include "rdb_internal.h"
 
 #define NODE_ENTRIES 100
-#define COMPRESSED_LEAST 21 /* bytes; as in Redis */
+#define COMPRESSED_LEAST 21 /* Shorter strings are not compressed, as in Redis. */
 #define COMPRESSED_GAIN 4
 #define VERSION_SET_LISTPACKS 11
-#define FIELD_DEADLINE_MAX ((UINT64_C(1) << 46) - 1) /* of Redis */
-#define LISTPACK_COUNT_MAX 65535                     /* it stands for any higher number */
+#define FIELD_DEADLINE_MAX ((UINT64_C(1) << 46) - 1) /* This is the latest deadline of a field in Redis. */
+#define LISTPACK_COUNT_MAX 65535                     /* This count stands for any higher number, too. */
 
 Status
 rdb_put_length(Buf *out, uint64_t n)
@@ -144,7 +144,7 @@ node_integer(RdbWriter *w, uint64_t n)
 	return listpack_put_integer(&w->node, (int64_t) n);
 }
 
-/* The node gets the fields of its first entry, as Redis expects. */
+/* Begins a node of a stream. The node gets the fields of its first entry, as Redis expects. */
 static Status
 begin_node(RdbWriter *w, const Item *entry)
 {
@@ -158,7 +158,7 @@ begin_node(RdbWriter *w, const Item *entry)
 		KV_TRY(buf_set(&w->node_entry, entry->value));
 	KV_TRY(buf_set(&w->node, slice_of(header, sizeof header)));
 	KV_TRY(node_integer(w, left < NODE_ENTRIES ? left : NODE_ENTRIES));
-	KV_TRY(node_integer(w, 0)); /* none is deleted */
+	KV_TRY(node_integer(w, 0)); /* No entry is deleted. */
 	KV_TRY(node_integer(w, pairs));
 	for (uint64_t i = 0; i < pairs && reader_ok(&strings); i++) {
 		KV_TRY(node_string(w, item_take_string(&strings)));
@@ -217,12 +217,16 @@ write_entry(RdbWriter *w, const Item *entry)
 		if (!omits_fields || i % 2 == 1)
 			KV_TRY(node_string(w, s));
 	}
-	KV_TRY(node_integer(w, omits_fields ? 3 + pairs : 4 + 2 * pairs)); /* the elements of this entry so far */
+	KV_TRY(node_integer(w, omits_fields ? 3 + pairs
+										: 4 + 2 * pairs)); /* This counts the entry's elements so far. */
 	w->written++;
 	return w->written % NODE_ENTRIES == 0 || w->written == w->count ? end_node(w) : ST_OK;
 }
 
-/* The number of groups follows. It is known last, so it gets the form that has room for any. */
+/*
+ * Writes a stream's counters, and room for its number of groups. That number is known last, so it gets the form that
+ * fits any value.
+ */
 static Status
 write_counters(RdbWriter *w, const Item *counters)
 {
@@ -300,7 +304,7 @@ write_pending(RdbWriter *w, const Item *pending)
 
 /* ---- any value */
 
-/* key NULL: it is a payload. */
+/* Writes the beginning of a value. `key` is NULL for a DUMP payload. */
 static Status
 begin_value(RdbWriter *w, const Slice *key, CollectionType type, uint64_t count)
 {
@@ -321,7 +325,7 @@ begin_value(RdbWriter *w, const Slice *key, CollectionType type, uint64_t count)
 	KV_TRY(put_byte(&w->out, encoding));
 	if (key != NULL)
 		KV_TRY(rdb_write_string(w, *key));
-	if (encoding == RDB_HASH_DEADLINES) /* the deadlines that follow count from this one, plus 1 */
+	if (encoding == RDB_HASH_DEADLINES) /* The deadlines that follow count from this one, plus 1. */
 		KV_TRY(put_fixed(&w->out, 1));
 	if (type == TYPE_NONE)
 		return ST_OK;
@@ -391,7 +395,7 @@ rdb_write_header(RdbWriter *w, uint64_t made_s)
 
 	KV_TRY(buf_printf(&w->out, w->format == RDB_FOR_VALKEY_9 ? "VALKEY%03u%c" : "REDIS%04u%c",
 					  (unsigned) version_of(w), OPCODE_PROPERTY));
-	KV_TRY(rdb_put_string(&w->out, slice_str("kvd-ver"))); /* kvd-redis-server knows its own dumps by this */
+	KV_TRY(rdb_put_string(&w->out, slice_str("kvd-ver"))); /* kvd-redis-server knows its own dumps by this. */
 	KV_TRY(rdb_put_string(&w->out, slice_str(KVD_VERSION)));
 	KV_TRY(put_byte(&w->out, OPCODE_PROPERTY));
 	KV_TRY(rdb_put_string(&w->out, slice_str("ctime")));
