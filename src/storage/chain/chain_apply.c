@@ -39,7 +39,10 @@ chain_open(ChainSpan span)
 	return ST_OK;
 }
 
-/* Whoever has counted keys during the chain has seen its writes counted, but not their effect. So they count again. */
+/*
+ * A process that counted keys during the chain saw its writes counted, but not their effect. Counting the writes again
+ * makes it notice the change.
+ */
 static void
 count_writes_again(const ChainShared *c)
 {
@@ -97,7 +100,10 @@ chain_flushed(void)
 	commit_wake();
 }
 
-/* Is there a committed record of anything else before the chain's end? Each part of the log is read only once. */
+/*
+ * Sets *found if a committed record that is not of the chain comes before the chain's end. Each part of the log is read
+ * only once.
+ */
 static Status
 find_interruption(ChainSpan span, bool *found)
 {

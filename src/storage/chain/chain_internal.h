@@ -15,83 +15,125 @@
 
 typedef enum ChainStage {
 	CHAIN_NONE,
-	CHAIN_OPEN,    /* its records go into memtables of their own */
-	CHAIN_ENDED,   /* it is complete or void, and its last memtable has to be frozen */
-	CHAIN_FLUSHING /* the compaction worker installs or drops its entries, and then moves `applied` */
+	/* The chain's records are being applied into memtables of their own. */
+	CHAIN_OPEN,
+	/* The chain is complete or void, and its last memtable has to be frozen. */
+	CHAIN_ENDED,
+	/* The compaction worker installs or drops the chain's entries, and then moves `applied`. */
+	CHAIN_FLUSHING
 } ChainStage;
 
 typedef struct ChainShared {
-	/* The holder of APPLY writes these. Anyone may read the atomic ones. */
+	/* The holder of the APPLY lock writes the fields from here to has_spilled. Any process may read the atomic ones. */
 	_Atomic ChainStage stage;
 	_Atomic bool is_void;
-	_Atomic Lsn taken; /* kvstore_taken(), if it is beyond `applied` */
+	/* The result of kvstore_taken(), while that is beyond `applied`. */
+	_Atomic Lsn taken;
 	_Atomic uint64_t completed, voided;
-	ChainSpan span; /* from CHAIN_ENDED on, its end is where `applied` will move to */
-	uint64_t time;  /* the log time and the revision that will be published then */
+	/* The chain's positions. From CHAIN_ENDED on, the end is where `applied` will move to. */
+	ChainSpan span;
+	/* The log time and the revision that are published when `applied` moves past the chain. */
+	uint64_t time;
 	Lsn revision;
-	uint64_t changes; /* of users' keys, so far */
-	bool has_spilled; /* it has filled a memtable */
+	/* The number of changes of users' keys in the chain so far. */
+	uint64_t changes;
+	/* True if the chain has filled a memtable. */
+	bool has_spilled;
 
-	/* The process that inserts a chain writes these. */
-	_Atomic uint64_t alive_ms; /* when it last ran, by the monotonic clock */
-	/* No chain holds the log before this time. Writers that wait for it raise this. */
+	/* The process that inserts a chain writes the next four fields. */
+	/* The monotonic time at which that process last ran. */
+	_Atomic uint64_t alive_ms;
+	/*
+	 * No chain may begin to hold the log before this monotonic time. Writers of chains that wait for the log raise it.
+	 */
 	_Atomic uint64_t next_ms;
-	/* Positions with their generation. Between them the log has records of one chain, and not its last one. */
+	/*
+	 * Two positions, each combined with its generation. Between them the log has records of one chain, but not its last
+	 * record.
+	 */
 	_Atomic uint64_t unseen_from, unseen_until;
 
-	/* Apply waits for a flush that has found no space. The compactor writes it, and the end of the chain clears it. */
+	/*
+	 * True while apply waits for a flush that has found no space. The compaction worker writes it, and the end of the
+	 * chain clears it.
+	 */
 	_Atomic bool lacks_space;
-	/* The compactor has written or dropped the memtables of chains up to here. */
+	/* The compaction worker has written or dropped the memtables of chains up to this position. */
 	_Atomic Lsn spilled;
 
-	/* The replay process writes this on a node without peers: a chain that continues beyond it is void. */
+	/*
+	 * The end of the log at the start. A chain that continues beyond it is void. The replay process writes this on a
+	 * node without peers.
+	 */
 	_Atomic Lsn log_end_at_start;
-	/* chain_reserve_space() writes the file's size and the chain's start. Releasing clears the size. */
+	/*
+	 * The size of the file that reserves disk space, and the start of the chain that it is for. chain_reserve_space()
+	 * writes both, and releasing the space clears the size.
+	 */
 	_Atomic uint64_t reserved;
 	_Atomic Lsn reserved_for;
 
-	_Atomic uint64_t own_room; /* WAL writer: chain_own_room() */
-	/* The consensus worker writes these in chain_set_followers_room(). */
+	/* The result of chain_own_room(). The WAL writer writes it. */
+	_Atomic uint64_t own_room;
+	/*
+	 * The followers' disk room for deletions and for other writes. The consensus worker writes both in
+	 * chain_set_followers_room().
+	 */
 	_Atomic uint64_t followers_room, followers_room_for_writes;
 } ChainShared;
 
 /* ---- chain_apply.c. The first three REQUIRE APPLY, and that nothing waits for apply_publish(). */
 
-/* Before the first record. BUSY: no memtable is free. */
+/* Begins applying a chain, before its first record. Returns BUSY if no memtable is free. */
 KV_CHECK Status chain_open(ChainSpan span);
-/* The chain has no record from `at` on. BUSY: it takes effect, or is dropped, later. */
+/* Ends the open chain, which has no record from `at` on. Returns BUSY if it takes effect, or is dropped, only later. */
 KV_CHECK Status chain_end(Lsn at);
-/* After that BUSY, instead of applying a record. It always returns BUSY. */
+/* After chain_end() has returned BUSY, call this instead of applying a record. It always returns BUSY. */
 KV_CHECK Status chain_await_flush(void);
-/* Compaction worker: the chain's last memtable has left the superversion. */
+/*
+ * Moves `applied` past the chain. The compaction worker calls this when the chain's last memtable has left the
+ * superversion.
+ */
 void chain_flushed(void);
-/* Compaction worker, when a memtable of an open chain finds no space: does the log ahead of apply make it void? */
+/*
+ * Returns true, and marks the open chain as void, if the log ahead of apply interrupts it. The compaction worker calls
+ * this when a memtable of the chain finds no space.
+ */
 bool chain_turns_out_void(void);
 
 /* ---- chain_submit.c */
 
-/* kvstore_submit() for a Submission with a chain. After a failure, the records that it has inserted are void. */
+/* Does the work of kvstore_submit() for a Submission with a chain. After a failure, the inserted records are void. */
 KV_CHECK Status chain_submit(const Submission *s, RecordId *out);
-/* WAL writer: end a chain whose writer has failed or does not run. dead_slot: one that has just ended, or -1. */
+/*
+ * Ends a chain whose writer has failed or does not run. `dead_slot` is the slot of a process that has just ended, or
+ * -1. The WAL writer calls this.
+ */
 void chain_supervise(int dead_slot);
 
 /* ---- chain_space.c */
 
-/* The log below this position needs no more space for tables. */
+/* Returns the position below which the log needs no more disk space for tables. */
 Lsn chain_written_out(void);
-/* The free bytes of the disk, with those that are reserved for a chain. */
+/* Sets *left to the free bytes of the disk, including those that are reserved for a chain. */
 KV_CHECK Status chain_free_space(uint64_t *left);
-/* Before the last record: take the space that the chain still needs, so that no other program can (rule V9). */
+/*
+ * Allocates the disk space that the chain still needs, so that no other program can take it (rule V9). A leader calls
+ * this before the last record.
+ */
 KV_CHECK Status chain_reserve_space(ChainSpan span, uint64_t extra);
-/* Give that space to whoever needs it now. False: none was reserved. */
+/* Frees the disk space that chain_reserve_space() has allocated. Returns false if none was reserved. */
 bool chain_release_space(void);
-/* A start gives back what a crash has left reserved. */
+/* Frees the reserved disk space that a crash has left behind. The start calls this. */
 KV_CHECK Status chain_release_space_at_start(void);
-/* WAL writer: reserve the space on a follower. Release it once the chain has ended, or if the log needs it. */
+/*
+ * Reserves a chain's disk space on a follower. Releases reserved space once the chain has ended, or if the log needs
+ * it. The WAL writer calls this.
+ */
 void chain_supervise_space(void);
-/* WAL writer: so many bytes are free. */
+/* Updates chain_own_room() from the number of free bytes on the disk. The WAL writer calls this. */
 void chain_note_free_space(uint64_t left);
-/* NO_SPACE: the disk cannot take the log up to `end`, its tables, and `extra` bytes. */
+/* Returns NO_SPACE if the disk cannot take the log up to `end`, its tables, and `extra` bytes. */
 KV_CHECK Status chain_check_own_space(Lsn end, uint64_t extra);
 KV_CHECK Status chain_check_followers_space(Lsn end, uint64_t extra, bool only_deletes);
 

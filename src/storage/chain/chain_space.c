@@ -23,7 +23,10 @@
 #include "port/fs_allocate.h"
 
 #define RESERVED_FILE "kvd.reserved"
-/* Tables also have indexes and filters, and the manifest grows. */
+/*
+ * A reservation is larger by 1/OVERHEAD_PART plus OVERHEAD_LEAST, because tables also have indexes and filters, and the
+ * manifest grows.
+ */
 #define OVERHEAD_PART 8
 #define OVERHEAD_LEAST (UINT64_C(1) << 20)
 
@@ -39,7 +42,10 @@ room_with(uint64_t left)
 	return left + atomic_load(&kvs->absent_kept) + wal_written() + chain_written_out();
 }
 
-/* The file may come or go during the call. It must not be missed, or the disk would seem full for a moment. */
+/*
+ * The file of reserved space may come or go during the call. It must not be missed, or the disk would briefly seem
+ * full.
+ */
 Status
 chain_free_space(uint64_t *left)
 {
@@ -71,7 +77,7 @@ chain_own_reserve(void)
 void
 chain_set_followers_room(ChainRoom room)
 {
-	/* Every writer reads this cache line. */
+	/* Every writer reads this cache line, so it is written only for a change. */
 	if (kvs->chain.followers_room != room.for_deletions)
 		kvs->chain.followers_room = room.for_deletions;
 	if (kvs->chain.followers_room_for_writes != room.for_writes)
@@ -146,14 +152,15 @@ chain_reserve_space(ChainSpan span, uint64_t extra)
 	uint64_t needed = log + span.end - min_u64(span.end, chain_written_out()) + extra, left, bytes;
 	Status st;
 
-	(void) chain_release_space(); /* the WAL writer may not have seen the end of the last chain yet */
+	/* The WAL writer may not have seen the end of the last chain yet. */
+	(void) chain_release_space();
 	kvs->chain.reserved_for = span.start;
 	KV_TRY(fs_free_space(".", &left));
 	/* What is missing is held by a table that is being written, or by log that is about to be released. */
 	bytes = min_u64(left, needed + needed / OVERHEAD_PART + OVERHEAD_LEAST);
 	kvs->chain.reserved = bytes;
 	st = fs_allocate(RESERVED_FILE, bytes);
-	/* A process that has released the space meanwhile may have come before the file. */
+	/* A process that has released the space meanwhile may have done so before the file existed. */
 	if (st != ST_OK || kvs->chain.reserved == 0) {
 		kvs->chain.reserved = 0;
 		KV_TRY(remove_reserved());

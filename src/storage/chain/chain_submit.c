@@ -24,9 +24,9 @@
 /* Small records keep each step of apply short, and let heartbeats travel between them. */
 #define RECORD_OPS scaled_bound(8192)
 #define RECORD_WEIGHT ((size_t) 1 << 20)
-/* So much log may be inserted that apply has not read. The ring always has room for that, and for a further record. */
+/* The most log that a chain inserts ahead of apply. The ring always has room for that, and for a further record. */
 #define AHEAD_BYTES (UINT64_C(2) * WAL_FLUSH_PIECE)
-/* So long the log stays free between two chains that compete for it. Waiting writers look at least twice as often. */
+/* How long the log stays free between two chains that compete for it. Waiting writers check at least twice as often. */
 #define GAP_MS 200
 #define LOOK_US 1000
 #define GENERATION_SHIFT 48
@@ -37,9 +37,10 @@ typedef struct Writer {
 	size_t records;
 	ChainSpan span;
 	uint64_t stamp;
-	Lsn at; /* the end of the last record that it has inserted; 0: none yet */
+	Lsn at; /* The end of the last inserted record, or 0 before the first. */
 	Buf body;
-	size_t touched; /* bytes of values with new TTLs, since it last waited for those */
+	/* The bytes of values with new TTLs since the writer last waited for their apply. */
+	size_t touched;
 } Writer;
 
 Status
@@ -63,7 +64,10 @@ with_generation(Lsn position, uint32_t generation)
 	return (uint64_t) generation << GENERATION_SHIFT | position >> 3;
 }
 
-/* A writer that was stopped here for long must not lower what a later one has stored. */
+/*
+ * Raises a shared position of this generation. A writer that was stopped here for long must not lower what a later one
+ * has stored.
+ */
 static void
 raise_position(_Atomic uint64_t *word, Lsn position, uint32_t generation)
 {
@@ -106,7 +110,7 @@ check_gate(const Submission *s)
 	return ST_OK;
 }
 
-/* Help to sync and to apply until `reached` gives at least this position. */
+/* Helps to sync and to apply the log until `reached` returns at least this position. */
 static Status
 await_position(const Submission *s, Lsn (*reached)(void), Lsn position)
 {
@@ -127,7 +131,10 @@ await_position(const Submission *s, Lsn (*reached)(void), Lsn position)
 	}
 }
 
-/* Without the gap, a row of chains would keep all other writers out until its end. */
+/*
+ * Returns true if a chain may take the log now. Without a gap between chains, a series of them would keep all other
+ * writers out until its end.
+ */
 static bool
 is_free_for_chain(void)
 {
@@ -166,11 +173,14 @@ announce_record(void)
 		procslot_wake(PROC_CONSENSUS);
 }
 
-/* This record also makes an unfinished chain void. If it is refused, chain_supervise() tries again. */
+/*
+ * Logs an empty CHAIN, which says that other writers may continue, and makes an unfinished chain void. If the log
+ * refuses it, chain_supervise() tries again.
+ */
 static void
 insert_resumption(uint32_t generation)
 {
-	uint8_t room[CHAIN_OP_SIZE]; /* a lack of memory must not keep a chain open */
+	uint8_t room[CHAIN_OP_SIZE]; /* A lack of memory must not keep a chain open. */
 	Buf body = { .data = room, .cap = sizeof room };
 	Status st = chain_encode_op(&body, (ChainSpan){ 0 });
 	Slice op = slice_buf(&body);
@@ -184,7 +194,10 @@ insert_resumption(uint32_t generation)
 		elog(LOG_LEVEL_DEBUG, "cannot log the end of a large write: %s", status_detail());
 }
 
-/* A note has the last record to itself, so there is always room for it. */
+/*
+ * Returns the operations of the chain's i-th record. An outcome record has the last log record to itself, so there is
+ * always room for it.
+ */
 static Slice
 operations_of(const Writer *w, size_t i, uint32_t *count)
 {
@@ -205,7 +218,10 @@ size_in_log(const Writer *w)
 	return size;
 }
 
-/* Bytes of the values that get new TTLs, which only tables take. The first `done` bytes of its log do not count. */
+/*
+ * Returns the bytes of the values that get new TTLs, which take space in tables but not in the log. Records within the
+ * first `done` bytes of the chain do not count.
+ */
 static uint64_t
 touched_after(const Writer *w, uint64_t done)
 {
@@ -221,7 +237,10 @@ touched_after(const Writer *w, uint64_t done)
 	return touched;
 }
 
-/* Does all of it fit? Deletions may use all of each node's disk_reserve, and other writes half of it. */
+/*
+ * Returns NO_SPACE unless the whole chain fits on all nodes. Deletions may use all of each node's disk_reserve, and
+ * other writes half of it.
+ */
 static Status
 admit(const Writer *w)
 {
@@ -233,7 +252,7 @@ admit(const Writer *w)
 	return chain_check_followers_space(end, touched, only_deletes);
 }
 
-/* Where the newest memtable ends that waits to be written out; 0: none does. */
+/* Returns where the newest memtable ends that waits to be written out, or 0 if none waits. */
 static Lsn
 frozen_end(void)
 {
@@ -253,7 +272,10 @@ touched_unwritten(const Writer *w, Lsn written)
 	return touched_after(w, max_u64(written, w->span.start) - w->span.start);
 }
 
-/* Does the rest still fit? A table that is being written counts twice, so a refusal waits for its end. */
+/*
+ * Returns NO_SPACE if the rest of the chain no longer fits on this disk. A table that is being written counts twice, so
+ * a refusal first waits until it is complete.
+ */
 static Status
 check_rest(const Writer *w)
 {
@@ -275,7 +297,7 @@ counted(Status st)
 	return st;
 }
 
-/* CONDITION_FAILED: the log does not end at `at`. */
+/* Inserts the chain's i-th record at `at`. Returns CONDITION_FAILED if the log does not end there. */
 static Status
 insert_record(Writer *w, size_t i, Lsn at)
 {
@@ -297,7 +319,10 @@ insert_record(Writer *w, size_t i, Lsn at)
 	return ST_OK;
 }
 
-/* Rule V5. A writer that looked just before the log was held may still insert one record. */
+/*
+ * Inserts the first record exactly where the search for conflicts has ended (rule V5). It may take several tries,
+ * because a writer that checked just before the log was held may still insert one record.
+ */
 static Status
 insert_first(Writer *w)
 {
@@ -305,12 +330,12 @@ insert_first(Writer *w)
 
 	do {
 		KV_TRY(await_position(w->s, kvstore_taken, wal_reserved()));
-		if (kvs->chain.stage == CHAIN_OPEN) /* its writer has failed */
+		if (kvs->chain.stage == CHAIN_OPEN) /* The writer of that chain has failed. */
 			insert_resumption(w->s->generation);
 		w->span.start = wal_reserved();
 		w->span.end = w->span.start + size_in_log(w);
 		KV_TRY(await_position(w->s, kvstore_applied, w->span.start));
-		KV_TRY(admit(w)); /* it may have waited for other chains */
+		KV_TRY(admit(w)); /* The writer may have waited for other chains. */
 		KV_TRY(w->s->chain->check(w->s->chain->arg, &w->stamp));
 		st = insert_record(w, 0, w->span.start);
 	} while (st == ST_CONDITION_FAILED);
@@ -318,8 +343,8 @@ insert_first(Writer *w)
 }
 
 /*
- * How far apply has to be before record i is inserted. Reads wait for all that is left after the last record. A new TTL
- * takes little log, but apply copies its whole value, so those bytes are bounded, too.
+ * Returns how far apply has to be before record i is inserted. Reads wait for all that is left after the last record. A
+ * new TTL takes little log, but apply copies its whole value, so those bytes are bounded, too.
  */
 static Lsn
 pace_before(Writer *w, size_t i)
@@ -368,7 +393,7 @@ chain_submit(const Submission *s, RecordId *out)
 	if (st == ST_NO_SPACE && launcher_await_space())
 		st = admit(&w);
 	KV_TRY(counted(st));
-	KV_TRY(s->chain->prepare(s->chain->arg)); /* it may wait for its time, which does not count below */
+	KV_TRY(s->chain->prepare(s->chain->arg)); /* This may wait, which does not count for the timeout below. */
 	KV_TRY(hold_log(s));
 	st = counted(insert_all(&w));
 	memcpy(why, status_detail(), strlen(status_detail()) + 1);
