@@ -16,8 +16,8 @@
 #include "port/clock.h"
 
 #define PAGE_NS UINT64_C(50000000)
-#define STEPS_PER_LOOK 64 /* at the clock */
-/* Reading so little log costs less than finding the log time after it. */
+#define STEPS_PER_LOOK 64 /* The clock is read once in this many steps. */
+/* Reading less log than this costs less than skipping it and finding the log time after it. */
 #define SKIP_BYTES_MIN 16384
 #define PREVIOUS_KEPT 65536
 
@@ -121,7 +121,10 @@ changes_highest(const Feed *f)
 
 /* ---- records */
 
-/* A write begins with the pass's next operation, which r points to. Only one plain operation cannot fail. */
+/*
+ * Begins a write with the next operation, to which `r` points. Only a write of a single plain operation is sure to have
+ * taken effect.
+ */
 static void
 begin_write(Pass *p, Reader r)
 {
@@ -146,7 +149,10 @@ operations_of(const WalRecord *rec, size_t offset)
 	return reader_of(rec->body.data + offset, rec->body.len - offset);
 }
 
-/* Rule F7: deadlines between the two shards' times are reported here, unless compaction may have dropped them. */
+/*
+ * Returns SNAPSHOT_GONE if compaction may have dropped keys that expired while they moved here. This shard has to
+ * report the deadlines between the two shards' log times (rule F7).
+ */
 static Status
 check_arrival(uint64_t own_time)
 {
@@ -156,7 +162,10 @@ check_arrival(uint64_t own_time)
 					   "keys that expired while they moved here are no longer in the history");
 }
 
-/* An OWN that holds raises log time, and the deadlines of its keys count from the time at which they left. */
+/*
+ * Handles an OWN record. One that took effect raises log time, and the deadlines of its keys count from the time at
+ * which they left their source.
+ */
 static Status
 enter_own(Feed *f, const MoveStep *s)
 {
@@ -241,7 +250,10 @@ read_operations(Feed *f, const WalRecord *rec)
 	return ST_OK;
 }
 
-/* Steps of moves are no events, and neither is what they copy. *left: a piece has left with this record. */
+/*
+ * Delivers the events of one record. Steps of moves give no events, and neither does what they copy. Sets *left if a
+ * piece has left this shard with the record.
+ */
 static Status
 read_record(Feed *f, const WalRecord *rec, bool *left)
 {
@@ -293,7 +305,7 @@ deliver_initial(Feed *f, const Entry *e)
 	return changes_deliver(f, &event, NULL);
 }
 
-/* Send the keys of [start, end) as of a cursor. */
+/* Sends the initial keys of [w.start, w.end) as of a cursor. */
 static Status
 send_keys(Feed *f, const Snapshot *s, KeyWalk w, Lsn cursor)
 {
@@ -305,7 +317,10 @@ send_keys(Feed *f, const Snapshot *s, KeyWalk w, Lsn cursor)
 	return changes_walk(f, &w, &f->pass.next);
 }
 
-/* A piece whose cursor is before its OWN has the keys that it left its source with. */
+/*
+ * Sends the initial keys of one piece. If its cursor is before its OWN record, those are the keys with which it left
+ * its source.
+ */
 static Status
 send_piece(Feed *f, const Snapshot *s, KeyWalk w, const Piece *piece)
 {
@@ -313,7 +328,7 @@ send_piece(Feed *f, const Snapshot *s, KeyWalk w, const Piece *piece)
 
 	w.start = shard_cut_key(&piece->start, false, start);
 	w.end = piece_end(&f->pieces, piece, end);
-	if (slice_cmp(slice_buf(&f->pass.next), w.end) >= 0) /* a move has cut the piece since the last page */
+	if (slice_cmp(slice_buf(&f->pass.next), w.end) >= 0) /* A move has cut the piece since the last page. */
 		return ST_OK;
 	if (piece_position(piece) != piece->own)
 		return send_keys(f, s, w, piece_position(piece));
@@ -367,8 +382,8 @@ send_initial(Feed *f, const Snapshot *s)
 /* ---- pages */
 
 /*
- * Where does the pass have to be? It leaves out log that no piece needs. Keys without a piece need all of it, and so
- * does a feed that takes up each piece that arrives.
+ * Returns the position from which the feed has to read. It leaves out log that no piece needs. Keys without a piece
+ * need all of the log, and so does a feed that takes up each piece that arrives.
  */
 static Lsn
 needed_position(const Feed *f)
@@ -385,7 +400,7 @@ needed_position(const Feed *f)
 	return lowest != NO_POSITION ? lowest : f->pieces.known;
 }
 
-/* The position that this node must have applied before the pass can go on. */
+/* Returns the position that this node must have applied before the feed can continue. */
 static Lsn
 position_to_reach(const Feed *f, Lsn needed)
 {
@@ -418,7 +433,8 @@ read_page(Feed *f, const Snapshot *s, Lsn from, bool jumps, Lsn until, bool *lef
 	HistoryWalk walk = { .until = until };
 	Status st;
 
-	if (pieces_stale(f)) /* the table has changed a moment ago, and this snapshot may have that record */
+	/* The table has just changed, and this snapshot may have that record. */
+	if (pieces_stale(f))
 		return changes_end_page(f);
 	if (jumps || !f->pass.located)
 		KV_TRY(locate(f, s, from, !jumps));
@@ -431,7 +447,7 @@ read_page(Feed *f, const Snapshot *s, Lsn from, bool jumps, Lsn until, bool *lef
 	return st;
 }
 
-/* Returns false if there is nothing to read. */
+/* Moves the feed over the log that `skip` allows. Returns false if there is nothing to read. */
 static bool
 skip_log(Feed *f, bool (*skip)(Lsn *position))
 {
@@ -457,7 +473,7 @@ changes_skip(Feed *f, bool (*skip)(Lsn *position))
 	(void) skip_log(f, skip);
 }
 
-/* Does the pass leave out the log below `needed`? */
+/* Returns true if the feed can jump to `needed`, and leave out the log below it. */
 static bool
 jumps_to(const Feed *f, Lsn needed)
 {
@@ -495,7 +511,8 @@ finish_page(Feed *f)
 	Lsn delivered = is_within_write(p) ? p->write : p->record, needed = needed_position(f);
 
 	history_reader_move(&f->reader, jumps_to(f, needed) ? needed : p->record);
-	page->initial |= f->initial && f->initial_revision != 0; /* also if it had no time for a key */
+	page->initial |=
+		f->initial && f->initial_revision != 0; /* That is so even if the page had no time for a key. */
 	if (page->initial) {
 		page->fragment = f->initial;
 		page->revision = f->initial_revision;

@@ -38,7 +38,10 @@ translate(const Feed *f, Entry *e, bool keeps_value)
 		e->value = slice_of(NULL, 0);
 }
 
-/* For an entry that the current record has written. A record changes the chunks of a key in only one group. */
+/*
+ * Joins the chunks of a string that the current record has written. A record changes the chunks of a key in only one
+ * group, so they are read as of its end.
+ */
 static Status
 join_written(const Feed *f, Entry *e)
 {
@@ -91,7 +94,7 @@ changes_previous(Feed *f, Slice key, Lsn at, uint64_t time, Entry *out)
 	if (!wants_previous_values(f))
 		return kvstore_peek(&then, key, out);
 	KV_TRY(kvstore_get(&then, key, out));
-	KV_TRY(buf_set(&f->previous, out->value)); /* the next lookup may reuse its memory */
+	KV_TRY(buf_set(&f->previous, out->value)); /* The next lookup may reuse the value's memory. */
 	out->value = slice_buf(&f->previous);
 	out->key = key;
 	return ST_OK;
@@ -99,7 +102,10 @@ changes_previous(Feed *f, Slice key, Lsn at, uint64_t time, Entry *out)
 
 /* ---- operations on one key */
 
-/* The entry that the operation left. NOT_FOUND: it took no effect. Of a PUT, the log has the value. */
+/*
+ * Finds the entry that an operation has left. Returns NOT_FOUND if the operation took no effect. The value of a PUT
+ * comes from the log.
+ */
 static Status
 look_up(Feed *f, const Op *op, Lsn version, bool needs_value, Entry *out)
 {
@@ -120,7 +126,9 @@ look_up(Feed *f, const Op *op, Lsn version, bool needs_value, Entry *out)
 	return ST_OK;
 }
 
-/* An increment with a deadline that is over leaves an entry which was never live. */
+/*
+ * Returns true if a written entry is live. An increment with a deadline that has passed leaves an entry that never was.
+ */
 static bool
 is_live(const Feed *f, const Entry *e)
 {
@@ -161,7 +169,8 @@ deliver_write(Feed *f, const Op *op, Lsn version, Entry *left)
 }
 
 /*
- * The deadline had passed when the put was applied, so the store has only a tombstone. The key expires in its change.
+ * Delivers a put whose deadline had passed when it was applied, so that the store has only a tombstone. The key is put
+ * and expires in the same change.
  */
 static Status
 deliver_expired_put(Feed *f, const Op *op, Lsn version)
@@ -196,7 +205,10 @@ deliver_expired_put(Feed *f, const Op *op, Lsn version)
 	return changes_deliver(f, &e, &previous);
 }
 
-/* A write below a range's cursor is no event, but its deadline counts. */
+/*
+ * Delivers the event of a write to one key. A write below a range's cursor gives no event, but its deadline is
+ * remembered.
+ */
 static Status
 events_of_write(Feed *f, const Op *op, Lsn version)
 {
@@ -255,7 +267,10 @@ range_took_effect(const Op *op, Lsn version)
 	return range_view_at(&ranges.base, op->key, &cover) == version;
 }
 
-/* Is it a range of clients' keys? Where keys are hashed, a deletion of whole slots is not. */
+/*
+ * Returns true if a range deletion's bounds are clients' keys. Where keys are hashed, a deletion of whole slots has no
+ * such bounds.
+ */
 static bool
 has_names(const Op *op)
 {
@@ -278,14 +293,17 @@ deliver_range(Feed *f, const Op *op, Lsn version, Slice start, Slice end)
 	return changes_deliver(f, &e, NULL);
 }
 
-/* Of a bound that is a name: what clients see. The end of a keyspace becomes empty. */
+/* Returns a bound without its keyspace byte, as clients see it. The end of a keyspace becomes empty. */
 static Slice
 without_space(Slice name)
 {
 	return slice_of(name.data + 1, name.len - 1);
 }
 
-/* Cut [start, *end) where pieces begin or cease to be delivered. Returns whether that first part is delivered. */
+/*
+ * Shortens [start, *end) to the first boundary between delivered pieces and others. Returns true if that first part is
+ * delivered.
+ */
 static bool
 cut_at_pieces(const Feed *f, Slice start, Slice *end, uint8_t buf[1 + CUT_MAX])
 {
@@ -304,12 +322,15 @@ cut_at_pieces(const Feed *f, Slice start, Slice *end, uint8_t buf[1 + CUT_MAX])
 	}
 }
 
-/* One event for each part of the deletion that a range has. Pass.next is a name here. */
+/*
+ * Delivers one EVENT_RANGE for each part of a range deletion that is watched. Here Pass.next is a keyspace byte and a
+ * client's key.
+ */
 static Status
 deliver_spans(Feed *f, const Op *op, Lsn version)
 {
 	uint8_t space = op->key.data[0], buf[1 + CUT_MAX];
-	Slice last = changes_given_key(op->value); /* empty: none */
+	Slice last = changes_given_key(op->value); /* If this is empty, the range has no end. */
 	Buf *at = &f->pass.next;
 	const Span *spans;
 	size_t n;

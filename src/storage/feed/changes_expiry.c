@@ -13,7 +13,7 @@
 
 #include "changes_internal.h"
 
-/* What a deadline costs besides its key: itself, its place in the heap and the allocator's header. */
+/* The bytes that a deadline costs besides its key: the struct, its pointer in the heap and the allocator's header. */
 #define DEADLINE_OVERHEAD 48
 
 struct Deadline {
@@ -71,7 +71,7 @@ heap_of(const Expiry *x, size_t *n)
 	return x->heap.items;
 }
 
-/* NULL: the heap is empty. */
+/* Returns the earliest deadline, or NULL if the heap is empty. */
 static const Deadline *
 first(const Expiry *x)
 {
@@ -118,7 +118,7 @@ sort_order(const void *a, const void *b)
 	return order_of(*(Deadline *const *) a, *(Deadline *const *) b);
 }
 
-/* A sorted array is a heap, too. */
+/* Sorts the heap and drops its later half. A sorted array is a heap, too. */
 static Status
 drop_later_half(Expiry *x)
 {
@@ -211,7 +211,10 @@ note_deadline(Feed *f, const Entry *e)
 	return e->expire_ms == 0 ? ST_OK : expiry_add(&f->expiry, e->key, e->expire_ms);
 }
 
-/* As of the start of the record that the pass stands at. Ranges that are added meanwhile get a walk afterwards. */
+/*
+ * Fills the heap with the watched keys' deadlines, as of the start of the current record. Ranges that are added
+ * meanwhile get their own scan afterwards.
+ */
 static Status
 fill(Feed *f)
 {
@@ -240,7 +243,7 @@ fill(Feed *f)
 
 /* ---- using it */
 
-/* Is this still the deadline of the key's newest entry, before the record that the pass stands at? */
+/* Sets *holds to whether this is still the deadline of the key's newest entry before the current record. */
 static Status
 confirm(Feed *f, const Deadline *d, bool *holds)
 {
@@ -252,7 +255,10 @@ confirm(Feed *f, const Deadline *d, bool *holds)
 	return st == ST_NOT_FOUND ? ST_OK : st;
 }
 
-/* Up to this log time the key's deadlines are reported already, here or by the shard that it comes from. */
+/*
+ * Returns the log time up to which the key's deadlines are already reported, here or by the shard that the key comes
+ * from.
+ */
 static uint64_t
 reported_until(const Feed *f, Slice key)
 {

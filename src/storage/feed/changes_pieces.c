@@ -15,15 +15,17 @@
 #include "storage/databases.h"
 #include "storage/range.h"
 
-/* An OWN or a GONE that held. */
+/* An OWN or GONE record that took effect, by which this shard got a range or gave it away. */
 typedef struct Handover {
 	Cut start, end;
 	Lsn position;
 	bool own;
-	bool after_loss; /* an OWN that does not continue where the last owner has stopped */
+	/* True for an OWN that does not continue where the last owner has stopped. */
+	bool after_loss;
 	uint16_t other;
 	uint64_t move;
-	uint64_t version, time; /* at which the range left the shard that gave it away; the time only of an OWN */
+	/* The version and the log time at which the range left the shard that gave it away. Only an OWN has the time. */
+	uint64_t version, time;
 } Handover;
 
 /* ---- the list */
@@ -110,7 +112,7 @@ piece_end(const Pieces *p, const Piece *piece, uint8_t buf[1 + CUT_MAX])
 	return end.len > 0 && cut_database(&end) == 0 ? shard_cut_key(&end, true, buf) : range_user_end();
 }
 
-/* Have a piece begin at the cut. */
+/* Splits a piece, if necessary, so that one begins at the bound `c`. */
 static Status
 split(Pieces *p, const Cut *c)
 {
@@ -150,7 +152,7 @@ piece_delivers(const Piece *piece, Lsn revision)
 
 /* ---- this shard's handovers */
 
-/* The shard that a range comes from or goes to is in the table before the step. */
+/* Finds the shard that a range comes from or goes to, in the table of ranges from before the step. */
 static Status
 find_other(Handover *h)
 {
@@ -168,7 +170,7 @@ find_other(Handover *h)
 	return ST_OK;
 }
 
-/* The record has changed the table. If it is a handover, insert that at this offset of the list. */
+/* Inserts a record that has changed the table of ranges at this offset of the list, if it is an OWN or a GONE. */
 static Status
 note_record(Pieces *p, const WalRecord *rec, size_t offset)
 {
@@ -193,7 +195,7 @@ note_record(Pieces *p, const WalRecord *rec, size_t offset)
 	return ST_OK;
 }
 
-/* Add those of [from, below), newest first. */
+/* Adds the OWN and GONE records of [from, below) to the list. The search goes from the newest to the oldest. */
 static Status
 find_handovers(Pieces *p, Lsn from, Lsn below)
 {
@@ -237,13 +239,18 @@ set_state(Piece *piece, PieceState state, uint16_t shard, uint64_t move)
 	piece->move = move;
 }
 
-/* A period of this shard, as far as the handovers tell. NULL: it began before them, or it has not ended. */
+/*
+ * A period in which this shard owned a piece. `own` is NULL if it began before the known handovers, and `gone` is NULL
+ * if it has not ended.
+ */
 typedef struct Period {
-	const Handover *before; /* the GONE that ended the previous one */
+	const Handover *before; /* The GONE that ended the previous period. */
 	const Handover *own, *gone;
 } Period;
 
-/* The first period of the piece that ends after the version. False: this shard has none. */
+/*
+ * Finds the first period in which this shard owns the piece that ends after `version`. Returns false if there is none.
+ */
 static bool
 find_period(const Pieces *p, const Piece *piece, uint64_t version, bool owned_now, Period *out)
 {
@@ -265,7 +272,10 @@ find_period(const Pieces *p, const Piece *piece, uint64_t version, bool owned_no
 	return owned_now;
 }
 
-/* No period lies ahead. The table says where the piece is, unless its version is from a period below the floor. */
+/*
+ * Sets the state of a piece that this shard does not own at its version or later. The table of ranges says where it is.
+ * Returns SNAPSHOT_GONE if the version is from a period that history no longer has.
+ */
 static Status
 set_absent(Piece *piece, const OwnedRange *r)
 {
@@ -279,7 +289,7 @@ set_absent(Piece *piece, const OwnedRange *r)
 	return ST_OK;
 }
 
-/* r: what the table says of it now. */
+/* Finds which shard has the next change of a piece. `r` is the piece's range in the current table. */
 static Status
 resolve(Feed *f, Piece *piece, const OwnedRange *r)
 {
@@ -316,7 +326,7 @@ resolve(Feed *f, Piece *piece, const OwnedRange *r)
 	return ST_OK;
 }
 
-/* A reader has no version for a piece that it does not see. */
+/* Sets piece->watched. A piece that the reader may not see is not watched, because the reader has no version for it. */
 static Status
 find_watched(Feed *f, Piece *piece)
 {
@@ -331,7 +341,7 @@ find_watched(Feed *f, Piece *piece)
 							&piece->watched);
 }
 
-/* o NULL: there is no table, and all places are here. */
+/* Finds the state of all pieces by the table of ranges `o`. If that is NULL, all keys are here. */
 static Status
 resolve_all(Feed *f, const Ownership *o)
 {
@@ -360,7 +370,7 @@ resolve_all(Feed *f, const Ownership *o)
 	return ST_OK;
 }
 
-/* Handovers matter from the lowest version of the cursor on. */
+/* Returns the position of the lowest version in the cursor. Only handovers from there on matter. */
 static Lsn
 lowest_position(const Feed *f)
 {

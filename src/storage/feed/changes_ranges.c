@@ -18,7 +18,8 @@
 struct Watched {
 	Watched *chain, *older, *newer;
 	FeedRange range;
-	Span names, keys; /* keys: internal ones. Where a range has several slots, they are its whole keyspace */
+	/* The range as clients' keys and as internal keys. If it spans several hash slots, `keys` is its whole keyspace. */
+	Span names, keys;
 	uint64_t serial, hash;
 	uint32_t count;
 	uint8_t bytes[];
@@ -62,7 +63,9 @@ hash_of(const FeedRange *r)
 	return hash64(r->start.data, r->start.len, seed);
 }
 
-/* The link that leads to it, or the end of its chain. REQUIRES buckets. */
+/*
+ * Returns the link that points to this watched range, or the end of its hash chain. REQUIRES that the set has buckets.
+ */
 static Watched **
 find(const WatchedSet *set, const FeedRange *r)
 {
@@ -101,7 +104,10 @@ make_room(WatchedSet *set)
 	return ST_OK;
 }
 
-/* A zero byte follows it, so the same bytes are also the next possible key. */
+/*
+ * Writes an internal key at *p, and advances *p. A zero byte follows the key, so the same bytes also give the next
+ * possible key.
+ */
 static Slice
 put_key(uint8_t **p, uint8_t space, Slice slot, Slice key)
 {

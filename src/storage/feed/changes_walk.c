@@ -1,5 +1,5 @@
 /*
- * changes_walk.c - the watched keys as of one moment, a page at a time: for initial keys, deadlines and expanded
+ * changes_walk.c - the watched keys as of one snapshot, a page at a time: for initial keys, deadlines and expanded
  * range deletions.
  *
  * A *feed* makes a watcher's events from the log (storage/changes.h). But the log does not tell which keys exist when
@@ -34,7 +34,7 @@ may_have_deadlines(Slice start, Slice end)
 	return false;
 }
 
-/* Keys are hashed, and this one is in no range. Go on where the next range begins, in its slot or in the next one. */
+/* Seeks from an unwatched hashed key to where the next watched range begins, in the key's slot or in the next one. */
 static Status
 seek_in_slots(Feed *f, Scan *sc, Slice key, Buf *next)
 {
@@ -86,7 +86,7 @@ visit_entries(Feed *f, const KeyWalk *w, Scan *sc, Buf *next)
 	return changes_end_page(f);
 }
 
-/* From *next up to `end`. */
+/* Visits the live entries from *next up to `end`. */
 static Status
 walk_span(Feed *f, const KeyWalk *w, Slice end, Buf *next)
 {
