@@ -48,7 +48,8 @@ void
 history_set_kept(LogPoint from)
 {
 	moment_store(&kvs->history.kept_count, kvs->history.kept, from.at, from.time);
-	atomic_thread_fence(memory_order_seq_cst); /* before pins and holds are checked (rule A10) */
+	/* The store must precede the check of pins and holds (rule A10). */
+	atomic_thread_fence(memory_order_seq_cst);
 }
 
 Lsn
@@ -86,7 +87,10 @@ history_now(void)
 
 /* ---- reading the keys */
 
-/* Within a read: the value of a system key below `at`. *value NULL: there is none. */
+/*
+ * Reads the value of a system key as of `at`, and checks its size. Sets *value to NULL if there is none. REQUIRES an
+ * open read.
+ */
 static Status
 read_value(Slice key, Lsn at, size_t size, const uint8_t **value)
 {
@@ -156,7 +160,7 @@ history_open(void)
 	return st;
 }
 
-/* The first mark from `from` on, or else the end of the tables. */
+/* Finds the first history mark from `from` on, or else the end of the tables. */
 static Status
 first_mark_from(const Snapshot *s, Lsn from, LogPoint *out)
 {
@@ -169,7 +173,7 @@ first_mark_from(const Snapshot *s, Lsn from, LogPoint *out)
 	return ST_OK;
 }
 
-/* The manifest's floor is that of its last edit. The log may have been recycled since, or begun anew after a jump. */
+/* The manifest has the floor of its last edit. The log may have been recycled since, or begun again after a jump. */
 Status
 history_fit_log(void)
 {

@@ -22,17 +22,17 @@
 #include "port/clock.h"
 
 #define TRIM_EVERY_MS 100
-/* An idle leader logs an empty record after this part of history_retention, and not sooner than IDLE_MIN_MS. */
+/* An idle leader logs an empty record after 1/IDLE_PART of history_retention, and not sooner than IDLE_MIN_MS. */
 #define IDLE_PART 10
 #define IDLE_MIN_MS 500
 #define TELL_EVERY_MS 600000
-/* On a full disk, history keeps so long a time, as far as one log file has it. */
+/* On a full disk, history still keeps this much time, as far as it fits into one log file. */
 #define FULL_DISK_MS 10000
 #define COMEBACK_MS 15000
 
 typedef struct Trim {
 	Snapshot s;
-	LogPoint from; /* the floor so far */
+	LogPoint from; /* The floor of history that was found so far. */
 } Trim;
 
 /* Raise the floor to the start of the record that has this position. */
@@ -59,7 +59,10 @@ trim_by_size(Trim *t)
 	return t->s.at - t->from.at > most ? history_point_below(t->from, t->s.at - most, &t->from) : ST_OK;
 }
 
-/* Log time stands still while nothing is written. The wall clock may jump, so the monotonic one continues it. */
+/*
+ * Returns the current log time, which stands still while nothing is written. The wall clock may jump, so the monotonic
+ * clock extends it.
+ */
 static uint64_t
 log_time_now(const Snapshot *s)
 {
@@ -73,11 +76,11 @@ log_time_now(const Snapshot *s)
 }
 
 typedef struct OldRecords {
-	Lsn last, end; /* the newest one begins and ends there */
-	uint64_t due;  /* the time of the first record that is too young, 0 if there is none */
+	Lsn last, end; /* The start and the end of the newest old record. */
+	uint64_t due;  /* The time of the first record that is too young, or 0. */
 } OldRecords;
 
-/* REQUIRES t->from.time <= old. */
+/* Finds the newest record whose log time is at most `old`. REQUIRES t->from.time <= old. */
 static Status
 find_old_records(const Trim *t, uint64_t old, OldRecords *out)
 {
@@ -112,7 +115,10 @@ writes_keys(const WalRecord *rec)
 	return false;
 }
 
-/* The last record that ends in (known, until] and writes keys of users, or an earlier one. *found 0: there is none. */
+/*
+ * Finds the last record that ends in (known, until] and writes keys of users, or an earlier such record. *found is 0 if
+ * there is none.
+ */
 static Status
 find_last_write(const Trim *t, Lsn known, Lsn until, Lsn *found)
 {
@@ -133,7 +139,7 @@ find_last_write(const Trim *t, Lsn known, Lsn until, Lsn *found)
 	return ST_OK;
 }
 
-/* Rule H7. */
+/* Once etcd's API was served, age counts only if history_retention is set explicitly (rule H7). */
 bool
 history_ages(void)
 {
@@ -148,8 +154,9 @@ history_ages(void)
 }
 
 /*
- * After a long outage, the first record makes all earlier ones old at once. The readers that the outage has cut off
- * need a moment to connect again, and only then does rule H6 protect them.
+ * Returns true shortly after the start, while history must not age yet. After a long outage, the first record makes all
+ * earlier ones old at once. The readers that the outage has cut off need time to connect again, and only then does the
+ * floor wait for them (rule H6).
  */
 static bool
 awaits_readers(void)
@@ -164,7 +171,7 @@ awaits_readers(void)
 static Status
 trim_by_age(Trim *t)
 {
-	static OldRecords found; /* by the last search, which ended at `searched` */
+	static OldRecords found; /* The result of the last search, which ended at `searched`. */
 	static Lsn searched;
 	Lsn known = found.end, to;
 	uint64_t now = log_time_now(&t->s), old;
@@ -183,7 +190,10 @@ trim_by_age(Trim *t)
 	return raise_to_record(t, to);
 }
 
-/* Rule H8. The limits go on from where they had got, so that a kept position does not make them search again. */
+/*
+ * Raises the floor by size and age, but not past a pinned position while the disk has room (rule H8). The limits
+ * continue from where they had got, so that a pinned position does not make them search again.
+ */
 static Status
 trim_by_limits(Trim *t)
 {
@@ -225,7 +235,7 @@ ranges_cost_too_much(Lsn from, Lsn to)
 		return false;
 	if (superversion_ranges_short(sv))
 		return true;
-	if (kvstore_has_room()) /* a deletion has not made the data any larger */
+	if (kvstore_has_room()) /* A deletion has not made the data any larger. */
 		return false;
 	/* Estimates read index blocks, so they are repeated only after a change. */
 	if (sv->version->number == measured_version &&
@@ -242,7 +252,7 @@ compaction_requested(void)
 	return atomic_load(&kvs->compact_wanted) != atomic_load(&kvs->compact_done);
 }
 
-/* NULL: history need not yield. */
+/* Returns why history has to be cut back below its limits, or NULL if it need not be. */
 static const char *
 reason_to_yield(Lsn from, Lsn to)
 {
@@ -253,7 +263,10 @@ reason_to_yield(Lsn from, Lsn to)
 	return ranges_cost_too_much(from, to) ? "range deletions wait to be removed" : NULL;
 }
 
-/* A full disk gives up all snapshots at once. Watchers that reconnect still need a little history. */
+/*
+ * Lowers *to so that the newest history stays. A full disk gives up all snapshots at once, but watchers that reconnect
+ * still need a little history.
+ */
 static Status
 spare_recent(const Trim *t, Lsn *to)
 {
@@ -297,8 +310,9 @@ yield(Trim *t, Lsn snapshot_floor)
 /* ---- an idle leader */
 
 /*
- * The floor never passes the start of the last record, so that the current revision stays valid. Without another record
- * the last deletion would stay readable for ever. This one carries the old time, so that no key expires by it.
+ * Logs an empty record on an idle leader. The floor never passes the start of the last record, so that the current
+ * revision stays valid. Without another record, the last deletion would stay readable for ever. The new record has the
+ * old log time, so that no key expires by it.
  */
 static void
 log_empty_record(const Trim *t)
@@ -319,7 +333,8 @@ log_empty_record(const Trim *t)
 		!wal_generation_open(wal_generation()) || wal_inserted() != applied || wal_out_of_space())
 		return;
 	if (wal_insert(wal_generation(), WAL_TIME, 0, t->s.log_time, NULL, 0, &start, &own_end) != ST_OK)
-		return; /* no longer the leader, or no room: the next call tries again */
+		/* The node no longer leads, or has no room. The next call tries again. */
+		return;
 	procslot_wake(PROC_WALWRITER);
 	if (!wal_alone())
 		procslot_wake(PROC_CONSENSUS);
@@ -354,7 +369,7 @@ history_trim(void)
 	kvstore_begin_read(&t.s, 0);
 	st = find_floor(&t, snapshot_floor);
 	kvstore_end_read();
-	/* The node can go on without its past. If the floor stayed, nothing would be removed any more. */
+	/* The node can continue without its history. If the floor stayed, nothing would be removed any more. */
 	if (st != ST_OK && st != ST_OUT_OF_MEMORY) {
 		elog(LOG_LEVEL_ERROR, "this node gives up its history so far, because it cannot be read: %s",
 			 status_detail());

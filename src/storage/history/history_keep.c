@@ -20,13 +20,14 @@
 #define PREFIX "\0hk"
 #define PREFIX_END "\0hl"
 #define PREFIX_SIZE (sizeof PREFIX - 1)
-#define KEY_SIZE (PREFIX_SIZE + 16) /* the position, highest byte first, and the holder */
+/* After the prefix come the position, big-endian, and the holder. */
+#define KEY_SIZE (PREFIX_SIZE + 16)
 #define READER_MS 300000
-/* A deletion is large from this part of history_max_size on. */
+/* A deletion is large if it has at least 1/LARGE_PART of history_max_size. */
 #define LARGE_PART 4
 /* Deletions within this time share one key. */
 #define SHARED_MS UINT64_C(1000)
-/* With history_retention = manual. */
+/* How long the state before a large deletion is kept with history_retention = manual. */
 #define DELETED_MS 600000
 
 /* The holder of what is kept before a deletion. */
@@ -47,7 +48,7 @@ key_of(Lsn at, uint64_t holder, uint8_t room[KEY_SIZE])
 	return slice_of(room, KEY_SIZE);
 }
 
-/* ttl_ms 0: delete the key. */
+/* Logs a key that pins the position `at` for a holder. A ttl_ms of 0 deletes the key instead. */
 static Status
 insert(Lsn at, uint64_t holder, uint64_t ttl_ms)
 {
@@ -122,7 +123,7 @@ history_lowest_kept(const Snapshot *now, Lsn from, uint64_t time, Lsn *lowest)
 	KV_TRY(kvstore_scan_open(&s, key_of(from - 1, FOR_DELETION, room), slice_of(PREFIX_END, PREFIX_SIZE),
 							 false, false, false, &scan));
 	st = kvstore_scan_next(scan, &e);
-	/* A walk that pauses has passed only keys that are gone. */
+	/* A scan that pauses has passed only keys that are gone. */
 	if (st == ST_BUSY)
 		e.key = kvstore_scan_last(scan);
 	*lowest = UINT64_MAX;

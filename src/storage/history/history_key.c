@@ -11,18 +11,22 @@
 #include "port/clock.h"
 #include "storage/chunks.h"
 
-/* So many versions are read however slow the machine is, so that each call gets further. */
+/* Each call may read this many versions however slow the machine is, so that it makes progress. */
 #define STEPS_SURE 16
 
 typedef struct KeyWalk {
 	Snapshot *s;
 	const KeyPast *asked;
 	Lsn floor;
-	Lsn below;   /* versions from here on are done */
-	Lsn deleted; /* the oldest tombstone that was passed since the last put; 0: none */
+	Lsn below; /* The versions from here on are done. */
+	/* The oldest tombstone that was passed since the last put, or 0 if there was none. */
+	Lsn deleted;
 } KeyWalk;
 
-/* Log time when the operation of this version was applied, and its place in its write. */
+/*
+ * Sets the event's `time` to when the operation of this version was applied, and its `distance` from the write's
+ * revision.
+ */
 static Status
 place_of(const Snapshot *s, Lsn version, KeyEvent *event)
 {
@@ -37,7 +41,10 @@ place_of(const Snapshot *s, Lsn version, KeyEvent *event)
 	return ST_OK;
 }
 
-/* A key expires with the first record whose time reaches its deadline. An increment may be over as it is written. */
+/*
+ * Makes the event for the expiry of a put. A key expires with the first record whose time reaches its deadline. An
+ * increment may already be expired when it is written.
+ */
 static Status
 expiry_of(const KeyWalk *w, const Entry *put, KeyEvent *out)
 {
@@ -49,7 +56,7 @@ expiry_of(const KeyWalk *w, const Entry *put, KeyEvent *out)
 	return st == ST_SNAPSHOT_GONE ? ST_OK : st;
 }
 
-/* What ended this put, if anything but a newer put did. */
+/* Visits the deletion or expiry that ended this put, if there was one. */
 static Status
 visit_end(const KeyWalk *w, const Entry *put)
 {
@@ -65,7 +72,7 @@ visit_end(const KeyWalk *w, const Entry *put)
 	return w->asked->visit(w->asked->arg, &event);
 }
 
-/* Moves *at on to the first position at which the shard served the key. */
+/* Advances *at to the first position at which the shard served the key. */
 static Status
 skip_move(const KeyWalk *w, Lsn *at)
 {
@@ -93,7 +100,7 @@ join_chunks(const KeyWalk *w, Entry *e)
 	if (!w->asked->values || !entry_is_chunked(e))
 		return chunks_join(0, w->asked->key, NULL, e);
 	KV_TRY(chunk_head_decode(e->value, &h));
-	copy.value = chunk_head_encode(&h, head); /* the next lookup may reuse its memory */
+	copy.value = chunk_head_encode(&h, head); /* The next lookup may reuse the value's memory. */
 	KV_TRY(history_locate(w->s, e->version < w->floor ? w->floor : e->version + 1, &end));
 	KV_TRY(skip_move(w, &end.cursor));
 	KV_TRY(chunks_join(end.cursor, w->asked->key, kvstore_value_memory(), &copy));
@@ -101,7 +108,10 @@ join_chunks(const KeyWalk *w, Entry *e)
 	return ST_OK;
 }
 
-/* A put below the floor belongs to history if it was still live there. Its time is not known. */
+/*
+ * Visits a put, after the event that ended it. A put below the floor belongs to history if it was still live there, but
+ * its time is not known.
+ */
 static Status
 visit_put(const KeyWalk *w, Lsn version, uint64_t expire_ms)
 {
@@ -123,7 +133,7 @@ visit_put(const KeyWalk *w, Lsn version, uint64_t expire_ms)
 	return w->asked->visit(w->asked->arg, &event);
 }
 
-/* One version further. *over: no older one belongs to history. */
+/* Handles the key's next older version. Sets *over if no older one belongs to history. */
 static Status
 step(KeyWalk *w, bool *over)
 {
@@ -135,7 +145,7 @@ step(KeyWalk *w, bool *over)
 	if (st != ST_OK)
 		return st == ST_NOT_FOUND ? ST_OK : st;
 	if (w->below == w->s->at)
-		(void) read_entry_live(w->s, &e); /* it notes a deadline that the clock has passed (rule T3) */
+		(void) read_entry_live(w->s, &e); /* This notes a deadline that the clock has passed (rule T3). */
 	if (e.version >= w->floor)
 		KV_TRY(w->asked->served(w->asked->arg, e.version, &served));
 	*over = e.version < w->floor || !served;

@@ -22,7 +22,7 @@
 static CLIENT_STATE PROCESS_LOCAL struct {
 	HistoryReader *first;
 	uint32_t count;
-	uint32_t moves; /* since the lowest position was last looked for */
+	uint32_t moves; /* The moves since the lowest position was last computed. */
 } readers;
 
 static void
@@ -37,7 +37,10 @@ publish_lowest(void)
 	atomic_store(&kvs->reading[my_slot_no], lowest);
 }
 
-/* The published position may be too low for a while, so that a move does not cost a look at all readers. */
+/*
+ * Publishes the lowest position now and then. It may be too low for a while, so that not every move has to check all
+ * readers.
+ */
 static void
 count_move(void)
 {
@@ -94,7 +97,10 @@ find_readers(Lsn from, Lsn to, bool wake)
 	return found;
 }
 
-/* False: the floor goes on waiting. */
+/*
+ * Raises the floor to the announced point, unless readers below it still get time. Returns false if the floor keeps
+ * waiting.
+ */
 static bool
 raise_to_announced(uint64_t now_ms)
 {
@@ -108,7 +114,7 @@ raise_to_announced(uint64_t now_ms)
 		return false;
 	}
 	history_set_kept(h->announced);
-	(void) find_readers(kept, h->announced.at, true); /* their other feeds need a new position */
+	(void) find_readers(kept, h->announced.at, true); /* Their other feeds need a new position. */
 	return true;
 }
 

@@ -15,7 +15,10 @@
 #define LINK_PREFIX "\0hs"
 #define LINK_PREFIX_SIZE (sizeof LINK_PREFIX - 1)
 #define LINK_KEY_SIZE (LINK_PREFIX_SIZE + sizeof(Lsn))
-/* History can outlast history_retention, so a link lives longer by this time. */
+/*
+ * The key that links the steps of a deletion lives this much longer than history_retention, because history can outlast
+ * that setting.
+ */
 #define LINK_EXTRA_MS UINT64_C(86400000)
 
 static Slice
@@ -81,10 +84,13 @@ find_first_key(const WalRecord *record, Lsn *start)
 		is_in_del = is_key_of_del(&op);
 	}
 	*start = first;
-	return op.kind == OP_STAMP ? ST_NOT_FOUND : ST_OK; /* a stamp precedes its write */
+	return op.kind == OP_STAMP ? ST_NOT_FOUND : ST_OK; /* An OP_STAMP precedes its write. */
 }
 
-/* *start is the last revision up to `version`. NOT_FOUND: the version lies after the last operation of that record. */
+/*
+ * Moves *start, the last revision up to `version`, back to the first key of its DEL if it belongs to one. Returns
+ * NOT_FOUND if no write of that record has the version.
+ */
 static Status
 look_into_record(const Snapshot *s, Lsn version, Lsn *start)
 {
@@ -104,7 +110,9 @@ look_into_record(const Snapshot *s, Lsn version, Lsn *start)
 	return st;
 }
 
-/* NOT_FOUND: no write has this version. */
+/*
+ * Finds the position at which the request that wrote `version` began. Returns NOT_FOUND if no write has this version.
+ */
 static Status
 find_start(Snapshot *s, Lsn floor, Lsn version, Lsn *start)
 {
