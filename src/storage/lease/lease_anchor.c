@@ -3,8 +3,8 @@
  *
  * A client first gets a *lease*, a TTL that it renews, and then puts keys or locks on it. Each shard has its own
  * leases, and a range that moves to another shard takes along those of its keys. A lease that has no key yet would stay
- * behind. So a system key, the *note*, ties the lease to the *place* of its intended key in the key order, where the
- * move finds it. Notes expire by a TTL of their own. A *cut* is a bound of a range.
+ * behind. So a system key, the lease anchor, ties the lease to the sort key of its intended key, where the
+ * move finds it. Anchors expire by a TTL of their own. A *cut* is a bound of a range.
  */
 #include "storage/lease_anchor.h"
 
@@ -13,10 +13,13 @@
 
 #define PLACE_TAG 'w'
 #define ID_AT (2 + CUT_MAX + 1)
-/* A note outlasts its lease by at least so much, since a lease does not age during an election. */
+/* An anchor outlasts its lease by at least this time, because a lease does not age during an election. */
 #define SLACK_MS 60000
 
-/* No cut is longer than CUT_MAX, so the rest of a place does not matter. Padding and length keep the order. */
+/*
+ * Builds the system key of a lease anchor. No bound of a range is longer than CUT_MAX, so the rest of the sort key
+ * `place` does not matter. Padding and length keep the order.
+ */
 static Slice
 note_key(Slice place, uint64_t id, uint8_t key[LEASE_ANCHOR_KEY_SIZE])
 {
@@ -99,7 +102,7 @@ lease_anchor_each(Snapshot *s, const Cut *start, const Cut *end, LeaseAnchorWalk
 	Scan *scan;
 	Status st;
 
-	if (cut_database(start) != 0) /* leases are granted for keys of database 0 */
+	if (cut_database(start) != 0) /* Leases are granted for keys of database 0. */
 		return ST_OK;
 	KV_TRY(scan_open_changes(s, slice_cmp(w->from, from) > 0 ? w->from : from, to, w->since, &scan));
 	st = visit_notes(s, scan, w);

@@ -14,10 +14,10 @@
 #include "storage/history.h"
 #include "storage/shard.h"
 
-/* The deadline of a lease that a move has brought: it is over, but not revoked. */
+/* The deadline of a lease that a move has brought. It has passed, but differs from LEASE_REVOKED. */
 #define NOT_STARTED 1
 
-/* *found is false if it has ended, or never was. */
+/* Reads a lease as of the position `below`. *found is false if the lease has ended, or never existed. */
 static Status
 find_lease(uint64_t id, Lsn below, Lease *out, bool *found)
 {
@@ -55,7 +55,7 @@ lease_has_arrived(const Lease *lease, const Ownership *o)
 	return is_arriving(lease) && !lease_is_coming(lease, o);
 }
 
-/* By the newest table. */
+/* Works like lease_has_arrived(), with the newest table of ranges. */
 static bool
 has_arrived(const Lease *lease)
 {
@@ -88,7 +88,10 @@ give_whole_ttl(Lease *lease, uint64_t steady)
 	lease->deadline = steady + lease->ttl_ms;
 }
 
-/* Keys of an earlier move may be here already: they must not end before they had their TTL (rule E4). */
+/*
+ * Marks a lease as arriving with a move. Keys of an earlier move may be here already, and must not end before they had
+ * their TTL (rule E4).
+ */
 static void
 bring(Lease *lease, const LeaseChange *c, uint64_t steady)
 {
@@ -101,7 +104,7 @@ bring(Lease *lease, const LeaseChange *c, uint64_t steady)
 	lease->move = c->move;
 }
 
-/* Change a lease that is there. False: the operation fails. */
+/* Applies a change to an existing lease. Returns false if the operation fails. */
 static bool
 change_lease(Lease *lease, const LeaseChange *c, uint64_t steady)
 {
@@ -131,7 +134,7 @@ change_lease(Lease *lease, const LeaseChange *c, uint64_t steady)
 	return false;
 }
 
-/* What becomes of the lease. CONDITION_FAILED: nothing. */
+/* Sets *after to the lease as the change leaves it. Returns CONDITION_FAILED if the change has no effect. */
 static Status
 evaluate_change(const LeaseChange *c, Lsn below, uint64_t now_ms, Lease *after)
 {

@@ -18,8 +18,9 @@
 
 typedef struct Bridge {
 	uint32_t generation;
-	uint64_t began_ms;          /* monotonic */
-	uint64_t done_ms, until_ms; /* a walk makes the renewals that are due in this part of the wait */
+	uint64_t began_ms; /* The monotonic time at which the wait began. */
+	/* The current scan makes the renewals that are due in this interval of the wait. */
+	uint64_t done_ms, until_ms;
 } Bridge;
 
 static Status

@@ -13,7 +13,7 @@
 #include "port/clock.h"
 
 #define RECORD_LEASES 1024
-#define DELETED_USER "#deleted" /* no user can have this name */
+#define DELETED_USER "#deleted" /* No user can have this name. */
 
 typedef struct Disowning {
 	Slice user;
@@ -40,7 +40,7 @@ add_if_owned(void *arg, const Entry *e, bool *stop)
 	return op_encode(&d->body, &op);
 }
 
-/* One walk over all leases. *found: some had the name. */
+/* Scans all leases once, and takes the user's name off them. Sets *found if any had the name. */
 static Status
 disown_once(uint32_t generation, Disowning *d, int timeout_ms, bool *found)
 {

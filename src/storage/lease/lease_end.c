@@ -7,7 +7,7 @@
  *
  * The leader ends a lease with one atomic *group* of logged operations. For each key, that has a RELEASE, which deletes
  * the key if it is still on the lease, and the deletion of the index key. Last comes the deletion of the lease, on the
- * condition that its version is unchanged. So the group does nothing if the lease was granted anew meanwhile, or got
+ * condition that its version is unchanged. So the group does nothing if the lease was granted again meanwhile, or got
  * keys from another shard (rule E2). A lease that is too large for one record takes several groups, of which the
  * earlier ones only check the version. The background process for clean-up runs this, and so does a backend that
  * revokes a lease.
@@ -20,14 +20,14 @@
 #include "storage/shard.h"
 #include "storage/databases.h"
 
-/* The most that one record holds. */
+/* The limits of one record that ends leases. */
 #define RECORD_KEYS 16384
 #define RECORD_KEY_BYTES 8000000
 #define RECORD_LEASES 1024
-/* One step of the sweep deletes at most so many index keys, of about so many bytes. */
+/* One step of the sweep deletes at most SWEEP_KEYS index keys, of about SWEEP_BYTES in all. */
 #define SWEEP_KEYS 1024
 #define SWEEP_BYTES 1048576
-/* The read is renewed after so many leases. */
+/* The read is renewed after this many leases. */
 #define RENEW_LEASES 64
 
 #define KEY_OVERHEAD (2 * OP_HEADER_SIZE + 8 + LEASE_KEY_SIZE)
@@ -45,12 +45,13 @@ typedef struct Filled {
 typedef struct Record {
 	Snapshot snapshot;
 	Buf body;
-	Filled has, before; /* now, and before the lease that is being added */
+	/* The record's contents now, and before the lease that is being added. */
+	Filled has, before;
 	bool full;
-	bool stays; /* that lease has keys that cannot be deleted now */
+	bool stays; /* True if that lease has keys that cannot be deleted now. */
 	bool leaving;
 	uint32_t expired;
-	const uint64_t *ids; /* that lease, and those after it */
+	const uint64_t *ids; /* The ids of that lease and of those after it. */
 	size_t ids_left;
 } Record;
 
@@ -64,7 +65,7 @@ add_op(Record *r, Op *op)
 	return op_encode(&r->body, op);
 }
 
-/* An operation on the condition that its key still has the entry at this position. */
+/* Adds an operation on the condition that its key still has the entry with this log position. */
 static Status
 add_if_unchanged(Record *r, OpKind kind, Slice key, Lsn position)
 {
@@ -85,7 +86,10 @@ add_release(Record *r, Slice index_key, Slice key)
 	return add_op(r, &(Op){ .kind = OP_DELETE, .key = index_key });
 }
 
-/* Whose is the key that an index key names? RANGE_NONE also if it is not on that lease any more. */
+/*
+ * Sets *state to that of the shard's range in which an indexed key lies. It is also RANGE_NONE if the key is no longer
+ * on the lease.
+ */
 static Status
 state_of_key(Record *r, Slice index_key, Slice key, RangeState *state)
 {
@@ -103,7 +107,10 @@ state_of_key(Record *r, Slice index_key, Slice key, RangeState *state)
 	return ST_OK;
 }
 
-/* Rule E3: only keys of ranges that this shard owns are deleted. */
+/*
+ * Adds the deletion of one key of a lease, and of its index key. Only keys of ranges that this shard owns are deleted
+ * (rule E3).
+ */
 static Status
 add_key(void *arg, const Entry *index, bool *stop)
 {
@@ -142,7 +149,7 @@ add_keys(Record *r, uint64_t id)
 	return st;
 }
 
-/* The group that ends a lease. One that may fit into a record of its own is not split. */
+/* Adds the group of operations that ends a lease. A group that may fit into a record of its own is not split. */
 static Status
 add_end(Record *r, const Lease *lease, bool coming)
 {
@@ -163,7 +170,7 @@ add_end(Record *r, const Lease *lease, bool coming)
 	return add_if_unchanged(r, ends ? OP_DELETE : OP_CHECK, lease_key(lease->id, key), lease->version);
 }
 
-/* Whatever this lease needs, if anything. */
+/* Adds the operations that this lease needs, if any: its end, or a LEASE_SETTLE after its move. */
 static Status
 add_lease(Record *r, uint64_t id)
 {
@@ -188,7 +195,9 @@ add_lease(Record *r, uint64_t id)
 	return st;
 }
 
-/* Fill the record. *done: so many of the first leases need nothing. */
+/*
+ * Fills the record with the operations for these leases. Sets *done to the number of leading leases that need nothing.
+ */
 static Status
 add_leases(Record *r, const uint64_t *ids, size_t n, size_t *done)
 {
@@ -209,7 +218,10 @@ add_leases(Record *r, const uint64_t *ids, size_t n, size_t *done)
 	return st;
 }
 
-/* The log refuses the record if the table of ranges is not the one with this number any more. */
+/*
+ * Writes the record. The log refuses it if the access epoch is no longer `judged`, because the shard's ranges may have
+ * changed.
+ */
 static Status
 write_record(uint32_t generation, const Record *r, uint64_t judged, int timeout_ms, LeaseEnded *out)
 {
@@ -225,7 +237,10 @@ write_record(uint32_t generation, const Record *r, uint64_t judged, int timeout_
 	return ST_OK;
 }
 
-/* One record, or the TIME record that has to come first. The leases are looked at again afterwards. */
+/*
+ * Writes one record for these leases, or the TIME record that has to come first. The caller checks the leases again
+ * afterwards.
+ */
 static Status
 end_some(uint32_t generation, const uint64_t *ids, size_t n, int timeout_ms, size_t *done, LeaseEnded *out)
 {
@@ -273,7 +288,10 @@ lease_end_record(uint64_t id, Buf *body, uint32_t *count)
 
 /* ---- the sweep */
 
-/* Each deletion is a group by itself: a put that brings the key back to the lease writes the index key again. */
+/*
+ * Adds the deletion of an index key whose key has left the lease. Each deletion is a group by itself, because a put
+ * that brings the key back to the lease writes the index key again.
+ */
 static Status
 sweep_key(void *arg, const Entry *index, bool *stop)
 {
@@ -312,7 +330,10 @@ lease_sweep(uint32_t generation, LeaseWalk *w, int timeout_ms)
 	return sweep_step(generation, w, sweep_key, timeout_ms);
 }
 
-/* The index key decides, because a new lease may have got the same id. */
+/*
+ * Adds the deletion of a key whose lease has ended. The missing index key shows that, because a new lease may have got
+ * the same id.
+ */
 static Status
 release_orphan(void *arg, const Entry *e, bool *stop)
 {

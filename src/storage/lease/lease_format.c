@@ -9,13 +9,13 @@
  */
 #include "storage/lease_format.h"
 
-/* A lease's value, and that of an OP_LEASE. The user's name follows. */
+/* The offsets in a lease's value, and in that of an OP_LEASE. The user's name comes last. */
 enum { VALUE_TTL = 0, VALUE_DEADLINE = 8, VALUE_MOVE = 16, VALUE_USER = 24 };
 enum { CHANGE_ACTION = 0, CHANGE_ANY_USER = 1, CHANGE_TTL = 2, CHANGE_MOVE = 10, CHANGE_USER = 18 };
 
 _Static_assert(LEASE_KEY_SIZE + LEASE_INTERNAL_KEY_MAX <= INTERNAL_KEY_MAX, "an index key is a valid key");
 
-/* Big-endian, so that keys are in the order of ids. */
+/* Writes the beginning of a lease's key or index key. The id is big-endian, so that keys are in the order of ids. */
 static void
 put_tag_and_id(uint8_t tag, uint64_t id, uint8_t *out)
 {

@@ -51,7 +51,7 @@ lease_prefetch(Snapshot s, Slice from, const uint64_t *ids, size_t n)
 	if (!prefetch_is_due())
 		return;
 	prefetch_leases(&s, ids, n);
-	(void) add_keys(&p, &w, &s, from, ids, n); /* the caller's own walk meets a failure again */
+	(void) add_keys(&p, &w, &s, from, ids, n); /* The caller's own scan meets a failure again. */
 	lease_walk_free(&w);
 	kvstore_prefetch(&p, s.at);
 }

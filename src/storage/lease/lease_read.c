@@ -13,7 +13,7 @@
 #include "storage/history.h"
 #include "storage/shard.h"
 
-/* Statistics count no further. */
+/* lease_count() stops at this number. */
 #define COUNT_MAX scaled_bound(10000)
 
 Status
@@ -53,7 +53,7 @@ lease_indexed_entry(Snapshot *s, Slice index_key, Entry *out)
 
 /* ---- walks */
 
-/* End after the last key that has this tag. */
+/* Makes the scan end after the last system key that has this tag. */
 static Status
 end_with_tag(LeaseWalk *w, uint8_t tag)
 {
@@ -131,7 +131,9 @@ typedef struct Visitor {
 	void *arg;
 } Visitor;
 
-/* The scan leaves out values that lie in value files. */
+/*
+ * Reads a lease's value if the scan has left it out because it lies in a value file, and then calls the real visitor.
+ */
 static Status
 visit_with_value(void *arg, const Entry *e, bool *stop)
 {

@@ -18,12 +18,12 @@
 #include "storage/lease_format.h"
 #include "storage/op.h"
 
-/* More would fill the ring within seconds. */
+/* The most renewals that are repeated. More would fill the log's ring within seconds. */
 #define WAITING_MAX 4096
-#define CHANGE_MAX 256 /* the bytes of an OP_LEASE */
+#define CHANGE_MAX 256 /* This is room for the bytes of an OP_LEASE. */
 
 typedef struct Waiting {
-	Lsn end; /* of its record */
+	Lsn end; /* The end of the renewal's log record. */
 	uint64_t id;
 	bool any_user;
 	char user[SCRAM_USER_MAX + 1];
@@ -32,10 +32,11 @@ typedef struct Waiting {
 typedef struct Repeater {
 	uint64_t term;
 	uint32_t generation;
-	Lsn inserted;              /* at the last call: what is below and not applied has waited since then */
-	Lsn read;                  /* the ring has been read up to here */
-	Lsn own;                   /* the start of the last record of repeats */
-	ARRAY_OF(Waiting) waiting; /* in the order of the log */
+	/* The end of the log at the last call. What is below it and not applied has waited since then. */
+	Lsn inserted;
+	Lsn read;                  /* The log's ring has been read up to here. */
+	Lsn own;                   /* The start of the last record of repeats. */
+	ARRAY_OF(Waiting) waiting; /* The waiting renewals, in the order of the log. */
 } Repeater;
 
 static PROCESS_LOCAL Repeater repeater;
@@ -52,7 +53,10 @@ waiting_at(const Repeater *r, size_t i)
 	return r->waiting.items + i;
 }
 
-/* A grant is repeated as a renewal, which cannot bring back a lease that has ended. */
+/*
+ * Remembers an OP_LEASE that renews or grants. A grant is repeated as a renewal, which cannot bring back a lease that
+ * has ended.
+ */
 static Status
 note_change(Repeater *r, Slice bytes, Lsn end)
 {
@@ -70,7 +74,10 @@ note_change(Repeater *r, Slice bytes, Lsn end)
 	return buf_append(&r->waiting.buf, &w, sizeof w);
 }
 
-/* NOT_FOUND: the ring has been reused, so the record is applied. */
+/*
+ * Collects the renewals of the record at r->read. Returns NOT_FOUND if the ring has overwritten it, which means that it
+ * is applied.
+ */
 static Status
 read_record(Repeater *r)
 {
@@ -145,7 +152,7 @@ repeat(Repeater *r)
 		r->read = applied;
 	while (r->read < r->inserted)
 		KV_TRY(read_record(r));
-	/* Only the last repeats are known as such, so the ones before must have been passed. */
+	/* Only the last record of repeats is recognized as one, so the reading must have passed it before the next. */
 	return count_waiting(r) > 0 && r->read > r->own ? insert_repeats(r) : ST_OK;
 }
 

@@ -1,9 +1,8 @@
 /*
- * reaper.c - the reaper's turns: it ends the leases that are over, on the leader.
+ * reaper.c - the reaper's loop: it ends the leases that are over, on the leader.
  *
  * A client's *lease* is *over* when it was not renewed within its TTL. Reads of keys never look at leases, so its keys
- * have to be deleted through the log. The *reaper* is the background process that does so, and a *turn* is one
- * iteration of its loop.
+ * have to be deleted through the log. The *reaper* is the background process that does so.
  *
  * It keeps nothing that the store does not have, so it may be killed at any time. Twice a second it walks over all
  * leases, and lists those that may be over before the next walk. A lease that is granted or renewed after a walk lasts
@@ -28,15 +27,18 @@
 #include "storage/lease_count.h"
 
 #define WALK_MS (LEASE_TTL_MIN_MS / 2)
-/* With very many leases the walks take at most this part of the time, and leases may end late. */
+/* With very many leases, the scans take at most 1/WALK_SHARE of the time, and leases may end late. */
 #define WALK_SHARE 4
 #define WRITE_TIMEOUT_MS 5000
-/* The time since the last record is lost at an election. So an idle leader logs the time, more often near an end. */
+/*
+ * The bounds of the interval at which an idle leader logs the time, because an election loses the time since the last
+ * record. The interval is shorter near the end of a lease.
+ */
 #define TICK_MIN_MS WALK_MS
 #define TICK_MAX_MS 4000
 #define SWEEP_FIRST_MS (60 * 1000)
 #define SWEEP_MS (30 * 60 * 1000)
-/* Leases that are given to lease_end() at once. */
+/* The most leases that are given to lease_end() at once. */
 #define END_MAX 4096
 #define ACCOUNTS (sizeof kvs->leases_of / sizeof *kvs->leases_of)
 
@@ -44,18 +46,20 @@ typedef struct Due {
 	uint64_t deadline, id;
 } Due;
 
-/* Times that end in _ms are monotonic, the others steady. */
+/* The reaper's state. Times that end in _ms are monotonic. The others are steady time, by which leases age. */
 typedef struct Reaper {
-	uint32_t generation; /* of the gate; 0: it does not lead */
-	uint64_t changes;    /* lease_changes before the last walk */
-	uint64_t walk_ms;    /* no walk before */
-	uint64_t horizon;    /* the last walk has listed the leases up to this deadline */
-	uint64_t earliest;   /* of all deadlines that it saw; UINT64_MAX: there are no leases */
-	ARRAY_OF(Due) due;   /* ascending */
-	size_t next;         /* the first of them that is not done */
-	uint64_t sweep_ms;   /* when the next sweep begins */
+	uint32_t generation; /* The wal_generation() in which this node leads, or 0. */
+	uint64_t changes;    /* The value of lease_changes before the last scan. */
+	uint64_t walk_ms;    /* No scan begins before this time. */
+	uint64_t horizon;    /* The last scan has listed the leases up to this deadline. */
+	/* The earliest deadline that the last scan saw, or UINT64_MAX if there are no leases. */
+	uint64_t earliest;
+	ARRAY_OF(Due) due; /* The listed leases, by ascending deadline. */
+	size_t next;       /* The index of the first listed lease that is not done. */
+	uint64_t sweep_ms; /* When the next sweep of stale index keys begins. */
 	LeaseWalk sweep;
-	uint32_t surplus[ACCOUNTS]; /* leases_of before the walk, less the leases that it has found */
+	/* Each account's leases_of before the scan, less the leases that the scan has found. */
+	uint32_t surplus[ACCOUNTS];
 } Reaper;
 
 static PROCESS_LOCAL Reaper reaper;
@@ -69,7 +73,10 @@ reaper_is_needed(void)
 		   size_limits_exist();
 }
 
-/* By the leader's clock. It only says when to look: the log decides what is over. */
+/*
+ * Returns the steady time by the leader's clock. It only says when to check leases, because the log decides which have
+ * expired.
+ */
 static uint64_t
 steady_now(void)
 {
@@ -86,7 +93,7 @@ account_of(const char *user)
 	return (size_t) (hash64(user, strlen(user), 0) % ACCOUNTS);
 }
 
-/* A refusal asks for a walk, because the count may include grants that have failed or leases that have ended. */
+/* A refusal asks for a scan, because the count may include grants that have failed or leases that have ended. */
 bool
 lease_count_grant(const char *user, uint32_t most)
 {
@@ -102,7 +109,7 @@ lease_count_grant(const char *user, uint32_t most)
 
 /* ---- the walk */
 
-/* An arriving lease is looked at after each walk, because its move may end at any time. */
+/* Lists a lease if it may expire soon. An arriving lease is always listed, because its move may end at any time. */
 static Status
 note_lease(void *arg, const Entry *e, bool *stop)
 {
@@ -141,7 +148,7 @@ walk(Reaper *r)
 	buf_clear(&r->due.buf);
 	for (size_t i = 0; i < ACCOUNTS; i++)
 		r->surplus[i] = atomic_load(&kvs->leases_of[i]);
-	/* The number rises before `applied` passes the change: look once more if one is under way. */
+	/* lease_changes rises before `applied` passes the change. So scan once more if a change is being applied. */
 	if (lwlock_held(LWLOCK_APPLY, 0))
 		r->changes = 0;
 	while (st == ST_OK && !w.done) {
@@ -172,14 +179,17 @@ needs_walk(const Reaper *r)
 
 /* ---- writing */
 
-/* NULL: no listed lease is left. */
+/* Returns the next listed lease, or NULL if none is left. */
 static const Due *
 next_due(const Reaper *r)
 {
 	return r->next < ARRAY_COUNT(r->due) ? r->due.items + r->next : NULL;
 }
 
-/* CORRUPT: some cannot be read, and all others are done. Halving finds them, and keeps the records few. */
+/*
+ * Ends these leases. Returns CORRUPT if some cannot be read, and all others are done. Halving the list finds the
+ * damaged ones, and keeps the records few.
+ */
 static Status
 end_readable(const Reaper *r, const uint64_t *ids, size_t n)
 {
@@ -220,7 +230,7 @@ log_time_if_idle(const Reaper *r)
 																			 : ST_OK;
 }
 
-/* One step for each turn. Damage ends the sweep: stale index keys only take room. */
+/* Does one step of deleting stale index keys. Damage ends the sweep, because such keys only take space. */
 static Status
 sweep(Reaper *r)
 {
@@ -235,7 +245,7 @@ sweep(Reaper *r)
 	return st;
 }
 
-/* ---- turns */
+/* ---- iterations */
 
 static void
 begin_leading(Reaper *r, uint32_t generation)
@@ -289,7 +299,7 @@ reaper_step(uint64_t *nap_us)
 		begin_leading(r, generation);
 	st = turn(r);
 	if (st != ST_OK)
-		r->changes = 0; /* the next walk finds what was left undone */
+		r->changes = 0; /* The next scan finds what was left undone. */
 	if (st == ST_OK || st == ST_CORRUPT)
 		*nap_us = nap_ms(r) * 1000;
 	return st == ST_NOT_LEADER || st == ST_TIMEOUT || st == ST_OUTCOME_UNKNOWN ? ST_OK : st;
