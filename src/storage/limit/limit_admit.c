@@ -3,11 +3,11 @@
  * leader.
  *
  * A size limit bounds the bytes under a key prefix: a cache evicts keys, and a quota refuses writes. A background
- * process, the *reaper*, measures the size by a scan (*walk*), and evicts. A *share* is this shard's part of a limit.
+ * process, the *reaper*, measures the size by a scan, and evicts. A *share* is this shard's part of a limit.
  *
  * Finding the exact growth of each write would cost reads. So far from a limit, all bytes of the log record count as
  * new. Near it, the writer looks up what the record replaces. Before a full quota refuses a write, the writer waits
- * until the size includes the earlier writes, so a deletion makes room at once. During a long walk, that size is an
+ * until the size includes the earlier writes, so a deletion makes room at once. During a long scan, that size is an
  * estimate.
  */
 #include "common/integer.h"
@@ -17,13 +17,13 @@
 #include "port/clock.h"
 #include "storage/op_effect.h"
 
-/* While its size is unknown or estimated, a limit takes this part of its share more. See room_of(). */
+/* While its size is unknown or estimated, a limit accepts 1/UNMEASURED_PART of its share more. See room_of(). */
 #define UNMEASURED_PART 32
-/* Near a limit, a record that is larger than this part of it is divided, or has room made first. */
+/* Near a limit, a record that is larger than 1/LARGE_PART of the limit is divided, or has room made for it first. */
 #define LARGE_PART 32
-/* Near a limit, writers may be so far ahead of the reaper. */
+/* Near a limit, writers may be at most this many bytes ahead of what the reaper has read from the log. */
 #define BACKLOG_BYTES (UINT64_C(2) << 20)
-/* The longest wait for a walk, where must_measure() asks for one. */
+/* The longest time that a quota's writers wait for a scan, where must_measure() asks for one. */
 #define WALK_PATIENCE_MS 2000
 #define TIGHT_BYTES (UINT64_C(4) << 20)
 #define NAP_US 200
@@ -34,16 +34,16 @@ typedef struct Demand {
 	const Submission *record;
 	const SizeLimits *table;
 	const SizeLimit *limit;
-	uint64_t bytes; /* it adds at most so many */
+	uint64_t bytes; /* The most that the record can add to the limit's size. */
 	Growth growth;
-	bool has_growth; /* it has been found in this try */
-	uint64_t ticket; /* `admitted` when the writer came */
+	bool has_growth; /* True if this try has computed `growth`. */
+	uint64_t ticket; /* LimitFigures.admitted when the writer first asked. */
 } Demand;
 
 typedef struct Room {
 	bool known, evicts;
-	bool estimated; /* the size is saved or carried (rule Z8) */
-	/* It is known, and the reaper has seen this share. Only then the figures refuse a write (rule Z3). */
+	bool estimated; /* True if the size is only an estimate (rule Z8). */
+	/* True if the size is known and the reaper has seen this share. Only then may a write be refused (rule Z3). */
 	bool current;
 	uint64_t share, used, settled, admitted;
 	uint64_t ceiling, with_allowance;
@@ -55,13 +55,16 @@ typedef struct KeyUse {
 	uint8_t place;
 } KeyUse;
 
-/* KeyUse[], during size_limits_admit(). They count once the record is admitted, however often it has tried. */
+/*
+ * The KeyUse array of the record in size_limits_admit(). The uses count once the record is admitted, however often it
+ * has tried.
+ */
 static PROCESS_LOCAL Buf uses;
 
 /*
- * This applies until the reaper has published a size, which may be an estimate.
- * A quota cannot take back what it has let in. So its writers wait for the walk if that is short, if the quota is new,
- * or if a move may have filled it. Slots bring their share along, so they do not fill a quota that was half empty.
+ * Returns true if writers have to wait until the reaper has published a size, which may be an estimate. A quota cannot
+ * take back what it has accepted. So its writers wait for the scan if that is short, if the quota is new, or if a move
+ * may have filled it. Hash slots bring their share along, so they do not fill a quota that was half empty.
  */
 static bool
 must_measure(const SizeLimit *l, const LimitScope *scope, uint32_t generation)
@@ -79,8 +82,8 @@ must_measure(const SizeLimit *l, const LimitScope *scope, uint32_t generation)
 }
 
 /*
- * While a limit can neither refuse nor evict, its ceiling rises with the walk. So fast writers slow down, and do not
- * stop until the walk ends.
+ * Returns the current size and ceiling of a limit. While a limit can neither refuse nor evict, its ceiling rises with
+ * the progress of the scan. So fast writers slow down, instead of stopping until the scan ends.
  */
 static Room
 room_of(const SizeLimit *l, uint32_t generation)
@@ -108,14 +111,17 @@ room_of(const SizeLimit *l, uint32_t generation)
 	return r;
 }
 
-/* The log will refuse the record, and its writer will judge it anew. Its keys may have left this shard. */
+/*
+ * Returns true if the log will refuse the record, so that its writer checks it again. Its keys may have left this
+ * shard.
+ */
 static bool
 is_fenced_out(const Submission *s)
 {
 	return s->fence.word != NULL && atomic_load(s->fence.word) != s->fence.value;
 }
 
-/* If all that was admitted is new. */
+/* Returns the limit's size under the assumption that all admitted bytes are new data. */
 static uint64_t
 size_at_most(const Room *r)
 {
@@ -145,7 +151,10 @@ count_uses(void)
 		use_count(use[i].hash, use[i].place);
 }
 
-/* bytes[] goes by the places of the limits. *met has a bit for each one that the record may change. */
+/*
+ * Adds the most that a record can add to each limit to bytes[], by the limit's slot. Sets a bit in *met for each limit
+ * that the record may change.
+ */
 static Status
 sum_record(const SizeLimits *t, Slice body, uint64_t *bytes, uint64_t *met)
 {
@@ -199,7 +208,9 @@ refuse(const Demand *d, const Room *r)
 					 : "");
 }
 
-/* Smaller writes leave the room that is being made for a large one. */
+/*
+ * Returns true if `bytes` fit below the ceiling. Smaller writes must leave the room that is being made for a large one.
+ */
 static bool
 fits(const Demand *d, const Room *r, uint64_t bytes)
 {
@@ -209,8 +220,9 @@ fits(const Demand *d, const Room *r, uint64_t bytes)
 }
 
 /*
- * What a record removes may be gone already, or stay because a condition fails. So it surely makes room only within
- * its own key. Between keys it needs the allowance, and it makes no room for other requests of the record (rule Z6).
+ * Returns true if the record may use the margin above a full limit. What a record removes may be gone already, or stay
+ * because a condition fails. So it surely makes room only within its own key. Between keys it needs that margin, and it
+ * makes no room for other requests of the record (rule Z6).
  */
 static bool
 may_use_allowance(const Demand *d)
@@ -220,7 +232,10 @@ may_use_allowance(const Demand *d)
 	return d->growth.net <= 0 || rule == FULL_ALLOWS || (rule == FULL_UPDATES && !d->growth.creates);
 }
 
-/* Then its growth may be too high to evict by. A writer that keeps no ticket between its tries cannot wait for that. */
+/*
+ * Returns true if the record may replace writes that are not counted yet, so that its growth may be too high to evict
+ * by. A writer that keeps no LimitRetry between its tries cannot wait for those writes.
+ */
 static bool
 may_replace_unapplied(const Demand *d, const Room *r)
 {
@@ -228,7 +243,7 @@ may_replace_unapplied(const Demand *d, const Room *r)
 		   (d->record->ticket != NULL || !d->record->no_sleep);
 }
 
-/* For a record that may not fit. BUSY: ask again. */
+/* Decides on a record that may not fit, by its real growth. Returns BUSY if the caller has to ask again. */
 static Status
 check_growth(Demand *d, const Room *r, bool divisible)
 {
@@ -261,7 +276,7 @@ check_growth(Demand *d, const Room *r, bool divisible)
 	return r->estimated && !atomic_load(&f->long_walk) ? ST_BUSY : refuse(d, r);
 }
 
-/* BUSY: ask again. */
+/* Tries once to reserve room for the record in one limit. Returns BUSY if the caller has to ask again. */
 static Status
 try_admit(Demand *d, bool divisible)
 {
@@ -301,7 +316,7 @@ nap(uint64_t *us)
 	*us += *us < NAP_MAX_US ? *us / 4 : 0;
 }
 
-/* WRONG_SHARD, as from the fence: the table has changed. */
+/* Waits for room in one limit. Returns WRONG_SHARD, as the log's fence does, if the table of limits has changed. */
 static Status
 admit(Demand *d, bool divisible, uint64_t stamp)
 {
@@ -338,7 +353,10 @@ admit(Demand *d, bool divisible, uint64_t stamp)
 	return st;
 }
 
-/* A staged build ends at once if it cannot fit, even in place of all that its limit has. It would fill the log. */
+/*
+ * Refuses a record of a staged build if the collection cannot fit, even in place of all that its limit has. Otherwise
+ * the build would fill the log in vain.
+ */
 static Status
 admit_staged(const Submission *s, const SizeLimits *t)
 {
@@ -398,7 +416,10 @@ size_limits_admit(const Submission *s, bool divisible, Admission *out)
 	return st;
 }
 
-/* The reaper may have settled the record's bytes before it was in the log. Then they are added once more. */
+/*
+ * The reaper may have counted the record's bytes as settled before the record was in the log. They are then added
+ * again.
+ */
 void
 size_limits_inserted(const Admission *a)
 {
@@ -424,7 +445,7 @@ size_limits_are_tight(void)
 	return false;
 }
 
-/* A meter that pauses needs a walk. Nobody asks for one that would end too late. */
+/* A paused meter needs a scan to become exact. This function asks for one only if it can end before the timeout. */
 void
 size_limits_await(int timeout_ms)
 {

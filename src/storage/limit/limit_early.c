@@ -5,7 +5,7 @@
  * answers a plain SET *early*, as soon as its record is in the log's buffer.
  *
  * Readers see only what is applied, so they could miss a SET that was already answered. Therefore the writer first
- * notes the end of its log record in a shared hash table, for each key. A reader of that key waits until the record
+ * stores the end of its log record in a shared hash table, for each key. A reader of that key waits until the record
  * is applied (rule Z4). Keys that hash to the same cell wait for each other.
  */
 #include "common/hash.h"
@@ -28,7 +28,7 @@ given_key(Slice key)
 	return key.len > before ? slice_of(key.data + before, key.len - before) : slice_of(NULL, 0);
 }
 
-/* A deadline that has passed makes a deletion of the write. */
+/* A put whose deadline has already passed acts as a deletion, so it does not count as plain. */
 static bool
 is_plain_put(const Op *op)
 {
@@ -87,7 +87,7 @@ end_of(const _Atomic uint64_t *word)
 	return (value & ((UINT64_C(1) << GENERATION_SHIFT) - 1)) << 3;
 }
 
-/* A handover that fails closes and opens the gate, and cuts nothing off. */
+/* A failed handover closes the log and opens it again in a new generation, but cuts no records off. */
 Lsn
 size_limits_early_before_gate(void)
 {
@@ -126,7 +126,7 @@ size_limits_await_early(Lsn end, int timeout_ms)
 {
 	RecordId record = { .end = end, .generation = wal_generation(), .term = wal_term() };
 
-	/* What lies above the end of the log was cut off, and this node has lost its lead. */
+	/* A position above the end of the log was cut off, which means that this node has lost its lead. */
 	if (end <= kvstore_applied() || end > wal_reserved() ||
 		kvstore_await(&record, ACK_QUORUM, kvstore_deadline(timeout_ms)) == ST_OK)
 		return ST_OK;

@@ -18,14 +18,14 @@
 
 #define CUTOFF_PART 8
 #define CUTOFF_DRAWS 512
-/* It is larger than any sample, and prime. So steps of this length meet no key twice. */
+/* The stride is prime and larger than any sample, so steps of this length meet no key twice. */
 #define STRIDE UINT64_C(2654435761)
 /* The work of one step. */
 #define STEP_KEYS 65536
 #define STEP_WALKS 8
 #define RECORD_BYTES_MAX ((size_t) 1 << 20)
 #define FETCH_AHEAD 8
-/* After so many rounds without a victim, the keys below the cutoff cannot be evicted, and any other one may go. */
+/* After this many rounds without a victim, the keys below the cutoff cannot be evicted, so any other key may go. */
 #define ROUNDS_PATIENT 3
 #define ROUNDS_MAX (ROUNDS_PATIENT + 1)
 
@@ -37,7 +37,10 @@ typedef struct Eviction {
 	uint32_t ops_max;
 } Eviction;
 
-/* Of keys that were used alike, the one that was written first goes first. Positions are below 2^51. */
+/*
+ * Returns a key's rank for eviction. Among keys that were used alike, the one that was written first ranks lowest. Log
+ * positions are below 2^51.
+ */
 static uint64_t
 rank_of(const Meter *m, const SampledKey *k)
 {
@@ -94,7 +97,7 @@ assert_before_eviction(const Eviction *ev, const Entry *e)
 	KV_DEBUG_ASSERT(ev->excess > 0 && ev->record->ops < KV_BATCH_OPS_MAX);
 }
 
-/* The key leaves the meter when the log names it. */
+/* Adds the eviction of an entry to the record. The meter subtracts the key only when the log names it. */
 static Status
 add_victim(Eviction *ev, Entry *e)
 {
@@ -140,7 +143,7 @@ move_hand_in_memory(Eviction *ev, bool *wrapped)
 	return ST_OK;
 }
 
-/* MeterVisit */
+/* A MeterVisit that evicts a stored key if its rank is low enough. Returns BUSY once enough is evicted. */
 static Status
 visit_stored(void *arg, Entry *e)
 {

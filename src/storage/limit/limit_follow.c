@@ -15,9 +15,9 @@
 
 /* If the keys that have changed in one step take more memory, their limit is measured again. */
 #define CHANGED_BYTES_MAX scaled_bound((size_t) 128 << 20)
-/* The meter of a limit that is far away pauses rather than look up more keys in one step. */
+/* The meter of a limit that is far from full pauses rather than look up more keys than this in one step. */
 #define FAR_KEYS_MAX 16384
-/* A range deletion with more keys has the limits that it may concern measured again. */
+/* If a range deletion has more keys than this, the limits that it may concern are measured again. */
 #define RANGE_KEYS_MAX 65536
 
 typedef struct Follower {
@@ -39,7 +39,7 @@ listens(const Meter *m)
 	return !m->fresh && m->paused_ms == 0;
 }
 
-/* `which` has a bit for each, in the order of the table. */
+/* Restarts the meters that have a bit in `which`. The bits are in the order of the table of limits. */
 static Status
 restart_meters(Follower *f, uint64_t which)
 {
@@ -49,7 +49,7 @@ restart_meters(Follower *f, uint64_t which)
 	return ST_OK;
 }
 
-/* A part changes the size of its head, too. */
+/* Tells the meter of a key's limit that the key has changed. A changed part also changes the size of its collection. */
 static Status
 note_key(Follower *f, Slice key)
 {
@@ -77,7 +77,7 @@ note_key(Follower *f, Slice key)
 	return ST_OK;
 }
 
-/* May [start, end) have keys of this limit? */
+/* Sets *out to whether the range that `op` deletes may have keys of this limit. */
 static Status
 overlaps(Follower *f, const SizeLimit *l, const Op *op, bool *out)
 {
@@ -99,7 +99,10 @@ overlaps(Follower *f, const SizeLimit *l, const Op *op, bool *out)
 	return ST_OK;
 }
 
-/* The keys that it has deleted were there before, or the log names them. BUSY: they are too many. */
+/*
+ * Tells the meters of the keys that a range deletion has removed. Those were in the earlier snapshot, or else the log
+ * names them. Returns BUSY if they are too many.
+ */
 static Status
 note_keys_of_range(Follower *f, const Op *op)
 {
@@ -119,7 +122,7 @@ note_keys_of_range(Follower *f, const Op *op)
 	return st == ST_NOT_FOUND ? ST_OK : st;
 }
 
-/* How all keys in the range begin. */
+/* Returns the prefix that all keys in the range of a range deletion share. */
 static Slice
 shared_start(const Op *op)
 {
@@ -134,8 +137,8 @@ shared_start(const Op *op)
 }
 
 /*
- * Clears the bits of the limits that cannot have a key of the range, because of how all its keys begin: a longer limit
- * has them all, or they lie in one slot and have another prefix.
+ * Clears the bits of the limits that cannot have a key of the deleted range, given the prefix that its keys share.
+ * Either a limit with a longer prefix has all these keys, or they lie in one hash slot and have another prefix.
  */
 static Status
 narrow_meters(Follower *f, const Op *op, uint64_t *which)
@@ -179,7 +182,7 @@ note_range(Follower *f, const Op *op)
 	return st == ST_BUSY ? restart_meters(f, which) : st;
 }
 
-/* RecentVisit */
+/* A RecentVisit that tells the meters which keys an operation may have changed. */
 static bool
 note_op(void *arg, const Op *op)
 {

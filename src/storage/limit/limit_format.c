@@ -3,7 +3,8 @@
  *
  * A *size limit* bounds the bytes under a key prefix: a cache evicts keys, and a quota refuses writes. All limits are
  * the value of one system key, so they are replicated like data. The table is sorted by database and prefix, so a
- * limit's index may change. Its *place* is a number that stays, and selects its counters in shared memory.
+ * limit's index may change. Its slot (SizeLimit.place) is a number that stays, and selects its counters in shared
+ * memory.
  */
 #include <stdio.h>
 
@@ -71,7 +72,7 @@ size_limits_decode(Slice bytes, SizeLimits *out)
 	return status_fail(ST_CORRUPT, "the table of size limits is damaged, or of a newer release");
 }
 
-/* The first one that is not before `l`. */
+/* Returns the index of the first limit in the table that does not sort before `l`. */
 static int
 index_of(const SizeLimits *t, const SizeLimit *l)
 {
@@ -123,7 +124,7 @@ size_limits_remove(SizeLimits *t, const SizeLimit *l)
 	return true;
 }
 
-/* Of two prefixes of one key, the longer one comes later. */
+/* The search goes backwards, because of two prefixes of one key, the longer one sorts later. */
 const SizeLimit *
 size_limits_find(const SizeLimits *t, uint8_t space, Slice key)
 {

@@ -17,7 +17,7 @@
 #define RENEW_OPS 1024
 
 typedef struct Written {
-	Slice key; /* comes first: common/key_table.h */
+	Slice key; /* This must come first (common/key_table.h). */
 	uint64_t size;
 	uint64_t old_generation, new_generation;
 } Written;
@@ -29,10 +29,10 @@ typedef struct Tally {
 	Growth growth;
 	Snapshot snapshot;
 	KeyTable written;
-	Trash trash; /* that the record writes */
+	Trash trash; /* The trimmed elements that the record lists. */
 	PartSum freed;
 	uint32_t groups;
-	Buf first, scratch; /* the first key of the limit */
+	Buf first, scratch; /* `first` is the record's first key in the limit. */
 } Tally;
 
 static uint64_t
@@ -52,7 +52,7 @@ limit_is_guard(const Op *op, OpKind kind)
 		   part.kind == PART_LEASE;
 }
 
-/* Within a read. The value of a guard says how large its build is. */
+/* Adds the size of a staged build, which is the value of its guard key, to *bytes. REQUIRES an open read. */
 static Status
 add_staged(Snapshot *s, Slice guard, uint64_t *bytes)
 {
@@ -131,7 +131,9 @@ read_old(Tally *t, Written *w)
 	return ST_OK;
 }
 
-/* A counter that exists may always count. */
+/*
+ * Adds one write to the record's growth. An increment of an existing key counts as no growth, so it is always allowed.
+ */
 static Status
 add_write(Tally *t, const Op *op)
 {
@@ -198,7 +200,10 @@ free_key(Tally *t, Slice key)
 	return ST_OK;
 }
 
-/* The range may have any number of keys of other limits, so only its first SCAN_KEYS_MAX keys make room. */
+/*
+ * Counts what a range deletion frees. The range may have any number of keys of other limits, so only its first
+ * SCAN_KEYS_MAX keys make room.
+ */
 static Status
 free_range(Tally *t, const Op *op)
 {

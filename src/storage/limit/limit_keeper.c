@@ -19,50 +19,70 @@
 #include "port/clock.h"
 
 #define WRITE_TIMEOUT_MS 2000
-/* While the log grows, it is read so often. */
+/* The interval at which the reaper reads the log while it grows. */
 #define FOLLOW_US 20000
-/* A cache that is too large is brought this part below its limit, so that evictions share records. */
+/* A cache that is too large is brought 1/SPARE_PART below its limit, so that evictions share records. */
 #define SPARE_PART 128
-/* A backend that has not asked for room or for a size for so long has gone. */
+/* A backend that has not asked for room or for a size within this time is taken to be gone. */
 #define WANTED_MS 500
-/* A limit is far away while less than half of it is used. A smaller one than this fills too quickly for that. */
+/*
+ * A limit counts as far from full while less than half of it is used. A limit below this size fills too quickly for
+ * that.
+ */
 #define FAR_SHARE_LEAST (UINT64_C(128) << 20)
-/* The meter of such a limit gets this part of the time, and may overdraw it by FAR_CREDIT_MS and one walk. */
+/*
+ * The meter of a limit that is far from full gets 1/FAR_TIME_PART of the time. It may exceed that by FAR_CREDIT_MS plus
+ * the duration of one scan.
+ */
 #define FAR_TIME_PART 64
 #define FAR_CREDIT_MS 30
-/* Together, the samples of all caches may always have so much. */
+/* The samples of all caches together may always have this many bytes. */
 #define SAMPLE_BYTES_LEAST ((size_t) 256 << 10)
-/* A saved size below this is not worth a pause. Any other is replaced by a walk after SAVED_MS at the latest. */
+/*
+ * A saved size below SAVED_BYTES_LEAST is measured again at once. Any other is replaced by a scan after SAVED_MS at the
+ * latest.
+ */
 #define SAVED_BYTES_LEAST (UINT64_C(1) << 20)
 #define SAVED_MS 3600000
-/* That walk reads so many bytes for each one that is written. So it ends before the allowance of an estimate does. */
+/*
+ * A paced scan reads this many bytes for each byte that is written. So it ends before the margin of an estimated size
+ * is used up.
+ */
 #define WALK_PACE 64
-/* A write that does not fit by an estimate waits for so much of the walk at most (rule Z8). */
+/* A write that does not fit by an estimated size waits at most this long for the scan (rule Z8). */
 #define SHORT_WALK_MS 100
-/* A record evicts so many keys of a cache: fewer if applying it has delayed the log by more than EVICTION_MS. */
+/*
+ * One record evicts up to a number of each cache's keys that lies between these bounds. The number shrinks if applying
+ * a record has delayed the log by more than EVICTION_MS.
+ */
 #define VICTIMS_LEAST 256U
 #define VICTIMS_MAX 4096U
 #define EVICTION_MS 100
 
 typedef struct Keeper {
-	uint64_t stamp; /* limit_stamp() of the table; 0: there is none */
+	uint64_t stamp; /* The limit_stamp() of `table`, or 0 if there is no table. */
 	SizeLimits table;
-	Meter meter[SIZE_LIMITS_MAX]; /* by place */
-	Lsn at;                       /* the meters are as of here */
+	Meter meter[SIZE_LIMITS_MAX]; /* The meters, by the slots of their limits. */
+	/* The log position up to which the meters have followed the log. */
+	Lsn at;
 	uint64_t time;
-	uint64_t stepped_ns;              /* when the last step began, monotonic */
-	SavedSize saved[SIZE_LIMITS_MAX]; /* by place: what the log has */
-	uint64_t table_version;           /* 0: it has to be read */
-	uint32_t victims;                 /* of each cache in the next record */
-	uint64_t quickest_ms;             /* of the records of evictions */
-	uint64_t waited_ms;               /* for the log, since the last walk */
-	/* Of one step */
+	uint64_t stepped_ns; /* The monotonic time at which the last step began. */
+	/* The size that the log has saved for each limit, by its slot. */
+	SavedSize saved[SIZE_LIMITS_MAX];
+	/* The version of the stored table of limits, or 0 if it has yet to be read. */
+	uint64_t table_version;
+	uint32_t victims;     /* The most keys of each cache that the next record evicts. */
+	uint64_t quickest_ms; /* The shortest time that a record of evictions has taken. */
+	/* The time spent waiting for the log since the scans last ran. */
+	uint64_t waited_ms;
+	/* The remaining fields belong to the current step. */
 	uint64_t walk_until_ms;
 	MeterView view;
-	uint64_t admitted[SIZE_LIMITS_MAX]; /* in the order of the table */
+	/* Each limit's LimitFigures.admitted at the start of the step, in the order of the table. */
+	uint64_t admitted[SIZE_LIMITS_MAX];
 	Buf body;
-	FieldRemoval record; /* in `body` */
-	bool busy;           /* the next step is due at once */
+	FieldRemoval record; /* The record of evictions, which is encoded in `body`. */
+	bool busy;           /* True if the next step is due at once. */
 } Keeper;
 
 static PROCESS_LOCAL Keeper keeper;
@@ -73,7 +93,10 @@ meter_at(Keeper *k, int i)
 	return &k->meter[k->table.limit[i].place];
 }
 
-/* The published size plus all that was admitted since. Unlike a meter's sum, it is valid during pauses and walks. */
+/*
+ * Returns the published size plus all that was admitted since. Unlike a meter's sum, it is valid during pauses and
+ * scans.
+ */
 static uint64_t
 size_at_most(LimitFigures *f, uint64_t admitted)
 {
@@ -92,7 +115,9 @@ join_meter(const Meter *removed, Meter *outer)
 		outer->scope.stamp = 0;
 }
 
-/* A meter stays with its place. It restarts later if its scope has changed. */
+/*
+ * Switches to a new table of limits. A meter stays with its limit's slot, and restarts later if its scope has changed.
+ */
 static void
 change_table(Keeper *k, const SizeLimits *table)
 {
@@ -132,7 +157,7 @@ forget_all(Keeper *k)
 
 /* ---- before the log is read */
 
-/* May the limit have grown to so many quarters of its share, or does somebody wait for its exact size? */
+/* Returns true if the limit may have grown to `quarters` / 4 of its share, or if a backend waits for its exact size. */
 static bool
 is_near(const Meter *m, uint64_t admitted, uint64_t quarters)
 {
@@ -144,7 +169,7 @@ is_near(const Meter *m, uint64_t admitted, uint64_t quarters)
 		   atomic_load(&f->needed_ms) + WANTED_MS > clock_mono_ms();
 }
 
-/* Is an estimate, which has served since then, no longer good enough? */
+/* Returns true if an estimated size, which has been in use since since_ms, is no longer good enough. */
 static bool
 is_urgent(const Meter *m, uint64_t since_ms)
 {
@@ -157,7 +182,10 @@ is_urgent(const Meter *m, uint64_t since_ms)
 		   atomic_load(&limit_figures(m->limit)->needed_ms) + WANTED_MS > now_ms;
 }
 
-/* Begins a walk with this estimate. By an estimate, a cache evicts no more than is added from now on. */
+/*
+ * Begins a scan, with `bytes` as the estimated size meanwhile. By an estimate, a cache evicts no more than is added
+ * from now on.
+ */
 static Status
 walk_carrying(Keeper *k, Meter *m, uint64_t bytes)
 {
@@ -167,7 +195,7 @@ walk_carrying(Keeper *k, Meter *m, uint64_t bytes)
 	return ST_OK;
 }
 
-/* A saved size serves until writes come near the limit, or have cost as much as a walk will. */
+/* Begins the scan that replaces a saved size, once writes come near the limit or have cost as much as the scan will. */
 static Status
 walk_if_needed(Keeper *k, Meter *m, uint64_t admitted)
 {
@@ -177,7 +205,7 @@ walk_if_needed(Keeper *k, Meter *m, uint64_t admitted)
 
 	if (!hurries && (written == 0 || !is_near(m, admitted, 3)))
 		return ST_OK;
-	/* The log tells what the writes of this step have added. Of earlier ones there is only the upper bound. */
+	/* The log tells what the writes of this step have added. For earlier writes, only the upper bound is known. */
 	KV_TRY(walk_carrying(k, m, m->sum.bytes + (k->at != 0 ? missed : written)));
 	m->fresh = k->at == 0;
 	m->paced_ms = hurries ? 0 : since_ms;
@@ -185,7 +213,9 @@ walk_if_needed(Keeper *k, Meter *m, uint64_t admitted)
 	return ST_OK;
 }
 
-/* The time for which a walk has waited for writes is no part of its duration. */
+/*
+ * Gives a paced scan credit for new writes. The time in which it has waited for writes does not count for its duration.
+ */
 static void
 pace_walk(Meter *m, uint64_t admitted, uint64_t passed_ns)
 {
@@ -196,7 +226,10 @@ pace_walk(Meter *m, uint64_t admitted, uint64_t passed_ns)
 		m->paced_ms = 0;
 }
 
-/* A limit within this one has come or gone. The estimate is the old size, plus that of the keys that have joined. */
+/*
+ * Restarts a meter because a nested limit was added or removed. The estimate is the old size, plus that of the keys
+ * that have joined.
+ */
 static Status
 change_scope(Keeper *k, Meter *m, uint64_t admitted)
 {
@@ -207,7 +240,10 @@ change_scope(Keeper *k, Meter *m, uint64_t admitted)
 	return walk_carrying(k, m, bytes);
 }
 
-/* While a size is not known, writers count their allowance from `settled`. */
+/*
+ * Starts a meter for a new scope, from the saved size if that is valid. While a size is not known, writers count their
+ * margin from `settled`.
+ */
 static Status
 begin_scope(Keeper *k, Meter *m, uint64_t admitted)
 {
@@ -234,7 +270,7 @@ begin_scope(Keeper *k, Meter *m, uint64_t admitted)
 	return walk_if_needed(k, m, admitted);
 }
 
-/* Far from the limit, the bytes that writers have admitted bound its size well enough (rule Z7). */
+/* Pauses, resumes or restarts a meter. Far from the limit, the admitted bytes bound the size well enough (rule Z7). */
 static Status
 pace_meter(Keeper *k, Meter *m, uint64_t admitted, uint64_t passed_ns)
 {
@@ -319,7 +355,10 @@ publish_size(const Keeper *k, const Meter *m)
 	atomic_store(&f->ranges, m->scope.ranges);
 }
 
-/* The keys of this step have the old tick. So the clock moves by so little that they are still recent. */
+/*
+ * Advances a cache's clock by the new data. The keys of this step have the old tick, so the clock moves little enough
+ * that they are still recent.
+ */
 static void
 advance_clock(Meter *m)
 {
@@ -332,7 +371,7 @@ advance_clock(Meter *m)
 		atomic_fetch_add(&limit_shared->clock[m->limit->place], (uint32_t) (ticks < most ? ticks : most));
 }
 
-/* The size that a cache may keep, so that a large write finds room. */
+/* Returns the size that a cache may keep, so that a waiting large write finds room. */
 static uint64_t
 target_of(LimitFigures *f, uint64_t share)
 {
@@ -362,7 +401,7 @@ keep_cache(Keeper *k, Meter *m)
 	return ST_OK;
 }
 
-/* A walk that ends each phase in one go is short, however busy the machine is. */
+/* Continues a meter's scan. A scan that ends each phase in one call counts as short, however busy the machine is. */
 static Status
 continue_walk(Keeper *k, Meter *m)
 {
@@ -387,7 +426,7 @@ assert_before_publishing(const Meter *m, uint64_t admitted)
 	KV_DEBUG_ASSERT(m->sum.bytes <= INT64_MAX && m->sum.keys <= INT64_MAX && m->keys_beyond <= m->sum.keys);
 	/* Writers add the difference to the size. */
 	KV_DEBUG_ASSERT(m->settled <= admitted);
-	/* An estimate lasts only while the meter pauses or walks. */
+	/* An estimate lasts only while the meter pauses or scans. */
 	KV_DEBUG_ASSERT(m->source != SIZE_SAVED || m->paused_ms != 0);
 	KV_DEBUG_ASSERT(m->source != SIZE_CARRIED || m->phase != METER_DONE);
 	KV_DEBUG_ASSERT(m->limit->kind == LIMIT_CACHE || m->sample.keys.n == 0);
@@ -441,7 +480,10 @@ share_memory(Keeper *k)
 	return sample_thin(&largest->sample, largest->sum.keys);
 }
 
-/* Within a read, after the record was applied. A key that was written meanwhile has stayed. */
+/*
+ * Counts the evictions of the record that took effect. A key that was written meanwhile has stayed. REQUIRES a read
+ * that sees the record.
+ */
 static Status
 count_evictions(Keeper *k, Lsn version)
 {
@@ -463,7 +505,10 @@ count_evictions(Keeper *k, Lsn version)
 	return ST_OK;
 }
 
-/* Each node may read its disk for each victim, while all later records wait. The quickest record tells the distance. */
+/*
+ * Adapts the number of victims to how long the last record took. Each node may read its disk for each victim, while all
+ * later records wait. The quickest record so far stands for the network's round trip.
+ */
 static void
 size_next_eviction(Keeper *k, uint64_t took_ms)
 {
@@ -496,7 +541,10 @@ write_evictions(Keeper *k)
 	return st;
 }
 
-/* Nobody waits for the record. If the log does not take it now, the next step tries again. */
+/*
+ * Logs a limit's size if the saved one is stale, without waiting for the commit. If the log does not take the record
+ * now, the next step tries again.
+ */
 static Status
 save_size(Keeper *k, const Meter *m, uint64_t admitted)
 {
@@ -527,7 +575,7 @@ save_size(Keeper *k, const Meter *m, uint64_t admitted)
 
 /* ---- steps */
 
-/* Note what writers have admitted, and wait until their records are applied. */
+/* Reads what writers have admitted so far, and waits until their records are applied. */
 static Status
 await_writers(Keeper *k, uint32_t generation)
 {
@@ -549,7 +597,7 @@ await_writers(Keeper *k, uint32_t generation)
 	return ST_OK;
 }
 
-/* Within a read. */
+/* Brings all meters up to the snapshot, publishes the sizes, and chooses evictions. REQUIRES an open read. */
 static Status
 measure(Keeper *k)
 {
@@ -563,7 +611,7 @@ measure(Keeper *k)
 	KV_TRY(follow_log(k->meter, v));
 	k->at = v->now.at;
 	epoch_keep(k->at);
-	/* The walks get as much time as the round trips to distant nodes have taken. */
+	/* The scans get as much time as the round trips to distant nodes have taken. */
 	k->walk_until_ms = clock_mono_ms() + min_u64(k->waited_ms, SHORT_WALK_MS);
 	k->waited_ms = 0;
 	for (int i = 0; i < k->table.n; i++)
@@ -587,7 +635,8 @@ take_step(Keeper *k, uint32_t generation)
 	k->time = clock > k->time ? clock : k->time;
 	k->record.body = &k->body;
 	KV_TRY(field_expiry_begin(generation, WRITE_TIMEOUT_MS, &k->record));
-	table = size_limits(); /* after the number for the fence */
+	/* This must follow the load of the access epoch for the fence. */
+	table = size_limits();
 	if (limit_stamp(generation) != k->stamp) {
 		k->stamp = limit_stamp(generation);
 		change_table(k, table);
@@ -607,7 +656,7 @@ take_step(Keeper *k, uint32_t generation)
 	st = k->record.ops > 0 ? write_evictions(k) : ST_OK;
 	for (int i = 0; st == ST_OK && i < k->table.n && kvstore_level_allows(LEVEL_CONFINED); i++)
 		st = save_size(k, meter_at(k, i), k->admitted[i]);
-	return st == ST_WRONG_SHARD ? ST_OK : st; /* the next step chooses again */
+	return st == ST_WRONG_SHARD ? ST_OK : st; /* The next step chooses again. */
 }
 
 Status
@@ -626,7 +675,7 @@ size_limits_step(uint64_t *nap_us)
 	st = take_step(k, generation);
 	if (st == ST_NOT_LEADER || st == ST_TIMEOUT || st == ST_OUTCOME_UNKNOWN)
 		return ST_OK;
-	if (st != ST_OK) /* a damaged table does not stop the node */
+	if (st != ST_OK) /* A damaged table must not stop the node. */
 		return status_prefix(ST_BUSY, "a size limit cannot be kept");
 	if (k->busy)
 		*nap_us = 0;

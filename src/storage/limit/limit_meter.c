@@ -23,20 +23,21 @@
 #include "storage/prefetch.h"
 
 #define BUCKET_MS_LEAST 100
-/* The buckets reach so many times as far as a walk takes. */
+/* The buckets of deadlines reach this many times as far ahead as a scan takes. */
 #define WALK_SHARE 100
 #define WALK_MS 5
 #define RENEW_KEYS 1024
 
 typedef struct Changed {
-	Slice key; /* comes first: common/key_table.h */
+	Slice key; /* This must come first (common/key_table.h). */
 	int64_t growth;
-	uint64_t kept;   /* the generation that a head names in both snapshots: carry_new_key() */
-	bool trash_gone; /* it is a trash part that has been deleted */
+	/* The generation that the key's head names in both snapshots. See carry_new_key(). */
+	uint64_t kept;
+	bool trash_gone; /* True for a trash part that has been deleted. */
 } Changed;
 
 typedef struct Generation {
-	Slice prefix; /* comes first: common/key_table.h */
+	Slice prefix; /* This must come first (common/key_table.h). */
 	uint64_t bytes;
 	int64_t trash_parts;
 } Generation;
@@ -127,7 +128,10 @@ meter_size_of(Meter *m, MeterView *v, Entry *e, uint64_t *bytes)
 	return ST_OK;
 }
 
-/* sign: 1 or -1. An entry stops counting at the end of the bucket that has its deadline, so never while it lives. */
+/*
+ * Adds an entry to the meter if `sign` is 1, or subtracts it if `sign` is -1. An entry stops counting at the end of the
+ * bucket that has its deadline, so never while it lives.
+ */
 static Status
 count_entry(Meter *m, MeterView *v, Entry *e, int sign)
 {
@@ -178,7 +182,7 @@ count_part(Meter *m, Slice prefix, PartChange change)
 	return ST_OK;
 }
 
-/* Most generations have no trash, and need no search for it. */
+/* Returns true if the part may be a trimmed element. Most generations have no trash, and need no search for it. */
 static bool
 may_be_trash(const Meter *m, const PartKey *part)
 {
@@ -220,7 +224,7 @@ look_up(Snapshot *s, Slice key, Entry *e)
 	return st == ST_CORRUPT ? ST_NOT_FOUND : st;
 }
 
-/* BUSY: ask the store. */
+/* Looks up a key in the meter's samples. Returns BUSY if they cannot tell, so that the caller has to read the store. */
 static Status
 recall(const Meter *m, Slice key, uint64_t now_ms, Entry *e)
 {
@@ -274,8 +278,9 @@ part_size_at(const Meter *m, Snapshot *s, Slice part, uint64_t *bytes)
 }
 
 /*
- * A new trash part takes its elements out of the size, as far as they lie below `below`. A deleted one gives back those
- * that are left, which happens in a dead generation. BUSY: they are too many.
+ * Finds how a changed trash part changes the size. A new one takes its elements out, as far as they lie below `below`.
+ * A deleted one gives back the elements that are left, which happens in a dead generation. Returns BUSY if they are too
+ * many.
  */
 static Status
 find_trash_change(const Meter *m, MeterView *v, Slice key, Slice prefix, Slice below, PartChange *out)
@@ -293,7 +298,10 @@ find_trash_change(const Meter *m, MeterView *v, Slice key, Slice prefix, Slice b
 	return st;
 }
 
-/* An element that is trash in either snapshot changes with its trash part, and not on its own. */
+/*
+ * Finds how a changed part changes the size. An element that is trimmed in either snapshot counts with its trash part
+ * instead.
+ */
 static Status
 find_part_change(const Meter *m, MeterView *v, Slice key, Slice prefix, bool seeks_trash, PartChange *out)
 {
@@ -323,7 +331,10 @@ change_part(Meter *m, MeterView *v, Slice key)
 	return count_part(m, part.prefix, change);
 }
 
-/* A deleted trash part stays in the count of its generation until forget_trash(), because change_part() asks for it. */
+/*
+ * Counts the changed trash parts. A deleted one stays in the count of its generation until forget_trash(), because
+ * change_part() asks for it.
+ */
 static Status
 change_trash(Meter *m, MeterView *v)
 {
@@ -395,9 +406,12 @@ each_changed(Meter *m, MeterView *v, bool parts, Status (*visit)(Meter *m, Meter
 	return ST_OK;
 }
 
-/* ---- a carried size */
+/* ---- an estimated size that follows the changes during a scan */
 
-/* Adds or subtracts a key. It counts with its parts once the walk has summed the generations. */
+/*
+ * Adds a key to the estimated size, or subtracts it if `sign` is -1. It counts with its parts once the scan has summed
+ * the generations.
+ */
 static Status
 carry_entry(Meter *m, MeterView *v, Slice key, int sign, uint64_t *generation)
 {
@@ -433,7 +447,10 @@ carry_old_key(Meter *m, MeterView *v, Slice key)
 	return carry_entry(m, v, key, -1, &c->kept);
 }
 
-/* Until the walk has summed the generations, one that comes or goes is read. BUSY: it is too large. */
+/*
+ * Adds a key's new entry to the estimated size. Until the scan has summed the generations, a generation that comes or
+ * goes is read here. Returns BUSY if it is too large.
+ */
 static Status
 carry_new_key(Meter *m, MeterView *v, Slice key)
 {
@@ -448,7 +465,10 @@ carry_new_key(Meter *m, MeterView *v, Slice key)
 	return carry_generation(m, v, key, 1, now);
 }
 
-/* Until then, the parts of a generation that stays count on their own. */
+/*
+ * Counts a changed part in the estimated size, if its generation stays. This is needed only until the scan has summed
+ * the generations.
+ */
 static Status
 carry_part(Meter *m, MeterView *v, Slice key)
 {
@@ -472,7 +492,10 @@ carry_part(Meter *m, MeterView *v, Slice key)
 
 /* ---- all changes of a step */
 
-/* A head counts with its parts, so these change while it is subtracted. BUSY: a new walk has to find the size. */
+/*
+ * Counts all changes of a step. A head counts with its parts, so the parts are updated between subtracting the old head
+ * and adding the new one. Returns BUSY if a new scan has to find the size.
+ */
 static Status
 count_changes(Meter *m, MeterView *v)
 {
@@ -524,14 +547,17 @@ typedef struct Walk {
 	Buf key, start, end;
 } Walk;
 
-/* The bound that w->key stands for, among the keys or the parts. */
+/* Sets `out` to the bound that w->key stands for, among the keys or among the parts. */
 static Status
 bound_of(const Walk *w, Buf *out)
 {
 	return w->parts ? parts_bound(slice_buf(&w->key), out) : buf_set(out, slice_buf(&w->key));
 }
 
-/* Where keys are hashed, each slot has its own stretch of the prefix. */
+/*
+ * Sets w->start to the limit's prefix in this hash slot. Where keys are hashed, each slot has its own range for the
+ * prefix.
+ */
 static Status
 find_start(Walk *w, uint32_t slot)
 {
@@ -576,7 +602,7 @@ take_entry(Walk *w, Scan *scan, Entry *e)
 	return kvstore_scan_seek(scan, slice_buf(&w->start));
 }
 
-/* From *next on, which moves. NOT_FOUND: the walk has reached its end. */
+/* Scans from *next on, and advances *next. Returns NOT_FOUND if the scan has reached its end. */
 static Status
 walk_on(Walk *w, Buf *next)
 {
@@ -613,7 +639,7 @@ walk(Walk *w, Buf *next, bool *ended)
 	return *ended ? ST_OK : st;
 }
 
-/* MeterVisit */
+/* A MeterVisit that adds a scanned key or part to the meter. Returns BUSY when a paced scan has used up its credit. */
 static Status
 count_stored(void *arg, Entry *e)
 {
@@ -639,7 +665,7 @@ meter_walk(Meter *m, MeterView *v)
 		m->source = SIZE_MEASURED;
 		m->paced_ms = 0;
 	}
-	m->hand.idle_rounds = 0; /* the hand has not seen these keys */
+	m->hand.idle_rounds = 0; /* The search for victims has not seen these keys. */
 	return ST_OK;
 }
 

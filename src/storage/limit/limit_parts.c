@@ -14,7 +14,7 @@
 #include "types/collection.h"
 #include "types/redis_size.h"
 
-/* One scan looks at so many parts. */
+/* The most parts that one scan looks at. */
 #define SUM_PARTS_MAX 262144
 
 /* A quota protects the disk, so it always counts what is stored. */
@@ -54,7 +54,10 @@ size_limit_add_part(Slice key, Slice value, Buf *scratch, uint64_t *bytes)
 	return ST_OK;
 }
 
-/* Reads the value if it is in a file and the size depends on it. An entry has to count the same wherever it lies. */
+/*
+ * Reads an entry's value if it is in a value file and the size depends on it. An entry has to count the same wherever
+ * its value lies.
+ */
 static Status
 complete(const SizeLimit *l, Entry *e)
 {
@@ -105,7 +108,7 @@ add_part(PartSum *sum, Entry *e)
 	return ST_OK;
 }
 
-/* Moves sum->from on. BUSY: parts are left. */
+/* Adds the parts that one scan reaches, and advances sum->from. Returns BUSY if parts are left. */
 static Status
 add_some(PartSum *sum)
 {

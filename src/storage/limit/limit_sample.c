@@ -11,10 +11,10 @@
  */
 #include "limit_internal.h"
 
-/* A sample that lacks keys has at most so many after it was tidied. */
+/* A sample that lacks some of its cache's keys has about this many keys at most after it was tidied. */
 #define THIN_KEYS ((size_t) 4096)
 #define HALVINGS_MAX 40
-/* A sample is drawn again when the cache has shrunk to this part of what it was drawn from. */
+/* A sample is drawn again when the cache has shrunk to 1/SHRUNK_PART of the keys that it was drawn from. */
 #define SHRUNK_PART 8
 
 static bool
@@ -45,7 +45,7 @@ sample_note(Sample *s, Slice key, const Entry *e)
 	return ST_OK;
 }
 
-/* The size of a collection needs its head. */
+/* A collection gives BUSY, because its size depends on its head, which the sample does not have. */
 Status
 sample_recall(const Sample *s, Slice key, uint64_t now_ms, Entry *out)
 {
@@ -61,7 +61,7 @@ sample_recall(const Sample *s, Slice key, uint64_t now_ms, Entry *out)
 	return k->typed || k->leased ? ST_BUSY : ST_OK;
 }
 
-/* Buffers double when they grow, and keep their size when keys leave. */
+/* This counts capacities, because buffers double when they grow, and keep their size when keys leave. */
 size_t
 sample_bytes(const Sample *s)
 {
@@ -77,7 +77,7 @@ drop_expired(Sample *s, uint64_t now_ms)
 	s->tidied = s->keys.n;
 }
 
-/* The copy gives the memory back. */
+/* The kept keys are copied to a new table, so that the old table's memory is freed. */
 Status
 sample_thin(Sample *s, uint64_t cache_keys)
 {

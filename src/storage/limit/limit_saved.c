@@ -13,10 +13,10 @@
 #include "limit_internal.h"
 
 #define SAVED_BYTES 40
-/* A size is saved again when it has changed by this part, plus DRIFT_BYTES. */
+/* A size is saved again when it has changed by 1/DRIFT_PART, plus DRIFT_BYTES. */
 #define DRIFT_PART 64
 #define DRIFT_BYTES 1024
-/* For a quota, this part of the distance from its limit is enough, too. */
+/* A quota's size is also saved again when it has changed by 1/ROOM_PART of its distance from the limit. */
 #define ROOM_PART 8
 
 Status

@@ -10,14 +10,15 @@
 
 #include "storage/kvstore.h"
 
-/* The second byte of these keys. */
+/* The second byte of the system keys that store saved sizes. */
 #define SAVED_SIZE_TAG 'Z'
 
 typedef struct SavedSize {
-	/* The size is valid only with this table of limits, and these LimitScope.ranges. */
+	/* The saved size is valid only with this version of the table of limits, and with this LimitScope.ranges. */
 	uint64_t table_version, ranges;
 	uint64_t bytes, keys;
-	uint64_t lowest; /* LimitFigures.lowest */
+	/* The saved value of LimitFigures.lowest. */
+	uint64_t lowest;
 } SavedSize;
 
 static inline bool
@@ -26,12 +27,18 @@ is_saved_size_key(Slice key)
 	return key.len == 3 && key.data[0] == KEYSPACE_SYSTEM && key.data[1] == SAVED_SIZE_TAG;
 }
 
-/* Within a read. Both give zeros for a key that is absent or damaged, so the limit is scanned. */
+/*
+ * Read the version of the table of limits, and the saved size of the limit in the slot `place`. Both give zeros if the
+ * key is absent or damaged, so that the limit is scanned. REQUIRES an open read.
+ */
 KV_CHECK Status saved_size_table_version(Snapshot *s, uint64_t *out);
 KV_CHECK Status saved_size_read(Snapshot *s, uint8_t place, SavedSize *out);
-/* Appends one operation. */
+/* Appends the operation that saves the size of the limit in the slot `place`. */
 KV_CHECK Status saved_size_encode(const SavedSize *size, uint8_t place, Buf *body);
-/* Should `now` be saved? quota: UINT64_MAX for a cache. */
+/*
+ * Returns true if `now` differs enough from `saved` to be saved. `quota` is the limit in bytes, or UINT64_MAX for a
+ * cache.
+ */
 bool saved_size_is_stale(const SavedSize *saved, const SavedSize *now, uint64_t quota);
 
 #endif

@@ -4,8 +4,8 @@
  * Caches and quotas limit the bytes under a key prefix. Measuring one is slow, so the result is kept while the limit
  * covers the same keys at this leader, its *scope*. A key belongs to the limit with the longest prefix. So the scope
  * changes when a nested limit is added or removed, or when some of its keys move between shards. A hash of all that,
- * the *stamp*, shows a change. This file also computes the shard's share of a limit whose keys are hashed over several
- * shards.
+ * LimitScope.stamp, shows a change. This file also computes the shard's share of a limit whose keys are hashed over
+ * several shards.
  */
 #include "common/hash.h"
 #include "common/process_local.h"
@@ -23,7 +23,7 @@ limit_has_same_keys(const SizeLimits *a, int i, const SizeLimits *b, int j)
 {
 	const SizeLimit *l = &a->limit[i];
 
-	for (;; i++, j++) { /* the limits within it follow it */
+	for (;; i++, j++) { /* Nested limits follow their outer limit in the table. */
 		bool in_a = is_within(a, i, l), in_b = is_within(b, j, l);
 
 		if (!in_a || !in_b)
@@ -39,7 +39,10 @@ is_served(const OwnedRange *r)
 	return r->state == RANGE_OWNED || r->state == RANGE_LEAVING;
 }
 
-/* With ordered keys, only the range at the prefix and those that begin within the prefix matter. */
+/*
+ * Returns a hash of the served ranges that may have keys of the limit. With ordered keys, only the range at the prefix
+ * and those that begin within the prefix matter.
+ */
 static uint64_t
 hash_of_ranges(const SizeLimit *l, const Ownership *o)
 {
@@ -70,7 +73,10 @@ first_slot(const Ownership *o, uint32_t i)
 	return (c->len > 0 ? (uint32_t) c->bytes[0] << 8 : 0) | (c->len > 1 ? c->bytes[1] : 0);
 }
 
-/* Hashed keys spread evenly, so a shard gets as much of a limit as it has of the slots. Those of one tag do not. */
+/*
+ * Returns this shard's share of a limit. Hashed keys spread evenly, so a shard gets the fraction that it has of the
+ * slots. Keys with one hash tag do not spread, so such a limit is not divided.
+ */
 static uint64_t
 share_of(const SizeLimit *l, const Ownership *o)
 {
@@ -93,7 +99,7 @@ limit_scope(const SizeLimit *l, uint32_t generation, const Ownership *o)
 	return (LimitScope){ hash_mix((uint64_t) l->since << 32 | generation) ^ ranges, ranges, share_of(l, o) };
 }
 
-/* Each write asks, and a shard may have thousands of ranges. */
+/* The result is cached, because each write asks, and a shard may have thousands of ranges. */
 LimitScope
 limit_scope_now(const SizeLimit *l, uint32_t generation)
 {

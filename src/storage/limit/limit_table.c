@@ -1,7 +1,7 @@
 /*
- * limit_table.c - the applied table of size limits in shared memory, and their figures. Any process runs it.
+ * limit_table.c - the applied table of size limits in shared memory, and their counters. Any process runs it.
  *
- * A *size limit* is a cache or a quota on a key prefix, and its *figures* are its size and counters. Requests need the
+ * A *size limit* is a cache or a quota on a key prefix. Requests need the
  * limit of each key that they use. So the table is published under a sequence lock when the log changes it, and each
  * process decodes its own copy again only after such a change.
  */
@@ -37,7 +37,10 @@ size_limits_exist(void)
 	return limit_shared != NULL && atomic_load(&limit_shared->length) > 1;
 }
 
-/* Returns its number. The writer is in a critical section, so it ends its change or the node restarts. */
+/*
+ * Copies the published table of limits, and returns its sequence number. The loop ends, because the writer is in a
+ * critical section: it finishes its change, or the node restarts.
+ */
 static __attribute__((noinline)) uint32_t
 read_table(SizeLimits *out)
 {
@@ -52,7 +55,7 @@ read_table(SizeLimits *out)
 		for (int i = 0; i < SIZE_LIMITS_MAX; i++)
 			since[i] = atomic_load(&limit_shared->since[i]);
 	} while (number % 2 != 0 || number != atomic_load(&limit_shared->number));
-	(void) !size_limits_decode(slice_of(bytes, length), out); /* publish() has checked it */
+	(void) !size_limits_decode(slice_of(bytes, length), out); /* publish() has checked the table. */
 	for (SizeLimit *l = out->limit; l < out->limit + out->n; l++)
 		l->since = since[l->place];
 	return number;
@@ -97,7 +100,10 @@ clear_unused_figures(const SizeLimits *t)
 	}
 }
 
-/* A node without limits never touches their pages. */
+/*
+ * Clears LimitShared.early. That waits for the first table of limits, so a node without limits never touches these
+ * pages.
+ */
 static void
 clear_early_places(void)
 {
@@ -105,12 +111,15 @@ clear_early_places(void)
 		atomic_store_explicit(&limit_shared->early[i], 0, memory_order_relaxed);
 }
 
-/* SETs may follow the removal of their cache in the log, so its readers never stop looking for them (rule Z4). */
+/*
+ * Makes readers check for SETs that were answered before their sync, if a cache has no_sync. Such SETs may follow the
+ * removal of their cache in the log, so the checks never stop (rule Z4).
+ */
 static void
 expect_early_answers(const SizeLimits *t)
 {
 	for (int i = 0; i < t->n; i++) {
-		uint64_t none = 0; /* an exchange that fails overwrites it */
+		uint64_t none = 0; /* An exchange that fails overwrites this variable. */
 
 		if (t->limit[i].no_sync)
 			(void) atomic_compare_exchange_strong(&limit_shared->newest_early, &none, 1);
@@ -254,7 +263,7 @@ typedef struct NotedRead {
 	bool reports;
 } NotedRead;
 
-/* Further reads of a request count at once. */
+/* The most reads that a request buffers. Its further reads count at once. */
 #define HELD_READS_MAX 1024
 
 static PROCESS_LOCAL NotedRead held_reads[HELD_READS_MAX];
@@ -306,7 +315,7 @@ limit_reads_pass_by(bool is_on)
 	cache_pass_by(is_on);
 }
 
-/* A miss is no use. The write that follows it is one. */
+/* Counts or buffers a read for its key's limit. A miss is not a use of the key, but the write that follows it is. */
 static void
 note_read(Slice key, LimitRead how, bool reports)
 {
@@ -358,7 +367,10 @@ limit_of_key(const SizeLimits *t, Slice key, Buf *scratch, Slice *head, const Si
 	return ST_OK;
 }
 
-/* Each part is stored with this prefix, which has its collection's key (part_keys.h). It counts only if it is long. */
+/*
+ * Returns what the prefix of a part's key counts. Each part is stored with this prefix, which has its collection's key
+ * (part_keys.h). Only the bytes beyond SIZE_LIMIT_FREE_PREFIX count.
+ */
 static size_t
 size_of_prefix(Slice prefix)
 {

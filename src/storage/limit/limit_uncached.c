@@ -47,7 +47,7 @@ typedef struct Count {
 	uint64_t bytes, keys;
 } Count;
 
-/* NOT_FOUND: no key is left. */
+/* Counts the scan's next key, or skips a cache. Returns NOT_FOUND if no key is left, and BUSY after too many keys. */
 static Status
 count_next(Count *c)
 {

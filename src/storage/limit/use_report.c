@@ -5,8 +5,8 @@
  * the reads that followers serve. So a follower queues each such *use* of a key in a lock-free ring buffer, and reports
  * them later.
  *
- * A use is one word: 2 bits of its kind, 6 of its limit's number (*place*), and the lowest 40 of use_hash(). It is
- * never 0. Nobody waits for anybody. A writer fills the free cell at the tail, and any writer may then advance the
+ * A use is one word: 2 bits of its kind, 6 of its limit's slot, and the lowest 40 of use_hash(). It is
+ * never 0. No process waits for another. A writer fills the free cell at the tail, and any writer may then advance the
  * tail. If a process is delayed between its two steps, a use is reported late.
  */
 #include "storage/use_report.h"
@@ -22,10 +22,10 @@
 _Static_assert(SIZE_LIMITS_MAX == 64, "a place has six bits");
 
 typedef struct UseRing {
-	_Alignas(64) _Atomic uint64_t tail; /* writers */
-	_Alignas(64) _Atomic uint64_t head; /* takers */
-	_Atomic bool has_lost;              /* a writer sets it, and a taker clears it */
-	_Atomic uint64_t cell[CELLS];       /* 0: it is free */
+	_Alignas(64) _Atomic uint64_t tail; /* Processes that add uses advance the tail. */
+	_Alignas(64) _Atomic uint64_t head; /* Processes that take uses advance the head. */
+	_Atomic bool has_lost;              /* Adding to a full ring sets this, and taking clears it. */
+	_Atomic uint64_t cell[CELLS];       /* A cell is 0 while it is free. */
 } UseRing;
 
 static UseRing *ring;

@@ -26,31 +26,36 @@
 #define TICK_MASK 0xFFFU
 #define SECOND_MASK 0xFFFFFFU
 #define COUNT_MAX 15U
-/* Another process may have read the clock so many seconds later than this one. */
+/* Another process may have read the clock up to this many seconds later than this one. */
 #define SECONDS_AHEAD 3600U
 
-/* A count is halved after so many ticks. */
+/* A key's count of uses is halved after this many ticks of its cache's clock. */
 #define FADE_TICKS (4 * TURNOVER_TICKS)
-/* Keys that were used within so many ticks go last. Otherwise a new key would not live until its first read. */
+/*
+ * Keys that were used within this many ticks are evicted last. Otherwise a new key would not live until its first read.
+ */
 #define RECENT_TICKS (TURNOVER_TICKS / 5 + 1)
 /* In the table, a key outside of caches is worth as much as one that a cache has long evicted. */
 #define UNCOUNTED_WORTH (TICK_MASK - 3 * TURNOVER_TICKS)
 
 typedef struct Use {
-	uint32_t tag;    /* the bits of the hash above FIRST_BITS; 0: the word is free */
-	uint32_t second; /* of the last touch */
-	uint32_t count;  /* 0: the key is in no cache, and the next two mean nothing */
-	uint32_t place;  /* of its cache */
-	uint32_t tick;   /* the clock of that cache at the last use */
+	/* The bits of the key's hash above FIRST_BITS, or 0 if the word is free. */
+	uint32_t tag;
+	uint32_t second; /* The second of the key's last touch. */
+	/* The number of uses. If it is 0, the key is in no cache, and the next two fields mean nothing. */
+	uint32_t count;
+	uint32_t place; /* The slot of the key's cache. */
+	uint32_t tick;  /* The clock of that cache at the last use. */
 } Use;
 
 typedef struct UseSet {
 	_Alignas(64) _Atomic uint64_t word[WAYS];
-	_Atomic uint32_t forgotten; /* no key without a word was touched after this second */
+	/* No key that lacks a word in this set was touched after this second. */
+	_Atomic uint32_t forgotten;
 } UseSet;
 
 typedef struct UseTable {
-	/* The reaper: the number of sets, which is a power of two, and the second in which it has last grown. */
+	/* The number of sets, which is a power of two, and the second in which it last grew. The reaper writes both. */
 	_Atomic size_t sets;
 	_Atomic uint32_t grown;
 	UseSet first[FIRST_SETS];
@@ -74,7 +79,7 @@ use_table_shmem_init(void *mem)
 
 	table = memset(mem, 0, sizeof *table);
 	atomic_store(&table->sets, FIRST_SETS);
-	if (sets_max != 0) /* a restart after a crash uses the mapping again */
+	if (sets_max != 0) /* A restart after a crash uses the mapping again. */
 		return ST_OK;
 	while (2 * sets * sizeof(UseSet) <= config_eviction_memory() / 2)
 		sets *= 2;
@@ -136,7 +141,7 @@ use_prefetch(uint64_t hash)
 	__builtin_prefetch(set_of(hash));
 }
 
-/* Returns WAYS if the key has no word. */
+/* Returns the index of the key's word in the set, or WAYS if the key has none. */
 static int
 find(const UseSet *set, uint64_t hash, uint64_t *word)
 {
@@ -169,7 +174,10 @@ ticks_since(Use u)
 	return (atomic_load(&limit_shared->clock[u.place]) - u.tick) & TICK_MASK;
 }
 
-/* Each doubling of the count makes up for half a turnover without a use. */
+/*
+ * Returns how much a key's word is worth keeping. Each doubling of the count makes up for half a turnover of the cache
+ * without a use.
+ */
 static uint32_t
 worth_of(Use u)
 {
@@ -204,7 +212,10 @@ forget(UseSet *set, uint32_t second, uint32_t now)
 		continue;
 }
 
-/* Finds a free word, or the one of least worth. Of equal ones it takes the one that was touched first. */
+/*
+ * Returns the index of a free word, or else of the word of least worth. Among equal ones it takes the one that was
+ * touched first.
+ */
 static int
 find_least(const UseSet *set, uint64_t *word)
 {
@@ -250,7 +261,7 @@ use_touch(uint64_t hash, uint32_t now)
 	return true;
 }
 
-/* The cache misses of several keys overlap. */
+/* The keys are handled in batches, so that their misses in the CPU cache overlap. */
 void
 use_table_touch(const Slice *keys, int n, uint32_t now, bool reports)
 {
@@ -269,7 +280,7 @@ use_table_touch(const Slice *keys, int n, uint32_t now, bool reports)
 	}
 }
 
-/* Two processes that add a key at once may give it two words. */
+/* All words of the set are checked, because two processes that add a key at once may give it two words. */
 uint32_t
 use_table_idle(Slice key, uint32_t now)
 {
@@ -313,14 +324,14 @@ use_count(uint64_t hash, uint8_t place)
 
 /* ---- growth */
 
-/* The next bit of its hash says whether a word moves to the new half. */
+/* Returns true if a word moves to the new half when the table doubles. The next bit of its key's hash decides. */
 static bool
 moves_up(uint64_t word, size_t sets)
 {
 	return (unpack(word).tag & (sets >> FIRST_BITS)) != 0;
 }
 
-/* Uses that come during the copy may be lost, so idle times begin again. */
+/* Doubles the table. Uses that come during the copy may be lost, so all idle times begin again. */
 static void
 double_sets(size_t sets)
 {
