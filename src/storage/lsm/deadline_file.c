@@ -18,7 +18,7 @@
 #define FORMAT 1
 #define HEADER_BYTES 8
 #define ROW_BYTES ((size_t) 8 * (2 + DEADLINE_STEPS + 1))
-/* The file is written again when the tables that it lacks have so many times its size. */
+/* The file is written again when the tables that it lacks have this many times its size. */
 #define NEW_FACTOR 64
 
 uint64_t lsm_unsaved_bytes;
@@ -75,7 +75,7 @@ lsm_load_deadlines(void)
 	return st;
 }
 
-/* REQUIRES room for it. */
+/* Appends a table's summary to `out`, if it is known. REQUIRES room for ROW_BYTES. */
 static void
 put_row(const Table *t, Buf *out)
 {

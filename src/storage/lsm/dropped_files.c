@@ -12,7 +12,10 @@
 /* This process has closed the files that were dropped before this position of the ring. */
 static CLIENT_STATE PROCESS_LOCAL uint64_t closed_until;
 
-/* The position moves first, so a reader that has met an overwritten entry sees that afterwards. */
+/*
+ * Appends a file's number to the ring. The position moves first, so a reader that has met an overwritten entry sees
+ * that afterwards.
+ */
 static void
 append(uint64_t number)
 {
@@ -50,7 +53,7 @@ is_listed(void *arg, uint64_t number)
 	return lsm_version_has(*(const Version **) arg, number);
 }
 
-/* Returns false if the ring no longer has all entries of [from, to). */
+/* Closes the files in [from, to) of the ring. Returns false if the ring no longer has all these entries. */
 static bool
 close_from_ring(uint64_t from, uint64_t to)
 {

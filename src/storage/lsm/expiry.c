@@ -11,11 +11,17 @@
 #include "common/elog.h"
 #include "lsm_internal.h"
 
-/* A range is compacted once this part of its bytes has expired: at most three bytes are written for one that goes. */
+/*
+ * A range is compacted once 1/EXPIRED_PART of its bytes has expired. So at most three bytes are written for each one
+ * that is freed.
+ */
 #define EXPIRED_PART 4
-/* Entries that a survey reads between two calls of opt->between: some milliseconds. */
+/* The number of entries that a survey reads between two calls of opt->between. That takes some milliseconds. */
 #define BETWEEN_ENTRIES 16384
-/* A survey reads one block for so many bytes of a table: about 1.5 % with the index. A smaller table is read whole. */
+/*
+ * A survey reads one block for each SAMPLE_EVERY bytes of a table, about 1.5 % with the index. A smaller table is read
+ * whole.
+ */
 #define SAMPLE_EVERY (UINT64_C(1) << 20)
 #define SAMPLES_MIN 16
 
@@ -97,7 +103,7 @@ read_whole(const Table *t, const LsmCompactOptions *opt, DeadlineSample *sample)
 
 typedef struct Sampled {
 	DeadlineSample *deadlines;
-	double entries, bytes; /* with a deadline or not */
+	double entries, bytes; /* These count all entries, with a deadline or not. */
 } Sampled;
 
 static void
@@ -111,7 +117,10 @@ take_entry(void *arg, const Entry *e)
 		deadlines_add(s->deadlines, e);
 }
 
-/* A sample that has missed the few large values of a table tells nothing about most of its bytes. */
+/*
+ * Samples a table's deadlines. It reads the whole table if the sample has missed its few large values, and so tells
+ * nothing about most of its bytes.
+ */
 static Status
 sample_table(const Table *t, const LsmCompactOptions *opt, DeadlineSample *sample)
 {
@@ -163,7 +172,7 @@ lsm_survey(const LsmCompactOptions *opt, uint64_t *bytes)
 typedef struct Gain {
 	uint64_t now_ms, oldest;
 	uint64_t bytes, expired;
-	uint64_t below; /* the expired entries are older than this version */
+	uint64_t below; /* The expired entries are older than this version. */
 } Gain;
 
 static void

@@ -16,8 +16,9 @@
 #include "port/fs.h"
 
 /*
- * Keys that only got a new TTL may refer to any value file, but a table refers to at most VALUE_SHARES_MAX. So a table
- * ends at the next key when it refers to so many. The rest is room for the versions of its last key.
+ * A flushed table ends at the next key once it refers to this many value files. Keys that only got a new TTL may refer
+ * to any value file, but a table may refer to at most VALUE_SHARES_MAX. The difference is room for the versions of its
+ * last key.
  */
 #define FLUSH_SHARES_MAX scaled_bound(VALUE_SHARES_MAX - 1024)
 
@@ -52,20 +53,22 @@ keep_rule(KeepRule *r, const Entry *e, Keep *out, bool *new_key)
 
 /* Where an entry's value comes from. */
 typedef struct Source {
-	const void *bytes; /* in the memtable; NULL: not there, or too short to be shared */
-	uint64_t version;  /* in the tables; 0: not there */
-	bool written;      /* this flush has put it into a value file */
+	/* The value in the memtable, or NULL if it is not there or is too short to be shared. */
+	const void *bytes;
+	uint64_t version; /* The version that has the value in the tables, or 0. */
+	bool written;     /* True if this flush has put the value into a value file. */
 } Source;
 
 typedef struct Flush {
 	Edit *edit;
 	KeepRule rule;
 	ValueWriter values;
-	TableBuilder *builder; /* NULL: no entry yet, or none behind the system's */
-	KeyClass last_class;   /* of the builder's entries */
+	TableBuilder *builder; /* The table that is being written, or NULL if none is open. */
+	KeyClass last_class;   /* The class of the keys in that table. */
 	uint64_t bytes;
-	Source last; /* of the version of this key that was placed last */
-	Buf older;   /* what the tables have for an ENTRY_SAME_VALUE */
+	/* The source of the value of this key's version that was written last. */
+	Source last;
+	Buf older; /* What the tables have for an ENTRY_SAME_VALUE. */
 } Flush;
 
 static Status
@@ -90,7 +93,10 @@ source_of(const Entry *e)
 	return (Source){ .bytes = e->value.len > SAME_VALUE_SIZE ? e->value.data : NULL };
 }
 
-/* What the table is to have in place of e's value. One that repeats goes apart whatever blob_threshold is by now. */
+/*
+ * Replaces e's value by what the table is to store, which may be a reference into a value file. A value that several
+ * versions share goes into a value file, whatever blob_threshold is by now.
+ */
 static Status
 place_value(Flush *f, Entry *e)
 {
@@ -103,7 +109,7 @@ place_value(Flush *f, Entry *e)
 		return ST_OK;
 	}
 	if (e->kind == ENTRY_SAME_VALUE) {
-		bool pin = !epoch_pinned(); /* blocks come through the cache; no longer than this look */
+		bool pin = !epoch_pinned(); /* Blocks come through the cache, so this lookup needs a pin. */
 		Status st;
 
 		if (pin)
@@ -152,7 +158,10 @@ flush_entries(Flush *f, Iter *src)
 	return value_writer_finish(&f->values);
 }
 
-/* As a rule one table for each class of keys, however large the memtable. No key is in two of them. */
+/*
+ * Writes the entries to tables. As a rule there is one table for each class of keys, however large the memtable. No key
+ * is in two of them.
+ */
 static Status
 flush_tables(Iter *src, const RangeSet *ranges, Edit *e, uint64_t *bytes)
 {
@@ -231,7 +240,7 @@ lsm_flush_ranges(Iter *src, const RangeDelete *list, uint32_t n, const LsmState 
 
 static struct {
 	Edit edit;
-	Arena keys; /* of its range deletions */
+	Arena keys; /* The keys of the edit's range deletions. */
 } aside;
 
 static Status

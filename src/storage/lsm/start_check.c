@@ -16,9 +16,9 @@
 #include "lsm_internal.h"
 #include "port/fs.h"
 
-/* The start reads the footers of so many tables, and of as many value files. */
+/* The start reads the footers of this many tables, and of as many value files. */
 #define CHECKED_AT_START 128
-/* One step of the compaction worker reads so many footers. A flush waits for that. */
+/* One step of the compaction worker reads this many footers. A flush waits for that. */
 #define CHECKED_PER_STEP 32
 #define NAME_DIGITS 16
 
@@ -60,7 +60,10 @@ lacks(const Listing *l, uint64_t number)
 				   u64_order) == NULL;
 }
 
-/* A file that the listing lacks is opened, too. That fails with the message which names it. */
+/*
+ * Checks the files that the start has time for. A file that the listing lacks is opened, too, which fails with a
+ * message that names it.
+ */
 static Status
 check_listed(const Version *v, const Listing *tables, const Listing *values)
 {
@@ -99,7 +102,10 @@ start_check_files(const Version *v)
 
 /* ---- the compaction worker */
 
-/* These are copies, because compactions free the entries of the list meanwhile. */
+/*
+ * The files that the start has not checked. These are copies, because compactions free the entries of the list
+ * meanwhile.
+ */
 static struct {
 	ARRAY_OF(TableInfo) tables;
 	ARRAY_OF(ValueFileInfo) values;

@@ -13,18 +13,22 @@
 /* Why dead values are to be collected. A later reason accepts a smaller gain for each byte that it copies. */
 typedef enum GcNeed {
 	GC_NONE,
-	GC_HALF_DEAD,  /* Files that are more than half dead are cheap to collect. */
-	GC_AT_REST,    /* Hardly anything is written, so the disk has the time. */
-	GC_MUCH_DEAD,  /* A fifth of a large store is dead. */
-	GC_SHORT,      /* The dead bytes are a multiple of the room that is left for writes. */
-	GC_REQUESTED,  /* The operator has asked for a compaction. */
-	GC_TIGHT,      /* Writes are refused, or soon will be. */
-	GC_LAST_RESORT /* The same, and no other work is left that could free space. */
+	GC_HALF_DEAD, /* Files that are more than half dead are cheap to collect. */
+	GC_AT_REST,   /* Hardly anything is written, so the disk has the time. */
+	GC_MUCH_DEAD, /* A fifth of a large store is dead. */
+	GC_SHORT,     /* The dead bytes are a multiple of the room that is left for writes. */
+	GC_REQUESTED, /* The operator has asked for a compaction. */
+	GC_TIGHT,     /* Writes are refused, or soon will be. */
+	/* Writes are refused or soon will be, and no other work is left that could free space. */
+	GC_LAST_RESORT
 } GcNeed;
 
-/* `previous` is the need of the batch that has just been finished, and GC_NONE if the last choice found no batch. */
+/*
+ * Returns how urgently dead values have to be collected. `previous` is the need of the batch that has just been
+ * finished, or GC_NONE if the last choice found no batch.
+ */
 GcNeed gc_need(const PickConfig *c, const Version *v, const LsmSpace *space, GcNeed previous);
-/* While compactions are due, too, collection may write so many bytes for each byte that they write. */
+/* Returns how many bytes collection may write for each byte of other compactions, while those are due, too. */
 uint64_t gc_priority(GcNeed need);
 
 /* Value files whose live values are all copied before other files are begun. Zero-initialise it. */
@@ -38,7 +42,10 @@ typedef struct GcBatch {
 /* Chooses a batch that needs at most `room` free bytes. The batch stays empty if none is worth its cost. */
 KV_CHECK Status gc_choose_batch(const PickConfig *c, const Version *v, GcNeed need, uint64_t room,
 								GcBatch *out);
-/* The next tables to rewrite for the batch. There are none if it is done, or if the next one needs more than `room`. */
+/*
+ * Returns the next tables to rewrite for the batch. There are none if the batch is done, or if the next table needs
+ * more than `room`.
+ */
 Pick gc_next_step(const PickConfig *c, const Version *v, const GcBatch *batch, uint64_t room);
 void gc_batch_free(GcBatch *batch);
 
@@ -50,10 +57,14 @@ extern uint32_t value_file_tables;
 
 /* What a compaction does with the values that it finds in one file. */
 typedef enum ValueFate {
-	VALUES_STAY, /* They stay, and count for the size of their table. */
-	VALUES_SCATTERED, /* They stay although their file is too wide, so smaller tables would only lengthen the list. */
-	VALUES_SORTED, /* They are copied as long as there is room for sorting. After that they are scattered. */
-	VALUES_COLLECTED /* They are copied, because their file belongs to the batch. */
+	/* The values stay in their file, and count for the size of their table. */
+	VALUES_STAY,
+	/* The values stay although too many tables refer to their file, so smaller tables would only lengthen the list. */
+	VALUES_SCATTERED,
+	/* The values are copied as long as there is room for sorting. After that they count as scattered. */
+	VALUES_SORTED,
+	/* The values are copied, because their file belongs to the batch that is being collected. */
+	VALUES_COLLECTED
 } ValueFate;
 
 typedef struct FileFate {
@@ -64,7 +75,7 @@ typedef struct FileFate {
 /* Appends a FileFate for each file of the inputs whose fate is not VALUES_STAY, in the order of the files' ids. */
 KV_CHECK Status value_fates(const PickConfig *c, const Version *v, const Pick *p, const LsmSpace *space,
 							Buf *out);
-/* How many bytes one compaction may copy in order to sort them. */
+/* Returns how many bytes of values one compaction may copy in order to sort them. */
 uint64_t value_sort_room(const LsmSpace *space);
 
 #endif

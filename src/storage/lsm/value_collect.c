@@ -8,7 +8,9 @@
 #include "common/integer.h"
 #include "value_choice.h"
 
-/* A choice that found no batch is repeated for the same Version only if the room has grown by this fraction. */
+/*
+ * A choice that found no batch is repeated for the same Version only if the room has grown by about 1/MORE_ROOM_PART.
+ */
 #define MORE_ROOM_PART 8
 
 static struct {

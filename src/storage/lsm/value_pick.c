@@ -11,7 +11,7 @@
 #include "common/kv_assert.h"
 #include "value_choice.h"
 
-/* A store of at most so many times table_size is small. Under writes, only its half dead files are collected. */
+/* A store of at most this many times table_size is small. Under writes, only its half dead files are collected. */
 #define SMALL_STORE_TABLES 16
 /* Collection is due when the dead bytes exceed these fractions of the store: one fifth, and so on. */
 #define MUCH_DEAD_PART 5
@@ -19,22 +19,22 @@
 #define AT_REST_SMALL_PART 3
 #define SHORT_PART 64
 #define TIGHT_PART 256
-/* Room is short when the dead bytes are so many times what is left for writes. */
+/* Room is short when the dead bytes are this many times what is left for writes. */
 #define SHORT_TIMES 2
 /* While an absent member needs that room, too, they may be only this fraction of it. */
 #define SHORT_WANTED_PART 2
-/* A batch copies so many times table_size, or twice its keys if they are larger, but at most a 16th of the store. */
+/* A batch copies this many times table_size, or twice its keys if they are larger, but at most a 16th of the store. */
 #define BATCH_TABLES 8
 #define BATCH_STORE_PART 16
-/* So many files are tried as the first one of a batch, before the choice is given up. */
+/* This many files are tried as the first one of a batch, before the choice is given up. */
 #define ATTEMPTS 8
 
 typedef struct NeedRule {
-	/* A file is collected only if more than one in so many of its bytes is dead. */
+	/* A file is collected only if more than one in dead_part of its bytes is dead. */
 	uint64_t dead_part;
-	/* A batch may rewrite so many bytes of tables for each byte that it frees. */
+	/* A batch may rewrite this many bytes of tables for each byte that it frees. */
 	uint64_t keys_per_gain;
-	/* See gc_priority(). */
+	/* The result of gc_priority() for this need. */
 	uint64_t priority;
 } NeedRule;
 
@@ -121,7 +121,10 @@ is_dead_enough(const Choice *c, const LiveValues *l)
 	return !l->file->is_damaged && values_dead_bytes(l) > l->file->info.bytes / c->rule->dead_part;
 }
 
-/* The deadest file that fits. Tiny files count for less, because their tables cost as much as those of others. */
+/*
+ * Returns the deadest value file that fits into the room, or NULL. Tiny files count for less, because their tables cost
+ * as much as those of others.
+ */
 static Candidate *
 find_first_file(const Choice *c)
 {
@@ -191,7 +194,10 @@ find_neighbours(Choice *c, const Candidate *first)
 	qsort(c->neighbours, c->nneighbours, sizeof(Candidate *), deadest_first);
 }
 
-/* A file that lies mostly in other tables would bring them into the batch, which its own gain has to pay for. */
+/*
+ * Returns true if a file is worth adding to the batch of `first`. A file that lies mostly in other tables would bring
+ * them into the batch, which its own gain has to pay for.
+ */
 static bool
 belongs_to_batch(const Choice *c, const Candidate *first, const Candidate *file)
 {
@@ -234,7 +240,10 @@ try_batch(Choice *c, Candidate *first, GcBatch *batch)
 	return ST_OK;
 }
 
-/* Damaged files are left out, because their values cannot all be copied. */
+/*
+ * Returns the bytes that a table refers to in the batch's files. Damaged files are left out, because their values
+ * cannot all be copied.
+ */
 static uint64_t
 bytes_in_batch(const Version *v, const Table *t, const GcBatch *batch)
 {

@@ -11,11 +11,17 @@
 #include "common/integer.h"
 #include "value_choice.h"
 
-/* A file of the output's own level may be so many times wider, or its edges would be copied over and over. */
+/*
+ * A value file of the output's own level may be this many times wider before it is sorted. Otherwise its edges would be
+ * copied over and over.
+ */
 #define SETTLED_TIMES 4
-/* Such files are not sorted while more than this fraction of the store is dead, because that would add to it. */
+/*
+ * Value files of the output's own level are not sorted while more than 1/SETTLED_DEAD_PART of the store is dead,
+ * because that would add dead bytes.
+ */
 #define SETTLED_DEAD_PART 4
-/* Files below this fraction of a flush are merged, such as those of flushes that met few large values. */
+/* Value files below 1/SMALL_PART of a flush are merged, such as those of flushes that met few large values. */
 #define SMALL_PART 64
 
 uint32_t value_file_tables = VALUE_FILE_TABLES;
