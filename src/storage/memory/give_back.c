@@ -26,33 +26,41 @@
 #include "storage/growing.h"
 
 #define PERIOD_MS 10000
-/* From one of these on, a node gives nothing back: log in a period, and the size of its files. */
+/* A node releases no memory if it writes HEAVY_LOG bytes of log in a period, or if its files reach LARGE_FILES. */
 #define HEAVY_LOG ((uint64_t) 32 * MB)
 #define LARGE_FILES ((uint64_t) 512 * MB)
-/* With so many requests in a second, nothing is given up that a reader could use. */
+/* With this many requests in a second, nothing is released that a reader could use. */
 #define MANY_REQUESTS 5000
 
 #define AHEAD_LEAST ((uint64_t) 2 * MB)
-#define CACHE_AHEAD_TIMES 4 /* readers fill the cache much faster than writers fill the log */
+/* Readers fill the cache much faster than writers fill the log. */
+#define CACHE_AHEAD_TIMES 4
 #define BEHIND_LEAST ((uint64_t) MB)
-#define BEHIND_PART 8 /* of a period's log stays in the ring, for watches and followers */
+/* An eighth of a period's log stays in the ring, for watches and followers. */
+#define BEHIND_PART 8
 
-/* An early flush writes at least so much, and this part of the files, so that it causes few compactions. */
+/*
+ * An early flush writes at least FLUSH_LEAST, and 1/FLUSH_FILES_PART of the files' size, so that it causes few
+ * compactions.
+ */
 #define FLUSH_LEAST ((uint64_t) 8 * MB)
 #define FLUSH_FILES_PART 8
-/* A memtable is waste if its newest versions take at most this part of it, and at most so many bytes. */
+/* A memtable is flushed early if its newest versions take at most 1/LIVE_PART of it, and at most LIVE_MOST bytes. */
 #define LIVE_PART 4
 #define LIVE_MOST ((uint64_t) 8 * MB)
 #define LIVE_ENTRY_OVERHEAD 40
-/* Keys expire without a write, so an unchanged memtable is judged again after so many looks. */
+/* Keys expire without a write, so an unchanged memtable is checked again after this many periods. */
 #define LIVE_LOOKS 6
 
-/* The same for the block cache, in blocks. The useful ones have to be read again. */
+/*
+ * The block cache is emptied if it has at least BLOCKS_LEAST blocks, of which at most 1/USEFUL_PART and at most
+ * USEFUL_MOST are useful. The useful ones have to be read again.
+ */
 #define BLOCKS_LEAST (8 * MB / CACHE_BLOCK_MAX)
 #define USEFUL_PART 3
 #define USEFUL_MOST (32 * MB / CACHE_BLOCK_MAX)
 
-/* A count that only rises. */
+/* Measures how much a counter rises in each period. */
 typedef struct Meter {
 	uint64_t at_look, last_period;
 } Meter;
@@ -60,10 +68,11 @@ typedef struct Meter {
 static struct {
 	Load load;
 	bool was_ever_busy;
-	uint64_t look_ms; /* of the next look */
+	uint64_t look_ms; /* The time of the next check. */
 	Meter log, cached;
-	uint64_t live_freezes, live_used; /* the active memtable was found to be no waste at these figures */
-	int live_looks;                   /* since then */
+	/* The freeze count and the size at which the active memtable was last found to be worth keeping. */
+	uint64_t live_freezes, live_used;
+	int live_looks; /* The number of checks since then. */
 } my;
 
 static uint64_t
@@ -74,7 +83,7 @@ period_ms(void)
 	return for_test != NULL ? strtoull(for_test, NULL, 10) : PERIOD_MS;
 }
 
-/* The rise in the last period or in this one, whichever is more. So a new load counts at once. */
+/* Returns the counter's rise in the last period or in this one, whichever is more. So a new load counts at once. */
 static uint64_t
 meter_read(Meter *m, uint64_t count, bool ends_period)
 {
@@ -149,7 +158,10 @@ give_active_unused(const PageOwner *owner)
 	commit_poke_walwriter();
 }
 
-/* Without memory for a walk, the answer is no. */
+/*
+ * Returns true if the memtable's live entries take at most `most` bytes. Without memory for an iterator, it returns
+ * false.
+ */
 static bool
 is_live_within(const Memtable *m, uint64_t most)
 {
@@ -217,7 +229,10 @@ compare_value_file(const void *id, const void *values)
 	return compare_number(id, &((const LiveValues *) values)->file->info.file_id);
 }
 
-/* CacheFilter */
+/*
+ * A CacheFilter that returns true if a cached block belongs to a file that still exists. Blocks of scans count only
+ * with scans_count.
+ */
 static bool
 is_useful(const void *arg, uint64_t file, CacheUse use)
 {
@@ -232,7 +247,10 @@ is_useful(const void *arg, uint64_t file, CacheUse use)
 			bsearch(&file, v->values, v->nvalues, sizeof *v->values, compare_value_file) != NULL);
 }
 
-/* What a scan has left, such as the old versions that one DBSIZE has stepped over, counts while the cache is read. */
+/*
+ * Returns true if few blocks of the cache are useful. Blocks that a scan has left, such as the old versions that one
+ * DBSIZE has stepped over, count as useful only while the cache is being read.
+ */
 static bool
 is_cache_waste(const CacheStats *stats, bool is_read)
 {
@@ -242,7 +260,10 @@ is_cache_waste(const CacheStats *stats, bool is_read)
 	return stats->frames_used >= BLOCKS_LEAST && cache_count(is_useful, &u, most + 1) <= most;
 }
 
-/* False: readers may still see blocks that were dropped. */
+/*
+ * Opens a closed block cache again, after releasing its pages. Returns false if readers may still see blocks that were
+ * dropped.
+ */
 static bool
 reopen_cache(const PageOwner *owner)
 {

@@ -6,8 +6,8 @@
  * would waste memory, and a page fault at first use would delay a client. So pages are faulted in a little ahead of the
  * use that this file reports: for the log's buffer (the *ring*), the shared heap, the memtables and the block cache.
  *
- * A block cache that nobody has sized is also limited to a multiple of the data files' size. Otherwise the blocks of
- * deleted tables would fill all of it, even on a small node.
+ * A block cache whose size the operator has not set is also limited to a multiple of the data files' size. Otherwise
+ * the blocks of deleted tables would fill all of it, even on a small node.
  */
 #include "storage/growing.h"
 
@@ -23,13 +23,17 @@
 enum { RING, HEAP, MEMTABLES, CACHE_INDEX, CACHE };
 
 #define FIRST_WRITES_BYTES (2 * MB)
-/* Readers can put so much into the cache before the compaction worker looks again. */
+/* Readers can put this much into the block cache before the compaction worker checks again. */
 #define CACHE_BURST_BYTES (128 * MB)
-/* A small server expects that only once its readers have cached so much. The indexes that a dump reads are less. */
+/*
+ * A small server prepares for a burst of reads only once its readers have cached this much. The indexes that a dump
+ * reads are less.
+ */
 #define CACHE_THRIFTY_BYTES (32 * MB)
 /*
- * The blocks of deleted tables stay in the cache until it is full. So a cache that nobody has sized is full at so many
- * times the size of the files. Otherwise a small node would in time take its whole share of the machine.
+ * The blocks of deleted tables stay in the cache until it is full. So a cache of the default size counts as full at a
+ * multiple of the files' size, and at no less than CACHE_FIRST_BYTES. Otherwise a small node would in time take its
+ * whole share of the machine.
  */
 #define CACHE_FIRST_BYTES (128 * MB)
 #define CACHE_TIMES_FILES 2
@@ -71,7 +75,10 @@ growing_cache_follow(const Version *v)
 				(config.compression != 0 ? CACHE_TIMES_COMPRESSED_FILES : CACHE_TIMES_FILES));
 }
 
-/* Unless the load is light, what readers could put there in a moment counts as used. */
+/*
+ * Measures the use of the block cache. Unless the load is light, what readers could put there in a short burst counts
+ * as used.
+ */
 static void
 measure_cache(const Version *v, Load load, Growing *out)
 {
@@ -105,7 +112,10 @@ measure_ring(Load load, Growing *out)
 	out->first = (end + ring - out->used) % ring;
 }
 
-/* Under a light load only the active one counts, else also those before it. An index does not grow. */
+/*
+ * Measures the use of the memtables' memory. Under a light load only the active memtable counts, and otherwise also
+ * those before it. A memtable's index does not grow.
+ */
 static void
 measure_memtables(const Memtable *active, Load load, Growing *out)
 {
@@ -135,7 +145,7 @@ growing_parts(bool attached, Growing out[GROWING_PARTS])
 	out[CACHE] = (Growing){ .memory = cache_frames() };
 	if (!attached)
 		return;
-	if (atomic_load(&nodestate()->replayed)) /* the log's end is known */
+	if (atomic_load(&nodestate()->replayed)) /* Only then is the log's end known. */
 		measure_ring(load, &out[RING]);
 	out[HEAP].used = shheap_used();
 	epoch_enter();

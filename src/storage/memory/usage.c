@@ -23,7 +23,10 @@ cache_bytes(void)
 	return c.frames_total > 0 ? (uint64_t) config.block_cache_size / c.frames_total * c.frames_used : 0;
 }
 
-/* The log buffers take their memory as the log passes through them, and may give it back behind it. */
+/*
+ * Returns the bytes in use of the log's ring. It takes its memory as the log passes through it, and may release the
+ * older part.
+ */
 static uint64_t
 ring_bytes(void)
 {
