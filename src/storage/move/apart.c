@@ -31,21 +31,22 @@ typedef union Packed {
 	ApartKeys keys;
 } Packed;
 
-/* Writers: all backends. Readers skip a slot whose words do not have the hash `check`. */
+/* One refused pair of keys. Any backend writes it. Readers skip a slot whose words do not have the hash `check`. */
 typedef struct Slot {
 	_Atomic uint64_t families, check, word[WORDS];
 } Slot;
 
 typedef struct Shared {
-	_Atomic uint64_t next, logged_ms; /* all backends */
+	_Atomic uint64_t next, logged_ms; /* Any backend writes these. */
 	Slot slot[SLOTS];
 } Shared;
 
-static Shared *sh; /* NULL in programs that serve no clients */
+static Shared *sh; /* This is NULL in programs that serve no clients. */
 static PROCESS_LOCAL Packed expected;
 static PROCESS_LOCAL Status expected_code;
 static PROCESS_LOCAL bool is_repeated;
-static PROCESS_LOCAL uint64_t expected_failure; /* 0: none */
+/* A hash of the message that apart_expect() saw, or 0 if no failure is expected. */
+static PROCESS_LOCAL uint64_t expected_failure;
 
 size_t
 apart_shmem_size(void)
@@ -56,7 +57,7 @@ apart_shmem_size(void)
 void
 apart_shmem_init(void *mem)
 {
-	sh = mem; /* new shared memory is zero */
+	sh = mem; /* New shared memory is zero. */
 }
 
 static uint64_t

@@ -1,12 +1,12 @@
 /*
- * shard.c - the table of this shard's ranges: changed when an operation is applied, published for everybody.
+ * shard.c - the table of this shard's ranges: changed when an operation is applied, published for all processes.
  *
  * At most one shard may serve a key, so requests are checked against this table of owned key ranges. Only logged
  * operations change it, so all replicas agree (storage/shard.h). A *founding* makes the first table, and a *step* is
  * one stage of moving a range between shards. APPLY and SHARD_TABLE are locks.
  *
  * The table in shared memory is changed by the holder of APPLY, under SHARD_TABLE. Others copy it into a table of their
- * own when its number has changed, so that they judge by one table, however long they take.
+ * own when its number has changed, so that they check against one table, however long they take.
  */
 #include "storage/shard.h"
 
@@ -22,15 +22,20 @@
 #include "storage/range.h"
 #include "storage/part_keys.h"
 
-/* First byte of an operation's value: a founding, whose table follows. Else it is the kind of a step. */
+/*
+ * An OP_SHARD whose value begins with this byte founds the shard, and the table follows. Any other first byte is the
+ * kind of a move's step.
+ */
 #define SHARD_FOUND 0
 
 static const ShardHead no_table;
-const ShardHead *shard_head = &no_table; /* until shared memory is there */
+const ShardHead *shard_head = &no_table; /* This is replaced once shared memory exists. */
 
-static PROCESS_LOCAL Ownership own;       /* copy of the shared table */
-static PROCESS_LOCAL uint64_t own_number; /* that has this number; 0: nothing was copied */
-static PROCESS_LOCAL Ownership as_of;     /* of an older snapshot */
+static PROCESS_LOCAL Ownership own; /* This process's copy of the shared table of ranges. */
+/* The number of the table in `own`, or 0 if nothing was copied. */
+static PROCESS_LOCAL uint64_t own_number;
+/* The table of an older snapshot, or one that apply is changing. */
+static PROCESS_LOCAL Ownership as_of;
 
 static Slice
 table_key(void)
@@ -46,7 +51,10 @@ shard_shmem_init(void *mem)
 	own_number = 0;
 }
 
-/* Only what is in use: the rest may be pages that nobody has touched. `to` has so many of its bases already. */
+/*
+ * Copies only the used part of a table of ranges, because the rest may be untouched pages. `to` already has the first
+ * `bases` of its bases.
+ */
 static void
 copy_table(Ownership *to, const Ownership *from, uint32_t bases)
 {
@@ -104,9 +112,9 @@ is_rising(const Ownership *o)
 }
 
 /*
- * REQUIRES APPLY. `changed`: version of the operation that made this table. Bases are read without the lock: they are
- * only ever added, and those that `bases` counts stay as they are. quiet: whoever has a copy may go on with it, and no
- * write is judged again.
+ * Publishes a table of ranges in shared memory. `changed` is the version of the operation that made it. With `quiet`,
+ * processes may keep their copies, and no write is checked again. Bases are read without the lock, because they are
+ * only ever added, and those that `bases` counts stay as they are. REQUIRES APPLY.
  */
 static void
 publish(const Ownership *o, uint64_t changed, bool quiet)
@@ -143,7 +151,7 @@ kvstore_shard_await(void)
 
 /*
  * A reader takes its snapshot first. Tables are published before `applied` passes their record, so the shared one is
- * never older than the snapshot; if it is newer, the store has the one of then.
+ * never older than the snapshot; if it is newer, the store has the snapshot's table.
  */
 Status
 shard_table_at(Snapshot *s, const Ownership **out)
@@ -188,13 +196,13 @@ shard_cut_key(const Cut *c, bool end, uint8_t buf[1 + CUT_MAX])
 	Slice key = cut_key(c);
 
 	if (end && c->len == 0)
-		return range_space_end(KEYSPACE_LAST); /* storage/databases.h */
+		return range_space_end(KEYSPACE_LAST); /* See storage/databases.h. */
 	buf[0] = (uint8_t) (KEYSPACE_USER + cut_database(c));
 	memcpy(buf + 1, key.data, key.len);
 	return slice_of(buf, key.len + 1);
 }
 
-/* One range at a time is copied as a rule; of several, all that lies between them counts. */
+/* Usually one range is copied at a time. With several, everything between them keeps its deletions, too. */
 LsmKept
 shard_kept(void)
 {
@@ -234,7 +242,7 @@ shard_map_apply(Slice key, uint64_t version)
 		atomic_store(&kvs->shard.map_version, version);
 }
 
-/* Is there any live entry of users below `below`? */
+/* Sets *any to whether any user's key is live as of the position `below`. */
 static Status
 has_keys(Lsn below, uint64_t now_ms, bool *any)
 {
@@ -257,7 +265,7 @@ has_keys(Lsn below, uint64_t now_ms, bool *any)
 		if (st == ST_BUSY)
 			st = buf_set(&next, kvstore_scan_last(sc));
 		else if (st == ST_OK)
-			st = ST_NOT_FOUND; /* enough is known */
+			st = ST_NOT_FOUND; /* One entry decides. */
 		kvstore_scan_close(sc);
 	}
 	buf_free(&next);
@@ -265,8 +273,8 @@ has_keys(Lsn below, uint64_t now_ms, bool *any)
 }
 
 /*
- * A founding holds where there is no table. If there are keys, it has to have all places, in their order: others would
- * hide the keys, or have no slot for them.
+ * Decodes a founding into `as_of`, and sets *held if it takes effect. That needs a shard without a table. If there are
+ * keys, the new table has to own all keys, unhashed. Any other table would hide the keys, or have no slot for them.
  */
 static Status
 found(Slice table, uint64_t version, uint64_t now_ms, bool *held)
@@ -283,7 +291,10 @@ found(Slice table, uint64_t version, uint64_t now_ms, bool *held)
 	return ST_OK;
 }
 
-/* May the keyspace have entries? One short walk tells. If it fails, a needless deletion does no harm. */
+/*
+ * Returns true if the keyspace may have entries, by one short scan. A failure also gives true, because a needless
+ * deletion does no harm.
+ */
 static bool
 may_have_entries(uint8_t space, Lsn below)
 {
@@ -305,7 +316,7 @@ may_have_entries(uint8_t space, Lsn below)
 	return may;
 }
 
-/* An empty twin needs no deletion. */
+/* Deletes a range of keys and the range of their parts. A node that never had parts needs no deletion for those. */
 static Status
 delete_with_parts(Slice start, Slice end, uint64_t version)
 {
@@ -318,7 +329,10 @@ delete_with_parts(Slice start, Slice end, uint64_t version)
 		&(RangeDelete){ parts_bound_in(start, twins[0]), parts_bound_in(end, twins[1]), version + 1 });
 }
 
-/* The step is alone in its record, which has more than two bytes for each database. So these versions are free. */
+/*
+ * Deletes a step's range in each database, with two versions for each. The step is alone in its record, which has more
+ * than two bytes for each database, so these versions are free.
+ */
 static Status
 delete_range(const MoveStep *s, uint64_t version)
 {
@@ -336,11 +350,14 @@ delete_range(const MoveStep *s, uint64_t version)
 	return ST_OK;
 }
 
-/* The table has changed. quiet: in nothing that requests are judged by. */
+/*
+ * Stores and publishes the changed table in `as_of`. `quiet` says that nothing has changed against which requests are
+ * checked.
+ */
 static Status
 put_table(uint64_t version, bool quiet)
 {
-	static Buf value; /* grows to the largest table */
+	static Buf value; /* The buffer grows to the largest table. */
 	Entry e = { .key = table_key(), .version = version, .kind = ENTRY_PUT };
 
 	buf_clear(&value);
@@ -351,10 +368,16 @@ put_table(uint64_t version, bool quiet)
 	return ST_OK;
 }
 
-/* A handover takes three round trips and a sync. So each one that was too slow gives the next twice the time. */
+/*
+ * How often SHARD_FREEZE_MS may be doubled. A handover takes three round trips and a sync, so each one that was too
+ * slow gives the next twice the time.
+ */
 #define SHARD_FREEZE_DOUBLINGS 4
 
-/* What a step that holds does besides changing the table. rest: what follows it in the operation. */
+/*
+ * Does what an effective step of a move does besides changing the table. `rest` is what follows the step in its
+ * operation.
+ */
 static Status
 carry_out(const MoveStep *s, Slice rest, uint64_t version, ShardEffect *out)
 {
@@ -373,7 +396,7 @@ carry_out(const MoveStep *s, Slice rest, uint64_t version, ShardEffect *out)
 	case STEP_DROP:
 		return delete_range(s, version);
 	case STEP_FREEZE:
-		/* Not what is decided, only when it is asked for. */
+		/* This local time affects only when a STEP_BACK is asked for, and no decision of apply. */
 		atomic_store(&kvs->shard_frozen, clock_mono_ns());
 		return ST_OK;
 	case STEP_OUT:
@@ -406,7 +429,8 @@ take_step(Slice value, uint64_t version, uint64_t now_ms, ShardEffect *out)
 		return status_fail(ST_CORRUPT, "a step of a move is followed by what this release does not know");
 	if (!is_table(shard_number()))
 		return ST_OK;
-	copy_table(&as_of, kvs->shard_table, 0); /* not this process's copy: some changes do not make it newer */
+	/* This process's copy may be stale, because some changes do not renew it. */
+	copy_table(&as_of, kvs->shard_table, 0);
 	if (!ownership_step(&as_of, &s, version))
 		return ST_OK;
 	if (s.kind == STEP_GONE && history_begun())
@@ -508,12 +532,14 @@ kvstore_shard_step(uint32_t generation, const MoveStep *s, int timeout_ms, uint6
 Status
 kvstore_shard_fence(uint32_t generation, int timeout_ms, uint64_t *fence)
 {
-	static const MoveStep none = { .kind = STEP_BACK }; /* no freeze has the position 0 */
+	static const MoveStep none = {
+		.kind = STEP_BACK
+	}; /* No freeze has the position 0, so this step does nothing. */
 
 	return kvstore_shard_step(generation, &none, timeout_ms, fence);
 }
 
-/* NULL: no range leaves. */
+/* Returns a range that is leaving this shard, and stores its bounds in *back. Returns NULL if no range is leaving. */
 static const OwnedRange *
 leaving(MoveStep *back)
 {

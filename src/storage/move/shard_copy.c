@@ -19,7 +19,7 @@
 
 /* ---- progress */
 
-/* Big-endian, so that keys are in the order of moves. */
+/* Builds the system key of a move's progress. The number is big-endian, so that keys are in the order of moves. */
 static Slice
 progress_key(uint64_t move, uint8_t key[PROGRESS_KEY])
 {
@@ -71,7 +71,7 @@ kvstore_shard_progress(uint64_t move, CopyProgress *out)
 typedef struct PageSum {
 	uint32_t ops, ranges;
 	size_t range_bytes, index_bytes;
-	Level level; /* that its operations need */
+	Level level; /* The feature level that the page's operations need. */
 } PageSum;
 
 /* Does the operation change nothing but keys of the range and their leases, and can it not fail? */
@@ -89,7 +89,10 @@ belongs(const Op *op, uint64_t move, Slice start, Slice end)
 	return (op->kind == OP_PUT || op->kind == OP_DELETE) && slice_cmp(op->key, end) < 0;
 }
 
-/* It comes from another cluster: once it is in the log it can't be refused any more. */
+/*
+ * Validates a page of a move, and sums it up. The page comes from another cluster, and cannot be refused once it is in
+ * the log.
+ */
 static Status
 check_page(const MoveStep *s, const CopyPage *page, PageSum *sum)
 {
@@ -152,8 +155,8 @@ wait_for_oldest(uint32_t generation, int timeout_ms, CopyBehind *b)
 }
 
 /*
- * The disk has pages to write while the next one comes, and the more it writes at once the faster it is. But if clients
- * write here, too, they wait behind two at most.
+ * Logs a page, and waits only for older pages. So the disk has pages to write while the next one comes, and the more it
+ * writes at once the faster it is. But if clients write here, too, they wait behind two pages at most.
  */
 static Status
 write_ahead(uint32_t generation, const Buf *body, uint32_t count, int timeout_ms, CopyBehind *behind,
@@ -196,7 +199,7 @@ kvstore_shard_copy(uint32_t generation, MoveStep *step, const CopyProgress *prog
 	st = encode_copy(step, progress, page, &body);
 	if (st == ST_OK && sum.index_bytes > 0 && body.len + sum.index_bytes > KV_RECORD_MAX)
 		st = status_fail(ST_BAD_REQUEST,
-						 "a page has too many keys on leases"); /* apply would leave them out */
+						 "a page has too many keys on leases"); /* Apply would leave them out. */
 	if (st == ST_OK && behind == NULL)
 		st = kvstore_write(generation, &body, sum.ops + 1, ACK_QUORUM, timeout_ms, false, position);
 	else if (st == ST_OK)

@@ -15,55 +15,66 @@
 #include "storage/shard.h"
 
 /* ---- shard.c */
-/* Most bytes of the table as it is stored. */
+/* The largest size of the stored table of ranges. */
 #define SHARD_VALUE_MAX (20 + OWNERSHIP_RANGES_MAX * (61 + CUT_BYTES_MAX) + OWNERSHIP_BASES_MAX * 16)
-/* mem: for sizeof(Ownership), of any contents. */
+/* Uses `mem` for the shared table of ranges. It needs sizeof(Ownership) bytes, and may have any contents. */
 void shard_shmem_init(void *mem);
-/* Start: publish the table that memtables and tables have. */
+/* Publishes the stored table of ranges. The start calls this. */
 KV_CHECK Status shard_open(void);
-/* What applying an OP_SHARD comes to, besides what it has changed already. */
+/* What the caller of shard_apply() still has to do for an OP_SHARD. */
 typedef struct ShardEffect {
-	bool copies;   /* the operations of its group are to be done */
-	uint64_t time; /* log time behind the record is at least this */
+	/* True if the other operations of its group have to be applied. */
+	bool copies;
+	/* Log time after the record has to be at least this. */
+	uint64_t time;
 } ShardEffect;
-/* Most that it puts into the memtable besides the bytes of its record: the table, and a deletion. */
+/*
+ * The most that an OP_SHARD adds to the memtable beyond the bytes of its record: the table of ranges, and a deletion.
+ */
 #define SHARD_APPLY_MAX (SHARD_VALUE_MAX + 2 * (16 + MEMTABLE_ENTRY_OVERHEAD))
 /*
- * REQUIRES APPLY, after apply_begin(), nothing in the batch. Judge an OP_SHARD, carry it out, and publish the new table
- * if there is one. CORRUPT: not known to this release.
+ * Checks an OP_SHARD, applies it, and publishes the new table of ranges if there is one. Returns CORRUPT if this
+ * release does not know the operation. REQUIRES APPLY, apply_begin(), and an empty batch.
  */
 KV_CHECK Status shard_apply(const Op *op, uint64_t version, uint64_t now_ms, ShardEffect *out);
-/* REQUIRES APPLY. A key of the system keyspace is written: backends must see whether it is the map of shards. */
+/*
+ * Publishes the version of a written system key if the key is the map of shards, so that backends notice. REQUIRES
+ * APPLY.
+ */
 void shard_map_apply(Slice key, uint64_t version);
 
 /*
- * Compaction worker: deletions that have to stay, since a range is being copied; valid until the next call. Taken after
- * the oldest snapshot: what changes later concerns only versions that are kept in any case.
+ * Returns the deletions that compaction has to keep because a range is being copied. The result is valid until the next
+ * call. The compaction worker calls this after finding the oldest snapshot, so later changes concern only versions that
+ * are kept in any case.
  */
 LsmKept shard_kept(void);
-/* Holder of APPLY: for some seconds, writes to the range of this STEP_PACE are as slow as it asks. */
+/* Slows writes to the range of this STEP_PACE to the rate that it asks for, for some seconds. REQUIRES APPLY. */
 void shard_pace_set(const MoveStep *s);
-/* Is this applied record a step of a move? It need not have held. */
+/* Returns true and decodes the step if this applied record is a step of a move. The step need not have taken effect. */
 bool shard_step_of(const WalRecord *rec, MoveStep *out);
-/* Append the operation OP_SHARD with this value. BUSY: some members do not know it; OUT_OF_MEMORY. */
+/* Appends an OP_SHARD with this value. Returns BUSY if some members do not know the operation, or OUT_OF_MEMORY. */
 KV_CHECK Status shard_op_encode(const Buf *value, Buf *body);
 
 /* ---- shard_recent.c. Zero-initialise; shard_recent_free(). */
 typedef struct RecentKeys {
-	Buf keys; /* Slice[n], sorted, each once; they point into `log` */
+	/* A sorted array of `n` distinct keys, as Slices that point into `log`. */
+	Buf keys;
 	size_t n;
 	Buf log;
-	bool ranges; /* that log has range deletions or steps of moves, which may have changed any keys */
+	/* True if the log has range deletions or steps of moves, which may have changed any keys. */
+	bool ranges;
 } RecentKeys;
 /*
- * Keys of [start, end) that the applied records of [from, to) may have changed. False: the log's ring does not have all
- * of them, or they are too many.
+ * Finds the keys of [start, end) that the applied records of [from, to) may have changed. Returns false if the log's
+ * ring lacks some of these records, or if they exceed shard_recent_log bytes.
  */
 bool shard_recent_keys(Lsn from, Lsn to, Slice start, Slice end, RecentKeys *out);
-/* The same, if that is at most `most` bytes of log. */
+/* Works like shard_recent_keys(), with a limit of `most` bytes of log. */
 bool recent_keys(Lsn from, Lsn to, uint64_t most, Slice start, Slice end, RecentKeys *out);
 void shard_recent_free(RecentKeys *r);
-extern uint64_t shard_recent_log; /* bytes; tests make it smaller */
+/* The most bytes of log that shard_recent_keys() reads. Tests make it smaller. */
+extern uint64_t shard_recent_log;
 
 /* ---- shard_copy.c. REQUIRES the same as shard_apply(). */
 void shard_put_progress(uint64_t move, Slice progress, uint64_t version);

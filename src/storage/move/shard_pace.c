@@ -19,7 +19,7 @@
 
 #define LASTS_NS UINT64_C(3000000000)
 
-/* Holder of APPLY. */
+/* The process that holds the APPLY lock calls this. */
 void
 shard_pace_set(const MoveStep *s)
 {

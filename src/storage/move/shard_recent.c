@@ -11,7 +11,7 @@
 #include "shard_internal.h"
 #include "recent_log.h"
 
-/* More log is dearer than a walk, as a rule. */
+/* Reading more log than this usually costs more than scanning the range. */
 uint64_t shard_recent_log = 4u * 1048576;
 
 typedef struct Taking {
@@ -19,7 +19,10 @@ typedef struct Taking {
 	RecentKeys *out;
 } Taking;
 
-/* RecentVisit. Range deletions travel by themselves. */
+/*
+ * A RecentVisit that collects the keys in the range. Range deletions only set a flag, because a move copies them
+ * separately.
+ */
 static bool
 take_key(void *arg, const Op *op)
 {

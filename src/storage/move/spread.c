@@ -17,9 +17,12 @@
 #include "storage/level.h"
 #include "storage/op.h"
 
-/* Writer: the process that applies the log. It is in a critical section, so it finishes or the node restarts. */
+/*
+ * The published spread rules. The process that applies the log writes them in a critical section, so it finishes or the
+ * node restarts.
+ */
 typedef struct Shared {
-	_Atomic uint32_t number; /* odd during a change */
+	_Atomic uint32_t number; /* This is odd during a change. */
 	_Atomic uint32_t length;
 	_Atomic uint8_t table[SPREAD_BYTES_MAX];
 } Shared;
