@@ -3,8 +3,8 @@
  *
  * An *interest* is a key or range for whose change a client waits. Each logged write is matched against all of them, so
  * that search must be quick. A *span* is an interest with its bounds cut to SPAN_BYTES. It may match too much, which
- * only costs a needless wake-up. A *topic* is a tree node, with all interests of one span. A *line* is a queue of
- * clients that compete for a key, as in BLPOP, so a change wakes only the one that has waited longest. A *filter*
+ * only costs a needless wake-up. A *topic* is a tree node, with all interests of one span. A `line` identifies a queue
+ * of clients that compete for a key, as in BLPOP, so a change wakes only the one that has waited longest. A *filter*
  * narrows an interest, for example to keys with some suffix.
  *
  * The tree is a treap: ordered by spans, and a heap by priorities. Each node knows the greatest upper bound below it,
@@ -73,7 +73,7 @@ last_bytes(Slice key, size_t len)
 	return key.len > len ? slice_of(key.data + key.len - len, len) : key;
 }
 
-/* The top byte is the length, and the others are a hash. */
+/* The filter's top byte is the length of the suffix, and its other bytes are a hash. */
 uint64_t
 filter_of_suffix(Slice suffix)
 {
@@ -108,14 +108,14 @@ update_reach_upwards(Topic *t)
 		update_reach(t);
 }
 
-/* The pointer that leads to this node. */
+/* Returns the pointer in the tree that leads to this node. */
 static Topic **
 link_to(InterestIndex *index, const Topic *t)
 {
 	return t->parent == NULL ? &index->root : &t->parent->child[t->parent->child[RIGHT] == t];
 }
 
-/* The node takes the place of its parent. */
+/* Rotates the tree so that the node replaces its parent. */
 static void
 rotate_up(InterestIndex *index, Topic *t)
 {
@@ -134,7 +134,7 @@ rotate_up(InterestIndex *index, Topic *t)
 	update_reach(t);
 }
 
-/* The topic with this span, or NULL. *parent: below which it would be inserted. */
+/* Returns the topic with this span, or NULL. Sets *parent to the node below which it would be inserted. */
 static Topic *
 find_topic(const InterestIndex *index, const Span *span, Topic **parent)
 {
@@ -204,7 +204,7 @@ reaches(const Topic *t, Slice low)
 	return t != NULL && slice_cmp(t->reach, low) >= 0;
 }
 
-/* The first node of a subtree that cannot be skipped in a search from `low` on. */
+/* Returns the first node of a subtree that a search from `low` on cannot skip. */
 static Topic *
 first_candidate(Topic *t, Slice low)
 {
@@ -251,7 +251,7 @@ index_find(const InterestIndex *index, const Holder *holder, const Span *span)
 	const Topic *t = holder->members != NULL ? find_topic(index, span, &parent) : NULL;
 	TopicMember *m = t != NULL ? t->first : NULL;
 
-	/* It is in both lists, and one of them is usually short. */
+	/* The member is in both the topic's list and the holder's, and one of them is usually short. */
 	for (TopicMember *held = holder->members; m != NULL && held != NULL;
 		 m = m->next, held = held->next_held) {
 		if (m->holder == holder)

@@ -21,17 +21,20 @@
 /* Where sockets cannot raise a signal, they are polled between naps that grow from the first length to the second. */
 #define POLL_FIRST_NS UINT64_C(250000)
 #define POLL_LAST_NS UINT64_C(16000000)
-/* An interest that overlaps so many others of its backend loses its filter, which the notifier tries for each write. */
+/*
+ * An interest that overlaps this many others of its client loses its filter, because the notifier tries each filter for
+ * each write.
+ */
 #define OVERLAPS_MAX 64
 
-/* Of wait_sleep(), which only a process with one client calls. */
+/* The state of wait_sleep(), which only a process with one client calls. */
 static CLIENT_STATE PROCESS_LOCAL struct {
 	uint64_t pause_until_ns;
 	uint32_t role_changes;
 	bool knows_role;
 } sleeper;
 
-static Waiter of_process; /* until the first client runs */
+static Waiter of_process; /* This waiter is used until the first client runs. */
 CLIENT_STATE PROCESS_LOCAL Waiter *my_waiter = &of_process;
 static CLIENT_STATE PROCESS_LOCAL bool told_retire;
 static CLIENT_STATE PROCESS_LOCAL volatile sig_atomic_t socket_signalled;
@@ -184,7 +187,7 @@ wait_clear(void)
 
 /* ---- skipping the log */
 
-/* True: an interest may have matched. */
+/* Returns true if an interest of the client may have matched, and resets that state. */
 static bool
 take_hit(void)
 {
@@ -228,7 +231,7 @@ is_paused(uint64_t now)
 	return now < sleeper.pause_until_ns && my_waiter->lines == 0;
 }
 
-/* Everything but the sockets. */
+/* Returns the WOKEN_* bits that apply now, except for those of the sockets. */
 static unsigned
 reasons_to_wake(const WaitSleep *how, uint64_t now)
 {
@@ -275,8 +278,8 @@ on_socket_signal(int signo)
 }
 
 /*
- * Sockets raise signals only during a sleep, so no other system call of the backend is interrupted. False: one of them
- * cannot, and has to be polled.
+ * Switches the signal for input on the sleep's sockets on or off. It is on only during a sleep, so no other system call
+ * of the backend is interrupted. Returns false if a socket cannot raise it, and has to be polled.
  */
 static bool
 signal_on_input(const WaitSleep *how, bool on)
@@ -286,7 +289,10 @@ signal_on_input(const WaitSleep *how, bool on)
 	return (how->other == NULL || net_signal_ready(how->other->fd, on ? on_socket_signal : NULL)) && all;
 }
 
-/* When to look again without a wake-up. poll_ns: the time between two polls of the sockets; 0 if they signal. */
+/*
+ * Returns when to check again without a wake-up. poll_ns is the time between two polls of the sockets, or 0 if they
+ * raise signals.
+ */
 static uint64_t
 nap_end(const WaitSleep *how, uint64_t now, uint64_t poll_ns)
 {

@@ -2,11 +2,11 @@
  * wait_shared.c - the queues from backends to the notifier, and what other processes read and write beside them.
  *
  * The notifier process wakes clients when keys change (storage/wait.h). Each backend tells it what its clients wait
- * for, by messages in shared memory that are called *notes*.
+ * for, by messages in shared memory.
  *
  * A queue has one writer and one reader, and needs no lock, so either may be killed at any time. INTEREST_CLEAR
- * withdraws all that a backend waits for, as after its death, and must not fail. So every other note leaves room for
- * one INTEREST_CLEAR. If that room is taken, the last note is a INTEREST_CLEAR already.
+ * withdraws all that a backend waits for, as after its death, and must not fail. So every other message leaves room for
+ * one INTEREST_CLEAR. If that room is taken, the last message is an INTEREST_CLEAR already.
  */
 #include "wait_shared.h"
 
@@ -43,7 +43,7 @@ wait_shmem_init(void *mem, int slots)
 		memset(&wait_shared->slots[i], 0, offsetof(WaitSlot, queue));
 }
 
-/* ---- notes and queues */
+/* ---- messages and queues */
 
 InterestMessage
 interest_message_make(InterestMessageKind kind, const Span *span, uint64_t number)
@@ -74,7 +74,7 @@ interest_message_span(const InterestMessage *note)
 				   .filter = note->filter };
 }
 
-/* How many of `len` bytes lie before the end of the queue's memory. */
+/* Returns how many of `len` bytes from `at` on lie before the end of the queue's memory. */
 static size_t
 before_wrap(uint32_t at, size_t len)
 {

@@ -2,12 +2,12 @@
  * waiters.c - all waiters of one process (waiters.h). A backend.
  *
  * One process may serve many clients that wait for keys to change, the *waiters*. It sends their keys and ranges
- * (*interests*) to the notifier process in messages (*notes*), through one queue.
+ * (*interests*) to the notifier process in messages, through one queue.
  *
  * The notifier matches the log against them, and reports *hits*. A waiter may skip the log that had no hit. Each waiter
  * also keeps its interests itself, so that they can be sent again if the notifier restarts. Sending does not block: if
- * the queue is full, notes wait in private memory. The notifier may miss changes meanwhile. So such a waiter skips no
- * log, and is woken to check its keys once its notes have left.
+ * the queue is full, messages wait in private memory. The notifier may miss changes meanwhile. So such a waiter skips
+ * no log, and is woken to check its keys once its messages have left.
  */
 #include "waiters.h"
 
@@ -16,22 +16,27 @@
 #include "ipc/procslot.h"
 #include "storage/kvstore.h"
 
-/* With so many more unsent notes than it took to tell all interests, the notes are dropped and all is told again. */
+/*
+ * If the unsent messages exceed twice the number that it took to send all interests by this much, they are dropped, and
+ * all interests are sent again.
+ */
 #define UNSENT_MESSAGES_MAX (UINT64_C(2) * WAIT_INTERESTS_MAX)
 
 typedef struct Waiters {
 	uint32_t count;
-	uint32_t words; /* of marks that have been in use */
-	uint32_t epoch; /* of the notifier that has the interests */
-	Lsn seen;       /* all hits below it have reached their waiters */
+	uint32_t words; /* The number of words of wait_marks() that have been in use. */
+	/* The WaitShared.epoch of the notifier that has the interests. */
+	uint32_t epoch;
+	Lsn seen; /* All hits below this position have reached their waiters. */
 
-	Buf unsent; /* notes, from unsent_at on */
+	Buf unsent; /* The messages that wait for room, from unsent_at on. */
 	size_t unsent_at;
-	uint64_t kept, sent; /* the serial numbers of the newest notes */
-	uint64_t retold;     /* how many notes it last took to tell all interests */
+	/* The serial numbers of the newest message, and of the newest one that was sent. */
+	uint64_t kept, sent;
+	uint64_t retold; /* How many messages it last took to send all interests. */
 	bool tell_again;
 
-	/* Only in a pool backend. */
+	/* The remaining fields are used only in a pool backend. */
 	int (*seat_of_client)(void);
 	uint32_t spare_mark, role_changes;
 	bool any_woken;
@@ -74,7 +79,10 @@ visit_all(void (*visit)(Waiter *w))
 
 /* ---- the log that a waiter may skip */
 
-/* Rule W3: after the notifier was told, or after a hit was taken. */
+/*
+ * Makes the waiter read the log up to `applied` itself. That is needed after it has added an interest, or taken a hit
+ * (rule W3).
+ */
 static void
 read_up_to_applied(Waiter *w)
 {
@@ -159,7 +167,7 @@ keep_all_interests(void)
 	all.retold = all.kept - all.sent;
 }
 
-/* False: the queue is full. */
+/* Moves the oldest unsent message into the shared queue. Returns false if the queue is full. */
 static bool
 push_one(void)
 {
@@ -182,7 +190,7 @@ push_one(void)
 	return true;
 }
 
-/* False: the queue is full. */
+/* Moves the unsent messages into the shared queue. Returns false if the queue is full before all are sent. */
 static bool
 push_unsent(void)
 {
@@ -211,7 +219,8 @@ send_messages(bool urgent)
 		keep_all_interests();
 	if (!push_unsent()) {
 		atomic_store(&s->wants_room, 1);
-		(void) push_unsent(); /* the notifier may have drained the queue before it could see the flag */
+		/* The notifier may have drained the queue before it could see the flag. */
+		(void) push_unsent();
 	}
 	if (!has_unsent() && atomic_load(&s->wants_room) != 0)
 		atomic_store(&s->wants_room, 0);
@@ -223,7 +232,10 @@ send_messages(bool urgent)
 		procslot_wake(PROC_NOTIFIER);
 }
 
-/* Seats are taken from the bottom, so a client without one looks for a free mark in the upper half. */
+/*
+ * Chooses the bit of wait_marks() for a new waiter, which is its client's seat. Seats are taken from the bottom, so a
+ * client without one looks for a free bit in the upper half.
+ */
 static uint32_t
 choose_mark(void)
 {
@@ -263,7 +275,7 @@ enter(Waiter *w)
 		all.words = mark / 64 + 1;
 }
 
-/* What was known to match nothing may match the new interest. */
+/* The waiter forgets which log it may skip, because that log may match the new interest. */
 void
 waiters_tell_more(Waiter *w, InterestMessage note, bool urgent)
 {
@@ -317,7 +329,10 @@ take_hit(Waiter *w)
 		waiters_wake(w);
 }
 
-/* The order of the loads is rules W2 and W5. */
+/*
+ * The order of the loads matters: `seen` comes before the hit and its bits (rule W2), and before the notifier's epoch
+ * (rule W5).
+ */
 void
 waiters_collect(void)
 {
@@ -372,7 +387,7 @@ wait_look_for_all(int (*seat_of_client)(void), void (*wake)(Waiter *w))
 	uint32_t before = all.role_changes;
 	bool first = all.seat_of_client == NULL;
 
-	if (first) /* each pool backend has a pipe of its own */
+	if (first) /* Each pool backend has a pipe of its own. */
 		atomic_store(&s->pooled, (uint8_t) (atomic_load(&my_slot->piped) + 1));
 	all.seat_of_client = seat_of_client;
 	waiters_collect();
