@@ -13,7 +13,7 @@
 #include "storage/shard.h"
 #include "storage/part_keys.h"
 
-/* A scan is cheaper than point reads for more chunks. */
+/* For more chunks than this, a scan is cheaper than point reads. */
 #define POINT_CHUNKS 8
 #define QUICK_BYTES ((size_t) 512 << 10)
 
@@ -35,7 +35,7 @@ chunk_key(const StoredChunks *c, size_t number, Buf *out)
 	return part_key_make(slice_buf(&c->prefix), PART_CHUNK, part_number(number, name), out);
 }
 
-/* ChunkSource */
+/* A ChunkSource that reads the chunk with this number from the store. Returns NOT_FOUND if it is missing. */
 static Status
 next_chunk(void *arg, size_t number, Slice *chunk)
 {
@@ -113,8 +113,8 @@ chunks_complete_head(Slice key, Entry *e)
 }
 
 /*
- * A move brings heads before their chunks. A scan meets such a string before its caller skips the range, which the
- * shard does not serve yet. So it counts as empty.
+ * Reads a chunked string, which counts as empty if a move has not brought its chunks yet. A move brings heads before
+ * their chunks, and a scan meets such a string before its caller skips the range that the shard does not serve yet.
  */
 static Status
 read_unless_coming(Lsn at, Slice key, Slice head, Buf *out)

@@ -19,25 +19,25 @@
 #include "storage/part_keys.h"
 #include "types/fields.h"
 
-/* One group removes at most so many fields. It ends early at so many bytes, and so does the record of a step. */
+/* One group removes at most GROUP_FIELDS fields. It ends early at GROUP_BYTES, and so does the record of a step. */
 #define GROUP_FIELDS 1024
 #define GROUP_BYTES ((size_t) 256 << 10)
 #define BODY_MAX ((size_t) KV_RECORD_MAX - WAL_HEADER_SIZE - 8)
 #define PUT_OFF_MS_MAX 60000
 
 typedef struct ChangedPart {
-	Slice key; /* comes first: common/key_table.h */
+	Slice key; /* This must come first (common/key_table.h). */
 	Slice value;
 	bool deleted;
 } ChangedPart;
 
 typedef struct Expiry {
-	Parts parts; /* comes first */
+	Parts parts; /* This must be the first field. */
 	Collection hash;
 	Snapshot *snapshot;
-	uint32_t most;    /* fields of the group */
-	KeyTable changed; /* ChangedPart[] */
-	Arena values;     /* of these */
+	uint32_t most;    /* The most fields that the group removes. */
+	KeyTable changed; /* A table of ChangedPart. */
+	Arena values;     /* The memory for the values of the changed parts. */
 	size_t bytes;
 	Buf prefix, scratch;
 } Expiry;
@@ -66,7 +66,7 @@ get_part(Parts *p, PartKind kind, Slice name, Slice *value)
 	return ST_OK;
 }
 
-/* value NULL: the part is deleted. */
+/* Records the new value of a part. A NULL value deletes the part. */
 static Status
 change_part(Parts *p, PartKind kind, Slice name, const Slice *value)
 {
@@ -120,7 +120,10 @@ remove_fields(Expiry *x, uint64_t until_ms, FieldRemoval *out)
 	return ST_OK;
 }
 
-/* The sweeper deletes the parts of a hash that has become empty. */
+/*
+ * Appends the group that writes the changed head and parts. The sweeper deletes the parts of a hash that has become
+ * empty.
+ */
 static Status
 encode_group(Expiry *x, Slice key, Lsn position, FieldRemoval *out)
 {
@@ -252,7 +255,9 @@ field_expiry_due(Slice key, uint64_t due)
 	return until_ms - due < PUT_OFF_MS_MAX ? until_ms : due + PUT_OFF_MS_MAX;
 }
 
-/* Rule M4: a range that has been frozen takes no write. */
+/*
+ * Calls field_expiry_add() if the shard owns the key. A range that has been frozen for a move takes no write (rule M4).
+ */
 static Status
 add_if_owned(Snapshot *s, Slice key, uint64_t until_ms, FieldRemoval *r)
 {
@@ -265,7 +270,10 @@ add_if_owned(Snapshot *s, Slice key, uint64_t until_ms, FieldRemoval *r)
 	return field_expiry_add(s, key, until_ms, r);
 }
 
-/* One record. It moves *left past its keys. WRONG_SHARD: users or ranges have changed meanwhile. */
+/*
+ * Inserts one record of deletions, and moves *left past its keys. Returns WRONG_SHARD if users or ranges have changed
+ * meanwhile.
+ */
 static Status
 delete_some(Reader *left, const Submission *next, Buf *body)
 {

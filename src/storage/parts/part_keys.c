@@ -2,8 +2,8 @@
  * part_keys.c - builds and parses the keys of parts (storage/part_keys.h). Any process runs it.
  *
  * A large collection is stored as a *head* under its key, and *parts* under keys of their own. The parts lie in a
- * parallel keyspace, the *twin*, in the order of their heads. So the parts of a range of keys are one range, too,
- * which can be moved or deleted with it.
+ * parallel parts keyspace, in the order of their heads. So the parts of a range of keys are one range, too, which can
+ * be moved or deleted with it.
  */
 #include "storage/part_keys.h"
 
@@ -67,7 +67,7 @@ part_key_make(Slice prefix, PartKind kind, Slice name, Buf *out)
 	return buf_append_slice(out, name);
 }
 
-/* Where the escaped place ends; part.len or more if it does not. */
+/* Returns the offset at which the escaped key of the collection ends in a part's key, or part.len if it has no end. */
 static size_t
 place_end(Slice part)
 {

@@ -1,7 +1,7 @@
 /*
  * parts_internal.h - what the engine's other files use of the parts of collections.
  *
- * The elements of a large collection are separate entries, its *parts*, in a parallel keyspace, the *twin*
+ * The elements of a large collection are separate entries, its *parts*, in a parallel parts keyspace
  * (storage/part_keys.h). A store without any parts can skip the work for that keyspace. part_keys_open() notes whether
  * the table files have some, and applying the log notes later ones.
  */

@@ -16,18 +16,18 @@
 #include "storage/part_keys.h"
 #include "types/collection.h"
 
-/* Each table of keys takes at most so much memory. */
+/* The limits for the number and the bytes of the keys in each table of the plan. */
 #define KEYS_MAX scaled_bound(262144)
 #define KEY_BYTES_MAX ((size_t) 16 << 20)
-/* A hash that finds its table full is compared with so many others. */
+/* A hash that finds its table full is compared with this many others, and may replace one that is due later. */
 #define RIVALS 16
-/* Of the keys that are deleted while the filter is incomplete, a pass takes so many. */
+/* The most deleted keys that a pass takes on suspicion while the filter is incomplete. */
 #define GUESSES_MAX scaled_bound(4096)
-/* A prefetch looks for due keys among so many. */
+/* A prefetch looks for due keys among this many listed ones. */
 #define PREFETCH_AMONG 16384
 
 typedef struct DueKey {
-	Slice key; /* comes first: common/key_table.h */
+	Slice key; /* This must come first (common/key_table.h). */
 	uint64_t due;
 } DueKey;
 
@@ -97,7 +97,7 @@ may_have_parts(const SweepPlan *p, Slice key)
 
 /* ---- what becomes due */
 
-/* False: the table has no room. */
+/* Lists a key, or lowers the time at which it is due. Returns false if the table has no room. */
 static bool
 list_key(KeyTable *t, Slice key, uint64_t due)
 {
@@ -120,7 +120,10 @@ sweep_plan_add(SweepPlan *p, Slice key, uint64_t due)
 		lower(&p->all_due, due);
 }
 
-/* The pass through everything has not met this key yet. It will if the key has parts, so nothing depends on this. */
+/*
+ * Lists a key that may have parts although the filter lacks it. The full pass has not met this key yet. It will if the
+ * key has parts, so correctness does not depend on this.
+ */
 static void
 guess(SweepPlan *p, Slice key)
 {
@@ -138,7 +141,7 @@ add_unfiltered(SweepPlan *p, Slice key)
 		p->all_due = 0;
 }
 
-/* It may take the place of hashes that are due later. Those are left to the passes. */
+/* In a full table, the hash may replace others that are due later. Those are left to the passes. */
 void
 sweep_plan_add_hash(SweepPlan *p, Slice key, uint64_t due)
 {
@@ -156,7 +159,10 @@ sweep_plan_add_hash(SweepPlan *p, Slice key, uint64_t due)
 		lower(&p->hashes_due, due);
 }
 
-/* If a deletion has failed on its condition, the next pass lists the hash again. */
+/*
+ * Updates the list of hashes with expiring fields for a logged operation. If a deletion has failed on its condition,
+ * the next pass lists the hash again.
+ */
 static void
 note_deadline(SweepPlan *p, const Op *op)
 {
@@ -180,7 +186,7 @@ add_range(SweepPlan *p, Slice first, Slice end)
 	return slice_cmp(end, slice_buf(&p->end)) <= 0 || buf_set(&p->end, end) == ST_OK;
 }
 
-/* RecentVisit. False: everything has to be looked at. */
+/* A RecentVisit that adds an operation's keys to the plan. Returns false if a pass through all parts is needed. */
 static bool
 take_op(void *arg, const Op *op)
 {
@@ -226,7 +232,7 @@ sweep_plan_follow(SweepPlan *p)
 
 /* ---- a pass */
 
-/* That pass fills the filter again. */
+/* The filter is cleared here, because the pass through all parts fills it again. */
 Status
 sweep_plan_begin_all(SweepPlan *p, Buf *start)
 {
@@ -248,7 +254,7 @@ sweep_plan_begin(SweepPlan *p, uint64_t now, bool beside_all)
 	p->range = p->first.len > 0;
 	p->left = any ? p->keys.n : 0;
 	if (any)
-		p->earliest = p->all_due; /* the pass lowers it for each key that it leaves */
+		p->earliest = p->all_due; /* The pass lowers this for each key that it leaves. */
 }
 
 static Status
@@ -262,7 +268,10 @@ take_range(SweepPlan *p, Buf *start, Buf *end)
 	return ST_OK;
 }
 
-/* The heads of the next due keys, and both ends of their parts. They are taken from `left` downwards. */
+/*
+ * Prefetches the heads of the next due keys, and both ends of their parts. The keys are taken from the index `left`
+ * downwards.
+ */
 static void
 prefetch_due(KeyTable *t, size_t left, uint64_t now)
 {
@@ -313,7 +322,7 @@ void
 sweep_plan_begin_hashes(SweepPlan *p)
 {
 	p->hashes_left = p->hashes.n;
-	p->hashes_due = SWEEP_NEVER; /* the round lowers it for each hash that it leaves */
+	p->hashes_due = SWEEP_NEVER; /* The round lowers this for each hash that it leaves. */
 }
 
 Status

@@ -18,9 +18,9 @@
 #define SWEEP_NEVER UINT64_MAX
 #define SWEEP_FILTER_BITS ((size_t) 1 << 22)
 
-/* Times are log times; 0 means at once. All zeros is a plan for a pass through everything. */
+/* The times in this header are log times, and 0 means at once. A zeroed SweepPlan asks for a pass through all parts. */
 /*
- * The sweeper leaves expired fields to the writers of their hash for so long, because a removal of its own would
+ * The sweeper leaves expired fields to the writers of their hash for this long, because a removal of its own would
  * conflict with their transactions.
  */
 #define SWEEP_FIELDS_AFTER_MS 400
@@ -32,53 +32,82 @@ sweep_fields_due(uint64_t earliest)
 }
 
 typedef struct SweepPlan {
-	Lsn read;          /* the log below is in the plan; 0: none is */
-	uint64_t earliest; /* nothing is due before */
-	uint64_t all_due;  /* when a pass has to go through everything */
-	KeyTable keys;     /* each with the time when it is due */
-	Buf first, end;    /* they cover all range deletions since the last pass; empty: there was none */
-	/* Hashes with deadlines of fields. Clients see these, so they do not wait for a pass, which finds them, too. */
+	/* The plan includes the log below this position. It is 0 if no log was read yet. */
+	Lsn read;
+	/* Nothing in the plan is due before this log time. */
+	uint64_t earliest;
+	/* The log time at which a pass through all parts is due. */
+	uint64_t all_due;
+	/* The keys whose parts have to be checked, each with the log time when that is due. */
+	KeyTable keys;
+	/* One range that covers all range deletions since the last pass. Both are empty if there was none. */
+	Buf first, end;
+	/*
+	 * The hashes whose fields have deadlines. Clients see fields expire, so these hashes do not wait for a pass,
+	 * although a pass finds them, too.
+	 */
 	KeyTable hashes;
-	uint64_t hashes_due; /* none is due before */
-	size_t hashes_left;  /* so many first ones are still to come in this round */
-	/* A Bloom filter of the keys that may have parts. Writes of other keys cost no look. */
+	/* No hash is due before this log time. */
+	uint64_t hashes_due;
+	/* The number of entries at the front of `hashes` that the current round has yet to visit. */
+	size_t hashes_left;
+	/* A Bloom filter of the keys that may have parts. Writes of other keys need no check. */
 	uint8_t filter[SWEEP_FILTER_BITS / 8];
-	/* A resumed plan has no complete filter. It lists so many more keys that the filter lacks, and then fills it. */
+	/*
+	 * A resumed plan has no complete filter. It lists this many more keys that the filter lacks, and then asks for a
+	 * full pass to fill the filter.
+	 */
 	size_t unfiltered;
-	/* Of the pass that is under way */
+	/* The log time of the current pass. The fields from here on belong to that pass. */
 	uint64_t now;
-	size_t guesses; /* so many more keys are listed although the filter lacks them */
-	bool range;     /* this stretch is still to come */
-	size_t left;    /* ... and the due ones of so many first keys */
-	bool overlaps;  /* later stretches may overlap the present one */
+	/* How many more deleted keys may be listed although the filter lacks them. */
+	size_t guesses;
+	/* True if the range [first, end) is still to be visited. */
+	bool range;
+	/* The number of entries at the front of `keys` that are still to be visited, if they are due. */
+	size_t left;
+	/* True if later ranges of this pass may overlap the current one. */
+	bool overlaps;
 	Buf scratch;
 } SweepPlan;
 
 /* Forgets everything. The next pass goes through all parts. */
 void sweep_plan_reset(SweepPlan *p);
-/* Continues where another leader has stopped (sweep_saved.h). */
+/* Continues the plan from the progress that another leader has saved (sweep_saved.h). */
 void sweep_plan_resume(SweepPlan *p, Lsn swept, uint64_t due);
-/* After a pass: when something will be due that the later log does not name. 0: the plan cannot be resumed. */
+/*
+ * Returns the log time at which work becomes due that the later log does not name, or 0 if the plan cannot be resumed.
+ * Call this after a pass.
+ */
 uint64_t sweep_plan_next_deadline(const SweepPlan *p);
-/* Takes in the log that was applied since the last call. */
+/* Adds the keys from the log that was applied since the last call. */
 void sweep_plan_follow(SweepPlan *p);
-/* The key has to be looked at from this log time on. */
+/* Lists a key whose parts have to be checked from the log time `due` on. */
 void sweep_plan_add(SweepPlan *p, Slice key, uint64_t due);
-/* A pass calls it for each key whose parts it meets. */
+/* Adds a key to the filter of keys that may have parts. A pass calls this for each key whose parts it meets. */
 void sweep_plan_has_parts(SweepPlan *p, Slice key);
 
-/* Begins a pass through everything, which goes from *start on without an end. OUT_OF_MEMORY. */
+/* Begins a pass through all parts, and sets *start to its first key. May return OUT_OF_MEMORY. */
 KV_CHECK Status sweep_plan_begin_all(SweepPlan *p, Buf *start);
-/* Begins a pass over what is listed and due at this applied log time. beside_all: the other pass is under way. */
+/*
+ * Begins a pass over the listed keys that are due at this applied log time. `beside_all` says that a pass through all
+ * parts is under way, too.
+ */
 void sweep_plan_begin(SweepPlan *p, uint64_t now, bool beside_all);
-/* Within a read: its next stretch of parts. NOT_FOUND: the pass is over. OUT_OF_MEMORY. */
+/*
+ * Sets [start, end) to the next range of parts that the pass has to check. Returns NOT_FOUND if the pass is over, or
+ * OUT_OF_MEMORY. REQUIRES an open read.
+ */
 KV_CHECK Status sweep_plan_next(SweepPlan *p, Buf *start, Buf *end);
 
-/* A field of this hash expires at this log time. */
+/* Lists a hash from which an expired field has to be removed at the log time `due`. */
 void sweep_plan_add_hash(SweepPlan *p, Slice key, uint64_t due);
-/* Begins a round over the hashes. */
+/* Begins a round over the listed hashes with expiring fields. */
 void sweep_plan_begin_hashes(SweepPlan *p);
-/* The round's next hash that is due leaves the plan. NOT_FOUND: the round is over. OUT_OF_MEMORY. */
+/*
+ * Removes the round's next due hash from the plan, and copies its key. Returns NOT_FOUND if the round is over, or
+ * OUT_OF_MEMORY.
+ */
 KV_CHECK Status sweep_plan_next_hash(SweepPlan *p, uint64_t now, Buf *key);
 
 #endif

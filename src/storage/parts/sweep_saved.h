@@ -12,8 +12,10 @@
 #define SWEEP_SAVED_KEY "\0W"
 
 typedef struct SweepSaved {
-	Lsn swept;    /* The log below has left no dead parts. 0: nothing is saved. */
-	uint64_t due; /* No collection of then expires before this log time. */
+	/* All parts that the log below this position has orphaned are deleted. It is 0 if nothing is saved. */
+	Lsn swept;
+	/* No collection that existed at `swept` expires before this log time. */
+	uint64_t due;
 } SweepSaved;
 
 static inline Slice
@@ -22,9 +24,9 @@ sweep_saved_key(void)
 	return slice_of(SWEEP_SAVED_KEY, sizeof SWEEP_SAVED_KEY - 1);
 }
 
-/* Outside of a read. A damaged key counts as absent. */
+/* Reads the sweeper's saved progress. A damaged key counts as absent. REQUIRES that no read is open. */
 KV_CHECK Status sweep_saved_read(SweepSaved *out);
-/* Appends one operation. */
+/* Appends the operation that saves the sweeper's progress. */
 KV_CHECK Status sweep_saved_encode(const SweepSaved *saved, Buf *body);
 
 #endif

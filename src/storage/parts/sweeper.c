@@ -30,44 +30,61 @@
 #include "types/collection.h"
 #include "sweep_saved.h"
 
-/* One step deletes at most so many parts one by one, in so many bytes, and looks for at most so long. */
+/*
+ * One step deletes at most STEP_PARTS parts one by one, in a record of about STEP_BYTES, and searches for at most
+ * STEP_NS.
+ */
 #define STEP_PARTS 4096
 #define STEP_BYTES ((size_t) 1 << 20)
 #define STEP_NS UINT64_C(5000000)
-/* After a step that has found fewer dead parts than generations, the sweeper rests so many times as long. */
+/*
+ * After a step that has found fewer dead parts than generations, the sweeper rests this many times as long as the step
+ * took.
+ */
 #define REST_FACTOR 50
 #define REST_MAX_NS UINT64_C(2000000000)
 #define PASS_REST_NS UINT64_C(500000000)
 #define WRITE_TIMEOUT_MS 5000
-/* Progress is first saved after so many looks. From then on it is saved after so many looks, or so much log. */
+/*
+ * Progress is first saved after SAVE_FIRST_LOOKS checks of generations. From then on it is saved after SAVE_LOOKS
+ * checks, or SAVE_LOG_BYTES of log.
+ */
 #define SAVE_FIRST_LOOKS 1024
 #define SAVE_LOOKS 16
 #define SAVE_LOG_BYTES (UINT64_C(64) << 10)
 
 typedef struct Pass {
 	bool under_way;
-	Buf next, limit; /* its stretch goes on at `next`; empty: it needs another. An empty limit is none */
-	Buf in_trash;    /* if `next` is a trash part: its elements are deleted up to here; else empty */
-	uint64_t due_ns; /* no step before */
+	/*
+	 * The current range continues at `next`, which is empty if the pass needs another range. An empty `limit` means no
+	 * end.
+	 */
+	Buf next, limit;
+	/* If `next` is a trash part, its elements are deleted up to this key. Otherwise this is empty. */
+	Buf in_trash;
+	uint64_t due_ns; /* No step begins before this time. */
 } Pass;
 
 typedef struct Sweeper {
-	uint32_t generation; /* of this node's leadership: wal_generation_open() */
+	uint32_t generation; /* The wal_generation() of the last step. */
 	SweepPlan plan;
-	Pass listed, all;  /* over what the plan lists; through everything */
-	Lsn pass_at;       /* the plan had read the log up to here when the last pass began */
-	uint64_t round_ns; /* no round over the hashes begins before */
-	bool resumed;      /* the saved progress has been read in this generation */
+	/* The pass over the keys that the plan lists, and the pass through all parts. */
+	Pass listed, all;
+	/* The plan had read the log up to here when the last pass began. */
+	Lsn pass_at;
+	uint64_t round_ns; /* No round over the hashes begins before this time. */
+	/* True once the saved progress has been read in this generation. */
+	bool resumed;
 	SweepSaved saved;
 	uint64_t unsaved_looks;
-	/* Of one step */
+	/* The remaining fields belong to the current step. */
 	Pass *pass;
 	Snapshot snapshot;
 	Buf body;
-	uint32_t looks;      /* at generations */
-	FieldRemoval record; /* in `body` */
+	uint32_t looks;      /* The number of generations that were checked. */
+	FieldRemoval record; /* The step's record, which is encoded in `body`. */
 	uint32_t ranges;
-	uint64_t parts; /* that these delete */
+	uint64_t parts; /* The number of parts that the record deletes. */
 	Buf found, head, end, scratch;
 } Sweeper;
 
@@ -89,7 +106,10 @@ add_deletion(Sweeper *w, Slice key)
 	return op_encode(&w->body, &(Op){ .kind = OP_DELETE, .key = key });
 }
 
-/* One range deletion, if there are more parts than a record holds, and most range deletions are left to clients. */
+/*
+ * Adds one range deletion and sets *done, if there are more parts than fit into a record, and most of the room for
+ * range deletions is left to clients.
+ */
 static Status
 delete_at_once(Sweeper *w, Slice start, Slice end, bool *done)
 {
@@ -107,7 +127,10 @@ delete_at_once(Sweeper *w, Slice start, Slice end, bool *done)
 	return op_encode(&w->body, &(Op){ .kind = OP_DELETE_RANGE, .key = start, .value = end });
 }
 
-/* NOT_FOUND: none is left. BUSY: the walk has done what it may. */
+/*
+ * Adds deletions for the scan's parts until the record is full. Returns NOT_FOUND if no part is left, and BUSY if the
+ * scan has reached its bound.
+ */
 static Status
 delete_found(Sweeper *w, Scan *scan)
 {
@@ -127,8 +150,8 @@ delete_found(Sweeper *w, Scan *scan)
 }
 
 /*
- * Deletes the parts from *from up to w->end, as far as one step goes, and moves *from on. *done: none is left. It walks
- * as a client does, so that runs of deleted parts are skipped, and compacted soon.
+ * Deletes the parts from *from up to w->end, as far as one step goes, and advances *from. Sets *done if none is left.
+ * It scans as a client does, so that runs of deleted parts are skipped, and compacted soon.
  */
 static Status
 delete_parts(Sweeper *w, Buf *from, bool *done)
@@ -148,7 +171,10 @@ delete_parts(Sweeper *w, Buf *from, bool *done)
 
 /* ---- whether a generation is dead */
 
-/* NOT_FOUND. Notes when it will expire, for the key of the head. */
+/*
+ * Reads a head, or the lease of a staged build. If that has a deadline, the collection's key is listed for that time.
+ * Returns NOT_FOUND if there is no such entry.
+ */
 static Status
 look_up(Sweeper *w, Slice key, Entry *e)
 {
@@ -159,8 +185,8 @@ look_up(Sweeper *w, Slice key, Entry *e)
 }
 
 /*
- * The head of a range that is being copied here may still be to come. A range whose copy cannot keep up with its writes
- * needs no further ones.
+ * Sets *may to whether the parts of this key may be deleted now. In a range that is being copied here, the head may
+ * still be to come. A range whose copy cannot keep up with its writes should get no further writes.
  */
 static Status
 may_sweep(Sweeper *w, Slice key, bool *may)
@@ -177,7 +203,10 @@ may_sweep(Sweeper *w, Slice key, bool *may)
 	return ST_OK;
 }
 
-/* The write of the head brings the sweeper back for the next deadline. */
+/*
+ * Removes the due fields of the hash w->head, or lists it for later. The write of its head brings the sweeper back for
+ * the next deadline.
+ */
 static Status
 expire_fields(Sweeper *w, uint64_t earliest)
 {
@@ -190,7 +219,7 @@ expire_fields(Sweeper *w, uint64_t earliest)
 		sweep_plan_add(&w->plan, slice_buf(&w->head), due);
 	if (due != UINT64_MAX && (due > w->snapshot.log_time || w->record.more))
 		sweep_plan_add_hash(&w->plan, slice_buf(&w->head), due);
-	return st == ST_CORRUPT || st == ST_BATCH_TOO_LARGE ? ST_OK : st; /* the hash's clients get that error */
+	return st == ST_CORRUPT || st == ST_BATCH_TOO_LARGE ? ST_OK : st; /* The hash's clients get that error. */
 }
 
 typedef enum Fate { FATE_LEFT_ALONE, FATE_LIVE, FATE_DEAD } Fate;
@@ -227,7 +256,9 @@ find_fate(Sweeper *w, const PartKey *part, Fate *fate)
 
 /* ---- a generation */
 
-/* The trash part goes after its elements. Until then each step comes back to it. */
+/*
+ * Deletes the trimmed elements that a trash part lists, and then the trash part. Until then each step comes back to it.
+ */
 static Status
 empty_trash(Sweeper *w, const PartKey *trash)
 {
@@ -248,7 +279,10 @@ empty_trash(Sweeper *w, const PartKey *trash)
 	return buf_set_next(&w->pass->next, slice_buf(&w->found));
 }
 
-/* w->found is the first key from w->pass->next on, which may be a deleted one. Moves w->pass->next on. */
+/*
+ * Sweeps the generation of w->found, and advances w->pass->next. w->found is the first key from there on, and may be a
+ * deleted one.
+ */
 static Status
 sweep_generation(Sweeper *w)
 {
@@ -260,7 +294,7 @@ sweep_generation(Sweeper *w)
 		return buf_set_next(&w->pass->next, slice_buf(&w->found));
 	KV_TRY(find_fate(w, &part, &fate));
 	if (is_full(w))
-		return ST_OK; /* the next step comes here again */
+		return ST_OK; /* The next step comes here again. */
 	if (fate == FATE_LIVE && part.kind <= PART_TRASH)
 		return part.kind == PART_TRASH ? empty_trash(w, &part)
 									   : buf_set_next(&w->pass->next, slice_buf(&w->found));
@@ -286,7 +320,10 @@ sweep_unless_damaged(Sweeper *w)
 	return slice_prefix_end(part.prefix, &w->pass->next, &unbounded);
 }
 
-/* Sets w->found. A queue has many deleted parts before its first live one, so the walk is short. NOT_FOUND. */
+/*
+ * Sets w->found to the pass's next key, which may be a deleted one. A queue has many deleted parts before its first
+ * live one, so the scan is kept short. Returns NOT_FOUND at the end of the range.
+ */
 static Status
 find_next(Sweeper *w)
 {
@@ -306,7 +343,7 @@ find_next(Sweeper *w)
 
 /* ---- steps */
 
-/* Within a read. NOT_FOUND: the pass has reached its end. */
+/* Collects the deletions of one step. Returns NOT_FOUND if the pass has reached its end. REQUIRES an open read. */
 static Status
 gather(Sweeper *w)
 {
@@ -325,7 +362,7 @@ gather(Sweeper *w)
 			buf_clear(&w->pass->next);
 		else
 			KV_TRY(st == ST_OK ? sweep_unless_damaged(w) : st);
-		/* This snapshot would show the same parts to the next stretch again. */
+		/* This snapshot would show the same parts again to the next range. */
 		if (w->pass->next.len == 0 && w->plan.overlaps && w->record.ops > 0)
 			break;
 	} while (!is_full(w) && clock_mono_ns() < until_ns);
@@ -348,7 +385,10 @@ rest_ns(uint64_t began_ns)
 	return rest < REST_MAX_NS ? rest : REST_MAX_NS;
 }
 
-/* After a pass. What a damaged block has hidden is left to the next leader. */
+/*
+ * Saves the sweeper's progress after a pass, if that is due. A node with a damaged block saves nothing, so the next
+ * leader sweeps what the damage has hidden.
+ */
 static Status
 save_progress(Sweeper *w)
 {
@@ -457,7 +497,10 @@ expire_hash(Sweeper *w)
 	return head_decode(e.value, &head) == ST_OK ? expire_fields(w, head.earliest) : ST_OK;
 }
 
-/* A hash gets one group in each round, so a large one does not hold up the others. */
+/*
+ * Does one step of a round over the hashes with expired fields. A hash gets one group in each round, so a large one
+ * does not delay the others.
+ */
 static Status
 take_round_step(Sweeper *w)
 {
@@ -474,7 +517,7 @@ take_round_step(Sweeper *w)
 		if (st == ST_OK)
 			st = expire_hash(w);
 		if (st == ST_CORRUPT)
-			st = ST_OK; /* the clients of this hash get that error */
+			st = ST_OK; /* The clients of this hash get that error. */
 	} while (st == ST_OK && !is_full(w) && clock_mono_ns() < until_ns);
 	kvstore_end_read();
 	if (st != ST_OK && st != ST_NOT_FOUND)

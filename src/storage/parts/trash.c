@@ -10,8 +10,8 @@
 #include "kvstore_internal.h"
 
 typedef struct GenerationTrash {
-	Slice prefix;            /* comes first: common/key_table.h */
-	ARRAY_OF(TrashRun) runs; /* ascending. They never overlap */
+	Slice prefix;            /* This must come first (common/key_table.h). */
+	ARRAY_OF(TrashRun) runs; /* The runs are ascending, and never overlap. */
 } GenerationTrash;
 
 bool
@@ -48,7 +48,7 @@ runs_of(const GenerationTrash *g)
 	return g->runs.items;
 }
 
-/* How many runs begin at or below this number. */
+/* Returns how many runs begin at or below this element number. */
 static size_t
 runs_up_to(const GenerationTrash *g, uint64_t number)
 {
