@@ -14,7 +14,7 @@
 #include "port/clock.h"
 #include "storage/prefetch.h"
 
-/* Where few operations read, a search for them ends after so much log. */
+/* Where few operations read keys, the search for them ends after this much log. */
 #define LOG_AHEAD ((Lsn) 1 << 20)
 
 static bool
@@ -72,7 +72,7 @@ apply_note_progress(void)
 	if (kvstore_taken() >= wal_commit() || atomic_load(&kvs->stalled))
 		atomic_store(&kvs->apply_cold_ms, 0);
 	if (!wal_generation_open(wal_generation()))
-		procslot_wake(PROC_CONSENSUS); /* it may be delaying an acknowledgement (rule C15) */
+		procslot_wake(PROC_CONSENSUS); /* That worker may be delaying an acknowledgement (rule C15). */
 }
 
 uint64_t

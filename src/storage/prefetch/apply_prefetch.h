@@ -10,9 +10,12 @@
 
 #include "storage/wal.h"
 
-/* REQUIRES APPLY and a pin. `ops` is the rest of the record that is being applied, which ends at `next`. */
+/*
+ * Prefetches the keys that the next committed operations will read. `ops` is the rest of the record that is being
+ * applied, which ends at `next`. REQUIRES APPLY and a pin.
+ */
 void apply_prefetch(Slice ops, Lsn next);
-/* REQUIRES APPLY. A piece of the log was applied and published. */
+/* Updates kvstore_apply_cold_ms() after a piece of the log was applied and published. REQUIRES APPLY. */
 void apply_note_progress(void);
 
 #endif

@@ -13,7 +13,7 @@
 #include "storage/part_keys.h"
 #include "types/collection.h"
 
-/* Prefetch.keys has this before each key: u32 its length, u8 LsmNeed. */
+/* In Prefetch.keys, each key follows a head of this size: its length as a u32, and its LsmNeed as a u8. */
 #define KEY_HEAD 5
 
 PROCESS_LOCAL Forecast *forecasts;
@@ -120,7 +120,10 @@ forecast_end(const Forecast *f, Status st)
 	return st;
 }
 
-/* Prefetch.fields has for each field: u32 the length of the key, u8 that of the short name, the key, the name. */
+/*
+ * For each field, Prefetch.fields gets the key's length (u32), the length of the field's short name (u8), the key, and
+ * that name.
+ */
 void
 forecast_add_field(Prefetch *p, Slice key, Slice field)
 {
