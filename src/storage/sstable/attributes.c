@@ -13,7 +13,10 @@ enum { DISTANCE, CREATED, COUNTER, LEASE, NUMBERS };
 
 _Static_assert(ATTRIBUTES_BYTES_MAX == 1 + NUMBERS * CODING_VARINT64_MAX, "the byte and all numbers");
 
-/* REQUIRES number[DISTANCE], unless that is asked for. */
+/*
+ * Returns the value that an attribute has if it is left out. REQUIRES that number[DISTANCE] is set, unless `which` is
+ * DISTANCE.
+ */
 static uint64_t
 default_of(int which, const uint64_t number[NUMBERS], uint64_t version)
 {

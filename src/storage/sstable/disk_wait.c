@@ -12,12 +12,18 @@
 #include "sstable_internal.h"
 #include "storage/disk_ahead.h"
 
-/* Where the system cannot tell before, a read has waited if it took longer than this and a nanosecond for each byte. */
+/*
+ * Where the system cannot tell in advance, a read has waited for the disk if it took longer than this plus a nanosecond
+ * for each byte.
+ */
 #define SLOW_READ_NS 100000
-/* Then reads are refused for so many times as long, which bounds the share of time that the process waits. */
+/*
+ * After such a slow read, reads are refused for this many times as long. That bounds the share of time that the process
+ * waits.
+ */
 #define COLD_FACTOR 20
 #define COLD_MAX_NS (1000 * MS_NS)
-/* A prefetch starts at most so many bytes of a block, and does not copy a larger block. */
+/* A prefetch starts reading at most this many bytes of a block, and does not copy a larger block. */
 #define AHEAD_BYTES_MAX ((size_t) 128 << 10)
 
 PROCESS_LOCAL DiskRefusal disk_refusal;

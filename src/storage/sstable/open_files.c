@@ -19,14 +19,14 @@ typedef struct OpenFile OpenFile;
 struct OpenFile {
 	uint64_t number, file_id;
 	OpenFile *next_in_bucket;
-	OpenFile *newer, *older; /* by their last use */
+	OpenFile *newer, *older; /* The files are linked in the order of their last use. */
 	int fd;
 };
 
 static CLIENT_STATE PROCESS_LOCAL int limit = TABLE_FILES_LEAST;
 static PROCESS_LOCAL struct {
 	OpenFile **buckets;
-	size_t nbuckets; /* a power of two, or 0 before the first file */
+	size_t nbuckets; /* This is a power of two, or 0 before the first file. */
 	OpenFile *newest, *oldest;
 	int n;
 } files;
@@ -104,7 +104,10 @@ grow_buckets(void)
 		add_to_bucket(f);
 }
 
-/* The limit is only this process's share. The whole system may run out of descriptors earlier. */
+/*
+ * Opens a file, and closes half of the open ones if descriptors have run out. `limit` is only this process's share, and
+ * the whole system may run out earlier.
+ */
 static Status
 open_or_make_room(const BlockFile *file, int *fd)
 {

@@ -7,7 +7,10 @@
  */
 #include "sstable_internal.h"
 
-/* Replaces *h by a child. An index block is written after its children, so offsets ascend in each level. */
+/*
+ * Replaces *h by the child of this index block that is near `offset`. An index block is written after its children, so
+ * offsets ascend in each level.
+ */
 static Status
 descend(const TableInfo *t, Slice block, uint64_t offset, BlockHandle *h)
 {

@@ -67,7 +67,10 @@ read_from_whole(const ValueRef *ref, size_t from, size_t len, Buf *out)
 	return st;
 }
 
-/* *out is empty if the cache has neither the page nor its checksum. */
+/*
+ * Reads one page of a large value, from the cache or the file. *out is empty if the cache has neither the page nor its
+ * checksum.
+ */
 static Status
 load_page(const ValueRef *ref, size_t page, uint8_t room[PAGE_BYTES], Slice *out)
 {
