@@ -17,9 +17,9 @@
 #include "storage/part_keys.h"
 #include "tail_index.h"
 
-/* A read follows at most so many operations of which each depends on the one before. */
+/* A read follows at most this many unapplied operations of which each depends on the one before. */
 #define DERIVED_MAX 256
-/* A view copies at most so many bytes from the tail. */
+/* The most bytes that a view copies from the unapplied log. */
 #define COPIED_MAX (2 * (size_t) KV_RECORD_MAX)
 
 typedef struct Watched {
@@ -66,7 +66,7 @@ not_known(void)
 	return status_fail(ST_BUSY, "the key has a write under way whose result is not known yet");
 }
 
-/* NULL: the view has copied enough, or there is no memory. */
+/* Returns memory for a copy from the log, or NULL if the view has reached COPIED_MAX or memory is short. */
 static uint8_t *
 take_memory(Ahead *a, size_t bytes)
 {
@@ -100,7 +100,7 @@ fetch_op(Ahead *a, const TailOp *found, bool with_value, Op *op)
 	return ST_OK;
 }
 
-/* The latest log time at which a record of the view may be applied. */
+/* Returns the latest log time at which a record of the view may be applied. */
 static uint64_t
 latest_time(Snapshot *s)
 {
@@ -121,12 +121,12 @@ follow_op(Ahead *a, Snapshot *s, const TailOp *found, bool with_value, Entry *e)
 	Op op = { 0 };
 
 	if (e->kind != ENTRY_DELETE && e->expire_ms != 0 && e->expire_ms <= latest_time(s)) {
-		if (e->expire_ms > s->log_time) /* it expires before or after this operation */
+		if (e->expire_ms > s->log_time) /* The key may expire before or after this operation. */
 			return not_known();
 		e->kind = ENTRY_DELETE;
 	}
 	KV_TRY(fetch_op(a, found, with_value, &op));
-	if (!slice_eq(op.key, e->key)) /* another key with the same hash */
+	if (!slice_eq(op.key, e->key)) /* Another key has the same hash. */
 		return not_known();
 	if (e->kind != ENTRY_DELETE && entry_is_chunked(e) && op_needs_value(&op))
 		return not_known();
@@ -145,7 +145,10 @@ follow_op(Ahead *a, Snapshot *s, const TailOp *found, bool with_value, Entry *e)
 	return ST_OK;
 }
 
-/* The key's operations in the view, newest first, as far back as its entry depends on them. */
+/*
+ * Finds the key's unapplied operations in the view, newest first, as far back as its entry depends on them. Returns
+ * BUSY if their result cannot be known.
+ */
 static Status
 find_ops(const Ahead *a, const Snapshot *s, Slice key, TailOp found[DERIVED_MAX], int *n)
 {
@@ -158,7 +161,10 @@ find_ops(const Ahead *a, const Snapshot *s, Slice key, TailOp found[DERIVED_MAX]
 	return tail_index_covers(a->needs.generation, s->at) ? ST_OK : not_known();
 }
 
-/* The snapshot may lack the parts of a head in the tail. So the head alone has to show that its hash lives. */
+/*
+ * Returns BUSY unless a collection's head alone shows that its hash has a live field. The snapshot may lack the parts
+ * of a head that is not applied yet.
+ */
 static Status
 check_head(Snapshot *s, const Entry *e)
 {
@@ -171,16 +177,16 @@ check_head(Snapshot *s, const Entry *e)
 	return ST_OK;
 }
 
-/* The entry that n > 0 operations of the tail leave. */
+/* Computes the entry that the key's n > 0 unapplied operations leave. */
 static Status
 get_from_tail(Ahead *a, Snapshot *s, Slice key, const TailOp *found, int n, bool with_value, Entry *out)
 {
-	/* Not above the end of the operation's record, and above its start. */
+	/* This position is above the start of the operation's record, and not above its end. */
 	Lsn needed = (found[0].at + 8) & ~(Lsn) 7;
 	bool hides = s->hides_hashes;
 	Status st;
 
-	s->hides_hashes = false; /* operations meet what is stored */
+	s->hides_hashes = false; /* Operations act on what is stored. */
 	st = found[n - 1].kind == TAIL_DERIVED ? kvstore_get(s, key, out) : ST_NOT_FOUND;
 	s->hides_hashes = hides;
 	if (st != ST_OK && st != ST_NOT_FOUND)
@@ -192,7 +198,7 @@ get_from_tail(Ahead *a, Snapshot *s, Slice key, const TailOp *found, int n, bool
 	if (out->kind != ENTRY_DELETE && out->typed)
 		KV_TRY(check_head(s, out));
 	if (needed > a->needs.end)
-		a->needs.end = needed; /* rule X4 */
+		a->needs.end = needed; /* The answer has to wait for this record (rule X4). */
 	return read_if_live(s, ST_OK, out);
 }
 
@@ -206,7 +212,8 @@ ahead_get(Ahead *a, Snapshot *s, Slice key, bool with_value, Entry *out)
 
 	if (a->at > s->at)
 		KV_TRY(find_ops(a, s, key, found, &n));
-	s->joins_chunks = false; /* the transaction joins them, because it may have newer ones */
+	/* The transaction joins the chunks, because it may have newer ones. */
+	s->joins_chunks = false;
 	if (n > 0)
 		st = get_from_tail(a, s, key, found, n, with_value, out);
 	else
@@ -263,7 +270,7 @@ is_untouched(Ahead *a, Lsn from, Lsn to)
 	return tail_index_covers(a->needs.generation, from);
 }
 
-/* Rule X5: would a value that was read as live have expired at a record with this stamp? */
+/* Returns true if a value that was read as live would have expired at a record with the log time `stamp` (rule X5). */
 static bool
 expires_by(const Ahead *a, uint64_t stamp)
 {

@@ -16,7 +16,7 @@
 #include "kvstore_internal.h"
 #include "tail_index.h"
 
-/* The keys of all ranges take at most so much memory. */
+/* The most memory that the keys of all ranges of one check may take. */
 #define BYTES_MAX (4 * (size_t) KV_RECORD_MAX)
 #define BEFORE_NAME (1 + SHARD_SORT_KEY_PREFIX)
 
@@ -41,7 +41,7 @@ range_check_add(RangeCheck *c, Slice first, Slice last, bool with_last)
 	memcpy(copy, first.data, first.len);
 	memcpy(copy + first.len, last.data, last.len);
 	if (with_last)
-		copy[size - 1] = 0; /* the next possible key */
+		copy[size - 1] = 0; /* This gives the next possible key. */
 	range = (CheckedRange){ slice_of(copy, first.len), slice_of(copy + first.len, size - first.len) };
 	c->sorted = false;
 	return buf_append(&c->ranges.buf, &range, sizeof range);
@@ -118,7 +118,7 @@ range_check_has(RangeCheck *c, Slice key, Slice end)
 	size_t n, low = 0;
 	const CheckedRange *r = range_check_ranges(c, &n);
 
-	for (size_t high = n; low < high;) { /* the first range that ends after the key */
+	for (size_t high = n; low < high;) { /* Find the first range that ends after the key. */
 		size_t middle = low + (high - low) / 2;
 
 		if (slice_cmp(r[middle].last, key) <= 0)
@@ -129,7 +129,7 @@ range_check_has(RangeCheck *c, Slice key, Slice end)
 	return low < n && (slice_cmp(r[low].first, key) <= 0 || slice_cmp(r[low].first, end) < 0);
 }
 
-/* The same by slot or by name. */
+/* Works like range_check_has(), but a hashed key matches both the ranges of its slot and those of range_names(). */
 static bool
 is_checked(RangeCheck *c, Slice key, Slice end)
 {
@@ -154,9 +154,9 @@ range_check_conflict(RangeCheck *c, RangeConflict kind)
 	return status_fail(ST_CONDITION_FAILED, "a range that the transaction read has changed");
 }
 
-/* ---- in the ring. NOT_FOUND: it no longer has that part of the log, or the generation is another one */
+/* ---- in the ring. These return NOT_FOUND if it no longer has that log, or if the generation has changed. */
 
-/* The operation at `at`, whose header is `op`. */
+/* Checks the operation at the log position `at`, whose header is `op`, for a conflict with the ranges. */
 static Status
 check_op(RangeCheck *c, uint32_t generation, const uint8_t *op, Lsn at)
 {
@@ -173,7 +173,10 @@ check_op(RangeCheck *c, uint32_t generation, const uint8_t *op, Lsn at)
 			   : ST_OK;
 }
 
-/* A step of a move is alone in its record, with the keys that it copies. Nobody is served these yet. */
+/*
+ * Checks a step of a move for a conflict. It is alone in its record with the keys that it copies, and no client is
+ * served those yet.
+ */
 static Status
 check_step(RangeCheck *c, uint32_t generation, const uint8_t *op, Lsn at)
 {
@@ -233,7 +236,10 @@ check_range_deletions(RangeCheck *c, const Snapshot *s, const CheckedRange *r)
 	return ST_OK;
 }
 
-/* One walk from `from` on. BUSY: it has done what one read may, and `from` is where the next one begins. */
+/*
+ * Scans the store from *from on for changed keys in the ranges. Returns BUSY if the scan has reached its bound, and
+ * *from is then where the next one begins.
+ */
 static Status
 check_some_entries(RangeCheck *c, Snapshot *s, Buf *from, Slice last)
 {
@@ -314,8 +320,8 @@ range_check_applied(RangeCheck *c, uint32_t generation)
 /* ---- inserting */
 
 /*
- * Rule X8: the record is applied before the earliest deadline. Its own stamp stays below that deadline, so only other
- * records can make a key expire first. False: one has.
+ * Chooses the record's log time, so that it is applied before the earliest deadline of what was read (rule X8). That
+ * time stays below the deadline, so only other records can make a key expire first. Returns false if one has.
  */
 static bool
 choose_stamp(const RangeCheck *c, uint64_t *stamp)
