@@ -14,21 +14,27 @@
 #include "ipc/scaled_bound.h"
 #include "kvstore_internal.h"
 
-/* A cold lookup reads about so many bytes. Fewer tables than TABLE_BYTES_LEAST are read quickly in any case. */
+/*
+ * A cold lookup reads about LOOKUP_BYTES. Tables that total less than TABLE_BYTES_LEAST are read quickly in any case.
+ */
 #define LOOKUP_BYTES 8192
 #define TABLE_BYTES_LEAST (UINT64_C(16) << 20)
-/* Each early flush causes compaction, so it needs so many lookups, and so much time since the last one. */
+/*
+ * Each early flush causes compaction, so it needs at least EARLY_READS_LEAST lookups, and EARLY_FLUSH_MS since the last
+ * one.
+ */
 #define EARLY_READS_LEAST scaled_bound(16384)
 #define EARLY_FLUSH_MS scaled_bound(10000)
-/* By default the block cache has this part of the memory. */
+/* By default the block cache has 1/CACHE_PART of the memory. */
 #define CACHE_PART 4
-/* Docker kills a server after 10 seconds. */
+/* How long a stop waits for its flush. Docker kills a server after 10 seconds. */
 #define LAST_FLUSH_MS 4000
 
 typedef struct Cost {
 	uint64_t table_bytes;
-	bool is_high;  /* for the active memtable */
-	bool flushing; /* there are frozen ones, whose lookups are no longer known */
+	bool is_high; /* True if replaying the active memtable's log is costly. */
+	/* True if there are frozen memtables, whose lookups are no longer known. */
+	bool flushing;
 } Cost;
 
 static Cost

@@ -20,25 +20,32 @@
 #include "storage/read_time.h"
 
 #define LOOK_MS 1000
-#define FLUSH_EVERY_MS 10000 /* flushes that are asked for here make small tables: at most one in this time */
-#define NO_ROOM_MS 10000     /* the pause after a compaction that found no space */
-/* With fewer reads than this, the writes will soon have level 0 compacted anyway. */
+/* Flushes that are asked for here make small tables, so there is at most one in this time. */
+#define FLUSH_EVERY_MS 10000
+#define NO_ROOM_MS 10000 /* The pause after a compaction that found no space. */
+/* With fewer reads for each write than this, the writes will soon have level 0 compacted anyway. */
 #define READS_PER_WRITE 16
-/* A look into level 0, or a step over a dead key, pays for rewriting so many entries. */
+/* One lookup in level 0, or one step over a dead key, pays for rewriting this many entries. */
 #define ENTRIES_PER_READ 8
-/* A scan has no filter to ask, so its seek in a table costs as much as so many reads. */
+/* A scan has no filter to ask, so its seek in a table costs as much as this many reads. */
 #define READS_PER_SEEK 4
-#define WAITING_MAX 16        /* runs of dead keys that wait for older snapshots to end */
-#define EXPIRED_KEYS_MIN 1000 /* so many keys that have expired by the clock are worth a TIME record */
-#define IDLE_FLUSH_PART 8     /* an idle memtable is flushed once this part of memtable_size has expired */
+/* The most runs of dead keys that wait for older snapshots to end. */
+#define WAITING_MAX 16
+/* This many keys that have expired by the clock are worth a TIME record. */
+#define EXPIRED_KEYS_MIN 1000
+/* An idle memtable is flushed once 1/IDLE_FLUSH_PART of the size for a flush has expired. */
+#define IDLE_FLUSH_PART 8
 
 uint64_t tidy_reads_min = 16384;
 
-/* The compaction of a range, step by step. It can begin once the tables have all below `at`, and reach `time`. */
+/*
+ * The compaction of a range, step by step. It can begin once the tables have all log below `at`, and have reached the
+ * log time `time`.
+ */
 typedef struct Job {
 	bool planned, begun;
 	TidyReason reason;
-	Buf first, last; /* empty: level 0 */
+	Buf first, last; /* The range's bounds, or empty to compact level 0. */
 	Lsn at;
 	uint64_t time;
 	LsmDown down;
@@ -47,12 +54,14 @@ typedef struct Job {
 static struct {
 	Job job;
 	DeadRun waiting[WAITING_MAX];
-	uint64_t look_ms, flush_ms; /* the earliest time of the next look, and of the next flush */
-	uint64_t resume_ms;         /* nothing is planned before this time */
-	uint64_t reads, writes;     /* the counters at the last look */
-	uint64_t level0_credit;     /* reads of level 0 that no writes have made up for */
-	uint32_t without_room;      /* expired ranges to pass over, because their compaction found no space */
-	bool searching;             /* the search for deleted keys has a further step to do */
+	uint64_t look_ms, flush_ms; /* The earliest times of the next check and the next flush. */
+	uint64_t resume_ms;         /* Nothing is planned before this time. */
+	uint64_t reads, writes;     /* The counters at the last check. */
+	uint64_t level0_credit;     /* The reads of level 0 that no writes have made up for. */
+	/* The number of expired ranges to skip, because their compaction found no space. */
+	uint32_t without_room;
+	/* True if the search for deleted keys has a further step to do. */
+	bool searching;
 } tidy;
 
 static void
@@ -65,7 +74,10 @@ flush_soon(void)
 	commit_poke_walwriter();
 }
 
-/* While a range is compared with the other replicas, compaction keeps what has expired since its HASH record. */
+/*
+ * Returns the log time, at most `time`, up to which compaction may drop expired entries. While a range is compared with
+ * the other replicas, it keeps what has expired since the HASH record.
+ */
 static uint64_t
 droppable_by(uint64_t time)
 {
@@ -98,7 +110,7 @@ plan(TidyReason reason, Slice first, Slice last, Lsn at, uint64_t time)
 
 /* ---- 1. level 0 */
 
-/* Returns whether the node was idle: nothing was written since the last look. */
+/* Updates the credit for compacting level 0. Returns true if nothing was written since the last check. */
 static bool
 count_reads(const Version *v)
 {
@@ -125,7 +137,7 @@ plan_level0(const Version *v)
 
 /* ---- 2. runs of dead keys */
 
-/* REQUIRES a pin. Entries that are rewritten to remove the run. */
+/* Returns the number of entries that are rewritten to remove a run of dead keys. REQUIRES a pin. */
 static uint64_t
 run_cost(const Superversion *sv, const DeadRun *r)
 {
@@ -136,7 +148,7 @@ run_cost(const Superversion *sv, const DeadRun *r)
 		   (in_memory.entries > 0 ? memtable_count(sv->active) : 0);
 }
 
-/* NULL: all places are taken, or the run waits already. */
+/* Returns a free entry of tidy.waiting for this run, or NULL if all are taken or the run waits already. */
 static DeadRun *
 place_to_wait(const DeadRun *r)
 {
@@ -151,7 +163,10 @@ place_to_wait(const DeadRun *r)
 	return place;
 }
 
-/* REQUIRES a pin. A queue's run is always new, so a copy of it waits until no snapshot sees its keys. */
+/*
+ * Queues the runs of dead keys whose compaction pays. A queue's run keeps changing, so a copy of it waits until no
+ * snapshot sees its keys. REQUIRES a pin.
+ */
 static void
 collect_runs(const Superversion *sv)
 {
@@ -185,7 +200,7 @@ plan_run(Lsn oldest)
 
 static const uint8_t users_begin[] = { KEYSPACE_USER };
 
-/* REQUIRES a pin. */
+/* Estimates the entries of all users' keys as of the log time now_ms. REQUIRES a pin. */
 static Status
 estimate_users(const Superversion *sv, uint64_t now_ms, EntrySum *sum)
 {
@@ -195,8 +210,9 @@ estimate_users(const Superversion *sv, uint64_t now_ms, EntrySum *sum)
 }
 
 /*
- * REQUIRES a pin. Log time stands still while nothing is written, and keys expire by log time. So a leader inserts a
- * TIME record when much has expired by its clock. It cannot wait for the record, since applying may wait for a flush.
+ * Inserts a TIME record on a leader when much has expired by its clock. Keys expire by log time, which stands still
+ * while nothing is written. This process cannot wait for the record, because applying it may wait for a flush. REQUIRES
+ * a pin.
  */
 static Status
 advance_log_time(const Superversion *sv)
@@ -224,7 +240,10 @@ advance_log_time(const Superversion *sv)
 	return ST_OK;
 }
 
-/* REQUIRES a pin. A new deadline for a large value takes little of a memtable, which may never become full. */
+/*
+ * Asks for a flush if much in the memtables has expired. A new deadline for a large value takes little of a memtable,
+ * which may therefore never become full. REQUIRES a pin.
+ */
 static void
 flush_expired(const Superversion *sv)
 {
@@ -244,7 +263,7 @@ plan_expired(const Version *v, Lsn oldest)
 	const Table *t = lsm_find_expired(v, droppable_by(v->flushed_time), oldest, tidy.without_room, &below);
 
 	if (read_time_reached(v->flushed, v->flushed_time) < v->flushed_time)
-		return ST_OK; /* compaction would keep the entries for a long read */
+		return ST_OK; /* Compaction would keep the entries for a long read. */
 	if (t != NULL)
 		return plan(TIDY_FOR_EXPIRY, t->smallest, t->largest, below, v->flushed_time);
 	if (lsm_find_expired(v, time, oldest, tidy.without_room, &below) != NULL)
@@ -321,7 +340,8 @@ begin(Job *job)
 Status
 tidy_next(Lsn oldest, const LsmDown **out)
 {
-	static bool again; /* the last call had work, so there may be more at once */
+	/* True if the last call had work, so there may be more at once. */
+	static bool again;
 	bool look = clock_mono_ms() >= tidy.look_ms, searching = tidy.searching;
 	Job *job = &tidy.job;
 

@@ -19,12 +19,15 @@
 #include "port/clock.h"
 #include "storage/history.h"
 
-/* A range is compacted if it has a tombstone for one in so many other entries. A queue has old heads among them. */
+/*
+ * A range is compacted if it has one tombstone for each DELETED_PART other entries. In a queue, those include old
+ * versions of its head.
+ */
 #define DELETED_PART 8
-/* After a look or a round comes a pause of so many times its length. */
+/* After a search or a round of compactions comes a pause of this many times its length. */
 #define PAUSE_FACTOR 20
 #define PAUSE_MIN_NS UINT64_C(2000000000)
-/* A step ends after so many estimates, or after so many tables. */
+/* A step ends after STEP_ESTIMATES estimates, or after STEP_TABLES tables. */
 #define STEP_ESTIMATES 32
 #define STEP_TABLES 1024
 
@@ -37,12 +40,13 @@ typedef struct Changes {
 
 static struct {
 	Stage stage;
-	Lsn looked;        /* the last look has seen the writes below */
-	Changes seen;      /* at the beginning of that look; zero after a round, which may have left ranges out */
-	uint64_t spent_ns; /* in the steps of the look */
-	uint64_t began_ns; /* of the round */
-	Buf done;          /* the look or the round has passed the keys up to this one */
-	uint64_t look_ns;  /* no look before */
+	Lsn looked; /* The last search has seen the writes below this position. */
+	/* The state when that search began. It is zero after a round, which may have left ranges out. */
+	Changes seen;
+	uint64_t spent_ns; /* The time spent in the steps of the search. */
+	uint64_t began_ns; /* When the round began. */
+	Buf done;          /* The search or the round has passed the keys up to this one. */
+	uint64_t look_ns;  /* No search begins before this time. */
 	Buf end;
 } deleted;
 
@@ -61,7 +65,10 @@ has_range_deletion(const Superversion *sv, const Table *t)
 		   !cover_holds(&cover, t->largest);
 }
 
-/* Reads nothing: each overlapping table counts with all its tombstones, and of the other entries only t's own count. */
+/*
+ * Returns true if the table's range may have enough tombstones, without reading any block. Each overlapping table
+ * counts with all its tombstones, and of the other entries only t's own count.
+ */
 static bool
 may_be_worth_it(const Superversion *sv, const Table *t)
 {
@@ -74,7 +81,7 @@ may_be_worth_it(const Superversion *sv, const Table *t)
 		   (tombstones >= (t->info.entries - t->info.tombstones) / DELETED_PART || has_range_deletion(sv, t));
 }
 
-/* Each tombstone is taken to hide an entry of the average size. */
+/* Sets *worth if compacting the table's range pays. Each tombstone is taken to hide an entry of the average size. */
 static Status
 estimate_worth(const Superversion *sv, const Table *t, bool *worth)
 {
@@ -113,8 +120,8 @@ is_worth_it(const Table *t, uint32_t *estimates, bool *worth)
 /* ---- all tables, in the order of their last keys */
 
 /*
- * One step of the search after deleted.done, which moves on. *out is the first table that is worth it, or NULL.
- * *more says that the step has ended before the search.
+ * Does one step of the search after deleted.done, and advances that key. Sets *out to the first table that is worth
+ * compacting, or to NULL. Sets *more if the step has ended before the search.
  */
 static Status
 search_step(const Table **out, bool *more)
@@ -152,7 +159,10 @@ pause_after(uint64_t length_ns)
 	deleted.look_ns = clock_mono_ns() + (pause_ns > PAUSE_MIN_NS ? pause_ns : PAUSE_MIN_NS);
 }
 
-/* History never passes the last record, so a round leaves that out. An idle leader adds an empty one. */
+/*
+ * Begins a search for deleted keys if something has changed. History never passes the last record, so a round leaves
+ * that record out. An idle leader adds an empty one.
+ */
 static void
 begin_look_if_due(void)
 {

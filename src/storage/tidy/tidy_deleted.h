@@ -11,9 +11,9 @@
 #include "storage/wal.h"
 
 /*
- * The next table whose range is to be compacted; NULL: there is none now. No snapshot from `oldest` on sees what the
- * deletions hide. The compaction can begin once the tables have all below *at. *more says that the search has
- * only paused, and continues with the next call.
+ * Sets *out to the next table whose range should be compacted for its deleted keys, or to NULL if there is none now. No
+ * snapshot from `oldest` on sees what these deletions hide. The compaction can begin once the tables have all log below
+ * *at. *more says that the search has only paused, and continues with the next call.
  */
 KV_CHECK Status tidy_find_deleted(Lsn oldest, const Table **out, Lsn *at, bool *more);
 
