@@ -1,5 +1,5 @@
 /*
- * wal_defer.c - flushes that leave their sync for later (rule L12). Runs in whoever flushes, and in the WAL writer.
+ * wal_defer.c - flushes that leave their sync for later (rule L12). Any process that flushes runs this.
  *
  * Like Redis with appendfsync everysec, a single node may answer a write once its log is *flushed*, which here means
  * written to the kernel. A power cut must then lose at most a second. The *mark* is the file that tells recovery how
@@ -25,10 +25,10 @@
 
 #define NS_PER_MS UINT64_C(1000000)
 #define OVERDUE_NS (1000 * NS_PER_MS)
-#define DUE_NS (750 * NS_PER_MS)      /* the rest of the second is for the sync itself */
-#define DUE_BYTES (UINT64_C(8) << 20) /* a sync of more might not fit into that rest */
+#define DUE_NS (750 * NS_PER_MS)      /* The rest of the second is for the sync itself. */
+#define DUE_BYTES (UINT64_C(8) << 20) /* A sync of more bytes might not fit into that rest. */
 
-static const _Atomic bool *wanted; /* NULL: this node never defers */
+static const _Atomic bool *wanted; /* This is NULL if this node never defers syncs. */
 
 void
 wal_defer_follow(const _Atomic bool *is_wanted)
@@ -56,7 +56,7 @@ backlog_start(void)
 	return max_u64(atomic_load(&wal_sh->defer.start), atomic_load(&wal_sh->defer.synced));
 }
 
-/* At least the time since the oldest flush of the backlog. That flush came after the last sync had begun. */
+/* Returns at least the time since the oldest unsynced flush. That flush came after the last sync had begun. */
 static uint64_t
 backlog_age_ns(void)
 {
@@ -80,7 +80,8 @@ wal_defer_has_time(void)
 Lsn
 wal_synced(void)
 {
-	Lsn durable = wal_durable(); /* first: a flush joins the backlog before it raises this */
+	/* Load this first: a flush joins the backlog before it raises this. */
+	Lsn durable = wal_durable();
 
 	return wal_has_backlog() ? min_u64(backlog_start(), durable) : durable;
 }
@@ -140,7 +141,7 @@ wal_sync_below(Lsn end)
 	if (!wal_has_backlog() || wal_synced() >= end)
 		return;
 	wal_mark_lock();
-	if (wal_synced() < end) /* else the last holder of the lock has done it */
+	if (wal_synced() < end) /* Otherwise the last holder of the lock has done it. */
 		wal_mark_raise();
 	lwlock_release(LWLOCK_WAL_SEGMENT, 0);
 }

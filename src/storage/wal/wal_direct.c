@@ -3,8 +3,8 @@
  *
  * Most flushes of the log are a few kilobytes. Through the page cache, one takes 50 % more CPU time, and a sixth
  * longer. Cached pages would be of little use: the newest log is in the *ring*, its buffer in shared memory, so the
- * files are read mainly at a start and for readers that are far behind. Whoever flushes runs this, under the lock
- * WAL_FLUSH.
+ * files are read mainly at a start and for readers that are far behind. The process that flushes runs this, under the
+ * lock WAL_FLUSH.
  *
  * Direct I/O takes whole blocks, but records end anywhere. So the last block of a flush is padded with zeros, which
  * mean nothing after the log's end (doc/dev/formats.md). The next flush writes that block again. Its synced bytes stay
@@ -41,7 +41,7 @@ try_file(void)
 	st = fs_pwritev(fd, &block, 1, 0);
 	closed = fs_close(fd);
 	KV_TRY(st != ST_OK ? st : closed);
-	return fs_unlink(TRIAL_FILE); /* what a crash leaves is removed by wal_segment_settle() */
+	return fs_unlink(TRIAL_FILE); /* wal_segment_settle() removes what a crash leaves. */
 }
 
 void
@@ -56,8 +56,8 @@ wal_direct_try(void)
 }
 
 /*
- * Have the first of the two blocks hold what stands in the file below `from`. Behind a cut, which writes the file in
- * its own way, `from` is lower than block_end.
+ * Makes the first of the two shared blocks contain what the file has in the block of `from`. It is read back unless the
+ * last direct write ended at `from`. After the log was cut, for example, `from` is lower than block_end.
  */
 static Status
 know_block(int fd, Lsn from)
@@ -70,7 +70,7 @@ know_block(int fd, Lsn from)
 	return got == FS_BLOCK ? ST_OK : status_fail(ST_IO_ERROR, "the log file is too short");
 }
 
-/* Put the ring's [from, to) into a block, zeros behind it. */
+/* Copies [from, to) from the log's ring into a block, and fills the rest of the block with zeros. */
 static struct iovec
 fill_block(uint8_t *block, Lsn from, Lsn to)
 {

@@ -40,7 +40,7 @@ wal_ring_give_back(const PageOwner *owner, Lsn keep_from, uint64_t ahead)
 	struct iovec part[2];
 	int parts;
 
-	/* The ring has nothing below its floor, whoever needs that log. */
+	/* The ring has nothing below its floor, even if a process needs that log. */
 	floor = max_u64(floor, old_floor);
 	if (from >= floor + wal_sh->ring_bytes || from < floor)
 		return;
