@@ -13,10 +13,15 @@
 #include "kvstore_internal.h"
 #include "port/clock.h"
 
-/* The log is not compressed, so a small part of the data can be a much larger part of the tables' bytes. */
+/*
+ * Absent members may keep log up to 1/DATA_PART of the tables' bytes. The log is not compressed, so a small part of the
+ * data can be a much larger part of those bytes.
+ */
 #define DATA_PART 2
-#define CHECK_PART 16 /* space.c looks at the disk after so much of disk_reserve in log, and at least 1 MB */
-#define MARGIN_CHECKS 3 /* that log needs its space twice, and a check can be late */
+/* space.c checks the disk after 1/CHECK_PART of disk_reserve in log, and at least 1 MB. */
+#define CHECK_PART 16
+/* The margin covers this many intervals between checks: log needs its space twice, and a check can be late. */
+#define MARGIN_CHECKS 3
 #define MEASURE_MS 250
 
 uint64_t
@@ -89,7 +94,7 @@ absent_log_floor(Lsn below)
 	uint64_t most, kept = 0;
 	AbsentLogFacts f;
 
-	if (atomic_load(&kvs->current) == NULL) /* the tables are not open yet */
+	if (atomic_load(&kvs->current) == NULL) /* The tables are not open yet. */
 		return below;
 	f = gather_facts();
 	most = absent_log_bound(f);

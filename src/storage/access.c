@@ -12,7 +12,7 @@
 #include "kvstore_internal.h"
 
 static const _Atomic uint64_t none;
-const _Atomic uint64_t *access_epoch_word = &none; /* until shared memory is there */
+const _Atomic uint64_t *access_epoch_word = &none; /* This is replaced once shared memory exists. */
 
 void
 access_shmem_init(void)
@@ -55,7 +55,7 @@ access_apply(Slice key, uint64_t version)
 	stop_point("users");
 }
 
-/* The first user brings the mode, and it stays: so it tells whether there were any. */
+/* The first user also stores the login mode, which then stays. So that key tells whether there ever were users. */
 Status
 access_open(void)
 {

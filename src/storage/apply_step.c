@@ -14,8 +14,8 @@
 #include "kvstore_internal.h"
 
 /*
- * REQUIRES APPLY. Freeze on request or because the log runs far ahead of the tables (rule: it must not grow
- * without bound).
+ * Freezes the active memtable if that was requested, or if the log is far ahead of the tables, because the log must not
+ * grow without bound. REQUIRES APPLY.
  */
 static void
 freeze_if_wanted(void)
@@ -38,8 +38,8 @@ apply_below_ring(void)
 }
 
 /*
- * REQUIRES APPLY. From the ring, up to commit, but no more than a piece. What lies below the ring is the replay
- * process's, from the files.
+ * Applies committed records from the log's ring, about APPLY_PIECE bytes at most. Log that has left the ring is left to
+ * the replay process, which reads the files. REQUIRES APPLY.
  */
 static void
 apply_from_ring(void)

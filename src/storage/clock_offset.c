@@ -74,7 +74,7 @@ clock_offset_of_record(const WalRecord *record, int64_t *offset_ms)
 
 /* ---- times of day in history */
 
-/* The offset at a position. *version: of the write that has set it, or 0. */
+/* Reads the clock offset as of a position. Sets *version to that of the write that has set the offset, or to 0. */
 static Status
 offset_at(Lsn at, int64_t *offset_ms, Lsn *version)
 {
@@ -87,7 +87,10 @@ offset_at(Lsn at, int64_t *offset_ms, Lsn *version)
 	return st == ST_NOT_FOUND ? ST_OK : st;
 }
 
-/* Did a leader pass this log time between two positions? The time before a new term may have been skipped. */
+/*
+ * Sets *passed to whether log time ran through `time` between two positions. The time before a new term may have been
+ * skipped.
+ */
 static Status
 was_passed(const Snapshot *s, uint64_t time, Lsn from, Lsn until, bool *passed)
 {

@@ -15,8 +15,10 @@
 #include "kvstore_internal.h"
 #include "port/clock.h"
 
-#define HOLD_FOR_MEMBER 2          /* a bit in a slot's hold, like HOLD_LENT */
-#define MARGIN (UINT64_C(4) << 30) /* lasts for the writes and compactions until the space is back */
+/* This is a bit in a process's hold on the log, like HOLD_LENT. */
+#define HOLD_FOR_MEMBER 2
+/* This space lasts for the writes and compactions until the released space is back. */
+#define MARGIN (UINT64_C(4) << 30)
 #define REFUSE_MS 5000
 #define NEXT_ATTEMPT_MS                                                                                      \
 	600000 /* A member whose copy was given up is expected to try again within this time. */

@@ -8,7 +8,7 @@
  * A run is a fact about one snapshot, so writers never have to update it. A scan at another snapshot reads the log
  * between the two, and stops at each key of the run that was written there. If that log is no longer in its memory
  * buffer (the *ring*), or would cost more to read than the run, the scan steps over the keys. Either way it records the
- * run anew, at its own snapshot.
+ * run again, at its own snapshot.
  */
 #include <stdlib.h>
 
@@ -17,20 +17,24 @@
 #include "kvstore_internal.h"
 #include "move/shard_internal.h"
 
-/* Reading so many bytes of log costs about as much as stepping over one key. */
+/* Reading this many bytes of log costs about as much as stepping over one key. */
 #define LOG_BYTES_PER_KEY 64
-/* A scan copies at most so much log. */
+/* The most log that a scan copies in order to skip a run. */
 #define LOG_BYTES_MAX scaled_bound(UINT64_C(16) << 20)
 
 uint32_t dead_run_look = 16, dead_run_min = 64;
 
 typedef struct RunState {
-	DeadRun found;       /* the run that the scan is in; at 0: none */
-	uint64_t since_skip; /* steps since it began, or since the last skip */
-	uint64_t look_at;    /* the next look is after so many of them */
-	DeadRun known;       /* the recorded run that was looked up last; at 0: none */
-	bool usable;         /* `changed` is complete */
-	RecentKeys changed;  /* keys of `known` that were written between its snapshot and the scan's */
+	/* The run that the scan is in. Its `at` is 0 if there is none. */
+	DeadRun found;
+	uint64_t since_skip; /* The steps since that run began, or since the last skip. */
+	/* The scan looks for a known run when since_skip reaches this. */
+	uint64_t look_at;
+	/* The recorded run that was looked up last. Its `at` is 0 if there is none. */
+	DeadRun known;
+	bool usable; /* True if `changed` is complete. */
+	/* The keys of `known` that were written between its snapshot and the scan's. */
+	RecentKeys changed;
 } RunState;
 
 static bool
@@ -55,7 +59,7 @@ set_key(RunKey *k, Slice key)
 
 /* ---- the shared list */
 
-/* Of the runs that contain the key, the newest. */
+/* Copies the newest recorded run that contains the key to *out. out->at is 0 if there is none. */
 static void
 look_up(Slice key, DeadRun *out)
 {
@@ -77,8 +81,9 @@ look_up(Slice key, DeadRun *out)
 }
 
 /*
- * REQUIRES DEAD_RUNS. The run replaces those that lie within it, or else the one of the lowest rank. A rank is the
- * length of a run plus the last rank that was replaced: long runs stay longest, but not for ever if nobody meets them.
+ * Records a run. It replaces the runs that lie within it, or else the one of the lowest rank. A rank is the length of a
+ * run plus the last rank that was replaced. So long runs stay longest, but not for ever if no scan meets them. REQUIRES
+ * DEAD_RUNS.
  */
 static void
 insert(DeadRuns *all, DeadRun *run)
@@ -128,7 +133,10 @@ dead_runs_planned(const DeadRun *r)
 
 /* ---- a scan */
 
-/* Find the keys of the known run that may be live in this snapshot. False: that is not possible, or does not pay. */
+/*
+ * Finds the keys of the known run that may be live in this snapshot. Returns false if that is not possible, or does not
+ * pay.
+ */
 static bool
 find_changes(RunState *s, const Snapshot *snapshot)
 {
@@ -144,7 +152,7 @@ find_changes(RunState *s, const Snapshot *snapshot)
 	return !older || !s->changed.ranges;
 }
 
-/* How many of the changed keys are before this one; or_equal: or are this one. */
+/* Returns how many of the changed keys sort before `key`. With or_equal, `key` itself counts, too. */
 static size_t
 changes_before(const RecentKeys *changed, Slice key, bool or_equal)
 {
@@ -162,7 +170,10 @@ changes_before(const RecentKeys *changed, Slice key, bool or_equal)
 	return low;
 }
 
-/* The scan is at a key of the known run. Its own run takes in the parts of that which have not changed. */
+/*
+ * Returns how far a scan may skip from a key of the known run. The scan's own run takes in the unchanged parts of the
+ * known one.
+ */
 static DeadSkip
 skip_known(RunState *s, Slice key, bool reverse)
 {

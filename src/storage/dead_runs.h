@@ -11,24 +11,32 @@
 #include "storage/kvstore.h"
 
 #define DEAD_RUNS 64
-#define DEAD_RUN_KEY_MAX 512 /* a longer key cannot be the end of a run */
+/* A longer key than this cannot be a bound of a run of dead keys. */
+#define DEAD_RUN_KEY_MAX 512
 
 typedef struct RunKey {
 	uint32_t len;
-	uint8_t data[DEAD_RUN_KEY_MAX + 1]; /* a zero follows the key: with it, this is the next possible key */
+	/* The key and a zero byte after it. With that byte, this is the next possible key. */
+	uint8_t data[DEAD_RUN_KEY_MAX + 1];
 } RunKey;
 
-/* No key of [first, last] is live in the snapshot `at`, from log time `time` on. */
+/* A run of deleted or expired keys: no key of [first, last] is live in the snapshot `at`, from log time `time` on. */
 typedef struct DeadRun {
-	Lsn at; /* 0: there is no run */
+	/* The snapshot in which the run was found, or 0 if this entry is unused. */
+	Lsn at;
 	uint64_t time;
-	uint64_t keys;  /* about how many dead keys it had when they were found */
-	uint64_t steps; /* dead keys that scans have stepped over since a compaction was last planned for it */
-	uint64_t rank;  /* the lowest is replaced first */
+	/* About how many dead keys the run had when it was found. */
+	uint64_t keys;
+	/* The dead keys that scans have stepped over since a compaction was last planned for this run. */
+	uint64_t steps;
+	/* When the list is full, the run with the lowest rank is replaced first. */
+	uint64_t rank;
 	RunKey first, last;
 } DeadRun;
 
-/* In shared memory. Scans and the compaction worker write it under the lock DEAD_RUNS. */
+/*
+ * The known runs of dead keys, in shared memory. Scans and the compaction worker write them under the lock DEAD_RUNS.
+ */
 typedef struct DeadRuns {
 	uint64_t replaced_rank;
 	DeadRun run[DEAD_RUNS];
@@ -42,28 +50,41 @@ run_key(const RunKey *k)
 
 /* ---- scans. Zero-initialise, set the first three fields, and end with dead_walk_close(). */
 typedef struct DeadWalk {
-	const Snapshot *snapshot; /* NULL: this scan steps over every key */
+	/* The scan's snapshot, or NULL if the scan is to step over every key without skipping. */
+	const Snapshot *snapshot;
 	bool reverse;
-	uint64_t tables_time;   /* compaction may have removed what had expired by this log time */
-	uint64_t in_row;        /* dead keys since the last live one */
-	uint64_t steps, skips;  /* of the whole scan, for metrics */
-	struct RunState *state; /* made at the first long run */
+	/* Compaction may have removed the entries that had expired by this log time. */
+	uint64_t tables_time;
+	/* The number of dead keys since the last live one. */
+	uint64_t in_row;
+	/* The totals of the whole scan, for metrics. */
+	uint64_t steps, skips;
+	/* This is allocated when the scan meets its first long run. */
+	struct RunState *state;
 } DeadWalk;
 
-/* Dead keys in a row after which a scan looks for a known run; and how many make a run. Tests lower them. */
+/*
+ * After dead_run_look dead keys in a row, a scan looks for a known run. A run is recorded if it has dead_run_min keys.
+ * Tests lower both.
+ */
 extern uint32_t dead_run_look, dead_run_min;
 
-/* Where a scan may go on. key.len 0: at the next key. */
+/* Where a scan may continue after a dead key. If `key` is empty, it continues at the next key. */
 typedef struct DeadSkip {
-	Slice key; /* valid until the next call */
-	bool past; /* go on after this key, in the scan's direction; else at it */
+	/* The key to seek to. It is valid until the next call. */
+	Slice key;
+	/* If this is true, the scan continues after `key`, in its own direction. Otherwise it continues at `key`. */
+	bool past;
 } DeadSkip;
 
 DeadSkip dead_walk_long(DeadWalk *w, Slice key, uint64_t expire_ms);
 void dead_walk_record(DeadWalk *w);
 void dead_walk_close(DeadWalk *w);
 
-/* The scan has found this key dead. expire_ms: the deadline if that is why, else 0. */
+/*
+ * Reports that the scan has found a dead key, and returns where it may continue. expire_ms is the deadline if the key
+ * has expired, or else 0.
+ */
 static inline DeadSkip
 dead_walk_step(DeadWalk *w, Slice key, uint64_t expire_ms)
 {
@@ -72,7 +93,7 @@ dead_walk_step(DeadWalk *w, Slice key, uint64_t expire_ms)
 	return dead_walk_long(w, key, expire_ms);
 }
 
-/* The scan has found a live key, or goes on elsewhere. */
+/* Ends the current run of dead keys, because the scan has found a live key or continues elsewhere. */
 static inline void
 dead_walk_break(DeadWalk *w)
 {
@@ -85,9 +106,9 @@ dead_walk_break(DeadWalk *w)
 }
 
 /* ---- compaction worker */
-/* A copy of run i < DEAD_RUNS. False: there is none. */
+/* Copies the recorded run with the index i < DEAD_RUNS to *out. Returns false if that entry is unused. */
 bool dead_runs_get(int i, DeadRun *out);
-/* A compaction is planned for this run: its steps count from 0 again. */
+/* Resets the count of steps of a run of dead keys, because a compaction is planned for it. */
 void dead_runs_planned(const DeadRun *r);
 bool dead_runs_overlap(const DeadRun *a, const DeadRun *b);
 

@@ -17,8 +17,8 @@
 /* However slow the disk is, the wait holds other writes up no longer than this. */
 #define WAIT_MAX_NS UINT64_C(2000000)
 /*
- * The clients of so many answers write again at once, all together. A process that flushed for the first of them alone
- * would make the others wait for a sync of their own.
+ * If at least this many answers are sent together, their clients are expected to write again together. A process that
+ * flushed for the first of them alone would make the others wait for a sync of their own.
  */
 #define MANY_ANSWERS 8
 
@@ -31,7 +31,7 @@ gather_due(Gather *g)
 	return false;
 }
 
-/* One wait in vain weighs as much as two or three that were not. So a single late client costs a single round. */
+/* One useless wait weighs as much as two or three successful ones. So a single late client costs a single round. */
 void
 gather_learn(Gather *g, bool came)
 {
@@ -43,7 +43,9 @@ gather_learn(Gather *g, bool came)
 	g->left = g->pause;
 }
 
-/* It sleeps rather than yields: beside a program that never sleeps, a yield would last for milliseconds. */
+/*
+ * The wait is a sleep and not a yield, because beside a program that never sleeps, a yield would last for milliseconds.
+ */
 bool
 gather_wait(uint64_t most_ns)
 {
@@ -51,11 +53,12 @@ gather_wait(uint64_t most_ns)
 	bool came, over;
 
 	do {
-		uint32_t token = procslot_prepare_sleep(); /* each reply that is left from here on wakes us */
+		uint32_t token =
+			procslot_prepare_sleep(); /* Each reply that is left from here on wakes this process. */
 		bool slow;
 		uint64_t oldest = delegate_oldest(&slow), now = clock_mono_ns();
 
-		/* And so does whoever applies the oldest one (rule A2). */
+		/* The process that applies the oldest reply's record wakes this one, too (rule A2). */
 		atomic_store(&kvs->want[my_slot_no], oldest != 0 ? oldest | WANT_WATCH : 0);
 		atomic_thread_fence(memory_order_seq_cst);
 		came = now < until_ns && delegate_all_back();
@@ -84,7 +87,10 @@ say_flush_comes(bool comes)
 	atomic_store_explicit(&kvs->answering_many, comes, memory_order_relaxed);
 }
 
-/* A single node closes its gate to add a second one, and then commits all that it has inserted (rule G7). */
+/*
+ * Returns the position below which all records will commit. A single node closes its log to add a second one, and then
+ * commits all that it has inserted (rule G7).
+ */
 static Lsn
 sure_to_commit(void)
 {
@@ -103,7 +109,8 @@ gather_answer(void)
 	/* A client that is alone does better to flush for itself. */
 	waits = due && delegate_count() > 1 && gather_due(&g);
 	if (waits)
-		say_flush_comes(true); /* the first may be back before the last has its answer */
+		/* The first client may be back before the last one has its answer. */
+		say_flush_comes(true);
 	if (due)
 		stop_point("delegated-answer");
 	sent = delegate_send(kvstore_applied(), sure_to_commit(), wal_generation(),

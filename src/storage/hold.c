@@ -13,7 +13,7 @@
 #include "kvstore_internal.h"
 
 #define TAG 'h'
-#define VALUE_SIZE 16 /* position, time */
+#define VALUE_SIZE 16 /* The value is a log position and a time. */
 
 static const uint8_t first_key[] = { KEYSPACE_SYSTEM, TAG }, end_key[] = { KEYSPACE_SYSTEM, TAG + 1 };
 static const uint8_t letters[] = { [HOLD_ARCHIVE] = 'a', [HOLD_BACKUP] = 'b' };
@@ -73,9 +73,10 @@ hold_written(const Hold *h)
 }
 
 typedef struct Known {
-	Lsn from;                        /* lowest of all archives */
-	uint64_t backup_ms, archived_ms; /* newest */
-	uint64_t cluster_began;          /* the version of the mark, which is the first key */
+	Lsn from;                        /* The lowest position that any archive needs. */
+	uint64_t backup_ms, archived_ms; /* The times of the newest backup and archive. */
+	/* The version of the entry from hold_mark_new_cluster(), which is the first key. */
+	uint64_t cluster_began;
 } Known;
 
 static void
@@ -88,7 +89,7 @@ take(Known *k, const Entry *e)
 	if (e->version <= k->cluster_began)
 		return;
 	if (e->value.len != VALUE_SIZE)
-		return; /* of a later release */
+		return; /* This hold is from a later release. */
 	from = get_u64(e->value.data);
 	until = get_u64(e->value.data + 8);
 	if (e->key.data[sizeof first_key] == letters[HOLD_BACKUP]) {
@@ -128,7 +129,7 @@ hold_look(void)
 	KV_TRY(st);
 	atomic_store(&kvs->archives, k.from);
 	atomic_compare_exchange_strong(&kvs->backup_ms, &shown_ms,
-								   k.backup_ms); /* hold_written() may know more */
+								   k.backup_ms); /* hold_written() may know more. */
 	atomic_store(&kvs->archived_ms, k.archived_ms);
 	if (k.archived_ms != 0)
 		atomic_store(&kvs->archive_seen_ms, k.archived_ms);

@@ -4,8 +4,8 @@
  * An old server stops at a log record that it does not know. So writers ask for the *feature level*, which says what
  * all members know. The data directory's control file has a level, too, so that an older release refuses to open it.
  *
- * The cluster's level is one atomic number. The control file is written under the lock WAL_APPEND, which everybody
- * holds who puts another node's records into the log.
+ * The cluster's level is one atomic number. The control file is written under the lock WAL_APPEND, which every process
+ * holds that puts another node's records into the log.
  */
 #include "storage/level.h"
 
@@ -50,7 +50,7 @@ kvstore_set_level(uint32_t level)
 		atomic_store_explicit(&kvs->level, level, memory_order_relaxed);
 }
 
-/* REQUIRES WAL_APPEND. */
+/* Writes the control file with this feature level, unless it has that level already. REQUIRES WAL_APPEND. */
 static Status
 raise_control(uint32_t level)
 {

@@ -32,7 +32,9 @@ linked_copy_may_merge(void)
 	return lsm_level0_depth(superversion_version()) >= (uint32_t) config.l0_slowdown;
 }
 
-/* Like a scan, this also reads the first entry after the prefix. */
+/*
+ * Reads all entries with this prefix, and their values. Like a scan, this also reads the first entry after the prefix.
+ */
 static Status
 read_entries(Iter *it, Slice prefix, ValueReader *values)
 {
@@ -63,7 +65,10 @@ read_prefix(Slice prefix)
 	return st;
 }
 
-/* Hashed keys begin with their slot, so those of a prefix lie all over the keyspace. */
+/*
+ * Reads the keys with this prefix in one keyspace, and their parts. Hashed keys begin with their slot, so the whole
+ * keyspace is read for them.
+ */
 static Status
 read_keyspace(uint8_t space, Slice prefix, Buf *heads, Buf *parts)
 {

@@ -10,7 +10,7 @@
 
 #include "kvstore_internal.h"
 
-#define LIVE_KEYS 256 /* the walk ends after so many */
+#define LIVE_KEYS 256 /* The scan ends after this many live keys. */
 
 Status
 kvstore_live_bytes(Snapshot *s, Slice start, Slice end, uint64_t *bytes)

@@ -13,7 +13,10 @@
 #include "ipc/shheap.h"
 #include "kvstore_internal.h"
 
-/* In sixteenths: writes are refused from the first on, and accepted again below the second. */
+/*
+ * Writes are refused once FULL_FROM sixteenths of metadata_size are used, and accepted again below FULL_UNTIL
+ * sixteenths.
+ */
 #define FULL_FROM 14
 #define FULL_UNTIL 13
 

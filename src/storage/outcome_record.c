@@ -1,16 +1,16 @@
 /*
- * outcome_record.c - encodes and decodes the operation NOTE (storage/outcome_record.h). Any process runs it.
+ * outcome_record.c - encodes and decodes OP_OUTCOME_RECORD (storage/outcome_record.h). Any process runs it.
  *
  * A node that forwards a write to the leader may lose the answer in a failover. Sending it again blindly could apply it
- * twice. So the write's log record ends with a NOTE, which changes no data, and is committed or lost with the write. It
- * has the request id, and *entries* with the answers or with what is needed to derive them. A leader can then find the
- * outcome in its log.
+ * twice. So the write's log record ends with this operation, which changes no data, and is committed or lost with the
+ * write. It has the request id, and *entries* with the answers or with what is needed to derive them. A leader can then
+ * find the outcome in its log.
  */
 #include "storage/outcome_record.h"
 
 #include "kvstore_internal.h"
 
-#define ENTRY_HEAD_MAX 32 /* a kind and three varints */
+#define ENTRY_HEAD_MAX 32 /* This is room for a kind and three varints. */
 
 static const uint8_t note_key[] = { KEYSPACE_SYSTEM, '#' };
 
@@ -26,7 +26,7 @@ has_answers(OutcomeEntryKind kind)
 	return kind == OUTCOME_ENTRY_EARLIER || kind == OUTCOME_ENTRY_TRANSACTION;
 }
 
-/* As a group of its own, a note would be a write with a revision of its own. So it joins the last group. */
+/* As a group of its own, the operation would be a write with a revision of its own. So it joins the last group. */
 Status
 outcome_record_begin(Buf *op, const RequestId *id, bool is_alone)
 {

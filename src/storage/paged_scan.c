@@ -6,7 +6,7 @@
  * log for each snapshot. A key that expires after that time may have had its TTL renewed since, so a later page checks
  * that.
  *
- * A scan can lose its place if the table is full, or in a race. Its snapshot is then kept for snapshot_retention from
+ * A scan can lose its entry if the table is full, or in a race. Its snapshot is then kept for snapshot_retention from
  * the start of the scan, and not from its last page.
  */
 #include "paged_scan.h"
@@ -16,10 +16,13 @@
 #include "port/clock.h"
 #include "storage/read_time.h"
 
-/* The search for the next write gives up after so many other records. */
+/* The search for the next write gives up after this many other records. */
 #define RECORDS_MAX 1000
 
-/* Two processes may write one place at once. The checksum shows whether its time belongs to its snapshot. */
+/*
+ * Two processes may write one entry of the table at once. The checksum shows whether the entry's time belongs to its
+ * snapshot.
+ */
 static uint64_t
 checksum(Lsn at, uint64_t time)
 {
@@ -50,7 +53,7 @@ read_note_first_page(const Snapshot *s)
 		note_time(t, s->at, s->log_time);
 }
 
-/* The place that has this snapshot, or else the one that was used least recently. */
+/* Returns the index of the table's entry that has this snapshot, or else of the one that was used least recently. */
 static int
 place_for(Lsn at)
 {

@@ -11,22 +11,29 @@
 #include "storage/kvstore.h"
 
 /*
- * The log time of the first write after the snapshot `at`. Keys that expire later may have been renewed since.
- * 0: there is no such write yet. NOT_FOUND: this node cannot tell. REQUIRES no read.
+ * Sets *time to the log time of the first write after the snapshot `at`, or to 0 if there is no such write yet. Keys
+ * that expire later may have been renewed since the snapshot. Returns NOT_FOUND if this node cannot tell. REQUIRES that
+ * no read is open.
  */
 KV_CHECK Status paged_scan_time(Lsn at, uint64_t *time);
-/* A page is read: keep its snapshot for snapshot_retention from now on. `time` comes from paged_scan_time(). */
+/*
+ * Keeps a scan's snapshot for snapshot_retention from now on. Call this for each page. `time` comes from
+ * paged_scan_time().
+ */
 void paged_scan_note(Lsn at, uint64_t time);
 
 /* ---- read.c */
 bool read_is_later_page(void);
-/* The newest state that the open read can see. */
+/* Returns a snapshot of the newest state that the open read can see. */
 Snapshot read_present(const Snapshot *s);
-/* SNAPSHOT_GONE: this deadline may have passed before the scan began, so what lives now may be no renewal. */
+/*
+ * Returns SNAPSHOT_GONE if this deadline may have passed before the paged scan began. A key that is live now may then
+ * be a new one, and not a renewal.
+ */
 KV_CHECK Status read_confirm_renewal(uint64_t deadline);
-/* The entry has expired during the paged scan to which the open read belongs. */
+/* Returns true if the entry has expired during the paged scan to which the open read belongs. */
 bool read_may_be_renewed(const Snapshot *s, const Entry *e);
-/* Replaces the snapshot's deadline by the one that the key has now. NOT_FOUND: it is gone. */
+/* Replaces *expire_ms, the key's deadline in the snapshot, by its present one. Returns NOT_FOUND if the key is gone. */
 KV_CHECK Status read_present_deadline(Snapshot *s, Slice key, uint64_t *expire_ms);
 
 #endif

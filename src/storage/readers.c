@@ -1,5 +1,6 @@
 /*
- * readers.c - does anybody read at this node, or wait for its apply? See readers.h. Any process; it takes no lock.
+ * readers.c - tracks whether any process reads at this node, or waits for its apply. See readers.h. Any process; it
+ * takes no lock.
  *
  * A follower without readers saves work by applying the log late, in batches. A reader that arrives just as the
  * follower decides on that must not be overlooked.

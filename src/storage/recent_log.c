@@ -13,7 +13,10 @@
 
 #define FOLLOW_BYTES_MAX scaled_bound(UINT64_C(1) << 30)
 
-/* A copy of [from, to) from the ring: it may be overwritten at any moment (rule C3). */
+/*
+ * Copies the log of [from, to) from the ring, which may be overwritten at any time (rule C3). Returns false if the copy
+ * is not valid.
+ */
 static bool
 copy_log(Lsn from, Lsn to, Buf *log)
 {

@@ -11,18 +11,19 @@
 #include "storage/op.h"
 #include "storage/wal.h"
 
-/* False ends the walk. The operation points into the copy of the log. */
+/* A visitor of logged operations, which returns false to end the walk. The operation points into a copy of the log. */
 typedef bool (*RecentVisit)(void *arg, const Op *op);
 
 /*
- * Copies the applied records of [from, to) to `log`, and visits their operations. False: the ring does not have all of
- * them, they have more than `most` bytes, or the visitor has ended the walk.
+ * Copies the applied records of [from, to) to `log`, and visits their operations. Returns false if the ring does not
+ * have all of them, they have more than `most` bytes, or the visitor has ended the walk.
  */
 bool recent_log_each(Lsn from, Lsn to, uint64_t most, Buf *log, RecentVisit visit, void *arg);
 /*
- * The same for a process that follows the log, so it also reads the files: a few large writes fill the whole ring.
- * False: the log is gone or unreadable, the process is too far behind, or the visitor has ended the walk.
- * REQUIRES applied ends of records, and that the process has no hold on the log.
+ * Visits the operations of [from, to) like recent_log_each(), but also reads the log files, because a few large writes
+ * fill the whole ring. Returns false if the log is gone or unreadable, the process is too far behind, or the visitor
+ * has ended the walk. REQUIRES that both positions are applied ends of records, and that the process has no hold on the
+ * log.
  */
 bool recent_log_follow(Lsn from, Lsn to, RecentVisit visit, void *arg);
 

@@ -22,7 +22,10 @@ same_value_wanted(size_t length)
 	return kvs->chain.stage == CHAIN_NONE && length > SAME_VALUE_SIZE && lsm_keeps_apart(length);
 }
 
-/* The version that e names is in `m`: e takes its value, or the version that it names in turn. */
+/*
+ * If the version that `e` names is in the memtable `m`, gives `e` that version's value, or its reference to a still
+ * older version.
+ */
 static void
 follow(const Memtable *m, Entry *e)
 {
@@ -38,7 +41,7 @@ follow(const Memtable *m, Entry *e)
 bool
 same_value_in_memory(const Superversion *sv, Entry *e)
 {
-	/* Newest first; a memtable has followed what it can within itself. */
+	/* The newest memtable comes first. Each has already resolved the references that it can within itself. */
 	for (int i = 0; i < sv->nfrozen && e->kind == ENTRY_SAME_VALUE; i++)
 		follow(sv->frozen[i], e);
 	return e->kind != ENTRY_SAME_VALUE;

@@ -3,7 +3,7 @@
  *
  * INFO reports this number, as in Redis. But nothing happens when a key expires (rule F3): reads just stop seeing it.
  * So a backend that wants the number looks for the deadlines that have passed since the last look. It scans a small
- * store, and estimates for a large one. Compaction counts the keys that it removes before anybody has looked.
+ * store, and estimates for a large one. Compaction counts the keys that it removes before a backend has looked.
  */
 #include "common/process_local.h"
 #include "ipc/logclock.h"
@@ -12,19 +12,20 @@
 #include "kvstore_internal.h"
 #include "storage/usage.h"
 
-#define WALKED_MAX scaled_bound(20000) /* so many keys take a few ms; more are estimated */
-/* After a look at more than FEW_ENTRIES, the next one waits for this time, or for so many bytes of log. */
+#define WALKED_MAX scaled_bound(20000) /* Scanning this many keys takes a few ms. More are estimated. */
+/* After a count over more than FEW_ENTRIES, the next one waits for LOOK_MS, or for LOOK_BYTES of log. */
 #define FEW_ENTRIES 1024
 #define LOOK_MS 100
 #define LOOK_BYTES 262144
 
-/* Of this process. */
+/* What this process remembers of its last count of expired keys. */
 static PROCESS_LOCAL struct {
-	Lsn at;            /* 0: it has found few entries */
-	uint64_t too_many; /* entry_sum_keys() when a walk has last given up; 0: none has */
+	Lsn at; /* The snapshot of that count, or 0 if it found few entries. */
+	/* The entry_sum_keys() at which a scan last gave up, or 0 if none has. */
+	uint64_t too_many;
 } last_look;
 
-/* The keyspaces [first, last] as they will be at this log time. */
+/* Estimates the entries of the keyspaces [first, last] as they will be at this log time. */
 static Status
 estimate_at(uint8_t first, uint8_t last, uint64_t time, EntrySum *sum)
 {
@@ -40,7 +41,10 @@ less(uint64_t a, uint64_t b)
 	return a > b ? a - b : 0;
 }
 
-/* Walks the keys as they were at the log time `since`. BUSY: they are too many. */
+/*
+ * Adds the keys that expired between the log times `since` and `now` to *n, by a scan. Returns BUSY if there are too
+ * many keys to scan.
+ */
 static Status
 walk_expired(Snapshot s, uint64_t since, uint64_t now, uint64_t *n)
 {
