@@ -249,7 +249,7 @@ all_shards_have(const Moment *m)
 }
 
 static PeriodKind
-judge(const Timelines *all, uint64_t ms)
+evaluate_period(const Timelines *all, uint64_t ms)
 {
 	Moment m = { .all = all, .ms = ms };
 
@@ -300,14 +300,14 @@ find_edges(const Timelines *t, Buf *edges)
 Status
 periods_of(const Timelines *t, uint64_t from_ms, uint64_t until_ms, Buf *periods)
 {
-	Period last = { from_ms, until_ms, judge(t, from_ms) };
+	Period last = { from_ms, until_ms, evaluate_period(t, from_ms) };
 	Buf edges = { 0 };
 	Status st = find_edges(t, &edges);
 	const uint64_t *edge = (const uint64_t *) (const void *) edges.data;
 
 	for (size_t i = 0; st == ST_OK && i < edges.len / sizeof *edge && edge[i] <= until_ms; i++) {
 		bool is_new = edge[i] > from_ms && (i == 0 || edge[i] != edge[i - 1]);
-		PeriodKind kind = is_new ? judge(t, edge[i]) : last.kind;
+		PeriodKind kind = is_new ? evaluate_period(t, edge[i]) : last.kind;
 
 		if (kind == last.kind)
 			continue;

@@ -167,7 +167,7 @@ line_fits(char *line, const char *host, uint16_t at, const Credentials *c, char 
 }
 
 static Status
-from_coordinator(const char *host, uint16_t port, Credentials *c)
+from_home(const char *host, uint16_t port, Credentials *c)
 {
 	const char *home = getenv("HOME");
 	char path[PATH_BYTES_MAX], name[CREDENTIALS_USER_MAX + 1], *text, *next, *user, *password;
@@ -221,5 +221,5 @@ credentials_find(const char *host, uint16_t port, Credentials *c)
 	}
 	if (c->user[0] != '\0' && file != NULL && file[0] != '\0')
 		return password_file(file, c);
-	return from_coordinator(host, port, c);
+	return from_home(host, port, c);
 }

@@ -48,7 +48,7 @@ compare_indexes(const uint8_t *a, Slice delta)
  * has `most` bytes and may hold the item's value already.
  */
 static bool
-add_note(TreeItem *item, Slice delta, uint8_t *room, size_t most)
+add_item_delta(TreeItem *item, Slice delta, uint8_t *room, size_t most)
 {
 	size_t len = item->value.len, at = len - item_deltas(*item).len, rest, kept;
 	int change = change_in(delta.data[delta.len - 1]), order = 1;
@@ -75,7 +75,8 @@ add_note(TreeItem *item, Slice delta, uint8_t *room, size_t most)
 bool
 item_add_delta(TreeItem *item, Slice delta, uint8_t room[VALUE_WITH_DELTAS_MAX])
 {
-	return add_note(item, delta, room, VALUE_WITH_DELTAS_MAX) && item_deltas(*item).len <= DELTAS_BYTES_MAX;
+	return add_item_delta(item, delta, room, VALUE_WITH_DELTAS_MAX) &&
+		   item_deltas(*item).len <= DELTAS_BYTES_MAX;
 }
 
 /* Rewrites the value and weight of the item that ends at `end`, in place. REQUIRES that the page has room for that. */
@@ -114,7 +115,7 @@ page_take_deltas(TreePage *p, int height, Slice deltas, uint64_t *weight)
 		for (end = page_item(p, offset, &item); index < delta[0]; index++)
 			end = page_item(p, offset = end, &item);
 		if (item.value.len > sizeof room ||
-			!add_note(&item, slice_of(delta + 1, size - 1), room, sizeof room) ||
+			!add_item_delta(&item, slice_of(delta + 1, size - 1), room, sizeof room) ||
 			item.weight > UINT64_MAX / 2)
 			return parts_damaged("a page");
 		rewrite_item(p, end, item);

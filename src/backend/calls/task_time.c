@@ -53,7 +53,7 @@ charge(Task *t)
 }
 
 static void
-judge(Task *t)
+record_if_slow(Task *t)
 {
 	const Identity *who = t->who != NULL ? t->who : &loop.identity;
 	RequestSummary note;
@@ -74,7 +74,7 @@ task_time_move(Task *t, TaskState next)
 
 	charge(t);
 	if (next == TASK_DONE && t->state != TASK_DONE && t->unary)
-		judge(t);
+		record_if_slow(t);
 	if (next != TASK_RUNNING)
 		return;
 	if (!t->shown && t->parent == NULL && monitor_wants() && describe(t, &note))

@@ -98,7 +98,7 @@ steps_of(const HttpTxn *t, HttpSteps list, size_t *n)
 
 /* Evaluate the conditions of "if", and set r->done to whether all of them hold. */
 static Status
-judge(Txn *t, Run *r)
+evaluate_conditions(Txn *t, Run *r)
 {
 	size_t n;
 	const HttpStep *step = steps_of(r->txn, STEPS_IF, &n);
@@ -142,7 +142,7 @@ run_steps(Txn *t, Run *r)
 	r->until_ns = clock_mono_ns() + UINT64_C(1000000) * PROTO_DEADLINE_MS;
 	if (!may_write(r->txn, STEPS_THEN) && !may_write(r->txn, STEPS_ELSE))
 		KV_TRY(txn_leave_tail(t));
-	KV_TRY(judge(t, r));
+	KV_TRY(evaluate_conditions(t, r));
 	r->decided = true;
 	step = steps_of(r->txn, r->done ? STEPS_THEN : STEPS_ELSE, &n);
 	for (size_t i = 0; i < n; i++)

@@ -144,7 +144,7 @@ answer_at_once(Client *c, GetRun *run, const ReadOptions *o)
  * Restores the bytes that the internal keys have overwritten, so that the requests from `from` on can be decoded again.
  */
 static void
-put_back(const GetRun *run, int from)
+restore_input(const GetRun *run, int from)
 {
 	for (int i = from; i < run->n; i++)
 		memset(run->request[i].payload + PROTO_READ_PREFIX - OP_KEY_ROOM, 0, OP_KEY_ROOM);
@@ -161,7 +161,7 @@ get_run(Client *c, const Request *r, bool *taken)
 		return ST_OK;
 	gather(c, r, &run);
 	if (run.n < 2 || !shortcut_is_on(SHORTCUT_GET_RUN) || slow_wants_each()) {
-		put_back(&run, 0);
+		restore_input(&run, 0);
 		return ST_OK;
 	}
 	*taken = true;
@@ -169,7 +169,7 @@ get_run(Client *c, const Request *r, bool *taken)
 	o = (ReadOptions){ .freshness = (ReadFreshness) r->payload[0],
 					   .timeout_ms = deadline_of(get_u32(r->payload + 4)) };
 	KV_TRY(answer_at_once(c, &run, &o));
-	put_back(&run, run.answered);
+	restore_input(&run, run.answered);
 	kv_client(c)->together = (uint32_t) run.answered;
 	c->in_at = run.answered == run.n
 				   ? run.end

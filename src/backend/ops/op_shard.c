@@ -475,13 +475,13 @@ shard_check_request(const WriteRequest *w)
 }
 
 Status
-shard_refusal(Status judged)
+shard_refusal(Status verdict)
 {
-	if (judged == ST_WRONG_SHARD)
+	if (verdict == ST_WRONG_SHARD)
 		return wrong_shard();
 	if (shard_is_hashed())
-		return status_fail(judged, "its keys are in different slots: give them the same {tag}");
-	return status_fail(judged,
+		return status_fail(verdict, "its keys are in different slots: give them the same {tag}");
+	return status_fail(verdict,
 					   "its keys are on several shards: an atomic operation must stay within one shard");
 }
 

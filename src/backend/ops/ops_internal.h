@@ -29,7 +29,7 @@ KV_CHECK Status shard_check_op(WriteRun *run, WriteRequest *w, const Op *op);
  */
 KV_CHECK Status shard_check_request(const WriteRequest *w);
 /* Returns `judged`, a refusal from the last check of shard ownership, and sets its error text again. */
-KV_CHECK Status shard_refusal(Status judged);
+KV_CHECK Status shard_refusal(Status verdict);
 /*
  * Returns WRONG_SHARD for the range from `start` to `end`, which `move` took to `shard`. If `shard` is 0, the shard map
  * says where the range is. REQUIRES an ownership table.

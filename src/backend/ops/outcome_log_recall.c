@@ -105,7 +105,7 @@ read_outcome(const OutcomeEntry *e, Reader *ops, uint64_t version, WriteOutcome 
 }
 
 static Status
-visit_note(const Search *s, const WalRecord *record, Slice body, Slice note)
+visit_outcome_record(const Search *s, const WalRecord *record, Slice body, Slice note)
 {
 	Reader ops = reader_of(body.data, body.len), entries = reader_of(note.data, note.len);
 
@@ -140,7 +140,7 @@ search_records(Search *s, HistoryWalk *walk)
 		if (!outcome_record_find(&record, s->id, &ops, &entries))
 			continue;
 		kvstore_held_since(walk->time);
-		KV_TRY(visit_note(s, &record, ops, entries));
+		KV_TRY(visit_outcome_record(s, &record, ops, entries));
 	}
 	return ST_OK;
 }

@@ -120,7 +120,7 @@ outcome_log_set_role(RecordRole role, Slice answer)
 /* ---- outcome records that are logged alone */
 
 static Status
-begin_note(OutcomeLog *n, bool is_alone)
+begin_outcome_record(OutcomeLog *n, bool is_alone)
 {
 	if (n->gave_up || !kvstore_level_allows(LEVEL_OUTCOME_RECORDS)) {
 		cutoff->missed = true;
@@ -139,7 +139,7 @@ insert_alone(OutcomeLog *n, const OutcomeEntry *e, RecordId *out)
 					 .timeout_ms = UNKNOWN_WAIT_MS,
 					 .no_sleep = my_client->pooled };
 
-	KV_TRY(begin_note(n, true));
+	KV_TRY(begin_outcome_record(n, true));
 	KV_TRY(outcome_record_put_entry(&n->op, e));
 	outcome_record_end(&n->op);
 	s.body = slice_buf(&n->op);
@@ -262,7 +262,7 @@ outcome_log_submit(ClientWrite *w, RecordId *out)
 
 	if (n->role == RECORD_PREPARES)
 		return kvstore_submit(&s, out);
-	KV_TRY(begin_note(n, false));
+	KV_TRY(begin_outcome_record(n, false));
 	for (size_t i = 0; w->plain && i + 1 < w->requests; i++) {
 		const OutcomeEntry e = entry_of_write(n, &w->request[i]);
 

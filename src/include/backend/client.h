@@ -214,7 +214,7 @@ typedef struct WriteRun {
 	 * The version of the table of owned ranges (shard_number(), storage/shard.h) by which the keys of these writes were
 	 * found to belong to this shard.
 	 */
-	uint64_t judged;
+	uint64_t shard_table_number;
 	/*
 	 * The access epoch at which the permissions and shards of these writes were checked. The log refuses the record if
 	 * a user or an owned range has changed since then.

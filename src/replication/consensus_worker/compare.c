@@ -336,7 +336,7 @@ can_answer(uint64_t id)
 }
 
 static void
-judge(uint64_t us)
+evaluate_round(uint64_t us)
 {
 	CheckReport own;
 	CheckVerdict v;
@@ -387,7 +387,7 @@ lead(uint64_t us)
 	if (led_term != cons.raft.vote.term)
 		take_over();
 	if (pass.in_round)
-		judge(now_us());
+		evaluate_round(now_us());
 	if (pass.in_round || us < pass.next_us || !cons.gate_open)
 		return;
 	if (!pass.running && pass.again)

@@ -127,7 +127,7 @@ first_start_serves(void)
  * settings name no other shard.
  */
 static bool
-takes_deltas(const Coordinator *h)
+records_runs(const Coordinator *h)
 {
 	return !h->grew && kvstore_level_allows(LEVEL_CONFINED);
 }
@@ -138,7 +138,7 @@ first_start_note(Coordinator *h, uint16_t id, uint64_t version)
 	size_t n, others = 0;
 	bool changed;
 
-	if (!takes_deltas(h) || id == coordinator_id(&h->map) || version == 0)
+	if (!records_runs(h) || id == coordinator_id(&h->map) || version == 0)
 		return false;
 	if (version ==
 		/*
@@ -166,7 +166,7 @@ first_start_accept(Coordinator *own, uint16_t id)
 	CoordinatorShard *s = coordinator_shard(own, id);
 
 	s->lost = false;
-	s->has_run |= takes_deltas(own) && (is_first_map(own) || id == coordinator_id(&own->map));
+	s->has_run |= records_runs(own) && (is_first_map(own) || id == coordinator_id(&own->map));
 }
 
 /* ---- signs of a loss */
@@ -208,7 +208,7 @@ first_start_shows_loss(const Coordinator *own, uint16_t id, const Coordinator *o
 static Status
 mark_lost(uint32_t generation, uint16_t id, Coordinator *own, uint64_t version)
 {
-	if (!takes_deltas(own))
+	if (!records_runs(own))
 		return status_fail(ST_BUSY, "this shard has lost its data: restore its backup");
 	coordinator_shard(own, id)->lost = true;
 	KV_TRY(map_store(generation, own, version, MAPPER_TIMEOUT_MS));

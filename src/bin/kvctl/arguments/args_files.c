@@ -14,7 +14,7 @@
  * ~, and then keeps using that.
  */
 static bool
-begins_at_coordinator(const Ctl *ctl, const char *name)
+begins_at_home(const Ctl *ctl, const char *name)
 {
 	if (name[0] != '~' || (name[1] != '/' && name[1] != '\0'))
 		return false;
@@ -29,7 +29,7 @@ arg_file(Ctl *ctl, kv_bytes *name, Buf *memory)
 	if ((text[0] == '|' || text[0] == '>' || text[0] == '<') && access(text, F_OK) != 0)
 		return confirm_doubt(ctl, "this shell has no pipes or redirections, so \"%s\" is the name of a file",
 							 text);
-	if (home == NULL || home[0] == '\0' || !begins_at_coordinator(ctl, text))
+	if (home == NULL || home[0] == '\0' || !begins_at_home(ctl, text))
 		return EXIT_DONE;
 	if (buf_printf(memory, "%s%s", home, text + 1) != ST_OK || buf_append(memory, "", 1) != ST_OK)
 		return ctl_fail(ctl, KV_USAGE);

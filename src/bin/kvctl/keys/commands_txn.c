@@ -72,7 +72,7 @@ key_mget(Ctl *ctl, kv_client *client, const kv_bytes *keys, size_t n, const kv_r
  * or the transaction has written it.
  */
 static int
-judge(kv_txn *t, kv_bytes key, const kv_write_options *o, uint64_t *version)
+evaluate_condition(kv_txn *t, kv_bytes key, const kv_write_options *o, uint64_t *version)
 {
 	kv_value v = { 0 };
 	int code = o->condition == KV_IF_ALWAYS ? KV_NOT_FOUND : kv_txn_get(t, key, &v);
@@ -106,7 +106,7 @@ admit_write(Ctl *ctl, kv_bytes key, const kv_write_options *o, uint64_t *version
 
 	if (o->ack != KV_ACK_DEFAULT)
 		return status_fail(ST_USAGE, "--ack does not work in a transaction");
-	code = judge(ctl->txn, key, o, version);
+	code = evaluate_condition(ctl->txn, key, o, version);
 	return code == KV_CONDITION_FAILED || code == KV_NOT_FOUND ? fail_transaction(ctl, code) : code;
 }
 
@@ -160,7 +160,7 @@ key_delete(Ctl *ctl, kv_client *client, kv_bytes key, const kv_write_options *o,
 	if (ctl->txn == NULL)
 		return kv_delete(client, key, o, version);
 	if (o->condition == KV_IF_PRESENT) /* deleting an absent key does not fail the transaction */
-		code = judge(ctl->txn, key, o, version);
+		code = evaluate_condition(ctl->txn, key, o, version);
 	else
 		code = admit_write(ctl, key, o, version);
 	if (code == KV_OK)

@@ -194,12 +194,12 @@ call_transaction(RedisBatch *b, const Buf *block)
 }
 
 static Status
-make_transaction(RedisBatch *b, bool with_ticket, Buf *block)
+make_transaction(RedisBatch *b, bool with_retry_id, Buf *block)
 {
 	if (b->serial == 0)
 		KV_TRY(proc_random(b->id, sizeof b->id));
 	KV_TRY(buf_set(block, slice_str(MULTI)));
-	if (with_ticket)
+	if (with_retry_id)
 		KV_TRY(buf_printf(block, ONCE, b->id[0], b->id[1], ++b->serial));
 	KV_TRY(buf_append_slice(block, slice_buf(&b->commands)));
 	return buf_append_slice(block, slice_str(EXEC));

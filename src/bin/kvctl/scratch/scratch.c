@@ -27,10 +27,10 @@ extern char **environ; /* NOLINT(readability-redundant-declaration): POSIX has i
 
 /*
  * Returns true if this environment variable is hidden from the temporary server. Those that limit its memory and disk
- * are kept. HOME is kept only if with_coordinator is set.
+ * are kept. HOME is kept only if with_home is set.
  */
 static bool
-is_hidden(const char *variable, bool with_coordinator)
+is_hidden(const char *variable, bool with_home)
 {
 	static const char *const kept[] = {
 		"KVD_BLOCK_CACHE_SIZE=", "KVD_MEMTABLE_SIZE=",   "KVD_MEMTABLE_COUNT=",
@@ -38,7 +38,7 @@ is_hidden(const char *variable, bool with_coordinator)
 		"KVD_DISK_RESERVE=",     "KVD_MAX_CONNECTIONS=", "KVD_TEST_SYNC_DELAY="
 	};
 	static const char *const hidden[] = { "KVD_", "NOTIFY_SOCKET=" };
-	bool is = !with_coordinator && strncmp(variable, "HOME=", 5) == 0;
+	bool is = !with_home && strncmp(variable, "HOME=", 5) == 0;
 
 	for (size_t i = 0; i < sizeof hidden / sizeof *hidden; i++)
 		is = is || strncmp(variable, hidden[i], strlen(hidden[i])) == 0;
@@ -48,11 +48,11 @@ is_hidden(const char *variable, bool with_coordinator)
 }
 
 /*
- * Returns the environment without the hidden variables, for free(), or NULL if memory is short. with_coordinator keeps
+ * Returns the environment without the hidden variables, for free(), or NULL if memory is short. with_home keeps
  * HOME, which has the file of passwords but also the configuration of rclone.
  */
 static char **
-private_environment(bool with_coordinator)
+private_environment(bool with_home)
 {
 	size_t n = 0, kept = 0;
 	char **list;
@@ -61,16 +61,16 @@ private_environment(bool with_coordinator)
 		n++;
 	list = (char **) calloc(n + 1, sizeof *list);
 	for (size_t i = 0; list != NULL && i < n; i++)
-		if (!is_hidden(environ[i], with_coordinator))
+		if (!is_hidden(environ[i], with_home))
 			list[kept++] = environ[i];
 	return list;
 }
 
 /* Executes the program in a process group of its own, so that Ctrl-C reaches only kvctl, which then cleans up. */
 static _Noreturn void
-become(const char *kvd, const char *const *argv, pid_t parent, bool with_coordinator)
+become(const char *kvd, const char *const *argv, pid_t parent, bool with_home)
 {
-	char **list = private_environment(with_coordinator);
+	char **list = private_environment(with_home);
 
 	proc_never_outlive(parent);
 	(void) setpgid(0, 0);
