@@ -78,8 +78,8 @@ bool op_has_databases(void);
 KV_CHECK Status op_space_of(uint64_t database, uint8_t *space);
 /*
  * The slow paths of the inline functions below. op_check_read() calls op_shard_read() if there are several shards.
- * op_get_any() and op_get_many() call the other two in that case, and also if the client may not read all keys, or if
- * key_accesses_are_tracked.
+ * op_get_any() and op_get_many() call the other two in that case, and also if a key needs a full check of
+ * permissions (rights_reads()), or if key_accesses_are_tracked.
  */
 KV_CHECK Status op_shard_read(Client *c, Slice first, Slice end);
 KV_CHECK Status op_get_checked(Client *c, Slice key, Entry *e);

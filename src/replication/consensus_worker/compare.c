@@ -54,7 +54,9 @@ static CheckVerdict verdict;
 static char verdict_text[160];
 /* The log position of the first round of the newest comparison that has ended. */
 static Lsn ended_lsn;
-/* When this node announced `verdict`, by the wall clock. */
+/*
+ * When this node last announced a result as the leader, by the wall clock. `verdict` may be another node's, and newer.
+ */
 static uint64_t verdict_ms;
 /* When the last comparison began, or when this node began to lead. */
 static uint64_t begun_us;
@@ -247,8 +249,9 @@ is_about_members(const CheckVerdict *v)
 }
 
 /*
- * Takes another node's result of a comparison if it is later than this node's. If it is earlier, the sender gets this
- * node's, because it may have missed the end of an alarm.
+ * Takes another node's result of a comparison if it is later than this node's, unless all the nodes that it names as
+ * differing have left. If it is earlier, the sender gets this node's, because it may have missed the end of an
+ * alarm.
  */
 static void
 hear_verdict(const CheckVerdict *v, uint64_t from)

@@ -15,7 +15,10 @@
 typedef struct Survey {
 	/* The map with the names and addresses of the shards. */
 	kv_shard_map shards;
-	/* A member for each shard. Its `from` and `to` are both that shard's current log position. */
+	/*
+	 * A member for each shard. The survey sets its `from` and `to` to that shard's log position. Before the set is
+	 * written, they are adjusted to what the shard's backup or archive covers.
+	 */
 	BackupSet set;
 	/* The number of the newest move that any shard's map shows as finished. */
 	uint64_t finished;
