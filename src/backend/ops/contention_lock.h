@@ -34,7 +34,7 @@
  * the owner's key are blocked.
  */
 uint32_t contention_lock_of(Slice key);
-/* Does any process hold this contention lock? */
+/* Does any process hold this contention lock? A lock that has expired without being released counts, too. */
 bool contention_lock_is_held(uint32_t lock);
 /*
  * Takes a contention lock, and waits for it until deadline_ns (clock_mono_ns()) or until the client disconnects.
@@ -78,7 +78,8 @@ bool contention_locks_block_writes(void);
 void contention_lock_await(Slice key, ContentionWait *w);
 /*
  * Waits for the range locks that block a write of the keys from `first` to `last`. Returns true if it met one. A write
- * waits for only one owner of each lock, so a queue of owners cannot starve it.
+ * waits for only one owner of each lock, so a queue of owners cannot starve it. A process that has a range lock itself
+ * waits only for those before its own in the lock table.
  */
 bool range_lock_await(Slice first, Slice last, ContentionWait *w);
 /*

@@ -391,7 +391,10 @@ weigh(Weight *w, const BulkDeletion *d)
 	return ST_OK;
 }
 
-/* May the deletion have been large? This weighs the keys as they were before its record, and says yes if in doubt. */
+/*
+ * May the deletion have been large? This weighs the keys as they were before its record, and says yes if in doubt. A
+ * repeated request is never large.
+ */
 static bool
 may_be_large(const BulkDeletion *d, uint64_t version)
 {

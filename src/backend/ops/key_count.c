@@ -64,7 +64,10 @@
 typedef struct Row {
 	/* The checksum of the other fields. If it is wrong, there is no count yet, or a process is just storing one. */
 	uint64_t checksum;
-	/* The log position at which the scan began. The next three fields are as of that time, too. */
+	/*
+	 * The log position at which the scan began. The next three fields are as of that time, too. recount() advances `at`
+	 * and `writes`, but not the other two.
+	 */
 	Lsn at;
 	uint64_t writes, shard_table, clock_ms;
 	/* An estimate of the database's entries, or 0 if count_if_small() has made the row. */
@@ -76,7 +79,10 @@ typedef struct Row {
 	int64_t failure;
 	uint64_t is_large;
 	KeyCount count;
-	/* Element i counts the keys that had at least 2^i - 1 ms to live, and at most twice that. */
+	/*
+	 * Element i counts the keys that had at least 2^i - 1 ms to live, and at most twice that. The last element also
+	 * counts longer times. A hash counts once more with the deadline of its fields.
+	 */
 	uint64_t ends_after[TTL_BUCKETS];
 } Row;
 
@@ -85,10 +91,10 @@ typedef struct Shared {
 	_Alignas(64) _Atomic uint64_t rests_until_ns[SPACES];
 	/*
 	 * When a count of each database was asked for, or 0. The first process that asks sets it, and the reaper clears it
-	 * after it has stored the row.
+	 * when its scan has ended, even by a failure.
 	 */
 	_Atomic uint64_t wanted_ns[SPACES];
-	/* The last count of each database. Any process that has finished a scan writes it. */
+	/* The last count of each database. Any process that has finished a scan or a recount writes it. */
 	Row row[SPACES];
 } Shared;
 

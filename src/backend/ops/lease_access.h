@@ -13,7 +13,8 @@
 bool lease_client_is_admin(void);
 /*
  * Sets the user under whose name a change of a lease is logged. Returns DENIED if the change is a revocation that would
- * delete a key that the client may not write. REQUIRES that no read is open.
+ * delete a key that the client may not write, and NO_SPACE if it is a grant for a confined user who has too many
+ * leases. REQUIRES that no read is open.
  */
 KV_CHECK Status lease_name_client(LeaseChange *change);
 /* Writes the deletion of a revoked lease's audited keys to the audit log. REQUIRES a read that sees the revocation. */

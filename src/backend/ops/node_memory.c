@@ -32,7 +32,10 @@
 /* If the node has this much memory for each process, what idle backends keep does not matter. */
 #define PLENTY_BYTES ((uint64_t) 32 << 20)
 #define MEASURE_WORKERS_NS (100 * MS_NS)
-/* However much memory the node has, one process keeps at most this multiple of command_memory in large blocks. */
+/*
+ * However much memory the node has, one process keeps at most this multiple of command_memory in large blocks. Further
+ * blocks go to temporary files, if the disk has room.
+ */
 #define COMMAND_TIMES 3
 /* After its command, a process may keep only 1 / KEPT_PART of the memory for commands, because dozens may do so. */
 #define KEPT_PART 32
@@ -55,7 +58,9 @@ static _Atomic uint64_t *published;
 static CLIENT_STATE struct {
 	/* The bytes of large blocks that come from malloc(), whether or not their pages are used yet. */
 	uint64_t large_bytes;
-	/* The private memory at the last node_memory_check() of the present command, or 0. */
+	/*
+	 * The private memory at the last node_memory_check() of the present command plus the bytes that it asked for, or 0.
+	 */
 	uint64_t measured_bytes;
 	uint64_t published_bytes;
 	uint64_t file_bytes;

@@ -32,8 +32,8 @@ typedef struct Step {
 	/* How many keys the step deletes. */
 	uint32_t count;
 	/*
-	 * OK, or the refusal if keys of the range belong to another shard. The step is then logged as refused, and not
-	 * done.
+	 * OK, or the refusal if keys of the range belong to another shard and the request has a session of this shard. The
+	 * step is then logged as refused, and not done.
 	 */
 	Status refused;
 	Buf ops, answer;
@@ -188,7 +188,10 @@ write_stamped_step(Client *c, Step *step, DeletedRange *out)
 	return st;
 }
 
-/* Has history keep the rest of the range, for all further steps. Where keys are hashed, the range lies in all slots. */
+/*
+ * Has history keep the rest of the range, for all further steps, unless the range lies in a cache. Where keys are
+ * hashed, the range lies in all slots.
+ */
 static Status
 prepare_deletion(Client *c, const Step *step)
 {

@@ -12,7 +12,10 @@
 #include "types/fields.h"
 #include "types/items.h"
 
-/* The first page of a hash checks at most this many expired fields for a TTL that was extended since the snapshot. */
+/*
+ * The first page of a hash checks at most this many expired fields for a TTL that was extended since the snapshot. The
+ * remaining ones are treated as extended.
+ */
 #define RENEWAL_LOOKS_MAX 1000
 
 typedef struct Filling {

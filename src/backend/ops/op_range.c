@@ -358,7 +358,10 @@ pass_hidden(Walk *w, Slice key, Rest *rest)
 	return ST_OK;
 }
 
-/* Sets *end for a scan that has ended or paused with `st`. After a pause, Client.key is the cursor. */
+/*
+ * Sets *end for a scan that has ended or paused with `st`. After a pause, Client.key is the cursor. But if the cursor
+ * would reveal a forbidden key, *end is SCAN_DONE, and *rest tells whether another scan follows.
+ */
 static Status
 tell_end(Client *c, Walk *w, Status st, Rest *rest, ScanEnd *end)
 {

@@ -24,7 +24,10 @@
 #include "txn_view.h"
 #include "types/fields.h"
 
-/* Each of a step's two lists of keys ends at this many keys, or at this many bytes of keys and values. */
+/*
+ * Each of a step's two lists of keys ends at this many keys, or at this many bytes. Values count only in the list of
+ * the past.
+ */
 #define STEP_KEYS 2000
 #define STEP_BYTES ((size_t) 2 << 20)
 /* The size of a collection with parts is guessed as COLLECTION_BYTES, plus ELEMENT_BYTES for each element. */
@@ -216,7 +219,10 @@ has_expired(Step *s, const Listed *old, uint64_t now, bool *expired)
 	return ST_OK;
 }
 
-/* Compares a key's old and new state, counts the difference, and queues the write. One of the two may be NULL. */
+/*
+ * Compares a key's old and new state, counts the difference, and queues the write if that kind of difference is to be
+ * restored. One of the two may be NULL.
+ */
 static Status
 compare_key(Client *c, Step *s, const Listed *old, const Listed *new)
 {

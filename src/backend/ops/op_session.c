@@ -82,8 +82,8 @@ op_session_open(uint64_t *ttl_ms, int timeout_ms, uint64_t *id)
 }
 
 /*
- * Checks that the client may use a session. Returns NOT_FOUND if there is none, and DENIED if it is another user's.
- * REQUIRES that no read is open.
+ * Checks that the client may use a session. Returns NOT_FOUND if there is none, and DENIED if it is another user's. A
+ * cluster without users checks nothing, and returns OK. REQUIRES that no read is open.
  */
 static Status
 check_owner(uint64_t id, int timeout_ms)

@@ -17,7 +17,9 @@
 
 /* Returns the state that the client's present request keeps across its parks. */
 RequestWait *op_wait_of(Client *c);
-/* Returns the time since the present request first waited. */
+/*
+ * Returns how long the present request has waited. The first call starts that clock, and op_wait_restart() resets it.
+ */
 uint64_t op_waited_ms(Client *c);
 /* The request has made progress, so its next wait counts from zero. */
 static inline void
@@ -32,15 +34,23 @@ Status op_park(Client *c, Park park);
  * request has waited for timeout_ms, and leaves status_detail() unchanged.
  */
 Status op_pause(Client *c, int timeout_ms);
-/* Parks until all that is now in the log is applied. A request that does this too often needs a borrowed backend. */
+/*
+ * Parks until all that is now in the log is applied. A request that does this too often needs a borrowed backend. While
+ * a chain of records holds the log, it only pauses, or returns NOT_LEADER if op_returns_to_sender(). Returns TIMEOUT
+ * once the request has waited for timeout_ms.
+ */
 Status op_retry_after_tail(Client *c, int timeout_ms);
 
 /* ---- for all clients */
 
-/* Sets ReadOptions.avoids_disk for the rest of the open read. */
+/*
+ * If `avoids` is set and the client is pooled, the rest of the open read refuses to wait for the disk or to read large
+ * values (ReadOptions.avoids_disk). Otherwise this does nothing.
+ */
 void op_avoid_disk(const Client *c, bool avoids);
 /*
- * Returns the deadline of a wait of timeout_ms, counted from the request's first park, or from now if it has had none.
+ * Returns the deadline of a wait of timeout_ms, counted from the request's first op_waited_ms(), or from now if there
+ * was none.
  */
 uint64_t op_deadline(Client *c, int timeout_ms);
 /* Waits until a linearizable read is allowed, like replstate_read_barrier(). A pooled client parks instead. */

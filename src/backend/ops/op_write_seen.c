@@ -16,7 +16,10 @@
 #include "port/clock.h"
 #include "txn_ranges.h"
 
-/* After this many attempts that conflicted with concurrent writes, the ranges count as changed. */
+/*
+ * After this many attempts that met a conflict or had to advance log time, the ranges count as changed. Attempts under
+ * a range lock are not counted.
+ */
 #define RUNS_MAX 12
 
 typedef struct SeenWrite {

@@ -16,7 +16,10 @@
 #include "storage/size_limit.h"
 
 /* ---- op_shard.c */
-/* Returns STARTING while this shard waits for its first ownership table, and so serves no client. */
+/*
+ * Returns STARTING while this shard waits for its first ownership table, and so serves no client. Otherwise returns
+ * shards_serves(), which may refuse, too.
+ */
 KV_CHECK Status shard_founded(void);
 /*
  * Checks which shard owns the keys of an operation, and records the result in the request. Sets WriteRun.singly if the
@@ -24,22 +27,28 @@ KV_CHECK Status shard_founded(void);
  */
 KV_CHECK Status shard_check_op(WriteRun *run, WriteRequest *w, const Op *op);
 /*
- * Gives the verdict on a request after shard_check_op() has seen all its operations. Returns WRONG_SHARD if its keys
- * belong to another shard, and CROSS_SHARD if they belong to several.
+ * Gives the verdict on a request after shard_check_op() has seen all its operations. Returns WRONG_SHARD if all its
+ * keys belong to other shards, and CROSS_SHARD if only some do. Returns STARTING in place of WRONG_SHARD while this
+ * shard is getting the range back after it went back in time.
  */
 KV_CHECK Status shard_check_request(const WriteRequest *w);
-/* Returns `judged`, a refusal from the last check of shard ownership, and sets its error text again. */
+/*
+ * Returns `verdict`, a refusal from the last check of shard ownership, and sets its error text again. WRONG_SHARD
+ * becomes STARTING while this shard is getting the range back after it went back in time.
+ */
 KV_CHECK Status shard_refusal(Status verdict);
 /*
  * Returns WRONG_SHARD for the range from `start` to `end`, which `move` took to `shard`. If `shard` is 0, the shard map
- * says where the range is. REQUIRES an ownership table.
+ * says where the range is. Returns STARTING instead while this shard is getting the range back after it went back in
+ * time. REQUIRES an ownership table.
  */
 KV_CHECK Status shard_refuse_range(const Cut *start, const Cut *end, uint16_t shard, uint64_t move);
 /* Returns WRONG_SHARD for a repeated write of a session that was refused so before, although its keys are here now. */
 KV_CHECK Status shard_was_wrong(void);
 /*
  * Sets *passes if this shard owns an internal key that a scan has met. Otherwise the scan continues at *next or, in
- * reverse, before *next. REQUIRES an open read.
+ * reverse, before *next. Returns STARTING while this shard is getting the key's range back after it went back in time.
+ * REQUIRES an open read.
  */
 KV_CHECK Status shard_pass(Client *c, Slice key, bool reverse, Buf *next, bool *passes);
 /* Does the ownership table let this shard read the internal keys [first, end)? Without `end`, only `first` counts. */
@@ -58,8 +67,8 @@ void shard_unfreeze(uint32_t generation);
  */
 bool shard_arrives(uint64_t move);
 /*
- * Waits briefly on a leader for the ownership table with this number to be replaced. Returns TIMEOUT once the deadline
- * has passed.
+ * Waits on a leader until the ownership table with this number is replaced, or the awaited range no longer arrives
+ * (shard_arrives()). A pooled client parks instead. Returns TIMEOUT once the deadline has passed.
  */
 KV_CHECK Status shard_wait(uint32_t generation, uint64_t number, uint64_t deadline_ns);
 
@@ -69,7 +78,10 @@ void shard_slow_down(Slice body);
 uint64_t shard_paced_bytes(Slice body);
 
 /* ---- op_history.c */
-/* Takes the snapshot for a read of the past, at the point that ReadOptions.at names. */
+/*
+ * Takes the snapshot for a read of the past, at the point that ReadOptions.at names. If a shard does not have that
+ * point, it may open a read of the present instead, and leave the refusal to past_check_shard().
+ */
 KV_CHECK Status past_begin_read(Client *c, const ReadOptions *o);
 /*
  * Checks like op_shard_read() that this shard has the keys, for a read of the past. Also returns SNAPSHOT_GONE if the
@@ -129,8 +141,9 @@ op_is_conditional(const Op *op)
 #define INSERTION_MS_MAX 60000
 /*
  * Reads the keys of the run's conditional operations and the entries of its sessions ahead of apply. Records in each
- * request how large the values are whose deadlines it changes. Unless hash_expires is NULL, it tells whether one of the
- * keys is a hash that may expire before the insertion.
+ * request how large the values are whose deadlines it changes. Deletes the hashes among those keys that have expired.
+ * Unless hash_expires is NULL, it tells whether one of the keys is a hash that may expire before the insertion. If the
+ * run has a WriteRun.check, that gets the hash's deadline instead, and *hash_expires is false.
  */
 KV_CHECK Status write_warm_up(WriteRun *run, const Submission *record, bool *hash_expires);
 /*
@@ -146,7 +159,10 @@ typedef struct ClientWrite {
 	Submission record;
 	/* The access epoch that rights_refresh() returned before the record's permissions and shards were checked. */
 	uint64_t checked_epoch;
-	/* The record is not a transaction's, so it also waits for the contention locks of single keys. */
+	/*
+	 * The record has pipelined writes or a step of a range deletion, so it also waits for the contention locks of
+	 * single keys. With Submission.no_sleep, those locks can block any record.
+	 */
 	bool plain;
 	/* Call kvstore_hold() before the insertion, so that the outcomes stay readable. The caller releases the hold. */
 	bool holds;
@@ -162,7 +178,7 @@ typedef struct ClientWrite {
 	bool met_lock;
 	/* With Submission.no_sleep: points to the time until which the write yields to newly taken locks, 0 at first. */
 	uint64_t *yields_until_ns;
-	/* The requests of the run that the record contains. Their answers go into its outcome record. */
+	/* The requests of the run that the record contains. If `plain` is set, its outcome record has an entry for each. */
 	const WriteRequest *request;
 	size_t requests;
 } ClientWrite;
@@ -212,7 +228,10 @@ bool write_may_delegate(Client *c, size_t bytes);
 KV_CHECK Status write_delegate(Client *c, const RecordId *r);
 
 /* ---- outcome_log_write.c */
-/* Submits the record like kvstore_submit(), together with its outcome record. REQUIRES outcome_log_is_on(). */
+/*
+ * Submits the record like kvstore_submit(), together with its outcome record. If that does not fit, an earlier record
+ * says that the outcome is unknown. A record with the role RECORD_PREPARES gets neither. REQUIRES outcome_log_is_on().
+ */
 KV_CHECK Status outcome_log_submit(ClientWrite *w, RecordId *out);
 /* Sets the role and the answer that the outcome records of the next writes state. `answer` is not copied. */
 void outcome_log_set_role(RecordRole role, Slice answer);

@@ -19,7 +19,7 @@
 #define PARTS_MIN 16
 /*
  * A window is copied after STEPS_MIN reads in a row, each at most NEAR from the one before. It is AHEAD_FACTOR times as
- * long as that series of reads.
+ * long as that series of reads, but at most WINDOW_MAX. A read with PartRead.upcoming needs no such series.
  */
 #define STEPS_MIN 8
 #define NEAR UINT64_C(4)

@@ -20,7 +20,7 @@ typedef struct RevertSpan {
 	bool is_last;
 } RevertSpan;
 
-/* Sets Revert.next to the first cursor. */
+/* Sets Revert.next to the first cursor, or leaves it unchanged if the range is empty. */
 KV_CHECK Status revert_first_cursor(Revert *r);
 /* Sets Revert.next to a cursor for the sort key `place`. */
 KV_CHECK Status revert_set_cursor(Revert *r, Slice place);
@@ -30,7 +30,11 @@ KV_CHECK Status revert_set_cursor(Revert *r, Slice place);
  * the present.
  */
 KV_CHECK Status revert_span_find(Client *c, const Revert *r, RevertSpan *span);
-/* Returns SNAPSHOT_GONE if keys of the span have moved since the past snapshot. REQUIRES that this read is open. */
+/*
+ * Returns SNAPSHOT_GONE if keys of the span have moved since the past snapshot, or if Revert.at is a version before the
+ * first log position. With Revert.shard, no wanted key may have left this shard. REQUIRES that the read of the past is
+ * open.
+ */
 KV_CHECK Status revert_span_check(Client *c, const Revert *r, const RevertSpan *span);
 void revert_span_free(RevertSpan *span);
 

@@ -50,7 +50,7 @@
 #define PAUSE_US 10000
 /*
  * Writes wait REJOIN_WAIT_MS for a restored shard to rejoin. Then they are refused at once for REJOIN_REFUSE_MS, so
- * that a pipeline ends.
+ * that a pipeline ends. A write whose timeout is less than twice REJOIN_WAIT_MS never waits.
  */
 #define REJOIN_WAIT_MS 1000
 #define REJOIN_REFUSE_MS 3000
@@ -73,7 +73,10 @@ static uint64_t map_version;
 static CLIENT_STATE bool looked_early;
 static uint16_t self;
 static bool apart, grew;
-/* Whether databases other than 0 have keys, as of the ownership table with the number map_of. */
+/*
+ * Whether databases other than 0 have keys, as of the ownership table with the number map_of. It is looked up only if
+ * keys are not hashed and `grew` is false.
+ */
 static bool has_database_keys;
 
 static Slice
@@ -330,7 +333,7 @@ is_undecided(void)
 
 /*
  * Waits for the check that this directory may act as its shard, which takes a moment after a start. A process waits
- * only once, and at most WAIT_MS.
+ * only on a leader, only once, and at most WAIT_MS.
  */
 static Status
 wait_for_claim(void)

@@ -25,9 +25,12 @@
 #define SAMPLED_PART 16
 
 typedef struct Tally {
-	/* Counts the keys and parts that existed before the transaction. */
+	/*
+	 * Counts the keys that the transaction has read and found, and the stored keys and parts that it has deleted. Where
+	 * only a lookup can tell, a sample is counted.
+	 */
 	size_t stored;
-	/* Counts the new keys and parts that the transaction would leave behind. */
+	/* Counts the written parts that the transaction would leave behind, and such keys unless they count in `stored`. */
 	size_t left;
 	/* Counts the keys that the transaction has only found absent, as a search for orphans does. */
 	size_t absent;

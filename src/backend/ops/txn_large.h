@@ -18,9 +18,12 @@ typedef struct LargeRuns {
 	RangeRuns *ranges;
 	uint64_t began_ns;
 	int timeout_ms;
-	/* One of the request's attempts has grown large. */
+	/* One of the request's attempts has grown large, was expected to (txn_expect_growth()), or has become a chain. */
 	bool has_grown;
-	/* A few ranges that cover all keys which the attempts have read. */
+	/*
+	 * A few ranges that cover what the attempts have read, apart from single system keys. They are brought up to date
+	 * when the range lock is taken or changed.
+	 */
 	RangeCheck read;
 	Buf scratch;
 	/*
@@ -44,7 +47,10 @@ typedef struct TxnLarge {
 	bool is_chain;
 	/* This attempt has used so many keys that it counts as large. */
 	bool has_grown;
-	/* The attempt has to be repeated, because it could not get its range lock or has already met a conflict. */
+	/*
+	 * The attempt has to be repeated, because it could not get its range lock, has already met a conflict, or relies on
+	 * something that a chain cannot check: unapplied writes, unread increments, or an expiry ahead of log time.
+	 */
 	bool starts_again;
 	/* How many parts of collections the attempt has written. */
 	size_t parts;
@@ -71,8 +77,8 @@ typedef struct TxnLarge {
 /* ---- txn_growth.c */
 
 /*
- * Takes a range lock on all that the transaction has read, and waits for the writes that are already in the log.
- * REQUIRES that no read is open.
+ * Takes a range lock on what the transaction has read, and waits for the writes that are already in the log. Returns OK
+ * even if the lock was not free in time. REQUIRES that no read is open.
  */
 KV_CHECK Status growth_hold_writers(Txn *t);
 /* Restarts the transaction's timeout, because it has made progress. Progress after TXN_PROGRESS_MS no longer counts. */

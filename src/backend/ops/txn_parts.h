@@ -44,7 +44,7 @@ typedef struct TxnGeneration {
 	/* The index of the collection's key in Txn.keys. */
 	size_t head;
 	enum { GENERATION_DROPPED, GENERATION_DELETES, GENERATION_IN_RECORD, GENERATION_STAGED } goes;
-	/* The value of Txn.group at the first write of this generation. */
+	/* The value of Txn.group when the transaction first wrote or copied this generation. */
 	uint8_t group;
 } TxnGeneration;
 
@@ -86,7 +86,7 @@ txn_find_part(const TxnGeneration *g, Slice kind_and_name, TxnPart *out)
 	return p != NULL || (g->segments.len > 0 && spill_find_part(g, kind_and_name, out));
 }
 
-/* ---- txn_parts.c: inside of a body. A failure breaks the transaction. */
+/* ---- txn_parts.c: inside of a body. A failed write or read of the present breaks the transaction. */
 /*
  * Reads a part as the transaction sees it. Returns NOT_FOUND if it is absent. is_new says that the store has no part
  * with this prefix. The value lives until the next call.
@@ -114,12 +114,14 @@ void txn_parts_free(Txn *t);
 /* ---- txn_stage.c: after the body, outside of a read */
 /*
  * Decides which parts go into the transaction's record, besides `ops` other operations. Sets Txn.staged if others have
- * to be written ahead of it. Sets *again if the body has to run again.
+ * to be written ahead of it, and TxnLarge.is_chain if a chain of records is the better way. Sets *again if the body has
+ * to run again.
  */
 KV_CHECK Status txn_plan_parts(Txn *t, uint32_t ops, RangeRuns *runs, int timeout_ms, bool *again);
 /*
  * Writes the parts that do not fit into the transaction's record in records of their own, and renews the range lock
- * meanwhile. Nothing has taken effect if it fails.
+ * meanwhile. Nothing has taken effect if it fails. Sets *again if the marker that protects the staged parts has
+ * expired, so that the body has to run again.
  */
 KV_CHECK Status txn_stage(Txn *t, RangeRuns *runs, int timeout_ms, bool *again);
 /*

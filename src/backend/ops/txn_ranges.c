@@ -16,13 +16,22 @@
 
 /* After this many conflicts, a request takes a range lock. */
 #define CONFLICTS_FREE 2
-/* A request takes a range lock at most this often, because other writers pay for it. */
+/*
+ * A request takes a range lock at most this often, because other writers pay for it. The locks of a large transaction
+ * (txn_growth.c) are not limited so.
+ */
 #define LOCKS_MAX 2
-/* A range lock lasts CONTENTION_LOCK_MS plus twice the time of the last attempt, but at most this long. */
+/*
+ * A range lock lasts CONTENTION_LOCK_MS plus twice the time of the last attempt, but at most this long, unless it is
+ * renewed.
+ */
 #define LOCK_MS_MAX 10000
 /* Long work keeps its range lock for this long after each step. */
 #define KEEP_MS 3000
-/* An attempt blocks the writes of all keys for at most this long (rule P8). */
+/*
+ * An attempt blocks the writes of all keys for at most this long (rule P8). The wait for the log before that attempt
+ * blocks them for up to CONTENTION_LOCK_MS more.
+ */
 #define STOPS_ALL_MS 50
 /*
  * An attempt that reads for COSTLY_MS is costly: the request takes a range lock after its first conflict. It gives up

@@ -53,24 +53,27 @@ KV_CHECK Status ranges_write(Client *c, RangeCheck *check, WriteOutcome *out,
 							 Status (*look)(void *arg, uint64_t version), void *arg);
 /*
  * Prepares the next attempt after a conflict, by waiting until the writes in the log are applied. After repeated
- * conflicts, or a costly one, it also takes a range lock for `check`, so that further writes wait. REQUIRES that no
- * read is open and no key's contention lock is held.
+ * conflicts, or a costly one, it also takes a range lock for `check`, so that further writes wait, unless the request
+ * has taken too many. REQUIRES that no read is open and no key's contention lock is held.
  */
 void ranges_after_conflict(RangeRuns *runs, RangeCheck *check);
 /*
- * Takes a range lock for `check`, and waits until the writes in the log are applied. Call it before long work that a
- * conflict would waste.
+ * Takes a range lock for `check`, unless the request has taken too many, and waits until the writes in the log are
+ * applied. Call it before long work that a conflict would waste.
  */
 void ranges_before_long_work(RangeRuns *runs, RangeCheck *check);
 /* Waits until the writes that are now in the log are applied, at most until the request's deadline. */
 void ranges_await_tail(const RangeRuns *runs);
-/* Extends the request's range lock, if it has one. Call it regularly during long work. */
+/*
+ * Extends the request's range lock, if it has one and its deadline has not passed. Call it regularly during long work.
+ */
 void ranges_renew_lock(RangeRuns *runs);
 /* May the request make another attempt? Returns BUSY after too many futile ones, and TIMEOUT after its deadline. */
 KV_CHECK Status ranges_may_repeat(const RangeRuns *runs);
 /*
  * Does the request hold a range lock that has not expired? Then a conflict comes from a write that had already passed
- * the lock. Each writer has only one such write, so the attempt does not count towards giving up.
+ * the lock. Each writer has only one such write, so the attempt does not count towards giving up, except in a large
+ * transaction.
  */
 bool ranges_are_locked(const RangeRuns *runs);
 void ranges_end(RangeRuns *runs);

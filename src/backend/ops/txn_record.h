@@ -14,11 +14,13 @@
 
 /*
  * Encodes the transaction's writes into `body` in their numbered order, without conditions. Returns false if the result
- * of one is known only at apply, or if memory runs out.
+ * of one is known only at apply, if memory runs out, or if the keys are not in the order of their groups
+ * (txn_keep_order()).
  */
 bool record_encode_effects(const Txn *t, Buf *body, uint32_t *count);
 /*
- * Gives each operation its index in the record, and returns their count. *writes tells whether any changes something.
+ * Gives each operation its index in the record, and returns their count. Operations on the parts of collections are
+ * left out. *writes tells whether any changes something.
  */
 uint32_t record_number_ops(Txn *t, bool *writes);
 /*
@@ -37,16 +39,21 @@ KV_CHECK Status record_make_run(Txn *t, uint32_t n, int timeout_ms);
 KV_CHECK Status record_begin_run(const Txn *t, const WriteOptions *o);
 KV_CHECK Status record_each_range(const Txn *t, TxnOpVisit visit, void *arg);
 KV_CHECK Status record_end_run(const Txn *t, const WriteOptions *o);
-/* Adds the keys that the transaction has read to `check`: with `written` those that it also writes, else the others. */
+/*
+ * Adds the keys that the transaction has read to `check`: with `written` those that it also writes, else the others.
+ * The others are left out once Txn.checks_apart is set.
+ */
 KV_CHECK Status record_add_read_keys(const Txn *t, RangeCheck *check, bool written);
 /*
- * If the transaction only reads very many keys, has them checked like ranges, before the insertion, so that they do not
- * count against the limits of a record. `n` is the number of operations including these keys.
+ * If the record would have very many operations, or the keys that are only read very many bytes, has those keys checked
+ * like ranges, before the insertion, so that they do not count against the limits of a record. `n` is the number of
+ * operations including these keys.
  */
 KV_CHECK Status record_move_checks_apart(Txn *t, uint32_t n);
 /*
- * Makes the transaction read-only if txn_set_aside() has marked all its writes. Other clients may then change what it
- * has read.
+ * Drops the checks of the scanned ranges and of the keys that were only read, so that other clients may change those.
+ * That happens only if txn_set_aside() has marked all written keys, and the transaction deletes no range and publishes
+ * nothing. The writes and their conditions stay.
  */
 KV_CHECK Status record_forget_reads(Txn *t);
 
