@@ -58,7 +58,10 @@ KV_CHECK Status op_cluster_status(Buf *out);
 /* Has the consensus worker carry out the request, and appends a sentence about the result to `out`. */
 KV_CHECK Status op_cluster_change(const ReplRequest *q, int timeout_ms, Buf *out);
 
-/* ---- op_user.c: what the command USER does. All but LIST, SHOW and TOKENS are for the leader. */
+/*
+ * ---- op_user.c: what the command USER does. It runs on the leader. A node that knows no leader still answers LIST,
+ * SHOW, TOKENS, and MODE without a change.
+ */
 typedef struct UserRequest {
 	ProtoUserAction action;
 	Slice name;

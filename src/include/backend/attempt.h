@@ -30,7 +30,10 @@ void attempt_keep(void);
 void attempt_discard(void);
 
 typedef void (*AttemptCounter)(uint32_t which, uint64_t n);
-/* Call add(which, n) when the attempt is through. Outside of an attempt, that is now. */
+/*
+ * Call add(which, n) when the attempt is through. Outside of an attempt, or if too many counters wait already, it is
+ * called now.
+ */
 void attempt_count(AttemptCounter add, uint32_t which, uint64_t n);
 /* Returns the sum that attempt_count() has buffered for this counter, and that has not taken effect yet. */
 uint64_t attempt_counted(AttemptCounter add, uint32_t which);

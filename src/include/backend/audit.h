@@ -14,14 +14,16 @@
 
 /*
  * Writes a line that says that my_client has done `action`, or was refused it. `action` is a few words, and `object` is
- * a name or empty. A refusal for lack of a login or a permission also gets the text of status_detail(), which stays
- * unchanged.
+ * a name or empty. The line for DENIED also gets the text of status_detail(), which stays unchanged.
  */
 void audit(const char *action, Slice object, Status result);
 /* Like audit(), but one line stands for n events. */
 void audit_times(const char *action, Slice object, uint64_t n, Status result);
 
-/* Appends one line in the audit log's format to `out`. The line stands for n events, and `why` explains a refusal. */
+/*
+ * Appends one line in the audit log's format to `out`. The line stands for n events, and gets the text `why` if the
+ * result is DENIED.
+ */
 KV_CHECK Status audit_put(Buf *out, const Identity *who, const char *action, Slice object, uint64_t n,
 						  Status result, const char *why);
 /* Writes lines that audit_put() has made to the audit log. A failure is reported in the server's log. */
@@ -33,7 +35,10 @@ void audit_write(Slice lines);
  */
 void audit_error(Status code);
 
-/* Audits a login. Repeated successful logins of one user on one connection, as with HTTP, get only one line. */
+/*
+ * Audits a login. Repeated successful logins of one user on one connection, as with HTTP, get only one line. The
+ * successful logins of an automatic dump (backend/dump_login.h) get none.
+ */
 void audit_login(const char *user, Status result);
 
 #endif

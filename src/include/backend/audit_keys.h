@@ -24,8 +24,8 @@ audit_keys_on(void)
 }
 
 /*
- * Call this before a transaction writes a key of the system. If the key is a library of functions, this sets
- * Client.audits_libraries, which audit_op() clears when it has written the lines.
+ * Call this before a transaction writes a key of the system. If the key is a library of functions and there is an audit
+ * log, this sets Client.audits_libraries, which audit_op() clears when it has written the lines.
  */
 void audit_expect_system_write(Slice internal);
 

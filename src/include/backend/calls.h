@@ -99,12 +99,18 @@ bool calls_have_news(void);
 /* Makes calls_next_news() return this call again, after the others. */
 void call_add_news(Call *call);
 void *call_owner(const Call *call);
-/* Returns the call's complete replies that are not sent yet. They are valid until another function here is called. */
+/*
+ * Returns the call's complete replies that are not sent yet, for a unary call only once it has ended. They are valid
+ * until another function here is called.
+ */
 Slice call_output(const Call *call);
 void call_sent(Call *call, size_t bytes);
 /* Records that the client has read a part of a reply, for which call_sent() comes later. */
 void calls_client_reads(void);
-/* Returns the call's result, or NULL while the call runs. The transport sends the result after call_output(). */
+/*
+ * Returns the call's result, or NULL while the call runs, and while the result of its failed login is delayed. The
+ * transport sends the result after call_output().
+ */
 const CallResult *call_result(const Call *call);
 /* Releases a call that the transport no longer needs. If the call has no result yet, it is cancelled. */
 void call_close(Call *call);

@@ -344,7 +344,9 @@ typedef struct ClientArrival {
 	bool guest;
 } ClientArrival;
 
-/* The state of a client that shares a pool backend with others. It is all zero for any other client. */
+/*
+ * The state of a client that shares a pool backend with others. Of these fields, any other client uses only `lingers`.
+ */
 typedef struct PooledState {
 	/* The event loop's entry for this client. */
 	struct PoolMember *member;
@@ -356,7 +358,7 @@ typedef struct PooledState {
 	struct Exchange *arriving;
 	/* Many of its answers wait to be sent, so no further request runs. */
 	bool congested;
-	/* The client may still be sending when the pool closes it, so its input is read and dropped for a moment. */
+	/* The client may still be sending when its connection is closed, so its input is read and dropped for a moment. */
 	bool lingers;
 	/* From Client.in_at on, a backend of its own has to serve the connection. No answer may be pending. */
 	bool needs_tunnel;
@@ -423,7 +425,10 @@ struct Client {
 	/* The number of bytes that still have to be dropped from a request that was refused for its size. */
 	uint64_t discard;
 	Spin spin;
-	/* When the first byte of an incomplete request arrived, or 0 if no request is incomplete. */
+	/*
+	 * Since when the server has waited for the rest of an incomplete request, or 0 if no request is incomplete. This
+	 * time begins again after a delay of the server's own, and while an oversized Redis request is being dropped.
+	 */
 	uint64_t request_since_ns;
 	Buf out;
 	/*
@@ -437,7 +442,10 @@ struct Client {
 	OpWait op_wait;
 	LeaderWait leader_wait;
 	FollowerReads follower;
-	/* No write of this client is answered before its commit. op_never_answer_early() sets this. */
+	/*
+	 * No write of this client is answered before its commit. op_never_answer_early() sets this. A linked client gets it
+	 * from the client that it stands in for, and always has it on a link from another shard.
+	 */
 	bool never_early;
 
 	/* The next fields say how the client is served (src/backend/serve/README.md). */
@@ -451,7 +459,10 @@ struct Client {
 	bool needs_backend;
 	/* No request of the current batch has been of a kind that can take long. A protocol may leave this false. */
 	bool is_quick;
-	/* The pool backend has seen the end of the client's input. The client may have gone, or still await answers. */
+	/*
+	 * The pool backend has seen the end of the client's input. The client may have gone, or still await answers. This
+	 * is also set when the socket was handed to the launcher, so that the server does not shut the socket down.
+	 */
 	bool input_ended;
 	/*
 	 * The server is about to close the connection. Writes that are under way are answered at once, and no further
@@ -520,7 +531,7 @@ struct Client {
 	Lsn own_version;
 	/*
 	 * The newest version that another node or process has reported for a forwarded write of this client. The client's
-	 * later reads wait for that version.
+	 * later reads wait for that version. At the node that runs a forwarded write, this is the version to report.
 	 */
 	uint64_t told_version;
 	/*

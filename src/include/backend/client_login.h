@@ -31,7 +31,10 @@ typedef struct LoginDoor {
 	bool per_call;
 	/* login_listens() has admitted the client as a subscriber without a login. */
 	bool listens;
-	/* The client connected while many other unauthenticated clients were waiting. */
+	/*
+	 * When the client began to need a login, at least LOGIN_BURST_CLIENTS other unauthenticated clients were waiting,
+	 * or the share for such clients had no room for it.
+	 */
 	bool in_burst;
 	unsigned looks;
 	/* A hash of the address of an unauthenticated client. */

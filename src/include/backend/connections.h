@@ -23,13 +23,16 @@ KV_CHECK Status op_connections(const char *command, ConnectionVisit visit, void 
 typedef bool (*ConnectionMatch)(const void *arg, const ConnectionView *v);
 /*
  * Closes the connections that match, with a line in the audit log for each, and counts them in *ended. The connection
- * of `c` closes after its answer. Returns DENIED if the client is no administrator, and none of its own connections
- * matches.
+ * of `c` closes after its answer. Returns DENIED or LOGIN_NEEDED if the client is no administrator, and none of its own
+ * connections matches.
  */
 KV_CHECK Status op_end_connections(Client *c, const char *command, ConnectionMatch matches, const void *arg,
 								   uint64_t *ended);
 
-/* Returns true if the connection has logged in as the user of identity(). */
+/*
+ * Returns true if the connection belongs to the user of identity(), as users_is_mine() decides. A connection that has
+ * carried several users (Activity.is_shared) belongs to none of them.
+ */
 bool connection_is_mine(const ConnectionView *v);
 /* Returns the connection's user, or "default" without a login, as in Redis. */
 const char *connection_user(const ConnectionView *v);

@@ -19,7 +19,10 @@ void counters_shmem_init(void *mem, int slots);
 
 /* Counts one request. `command` is a number of common/proto.h, or 0 for an unknown command. */
 void count_command(int command);
-/* Returns the bytes that all other clients have sent. The value changes whenever one of them sends a request. */
+/*
+ * Returns the bytes that all other process slots have received. The value changes whenever a client of another process
+ * sends a request.
+ */
 uint64_t bytes_of_others(void);
 void count_error(Status code);
 /*

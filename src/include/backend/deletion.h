@@ -40,7 +40,8 @@ typedef struct BulkDeletion {
 
 /*
  * Has history keep the internal keys [first, last), which are about to be deleted. The range may span several
- * databases. A read may be open. A pooled client is marked as needing a borrowed backend instead.
+ * databases. A read may be open. A pooled client is marked as needing a borrowed backend instead. On a follower, this
+ * does nothing.
  */
 void deletion_prepare(Slice first, Slice last);
 /*

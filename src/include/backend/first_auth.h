@@ -46,7 +46,8 @@ extern bool first_auth_waits;
  */
 void first_auth_found(void);
 /*
- * first_auth_park() is first_auth_found() for a pooled client, which must not sleep. It returns true if it has parked.
+ * first_auth_park() is first_auth_found() for a pooled client, which must not sleep. It also parks the client while a
+ * change of users is being applied. Returns true if the client has parked.
  */
 struct Client;
 bool first_auth_park(struct Client *c);

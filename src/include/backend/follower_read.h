@@ -36,6 +36,7 @@ bool follower_allows_stale(bool readonly);
 KV_CHECK Status follower_read_begin(Router *r, const FollowerRequest *q);
 /*
  * Like follower_read_begin() for further reads of any keys, if an earlier read of the batch has done all the waiting.
+ * Returns true if this follower serves the reads.
  */
 bool follower_read_continue(Router *r, bool may_be_stale);
 /*

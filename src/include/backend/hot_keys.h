@@ -59,7 +59,10 @@ hot_keys_written(const Op *op)
 		hot_keys_sample_op(op);
 }
 
-/* Accesses between these two calls are not counted. hot_keys_resume() takes the result of hot_keys_pause(). */
+/*
+ * Accesses between these two calls are not sampled, but still count for idle times. hot_keys_resume() takes the result
+ * of hot_keys_pause().
+ */
 int hot_keys_pause(void);
 void hot_keys_resume(int left);
 
@@ -67,7 +70,7 @@ void hot_keys_resume(int left);
 
 /* Returns when a follower's reports of hot keys are due, by clock_mono_ns(), or UINT64_MAX if none waits. */
 uint64_t hot_report_due_ns(void);
-/* Calls put() with the report of each key (doc/dev/protocol-nodes.md). */
+/* Calls put() with the report of each key that has enough unreported reads (doc/dev/protocol-nodes.md). */
 void hot_report_take(void (*put)(void *arg, Slice report), void *arg);
 /* On the leader, adds a follower's report to the sample. Returns BAD_REQUEST if the report is malformed. */
 KV_CHECK Status hot_report_apply(Slice report);

@@ -89,7 +89,11 @@ void identity_reset(void);
 /* ---- stored users. Call these outside a read, since they open their own. Without stored users, all is allowed. */
 /* Can clients have names, so that a node which forwards their requests has to say for whom? */
 bool users_in_use(void);
-/* Returns true if this client has to log in before anything else, by the cluster's mode and the client's origin. */
+/*
+ * Returns true if this client has to log in before anything else, by the cluster's mode and the client's origin. With
+ * tls = certificate, it returns true if the client lacks a certificate, unless it has used the admin key or a node
+ * speaks for it after its login.
+ */
 bool users_ask_login(const Identity *who);
 
 /*
@@ -108,7 +112,8 @@ typedef struct UserLogin {
 /*
  * Gets the data for checking the password of a user, who may be USER_OF_ADMIN_KEY. For a user that does not exist, it
  * returns OK in the same time, with a salt that is constant for that name, the usual rounds, and n = 0. So a client
- * cannot learn which users exist. It fails if the users cannot be read.
+ * cannot learn which users exist. It fails if the users cannot be read, and with STARTING if this node may not know all
+ * users yet.
  */
 KV_CHECK Status users_login(const char *name, UserLogin *out);
 /* Finds the user whose token has this SHA-256. Returns NOT_FOUND if no such token is valid now. */
@@ -116,7 +121,8 @@ KV_CHECK Status users_of_token(const uint8_t hash[SHA256_SIZE], char user[USER_N
 /*
  * Checks whether a client that has proved to be the user `name` may log in with this credential, on the connection that
  * `who` describes. Returns LOGIN_FAILED if, for example, the user has expired or is switched off, or the connection
- * comes from another network or is not encrypted.
+ * comes from another network or is not encrypted. Except with the admin key, it counts my_client as a connection of the
+ * user, and so also fails as login_take_slot() does.
  */
 KV_CHECK Status users_admit(const char *name, Credential credential, const Identity *who);
 

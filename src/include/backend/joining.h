@@ -25,6 +25,7 @@ void txn_join_command(Txn *t, bool simple);
 void txn_join_named(Txn *t, uint8_t space, Slice key);
 /*
  * Records all keys that the transaction has read, watched or written as belonging together. Call this after the body.
+ * It does nothing for op_read_held(), or after txn_join_nothing() or txn_allow_any_slot().
  */
 void txn_join_used(Txn *t);
 /* Records that one command needs both of these keys, as the client gave them, in one shard. */
@@ -36,7 +37,7 @@ void op_join_mset(const Client *c);
 /*
  * Records that the failure `st` was raised because these two keys are in different shards. Equal arguments stand for
  * the keys with that prefix. If the failure reaches the client, it counts as CROSS_SHARD, and the keys are remembered
- * (storage/apart.h). Returns st.
+ * (storage/apart.h). Nothing is recorded unless the client may read or write both keys. Returns st.
  */
 KV_CHECK Status op_note_apart(Status st, Cut one, Cut other);
 /* Appends the tables "rules" and "refusals" of SHARD_MAP. It ends the read, and asks all nodes. */

@@ -32,17 +32,20 @@ KV_CHECK Status key_count_shmem_init(void *mem);
 KV_CHECK Status key_count_of(uint8_t space, int wait_ms, KeyCount *out);
 /*
  * Call this before key_count_of(), with the same requirements, to get an exact number. If keys may have changed, it
- * counts a database of up to SCAN_KEYS_MAX keys again. It does nothing if that would take wait_ms, or if the time
- * budget for counting is used up.
+ * counts a database of up to SCAN_KEYS_MAX keys again. It does nothing for a pooled client, for a small database, which
+ * key_count_of() counts by itself, if the count would take wait_ms, or if the time budget for counting is used up.
  */
 KV_CHECK Status key_count_renew(uint8_t space, int wait_ms);
 /*
- * Gets the last count of a keyspace, however old, or an estimate if there is none. REQUIRES that the read `s` is open.
+ * Gets the last count of a keyspace, however old, or an estimate if there is none. After a range deletion, an estimate
+ * may replace the count, too. REQUIRES that the read `s` is open.
  */
 KV_CHECK Status key_count_last(Snapshot *s, uint8_t space, KeyCount *out);
 /*
  * Estimates the keys of a range for which op_estimate() has given `sum`. The results for the shard's own ranges add up
- * to its count. Any other range gets entry_sum_keys(), but no more than that count. This ends the client's read.
+ * to its count. Any other range gets entry_sum_keys(), but no more than that count can have grown to. With only a few
+ * thousand entries, or for a client that may not read all keys, the result is just entry_sum_keys(). This ends the
+ * client's read.
  */
 KV_CHECK Status key_count_of_range(Client *c, const KeyRange *range, const EntrySum *sum, uint64_t *keys);
 

@@ -37,8 +37,12 @@
 typedef struct LeaseInfo {
 	uint64_t id;
 	uint64_t ttl_ms;
-	uint64_t left_ms;             /* at least 1 while the lease lives */
-	char user[USER_NAME_MAX + 1]; /* the user to whom it was granted; empty for a client without a login */
+	uint64_t left_ms; /* at least 1 while the lease lives */
+	/*
+	 * The user to whom the lease was granted. It is empty if that client had no login, after op_lease_own_at(), and for
+	 * another user's lease unless the asking client is an administrator or a monitor.
+	 */
+	char user[USER_NAME_MAX + 1];
 } LeaseInfo;
 
 /*

@@ -24,7 +24,10 @@ void node_memory_start(void);
  * that. A process that has only a few megabytes is never refused.
  */
 KV_CHECK Status node_memory_check(size_t more);
-/* Could so many processes each take those few megabytes, beside the large commands that run? */
+/*
+ * Returns true if `commands` processes could each take the few megabytes that node_memory_check() never refuses, beside
+ * the large commands that run.
+ */
 bool node_memory_has_room_for_commands(int commands);
 /* Tells the other processes that this one has freed its memory. Call this after a command or a MULTI. */
 void node_memory_release(void);

@@ -60,8 +60,9 @@ KV_CHECK Status op_wrong_range(Buf *out);
 Slice op_shard_addresses(uint16_t shard);
 /*
  * Checks before a command runs that all of its keys belong to this shard now. The keys are `step` elements apart in
- * `keys`. Returns WRONG_SHARD if another shard has them, CROSS_SHARD if they are in several shards or hash slots, and
- * STARTING if this shard is being founded. The command's reads and writes are checked again when they happen.
+ * `keys`, and those that are hidden from the client (seen_key_is_hidden()) are skipped. Returns WRONG_SHARD if another
+ * shard has them, CROSS_SHARD if they are in several shards or hash slots, and STARTING if this shard is being founded.
+ * The command's reads and writes are checked again when they happen.
  */
 KV_CHECK Status op_check_keys(const Slice *keys, size_t n, size_t step, int database);
 /* Like op_check_keys(), but skips the empty key, which is absent in every shard. */
@@ -136,8 +137,8 @@ typedef struct ReadOptions {
 KV_CHECK Status op_begin_read(Client *c, const ReadOptions *o);
 /*
  * The fast path of op_begin_read(), for one request's linearizable read of the present. Returns false, with no read
- * open, if the read would have to wait or if the client's cached permissions are outdated (rights_are_fresh()).
- * REQUIRES that no read is open.
+ * open, if the read might have to wait, as it might whenever Client.own_version or Client.told_version is set, or if
+ * the client's cached permissions are outdated (rights_are_fresh()). REQUIRES that no read is open.
  */
 bool op_begin_read_at_once(Client *c);
 /* Ends the client's read, if one is open. REQUIRES that no transaction's body runs, which would lose its snapshot. */
@@ -167,7 +168,11 @@ op_snapshot(const Client *c)
 {
 	return shard_version(c->snapshot.at);
 }
-/* Ends the read, and waits until log time has reached the read's clock. Only op_read_again() calls this. */
+/*
+ * Prepares for repeating a read that has set Snapshot.time_behind. Ends the read, waits as op_await_range() does, and
+ * then waits until log time has reached the read's clock. A read that a follower serves fails instead, so that it is
+ * forwarded. Protocols call this through op_read_again().
+ */
 KV_CHECK Status op_advance_time(Client *c);
 /*
  * Ends the read. If it got WRONG_SHARD for a range that is about to arrive at this shard, waits briefly for that range,
@@ -180,8 +185,9 @@ KV_CHECK Status op_refuse_apart(Slice one, Slice other, int database);
 void op_await_switch(Slice key, int database);
 /*
  * Call this after each answer that was made from reads. Returns true if the read met an entry that has expired by the
- * leader's clock, but not yet by log time (rule T3). Then the read has ended, and Client.out is cut back to the offset
- * `mark`. If *st is OK, the caller begins a new read and makes the answer again. Otherwise it answers with *st.
+ * leader's clock, but not yet by log time (rule T3), or a range whose owner is just changing. Then the read has ended,
+ * and Client.out is cut back to the offset `mark`. If *st is OK, the caller begins a new read and makes the answer
+ * again. Otherwise it answers with *st.
  */
 static inline bool
 op_read_again(Client *c, size_t mark, Status *st)
@@ -193,7 +199,7 @@ op_read_again(Client *c, size_t mark, Status *st)
 	return true;
 }
 /*
- * op_read_with() calls `body` in a read of its own, and repeats that if op_read_again() says so. After a failure,
+ * op_read_with() calls `body` in a read of its own, and repeats that once if op_read_again() says so. After a failure,
  * `body` may have left output in Client.out. No read is open afterwards.
  */
 typedef Status (*OpRead)(Client *c, void *arg);
@@ -360,9 +366,9 @@ KV_CHECK Status op_write_end(Client *c, const WriteOptions *o, uint64_t tag);
 /* The part of op_write_commit() that is not inline. Call that function instead. */
 KV_CHECK Status op_write_finish(Client *c, bool last);
 /*
- * Inserts the waiting writes into the log, and holds their answers back until op_write_commit(). Until then the client
- * may read only through op_txn_held(), and has to queue other answers with op_hold_answer(). Fails as op_write_commit()
- * does.
+ * Inserts the waiting writes into the log, and holds their answers back until op_write_commit(). If no more can be
+ * held, as with op_held_is_full(), it calls that function at once. Until the commit the client may read only through
+ * op_txn_held(), and has to queue other answers with op_hold_answer(). Fails as op_write_commit() does.
  */
 KV_CHECK Status op_write_submit(Client *c);
 /*

@@ -95,7 +95,7 @@ outcome_log_give_up(void)
 
 /*
  * Returns the position that this node tells senders as their next RequestId.since, or 0 if its feature level has no
- * outcome records.
+ * outcome records. Returns OUTCOME_LOG_SINCE_UNKNOWN while that level is not known.
  */
 Lsn outcome_log_since(void);
 /* Makes my_client's next requests belong to this try. If the try has no id, no outcomes are logged. */
@@ -104,7 +104,8 @@ void outcome_log_end(void);
 void outcome_log_free(Client *c);
 /*
  * Keeps the answers of requests that have no log record of their own, so that the next outcome record carries them. The
- * requests end at the offset `end` of the input.
+ * requests end at the offset `end` of the input. Nothing is kept if no request follows, if a part of the answers has
+ * left already, or if they exceed OUTCOME_EARLIER_MAX. Older answers are dropped to stay within that size.
  */
 void outcome_log_keep_answers(size_t end, Slice answers);
 /* The present request has further effects after its record, so the record does not tell its outcome. */

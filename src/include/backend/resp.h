@@ -16,8 +16,9 @@ extern const Protocol resp_protocol;
 /*
  * Runs Redis commands for a client of another protocol (resp_embedded.c), and appends their answers in RESP3, at most
  * `most` bytes. Errors of single commands are among the answers. After BAD_REQUEST, LOGIN_NEEDED and NOT_LEADER no
- * command has run, and after OUTCOME_UNKNOWN any may have. While outcome_log_is_recalling(), it only appends the answer
- * that the command has got before, if there is one. REQUIRES that no read is open and no writes wait.
+ * command has written, and after OUTCOME_UNKNOWN any may have. Answers beyond `most` bytes give BATCH_TOO_LARGE, or
+ * OUTCOME_UNKNOWN if a command writes. While outcome_log_is_recalling(), it only appends the answer that the command
+ * has got before, if there is one. REQUIRES that no read is open and no writes wait.
  */
 KV_CHECK Status resp_embedded_call(Client *host, int database, Slice commands, size_t most, Buf *answers);
 /* Does a call of a command on all keys, such as DBSIZE, cover the other shards? */
@@ -51,7 +52,7 @@ uint32_t resp_database_clients(void);
 
 /*
  * Records that the client has asked whether this node is ready. It may be a load balancer, which may bring workers from
- * other nodes.
+ * other nodes. A client on this machine is ignored.
  */
 void resp_outage_note_balancer(void);
 

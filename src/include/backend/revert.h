@@ -60,8 +60,8 @@ typedef struct Revert {
 } Revert;
 
 /*
- * Takes one step of a revert. REQUIRES that no writes wait. No read is open afterwards. Fails as reads of the past and
- * op_txn() do.
+ * Takes one step of a revert. REQUIRES that no writes wait. With an empty cursor, the step only sets Revert.next. After
+ * any other step, no read is open. Fails as reads of the past and op_txn() do.
  */
 KV_CHECK Status op_revert(Client *c, Revert *r);
 

@@ -136,8 +136,9 @@ KV_CHECK Status rights_change_own(bool may);
 KV_CHECK Status rights_check_key(Slice internal, unsigned wanted);
 KV_CHECK Status rights_check_range(const struct KeyRange *range, unsigned wanted);
 /*
- * Checks the permission for an operation of a client's write. Keys of the system need none, except for those that
- * define access, such as users, which need an administrator.
+ * Checks the permission for an operation of a client's write. Parts of collections and keys of the system need none.
+ * Only a change of a key that defines access, such as a user, needs an administrator, unless rights_change_own() allows
+ * it.
  */
 KV_CHECK Status rights_check_op(const struct Op *op);
 static inline Status
@@ -194,7 +195,11 @@ typedef enum Access {
 Access access_of_kv(int command, int action);
 /* Returns the permission that an HTTP request needs. `path` is spelled as in HTTP's own table of paths. */
 Access access_of_http(const char *path, bool reads);
-/* Returns DENIED or LOGIN_NEEDED unless my_client has this permission. `name` names the command in the message. */
+/*
+ * Returns DENIED or LOGIN_NEEDED unless my_client has this permission. `name` names the command in the message.
+ * ACCESS_KEYS and ACCESS_OWN always pass, because they are checked later. With ACCESS_ADMIN, a client without a login
+ * may also get the failure of first_start_serves().
+ */
 KV_CHECK Status rights_command(Access access, const char *name);
 /* Returns DENIED if my_client has USER_NO_FLUSH, and so may not delete many keys at once. REQUIRES rights_refresh(). */
 KV_CHECK Status rights_flush(void);

@@ -25,7 +25,10 @@ bool seat_take(void);
 void seat_free(int seat);
 /* Returns the client_number() of the seat's connection, or 0 if the seat has no connection. */
 uint64_t seat_client(int seat);
-/* Returns the process slot of the seat's holder, or -1 if the seat is free. */
+/*
+ * Returns the process slot of the seat's holder, or -1 if the seat has none. It does not check whether the holder
+ * lives.
+ */
 int seat_slot(int seat);
 
 /*

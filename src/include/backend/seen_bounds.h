@@ -15,10 +15,11 @@
 #include "shard/ownership.h"
 
 /*
- * Returns true if the key is in a range that the client may neither read nor write. Such a key does not decide where a
- * request runs, and the shard that runs the request refuses the access. A leader that knows of a newer grant answers
- * WRONG_SHARD instead, and the request is routed again. Ask this before you compare the key with any bound, so that the
- * duration of the request does not depend on a bound either.
+ * Returns true if the key is in a range that the client may neither read nor write. No key is hidden without shards, if
+ * keys are hashed, or from a user with `monitor` or `backup`. A hidden key does not decide where a request runs, and
+ * the shard that runs the request refuses the access. A leader that knows of a newer grant answers WRONG_SHARD instead,
+ * and the request is routed again. Ask this before you compare the key with any bound, so that the duration of the
+ * request does not depend on a bound either.
  */
 bool seen_key_is_hidden(Slice key);
 /* The first key that is neither hidden nor empty, or else the last one. REQUIRES span > 0. */

@@ -93,7 +93,10 @@ bool shards_take_databases(void);
  * accepted them, and they can still be read and deleted.
  */
 bool shards_have_database_keys(void);
-/* Returns the shard that has this key by the map. REQUIRES a map. */
+/*
+ * Returns the shard that has this key by the map, and by later moves that this process knows of. For a key that is
+ * hidden from the client (seen_key_is_hidden()), it returns this shard, if the map has it. REQUIRES a map.
+ */
 const ShardInfo *shards_owner(Slice key, int database);
 /* Like shards_owner(), for a sort key of one database, which begins with the slot if keys are hashed. */
 const ShardInfo *shards_owner_of_sort_key(Slice place, int database);
@@ -106,7 +109,10 @@ KV_CHECK Status shards_take_hints(Slice table);
 KV_CHECK Status shards_fetch_hints(uint16_t shard);
 /* Returns true if the map says that the node at the index `place` of s->addresses is down. */
 bool shards_node_is_down(const ShardInfo *s, unsigned place);
-/* Returns true if this shard itself has given the key away, and sets *shard to the receiver. */
+/*
+ * Returns true if this shard itself has given the key away, and sets *shard to the receiver. Returns false if the key
+ * is hidden from the client, or if the map lacks the receiver.
+ */
 bool shards_gave(Slice key, int database, uint16_t *shard);
 /* Is a range being copied from this shard or to it? */
 bool shards_move(void);
@@ -114,8 +120,8 @@ typedef enum KeyMove { KEY_STAYS, KEY_LEAVES, KEY_COMES } KeyMove;
 KeyMove shards_move_of(Slice key, int database);
 
 /*
- * shards_park() parks a pooled client while the shard is being founded, and then returns true. Call it after
- * shards_look(), before a new batch.
+ * shards_park() parks a pooled client for a limited time while the shard is being founded, and then returns true. It
+ * does not park if another node is known to lead. Call it after shards_look(), before a new batch.
  */
 struct Client;
 bool shards_park(struct Client *c);

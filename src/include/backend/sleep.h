@@ -51,8 +51,8 @@ KV_CHECK Status client_await(Client *c, const WaitSleep *how, bool receives, uns
 KV_CHECK Status client_check_leader(void);
 bool client_is_cut_off(uint64_t now_ns);
 /*
- * Checks whether a request may keep waiting. Returns SHUTTING_DOWN if the server stops. With needs_leader, it also
- * fails as client_check_leader() does.
+ * Checks whether a request may keep waiting. Returns SHUTTING_DOWN if the server stops, or if this process has to
+ * retire (child_retire). With needs_leader, it also fails as client_check_leader() does.
  */
 KV_CHECK Status client_check_wait(bool needs_leader);
 

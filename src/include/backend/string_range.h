@@ -39,7 +39,8 @@ KV_CHECK Status op_string_open(Client *c, Slice key, OpenString *s);
 KV_CHECK Status op_string_read(OpenString *s, size_t from, size_t len, Slice *out);
 /*
  * One write that makes the string `length` bytes long, by adding zeros, and then applies the patches. Deadline and
- * lease stay. Afterwards *s is not valid. REQUIRES a transaction, length >= s->length, and patches within it.
+ * lease stay. Afterwards *s is not valid. If the deadline has passed, the key is deleted instead. Returns BAD_REQUEST
+ * for the empty key. REQUIRES a transaction, length >= s->length, and patches within it.
  */
 KV_CHECK Status op_string_patch(OpenString *s, Cause cause, size_t length, const StringPatch *patch,
 								size_t n);

@@ -86,7 +86,11 @@ size_t txn_writes(const Txn *t);
 void txn_note_when_full(Txn *t, size_t before, WhenFull rule);
 /* Returns the log time, in ms, by which this transaction decides whether something has expired. */
 uint64_t txn_now(const Txn *t);
-/* Makes the transaction read only applied data from now on. The body has to return a failure, and then runs again. */
+/*
+ * Makes the transaction read only applied data from now on. Returns OK if that is possible at once. Returns RUN_AGAIN
+ * if the body has relied on the tail, or has to see writes that its snapshot lacks. The body then has to return that
+ * failure, and runs again.
+ */
 KV_CHECK Status txn_leave_tail(Txn *t);
 /*
  * A body that will not write calls this first. It then waits for other clients' writes only if it follows writes of its
@@ -160,7 +164,10 @@ KV_CHECK Status txn_do(Txn *t, const Op *op, WriteOutcome *out);
  * call: txn_put(txn_with_cause(t, CAUSE_APPEND), ...).
  */
 Txn *txn_with_cause(Txn *t, Cause cause);
-/* Publish a message (message_make()) together with the writes. It is copied. BATCH_TOO_LARGE, OUT_OF_MEMORY. */
+/*
+ * Publishes a copy of a message (message_make()) together with the writes. Returns BATCH_TOO_LARGE if the messages
+ * exceed one record, unless txn_may_be_large().
+ */
 KV_CHECK Status txn_publish(Txn *t, const Op *message);
 /* Allows this attempt's keys to be in different hash slots, for a command that concerns all keys of this shard. */
 void txn_allow_any_slot(Txn *t);
@@ -184,7 +191,10 @@ typedef struct TxnProgress {
 	uint64_t at_ns; /* when `items` last grew by a thousand, or 0 if it never did */
 } TxnProgress;
 TxnProgress txn_progress(const Txn *t);
-/* Extends the transaction's time limits if it has made progress. work_check() calls this. */
+/*
+ * Extends the transaction's time limits if it has made progress. For a large transaction it also renews the range lock
+ * and checks for conflicts early, so it may fail. work_check() calls this.
+ */
 KV_CHECK Status txn_note_progress(Txn *t, uint64_t now_ns);
 /* Makes any write of several records fail with BATCH_TOO_LARGE. This is for a caller that has a cheaper way. */
 void txn_forbid_staging(Txn *t);

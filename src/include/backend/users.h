@@ -18,7 +18,10 @@
 Credential credential_of_password(const ScramKeys *keys);
 bool credential_is_password_of(const Credential *c, const User *u);
 
-/* Returns the mode that says which clients have to log in. Call this outside a read. */
+/*
+ * Returns the mode that says which clients have to log in. That is USER_MODE_REQUIRED with tls = certificate, and if
+ * the stored mode cannot be read. Call this outside a read.
+ */
 UserMode users_mode(void);
 /* Is a change of users being applied? */
 bool users_are_changing(void);

@@ -37,8 +37,10 @@ void work_add(size_t cost);
 KV_CHECK Status work_go_on(Client *c, size_t cost);
 /*
  * Checks whether the command may continue. Returns TIMEOUT if its deadline has passed, and SHUTTING_DOWN if the server
- * stops. Returns CLOSED, and sets Client.closing, if its client has gone or was killed. A failure also dooms the
- * transaction whose body runs.
+ * stops. Returns CLOSED, and sets Client.closing, if its client has gone or was killed. Returns NEEDS_BACKEND if a
+ * pooled client has used up CLIENT_BUDGET_NS, and BATCH_TOO_LARGE if memory is short. It also passes on the failures of
+ * txn_note_progress() and WorkLimit.check(). A failure dooms the transaction whose body runs. Outside of a command, the
+ * result is OK.
  */
 KV_CHECK Status work_check(Client *c);
 /*
@@ -63,8 +65,8 @@ bool work_client_has_gone(uint64_t since_ns, uint64_t now_ns);
 bool work_connection_has_ended(void);
 /*
  * Call this between two requests of a pipeline. Returns true if the answers so far should be sent now. That is so once
- * a second, because only sending shows whether a client with unread requests has gone. *since_ns is 0 for each new
- * batch.
+ * a second, because only sending shows whether a client with unread requests has gone. It is also so whenever
+ * work_client_has_gone(). *since_ns is 0 for each new batch.
  */
 bool work_answers_are_due(uint64_t *since_ns);
 /* Replaces work_answers_are_due() in a CALL, which cannot send answers early. Returns CLOSED if the client has gone. */
@@ -96,8 +98,9 @@ typedef enum WorkMemory {
 	WORK_MEMORY_KINDS
 } WorkMemory;
 /*
- * Declares that the command is about to have this many bytes of this kind. Returns BATCH_TOO_LARGE if all kinds
- * together exceed command_memory, or if the user exceeds user_memory. Outside of a command nothing is counted.
+ * Declares that the command is about to have this many bytes of this kind. Returns BATCH_TOO_LARGE if all kinds but
+ * WORK_SCRIPT together exceed command_memory, if the user exceeds user_memory, or if the node has no memory for a
+ * script's growth. Outside of a command nothing is counted.
  */
 KV_CHECK Status work_hold(WorkMemory kind, size_t bytes);
 
