@@ -4,8 +4,9 @@
  * The Raft code does no I/O, so that it can be simulated. Its safety depends on the order here: for example, a vote
  * must be on disk before it is sent. The *gate* admits the writes of clients to the log (gate.c).
  *
- * Consensus worker only. Waits for the disk in one place, the vote file (rule L8). Everything else is put into shared
- * memory and left to the WAL writer and the replay process (rule A3).
+ * Consensus worker only. It waits for the disk to write the vote file (rule L8), to prepare a new feature level, and
+ * when this node begins or ceases to be the only voter (gate.c). Everything else is put into shared memory and left to
+ * the WAL writer and the replay process (rule A3).
  *
  * Invariants:
  * 1. The gate is open only while raft leads and its TERM record of that term is in the log.
@@ -26,7 +27,7 @@
 #include "storage/level.h"
 #include "wake_ups.h"
 
-/* The most events that the actions of one Raft step cause: TERM_BEGUN, CONFIG_APPENDED, APPENDED and DURABLE. */
+/* The most events that wait for actions_result(): TERM_BEGUN, APPENDED, CONFIG_APPENDED or CONFIG_FAILED. */
 #define RESULTS 4
 
 static RaftEvent results[RESULTS];

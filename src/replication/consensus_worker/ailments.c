@@ -5,9 +5,9 @@
  * *ailments*: being far behind in applying the log, a full disk, or damaged data. An ailing leader hands over to a
  * node that ails less, if there is one.
  *
- * Runs in the consensus worker, the process that runs Raft. An ailing node reports at each heartbeat interval, since
- * messages may be lost, and a healthy one once in an election timeout. A silent node, such as one of an older release,
- * has no known ailment, but one that says it is healthy is preferred as successor.
+ * Runs in the consensus worker, the process that runs Raft. An ailing or fetching node reports at each heartbeat
+ * interval, since messages may be lost, and any other once in an election timeout. A silent node, such as one of an
+ * older release, has no known ailment, but one that says it is healthy is preferred as successor.
  *
  * A node that is shutting down may wait long for its clients. So it hands over, too, and stops saying that it is
  * healthy.
@@ -21,8 +21,8 @@
 #include "storage/kvstore.h"
 
 /*
- * A node is behind if it has not applied what was committed this many election timeouts ago. Shorter lags come and go
- * on a busy machine.
+ * A node is behind if it has not applied what was committed this many election timeouts ago, and at least
+ * BEHIND_LEAST_US ago. Shorter lags come and go on a busy machine.
  */
 #define BEHIND_TIMEOUTS 3
 #define BEHIND_LEAST_US UINT64_C(3000000)
@@ -54,7 +54,10 @@ timeouts_us(int n)
 
 /* ---- this node */
 
-/* Returns for how many microseconds this leader has had committed log that it has not applied. */
+/*
+ * Returns for how many microseconds this leader has been applying the log up to a commit position that it has sampled.
+ * It takes the next sample when it has reached that one.
+ */
 static uint64_t
 leader_lag_us(uint64_t us)
 {
@@ -69,9 +72,9 @@ leader_lag_us(uint64_t us)
 }
 
 /*
- * Returns for how many microseconds this node has had a leader. Time without a leader does not make a node behind, and
- * neither does a pause of this process. A short gap does not reset the count, because a node on a slow link misses its
- * leader between two large messages.
+ * Returns for how many microseconds this node has had a leader in this term, or 0 if it has none now. Time without a
+ * leader does not make a node behind, and neither does a pause of this process. A short gap does not reset the count,
+ * because a node on a slow link misses its leader between two large messages.
  */
 static uint64_t
 with_leader_us(uint64_t us)
@@ -227,8 +230,9 @@ least_room(ChainRoom a, ChainRoom b)
 }
 
 /*
- * Returns how much disk space a large write may use at the followers. It must not fill the disk of a healthy member,
- * even of a standby. A member that is already unhealthy holds back no write, unless the majority needs it.
+ * Returns how much disk space a large write may use at the followers. It must not fill the disk of a member that is
+ * healthy and has caught up, even of a standby. Other members hold back no write, with one exception: voters whose only
+ * ailment is a full disk count if the healthy voters are no majority.
  */
 static ChainRoom
 room_of_followers(void)
@@ -310,7 +314,8 @@ ailments_successor(void)
 
 /*
  * A follower that has just hung looks healthy for an election timeout. So all followers are asked first, as for a read.
- * The best one has a quarter of an election timeout to answer, and then another one is taken.
+ * The best one has a quarter of an election timeout to answer, and then another one is taken. If none answers, the wait
+ * lasts a whole timeout.
  */
 bool
 ailments_poll_successor(uint64_t us, uint64_t *successor)

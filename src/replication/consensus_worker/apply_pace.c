@@ -4,8 +4,9 @@
  * This is backpressure. A follower can store log faster than it applies it. Without a brake its backlog would keep
  * growing, and a failover would wait until all of it is applied.
  *
- * To the leader, a late acknowledgement looks like a slow sync. So writers slow down only if no majority keeps up,
- * and no message is needed. What is committed already, and the first records of a term, are acknowledged at once.
+ * To the leader, a late acknowledgement looks like a slow sync. So writers slow down only if no majority keeps up, and
+ * no message is needed. What is committed already, and the first records of a term, are acknowledged at once by a
+ * voter. A learner with a backlog acknowledges only what it has applied.
  */
 #include "apply_pace.h"
 

@@ -14,7 +14,10 @@
  * lags in applying.
  */
 Lsn apply_pace_durable(Lsn durable);
-/* Hands the lead to another node if this node is a new leader that is far behind in applying the log. */
+/*
+ * Hands the lead to a node without a known ailment if this node is a new leader that is far behind in applying the log
+ * because of disk reads. It does so at most once a minute.
+ */
 void apply_pace_tick(uint64_t us);
 
 #endif

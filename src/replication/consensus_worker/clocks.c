@@ -146,8 +146,8 @@ clocks_new_link(uint64_t id)
 }
 
 /*
- * Takes the log time from a message. A delay makes log time seem earlier, so only a prompt message of the term's leader
- * may set it back.
+ * Takes the log time from a message. A delay makes log time seem earlier, so within one term only a prompt message of
+ * the leader may set it back.
  */
 static void
 hear_log_time(const RaftMsg *m, bool delayed)
@@ -230,7 +230,8 @@ by_time(const void *a, const void *b)
 
 /*
  * Computes the span of wall times that a majority of the voters supports. Returns false, with this node's own time as
- * the span, if too few clocks are known.
+ * the span, if too few clocks are known. The span is also this node's own time if all that the majority supports is
+ * within LOGCLOCK_NEAR_MS of it.
  */
 static bool
 majority(int64_t near, Span *out)

@@ -8,7 +8,7 @@
  * and sends an *order*, a message that names the range. On each node a background process, the *checker*, computes the
  * hash. The consensus worker, which runs Raft and this file, sends it to the leader. The leader compares the hashes
  * (check.c), and raises or clears the alarm for differing data. A node that is told to repair itself fetches the
- * leader's tables, which replace its own at a restart. It keeps its log.
+ * leader's tables, which replace its own at a restart. It also discards its log, which may be the cause.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -52,7 +52,7 @@ static CheckRound current;
 /* The result of the newest comparison that has ended or has found a difference. */
 static CheckVerdict verdict;
 static char verdict_text[160];
-/* The log position of the first round of the newest comparison that has ended. */
+/* The log position of the first round of the newest comparison that this node has ended as the leader. */
 static Lsn ended_lsn;
 /*
  * When this node last announced a result as the leader, by the wall clock. `verdict` may be another node's, and newer.

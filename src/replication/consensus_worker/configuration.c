@@ -45,7 +45,7 @@ configuration_members(const RaftConfig *c)
 
 		if (known == NULL)
 			known = membership_find(&cons.current.members, c->member[i].id);
-		/* A proposal comes from kvctl, which names its members, or from Raft, which adds none. */
+		/* A proposal comes from consensus_propose(), which names its members, or from Raft, which adds none. */
 		KV_ASSERT(known != NULL);
 		m.node[i] = *known;
 		m.node[i].voter = c->member[i].voter;

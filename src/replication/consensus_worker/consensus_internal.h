@@ -28,20 +28,29 @@ typedef struct Consensus {
 	/* The members after the change that is being proposed. Its n is 0 if there is no such change. */
 	Membership proposed;
 	bool gate_open;
-	/* This node is the only voter, so a sync of its own log commits. See wal_alone(). */
+	/*
+	 * A sync of this node's own log commits, because it is the only voter (wal_alone()). After a change of the members,
+	 * this is set only once that change is committed, or a new term begins.
+	 */
 	bool alone_without_end;
-	/* This node was elected, but could not insert its TERM record yet. */
+	/* The last attempt to insert this node's TERM record has failed. This matters only while the node leads. */
 	bool term_wanted;
 	bool truncating;
 	/* Raft has ordered a fetch, and has not been told of its end yet. */
 	bool fetch_ordered;
 	/* This node's tables are to be replaced by the leader's (compare.c). */
 	bool repairing;
-	/* The newest log time that was seen in the log. */
+	/*
+	 * The newest log time that was found by recovery or has come in a leader's stream. Records that this node has
+	 * written as the leader, or has fetched, do not raise it.
+	 */
 	uint64_t last_time;
 	uint64_t durable_told, end_told;
 	uint64_t elections, terms_led;
-	/* When the leader's own disk last made progress, or had nothing to write. */
+	/*
+	 * From when a stall of the leader's own disk is counted. It is reset while the node does not lead, has nothing to
+	 * write or makes progress, when a term begins, and after each reaction to a stall.
+	 */
 	uint64_t progress_us;
 	Lsn progress_at;
 	/* The messages of the current iteration count as sent no later than this monotonic time. */
@@ -67,7 +76,10 @@ void consensus_tell(RaftEventKind kind, uint64_t id, uint64_t pos, uint64_t end)
 bool consensus_retry_term(void);
 /* Proposes the list of members m to Raft. Returns NOT_LEADER or BAD_REQUEST, with the reason, if Raft refuses. */
 KV_CHECK Status consensus_propose(const Membership *m);
-/* Asks Raft to hand the lead to the node `to`, or to ailments_successor() if `to` is 0. */
+/*
+ * Asks Raft to hand the lead to the node `to`, or to ailments_successor() if `to` is 0. If `to` is this node, it steps
+ * down without a successor.
+ */
 KV_CHECK Status consensus_transfer(uint64_t to);
 /* Returns how Raft would answer a proposal or a transfer of the lead, without changing its state. */
 RaftProposal consensus_would(RaftEventKind kind, const RaftConfig *config, uint64_t id);
@@ -125,7 +137,10 @@ void gate_tick(void);
  * monotonic clock.
  */
 uint64_t clocks_hear(const RaftMsg *m);
-/* Puts this node's wall time and log time into a message that is about to be sent. */
+/*
+ * Puts this node's wall time, or on a leader the cluster's time, into a message that is about to be sent. It adds the
+ * log time if that is known, except to a RAFT_APPEND_REPLY.
+ */
 void clocks_tell(RaftMsg *m);
 /*
  * Call this when a connection with the node `id` has begun or ended. No message is queued on it then, so the estimate
@@ -167,9 +182,12 @@ void assemble_piece(const PeerEvent *e);
  * log that Raft has not got.
  */
 void assemble_empty(const RaftMsg *m);
-/* Discards the incomplete record from the node `id`, whose connection has ended. */
+/* Discards the bytes from the node `id` that Raft has not got yet. Call it when that node's connection has ended. */
 void assemble_lost(uint64_t id);
-/* Gives Raft the complete records for which the log ring has room. Call it in every iteration. */
+/*
+ * Gives Raft the complete records for which the log ring has room, unless the log is being truncated or fetched. Call
+ * it in every iteration.
+ */
 void assemble_feed(void);
 
 /* ---- moves.c: addresses of members that change */
@@ -185,7 +203,8 @@ KV_CHECK Status moves_self(Member *m);
 void moves_start(void);
 void moves_tick(uint64_t us);
 /*
- * On a leader, proposes a new configuration if members' addresses or the feature level differ from the recorded ones.
+ * On a leader, proposes a new configuration if members' addresses or the feature level differ from the recorded ones,
+ * or if the log has no configuration yet. It tries at most once in an election timeout.
  */
 void moves_record(uint64_t us);
 
@@ -211,12 +230,12 @@ void compare_tick(uint64_t us);
 void compare_message(const RaftMsg *m);
 /*
  * On a leader, starts a comparison of the replicas' contents as of the position *lsn or later. compare_show() gives the
- * result. Returns NOT_LEADER on other nodes, and may return BUSY.
+ * result. Returns NOT_LEADER on other nodes and while the gate is closed, and may return BUSY.
  */
 KV_CHECK Status compare_begin(Lsn *lsn);
 /*
  * On a leader, tells the node `name` to replace its tables by the leader's. Returns BAD_REQUEST, with the reason, if
- * that is not allowed.
+ * that is not allowed, and NOT_LEADER on other nodes. With dry_run it only checks.
  */
 KV_CHECK Status compare_repair(const char *name, bool dry_run);
 /*
@@ -255,7 +274,7 @@ bool ailments_member_waits(void);
 bool ailments_says_healthy(uint64_t id);
 /*
  * These two functions send this node's report of its health and its Standing. The first sends it to one member, and the
- * second to all members while this node catches up.
+ * second to all members while this node catches up, if a report is due. A healthy node that is stopping sends none.
  */
 void ailments_tell(uint64_t id);
 void ailments_tell_news(uint64_t us);
@@ -265,8 +284,9 @@ void ailments_tell_news(uint64_t us);
  */
 uint64_t ailments_in_step_us(uint64_t led_us);
 /*
- * On a leader, returns the best node that can take over now, or 0 if there is none. Health decides first, then
- * leader_priority, then the length of the log.
+ * On a leader, returns the best node that can take over now, or 0 if there is none. Health decides first, then whether
+ * a comparison has found the node's contents to differ, then leader_priority if the preferred node has caught up, and
+ * then the length of the log.
  */
 uint64_t ailments_successor(void);
 /*
@@ -281,7 +301,7 @@ typedef struct Standing {
 	uint8_t priority;
 	/* The number of other voters that the node is connected to. */
 	uint8_t reaches;
-	/* The node needs the log from this position on. */
+	/* The node needs the log from this position on. It is 0 in a repair, until the copy of the tables has begun. */
 	Lsn needs;
 	ReplCopy copy;
 } Standing;
@@ -296,7 +316,10 @@ void standing_message(const RaftMsg *m);
  * its priority is remembered.
  */
 void standing_lost(uint64_t id);
-/* Returns the newest report of the node `id`, however old it is. All fields are zero if there is none. */
+/*
+ * Returns the newest report of the node `id`, which may be this node, however old it is. All fields are zero if there
+ * is none, and all but the priority after standing_lost().
+ */
 const Standing *standing_of(uint64_t id);
 
 /* ---- no_space.c: a follower whose disk is too full to catch up (rule C18) */
@@ -331,14 +354,17 @@ void gone_message(const RaftMsg *m);
 /* ---- report.c */
 /* Records that a message has just come from the node `id`. */
 void report_heard(uint64_t id);
-/* Returns when the last message came from the node `id`, or 0 if none has. */
+/*
+ * Returns when report_heard() was last called for the member `id`, or 0 if never. It is not called for GONE_MSG, for
+ * reports of good health, or for the results of comparisons.
+ */
 uint64_t report_heard_us(uint64_t id);
 void report_tick(uint64_t us);
 
 /* ---- fencing.c */
 /*
  * Asks the cluster's standbys whether one of them was promoted, before this node votes or serves. Returns FOREIGN if
- * one was, so that this node must not run.
+ * one was, or if an earlier run has stored such a notice, so that this node must not run.
  */
 KV_CHECK Status fencing_start(void);
 void fencing_tick(void);

@@ -181,8 +181,8 @@ say_where_we_are(void)
 }
 
 /*
- * Returns true when a warning is due: after `fine` has been false for NO_CONTACT_US, and then every
- * NO_CONTACT_AGAIN_US.
+ * Returns true when a warning is due: after `fine` has been false for NO_CONTACT_US, or at once with t->at_once, and
+ * then every NO_CONTACT_AGAIN_US.
  */
 static bool
 lasts(Trouble *t, bool fine, uint64_t us)

@@ -20,9 +20,9 @@
 
 #define REPORT_US 100000
 
+/* When each member was last heard. An entry has the index that its member had in the configuration at that time. */
 static struct {
 	uint64_t id, us;
-	/* When each member was last heard. An entry has the index that its member had in the configuration at that time. */
 } heard[MEMBERSHIP_NODES_MAX];
 
 void
@@ -42,9 +42,8 @@ report_heard_us(uint64_t id)
 {
 	uint64_t newest = 0;
 
-	for (int i = 0; i < MEMBERSHIP_NODES_MAX;
-		 /* The member may have had another index in an earlier configuration. */
-		 i++)
+	/* The member may have had another index in an earlier configuration. */
+	for (int i = 0; i < MEMBERSHIP_NODES_MAX; i++)
 		if (heard[i].id == id && heard[i].us > newest)
 			newest = heard[i].us;
 	return newest;
