@@ -24,9 +24,12 @@
 
 typedef struct Child {
 	int shard;
-	/* The process that archives this shard, or 0 if it has exited. */
+	/* The process that archives this shard, or 0 if it has been reaped or could not be started. */
 	pid_t pid;
-	/* The exit code of the process, once it has exited. */
+	/*
+	 * The exit code of the process, once `pid` is 0. It is EXIT_DONE if stop() has killed the process, and a code of
+	 * failure if another signal has, or if it could not be started.
+	 */
 	int code;
 	bool has_old_key;
 	/* The shard's addresses when the process was started, each between commas. */
@@ -43,10 +46,13 @@ typedef struct Archiver {
 	/* The survey of the shards since which their ranges have not changed. It is valid if has_base is set. */
 	Survey base;
 	bool has_base;
-	/* True if a set has been written for `base`. */
+	/* True once set_write() has been called for `base`, even if it has failed. */
 	bool written;
 	bool troubled;
-	/* A client of another shard, which gives the map while the node that the user named does not. May be NULL. */
+	/*
+	 * A client of some known shard, which gives the map since the node that the user named has failed to. It is used
+	 * until a survey fails or the admin key changes. May be NULL.
+	 */
 	kv_client *stand_in;
 } Archiver;
 
@@ -250,8 +256,8 @@ same_members(const BackupSet *a, const BackupSet *b)
 }
 
 /*
- * Extends the new set back to the start of the last stored one, if shards and ranges are the same. So sets do not pile
- * up when an archive is restarted.
+ * Extends the new set back to the start of the last stored one, if that is an archive's set with the same shards and
+ * ranges. So sets do not pile up when an archive is restarted.
  */
 static void
 continue_last_set(Archiver *g)

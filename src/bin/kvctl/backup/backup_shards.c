@@ -223,8 +223,8 @@ occupant_of(const char *root, const SetMember *m, char *path)
 }
 
 /*
- * Creates `root`, and sets aside the folders of shards that were replaced. If no shard finds its own backups in `root`,
- * that folder belongs to other shards, and nothing in it is touched.
+ * Creates `root`, and sets aside the folders of shards that were replaced. If a shard finds another cluster's backups
+ * in its folder, and none finds its own, `root` may belong to other shards. Then this fails, and sets nothing aside.
  */
 static Status
 prepare_folders(Ctl *ctl, const char *root, const Survey *s)

@@ -32,8 +32,8 @@ typedef struct Survey {
 int shards_in_use(Ctl *ctl, bool *in_use);
 /*
  * Asks all shards for their ranges and log positions. Returns a code of libkv and prints nothing. The code is BUSY if
- * keys keep moving between shards. After a failure, *out has what was learned, and the cluster id of a shard that did
- * not answer is zero.
+ * keys keep moving between shards, if the map lacks a new shard, or if a shard's address leads to another server. After
+ * a failure, *out has what was learned, and the cluster id of a shard that did not answer is zero.
  */
 int survey_take(Ctl *ctl, Survey *out);
 /* Surveys the shards again like survey_take(), and sets *same if no keys have changed their shard since `before`. */

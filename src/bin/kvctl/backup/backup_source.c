@@ -33,7 +33,10 @@ assign(const char *name, const char *dir, const char *value)
 	return config_apply(slice_of(NULL, 0), slice_of(NULL, 0), false, NULL);
 }
 
-/* Uses the client certificate from the environment towards nodes too, because they may ask for one. */
+/*
+ * Uses the client certificate from the environment towards nodes too, because they may ask for one. It does nothing
+ * unless all three variables are set.
+ */
 static Status
 take_certificate(void)
 {
@@ -68,7 +71,10 @@ take_command_line(const char *dir)
 	return st == ST_NOT_FOUND ? ST_OK : st;
 }
 
-/* Adopts the secret and the TLS settings that the node in `dir` uses towards other nodes. */
+/*
+ * Adopts the secret and the TLS settings that the node in `dir` uses towards other nodes. If that node has no
+ * peer_secret_file, nothing is adopted.
+ */
 static Status
 take_settings(const char *dir)
 {

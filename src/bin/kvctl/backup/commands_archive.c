@@ -91,8 +91,8 @@ start_backup(Archiving *g)
 }
 
 /*
- * Opens the archive, and returns an exit code. A backup is made first if there is none to continue from, or if `again`
- * is set.
+ * Opens the archive, and returns an exit code. A backup is made first if there is none to continue from, if the archive
+ * is damaged, or if `again` is set. After SIGTERM, these cases fail instead.
  */
 static int
 open_archive(Archiving *g, bool again)
@@ -212,7 +212,10 @@ fetch_all(Archiving *g, kv_client *client)
 	return code;
 }
 
-/* Archives all log that exists by now. It connects as a node first, and with the user's login if that is refused. */
+/*
+ * Archives all log that exists by now. It connects as a node first, and from then on with the user's login if that is
+ * refused and kvctl knows no secret.
+ */
 static int
 archive_round(Archiving *g, kv_client *client)
 {
@@ -377,7 +380,8 @@ archive_all(Ctl *ctl, const char *root, BackupTask task, Wanted w)
 }
 
 /*
- * The first SIGTERM asks for a last round. A second one, the alarm, or a SIGTERM to a child ends the process at once.
+ * The first SIGTERM asks for a last round. A second one, the alarm, or a SIGTERM to a child ends the process at once. A
+ * signal that ending_is_duplicate() takes for a copy of the first is ignored.
  */
 static void
 on_term(int signo)

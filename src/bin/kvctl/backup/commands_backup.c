@@ -100,7 +100,7 @@ copy(Ctl *ctl, const Repo *repo, CopyJob *job, Backup *out)
 
 /*
  * Copies a backup from one node. It connects as a node first, which is faster, and with the user's login if that is
- * refused. *linked says whether the login was used.
+ * refused and kvctl knows no secret. *linked says whether the login was used.
  */
 static int
 copy_from(Ctl *ctl, const Repo *repo, CopyJob *job, Backup *out, bool *linked)

@@ -40,9 +40,12 @@ typedef struct Restoring {
 	bool replace;
 	/* True if the user is to be warned about keys in other databases of the backup. */
 	bool warns;
-	/* True if the backup has keys in other databases than 0. */
+	/* True if the backup has keys in other databases than 0. This is examined only if `warns` is set. */
 	bool others;
-	/* True if a recovery had left a range empty before the backup was made. */
+	/*
+	 * True if a recovery had left a range empty before the backup was made. This is examined only if the server has
+	 * shards.
+	 */
 	bool has_gap;
 	/* A bit for each database that name_database() has announced. */
 	uint32_t named;
@@ -76,7 +79,7 @@ copy_string(Restoring *r, const kv_iter *it, const kv_item *item)
 
 /*
  * Copies a key with Redis commands. This is for what a kv_batch cannot write: collections, very long TTLs, other
- * databases, and keys that have to be absent.
+ * databases, and keys that have to be absent. Once it has been used, all further keys with a TTL come here, too.
  */
 static int
 copy_by_commands(Restoring *r, kv_iter *it, const kv_item *item)
@@ -178,7 +181,9 @@ make_room(Restoring *r)
 	return code == KV_NOT_FOUND ? KV_OK : code;
 }
 
-/* Warns, once, before the first write to a database that the user has not asked for by its number. */
+/*
+ * Warns once for each database after Restoring.first, before its first key is restored. The user has not named those.
+ */
 static void
 name_database(Restoring *r)
 {

@@ -67,8 +67,8 @@ restore_history_option(const Args *a)
 }
 
 /*
- * Refuses an empty --prefix, --start or --end with --replace. An unset shell variable is enough to widen the range, and
- * --replace deletes the newer keys in all of it.
+ * Refuses an empty --prefix, --start or --end with --replace, except in a dry run. An unset shell variable is enough to
+ * widen the range, and --replace deletes the newer keys in all of it.
  */
 static int
 check_bounds(Ctl *ctl, const Args *a)
@@ -341,7 +341,10 @@ restore_from_history(Ctl *ctl, const Args *a)
 	u.steps.database = database;
 	if (st == ST_OK)
 		st = undo(&u, a);
-	/* After any other failure, the point in history stays pinned, because the user needs it for the next try. */
+	/*
+	 * After a failure, the point in history stays pinned, because the user needs it for the next try. The exceptions
+	 * are CONDITION_FAILED, as when the user has said no, and DENIED.
+	 */
 	if (st != ST_OK && st != ST_CONDITION_FAILED && st != ST_DENIED)
 		u.steps.kept_ms = 0;
 	revert_end(&u.steps);

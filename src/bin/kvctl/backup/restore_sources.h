@@ -15,7 +15,10 @@ typedef struct RestoreWish {
 	const char *root;
 	const char *backup, *lsn;
 	uint64_t time_ms;
-	/* The folder for the temporary copies. If it is NULL, each copy is made in the folder of its backups. */
+	/*
+	 * The folder for the temporary copies. If it is NULL, each copy is made in the folder of its backups, or in a local
+	 * temporary folder if those are on a remote.
+	 */
 	const char *work_dir;
 	/* The prefix of the keys that will be read from the copies. */
 	kv_bytes prefix;
@@ -23,7 +26,8 @@ typedef struct RestoreWish {
 
 /*
  * Restores backups into temporary directories that together have each key once, and appends a ScratchDir for each to
- * `copies`. Returns an exit code. The caller has to drop the copies even after a failure.
+ * `copies`. If w->root is the folder of one shard, the one copy has only that shard's keys. Returns an exit code. The
+ * caller has to drop the copies even after a failure.
  */
 int restore_make_copies(Ctl *ctl, const RestoreWish *w, Buf *copies);
 

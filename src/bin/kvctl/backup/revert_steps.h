@@ -33,12 +33,15 @@ typedef struct RevertSteps {
 	int shard;
 	/* The only database to restore, or -1 for all. */
 	int database;
-	/* When all shards were last told to keep the point in history, or 0 if they have not been told. */
+	/*
+	 * When all shards were last told to keep the point in history, or 0 if they have not been told. A caller sets it to
+	 * 0 so that revert_release() leaves the point kept.
+	 */
 	uint64_t kept_ms;
 	uint64_t count[DIFFERENCES];
 	/*
 	 * Callbacks, each of which may be NULL. each_key gets each key of a plan, and after_step is called after each
-	 * request.
+	 * successful step of revert_all().
 	 */
 	void (*each_key)(void *arg, int database, kv_bytes difference, kv_bytes key);
 	void (*after_step)(void *arg);
@@ -58,7 +61,10 @@ KV_CHECK Status revert_keep(RevertSteps *r);
 KV_CHECK Status revert_all(RevertSteps *r, const char *action);
 /* Returns true if a database other than 0 had keys at r->moment that it lacks now. Only its first keys are examined. */
 bool revert_misses_other_databases(RevertSteps *r);
-/* Tells the shards that they need not keep r->moment any more. It leaves status_detail() as it is. */
+/*
+ * Tells the shards that they need not keep r->moment any more, unless r->kept_ms is 0. It leaves status_detail() as it
+ * is.
+ */
 void revert_release(RevertSteps *r);
 /* Calls revert_release(), and frees the memory of *r. */
 void revert_end(RevertSteps *r);
