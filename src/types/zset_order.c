@@ -73,6 +73,7 @@ order_save(Order *o)
 	return tree_put_root(&o->tree[BACK], &o->c->body);
 }
 
+/* Are these items enough to be moved between an edge and the middle tree together? An edge of this size is full. */
 static bool
 is_bunch(size_t bytes, uint64_t items)
 {
@@ -150,6 +151,10 @@ is_before(void *order, Slice key, bool *before)
 	return ST_OK;
 }
 
+/*
+ * Moves the cursor to the boundary Order.place, in the tree that contains it. A boundary between two trees is found in
+ * the middle tree, unless Order.key is the first item of the back edge.
+ */
 static Status
 seek_bound(Order *o)
 {
@@ -188,6 +193,7 @@ seek_entry(Order *o, ZsetEntry e, Slice key)
 	return seek_bound(o);
 }
 
+/* Inserts the entry into the tree in which its position lies: the front edge, the middle tree or the back edge. */
 Status
 order_insert(Order *o, ZsetEntry e)
 {
@@ -196,15 +202,26 @@ order_insert(Order *o, ZsetEntry e)
 	const Tree *t;
 
 	KV_TRY(seek_entry(o, e, item.key));
-	/* The back edge keeps its last item, so that the next higher score needs no search of the middle tree. */
+	/*
+	 * If that position is in a full edge, the edge's items move to the middle tree, and the position is sought again.
+	 * The back edge keeps its last item, so that the next higher score needs no search of the middle tree.
+	 */
 	while ((t = o->cursor.tree) != &o->tree[MIDDLE] && is_bunch(t->root.bytes.len, tree_weight(t))) {
 		KV_TRY(pass_items(o, (int) (t - o->tree), MIDDLE, tree_weight(t) - (t == &o->tree[BACK])));
 		KV_TRY(seek_bound(o));
 	}
+	/*
+	 * An entry after all others begins a back edge, if there is none yet and edges are allowed. That saves a write only
+	 * if the middle tree has pages of its own (height > 0).
+	 */
 	if (!o->cursor.valid && t->height > 0 && tree_weight(&o->tree[BACK]) == 0 &&
 		parts_may_save(o->c->parts, SAVE_BY_EDGES))
 		KV_TRY(tree_seek_first(cursor_in(o, BACK)));
 	KV_TRY(tree_insert(&o->cursor, item));
+	/*
+	 * Insertions into the middle gain nothing from the edges, so about one in EDGES_LAST empties them. The sum of count
+	 * and position picks that one, so that no counter has to be stored.
+	 */
 	if (o->cursor.tree == &o->tree[MIDDLE] && (o->c->count + o->cursor.position) % EDGES_LAST == 0) {
 		KV_TRY(pass_items(o, FRONT, MIDDLE, tree_weight(&o->tree[FRONT])));
 		KV_TRY(pass_items(o, BACK, MIDDLE, tree_weight(&o->tree[BACK])));

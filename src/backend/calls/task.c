@@ -4,6 +4,10 @@
  * A *call* is one request or stream of etcd's API, and its *transport*, such as gRPC, carries its bytes. One process
  * serves many calls, so none may sleep. Each is a Task that waits in the scheduler's queue for its state
  * (calls_internal.h). A task whose write is under way is freed only after the outcome, which the audit log needs.
+ *
+ * Besides its client's deadline, a task has Task.patience_ns, the time at which the server itself gives up. While the
+ * request is arriving, that is client_timeout after its last bytes. Later it is CALL_PATIENCE_MS after the task first
+ * had to wait or retry, as for a leader. It is 0 while no such limit runs.
  */
 #include <stdlib.h>
 
@@ -48,6 +52,7 @@ task_review_at(uint64_t ns)
 Status
 task_hold(Task *t, TaskState state)
 {
+	/* A limit that already runs is not extended, so a task that is held again and again still times out. */
 	if (t->patience_ns == 0)
 		t->patience_ns = loop.now_ns + PATIENCE_NS;
 	task_review_at(loop.stop_ns != 0 ? loop.now_ns : t->patience_ns);
@@ -124,6 +129,7 @@ call_open(const CallStart *start)
 		task_log_in(t);
 	if (!t->finished && t->needs_leader && client_check_leader() != ST_OK)
 		task_fail(t, status_fail(ST_NOT_LEADER, "this node has no leader"));
+	/* A stream of requests starts at once. It may be idle for long, so client_timeout does not apply to it. */
 	if (!t->finished && !t->unary && kind != CALL_REPLIES) {
 		t->patience_ns = 0;
 		t->arrival = ++loop.arrivals;
@@ -171,6 +177,10 @@ call_owner(const Call *call)
 
 /* ---- the end */
 
+/*
+ * Ends the open read and the task's method, and clears what the method has held. That includes Task.keeps, the log
+ * position from which it needed old versions, and Task.building, the bytes that it held to build a reply.
+ */
 static void
 end_method(Task *t)
 {
@@ -197,6 +207,7 @@ task_reset(Task *t)
 void
 task_free(Task *t)
 {
+	/* The scheduler must not release the delayed result of a failed login after its task is gone. */
 	if (loop.delayed == t)
 		loop.delayed = NULL;
 	link_remove(&t->queue);
@@ -279,6 +290,10 @@ call_fail(Call *call, CallCode code, const char *text)
 	return ST_BAD_REQUEST;
 }
 
+/*
+ * loop.delayed is the task whose login has failed last. Its result is hidden until the delay after a failed login is
+ * over, which slows down the guessing of passwords without sleeping (task_identity.c).
+ */
 const CallResult *
 call_result(const Call *call)
 {

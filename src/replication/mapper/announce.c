@@ -4,6 +4,11 @@
  * The coordinator shard keeps the authoritative map of which shard owns which keys. The others normally ask it for the
  * map, which they cannot do once its addresses have changed. So its mapper process sends them the map, and a backend of
  * each leader stores it.
+ *
+ * The same request also serves after a restore, while the coordinator has CLAIM_RESTORED_FILE. Its map then comes from
+ * a backup, and may lack later moves. So it announces the map only to shards that answer and have no later one. In the
+ * other direction, a shard whose map knows more sends that to the coordinator, as an *offer* (rejoin_coordinator.c).
+ * map_take_announcement() receives both.
  */
 #include "mapper_internal.h"
 
@@ -35,6 +40,7 @@ announce_to(const ShardInfo *s, Slice map)
 	return st == ST_BAD_REQUEST ? ST_OK : st;
 }
 
+/* May the coordinator send its map h to the shard s? After a restore, s has to answer and have no later map. */
 static bool
 may_replace_map(const Coordinator *h, const ShardInfo *s)
 {
@@ -55,6 +61,7 @@ announce_map(const Coordinator *h)
 		return ST_OK;
 	st = coordinator_encode(h, &map);
 	is_due = st != ST_OK;
+	/* The first shard of the map is the coordinator itself. */
 	for (size_t i = 1; i < n && st == ST_OK; i++) {
 		if (!has_heard[s[i].id] && may_replace_map(h, &s[i]))
 			has_heard[s[i].id] = announce_to(&s[i], slice_buf(&map)) == ST_OK;
@@ -64,7 +71,11 @@ announce_map(const Coordinator *h)
 	return st;
 }
 
-/* Does the map `news` come from a coordinator that this shard's own map knows? No other sender may replace the map. */
+/*
+ * Is `news` the map of another shard that this shard may accept as its coordinator? The coordinator that `news` names
+ * has to be in the map `own`, with the same id and name. map_is_coordinator() asks whether THIS shard is the
+ * coordinator according to a map, so neither map may give this shard that role.
+ */
 static bool
 is_from_coordinator(const Coordinator *own, const Coordinator *news)
 {
@@ -74,6 +85,10 @@ is_from_coordinator(const Coordinator *own, const Coordinator *news)
 		   slice_eq(coordinator->name, shard_map_shard(&news->map, coordinator->id)->name);
 }
 
+/*
+ * Stores the coordinator's map `news` if its version is higher than that of `own`. `version` comes from map_load().
+ * Returns BUSY if the two maps show that the coordinator has lost its data, and STARTING if this shard has.
+ */
 static Status
 take_from_coordinator(uint32_t generation, const Coordinator *own, uint64_t version, Coordinator *news,
 					  int timeout_ms)
@@ -81,10 +96,15 @@ take_from_coordinator(uint32_t generation, const Coordinator *own, uint64_t vers
 	if (first_start_shows_loss(news, coordinator_id(&news->map), own))
 		return status_fail(ST_BUSY, "this map comes from a coordinator that has lost its data");
 	KV_TRY(first_start_compare(generation, map_self(), news));
+	/* This shard keeps its own flag for whether it was restored and still awaits the confirmation of its ranges. */
 	unconfirmed_note(news, map_self(), unconfirmed_is_noted(own, map_self()));
 	return news->map.version > own->map.version ? map_store(generation, news, version, timeout_ms) : ST_OK;
 }
 
+/*
+ * A restored coordinator treats the map as another shard's offer. It stores it, and returns BUSY, if the offer knows
+ * moves or shards that its own map lacks (rejoin_take_offer()). Any other shard takes only its coordinator's map.
+ */
 Status
 map_take_announcement(Slice map, int timeout_ms)
 {

@@ -8,6 +8,14 @@
  * For each page, the feed protects the old versions and the log, checks the floor, reads, and releases both (rule F2).
  * The *cursor*, where the watcher continues, may lie inside a record. The log can be read only from the start of a
  * record, so the changes before the cursor are read and skipped.
+ *
+ * With shards, a range of keys may *move* to another shard while it is watched. So the feed divides the keys into
+ * *pieces*: ranges that each have their own cursor, and whose next change is on one shard (changes_pieces.c). A move is
+ * logged in *steps*. The source logs a GONE record when it gives the range up, and the target an OWN record when it
+ * begins to serve it. A shard delivers a piece's changes only between its OWN and GONE records.
+ *
+ * WatchedSet.unplaced counts the watched ranges outside the keyspace of database 0, such as channels. While there are
+ * any, the feed also reads from Feed.cursor, the cursor with which it was opened, whatever the pieces need.
  */
 #include <stdlib.h>
 
@@ -48,6 +56,10 @@ changes_open(const FeedOptions *o, Feed **out)
 	}
 	if (o->npieces == 0) {
 		history_reader_move(&f->reader, cursor_position(f->cursor));
+		/*
+		 * A watcher that begins at or above the floor is admitted. With HISTORY_ADMITTED, later pages need only that
+		 * their log is still kept, even if a client's COMPACT has raised the floor above them.
+		 */
 		if (f->reader.at >= history_floor() || f->needed >= history_floor())
 			f->needed = HISTORY_ADMITTED;
 	}
@@ -82,6 +94,7 @@ changes_step(Feed *f)
 	return ST_OK;
 }
 
+/* Has the feed reached the position at which it has to wait for a piece that has not arrived on this shard yet? */
 static bool
 is_stopped(const Feed *f)
 {
@@ -100,6 +113,7 @@ changes_awaited(const Feed *f)
 	return f->awaited;
 }
 
+/* Is the piece watched, and is its next change in this shard's log? */
 static bool
 is_delivered(const Piece *piece)
 {
@@ -122,8 +136,12 @@ changes_highest(const Feed *f)
 /* ---- records */
 
 /*
- * Begins a write with the next operation, to which `r` points. Only a write of a single plain operation is sure to have
- * taken effect.
+ * Begins a write with the next operation, to which `r` points. A write is one operation, or an atomic group of them. An
+ * operation's version is the position of its record plus its index there, and the write's revision is the version of
+ * its first operation.
+ *
+ * Only a single operation that does not depend on stored data is sure to have taken effect. The log does not show
+ * whether the conditions of other writes held.
  */
 static void
 begin_write(Pass *p, Reader r)
@@ -136,7 +154,9 @@ begin_write(Pass *p, Reader r)
 	if (op == NULL)
 		return;
 	(void) reader_take(&r, op_header_rest(op));
+	/* `r` is now at the second operation. An outcome record there only stores the answer, so it does not count. */
 	group = op_group_goes_on(&r) && op_header_kind(r.p) != OP_OUTCOME_RECORD;
+	/* A leading OP_STAMP only makes retries safe, so the revision is the version of the operation after it. */
 	p->revision += group && op_header_kind(op) == OP_STAMP;
 	p->took_effect = !group && !op_header_reads(op);
 }
@@ -150,8 +170,9 @@ operations_of(const WalRecord *rec, size_t offset)
 }
 
 /*
- * Returns SNAPSHOT_GONE if compaction may have dropped keys that expired while they moved here. This shard has to
- * report the deadlines between the two shards' log times (rule F7).
+ * Checks a piece that has moved here, and left its source at the log time own_time. The source reports no expiry after
+ * that time, so this shard has to report the deadlines from then on (rule F7). Returns SNAPSHOT_GONE if compaction may
+ * have dropped such keys already.
  */
 static Status
 check_arrival(uint64_t own_time)
@@ -163,8 +184,9 @@ check_arrival(uint64_t own_time)
 }
 
 /*
- * Handles an OWN record. One that took effect raises log time, and the deadlines of its keys count from the time at
- * which they left their source.
+ * Handles an OWN record, with which this shard begins to serve a range that has moved here. A record that has not
+ * changed the shard's table of ranges is ignored. Otherwise it may raise log time. If it brings a watched piece, the
+ * deadlines are collected again, at the latest from the time at which that piece left its source.
  */
 static Status
 enter_own(Feed *f, const MoveStep *s)
@@ -184,7 +206,11 @@ enter_own(Feed *f, const MoveStep *s)
 	return ST_OK;
 }
 
-/* Rule V6: all records of a chain are one write. Those of a void chain are like groups whose conditions have failed. */
+/*
+ * Enters a record of a chain, which is one atomic write that is cut into several records (storage/chain.h). All of them
+ * have the revision of the first (rule V6). A chain is void if another record has interrupted it, or if a condition has
+ * failed. chain_around() then finds none, and its records are treated like groups whose conditions have failed.
+ */
 static Status
 enter_chain(Pass *p)
 {
@@ -251,8 +277,9 @@ read_operations(Feed *f, const WalRecord *rec)
 }
 
 /*
- * Delivers the events of one record. Steps of moves give no events, and neither does what they copy. Sets *left if a
- * piece has left this shard with the record.
+ * Delivers the events of one record, after those of the keys that expire at it. A record that begins with OP_SHARD is a
+ * step of a move between shards. Its operations give no events, because keys that a move copies or removes have not
+ * changed for the client. Sets *left if a piece has left this shard with the record.
  */
 static Status
 read_record(Feed *f, const WalRecord *rec, bool *left)
@@ -318,8 +345,8 @@ send_keys(Feed *f, const Snapshot *s, KeyWalk w, Lsn cursor)
 }
 
 /*
- * Sends the initial keys of one piece. If its cursor is before its OWN record, those are the keys with which it left
- * its source.
+ * Sends the initial keys of one piece, as of its cursor. If the cursor is not after the OWN record that brought the
+ * piece to this shard, those are the keys with which it left its source.
  */
 static Status
 send_piece(Feed *f, const Snapshot *s, KeyWalk w, const Piece *piece)
@@ -371,6 +398,7 @@ send_initial(Feed *f, const Snapshot *s)
 		KV_TRY(send_piece(f, s, w, piece));
 		piece->initial = false;
 	}
+	/* The watched keys outside of database 0 follow, as of the feed's own cursor. */
 	w.start = range_user_end();
 	w.end = range_space_end(KEYSPACE_LAST);
 	if (f->watched.unplaced > 0)
@@ -382,8 +410,9 @@ send_initial(Feed *f, const Snapshot *s)
 /* ---- pages */
 
 /*
- * Returns the position from which the feed has to read. It leaves out log that no piece needs. Keys without a piece
- * need all of the log, and so does a feed that takes up each piece that arrives.
+ * Returns the position from which the feed has to read. It leaves out log that no piece needs. No log is left out if
+ * ranges outside of database 0 are watched, if nothing is watched yet, or with FEED_OWN, which takes up each piece that
+ * arrives on this shard.
  */
 static Lsn
 needed_position(const Feed *f)
@@ -433,7 +462,7 @@ read_page(Feed *f, const Snapshot *s, Lsn from, bool jumps, Lsn until, bool *lef
 	HistoryWalk walk = { .until = until };
 	Status st;
 
-	/* The table has just changed, and this snapshot may have that record. */
+	/* If the shard's table of ranges has just changed, this snapshot may have a step that the pieces do not reflect. */
 	if (pieces_stale(f))
 		return changes_end_page(f);
 	if (jumps || !f->pass.located)
@@ -495,6 +524,7 @@ advance(Feed *f, Lsn until, bool (*skip)(Lsn *position))
 	if (!jumps)
 		from = p->record;
 	KV_TRY(history_begin_read_before(&s, &from, f->needed));
+	/* The floor check has passed once, so the feed may now read on for as long as its log is kept. */
 	f->needed = HISTORY_ADMITTED;
 	st = read_page(f, &s, from, jumps, until, &left);
 	history_end_read();
