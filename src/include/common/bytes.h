@@ -112,6 +112,7 @@ void buf_free(Buf *b);
 		Buf buf; \
 		Element *items; \
 	}
+/* NOLINTNEXTLINE(bugprone-sizeof-expression): the elements may be pointers */
 #define ARRAY_COUNT(array) ((array).buf.len / sizeof *(array).items)
 _Static_assert(offsetof(Buf, data) == 0, "ARRAY_OF() lays `items` over Buf.data");
 
