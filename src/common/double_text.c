@@ -13,6 +13,7 @@
 #include <stdlib.h>
 
 #include "common/integer.h"
+#include "common/kv_assert.h"
 
 #define WHOLE_MAX 0x1p62 /* Whole numbers up to this size are printed with all their digits. */
 #define SHORT_LIMIT 1e15 /* Below this limit, no two different strings of digits give the same double. */
@@ -95,6 +96,7 @@ put_fewest(char *to, double d)
 	int n, exponent;
 	Decimal x;
 
+	KV_DEBUG_ASSERT(d > 0);
 	if (!find_short(d, &x))
 		x = find_by_trying(d);
 	for (; x.digits % 10 == 0; x.digits /= 10)

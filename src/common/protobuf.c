@@ -5,6 +5,7 @@
  * each message's fields, so kvd needs no generated code. The input is a client's, so each length is checked.
  */
 #include "common/protobuf.h"
+#include "common/kv_assert.h"
 
 enum { WIRE_VARINT = 0, WIRE_FIXED64 = 1, WIRE_BYTES = 2, WIRE_FIXED32 = 5 };
 
@@ -27,6 +28,7 @@ take_item(Slice *rest, Item *item)
 	const uint8_t *p = rest->data, *end = p + rest->len;
 	uint64_t tag, skip = 0;
 
+	KV_DEBUG_ASSERT(rest->len > 0);
 	p = get_varint(p, end, &tag);
 	if (p == NULL || tag >> 3 == 0 || tag >> 3 > FIELD_NUMBER_MAX)
 		return false;

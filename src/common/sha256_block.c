@@ -13,6 +13,7 @@
 #include <stdatomic.h>
 
 #include "common/big_endian.h"
+#include "common/kv_assert.h"
 #include "common/sha256.h"
 
 #define ROUNDS 64
@@ -124,6 +125,7 @@ sha256_block_fast(uint32_t state[8], const uint8_t block[64], const uint32_t con
 	const __m128i abef_before = abef, cdgh_before = cdgh;
 	__m128i w[4];
 
+	KV_DEBUG_ASSERT(sha256_has_instructions());
 	for (int i = 0; i < 4; i++)
 		w[i] = _mm_shuffle_epi8(_mm_loadu_si128((const __m128i *) (const void *) block + i), big_endian);
 	for (int i = 0; i < 16; i++) {

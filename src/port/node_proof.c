@@ -7,6 +7,7 @@
  */
 #include "port/node_proof.h"
 
+#include "common/kv_assert.h"
 #include "port/proc.h"
 
 Status
@@ -16,6 +17,7 @@ node_proof_ask(NodeProofAsk *a, const uint8_t cluster[16], uint64_t self, uint64
 	SecretClaim claim = { PROTO_AUTH_ASKS, { slice_of(a->said, PROTO_AUTH_ASKED) } };
 	uint8_t *p = request + PROTO_AUTH_HEAD;
 
+	KV_DEBUG_ASSERT(secret_known());
 	memcpy(a->said, cluster, 16);
 	put_u64(a->said + 16, self);
 	put_u64(a->said + 24, other);

@@ -6,6 +6,7 @@
  * elsewhere (small_objects.h).
  */
 #include "small_objects.h"
+#include "common/kv_assert.h"
 
 #include <stdlib.h>
 
@@ -25,6 +26,7 @@ small_take(SmallObjects *s, size_t size)
 	size_t list = list_for(size), bytes = (list + 1) * SMALL_STEP;
 	SmallCell *cell;
 
+	KV_DEBUG_ASSERT(size > 0);
 	if (size > SMALL_MAX)
 		return NULL;
 	cell = s->free[list];

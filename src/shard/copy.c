@@ -17,6 +17,7 @@
  */
 #include "shard/copy.h"
 
+#include "common/kv_assert.h"
 #include "common/limits.h"
 #include "cut_bytes.h"
 
@@ -65,6 +66,7 @@ copy_pass(CopyProgress *p, uint64_t least)
 void
 copy_ask(const CopyProgress *p, CopyAsk *ask)
 {
+	KV_DEBUG_ASSERT(copy_goes_on(p));
 	ask->since = p->copied ? p->since : 0;
 	ask->ranges = p->ranges;
 	ask->least = p->least > p->ranges ? p->least : p->ranges;

@@ -8,6 +8,7 @@
  *
  * Any process that waits for the log may run it. apply.c says what the records do.
  */
+#include "common/kv_assert.h"
 #include "ipc/epoch.h"
 #include "ipc/lwlock.h"
 #include "ipc/procslot.h"
@@ -25,6 +26,7 @@ freeze_if_wanted(void)
 	uint64_t ahead = applied - atomic_load_explicit(&kvs->flushed, memory_order_relaxed);
 	bool far = sv->nfrozen == 0 && ahead > log_ahead_most();
 
+	KV_DEBUG_ASSERT(lwlock_mine(LWLOCK_APPLY, 0));
 	if (!far && atomic_load_explicit(&kvs->freeze_wanted, memory_order_relaxed) == 0)
 		return;
 	if (kvs->chain.stage == CHAIN_NONE && superversion_freeze() == ST_OK)
@@ -47,6 +49,7 @@ apply_from_ring(void)
 	Lsn commit = wal_commit(), until;
 	bool below = apply_below_ring();
 
+	KV_DEBUG_ASSERT(lwlock_mine(LWLOCK_APPLY, 0));
 	apply_begin();
 	until = commit - apply_taken() > APPLY_PIECE ? apply_taken() + APPLY_PIECE : commit;
 	if (below && apply_taken() < commit) {

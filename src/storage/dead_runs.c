@@ -12,6 +12,7 @@
  */
 #include <stdlib.h>
 
+#include "common/kv_assert.h"
 #include "ipc/lwlock.h"
 #include "ipc/scaled_bound.h"
 #include "kvstore_internal.h"
@@ -90,6 +91,7 @@ insert(DeadRuns *all, DeadRun *run)
 {
 	DeadRun *place = &all->run[0];
 
+	KV_DEBUG_ASSERT(lwlock_mine(LWLOCK_DEAD_RUNS, 0));
 	for (int i = 0; i < DEAD_RUNS; i++) {
 		DeadRun *r = &all->run[i];
 

@@ -10,6 +10,7 @@
 #include "storage/level.h"
 
 #include "common/elog.h"
+#include "common/kv_assert.h"
 #include "ipc/lwlock.h"
 #include "ipc/procslot.h"
 #include "kvstore_internal.h"
@@ -56,6 +57,7 @@ raise_control(uint32_t level)
 {
 	Control next = kvs->control, stored;
 
+	KV_DEBUG_ASSERT(lwlock_mine(LWLOCK_WAL_APPEND, 0));
 	if (atomic_load(&kvs->control_format) >= level)
 		return ST_OK;
 	/* After a crash or an installation of tables, shared memory has the format of the server's start. */

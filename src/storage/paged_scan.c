@@ -11,9 +11,11 @@
  */
 #include "paged_scan.h"
 
+#include "common/kv_assert.h"
 #include "history/history_internal.h"
 #include "kvstore_internal.h"
 #include "port/clock.h"
+#include "storage/kvstore.h"
 #include "storage/read_time.h"
 
 /* The search for the next write gives up after this many other records. */
@@ -104,6 +106,7 @@ paged_scan_time(Lsn at, uint64_t *time)
 	Snapshot s;
 	Status st;
 
+	KV_DEBUG_ASSERT(!kvstore_is_reading());
 	*time = noted_time(&kvs->scans[place_for(at)].time, at);
 	if (*time != 0 || at >= kvstore_applied() || !history_begun())
 		return ST_OK;

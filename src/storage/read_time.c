@@ -7,8 +7,10 @@
  */
 #include "storage/read_time.h"
 
+#include "common/kv_assert.h"
 #include "common/process_local.h"
 #include "ipc/epoch.h"
+#include "storage/kvstore.h"
 #include "storage/wal.h"
 
 typedef struct TablesEnd {
@@ -23,6 +25,7 @@ read_time_of_write(const Snapshot *s, HistoryNow before, Lsn version, uint64_t *
 	Status st = ST_OK;
 	WalRecord record;
 
+	KV_DEBUG_ASSERT(kvstore_is_reading());
 	/* The headers suffice, as long as the ring has them. */
 	while (w.time < s->log_time && w.at <= version &&
 		   wal_ring_fetch_header(wal_generation(), w.at, &record.header)) {

@@ -5,11 +5,13 @@
  * So a backend that wants the number looks for the deadlines that have passed since the last look. It scans a small
  * store, and estimates for a large one. Compaction counts the keys that it removes before a backend has looked.
  */
+#include "common/kv_assert.h"
 #include "common/process_local.h"
 #include "ipc/logclock.h"
 #include "ipc/nodestate.h"
 #include "ipc/scaled_bound.h"
 #include "kvstore_internal.h"
+#include "storage/kvstore.h"
 #include "storage/usage.h"
 
 #define WALKED_MAX scaled_bound(20000) /* Scanning this many keys takes a few ms. More are estimated. */
@@ -73,6 +75,7 @@ kvstore_count_expired(const Snapshot *s)
 	EntrySum before, after;
 	Status st = ST_BUSY;
 
+	KV_DEBUG_ASSERT(kvstore_is_reading());
 	if (now <= since || (last_look.at != 0 && now < since + LOOK_MS && s->at < last_look.at + LOOK_BYTES))
 		return ST_OK;
 	KV_TRY(estimate_at(KEYSPACE_USER, KEYSPACE_LAST, since, &before));

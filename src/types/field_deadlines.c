@@ -9,6 +9,7 @@
  * *head*, has a *shift* that is added to each stored deadline. So a move to another shard has to adjust only the head.
  */
 #include "common/coding.h"
+#include "common/kv_assert.h"
 #include "types/fields.h"
 #include "types/table.h"
 #include "types/tree.h"
@@ -390,5 +391,6 @@ fields_check_deadlines(Collection *c, uint64_t *parts)
 {
 	Order o;
 
+	KV_DEBUG_ASSERT(fields_have_deadlines(c));
 	return order_close(&o, check_order(&o, c, parts));
 }

@@ -7,6 +7,7 @@
  */
 #include "types/list.h"
 
+#include "common/kv_assert.h"
 #include "types/sequence.h"
 
 /* Opens the sequence of a list's elements. Call sequence_close() even if this fails. */
@@ -57,6 +58,7 @@ list_set(Collection *c, uint64_t index, Slice element)
 	Sequence s;
 	Status st = open_list(&s, c);
 
+	KV_DEBUG_ASSERT(index < c->count);
 	return store_and_close(&s, c, st == ST_OK ? sequence_set(&s, index, element) : st);
 }
 
@@ -66,6 +68,7 @@ list_trim(Collection *c, uint64_t left, uint64_t right)
 	Sequence s;
 	Status st = open_list(&s, c);
 
+	KV_DEBUG_ASSERT(left + right <= c->count);
 	if (st == ST_OK && right > 0)
 		st = sequence_remove(&s, c->count - right, right);
 	if (st == ST_OK && left > 0)
@@ -79,6 +82,7 @@ list_walk(Collection *c, ListEnd from, uint64_t skip, uint64_t n, ListVisit visi
 	Sequence s;
 	Status st = open_list(&s, c);
 
+	KV_DEBUG_ASSERT(skip + n <= c->count);
 	for (uint64_t i = skip; i < skip + n && st == ST_OK; i++) {
 		uint64_t index = from == LIST_LEFT ? i : c->count - 1 - i;
 		Slice element;

@@ -334,6 +334,7 @@ sequence_get_first_of(Sequence *s, uint64_t index, uint64_t wanted, Slice *eleme
 Status
 sequence_get(Sequence *s, uint64_t index, Slice *element)
 {
+	KV_DEBUG_ASSERT(index < s->collection->count);
 	return sequence_get_first_of(s, index, 1, element);
 }
 

@@ -11,6 +11,7 @@
 #include "zset_order.h"
 
 #include "common/integer.h"
+#include "common/kv_assert.h"
 #include "types/table.h"
 
 #define BUNCH_MAX 32
@@ -273,6 +274,7 @@ order_move(Order *o, ZsetEntry old, double score)
 static Status
 walk_tree(Order *o, uint64_t first, uint64_t n, bool reverse, KeyVisit visit, void *arg)
 {
+	KV_DEBUG_ASSERT(n > 0);
 	o->tree[MIDDLE].keeps_pages = true;
 	KV_TRY(tree_seek_position(&o->cursor, reverse ? first + n - 1 : first));
 	o->tree[MIDDLE].keeps_pages = false;

@@ -19,7 +19,9 @@
 #include "common/coding.h"
 #include "common/hash.h"
 #include "common/integer.h"
+#include "common/kv_assert.h"
 #include "port/clock.h"
+#include "storage/kvstore.h"
 
 #define WAYS 4
 #define SETS (HOT_KEYS_MAX / WAYS)
@@ -405,6 +407,7 @@ hot_keys_list(size_t most, Buf *out)
 	size_t n = 0;
 	HotKey hot;
 
+	KV_DEBUG_ASSERT(!kvstore_is_reading());
 	KV_TRY(rights_login_valid());
 	rights_refresh();
 	for (size_t i = 0; i < HOT_KEYS_MAX; i++) {

@@ -11,9 +11,12 @@
 #include <stdio.h>
 
 #include "backend/audit.h"
+#include "backend/ops.h"
 #include "backend/shards.h"
 #include "backend/size_limits.h"
+#include "common/kv_assert.h"
 #include "replication/mapper.h"
+#include "storage/kvstore.h"
 #include "storage/level.h"
 #include "storage/new_caches.h"
 #include "user_store.h"
@@ -98,6 +101,8 @@ op_change_limit(Client *c, const SizeLimit *l, int timeout_ms)
 	char name[SIZE_LIMIT_NAME_MAX], text[SIZE_LIMIT_NAME_MAX + 64], why[STATUS_DETAIL_MAX];
 	Status st = change_table(c, l, timeout_ms);
 
+	KV_DEBUG_ASSERT(!kvstore_is_reading());
+	KV_DEBUG_ASSERT(!op_writes_wait(c));
 	snprintf(why, sizeof why, "%s", status_detail());
 	snprintf(text, sizeof text, "%s %s=%llu%s", size_limit_name(l, name),
 			 l->kind == LIMIT_CACHE ? "cache" : "quota", (unsigned long long) l->bytes,

@@ -12,8 +12,10 @@
 
 #include <string.h>
 
+#include "common/kv_assert.h"
 #include "port/clock.h"
 #include "replication/first_start.h"
+#include "storage/kvstore.h"
 
 Credential
 credential_of_password(const ScramKeys *keys)
@@ -51,6 +53,7 @@ login_read_token(Snapshot *s, const uint8_t hash[SHA256_SIZE], Slice *user, uint
 	uint8_t key[USER_TOKEN_KEY_SIZE] = { 0, USER_TAG_TOKEN };
 	Entry e;
 
+	KV_DEBUG_ASSERT(kvstore_is_reading());
 	memcpy(key + 2, hash, SHA256_SIZE);
 	KV_TRY(kvstore_get(s, slice_of(key, sizeof key), &e));
 	if (e.value.len <= USER_TOKEN_HEAD || e.value.len > USER_TOKEN_HEAD + USER_NAME_MAX)
@@ -122,6 +125,7 @@ login_check(Snapshot *s, const Identity *who, bool knows_connection, CheckedLogi
 	Entry e;
 	Status st = kvstore_get(s, user_key(slice_str(who->user), key), &e);
 
+	KV_DEBUG_ASSERT(kvstore_is_reading());
 	if (st == ST_NOT_FOUND) {
 		KV_TRY(first_start_serves());
 		return status_fail(ST_DENIED, "there is no user %s any more", who->user);

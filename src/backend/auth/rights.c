@@ -14,9 +14,11 @@
 
 #include "backend/key.h"
 #include "backend/refusals.h"
+#include "common/kv_assert.h"
 #include "deleted_names.h"
 #include "port/secret.h"
 #include "replication/first_start.h"
+#include "storage/kvstore.h"
 #include "storage/message.h"
 #include "storage/size_limit.h"
 #include "storage/wait.h"
@@ -111,6 +113,7 @@ add_groups(Snapshot *s, const User *u)
 	uint8_t key[USER_KEY_MAX];
 	Entry e;
 
+	KV_DEBUG_ASSERT(kvstore_is_reading());
 	for (int i = 0; i < u->grants; i++) {
 		uint64_t since = my_client->rights.since;
 		Status st;
@@ -186,6 +189,7 @@ read_rights(const Identity *who)
 	Snapshot s;
 	Status st;
 
+	KV_DEBUG_ASSERT(!kvstore_is_reading());
 	if (users_ask_login(who))
 		return users_refuse();
 	if (who->login == LOGIN_NONE) /* it may have a name, from a node without the secret */

@@ -10,6 +10,7 @@
 #include <stdlib.h>
 
 #include "backend/rights.h"
+#include "common/kv_assert.h"
 #include "grants.h"
 
 typedef struct Gap {
@@ -56,6 +57,7 @@ seen_first_key(const Slice *keys, size_t span, size_t step)
 {
 	size_t i = 0;
 
+	KV_DEBUG_ASSERT(span > 0);
 	while (i + step < span && (keys[i].len == 0 || seen_key_is_hidden(keys[i])))
 		i += step;
 	return keys[i];

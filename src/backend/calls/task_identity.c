@@ -14,8 +14,10 @@
 
 #include "backend/login.h"
 #include "calls_internal.h"
+#include "common/kv_assert.h"
 #include "common/process_local.h"
 #include "storage/access.h"
+#include "storage/kvstore.h"
 
 /* A token that was valid is accepted for this time without another check, unless users change. */
 #define REMEMBER_NS (1000 * MS_NS)
@@ -115,6 +117,7 @@ calls_come_by_proxy(void)
 void
 task_take_identity(const Task *t)
 {
+	KV_DEBUG_ASSERT(!kvstore_is_reading());
 	identity_become(t->who != NULL ? t->who : &loop.identity);
 	rights_refresh();
 }

@@ -8,6 +8,8 @@
 #include "election.h"
 
 #include "backend/value_size.h"
+#include "common/kv_assert.h"
+#include "storage/kvstore.h"
 
 /* The TTL of the lease that a contender gets if it brings none. As in etcd, that lease is never renewed. */
 #define OWN_LEASE_MS 60000
@@ -70,6 +72,7 @@ find_leader(Client *c, const Line *line, Entry *out)
 	Search s = { .key = &key };
 	Status st = keys_walk(c, line_keys(line), false, consider, &s);
 
+	KV_DEBUG_ASSERT(kvstore_is_reading());
 	if (st == ST_OK)
 		st = s.created != 0 ? keys_get(c, op_key_given(slice_buf(&key)), true, out) : ST_NOT_FOUND;
 	buf_free(&key);
@@ -212,6 +215,7 @@ wait_until_first(Call *call, ContestState *s, const LockRequest *q)
 	Search search = { .before = s->created, .key = &s->ahead };
 	Entry e;
 
+	KV_DEBUG_ASSERT(kvstore_is_reading());
 	if (s->ahead_created != 0) {
 		Status st = keys_get(call->client, op_key_given(slice_buf(&s->ahead)), false, &e);
 
@@ -367,6 +371,7 @@ tell_leader(Call *call, ObserveState *s, uint64_t revision)
 	Entry e;
 	Status st = find_leader(call->client, &s->line, &e);
 
+	KV_DEBUG_ASSERT(kvstore_is_reading());
 	if (st != ST_OK || e.version == s->told)
 		return st == ST_NOT_FOUND ? ST_OK : st;
 	s->told = e.version;

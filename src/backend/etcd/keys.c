@@ -5,7 +5,9 @@
  * a pair, so this file translates it once into kvd's point reads and scans (backend/ops.h).
  */
 #include "backend/work.h"
+#include "common/kv_assert.h"
 #include "etcd_internal.h"
+#include "storage/kvstore.h"
 
 bool
 keys_are_none(Keys k)
@@ -48,6 +50,7 @@ keys_check_rights(Client *c, Keys k, unsigned wanted, const char *action)
 Status
 keys_get(Client *c, Slice key, bool with_value, Entry *out)
 {
+	KV_DEBUG_ASSERT(kvstore_is_reading());
 	KV_TRY(op_key_copy(key, &c->key, &key));
 	KV_TRY(with_value ? op_get_any(c, key, out) : op_peek_internal(c, key, out));
 	out->key = key;
@@ -82,6 +85,7 @@ keys_walk(Client *c, Keys k, bool with_values, ScanVisit visit, void *arg)
 	Entry e;
 	Status st;
 
+	KV_DEBUG_ASSERT(kvstore_is_reading());
 	if (keys_are_one(k)) {
 		st = keys_get(c, k.key, with_values, &e);
 		if (st == ST_OK)
@@ -96,6 +100,7 @@ keys_walk(Client *c, Keys k, bool with_values, ScanVisit visit, void *arg)
 Status
 keys_begin_past(Client *c, uint64_t revision)
 {
+	KV_DEBUG_ASSERT(kvstore_is_reading());
 	if (revision >= kvstore_applied())
 		return status_fail(ST_OUT_OF_RANGE, "revision %llu is in the future: the current one is %llu",
 						   (unsigned long long) revision, (unsigned long long) history_now().revision);

@@ -12,8 +12,10 @@
 #include <stdlib.h>
 
 #include "common/config.h"
+#include "common/kv_assert.h"
 #include "common/sha256.h"
 #include "ipc/nodestate.h"
+#include "storage/kvstore.h"
 
 /* A scan checks whether it should pause after every this many entries. */
 #define ENTRIES_PER_LOOK 64
@@ -345,6 +347,7 @@ listing_continue(Call *call, Listing *l, PbWriter *w, bool *done)
 	Keys keys = { l->asked.key, l->asked.range_end };
 	Walk walk = { .call = call, .listing = l, .writer = w };
 
+	KV_DEBUG_ASSERT(kvstore_is_reading());
 	*done = true;
 	if (keys_are_one(keys) || keys_are_none(keys))
 		return keys_walk(call->client, keys, needs_values(l), visit, &walk);

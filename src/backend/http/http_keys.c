@@ -14,7 +14,9 @@
 #include "common/coding.h"
 #include "common/escape.h"
 #include "common/integer.h"
+#include "common/kv_assert.h"
 #include "http_scan.h"
+#include "storage/kvstore.h"
 
 /* The number of keys in a page, unless the option `limit` is given. */
 #define PAGE_KEYS 100
@@ -260,6 +262,7 @@ find_border(Client *c, const Listing *l, Buf *border)
 	bool found = true;
 	Status st = buf_set(&at, slice_of(&space, 1));
 
+	KV_DEBUG_ASSERT(kvstore_is_reading());
 	if (st == ST_OK)
 		st = buf_append_slice(&at, slice_buf(&l->place));
 	if (st == ST_OK && shard_number() != 0 && !shards_apart())

@@ -12,8 +12,10 @@
 #include "backend/shards.h"
 #include "common/escape.h"
 #include "common/json.h"
+#include "common/kv_assert.h"
 #include "http_json.h"
 #include "port/clock.h"
+#include "storage/kvstore.h"
 
 /* Up to this many keys are counted exactly, which takes a few ms. Larger numbers are estimated. */
 #define COUNTED_MAX 20000
@@ -31,6 +33,7 @@ http_estimate_own(Client *c, uint8_t space, uint64_t *keys, uint64_t *bytes)
 	EntrySum all;
 	Status st = key_count_estimate(&c->snapshot, space, &all);
 
+	KV_DEBUG_ASSERT(kvstore_is_reading());
 	op_end_read(c);
 	KV_TRY(st);
 	st = key_count_of(space, KEY_COUNT_WAIT_MS, &count);
@@ -51,6 +54,7 @@ count_own(Client *c, uint8_t space, uint64_t most, uint64_t *keys, bool *exact)
 	uint64_t counted = 0, bytes;
 	ScanEnd end = SCAN_PAUSED;
 
+	KV_DEBUG_ASSERT(kvstore_is_reading());
 	*keys = 0;
 	if (most > 0)
 		KV_TRY(op_count_now(c, &all, most, &counted, &end));
@@ -92,6 +96,7 @@ http_put_databases(Client *c, bool counts, Buf *b)
 	size_t mark = b->len;
 	Status st = http_json_open(b, "other_databases", '[');
 
+	KV_DEBUG_ASSERT(!kvstore_is_reading());
 	for (int database = 1; st == ST_OK && database < CUT_DATABASES; database++) {
 		st = put_database(c, database, counts ? COUNTED_MAX : 0, b);
 		op_end_read(c);
@@ -111,6 +116,7 @@ put_keys(Client *c, Buf *b)
 	Status st =
 		rights_on_all(RIGHT_READ) ? count_own(c, KEYSPACE_USER, COUNTED_MAX, &keys, &exact) : ST_DENIED;
 
+	KV_DEBUG_ASSERT(kvstore_is_reading());
 	if (st != ST_OK && st != ST_DENIED && st != ST_CORRUPT) /* the warning tells of damage */
 		return st;
 	op_end_read(c);

@@ -10,10 +10,13 @@
  */
 #include "backend/activity.h"
 #include "backend/monitor.h"
+#include "backend/ops.h"
 #include "backend/users.h"
 #include "backend/work.h"
 #include "cmd_cluster_data.h"
+#include "common/kv_assert.h"
 #include "kv_client.h"
+#include "storage/kvstore.h"
 #include "storage/shard.h"
 
 typedef enum CommandClass { CLASS_WRITE, CLASS_READ, CLASS_OTHER } CommandClass;
@@ -77,6 +80,8 @@ answer_read(Client *c, const Request *r, CommandFn handle)
 Status
 dispatch_here(Client *c, const Request *r)
 {
+	KV_DEBUG_ASSERT(!kvstore_is_reading());
+	KV_DEBUG_ASSERT(!op_writes_wait(c));
 	if (commands[r->header.type].class == CLASS_WRITE) {
 		KV_TRY(write_add(c, r));
 		return op_write_commit(c, false);

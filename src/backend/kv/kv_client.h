@@ -16,6 +16,7 @@
 #include "backend/ops.h"
 #include "backend/route.h"
 #include "backend/slow.h"
+#include "common/kv_assert.h"
 #include "common/long_deadline.h"
 #include "common/proto_lease.h"
 #include "port/secret.h"
@@ -176,6 +177,7 @@ void put_attributes(uint8_t *p, const Entry *e);
 static inline size_t
 attributes_size(const Request *r)
 {
+	KV_DEBUG_ASSERT(r->header.length >= PROTO_READ_PREFIX);
 	return (r->payload[1] & PROTO_READ_ATTRIBUTES) != 0 ? PROTO_ATTRIBUTES_SIZE : 0;
 }
 

@@ -9,6 +9,7 @@
 
 #include "common/hash.h"
 #include "common/integer.h"
+#include "common/kv_assert.h"
 #include "common/process_local.h"
 #include "ipc/childsig.h"
 #include "ipc/procslot.h"
@@ -16,6 +17,7 @@
 #include "ipc/shortcut.h"
 #include "ops_internal.h"
 #include "storage/changes.h"
+#include "storage/kvstore.h"
 #include "storage/scan_credit.h"
 #include "storage/usage.h"
 #include "storage/part_keys.h"
@@ -159,6 +161,7 @@ estimate_own(Snapshot *s, uint8_t space, const KeyRange *range, EntrySum *all, b
 Status
 key_count_estimate(Snapshot *s, uint8_t space, EntrySum *all)
 {
+	KV_DEBUG_ASSERT(kvstore_is_reading());
 	return estimate_own(s, space, NULL, all, NULL);
 }
 
@@ -499,6 +502,7 @@ key_count_last(Snapshot *s, uint8_t space, KeyCount *out)
 	bool has_row = load_row(space, &row);
 	EntrySum all;
 
+	KV_DEBUG_ASSERT(kvstore_is_reading());
 	if (has_row && !has_lost_range(space, &row))
 		return tell(&row, out);
 	KV_TRY(estimate_own(s, space, NULL, &all, NULL));
@@ -650,6 +654,7 @@ key_count_of(uint8_t space, int wait_ms, KeyCount *out)
 	uint64_t wait_ns = MS_NS * (uint64_t) wait_ms, doubt = load_with_doubt(space, &row);
 	Status st;
 
+	KV_DEBUG_ASSERT(!kvstore_is_reading());
 	if (doubt > 0 && !row.is_large && (st = count_if_small(space, out)) != ST_BUSY)
 		return st;
 	if (doubt <= row.count.keys / FAR_OFF_PART) {

@@ -13,7 +13,9 @@
  */
 #include "lease_access.h"
 
+#include "common/kv_assert.h"
 #include "ops_internal.h"
+#include "storage/kvstore.h"
 #include "storage/lease_count.h"
 
 #define CONFINED_LEASES_MAX 1000
@@ -103,6 +105,7 @@ lease_name_client(LeaseChange *change)
 	Snapshot s;
 	Status st;
 
+	KV_DEBUG_ASSERT(!kvstore_is_reading());
 	change->user = slice_str(identity()->user);
 	change->any_user = change->action != LEASE_GRANT && lease_client_is_admin();
 	if (change->action == LEASE_GRANT && my_client->rights.confined &&
@@ -127,5 +130,6 @@ audit_deletion(Slice key)
 Status
 lease_audit_revocation(Snapshot *s, uint64_t id)
 {
+	KV_DEBUG_ASSERT(kvstore_is_reading());
 	return audit_keys_on() ? walk_keys(&(KeyWalk){ s, audit_deletion, UINT64_MAX }, id, false) : ST_OK;
 }

@@ -15,6 +15,7 @@
 
 #include "backend/shards.h"
 #include "backend/work.h"
+#include "common/kv_assert.h"
 #include "common/lock_key.h"
 #include "ipc/scaled_bound.h"
 #include "ops_internal.h"
@@ -296,6 +297,7 @@ flush_space(Client *c, uint8_t space, uint32_t from, uint32_t to)
 Status
 flush_by_ranges(Client *c, uint8_t space)
 {
+	KV_DEBUG_ASSERT(c->txn != NULL);
 	return flush_space(c, space, 0, 0);
 }
 

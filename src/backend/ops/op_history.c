@@ -11,11 +11,13 @@
 
 #include "backend/audit.h"
 #include "backend/shards.h"
+#include "common/kv_assert.h"
 #include "common/process_local.h"
 #include "ipc/logclock.h"
 #include "op_wait.h"
 #include "ops_internal.h"
 #include "port/clock.h"
+#include "storage/kvstore.h"
 #include "storage/level.h"
 #include "storage/shard.h"
 #include "storage/clock_offset.h"
@@ -46,6 +48,7 @@ op_read_revision(Client *c)
 {
 	HistoryNow now = history_now();
 
+	KV_DEBUG_ASSERT(kvstore_is_reading());
 	if (now.applied != c->snapshot.at) {
 		c->snapshot.at = now.applied;
 		op_renew_read(c);

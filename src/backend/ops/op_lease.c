@@ -9,11 +9,13 @@
  */
 #include "backend/lease.h"
 
+#include "common/kv_assert.h"
 #include "lease_access.h"
 #include "ops_internal.h"
 #include "port/clock.h"
 #include "port/proc.h"
 #include "storage/history.h"
+#include "storage/kvstore.h"
 #include "storage/shard.h"
 
 /* How often a grant is tried when its id belongs to an expired lease, or by chance to another one. */
@@ -72,6 +74,7 @@ read_outcome(const Snapshot *now, LeaseAction action, Lsn version, LeaseRenewal 
 	Lease lease;
 	Status st = lease_get(&then, out->id, &lease);
 
+	KV_DEBUG_ASSERT(kvstore_is_reading());
 	out->status = ST_LEASE_GONE;
 	if (st != ST_OK)
 		return st == ST_NOT_FOUND ? ST_OK : status_prefix(ST_OUTCOME_UNKNOWN, "cannot read the outcome");
@@ -134,6 +137,7 @@ op_lease_add_change(Client *c, LeaseAction action, uint64_t id, uint64_t ttl_ms)
 Status
 op_lease_outcome(Client *c, LeaseAction action, uint64_t version, LeaseRenewal *out)
 {
+	KV_DEBUG_ASSERT(kvstore_is_reading());
 	return read_outcome(&c->snapshot, action, version, out);
 }
 

@@ -5,11 +5,13 @@
  * the snapshot, it waits for what the client has asked: a confirmation that it still leads (the *barrier*), or a
  * certain version. Requests of a pipeline share the read, and so pay for that once (backend/ops.h).
  */
+#include "common/kv_assert.h"
 #include "ipc/nodestate.h"
 #include "op_wait.h"
 #include "ops_internal.h"
 #include "port/clock.h"
 #include "contention_lock.h"
+#include "storage/kvstore.h"
 #include "storage/read_time.h"
 
 /*
@@ -174,6 +176,7 @@ op_begin_read_at_once(Client *c)
 {
 	uint32_t generation = wal_generation();
 
+	KV_DEBUG_ASSERT(!kvstore_is_reading());
 	if ((c->told_version | c->own_version) != 0 || !replstate_reads_at_once(generation))
 		return false;
 	kvstore_begin_read(&c->snapshot, KVSTORE_ASK_CLOCK);

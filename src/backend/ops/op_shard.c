@@ -7,6 +7,7 @@
  */
 #include "backend/seen_bounds.h"
 #include "backend/shards.h"
+#include "common/kv_assert.h"
 #include "op_wait.h"
 #include "ops_internal.h"
 #include "common/process_local.h"
@@ -14,6 +15,7 @@
 #include "ipc/procslot.h"
 #include "port/clock.h"
 #include "storage/databases.h"
+#include "storage/kvstore.h"
 #include "storage/range.h"
 #include "storage/shard.h"
 #include "storage/part_keys.h"
@@ -359,6 +361,7 @@ is_read(const Ownership *o, uint32_t i)
 Status
 op_next_own(Client *c, uint8_t space, uint32_t *i, Buf *first, Buf *last, bool *found)
 {
+	KV_DEBUG_ASSERT(kvstore_is_reading());
 	return op_next_own_at(&c->snapshot, space, i, first, last, found);
 }
 

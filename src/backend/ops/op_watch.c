@@ -17,6 +17,7 @@
 #include "backend/shards.h"
 #include "backend/sleep.h"
 #include "backend/watchers.h"
+#include "common/kv_assert.h"
 #include "common/proto.h"
 #include "ipc/procslot.h"
 #include "common/hash.h"
@@ -24,6 +25,7 @@
 #include "ops_internal.h"
 #include "port/clock.h"
 #include "storage/history.h"
+#include "storage/kvstore.h"
 
 #define BARRIER_MS 1000
 /* A watch that follows its keys to this shard waits this long for them, or it would bounce between the two shards. */
@@ -230,6 +232,7 @@ watch_open(const WatchOptions *o, Watch **out)
 	Watch *w;
 	Status st;
 
+	KV_DEBUG_ASSERT(!kvstore_is_reading());
 	KV_TRY(rights_login_valid());
 	KV_TRY(shard_founded());
 	KV_TRY(history_require());

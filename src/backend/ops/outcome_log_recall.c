@@ -15,9 +15,11 @@
  * of a standby and a forced recovery may lose writes, so each discards the history before it.
  */
 #include "backend/outcome_log.h"
+#include "common/kv_assert.h"
 #include "ipc/stop_point.h"
 #include "ops_internal.h"
 #include "storage/history.h"
+#include "storage/kvstore.h"
 #include "storage/level.h"
 
 #define WAIT_MS 5000
@@ -92,6 +94,7 @@ read_outcome(const OutcomeEntry *e, Reader *ops, uint64_t version, WriteOutcome 
 	WriteRequest w = { .count = e->ops, .separate = e->kind == OUTCOME_ENTRY_WRITE_APART };
 	Op op;
 
+	KV_DEBUG_ASSERT(kvstore_is_reading());
 	for (uint32_t i = 0; i < w.count; i++) {
 		KV_TRY(op_decode(ops, &op));
 		w.conditional |= op_is_conditional(&op) || op.kind == OP_CHAIN;

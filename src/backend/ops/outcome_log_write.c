@@ -260,6 +260,7 @@ outcome_log_submit(ClientWrite *w, RecordId *out)
 	const OutcomeEntry last = last_entry(n, w);
 	Submission s = w->record;
 
+	KV_DEBUG_ASSERT(outcome_log_is_on());
 	if (n->role == RECORD_PREPARES)
 		return kvstore_submit(&s, out);
 	KV_TRY(begin_outcome_record(n, false));

@@ -8,10 +8,12 @@
  */
 #include "backend/pending_run.h"
 
+#include "common/kv_assert.h"
 #include "ipc/delegate.h"
 #include "ops_internal.h"
 #include "port/clock.h"
 #include "contention_lock.h"
+#include "storage/kvstore.h"
 
 /*
  * No answer is left to the WAL writer while syncs take this long, because the connection gets no other one meanwhile.
@@ -59,6 +61,7 @@ pending_insert(PendingRun *p)
 {
 	ClientWrite w = write_of_run(&p->run, p->run.generation);
 
+	KV_DEBUG_ASSERT(!kvstore_is_reading());
 	w.record.no_sleep = true;
 	w.record.class = p->urgent ? SUBMIT_URGENT : w.record.class;
 	w.record.ranges = range_check_is_empty(&p->check) ? NULL : &p->check;
@@ -77,6 +80,7 @@ pending_outcome(const PendingRun *p, size_t i, Status st, WriteOutcome *out)
 {
 	const WriteRequest *w = request_of(p, i);
 
+	KV_DEBUG_ASSERT(kvstore_is_reading());
 	*out = (WriteOutcome){ .status = st };
 	if (st == ST_OK)
 		write_outcome(&p->run, w, p->record.start + w->first, out);

@@ -7,6 +7,8 @@
 #include "backend/script_texts.h"
 
 #include "backend/shards.h"
+#include "common/kv_assert.h"
+#include "storage/kvstore.h"
 
 typedef struct TextWalk {
 	bool sizes_only;
@@ -76,6 +78,7 @@ script_texts_emit(StatsEmit emit, void *arg)
 	Snapshot s;
 	Status st;
 
+	KV_DEBUG_ASSERT(!kvstore_is_reading());
 	kvstore_begin_read(&s, 0);
 	st = script_texts_measure(&s, &texts);
 	kvstore_end_read();
@@ -92,6 +95,7 @@ script_texts_each(Slice digest, ScriptTextVisit visit, void *arg)
 	Snapshot s;
 	Status st;
 
+	KV_DEBUG_ASSERT(!kvstore_is_reading());
 	KV_TRY(shards_check_directory());
 	kvstore_begin_read(&s, 0);
 	st = walk(&s, digest, &(TextWalk){ false, visit, arg });

@@ -8,6 +8,8 @@
  */
 #include "slot_walk.h"
 
+#include "common/kv_assert.h"
+#include "storage/kvstore.h"
 #include "storage/prefetch.h"
 #include "storage/part_keys.h"
 
@@ -61,6 +63,7 @@ slot_walk_note(SlotWalk *w, const Snapshot *s, Slice prefix, PartKind kind, Slic
 {
 	uint64_t before = w->slot;
 
+	KV_DEBUG_ASSERT(kvstore_is_reading());
 	w->reads_fields |= kind == PART_FIELD;
 	w->reads_values |= kind == PART_VALUE;
 	w->reads_deadlines |= kind == PART_DEADLINE;

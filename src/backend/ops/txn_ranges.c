@@ -10,9 +10,11 @@
  */
 #include "txn_ranges.h"
 
+#include "common/kv_assert.h"
 #include "ops_internal.h"
 #include "port/clock.h"
 #include "contention_lock.h"
+#include "storage/kvstore.h"
 
 /* After this many conflicts, a request takes a range lock. */
 #define CONFLICTS_FREE 2
@@ -43,6 +45,7 @@
 void
 ranges_begin(Client *c, RangeRuns *runs, RangeCheck *check)
 {
+	KV_DEBUG_ASSERT(kvstore_is_reading());
 	/* Where keys expire all the time, the clock would be ahead of log time in each attempt (rule X8). */
 	if (runs->time_advanced)
 		c->snapshot.now = c->snapshot.log_time;
@@ -125,6 +128,7 @@ ranges_after_conflict(RangeRuns *runs, RangeCheck *check)
 {
 	bool stops_all;
 
+	KV_DEBUG_ASSERT(!kvstore_is_reading());
 	if (++runs->conflicts >= CONFLICTS_FREE || ranges_are_costly(runs))
 		acquire_range_lock(runs, check);
 	runs->in_vain += check->conflict == CONFLICT_OTHER && ranges_are_costly(runs);

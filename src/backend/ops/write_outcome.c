@@ -14,6 +14,7 @@
 #include "ops_internal.h"
 #include "common/kv_assert.h"
 #include "storage/chain.h"
+#include "storage/kvstore.h"
 #include "storage/session.h"
 
 /*
@@ -96,6 +97,7 @@ outcome_conditional(const WriteRun *run, const WriteRequest *w, uint64_t version
 	Entry e;
 	Op op;
 
+	KV_DEBUG_ASSERT(kvstore_is_reading());
 	KV_TRY(first_effect(run, w, &op, &place));
 	if (place < w->count)
 		st = op.kind == OP_INCR ? kvstore_outcome(op.key, version + place, &e)
@@ -123,6 +125,7 @@ outcome_separate(const WriteRun *run, const WriteRequest *w, uint64_t version, W
 	Reader reader = reader_of(run->body.data + w->body_at, run->body.len - w->body_at);
 	Op op;
 
+	KV_DEBUG_ASSERT(kvstore_is_reading());
 	for (uint32_t i = 0; i < w->count; i++) {
 		Status st = op_decode(&reader, &op);
 
@@ -164,6 +167,7 @@ outcome_stamped(const WriteRun *run, const WriteRequest *w, uint64_t version, Wr
 	uint64_t done;
 	Status st = kvstore_stamp_outcome(w->session, w->serial, version - 1, &slot, &done);
 
+	KV_DEBUG_ASSERT(kvstore_is_reading());
 	if (st != ST_OK)
 		return st == ST_SESSION_EXPIRED ? st : status_prefix(ST_OUTCOME_UNKNOWN, "cannot read the outcome");
 	if (slot.status == ST_WRONG_SHARD)
@@ -184,6 +188,7 @@ outcome_of_chain(uint64_t version, WriteOutcome *out)
 {
 	ChainSpan chain;
 
+	KV_DEBUG_ASSERT(kvstore_is_reading());
 	if (chain_around(version + 1, &chain) != ST_OK)
 		return status_prefix(ST_OUTCOME_UNKNOWN, "cannot read the outcome");
 	out->version = chain.start;
@@ -194,6 +199,7 @@ outcome_of_chain(uint64_t version, WriteOutcome *out)
 void
 write_outcome(const WriteRun *run, const WriteRequest *w, uint64_t version, WriteOutcome *out)
 {
+	KV_DEBUG_ASSERT(kvstore_is_reading());
 	*out = (WriteOutcome){ 0 };
 	if (run->chain != NULL)
 		out->status = outcome_of_chain(version, out);

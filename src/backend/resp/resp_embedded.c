@@ -10,11 +10,13 @@
  */
 #include <stdlib.h>
 
+#include "backend/ops.h"
 #include "backend/outcome_log.h"
 #include "backend/shards.h"
 #include "backend/sleep.h"
 #include "backend/users.h"
 #include "cluster/resp_anchor.h"
+#include "common/kv_assert.h"
 #include "common/redis_wire.h"
 #include "ipc/stop_point.h"
 #include "resp_commands.h"
@@ -24,6 +26,7 @@
 #include "cluster/resp_link.h"
 #include "pubsub/resp_tracking.h"
 #include "resp_multi.h"
+#include "storage/kvstore.h"
 #include "storage/size_limit.h"
 
 #define KEPT_BYTES 65536
@@ -290,6 +293,8 @@ resp_embedded_call(Client *host, int database, Slice commands, size_t most, Buf 
 	bool writes = false, needs_leader = false;
 	Status st;
 
+	KV_DEBUG_ASSERT(!kvstore_is_reading());
+	KV_DEBUG_ASSERT(!op_writes_wait(host));
 	if (guest == NULL)
 		return status_fail(ST_OUT_OF_MEMORY, "out of memory for a call");
 	out = &guest->client.out;

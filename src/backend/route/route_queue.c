@@ -14,8 +14,10 @@
 #include "backend/ops.h"
 #include "backend/work.h"
 #include "common/hash.h"
+#include "common/kv_assert.h"
 #include "port/clock.h"
 #include "route_internal.h"
+#include "storage/kvstore.h"
 
 /* The number of bits in Router.keys. */
 #define KEY_BITS 4096
@@ -106,6 +108,7 @@ route_add(Router *r, RouteDestination destination, const RouteRequest *q)
 	RouteLink *l = NULL;
 	Status st;
 
+	KV_DEBUG_ASSERT(!kvstore_is_reading());
 	if (r->client->pooled)
 		return pooled_add(r, destination, q);
 	if (route_gathers(r) && !joins(r, destination, q))

@@ -24,6 +24,7 @@
 #include "backend/work.h"
 #include "common/block_reuse.h"
 #include "common/config.h"
+#include "common/kv_assert.h"
 #include "ipc/cutoff.h"
 #include "port/net.h"
 #include "storage/wait.h"
@@ -100,6 +101,19 @@ recall(Client *c)
 	return ST_OK;
 }
 
+/* Asserts what is true of a client before and after its protocol handles input. */
+static void
+assert_client_invariants(const Client *c)
+{
+	KV_DEBUG_ASSERT(c->protocol != NULL);
+	KV_DEBUG_ASSERT(c->in_at <= c->in.len && c->ahead_at <= c->ahead.len);
+	KV_DEBUG_ASSERT(c->pooled || !c->needs_backend);
+	/* Other clients of the process run in between, so no transaction or read outlasts a call. */
+	KV_DEBUG_ASSERT(c->txn == NULL);
+	KV_DEBUG_ASSERT(!c->read.is_open || !c->pooled);
+	KV_DEBUG_ASSERT(c->run.whole <= c->run.body.len);
+}
+
 Status
 client_run(Client *c)
 {
@@ -137,9 +151,11 @@ client_run(Client *c)
 		KV_TRY(c->protocol->put_due(c));
 	else if (c->subscribed) /* this run may use up the wake-up for a change */
 		c->due_ns = 1;
+	assert_client_invariants(c);
 	request_time_enter();
 	st = c->protocol->handle(c);
 	request_time_leave();
+	assert_client_invariants(c);
 	if (c->login.is_parked && !client_is_parked(c))
 		login_abandon();
 	return st;

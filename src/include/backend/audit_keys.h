@@ -12,6 +12,8 @@
 #include "backend/client.h"
 #include "common/bytes.h"
 #include "common/config.h"
+#include "common/kv_assert.h"
+#include "storage/kvstore.h"
 
 struct KeyRange;
 struct Op;
@@ -56,6 +58,7 @@ void audit_keys_flush(void);
 static inline void
 audit_keys_send(void)
 {
+	KV_DEBUG_ASSERT(!kvstore_is_reading());
 	if (audit_keys_gathered)
 		audit_keys_flush();
 }

@@ -31,6 +31,7 @@
 #include "common/kv_assert.h"
 #include "common/shard_map.h"
 #include "replication/replstate.h"
+#include "storage/kvstore.h"
 #include "storage/op.h"
 #include "storage/shard_head.h"
 #include "types/collection.h"
@@ -93,6 +94,7 @@ int op_get_many_checked(Client *c, const Slice *keys, int n, Entry *e, Status *f
 static inline Status
 op_check_read(Client *c, Slice key)
 {
+	KV_DEBUG_ASSERT(kvstore_is_reading());
 	KV_TRY(rights_key(key, RIGHT_READ));
 	return shard_number() == 0 || op_key_is_empty(key) ? ST_OK : op_shard_read(c, key, slice_of(NULL, 0));
 }

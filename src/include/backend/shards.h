@@ -12,7 +12,9 @@
 #ifndef BACKEND_SHARDS_H
 #define BACKEND_SHARDS_H
 
+#include "common/kv_assert.h"
 #include "common/shard_map.h"
+#include "storage/kvstore.h"
 #include "storage/shard.h"
 
 /* ---- kvd, which holds the directory's lock */
@@ -66,6 +68,7 @@ void shards_look_again(void);
 static inline void
 shards_look(void)
 {
+	KV_DEBUG_ASSERT(!kvstore_is_reading());
 	if (shard_number() != 0)
 		shards_look_again();
 }

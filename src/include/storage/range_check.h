@@ -17,6 +17,7 @@
 #define STORAGE_RANGE_CHECK_H
 
 #include "common/arena.h"
+#include "common/kv_assert.h"
 #include "storage/kvstore.h"
 
 /* The range [first, last) of internal keys. */
@@ -52,6 +53,7 @@ typedef struct RangeCheck {
 static inline void
 range_check_begin(RangeCheck *c, const Snapshot *s)
 {
+	KV_DEBUG_ASSERT(kvstore_is_reading());
 	*c = (RangeCheck){ .checked = s->at, .time_ms = s->log_time };
 }
 

@@ -10,6 +10,7 @@
 #include "common/coding.h"
 #include "common/kv_assert.h"
 #include "port/fs.h"
+#include "storage/kvstore.h"
 #include "storage/op.h"
 #include "storage/shard.h"
 
@@ -164,6 +165,7 @@ map_store(uint32_t generation, const Coordinator *h, uint64_t version, int timeo
 	Buf value = { 0 };
 	Status st = coordinator_encode(h, &value);
 
+	KV_DEBUG_ASSERT(!kvstore_is_reading());
 	if (st == ST_OK)
 		st = check_before_store(h, slice_buf(&value), version);
 	if (st == ST_OK)

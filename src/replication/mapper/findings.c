@@ -11,7 +11,9 @@
 
 #include "mapper_internal.h"
 
+#include "common/kv_assert.h"
 #include "ipc/shard_trouble.h"
+#include "storage/kvstore.h"
 #include "storage/shard.h"
 
 #define RANGES_NAMED 3
@@ -139,6 +141,7 @@ run_rules(const Lister *to, bool for_doctor)
 Status
 map_findings(ChecklistReport report, void *arg)
 {
+	KV_DEBUG_ASSERT(!kvstore_is_reading());
 	return run_rules(&(Lister){ report, arg }, false);
 }
 

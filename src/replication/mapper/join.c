@@ -12,6 +12,8 @@
 #include "mapper_internal.h"
 
 #include "common/elog.h"
+#include "common/kv_assert.h"
+#include "storage/kvstore.h"
 #include "storage/range.h"
 #include "storage/shard.h"
 
@@ -98,6 +100,7 @@ has_keys(uint8_t from, uint8_t to, bool *any)
 Status
 map_has_database_keys(bool *any)
 {
+	KV_DEBUG_ASSERT(!kvstore_is_reading());
 	return has_keys(KEYSPACE_USER + 1, KEYSPACE_LAST, any);
 }
 

@@ -13,9 +13,11 @@
 #include <stdlib.h>
 
 #include "common/escape.h"
+#include "common/kv_assert.h"
 #include "shard/cutter.h"
 #include "shard/names.h"
 #include "storage/apart.h"
+#include "storage/kvstore.h"
 #include "storage/level.h"
 #include "storage/shard.h"
 #include "storage/spread.h"
@@ -53,6 +55,7 @@ map_show_rules(Buf *text)
 {
 	const SpreadRules *t = spread_rules();
 
+	KV_DEBUG_ASSERT(!kvstore_is_reading());
 	KV_TRY(buf_printf(text, "prefix\tdatabase\tstate\tindependent\tby\n"));
 	for (const SpreadRule *r = t->rule; r < t->rule + t->n; r++) {
 		KV_TRY(put_prefix(&r->prefix, text));

@@ -20,8 +20,10 @@
 #include <stdlib.h>
 
 #include "changes_internal.h"
+#include "common/kv_assert.h"
 #include "move/shard_internal.h"
 #include "port/clock.h"
+#include "storage/kvstore.h"
 
 #define PAGE_NS UINT64_C(50000000)
 #define STEPS_PER_LOOK 64 /* The clock is read once in this many steps. */
@@ -563,6 +565,7 @@ finish_page(Feed *f)
 Status
 changes_read(Feed *f, Lsn until, bool (*skip)(Lsn *position), EventVisit visit, void *arg, FeedPage *page)
 {
+	KV_DEBUG_ASSERT(!kvstore_is_reading());
 	*page = (FeedPage){ 0 };
 	f->page = page;
 	f->visit = visit;

@@ -10,6 +10,8 @@
  * read at any position finds the nearest record boundary below it, and the log is never searched by content (rule L10).
  */
 #include "history_internal.h"
+#include "common/kv_assert.h"
+#include "ipc/lwlock.h"
 
 enum { MARK_END = 0, MARK_TERM = 8, MARK_TIME = 16, MARK_STEPS = 24 };
 
@@ -199,6 +201,7 @@ history_mark(const WalRecord *rec, uint64_t time, uint64_t step)
 	uint8_t mark[HISTORY_MARK_SIZE];
 	Entry e = { .key = clock_key(), .value = slice_of(mark, sizeof mark), .version = rec->end - 1 };
 
+	KV_DEBUG_ASSERT(lwlock_mine(LWLOCK_APPLY, 0));
 	put_u64(mark + MARK_END, rec->end);
 	put_u64(mark + MARK_TERM, rec->header.term);
 	put_u64(mark + MARK_TIME, time);
@@ -235,6 +238,8 @@ history_apply(const Op *op, LogPoint before, bool first_write)
 {
 	Lsn below = op->value.len > 0 ? get_u64(op->value.data) : 0;
 
+	KV_DEBUG_ASSERT(lwlock_mine(LWLOCK_APPLY, 0));
+	KV_DEBUG_ASSERT(op->kind == OP_HISTORY);
 	if (op->value.len == 0)
 		apply_beginning(before, first_write);
 	else

@@ -6,8 +6,10 @@
  * age counts only if history_retention is set explicitly (history_floor.c). The fact is stored in a system key, so that
  * it reaches all nodes and survives restarts.
  */
+#include "common/kv_assert.h"
 #include "history_internal.h"
 #include "ipc/procslot.h"
+#include "storage/kvstore.h"
 
 #define ETCD_KEY "\0etcd"
 
@@ -50,6 +52,7 @@ history_note_etcd_call(void)
 	Snapshot s;
 	Status st;
 
+	KV_DEBUG_ASSERT(!kvstore_is_reading());
 	atomic_store(&kvs->history.etcd_called, true);
 	kvstore_begin_read(&s, 0);
 	st = history_look_for_etcd(&s);

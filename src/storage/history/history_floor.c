@@ -17,6 +17,7 @@
  */
 #include "common/elog.h"
 #include "common/integer.h"
+#include "common/kv_assert.h"
 #include "history_internal.h"
 #include "ipc/procslot.h"
 #include "port/clock.h"
@@ -89,6 +90,7 @@ find_old_records(const Trim *t, uint64_t old, OldRecords *out)
 	WalRecord rec;
 	Status st;
 
+	KV_DEBUG_ASSERT(t->from.time <= old);
 	/* The newest old record may end at the mark that is found, so the walk begins one mark earlier. */
 	KV_TRY(history_point_before(&t->s, t->from, old, &start));
 	if (start.at > t->from.at)

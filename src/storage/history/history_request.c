@@ -7,9 +7,11 @@
 #include "storage/history_request.h"
 
 #include "common/big_endian.h"
+#include "common/kv_assert.h"
 #include "history_internal.h"
 #include "ipc/procslot.h"
 #include "storage/chain.h"
+#include "storage/kvstore.h"
 #include "storage/message.h"
 
 #define LINK_PREFIX "\0hs"
@@ -141,6 +143,7 @@ history_before_request(Lsn version, Lsn *before)
 	Snapshot s;
 	Status st;
 
+	KV_DEBUG_ASSERT(!kvstore_is_reading());
 	KV_TRY(history_begin_read(&s, &floor));
 	st = find_start(&s, floor, version, &start);
 	history_end_read();

@@ -8,7 +8,9 @@
  * Run by the process that applies the log, under the lock APPLY. Everything here depends on the log and the state alone
  * (rules A4 and E1).
  */
+#include "common/kv_assert.h"
 #include "common/process_local.h"
+#include "ipc/lwlock.h"
 #include "kvstore_internal.h"
 #include "lease_internal.h"
 #include "storage/history.h"
@@ -158,6 +160,7 @@ lease_evaluate_op(const Op *op, Lsn below, uint64_t now_ms)
 	LeaseChange c = lease_change_of(op);
 	Lease after;
 
+	KV_DEBUG_ASSERT(lwlock_mine(LWLOCK_APPLY, 0));
 	return evaluate_change(&c, below, now_ms, &after);
 }
 
@@ -169,6 +172,7 @@ lease_apply(const Op *op, Lsn below, uint64_t version, uint64_t now_ms)
 	uint8_t value[LEASE_VALUE_MAX];
 	Lease after;
 
+	KV_DEBUG_ASSERT(lwlock_mine(LWLOCK_APPLY, 0));
 	KV_TRY(evaluate_change(&c, below, now_ms, &after));
 	e.value = lease_encode(&after, value);
 	apply_entry(&e);
@@ -183,5 +187,6 @@ lease_add_index(const Op *op, uint64_t version)
 	static PROCESS_LOCAL uint8_t key[LEASE_KEY_SIZE + LEASE_INTERNAL_KEY_MAX];
 	Entry e = { .key = lease_index_key(op->lease, op->key, key), .version = version, .kind = ENTRY_PUT };
 
+	KV_DEBUG_ASSERT(lwlock_mine(LWLOCK_APPLY, 0));
 	apply_entry(&e);
 }

@@ -8,6 +8,7 @@
  * Pure; any process.
  */
 #include "storage/lease_format.h"
+#include "common/kv_assert.h"
 
 /* The offsets in a lease's value, and in that of an OP_LEASE. The user's name comes last. */
 enum { VALUE_TTL = 0, VALUE_DEADLINE = 8, VALUE_MOVE = 16, VALUE_USER = 24 };
@@ -102,6 +103,7 @@ lease_change_of(const Op *op)
 {
 	const uint8_t *p = op->value.data;
 
+	KV_DEBUG_ASSERT(op->kind == OP_LEASE);
 	return (LeaseChange){ .action = (LeaseAction) p[CHANGE_ACTION],
 						  .id = lease_id_of(op->key),
 						  .ttl_ms = get_u64(p + CHANGE_TTL),

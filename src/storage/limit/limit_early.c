@@ -9,7 +9,9 @@
  * is applied (rule Z4). Keys that hash to the same cell wait for each other.
  */
 #include "common/hash.h"
+#include "common/kv_assert.h"
 #include "limit_internal.h"
+#include "storage/kvstore.h"
 
 /* Positions are multiples of 8 below 2^51, so a word has room for the generation that they belong to (rule G3). */
 #define GENERATION_SHIFT 48
@@ -126,6 +128,7 @@ size_limits_await_early(Lsn end, int timeout_ms)
 {
 	RecordId record = { .end = end, .generation = wal_generation(), .term = wal_term() };
 
+	KV_DEBUG_ASSERT(!kvstore_is_reading());
 	/* A position above the end of the log was cut off, which means that this node has lost its lead. */
 	if (end <= kvstore_applied() || end > wal_reserved() ||
 		kvstore_await(&record, ACK_QUORUM, kvstore_deadline(timeout_ms)) == ST_OK)

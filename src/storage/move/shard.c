@@ -10,6 +10,7 @@
  */
 #include "storage/shard.h"
 
+#include "common/kv_assert.h"
 #include "common/process_local.h"
 #include "common/shard_map.h"
 #include "ipc/lwlock.h"
@@ -121,6 +122,7 @@ publish(const Ownership *o, uint64_t changed, bool quiet)
 {
 	uint64_t before = shard_number();
 
+	KV_DEBUG_ASSERT(lwlock_mine(LWLOCK_APPLY, 0));
 	lwlock_acquire(LWLOCK_SHARD_TABLE, 0);
 	copy_table(kvs->shard_table, o, atomic_load(&kvs->shard.bases));
 	if (!quiet) {
@@ -238,6 +240,7 @@ shard_kept(void)
 void
 shard_map_apply(Slice key, uint64_t version)
 {
+	KV_DEBUG_ASSERT(lwlock_mine(LWLOCK_APPLY, 0));
 	if (slice_eq(key, slice_of(MAP_KEY, sizeof MAP_KEY - 1)))
 		atomic_store(&kvs->shard.map_version, version);
 }
@@ -446,6 +449,7 @@ shard_apply(const Op *op, uint64_t version, uint64_t now_ms, ShardEffect *out)
 {
 	bool held;
 
+	KV_DEBUG_ASSERT(lwlock_mine(LWLOCK_APPLY, 0));
 	*out = (ShardEffect){ 0 };
 	if (op->value.data[0] != SHARD_FOUND)
 		return take_step(op->value, version, now_ms, out);

@@ -9,6 +9,8 @@
  */
 #include "storage/shard_copy.h"
 
+#include "common/kv_assert.h"
+#include "ipc/lwlock.h"
 #include "kvstore_internal.h"
 #include "shard_internal.h"
 #include "storage/history.h"
@@ -35,6 +37,7 @@ shard_put_progress(uint64_t move, Slice progress, uint64_t version)
 	uint8_t key[PROGRESS_KEY];
 	Entry e = { .key = progress_key(move, key), .value = progress, .version = version, .kind = ENTRY_PUT };
 
+	KV_DEBUG_ASSERT(lwlock_mine(LWLOCK_APPLY, 0));
 	apply_entry(&e);
 }
 

@@ -8,11 +8,13 @@
  * also the next leader. The rate is kept only in shared memory, and lapses after three seconds unless the target asks
  * again. So a target that has died does not slow clients for ever.
  */
+#include "common/kv_assert.h"
 #include "common/process_local.h"
 #include "kvstore_internal.h"
 #include "shard_internal.h"
 #include "port/clock.h"
 #include "shard/pace.h"
+#include "storage/kvstore.h"
 #include "storage/shard.h"
 #include "storage/shard_copy.h"
 #include "types/chunk_head.h"
@@ -52,6 +54,7 @@ shard_pay(uint64_t bytes)
 	static PROCESS_LOCAL uint64_t own_ns;
 	double rate = (double) atomic_load(&kvs->shard_pace);
 
+	KV_DEBUG_ASSERT(!kvstore_is_reading());
 	if (rate > 0)
 		throttle_charge(&kvs->shard_paid_ns, &own_ns, bytes, rate);
 }

@@ -11,6 +11,7 @@
 #include "storage/spread.h"
 
 #include "common/elog.h"
+#include "common/kv_assert.h"
 #include "common/process_local.h"
 #include "storage/joined.h"
 #include "storage/kvstore.h"
@@ -133,6 +134,7 @@ spread_store(const SpreadRules *before, const SpreadRules *rules, int timeout_ms
 	uint64_t version;
 	Status st;
 
+	KV_DEBUG_ASSERT(!kvstore_is_reading());
 	if (rules_are_equal(before, rules))
 		return ST_OK;
 	st = rules_encode(before, &old);

@@ -11,7 +11,9 @@
 #include <errno.h>
 
 #include "common/integer.h"
+#include "common/kv_assert.h"
 #include "ipc/childsig.h"
+#include "ipc/epoch.h"
 #include "ipc/procslot.h"
 #include "kvstore_internal.h"
 #include "port/net.h"
@@ -312,6 +314,7 @@ wait_sleep(const WaitSleep *how)
 	uint64_t poll_ns = 0;
 	unsigned woken;
 
+	KV_DEBUG_ASSERT(!epoch_pinned());
 	learn_role();
 	atomic_store(&my_slot->awaits_change, 1);
 	if (how->position != 0) {

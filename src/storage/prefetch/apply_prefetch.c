@@ -9,6 +9,9 @@
  */
 #include "apply_prefetch.h"
 
+#include "common/kv_assert.h"
+#include "ipc/epoch.h"
+#include "ipc/lwlock.h"
 #include "ipc/procslot.h"
 #include "kvstore_internal.h"
 #include "port/clock.h"
@@ -53,6 +56,8 @@ apply_prefetch(Slice ops, Lsn next)
 	Lsn commit = wal_commit(), floor = wal_ring_floor();
 	Prefetch p = { 0 };
 
+	KV_DEBUG_ASSERT(epoch_pinned());
+	KV_DEBUG_ASSERT(lwlock_mine(LWLOCK_APPLY, 0));
 	if (atomic_load(&kvs->apply_cold_ms) == 0)
 		atomic_store(&kvs->apply_cold_ms, clock_mono_ms());
 	if (prefetch_add_ops(&p, ops) && next < commit) {
@@ -67,6 +72,7 @@ apply_prefetch(Slice ops, Lsn next)
 void
 apply_note_progress(void)
 {
+	KV_DEBUG_ASSERT(lwlock_mine(LWLOCK_APPLY, 0));
 	if (atomic_load_explicit(&kvs->apply_cold_ms, memory_order_relaxed) == 0)
 		return;
 	if (kvstore_taken() >= wal_commit() || atomic_load(&kvs->stalled))

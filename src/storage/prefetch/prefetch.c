@@ -7,6 +7,8 @@
  */
 #include "storage/prefetch.h"
 
+#include "common/kv_assert.h"
+#include "ipc/epoch.h"
 #include "kvstore_internal.h"
 #include "storage/lsm_prefetch.h"
 #include "storage/session.h"
@@ -95,6 +97,7 @@ kvstore_prefetch(Prefetch *p, Lsn at)
 	LsmWanted wanted[PREFETCH_KEYS];
 	int n = 0;
 
+	KV_DEBUG_ASSERT(epoch_pinned());
 	for (int i = 0; i < p->n; i++) {
 		wanted[n] = (LsmWanted){ .key = slice_of(next + KEY_HEAD, get_u32(next)), .need = (LsmNeed) next[4] };
 		next += KEY_HEAD + wanted[n].key.len;

@@ -13,6 +13,7 @@
 
 #include "common/hash.h"
 #include "common/integer.h"
+#include "common/kv_assert.h"
 #include "storage/value_file.h"
 
 uint64_t
@@ -29,6 +30,7 @@ deadlines_add(DeadlineSample *s, const Entry *e)
 {
 	uint64_t place = s->seen++;
 
+	KV_DEBUG_ASSERT(e->expire_ms != 0);
 	s->bytes += deadlines_entry_bytes(e);
 	if (s->first == 0 || e->expire_ms < s->first)
 		s->first = e->expire_ms;

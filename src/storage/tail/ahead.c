@@ -9,10 +9,12 @@
  */
 #include "storage/ahead.h"
 
+#include "common/kv_assert.h"
 #include "ipc/logclock.h"
 #include "ipc/shortcut.h"
 #include "kvstore_internal.h"
 #include "storage/chunks.h"
+#include "storage/kvstore.h"
 #include "storage/op_effect.h"
 #include "storage/part_keys.h"
 #include "tail_index.h"
@@ -30,6 +32,7 @@ typedef struct Watched {
 void
 ahead_begin(Ahead *a, const Snapshot *s, uint32_t generation)
 {
+	KV_DEBUG_ASSERT(kvstore_is_reading());
 	*a = (Ahead){ .at = s->at, .needs = { .term = wal_term(), .generation = generation } };
 	a->sees_tail = shortcut_is_on(SHORTCUT_AHEAD);
 	if (a->sees_tail && wal_reserved() > s->at) {

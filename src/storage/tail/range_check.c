@@ -11,9 +11,11 @@
 
 #include <stdlib.h>
 
+#include "common/kv_assert.h"
 #include "common/process_local.h"
 #include "ipc/logclock.h"
 #include "kvstore_internal.h"
+#include "storage/kvstore.h"
 #include "tail_index.h"
 
 /* The most memory that the keys of all ranges of one check may take. */
@@ -305,6 +307,7 @@ range_check_applied(RangeCheck *c, uint32_t generation)
 	Snapshot s;
 	uint64_t time_ms;
 
+	KV_DEBUG_ASSERT(!kvstore_is_reading());
 	if (st != ST_NOT_FOUND)
 		return st;
 	kvstore_begin_read(&s, 0);

@@ -11,6 +11,7 @@
  *
  * Each node decides by itself. The compactions follow the usual rules, so no snapshot sees a difference.
  */
+#include "common/kv_assert.h"
 #include "history/history_internal.h"
 #include "ipc/epoch.h"
 #include "ipc/procslot.h"
@@ -143,6 +144,7 @@ run_cost(const Superversion *sv, const DeadRun *r)
 {
 	EntrySum in_memory = { 0 };
 
+	KV_DEBUG_ASSERT(epoch_pinned());
 	estimate_memtables(sv, run_key(&r->first), slice_of(r->last.data, r->last.len + 1), false, 0, &in_memory);
 	return lsm_range_cost(sv->version, run_key(&r->first), run_key(&r->last), in_memory.entries > 0) +
 		   (in_memory.entries > 0 ? memtable_count(sv->active) : 0);
@@ -172,6 +174,7 @@ collect_runs(const Superversion *sv)
 {
 	DeadRun r, *place;
 
+	KV_DEBUG_ASSERT(epoch_pinned());
 	for (int i = 0; i < DEAD_RUNS; i++) {
 		if (!dead_runs_get(i, &r) || r.steps < tidy_reads_min || (place = place_to_wait(&r)) == NULL ||
 			!paid_for(r.steps, run_cost(sv, &r)))
@@ -206,6 +209,7 @@ estimate_users(const Superversion *sv, uint64_t now_ms, EntrySum *sum)
 {
 	uint32_t cuts;
 
+	KV_DEBUG_ASSERT(epoch_pinned());
 	return estimate_in(sv, slice_of(users_begin, 1), slice_of(NULL, 0), true, now_ms, sum, &cuts);
 }
 
@@ -223,6 +227,7 @@ advance_log_time(const Superversion *sv)
 	Lsn start, end;
 	Status st;
 
+	KV_DEBUG_ASSERT(epoch_pinned());
 	/* A record that is under way brings a newer time. */
 	if (now < log_time + LOOK_MS / 2 || wal_inserted() > kvstore_applied() || wal_out_of_space())
 		return ST_OK;
@@ -249,6 +254,7 @@ flush_expired(const Superversion *sv)
 {
 	EntrySum sum = { 0 };
 
+	KV_DEBUG_ASSERT(epoch_pinned());
 	estimate_memtables(sv, slice_of(users_begin, 1), slice_of(NULL, 0), true,
 					   history_expired_by(kvstore_applied_time()), &sum);
 	if (sum.expired_bytes >= config_flush_bytes() / IDLE_FLUSH_PART)

@@ -12,9 +12,11 @@
 
 #include "backend/shards.h"
 #include "common/hash.h"
+#include "common/kv_assert.h"
 #include "launcher/resp_renames.h"
 #include "resp_answer.h"
 #include "resp_forward.h"
+#include "storage/kvstore.h"
 #include "syntax/resp_word.h"
 
 /* ---- bounds and coverage */
@@ -156,6 +158,7 @@ resp_part_find_range(RespClient *k, Slice place, bool *has, Buf *end)
 	OwnRanges own = { 0 };
 	Status st;
 
+	KV_DEBUG_ASSERT(kvstore_is_reading());
 	do
 		st = next_own(k, k->database, &own);
 	while (st == ST_OK && own.end.len > 0 && slice_cmp(own.end, place) <= 0);
@@ -192,6 +195,7 @@ resp_part_route(RespClient *k, const RespRequest *r, bool *taken)
 	const RespRequest whole = { r->command, r->n + unwrapped, r->arg - unwrapped };
 	RouteDestination place = route_destination(&k->router, &(RouteRequest){ .needs_leader = true });
 
+	KV_DEBUG_ASSERT(k->is_part);
 	if (k->router.asked_shard != 0 && !k->client.pooled)
 		place = k->router.asked_shard;
 	*taken = true;

@@ -12,7 +12,9 @@
 #include "backend/joining.h"
 #include "backend/shards.h"
 #include "common/integer.h"
+#include "common/kv_assert.h"
 #include "resp_multi.h"
+#include "storage/kvstore.h"
 #include "storage/range.h"
 
 int
@@ -96,6 +98,7 @@ resp_check_whole_databases(RespClient *k, int one, int other)
 {
 	int placing = one > other ? one : other;
 
+	KV_DEBUG_ASSERT(kvstore_is_reading());
 	if (shard_number() == 0)
 		return ST_OK;
 	KV_TRY(check_with(k, placing, placing));

@@ -5,6 +5,7 @@
  * all keys are empty, it says what to wait for, and runs again after a change (resp_block.h). So a waiting client keeps
  * no transaction open. Waiters queue for a key, so that a change wakes only the first.
  */
+#include "common/kv_assert.h"
 #include "syntax/resp_argument.h"
 #include "blocking/resp_block.h"
 #include "resp_elements.h"
@@ -83,6 +84,7 @@ open_first(RespClient *k, const Pop *pop, Status (*nothing)(RespClient *), Slice
 static Status
 pop_list(RespClient *k, Collection *c, bool right, uint64_t n)
 {
+	KV_DEBUG_ASSERT(n > 0 && n <= c->count);
 	KV_TRY(resp_expect_elements(k, n));
 	KV_TRY(list_walk(c, right ? LIST_RIGHT : LIST_LEFT, 0, n, resp_put_list_element, k));
 	KV_TRY(list_trim(c, right ? 0 : n, right ? n : 0));

@@ -12,6 +12,7 @@
 #include "cluster/resp_databases.h"
 #include "cluster/resp_shards.h"
 #include "cluster/resp_part.h"
+#include "common/kv_assert.h"
 #include "resp_answer.h"
 #include "resp_commands.h"
 #include "resp_collection.h"
@@ -133,6 +134,7 @@ flush(RespClient *k, const RespRequest *r, Status (*one)(RespClient *k, int data
 	uint8_t first = resp_space(all ? 0 : k->database);
 	Status st = rights_flush();
 
+	KV_DEBUG_ASSERT(k->txn != NULL);
 	if (st == ST_OK)
 		st = all && (k->database != 0 || shards_cut_databases()) && !k->is_part && resp_has_other_shards()
 				 ? resp_check_all_databases(k)

@@ -14,10 +14,12 @@
 #include "backend/work.h"
 #include "cluster/resp_kind.h"
 #include "cluster/resp_part.h"
+#include "common/kv_assert.h"
 #include "resp_answer.h"
 #include "resp_commands.h"
 #include "resp_cursor.h"
 #include "resp_key_count.h"
+#include "storage/kvstore.h"
 #include "syntax/resp_match.h"
 #include "resp_multi.h"
 #include "syntax/resp_options.h"
@@ -64,6 +66,7 @@ resp_check_all_here(RespClient *k)
 {
 	uint8_t space = resp_space(k->database);
 
+	KV_DEBUG_ASSERT(kvstore_is_reading());
 	if (shard_number() == 0 || wants_own_keys(k) || shards_apart())
 		return ST_OK;
 	return whole_or_refused(k, slice_str(""),

@@ -9,6 +9,7 @@
 #include "resp_monitor.h"
 
 #include "backend/monitor.h"
+#include "common/kv_assert.h"
 #include "resp_answer.h"
 #include "resp_commands.h"
 #include "resp_feed.h"
@@ -105,6 +106,7 @@ resp_monitor_put_due(RespClient *k)
 	MonitorRecord r;
 	Status st;
 
+	KV_DEBUG_ASSERT(k->monitors);
 	rights_refresh();
 	st = rights_command(ACCESS_MONITOR, "monitor");
 	if (st != ST_OK) {

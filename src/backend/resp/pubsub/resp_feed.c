@@ -17,6 +17,7 @@
 #include "backend/watch.h"
 #include "cluster/resp_shards.h"
 #include "common/config.h"
+#include "common/kv_assert.h"
 #include "ipc/childsig.h"
 #include "port/clock.h"
 #include "resp_announce.h"
@@ -27,6 +28,7 @@
 #include "resp_subscribe.h"
 #include "resp_tracking.h"
 #include "storage/history.h"
+#include "storage/kvstore.h"
 
 #define CATCH_UP_MS 1000
 #define LOOK_NS (1000 * MS_NS)
@@ -117,6 +119,7 @@ renew_watch(RespClient *k)
 Status
 resp_feed_open(RespClient *k, bool even_cut_off)
 {
+	KV_DEBUG_ASSERT(!kvstore_is_reading());
 	if (!even_cut_off)
 		KV_TRY(client_check_leader());
 	KV_TRY(history_require());

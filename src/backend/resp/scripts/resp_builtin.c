@@ -10,6 +10,7 @@
  */
 #include "resp_builtin.h"
 
+#include "common/kv_assert.h"
 #include "resp_answer.h"
 #include "resp_commands.h"
 #include "resp_digests.h"
@@ -262,6 +263,7 @@ resp_builtin_run(RespClient *k, const Builtin *b, const ScriptCall *call)
 {
 	Status st;
 
+	KV_DEBUG_ASSERT(k->txn != NULL);
 	if (!resp_builtin_fits(b, call))
 		return resp_error(k, "ERR this script takes %s and %d arguments",
 						  b->text != NULL ? "one key" : "the keys of locks", b->args);

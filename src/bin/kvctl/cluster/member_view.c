@@ -9,6 +9,7 @@
 
 #include <stdlib.h>
 
+#include "common/kv_assert.h"
 #include "terminal/answer_table.h"
 #include "kv_raw.h"
 
@@ -125,6 +126,7 @@ member_visit_all(Ctl *ctl, MemberVisit visit, void *arg)
 	kv_shard_map map;
 	Status st = (Status) kv_shards(ctl->client, 0, &map);
 
+	KV_DEBUG_ASSERT(ctl->client != NULL);
 	if (st != ST_OK)
 		visit(arg, "any other shard", NULL, st);
 	if (st != ST_OK || map.self == 0)

@@ -6,6 +6,7 @@
  * these commands has a *row* here.
  */
 #include "redis_rows.h"
+#include "common/kv_assert.h"
 
 #include <ctype.h>
 #include <strings.h>
@@ -84,6 +85,7 @@ redis_row_of_line(const Words *w)
 	const Command *c = command_find(w->word[0].data);
 	int first = c != NULL && c->completes == TAB_REDIS && w->n > 1;
 
+	KV_DEBUG_ASSERT(w->n > 0);
 	/* Options and their numbers may follow the word redis. */
 	while (first > 0 && (size_t) first + 1 < w->n && !isalpha(*(const unsigned char *) w->word[first].data))
 		first++;

@@ -10,6 +10,7 @@
 #include "redis_connection.h"
 
 #include "common/integer.h"
+#include "common/kv_assert.h"
 #include "common/redis_wire.h"
 #include "common/sha256.h"
 #include "kv_raw.h"
@@ -208,6 +209,7 @@ redis_connection_open(Ctl *ctl, int database, RedisConnection *r)
 	kv_raw_redis_login login;
 	Status st;
 
+	KV_DEBUG_ASSERT(ctl->client != NULL);
 	*r = (RedisConnection){ .database = database };
 	kv_get_info(ctl->client, &r->node);
 	KV_TRY(connect_node(ctl, r, &login));

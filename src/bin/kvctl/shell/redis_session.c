@@ -7,6 +7,7 @@
  */
 #include "redis_session.h"
 
+#include "common/kv_assert.h"
 #include "common/redis_wire.h"
 #include "redis_connection.h"
 
@@ -346,6 +347,7 @@ redis_session_run(Ctl *ctl, const RedisRow *row, const Args *a, int database)
 {
 	Status st;
 
+	KV_DEBUG_ASSERT(ctl->client != NULL);
 	if ((row->flags & (ROW_BEGINS | ROW_WATCHES)) != 0)
 		st = begin(ctl, row, a, database);
 	else if ((row->flags & ROW_UNWATCHES) != 0)
