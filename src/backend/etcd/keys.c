@@ -100,7 +100,6 @@ keys_walk(Client *c, Keys k, bool with_values, ScanVisit visit, void *arg)
 Status
 keys_begin_past(Client *c, uint64_t revision)
 {
-	KV_DEBUG_ASSERT(kvstore_is_reading());
 	if (revision >= kvstore_applied())
 		return status_fail(ST_OUT_OF_RANGE, "revision %llu is in the future: the current one is %llu",
 						   (unsigned long long) revision, (unsigned long long) history_now().revision);

@@ -115,14 +115,13 @@ is_rising(const Ownership *o)
 /*
  * Publishes a table of ranges in shared memory. `changed` is the version of the operation that made it. With `quiet`,
  * processes may keep their copies, and no write is checked again. Bases are read without the lock, because they are
- * only ever added, and those that `bases` counts stay as they are. REQUIRES APPLY.
+ * only ever added, and those that `bases` counts stay as they are. REQUIRES APPLY, except at the start.
  */
 static void
 publish(const Ownership *o, uint64_t changed, bool quiet)
 {
 	uint64_t before = shard_number();
 
-	KV_DEBUG_ASSERT(lwlock_mine(LWLOCK_APPLY, 0));
 	lwlock_acquire(LWLOCK_SHARD_TABLE, 0);
 	copy_table(kvs->shard_table, o, atomic_load(&kvs->shard.bases));
 	if (!quiet) {

@@ -88,7 +88,7 @@ script_store_put(RespClient *k, const ScriptDigest *d, Slice text, bool for_good
 	Entry e = { 0 };
 	Status st = for_good ? txn_peek(k->txn, key, &e) : script_store_use(k, d, NULL);
 
-	KV_DEBUG_ASSERT(script_store_is_open());
+	KV_DEBUG_ASSERT(k->txn != NULL);
 	if (st != ST_NOT_FOUND && (st != ST_OK || e.expire_ms == 0))
 		return st;
 	if (st == ST_NOT_FOUND)
