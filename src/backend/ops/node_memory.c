@@ -31,7 +31,7 @@
 #define INHERITED_BYTES ((uint64_t) 768 << 10)
 /* If the node has this much memory for each process, what idle backends keep does not matter. */
 #define PLENTY_BYTES ((uint64_t) 32 << 20)
-#define MEASURE_WORKERS_NS (100 * MS_NS)
+#define MEASURE_OUTSIDE_NS (100 * MS_NS)
 /*
  * However much memory the node has, one process keeps at most this multiple of command_memory in large blocks. Further
  * blocks go to temporary files, if the disk has room.
@@ -66,8 +66,8 @@ static CLIENT_STATE struct {
 	uint64_t file_bytes;
 	Mapping *mappings;
 	size_t nmappings;
-	/* The last result of bytes_of_workers(), and when it was measured. */
-	uint64_t workers_bytes, workers_ns;
+	/* The last result of bytes_outside_commands(), and when it was measured. */
+	uint64_t outside_bytes, outside_ns;
 	bool is_backend, has_logged_failure;
 } process;
 
@@ -191,7 +191,7 @@ count_large_blocks(size_t freed, size_t taken)
 static uint64_t
 share_of_large_blocks(void)
 {
-	return config_memory_for_commands(config_memory_shared(&config), process.workers_bytes) / 2;
+	return config_memory_for_commands(config_memory_shared(&config), process.outside_bytes) / 2;
 }
 
 static bool
@@ -287,27 +287,27 @@ unpublished_bytes(int slot, uint32_t pid)
  * file, so the backends are left out if the node has plenty of memory for each of them.
  */
 static uint64_t
-bytes_of_workers(void)
+bytes_outside_commands(void)
 {
 	uint64_t now_ns = clock_mono_ns();
 	int slots = procslot_high_water();
 	bool is_tight;
 
-	if (process.workers_ns != 0 &&
-		now_ns < process.workers_ns + MEASURE_WORKERS_NS * (uint64_t) (1 + slots / 64))
-		return process.workers_bytes;
+	if (process.outside_ns != 0 &&
+		now_ns < process.outside_ns + MEASURE_OUTSIDE_NS * (uint64_t) (1 + slots / 64))
+		return process.outside_bytes;
 	is_tight = config_memory_for_commands(config_memory_shared(&config), 0) < (uint64_t) slots * PLENTY_BYTES;
-	process.workers_ns = now_ns;
-	process.workers_bytes = 0;
+	process.outside_ns = now_ns;
+	process.outside_bytes = 0;
 	for (int i = 0; i < slots; i++) {
 		uint32_t pid = atomic_load(&procslot_get(i)->pid);
 
 		if (pid != 0 && procslot_duty(i) == DUTY_NONE)
-			process.workers_bytes += proc_private_bytes(pid);
+			process.outside_bytes += proc_private_bytes(pid);
 		else if (pid != 0 && i != my_slot_no && is_tight)
-			process.workers_bytes += unpublished_bytes(i, pid);
+			process.outside_bytes += unpublished_bytes(i, pid);
 	}
-	return process.workers_bytes;
+	return process.outside_bytes;
 }
 
 /*
@@ -317,7 +317,7 @@ bytes_of_workers(void)
 static uint64_t
 memory_for_commands_now(void)
 {
-	return config_memory_for_commands(atomic_load(&nodestate()->memory_taken), bytes_of_workers());
+	return config_memory_for_commands(atomic_load(&nodestate()->memory_taken), bytes_outside_commands());
 }
 
 static bool
@@ -345,7 +345,7 @@ node_memory_check(size_t more)
 		return ST_OK;
 	/* malloc() may still have the pages of an earlier command. */
 	proc_trim_memory();
-	process.workers_ns = 0;
+	process.outside_ns = 0;
 	if (has_room_for(more))
 		return ST_OK;
 	return status_fail(
