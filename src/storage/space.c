@@ -17,6 +17,9 @@
  * then, but nothing is taken from a scan that goes on, from a connected follower or from an archive. Writers are
  * slowed then, for as long as the compaction worker finds work, because space returns only with that work.
  *
+ * A fast writer can use up that quarter between two checks, and log goes only after two processes have had their turn.
+ * So the log that is about to go counts as free for a few seconds, in which writers are slowed.
+ *
  * kvd-redis-server may keep files on the same disk that it can do without. It is asked to remove them a little before
  * space is tight. Until it has, writers are slowed and may use most of the reserve, so that a fast one is not refused.
  */
@@ -41,6 +44,10 @@
 #define LENT_MS 2000   /* After its end, a compaction keeps its part of the reserve for at most so long. */
 #define REST_MS 2000   /* The node is at rest if it writes less than a 64th of a memtable in this time. */
 #define REST_PART 64
+#define RELEASE_MS 5000 /* Log that has not gone after so long is held by a reader, and no longer counts as free. */
+#define FAST_PART 8     /* Writers are fast if their log has taken this part of the spare space since the last check. */
+#define FAST_NAP_MS 2
+#define RELEASE_NAP_MS 20
 #define WORK_MS 1000   /* Writers stay slowed for so long after the worker's last work, since more often follows. */
 
 static uint64_t
@@ -144,11 +151,46 @@ check_is_due(uint64_t now_ms)
 	return true;
 }
 
+/* Returns the bytes of log that a tight disk is about to get back, out of the `unneeded` ones. */
+static uint64_t
+log_about_to_go(bool is_tight, uint64_t unneeded, uint64_t now_ms)
+{
+	static uint64_t moved_ms;
+	static Lsn floor_before;
+	Lsn floor = atomic_load(&kvs->log_floor);
+
+	if (!atomic_load(&kvs->space_tight) || floor != floor_before || unneeded == 0)
+		moved_ms = now_ms;
+	floor_before = floor;
+	return is_tight && now_ms - moved_ms < RELEASE_MS ? unneeded : 0;
+}
+
+static uint32_t longest_nap_ms = UINT32_MAX;
+
+uint32_t
+space_longest_nap_ms(void)
+{
+	return longest_nap_ms;
+}
+
+static void
+plan_next_check(bool is_tight, bool releases_log, uint64_t spare)
+{
+	static Lsn written_before;
+	Lsn written = wal_written();
+
+	if (is_tight)
+		longest_nap_ms = releases_log ? RELEASE_NAP_MS : CHECK_MS;
+	else
+		longest_nap_ms = written > written_before + spare / FAST_PART ? FAST_NAP_MS : UINT32_MAX;
+	written_before = written;
+}
+
 void
 space_check(uint64_t now_ms)
 {
 	bool was = atomic_load(&kvs->no_space) != 0, full, tight;
-	uint64_t left, needed = (uint64_t) config.disk_reserve + unflushed(), least;
+	uint64_t left, needed = (uint64_t) config.disk_reserve + unflushed(), least, going, lent;
 
 	if (!check_is_due(now_ms))
 		return;
@@ -157,9 +199,14 @@ space_check(uint64_t now_ms)
 		elog(LOG_LEVEL_WARNING, "%s", status_detail());
 		return;
 	}
-	full = was ? left < needed + config_flush_bytes() / HYSTERESIS : left + atomic_load(&kvs->space_lent) < least;
-	tight = full || left < needed + tight_bytes();
+	tight = left < needed + tight_bytes();
+	going = log_about_to_go(tight, unneeded_log_bytes(), now_ms);
+	lent = min_u64(atomic_load(&kvs->space_lent) + going, (uint64_t) config.disk_reserve / 2);
+	full = was ? left < needed + config_flush_bytes() / HYSTERESIS : left + lent < least;
+	tight = tight || full;
 	atomic_store(&kvs->space_tight, tight);
+	atomic_store_explicit(&kvs->throttle.releases_log, going != 0, memory_order_relaxed);
+	plan_next_check(tight, going != 0, left > needed ? left - needed : 0);
 	chain_note_free_space(left);
 	atomic_store(&kvs->space_free, left);
 	atomic_store(&kvs->crowded, left < needed + (uint64_t) config.disk_reserve / 2);

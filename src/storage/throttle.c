@@ -164,7 +164,8 @@ space_rate_now(void)
 {
 	uint64_t rate = atomic_load_explicit(&kvs->throttle.space_rate, memory_order_relaxed);
 
-	if (rate == 0 || launcher_can_free_space())
+	if (rate == 0 || launcher_can_free_space() ||
+		atomic_load_explicit(&kvs->throttle.releases_log, memory_order_relaxed) != 0)
 		return rate;
 	return atomic_load_explicit(&kvs->throttle.frees_space, memory_order_relaxed) != 0 ? rate : 0;
 }

@@ -359,7 +359,8 @@ history_trim(void)
 	static uint64_t next_ms;
 	Lsn snapshot_floor = atomic_load(&kvs->snapshot_floor), segment = kvs->control.wal_segment_size;
 	LogPoint kept = history_kept();
-	bool urgent = compaction_requested() || atomic_load(&kvs->no_space);
+	bool urgent =
+		compaction_requested() || atomic_load(&kvs->no_space) || atomic_load(&kvs->throttle.releases_log);
 	Trim t = { .from = kvs->history.wanted.at > kept.at ? kvs->history.wanted : kept };
 	Status st;
 
