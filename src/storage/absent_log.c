@@ -67,15 +67,18 @@ gather_facts(void)
 {
 	static AbsentLogFacts f;
 	static uint64_t next_ms;
+	static Lsn flushed;
 	uint64_t left = atomic_load(&kvs->space_free) + atomic_load(&kvs->space_lent);
 	uint64_t needed = atomic_load(&kvs->space_needed), reserve = (uint64_t) config.disk_reserve;
 	uint64_t unflushed = needed > reserve ? needed - reserve : 0;
 
-	if (clock_mono_ms() >= next_ms) {
+	/* A fast load multiplies the data within MEASURE_MS, so each flush is a reason to measure, too. */
+	if (clock_mono_ms() >= next_ms || flushed != atomic_load(&kvs->flushed)) {
 		ConfigItem item;
 
 		config_item(config_find("wal_keep_max"), &item);
 		f.keep_max_is_set = item.source != SOURCE_DEFAULT && !config_source_is_derived(item.source);
+		flushed = atomic_load(&kvs->flushed);
 		f.data = data_bytes();
 		next_ms = clock_mono_ms() + MEASURE_MS;
 	}

@@ -182,6 +182,9 @@ subtest 'the log for an absent member' => sub {
 	like($n1->kvctl(qw(config get wal_keep_max))->{out}, qr/\b4MB/, 'the default is small');
 	put(0, DATA_MB, 'a');
 	$cluster->wait_settled;
+	# A follower's last report may be older than the whole load. It can need only log that is still there.
+	checkpoint();
+	$cluster->wait_for(sub { !grep { @{ [ glob $_->dir . '/wal/*' ] } > 12 } $n1, $n2 }, 60, 'the old log to go');
 	$cluster->kill9($n3);
 	put(0, 8, 'b');
 	checkpoint();
