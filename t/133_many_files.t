@@ -145,24 +145,13 @@ subtest 'a restore of one key in a hundred' => sub {
 };
 
 subtest 'single writes' => sub {
-	my $worker = pid_of('compactor');
 	my $redis = Kvd::Redis->new($node->port);
-	$node->kvctl(qw(config set), @$_) for [ l0_slowdown => 100 ], [ l0_trigger => 64 ];
-	# An estimate reads only tables that reach beyond its range. These stay in level 0, and each encloses another one.
-	for my $i (map { 2100 + 10 * $_ } 1 .. 50) {
-		$redis->call(MSET => key($i) . '+' => 1, key($i + 1) . '+' => 1);
-		$node->client->checkpoint;
-	}
-	# The look for deleted keys is due after this time. So is the worker's regular read of the system's keys.
-	my $let_time_pass = sub { sleep LOOK_PAUSE_S + 1.2 };
-	$let_time_pass->();
-	$redis->call(EXISTS => map { key($_) } 0 .. 2000) for 1 .. 2; # displaces what is in the block cache
-	$let_time_pass->();
+	my $estimates = sub { $node->client->stats->{'compaction.estimates'} };
 	for my $write ([qw(SET z 1)], [qw(DEL z)]) {
-		my $before = io($worker, 'syscr');
+		my $before = $estimates->();
 		$redis->call(@$write);
-		$let_time_pass->();
-		cmp_ok(io($worker, 'syscr') - $before, '<', 50, "after @$write, the worker reads few blocks");
+		sleep LOOK_PAUSE_S + 1.2; # The search for deleted keys is due after this time.
+		cmp_ok($estimates->() - $before, '<', FILES / 40, "after @$write, the worker reads few tables");
 	}
 };
 

@@ -74,6 +74,7 @@ emit_tables(const Out *o)
 	EMIT(o, "compaction.bytes_out", l.compact_bytes_out);
 	EMIT(o, "compaction.count", l.compactions);
 	EMIT(o, "compaction.files_deleted", l.files_deleted);
+	EMIT(o, "compaction.estimates", atomic_load(&kvs->tidy_estimates));
 	EMIT(o, "compaction.for_deletions", atomic_load(&kvs->tidied[TIDY_FOR_DELETIONS]));
 	EMIT(o, "compaction.for_expiry", atomic_load(&kvs->tidied[TIDY_FOR_EXPIRY]));
 	EMIT(o, "compaction.for_reads", atomic_load(&kvs->tidied[TIDY_FOR_READS]));

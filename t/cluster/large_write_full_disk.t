@@ -71,7 +71,13 @@ sub hold_once_taken
 sub delete_filler
 {
 	$cluster->administer(qw(del --prefix filler:));
-	$_->kvctl(qw(checkpoint --compact --timeout 60s)) for @_;
+	# A compaction that comes at once keeps the values, because a node's snapshots end only at its next tick.
+	for my $node (@_) {
+		$cluster->wait_for(sub {
+			$node->kvctl(qw(checkpoint --compact --timeout 60s));
+			return !grep { ((-s $_) // 0) > 1_000_000 } glob $node->dir . '/values/*';
+		}, 60, $node->name . ' to free the space');
+	}
 	return;
 }
 

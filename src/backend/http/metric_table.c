@@ -260,6 +260,8 @@ const Metric metric_table[] = {
 		"Compactions of level 0 or of a key range that no write has caused."),
 	COUNTER("compaction.for_deletions", 0, "kvd_compaction_jobs", "reason=\"deletions\"", NULL),
 	COUNTER("compaction.for_expiry", 0, "kvd_compaction_jobs", "reason=\"expiry\"", NULL),
+	COUNTER("compaction.estimates", 0, "kvd_compaction_estimates", NULL,
+		"Key ranges whose index blocks were read in a search for deleted keys."),
 	COUNTER("scan.dead_keys", 0, "kvd_scan_dead_keys", NULL, "Deleted or expired keys that scans stepped over."),
 	COUNTER("scan.skips", 0, "kvd_scan_skips", NULL, "Known runs of such keys that scans skipped with one seek."),
 	COUNTER("compaction.rewrites", 0, "kvd_compaction_rewrites", NULL,

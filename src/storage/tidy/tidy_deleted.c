@@ -110,6 +110,7 @@ is_worth_it(const Table *t, uint32_t *estimates, bool *worth)
 	sv = atomic_load(&kvs->current);
 	if (t->largest.data[0] != KEYSPACE_SYSTEM && may_be_worth_it(sv, t)) {
 		++*estimates;
+		atomic_fetch_add_explicit(&kvs->tidy_estimates, 1, memory_order_relaxed);
 		st = estimate_worth(sv, t, worth);
 	}
 	if (pin)
