@@ -62,7 +62,7 @@ op_address_for(const Client *c, const ReplPeer *node, char out[MEMBERSHIP_ADDRES
 {
 	char common[MEMBERSHIP_ADDRESS_MAX + 1] = "", peers[MEMBERSHIP_ADDRESS_MAX + 1];
 	int64_t closed = node != NULL ? node->closed : ~config.protocols;
-	int64_t setting = c->arrival.guest ? c->protocol->shares_port_of : c->protocol->setting;
+	int64_t setting = c->arrival.shared_port ? c->protocol->shares_port_of : c->protocol->setting;
 	uint16_t own = 0;
 
 	if (node != NULL)

@@ -15,10 +15,10 @@ static CLIENT_STATE Activity unseen;
 CLIENT_STATE Client no_client = { .conn = CONN_NONE,
 								  .seat = -1,
 								  .activity = &unseen,
-								  .rights = { .number = RIGHTS_UNKNOWN,
-											  .checked_epoch = RIGHTS_UNKNOWN,
-											  .fresh = RIGHTS_UNKNOWN,
-											  .glance = { .shortest = SIZE_MAX } } };
+								  .permissions = { .number = PERMISSIONS_UNKNOWN,
+												   .checked_epoch = PERMISSIONS_UNKNOWN,
+												   .fresh = PERMISSIONS_UNKNOWN,
+												   .glance = { .shortest = SIZE_MAX } } };
 CLIENT_STATE Client *my_client = &no_client;
 
 Status

@@ -27,7 +27,7 @@
 typedef struct PoolShared {
 	/* The approximate number of arrivals in QUEUE_BACK. Each process that adds or takes one updates it. */
 	_Alignas(64) _Atomic int returning;
-	PoolFigures pool[POOL_BACKENDS_MAX];
+	PoolCounters pool[POOL_BACKENDS_MAX];
 	/*
 	 * For each process slot, whether its backend is borrowed. That backend writes it, and it counts only while it
 	 * serves.
@@ -35,7 +35,7 @@ typedef struct PoolShared {
 	_Atomic bool borrowed[];
 } PoolShared;
 
-PoolFigures *my_pool;
+PoolCounters *my_pool;
 static PoolShared *pool_shared;
 static int queues[QUEUE_BACK + 1][2];
 
@@ -112,7 +112,7 @@ pool_attach(int number, int room)
 }
 
 static bool
-pool_lives(const PoolFigures *f)
+pool_lives(const PoolCounters *f)
 {
 	int slot = atomic_load(&f->slot) - 1;
 
@@ -129,7 +129,7 @@ pool_my_number(void)
 void
 pool_wake(int number)
 {
-	const PoolFigures *f = &pool_shared->pool[number];
+	const PoolCounters *f = &pool_shared->pool[number];
 
 	if (pool_lives(f))
 		procslot_wake(atomic_load(&f->slot) - 1);
@@ -138,7 +138,7 @@ pool_wake(int number)
 bool
 pool_is_needed(int number)
 {
-	const PoolFigures *f = &pool_shared->pool[number];
+	const PoolCounters *f = &pool_shared->pool[number];
 
 	return pool_is_on() && !pool_lives(f) && (number == 0 || atomic_load(&f->incoming) > 0);
 }
@@ -156,7 +156,7 @@ pool_returning(void)
 }
 
 static int
-connections_of(const PoolFigures *f)
+connections_of(const PoolCounters *f)
 {
 	int incoming = atomic_load(&f->incoming);
 
@@ -164,7 +164,7 @@ connections_of(const PoolFigures *f)
 }
 
 static int
-links_of(const PoolFigures *f)
+links_of(const PoolCounters *f)
 {
 	return pool_lives(f) ? atomic_load(&f->open_links) : 0;
 }
@@ -209,7 +209,7 @@ pool_others_lacking(uint64_t before_ns)
 	int n = 0;
 
 	for (int i = 0; i < pool_backends_most(); i++) {
-		const PoolFigures *f = &pool_shared->pool[i];
+		const PoolCounters *f = &pool_shared->pool[i];
 		uint64_t since_ns = atomic_load(&f->lacks_since_ns);
 
 		n += f != my_pool && since_ns != 0 && since_ns < before_ns && pool_lives(f);
@@ -269,14 +269,14 @@ pool_emit(Status (*emit)(void *arg, const char *name, uint64_t value), void *arg
 	static const struct {
 		const char *name;
 		size_t offset;
-	} sums[] = { { "pool.requests", offsetof(PoolFigures, requests) },
-				 { "pool.arrived", offsetof(PoolFigures, arrived) },
-				 { "pool.refused", offsetof(PoolFigures, refused) },
-				 { "pool.sleeps", offsetof(PoolFigures, sleeps) },
-				 { "pool.links", offsetof(PoolFigures, links) },
-				 { "pool.left.request", offsetof(PoolFigures, left[POOL_FOR_REQUEST]) },
-				 { "pool.left.budget", offsetof(PoolFigures, left[POOL_FOR_BUDGET]) },
-#define SUM_OF_READS(way, counter) { counter, offsetof(PoolFigures, reads[way]) },
+	} sums[] = { { "pool.requests", offsetof(PoolCounters, requests) },
+				 { "pool.arrived", offsetof(PoolCounters, arrived) },
+				 { "pool.refused", offsetof(PoolCounters, refused) },
+				 { "pool.sleeps", offsetof(PoolCounters, sleeps) },
+				 { "pool.links", offsetof(PoolCounters, links) },
+				 { "pool.left.request", offsetof(PoolCounters, left[POOL_FOR_REQUEST]) },
+				 { "pool.left.budget", offsetof(PoolCounters, left[POOL_FOR_BUDGET]) },
+#define SUM_OF_READS(way, counter) { counter, offsetof(PoolCounters, reads[way]) },
 				 READ_WAY_LIST(SUM_OF_READS) };
 	uint64_t backends = 0, links_most = 0;
 
@@ -339,7 +339,7 @@ take(int fd, Arrival *out)
  * and idle ones alternately.
  */
 static int
-least_busy(int (*load_of)(const PoolFigures *f))
+least_busy(int (*load_of)(const PoolCounters *f))
 {
 	int best = -1, fewest = INT32_MAX;
 	uint64_t ties = 0;
@@ -347,7 +347,7 @@ least_busy(int (*load_of)(const PoolFigures *f))
 
 	prng_seed(&chance, clock_mono_ns());
 	for (int i = 0; i < pool_backends_most(); i++) {
-		const PoolFigures *f = &pool_shared->pool[i];
+		const PoolCounters *f = &pool_shared->pool[i];
 		bool lives = pool_lives(f);
 		int n = 2 * load_of(f) + (!lives && i != 0); /* the first one is always started */
 
@@ -364,7 +364,7 @@ least_busy(int (*load_of)(const PoolFigures *f))
 static Status
 give_to(int number, int fd)
 {
-	PoolFigures *f = &pool_shared->pool[number];
+	PoolCounters *f = &pool_shared->pool[number];
 
 	atomic_fetch_add(&f->incoming, 1);
 	if (put(number, &(Arrival){ .fd = fd, .socket = -1 }) != ST_OK) {

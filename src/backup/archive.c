@@ -142,7 +142,7 @@ archive_open(Archive *a, const Repo *r, bool again)
 	Status st;
 
 	*a = (Archive){ .repo = r, .lock = -1, .log.fd = -1 };
-	KV_TRY(repo_workplace(r, &a->work));
+	KV_TRY(repo_work_folder(r, &a->work));
 	KV_TRY(take_lock(r, &a->lock));
 	st = open_locked(a, again);
 	if (st != ST_OK)

@@ -240,7 +240,7 @@ archive_complete_until(const ArchiveIndex *x, const Backup *b, Lsn end, uint64_t
  * record counts.
  */
 Status
-backup_first_moment(const Repo *r, const Backup *b, uint64_t *ms)
+backup_first_timepoint(const Repo *r, const Backup *b, uint64_t *ms)
 {
 	char path[FS_PATH_MAX];
 	WalRecord record;

@@ -29,7 +29,7 @@ KV_CHECK Status store_ignore_name(void *arg, const char *name);
  */
 KV_CHECK Status repo_is_missing(Status code, const char *root);
 /* Sets *out to the local folder in which files for `r` are prepared. For a local repository that is the same folder. */
-KV_CHECK Status repo_workplace(const Repo *r, Repo *out);
+KV_CHECK Status repo_work_folder(const Repo *r, Repo *out);
 /*
  * Tells the store that the backup's tables and value files will be read, without the `n` files in `except`, which is
  * sorted by name.
@@ -93,14 +93,14 @@ Lsn archive_reaches(const ArchiveIndex *x, Lsn at);
 uint64_t archive_complete_until(const ArchiveIndex *x, const Backup *b, Lsn end, uint64_t end_ms);
 
 /* Sets *ms to the earliest time that can be restored from this backup. */
-KV_CHECK Status backup_first_moment(const Repo *r, const Backup *b, uint64_t *ms);
+KV_CHECK Status backup_first_timepoint(const Repo *r, const Backup *b, uint64_t *ms);
 
 /* ---- passing.c */
 /*
- * Appends to `marks` a Mark for each event in this record, whose wall time is `ms`: a handover, a founding, or a shard
+ * Appends to `events` a Mark for each event in this record, whose wall time is `ms`: a handover, a founding, or a shard
  * map.
  */
-KV_CHECK Status passing_add_marks(const WalRecord *r, uint64_t ms, Buf *marks);
+KV_CHECK Status passing_add_events(const WalRecord *r, uint64_t ms, Buf *events);
 /* Returns whether an older kvctl has marked this backup as made while keys moved between shards. */
 bool passing_marked(const Repo *r, const char *id);
 /* Returns whether the record hands a range over, at the old shard or at the new one. */

@@ -651,7 +651,7 @@ copy_all(Copy *c)
 {
 	char incoming[FS_PATH_MAX];
 
-	KV_TRY(repo_workplace(c->repo, &c->work));
+	KV_TRY(repo_work_folder(c->repo, &c->work));
 	repo_backup_dir(&c->work, REPO_UNFINISHED, c->dir);
 	KV_TRY(fs_remove_tree(c->dir)); /* left by an interrupted backup */
 	if (c->job->via != NULL) {

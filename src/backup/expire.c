@@ -124,7 +124,7 @@ collect(const Repo *r, const Backups *all, const ArchiveIndex *x, Buf *windows)
 		const Backup *b = &all->b[i];
 		uint64_t first;
 
-		KV_TRY(backup_first_moment(r, b, &first));
+		KV_TRY(backup_first_timepoint(r, b, &first));
 		if (w.backups++ == 0)
 			w = (RepoWindow){ .from = b->flushed, .from_ms = first, .backups = 1 };
 		w.from_ms = first < w.from_ms ? first : w.from_ms;

@@ -116,7 +116,7 @@ log_file_next(LogFile *f, WalRecord *out, Slice *raw, bool *torn)
 }
 
 Status
-log_file_pass(LogFile *f, Lsn to, Lsn sound)
+log_file_pass(LogFile *f, Lsn to, Lsn valid_from)
 {
 	Status st = ST_OK;
 	bool torn = false;
@@ -124,7 +124,7 @@ log_file_pass(LogFile *f, Lsn to, Lsn sound)
 	Slice raw;
 
 	while (st == ST_OK && f->now.at < to)
-		st = log_file_next(f, &r, &raw, f->now.at >= sound ? &torn : NULL);
+		st = log_file_next(f, &r, &raw, f->now.at >= valid_from ? &torn : NULL);
 	return st == ST_NOT_FOUND ? ST_OK : st;
 }
 

@@ -59,7 +59,7 @@ typedef struct Survey {
 } Survey;
 
 static Status
-note(void *arg, const char *name)
+add_listed_file(void *arg, const char *name)
 {
 	Survey *s = arg;
 
@@ -76,7 +76,7 @@ note(void *arg, const char *name)
 static Status
 survey(const char *folder, Survey *s)
 {
-	Status st = store_list(folder, note, s);
+	Status st = store_list(folder, add_listed_file, s);
 
 	s->foreign |= s->clutter && s->own.len == 0;
 	return st;

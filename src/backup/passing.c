@@ -80,21 +80,21 @@ is_founding(const WalRecord *r)
 }
 
 Status
-passing_add_marks(const WalRecord *r, uint64_t ms, Buf *marks)
+passing_add_events(const WalRecord *r, uint64_t ms, Buf *events)
 {
 	ShardMap map = map_of(r);
-	Mark mark = { .kind = MARK_MAP, .ms = ms, .end = r->end, .version = map.version };
+	LogEvent event = { .kind = LOG_EVENT_MAP, .ms = ms, .end = r->end, .version = map.version };
 	size_t n;
 	const ShardInfo *shard = shard_map_shards(&map, &n);
 	Status st = ST_OK;
 
 	for (size_t i = 0; st == ST_OK && i < n; i++) {
-		mark.shard = shard[i].id;
-		st = buf_append(marks, &mark, sizeof mark);
+		event.shard = shard[i].id;
+		st = buf_append(events, &event, sizeof event);
 	}
 	shard_map_free(&map);
-	mark.kind = is_founding(r) ? MARK_FOUNDING : MARK_HANDOVER;
-	return mark.kind == MARK_FOUNDING || passing_is(r) ? buf_append(marks, &mark, sizeof mark) : st;
+	event.kind = is_founding(r) ? LOG_EVENT_FOUNDING : LOG_EVENT_HANDOVER;
+	return event.kind == LOG_EVENT_FOUNDING || passing_is(r) ? buf_append(events, &event, sizeof event) : st;
 }
 
 /* ---- backups that were made meanwhile */

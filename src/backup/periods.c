@@ -16,18 +16,18 @@
 #include "common/integer.h"
 
 /* A point in time, and the sets of backups around it. */
-typedef struct Moment {
+typedef struct Timepoint {
 	const Timelines *all;
 	uint64_t ms;
 	/* The last set that has begun by this time, and the first that has not ended before it. Each may be NULL. */
 	const BackupSet *before, *after;
-} Moment;
+} Timepoint;
 
-static const Mark *
-marks_of(const Timeline *f, size_t *n)
+static const LogEvent *
+events_of(const Timeline *f, size_t *n)
 {
-	*n = ARRAY_COUNT(f->marks);
-	return f->marks.items;
+	*n = ARRAY_COUNT(f->events);
+	return f->events.items;
 }
 
 static const RepoWindow *
@@ -45,7 +45,7 @@ sets_are_alike(const BackupSet *earlier, const BackupSet *later)
 }
 
 static bool
-is_within_sets(const Moment *m)
+is_within_sets(const Timepoint *m)
 {
 	return m->before != NULL && m->after != NULL &&
 		   (m->ms <= m->before->until_ms || sets_are_alike(m->before, m->after));
@@ -59,7 +59,7 @@ is_within_sets(const Moment *m)
  * handover on the same side of that time as its log puts it of the set.
  */
 static bool
-is_in_the_way(const Moment *m, const Timeline *f, const Mark *handover)
+is_in_the_way(const Timepoint *m, const Timeline *f, const LogEvent *handover)
 {
 	const BackupSet *set = is_within_sets(m) ? m->before : NULL;
 	const SetMember *member;
@@ -77,13 +77,13 @@ is_in_the_way(const Moment *m, const Timeline *f, const Mark *handover)
 }
 
 static bool
-is_moving(const Moment *m)
+is_moving(const Timepoint *m)
 {
 	for (size_t i = 0, n; i < m->all->folders; i++) {
-		const Mark *mark = marks_of(&m->all->folder[i], &n);
+		const LogEvent *event = events_of(&m->all->folder[i], &n);
 
 		for (size_t k = 0; k < n; k++)
-			if (mark[k].kind == MARK_HANDOVER && is_in_the_way(m, &m->all->folder[i], &mark[k]))
+			if (event[k].kind == LOG_EVENT_HANDOVER && is_in_the_way(m, &m->all->folder[i], &event[k]))
 				return true;
 	}
 	return false;
@@ -92,13 +92,13 @@ is_moving(const Moment *m)
 /* ---- one shard */
 
 static bool
-has_mark(const Timeline *f, MarkKind kind, uint64_t from_ms, uint64_t until_ms)
+has_event(const Timeline *f, LogEventKind kind, uint64_t from_ms, uint64_t until_ms)
 {
 	size_t n;
-	const Mark *mark = marks_of(f, &n);
+	const LogEvent *event = events_of(f, &n);
 
 	for (size_t i = 0; i < n; i++)
-		if (mark[i].kind == kind && mark[i].ms >= from_ms && mark[i].ms <= until_ms)
+		if (event[i].kind == kind && event[i].ms >= from_ms && event[i].ms <= until_ms)
 			return true;
 	return false;
 }
@@ -132,7 +132,7 @@ member_by_id(const BackupSet *set, uint16_t shard)
  * shard. Otherwise it may have been added later, and is then not needed.
  */
 static bool
-shard_has(const Moment *m, uint16_t shard, bool is_named)
+shard_has(const Timepoint *m, uint16_t shard, bool is_named)
 {
 	const SetMember *member = member_by_id(m->before, shard);
 	uint64_t gap_ms = m->before != NULL ? m->before->until_ms : 0;
@@ -143,10 +143,10 @@ shard_has(const Moment *m, uint16_t shard, bool is_named)
 
 		if (memcmp(f->cluster_id, member->cluster_id, sizeof f->cluster_id) != 0)
 			continue;
-		if (has_mark(f, MARK_FOUNDING, m->ms + 1, UINT64_MAX))
+		if (has_event(f, LOG_EVENT_FOUNDING, m->ms + 1, UINT64_MAX))
 			return !is_named && (shard != FIRST_SHARD || has_log(f, m->ms, m->ms));
 		return has_log(f, m->ms, m->ms) &&
-			   (is_within_sets(m) || !has_mark(f, MARK_DAMAGE, gap_ms, m->ms + PASSING_MS));
+			   (is_within_sets(m) || !has_event(f, LOG_EVENT_DAMAGE, gap_ms, m->ms + PASSING_MS));
 	}
 	return member != NULL && m->after != NULL; /* its folder is elsewhere, and may end with the newest set */
 }
@@ -154,7 +154,7 @@ shard_has(const Moment *m, uint16_t shard, bool is_named)
 /* ---- all shards of a moment */
 
 static bool
-members_have(const Moment *m, const BackupSet *set, bool are_named)
+members_have(const Timepoint *m, const BackupSet *set, bool are_named)
 {
 	size_t n;
 	const SetMember *member = set_members(set, &n);
@@ -166,18 +166,18 @@ members_have(const Moment *m, const BackupSet *set, bool are_named)
 }
 
 /*
- * One shard map in a log, as its consecutive MARK_MAP events from `first` on. `limit` is the end of the whole array of
- * events.
+ * One shard map in a log, as its consecutive LOG_EVENT_MAP events from `first` on. `limit` is the end of the whole
+ * array of events.
  */
 typedef struct StoredMap {
-	const Mark *first, *limit;
+	const LogEvent *first, *limit;
 } StoredMap;
 
 static bool
-shards_of_map_have(const Moment *m, StoredMap map, bool are_named)
+shards_of_map_have(const Timepoint *m, StoredMap map, bool are_named)
 {
-	for (const Mark *at = map.first; at < map.limit && at->kind == MARK_MAP && at->end == map.first->end;
-		 at++)
+	for (const LogEvent *at = map.first;
+		 at < map.limit && at->kind == LOG_EVENT_MAP && at->end == map.first->end; at++)
 		if (!shard_has(m, at->shard, are_named))
 			return false;
 	return true;
@@ -203,20 +203,20 @@ find_map(const Timelines *all, uint64_t from_ms, uint64_t until_ms, bool newest)
 	StoredMap best = { 0 };
 
 	for (size_t i = 0, n; i < all->folders; i++) {
-		const Mark *mark = marks_of(&all->folder[i], &n);
+		const LogEvent *event = events_of(&all->folder[i], &n);
 
 		for (size_t k = 0; k < n; k++)
-			if (mark[k].kind == MARK_MAP && mark[k].ms >= from_ms && mark[k].ms <= until_ms &&
+			if (event[k].kind == LOG_EVENT_MAP && event[k].ms >= from_ms && event[k].ms <= until_ms &&
 				(best.first == NULL ||
-				 (newest ? mark[k].version > best.first->version : mark[k].version < best.first->version)))
-				best = (StoredMap){ mark + k, mark + n };
+				 (newest ? event[k].version > best.first->version : event[k].version < best.first->version)))
+				best = (StoredMap){ event + k, event + n };
 	}
 	return best;
 }
 
 /* Returns whether some folder has all log from `ms` to the time of `m`, so that a newer shard map would be known. */
 static bool
-is_logged_since(const Moment *m, uint64_t ms)
+is_logged_since(const Timepoint *m, uint64_t ms)
 {
 	for (size_t i = 0; i < m->all->folders; i++)
 		if (has_log(&m->all->folder[i], ms, m->ms))
@@ -229,7 +229,7 @@ is_logged_since(const Moment *m, uint64_t ms)
  * says which those are. After a gap in the log, the next one does.
  */
 static bool
-all_shards_have(const Moment *m)
+all_shards_have(const Timepoint *m)
 {
 	uint64_t gap_ms = m->before != NULL ? m->before->until_ms : 0;
 	StoredMap map;
@@ -251,7 +251,7 @@ all_shards_have(const Moment *m)
 static PeriodKind
 evaluate_period(const Timelines *all, uint64_t ms)
 {
-	Moment m = { .all = all, .ms = ms };
+	Timepoint m = { .all = all, .ms = ms };
 
 	for (size_t i = 0; i < all->sets; i++) {
 		if (all->set[i].since_ms <= ms)
@@ -279,17 +279,17 @@ find_edges(const Timelines *t, Buf *edges)
 {
 	for (size_t i = 0; i < t->sets; i++)
 		KV_TRY(add_edges(edges, t->set[i].since_ms, t->set[i].until_ms));
-	for (size_t i = 0, windows, marks; i < t->folders; i++) {
+	for (size_t i = 0, windows, events; i < t->folders; i++) {
 		const RepoWindow *w = windows_of(&t->folder[i], &windows);
-		const Mark *mark = marks_of(&t->folder[i], &marks);
+		const LogEvent *event = events_of(&t->folder[i], &events);
 
 		for (size_t k = 0; k < windows; k++)
 			KV_TRY(add_edges(edges, w[k].from_ms, w[k].until_ms));
-		for (size_t k = 0; k < marks; k++) {
-			KV_TRY(buf_append(edges, &mark[k].ms, sizeof mark[k].ms));
-			if (mark[k].kind != MARK_MAP)
-				KV_TRY(
-					add_edges(edges, mark[k].ms - min_u64(mark[k].ms, PASSING_MS), mark[k].ms + PASSING_MS));
+		for (size_t k = 0; k < events; k++) {
+			KV_TRY(buf_append(edges, &event[k].ms, sizeof event[k].ms));
+			if (event[k].kind != LOG_EVENT_MAP)
+				KV_TRY(add_edges(edges, event[k].ms - min_u64(event[k].ms, PASSING_MS),
+								 event[k].ms + PASSING_MS));
 		}
 	}
 	if (edges->len > 0)

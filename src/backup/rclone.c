@@ -22,8 +22,8 @@
 static struct {
 	pid_t owner;
 	char start[RCLONE_DIR_MAX]; /* The working directory at the first use, or "" before that. */
-	char place[TEMP_MAX];       /* The absolute path of the system's folder for temporary files. */
-	char dir[FS_PATH_MAX];      /* This process's own folder in `place`, or "" until it is created. */
+	char temp_dir[TEMP_MAX];    /* The absolute path of the system's folder for temporary files. */
+	char dir[FS_PATH_MAX];      /* This process's own folder in `temp_dir`, or "" until it is created. */
 	int lock;
 	Keeper keeper;
 	bool has_bucket; /* A listing has found the remote's folder or its bucket. */
@@ -79,8 +79,8 @@ rclone_anchor(void)
 		return ST_OK;
 	if (child_enter_dir(".", state.start, sizeof state.start) != ST_OK) /* sudo -u leaves it unreadable */
 		snprintf(state.start, sizeof state.start, "/");
-	if ((size_t) snprintf(state.place, sizeof state.place, "%s%s%s", absolute ? "" : state.start,
-						  absolute ? "" : "/", temp) < sizeof state.place)
+	if ((size_t) snprintf(state.temp_dir, sizeof state.temp_dir, "%s%s%s", absolute ? "" : state.start,
+						  absolute ? "" : "/", temp) < sizeof state.temp_dir)
 		return ST_OK;
 	state.start[0] = '\0';
 	return status_fail(ST_USAGE, "the path in TMPDIR is longer than %d bytes: name a shorter one",
@@ -92,9 +92,9 @@ rclone_anchor(void)
  * cleaned up even after a kill. A watchdog may outlive that folder, so it uses the system's.
  */
 static const char *
-place_of_streams(void)
+folder_of_streams(void)
 {
-	return state.dir[0] != '\0' && state.owner == child_self() ? state.dir : state.place;
+	return state.dir[0] != '\0' && state.owner == child_self() ? state.dir : state.temp_dir;
 }
 
 /*
@@ -138,7 +138,7 @@ rclone_launch(Program *p, const char *const *words, Slice input)
 	for (size_t at = 0; st == ST_OK && at < paths.len; at += strlen(argv[n++]) + 1)
 		argv[n] = (const char *) paths.data + at;
 	if (st == ST_OK)
-		st = program_start(p, argv, state.start, place_of_streams(), slice_buf(&variables), input);
+		st = program_start(p, argv, state.start, folder_of_streams(), slice_buf(&variables), input);
 	buf_free(&paths);
 	buf_free(&variables);
 	if (st == ST_NOT_FOUND)
@@ -224,7 +224,7 @@ sweep_one(void *arg, const char *name)
 	int fd;
 
 	(void) arg;
-	snprintf(dir, sizeof dir, "%s/%.100s", state.place, name);
+	snprintf(dir, sizeof dir, "%s/%.100s", state.temp_dir, name);
 	snprintf(path, sizeof path, "%.400s/" REPO_LOCK, dir);
 	if (strncmp(name, TEMP_PREFIX, sizeof TEMP_PREFIX - 1) != 0 || fs_owned_by_another(dir, &user) ||
 		child_lock_file_to_read(path, &fd, &holder) != ST_OK)
@@ -244,8 +244,8 @@ make_temp(void)
 	pid_t holder;
 
 	KV_TRY(rclone_anchor());
-	(void) !fs_list(state.place, sweep_one, NULL); /* the folder may be usable without being listable */
-	snprintf(dir, sizeof dir, "%s/" TEMP_PREFIX "XXXXXX", state.place);
+	(void) !fs_list(state.temp_dir, sweep_one, NULL); /* the folder may be usable without being listable */
+	snprintf(dir, sizeof dir, "%s/" TEMP_PREFIX "XXXXXX", state.temp_dir);
 	KV_TRY(program_make_temp_dir(dir));
 	memcpy(state.dir, dir, sizeof dir);
 	state.lock = -1;

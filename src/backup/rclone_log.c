@@ -11,7 +11,7 @@
 #include "port/child.h"
 #include "remote_internal.h"
 
-#define STAMP_LEN                                                                                            \
+#define TIMESTAMP_LEN                                                                                        \
 	20 /* The length of the time that begins a line of rclone's log, such as "2026/12/18 14:59:07 ". */
 /*
  * A long message of rclone is cut to this many bytes of its start and of its end, which name the operation and the
@@ -30,7 +30,7 @@ next_message(char *text)
 	for (char *line = text; *line != '\0'; line += strspn(line, "\n")) {
 		size_t n = strcspn(line, "\n");
 
-		if (n > STAMP_LEN && line[4] == '/' && line[13] == ':')
+		if (n > TIMESTAMP_LEN && line[4] == '/' && line[13] == ':')
 			return line;
 		line += n;
 	}
@@ -47,7 +47,7 @@ choose_message(char *log)
 	char *last = log, *of_file = NULL, *next = next_message(log);
 
 	while (next != NULL) {
-		last = next + STAMP_LEN;
+		last = next + TIMESTAMP_LEN;
 		next = next_message(last + strcspn(last, "\n"));
 		if (next != NULL)
 			next[-1] = '\0';

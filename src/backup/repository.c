@@ -48,11 +48,11 @@ set_root(Repo *r, const char *root)
 }
 
 Status
-repo_workplace(const Repo *r, Repo *out)
+repo_work_folder(const Repo *r, Repo *out)
 {
 	char root[FS_PATH_MAX];
 
-	KV_TRY(r->store->workplace(r->root, root));
+	KV_TRY(r->store->work_folder(r->root, root));
 	return set_root(out, root);
 }
 

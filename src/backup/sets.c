@@ -187,17 +187,17 @@ static Status
 merge(Sets *all, Sets *one, const ShardFolder *own)
 {
 	ShardFolder *f = one->folders.items;
-	const ShardFolder *twin = sets_folder(all, f->cluster_id);
+	const ShardFolder *same_cluster = sets_folder(all, f->cluster_id);
 	BackupSet *set = one->sets.items;
 
-	if (twin != NULL && (twin == own || twin->newest_ms >= f->newest_ms))
+	if (same_cluster != NULL && (same_cluster == own || same_cluster->newest_ms >= f->newest_ms))
 		return ST_OK;
-	if (twin != NULL) {
-		ShardFolder *place = all->folders.items;
+	if (same_cluster != NULL) {
+		ShardFolder *slot = all->folders.items;
 
-		place += twin - place;
-		free_folder(place);
-		*place = *f;
+		slot += same_cluster - slot;
+		free_folder(slot);
+		*slot = *f;
 	} else {
 		KV_TRY(buf_append(&all->folders.buf, f, sizeof *f));
 	}

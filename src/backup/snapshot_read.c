@@ -141,7 +141,7 @@ is_in_backup(Slice path)
 static Status
 read_member(int fd, uint64_t at, Member *m)
 {
-	bool sound = true;
+	bool valid = true;
 
 	KV_TRY(read_exactly(fd, at, TAR_BLOCK));
 	*m = (Member){ .at = at + TAR_BLOCK };
@@ -149,10 +149,10 @@ read_member(int fd, uint64_t at, Member *m)
 	if (m->name[0] == '\0')
 		return ST_OK;
 	for (const uint8_t *digit = piece + SIZE_AT; digit < piece + SIZE_AT + SIZE_DIGITS; digit++) {
-		sound &= *digit >= '0' && *digit <= '7';
+		valid &= *digit >= '0' && *digit <= '7';
 		m->bytes = m->bytes << 3 | (*digit & 7);
 	}
-	if (!sound || !is_in_backup(slice_str(m->name)))
+	if (!valid || !is_in_backup(slice_str(m->name)))
 		return status_fail(ST_CORRUPT, "it is damaged: at byte %" PRIu64 " begins no file of a backup", at);
 	return ST_OK;
 }

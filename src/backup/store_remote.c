@@ -217,7 +217,7 @@ make_folder(const char *path)
 }
 
 static Status
-workplace(const char *root, char *out)
+work_folder(const char *root, char *out)
 {
 	static const char *const folders[] = { "", REPO_BACKUPS, REPO_LOG };
 	char object[FS_PATH_MAX], path[FS_PATH_MAX];
@@ -424,7 +424,7 @@ const Store store_remote = {
 	.refresh = refresh,
 	.free_space = free_space,
 	.mkdir = make_folder,
-	.workplace = workplace,
+	.work_folder = work_folder,
 	.put = put,
 	.poll = upload_poll,
 	.check_out = check_out,

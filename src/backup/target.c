@@ -12,7 +12,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 
-#include "backup/moment.h"
+#include "backup/timepoint.h"
 #include "backup_internal.h"
 #include "clock_steps.h"
 #include "ipc/logclock.h"
@@ -56,7 +56,7 @@ begins_before(const Repo *r, const Backup *b, const Wish *w, bool *does)
 	uint64_t first = 0;
 
 	if (w->time_ms != 0)
-		KV_TRY(backup_first_moment(r, b, &first));
+		KV_TRY(backup_first_timepoint(r, b, &first));
 	*does = (w->time_ms == 0 || first <= w->time_ms) && (w->lsn == 0 || b->flushed <= w->lsn);
 	return ST_OK;
 }
@@ -347,14 +347,14 @@ advise_times(const Search *s, Buf *advice)
 
 	for (int later = 0; st == ST_OK && later < 2; later++) {
 		uint64_t ms = later ? s->after_ms : s->before_ms;
-		char moment[MOMENT_TEXT];
+		char timepoint[TIMEPOINT_TEXT];
 
 		if (s->sets->sharded)
 			ms = periods_nearest(&periods, wanted, later);
 		if (ms == 0 || (!s->sets->sharded && !has_time(s->sets, s->repo, ms)))
 			continue;
-		moment_text_exact(ms, moment);
-		st = buf_printf(advice, advice->len > 0 ? " or '%s'" : "--time '%s'", moment);
+		timepoint_text_exact(ms, timepoint);
+		st = buf_printf(advice, advice->len > 0 ? " or '%s'" : "--time '%s'", timepoint);
 	}
 	buf_free(&periods);
 	return st;
@@ -426,7 +426,7 @@ refuse_passing(const Search *s, const Target *t)
 static Status
 advise_windows(const Search *s, Buf *advice)
 {
-	char from[MOMENT_TEXT], until[MOMENT_TEXT];
+	char from[TIMEPOINT_TEXT], until[TIMEPOINT_TEXT];
 	bool positions = s->wish.lsn != 0, alone = positions || s->wish.anyway;
 	Buf windows = { 0 };
 	size_t n;
@@ -441,8 +441,8 @@ advise_windows(const Search *s, Buf *advice)
 			snprintf(from, sizeof from, "%" PRIu64, w[i].from);
 			snprintf(until, sizeof until, "%" PRIu64, w[i].until);
 		} else {
-			moment_text_exact(w[i].from_ms, from);
-			moment_text_exact(w[i].until_ms, until);
+			timepoint_text_exact(w[i].from_ms, from);
+			timepoint_text_exact(w[i].until_ms, until);
 		}
 		st = buf_printf(advice, "%s to %s%s", from, until, i + 1 < n ? ", or " : "");
 	}
@@ -459,7 +459,7 @@ refuse_missing(const Search *s)
 	Status st = advise_windows(s, &advice);
 
 	if (s->wish.time_ms != 0)
-		moment_text_exact(s->wish.time_ms, what);
+		timepoint_text_exact(s->wish.time_ms, what);
 	else
 		snprintf(what, sizeof what, "log position %" PRIu64, s->wish.lsn);
 	snprintf(why, sizeof why, "%s cannot be restored", what);
@@ -495,14 +495,14 @@ ends_before(const Search *s, const BackupSet *set, const SetMember *m)
 	return f != NULL && s->wish.time_ms > set->until_ms && s->wish.time_ms > f->newest_ms;
 }
 
-/* Appends to t->note. What does not fit is cut off. */
-static void KV_PRINTF(2, 3) add_note(Target *t, const char *fmt, ...)
+/* Appends to t->remarks. What does not fit is cut off. */
+static void KV_PRINTF(2, 3) add_remark(Target *t, const char *fmt, ...)
 {
-	size_t len = strlen(t->note);
+	size_t len = strlen(t->remarks);
 	va_list args;
 
 	va_start(args, fmt);
-	vsnprintf(t->note + len, sizeof t->note - len, fmt, args);
+	vsnprintf(t->remarks + len, sizeof t->remarks - len, fmt, args);
 	va_end(args);
 }
 
@@ -522,12 +522,13 @@ note_newer_backup(const Search *s, Target *t)
 	for (n = backups->len / sizeof *b; n > 0 && b[n - 1].end <= t->end.at;)
 		n--;
 	if (n > 0 && (s->wish.apart || s->wish.anyway))
-		add_note(t,
-				 "warning: this shard has a newer backup that is in no complete set, and is not used. To use "
-				 "it, name the shard's folder, and add --backup %s\n",
-				 b[n - 1].id);
+		add_remark(
+			t,
+			"warning: this shard has a newer backup that is in no complete set, and is not used. To use "
+			"it, name the shard's folder, and add --backup %s\n",
+			b[n - 1].id);
 	else if (n > 0)
-		add_note(
+		add_remark(
 			t,
 			"warning: this shard has a newer backup that is in no complete set. If only this shard is lost, "
 			"restore it into an empty directory with --backup %s\n",
@@ -539,7 +540,7 @@ note_shards(const Search *s, Target *t)
 {
 	const BackupSet *set = s->set, *all;
 	const SetMember *m;
-	const size_t list_max = sizeof t->note - 2 * sizeof m->name;
+	const size_t list_max = sizeof t->remarks - 2 * sizeof m->name;
 	size_t n;
 
 	if (s->wish.backup != NULL)
@@ -547,7 +548,7 @@ note_shards(const Search *s, Target *t)
 	else if (s->wish.time_ms != 0)
 		set = set_before(s->sets, s->wish.time_ms);
 	if (set == NULL && (s->wish.backup != NULL || s->sets->sets.buf.len == 0) && t->backup.shard != 0)
-		add_note(
+		add_remark(
 			t,
 			"warning: this backup belongs to no complete set. With backups of the other shards, keys may be "
 			"missing or on two shards\n");
@@ -556,18 +557,19 @@ note_shards(const Search *s, Target *t)
 		return;
 	all = sets_list(s->sets, &n);
 	if (s->set != NULL && set != &all[n - 1])
-		add_note(t, "warning: a newer set of backups is skipped, because a shard's folder lacks its part\n");
-	add_note(t, "if only this shard is lost, leave the others as they are\n"
-				"to take all back, restore each of these shards with the same options:");
+		add_remark(t,
+				   "warning: a newer set of backups is skipped, because a shard's folder lacks its part\n");
+	add_remark(t, "if only this shard is lost, leave the others as they are\n"
+				  "to take all back, restore each of these shards with the same options:");
 	m = set_members(set, &n);
-	for (size_t i = 0; i < n && strlen(t->note) < list_max; i++)
+	for (size_t i = 0; i < n && strlen(t->remarks) < list_max; i++)
 		if (!ends_before(s, set, &m[i]))
-			add_note(t, " %s", m[i].name);
-	if (strlen(t->note) >= list_max)
-		add_note(t, " ...");
+			add_remark(t, " %s", m[i].name);
+	if (strlen(t->remarks) >= list_max)
+		add_remark(t, " ...");
 	else if (s->wish.time_ms > set->until_ms)
-		add_note(t, ", and any that was added since");
-	add_note(t, "\n");
+		add_remark(t, ", and any that was added since");
+	add_remark(t, "\n");
 }
 
 /*
@@ -626,7 +628,7 @@ find(Search *s, Target *t)
 		KV_TRY(check_time(s, &of_all));
 	KV_TRY(search(s, t));
 	if (s->obstacle == OBSTACLE_MISSING && s->wish.time_ms != 0) { /* its milliseconds may be cut off */
-		KV_TRY(repo_has_moment(s->repo, &s->wish.time_ms, &has));
+		KV_TRY(repo_has_timepoint(s->repo, &s->wish.time_ms, &has));
 		if (has) {
 			target_free(t);
 			KV_TRY(search(s, t));

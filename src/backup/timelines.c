@@ -18,10 +18,11 @@ typedef struct Stretch {
 } Stretch;
 
 /*
- * Appends the events of the stretch `s` to `marks`, as far as the log from backup `b` on reaches, and advances s->from.
+ * Appends the events of the stretch `s` to `events`, as far as the log from backup `b` on reaches, and advances
+ * s->from.
  */
 static Status
-read_from_backup(const ShardFolder *f, const Backup *b, Stretch *s, Buf *marks)
+read_from_backup(const ShardFolder *f, const Backup *b, Stretch *s, Buf *events)
 {
 	int64_t offset = b->clock_offset;
 	WalRecord record;
@@ -41,14 +42,14 @@ read_from_backup(const ShardFolder *f, const Backup *b, Stretch *s, Buf *marks)
 		ms = logclock_shift(chain.now.time, -offset);
 		s->from = record.end;
 		s->from_ms = ms > s->from_ms ? ms : s->from_ms;
-		st = passing_add_marks(&record, ms, marks);
+		st = passing_add_events(&record, ms, events);
 	}
 	log_chain_close(&chain);
 	return st == ST_NOT_FOUND ? ST_OK : st;
 }
 
 static Status
-read_stretch(const ShardFolder *f, Stretch s, Buf *marks)
+read_stretch(const ShardFolder *f, Stretch s, Buf *events)
 {
 	const BackupEnd *all = f->backups.items;
 	size_t n = ARRAY_COUNT(f->backups);
@@ -63,17 +64,17 @@ read_stretch(const ShardFolder *f, Stretch s, Buf *marks)
 		if (st == ST_OK && b.flushed >= s.to)
 			s.from = s.to;
 		else if (st == ST_OK)
-			st = read_from_backup(f, &b, &s, marks);
+			st = read_from_backup(f, &b, &s, events);
 		backup_free(&b);
 	}
 	if (st != ST_CORRUPT && st != ST_NOT_FOUND)
 		return st;
-	return buf_append(marks, &(Mark){ .kind = MARK_DAMAGE, .ms = s.from_ms }, sizeof(Mark));
+	return buf_append(events, &(LogEvent){ .kind = LOG_EVENT_DAMAGE, .ms = s.from_ms }, sizeof(LogEvent));
 }
 
-/* Appends the events in a shard's log between two sets to `marks`. Either set may be NULL. */
+/* Appends the events in a shard's log between two sets to `events`. Either set may be NULL. */
 static Status
-read_between(const ShardFolder *f, const BackupSet *before, const BackupSet *after, Buf *marks)
+read_between(const ShardFolder *f, const BackupSet *before, const BackupSet *after, Buf *events)
 {
 	const SetMember *was = before != NULL ? set_member(before, f->cluster_id) : NULL;
 	const SetMember *is = after != NULL ? set_member(after, f->cluster_id) : NULL;
@@ -83,7 +84,7 @@ read_between(const ShardFolder *f, const BackupSet *before, const BackupSet *aft
 	return read_stretch(f,
 						(Stretch){ was != NULL ? was->to : 0, is != NULL ? is->from : UINT64_MAX,
 								   before != NULL ? before->until_ms : 0 },
-						marks);
+						events);
 }
 
 static Status
@@ -100,7 +101,7 @@ read_timeline(const Timelines *t, const ShardFolder *f, Period wanted, Timeline 
 
 		if ((before == NULL || before->until_ms - margin < wanted.until_ms) &&
 			(after == NULL || after->since_ms + margin > wanted.from_ms))
-			KV_TRY(read_between(f, before, after, &out->marks.buf));
+			KV_TRY(read_between(f, before, after, &out->events.buf));
 	}
 	return ST_OK;
 }
@@ -123,7 +124,7 @@ sets_periods(const Sets *s, uint64_t from_ms, uint64_t until_ms, Buf *periods)
 		st = periods_of(&t, from_ms, until_ms, periods);
 	for (size_t i = 0; i < t.folders; i++) {
 		buf_free(&line[i].windows.buf);
-		buf_free(&line[i].marks.buf);
+		buf_free(&line[i].events.buf);
 	}
 	free(line);
 	return st;

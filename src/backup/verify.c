@@ -207,7 +207,7 @@ name_order(const void *a, const void *b)
  * this user may not read.
  */
 static Status
-note(Verify *v, Status st)
+report_damage(Verify *v, Status st)
 {
 	KV_TRY(store_failure());
 	if (st != ST_CORRUPT && (st != ST_IO_ERROR || errno == EACCES))
@@ -248,7 +248,7 @@ verify_backup(Verify *v, const char *id)
 	st = backup_read(dir, &b);
 	if (st != ST_OK) {
 		backup_free(&b);
-		return note(v, st == ST_NOT_FOUND ? ST_CORRUPT : st);
+		return report_damage(v, st == ST_NOT_FOUND ? ST_CORRUPT : st);
 	}
 	st = backup_expect(v->repo, &b, v->seen, v->nseen);
 	for (size_t i = 0; st == ST_OK && i < b.nfiles; i++) {
@@ -257,12 +257,12 @@ verify_backup(Verify *v, const char *id)
 		if (strchr(f->name, '.') != NULL && v->nseen > 0)
 			known = bsearch(f, v->seen, v->nseen, sizeof *f, name_order);
 		if (known == NULL || known->crc != f->crc || known->bytes != f->bytes)
-			st = note(v, check_file(v->repo, &b, f, v->progress));
+			st = report_damage(v, check_file(v->repo, &b, f, v->progress));
 	}
 	if (st == ST_OK && v->found == before)
-		st = note(v, check_list(v->repo, &b));
+		st = report_damage(v, check_list(v->repo, &b));
 	if (st == ST_OK && v->found == before)
-		st = note(v, check_log(v->repo, &b));
+		st = report_damage(v, check_log(v->repo, &b));
 	if (st == ST_OK)
 		st = remember(v, &b);
 	backup_free(&b);
@@ -282,12 +282,12 @@ verify_archive(Verify *v, const ArchiveIndex *x)
 		archive_file_path(v->repo, x->files[i].from, path);
 		st = log_file_read(path, &f);
 		if (st != ST_OK) {
-			KV_TRY(note(v, st));
+			KV_TRY(report_damage(v, st));
 			continue;
 		}
 		st = log_file_pass(&f, WAL_LSN_MAX, i + 1 == x->n ? x->synced : WAL_LSN_MAX);
 		log_file_end(&f);
-		KV_TRY(st == ST_OK ? ST_OK : note(v, st));
+		KV_TRY(st == ST_OK ? ST_OK : report_damage(v, st));
 		KV_TRY(v->progress->step(v->progress->arg, x->files[i].end - x->files[i].from));
 	}
 	return ST_OK;
@@ -305,7 +305,7 @@ verify_set(void *arg, const char *name)
 	st = set_read(v->repo, name, &set);
 	if (st == ST_OK)
 		set_free(&set);
-	return note(v, st);
+	return report_damage(v, st);
 }
 
 static Status
@@ -337,16 +337,16 @@ repo_verify(const Repo *r, const BackupProgress *p, void (*finding)(void *arg, c
 	if (st == ST_OK)
 		st = verify_sets(&v);
 	if (st == ST_OK)
-		st = note(&v, archive_index(r, &x));
+		st = report_damage(&v, archive_index(r, &x));
 	if (st == ST_OK && x.n == 0)
-		st = note(&v, archive_check_whole(r, &x, 0));
+		st = report_damage(&v, archive_check_whole(r, &x, 0));
 	if (st == ST_OK && x.n > 0 && n > 0) { /* all backups have the seed of its checksums */
 		Lsn last = x.files[x.n - 1].from;
 
 		st = repo_find(r, NULL, &newest);
 		if (st ==
 			ST_OK) /* a backup bridges a gap before it, but the archive cannot go on without its last file */
-			st = note(&v, archive_check_whole(r, &x, newest.end < last ? newest.end : last));
+			st = report_damage(&v, archive_check_whole(r, &x, newest.end < last ? newest.end : last));
 		if (st == ST_OK)
 			st = wal_offline(&newest.control);
 		if (st == ST_OK)

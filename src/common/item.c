@@ -113,7 +113,7 @@ take_id(Reader *r)
  * shortest form, so that equal entries have equal bytes.
  */
 static bool
-pairs_are_sound(Slice pairs)
+pairs_are_valid(Slice pairs)
 {
 	size_t size;
 	Reader r;
@@ -165,7 +165,7 @@ take_part(Reader *r, Item *item, ItemPart part)
 		break;
 	default:
 		item->value = item_take_string(r);
-		r->failed |= part == PART_OF_PAIRS && !pairs_are_sound(item->value);
+		r->failed |= part == PART_OF_PAIRS && !pairs_are_valid(item->value);
 	}
 }
 

@@ -23,7 +23,7 @@ outcome_of(int code)
 	case ST_CROSS_SHARD:
 	case ST_LEASE_GONE:
 	case ST_WRONG_TYPE:
-		return OUTCOME_JUDGED;
+		return OUTCOME_REJECTED;
 	case ST_BAD_REQUEST:
 	case ST_UNKNOWN_COMMAND:
 	case ST_BAD_VERSION:
@@ -69,5 +69,5 @@ outcome_with_doubt(int code)
 {
 	Outcome o = outcome_of(code);
 
-	return o == OUTCOME_DONE || o == OUTCOME_JUDGED ? (Status) code : ST_OUTCOME_UNKNOWN;
+	return o == OUTCOME_DONE || o == OUTCOME_REJECTED ? (Status) code : ST_OUTCOME_UNKNOWN;
 }

@@ -62,8 +62,8 @@ proto_lease_decode(Slice payload, ProtoLease *q)
 Status
 proto_lock_encode(Buf *out, const ProtoLock *q)
 {
-	uint8_t head[PROTO_WRITE_PREFIX + PROTO_STAMP + LOCK_FIELDS] = { (uint8_t) q->action, q->stamped };
-	size_t at = PROTO_WRITE_PREFIX + (q->stamped ? PROTO_STAMP : 0);
+	uint8_t head[PROTO_WRITE_PREFIX + PROTO_STAMP + LOCK_FIELDS] = { (uint8_t) q->action, q->has_session };
+	size_t at = PROTO_WRITE_PREFIX + (q->has_session ? PROTO_STAMP : 0);
 
 	put_u32(head + 4, q->deadline_ms);
 	put_u64(head + at, q->lease);
@@ -80,7 +80,7 @@ static const char *
 lock_mistake(const ProtoLock *q)
 {
 	if (q->action == PROTO_LOCK_HOLDER || q->action == PROTO_LOCK_LIST) {
-		if (q->stamped || q->lease != 0 || q->token != 0 || q->number != 0)
+		if (q->has_session || q->lease != 0 || q->token != 0 || q->number != 0)
 			return "takes no stamp, lease, token or number";
 	} else if (q->lease == 0) {
 		return "needs a lease";
@@ -99,8 +99,8 @@ proto_lock_decode(Slice payload, ProtoLock *q)
 	uint8_t action = read_u8(&r), flags = read_u8(&r);
 	uint16_t zero = read_u16(&r);
 
-	*q = (ProtoLock){ .stamped = flags == PROTO_WRITE_STAMPED, .deadline_ms = read_u32(&r) };
-	(void) read_bytes(&r, q->stamped ? PROTO_STAMP : 0);
+	*q = (ProtoLock){ .has_session = flags == PROTO_WRITE_STAMPED, .deadline_ms = read_u32(&r) };
+	(void) read_bytes(&r, q->has_session ? PROTO_STAMP : 0);
 	q->lease = read_u64(&r);
 	q->token = read_u64(&r);
 	q->number = read_u32(&r);

@@ -128,7 +128,7 @@ user_decode(Slice value, User *out)
 
 		if (head == NULL)
 			return damaged();
-		out->grant[i] = (UserGrant){ .rights = head[0], .kind = head[1] };
+		out->grant[i] = (UserGrant){ .permissions = head[0], .kind = head[1] };
 		out->grant[i].text = read_bytes(&r, get_u16(head + 2));
 	}
 	return reader_ok(&r) && reader_left(&r) == 0 ? ST_OK : damaged();
@@ -154,7 +154,7 @@ user_encode(const User *u, Buf *out)
 		KV_TRY(buf_append(out, network, sizeof network));
 	}
 	for (int i = 0; i < u->grants; i++) {
-		grant[0] = u->grant[i].rights;
+		grant[0] = u->grant[i].permissions;
 		grant[1] = u->grant[i].kind;
 		put_u16(grant + 2, (uint16_t) u->grant[i].text.len);
 		KV_TRY(buf_append(out, grant, sizeof grant));
@@ -197,17 +197,17 @@ user_revoke(User *u, GrantKind kind, Slice text)
 }
 
 unsigned
-user_cluster_rights(const User *u)
+user_cluster_permissions(const User *u)
 {
 	int i = find_grant(u, GRANT_CLUSTER, slice_of(NULL, 0));
 
-	return i >= 0 ? u->grant[i].rights : 0;
+	return i >= 0 ? u->grant[i].permissions : 0;
 }
 
 const char *
-user_letters(unsigned rights)
+user_letters(unsigned permissions)
 {
 	static const char *const letters[] = { "-", "r", "w", "rw" };
 
-	return letters[rights & RIGHTS_OF_KEYS];
+	return letters[permissions & PERM_READ_WRITE];
 }

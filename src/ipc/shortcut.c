@@ -23,7 +23,7 @@ typedef struct Taken {
 } Taken;
 
 static const struct {
-	const char *word, *figure;
+	const char *word, *stats_name;
 } names[SHORTCUTS] = {
 	[SHORTCUT_WRITE_RUN] = { "no-write-run", "path.write_run" },
 	[SHORTCUT_AHEAD] = { "no-ahead", "path.ahead" },
@@ -121,7 +121,7 @@ shortcut_emit(Status (*emit)(void *arg, const char *name, uint64_t value), void 
 
 		for (int i = 0, high = procslot_high_water(); i < high; i++)
 			sum += atomic_load_explicit(&taken[i].times[s], memory_order_relaxed);
-		KV_TRY(emit(arg, names[s].figure, sum));
+		KV_TRY(emit(arg, names[s].stats_name, sum));
 	}
 	return rare_way_emit(emit, arg);
 }

@@ -6,7 +6,7 @@
  * stack of its own, and calls only async-signal-safe functions.
  *
  * It scans the stack for words that point just after a call instruction, which works without frame pointers. Some of
- * them may be left over from earlier calls. At most PLACES_MAX callers are logged, none in shared libraries, and only
+ * them may be left over from earlier calls. At most CALLERS_MAX callers are logged, none in shared libraries, and only
  * on Linux with x86-64 or ARM64.
  */
 #define _GNU_SOURCE
@@ -26,7 +26,7 @@
 #include <ucontext.h>
 #endif
 
-#define PLACES_MAX 32
+#define CALLERS_MAX 32
 /* A stack pointer that is further than this from the top of the stack is not trusted. */
 #define STACK_MAX (UINT64_C(64) << 20)
 /* An address below this is probably NULL plus the offset of a struct member or an array element. */
@@ -80,7 +80,7 @@ add_number(Text *t, uintptr_t n, unsigned base)
 
 typedef struct Registers {
 	/* The program counter, the stack pointer, and on ARM64 the link register. Each is 0 if it is unknown. */
-	uintptr_t place, stack, back;
+	uintptr_t pc, stack, back;
 } Registers;
 
 static Registers
@@ -90,12 +90,12 @@ registers(const void *context)
 #if defined __linux__ && defined __x86_64__
 	const ucontext_t *c = context;
 
-	r.place = (uintptr_t) c->uc_mcontext.gregs[REG_RIP];
+	r.pc = (uintptr_t) c->uc_mcontext.gregs[REG_RIP];
 	r.stack = (uintptr_t) c->uc_mcontext.gregs[REG_RSP];
 #elif defined __linux__ && defined __aarch64__
 	const ucontext_t *c = context;
 
-	r.place = (uintptr_t) c->uc_mcontext.pc;
+	r.pc = (uintptr_t) c->uc_mcontext.pc;
 	r.stack = (uintptr_t) c->uc_mcontext.sp;
 	r.back = (uintptr_t) c->uc_mcontext.regs[30];
 #else
@@ -141,7 +141,7 @@ add_callers(Text *t, uintptr_t from)
 {
 	int n = 0;
 
-	for (from = (from + 7) & ~(uintptr_t) 7; from < stack_end && n < PLACES_MAX; from += sizeof(uintptr_t)) {
+	for (from = (from + 7) & ~(uintptr_t) 7; from < stack_end && n < CALLERS_MAX; from += sizeof(uintptr_t)) {
 		uintptr_t word = *(const volatile uintptr_t *) from;
 
 		if (!is_code(word) || !follows_call(word))
@@ -220,9 +220,9 @@ report(const char *name, const siginfo_t *info, const void *context)
 	t.len = 0;
 	add(&t, "where it was: addr2line -fipe ");
 	add_program(&t);
-	if (is_code(r.place)) {
+	if (is_code(r.pc)) {
 		add(&t, " ");
-		add_number(&t, r.place - moved_by, 16);
+		add_number(&t, r.pc - moved_by, 16);
 	}
 	if (is_code(r.back)) {
 		add(&t, " ");

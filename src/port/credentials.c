@@ -79,14 +79,14 @@ free_secret(char *text, size_t len)
 }
 
 Status
-credentials_skip_mark(char *text, const char *path)
+credentials_skip_bom(char *text, const char *path)
 {
-	size_t mark = strlen(BYTE_ORDER_MARK);
+	size_t bom_len = strlen(BYTE_ORDER_MARK);
 
 	if (strncmp(text, "\xff\xfe", 2) == 0 || strncmp(text, "\xfe\xff", 2) == 0)
 		return status_fail(ST_USAGE, "\"%s\" is UTF-16 text; save it as UTF-8", path);
-	if (strncmp(text, BYTE_ORDER_MARK, mark) == 0)
-		memmove(text, text + mark, strlen(text) - mark + 1);
+	if (strncmp(text, BYTE_ORDER_MARK, bom_len) == 0)
+		memmove(text, text + bom_len, strlen(text) - bom_len + 1);
 	return ST_OK;
 }
 
@@ -103,7 +103,7 @@ password_file(const char *path, Credentials *c)
 
 	if (st != ST_OK)
 		return status_prefix(ST_USAGE, "KVD_PASSWORD_FILE");
-	st = credentials_skip_mark(text, path);
+	st = credentials_skip_bom(text, path);
 	text[strcspn(text, "\r\n")] = '\0';
 	memcpy(user, c->user, sizeof user);
 	if (st == ST_OK)
@@ -182,7 +182,7 @@ from_home(const char *host, uint16_t port, Credentials *c)
 	KV_TRY(st);
 	memcpy(name, c->user, sizeof name);
 	/* A file that cannot be read as text matters only to a client that needs a password from it. */
-	st = credentials_skip_mark(text, path);
+	st = credentials_skip_bom(text, path);
 	if (name[0] == '\0')
 		st = ST_OK;
 	for (char *line = text; st == ST_OK && line != NULL; line = next) {

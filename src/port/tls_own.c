@@ -24,7 +24,7 @@ typedef struct Signs {
 
 static TlsContext *own;
 static Signs last;
-static bool looked;
+static bool has_checked;
 
 static Signs
 signs(void)
@@ -104,9 +104,9 @@ tls_own_load(void)
 	TlsContext *next;
 	Status st;
 
-	if (looked && memcmp(&now, &last, sizeof now) == 0)
+	if (has_checked && memcmp(&now, &last, sizeof now) == 0)
 		return ST_OK;
-	looked = true;
+	has_checked = true;
 	last =
 		now; /* This is the state before the files are read, so the next call notices a change meanwhile. */
 	st = make(&next);

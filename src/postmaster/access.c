@@ -12,14 +12,14 @@
 #include "port/fs.h"
 #include "postmaster_internal.h"
 
-typedef struct Place {
+typedef struct CheckedFile {
 	/* The check covers the files in `dir` whose names begin with `prefix`. */
 	const char *dir, *prefix;
 	bool write;
-} Place;
+} CheckedFile;
 
 /* The files to check. kvd.conf only has to be readable, because an operator may protect it from writes. */
-static const Place places[] = {
+static const CheckedFile locations[] = {
 	{ ".", "kvd.conf", false }, { ".", "kvd.", true },   { ".", "MANIFEST-", true }, { ".", "CURRENT", true },
 	{ ".", "wal", true },       { ".", "tables", true }, { ".", "values", true },    { "wal", "", true },
 	{ "tables", "", true },     { "values", "", true },
@@ -28,10 +28,11 @@ static const Place places[] = {
 static Status
 look_at(void *arg, const char *name)
 {
-	const Place *p = arg;
+	const CheckedFile *p = arg;
 	char path[FS_PATH_MAX];
 
-	if (strncmp(name, p->prefix, strlen(p->prefix)) != 0 || (p->write && strcmp(name, places[0].prefix) == 0))
+	if (strncmp(name, p->prefix, strlen(p->prefix)) != 0 ||
+		(p->write && strcmp(name, locations[0].prefix) == 0))
 		return ST_OK;
 	if ((size_t) snprintf(path, sizeof path, "%s/%s", p->dir, name) >= sizeof path)
 		/* kvd makes no file with so long a name. */
@@ -44,8 +45,8 @@ access_check(const char *shown)
 {
 	Status st = ST_OK;
 
-	for (size_t i = 0; st == ST_OK && i < sizeof places / sizeof *places; i++) {
-		Place p = places[i];
+	for (size_t i = 0; st == ST_OK && i < sizeof locations / sizeof *locations; i++) {
+		CheckedFile p = locations[i];
 
 		st = fs_list(p.dir, look_at, &p);
 		if (st == ST_NOT_FOUND)

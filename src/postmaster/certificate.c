@@ -22,7 +22,7 @@
 #define DAY_NS UINT64_C(86400000000000)
 #define NEW_FILE ". A new file is used as soon as it is there"
 
-static uint64_t looked_ns, warned_ns;
+static uint64_t checked_ns, warned_ns;
 
 /* Warns if a certificate is not valid yet, has expired, or expires soon. Returns whether it has warned. */
 static bool
@@ -76,7 +76,7 @@ warn(void)
 	TlsValidity v;
 	bool of_period, of_use;
 
-	if (warned_ns != 0 && looked_ns - warned_ns < DAY_NS)
+	if (warned_ns != 0 && checked_ns - warned_ns < DAY_NS)
 		return;
 	tls_own_validity(&v);
 	if (v.ends.at == 0)
@@ -84,7 +84,7 @@ warn(void)
 	of_period = warn_of_period(&v);
 	of_use = warn_of_use(&v);
 	if (of_period || of_use)
-		warned_ns = looked_ns;
+		warned_ns = checked_ns;
 }
 
 static void
@@ -104,7 +104,7 @@ follow(void)
 {
 	const TlsContext *before = tls_own();
 
-	looked_ns = clock_mono_ns();
+	checked_ns = clock_mono_ns();
 	if (tls_own_load() != ST_OK)
 		elog(LOG_LEVEL_ERROR, "clients still see the previous certificate: %s", status_detail());
 	if (tls_own() == before)
@@ -119,7 +119,7 @@ certificate_begin(void)
 {
 	KV_TRY(tls_check_nodes());
 	KV_TRY(tls_own_load());
-	looked_ns = clock_mono_ns();
+	checked_ns = clock_mono_ns();
 	warn_of_open_key();
 	warn();
 	return ST_OK;
@@ -138,7 +138,7 @@ certificate_reload(void)
 void
 certificate_tick(void)
 {
-	if (clock_mono_ns() - looked_ns < LOOK_NS)
+	if (clock_mono_ns() - checked_ns < LOOK_NS)
 		return;
 	if (follow())
 		elog(LOG_LEVEL_LOG, "clients see the new certificate of tls_cert_file");

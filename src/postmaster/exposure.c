@@ -93,12 +93,12 @@ exposure_warn(void)
 void
 exposure_warn_open(void)
 {
-	static bool looked;
+	static bool has_checked;
 
 	/* A node that joins has no users until it has caught up. With a secret it admits no client meanwhile. */
-	if (looked || (secret_known() && replstate_lag_ms() == UINT32_MAX))
+	if (has_checked || (secret_known() && replstate_lag_ms() == UINT32_MAX))
 		return;
-	looked = true;
+	has_checked = true;
 	if (is_open(config.listen_addresses) && users_mode() == USER_MODE_OPEN)
 		elog(LOG_LEVEL_WARNING,
 			 "other machines can reach this node (listen_addresses = %s), and nobody has to log in: whoever "

@@ -14,7 +14,7 @@
 #include "backend/first_auth.h"
 #include "backend/resp.h"
 #include "backend/shards.h"
-#include "backup/moment.h"
+#include "backup/timepoint.h"
 #include "common/address_secret.h"
 #include "common/config.h"
 #include "common/elog.h"
@@ -187,10 +187,10 @@ parse_restore(int argc, char **argv, int *i, Arguments *a)
 		a->restore = value;
 	else if (strcmp(option, "--backup") == 0)
 		a->wish.backup = value;
-	else if (strcmp(option, "--time") == 0 && moment_is_backup_id(value))
+	else if (strcmp(option, "--time") == 0 && timepoint_is_backup_id(value))
 		a->wish.backup = value;
 	else if (strcmp(option, "--time") == 0)
-		must(moment_ask("kvd", value, &a->wish.time_ms));
+		must(timepoint_ask("kvd", value, &a->wish.time_ms));
 	else if (!integer_parse_u64(slice_str(value), &a->wish.lsn) || a->wish.lsn == 0)
 		usage("--lsn needs a log position, the version of a write: ", value);
 }

@@ -115,14 +115,14 @@ unix_socket_check_alone(void)
 static bool
 listen_elsewhere(int backlog, int *fd)
 {
-	const char *const places[] = { getenv("TMPDIR"), "/tmp", "/dev/shm" };
+	const char *const temp_dirs[] = { getenv("TMPDIR"), "/tmp", "/dev/shm" };
 	char here[PATH_MAX];
 
 	if (getcwd(here, sizeof here) == NULL)
 		return false;
-	for (size_t i = 0; i < sizeof places / sizeof *places; i++) {
-		if (places[i] == NULL || places[i][0] != '/' ||
-			(size_t) snprintf(substitute_dir, sizeof substitute_dir, "%s/kvd-%ld-%08x", places[i],
+	for (size_t i = 0; i < sizeof temp_dirs / sizeof *temp_dirs; i++) {
+		if (temp_dirs[i] == NULL || temp_dirs[i][0] != '/' ||
+			(size_t) snprintf(substitute_dir, sizeof substitute_dir, "%s/kvd-%ld-%08x", temp_dirs[i],
 							  fs_my_user(),
 							  (unsigned) crc32c(0, here, strlen(here))) >= sizeof substitute_dir ||
 			!fs_make_private_dir(substitute_dir))

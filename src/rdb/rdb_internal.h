@@ -190,9 +190,10 @@ listpack_is_ambiguous(Slice s)
 }
 
 /*
- * ---- rdb_lzf.c. `places` is a hash table that begins empty and serves many calls. The result may be longer than `s`.
+ * ---- rdb_lzf.c. `hash_table` is a hash table that begins empty and serves many calls. The result may be longer than
+ * `s`.
  */
-KV_CHECK Status lzf_compress(Slice s, Buf *places, Buf *out);
+KV_CHECK Status lzf_compress(Slice s, Buf *hash_table, Buf *out);
 
 /* ---- rdb_compact.c */
 /*

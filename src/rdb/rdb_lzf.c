@@ -7,7 +7,7 @@
  */
 #include "rdb_internal.h"
 
-#define PLACE_BITS 15
+#define BUCKET_BITS 15
 #define MATCH_LEAST 3
 #define MATCH_MOST (2 + LZF_LONG_MATCH + UINT8_MAX)
 #define BACK_MOST 8192
@@ -15,7 +15,7 @@
 static uint32_t
 hash_at(const uint8_t *p)
 {
-	return ((uint32_t) p[0] << 16 | (uint32_t) p[1] << 8 | p[2]) * 2654435761U >> (32 - PLACE_BITS);
+	return ((uint32_t) p[0] << 16 | (uint32_t) p[1] << 8 | p[2]) * 2654435761U >> (32 - BUCKET_BITS);
 }
 
 static uint8_t *
@@ -46,16 +46,16 @@ put_match(uint8_t *to, size_t back, size_t len)
 }
 
 /*
- * Writes the LZF form of `s` to `to`, and returns its end. The hash table `place` has the low 16 bits of offsets. An
+ * Writes the LZF form of `s` to `to`, and returns its end. The hash table `buckets` has the low 16 bits of offsets. An
  * entry that an earlier string has left is only a bad candidate.
  */
 static uint8_t *
-compress(Slice s, uint16_t *place, uint8_t *to)
+compress(Slice s, uint16_t *buckets, uint8_t *to)
 {
 	size_t done = 0;
 
 	for (size_t at = 0; at + MATCH_LEAST <= s.len;) {
-		uint16_t *seen = &place[hash_at(s.data + at)];
+		uint16_t *seen = &buckets[hash_at(s.data + at)];
 		size_t back = (uint16_t) (at - *seen), len = 0;
 
 		*seen = (uint16_t) at;
@@ -70,24 +70,24 @@ compress(Slice s, uint16_t *place, uint8_t *to)
 		at += len;
 		done = at;
 		for (size_t i = at - 2; i < at && i + MATCH_LEAST <= s.len; i++)
-			place[hash_at(s.data + i)] = (uint16_t) i;
+			buckets[hash_at(s.data + i)] = (uint16_t) i;
 	}
 	return put_literals(to, s.data + done, s.len - done);
 }
 
 Status
-lzf_compress(Slice s, Buf *places, Buf *out)
+lzf_compress(Slice s, Buf *hash_table, Buf *out)
 {
-	const size_t places_bytes = sizeof(uint16_t) << PLACE_BITS;
+	const size_t table_bytes = sizeof(uint16_t) << BUCKET_BITS;
 
-	if (places->len == 0) {
-		KV_TRY(buf_reserve(places, places_bytes));
-		memset(places->data, 0, places_bytes);
-		places->len = places_bytes;
+	if (hash_table->len == 0) {
+		KV_TRY(buf_reserve(hash_table, table_bytes));
+		memset(hash_table->data, 0, table_bytes);
+		hash_table->len = table_bytes;
 	}
 	buf_clear(out);
 	/* A match pays for the run of literals that it ends. */
 	KV_TRY(buf_reserve(out, s.len + s.len / LZF_LITERALS + 1));
-	out->len = (size_t) (compress(s, (uint16_t *) (void *) places->data, out->data) - out->data);
+	out->len = (size_t) (compress(s, (uint16_t *) (void *) hash_table->data, out->data) - out->data);
 	return ST_OK;
 }

@@ -246,11 +246,11 @@ static Status
 skip_array(const Value *v)
 {
 	RdbReader *r = v->reader;
-	uint64_t n, has_place, kind, number;
+	uint64_t n, has_position, kind, number;
 
 	KV_TRY(rdb_read_length(r, &n));
-	KV_TRY(rdb_read_length(r, &has_place));
-	KV_TRY(rdb_skip_lengths(r, has_place != 0));
+	KV_TRY(rdb_read_length(r, &has_position));
+	KV_TRY(rdb_skip_lengths(r, has_position != 0));
 	for (; n > 0; n--) {
 		KV_TRY(rdb_skip_lengths(r, 1));
 		KV_TRY(rdb_read_length(r, &kind));

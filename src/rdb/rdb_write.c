@@ -67,7 +67,7 @@ rdb_write_string(RdbWriter *w, Slice s)
 {
 	if (!w->compresses || s.len < COMPRESSED_LEAST)
 		return rdb_put_string(&w->out, s);
-	KV_TRY(lzf_compress(s, &w->lzf_places, &w->lzf));
+	KV_TRY(lzf_compress(s, &w->lzf_table, &w->lzf));
 	if (w->lzf.len + COMPRESSED_GAIN > s.len)
 		return rdb_put_string(&w->out, s);
 	KV_TRY(put_byte(&w->out, RDB_SPECIAL | SPECIAL_COMPRESSED));
@@ -467,7 +467,7 @@ rdb_writer_free(RdbWriter *w)
 	buf_free(&w->compact.block.bytes);
 	buf_free(&w->compact.held);
 	buf_free(&w->lzf);
-	buf_free(&w->lzf_places);
+	buf_free(&w->lzf_table);
 	buf_free(&w->node);
 	buf_free(&w->node_entry);
 	buf_free(&w->pending);

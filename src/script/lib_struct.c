@@ -96,7 +96,7 @@ padding(const Format *f, size_t at)
 
 /* Returns the offset within the present field of the byte with the weight 256^i. */
 static size_t
-place(const Format *f, size_t i)
+byte_offset(const Format *f, size_t i)
 {
 	return f->big_endian ? f->size - 1 - i : i;
 }
@@ -127,7 +127,7 @@ pack_number(const Format *f, int index)
 	uint8_t *p = scratch_extend(interpreter_of(f->L), f->size);
 
 	for (size_t i = 0; i < f->size; i++, bits >>= 8)
-		p[place(f, i)] = (uint8_t) bits;
+		p[byte_offset(f, i)] = (uint8_t) bits;
 }
 
 static void
@@ -171,7 +171,7 @@ number_at(const Format *f, const uint8_t *p)
 	double d;
 
 	for (size_t i = f->size; i-- > 0;)
-		bits = bits << 8 | p[place(f, i)];
+		bits = bits << 8 | p[byte_offset(f, i)];
 	half = (uint32_t) bits;
 	if (f->letter == 'f')
 		return *(float *) memcpy(&single, &half, sizeof single);

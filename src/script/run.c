@@ -17,7 +17,7 @@
 
 /* The message handler of a run. It records the source and line at which the error was raised. */
 static int
-note_place(lua_State *L)
+record_error_location(lua_State *L)
 {
 	Interpreter *in = interpreter_of(L);
 	lua_Debug at;
@@ -275,7 +275,7 @@ push_call(Interpreter *in, const ScriptCall *call, const Compiled *c)
 static void
 put_failure(Interpreter *in, const ScriptCall *call, Buf *out)
 {
-	char digits[SCRIPT_DIGITS + 1], place[SCRIPT_NAME_MAX + LUA_IDSIZE + 64] = "";
+	char digits[SCRIPT_DIGITS + 1], location[SCRIPT_NAME_MAX + LUA_IDSIZE + 64] = "";
 	Slice name = call->function;
 
 	if (name.data == NULL) {
@@ -283,9 +283,9 @@ put_failure(Interpreter *in, const ScriptCall *call, Buf *out)
 		name = slice_str(digits);
 	}
 	if (in->source[0] != '\0')
-		snprintf(place, sizeof place, " script: %.*s, on %s:%d.", (int) name.len, (const char *) name.data,
-				 in->source, in->line);
-	reply_put_error(in, error_text(in->L), slice_str(place), out);
+		snprintf(location, sizeof location, " script: %.*s, on %s:%d.", (int) name.len,
+				 (const char *) name.data, in->source, in->line);
+	reply_put_error(in, error_text(in->L), slice_str(location), out);
 }
 
 /* An InterpreterWork that calls a compiled script or function, and encodes its result or its error. */
@@ -300,7 +300,7 @@ run(Interpreter *in, void *arg)
 	if (c == NULL)
 		return status_fail(ST_INTERNAL, "the script has not been compiled");
 	in->source[0] = '\0';
-	lua_pushcfunction(in->L, note_place);
+	lua_pushcfunction(in->L, record_error_location);
 	arguments = push_call(in, r->call, c);
 	in->may_unwind = true;
 	failed = lua_pcall(in->L, arguments, 1, 1) != 0;

@@ -21,7 +21,7 @@
 /* ---- proxies */
 
 /* Marks a proxy: the address of this variable is element 1 of a proxy's metatable. */
-static char proxy_mark;
+static char proxy_tag;
 
 static int
 refuse_write(lua_State *L)
@@ -35,7 +35,7 @@ make_proxy(lua_State *L)
 {
 	lua_newtable(L);
 	lua_createtable(L, 1, 3);
-	lua_pushlightuserdata(L, &proxy_mark);
+	lua_pushlightuserdata(L, &proxy_tag);
 	lua_rawseti(L, -2, 1);
 	lua_pushvalue(L, -3);
 	lua_setfield(L, -2, "__index");
@@ -59,7 +59,7 @@ look_behind_proxy(lua_State *L)
 	if (!lua_getmetatable(L, 1))
 		return false;
 	lua_rawgeti(L, -1, 1);
-	proxy = lua_touserdata(L, -1) == &proxy_mark;
+	proxy = lua_touserdata(L, -1) == &proxy_tag;
 	if (proxy) {
 		lua_getfield(L, -2, "__index");
 		lua_replace(L, 1);

@@ -321,23 +321,23 @@ by_key(const void *a, const void *b)
 }
 
 /*
- * Replaces the advice in `out` from the offset `mark` on by one advice for all keys. With keep_safe, the entries that a
- * rebalance may adopt by itself stay.
+ * Replaces the advice in `out` from the offset `old_len` on by one advice for all keys. With keep_safe, the entries
+ * that a rebalance may adopt by itself stay.
  */
 static Status
-advise_all(const Advice *for_all, bool keep_safe, size_t mark, Buf *out)
+advise_all(const Advice *for_all, bool keep_safe, size_t old_len, Buf *out)
 {
-	size_t n = (out->len - mark) / sizeof *for_all, kept = 0;
+	size_t n = (out->len - old_len) / sizeof *for_all, kept = 0;
 	Advice *a;
 
 	KV_TRY(buf_append(out, for_all, sizeof *for_all));
-	a = (Advice *) (void *) (out->data + mark);
+	a = (Advice *) (void *) (out->data + old_len);
 	for (size_t i = 0; i < n && keep_safe; i++)
 		if (is_safe(&a[i]))
 			a[kept++] = a[i];
 	memmove(a + 1, a, kept * sizeof *a);
 	*a = *for_all;
-	out->len = mark + (kept + 1) * sizeof *a;
+	out->len = old_len + (kept + 1) * sizeof *a;
 	return ST_OK;
 }
 
@@ -345,7 +345,7 @@ Status
 advice_make(Buf *sample, const SpreadRules *rules, const Buf *joins, Buf *out)
 {
 	SampledKey *k = (SampledKey *) (void *) sample->data;
-	size_t n = sample->len / sizeof *k, mark = out->len;
+	size_t n = sample->len / sizeof *k, old_len = out->len;
 	Search s = { .rules = rules, .joins = joins, .out = out };
 	uint64_t covered = 0;
 	const Advice *found;
@@ -364,11 +364,11 @@ advice_make(Buf *sample, const SpreadRules *rules, const Buf *joins, Buf *out)
 		advice_veto(&(SpreadRule){ .prefix = for_all.rule.prefix }, &(SpreadRules){ 0 }, joins) != NULL;
 	KV_TRY(search_below(&s, &all, NULL));
 	found = advice_of(out, &n);
-	for (size_t i = mark / sizeof *found; i < n; i++)
+	for (size_t i = old_len / sizeof *found; i < n; i++)
 		covered += found[i].leave ? 0 : found[i].bytes;
 	if (for_all.leave || (s.has_joins && !for_all.rule.independent) || 2 * covered >= s.total)
 		return ST_OK;
-	return advise_all(&for_all, s.has_joins, mark, out);
+	return advise_all(&for_all, s.has_joins, old_len, out);
 }
 
 uint8_t

@@ -353,14 +353,14 @@ coordinator_set_down(Coordinator *h, uint16_t id, uint8_t down)
 }
 
 bool
-coordinator_node_is_down(const Coordinator *h, const ShardInfo *s, unsigned place)
+coordinator_node_is_down(const Coordinator *h, const ShardInfo *s, unsigned node_index)
 {
 	size_t n;
 	const ShardInfo *all = infos(h, &n), *known = shard_map_shard(&h->map, s->id);
 
-	return known != NULL && place > 0 && place <= COORDINATOR_DOWN_BITS &&
+	return known != NULL && node_index > 0 && node_index <= COORDINATOR_DOWN_BITS &&
 		   slice_eq(known->addresses, s->addresses) &&
-		   (coordinator_shards(h)[known - all].down & 1U << (place - 1)) != 0;
+		   (coordinator_shards(h)[known - all].down & 1U << (node_index - 1)) != 0;
 }
 
 /* ---- ranges */
@@ -592,7 +592,7 @@ static bool
 is_meant(const CoordinatorMove *m, const CoordinatorMoves *which)
 {
 	return (which->move == 0 || m->move == which->move) &&
-		   (!which->places || overlap(m, cut_slice(&which->start), cut_slice(&which->end)));
+		   (!which->by_range || overlap(m, cut_slice(&which->start), cut_slice(&which->end)));
 }
 
 int

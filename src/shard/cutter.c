@@ -23,14 +23,14 @@ ascending(const void *a, const void *b)
 }
 
 static size_t
-count_up_to(const Cut *cuts, size_t n, const Cut *place)
+count_up_to(const Cut *cuts, size_t n, const Cut *sort_key)
 {
 	size_t low = 0;
 
 	while (low < n) {
 		size_t middle = (low + n) / 2;
 
-		if (cut_compare(&cuts[middle], place) <= 0)
+		if (cut_compare(&cuts[middle], sort_key) <= 0)
 			low = middle + 1;
 		else
 			n = middle;

@@ -282,24 +282,24 @@ joins_have_import(const Buf *list, uint64_t now_ms)
  * removed pin that no operator would make: between the prefix and one of two very high keys.
  */
 static Join
-override_note(const Cut *prefix, bool overrides)
+override_entry(const Cut *prefix, bool overrides)
 {
-	Cut mark = prefix_of_databases();
+	Cut sentinel = prefix_of_databases();
 
-	mark.bytes[CUT_MAX - 1] -= overrides ? 1 : 2;
-	return join_of_prefixes(JOIN_UNPINNED, *prefix, mark);
+	sentinel.bytes[CUT_MAX - 1] -= overrides ? 1 : 2;
+	return join_of_prefixes(JOIN_UNPINNED, *prefix, sentinel);
 }
 
-/* Returns the time of the list's override_note() entry for these arguments, or 0 if there is none. */
+/* Returns the time of the list's override_entry() entry for these arguments, or 0 if there is none. */
 static uint64_t
 time_of_override(const Buf *list, const Cut *prefix, bool overrides)
 {
-	const Join note = override_note(prefix, overrides);
+	const Join entry = override_entry(prefix, overrides);
 	size_t n;
 	const Join *j = joins_of(list, &n);
 
 	for (size_t i = 0; i < n; i++)
-		if (compare_subjects(&j[i], &note) == 0)
+		if (compare_subjects(&j[i], &entry) == 0)
 			return j[i].time_ms;
 	return 0;
 }
@@ -307,11 +307,11 @@ time_of_override(const Buf *list, const Cut *prefix, bool overrides)
 Join
 join_of_override(const Buf *list, const Cut *prefix, bool overrides, uint64_t now_ms)
 {
-	Join note = override_note(prefix, overrides);
+	Join entry = override_entry(prefix, overrides);
 	uint64_t other_ms = time_of_override(list, prefix, !overrides);
 
-	note.time_ms = now_ms > other_ms ? now_ms : other_ms + 1;
-	return note;
+	entry.time_ms = now_ms > other_ms ? now_ms : other_ms + 1;
+	return entry;
 }
 
 bool

@@ -54,10 +54,10 @@ prefix_end(const Cut *prefix)
 }
 
 bool
-prefix_contains(const Cut *prefix, const Cut *place)
+prefix_contains(const Cut *prefix, const Cut *sort_key)
 {
-	return slice_has_prefix(cut_slice(place), cut_slice(prefix)) &&
-		   cut_is_in_databases(prefix) == cut_is_in_databases(place);
+	return slice_has_prefix(cut_slice(sort_key), cut_slice(prefix)) &&
+		   cut_is_in_databases(prefix) == cut_is_in_databases(sort_key);
 }
 
 bool
@@ -96,9 +96,9 @@ prefix_put_arguments(const Cut *prefix, Buf *text)
 }
 
 uint16_t
-shard_at(const ShardMap *map, const Cut *place)
+shard_at(const ShardMap *map, const Cut *sort_key)
 {
 	size_t n;
 
-	return shard_map_ranges(map, &n)[shard_map_find(map, slice_of(NULL, 0), cut_slice(place))].shard;
+	return shard_map_ranges(map, &n)[shard_map_find(map, slice_of(NULL, 0), cut_slice(sort_key))].shard;
 }

@@ -218,7 +218,7 @@ coordinator_knows_all(const RejoinFacts *f, const Coordinator *h)
 	const CoordinatorMove *m;
 	size_t n;
 
-	if (!f->notes_restores || a == NULL || !lists_self(f, a) ||
+	if (!f->records_restores || a == NULL || !lists_self(f, a) ||
 		coordinator_id(&a->map.map) != coordinator->id ||
 		coordinator_shard(&a->map, coordinator->id)->unconfirmed || a->map.map.version < f->map->map.version)
 		return false;

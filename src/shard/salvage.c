@@ -23,18 +23,18 @@ is_newer(const OwnedRange *a, uint16_t a_id, const OwnedRange *b, uint16_t b_id)
 }
 
 /*
- * Chooses the best copy of the key at `place`, and lowers out->end to the next bound in any table. Returns the table
+ * Chooses the best copy of the key at `sort_key`, and lowers out->end to the next bound in any table. Returns the table
  * entry that has decided, or NULL.
  */
 static const OwnedRange *
-choose_at(const Ownership *const *tables, size_t n, const Cut *place, Salvage *out)
+choose_at(const Ownership *const *tables, size_t n, const Cut *sort_key, Salvage *out)
 {
 	const OwnedRange *best = NULL;
 
 	out->verdict = SALVAGE_NOTHING;
 	out->shard = 0;
 	for (size_t i = 0; i < n && out->verdict != SALVAGE_WAIT; i++) {
-		const OwnedRange *r = ownership_piece(tables[i], place, &out->end);
+		const OwnedRange *r = ownership_piece(tables[i], sort_key, &out->end);
 
 		if (range_is_here(r) ||
 			(range_is_kept(r) && (best == NULL || is_newer(r, tables[i]->self, best, out->shard)))) {

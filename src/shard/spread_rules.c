@@ -24,18 +24,18 @@ compare(const SpreadRule *a, const SpreadRule *b)
 }
 
 const SpreadRule *
-rules_at(const SpreadRules *t, const Cut *place)
+rules_at(const SpreadRules *t, const Cut *sort_key)
 {
 	for (size_t i = t->n; i-- > 0;)
-		if (prefix_contains(&t->rule[i].prefix, place))
+		if (prefix_contains(&t->rule[i].prefix, sort_key))
 			return &t->rule[i];
 	return NULL;
 }
 
 size_t
-rule_entity_length(const SpreadRule *r, const Cut *place)
+rule_entity_length(const SpreadRule *r, const Cut *sort_key)
 {
-	Slice key = cut_key(place);
+	Slice key = cut_key(sort_key);
 
 	if (r == NULL || r->by == 0)
 		return 0;
@@ -46,12 +46,12 @@ rule_entity_length(const SpreadRule *r, const Cut *place)
 }
 
 Status
-rules_put_cure(const SpreadRules *t, const Cut place[2], Buf *text)
+rules_put_cure(const SpreadRules *t, const Cut sort_key[2], Buf *text)
 {
 	const SpreadRule *r[2];
 
 	for (int i = 0; i < 2; i++) {
-		r[i] = rules_at(t, &place[i]);
+		r[i] = rules_at(t, &sort_key[i]);
 		if (r[i] != NULL && r[i]->state == SPREAD_GATHERED)
 			r[i] = NULL;
 	}

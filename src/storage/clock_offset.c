@@ -95,14 +95,14 @@ static Status
 was_passed(const Snapshot *s, uint64_t time, Lsn from, Lsn until, bool *passed)
 {
 	HistoryWalk w = { .until = s->at };
-	HistoryPosition place;
+	HistoryPosition position;
 	WalRecord next;
-	Status st = time < s->log_time ? history_locate_time(s, time, &place) : ST_SNAPSHOT_GONE;
+	Status st = time < s->log_time ? history_locate_time(s, time, &position) : ST_SNAPSHOT_GONE;
 
 	*passed = false;
-	if (st != ST_OK || place.cursor <= from || place.cursor > until)
+	if (st != ST_OK || position.cursor <= from || position.cursor > until)
 		return st == ST_SNAPSHOT_GONE ? ST_OK : st;
-	w.at = place.cursor;
+	w.at = position.cursor;
 	st = history_walk_next(&w, &next);
 	*passed = st == ST_OK && next.header.kind != WAL_TERM;
 	history_walk_end(&w);

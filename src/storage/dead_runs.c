@@ -89,7 +89,7 @@ look_up(Slice key, DeadRun *out)
 static void
 insert(DeadRuns *all, DeadRun *run)
 {
-	DeadRun *place = &all->run[0];
+	DeadRun *slot = &all->run[0];
 
 	KV_DEBUG_ASSERT(lwlock_mine(LWLOCK_DEAD_RUNS, 0));
 	for (int i = 0; i < DEAD_RUNS; i++) {
@@ -105,13 +105,13 @@ insert(DeadRuns *all, DeadRun *run)
 			run->steps += r->steps;
 			r->at = r->rank = 0;
 		}
-		if (r->rank < place->rank)
-			place = r;
+		if (r->rank < slot->rank)
+			slot = r;
 	}
-	if (place->rank > all->replaced_rank)
-		all->replaced_rank = place->rank;
+	if (slot->rank > all->replaced_rank)
+		all->replaced_rank = slot->rank;
 	run->rank = all->replaced_rank + run->keys;
-	*place = *run;
+	*slot = *run;
 }
 
 bool

@@ -42,13 +42,13 @@ hold_encode(Buf *body, const Hold *h)
 }
 
 static void
-show_mark(Iter *it)
+show_sentinel(Iter *it)
 {
 	it->valid = true;
 }
 
 static void
-pass_mark(Iter *it)
+pass_sentinel(Iter *it)
 {
 	it->valid = false;
 }
@@ -56,13 +56,13 @@ pass_mark(Iter *it)
 Iter
 hold_mark_new_cluster(uint64_t version)
 {
-	static const IterOps once = { .seek_first = show_mark, .next = pass_mark };
-	Entry mark = { .key = slice_of(first_key, sizeof first_key),
-				   .value = slice_str(""),
-				   .version = version,
-				   .kind = ENTRY_PUT };
+	static const IterOps once = { .seek_first = show_sentinel, .next = pass_sentinel };
+	Entry sentinel = { .key = slice_of(first_key, sizeof first_key),
+					   .value = slice_str(""),
+					   .version = version,
+					   .kind = ENTRY_PUT };
 
-	return (Iter){ .ops = &once, .entry = mark };
+	return (Iter){ .ops = &once, .entry = sentinel };
 }
 
 void

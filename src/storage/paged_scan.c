@@ -32,7 +32,7 @@ checksum(Lsn at, uint64_t time)
 }
 
 static uint64_t
-noted_time(ScanTime *t, Lsn at)
+recorded_time(ScanTime *t, Lsn at)
 {
 	uint64_t time = atomic_load(&t->time);
 
@@ -51,47 +51,47 @@ read_note_first_page(const Snapshot *s)
 {
 	ScanTime *t = &kvs->first_pages[s->at % SCAN_TIMES_KEPT];
 
-	if (!s->past && !read_is_later_page() && noted_time(t, s->at) == 0)
+	if (!s->past && !read_is_later_page() && recorded_time(t, s->at) == 0)
 		note_time(t, s->at, s->log_time);
 }
 
 /* Returns the index of the table's entry that has this snapshot, or else of the one that was used least recently. */
 static int
-place_for(Lsn at)
+slot_for(Lsn at)
 {
-	int place = 0;
+	int slot = 0;
 
 	for (int i = 0; i < SCANS_KEPT; i++) {
 		if (atomic_load(&kvs->scans[i].at) == at)
 			return i;
-		if (atomic_load(&kvs->scans[i].used_ms) < atomic_load(&kvs->scans[place].used_ms))
-			place = i;
+		if (atomic_load(&kvs->scans[i].used_ms) < atomic_load(&kvs->scans[slot].used_ms))
+			slot = i;
 	}
-	return place;
+	return slot;
 }
 
 void
 paged_scan_note(Lsn at, uint64_t time)
 {
-	int place = place_for(at);
+	int slot = slot_for(at);
 
-	atomic_store(&kvs->scans[place].used_ms, clock_mono_ms());
-	atomic_store(&kvs->scans[place].at, at);
+	atomic_store(&kvs->scans[slot].used_ms, clock_mono_ms());
+	atomic_store(&kvs->scans[slot].at, at);
 	if (time != 0)
-		note_time(&kvs->scans[place].time, at, time);
+		note_time(&kvs->scans[slot].time, at, time);
 }
 
 static Status
 find_next_write(const Snapshot *s, Lsn at, uint64_t *time)
 {
 	HistoryWalk w = { .until = s->at };
-	HistoryPosition place;
+	HistoryPosition slot;
 	WalRecord record;
 	Status st;
 
-	KV_TRY(history_locate(s, at, &place));
-	w.at = place.record;
-	w.time = place.record_time;
+	KV_TRY(history_locate(s, at, &slot));
+	w.at = slot.record;
+	w.time = slot.record_time;
 	for (int i = 0; (st = history_walk_next(&w, &record)) == ST_OK; i++)
 		if (record.header.kind == WAL_WRITE || i == RECORDS_MAX)
 			break;
@@ -107,12 +107,12 @@ paged_scan_time(Lsn at, uint64_t *time)
 	Status st;
 
 	KV_DEBUG_ASSERT(!kvstore_is_reading());
-	*time = noted_time(&kvs->scans[place_for(at)].time, at);
+	*time = recorded_time(&kvs->scans[slot_for(at)].time, at);
 	if (*time != 0 || at >= kvstore_applied() || !history_begun())
 		return ST_OK;
 	st = history_begin_read_before(&s, &at, UINT64_MAX);
 	if (st == ST_SNAPSHOT_GONE) {
-		*time = noted_time(&kvs->first_pages[at % SCAN_TIMES_KEPT], at);
+		*time = recorded_time(&kvs->first_pages[at % SCAN_TIMES_KEPT], at);
 		return *time != 0 ? ST_OK : ST_NOT_FOUND;
 	}
 	KV_TRY(st);

@@ -43,7 +43,7 @@ score_compare(double a, double b)
 
 typedef struct ZsetFormOps {
 	Status (*score)(Collection *c, Slice member, double *score);
-	Status (*count_before)(Collection *c, const ZsetBound *place, uint64_t *n);
+	Status (*count_before)(Collection *c, const ZsetBound *bound, uint64_t *n);
 	Status (*walk)(Collection *c, uint64_t first, uint64_t n, bool reverse, ElementVisit visit, void *arg);
 	Status (*insert)(Collection *c, ZsetEntry e);
 	Status (*rescore)(Collection *c, ZsetEntry old, double score);

@@ -84,17 +84,17 @@ inline_score(Collection *c, Slice member, double *score)
 }
 
 static bool
-is_before(ZsetEntry e, const ZsetBound *place)
+is_before(ZsetEntry e, const ZsetBound *bound)
 {
-	int order = place->by == ZSET_BY_MEMBER ? 0 : score_compare(e.score, place->at.score);
+	int order = bound->by == ZSET_BY_MEMBER ? 0 : score_compare(e.score, bound->at.score);
 
-	if (order == 0 && place->by != ZSET_BY_SCORE)
-		order = slice_cmp(e.member, place->at.member);
-	return order < 0 || (order == 0 && place->after);
+	if (order == 0 && bound->by != ZSET_BY_SCORE)
+		order = slice_cmp(e.member, bound->at.member);
+	return order < 0 || (order == 0 && bound->after);
 }
 
 static Status
-find_place(const Collection *c, const ZsetBound *place, uint64_t *rank, size_t *offset)
+find_place(const Collection *c, const ZsetBound *bound, uint64_t *rank, size_t *offset)
 {
 	Reader r = read_body(c);
 
@@ -103,7 +103,7 @@ find_place(const Collection *c, const ZsetBound *place, uint64_t *rank, size_t *
 		ZsetEntry e;
 
 		KV_TRY(read_entry(&r, &e));
-		if (!is_before(e, place))
+		if (!is_before(e, bound))
 			break;
 		*offset = offset_of(c, &r);
 	}
@@ -111,11 +111,11 @@ find_place(const Collection *c, const ZsetBound *place, uint64_t *rank, size_t *
 }
 
 static Status
-inline_count_before(Collection *c, const ZsetBound *place, uint64_t *n)
+inline_count_before(Collection *c, const ZsetBound *bound, uint64_t *n)
 {
 	size_t offset;
 
-	return find_place(c, place, n, &offset);
+	return find_place(c, bound, n, &offset);
 }
 
 static Status

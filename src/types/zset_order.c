@@ -135,7 +135,7 @@ compare_name(Collection *c, Slice name, Slice member, int *order)
 	return ST_OK;
 }
 
-/* A TreeBefore that seeks Order.place. */
+/* A TreeBefore that seeks Order.bound. */
 static Status
 is_before(void *order, Slice key, bool *before)
 {
@@ -145,15 +145,15 @@ is_before(void *order, Slice key, bool *before)
 	int side;
 
 	KV_TRY(split_key(key, &score, &name));
-	side = o->place.by == ZSET_BY_MEMBER ? 0 : score_compare(score, o->place.at.score);
-	if (side == 0 && o->place.by != ZSET_BY_SCORE && !slice_eq(key, o->key))
-		KV_TRY(compare_name(o->c, name, o->place.at.member, &side));
-	*before = side < 0 || (side == 0 && o->place.after);
+	side = o->bound.by == ZSET_BY_MEMBER ? 0 : score_compare(score, o->bound.at.score);
+	if (side == 0 && o->bound.by != ZSET_BY_SCORE && !slice_eq(key, o->key))
+		KV_TRY(compare_name(o->c, name, o->bound.at.member, &side));
+	*before = side < 0 || (side == 0 && o->bound.after);
 	return ST_OK;
 }
 
 /*
- * Moves the cursor to the boundary Order.place, in the tree that contains it. A boundary between two trees is found in
+ * Moves the cursor to the boundary Order.bound, in the tree that contains it. A boundary between two trees is found in
  * the middle tree, unless Order.key is the first item of the back edge.
  */
 static Status
@@ -177,10 +177,10 @@ seek_bound(Order *o)
 }
 
 Status
-order_count_before(Order *o, const ZsetBound *place, uint64_t *n)
+order_count_before(Order *o, const ZsetBound *bound, uint64_t *n)
 {
-	o->place = *place;
-	o->tree[MIDDLE].keeps_pages = place->by != ZSET_BY_BOTH;
+	o->bound = *bound;
+	o->tree[MIDDLE].keeps_pages = bound->by != ZSET_BY_BOTH;
 	KV_TRY(seek_bound(o));
 	*n = weight_before(o, o->cursor.tree) + o->cursor.position;
 	return ST_OK;
@@ -189,7 +189,7 @@ order_count_before(Order *o, const ZsetBound *place, uint64_t *n)
 static Status
 seek_entry(Order *o, ZsetEntry e, Slice key)
 {
-	o->place = (ZsetBound){ .by = ZSET_BY_BOTH, .at = e };
+	o->bound = (ZsetBound){ .by = ZSET_BY_BOTH, .at = e };
 	o->key = key;
 	return seek_bound(o);
 }
@@ -261,7 +261,7 @@ order_move(Order *o, ZsetEntry old, double score)
 	bool done;
 
 	KV_TRY(order_find(o, old));
-	o->place.at = e;
+	o->bound.at = e;
 	o->key = item.key;
 	KV_TRY(tree_move_in_leaf(&o->cursor, item, is_before, o, &done));
 	if (done)

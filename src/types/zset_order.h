@@ -53,7 +53,7 @@ typedef struct Order {
 	/* A cursor that is used for each of the three trees. */
 	TreeCursor cursor;
 	/* The boundary that is being sought. */
-	ZsetBound place;
+	ZsetBound bound;
 	/* The tree key of place.at, if an entry is sought by both score and member. Otherwise it is empty. */
 	Slice key;
 } Order;
@@ -67,7 +67,7 @@ KV_CHECK Status order_save(Order *o);
 
 typedef Status (*KeyVisit)(void *arg, Slice key);
 KV_CHECK Status order_walk(Order *o, uint64_t first, uint64_t n, bool reverse, KeyVisit visit, void *arg);
-KV_CHECK Status order_count_before(Order *o, const ZsetBound *place, uint64_t *n);
+KV_CHECK Status order_count_before(Order *o, const ZsetBound *bound, uint64_t *n);
 
 KV_CHECK Status order_insert(Order *o, ZsetEntry e);
 /* These two remove an entry, and move it to another score. They return CORRUPT if the order does not have it. */

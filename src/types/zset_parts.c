@@ -47,13 +47,13 @@ parts_score(Collection *c, Slice member, double *score)
 }
 
 static Status
-parts_count_before(Collection *c, const ZsetBound *place, uint64_t *n)
+parts_count_before(Collection *c, const ZsetBound *bound, uint64_t *n)
 {
 	Order o;
 	Status st = order_open(&o, c);
 
 	if (st == ST_OK)
-		st = order_count_before(&o, place, n);
+		st = order_count_before(&o, bound, n);
 	return order_close(&o, st);
 }
 

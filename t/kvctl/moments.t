@@ -2,7 +2,7 @@
 #
 # moments.t - what a restore does with the ID of a backup as its time, and with an hour that occurs twice.
 #
-# Why so: test_moment.c has the spellings. Only the program shows that an ID finds its backup, and that a person is
+# Why so: test_timepoint.c has the spellings. Only the program shows that an ID finds its backup, and that a person is
 # asked. The repeated hour lies before the backup, so the refusal shows which of the two moments was taken.
 #
 use strict;

@@ -248,13 +248,13 @@ activity_set_node(void)
  * have to publish them.
  */
 static WaitsFor
-wait_in_slot(WaitsFor noted, int slot)
+wait_in_slot(WaitsFor recorded, int slot)
 {
-	if (noted <= WAITS_FOR_NOTHING && delegate_pending_in(slot))
+	if (recorded <= WAITS_FOR_NOTHING && delegate_pending_in(slot))
 		return WAITS_FOR_LOG;
-	if (noted == WAITS_FOR_NOTHING && atomic_load(&procslot_get(slot)->sleeping) != 0)
+	if (recorded == WAITS_FOR_NOTHING && atomic_load(&procslot_get(slot)->sleeping) != 0)
 		return WAITS_FOR_SERVER;
-	return noted;
+	return recorded;
 }
 
 static uint64_t

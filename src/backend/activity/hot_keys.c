@@ -15,7 +15,7 @@
 #include <stdlib.h>
 
 #include "backend/key.h"
-#include "backend/rights.h"
+#include "backend/permissions.h"
 #include "common/coding.h"
 #include "common/hash.h"
 #include "common/integer.h"
@@ -408,11 +408,11 @@ hot_keys_list(size_t most, Buf *out)
 	HotKey hot;
 
 	KV_DEBUG_ASSERT(!kvstore_is_reading());
-	KV_TRY(rights_login_valid());
-	rights_refresh();
+	KV_TRY(permissions_login_valid());
+	permissions_refresh();
 	for (size_t i = 0; i < HOT_KEYS_MAX; i++) {
 		if (!read_entry(i, period, &hot) ||
-			rights_name(slice_of(hot.key, hot.len), RIGHT_READ, "this key") != ST_OK)
+			permissions_name(slice_of(hot.key, hot.len), PERM_READ, "this key") != ST_OK)
 			continue;
 		KV_TRY(buf_append(out, &hot, sizeof hot));
 		n++;

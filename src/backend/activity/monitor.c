@@ -138,7 +138,7 @@ word_max_of(const Slice *words, size_t n, size_t room)
 }
 
 void
-monitor_show(const RequestSummary *note, const Slice *words, size_t n, bool from_script)
+monitor_show(const RequestSummary *summary, const Slice *words, size_t n, bool from_script)
 {
 	uint8_t record[MONITOR_RECORD_MAX];
 	char address[SLOW_TEXT] = "lua";
@@ -146,18 +146,19 @@ monitor_show(const RequestSummary *note, const Slice *words, size_t n, bool from
 			   .len = sizeof h,
 			   .word_max = MONITOR_RECORD_MAX,
 			   .words = (uint32_t) n,
-			   .key_len = note->key_len,
-			   .protocol = (uint8_t) note->protocol,
-			   .is_redis = note->is_redis,
-			   .database = note->database };
+			   .key_len = summary->key_len,
+			   .protocol = (uint8_t) summary->protocol,
+			   .is_redis = summary->is_redis,
+			   .database = summary->database };
 
-	if (dump_login_is_automatic(note->protocol == SLOW_BINARY && !note->is_redis ? note->command : ""))
+	if (dump_login_is_automatic(summary->protocol == SLOW_BINARY && !summary->is_redis ? summary->command
+																					   : ""))
 		return;
 	if (!from_script)
 		slow_sender_address(identity(), address);
 	(void) put_word(record, &h, slice_str(address));
-	(void) put_word(record, &h, slice_str(note->command));
-	(void) put_word(record, &h, summary_shown_key(note));
+	(void) put_word(record, &h, slice_str(summary->command));
+	(void) put_word(record, &h, summary_shown_key(summary));
 	h.word_max = word_max_of(words, n, (size_t) MONITOR_RECORD_MAX - h.len);
 	for (size_t i = 0; i < n && put_word(record, &h, words[i]); i++)
 		continue;
@@ -226,16 +227,16 @@ read_record(uint64_t at, MonitorRecord *r)
 		return 0;
 	r->time_us = h.time_us;
 	r->words = h.words;
-	r->note = (RequestSummary){ .protocol = (SlowProtocol) h.protocol,
-								.is_redis = h.is_redis,
-								.database = h.database,
-								.key_len = h.key_len };
+	r->summary = (RequestSummary){ .protocol = (SlowProtocol) h.protocol,
+								   .is_redis = h.is_redis,
+								   .database = h.database,
+								   .key_len = h.key_len };
 	r->bytes = slice_of(r->room + sizeof h, h.len - sizeof h);
 	r->word_max = MONITOR_RECORD_MAX;
 	memset(r->address, 0, sizeof r->address);
 	take_field(r, r->address, sizeof r->address - 1);
-	take_field(r, r->note.command, sizeof r->note.command - 1);
-	take_field(r, r->note.key, sizeof r->note.key);
+	take_field(r, r->summary.command, sizeof r->summary.command - 1);
+	take_field(r, r->summary.key, sizeof r->summary.key);
 	r->word_max = h.word_max;
 	return h.len;
 }

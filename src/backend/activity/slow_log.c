@@ -30,7 +30,7 @@ typedef struct Shared {
 	_Atomic uint64_t first_id; /* earlier entries are forgotten */
 	uint64_t seed;             /* the seed of the checksums, which differs after each start */
 	Event event[LATENCY_EVENTS];
-	Slot place[SLOW_LOG_MAX];
+	Slot slots[SLOW_LOG_MAX];
 } Shared;
 
 static Shared *shared;
@@ -46,7 +46,7 @@ slow_shmem_size(void)
 void
 slow_shmem_init(void *mem)
 {
-	shared = memset(mem, 0, offsetof(Shared, place));
+	shared = memset(mem, 0, offsetof(Shared, slots));
 	shared->seed = clock_mono_ns();
 	slow_limit = &shared->limit;
 	ticks_calibrate();
@@ -111,7 +111,7 @@ slow_log_add(SlowEntry *e)
 	Slot *p;
 
 	e->id = atomic_fetch_add(&shared->next_id, 1);
-	p = &shared->place[e->id % SLOW_LOG_MAX];
+	p = &shared->slots[e->id % SLOW_LOG_MAX];
 	memcpy(&p->entry, e, sizeof *e);
 	p->checksum = hash64(e, sizeof *e, shared->seed);
 	trim();
@@ -126,7 +126,7 @@ slow_log_read(size_t most, Buf *entries)
 	for (uint64_t first = atomic_load(&shared->first_id); id > first && most > 0; id--) {
 		Slot p;
 
-		memcpy(&p, &shared->place[(id - 1) % SLOW_LOG_MAX], sizeof p);
+		memcpy(&p, &shared->slots[(id - 1) % SLOW_LOG_MAX], sizeof p);
 		if (p.entry.id != id - 1 || p.checksum != hash64(&p.entry, sizeof p.entry, shared->seed))
 			continue;
 		KV_TRY(buf_append(entries, &p.entry, sizeof p.entry));

@@ -11,7 +11,7 @@
 #include <stdio.h>
 
 #include "backend/activity.h"
-#include "backend/rights.h"
+#include "backend/permissions.h"
 #include "backend/slow_log.h"
 #include "common/config.h"
 #include "ipc/delegate.h"
@@ -27,7 +27,7 @@ static CLIENT_STATE struct {
 	uint32_t requests; /* their number, or 0 while they are not described */
 	uint64_t since;
 	Lap lap;
-	RequestSummary note;
+	RequestSummary summary;
 	Identity who;
 	Trace trace;
 } left;
@@ -72,7 +72,7 @@ summary_set_key(RequestSummary *n, Slice key)
 bool
 summary_key_is_visible(const RequestSummary *n)
 {
-	return n->key_len == 0 || rights_name(summary_shown_key(n), RIGHT_READ, "this key") == ST_OK;
+	return n->key_len == 0 || permissions_name(summary_shown_key(n), PERM_READ, "this key") == ST_OK;
 }
 
 const char *
@@ -145,20 +145,20 @@ add_trace(SlowEntry *e, Trace *t)
  * Returns true for a request of a dump, which is not logged, because the pages of one dump would push all entries out.
  */
 static bool
-is_of_dump(const RequestSummary *note, const Identity *who)
+is_of_dump(const RequestSummary *summary, const Identity *who)
 {
-	return note->protocol == SLOW_BINARY && dump_login_is(who, note->command);
+	return summary->protocol == SLOW_BINARY && dump_login_is(who, summary->command);
 }
 
 /* Adds the lap to the slow log and to the latency events, if it is long enough. It ended `ago` ticks ago. */
 static void
-record(const RequestSummary *note, const Lap *lap, uint32_t requests, const Identity *who, Trace *trace,
+record(const RequestSummary *summary, const Lap *lap, uint32_t requests, const Identity *who, Trace *trace,
 	   uint64_t ago)
 {
 	uint64_t us = ticks_to_us(lap_total(lap));
 	SlowEntry e;
 
-	if ((!is_for_log(us) && !is_for_events(us)) || is_of_dump(note, who))
+	if ((!is_for_log(us) && !is_for_events(us)) || is_of_dump(summary, who))
 		return;
 	memset(&e, 0, sizeof e);
 	e.time_ms = clock_wall_ms() - ticks_to_us(ago) / 1000;
@@ -170,13 +170,13 @@ record(const RequestSummary *note, const Lap *lap, uint32_t requests, const Iden
 	if (!is_for_log(e.total_us))
 		return;
 	e.requests = requests;
-	summary_begin(&e.note, note->protocol,
-				  note->command); /* field by field, so that no stale byte is shared */
-	summary_set_key(&e.note, slice_of(note->key, note->key_len));
-	copy_text(e.note.script, sizeof e.note.script, slice_str(note->script));
-	e.note.is_redis = note->is_redis;
-	e.note.database = note->database;
-	e.note.unnamed = note->unnamed;
+	summary_begin(&e.summary, summary->protocol,
+				  summary->command); /* field by field, so that no stale byte is shared */
+	summary_set_key(&e.summary, slice_of(summary->key, summary->key_len));
+	copy_text(e.summary.script, sizeof e.summary.script, slice_str(summary->script));
+	e.summary.is_redis = summary->is_redis;
+	e.summary.database = summary->database;
+	e.summary.unnamed = summary->unnamed;
 	copy_text(e.user, sizeof e.user, slice_str(who->user));
 	copy_text(e.client, sizeof e.client, slice_str(my_client->activity->name));
 	slow_sender_address(who, e.address);
@@ -185,18 +185,18 @@ record(const RequestSummary *note, const Lap *lap, uint32_t requests, const Iden
 }
 
 void
-slow_record_lap(const RequestSummary *note, const Lap *lap, const Identity *who, Trace *trace)
+slow_record_lap(const RequestSummary *summary, const Lap *lap, const Identity *who, Trace *trace)
 {
-	record(note, lap, 1, who, trace, 0);
+	record(summary, lap, 1, who, trace, 0);
 }
 
 /* Take the waits that belong to earlier requests out of the lap. */
 static Lap
-take_earlier(Lap *lap, const RequestSummary *note)
+take_earlier(Lap *lap, const RequestSummary *summary)
 {
 	Lap earlier = { 0 };
 
-	if (note == NULL) {
+	if (summary == NULL) {
 		earlier = *lap;
 		*lap = (Lap){ 0 };
 		return earlier;
@@ -208,19 +208,19 @@ take_earlier(Lap *lap, const RequestSummary *note)
 }
 
 static void
-keep_for_later(const RequestSummary *note, const Lap *lap, uint32_t requests, const Identity *who,
+keep_for_later(const RequestSummary *summary, const Lap *lap, uint32_t requests, const Identity *who,
 			   const Trace *trace)
 {
 	left.trace = *trace;
 	left.who = *who;
-	left.note = *note;
+	left.summary = *summary;
 	left.lap = *lap;
 	left.requests = requests;
 	left.since = ticks_now();
 }
 
 SlowShares
-slow_end_lap(const SlowBatch *batch, const RequestSummary *note, uint32_t requests)
+slow_end_lap(const SlowBatch *batch, const RequestSummary *summary, uint32_t requests)
 {
 	Lap lap = stopwatch_lap(), earlier = { 0 };
 	bool leaves = left.limit != NULL;
@@ -232,18 +232,18 @@ slow_end_lap(const SlowBatch *batch, const RequestSummary *note, uint32_t reques
 		slow_limit = left.limit;
 	left.limit = NULL;
 	shares.slow = lap_total(&lap) + lap.ticks[SPENT_ON_PURPOSE] >= atomic_load(slow_limit);
-	if (note != NULL && note->waits)
+	if (summary != NULL && summary->waits)
 		lap_move(&lap, SPENT_OTHER, SPENT_ON_PURPOSE);
 	if (shared)
-		earlier = take_earlier(&lap, note);
+		earlier = take_earlier(&lap, summary);
 	if (shared && leaves)
 		keep_for_later(&batch->first, &earlier, batch->waiting, identity(), &my_client->trace);
 	else if (shared)
 		record(&batch->first, &earlier, batch->waiting, identity(), &my_client->trace, 0);
-	if (note != NULL && leaves && !shared)
-		keep_for_later(note, &lap, requests, identity(), &my_client->trace);
-	else if (note != NULL)
-		record(note, &lap, requests, identity(), &my_client->trace, 0);
+	if (summary != NULL && leaves && !shared)
+		keep_for_later(summary, &lap, requests, identity(), &my_client->trace);
+	else if (summary != NULL)
+		record(summary, &lap, requests, identity(), &my_client->trace, 0);
 	shares.own = lap_total(&lap);
 	shares.earlier = lap_total(&earlier);
 	return shares;
@@ -263,9 +263,9 @@ slow_leave_answers(void)
 }
 
 void
-slow_answer_ahead(const RequestSummary *note, const Lap *lap, const Identity *who, Trace *trace)
+slow_answer_ahead(const RequestSummary *summary, const Lap *lap, const Identity *who, Trace *trace)
 {
-	keep_for_later(note, lap, 1, who, trace);
+	keep_for_later(summary, lap, 1, who, trace);
 }
 
 bool
@@ -288,7 +288,7 @@ slow_answers_sent(void)
 		return;
 	left.lap.ticks[SPENT_SYNC] += ticks_between(left.since, sent);
 	if (lap_total(&left.lap) >= atomic_load(slow_limit))
-		record(&left.note, &left.lap, left.requests, &left.who, &left.trace,
+		record(&left.summary, &left.lap, left.requests, &left.who, &left.trace,
 			   ticks_between(sent > left.since ? sent : left.since, ticks_now()));
 	left.requests = 0;
 }

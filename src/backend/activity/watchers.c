@@ -12,20 +12,20 @@
 #include "storage/shard_head.h"
 
 static void
-set_note(const WatchSummary *note)
+set_summary(const WatchSummary *summary)
 {
 	if (!my_client->owns_seat)
 		return;
 	seat_begin_change();
 	seat_row(my_client->seat)->awaited.hashes = 0;
-	seat_row(my_client->seat)->awaited.watch = *note;
+	seat_row(my_client->seat)->awaited.watch = *summary;
 	seat_end_change();
 }
 
 void
 watchers_leave(void)
 {
-	set_note(&(WatchSummary){ 0 });
+	set_summary(&(WatchSummary){ 0 });
 }
 
 void
@@ -38,7 +38,7 @@ watchers_enter(const Client *c, uint32_t ranges, const FeedRange *one)
 	w.first_len = (uint8_t) (one->start.len < WATCHER_KEY_MAX ? one->start.len : WATCHER_KEY_MAX);
 	if (w.first_len > 0)
 		memcpy(w.first, one->start.data, w.first_len);
-	set_note(&w);
+	set_summary(&w);
 }
 
 void
@@ -72,7 +72,7 @@ lag_of(const ConnectionView *v)
 }
 
 static bool
-read_note(int seat, WatchSummary *out)
+read_summary(int seat, WatchSummary *out)
 {
 	Awaited a;
 
@@ -87,7 +87,7 @@ watchers_read(int seat, Watcher *out, uint64_t *lag_bytes)
 {
 	ConnectionView v;
 
-	if (!read_note(seat, &out->watch) || !activity_read(seat, &v))
+	if (!read_summary(seat, &out->watch) || !activity_read(seat, &v))
 		return false;
 	memcpy(out->address, v.is.address, sizeof out->address);
 	*lag_bytes = lag_of(&v);
@@ -97,10 +97,10 @@ watchers_read(int seat, Watcher *out, uint64_t *lag_bytes)
 uint64_t
 watchers_count(void)
 {
-	WatchSummary note;
+	WatchSummary summary;
 	uint64_t n = 0;
 
 	for (int seat = 0, seats = seats_high_water(); seat < seats; seat++)
-		n += read_note(seat, &note);
+		n += read_summary(seat, &summary);
 	return n;
 }

@@ -14,7 +14,7 @@
 /* ---- op_cluster.c */
 KV_CHECK Status replication_emit(StatsEmit emit, void *arg);
 /* ---- shard_stats.c */
-KV_CHECK Status shard_figures_emit(StatsEmit emit, void *arg);
+KV_CHECK Status shard_metrics_emit(StatsEmit emit, void *arg);
 
 /* Returns the leader's port for clients if route_check_reach() has recently got no answer there, and otherwise 0. */
 uint16_t health_unreachable_port(const ReplView *v);

@@ -137,11 +137,11 @@ op_stats(StatsEmit emit, void *arg)
 	KV_TRY(emit(arg, "watch.watchers", watchers_count()));
 	KV_TRY(script_texts_emit(emit, arg));
 	KV_TRY(kvstore_stats(emit, arg));
-	KV_TRY(limit_figures_emit(emit, arg));
+	KV_TRY(limit_metrics_emit(emit, arg));
 	KV_TRY(emit_node(emit, arg));
 	KV_TRY(emit_processes(emit, arg));
 	KV_TRY(emit_latencies(emit, arg));
-	KV_TRY(shard_figures_emit(emit, arg));
+	KV_TRY(shard_metrics_emit(emit, arg));
 	return replication_emit(emit, arg);
 }
 

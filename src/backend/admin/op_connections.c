@@ -11,7 +11,7 @@
 #include <stdlib.h>
 
 #include "backend/audit.h"
-#include "backend/rights.h"
+#include "backend/permissions.h"
 #include "backend/seat.h"
 
 const char *
@@ -33,10 +33,10 @@ connection_is_mine(const ConnectionView *v)
 static Status
 check_reach(Access access, const char *command, bool *of_all)
 {
-	Status st = rights_command(access, command);
+	Status st = permissions_command(access, command);
 
 	*of_all = st == ST_OK;
-	return *of_all || identity()->user[0] == '\0' ? st : rights_login_valid();
+	return *of_all || identity()->user[0] == '\0' ? st : permissions_login_valid();
 }
 
 static int
@@ -88,7 +88,7 @@ op_end_connections(Client *c, const char *command, ConnectionMatch matches, cons
 			activity_end(&v);
 	}
 	/* The refusal does not tell whether a connection of another user matches. */
-	return of_all || *ended > 0 ? ST_OK : rights_command(ACCESS_ADMIN, command);
+	return of_all || *ended > 0 ? ST_OK : permissions_command(ACCESS_ADMIN, command);
 }
 
 void

@@ -22,9 +22,9 @@
 #include "user_store.h"
 
 static bool
-is_cached(const SizeLimits *t, const SizeLimit *place)
+is_cached(const SizeLimits *t, const SizeLimit *limit)
 {
-	const SizeLimit *l = size_limits_find(t, place->space, size_limit_prefix(place));
+	const SizeLimit *l = size_limits_find(t, limit->space, size_limit_prefix(limit));
 
 	return l != NULL && l->kind == LIMIT_CACHE;
 }
@@ -113,7 +113,7 @@ op_change_limit(Client *c, const SizeLimit *l, int timeout_ms)
 	return status_fail(st, "%s", why);
 }
 
-/* A RightsVisit that returns NOT_FOUND, which ends the walk, if the grant's prefix lies within a cache. */
+/* A GrantVisit that returns NOT_FOUND, which ends the walk, if the grant's prefix lies within a cache. */
 static Status
 look_for_cache(void *space, Slice prefix, unsigned granted)
 {
@@ -128,14 +128,14 @@ op_may_lose_keys(uint8_t space)
 {
 	const SizeLimits *t;
 
-	(void) rights_refresh();
+	(void) permissions_refresh();
 	t = size_limits();
 	for (const SizeLimit *l = t->limit; l < t->limit + t->n; l++)
 		if (l->space == space && l->kind == LIMIT_CACHE &&
-			(rights_name(size_limit_prefix(l), RIGHT_READ, "") == ST_OK ||
-			 rights_name(size_limit_prefix(l), RIGHT_WRITE, "") == ST_OK))
+			(permissions_name(size_limit_prefix(l), PERM_READ, "") == ST_OK ||
+			 permissions_name(size_limit_prefix(l), PERM_WRITE, "") == ST_OK))
 			return true;
-	return t->n > 0 && rights_each_grant(look_for_cache, &space) == ST_NOT_FOUND;
+	return t->n > 0 && permissions_each_grant(look_for_cache, &space) == ST_NOT_FOUND;
 }
 
 /* Emits the metrics of one size limit. Its keys and used bytes are known only on a leader. */
@@ -147,24 +147,24 @@ emit_limit(const SizeLimit *l, StatsEmit emit, void *arg)
 		const char *name;
 		uint64_t value;
 		bool known;
-	} figures[] = {
+	} metrics[] = {
 		{ "evicted", u.evicted, true }, { "hits", u.hits, true },
 		{ "keys", u.keys, u.measured }, { "max_bytes", u.measured ? u.share : l->bytes, true },
 		{ "misses", u.misses, true },   { "refused", u.refused, true },
 		{ "scans", u.scans, true },     { "used_bytes", u.bytes, u.measured },
 	};
-	char name[SIZE_LIMIT_NAME_MAX], figure[SIZE_LIMIT_NAME_MAX + 32];
+	char name[SIZE_LIMIT_NAME_MAX], stats_name[SIZE_LIMIT_NAME_MAX + 32];
 
 	(void) size_limit_name(l, name);
-	for (size_t i = 0; i < sizeof figures / sizeof *figures; i++) {
-		snprintf(figure, sizeof figure, "limit.%s.%s", name, figures[i].name);
-		KV_TRY(figures[i].known ? emit(arg, figure, figures[i].value) : ST_OK);
+	for (size_t i = 0; i < sizeof metrics / sizeof *metrics; i++) {
+		snprintf(stats_name, sizeof stats_name, "limit.%s.%s", name, metrics[i].name);
+		KV_TRY(metrics[i].known ? emit(arg, stats_name, metrics[i].value) : ST_OK);
 	}
 	return ST_OK;
 }
 
 Status
-limit_figures_emit(StatsEmit emit, void *arg)
+limit_metrics_emit(StatsEmit emit, void *arg)
 {
 	for (int i = 0; i < size_limits()->n; i++)
 		KV_TRY(emit_limit(&size_limits()->limit[i], emit, arg));

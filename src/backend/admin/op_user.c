@@ -25,7 +25,7 @@ is_admin(const User *u)
 {
 	bool by_certificate = (u->flags & USER_CERTIFICATE) != 0 && config.tls_ca_file[0] != '\0';
 
-	return (user_cluster_rights(u) & RIGHT_ADMIN) != 0 && (u->passwords > 0 || by_certificate) &&
+	return (user_cluster_permissions(u) & PERM_ADMIN) != 0 && (u->passwords > 0 || by_certificate) &&
 		   (u->flags & USER_DISABLED) == 0 && (u->until_ms == 0 || u->until_ms > clock_wall_ms());
 }
 
@@ -112,7 +112,7 @@ prepare(const UserRequest *q, Look *l, bool *gone)
 	was = is_admin(&l->now);
 	if (q->action != PROTO_USER_DELETE)
 		KV_TRY(user_change(&l->now, q->changes));
-	if ((user_cluster_rights(&l->now) & RIGHT_SCRIPT) != 0 && !kvstore_level_allows(LEVEL_HISTORY))
+	if ((user_cluster_permissions(&l->now) & PERM_SCRIPT) != 0 && !kvstore_level_allows(LEVEL_HISTORY))
 		return kvstore_level_refuse(ST_BUSY, "the permission script needs", LEVEL_HISTORY);
 	*gone = was && (q->action == PROTO_USER_DELETE || !is_admin(&l->now));
 	buf_clear(&l->value);
@@ -285,12 +285,12 @@ check_right(const UserRequest *q)
 	bool own = identity()->user[0] != '\0' && slice_eq(q->name, slice_str(identity()->user));
 
 	if (own && q->action == PROTO_USER_SHOW)
-		return rights_login_valid();
-	if (own && is_about_password(q) && (my_client->rights.cluster & RIGHT_ADMIN) == 0)
-		return rights_change_own(true);
+		return permissions_login_valid();
+	if (own && is_about_password(q) && (my_client->permissions.cluster & PERM_ADMIN) == 0)
+		return permissions_change_own(true);
 	if (q->action == PROTO_USER_MODE && q->changes.len == 0)
 		return ST_OK;
-	return rights_command(ACCESS_ADMIN, "user");
+	return permissions_command(ACCESS_ADMIN, "user");
 }
 
 static Status
@@ -399,17 +399,17 @@ op_user(Client *c, const UserRequest *request, Buf *out)
 	} else if (follows_a_leader()) {
 		return replstate_not_leader();
 	}
-	rights_refresh();
+	permissions_refresh();
 	KV_TRY(find_name(q));
 	if (!reads(q) && !kvstore_level_allows(LEVEL_CHECKS))
 		return kvstore_level_refuse(ST_BUSY, "users need", LEVEL_CHECKS);
 	KV_TRY(shards_check_directory());
 	KV_TRY(check_right(q));
 	if (!reads(q) && (st = shards_take_shared_change(q->timeout_ms)) != ST_OK) {
-		(void) !rights_change_own(false);
+		(void) !permissions_change_own(false);
 		return st;
 	}
 	st = do_action(c, q, out);
-	(void) !rights_change_own(false);
+	(void) !permissions_change_own(false);
 	return reads(q) ? st : note_change(q, st);
 }

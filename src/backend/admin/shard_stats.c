@@ -54,7 +54,7 @@ count_problem(void *count, const ChecklistFinding *f)
 }
 
 Status
-shard_figures_emit(StatsEmit emit, void *arg)
+shard_metrics_emit(StatsEmit emit, void *arg)
 {
 	uint64_t number, shards = 1, version = 0, running = 0, waiting = 0, problems = 0;
 	const Ownership *o = shard_table(&number);

@@ -34,11 +34,11 @@ change_grant(User *u, Slice value)
 	while (at > 0 && value.data[at - 1] != '=')
 		at--;
 	for (size_t i = at; i < value.len && at > 0; i++) {
-		uint8_t right = value.data[i] == 'r' ? RIGHT_READ : value.data[i] == 'w' ? RIGHT_WRITE : 0;
+		uint8_t right = value.data[i] == 'r' ? PERM_READ : value.data[i] == 'w' ? PERM_WRITE : 0;
 
 		if (right == 0 && (value.data[i] != '-' || value.len != at + 1))
 			at = 0;
-		g.rights |= right;
+		g.permissions |= right;
 	}
 	if (at == 0)
 		return bad_value("grant", value,
@@ -68,14 +68,15 @@ take_yes(const char *word, Slice value, bool *yes)
 static Status
 change_right(User *u, const char *word, Slice value, Right right)
 {
-	unsigned now = user_cluster_rights(u);
+	unsigned now = user_cluster_permissions(u);
 	Slice none = slice_of(NULL, 0);
 	bool yes;
 
 	KV_TRY(take_yes(word, value, &yes));
 	now = yes ? now | right : now & ~(unsigned) right;
 	if (now != 0)
-		return user_grant(u, (UserGrant){ .kind = GRANT_CLUSTER, .rights = (uint8_t) now, .text = none });
+		return user_grant(u,
+						  (UserGrant){ .kind = GRANT_CLUSTER, .permissions = (uint8_t) now, .text = none });
 	(void) user_revoke(u, GRANT_CLUSTER, none);
 	return ST_OK;
 }
@@ -83,25 +84,25 @@ change_right(User *u, const char *word, Slice value, Right right)
 static Status
 change_admin(User *u, Slice value)
 {
-	return change_right(u, "admin", value, RIGHT_ADMIN);
+	return change_right(u, "admin", value, PERM_ADMIN);
 }
 
 static Status
 change_backup(User *u, Slice value)
 {
-	return change_right(u, "backup", value, RIGHT_BACKUP);
+	return change_right(u, "backup", value, PERM_BACKUP);
 }
 
 static Status
 change_monitor(User *u, Slice value)
 {
-	return change_right(u, "monitor", value, RIGHT_MONITOR);
+	return change_right(u, "monitor", value, PERM_MONITOR);
 }
 
 static Status
 change_script(User *u, Slice value)
 {
-	return change_right(u, "script", value, RIGHT_SCRIPT);
+	return change_right(u, "script", value, PERM_SCRIPT);
 }
 
 static Status
@@ -346,9 +347,9 @@ user_change(User *u, Slice changes)
 							   (int) (word.len < 40 ? word.len : 40), (const char *) word.data);
 		KV_TRY(words[i].change(u, value));
 	}
-	if (st == ST_OK && (u->flags & USER_NO_FLUSH) != 0 && (user_cluster_rights(u) & RIGHT_ADMIN) != 0)
+	if (st == ST_OK && (u->flags & USER_NO_FLUSH) != 0 && (user_cluster_permissions(u) & PERM_ADMIN) != 0)
 		return status_fail(ST_BAD_REQUEST, "an administrator may do everything, and so cannot have no-flush");
-	if (st == ST_OK && (u->flags & USER_CONFINED) != 0 && (user_cluster_rights(u) & RIGHT_ADMIN) != 0)
+	if (st == ST_OK && (u->flags & USER_CONFINED) != 0 && (user_cluster_permissions(u) & PERM_ADMIN) != 0)
 		return status_fail(ST_BAD_REQUEST, "an administrator may do everything, and so cannot be confined");
 	return st;
 }
@@ -367,19 +368,20 @@ put_grant(Buf *out, const char *name, const UserGrant *g)
 	static const struct {
 		Right right;
 		const char *word;
-	} rights[] = { { RIGHT_ADMIN, "admin" },
-				   { RIGHT_BACKUP, "backup" },
-				   { RIGHT_MONITOR, "monitor" },
-				   { RIGHT_SCRIPT, "script" } };
+	} permissions[] = { { PERM_ADMIN, "admin" },
+						{ PERM_BACKUP, "backup" },
+						{ PERM_MONITOR, "monitor" },
+						{ PERM_SCRIPT, "script" } };
 
-	for (size_t i = 0; i < sizeof rights / sizeof *rights && g->kind == GRANT_CLUSTER; i++)
-		if ((g->rights & rights[i].right) != 0)
-			KV_TRY(put_line(out, name, rights[i].word, "yes"));
+	for (size_t i = 0; i < sizeof permissions / sizeof *permissions && g->kind == GRANT_CLUSTER; i++)
+		if ((g->permissions & permissions[i].right) != 0)
+			KV_TRY(put_line(out, name, permissions[i].word, "yes"));
 	if (g->kind == GRANT_CLUSTER)
 		return ST_OK;
 	KV_TRY(buf_printf(out, "%s\t%s\t", name, g->kind == GRANT_GROUP ? "group" : "grant"));
 	KV_TRY(escape_tsv(out, g->text));
-	return g->kind == GRANT_GROUP ? buf_printf(out, "\n") : buf_printf(out, "=%s\n", user_letters(g->rights));
+	return g->kind == GRANT_GROUP ? buf_printf(out, "\n")
+								  : buf_printf(out, "=%s\n", user_letters(g->permissions));
 }
 
 Status

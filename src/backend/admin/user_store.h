@@ -12,7 +12,7 @@
 
 #include "backend/admin.h"
 #include "backend/ops.h"
-#include "backend/rights.h"
+#include "backend/permissions.h"
 #include "backend/users.h"
 
 /* How often a change is tried while other clients change the same keys. */

@@ -21,8 +21,8 @@ add_name(void *out, Slice key, Slice value, uint64_t version)
 Status
 user_view_names(Buf *out)
 {
-	rights_refresh();
-	KV_TRY(rights_command(ACCESS_ADMIN, "a list of users"));
+	permissions_refresh();
+	KV_TRY(permissions_command(ACCESS_ADMIN, "a list of users"));
 	KV_TRY(shards_check_directory());
 	if (users_mode() != USER_MODE_REQUIRED && !users_exist(USER_ANYBODY))
 		KV_TRY(buf_append(out, USER_ANYBODY, sizeof USER_ANYBODY));
@@ -66,16 +66,16 @@ user_view_as(Slice name, UserAsk ask, void *arg)
 	Identity self = *identity(), other;
 	Status st;
 
-	KV_TRY(rights_login_valid());
+	KV_TRY(permissions_login_valid());
 	if (self.user[0] != '\0' && slice_eq(name, slice_str(self.user)))
 		return ask(arg, name);
-	KV_TRY(rights_command(ACCESS_ADMIN, "a question about another user"));
+	KV_TRY(permissions_command(ACCESS_ADMIN, "a question about another user"));
 	KV_TRY(shards_check_directory());
 	KV_TRY(identity_of(name, &other));
 	identity_become(&other);
-	rights_refresh();
+	permissions_refresh();
 	st = ask(arg, name);
 	identity_become(&self);
-	rights_refresh();
+	permissions_refresh();
 	return st;
 }

@@ -9,7 +9,7 @@
  */
 #include <string.h>
 
-#include "backend/rights.h"
+#include "backend/permissions.h"
 #include "common/proto_lease.h"
 
 #define ANY (-1)

@@ -66,7 +66,7 @@ typedef struct Slot {
 	/* When the client logged in, or 0 if it has not. */
 	_Atomic uint64_t passed_ns;
 	/* When a provisional connection last checked whether it has to close. It is 0 for other connections. */
-	_Atomic uint64_t looked_ns;
+	_Atomic uint64_t checked_ns;
 	/* The slot is one of reserved_connections, and has a client. */
 	_Atomic bool reserved;
 } Slot;
@@ -142,7 +142,7 @@ room(void)
 }
 
 static bool
-place_is_wanted(uint64_t now_ns)
+slot_is_wanted(uint64_t now_ns)
 {
 	return now_ns < atomic_load(my_client->pooled ? &shared->seat_wanted_ns : &shared->wanted_ns) + WANTED_NS;
 }
@@ -262,7 +262,7 @@ set_provisional(bool provisional)
 {
 	my_client->door.provisional = provisional;
 	my_client->door.watched = provisional || my_client->door.needs_login;
-	note_in_slot(&my()->looked_ns, provisional ? clock_mono_ns() : 0);
+	note_in_slot(&my()->checked_ns, provisional ? clock_mono_ns() : 0);
 }
 
 static void
@@ -294,7 +294,7 @@ void
 login_leave(void)
 {
 	count_as(0, 0);
-	note_in_slot(&my()->looked_ns, 0);
+	note_in_slot(&my()->checked_ns, 0);
 	if (atomic_load(&my()->reserved))
 		atomic_store(&my()->reserved, false);
 	my_client->door = (LoginDoor){ 0 };
@@ -402,10 +402,10 @@ check_provisional(uint64_t now_ns)
 {
 	LoginDoor *d = &my_client->door;
 	uint64_t waited_ns = now_ns - d->since_ns;
-	bool wanted = place_is_wanted(now_ns) && waited_ns > (d->heard ? HEARD_WANTED_NS : SILENT_WANTED_NS);
+	bool wanted = slot_is_wanted(now_ns) && waited_ns > (d->heard ? HEARD_WANTED_NS : SILENT_WANTED_NS);
 	bool is_silent = !d->heard && waited_ns >= SILENT_NS && (!my_client->pooled || d->reserved);
 
-	note_in_slot(&my()->looked_ns, now_ns);
+	note_in_slot(&my()->checked_ns, now_ns);
 	if (++d->looks < LOOKS_MIN || (!wanted && !is_silent))
 		return ST_OK;
 	if (!d->reserved && enter_share()) {
@@ -448,8 +448,8 @@ login_in_time(void)
 bool
 admission_ends_wait(uint64_t since_ns, uint64_t now_ns)
 {
-	note_in_slot(&my()->looked_ns, now_ns);
-	if (place_is_wanted(now_ns) && now_ns - since_ns > HEARD_WANTED_NS)
+	note_in_slot(&my()->checked_ns, now_ns);
+	if (slot_is_wanted(now_ns) && now_ns - since_ns > HEARD_WANTED_NS)
 		return true;
 	return my_client->door.needs_login
 			   ? login_is_late(my_client->door.since_ns, my_client->door.until_ns, now_ns)
@@ -472,8 +472,8 @@ login_ask_for_slot(bool reserved_too)
 
 	for (int i = 0; i < procslot_high_water(); i++) {
 		Slot *s = other_slot(i);
-		uint64_t looked_ns = s != NULL ? atomic_load(&s->looked_ns) : 0;
-		bool leaves = looked_ns != 0 && now < looked_ns + STUCK_NS;
+		uint64_t checked_ns = s != NULL ? atomic_load(&s->checked_ns) : 0;
+		bool leaves = checked_ns != 0 && now < checked_ns + STUCK_NS;
 
 		if (s != NULL && atomic_load(&s->reserved))
 			reserved_kept += !leaves;

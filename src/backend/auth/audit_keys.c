@@ -139,7 +139,7 @@ is_elsewhere(Status st)
 }
 
 static void
-note(const char *action, int prefix, Status st)
+audit_access(const char *action, int prefix, Status st)
 {
 	if (config.audit_log[0] == '\0')
 		return;
@@ -188,7 +188,7 @@ note_key(const char *action, Slice internal, Status st)
 	look_at_setting();
 	for (int i = 0; i < prefixes.n; i++)
 		if (slice_has_prefix(op_key_given(internal), prefix_at(i))) {
-			note(action, i, st);
+			audit_access(action, i, st);
 			break;
 		}
 	(void) status_fail(st, "%s", why);
@@ -220,16 +220,16 @@ note_range(const char *action, Slice start, Slice end, bool unbounded, Status st
 	look_at_setting();
 	for (int i = 0; i < prefixes.n; i++)
 		if (meets(prefix_at(i), start, end, unbounded))
-			note(action, i, st);
+			audit_access(action, i, st);
 	(void) status_fail(st, "%s", why);
 }
 
 void
 audit_range(const char *action, const KeyRange *range, Status st)
 {
-	bool all = range->unbounded || (range->places && shard_is_hashed());
+	bool all = range->unbounded || (range->sort_keys && shard_is_hashed());
 
-	note_range(action, all && range->places ? slice_of(NULL, 0) : range->start, range->end, all, st);
+	note_range(action, all && range->sort_keys ? slice_of(NULL, 0) : range->start, range->end, all, st);
 }
 
 /* A library (doc/dev/formats-ops.md) runs with each caller's permissions, so its changes are always audited. */

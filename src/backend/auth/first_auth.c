@@ -123,7 +123,7 @@ first_auth_make_user(User *u)
 	uint8_t salted[SHA256_SIZE];
 
 	*u = (User){ .rounds = SCRAM_ROUNDS_TYPED, .passwords = 1 };
-	KV_TRY(user_grant(u, (UserGrant){ .kind = GRANT_CLUSTER, .rights = RIGHT_ADMIN }));
+	KV_TRY(user_grant(u, (UserGrant){ .kind = GRANT_CLUSTER, .permissions = PERM_ADMIN }));
 	KV_TRY(make_salt(u->salt));
 	KV_TRY(read_password(password));
 	scram_salt(slice_str(password), slice_of(u->salt, sizeof u->salt), u->rounds, salted);

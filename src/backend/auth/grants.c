@@ -15,7 +15,7 @@
 typedef struct Prefix {
 	/* The offset and the length of the prefix in Grants.texts. */
 	size_t at, len;
-	unsigned rights;
+	unsigned permissions;
 	bool own;
 	/* The index of the longest other prefix with which this one begins, or -1 if there is none. */
 	int32_t around;
@@ -30,9 +30,9 @@ grants_clear(Grants *g)
 }
 
 Status
-grants_add(Grants *g, Slice prefix, unsigned rights, bool own)
+grants_add(Grants *g, Slice prefix, unsigned permissions, bool own)
 {
-	Prefix p = { .at = g->texts.len, .len = prefix.len, .rights = rights, .own = own };
+	Prefix p = { .at = g->texts.len, .len = prefix.len, .permissions = permissions, .own = own };
 
 	KV_TRY(buf_append_slice(&g->texts, prefix));
 	return buf_append(&g->prefixes.buf, &p, sizeof p);
@@ -66,7 +66,7 @@ unite(Prefix *all, size_t n)
 		if (kept == 0 || !slice_eq(text_of(&all[kept - 1]), text_of(&all[i])))
 			all[kept++] = all[i];
 		else if (!all[kept - 1].own)
-			all[kept - 1].rights |= all[i].rights;
+			all[kept - 1].permissions |= all[i].permissions;
 	return kept;
 }
 
@@ -81,7 +81,7 @@ begin(Grants *g, size_t at, size_t len, int32_t prefix)
 	GrantRange new = { .at = at, .len = len, .prefix = prefix }, *last;
 
 	new.head = key_head(grants_start(g, &new));
-	new.rights = prefix < 0 ? 0 : all[prefix].rights;
+	new.permissions = prefix < 0 ? 0 : all[prefix].permissions;
 	if (g->ranges.buf.len > 0) {
 		last = (GrantRange *) (void *) (g->ranges.buf.data + g->ranges.buf.len - sizeof *last);
 		if (slice_eq(grants_start(g, last), grants_start(g, &new))) {

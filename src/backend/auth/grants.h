@@ -24,7 +24,7 @@ typedef struct GrantRange {
 	uint64_t head;
 	size_t at, len;
 	/* The permissions for the range's keys, as bits of Right. */
-	unsigned rights;
+	unsigned permissions;
 	/* The index in Grants.prefixes of the grant that decides, or -1 if no grant covers the range. */
 	int32_t prefix;
 } GrantRange;
@@ -35,7 +35,7 @@ void grants_free(Grants *g);
  * Adds a grant for the keys with this prefix. `own` means that the user has it directly, and not through a group. For
  * the same prefix, an own grant replaces those of groups, and those of groups add up. May return OUT_OF_MEMORY.
  */
-KV_CHECK Status grants_add(Grants *g, Slice prefix, unsigned rights, bool own);
+KV_CHECK Status grants_add(Grants *g, Slice prefix, unsigned permissions, bool own);
 /* Builds the sorted ranges, after the last grants_add(). If it returns OUT_OF_MEMORY, nothing is granted. */
 KV_CHECK Status grants_settle(Grants *g);
 

@@ -11,7 +11,7 @@
 #include <string.h>
 
 #include "backend/activity.h"
-#include "backend/rights.h"
+#include "backend/permissions.h"
 #include "port/net.h"
 
 const Identity *
@@ -27,7 +27,7 @@ identity_begin(const Conn *c)
 
 	*now = (Identity){ .tls = !conn_is_plain(c) };
 	now->family = net_peer_address(c->fd, now->address, &now->loopback);
-	rights_forget();
+	permissions_forget();
 }
 
 void
@@ -38,7 +38,7 @@ identity_set_local(bool local)
 	if (now->loopback == local)
 		return;
 	now->loopback = local;
-	rights_forget();
+	permissions_forget();
 }
 
 void
@@ -51,7 +51,7 @@ identity_set(const char *user, Credential credential)
 	now->credential = credential;
 	if (now->login == LOGIN_CERTIFICATE)
 		memcpy(now->certified, now->user, sizeof now->certified);
-	rights_forget();
+	permissions_forget();
 	activity_set_user(now);
 }
 
@@ -92,7 +92,7 @@ identity_become(const Identity *who)
 	if (identity_is(who))
 		return;
 	my_client->identity = *who;
-	rights_forget();
+	permissions_forget();
 }
 
 void

@@ -18,7 +18,7 @@
 #include "backend/audit.h"
 #include "backend/dump_login.h"
 #include "backend/park.h"
-#include "backend/rights.h"
+#include "backend/permissions.h"
 #include "common/config.h"
 #include "common/elog.h"
 #include "common/escape.h"
@@ -265,7 +265,8 @@ login_stands(Slice credentials)
 	const Login *l = &my_client->login;
 	uint8_t digest[SHA256_SIZE];
 
-	if (identity()->login == LOGIN_NONE || access_number() != l->kept_number || rights_login_valid() != ST_OK)
+	if (identity()->login == LOGIN_NONE || access_number() != l->kept_number ||
+		permissions_login_valid() != ST_OK)
 		return false;
 	login_digest(credentials, digest);
 	return secret_equal(digest, l->kept, sizeof digest);
@@ -488,16 +489,16 @@ login_is_signed_token(Slice text)
 
 /* Extracts the user's name from a signed token. Returns false if the token is malformed or has expired. */
 static bool
-read_signed_token(Slice ticket, char name[USER_NAME_MAX + 1])
+read_signed_token(Slice token, char name[USER_NAME_MAX + 1])
 {
 	const size_t prefix = sizeof SIGNED_TOKEN_PREFIX - 1;
 	const uint8_t *dot;
 	uint64_t until_ms;
 	Slice rest, end;
 
-	if (!login_is_signed_token(ticket) || ticket.len <= prefix + 1 + SIGNED_TOKEN_MAC)
+	if (!login_is_signed_token(token) || token.len <= prefix + 1 + SIGNED_TOKEN_MAC)
 		return false;
-	rest = slice_of(ticket.data + prefix, ticket.len - prefix - 1 - SIGNED_TOKEN_MAC);
+	rest = slice_of(token.data + prefix, token.len - prefix - 1 - SIGNED_TOKEN_MAC);
 	dot = memchr(rest.data, '.', rest.len);
 	if (dot == NULL)
 		return false;
@@ -511,9 +512,9 @@ read_signed_token(Slice ticket, char name[USER_NAME_MAX + 1])
 
 /* A signed token can be made from a guessed password, so a wrong token is delayed like a wrong password. */
 static Status
-check_signed_token(const char *name, Slice ticket)
+check_signed_token(const char *name, Slice token)
 {
-	Slice text = slice_of(ticket.data, ticket.len - SIGNED_TOKEN_MAC);
+	Slice text = slice_of(token.data, token.len - SIGNED_TOKEN_MAC);
 	Credential credential = { .kind = LOGIN_NONE };
 	char seal[SIGNED_TOKEN_MAC + 1];
 	UserLogin u;
@@ -529,23 +530,23 @@ check_signed_token(const char *name, Slice ticket)
 }
 
 Status
-login_signed_token(Slice ticket)
+login_signed_token(Slice token)
 {
 	char name[USER_NAME_MAX + 1];
 	Status st;
 
-	if (!read_signed_token(ticket, name)) {
+	if (!read_signed_token(token, name)) {
 		identity_reset();
 		return status_fail(ST_LOGIN_FAILED, "the token is no longer valid: log in again");
 	}
-	if (login_stands(ticket))
+	if (login_stands(token))
 		return ST_OK;
 	identity_reset();
-	st = begin_attempt(name, login_name_credentials('e', name, ticket));
+	st = begin_attempt(name, login_name_credentials('e', name, token));
 	if (st == ST_OK)
-		st = check_signed_token(name, ticket);
+		st = check_signed_token(name, token);
 	end_attempt();
 	if (st == ST_OK)
-		login_keep(ticket);
+		login_keep(token);
 	return st;
 }

@@ -155,8 +155,8 @@ login_was_readable(const Conn *c)
 static int
 count_failure(uint64_t hash)
 {
-	_Atomic uint64_t *place = &door->failures[hash % FAILURES];
-	uint64_t now = clock_mono_ns() / 1000000000, old = atomic_load(place), new, n;
+	_Atomic uint64_t *bucket = &door->failures[hash % FAILURES];
+	uint64_t now = clock_mono_ns() / 1000000000, old = atomic_load(bucket), new, n;
 
 	do {
 		bool same = old >> 40 == hash >> 40 && now - (old & UINT32_MAX) < REMEMBER_S;
@@ -164,7 +164,7 @@ count_failure(uint64_t hash)
 		n = same ? (old >> 32 & 0xff) + 1 : 1;
 		n = n < 0xff ? n : 0xff;
 		new = hash >> 40 << 40 | n << 32 | (now & UINT32_MAX);
-	} while (!atomic_compare_exchange_weak(place, &old, new));
+	} while (!atomic_compare_exchange_weak(bucket, &old, new));
 	return (int) n;
 }
 
@@ -172,8 +172,8 @@ int
 login_penalty_ms(const char *user)
 {
 	int by_user = count_failure(hash_of('u', slice_str(user))),
-		by_place = count_failure(login_address_hash());
-	int n = by_user > by_place ? by_user : by_place;
+		by_address = count_failure(login_address_hash());
+	int n = by_user > by_address ? by_user : by_address;
 
 	return n < PENALTY_MAX_MS / PENALTY_MS ? n * PENALTY_MS : PENALTY_MAX_MS;
 }

@@ -46,7 +46,7 @@ typedef struct Permit {
 
 typedef struct Permits {
 	Queue queue[QUEUES];
-	Permit turn[];
+	Permit permit[];
 } Permits;
 
 static Permits *shared;
@@ -56,7 +56,7 @@ static unsigned waiters;
 size_t
 login_permits_shmem_size(void)
 {
-	return sizeof *shared + (size_t) admission_share() * sizeof shared->turn[0];
+	return sizeof *shared + (size_t) admission_share() * sizeof shared->permit[0];
 }
 
 void
@@ -128,11 +128,11 @@ count_permits(uint64_t address, uint64_t scram_user, uint64_t now_ns)
 {
 	int n = 0;
 
-	for (int i = 0, turns = admission_share(); i < turns; i++) {
-		uint64_t word = atomic_load(&shared->turn[i].word);
+	for (int i = 0, permits = admission_share(); i < permits; i++) {
+		uint64_t word = atomic_load(&shared->permit[i].word);
 
 		n += is_from(word, address) && word > word_of(address, now_ns) &&
-			 (scram_user == 0 || atomic_load(&shared->turn[i].scram_user) == scram_user);
+			 (scram_user == 0 || atomic_load(&shared->permit[i].scram_user) == scram_user);
 	}
 	return n;
 }
@@ -151,13 +151,13 @@ take_free_permit(Login *l, uint64_t address, uint64_t now_ns)
 
 	if (has_older_waiter(l, address, now_ns) || count_permits(address, 0, now_ns) >= admission_share() / 2)
 		return false;
-	for (int i = 0, turns = admission_share(); i < turns; i++) {
-		uint64_t word = atomic_load(&shared->turn[i].word);
+	for (int i = 0, permits = admission_share(); i < permits; i++) {
+		uint64_t word = atomic_load(&shared->permit[i].word);
 
 		if ((word & TIME_MASK) <= now_ns / MS_NS &&
-			atomic_compare_exchange_strong(&shared->turn[i].word, &word, mine)) {
-			atomic_store(&shared->turn[i].scram_user, l->scram_user);
-			l->turn = i;
+			atomic_compare_exchange_strong(&shared->permit[i].word, &word, mine)) {
+			atomic_store(&shared->permit[i].scram_user, l->scram_user);
+			l->permit = i;
 			l->permit_word = mine;
 			l->began_ns = now_ns;
 			stop_waiting(l);
@@ -191,7 +191,7 @@ set_expiry(Login *l, uint64_t at_ns)
 {
 	uint64_t before = l->permit_word, word = word_of(before, at_ns);
 
-	if (atomic_compare_exchange_strong(&shared->turn[l->turn].word, &before, word))
+	if (atomic_compare_exchange_strong(&shared->permit[l->permit].word, &before, word))
 		l->permit_word = word;
 }
 

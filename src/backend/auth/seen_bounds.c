@@ -9,7 +9,7 @@
 
 #include <stdlib.h>
 
-#include "backend/rights.h"
+#include "backend/permissions.h"
 #include "common/kv_assert.h"
 #include "grants.h"
 
@@ -32,22 +32,23 @@ cut_at_or_after(Slice key)
 }
 
 static bool
-is_seen(Slice place)
+is_seen(Slice sort_key)
 {
-	return place.len == 0 || shard_is_hashed() ||
-		   (my_client->rights.cluster & (RIGHT_MONITOR | RIGHT_BACKUP)) != 0 || rights_grant_any(place);
+	return sort_key.len == 0 || shard_is_hashed() ||
+		   (my_client->permissions.cluster & (PERM_MONITOR | PERM_BACKUP)) != 0 ||
+		   permissions_grant_any(sort_key);
 }
 
 bool
 seen_key_is_hidden(Slice key)
 {
-	const Rights *r = &my_client->rights;
+	const Permissions *r = &my_client->permissions;
 
 	if (shard_number() == 0 || shard_is_hashed())
 		return false;
 	if (r->checked_epoch != access_epoch())
-		(void) rights_refresh();
-	if (r->number == RIGHTS_UNKNOWN && r->refused != ST_OK) /* this node cannot read the users yet */
+		(void) permissions_refresh();
+	if (r->number == PERMISSIONS_UNKNOWN && r->refused != ST_OK) /* this node cannot read the users yet */
 		return false;
 	return !is_seen(key);
 }
@@ -66,7 +67,7 @@ seen_first_key(const Slice *keys, size_t span, size_t step)
 bool
 seen_range_has_key(Slice start, Slice end, bool unbounded)
 {
-	const Rights *r = &my_client->rights;
+	const Permissions *r = &my_client->permissions;
 	const GrantRange *all;
 
 	if (!unbounded && slice_cmp(start, end) >= 0)
@@ -76,7 +77,7 @@ seen_range_has_key(Slice start, Slice end, bool unbounded)
 	for (size_t i = 0, n = grants_ranges(&r->grants, &all); i < n; i++) {
 		Slice first = grants_start(&r->grants, &all[i]);
 
-		if ((all[i].rights & RIGHTS_OF_KEYS) != 0 && slice_cmp(first, start) > 0)
+		if ((all[i].permissions & PERM_READ_WRITE) != 0 && slice_cmp(first, start) > 0)
 			return unbounded || slice_cmp(first, end) < 0;
 	}
 	return false;
@@ -86,7 +87,7 @@ seen_range_has_key(Slice start, Slice end, bool unbounded)
 static bool
 find_gap(Slice bound, Gap *gap)
 {
-	const Rights *r = &my_client->rights;
+	const Permissions *r = &my_client->permissions;
 	const GrantRange *all, *first, *end;
 	size_t n = grants_ranges(&r->grants, &all);
 
@@ -96,9 +97,9 @@ find_gap(Slice bound, Gap *gap)
 	first = end = grants_find(&r->grants, bound);
 	if (first == NULL)
 		return true;
-	while (first > all && (first[-1].rights & RIGHTS_OF_KEYS) == 0)
+	while (first > all && (first[-1].permissions & PERM_READ_WRITE) == 0)
 		first--;
-	while (end < all + n && (end->rights & RIGHTS_OF_KEYS) == 0)
+	while (end < all + n && (end->permissions & PERM_READ_WRITE) == 0)
 		end++;
 	if (first > all)
 		gap->start = cut_at_or_after(grants_start(&r->grants, first));

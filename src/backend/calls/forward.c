@@ -31,7 +31,7 @@
 /* A call that was at the leader this long has waited there for something else, so its wait for a leader restarts. */
 #define LONG_STAY_NS (1000 * MS_NS)
 
-/* The id of a request for the leader's log position. A call's id is its index in `places`, plus 1. */
+/* The id of a request for the leader's log position. A call's id is its index in `destinations`, plus 1. */
 #define POSITION_ID 0
 #define CUTOFF_ID UINT32_MAX
 /* The leader logs no write later than this after the last frame that this node has sent (rule G8). */
@@ -50,7 +50,7 @@ typedef struct Destination {
 static CLIENT_STATE struct {
 	/* The connection to the leader. Frames gather in its buffer `requests`. */
 	Relay relay;
-	Buf places;
+	Buf destinations;
 	uint32_t first_free, unanswered;
 	/* The number of bytes that were sent, and have been removed from the front of relay.requests. */
 	uint64_t dropped;
@@ -67,10 +67,10 @@ static CLIENT_STATE struct {
 } leader;
 
 static Destination *
-place_of(uint32_t id)
+destination_of(uint32_t id)
 {
-	return id > 0 && id <= leader.places.len / sizeof(Destination)
-			   ? (Destination *) (void *) leader.places.data + id - 1
+	return id > 0 && id <= leader.destinations.len / sizeof(Destination)
+			   ? (Destination *) (void *) leader.destinations.data + id - 1
 			   : NULL;
 }
 
@@ -98,7 +98,7 @@ disconnect(void)
 								  "the call was sent to %s and no answer came: it may have been done or not",
 								  leader.relay.address));
 	}
-	buf_clear(&leader.places);
+	buf_clear(&leader.destinations);
 	buf_clear(&leader.relay.requests);
 	relay_shrink(&leader.relay, KEEP_BYTES);
 	leader.relay.sent = leader.first_free = leader.unanswered = 0;
@@ -136,7 +136,7 @@ forward_end(void)
 	relay_dial_end(&leader.relay);
 	send_bytes(); /* cancellations may still be unsent */
 	relay_end(&leader.relay);
-	buf_free(&leader.places);
+	buf_free(&leader.destinations);
 	memset(&leader, 0, sizeof leader);
 }
 
@@ -162,18 +162,18 @@ check_connection(void)
 /* ---- requests */
 
 static Status
-take_place(Task *t)
+take_destination(Task *t)
 {
-	Destination *p = place_of(leader.first_free);
+	Destination *p = destination_of(leader.first_free);
 
 	if (p != NULL) {
 		t->forward_id = leader.first_free;
 		leader.first_free = p->next_free;
 	} else {
-		KV_TRY(buf_append(&leader.places, &(Destination){ 0 }, sizeof(Destination)));
-		t->forward_id = (uint32_t) (leader.places.len / sizeof(Destination));
+		KV_TRY(buf_append(&leader.destinations, &(Destination){ 0 }, sizeof(Destination)));
+		t->forward_id = (uint32_t) (leader.destinations.len / sizeof(Destination));
 	}
-	*place_of(t->forward_id) = (Destination){ .task = t, .used = true };
+	*destination_of(t->forward_id) = (Destination){ .task = t, .used = true };
 	return ST_OK;
 }
 
@@ -193,12 +193,12 @@ put_call(Task *t)
 		q.trace = slice_of(trace, sizeof trace);
 	if (t->deadline_ns > loop.now_ns && (t->deadline_ns - loop.now_ns) / MS_NS < UINT32_MAX)
 		q.timeout_ms = (uint32_t) ((t->deadline_ns - loop.now_ns) / MS_NS) + 1;
-	KV_TRY(take_place(t));
+	KV_TRY(take_destination(t));
 	q.id = t->forward_id;
 	t->forward_at = leader.dropped + leader.relay.requests.len;
 	t->forward_ns = loop.now_ns;
 	if (forward_put_request(&leader.relay.requests, &q) != ST_OK) {
-		place_of(q.id)->task = NULL;
+		destination_of(q.id)->task = NULL;
 		return ST_OUT_OF_MEMORY;
 	}
 	leader.unanswered++;
@@ -255,7 +255,7 @@ forward_cancel(Task *t)
 {
 	const ForwardRequest q = { .id = t->forward_id, .kind = FORWARD_CANCEL };
 
-	place_of(q.id)->task = NULL;
+	destination_of(q.id)->task = NULL;
 	if (forward_put_request(&leader.relay.requests, &q) != ST_OK)
 		leader.drain_ns = loop.now_ns; /* the end of the connection ends the call, too */
 }
@@ -380,7 +380,7 @@ pass_back(Task *t, const ForwardAnswer *a)
 static bool
 take_answer(const ForwardAnswer *a)
 {
-	Destination *p = place_of(a->id);
+	Destination *p = destination_of(a->id);
 
 	if (a->id == CUTOFF_ID) {
 		relay_note_clock(&leader.relay, a->applied);

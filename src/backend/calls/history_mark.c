@@ -37,7 +37,7 @@ store_mark(bool *awaited)
 
 	*awaited = false;
 	op_end_read(loop.client);
-	if (!history_begun() || calls_shard_refusal() != NULL || rights_login_valid() != ST_OK)
+	if (!history_begun() || calls_shard_refusal() != NULL || permissions_login_valid() != ST_OK)
 		return ST_OK;
 	KV_TRY(history_note_etcd_call());
 	if (history_knows_etcd() || !wal_generation_open(generation))

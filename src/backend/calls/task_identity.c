@@ -119,7 +119,7 @@ task_take_identity(const Task *t)
 {
 	KV_DEBUG_ASSERT(!kvstore_is_reading());
 	identity_become(t->who != NULL ? t->who : &loop.identity);
-	rights_refresh();
+	permissions_refresh();
 }
 
 static bool

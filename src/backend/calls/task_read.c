@@ -39,7 +39,7 @@ static CLIENT_STATE struct {
 	/* A round of confirmation is under way, and `round` describes it. `done` is the last one that was completed. */
 	bool asks;
 	/* On a leader, the number by which replstate_read_poll() knows the round. It is 0 on a follower. */
-	uint64_t ticket;
+	uint64_t read_round;
 	uint64_t time_asked;
 	uint32_t time_generation;
 } reads;
@@ -64,15 +64,15 @@ begin_round(uint32_t generation)
 {
 	reads.asks = true;
 	reads.round = (Confirmation){ .arrivals = loop.arrivals, .generation = generation };
-	reads.ticket = wal_generation_open(generation) ? replstate_read_ask() : 0;
-	if (reads.ticket == 0)
+	reads.read_round = wal_generation_open(generation) ? replstate_read_ask() : 0;
+	if (reads.read_round == 0)
 		forward_ask_position();
 }
 
 void
 reads_confirmed(Lsn position, uint64_t revision)
 {
-	if (!reads.asks || reads.ticket != 0)
+	if (!reads.asks || reads.read_round != 0)
 		return;
 	reads.asks = position != 0;
 	reads.round.position = position;
@@ -84,8 +84,8 @@ reads_look(void)
 {
 	Confirmation *r = &reads.round;
 
-	if (reads.asks && reads.ticket != 0 && r->position == 0)
-		reads.asks = replstate_read_poll(reads.ticket, r->generation, &r->position) == ST_OK;
+	if (reads.asks && reads.read_round != 0 && r->position == 0)
+		reads.asks = replstate_read_poll(reads.read_round, r->generation, &r->position) == ST_OK;
 	if (!reads.asks || r->position == 0)
 		return;
 	if (kvstore_applied() < r->position && wal_generation() == r->generation) {
@@ -119,7 +119,7 @@ confirm(Task *t, CallRead how, uint32_t generation)
 	}
 	if (leads && !replstate_may_lead())
 		return ST_NOT_LEADER;
-	KV_TRY(rights_login_valid()); /* the leader is not asked for an unauthenticated client */
+	KV_TRY(permissions_login_valid()); /* the leader is not asked for an unauthenticated client */
 	if (!reads.asks)
 		begin_round(generation);
 	return hold_for(t, 0);
@@ -178,7 +178,7 @@ call_read(Call *call, CallRead how)
 		need_confirmed(t);
 	if (leads && kvstore_applied() < t->needs_position)
 		return hold_for(t, t->needs_position);
-	rights_refresh(); /* only now, so that what was revoked before this read is known */
+	permissions_refresh(); /* only now, so that what was revoked before this read is known */
 	begin_own_read(c, leads ? KVSTORE_ASK_CLOCK : 0);
 	call->confirmed = how == CALL_READ_LOCAL ? 0 : reads.done.revision;
 	if (!t->unary)

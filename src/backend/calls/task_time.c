@@ -20,15 +20,15 @@ static const SpentKind kind_of_state[TASK_STATES] = {
  * Describes the task for the slow log or MONITOR. Returns false for an internal task, which has no method of the API.
  */
 static bool
-describe(const Task *t, RequestSummary *note)
+describe(const Task *t, RequestSummary *summary)
 {
 	const CallMethod *m = t->call.method;
 
 	if (m->path[0] == '\0')
 		return false;
-	summary_begin(note, SLOW_ETCD, strrchr(m->path, '/') + 1);
+	summary_begin(summary, SLOW_ETCD, strrchr(m->path, '/') + 1);
 	if (m->kind != CALL_STREAM)
-		summary_set_key(note, loop.service->key_of(m, t->call.request));
+		summary_set_key(summary, loop.service->key_of(m, t->call.request));
 	return true;
 }
 
@@ -56,29 +56,29 @@ static void
 record_if_slow(Task *t)
 {
 	const Identity *who = t->who != NULL ? t->who : &loop.identity;
-	RequestSummary note;
+	RequestSummary summary;
 
 	if (t->call.method->waits)
 		lap_move(&t->lap, SPENT_OTHER, SPENT_ON_PURPOSE);
-	if (t->answered_ahead && describe(t, &note))
-		slow_answer_ahead(&note, &t->lap, who, &t->trace);
+	if (t->answered_ahead && describe(t, &summary))
+		slow_answer_ahead(&summary, &t->lap, who, &t->trace);
 	else if (lap_total(&t->lap) >= atomic_load_explicit(slow_limit, memory_order_relaxed) &&
-			 describe(t, &note))
-		slow_record_lap(&note, &t->lap, who, &t->trace);
+			 describe(t, &summary))
+		slow_record_lap(&summary, &t->lap, who, &t->trace);
 }
 
 void
 task_time_move(Task *t, TaskState next)
 {
-	RequestSummary note;
+	RequestSummary summary;
 
 	charge(t);
 	if (next == TASK_DONE && t->state != TASK_DONE && t->unary)
 		record_if_slow(t);
 	if (next != TASK_RUNNING)
 		return;
-	if (!t->shown && t->parent == NULL && monitor_wants() && describe(t, &note))
-		monitor_show(&note, NULL, 0, false);
+	if (!t->shown && t->parent == NULL && monitor_wants() && describe(t, &summary))
+		monitor_show(&summary, NULL, 0, false);
 	t->shown = true;
 	stopwatch.began = t->state_since;
 }

@@ -33,13 +33,13 @@ is_a_user(Slice name)
 }
 
 static Status
-log_in(Call *call, const AuthenticateRequest *q, Buf *ticket)
+log_in(Call *call, const AuthenticateRequest *q, Buf *token)
 {
 	if (!login_is_needed() && !is_a_user(q->name))
 		return etcd_fail(call, ETCD_AUTH_NOT_ENABLED);
 	KV_TRY(call_log_in(call, q->name, q->password));
 	login_was_readable(&call->client->conn);
-	return login_make_signed_token(ticket);
+	return login_make_signed_token(token);
 }
 
 static void
@@ -58,21 +58,21 @@ Status
 step_authenticate(Call *call)
 {
 	AuthenticateRequest q;
-	Buf ticket = { 0 };
+	Buf token = { 0 };
 	PbWriter w;
 	Status st;
 
 	KV_TRY(pb_decode(&pb_authenticate_request, call->request, &q));
-	st = log_in(call, &q, &ticket);
+	st = log_in(call, &q, &token);
 	if (st != ST_BUSY) /* a suspended call needs the password again */
 		wipe(q.password);
 	if (st == ST_OK)
 		st = reply_begin(call, history_now().revision, &w);
 	if (st == ST_OK) {
-		pb_put_bytes(&w, AUTHENTICATE_TOKEN, slice_buf(&ticket));
+		pb_put_bytes(&w, AUTHENTICATE_TOKEN, slice_buf(&token));
 		st = reply_end(call, &w);
 	}
-	buf_free(&ticket);
+	buf_free(&token);
 	return st;
 }
 
@@ -82,7 +82,7 @@ step_auth_status(Call *call)
 	PbWriter w;
 
 	op_end_read(call->client);
-	KV_TRY(rights_login_valid());
+	KV_TRY(permissions_login_valid());
 	KV_TRY(reply_begin(call, history_now().revision, &w));
 	pb_put_number(&w, AUTH_STATUS_ENABLED, users_mode() != USER_MODE_OPEN);
 	return reply_end(call, &w);

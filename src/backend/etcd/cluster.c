@@ -32,7 +32,7 @@ put_url(PbWriter *w, uint32_t field, const char *scheme, const char *address)
 Status
 step_members(Call *call)
 {
-	bool known = rights_login_valid() == ST_OK;
+	bool known = permissions_login_valid() == ST_OK;
 	ReplView v;
 	PbWriter w;
 
@@ -89,7 +89,7 @@ step_status(Call *call)
 	ReplView v;
 	PbWriter w;
 
-	KV_TRY(rights_login_valid());
+	KV_TRY(permissions_login_valid());
 	KV_TRY(call_read(call, CALL_READ_LOCAL));
 	kvstore_usage(&u);
 	replstate_view(&v);
@@ -144,7 +144,7 @@ step_alarm(Call *call)
 Status
 step_defragment(Call *call)
 {
-	KV_TRY(rights_command(ACCESS_ADMIN, "Defragment"));
+	KV_TRY(permissions_command(ACCESS_ADMIN, "Defragment"));
 	return reply_header(call, history_now().revision);
 }
 
@@ -156,10 +156,10 @@ static Status
 collect_transfer(MoveState *s)
 {
 	Buf text = { 0 };
-	Status st = replstate_collect(s->ticket, &text);
+	Status st = replstate_collect(s->transfer_id, &text);
 
 	buf_free(&text);
-	s->ticket = 0;
+	s->transfer_id = 0;
 	if (st == ST_TIMEOUT)
 		st = ST_OUTCOME_UNKNOWN;
 	if (st != ST_NOT_LEADER)
@@ -167,7 +167,7 @@ collect_transfer(MoveState *s)
 	return st;
 }
 
-/* Ask the consensus worker to transfer the leadership. s->ticket stays 0 if the target leads already. */
+/* Ask the consensus worker to transfer the leadership. s->transfer_id stays 0 if the target leads already. */
 static Status
 begin_transfer(Call *call, MoveState *s)
 {
@@ -176,7 +176,7 @@ begin_transfer(Call *call, MoveState *s)
 	ReplView v;
 
 	KV_TRY(etcd_request(call, &q));
-	KV_TRY(rights_command(ACCESS_ADMIN, "MoveLeader"));
+	KV_TRY(permissions_command(ACCESS_ADMIN, "MoveLeader"));
 	KV_TRY(call_read(call, CALL_READ_LEADER));
 	replstate_view(&v);
 	target = replview_peer(&v, (uint64_t) q.id);
@@ -185,7 +185,7 @@ begin_transfer(Call *call, MoveState *s)
 	s->transfer.action = REPL_TRANSFER;
 	memcpy(s->transfer.name, target->name, sizeof s->transfer.name);
 	s->until_ns = clock_mono_ns() + CALL_PATIENCE_MS * MS_NS;
-	return target->id != v.self ? replstate_post(&s->transfer, &s->ticket) : ST_OK;
+	return target->id != v.self ? replstate_post(&s->transfer, &s->transfer_id) : ST_OK;
 }
 
 Status
@@ -193,11 +193,11 @@ step_move_leader(Call *call)
 {
 	MoveState *s = call->state;
 
-	if (s->ticket == 0)
+	if (s->transfer_id == 0)
 		KV_TRY(begin_transfer(call, s));
-	if (s->ticket != 0 && !replstate_is_answered(s->ticket) && clock_mono_ns() < s->until_ns)
+	if (s->transfer_id != 0 && !replstate_is_answered(s->transfer_id) && clock_mono_ns() < s->until_ns)
 		return call_wait(call, clock_mono_ns() + TRANSFER_LOOK_NS, 0);
-	if (s->ticket != 0)
+	if (s->transfer_id != 0)
 		KV_TRY(collect_transfer(s));
 	return reply_header(call, history_now().revision);
 }
@@ -207,7 +207,7 @@ end_move_leader(Call *call)
 {
 	MoveState *s = call->state;
 
-	if (s->ticket != 0)
+	if (s->transfer_id != 0)
 		(void) !collect_transfer(s); /* only the audit log gets the outcome */
 }
 

@@ -172,7 +172,7 @@ begin_contest(Call *call, ContestState *s, const LockRequest *q, uint64_t own_le
 		return call_wait(call, 0, 0); /* the next write is that of the key */
 	}
 	KV_TRY(line_open(&s->line, q->name));
-	KV_TRY(keys_check_rights(call->client, line_keys(&s->line), RIGHTS_OF_KEYS, "lock"));
+	KV_TRY(keys_check_permissions(call->client, line_keys(&s->line), PERM_READ_WRITE, "lock"));
 	if (q->lease != 0)
 		return name_key(s, (uint64_t) q->lease);
 	return call_change_lease(call, LEASE_GRANT, own_lease, OWN_LEASE_MS);
@@ -300,7 +300,7 @@ change_key(Call *call, Op op, const int64_t *created, bool *found)
 		return etcd_fail(call, ETCD_EMPTY_KEY);
 	if (call->written != 0)
 		return reply_header(call, call->written);
-	KV_TRY(keys_check_rights(call->client, (Keys){ .key = op.key }, RIGHTS_OF_KEYS, "lock"));
+	KV_TRY(keys_check_permissions(call->client, (Keys){ .key = op.key }, PERM_READ_WRITE, "lock"));
 	KV_TRY(call_read(call, CALL_READ_LEADER));
 	st = keys_get(call->client, op.key, false, &e);
 	if (st == ST_OK && (created == NULL || (uint64_t) *created == entry_created(&e)))
@@ -388,7 +388,7 @@ tell_current_leader(Call *call, ObserveState *s, CallRead how)
 	KV_TRY(etcd_request(call, &q));
 	KV_TRY(line_open(&s->line, q.name));
 	if (how == CALL_READ_CONFIRMED) {
-		KV_TRY(keys_check_rights(call->client, line_keys(&s->line), RIGHT_READ, "read"));
+		KV_TRY(keys_check_permissions(call->client, line_keys(&s->line), PERM_READ, "read"));
 		KV_TRY(call_mark_history(call));
 	}
 	KV_TRY(call_read(call, how));

@@ -86,7 +86,7 @@ KeyRange keys_range(Keys k);
  * Check that the client has the permissions `wanted` (bits of Right) for all of these keys. Returns DENIED or
  * LOGIN_NEEDED if not. If keys are audited, a refusal is logged under the name `action`.
  */
-KV_CHECK Status keys_check_rights(Client *c, Keys k, unsigned wanted, const char *action);
+KV_CHECK Status keys_check_permissions(Client *c, Keys k, unsigned wanted, const char *action);
 /*
  * Read a client's key of any type, and its value only if with_value is set. Returns NOT_FOUND if it does not exist.
  * REQUIRES an open read.
@@ -145,7 +145,7 @@ KV_CHECK Status step_defragment(Call *call);
 typedef struct MoveState {
 	ReplRequest transfer;
 	/* The number of the transfer request from replstate_post(), or 0 if none is under way. */
-	uint64_t ticket;
+	uint64_t transfer_id;
 	uint64_t until_ns;
 } MoveState;
 KV_CHECK Status step_move_leader(Call *call);

@@ -57,7 +57,7 @@ static const PbMessage pb_user = { user_fields, 3, sizeof(StoredUser) };
 
 typedef struct Prefix {
 	Slice key;
-	unsigned rights;
+	unsigned permissions;
 } Prefix;
 
 typedef struct Role {
@@ -92,35 +92,35 @@ put_quoted(Buf *out, const char *before, Slice text)
 }
 
 static Status
-note(Import *im, const char *before, Slice name, const char *after)
+add_remark(Import *im, const char *before, Slice name, const char *after)
 {
-	KV_TRY(put_quoted(&im->out->notes, before, name));
-	return buf_printf(&im->out->notes, "%s\n", after);
+	KV_TRY(put_quoted(&im->out->remarks, before, name));
+	return buf_printf(&im->out->remarks, "%s\n", after);
 }
 
 static Status
-add_prefix(KeyTable *prefixes, Slice key, unsigned rights)
+add_prefix(KeyTable *prefixes, Slice key, unsigned permissions)
 {
 	Prefix *p = key_table_entry(prefixes, key);
 
 	if (p == NULL)
 		return ST_OUT_OF_MEMORY;
-	p->rights |= rights;
+	p->permissions |= permissions;
 	return ST_OK;
 }
 
 /* Returns the permissions that etcd gives on all keys with this prefix, which include those of all shorter prefixes. */
 static unsigned
-sum_of_rights(const KeyTable *prefixes, Slice key)
+sum_of_permissions(const KeyTable *prefixes, Slice key)
 {
-	unsigned rights = 0;
+	unsigned permissions = 0;
 
 	for (size_t len = 0; len <= key.len; len++) {
 		const Prefix *p = key_table_find(prefixes, slice_of(key.data, len));
 
-		rights |= p != NULL ? p->rights : 0;
+		permissions |= p != NULL ? p->permissions : 0;
 	}
-	return rights;
+	return permissions;
 }
 
 static Status
@@ -153,24 +153,24 @@ as_prefix(const Permission *p, Slice *prefix, bool *is)
 }
 
 static Status
-note_permission(Import *im, Slice role, const Permission *p, unsigned rights, bool is_prefix)
+note_permission(Import *im, Slice role, const Permission *p, unsigned permissions, bool is_prefix)
 {
-	Buf *notes = &im->out->notes;
+	Buf *remarks = &im->out->remarks;
 
-	KV_TRY(put_quoted(notes, "role ", role));
-	KV_TRY(buf_printf(notes, " loses %s on ", user_letters(rights)));
-	KV_TRY(put_quoted(notes, p->end.len == 0 ? "the single key " : "the keys from ", p->key));
+	KV_TRY(put_quoted(remarks, "role ", role));
+	KV_TRY(buf_printf(remarks, " loses %s on ", user_letters(permissions)));
+	KV_TRY(put_quoted(remarks, p->end.len == 0 ? "the single key " : "the keys from ", p->key));
 	if (p->end.len > 0 && !slice_eq(p->end, slice_of("", 1)))
-		KV_TRY(put_quoted(notes, " up to ", p->end));
+		KV_TRY(put_quoted(remarks, " up to ", p->end));
 	if (is_prefix)
-		return buf_printf(notes, ": a prefix has at most %d bytes\n", USER_PREFIX_MAX);
-	return buf_printf(notes, ": kvd grants only prefixes\n");
+		return buf_printf(remarks, ": a prefix has at most %d bytes\n", USER_PREFIX_MAX);
+	return buf_printf(remarks, ": kvd grants only prefixes\n");
 }
 
 static Status
 read_permission(Import *im, Role *role, Slice bytes)
 {
-	static const unsigned rights[] = { RIGHT_READ, RIGHT_WRITE, RIGHTS_OF_KEYS };
+	static const unsigned permissions[] = { PERM_READ, PERM_WRITE, PERM_READ_WRITE };
 	Permission p;
 	Slice prefix;
 	bool is_prefix = false;
@@ -179,8 +179,8 @@ read_permission(Import *im, Role *role, Slice bytes)
 		return unreadable("a permission");
 	KV_TRY(as_prefix(&p, &prefix, &is_prefix));
 	if (is_prefix && prefix.len <= USER_PREFIX_MAX)
-		return add_prefix(&role->prefixes, prefix, rights[p.type]);
-	return note_permission(im, role->key, &p, rights[p.type], is_prefix);
+		return add_prefix(&role->prefixes, prefix, permissions[p.type]);
+	return note_permission(im, role->key, &p, permissions[p.type], is_prefix);
 }
 
 static Status
@@ -221,7 +221,7 @@ static Status
 make_group(Import *im, Role *role)
 {
 	if (!role->is_group)
-		return note(
+		return add_remark(
 			im, "role ", role->key,
 			user_name_ok(role->key)
 				? " is no group, because a user has that name: its users get its permissions directly"
@@ -231,25 +231,25 @@ make_group(Import *im, Role *role)
 	for (size_t i = 0; i < role->granted; i++) {
 		const Prefix *p = key_table_at(&role->prefixes, i);
 
-		KV_TRY(
-			user_grant(&im->user, (UserGrant){ GRANT_PREFIX, (uint8_t) sum_of_rights(&role->prefixes, p->key),
-											   p->key }));
+		KV_TRY(user_grant(
+			&im->user,
+			(UserGrant){ GRANT_PREFIX, (uint8_t) sum_of_permissions(&role->prefixes, p->key), p->key }));
 	}
 	if (role->granted < role->prefixes.n)
-		KV_TRY(note(im, "role ", role->key,
-					" has more prefixes than a group can have: its users get the others directly"));
+		KV_TRY(add_remark(im, "role ", role->key,
+						  " has more prefixes than a group can have: its users get the others directly"));
 	return store(im, role->key, true, false);
 }
 
 /* ---- users */
 
 /* Two tables of Prefix for one user: the permissions that it had in etcd, and those that its groups give it in kvd. */
-typedef struct Rights {
+typedef struct Permissions {
 	KeyTable wanted, given;
-} Rights;
+} Permissions;
 
 static Status
-join_role(Import *im, const Role *role, Rights *r)
+join_role(Import *im, const Role *role, Permissions *r)
 {
 	bool joins = role->is_group && im->user.grants < USER_GRANTS_MAX;
 
@@ -258,28 +258,28 @@ join_role(Import *im, const Role *role, Rights *r)
 	for (size_t i = 0; i < role->prefixes.n; i++) {
 		const Prefix *p = key_table_at(&role->prefixes, i);
 
-		KV_TRY(add_prefix(&r->wanted, p->key, p->rights));
+		KV_TRY(add_prefix(&r->wanted, p->key, p->permissions));
 		if (joins && i < role->granted)
-			KV_TRY(add_prefix(&r->given, p->key, sum_of_rights(&role->prefixes, p->key)));
+			KV_TRY(add_prefix(&r->given, p->key, sum_of_permissions(&role->prefixes, p->key)));
 	}
 	return ST_OK;
 }
 
 static Status
-grant_the_rest(Import *im, Slice name, const Rights *r)
+grant_the_rest(Import *im, Slice name, const Permissions *r)
 {
 	for (size_t i = 0; i < r->wanted.n; i++) {
 		const Prefix *p = key_table_at(&r->wanted, i), *given = key_table_find(&r->given, p->key);
-		unsigned rights = sum_of_rights(&r->wanted, p->key);
+		unsigned permissions = sum_of_permissions(&r->wanted, p->key);
 
-		if (given != NULL && given->rights == rights)
+		if (given != NULL && given->permissions == permissions)
 			continue;
 		if (im->user.grants < USER_GRANTS_MAX) {
-			KV_TRY(user_grant(&im->user, (UserGrant){ GRANT_PREFIX, (uint8_t) rights, p->key }));
+			KV_TRY(user_grant(&im->user, (UserGrant){ GRANT_PREFIX, (uint8_t) permissions, p->key }));
 			continue;
 		}
-		KV_TRY(put_quoted(&im->out->notes, "user ", name));
-		KV_TRY(note(im, " loses permissions on the prefix ", p->key, ": it has too many grants"));
+		KV_TRY(put_quoted(&im->out->remarks, "user ", name));
+		KV_TRY(add_remark(im, " loses permissions on the prefix ", p->key, ": it has too many grants"));
 	}
 	return ST_OK;
 }
@@ -297,14 +297,14 @@ has_root(PbList roles)
 
 /* Convert one user. If it has no password, it may log in by a certificate, which was its only way in etcd. */
 static Status
-make_user(Import *im, StoredUser *stored, Rights *r)
+make_user(Import *im, StoredUser *stored, Permissions *r)
 {
 	Slice name;
 
 	im->user =
 		(User){ .rounds = SCRAM_ROUNDS_RANDOM, .flags = stored->password.len == 0 ? USER_CERTIFICATE : 0 };
 	if (has_root(stored->roles))
-		KV_TRY(user_grant(&im->user, (UserGrant){ .kind = GRANT_CLUSTER, .rights = RIGHT_ADMIN }));
+		KV_TRY(user_grant(&im->user, (UserGrant){ .kind = GRANT_CLUSTER, .permissions = PERM_ADMIN }));
 	while (pb_next(&stored->roles, &name)) {
 		const Role *role = key_table_find(&im->roles, name);
 
@@ -318,14 +318,15 @@ make_user(Import *im, StoredUser *stored, Rights *r)
 static Status
 read_user(void *arg, Slice name, Slice value)
 {
-	Rights r = { .wanted.entry_size = sizeof(Prefix), .given.entry_size = sizeof(Prefix) };
+	Permissions r = { .wanted.entry_size = sizeof(Prefix), .given.entry_size = sizeof(Prefix) };
 	StoredUser stored;
 	Status st;
 
 	if (pb_decode(&pb_user, value, &stored) != ST_OK || !slice_eq(stored.name, name))
 		return unreadable("a user");
 	if (!user_name_ok(name))
-		return note(arg, "user ", name, " is left out: a name has up to 63 letters, digits and . _ - @");
+		return add_remark(arg, "user ", name,
+						  " is left out: a name has up to 63 letters, digits and . _ - @");
 	st = make_user(arg, &stored, &r);
 	key_table_free(&r.wanted);
 	key_table_free(&r.given);
@@ -377,5 +378,5 @@ etcd_users_free(EtcdUsers *u)
 	for (size_t i = 0; i < u->all.n; i++)
 		buf_free(&((ImportedUser *) key_table_at(&u->all, i))->stored);
 	key_table_free(&u->all);
-	buf_free(&u->notes);
+	buf_free(&u->remarks);
 }

@@ -32,7 +32,7 @@ keys_range(Keys k)
 }
 
 Status
-keys_check_rights(Client *c, Keys k, unsigned wanted, const char *action)
+keys_check_permissions(Client *c, Keys k, unsigned wanted, const char *action)
 {
 	KeyRange range = keys_range(k);
 	Status st;
@@ -41,7 +41,7 @@ keys_check_rights(Client *c, Keys k, unsigned wanted, const char *action)
 		KV_TRY(buf_set_next(&c->key, k.key));
 		range.end = slice_buf(&c->key);
 	}
-	st = rights_range(&range, wanted);
+	st = permissions_range(&range, wanted);
 	if (st != ST_OK && audit_keys_on())
 		audit_range(action, &range, st);
 	return st;
@@ -67,7 +67,7 @@ keys_walk_after(Client *c, Keys k, bool with_values, ScanVisit visit, void *arg,
 		ScanEnd end;
 
 		range.from = slice_buf(after);
-		range.after_from = range.noted = after->len > 0;
+		range.after_from = range.skips_audit = after->len > 0;
 		KV_TRY(op_scan(c, &range, false, !with_values, visit, arg, &end));
 		if (end != SCAN_PAUSED)
 			break;

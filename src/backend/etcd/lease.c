@@ -94,7 +94,7 @@ step_grant(Call *call)
 	uint64_t id;
 
 	KV_TRY(etcd_request(call, &q));
-	KV_TRY(rights_command(ACCESS_WRITER, "LeaseGrant"));
+	KV_TRY(permissions_command(ACCESS_WRITER, "LeaseGrant"));
 	if (q.ttl > (int64_t) (LEASE_TTL_MAX_MS / MS_PER_SECOND))
 		return etcd_fail(call, ETCD_TTL_TOO_LARGE);
 	if (q.ttl < TTL_MIN)
@@ -123,7 +123,7 @@ step_revoke(Call *call)
 
 	KV_TRY(etcd_request(call, &q));
 	if (!s->changed && call->written == 0) {
-		KV_TRY(rights_command(ACCESS_WRITER, "LeaseRevoke"));
+		KV_TRY(permissions_command(ACCESS_WRITER, "LeaseRevoke"));
 		if (q.id == 0)
 			return status_fail(ST_LEASE_GONE, "no lease has the id 0");
 		return call_change_lease(call, LEASE_REVOKE, (uint64_t) q.id, 0);
@@ -141,7 +141,7 @@ step_keep_alive(Call *call)
 	IdRequest q;
 
 	KV_TRY(etcd_request(call, &q));
-	KV_TRY(rights_command(ACCESS_WRITER, "LeaseKeepAlive"));
+	KV_TRY(permissions_command(ACCESS_WRITER, "LeaseKeepAlive"));
 	if (q.id == 0)
 		return answer(call, 0, 0);
 	if (call->written == 0)
@@ -253,7 +253,7 @@ step_leases(Call *call)
 	PbWriter w;
 	Status st;
 
-	KV_TRY(rights_login_valid());
+	KV_TRY(permissions_login_valid());
 	KV_TRY(call_read(call, CALL_READ_LEADER));
 	KV_TRY(reply_begin(call, op_read_revision(call->client), &w));
 	st = put_leases(call->client, &found, &w);

@@ -330,7 +330,7 @@ walk_range(Client *c, Walk *walk, KeyRange range)
 		ScanEnd end;
 
 		range.from = slice_buf(&l->last);
-		range.after_from = range.noted = l->last.len > 0;
+		range.after_from = range.skips_audit = l->last.len > 0;
 		walk->with_values = needs_values(l);
 		KV_TRY(op_scan(c, &range, is_reverse(&l->asked), !walk->with_values, visit, walk, &end));
 		walk->finished |= end == SCAN_DONE;

@@ -94,7 +94,7 @@ step_compact(Call *call)
 		return reply_header(call, history_now().revision);
 	}
 	KV_TRY(etcd_request(call, &q));
-	KV_TRY(rights_command(ACCESS_ADMIN, "Compact"));
+	KV_TRY(permissions_command(ACCESS_ADMIN, "Compact"));
 	KV_TRY(call_read(call, CALL_READ_LEADER));
 	if (q.revision <= 0)
 		return status_fail(ST_SNAPSHOT_GONE, "revisions begin with 1");

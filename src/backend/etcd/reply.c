@@ -13,7 +13,7 @@
 Status
 etcd_request(Call *call, void *out)
 {
-	KV_TRY(rights_login_valid());
+	KV_TRY(permissions_login_valid());
 	return pb_decode(call->method->request_type, call->request, out);
 }
 

@@ -27,7 +27,7 @@
 static Status
 check_allowed(Call *call)
 {
-	KV_TRY(rights_command(ACCESS_ADMIN, "Snapshot"));
+	KV_TRY(permissions_command(ACCESS_ADMIN, "Snapshot"));
 	if (identity()->login == LOGIN_NONE && secret_required()) {
 		audit("copy all data", slice_of(NULL, 0), ST_FOREIGN);
 		return call_fail(call, CALL_PERMISSION_DENIED,

@@ -148,7 +148,8 @@ continue_listing(Call *call, TxnState *t, const Step *s, PbWriter *w, bool *done
 		read_time_of_write(snapshot, t->before, call->written, &t->time) != ST_OK)
 		return status_prefix(ST_OUTCOME_UNKNOWN, "the call is done, but its answer cannot be read");
 	if (call->written != 0)
-		*snapshot = (Snapshot){ .at = call->written + s->place, .log_time = t->time, .joins_chunks = true };
+		*snapshot =
+			(Snapshot){ .at = call->written + s->op_index, .log_time = t->time, .joins_chunks = true };
 	st = listing_continue(call, &t->listing, w, done);
 	if (call->written != 0)
 		*snapshot = now;

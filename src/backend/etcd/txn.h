@@ -39,7 +39,7 @@ typedef struct Step {
 
 	bool on_path, succeeded;
 	/* How many writes of the logged group come before this step. */
-	uint32_t place;
+	uint32_t op_index;
 	/*
 	 * A Range with a revision is read before all other steps. past_status is its outcome, and its encoded fields are at
 	 * past_at in TxnState.past.

@@ -24,7 +24,7 @@ check_keys(Parser *p, Keys keys, unsigned wanted, const char *action)
 {
 	if (keys.key.len == 0)
 		return etcd_fail(p->call, ETCD_EMPTY_KEY);
-	return rights_on_all(wanted) ? ST_OK : keys_check_rights(p->call->client, keys, wanted, action);
+	return permissions_on_all(wanted) ? ST_OK : keys_check_permissions(p->call->client, keys, wanted, action);
 }
 
 static Status
@@ -32,7 +32,7 @@ parse_range(Parser *p, Slice message, RangeRequest *q)
 {
 	KV_TRY(pb_decode(&pb_range_request, message, q));
 	KV_TRY(listing_check(p->call, q));
-	return check_keys(p, (Keys){ q->key, q->range_end }, RIGHT_READ, "read range");
+	return check_keys(p, (Keys){ q->key, q->range_end }, PERM_READ, "read range");
 }
 
 static Status
@@ -42,7 +42,7 @@ parse_put(Parser *p, Slice message, PutRequest *q)
 	p->puts++;
 	p->txn->reads |= q->ignore_value || q->ignore_lease;
 	KV_TRY(check_keys(p, (Keys){ .key = q->key },
-					  q->prev_kv || q->ignore_value || q->ignore_lease ? RIGHTS_OF_KEYS : RIGHT_WRITE,
+					  q->prev_kv || q->ignore_value || q->ignore_lease ? PERM_READ_WRITE : PERM_WRITE,
 					  "put"));
 	KV_TRY(value_size_check(q->value.len));
 	if (q->ignore_value && q->value.len > 0)
@@ -56,7 +56,7 @@ parse_delete(Parser *p, Slice message, DeleteRequest *q)
 {
 	KV_TRY(pb_decode(&pb_delete_request, message, q));
 	p->deletes++;
-	return check_keys(p, (Keys){ q->key, q->range_end }, RIGHTS_OF_KEYS, "delete range");
+	return check_keys(p, (Keys){ q->key, q->range_end }, PERM_READ_WRITE, "delete range");
 }
 
 static Status
@@ -69,7 +69,7 @@ check_compares(Parser *p, PbList compares)
 		Compare q;
 
 		KV_TRY(pb_decode(&pb_compare, message, &q));
-		KV_TRY(check_keys(p, (Keys){ q.key, q.range_end }, RIGHT_READ, "read range"));
+		KV_TRY(check_keys(p, (Keys){ q.key, q.range_end }, PERM_READ, "read range"));
 	}
 	return ST_OK;
 }
@@ -230,7 +230,7 @@ txn_parse(Call *call, TxnState *t)
 	Written *puts;
 	Status st;
 
-	KV_TRY(rights_login_valid());
+	KV_TRY(permissions_login_valid());
 	KV_TRY(parse_step(&p, (Choice){ kind_of(call->method), call->request }, 0, 0));
 	if (p.compares > KV_BATCH_OPS_MAX)
 		return etcd_fail(call, ETCD_TOO_MANY_OPS);

@@ -375,7 +375,7 @@ plan_delete(Plan *p, Keys keys, bool *changes)
 	size_t writes = p->writes.buf.len, bytes = p->bytes;
 
 	if (!keys_are_one(keys))
-		KV_TRY(rights_flush());
+		KV_TRY(permissions_flush());
 	KV_TRY(keys_walk(p->call->client, keys, false, keys_are_one(keys) ? note_found : delete_entry, &d));
 	*changes |= d.found;
 	if (keys_are_one(keys))
@@ -404,7 +404,7 @@ plan_steps(Plan *p, bool *changes)
 		const Step *parent = &steps[s->parent];
 
 		s->on_path = i == 0 || (parent->on_path && parent->succeeded == (i < parent->failure));
-		s->place = count_of(&p->writes.buf);
+		s->op_index = count_of(&p->writes.buf);
 		if (!s->on_path)
 			continue;
 		*changes |= s->kind == REQUEST_PUT;

@@ -40,7 +40,7 @@ step_list_users(Call *call)
 	PbWriter w;
 	Status st;
 
-	KV_TRY(rights_command(ACCESS_ADMIN, "the list of users"));
+	KV_TRY(permissions_command(ACCESS_ADMIN, "the list of users"));
 	KV_TRY(call_read(call, CALL_READ_LEADER));
 	op_end_read(call->client);
 	KV_TRY(reply_begin(call, history_now().revision, &w));

@@ -443,7 +443,7 @@ step_watch(Call *call)
 	op_end_read(call->client);
 	KV_TRY(handle_requests(call, s));
 	if (s->asked)
-		KV_TRY(rights_login_valid());
+		KV_TRY(permissions_login_valid());
 	choose_target(s);
 	KV_TRY(advance_passes(call, s));
 	stopped = s->target.applied != 0;

@@ -66,10 +66,10 @@ static int
 next_symbol(uint64_t bits, int have, int *len)
 {
 	for (*len = SHORTEST; *len <= have && *len <= LONGEST; ++*len) {
-		uint32_t place = (uint32_t) (bits >> (have - *len)) - code.first[*len];
+		uint32_t rank = (uint32_t) (bits >> (have - *len)) - code.first[*len];
 
-		if (place < code.count[*len])
-			return code.symbol[code.at[*len] + place];
+		if (rank < code.count[*len])
+			return code.symbol[code.at[*len] + rank];
 	}
 	return -1;
 }

@@ -73,7 +73,7 @@ typedef struct HttpClient {
 	/* This has to be the first member, because http_client() casts its address. */
 	Client client;
 	/* How many bytes of the next request http_head_end() has already searched for the end of the header fields. */
-	size_t looked;
+	size_t searched;
 	/* The body of the answer that is being built. */
 	Buf body;
 	/* The decoded key that the request names. It may be preceded by room for the prefix of an internal key. */
@@ -279,9 +279,9 @@ KV_CHECK Status http_pool_serve(HttpClient *k, const HttpJob *job);
 /* ---- http_recall.c: PoolKind.recall(), and what it needs of http_route.c and http_txn.c */
 KV_CHECK Status http_recall(Client *c);
 /* Is each effect of this request logged with an outcome record, from which a lost answer can be rebuilt? */
-bool http_is_noted(const HttpClient *k, const HttpHead *h);
+bool http_has_outcome_record(const HttpClient *k, const HttpHead *h);
 bool http_is_call(const HttpClient *k, const HttpHead *h);
-KV_CHECK Status http_txn_answer_recalled(HttpClient *k, Slice noted, uint64_t version);
+KV_CHECK Status http_txn_answer_recalled(HttpClient *k, Slice outcome, uint64_t version);
 
 /* ---- http_frame.c */
 extern const struct PoolKind http_pool_kind;
@@ -357,7 +357,7 @@ KV_CHECK Status http_estimate_own(Client *c, uint8_t space, uint64_t *keys, uint
  */
 KV_CHECK Status http_put_databases(Client *c, bool counts, Buf *b);
 /* Returns the hash slot with which a sort key begins, or 0 for an empty sort key. Only for hashed keys. */
-uint16_t http_slot_at(Slice place);
+uint16_t http_slot_at(Slice sort_key);
 /* ---- http_clients.c: /v1/clients, /v1/hotkeys */
 KV_CHECK Status http_clients(HttpClient *k, const HttpHead *h);
 KV_CHECK Status http_hot_keys(HttpClient *k, const HttpHead *h);

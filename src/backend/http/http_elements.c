@@ -55,12 +55,12 @@ take_cursor(void *arg, Slice value)
 {
 	HttpElements *q = arg;
 	uint64_t *numbers[] = { &q->from, &q->terms.read.snapshot, &q->version };
-	bool sound = true;
+	bool valid = true;
 	Slice digits;
 
-	for (size_t i = 0; i < sizeof numbers / sizeof numbers[0] && sound; i++)
-		sound = http_next_element(&value, '.', &digits) && integer_parse_u64(digits, numbers[i]);
-	return sound && value.len == 0
+	for (size_t i = 0; i < sizeof numbers / sizeof numbers[0] && valid; i++)
+		valid = http_next_element(&value, '.', &digits) && integer_parse_u64(digits, numbers[i]);
+	return valid && value.len == 0
 			   ? ST_OK
 			   : status_fail(ST_BAD_REQUEST, "this is not a cursor: send the value of \"next\" unchanged");
 }

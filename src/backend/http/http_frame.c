@@ -81,21 +81,21 @@ http_frame_take(HttpClient *k, Slice request, HttpHead *h)
 {
 	Reader r = reader_of(request.data, request.len);
 	uint8_t method = read_u8(&r), flags = read_u8(&r);
-	bool sound = method < HTTP_OTHER;
+	bool valid = method < HTTP_OTHER;
 
-	*h = (HttpHead){ .method = sound ? (HttpMethod) method : HTTP_OTHER,
+	*h = (HttpHead){ .method = valid ? (HttpMethod) method : HTTP_OTHER,
 					 .body = read_u64(&r),
 					 .old = (flags & FLAG_OLD) != 0,
 					 .keep_alive = (flags & FLAG_KEEP_ALIVE) != 0,
 					 .chunked = (flags & FLAG_CHUNKED) != 0,
 					 .proxied = (flags & FLAG_PROXIED) != 0 };
-	for (size_t i = 0; i < sizeof texts / sizeof *texts && sound; i++) {
+	for (size_t i = 0; i < sizeof texts / sizeof *texts && valid; i++) {
 		Slice text;
 
-		sound = take_text(&r, &text);
+		valid = take_text(&r, &text);
 		memcpy((uint8_t *) h + texts[i], &text, sizeof text);
 	}
-	if (!sound || h->path.len == 0 || reader_left(&r) > HTTP_BODY_MAX)
+	if (!valid || h->path.len == 0 || reader_left(&r) > HTTP_BODY_MAX)
 		return status_fail(ST_BAD_REQUEST, "a forwarded HTTP request is malformed");
 	k->has_value = (flags & FLAG_HAS_BODY) != 0;
 	k->value = k->has_value ? read_bytes(&r, reader_left(&r)) : slice_of(NULL, 0);

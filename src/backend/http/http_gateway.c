@@ -50,7 +50,7 @@ http_is_gateway(const HttpClient *k, const HttpHead *h)
 	Slice path = h->path;
 
 	return h->method == HTTP_POST && take_version(&path) &&
-		   (k->client.arrival.guest || (config.protocols & PROTOCOLS_ETCD) != 0);
+		   (k->client.arrival.shared_port || (config.protocols & PROTOCOLS_ETCD) != 0);
 }
 
 bool

@@ -106,12 +106,12 @@ skip_text(const uint8_t *p, size_t at, size_t last)
 }
 
 Status
-http_head_end(Slice in, size_t *looked, size_t *end)
+http_head_end(Slice in, size_t *searched, size_t *end)
 {
 	const uint8_t *p = in.data;
 
 	*end = 0;
-	for (size_t i = *looked; i < in.len; i++) {
+	for (size_t i = *searched; i < in.len; i++) {
 		bool after_return = i > 0 && p[i - 1] == '\r';
 
 		if (!after_return)
@@ -128,7 +128,7 @@ http_head_end(Slice in, size_t *looked, size_t *end)
 			*end = i + 1;
 			return ST_OK;
 		}
-		*looked = i + 1;
+		*searched = i + 1;
 	}
 	return ST_OK;
 }
@@ -188,7 +188,7 @@ cut_authority(Slice target, Slice *authority)
 static Status
 parse_target(Slice target, HttpHead *out, Slice *authority)
 {
-	const uint8_t *mark;
+	const uint8_t *found;
 
 	for (size_t i = 0; i < target.len; i++)
 		if (target.data[i] <= ' ' || target.data[i] >= 0x7f || target.data[i] == '#')
@@ -200,9 +200,9 @@ parse_target(Slice target, HttpHead *out, Slice *authority)
 	if (target.len == 0 ||
 		(target.data[0] != '/' && !(out->method == HTTP_OTHER && slice_eq(target, slice_str("*")))))
 		return bad("the path of a request must begin with /");
-	mark = memchr(target.data, '?', target.len);
-	out->path = slice_of(target.data, mark != NULL ? (size_t) (mark - target.data) : target.len);
-	out->query = mark != NULL ? slice_of(mark + 1, target.len - out->path.len - 1) : slice_of(NULL, 0);
+	found = memchr(target.data, '?', target.len);
+	out->path = slice_of(target.data, found != NULL ? (size_t) (found - target.data) : target.len);
+	out->query = found != NULL ? slice_of(found + 1, target.len - out->path.len - 1) : slice_of(NULL, 0);
 	return ST_OK;
 }
 

@@ -48,10 +48,10 @@ typedef struct HttpHead {
 
 /*
  * Find the empty line that ends the header fields at the start of `in`. *end is the offset after that line, or 0 if it
- * has not arrived. Set *looked to 0 for a new request and keep it between calls, so that no byte is searched twice.
+ * has not arrived. Set *searched to 0 for a new request and keep it between calls, so that no byte is searched twice.
  * Returns BAD_REQUEST if the bytes are malformed or too many.
  */
-KV_CHECK Status http_head_end(Slice in, size_t *looked, size_t *end);
+KV_CHECK Status http_head_end(Slice in, size_t *searched, size_t *end);
 /*
  * Parse a request line and its header fields, including the final empty line. Returns BAD_REQUEST if they are invalid.
  */

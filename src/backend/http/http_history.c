@@ -10,8 +10,8 @@
 #include "backend/history.h"
 #include "common/integer.h"
 #include "common/json.h"
-#include "common/moment.h"
 #include "common/proto.h"
+#include "common/timepoint.h"
 #include "http_scan.h"
 #include "ipc/logclock.h"
 
@@ -31,7 +31,7 @@ http_take_at(void *q, Slice value)
 	if (st == ST_OK && strlen((const char *) text.data) + 1 != text.len)
 		st = status_fail(ST_USAGE, "it has a byte 0");
 	if (st == ST_OK)
-		st = moment_or_version((const char *) text.data, logclock_cluster_ms(), &o->at, &o->at_time);
+		st = timepoint_or_version((const char *) text.data, logclock_cluster_ms(), &o->at, &o->at_time);
 	buf_free(&text);
 	return st == ST_USAGE ? status_prefix(ST_BAD_REQUEST, "at") : st;
 }

@@ -23,7 +23,7 @@
 #define PAGE_KEYS_MAX 1000
 #define PREVIEW_BYTES 100
 /* A page does not end at a sort key of more bytes than this, because the cursor has to fit into a request. */
-#define CURSOR_PLACE_MAX 2048
+#define CURSOR_SORT_KEY_MAX 2048
 
 typedef struct Listing {
 	HttpTerms terms;
@@ -40,7 +40,7 @@ typedef struct Listing {
 	/* The current span has no upper bound. */
 	bool unbounded;
 	/* The sort key at which the listing continues in the span. It is empty if all of the span is left. */
-	Buf place;
+	Buf sort_key;
 	/* No span is left, so the listing is complete. */
 	bool over;
 } Listing;
@@ -97,7 +97,7 @@ decode_cursor(Listing *l, Slice bytes)
 	if (!reader_ok(&r))
 		return status_fail(ST_BAD_REQUEST, "this is not a cursor: send the value of \"next\" unchanged");
 	KV_TRY(buf_append_slice(&l->start, start));
-	return buf_set(&l->place, slice_of(r.p, reader_left(&r)));
+	return buf_set(&l->sort_key, slice_of(r.p, reader_left(&r)));
 }
 
 static Status
@@ -140,7 +140,7 @@ put_cursor(const Listing *l, Buf *out)
 	if (st == ST_OK && n > 0)
 		st = buf_append(&all, l->start.data + l->prefix.len, n);
 	if (st == ST_OK)
-		st = buf_append_slice(&all, slice_buf(&l->place));
+		st = buf_append_slice(&all, slice_buf(&l->sort_key));
 	if (st == ST_OK)
 		st = base64_encode(out, slice_buf(&all));
 	buf_free(&all);
@@ -157,16 +157,16 @@ find_span(Listing *l)
 	bool found = true;
 	Status st;
 
-	if (rights_on_all(RIGHT_READ)) {
+	if (permissions_on_all(PERM_READ)) {
 		l->unbounded = l->all_after;
 		return buf_set(&l->end, slice_buf(&l->prefix_end));
 	}
 	st = buf_set(&asked, slice_buf(&l->start));
 	if (st == ST_OK)
-		st = rights_next_span(&l->start, slice_buf(&l->prefix_end), l->all_after, &l->end, &l->unbounded,
-							  &found);
+		st = permissions_next_span(&l->start, slice_buf(&l->prefix_end), l->all_after, &l->end, &l->unbounded,
+								   &found);
 	if (shard_is_hashed() && !slice_eq(slice_buf(&asked), slice_buf(&l->start)))
-		buf_clear(&l->place); /* permissions have changed, and this is another span */
+		buf_clear(&l->sort_key); /* permissions have changed, and this is another span */
 	buf_free(&asked);
 	l->over = !found;
 	return st;
@@ -177,7 +177,7 @@ end_span(Listing *l)
 {
 	l->over =
 		l->unbounded || (!l->all_after && slice_cmp(slice_buf(&l->end), slice_buf(&l->prefix_end)) >= 0);
-	buf_clear(&l->place);
+	buf_clear(&l->sort_key);
 	if (l->over)
 		return ST_OK;
 	KV_TRY(buf_set(&l->start, slice_buf(&l->end)));
@@ -191,7 +191,7 @@ has_one_slot(const Listing *l, uint16_t *slot)
 	return shard_range_slot(slice_buf(&l->start), slice_buf(&l->end), l->unbounded, slot);
 }
 
-/* Advance l->place to the first sort key that a key of the span can have, unless it is already beyond that. */
+/* Advance l->sort_key to the first sort key that a key of the span can have, unless it is already beyond that. */
 static Status
 enter_span(Listing *l)
 {
@@ -206,9 +206,10 @@ enter_span(Listing *l)
 		}
 		first = slice_of(bytes, sizeof bytes);
 	}
-	if (slice_cmp(slice_buf(&l->place), first) < 0)
-		KV_TRY(buf_set(&l->place, first));
-	if (shard_is_hashed() && (l->place.len < SHARD_SORT_KEY_PREFIX || l->place.data[0] >= SHARD_SLOTS >> 8))
+	if (slice_cmp(slice_buf(&l->sort_key), first) < 0)
+		KV_TRY(buf_set(&l->sort_key, first));
+	if (shard_is_hashed() &&
+		(l->sort_key.len < SHARD_SORT_KEY_PREFIX || l->sort_key.data[0] >= SHARD_SLOTS >> 8))
 		return status_fail(ST_BAD_REQUEST, "this cursor names no slot: send the value of \"next\" unchanged");
 	return ST_OK;
 }
@@ -229,7 +230,7 @@ span_crosses(const Listing *l, Slice border)
 static Status
 move_to_border(Listing *l, Slice border)
 {
-	return span_crosses(l, border) ? buf_set(&l->place, border) : end_span(l);
+	return span_crosses(l, border) ? buf_set(&l->sort_key, border) : end_span(l);
 }
 
 /* Move the position past the adjacent ranges of the shard that owns it, according to the shard map. */
@@ -242,7 +243,7 @@ skip_shard(Listing *l)
 
 	if (n == 0)
 		return end_span(l);
-	at = shard_map_find(map, slice_of(NULL, 0), slice_buf(&l->place));
+	at = shard_map_find(map, slice_of(NULL, 0), slice_buf(&l->sort_key));
 	for (next = at + 1; next < n && range[next].shard == range[at].shard;)
 		next++;
 	return move_to_border(l, next < n ? range[next].start : slice_of(NULL, 0));
@@ -264,7 +265,7 @@ find_border(Client *c, const Listing *l, Buf *border)
 
 	KV_DEBUG_ASSERT(kvstore_is_reading());
 	if (st == ST_OK)
-		st = buf_append_slice(&at, slice_buf(&l->place));
+		st = buf_append_slice(&at, slice_buf(&l->sort_key));
 	if (st == ST_OK && shard_number() != 0 && !shards_apart())
 		st = op_shard_read(c, slice_buf(&at), slice_of(NULL, 0));
 	for (uint32_t i = 0; st == ST_OK && found && slice_cmp(slice_buf(border), slice_buf(&at)) <= 0;)
@@ -286,12 +287,12 @@ range_to(const Listing *l, Slice border)
 	range.heads = true;
 	range.space = l->terms.space;
 	if (!shard_is_hashed()) {
-		range.start = slice_buf(&l->place);
+		range.start = slice_buf(&l->sort_key);
 		range.end = crosses ? border : range.end;
 		range.unbounded &= !crosses;
 		return range;
 	}
-	range.from = slice_buf(&l->place);
+	range.from = slice_buf(&l->sort_key);
 	range.some_slots = true;
 	range.first_slot = http_slot_at(range.from);
 	range.last_slot = (uint16_t) ((crosses ? http_slot_at(border) : SHARD_SLOTS) - 1);
@@ -305,7 +306,7 @@ add_key(Client *c, void *arg, const Entry *e, bool *stop)
 	const HttpScan shown = { .preview = PREVIEW_BYTES };
 	Listing *l = arg;
 
-	*stop = l->listed >= l->limit && e->key.len <= CURSOR_PLACE_MAX;
+	*stop = l->listed >= l->limit && e->key.len <= CURSOR_SORT_KEY_MAX;
 	if (*stop)
 		return buf_set(&c->key, op_sort_key(e->key));
 	l->listed++;
@@ -324,11 +325,11 @@ read_to(Client *c, Listing *l, Slice border)
 		KV_TRY(op_scan(c, &range, false, true, add_key, l, &end));
 		if (end == SCAN_DONE)
 			return move_to_border(l, border);
-		KV_TRY(buf_set(&l->place, slice_buf(&c->key)));
+		KV_TRY(buf_set(&l->sort_key, slice_buf(&c->key)));
 		if (end == SCAN_PAUSED)
-			KV_TRY(buf_append(&l->place, "", 1)); /* the next possible sort key */
+			KV_TRY(buf_append(&l->sort_key, "", 1)); /* the next possible sort key */
 		KV_TRY(work_next_walk(c, &since_ns));
-	} while (end == SCAN_PAUSED && l->place.len > CURSOR_PLACE_MAX);
+	} while (end == SCAN_PAUSED && l->sort_key.len > CURSOR_SORT_KEY_MAX);
 	return ST_OK;
 }
 
@@ -345,7 +346,7 @@ read_page(Client *c, Listing *l)
 	if (l->over)
 		return ST_OK;
 	KV_TRY(enter_span(l));
-	if (!shard_is_hashed() && !l->unbounded && slice_cmp(slice_buf(&l->place), slice_buf(&l->end)) >= 0)
+	if (!shard_is_hashed() && !l->unbounded && slice_cmp(slice_buf(&l->sort_key), slice_buf(&l->end)) >= 0)
 		return end_span(l); /* permissions have changed */
 	if (l->skip)
 		return skip_shard(l);
@@ -375,7 +376,7 @@ list(HttpClient *k, const HttpHead *h)
 
 	buf_clear(&k->body);
 	if (st == ST_OK)
-		st = rights_login_valid();
+		st = permissions_login_valid();
 	if (st == ST_OK)
 		st = read_page(&k->client, &l);
 	if (st == ST_OK)
@@ -384,7 +385,7 @@ list(HttpClient *k, const HttpHead *h)
 	buf_free(&l.prefix_end);
 	buf_free(&l.start);
 	buf_free(&l.end);
-	buf_free(&l.place);
+	buf_free(&l.sort_key);
 	return st;
 }
 

@@ -71,10 +71,10 @@ static Status
 read_key(HttpClient *k, const HttpHead *h, const HttpKv *q)
 {
 	Client *c = &k->client;
-	size_t mark = c->out.len;
+	size_t out_start = c->out.len;
 	Status again, st = read_once(k, h, q);
 
-	if (st == ST_OK && op_read_again(c, mark, &again)) {
+	if (st == ST_OK && op_read_again(c, out_start, &again)) {
 		route_forget_refusal(&k->router);
 		st = again == ST_OK ? read_once(k, h, q) : http_refuse(k, h, again, 0);
 	}

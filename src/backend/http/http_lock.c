@@ -116,12 +116,12 @@ parse(const HttpHead *h, Buf *memory, LockRequest *q)
 
 /* Append the JSON object of one entry in a lock's queue, without its closing brace. */
 static Status
-put_place(Buf *b, const LockPosition *place)
+put_queue_entry(Buf *b, const LockPosition *position)
 {
 	KV_TRY(http_json_element(b, '{'));
-	KV_TRY(json_put_bytes(b, "key", place->key));
-	KV_TRY(http_json_lease(b, "lease", place->lease));
-	return buf_printf(b, ",\"token\":\"%" PRIu64 "\"", place->token);
+	KV_TRY(json_put_bytes(b, "key", position->key));
+	KV_TRY(http_json_lease(b, "lease", position->lease));
+	return buf_printf(b, ",\"token\":\"%" PRIu64 "\"", position->token);
 }
 
 /* ---- reads */
@@ -133,15 +133,15 @@ static Status
 put_lock(Buf *b, Slice name, const LockLine *line, Slice holder_value, size_t limit, bool *cut)
 {
 	size_t n, i;
-	const LockPosition *place = lock_positions(line, &n);
+	const LockPosition *position = lock_positions(line, &n);
 
 	KV_TRY(http_json_element(b, '{'));
 	KV_TRY(json_put_bytes(b, "name", name));
 	KV_TRY(http_json_open(b, "line", '['));
 	for (i = 0; i < n && (i == 0 || b->len < limit); i++) {
-		KV_TRY(put_place(b, &place[i]));
+		KV_TRY(put_queue_entry(b, &position[i]));
 		KV_TRY(buf_append(b, ",", 1));
-		KV_TRY(json_put_bytes(b, "value", i == 0 ? holder_value : place[i].preview));
+		KV_TRY(json_put_bytes(b, "value", i == 0 ? holder_value : position[i].preview));
 		KV_TRY(http_json_close(b, '}'));
 	}
 	*cut = i < n;
@@ -238,7 +238,7 @@ change(HttpClient *k, const HttpHead *h, const LockRequest *q)
 		return status_fail(ST_BUSY, "leadership has just moved, try again");
 	w.value = k->value;
 	KV_TRY(h->method == HTTP_PUT ? op_lock_proclaim(&k->client, &w) : take(&k->client, q, &w));
-	KV_TRY(put_place(q->body, &(LockPosition){ .key = w.key, .lease = w.lease, .token = w.token }));
+	KV_TRY(put_queue_entry(q->body, &(LockPosition){ .key = w.key, .lease = w.lease, .token = w.token }));
 	return http_json_close(q->body, '}');
 }
 

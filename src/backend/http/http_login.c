@@ -32,10 +32,10 @@ check_monitor(bool *only)
 	bool last, reads = false;
 	Status st;
 
-	rights_refresh();
-	st = rights_next_span(&from, slice_of(NULL, 0), true, &end, &last, &reads);
-	*only = my_client->rights.cluster == RIGHT_MONITOR && my_client->rights.all == 0 && !reads &&
-			rights_command(ACCESS_WRITER, "HTTP") != ST_OK;
+	permissions_refresh();
+	st = permissions_next_span(&from, slice_of(NULL, 0), true, &end, &last, &reads);
+	*only = my_client->permissions.cluster == PERM_MONITOR && my_client->permissions.all == 0 && !reads &&
+			permissions_command(ACCESS_WRITER, "HTTP") != ST_OK;
 	buf_free(&from);
 	buf_free(&end);
 	return st;

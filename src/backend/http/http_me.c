@@ -15,11 +15,11 @@
 static Status
 put_letters(Buf *b, unsigned granted)
 {
-	KV_TRY(http_json_flag(b, "read", (granted & RIGHT_READ) != 0));
-	return http_json_flag(b, "write", (granted & RIGHT_WRITE) != 0);
+	KV_TRY(http_json_flag(b, "read", (granted & PERM_READ) != 0));
+	return http_json_flag(b, "write", (granted & PERM_WRITE) != 0);
 }
 
-/* RightsVisit */
+/* GrantVisit */
 static Status
 put_grant(void *arg, Slice prefix, unsigned granted)
 {
@@ -35,11 +35,11 @@ static Status
 put_user(Buf *b)
 {
 	KV_TRY(http_json_text(b, "user", identity()->user));
-	KV_TRY(http_json_flag(b, "monitor", (my_client->rights.cluster & RIGHT_MONITOR) != 0));
-	KV_TRY(http_json_flag(b, "admin", (my_client->rights.cluster & RIGHT_ADMIN) != 0));
-	KV_TRY(http_json_flag(b, "script", (my_client->rights.cluster & RIGHT_SCRIPT) != 0));
+	KV_TRY(http_json_flag(b, "monitor", (my_client->permissions.cluster & PERM_MONITOR) != 0));
+	KV_TRY(http_json_flag(b, "admin", (my_client->permissions.cluster & PERM_ADMIN) != 0));
+	KV_TRY(http_json_flag(b, "script", (my_client->permissions.cluster & PERM_SCRIPT) != 0));
 	KV_TRY(http_json_open(b, "grants", '['));
-	KV_TRY(rights_each_grant(put_grant, b));
+	KV_TRY(permissions_each_grant(put_grant, b));
 	return http_json_close(b, ']');
 }
 
@@ -76,7 +76,7 @@ http_me(HttpClient *k, const HttpHead *h, HttpAnswer *a)
 
 	(void) h;
 	a->type = "application/json";
-	rights_refresh();
+	permissions_refresh();
 	KV_TRY(buf_append(b, "{", 1));
 	KV_TRY(put_user(b));
 	KV_TRY(put_node(k, b));

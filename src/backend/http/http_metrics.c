@@ -22,37 +22,37 @@
 #define TEXT_TYPE "text/plain; version=0.0.4; charset=utf-8"
 #define OPENMETRICS_TYPE "application/openmetrics-text; version=1.0.0; charset=utf-8"
 
-typedef struct Figure {
+typedef struct StatsValue {
 	/* No name in STATS is longer than this one of a size limit. */
 	char name[sizeof "limit..used_bytes" + SIZE_LIMIT_NAME_MAX];
 	uint64_t value;
-} Figure;
+} StatsValue;
 
 /* ---- the values of STATS -------------------------------------------------- */
 
 static Status
-add_figure(void *arg, const char *name, uint64_t value)
+add_stats_value(void *arg, const char *name, uint64_t value)
 {
 	MetricPage *p = arg;
 	size_t len = strlen(name);
-	Figure f = { .value = value };
+	StatsValue f = { .value = value };
 
 	memcpy(f.name, name, len < sizeof f.name ? len : sizeof f.name - 1);
-	return buf_append(&p->figures, &f, sizeof f);
+	return buf_append(&p->stats, &f, sizeof f);
 }
 
-static const Figure *
-figures_of(const MetricPage *p, size_t *n)
+static const StatsValue *
+stats_values_of(const MetricPage *p, size_t *n)
 {
-	*n = p->figures.len / sizeof(Figure);
-	return (const Figure *) (const void *) p->figures.data;
+	*n = p->stats.len / sizeof(StatsValue);
+	return (const StatsValue *) (const void *) p->stats.data;
 }
 
 uint64_t
-metric_figure(const MetricPage *p, const char *name)
+metric_value(const MetricPage *p, const char *name)
 {
 	size_t n;
-	const Figure *f = figures_of(p, &n);
+	const StatsValue *f = stats_values_of(p, &n);
 
 	for (size_t i = 0; i < n; i++)
 		if (strcmp(f[i].name, name) == 0)
@@ -76,8 +76,8 @@ add_absent_errors(MetricPage *p)
 
 	for (size_t i = 0; i < sizeof codes / sizeof codes[0]; i++) {
 		snprintf(name, sizeof name, "error.%s", status_name(codes[i]));
-		if (codes[i] != ST_OK && codes[i] < ST_CANNOT_CONNECT && metric_figure(p, name) == 0)
-			KV_TRY(add_figure(p, name, 0));
+		if (codes[i] != ST_OK && codes[i] < ST_CANNOT_CONNECT && metric_value(p, name) == 0)
+			KV_TRY(add_stats_value(p, name, 0));
 	}
 	return ST_OK;
 }
@@ -86,17 +86,17 @@ add_absent_errors(MetricPage *p)
 static Status
 derive(MetricPage *p)
 {
-	uint64_t applied = metric_figure(p, "log.applied"), flushed = metric_figure(p, "log.flushed");
+	uint64_t applied = metric_value(p, "log.applied"), flushed = metric_value(p, "log.flushed");
 	Resources used;
 
 	resources_measure(&used);
 	if (used.cpu_known)
-		KV_TRY(add_figure(p, "derived.cpu_ms", used.cpu.user_ms + used.cpu.system_ms));
-	KV_TRY(add_figure(p, "derived.unflushed", applied > flushed ? applied - flushed : 0));
+		KV_TRY(add_stats_value(p, "derived.cpu_ms", used.cpu.user_ms + used.cpu.system_ms));
+	KV_TRY(add_stats_value(p, "derived.unflushed", applied > flushed ? applied - flushed : 0));
 	KV_TRY(add_absent_errors(p));
-	KV_TRY(add_figure(p, "derived.resident", used.resident_bytes));
-	KV_TRY(add_figure(p, "derived.is_leader", metric_figure(p, "replication.role") == NODE_LEADER));
-	return add_figure(p, "derived.started_ms", nodestate()->started_ms);
+	KV_TRY(add_stats_value(p, "derived.resident", used.resident_bytes));
+	KV_TRY(add_stats_value(p, "derived.is_leader", metric_value(p, "replication.role") == NODE_LEADER));
+	return add_stats_value(p, "derived.started_ms", nodestate()->started_ms);
 }
 
 /* ---- lines ---------------------------------------------------------------- */
@@ -171,13 +171,13 @@ put_label(Buf *out, const char *name, Slice value)
 static bool
 matches(const Metric *m, const char *name, Slice *star)
 {
-	const char *at = strchr(m->figure, '*');
-	size_t before = at != NULL ? (size_t) (at - m->figure) : 0, len = strlen(name);
+	const char *at = strchr(m->stats_name, '*');
+	size_t before = at != NULL ? (size_t) (at - m->stats_name) : 0, len = strlen(name);
 
 	*star = slice_of(NULL, 0);
 	if (at == NULL)
-		return strcmp(m->figure, name) == 0;
-	if (len < before + strlen(at) || strncmp(m->figure, name, before) != 0 ||
+		return strcmp(m->stats_name, name) == 0;
+	if (len < before + strlen(at) || strncmp(m->stats_name, name, before) != 0 ||
 		strcmp(name + len - strlen(at + 1), at + 1) != 0)
 		return false;
 	*star = slice_of(name + before, len - before - strlen(at + 1));
@@ -185,7 +185,7 @@ matches(const Metric *m, const char *name, Slice *star)
 }
 
 static Status
-put_sample(MetricPage *p, const Metric *m, const Figure *f, Slice star)
+put_sample(MetricPage *p, const Metric *m, const StatsValue *f, Slice star)
 {
 	KV_TRY(PUT(p->out, m->name, m->counter ? "_total" : ""));
 	if (star.data != NULL)
@@ -200,11 +200,11 @@ static Status
 put_metric(MetricPage *p, const Metric *m, const char **last)
 {
 	size_t n;
-	const Figure *f = figures_of(p, &n);
+	const StatsValue *f = stats_values_of(p, &n);
 	Slice star;
 
 	for (size_t i = 0; i < n; i++) {
-		if (m->figure[0] != f[i].name[0] || !matches(m, f[i].name, &star))
+		if (m->stats_name[0] != f[i].name[0] || !matches(m, f[i].name, &star))
 			continue;
 		if (*last == NULL || strcmp(*last, m->name) != 0)
 			KV_TRY(metric_put_head(p, m->name, m->counter ? "counter" : "gauge", m->help));
@@ -275,7 +275,7 @@ put_histograms(MetricPage *p)
 	for (int i = 1; i < PROTO_COMMANDS; i++) {
 		snprintf(name, sizeof name, "command.%s", proto_command_name(i));
 		snprintf(label, sizeof label, "command=\"%s\"", proto_command_name(i));
-		if (metric_figure(p, name) > 0)
+		if (metric_value(p, name) > 0)
 			KV_TRY(metric_put_histogram(p, requests, label, (LatencyKind) (LATENCY_REQUEST + i)));
 	}
 	return ST_OK;
@@ -308,10 +308,10 @@ put_all(MetricPage *p)
 {
 	const char *last = NULL;
 
-	KV_TRY(op_stats(add_figure, p));
+	KV_TRY(op_stats(add_stats_value, p));
 	KV_TRY(derive(p));
 	KV_TRY(put_names(p));
-	for (const Metric *m = metric_table; m->figure != NULL; m++)
+	for (const Metric *m = metric_table; m->stats_name != NULL; m++)
 		if (m->name != NULL)
 			KV_TRY(put_metric(p, m, &last));
 	KV_TRY(put_histograms(p));
@@ -339,7 +339,7 @@ http_metrics(HttpClient *k, const HttpHead *h, HttpAnswer *a)
 	MetricPage p = { .out = &k->body, .openmetrics = http_wants_openmetrics(h->accept) };
 	Status st = put_all(&p);
 
-	buf_free(&p.figures);
+	buf_free(&p.stats);
 	a->type = p.openmetrics ? OPENMETRICS_TYPE : TEXT_TYPE;
 	return st;
 }

@@ -47,10 +47,10 @@ http_find_key(Client *c, const ReadOptions *read, const KeyRange *range, bool *f
 	KeyRange rest = *range;
 	ScanEnd end = SCAN_PAUSED;
 	uint64_t since_ns = 0;
-	Buf place = { 0 };
+	Buf sort_key = { 0 };
 	Status st = ST_OK;
 
-	rest.noted = true; /* the client has not asked for this read */
+	rest.skips_audit = true; /* the client has not asked for this read */
 	while (st == ST_OK && end == SCAN_PAUSED) {
 		st = op_begin_read(c, read);
 		if (st == ST_OK)
@@ -59,12 +59,12 @@ http_find_key(Client *c, const ReadOptions *read, const KeyRange *range, bool *f
 		if (st == ST_OK && end == SCAN_PAUSED)
 			st = work_next_walk(c, &since_ns);
 		if (st == ST_OK && end == SCAN_PAUSED)
-			st = buf_set(&place, slice_buf(&c->key));
-		*(shard_is_hashed() ? &rest.from : &rest.start) = slice_buf(&place);
+			st = buf_set(&sort_key, slice_buf(&c->key));
+		*(shard_is_hashed() ? &rest.from : &rest.start) = slice_buf(&sort_key);
 		rest.after_from = shard_is_hashed();
 		rest.after_start = !shard_is_hashed();
 	}
-	buf_free(&place);
+	buf_free(&sort_key);
 	*found = st == ST_OK && end == SCAN_STOPPED;
 	return st;
 }

@@ -88,7 +88,7 @@ static Status
 look(HttpClient *k, const HttpHead *h, Poll *p)
 {
 	Buf *out = &k->client.out;
-	size_t mark = out->len;
+	size_t out_start = out->len;
 	HttpHead sent = *h;
 	HttpReply reply = { 0 };
 	Status st;
@@ -98,18 +98,19 @@ look(HttpClient *k, const HttpHead *h, Poll *p)
 	k->router.holds_answers = true;
 	st = http_serve_or_forward_as(k, h, &sent, p->wait_ms, http_kv);
 	k->router.holds_answers = false;
-	p->final |= st != ST_OK && out->len > mark; /* only a value comes in pieces */
+	p->final |= st != ST_OK && out->len > out_start; /* only a value comes in pieces */
 	KV_TRY(st);
 	p->looks = false;
 	p->remote = (k->client.pooled ? k->trip.to : k->forwarded.to) > ROUTE_LEADER;
 	p->again_ns = p->remote ? min_u64(p->again_ns, p->deadline_ns) : p->deadline_ns;
 	if (k->forwarded.to != ROUTE_HERE) /* a part of a large answer has left already */
 		reply.code = k->forwarded.code;
-	else if (out->len == mark || !http_reply_parse(slice_of(out->data + mark, out->len - mark), &reply))
+	else if (out->len == out_start ||
+			 !http_reply_parse(slice_of(out->data + out_start, out->len - out_start), &reply))
 		reply.code = 0;
 	p->final |= reply.code != p->unchanged || clock_mono_ns() >= p->deadline_ns;
 	if (!p->final)
-		out->len = mark;
+		out->len = out_start;
 	return ST_OK;
 }
 

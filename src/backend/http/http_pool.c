@@ -70,7 +70,7 @@ static Status
 try_here(HttpClient *k, const HttpJob *job)
 {
 	Client *c = &k->client;
-	size_t mark = c->out.len;
+	size_t out_start = c->out.len;
 	Status st;
 
 	k->router.following = job->forwards;
@@ -79,7 +79,7 @@ try_here(HttpClient *k, const HttpJob *job)
 	op_end_read(c);
 	if (!client_is_interrupted(c))
 		return st == ST_OK ? follow(k, job) : st;
-	c->out.len = mark;
+	c->out.len = out_start;
 	(void) client_take_needs_backend(c);
 	k->router.pending = false;
 	if (client_is_parked(c))
@@ -97,8 +97,9 @@ send_away(HttpClient *k, const HttpJob *job)
 	bool is_call = job->serve == http_call && k->trip.to != ROUTE_BORROWED;
 	const RouteRequest q = { .write = writes(job->head),
 							 .once = writes(job->head),
-							 .recall_ms =
-								 writes(job->head) && http_is_noted(k, job->head) ? job->timeout_ms : 0,
+							 .recall_ms = writes(job->head) && http_has_outcome_record(k, job->head)
+											  ? job->timeout_ms
+											  : 0,
 							 .needs_outcome_log = job->serve == http_call,
 							 .unsent_ms = is_call ? RESP_EMBEDDED_PATIENCE_MS : 0,
 							 .timeout_ms = job->timeout_ms,

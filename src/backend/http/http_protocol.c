@@ -24,7 +24,7 @@
 /* How long a deposed leader waits to learn what became of a client's write. */
 #define NEXT_LEADER_MS 10000
 /* New connections are not kept alive once less than 1/PLACES_NOT_KEPT of the allowed connections is free. */
-#define PLACES_NOT_KEPT 10
+#define KEEP_ALIVE_RESERVE 10
 
 static Client *
 begin(void)
@@ -69,13 +69,13 @@ begins(Slice came, bool all)
  * the last ones that way.
  */
 static bool
-places_are_few(const Client *c)
+few_connections_are_free(const Client *c)
 {
 	int backends = procslot_count_duty(DUTY_SERVING);
 
 	if (c->pooled)
-		return pool_room_for_connections(backends) < config.max_connections / PLACES_NOT_KEPT;
-	return config.max_backends - backends < config.max_backends / PLACES_NOT_KEPT;
+		return pool_room_for_connections(backends) < config.max_connections / KEEP_ALIVE_RESERVE;
+	return config.max_backends - backends < config.max_backends / KEEP_ALIVE_RESERVE;
 }
 
 static void
@@ -83,7 +83,7 @@ look_at_peer(HttpClient *k)
 {
 	k->guarded = http_peer_is_loopback();
 	k->same_machine = identity()->loopback;
-	k->brief = places_are_few(&k->client);
+	k->brief = few_connections_are_free(&k->client);
 	k->met = true;
 }
 
@@ -213,7 +213,7 @@ begin_request(HttpClient *k, const HttpHead *h, size_t used)
 
 	k->request = (HttpRequest){ .head = *h, .at = c->in_at, .end = c->in_at + used, .runs = true };
 	c->request_since_ns = 0;
-	k->looked = 0;
+	k->searched = 0;
 	if (!c->linked)
 		trace_begin(&c->trace);
 	if (h->trace != 0 && c->trace.hop == 0)
@@ -283,10 +283,10 @@ next_request(HttpClient *k, Status *st)
 	if (n >= 2 && p[0] == '\r' && p[1] == '\n') {
 		c->in_at += 2; /* some clients send an empty line behind a body: RFC 9112 2.2 */
 		c->request_since_ns = 0;
-		k->looked = 0;
+		k->searched = 0;
 		return true;
 	}
-	*st = http_head_end(slice_of(p, n), &k->looked, &end);
+	*st = http_head_end(slice_of(p, n), &k->searched, &end);
 	if (*st == ST_OK && end == 0) {
 		*st = wait_for_more(c);
 		return false;
@@ -359,9 +359,9 @@ asks_for(Slice came, const char *path)
 static bool
 is_event_source(Slice came, HttpHead *h)
 {
-	size_t looked = 0, end = 0;
+	size_t searched = 0, end = 0;
 
-	return asks_for(came, "/v1/watch") && http_head_end(came, &looked, &end) == ST_OK && end > 0 &&
+	return asks_for(came, "/v1/watch") && http_head_end(came, &searched, &end) == ST_OK && end > 0 &&
 		   http_head_parse(slice_of(came.data, end), h) == ST_OK && http_wants_event_stream(h);
 }
 
@@ -372,10 +372,10 @@ is_event_source(Slice came, HttpHead *h)
 static int
 code_of_refusal(Slice came)
 {
-	size_t looked = 0, end = 0;
+	size_t searched = 0, end = 0;
 	HttpHead h;
 
-	if (!asks_for(came, "/readyz?") || http_head_end(came, &looked, &end) != ST_OK || end == 0 ||
+	if (!asks_for(came, "/readyz?") || http_head_end(came, &searched, &end) != ST_OK || end == 0 ||
 		http_head_parse(slice_of(came.data, end), &h) != ST_OK)
 		return 503;
 	return http_unready_code(h.query);

@@ -48,11 +48,11 @@ http_reply_parse(Slice in, HttpReply *out)
 {
 	const size_t before = sizeof STATUS_LINE - 1;
 	Slice lines, line, name, value;
-	size_t looked = 0;
+	size_t searched = 0;
 	uint64_t code;
 
 	*out = (HttpReply){ 0 };
-	if (http_head_end(in, &looked, &out->head) != ST_OK)
+	if (http_head_end(in, &searched, &out->head) != ST_OK)
 		return false;
 	if (out->head == 0)
 		return true;

@@ -70,19 +70,20 @@ enum {
 	FOR_KEYS = 1, /* Another node may have to serve the request. */
 	/* The handler is quick, and parks instead of sleeping. Handlers without this flag need a borrowed backend. */
 	IN_POOL = 2,
-	NOTED = 4 /* A lost answer can be rebuilt from an outcome record (backend/outcome_log.h). */
+	HAS_OUTCOME_RECORD = 4 /* A lost answer can be rebuilt from an outcome record (backend/outcome_log.h). */
 };
 
 /* A request with a larger body needs a borrowed backend, even if its route has IN_POOL. */
 #define POOL_BODY_BYTES ((size_t) 1 << 20)
 
 static const Route routes[] = {
-	{ "/v1/kv", true, HTTP_READS | HTTP_WRITES, http_kv_wants_body, http_kv, FOR_KEYS | IN_POOL | NOTED },
+	{ "/v1/kv", true, HTTP_READS | HTTP_WRITES, http_kv_wants_body, http_kv,
+	  FOR_KEYS | IN_POOL | HAS_OUTCOME_RECORD },
 	{ "/v1/scan", false, HTTP_READS | HTTP_DELETES, NULL, http_scan, FOR_KEYS },
 	{ "/v1/history", true, HTTP_READS, NULL, http_history, FOR_KEYS },
 	{ "/v1/elements", true, HTTP_READS, NULL, http_elements, FOR_KEYS },
 	/* forwards by itself */
-	{ "/v1/call", false, HTTP_POSTS, http_call_wants_body, http_call, NOTED },
+	{ "/v1/call", false, HTTP_POSTS, http_call_wants_body, http_call, HAS_OUTCOME_RECORD },
 	{ "/v1/keys", false, HTTP_READS, NULL, http_keys, FOR_KEYS },
 	{ "/v1/watch", false, HTTP_READS, NULL, http_watch, IN_POOL },
 	{ "/v1/lease", true, HTTP_READS | HTTP_POSTS | HTTP_DELETES, NULL, http_lease, FOR_KEYS },
@@ -90,7 +91,7 @@ static const Route routes[] = {
 	{ "/v1/shards", false, HTTP_READS, NULL, http_shards, FOR_KEYS },
 	{ "/v1/users", false, HTTP_READS, NULL, http_users, 0 },
 	{ "/v1/scripts", false, HTTP_READS, NULL, http_scripts, 0 },
-	{ "/v1/txn", false, HTTP_POSTS, http_txn_wants_body, http_txn, FOR_KEYS | NOTED },
+	{ "/v1/txn", false, HTTP_POSTS, http_txn_wants_body, http_txn, FOR_KEYS | HAS_OUTCOME_RECORD },
 	{ "/v1/clients", true, HTTP_READS | HTTP_DELETES, NULL, http_clients, 0 },
 	{ "/v1/hotkeys", false, HTTP_READS, NULL, http_hot_keys, 0 },
 	{ "/v1/settings", false, HTTP_READS | HTTP_PUTS, http_settings_wants_body, http_settings, 0 },
@@ -104,7 +105,7 @@ static const Route short_form = { "/KEY",
 								  HTTP_READS | HTTP_PUTS | HTTP_DELETES,
 								  http_kv_wants_body,
 								  http_kv,
-								  FOR_KEYS | IN_POOL | NOTED };
+								  FOR_KEYS | IN_POOL | HAS_OUTCOME_RECORD };
 
 /* The route of etcd's JSON gateway. It forwards by itself, and its calls check their own logins. */
 static const Route gateway = { "/v3", true, HTTP_POSTS, http_gateway_wants_body, http_gateway, 0 };
@@ -125,7 +126,7 @@ page_of(const HttpClient *k, const HttpHead *h)
 {
 	if (slice_has_prefix(h->path, slice_str("/v1/kv/"))) /* a shortcut for the most common requests */
 		return PAGES;
-	return page_at(k->client.arrival.guest ? AT_ETCD_PORT : AT_KVD, h->path);
+	return page_at(k->client.arrival.shared_port ? AT_ETCD_PORT : AT_KVD, h->path);
 }
 
 static Status
@@ -152,7 +153,7 @@ http_etcd_page(HttpClient *k, const HttpHead *h, HttpAnswer *a)
 		return no_page_of_etcd();
 	if (pages[i].audience == FOR_USERS && users_ask_login(identity()))
 		return users_refuse();
-	KV_TRY(rights_command(access_of_http(pages[i].path, true), pages[i].path));
+	KV_TRY(permissions_command(access_of_http(pages[i].path, true), pages[i].path));
 	return pages[i].page(k, h, a);
 }
 
@@ -174,7 +175,7 @@ route_of(const HttpClient *k, const HttpHead *h)
 {
 	if (http_is_gateway(k, h))
 		return &gateway;
-	if (k->client.arrival.guest || page_of(k, h) < PAGES || has_doubled_slash(h->path))
+	if (k->client.arrival.shared_port || page_of(k, h) < PAGES || has_doubled_slash(h->path))
 		return NULL;
 	for (size_t i = 0; i < sizeof routes / sizeof *routes; i++) {
 		Slice path = slice_str(routes[i].path);
@@ -187,11 +188,11 @@ route_of(const HttpClient *k, const HttpHead *h)
 }
 
 bool
-http_is_noted(const HttpClient *k, const HttpHead *h)
+http_has_outcome_record(const HttpClient *k, const HttpHead *h)
 {
 	const Route *r = route_of(k, h);
 
-	return r != NULL && (r->flags & NOTED) != 0;
+	return r != NULL && (r->flags & HAS_OUTCOME_RECORD) != 0;
 }
 
 bool
@@ -226,7 +227,8 @@ http_admit(HttpClient *k, const HttpHead *h)
 		if (!k->client.linked)
 			KV_TRY(http_guard(h, k->guarded));
 		return http_node_admit(
-			k, h, r != NULL && (r->flags & (k->client.linked ? FOR_KEYS | NOTED : FOR_KEYS)) != 0);
+			k, h,
+			r != NULL && (r->flags & (k->client.linked ? FOR_KEYS | HAS_OUTCOME_RECORD : FOR_KEYS)) != 0);
 	}
 	identity_set_local(k->same_machine && !h->proxied);
 	if (audience != FOR_PROBES)
@@ -321,7 +323,7 @@ serve_page(HttpClient *k, const HttpHead *h, size_t i)
 	Status st;
 
 	c->closing |= pages[i].audience == FOR_PROBES;
-	st = rights_command(access_of_http(pages[i].path, true), pages[i].path);
+	st = permissions_command(access_of_http(pages[i].path, true), pages[i].path);
 	if (st != ST_OK)
 		return http_refuse(k, h, st, 0);
 	if (h->method != HTTP_GET && h->method != HTTP_HEAD) {
@@ -376,7 +378,7 @@ serve_route(HttpClient *k, const HttpHead *h, const Route *r)
 
 	if ((r->methods >> h->method & 1) == 0)
 		return refuse_method(k, h, r);
-	st = rights_command(access_of_http(r->path, (HTTP_READS >> h->method & 1) != 0), r->path);
+	st = permissions_command(access_of_http(r->path, (HTTP_READS >> h->method & 1) != 0), r->path);
 	if (st != ST_OK)
 		return http_refuse(k, h, st, 0);
 	code = content_refusal(h);
@@ -426,7 +428,7 @@ http_serve(HttpClient *k, const HttpHead *h)
 	if (has_doubled_slash(h->path))
 		(void) status_fail(ST_NOT_FOUND, "the path begins with a doubled slash: write /v1/..., and see "
 										 "whether your base URL ends in a slash");
-	else if (k->client.arrival.guest)
+	else if (k->client.arrival.shared_port)
 		(void) no_page_of_etcd();
 	else
 		(void) status_fail(ST_NOT_FOUND, "there is nothing at this path; doc/http.md lists what there is");

@@ -119,11 +119,11 @@ static Status
 next_page(Client *c, Lines *l, bool *more)
 {
 	ReadOptions *read = &l->q->terms.read;
-	size_t mark = c->out.len;
+	size_t out_start = c->out.len;
 	ScanEnd end = SCAN_DONE;
 	Status again, st = read_page(c, l, &end);
 
-	if (st == ST_OK && op_read_again(c, mark, &again))
+	if (st == ST_OK && op_read_again(c, out_start, &again))
 		st = again == ST_OK ? read_page(c, l, &end) : again;
 	if (st == ST_OK) {
 		/* Later pages can be local reads, because a committed snapshot is the same on all nodes and never changes. */

@@ -19,7 +19,7 @@
 #define CURSOR_HEAD 22
 #define CURSOR_VERSION 1
 /* The cursor version for hashed keys. It has the length of a sort key, and that sort key, before the start key. */
-#define CURSOR_PLACE 2
+#define CURSOR_WITH_SORT_KEY 2
 #define CURSOR_REVERSE 1
 #define CURSOR_KEYS 2
 #define CURSOR_AFTER 4
@@ -207,7 +207,7 @@ http_scan_cursor(const HttpScan *q, Lsn snapshot, Buf *out)
 	put_u32(head + 18, (uint32_t) start.len);
 	put_u32(len, (uint32_t) q->behind.len);
 	if (q->behind.len > 0)
-		head[0] = CURSOR_PLACE;
+		head[0] = CURSOR_WITH_SORT_KEY;
 	st = buf_append(&all, head, sizeof head);
 	if (st == ST_OK && q->behind.len > 0)
 		st = buf_append(&all, len, sizeof len);
@@ -236,10 +236,10 @@ decode_cursor(HttpScan *q, Slice bytes)
 	uint32_t limit = read_u32(&r);
 	Lsn snapshot = read_u64(&r);
 	uint32_t preview = read_u32(&r), start_len = read_u32(&r);
-	Slice behind = version == CURSOR_PLACE ? read_bytes(&r, read_u32(&r)) : slice_of(NULL, 0);
+	Slice behind = version == CURSOR_WITH_SORT_KEY ? read_bytes(&r, read_u32(&r)) : slice_of(NULL, 0);
 	Slice start = read_bytes(&r, start_len), end = slice_of(r.p, reader_left(&r));
 
-	if (!reader_ok(&r) || version != (shard_is_hashed() ? CURSOR_PLACE : CURSOR_VERSION) ||
+	if (!reader_ok(&r) || version != (shard_is_hashed() ? CURSOR_WITH_SORT_KEY : CURSOR_VERSION) ||
 		behind.len > INTERNAL_KEY_MAX || start.len > KV_KEY_MAX || end.len > KV_KEY_MAX + 1 || snapshot == 0)
 		return status_fail(ST_BAD_REQUEST, "this is not a cursor: send the value of \"next\" unchanged");
 	q->reverse = (flags & CURSOR_REVERSE) != 0;

@@ -34,15 +34,15 @@ static Status
 take_from(void *arg, Slice digits)
 {
 	ScriptPage *page = arg;
-	bool sound = digits.len == 2 * sizeof page->from;
+	bool valid = digits.len == 2 * sizeof page->from;
 
-	for (size_t i = 0; sound && i < sizeof page->from; i++) {
+	for (size_t i = 0; valid && i < sizeof page->from; i++) {
 		int high = hex_digit((char) digits.data[2 * i]), low = hex_digit((char) digits.data[2 * i + 1]);
 
-		sound = high >= 0 && low >= 0;
-		page->from[i] = (uint8_t) (sound ? high << 4 | low : 0);
+		valid = high >= 0 && low >= 0;
+		page->from[i] = (uint8_t) (valid ? high << 4 | low : 0);
 	}
-	return sound ? ST_OK : status_fail(ST_BAD_REQUEST, "the digest of a script has 40 hexadecimal digits");
+	return valid ? ST_OK : status_fail(ST_BAD_REQUEST, "the digest of a script has 40 hexadecimal digits");
 }
 
 static Status

@@ -21,11 +21,11 @@ is_writable(const ConfigItem *s)
 	return s->context == CONFIG_RELOAD && strcmp(s->name, "protocols") != 0;
 }
 
-/* May this client change the setting over HTTP? REQUIRES rights_refresh(). */
+/* May this client change the setting over HTTP? REQUIRES permissions_refresh(). */
 static bool
 may_write(const ConfigItem *s)
 {
-	return is_writable(s) && !config_is_guard(s->name) && (my_client->rights.cluster & RIGHT_ADMIN) != 0;
+	return is_writable(s) && !config_is_guard(s->name) && (my_client->permissions.cluster & PERM_ADMIN) != 0;
 }
 
 static Status
@@ -60,7 +60,7 @@ answer_settings(HttpClient *k, const HttpHead *h, int only)
 	HttpAnswer a = { .code = 200, .type = "application/json", .fields = "" };
 	Buf *b = &k->body;
 
-	rights_refresh();
+	permissions_refresh();
 	buf_clear(b);
 	KV_TRY(buf_append(b, "[", 1));
 	for (int i = 0; i < config_count(); i++) {

@@ -78,7 +78,7 @@ put_database(Client *c, int database, uint64_t most, Buf *b)
 	bool exact = false;
 
 	KV_TRY(op_begin_read(c, &now));
-	KV_TRY(rights_on_all(RIGHT_READ) ? key_count_estimate(&c->snapshot, space, &all) : ST_DENIED);
+	KV_TRY(permissions_on_all(PERM_READ) ? key_count_estimate(&c->snapshot, space, &all) : ST_DENIED);
 	if (all.entries > 0)
 		KV_TRY(count_own(c, space, most, &keys, &exact));
 	if (keys == 0)
@@ -93,7 +93,7 @@ put_database(Client *c, int database, uint64_t most, Buf *b)
 Status
 http_put_databases(Client *c, bool counts, Buf *b)
 {
-	size_t mark = b->len;
+	size_t out_start = b->len;
 	Status st = http_json_open(b, "other_databases", '[');
 
 	KV_DEBUG_ASSERT(!kvstore_is_reading());
@@ -103,7 +103,7 @@ http_put_databases(Client *c, bool counts, Buf *b)
 	}
 	if (st == ST_OK)
 		return http_json_close(b, ']');
-	b->len = mark;
+	b->len = out_start;
 	return http_json_text(b, "other_databases", NULL);
 }
 
@@ -114,7 +114,7 @@ put_keys(Client *c, Buf *b)
 	uint64_t keys = 0;
 	bool exact = false;
 	Status st =
-		rights_on_all(RIGHT_READ) ? count_own(c, KEYSPACE_USER, COUNTED_MAX, &keys, &exact) : ST_DENIED;
+		permissions_on_all(PERM_READ) ? count_own(c, KEYSPACE_USER, COUNTED_MAX, &keys, &exact) : ST_DENIED;
 
 	KV_DEBUG_ASSERT(kvstore_is_reading());
 	if (st != ST_OK && st != ST_DENIED && st != ST_CORRUPT) /* the warning tells of damage */
@@ -157,7 +157,7 @@ static Status
 put_own_state(Client *c, Buf *b)
 {
 	ReadOptions read = { .timeout_ms = LEADER_MS };
-	size_t mark = b->len;
+	size_t out_start = b->len;
 	Status st;
 
 	if (shards_self() == 0)
@@ -172,7 +172,7 @@ put_own_state(Client *c, Buf *b)
 		st = put_nodes(b);
 	if (st == ST_OK)
 		return http_json_close(b, '}');
-	b->len = mark;
+	b->len = out_start;
 	return st;
 }
 
@@ -183,7 +183,7 @@ put_leaders_state(HttpClient *k, uint16_t shard, Buf *b)
 {
 	const HttpHead own = { .method = HTTP_GET, .path = slice_str("/v1/shards"), .query = slice_str("own") };
 	Buf memory = { 0 };
-	size_t mark = b->len;
+	size_t out_start = b->len;
 	Slice body;
 	Json j;
 	Status st;
@@ -193,7 +193,7 @@ put_leaders_state(HttpClient *k, uint16_t shard, Buf *b)
 	st = json_copy(&j, &memory, b);
 	buf_free(&memory);
 	if (st != ST_OK)
-		b->len = mark;
+		b->len = out_start;
 	return st;
 }
 
@@ -216,9 +216,9 @@ put_state(HttpClient *k, uint16_t shard, uint64_t until_ns, Buf *b)
 }
 
 uint16_t
-http_slot_at(Slice place)
+http_slot_at(Slice sort_key)
 {
-	return (uint16_t) (place.len < SHARD_SORT_KEY_PREFIX ? 0 : place.data[0] << 8 | place.data[1]);
+	return (uint16_t) (sort_key.len < SHARD_SORT_KEY_PREFIX ? 0 : sort_key.data[0] << 8 | sort_key.data[1]);
 }
 
 /* Append a range of the shard map as JSON. It ends where `next` begins, which is NULL for the last range. */

@@ -20,7 +20,7 @@
  * are not copied, since they may contain values.
  */
 static void
-describe_key(const HttpHead *h, const char *route, RequestSummary *note)
+describe_key(const HttpHead *h, const char *route, RequestSummary *summary)
 {
 	static const char *const options[] = { "key", "prefix", "start" };
 	size_t before = strcmp(route, "/KEY") == 0 ? 1 : strlen(route) + 1;
@@ -34,7 +34,7 @@ describe_key(const HttpHead *h, const char *route, RequestSummary *note)
 		if (http_option_value(h, options[i], &given))
 			st = http_decode_query(given, &key);
 	if (st == ST_OK)
-		summary_set_key(note, slice_buf(&key));
+		summary_set_key(summary, slice_buf(&key));
 	buf_free(&key);
 }
 
@@ -43,7 +43,7 @@ describe_key(const HttpHead *h, const char *route, RequestSummary *note)
  * are described where they run.
  */
 static bool
-describe(const HttpClient *k, const HttpHead *h, RequestSummary *note)
+describe(const HttpClient *k, const HttpHead *h, RequestSummary *summary)
 {
 	const char *route = http_route_name(k, h);
 	char command[SLOW_TEXT];
@@ -52,31 +52,31 @@ describe(const HttpClient *k, const HttpHead *h, RequestSummary *note)
 		strcmp(route, "/v1/call") == 0)
 		return false;
 	snprintf(command, sizeof command, "%s %s", http_method_name(h->method), route);
-	summary_begin(note, SLOW_HTTP, command);
-	note->waits =
+	summary_begin(summary, SLOW_HTTP, command);
+	summary->waits =
 		strcmp(route, "/v1/watch") == 0 || strcmp(route, "/v1/lock") == 0 || http_has_option(h, "wait");
-	describe_key(h, route, note);
+	describe_key(h, route, summary);
 	return true;
 }
 
 void
 http_show(const HttpClient *k, const HttpHead *h)
 {
-	RequestSummary note;
+	RequestSummary summary;
 
-	if (k->admitted == ST_OK && describe(k, h, &note))
-		monitor_show(&note, NULL, 0, false);
+	if (k->admitted == ST_OK && describe(k, h, &summary))
+		monitor_show(&summary, NULL, 0, false);
 }
 
 void
 http_end_lap(HttpClient *k, const HttpHead *h)
 {
-	RequestSummary note;
+	RequestSummary summary;
 	static const SlowBatch alone;
 	bool is_passed_on = client_is_borrowed(&k->client) && k->router.pending;
-	bool described = !k->request.is_timed_elsewhere && !is_passed_on && describe(k, h, &note);
+	bool described = !k->request.is_timed_elsewhere && !is_passed_on && describe(k, h, &summary);
 
-	(void) slow_end_lap(&alone, described ? &note : NULL, 1);
+	(void) slow_end_lap(&alone, described ? &summary : NULL, 1);
 }
 
 /* ---- the page */
@@ -110,14 +110,14 @@ put_entry(Buf *b, const SlowEntry *e)
 		KV_TRY(http_json_number(b, name, true, e->us[i]));
 	}
 	KV_TRY(http_json_number(b, "requests", true, e->requests));
-	KV_TRY(http_json_text(b, "protocol", slow_protocol_name(e->note.protocol)));
+	KV_TRY(http_json_text(b, "protocol", slow_protocol_name(e->summary.protocol)));
 	KV_TRY(http_json_text(b, "user", e->user));
 	KV_TRY(http_json_text(b, "address", e->address));
 	KV_TRY(http_json_text(b, "client", e->client));
-	KV_TRY(http_json_text(b, "command", e->note.command));
-	KV_TRY(http_json_text(b, "script", e->note.script));
-	KV_TRY(http_json_number(b, "database", true, e->note.database));
-	KV_TRY(put_key(b, &e->note));
+	KV_TRY(http_json_text(b, "command", e->summary.command));
+	KV_TRY(http_json_text(b, "script", e->summary.script));
+	KV_TRY(http_json_number(b, "database", true, e->summary.database));
+	KV_TRY(put_key(b, &e->summary));
 	KV_TRY(http_json_text(b, "trace", trace_text(e->trace, name)));
 	KV_TRY(http_json_number(b, "hop", true, e->hop));
 	KV_TRY(http_json_text(b, "next_node", e->next_node));
@@ -146,7 +146,7 @@ http_slow(HttpClient *k, const HttpHead *h, HttpAnswer *a)
 
 	(void) h;
 	a->type = "application/json";
-	rights_refresh();
+	permissions_refresh();
 	st = put_all(&k->body, &entries);
 	buf_free(&entries);
 	return st;

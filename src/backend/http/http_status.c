@@ -135,7 +135,7 @@ begin_estimate(Client *c)
 	ReadOptions now = { .freshness = READ_LOCAL };
 
 	KV_TRY(op_begin_read(c, &now));
-	return rights_on_all(RIGHT_READ) ? ST_OK : ST_DENIED;
+	return permissions_on_all(PERM_READ) ? ST_OK : ST_DENIED;
 }
 
 /* Append the estimated numbers of keys and bytes, or nulls if they are not available to this user. */
@@ -247,7 +247,7 @@ put_samples(Client *c, const HttpHead *h, Buf *b)
 }
 
 static Status
-put_figure(void *arg, const char *name, uint64_t value)
+put_metric(void *arg, const char *name, uint64_t value)
 {
 	return http_json_number(arg, name, true, value);
 }
@@ -270,6 +270,6 @@ http_status(HttpClient *k, const HttpHead *h, HttpAnswer *a)
 	KV_TRY(put_samples(&k->client, h, b));
 	KV_TRY(put_latency(b));
 	KV_TRY(http_json_open(b, "figures", '{'));
-	KV_TRY(op_stats(put_figure, b));
+	KV_TRY(op_stats(put_metric, b));
 	return buf_append(b, "}}\n", 3);
 }

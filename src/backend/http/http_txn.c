@@ -22,7 +22,7 @@ typedef struct Result {
 	/* This transaction has written the key, so its version is known only after the commit. */
 	bool written;
 	/* If `written` is set, the key's version is the transaction's version plus this offset. */
-	uint32_t place;
+	uint32_t op_index;
 } Result;
 
 typedef struct Run {
@@ -36,7 +36,7 @@ typedef struct Run {
 	/* The monotonic time after which reading ranges fails. */
 	uint64_t until_ns;
 	/* The results, encoded for the outcome record from which a lost answer is rebuilt. */
-	Buf noted;
+	Buf outcome;
 } Run;
 
 /* Append the JSON members for the key's value as the transaction sees it now. */
@@ -150,7 +150,7 @@ run_steps(Txn *t, Run *r)
 	result = r->results.items;
 	for (size_t i = 0; i < n; i++)
 		if (result[i].written)
-			result[i].place = txn_place(t, step[i].op.key);
+			result[i].op_index = txn_op_index(t, step[i].op.key);
 	return ST_OK;
 }
 
@@ -186,30 +186,30 @@ note_results(Txn *t, Run *r)
 	size_t n = ARRAY_COUNT(r->results), from = 0;
 	uint8_t head[8] = { r->done };
 
-	KV_TRY(buf_set(&r->noted, slice_of(head, 1)));
-	for (size_t i = 0; i < n && r->noted.len <= OUTCOME_ANSWER_MAX; from = result[i++].end) {
-		put_u32(head, result[i].written ? result[i].place + 1 : 0);
+	KV_TRY(buf_set(&r->outcome, slice_of(head, 1)));
+	for (size_t i = 0; i < n && r->outcome.len <= OUTCOME_ANSWER_MAX; from = result[i++].end) {
+		put_u32(head, result[i].written ? result[i].op_index + 1 : 0);
 		put_u32(head + 4, (uint32_t) (result[i].end - from));
-		KV_TRY(buf_append(&r->noted, head, sizeof head));
-		KV_TRY(buf_append(&r->noted, r->k->body.data + from, result[i].end - from));
+		KV_TRY(buf_append(&r->outcome, head, sizeof head));
+		KV_TRY(buf_append(&r->outcome, r->k->body.data + from, result[i].end - from));
 	}
-	txn_set_answer(t, slice_buf(&r->noted));
+	txn_set_answer(t, slice_buf(&r->outcome));
 	return ST_OK;
 }
 
 static Status
-take_noted_results(Run *r, Slice noted)
+take_logged_results(Run *r, Slice outcome)
 {
-	Reader in = reader_of(noted.data, noted.len);
+	Reader in = reader_of(outcome.data, outcome.len);
 
 	r->done = read_u8(&in) != 0;
 	buf_clear(&r->k->body);
 	while (reader_ok(&in) && reader_left(&in) > 0) {
-		uint32_t place = read_u32(&in);
+		uint32_t op_index = read_u32(&in);
 
 		KV_TRY(buf_append_slice(&r->k->body, read_bytes(&in, read_u32(&in))));
-		KV_TRY(
-			buf_append(&r->results.buf, &(Result){ r->k->body.len, place != 0, place - 1 }, sizeof(Result)));
+		KV_TRY(buf_append(&r->results.buf, &(Result){ r->k->body.len, op_index != 0, op_index - 1 },
+						  sizeof(Result)));
 	}
 	return reader_ok(&in) ? ST_OK : status_fail(ST_CORRUPT, "the note of a transaction is malformed");
 }
@@ -275,8 +275,8 @@ put_results(const Run *r, uint64_t version, Buf *out)
 		KV_TRY(buf_append(out, ",", i > 0));
 		KV_TRY(buf_append(out, r->k->body.data + from, result[i].end - from));
 		if (result[i].written)
-			KV_TRY(
-				buf_printf(out, ",\"version\":\"%llu\"", (unsigned long long) (version + result[i].place)));
+			KV_TRY(buf_printf(out, ",\"version\":\"%llu\"",
+							  (unsigned long long) (version + result[i].op_index)));
 		KV_TRY(buf_append(out, "}", 1));
 		from = result[i].end;
 	}
@@ -302,10 +302,10 @@ answer(HttpClient *k, const HttpHead *h, const Run *r, uint64_t version)
 }
 
 Status
-http_txn_answer_recalled(HttpClient *k, Slice noted, uint64_t version)
+http_txn_answer_recalled(HttpClient *k, Slice outcome, uint64_t version)
 {
 	Run r = { .k = k };
-	Status st = take_noted_results(&r, noted);
+	Status st = take_logged_results(&r, outcome);
 
 	if (st == ST_OK)
 		st = answer(k, &k->request.head, &r, version);
@@ -362,7 +362,7 @@ http_txn(HttpClient *k, const HttpHead *h)
 		st = refusal_of_keys(&r);
 	st = st == ST_OK ? answer(k, h, &r, version) : http_refuse(k, h, st, 0);
 	buf_free(&r.results.buf);
-	buf_free(&r.noted);
+	buf_free(&r.outcome);
 	http_txn_free(&txn);
 	return st;
 }

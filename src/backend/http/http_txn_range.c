@@ -56,7 +56,7 @@ add_entry(Client *c, void *arg, const Entry *e, bool *stop)
 static Status
 check_slot(Txn *t, const HttpRange *r)
 {
-	uint8_t place[OP_KEY_ROOM] = { KEYSPACE_USER };
+	uint8_t sort_key[OP_KEY_ROOM] = { KEYSPACE_USER };
 	uint16_t slot;
 
 	if (!shard_is_hashed())
@@ -65,9 +65,9 @@ check_slot(Txn *t, const HttpRange *r)
 		return status_fail(ST_CROSS_SHARD,
 						   "keys are hashed: a range of a transaction must lie within one {tag}, "
 						   "as the prefix {tag}: does");
-	place[1] = (uint8_t) (slot >> 8);
-	place[2] = (uint8_t) slot;
-	return txn_use_slot(t, slice_of(place, sizeof place));
+	sort_key[1] = (uint8_t) (slot >> 8);
+	sort_key[2] = (uint8_t) slot;
+	return txn_use_slot(t, slice_of(sort_key, sizeof sort_key));
 }
 
 static Status
@@ -89,7 +89,7 @@ walk(Txn *t, Listing *l, uint64_t until_ns)
 		if (st == ST_OK && end == SCAN_PAUSED)
 			st = buf_set(&from, slice_buf(&c->key));
 		range.from = slice_buf(&from);
-		range.noted = true;
+		range.skips_audit = true;
 	}
 	buf_free(&from);
 	return st;

@@ -27,11 +27,11 @@ typedef struct UserPage {
 static const struct {
 	const char *name;
 	Right right;
-} cluster_rights[] = {
-	{ "admin", RIGHT_ADMIN },
-	{ "monitor", RIGHT_MONITOR },
-	{ "backup", RIGHT_BACKUP },
-	{ "script", RIGHT_SCRIPT },
+} cluster_permissions[] = {
+	{ "admin", PERM_ADMIN },
+	{ "monitor", PERM_MONITOR },
+	{ "backup", PERM_BACKUP },
+	{ "script", PERM_SCRIPT },
 };
 
 static const struct {
@@ -62,8 +62,8 @@ put_grant(Buf *b, const UserGrant *g)
 {
 	KV_TRY(http_json_element(b, '{'));
 	KV_TRY(json_put_bytes(b, "prefix", g->text));
-	KV_TRY(http_json_flag(b, "read", (g->rights & RIGHT_READ) != 0));
-	KV_TRY(http_json_flag(b, "write", (g->rights & RIGHT_WRITE) != 0));
+	KV_TRY(http_json_flag(b, "read", (g->permissions & PERM_READ) != 0));
+	KV_TRY(http_json_flag(b, "write", (g->permissions & PERM_WRITE) != 0));
 	return http_json_close(b, '}');
 }
 
@@ -105,9 +105,9 @@ put_limits(Buf *b, const User *u)
 static Status
 put_flags(Buf *b, const User *u)
 {
-	for (size_t i = 0; i < sizeof cluster_rights / sizeof *cluster_rights; i++)
-		KV_TRY(http_json_flag(b, cluster_rights[i].name,
-							  (user_cluster_rights(u) & cluster_rights[i].right) != 0));
+	for (size_t i = 0; i < sizeof cluster_permissions / sizeof *cluster_permissions; i++)
+		KV_TRY(http_json_flag(b, cluster_permissions[i].name,
+							  (user_cluster_permissions(u) & cluster_permissions[i].right) != 0));
 	for (size_t i = 0; i < sizeof flags / sizeof *flags; i++)
 		KV_TRY(http_json_flag(b, flags[i].name, (u->flags & flags[i].flag) != 0));
 	return ST_OK;

@@ -124,7 +124,7 @@ open_watch(Client *c, const HttpWatch *q, Watch **watch)
 	const WatchOptions options = { .flags = feed_flags(q),
 								   .cursor = q->from,
 								   .shards = WATCH_WHOLE,
-								   .rights = r->readable ? WATCH_ALLOWED_ONLY : WATCH_ALL_OR_DENIED };
+								   .permissions = r->readable ? WATCH_ALLOWED_ONLY : WATCH_ALL_OR_DENIED };
 	const FeedRange range = { .start = http_scan_key(&r->start),
 							  .end = http_scan_key(&r->end),
 							  .single = single,

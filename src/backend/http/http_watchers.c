@@ -39,7 +39,7 @@ put_ranges(Buf *b, const Watcher *w)
 	KV_TRY(http_json_number(b, "ranges", true, w->watch.ranges));
 	KV_TRY(http_json_flag(b, "channels", w->watch.channels));
 	KV_TRY(http_json_flag(b, "single", w->watch.single));
-	if (!rights_on_all(RIGHT_READ))
+	if (!permissions_on_all(PERM_READ))
 		return ST_OK;
 	KV_TRY(buf_append(b, ",", 1));
 	return json_put_bytes(b, "first", slice_of(w->watch.first, w->watch.first_len));
@@ -81,7 +81,7 @@ http_watchers(HttpClient *k, const HttpHead *h, HttpAnswer *a)
 	if (listed == NULL)
 		return status_fail(ST_OUT_OF_MEMORY, "no memory for the list of watchers");
 	a->type = "application/json";
-	rights_refresh();
+	permissions_refresh();
 	for (int seat = 0; seat < seats; seat++) {
 		listed[n].seat = seat;
 		n += watchers_read(seat, &listed[n].watcher, &listed[n].lag_bytes);

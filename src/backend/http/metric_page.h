@@ -14,12 +14,12 @@
 typedef struct MetricPage {
 	Buf *out;
 	/* The names and values that STATS reports, as an array of Figure (http_metrics.c). */
-	Buf figures;
+	Buf stats;
 	bool openmetrics;
 } MetricPage;
 
 /* Returns the value that STATS reports under this name, or 0 if there is none. */
-uint64_t metric_figure(const MetricPage *p, const char *name);
+uint64_t metric_value(const MetricPage *p, const char *name);
 /* Append the HELP and TYPE lines that precede a metric's samples. Pass the name of a counter without _total. */
 KV_CHECK Status metric_put_head(MetricPage *p, const char *name, const char *type, const char *help);
 /* Append the end of a sample's line: a space, value / 10^decimals without rounding, and a newline. */

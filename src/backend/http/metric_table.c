@@ -11,9 +11,9 @@
 #include "metric_table.h"
 
 /* clang-format off */
-#define GAUGE(figure, decimals, name, labels, help) { figure, name, false, decimals, labels, help }
-#define COUNTER(figure, decimals, name, labels, help) { figure, name, true, decimals, labels, help }
-#define NO_METRIC(figure, why) { figure, NULL, false, 0, NULL, why }
+#define GAUGE(stats_name, decimals, name, labels, help) { stats_name, name, false, decimals, labels, help }
+#define COUNTER(stats_name, decimals, name, labels, help) { stats_name, name, true, decimals, labels, help }
+#define NO_METRIC(stats_name, why) { stats_name, NULL, false, 0, NULL, why }
 
 const Metric metric_table[] = {
 	/* node */

@@ -14,7 +14,7 @@ typedef struct Metric {
 	 * The name of the value in STATS, or of one that derive() in http_metrics.c adds. A * in it matches any text, which
 	 * becomes the value of a label.
 	 */
-	const char *figure;
+	const char *stats_name;
 	/*
 	 * The Prometheus name, without the _total of a counter. If it is NULL, the value is not exported, and `help` says
 	 * why.
@@ -24,14 +24,14 @@ typedef struct Metric {
 	/* The value in STATS is in units of 10^-decimals: 9 for ns, 3 for ms. */
 	int decimals;
 	/*
-	 * If `figure` has a *, this is the name of the label that gets the matched text. Otherwise it is all labels as they
-	 * are printed, or NULL for none.
+	 * If `stats_name` has a *, this is the name of the label that gets the matched text. Otherwise it is all labels as
+	 * they are printed, or NULL for none.
 	 */
 	const char *labels;
 	const char *help;
 } Metric;
 
-/* All metrics. Rows with the same name are adjacent. The table ends with a row whose `figure` is NULL. */
+/* All metrics. Rows with the same name are adjacent. The table ends with a row whose `stats_name` is NULL. */
 extern const Metric metric_table[];
 
 #endif

@@ -140,10 +140,10 @@ put_numbers(MetricPage *p, const StoreUsage *u)
 		uint64_t value;
 		const char *help;
 	} rows[] = {
-		{ "etcd_server_has_leader", false, metric_figure(p, "replication.leader_known"),
+		{ "etcd_server_has_leader", false, metric_value(p, "replication.leader_known"),
 		  "1 if this node knows a leader." },
-		{ "etcd_server_is_leader", false, metric_figure(p, "derived.is_leader"), "1 if this node leads." },
-		{ "etcd_server_leader_changes_seen", true, metric_figure(p, "replication.leader_changes"),
+		{ "etcd_server_is_leader", false, metric_value(p, "derived.is_leader"), "1 if this node leads." },
+		{ "etcd_server_leader_changes_seen", true, metric_value(p, "replication.leader_changes"),
 		  "Leaders that this node has had." },
 		{ "etcd_server_proposals_failed", true, failed_writes(),
 		  "Writes of etcd's API that the server could not complete." },

@@ -25,7 +25,7 @@ check_may_back_up(const Client *c)
 
 	/* A client without a login may have every permission, so only a logged-in user's permission replaces the secret. */
 	if (login != LOGIN_NONE && login != LOGIN_NODE)
-		return rights_command(ACCESS_BACKUP, "a backup");
+		return permissions_command(ACCESS_BACKUP, "a backup");
 	if (check_proved(c) == ST_OK)
 		return ST_OK;
 	return status_fail(
@@ -35,12 +35,12 @@ check_may_back_up(const Client *c)
 }
 
 Status
-check_place(Client *c)
+check_reserved_connection(Client *c)
 {
 	if (!c->reserved_slot)
 		return ST_OK;
-	rights_refresh();
-	if ((my_client->rights.cluster & RIGHT_ADMIN) != 0)
+	permissions_refresh();
+	if ((my_client->permissions.cluster & PERM_ADMIN) != 0)
 		return ST_OK;
 	c->closing = true;
 	count_refused_connection();
@@ -78,7 +78,7 @@ authenticate(Client *c, const Request *r)
 	if (r->payload[0] != 2)
 		return status_fail(ST_BAD_REQUEST, "AUTH has two steps");
 	KV_TRY(login_finish(text, &c->out));
-	return check_place(c);
+	return check_reserved_connection(c);
 }
 
 Status

@@ -19,7 +19,7 @@ KV_CHECK Status cmd_auth(Client *c, const Request *r);
  * Returns TOO_MANY_CONNECTIONS, and has the connection closed, if the client uses one of the connections that are
  * reserved for administrators without being one.
  */
-KV_CHECK Status check_place(Client *c);
+KV_CHECK Status check_reserved_connection(Client *c);
 /*
  * Checks that the client may be given the log and the data files. Returns FOREIGN if the cluster requires its secret,
  * and the client has not proved that it knows it.

@@ -147,7 +147,7 @@ run_action(Client *c, LeaseAnswer *a)
 	case PROTO_LEASE_REVOKE:
 		return op_lease_revoke(q->id, a->timeout_ms, &version);
 	default:
-		KV_TRY(rights_login_valid()); /* these need no permission, but a user that still exists */
+		KV_TRY(permissions_login_valid()); /* these need no permission, but a user that still exists */
 		return op_read_with(c, &(ReadOptions){ .timeout_ms = a->timeout_ms },
 							q->action == PROTO_LEASE_SHOW ? show : list, a);
 	}
@@ -164,7 +164,7 @@ cmd_lease(Client *c, const Request *r)
 
 	/* A request that was to be forwarded comes here without the dispatcher's check, if this node leads by then. */
 	if (st == ST_OK)
-		st = rights_command(access_of_kv(PROTO_LEASE, (int) q.action), "lease");
+		st = permissions_command(access_of_kv(PROTO_LEASE, (int) q.action), "lease");
 	if (st != ST_OK)
 		return answer_error(c, r, st, 0);
 	a.timeout_ms = deadline_of(q.deadline_ms);

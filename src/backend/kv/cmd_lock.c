@@ -11,23 +11,23 @@
 #include "kv_client.h"
 
 /* The fixed part of an entry of a lock's queue: token, lease, position, the lengths of key and value, and zeros. */
-#define PLACE_HEAD 32
+#define QUEUE_ENTRY_HEAD 32
 /* The bytes with which the answer to a LIST begins: a flag that more locks follow, and zeros. */
 #define LIST_HEAD 8
 
 /* Appends one entry of a lock's queue to the answer. `position` is 0 for the holder of the lock. */
 static Status
-put_place(Buf *out, const LockPosition *place, size_t position, Slice value)
+put_queue_entry(Buf *out, const LockPosition *entry, size_t position, Slice value)
 {
-	uint8_t head[PLACE_HEAD] = { 0 };
+	uint8_t head[QUEUE_ENTRY_HEAD] = { 0 };
 
-	put_u64(head, place->token);
-	put_u64(head + 8, place->lease);
+	put_u64(head, entry->token);
+	put_u64(head + 8, entry->lease);
 	put_u32(head + 16, (uint32_t) position);
-	put_u32(head + 20, (uint32_t) place->key.len);
+	put_u32(head + 20, (uint32_t) entry->key.len);
 	put_u32(head + 24, (uint32_t) value.len);
 	KV_TRY(buf_append(out, head, sizeof head));
-	KV_TRY(buf_append_slice(out, place->key));
+	KV_TRY(buf_append_slice(out, entry->key));
 	return buf_append_slice(out, value);
 }
 
@@ -54,7 +54,7 @@ read_holder(Client *c, void *arg)
 	KV_TRY(lock_key_make(&key, r->request->name, 0, 0));
 	st = op_lock_holder(c, lock_key_prefix(&key), &line, &e);
 	if (st == ST_OK)
-		st = put_place(r->out, lock_positions(&line, &n), 0, e.value);
+		st = put_queue_entry(r->out, lock_positions(&line, &n), 0, e.value);
 	lock_line_free(&line);
 	return st;
 }
@@ -65,11 +65,11 @@ put_line(void *arg, Slice name, const LockLine *line, bool *stop)
 {
 	const Reading *r = arg;
 	size_t n;
-	const LockPosition *place = lock_positions(line, &n);
+	const LockPosition *position = lock_positions(line, &n);
 
 	(void) name;
 	for (size_t i = 0; i < n && r->out->len - r->from < PROTO_PAGE_MAX; i++)
-		KV_TRY(put_place(r->out, &place[i], i, place[i].preview));
+		KV_TRY(put_queue_entry(r->out, &position[i], i, position[i].preview));
 	*stop = r->out->len - r->from >= PROTO_PAGE_DEFAULT;
 	return ST_OK;
 }
@@ -123,18 +123,18 @@ run_action(Client *c, ProtoLockAction action, LockWaiter *w)
 static Status
 decode_waiter(const Request *r, const ProtoLock *q, LockKey *key, LockWaiter *w)
 {
-	Reader stamp = reader_of(r->payload + PROTO_WRITE_PREFIX, r->header.length - PROTO_WRITE_PREFIX);
+	Reader session = reader_of(r->payload + PROTO_WRITE_PREFIX, r->header.length - PROTO_WRITE_PREFIX);
 
 	KV_TRY(lock_key_make(key, q->name, q->lease, q->number));
-	*w = (LockWaiter){
-		.prefix = lock_key_prefix(key),
-		.key = lock_key_whole(key),
-		.lease = q->lease,
-		.value = q->value,
-		.write = { .ack = ACK_QUORUM, .timeout_ms = deadline_of(q->deadline_ms), .stamped = q->stamped },
-		.token = q->token
-	};
-	return q->stamped ? decode_stamp(&stamp, &w->write) : ST_OK;
+	*w = (LockWaiter){ .prefix = lock_key_prefix(key),
+					   .key = lock_key_whole(key),
+					   .lease = q->lease,
+					   .value = q->value,
+					   .write = { .ack = ACK_QUORUM,
+								  .timeout_ms = deadline_of(q->deadline_ms),
+								  .has_session = q->has_session },
+					   .token = q->token };
+	return q->has_session ? decode_session_serial(&session, &w->write) : ST_OK;
 }
 
 Status
@@ -147,7 +147,7 @@ cmd_lock(Client *c, const Request *r)
 	Status st = proto_lock_decode(slice_of(r->payload, r->header.length), &q);
 
 	if (st == ST_OK && q.action == PROTO_LOCK_LIST) /* a list omits forbidden keys instead of failing */
-		st = rights_login_valid();
+		st = permissions_login_valid();
 	if (st == ST_OK && (q.action == PROTO_LOCK_HOLDER || q.action == PROTO_LOCK_LIST))
 		return answer_reading(c, r, &q);
 	if (st == ST_OK)
@@ -158,8 +158,8 @@ cmd_lock(Client *c, const Request *r)
 		return answer_error(c, r, st, st == ST_TIMEOUT ? w.token : 0);
 	KV_TRY(answer_begin(c, &at));
 	if (q.action != PROTO_LOCK_RELEASE)
-		KV_TRY(put_place(&c->out, &(LockPosition){ .key = w.key, .lease = w.lease, .token = w.token },
-						 !w.holds, slice_of(NULL, 0)));
+		KV_TRY(put_queue_entry(&c->out, &(LockPosition){ .key = w.key, .lease = w.lease, .token = w.token },
+							   !w.holds, slice_of(NULL, 0)));
 	answer_end(c, r, at);
 	return ST_OK;
 }

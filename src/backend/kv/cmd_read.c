@@ -69,7 +69,7 @@ get_at_once(Client *c, const Request *r, Status *st)
 	if (len <= PROTO_READ_PREFIX || (r->header.flags | r->header.status) != 0 ||
 		get_u32(r->payload) != READ_LINEARIZABLE || get_u64(key - 8) != 0 || !op_begin_read_at_once(c))
 		return false;
-	if (rights_at_a_glance(r->payload, len)) {
+	if (permissions_at_a_glance(r->payload, len)) {
 		Slice internal = op_key_plain(slice_of(key, len - PROTO_READ_PREFIX), KEYSPACE_USER);
 
 		hot_keys_read(internal);

@@ -7,8 +7,8 @@
  * other shared state. This file decodes the action, checks who asks, calls its handler, and audits changes.
  */
 #include "backend/audit.h"
+#include "backend/permissions.h"
 #include "backend/resp.h"
-#include "backend/rights.h"
 #include "backend/shards.h"
 #include "cmd_cluster_data.h"
 #include "replication/claim.h"
@@ -71,7 +71,7 @@ ask_coordinator(const Request *r, MapRequest *q, int timeout_ms, Buf *out)
 	if (needs_current_map(q) && replstate_may_lead())
 		KV_TRY(shards_take_writes(0));
 	q->database_clients = resp_database_clients();
-	q->is_admin = (my_client->rights.cluster & RIGHT_ADMIN) != 0;
+	q->is_admin = (my_client->permissions.cluster & PERM_ADMIN) != 0;
 	st = map_request(q, timeout_ms, out);
 	note_change(q, st);
 	return st;

@@ -25,7 +25,7 @@ cmd_shards(Client *c, const Request *r)
 		return answer_error(c, r, shards_is_copy() ? ST_BAD_REQUEST : ST_STARTING, 0);
 	shards_look();
 	op_end_read(c);
-	(void) rights_refresh();
+	(void) permissions_refresh();
 	put_u16(head, shards_self());
 	head[PROTO_SHARDS_FLAGS_AT] = shard_map_cuts_databases(shards_map()) ? PROTO_SHARDS_BY_DATABASE : 0;
 	if (shards_self() != 0 && shard_is_hashed() && resp_embedded_covers_shards())

@@ -218,13 +218,13 @@ serve(Answer *a, Watch *w, const WatchRequest *q)
 
 	for (;;) {
 		uint64_t now = clock_mono_ns();
-		size_t mark = c->out.len;
+		size_t out_start = c->out.len;
 		bool sent, ended;
 		unsigned woken;
 		Status st = put_page(a, w, q->stream, now >= due_ns, &sent, &ended);
 
 		if (st != ST_OK)
-			c->out.len = mark;
+			c->out.len = out_start;
 		if (st != ST_OK || ended)
 			return st;
 		if (sent)

@@ -41,12 +41,14 @@ decode_write_prefix(Reader *r, WriteOptions *o, uint8_t *space)
 	*space = KEYSPACE_USER;
 	if (b[2] != 0)
 		KV_TRY(op_space_of(b[2], space));
-	*o = (WriteOptions){ .ack = (Ack) b[0], .timeout_ms = deadline_of(get_u32(b + 4)), .stamped = b[1] != 0 };
-	return o->stamped ? decode_stamp(r, o) : ST_OK;
+	*o = (WriteOptions){ .ack = (Ack) b[0],
+						 .timeout_ms = deadline_of(get_u32(b + 4)),
+						 .has_session = b[1] != 0 };
+	return o->has_session ? decode_session_serial(r, o) : ST_OK;
 }
 
 Status
-decode_stamp(Reader *r, WriteOptions *o)
+decode_session_serial(Reader *r, WriteOptions *o)
 {
 	uint64_t confirmed;
 

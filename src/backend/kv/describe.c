@@ -82,37 +82,37 @@ first_key(const Request *r)
 }
 
 bool
-request_describe(const Request *r, RequestSummary *note)
+request_describe(const Request *r, RequestSummary *summary)
 {
 	int command = r->header.type;
 
 	/* The commands inside CALL and ETCD are described when they run. */
 	if (command <= 0 || command >= PROTO_COMMANDS || command == PROTO_CALL || command == PROTO_ETCD)
 		return false;
-	summary_begin(note, SLOW_BINARY, proto_command_name(command));
-	for (char *p = note->command; *p != '\0'; p++)
+	summary_begin(summary, SLOW_BINARY, proto_command_name(command));
+	for (char *p = summary->command; *p != '\0'; p++)
 		*p = (char) (*p >= 'a' && *p <= 'z' ? *p - 'a' + 'A' : *p);
-	note->waits = waits[command];
-	note->database = (uint8_t) routing_database(r);
-	summary_set_key(note, first_key(r));
+	summary->waits = waits[command];
+	summary->database = (uint8_t) routing_database(r);
+	summary_set_key(summary, first_key(r));
 	return true;
 }
 
 void
 request_show(const Request *r)
 {
-	RequestSummary note;
+	RequestSummary summary;
 
-	if (request_describe(r, &note))
-		monitor_show(&note, NULL, 0, false);
+	if (request_describe(r, &summary))
+		monitor_show(&summary, NULL, 0, false);
 }
 
 void
 request_end_lap(const SlowBatch *batch, const Request *r, uint32_t requests)
 {
-	RequestSummary note;
+	RequestSummary summary;
 
-	(void) slow_end_lap(batch, r != NULL && request_describe(r, &note) ? &note : NULL, requests);
+	(void) slow_end_lap(batch, r != NULL && request_describe(r, &summary) ? &summary : NULL, requests);
 }
 
 void

@@ -67,11 +67,11 @@ static const struct {
 static Status
 answer_read(Client *c, const Request *r, CommandFn handle)
 {
-	size_t mark = c->out.len;
+	size_t out_start = c->out.len;
 	Status st;
 
 	KV_TRY(handle(c, r));
-	if (!op_read_again(c, mark, &st))
+	if (!op_read_again(c, out_start, &st))
 		return ST_OK;
 	return st == ST_OK ? handle(c, r) : answer_error(c, r, st, 0);
 }
@@ -102,7 +102,7 @@ forwarded_answers(Client *c)
  * is forwarded if its key turns out to have moved.
  */
 static Status
-forward(Client *c, const Request *r, RouteDestination place)
+forward(Client *c, const Request *r, RouteDestination destination)
 {
 	Router *router = &kv_client(c)->router;
 	RouteRequest q = routing_request(r);
@@ -111,8 +111,8 @@ forward(Client *c, const Request *r, RouteDestination place)
 	KV_TRY(op_write_commit(c, false));
 	op_end_read(c);
 	may = relay_serves();
-	if (may == ST_OK && place != ROUTE_HERE)
-		return route_add(router, place, &q);
+	if (may == ST_OK && destination != ROUTE_HERE)
+		return route_add(router, destination, &q);
 	KV_TRY(route_finish(router));
 	return may == ST_OK ? route_run(router, &q) : answer_error(c, r, users_refuse(), 0);
 }
@@ -123,7 +123,7 @@ dispatch(Client *c, const Request *r)
 	KvClient *k = kv_client(c);
 	int command = r->header.type;
 	bool known = command > 0 && command < PROTO_COMMANDS;
-	RouteDestination place;
+	RouteDestination destination;
 
 	if (!call_has_id(r)) /* cmd_call() knows which of its tries counts */
 		count_command(known ? command : 0);
@@ -135,8 +135,8 @@ dispatch(Client *c, const Request *r)
 	}
 	if (monitor_wants())
 		request_show(r);
-	if (!route_all_here() && !routing_stays(k, r, &place))
-		return forward(c, r, place);
+	if (!route_all_here() && !routing_stays(k, r, &destination))
+		return forward(c, r, destination);
 	if (route_gathers(&k->router) && (command != PROTO_GET || !route_lets_reads_pass(&k->router)))
 		KV_TRY(forwarded_answers(c));
 	if (known && commands[command].class == CLASS_WRITE) {
@@ -153,8 +153,8 @@ dispatch(Client *c, const Request *r)
 		return answer_error(c, r, ST_BAD_REQUEST, 0);
 	}
 	if (commands[command].class == CLASS_OTHER) {
-		Status st = rights_command(access_of_kv(command, r->header.length > 0 ? r->payload[0] : -1),
-								   proto_command_name(command));
+		Status st = permissions_command(access_of_kv(command, r->header.length > 0 ? r->payload[0] : -1),
+										proto_command_name(command));
 
 		if (st != ST_OK)
 			return answer_error(c, r, st, 0);

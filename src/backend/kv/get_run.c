@@ -55,7 +55,7 @@ gather(Client *c, const Request *r, GetRun *run)
 {
 	Request next;
 	bool shards = shard_number() != 0;
-	RouteDestination place;
+	RouteDestination destination;
 
 	run->n = 0;
 	run->hashed = shard_is_hashed();
@@ -70,7 +70,7 @@ gather(Client *c, const Request *r, GetRun *run)
 		proto_get_header(p, &next.header);
 		next.payload = p + PROTO_HEADER_SIZE;
 		if (next.header.length > c->in.len - run->end - PROTO_HEADER_SIZE || !joins_run(run, &next) ||
-			!proto_crc_ok(p, &next.header) || (shards && !routing_stays(kv_client(c), &next, &place)))
+			!proto_crc_ok(p, &next.header) || (shards && !routing_stays(kv_client(c), &next, &destination)))
 			return;
 		add(run, &next);
 		run->end += PROTO_HEADER_SIZE + next.header.length;
@@ -127,13 +127,13 @@ refuse_run(Client *c, GetRun *run, Status st)
 static Status
 answer_at_once(Client *c, GetRun *run, const ReadOptions *o)
 {
-	size_t mark = c->out.len;
+	size_t out_start = c->out.len;
 	Status st = op_begin_read(c, o);
 
 	if (st != ST_OK)
 		return refuse_run(c, run, st);
 	KV_TRY(answer_run(c, run));
-	if (!op_read_again(c, mark, &st))
+	if (!op_read_again(c, out_start, &st))
 		return ST_OK;
 	if (st == ST_OK)
 		st = op_begin_read(c, o);

@@ -143,7 +143,7 @@ KV_CHECK Status dispatch_here(Client *c, const Request *r);
  * Fills in the summary of a request. Returns false for an unknown command, and for CALL and ETCD, whose contents are
  * described separately.
  */
-bool request_describe(const Request *r, RequestSummary *note);
+bool request_describe(const Request *r, RequestSummary *summary);
 /* Shows the request to the clients of MONITOR. REQUIRES monitor_wants(). */
 void request_show(const Request *r);
 /* Ends the timing of `requests` requests for the slow log, by slow_end_lap(). `r` describes them, and may be NULL. */
@@ -199,7 +199,7 @@ KV_CHECK Status write_answer(Client *c, const WriteOutcome *o);
 /* Decodes the 16 bytes with which the payload of a read begins. Sets *space to the keyspace of its database. */
 KV_CHECK Status decode_read_prefix(const Request *r, ReadOptions *o, uint8_t *space);
 /* Decodes a write's stamp: the session and the serial number by which a repeated write takes effect only once. */
-KV_CHECK Status decode_stamp(Reader *r, WriteOptions *o);
+KV_CHECK Status decode_session_serial(Reader *r, WriteOptions *o);
 /* Decodes the fixed fields with which a write begins, and its session and serial number if it has them. */
 KV_CHECK Status decode_write_prefix(Reader *r, WriteOptions *o, uint8_t *space);
 /*
@@ -221,10 +221,10 @@ bool routing_key(const Request *r, Slice *key);
 /* Returns the number of the Redis database that the request names, or 0 if it names none. */
 int routing_database(const Request *r);
 /*
- * Returns true if the request runs on this node, together with others. Otherwise *place is its destination for
+ * Returns true if the request runs on this node, together with others. Otherwise *destination is its destination for
  * route_add(), or ROUTE_HERE if it has to run alone through route_run().
  */
-bool routing_stays(const KvClient *k, const Request *r, RouteDestination *place);
+bool routing_stays(const KvClient *k, const Request *r, RouteDestination *destination);
 /* Describes the request for route_add() and route_run(). */
 RouteRequest routing_request(const Request *r);
 

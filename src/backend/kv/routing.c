@@ -34,7 +34,7 @@ key_of_lock(const Request *r, Slice *key)
 	static LockKey made;
 	ProtoLock q;
 
-	if (proto_lock_decode(slice_of(r->payload, r->header.length), &q) != ST_OK || q.stamped ||
+	if (proto_lock_decode(slice_of(r->payload, r->header.length), &q) != ST_OK || q.has_session ||
 		q.action == PROTO_LOCK_LIST || lock_key_make(&made, q.name, q.lease, q.number) != ST_OK)
 		return false;
 	*key = lock_key_prefix(&made);

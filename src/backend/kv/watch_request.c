@@ -81,7 +81,7 @@ take_head(const uint8_t *head, WatchRequest *q)
 	for (size_t i = 0; i < sizeof feed_flags / sizeof *feed_flags; i++)
 		if ((flags & feed_flags[i].wire) != 0)
 			o->flags |= feed_flags[i].feed;
-	o->rights = (flags & PROTO_WATCH_ALLOWED) != 0 ? WATCH_ALLOWED_ONLY : WATCH_ALL_OR_DENIED;
+	o->permissions = (flags & PROTO_WATCH_ALLOWED) != 0 ? WATCH_ALLOWED_ONLY : WATCH_ALL_OR_DENIED;
 	o->shards = (flags & PROTO_WATCH_PIECES) != 0 ? WATCH_PIECES : WATCH_WHOLE;
 	o->page_bytes = page_bytes < PROTO_PAGE_MAX ? page_bytes : PROTO_PAGE_MAX;
 	o->cursor = get_u64(head + 16);

@@ -16,7 +16,7 @@
 #include "backend/activity.h"
 #include "backend/identity.h"
 #include "backend/key.h"
-#include "backend/rights.h"
+#include "backend/permissions.h"
 #include "backend/work.h"
 #include "common/hash.h"
 #include "ipc/childsig.h"
@@ -282,9 +282,9 @@ spans_have(RangeLock *t, Slice first, Slice last, uint32_t among)
 static bool
 has_foreign_keys(Slice from, Slice to)
 {
-	return !rights_on_all(RIGHT_READ) && from.data[0] != KEYSPACE_SYSTEM && from.len >= op_key_before() &&
+	return !permissions_on_all(PERM_READ) && from.data[0] != KEYSPACE_SYSTEM && from.len >= op_key_before() &&
 		   to.len >= op_key_before() &&
-		   !rights_grant_span(op_key_given(from), op_key_given(to), RIGHTS_OF_KEYS);
+		   !permissions_grant_span(op_key_given(from), op_key_given(to), PERM_READ_WRITE);
 }
 
 /*

@@ -631,10 +631,10 @@ deletion_log_keys(Slice ops, Status outcome, uint64_t version)
 Status
 txn_note_deletion(Txn *t, BulkDeletion d)
 {
-	const BulkDeletion *noted = t->deletions.items;
+	const BulkDeletion *recorded = t->deletions.items;
 
 	for (size_t i = 0; i < ARRAY_COUNT(t->deletions); i++)
-		if (noted[i].kind == d.kind && noted[i].database == d.database && d.kind != DELETES_BY_SWAP)
+		if (recorded[i].kind == d.kind && recorded[i].database == d.database && d.kind != DELETES_BY_SWAP)
 			return ST_OK;
 	return buf_append(&t->deletions.buf, &d, sizeof d) == ST_OK ? ST_OK : txn_break(t, ST_OUT_OF_MEMORY);
 }
@@ -642,11 +642,11 @@ txn_note_deletion(Txn *t, BulkDeletion d)
 void
 txn_log_deletions(const Txn *t, Status outcome, uint64_t version)
 {
-	const BulkDeletion *noted = t->deletions.items;
+	const BulkDeletion *recorded = t->deletions.items;
 	const TxnRange *range = t->ranges.items;
 
 	for (size_t i = 0; i < ARRAY_COUNT(t->deletions); i++)
-		deletion_log(&noted[i], outcome, version);
+		deletion_log(&recorded[i], outcome, version);
 	for (size_t i = 0; i < ARRAY_COUNT(t->ranges); i++)
 		if (range[i].cause != CAUSE_SILENT)
 			log_range(range[i].start, range[i].end, outcome, version, 0);

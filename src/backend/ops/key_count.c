@@ -682,7 +682,7 @@ key_count_of_range(Client *c, const KeyRange *range, const EntrySum *sum, uint64
 			 : ST_OK;
 	op_end_read(c);
 	if (st != ST_OK || (int64_t) (is_whole ? all.entries : *keys) <= READER_ENTRIES ||
-		!rights_on_all(RIGHT_READ))
+		!permissions_on_all(PERM_READ))
 		return st;
 	st = key_count_of(space, KEY_COUNT_WAIT_MS, &count);
 	if (st == ST_OK && is_whole)

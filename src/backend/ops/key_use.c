@@ -8,7 +8,7 @@
  */
 #include "backend/key_use.h"
 
-#include "backend/rights.h"
+#include "backend/permissions.h"
 #include "common/hash.h"
 #include "common/process_local.h"
 #include "ipc/fresh_memory.h"
@@ -18,15 +18,15 @@
 #include "storage/use_table.h"
 
 /* Since when this node's table of key accesses is complete. Any backend writes it. Times are monotonic seconds. */
-typedef struct Noting {
+typedef struct UseTracking {
 	/* The last value of present_era() that a backend has seen. */
 	_Alignas(64) _Atomic uint64_t era;
 	/* All accesses from this time on are in the table. */
 	_Atomic uint32_t since;
-} Noting;
+} UseTracking;
 
 /* Points into shared memory. It is NULL in programs that only test operations. */
-static Noting *table;
+static UseTracking *table;
 static PROCESS_LOCAL bool ignoring;
 
 size_t

@@ -23,7 +23,7 @@
 bool
 lease_client_is_admin(void)
 {
-	return rights_command(ACCESS_ADMIN, "lease") == ST_OK;
+	return permissions_command(ACCESS_ADMIN, "lease") == ST_OK;
 }
 
 typedef struct KeyWalk {
@@ -65,7 +65,7 @@ walk_keys(KeyWalk *k, uint64_t id, bool renews)
 static Status
 check_writable(Slice key)
 {
-	return rights_key(key, RIGHT_WRITE);
+	return permissions_key(key, PERM_WRITE);
 }
 
 /*
@@ -83,10 +83,10 @@ check_change(Snapshot *s, LeaseChange *change)
 	if (lease.user[0] != '\0' &&
 		(change->action != LEASE_REVOKE || !slice_eq(change->user, slice_str(lease.user))))
 		return ST_OK;
-	if (!rights_on_all(RIGHT_WRITE))
-		st = walk_keys(
-			&(KeyWalk){ s, check_writable, lease.user[0] != '\0' ? my_client->rights.since : UINT64_MAX },
-			change->id, true);
+	if (!permissions_on_all(PERM_WRITE))
+		st = walk_keys(&(KeyWalk){ s, check_writable,
+								   lease.user[0] != '\0' ? my_client->permissions.since : UINT64_MAX },
+					   change->id, true);
 	if (st == ST_OK && lease.user[0] == '\0')
 		change->user = slice_str("");
 	if (st != ST_DENIED)
@@ -108,7 +108,7 @@ lease_name_client(LeaseChange *change)
 	KV_DEBUG_ASSERT(!kvstore_is_reading());
 	change->user = slice_str(identity()->user);
 	change->any_user = change->action != LEASE_GRANT && lease_client_is_admin();
-	if (change->action == LEASE_GRANT && my_client->rights.confined &&
+	if (change->action == LEASE_GRANT && my_client->permissions.confined &&
 		!lease_count_grant(identity()->user, CONFINED_LEASES_MAX))
 		return status_fail(ST_NO_SPACE, "user %s is confined, and has %d leases already: revoke some",
 						   identity()->user, CONFINED_LEASES_MAX);

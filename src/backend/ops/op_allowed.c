@@ -55,7 +55,7 @@ find_part(AllowedParts *p, bool *found)
 
 	*found = false;
 	while (st == ST_OK && more) {
-		st = rights_next_span(&from, slice_buf(&p->to), p->unbounded, &end, &last, &more);
+		st = permissions_next_span(&from, slice_buf(&p->to), p->unbounded, &end, &last, &more);
 		if (st != ST_OK || !more)
 			break;
 		*found = true;

@@ -8,7 +8,7 @@
 
 #include "backend/ops.h"
 #include "backend/joining.h"
-#include "backend/rights.h"
+#include "backend/permissions.h"
 #include "common/escape.h"
 #include "replication/mapper.h"
 #include "storage/apart.h"
@@ -45,7 +45,7 @@ shown(Slice key)
 Status
 op_note_apart(Status st, Cut one, Cut other)
 {
-	if (rights_grant_any(cut_key(&one)) && rights_grant_any(cut_key(&other)))
+	if (permissions_grant_any(cut_key(&one)) && permissions_grant_any(cut_key(&other)))
 		apart_expect(st, (Cut[]){ one, other }, my_client->txn != NULL && my_client->txn->broken == st);
 	return st;
 }
@@ -53,10 +53,10 @@ op_note_apart(Status st, Cut one, Cut other)
 Status
 op_refuse_apart(Slice one, Slice other, int database)
 {
-	const Cut place[] = { cut_in(database, one), cut_in(database, other) };
+	const Cut sort_key[] = { cut_in(database, one), cut_in(database, other) };
 	ShownKey a = shown(one), b = shown(other);
 	Buf cure = { 0 };
-	Status st = shard_is_hashed() ? ST_OK : rules_put_cure(spread_rules(), place, &cure);
+	Status st = shard_is_hashed() ? ST_OK : rules_put_cure(spread_rules(), sort_key, &cure);
 
 	if (st == ST_OK && !shard_is_hashed() && database == 0)
 		st = buf_printf(&cure, " (or, for only these keys, kvctl shard pin %s %s and a rebalance)", a.text,
@@ -71,7 +71,7 @@ op_refuse_apart(Slice one, Slice other, int database)
 						 "the keys %s and %s are in different shards, so nothing was done: run %.*s", a.text,
 						 b.text, (int) cure.len, (const char *) cure.data);
 	buf_free(&cure);
-	return op_note_apart(st, place[0], place[1]);
+	return op_note_apart(st, sort_key[0], sort_key[1]);
 }
 
 Status
@@ -79,5 +79,5 @@ op_show_apart(Client *c, Buf *rules, Buf *refusals)
 {
 	op_end_read(c);
 	KV_TRY(map_show_rules(rules));
-	return map_show_refusals((c->rights.cluster & RIGHT_ADMIN) != 0, refusals);
+	return map_show_refusals((c->permissions.cluster & PERM_ADMIN) != 0, refusals);
 }

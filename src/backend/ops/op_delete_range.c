@@ -38,7 +38,7 @@ typedef struct Step {
 	Status refused;
 	Buf ops, answer;
 	uint32_t generation;
-	/* The access epoch that rights_refresh() returned before the range was checked. */
+	/* The access epoch that permissions_refresh() returned before the range was checked. */
 	uint64_t checked_epoch;
 } Step;
 
@@ -69,7 +69,7 @@ add_delete(Client *c, void *arg, const Entry *e, bool *stop)
 	*stop = step->count == step->limit || step->ops.len + op_encoded_size(&op) > STEP_BODY_MAX;
 	if (*stop)
 		return buf_append_slice(&step->answer, op_key_given(e->key));
-	if (step->count > 0 || step->options->stamped)
+	if (step->count > 0 || step->options->has_session)
 		op.flags = OP_GROUPED;
 	KV_TRY(check_deletion(&op));
 	step->count++;
@@ -85,7 +85,7 @@ make_step(Client *c, Step *step)
 	ScanEnd end;
 	Status st;
 
-	range.noted = true;
+	range.skips_audit = true;
 	KV_TRY(buf_append(&step->answer, head, sizeof head));
 	kvstore_begin_read(&c->snapshot, 0);
 	c->snapshot.hides_hashes = c->snapshot.joins_chunks = true;
@@ -117,12 +117,13 @@ static Status
 commit_step(Client *c, const Step *step, const Buf *body, uint64_t *version)
 {
 	const WriteOptions *o = step->options;
-	ClientWrite w = { .record = { slice_buf(body), step->count + o->stamped, step->generation,
-								  .class = SUBMIT_DELETES, .ack = o->stamped ? ACK_QUORUM : write_ack(o->ack),
-								  .timeout_ms = o->timeout_ms },
-					  .checked_epoch = step->checked_epoch,
-					  .plain = true,
-					  .holds = o->stamped };
+	ClientWrite w = {
+		.record = { slice_buf(body), step->count + o->has_session, step->generation, .class = SUBMIT_DELETES,
+					.ack = o->has_session ? ACK_QUORUM : write_ack(o->ack), .timeout_ms = o->timeout_ms },
+		.checked_epoch = step->checked_epoch,
+		.plain = true,
+		.holds = o->has_session
+	};
 	RecordId record;
 
 	KV_TRY(write_submit(&w, &record));
@@ -168,7 +169,7 @@ tell_from_slot(Client *c, const Step *step, uint64_t version, DeletedRange *out)
 
 /* Writes a step of a session. It is logged even if it deletes nothing, since it may repeat a try that did. */
 static Status
-write_stamped_step(Client *c, Step *step, DeletedRange *out)
+write_session_step(Client *c, Step *step, DeletedRange *out)
 {
 	const WriteOptions *o = step->options;
 	Buf body = { 0 };
@@ -218,7 +219,8 @@ log_step(const Step *step, Status st, const DeletedRange *out, Lsn since)
 	uint64_t version = st == ST_OK ? out->version : 0;
 
 	d.database = step->range->space != 0 ? step->range->space - KEYSPACE_USER : 0;
-	d.repeated = st == ST_OK && step->options->stamped && (version == 0 || shard_position(version) < since);
+	d.repeated =
+		st == ST_OK && step->options->has_session && (version == 0 || shard_position(version) < since);
 	deletion_log(&d, st, version);
 }
 
@@ -258,17 +260,18 @@ delete_step(Client *c, const KeyRange *range, uint32_t limit, const WriteOptions
 	/* The step also has to see what its client has written with a weak ack (rule A7). */
 	if (own_version_in_log(c) != 0)
 		KV_TRY(kvstore_wait_applied(c->own_version, o->timeout_ms));
-	step.checked_epoch = rights_refresh();
-	KV_TRY(rights_range(range, RIGHT_WRITE));
-	KV_TRY(rights_flush());
+	step.checked_epoch = permissions_refresh();
+	KV_TRY(permissions_range(range, PERM_WRITE));
+	KV_TRY(permissions_flush());
 	if (shard_number() != 0) {
 		/* The last try may have met a range that is frozen for a move. */
 		shard_unfreeze(step.generation);
-		step.checked_epoch = rights_refresh();
-		KV_TRY(rights_range(range, RIGHT_WRITE));
+		step.checked_epoch = permissions_refresh();
+		KV_TRY(permissions_range(range, PERM_WRITE));
 	}
 	st = make_step(c, &step);
-	if ((st == ST_WRONG_SHARD || st == ST_CROSS_SHARD) && o->stamped && kvstore_session_is_own(o->session)) {
+	if ((st == ST_WRONG_SHARD || st == ST_CROSS_SHARD) && o->has_session &&
+		kvstore_session_is_own(o->session)) {
 		/* The refusal is logged in the session, because an earlier try may have done the step (storage/session.h). */
 		step.refused = st;
 		step.count = 0;
@@ -279,7 +282,7 @@ delete_step(Client *c, const KeyRange *range, uint32_t limit, const WriteOptions
 	if (st == ST_OK && step.count > 0)
 		st = prepare_deletion(c, &step);
 	if (st == ST_OK)
-		st = o->stamped ? write_stamped_step(c, &step, out) : write_step(c, &step, out);
+		st = o->has_session ? write_session_step(c, &step, out) : write_step(c, &step, out);
 	if (step.count > 0)
 		log_step(&step, st, out, since);
 	if (st == ST_OK)
@@ -298,7 +301,7 @@ op_delete_range(Client *c, const KeyRange *range, uint32_t limit, const WriteOpt
 	Status st;
 
 	KV_ASSERT(!op_writes_wait(c) && !kvstore_is_reading());
-	st = o->stamped ? op_session_check(&checked.session, o->timeout_ms) : ST_OK;
+	st = o->has_session ? op_session_check(&checked.session, o->timeout_ms) : ST_OK;
 	if (st == ST_OK)
 		st = delete_step(c, range, limit, &checked, out);
 	if (audit_keys_on())

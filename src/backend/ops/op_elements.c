@@ -48,14 +48,14 @@ add_item(void *arg, const Item *item)
 {
 	const Filling *f = arg;
 	ElementsPage *p = f->page;
-	size_t mark = p->out->len;
+	size_t out_start = p->out->len;
 
 	KV_TRY(item->kind == ITEM_TIMED_FIELD ? put_timed_field(f, *item) : p->put(p->out, item));
 	if (p->items == 0 || (p->items != p->limit && p->out->len - f->begin <= p->bytes)) {
 		p->items++;
 		return ST_OK;
 	}
-	p->out->len = mark;
+	p->out->len = out_start;
 	p->next = p->from + p->items;
 	return ST_NOT_FOUND;
 }
@@ -173,7 +173,7 @@ read_expired_items(Client *c, Slice key, ElementsPage *page)
 Status
 op_elements(Client *c, const ReadOptions *o, ElementsPage *page)
 {
-	size_t opened = op_collections_mark();
+	size_t opened = op_collections_open_count();
 	Buf memory = { 0 };
 	Slice key;
 	Status closed, st = op_begin_read(c, o);

@@ -199,7 +199,7 @@ static Status
 delete_within_span(Flush *f)
 {
 	Client *c = f->client;
-	KeyRange range = { .places = true, .own = true, .noted = true };
+	KeyRange range = { .sort_keys = true, .own = true, .skips_audit = true };
 	uint64_t since_ns = 0;
 	ScanEnd end;
 

@@ -11,7 +11,7 @@
 void
 op_forecast_internal(Prefetch *p, Slice key)
 {
-	if (rights_on_all(RIGHT_READ) || rights_grant_read(key))
+	if (permissions_on_all(PERM_READ) || permissions_grant_read(key))
 		(void) prefetch_add(p, key, true);
 }
 

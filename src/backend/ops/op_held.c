@@ -92,19 +92,19 @@ add_item(HeldAnswers *all, Held *h, Slice bytes)
 }
 
 Status
-held_add(Client *c, size_t mark, uint64_t tag, const RecordId *needs, uint64_t deadline_ns)
+held_add(Client *c, size_t out_start, uint64_t tag, const RecordId *needs, uint64_t deadline_ns)
 {
 	Held h = { .needs = *needs, .deadline_ns = deadline_ns, .tag = tag };
 
-	KV_TRY(add_item(&c->held, &h, slice_of(c->out.data + mark, c->out.len - mark)));
-	c->out.len = mark;
+	KV_TRY(add_item(&c->held, &h, slice_of(c->out.data + out_start, c->out.len - out_start)));
+	c->out.len = out_start;
 	return ST_OK;
 }
 
 Status
-op_hold_answer(Client *c, size_t mark, uint64_t tag)
+op_hold_answer(Client *c, size_t out_start, uint64_t tag)
 {
-	return held_add(c, mark, tag, &(RecordId){ 0 }, 0);
+	return held_add(c, out_start, tag, &(RecordId){ 0 }, 0);
 }
 
 /* Copies a part's requests for answering later. Operations are copied only if the outcomes or the logs need them. */

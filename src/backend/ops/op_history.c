@@ -88,20 +88,21 @@ begin_at(Snapshot *s, const ReadOptions *o)
 {
 	Lsn cursor = o->at_time ? HISTORY_FROM_FLOOR : shard_position(o->at);
 	uint64_t time = logclock_from_wall(o->at);
-	HistoryPosition place;
+	HistoryPosition position;
 	Status st;
 
 	if (!o->at_time && cursor >= kvstore_applied())
 		return in_the_future(o->at);
 	KV_TRY(history_begin_read(s, &cursor));
-	st = o->at_time ? clock_offset_locate(s, cursor, o->at, &place) : history_locate(s, cursor + 1, &place);
+	st = o->at_time ? clock_offset_locate(s, cursor, o->at, &position)
+					: history_locate(s, cursor + 1, &position);
 	if (st != ST_OK) {
 		history_end_read();
 		return st;
 	}
 	history_release_log();
-	s->at = place.cursor;
-	s->log_time = o->at_time ? time : place.time;
+	s->at = position.cursor;
+	s->log_time = o->at_time ? time : position.time;
 	return ST_OK;
 }
 
@@ -160,17 +161,17 @@ past_check_shard(Client *c, Slice first, Slice end)
 Lsn
 past_round_snapshot(Lsn at)
 {
-	HistoryPosition place = { .cursor = at };
+	HistoryPosition position = { .cursor = at };
 	Lsn cursor = at;
 	Snapshot s;
 
 	if (at >= kvstore_applied() || !history_begun() || history_begin_read(&s, &cursor) != ST_OK)
 		return at;
 	/* A failure is ignored: the read itself reports what is wrong with the snapshot, and it needs no log. */
-	if (cursor != at || history_locate(&s, at, &place) != ST_OK)
-		place.cursor = at;
+	if (cursor != at || history_locate(&s, at, &position) != ST_OK)
+		position.cursor = at;
 	history_end_read();
-	return place.cursor;
+	return position.cursor;
 }
 
 /* ---- the past of one key */

@@ -7,7 +7,7 @@
  */
 #include "backend/joining.h"
 
-#include "backend/rights.h"
+#include "backend/permissions.h"
 #include "backend/txn_growth.h"
 #include "ops_internal.h"
 #include "storage/joined.h"
@@ -26,8 +26,8 @@
 static void
 note_key(Cut *first, uint8_t space, Slice key, bool simple)
 {
-	if (!shard_is_hashed() && rights_grant_any(key))
-		joined_note(first, space, key, simple, my_client->rights.account);
+	if (!shard_is_hashed() && permissions_grant_any(key))
+		joined_note(first, space, key, simple, my_client->permissions.account);
 }
 
 void

@@ -30,7 +30,7 @@ gone(uint64_t id)
 static bool
 sees_all_users(void)
 {
-	return lease_client_is_admin() || rights_command(ACCESS_MONITOR, "lease") == ST_OK;
+	return lease_client_is_admin() || permissions_command(ACCESS_MONITOR, "lease") == ST_OK;
 }
 
 Status
@@ -320,7 +320,7 @@ list_key(void *arg, const Entry *index, bool *stop)
 	e.value.data = NULL;
 	e.version = shard_version(e.version);
 	KV_TRY(shard_pass(l->client, e.key, false, &l->unused, &here));
-	if (!here || rights_key(e.key, RIGHT_READ) != ST_OK)
+	if (!here || permissions_key(e.key, PERM_READ) != ST_OK)
 		return ST_OK;
 	if (audit_keys_on())
 		audit_key_read(e.key, ST_OK);

@@ -25,14 +25,14 @@
 static Status
 await_owned(uint32_t generation, Slice key, int timeout_ms)
 {
-	Cut place = shards_sort_key(key, 0);
+	Cut sort_key = shards_sort_key(key, 0);
 	uint64_t deadline_ns = clock_mono_ns() + (uint64_t) timeout_ms * 1000000;
 
 	for (;;) {
 		uint64_t number;
 		const Ownership *o = shard_table(&number);
 
-		if (o->range[ownership_at(o, &place)].state != RANGE_LEAVING)
+		if (o->range[ownership_at(o, &sort_key)].state != RANGE_LEAVING)
 			return op_check_keys(&key, 1, 1, 0);
 		KV_TRY(shard_wait(generation, number, deadline_ns));
 	}

@@ -37,7 +37,7 @@ read_line(Client *c, void *arg)
 {
 	Look *look = arg;
 	LockWaiter *w = look->waiter;
-	const LockPosition *place;
+	const LockPosition *position;
 	LeaseInfo lease;
 	size_t n;
 
@@ -45,12 +45,12 @@ read_line(Client *c, void *arg)
 	/* The queue is read before the lease, because that read tells if another shard has the lock. */
 	KV_TRY(op_lock_line(c, w->prefix, &look->line));
 	KV_TRY(op_lease_get(c, w->lease, &lease));
-	place = lock_positions(&look->line, &n);
+	position = lock_positions(&look->line, &n);
 	for (size_t i = 0; i < n && look->own == NULL; i++)
-		if (place[i].lease == w->lease && slice_eq(place[i].key, w->key) &&
-			(w->token == 0 || w->token == place[i].token))
-			look->own = &place[i];
-	w->holds = look->own != NULL && look->own == place;
+		if (position[i].lease == w->lease && slice_eq(position[i].key, w->key) &&
+			(w->token == 0 || w->token == position[i].token))
+			look->own = &position[i];
+	w->holds = look->own != NULL && look->own == position;
 	if (look->own != NULL)
 		w->token = look->own->token;
 	return ST_OK;
@@ -63,7 +63,7 @@ look_at_line(Client *c, Look *look)
 }
 
 static Status
-find_place(Client *c, Look *look)
+find_own_position(Client *c, Look *look)
 {
 	KV_TRY(look_at_line(c, look));
 	if (look->own != NULL)
@@ -135,13 +135,13 @@ join(Client *c, Look *look, bool queues)
 	LockWaiter *w = look->waiter;
 
 	KV_TRY(look_at_line(c, look));
-	if (look->own == NULL && (queues || look->line.places.buf.len == 0))
+	if (look->own == NULL && (queues || look->line.positions.buf.len == 0))
 		KV_TRY(whatever_the_condition(write_key(c, w, OP_PUT, COND_ABSENT, 0)));
-	else if (w->write.stamped)
+	else if (w->write.has_session)
 		KV_TRY(whatever_the_condition(write_key(c, w, OP_CHECK, COND_CREATED, 0)));
 	else
 		return ST_OK;
-	return queues ? find_place(c, look) : look_at_line(c, look);
+	return queues ? find_own_position(c, look) : look_at_line(c, look);
 }
 
 Status
@@ -168,7 +168,7 @@ op_lock_try(Client *c, LockWaiter *w)
 		LockWaiter leaving = *w;
 
 		/* join() has already used the session's serial. */
-		leaving.write.stamped = false;
+		leaving.write.has_session = false;
 		KV_TRY(op_lock_release(c, &leaving));
 	}
 	w->token = 0;
@@ -180,7 +180,7 @@ Status
 op_lock_proclaim(Client *c, LockWaiter *w)
 {
 	Look look = { .waiter = w };
-	Status st = find_place(c, &look);
+	Status st = find_own_position(c, &look);
 
 	lock_line_free(&look.line);
 	KV_TRY(st);
@@ -251,7 +251,7 @@ wait_until_first(Client *c, Look *look, uint64_t deadline_ns, Watched *own, Watc
 			KV_TRY(watch(predecessor, before));
 		else
 			KV_TRY(sleep_until(c, deadline_ns));
-		KV_TRY(find_place(c, look));
+		KV_TRY(find_own_position(c, look));
 	}
 	return ST_OK;
 }
@@ -262,7 +262,7 @@ op_lock_acquire(Client *c, LockWaiter *w)
 	uint64_t deadline_ns = clock_mono_ns() + UINT64_C(1000000) * (uint64_t) w->write.timeout_ms;
 	Watched own = { 0 }, predecessor = { 0 };
 	Look look = { .waiter = w };
-	Status st = w->token == 0 ? join(c, &look, true) : find_place(c, &look);
+	Status st = w->token == 0 ? join(c, &look, true) : find_own_position(c, &look);
 
 	if (st == ST_OK)
 		st = wait_until_first(c, &look, deadline_ns, &own, &predecessor);

@@ -13,37 +13,37 @@
 void
 lock_line_free(LockLine *line)
 {
-	buf_free(&line->places.buf);
+	buf_free(&line->positions.buf);
 	arena_free(&line->memory);
 	*line = (LockLine){ 0 };
 }
 
 /* A ScanVisit that adds a key to the lock's queue. A key without a lease does not count. */
 static Status
-add_place(Client *c, void *arg, const Entry *e, bool *stop)
+add_position(Client *c, void *arg, const Entry *e, bool *stop)
 {
 	LockLine *line = arg;
 	Slice key = op_key_given(e->key);
 	size_t preview = e->value.len < LOCK_PREVIEW ? e->value.len : LOCK_PREVIEW;
-	LockPosition place = { .lease = entry_lease(e), .token = entry_created(e) };
+	LockPosition sort_key = { .lease = entry_lease(e), .token = entry_created(e) };
 	uint8_t *copy;
 
 	(void) c;
 	*stop = false;
-	if (place.lease == 0)
+	if (sort_key.lease == 0)
 		return ST_OK;
 	copy = arena_alloc(&line->memory, key.len + preview);
 	if (copy == NULL)
 		return status_fail(ST_OUT_OF_MEMORY, "no memory for the waiters of a lock");
-	place.key = slice_of(memcpy(copy, key.data, key.len), key.len);
+	sort_key.key = slice_of(memcpy(copy, key.data, key.len), key.len);
 	if (e->value.data != NULL)
-		place.preview = slice_of(memcpy(copy + key.len, e->value.data, preview), preview);
-	return buf_append(&line->places.buf, &place, sizeof place);
+		sort_key.preview = slice_of(memcpy(copy + key.len, e->value.data, preview), preview);
+	return buf_append(&line->positions.buf, &sort_key, sizeof sort_key);
 }
 
 /* Orders waiters by their tokens. Keys that one batch has created have the same token, and are ordered by name. */
 static int
-compare_places(const void *left, const void *right)
+compare_positions(const void *left, const void *right)
 {
 	const LockPosition *a = left, *b = right;
 
@@ -55,8 +55,9 @@ compare_places(const void *left, const void *right)
 static void
 sort_line(LockLine *line)
 {
-	if (line->places.buf.len > 0)
-		qsort(line->places.buf.data, ARRAY_COUNT(line->places), sizeof(LockPosition), compare_places);
+	if (line->positions.buf.len > 0)
+		qsort(line->positions.buf.data, ARRAY_COUNT(line->positions), sizeof(LockPosition),
+			  compare_positions);
 }
 
 /* Walk the keys that begin with range.start at one snapshot, however many deleted keys are among them. */
@@ -68,12 +69,12 @@ walk_prefix(Client *c, KeyRange range, ScanVisit visit, void *arg, ScanEnd *end)
 
 	range.end = slice_buf(&bound);
 	/* A scan can skip forbidden keys only where keys are not hashed, so that is asked for only if it is needed. */
-	range.allowed = range.allowed && rights_range(&range, RIGHT_READ) != ST_OK;
+	range.allowed = range.allowed && permissions_range(&range, PERM_READ) != ST_OK;
 	while (st == ST_OK && (st = op_scan(c, &range, false, true, visit, arg, end)) == ST_OK &&
 		   *end == SCAN_PAUSED) {
 		st = buf_set(&from, slice_buf(&c->key));
 		range.from = slice_buf(&from);
-		range.after_from = range.noted = true;
+		range.after_from = range.skips_audit = true;
 		op_renew_read(c);
 	}
 	buf_free(&bound);
@@ -87,7 +88,7 @@ op_lock_line(Client *c, Slice prefix, LockLine *line)
 	ScanEnd end;
 
 	lock_line_free(line);
-	KV_TRY(walk_prefix(c, (KeyRange){ .start = prefix }, add_place, line, &end));
+	KV_TRY(walk_prefix(c, (KeyRange){ .start = prefix }, add_position, line, &end));
 	sort_line(line);
 	return ST_OK;
 }
@@ -119,7 +120,7 @@ finish_line(Listing *l, bool *stop)
 	Status st = ST_OK;
 
 	sort_line(&l->line);
-	if (l->line.places.buf.len > 0)
+	if (l->line.positions.buf.len > 0)
 		st = l->visit(l->arg, slice_buf(&l->name), &l->line, stop);
 	lock_line_free(&l->line);
 	return st;
@@ -139,19 +140,19 @@ list_entry(Client *c, void *arg, const Entry *e, bool *stop)
 		KV_TRY(finish_line(l, stop));
 		KV_TRY(buf_set(&l->name, name));
 	}
-	return *stop ? ST_OK : add_place(c, &l->line, e, stop);
+	return *stop ? ST_OK : add_position(c, &l->line, e, stop);
 }
 
-/* Sets *place to the first sort key after the keys of a lock. It lives in `memory`. */
+/* Sets *sort_key to the first sort key after the keys of a lock. It lives in `memory`. */
 static Status
-place_after(Slice name, Buf *memory, Slice *place)
+sort_key_after(Slice name, Buf *memory, Slice *sort_key)
 {
 	LockKey key;
 
 	KV_TRY(lock_key_make(&key, name, 0, 0));
 	key.text[key.prefix_len - 1]++;
-	KV_TRY(op_key_copy(lock_key_prefix(&key), memory, place));
-	*place = op_sort_key(*place);
+	KV_TRY(op_key_copy(lock_key_prefix(&key), memory, sort_key));
+	*sort_key = op_sort_key(*sort_key);
 	return ST_OK;
 }
 
@@ -171,7 +172,7 @@ op_lock_list(Client *c, Slice beginning, Slice after, LockVisit visit, void *arg
 	if (st == ST_OK)
 		st = buf_append_slice(&start, beginning);
 	if (st == ST_OK && after.len > 0)
-		st = place_after(after, &from, &range.from);
+		st = sort_key_after(after, &from, &range.from);
 	range.start = slice_buf(&start);
 	if (st == ST_OK)
 		st = walk_prefix(c, range, list_entry, &l, &end);

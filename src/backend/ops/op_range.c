@@ -102,7 +102,7 @@ bounds_of(const KeyRange *range, bool reverse, Bounds *b)
 	uint16_t slot;
 
 	*b = (Bounds){ 0 };
-	if (range->places || !shard_is_hashed()) {
+	if (range->sort_keys || !shard_is_hashed()) {
 		KV_TRY(put_bounds(range, space, slice_of(NULL, 0), b));
 	} else if (shard_range_slot(range->start, range->end, range->unbounded, &slot)) {
 		prefix[0] = (uint8_t) (slot >> 8);
@@ -220,7 +220,7 @@ check_range_access(Client *c, const KeyRange *range, const Bounds *b)
 static Status
 open_in(Client *c, const KeyRange *range, bool reverse, bool keys_only, Bounds *b, Walk *w)
 {
-	KV_TRY(rights_range(range, RIGHT_READ));
+	KV_TRY(permissions_range(range, PERM_READ));
 	KV_TRY(bounds_of(range, reverse, b));
 	w->sieve = (Sieve){ .range = range, .slots = b->slots, .reverse = reverse };
 	w->sieve.own = only_own(range) && shard_number() != 0;
@@ -244,7 +244,7 @@ open_walk(Client *c, const KeyRange *range, bool reverse, bool keys_only, Walk *
 
 	*w = (Walk){ .keys_only = keys_only };
 	st = open_in(c, range, reverse, keys_only, &w->bounds, w);
-	if (audit_keys_on() && !range->noted)
+	if (audit_keys_on() && !range->skips_audit)
 		audit_range("read range", range, st);
 	if (st != ST_OK)
 		close_walk(w);
@@ -322,12 +322,12 @@ note_walked(Client *c, const Walk *w)
 static Status
 end_walk(Client *c, Walk *w, Status st)
 {
-	Status noted = c->walked != NULL ? note_walked(c, w) : ST_OK;
+	Status skips_audit = c->walked != NULL ? note_walked(c, w) : ST_OK;
 
 	close_walk(w);
-	if (noted == ST_OK)
+	if (skips_audit == ST_OK)
 		return st;
-	return c->txn != NULL ? txn_break(c->txn, noted) : noted;
+	return c->txn != NULL ? txn_break(c->txn, skips_audit) : skips_audit;
 }
 
 /* What is left of a scan or count that has to be opened again to skip forbidden keys (pass_hidden()). */
@@ -354,7 +354,7 @@ pass_hidden(Walk *w, Slice key, Rest *rest)
 	KV_TRY(buf_set(&rest->from, op_sort_key(slice_buf(&w->sieve.next))));
 	rest->range.from = slice_buf(&rest->from);
 	rest->range.after_from = false;
-	rest->range.noted = true;
+	rest->range.skips_audit = true;
 	return ST_OK;
 }
 
@@ -371,7 +371,7 @@ tell_end(Client *c, Walk *w, Status st, Rest *rest, ScanEnd *end)
 	if (st != ST_BUSY)
 		return st == ST_NOT_FOUND ? ST_OK : st;
 	last = kvstore_scan_last(w->scan);
-	if (w->sieve.slots && side_of(&rest->range, last) != 0 && rights_key(last, RIGHT_READ) != ST_OK)
+	if (w->sieve.slots && side_of(&rest->range, last) != 0 && permissions_key(last, PERM_READ) != ST_OK)
 		return pass_hidden(w, last, rest);
 	*end = SCAN_PAUSED;
 	return buf_set(&c->key, op_sort_key(last));
@@ -468,7 +468,7 @@ op_scan(Client *c, const KeyRange *range, bool reverse, bool keys_only, ScanVisi
 	Walk w;
 	Status st;
 
-	if (range->allowed && (my_client->rights.all & RIGHT_READ) == 0)
+	if (range->allowed && (my_client->permissions.all & PERM_READ) == 0)
 		return op_scan_allowed(c, range, reverse, keys_only, visit, arg, end);
 	do {
 		st = open_walk(c, &rest.range, reverse, keys_only, &w);
@@ -504,7 +504,7 @@ op_count(Client *c, const KeyRange *range, uint32_t limit, uint64_t *count, Scan
 	Walk w;
 	Status st;
 
-	if (range->allowed && (my_client->rights.all & RIGHT_READ) == 0)
+	if (range->allowed && (my_client->permissions.all & PERM_READ) == 0)
 		return op_count_allowed(c, range, limit, count, end);
 	*count = 0;
 	do {
@@ -587,7 +587,7 @@ Status
 op_estimate(Client *c, const KeyRange *range, EntrySum *sum, uint32_t *cuts)
 {
 	Bounds b = { 0 };
-	Status st = rights_range(range, RIGHT_READ);
+	Status st = permissions_range(range, PERM_READ);
 
 	if (st == ST_OK)
 		st = bounds_of(range, false, &b);

@@ -111,7 +111,7 @@ start_granted_read(Client *c, const ReadOptions *o)
 		(c->told_version != 0 && shard_position(c->told_version) >= kvstore_applied()))
 		return give_up(c, WAY_COMMAND);
 	/* Refresh after the wait, so that each revocation before this read is known. */
-	rights_refresh();
+	permissions_refresh();
 	kvstore_begin_read(&c->snapshot, g->time_ms);
 	if (g->way == WAY_STALE)
 		c->snapshot.log_time = kvstore_read_time(&c->snapshot);
@@ -142,7 +142,7 @@ start_read(Client *c, const ReadOptions *o)
 		now = c->op_wait.request.time_ms;
 	KV_TRY(check_freshness(c, o));
 	/* Refresh after the barrier, so that each revocation before this read is known. */
-	rights_refresh();
+	permissions_refresh();
 	if (key_accesses_are_tracked && o->freshness == READ_LINEARIZABLE)
 		KV_TRY(op_await_early(c, o->skips_early ? size_limits_early_before_gate() : size_limits_early_end(),
 							  o->timeout_ms));
@@ -184,7 +184,7 @@ op_begin_read_at_once(Client *c)
 	c->read.is_shared = false;
 	c->read.freshness = READ_LINEARIZABLE;
 	/* Leadership and permissions are checked after the snapshot, so it contains no change that these checks miss. */
-	if (wal_generation() == generation && rights_are_fresh())
+	if (wal_generation() == generation && permissions_are_fresh())
 		return true;
 	op_end_read(c);
 	return false;
@@ -235,12 +235,12 @@ op_advance_time(Client *c)
 Status
 op_read_with(Client *c, const ReadOptions *o, OpRead body, void *arg)
 {
-	size_t mark = c->out.len;
+	size_t out_start = c->out.len;
 	Status st, again;
 
 	KV_TRY(start_read(c, o));
 	st = body(c, arg);
-	if (op_read_again(c, mark, &again)) {
+	if (op_read_again(c, out_start, &again)) {
 		st = again == ST_OK ? start_read(c, o) : again;
 		if (st == ST_OK)
 			st = body(c, arg);

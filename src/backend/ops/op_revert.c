@@ -285,9 +285,9 @@ read_span(Client *c, void *arg)
 	const Revert *r = s->asked;
 	KeyRange all = asked_range(r);
 
-	KV_TRY(rights_range(&all, r->action == REVERT_WRITE ? RIGHTS_OF_KEYS : RIGHT_READ));
+	KV_TRY(permissions_range(&all, r->action == REVERT_WRITE ? PERM_READ_WRITE : PERM_READ));
 	if (r->action == REVERT_WRITE && r->up_to == REVERT_ADDED)
-		KV_TRY(rights_flush());
+		KV_TRY(permissions_flush());
 	KV_TRY(revert_span_find(c, r, &s->span));
 	return buf_set(&s->ends_at, slice_buf(&s->span.last));
 }
@@ -311,9 +311,9 @@ keep_or_release(Client *c, const Step *s)
 {
 	KeyRange range = asked_range(s->asked);
 	Slice user = slice_str(identity()->user);
-	bool of_all = rights_on_all(RIGHT_WRITE) || rights_command(ACCESS_BACKUP, "") == ST_OK;
+	bool of_all = permissions_on_all(PERM_WRITE) || permissions_command(ACCESS_BACKUP, "") == ST_OK;
 
-	if (!of_all && rights_range(&range, RIGHT_WRITE) != ST_OK)
+	if (!of_all && permissions_range(&range, PERM_WRITE) != ST_OK)
 		return ST_OK;
 	if (s->asked->action == REVERT_RELEASE)
 		return history_let_go(s->then.at - 1, user);
@@ -381,7 +381,7 @@ keep_renewed_fields(Txn *t, Collection *present, Slice key)
 static Status
 put_old(Txn *t, Step *s, const Listed *item)
 {
-	size_t mark = op_collections_mark();
+	size_t open_count = op_collections_open_count();
 	Collection *present = NULL;
 	Status st = ST_OK;
 	Entry e;
@@ -394,7 +394,7 @@ put_old(Txn *t, Step *s, const Listed *item)
 	KV_TRY(op_put_copy(t, &e, item->key, CAUSE_RESTORE));
 	if (present != NULL && present->exists)
 		KV_TRY(keep_renewed_fields(t, present, item->key));
-	return op_collections_close(mark);
+	return op_collections_close(open_count);
 }
 
 /* Restores one key. It is read again, because a client may have created it or put it on a lease since it was listed. */
@@ -423,7 +423,8 @@ write_key(Txn *t, Step *s, const Listed *item)
 }
 
 /*
- * The callback Txn.keep_moment. It renews the pin in history, which the client cannot do while it waits for this step.
+ * The callback Txn.renew_history_pin. It renews the pin in history, which the client cannot do while it waits for this
+ * step.
  */
 static Status
 keep_while_copying(Client *c, void *arg)
@@ -454,7 +455,7 @@ write_keys(Txn *t, void *arg)
 	memset(s->leased, 0, sizeof s->leased);
 	t->copies_from = &s->past;
 	txn_keep_in_one_record(t);
-	t->keep_moment = keep_while_copying;
+	t->renew_history_pin = keep_while_copying;
 	t->get_past = get_past;
 	t->past_arg = s;
 	txn_allow_any_slot(t);

@@ -53,14 +53,14 @@ shard_founded(void)
 
 /* Looks up the owner of a sort key in this node's copy of the shard map, when the ownership table does not name it. */
 static void
-ask_map(const Ownership *o, Slice place)
+ask_map(const Ownership *o, Slice sort_key)
 {
 	size_t n;
 	const ShardRange *r = shard_map_ranges(shards_map(), &n);
 
 	if (n == 0)
 		return;
-	r += shard_map_find(shards_map(), slice_of(NULL, 0), place);
+	r += shard_map_find(shards_map(), slice_of(NULL, 0), sort_key);
 	if (r->shard == o->self)
 		return;
 	wrong.shard = r->shard;
@@ -68,7 +68,7 @@ ask_map(const Ownership *o, Slice place)
 }
 
 static void
-note_wrong(const Ownership *o, uint32_t at, Slice place)
+note_wrong(const Ownership *o, uint32_t at, Slice sort_key)
 {
 	const OwnedRange *r = &o->range[at];
 
@@ -80,10 +80,10 @@ note_wrong(const Ownership *o, uint32_t at, Slice place)
 	 */
 	if (r->state == RANGE_COMING)
 		wrong.move--;
-	if (shard_is_hashed() && place.len >= SHARD_SORT_KEY_PREFIX)
-		wrong.slot = (uint16_t) (place.data[0] << 8 | place.data[1]) % SHARD_SLOTS;
+	if (shard_is_hashed() && sort_key.len >= SHARD_SORT_KEY_PREFIX)
+		wrong.slot = (uint16_t) (sort_key.data[0] << 8 | sort_key.data[1]) % SHARD_SLOTS;
 	if (wrong.shard == 0)
-		ask_map(o, place);
+		ask_map(o, sort_key);
 	wrong_start = r->start;
 	wrong_end = at + 1 < o->n ? r[1].start : (Cut){ 0 };
 }
@@ -166,10 +166,10 @@ shard_arrives(uint64_t move)
 static uint32_t
 range_before(const Ownership *o, Slice end)
 {
-	Cut place = cut_of_internal(end);
-	uint32_t i = ownership_at(o, &place);
+	Cut sort_key = cut_of_internal(end);
+	uint32_t i = ownership_at(o, &sort_key);
 
-	return i > 0 && end.len <= 1 + CUT_MAX && slice_eq(cut_slice(&o->range[i].start), cut_slice(&place))
+	return i > 0 && end.len <= 1 + CUT_MAX && slice_eq(cut_slice(&o->range[i].start), cut_slice(&sort_key))
 			   ? i - 1
 			   : i;
 }
@@ -178,14 +178,14 @@ range_before(const Ownership *o, Slice end)
 static OwnershipVerdict
 check_ownership(const Ownership *o, Slice first, Slice end, bool write)
 {
-	Cut place = cut_of_internal(first);
-	uint32_t from = ownership_at(o, &place), to = end.len > 0 ? range_before(o, end) : from, at;
+	Cut sort_key = cut_of_internal(first);
+	uint32_t from = ownership_at(o, &sort_key), to = end.len > 0 ? range_before(o, end) : from, at;
 	OwnershipVerdict v = ownership_verdict(o, from, to > from ? to : from, write, &at);
 
 	awaited = 0;
 	if (v != OWNERSHIP_ELSEWHERE)
 		return v;
-	note_wrong(o, at, cut_slice(&place));
+	note_wrong(o, at, cut_slice(&sort_key));
 	if (o->range[at].state != RANGE_COMING || !shard_arrives(o->range[at].move))
 		return v;
 	awaited = o->range[at].move;
@@ -197,7 +197,7 @@ check_ownership(const Ownership *o, Slice first, Slice end, bool write)
  * other databases are served where they are.
  */
 static bool
-has_place(Slice key)
+is_in_ownership_table(Slice key)
 {
 	return key.data[0] == KEYSPACE_USER || (is_database_space(key.data[0]) && shards_take_databases());
 }
@@ -215,7 +215,7 @@ has_come(const Ownership *then, Slice first, Slice end)
 static Status
 check_read_access(Client *c, const Ownership *o, Slice first, Slice end)
 {
-	if (o == NULL || !has_place(first))
+	if (o == NULL || !is_in_ownership_table(first))
 		return ST_OK;
 	switch (check_ownership(o, first, end, false)) {
 	case OWNERSHIP_WAIT:
@@ -248,7 +248,7 @@ op_shard_read(Client *c, Slice first, Slice end)
 bool
 shard_has(const Ownership *o, Slice first, Slice end)
 {
-	return !has_place(first) || check_ownership(o, first, end, false) == OWNERSHIP_HERE;
+	return !is_in_ownership_table(first) || check_ownership(o, first, end, false) == OWNERSHIP_HERE;
 }
 
 Status
@@ -373,7 +373,7 @@ op_next_own_at(Snapshot *s, uint8_t space, uint32_t *i, Buf *first, Buf *last, b
 
 	KV_TRY(shard_founded());
 	KV_TRY(shard_table_at(s, &o));
-	if (o == NULL || !has_place(slice_of(&space, 1))) {
+	if (o == NULL || !is_in_ownership_table(slice_of(&space, 1))) {
 		*found = *i == 0;
 		*i = 1;
 		KV_TRY(buf_set(first, slice_of(&space, 1)));
@@ -401,7 +401,7 @@ shard_pass(Client *c, Slice key, bool reverse, Buf *next, bool *passes)
 
 	*passes = true;
 	KV_TRY(shard_table_at(&c->snapshot, &o));
-	if (o == NULL || !has_place(key))
+	if (o == NULL || !is_in_ownership_table(key))
 		return ST_OK;
 	i = (uint32_t) (range_of_key(o, key) - o->range);
 	*passes = is_read(o, i);
@@ -432,7 +432,7 @@ check_key_op(WriteRun *run, WriteRequest *w, const Op *op)
 	KV_TRY(shard_founded());
 	if (o == NULL)
 		return ST_OK;
-	if (!has_place(op->key))
+	if (!is_in_ownership_table(op->key))
 		return check_database(op);
 	switch (check_ownership(o, op->key, op->kind == OP_DELETE_RANGE ? op->value : slice_of(NULL, 0), true)) {
 	case OWNERSHIP_ELSEWHERE:
@@ -509,20 +509,20 @@ check_keys_access(const Slice *keys, size_t n, size_t step, int database, bool s
 
 	KV_TRY(shard_founded());
 	for (size_t i = 0; o != NULL && i < n; i += step) {
-		Cut place = shards_sort_key(keys[i], database);
+		Cut sort_key = shards_sort_key(keys[i], database);
 		uint32_t at, wrong_at;
 		bool here;
 
 		if (seen_key_is_hidden(keys[i]) || (skips_empty && keys[i].len == 0))
 			continue;
 		first = first != NULL ? first : &keys[i];
-		at = ownership_at(o, &place);
+		at = ownership_at(o, &sort_key);
 		here = ownership_verdict(o, at, at, false, &wrong_at) == OWNERSHIP_HERE;
 		/* Refuse even if this shard has both slots, because the next move may separate them. */
 		if (first != &keys[i] && by_slot && shard_slot(keys[i]) != shard_slot(*first))
 			return op_refuse_apart(*first, keys[i], database);
 		if (!here) {
-			note_wrong(o, at, cut_slice(&place));
+			note_wrong(o, at, cut_slice(&sort_key));
 			my_client->op_wait.move = o->range[at].state == RANGE_COMING ? o->range[at].move : 0;
 		}
 		all.here |= here;
@@ -586,10 +586,10 @@ op_await_switch(Slice key, int database)
 {
 	uint64_t number, until = op_deadline(my_client, ARRIVAL_MS);
 	const Ownership *o = seen_key_is_hidden(key) ? NULL : shard_table(&number);
-	Cut place = shards_sort_key(key, database);
+	Cut sort_key = shards_sort_key(key, database);
 
 	awaited = 0;
-	while (o != NULL && o->range[ownership_at(o, &place)].state == RANGE_LEAVING &&
+	while (o != NULL && o->range[ownership_at(o, &sort_key)].state == RANGE_LEAVING &&
 		   shard_wait(wal_generation(), number, until) == ST_OK)
 		o = shard_table(&number);
 }

@@ -47,9 +47,9 @@ typedef struct ReadableSpan {
 struct Watch {
 	Feed *feed;
 	unsigned flags;
-	WatchRights rights;
+	WatchPermissions permissions;
 	/* The number and the expiry of the permissions by which all ranges were last checked. */
-	uint64_t rights_number, rights_until_ms;
+	uint64_t permissions_number, permissions_until_ms;
 	/* The user whose permissions were last checked. */
 	char user[USER_NAME_MAX + 1];
 	/* With WATCH_ALLOWED_ONLY: a hash of the parts of the ranges that may be read, to notice when they change. */
@@ -208,10 +208,10 @@ remove_interest(void *spans, const FeedRange *r, Slice first, Slice last)
 }
 
 static void
-note_rights(Watch *w)
+note_permissions(Watch *w)
 {
-	w->rights_number = my_client->rights.number;
-	w->rights_until_ms = my_client->rights.until_ms;
+	w->permissions_number = my_client->permissions.number;
+	w->permissions_until_ms = my_client->permissions.until_ms;
 	memcpy(w->user, identity()->user, sizeof w->user);
 }
 
@@ -233,7 +233,7 @@ watch_open(const WatchOptions *o, Watch **out)
 	Status st;
 
 	KV_DEBUG_ASSERT(!kvstore_is_reading());
-	KV_TRY(rights_login_valid());
+	KV_TRY(permissions_login_valid());
 	KV_TRY(shard_founded());
 	KV_TRY(history_require());
 	w = calloc(1, sizeof *w);
@@ -245,9 +245,9 @@ watch_open(const WatchOptions *o, Watch **out)
 		return st;
 	}
 	w->flags = o->flags;
-	w->rights = o->rights;
+	w->permissions = o->permissions;
 	w->may_be_future = !o->future;
-	note_rights(w);
+	note_permissions(w);
 	*out = w;
 	return ST_OK;
 }
@@ -273,7 +273,7 @@ watch_close(Watch *w)
 static Status
 may_read(Slice start, Slice end, bool unbounded)
 {
-	return rights_range(&(KeyRange){ .start = start, .end = end, .unbounded = unbounded }, RIGHT_READ);
+	return permissions_range(&(KeyRange){ .start = start, .end = end, .unbounded = unbounded }, PERM_READ);
 }
 
 static Status
@@ -312,7 +312,7 @@ each_readable_span(Watch *w, Slice start, Slice end, bool unbounded, SpanVisit v
 
 	KV_TRY(buf_set(&w->from, start));
 	while (!last) {
-		KV_TRY(rights_next_span(&w->from, end, unbounded, &w->to, &last, &found));
+		KV_TRY(permissions_next_span(&w->from, end, unbounded, &w->to, &last, &found));
 		if (!found)
 			break;
 		KV_TRY(visit(w, slice_buf(&w->from), last ? slice_of(NULL, 0) : slice_buf(&w->to), arg));
@@ -346,7 +346,7 @@ narrow_interests(Watch *w)
 	Status st;
 
 	w->spans.buf = (Buf){ 0 };
-	if (rights_on_all(RIGHT_READ) || w->rights == WATCH_ALL_OR_DENIED)
+	if (permissions_on_all(PERM_READ) || w->permissions == WATCH_ALL_OR_DENIED)
 		st = keep_span(w, none, none, NULL);
 	else
 		st = each_readable_span(w, none, none, true, keep_span, NULL);
@@ -370,7 +370,7 @@ watch_add(Watch *w, const FeedRange *r)
 {
 	FeedRange range = *r;
 	Slice none = slice_of(NULL, 0);
-	Status st = w->rights == WATCH_ALL_OR_DENIED ? check_range(NULL, r, none, none) : ST_OK;
+	Status st = w->permissions == WATCH_ALL_OR_DENIED ? check_range(NULL, r, none, none) : ST_OK;
 
 	KV_TRY(audit_keys_on() ? audit_watch(w, r, st) : st);
 	if (w->begun && range.from == 0)
@@ -441,24 +441,24 @@ skip_all(Lsn *position)
 }
 
 static Status
-check_rights(Watch *w)
+check_permissions(Watch *w)
 {
 	bool same, same_user = strcmp(w->user, identity()->user) == 0;
 
-	KV_TRY(rights_login_valid());
-	same = same_user && my_client->rights.number == w->rights_number &&
-		   my_client->rights.until_ms == w->rights_until_ms;
-	if (w->rights == WATCH_ALL_OR_DENIED && !same)
+	KV_TRY(permissions_login_valid());
+	same = same_user && my_client->permissions.number == w->permissions_number &&
+		   my_client->permissions.until_ms == w->permissions_until_ms;
+	if (w->permissions == WATCH_ALL_OR_DENIED && !same)
 		KV_TRY(changes_each_range(w->feed, check_range, NULL));
-	if (w->rights == WATCH_ALLOWED_ONLY && (!same || !w->begun))
+	if (w->permissions == WATCH_ALLOWED_ONLY && (!same || !w->begun))
 		KV_TRY(check_readable_parts(w));
 	if (same && w->hashed == shard_is_hashed())
 		return ST_OK;
-	if (same_user && my_client->rights.number != w->rights_number && w->rights == WATCH_UNCHECKED &&
-		!w->suspended)
+	if (same_user && my_client->permissions.number != w->permissions_number &&
+		w->permissions == WATCH_UNCHECKED && !w->suspended)
 		changes_skip(w->feed, skip_all);
 	KV_TRY(narrow_interests(w));
-	note_rights(w);
+	note_permissions(w);
 	return ST_OK;
 }
 
@@ -486,7 +486,7 @@ pass_on_allowed(void *arg, const Event *e)
 {
 	Watch *w = arg;
 
-	if (rights_on_all(RIGHT_READ))
+	if (permissions_on_all(PERM_READ))
 		return pass_on(w, *e);
 	if (e->kind == EVENT_RANGE)
 		return each_readable_span(w, e->key, e->end, e->end.len == 0, pass_on_span, e);
@@ -502,7 +502,7 @@ drop_foreign_range(void *arg, const Event *e)
 
 	if (e->kind == EVENT_RANGE) {
 		KV_TRY(buf_set(&w->from, e->key));
-		KV_TRY(rights_next_span(&w->from, e->end, e->end.len == 0, &w->to, &last, &concerns));
+		KV_TRY(permissions_next_span(&w->from, e->end, e->end.len == 0, &w->to, &last, &concerns));
 	}
 	return concerns ? w->visit(w->arg, e) : ST_OK;
 }
@@ -544,12 +544,12 @@ read_feed(Watch *w, EventVisit visit, void *arg, FeedPage *page)
 
 	if (w->suspended)
 		skip = NULL;
-	KV_TRY(check_rights(w));
+	KV_TRY(check_permissions(w));
 	w->visit = visit;
 	w->arg = arg;
-	if (w->rights == WATCH_UNCHECKED && !rights_on_all(RIGHT_READ))
+	if (w->permissions == WATCH_UNCHECKED && !permissions_on_all(PERM_READ))
 		return changes_read(w->feed, until, skip, drop_foreign_range, w, page);
-	if (w->rights != WATCH_ALLOWED_ONLY)
+	if (w->permissions != WATCH_ALLOWED_ONLY)
 		return changes_read(w->feed, until, skip, visit, arg, page);
 	w->events = 0;
 	KV_TRY(changes_read(w->feed, until, skip, pass_on_allowed, w, page));

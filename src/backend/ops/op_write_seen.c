@@ -73,7 +73,7 @@ recount(SeenWrite *w, const SeenRange *seen)
 		if (st == ST_OK && end == SCAN_PAUSED)
 			st = buf_set(&from, slice_buf(&c->key));
 		range.from = slice_buf(&from);
-		range.after_from = range.noted = true;
+		range.after_from = range.skips_audit = true;
 	}
 	buf_free(&from);
 	w->changed = end != SCAN_DONE || r.keys != seen->keys;

@@ -157,7 +157,7 @@ KV_CHECK Status write_before_expiry(struct ClientWrite *w, RecordId *out);
 typedef struct ClientWrite {
 	/* The record to insert. write_submit() sets its fence. */
 	Submission record;
-	/* The access epoch that rights_refresh() returned before the record's permissions and shards were checked. */
+	/* The access epoch that permissions_refresh() returned before the record's permissions and shards were checked. */
 	uint64_t checked_epoch;
 	/*
 	 * The record has pipelined writes or a step of a range deletion, so it also waits for the contention locks of
@@ -269,10 +269,11 @@ held_blocks_writes(const Client *c, uint32_t generation)
 }
 
 /*
- * Moves the answer from offset `mark` on out of Client.out, and holds it until the log up to `needs` is applied.
+ * Moves the answer from offset `out_start` on out of Client.out, and holds it until the log up to `needs` is applied.
  * Returns OUT_OF_MEMORY if the answer cannot be stored.
  */
-KV_CHECK Status held_add(Client *c, size_t mark, uint64_t tag, const RecordId *needs, uint64_t deadline_ns);
+KV_CHECK Status held_add(Client *c, size_t out_start, uint64_t tag, const RecordId *needs,
+						 uint64_t deadline_ns);
 /* Holds the answers of a part of Client.run. The part is in the log as `record`, unless `refusal` is an error. */
 KV_CHECK Status held_add_part(Client *c, const WritePart *part, Status refusal, const RecordId *record);
 /*

@@ -108,9 +108,9 @@ read_outcome(const OutcomeEntry *e, Reader *ops, uint64_t version, WriteOutcome 
 }
 
 static Status
-visit_outcome_record(const Search *s, const WalRecord *record, Slice body, Slice note)
+visit_outcome_record(const Search *s, const WalRecord *record, Slice body, Slice outcome_record)
 {
-	Reader ops = reader_of(body.data, body.len), entries = reader_of(note.data, note.len);
+	Reader ops = reader_of(body.data, body.len), entries = reader_of(outcome_record.data, outcome_record.len);
 
 	for (uint64_t version = record->header.lsn; reader_left(&entries) > 0;) {
 		WriteOutcome outcome = { 0 };
@@ -152,16 +152,16 @@ static Status
 search_in_one_read(Search *s)
 {
 	HistoryWalk walk = { .until = s->until };
-	HistoryPosition place = { .record = s->at, .record_time = s->time };
+	HistoryPosition position = { .record = s->at, .record_time = s->time };
 	Snapshot snapshot;
 	Status st;
 
 	KV_TRY(history_begin_read(&snapshot, &s->at));
 	/* Later reads may begin within a chain, whose rest history_locate() would skip. */
-	st = s->time == 0 ? history_locate(&snapshot, s->at, &place) : ST_OK;
+	st = s->time == 0 ? history_locate(&snapshot, s->at, &position) : ST_OK;
 	if (st == ST_OK) {
-		s->at = walk.at = place.record;
-		walk.time = place.record_time;
+		s->at = walk.at = position.record;
+		walk.time = position.record_time;
 		st = search_records(s, &walk);
 		s->time = walk.time;
 	}

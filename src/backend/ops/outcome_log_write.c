@@ -244,9 +244,9 @@ last_entry(const OutcomeLog *n, const ClientWrite *w)
 
 /* Does the outcome record fit into the write's log record? Values whose deadlines change count, too (storage/op.h). */
 static bool
-has_room(const ClientWrite *w, size_t note_bytes)
+has_room(const ClientWrite *w, size_t outcome_bytes)
 {
-	size_t bytes = w->record.body.len + note_bytes;
+	size_t bytes = w->record.body.len + outcome_bytes;
 
 	for (size_t i = 0; i < w->requests; i++)
 		bytes += w->request[i].touched;
@@ -272,7 +272,7 @@ outcome_log_submit(ClientWrite *w, RecordId *out)
 	KV_TRY(outcome_record_put_entry(&n->op, &last));
 	outcome_record_end(&n->op);
 	if (s.chain != NULL || has_room(w, n->op.len))
-		s.note = slice_buf(&n->op);
+		s.outcome_record = slice_buf(&n->op);
 	else
 		KV_TRY(insert_unknown(n, last.end));
 	KV_TRY(kvstore_submit(&s, out));

@@ -32,34 +32,34 @@ struct RecentWrites {
 void
 own_writes_note(uint32_t generation, Lsn position, uint32_t ops)
 {
-	struct RecentWrites *noted = my_client->own_writes;
+	struct RecentWrites *recent = my_client->own_writes;
 
-	if (noted == NULL && my_client->keeps_writes)
-		noted = my_client->own_writes = calloc(1, sizeof *noted);
-	if (noted == NULL)
+	if (recent == NULL && my_client->keeps_writes)
+		recent = my_client->own_writes = calloc(1, sizeof *recent);
+	if (recent == NULL)
 		return;
-	if (generation != noted->generation)
-		noted->count = 0;
-	noted->generation = generation;
-	noted->ring[noted->count % OWN_WRITES_MAX].position = position;
-	noted->ring[noted->count++ % OWN_WRITES_MAX].ops = ops;
+	if (generation != recent->generation)
+		recent->count = 0;
+	recent->generation = generation;
+	recent->ring[recent->count % OWN_WRITES_MAX].position = position;
+	recent->ring[recent->count++ % OWN_WRITES_MAX].ops = ops;
 }
 
 void
 own_writes_list(OwnWrites *out)
 {
-	const struct RecentWrites *noted = my_client->own_writes;
+	const struct RecentWrites *recent = my_client->own_writes;
 	/* The applied position has to be read before the generation (rule G3). */
 	Lsn applied = kvstore_applied();
 
 	out->n = 0;
-	if (noted == NULL || wal_generation() != noted->generation)
+	if (recent == NULL || wal_generation() != recent->generation)
 		return;
-	for (uint64_t i = 0; i < noted->count && i < OWN_WRITES_MAX; i++) {
-		if (noted->ring[i].position >= applied)
+	for (uint64_t i = 0; i < recent->count && i < OWN_WRITES_MAX; i++) {
+		if (recent->ring[i].position >= applied)
 			continue;
-		out->record[out->n].version = shard_version(noted->ring[i].position);
-		out->record[out->n++].ops = noted->ring[i].ops;
+		out->record[out->n].version = shard_version(recent->ring[i].position);
+		out->record[out->n++].ops = recent->ring[i].ops;
 	}
 }
 
@@ -75,28 +75,28 @@ own_writes_have(const OwnWrites *w, uint64_t version)
 Status
 own_writes_hand_over(Buf *out)
 {
-	struct RecentWrites *noted = my_client->own_writes;
+	struct RecentWrites *recent = my_client->own_writes;
 
-	if (noted == NULL)
+	if (recent == NULL)
 		return ST_OK;
-	for (uint64_t i = noted->count > OWN_WRITES_MAX ? noted->count - OWN_WRITES_MAX : 0; i < noted->count;
+	for (uint64_t i = recent->count > OWN_WRITES_MAX ? recent->count - OWN_WRITES_MAX : 0; i < recent->count;
 		 i++) {
-		const HandedWrite w = { noted->ring[i % OWN_WRITES_MAX].position, noted->generation,
-								noted->ring[i % OWN_WRITES_MAX].ops };
+		const HandedWrite w = { recent->ring[i % OWN_WRITES_MAX].position, recent->generation,
+								recent->ring[i % OWN_WRITES_MAX].ops };
 
 		KV_TRY(buf_append(out, &w, sizeof w));
 	}
-	noted->count = 0;
+	recent->count = 0;
 	return ST_OK;
 }
 
 void
-own_writes_take_over(Slice notes)
+own_writes_take_over(Slice encoded)
 {
 	HandedWrite w;
 
-	for (size_t at = 0; at + sizeof w <= notes.len; at += sizeof w) {
-		memcpy(&w, notes.data + at, sizeof w);
+	for (size_t at = 0; at + sizeof w <= encoded.len; at += sizeof w) {
+		memcpy(&w, encoded.data + at, sizeof w);
 		own_writes_note(w.generation, w.position, w.ops);
 	}
 }

@@ -110,7 +110,7 @@ read_ahead_free(ReadAhead *a)
 /* ---- slots and elements */
 
 static WindowPosition *
-place_in(const PartWindow *w, uint64_t number)
+index_of_word(const PartWindow *w, uint64_t number)
 {
 	return (WindowPosition *) (void *) w->bytes.data + (number - w->first);
 }
@@ -125,7 +125,7 @@ copy_numbered(PartWindow *w, const PartRead *read, Scan *scan, int64_t *credit)
 			w->bytes.len + e.value.len > WINDOW_BYTES_MAX)
 			return ST_BUSY;
 		KV_TRY(buf_append_slice(&w->bytes, e.value));
-		*place_in(w, part_number_of(name_in(read, &e).data)) =
+		*index_of_word(w, part_number_of(name_in(read, &e).data)) =
 			(WindowPosition){ (uint32_t) (w->bytes.len - e.value.len), (uint32_t) e.value.len };
 	}
 }
@@ -178,9 +178,9 @@ get_numbered(ReadAhead *a, PartRead *read, uint64_t number)
 
 	if (number - w->first >= w->span)
 		KV_TRY(move_window(a, read, number));
-	read->is_known = number - w->first < w->span && place_in(w, number)->at != 0;
+	read->is_known = number - w->first < w->span && index_of_word(w, number)->at != 0;
 	if (read->is_known)
-		read->value = slice_of(w->bytes.data + place_in(w, number)->at, place_in(w, number)->len);
+		read->value = slice_of(w->bytes.data + index_of_word(w, number)->at, index_of_word(w, number)->len);
 	return ST_OK;
 }
 
@@ -193,7 +193,7 @@ rows_in(const Buf *index)
 }
 
 static size_t
-places_in(const Buf *index)
+buckets_in(const Buf *index)
 {
 	return index->len / sizeof(CopiedRow *);
 }
@@ -205,9 +205,9 @@ name_of(const CopiedRow *row)
 }
 
 static bool
-make_index(ReadAhead *a, Buf *index, size_t places)
+make_index(ReadAhead *a, Buf *index, size_t buckets)
 {
-	size_t bytes = places * sizeof(CopiedRow *);
+	size_t bytes = buckets * sizeof(CopiedRow *);
 
 	if (!has_room(a, bytes) || buf_reserve(index, bytes) != ST_OK)
 		return false;
@@ -287,9 +287,9 @@ load_rows(ReadAhead *a, const PartRead *read)
 
 /* Returns the bucket of a name in the index. The table's address seeds the hash, so no client can choose collisions. */
 static const CopiedRow **
-place_of_name(const TableRows *t, Slice name)
+bucket_of_name(const TableRows *t, Slice name)
 {
-	size_t mask = places_in(&t->by_name.buf) - 1, i = hash64(name.data, name.len, (uintptr_t) t) & mask;
+	size_t mask = buckets_in(&t->by_name.buf) - 1, i = hash64(name.data, name.len, (uintptr_t) t) & mask;
 	const CopiedRow **index = rows_in(&t->by_name.buf);
 
 	while (index[i] != NULL && !slice_eq(name_of(index[i]), name))
@@ -313,7 +313,7 @@ knows_all_names(ReadAhead *a)
 	}
 	for (const CopiedRow **row = rows_in(&t->by_slot.buf), **end = row + t->slots; row < end; row++)
 		if (*row != NULL)
-			*place_of_name(t, name_of(*row)) = *row;
+			*bucket_of_name(t, name_of(*row)) = *row;
 	return true;
 }
 
@@ -331,7 +331,7 @@ get_field(ReadAhead *a, PartRead *read)
 	if (row == NULL || !slice_eq(name_of(row), read->name)) {
 		if (!knows_all_names(a))
 			return ST_OK;
-		row = *place_of_name(&a->rows, read->name);
+		row = *bucket_of_name(&a->rows, read->name);
 	}
 	read->is_known = true;
 	if (row == NULL)
@@ -345,7 +345,7 @@ get_slot(TableRows *t, PartRead *read, uint64_t slot)
 {
 	const CopiedRow **row = rows_in(&t->by_slot.buf);
 
-	if (slot >= places_in(&t->by_slot.buf) || row[slot] == NULL)
+	if (slot >= buckets_in(&t->by_slot.buf) || row[slot] == NULL)
 		return false;
 	if (slot + PREFETCH_SLOTS < t->slots)
 		__builtin_prefetch(row[slot + PREFETCH_SLOTS]);

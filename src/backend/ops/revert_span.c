@@ -20,9 +20,10 @@
 #define LETTERS 26
 
 static uint16_t
-slot_at(Slice place)
+slot_at(Slice sort_key)
 {
-	return (uint16_t) ((place.len > 0 ? place.data[0] << 8 : 0) | (place.len > 1 ? place.data[1] : 0));
+	return (uint16_t) ((sort_key.len > 0 ? sort_key.data[0] << 8 : 0) |
+					   (sort_key.len > 1 ? sort_key.data[1] : 0));
 }
 
 static Status
@@ -39,12 +40,12 @@ put_tag(Buf *out, uint16_t slot)
 }
 
 Status
-revert_set_cursor(Revert *r, Slice place)
+revert_set_cursor(Revert *r, Slice sort_key)
 {
 	buf_clear(&r->next);
 	if (shard_is_hashed())
-		KV_TRY(put_tag(&r->next, slot_at(place)));
-	return buf_append_slice(&r->next, place);
+		KV_TRY(put_tag(&r->next, slot_at(sort_key)));
+	return buf_append_slice(&r->next, sort_key);
 }
 
 static Status
@@ -96,16 +97,16 @@ static Status
 take_cursor(const Revert *r, RevertSpan *span)
 {
 	size_t tag = shard_is_hashed() ? TAG_SIZE : 0;
-	Slice place =
+	Slice sort_key =
 		r->cursor.len > tag ? slice_of(r->cursor.data + tag, r->cursor.len - tag) : slice_of(NULL, 0);
 
-	if (place.len == 0 || place.len > INTERNAL_KEY_MAX ||
-		slice_cmp(place, op_sort_key(slice_buf(&span->first))) < 0 ||
-		(span->last.len > 1 && slice_cmp(place, op_sort_key(slice_buf(&span->last))) >= 0) ||
-		(tag > 0 && (place.len < SHARD_SORT_KEY_PREFIX || shard_slot(r->cursor) != slot_at(place))))
+	if (sort_key.len == 0 || sort_key.len > INTERNAL_KEY_MAX ||
+		slice_cmp(sort_key, op_sort_key(slice_buf(&span->first))) < 0 ||
+		(span->last.len > 1 && slice_cmp(sort_key, op_sort_key(slice_buf(&span->last))) >= 0) ||
+		(tag > 0 && (sort_key.len < SHARD_SORT_KEY_PREFIX || shard_slot(r->cursor) != slot_at(sort_key))))
 		return status_fail(ST_BAD_REQUEST, "this is no cursor of these keys: begin with an empty one");
 	span->first.len = 1;
-	return buf_append_slice(&span->first, place);
+	return buf_append_slice(&span->first, sort_key);
 }
 
 /* Lowers span->last to the end of this shard's range that has span->first. */

@@ -22,8 +22,8 @@ typedef struct RevertSpan {
 
 /* Sets Revert.next to the first cursor, or leaves it unchanged if the range is empty. */
 KV_CHECK Status revert_first_cursor(Revert *r);
-/* Sets Revert.next to a cursor for the sort key `place`. */
-KV_CHECK Status revert_set_cursor(Revert *r, Slice place);
+/* Sets Revert.next to a cursor for the sort key `sort_key`. */
+KV_CHECK Status revert_set_cursor(Revert *r, Slice sort_key);
 /*
  * Finds the span for the revert's next step. Returns WRONG_SHARD if another shard has the cursor's key. Returns
  * BAD_REQUEST if the cursor is invalid, or if one version would have to serve several shards. REQUIRES an open read of

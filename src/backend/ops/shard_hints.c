@@ -86,10 +86,10 @@ shards_fetch_hints(uint16_t shard)
 
 /* Each step is a later move, so there is no circle. Only this shard's own table can say that it has a range. */
 uint16_t
-shard_hints_follow(const Cut *place, uint16_t shard, uint64_t move)
+shard_hints_follow(const Cut *sort_key, uint16_t shard, uint64_t move)
 {
 	for (const Hint *h; shard != shards_self() && (h = *hint_of(shard)) != NULL;) {
-		const OwnedRange *r = &h->table.range[ownership_at(&h->table, place)];
+		const OwnedRange *r = &h->table.range[ownership_at(&h->table, sort_key)];
 
 		if (r->state != RANGE_GONE || r->move <= move || r->other == shards_self() ||
 			shard_map_shard(shards_map(), r->other) == NULL)

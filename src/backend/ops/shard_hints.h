@@ -10,8 +10,8 @@
 
 #include "common/shard_map.h"
 
-/* Returns the last shard known to own the sort key `place`, given that `shard` got it by `move`. */
-uint16_t shard_hints_follow(const Cut *place, uint16_t shard, uint64_t move);
+/* Returns the last shard known to own the sort key `sort_key`, given that `shard` got it by `move`. */
+uint16_t shard_hints_follow(const Cut *sort_key, uint16_t shard, uint64_t move);
 /* Forgets all hints. Call it when the shard map has changed. */
 void shard_hints_forget(void);
 

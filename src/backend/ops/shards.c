@@ -70,7 +70,7 @@ static uint64_t map_of;
 /* The version of the key from which the map was read. */
 static uint64_t map_version;
 /* The map was read before a restored shard had stored its new one. */
-static CLIENT_STATE bool looked_early;
+static CLIENT_STATE bool was_read_early;
 static uint16_t self;
 static bool apart, grew;
 /*
@@ -377,13 +377,13 @@ shards_serves(void)
 	if (shard_number() == 0)
 		return ST_OK;
 	KV_TRY(first_start_serves());
-	if (claim_state() == CLAIM_HOLDS && !looked_early)
+	if (claim_state() == CLAIM_HOLDS && !was_read_early)
 		return ST_OK;
 	if (is_undecided())
 		KV_TRY(wait_for_claim());
 	KV_TRY(claim_serves());
 	/* The map that was read would lead to the original shards, and not to the restored ones. */
-	if (looked_early && config.shard_addresses[0] != '\0')
+	if (was_read_early && config.shard_addresses[0] != '\0')
 		return status_fail(ST_STARTING, "the shards have just got their new addresses: try again");
 	return ST_OK;
 }
@@ -545,7 +545,7 @@ shards_look_again(void)
 	if (shard_number() == SHARD_AWAITED)
 		wait_for_founding();
 	number = shard_number();
-	looked_early = claim_state() == CLAIM_WAITS;
+	was_read_early = claim_state() == CLAIM_WAITS;
 	if (number == SHARD_AWAITED || (number == map_of && map_version >= shard_map_version()))
 		return;
 	table = shard_table(&number);
@@ -642,11 +642,11 @@ shards_self(void)
  * 0 if the map has to tell.
  */
 static uint16_t
-owner_by_table(const Cut *place, uint64_t move)
+owner_by_table(const Cut *sort_key, uint64_t move)
 {
 	uint64_t number;
 	const Ownership *o = shard_table(&number);
-	const OwnedRange *r = o != NULL ? &o->range[ownership_at(o, place)] : NULL;
+	const OwnedRange *r = o != NULL ? &o->range[ownership_at(o, sort_key)] : NULL;
 
 	if (r == NULL || r->move <= move)
 		return 0;
@@ -665,16 +665,16 @@ owner_by_table(const Cut *place, uint64_t move)
 
 /* Returns the last move of a sort key that this shard's ownership table knows. REQUIRES that there is a table. */
 static uint64_t
-last_own_move(const Cut *place)
+last_own_move(const Cut *sort_key)
 {
 	uint64_t number;
 	const Ownership *o = shard_table(&number);
 
-	return o->range[ownership_at(o, place)].move;
+	return o->range[ownership_at(o, sort_key)].move;
 }
 
 static const ShardInfo *
-true_owner(Cut place)
+true_owner(Cut sort_key)
 {
 	size_t ranges;
 	const ShardRange *r = shard_map_ranges(&map, &ranges);
@@ -685,10 +685,11 @@ true_owner(Cut place)
 	 */
 	if (shards_check_directory() != ST_OK && shard_map_shard(&map, self) != NULL)
 		return shard_map_shard(&map, self);
-	r += shard_map_find(&map, slice_of(NULL, 0), cut_slice(&place));
-	newer = shard_map_shard(&map, owner_by_table(&place, r->move));
-	return shard_map_shard(&map, newer != NULL ? shard_hints_follow(&place, newer->id, last_own_move(&place))
-											   : shard_hints_follow(&place, r->shard, r->move));
+	r += shard_map_find(&map, slice_of(NULL, 0), cut_slice(&sort_key));
+	newer = shard_map_shard(&map, owner_by_table(&sort_key, r->move));
+	return shard_map_shard(&map, newer != NULL
+									 ? shard_hints_follow(&sort_key, newer->id, last_own_move(&sort_key))
+									 : shard_hints_follow(&sort_key, r->shard, r->move));
 }
 
 /* A hidden key counts as this shard's, unless this shard was removed. */
@@ -704,30 +705,31 @@ shards_owner(Slice key, int database)
 }
 
 const ShardInfo *
-shards_owner_of_sort_key(Slice place, int database)
+shards_owner_of_sort_key(Slice sort_key, int database)
 {
-	return true_owner(cut_in(database, place));
+	return true_owner(cut_in(database, sort_key));
 }
 
 bool
-shards_node_is_down(const ShardInfo *s, unsigned place)
+shards_node_is_down(const ShardInfo *s, unsigned sort_key)
 {
 	/* Few clients ask this, so only they have all of map_bytes decoded. */
-	static Coordinator home;
+	static Coordinator coordinator;
 	static uint64_t coordinator_version;
 
-	if (coordinator_version != map_version && coordinator_decode(&home, slice_buf(&map_bytes)) != ST_OK)
+	if (coordinator_version != map_version &&
+		coordinator_decode(&coordinator, slice_buf(&map_bytes)) != ST_OK)
 		elog(LOG_LEVEL_WARNING, "the map of shards does not tell which nodes are down: %s", status_detail());
 	coordinator_version = map_version;
-	return coordinator_node_is_down(&home, s, place);
+	return coordinator_node_is_down(&coordinator, s, sort_key);
 }
 
 bool
 shards_gave(Slice key, int database, uint16_t *shard)
 {
-	Cut place = shards_sort_key(key, database);
+	Cut sort_key = shards_sort_key(key, database);
 
-	*shard = seen_key_is_hidden(key) ? 0 : owner_by_table(&place, 0);
+	*shard = seen_key_is_hidden(key) ? 0 : owner_by_table(&sort_key, 0);
 	return *shard != 0 && *shard != self && shard_map_shard(&map, *shard) != NULL;
 }
 
@@ -757,15 +759,15 @@ shards_move(void)
 KeyMove
 shards_move_of(Slice key, int database)
 {
-	Cut place;
+	Cut sort_key;
 	uint64_t number;
 	const Ownership *o = shards_move() && !seen_key_is_hidden(key) ? shard_table(&number) : NULL;
 	const OwnedRange *r;
 
 	if (o == NULL)
 		return KEY_STAYS;
-	place = shards_sort_key(key, database);
-	r = &o->range[ownership_at(o, &place)];
+	sort_key = shards_sort_key(key, database);
+	r = &o->range[ownership_at(o, &sort_key)];
 	if (r->state == RANGE_COMING)
 		return KEY_COMES;
 	return leaves(r) ? KEY_LEAVES : KEY_STAYS;

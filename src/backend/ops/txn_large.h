@@ -57,7 +57,7 @@ typedef struct TxnLarge {
 	/* The total bytes of the values whose deadlines the attempt has changed. */
 	size_t touched;
 	/* How many keys the attempt had when it last looked for conflicts. */
-	size_t keys_looked;
+	size_t keys_checked;
 	/* How many keys at the start of Txn.keys are already covered by LargeRuns.read. */
 	size_t keys_covered;
 	/* How many keys and parts the attempt had at progress_ns. */

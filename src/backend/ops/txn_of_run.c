@@ -60,14 +60,14 @@ evaluate(Txn *t, const Op *op, Attempt *a, Known *out)
 	if (done.status != ST_OK) {
 		bool has_value = own && k->write != WRITE_DELETE;
 
-		*out = (Known){ done.status, has_value, has_value ? k->place : own ? 0 : k->seen, 0 };
+		*out = (Known){ done.status, has_value, has_value ? k->op_index : own ? 0 : k->seen, 0 };
 		return true;
 	}
 	if (!txn_is_written(k) || !txn_effect(t, k, &effect))
 		return false;
 	effect.cause = txn_logged_cause(t, cause_of(op->kind, op->flags, op->cause), false);
-	k->place = a->effects++;
-	*out = (Known){ ST_OK, true, k->place, done.number };
+	k->op_index = a->effects++;
+	*out = (Known){ ST_OK, true, k->op_index, done.number };
 	return op_encode(&a->body, &effect) == ST_OK;
 }
 
@@ -115,7 +115,7 @@ static Status
 answer_all(Client *c, const Attempt *a, size_t n)
 {
 	const WriteRequest *w = c->run.requests.items;
-	size_t mark = c->out.len;
+	size_t out_start = c->out.len;
 	Status st = ST_OK;
 
 	shortcut_count(SHORTCUT_PREDICT);
@@ -138,7 +138,7 @@ answer_all(Client *c, const Attempt *a, size_t n)
 	if (st == ST_OK)
 		st = write_await(c, &a->needs, ACK_QUORUM, 0);
 	if (st != ST_OK)
-		c->out.len = mark;
+		c->out.len = out_start;
 	return st;
 }
 

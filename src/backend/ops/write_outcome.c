@@ -39,13 +39,15 @@ find_reason(const WriteRun *run, const WriteRequest *w, uint64_t version, WriteO
 	return ST_OK;
 }
 
-/* Finds the request's first operation that leaves an entry if it takes effect. *place is w->count if there is none. */
+/*
+ * Finds the request's first operation that leaves an entry if it takes effect. *op_index is w->count if there is none.
+ */
 static Status
-first_effect(const WriteRun *run, const WriteRequest *w, Op *op, uint32_t *place)
+first_effect(const WriteRun *run, const WriteRequest *w, Op *op, uint32_t *op_index)
 {
 	Reader reader = reader_of(run->body.data + w->body_at, run->body.len - w->body_at);
 
-	for (*place = 0; *place < w->count; ++*place) {
+	for (*op_index = 0; *op_index < w->count; ++*op_index) {
 		KV_TRY(op_decode(&reader, op));
 		if (op->kind != OP_CHECK)
 			break;
@@ -93,15 +95,15 @@ static Status
 outcome_conditional(const WriteRun *run, const WriteRequest *w, uint64_t version, WriteOutcome *out)
 {
 	Status st = ST_NOT_FOUND;
-	uint32_t place;
+	uint32_t op_index;
 	Entry e;
 	Op op;
 
 	KV_DEBUG_ASSERT(kvstore_is_reading());
-	KV_TRY(first_effect(run, w, &op, &place));
-	if (place < w->count)
-		st = op.kind == OP_INCR ? kvstore_outcome(op.key, version + place, &e)
-								: kvstore_took_effect(op.key, version + place);
+	KV_TRY(first_effect(run, w, &op, &op_index));
+	if (op_index < w->count)
+		st = op.kind == OP_INCR ? kvstore_outcome(op.key, version + op_index, &e)
+								: kvstore_took_effect(op.key, version + op_index);
 	if (st == ST_OK && op.kind == OP_INCR && w->count == 1)
 		out->number = number_of(&e);
 	/* The record is applied, but its outcome cannot be read. */
@@ -109,7 +111,7 @@ outcome_conditional(const WriteRun *run, const WriteRequest *w, uint64_t version
 		return status_prefix(ST_OUTCOME_UNKNOWN, "cannot read the outcome");
 	if (st == ST_NOT_FOUND) {
 		st = find_reason(run, w, version, out);
-		if (st == ST_OK && place < w->count)
+		if (st == ST_OK && op_index < w->count)
 			st = w->touches ? ST_BUSY : ST_CONDITION_FAILED;
 	}
 	if (st != ST_OK)
@@ -161,7 +163,7 @@ outcome_refused(const WriteRun *run, const WriteRequest *w)
  * outcome of its first try. REQUIRES an open read.
  */
 static Status
-outcome_stamped(const WriteRun *run, const WriteRequest *w, uint64_t version, WriteOutcome *out)
+outcome_of_session_write(const WriteRun *run, const WriteRequest *w, uint64_t version, WriteOutcome *out)
 {
 	SlotValue slot;
 	uint64_t done;
@@ -203,8 +205,8 @@ write_outcome(const WriteRun *run, const WriteRequest *w, uint64_t version, Writ
 	*out = (WriteOutcome){ 0 };
 	if (run->chain != NULL)
 		out->status = outcome_of_chain(version, out);
-	else if (w->stamped)
-		out->status = outcome_stamped(run, w, version, out);
+	else if (w->has_session)
+		out->status = outcome_of_session_write(run, w, version, out);
 	else if (w->separate)
 		out->status = outcome_separate(run, w, version, out);
 	else if (w->conditional)

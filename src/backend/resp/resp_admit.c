@@ -24,7 +24,7 @@
 bool
 resp_lacks_login(RespClient *k)
 {
-	if (identity()->login != LOGIN_NONE || (my_client->rights.all != 0 && rights_are_fresh()))
+	if (identity()->login != LOGIN_NONE || (my_client->permissions.all != 0 && permissions_are_fresh()))
 		return false;
 	op_end_read(&k->client);
 	return users_ask_login(identity());
@@ -37,7 +37,7 @@ static Status
 refuse_without_login(RespClient *k, const RespRequest *r)
 {
 	KV_TRY(resp_commit(k));
-	resp_queue_spoil(k);
+	resp_queue_abort(k);
 	if (resp_command_is(r->command, "exec") || resp_command_is(r->command, "discard"))
 		resp_multi_end(k);
 	return resp_refuse(k, users_refuse());
@@ -48,7 +48,7 @@ refuse_without_database(RespClient *k, const RespRequest *r)
 {
 	(void) r;
 	KV_TRY(resp_commit(k));
-	resp_queue_spoil(k);
+	resp_queue_abort(k);
 	return resp_select_refuse(k);
 }
 
@@ -71,7 +71,7 @@ refuse_while_loading(RespClient *k, const RespRequest *r)
 {
 	(void) r;
 	KV_TRY(resp_commit(k));
-	resp_queue_spoil(k);
+	resp_queue_abort(k);
 	return resp_error(k, "LOADING Redis is loading the dataset in memory");
 }
 
@@ -80,7 +80,7 @@ refuse_replica(RespClient *k, const RespRequest *r)
 {
 	(void) r;
 	KV_TRY(resp_commit(k));
-	resp_queue_spoil(k);
+	resp_queue_abort(k);
 	return resp_error(k, LAUNCHER_NO_REPLICAS);
 }
 
@@ -88,7 +88,7 @@ static Status
 refuse_on_link(RespClient *k, const RespRequest *r)
 {
 	KV_TRY(resp_commit(k));
-	resp_queue_spoil(k);
+	resp_queue_abort(k);
 	return resp_error(k, "ERR '%s' is about its connection, and cannot be forwarded: nothing was done",
 					  r->command->name);
 }
@@ -97,7 +97,7 @@ static Status
 refuse_from_client(RespClient *k, const RespRequest *r)
 {
 	KV_TRY(resp_commit(k));
-	resp_queue_spoil(k);
+	resp_queue_abort(k);
 	return resp_error(k, "ERR only the nodes of shards send KVD %.*s", RESP_SHOWN(r->arg[1]));
 }
 

@@ -182,12 +182,12 @@ resp_put_first(RespClient *k, size_t at, size_t head)
 }
 
 Status
-resp_begin_before(RespClient *k, size_t mark, Status (*begin)(RespClient *, size_t), size_t n)
+resp_begin_before(RespClient *k, size_t out_start, Status (*begin)(RespClient *, size_t), size_t n)
 {
 	size_t end = k->client.out.len;
 
 	KV_TRY(begin(k, n));
-	resp_put_first(k, mark, end);
+	resp_put_first(k, out_start, end);
 	return ST_OK;
 }
 

@@ -32,10 +32,10 @@ KV_CHECK Status resp_push(RespClient *k, size_t n);
  */
 void resp_put_first(RespClient *k, size_t at, size_t head);
 /*
- * Inserts a header before the n elements that were appended from the offset `mark` on. `begin` writes the header, and
- * is for example resp_array() or resp_map().
+ * Inserts a header before the n elements that were appended from the offset `out_start` on. `begin` writes the header,
+ * and is for example resp_array() or resp_map().
  */
-KV_CHECK Status resp_begin_before(RespClient *k, size_t mark, Status (*begin)(RespClient *, size_t),
+KV_CHECK Status resp_begin_before(RespClient *k, size_t out_start, Status (*begin)(RespClient *, size_t),
 								  size_t n);
 /* Appends a text that is meant for people: a verbatim string in RESP3, and a bulk string in RESP2. */
 KV_CHECK Status resp_verbatim(RespClient *k, Slice text);

@@ -32,7 +32,7 @@ _Static_assert(RESP_WHEN_FULL(RESP_UPDATES) == FULL_UPDATES && RESP_WHEN_FULL(RE
  * whole transaction fails instead.
  */
 static Status
-answer_failure(RespClient *k, Status st, size_t mark, size_t opened, size_t writes)
+answer_failure(RespClient *k, Status st, size_t out_start, size_t opened, size_t writes)
 {
 	char why[STATUS_DETAIL_MAX];
 	bool broken;
@@ -45,7 +45,7 @@ answer_failure(RespClient *k, Status st, size_t mark, size_t opened, size_t writ
 	(void) status_fail(st, "%s", why);
 	if (broken)
 		return st;
-	k->client.out.len = mark;
+	k->client.out.len = out_start;
 	return resp_refuse(k, st);
 }
 
@@ -83,7 +83,7 @@ check_empty_write(Txn *t, const RespRequest *r)
 Status
 resp_call(RespClient *k, const RespRequest *r, RespHandler run)
 {
-	size_t mark = k->client.out.len, opened = op_collections_mark();
+	size_t out_start = k->client.out.len, opened = op_collections_open_count();
 	size_t writes = k->txn != NULL ? txn_writes(k->txn) : 0;
 	bool outer = k->uses_collections, uses;
 	Status st;
@@ -100,14 +100,14 @@ resp_call(RespClient *k, const RespRequest *r, RespHandler run)
 		txn_note_when_full(k->txn, writes, (WhenFull) RESP_WHEN_FULL(r->command->flags));
 	uses = k->uses_collections;
 	k->uses_collections = outer;
-	if (st == ST_OK && (k->client.out.len <= mark || k->client.out.data[mark] != '-'))
+	if (st == ST_OK && (k->client.out.len <= out_start || k->client.out.data[out_start] != '-'))
 		st = resp_keep_together(k, r);
 	if (st == ST_OK) {
 		KV_TRY(uses ? op_collections_close(opened) : ST_OK);
 		return k->txn != NULL && shard_number() != 0 ? check_empty_write(k->txn, r) : ST_OK;
 	}
 	if (uses || st == ST_WRONG_TYPE || st == ST_BAD_REQUEST || work_is_stopped())
-		return answer_failure(k, st, mark, opened, writes);
+		return answer_failure(k, st, out_start, opened, writes);
 	return st;
 }
 
@@ -145,7 +145,7 @@ Status
 resp_open_to_write(RespClient *k, Slice key, CollectionType type, Collection **c)
 {
 	KV_TRY(before_open(k, key));
-	KV_TRY(rights_key(resp_internal(k, key), RIGHTS_OF_KEYS));
+	KV_TRY(permissions_key(resp_internal(k, key), PERM_READ_WRITE));
 	return op_collection_open(&k->client, resp_internal(k, key), type, c); /* neither a hit nor a miss */
 }
 
@@ -153,7 +153,7 @@ Status
 resp_replace(RespClient *k, Slice key, CollectionType type, Collection **c)
 {
 	KV_TRY(before_open(k, key));
-	KV_TRY(rights_key(resp_internal(k, key), RIGHTS_OF_KEYS)); /* also if the result is empty */
+	KV_TRY(permissions_key(resp_internal(k, key), PERM_READ_WRITE)); /* also if the result is empty */
 	return op_collection_replace(&k->client, resp_internal(k, key), type, c);
 }
 

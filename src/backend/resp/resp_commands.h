@@ -321,7 +321,7 @@ const RespCommand *resp_find_in_words(const Slice *word, size_t n);
 
 /* ---- resp_anchor.c */
 /* Returns the key that decides on which shard a request runs. REQUIRES at least one key. */
-Slice resp_placing_key(RespKeys keys);
+Slice resp_routing_key(RespKeys keys);
 /* ---- resp_cmd_connection.c */
 /* Answer that this port is closed to Redis clients, and close the connection. */
 KV_CHECK Status resp_refuse_closed(RespClient *k);

@@ -82,15 +82,15 @@ take_command(Slice *in, const RespCommand **c)
 	Slice word[2] = { { 0 }, { 0 } };
 	RedisValue v;
 	size_t n;
-	bool sound = in->data[0] == '*' && redis_take(in, &v) == ST_OK && v.count > 0;
+	bool valid = in->data[0] == '*' && redis_take(in, &v) == ST_OK && v.count > 0;
 
-	n = sound ? v.count : 0;
-	for (size_t i = 0; i < n && sound; i++) {
-		sound = in->len > 0 && in->data[0] == '$' && redis_take(in, &v) == ST_OK && v.kind == REDIS_STRING;
+	n = valid ? v.count : 0;
+	for (size_t i = 0; i < n && valid; i++) {
+		valid = in->len > 0 && in->data[0] == '$' && redis_take(in, &v) == ST_OK && v.kind == REDIS_STRING;
 		if (i < 2)
 			word[i] = v.text;
 	}
-	if (!sound)
+	if (!valid)
 		return status_fail(ST_BAD_REQUEST, "each command of a call is an array of one or more bulk strings");
 	*c = resp_find_in_words(word, n);
 	return ST_OK;
@@ -140,23 +140,24 @@ check_call(int database)
  * answer had been lost.
  */
 static Status
-learn_forwarded_writes(RespClient *guest, RespLink *link)
+learn_forwarded_writes(RespClient *embedded, RespLink *link)
 {
 	uint64_t connections = link->connections;
 	OwnWrites own;
 
 	stop_point("call-written");
-	if (!route_to_leader(&guest->router, false) ||
-		!resp_ask_own_writes(guest, &own, &guest->client.told_version) || link->connections != connections)
+	if (!route_to_leader(&embedded->router, false) ||
+		!resp_ask_own_writes(embedded, &own, &embedded->client.told_version) ||
+		link->connections != connections)
 		return status_fail(ST_OUTCOME_UNKNOWN, "the connection to the leader has ended");
 	return ST_OK;
 }
 
 /* The link that has carried a write to the leader since this was last asked, or NULL. */
 static RespLink *
-take_writing_link(RespClient *guest)
+take_writing_link(RespClient *embedded)
 {
-	for (RouteLink *l = guest->router.links; l != NULL; l = l->next) {
+	for (RouteLink *l = embedded->router.links; l != NULL; l = l->next) {
 		RespLink *link = (RespLink *) (void *) l;
 
 		if (l->destination == ROUTE_LEADER && link->wrote) {
@@ -168,17 +169,17 @@ take_writing_link(RespClient *guest)
 }
 
 static Status
-run_commands(RespClient *guest, Client *host, int database, Slice commands)
+run_commands(RespClient *embedded, Client *host, int database, Slice commands)
 {
-	Client *c = &guest->client;
+	Client *c = &embedded->client;
 	RespLink *link;
 	Lsn early_end;
 	Status st;
 
-	guest->database = database;
-	guest->lacks_database = false;
-	guest->timing.host = host->protocol->setting == 0 ? SLOW_BINARY : SLOW_HTTP;
-	guest->wants_debugger = false;
+	embedded->database = database;
+	embedded->lacks_database = false;
+	embedded->timing.host = host->protocol->setting == 0 ? SLOW_BINARY : SLOW_HTTP;
+	embedded->wants_debugger = false;
 	c->own_version = host->own_version;
 	c->told_version = host->told_version;
 	c->in_at = 0;
@@ -186,17 +187,17 @@ run_commands(RespClient *guest, Client *host, int database, Slice commands)
 	KV_TRY(buf_set(&c->in, commands));
 	stopwatch_restart();
 	st = outcome_log_is_recalling() ? resp_recall(c) : resp_handle(c);
-	link = take_writing_link(guest);
+	link = take_writing_link(embedded);
 	if (st == ST_OK && link != NULL && !slice_has_prefix(slice_buf(&c->out), slice_str("-"))) {
-		st = learn_forwarded_writes(guest, link);
+		st = learn_forwarded_writes(embedded, link);
 		link->wrote = false; /* the question counts as a write, too */
 	}
-	early_end = guest->early_term != 0 ? size_limits_early_end() : 0;
+	early_end = embedded->early_term != 0 ? size_limits_early_end() : 0;
 	if (early_end > host->own_version + 1) /* a SET may have been answered before its sync */
 		host->own_version = early_end - 1;
-	guest->early_term = 0;
+	embedded->early_term = 0;
 	host->told_version = c->told_version;
-	resp_multi_end(guest);
+	resp_multi_end(embedded);
 	if (c->in.cap > KEPT_BYTES)
 		buf_free(&c->in);
 	resp_protocol.shrink(c, KEPT_BYTES);
@@ -207,20 +208,21 @@ run_commands(RespClient *guest, Client *host, int database, Slice commands)
 static RespClient *
 my_embedded(void)
 {
-	RespClient *guest = resp_client(my_client->embedded);
+	RespClient *embedded = resp_client(my_client->embedded);
 
-	if (guest != NULL || (guest = malloc(sizeof *guest)) == NULL)
-		return guest;
-	*guest = (RespClient){ .client = { .protocol = &resp_protocol,
-									   .conn = CONN_NONE,
-									   .seat = -1,
-									   .activity = no_client.activity },
-						   .version = 3,
-						   .called = true,
-						   .router = {
-							   .kind = &resp_route_kind, .client = &guest->client, .holds_answers = true } };
-	my_client->embedded = &guest->client;
-	return guest;
+	if (embedded != NULL || (embedded = malloc(sizeof *embedded)) == NULL)
+		return embedded;
+	*embedded = (RespClient){
+		.client = { .protocol = &resp_protocol,
+					.conn = CONN_NONE,
+					.seat = -1,
+					.activity = no_client.activity },
+		.version = 3,
+		.called = true,
+		.router = { .kind = &resp_route_kind, .client = &embedded->client, .holds_answers = true }
+	};
+	my_client->embedded = &embedded->client;
+	return embedded;
 }
 
 static void
@@ -228,7 +230,7 @@ describe_one(const RespRequest *r, int database, EmbeddedCall *kind, uint16_t *s
 {
 	const Router router = { .kind = &resp_route_kind };
 	RespKeys keys = resp_keys(r);
-	RouteDestination place;
+	RouteDestination destination;
 
 	/* Commands such as PING, INFO and COMMAND DOCS only report on the server. */
 	if ((r->command->flags & (RESP_PURE | RESP_IN_SCRIPT)) != 0 && (r->command->flags & RESP_ADMIN) == 0)
@@ -238,10 +240,11 @@ describe_one(const RespRequest *r, int database, EmbeddedCall *kind, uint16_t *s
 		(r->command->flags & (RESP_ALL_KEYS | RESP_ALL_DATABASES | RESP_ADDRESSED)) != 0)
 		return;
 	*kind = EMBEDDED_WRITES;
-	place = route_destination_of_key(&router, keys.span > 0 ? resp_placing_key(keys) : slice_of(NULL, 0),
-									 resp_touches_keys(r->command) ? database : 0);
-	if (place != ROUTE_HERE)
-		*shard = (uint16_t) place;
+	destination =
+		route_destination_of_key(&router, keys.span > 0 ? resp_routing_key(keys) : slice_of(NULL, 0),
+								 resp_touches_keys(r->command) ? database : 0);
+	if (destination != ROUTE_HERE)
+		*shard = (uint16_t) destination;
 }
 
 Status
@@ -288,21 +291,21 @@ resp_embedded_is_heavy(Slice commands)
 Status
 resp_embedded_call(Client *host, int database, Slice commands, size_t most, Buf *answers)
 {
-	RespClient *guest = my_embedded();
+	RespClient *embedded = my_embedded();
 	Buf *out;
 	bool writes = false, needs_leader = false;
 	Status st;
 
 	KV_DEBUG_ASSERT(!kvstore_is_reading());
 	KV_DEBUG_ASSERT(!op_writes_wait(host));
-	if (guest == NULL)
+	if (embedded == NULL)
 		return status_fail(ST_OUT_OF_MEMORY, "out of memory for a call");
-	out = &guest->client.out;
+	out = &embedded->client.out;
 	KV_TRY(check_call(database));
 	KV_TRY(check_commands(commands, &writes, &needs_leader));
-	if (needs_leader && !replstate_may_lead() && !route_forwards(&guest->router, false))
+	if (needs_leader && !replstate_may_lead() && !route_forwards(&embedded->router, false))
 		return ST_NOT_LEADER;
-	st = run_commands(guest, host, database, commands);
+	st = run_commands(embedded, host, database, commands);
 	if (out->len > most)
 		st = status_fail(ST_BATCH_TOO_LARGE, "the answer takes more than %zu MB: ask for less", most >> 20);
 	if (st == ST_OK)
@@ -320,14 +323,14 @@ resp_embedded_call(Client *host, int database, Slice commands, size_t most, Buf 
 Status
 resp_embedded_admit(Client *host, int database, Slice command)
 {
-	RespClient *guest = my_embedded();
+	RespClient *embedded = my_embedded();
 	Status st;
 
-	if (guest == NULL)
+	if (embedded == NULL)
 		return status_fail(ST_OUT_OF_MEMORY, "out of memory for a call");
-	guest->only_admits = true;
-	st = run_commands(guest, host, database, command);
-	guest->only_admits = false;
+	embedded->only_admits = true;
+	st = run_commands(embedded, host, database, command);
+	embedded->only_admits = false;
 	return st;
 }
 
@@ -365,7 +368,7 @@ resp_embedded_end(void)
 bool
 resp_embedded_covers_shards(void)
 {
-	const RespClient *guest = my_embedded();
+	const RespClient *embedded = my_embedded();
 
-	return guest != NULL && resp_is_plain(guest);
+	return embedded != NULL && resp_is_plain(embedded);
 }

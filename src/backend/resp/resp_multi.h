@@ -16,7 +16,7 @@ bool resp_queueing(const RespClient *k);
 /* Queues the request for EXEC and answers QUEUED. *taken is false for a command that runs at once even inside MULTI. */
 KV_CHECK Status resp_queue(RespClient *k, const RespRequest *r, bool *taken);
 /* Notes that a request was refused. If a MULTI is open, its EXEC will then run nothing. */
-void resp_queue_spoil(RespClient *k);
+void resp_queue_abort(RespClient *k);
 /*
  * Returns true if the request is WATCH or will be queued, and the client's transactions go to the shard of their keys.
  */

@@ -57,7 +57,7 @@ word_at_this_address(Sign sign, const char *user, uint64_t *bit)
 }
 
 static bool
-is_noted(Sign sign, const char *user)
+sign_is_recorded(Sign sign, const char *user)
 {
 	uint64_t bit;
 	const _Atomic uint64_t *word = word_at_this_address(sign, user, &bit);
@@ -66,7 +66,7 @@ is_noted(Sign sign, const char *user)
 }
 
 static void
-note(Sign sign, const char *user)
+record_sign(Sign sign, const char *user)
 {
 	uint64_t bit;
 	_Atomic uint64_t *word = word_at_this_address(sign, user, &bit);
@@ -78,13 +78,13 @@ note(Sign sign, const char *user)
 void
 resp_outage_note_worker(void)
 {
-	note(SIGN_OF_WORKER, identity()->user);
+	record_sign(SIGN_OF_WORKER, identity()->user);
 }
 
 void
 resp_outage_note_program(void)
 {
-	note(SIGN_OF_PROGRAM, identity()->user);
+	record_sign(SIGN_OF_PROGRAM, identity()->user);
 }
 
 /*
@@ -95,13 +95,13 @@ void
 resp_outage_note_balancer(void)
 {
 	if (!identity()->loopback)
-		note(SIGN_OF_PROGRAM, ANY_USER);
+		record_sign(SIGN_OF_PROGRAM, ANY_USER);
 }
 
 bool
 resp_outage_is_worker(void)
 {
-	return is_noted(SIGN_OF_WORKER, identity()->user);
+	return sign_is_recorded(SIGN_OF_WORKER, identity()->user);
 }
 
 /*
@@ -119,7 +119,7 @@ static bool
 is_program(void)
 {
 	return my_client->activity->text[ACTIVITY_LIBRARY][0] != '\0' ||
-		   is_noted(SIGN_OF_PROGRAM, identity()->user) || is_noted(SIGN_OF_PROGRAM, ANY_USER);
+		   sign_is_recorded(SIGN_OF_PROGRAM, identity()->user) || sign_is_recorded(SIGN_OF_PROGRAM, ANY_USER);
 }
 
 /*

@@ -128,7 +128,7 @@ resp_rerun_prepare(RespClient *k)
 		k->router.final = true;
 		return ST_OK;
 	}
-	route_mark(&k->router, k->batch.held_from, k->client.out.len);
+	route_checkpoint(&k->router, k->batch.held_from, k->client.out.len);
 	k->router.tries = (RouteTries){ 0 };
 	return ST_OK;
 }

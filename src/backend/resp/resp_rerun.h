@@ -35,7 +35,7 @@ void resp_rerun_forget(RespClient *k);
  * again.
  */
 static inline void
-resp_rerun_mark(RespClient *k, size_t at)
+resp_rerun_checkpoint(RespClient *k, size_t at)
 {
 	if (k->client.held.items.len > 0)
 		return;

@@ -42,7 +42,7 @@ typedef struct FunctionSlot {
 } FunctionSlot;
 
 static SlotState *by_slot;
-static FunctionSlot *function_places;
+static FunctionSlot *function_slots;
 
 static uint64_t
 blocked_word(uint64_t id, RespBlocked state)
@@ -68,7 +68,7 @@ resp_roster_shmem_init(void *mem, int slots)
 	uint8_t *next = (uint8_t *) mem + own_size(slots);
 
 	by_slot = memset(mem, 0, own_size(slots));
-	function_places = (FunctionSlot *) (void *) (by_slot + slots);
+	function_slots = (FunctionSlot *) (void *) (by_slot + slots);
 	resp_time_shmem_init(next);
 	next += resp_time_shmem_size();
 	resp_stats_shmem_init(next);
@@ -287,11 +287,11 @@ resp_roster_set_running(RespRunning what)
 void
 resp_roster_show_function(const Slice *word, int n, uint64_t began_ns)
 {
-	FunctionSlot *place = &function_places[my_slot_no % FUNCTION_SLOTS];
+	FunctionSlot *slot = &function_slots[my_slot_no % FUNCTION_SLOTS];
 	RunningFunction made, *f = memset(&made, 0, sizeof made);
 	size_t used = 0;
 
-	if (n == 0 && place->function.client != client_number())
+	if (n == 0 && slot->function.client != client_number())
 		return;
 	f->client = client_number();
 	f->seat = my_client->seat;
@@ -305,8 +305,8 @@ resp_roster_show_function(const Slice *word, int n, uint64_t began_ns)
 		f->len[f->words] = (uint16_t) len;
 		used += len;
 	}
-	memcpy(&place->function, f, sizeof *f);
-	place->checksum = hash64(f, sizeof *f, 0);
+	memcpy(&slot->function, f, sizeof *f);
+	slot->checksum = hash64(f, sizeof *f, 0);
 }
 
 /*
@@ -322,7 +322,7 @@ may_see_function(const RunningFunction *f)
 		   atomic_load(&seat_row(f->seat)->running) == running_word(f->client, RUNS_FUNCTION) &&
 		   activity_read(f->seat, &v) &&
 		   (connection_is_mine(&v) ||
-			((my_client->rights.cluster & RIGHT_ADMIN) != 0 && rights_on_all(RIGHT_READ)));
+			((my_client->permissions.cluster & PERM_ADMIN) != 0 && permissions_on_all(PERM_READ)));
 }
 
 bool
@@ -332,8 +332,8 @@ resp_roster_find_function(RunningFunction *out)
 	bool found = false;
 
 	for (int i = 0; i < FUNCTION_SLOTS; i++) {
-		memcpy(&f, &function_places[i].function, sizeof f);
-		if (f.words < 2 || hash64(&f, sizeof f, 0) != function_places[i].checksum ||
+		memcpy(&f, &function_slots[i].function, sizeof f);
+		if (f.words < 2 || hash64(&f, sizeof f, 0) != function_slots[i].checksum ||
 			(found && f.began_ns >= out->began_ns) || !may_see_function(&f))
 			continue;
 		*out = f;

@@ -19,18 +19,18 @@ begins_with(const RespCommand *c, const char *prefix)
 
 /* Begins the summary of a request. A name such as "client|list" becomes "CLIENT LIST". */
 static void
-describe_command(const RespClient *k, const char *name, RequestSummary *note)
+describe_command(const RespClient *k, const char *name, RequestSummary *summary)
 {
-	summary_begin(note, k->called ? k->timing.host : SLOW_REDIS, name);
-	for (char *p = note->command; *p != '\0'; p++)
+	summary_begin(summary, k->called ? k->timing.host : SLOW_REDIS, name);
+	for (char *p = summary->command; *p != '\0'; p++)
 		*p = (char) (*p == '|' ? ' ' : *p >= 'a' && *p <= 'z' ? *p - 'a' + 'A' : *p);
-	note->is_redis = true;
-	note->database = (uint8_t) k->database;
+	summary->is_redis = true;
+	summary->database = (uint8_t) k->database;
 }
 
 /* A script's text may hold values, so only its digest is kept. */
 static void
-describe_script(const RespRequest *r, RequestSummary *note)
+describe_script(const RespRequest *r, RequestSummary *summary)
 {
 	Slice name = r->arg[1];
 	size_t len = 0;
@@ -38,34 +38,35 @@ describe_script(const RespRequest *r, RequestSummary *note)
 	if (begins_with(r->command, "eval") && !begins_with(r->command, "evalsha")) {
 		ScriptDigest digest = script_digest(name);
 
-		script_digest_text(&digest, note->script);
+		script_digest_text(&digest, summary->script);
 		return;
 	}
-	for (; len < name.len && len < sizeof note->script - 1; len++)
-		note->script[len] = (char) (name.data[len] > ' ' && name.data[len] <= '~' ? name.data[len] : '?');
-	note->script[len] = '\0';
+	for (; len < name.len && len < sizeof summary->script - 1; len++)
+		summary->script[len] = (char) (name.data[len] > ' ' && name.data[len] <= '~' ? name.data[len] : '?');
+	summary->script[len] = '\0';
 }
 
 static void
-describe(const RespClient *k, const RespRequest *r, RequestSummary *note)
+describe(const RespClient *k, const RespRequest *r, RequestSummary *summary)
 {
 	const RespCommand *c = r->command;
 	const RequestSummary *queued = &k->timing.queued;
 	RespKeys keys = resp_keys(r);
 	bool script = c->keys.find == resp_script_keys;
 
-	describe_command(k, c->name, note);
-	note->waits = (c->flags & (RESP_BLOCKS | RESP_BEFORE_LOGIN | RESP_TIMEOUT_LAST)) != 0;
+	describe_command(k, c->name, summary);
+	summary->waits = (c->flags & (RESP_BLOCKS | RESP_BEFORE_LOGIN | RESP_TIMEOUT_LAST)) != 0;
 	if (keys.span > 0)
-		summary_set_key(note, *keys.first);
+		summary_set_key(summary, *keys.first);
 	if (script)
-		describe_script(r, note);
-	note->unnamed = (uint32_t) (r->n - 1 - (strchr(c->name, '|') != NULL) - (note->key_len > 0) - script);
+		describe_script(r, summary);
+	summary->unnamed =
+		(uint32_t) (r->n - 1 - (strchr(c->name, '|') != NULL) - (summary->key_len > 0) - script);
 	if (resp_command_is(c, "exec")) {
-		summary_set_key(note, slice_of(queued->key, queued->key_len));
+		summary_set_key(summary, slice_of(queued->key, queued->key_len));
 		if (queued->key_len > 0)
-			note->database = queued->database;
-		memcpy(note->script, queued->script, sizeof note->script);
+			summary->database = queued->database;
+		memcpy(summary->script, queued->script, sizeof summary->script);
 	}
 }
 
@@ -73,14 +74,14 @@ describe(const RespClient *k, const RespRequest *r, RequestSummary *note)
  * Describes the request that has just run. Returns false if none has run since the last lap, or if it will run again.
  */
 static bool
-describe_last(const RespClient *k, RequestSummary *note)
+describe_last(const RespClient *k, RequestSummary *summary)
 {
 	RespRequest r = { .command = k->timing.command };
 
 	if (r.command == NULL || client_is_interrupted(&k->client))
 		return false;
 	r.arg = resp_args(&k->parser, &r.n);
-	describe(k, &r, note);
+	describe(k, &r, summary);
 	return true;
 }
 
@@ -89,13 +90,13 @@ describe_last(const RespClient *k, RequestSummary *note)
  * statistics of their command.
  */
 static void
-end_timing(RespClient *k, const RequestSummary *note, uint32_t requests)
+end_timing(RespClient *k, const RequestSummary *summary, uint32_t requests)
 {
 	RespTiming *t = &k->timing;
-	SlowShares shares = slow_end_lap(&t->batch, note, requests);
+	SlowShares shares = slow_end_lap(&t->batch, summary, requests);
 	uint32_t calls = shares.slow ? requests : t->weight;
 
-	if (requests > 0 && note != NULL && t->row != 0)
+	if (requests > 0 && summary != NULL && t->row != 0)
 		resp_stats_time(t->row, shares.own * calls / requests, calls);
 	if (requests > 0 && t->batch.waiting > 0)
 		resp_stats_time(t->waiting_row, shares.earlier * calls / requests, 0);
@@ -105,9 +106,9 @@ end_timing(RespClient *k, const RequestSummary *note, uint32_t requests)
 void
 resp_timing_end_lap(RespClient *k)
 {
-	RequestSummary note;
+	RequestSummary summary;
 
-	end_timing(k, describe_last(k, &note) ? &note : NULL, 1);
+	end_timing(k, describe_last(k, &summary) ? &summary : NULL, 1);
 }
 
 void
@@ -137,16 +138,16 @@ void
 resp_timing_gets(RespClient *k, Slice key, uint32_t n, uint32_t admitted)
 {
 	RespTiming *t = &k->timing;
-	RequestSummary note;
+	RequestSummary summary;
 
 	t->row = resp_timing_row_of_get();
 	t->weight = n - admitted + resp_stats_count(t->row, admitted);
 	for (uint32_t i = 0; i < admitted; i++)
 		count_command(PROTO_GET);
 	if (t->weight != 0 || slow_is_due()) {
-		describe_command(k, "get", &note);
-		summary_set_key(&note, key);
-		end_timing(k, &note, n);
+		describe_command(k, "get", &summary);
+		summary_set_key(&summary, key);
+		end_timing(k, &summary, n);
 	}
 	t->batch.waiting = 0;
 }
@@ -183,12 +184,13 @@ resp_timing_call(RespClient *k, const RespRequest *r, RespHandler run)
 				 (r->command != t->command || (r->command->flags & RESP_BLOCKS) == 0);
 	uint32_t outer = t->fails, row = inner ? resp_stats_row(r->command->name) : outer;
 	uint64_t began = inner ? ticks_now() : 0;
-	size_t mark = out->len;
+	size_t out_start = out->len;
 	Status st;
 
 	t->fails = row;
 	st = resp_call(k, r, run);
-	if (st == ST_OK && out->len > mark && out->data[mark] == '-') /* a script writes its errors itself */
+	if (st == ST_OK && out->len > out_start &&
+		out->data[out_start] == '-') /* a script writes its errors itself */
 		resp_count_failure(k, false);
 	if (inner) {
 		resp_stats_time(row, ticks_between(began, ticks_now()), 1);
@@ -204,7 +206,7 @@ resp_timing_show(const RespClient *k, const RespRequest *r, bool from_script)
 	const Slice redacted[] = { r->arg[0], slice_str("(redacted)") };
 	bool logs_in = (resp_command_is(c, "auth") || resp_command_is(c, "hello")) && r->n > 1;
 	RespKeys keys = resp_keys(r);
-	RequestSummary note;
+	RequestSummary summary;
 
 	/*
 	 * As in Redis, these commands are not shown, because their arguments may contain passwords and the proofs of nodes.
@@ -212,10 +214,10 @@ resp_timing_show(const RespClient *k, const RespRequest *r, bool from_script)
 	if ((c->flags & RESP_ADMIN) != 0 || begins_with(c, "kvd") || begins_with(c, "acl") ||
 		begins_with(c, "sentinel"))
 		return;
-	describe_command(k, c->name, &note);
+	describe_command(k, c->name, &summary);
 	if (!resp_command_is(c, "discard"))
-		note.database = (uint8_t) resp_database_after(k, r);
+		summary.database = (uint8_t) resp_database_after(k, r);
 	if (keys.span > 0)
-		summary_set_key(&note, *keys.first);
-	monitor_show(&note, logs_in ? redacted : r->arg, logs_in ? 2 : (size_t) r->n, from_script);
+		summary_set_key(&summary, *keys.first);
+	monitor_show(&summary, logs_in ? redacted : r->arg, logs_in ? 2 : (size_t) r->n, from_script);
 }

@@ -71,7 +71,7 @@ typedef struct Exchange {
 	 * The request id and the progress of the last try. If this node passes a forwarded frame to a borrowed backend,
 	 * they are those of that forwarded frame.
 	 */
-	IdentifiedTry noted;
+	IdentifiedTry identified;
 	/*
 	 * recall_ms: how long a lost answer may be recalled, or 0 if it cannot be. unsent_ms: how long the frame may wait
 	 * until a node takes it, or 0 if only timeout_ms limits that.
@@ -177,7 +177,7 @@ typedef struct NodeLink {
 	/* The link was replaced because it was silent. It is used again if it is heard before its replacement is ready. */
 	bool set_aside;
 	/* The destination's counter of tried nodes when the link was opened. That number has selected `address`. */
-	int turn;
+	int address_index;
 	/* The last value of heard_ns that was published to the other processes of this node. */
 	uint64_t shared_ns;
 

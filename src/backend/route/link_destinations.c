@@ -45,7 +45,7 @@ typedef struct Destination {
 	/* The member of `links` that new requests take, or NULL. */
 	NodeLink *current;
 	/* Counts the nodes that were tried, and so selects the address for the next link. */
-	int turn;
+	int address_index;
 	uint64_t next_try_ns, declined_until_ns;
 	char declined[MEMBERSHIP_ADDRESS_MAX + 1];
 } Destination;
@@ -102,14 +102,17 @@ links_renew(void)
 	}
 }
 
-/* Copies the address for try number `turn` to `out`, which is empty if none is known. A leader has two addresses. */
+/*
+ * Copies the address for try number `address_index` to `out`, which is empty if none is known. A leader has two
+ * addresses.
+ */
 static void
-address_of(const Destination *p, int turn, char out[MEMBERSHIP_ADDRESS_MAX + 1])
+address_of(const Destination *p, int address_index, char out[MEMBERSHIP_ADDRESS_MAX + 1])
 {
 	if (p->id == ROUTE_LEADER)
-		(void) route_leader_address(turn % 2 != 0, out);
+		(void) route_leader_address(address_index % 2 != 0, out);
 	else
-		route_nth_address(op_shard_addresses((uint16_t) p->id), turn, out);
+		route_nth_address(op_shard_addresses((uint16_t) p->id), address_index, out);
 }
 
 /* Is an address known for the destination's present try, and does it differ from the link's address? */
@@ -118,14 +121,14 @@ has_other(const Destination *p, const NodeLink *l)
 {
 	char address[MEMBERSHIP_ADDRESS_MAX + 1];
 
-	address_of(p, p->turn, address);
+	address_of(p, p->address_index, address);
 	return address[0] != '\0' && strcmp(address, l->address) != 0;
 }
 
 static void
 try_next_node(Destination *p, uint64_t now_ns)
 {
-	p->turn = (p->turn + 1) % INT16_MAX;
+	p->address_index = (p->address_index + 1) % INT16_MAX;
 	p->next_try_ns = now_ns + PAUSE_NS;
 }
 
@@ -181,7 +184,7 @@ check_silence(Destination *p, NodeLink *l, uint64_t now_ns)
 	if (verdict == SILENCE_HARMLESS) {
 		if (l->set_aside && l->stage == LINK_READY && !has_open_link(p)) {
 			p->current = l;
-			p->turn = l->turn;
+			p->address_index = l->address_index;
 			l->set_aside = false;
 		}
 		return;
@@ -255,7 +258,7 @@ open_link(Destination *p, const char address[MEMBERSHIP_ADDRESS_MAX + 1], uint64
 	if (p->current == NULL)
 		return;
 	p->current->destination = p->id;
-	p->current->turn = p->turn;
+	p->current->address_index = p->address_index;
 	memcpy(p->current->address, address, sizeof p->current->address);
 	dial_begin(p->current, now_ns);
 }
@@ -301,7 +304,7 @@ serve_queue(Destination *p, uint64_t now_ns)
 	char address[MEMBERSHIP_ADDRESS_MAX + 1];
 	NodeLink *l = p->current;
 
-	address_of(p, p->turn, address);
+	address_of(p, p->address_index, address);
 	/* If this node leads meanwhile, or the shard has left the map, the clients route their requests again. */
 	if (p->id == ROUTE_LEADER ? wal_generation_open(wal_generation()) : address[0] == '\0')
 		end_queue(p, EXCHANGE_REFUSED);

@@ -18,7 +18,7 @@
 #include "common/coding.h"
 
 enum { FRAME_HEAD = 13, REQUEST_HEAD = 23, ANSWER_HEAD = 17, QUESTION_BYTES = 16, POSITION_BYTES = 32 };
-enum { NOTED_HEAD = REQUEST_ID_BYTES + 24 };
+enum { IDENTIFIED_HEAD = REQUEST_ID_BYTES + 24 };
 
 bool
 frame_take(Slice in, size_t most, Frame *out)
@@ -61,7 +61,7 @@ frame_put(Buf *out, FrameKind kind, uint64_t id, Slice payload)
 }
 
 static Slice
-put_noted(uint8_t head[NOTED_HEAD], const IdentifiedTry *t)
+put_identified(uint8_t head[IDENTIFIED_HEAD], const IdentifiedTry *t)
 {
 	memcpy(head, t->id.bytes, REQUEST_ID_BYTES);
 	put_u64(head + 16, t->id.since);
@@ -69,15 +69,15 @@ put_noted(uint8_t head[NOTED_HEAD], const IdentifiedTry *t)
 	put_u32(head + 28, t->begins);
 	put_u32(head + 32, t->one_ends);
 	put_u32(head + 36, (uint32_t) t->earlier.len);
-	return slice_of(head, NOTED_HEAD);
+	return slice_of(head, IDENTIFIED_HEAD);
 }
 
 Status
 frame_put_request(Buf *out, uint64_t id, const RequestFrame *q)
 {
-	uint8_t noted[NOTED_HEAD], head[REQUEST_HEAD];
-	const Slice parts[] = { put_noted(noted, &q->noted),
-							q->noted.earlier,
+	uint8_t identified[IDENTIFIED_HEAD], head[REQUEST_HEAD];
+	const Slice parts[] = { put_identified(identified, &q->identified),
+							q->identified.earlier,
 							{ head, sizeof head },
 							q->sender,
 							q->context,
@@ -88,9 +88,9 @@ frame_put_request(Buf *out, uint64_t id, const RequestFrame *q)
 	head[16] = q->protocol;
 	put_u16(head + 17, (uint16_t) q->sender.len);
 	put_u32(head + 19, (uint32_t) q->context.len);
-	if (q->noted.id.since == 0)
+	if (q->identified.id.since == 0)
 		return put_parts(out, FRAME_REQUEST, id, parts + 2, 4);
-	return put_parts(out, q->noted.recalls ? FRAME_RECALL : FRAME_NOTED, id, parts, 6);
+	return put_parts(out, q->identified.recalls ? FRAME_RECALL : FRAME_IDENTIFIED, id, parts, 6);
 }
 
 static Status
@@ -130,11 +130,11 @@ take_part(Slice *rest, size_t len, Slice *part)
 }
 
 static bool
-take_noted(Slice *rest, IdentifiedTry *t)
+take_identified(Slice *rest, IdentifiedTry *t)
 {
 	Slice head;
 
-	if (!take_part(rest, NOTED_HEAD, &head))
+	if (!take_part(rest, IDENTIFIED_HEAD, &head))
 		return false;
 	memcpy(t->id.bytes, head.data, REQUEST_ID_BYTES);
 	t->id.since = get_u64(head.data + 16);
@@ -149,14 +149,15 @@ frame_read_request(const Frame *f, RequestFrame *out)
 {
 	Slice head, *rest = &out->requests;
 
-	*out = (RequestFrame){ .requests = f->payload, .noted.recalls = f->kind == FRAME_RECALL };
-	if ((f->kind != FRAME_REQUEST && !take_noted(rest, &out->noted)) || !take_part(rest, REQUEST_HEAD, &head))
+	*out = (RequestFrame){ .requests = f->payload, .identified.recalls = f->kind == FRAME_RECALL };
+	if ((f->kind != FRAME_REQUEST && !take_identified(rest, &out->identified)) ||
+		!take_part(rest, REQUEST_HEAD, &head))
 		return false;
 	out->cutoff_ms = get_u64(head.data);
 	out->told_version = get_u64(head.data + 8);
 	out->protocol = head.data[16];
 	return take_part(rest, get_u16(head.data + 17), &out->sender) &&
-		   take_part(rest, get_u32(head.data + 19), &out->context) && out->noted.answered <= rest->len;
+		   take_part(rest, get_u32(head.data + 19), &out->context) && out->identified.answered <= rest->len;
 }
 
 bool

@@ -250,7 +250,7 @@ link_open(Relay *r, const RelayKind *kind, bool once, uint64_t deadline_ns)
 	int fd;
 
 	if (r->nodes.len > 0)
-		route_nth_address(slice_buf(&r->nodes), r->turn, address);
+		route_nth_address(slice_buf(&r->nodes), r->address_index, address);
 	else
 		direct = relay_leader_address(address);
 	if (r->open && (strcmp(address, r->address) != 0 || (once && conn_stale(&r->conn))))
@@ -344,7 +344,7 @@ retry_refused(Relay *r)
 static void
 pause_relay(Relay *r)
 {
-	r->turn = (r->turn + 1) % INT16_MAX;
+	r->address_index = (r->address_index + 1) % INT16_MAX;
 	goes_direct ^= r->nodes.len == 0;
 	procslot_sleep(procslot_prepare_sleep(), PAUSE_US);
 }

@@ -28,18 +28,18 @@ route_leader_address(bool direct, char out[MEMBERSHIP_ADDRESS_MAX + 1])
 }
 
 void
-route_nth_address(Slice nodes, int turn, char out[MEMBERSHIP_ADDRESS_MAX + 1])
+route_nth_address(Slice nodes, int address_index, char out[MEMBERSHIP_ADDRESS_MAX + 1])
 {
 	size_t len = 0;
 	int n = 1;
 
 	for (size_t i = 0; i < nodes.len; i++)
 		n += nodes.data[i] == ',';
-	turn %= n;
-	for (size_t i = 0; i < nodes.len && turn >= 0; i++)
+	address_index %= n;
+	for (size_t i = 0; i < nodes.len && address_index >= 0; i++)
 		if (nodes.data[i] == ',')
-			turn--;
-		else if (turn == 0 && len <= MEMBERSHIP_ADDRESS_MAX)
+			address_index--;
+		else if (address_index == 0 && len <= MEMBERSHIP_ADDRESS_MAX)
 			out[len++] = (char) nodes.data[i];
 	out[len <= MEMBERSHIP_ADDRESS_MAX ? len : 0] = '\0';
 }

@@ -18,10 +18,10 @@
  */
 bool route_leader_address(bool direct, char out[MEMBERSHIP_ADDRESS_MAX + 1]);
 /*
- * Copies address number `turn` of the comma-separated list `nodes` to `out`. The count starts at 0, and wraps around.
- * `out` is empty if the list is empty, or if that address is too long.
+ * Copies address number `address_index` of the comma-separated list `nodes` to `out`. The count starts at 0, and wraps
+ * around. `out` is empty if the list is empty, or if that address is too long.
  */
-void route_nth_address(Slice nodes, int turn, char out[MEMBERSHIP_ADDRESS_MAX + 1]);
+void route_nth_address(Slice nodes, int address_index, char out[MEMBERSHIP_ADDRESS_MAX + 1]);
 /* route_lost_at() returns OUTCOME_UNKNOWN, and route_timed_out() TIMEOUT. Both set the message for the client. */
 KV_CHECK Status route_lost_at(const char *address);
 KV_CHECK Status route_timed_out(RouteDestination destination);

@@ -34,9 +34,9 @@ static struct {
 void
 recall_give_id(Exchange *x, Lsn since)
 {
-	RequestId *id = &x->noted.id;
+	RequestId *id = &x->identified.id;
 
-	if (!x->once || x->recall_ms == 0 || x->noted.recalls ||
+	if (!x->once || x->recall_ms == 0 || x->identified.recalls ||
 		(ids.serial == 0 && proc_random(ids.random, sizeof ids.random) != ST_OK))
 		return;
 	x->term = atomic_load(&nodestate()->term);
@@ -53,7 +53,7 @@ recall_give_id(Exchange *x, Lsn since)
 bool
 recall_is_possible(const Exchange *x)
 {
-	return x->noted.id.since != 0 && !x->cut;
+	return x->identified.id.since != 0 && !x->cut;
 }
 
 static void
@@ -69,11 +69,11 @@ take_outcome(Router *r, Exchange *x)
 {
 	if (x->lacks_outcomes)
 		count_lost_answer(LOST_UNKNOWN);
-	else if (x->done > x->noted.answered)
+	else if (x->done > x->identified.answered)
 		count_lost_answer(LOST_FOUND);
 	r->has_lost_write |= x->lacks_outcomes;
 	x->was_recalled = true;
-	x->noted.recalls = false;
+	x->identified.recalls = false;
 	end_recall(x, x->done == x->requests.len ? EXCHANGE_ANSWERED : EXCHANGE_REFUSED);
 	if (x->state == EXCHANGE_REFUSED)
 		count_lost_answer(LOST_REPEATED);
@@ -111,17 +111,18 @@ recall_is_next(Router *r, uint64_t now_ns, uint64_t deadline_ns)
 		take_outcome(r, x);
 		return false;
 	}
-	if (!x->noted.recalls) {
-		x->noted.recalls = recall_is_possible(x);
+	if (!x->identified.recalls) {
+		x->identified.recalls = recall_is_possible(x);
 		x->recall_until_ns = recall_deadline(r, deadline_ns);
 		x->recall_at_ns = now_ns;
 	}
-	if (x->noted.recalls && !x->cut && now_ns < recall_ends_at(x) && !(x->slow && x->client->input_ended)) {
+	if (x->identified.recalls && !x->cut && now_ns < recall_ends_at(x) &&
+		!(x->slow && x->client->input_ended)) {
 		if (x->recall_at_ns == 0)
 			x->recall_at_ns = now_ns + PAUSE_NS;
 		return true;
 	}
-	if (x->noted.recalls)
+	if (x->identified.recalls)
 		end_recall(x, EXCHANGE_LOST);
 	if (x->once && !x->borrows)
 		count_lost_answer(LOST_UNKNOWN);
@@ -182,7 +183,7 @@ void
 recall_prepare(Exchange *x)
 {
 	x->borrows = x->destination == ROUTE_LEADER && wal_generation_open(wal_generation());
-	x->noted.answered = (uint32_t) x->done;
+	x->identified.answered = (uint32_t) x->done;
 	x->recall_at_ns = 0;
 	x->state = EXCHANGE_IDLE;
 }
@@ -190,7 +191,7 @@ recall_prepare(Exchange *x)
 bool
 route_had_request_id(const Router *r)
 {
-	return r->exchange != NULL && r->exchange->noted.id.since != 0;
+	return r->exchange != NULL && r->exchange->identified.id.since != 0;
 }
 
 /* ---- at the leader */

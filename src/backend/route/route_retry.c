@@ -193,14 +193,14 @@ route_time_is_over(RouteDestination to)
 
 /*
  * Retries the request for as long as it is redirected and has time. The first try has ended with `st`. Its answer
- * begins at offset `mark` of Client.out, and each further try replaces that answer.
+ * begins at offset `out_start` of Client.out, and each further try replaces that answer.
  */
 static Status
-follow(Router *r, const RouteRequest *q, RouteTries tries, size_t mark, Status st)
+follow(Router *r, const RouteRequest *q, RouteTries tries, size_t out_start, Status st)
 {
 	while (st == ST_OK && r->pending) {
 		r->pending = false;
-		r->client->out.len = mark;
+		r->client->out.len = out_start;
 		if (route_has_time(&tries, q->timeout_ms)) {
 			(void) route_pause(r, &tries);
 			st = try_there(r, q, &tries);
@@ -216,7 +216,7 @@ Status
 retry_answer(RouteLink *l, const RelayItem *i)
 {
 	Router *r = l->router;
-	size_t mark = r->client->out.len;
+	size_t out_start = r->client->out.len;
 	const RouteRequest q = { .bytes = slice_of(l->relay.requests.data + i->at, i->len),
 							 .tag = i->tag,
 							 .write = i->write,
@@ -225,18 +225,18 @@ retry_answer(RouteLink *l, const RelayItem *i)
 							 .slow = i->slow };
 
 	r->following = true;
-	return follow(r, &q, (RouteTries){ 0 }, mark, take_item(l, &q, i));
+	return follow(r, &q, (RouteTries){ 0 }, out_start, take_item(l, &q, i));
 }
 
 Status
 route_run(Router *r, const RouteRequest *q)
 {
-	size_t mark = r->client->out.len;
+	size_t out_start = r->client->out.len;
 	const RouteTries tries = { .since_ns = clock_mono_ns() };
 
 	KV_ASSERT(!route_gathers(r) && !r->following && !r->client->pooled);
 	r->following = true;
-	return follow(r, q, tries, mark, r->kind->run(r, q, NULL));
+	return follow(r, q, tries, out_start, r->kind->run(r, q, NULL));
 }
 
 /* ---- a pipeline is read again */

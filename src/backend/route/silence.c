@@ -16,8 +16,8 @@
 #define ASK_OTHERS_NS (2000 * MS_NS)
 #define GIVE_UP_NS (40000 * MS_NS)
 /* The least and the most time between the questions to two other nodes. */
-#define TURN_MIN_NS (250 * MS_NS)
-#define TURN_MAX_NS (1500 * MS_NS)
+#define PROBE_GAP_MIN_NS (250 * MS_NS)
+#define PROBE_GAP_MAX_NS (1500 * MS_NS)
 /* After this many election timeouts, a disk counts as stalled (rule G6). */
 #define STALLED_TIMEOUTS 3
 
@@ -57,9 +57,9 @@ ask_other_nodes(Silence *s, const char *address, Slice nodes, uint64_t now_ns)
 		return SILENCE_HARMLESS;
 	if (probe_step(&s->other, now_ns) == PROBE_LEADS)
 		return SILENCE_GIVE_UP;
-	if (now_ns >= s->other.began_ns + (probe_is_under_way(&s->other) ? TURN_MAX_NS : TURN_MIN_NS)) {
-		s->turn = (s->turn + 1) % INT16_MAX;
-		route_nth_address(nodes, s->turn, other);
+	if (now_ns >= s->other.began_ns + (probe_is_under_way(&s->other) ? PROBE_GAP_MAX_NS : PROBE_GAP_MIN_NS)) {
+		s->address_index = (s->address_index + 1) % INT16_MAX;
+		route_nth_address(nodes, s->address_index, other);
 		if (strcmp(other, address) != 0)
 			probe_begin(&s->other, other, now_ns);
 	}

@@ -26,7 +26,7 @@ typedef enum SilenceVerdict {
 /* The search for the leader among the other nodes of a shard. It begins as all zero. */
 typedef struct Silence {
 	Probe other;
-	int turn;
+	int address_index;
 } Silence;
 
 /*

@@ -131,7 +131,7 @@ stand_in(const Protocol *protocol, const LocalSender *sender)
 	c->linked = true;
 	c->send = send_piece;
 	c->arrival.own_port = sender->own_port;
-	c->arrival.guest = sender->guest;
+	c->arrival.shared_port = sender->shared_port;
 	c->never_early = sender->never_early;
 	c->link.hands_back = sender->takes_back;
 	c->trace = sender->trace;

@@ -35,8 +35,8 @@ client_switch(Client *c)
 	my_client = c;
 	cutoff = &c->cutoff;
 	my_waiter = &c->waiter;
-	if (c->rights.reloads != rights_reloads)
-		rights_take_settings();
+	if (c->permissions.reloads != permissions_reloads)
+		permissions_take_settings();
 }
 
 Client *
@@ -51,7 +51,7 @@ client_new(const Protocol *protocol)
 	c->seat = -1;
 	c->activity = no_client.activity;
 	client_switch(c);
-	rights_forget();
+	permissions_forget();
 	return c;
 }
 
@@ -202,7 +202,7 @@ client_free(Client *c)
 	wait_clear();
 	login_forget();
 	login_leave();
-	rights_free();
+	permissions_free();
 	activity_leave();
 	(void) status_fail(ST_OK, "%s", "");
 	client_switch(&no_client);

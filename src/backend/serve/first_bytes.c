@@ -189,7 +189,7 @@ client_meet(const Protocol *p)
 
 	c->known = true;
 	activity_set_protocol(p);
-	c->arrival.guest = c->arrival.own_port && p != c->protocol;
+	c->arrival.shared_port = c->arrival.own_port && p != c->protocol;
 	if (p != c->protocol && (c = client_become(p)) == NULL)
 		return status_fail(ST_OUT_OF_MEMORY, "no memory for a connection");
 	may = check_protocol(c, p);

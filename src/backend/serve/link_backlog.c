@@ -14,7 +14,7 @@
 #include "common/kv_assert.h"
 
 struct Backlog {
-	Link turn;
+	Link queue_link;
 	uint64_t due; /* the value of Backlogs.share at which its first frame is due */
 	ByteQueue frames;
 	Backlog **owner; /* the owner's pointer to this backlog, or NULL if the owner has gone */
@@ -35,11 +35,12 @@ schedule(Backlogs *all, Backlog *b)
 {
 	Link *later = &all->by_due_time;
 
-	link_remove(&b->turn);
+	link_remove(&b->queue_link);
 	b->due = all->share + first_frame(b).len;
-	while (later->previous != &all->by_due_time && OWNER_OF(later->previous, Backlog, turn)->due > b->due)
+	while (later->previous != &all->by_due_time &&
+		   OWNER_OF(later->previous, Backlog, queue_link)->due > b->due)
 		later = later->previous;
-	link_append(later, &b->turn);
+	link_append(later, &b->queue_link);
 }
 
 Status
@@ -54,7 +55,7 @@ backlog_add(Backlogs *all, Backlog **owner, Buf *frames)
 		return status_fail(ST_OUT_OF_MEMORY, "no memory for the answer to a forwarded request");
 	*b = (Backlog){ .frames.bytes = *frames, .owner = owner };
 	*frames = (Buf){ 0 };
-	link_init(&b->turn);
+	link_init(&b->queue_link);
 	all->count++;
 	schedule(all, b);
 	return ST_OK;
@@ -81,7 +82,7 @@ backlog_drop(Backlogs *all, Backlog *b)
 	if (b == NULL)
 		return;
 	backlog_disown(b);
-	link_remove(&b->turn);
+	link_remove(&b->queue_link);
 	all->count--;
 	buf_free(&b->frames.bytes);
 	free(b);
@@ -91,7 +92,7 @@ Status
 backlogs_take(Backlogs *all, Buf *out, size_t bytes)
 {
 	while (all->count > 0 && out->len < bytes) {
-		Backlog *b = OWNER_OF(all->by_due_time.next, Backlog, turn);
+		Backlog *b = OWNER_OF(all->by_due_time.next, Backlog, queue_link);
 		/* NOLINTNEXTLINE(clang-analyzer-unix.Malloc): a backlog that was freed has left the list */
 		Slice frame = first_frame(b);
 
@@ -111,6 +112,6 @@ backlogs_free(Backlogs *all)
 {
 	for (Link *at = all->by_due_time.next, *next; at != &all->by_due_time; at = next) {
 		next = at->next;
-		backlog_drop(all, OWNER_OF(at, Backlog, turn));
+		backlog_drop(all, OWNER_OF(at, Backlog, queue_link));
 	}
 }

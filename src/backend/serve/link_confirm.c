@@ -10,7 +10,7 @@
  */
 #include "link_confirm.h"
 
-#include "backend/rights.h"
+#include "backend/permissions.h"
 #include "backend/shards.h"
 #include "common/integer.h"
 #include "connection.h"
@@ -104,8 +104,8 @@ confirmations_take(Confirmations *s, const Frame *f)
 		return answer(s, &q, max_u64(index, 1));
 	if (!replstate_may_lead())
 		return answer(s, &q, 0);
-	q.ticket = replstate_read_ask();
-	*(s->oldest.ticket == 0 ? &s->oldest : &s->newest) = q;
+	q.read_round = replstate_read_ask();
+	*(s->oldest.read_round == 0 ? &s->oldest : &s->newest) = q;
 	if (link_is_alone(&s->waits))
 		link_append(&confirming.waiting, &s->waits);
 	return ST_OK;
@@ -125,17 +125,17 @@ confirmations_tell_writes(Confirmations *s)
 static void
 answer_ended(Confirmations *s)
 {
-	while (s->oldest.ticket != 0) {
+	while (s->oldest.read_round != 0) {
 		Lsn index;
 
-		if (replstate_read_poll(s->oldest.ticket, s->oldest.generation, &index) == ST_OK && index == 0)
+		if (replstate_read_poll(s->oldest.read_round, s->oldest.generation, &index) == ST_OK && index == 0)
 			return;
 		if (answer(s, &s->oldest, index) != ST_OK) {
 			s->link->closing = true;
 			member_wake(s->link, 0);
 		}
 		s->oldest = s->newest;
-		s->newest.ticket = 0;
+		s->newest.read_round = 0;
 	}
 	link_remove(&s->waits);
 }

@@ -15,7 +15,7 @@ typedef struct PendingQuestion {
 	uint64_t id;
 	QuestionFrame question;
 	uint32_t generation;
-	uint64_t ticket; /* identifies the ReadIndex round that it waits for, or is 0 without a question */
+	uint64_t read_round; /* identifies the ReadIndex round that it waits for, or is 0 without a question */
 } PendingQuestion;
 
 /* The leader's state for answering a follower's questions about its log position. Each link has one. */

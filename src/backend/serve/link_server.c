@@ -433,7 +433,7 @@ take_frame(LinkClient *l, const Frame *f)
 		return frame_put(&l->client.out, FRAME_DECLINE, 0, slice_of(NULL, 0));
 	if (f->kind == FRAME_HELLO || f->kind == FRAME_CLOCK) {
 		st = tell_clock(l);
-	} else if (f->kind == FRAME_REQUEST || f->kind == FRAME_NOTED || f->kind == FRAME_RECALL) {
+	} else if (f->kind == FRAME_REQUEST || f->kind == FRAME_IDENTIFIED || f->kind == FRAME_RECALL) {
 		st = take_request(l, f);
 		client_switch(&l->client);
 	} else if (f->kind == FRAME_TRACE) {

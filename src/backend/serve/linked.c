@@ -30,7 +30,7 @@ linked_begin(const RequestFrame *q, bool from_node)
 	c->in_at = c->link.answered_in = c->own_version = c->discard = 0;
 	c->told_version = q->told_version;
 	cutoff_set_at(q->cutoff_ms < UINT64_MAX / MS_NS ? q->cutoff_ms * MS_NS : 0);
-	KV_TRY(outcome_log_begin(&q->noted));
+	KV_TRY(outcome_log_begin(&q->identified));
 	KV_TRY(c->protocol->pool->take_context(c, q->context, from_node));
 	return buf_set(&c->in, q->requests);
 }

@@ -237,7 +237,7 @@ wake_confirmed(void)
 		Lsn index;
 
 		next = at->next;
-		if (replstate_read_poll(c->op_wait.ticket, c->op_wait.generation, &index) != ST_OK || index != 0)
+		if (replstate_read_poll(c->op_wait.read_round, c->op_wait.generation, &index) != ST_OK || index != 0)
 			member_wake(c, 0);
 	}
 }
@@ -334,7 +334,7 @@ begin_wait(PoolMember *m)
 		link_append(&members.on_copies, &m->waits);
 	else if (c->park.position != 0 && !m->ready)
 		link_append(&members.on_log, &m->waits);
-	else if (c->op_wait.parked && c->op_wait.ticket != 0 && c->op_wait.index == 0 && !m->ready)
+	else if (c->op_wait.parked && c->op_wait.read_round != 0 && c->op_wait.index == 0 && !m->ready)
 		link_append(&members.on_round, &m->waits);
 }
 

@@ -31,18 +31,18 @@ batch_sched_count(BatchSched *c, BatchSchedShared *shared, uint64_t now_ns)
 
 	c->receives++;
 	if (now_ns - c->last.ns < BATCH_SCHED_SAMPLE_NS)
-		return c->crowded;
+		return c->is_batching;
 	now.receives =
 		atomic_fetch_add_explicit(&shared->receives, c->receives - c->added_receives, memory_order_relaxed) -
 		c->added_receives;
 	now.samples = atomic_fetch_add_explicit(&shared->samples, 1, memory_order_relaxed) - c->samples++;
 	c->added_receives = c->receives;
-	c->crowded = c->earlier.ns != 0 &&
-				 has_many_active_backends(now.receives - c->earlier.receives,
-										  now.samples - c->earlier.samples, now_ns - c->earlier.ns);
+	c->is_batching = c->earlier.ns != 0 &&
+					 has_many_active_backends(now.receives - c->earlier.receives,
+											  now.samples - c->earlier.samples, now_ns - c->earlier.ns);
 	c->earlier = c->last;
 	c->last = now;
-	return c->crowded;
+	return c->is_batching;
 }
 
 size_t
@@ -63,12 +63,12 @@ uint64_t
 batch_sched_note(int slot, bool schedules)
 {
 	uint64_t now = clock_mono_ns();
-	bool before = mine.crowded;
+	bool before = mine.is_batching;
 
 	if (batch_sched_count(&mine, node, now) == before)
 		return now;
 	if (is_batch)
 		proc_sched_batch_end();
-	is_batch = schedules && mine.crowded && slot % BATCH_SCHED_ORDINARY != 0 && proc_sched_batch_begin();
+	is_batch = schedules && mine.is_batching && slot % BATCH_SCHED_ORDINARY != 0 && proc_sched_batch_begin();
 	return now;
 }

@@ -50,7 +50,7 @@ typedef struct BatchSchedSample {
 typedef struct BatchSched {
 	BatchSchedSample last, earlier;
 	uint64_t receives, added_receives, samples; /* the counts of this process itself */
-	bool crowded;
+	bool is_batching;
 } BatchSched;
 
 /*

@@ -29,7 +29,7 @@
 #include "port/proc.h"
 #include "port/secret.h"
 #include "port/tls.h"
-#include "backend/rights.h"
+#include "backend/permissions.h"
 #include "backend_internal.h"
 #include "backend/pool_shared.h"
 
@@ -80,7 +80,7 @@ reload_if_asked(void)
 	}
 	/* The postmaster logs what is wrong with a new secret or new certificates. The old ones then stay in force. */
 	(void) !secret_load();
-	rights_reload();
+	permissions_reload();
 	slow_review_limit();
 	(void) !tls_own_load(); /* load now: later, only one file of a new pair may be there */
 	return true;

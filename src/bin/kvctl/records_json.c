@@ -249,7 +249,7 @@ cut_piece(void *state, const char *p, size_t n, size_t *used)
 			f->in_string = c == '"';
 			f->depth += (c == '{' || c == '[') - (c == '}' || c == ']');
 			f->behind = f->depth == 0;
-			if (f->behind && f->place != JSON_LINES && f->place != JSON_START)
+			if (f->behind && f->position != JSON_LINES && f->position != JSON_START)
 				return true;
 		} else if (f->behind || f->other) { /* up to the line's end */
 			if (c == '\n')
@@ -274,29 +274,29 @@ cut_piece(void *state, const char *p, size_t n, size_t *used)
 static Status
 move_on(JsonFile *f, char c)
 {
-	JsonPosition was = f->place;
+	JsonPosition was = f->position;
 
 	if (was == JSON_END)
 		return status_fail(ST_USAGE, "there is text after the closing ]");
 	if (c == '[' && was == JSON_START)
-		f->place = JSON_OPEN;
+		f->position = JSON_OPEN;
 	else if (c == ']' && was != JSON_START && was != JSON_LINES)
-		f->place = JSON_END;
+		f->position = JSON_END;
 	else if (c == ',' && was == JSON_RECORD)
-		f->place = JSON_OPEN;
+		f->position = JSON_OPEN;
 	else if (c == '[' || c == ']' || c == ',')
 		return status_fail(ST_USAGE, "found %c where a record is expected", c);
 	else if (was == JSON_RECORD)
 		return status_fail(ST_USAGE, "a comma is missing before this record");
 	else
-		f->place = was == JSON_OPEN ? JSON_RECORD : JSON_LINES;
+		f->position = was == JSON_OPEN ? JSON_RECORD : JSON_LINES;
 	return ST_OK;
 }
 
 static Status
 file_end(const JsonFile *f)
 {
-	if (f->place == JSON_OPEN || f->place == JSON_RECORD)
+	if (f->position == JSON_OPEN || f->position == JSON_RECORD)
 		return status_fail(ST_USAGE, "the array has no closing ]: is the file complete?");
 	return ST_OK;
 }

@@ -10,7 +10,7 @@
 #include <strings.h>
 #include <unistd.h>
 
-#include "backup/moment.h"
+#include "backup/timepoint.h"
 #include "common/nearest.h"
 #include "keys/redis_rows.h"
 #include "kv_raw.h"
@@ -422,7 +422,7 @@ shell_run(Ctl *ctl)
 	ctl->out.whole = "\\x";
 	catch_interrupts();
 	paste_guard_begin();
-	moment_prepare_question_with(input_prepare_question);
+	timepoint_prepare_question_with(input_prepare_question);
 	greet(ctl);
 	input_open(ctl);
 	while (!ctl->quit) {

@@ -18,8 +18,8 @@
 #include "port/proc.h"
 
 /* The mark file of the user "default". It also shows that the launcher has set the login mode. */
-#define MARK_DEFAULT "requirepass"
-#define MARK_USER "user."
+#define MARKER_DEFAULT "requirepass"
+#define MARKER_USER "user."
 /*
  * kvd can require logins only if an administrator exists. If the directives name none, the launcher creates this one,
  * with a random password that it forgets.
@@ -43,9 +43,9 @@ typedef struct Changes {
 } Changes;
 
 static const char *
-mark_of(const char *name)
+marker_of(const char *name)
 {
-	return strcmp(name, "default") == 0 ? MARK_DEFAULT : text_of(MARK_USER "%s", name);
+	return strcmp(name, "default") == 0 ? MARKER_DEFAULT : text_of(MARKER_USER "%s", name);
 }
 
 /* Sends a USER request. Unless `shown` is NULL, *shown gets a newline followed by the server's answer. */
@@ -88,17 +88,17 @@ derive_keys(const Account *a, Verifiers *v)
 
 /*
  * Returns whether the server, whose description of the user is `shown`, still has the passwords of `a` that the file
- * `mark` records. A password that kvctl has set since then has another salt.
+ * `marker` records. A password that kvctl has set since then has another salt.
  */
 static bool
-has_passwords(const char *mark, const Account *a, const char *shown)
+has_passwords(const char *marker, const Account *a, const char *shown)
 {
 	bool is_same = false;
 	Verifiers v = { 0 };
 	char *stored;
 	size_t len;
 
-	if (fs_read_file(mark, sizeof v, &stored, &len) != ST_OK)
+	if (fs_read_file(marker, sizeof v, &stored, &len) != ST_OK)
 		return false;
 	if (len == size_of_verifiers(a)) {
 		memcpy(&v, stored, len);
@@ -196,16 +196,16 @@ change_permissions(const Account *a, const char *shown, Changes *changes)
 static Status
 store_user(const char *store, kv_client *c, const Account *a)
 {
-	const char *mark = mark_path(store, mark_of(a->name)), *shown;
+	const char *marker = marker_path(store, marker_of(a->name)), *shown;
 	Changes *changes = room_of(sizeof *changes);
 	Status st = ask(c, KV_USER_SHOW, a->name, changes, &shown);
-	bool exists = st == ST_OK, keeps_passwords = has_passwords(mark, a, shown);
+	bool exists = st == ST_OK, keeps_passwords = has_passwords(marker, a, shown);
 	Verifiers v = { 0 };
 
 	if (st != ST_OK && st != ST_NOT_FOUND)
 		return st;
-	if (!fs_is_file(mark))
-		KV_TRY(fs_replace_file(mark, "", 0));
+	if (!fs_is_file(marker))
+		KV_TRY(fs_replace_file(marker, "", 0));
 	if (!keeps_passwords)
 		KV_TRY(change_passwords(a, &v, changes));
 	KV_TRY(change_permissions(a, shown, changes));
@@ -214,7 +214,7 @@ store_user(const char *store, kv_client *c, const Account *a)
 	if (exists && changes->n > 0)
 		log_line("the user %s differed from the directives, and now has their passwords and permissions",
 				 a->name);
-	return keeps_passwords ? ST_OK : fs_replace_file(mark, &v, size_of_verifiers(a));
+	return keeps_passwords ? ST_OK : fs_replace_file(marker, &v, size_of_verifiers(a));
 }
 
 static Status
@@ -285,10 +285,10 @@ update_mode(const char *store, kv_client *c, const Accounts *all)
 {
 	bool stays_protected = admits_only_locals(all);
 
-	if (all->is_open && !stays_protected && !mark_exists(store, MARK_DEFAULT))
+	if (all->is_open && !stays_protected && !marker_exists(store, MARKER_DEFAULT))
 		return ST_OK;
-	if (!mark_exists(store, MARK_DEFAULT))
-		KV_TRY(mark_write(store, MARK_DEFAULT, ""));
+	if (!marker_exists(store, MARKER_DEFAULT))
+		KV_TRY(marker_write(store, MARKER_DEFAULT, ""));
 	if (all->is_open && !is_wanted(all, "default"))
 		log_line("there is no password now, so %s",
 				 stays_protected ? "protected mode admits only local clients" : "nobody has to log in");
@@ -299,7 +299,7 @@ update_mode(const char *store, kv_client *c, const Accounts *all)
 	if (is_wanted(all, "default"))
 		return ST_OK;
 	KV_TRY(delete_user(c, "default"));
-	return all->is_open && !stays_protected ? mark_remove(store, MARK_DEFAULT) : ST_OK;
+	return all->is_open && !stays_protected ? marker_remove(store, MARKER_DEFAULT) : ST_OK;
 }
 
 /* A list of the users that have a mark file, except for the user "default". */
@@ -312,7 +312,7 @@ typedef struct Marked {
 static Status
 note_marked(void *first, const char *file)
 {
-	const char *head = "redis-server." MARK_USER;
+	const char *head = "redis-server." MARKER_USER;
 	Marked *m;
 
 	if (!begins_with(file, head))
@@ -328,7 +328,8 @@ accounts_need_applying(const char *store)
 {
 	const Marked *marked = NULL;
 
-	return options.users != NULL || options.password.text[0] != '\0' || mark_exists(store, MARK_DEFAULT) ||
+	return options.users != NULL || options.password.text[0] != '\0' ||
+		   marker_exists(store, MARKER_DEFAULT) ||
 		   (fs_list(store, note_marked, (void *) &marked) == ST_OK && marked != NULL);
 }
 
@@ -343,7 +344,7 @@ accounts_list_others(const char *store, kv_client *c, const char **names)
 	while ((line = strchr(line, '\n')) != NULL) {
 		const char *name = text_of("%.*s", (int) strcspn(line + 1, "\t\n"), line + 1);
 
-		if (name[0] != '\0' && !mark_exists(store, mark_of(name)) && place_in(*names, name) < 0)
+		if (name[0] != '\0' && !marker_exists(store, marker_of(name)) && index_of_word(*names, name) < 0)
 			*names = text_of("%s %s", *names, name);
 		line++;
 	}
@@ -378,7 +379,7 @@ accounts_apply(const char *store, kv_client *c, AccountsScope scope)
 		if (is_wanted(&all, marked->name) || (strcmp(marked->name, KEEPER) == 0 && needs_keeper(&all)))
 			continue;
 		KV_TRY(delete_user(c, marked->name));
-		KV_TRY(mark_remove(store, mark_of(marked->name)));
+		KV_TRY(marker_remove(store, marker_of(marked->name)));
 	}
 	return ST_OK;
 }

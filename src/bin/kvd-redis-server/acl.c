@@ -193,27 +193,27 @@ begin_rules(Rules *r, const Line *line)
 static bool
 take_word(Rules *r, const char *rule)
 {
-	if (place_in("on off", rule) >= 0) {
+	if (index_of_word("on off", rule) >= 0) {
 		r->is_on = strcasecmp(rule, "on") == 0;
-	} else if (place_in("nopass resetpass", rule) >= 0) {
+	} else if (index_of_word("nopass resetpass", rule) >= 0) {
 		r->needs_no_password = strcasecmp(rule, "nopass") == 0;
 		r->account.passwords = 0;
-	} else if (place_in("allkeys resetkeys", rule) >= 0) {
+	} else if (index_of_word("allkeys resetkeys", rule) >= 0) {
 		r->account.grants = 0;
 		if (strcasecmp(rule, "allkeys") == 0)
 			add_keys(r, "~*");
-	} else if (place_in("allchannels resetchannels", rule) >= 0) {
+	} else if (index_of_word("allchannels resetchannels", rule) >= 0) {
 		r->channels.n = 0;
 		r->names_channels = true;
 		if (strcasecmp(rule, "allchannels") == 0)
 			add_channels(r, "*");
-	} else if (place_in("allcommands +@all nocommands -@all", rule) >= 0) {
-		r->has_all_commands = place_in("allcommands +@all", rule) >= 0;
+	} else if (index_of_word("allcommands +@all nocommands -@all", rule) >= 0) {
+		r->has_all_commands = index_of_word("allcommands +@all", rule) >= 0;
 		r->removed = 0;
-	} else if (place_in(REMOVALS, rule) >= 0) {
-		r->removed |= 1U << place_in(REMOVALS, rule);
+	} else if (index_of_word(REMOVALS, rule) >= 0) {
+		r->removed |= 1U << index_of_word(REMOVALS, rule);
 	} else {
-		return place_in("sanitize-payload skip-sanitize-payload clearselectors alldbs", rule) >= 0;
+		return index_of_word("sanitize-payload skip-sanitize-payload clearselectors alldbs", rule) >= 0;
 	}
 	return true;
 }

@@ -6,8 +6,8 @@
  * size.
  *
  * Stored caches would outlive the removal of that line, but those that an operator has made with kvctl must stay. So a
- * small file, a *mark* (marks.c), records that maxmemory was applied. Only if it exists does a start without maxmemory
- * remove the caches.
+ * small file, a *mark* (markers.c), records that maxmemory was applied. Only if it exists does a start without
+ * maxmemory remove the caches.
  */
 #include <ctype.h>
 #include <inttypes.h>
@@ -23,7 +23,7 @@
 /* A cache may need this multiple of its limit on disk: its keys, evicted keys that wait for compaction, and a dump. */
 #define CACHE_TIMES_ON_DISK 4
 
-#define MARK_CACHES "maxmemory"
+#define MARKER_CACHES "maxmemory"
 #define CACHE_LEAST 65536
 #define CACHE_MOST (UINT64_C(1) << 56)
 #define TIMEOUT_MS 120000
@@ -37,7 +37,7 @@ wants_caches(void)
 bool
 apply_is_needed(const char *store)
 {
-	return accounts_need_applying(store) || wants_caches() || mark_exists(store, MARK_CACHES);
+	return accounts_need_applying(store) || wants_caches() || marker_exists(store, MARKER_CACHES);
 }
 
 void
@@ -116,10 +116,10 @@ update_caches(const char *store, kv_client *c)
 	uint64_t bytes = min_u64(max_u64((uint64_t) options.maxmemory.number, CACHE_LEAST), CACHE_MOST);
 	uint32_t quotas;
 
-	if (!wants_caches() && !mark_exists(store, MARK_CACHES))
+	if (!wants_caches() && !marker_exists(store, MARKER_CACHES))
 		return ST_OK;
 	KV_TRY(find_limits(c, "quota", &quotas));
-	KV_TRY(mark_write(store, MARK_CACHES, ""));
+	KV_TRY(marker_write(store, MARKER_CACHES, ""));
 	for (int database = 0; database < DATABASES; database++) {
 		const Slice words[] = { slice_str("KVD"),
 								slice_str(wants_caches() ? "LIMIT" : "UNLIMIT"),
@@ -133,7 +133,7 @@ update_caches(const char *store, kv_client *c)
 		else
 			KV_TRY(call(c, words, wants_caches() ? 6 : 4));
 	}
-	return wants_caches() ? ST_OK : mark_remove(store, MARK_CACHES);
+	return wants_caches() ? ST_OK : marker_remove(store, MARKER_CACHES);
 }
 
 /*
@@ -252,7 +252,7 @@ apply_ask_if_empty(const char *store, bool *is_empty)
 }
 
 Status
-apply_options(const char *store, bool lacks_marks)
+apply_options(const char *store, bool lacks_markers)
 {
 	kv_client *c = NULL;
 	Status st = apply_connect(store, &c);
@@ -261,7 +261,7 @@ apply_options(const char *store, bool lacks_marks)
 		st = accounts_apply(store, c, ACCOUNTS_ALL);
 	if (st == ST_OK)
 		st = update_caches(store, c);
-	if (st == ST_OK && lacks_marks)
+	if (st == ST_OK && lacks_markers)
 		st = warn_of_unexplained(store, c);
 	kv_close(c);
 	return st == ST_OK ? st : status_prefix(st, "cannot apply the users and maxmemory");

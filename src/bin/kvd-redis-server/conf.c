@@ -180,19 +180,19 @@ is_option(const char *argument)
 static Status
 take_option(int argc, char **argv, int *i)
 {
-	const char *place = text_of("command line, argument %d", *i);
+	const char *origin = text_of("command line, argument %d", *i);
 	Words w = { 0 };
 
 	if (is_option(argv[*i]) && conf_split(argv[*i] + 2, &w) != ST_OK)
-		return status_prefix(ST_USAGE, "%s", place);
+		return status_prefix(ST_USAGE, "%s", origin);
 	if (w.n == 0)
-		return status_fail(ST_USAGE, "%s: expected --NAME; only the first argument may be a file", place);
+		return status_fail(ST_USAGE, "%s: expected --NAME; only the first argument may be a file", origin);
 	for (++*i; *i < argc; ++*i) {
 		if (is_option(argv[*i]) && (w.n > 1 || strcasecmp(w.word[0], "save") == 0))
 			break;
 		KV_TRY(add_word(&w, text_of("%s", argv[*i])));
 	}
-	return directive_take(&w, place);
+	return directive_take(&w, origin);
 }
 
 Status

@@ -17,8 +17,8 @@ note_value(const char *store, const Directive *d)
 {
 	if (!d->setting_is_shared)
 		return ST_OK;
-	return d->value->origin != NULL ? mark_write(store, d->setting, d->value->text)
-									: mark_remove(store, d->setting);
+	return d->value->origin != NULL ? marker_write(store, d->setting, d->value->text)
+									: marker_remove(store, d->setting);
 }
 
 /*
@@ -44,7 +44,7 @@ value_in(const char *store, const char *file, const char *setting, const char **
 static Status
 claim_at_start(const char *store, const Directive *d, bool *is_own)
 {
-	const char *noted, *saved, *written;
+	const char *recorded, *saved, *written;
 
 	*is_own = true;
 	KV_TRY(value_in(store, CONFIG_AUTO_FILE, d->setting, &saved));
@@ -56,15 +56,15 @@ claim_at_start(const char *store, const Directive *d, bool *is_own)
 				d->setting, saved, (int) strcspn(d->names, "|"), d->names);
 		return ST_OK;
 	}
-	KV_TRY(mark_read(store, d->setting, &noted));
+	KV_TRY(marker_read(store, d->setting, &recorded));
 	KV_TRY(value_in(store, CONFIG_FILE, d->setting, &written));
-	*is_own = saved != NULL ? strcmp(saved, noted) == 0 : written == NULL;
+	*is_own = saved != NULL ? strcmp(saved, recorded) == 0 : written == NULL;
 	if (*is_own)
 		return note_value(store, d);
 	if (d->value->origin != NULL)
 		log_line("%s is overridden by %s = %s in %s", d->value->origin, d->setting,
 				 saved != NULL ? saved : written, saved != NULL ? CONFIG_AUTO_FILE : CONFIG_FILE);
-	return mark_remove(store, d->setting);
+	return marker_remove(store, d->setting);
 }
 
 Status
@@ -111,15 +111,15 @@ void
 directives_withdraw_log_level(const char *store)
 {
 	static const char setting[] = "log_level";
-	const char *noted = "", *saved = NULL;
-	Status st = mark_read(store, setting, &noted);
+	const char *recorded = "", *saved = NULL;
+	Status st = marker_read(store, setting, &recorded);
 
 	if (st == ST_OK)
 		st = value_in(store, CONFIG_AUTO_FILE, setting, &saved);
-	if (st == ST_OK && saved != NULL && strcmp(saved, noted) == 0)
+	if (st == ST_OK && saved != NULL && strcmp(saved, recorded) == 0)
 		st = config_write_auto(store, setting, NULL);
 	if (st == ST_OK)
-		st = mark_remove(store, setting);
+		st = marker_remove(store, setting);
 	if (st != ST_OK)
 		log_line("%s", status_detail());
 }

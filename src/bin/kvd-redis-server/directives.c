@@ -158,7 +158,7 @@ note_for_log(const Directive *d, const char *name, const char *text)
 		options.not_applied = text_of("%s%s is not applied. %s\n", options.not_applied, name, d->help);
 	/* Programs that start a server take "error" in its log for a failure, as in stop-writes-on-bgsave-error. */
 	else if (d->class != TRANSLATED && strstr(name, "error") == NULL &&
-			 place_in(options.not_needed, name) < 0)
+			 index_of_word(options.not_needed, name) < 0)
 		options.not_needed = text_of("%s %s", options.not_needed, name);
 }
 
@@ -190,10 +190,10 @@ take(const Directive *d, const char *entry, const Words *w, const char *origin)
 }
 
 Status
-directive_take(const Words *w, const char *place)
+directive_take(const Words *w, const char *location)
 {
 	/* In a mistake such as requirepass=x, the rest is a secret. */
-	const char *origin = text_of("%s: %.*s", place, (int) strcspn(w->word[0], "=: "), w->word[0]), *entry;
+	const char *origin = text_of("%s: %.*s", location, (int) strcspn(w->word[0], "=: "), w->word[0]), *entry;
 	const Directive *d = find(w->word[0], &entry);
 	Status st;
 
@@ -252,7 +252,7 @@ list_values(LauncherPairs *pairs)
 Status
 directives_publish(void)
 {
-	const void *mark = text_mark();
+	const void *checkpoint = text_checkpoint();
 	LauncherPairs *pairs = room_of(sizeof *pairs);
 	Status st = list_values(pairs);
 
@@ -260,7 +260,7 @@ directives_publish(void)
 		launcher_publish(pairs);
 		launcher->script_ms = options.script_time.origin != NULL ? options.script_time.number : 0;
 	}
-	text_release(mark);
+	text_release(checkpoint);
 	return st;
 }
 

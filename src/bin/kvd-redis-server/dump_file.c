@@ -3,7 +3,7 @@
  *
  * kvd-redis-server writes dump.rdb for backup scripts and for a return to Redis. The file there may be Redis' own, or
  * a backup that an operator has put back. Scripts copy it and change its owner, so its inode and times are only hints
- * (dump_stamp.c). Instead, the file MARK_KNOWN_FILES lists the checksums of what kvd has imported or written.
+ * (dump_identity.c). Instead, the file MARKER_KNOWN_FILES lists the checksums of what kvd has imported or written.
  *
  * 1. A new dump is listed first and then renamed into place, so a kill leaves no partial or unknown dump.
  * 2. A file that kvd has not written is first kept under another name: by a hard link, or else by a rename.
@@ -68,11 +68,12 @@ find_occupant(const char *store, Occupant *who, const char **sum)
 		KV_TRY(present_sum(name, sum));
 	if (*sum == NULL)
 		return ST_OK;
-	KV_TRY(mark_read(store, MARK_KNOWN_FILES, &known));
+	KV_TRY(marker_read(store, MARKER_KNOWN_FILES, &known));
 	if (redis_files_name(redis_files_without_log(known), *sum) == NULL)
 		*who = PUT_BACK;
 	else
-		*who = dump_head_is_kvds(name) && mark_exists(store, LAUNCHER_MARK_DUMPED) ? OWN_DUMP : IMPORTED_DUMP;
+		*who = dump_head_is_kvds(name) && marker_exists(store, LAUNCHER_MARKER_DUMPED) ? OWN_DUMP
+																					   : IMPORTED_DUMP;
 	return ST_OK;
 }
 
@@ -142,7 +143,7 @@ keep_if_handled(const char *store, const char *sum)
 {
 	DumpFate fate;
 
-	KV_TRY(dump_stamp_compare(store, sum, &fate));
+	KV_TRY(dump_identity_compare(store, sum, &fate));
 	if (fate == DUMP_UNTOUCHED)
 		return ST_OK;
 	if (fate == DUMP_TOUCHED)
@@ -157,19 +158,19 @@ dump_file_replace(const char *store, const char *path, bool is_requested)
 	const char *name = options.dump_name.text, *sum, *known, *present = NULL;
 	Occupant who = NOBODY;
 
-	KV_TRY(mark_expect_file(store, path, name, &sum));
+	KV_TRY(marker_expect_file(store, path, name, &sum));
 	KV_TRY(check_occupant(store, is_requested, &who, &present));
 	if (who == IMPORTED_DUMP || who == PUT_BACK)
 		KV_TRY(keep_under_another_name(KEPT_ENDING, "kvd has not written"));
 	if (who == OWN_DUMP)
 		KV_TRY(keep_if_handled(store, present));
-	KV_TRY(mark_write(store, LAUNCHER_MARK_DUMPED, ""));
+	KV_TRY(marker_write(store, LAUNCHER_MARKER_DUMPED, ""));
 	give_mode_of_redis(path, 0666);
 	KV_TRY(fs_rename(path, name));
 	KV_TRY(fs_sync_dir("."));
-	KV_TRY(dump_stamp_note(store, sum));
+	KV_TRY(dump_identity_note(store, sum));
 	/* Any earlier dump by this name is unknown from now on, so it is noticed when it comes back. */
-	KV_TRY(mark_read(store, MARK_KNOWN_FILES, &known));
-	return mark_write(store, MARK_KNOWN_FILES,
-					  text_of("%s%s %s\n", redis_files_without(known, name), sum, name));
+	KV_TRY(marker_read(store, MARKER_KNOWN_FILES, &known));
+	return marker_write(store, MARKER_KNOWN_FILES,
+						text_of("%s%s %s\n", redis_files_without(known, name), sum, name));
 }

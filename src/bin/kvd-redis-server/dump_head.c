@@ -73,7 +73,7 @@ dump_head_is_kvds(const char *path)
 }
 
 const char *
-dump_head_noted(const char *path, const char *name, const char *otherwise)
+dump_head_note_value(const char *path, const char *name, const char *otherwise)
 {
 	const char *line = strstr(text_of("\n%s", property_of(path, "kvd-note")), text_of("\n%s ", name));
 
@@ -136,7 +136,7 @@ servers_of(const char *path)
 	if (begins_with(head, "REDIS000") || (head[0] == '*' && strcmp(path, options.append_name.text) == 0))
 		return ending_with_deadlines(FOR_REDIS_5 ",redis-7", is_valkey);
 	if (version < 702)
-		return dump_head_noted(path, NOTE_FOR, begins_with(head, "VALKEY") ? "valkey-9" : NULL);
+		return dump_head_note_value(path, NOTE_FOR, begins_with(head, "VALKEY") ? "valkey-9" : NULL);
 	if (valkey == 0 && is_called_valkey) /* Valkey cannot read the files of a later Redis */
 		return NULL;
 	own = text_of("%s-%lu.%lu", is_valkey ? "valkey" : "redis", version / 100, version % 100);

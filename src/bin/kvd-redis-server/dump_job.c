@@ -199,7 +199,7 @@ hand_to_backends(const DumpJob *job, const char *path)
 	const int *socket = (const int *) (const void *) job->backends.data;
 	int fd;
 
-	if (dump_stamp_note_download(job->store, path) != ST_OK) /* a full disk must not stop a backup */
+	if (dump_identity_note_download(job->store, path) != ST_OK) /* a full disk must not stop a backup */
 		log_line("%s", status_detail());
 	KV_TRY(fs_open(path, FS_READ, &fd));
 	for (size_t i = 0; i < job->backends.len / sizeof *socket; i++)
@@ -253,7 +253,7 @@ dump_job_run(void *job)
 	DumpJob *j = job;
 
 	proc_title("dump");
-	if (dump_stamp_adopt_download(j->store) != ST_OK)
+	if (dump_identity_adopt_download(j->store) != ST_OK)
 		log_line("%s", status_detail());
 	if ((j->targets & TO_DUMP) != 0)
 		(void) goes_on(j, TO_DUMP, dump_file_check_replaceable(j->store, (j->requested & TO_DUMP) != 0));

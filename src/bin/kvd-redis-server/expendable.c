@@ -19,7 +19,7 @@
 #include "port/fs.h"
 
 /* This file in the data directory names the append-only files that are expendable. */
-#define MARK_EXPENDABLE "expendable"
+#define MARKER_EXPENDABLE "expendable"
 /* A rewrite has to leave free the space that the server wants, plus that amount divided by this number. */
 #define MARGIN_PART 8
 #define GROWTH_PART                                                                                          \
@@ -44,32 +44,32 @@ present_name(void)
 bool
 expendable_is_marked(const char *store)
 {
-	const char *noted;
+	const char *recorded;
 
-	return mark_read(store, MARK_EXPENDABLE, &noted) == ST_OK && strcmp(noted, present_name()) == 0;
+	return marker_read(store, MARKER_EXPENDABLE, &recorded) == ST_OK && strcmp(recorded, present_name()) == 0;
 }
 
 /*
- * Returns whether a client or a directive has asked for the append-only files. Release 0.6 wrote no MARK_EXPENDABLE,
+ * Returns whether a client or a directive has asked for the append-only files. Release 0.6 wrote no MARKER_EXPENDABLE,
  * but the record of leftover.c also shows that they were not asked for.
  */
 static bool
 was_asked_for(const char *store)
 {
-	Leftover stamp;
+	Leftover leftover;
 
 	if (append_files_are_wanted_by_directive())
 		return true;
 	return append_files_are_written_by(store) && !expendable_is_marked(store) &&
-		   (leftover_find(&stamp) != ST_OK || stamp != LEFTOVER_OF_KEPT_STORE);
+		   (leftover_find(&leftover) != ST_OK || leftover != LEFTOVER_OF_KEPT_STORE);
 }
 
 Status
 expendable_note_rewrite(const char *store, bool is_requested)
 {
 	if (is_requested || was_asked_for(store))
-		return mark_remove(store, MARK_EXPENDABLE);
-	return mark_write(store, MARK_EXPENDABLE, present_name());
+		return marker_remove(store, MARKER_EXPENDABLE);
+	return marker_write(store, MARKER_EXPENDABLE, present_name());
 }
 
 static bool
@@ -84,11 +84,11 @@ share_disk_with(const char *store)
 void
 expendable_refresh(const char *store)
 {
-	const void *mark = text_mark();
+	const void *checkpoint = text_checkpoint();
 
 	applies = !was_asked_for(store) && share_disk_with(store);
 	exist = applies && append_files_are_written_by(store);
-	text_release(mark);
+	text_release(checkpoint);
 }
 
 bool
@@ -175,12 +175,12 @@ add_size(void *tree, const char *name) /* NOLINT(misc-no-recursion): the store h
 bool
 expendable_disk_is_short(const char *store)
 {
-	const void *mark = text_mark();
+	const void *checkpoint = text_checkpoint();
 	Tree tree = { store, 0 };
 	bool is_short = applies && fs_list(store, add_size, &tree) == ST_OK &&
 					present_room() < DUMP_PER_STORE_MAX * tree.bytes;
 
-	text_release(mark);
+	text_release(checkpoint);
 	return is_short;
 }
 
@@ -204,12 +204,12 @@ expendable_note_success(void)
 static bool
 remove_files(const char *store, const char *purpose)
 {
-	const char *place = append_files_location();
+	const char *location = append_files_location();
 	struct stat base;
 	uint64_t bytes = stat(append_files_base(), &base) == 0 ? (uint64_t) base.st_size : 0;
 
 	if (append_files_remove(store) != ST_OK) {
-		log_line("cannot free the space of %s: %s", place, status_detail());
+		log_line("cannot free the space of %s: %s", location, status_detail());
 		if (fs_is_file(append_files_base()))
 			return false;
 	}
@@ -217,7 +217,7 @@ remove_files(const char *store, const char *purpose)
 			 "safe in "
 			 "%s, and the files return when there is room. To keep them always, add the directive "
 			 "kvd-follow-appendonly yes",
-			 place, (unsigned long long) (bytes / MB), purpose, store);
+			 location, (unsigned long long) (bytes / MB), purpose, store);
 	is_logged = true;
 	wait_for_room(2 * bytes); /* each later rewrite needs the space twice */
 	atomic_store(&launcher->rewritten_changes, 0);
@@ -229,12 +229,12 @@ remove_files(const char *store, const char *purpose)
 bool
 expendable_remove(const char *store, const char *purpose)
 {
-	const void *mark = text_mark();
+	const void *checkpoint = text_checkpoint();
 	bool is_removed;
 
 	expendable_refresh(store);
 	is_removed = exist && remove_files(store, purpose);
 	exist = false; /* also after a failure, so that the server does not wait for another attempt */
-	text_release(mark);
+	text_release(checkpoint);
 	return is_removed;
 }

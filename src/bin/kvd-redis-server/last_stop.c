@@ -11,7 +11,7 @@
 #include "launcher.h"
 #include "port/fs.h"
 
-#define MARK_STOPPED "stopped"
+#define MARKER_STOPPED "stopped"
 #define LOG_IS_CURRENT "log current\n"
 
 /*
@@ -31,12 +31,13 @@ fingerprint(const char *store, const char *dump_sum, const char **text)
 Status
 last_stop_read(const char *store, const char *files, unsigned *current)
 {
-	const char *noted, *now;
+	const char *recorded, *now;
 
-	KV_TRY(mark_read(store, MARK_STOPPED, &noted));
+	KV_TRY(marker_read(store, MARKER_STOPPED, &recorded));
 	KV_TRY(fingerprint(store, redis_files_sum(files, options.dump_name.text), &now));
-	*current = begins_with(noted, text_of("%scurrent\n", now)) ? TO_DUMP : 0;
-	if (begins_with(noted, now) && strstr(noted, LOG_IS_CURRENT) != NULL && fs_is_file(append_files_path()))
+	*current = begins_with(recorded, text_of("%scurrent\n", now)) ? TO_DUMP : 0;
+	if (begins_with(recorded, now) && strstr(recorded, LOG_IS_CURRENT) != NULL &&
+		fs_is_file(append_files_path()))
 		*current |= TO_LOG;
 	return ST_OK;
 }
@@ -46,9 +47,9 @@ last_stop_note(const char *store, unsigned current)
 {
 	const char *name = options.dump_name.text, *known, *text;
 
-	KV_TRY(mark_read(store, MARK_KNOWN_FILES, &known));
+	KV_TRY(marker_read(store, MARKER_KNOWN_FILES, &known));
 	KV_TRY(fingerprint(store, fs_is_file(name) ? redis_files_sum(known, name) : NULL, &text));
-	return mark_write(store, MARK_STOPPED,
-					  text_of("%s%s\n%s", text, (current & TO_DUMP) != 0 ? "current" : "old",
-							  (current & TO_LOG) != 0 ? LOG_IS_CURRENT : ""));
+	return marker_write(store, MARKER_STOPPED,
+						text_of("%s%s\n%s", text, (current & TO_DUMP) != 0 ? "current" : "old",
+								(current & TO_LOG) != 0 ? LOG_IS_CURRENT : ""));
 }

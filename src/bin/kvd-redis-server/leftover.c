@@ -20,7 +20,7 @@
 #include "launcher.h"
 #include "port/fs.h"
 
-#define MARK_UNASKED "unasked"
+#define MARKER_UNASKED "unasked"
 
 /* Returns the name of the stamp's link outside the data directory. The name is chosen to survive rm -r kvd-data*. */
 static const char *
@@ -41,7 +41,7 @@ line_of(const char *path)
 }
 
 static const char *
-present_stamp(void)
+present_identity(void)
 {
 	return text_of("%s%s%s", line_of(append_files_base()), line_of(append_files_path()),
 				   line_of(options.append_dir.text));
@@ -49,12 +49,12 @@ present_stamp(void)
 
 /* Overwrites the stamp file in place, because a rename would separate its two hard links. */
 static Status
-write_stamp(const char *store, const char *text)
+write_marker_in_place(const char *store, const char *text)
 {
 	int fd;
 	Status st;
 
-	KV_TRY(fs_open(mark_path(store, MARK_UNASKED), FS_WRITE, &fd));
+	KV_TRY(fs_open(marker_path(store, MARKER_UNASKED), FS_WRITE, &fd));
 	st = fs_pwrite(fd, text, strlen(text), 0);
 	if (st == ST_OK)
 		st = fs_truncate(fd, strlen(text));
@@ -65,44 +65,45 @@ write_stamp(const char *store, const char *text)
 Status
 leftover_rule_out(const char *store)
 {
-	if (!mark_exists(store, MARK_UNASKED))
+	if (!marker_exists(store, MARKER_UNASKED))
 		return ST_OK;
 	KV_TRY(fs_remove_tree(outer_name()));
-	return mark_remove(store, MARK_UNASKED);
+	return marker_remove(store, MARKER_UNASKED);
 }
 
 Status
 leftover_note(const char *store, bool are_first, bool is_requested)
 {
-	const char *mark = mark_path(store, MARK_UNASKED);
+	const char *marker = marker_path(store, MARKER_UNASKED);
 
 	if (is_requested || append_files_are_wanted_by_directive())
 		return leftover_rule_out(store);
 	if (are_first) {
-		if (mark_exists(store, MARK_UNASKED)) /* the stamp of files by another name is about to lose a link */
-			KV_TRY(write_stamp(store, "-\n"));
-		KV_TRY(mark_write(store, MARK_UNASKED, ""));
-		give_mode_of_redis(mark, 0644);
+		if (marker_exists(store,
+						  MARKER_UNASKED)) /* the stamp of files by another name is about to lose a link */
+			KV_TRY(write_marker_in_place(store, "-\n"));
+		KV_TRY(marker_write(store, MARKER_UNASKED, ""));
+		give_mode_of_redis(marker, 0644);
 		KV_TRY(fs_remove_tree(outer_name()));
-		if (fs_link(mark, outer_name()) != ST_OK)
+		if (fs_link(marker, outer_name()) != ST_OK)
 			return status_prefix(ST_IO_ERROR, "to start afresh here, you will have to remove %s, too",
 								 append_files_location());
 	}
-	return mark_exists(store, MARK_UNASKED) ? write_stamp(store, present_stamp()) : ST_OK;
+	return marker_exists(store, MARKER_UNASKED) ? write_marker_in_place(store, present_identity()) : ST_OK;
 }
 
 Status
 leftover_find(Leftover *found)
 {
-	struct stat stamp;
-	const char *noted;
+	struct stat marker_stat;
+	const char *recorded;
 
 	*found = LEFTOVER_NONE;
 	if (append_files_are_wanted_by_directive() || access(outer_name(), R_OK) != 0 ||
-		stat(outer_name(), &stamp) != 0)
+		stat(outer_name(), &marker_stat) != 0)
 		return ST_OK;
-	KV_TRY(read_text(outer_name(), &noted));
-	if (strcmp(noted, present_stamp()) == 0)
-		*found = stamp.st_nlink == 1 ? LEFTOVER_OF_DELETED_STORE : LEFTOVER_OF_KEPT_STORE;
+	KV_TRY(read_text(outer_name(), &recorded));
+	if (strcmp(recorded, present_identity()) == 0)
+		*found = marker_stat.st_nlink == 1 ? LEFTOVER_OF_DELETED_STORE : LEFTOVER_OF_KEPT_STORE;
 	return ST_OK;
 }

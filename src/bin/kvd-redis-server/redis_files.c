@@ -73,7 +73,7 @@ is_own_part(const char *name)
 
 	return strncmp(name, options.append_name.text, len) == 0 &&
 		   (name[len] == '\0' ||
-			(name[len] == '.' && place_in(".rdb .aof .manifest", strrchr(name, '.')) >= 0));
+			(name[len] == '.' && index_of_word(".rdb .aof .manifest", strrchr(name, '.')) >= 0));
 }
 
 static Status

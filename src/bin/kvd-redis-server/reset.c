@@ -19,7 +19,7 @@
 #include "port/fs.h"
 
 /* This file in the new data directory lists the files of Redis that the reset removes. */
-#define MARK_OBSOLETE "obsolete"
+#define MARKER_OBSOLETE "obsolete"
 
 static bool is_advised;
 
@@ -44,7 +44,7 @@ reset_pending_name(const char *store)
 /* ---- after the commit */
 
 /*
- * Removes the files that MARK_OBSOLETE lists. A file with other contents was put there after a kill, so it stays, and
+ * Removes the files that MARKER_OBSOLETE lists. A file with other contents was put there after a kill, so it stays, and
  * the start treats it like any other.
  */
 static Status
@@ -52,7 +52,7 @@ remove_obsolete_files(const char *pending)
 {
 	const char *list, *present;
 
-	KV_TRY(mark_read(pending, MARK_OBSOLETE, &list));
+	KV_TRY(marker_read(pending, MARKER_OBSOLETE, &list));
 	for (const char *sum, *name; redis_files_next(&list, &sum, &name);) {
 		KV_TRY(file_sum(name, &present));
 		if (present == NULL || strcmp(present, sum) != 0)
@@ -61,7 +61,7 @@ remove_obsolete_files(const char *pending)
 		KV_TRY(fs_sync_dir(dirname(text_of("%s", name))));
 	}
 	(void) rmdir(options.append_dir.text); /* it may be a mount, or have other files */
-	return mark_remove(pending, MARK_OBSOLETE);
+	return marker_remove(pending, MARKER_OBSOLETE);
 }
 
 /*
@@ -87,7 +87,7 @@ reset_resume(const char *store)
 {
 	const char *pending = reset_pending_name(store);
 
-	if (!mark_exists(pending, MARK_MADE))
+	if (!marker_exists(pending, MARKER_MADE))
 		return ST_OK;
 	log_line("an earlier " PROGRAM " --reset was interrupted, and is completed now");
 	return complete(store) == ST_OK
@@ -180,8 +180,8 @@ prepare(const char *store, const char *source)
 	KV_TRY(check_removable(store, obsolete));
 	KV_TRY(store_make_successor(store, source, files));
 	if (staying[0] != '\0')
-		KV_TRY(mark_write(unfinished, MARK_KNOWN_FILES, staying));
-	KV_TRY(mark_write(unfinished, MARK_OBSOLETE, obsolete));
+		KV_TRY(marker_write(unfinished, MARKER_KNOWN_FILES, staying));
+	KV_TRY(marker_write(unfinished, MARKER_OBSOLETE, obsolete));
 	children_await(-1, 0);
 	if (children_stop_signal() != 0)
 		return status_fail(ST_SHUTTING_DOWN, "the reset was cancelled");

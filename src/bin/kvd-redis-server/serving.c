@@ -99,7 +99,7 @@ change_directives(const char *store, const Words *w, int answer_fd)
 	const Options before = options;
 	bool has_changed = false;
 	const char *refusal = take_pairs(w, &has_changed);
-	const void *mark = text_mark();
+	const void *checkpoint = text_checkpoint();
 
 	if (refusal == NULL && has_changed)
 		refusal = apply_or_undo(store, w, &before);
@@ -109,7 +109,7 @@ change_directives(const char *store, const Words *w, int answer_fd)
 	if (refusal == NULL)
 		saving_follow_config_set(w, &before);
 	serving_answer(answer_fd, refusal != NULL ? refusal : "+OK");
-	text_release(mark);
+	text_release(checkpoint);
 	return has_changed;
 }
 
@@ -119,9 +119,9 @@ change_directives(const char *store, const Words *w, int answer_fd)
 static LastDump
 last_dump_of(const char *words)
 {
-	if (place_in(words, "nosave") >= 0)
+	if (index_of_word(words, "nosave") >= 0)
 		return LAST_DUMP_NEVER;
-	return place_in(words, "save") >= 0 ? LAST_DUMP_ALWAYS : LAST_DUMP_BY_RULES;
+	return index_of_word(words, "save") >= 0 ? LAST_DUMP_ALWAYS : LAST_DUMP_BY_RULES;
 }
 
 static void
@@ -181,7 +181,7 @@ take_request(const char *store, Slice request, int answer_fd)
 	else if (strcmp(w.word[0], "CONFIG") == 0)
 		return change_directives(store, &w, answer_fd);
 	else
-		saving_request((SaveRequest) place_in(SAVE_REQUESTS, w.word[0]), strtoull(w.word[1], NULL, 10),
+		saving_request((SaveRequest) index_of_word(SAVE_REQUESTS, w.word[0]), strtoull(w.word[1], NULL, 10),
 					   strtoull(w.word[2], NULL, 10), answer_fd);
 	return false;
 }
@@ -193,11 +193,11 @@ take_requests(const char *store)
 	int answer_fd;
 
 	for (size_t len; (len = launcher_take_request(request, &answer_fd)) > 0;) {
-		const void *mark = text_mark();
+		const void *checkpoint = text_checkpoint();
 
 		/* A wake-up has no descriptor. If none was free here, the backend finds its pipe closed. */
 		if (answer_fd < 0 || !take_request(store, slice_of(request, len), answer_fd))
-			text_release(mark);
+			text_release(checkpoint);
 	}
 }
 

@@ -95,17 +95,17 @@ read_owners(const char *store, const char **owners)
 Status
 store_compare_append_name(const char *store, bool *differs)
 {
-	const char *noted;
+	const char *recorded;
 
-	KV_TRY(mark_read(store, MARK_APPEND_NAME, &noted));
-	*differs = noted[0] != '\0' && strcmp(noted, append_name) != 0;
+	KV_TRY(marker_read(store, MARKER_APPEND_NAME, &recorded));
+	*differs = recorded[0] != '\0' && strcmp(recorded, append_name) != 0;
 	return ST_OK;
 }
 
 Status
 store_note_append_name(const char *store)
 {
-	return options.appendonly.number ? mark_write(store, MARK_APPEND_NAME, append_name) : ST_OK;
+	return options.appendonly.number ? marker_write(store, MARKER_APPEND_NAME, append_name) : ST_OK;
 }
 
 typedef struct Search {
@@ -124,18 +124,18 @@ typedef struct Search {
 static Status
 has_the_log(const char *store, const char *known, bool is_own, bool *has)
 {
-	const char *noted, *rewritten;
+	const char *recorded, *rewritten;
 	bool has_imported;
 
-	KV_TRY(mark_read(store, MARK_REWRITTEN, &rewritten));
+	KV_TRY(marker_read(store, MARKER_REWRITTEN, &rewritten));
 	has_imported =
-		redis_files_have_log(known) && (!mark_exists(store, MARK_REWRITTEN) || rewritten[0] != '\0');
-	KV_TRY(mark_read(store, MARK_APPEND_NAME, &noted));
-	if (noted[0] != '\0')
-		*has = strcmp(noted, append_name) == 0 && (is_own || has_imported);
+		redis_files_have_log(known) && (!marker_exists(store, MARKER_REWRITTEN) || rewritten[0] != '\0');
+	KV_TRY(marker_read(store, MARKER_APPEND_NAME, &recorded));
+	if (recorded[0] != '\0')
+		*has = strcmp(recorded, append_name) == 0 && (is_own || has_imported);
 	else
 		*has = redis_files_have_log(known) ||
-			   (is_own && !mark_exists(store, MARK_MADE) && options.append_name.origin == NULL);
+			   (is_own && !marker_exists(store, MARKER_MADE) && options.append_name.origin == NULL);
 	*has &= options.appendonly.number != 0;
 	return ST_OK;
 }
@@ -154,7 +154,7 @@ look_at_store(void *search, const char *store)
 
 	if (!begins_with(store, STORE_PREFIX) || !fs_is_file(text_of("%s/kvd.control", store)))
 		return ST_OK;
-	KV_TRY(mark_read(store, MARK_KNOWN_FILES, &known));
+	KV_TRY(marker_read(store, MARKER_KNOWN_FILES, &known));
 	KV_TRY(read_owners(store, &owners));
 	if (owners[0] == '\0')
 		return ST_OK;
@@ -270,11 +270,11 @@ start_remover(void)
 static Status
 make_temporary(const char **store)
 {
-	const char *const places[] = { getenv("TMPDIR"), "/tmp", "/dev/shm" };
+	const char *const temp_dirs[] = { getenv("TMPDIR"), "/tmp", "/dev/shm" };
 
-	for (size_t i = 0; i < sizeof places / sizeof *places && temporary == NULL; i++)
-		if (places[i] != NULL && places[i][0] == '/')
-			temporary = mkdtemp(text_of("%s/kvd.XXXXXX", places[i]));
+	for (size_t i = 0; i < sizeof temp_dirs / sizeof *temp_dirs && temporary == NULL; i++)
+		if (temp_dirs[i] != NULL && temp_dirs[i][0] == '/')
+			temporary = mkdtemp(text_of("%s/kvd.XXXXXX", temp_dirs[i]));
 	if (temporary == NULL)
 		return status_fail_errno(
 			ST_IO_ERROR,
@@ -340,7 +340,7 @@ static Status
 lock(const char *store, bool *is_others)
 {
 	uint64_t began_ms = clock_mono_ms();
-	const void *mark = text_mark();
+	const void *checkpoint = text_checkpoint();
 	const char *owners;
 	Status st;
 
@@ -353,7 +353,7 @@ lock(const char *store, bool *is_others)
 		*is_others = !is_stopping && owners[0] != '\0' && strstr(owners, owner_line()) == NULL;
 		if (*is_others || clock_mono_ms() - began_ms >= (is_stopping ? STOP_WAIT_MS : OWNER_WAIT_MS))
 			break;
-		text_release(mark);
+		text_release(checkpoint);
 		children_await(-1, LOOK_MS);
 	}
 	return st;
@@ -429,7 +429,7 @@ static Status
 await_unlocked(const char *path, bool is_launchers)
 {
 	uint64_t began_ms = clock_mono_ms();
-	const void *mark = text_mark();
+	const void *checkpoint = text_checkpoint();
 	const char *owners = "";
 
 	while (check_unlocked(path) == ST_BUSY && children_stop_signal() == 0) {
@@ -437,7 +437,7 @@ await_unlocked(const char *path, bool is_launchers)
 			KV_TRY(read_text(path, &owners));
 		if (clock_mono_ms() - began_ms >= (strstr(owners, STOPPING) != NULL ? STOP_WAIT_MS : OWNER_WAIT_MS))
 			break;
-		text_release(mark);
+		text_release(checkpoint);
 		children_await(-1, LOOK_MS);
 	}
 	return check_unlocked(path);

@@ -2,8 +2,8 @@
  * text.c - strings and lists of words.
  *
  * kvd-redis-server builds many short paths, messages and argument lists. So that callers need not free or check each,
- * all are in one list, and a lack of memory exits the program. Code that runs repeatedly takes text_mark() first, and
- * text_release() then frees all that was made since.
+ * all are in one list, and a lack of memory exits the program. Code that runs repeatedly takes text_checkpoint() first,
+ * and text_release() then frees all that was made since.
  */
 #include <ctype.h>
 #include <stdarg.h>
@@ -55,15 +55,15 @@ text_of(const char *format, ...)
 }
 
 const void *
-text_mark(void)
+text_checkpoint(void)
 {
 	return newest;
 }
 
 void
-text_release(const void *mark)
+text_release(const void *checkpoint)
 {
-	while (newest != mark) {
+	while (newest != checkpoint) {
 		Text *t = newest;
 
 		newest = t->older;
@@ -98,7 +98,7 @@ begins_with(const char *text, const char *prefix)
 }
 
 int
-place_in(const char *list, const char *word)
+index_of_word(const char *list, const char *word)
 {
 	for (int i = 0; *list != '\0'; i++) {
 		size_t len = strcspn(list, " ");

@@ -26,7 +26,7 @@
 Status
 parse_choice(const Directive *d, Value *v)
 {
-	v->number = place_in(d->choices, v->text);
+	v->number = index_of_word(d->choices, v->text);
 	if (v->number < 0)
 		return status_fail(ST_USAGE, "the value has to be one of: %s", d->choices);
 	v->shown = lower_case(v->text);
@@ -48,7 +48,7 @@ parse_size(const Directive *d, Value *v)
 {
 	static const uint64_t factors[] = { 1, 1000, 1 << 10, 1000000, 1 << 20, 1000000000, 1 << 30 };
 	size_t digits = strspn(v->text, "0123456789");
-	int unit = v->text[digits] == '\0' ? 0 : place_in("b k kb m mb g gb", v->text + digits);
+	int unit = v->text[digits] == '\0' ? 0 : index_of_word("b k kb m mb g gb", v->text + digits);
 	uint64_t n = 0;
 
 	(void) d;
@@ -134,10 +134,10 @@ parse_events(const Directive *d, Value *v)
 Status
 parse_tls_versions(const Directive *d, Value *v)
 {
-	bool has_older = v->text[0] == '\0' || place_in(v->text, "TLSv1.2") >= 0;
+	bool has_older = v->text[0] == '\0' || index_of_word(v->text, "TLSv1.2") >= 0;
 
 	(void) d;
-	if (!has_older && place_in(v->text, "TLSv1.3") < 0)
+	if (!has_older && index_of_word(v->text, "TLSv1.3") < 0)
 		return status_fail(ST_USAGE, "kvd needs TLSv1.2 or TLSv1.3");
 	v->text = has_older ? "1.2" : "1.3";
 	return ST_OK;
@@ -157,7 +157,7 @@ parse_log_level(const Directive *d, Value *v)
 Status
 parse_facility(const Directive *d, Value *v)
 {
-	if (place_in(d->choices, v->text) < 0)
+	if (index_of_word(d->choices, v->text) < 0)
 		v->text = "user";
 	return parse_choice(d, v);
 }
@@ -209,8 +209,9 @@ parse_output_limits(const Directive *d, Value *v)
 		given.n = 0;
 	KV_TRY(conf_split(v->origin == NULL ? v->text : options.output_limits.shown, &all));
 	for (int i = 0; i + OUTPUT_WORDS <= given.n; i += OUTPUT_WORDS) {
-		int class =
-			strcasecmp(given.word[i], "replica") == 0 ? 1 : place_in("normal slave pubsub", given.word[i]);
+		int class = strcasecmp(given.word[i], "replica") == 0
+						? 1
+						: index_of_word("normal slave pubsub", given.word[i]);
 
 		for (int k = 1; k < OUTPUT_WORDS && class >= 0; k++) {
 			Value size = { .text = given.word[i + k] };

@@ -2,8 +2,8 @@
  * admin.h - administration: statistics, settings, health, the nodes of the cluster, users.
  *
  * Several protocols offer the same administration. So it is implemented once, in these functions, and a protocol only
- * decodes the request and encodes the result. The protocol checks the command's permission first (rights_command()).
- * The metrics are the named numbers that the command STATS lists.
+ * decodes the request and encodes the result. The protocol checks the command's permission first
+ * (permissions_command()). The metrics are the named numbers that the command STATS lists.
  */
 #ifndef BACKEND_ADMIN_H
 #define BACKEND_ADMIN_H

@@ -160,7 +160,7 @@ typedef enum ReadFreshness {
 typedef struct WriteRequest {
 	/* The value by which the protocol recognizes the request, as given to op_write_end(). */
 	uint64_t tag;
-	/* If `stamped` is set, these are the client's session and the number of this write in it. */
+	/* If `has_session` is set, these are the client's session and the number of this write in it. */
 	uint64_t session, serial;
 	/* Offsets in WriteRun.body: where the request begins, and where its operations begin after any session stamp. */
 	size_t at, body_at;
@@ -177,7 +177,7 @@ typedef struct WriteRequest {
 	bool touches;
 	size_t touched;
 	/* A session stamp precedes the request's operations, so its outcome is stored in the session's slot. */
-	bool stamped;
+	bool has_session;
 	/* Each operation takes effect or fails by itself, as WriteOptions.separate has asked. */
 	bool separate;
 	/* `here` is set if some keys of the request belong to this shard, and `elsewhere` if some belong to another. */
@@ -311,12 +311,12 @@ typedef struct OpWait {
 	/* An operation has parked the client. If this is not set, the whole struct is cleared before the client runs. */
 	bool parked;
 	/*
-	 * The state of a linearizable read that waits. `ticket` identifies the ReadIndex round by which a leader without a
-	 * read lease confirms that it leads, or is 0. `index` is the log position that the read has to wait for, or 0 while
-	 * that is unknown. Both are valid only in this generation of the gate.
+	 * The state of a linearizable read that waits. `read_round` identifies the ReadIndex round by which a leader
+	 * without a read lease confirms that it leads, or is 0. `index` is the log position that the read has to wait for,
+	 * or 0 while that is unknown. Both are valid only in this generation of the gate.
 	 */
 	uint32_t generation;
-	uint64_t ticket;
+	uint64_t read_round;
 	Lsn index;
 	/* The id of the move that is bringing a range to this shard, if a read has met that range. Otherwise 0. */
 	uint64_t move;
@@ -341,7 +341,7 @@ typedef struct ClientArrival {
 	/* The port is tls_redis_port. */
 	bool tls_port;
 	/* The port belongs to another protocol, which also admits this one (Protocol.shares_port_of). */
-	bool guest;
+	bool shared_port;
 } ClientArrival;
 
 /*
@@ -491,7 +491,7 @@ struct Client {
 	/* What the list of connections shows about this client. It is never NULL. */
 	struct Activity *activity;
 	Identity identity;
-	Rights rights;
+	Permissions permissions;
 	LoginDoor door;
 	Login login;
 	Cutoff cutoff;

@@ -49,7 +49,7 @@ typedef struct Login {
 	/* The state of a password that is being hashed in slices, and otherwise NULL. */
 	struct LoginHashing *hashing;
 	/* The index of the permit with which this login is being checked. */
-	int turn;
+	int permit;
 	/* The value that this login has written into its permit, or 0 if it has no permit. */
 	uint64_t permit_word;
 	/* The result of login_name_credentials() for this attempt, or 0 if its credentials have no such name. */
@@ -74,7 +74,7 @@ typedef struct Login {
 	char audited[USER_NAME_MAX + 1];
 } Login;
 
-/* ---- backend/rights.h */
+/* ---- backend/permissions.h */
 
 /* A user's permissions on keys, by prefix and by range. Initialize it with zeros. It owns its buffers. */
 typedef struct Grants {
@@ -95,7 +95,7 @@ typedef struct KeyGlance {
 } KeyGlance;
 #define GLANCE_FRONT 16
 
-typedef struct Rights {
+typedef struct Permissions {
 	/* The value of access_number() when these permissions were read. */
 	uint64_t number;
 	/*
@@ -114,7 +114,7 @@ typedef struct Rights {
 	uint64_t since;
 	/* The Right bits that apply to every key, whatever the grants say. */
 	unsigned all;
-	/* The Right bits that do not concern keys, such as RIGHT_ADMIN. */
+	/* The Right bits that do not concern keys, such as PERM_ADMIN. */
 	unsigned cluster;
 	/* The span of keys that a check has last found readable. It is a cache, and is not used if keys are hashed. */
 	KeySpan reads;
@@ -127,22 +127,22 @@ typedef struct Rights {
 	KeyGlance glance;
 	/* The user's share_account(). */
 	uint16_t account;
-	/* The value of rights_reloads when the settings were last applied to these permissions. */
+	/* The value of permissions_reloads when the settings were last applied to these permissions. */
 	unsigned reloads;
 
-	/* Only rights.c uses the following fields. */
+	/* Only permissions.c uses the following fields. */
 	Grants grants;
 	/* If this is not OK, the client may do nothing, and gets this status. */
 	Status refused;
 	/* The text for `refused`. It is NULL if the permissions have not been read yet. */
 	char *why;
-	bool own_user;       /* set by rights_change_own() */
+	bool own_user;       /* set by permissions_change_own() */
 	bool no_flush;       /* the user has the flag USER_NO_FLUSH */
 	bool confined;       /* the user has the flag USER_CONFINED */
 	bool by_certificate; /* the permissions were read under the setting tls = certificate */
-} Rights;
+} Permissions;
 
 /* The value of Rights.number for a client that is new or has just logged in, whose permissions are not read yet. */
-#define RIGHTS_UNKNOWN UINT64_MAX
+#define PERMISSIONS_UNKNOWN UINT64_MAX
 
 #endif

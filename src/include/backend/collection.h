@@ -53,13 +53,13 @@ void op_collection_drains(Collection *c);
 void op_collection_set_deadline(Collection *c, uint64_t expire_ms);
 
 /*
- * op_collections_close() closes the collections that were opened after op_collections_mark() returned `mark`. It fails,
- * and so does the transaction, if one of them has parts that were changed after its last save.
+ * op_collections_close() closes the collections that were opened after op_collections_open_count() returned
+ * `open_count`. It fails, and so does the transaction, if one of them has parts that were changed after its last save.
  */
-size_t op_collections_mark(void);
-KV_CHECK Status op_collections_close(size_t mark);
-/* Returns true if a collection that was opened after `mark` has unsaved changes. */
-bool op_collections_changed(size_t mark);
+size_t op_collections_open_count(void);
+KV_CHECK Status op_collections_close(size_t open_count);
+/* Returns true if a collection that was opened after `open_count` has unsaved changes. */
+bool op_collections_changed(size_t open_count);
 
 /*
  * Puts a copy of `e`, with its deadline or lease, under the key `to`. `e` comes from txn_get_any(), and may be of any

@@ -2,10 +2,10 @@
  * deletion.h - helps an operator to undo a deletion of many keys: FLUSHALL, FLUSHDB, SWAPDB, or that of a range.
  *
  * Such a command may be a mistake. kvd keeps old versions for a while (its *history*), but a large deletion could
- * exceed the history's size limit. So before it is written, the user's permission is checked (rights_flush()), and the
- * history is told to keep the deleted data. Afterwards the server's log and the audit log get a line with the command
- * that restores it. For OP_DELETE_RANGE, backend/ops.h does all this. A command that deletes its keys one by one calls
- * these functions itself.
+ * exceed the history's size limit. So before it is written, the user's permission is checked (permissions_flush()), and
+ * the history is told to keep the deleted data. Afterwards the server's log and the audit log get a line with the
+ * command that restores it. For OP_DELETE_RANGE, backend/ops.h does all this. A command that deletes its keys one by
+ * one calls these functions itself.
  *
  * Any other request that deletes many single keys, such as a script, needs no such permission. But backend/ops.h pins
  * history for it, and logs it in the same way.

@@ -64,7 +64,7 @@ typedef struct ImportedUser {
 typedef struct EtcdUsers {
 	bool logins;  /* etcd's authentication was enabled */
 	KeyTable all; /* the users and groups, each as an ImportedUser */
-	Buf notes;    /* lines for the operator about what could not be imported exactly */
+	Buf remarks;  /* lines for the operator about what could not be imported exactly */
 } EtcdUsers;
 
 /* Converts etcd's users into users without passwords, and its roles into groups. No user gains a permission. */

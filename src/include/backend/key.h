@@ -101,14 +101,14 @@ typedef struct KeyRange {
 	bool after_start; /* `start` itself is not in the range */
 	bool unbounded;   /* the range reaches to the last key, and `end` is empty */
 	uint8_t space;    /* the keyspace, or 0 for KEYSPACE_USER */
-	bool places;      /* `start` and `end` are sort keys */
+	bool sort_keys;   /* `start` and `end` are sort keys */
 	/* Keys that the client may not read are left out. Otherwise a range with such keys is refused with DENIED. */
 	bool allowed;
 	/* Keys of other shards are left out. Otherwise a range with such keys is refused with WRONG_SHARD. */
 	bool own;
-	bool heads;      /* a collection has its head as its value, also in a walk for keys only */
-	bool noted;      /* the scan is not audited, because the caller sees to that (audit_keys.h) */
-	bool some_slots; /* if the range spans several slots, only first_slot to last_slot are visited */
+	bool heads;       /* a collection has its head as its value, also in a walk for keys only */
+	bool skips_audit; /* the scan is not audited, because the caller sees to that (audit_keys.h) */
+	bool some_slots;  /* if the range spans several slots, only first_slot to last_slot are visited */
 	uint16_t first_slot, last_slot;
 	/*
 	 * If keys are hashed, the sort key at which the scan continues. A reverse scan continues before it. If it is empty,
@@ -124,11 +124,11 @@ op_sort_key(Slice internal)
 	return slice_of(internal.data + 1, internal.len - 1);
 }
 static inline Slice
-op_key_at_sort_key(Slice place)
+op_key_at_sort_key(Slice sort_key)
 {
 	size_t before = op_key_before() - 1;
 
-	return slice_of(place.data + before, place.len - before);
+	return slice_of(sort_key.data + before, sort_key.len - before);
 }
 
 #endif

@@ -56,9 +56,9 @@ typedef enum FrameKind {
 	/* The id is the log position at which the writes of later answers end. The follower asks for these frames once. */
 	FRAME_WRITTEN = 13,
 	/* The next three kinds need a receiver with LINK_HAS_OUTCOME_RECORDS, which logs outcome records. */
-	FRAME_SINCE = 16, /* the id is outcome_log_since(). The sender asks for this once */
-	FRAME_NOTED = 17, /* a FRAME_REQUEST with a request id */
-	FRAME_RECALL = 18 /* repeats a FRAME_NOTED, and asks for the outcome of that earlier frame */
+	FRAME_SINCE = 16,      /* the id is outcome_log_since(). The sender asks for this once */
+	FRAME_IDENTIFIED = 17, /* a FRAME_REQUEST with a request id */
+	FRAME_RECALL = 18      /* repeats a FRAME_IDENTIFIED, and asks for the outcome of that earlier frame */
 } FrameKind;
 
 /* What the receiving end can do: bits in the first byte of its FRAME_CLOCK, which may be empty. */
@@ -84,7 +84,7 @@ typedef struct RequestFrame {
 	Slice sender;     /* who the client is: step 3 of AUTH between nodes, or a LocalSender */
 	Slice context;    /* the connection's state, from PoolKind.put_context() */
 	Slice requests;
-	IdentifiedTry noted; /* the request id, if any, which decides the FrameKind */
+	IdentifiedTry identified; /* the request id, if any, which decides the FrameKind */
 } RequestFrame;
 
 /*
@@ -94,7 +94,7 @@ typedef struct LocalSender {
 	Identity who;
 	uint64_t number;
 	int seat;
-	bool from_node, own_port, guest, never_early;
+	bool from_node, own_port, shared_port, never_early;
 	/* The backend may end with ANSWER_COMPLETE and leave the requests from AnswerFrame.done on undone. */
 	bool takes_part;
 	bool takes_back; /* becomes LinkedState.hands_back */

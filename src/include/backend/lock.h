@@ -67,15 +67,15 @@ typedef struct LockPosition {
 
 /* The queue of a lock, with the holder first. Initialize it with zeros. */
 typedef struct LockLine {
-	ARRAY_OF(LockPosition) places;
+	ARRAY_OF(LockPosition) positions;
 	Arena memory;
 } LockLine;
 
 static inline const LockPosition *
 lock_positions(const LockLine *line, size_t *n)
 {
-	*n = ARRAY_COUNT(line->places);
-	return line->places.items;
+	*n = ARRAY_COUNT(line->positions);
+	return line->positions.items;
 }
 
 /* Reads the queue of the lock with this prefix into `line`, replacing its contents. It is empty if the lock is free. */

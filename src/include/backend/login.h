@@ -42,7 +42,7 @@ KV_CHECK Status login_token(Slice token);
  */
 KV_CHECK Status login_make_signed_token(Buf *out);
 bool login_is_signed_token(Slice text);
-KV_CHECK Status login_signed_token(Slice ticket);
+KV_CHECK Status login_signed_token(Slice token);
 /*
  * While `sleepless` is set, logins by password, token and signed token do not sleep. They return BUSY if they get no
  * permit, and the caller tries again in a moment. A failure returns at once, and the caller delays its answer while

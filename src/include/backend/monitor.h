@@ -30,10 +30,10 @@ monitor_wants(void)
 	return slow_wants_each() && monitor_look();
 }
 /*
- * Records a request for MONITOR. `words` are all words of a Redis command. Without them, only the summary `note` is
+ * Records a request for MONITOR. `words` are all words of a Redis command. Without them, only the summary `summary` is
  * shown. from_script says that a script has called the command.
  */
-void monitor_show(const RequestSummary *note, const Slice *words, size_t n, bool from_script);
+void monitor_show(const RequestSummary *summary, const Slice *words, size_t n, bool from_script);
 
 /* ---- readers */
 
@@ -45,7 +45,7 @@ typedef struct MonitorCursor {
 
 typedef struct MonitorRecord {
 	uint64_t time_us; /* since 1970 */
-	RequestSummary note;
+	RequestSummary summary;
 	char address[SLOW_TEXT]; /* the client's address, or "lua" for a command of a script */
 	uint32_t words;          /* the number of words that the request had */
 	uint32_t word_max;       /* words were cut to this length */

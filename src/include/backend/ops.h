@@ -27,7 +27,7 @@
 #include "backend/hot_keys.h"
 #include "backend/key.h"
 #include "backend/park.h"
-#include "backend/rights.h"
+#include "backend/permissions.h"
 #include "common/kv_assert.h"
 #include "common/shard_map.h"
 #include "replication/replstate.h"
@@ -81,7 +81,7 @@ KV_CHECK Status op_space_of(uint64_t database, uint8_t *space);
 /*
  * The slow paths of the inline functions below. op_check_read() calls op_shard_read() if there are several shards.
  * op_get_any() and op_get_many() call the other two in that case, and also if a key needs a full check of
- * permissions (rights_reads()), or if key_accesses_are_tracked.
+ * permissions (permissions_reads()), or if key_accesses_are_tracked.
  */
 KV_CHECK Status op_shard_read(Client *c, Slice first, Slice end);
 KV_CHECK Status op_get_checked(Client *c, Slice key, Entry *e);
@@ -95,7 +95,7 @@ static inline Status
 op_check_read(Client *c, Slice key)
 {
 	KV_DEBUG_ASSERT(kvstore_is_reading());
-	KV_TRY(rights_key(key, RIGHT_READ));
+	KV_TRY(permissions_key(key, PERM_READ));
 	return shard_number() == 0 || op_key_is_empty(key) ? ST_OK : op_shard_read(c, key, slice_of(NULL, 0));
 }
 
@@ -140,7 +140,7 @@ KV_CHECK Status op_begin_read(Client *c, const ReadOptions *o);
 /*
  * The fast path of op_begin_read(), for one request's linearizable read of the present. Returns false, with no read
  * open, if the read might have to wait, as it might whenever Client.own_version or Client.told_version is set, or if
- * the client's cached permissions are outdated (rights_are_fresh()). REQUIRES that no read is open.
+ * the client's cached permissions are outdated (permissions_are_fresh()). REQUIRES that no read is open.
  */
 bool op_begin_read_at_once(Client *c);
 /* Ends the client's read, if one is open. REQUIRES that no transaction's body runs, which would lose its snapshot. */
@@ -188,15 +188,15 @@ void op_await_switch(Slice key, int database);
 /*
  * Call this after each answer that was made from reads. Returns true if the read met an entry that has expired by the
  * leader's clock, but not yet by log time (rule T3), or a range whose owner is just changing. Then the read has ended,
- * and Client.out is cut back to the offset `mark`. If *st is OK, the caller begins a new read and makes the answer
+ * and Client.out is cut back to the offset `out_start`. If *st is OK, the caller begins a new read and makes the answer
  * again. Otherwise it answers with *st.
  */
 static inline bool
-op_read_again(Client *c, size_t mark, Status *st)
+op_read_again(Client *c, size_t out_start, Status *st)
 {
 	if (!c->read.is_open || !c->snapshot.time_behind)
 		return false;
-	c->out.len = mark;
+	c->out.len = out_start;
 	*st = op_advance_time(c);
 	return true;
 }
@@ -232,7 +232,7 @@ op_get_any(Client *c, Slice key, Entry *e)
 {
 	Status st;
 
-	if (shard_number() != 0 || !rights_reads(key) || key_accesses_are_tracked)
+	if (shard_number() != 0 || !permissions_reads(key) || key_accesses_are_tracked)
 		return op_get_checked(c, key, e);
 	st = kvstore_get(&c->snapshot, key, e);
 	if (!c->needs_backend)
@@ -265,9 +265,9 @@ KV_CHECK Status op_peek_internal(Client *c, Slice key, Entry *e);
 static inline int
 op_get_many(Client *c, const Slice *keys, int n, Entry *e, Status *found)
 {
-	int known = rights_on_all(RIGHT_READ) ? n : 0;
+	int known = permissions_on_all(PERM_READ) ? n : 0;
 
-	while (known < n && key_span_has(&my_client->rights.reads, keys[known]))
+	while (known < n && key_span_has(&my_client->permissions.reads, keys[known]))
 		known++;
 	if (shard_number() != 0 || known < n || key_accesses_are_tracked) {
 		n = op_get_many_checked(c, keys, n, e, found);
@@ -323,11 +323,11 @@ typedef struct WriteOptions {
 	 * The client may repeat this write, and it takes effect only once. `session` and `serial` identify it
 	 * (storage/session.h).
 	 */
-	bool stamped;
+	bool has_session;
 	uint64_t session, serial;
 	/*
 	 * Each operation has its own condition, and takes effect if that is true. All operations are still checked together
-	 * and written at one point in time. This cannot be combined with `stamped`.
+	 * and written at one point in time. This cannot be combined with `has_session`.
 	 */
 	bool separate;
 } WriteOptions;
@@ -374,10 +374,10 @@ KV_CHECK Status op_write_finish(Client *c, bool last);
  */
 KV_CHECK Status op_write_submit(Client *c);
 /*
- * Moves the answer that begins at the offset `mark` of Client.out to the end of the held answers, so that the order is
- * kept. REQUIRES that no run of writes has begun.
+ * Moves the answer that begins at the offset `out_start` of Client.out to the end of the held answers, so that the
+ * order is kept. REQUIRES that no run of writes has begun.
  */
-KV_CHECK Status op_hold_answer(Client *c, size_t mark, uint64_t tag);
+KV_CHECK Status op_hold_answer(Client *c, size_t out_start, uint64_t tag);
 /* Returns true if writes or held answers wait for op_write_commit(). No later request may be answered before them. */
 static inline bool
 op_writes_wait(const Client *c)

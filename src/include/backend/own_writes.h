@@ -37,6 +37,6 @@ bool own_writes_have(const OwnWrites *w, uint64_t version);
  * them to its own client with own_writes_take_over().
  */
 KV_CHECK Status own_writes_hand_over(Buf *out);
-void own_writes_take_over(Slice notes);
+void own_writes_take_over(Slice encoded);
 
 #endif

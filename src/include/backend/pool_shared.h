@@ -29,7 +29,7 @@ typedef enum PoolReason {
  * The shared counts of one pool backend, which writes all of them but `incoming`. The fields before `incoming` are
  * valid only while that process lives.
  */
-typedef struct PoolFigures {
+typedef struct PoolCounters {
 	_Alignas(64) _Atomic int slot; /* the process' slot number + 1, or 0 before its start */
 	_Atomic uint32_t generation;   /* the generation of that slot */
 	_Atomic int room;              /* further connections for which it has descriptors */
@@ -44,10 +44,10 @@ typedef struct PoolFigures {
 	_Atomic int incoming;
 	_Alignas(64) _Atomic uint64_t requests, arrived, refused, sleeps, links, left[POOL_REASONS];
 	_Atomic uint64_t reads[READ_WAYS];
-} PoolFigures;
+} PoolCounters;
 
 /* The counts of this process, or NULL if it is no pool backend. */
-extern PoolFigures *my_pool;
+extern PoolCounters *my_pool;
 
 /* This process becomes the pool backend with this number. */
 void pool_attach(int number, int room);

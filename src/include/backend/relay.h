@@ -97,10 +97,10 @@ typedef struct Relay {
 	struct RelaySilence *silence; /* the state of relay_silence.c while no byte arrives, and otherwise NULL */
 	/*
 	 * For a relay to another shard, the HOST:PORT of its nodes, separated by commas. They are tried one after the
-	 * other, and `turn` selects the current one. If the list is empty, the relay goes to this shard's leader.
+	 * other, and `address_index` selects the current one. If the list is empty, the relay goes to this shard's leader.
 	 */
 	Buf nodes;
-	int turn;
+	int address_index;
 	/*
 	 * `proved` says that this node has proved itself to the other one. `spoken` is the request with which it has last
 	 * named the client that it speaks for (relay_speak()).

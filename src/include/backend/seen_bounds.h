@@ -6,7 +6,7 @@
  * write. A bound inside a gap is replaced by an edge of the gap, which the client already knows from its permissions.
  * So each of its own keys still maps to the right shard. Users with `monitor` or `backup` see the true bounds.
  *
- * The functions for bounds REQUIRE rights_refresh(). An empty end is no bound.
+ * The functions for bounds REQUIRE permissions_refresh(). An empty end is no bound.
  */
 #ifndef BACKEND_SEEN_BOUNDS_H
 #define BACKEND_SEEN_BOUNDS_H

@@ -102,7 +102,7 @@ bool shards_have_database_keys(void);
  */
 const ShardInfo *shards_owner(Slice key, int database);
 /* Like shards_owner(), for a sort key of one database, which begins with the slot if keys are hashed. */
-const ShardInfo *shards_owner_of_sort_key(Slice place, int database);
+const ShardInfo *shards_owner_of_sort_key(Slice sort_key, int database);
 /*
  * Takes another shard's table of ranges, as ownership_encode_ranges() encodes it. Until the map changes, shards_owner()
  * follows the moves in that table.
@@ -110,8 +110,8 @@ const ShardInfo *shards_owner_of_sort_key(Slice place, int database);
 KV_CHECK Status shards_take_hints(Slice table);
 /* Like shards_take_hints(), but fetches the table from that shard, and sleeps meanwhile. */
 KV_CHECK Status shards_fetch_hints(uint16_t shard);
-/* Returns true if the map says that the node at the index `place` of s->addresses is down. */
-bool shards_node_is_down(const ShardInfo *s, unsigned place);
+/* Returns true if the map says that the node at the index `sort_key` of s->addresses is down. */
+bool shards_node_is_down(const ShardInfo *s, unsigned sort_key);
 /*
  * Returns true if this shard itself has given the key away, and sets *shard to the receiver. Returns false if the key
  * is hidden from the client, or if the map lacks the receiver.

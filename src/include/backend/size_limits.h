@@ -20,6 +20,6 @@ KV_CHECK Status op_change_limit(Client *c, const SizeLimit *l, int timeout_ms);
 /* May a cache evict a key of this keyspace that the client may read or write? */
 bool op_may_lose_keys(uint8_t space);
 /* Calls `emit` for the metrics of each size limit, for STATS. */
-KV_CHECK Status limit_figures_emit(StatsEmit emit, void *arg);
+KV_CHECK Status limit_metrics_emit(StatsEmit emit, void *arg);
 
 #endif

@@ -41,7 +41,7 @@ void summary_begin(RequestSummary *n, SlowProtocol protocol, const char *command
 void summary_set_key(RequestSummary *n, Slice key);
 /* Returns as much of the request's key as the summary has stored. */
 Slice summary_shown_key(const RequestSummary *n);
-/* May the client that is served see the key? REQUIRES rights_refresh(). */
+/* May the client that is served see the key? REQUIRES permissions_refresh(). */
 bool summary_key_is_visible(const RequestSummary *n);
 const char *slow_protocol_name(SlowProtocol protocol);
 /* The command as Redis' tools show it: "GET", but "kvd:GET" and "etcd:Range". */
@@ -92,12 +92,12 @@ typedef struct SlowShares {
 } SlowShares;
 
 /*
- * Ends the lap, and makes entries in the slow log if it was slow. `note` describes the lap's request, or is NULL if
+ * Ends the lap, and makes entries in the slow log if it was slow. `summary` describes the lap's request, or is NULL if
  * there is none. `requests` is the number of requests that were served together, at least 1.
  */
-SlowShares slow_end_lap(const SlowBatch *batch, const RequestSummary *note, uint32_t requests);
+SlowShares slow_end_lap(const SlowBatch *batch, const RequestSummary *summary, uint32_t requests);
 /* Like slow_end_lap(), for a request that was timed with a Lap of its own. */
-void slow_record_lap(const RequestSummary *note, const Lap *lap, const Identity *who, Trace *trace);
+void slow_record_lap(const RequestSummary *summary, const Lap *lap, const Identity *who, Trace *trace);
 
 /* ---- answers that the WAL writer sends (ipc/delegate.h) */
 
@@ -106,7 +106,7 @@ extern bool slow_answers_left;
 /* Call this when a batch's answers are being left to the WAL writer. The next slow_is_due() then returns true. */
 void slow_leave_answers(void);
 /* slow_record_lap() for an answer that was made before its sync. The entry comes with slow_answers_sent(). */
-void slow_answer_ahead(const RequestSummary *note, const Lap *lap, const Identity *who, Trace *trace);
+void slow_answer_ahead(const RequestSummary *summary, const Lap *lap, const Identity *who, Trace *trace);
 /* Returns true if syncs are so slow that answers left to the WAL writer will probably need an entry in the slow log. */
 bool slow_expects_entry(void);
 /*

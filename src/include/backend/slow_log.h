@@ -23,8 +23,9 @@ typedef struct SlowEntry {
 	uint64_t time_ms;  /* when the request ended, since 1970 */
 	uint64_t total_us; /* the sum of us[] */
 	uint64_t us[SPENT_ON_PURPOSE];
-	uint32_t requests; /* the number of requests that spent this time together; `note` describes the first */
-	RequestSummary note;
+	uint32_t
+		requests; /* the number of requests that spent this time together; `summary` describes the first */
+	RequestSummary summary;
 	char user[USER_NAME_MAX + 1];
 	char address[SLOW_TEXT];
 	char client[SLOW_TEXT]; /* the name that the client has given itself */

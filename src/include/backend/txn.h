@@ -48,11 +48,12 @@ typedef Status (*TxnBody)(Txn *t, void *arg);
 KV_CHECK Status op_txn(Client *c, int timeout_ms, TxnBody body, void *arg, uint64_t *version);
 /*
  * Like op_txn(), but does not wait for the commit, so that the client's next transaction shares its sync. REQUIRES
- * op_write_submit(). After OK, the answer from the offset `mark` on may have been taken out of Client.out.
+ * op_write_submit(). After OK, the answer from the offset `out_start` on may have been taken out of Client.out.
  * op_write_commit() then gives Protocol.answer_write() that answer with `tag`, or OUTCOME_UNKNOWN instead. A body that
  * wrote nothing gets BUSY there if the writes that it read were lost.
  */
-KV_CHECK Status op_txn_held(Client *c, int timeout_ms, TxnBody body, void *arg, size_t mark, uint64_t tag);
+KV_CHECK Status op_txn_held(Client *c, int timeout_ms, TxnBody body, void *arg, size_t out_start,
+							uint64_t tag);
 /* Like op_txn_held(), for a read that follows held writes. Statistics do not count it as a transaction. */
 KV_CHECK Status op_read_held(Client *c, int timeout_ms, TxnBody body, void *arg, uint64_t tag);
 
@@ -174,8 +175,8 @@ void txn_allow_any_slot(Txn *t);
 /* Returns true if the transaction may take more than one log record. That needs feature level 8. */
 bool txn_may_be_large(const Txn *t);
 /*
- * Makes a transaction that exceeds one record fail with BATCH_TOO_LARGE, as a caller of txn_place() needs it. Call this
- * at the beginning of a body.
+ * Makes a transaction that exceeds one record fail with BATCH_TOO_LARGE, as a caller of txn_op_index() needs it. Call
+ * this at the beginning of a body.
  */
 void txn_keep_in_one_record(Txn *t);
 /* The log time in the future as of which this attempt runs (rule V8), or 0. */
@@ -209,6 +210,6 @@ KV_CHECK Status txn_delete_range(Txn *t, Slice start, Slice end);
  * Returns the offset of a key's version from the version that op_txn() reports. Call this at the end of a body, for a
  * key that the body has put.
  */
-uint32_t txn_place(Txn *t, Slice key);
+uint32_t txn_op_index(Txn *t, Slice key);
 
 #endif

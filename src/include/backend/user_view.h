@@ -17,9 +17,9 @@
  */
 KV_CHECK Status user_view_names(Buf *out);
 /*
- * user_view_as() calls `ask` while the checks of backend/rights.h answer for the user `name`, as if it connected from
- * an allowed address. `ask` must touch no key. Returns DENIED if a client that is no administrator names another user,
- * and NOT_FOUND if there is no such user.
+ * user_view_as() calls `ask` while the checks of backend/permissions.h answer for the user `name`, as if it connected
+ * from an allowed address. `ask` must touch no key. Returns DENIED if a client that is no administrator names another
+ * user, and NOT_FOUND if there is no such user.
  */
 typedef Status (*UserAsk)(void *arg, Slice name);
 KV_CHECK Status user_view_as(Slice name, UserAsk ask, void *arg);

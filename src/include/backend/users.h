@@ -5,7 +5,7 @@
  * copy may be in the middle of a change, or still missing after it has joined, so callers can ask for that and wait. A
  * *pooled* client shares its process, and is suspended (*parks*) instead of sleeping.
  *
- * What a login asks of users is in backend/identity.h, and what a user may do is in backend/rights.h.
+ * What a login asks of users is in backend/identity.h, and what a user may do is in backend/permissions.h.
  */
 #ifndef BACKEND_USERS_H
 #define BACKEND_USERS_H

@@ -43,11 +43,11 @@ typedef enum WatchShards {
 } WatchShards;
 
 /* How a watch checks permissions. In each case it checks them again before the first page after users have changed. */
-typedef enum WatchRights {
+typedef enum WatchPermissions {
 	WATCH_ALL_OR_DENIED, /* the client must be allowed to read all ranges */
 	WATCH_ALLOWED_ONLY,  /* events that the client may not read are left out, and range events are cut */
-	WATCH_UNCHECKED /* the visitor checks each event with rights_key(); the permissions are up to date there */
-} WatchRights;
+	WATCH_UNCHECKED /* the visitor checks each event with permissions_key(); the permissions are up to date there */
+} WatchPermissions;
 
 typedef struct WatchOptions {
 	unsigned flags;            /* FEED_* */
@@ -60,7 +60,7 @@ typedef struct WatchOptions {
 	 */
 	size_t page_bytes;
 	WatchShards shards;
-	WatchRights rights;
+	WatchPermissions permissions;
 	/* A leader waits for a cursor that it has not reached, as a follower does, instead of returning BAD_REQUEST. */
 	bool future;
 	uint64_t needed; /* as in FeedOptions */

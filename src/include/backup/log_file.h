@@ -50,9 +50,9 @@ KV_CHECK Status log_file_read(const char *path, LogFile *f);
 KV_CHECK Status log_file_next(LogFile *f, WalRecord *out, Slice *raw, bool *torn);
 /*
  * Reads and checks records up to the position `to` or the end of the file, and leaves f->now there. From the position
- * `sound` on, an incomplete or invalid record counts as the end. Before it, such a record is CORRUPT.
+ * `valid_from` on, an incomplete or invalid record counts as the end. Before it, such a record is CORRUPT.
  */
-KV_CHECK Status log_file_pass(LogFile *f, Lsn to, Lsn sound);
+KV_CHECK Status log_file_pass(LogFile *f, Lsn to, Lsn valid_from);
 void log_file_end(LogFile *f);
 
 /* ---- writing, from a running node */

@@ -17,35 +17,35 @@
  */
 #define PASSING_MS 2000
 
-typedef enum MarkKind {
+typedef enum LogEventKind {
 	/* The shard has given a range to another shard, or taken one. */
-	MARK_HANDOVER,
+	LOG_EVENT_HANDOVER,
 	/* The server has become a shard. */
-	MARK_FOUNDING,
+	LOG_EVENT_FOUNDING,
 	/* The shard has stored a shard map. There is one such event for each shard that the map names. */
-	MARK_MAP,
+	LOG_EVENT_MAP,
 	/* The shard's log cannot be read from here up to the next set of backups. */
-	MARK_DAMAGE
-} MarkKind;
+	LOG_EVENT_DAMAGE
+} LogEventKind;
 
 /* An event in a shard's log that affects which times all shards can be restored to. */
-typedef struct Mark {
-	MarkKind kind;
+typedef struct LogEvent {
+	LogEventKind kind;
 	uint64_t ms;
 	/* The log position at which the event's record ends. */
 	Lsn end;
-	/* For MARK_MAP, this is the version of the shard map. */
+	/* For LOG_EVENT_MAP, this is the version of the shard map. */
 	uint64_t version;
-	/* For MARK_MAP, this is the id of one shard in the map. */
+	/* For LOG_EVENT_MAP, this is the id of one shard in the map. */
 	uint16_t shard;
-} Mark;
+} LogEvent;
 
 /* What one shard's folder of backups offers: the periods that it can restore, and the events in its log. */
 typedef struct Timeline {
 	uint8_t cluster_id[16];
 	ARRAY_OF(RepoWindow) windows;
 	/* The events in the shard's log. None are needed between two sets for which sets_are_alike() is true. */
-	ARRAY_OF(Mark) marks;
+	ARRAY_OF(LogEvent) events;
 } Timeline;
 
 typedef struct Timelines {

@@ -134,7 +134,7 @@ const BackupSet *sets_newest(const Sets *s, bool alone);
 /* Returns the set with a backup whose id begins with `id`, or NULL if none or several have one. */
 const BackupSet *sets_named(const Sets *s, const char *id);
 
-/* ---- moments.c */
+/* ---- timepoints.c */
 /*
  * Works like repo_windows(), but for the folder of a shard it gives only the times to which all shards can be restored.
  */
@@ -143,7 +143,7 @@ KV_CHECK Status repo_common_windows(const Repo *r, Buf *windows, size_t *n);
  * Sets *has if this folder can restore the time *ms. If *ms is a whole second, and a restorable period begins within
  * that second, *ms is raised to that beginning.
  */
-KV_CHECK Status repo_has_moment(const Repo *r, uint64_t *ms, bool *has);
+KV_CHECK Status repo_has_timepoint(const Repo *r, uint64_t *ms, bool *has);
 /*
  * Appends options of kvd --restore that work for all shards, such as "--backup ID". It appends nothing if it knows
  * none.

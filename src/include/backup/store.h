@@ -51,7 +51,7 @@ typedef struct Store {
 	Status (*free_space)(const char *root, uint64_t *bytes);
 	Status (*mkdir)(const char *folder);
 	/* Writes to `out` the local folder in which files for `root` are prepared, under the same names. */
-	Status (*workplace)(const char *root, char *out);
+	Status (*work_folder)(const char *root, char *out);
 	/* Moves the local file, which is synced and closed, to `path`. A remote may delay that until `sync`. */
 	Status (*put)(const char *local, const char *path);
 	/*

@@ -43,7 +43,7 @@ typedef struct Target {
 	/* The server's clock was set after the restored time, so it may have been wrong then. */
 	bool clock_was_set;
 	/* Lines for the user about the other shards, or "" if there are none. */
-	char note[768];
+	char remarks[768];
 } Target;
 
 /*

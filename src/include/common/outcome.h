@@ -17,7 +17,7 @@ typedef enum Outcome {
 	/* The write was applied, exactly once. */
 	OUTCOME_DONE,
 	/* The write was evaluated against the data and rejected. In a session, each retry gets the same answer. */
-	OUTCOME_JUDGED,
+	OUTCOME_REJECTED,
 	/* This attempt was not applied, and never will be. That says nothing about another attempt of the same write. */
 	OUTCOME_REFUSED,
 	/* The write may have been applied, or may still be. */

@@ -53,7 +53,7 @@ typedef enum ProtoLockAction {
 /* A request LOCK, decoded in place. It begins like a write prefix, with the action in the place of the ack. */
 typedef struct ProtoLock {
 	ProtoLockAction action;
-	bool stamped;
+	bool has_session;
 	uint32_t deadline_ms;
 	uint64_t lease, token;
 	uint32_t number;

@@ -37,8 +37,8 @@
  * The internal keys with the version of what all shards share, such as users and size limits, and with the time at
  * which a client last changed that (replication/mapper/shared_copy.c).
  */
-#define SHARED_STAMP_KEY "\0common"
-#define SHARED_CHANGE_KEY SHARED_STAMP_KEY "c"
+#define SHARED_VERSION_KEY "\0common"
+#define SHARED_CHANGE_KEY SHARED_VERSION_KEY "c"
 /* The internal key that lists the ranges that a recovery has left empty (replication/mapper/emptied.c). */
 #define EMPTIED_KEY "\0emptied"
 

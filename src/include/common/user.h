@@ -61,16 +61,16 @@ bool user_mode_parse(Slice name, UserMode *out);
  * renumber them.
  */
 typedef enum Right {
-	RIGHT_READ = 1,
-	RIGHT_WRITE = 2,
+	PERM_READ = 1,
+	PERM_WRITE = 2,
 	/* An administrator may do everything. */
-	RIGHT_ADMIN = 4,
-	RIGHT_BACKUP = 8,
-	RIGHT_MONITOR = 16,
-	RIGHT_SCRIPT = 32
+	PERM_ADMIN = 4,
+	PERM_BACKUP = 8,
+	PERM_MONITOR = 16,
+	PERM_SCRIPT = 32
 } Right;
-#define RIGHTS_OF_KEYS (RIGHT_READ | RIGHT_WRITE)
-#define RIGHTS_ALL (RIGHTS_OF_KEYS | RIGHT_ADMIN | RIGHT_BACKUP | RIGHT_MONITOR | RIGHT_SCRIPT)
+#define PERM_READ_WRITE (PERM_READ | PERM_WRITE)
+#define PERM_ALL (PERM_READ_WRITE | PERM_ADMIN | PERM_BACKUP | PERM_MONITOR | PERM_SCRIPT)
 
 typedef enum GrantKind {
 	/* The grant has permissions that are not about keys. */
@@ -81,7 +81,7 @@ typedef enum GrantKind {
 	GRANT_GROUP
 } GrantKind;
 typedef struct UserGrant {
-	uint8_t kind, rights;
+	uint8_t kind, permissions;
 	/* The key prefix of a GRANT_PREFIX, or the user name of a GRANT_GROUP. */
 	Slice text;
 } UserGrant;
@@ -144,7 +144,7 @@ KV_CHECK Status user_grant(User *u, UserGrant g);
 /* Removes the grant with this kind and text. Returns false if the user has none. */
 bool user_revoke(User *u, GrantKind kind, Slice text);
 /* Returns the bits of the user's own permissions that are not about keys. */
-unsigned user_cluster_rights(const User *u);
+unsigned user_cluster_permissions(const User *u);
 
 /* Parses a network such as "10.0.0.0/8" or "::1". Returns BAD_REQUEST if the text is none. */
 KV_CHECK Status user_network_parse(Slice text, UserNetwork *out);
@@ -154,7 +154,7 @@ void user_network_text(const UserNetwork *n, char *out);
 /* Is this address (4 or 16 bytes) in the network? */
 bool user_network_has(const UserNetwork *n, uint8_t family, const uint8_t *address);
 
-/* Returns the permissions for keys in `rights` as letters: "rw", "r", "w" or "-". */
-const char *user_letters(unsigned rights);
+/* Returns the permissions for keys in `permissions` as letters: "rw", "r", "w" or "-". */
+const char *user_letters(unsigned permissions);
 
 #endif

@@ -29,7 +29,7 @@ KV_CHECK Status credentials_set(Credentials *c, const char *user, const char *pa
  * Removes a UTF-8 byte-order mark from `text`, the contents of the password file `path`. Returns USAGE if the file is
  * UTF-16.
  */
-KV_CHECK Status credentials_skip_mark(char *text, const char *path);
+KV_CHECK Status credentials_skip_bom(char *text, const char *path);
 /*
  * Unless *c has a password, fills in what is missing: first from the environment (KVD_USER, KVD_PASSWORD,
  * KVD_PASSWORD_FILE), and then from this server's line in ~/.kvpass. Finding nothing is OK. Returns USAGE for an

@@ -27,8 +27,8 @@
  * This mark file shows that kvd-redis-server has written a dump of the data directory. Under a plain kvd, backup
  * scripts would keep copying that dump, although it gets no further writes.
  */
-#define LAUNCHER_MARK_DUMPED "dumped"
-#define LAUNCHER_DUMPED_FILE "redis-server." LAUNCHER_MARK_DUMPED
+#define LAUNCHER_MARKER_DUMPED "dumped"
+#define LAUNCHER_DUMPED_FILE "redis-server." LAUNCHER_MARKER_DUMPED
 #define LAUNCHER_DUMPS_ENDED                                                                                 \
 	"only kvd-redis-server writes dumps, so the last one gets no further writes. Use kvctl backup, and "     \
 	"then remove " LAUNCHER_DUMPED_FILE " from the data directory"

@@ -196,7 +196,7 @@ typedef struct RdbWriter {
 	bool has_short_sizes;
 	/* The checksum of the bytes that rdb_take_output() has returned. */
 	uint64_t crc;
-	/* The fields from here to lzf_places are used only for a file. */
+	/* The fields from here to lzf_table are used only for a file. */
 	/* Set this to use Redis' compact encodings, and LZF. */
 	bool compresses;
 	/* Set this if the file will be read by Redis 7.2 or later. */
@@ -207,7 +207,7 @@ typedef struct RdbWriter {
 	 */
 	bool needs_items_again;
 	RdbCompact compact;
-	Buf lzf, lzf_places;
+	Buf lzf, lzf_table;
 	/* The remaining fields describe the value that is being written. Except for `count`, only a stream needs them. */
 	uint64_t count, written;
 	StreamId first_id, node_id;

@@ -156,8 +156,10 @@ KV_CHECK Status coordinator_replace_addresses(Coordinator *h, uint16_t id, Slice
 bool coordinator_set_down(Coordinator *h, uint16_t id, uint8_t down);
 /* Sets CoordinatorShard.has_run of a shard. Returns whether the value has changed. */
 bool coordinator_set_has_run(Coordinator *h, uint16_t id);
-/* Is the node with the index `place` in s->addresses down? Returns false if h has other addresses for that shard. */
-bool coordinator_node_is_down(const Coordinator *h, const ShardInfo *s, unsigned place);
+/*
+ * Is the node with the index `node_index` in s->addresses down? Returns false if h has other addresses for that shard.
+ */
+bool coordinator_node_is_down(const Coordinator *h, const ShardInfo *s, unsigned node_index);
 /* Queues a move of the range [start, end) to the shard `to`. One shard has to own the whole range. */
 KV_CHECK Status coordinator_move(Coordinator *h, const Cut *start, const Cut *end, uint16_t to,
 								 uint64_t bytes);
@@ -168,7 +170,7 @@ typedef struct CoordinatorMoves {
 	/* Selects the move with this number. 0 selects any move, even one that has no number yet. */
 	uint64_t move;
 	/* If this is set, only moves that overlap [start, end) are selected. */
-	bool places;
+	bool by_range;
 	Cut start, end;
 } CoordinatorMoves;
 /* Drops the selected moves that wait, and marks the running ones to be ended. Returns how many moves were selected. */

@@ -67,7 +67,7 @@ typedef struct RejoinFacts {
 	 * The shard is at feature level 6 or higher, where a coordinator's map tells whether the coordinator was restored
 	 * itself.
 	 */
-	bool notes_restores;
+	bool records_restores;
 	RejoinOriginal original;
 	/* The shards that the setting shard_addresses names. Their ids mean nothing. */
 	const ShardInfo *named;

@@ -64,15 +64,15 @@ rules_are_equal(const SpreadRules *a, const SpreadRules *b)
 	return a->n == b->n && memcmp(a->rule, b->rule, a->n * sizeof a->rule[0]) == 0;
 }
 
-/* Returns the rule with the longest prefix that contains the key `place`, or NULL. */
-const SpreadRule *rules_at(const SpreadRules *t, const Cut *place);
+/* Returns the rule with the longest prefix that contains the key `sort_key`, or NULL. */
+const SpreadRule *rules_at(const SpreadRules *t, const Cut *sort_key);
 /*
- * Returns the length of the key `place` up to and including the first separator r->by after the rule's prefix. Returns
- * 0 if there is no such separator, or if r is NULL.
+ * Returns the length of the key `sort_key` up to and including the first separator r->by after the rule's prefix.
+ * Returns 0 if there is no such separator, or if r is NULL.
  */
-size_t rule_entity_length(const SpreadRule *r, const Cut *place);
+size_t rule_entity_length(const SpreadRule *r, const Cut *sort_key);
 /* Appends the kvctl command that brings the two keys into one shard. */
-KV_CHECK Status rules_put_cure(const SpreadRules *t, const Cut place[2], Buf *text);
+KV_CHECK Status rules_put_cure(const SpreadRules *t, const Cut sort_key[2], Buf *text);
 bool rules_have(const SpreadRules *t, SpreadState state);
 /* Adds a rule, or replaces the one with the same prefix. Returns BAD_REQUEST if the table is full. */
 KV_CHECK Status rules_set(SpreadRules *t, const SpreadRule *r);

@@ -79,10 +79,10 @@ KV_CHECK Status ahead_watch(Ahead *a, Slice key, size_t tag);
 
 /*
  * Checks the log from *at on for changes of the watched keys, for kvstore_submit(). On success the record may be
- * inserted at the new *at, or anywhere if that is 0, with the log time *stamp. Returns CONDITION_FAILED if something
+ * inserted at the new *at, or anywhere if that is 0, with the log time *log_time. Returns CONDITION_FAILED if something
  * that was read may have changed or expired.
  */
-KV_CHECK Status ahead_validate(Ahead *a, Lsn *at, uint64_t *stamp);
+KV_CHECK Status ahead_validate(Ahead *a, Lsn *at, uint64_t *log_time);
 void ahead_free(Ahead *a);
 /* Counts `n` operations for the metrics that were left out of the log because they would have failed. */
 void ahead_count_failures(uint64_t n);

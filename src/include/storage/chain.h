@@ -81,9 +81,9 @@ typedef struct ChainPlan {
 	Status (*prepare)(void *arg);
 	/*
 	 * Called when other writers are stopped and all of the log is applied. It fails if the write is no longer valid,
-	 * and otherwise sets *stamp to the write's log time.
+	 * and otherwise sets *log_time to the write's log time.
 	 */
-	Status (*check)(void *arg, uint64_t *stamp);
+	Status (*check)(void *arg, uint64_t *log_time);
 	void *arg;
 } ChainPlan;
 

@@ -28,9 +28,9 @@ cut_of_internal(Slice key)
 static inline const OwnedRange *
 range_of_key(const Ownership *o, Slice key)
 {
-	Cut place = cut_of_internal(key);
+	Cut sort_key = cut_of_internal(key);
 
-	return &o->range[ownership_at(o, &place)];
+	return &o->range[ownership_at(o, &sort_key)];
 }
 
 #endif

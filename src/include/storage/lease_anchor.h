@@ -17,10 +17,10 @@
 #define LEASE_ANCHOR_KEY_SIZE (2 + CUT_MAX + 1 + 8)
 
 /*
- * Stores an anchor that ties the lease `id` to the sort key `place`, unless an older anchor outlasts the lease. Runs on
- * the leader outside of a read, and fails as a write does.
+ * Stores an anchor that ties the lease `id` to the sort key `sort_key`, unless an older anchor outlasts the lease. Runs
+ * on the leader outside of a read, and fails as a write does.
  */
-KV_CHECK Status lease_anchor_write(uint32_t generation, Slice place, uint64_t id, uint64_t ttl_ms,
+KV_CHECK Status lease_anchor_write(uint32_t generation, Slice sort_key, uint64_t id, uint64_t ttl_ms,
 								   int timeout_ms);
 
 typedef Status (*LeaseAnchorVisit)(void *arg, uint64_t id);

@@ -70,7 +70,7 @@ KV_CHECK Status parts_add_estimate(Slice start, Slice end, EntrySum *sum);
 typedef struct FieldRemoval {
 	Buf *body;
 	uint32_t generation, ops, fields;
-	uint64_t judged;
+	uint64_t checked_epoch;
 	int timeout_ms;
 	/* True if the last hash has more expired fields than its group of operations could take. */
 	bool more;

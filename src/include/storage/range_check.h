@@ -102,9 +102,9 @@ const CheckedRange *range_check_ranges(RangeCheck *c, size_t *n);
 KV_CHECK Status range_check_applied(RangeCheck *c, uint32_t generation);
 /*
  * Checks the rest of the log, for kvstore_submit(). On success the record may be inserted at *at, with the log time
- * *stamp. Returns CONDITION_FAILED on a conflict, and NOT_LEADER if the generation has changed.
+ * *log_time. Returns CONDITION_FAILED on a conflict, and NOT_LEADER if the generation has changed.
  */
-KV_CHECK Status range_check_validate(RangeCheck *c, uint32_t generation, Lsn *at, uint64_t *stamp);
+KV_CHECK Status range_check_validate(RangeCheck *c, uint32_t generation, Lsn *at, uint64_t *log_time);
 /* Stores the kind of conflict in `c`, and returns CONDITION_FAILED. */
 Status range_check_conflict(RangeCheck *c, RangeConflict kind);
 void range_check_free(RangeCheck *c);

@@ -42,7 +42,7 @@ extern const ShardHead *shard_head;
  * ACCESS_IS_CHECKED is false only in a server that is built to measure what the checks of permissions and shards cost
  * (contrib/kvbench/bench_rights).
  */
-#ifdef KVD_UNJUDGED
+#ifdef KVD_UNCHECKED
 #define ACCESS_IS_CHECKED false
 #else
 #define ACCESS_IS_CHECKED true

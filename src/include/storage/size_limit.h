@@ -32,7 +32,7 @@ typedef struct SizeLimit {
 	 * The limit's slot: the index of its counters in shared memory, below SIZE_LIMITS_MAX. The slot stays the same
 	 * while the limit exists.
 	 */
-	uint8_t place;
+	uint8_t slot;
 	/* The keyspace of the database to which the limit applies. */
 	uint8_t space;
 	uint8_t len;

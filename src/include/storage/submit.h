@@ -25,8 +25,8 @@ typedef enum SubmitClass { SUBMIT_NORMAL, SUBMIT_DELETES, SUBMIT_URGENT } Submit
  * none.
  */
 typedef struct LimitRetry {
-	uint64_t stamp, admitted;
-	int place;
+	uint64_t scope_id, admitted;
+	int slot;
 } LimitRetry;
 
 /*
@@ -69,9 +69,9 @@ typedef struct Submission {
 	 * With no_sleep, the writer's position in the queue of a size limit. The caller keeps it from one try to the next.
 	 * It may be NULL.
 	 */
-	LimitRetry *ticket;
+	LimitRetry *limit_retry;
 	/* An OP_OUTCOME_RECORD that follows the body, and that `count` leaves out. It may be empty. */
-	Slice note;
+	Slice outcome_record;
 } Submission;
 
 /* A record in the log. Its positions mean nothing without generation and term (rule G3). */

@@ -43,8 +43,8 @@ typedef struct Waiter {
 	 */
 	Unmatched before, now;
 	/* The serial number of this waiter's newest message to the notifier that adds an interest. */
-	uint64_t last_note;
-	/* The next waiter of this process whose number is equal modulo WAIT_MARKS. */
+	uint64_t last_message;
+	/* The next waiter of this process whose number is equal modulo WAKE_BITS. */
 	struct Waiter *next_alike;
 	/* A number that is unique in the process while `entered` is true. */
 	uint32_t number;

@@ -37,7 +37,7 @@ typedef struct ZsetBound {
 } ZsetBound;
 
 /* Sets *n to the number of elements before a boundary. */
-KV_CHECK Status zset_count_before(Collection *c, const ZsetBound *place, uint64_t *n);
+KV_CHECK Status zset_count_before(Collection *c, const ZsetBound *bound, uint64_t *n);
 
 /* Visits the ranks first to first + n - 1, which have to exist; `reverse` begins with the last one. */
 KV_CHECK Status zset_walk(Collection *c, uint64_t first, uint64_t n, bool reverse, ElementVisit visit,

@@ -74,18 +74,18 @@ int kv_raw_next_item(kv_elements *e, struct Item *item);
  * Open a second handle with the hosts and options of `like`. It is not connected yet, and tries the host of `like`
  * first.
  */
-int kv_raw_open_twin(kv_client **out, kv_client *like);
+int kv_raw_open_copy(kv_client **out, kv_client *like);
 /*
- * Give a handle from kv_raw_open_twin() other hosts, before its first call. A host without a port gets the port that
+ * Give a handle from kv_raw_open_copy() other hosts, before its first call. A host without a port gets the port that
  * the handle had.
  */
-int kv_raw_set_hosts(kv_client *twin, const char *hosts);
+int kv_raw_set_hosts(kv_client *copy, const char *hosts);
 /*
  * As kv_get_info(), but host and port are those of the URI's first host that has not failed. Returns 1 if the
  * handle has left that host for a leader.
  */
 int kv_raw_named_host(kv_client *c, kv_info *info);
-/* Like kv_raw_open_twin(), but the new handle has only the host that kv_raw_named_host() reports. */
+/* Like kv_raw_open_copy(), but the new handle has only the host that kv_raw_named_host() reports. */
 int kv_raw_open_named(kv_client **out, kv_client *like);
 /*
  * Gives a connected handle another member of its cluster, to try when its hosts fail. A member never becomes the named

@@ -162,7 +162,7 @@ leases_free(kv_client *c)
 {
 	lease_table_free(c, keeper_stop);
 	while (c->places != NULL)
-		place_free(c->places);
+		queue_entry_free(c->places);
 	for (LockWaiter *w = c->waiters, *next; w != NULL; w = next) {
 		next = w->next;
 		kv_close(w->twin);

@@ -119,29 +119,29 @@ typedef struct QueueEntry {
 } QueueEntry;
 
 /* Create a queue entry for the lock `name`, with a key that no other entry of the handle has. Nothing is sent. */
-KV_CHECK Status place_open(kv_client *owner, kv_bytes name, uint64_t lease, QueueEntry **out);
+KV_CHECK Status queue_entry_open(kv_client *owner, kv_bytes name, uint64_t lease, QueueEntry **out);
 /*
  * Send a LOCK request for a queue entry. The caller sets call->timeout_ms and call->repeatable, and the rest is set
  * here. All actions but ACQUIRE and RELEASE get a session's serial number, so that they take effect once.
  */
-KV_CHECK Status place_call(kv_client *via, const QueueEntry *p, ProtoLockAction action, kv_bytes value,
-						   Call *call);
+KV_CHECK Status queue_entry_call(kv_client *via, const QueueEntry *p, ProtoLockAction action, kv_bytes value,
+								 Call *call);
 /* Release a queue entry at the server, and free it. If that fails, the next renewal of its lease tries again. */
-KV_CHECK Status place_release(kv_client *via, QueueEntry *p, int timeout_ms);
-void place_set_holds(QueueEntry *p, bool holds);
+KV_CHECK Status queue_entry_release(kv_client *via, QueueEntry *p, int timeout_ms);
+void queue_entry_set_holds(QueueEntry *p, bool holds);
 /*
  * Check the locks that the program holds on this lease. Returns LEASE_GONE if the key of one was deleted or
  * overwritten.
  */
-KV_CHECK Status places_check(kv_client *owner, kv_client *via, uint64_t lease, uint64_t deadline_ns);
+KV_CHECK Status queue_entries_check(kv_client *owner, kv_client *via, uint64_t lease, uint64_t deadline_ns);
 /* Leave the release of a queue entry to the next renewal of its lease. */
-void place_abandon(QueueEntry *p);
+void queue_entry_abandon(QueueEntry *p);
 /* Free a queue entry whose key is certainly not in the server's queue. */
-void place_free(QueueEntry *p);
+void queue_entry_free(QueueEntry *p);
 /*
  * Release the abandoned queue entries of a lease. If the lease has ended, pass NULL for `via`, and they are only freed.
  */
-void places_clean(kv_client *owner, kv_client *via, uint64_t lease, uint64_t deadline_ns);
+void queue_entries_clean(kv_client *owner, kv_client *via, uint64_t lease, uint64_t deadline_ns);
 
 /* ---- lease_round.c */
 

@@ -18,7 +18,7 @@
 #define SLEEP_MAX_NS (1000 * NS_PER_MS)
 
 struct Keeper {
-	kv_client *owner, *twin;
+	kv_client *owner, *second_handle;
 	uint64_t lease;
 	kv_lease_lost lost;
 	void *arg;
@@ -49,14 +49,14 @@ renew(Keeper *k, uint64_t lost_ns)
 {
 	uint64_t deadline_ns;
 
-	KV_TRY(call_begin(k->twin));
+	KV_TRY(call_begin(k->second_handle));
 	if (pthread_mutex_trylock(&k->owner->lock) == 0) {
-		connect_copy_options(k->twin, k->owner);
+		connect_copy_options(k->second_handle, k->owner);
 		pthread_mutex_unlock(&k->owner->lock);
 	}
-	deadline_ns = deadline_in(k->twin->options.timeout_ms);
-	return (Status) call_end(
-		k->twin, lease_renew(k->owner, k->twin, k->lease, deadline_ns < lost_ns ? deadline_ns : lost_ns));
+	deadline_ns = deadline_in(k->second_handle->options.timeout_ms);
+	return (Status) call_end(k->second_handle, lease_renew(k->owner, k->second_handle, k->lease,
+														   deadline_ns < lost_ns ? deadline_ns : lost_ns));
 }
 
 static void *
@@ -100,7 +100,7 @@ keeper_stop(Keeper *k)
 	pthread_mutex_unlock(&k->owner->lease_lock);
 	if (k->started)
 		pthread_join(k->thread, NULL);
-	kv_close(k->twin);
+	kv_close(k->second_handle);
 	pthread_cond_destroy(&k->wake);
 	free(k);
 }
@@ -109,7 +109,7 @@ keeper_stop(Keeper *k)
 void
 keeper_free_inherited(Keeper *k)
 {
-	kv_close(k->twin);
+	kv_close(k->second_handle);
 	free(k);
 }
 
@@ -144,7 +144,7 @@ start_keeper(kv_client *c, uint64_t lease, kv_lease_lost lost, void *arg)
 	k->lease = lease;
 	k->lost = lost;
 	k->arg = arg;
-	st = connect_open_copy(c, &k->twin);
+	st = connect_open_copy(c, &k->second_handle);
 	if (st == ST_OK)
 		st = lease_swap_keeper(c, lease, NULL, k) ? start_thread(k) : lease_gone(lease);
 	if (st != ST_OK) {

@@ -245,13 +245,13 @@ lease_renew(kv_client *owner, kv_client *via, uint64_t id, uint64_t deadline_ns)
 		uint64_t checked_ns = clock_mono_ns() + lease_state(owner, id).ttl_ms * NS_PER_MS / CHECK_PART;
 
 		lease_note_round(owner, id, sent_ns, r.searched);
-		st = places_check(owner, via, id, checked_ns < deadline_ns ? checked_ns : deadline_ns);
+		st = queue_entries_check(owner, via, id, checked_ns < deadline_ns ? checked_ns : deadline_ns);
 	}
 	if (st == ST_LEASE_GONE) {
 		lease_note_gone(owner, id);
-		places_clean(owner, NULL, id, 0);
+		queue_entries_clean(owner, NULL, id, 0);
 	} else if (st == ST_OK) {
-		places_clean(owner, via, id, deadline_ns);
+		queue_entries_clean(owner, via, id, deadline_ns);
 	}
 	return st;
 }
@@ -266,7 +266,7 @@ lease_revoke(kv_client *c, uint64_t id, uint64_t deadline_ns)
 	Status st;
 
 	lease_note_gone(c, id);
-	places_clean(c, NULL, id, 0);
+	queue_entries_clean(c, NULL, id, 0);
 	st = run_round(&r);
 	buf_free(&r.known.buf);
 	return st;

@@ -10,7 +10,7 @@
  *	pipeline.c pipeline_resume.c     append and get_reply
  *	route_pipeline.c                 one pipeline over several shards
  *	route_walk.c                     ranges that several shards have
- *	route.c route_place.c            which shard is asked (route.h)
+ *	route.c route_target.c            which shard is asked (route.h)
  *	call.c                           one request with retries
  *	fork.c not_applied.c             a handle in a child process; whether a failed call has written
  *	session.c                        what makes writes safe to send again

@@ -19,7 +19,7 @@
 #define RETRY_MS 50
 
 static Status
-read_place(kv_client *c, Reader *r, kv_lock_info *out)
+read_queue_entry(kv_client *c, Reader *r, kv_lock_info *out)
 {
 	uint32_t key_len, value_len;
 	Slice key, value, name = { 0 };
@@ -114,7 +114,7 @@ wait_in_line(kv_client *via, const QueueEntry *p, uint64_t deadline_ns)
 			Call call = { .timeout_ms =
 							  deadline_left_ms(next_ns < deadline_ns ? next_ns : deadline_ns) + ANSWER_MS };
 
-			st = place_call(via, p, PROTO_LOCK_ACQUIRE, (kv_bytes){ NULL, 0 }, &call);
+			st = queue_entry_call(via, p, PROTO_LOCK_ACQUIRE, (kv_bytes){ NULL, 0 }, &call);
 		}
 		if (via->cancelled)
 			return status_fail(ST_CLOSED, "cancelled");
@@ -133,14 +133,14 @@ static Status
 join_once(kv_client *c, QueueEntry *p, ProtoLockAction action, kv_bytes value, bool *holds)
 {
 	Call call = { 0 };
-	kv_lock_info place;
+	kv_lock_info position;
 	Reader r;
 
-	KV_TRY(place_call(c, p, action, value, &call));
+	KV_TRY(queue_entry_call(c, p, action, value, &call));
 	r = reader_of(call.answer.data, call.answer.len);
-	KV_TRY(read_place(c, &r, &place));
-	p->held.token = place.token;
-	*holds = place.position == 0;
+	KV_TRY(read_queue_entry(c, &r, &position));
+	p->held.token = position.token;
+	*holds = position.position == 0;
 	return ST_OK;
 }
 
@@ -164,14 +164,14 @@ give_up(kv_client *via, QueueEntry *p, Status st)
 	snprintf(why, sizeof why, "%s", status_detail());
 	if (st == ST_CONDITION_FAILED || st == ST_LEASE_GONE ||
 		(p->held.token == 0 && !may_pass(st) && outcome_of(st) != OUTCOME_IN_DOUBT)) {
-		place_free(p);
+		queue_entry_free(p);
 	} else if (p->held.token == 0) {
-		place_abandon(
+		queue_entry_abandon(
 			/* the server did not answer, and a release would take as long */
 			p);
 	} else {
 		via->cancelled = false;
-		(void) !place_release(via, p, 0); /* a renewal tries again */
+		(void) !queue_entry_release(via, p, 0); /* a renewal tries again */
 	}
 	return status_fail(st, "%s", why);
 }
@@ -188,7 +188,7 @@ take(kv_client *c, kv_bytes name, uint64_t lease, kv_bytes value, int wait_ms, k
 
 	*out = NULL;
 	KV_TRY(call_begin(c));
-	st = place_open(c, name, lease, &p);
+	st = queue_entry_open(c, name, lease, &p);
 	if (p == NULL)
 		return call_end(c, st);
 	st = join(c, p, wait_ms == 0 ? PROTO_LOCK_TRY : PROTO_LOCK_JOIN, value, &holds);
@@ -200,7 +200,7 @@ take(kv_client *c, kv_bytes name, uint64_t lease, kv_bytes value, int wait_ms, k
 		st = wait_in_line(via, p, deadline_ns);
 	}
 	if (st == ST_OK) {
-		place_set_holds(p, true);
+		queue_entry_set_holds(p, true);
 		*out = &p->held;
 	}
 	st = (Status) call_end(via, st == ST_OK ? ST_OK : give_up(via, p, st));
@@ -238,11 +238,11 @@ kv_unlock(kv_held *held)
 	if (held == NULL)
 		return KV_OK;
 	c = place_of(held)->owner;
-	place_set_holds(place_of(held), false);
+	queue_entry_set_holds(place_of(held), false);
 	st = call_begin(c);
 	if (st == ST_OK)
-		return call_end(c, place_release(c, place_of(held), 0));
-	place_abandon(place_of(held));
+		return call_end(c, queue_entry_release(c, place_of(held), 0));
+	queue_entry_abandon(place_of(held));
 	return st;
 }
 
@@ -253,7 +253,7 @@ kv_proclaim(const kv_held *held, kv_bytes value)
 	Call call = { 0 };
 
 	KV_TRY(call_begin(c));
-	return call_end(c, place_call(c, place_of(held), PROTO_LOCK_PROCLAIM, value, &call));
+	return call_end(c, queue_entry_call(c, place_of(held), PROTO_LOCK_PROCLAIM, value, &call));
 }
 
 int
@@ -279,16 +279,16 @@ read_call(kv_client *c, uint16_t shard, const ProtoLock *q, Reader *answer)
 static Status
 holder(kv_client *c, Slice name, kv_value *out)
 {
-	kv_lock_info place;
+	kv_lock_info position;
 	LockKey key;
 	Reader r = { 0 };
 
 	if (lock_key_make(&key, name, 0, 0) != ST_OK)
 		return ST_USAGE;
 	KV_TRY(read_call(c, 0, &(ProtoLock){ .action = PROTO_LOCK_HOLDER, .name = name }, &r));
-	KV_TRY(read_place(c, &r, &place));
-	KV_TRY(value_set(out, slice_of(place.value.data, place.value.len)));
-	out->version = place.token;
+	KV_TRY(read_queue_entry(c, &r, &position));
+	KV_TRY(value_set(out, slice_of(position.value.data, position.value.len)));
+	out->version = position.token;
 	out->ttl_ms = 0;
 	return ST_OK;
 }
@@ -306,7 +306,7 @@ list_shard(kv_client *c, uint16_t shard, Slice prefix, Buf *after, kv_lock_visit
 {
 	buf_clear(after);
 	for (bool more = true; more;) {
-		kv_lock_info place = { 0 };
+		kv_lock_info position = { 0 };
 		Reader r = { 0 };
 		Slice last;
 
@@ -315,10 +315,10 @@ list_shard(kv_client *c, uint16_t shard, Slice prefix, Buf *after, kv_lock_visit
 						 &r));
 		more = (read_u64(&r) & 1) != 0;
 		while (reader_ok(&r) && reader_left(&r) > 0) {
-			KV_TRY(read_place(c, &r, &place));
-			KV_TRY((Status) visit(&place, arg));
+			KV_TRY(read_queue_entry(c, &r, &position));
+			KV_TRY((Status) visit(&position, arg));
 		}
-		last = slice_of(place.name.data, place.name.len);
+		last = slice_of(position.name.data, position.name.len);
 		if (!reader_ok(&r) || (more && (last.len == 0 || slice_eq(last, slice_buf(after)))))
 			return call_short_answer(c, PROTO_LOCK);
 		KV_TRY(buf_set(after, last));

@@ -48,7 +48,7 @@ choose_key(kv_client *owner, Slice name, QueueEntry *p)
 }
 
 Status
-place_open(kv_client *owner, kv_bytes name, uint64_t lease, QueueEntry **out)
+queue_entry_open(kv_client *owner, kv_bytes name, uint64_t lease, QueueEntry **out)
 {
 	QueueEntry *p;
 	Status st;
@@ -70,7 +70,7 @@ place_open(kv_client *owner, kv_bytes name, uint64_t lease, QueueEntry **out)
 }
 
 void
-place_free(QueueEntry *p)
+queue_entry_free(QueueEntry *p)
 {
 	kv_client *owner = p->owner;
 	QueueEntry **link = &owner->places;
@@ -84,7 +84,7 @@ place_free(QueueEntry *p)
 }
 
 void
-place_abandon(QueueEntry *p)
+queue_entry_abandon(QueueEntry *p)
 {
 	kv_client *owner = p->owner;
 
@@ -94,10 +94,10 @@ place_abandon(QueueEntry *p)
 }
 
 Status
-place_call(kv_client *via, const QueueEntry *p, ProtoLockAction action, kv_bytes value, Call *call)
+queue_entry_call(kv_client *via, const QueueEntry *p, ProtoLockAction action, kv_bytes value, Call *call)
 {
 	ProtoLock q = { .action = action,
-					.stamped = action != PROTO_LOCK_ACQUIRE && action != PROTO_LOCK_RELEASE,
+					.has_session = action != PROTO_LOCK_ACQUIRE && action != PROTO_LOCK_RELEASE,
 					.lease = p->held.lease,
 					.token = p->held.token,
 					.number = p->number,
@@ -105,7 +105,7 @@ place_call(kv_client *via, const QueueEntry *p, ProtoLockAction action, kv_bytes
 					.value = slice_of(value.data, value.len) };
 
 	call->command = PROTO_LOCK;
-	call->write = q.stamped;
+	call->write = q.has_session;
 	call->deadline_at = 4;
 	KV_TRY(call_again(via));
 	KV_TRY(proto_lock_encode(&via->out, &q));
@@ -113,15 +113,15 @@ place_call(kv_client *via, const QueueEntry *p, ProtoLockAction action, kv_bytes
 }
 
 Status
-place_release(kv_client *via, QueueEntry *p, int timeout_ms)
+queue_entry_release(kv_client *via, QueueEntry *p, int timeout_ms)
 {
 	Call call = { .repeatable = true, .timeout_ms = timeout_ms };
-	Status st = place_call(via, p, PROTO_LOCK_RELEASE, (kv_bytes){ NULL, 0 }, &call);
+	Status st = queue_entry_call(via, p, PROTO_LOCK_RELEASE, (kv_bytes){ NULL, 0 }, &call);
 
 	if (st == ST_OK)
-		place_free(p);
+		queue_entry_free(p);
 	else
-		place_abandon(p);
+		queue_entry_abandon(p);
 	return st;
 }
 
@@ -141,14 +141,14 @@ take_abandoned(kv_client *owner, uint64_t lease)
 }
 
 void
-places_clean(kv_client *owner, kv_client *via, uint64_t lease, uint64_t deadline_ns)
+queue_entries_clean(kv_client *owner, kv_client *via, uint64_t lease, uint64_t deadline_ns)
 {
 	QueueEntry *p;
 
 	while ((p = take_abandoned(owner, lease)) != NULL) {
 		if (via == NULL)
-			place_free(p);
-		else if (place_release(via, p, deadline_left_ms(deadline_ns) + 1) != ST_OK)
+			queue_entry_free(p);
+		else if (queue_entry_release(via, p, deadline_left_ms(deadline_ns) + 1) != ST_OK)
 			return;
 	}
 }
@@ -156,7 +156,7 @@ places_clean(kv_client *owner, kv_client *via, uint64_t lease, uint64_t deadline
 /* ---- locks that are held */
 
 void
-place_set_holds(QueueEntry *p, bool holds)
+queue_entry_set_holds(QueueEntry *p, bool holds)
 {
 	pthread_mutex_lock(&p->owner->lease_lock);
 	p->holds = holds;
@@ -195,7 +195,7 @@ is_still_held(const QueueEntry *copy)
  * again.
  */
 Status
-places_check(kv_client *owner, kv_client *via, uint64_t lease, uint64_t deadline_ns)
+queue_entries_check(kv_client *owner, kv_client *via, uint64_t lease, uint64_t deadline_ns)
 {
 	Buf held = { 0 };
 	Status st = copy_held(owner, lease, &held);
@@ -206,7 +206,7 @@ places_check(kv_client *owner, kv_client *via, uint64_t lease, uint64_t deadline
 		Call call = { .repeatable = true, .timeout_ms = deadline_left_ms(deadline_ns) + 1 };
 
 		p->name = slice_of(p->key.text + strlen(LOCK_KEY_START), p->name.len);
-		if (place_call(via, p, PROTO_LOCK_ACQUIRE, (kv_bytes){ NULL, 0 }, &call) == ST_NOT_FOUND &&
+		if (queue_entry_call(via, p, PROTO_LOCK_ACQUIRE, (kv_bytes){ NULL, 0 }, &call) == ST_NOT_FOUND &&
 			is_still_held(p))
 			st = status_fail(ST_LEASE_GONE,
 							 "the key of a lock on lease " LEASE_ID_FORMAT " was deleted or overwritten",

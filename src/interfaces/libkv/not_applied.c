@@ -27,5 +27,5 @@ kv_not_applied(int code)
 {
 	Outcome o = outcome_of(code);
 
-	return (o == OUTCOME_JUDGED || o == OUTCOME_REFUSED) && code < CODES && !follows_writes[code];
+	return (o == OUTCOME_REJECTED || o == OUTCOME_REFUSED) && code < CODES && !follows_writes[code];
 }

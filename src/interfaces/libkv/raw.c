@@ -51,7 +51,7 @@ kv_raw_open(kv_client **out, kv_client *like, const char *addresses)
 }
 
 int
-kv_raw_open_twin(kv_client **out, kv_client *like)
+kv_raw_open_copy(kv_client **out, kv_client *like)
 {
 	Status st;
 
@@ -74,13 +74,13 @@ kv_raw_shard_of(kv_client *c, kv_bytes key)
 }
 
 int
-kv_raw_set_hosts(kv_client *twin, const char *hosts)
+kv_raw_set_hosts(kv_client *copy, const char *hosts)
 {
-	uint16_t port = twin->options.hosts[twin->named].port;
+	uint16_t port = copy->options.hosts[copy->named].port;
 
-	twin->host = twin->named = 0;
-	twin->was_connected = false;
-	return hosts_parse(hosts, strlen(hosts), port != 0 ? port : KV_DEFAULT_PORT, &twin->options);
+	copy->host = copy->named = 0;
+	copy->was_connected = false;
+	return hosts_parse(hosts, strlen(hosts), port != 0 ? port : KV_DEFAULT_PORT, &copy->options);
 }
 
 void
@@ -96,7 +96,7 @@ kv_raw_open_named(kv_client **out, kv_client *like)
 {
 	Options *o;
 
-	KV_TRY((Status) kv_raw_open_twin(out, like));
+	KV_TRY((Status) kv_raw_open_copy(out, like));
 	o = &(*out)->options;
 	o->hosts[0] = o->hosts[(*out)->named];
 	o->host_count = 1;
@@ -106,20 +106,20 @@ kv_raw_open_named(kv_client **out, kv_client *like)
 }
 
 static Status
-connect_redis(kv_client *twin, bool *is_local)
+connect_redis(kv_client *copy, bool *is_local)
 {
-	const Host *at = &twin->at;
-	int ms = twin->options.timeout_ms, fd;
+	const Host *at = &copy->at;
+	int ms = copy->options.timeout_ms, fd;
 	uint8_t address[16];
 
 	KV_TRY(at->port == 0 ? net_unix_connect(at->name, &fd)
-						 : net_connect_from(at->name, at->port, twin->address, ms, &fd));
-	io_attach(twin, fd);
+						 : net_connect_from(at->name, at->port, copy->address, ms, &fd));
+	io_attach(copy, fd);
 	*is_local = at->port == 0;
 	if (*is_local)
 		return ST_OK;
 	(void) net_peer_address(fd, address, is_local);
-	return encrypt_connection_for(twin, NULL, deadline_in(ms));
+	return encrypt_connection_for(copy, NULL, deadline_in(ms));
 }
 
 int
@@ -127,20 +127,20 @@ kv_raw_connect_redis(kv_client *like, struct Conn *out, kv_raw_redis_login *logi
 {
 	const Options *o = &like->options;
 	bool is_local = false;
-	kv_client *twin;
+	kv_client *copy;
 	Status st;
 
-	KV_TRY((Status) kv_raw_open_twin(&twin, like));
-	twin->at = like->at;
-	twin->address = like->address;
-	st = connect_redis(twin, &is_local);
+	KV_TRY((Status) kv_raw_open_copy(&copy, like));
+	copy->at = like->at;
+	copy->address = like->address;
+	st = connect_redis(copy, &is_local);
 	if (st == ST_OK) {
 		*login = (kv_raw_redis_login){ .user = connect_logs_in(like) ? o->login.who.user : NULL,
 									   .password = o->login.who.password,
 									   .is_private = is_local || o->encryption.mode == SSLMODE_VERIFY_FULL };
-		*out = twin->conn;
-		twin->fd = -1; /* so closing the handle leaves the connection open */
+		*out = copy->conn;
+		copy->fd = -1; /* so closing the handle leaves the connection open */
 	}
-	kv_close(twin);
+	kv_close(copy);
 	return st;
 }

@@ -359,13 +359,13 @@ route_learn_from_coordinator(kv_client *c, uint64_t deadline_ns)
 {
 	size_t n;
 	const ShardInfo *s = shard_map_shards(&c->router->map, &n);
-	kv_client *home = NULL;
-	Status st = n > 0 ? route_member(c, s[0].id, slice_of(NULL, 0), false, &home) : ST_OK;
+	kv_client *coordinator = NULL;
+	Status st = n > 0 ? route_member(c, s[0].id, slice_of(NULL, 0), false, &coordinator) : ST_OK;
 
-	if (home == NULL)
+	if (coordinator == NULL)
 		return st;
-	home->cancelled = c->cancelled;
-	return ask_map(c, home, call_try_deadline(home, deadline_ns));
+	coordinator->cancelled = c->cancelled;
+	return ask_map(c, coordinator, call_try_deadline(coordinator, deadline_ns));
 }
 
 /* ---- requests ------------------------------------------------------------- */

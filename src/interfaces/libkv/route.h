@@ -43,7 +43,7 @@ typedef struct Router {
 	bool learnt;
 } Router;
 
-/* ---- route_place.c: pure */
+/* ---- route_target.c: pure */
 /* Where a request goes by the map. */
 typedef struct RouteTarget {
 	uint16_t shard;

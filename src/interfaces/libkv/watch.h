@@ -19,7 +19,7 @@
 #include "port/net_group.h"
 
 /* The most bytes that a bound between two pieces of a cursor may have. */
-#define WATCH_PLACE_MAX 64
+#define WATCH_SORT_KEY_MAX 64
 
 /* ---- watch_page.c. Slices point into the payload. */
 
@@ -80,7 +80,7 @@ typedef struct Piece {
 	bool lost;
 	/* `shard` needs a new request. streams_plan() clears this flag. */
 	bool reassigned;
-	uint8_t start_len, start[WATCH_PLACE_MAX];
+	uint8_t start_len, start[WATCH_SORT_KEY_MAX];
 } Piece;
 
 /*
@@ -132,7 +132,7 @@ KV_CHECK Status cursor_encode(const Cursor *c, Buf *out, uint32_t *count, uint64
 /*
  * Set the cursor's bounds from the watched keys, once it is known whether keys are hashed. Pieces outside are dropped.
  */
-KV_CHECK Status cursor_set_places(Cursor *c, Placement placement, const Range *keys);
+KV_CHECK Status cursor_set_bounds(Cursor *c, Placement placement, const Range *keys);
 /*
  * Use the shard map to choose a shard for each piece that is lost, or whose shard is not in the map. A piece that knows
  * of a newer move than the map keeps its shard.
@@ -236,7 +236,7 @@ struct kv_watch {
 	/* One stream for each shard. A stream that is no longer needed stays, so that its cluster's id is remembered. */
 	ARRAY_OF(Stream) streams;
 	/* A counter by which the streams are served in rotation. */
-	size_t turn;
+	size_t rotation;
 	/* The monotonic time at which the shard map is to be read again, or 0 if it need not be. */
 	uint64_t map_ns;
 	unsigned map_tries;

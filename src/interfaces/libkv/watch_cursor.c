@@ -74,7 +74,7 @@ parse_next_piece(const char **text, Piece *p)
 
 	if (*s++ != ',' || before.version == 0)
 		return false;
-	for (p->start_len = 0; p->start_len < WATCH_PLACE_MAX && hex_digit(s[0]) >= 0 && hex_digit(s[1]) >= 0;
+	for (p->start_len = 0; p->start_len < WATCH_SORT_KEY_MAX && hex_digit(s[0]) >= 0 && hex_digit(s[1]) >= 0;
 		 s += 2)
 		p->start[p->start_len++] = (uint8_t) (hex_digit(s[0]) * 16 + hex_digit(s[1]));
 	if (*s != ':' || slice_cmp(start_of(&before), start_of(p)) >= 0)
@@ -171,43 +171,44 @@ cursor_encode(const Cursor *c, Buf *out, uint32_t *count, uint64_t *version)
 /* ---- cutting and joining */
 
 static bool
-is_beyond(const Cursor *c, Slice place)
+is_beyond(const Cursor *c, Slice sort_key)
 {
-	return c->high.len > 0 && slice_cmp(place, slice_buf(&c->high)) >= 0;
+	return c->high.len > 0 && slice_cmp(sort_key, slice_buf(&c->high)) >= 0;
 }
 
 /*
- * Set *at to the index of the first piece from the sort key `place` on. If that key is inside a piece, the piece is
+ * Set *at to the index of the first piece from the sort key `sort_key` on. If that key is inside a piece, the piece is
  * split.
  */
 static Status
-cut(Cursor *c, Slice place, size_t *at)
+cut(Cursor *c, Slice sort_key, size_t *at)
 {
 	size_t n, low = 0, high;
 	Piece *p = cursor_pieces(c, &n);
 
-	*at = is_beyond(c, place) ? n : 0;
-	if (*at == n || slice_cmp(place, slice_buf(&c->low)) <= 0)
+	*at = is_beyond(c, sort_key) ? n : 0;
+	if (*at == n || slice_cmp(sort_key, slice_buf(&c->low)) <= 0)
 		return ST_OK;
 	for (high = n; low < high;) {
 		size_t middle = low + (high - low) / 2;
 
-		if (slice_cmp(start_of(&p[middle]), place) < 0)
+		if (slice_cmp(start_of(&p[middle]), sort_key) < 0)
 			low = middle + 1;
 		else
 			high = middle;
 	}
 	*at = low;
-	if (low < n && slice_eq(start_of(&p[low]), place))
+	if (low < n && slice_eq(start_of(&p[low]), sort_key))
 		return ST_OK;
-	if (place.len > WATCH_PLACE_MAX)
-		return status_fail(ST_PROTOCOL, "a range of a shard starts with more than %d bytes", WATCH_PLACE_MAX);
+	if (sort_key.len > WATCH_SORT_KEY_MAX)
+		return status_fail(ST_PROTOCOL, "a range of a shard starts with more than %d bytes",
+						   WATCH_SORT_KEY_MAX);
 	KV_TRY(buf_reserve(&c->pieces, sizeof *p));
 	p = cursor_pieces(c, &n);
 	memmove(&p[low], &p[low - 1], (n - low + 1) * sizeof *p);
 	c->pieces.len += sizeof *p;
-	p[low].start_len = (uint8_t) place.len;
-	memcpy(p[low].start, place.data, place.len);
+	p[low].start_len = (uint8_t) sort_key.len;
+	memcpy(p[low].start, sort_key.data, sort_key.len);
 	return ST_OK;
 }
 
@@ -253,13 +254,13 @@ join_alike(Cursor *c)
 static Status
 set_slot(Buf *b, uint32_t slot)
 {
-	uint8_t place[SHARD_SORT_KEY_PREFIX] = { (uint8_t) (slot >> 8), (uint8_t) slot };
+	uint8_t sort_key[SHARD_SORT_KEY_PREFIX] = { (uint8_t) (slot >> 8), (uint8_t) slot };
 
-	return buf_set(b, slice_of(place, sizeof place));
+	return buf_set(b, slice_of(sort_key, sizeof sort_key));
 }
 
 Status
-cursor_set_places(Cursor *c, Placement placement, const Range *keys)
+cursor_set_bounds(Cursor *c, Placement placement, const Range *keys)
 {
 	Slice start = slice_buf(&keys->start), end = keys->unbounded ? slice_of(NULL, 0) : slice_buf(&keys->end);
 	size_t n, kept = 1;

@@ -113,7 +113,7 @@ page_parse(Slice payload, Page *out)
 	for (uint32_t i = 0; i < out->piece_count && reader_ok(&r); i++) {
 		PagePiece piece = page_take_piece(&r);
 
-		if (piece.start.len > WATCH_PLACE_MAX || piece.end.len > WATCH_PLACE_MAX ||
+		if (piece.start.len > WATCH_SORT_KEY_MAX || piece.end.len > WATCH_SORT_KEY_MAX ||
 			(piece.end.len > 0 && slice_cmp(piece.start, piece.end) >= 0))
 			return malformed();
 	}

@@ -91,7 +91,7 @@ begin_with_map(kv_watch *w)
 {
 	KV_TRY(route_learn(w->seed, deadline_in(w->seed->options.timeout_ms)));
 	io_close(w->seed);
-	KV_TRY(cursor_set_places(&w->cursor, w->seed->router->map.placement, &w->keys));
+	KV_TRY(cursor_set_bounds(&w->cursor, w->seed->router->map.placement, &w->keys));
 	return cursor_assign(&w->cursor, &w->seed->router->map);
 }
 
@@ -345,7 +345,7 @@ find_page(kv_watch *w)
 	Stream *streams = streams_of(w, &n);
 
 	for (size_t i = 0; i < n && w->current == NULL; i++) {
-		Stream *s = &streams[w->turn++ % n];
+		Stream *s = &streams[w->rotation++ % n];
 		bool have = false;
 		Status st = s->request != 0 ? stream_take_page(s, &w->page, &have) : ST_OK;
 

@@ -109,8 +109,8 @@ import_logins_tell(const EtcdUsers *users, const char *shown)
 		groups += ((const ImportedUser *) key_table_at(&users->all, i))->is_group;
 	if (users->all.n > 0)
 		printf("made %zu users and %zu groups\n", users->all.n - groups, groups);
-	if (users->notes.len > 0)
-		printf("%.*s", (int) users->notes.len, (const char *) users->notes.data);
+	if (users->remarks.len > 0)
+		printf("%.*s", (int) users->remarks.len, (const char *) users->remarks.data);
 	tell_passwords(users, shown);
 	if (users->logins)
 		printf("etcd asked for logins, so this server does, too. kvctl -D %s needs no password\n", shown);

@@ -18,9 +18,9 @@
 #include <string.h>
 
 #include "backend/shards.h"
-#include "backup/moment.h"
 #include "backup/set.h"
 #include "backup/target.h"
+#include "backup/timepoint.h"
 #include "common/address_secret.h"
 #include "common/config.h"
 #include "common/escape.h"
@@ -159,7 +159,7 @@ Status
 restore_check(const char *repo, const Wish *wish)
 {
 	const Backup *b = &todo.from.backup;
-	char moment[MOMENT_TEXT], why[STATUS_DETAIL_MAX];
+	char timepoint[TIMEPOINT_TEXT], why[STATUS_DETAIL_MAX];
 	bool newest = wish->backup == NULL && wish->time_ms == 0 && wish->lsn == 0;
 	Status st;
 
@@ -174,12 +174,12 @@ restore_check(const char *repo, const Wish *wish)
 	KV_TRY(target_find(&todo.repo, wish, &todo.from));
 	/* disk_reserve is not known before the settings are read. */
 	KV_TRY(check_space(0));
-	moment_text_exact(todo.from.until_ms, moment);
-	printf("restoring everything that was written up to %s, log position %" PRIu64 "\n", moment,
+	timepoint_text_exact(todo.from.until_ms, timepoint);
+	printf("restoring everything that was written up to %s, log position %" PRIu64 "\n", timepoint,
 		   todo.from.end.at);
 	printf("from backup %s, %" PRIu64 " MB in %zu files, and %" PRIu64 " MB of log\n", b->id, b->bytes >> 20,
 		   b->nfiles, (todo.from.end.at - b->flushed) >> 20);
-	fputs(address_hide(todo.from.note), stdout);
+	fputs(address_hide(todo.from.remarks), stdout);
 	fflush(stdout);
 	if (todo.from.clock_was_set)
 		fputs("kvd: warning: the server's clocks were set later. This is the state at which they showed "

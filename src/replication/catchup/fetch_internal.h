@@ -117,7 +117,7 @@ void fetch_source_forget(void);
 typedef struct FetchItem {
 	TransferFile file;
 	/* The index of the file in the other node's list. */
-	uint64_t place;
+	uint64_t list_index;
 	/* The bytes of the file that are here already, or that have been requested. */
 	uint64_t asked;
 	bool checked;

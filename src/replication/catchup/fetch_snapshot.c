@@ -237,7 +237,7 @@ get_file(Incoming *in, const FetchItem *item)
 	transfer_fetched_path(FETCH_INCOMING, f, path, sizeof path);
 	KV_TRY(fetch_file_receive(in->client,
 							  &(FetchFile){ path, f->number, f->bytes, after_piece, in, NULL, NULL }));
-	st = transfer_verify(in->list, item->place, FETCH_INCOMING, NULL, NULL);
+	st = transfer_verify(in->list, item->list_index, FETCH_INCOMING, NULL, NULL);
 	if (st == ST_OK)
 		return fetch_stock_add(item);
 	if (st == ST_CORRUPT || st == ST_FOREIGN) {
@@ -257,7 +257,7 @@ static Status
 check_own_file(Incoming *in, FetchItem *item)
 {
 	char path[FS_PATH_MAX];
-	Status st = transfer_verify(in->list, item->place, FETCH_INCOMING, NULL, NULL);
+	Status st = transfer_verify(in->list, item->list_index, FETCH_INCOMING, NULL, NULL);
 	int fd;
 
 	if (st == ST_OK) {
@@ -333,7 +333,7 @@ Status
 fetch_snapshot(const FetchJob *job, FetchClient *c)
 {
 	Incoming in = { .job = job, .client = c };
-	FetchComplete mark;
+	FetchComplete marker;
 	Status st = get_all(&in);
 
 	transfer_list_free(in.list);
@@ -342,14 +342,14 @@ fetch_snapshot(const FetchJob *job, FetchClient *c)
 	if (st == ST_NOT_FOUND)
 		return status_fail(ST_CLOSED, "%s", status_detail());
 	KV_TRY(st);
-	mark = (FetchComplete){ in.sum.flushed, in.sum.term, in.sum.log_time, job->order.repair };
+	marker = (FetchComplete){ in.sum.flushed, in.sum.term, in.sum.log_time, job->order.repair };
 	if (!fetch_stands(job))
 		return fetch_not_ordered();
 	/* Rule C5: the tables must be newer than the commit position, which may have moved during the copy. */
-	if (mark.flushed <= wal_commit() && !mark.repair)
+	if (marker.flushed <= wal_commit() && !marker.repair)
 		return status_fail(ST_CONDITION_FAILED,
 						   "the other node's tables are no longer newer than this node's log");
-	KV_TRY(fetch_mark_complete(&mark, kvstore_control()));
+	KV_TRY(fetch_mark_complete(&marker, kvstore_control()));
 	elog(LOG_LEVEL_LOG, "all tables are copied; the node restarts to install them");
 	child_exit(EXIT_INSTALL);
 }

@@ -44,7 +44,7 @@ by_id(const void *a, const void *b)
 static int
 oldest_first(const void *a, const void *b)
 {
-	return u64_order(&((const FetchItem *) b)->place, &((const FetchItem *) a)->place);
+	return u64_order(&((const FetchItem *) b)->list_index, &((const FetchItem *) a)->list_index);
 }
 
 static FetchItem *
@@ -112,7 +112,7 @@ assert_before_copying(const FetchItem *items, uint64_t n)
 	for (uint64_t i = 0; i < n; i++) {
 		/* A checked file is installed without further verification. */
 		KV_ASSERT(!items[i].checked || items[i].asked == items[i].file.bytes);
-		KV_DEBUG_ASSERT(items[i].asked <= items[i].file.bytes && items[i].place == n - 1 - i);
+		KV_DEBUG_ASSERT(items[i].asked <= items[i].file.bytes && items[i].list_index == n - 1 - i);
 	}
 }
 
@@ -123,7 +123,7 @@ fetch_stock_take(const TransferList *list, FetchItem *items, uint64_t n)
 	Status st;
 
 	for (uint64_t i = 0; i < n; i++)
-		items[i] = (FetchItem){ .file = transfer_list_file(list, i), .place = i };
+		items[i] = (FetchItem){ .file = transfer_list_file(list, i), .list_index = i };
 	qsort(items, n, sizeof *items, by_id);
 	st = fs_list(FETCH_INCOMING, look_at, &s);
 	for (size_t at = 0; st == ST_OK && at < s.useless.len;) {

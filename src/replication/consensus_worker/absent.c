@@ -26,7 +26,7 @@ is_heard(const RaftPeer *p, uint64_t us)
 	uint64_t heard_us = report_heard_us(p->id);
 
 	return p->up &&
-		   (ailments_says_healthy(p->id) || us < heard_us + SILENT_TIMEOUTS * cons.raft.timing.election_us);
+		   (health_is_reported_good(p->id) || us < heard_us + SILENT_TIMEOUTS * cons.raft.timing.election_us);
 }
 
 /*
@@ -34,7 +34,7 @@ is_heard(const RaftPeer *p, uint64_t us)
  * leader does for its followers.
  */
 static Lsn
-needed_by(int place, const RaftPeer *p, uint64_t us)
+needed_by(int slot, const RaftPeer *p, uint64_t us)
 {
 	Lsn said = cons.raft.role == RAFT_LEADER && p->seen != 0 ? p->seen : standing_of(p->id)->needs;
 	Lsn floor = wal_files_floor(), written = wal_written(), end;
@@ -42,10 +42,10 @@ needed_by(int place, const RaftPeer *p, uint64_t us)
 	bool heard = is_heard(p, us);
 
 	/* A report may be an election timeout old, or missing. Then the member may need any log that is here. */
-	if (known[place].id != p->id || heard)
-		known[place].end = max_u64(said, floor);
-	known[place].id = p->id;
-	end = known[place].end;
+	if (known[slot].id != p->id || heard)
+		known[slot].end = max_u64(said, floor);
+	known[slot].id = p->id;
+	end = known[slot].end;
 	if (heard && (phase == JOIN_IN_STEP || phase == JOIN_UNKNOWN || (said != 0 && said < floor)))
 		return 0;
 	if (written - min_u64(written, end) <= absent_log_most())

@@ -385,13 +385,13 @@ start_transfer(void)
 		return;
 	}
 	if (id == 0)
-		id = ailments_successor();
-	if (ailments_of(id) <= ailments_of(cons.raft.self)) {
+		id = health_successor();
+	if (health_problems_of(id) <= health_problems_of(cons.raft.self)) {
 		hand_over(id, "would hand leadership over");
 		return;
 	}
 	snprintf(text, sizeof text, "handing over refused: %s %s, so it would hand leadership back",
-			 membership_find(&cons.current.members, id)->name, ailment_text(ailments_of(id)));
+			 membership_find(&cons.current.members, id)->name, ailment_text(health_problems_of(id)));
 	refuse(text);
 }
 

@@ -74,8 +74,8 @@ apply_pace_tick(uint64_t us)
 
 	if (!cons.gate_open || kvstore_taken() >= wal_gate_from() || us < again_us || !lags_by(LEADER_LAG_MAX_MS))
 		return;
-	to = ailments_successor();
-	if (to == 0 || ailments_of(to) != 0)
+	to = health_successor();
+	if (to == 0 || health_problems_of(to) != 0)
 		return;
 	again_us = us + HAND_OVER_AGAIN_US;
 	elog(LOG_LEVEL_WARNING, "this node %s: letting another node lead", ailment_text(AILS_BEHIND));

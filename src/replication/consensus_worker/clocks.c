@@ -90,7 +90,7 @@ leads(void)
 
 /* Returns the clock reading of the node `id`. If there is none, returns the oldest entry, which may be reused. */
 static Reading *
-place_of(uint64_t id)
+reading_of(uint64_t id)
 {
 	Reading *oldest = readings;
 
@@ -106,7 +106,7 @@ place_of(uint64_t id)
 static bool
 read_clock(uint64_t id, int64_t *out)
 {
-	const Reading *r = place_of(id);
+	const Reading *r = reading_of(id);
 	int64_t mono = mono_ms();
 
 	*out = mono + r->less_mono_ms;
@@ -180,7 +180,7 @@ uint64_t
 clocks_hear(const RaftMsg *m)
 {
 	uint64_t sent = sent_us(m), mono = (uint64_t) mono_ms();
-	Reading *r = place_of(m->from), heard = { m->from, mono, (int64_t) (m->clock_ms - mono) };
+	Reading *r = reading_of(m->from), heard = { m->from, mono, (int64_t) (m->clock_ms - mono) };
 	bool delayed;
 
 	if (m->kind == RAFT_APPEND_REPLY && leads())

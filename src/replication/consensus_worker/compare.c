@@ -166,7 +166,7 @@ verdict_with_damage(void)
 	CheckVerdict v = verdict;
 
 	for (int i = 0; i < cons.current.members.n; i++)
-		if ((ailments_of(cons.current.members.node[i].incarnation) & AILS_DAMAGED) != 0)
+		if ((health_problems_of(cons.current.members.node[i].incarnation) & AILS_DAMAGED) != 0)
 			check_add_differing(&v, cons.current.members.node[i].incarnation);
 	return v;
 }
@@ -178,7 +178,7 @@ compare_may_repair_self(uint64_t *successor)
 	const CheckVerdict v = verdict_with_damage();
 	uint64_t id;
 
-	*successor = ailments_successor();
+	*successor = health_successor();
 	for (int i = 0; i < m->n && check_differs(&v, *successor); i++)
 		if (m->node[i].voter && m->node[i].incarnation != cons.raft.self)
 			*successor = m->node[i].incarnation;

@@ -315,15 +315,15 @@ on_message(const PeerEvent *p)
 		return;
 	}
 	/* "I am healthy" and an alarm come even from a node that hears nobody. */
-	if ((m.kind != AILMENTS_MSG || m.flags != 0) && m.kind != CHECK_MSG_VERDICT)
+	if ((m.kind != HEALTH_MSG || m.flags != 0) && m.kind != CHECK_MSG_VERDICT)
 		report_heard(p->id);
 	wake_ups_hear(&m);
 	if (m.kind == RAFT_CATCH_UP)
 		standing_leader_said(m.commit);
 	if (m.kind == WANTED_TIME_MSG)
 		wanted_time_message(&m);
-	else if (m.kind == AILMENTS_MSG)
-		ailments_message(&m);
+	else if (m.kind == HEALTH_MSG)
+		health_message(&m);
 	else if (m.kind >= RAFT_HOST_KINDS)
 		compare_message(&m);
 	else if (m.kind != RAFT_APPEND)
@@ -342,7 +342,7 @@ look_at_peers(void)
 			clocks_new_link(p.id);
 		switch (p.kind) {
 		case PEER_EV_UP:
-			ailments_tell(p.id);
+			health_tell(p.id);
 			consensus_tell(RAFT_EV_PEER_UP, p.id, 0, 0);
 			gone_tell(p.id);
 			break;
@@ -452,7 +452,7 @@ every_while(uint64_t us)
 		clock_us = us;
 		clocks_tick();
 		watch_progress(us);
-		ailments_tick(us);
+		health_tick(us);
 		preferred_tick(us);
 		joiners_tick(&cons.current.members);
 		cons.raft.timing.window = (uint64_t) config.replication_window;
@@ -498,7 +498,7 @@ consensus_run_iteration(void)
 	compare_tick(us);
 	wanted_us = wanted_time_tick(us);
 	wanted_us = min_u64(wanted_us, wake_ups_tick(us));
-	ailments_tell_news(us);
+	health_tell_news(us);
 	send_ranges();
 	peers_flush();
 	every_while(us);
@@ -517,7 +517,7 @@ hand_over(void)
 		cons.raft.vote.term == waited_in_term)
 		return;
 	while (cons.raft.role == RAFT_LEADER && !cons.raft.transferring &&
-		   !ailments_poll_successor(now_us(), &successor))
+		   !health_poll_successor(now_us(), &successor))
 		consensus_run_iteration();
 	until = now_us() + cons.raft.timing.election_us;
 	if (cons.raft.role == RAFT_LEADER && !cons.raft.transferring && consensus_transfer(successor) != ST_OK) {
@@ -533,10 +533,11 @@ hand_over(void)
 void
 consensus_begin_stop(void)
 {
-	uint64_t successor = ailments_successor();
+	uint64_t successor = health_successor();
 
 	atomic_store(&nodestate()->phase, NODE_STOPPING);
-	if (cons.raft.transferring || (successor != 0 && ailments_of(successor) <= ailments_of(cons.raft.self)))
+	if (cons.raft.transferring ||
+		(successor != 0 && health_problems_of(successor) <= health_problems_of(cons.raft.self)))
 		hand_over();
 }
 

@@ -77,7 +77,7 @@ bool consensus_retry_term(void);
 /* Proposes the list of members m to Raft. Returns NOT_LEADER or BAD_REQUEST, with the reason, if Raft refuses. */
 KV_CHECK Status consensus_propose(const Membership *m);
 /*
- * Asks Raft to hand the lead to the node `to`, or to ailments_successor() if `to` is 0. If `to` is this node, it steps
+ * Asks Raft to hand the lead to the node `to`, or to health_successor() if `to` is 0. If `to` is this node, it steps
  * down without a successor.
  */
 KV_CHECK Status consensus_transfer(uint64_t to);
@@ -262,38 +262,38 @@ void wanted_time_message(const RaftMsg *m);
  */
 uint64_t wanted_time_tick(uint64_t us);
 
-/* ---- ailments.c: nodes that are behind, full or damaged (rule C8) */
+/* ---- health.c: nodes that are behind, full or damaged (rule C8) */
 /* Each node sends this message to all members, with its Ailments in `flags`. */
-#define AILMENTS_MSG (RAFT_HOST_KINDS + 16)
-void ailments_tick(uint64_t us);
-void ailments_message(const RaftMsg *m);
-Ailments ailments_of(uint64_t id);
+#define HEALTH_MSG (RAFT_HOST_KINDS + 16)
+void health_tick(uint64_t us);
+void health_message(const RaftMsg *m);
+Ailments health_problems_of(uint64_t id);
 /* Does any member wait for the others to get further than it is, so that it may discard its data (rule C18)? */
-bool ailments_member_waits(void);
+bool health_member_waits(void);
 /* Has the other member `id` recently reported that it is healthy? */
-bool ailments_says_healthy(uint64_t id);
+bool health_is_reported_good(uint64_t id);
 /*
  * These two functions send this node's report of its health and its Standing. The first sends it to one member, and the
  * second to all members while this node catches up, if a report is due. A healthy node that is stopping sends none.
  */
-void ailments_tell(uint64_t id);
-void ailments_tell_news(uint64_t us);
+void health_tell(uint64_t id);
+void health_tell_news(uint64_t us);
 /*
  * Returns when this node last kept up with the leader that it had at the time led_us. Waiting clients are ended three
  * election timeouts later.
  */
-uint64_t ailments_in_step_us(uint64_t led_us);
+uint64_t health_in_step_us(uint64_t led_us);
 /*
  * On a leader, returns the best node that can take over now, or 0 if there is none. Health decides first, then whether
  * a comparison has found the node's contents to differ, then leader_priority if the preferred node has caught up, and
  * then the length of the log.
  */
-uint64_t ailments_successor(void);
+uint64_t health_successor(void);
 /*
- * Like ailments_successor(), but chooses among the followers that answer now. Returns false while their answers are
+ * Like health_successor(), but chooses among the followers that answer now. Returns false while their answers are
  * outstanding, so call it again in a later iteration.
  */
-bool ailments_poll_successor(uint64_t us, uint64_t *successor);
+bool health_poll_successor(uint64_t us, uint64_t *successor);
 
 /* ---- standing.c: how far a node's copy is, and how fit it is to lead */
 typedef struct Standing {

@@ -251,7 +251,7 @@ static void
 watch_contact(uint64_t us)
 {
 	static Trouble nobody_found, not_found;
-	static uint64_t looked_us, resumed_us;
+	static uint64_t checked_us, resumed_us;
 	const Membership *m = &cons.current.members;
 	/* Members may be silent during an election. */
 	uint64_t silence_us = NO_CONTACT_US + UINT64_C(3000) * m->election_ms;
@@ -259,9 +259,9 @@ watch_contact(uint64_t us)
 	Member self;
 
 	/* After so long a gap the machine was paused, so it could not hear any member. */
-	if (looked_us != 0 && us - looked_us >= silence_us)
+	if (checked_us != 0 && us - checked_us >= silence_us)
 		resumed_us = us;
-	looked_us = us;
+	checked_us = us;
 	hears = reaches || (resumed_us != 0 && us - resumed_us < silence_us);
 	for (int i = 0; i < m->n; i++) {
 		uint64_t id = m->node[i].incarnation;

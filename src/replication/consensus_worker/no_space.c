@@ -62,7 +62,7 @@ may_discard(Lsn reached)
 	for (int i = 0; i < cons.current.members.n; i++) {
 		uint64_t id = cons.current.members.node[i].incarnation;
 
-		if (id != cons.raft.self && ailments_says_healthy(id) && standing_of(id)->phase == JOIN_IN_STEP)
+		if (id != cons.raft.self && health_is_reported_good(id) && standing_of(id)->phase == JOIN_IN_STEP)
 			reports[n++] = (RaftReport){ id, standing_of(id)->needs };
 	}
 	return raft_may_discard(&cons.raft, reached, reports, n);

@@ -53,7 +53,7 @@ is_fit(const RaftPeer *p)
 	const Standing *s = standing_of(p->id);
 
 	return p->up && p->mode == RAFT_STREAM && raft_is_voter(&cons.raft.config, p->id) &&
-		   ailments_says_healthy(p->id) && !compare_suspects(p->id) && s->phase == JOIN_IN_STEP &&
+		   health_is_reported_good(p->id) && !compare_suspects(p->id) && s->phase == JOIN_IN_STEP &&
 		   s->reaches >= standing_of(cons.raft.self)->reaches;
 }
 

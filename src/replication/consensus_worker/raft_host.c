@@ -143,7 +143,7 @@ Status
 consensus_transfer(uint64_t to)
 {
 	answered = RAFT_NO_ANSWER;
-	consensus_tell(RAFT_EV_TRANSFER, to != 0 ? to : ailments_successor(), 0, 0);
+	consensus_tell(RAFT_EV_TRANSFER, to != 0 ? to : health_successor(), 0, 0);
 	return proposal_status(answered);
 }
 

@@ -17,51 +17,53 @@
 #define READ_ROUNDS 16
 
 static struct {
-	uint64_t ticket, us;
+	uint64_t read_round, us;
 } rounds[READ_ROUNDS];
 static int nrounds;
 
 void
 read_rounds_confirm(uint64_t until_us, uint64_t index)
 {
-	uint64_t ticket = 0;
+	uint64_t read_round = 0;
 	int done = 0;
 
 	for (; done < nrounds && rounds[done].us < until_us; done++)
-		ticket = rounds[done].ticket;
+		read_round = rounds[done].read_round;
 	if (done == 0)
 		return;
 	memmove(rounds, rounds + done, (size_t) (nrounds - done) * sizeof rounds[0]);
 	nrounds -= done;
-	replstate_reads_confirmed(ticket, chain_visible_end(index));
+	replstate_reads_confirmed(read_round, chain_visible_end(index));
 }
 
 /* Refuses all waiting readers, because this node does not lead. The position 0 tells them so. */
 static void
 refuse_all(void)
 {
-	uint64_t ticket = 0;
+	uint64_t read_round = 0;
 
-	if (replstate_reads_wanted(&ticket) || nrounds > 0)
-		replstate_reads_confirmed(
-			nrounds > 0 && rounds[nrounds - 1].ticket > ticket ? rounds[nrounds - 1].ticket : ticket, 0);
+	if (replstate_reads_wanted(&read_round) || nrounds > 0)
+		replstate_reads_confirmed(nrounds > 0 && rounds[nrounds - 1].read_round > read_round
+									  ? rounds[nrounds - 1].read_round
+									  : read_round,
+								  0);
 	nrounds = 0;
 }
 
 bool
 read_rounds_begin(void)
 {
-	uint64_t ticket = 0;
+	uint64_t read_round = 0;
 
 	if (cons.raft.role != RAFT_LEADER) {
 		refuse_all();
 		return false;
 	}
-	if (!replstate_reads_wanted(&ticket))
+	if (!replstate_reads_wanted(&read_round))
 		return false;
 	if (nrounds == READ_ROUNDS)
 		nrounds--;
-	rounds[nrounds].ticket = ticket;
+	rounds[nrounds].read_round = read_round;
 	rounds[nrounds].us = now_us();
 	nrounds++;
 	return true;

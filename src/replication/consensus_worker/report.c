@@ -81,7 +81,7 @@ show_peer(const Member *m, uint64_t us, ReplPeer *out)
 	for (int i = 0; i < MEMBER_OWN_PORTS; i++)
 		out->own_port[i] = peers_own_port(m->incarnation, i);
 	peers_direct_address(m->incarnation, out->direct_address);
-	out->ailments = ailments_of(m->incarnation);
+	out->ailments = health_problems_of(m->incarnation);
 	out->priority = standing_of(m->incarnation)->priority;
 	if (m->incarnation == cons.raft.self || out->state != REPL_DOWN)
 		out->copy = standing_of(m->incarnation)->copy;
@@ -147,7 +147,7 @@ follow_leaders(ReplView *v, uint64_t us)
 	if (newest > seen_us + patience_us)
 		missed_us += newest - seen_us;
 	seen_us = newest > seen_us ? newest : seen_us;
-	v->leader_heard_ms = ailments_in_step_us(seen_us) / 1000;
+	v->leader_heard_ms = health_in_step_us(seen_us) / 1000;
 	v->leaderless_ms = (missed_us + (us > seen_us + patience_us ? us - seen_us : 0)) / 1000;
 }
 
@@ -241,7 +241,7 @@ states_of_members(void)
 
 	for (int i = 0; i < m->n; i++) {
 		all = all * 31 + state_of(raft_peer(&cons.raft, m->node[i].incarnation));
-		all = all * 31 + ailments_of(m->node[i].incarnation);
+		all = all * 31 + health_problems_of(m->node[i].incarnation);
 	}
 	return all;
 }

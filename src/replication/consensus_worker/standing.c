@@ -5,7 +5,7 @@
  * log it has yet to copy. That is its *standing*. The others need it to choose a successor for the leader, and to show
  * the progress of a node that catches up.
  *
- * Consensus worker only. The report travels in AILMENTS_MSG, in fields that older releases ignore and leave at 0.
+ * Consensus worker only. The report travels in HEALTH_MSG, in fields that older releases ignore and leave at 0.
  */
 #include "common/config.h"
 #include "consensus_internal.h"
@@ -126,16 +126,16 @@ standing_message(const RaftMsg *m)
 				   .reaches = (uint8_t) (m->pos_term >> 16),
 				   .needs = m->pos,
 				   .copy = { m->end, m->commit, m->clock_ms } };
-	int place = -1;
+	int slot = -1;
 
 	/* A node that joins may not know its leader as a member yet. */
 	for (int i = 0; i < MEMBERSHIP_NODES_MAX; i++)
 		if (reports[i].id == m->from ||
-			(place < 0 && membership_find(&cons.current.members, reports[i].id) == NULL))
-			place = i;
-	if (place >= 0) {
-		reports[place].id = m->from;
-		reports[place].standing = s;
+			(slot < 0 && membership_find(&cons.current.members, reports[i].id) == NULL))
+			slot = i;
+	if (slot >= 0) {
+		reports[slot].id = m->from;
+		reports[slot].standing = s;
 	}
 	if (from != NULL)
 		joiners_hear(m->from, s.phase, s.needs, s.copy.done);

@@ -59,7 +59,7 @@ earliest_after(uint64_t reached)
 		if (wanted_by[i] > reached && (earliest == 0 || wanted_by[i] < earliest))
 			earliest = wanted_by[i];
 	/* Rule C18: the healthy members have to get further than the one that waits, even while no client writes. */
-	if (ailments_member_waits() && (earliest == 0 || earliest > reached + FOR_WAITING_MEMBER_MS))
+	if (health_member_waits() && (earliest == 0 || earliest > reached + FOR_WAITING_MEMBER_MS))
 		earliest = reached + FOR_WAITING_MEMBER_MS;
 	return earliest;
 }
@@ -68,15 +68,15 @@ static uint64_t
 move_time(uint64_t us)
 {
 	/* The log time of the last TIME record, and when the next record may follow. */
-	static uint64_t stamp, allowed_us;
+	static uint64_t log_time, allowed_us;
 	static uint32_t generation;
 	uint64_t applied = kvstore_applied_time(), wanted, now;
 
 	if (generation != wal_generation())
 		/* The last TIME record may have been truncated. */
-		stamp = 0;
+		log_time = 0;
 	generation = wal_generation();
-	wanted = earliest_after(stamp > applied ? stamp : applied);
+	wanted = earliest_after(log_time > applied ? log_time : applied);
 	if (wanted == 0)
 		return UINT64_MAX;
 	now = logclock_now();
@@ -87,7 +87,7 @@ move_time(uint64_t us)
 	allowed_us = us + RECORDS_APART_US;
 	/* After a failure, a later call tries again. */
 	if (!wal_out_of_space() && kvstore_insert_time(generation, now) == ST_OK)
-		stamp = now;
+		log_time = now;
 	return allowed_us;
 }
 

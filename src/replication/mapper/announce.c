@@ -97,7 +97,7 @@ take_from_coordinator(uint32_t generation, const Coordinator *own, uint64_t vers
 		return status_fail(ST_BUSY, "this map comes from a coordinator that has lost its data");
 	KV_TRY(first_start_compare(generation, map_self(), news));
 	/* This shard keeps its own flag for whether it was restored and still awaits the confirmation of its ranges. */
-	unconfirmed_note(news, map_self(), unconfirmed_is_noted(own, map_self()));
+	unconfirmed_note(news, map_self(), unconfirmed_is_recorded(own, map_self()));
 	return news->map.version > own->map.version ? map_store(generation, news, version, timeout_ms) : ST_OK;
 }
 

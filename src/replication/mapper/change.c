@@ -235,7 +235,7 @@ take_key(Slice key, Cut *out)
 }
 
 Status
-take_places(const Coordinator *h, const MapRequest *q, Cut *start, Cut *end)
+parse_key_range(const Coordinator *h, const MapRequest *q, Cut *start, Cut *end)
 {
 	if (h->map.placement == PLACEMENT_HASHED)
 		return take_slots(q->what, start, end);
@@ -261,7 +261,7 @@ move_range(Coordinator *h, const MapRequest *q)
 	if (to == NULL)
 		return status_fail(ST_BAD_REQUEST, "there is no shard %.*s", (int) q->name.len,
 						   (const char *) q->name.data);
-	KV_TRY(take_places(h, q, &start, &end));
+	KV_TRY(parse_key_range(h, q, &start, &end));
 	if (h->map.placement == PLACEMENT_ORDERED && cut_database(&start) == 0 &&
 		lock_key_cut_inside(cut_key(&start)) + lock_key_cut_inside(cut_key(&end)) > 0)
 		return status_fail(ST_BAD_REQUEST,
@@ -279,19 +279,19 @@ move_range(Coordinator *h, const MapRequest *q)
 static Status
 cancel(Coordinator *h, const MapRequest *q, bool *changed)
 {
-	CoordinatorMoves which = { .places = q->what.len > 0 || q->more.len > 0 };
+	CoordinatorMoves which = { .by_range = q->what.len > 0 || q->more.len > 0 };
 	int64_t move = 0;
 
 	if (q->name.len > 0 && (!integer_parse(q->name, &move) || move <= 0))
 		return status_fail(ST_BAD_REQUEST, "\"%.*s\" is not the number of a move", (int) q->name.len,
 						   (const char *) q->name.data);
 	which.move = (uint64_t) move;
-	if (which.places)
-		KV_TRY(take_places(h, q, &which.start, &which.end));
+	if (which.by_range)
+		KV_TRY(parse_key_range(h, q, &which.start, &which.end));
 	if (!q->dry_run)
 		KV_TRY(gather_cancel(h, &which));
 	*changed = coordinator_cancel(h, &which) > 0;
-	if (*changed || (move == 0 && !which.places))
+	if (*changed || (move == 0 && !which.by_range))
 		return ST_OK;
 	return status_fail(ST_BAD_REQUEST, "no such move waits or is under way: see kvctl shard moves");
 }
@@ -331,7 +331,7 @@ plan_moves(bool dry_run, bool force, int timeout_ms, Buf *text, size_t *planned)
 {
 	uint64_t version;
 	Coordinator h = { 0 };
-	Buf notes = { 0 };
+	Buf remarks = { 0 };
 	size_t n = 0;
 	Status st = map_load(&h, &version);
 
@@ -340,7 +340,7 @@ plan_moves(bool dry_run, bool force, int timeout_ms, Buf *text, size_t *planned)
 			status_fail(ST_BAD_REQUEST,
 						"%zu moves are not done yet: wait for them, or stop them with kvctl shard cancel", n);
 	if (st == ST_OK)
-		st = even_plan(&h, dry_run, force, &notes);
+		st = even_plan(&h, dry_run, force, &remarks);
 	(void) coordinator_moves(&h, &n);
 	*planned = n;
 	if (st == ST_OK && !dry_run && n > 0)
@@ -348,13 +348,14 @@ plan_moves(bool dry_run, bool force, int timeout_ms, Buf *text, size_t *planned)
 	if (st == ST_OK && dry_run)
 		st = put_moves_table(&h, text);
 	else if (st == ST_OK && n == 0)
-		st = buf_printf(text,
-						notes.len > 0 ? "nothing can move" : "each shard has its share: nothing has to move");
+		st = buf_printf(text, remarks.len > 0 ? "nothing can move"
+											  : "each shard has its share: nothing has to move");
 	else if (st == ST_OK)
 		st = put_moves_sum(&h, text);
-	if (st == ST_OK && notes.len > 0)
-		st = buf_printf(text, "%s%.*s", dry_run ? "\n" : ". ", (int) notes.len, (const char *) notes.data);
-	buf_free(&notes);
+	if (st == ST_OK && remarks.len > 0)
+		st =
+			buf_printf(text, "%s%.*s", dry_run ? "\n" : ". ", (int) remarks.len, (const char *) remarks.data);
+	buf_free(&remarks);
 	coordinator_free(&h);
 	return st;
 }
@@ -499,7 +500,7 @@ check_heir(const Coordinator *h, const MapRequest *q)
 
 /* Plans the removal of a shard, to refuse it for lack of space and to tell what it takes. */
 static Status
-try_removal(const MapRequest *q, Buf *notes)
+try_removal(const MapRequest *q, Buf *remarks)
 {
 	uint64_t version;
 	Coordinator h = { 0 };
@@ -508,15 +509,15 @@ try_removal(const MapRequest *q, Buf *notes)
 
 	if (st == ST_OK && h.moves.buf.len == 0) {
 		st = coordinator_remove(&h, q->name, &left);
-		planned = st == ST_OK && !left ? even_plan(&h, true, false, notes) : ST_OK;
+		planned = st == ST_OK && !left ? even_plan(&h, true, false, remarks) : ST_OK;
 		if (planned == ST_NO_SPACE)
 			st = status_prefix(ST_BAD_REQUEST, "the shard cannot be emptied");
 		if (h.map.placement == PLACEMENT_HASHED || planned != ST_OK)
-			buf_clear(notes);
+			buf_clear(remarks);
 		/* A failed plan does not refuse the removal, because the mapper plans again. */
 		if (st == ST_OK && planned != ST_OK)
 			st = buf_printf(
-				notes,
+				remarks,
 				"Nothing moves yet (%s). If a shard is lost for good, kvctl shard remove NAME --force "
 				"gives it up",
 				status_detail());
@@ -553,7 +554,7 @@ change_and_say(const MapRequest *q, int timeout_ms, Buf *text)
 	uint64_t version;
 	size_t moves;
 	Coordinator h = { 0 }, before = { 0 };
-	Buf notes = { 0 };
+	Buf remarks = { 0 };
 	bool changed;
 	Status st = map_load(&before, &version);
 
@@ -564,7 +565,7 @@ change_and_say(const MapRequest *q, int timeout_ms, Buf *text)
 	if (st == ST_OK && q->action == PROTO_MAP_REMOVE && coordinator_find(&before, q->name) != NULL)
 		st = kept_check_removal(&before, coordinator_find(&before, q->name));
 	if (st == ST_OK && q->action == PROTO_MAP_REMOVE)
-		st = try_removal(q, &notes);
+		st = try_removal(q, &remarks);
 	if (st == ST_OK && q->action == PROTO_MAP_MOVE && rules_concern_serving())
 		st = rules_await(&before);
 	if (st == ST_OK && q->dry_run) {
@@ -576,9 +577,9 @@ change_and_say(const MapRequest *q, int timeout_ms, Buf *text)
 	(void) coordinator_moves(&h, &moves);
 	if (st == ST_OK)
 		st = say_changed(&h, &before, q, moves, text);
-	if (st == ST_OK && notes.len > 0)
-		st = buf_printf(text, ". %.*s", (int) notes.len, (const char *) notes.data);
-	buf_free(&notes);
+	if (st == ST_OK && remarks.len > 0)
+		st = buf_printf(text, ". %.*s", (int) remarks.len, (const char *) remarks.data);
+	buf_free(&remarks);
 	coordinator_free(&h);
 	coordinator_free(&before);
 	return st;

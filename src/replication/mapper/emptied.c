@@ -12,7 +12,7 @@
 #include "mapper_internal.h"
 
 #include "common/elog.h"
-#include "common/moment.h"
+#include "common/timepoint.h"
 #include "storage/level.h"
 #include "storage/shard.h"
 
@@ -140,9 +140,9 @@ emptied_describe(uint32_t most, Buf *text, uint32_t *count)
 	if (st == ST_OK && *count > most)
 		st = buf_printf(text, ", and %u more", *count - most);
 	if (st == ST_OK && *count > 0) {
-		char since[MOMENT_TEXT];
+		char since[TIMEPOINT_TEXT];
 
-		moment_text_utc(get_u64(value.data + 1), since);
+		timepoint_text_utc(get_u64(value.data + 1), since);
 		st = buf_printf(text, ". Only backups from before %s have the keys", since);
 	}
 	buf_free(&value);

@@ -15,28 +15,28 @@
 #include "storage/spread.h"
 
 /* An indivisible piece that is smaller than this is not explained to the operator. */
-#define NOTED_BYTES 131072
-#define NOTED_COMMANDS 8
+#define REMARK_BYTES 131072
+#define REMARK_COMMANDS 8
 
 static Status
-begin_note(Buf *notes, const char *words)
+begin_remark(Buf *remarks, const char *words)
 {
-	return buf_printf(notes, "%s%s", notes->len > 0 ? " " : "", words);
+	return buf_printf(remarks, "%s%s", remarks->len > 0 ? " " : "", words);
 }
 
 /* ---- rules */
 
 static Status
-explain_veto(const SpreadRule *r, const Join *veto, Buf *notes)
+explain_veto(const SpreadRule *r, const Join *veto, Buf *remarks)
 {
-	KV_TRY(begin_note(notes, "Clients now use keys of "));
-	KV_TRY(joins_put_families(notes, veto));
-	KV_TRY(buf_printf(notes, " together, so the %s prefix ",
+	KV_TRY(begin_remark(remarks, "Clients now use keys of "));
+	KV_TRY(joins_put_families(remarks, veto));
+	KV_TRY(buf_printf(remarks, " together, so the %s prefix ",
 					  r->state == SPREAD_ASSUMED ? "assumed" : "declared"));
-	KV_TRY(prefix_put_arguments(&r->prefix, notes));
-	KV_TRY(buf_printf(notes, " is not spread further: kvctl shard gather "));
-	KV_TRY(prefix_put_arguments(&r->prefix, notes));
-	return buf_printf(notes, " unites it, and kvctl shard rebalance --force spreads it all the same.");
+	KV_TRY(prefix_put_arguments(&r->prefix, remarks));
+	KV_TRY(buf_printf(remarks, " is not spread further: kvctl shard gather "));
+	KV_TRY(prefix_put_arguments(&r->prefix, remarks));
+	return buf_printf(remarks, " unites it, and kvctl shard rebalance --force spreads it all the same.");
 }
 
 /*
@@ -45,7 +45,7 @@ explain_veto(const SpreadRule *r, const Join *veto, Buf *notes)
  * would spread them.
  */
 static Status
-drop_vetoed(Survey *s, Buf *notes)
+drop_vetoed(Survey *s, Buf *remarks)
 {
 	for (size_t i = s->rules.n; i-- > 0;) {
 		SpreadRule *r = &s->rules.rule[i];
@@ -53,7 +53,7 @@ drop_vetoed(Survey *s, Buf *notes)
 
 		if (veto == NULL || (r->state == SPREAD_DECLARED && joins_are_overridden(&s->joins.buf, &r->prefix)))
 			continue;
-		KV_TRY(explain_veto(r, veto, notes));
+		KV_TRY(explain_veto(r, veto, remarks));
 		if (r->state == SPREAD_ASSUMED)
 			rules_remove(&s->rules, i);
 		else
@@ -75,7 +75,7 @@ moves_any(const Survey *s, const SpreadRule *r)
 
 /* Stores and reports the rules that this plan has assumed, if their keys move or are already in several shards. */
 static Status
-keep_assumed(const Survey *s, bool dry_run, Buf *notes)
+keep_assumed(const Survey *s, bool dry_run, Buf *remarks)
 {
 	SpreadRules rules = s->stored;
 	size_t told = 0;
@@ -87,13 +87,13 @@ keep_assumed(const Survey *s, bool dry_run, Buf *notes)
 			!moves_any(s, r))
 			continue;
 		KV_TRY(rules_set(&rules, r));
-		KV_TRY(told++ == 0 ? begin_note(notes, "These rules are assumed: spread ")
-						   : buf_printf(notes, ", spread "));
-		KV_TRY(prefix_put_arguments(&r->prefix, notes));
-		KV_TRY(put_rule_options(r, notes));
+		KV_TRY(told++ == 0 ? begin_remark(remarks, "These rules are assumed: spread ")
+						   : buf_printf(remarks, ", spread "));
+		KV_TRY(prefix_put_arguments(&r->prefix, remarks));
+		KV_TRY(put_rule_options(r, remarks));
 	}
 	if (told > 0)
-		KV_TRY(buf_printf(notes,
+		KV_TRY(buf_printf(remarks,
 						  ". If a program needs such keys together, kvctl shard gather PREFIX unites them."));
 	return dry_run || !kvstore_level_allows(LEVEL_CHUNKS) ? ST_OK : rules_store(&s->stored, &rules);
 }
@@ -105,13 +105,13 @@ keep_assumed(const Survey *s, bool dry_run, Buf *notes)
  * that need --force: those advised to leave, and those with a rule against spreading.
  */
 static Status
-put_commands(const Survey *s, bool leave, Buf *notes, size_t *count)
+put_commands(const Survey *s, bool leave, Buf *remarks, size_t *count)
 {
 	size_t n;
 	const Advice *a = advice_of(&s->advice.buf, &n);
 	const Cut *last = NULL;
 
-	for (size_t i = 0; i < n && *count < NOTED_COMMANDS; i++) {
+	for (size_t i = 0; i < n && *count < REMARK_COMMANDS; i++) {
 		const SpreadRule *r = rules_at(&s->rules, &a[i].rule.prefix);
 
 		if ((a[i].leave || r != NULL) != leave || rule_spreads(r) ||
@@ -119,41 +119,41 @@ put_commands(const Survey *s, bool leave, Buf *notes, size_t *count)
 			continue;
 		last = &a[i].rule.prefix;
 		if ((*count)++ == 0 && !leave)
-			KV_TRY(begin_note(notes, "To move more, run:"));
-		KV_TRY(begin_note(notes, "kvctl shard spread "));
-		KV_TRY(prefix_put_arguments(last, notes));
-		KV_TRY(leave ? buf_printf(notes, " --force") : put_rule_options(&a[i].rule, notes));
-		KV_TRY(buf_printf(notes, " &&"));
+			KV_TRY(begin_remark(remarks, "To move more, run:"));
+		KV_TRY(begin_remark(remarks, "kvctl shard spread "));
+		KV_TRY(prefix_put_arguments(last, remarks));
+		KV_TRY(leave ? buf_printf(remarks, " --force") : put_rule_options(&a[i].rule, remarks));
+		KV_TRY(buf_printf(remarks, " &&"));
 	}
 	return ST_OK;
 }
 
 static Status
-explain_rest(const Coordinator *h, Survey *s, Buf *notes)
+explain_rest(const Coordinator *h, Survey *s, Buf *remarks)
 {
 	size_t count = 0;
 
-	KV_TRY(begin_note(
-		notes,
+	KV_TRY(begin_remark(
+		remarks,
 		"The shards stay uneven, because only the keys under a spread prefix move: see kvctl shard advise."));
 	if (joins_have_import(&s->joins.buf, clock_wall_ms()))
-		KV_TRY(begin_note(notes, "Nothing is assumed, because " IMPORT_WARNING "."));
+		KV_TRY(begin_remark(remarks, "Nothing is assumed, because " IMPORT_WARNING "."));
 	for (int database = s->advice.buf.len > 0; database < (h->grew ? CUT_DATABASES : 1); database++)
 		KV_TRY(survey_advice(h, s, database));
 	if (s->has_older || !kvstore_level_allows(LEVEL_CHUNKS))
-		KV_TRY(
-			begin_note(notes, "Rules need feature level 6 in all shards; until then, use kvctl shard move."));
-	KV_TRY(put_commands(s, false, notes, &count));
+		KV_TRY(begin_remark(remarks,
+							"Rules need feature level 6 in all shards; until then, use kvctl shard move."));
+	KV_TRY(put_commands(s, false, remarks, &count));
 	if (count == 0) {
-		KV_TRY(begin_note(notes, "To move more, although programs may then be refused, run:"));
-		KV_TRY(put_commands(s, true, notes, &count));
+		KV_TRY(begin_remark(remarks, "To move more, although programs may then be refused, run:"));
+		KV_TRY(put_commands(s, true, remarks, &count));
 	}
-	return begin_note(notes, count > 0 ? "kvctl shard rebalance"
-									   : "kvctl shard spread '' --force && kvctl shard rebalance");
+	return begin_remark(remarks, count > 0 ? "kvctl shard rebalance"
+										   : "kvctl shard spread '' --force && kvctl shard rebalance");
 }
 
 static Status
-explain_obstacle(const Coordinator *h, Survey *s, Buf *notes)
+explain_obstacle(const Coordinator *h, Survey *s, Buf *remarks)
 {
 	const PlacedPiece *p = s->plan.obstacle;
 	const char *why = "cannot be divided: it has a large key, one {tag}, or the databases 1 to 15";
@@ -163,32 +163,32 @@ explain_obstacle(const Coordinator *h, Survey *s, Buf *notes)
 	else if (p->has_quota)
 		why = "has a quota: kvctl shard move can divide it, but each shard then allows the whole limit";
 	else if (p->kind != PIECE_SPREAD)
-		return explain_rest(h, s, notes);
-	if (p->plan.bytes < NOTED_BYTES)
+		return explain_rest(h, s, remarks);
+	if (p->plan.bytes < REMARK_BYTES)
 		return ST_OK;
-	KV_TRY(begin_note(notes, "The shards stay uneven, because "));
-	KV_TRY(put_range(h, &p->start, &p->end, notes));
-	return buf_printf(notes, " (%llu kB) %s.", (unsigned long long) p->plan.bytes / 1024, why);
+	KV_TRY(begin_remark(remarks, "The shards stay uneven, because "));
+	KV_TRY(put_range(h, &p->start, &p->end, remarks));
+	return buf_printf(remarks, " (%llu kB) %s.", (unsigned long long) p->plan.bytes / 1024, why);
 }
 
 static Status
-explain(const Coordinator *h, Survey *s, Buf *notes)
+explain(const Coordinator *h, Survey *s, Buf *remarks)
 {
 	const Together *t = &s->plan;
 
 	if (t->returning > 0) {
-		KV_TRY(begin_note(notes, "The keys that are not spread have to leave in one move, so about "));
-		KV_TRY(put_bytes(t->returning, notes));
-		KV_TRY(buf_printf(notes,
+		KV_TRY(begin_remark(remarks, "The keys that are not spread have to leave in one move, so about "));
+		KV_TRY(put_bytes(t->returning, remarks));
+		KV_TRY(buf_printf(remarks,
 						  " that lie between them return first, and one shard gets it all. Rebalance "
 						  "afterwards. To change machines, it is cheaper to replace the shard's nodes."));
 	}
 	if (t->parted != NULL) {
-		KV_TRY(begin_note(notes, "The keys that belong with "));
-		KV_TRY(put_range(h, &t->parted->start, &t->parted->end, notes));
-		KV_TRY(buf_printf(notes, " need several moves, and their transactions are refused in between."));
+		KV_TRY(begin_remark(remarks, "The keys that belong with "));
+		KV_TRY(put_range(h, &t->parted->start, &t->parted->end, remarks));
+		KV_TRY(buf_printf(remarks, " need several moves, and their transactions are refused in between."));
 	}
-	return t->obstacle != NULL ? explain_obstacle(h, s, notes) : ST_OK;
+	return t->obstacle != NULL ? explain_obstacle(h, s, remarks) : ST_OK;
 }
 
 /*
@@ -231,12 +231,12 @@ plan_within_room(const Coordinator *h, Survey *s, bool dry_run)
 }
 
 static Status
-plan(Coordinator *h, Survey *s, bool dry_run, bool force, Buf *notes)
+plan(Coordinator *h, Survey *s, bool dry_run, bool force, Buf *remarks)
 {
 	bool is_ordered = h->map.placement == PLACEMENT_ORDERED;
 
 	if (!force)
-		KV_TRY(drop_vetoed(s, notes));
+		KV_TRY(drop_vetoed(s, remarks));
 	if (is_ordered && !rules_have(&s->stored, SPREAD_DECLARED) &&
 		!joins_have_import(&s->joins.buf, clock_wall_ms())) {
 		KV_TRY(survey_advice(h, s, 0));
@@ -247,18 +247,18 @@ plan(Coordinator *h, Survey *s, bool dry_run, bool force, Buf *notes)
 	KV_TRY(together_add_moves(&s->plan, is_ordered ? 0 : SLOT_COST, h));
 	if (!dry_run && h->moves.buf.len > 0 && rules_concern_serving())
 		KV_TRY(rules_await(h));
-	KV_TRY(keep_assumed(s, dry_run, notes));
-	return explain(h, s, notes);
+	KV_TRY(keep_assumed(s, dry_run, remarks));
+	return explain(h, s, remarks);
 }
 
 Status
-even_plan(Coordinator *h, bool dry_run, bool force, Buf *notes)
+even_plan(Coordinator *h, bool dry_run, bool force, Buf *remarks)
 {
 	Survey s;
 	Status st = survey_begin(h, &s);
 
 	if (st == ST_OK)
-		st = plan(h, &s, dry_run, force, notes);
+		st = plan(h, &s, dry_run, force, remarks);
 	survey_free(&s);
 	return st;
 }

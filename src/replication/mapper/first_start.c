@@ -155,7 +155,7 @@ first_start_note(Coordinator *h, uint16_t id, uint64_t version)
 }
 
 bool
-first_start_is_noted(const Coordinator *h, uint16_t id)
+first_start_is_recorded(const Coordinator *h, uint16_t id)
 {
 	return !is_first_map(h) && coordinator_has_run(h, id);
 }
@@ -176,7 +176,7 @@ first_start_accept(Coordinator *own, uint16_t id)
  * the coordinator must have recorded it?
  */
 static bool
-lacks_note(const Coordinator *coordinator, uint16_t id)
+lacks_first_start(const Coordinator *coordinator, uint16_t id)
 {
 	const CoordinatorShard *s = coordinator_shard(coordinator, id);
 
@@ -196,7 +196,7 @@ first_start_shows_loss(const Coordinator *own, uint16_t id, const Coordinator *o
 		coordinator_id(&own->map))
 		return is_first_map(own) && (coordinator_has_run(other, id) || coordinator_shard(other, id) == NULL);
 	for (size_t i = 0; i < n; i++)
-		if (coordinator_shards(other)[i].has_run && lacks_note(own, s[i].id))
+		if (coordinator_shards(other)[i].has_run && lacks_first_start(own, s[i].id))
 			return true;
 	return is_first_map(own);
 }
@@ -244,7 +244,7 @@ first_start_check_report(Coordinator *own, uint64_t version, const Reporter *fro
 		return ST_OK;
 	if (!map_is_coordinator(own))
 		return is_behind ? status_fail(ST_BUSY, "the shard that was asked has only its first map") : ST_OK;
-	if (own->checks_loss && (is_behind || (from->is_noted && lacks_note(own, from->id))))
+	if (own->checks_loss && (is_behind || (from->is_recorded && lacks_first_start(own, from->id))))
 		return mark_lost(wal_generation(), id, own, version);
 	return ST_OK;
 }

@@ -122,7 +122,7 @@ finish_rule(SpreadRules *rules, Cut prefix)
 static CoordinatorMoves
 moves_under(const Cut *prefix)
 {
-	return (CoordinatorMoves){ .places = true, .start = *prefix, .end = prefix_end(prefix) };
+	return (CoordinatorMoves){ .by_range = true, .start = *prefix, .end = prefix_end(prefix) };
 }
 
 /* ---- requests */
@@ -253,7 +253,7 @@ drop_united_joins(const Coordinator *h, const Cut *prefix, uint16_t to, Buf *joi
 }
 
 static Status
-place(Coordinator *h, Survey *s, const RuleRequest *r, Buf *text)
+move_prefix_to_shard(Coordinator *h, Survey *s, const RuleRequest *r, Buf *text)
 {
 	const ShardInfo *to = coordinator_find(h, r->more);
 	Cut end = prefix_end(&r->rule.prefix);
@@ -269,7 +269,7 @@ place(Coordinator *h, Survey *s, const RuleRequest *r, Buf *text)
 }
 
 Status
-gather_request(Survey *s, RuleRequest *r, bool places, Buf *text)
+gather_request(Survey *s, RuleRequest *r, bool by_range, Buf *text)
 {
 	size_t tag = shard_cut_inside_tag(cut_key(&r->rule.prefix));
 	uint64_t version;
@@ -279,7 +279,7 @@ gather_request(Survey *s, RuleRequest *r, bool places, Buf *text)
 	if (tag > 0)
 		r->rule.prefix = prefix_of(&r->rule.prefix, tag);
 	if (shard_number() == 0 || shard_is_hashed()) {
-		if (!places && !r->rest)
+		if (!by_range && !r->rest)
 			return end_rule(s, r, text);
 		return status_fail(ST_BAD_REQUEST, shard_is_hashed() ? "keys are hashed here, so only slots can move"
 															 : "there is one shard, which has everything");
@@ -287,10 +287,10 @@ gather_request(Survey *s, RuleRequest *r, bool places, Buf *text)
 	st = map_load(&h, &version);
 	if (st == ST_OK && r->database > 0)
 		st = rules_check_level();
-	if (st == ST_OK && (r->database > 0 || (places && rules_concern_serving())))
+	if (st == ST_OK && (r->database > 0 || (by_range && rules_concern_serving())))
 		st = rules_await(&h);
 	if (st == ST_OK)
-		st = places ? place(&h, s, r, text) : move_keys(&h, s, r, 0, text);
+		st = by_range ? move_prefix_to_shard(&h, s, r, text) : move_keys(&h, s, r, 0, text);
 	coordinator_free(&h);
 	return st;
 }
@@ -343,7 +343,7 @@ gather_cancel(const Coordinator *h, const CoordinatorMoves *which)
 
 	for (SpreadRule *r = rules.rule; r < rules.rule + rules.n; r++) {
 		bool is_hit =
-			which->move == 0 && (!which->places || prefix_overlaps(&r->prefix, &which->start, &which->end));
+			which->move == 0 && (!which->by_range || prefix_overlaps(&r->prefix, &which->start, &which->end));
 
 		for (size_t i = 0; i < n && which->move != 0; i++)
 			is_hit |= m[i].move == which->move && prefix_overlaps(&r->prefix, &m[i].start, &m[i].end);

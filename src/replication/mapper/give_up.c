@@ -386,11 +386,11 @@ reserve_number(Coordinator *h, void *arg, bool *changed)
 }
 
 static OwnedRange
-range_at(const Cut *place)
+range_at(const Cut *sort_key)
 {
 	const Ownership *o = own_table();
 
-	return o->range[ownership_at(o, place)];
+	return o->range[ownership_at(o, sort_key)];
 }
 
 /*

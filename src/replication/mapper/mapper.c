@@ -89,7 +89,7 @@ learn(uint32_t generation, const Coordinator *own, uint16_t self, Slice news, ui
 		st = first_start_compare(generation, self, &h);
 	if (st == ST_OK)
 		st = rejoin_offer_map(own, &h);
-	unconfirmed_note(&h, self, unconfirmed_is_noted(own, self));
+	unconfirmed_note(&h, self, unconfirmed_is_recorded(own, self));
 	if (st == ST_OK)
 		st = map_store(generation, &h, version, MAPPER_TIMEOUT_MS);
 	if (st == ST_OK && first_start_of(&h, self) == FIRST_START_UNCONFIRMED)
@@ -106,14 +106,14 @@ learn(uint32_t generation, const Coordinator *own, uint16_t self, Slice news, ui
 static const ShardInfo *
 whom_to_ask(const Coordinator *h, uint16_t self, bool next)
 {
-	static size_t turn;
+	static size_t rotation;
 	size_t n;
 	const ShardInfo *s = shard_map_shards(&h->map, &n);
 
-	turn = next ? turn + 1 : 0;
-	if (s[turn % n].id == self)
-		turn++;
-	return s + turn % n;
+	rotation = next ? rotation + 1 : 0;
+	if (s[rotation % n].id == self)
+		rotation++;
+	return s + rotation % n;
 }
 
 /*

@@ -84,8 +84,8 @@ typedef struct Reporter {
 	uint16_t id;
 	/* The version of the map that the reporting shard has stored, or 0 if it only asks for the map. */
 	uint64_t version;
-	/* The result of first_start_is_noted() for the reporting shard's map. */
-	bool is_noted;
+	/* The result of first_start_is_recorded() for the reporting shard's map. */
+	bool is_recorded;
 } Reporter;
 FirstStart first_start_of(const Coordinator *own, uint16_t id);
 bool first_start_waits(FirstStart state);
@@ -97,7 +97,7 @@ KV_CHECK Status first_start_encode_map(const ShardMap *m, Buf *out);
  */
 bool first_start_note(Coordinator *h, uint16_t id, uint64_t version);
 /* Has a coordinator recorded in the map h that the shard `id` has run? */
-bool first_start_is_noted(const Coordinator *h, uint16_t id);
+bool first_start_is_recorded(const Coordinator *h, uint16_t id);
 /*
  * Clears the mark that the shard `id` is lost, after the operator has restored it or has accepted its loss. REQUIRES
  * that the map lists `id`.
@@ -147,8 +147,8 @@ KV_CHECK Status readdress_done(void);
 KV_CHECK Status readdress_list(const ShardInfo **shards, size_t *n);
 
 /* ---- unconfirmed.c */
-bool unconfirmed_can_be_noted(void);
-bool unconfirmed_is_noted(const Coordinator *h, uint16_t id);
+bool unconfirmed_can_be_recorded(void);
+bool unconfirmed_is_recorded(const Coordinator *h, uint16_t id);
 /*
  * Sets in h whether the restored shard `id` still awaits the confirmation of its ranges. Call it also before storing
  * another shard's map, so that this shard keeps its own flag.
@@ -270,14 +270,14 @@ KV_CHECK Status databases_check_new_shard(const Coordinator *h, Slice name, Slic
 KV_CHECK Status sessions_left(Slice addresses, uint64_t *open, uint64_t *left_ms);
 
 /* ---- shared_copy.c */
-#define SHARED_STAMP_SIZE (8 + SHA256_SIZE)
+#define SHARED_VERSION_SIZE (8 + SHA256_SIZE)
 /*
  * The state that all shards share: users, spread rules and size limits. Zero-initialise it, and free it with
  * shared_free().
  */
 typedef struct SharedState {
 	SharedVersion version;
-	uint8_t stamp[SHARED_STAMP_SIZE];
+	uint8_t stored_version[SHARED_VERSION_SIZE];
 	/* The encoded contents. In another shard's state, a part is empty if it is not to be taken. */
 	Buf users, rules, limits;
 } SharedState;
@@ -363,10 +363,10 @@ uint64_t range_size_here(const Cut *start, const Cut *end);
 /* ---- even.c: runs on the coordinator */
 /*
  * Adds moves to h after which each shard has its share, and fails if a shard cannot be asked. With `force`, it also
- * divides prefixes that clients use together. `notes` gets a text on why the shards stay uneven, and on what clients
+ * divides prefixes that clients use together. `remarks` gets a text on why the shards stay uneven, and on what clients
  * may notice.
  */
-KV_CHECK Status even_plan(Coordinator *h, bool dry_run, bool force, Buf *notes);
+KV_CHECK Status even_plan(Coordinator *h, bool dry_run, bool force, Buf *remarks);
 
 /* ---- gather.c: runs on the coordinator */
 /*
@@ -412,7 +412,7 @@ KV_CHECK Status plan_moves(bool dry_run, bool force, int timeout_ms, Buf *text, 
  */
 KV_CHECK Status store_moves(Buf *planned, int timeout_ms);
 /* Parses the range of keys or hash slots that a request names. Returns BAD_REQUEST if it is invalid. */
-KV_CHECK Status take_places(const Coordinator *h, const MapRequest *q, Cut *start, Cut *end);
+KV_CHECK Status parse_key_range(const Coordinator *h, const MapRequest *q, Cut *start, Cut *end);
 /* Waits some seconds until all other shards have the map h, and returns whether they do. */
 bool all_know(const Coordinator *h);
 

@@ -175,9 +175,10 @@ own_nodes_down(Slice addresses)
 	Slice one;
 
 	replstate_view(&v);
-	for (unsigned place = 0; place <= COORDINATOR_DOWN_BITS && shard_next_address(&addresses, &one); place++)
-		for (int i = 0; place > 0 && i < v.n; i++)
+	for (unsigned node_index = 0; node_index <= COORDINATOR_DOWN_BITS && shard_next_address(&addresses, &one);
+		 node_index++)
+		for (int i = 0; node_index > 0 && i < v.n; i++)
 			if (replview_is_down(&v, &v.peer[i]) && is_same(one, slice_str(v.peer[i].client_address)))
-				down |= (uint8_t) (1U << (place - 1));
+				down |= (uint8_t) (1U << (node_index - 1));
 	return down;
 }

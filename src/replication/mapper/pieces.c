@@ -162,16 +162,16 @@ next_cut(const Cut *start, const Cut *end, uint64_t wanted, Cut *out, bool *foun
 
 		at.len = (uint8_t) (i + 1);
 		while (high - low > 1) {
-			Slice place = slice_of(at.bytes, at.len);
+			Slice sort_key = slice_of(at.bytes, at.len);
 			int middle = (low + high + 1) / 2;
 
 			at.bytes[i] = (uint8_t) middle;
-			if (to.len > 0 && slice_cmp(place, to) >= 0) {
+			if (to.len > 0 && slice_cmp(sort_key, to) >= 0) {
 				high = middle;
 				continue;
 			}
 			bytes = 0;
-			if (slice_cmp(place, from) > 0)
+			if (slice_cmp(sort_key, from) > 0)
 				KV_TRY(size_between(start, &at, &bytes));
 			if (bytes < wanted - wanted / 4) {
 				low = middle;

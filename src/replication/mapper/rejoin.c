@@ -112,7 +112,7 @@ ask_shared(const Round *r, const ShardInfo *s, const RejoinAnswer *a, SharedStat
 	/* An older release sends no version, so these values stay. */
 	if (known != NULL)
 		out->version = (SharedVersion){ .is_coordinator = known->id == coordinator_id(&a->map.map),
-										.is_restored = unconfirmed_is_noted(&a->map, known->id) };
+										.is_restored = unconfirmed_is_recorded(&a->map, known->id) };
 	st = shared_ask(&link, s->addresses, &r->shared, out);
 	link_close(&link);
 	return st == ST_FOREIGN && first_start_of(&r->own, r->id) != FIRST_START_LOST ? ST_OK : st;
@@ -298,7 +298,7 @@ highest_version(const Round *r)
 static Status
 carry_out(uint32_t generation, const Round *r, const RejoinFacts *f, RejoinPlan *plan)
 {
-	bool is_unconfirmed = plan->verdict == REJOIN_READ_ONLY && unconfirmed_can_be_noted();
+	bool is_unconfirmed = plan->verdict == REJOIN_READ_ONLY && unconfirmed_can_be_recorded();
 
 	for (size_t i = 0; i < f->answers && !f->is_restored; i++)
 		if (f->answer[i].shows_loss)
@@ -317,7 +317,7 @@ carry_out(uint32_t generation, const Round *r, const RejoinFacts *f, RejoinPlan 
 	if (plan->stores_map && map_is_coordinator(&plan->map))
 		announce_begin();
 	unconfirmed_note(&plan->map, r->id, is_unconfirmed);
-	if (plan->stores_map || is_unconfirmed != unconfirmed_is_noted(f->map, r->id))
+	if (plan->stores_map || is_unconfirmed != unconfirmed_is_recorded(f->map, r->id))
 		KV_TRY(map_store(generation, &plan->map, r->version, MAPPER_TIMEOUT_MS));
 	if (plan->stores_map)
 		mapper_report_again();
@@ -343,7 +343,7 @@ collect_facts(Round *r, Coordinator *now, RejoinFacts *f)
 						.map = now,
 						.shared = r->shared.version,
 						.is_serving = r->is_serving,
-						.notes_restores = unconfirmed_can_be_noted(),
+						.records_restores = unconfirmed_can_be_recorded(),
 						.original = r->search.found    ? ORIGINAL_RUNS
 									: r->search.unsure ? ORIGINAL_UNSURE
 													   : ORIGINAL_ABSENT,

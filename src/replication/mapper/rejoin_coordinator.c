@@ -106,7 +106,7 @@ rejoin_offer_map(const Coordinator *own, const Coordinator *news)
 	Status st;
 
 	if (map_self() > news->last_shard)
-		return unconfirmed_is_noted(news, coordinator_id(&news->map)) ? refuse_newer_shard() : ST_OK;
+		return unconfirmed_is_recorded(news, coordinator_id(&news->map)) ? refuse_newer_shard() : ST_OK;
 	if (map_is_coordinator(news) || !knows_more(own, news))
 		return ST_OK;
 	st = coordinator_encode(own, &bytes);

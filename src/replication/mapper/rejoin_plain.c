@@ -58,7 +58,7 @@ rejoin_note_dispute(bool is_report)
 /* ---- kvctl shard rejoin */
 
 static Status
-check_place(const Coordinator *h, const ShardInfo *s, bool has_keys)
+check_reserved_connection(const Coordinator *h, const ShardInfo *s, bool has_keys)
 {
 	OriginalSearch search = { .shard = s, .restored = true };
 
@@ -145,7 +145,7 @@ rejoin(const MapRequest *q, Coordinator *h, int timeout_ms, Buf *text)
 						   (const char *) q->what.data, (int) q->name.len, (const char *) q->name.data);
 	KV_TRY(first_placement(&placement));
 	has_keys = placement == PLACEMENT_ORDERED;
-	KV_TRY(check_place(h, s, has_keys));
+	KV_TRY(check_reserved_connection(h, s, has_keys));
 	KV_TRY(first_table(h, s->id, has_keys, &table));
 	if (!q->dry_run)
 		KV_TRY(found(h, &table, has_keys, timeout_ms));

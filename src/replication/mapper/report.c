@@ -9,7 +9,7 @@
  *   u16 shard, u16 length of the addresses, u32 ranges, u32 moves, u64 version of its map, addresses
  *   each range that it has and the map does not know: u64 move, u8 length of the start, u8 of the end, start, end
  *   each move that ended here without the range: u64 number
- *   counted as one more move, if it has any of these: u64 STATE, plus CoordinatorShard.down, plus IS_NOTED if its
+ *   counted as one more move, if it has any of these: u64 STATE, plus CoordinatorShard.down, plus IS_RECORDED if its
  *     map says that it has run. Older releases ignore what they do not know of it
  *
  * A report states only facts from the shard's own log, with their move numbers, so it may arrive late or twice.
@@ -24,7 +24,7 @@
 #define RANGE_HEAD 10
 /* This bit marks a report's entry that has the shard's state instead of a move. No move has so high a number. */
 #define STATE (UINT64_C(1) << 63)
-#define IS_NOTED (UINT64_C(1) << 8)
+#define IS_RECORDED (UINT64_C(1) << 8)
 #define ANSWER_MS 2000
 
 /* Does the map already have r's move number, or a higher one, for all keys from r->start to `end`? */
@@ -99,13 +99,13 @@ put_moves(const Coordinator *h, const Ownership *o, Buf *out, uint32_t *count)
 }
 
 static Status
-put_state(Slice addresses, bool is_noted, Buf *out, uint32_t *count)
+put_state(Slice addresses, bool is_recorded, Buf *out, uint32_t *count)
 {
 	uint8_t number[8], down = own_nodes_down(addresses);
 
-	if (down == 0 && !is_noted)
+	if (down == 0 && !is_recorded)
 		return ST_OK;
-	put_u64(number, STATE | (is_noted ? IS_NOTED : 0) | down);
+	put_u64(number, STATE | (is_recorded ? IS_RECORDED : 0) | down);
 	++*count;
 	return buf_append(out, number, sizeof number);
 }
@@ -146,7 +146,7 @@ report_make(const Coordinator *h, bool is_first, Buf *out)
 		st = put_moves(h, o, out, &moves);
 	if (st == ST_OK)
 		st = put_state(addresses.len > 0 ? slice_buf(&addresses) : self->addresses,
-					   first_start_is_noted(h, o->self), out, &moves);
+					   first_start_is_recorded(h, o->self), out, &moves);
 	if (st == ST_OK) {
 		put_u16(out->data + 2, (uint16_t) addresses.len);
 		put_u32(out->data + 4, ranges);
@@ -295,7 +295,7 @@ check_reporter(Coordinator *h, uint64_t version, Slice report)
 {
 	uint64_t last_move = get_u32(report.data + 8) > 0 ? get_u64(report.data + report.len - 8) : 0;
 	const Reporter from = { get_u16(report.data), get_u64(report.data + 12),
-							(last_move & STATE) != 0 && (last_move & IS_NOTED) != 0 };
+							(last_move & STATE) != 0 && (last_move & IS_RECORDED) != 0 };
 
 	KV_TRY(first_start_check_report(h, version, &from));
 	return rejoin_check_report(h, &from);

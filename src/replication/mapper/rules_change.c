@@ -99,11 +99,11 @@ check_spread(const Coordinator *h, const Survey *s, const RuleRequest *r)
 static Status
 note_override(Survey *s, const RuleRequest *r)
 {
-	Join note = join_of_override(&s->joins.buf, &r->rule.prefix, r->force, clock_wall_ms());
+	Join entry = join_of_override(&s->joins.buf, &r->rule.prefix, r->force, clock_wall_ms());
 
 	if (kvstore_no_space() && r->force == joins_are_overridden(&s->joins.buf, &r->rule.prefix))
 		return ST_OK;
-	KV_TRY(buf_append(&s->joins.buf, &note, sizeof note));
+	KV_TRY(buf_append(&s->joins.buf, &entry, sizeof entry));
 	return joined_store(&s->joins.buf, MAPPER_TIMEOUT_MS);
 }
 

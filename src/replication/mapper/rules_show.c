@@ -136,14 +136,14 @@ show_advice(const Coordinator *h, int database, Buf *text)
 static void
 ask_for_refusals(const Coordinator *h, const ShardInfo *shard, Buf *list, unsigned *silent)
 {
-	unsigned place = 0;
+	unsigned node_index = 0;
 
 	for (Slice rest = shard->addresses, node, answer; shard_next_address(&rest, &node);) {
 		ShardLink link = SHARD_LINK_CLOSED;
 		Status st = ST_CANNOT_CONNECT;
 
 		link.client.answer_ms = ANSWER_MS;
-		if (!coordinator_node_is_down(h, shard, place++))
+		if (!coordinator_node_is_down(h, shard, node_index++))
 			st = map_call(&link, node, PROTO_MAP_REFUSALS, slice_of(NULL, 0), &answer);
 		if (st == ST_OK)
 			st = apart_decode(answer, list);

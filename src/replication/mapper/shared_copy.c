@@ -27,9 +27,9 @@
 enum { IS_CHANGED = 1, HAS_NUMBERS = 2, IS_COORDINATOR = 4, IS_RESTORED = 8 };
 
 static Slice
-stamp_key(void)
+shared_version_key(void)
 {
-	return slice_of(SHARED_STAMP_KEY, sizeof SHARED_STAMP_KEY - 1);
+	return slice_of(SHARED_VERSION_KEY, sizeof SHARED_VERSION_KEY - 1);
 }
 
 static Slice
@@ -122,12 +122,12 @@ load_fixed(Slice key, uint8_t *out, size_t size)
 Status
 map_shared_change_time(uint64_t *ms)
 {
-	uint8_t stamp[SHARED_STAMP_SIZE] = { 0 }, changed_ms[8] = { 0 };
+	uint8_t stored_version[SHARED_VERSION_SIZE] = { 0 }, changed_ms[8] = { 0 };
 
-	KV_TRY(load_fixed(stamp_key(), stamp, sizeof stamp));
+	KV_TRY(load_fixed(shared_version_key(), stored_version, sizeof stored_version));
 	KV_TRY(load_fixed(change_key(), changed_ms, sizeof changed_ms));
-	*ms =
-		shared_next_number(max_u64(get_u64(stamp), get_u64(changed_ms)), is_restored() ? 0 : clock_wall_ms());
+	*ms = shared_next_number(max_u64(get_u64(stored_version), get_u64(changed_ms)),
+							 is_restored() ? 0 : clock_wall_ms());
 	return ST_OK;
 }
 
@@ -141,15 +141,15 @@ shared_load(const Coordinator *h, SharedState *out)
 	uint8_t hash[SHA256_SIZE], changed_ms[8] = { 0 };
 
 	shared_free(out);
-	KV_TRY(load_fixed(stamp_key(), out->stamp, sizeof out->stamp));
+	KV_TRY(load_fixed(shared_version_key(), out->stored_version, sizeof out->stored_version));
 	KV_TRY(load_fixed(change_key(), changed_ms, sizeof changed_ms));
 	KV_TRY(users_list(&out->users));
 	if (kvstore_level_allows(LEVEL_CHUNKS))
 		KV_TRY(rules_encode(spread_rules(), &out->rules));
 	KV_TRY(size_limits_encode(size_limits(), &out->limits));
 	hash_content(out, hash);
-	out->version = (SharedVersion){ .number = get_u64(out->stamp),
-									.is_changed = memcmp(out->stamp + 8, hash, sizeof hash) != 0,
+	out->version = (SharedVersion){ .number = get_u64(out->stored_version),
+									.is_changed = memcmp(out->stored_version + 8, hash, sizeof hash) != 0,
 									.changed_ms = get_u64(changed_ms),
 									.has_numbers = kvstore_level_allows(LEVEL_RECOVERY),
 									.is_coordinator = map_is_coordinator(h),
@@ -177,7 +177,7 @@ encode(const SharedState *s, Slice known_users, bool proved, Buf *out)
 			  (v->is_coordinator ? IS_COORDINATOR : 0) | (v->is_restored ? IS_RESTORED : 0);
 	put_u32(head + 9, (uint32_t) s->rules.len);
 	put_u32(head + 13, (uint32_t) s->limits.len);
-	KV_TRY(buf_append(out, s->stamp, sizeof s->stamp));
+	KV_TRY(buf_append(out, s->stored_version, sizeof s->stored_version));
 	KV_TRY(buf_append(out, head, sizeof head));
 	KV_TRY(buf_append_slice(out, slice_buf(&s->rules)));
 	KV_TRY(buf_append_slice(out, slice_buf(&s->limits)));
@@ -237,17 +237,17 @@ static Status
 decode(Slice answer, SharedState *out)
 {
 	Reader r = reader_of(answer.data, answer.len);
-	Slice stamp = read_bytes(&r, SHARED_STAMP_SIZE);
+	Slice stored_version = read_bytes(&r, SHARED_VERSION_SIZE);
 	uint64_t changed_ms = read_u64(&r);
 	uint8_t flags = read_u8(&r);
 	uint32_t rules = read_u32(&r), limits = read_u32(&r);
 
 	KV_TRY(buf_set(&out->rules, read_bytes(&r, rules)));
 	KV_TRY(buf_set(&out->limits, read_bytes(&r, limits)));
-	if (!reader_ok(&r) || stamp.data == NULL)
+	if (!reader_ok(&r) || stored_version.data == NULL)
 		return status_fail(ST_CLOSED, "the other shard's answer is too short");
-	memcpy(out->stamp, stamp.data, SHARED_STAMP_SIZE);
-	out->version = (SharedVersion){ .number = get_u64(out->stamp),
+	memcpy(out->stored_version, stored_version.data, SHARED_VERSION_SIZE);
+	out->version = (SharedVersion){ .number = get_u64(out->stored_version),
 									.is_changed = (flags & IS_CHANGED) != 0,
 									.changed_ms = changed_ms,
 									.has_numbers = (flags & HAS_NUMBERS) != 0,
@@ -356,9 +356,9 @@ shared_take(uint32_t generation, const SharedState *own, const SharedState *thei
 	put_u64(changed_ms, v->changed_ms);
 	if (v->is_changed && v->changed_ms > own->version.changed_ms)
 		KV_TRY(put_key(generation, change_key(), slice_of(changed_ms, sizeof changed_ms)));
-	if (v->number == 0 || memcmp(theirs->stamp, own->stamp, SHARED_STAMP_SIZE) == 0)
+	if (v->number == 0 || memcmp(theirs->stored_version, own->stored_version, SHARED_VERSION_SIZE) == 0)
 		return ST_OK;
-	return put_key(generation, stamp_key(), slice_of(theirs->stamp, SHARED_STAMP_SIZE));
+	return put_key(generation, shared_version_key(), slice_of(theirs->stored_version, SHARED_VERSION_SIZE));
 }
 
 /* ---- the mapper's regular work */
@@ -404,17 +404,18 @@ shared_follow(ShardLink *l, uint32_t generation, const Coordinator *h, const Sha
  * that it is its shard's first, because its state would replace that of all shards.
  */
 static Status
-stamp_changes(uint32_t generation, const Coordinator *h)
+number_changes(uint32_t generation, const Coordinator *h)
 {
 	SharedState own = { 0 };
 	Status st = shared_load(h, &own);
 
 	if (st == ST_OK && own.version.is_changed && own.version.has_numbers && !own.version.is_restored &&
 		first_start_of(h, map_self()) == FIRST_START_CONFIRMED) {
-		put_u64(own.stamp,
+		put_u64(own.stored_version,
 				shared_next_number(max_u64(own.version.number, own.version.changed_ms), clock_wall_ms()));
-		hash_content(&own, own.stamp + 8);
-		st = put_key(generation, stamp_key(), slice_of(own.stamp, sizeof own.stamp));
+		hash_content(&own, own.stored_version + 8);
+		st = put_key(generation, shared_version_key(),
+					 slice_of(own.stored_version, sizeof own.stored_version));
 	}
 	shared_free(&own);
 	return st;
@@ -431,5 +432,5 @@ shared_lead(uint32_t generation, const Coordinator *h)
 
 	link_close(&link);
 	KV_TRY(st);
-	return h->last_shard > FIRST_SHARD ? stamp_changes(generation, h) : ST_OK;
+	return h->last_shard > FIRST_SHARD ? number_changes(generation, h) : ST_OK;
 }

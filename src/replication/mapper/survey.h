@@ -69,8 +69,8 @@ typedef struct RuleRequest {
 	bool force, rest, dry_run;
 	Slice more;
 } RuleRequest;
-/* Plans the moves that bring a prefix into one shard. If `places` is true, that is the shard named r->more. */
-KV_CHECK Status gather_request(Survey *s, RuleRequest *r, bool places, Buf *text);
+/* Plans the moves that bring a prefix into one shard. If `to_named_shard` is true, that is the shard named r->more. */
+KV_CHECK Status gather_request(Survey *s, RuleRequest *r, bool to_named_shard, Buf *text);
 
 /* ---- rules_show.c */
 KV_CHECK Status show_request(const Coordinator *h, const MapRequest *q, int database, Buf *text);

@@ -76,11 +76,11 @@ watch_move(uint64_t now)
 }
 
 /*
- * Asks one node of the silent shard s whether another server has replaced it. `turn` selects the node, so that each is
- * asked in turn.
+ * Asks one node of the silent shard s whether another server has replaced it. `rotation` selects the node, so that each
+ * is asked in turn.
  */
 static void
-probe(const Coordinator *h, const ShardInfo *s, size_t turn)
+probe(const Coordinator *h, const ShardInfo *s, size_t rotation)
 {
 	Slice rest = s->addresses, one;
 	size_t nodes = 0;
@@ -88,7 +88,7 @@ probe(const Coordinator *h, const ShardInfo *s, size_t turn)
 	while (shard_next_address(&rest, &one))
 		nodes++;
 	rest = s->addresses;
-	for (size_t i = 0; nodes > 0 && i <= turn % nodes; i++)
+	for (size_t i = 0; nodes > 0 && i <= rotation % nodes; i++)
 		(void) shard_next_address(&rest, &one);
 	is_replaced[s->id] = nodes > 0 && status_is_of_other(one, s->name);
 	if (is_replaced[s->id])
@@ -102,8 +102,8 @@ static bool
 watch_shards(const Coordinator *h, uint64_t now, char text[FINDING_TEXT])
 {
 	static uint64_t next_probe_ns;
-	static size_t turn;
-	size_t n, silent = 0, first = turn;
+	static size_t rotation;
+	size_t n, silent = 0, first = rotation;
 	const ShardInfo *s = shard_map_shards(&h->map, &n), *chosen = NULL;
 	uint64_t pause_ns = PAUSE_SHARD_NS * n;
 
@@ -120,7 +120,7 @@ watch_shards(const Coordinator *h, uint64_t now, char text[FINDING_TEXT])
 		if (silence_ns < pause_ns + PROBE_AFTER_NS || !coordinator_shard(h, one->id)->founded)
 			continue;
 		if (now >= next_probe_ns) {
-			probe(h, one, turn++ / (n - 1));
+			probe(h, one, rotation++ / (n - 1));
 			next_probe_ns = now + SECOND_NS + PROBE_REST * (clock_mono_ns() - now);
 		}
 		if (!is_replaced[one->id] && silence_ns < pause_ns + LASTS_NS)

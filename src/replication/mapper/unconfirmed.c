@@ -17,16 +17,16 @@
 #include "port/fs.h"
 
 /* In a backend, whether the map marked this shard as unconfirmed at the last claim_look(). */
-static bool is_noted_in_map;
+static bool is_recorded_in_map;
 
 bool
-unconfirmed_can_be_noted(void)
+unconfirmed_can_be_recorded(void)
 {
 	return kvstore_level_allows(LEVEL_REJOIN);
 }
 
 bool
-unconfirmed_is_noted(const Coordinator *h, uint16_t id)
+unconfirmed_is_recorded(const Coordinator *h, uint16_t id)
 {
 	const CoordinatorShard *s = coordinator_shard(h, id);
 
@@ -39,7 +39,7 @@ unconfirmed_note(Coordinator *h, uint16_t id, bool unconfirmed)
 	CoordinatorShard *s = coordinator_shard(h, id);
 
 	if (s != NULL)
-		s->unconfirmed = unconfirmed && unconfirmed_can_be_noted();
+		s->unconfirmed = unconfirmed && unconfirmed_can_be_recorded();
 }
 
 void
@@ -54,23 +54,24 @@ unconfirmed_set(bool unconfirmed)
 Status
 unconfirmed_load(const Coordinator *own, uint16_t id)
 {
-	bool has_file, is_noted = unconfirmed_is_noted(own, id);
+	bool has_file, is_recorded = unconfirmed_is_recorded(own, id);
 
 	KV_TRY(fs_exists(CLAIM_RESTORED_FILE, &has_file));
-	unconfirmed_set(has_file || is_noted);
-	return is_noted && !has_file ? fs_replace_file(CLAIM_RESTORED_FILE, "", 0) : ST_OK;
+	unconfirmed_set(has_file || is_recorded);
+	return is_recorded && !has_file ? fs_replace_file(CLAIM_RESTORED_FILE, "", 0) : ST_OK;
 }
 
 void
 claim_look(const Coordinator *own, uint16_t id)
 {
-	is_noted_in_map = unconfirmed_is_noted(own, id);
+	is_recorded_in_map = unconfirmed_is_recorded(own, id);
 }
 
 bool
 claim_is_unconfirmed(uint32_t generation)
 {
-	return atomic_load(&nodestate()->claim_unconfirmed) || (is_noted_in_map && !claim_is_checked(generation));
+	return atomic_load(&nodestate()->claim_unconfirmed) ||
+		   (is_recorded_in_map && !claim_is_checked(generation));
 }
 
 bool

@@ -207,7 +207,7 @@ change_user(Changes *c, const User *u, bool gone)
 
 /* Is the whole list valid? Users that a list lacks are deleted here, so half a list must not be taken over. */
 static bool
-is_sound(Slice list)
+list_is_valid(Slice list)
 {
 	Reader r = reader_of(list.data, list.len);
 	User u;
@@ -247,7 +247,7 @@ users_take(uint32_t generation, Slice own, Slice theirs)
 	Changes c = { .generation = generation, .timeout_ms = MAPPER_TIMEOUT_MS };
 	Status st;
 
-	if (!is_sound(theirs))
+	if (!list_is_valid(theirs))
 		return status_fail(
 			ST_CLOSED, "the other shard's list of users is not understood here: is this an older release?");
 	st = take_over(&c, own, theirs);
@@ -405,7 +405,7 @@ map_take_given(Slice list, int timeout_ms)
 	const Ownership *o = shard_table(&number);
 	Status st;
 
-	if (!is_sound(list))
+	if (!list_is_valid(list))
 		return status_fail(ST_BAD_REQUEST, "the list of users or scripts is invalid");
 	for (uint32_t i = 0; o != NULL && i < o->n; i++)
 		if (o->range[i].state == RANGE_OWNED)

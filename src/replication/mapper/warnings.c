@@ -95,7 +95,7 @@ warn_of_move(const Coordinator *h, const MapRequest *q, Buf *text)
 	Cut start, end;
 	Status st;
 
-	KV_TRY(take_places(h, q, &start, &end));
+	KV_TRY(parse_key_range(h, q, &start, &end));
 	if (end.len == 0 && cut_database(&start) == 0 && h->grew)
 		KV_TRY(buf_printf(text, "Redis' databases 1 to 15 move with this range\n"));
 	KV_TRY(warn_of_limits(h, text));

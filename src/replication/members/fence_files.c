@@ -11,7 +11,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "common/moment.h"
+#include "common/timepoint.h"
 #include "port/clock.h"
 #include "port/fs.h"
 
@@ -34,7 +34,7 @@ copy_line(const char *text, char notice[FENCE_NOTICE_SIZE])
 Status
 fence_note_promotion(const uint8_t cluster_id[16], const char *name)
 {
-	char id[ID_TEXT], when[MOMENT_TEXT], *earlier = NULL;
+	char id[ID_TEXT], when[TIMEPOINT_TEXT], *earlier = NULL;
 	Buf text = { 0 };
 	size_t len;
 	Status st = fs_read_file(FENCE_PROMOTED_FILE, FILE_MAX, &earlier, &len);
@@ -42,7 +42,7 @@ fence_note_promotion(const uint8_t cluster_id[16], const char *name)
 	if (st != ST_OK && st != ST_NOT_FOUND)
 		return st;
 	id_text(cluster_id, id);
-	moment_text_utc(clock_wall_ms(), when);
+	timepoint_text_utc(clock_wall_ms(), when);
 	st = buf_printf(&text, "%sthe standby %s was promoted at %s\n%s", id, name, when,
 					st == ST_OK ? earlier : "");
 	if (st == ST_OK)

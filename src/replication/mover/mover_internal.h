@@ -55,7 +55,7 @@ KV_CHECK Status salvage_find(uint32_t generation, MoveStep *range, uint16_t *kee
 /* ---- welcome.c: spare backends for the clients that come with a range */
 /* Zero-initialise this at the start of a move. */
 typedef struct Welcome {
-	int turns;
+	int iterations;
 } Welcome;
 /*
  * Returns true if a spare backend waits for each client that may come from the source, or if no more can be started.

@@ -15,7 +15,7 @@
 #define STEP 2
 #define STEP_US 20000
 /* The most calls that ask for more backends, because a limit on processes may prevent any more. */
-#define TURNS_MAX 100
+#define ITERATIONS_MAX 100
 
 bool
 welcome_ready(Welcome *w, uint64_t *nap_us)
@@ -25,12 +25,12 @@ welcome_ready(Welcome *w, uint64_t *nap_us)
 
 	if (config.spare_backends == 0)
 		return true;
-	if (waiting >= wanted || w->turns == TURNS_MAX) {
+	if (waiting >= wanted || w->iterations == ITERATIONS_MAX) {
 		/* This keeps the waiting backends from exiting now. */
 		procslot_expect_clients(waiting < wanted ? waiting : wanted);
 		return true;
 	}
-	w->turns++;
+	w->iterations++;
 	procslot_expect_clients(waiting + STEP < wanted ? waiting + STEP : wanted);
 	child_report(REPORT_FEW_WAIT);
 	*nap_us = STEP_US;

@@ -234,7 +234,7 @@ admit(PeerIn *in, const PeerHello *h, const char *from)
 	replace_older(in);
 	peer_out_hung_up(in->id, false);
 	if (!peer_self.blank && membership_find(&peer_self.members, h->self) == NULL)
-		peer_out_guest(h, from);
+		peer_out_to_non_member(h, from);
 	return ST_OK;
 }
 

@@ -135,7 +135,7 @@ typedef struct PeerOut {
 	/* If the node is not a member, the connection ends at this time. */
 	uint64_t gone_ns;
 	char name[MEMBERSHIP_NAME_MAX + 1];
-	PeerLocations places;
+	PeerLocations locations;
 	Conn conn;
 	/* When the current state began. */
 	uint64_t began_ns;
@@ -179,7 +179,7 @@ PeerOut *peer_out_find(uint64_t id);
 /* Makes m the list of members to connect to. Connections to other nodes end after PEERS_LINGER_MS. */
 void peer_out_members(const Membership *m);
 /* Connects to a node that is not a known member but has a newer configuration, so that answers can reach it. */
-void peer_out_guest(const PeerHello *h, const char *from);
+void peer_out_to_non_member(const PeerHello *h, const char *from);
 /*
  * Learns a member's current address from its hello, which came from the machine `from`. If there is no connection to
  * the member, one is tried at once.

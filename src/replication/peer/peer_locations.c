@@ -34,23 +34,23 @@ counts(const PeerLocations *p, int i)
 bool
 locations_set(PeerLocations *p, LocationSource by, const char *address)
 {
-	PeerLocation *place = &p->by[by];
+	PeerLocation *location = &p->by[by];
 	bool news = address[0] != '\0';
 
-	if (strcmp(place->address, address) == 0)
+	if (strcmp(location->address, address) == 0)
 		return false;
-	for (int i = 0; i < PLACES; i++)
+	for (int i = 0; i < LOCATION_SOURCES; i++)
 		news = news && strcmp(p->by[i].address, address) != 0;
-	net_lookup_drop(&place->lookup);
-	*place = (PeerLocation){ .nto = 0 };
-	snprintf(place->address, sizeof place->address, "%s", address);
+	net_lookup_drop(&location->lookup);
+	*location = (PeerLocation){ .nto = 0 };
+	snprintf(location->address, sizeof location->address, "%s", address);
 	return news;
 }
 
 bool
 locations_any(const PeerLocations *p)
 {
-	for (int i = 0; i < PLACES; i++)
+	for (int i = 0; i < LOCATION_SOURCES; i++)
 		if (p->by[i].address[0] != '\0')
 			return true;
 	return false;
@@ -61,8 +61,8 @@ locations_next(PeerLocations *p)
 {
 	const char *was = p->by[p->now].address;
 
-	for (int k = 1; k < PLACES; k++) {
-		int i = (p->now + k) % PLACES;
+	for (int k = 1; k < LOCATION_SOURCES; k++) {
+		int i = (p->now + k) % LOCATION_SOURCES;
 
 		if (counts(p, i) && strcmp(p->by[i].address, was) != 0) {
 			p->now = i;
@@ -75,7 +75,7 @@ locations_next(PeerLocations *p)
 void
 locations_tidy(PeerLocations *p)
 {
-	for (int i = 0; i < PLACES; i++)
+	for (int i = 0; i < LOCATION_SOURCES; i++)
 		if (p->by[i].lookup.pid > 0)
 			/* The result is for the next attempt. After a failure the old addresses stay. */
 			(void) location_take(&p->by[i]);
@@ -84,7 +84,7 @@ locations_tidy(PeerLocations *p)
 void
 locations_drop(PeerLocations *p)
 {
-	for (int i = 0; i < PLACES; i++)
+	for (int i = 0; i < LOCATION_SOURCES; i++)
 		net_lookup_drop(&p->by[i].lookup);
 }
 
@@ -107,14 +107,14 @@ location_find(PeerLocation *p)
 	uint64_t now = clock_mono_ns();
 	uint16_t port;
 
-	if (p->lookup.under_way || (p->nto > 0 && (p->looked_ns == 0 || now - p->looked_ns < names_last_ns())))
+	if (p->lookup.under_way || (p->nto > 0 && (p->lookup_ns == 0 || now - p->lookup_ns < names_last_ns())))
 		return ST_OK;
 	KV_TRY(address_split(net_detour(p->address, instead, sizeof instead), 0, host, &port));
 	if (net_number(host, port, &p->to[0])) {
 		p->nto = 1;
 		return ST_OK;
 	}
-	p->looked_ns = now;
+	p->lookup_ns = now;
 	return net_lookup_begin(&p->lookup, host, port);
 }
 
@@ -135,7 +135,7 @@ location_take(PeerLocation *p)
 /* ---- addresses that others name */
 
 bool
-place_is_local(const char *address)
+address_is_loopback(const char *address)
 {
 	return strncmp(address, "127.", 4) == 0 || strncmp(address, "localhost:", 10) == 0 ||
 		   strncmp(address, "[::1]:", 6) == 0;

@@ -29,7 +29,7 @@ typedef enum LocationSource {
 	LOCATION_TOLD,
 	/* The setting cluster_members has the address. */
 	LOCATION_LISTED,
-	PLACES
+	LOCATION_SOURCES
 } LocationSource;
 
 typedef struct PeerLocation {
@@ -43,12 +43,12 @@ typedef struct PeerLocation {
 	/* A running lookup of the host name. Meanwhile `to` is used as it is. */
 	NetLookup lookup;
 	/* When the last lookup began, or 0 if there was none. */
-	uint64_t looked_ns;
+	uint64_t lookup_ns;
 	char trouble[PEER_TEXT_MAX + 1], logged[PEER_TEXT_MAX + 1];
 } PeerLocation;
 
 typedef struct PeerLocations {
-	PeerLocation by[PLACES];
+	PeerLocation by[LOCATION_SOURCES];
 	/* The index in `by` of the address that is being tried or used. */
 	int now;
 } PeerLocations;
@@ -82,6 +82,6 @@ Status location_take(PeerLocation *p);
  */
 void location_seen(const char *said, const char *from, char out[MEMBERSHIP_ADDRESS_MAX + 1]);
 /* Is this a loopback address, which means the local machine wherever it is used? */
-bool place_is_local(const char *address);
+bool address_is_loopback(const char *address);
 
 #endif

@@ -35,9 +35,9 @@ has_fd(const PeerOut *o)
 }
 
 static PeerLocation *
-place(PeerOut *o)
+current_location(PeerOut *o)
 {
-	return &o->places.by[o->places.now];
+	return &o->locations.by[o->locations.now];
 }
 
 static void
@@ -97,11 +97,11 @@ disconnect(PeerOut *o)
 static void
 move_on(PeerOut *o)
 {
-	PeerLocation *p = place(o);
+	PeerLocation *p = current_location(o);
 
 	if (++p->to_next >= (unsigned) p->nto) {
 		p->to_next = 0;
-		(void) locations_next(&o->places);
+		(void) locations_next(&o->locations);
 	}
 }
 
@@ -113,7 +113,7 @@ static void
 give_up(PeerOut *o, const char *why)
 {
 	bool stood = o->state == OUT_UP, formed = o->state == OUT_FORMING;
-	PeerLocation *p = place(o);
+	PeerLocation *p = current_location(o);
 
 	o->plain = o->state == OUT_GREETING && !conn_is_plain(&o->conn) && tls_nodes() == TLS_NODES_PREFER;
 	disconnect(o);
@@ -164,7 +164,7 @@ void
 peer_out_free(PeerOut *o)
 {
 	disconnect(o);
-	locations_drop(&o->places);
+	locations_drop(&o->locations);
 	buf_free(&o->queue);
 	*o = (PeerOut){ .conn = CONN_NONE };
 }
@@ -190,7 +190,7 @@ dial_now(PeerOut *o, int first)
 		return;
 	enter(o, OUT_IDLE);
 	if (first >= 0)
-		o->places.now = first;
+		o->locations.now = first;
 	o->pause_ms = PEERS_PAUSE_MIN_MS;
 	o->retry_ns = 0;
 }
@@ -199,9 +199,9 @@ static void
 set_address(PeerOut *o, const char *name, const char *address)
 {
 	snprintf(o->name, sizeof o->name, "%s", name);
-	if (strcmp(o->places.by[LOCATION_RECORDED].address, address) == 0)
+	if (strcmp(o->locations.by[LOCATION_RECORDED].address, address) == 0)
 		return;
-	if (locations_set(&o->places, LOCATION_RECORDED, address))
+	if (locations_set(&o->locations, LOCATION_RECORDED, address))
 		dial_now(o, LOCATION_RECORDED);
 }
 
@@ -236,7 +236,7 @@ peer_out_members(const Membership *m)
 			continue;
 		set_address(o, node->name, node->peer_address);
 		address_listed(config.cluster_members, node->name, listed);
-		(void) locations_set(&o->places, LOCATION_LISTED, listed);
+		(void) locations_set(&o->locations, LOCATION_LISTED, listed);
 	}
 	for (int i = 0; i < high; i++)
 		if (outs[i].purpose == PEER_MEMBER)
@@ -250,11 +250,11 @@ peer_out_members(const Membership *m)
 static const char *
 said_by(const PeerHello *h, const char *from, const char *seen)
 {
-	return place_is_local(h->peer_address) && !place_is_local(from) ? seen : h->peer_address;
+	return address_is_loopback(h->peer_address) && !address_is_loopback(from) ? seen : h->peer_address;
 }
 
 void
-peer_out_guest(const PeerHello *h, const char *from)
+peer_out_to_non_member(const PeerHello *h, const char *from)
 {
 	PeerOut *o = peer_out_find(h->self);
 	char seen[MEMBERSHIP_ADDRESS_MAX + 1];
@@ -280,20 +280,20 @@ peer_out_heard(const PeerHello *h, const char *from)
 	location_seen(h->peer_address, from, seen);
 	said = said_by(h, from, seen);
 	/* A node names the same address as long as it runs, so the existing connection is to its previous run. */
-	if (has_fd(o) && o->places.now == LOCATION_SAID && strcmp(place(o)->address, said) != 0)
+	if (has_fd(o) && o->locations.now == LOCATION_SAID && strcmp(current_location(o)->address, said) != 0)
 		disconnect(o);
 	/*
 	 * A machine that is gone does not even refuse connections. So the attempt ends when the node is heard from another
 	 * machine.
 	 */
-	if ((o->state == OUT_CONNECTING || o->state == OUT_GREETING) && o->places.now == LOCATION_SEEN &&
-		strcmp(place(o)->address, seen) != 0)
+	if ((o->state == OUT_CONNECTING || o->state == OUT_GREETING) && o->locations.now == LOCATION_SEEN &&
+		strcmp(current_location(o)->address, seen) != 0)
 		disconnect(o);
-	(void) locations_set(&o->places, LOCATION_SAID, said);
-	if (!has_fd(o) || o->places.now != LOCATION_SEEN)
-		(void) locations_set(&o->places, LOCATION_SEEN, seen);
+	(void) locations_set(&o->locations, LOCATION_SAID, said);
+	if (!has_fd(o) || o->locations.now != LOCATION_SEEN)
+		(void) locations_set(&o->locations, LOCATION_SEEN, seen);
 	if (o->state == OUT_RESOLVING)
-		(void) locations_next(&o->places);
+		(void) locations_next(&o->locations);
 	dial_now(o, -1);
 }
 
@@ -302,17 +302,17 @@ peer_out_told(uint64_t id, LocationSource by, const char *address)
 {
 	PeerOut *o = peer_out_find(id);
 
-	if (o != NULL && o->member && !(has_fd(o) && o->places.now == (int) by) &&
-		locations_set(&o->places, by, address))
+	if (o != NULL && o->member && !(has_fd(o) && o->locations.now == (int) by) &&
+		locations_set(&o->locations, by, address))
 		dial_now(o, (int) by);
 }
 
 const char *
 peer_out_whereabouts(const PeerOut *o)
 {
-	if (o->state == OUT_UP && o->places.now != LOCATION_SEEN)
-		return o->places.by[o->places.now].address;
-	return o->places.by[LOCATION_SAID].address;
+	if (o->state == OUT_UP && o->locations.now != LOCATION_SEEN)
+		return o->locations.by[o->locations.now].address;
+	return o->locations.by[LOCATION_SAID].address;
 }
 
 PeerOut *
@@ -322,7 +322,7 @@ peer_out_ask(const char *address)
 
 	for (int i = 0; i < high; i++)
 		if (outs[i].purpose == PEER_IDENTIFY &&
-			strcmp(outs[i].places.by[LOCATION_RECORDED].address, address) == 0)
+			strcmp(outs[i].locations.by[LOCATION_RECORDED].address, address) == 0)
 			return &outs[i];
 	o = new_out(PEER_IDENTIFY, 0);
 	if (o != NULL)
@@ -393,9 +393,9 @@ connect_now(PeerOut *o)
 	Status st;
 	int fd = -1;
 
-	if (place(o)->address[0] == '\0')
-		(void) locations_next(&o->places);
-	p = place(o);
+	if (current_location(o)->address[0] == '\0')
+		(void) locations_next(&o->locations);
+	p = current_location(o);
 	st = location_find(p);
 	if (p->nto == 0 && st == ST_OK) {
 		enter(o, OUT_RESOLVING);
@@ -417,7 +417,7 @@ connect_now(PeerOut *o)
 static void
 resolved(PeerOut *o)
 {
-	Status st = location_take(place(o));
+	Status st = location_take(current_location(o));
 
 	if (st == ST_OK) {
 		connect_now(o);
@@ -476,7 +476,7 @@ form(PeerOut *o)
 		return;
 	}
 	elog(LOG_LEVEL_LOG, "node %s at %s is new and a member of this cluster: letting it join", o->name,
-		 place(o)->address);
+		 current_location(o)->address);
 	enter(o, OUT_FORMING);
 	push(o);
 }
@@ -497,21 +497,21 @@ learn(const PeerAnswer *a)
 static void
 stands(PeerOut *o, const PeerAnswer *a)
 {
-	PeerLocation *p = place(o);
+	PeerLocation *p = current_location(o);
 
 	enter(o, OUT_UP);
 	o->said = *a;
 	o->reached = o->dialled;
 	o->pause_ms = PEERS_PAUSE_MIN_MS;
 	o->trouble[0] = '\0';
-	for (int i = 0; i < PLACES; i++)
-		o->places.by[i].trouble[0] = o->places.by[i].logged[0] = '\0';
+	for (int i = 0; i < LOCATION_SOURCES; i++)
+		o->locations.by[i].trouble[0] = o->locations.by[i].logged[0] = '\0';
 	o->ev_up = true;
 	elog(LOG_LEVEL_LOG, "connected to node %s at %s%s", o->name, p->address,
 		 secret_known() && !o->proved ? "; it does not know the secret of peer_secret_file yet" : "");
-	if (strcmp(p->address, o->places.by[LOCATION_RECORDED].address) != 0 && o->member)
+	if (strcmp(p->address, o->locations.by[LOCATION_RECORDED].address) != 0 && o->member)
 		elog(LOG_LEVEL_LOG, "node %s has moved: it was at %s before", o->name,
-			 o->places.by[LOCATION_RECORDED].address);
+			 o->locations.by[LOCATION_RECORDED].address);
 }
 
 /*
@@ -664,7 +664,7 @@ on_time(PeerOut *o, uint64_t now)
 	if (o->state == OUT_UP && peers_doubt(&o->conn, o->proved))
 		give_up(o, o->proved ? "it is not encrypted yet"
 							 : "it has not proved yet that it knows this cluster's secret");
-	if (!locations_any(&o->places) || due(o) == 0 || now < due(o))
+	if (!locations_any(&o->locations) || due(o) == 0 || now < due(o))
 		return;
 	if (o->state == OUT_IDLE)
 		connect_now(o);
@@ -683,20 +683,20 @@ peer_out_poll(NetPoll *p, uint64_t *until_ns)
 		PeerOut *o = &outs[i];
 
 		if (o->purpose != 0 && o->state != OUT_RESOLVING)
-			locations_tidy(&o->places);
+			locations_tidy(&o->locations);
 		if (o->purpose != 0)
 			on_time(o, now);
 		p[i] = (NetPoll){ .fd = -1 };
 		if (o->purpose == 0)
 			continue;
 		if (o->state == OUT_RESOLVING)
-			p[i] = (NetPoll){ .fd = place(o)->lookup.fd, .read = true };
+			p[i] = (NetPoll){ .fd = current_location(o)->lookup.fd, .read = true };
 		if (has_fd(o))
 			p[i] = (NetPoll){ .fd = o->conn.fd,
 							  .conn = &o->conn,
 							  .read = o->state != OUT_CONNECTING,
 							  .write = o->state == OUT_CONNECTING || peer_queue_waits(o) };
-		if (locations_any(&o->places) && o->state != OUT_ANSWERED && due(o) != 0 && due(o) < *until_ns)
+		if (locations_any(&o->locations) && o->state != OUT_ANSWERED && due(o) != 0 && due(o) < *until_ns)
 			*until_ns = due(o);
 	}
 	polled = high;
@@ -709,7 +709,7 @@ peer_out_polled(const NetPoll *p)
 	for (int i = 0; i < polled; i++) {
 		PeerOut *o = &outs[i];
 
-		if (p[i].fd >= 0 && o->state == OUT_RESOLVING && place(o)->lookup.fd == p[i].fd &&
+		if (p[i].fd >= 0 && o->state == OUT_RESOLVING && current_location(o)->lookup.fd == p[i].fd &&
 			(p[i].readable || p[i].broken))
 			resolved(o);
 		if (p[i].fd < 0 || !has_fd(o) || o->conn.fd != p[i].fd)

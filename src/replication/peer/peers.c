@@ -192,12 +192,12 @@ peers_trouble(uint64_t id)
 		return "its address is not known";
 	if (o->state == OUT_UP)
 		return "";
-	if (!locations_any(&o->places))
+	if (!locations_any(&o->locations))
 		return "it has no peer_port";
 	/* What people know is the address in the configuration. */
-	for (int i = 0; i < PLACES; i++)
-		if (o->places.by[i].trouble[0] != '\0') {
-			snprintf(text, sizeof text, "%s: %s", o->places.by[i].address, o->places.by[i].trouble);
+	for (int i = 0; i < LOCATION_SOURCES; i++)
+		if (o->locations.by[i].trouble[0] != '\0') {
+			snprintf(text, sizeof text, "%s: %s", o->locations.by[i].address, o->locations.by[i].trouble);
 			return text;
 		}
 	return "connecting";
@@ -208,7 +208,7 @@ peers_reached(uint64_t id, Member *m)
 {
 	const PeerOut *o = peer_out_find(id);
 
-	if (o == NULL || o->state != OUT_UP || o->places.now == LOCATION_SEEN)
+	if (o == NULL || o->state != OUT_UP || o->locations.now == LOCATION_SEEN)
 		return false;
 	memcpy(m->peer_address, peer_out_whereabouts(o), sizeof m->peer_address);
 	if (o->said.client_address[0] != '\0')

@@ -36,7 +36,7 @@ typedef struct Writer {
 	const ChainCut *cut;
 	size_t records;
 	ChainSpan span;
-	uint64_t stamp;
+	uint64_t log_time;
 	Lsn at; /* The end of the last inserted record, or 0 before the first. */
 	Buf body;
 	/* The bytes of values with new TTLs since the writer last waited for their apply. */
@@ -204,7 +204,8 @@ operations_of(const Writer *w, size_t i, uint32_t *count)
 	size_t from = i > 0 ? w->cut[i - 1].end : 0;
 
 	*count = from == w->s->body.len ? 1 : w->cut[i].ops;
-	return from == w->s->body.len ? w->s->note : slice_of(w->s->body.data + from, w->cut[i].end - from);
+	return from == w->s->body.len ? w->s->outcome_record
+								  : slice_of(w->s->body.data + from, w->cut[i].end - from);
 }
 
 static uint64_t
@@ -228,7 +229,7 @@ touched_after(const Writer *w, uint64_t done)
 	uint64_t touched = 0, at = 0;
 	uint32_t count;
 
-	for (size_t i = 0; i < w->records - (w->s->note.len > 0); i++) {
+	for (size_t i = 0; i < w->records - (w->s->outcome_record.len > 0); i++) {
 		size_t bytes = operations_of(w, i, &count).len;
 
 		at += wal_record_size(CHAIN_OP_SIZE + bytes);
@@ -310,7 +311,7 @@ insert_record(Writer *w, size_t i, Lsn at)
 	KV_TRY(buf_append_slice(&w->body, operations_of(w, i, &count)));
 	op_header_join_group(w->body.data + CHAIN_OP_SIZE);
 	KV_TRY(wal_prepare(slice_buf(&w->body), count + 1, w->s->fence, &record));
-	KV_TRY(wal_insert_at(w->s->generation, at, &record, w->stamp, &start, &w->at));
+	KV_TRY(wal_insert_at(w->s->generation, at, &record, w->log_time, &start, &w->at));
 	if (w->at != w->span.end) {
 		raise_position(&kvs->chain.unseen_from, w->span.start, w->s->generation);
 		raise_position(&kvs->chain.unseen_until, w->at, w->s->generation);
@@ -336,7 +337,7 @@ insert_first(Writer *w)
 		w->span.end = w->span.start + size_in_log(w);
 		KV_TRY(await_position(w->s, kvstore_applied, w->span.start));
 		KV_TRY(admit(w)); /* The writer may have waited for other chains. */
-		KV_TRY(w->s->chain->check(w->s->chain->arg, &w->stamp));
+		KV_TRY(w->s->chain->check(w->s->chain->arg, &w->log_time));
 		st = insert_record(w, 0, w->span.start);
 	} while (st == ST_CONDITION_FAILED);
 	return st;
@@ -383,7 +384,7 @@ Status
 chain_submit(const Submission *s, RecordId *out)
 {
 	size_t cuts = ARRAY_COUNT(s->chain->cuts);
-	Writer w = { s, s->chain->cuts.items, .records = cuts + (s->note.len > 0) };
+	Writer w = { s, s->chain->cuts.items, .records = cuts + (s->outcome_record.len > 0) };
 	char why[STATUS_DETAIL_MAX];
 	uint64_t term = wal_term();
 	Status st;

@@ -14,8 +14,8 @@
  * logged in *steps*. The source logs a GONE record when it gives the range up, and the target an OWN record when it
  * begins to serve it. A shard delivers a piece's changes only between its OWN and GONE records.
  *
- * WatchedSet.unplaced counts the watched ranges outside the keyspace of database 0, such as channels. While there are
- * any, the feed also reads from Feed.cursor, the cursor with which it was opened, whatever the pieces need.
+ * WatchedSet.without_index counts the watched ranges outside the keyspace of database 0, such as channels. While there
+ * are any, the feed also reads from Feed.cursor, the cursor with which it was opened, whatever the pieces need.
  */
 #include <stdlib.h>
 
@@ -125,7 +125,7 @@ is_delivered(const Piece *piece)
 uint64_t
 changes_highest(const Feed *f)
 {
-	uint64_t highest = f->watched.unplaced > 0 ? f->cursor : 0;
+	uint64_t highest = f->watched.without_index > 0 ? f->cursor : 0;
 	size_t n;
 	const Piece *list = pieces_list(&f->pieces, &n);
 
@@ -338,11 +338,11 @@ deliver_initial(Feed *f, const Entry *e)
 static Status
 send_keys(Feed *f, const Snapshot *s, KeyWalk w, Lsn cursor)
 {
-	HistoryPosition place;
+	HistoryPosition position;
 
-	KV_TRY(history_locate(s, cursor > f->pass.record ? cursor : f->pass.record, &place));
-	w.at = place.cursor;
-	w.time = place.time;
+	KV_TRY(history_locate(s, cursor > f->pass.record ? cursor : f->pass.record, &position));
+	w.at = position.cursor;
+	w.time = position.time;
 	return changes_walk(f, &w, &f->pass.next);
 }
 
@@ -403,7 +403,7 @@ send_initial(Feed *f, const Snapshot *s)
 	/* The watched keys outside of database 0 follow, as of the feed's own cursor. */
 	w.start = range_user_end();
 	w.end = range_space_end(KEYSPACE_LAST);
-	if (f->watched.unplaced > 0)
+	if (f->watched.without_index > 0)
 		KV_TRY(send_keys(f, s, w, cursor_position(f->cursor)));
 	f->initial = false;
 	return changes_end_page(f);
@@ -423,7 +423,7 @@ needed_position(const Feed *f)
 	size_t n;
 	const Piece *list = pieces_list(&f->pieces, &n);
 
-	if (f->shards == FEED_OWN || f->watched.unplaced > 0 || f->watched.count == 0)
+	if (f->shards == FEED_OWN || f->watched.without_index > 0 || f->watched.count == 0)
 		lowest = f->pass.record != 0 ? f->pass.record : cursor_position(f->cursor);
 	for (size_t i = 0; i < n; i++)
 		if (is_delivered(&list[i]) && piece_position(&list[i]) < lowest)
@@ -445,11 +445,11 @@ static Status
 locate(Feed *f, const Snapshot *s, Lsn cursor, bool skipped)
 {
 	Pass *p = &f->pass;
-	HistoryPosition place;
+	HistoryPosition position;
 
-	KV_TRY(history_locate(s, cursor, &place));
-	p->record = place.record;
-	p->time_before = place.record_time;
+	KV_TRY(history_locate(s, cursor, &position));
+	p->record = position.record;
+	p->time_before = position.record_time;
 	p->located = true;
 	if (skipped)
 		expiry_set_done(&f->expiry, p->time_before);

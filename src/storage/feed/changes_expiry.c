@@ -43,13 +43,13 @@ order_of(const Deadline *a, const Deadline *b)
 }
 
 static int
-order_to_mark(uint64_t deadline, Slice key, const ExpiryMark *m)
+order_to_position(uint64_t deadline, Slice key, const ExpiryPosition *m)
 {
 	return order(deadline, key, m->deadline, slice_buf(&m->key));
 }
 
 static Status
-set_mark(ExpiryMark *m, const Deadline *d)
+set_position(ExpiryPosition *m, const Deadline *d)
 {
 	m->deadline = d->at;
 	return buf_set(&m->key, key_of(d));
@@ -128,7 +128,7 @@ drop_later_half(Expiry *x)
 	if (n < 2)
 		return ST_OK;
 	qsort(heap, n, sizeof(Deadline *), sort_order);
-	KV_TRY(set_mark(&x->horizon, heap[n / 2]));
+	KV_TRY(set_position(&x->horizon, heap[n / 2]));
 	keep_first(x, n / 2);
 	return ST_OK;
 }
@@ -139,8 +139,8 @@ expiry_add(Expiry *x, Slice key, uint64_t deadline)
 	Deadline **heap, *d;
 	size_t i;
 
-	if (order_to_mark(deadline, key, &x->done) <= 0 ||
-		(x->horizon.deadline != 0 && order_to_mark(deadline, key, &x->horizon) >= 0))
+	if (order_to_position(deadline, key, &x->done) <= 0 ||
+		(x->horizon.deadline != 0 && order_to_position(deadline, key, &x->horizon) >= 0))
 		return ST_OK;
 	KV_TRY(buf_reserve(&x->heap.buf, sizeof(Deadline *)));
 	d = malloc(sizeof *d + key.len);
@@ -273,7 +273,7 @@ report(Feed *f, const Deadline *d)
 	Event e = { .kind = EVENT_EXPIRE,
 				.entry = { .key = key_of(d), .version = f->pass.revision, .expire_ms = d->at } };
 	bool wanted =
-		order_to_mark(d->at, key_of(d), &f->expiry.done) > 0 && d->at > reported_until(f, key_of(d));
+		order_to_position(d->at, key_of(d), &f->expiry.done) > 0 && d->at > reported_until(f, key_of(d));
 	Entry previous;
 
 	if (wanted)
@@ -304,7 +304,7 @@ expiry_report(Feed *f)
 			continue;
 		}
 		KV_TRY(report(f, d));
-		KV_TRY(set_mark(&x->done, d));
+		KV_TRY(set_position(&x->done, d));
 		pop(x);
 	}
 	expiry_set_done(x, f->pass.time);

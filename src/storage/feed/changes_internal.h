@@ -45,7 +45,7 @@ typedef struct WatchedSet {
 	uint32_t buckets;
 	/* The head of a list of all watched ranges, in the order of their arrival. */
 	Watched *newest;
-	uint32_t count, singles, unplaced;
+	uint32_t count, singles, without_index;
 	uint64_t highest_from;
 	/* The serial numbers of the newest range, and of the newest range whose deadlines are known. */
 	uint64_t serial, walked_serial;
@@ -188,17 +188,17 @@ KV_CHECK Status changes_walk(Feed *f, const KeyWalk *w, Buf *next);
 typedef struct Deadline Deadline;
 
 /* A position in the order in which keys expire: by deadline, and then by internal key. */
-typedef struct ExpiryMark {
+typedef struct ExpiryPosition {
 	uint64_t deadline;
 	Buf key;
-} ExpiryMark;
+} ExpiryPosition;
 
 typedef struct Expiry {
 	/* A min-heap of all deadlines after `done` and before `horizon`, and of some that are out of date. */
 	ARRAY_OF(Deadline *) heap;
 	size_t bytes, bytes_max;
 	/* Expiry is reported up to `done`. The heap lacks the deadlines from `horizon` on, unless horizon.deadline is 0. */
-	ExpiryMark done, horizon;
+	ExpiryPosition done, horizon;
 	/* True if the heap has to be filled again from all watched keys. */
 	bool walk_all;
 	/* The value of WatchedSet.serial when the current scan for deadlines began. */

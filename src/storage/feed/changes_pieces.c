@@ -63,7 +63,7 @@ pieces_free(Pieces *p)
 }
 
 static size_t
-find(const Pieces *p, Slice place)
+find(const Pieces *p, Slice sort_key)
 {
 	size_t low = 0, high;
 	const Piece *list = pieces_list(p, &high);
@@ -71,7 +71,7 @@ find(const Pieces *p, Slice place)
 	while (high - low > 1) {
 		size_t middle = low + (high - low) / 2;
 
-		if (slice_cmp(cut_slice(&list[middle].start), place) <= 0)
+		if (slice_cmp(cut_slice(&list[middle].start), sort_key) <= 0)
 			low = middle;
 		else
 			high = middle;
@@ -84,15 +84,15 @@ piece_of(const Pieces *p, Slice key)
 {
 	size_t n;
 	const Piece *list = pieces_list(p, &n);
-	Cut place;
+	Cut sort_key;
 
 	if (key.data[0] != KEYSPACE_USER &&
 		(!is_database_space(key.data[0]) || cut_database(&list[n - 1].start) == 0))
 		return NULL;
 	if (n == 1)
 		return list;
-	place = cut_of_internal(key);
-	return list + find(p, cut_slice(&place));
+	sort_key = cut_of_internal(key);
+	return list + find(p, cut_slice(&sort_key));
 }
 
 static Cut

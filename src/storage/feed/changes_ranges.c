@@ -202,7 +202,7 @@ link_newest(WatchedSet *set, Watched *w)
 	w->serial = ++set->serial;
 	set->count++;
 	set->singles += w->range.single;
-	set->unplaced += w->range.space != KEYSPACE_USER;
+	set->without_index += w->range.space != KEYSPACE_USER;
 	if (w->range.from > set->highest_from)
 		set->highest_from = w->range.from;
 	forget_lists(set, w);
@@ -258,7 +258,7 @@ changes_remove(Feed *f, const FeedRange *given, RangeVisit removed, void *arg)
 		w->older->newer = w->newer;
 	set->count--;
 	set->singles -= r.single;
-	set->unplaced -= r.space != KEYSPACE_USER;
+	set->without_index -= r.space != KEYSPACE_USER;
 	forget_lists(set, w);
 	st = removed == NULL ? ST_OK : removed(arg, &w->range, w->keys.start, w->keys.end);
 	free(w);

@@ -40,12 +40,12 @@ typedef struct Trim {
 static Status
 raise_to_record(Trim *t, Lsn at)
 {
-	HistoryPosition place;
+	HistoryPosition position;
 	LogPoint record;
 
 	if (at <= t->from.at || at > t->s.at)
 		return ST_OK;
-	KV_TRY(history_locate_from(&t->s, t->from, at, &place, &record));
+	KV_TRY(history_locate_from(&t->s, t->from, at, &position, &record));
 	t->from = record;
 	return ST_OK;
 }

@@ -30,14 +30,14 @@ typedef struct KeyWalk {
 static Status
 place_of(const Snapshot *s, Lsn version, KeyEvent *event)
 {
-	HistoryPosition place;
+	HistoryPosition position;
 
 	event->time = s->log_time;
 	if (version >= s->at)
 		return ST_OK;
-	KV_TRY(history_locate(s, version + 1, &place));
-	event->time = place.time;
-	event->distance = place.revision != 0 ? (uint32_t) (version - place.revision) : 0;
+	KV_TRY(history_locate(s, version + 1, &position));
+	event->time = position.time;
+	event->distance = position.revision != 0 ? (uint32_t) (version - position.revision) : 0;
 	return ST_OK;
 }
 
@@ -48,11 +48,11 @@ place_of(const Snapshot *s, Lsn version, KeyEvent *event)
 static Status
 expiry_of(const KeyWalk *w, const Entry *put, KeyEvent *out)
 {
-	HistoryPosition place = { 0 };
-	Status st = history_locate_time(w->s, put->expire_ms - 1, &place);
+	HistoryPosition position = { 0 };
+	Status st = history_locate_time(w->s, put->expire_ms - 1, &position);
 
 	*out = (KeyEvent){ .kind = KEY_EXPIRED, .time = put->expire_ms, .entry.expire_ms = put->expire_ms };
-	out->entry.version = place.cursor > put->version ? place.cursor : put->version;
+	out->entry.version = position.cursor > put->version ? position.cursor : put->version;
 	return st == ST_SNAPSHOT_GONE ? ST_OK : st;
 }
 

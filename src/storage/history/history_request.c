@@ -97,13 +97,13 @@ static Status
 look_into_record(const Snapshot *s, Lsn version, Lsn *start)
 {
 	HistoryWalk walk = { .until = s->at };
-	HistoryPosition place;
+	HistoryPosition position;
 	WalRecord record;
 	Status st;
 
-	KV_TRY(history_locate(s, *start, &place));
-	walk.at = place.record;
-	walk.time = place.record_time;
+	KV_TRY(history_locate(s, *start, &position));
+	walk.at = position.record;
+	walk.time = position.record_time;
 	st = history_walk_next(&walk, &record);
 	if (st == ST_OK)
 		st =
@@ -118,13 +118,13 @@ look_into_record(const Snapshot *s, Lsn version, Lsn *start)
 static Status
 find_start(Snapshot *s, Lsn floor, Lsn version, Lsn *start)
 {
-	HistoryPosition place;
+	HistoryPosition position;
 	ChainSpan chain;
 
 	if (version < floor)
 		return history_too_old();
-	KV_TRY(history_locate(s, version + 1, &place));
-	*start = place.revision;
+	KV_TRY(history_locate(s, version + 1, &position));
+	*start = position.revision;
 	if (*start == 0)
 		return ST_NOT_FOUND;
 	if (*start < floor)

@@ -11,37 +11,38 @@
 #include "kvstore_internal.h"
 #include "storage/lease.h"
 
-#define PLACE_TAG 'w'
+#define ANCHOR_TAG 'w'
 #define ID_AT (2 + CUT_MAX + 1)
 /* An anchor outlasts its lease by at least this time, because a lease does not age during an election. */
 #define SLACK_MS 60000
 
 /*
  * Builds the system key of a lease anchor. No bound of a range is longer than CUT_MAX, so the rest of the sort key
- * `place` does not matter. Padding and length keep the order.
+ * `sort_key` does not matter. Padding and length keep the order.
  */
 static Slice
-note_key(Slice place, uint64_t id, uint8_t key[LEASE_ANCHOR_KEY_SIZE])
+anchor_key(Slice sort_key, uint64_t id, uint8_t key[LEASE_ANCHOR_KEY_SIZE])
 {
-	size_t len = place.len < CUT_MAX ? place.len : CUT_MAX;
+	size_t len = sort_key.len < CUT_MAX ? sort_key.len : CUT_MAX;
 
 	memset(key, 0, LEASE_ANCHOR_KEY_SIZE);
 	key[0] = KEYSPACE_SYSTEM;
-	key[1] = PLACE_TAG;
+	key[1] = ANCHOR_TAG;
 	if (len > 0)
-		memcpy(key + 2, place.data, len);
+		memcpy(key + 2, sort_key.data, len);
 	key[ID_AT - 1] = (uint8_t) len;
 	put_u64(key + ID_AT, id);
 	return slice_of(key, LEASE_ANCHOR_KEY_SIZE);
 }
 
 Status
-lease_anchor_write(uint32_t generation, Slice place, uint64_t id, uint64_t ttl_ms, int timeout_ms)
+lease_anchor_write(uint32_t generation, Slice sort_key, uint64_t id, uint64_t ttl_ms, int timeout_ms)
 {
 	uint8_t key[LEASE_ANCHOR_KEY_SIZE];
-	Op op = {
-		.kind = OP_PUT, .flags = OP_TTL, .key = note_key(place, id, key), .ttl_ms = 2 * (ttl_ms + SLACK_MS)
-	};
+	Op op = { .kind = OP_PUT,
+			  .flags = OP_TTL,
+			  .key = anchor_key(sort_key, id, key),
+			  .ttl_ms = 2 * (ttl_ms + SLACK_MS) };
 	uint64_t version;
 	Buf body = { 0 };
 	Snapshot s;
@@ -61,15 +62,15 @@ lease_anchor_write(uint32_t generation, Slice place, uint64_t id, uint64_t ttl_m
 }
 
 static Status
-visit_note(Snapshot *s, const Entry *note, LeaseAnchorVisit visit, void *arg)
+visit_anchor(Snapshot *s, const Entry *anchor, LeaseAnchorVisit visit, void *arg)
 {
 	uint64_t left_ms = 0;
 	Lease lease;
 	Status st;
 
-	if (note->kind != ENTRY_PUT || note->key.len != LEASE_ANCHOR_KEY_SIZE)
+	if (anchor->kind != ENTRY_PUT || anchor->key.len != LEASE_ANCHOR_KEY_SIZE)
 		return ST_OK;
-	st = lease_get(s, get_u64(note->key.data + ID_AT), &lease);
+	st = lease_get(s, get_u64(anchor->key.data + ID_AT), &lease);
 	if (st != ST_OK)
 		return st == ST_NOT_FOUND ? ST_OK : st;
 	KV_TRY(lease_left(s, &lease, &left_ms));
@@ -77,13 +78,13 @@ visit_note(Snapshot *s, const Entry *note, LeaseAnchorVisit visit, void *arg)
 }
 
 static Status
-visit_notes(Snapshot *s, Scan *scan, LeaseAnchorWalk *w)
+visit_anchors(Snapshot *s, Scan *scan, LeaseAnchorWalk *w)
 {
 	Entry e;
 	Status st;
 
 	while ((st = kvstore_scan_next(scan, &e)) == ST_OK) {
-		KV_TRY(visit_note(s, &e, w->visit, w->arg));
+		KV_TRY(visit_anchor(s, &e, w->visit, w->arg));
 		KV_TRY(buf_set(&w->last, e.key));
 	}
 	if (st == ST_BUSY)
@@ -94,10 +95,10 @@ visit_notes(Snapshot *s, Scan *scan, LeaseAnchorWalk *w)
 Status
 lease_anchor_each(Snapshot *s, const Cut *start, const Cut *end, LeaseAnchorWalk *w)
 {
-	static const uint8_t after_all[] = { KEYSPACE_SYSTEM, PLACE_TAG + 1 };
+	static const uint8_t after_all[] = { KEYSPACE_SYSTEM, ANCHOR_TAG + 1 };
 	uint8_t first[LEASE_ANCHOR_KEY_SIZE], last[LEASE_ANCHOR_KEY_SIZE];
-	Slice from = note_key(slice_of(start->bytes, start->len), 0, first);
-	Slice to = end->len > 0 && cut_database(end) == 0 ? note_key(slice_of(end->bytes, end->len), 0, last)
+	Slice from = anchor_key(slice_of(start->bytes, start->len), 0, first);
+	Slice to = end->len > 0 && cut_database(end) == 0 ? anchor_key(slice_of(end->bytes, end->len), 0, last)
 													  : slice_of(after_all, sizeof after_all);
 	Scan *scan;
 	Status st;
@@ -105,7 +106,7 @@ lease_anchor_each(Snapshot *s, const Cut *start, const Cut *end, LeaseAnchorWalk
 	if (cut_database(start) != 0) /* Leases are granted for keys of database 0. */
 		return ST_OK;
 	KV_TRY(scan_open_changes(s, slice_cmp(w->from, from) > 0 ? w->from : from, to, w->since, &scan));
-	st = visit_notes(s, scan, w);
+	st = visit_anchors(s, scan, w);
 	kvstore_scan_close(scan);
 	return st;
 }

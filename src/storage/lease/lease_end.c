@@ -219,14 +219,15 @@ add_leases(Record *r, const uint64_t *ids, size_t n, size_t *done)
 }
 
 /*
- * Writes the record. The log refuses it if the access epoch is no longer `judged`, because the shard's ranges may have
- * changed.
+ * Writes the record. The log refuses it if the access epoch is no longer `checked_epoch`, because the shard's ranges
+ * may have changed.
  */
 static Status
-write_record(uint32_t generation, const Record *r, uint64_t judged, int timeout_ms, LeaseEnded *out)
+write_record(uint32_t generation, const Record *r, uint64_t checked_epoch, int timeout_ms, LeaseEnded *out)
 {
-	const Submission s = { slice_buf(&r->body),           r->has.ops,    generation,
-						   { access_epoch_word, judged }, SUBMIT_URGENT, .timeout_ms = timeout_ms };
+	const Submission s = { slice_buf(&r->body), r->has.ops,
+						   generation,          { access_epoch_word, checked_epoch },
+						   SUBMIT_URGENT,       .timeout_ms = timeout_ms };
 	uint64_t version;
 	Status st = kvstore_commit(&s, &version);
 
@@ -244,7 +245,7 @@ write_record(uint32_t generation, const Record *r, uint64_t judged, int timeout_
 static Status
 end_some(uint32_t generation, const uint64_t *ids, size_t n, int timeout_ms, size_t *done, LeaseEnded *out)
 {
-	uint64_t judged = access_epoch();
+	uint64_t checked_epoch = access_epoch();
 	Record r = { 0 };
 	Status st = kvstore_wait_applied(atomic_load(&kvs->shard_changed), timeout_ms);
 
@@ -252,7 +253,7 @@ end_some(uint32_t generation, const uint64_t *ids, size_t n, int timeout_ms, siz
 		st = add_leases(&r, ids, n, done);
 	out->leaving |= r.leaving;
 	if (st == ST_OK && r.has.ops > 0)
-		st = write_record(generation, &r, judged, timeout_ms, out);
+		st = write_record(generation, &r, checked_epoch, timeout_ms, out);
 	else if (st == ST_OK && r.snapshot.time_behind)
 		st = kvstore_advance_time(r.snapshot.now);
 	buf_free(&r.body);

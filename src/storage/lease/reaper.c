@@ -269,7 +269,7 @@ nap_ms(const Reaper *r)
 }
 
 static Status
-turn(Reaper *r)
+run_iteration(Reaper *r)
 {
 	Status st;
 
@@ -297,7 +297,7 @@ reaper_step(uint64_t *nap_us)
 		return lease_bridge(generation);
 	if (generation != r->generation)
 		begin_leading(r, generation);
-	st = turn(r);
+	st = run_iteration(r);
 	if (st != ST_OK)
 		r->changes = 0; /* The next scan finds what was left undone. */
 	if (st == ST_OK || st == ST_CORRUPT)

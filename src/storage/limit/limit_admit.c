@@ -36,8 +36,8 @@ typedef struct Demand {
 	const SizeLimit *limit;
 	uint64_t bytes; /* The most that the record can add to the limit's size. */
 	Growth growth;
-	bool has_growth; /* True if this try has computed `growth`. */
-	uint64_t ticket; /* LimitFigures.admitted when the writer first asked. */
+	bool has_growth;          /* True if this try has computed `growth`. */
+	uint64_t admitted_before; /* LimitCounters.admitted when the writer first asked. */
 } Demand;
 
 typedef struct Room {
@@ -52,7 +52,7 @@ typedef struct Room {
 /* A key of a cache that the record writes. */
 typedef struct KeyUse {
 	uint64_t hash;
-	uint8_t place;
+	uint8_t slot;
 } KeyUse;
 
 /*
@@ -69,7 +69,7 @@ static PROCESS_LOCAL Buf uses;
 static bool
 must_measure(const SizeLimit *l, const LimitScope *scope, uint32_t generation)
 {
-	LimitFigures *f = limit_figures(l);
+	LimitCounters *f = limit_counters(l);
 	uint64_t walk_ms = atomic_load(&f->walk_ms), ranges = atomic_load(&f->ranges);
 
 	if (l->kind == LIMIT_CACHE || (walk_ms != 0 && walk_ms + WALK_PATIENCE_MS < clock_mono_ms()))
@@ -88,10 +88,12 @@ must_measure(const SizeLimit *l, const LimitScope *scope, uint32_t generation)
 static Room
 room_of(const SizeLimit *l, uint32_t generation)
 {
-	LimitFigures *f = limit_figures(l);
+	LimitCounters *f = limit_counters(l);
 	LimitScope scope = limit_scope_now(l, generation);
-	bool waits = atomic_load(&f->stamp) != scope.stamp && must_measure(l, &scope, generation);
-	Room r = { .known = atomic_load(&f->stamp) == scope.stamp, .share = scope.share, .ceiling = scope.share };
+	bool waits = atomic_load(&f->scope_id) != scope.scope_id && must_measure(l, &scope, generation);
+	Room r = { .known = atomic_load(&f->scope_id) == scope.scope_id,
+			   .share = scope.share,
+			   .ceiling = scope.share };
 	uint64_t lowest, walked = min_u64(atomic_load(&f->walked), r.share);
 
 	r.estimated = atomic_load(&f->source) != SIZE_MEASURED;
@@ -133,7 +135,7 @@ size_at_most(const Room *r)
 static Status
 note_use(const SizeLimit *l, const Op *op)
 {
-	KeyUse use = { .place = l->place };
+	KeyUse use = { .slot = l->slot };
 
 	if (l->kind != LIMIT_CACHE || op->kind == OP_DELETE || is_parts_keyspace(op->key.data[0]))
 		return ST_OK;
@@ -148,7 +150,7 @@ count_uses(void)
 	const KeyUse *use = (const KeyUse *) (const void *) uses.data;
 
 	for (size_t i = 0; i < uses.len / sizeof *use; i++)
-		use_count(use[i].hash, use[i].place);
+		use_count(use[i].hash, use[i].slot);
 }
 
 /*
@@ -175,8 +177,8 @@ sum_record(const SizeLimits *t, Slice body, uint64_t *bytes, uint64_t *met)
 			st = limit_of_key(t, op.key, &scratch, &head, &l);
 		if (st != ST_OK || l == NULL)
 			continue;
-		*met |= UINT64_C(1) << (l->place);
-		st = limit_add_at_most(&op, &bytes[l->place]);
+		*met |= UINT64_C(1) << (l->slot);
+		st = limit_add_at_most(&op, &bytes[l->slot]);
 		if (st == ST_OK)
 			st = note_use(l, &op);
 	}
@@ -196,7 +198,7 @@ refuse(const Demand *d, const Room *r)
 					  : r->evicts            ? "is smaller than this write"
 											 : "is full of keys on leases";
 
-	atomic_fetch_add(&limit_figures(l)->refused, 1);
+	atomic_fetch_add(&limit_counters(l)->refused, 1);
 	return status_fail(
 		ST_NO_SPACE,
 		"the %s for the prefix \"%.200s\" in database %d %s: it has %llu of %llu bytes%s, and the write "
@@ -214,7 +216,7 @@ refuse(const Demand *d, const Room *r)
 static bool
 fits(const Demand *d, const Room *r, uint64_t bytes)
 {
-	uint64_t wanted = r->evicts ? atomic_load(&limit_figures(d->limit)->wanted) : 0;
+	uint64_t wanted = r->evicts ? atomic_load(&limit_counters(d->limit)->wanted) : 0;
 
 	return size_at_most(r) + bytes + (bytes < wanted ? wanted : 0) <= r->ceiling;
 }
@@ -239,15 +241,15 @@ may_use_allowance(const Demand *d)
 static bool
 may_replace_unapplied(const Demand *d, const Room *r)
 {
-	return r->settled < d->ticket && d->growth.net <= (int64_t) r->share &&
-		   (d->record->ticket != NULL || !d->record->no_sleep);
+	return r->settled < d->admitted_before && d->growth.net <= (int64_t) r->share &&
+		   (d->record->limit_retry != NULL || !d->record->no_sleep);
 }
 
 /* Decides on a record that may not fit, by its real growth. Returns BUSY if the caller has to ask again. */
 static Status
 check_growth(Demand *d, const Room *r, bool divisible)
 {
-	LimitFigures *f = limit_figures(d->limit);
+	LimitCounters *f = limit_counters(d->limit);
 	uint64_t growth, ceiling = r->ceiling;
 
 	if (!d->has_growth)
@@ -271,7 +273,7 @@ check_growth(Demand *d, const Room *r, bool divisible)
 		atomic_store(&f->wanted_ms, clock_mono_ms());
 		atomic_store(&f->wanted, growth);
 	}
-	if (r->evicts || r->settled < d->ticket || r->used + growth <= ceiling)
+	if (r->evicts || r->settled < d->admitted_before || r->used + growth <= ceiling)
 		return ST_BUSY;
 	return r->estimated && !atomic_load(&f->long_walk) ? ST_BUSY : refuse(d, r);
 }
@@ -280,7 +282,7 @@ check_growth(Demand *d, const Room *r, bool divisible)
 static Status
 try_admit(Demand *d, bool divisible)
 {
-	LimitFigures *f = limit_figures(d->limit);
+	LimitCounters *f = limit_counters(d->limit);
 	uint64_t bytes = d->bytes > 0 ? d->bytes : 1, step;
 	Room r;
 
@@ -292,8 +294,8 @@ try_admit(Demand *d, bool divisible)
 		if (fits(d, &r, d->bytes)) {
 			if (r.admitted > atomic_load(&f->followed) + BACKLOG_BYTES && !atomic_load(&f->far))
 				return ST_BUSY;
-		} else if (divisible &&
-				   (d->bytes > r.share / LARGE_PART || (r.known && !r.evicts && r.settled >= d->ticket))) {
+		} else if (divisible && (d->bytes > r.share / LARGE_PART ||
+								 (r.known && !r.evicts && r.settled >= d->admitted_before))) {
 			return status_fail(ST_NO_SPACE, "these writes do not fit into a size limit together");
 		} else {
 			Status st = check_growth(d, &r, divisible);
@@ -318,18 +320,19 @@ nap(uint64_t *us)
 
 /* Waits for room in one limit. Returns WRONG_SHARD, as the log's fence does, if the table of limits has changed. */
 static Status
-admit(Demand *d, bool divisible, uint64_t stamp)
+admit(Demand *d, bool divisible, uint64_t scope_id)
 {
 	const Submission *s = d->record;
 	uint64_t deadline_ms = 0, nap_us = NAP_US, wanted;
 	Status st;
 
-	d->ticket = atomic_load(&limit_figures(d->limit)->admitted);
-	if (s->ticket != NULL && s->ticket->stamp == stamp && s->ticket->place == d->limit->place)
-		d->ticket = s->ticket->admitted;
+	d->admitted_before = atomic_load(&limit_counters(d->limit)->admitted);
+	if (s->limit_retry != NULL && s->limit_retry->scope_id == scope_id &&
+		s->limit_retry->slot == d->limit->slot)
+		d->admitted_before = s->limit_retry->admitted;
 	while ((st = try_admit(d, divisible)) == ST_BUSY) {
-		if (s->ticket != NULL)
-			*s->ticket = (LimitRetry){ stamp, d->ticket, d->limit->place };
+		if (s->limit_retry != NULL)
+			*s->limit_retry = (LimitRetry){ scope_id, d->admitted_before, d->limit->slot };
 		if (s->no_sleep || s->keys != NULL) {
 			procslot_wake(PROC_REAPER);
 			return status_fail(ST_BUSY, "the write waits for room within a size limit");
@@ -343,13 +346,13 @@ admit(Demand *d, bool divisible, uint64_t stamp)
 		nap(&nap_us);
 		if (wal_generation() != s->generation)
 			return status_fail(ST_NOT_LEADER, "this node no longer leads");
-		if (size_limits() != d->table || limit_stamp(s->generation) != stamp)
+		if (size_limits() != d->table || limit_scope_id(s->generation) != scope_id)
 			return ST_WRONG_SHARD;
 	}
 	/* An earlier try of this write may have asked for the room. Another writer that still waits asks again. */
-	wanted = atomic_load(&limit_figures(d->limit)->wanted);
+	wanted = atomic_load(&limit_counters(d->limit)->wanted);
 	if (wanted != 0 && wanted <= d->bytes)
-		(void) atomic_compare_exchange_strong(&limit_figures(d->limit)->wanted, &wanted, 0);
+		(void) atomic_compare_exchange_strong(&limit_counters(d->limit)->wanted, &wanted, 0);
 	return st;
 }
 
@@ -386,7 +389,7 @@ static Status
 admit_by_table(const Submission *s, bool divisible, Admission *a)
 {
 	const SizeLimits *t = size_limits();
-	uint64_t stamp = limit_stamp(s->generation);
+	uint64_t scope_id = limit_scope_id(s->generation);
 
 	buf_clear(&uses);
 	a->met = 0;
@@ -395,9 +398,9 @@ admit_by_table(const Submission *s, bool divisible, Admission *a)
 	KV_TRY(sum_record(t, s->body, a->bytes, &a->met));
 	KV_TRY(a->met == 0 ? admit_staged(s, t) : ST_OK);
 	for (int i = 0; i < t->n; i++)
-		if ((a->met >> t->limit[i].place & 1) != 0)
-			KV_TRY(admit(&(Demand){ s, t, &t->limit[i], .bytes = a->bytes[t->limit[i].place] }, divisible,
-						 stamp));
+		if ((a->met >> t->limit[i].slot & 1) != 0)
+			KV_TRY(admit(&(Demand){ s, t, &t->limit[i], .bytes = a->bytes[t->limit[i].slot] }, divisible,
+						 scope_id));
 	count_uses();
 	return ST_OK;
 }
@@ -425,10 +428,9 @@ size_limits_inserted(const Admission *a)
 {
 	if (a->met == 0 || atomic_load(&limit_shared->looks) == a->looks)
 		return;
-	for (int place = 0; place < SIZE_LIMITS_MAX; place++)
-		if ((a->met >> place & 1) != 0)
-			atomic_fetch_add(&limit_shared->figures[place].admitted,
-							 a->bytes[place] > 0 ? a->bytes[place] : 1);
+	for (int slot = 0; slot < SIZE_LIMITS_MAX; slot++)
+		if ((a->met >> slot & 1) != 0)
+			atomic_fetch_add(&limit_shared->counters[slot].admitted, a->bytes[slot] > 0 ? a->bytes[slot] : 1);
 }
 
 bool
@@ -453,14 +455,14 @@ size_limits_await(int timeout_ms)
 
 	for (int i = 0; i < size_limits()->n; i++) {
 		const SizeLimit l = size_limits()->limit[i];
-		LimitFigures *f = limit_figures(&l);
-		uint64_t ticket = atomic_fetch_add(&f->admitted, 1) + 1;
+		LimitCounters *f = limit_counters(&l);
+		uint64_t admitted_before = atomic_fetch_add(&f->admitted, 1) + 1;
 		bool exact = atomic_load(&f->took_ms) < (uint64_t) timeout_ms;
 
 		while (clock_mono_ms() < deadline_ms) {
 			Room r = room_of(&l, wal_generation());
 
-			if (r.known && !r.estimated && (exact ? r.settled : atomic_load(&f->followed)) >= ticket)
+			if (r.known && !r.estimated && (exact ? r.settled : atomic_load(&f->followed)) >= admitted_before)
 				break;
 			if (exact)
 				atomic_store(&f->needed_ms, clock_mono_ms());

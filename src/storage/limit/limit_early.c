@@ -19,7 +19,7 @@
 static _Atomic uint64_t *
 word_of(Slice key)
 {
-	return &limit_shared->early[hash64(key.data, key.len, 0) % EARLY_PLACES];
+	return &limit_shared->early[hash64(key.data, key.len, 0) % EARLY_BUCKETS];
 }
 
 static Slice

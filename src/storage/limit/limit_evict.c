@@ -44,7 +44,7 @@ typedef struct Eviction {
 static uint64_t
 rank_of(const Meter *m, const SampledKey *k)
 {
-	return (uint64_t) use_rank(k->hash, m->limit->place) << (64 - USE_RANK_BITS) |
+	return (uint64_t) use_rank(k->hash, m->limit->slot) << (64 - USE_RANK_BITS) |
 		   k->version >> (51 + USE_RANK_BITS - 64);
 }
 

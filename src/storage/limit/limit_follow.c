@@ -30,7 +30,7 @@ typedef struct Follower {
 static Meter *
 meter_at(const Follower *f, int i)
 {
-	return &f->meters[f->view->table->limit[i].place];
+	return &f->meters[f->view->table->limit[i].slot];
 }
 
 static bool
@@ -58,9 +58,9 @@ note_key(Follower *f, Slice key)
 	Meter *m;
 
 	KV_TRY(limit_of_key(f->view->table, key, &f->view->head, &head, &l));
-	if (l == NULL || !listens(&f->meters[l->place]) || !meter_owns(f->view, head, false))
+	if (l == NULL || !listens(&f->meters[l->slot]) || !meter_owns(f->view, head, false))
 		return ST_OK;
-	m = &f->meters[l->place];
+	m = &f->meters[l->slot];
 	f->changed_bytes -= key_table_bytes(&m->changed);
 	if (m->far && m->changed.n > FAR_KEYS_MAX) {
 		m->paused_ms = clock_mono_ms();

@@ -3,7 +3,7 @@
  *
  * A *size limit* bounds the bytes under a key prefix: a cache evicts keys, and a quota refuses writes. All limits are
  * the value of one system key, so they are replicated like data. The table is sorted by database and prefix, so a
- * limit's index may change. Its slot (SizeLimit.place) is a number that stays, and selects its counters in shared
+ * limit's index may change. Its slot (SizeLimit.slot) is a number that stays, and selects its counters in shared
  * memory.
  */
 #include <stdio.h>
@@ -25,7 +25,7 @@ size_limits_encode(const SizeLimits *t, Buf *out)
 {
 	KV_TRY(buf_append(out, &(uint8_t){ FORMAT }, 1));
 	for (const SizeLimit *l = t->limit; l < t->limit + t->n; l++) {
-		uint8_t header[LIMIT_HEADER_SIZE] = { l->no_sync ? KIND_NO_SYNC : (uint8_t) l->kind, l->place,
+		uint8_t header[LIMIT_HEADER_SIZE] = { l->no_sync ? KIND_NO_SYNC : (uint8_t) l->kind, l->slot,
 											  l->space, l->len };
 
 		put_u64(header + 4, l->bytes);
@@ -43,7 +43,7 @@ take_limit(Reader *r, SizeLimit *l)
 	if (p == NULL || p[0] < LIMIT_QUOTA || p[0] > KIND_NO_SYNC || p[1] >= SIZE_LIMITS_MAX ||
 		p[2] < KEYSPACE_USER || p[2] > KEYSPACE_LAST || p[3] > SIZE_LIMIT_PREFIX_MAX)
 		return false;
-	*l = (SizeLimit){ .bytes = get_u64(p + 4), .place = p[1], .space = p[2], .len = p[3] };
+	*l = (SizeLimit){ .bytes = get_u64(p + 4), .slot = p[1], .space = p[2], .len = p[3] };
 	l->kind = p[0] == LIMIT_QUOTA ? LIMIT_QUOTA : LIMIT_CACHE;
 	l->no_sync = p[0] == KIND_NO_SYNC;
 	prefix = reader_take(r, l->len);
@@ -56,17 +56,17 @@ Status
 size_limits_decode(Slice bytes, SizeLimits *out)
 {
 	Reader r = reader_of(bytes.data, bytes.len);
-	bool sound = bytes.len == 0 || *reader_take(&r, 1) == FORMAT;
-	uint64_t places = 0;
+	bool valid = bytes.len == 0 || *reader_take(&r, 1) == FORMAT;
+	uint64_t slots = 0;
 
-	for (out->n = 0; sound && reader_left(&r) > 0; out->n++) {
+	for (out->n = 0; valid && reader_left(&r) > 0; out->n++) {
 		SizeLimit *l = &out->limit[out->n];
 
-		sound = out->n < SIZE_LIMITS_MAX && take_limit(&r, l) && (places >> l->place & 1) == 0 &&
+		valid = out->n < SIZE_LIMITS_MAX && take_limit(&r, l) && (slots >> l->slot & 1) == 0 &&
 				(out->n == 0 || compare(l - 1, l) < 0);
-		places |= sound ? UINT64_C(1) << l->place : 0;
+		slots |= valid ? UINT64_C(1) << l->slot : 0;
 	}
-	if (sound)
+	if (valid)
 		return ST_OK;
 	out->n = 0;
 	return status_fail(ST_CORRUPT, "the table of size limits is damaged, or of a newer release");
@@ -84,16 +84,16 @@ index_of(const SizeLimits *t, const SizeLimit *l)
 }
 
 static uint8_t
-free_place(const SizeLimits *t)
+free_slot(const SizeLimits *t)
 {
 	uint64_t taken = 0;
-	uint8_t place = 0;
+	uint8_t slot = 0;
 
 	for (int i = 0; i < t->n; i++)
-		taken |= UINT64_C(1) << t->limit[i].place;
+		taken |= UINT64_C(1) << t->limit[i].slot;
 	for (; (taken & 1) != 0; taken >>= 1)
-		place++;
-	return place;
+		slot++;
+	return slot;
 }
 
 Status
@@ -101,7 +101,7 @@ size_limits_put(SizeLimits *t, const SizeLimit *l)
 {
 	int i = index_of(t, l);
 	bool exists = i < t->n && compare(&t->limit[i], l) == 0;
-	uint8_t place = exists ? t->limit[i].place : free_place(t);
+	uint8_t slot = exists ? t->limit[i].slot : free_slot(t);
 
 	if (!exists && t->n == SIZE_LIMITS_MAX)
 		return status_fail(ST_BAD_REQUEST, "there are %d size limits already: remove one first",
@@ -109,7 +109,7 @@ size_limits_put(SizeLimits *t, const SizeLimit *l)
 	if (!exists)
 		memmove(&t->limit[i + 1], &t->limit[i], (size_t) (t->n++ - i) * sizeof *l);
 	t->limit[i] = *l;
-	t->limit[i].place = place;
+	t->limit[i].slot = slot;
 	return ST_OK;
 }
 

@@ -4,7 +4,7 @@
  * A *size limit* bounds the bytes under a key prefix: a cache evicts keys, and a quota refuses writes. Writers cannot
  * afford to measure the prefix, so they only count what they may add. A background process of the leader, the *reaper*,
  * finds the true size with a *meter*: one scan (*walk*) of the keys, and then the changes in the log. Both sides meet
- * in a limit's counters in shared memory, LimitFigures.
+ * in a limit's counters in shared memory, LimitCounters.
  */
 #ifndef STORAGE_LIMIT_INTERNAL_H
 #define STORAGE_LIMIT_INTERNAL_H
@@ -17,7 +17,7 @@
 
 #define LIMIT_HEADER_SIZE 12
 #define LIMITS_BYTES_MAX (1 + SIZE_LIMITS_MAX * (LIMIT_HEADER_SIZE + SIZE_LIMIT_PREFIX_MAX))
-#define EARLY_PLACES 16384
+#define EARLY_BUCKETS 16384
 /*
  * The number of times that a cache's clock ticks during one turnover, in which the cache takes in as much new data as
  * it contains.
@@ -41,7 +41,7 @@ typedef enum SizeSource {
 	SIZE_CARRIED
 } SizeSource;
 
-typedef struct LimitFigures {
+typedef struct LimitCounters {
 	/*
 	 * A running total of the bytes of admitted records. A writer adds the most that its record can add to the size, and
 	 * at least 1.
@@ -56,13 +56,13 @@ typedef struct LimitFigures {
 	_Atomic uint64_t needed_ms;
 	/*
 	 * The size of the limit's keys, in bytes. The reaper writes this field and the following ones, up to `ranges`. It
-	 * stores `settled` and `stamp` after the size, and readers load them first.
+	 * stores `settled` and `scope_id` after the size, and readers load them first.
 	 */
 	_Alignas(64) _Atomic uint64_t used;
 	_Atomic uint64_t keys, share;
 	/*
-	 * The lowest value of `used` since `stamp` or `share` changed. If it exceeds the share, the allowance counts from
-	 * it.
+	 * The lowest value of `used` since `scope_id` or `share` changed. If it exceeds the share, the allowance counts
+	 * from it.
 	 */
 	_Atomic uint64_t lowest;
 	/* The value of `admitted` up to which `used` includes the writes. */
@@ -70,9 +70,10 @@ typedef struct LimitFigures {
 	/* The value of `admitted` up to which the reaper has read the writes from the log. */
 	_Atomic uint64_t followed;
 	/*
-	 * The LimitScope.stamp under which `used` was found. The size is valid only while the scope still has this value.
+	 * The LimitScope.scope_id under which `used` was found. The size is valid only while the scope still has this
+	 * value.
 	 */
-	_Atomic uint64_t stamp;
+	_Atomic uint64_t scope_id;
 	/* The monotonic time at which the current scan of the limit's keys began, or 0 if no scan is under way. */
 	_Atomic uint64_t walk_ms;
 	/* How long the last scan of the limit's keys took. */
@@ -101,7 +102,7 @@ typedef struct LimitFigures {
 	 */
 	_Alignas(64) _Atomic uint64_t hits;
 	_Atomic uint64_t misses, evicted, refused, scans;
-} LimitFigures;
+} LimitCounters;
 
 typedef struct LimitShared {
 	/*
@@ -128,26 +129,26 @@ typedef struct LimitShared {
 	 * that the reaper may have missed its record.
 	 */
 	_Atomic uint64_t looks;
-	LimitFigures figures[SIZE_LIMITS_MAX];
+	LimitCounters counters[SIZE_LIMITS_MAX];
 	/*
 	 * The end of the newest record that was answered before its sync: over all keys, and in `early` by the hash of a
 	 * key. Writers raise these positions.
 	 */
 	_Alignas(64) _Atomic uint64_t newest_early;
-	_Alignas(64) _Atomic uint64_t early[EARLY_PLACES];
+	_Alignas(64) _Atomic uint64_t early[EARLY_BUCKETS];
 } LimitShared;
 
 extern LimitShared *limit_shared;
 
-static inline LimitFigures *
-limit_figures(const SizeLimit *l)
+static inline LimitCounters *
+limit_counters(const SizeLimit *l)
 {
-	return &limit_shared->figures[l->place];
+	return &limit_shared->counters[l->slot];
 }
 
 /* ---- limit_table.c */
 /* Returns a number that identifies both the table that size_limits() last returned and this log generation. */
-uint64_t limit_stamp(uint32_t generation);
+uint64_t limit_scope_id(uint32_t generation);
 /*
  * Returns how many bytes of an internal key precede the client's key: the keyspace, and the hash slot if there is one.
  */
@@ -242,11 +243,11 @@ KV_CHECK Status limit_find_growth(const SizeLimits *table, const SizeLimit *l, S
 /* ---- limit_scope.c */
 
 /*
- * Identifies the keys that a limit covers at this leader. A measured size is valid as long as `stamp`, a hash of that
- * scope, stays the same.
+ * Identifies the keys that a limit covers at this leader. A measured size is valid as long as `scope_id`, a hash of
+ * that scope, stays the same.
  */
 typedef struct LimitScope {
-	uint64_t stamp;
+	uint64_t scope_id;
 	/* A hash of the shard's ranges that may have keys of the limit. It is never 0. */
 	uint64_t ranges;
 	/* The bytes of the limit that this shard may use. */
@@ -267,9 +268,9 @@ bool limit_has_same_keys(const SizeLimits *a, int i, const SizeLimits *b, int j)
 
 /* The kinds of key use that a follower reports to its leader. Nodes send these numbers: never renumber. */
 typedef enum UseKind { USE_TOUCH = 0, USE_HIT = 1, USE_MISS = 2 } UseKind;
-void use_report_add(UseKind kind, uint8_t place, uint64_t hash);
-/* Counts a read that a follower has served, for the limit in the slot `place`. This is defined in limit_table.c. */
-void limit_count_reported(uint8_t place, bool hit, uint64_t hash);
+void use_report_add(UseKind kind, uint8_t slot, uint64_t hash);
+/* Counts a read that a follower has served, for the limit in the slot `slot`. This is defined in limit_table.c. */
+void limit_count_reported(uint8_t slot, bool hit, uint64_t hash);
 
 /* ---- use_table.c */
 #define USE_RANK_BITS 17
@@ -277,15 +278,15 @@ void limit_count_reported(uint8_t place, bool hit, uint64_t hash);
 uint64_t use_hash(Slice key);
 /* Starts loading the key's entry of the use table into the CPU cache, ahead of use_count() or use_touch(). */
 void use_prefetch(uint64_t hash);
-/* Counts a client's read or write of the key with this hash. `place` is the slot of the key's cache. */
-void use_count(uint64_t hash, uint8_t place);
+/* Counts a client's read or write of the key with this hash. `slot` is the slot of the key's cache. */
+void use_count(uint64_t hash, uint8_t slot);
 /* Resets the idle time of the key with this hash. Returns false if it was already reset in this second. */
 bool use_touch(uint64_t hash, uint32_t now);
 /*
- * Returns a key's rank in the cache with the slot `place`. The key with the lowest rank should be evicted first. The
+ * Returns a key's rank in the cache with the slot `slot`. The key with the lowest rank should be evicted first. The
  * rank is 0 if no use of the key is known.
  */
-uint32_t use_rank(uint64_t hash, uint8_t place);
+uint32_t use_rank(uint64_t hash, uint8_t slot);
 /*
  * Grows the use table, within its memory limit, for this total number of keys in all caches. Returns the table's size
  * in bytes. The reaper calls this.
@@ -378,7 +379,7 @@ typedef struct Hand {
 typedef struct Meter {
 	const SizeLimit *limit;
 	LimitScope scope;
-	/* The value of LimitFigures.admitted up to which `sum` includes the writes. */
+	/* The value of LimitCounters.admitted up to which `sum` includes the writes. */
 	uint64_t settled;
 	/* The keys and parts that the log has named in this step. */
 	KeyTable changed;

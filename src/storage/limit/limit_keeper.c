@@ -60,7 +60,7 @@
 #define EVICTION_MS 100
 
 typedef struct Keeper {
-	uint64_t stamp; /* The limit_stamp() of `table`, or 0 if there is no table. */
+	uint64_t scope_id; /* The limit_scope_id() of `table`, or 0 if there is no table. */
 	SizeLimits table;
 	Meter meter[SIZE_LIMITS_MAX]; /* The meters, by the slots of their limits. */
 	/* The log position up to which the meters have followed the log. */
@@ -78,7 +78,7 @@ typedef struct Keeper {
 	/* The remaining fields belong to the current step. */
 	uint64_t walk_until_ms;
 	MeterView view;
-	/* Each limit's LimitFigures.admitted at the start of the step, in the order of the table. */
+	/* Each limit's LimitCounters.admitted at the start of the step, in the order of the table. */
 	uint64_t admitted[SIZE_LIMITS_MAX];
 	Buf body;
 	FieldRemoval record; /* The record of evictions, which is encoded in `body`. */
@@ -90,7 +90,7 @@ static PROCESS_LOCAL Keeper keeper;
 static Meter *
 meter_at(Keeper *k, int i)
 {
-	return &k->meter[k->table.limit[i].place];
+	return &k->meter[k->table.limit[i].slot];
 }
 
 /*
@@ -98,7 +98,7 @@ meter_at(Keeper *k, int i)
  * scans.
  */
 static uint64_t
-size_at_most(LimitFigures *f, uint64_t admitted)
+size_at_most(LimitCounters *f, uint64_t admitted)
 {
 	return atomic_load(&f->used) + (admitted - atomic_load(&f->settled));
 }
@@ -107,12 +107,12 @@ size_at_most(LimitFigures *f, uint64_t admitted)
 static void
 join_meter(const Meter *removed, Meter *outer)
 {
-	LimitFigures *f = limit_figures(removed->limit);
+	LimitCounters *f = limit_counters(removed->limit);
 
-	if (removed->scope.stamp != 0 && atomic_load(&f->stamp) == removed->scope.stamp)
+	if (removed->scope.scope_id != 0 && atomic_load(&f->scope_id) == removed->scope.scope_id)
 		outer->joined += size_at_most(f, atomic_load(&f->admitted)) + removed->joined;
 	else
-		outer->scope.stamp = 0;
+		outer->scope.scope_id = 0;
 }
 
 /*
@@ -127,7 +127,7 @@ change_table(Keeper *k, const SizeLimits *table)
 		Meter *m = meter_at(k, i);
 
 		if (heir != NULL && heir->len < l->len)
-			join_meter(m, &k->meter[heir->place]);
+			join_meter(m, &k->meter[heir->slot]);
 		m->limit = NULL;
 	}
 	k->table = *table;
@@ -138,7 +138,7 @@ change_table(Keeper *k, const SizeLimits *table)
 		if (m->limit != NULL)
 			continue;
 		meter_free(m);
-		m->scope.stamp = 0;
+		m->scope.scope_id = 0;
 	}
 }
 
@@ -147,12 +147,12 @@ forget_all(Keeper *k)
 {
 	static const SizeLimits none;
 
-	if (k->stamp == 0)
+	if (k->scope_id == 0)
 		return;
 	change_table(k, &none);
 	epoch_keep(UINT64_MAX);
 	atomic_store(&limit_shared->memory, 0);
-	k->stamp = k->at = k->time = 0;
+	k->scope_id = k->at = k->time = 0;
 }
 
 /* ---- before the log is read */
@@ -161,10 +161,10 @@ forget_all(Keeper *k)
 static bool
 is_near(const Meter *m, uint64_t admitted, uint64_t quarters)
 {
-	LimitFigures *f = limit_figures(m->limit);
+	LimitCounters *f = limit_counters(m->limit);
 	uint64_t at_most = size_at_most(f, admitted);
 
-	return atomic_load(&f->stamp) != m->scope.stamp || m->scope.share < FAR_SHARE_LEAST ||
+	return atomic_load(&f->scope_id) != m->scope.scope_id || m->scope.share < FAR_SHARE_LEAST ||
 		   at_most >= m->scope.share / 4 * quarters ||
 		   atomic_load(&f->needed_ms) + WANTED_MS > clock_mono_ms();
 }
@@ -179,7 +179,7 @@ is_urgent(const Meter *m, uint64_t since_ms)
 
 	return !shortcut_is_on(SHORTCUT_FAR_LIMIT) || bytes < SAVED_BYTES_LEAST || overfills ||
 		   since_ms + SAVED_MS < now_ms ||
-		   atomic_load(&limit_figures(m->limit)->needed_ms) + WANTED_MS > now_ms;
+		   atomic_load(&limit_counters(m->limit)->needed_ms) + WANTED_MS > now_ms;
 }
 
 /*
@@ -200,7 +200,7 @@ static Status
 walk_if_needed(Keeper *k, Meter *m, uint64_t admitted)
 {
 	uint64_t written = admitted - m->settled, since_ms = m->paused_ms;
-	uint64_t missed = atomic_load(&limit_figures(m->limit)->followed) - m->settled;
+	uint64_t missed = atomic_load(&limit_counters(m->limit)->followed) - m->settled;
 	bool hurries = written > m->sum.bytes / 4 || is_urgent(m, since_ms);
 
 	if (!hurries && (written == 0 || !is_near(m, admitted, 3)))
@@ -233,7 +233,7 @@ pace_walk(Meter *m, uint64_t admitted, uint64_t passed_ns)
 static Status
 change_scope(Keeper *k, Meter *m, uint64_t admitted)
 {
-	LimitFigures *f = limit_figures(m->limit);
+	LimitCounters *f = limit_counters(m->limit);
 	uint64_t bytes = size_at_most(f, admitted) + m->joined;
 
 	atomic_store(&f->lowest, bytes);
@@ -247,13 +247,13 @@ change_scope(Keeper *k, Meter *m, uint64_t admitted)
 static Status
 begin_scope(Keeper *k, Meter *m, uint64_t admitted)
 {
-	LimitFigures *f = limit_figures(m->limit);
-	SavedSize *saved = &k->saved[m->limit->place];
+	LimitCounters *f = limit_counters(m->limit);
+	SavedSize *saved = &k->saved[m->limit->slot];
 
-	KV_TRY(saved_size_read(&k->view.now, m->limit->place, saved));
-	if (atomic_load(&f->stamp) == m->scope.stamp)
+	KV_TRY(saved_size_read(&k->view.now, m->limit->slot, saved));
+	if (atomic_load(&f->scope_id) == m->scope.scope_id)
 		return meter_restart(m, k->time);
-	atomic_store(&f->stamp, 0);
+	atomic_store(&f->scope_id, 0);
 	atomic_store(&f->settled, atomic_load(&f->followed));
 	atomic_store(&f->lowest, UINT64_MAX);
 	if (k->at != 0 || saved->table_version != k->table_version || saved->ranges != m->scope.ranges)
@@ -283,7 +283,7 @@ pace_meter(Keeper *k, Meter *m, uint64_t admitted, uint64_t passed_ns)
 	if (m->paused_ms != 0) {
 		bool rested = m->phase == METER_DONE && m->paused_ms + credit_ms * FAR_TIME_PART < clock_mono_ms();
 
-		m->added += admitted - atomic_load(&limit_figures(m->limit)->followed);
+		m->added += admitted - atomic_load(&limit_counters(m->limit)->followed);
 		return rested || is_near(m, admitted, 3) ? meter_restart(m, k->time) : ST_OK;
 	}
 	m->far = shortcut_is_on(SHORTCUT_FAR_LIMIT) && !is_near(m, admitted, 2);
@@ -308,13 +308,14 @@ prepare_meters(Keeper *k)
 		KV_TRY(saved_size_table_version(&k->view.now, &k->table_version));
 	for (int i = 0; i < k->table.n; i++) {
 		Meter *m = meter_at(k, i);
-		LimitFigures *f = limit_figures(m->limit);
-		uint64_t stamp = m->scope.stamp;
+		LimitCounters *f = limit_counters(m->limit);
+		uint64_t scope_id = m->scope.scope_id;
 
 		m->scope = limit_scope(&k->table.limit[i], k->record.generation, k->view.owned);
-		if (m->scope.stamp == stamp)
+		if (m->scope.scope_id == scope_id)
 			KV_TRY(pace_meter(k, m, k->admitted[i], passed_ns));
-		else if (stamp != 0 && atomic_load(&f->stamp) == stamp && atomic_load(&f->ranges) == m->scope.ranges)
+		else if (scope_id != 0 && atomic_load(&f->scope_id) == scope_id &&
+				 atomic_load(&f->ranges) == m->scope.ranges)
 			KV_TRY(change_scope(k, m, k->admitted[i]));
 		else
 			KV_TRY(begin_scope(k, m, k->admitted[i]));
@@ -327,7 +328,7 @@ prepare_meters(Keeper *k)
 static void
 publish_walk(const Meter *m)
 {
-	LimitFigures *f = limit_figures(m->limit);
+	LimitCounters *f = limit_counters(m->limit);
 	bool walks = m->phase != METER_DONE;
 
 	atomic_store(&f->walk_ms, walks ? m->began_ms : 0);
@@ -339,18 +340,18 @@ publish_walk(const Meter *m)
 static void
 publish_size(const Keeper *k, const Meter *m)
 {
-	LimitFigures *f = limit_figures(m->limit);
+	LimitCounters *f = limit_counters(m->limit);
 
 	if (m->scope.share != atomic_load(&f->share) ||
 		(m->source == SIZE_MEASURED && m->sum.bytes < atomic_load(&f->lowest)))
 		atomic_store(&f->lowest, meter_bytes(m));
 	atomic_store(&f->share, m->scope.share);
 	atomic_store(&f->used, meter_bytes(m));
-	atomic_store(&f->keys, m->source == SIZE_CARRIED ? k->saved[m->limit->place].keys : m->sum.keys);
+	atomic_store(&f->keys, m->source == SIZE_CARRIED ? k->saved[m->limit->slot].keys : m->sum.keys);
 	atomic_store(&f->took_ms, m->took_ms);
 	atomic_store(&f->settled, m->settled);
 	atomic_store(&f->source, m->paced_ms != 0 ? SIZE_SAVED : m->source);
-	atomic_store(&f->stamp, m->scope.stamp);
+	atomic_store(&f->scope_id, m->scope.scope_id);
 	atomic_store(&f->generation, k->record.generation);
 	atomic_store(&f->ranges, m->scope.ranges);
 }
@@ -368,12 +369,12 @@ advance_clock(Meter *m)
 
 	m->added %= tick_bytes;
 	if (ticks > 0)
-		atomic_fetch_add(&limit_shared->clock[m->limit->place], (uint32_t) (ticks < most ? ticks : most));
+		atomic_fetch_add(&limit_shared->clock[m->limit->slot], (uint32_t) (ticks < most ? ticks : most));
 }
 
 /* Returns the size that a cache may keep, so that a waiting large write finds room. */
 static uint64_t
-target_of(LimitFigures *f, uint64_t share)
+target_of(LimitCounters *f, uint64_t share)
 {
 	uint64_t wanted = atomic_load(&f->wanted);
 
@@ -387,7 +388,7 @@ target_of(LimitFigures *f, uint64_t share)
 static Status
 keep_cache(Keeper *k, Meter *m)
 {
-	LimitFigures *f = limit_figures(m->limit);
+	LimitCounters *f = limit_counters(m->limit);
 	uint64_t target = target_of(f, m->scope.share);
 	uint64_t spare = m->paced_ms == 0 ? m->scope.share / SPARE_PART : 0;
 	bool soon_exact = m->source == SIZE_CARRIED && m->paced_ms == 0 && !m->long_walk;
@@ -435,7 +436,7 @@ assert_before_publishing(const Meter *m, uint64_t admitted)
 static Status
 keep_limit(Keeper *k, Meter *m, uint64_t admitted)
 {
-	LimitFigures *f = limit_figures(m->limit);
+	LimitCounters *f = limit_counters(m->limit);
 
 	if (meter_may_walk(m))
 		KV_TRY(continue_walk(k, m));
@@ -499,7 +500,7 @@ count_evictions(Keeper *k, Lsn version)
 		if (st == ST_NOT_FOUND)
 			continue;
 		KV_TRY(st);
-		atomic_fetch_add(&limit_figures(l)->evicted, 1);
+		atomic_fetch_add(&limit_counters(l)->evicted, 1);
 		atomic_fetch_add(&limit_shared->evicted, 1);
 	}
 	return ST_OK;
@@ -524,7 +525,7 @@ static Status
 write_evictions(Keeper *k)
 {
 	const Submission s = { slice_buf(&k->body),  k->record.ops,
-						   k->record.generation, { access_epoch_word, k->record.judged },
+						   k->record.generation, { access_epoch_word, k->record.checked_epoch },
 						   SUBMIT_DELETES,       .timeout_ms = WRITE_TIMEOUT_MS };
 	uint64_t began_ms = clock_mono_ms();
 	Snapshot unused;
@@ -548,8 +549,8 @@ write_evictions(Keeper *k)
 static Status
 save_size(Keeper *k, const Meter *m, uint64_t admitted)
 {
-	LimitFigures *f = limit_figures(m->limit);
-	SavedSize *saved = &k->saved[m->limit->place];
+	LimitCounters *f = limit_counters(m->limit);
+	SavedSize *saved = &k->saved[m->limit->slot];
 	const SavedSize now = { k->table_version, m->scope.ranges, size_at_most(f, admitted),
 							atomic_load(&f->keys), atomic_load(&f->lowest) };
 	Submission s = {
@@ -558,13 +559,13 @@ save_size(Keeper *k, const Meter *m, uint64_t admitted)
 	RecordId record;
 	Status st;
 
-	if (atomic_load(&f->stamp) != m->scope.stamp || atomic_load(&f->share) != m->scope.share ||
+	if (atomic_load(&f->scope_id) != m->scope.scope_id || atomic_load(&f->share) != m->scope.share ||
 		!saved_size_is_stale(saved, &now, m->limit->kind == LIMIT_QUOTA ? m->scope.share : UINT64_MAX))
 		return ST_OK;
 	buf_clear(&k->body);
-	KV_TRY(saved_size_encode(&now, m->limit->place, &k->body));
+	KV_TRY(saved_size_encode(&now, m->limit->slot, &k->body));
 	s.body = slice_buf(&k->body);
-	s.fence = (WalFence){ access_epoch_word, k->record.judged };
+	s.fence = (WalFence){ access_epoch_word, k->record.checked_epoch };
 	st = kvstore_submit(&s, &record);
 	if (st != ST_OK)
 		return st == ST_BUSY || st == ST_NO_SPACE ? ST_OK : st;
@@ -584,7 +585,7 @@ await_writers(Keeper *k, uint32_t generation)
 	bool open = false;
 
 	for (int i = 0; i < k->table.n; i++) {
-		LimitFigures *f = limit_figures(&k->table.limit[i]);
+		LimitCounters *f = limit_counters(&k->table.limit[i]);
 
 		k->admitted[i] = atomic_load(&f->admitted);
 		open |= k->admitted[i] != atomic_load(&f->followed);
@@ -637,8 +638,8 @@ take_step(Keeper *k, uint32_t generation)
 	KV_TRY(field_expiry_begin(generation, WRITE_TIMEOUT_MS, &k->record));
 	/* This must follow the load of the access epoch for the fence. */
 	table = size_limits();
-	if (limit_stamp(generation) != k->stamp) {
-		k->stamp = limit_stamp(generation);
+	if (limit_scope_id(generation) != k->scope_id) {
+		k->scope_id = limit_scope_id(generation);
 		change_table(k, table);
 	}
 	KV_TRY(await_writers(k, generation));

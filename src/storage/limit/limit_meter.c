@@ -63,7 +63,7 @@ meter_restart(Meter *m, uint64_t now_ms)
 
 	elog(LOG_LEVEL_DEBUG, "the size limit %s is measured %s", size_limit_name(m->limit, name),
 		 m->paused_ms != 0 ? "after a pause" : "anew");
-	atomic_fetch_add(&limit_figures(m->limit)->scans, 1);
+	atomic_fetch_add(&limit_counters(m->limit)->scans, 1);
 	meter_free(m);
 	m->fresh = true;
 	m->generations.entry_size = sizeof(Generation);

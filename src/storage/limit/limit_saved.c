@@ -30,9 +30,9 @@ saved_size_table_version(Snapshot *s, uint64_t *out)
 }
 
 Status
-saved_size_read(Snapshot *s, uint8_t place, SavedSize *out)
+saved_size_read(Snapshot *s, uint8_t slot, SavedSize *out)
 {
-	const uint8_t key[] = { KEYSPACE_SYSTEM, SAVED_SIZE_TAG, place };
+	const uint8_t key[] = { KEYSPACE_SYSTEM, SAVED_SIZE_TAG, slot };
 	Entry e;
 	Status st = kvstore_get(s, slice_of(key, sizeof key), &e);
 
@@ -46,9 +46,9 @@ saved_size_read(Snapshot *s, uint8_t place, SavedSize *out)
 }
 
 Status
-saved_size_encode(const SavedSize *size, uint8_t place, Buf *body)
+saved_size_encode(const SavedSize *size, uint8_t slot, Buf *body)
 {
-	const uint8_t key[] = { KEYSPACE_SYSTEM, SAVED_SIZE_TAG, place };
+	const uint8_t key[] = { KEYSPACE_SYSTEM, SAVED_SIZE_TAG, slot };
 	uint8_t value[SAVED_BYTES];
 	Op put = { .kind = OP_PUT, .key = slice_of(key, sizeof key) };
 

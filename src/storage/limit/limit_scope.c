@@ -4,7 +4,7 @@
  * Caches and quotas limit the bytes under a key prefix. Measuring one is slow, so the result is kept while the limit
  * covers the same keys at this leader, its *scope*. A key belongs to the limit with the longest prefix. So the scope
  * changes when a nested limit is added or removed, or when some of its keys move between shards. A hash of all that,
- * LimitScope.stamp, shows a change. This file also computes the shard's share of a limit whose keys are hashed over
+ * LimitScope.scope_id, shows a change. This file also computes the shard's share of a limit whose keys are hashed over
  * several shards.
  */
 #include "common/hash.h"
@@ -47,15 +47,15 @@ static uint64_t
 hash_of_ranges(const SizeLimit *l, const Ownership *o)
 {
 	Slice prefix = shard_is_hashed() ? slice_of(l->prefix, 0) : size_limit_prefix(l);
-	Cut place = cut_in(l->space - KEYSPACE_USER, prefix);
+	Cut sort_key = cut_in(l->space - KEYSPACE_USER, prefix);
 	uint32_t i;
 	uint64_t hash;
 
 	if (o == NULL)
 		return 1;
-	i = ownership_at(o, &place);
+	i = ownership_at(o, &sort_key);
 	hash = is_served(&o->range[i]) ? 2 : 4;
-	for (i++; i < o->n && cut_database(&o->range[i].start) == cut_database(&place) &&
+	for (i++; i < o->n && cut_database(&o->range[i].start) == cut_database(&sort_key) &&
 			  slice_has_prefix(cut_key(&o->range[i].start), prefix);
 		 i++)
 		if (is_served(&o->range[i]) != is_served(&o->range[i - 1]))
@@ -110,9 +110,9 @@ limit_scope_now(const SizeLimit *l, uint32_t generation)
 	uint64_t of[4] = { 0, generation, l->since, l->bytes };
 	const Ownership *o = shard_table(&of[0]);
 
-	if (memcmp(of, known[l->place].of, sizeof of) != 0) {
-		memcpy(known[l->place].of, of, sizeof of);
-		known[l->place].scope = limit_scope(l, generation, o);
+	if (memcmp(of, known[l->slot].of, sizeof of) != 0) {
+		memcpy(known[l->slot].of, of, sizeof of);
+		known[l->slot].scope = limit_scope(l, generation, o);
 	}
-	return known[l->place].scope;
+	return known[l->slot].scope;
 }

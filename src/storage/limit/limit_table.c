@@ -57,7 +57,7 @@ read_table(SizeLimits *out)
 	} while (number % 2 != 0 || number != atomic_load(&limit_shared->number));
 	(void) !size_limits_decode(slice_of(bytes, length), out); /* publish() has checked the table. */
 	for (SizeLimit *l = out->limit; l < out->limit + out->n; l++)
-		l->since = since[l->place];
+		l->since = since[l->slot];
 	return number;
 }
 
@@ -76,19 +76,19 @@ size_limits_have_cache(void)
 }
 
 uint64_t
-limit_stamp(uint32_t generation)
+limit_scope_id(uint32_t generation)
 {
 	return (uint64_t) copy_number << 32 | generation;
 }
 
 static void
-clear_unused_figures(const SizeLimits *t)
+clear_unused_counters(const SizeLimits *t)
 {
 	uint64_t used = 0;
 
 	for (int i = 0; i < t->n; i++)
-		used |= UINT64_C(1) << t->limit[i].place;
-	for (LimitFigures *f = limit_shared->figures; f < limit_shared->figures + SIZE_LIMITS_MAX;
+		used |= UINT64_C(1) << t->limit[i].slot;
+	for (LimitCounters *f = limit_shared->counters; f < limit_shared->counters + SIZE_LIMITS_MAX;
 		 f++, used >>= 1) {
 		if ((used & 1) != 0)
 			continue;
@@ -105,9 +105,9 @@ clear_unused_figures(const SizeLimits *t)
  * pages.
  */
 static void
-clear_early_places(void)
+clear_early_buckets(void)
 {
-	for (size_t i = 0; i < EARLY_PLACES; i++)
+	for (size_t i = 0; i < EARLY_BUCKETS; i++)
 		atomic_store_explicit(&limit_shared->early[i], 0, memory_order_relaxed);
 }
 
@@ -140,15 +140,15 @@ note_changes(const SizeLimits *old, const SizeLimits *t)
 
 	for (int j = 0; j < t->n; j++) {
 		const SizeLimit *l = &t->limit[j], *was = size_limits_find(old, l->space, size_limit_prefix(l));
-		bool is_new = was == NULL || was->len != l->len || was->place != l->place || was->kind != l->kind;
+		bool is_new = was == NULL || was->len != l->len || was->slot != l->slot || was->kind != l->kind;
 
 		if (is_new || !limit_has_same_keys(old, (int) (was - old->limit), t, j))
-			atomic_store(&limit_shared->since[l->place], atomic_load(&limit_shared->number));
+			atomic_store(&limit_shared->since[l->slot], atomic_load(&limit_shared->number));
 		if (is_new) {
-			atomic_store(&limit_figures(l)->generation, wal_generation());
-			atomic_store(&limit_figures(l)->ranges, 0);
+			atomic_store(&limit_counters(l)->generation, wal_generation());
+			atomic_store(&limit_counters(l)->ranges, 0);
 		}
-		caches |= (uint64_t) (l->kind == LIMIT_CACHE) << l->place;
+		caches |= (uint64_t) (l->kind == LIMIT_CACHE) << l->slot;
 	}
 	atomic_store(&limit_shared->caches, caches);
 }
@@ -163,8 +163,8 @@ publish(Slice bytes)
 		bytes.len = 0;
 	}
 	if (!atomic_exchange(&limit_shared->early_ready, true))
-		clear_early_places();
-	clear_unused_figures(&t);
+		clear_early_buckets();
+	clear_unused_counters(&t);
 	expect_early_answers(&t);
 	(void) read_table(&old);
 	atomic_fetch_add(&limit_shared->number, 1);
@@ -201,8 +201,8 @@ size_limits_open(void)
 LimitUsage
 size_limit_usage(const SizeLimit *l)
 {
-	LimitFigures *f = limit_figures(l);
-	LimitUsage u = { .measured = atomic_load(&f->stamp) == limit_scope_now(l, wal_generation()).stamp,
+	LimitCounters *f = limit_counters(l);
+	LimitUsage u = { .measured = atomic_load(&f->scope_id) == limit_scope_now(l, wal_generation()).scope_id,
 					 .scans = atomic_load(&f->scans),
 					 .hits = atomic_load(&f->hits),
 					 .misses = atomic_load(&f->misses),
@@ -254,41 +254,41 @@ limit_of_head(const SizeLimits *t, Slice key)
 							: NULL;
 }
 
-typedef struct NotedRead {
-	LimitFigures *figures;
+typedef struct TrackedRead {
+	LimitCounters *counters;
 	uint64_t hash;
 	LimitRead how;
-	uint8_t place;
+	uint8_t slot;
 	bool is_use;
 	bool reports;
-} NotedRead;
+} TrackedRead;
 
 /* The most reads that a request buffers. Its further reads count at once. */
 #define HELD_READS_MAX 1024
 
-static PROCESS_LOCAL NotedRead held_reads[HELD_READS_MAX];
+static PROCESS_LOCAL TrackedRead held_reads[HELD_READS_MAX];
 static PROCESS_LOCAL size_t reads_held;
 static PROCESS_LOCAL bool holds_reads;
 
 static void
-count_read(const NotedRead *r)
+count_read(const TrackedRead *r)
 {
 	if (r->reports) {
-		use_report_add(r->how == LIMIT_HIT ? USE_HIT : USE_MISS, r->place, r->hash);
+		use_report_add(r->how == LIMIT_HIT ? USE_HIT : USE_MISS, r->slot, r->hash);
 		return;
 	}
 	if (r->how != LIMIT_IN_TRANSACTION)
-		atomic_fetch_add_explicit(r->how == LIMIT_HIT ? &r->figures->hits : &r->figures->misses, 1,
+		atomic_fetch_add_explicit(r->how == LIMIT_HIT ? &r->counters->hits : &r->counters->misses, 1,
 								  memory_order_relaxed);
 	if (r->is_use)
-		use_count(r->hash, r->place);
+		use_count(r->hash, r->slot);
 }
 
 void
-limit_count_reported(uint8_t place, bool hit, uint64_t hash)
+limit_count_reported(uint8_t slot, bool hit, uint64_t hash)
 {
-	count_read(&(NotedRead){ limit_figures(&(SizeLimit){ .place = place }), hash,
-							 hit ? LIMIT_HIT : LIMIT_MISS, place, hash != 0, false });
+	count_read(&(TrackedRead){ limit_counters(&(SizeLimit){ .slot = slot }), hash,
+							   hit ? LIMIT_HIT : LIMIT_MISS, slot, hash != 0, false });
 }
 
 void
@@ -320,12 +320,12 @@ static void
 note_read(Slice key, LimitRead how, bool reports)
 {
 	const SizeLimit *l = limit_of_head(size_limits(), key);
-	NotedRead r;
+	TrackedRead r;
 
 	if (l == NULL || passes_by)
 		return;
-	r = (NotedRead){
-		limit_figures(l), 0, how, l->place, l->kind == LIMIT_CACHE && how != LIMIT_MISS, reports
+	r = (TrackedRead){
+		limit_counters(l), 0, how, l->slot, l->kind == LIMIT_CACHE && how != LIMIT_MISS, reports
 	};
 	if (r.is_use)
 		r.hash = use_hash(key);

@@ -51,9 +51,9 @@ use_report_waiting(void)
 }
 
 void
-use_report_add(UseKind kind, uint8_t place, uint64_t hash)
+use_report_add(UseKind kind, uint8_t slot, uint64_t hash)
 {
-	uint64_t use = (uint64_t) (kind * SIZE_LIMITS_MAX + place) << HASH_BITS | (hash & HASH_MASK);
+	uint64_t use = (uint64_t) (kind * SIZE_LIMITS_MAX + slot) << HASH_BITS | (hash & HASH_MASK);
 
 	while (use_report_waiting() < CELLS) {
 		uint64_t tail = atomic_load(&ring->tail), free = 0;

@@ -44,8 +44,8 @@ typedef struct Use {
 	uint32_t second; /* The second of the key's last touch. */
 	/* The number of uses. If it is 0, the key is in no cache, and the next two fields mean nothing. */
 	uint32_t count;
-	uint32_t place; /* The slot of the key's cache. */
-	uint32_t tick;  /* The clock of that cache at the last use. */
+	uint32_t slot; /* The slot of the key's cache. */
+	uint32_t tick; /* The clock of that cache at the last use. */
 } Use;
 
 typedef struct UseSet {
@@ -95,7 +95,7 @@ use_table_shmem_init(void *mem)
 static uint64_t
 pack(Use u)
 {
-	return (uint64_t) u.tag << 46 | (uint64_t) u.place << 40 | (uint64_t) u.count << 36 |
+	return (uint64_t) u.tag << 46 | (uint64_t) u.slot << 40 | (uint64_t) u.count << 36 |
 		   (uint64_t) (u.tick & TICK_MASK) << 24 | (u.second & SECOND_MASK);
 }
 
@@ -103,7 +103,7 @@ static Use
 unpack(uint64_t word)
 {
 	return (Use){ .tag = (uint32_t) (word >> 46),
-				  .place = (uint32_t) (word >> 40) % SIZE_LIMITS_MAX,
+				  .slot = (uint32_t) (word >> 40) % SIZE_LIMITS_MAX,
 				  .count = (uint32_t) (word >> 36) & COUNT_MAX,
 				  .tick = (uint32_t) (word >> 24) & TICK_MASK,
 				  .second = (uint32_t) word & SECOND_MASK };
@@ -171,7 +171,7 @@ seconds_since(uint32_t second, uint32_t now)
 static uint32_t
 ticks_since(Use u)
 {
-	return (atomic_load(&limit_shared->clock[u.place]) - u.tick) & TICK_MASK;
+	return (atomic_load(&limit_shared->clock[u.slot]) - u.tick) & TICK_MASK;
 }
 
 /*
@@ -184,18 +184,18 @@ worth_of(Use u)
 	static const uint8_t bonus[COUNT_MAX + 1] = { 0,  0,   32,  51,  64,  74,  83,  90,
 												  96, 101, 106, 111, 115, 118, 122, 125 };
 
-	if (u.count == 0 || (atomic_load(&limit_shared->caches) >> u.place & 1) == 0)
+	if (u.count == 0 || (atomic_load(&limit_shared->caches) >> u.slot & 1) == 0)
 		return UNCOUNTED_WORTH;
 	return TICK_MASK - ticks_since(u) + bonus[u.count];
 }
 
 uint32_t
-use_rank(uint64_t hash, uint8_t place)
+use_rank(uint64_t hash, uint8_t slot)
 {
 	uint64_t word;
 	Use u = find(set_of(hash), hash, &word) < WAYS ? unpack(word) : (Use){ 0 };
 
-	if (u.count == 0 || u.place != place)
+	if (u.count == 0 || u.slot != slot)
 		return 0;
 	return (ticks_since(u) <= RECENT_TICKS ? 2 * TICK_MASK - ticks_since(u) : worth_of(u)) << 4 | u.count;
 }
@@ -301,7 +301,7 @@ use_table_idle(Slice key, uint32_t now)
 
 /* A race loses one count, which does no harm. */
 void
-use_count(uint64_t hash, uint8_t place)
+use_count(uint64_t hash, uint8_t slot)
 {
 	UseSet *set = set_of(hash);
 	uint64_t word;
@@ -314,10 +314,10 @@ use_count(uint64_t hash, uint8_t place)
 		if (word != 0 && unpack(word).second != u.second)
 			forget(set, unpack(word).second, present_second());
 	}
-	u.count = u.place == place ? u.count >> (u.tick % FADE_TICKS + ticks_since(u)) / FADE_TICKS : 0;
+	u.count = u.slot == slot ? u.count >> (u.tick % FADE_TICKS + ticks_since(u)) / FADE_TICKS : 0;
 	u.count += u.count < COUNT_MAX;
-	u.place = place;
-	u.tick = atomic_load(&limit_shared->clock[place]);
+	u.slot = slot;
+	u.tick = atomic_load(&limit_shared->clock[slot]);
 	if (pack(u) != word)
 		(void) atomic_compare_exchange_strong(&set->word[way], &word, pack(u));
 }

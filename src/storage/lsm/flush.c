@@ -98,7 +98,7 @@ source_of(const Entry *e)
  * versions share goes into a value file, whatever blob_threshold is by now.
  */
 static Status
-place_value(Flush *f, Entry *e)
+store_value(Flush *f, Entry *e)
 {
 	Source s = source_of(e);
 	bool repeats =
@@ -151,7 +151,7 @@ flush_entries(Flush *f, Iter *src)
 		f->last_class = key_class(e.key);
 		if (f->builder == NULL)
 			KV_TRY(writer_builder(0, 0, &f->builder));
-		KV_TRY(place_value(f, &e));
+		KV_TRY(store_value(f, &e));
 		KV_TRY(table_builder_add(f->builder, &e));
 	}
 	KV_TRY(src->status);

@@ -208,7 +208,7 @@ LsmKept
 shard_kept(void)
 {
 	static PROCESS_LOCAL uint8_t start[1 + CUT_MAX], end[1 + CUT_MAX];
-	static PROCESS_LOCAL uint8_t twins[2][PARTS_BOUND_ROOM(1 + CUT_MAX)];
+	static PROCESS_LOCAL uint8_t parts_bounds_room[2][PARTS_BOUND_ROOM(1 + CUT_MAX)];
 	const Ownership *o = kvs->shard_table;
 	LsmKept k = { .from = 0 };
 
@@ -228,8 +228,8 @@ shard_kept(void)
 	}
 	lwlock_release(LWLOCK_SHARD_TABLE, 0);
 	if (k.from != 0) {
-		k.parts_start = parts_bound_in(k.start, twins[0]);
-		k.parts_end = parts_bound_in(k.end, twins[1]);
+		k.parts_start = parts_bound_in(k.start, parts_bounds_room[0]);
+		k.parts_end = parts_bound_in(k.end, parts_bounds_room[1]);
 	}
 	return k;
 }
@@ -322,13 +322,13 @@ may_have_entries(uint8_t space, Lsn below)
 static Status
 delete_with_parts(Slice start, Slice end, uint64_t version)
 {
-	uint8_t twins[2][PARTS_BOUND_ROOM(1 + CUT_MAX)];
+	uint8_t parts_bounds_room[2][PARTS_BOUND_ROOM(1 + CUT_MAX)];
 
 	KV_TRY(apply_range(&(RangeDelete){ start, end, version }));
 	if (!parts_keyspace_is_used())
 		return ST_OK;
-	return apply_range(
-		&(RangeDelete){ parts_bound_in(start, twins[0]), parts_bound_in(end, twins[1]), version + 1 });
+	return apply_range(&(RangeDelete){ parts_bound_in(start, parts_bounds_room[0]),
+									   parts_bound_in(end, parts_bounds_room[1]), version + 1 });
 }
 
 /*

@@ -101,8 +101,9 @@ check_page(const MoveStep *s, const CopyPage *page, PageSum *sum)
 {
 	uint8_t start_buf[1 + CUT_MAX], end_buf[1 + CUT_MAX];
 	Slice start = shard_cut_key(&s->start, false, start_buf), end = shard_cut_key(&s->end, true, end_buf);
-	uint8_t twins[2][PARTS_BOUND_ROOM(1 + CUT_MAX)];
-	Slice parts_start = parts_bound_in(start, twins[0]), parts_end = parts_bound_in(end, twins[1]);
+	uint8_t parts_bounds_room[2][PARTS_BOUND_ROOM(1 + CUT_MAX)];
+	Slice parts_start = parts_bound_in(start, parts_bounds_room[0]),
+		  parts_end = parts_bound_in(end, parts_bounds_room[1]);
 	Reader r = reader_of(page->ops.data, page->ops.len);
 	Op op;
 

@@ -117,12 +117,12 @@ bool
 spread_is_independent(unsigned database, Slice key)
 {
 	const SpreadRule *r;
-	Cut place;
+	Cut sort_key;
 
 	if (!spread_has_independent())
 		return false;
-	place = cut_in((int) database, key);
-	r = rules_at(&copy, &place);
+	sort_key = cut_in((int) database, key);
+	r = rules_at(&copy, &sort_key);
 	return r != NULL && r->independent;
 }
 

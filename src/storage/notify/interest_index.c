@@ -267,7 +267,7 @@ join_topic(Topic *t, TopicMember *m)
 {
 	TopicMember *before = t->last;
 
-	while (t->span.line != 0 && before != NULL && before->ticket > m->ticket)
+	while (t->span.line != 0 && before != NULL && before->queued_ns > m->queued_ns)
 		before = before->previous;
 	m->topic = t;
 	m->previous = before;
@@ -278,7 +278,7 @@ join_topic(Topic *t, TopicMember *m)
 }
 
 TopicMember *
-index_add(InterestIndex *index, Holder *holder, const Span *span, uint64_t ticket)
+index_add(InterestIndex *index, Holder *holder, const Span *span, uint64_t queued_ns)
 {
 	TopicMember *m = calloc(1, sizeof *m);
 	Topic *parent, *t;
@@ -292,7 +292,7 @@ index_add(InterestIndex *index, Holder *holder, const Span *span, uint64_t ticke
 		free(m);
 		return NULL;
 	}
-	m->ticket = ticket;
+	m->queued_ns = queued_ns;
 	join_topic(t, m);
 	m->holder = holder;
 	m->next_held = holder->members;
@@ -308,7 +308,7 @@ index_remove(InterestIndex *index, TopicMember *member)
 {
 	Topic *t = member->topic;
 	/* A member that an older one has overtaken may have been woken before that. */
-	bool passes_turn = t->span.line != 0 && member->was_first;
+	bool wakes_next = t->span.line != 0 && member->was_first;
 
 	*(member->previous != NULL ? &member->previous->next : &t->first) = member->next;
 	*(member->next != NULL ? &member->next->previous : &t->last) = member->previous;
@@ -323,5 +323,5 @@ index_remove(InterestIndex *index, TopicMember *member)
 		return NULL;
 	}
 	t->first->was_first = true;
-	return passes_turn ? t->first->holder : NULL;
+	return wakes_next ? t->first->holder : NULL;
 }

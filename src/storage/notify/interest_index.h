@@ -35,12 +35,12 @@ typedef struct TopicMember TopicMember;
 struct TopicMember {
 	Topic *topic;
 	Holder *holder;
-	/* The list of the topic's members. For INTEREST_FIRST it is ordered by `ticket`. */
+	/* The list of the topic's members. For INTEREST_FIRST it is ordered by `queued_ns`. */
 	TopicMember *previous, *next;
 	/* The list of the holder's interests. */
 	TopicMember *previous_held, *next_held;
 	/* The monotonic time at which the waiter joined the key's queue. */
-	uint64_t ticket;
+	uint64_t queued_ns;
 	/* In a backend's index, how often the interest was added. It begins at 0. */
 	uint32_t count;
 	/* In the notifier's index, the account of the user whose share the interest counts for. */
@@ -75,10 +75,10 @@ bool filter_passes(uint64_t filter, Slice key, bool expires);
 /* Returns the holder's interest with this span, or NULL if it has none. */
 TopicMember *index_find(const InterestIndex *index, const Holder *holder, const Span *span);
 /*
- * Adds an interest and returns it, or returns NULL if memory is short. `ticket` orders it in a key's queue. REQUIRES
+ * Adds an interest and returns it, or returns NULL if memory is short. `queued_ns` orders it in a key's queue. REQUIRES
  * that the holder does not have this interest yet.
  */
-TopicMember *index_add(InterestIndex *index, Holder *holder, const Span *span, uint64_t ticket);
+TopicMember *index_add(InterestIndex *index, Holder *holder, const Span *span, uint64_t queued_ns);
 /*
  * Removes and frees an interest. Returns the holder that has to be woken as the next one in the key's queue, or NULL.
  */

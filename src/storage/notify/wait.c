@@ -64,10 +64,10 @@ learn_role(void)
 }
 
 static void
-tell_more(InterestMessage note, bool urgent)
+tell_more(InterestMessage message, bool urgent)
 {
 	learn_role();
-	waiters_tell_more(my_waiter, note, urgent);
+	waiters_tell_more(my_waiter, message, urgent);
 }
 
 static void
@@ -98,7 +98,7 @@ wait_charge_to(uint16_t account)
 }
 
 static bool
-is_crowded(const Span *span)
+has_many_waiters(const Span *span)
 {
 	Topic *t = NULL;
 
@@ -121,7 +121,7 @@ wait_add(Interest interest)
 	Span span = span_of_interest(interest);
 	TopicMember *m = index_find(&my_waiter->index, &my_waiter->holder, &span);
 
-	if (m == NULL && span.filter != 0 && is_crowded(&span))
+	if (m == NULL && span.filter != 0 && has_many_waiters(&span))
 		m = find_without_filter(&span);
 	if (m != NULL) {
 		m->count++;
@@ -135,7 +135,7 @@ wait_add(Interest interest)
 	if (m != NULL) {
 		m->count = 1;
 		my_waiter->lines += span.line != 0;
-		tell_more(interest_message_make(INTEREST_ADD, &span, m->ticket), false);
+		tell_more(interest_message_make(INTEREST_ADD, &span, m->queued_ns), false);
 	} else {
 		my_waiter->everything = true;
 		tell_more(interest_message_make(INTEREST_EVERYTHING, NULL, 0), false);

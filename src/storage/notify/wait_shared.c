@@ -48,30 +48,30 @@ wait_shmem_init(void *mem, int slots)
 InterestMessage
 interest_message_make(InterestMessageKind kind, const Span *span, uint64_t number)
 {
-	InterestMessage note = { .kind = (uint8_t) kind, .number = number };
+	InterestMessage message = { .kind = (uint8_t) kind, .number = number };
 
 	if (span == NULL)
-		return note;
-	note.hash = span->hash;
-	note.line = span->line;
-	note.filter = span->filter;
-	note.low_len = (uint8_t) span->low.len;
-	note.high_len = (uint8_t) span->high.len;
-	if (note.low_len > 0)
-		memcpy(note.bytes, span->low.data, note.low_len);
-	if (note.high_len > 0)
-		memcpy(note.bytes + note.low_len, span->high.data, note.high_len);
-	return note;
+		return message;
+	message.hash = span->hash;
+	message.line = span->line;
+	message.filter = span->filter;
+	message.low_len = (uint8_t) span->low.len;
+	message.high_len = (uint8_t) span->high.len;
+	if (message.low_len > 0)
+		memcpy(message.bytes, span->low.data, message.low_len);
+	if (message.high_len > 0)
+		memcpy(message.bytes + message.low_len, span->high.data, message.high_len);
+	return message;
 }
 
 Span
-interest_message_span(const InterestMessage *note)
+interest_message_span(const InterestMessage *message)
 {
-	return (Span){ .low = slice_of(note->bytes, note->low_len),
-				   .high = slice_of(note->bytes + note->low_len, note->high_len),
-				   .hash = note->hash,
-				   .line = note->line,
-				   .filter = note->filter };
+	return (Span){ .low = slice_of(message->bytes, message->low_len),
+				   .high = slice_of(message->bytes + message->low_len, message->high_len),
+				   .hash = message->hash,
+				   .line = message->line,
+				   .filter = message->filter };
 }
 
 /* Returns how many of `len` bytes from `at` on lie before the end of the queue's memory. */
@@ -84,16 +84,16 @@ before_wrap(uint32_t at, size_t len)
 }
 
 bool
-queue_push(int slot, const InterestMessage *note)
+queue_push(int slot, const InterestMessage *message)
 {
 	WaitSlot *s = &wait_shared->slots[slot];
 	uint32_t at = atomic_load(&s->pushed), used = at - atomic_load(&s->drained);
-	size_t len = interest_message_size(note), first = before_wrap(at, len);
+	size_t len = interest_message_size(message), first = before_wrap(at, len);
 
-	if (used + len + (note->kind == INTEREST_CLEAR ? 0 : INTEREST_HEAD_BYTES) > WAIT_QUEUE_BYTES)
+	if (used + len + (message->kind == INTEREST_CLEAR ? 0 : INTEREST_HEAD_BYTES) > WAIT_QUEUE_BYTES)
 		return false;
-	memcpy(s->queue + at % WAIT_QUEUE_BYTES, note, first);
-	memcpy(s->queue, (const uint8_t *) note + first, len - first);
+	memcpy(s->queue + at % WAIT_QUEUE_BYTES, message, first);
+	memcpy(s->queue, (const uint8_t *) message + first, len - first);
 	atomic_store(&s->pushed, at + (uint32_t) len);
 	return true;
 }
@@ -105,25 +105,25 @@ queue_announce(int slot)
 }
 
 static void
-copy_out(const WaitSlot *s, uint32_t at, InterestMessage *note, size_t len)
+copy_out(const WaitSlot *s, uint32_t at, InterestMessage *message, size_t len)
 {
 	size_t first = before_wrap(at, len);
 
-	memcpy(note, s->queue + at % WAIT_QUEUE_BYTES, first);
-	memcpy((uint8_t *) note + first, s->queue, len - first);
+	memcpy(message, s->queue + at % WAIT_QUEUE_BYTES, first);
+	memcpy((uint8_t *) message + first, s->queue, len - first);
 }
 
 bool
-queue_pop(int slot, InterestMessage *note)
+queue_pop(int slot, InterestMessage *message)
 {
 	WaitSlot *s = &wait_shared->slots[slot];
 	uint32_t at = atomic_load(&s->drained);
 
 	if (at == atomic_load(&s->pushed))
 		return false;
-	copy_out(s, at, note, INTEREST_HEAD_BYTES);
-	copy_out(s, at, note, interest_message_size(note));
-	atomic_store(&s->drained, at + (uint32_t) interest_message_size(note));
+	copy_out(s, at, message, INTEREST_HEAD_BYTES);
+	copy_out(s, at, message, interest_message_size(message));
+	atomic_store(&s->drained, at + (uint32_t) interest_message_size(message));
 	return true;
 }
 
@@ -158,7 +158,7 @@ wait_give_hit(int slot, uint32_t waiter, Lsn at)
 	WaitSlot *s = &wait_shared->slots[slot];
 	Lsn before;
 
-	atomic_fetch_or(wait_marks(s, waiter), UINT64_C(1) << waiter % 64);
+	atomic_fetch_or(wake_bits_word(s, waiter), UINT64_C(1) << waiter % 64);
 	before = atomic_load(&s->hit);
 	while ((before == 0 || before > at) && !atomic_compare_exchange_weak(&s->hit, &before, at))
 		continue;

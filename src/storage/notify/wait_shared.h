@@ -18,7 +18,7 @@
 
 #define WAIT_QUEUE_BYTES 2048
 /* A waiter's *mark* is its number modulo this. Waiters of a process that share a mark are woken together. */
-#define WAIT_MARKS 16384
+#define WAKE_BITS 16384
 
 typedef enum InterestMessageKind {
 	INTEREST_ADD,
@@ -64,7 +64,7 @@ typedef struct WaitSlot {
 	/* The number of this process's clients that have interests. The owner writes it. */
 	_Atomic uint32_t waiters;
 	/*
-	 * For a pool backend, its row of pool_marks + 1, and otherwise 0. A pool backend is also woken outside of
+	 * For a pool backend, its row of pool_wake_bits + 1, and otherwise 0. A pool backend is also woken outside of
 	 * wait_sleep(). The owner writes it.
 	 */
 	_Atomic uint8_t pooled;
@@ -78,8 +78,8 @@ typedef struct WaitSlot {
 	_Atomic uint8_t poked;
 	/* A ring of InterestMessages for the notifier. The owner writes it. */
 	uint8_t queue[WAIT_QUEUE_BYTES];
-	/* The bits of wait_marks() for a process that is no pool backend. */
-	_Atomic uint64_t marks;
+	/* The bits of wake_bits_word() for a process that is no pool backend. */
+	_Atomic uint64_t wake_bits;
 } WaitSlot;
 
 typedef struct WaitShared {
@@ -99,8 +99,8 @@ typedef struct WaitShared {
 	/* The earliest log time that a client waits for and that is not reached, or 0 if there is none. */
 	_Atomic uint64_t wanted_time;
 	_Atomic uint64_t interests, wakeups;
-	/* The bits of wait_marks() for each pool backend. */
-	_Alignas(64) _Atomic uint64_t pool_marks[PROC_PIPES_MAX + 1][WAIT_MARKS / 64];
+	/* The bits of wake_bits_word() for each pool backend. */
+	_Alignas(64) _Atomic uint64_t pool_wake_bits[PROC_PIPES_MAX + 1][WAKE_BITS / 64];
 	/* The slot of each process. The pointer never changes. */
 	_Alignas(64) WaitSlot *slots;
 	/* A bit for each slot whose queue has messages. The slots' owners set the bits, and the notifier clears them. */
@@ -114,11 +114,11 @@ extern WaitShared *wait_shared;
  * one, and the owner clears it. Only a pool backend uses other bits than bit 0.
  */
 static inline _Atomic uint64_t *
-wait_marks(WaitSlot *s, uint32_t waiter)
+wake_bits_word(WaitSlot *s, uint32_t waiter)
 {
 	int pooled = atomic_load(&s->pooled);
 
-	return pooled != 0 ? &wait_shared->pool_marks[pooled - 1][waiter % WAIT_MARKS / 64] : &s->marks;
+	return pooled != 0 ? &wait_shared->pool_wake_bits[pooled - 1][waiter % WAKE_BITS / 64] : &s->wake_bits;
 }
 
 /* Return the size of the waiters' shared memory for this number of process slots, and initialize it. */
@@ -133,24 +133,24 @@ void wait_wake_notifier(void);
 void wait_withdraw_slot(int slot);
 
 InterestMessage interest_message_make(InterestMessageKind kind, const Span *span, uint64_t number);
-Span interest_message_span(const InterestMessage *note);
+Span interest_message_span(const InterestMessage *message);
 
 static inline size_t
-interest_message_size(const InterestMessage *note)
+interest_message_size(const InterestMessage *message)
 {
-	return INTEREST_HEAD_BYTES + note->low_len + note->high_len;
+	return INTEREST_HEAD_BYTES + message->low_len + message->high_len;
 }
 
 /*
  * Adds a message to the slot's queue, and returns false if the queue has no room. The notifier looks for the message
  * only after queue_announce(). Only the slot's owner may call this.
  */
-bool queue_push(int slot, const InterestMessage *note);
+bool queue_push(int slot, const InterestMessage *message);
 void queue_announce(int slot);
 /* Withdraws all interests that the slot's owner has sent to the notifier. The queue always has room for that. */
 void queue_withdraw(int slot);
 /* Takes the next message from the slot's queue, for the notifier. Returns false if the queue is empty. */
-bool queue_pop(int slot, InterestMessage *note);
+bool queue_pop(int slot, InterestMessage *message);
 
 /*
  * Tells a waiter that the record at `at` may match (rule W2). Returns false if the slot had such a position already, so

@@ -24,7 +24,7 @@
 
 typedef struct Waiters {
 	uint32_t count;
-	uint32_t words; /* The number of words of wait_marks() that have been in use. */
+	uint32_t words; /* The number of words of wake_bits_word() that have been in use. */
 	/* The WaitShared.epoch of the notifier that has the interests. */
 	uint32_t epoch;
 	Lsn seen; /* All hits below this position have reached their waiters. */
@@ -38,13 +38,13 @@ typedef struct Waiters {
 
 	/* The remaining fields are used only in a pool backend. */
 	int (*seat_of_client)(void);
-	uint32_t spare_mark, role_changes;
+	uint32_t spare_wake_bit, role_changes;
 	bool any_woken;
 } Waiters;
 
 static CLIENT_STATE PROCESS_LOCAL Waiters all;
-static PROCESS_LOCAL Waiter *by_mark[WAIT_MARKS];
-static PROCESS_LOCAL uint64_t woken_marks[WAIT_MARKS / 64];
+static PROCESS_LOCAL Waiter *by_wake_bit[WAKE_BITS];
+static PROCESS_LOCAL uint64_t woken_bits[WAKE_BITS / 64];
 
 static WaitSlot *
 own_slot(void)
@@ -55,7 +55,7 @@ own_slot(void)
 static Waiter *
 find(uint32_t number)
 {
-	Waiter *w = by_mark[number % WAIT_MARKS];
+	Waiter *w = by_wake_bit[number % WAKE_BITS];
 
 	while (w != NULL && w->number != number)
 		w = w->next_alike;
@@ -66,7 +66,8 @@ static void
 visit_marked(uint32_t word, uint64_t bits, void (*visit)(Waiter *w))
 {
 	for (; bits != 0; bits &= bits - 1)
-		for (Waiter *w = by_mark[word * 64 + (uint32_t) __builtin_ctzll(bits)]; w != NULL; w = w->next_alike)
+		for (Waiter *w = by_wake_bit[word * 64 + (uint32_t) __builtin_ctzll(bits)]; w != NULL;
+			 w = w->next_alike)
 			visit(w);
 }
 
@@ -101,7 +102,7 @@ waiters_advance(Waiter *w)
 void
 waiters_wake(Waiter *w)
 {
-	uint32_t mark = w->number % WAIT_MARKS;
+	uint32_t wake_bit = w->number % WAKE_BITS;
 
 	if (w->now.to - w->now.from > (w->before_used ? 0 : w->before.to - w->before.from)) {
 		w->before = w->now;
@@ -112,7 +113,7 @@ waiters_wake(Waiter *w)
 	w->woken = true;
 	if (all.seat_of_client == NULL)
 		return;
-	woken_marks[mark / 64] |= UINT64_C(1) << mark % 64;
+	woken_bits[wake_bit / 64] |= UINT64_C(1) << wake_bit % 64;
 	all.any_woken = true;
 }
 
@@ -134,14 +135,15 @@ drop_unsent(void)
 }
 
 static void
-keep_message(const Waiter *w, InterestMessage note)
+keep_message(const Waiter *w, InterestMessage message)
 {
 	if (w != NULL) {
-		note.waiter = w->number;
-		note.account = w->account;
+		message.waiter = w->number;
+		message.account = w->account;
 	}
 	all.kept++;
-	all.tell_again = all.tell_again || buf_append(&all.unsent, &note, interest_message_size(&note)) != ST_OK;
+	all.tell_again =
+		all.tell_again || buf_append(&all.unsent, &message, interest_message_size(&message)) != ST_OK;
 }
 
 static void
@@ -153,8 +155,8 @@ keep_interests(Waiter *w)
 	if (w->time != 0)
 		keep_message(w, interest_message_make(INTEREST_TIME, NULL, w->time));
 	for (const TopicMember *m = w->holder.members; m != NULL; m = m->next_held)
-		keep_message(w, interest_message_make(INTEREST_ADD, &m->topic->span, m->ticket));
-	w->last_note = all.kept;
+		keep_message(w, interest_message_make(INTEREST_ADD, &m->topic->span, m->queued_ns));
+	w->last_message = all.kept;
 	w->late = true;
 }
 
@@ -172,17 +174,17 @@ static bool
 push_one(void)
 {
 	const uint8_t *p = all.unsent.data + all.unsent_at;
-	InterestMessage note;
+	InterestMessage message;
 	Waiter *w;
 
-	memcpy(&note, p, INTEREST_HEAD_BYTES);
-	memcpy(&note, p, interest_message_size(&note));
-	if (!queue_push(my_slot_no, &note))
+	memcpy(&message, p, INTEREST_HEAD_BYTES);
+	memcpy(&message, p, interest_message_size(&message));
+	if (!queue_push(my_slot_no, &message))
 		return false;
-	all.unsent_at += interest_message_size(&note);
+	all.unsent_at += interest_message_size(&message);
 	all.sent++;
-	w = find(note.waiter);
-	if (w != NULL && w->late && w->last_note == all.sent) {
+	w = find(message.waiter);
+	if (w != NULL && w->late && w->last_message == all.sent) {
 		queue_announce(my_slot_no);
 		w->late = false;
 		waiters_wake(w);
@@ -233,29 +235,29 @@ send_messages(bool urgent)
 }
 
 /*
- * Chooses the bit of wait_marks() for a new waiter, which is its client's seat. Seats are taken from the bottom, so a
- * client without one looks for a free bit in the upper half.
+ * Chooses the bit of wake_bits_word() for a new waiter, which is its client's seat. Seats are taken from the bottom, so
+ * a client without one looks for a free bit in the upper half.
  */
 static uint32_t
-choose_mark(void)
+choose_wake_bit(void)
 {
 	int seat = all.seat_of_client != NULL ? all.seat_of_client() : 0;
 
 	if (seat >= 0)
-		return (uint32_t) seat % WAIT_MARKS;
-	for (int i = 0; i < WAIT_MARKS / 2; i++) {
-		all.spare_mark = WAIT_MARKS / 2 + (all.spare_mark + 1) % (WAIT_MARKS / 2);
-		if (by_mark[all.spare_mark] == NULL)
+		return (uint32_t) seat % WAKE_BITS;
+	for (int i = 0; i < WAKE_BITS / 2; i++) {
+		all.spare_wake_bit = WAKE_BITS / 2 + (all.spare_wake_bit + 1) % (WAKE_BITS / 2);
+		if (by_wake_bit[all.spare_wake_bit] == NULL)
 			break;
 	}
-	return all.spare_mark;
+	return all.spare_wake_bit;
 }
 
 static void
 enter(Waiter *w)
 {
 	WaitSlot *s = own_slot();
-	uint32_t mark = choose_mark();
+	uint32_t wake_bit = choose_wake_bit();
 
 	atomic_store(&s->waiters, ++all.count);
 	if (all.count == 1) {
@@ -263,43 +265,43 @@ enter(Waiter *w)
 		all.epoch = atomic_load(&wait_shared->epoch);
 		all.seen = 0;
 	}
-	if (by_mark[mark] == NULL)
-		atomic_fetch_and(wait_marks(s, mark), ~(UINT64_C(1) << mark % 64));
-	w->number = mark;
+	if (by_wake_bit[wake_bit] == NULL)
+		atomic_fetch_and(wake_bits_word(s, wake_bit), ~(UINT64_C(1) << wake_bit % 64));
+	w->number = wake_bit;
 	while (find(w->number) != NULL)
-		w->number += WAIT_MARKS;
-	w->next_alike = by_mark[mark];
-	by_mark[mark] = w;
+		w->number += WAKE_BITS;
+	w->next_alike = by_wake_bit[wake_bit];
+	by_wake_bit[wake_bit] = w;
 	w->entered = true;
-	if (all.words <= mark / 64)
-		all.words = mark / 64 + 1;
+	if (all.words <= wake_bit / 64)
+		all.words = wake_bit / 64 + 1;
 }
 
 /* The waiter forgets which log it may skip, because that log may match the new interest. */
 void
-waiters_tell_more(Waiter *w, InterestMessage note, bool urgent)
+waiters_tell_more(Waiter *w, InterestMessage message, bool urgent)
 {
 	if (!w->entered)
 		enter(w);
-	keep_message(w, note);
-	w->last_note = all.kept;
+	keep_message(w, message);
+	w->last_message = all.kept;
 	send_messages(urgent);
-	w->late = all.sent < w->last_note;
+	w->late = all.sent < w->last_message;
 	w->before = (Unmatched){ 0 };
 	read_up_to_applied(w);
 }
 
 void
-waiters_tell_less(Waiter *w, InterestMessage note, bool urgent)
+waiters_tell_less(Waiter *w, InterestMessage message, bool urgent)
 {
-	keep_message(w, note);
+	keep_message(w, message);
 	send_messages(urgent);
 }
 
 void
 waiters_leave(Waiter *w)
 {
-	Waiter **at = &by_mark[w->number % WAIT_MARKS];
+	Waiter **at = &by_wake_bit[w->number % WAKE_BITS];
 
 	while (*at != w)
 		at = &(*at)->next_alike;
@@ -353,8 +355,8 @@ waiters_collect(void)
 		if (hit > all.seen)
 			all.seen = min_u64(hit, seen);
 		for (uint32_t i = 0; i < all.words; i++)
-			if (atomic_load(wait_marks(s, i * 64)) != 0)
-				visit_marked(i, atomic_exchange(wait_marks(s, i * 64), 0), take_hit);
+			if (atomic_load(wake_bits_word(s, i * 64)) != 0)
+				visit_marked(i, atomic_exchange(wake_bits_word(s, i * 64), 0), take_hit);
 	}
 	all.seen = seen;
 }
@@ -373,9 +375,9 @@ report_woken(void (*wake)(Waiter *w))
 {
 	all.any_woken = false;
 	for (uint32_t i = 0; i < all.words; i++) {
-		uint64_t bits = woken_marks[i];
+		uint64_t bits = woken_bits[i];
 
-		woken_marks[i] = 0;
+		woken_bits[i] = 0;
 		visit_marked(i, bits, wake);
 	}
 }

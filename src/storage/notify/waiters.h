@@ -12,12 +12,12 @@
 #include "wait_shared.h"
 
 /* Tells the notifier of a new interest or time. The first one enters the waiter into the process's table. */
-void waiters_tell_more(Waiter *w, InterestMessage note, bool urgent);
+void waiters_tell_more(Waiter *w, InterestMessage message, bool urgent);
 /*
  * Tells the notifier that an interest or time has ended. `urgent` says that the notifier has to act even if no record
  * comes. REQUIRES that the waiter is in the process's table.
  */
-void waiters_tell_less(Waiter *w, InterestMessage note, bool urgent);
+void waiters_tell_less(Waiter *w, InterestMessage message, bool urgent);
 /* Withdraws all of the waiter's interests, and removes it from the process's table. */
 void waiters_leave(Waiter *w);
 

@@ -196,7 +196,7 @@ Status
 field_expiry_add(Snapshot *s, Slice key, uint64_t until_ms, FieldRemoval *out)
 {
 	const FieldRemoval before = *out;
-	size_t mark = out->body->len;
+	size_t old_len = out->body->len;
 
 	for (uint32_t most = GROUP_FIELDS; most > 0;) {
 		KV_TRY(add_at_most(s, key, until_ms, most, out));
@@ -204,9 +204,9 @@ field_expiry_add(Snapshot *s, Slice key, uint64_t until_ms, FieldRemoval *out)
 			return ST_OK;
 		most = out->fields - before.fields - 1;
 		*out = before;
-		out->body->len = mark;
+		out->body->len = old_len;
 	}
-	out->more = mark > 0;
+	out->more = old_len > 0;
 	if (out->more)
 		return ST_OK;
 	return status_fail(ST_BATCH_TOO_LARGE,
@@ -218,7 +218,7 @@ Status
 field_expiry_begin(uint32_t generation, int timeout_ms, FieldRemoval *out)
 {
 	buf_clear(out->body);
-	*out = (FieldRemoval){ out->body, generation, .judged = access_epoch(), .timeout_ms = timeout_ms };
+	*out = (FieldRemoval){ out->body, generation, .checked_epoch = access_epoch(), .timeout_ms = timeout_ms };
 	return kvstore_wait_applied(atomic_load(&kvs->shard_changed), timeout_ms);
 }
 
@@ -226,7 +226,7 @@ Status
 field_expiry_write(const FieldRemoval *r)
 {
 	const Submission s = { slice_buf(r->body), r->ops,
-						   r->generation,      { access_epoch_word, r->judged },
+						   r->generation,      { access_epoch_word, r->checked_epoch },
 						   SUBMIT_DELETES,     .timeout_ms = r->timeout_ms };
 	uint64_t version;
 
@@ -296,7 +296,7 @@ delete_some(Reader *left, const Submission *next, Buf *body)
 		return st;
 	record.body = slice_buf(body);
 	record.count = r.ops;
-	record.fence = (WalFence){ access_epoch_word, r.judged };
+	record.fence = (WalFence){ access_epoch_word, r.checked_epoch };
 	KV_TRY(kvstore_submit(&record, &id));
 	return kvstore_await(&id, ACK_NONE, 0);
 }

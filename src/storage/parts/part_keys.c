@@ -11,7 +11,7 @@
 #include "parts_internal.h"
 
 #define ESCAPED_ZERO 0xff
-#define PLACE_END 0x01
+#define ESCAPED_KEY_END 0x01
 #define GENERATION_SIZE 8
 
 Slice
@@ -40,7 +40,7 @@ parts_bound(Slice bound, Buf *out)
 Status
 part_key_prefix(Slice key, uint64_t generation, Buf *out)
 {
-	uint8_t end[2 + GENERATION_SIZE] = { 0, PLACE_END };
+	uint8_t end[2 + GENERATION_SIZE] = { 0, ESCAPED_KEY_END };
 
 	(void) part_number(generation, end + 2);
 	KV_TRY(parts_bound(key, out));
@@ -69,19 +69,19 @@ part_key_make(Slice prefix, PartKind kind, Slice name, Buf *out)
 
 /* Returns the offset at which the escaped key of the collection ends in a part's key, or part.len if it has no end. */
 static size_t
-place_end(Slice part)
+escaped_key_end(Slice part)
 {
 	size_t at = 1;
 
 	while (at + 1 < part.len && (part.data[at] != 0 || part.data[at + 1] == ESCAPED_ZERO))
 		at += part.data[at] == 0 ? 2 : 1;
-	return at + 1 < part.len && part.data[at + 1] == PLACE_END ? at : part.len;
+	return at + 1 < part.len && part.data[at + 1] == ESCAPED_KEY_END ? at : part.len;
 }
 
 bool
 part_key_parse(Slice part, PartKey *out)
 {
-	size_t prefix = place_end(part) + 2 + GENERATION_SIZE;
+	size_t prefix = escaped_key_end(part) + 2 + GENERATION_SIZE;
 
 	if (prefix >= part.len || !is_parts_keyspace(part.data[0]))
 		return false;
@@ -105,14 +105,14 @@ part_head_start(Slice start, Buf *out, bool *whole)
 		out->data[out->len++] = start.data[at];
 		at += start.data[at] == 0 ? 2 : 1;
 	}
-	*whole = at + 1 < start.len && start.data[at + 1] == PLACE_END;
+	*whole = at + 1 < start.len && start.data[at + 1] == ESCAPED_KEY_END;
 	return ST_OK;
 }
 
 Status
 part_head_key(Slice part, Buf *out)
 {
-	size_t end = place_end(part);
+	size_t end = escaped_key_end(part);
 
 	buf_clear(out);
 	KV_TRY(buf_reserve(out, end));

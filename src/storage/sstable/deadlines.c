@@ -28,7 +28,7 @@ deadlines_entry_bytes(const Entry *e)
 void
 deadlines_add(DeadlineSample *s, const Entry *e)
 {
-	uint64_t place = s->seen++;
+	uint64_t slot = s->seen++;
 
 	KV_DEBUG_ASSERT(e->expire_ms != 0);
 	s->bytes += deadlines_entry_bytes(e);
@@ -37,10 +37,10 @@ deadlines_add(DeadlineSample *s, const Entry *e)
 	if (e->expire_ms > s->last)
 		s->last = e->expire_ms;
 	/* Reservoir sampling: a fixed stride could match a pattern in the keys. */
-	if (place >= DEADLINE_SAMPLES)
-		place = hash64(&s->seen, sizeof s->seen, 0) % s->seen;
-	if (place < DEADLINE_SAMPLES)
-		s->sample[place] = e->expire_ms;
+	if (slot >= DEADLINE_SAMPLES)
+		slot = hash64(&s->seen, sizeof s->seen, 0) % s->seen;
+	if (slot < DEADLINE_SAMPLES)
+		s->sample[slot] = e->expire_ms;
 }
 
 void

@@ -107,9 +107,9 @@ fetch_op(Ahead *a, const TailOp *found, bool with_value, Op *op)
 static uint64_t
 latest_time(Snapshot *s)
 {
-	uint64_t now = kvstore_read_time(s), stamped = tail_index_time();
+	uint64_t now = kvstore_read_time(s), last_log_time = tail_index_time();
 
-	return now > stamped ? now : stamped;
+	return now > last_log_time ? now : last_log_time;
 }
 
 /* *e is the key's entry before an operation of the tail, and becomes the one after it. */
@@ -273,16 +273,18 @@ is_untouched(Ahead *a, Lsn from, Lsn to)
 	return tail_index_covers(a->needs.generation, from);
 }
 
-/* Returns true if a value that was read as live would have expired at a record with the log time `stamp` (rule X5). */
+/*
+ * Returns true if a value that was read as live would have expired at a record with the log time `log_time` (rule X5).
+ */
 static bool
-expires_by(const Ahead *a, uint64_t stamp)
+expires_by(const Ahead *a, uint64_t log_time)
 {
-	return a->deadline_ms != 0 && (a->deadline_ms <= stamp || a->deadline_ms <= tail_index_time() ||
+	return a->deadline_ms != 0 && (a->deadline_ms <= log_time || a->deadline_ms <= tail_index_time() ||
 								   a->deadline_ms <= kvstore_applied_time());
 }
 
 Status
-ahead_validate(Ahead *a, Lsn *at, uint64_t *stamp)
+ahead_validate(Ahead *a, Lsn *at, uint64_t *log_time)
 {
 	Lsn from = *at;
 
@@ -292,8 +294,8 @@ ahead_validate(Ahead *a, Lsn *at, uint64_t *stamp)
 		*at = tail_index_extend(a->needs.generation, from);
 	if (*at > from && !is_untouched(a, from, *at))
 		return ST_CONDITION_FAILED;
-	*stamp = logclock_now();
-	return expires_by(a, *stamp) ? ST_CONDITION_FAILED : ST_OK;
+	*log_time = logclock_now();
+	return expires_by(a, *log_time) ? ST_CONDITION_FAILED : ST_OK;
 }
 
 void

@@ -327,24 +327,24 @@ range_check_applied(RangeCheck *c, uint32_t generation)
  * time stays below the deadline, so only other records can make a key expire first. Returns false if one has.
  */
 static bool
-choose_stamp(const RangeCheck *c, uint64_t *stamp)
+choose_log_time(const RangeCheck *c, uint64_t *log_time)
 {
-	*stamp = logclock_now();
+	*log_time = logclock_now();
 	if (c->deadline_ms == 0)
 		return true;
-	if (*stamp >= c->deadline_ms)
-		*stamp = c->deadline_ms - 1;
+	if (*log_time >= c->deadline_ms)
+		*log_time = c->deadline_ms - 1;
 	return c->time_ms < c->deadline_ms;
 }
 
 Status
-range_check_validate(RangeCheck *c, uint32_t generation, Lsn *at, uint64_t *stamp)
+range_check_validate(RangeCheck *c, uint32_t generation, Lsn *at, uint64_t *log_time)
 {
 	Status st = check_ring(c, generation, wal_inserted());
 
 	if (wal_generation() != generation)
 		return status_fail(ST_NOT_LEADER, "the log is closed to new writes");
-	if (st == ST_NOT_FOUND || (st == ST_OK && !choose_stamp(c, stamp)))
+	if (st == ST_NOT_FOUND || (st == ST_OK && !choose_log_time(c, log_time)))
 		return range_check_conflict(c, CONFLICT_OTHER);
 	*at = c->checked;
 	return st;

@@ -152,17 +152,17 @@ run_cost(const Superversion *sv, const DeadRun *r)
 
 /* Returns a free entry of tidy.waiting for this run, or NULL if all are taken or the run waits already. */
 static DeadRun *
-place_to_wait(const DeadRun *r)
+free_waiting_slot(const DeadRun *r)
 {
-	DeadRun *place = NULL;
+	DeadRun *slot = NULL;
 
 	for (int i = 0; i < WAITING_MAX; i++) {
 		if (tidy.waiting[i].at == 0)
-			place = &tidy.waiting[i];
+			slot = &tidy.waiting[i];
 		else if (dead_runs_overlap(&tidy.waiting[i], r))
 			return NULL;
 	}
-	return place;
+	return slot;
 }
 
 /*
@@ -172,14 +172,14 @@ place_to_wait(const DeadRun *r)
 static void
 collect_runs(const Superversion *sv)
 {
-	DeadRun r, *place;
+	DeadRun r, *slot;
 
 	KV_DEBUG_ASSERT(epoch_pinned());
 	for (int i = 0; i < DEAD_RUNS; i++) {
-		if (!dead_runs_get(i, &r) || r.steps < tidy_reads_min || (place = place_to_wait(&r)) == NULL ||
+		if (!dead_runs_get(i, &r) || r.steps < tidy_reads_min || (slot = free_waiting_slot(&r)) == NULL ||
 			!paid_for(r.steps, run_cost(sv, &r)))
 			continue;
-		*place = r;
+		*slot = r;
 		dead_runs_planned(&r);
 	}
 }

@@ -40,7 +40,7 @@ typedef struct Changes {
 
 static struct {
 	Stage stage;
-	Lsn looked; /* The last search has seen the writes below this position. */
+	Lsn searched_to; /* The last search has seen the writes below this position. */
 	/* The state when that search began. It is zero after a round, which may have left ranges out. */
 	Changes seen;
 	uint64_t spent_ns; /* The time spent in the steps of the search. */
@@ -170,11 +170,11 @@ begin_look_if_due(void)
 	Lsn written = history_begun() ? history_now().revision : kvstore_applied();
 	Changes now = { superversion_version()->number, atomic_load(&kvs->applied_deletes) };
 
-	if (clock_mono_ns() < deleted.look_ns || written == deleted.looked ||
+	if (clock_mono_ns() < deleted.look_ns || written == deleted.searched_to ||
 		(now.version_number == deleted.seen.version_number && now.deletes == deleted.seen.deletes))
 		return;
 	deleted.stage = STAGE_LOOKING;
-	deleted.looked = written;
+	deleted.searched_to = written;
 	deleted.seen = now;
 	deleted.spent_ns = 0;
 	buf_clear(&deleted.done);
@@ -216,13 +216,13 @@ tidy_find_deleted(Lsn oldest, const Table **out, Lsn *at, bool *more)
 		begin_look_if_due();
 	if (deleted.stage == STAGE_LOOKING)
 		KV_TRY(look_step(more));
-	if (oldest < deleted.looked)
+	if (oldest < deleted.searched_to)
 		return ST_OK;
 	if (deleted.stage == STAGE_AWAITING_HISTORY) {
 		deleted.stage = STAGE_ROUND;
 		deleted.began_ns = clock_mono_ns();
 		buf_clear(&deleted.done);
 	}
-	*at = deleted.looked;
+	*at = deleted.searched_to;
 	return deleted.stage == STAGE_ROUND ? round_step(out, more) : ST_OK;
 }

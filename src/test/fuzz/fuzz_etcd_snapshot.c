@@ -55,7 +55,7 @@ check_users(const EtcdUsers *users)
 		FUZZ_CHECK(user_name_ok(imported->key));
 		FUZZ_MUST(user_decode(slice_buf(&imported->stored), &u));
 		FUZZ_CHECK(u.passwords == 0 &&
-				   (!imported->is_group || (u.flags == 0 && user_cluster_rights(&u) == 0)));
+				   (!imported->is_group || (u.flags == 0 && user_cluster_permissions(&u) == 0)));
 	}
 }
 

@@ -191,11 +191,11 @@ look_at_reply(Slice in)
 int
 LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-	size_t looked = 0, end = 0, looked_once = 0, end_at_once, step = size % 7 + 1;
+	size_t searched = 0, end = 0, looked_once = 0, end_at_once, step = size % 7 + 1;
 	Status st = ST_OK, once = http_head_end(slice_of(data, size), &looked_once, &end_at_once);
 
 	for (size_t n = step; st == ST_OK && end == 0; n += step) {
-		st = http_head_end(slice_of(data, n < size ? n : size), &looked, &end);
+		st = http_head_end(slice_of(data, n < size ? n : size), &searched, &end);
 		if (n >= size)
 			break;
 	}

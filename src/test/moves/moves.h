@@ -157,7 +157,7 @@ const OwnedRange *shard_owned(const Shard *s, int at);
 const Version *shard_get(const Shard *s, int key, int at);
 /* As told by somebody who has applied up to `at`. */
 uint64_t shard_version(const Shard *s, int position, int at);
-OwnershipVerdict shard_judge(const Shard *s, const OwnedRange *r, int keys);
+OwnershipVerdict shard_verdict(const Shard *s, const OwnedRange *r, int keys);
 void shard_begin(Shard *s, int me, int start, int skew);
 void shard_apply(Shard *s);
 void shard_elect(Shard *s);

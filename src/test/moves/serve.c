@@ -57,7 +57,7 @@ look(Message *m)
 
 	m->range = *shard_owned(s, shard_at(s));
 	m->raw = m->write.want - add;
-	m->verdict = shard_judge(s, &m->range, m->write.keys);
+	m->verdict = shard_verdict(s, &m->range, m->write.keys);
 	m->end = shard_end(s);
 }
 
@@ -121,7 +121,7 @@ answer_read(const Message *m)
 		return;
 	box->full = true;
 	box->range = m->range;
-	box->fate = shard_judge(s, &m->range, 1 << m->key) == OWNERSHIP_ELSEWHERE ? FATE_REFUSED : FATE_HELD;
+	box->fate = shard_verdict(s, &m->range, 1 << m->key) == OWNERSHIP_ELSEWHERE ? FATE_REFUSED : FATE_HELD;
 	box->value = dead ? 0 : v->value;
 	box->version = dead ? 0 : shard_version(s, v->position, NEVER / 2);
 	box->snapshot = at;

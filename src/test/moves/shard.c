@@ -68,7 +68,7 @@ shard_version(const Shard *s, int position, int at)
 }
 
 OwnershipVerdict
-shard_judge(const Shard *s, const OwnedRange *r, int keys)
+shard_verdict(const Shard *s, const OwnedRange *r, int keys)
 {
 	RangeState other = s->me == 1 ? RANGE_OWNED : RANGE_NONE;
 	bool wait = false;

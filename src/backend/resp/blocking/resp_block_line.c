@@ -186,7 +186,7 @@ block_look_at_copy(RespClient *k)
 		Entry e;
 		Status st = op_peek_internal(c, key, &e);
 
-		empty = st == ST_NOT_FOUND && rights_key(key, RIGHTS_OF_KEYS) == ST_OK;
+		empty = st == ST_NOT_FOUND && permissions_key(key, PERM_READ_WRITE) == ST_OK;
 		more = st == ST_OK && !b->has_woken_next && claim_leaves_more(key, &e);
 	}
 	end_look(c);

@@ -163,9 +163,9 @@ int block_await_ms(const RespClient *k);
 void block_begin_await(RespClient *k, RouteDestination shard);
 /*
  * Moves to the step BLOCK_COMMITS after a try has run on this node. The try's answer is in the output from the offset
- * `mark` on, or is held until the commit.
+ * `out_start` on, or is held until the commit.
  */
-KV_CHECK Status block_tried_here(RespClient *k, size_t mark, bool found_nothing);
+KV_CHECK Status block_tried_here(RespClient *k, size_t out_start, bool found_nothing);
 /*
  * Call this if no leader can run a try now. Moves to BLOCK_WAITS, and schedules another try. Returns false if the
  * command cannot wait.

@@ -35,23 +35,24 @@ takes(const RespBlock *b)
 /* ---- answers */
 
 static Slice
-answer_since(const RespClient *k, size_t mark)
+answer_since(const RespClient *k, size_t out_start)
 {
-	return slice_of(k->client.out.data + mark, k->client.out.len - mark);
+	return slice_of(k->client.out.data + out_start, k->client.out.len - out_start);
 }
 
 static void
-take_back(RespClient *k, size_t mark)
+take_back(RespClient *k, size_t out_start)
 {
-	k->client.out.len = k->answered = k->router.safe_out = mark;
+	k->client.out.len = k->answered = k->router.safe_out = out_start;
 }
 
 static Status
-keep_answer(RespClient *k, size_t mark)
+keep_answer(RespClient *k, size_t out_start)
 {
-	Status st = k->client.out.len > mark ? buf_set(&k->block->answer, answer_since(k, mark)) : ST_OK;
+	Status st =
+		k->client.out.len > out_start ? buf_set(&k->block->answer, answer_since(k, out_start)) : ST_OK;
 
-	take_back(k, mark);
+	take_back(k, out_start);
 	return st;
 }
 
@@ -186,11 +187,11 @@ try_here(RespClient *k, const RespRequest *unused)
 }
 
 Status
-block_tried_here(RespClient *k, size_t mark, bool found_nothing)
+block_tried_here(RespClient *k, size_t out_start, bool found_nothing)
 {
 	k->block->found_nothing = found_nothing;
 	k->block->step = BLOCK_COMMITS;
-	return keep_answer(k, mark);
+	return keep_answer(k, out_start);
 }
 
 /* A try without an answer was refused, because the lead or its keys have moved. */
@@ -260,7 +261,7 @@ keys_may_leave(const RespClient *k)
 	RespKeys keys = resp_keys(&k->block->inner);
 
 	return shard_number() != 0 && keys.span > 0 &&
-		   route_may_follow(&k->router, resp_placing_key(keys), k->database, takes(k->block));
+		   route_may_follow(&k->router, resp_routing_key(keys), k->database, takes(k->block));
 }
 
 Status
@@ -268,7 +269,7 @@ block_try(RespClient *k)
 {
 	RespBlock *b = k->block;
 	Client *c = &k->client;
-	size_t mark = c->out.len;
+	size_t out_start = c->out.len;
 	Status st;
 
 	if (block_has_to_span(k))
@@ -281,13 +282,13 @@ block_try(RespClient *k)
 		return begin_forward(b, b->destination);
 	st = keys_may_leave(k) ? client_require_backend(c) : try_here(k, NULL);
 	if (client_take_needs_backend(c)) {
-		take_back(k, mark);
+		take_back(k, out_start);
 		return begin_forward(b, ROUTE_BORROWED);
 	}
 	if (client_is_parked(c))
 		end_with_client(k);
 	KV_TRY(st);
-	return block_tried_here(k, mark, b->found_nothing);
+	return block_tried_here(k, out_start, b->found_nothing);
 }
 
 Status
@@ -295,7 +296,7 @@ block_forward(RespClient *k)
 {
 	RespBlock *b = k->block;
 	char word[sizeof "AGAIN" + RETRY_ID_SIZE];
-	size_t mark = k->client.out.len;
+	size_t out_start = k->client.out.len;
 	Status st;
 
 	(void) snprintf(word, sizeof word, "%s%s", b->again ? "AGAIN" : "FIRST", b->retry_id.text);
@@ -306,7 +307,7 @@ block_forward(RespClient *k)
 		b->step = BLOCK_TRIES;
 	}
 	KV_TRY(st);
-	KV_TRY(keep_answer(k, mark));
+	KV_TRY(keep_answer(k, out_start));
 	if (b->retry_id.text[0] == '\0' || !begins(slice_buf(&b->answer), "-ERR outcome unknown"))
 		return use_answer(k);
 	if (route_had_request_id(&k->router))
@@ -323,7 +324,7 @@ Status
 block_recall(RespClient *k)
 {
 	RespBlock *b = k->block;
-	size_t mark = k->client.out.len;
+	size_t out_start = k->client.out.len;
 	bool leaderless, not_done, trusted;
 	Slice answer;
 
@@ -331,14 +332,14 @@ block_recall(RespClient *k)
 		!route_to_leader(&k->router, false))
 		b->destination = ROUTE_BORROWED; /* this node was elected */
 	KV_TRY(ask(k, "RECALL", b->retry_id.text, NULL));
-	answer = answer_since(k, mark);
+	answer = answer_since(k, out_start);
 	leaderless =
 		lacks_leader(k, answer) || begins(answer, "-ERR outcome unknown") || begins(answer, "-TRYAGAIN ");
 	not_done = begins(answer, RECEIPT_NOT_DONE);
 	trusted = clock_mono_ns() - b->sent_ns < RECEIPT_TRUSTED_MS * MS_NS;
 	if (!not_done && !begins(answer, "-"))
-		KV_TRY(keep_answer(k, mark));
-	take_back(k, mark);
+		KV_TRY(keep_answer(k, out_start));
+	take_back(k, out_start);
 	if (not_done && trusted) {
 		retry_id_end(&b->retry_id);
 		b->step = BLOCK_TRIES;
@@ -436,13 +437,13 @@ Status
 block_await(RespClient *k)
 {
 	RespBlock *b = k->block;
-	size_t mark = k->client.out.len;
+	size_t out_start = k->client.out.len;
 	char ms[16];
 
 	(void) snprintf(ms, sizeof ms, "%d", b->await_ms);
 	KV_TRY(k->client.pooled ? await_on_link(k, ms) : ask(k, "AWAIT", ms, await_here));
-	b->due = !begins(answer_since(k, mark), ":0\r\n");
-	take_back(k, mark);
+	b->due = !begins(answer_since(k, out_start), ":0\r\n");
+	take_back(k, out_start);
 	b->has_parked = false;
 	b->step = BLOCK_WAITS;
 	return ST_OK;

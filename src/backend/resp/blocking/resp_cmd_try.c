@@ -158,7 +158,7 @@ static Status
 run_try(RespClient *k, const RespRequest *r)
 {
 	const Buf *out = &k->client.out;
-	size_t mark = out->len;
+	size_t out_start = out->len;
 	Status st;
 
 	current.waits = false;
@@ -169,7 +169,7 @@ run_try(RespClient *k, const RespRequest *r)
 	current.runs = false;
 	if (st != ST_OK || current.waits || current.retry_id.len == 0 || txn_writes(k->txn) == 0)
 		return st;
-	return receipt_store(k->txn, current.retry_id, slice_of(out->data + mark, out->len - mark));
+	return receipt_store(k->txn, current.retry_id, slice_of(out->data + out_start, out->len - out_start));
 }
 
 Status
@@ -230,7 +230,7 @@ cmd_kvd_recall(RespClient *k, const RespRequest *r)
 
 	if (keys.span == 0 || r->arg[2].len != RETRY_ID_SIZE || resp_check_key_size(*keys.first) != ST_OK)
 		return resp_error(k, "ERR syntax error");
-	KV_TRY(rights_key(resp_internal(k, *keys.first), RIGHTS_OF_KEYS));
+	KV_TRY(permissions_key(resp_internal(k, *keys.first), PERM_READ_WRITE));
 	return receipt_recall(k, r->arg[2], keys);
 }
 

@@ -22,7 +22,7 @@ shard_of(Slice key, int database)
 }
 
 Slice
-resp_placing_key(RespKeys keys)
+resp_routing_key(RespKeys keys)
 {
 	return seen_first_key(keys.first, keys.span, keys.step);
 }
@@ -65,7 +65,7 @@ resp_anchor_add_key(const RespClient *k, RespAnchor *a, Slice key, int database)
  * Redis Cluster asks each shard itself.
  */
 static Status
-placing_prefix(const RespClient *k, const RespRequest *r, Buf *prefix)
+routing_prefix(const RespClient *k, const RespRequest *r, Buf *prefix)
 {
 	uint16_t slot;
 
@@ -90,7 +90,7 @@ resp_anchor_add(const RespClient *k, RespAnchor *a, const RespRequest *r, int da
 	if (keys.span > 0 || (r->command->flags & RESP_SPANS) == 0)
 		return ST_OK;
 	if ((r->command->flags & RESP_PATTERN) != 0)
-		st = placing_prefix(k, r, &prefix);
+		st = routing_prefix(k, r, &prefix);
 	if (st == ST_OK)
 		st = resp_anchor_add_key(k, a, slice_buf(&prefix), database);
 	buf_free(&prefix);
@@ -147,7 +147,7 @@ resp_keep_together(const RespClient *k, const RespRequest *r)
 			txn_join_named(k->txn, resp_space(k->database), keys.first[i]);
 	else if ((flags & (RESP_SPANS | RESP_WRITE)) == 0)
 		for (size_t i = keys.step; i < keys.span; i += keys.step)
-			op_join_pair(resp_space(k->database), keys.first->len > 0 ? *keys.first : resp_placing_key(keys),
+			op_join_pair(resp_space(k->database), keys.first->len > 0 ? *keys.first : resp_routing_key(keys),
 						 keys.first[i]);
 	return ST_OK;
 }

@@ -52,19 +52,19 @@ static Status
 run_commands(RespClient *k, const RespRequest *batch, bool runs_all)
 {
 	const Buf *out = &k->client.out;
-	size_t mark = out->len, n = 0;
+	size_t out_start = out->len, n = 0;
 	int at = RESP_PART_WORDS;
 	RespRequest r;
 
-	for (; (runs_all || out->len - mark < SOME_ANSWER_BYTES) && take_command(batch, &at, &r); n++) {
+	for (; (runs_all || out->len - out_start < SOME_ANSWER_BYTES) && take_command(batch, &at, &r); n++) {
 		KV_TRY(resp_timing_call(k, &r, r.command->run));
 		KV_TRY(txn_failure(k->txn));
-		if (out->len - mark > TXN_ANSWERS_MAX)
+		if (out->len - out_start > TXN_ANSWERS_MAX)
 			return status_fail(ST_BATCH_TOO_LARGE, "the answers of one shard take more than %zu bytes",
 							   TXN_ANSWERS_MAX);
 		KV_TRY(work_go_on(&k->client, WORK_STEP / 16));
 	}
-	return resp_begin_before(k, mark, resp_array, n);
+	return resp_begin_before(k, out_start, resp_array, n);
 }
 
 static Status

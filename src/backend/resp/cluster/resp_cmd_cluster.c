@@ -79,7 +79,7 @@ take_node(Slice address, ClusterNode *out)
  * host name where the node has a number. Returns -1 if there is none.
  */
 static int
-find_place(const ClusterNodes *c, const RespEndpoint *p)
+find_node_index(const ClusterNodes *c, const RespEndpoint *p)
 {
 	int found = -1, same = 0;
 
@@ -124,10 +124,10 @@ own_nodes(const RespClient *k, ClusterNodes *out)
 	if (nodestate()->is_standby)
 		self = add_standby(out, address);
 	else
-		self = out->n == 1 ? 0 : find_place(out, &me);
-	leader = p.leads ? self : find_place(out, &p.leader);
+		self = out->n == 1 ? 0 : find_node_index(out, &me);
+	leader = p.leads ? self : find_node_index(out, &p.leader);
 	for (int i = 0; i < p.others; i++) {
-		int at = find_place(out, &p.other[i]);
+		int at = find_node_index(out, &p.other[i]);
 
 		if (at >= 0 &&
 			(p.leads || !p.other[i].up)) /* a leader knows better than the map, a follower may not */
@@ -151,9 +151,9 @@ nodes_of(const RespClient *k, const ShardInfo *s, ClusterNodes *out)
 	Slice rest = s->addresses;
 
 	out->n = 0;
-	for (unsigned place = 0; rest.len > 0 && out->n < NODES_MAX; place++)
+	for (unsigned node_index = 0; rest.len > 0 && out->n < NODES_MAX; node_index++)
 		if (take_node(slice_take_until(&rest, ','), &out->node[out->n]))
-			out->node[out->n++].down = shards_node_is_down(s, place);
+			out->node[out->n++].down = shards_node_is_down(s, node_index);
 	if (s->id == shards_self())
 		own_nodes(k, out);
 }
@@ -405,7 +405,7 @@ cmd_cluster_info(RespClient *k, const RespRequest *r)
 	size_t shards, known = 0;
 	const ShardInfo *s;
 	unsigned failed;
-	RespEndpoints places;
+	RespEndpoints endpoints;
 	char text[512];
 	int len;
 
@@ -417,8 +417,10 @@ cmd_cluster_info(RespClient *k, const RespRequest *r)
 		nodes_of(k, &s[i], &nodes);
 		known += (size_t) nodes.n;
 	}
-	resp_endpoints(&k->client, &places);
-	failed = (places.leads || places.leader.port != 0) && shards_check_directory() == ST_OK ? 0 : own_slots();
+	resp_endpoints(&k->client, &endpoints);
+	failed = (endpoints.leads || endpoints.leader.port != 0) && shards_check_directory() == ST_OK
+				 ? 0
+				 : own_slots();
 	len = snprintf(
 		text, sizeof text,
 		"cluster_enabled:1\r\ncluster_state:%s\r\ncluster_slots_assigned:%d\r\ncluster_slots_ok:%u\r\n"

@@ -22,11 +22,11 @@
 /* ---- bounds and coverage */
 
 static Status
-set_slot(Buf *place, unsigned slot)
+set_slot(Buf *sort_key, unsigned slot)
 {
 	const uint8_t bytes[] = { (uint8_t) (slot >> 8), (uint8_t) slot };
 
-	return buf_set(place, slice_of(bytes, slot % SHARD_SLOTS != 0 ? sizeof bytes : 0));
+	return buf_set(sort_key, slice_of(bytes, slot % SHARD_SLOTS != 0 ? sizeof bytes : 0));
 }
 
 Status
@@ -131,7 +131,7 @@ add_database(RespClient *k, int database, const PartBounds *b, uint64_t *sum)
 }
 
 Status
-resp_part_add_coverage(RespClient *k, const RespRequest *r, size_t mark)
+resp_part_add_coverage(RespClient *k, const RespRequest *r, size_t out_start)
 {
 	uint64_t sum = 0;
 	PartBounds b;
@@ -145,15 +145,15 @@ resp_part_add_coverage(RespClient *k, const RespRequest *r, size_t mark)
 			st = add_database(k, i, &b, &sum);
 	resp_part_bounds_free(&b);
 	if (st != ST_OK) {
-		k->client.out.len = mark;
+		k->client.out.len = out_start;
 		return st;
 	}
 	KV_TRY(resp_int(k, (int64_t) sum));
-	return resp_begin_before(k, mark, resp_array, 2);
+	return resp_begin_before(k, out_start, resp_array, 2);
 }
 
 Status
-resp_part_find_range(RespClient *k, Slice place, bool *has, Buf *end)
+resp_part_find_range(RespClient *k, Slice sort_key, bool *has, Buf *end)
 {
 	OwnRanges own = { 0 };
 	Status st;
@@ -161,8 +161,8 @@ resp_part_find_range(RespClient *k, Slice place, bool *has, Buf *end)
 	KV_DEBUG_ASSERT(kvstore_is_reading());
 	do
 		st = next_own(k, k->database, &own);
-	while (st == ST_OK && own.end.len > 0 && slice_cmp(own.end, place) <= 0);
-	*has = st == ST_OK && slice_cmp(own.start, place) <= 0;
+	while (st == ST_OK && own.end.len > 0 && slice_cmp(own.end, sort_key) <= 0);
+	*has = st == ST_OK && slice_cmp(own.start, sort_key) <= 0;
 	if (*has)
 		st = buf_set(end, own.end);
 	resp_part_bounds_free(&own.memory);
@@ -193,19 +193,19 @@ resp_part_route(RespClient *k, const RespRequest *r, bool *taken)
 {
 	int unwrapped = r->command == resp_batch_commands ? 0 : RESP_PART_WORDS;
 	const RespRequest whole = { r->command, r->n + unwrapped, r->arg - unwrapped };
-	RouteDestination place = route_destination(&k->router, &(RouteRequest){ .needs_leader = true });
+	RouteDestination sort_key = route_destination(&k->router, &(RouteRequest){ .needs_leader = true });
 
 	KV_DEBUG_ASSERT(k->is_part);
 	if (k->router.asked_shard != 0 && !k->client.pooled)
-		place = k->router.asked_shard;
+		sort_key = k->router.asked_shard;
 	*taken = true;
 	KV_TRY(resp_commit(k));
-	if (place < ROUTE_LEADER && !wal_generation_open(wal_generation()))
+	if (sort_key < ROUTE_LEADER && !wal_generation_open(wal_generation()))
 		return resp_refuse(k, replstate_not_leader());
-	if (place == ROUTE_HERE && k->client.pooled && (r->command->flags & RESP_BORROWS) != 0)
-		place = ROUTE_BORROWED;
-	*taken = place != ROUTE_HERE;
-	return *taken ? resp_forward(k, &whole, place) : ST_OK;
+	if (sort_key == ROUTE_HERE && k->client.pooled && (r->command->flags & RESP_BORROWS) != 0)
+		sort_key = ROUTE_BORROWED;
+	*taken = sort_key != ROUTE_HERE;
+	return *taken ? resp_forward(k, &whole, sort_key) : ST_OK;
 }
 
 static Status

@@ -18,7 +18,7 @@
 #include "storage/range.h"
 
 int
-resp_placing_database(const RespClient *k, const RespRequest *r)
+resp_routing_database(const RespClient *k, const RespRequest *r)
 {
 	return resp_touches_keys(r->command) ? resp_database_after(k, r) : 0;
 }
@@ -76,16 +76,16 @@ check_database(RespClient *k, int database)
 }
 
 /*
- * Checks that this shard has all of `database`. The request was routed by the database `placing`, so it gets
+ * Checks that this shard has all of `database`. The request was routed by the database `routed_by`, so it gets
  * WRONG_SHARD, and follows, only if that database is whole in another shard.
  */
 static Status
-check_with(RespClient *k, int placing, int database)
+check_with(RespClient *k, int routed_by, int database)
 {
 	Status st = check_database(k, database);
 	char why[96];
 
-	if (st != ST_WRONG_SHARD || (database == placing && shards_database_is_whole(database)))
+	if (st != ST_WRONG_SHARD || (database == routed_by && shards_database_is_whole(database)))
 		return st;
 	(void) snprintf(why, sizeof why, "database %d is %s, so nothing was done", database,
 					shards_database_is_whole(database) ? "in another shard"
@@ -96,13 +96,13 @@ check_with(RespClient *k, int placing, int database)
 Status
 resp_check_whole_databases(RespClient *k, int one, int other)
 {
-	int placing = one > other ? one : other;
+	int routed_by = one > other ? one : other;
 
 	KV_DEBUG_ASSERT(kvstore_is_reading());
 	if (shard_number() == 0)
 		return ST_OK;
-	KV_TRY(check_with(k, placing, placing));
-	return check_with(k, placing, one + other - placing);
+	KV_TRY(check_with(k, routed_by, routed_by));
+	return check_with(k, routed_by, one + other - routed_by);
 }
 
 Status

@@ -11,7 +11,7 @@
 #include "resp_commands.h"
 
 /* Returns the database that, together with the request's keys, decides the request's shard. */
-int resp_placing_database(const RespClient *k, const RespRequest *r);
+int resp_routing_database(const RespClient *k, const RespRequest *r);
 /* Is the client's database in one shard, so that this request need not span the shards? */
 bool resp_is_for_one_shard(const RespClient *k, const RespRequest *r);
 /*

@@ -94,7 +94,7 @@ resp_kind_await_or_refuse(RespClient *k)
 		!slots_are_unread())
 		return client_park_for_ms(&k->client, LOOK_MS);
 	g->question = 0;
-	resp_queue_spoil(k);
+	resp_queue_abort(k);
 	return resp_error(
 		k,
 		"CLUSTERDOWN nothing was done, because this command could mean one shard or all: set redis_clients "

@@ -63,16 +63,16 @@ resp_shard_name(uint16_t shard)
 }
 
 Status
-resp_put_forwarded(Buf *out, RouteDestination place, Slice answer)
+resp_put_forwarded(Buf *out, RouteDestination destination, Slice answer)
 {
 	Slice name;
 
 	if (!resp_asks_for_upgrade(answer) || resp_names_older_shard(answer) ||
-		(place == ROUTE_LEADER && !is_of_older_release(answer)))
+		(destination == ROUTE_LEADER && !is_of_older_release(answer)))
 		return buf_append_slice(out, answer);
 	KV_TRY(buf_append(out, answer.data, answer.len - (answer.data[answer.len - 3] == ' ' ? 3 : 2)));
-	if (place == ROUTE_LEADER)
+	if (destination == ROUTE_LEADER)
 		return buf_printf(out, " (the leader runs an older release: upgrade it)\r\n");
-	name = resp_shard_name((uint16_t) place);
+	name = resp_shard_name((uint16_t) destination);
 	return buf_printf(out, " (upgrade the other shard, %.*s)\r\n", (int) name.len, (const char *) name.data);
 }

@@ -16,10 +16,10 @@
  */
 bool resp_asks_for_upgrade(Slice answer);
 /*
- * Appends the answer that came from `place`, which is the leader or a shard. If it is an error caused by an unfinished
- * upgrade, the text is extended to say what needs the upgrade.
+ * Appends the answer that came from `destination`, which is the leader or a shard. If it is an error caused by an
+ * unfinished upgrade, the text is extended to say what needs the upgrade.
  */
-KV_CHECK Status resp_put_forwarded(Buf *out, RouteDestination place, Slice answer);
+KV_CHECK Status resp_put_forwarded(Buf *out, RouteDestination destination, Slice answer);
 /* Returns true if resp_put_forwarded() has extended this error to name a shard that needs an upgrade. */
 bool resp_names_older_shard(Slice answer);
 /* Returns the shard's name, which is empty if the map has no such shard. */

@@ -5,7 +5,7 @@
  *
  *   KVD PART place command arg ...
  *
- * The leader runs the command on what its shard has, and never forwards it. `place` is the sort key at which a SCAN
+ * The leader runs the command on what its shard has, and never forwards it. `sort_key` is the sort key at which a SCAN
  * continues. The answer is RESP_PART_ELSEWHERE if a key has moved, and nothing was done. A command about all keys also
  * tells its *coverage*: the sum of hash(start) - hash(end) over the ranges that the shard had. Where two ranges meet,
  * their terms cancel out. So the sum over all parts shows whether a move has left a gap or an overlap between them.
@@ -44,14 +44,14 @@ void resp_part_unwrap(RespClient *k, RespRequest *r);
 /* Routes a subrequest. Sets *taken if it was passed to another process, or refused. REQUIRES RespClient.is_part. */
 KV_CHECK Status resp_part_route(RespClient *k, const RespRequest *r, bool *taken);
 /*
- * For a subrequest, turns the answer at the offset `mark` into an array of that answer and a checksum of the ranges
- * that this shard owns. REQUIRES that the read which made the answer is still open.
+ * For a subrequest, turns the answer at the offset `out_start` into an array of that answer and a checksum of the
+ * ranges that this shard owns. REQUIRES that the read which made the answer is still open.
  */
-KV_CHECK Status resp_part_add_coverage(RespClient *k, const RespRequest *r, size_t mark);
+KV_CHECK Status resp_part_add_coverage(RespClient *k, const RespRequest *r, size_t out_start);
 /*
- * Sets *has if this shard owns the sort key `place` in the client's database. *end is then the end of that range.
+ * Sets *has if this shard owns the sort key `sort_key` in the client's database. *end is then the end of that range.
  * REQUIRES an open read.
  */
-KV_CHECK Status resp_part_find_range(RespClient *k, Slice place, bool *has, Buf *end);
+KV_CHECK Status resp_part_find_range(RespClient *k, Slice sort_key, bool *has, Buf *end);
 
 #endif

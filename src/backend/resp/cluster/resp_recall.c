@@ -80,23 +80,23 @@ count_until(const Recall *r, size_t end)
 }
 
 /*
- * Assigns the answers from the offset `mark` of Client.out to consecutive requests, of which the last has the index
- * count - 1.
+ * Assigns the answers from the offset `out_start` of Client.out to consecutive requests, of which the last has the
+ * index count - 1.
  */
 static Status
-assign_answers(Recall *r, size_t mark, size_t count)
+assign_answers(Recall *r, size_t out_start, size_t count)
 {
 	const Slice out = slice_buf(&r->k->client.out);
 	size_t n, len, first = count;
 	Recalled *all = requests_of(r, &n);
 
-	for (size_t at = mark; at < out.len; at += len, first--)
+	for (size_t at = out_start; at < out.len; at += len, first--)
 		if (first == 0 || !resp_answer_length(slice_after(out, at), &len) || len == 0)
 			return status_fail(ST_CORRUPT, "the answers of a note do not fit its requests");
-	for (size_t i = first; i < count; mark += all[i++].len) {
-		all[i].at = mark;
+	for (size_t i = first; i < count; out_start += all[i++].len) {
+		all[i].at = out_start;
 		all[i].messages_len = 0;
-		(void) resp_answer_length(slice_after(out, mark), &all[i].len);
+		(void) resp_answer_length(slice_after(out, out_start), &all[i].len);
 	}
 	return ST_OK;
 }
@@ -111,8 +111,8 @@ take_entry(void *recall, const OutcomeEntry *e, const WriteOutcome *outcome)
 	Recall *r = recall;
 	Buf *out = &r->k->client.out;
 	size_t end = r->k->called ? r->k->client.in.len : e->end; /* a call has one command */
-	size_t n, mark = out->len, count = count_until(r, end);
-	Slice messages, answers = resp_take_noted_messages(e->answers, &messages);
+	size_t n, out_start = out->len, count = count_until(r, end);
+	Slice messages, answers = resp_unpack_answer(e->answers, &messages);
 	Recalled *all = requests_of(r, &n);
 
 	if (end <= my_client->outcome_log->of.answered)
@@ -123,17 +123,17 @@ take_entry(void *recall, const OutcomeEntry *e, const WriteOutcome *outcome)
 		r->done = count;
 	all[count - 1].len = 0;
 	all[count - 1].is_too_large = e->kind == OUTCOME_ENTRY_TOO_LARGE;
-	if (mark > TXN_ANSWERS_MAX)
+	if (out_start > TXN_ANSWERS_MAX)
 		return ST_OK;
 	KV_TRY(e->kind == OUTCOME_ENTRY_WRITE || e->kind == OUTCOME_ENTRY_WRITE_APART
 			   ? resp_answer_recalled(r->k, outcome)
 			   : buf_append_slice(out, answers));
 	if (steps_are_in(answers)) {
-		all[count - 1].at = mark;
+		all[count - 1].at = out_start;
 		all[count - 1].len = answers.len;
 		return ST_OK;
 	}
-	KV_TRY(assign_answers(r, mark, count));
+	KV_TRY(assign_answers(r, out_start, count));
 	all[count - 1].messages_len = messages.len;
 	return buf_append_slice(out, messages);
 }
@@ -166,14 +166,14 @@ static Status
 answer_from_steps(RespClient *k, const Recalled *one, Slice steps)
 {
 	Buf *out = &k->client.out;
-	size_t mark = out->len;
+	size_t out_start = out->len;
 
 	if (steps_recall(k, steps) != ST_OK) {
 		my_client->outcome_log->lacks_outcomes = true;
 		return resp_put_error(out, ST_OUTCOME_UNKNOWN, status_detail());
 	}
-	if (k->called && (one->flags & RESP_BLOCKS) != 0 && out->data[mark] == '+')
-		out->len = mark;
+	if (k->called && (one->flags & RESP_BLOCKS) != 0 && out->data[out_start] == '+')
+		out->len = out_start;
 	return ST_OK;
 }
 

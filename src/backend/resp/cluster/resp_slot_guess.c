@@ -119,7 +119,7 @@ expects_plain_clients(void)
 void
 resp_slot_guess_key(RespClient *k, Slice key)
 {
-	uint8_t place[SHARD_SORT_KEY_PREFIX];
+	uint8_t sort_key[SHARD_SORT_KEY_PREFIX];
 	uint64_t number;
 	const Ownership *o;
 	const OwnedRange *r;
@@ -129,14 +129,14 @@ resp_slot_guess_key(RespClient *k, Slice key)
 	if (k->guess.settled || !resp_owns_connection(k) || !resp_has_slots() || expects_plain_clients())
 		return;
 	o = shard_table(&number);
-	r = &o->range[ownership_find(o, slice_of(place, shard_sort_key_prefix(PLACEMENT_HASHED, key, place)),
-								 key)];
+	r = &o->range[ownership_find(
+		o, slice_of(sort_key, shard_sort_key_prefix(PLACEMENT_HASHED, key, sort_key)), key)];
 	if (!is_here(r) && r->move == 0) {
 		k->guess.settled = true;
 		k->router.knows_shards = false;
 		return;
 	}
-	count_slot(k, (unsigned) place[0] << 8 | place[1]);
+	count_slot(k, (unsigned) sort_key[0] << 8 | sort_key[1]);
 	if (is_here(r) || r->state == RANGE_COMING)
 		return;
 	if (k->guess.oldest_move == 0 || r->move < k->guess.oldest_move)

@@ -61,7 +61,7 @@ begin(RespClient *k, const RespRequest *r)
 	KV_TRY(resp_scan_cursor(r->arg[1], &s->cursor));
 	s->cursor = widened(s->cursor);
 	KV_TRY(resp_part_bounds(r, &s->bounds));
-	return buf_set(&s->place, slice_buf(&s->bounds.start));
+	return buf_set(&s->sort_key, slice_buf(&s->bounds.start));
 }
 
 /*
@@ -77,9 +77,9 @@ next_shard(RespSpan *s, int database)
 	if (s->cursor != 0 && shard_map_shard(map, keeper) != NULL)
 		return keeper;
 	s->cursor = 0;
-	if (seen_key_is_hidden(slice_buf(&s->place)))
-		return shards_owner(slice_buf(&s->place), database)->id;
-	return shards_owner_of_sort_key(slice_buf(&s->place), database)->id;
+	if (seen_key_is_hidden(slice_buf(&s->sort_key)))
+		return shards_owner(slice_buf(&s->sort_key), database)->id;
+	return shards_owner_of_sort_key(slice_buf(&s->sort_key), database)->id;
 }
 
 static Status
@@ -100,7 +100,7 @@ ask(RespClient *k, const RespRequest *r)
 
 	KV_TRY(resp_scan_options(r->arg + 2, r->n - 2, "type", &o));
 	KV_TRY(route_question(&k->router, next_shard(s, k->database), &q));
-	KV_TRY(span_put_head(&q->request, slice_buf(&s->place), (size_t) r->n + 2));
+	KV_TRY(span_put_head(&q->request, slice_buf(&s->sort_key), (size_t) r->n + 2));
 	KV_TRY(redis_put_word(&q->request, r->arg[0]));
 	KV_TRY(put_number(&q->request, s->cursor % POSITIONS));
 	for (int i = 2; i < r->n; i++)
@@ -113,26 +113,26 @@ static Status
 take(RespClient *k, const RespRequest *r, uint16_t shard, Slice answer)
 {
 	RespSpan *s = k->span;
-	RedisValue cursor, place;
+	RedisValue cursor, sort_key;
 	int64_t n, position;
 	Slice keys;
 
 	(void) r;
 	if (!resp_take_number(&answer, &n) || redis_take(&answer, &cursor) != ST_OK ||
 		!integer_parse(cursor.text, &position) || redis_take_whole(&answer, &keys) != ST_OK ||
-		!resp_take_number(&keys, &n) || redis_take(&answer, &place) != ST_OK)
+		!resp_take_number(&keys, &n) || redis_take(&answer, &sort_key) != ST_OK)
 		return span_bad_answer();
 	s->count += n;
 	KV_TRY(span_keep(s, keys));
-	s->is_complete = place.kind == REDIS_NULL ||
-					 (s->bounds.end.len > 0 && slice_cmp(place.text, slice_buf(&s->bounds.end)) >= 0);
+	s->is_complete = sort_key.kind == REDIS_NULL ||
+					 (s->bounds.end.len > 0 && slice_cmp(sort_key.text, slice_buf(&s->bounds.end)) >= 0);
 	s->cursor = position != 0 ? shard * POSITIONS + (uint64_t) position : 0;
 	if (s->is_complete)
 		return ST_OK;
-	s->has_advanced = !slice_eq(place.text, slice_buf(&s->place));
+	s->has_advanced = !slice_eq(sort_key.text, slice_buf(&s->sort_key));
 	if (!s->has_advanced)
 		route_doubt_map(&k->router, shard, &s->tries);
-	return buf_set(&s->place, place.text);
+	return buf_set(&s->sort_key, sort_key.text);
 }
 
 static Status

@@ -37,9 +37,9 @@ typedef struct RespSpan {
 	PartBounds bounds;
 	/* The checksum of the ranges that no shard has covered yet, which is 0 when all are covered (resp_span_all.c). */
 	uint64_t coverage;
-	/* For SCAN: the cursor, and in `place` the sort key, at which the scan continues (resp_span_scan.c). */
+	/* For SCAN: the cursor, and in `sort_key` the sort key, at which the scan continues (resp_span_scan.c). */
 	uint64_t cursor;
-	Buf place;
+	Buf sort_key;
 } RespSpan;
 
 typedef struct SpanKind {
@@ -58,9 +58,10 @@ extern const SpanKind span_of_keys, span_of_all, span_of_scan;
 bool span_continues_scan(const RespRequest *r);
 
 /*
- * Appends the beginning of KVD PART for a command of `words` words. `place` is the sort key at which a SCAN continues.
+ * Appends the beginning of KVD PART for a command of `words` words. `sort_key` is the sort key at which a SCAN
+ * continues.
  */
-KV_CHECK Status span_put_head(Buf *out, Slice place, size_t words);
+KV_CHECK Status span_put_head(Buf *out, Slice sort_key, size_t words);
 /* Returns BATCH_TOO_LARGE if an answer of this size exceeds command_memory or user_memory. */
 KV_CHECK Status span_check_memory(size_t bytes);
 /* Appends to RespSpan.elements. Returns BATCH_TOO_LARGE if the merged answer becomes too large. */

@@ -37,11 +37,11 @@ KV_CHECK Status steps_ask(RespClient *k, uint16_t shard, const RouteRequest *q, 
 KV_CHECK Status steps_ask_all(RespClient *k, const RouteRequest *how, bool counts_other_shards);
 
 /* Returns true if these bytes of an outcome record are KVD STEP requests, instead of an answer. */
-bool steps_are_in(Slice noted);
+bool steps_are_in(Slice outcome);
 /*
  * Sends the KVD STEP requests of an outcome record again, and appends the answer of the original request. Returns
  * OUTCOME_UNKNOWN if a shard no longer has its answer, or does not tell it.
  */
-KV_CHECK Status steps_recall(RespClient *k, Slice noted);
+KV_CHECK Status steps_recall(RespClient *k, Slice outcome);
 
 #endif

@@ -53,7 +53,7 @@ resp_take_ahead(const Client *c, RespParser *parser, size_t *at, RespRequest *r)
 static RouteDestination
 find_exec(const RespClient *k, RespParser *parser, size_t *end)
 {
-	RouteDestination place = ROUTE_HERE;
+	RouteDestination destination = ROUTE_HERE;
 	const RespCommand *c;
 	RespRequest r;
 	Slice first_key = { 0 };
@@ -67,13 +67,13 @@ find_exec(const RespClient *k, RespParser *parser, size_t *end)
 						   .needs_leader = true };
 		RouteDestination own = route_destination(&k->router, &q);
 
-		if (own < ROUTE_LEADER || (place != ROUTE_HERE && own != place) ||
+		if (own < ROUTE_LEADER || (destination != ROUTE_HERE && own != destination) ||
 			(c->flags & (RESP_NO_MULTI | RESP_PARENT)) != 0 ||
 			!(resp_touches_keys(c) || (c->flags & RESP_ECHOES) != 0))
 			return ROUTE_HERE;
 		if (++n > QUEUED_MAX || ((c->flags & (RESP_PATTERN | RESP_ALL_KEYS)) != 0 && shard_number() != 0))
 			return ROUTE_HERE;
-		place = own;
+		destination = own;
 		is_idempotent &= (c->flags & RESP_IDEMPOTENT) != 0;
 		first_key = n == 1 ? q.key : first_key;
 		may_split = may_split && resp_may_split(k, &r);
@@ -82,20 +82,20 @@ find_exec(const RespClient *k, RespParser *parser, size_t *end)
 	/* Only an EXEC that is sent by itself can wait for its outcome without a limit. */
 	if (is_idempotent && resp_rerun_is_lone_worker_request(k, *end))
 		return ROUTE_HERE;
-	return c != NULL && !may_part ? place : ROUTE_HERE;
+	return c != NULL && !may_part ? destination : ROUTE_HERE;
 }
 
 RouteDestination
 resp_destination_of_whole_multi(const RespClient *k, size_t *end)
 {
 	RespParser parser = { .max_value = k->parser.max_value, .max_request = k->parser.max_request, .room = 1 };
-	RouteDestination place;
+	RouteDestination destination;
 
 	*end = k->client.in_at;
 	if (!k->client.pooled || must_answer_locally(k) || !shortcut_is_on(SHORTCUT_MIX))
 		return ROUTE_HERE;
-	place = find_exec(k, &parser, end);
+	destination = find_exec(k, &parser, end);
 	buf_free(&parser.args.buf);
 	buf_free(&parser.copies);
-	return place;
+	return destination;
 }

@@ -66,7 +66,7 @@ resp_distance(RespClient *k, double distance)
 }
 
 static Status
-parse_places(const RespRequest *r, ZaddOptions *o, Buf *entries)
+parse_points(const RespRequest *r, ZaddOptions *o, Buf *entries)
 {
 	int at = 2;
 
@@ -96,7 +96,7 @@ cmd_geoadd(RespClient *k, const RespRequest *r)
 {
 	ZaddOptions o = { 0 };
 	Buf entries = { 0 };
-	Status st = parse_places(r, &o, &entries);
+	Status st = parse_points(r, &o, &entries);
 
 	if (st == ST_OK)
 		st = resp_zadd(k, r->arg[1], &entries, &o);

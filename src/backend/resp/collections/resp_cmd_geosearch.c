@@ -199,7 +199,7 @@ parse_search(Search *s, const RespRequest *r)
 /* ---- the search */
 
 static Found *
-found_places(const Search *s, size_t *n)
+found_points(const Search *s, size_t *n)
 {
 	*n = ARRAY_COUNT(s->found);
 	return s->found.items;
@@ -251,7 +251,7 @@ farthest_first(const void *a, const void *b)
 }
 
 static Status
-find_places(Search *s)
+find_points(Search *s)
 {
 	GeoRange ranges[GEO_RANGES_MAX];
 	int cells = s->source->exists ? geo_ranges(&s->shape, ranges) : 0;
@@ -263,7 +263,7 @@ find_places(Search *s)
 		st = search_range(s, ranges[i]);
 	if (st != ST_OK && st != ST_NOT_FOUND)
 		return st;
-	found = found_places(s, &n);
+	found = found_points(s, &n);
 	if (s->order != 0 && n > 1)
 		qsort(found, n, sizeof *found, s->order > 0 ? nearest_first : farthest_first);
 	if (s->count > 0 && (uint64_t) s->count < n)
@@ -274,7 +274,7 @@ find_places(Search *s)
 /* ---- the result */
 
 static Status
-answer_place(RespClient *k, const Search *s, const Found *f)
+answer_point(RespClient *k, const Search *s, const Found *f)
 {
 	size_t details = (size_t) s->with_distance + s->with_hash + s->with_point;
 
@@ -289,22 +289,22 @@ answer_place(RespClient *k, const Search *s, const Found *f)
 }
 
 static Status
-answer_places(RespClient *k, const Search *s)
+answer_points(RespClient *k, const Search *s)
 {
 	size_t n;
-	const Found *found = found_places(s, &n);
+	const Found *found = found_points(s, &n);
 
 	KV_TRY(resp_array(k, n));
 	for (size_t i = 0; i < n; i++)
-		KV_TRY(answer_place(k, s, found + i));
+		KV_TRY(answer_point(k, s, found + i));
 	return ST_OK;
 }
 
 static Status
-store_places(RespClient *k, const Search *s)
+store_points(RespClient *k, const Search *s)
 {
 	size_t n;
-	const Found *found = found_places(s, &n);
+	const Found *found = found_points(s, &n);
 	Buf entries = { 0 };
 	Status st = ST_OK;
 
@@ -337,9 +337,9 @@ run_search(RespClient *k, const RespRequest *r, Syntax syntax)
 
 	KV_TRY(resp_open(k, r->arg[destination_first ? 2 : 1], TYPE_ZSET, &s.source));
 	KV_TRY(parse_search(&s, r));
-	st = find_places(&s);
+	st = find_points(&s);
 	if (st == ST_OK)
-		st = s.destination != NULL ? store_places(k, &s) : answer_places(k, &s);
+		st = s.destination != NULL ? store_points(k, &s) : answer_points(k, &s);
 	buf_free(&s.found.buf);
 	return st;
 }

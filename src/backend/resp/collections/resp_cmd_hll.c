@@ -96,7 +96,7 @@ change_first_key(RespClient *k, const RespRequest *r, Change change, const Union
 	Status st = read_hll(k, r->arg[1], &old, &error);
 
 	if (st == ST_OK) /* the permission is needed even if nothing changes */
-		st = rights_key(resp_internal(k, r->arg[1]), RIGHTS_OF_KEYS);
+		st = permissions_key(resp_internal(k, r->arg[1]), PERM_READ_WRITE);
 	if (st != ST_OK)
 		return resp_refuse(k, st);
 	if (error != NULL)
@@ -142,18 +142,18 @@ typedef struct Raised {
 static Status
 raise_for(OpenString *s, Slice element, Raised *raised)
 {
-	HllRegister place = hll_register_of(element);
+	HllRegister reg = hll_register_of(element);
 	uint8_t *bytes = memset(raised->bytes[raised->n], 0, 2);
 	Slice stored;
 
-	KV_TRY(op_string_read(s, place.at, 2, &stored));
+	KV_TRY(op_string_read(s, reg.at, 2, &stored));
 	memcpy(bytes, stored.data, stored.len);
 	for (const StringPatch *p = raised->patch; p < raised->patch + raised->n; p++)
 		for (size_t at = p->at; at < p->at + p->bytes.len; at++)
-			if (at == place.at || at == place.at + 1)
-				bytes[at - place.at] = p->bytes.data[at - p->at];
-	if (hll_raise_at(&place, bytes))
-		raised->patch[raised->n++] = (StringPatch){ place.at, slice_of(bytes, stored.len) };
+			if (at == reg.at || at == reg.at + 1)
+				bytes[at - reg.at] = p->bytes.data[at - p->at];
+	if (hll_raise_at(&reg, bytes))
+		raised->patch[raised->n++] = (StringPatch){ reg.at, slice_of(bytes, stored.len) };
 	return ST_OK;
 }
 
@@ -162,7 +162,7 @@ add_in_place(RespClient *k, const RespRequest *r, OpenString *s)
 {
 	Raised raised = { .n = 0 };
 
-	KV_TRY(rights_key(resp_internal(k, r->arg[1]), RIGHTS_OF_KEYS)); /* even if nothing changes */
+	KV_TRY(permissions_key(resp_internal(k, r->arg[1]), PERM_READ_WRITE)); /* even if nothing changes */
 	for (int i = 2; i < r->n; i++)
 		KV_TRY(raise_for(s, r->arg[i], &raised));
 	if (raised.n > 0)

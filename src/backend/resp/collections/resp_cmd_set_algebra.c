@@ -129,10 +129,10 @@ static Status
 answer_result(RespClient *k, const RespRequest *r, Operation operation)
 {
 	Algebra a = { .k = k, .operation = operation, .key = r->arg + 1, .keys = (size_t) r->n - 1 };
-	size_t mark = k->client.out.len;
+	size_t out_start = k->client.out.len;
 
 	KV_TRY(run(&a));
-	return resp_begin_before(k, mark, resp_set, a.found);
+	return resp_begin_before(k, out_start, resp_set, a.found);
 }
 
 static Status

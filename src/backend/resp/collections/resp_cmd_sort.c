@@ -178,7 +178,7 @@ check_same_shard(const Sort *s, Slice key)
 static Status
 read_field(Sort *s, Slice key, Slice field)
 {
-	size_t mark = op_collections_mark();
+	size_t open_count = op_collections_open_count();
 	Collection *hash;
 	Slice value;
 	Status st = resp_open(s->k, key, TYPE_HASH, &hash);
@@ -187,7 +187,7 @@ read_field(Sort *s, Slice key, Slice field)
 		st = fields_get(hash, field, &value);
 	if (st == ST_OK)
 		st = buf_set(&s->value, value);
-	KV_TRY(op_collections_close(mark));
+	KV_TRY(op_collections_close(open_count));
 	return st;
 }
 
@@ -227,7 +227,7 @@ look_up(Sort *s, Slice pattern, Slice member, Slice *value)
 	if (resp_check_key(key) != ST_OK)
 		return ST_NOT_FOUND;
 	KV_TRY(check_same_shard(s, key));
-	KV_TRY(rights_key(resp_internal(s->k, key), RIGHT_READ));
+	KV_TRY(permissions_key(resp_internal(s->k, key), PERM_READ));
 	op_join_pair(resp_space(s->k->database), s->r->arg[1], key);
 	st = field.len > 0 ? read_field(s, key, field) : read_string(s, key);
 	*value = slice_buf(&s->value);

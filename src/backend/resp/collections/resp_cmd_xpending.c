@@ -70,7 +70,7 @@ cmd_xack(RespClient *k, const RespRequest *r)
 static Status
 answer_owners(RespStream *x, const StreamGroup *g)
 {
-	size_t mark = x->k->client.out.len, owners = 0;
+	size_t out_start = x->k->client.out.len, owners = 0;
 	uint64_t consumers, n;
 	char text[INTEGER_TEXT_MAX];
 	StreamConsumer c;
@@ -86,7 +86,7 @@ answer_owners(RespStream *x, const StreamGroup *g)
 		KV_TRY(resp_element(x->k, c.name));
 		KV_TRY(resp_element(x->k, slice_of(text, integer_format_u64(n, text))));
 	}
-	return resp_begin_before(x->k, mark, resp_array, owners);
+	return resp_begin_before(x->k, out_start, resp_array, owners);
 }
 
 static Status
@@ -137,7 +137,7 @@ answer_range(RespStream *x, const StreamGroup *g, const PendingRange *q)
 	StreamConsumer only = { .number = STREAM_ANY_CONSUMER };
 	Status st = q->consumer != NULL ? stream_consumer_find(&x->s, g, *q->consumer, &only) : ST_OK;
 	PendingWalk walk = { only.number, q->start, st == ST_NOT_FOUND };
-	size_t mark = x->k->client.out.len;
+	size_t out_start = x->k->client.out.len;
 	int64_t n = 0;
 	StreamPending p;
 	bool found;
@@ -153,7 +153,7 @@ answer_range(RespStream *x, const StreamGroup *g, const PendingRange *q)
 		KV_TRY(answer_pending(x, g, &p));
 		n++;
 	}
-	return resp_begin_before(x->k, mark, resp_array, (size_t) n);
+	return resp_begin_before(x->k, out_start, resp_array, (size_t) n);
 }
 
 static Status
@@ -324,7 +324,7 @@ static Status
 run_xclaim(RespStream *x, void *claim)
 {
 	const RespRequest *r = x->r;
-	size_t mark = x->k->client.out.len;
+	size_t out_start = x->k->client.out.len;
 	StreamId id, last_id = STREAM_ID_MIN;
 	Claim *c = claim;
 	int options = 5;
@@ -344,7 +344,7 @@ run_xclaim(RespStream *x, void *claim)
 		c->changed = true;
 		KV_TRY(stream_group_put(&x->s, &c->group));
 	}
-	KV_TRY(resp_begin_before(x->k, mark, resp_array, c->claimed));
+	KV_TRY(resp_begin_before(x->k, out_start, resp_array, c->claimed));
 	return finish_claim(x, c);
 }
 
@@ -389,20 +389,20 @@ claim_from_start(RespStream *x, Claim *c, StreamId *next)
 }
 
 /*
- * Complete the answer of XAUTOCLAIM around the claimed entries, which begin at the offset `mark`. The cursor `next` is
- * inserted before them, because it is known only now.
+ * Complete the answer of XAUTOCLAIM around the claimed entries, which begin at the offset `out_start`. The cursor
+ * `next` is inserted before them, because it is known only now.
  */
 static Status
-answer_autoclaim(RespClient *k, const Claim *c, size_t mark, StreamId next)
+answer_autoclaim(RespClient *k, const Claim *c, size_t out_start, StreamId next)
 {
 	const StreamId *dropped = c->dropped.items;
 	size_t end;
 
-	KV_TRY(resp_begin_before(k, mark, resp_array, c->claimed));
+	KV_TRY(resp_begin_before(k, out_start, resp_array, c->claimed));
 	end = k->client.out.len;
 	KV_TRY(resp_array(k, 3));
 	KV_TRY(resp_stream_id(k, next));
-	resp_put_first(k, mark, end);
+	resp_put_first(k, out_start, end);
 	KV_TRY(resp_array(k, count_dropped(c)));
 	for (size_t i = 0; i < count_dropped(c); i++)
 		KV_TRY(resp_stream_id(k, dropped[i]));
@@ -412,7 +412,7 @@ answer_autoclaim(RespClient *k, const Claim *c, size_t mark, StreamId next)
 static Status
 run_xautoclaim(RespStream *x, void *claim)
 {
-	size_t mark = x->k->client.out.len;
+	size_t out_start = x->k->client.out.len;
 	Claim *c = claim;
 	StreamId next;
 	bool found;
@@ -421,7 +421,7 @@ run_xautoclaim(RespStream *x, void *claim)
 	if (!found)
 		return ST_OK;
 	KV_TRY(claim_from_start(x, c, &next));
-	KV_TRY(answer_autoclaim(x->k, c, mark, next));
+	KV_TRY(answer_autoclaim(x->k, c, out_start, next));
 	return finish_claim(x, c);
 }
 

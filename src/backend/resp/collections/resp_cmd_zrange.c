@@ -12,8 +12,8 @@ typedef enum RangeKind { BY_RANK, BY_SCORE, BY_MEMBER } RangeKind;
 
 /* One end of a range of scores or members. */
 typedef struct Bound {
-	ZsetBound place;
-	/* This is -1 for the bound "-", 1 for "+", and otherwise 0. `place` is used only with 0. */
+	ZsetBound bound;
+	/* This is -1 for the bound "-", 1 for "+", and otherwise 0. `bound` is used only with 0. */
 	int infinite;
 } Bound;
 
@@ -40,7 +40,7 @@ parse_member_bound(Slice arg, Bound *b, bool *open)
 
 	*open = first == '(';
 	if (first == '(' || first == '[')
-		b->place.at.member = slice_of(arg.data + 1, arg.len - 1);
+		b->bound.at.member = slice_of(arg.data + 1, arg.len - 1);
 	else if ((first == '-' || first == '+') && (arg.len == 1 || arg.data[1] == '\0'))
 		b->infinite = first == '-' ? -1 : 1;
 	else
@@ -53,10 +53,10 @@ parse_bound(RangeKind kind, Slice arg, bool is_max, Bound *b)
 {
 	bool open;
 
-	*b = (Bound){ .place.by = kind == BY_SCORE ? ZSET_BY_SCORE : ZSET_BY_MEMBER };
-	KV_TRY(kind == BY_SCORE ? resp_parse_score_bound(arg, &b->place.at.score, &open)
+	*b = (Bound){ .bound.by = kind == BY_SCORE ? ZSET_BY_SCORE : ZSET_BY_MEMBER };
+	KV_TRY(kind == BY_SCORE ? resp_parse_score_bound(arg, &b->bound.at.score, &open)
 							: parse_member_bound(arg, b, &open));
-	b->place.after = open != is_max;
+	b->bound.after = open != is_max;
 	return ST_OK;
 }
 
@@ -134,7 +134,7 @@ static Status
 count_before(Collection *c, const Bound *b, uint64_t *n)
 {
 	*n = b->infinite > 0 ? c->count : 0;
-	return b->infinite != 0 ? ST_OK : zset_count_before(c, &b->place, n);
+	return b->infinite != 0 ? ST_OK : zset_count_before(c, &b->bound, n);
 }
 
 /* Apply LIMIT to a span of ranks. A negative offset leaves nothing, and a negative count means no limit. */

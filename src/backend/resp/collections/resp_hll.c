@@ -383,13 +383,13 @@ hll_register_of(Slice element)
 }
 
 bool
-hll_raise_at(const HllRegister *place, uint8_t bytes[2])
+hll_raise_at(const HllRegister *reg, uint8_t bytes[2])
 {
-	unsigned both = get_u16(bytes), old = both >> place->shift & REGISTER_MAX;
+	unsigned both = get_u16(bytes), old = both >> reg->shift & REGISTER_MAX;
 
-	if (old >= place->rank)
+	if (old >= reg->rank)
 		return false;
-	put_u16(bytes, (uint16_t) (both ^ (old ^ place->rank) << place->shift));
+	put_u16(bytes, (uint16_t) (both ^ (old ^ reg->rank) << reg->shift));
 	return true;
 }
 

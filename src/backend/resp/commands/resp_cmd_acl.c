@@ -13,8 +13,8 @@
 #include "port/clock.h"
 #include "port/proc.h"
 #include "resp_answer.h"
+#include "resp_permissions.h"
 #include "syntax/resp_argument.h"
-#include "resp_rights.h"
 #include "syntax/resp_word.h"
 
 #define PASSWORD_BITS 256
@@ -38,9 +38,9 @@ rules_free(Rules *r)
 }
 
 static Status
-add_pattern(Buf *out, const char *mark, Slice prefix)
+add_pattern(Buf *out, const char *sigil, Slice prefix)
 {
-	KV_TRY(buf_printf(out, " %s", mark));
+	KV_TRY(buf_printf(out, " %s", sigil));
 	for (size_t i = 0; i < prefix.len; i++) {
 		uint8_t c = prefix.data[i];
 
@@ -53,16 +53,16 @@ add_pattern(Buf *out, const char *mark, Slice prefix)
 }
 
 /*
- * A RightsVisit that adds the patterns for one grant to Rules. Redis has no notation for a grant that allows nothing.
+ * A GrantVisit that adds the patterns for one grant to Rules. Redis has no notation for a grant that allows nothing.
  */
 static Status
 add_grant(void *rules, Slice prefix, unsigned granted)
 {
-	static const char *const marks[] = { "%~", "%R~", "%W~", "~" };
+	static const char *const sigils[] = { "%~", "%R~", "%W~", "~" };
 	Rules *r = rules;
 
-	KV_TRY(add_pattern(&r->keys, marks[granted & RIGHTS_OF_KEYS], prefix));
-	return add_pattern(&r->channels, (granted & RIGHTS_OF_KEYS) != 0 ? "&" : "%&", prefix);
+	KV_TRY(add_pattern(&r->keys, sigils[granted & PERM_READ_WRITE], prefix));
+	return add_pattern(&r->channels, (granted & PERM_READ_WRITE) != 0 ? "&" : "%&", prefix);
 }
 
 /*
@@ -72,13 +72,13 @@ add_grant(void *rules, Slice prefix, unsigned granted)
 static Status
 read_rules(Rules *r)
 {
-	Status st = rights_login_valid();
+	Status st = permissions_login_valid();
 
 	r->on = st == ST_OK;
 	r->no_password = identity()->user[0] == '\0';
 	if (st != ST_OK)
 		return st == ST_DENIED ? buf_printf(&r->commands, " -@all") : st;
-	KV_TRY(rights_each_grant(add_grant, r));
+	KV_TRY(permissions_each_grant(add_grant, r));
 	KV_TRY(buf_printf(&r->commands, " +@all"));
 	for (const RespCommand *c = resp_next(NULL); c != NULL; c = resp_next(c))
 		if ((c->flags & RESP_PARENT) == 0 && resp_check_command(c) != ST_OK)
@@ -156,11 +156,11 @@ put_line(void *client, Slice name)
 /* ---- users */
 
 static Status
-answer_or_refuse(RespClient *k, size_t mark, Status st)
+answer_or_refuse(RespClient *k, size_t sigil, Status st)
 {
 	if (st == ST_OK)
 		return ST_OK;
-	k->client.out.len = mark;
+	k->client.out.len = sigil;
 	return resp_refuse(k, st);
 }
 
@@ -168,7 +168,7 @@ answer_or_refuse(RespClient *k, size_t mark, Status st)
 static Status
 put_users(RespClient *k, bool with_rules, Buf *names)
 {
-	size_t mark = k->client.out.len, n = 0;
+	size_t sigil = k->client.out.len, n = 0;
 
 	KV_TRY(user_view_names(names));
 	for (size_t at = 0; at < names->len;) {
@@ -180,28 +180,28 @@ put_users(RespClient *k, bool with_rules, Buf *names)
 		n += st == ST_OK;
 		at += name.len + 1;
 	}
-	return resp_begin_before(k, mark, resp_array, n);
+	return resp_begin_before(k, sigil, resp_array, n);
 }
 
 /* ACL LIST and ACL USERS */
 static Status
 cmd_acl_list(RespClient *k, const RespRequest *r)
 {
-	size_t mark = k->client.out.len;
+	size_t sigil = k->client.out.len;
 	Buf names = { 0 };
 	Status st = put_users(k, resp_command_is(r->command, "acl|list"), &names);
 
 	buf_free(&names);
-	return answer_or_refuse(k, mark, st);
+	return answer_or_refuse(k, sigil, st);
 }
 
 static Status
 cmd_acl_getuser(RespClient *k, const RespRequest *r)
 {
-	size_t mark = k->client.out.len;
+	size_t sigil = k->client.out.len;
 	Status st = user_view_as(r->arg[2], put_user, k);
 
-	return st == ST_NOT_FOUND ? resp_null(k) : answer_or_refuse(k, mark, st);
+	return st == ST_NOT_FOUND ? resp_null(k) : answer_or_refuse(k, sigil, st);
 }
 
 typedef struct DryRun {
@@ -222,9 +222,9 @@ put_verdict(void *arg, Slice name)
 		return resp_error(d->k, "ERR Command '%.*s' not found", RESP_SHOWN(r->arg[0]));
 	if (!resp_has_arity(r->command, r->n))
 		return resp_error(d->k, "ERR wrong number of arguments for '%s' command", r->command->name);
-	st = rights_login_valid();
+	st = permissions_login_valid();
 	if (st == ST_OK)
-		st = resp_check_rights(r, false);
+		st = resp_check_permissions(r, false);
 	if (st == ST_DENIED)
 		return resp_text(d->k, status_detail());
 	return st == ST_OK ? resp_ok(d->k) : st;
@@ -234,12 +234,12 @@ static Status
 cmd_acl_dryrun(RespClient *k, const RespRequest *r)
 {
 	DryRun d = { k, { resp_find_in_words(r->arg + 3, (size_t) r->n - 3), r->n - 3, r->arg + 3 } };
-	size_t mark = k->client.out.len;
+	size_t sigil = k->client.out.len;
 	Status st = user_view_as(r->arg[2], put_verdict, &d);
 
 	if (st == ST_NOT_FOUND)
 		return resp_error(k, "ERR User '%.*s' not found", RESP_SHOWN(r->arg[2]));
-	return answer_or_refuse(k, mark, st);
+	return answer_or_refuse(k, sigil, st);
 }
 
 static Status

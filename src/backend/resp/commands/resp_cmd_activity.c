@@ -41,7 +41,7 @@ put_connection(void *arg, const ConnectionView *v)
 static Status
 cmd_kvd_clients(RespClient *k, const RespRequest *r)
 {
-	size_t mark = k->client.out.len;
+	size_t out_start = k->client.out.len;
 	Listing l = { k, 0 };
 	Status st;
 
@@ -49,8 +49,8 @@ cmd_kvd_clients(RespClient *k, const RespRequest *r)
 	op_end_read(&k->client);
 	st = op_connections("the list of connections", put_connection, &l);
 	if (st == ST_OK)
-		return resp_begin_before(k, mark, resp_array, l.n);
-	k->client.out.len = mark;
+		return resp_begin_before(k, out_start, resp_array, l.n);
+	k->client.out.len = out_start;
 	return resp_refuse(k, st);
 }
 

@@ -63,7 +63,7 @@ resp_close_for_login(RespClient *k)
 {
 	KV_TRY(resp_commit(k));
 	op_end_read(&k->client);
-	audit_error(rights_login_valid());
+	audit_error(permissions_login_valid());
 	k->client.closing = true;
 	return ST_OK;
 }

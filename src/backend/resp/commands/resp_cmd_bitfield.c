@@ -35,7 +35,7 @@ typedef struct ByteRange {
 typedef struct Excerpt {
 	ARRAY_OF(ByteRange)
 	/* The ranges of bytes in ascending order. After read_excerpt(), no range overlaps an earlier one. */
-	places;
+	byte_ranges;
 	/* The bytes of all ranges, one after the other, before and after the subcommands have run. */
 	Buf old, new;
 	ARRAY_OF(StringPatch) patches;
@@ -164,16 +164,16 @@ by_offset(const void *a, const void *b)
 }
 
 static Status
-list_places(Step *step, size_t n, Buf *places)
+list_byte_ranges(Step *step, size_t n, Buf *byte_ranges)
 {
 	for (size_t i = 0; i < n; i++) {
 		BitField f = step[i].field;
 		ByteRange p = { f.at / 8, (f.at + (uint64_t) f.bits + 7) / 8, &step[i] };
 
-		KV_TRY(buf_append(places, &p, sizeof p));
+		KV_TRY(buf_append(byte_ranges, &p, sizeof p));
 	}
 	if (n > 1)
-		qsort(places->data, n, sizeof(ByteRange), by_offset);
+		qsort(byte_ranges->data, n, sizeof(ByteRange), by_offset);
 	return ST_OK;
 }
 
@@ -182,10 +182,10 @@ static Status
 read_excerpt(OpenString *s, Excerpt *x)
 {
 	static const uint8_t zeros[sizeof(int64_t) + 1];
-	ByteRange *p = x->places.items;
+	ByteRange *p = x->byte_ranges.items;
 	size_t read_until = 0;
 
-	for (size_t n = ARRAY_COUNT(x->places); n > 0; n--, p++) {
+	for (size_t n = ARRAY_COUNT(x->byte_ranges); n > 0; n--, p++) {
 		size_t shared = read_until > p->at ? read_until - p->at : 0;
 		Slice bytes;
 
@@ -203,10 +203,10 @@ read_excerpt(OpenString *s, Excerpt *x)
 static Status
 write_excerpt(OpenString *s, Excerpt *x, size_t length)
 {
-	const ByteRange *p = x->places.items;
+	const ByteRange *p = x->byte_ranges.items;
 	size_t offset = 0;
 
-	for (size_t n = ARRAY_COUNT(x->places); n > 0 && p->at < length; n--, p++) {
+	for (size_t n = ARRAY_COUNT(x->byte_ranges); n > 0 && p->at < length; n--, p++) {
 		StringPatch patch = { p->at,
 							  slice_of(x->new.data + offset, (p->end < length ? p->end : length) - p->at) };
 
@@ -228,7 +228,7 @@ run_steps(RespClient *k, Slice key, Buf *steps, int64_t last, Excerpt *x)
 	Status st = resp_open_string(k, key, &s);
 
 	if (st == ST_OK || st == ST_NOT_FOUND)
-		st = list_places(step, n, &x->places.buf);
+		st = list_byte_ranges(step, n, &x->byte_ranges.buf);
 	if (st == ST_OK)
 		st = read_excerpt(&s, x);
 	/* This also runs as BITFIELD_RO, and a read has to answer its own failures. */
@@ -236,7 +236,7 @@ run_steps(RespClient *k, Slice key, Buf *steps, int64_t last, Excerpt *x)
 		return k->txn == NULL ? resp_refuse(k, st) : st;
 	/* A writing subcommand needs the permission even if it changes nothing. */
 	if (last >= 0)
-		KV_TRY(rights_key(resp_internal(k, key), RIGHTS_OF_KEYS));
+		KV_TRY(permissions_key(resp_internal(k, key), PERM_READ_WRITE));
 	KV_TRY(resp_array(k, n));
 	for (size_t i = 0; i < n; i++)
 		KV_TRY(run_step(k, &step[i], &x->new));
@@ -259,7 +259,7 @@ bitfield(RespClient *k, const RespRequest *r, bool only_read)
 		st = resp_too_long(k);
 	else
 		st = run_steps(k, r->arg[1], &steps, last, &x);
-	buf_free(&x.places.buf);
+	buf_free(&x.byte_ranges.buf);
 	buf_free(&x.old);
 	buf_free(&x.new);
 	buf_free(&x.patches.buf);

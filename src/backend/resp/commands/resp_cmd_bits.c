@@ -65,7 +65,7 @@ cmd_setbit(RespClient *k, const RespRequest *r)
 		return resp_too_long(k);
 	KV_TRY(read_byte(k, r->arg[1], at, &s, &byte));
 	/* The permission is needed even if the bit does not change. */
-	KV_TRY(rights_key(resp_internal(k, r->arg[1]), RIGHTS_OF_KEYS));
+	KV_TRY(permissions_key(resp_internal(k, r->arg[1]), PERM_READ_WRITE));
 	old = bits_get(slice_of(&byte, 1), at % 8);
 	grows = at / 8 >= s.length;
 	field_set(&byte, (BitField){ .at = at % 8, .bits = 1 }, bit);
@@ -102,7 +102,7 @@ typedef struct BitRange {
  * false.
  */
 static bool
-take_place(RespClient *k, Slice arg, int64_t *n, Status *answered)
+take_integer(RespClient *k, Slice arg, int64_t *n, Status *answered)
 {
 	if (integer_parse(arg, n))
 		return true;
@@ -157,8 +157,8 @@ cmd_bitcount(RespClient *k, const RespRequest *r)
 	if (r->n == 3 || r->n > 5)
 		return resp_error(k, "ERR syntax error");
 	if (r->n > 3) {
-		if (!take_place(k, r->arg[2], &range.from, &answered) ||
-			!take_place(k, r->arg[3], &range.to, &answered))
+		if (!take_integer(k, r->arg[2], &range.from, &answered) ||
+			!take_integer(k, r->arg[3], &range.to, &answered))
 			return answered;
 		reversed = range.from < 0 && range.to < 0 && range.from > range.to;
 		if (!(reversed && resp_as_7_0()) && !take_unit(k, r, 4, &range.bits, &answered))
@@ -209,7 +209,7 @@ cmd_bitpos(RespClient *k, const RespRequest *r)
 	Status st, answered;
 	OpenString s;
 
-	if (!take_place(k, r->arg[2], &bit, &answered))
+	if (!take_integer(k, r->arg[2], &bit, &answered))
 		return answered;
 	if (bit != 0 && bit != 1)
 		return resp_error(k, "ERR The bit argument must be 1 or 0.");
@@ -218,9 +218,9 @@ cmd_bitpos(RespClient *k, const RespRequest *r)
 		return answer_without_value(k, st, -bit);
 	if (r->n > 6)
 		return resp_error(k, "ERR syntax error");
-	if ((r->n > 3 && !take_place(k, r->arg[3], &range.from, &answered)) ||
+	if ((r->n > 3 && !take_integer(k, r->arg[3], &range.from, &answered)) ||
 		!take_unit(k, r, 5, &range.bits, &answered) ||
-		(r->n > 4 && !take_place(k, r->arg[4], &range.to, &answered)))
+		(r->n > 4 && !take_integer(k, r->arg[4], &range.to, &answered)))
 		return answered;
 	if (st != ST_OK)
 		return answer_without_value(k, st, -bit);

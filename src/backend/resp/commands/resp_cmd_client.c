@@ -332,7 +332,7 @@ is_victim(const void *arg, const ConnectionView *v)
 static Status
 refuse_kill(RespClient *k, const RespRequest *r)
 {
-	Status st = rights_command(ACCESS_ADMIN, r->command->name);
+	Status st = permissions_command(ACCESS_ADMIN, r->command->name);
 
 	return st == ST_OK ? resp_error(k, "ERR syntax error") : resp_refuse(k, st);
 }

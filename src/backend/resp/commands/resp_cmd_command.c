@@ -175,13 +175,13 @@ put_words(RespClient *k, const RespCommand *c, bool categories)
 static Status
 put_spec_flags(RespClient *k, const char *flags)
 {
-	size_t mark = k->client.out.len, n = 0;
+	size_t out_start = k->client.out.len, n = 0;
 
 	for (size_t len; *flags != '\0'; flags += len + (flags[len] == ' '), n++) {
 		len = strcspn(flags, " ");
 		KV_TRY(buf_printf(&k->client.out, "+%.*s\r\n", (int) len, flags));
 	}
-	return resp_begin_before(k, mark, resp_set, n);
+	return resp_begin_before(k, out_start, resp_set, n);
 }
 
 /* Appends the beginning of one step of a key specification, after which the caller appends `fields` fields. */

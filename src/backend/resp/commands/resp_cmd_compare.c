@@ -43,7 +43,7 @@ Status
 resp_get_to_compare(RespClient *k, Slice key, Entry *e)
 {
 	KV_TRY(resp_check_key_size(key));
-	KV_TRY(rights_key(resp_internal(k, key), RIGHTS_OF_KEYS));
+	KV_TRY(permissions_key(resp_internal(k, key), PERM_READ_WRITE));
 	return resp_get(k, key, e);
 }
 

@@ -237,7 +237,7 @@ put_pair(RespClient *k, Slice name, const char *value, size_t *n)
 static Status
 cmd_config_get(RespClient *k, const RespRequest *r)
 {
-	size_t mark = k->client.out.len, n = 0;
+	size_t out_start = k->client.out.len, n = 0;
 	const char *own, *value;
 	LauncherPairs directives;
 	char room[VALUE_MAX];
@@ -254,7 +254,7 @@ cmd_config_get(RespClient *k, const RespRequest *r)
 	for (size_t at = 0; launcher_pairs_next(&directives, &at, &own, &value);)
 		if (asked_for(own, r, &name) && is_launchers(&directives, name))
 			KV_TRY(put_pair(k, name, value, &n));
-	return resp_begin_before(k, mark, resp_map, n);
+	return resp_begin_before(k, out_start, resp_map, n);
 }
 
 /* Parses a parameter's value into *n, in the unit of kvd's setting. A bare number has the unit that it has in Redis. */
@@ -288,7 +288,7 @@ check_no_eviction(const RespClient *k)
 {
 	const SizeLimit *all;
 
-	(void) rights_refresh();
+	(void) permissions_refresh();
 	all = size_limits_find(size_limits(), resp_space(k->database), slice_str(""));
 	if (all == NULL || all->kind != LIMIT_CACHE)
 		return ST_OK;

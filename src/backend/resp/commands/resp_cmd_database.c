@@ -130,9 +130,9 @@ static Status
 flush(RespClient *k, const RespRequest *r, Status (*one)(RespClient *k, int database))
 {
 	bool all = is_flushall(r);
-	size_t mark = k->client.out.len;
+	size_t out_start = k->client.out.len;
 	uint8_t first = resp_space(all ? 0 : k->database);
-	Status st = rights_flush();
+	Status st = permissions_flush();
 
 	KV_DEBUG_ASSERT(k->txn != NULL);
 	if (st == ST_OK)
@@ -143,14 +143,14 @@ flush(RespClient *k, const RespRequest *r, Status (*one)(RespClient *k, int data
 		return resp_refuse(k, st);
 	KV_TRY(st);
 	KV_TRY(shard_check_whole()); /* a salvage would bring keys back */
-	if (rights_on_all(RIGHT_WRITE))
+	if (permissions_on_all(PERM_WRITE))
 		deletion_prepare(slice_of(&first, 1), range_space_end(all ? resp_space(RESP_DATABASES - 1) : first));
 	for (int i = 0; i < RESP_DATABASES; i++)
 		if (all || i == k->database)
 			KV_TRY(one(k, i));
 	KV_TRY(note_flush(k, r));
 	KV_TRY(resp_ok(k));
-	return resp_part_add_coverage(k, r, mark);
+	return resp_part_add_coverage(k, r, out_start);
 }
 
 /* Carries out a flush that is the only command of its transaction. */
@@ -180,7 +180,7 @@ static Status
 take_step(const Steps *s)
 {
 	RespClient *k = s->k;
-	size_t mark = k->client.out.len;
+	size_t out_start = k->client.out.len;
 
 	if (shard_number() != s->table)
 		return status_fail(ST_BUSY, "slots are moving");
@@ -193,7 +193,7 @@ take_step(const Steps *s)
 	for (int i = 1; i < RESP_DATABASES && is_flushall(s->r); i++)
 		KV_TRY(flush_few(k, i));
 	KV_TRY(resp_ok(k));
-	return resp_part_add_coverage(k, s->r, mark);
+	return resp_part_add_coverage(k, s->r, out_start);
 }
 
 /* The TxnBody for the whole flush, or for one of its steps. */
@@ -256,7 +256,7 @@ flush_outside_transaction(RespClient *k, const RespRequest *r)
 	KV_TRY(resp_submit(k));
 	st = resp_txn(k, run_step, &s, k->client.out.len, 1);
 	if (st == ST_BATCH_TOO_LARGE && shard_is_hashed() && (is_flushall(r) || k->database == 0) &&
-		rights_on_all(RIGHT_WRITE)) {
+		permissions_on_all(PERM_WRITE)) {
 		KV_TRY(resp_commit(k));
 		st = k->client.pooled ? client_require_backend(&k->client) : flush_in_steps(&s);
 	}

@@ -75,10 +75,10 @@ multi_show_state(const struct RespMulti *m)
 }
 
 void
-resp_queue_spoil(RespClient *k)
+resp_queue_abort(RespClient *k)
 {
 	if (resp_queueing(k))
-		k->multi->spoiled = true;
+		k->multi->aborted = true;
 }
 
 void
@@ -140,7 +140,7 @@ resp_multi_go_back(RespClient *k, bool to_exec)
 		buf_clear(&m->queue.buf);
 		buf_clear(&m->args.buf);
 		m->bytes = m->watch_bytes;
-		m->spoiled = m->is_atomic = false;
+		m->aborted = m->is_atomic = false;
 	}
 	m->open = to_exec;
 	m->executes = false;
@@ -214,18 +214,18 @@ resp_queue(RespClient *k, const RespRequest *r, bool *taken)
 	if (!*taken)
 		return ST_OK;
 	if (!may_queue(k->multi, r->command)) {
-		resp_queue_spoil(k);
+		resp_queue_abort(k);
 		if (resp_command_is(r->command, "auth"))
 			resp_wipe(k);
 		return resp_error(k, "ERR Command not allowed inside a transaction");
 	}
-	st = rights_command(r->command->access, r->command->name);
+	st = permissions_command(r->command->access, r->command->name);
 	if (st == ST_OK)
 		st = keep_request(k->multi, r);
 	multi_show_state(k->multi);
 	if (st == ST_OK)
 		return resp_simple(k, "QUEUED");
-	resp_queue_spoil(k);
+	resp_queue_abort(k);
 	return resp_refuse(k, st);
 }
 
@@ -331,14 +331,14 @@ resp_multi_check_keys(RespClient *k, const RespRequest *r, bool *refused)
 	st = add_atomic_keys(k, r, database);
 	for (size_t i = keys.step; i < keys.span && st == ST_OK && shard_is_hashed() && database == 0;
 		 i += keys.step)
-		if (keys.first[i].len > 0 && shard_slot(keys.first[i]) != shard_slot(resp_placing_key(keys)))
-			st = op_refuse_apart(resp_placing_key(keys), keys.first[i], database);
+		if (keys.first[i].len > 0 && shard_slot(keys.first[i]) != shard_slot(resp_routing_key(keys)))
+			st = op_refuse_apart(resp_routing_key(keys), keys.first[i], database);
 	*refused = st != ST_OK;
 	if (!*refused)
 		return ST_OK;
 	if (!resp_queueing(k))
 		KV_TRY(fail_watch(k));
-	resp_queue_spoil(k);
+	resp_queue_abort(k);
 	return resp_refuse(k, st);
 }
 
@@ -351,7 +351,7 @@ typedef struct Exec {
 	int database;
 	bool lacks_database;
 	/* The offsets in the output at which the answer of EXEC begins, and at which its elements begin. */
-	size_t mark, begin;
+	size_t out_start, begin;
 	/* True if the output already has the whole answer: an error, or null because a watched key has changed. */
 	bool refused;
 } Exec;
@@ -515,7 +515,7 @@ end_once(Txn *t, const Exec *x)
 	const Queued *q = queue_of(x->m, &n);
 
 	if (x->m->changed) {
-		out->len = x->mark;
+		out->len = x->out_start;
 		return resp_null_array(x->k);
 	}
 	KV_TRY(txn_failure(t));
@@ -549,7 +549,7 @@ run_queue(Txn *t, void *arg)
 	x->m->changed = false; /* the write that an earlier run met may have been lost */
 	x->m->retry_id = slice_of(NULL, 0);
 	KV_TRY(multi_compare_watched(t, x->m));
-	k->client.out.len = x->mark; /* the body makes all of the answer, which may be held */
+	k->client.out.len = x->out_start; /* the body makes all of the answer, which may be held */
 	if (x->m->changed)
 		return resp_null_array(k);
 	KV_TRY(resp_array(k, n));
@@ -568,7 +568,7 @@ run_queue(Txn *t, void *arg)
 	KV_TRY(forecast_end(&f, st));
 	if (x->m->retry_id.len > 0)
 		KV_TRY(end_once(t, x));
-	return !outcome_log_is_on() || has_others(x->m) ? ST_OK : resp_set_answer(t, x->mark);
+	return !outcome_log_is_on() || has_others(x->m) ? ST_OK : resp_set_answer(t, x->out_start);
 }
 
 static Status
@@ -593,7 +593,7 @@ run_others(RespClient *k, struct RespMulti *m)
 {
 	Buf *out = &k->client.out;
 	Slice *args = m->args.items;
-	size_t n, from = 0, mark = out->len;
+	size_t n, from = 0, out_start = out->len;
 	const Queued *q = queue_of(m, &n);
 	uint64_t began_ns = clock_mono_ns();
 
@@ -615,8 +615,8 @@ run_others(RespClient *k, struct RespMulti *m)
 			st = run_other(k, &(RespRequest){ q[i].command, q[i].n, args });
 		if (client_is_interrupted(&k->client)) {
 			m->next = i;
-			k->answered = mark;
-			return buf_set(&m->answer, slice_of(out->data + mark, before - mark));
+			k->answered = out_start;
+			return buf_set(&m->answer, slice_of(out->data + out_start, before - out_start));
 		}
 		KV_TRY(st);
 		k->router.borrows = false;
@@ -630,8 +630,8 @@ begin_others(const Exec *x)
 	Buf *out = &x->k->client.out;
 
 	KV_TRY(buf_set(&x->m->results, slice_of(out->data + x->begin, out->len - x->begin)));
-	KV_TRY(buf_set(&x->m->answer, slice_of(out->data + x->mark, x->begin - x->mark)));
-	out->len = x->mark;
+	KV_TRY(buf_set(&x->m->answer, slice_of(out->data + x->out_start, x->begin - x->out_start)));
+	out->len = x->out_start;
 	x->m->committed = true;
 	x->k->router.borrows = false;
 	return run_others(x->k, x->m);
@@ -657,7 +657,7 @@ has_moved(Exec *x, RouteDestination destination)
 				 !route_is_asking(&x->k->router) &&
 				 x->m->watched_shard != (destination > ROUTE_LEADER ? destination : ROUTE_HERE);
 	if (x->refused)
-		x->k->client.out.len = x->mark;
+		x->k->client.out.len = x->out_start;
 	return x->refused;
 }
 
@@ -670,7 +670,7 @@ run_here(void *arg)
 		return resp_null_array(x->k);
 	KV_TRY(check_keys_again(x->k));
 	if (!has_others(x->m) && !goes_to_all_shards(x->m)) /* they are done once it is committed */
-		return resp_txn(x->k, run_queue, arg, x->mark, 1);
+		return resp_txn(x->k, run_queue, arg, x->out_start, 1);
 	if (x->k->client.pooled && goes_to_all_shards(x->m))
 		return client_require_backend(&x->k->client);
 	KV_TRY(op_txn(&x->k->client, RESP_DEADLINE_MS, run_queue, arg, NULL));
@@ -740,7 +740,7 @@ static Status
 begin_answer(const Exec *x)
 {
 	x->k->database = x->database;
-	x->k->client.out.len = x->mark;
+	x->k->client.out.len = x->out_start;
 	return resp_array(x->k, ARRAY_COUNT(x->m->queue));
 }
 
@@ -768,7 +768,7 @@ exec_there(void *arg, RouteDestination destination, bool *elected)
 		st = resp_ask_at(k, destination, slice_buf(&block), requests, &answer, elected);
 	buf_free(&block);
 	if (st == ST_TIMEOUT && !client_is_interrupted(&k->client)) {
-		k->client.out.len = x->mark;
+		k->client.out.len = x->out_start;
 		x->refused = true;
 		return resp_refuse_at(k, destination, st);
 	}
@@ -777,7 +777,7 @@ exec_there(void *arg, RouteDestination destination, bool *elected)
 	elements = answer;
 	if (answer.data[0] == '*' && resp_take_number(&elements, &n) && n >= 0)
 		return take_answers(x, elements);
-	k->client.out.len = x->mark;
+	k->client.out.len = x->out_start;
 	x->refused = true;
 	return buf_append_slice(&k->client.out, answer);
 }
@@ -803,8 +803,10 @@ static Status
 run_exec(RespClient *k, struct RespMulti *m)
 {
 	Buf *out = &k->client.out;
-	size_t mark = out->len, n;
-	Exec x = { .k = k, .m = m, .database = k->database, .lacks_database = k->lacks_database, .mark = mark };
+	size_t out_start = out->len, n;
+	Exec x = {
+		.k = k, .m = m, .database = k->database, .lacks_database = k->lacks_database, .out_start = out_start
+	};
 	Status st;
 
 	if (m->committed)
@@ -823,7 +825,7 @@ run_exec(RespClient *k, struct RespMulti *m)
 		return !m->changed && has_others(m) ? begin_others(&x) : ST_OK;
 	k->database = x.database;
 	k->lacks_database = x.lacks_database;
-	out->len = mark;
+	out->len = out_start;
 	m->changed = false;
 	return st == ST_CLOSED && !k->client.closing ? st : resp_refuse(k, st);
 }
@@ -835,7 +837,7 @@ is_split(const RespClient *k, SplitQueue *queue)
 
 	queue->request = queue_of(m, &queue->n);
 	queue->args = m->args.items;
-	return !m->spoiled && !m->changed && !m->executes && m->watches.n == 0 && resp_splits_multi(k, queue);
+	return !m->aborted && !m->changed && !m->executes && m->watches.n == 0 && resp_splits_multi(k, queue);
 }
 
 static bool
@@ -869,7 +871,7 @@ cmd_exec(RespClient *k, const RespRequest *r)
 	k->multi->executes = true;
 	if (is_idempotent(k->multi))
 		resp_rerun_set_limit_for_idempotent(k);
-	st = k->multi->spoiled ? resp_error(k, "EXECABORT Transaction discarded because of previous errors.")
+	st = k->multi->aborted ? resp_error(k, "EXECABORT Transaction discarded because of previous errors.")
 						   : run_exec(k, k->multi);
 	if (client_is_interrupted(&k->client))
 		k->multi->open = true;

@@ -19,7 +19,7 @@
  */
 #define NEAR 64
 /* The most bytes that the search adds to the prefix which all keys have in common. */
-#define PLACE_BYTES 16
+#define SORT_KEY_BYTES 16
 
 static KeyRange
 database_of(const RespClient *k)
@@ -101,36 +101,36 @@ key_at(RespClient *k, const KeyRange *all, bool reverse, uint64_t skip, Buf *key
 /* ---- a random position among many keys ------------------------------------ */
 
 static Status
-entries_before(RespClient *k, const Buf *place, uint64_t *n)
+entries_before(RespClient *k, const Buf *sort_key, uint64_t *n)
 {
 	KeyRange range = database_of(k);
 	EntrySum sum;
 	uint32_t cuts;
 
-	range.end = slice_buf(place);
+	range.end = slice_buf(sort_key);
 	/* An empty prefix stands for the whole database. */
-	range.unbounded = place->len == 0;
+	range.unbounded = sort_key->len == 0;
 	KV_TRY(op_estimate(&k->client, &range, &sum, &cuts));
 	*n = sum.entries;
 	return ST_OK;
 }
 
 /*
- * Appends to the prefix `place` the largest byte with which at most `rank` entries lie before it. *before is their
+ * Appends to the prefix `sort_key` the largest byte with which at most `rank` entries lie before it. *before is their
  * number.
  */
 static Status
-next_byte(RespClient *k, uint64_t rank, Buf *place, uint64_t *before)
+next_byte(RespClient *k, uint64_t rank, Buf *sort_key, uint64_t *before)
 {
 	unsigned low = 0, high = 256;
 
-	KV_TRY(buf_append(place, "", 1));
+	KV_TRY(buf_append(sort_key, "", 1));
 	while (high - low > 1) {
 		unsigned middle = (low + high) / 2;
 		uint64_t n;
 
-		place->data[place->len - 1] = (uint8_t) middle;
-		KV_TRY(entries_before(k, place, &n));
+		sort_key->data[sort_key->len - 1] = (uint8_t) middle;
+		KV_TRY(entries_before(k, sort_key, &n));
 		if (n <= rank) {
 			low = middle;
 			*before = n;
@@ -138,44 +138,44 @@ next_byte(RespClient *k, uint64_t rank, Buf *place, uint64_t *before)
 			high = middle;
 		}
 	}
-	place->data[place->len - 1] = (uint8_t) low;
+	sort_key->data[sort_key->len - 1] = (uint8_t) low;
 	return ST_OK;
 }
 
-/* Sets `place` to the prefix that all sort keys of the database have in common. */
+/* Sets `sort_key` to the prefix that all sort keys of the database have in common. */
 static Status
-common_beginning(RespClient *k, Buf *place)
+common_beginning(RespClient *k, Buf *sort_key)
 {
 	KeyRange range = database_of(k);
 	Buf last = { 0 };
-	Status st = key_at(k, &range, false, 0, place);
+	Status st = key_at(k, &range, false, 0, sort_key);
 	size_t same = 0;
 
 	if (st == ST_OK)
 		st = key_at(k, &range, true, 0, &last);
-	while (same < place->len && same < last.len && place->data[same] == last.data[same])
+	while (same < sort_key->len && same < last.len && sort_key->data[same] == last.data[same])
 		same++;
-	place->len = same;
+	sort_key->len = same;
 	buf_free(&last);
 	return st;
 }
 
 static Status
-random_place(RespClient *k, Buf *place)
+random_sort_key(RespClient *k, Buf *sort_key)
 {
 	uint64_t all, rank, before = 0;
 
-	KV_TRY(entries_before(k, place, &all));
+	KV_TRY(entries_before(k, sort_key, &all));
 	KV_TRY(random_below(all + 1, &rank));
-	KV_TRY(common_beginning(k, place));
-	for (int i = 0; i < PLACE_BYTES && (i == 0 || rank - before > NEAR); i++)
-		KV_TRY(next_byte(k, rank, place, &before));
+	KV_TRY(common_beginning(k, sort_key));
+	for (int i = 0; i < SORT_KEY_BYTES && (i == 0 || rank - before > NEAR); i++)
+		KV_TRY(next_byte(k, rank, sort_key, &before));
 	return ST_OK;
 }
 
 /* Chooses a random key, whose sort key goes into *key. *counted is the number of keys, or FEW if there may be more. */
 static Status
-choose(RespClient *k, Buf *place, Buf *key, uint64_t *counted)
+choose(RespClient *k, Buf *sort_key, Buf *key, uint64_t *counted)
 {
 	KeyRange range = database_of(k);
 	uint64_t n, skip;
@@ -187,8 +187,8 @@ choose(RespClient *k, Buf *place, Buf *key, uint64_t *counted)
 		return ST_OK;
 	if (end != SCAN_DONE) {
 		n = NEAR;
-		KV_TRY(random_place(k, place));
-		range.start = slice_buf(place);
+		KV_TRY(random_sort_key(k, sort_key));
+		range.start = slice_buf(sort_key);
 	}
 	KV_TRY(random_below(n, &skip));
 	KV_TRY(key_at(k, &range, false, skip, key));
@@ -212,13 +212,13 @@ estimate_keys(RespClient *k, uint64_t *n)
 static Status
 cmd_randomkey(RespClient *k, const RespRequest *r)
 {
-	Buf place = { 0 }, key = { 0 };
-	size_t mark = k->client.out.len;
+	Buf sort_key = { 0 }, key = { 0 };
+	size_t out_start = k->client.out.len;
 	uint64_t counted = 0;
 	Status st = resp_begin_read(k);
 
 	if (st == ST_OK)
-		st = choose(k, &place, &key, &counted);
+		st = choose(k, &sort_key, &key, &counted);
 	if (st == ST_OK && k->is_part && counted >= FEW)
 		st = estimate_keys(k, &counted);
 	if (st == ST_OK && key.len == 0) /* null says that no shard has a key */
@@ -226,12 +226,13 @@ cmd_randomkey(RespClient *k, const RespRequest *r)
 	if (st == ST_OK)
 		st = key.len > 0 ? resp_bulk(k, op_key_at_sort_key(slice_buf(&key))) : resp_null(k);
 	if (st == ST_OK)
-		st = resp_part_add_coverage(k, r, mark);
+		st = resp_part_add_coverage(k, r, out_start);
 	if (st == ST_OK && k->is_part) {
-		k->client.out.data[mark + 1] = '3'; /* the array gets a third element, the weight of this shard */
+		k->client.out.data[out_start + 1] =
+			'3'; /* the array gets a third element, the weight of this shard */
 		st = resp_int(k, (int64_t) counted);
 	}
-	buf_free(&place);
+	buf_free(&sort_key);
 	buf_free(&key);
 	return st == ST_OK ? ST_OK : resp_refuse(k, st);
 }

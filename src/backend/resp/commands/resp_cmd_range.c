@@ -127,7 +127,7 @@ lcs_options(RespClient *k, const RespRequest *r, LcsOptions *o, Status *answered
 }
 
 static Status
-answer_place(RespClient *k, uint32_t from, uint32_t len)
+answer_point(RespClient *k, uint32_t from, uint32_t len)
 {
 	KV_TRY(resp_array(k, 2));
 	KV_TRY(resp_int(k, from));
@@ -148,8 +148,8 @@ answer_parts(RespClient *k, const LcsOptions *o, const LcsPart *part, size_t n, 
 		if (part[i].len < o->min_len)
 			continue;
 		KV_TRY(resp_array(k, 2 + o->with_len));
-		KV_TRY(answer_place(k, part[i].a, part[i].len));
-		KV_TRY(answer_place(k, part[i].b, part[i].len));
+		KV_TRY(answer_point(k, part[i].a, part[i].len));
+		KV_TRY(answer_point(k, part[i].b, part[i].len));
 		if (o->with_len)
 			KV_TRY(resp_int(k, part[i].len));
 	}

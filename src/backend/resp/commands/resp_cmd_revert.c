@@ -10,15 +10,15 @@
 
 #include "backend/revert.h"
 #include "common/integer.h"
-#include "common/moment.h"
+#include "common/timepoint.h"
 #include "ipc/logclock.h"
 #include "resp_answer.h"
 #include "resp_commands.h"
 #include "syntax/resp_word.h"
 
-#define MOMENT_MAX 64
+#define TIMEPOINT_MAX 64
 
-enum { CURSOR = 2, ACTION, SCOPE, MOMENT, START, END, SHARD, WORDS };
+enum { CURSOR = 2, ACTION, SCOPE, TIMEPOINT, START, END, SHARD, WORDS };
 
 static const char *const actions[] = { "plan", "write", "keep", "release", "before" };
 static const char *const kinds[REVERT_KINDS] = { "missing", "changed", "added", "expired", "leased" };
@@ -39,16 +39,16 @@ parse(const RespRequest *r, Revert *q)
 {
 	int action = number_of(r->arg[ACTION], actions, REVERT_BEFORE + 1);
 	int scope = number_of(r->arg[SCOPE], kinds, REVERT_ADDED + 1);
-	char moment[MOMENT_MAX] = "";
+	char timepoint[TIMEPOINT_MAX] = "";
 	uint64_t shard;
 
-	if (action > REVERT_BEFORE || scope > REVERT_ADDED || r->arg[MOMENT].len >= sizeof moment ||
+	if (action > REVERT_BEFORE || scope > REVERT_ADDED || r->arg[TIMEPOINT].len >= sizeof timepoint ||
 		!integer_parse_u64(r->arg[SHARD], &shard) || shard > UINT16_MAX)
 		return status_fail(ST_BAD_REQUEST, "syntax error");
 	if (r->arg[START].len > op_key_max() || r->arg[END].len > op_key_max())
 		return status_fail(ST_KEY_TOO_LARGE, "a key has at most %zu bytes", op_key_max());
-	memcpy(moment, r->arg[MOMENT].data, r->arg[MOMENT].len);
-	if (moment_or_version(moment, logclock_cluster_ms(), &q->at, &q->at_time) != ST_OK)
+	memcpy(timepoint, r->arg[TIMEPOINT].data, r->arg[TIMEPOINT].len);
+	if (timepoint_or_version(timepoint, logclock_cluster_ms(), &q->at, &q->at_time) != ST_OK)
 		return ST_BAD_REQUEST;
 	if (q->at == 0)
 		return status_fail(ST_BAD_REQUEST, "0 is no version and no time to read at");
@@ -94,15 +94,16 @@ put_keys(RespClient *k, const Revert *q, const Buf *keys)
 static Status
 answer(RespClient *k, const Revert *q, const Buf *keys)
 {
-	char moment[MOMENT_MAX];
+	char timepoint[TIMEPOINT_MAX];
 
 	if (q->at_time)
-		(void) snprintf(moment, sizeof moment, "@%" PRIu64 ".%03u", q->at / 1000, (unsigned) (q->at % 1000));
+		(void) snprintf(timepoint, sizeof timepoint, "@%" PRIu64 ".%03u", q->at / 1000,
+						(unsigned) (q->at % 1000));
 	else
-		(void) snprintf(moment, sizeof moment, "%" PRIu64, q->at);
+		(void) snprintf(timepoint, sizeof timepoint, "%" PRIu64, q->at);
 	KV_TRY(resp_array(k, 4));
 	KV_TRY(resp_bulk(k, slice_buf(&q->next)));
-	KV_TRY(resp_text(k, moment));
+	KV_TRY(resp_text(k, timepoint));
 	KV_TRY(resp_array(k, REVERT_KINDS));
 	for (int kind = 0; kind < REVERT_KINDS; kind++)
 		KV_TRY(resp_int(k, (int64_t) q->count[kind]));

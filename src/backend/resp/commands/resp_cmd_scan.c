@@ -193,9 +193,9 @@ may_end_before(const Walk *w, Slice key)
 }
 
 static bool
-is_beyond_border(const Walk *w, Slice place)
+is_beyond_border(const Walk *w, Slice sort_key)
 {
-	return w->border.len > 0 && slice_cmp(place, slice_buf(&w->border)) >= 0;
+	return w->border.len > 0 && slice_cmp(sort_key, slice_buf(&w->border)) >= 0;
 }
 
 /* ScanVisit: append the key if it matches. */
@@ -203,21 +203,21 @@ static Status
 visit(Client *c, void *arg, const Entry *e, bool *stop)
 {
 	Walk *w = arg;
-	Slice key = op_key_given(e->key), place = op_sort_key(e->key);
+	Slice key = op_key_given(e->key), sort_key = op_sort_key(e->key);
 	bool matches = true;
 
 	(void) c;
-	*stop = is_beyond_border(w, place);
+	*stop = is_beyond_border(w, sort_key);
 	if (*stop)
 		return ST_OK;
 	if (w->limit > 0 && (w->found >= w->limit || (w->looks >= w->limit && w->looks >= PAGE_LOOKS)) &&
-		may_end_before(w, place)) {
+		may_end_before(w, sort_key)) {
 		*stop = true;
-		return buf_set(&w->next, cut(place));
+		return buf_set(&w->next, cut(sort_key));
 	}
 	w->looks++;
 	if (w->limit > 0)
-		KV_TRY(buf_set(&w->last, cut(place)));
+		KV_TRY(buf_set(&w->last, cut(sort_key)));
 	if (!w->all)
 		KV_TRY(resp_match_next(w->pattern, key, &w->budget, &matches));
 	if (!matches || (w->typed && w->type != (e->typed ? head_type(e->value) : TYPE_NONE)))
@@ -272,13 +272,13 @@ keys(RespClient *k, Slice pattern)
 static Status
 cmd_keys(RespClient *k, const RespRequest *r)
 {
-	size_t mark = k->client.out.len;
+	size_t out_start = k->client.out.len;
 	Status st = resp_begin_read(k);
 
 	if (st == ST_OK)
 		st = keys(k, r->arg[1]);
 	if (st == ST_OK)
-		st = resp_part_add_coverage(k, r, mark);
+		st = resp_part_add_coverage(k, r, out_start);
 	return st == ST_OK ? ST_OK : resp_refuse(k, st);
 }
 
@@ -302,7 +302,7 @@ answer_page(RespClient *k, const Walk *w, size_t at)
 
 /* Appends the sort key at which another shard has to continue the page, or null (cluster/resp_span_scan.c). */
 static Status
-answer_next_place(RespClient *k, const Walk *w, bool is_here)
+answer_next_sort_key(RespClient *k, const Walk *w, bool is_here)
 {
 	if (!is_here)
 		return resp_bulk(k, slice_buf(&w->from));
@@ -338,7 +338,7 @@ scan(RespClient *k, const RespRequest *r, uint64_t cursor, const RespScanOptions
 	if (st == ST_OK)
 		st = answer_page(k, &w, at);
 	if (st == ST_OK && k->is_part)
-		st = answer_next_place(k, &w, is_here);
+		st = answer_next_sort_key(k, &w, is_here);
 	if (st != ST_OK)
 		k->client.out.len = at;
 	walk_free(&w);
@@ -366,7 +366,7 @@ cmd_scan(RespClient *k, const RespRequest *r)
 static Status
 cmd_dbsize(RespClient *k, const RespRequest *r)
 {
-	size_t mark = k->client.out.len;
+	size_t out_start = k->client.out.len;
 	KeyCount count = { 0 };
 	Status st = resp_begin_read(k);
 
@@ -377,7 +377,7 @@ cmd_dbsize(RespClient *k, const RespRequest *r)
 	if (st == ST_OK)
 		st = resp_int(k, (int64_t) count.keys);
 	if (st == ST_OK)
-		st = resp_part_add_coverage(k, r, mark);
+		st = resp_part_add_coverage(k, r, out_start);
 	return st == ST_OK ? ST_OK : resp_refuse(k, st);
 }
 

@@ -66,7 +66,7 @@ put_as_redis(RespClient *k, const SlowEntry *e)
 	KV_TRY(resp_int(k, (int64_t) e->id));
 	KV_TRY(resp_int(k, (int64_t) (e->time_ms / 1000)));
 	KV_TRY(resp_int(k, (int64_t) e->total_us));
-	KV_TRY(put_words(k, &e->note));
+	KV_TRY(put_words(k, &e->summary));
 	KV_TRY(resp_text(k, e->address));
 	return resp_text(k, e->client);
 }
@@ -82,7 +82,7 @@ put_bytes(RespClient *k, const char *name, Slice bytes)
 static Status
 put_details(RespClient *k, const SlowEntry *e)
 {
-	bool visible = summary_key_is_visible(&e->note);
+	bool visible = summary_key_is_visible(&e->summary);
 	char name[32];
 
 	KV_TRY(resp_map(k, DETAILS));
@@ -94,15 +94,15 @@ put_details(RespClient *k, const SlowEntry *e)
 		KV_TRY(resp_named_int(k, name, e->us[i]));
 	}
 	KV_TRY(resp_named_int(k, "requests", e->requests));
-	KV_TRY(put_bytes(k, "protocol", slice_str(slow_protocol_name(e->note.protocol))));
+	KV_TRY(put_bytes(k, "protocol", slice_str(slow_protocol_name(e->summary.protocol))));
 	KV_TRY(put_bytes(k, "user", slice_str(e->user)));
 	KV_TRY(put_bytes(k, "address", slice_str(e->address)));
 	KV_TRY(put_bytes(k, "client", slice_str(e->client)));
-	KV_TRY(put_bytes(k, "command", slice_str(e->note.command)));
-	KV_TRY(put_bytes(k, "script", slice_str(e->note.script)));
-	KV_TRY(resp_named_int(k, "database", e->note.database));
-	KV_TRY(put_bytes(k, "key", visible ? summary_shown_key(&e->note) : slice_of(NULL, 0)));
-	KV_TRY(resp_named_int(k, "key_cut", visible && e->note.key_len > SLOW_KEY_BYTES));
+	KV_TRY(put_bytes(k, "command", slice_str(e->summary.command)));
+	KV_TRY(put_bytes(k, "script", slice_str(e->summary.script)));
+	KV_TRY(resp_named_int(k, "database", e->summary.database));
+	KV_TRY(put_bytes(k, "key", visible ? summary_shown_key(&e->summary) : slice_of(NULL, 0)));
+	KV_TRY(resp_named_int(k, "key_cut", visible && e->summary.key_len > SLOW_KEY_BYTES));
 	KV_TRY(resp_named_int(k, "key_hidden", !visible));
 	KV_TRY(put_bytes(k, "trace", slice_str(trace_text(e->trace, name))));
 	KV_TRY(resp_named_int(k, "hop", e->hop));
@@ -122,7 +122,7 @@ put_entries(RespClient *k, const RespRequest *r, Status (*put)(RespClient *, con
 						  RESP_SHOWN(r->arg[1]));
 	if (r->n == 3 && (!integer_parse(r->arg[2], &most) || most < -1))
 		return resp_error(k, "ERR count should be greater than or equal to -1");
-	rights_refresh();
+	permissions_refresh();
 	st = slow_log_read(most < 0 || most > SLOW_LOG_MAX ? SLOW_LOG_MAX : (size_t) most, &entries);
 	if (st == ST_OK)
 		st = resp_array(k, entries.len / sizeof(SlowEntry));
@@ -186,7 +186,7 @@ is_asked_for(const RespRequest *r, const char *name)
 static Status
 cmd_latency_latest(RespClient *k, const RespRequest *r)
 {
-	size_t mark = k->client.out.len, n = 0;
+	size_t out_start = k->client.out.len, n = 0;
 	LatencyHistory h;
 
 	(void) r;
@@ -201,7 +201,7 @@ cmd_latency_latest(RespClient *k, const RespRequest *r)
 		KV_TRY(resp_int(k, h.sample[h.n - 1].ms));
 		KV_TRY(resp_int(k, h.max_ms));
 	}
-	return resp_begin_before(k, mark, resp_array, n);
+	return resp_begin_before(k, out_start, resp_array, n);
 }
 
 static Status
@@ -306,7 +306,7 @@ put_histogram(RespClient *k, const RespCommandStats *s)
 static Status
 cmd_latency_histogram(RespClient *k, const RespRequest *r)
 {
-	size_t mark = k->client.out.len, n = 0;
+	size_t out_start = k->client.out.len, n = 0;
 	RespCommandStats s;
 
 	for (uint32_t row = 0; resp_stats_next(&row, &s);) {
@@ -315,7 +315,7 @@ cmd_latency_histogram(RespClient *k, const RespRequest *r)
 		KV_TRY(put_histogram(k, &s));
 		n++;
 	}
-	return resp_begin_before(k, mark, resp_map, n);
+	return resp_begin_before(k, out_start, resp_map, n);
 }
 
 #define TELLS RESP_ALONE | RESP_ADMIN, ACCESS_MONITOR, RESP_NO_KEYS, PROTO_STATS, "server"

@@ -68,7 +68,7 @@ values(RespClient *k, const RespRequest *r)
 static Status
 cmd_mget(RespClient *k, const RespRequest *r)
 {
-	size_t mark = k->client.out.len;
+	size_t out_start = k->client.out.len;
 	Status st = ST_OK;
 
 	for (int i = 1; i < r->n && st == ST_OK; i++)
@@ -81,7 +81,7 @@ cmd_mget(RespClient *k, const RespRequest *r)
 		st = k->txn != NULL ? values_in_txn(k, r) : values(k, r);
 	if (st == ST_OK)
 		return ST_OK;
-	k->client.out.len = mark;
+	k->client.out.len = out_start;
 	return resp_refuse(k, st);
 }
 
@@ -304,7 +304,8 @@ cmd_msetex(RespClient *k, const RespRequest *r)
 	if (st != ST_OK)
 		return resp_refuse(k, st);
 	for (size_t i = 0; i < pairs.span; i += 2)
-		KV_TRY(rights_key(resp_internal(k, pairs.first[i]), o.flags != 0 ? RIGHTS_OF_KEYS : RIGHT_WRITE));
+		KV_TRY(
+			permissions_key(resp_internal(k, pairs.first[i]), o.flags != 0 ? PERM_READ_WRITE : PERM_WRITE));
 	for (size_t i = 0; i < pairs.span && o.flags != 0; i += 2) {
 		bool there;
 

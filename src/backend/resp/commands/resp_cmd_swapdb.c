@@ -154,7 +154,7 @@ cmd_swapdb(RespClient *k, const RespRequest *r)
 		return resp_error(k, "ERR DB index is out of range");
 	if (resp_multi_executes(k) && txn_writes(k->txn) > 0)
 		return resp_error(k, "ERR SWAPDB cannot follow another write of its transaction");
-	KV_TRY(rights_flush());
+	KV_TRY(permissions_flush());
 	if (a == b)
 		return resp_ok(k);
 	KV_TRY(resp_check_whole_databases(k, (int) a, (int) b));

@@ -131,7 +131,7 @@ static Status
 cmd_kvd_versions(RespClient *k, const RespRequest *r)
 {
 	Status st = resp_begin_read(k);
-	size_t mark = k->client.out.len;
+	size_t out_start = k->client.out.len;
 	Entry e = { 0 };
 
 	if (st != ST_OK)
@@ -145,7 +145,7 @@ cmd_kvd_versions(RespClient *k, const RespRequest *r)
 		if (lacks_head(st, &e))
 			st = op_get_any(&k->client, r->arg[i], &e);
 		if (st != ST_OK && st != ST_NOT_FOUND) {
-			k->client.out.len = mark;
+			k->client.out.len = out_start;
 			/* No node forwards KVD VERSIONS to another shard. */
 			k->router.final |= st == ST_WRONG_SHARD && !k->client.linked;
 			return resp_refuse(k, st);
@@ -206,14 +206,14 @@ cmd_kvd_watched(RespClient *k, const RespRequest *r)
 static Status
 check_empty_key(RespClient *k, Slice key)
 {
-	(void) rights_refresh();
-	return rights_key(resp_internal(k, key), RIGHT_READ);
+	(void) permissions_refresh();
+	return permissions_key(resp_internal(k, key), PERM_READ);
 }
 
 static Status
 cmd_watch(RespClient *k, const RespRequest *r)
 {
-	size_t mark = k->client.out.len;
+	size_t out_start = k->client.out.len;
 	Status st = ST_OK;
 	bool refused;
 
@@ -239,7 +239,7 @@ cmd_watch(RespClient *k, const RespRequest *r)
 	if (client_is_interrupted(&k->client))
 		return st;
 	/* An answer in the output is the leader's refusal. */
-	refused = k->client.out.len > mark;
+	refused = k->client.out.len > out_start;
 	settle(k->multi, st != ST_OK || refused);
 	if (k->multi != NULL)
 		multi_show_state(k->multi);

@@ -77,7 +77,7 @@ Status
 field_watch_check(Txn *t, Slice key, uint64_t watched, const Entry *e, const Buf *words, bool *expired)
 {
 	uint64_t from = hash_first_deadline(e);
-	size_t mark = op_collections_mark();
+	size_t open_count = op_collections_open_count();
 	Collection *hash;
 	Status st, closed;
 
@@ -89,6 +89,6 @@ field_watch_check(Txn *t, Slice key, uint64_t watched, const Entry *e, const Buf
 	st = op_collection_open(txn_client(t), key, TYPE_HASH, &hash);
 	if (st == ST_OK)
 		st = find_expired(hash, from, txn_now(t), words, expired);
-	closed = op_collections_close(mark);
+	closed = op_collections_close(open_count);
 	return st != ST_OK ? st : closed;
 }

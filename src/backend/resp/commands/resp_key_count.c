@@ -66,7 +66,7 @@ count_exactly(Client *c, KeyRange range, Count *n, ScanEnd *end)
 	Status st = count_some(c, &range, n, end);
 
 	range.after_from = true;
-	range.noted = true;
+	range.skips_audit = true;
 	for (int i = 1; i < COUNT_WALKS && st == ST_OK && *end != SCAN_DONE && n->found.keys < COUNT_KEYS &&
 					!c->snapshot.time_behind;
 		 i++) {

@@ -2,7 +2,7 @@
  * resp_key_specs.h - key specifications: where a request has its keys, and what the command does with them. Pure.
  *
  * Clients ask COMMAND for these, in Redis' format, to find the keys of a request. The check of permissions in
- * resp_rights.c uses them, too.
+ * resp_permissions.c uses them, too.
  */
 #ifndef BACKEND_RESP_KEY_SPECS_H
 #define BACKEND_RESP_KEY_SPECS_H

@@ -31,7 +31,7 @@ struct RespMulti {
 	/* True if the client has sent MULTI. */
 	bool open;
 	/* True if a queued request was refused, so that EXEC does nothing. */
-	bool spoiled;
+	bool aborted;
 	/* True if a watched key has changed. */
 	bool changed;
 	/* True once EXEC has come. */

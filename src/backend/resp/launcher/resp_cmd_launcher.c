@@ -31,7 +31,7 @@
 /* At most one backend in this many sends a dump. The others stay free for SAVE, CONFIG SET and large requests. */
 #define BACKENDS_PER_DOWNLOAD 4
 #define DUMP_WORDS 3
-#define END_MARK_BYTES 40
+#define END_MARKER_BYTES 40
 
 typedef struct DumpRequest {
 	char changes[INTEGER_TEXT_MAX], snapshot[INTEGER_TEXT_MAX];
@@ -97,8 +97,8 @@ cmd_replconf(RespClient *k, const RespRequest *r)
 		else if (!resp_is_word(r->arg[i], "capa") && !resp_is_word(r->arg[i], "version"))
 			return resp_error(k, LAUNCHER_NO_REPLICAS);
 	}
-	(void) rights_refresh();
-	k->client.fetches_dump = k->wants_dump && rights_command(ACCESS_BACKUP, "") == ST_OK;
+	(void) permissions_refresh();
+	k->client.fetches_dump = k->wants_dump && permissions_command(ACCESS_BACKUP, "") == ST_OK;
 	return resp_ok(k);
 }
 
@@ -147,13 +147,13 @@ send_file(Client *c, int file)
 {
 	uint64_t size;
 	size_t got;
-	uint8_t mark[END_MARK_BYTES];
+	uint8_t end_marker[END_MARKER_BYTES];
 
 	KV_TRY(fs_size(file, &size));
-	KV_TRY(proc_random(mark, sizeof mark));
-	for (size_t i = 0; i < sizeof mark; i++)
-		mark[i] = (uint8_t) "0123456789abcdef"[mark[i] % 16];
-	KV_TRY(buf_printf(&c->out, "$EOF:%.*s\r\n", END_MARK_BYTES, (const char *) mark));
+	KV_TRY(proc_random(end_marker, sizeof end_marker));
+	for (size_t i = 0; i < sizeof end_marker; i++)
+		end_marker[i] = (uint8_t) "0123456789abcdef"[end_marker[i] % 16];
+	KV_TRY(buf_printf(&c->out, "$EOF:%.*s\r\n", END_MARKER_BYTES, (const char *) end_marker));
 	for (uint64_t at = 0; at < size; at += got) {
 		KV_TRY(client_send(c));
 		KV_TRY(buf_reserve(&c->out, PIECE_BYTES));
@@ -162,7 +162,7 @@ send_file(Client *c, int file)
 			return status_fail(ST_CLOSED, "the dump for SYNC was cut short");
 		c->out.len += got;
 	}
-	return buf_append(&c->out, mark, sizeof mark);
+	return buf_append(&c->out, end_marker, sizeof end_marker);
 }
 
 /*
@@ -177,18 +177,18 @@ holder_in(int slot)
 }
 
 /*
- * Takes one of the first `places` entries for downloads, or returns NULL if all are taken. The entry of a backend that
+ * Takes one of the first `slots` entries for downloads, or returns NULL if all are taken. The entry of a backend that
  * was killed counts as free.
  */
 static _Atomic uint64_t *
-take_place(uint64_t places)
+take_download_slot(uint64_t slots)
 {
-	for (_Atomic uint64_t *place = launcher->downloads; place < launcher->downloads + places; place++) {
-		uint64_t holder = atomic_load(place);
+	for (_Atomic uint64_t *slot = launcher->downloads; slot < launcher->downloads + slots; slot++) {
+		uint64_t holder = atomic_load(slot);
 
 		while (holder == 0 || holder != holder_in((int) (holder >> 32)))
-			if (atomic_compare_exchange_strong(place, &holder, holder_in(my_slot_no)))
-				return place;
+			if (atomic_compare_exchange_strong(slot, &holder, holder_in(my_slot_no)))
+				return slot;
 	}
 	return NULL;
 }
@@ -196,13 +196,13 @@ take_place(uint64_t places)
 static Status
 cmd_sync(RespClient *k, const RespRequest *r)
 {
-	uint64_t places =
+	uint64_t slots =
 		min_u64(max_u64((uint64_t) config.max_backends / BACKENDS_PER_DOWNLOAD, 1), LAUNCHER_DOWNLOADS_MAX);
-	_Atomic uint64_t *place = take_place(places);
+	_Atomic uint64_t *slot = take_download_slot(slots);
 	int file = -1;
-	Status st = place == NULL
+	Status st = slot == NULL
 					? status_fail(ST_BAD_REQUEST,
-								  "%" PRIu64 " clients are fetching a dump already: try again later", places)
+								  "%" PRIu64 " clients are fetching a dump already: try again later", slots)
 					: ask_for_file(&k->client, &file);
 
 	(void) r;
@@ -213,8 +213,8 @@ cmd_sync(RespClient *k, const RespRequest *r)
 	} else if (st != ST_CLOSED) {
 		st = resp_refuse(k, st);
 	}
-	if (place != NULL)
-		atomic_store(place, 0);
+	if (slot != NULL)
+		atomic_store(slot, 0);
 	return st;
 }
 

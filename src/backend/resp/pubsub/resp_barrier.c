@@ -124,7 +124,7 @@ read_log(RespClient *k, Lsn position)
 	Status st = resp_feed_put_invalidations(k, position);
 
 	k->answered = k->client.out.len;
-	route_mark(&k->router, k->request_at, k->answered);
+	route_checkpoint(&k->router, k->request_at, k->answered);
 	return st;
 }
 

@@ -67,7 +67,9 @@ static Status
 open_watch(RespChanges *c)
 {
 	unsigned wants = c->scope.wants;
-	WatchOptions o = { .cursor = c->cursor, .shards = WATCH_OWN, .rights = WATCH_UNCHECKED, .future = true };
+	WatchOptions o = {
+		.cursor = c->cursor, .shards = WATCH_OWN, .permissions = WATCH_UNCHECKED, .future = true
+	};
 
 	if (c->cursor == CHANGES_FROM_START)
 		o.cursor = watch_floor();
@@ -87,7 +89,7 @@ put_event(void *arg, const Event *e)
 					 (e->kind == EVENT_DELETE && e->reason == REASON_DELETED && e->cause == CAUSE_SILENT);
 
 	if ((is_silent && (c->scope.wants & WANTS_INVALIDATIONS) == 0) ||
-		(e->kind != EVENT_RANGE && rights_name(e->key, RIGHT_READ, "this") != ST_OK))
+		(e->kind != EVENT_RANGE && permissions_name(e->key, PERM_READ, "this") != ST_OK))
 		return ST_OK;
 	return c->answer.len <= CHANGES_BYTES_MAX ? scope_put_event(&c->answer, e) : ST_SNAPSHOT_GONE;
 }

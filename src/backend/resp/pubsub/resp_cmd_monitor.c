@@ -67,9 +67,9 @@ put_all_words(Buf *out, MonitorRecord *r)
 }
 
 static Status
-put_note(Buf *out, const MonitorRecord *r)
+put_summary(Buf *out, const MonitorRecord *r)
 {
-	const RequestSummary *n = &r->note;
+	const RequestSummary *n = &r->summary;
 	bool has_key = n->key_len > 0, visible = summary_key_is_visible(n);
 	uint32_t named = 1U + (strchr(n->command, ' ') != NULL) + has_key;
 	char name[2 * SLOW_TEXT];
@@ -84,8 +84,8 @@ put_note(Buf *out, const MonitorRecord *r)
 static Status
 put_record(Buf *out, MonitorRecord *r)
 {
-	KV_TRY(put_beginning(out, r->time_us, r->note.database, r->address));
-	KV_TRY(r->words > 0 && rights_on_all(RIGHT_READ) ? put_all_words(out, r) : put_note(out, r));
+	KV_TRY(put_beginning(out, r->time_us, r->summary.database, r->address));
+	KV_TRY(r->words > 0 && permissions_on_all(PERM_READ) ? put_all_words(out, r) : put_summary(out, r));
 	return buf_append(out, "\r\n", 2);
 }
 
@@ -107,8 +107,8 @@ resp_monitor_put_due(RespClient *k)
 	Status st;
 
 	KV_DEBUG_ASSERT(k->monitors);
-	rights_refresh();
-	st = rights_command(ACCESS_MONITOR, "monitor");
+	permissions_refresh();
+	st = permissions_command(ACCESS_MONITOR, "monitor");
 	if (st != ST_OK) {
 		KV_TRY(resp_put_error(&c->out, st, status_detail()));
 		return ST_CLOSED;

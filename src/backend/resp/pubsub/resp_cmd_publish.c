@@ -113,14 +113,14 @@ cmd_publish(RespClient *k, const RespRequest *r)
 static Status
 publish_once(RespClient *k, const RespRequest *r)
 {
-	size_t mark = k->client.out.len;
+	size_t out_start = k->client.out.len;
 	bool has_come = false;
 
 	KV_TRY(receipt_exists(k->txn, r->arg[2], &has_come));
 	if (has_come)
 		return resp_int(k, 0);
 	KV_TRY(cmd_publish(k, r));
-	if (k->client.out.len == mark || k->client.out.data[mark] != ':')
+	if (k->client.out.len == out_start || k->client.out.data[out_start] != ':')
 		return ST_OK;
 	return receipt_store(k->txn, r->arg[2], slice_str(""));
 }

@@ -27,7 +27,7 @@ check_asker(const RespClient *k)
 {
 	if (k->router.from_node && !replstate_may_lead())
 		return replstate_not_leader();
-	return rights_login_valid();
+	return permissions_login_valid();
 }
 
 static SubscriptionKind
@@ -45,7 +45,7 @@ choose_names(const RespRequest *r, const KeyTable *rows, Buf *names)
 	for (size_t i = 0; i < rows->n && steps >= 0; i++) {
 		Slice name = ((const CensusRow *) key_table_at(rows, i))->name;
 
-		if (rights_name(name, RIGHT_READ, "this channel") == ST_OK &&
+		if (permissions_name(name, PERM_READ, "this channel") == ST_OK &&
 			(r->n == 2 || resp_match_within(r->arg[2], name, &steps)))
 			KV_TRY(buf_append(names, &name, sizeof name));
 	}
@@ -135,7 +135,7 @@ cmd_numsub(RespClient *k, const RespRequest *r)
 	Status st = check_asker(k);
 
 	for (int i = 2; i < r->n && st == ST_OK; i++)
-		st = rights_name(r->arg[i], RIGHT_READ, "this channel");
+		st = permissions_name(r->arg[i], PERM_READ, "this channel");
 	return st == ST_OK ? resp_continue_with(k, r, answer_numsub) : resp_refuse(k, st);
 }
 
@@ -186,9 +186,9 @@ cmd_census(RespClient *k, const RespRequest *r)
 	for (size_t i = c.rows.n; i-- > 0;) {
 		CensusRow *row = key_table_at(&c.rows, i);
 
-		if (c.n > 0 && rights_grant_any(row->name)) /* a publisher is told the number, too */
+		if (c.n > 0 && permissions_grant_any(row->name)) /* a publisher is told the number, too */
 			continue;
-		if (rights_name(row->name, RIGHT_READ, "this channel") != ST_OK)
+		if (permissions_name(row->name, PERM_READ, "this channel") != ST_OK)
 			key_table_remove(&c.rows, row);
 	}
 	st = st == ST_OK ? put_counts(k, &c, false) : resp_refuse(k, st);

@@ -59,7 +59,7 @@ needs_log(SubscriptionKind kind, Slice name)
 	if (kind == TO_SHARD_CHANNEL || name.len > SENTINEL_NAME_MAX ||
 		!resp_events_have(name, kind == TO_PATTERN))
 		return true;
-	return kind == TO_PATTERN && rights_login_valid() == ST_OK && history_require() == ST_OK;
+	return kind == TO_PATTERN && permissions_login_valid() == ST_OK && history_require() == ST_OK;
 }
 
 static Status
@@ -77,7 +77,7 @@ subscribe_to(RespClient *k, SubscriptionKind kind, Slice name)
 							   SENTINEL_SUBSCRIPTIONS_MAX);
 		return resp_subscribe(k, kind, name, 0);
 	}
-	KV_TRY(rights_login_valid());
+	KV_TRY(permissions_login_valid());
 	KV_TRY(resp_may_subscribe(kind, name, has_room && name.len <= SENTINEL_NAME_MAX));
 	KV_TRY(resp_check_gets_messages());
 	KV_TRY(resp_feed_open(k, kind != TO_SHARD_CHANNEL && resp_events_have(name, kind == TO_PATTERN)));

@@ -95,7 +95,9 @@ static Status
 renew_watch(RespClient *k)
 {
 	struct RespFeed *f = k->feed;
-	WatchOptions o = { .cursor = f->cursor, .shards = WATCH_OWN, .rights = WATCH_UNCHECKED, .future = true };
+	WatchOptions o = {
+		.cursor = f->cursor, .shards = WATCH_OWN, .permissions = WATCH_UNCHECKED, .future = true
+	};
 	Status st;
 
 	f->outdated |= f->tracks != (k->tracking != NULL) || f->classes != classes_wanted(k);
@@ -180,7 +182,7 @@ resp_feed_classes(const RespClient *k)
 static uint64_t
 next_due_ns(const RespClient *k)
 {
-	uint64_t until_ms = my_client->rights.until_ms, every_ns = RARE_LOOK_NS;
+	uint64_t until_ms = my_client->permissions.until_ms, every_ns = RARE_LOOK_NS;
 
 	if ((k->subscriptions != NULL && remote_polls(&k->subscriptions->remote)) ||
 		(k->tracking != NULL && remote_polls(&k->tracking->remote)))
@@ -241,14 +243,14 @@ static Status
 read_page(RespClient *k, uint64_t until, bool *more)
 {
 	struct RespFeed *f = k->feed;
-	size_t mark = k->client.out.len;
+	size_t out_start = k->client.out.len;
 	FeedPage page;
 	Status st = renew_watch(k);
 
 	if (st == ST_OK)
 		st = watch_read(&k->client, f->watch, take_event, k, &page);
 	if (st != ST_OK) {
-		k->client.out.len = mark;
+		k->client.out.len = out_start;
 		close_watch(f);
 		return st;
 	}
@@ -440,7 +442,7 @@ resp_feed_put_due(Client *c)
 
 	c->due_ns = WAIT_FOREVER;
 	if (k->feed != NULL) {
-		st = rights_login_valid();
+		st = permissions_login_valid();
 		if (st == ST_OK)
 			st = read_applied(k, &more);
 		if (st != ST_OK)

@@ -542,7 +542,7 @@ remote_deliver(Remote *m, EventVisit visit, void *arg)
 	if (m->inbox.len == 0)
 		return ST_OK;
 	events = reader_of(m->inbox.data, m->inbox.len);
-	(void) rights_refresh();
+	(void) permissions_refresh();
 	while (st == ST_OK && scope_take_event(&events, &e))
 		st = visit(arg, &e);
 	buf_free(&m->inbox);

@@ -31,9 +31,9 @@ may_read_range(void *arg, const FeedRange *r)
 {
 	(void) arg;
 	if (r->single)
-		return rights_name(r->start, RIGHT_READ, "this channel");
-	return rights_range(&(KeyRange){ .start = r->start, .end = r->end, .unbounded = r->unbounded },
-						RIGHT_READ);
+		return permissions_name(r->start, PERM_READ, "this channel");
+	return permissions_range(&(KeyRange){ .start = r->start, .end = r->end, .unbounded = r->unbounded },
+							 PERM_READ);
 }
 
 /* Finds the prefix of all channels that a subscription matches. *whole is set if it matches only that one channel. */
@@ -333,7 +333,7 @@ resp_subscriptions_event(RespClient *k, const Event *e)
 	struct RespSubscriptions *all = k->subscriptions;
 	Delivery d = { k, e->revision };
 
-	if (rights_name(e->key, RIGHT_READ, "this") != ST_OK)
+	if (permissions_name(e->key, PERM_READ, "this") != ST_OK)
 		return ST_OK;
 	if (e->space == CHANNEL_PLAIN)
 		return deliver(&d, e->key, e->entry.value);
@@ -388,7 +388,7 @@ connect_patterns(RespClient *k)
 		Subscription *s = key_table_at(&all->of[TO_PATTERN], i);
 		uint64_t from;
 
-		if (s->from != 0 || !history_begun() || rights_login_valid() != ST_OK ||
+		if (s->from != 0 || !history_begun() || permissions_login_valid() != ST_OK ||
 			resp_feed_open(k, true) != ST_OK)
 			continue;
 		from = shard_version(kvstore_applied());

@@ -50,7 +50,7 @@ range_of(Slice entry)
 static bool
 may_read(Slice key)
 {
-	return rights_name(key, RIGHT_READ, "this key") == ST_OK;
+	return permissions_name(key, PERM_READ, "this key") == ST_OK;
 }
 
 /* ---- on and off */
@@ -76,7 +76,7 @@ resp_tracking_begin(RespClient *k, const TrackingOptions *o)
 {
 	struct RespTracking *t = k->tracking;
 
-	KV_TRY(rights_login_valid());
+	KV_TRY(permissions_login_valid());
 	if (t == NULL) {
 		t = k->tracking = calloc(1, sizeof *t);
 		if (t == NULL)
@@ -84,7 +84,7 @@ resp_tracking_begin(RespClient *k, const TrackingOptions *o)
 		t->prefixes.entry_size = t->keys.entry_size = t->changed.entry_size = sizeof(Slice);
 		t->remote = (Remote){ .client = k, .invalidate = take_remote_event };
 		t->shard_table = shard_number();
-		t->rights_number = my_client->rights.number;
+		t->permissions_number = my_client->permissions.number;
 		memcpy(t->user, identity()->user, sizeof t->user);
 	}
 	KV_TRY(resp_feed_open(k, false));
@@ -282,7 +282,7 @@ resp_tracking_request(RespClient *k, const RespRequest *r)
 	/* A read waits for earlier writes anyway. If they are committed first, the watch need not report them. */
 	if ((exec || is_tracked(r->command)) && op_writes_wait(&k->client))
 		KV_TRY(resp_commit(k));
-	(void) rights_refresh();
+	(void) permissions_refresh();
 	if (exec && resp_queueing(k))
 		resp_queue_visit(k, track_request);
 	else
@@ -343,11 +343,12 @@ resp_tracking_prepare(RespClient *k)
 		return;
 	t->all_changed |= remote_look(&t->remote) != ST_OK;
 	/* The client may have cached keys that have left this shard, or of which it may not be told any more. */
-	t->all_changed |= (t->shard_table != shard_number() && !remote_covers(&t->remote)) ||
-					  (!rights_on_all(RIGHT_READ) && (t->rights_number != my_client->rights.number ||
-													  strcmp(t->user, identity()->user) != 0));
+	t->all_changed |=
+		(t->shard_table != shard_number() && !remote_covers(&t->remote)) ||
+		(!permissions_on_all(PERM_READ) &&
+		 (t->permissions_number != my_client->permissions.number || strcmp(t->user, identity()->user) != 0));
 	t->shard_table = shard_number();
-	t->rights_number = my_client->rights.number;
+	t->permissions_number = my_client->permissions.number;
 	memcpy(t->user, identity()->user, sizeof t->user);
 	if (t->o.noloop && !route_to_leader(&k->router, false))
 		own_writes_list(&t->own);
@@ -556,6 +557,6 @@ take_mail(void *arg, const Slice *keys, size_t n)
 Status
 resp_tracking_put_mail(RespClient *k)
 {
-	(void) rights_refresh();
+	(void) permissions_refresh();
 	return k->client.owns_seat ? resp_mailbox_take(k->client.seat, client_number(), take_mail, k) : ST_OK;
 }

@@ -52,7 +52,7 @@ struct RespTracking {
 	 * The ranges of the shard, the permissions and the user under which the client has cached its keys. A change of
 	 * them may invalidate everything.
 	 */
-	uint64_t shard_table, rights_number;
+	uint64_t shard_table, permissions_number;
 	char user[USER_NAME_MAX + 1];
 
 	/* The client's own writes, which NOLOOP does not report. */

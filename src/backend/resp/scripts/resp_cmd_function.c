@@ -138,7 +138,7 @@ call_function(RespClient *k, const RespRequest *r, Work *w)
 	unsigned unused;
 	Status st;
 
-	KV_TRY(rights_command(ACCESS_SCRIPT, r->command->name));
+	KV_TRY(permissions_command(ACCESS_SCRIPT, r->command->name));
 	KV_TRY(resp_script_allowed());
 	st = find_called(k, r->arg[1], &row);
 	if (st != ST_OK)
@@ -160,7 +160,7 @@ call_function(RespClient *k, const RespRequest *r, Work *w)
 static Status
 may_change(const RespRequest *r)
 {
-	return rights_command(ACCESS_ADMIN, r->command->name);
+	return permissions_command(ACCESS_ADMIN, r->command->name);
 }
 
 static void
@@ -286,7 +286,7 @@ dump_libraries(RespClient *k, const RespRequest *r, Work *w)
 {
 	Slice rows = slice_buf(&w->rows), name, own;
 
-	KV_TRY(rights_command(ACCESS_SCRIPT, r->command->name));
+	KV_TRY(permissions_command(ACCESS_SCRIPT, r->command->name));
 	while (next_library(&rows, &name, &own) > 0 && w->payload.len <= TXN_ANSWERS_MAX) {
 		KV_TRY(library_get(k, name, &w->text));
 		KV_TRY(buf_append(&w->payload, &(uint8_t){ RDB_FUNCTION }, 1));
@@ -414,7 +414,7 @@ list_libraries(RespClient *k, const RespRequest *r, Work *w)
 	Slice rows, name, own;
 	size_t n = 0;
 
-	KV_TRY(rights_command(ACCESS_SCRIPT, r->command->name));
+	KV_TRY(permissions_command(ACCESS_SCRIPT, r->command->name));
 	for (int i = 2; i < r->n; i++) {
 		if (!with_code && resp_is_word(r->arg[i], "withcode"))
 			with_code = true;
@@ -461,7 +461,7 @@ put_stats(RespClient *k, const RespRequest *r, Work *w)
 	Slice rows = slice_buf(&w->rows), name, own;
 	size_t libraries = 0, functions = 0;
 
-	KV_TRY(rights_command(ACCESS_SCRIPT, r->command->name));
+	KV_TRY(permissions_command(ACCESS_SCRIPT, r->command->name));
 	for (size_t n; (n = next_library(&rows, &name, &own)) > 0; libraries++)
 		functions += n;
 	KV_TRY(resp_map(k, 2));

@@ -104,7 +104,7 @@ cmd_kvd_keep(RespClient *k, const RespRequest *r)
 {
 	ScriptDigest d = script_digest(r->arg[2]);
 
-	KV_TRY(rights_command(ACCESS_SCRIPT, r->command->name));
+	KV_TRY(permissions_command(ACCESS_SCRIPT, r->command->name));
 	KV_TRY(store_if_possible(k, &d, r->arg[2], false));
 	return resp_ok(k);
 }
@@ -243,7 +243,7 @@ static Status
 flush_step(Txn *t, void *more)
 {
 	*(bool *) more = false;
-	if (rights_command(ACCESS_SCRIPT, "script|flush") != ST_OK)
+	if (permissions_command(ACCESS_SCRIPT, "script|flush") != ST_OK)
 		return ST_OK;
 	return script_store_flush(t, more);
 }
@@ -256,7 +256,7 @@ flush_last(RespClient *k, const RespRequest *r)
 	KV_TRY(flush_step(k->txn, &more));
 	if (more)
 		return status_fail(ST_BATCH_TOO_LARGE, "there are too many scripts to delete them in a transaction");
-	if (rights_command(ACCESS_SCRIPT, "script|flush") == ST_OK && script_store_is_open() != ST_BUSY)
+	if (permissions_command(ACCESS_SCRIPT, "script|flush") == ST_OK && script_store_is_open() != ST_BUSY)
 		KV_TRY(resp_script_share(k, r));
 	return resp_ok(k);
 }

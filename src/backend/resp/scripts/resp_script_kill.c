@@ -19,7 +19,7 @@
 static bool
 kill_here(RespClient *k, RespRunning what)
 {
-	bool of_all = rights_command(ACCESS_ADMIN, "kill") == ST_OK, killed = false;
+	bool of_all = permissions_command(ACCESS_ADMIN, "kill") == ST_OK, killed = false;
 	ConnectionView v;
 
 	op_end_read(&k->client);

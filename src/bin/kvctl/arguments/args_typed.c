@@ -6,7 +6,7 @@
  * question would stop a script that runs in a terminal. kvctl asks for confirmation where the mistake would last: for
  * sizes, lifetimes and prefixes that are stored.
  */
-#include "backup/moment.h"
+#include "backup/timepoint.h"
 #include "common/cut.h"
 #include "common/doubt.h"
 #include "common/duration.h"
@@ -48,14 +48,14 @@ arg_size(Ctl *ctl, const char *name, const char *text, uint64_t *bytes)
 }
 
 static int
-arg_moment(Ctl *ctl, const char *name, const char *text, kv_at *at)
+arg_timepoint(Ctl *ctl, const char *name, const char *text, kv_at *at)
 {
 	uint64_t number, now_ms = clock_wall_ms();
 	char doubt[DOUBT_TEXT];
 	bool is_time;
 
-	if (moment_or_version(text, now_ms, &number, &is_time) != ST_OK ||
-		(is_time && moment_ask("kvctl", text, &number) != ST_OK))
+	if (timepoint_or_version(text, now_ms, &number, &is_time) != ST_OK ||
+		(is_time && timepoint_ask("kvctl", text, &number) != ST_OK))
 		return ctl_usage(ctl, "%s: %s", name, status_detail());
 	if (!is_time && doubt_version(name, number, now_ms, doubt))
 		ctl_warn(ctl, doubt);
@@ -111,7 +111,7 @@ read_option(Ctl *ctl, const Command *c, int i, Args *a)
 	case ARG_AGE:
 		return arg_duration(ctl, spec->name, value->data, spec->type, &a->number[i]);
 	case ARG_MOMENT:
-		return arg_moment(ctl, spec->name, value->data, &a->at);
+		return arg_timepoint(ctl, spec->name, value->data, &a->at);
 	case ARG_DATABASE:
 		return arg_database(ctl, value);
 	case ARG_PREFIX:

@@ -10,7 +10,7 @@
 #include <unistd.h>
 
 #include "backup/copy.h"
-#include "backup/moment.h"
+#include "backup/timepoint.h"
 #include "backup_shards.h"
 #include "common/address_secret.h"
 #include "port/proc.h"
@@ -58,14 +58,14 @@ show_backup(Ctl *ctl, const char *root, const Backup *b, const CopyJob *job)
 	static const char *const columns[] = { "backup", "time",      "position", "files",
 										   "bytes",  "new_files", "new_bytes" };
 	bool person = output_is_table(&ctl->out);
-	char moment[MOMENT_TEXT], size[24], new_size[24], name[FS_PATH_MAX];
+	char timepoint[TIMEPOINT_TEXT], size[24], new_size[24], name[FS_PATH_MAX];
 
 	if (ctl->quiet)
 		return;
-	(person ? moment_text_exact : moment_text_utc)(b->began_ms, moment);
+	(person ? timepoint_text_exact : timepoint_text_utc)(b->began_ms, timepoint);
 	if (!person) {
 		output_begin(&ctl->out, 7, columns);
-		output_row(&ctl->out, (Cell[]){ CELL_OF_STR(b->id), CELL_OF_STR(moment), CELL_OF_U64(b->end),
+		output_row(&ctl->out, (Cell[]){ CELL_OF_STR(b->id), CELL_OF_STR(timepoint), CELL_OF_U64(b->end),
 										CELL_OF_U64(job->files), CELL_OF_U64(b->bytes),
 										CELL_OF_U64(job->new_files), CELL_OF_U64(job->new_bytes) });
 		output_end(&ctl->out, false);
@@ -74,7 +74,7 @@ show_backup(Ctl *ctl, const char *root, const Backup *b, const CopyJob *job)
 	size_text((double) b->bytes, size, sizeof size);
 	size_text((double) job->new_bytes, new_size, sizeof new_size);
 	fprintf(ctl->out.file, "backup %s is complete: all writes up to %s (log position %" PRIu64 ")\n", b->id,
-			moment, b->end);
+			timepoint, b->end);
 	fprintf(ctl->out.file, "%s, of which %s were new. To restore it: kvd -D NEW --restore %s\n", size,
 			new_size, address_shown(root, name, sizeof name));
 }

@@ -8,8 +8,8 @@
 #include <inttypes.h>
 #include <unistd.h>
 
-#include "backup/moment.h"
 #include "backup/set.h"
+#include "backup/timepoint.h"
 #include "common/address_secret.h"
 #include "port/clock.h"
 #include "scratch/scratch.h"
@@ -63,10 +63,10 @@ show_windows(FILE *f, const Repo *repo, const char *head, bool *nothing)
 	if (st == ST_OK && n == 0)
 		st = show_fallback(f, repo, head, nothing);
 	for (size_t i = 0; st == ST_OK && f != NULL && i < n; i++) {
-		char from[MOMENT_TEXT], until[MOMENT_TEXT];
+		char from[TIMEPOINT_TEXT], until[TIMEPOINT_TEXT];
 
-		moment_text_exact(w[i].from_ms, from);
-		moment_text_exact(w[i].until_ms, until);
+		timepoint_text_exact(w[i].from_ms, from);
+		timepoint_text_exact(w[i].until_ms, until);
 		fprintf(f, "%severy moment from %s to %s can be restored\n", head, from, until);
 	}
 	buf_free(&windows);
@@ -87,14 +87,14 @@ list_rows(Ctl *ctl, const Repo *repo)
 	(void) address_shown(repo->root, folder, sizeof folder);
 	id = (const char *) ids.data;
 	for (size_t i = 0; st == ST_OK && i < n; i++, id += strlen(id) + 1) {
-		char dir[FS_PATH_MAX], moment[MOMENT_TEXT];
+		char dir[FS_PATH_MAX], timepoint[TIMEPOINT_TEXT];
 		Backup b;
 
 		repo_backup_dir(repo, id, dir);
 		st = backup_read(dir, &b);
 		if (st == ST_OK) {
-			(output_is_table(&ctl->out) ? moment_text_exact : moment_text_utc)(b.began_ms, moment);
-			output_row(&ctl->out, (Cell[]){ CELL_OF_STR(b.id), CELL_OF_STR(moment), CELL_OF_U64(b.end),
+			(output_is_table(&ctl->out) ? timepoint_text_exact : timepoint_text_utc)(b.began_ms, timepoint);
+			output_row(&ctl->out, (Cell[]){ CELL_OF_STR(b.id), CELL_OF_STR(timepoint), CELL_OF_U64(b.end),
 											CELL_OF_U64(b.nfiles), CELL_OF_U64(b.bytes),
 											CELL_OF_STR(b.version), CELL_OF_STR(folder) });
 		}

@@ -10,7 +10,7 @@
 
 #include "common/integer.h"
 #include "common/proto.h"
-#include "backup/moment.h"
+#include "backup/timepoint.h"
 #include "kv_raw.h"
 #include "port/clock.h"
 #include "doctor/doctor.h"
@@ -333,9 +333,9 @@ take_wish(Ctl *ctl, const Args *a, RestoreWish *w)
 		return ctl_usage(ctl, "use only one of --time, --lsn and --backup");
 	if (w->root[0] == '\0' || (w->work_dir != NULL && w->work_dir[0] == '\0'))
 		return ctl_usage(ctl, "the name of a folder is empty");
-	if (text[TIME] != NULL && moment_is_backup_id(text[TIME]))
+	if (text[TIME] != NULL && timepoint_is_backup_id(text[TIME]))
 		w->backup = text[TIME];
-	else if (text[TIME] != NULL && moment_ask("kvctl", text[TIME], &w->time_ms) != ST_OK)
+	else if (text[TIME] != NULL && timepoint_ask("kvctl", text[TIME], &w->time_ms) != ST_OK)
 		return ctl_fail_hint(ctl, KV_USAGE, "");
 	return EXIT_DONE;
 }

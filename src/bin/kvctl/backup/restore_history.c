@@ -233,7 +233,7 @@ warn_if_within_deletion(const Undo *u)
 
 	earlier.each_key = NULL;
 	earlier.up_to = KEY_MISSING;
-	if (revert_go_before(&earlier) != ST_OK || strcmp(earlier.moment, u->steps.moment) == 0)
+	if (revert_go_before(&earlier) != ST_OK || strcmp(earlier.timepoint, u->steps.timepoint) == 0)
 		return;
 	missing = revert_all(&earlier, "PLAN") == ST_OK ? earlier.count[KEY_MISSING] : 0;
 	revert_release(&earlier);
@@ -243,7 +243,7 @@ warn_if_within_deletion(const Undo *u)
 	(void) snprintf(text, sizeof text,
 					"version %s belongs to a request that has deleted %" PRIu64
 					" more of these keys, and --at does not undo it: use --before %s",
-					u->steps.moment, missing, u->steps.moment);
+					u->steps.timepoint, missing, u->steps.timepoint);
 	ctl_warn(u->ctl, text);
 }
 
@@ -289,7 +289,7 @@ write_keys(Undo *u)
 		return status_prefix(st, "after %" PRIu64 " keys", keys_to_write(&u->steps));
 	return status_prefix(st,
 						 "after %" PRIu64 " keys (to go on, run it again with --at %s within a few minutes)",
-						 keys_to_write(&u->steps), u->steps.moment);
+						 keys_to_write(&u->steps), u->steps.timepoint);
 }
 
 static Status

@@ -91,7 +91,7 @@ add_folders(Copying *c)
 		bool has = true;
 
 		if (ms != 0)
-			KV_TRY(repo_has_moment(&f[i].repo, &ms, &has));
+			KV_TRY(repo_has_timepoint(&f[i].repo, &ms, &has));
 		if (has)
 			KV_TRY(add_source(c, f[i].repo.root, f[i].newest_ms, has_joined(&c->sets, &f[i])));
 	}
@@ -114,7 +114,7 @@ is_before_shards(const RestoreWish *w)
 		return has;
 	if (w->backup != NULL)
 		has = repo_find(&repo, w->backup, &b) == ST_OK;
-	else if (ms != 0 && repo_has_moment(&repo, &ms, &has) != ST_OK)
+	else if (ms != 0 && repo_has_timepoint(&repo, &ms, &has) != ST_OK)
 		has = false;
 	backup_free(&b);
 	return has;
@@ -216,7 +216,7 @@ make_copy(Copying *c, const char *root, const char *how, const char **dir)
 	size_t number = c->copies->len / sizeof(ScratchDir);
 	ScratchDir d, *kept;
 	Buf said = { 0 };
-	char time[32], place[FS_PATH_MAX];
+	char time[32], work_path[FS_PATH_MAX];
 	int code;
 
 	escape_prefix(w->prefix, prefix);
@@ -229,10 +229,10 @@ make_copy(Copying *c, const char *root, const char *how, const char **dir)
 	}
 	if (buf_reserve(c->copies, sizeof d) != ST_OK)
 		return ctl_fail(c->ctl, KV_OUT_OF_MEMORY);
-	if (w->work_dir == NULL && store_of(root)->workplace(root, place) != ST_OK)
+	if (w->work_dir == NULL && store_of(root)->work_folder(root, work_path) != ST_OK)
 		return ctl_fail_hint(c->ctl, KV_USAGE, "");
 	code = w->work_dir != NULL ? scratch_make(c->ctl, w->work_dir, number, &d)
-							   : scratch_make(c->ctl, place, 0, &d);
+							   : scratch_make(c->ctl, work_path, 0, &d);
 	if (code != EXIT_DONE)
 		return code;
 	kept = (ScratchDir *) (void *) c->copies->data + number;

@@ -27,9 +27,9 @@ revert_begin(RevertSteps *r, kv_client *client, kv_at at, const kv_range *range)
 
 	*r = (RevertSteps){ .client = client, .database = -1 };
 	if (at.revision != 0)
-		(void) snprintf(r->moment, sizeof r->moment, "%" PRIu64, at.revision);
+		(void) snprintf(r->timepoint, sizeof r->timepoint, "%" PRIu64, at.revision);
 	else
-		(void) snprintf(r->moment, sizeof r->moment, "@%" PRIu64 ".%03u", at.time_ms / 1000,
+		(void) snprintf(r->timepoint, sizeof r->timepoint, "@%" PRIu64 ".%03u", at.time_ms / 1000,
 						(unsigned) (at.time_ms % 1000));
 	KV_TRY(buf_set(&r->start, slice_cmp(start, prefix) > 0 ? start : prefix));
 	if (prefix.len > 0)
@@ -64,7 +64,7 @@ ask(const RevertSteps *r, const char *action, int database, const Buf *cursor, k
 	(void) snprintf(shard, sizeof shard, "%d", r->shard);
 	for (;;) {
 		const kv_bytes words[] = { kv_str("KVD"),      kv_str("REVERT"),         word_of(cursor),
-								   kv_str(action),     kv_str(scopes[r->up_to]), kv_str(r->moment),
+								   kv_str(action),     kv_str(scopes[r->up_to]), kv_str(r->timepoint),
 								   word_of(&r->start), word_of(&r->end),         kv_str(shard) };
 
 		st = (Status) kv_call(r->client, words, sizeof words / sizeof *words, &o, out);
@@ -124,7 +124,7 @@ tell_shards(RevertSteps *r, const char *action)
  * `before`.
  */
 static Status
-ask_for_version_before(const RevertSteps *r, Buf *cursor, char before[sizeof r->moment])
+ask_for_version_before(const RevertSteps *r, Buf *cursor, char before[sizeof r->timepoint])
 {
 	kv_answer *a;
 	Status st = ask(r, "BEFORE", r->database < 0 ? 0 : r->database, cursor, &a);
@@ -136,10 +136,11 @@ ask_for_version_before(const RevertSteps *r, Buf *cursor, char before[sizeof r->
 	if (a->count < MEMBERS) {
 		st = status_fail(ST_PROTOCOL, "the server's answer to KVD REVERT is too short");
 	} else {
-		Slice moment = slice_kv(a->elements[MOMENT].text);
+		Slice timepoint = slice_kv(a->elements[MOMENT].text);
 
-		if (!slice_eq(moment, slice_str(r->moment)))
-			(void) snprintf(before, sizeof r->moment, "%.*s", (int) moment.len, (const char *) moment.data);
+		if (!slice_eq(timepoint, slice_str(r->timepoint)))
+			(void) snprintf(before, sizeof r->timepoint, "%.*s", (int) timepoint.len,
+							(const char *) timepoint.data);
 		st = buf_set(cursor, slice_kv(a->elements[CURSOR].text));
 	}
 	kv_answer_free(a);
@@ -149,16 +150,16 @@ ask_for_version_before(const RevertSteps *r, Buf *cursor, char before[sizeof r->
 Status
 revert_go_before(RevertSteps *r)
 {
-	char before[sizeof r->moment];
+	char before[sizeof r->timepoint];
 	Buf cursor = { 0 };
 	Status st;
 
-	memcpy(before, r->moment, sizeof before);
+	memcpy(before, r->timepoint, sizeof before);
 	do
 		st = ask_for_version_before(r, &cursor, before);
 	while (st == ST_OK && cursor.len > 0);
 	buf_free(&cursor);
-	memcpy(r->moment, before, sizeof before);
+	memcpy(r->timepoint, before, sizeof before);
 	return st;
 }
 

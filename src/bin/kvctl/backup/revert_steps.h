@@ -24,7 +24,7 @@ typedef enum Difference {
 
 typedef struct RevertSteps {
 	kv_client *client;
-	char moment[32];
+	char timepoint[32];
 	/* The range of keys to restore. If `end` is empty, the range has no upper bound. */
 	Buf start, end;
 	/* The kinds of differences from KEY_MISSING up to this one are undone. */
@@ -53,17 +53,23 @@ typedef struct RevertSteps {
  * revert_end() even after a failure.
  */
 KV_CHECK Status revert_begin(RevertSteps *r, kv_client *client, kv_at at, const kv_range *range);
-/* Changes r->moment to the version just before the request that wrote it. REQUIRES that r->moment is a version. */
+/*
+ * Changes r->timepoint to the version just before the request that wrote it. REQUIRES that r->timepoint is a version.
+ */
 KV_CHECK Status revert_go_before(RevertSteps *r);
-/* Tells all shards to keep r->moment in their history, unless they were told in the last 30 seconds. Call it often. */
+/*
+ * Tells all shards to keep r->timepoint in their history, unless they were told in the last 30 seconds. Call it often.
+ */
 KV_CHECK Status revert_keep(RevertSteps *r);
 /* Goes through all keys of the range, and sets r->count. `action` is "PLAN" to only compare, or "WRITE" to restore. */
 KV_CHECK Status revert_all(RevertSteps *r, const char *action);
-/* Returns true if a database other than 0 had keys at r->moment that it lacks now. Only its first keys are examined. */
+/*
+ * Returns true if a database other than 0 had keys at r->timepoint that it lacks now. Only its first keys are examined.
+ */
 bool revert_misses_other_databases(RevertSteps *r);
 /*
- * Tells the shards that they need not keep r->moment any more, unless r->kept_ms is 0. It leaves status_detail() as it
- * is.
+ * Tells the shards that they need not keep r->timepoint any more, unless r->kept_ms is 0. It leaves status_detail() as
+ * it is.
  */
 void revert_release(RevertSteps *r);
 /* Calls revert_release(), and frees the memory of *r. */

@@ -318,7 +318,7 @@ start(Follow *f, const Args *a, bool replaces)
 	uint64_t present, doomed = 0;
 	Status st;
 
-	KV_TRY((Status) kv_raw_open_twin(&f->nearby, f->ctl->client));
+	KV_TRY((Status) kv_raw_open_copy(&f->nearby, f->ctl->client));
 	KV_TRY(changes_present(f, &present));
 	KV_TRY(target_connect(f));
 	st = target_read_marker(f);

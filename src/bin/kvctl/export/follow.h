@@ -320,7 +320,7 @@ KV_CHECK Status target_select(Follow *f, int database);
 /* Adds the command that stores a marker, and completes *m. */
 KV_CHECK Status target_write_marker(Follow *f, Marker *m, Slice libraries);
 /* Says in the marker that Redis lacks a part of the data. It leaves status_detail() as it is. */
-void target_spoil_marker(Follow *f);
+void target_invalidate_marker(Follow *f);
 /* Fails if Redis lacks this database. */
 KV_CHECK Status target_try_database(Follow *f, int database);
 /*

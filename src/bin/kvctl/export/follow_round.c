@@ -76,7 +76,7 @@ commit_transaction(Follow *f, const Marker *m)
 		st = target_check(f, e->writes);
 	}
 	if (partly || st == ST_NO_SPACE)
-		target_spoil_marker(f);
+		target_invalidate_marker(f);
 	return partly ? ST_BAD_REQUEST : st;
 }
 

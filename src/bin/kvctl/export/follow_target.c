@@ -378,7 +378,7 @@ target_write_marker(Follow *f, Marker *m, Slice libraries)
  * also keeps a later export from continuing.
  */
 static Status
-store_spoiled(Follow *f)
+store_invalid_marker(Follow *f)
 {
 	const Slice word[] = { slice_str("UNLINK"), slice_str(EXPORT_MARKER) };
 	Export *e = f->export;
@@ -393,13 +393,13 @@ store_spoiled(Follow *f)
 }
 
 void
-target_spoil_marker(Follow *f)
+target_invalidate_marker(Follow *f)
 {
 	char why[STATUS_DETAIL_MAX];
 
 	(void) snprintf(why, sizeof why, "%s", status_detail());
 	f->marker.is_whole = false;
-	if (store_spoiled(f) != ST_OK) {
+	if (store_invalid_marker(f) != ST_OK) {
 		(void) !status_prefix(ST_CLOSED,
 							  "the key " EXPORT_MARKER " does not say that Redis lacks data: delete it");
 		ctl_warn(f->ctl, status_detail());

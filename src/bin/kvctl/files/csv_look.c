@@ -10,7 +10,7 @@
 
 #include "files.h"
 
-#define ROWS_LOOKED_AT 50
+#define ROWS_SAMPLED 50
 #define CANDIDATES 3
 static const char candidates[] = ",;\t";
 
@@ -62,7 +62,7 @@ csv_find_delimiter(Slice sample, bool whole, char *out)
 		return ST_OK; /* a row that is longer than the sample, or none at all */
 	for (int k = 0; k < CANDIDATES; k++)
 		present[k] = even[k] = first[k] > 0;
-	while (rows++ < ROWS_LOOKED_AT && count_row(&sample, whole, count)) {
+	while (rows++ < ROWS_SAMPLED && count_row(&sample, whole, count)) {
 		/* A title has no delimiter, so the rows after it decide. */
 		bool title = first[0] + first[1] + first[2] == 0;
 
@@ -100,7 +100,7 @@ csv_find_delimiter(Slice sample, bool whole, char *out)
 /* --- heading --------------------------------------------------------------------------------- */
 
 static bool
-is_figure(kv_bytes b)
+is_numeric(kv_bytes b)
 {
 	const uint8_t *p = b.data;
 	size_t digits = 0;
@@ -150,7 +150,7 @@ look_at(CsvLook *look, const CsvRow *row)
 		look->first_cells = row->n;
 		for (size_t k = 0; k < 2 && k < row->n; k++) {
 			look->word[k] = is_word(row->cell[k]);
-			look->figure[k] = is_figure(row->cell[k]);
+			look->numeric[k] = is_numeric(row->cell[k]);
 		}
 		return;
 	}
@@ -158,7 +158,7 @@ look_at(CsvLook *look, const CsvRow *row)
 		look->second_width = width;
 	look->pairs += width >= 2;
 	for (size_t k = 0; k < 2 && k < row->n; k++)
-		look->figures[k] += is_figure(row->cell[k]);
+		look->numeric_rows[k] += is_numeric(row->cell[k]);
 }
 
 Status
@@ -171,7 +171,7 @@ csv_look(Slice sample, bool whole, char delimiter, CsvLook *out)
 	Status st = ST_OK;
 
 	*out = (CsvLook){ 0 };
-	while (st == ST_OK && left > 0 && out->rows < ROWS_LOOKED_AT) {
+	while (st == ST_OK && left > 0 && out->rows < ROWS_SAMPLED) {
 		size_t used = left;
 
 		if (!csv_cut(&cut, p, left, &used) && !whole)
@@ -194,7 +194,8 @@ csv_looks_headed(const CsvLook *look)
 
 	if (look->rows < 3)
 		return false;
-	return (look->word[0] && look->figures[0] == below) || (look->word[1] && look->figures[1] == below);
+	return (look->word[0] && look->numeric_rows[0] == below) ||
+		   (look->word[1] && look->numeric_rows[1] == below);
 }
 
 bool

@@ -96,19 +96,19 @@ find_unmarked(Slice s)
 }
 
 Status
-encoding_find(Slice s, bool whole, Encoding *out, size_t *mark, bool *more)
+encoding_find(Slice s, bool whole, Encoding *out, size_t *bom_len, bool *more)
 {
 	bool le = slice_has_prefix(s, slice_str("\xff\xfe"));
 	bool be = slice_has_prefix(s, slice_str("\xfe\xff"));
 
 	*out = ENCODING_UTF8;
-	*mark = 0;
+	*bom_len = 0;
 	*more = !whole && ((s.len < 2 && s.len > 0 && s.data[0] >= 0xef) ||
 					   (s.len == 2 && memcmp(s.data, "\xef\xbb", 2) == 0));
 	if (*more)
 		return ST_OK;
 	if (slice_has_prefix(s, slice_str("\xef\xbb\xbf"))) {
-		*mark = 3;
+		*bom_len = 3;
 		return ST_OK;
 	}
 	if (!le && !be) {
@@ -121,7 +121,7 @@ encoding_find(Slice s, bool whole, Encoding *out, size_t *mark, bool *more)
 		*more = !whole && s.len < LOOK_BYTES;
 		return ST_OK;
 	}
-	*mark = 2;
+	*bom_len = 2;
 	*out = le ? ENCODING_UTF16LE : ENCODING_UTF16BE;
 	return ST_OK;
 }

@@ -45,11 +45,11 @@ typedef enum Encoding {
 
 KV_CHECK Status encoding_parse(const char *name, Encoding *out);
 /*
- * Detects the encoding of a file that begins with `s`. `whole` is true if the file also ends there. Sets *mark to the
- * length of the byte-order mark, and *more if the caller has to ask again with more bytes. Returns USAGE, and says what
- * the file seems to be, if it is not text in a supported encoding.
+ * Detects the encoding of a file that begins with `s`. `whole` is true if the file also ends there. Sets *bom_len to
+ * the length of the byte-order mark, and *more if the caller has to ask again with more bytes. Returns USAGE, and says
+ * what the file seems to be, if it is not text in a supported encoding.
  */
-KV_CHECK Status encoding_find(Slice s, bool whole, Encoding *out, size_t *mark, bool *more);
+KV_CHECK Status encoding_find(Slice s, bool whole, Encoding *out, size_t *bom_len, bool *more);
 /*
  * Appends `s` to `out` as UTF-8, and sets *used to the number of bytes consumed. A character that is cut off at the end
  * is left over, or is an error if `last` says that the file ends there.
@@ -129,9 +129,9 @@ typedef struct CsvLook {
 	/* The number of rows below the first that have two cells or more. */
 	size_t pairs;
 	/* For each of the first two cells of the first row: whether it is a word, and whether it is a number. */
-	bool word[2], figure[2];
+	bool word[2], numeric[2];
 	/* For each of the first two columns, how many rows below the first have a number there. */
-	size_t figures[2];
+	size_t numeric_rows[2];
 } CsvLook;
 /*
  * Infers the delimiter from `sample`, the beginning of a file. `whole` is true if the sample is the entire file.
@@ -211,7 +211,7 @@ typedef enum JsonPosition { JSON_START, JSON_LINES, JSON_OPEN, JSON_RECORD, JSON
  */
 typedef enum ScanPosition { SCAN_NONE, SCAN_RECORD, SCAN_NEXT, SCAN_END } ScanPosition;
 typedef struct JsonFile {
-	JsonPosition place;
+	JsonPosition position;
 	ScanPosition scan;
 	int depth;
 	bool in_string, escaped, behind, other;

@@ -88,23 +88,23 @@ static bool
 is_own_heading(CsvTable *t, const CsvRow *row)
 {
 	static const char *const names[] = { "key", "value", "ttl_ms", "version" };
-	size_t place[4] = { NO_COLUMN, NO_COLUMN, NO_COLUMN, NO_COLUMN };
+	size_t column[4] = { NO_COLUMN, NO_COLUMN, NO_COLUMN, NO_COLUMN };
 
 	for (size_t i = 0; i < csv_width(row); i++) {
 		int k = 0;
 
-		while (k < 4 && !(is_named(row->cell[i], names[k]) && place[k] == NO_COLUMN))
+		while (k < 4 && !(is_named(row->cell[i], names[k]) && column[k] == NO_COLUMN))
 			k++;
 		if (k == 4)
 			return false;
-		place[k] = i;
+		column[k] = i;
 	}
-	if (place[0] == NO_COLUMN || (place[1] == NO_COLUMN && csv_width(row) > 1))
+	if (column[0] == NO_COLUMN || (column[1] == NO_COLUMN && csv_width(row) > 1))
 		return false;
-	t->key = place[0];
+	t->key = column[0];
 	t->key_named = true;
-	t->value = place[1];
-	t->ttl = place[2];
+	t->value = column[1];
+	t->ttl = column[2];
 	return true;
 }
 
@@ -180,7 +180,7 @@ find_heading(CsvTable *t, const CsvOptions *o, const CsvLook *look)
 			"the delimiter in quotes, or use --no-header",
 			look->first_width, look->first_width == 1 ? "" : "s");
 	t->headed = t->width > 2;
-	if (t->headed ? look->figure[0] : csv_looks_headed(look))
+	if (t->headed ? look->numeric[0] : csv_looks_headed(look))
 		return status_fail(
 			ST_USAGE, "is this row a heading? Use --header if it names the columns, --no-header if it is a "
 					  "record");

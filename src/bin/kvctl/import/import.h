@@ -99,7 +99,7 @@ KV_CHECK Status source_expect(Source *s, RedisValue *v, Slice *elements);
 /* The longest string that is read from an RDB. Redis has no larger block of elements. */
 #define IMPORT_STRING_MAX ((size_t) 1 << 30)
 /* The length of the end marker that Redis may send after a snapshot. */
-#define EOF_MARK_BYTES 40
+#define EOF_MARKER_BYTES 40
 
 typedef struct LeftOut {
 	Slice key;
@@ -133,10 +133,10 @@ typedef struct CopyState {
 	bool is_deleted;
 } CopyState;
 
-typedef struct NotedCopy {
+typedef struct TrackedCopy {
 	Slice key;
 	CopyState state;
-} NotedCopy;
+} TrackedCopy;
 
 typedef struct Caches {
 	bool exist[DATABASES];
@@ -207,7 +207,7 @@ typedef struct Import {
 	uint64_t used_caches;
 	uint32_t built_on; /* a bit for each database that import_check_no_new_cache() has to check */
 	/* When import_look_around() last checked the caches, by the monotonic clock. */
-	uint64_t looked_ms;
+	uint64_t checked_ms;
 	size_t value_max;
 	/* The map of shards. It is empty unless `sharded` is set. */
 	kv_shard_map map;
@@ -228,13 +228,13 @@ typedef struct Import {
 	 * LeftOut for each key that it skipped. Databases that kvd lacks share the last table of `left_out`.
 	 */
 	KeyTable owned[DATABASES], left_out[DATABASES + 1];
-	KeyTable noted_copies[DATABASES];
+	KeyTable tracked_copies[DATABASES];
 	uint32_t had_keys; /* a bit for each database that was not seen empty before the import */
 	bool told_newer_version;
 	/* True if expired_check() has refused the import, because an expired copy would replace a live key. */
 	bool met_live_key;
-	/* True during a first pass that records the expired keys in `noted_copies`. */
-	bool notes_expired;
+	/* True during a first pass that records the expired keys in `tracked_copies`. */
+	bool tracks_expired;
 	Progress progress;
 	SourceAddress address;
 	Source source;
@@ -298,7 +298,7 @@ KV_CHECK Status import_check_request(const Slice *word, size_t n);
 KV_CHECK Status import_check_item(const Import *m, Slice key, CollectionType type, const Item *item);
 /* Returns the slot of a key if keys are hashed, and otherwise its shard. All keys of a command must agree in it. */
 int import_slot_or_shard(const Import *m, int database, Slice key);
-int import_shard_of_place(const Import *m, int place);
+int import_shard_at(const Import *m, int slot_or_shard);
 /*
  * Fetches the map of shards again. Returns OUTCOME_UNKNOWN if a write was repeated while a shard was removed, because
  * the receipt that prevents a second execution may have left with that shard.
@@ -324,7 +324,7 @@ KV_CHECK Status import_leave_out(Import *m, int here, Slice key, Status cause);
 void import_list_left_out(Import *m);
 /* Fails if keys were refused, and the user has not allowed that. */
 KV_CHECK Status import_verdict(Import *m);
-/* Empties the tables Import.owned, Import.left_out and Import.noted_copies. */
+/* Empties the tables Import.owned, Import.left_out and Import.tracked_copies. */
 void import_forget_keys(Import *m);
 /* Reads all records up to the end of an RDB snapshot, and stores them. With Import.checks it only checks them. */
 KV_CHECK Status import_records(Import *m, RdbReader *r);

@@ -27,7 +27,7 @@ typedef struct KeyPositions {
 	bool independent;
 } KeyPositions;
 
-static const KeyPositions places[] = {
+static const KeyPositions positions[] = {
 	{ "set", 1, 1, 1, .independent = true },
 	{ "del", 1, 0, 1, .independent = true },
 	{ "delex", 1, 1, 1, .independent = true },
@@ -73,13 +73,13 @@ typedef struct Touched {
 typedef Status (*TouchedVisit)(Replay *r, const Touched *t, void *arg);
 
 static const KeyPositions *
-places_of(Slice name)
+key_positions_of(Slice name)
 {
 	static const KeyPositions usual = { "", 1, 1, 1, .written = 0 };
 
-	for (size_t i = 0; i < sizeof places / sizeof *places; i++)
-		if (word_is(name, places[i].name))
-			return &places[i];
+	for (size_t i = 0; i < sizeof positions / sizeof *positions; i++)
+		if (word_is(name, positions[i].name))
+			return &positions[i];
 	return &usual;
 }
 
@@ -122,7 +122,7 @@ split_pattern(Slice pattern, Slice *before, Slice *after)
 static Status
 each_key(Replay *r, const Slice *word, size_t n, TouchedVisit visit, void *arg)
 {
-	const KeyPositions *p = places_of(word[0]);
+	const KeyPositions *p = key_positions_of(word[0]);
 	int target = target_database(r, word, n);
 	size_t stored = 0;
 	uint64_t count = 0;
@@ -292,21 +292,21 @@ may_make_collection(const Slice *word)
 typedef struct Checked {
 	const Slice *word;
 	/* The slot or shard of the command's first key, or -1 before that key is visited. */
-	int place;
+	int slot_or_shard;
 } Checked;
 
 static Status
-check_place(Replay *r, const Touched *t, void *checked)
+check_reserved_connection(Replay *r, const Touched *t, void *checked)
 {
 	Checked *c = checked;
-	int place = import_slot_or_shard(r->import, t->database, t->key);
+	int slot_or_shard = import_slot_or_shard(r->import, t->database, t->key);
 
 	if (t->written && t->key.len > COLLECTION_KEY_MAX)
 		KV_TRY(import_check_name(t->key, may_make_collection(c->word)));
-	if (c->place >= 0 && place != c->place)
+	if (c->slot_or_shard >= 0 && slot_or_shard != c->slot_or_shard)
 		return status_fail(ST_CROSS_SHARD, "%.*s writes it together with a key of another slot or shard",
 						   (int) (c->word[0].len & 63), (const char *) c->word[0].data);
-	c->place = place;
+	c->slot_or_shard = slot_or_shard;
 	return ST_OK;
 }
 
@@ -326,8 +326,8 @@ note_write(Replay *r, const Touched *t, void *written)
 Status
 replay_check(Replay *r, const Slice *word, size_t n)
 {
-	KV_TRY(each_key(r, word, n, check_place, &(Checked){ word, -1 }));
-	if (r->import->notes_expired)
+	KV_TRY(each_key(r, word, n, check_reserved_connection, &(Checked){ word, -1 }));
+	if (r->import->tracks_expired)
 		KV_TRY(each_key(r, word, n, note_write, &(Written){ word, n }));
 	return import_check_request(word, n);
 }
@@ -337,10 +337,10 @@ replay_shard(Replay *r, const Slice *word, size_t n)
 {
 	Checked c = { word, -1 };
 
-	if ((r->here != 0 && r->import->map.hashed) || each_key(r, word, n, check_place, &c) != ST_OK ||
-		c.place < 0)
+	if ((r->here != 0 && r->import->map.hashed) ||
+		each_key(r, word, n, check_reserved_connection, &c) != ST_OK || c.slot_or_shard < 0)
 		return 0;
-	return import_shard_of_place(r->import, c.place);
+	return import_shard_at(r->import, c.slot_or_shard);
 }
 
 typedef struct Cause {
@@ -390,7 +390,7 @@ static Status
 apply_to_keys(Replay *r, Slice *word, size_t n)
 {
 	Import *m = r->import;
-	bool replaces = places_of(word[0])->independent && !keeps_ttl(word, n), stores = !m->checks;
+	bool replaces = key_positions_of(word[0])->independent && !keeps_ttl(word, n), stores = !m->checks;
 	Status st;
 
 	if (replaces && stores)
@@ -418,7 +418,7 @@ apply_to_keys(Replay *r, Slice *word, size_t n)
 static Status
 apply_to_each_key(Replay *r, Slice *word, size_t n)
 {
-	const KeyPositions *p = places_of(word[0]);
+	const KeyPositions *p = key_positions_of(word[0]);
 
 	if (!p->independent || p->last != 0)
 		return apply_to_keys(r, word, n);
@@ -537,7 +537,7 @@ apply_swap(Replay *r, const Slice *word, size_t n)
 	}
 	swap_tables(r->import->owned, database);
 	swap_tables(r->import->left_out, database);
-	swap_tables(r->import->noted_copies, database);
+	swap_tables(r->import->tracked_copies, database);
 	return replay_write_alone(r, r->here, word, n);
 }
 

@@ -180,16 +180,16 @@ expired_is_possible(const CopyState *state)
 void
 expired_forget(Import *m, int here, Slice key)
 {
-	NotedCopy *copy = here < DATABASES ? key_table_find(&m->noted_copies[here], key) : NULL;
+	TrackedCopy *copy = here < DATABASES ? key_table_find(&m->tracked_copies[here], key) : NULL;
 
 	if (copy != NULL)
-		key_table_remove(&m->noted_copies[here], copy);
+		key_table_remove(&m->tracked_copies[here], copy);
 }
 
 Status
 expired_note(Import *m, int here, Slice key, CopyState state)
 {
-	NotedCopy *copy;
+	TrackedCopy *copy;
 
 	if (here >= DATABASES || m->had_keys == 0)
 		return ST_OK;
@@ -197,7 +197,7 @@ expired_note(Import *m, int here, Slice key, CopyState state)
 		expired_forget(m, here, key);
 		return ST_OK;
 	}
-	copy = key_table_entry(&m->noted_copies[here], key);
+	copy = key_table_entry(&m->tracked_copies[here], key);
 	if (copy == NULL)
 		return ST_OUT_OF_MEMORY;
 	copy->state = state;
@@ -207,14 +207,14 @@ expired_note(Import *m, int here, Slice key, CopyState state)
 void
 expired_note_flush(Import *m, int here)
 {
-	for (size_t i = 0; i < m->noted_copies[here].n; i++)
-		((NotedCopy *) key_table_at(&m->noted_copies[here], i))->state.is_deleted = true;
+	for (size_t i = 0; i < m->tracked_copies[here].n; i++)
+		((TrackedCopy *) key_table_at(&m->tracked_copies[here], i))->state.is_deleted = true;
 }
 
 static CopyState
 state_of(const Import *m, int here, Slice key)
 {
-	const NotedCopy *copy = key_table_find(&m->noted_copies[here], key);
+	const TrackedCopy *copy = key_table_find(&m->tracked_copies[here], key);
 
 	return copy != NULL ? copy->state : (CopyState){ 0 };
 }
@@ -287,7 +287,7 @@ static void
 drop_unexpired(KeyTable *copies)
 {
 	for (size_t i = copies->n; i > 0; i--) {
-		NotedCopy *copy = key_table_at(copies, i - 1);
+		TrackedCopy *copy = key_table_at(copies, i - 1);
 
 		if (!expired_is_possible(&copy->state))
 			key_table_remove(copies, copy);
@@ -297,21 +297,21 @@ drop_unexpired(KeyTable *copies)
 static Status
 list_live(Import *m, RedisBatch *asking, int here, uint64_t *live)
 {
-	const KeyTable *copies = &m->noted_copies[here];
+	const KeyTable *copies = &m->tracked_copies[here];
 
 	for (size_t asked = 0, answered = 0; asked < copies->n;) {
 		Slice answers;
 		RedisValue v;
 
 		while (asked < copies->n && !batch_is_full(asking, 0)) {
-			const NotedCopy *copy = key_table_at(copies, asked++);
+			const TrackedCopy *copy = key_table_at(copies, asked++);
 
 			KV_TRY(batch_add(asking, here, (Slice[]){ slice_str("PEXPIRETIME"), copy->key }, 2, true));
 		}
 		KV_TRY(batch_send(asking));
 		answers = slice_of(asking->answers.data, asking->answers.len);
 		for (; answered < asked && redis_take(&answers, &v) == ST_OK; answered += v.kind == REDIS_INTEGER) {
-			const NotedCopy *copy = key_table_at(copies, answered);
+			const TrackedCopy *copy = key_table_at(copies, answered);
 
 			if (v.kind != REDIS_INTEGER || !is_live(v.integer))
 				continue;
@@ -334,10 +334,10 @@ expired_check(Import *m)
 	Status st = ST_OK;
 
 	for (int here = 0; here < DATABASES && st == ST_OK; here++) {
-		drop_unexpired(&m->noted_copies[here]);
+		drop_unexpired(&m->tracked_copies[here]);
 		if ((m->had_keys >> here & 1) != 0)
 			st = list_live(m, &asking, here, &live);
-		key_table_free(&m->noted_copies[here]);
+		key_table_free(&m->tracked_copies[here]);
 	}
 	batch_free(&asking);
 	if (st != ST_OK || live == 0)

@@ -14,7 +14,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "common/moment.h"
+#include "common/timepoint.h"
 #include "import_replay.h"
 #include "port/clock.h"
 #include "port/fs.h"
@@ -276,7 +276,7 @@ static void
 tell_age(const Import *m, uint64_t made_s)
 {
 	uint64_t now_s = clock_wall_ms() / 1000, age_s = now_s > made_s ? now_s - made_s : 0;
-	char moment[MOMENT_TEXT], age[64];
+	char timepoint[TIMEPOINT_TEXT], age[64];
 	static const struct {
 		uint64_t seconds;
 		const char *name;
@@ -287,9 +287,9 @@ tell_age(const Import *m, uint64_t made_s)
 		return;
 	while (units[i].seconds > 1 && age_s < 2 * units[i].seconds)
 		i++;
-	moment_text(made_s * 1000, moment);
+	timepoint_text(made_s * 1000, timepoint);
 	(void) snprintf(age, sizeof age, "%" PRIu64 " %s", age_s / units[i].seconds, units[i].name);
-	import_warn(m, "this snapshot was saved at %s, %s ago, and lacks all later writes", moment, age);
+	import_warn(m, "this snapshot was saved at %s, %s ago, and lacks all later writes", timepoint, age);
 }
 
 static void
@@ -304,12 +304,12 @@ warn_of_base(const Files *f)
 
 /* Returns true if `s` is the marker that ends a snapshot, which redis-cli --rdb leaves in a pipe. */
 static bool
-is_eof_mark(Slice s)
+is_eof_marker(Slice s)
 {
 	for (size_t i = 0; i < s.len; i++)
 		if (hex_digit((char) s.data[i]) < 0)
 			return false;
-	return s.len == EOF_MARK_BYTES;
+	return s.len == EOF_MARKER_BYTES;
 }
 
 /* True if the bytes begin with the count of a command's words, and with the length of its first word. */
@@ -332,7 +332,7 @@ drop_bytes_after_dump(Files *f)
 	uint64_t end = f->bytes - unread(f).len;
 	Slice rest = unread(f);
 
-	replay_skip_notes(&rest);
+	replay_skip_annotations(&rest);
 	if (unread(f).len == 0 || has_command_header(rest) ||
 		(!f->ended && rest.len < HEADER_BYTES && begins_command(unread(f))))
 		return ST_OK;
@@ -359,8 +359,8 @@ read_snapshot(Files *f, bool alone)
 	rdb_reader_free(&r);
 	KV_TRY(st);
 	KV_TRY(read_ahead(f, READ_BYTES));
-	if (is_eof_mark(unread(f)))
-		f->at += EOF_MARK_BYTES;
+	if (is_eof_marker(unread(f)))
+		f->at += EOF_MARKER_BYTES;
 	if (r.has_slots)
 		import_warn(m, "this file is of one node of a Redis Cluster and has only its slots: import the file "
 					   "of each master");
@@ -404,8 +404,8 @@ after_whole_commands(const Files *f)
 {
 	Slice tail = unread(f), rest = tail, whole;
 
-	for (replay_skip_notes(&rest); has_command_header(rest) && redis_take_whole(&rest, &whole) == ST_OK;
-		 replay_skip_notes(&rest))
+	for (replay_skip_annotations(&rest); has_command_header(rest) && redis_take_whole(&rest, &whole) == ST_OK;
+		 replay_skip_annotations(&rest))
 		tail = rest;
 	return tail;
 }
@@ -457,7 +457,7 @@ check_end(Files *f, bool last)
 	uint64_t at = f->bytes - unread(f).len;
 	bool in_multi = cut.len < unread(f).len, is_short = cut.len < tolerance->corrupt_tail;
 
-	replay_skip_notes(&cut);
+	replay_skip_annotations(&cut);
 	if (!in_multi && cut.len == 0)
 		return ST_OK;
 	if (is_short && has_zeros_in_length(cut))
@@ -608,11 +608,11 @@ import_parts(Files *f)
 		KV_TRY(copy_pipe_with_commands(f, f->parts.items));
 	if (f->rereadable) {
 		m->checks = true;
-		m->notes_expired = m->had_keys != 0;
+		m->tracks_expired = m->had_keys != 0;
 		KV_TRY(pass_over_parts(f, "checked"));
 		if (f->has_commands)
 			KV_TRY(expired_check(m));
-		m->checks = m->notes_expired = false;
+		m->checks = m->tracks_expired = false;
 		m->checked = true;
 		m->defers = m->spares = f->has_commands;
 		m->bytes = m->refusals = 0;

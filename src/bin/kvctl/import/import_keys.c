@@ -137,7 +137,7 @@ void
 import_forget_keys(Import *m)
 {
 	empty_tables(m->owned, DATABASES, sizeof(Slice));
-	empty_tables(m->noted_copies, DATABASES, sizeof(NotedCopy));
+	empty_tables(m->tracked_copies, DATABASES, sizeof(TrackedCopy));
 	empty_tables(m->left_out, DATABASES + 1, sizeof(LeftOut));
 	arena_free(&m->causes);
 }
@@ -176,7 +176,7 @@ note_copy(const ImportedKey *k)
 	Import *m = k->import;
 	const Filling *f = &m->filling;
 	bool matters =
-		expired_is_possible(&k->copy) ? m->notes_expired || m->follows : m->notes_expired && m->defers;
+		expired_is_possible(&k->copy) ? m->tracks_expired || m->follows : m->tracks_expired && m->defers;
 
 	if (f->database < 0 || f->begun || !matters)
 		return ST_OK;
@@ -197,7 +197,7 @@ take_item(void *arg, const Item *item)
 		return status_fail(ST_CLOSED, "interrupted");
 	if (k->refusal == ST_OK)
 		k->refusal = import_check_item(m, k->key, k->type, item);
-	if (m->had_keys != 0 && (m->notes_expired || m->follows))
+	if (m->had_keys != 0 && (m->tracks_expired || m->follows))
 		expired_sample_item(&k->copy.fields, item);
 	if (!k->stores || k->refusal != ST_OK)
 		return ST_OK;

@@ -208,7 +208,7 @@ import_note_caches(Import *m)
 	do
 		m->caches_status = note_caches(m);
 	while (batch_tries_again(m->caches_status, ++tries));
-	m->looked_ms = clock_mono_ms();
+	m->checked_ms = clock_mono_ms();
 }
 
 /*
@@ -357,11 +357,11 @@ import_look_around(Import *m)
 {
 	Status st;
 
-	if (m->checks || clock_mono_ms() - m->looked_ms < LOOK_EVERY_MS)
+	if (m->checks || clock_mono_ms() - m->checked_ms < LOOK_EVERY_MS)
 		return ST_OK;
 	(void) !import_refresh_map(m);
 	st = compare_caches(m);
-	m->looked_ms = clock_mono_ms();
+	m->checked_ms = clock_mono_ms();
 	return st == ST_USAGE ? st : ST_OK;
 }
 
@@ -430,11 +430,11 @@ import_check_item(const Import *m, Slice key, CollectionType type, const Item *i
 }
 
 static int
-shard_at(const kv_shard_map *map, Slice place)
+shard_at(const kv_shard_map *map, Slice sort_key)
 {
 	size_t at = map->range_count;
 
-	while (at > 1 && slice_cmp(place, slice_kv(map->ranges[at - 1].start)) < 0)
+	while (at > 1 && slice_cmp(sort_key, slice_kv(map->ranges[at - 1].start)) < 0)
 		at--;
 	return at > 0 ? map->ranges[at - 1].shard : 0;
 }
@@ -442,17 +442,17 @@ shard_at(const kv_shard_map *map, Slice place)
 int
 import_slot_or_shard(const Import *m, int database, Slice key)
 {
-	Cut place = cut_in(database, key);
+	Cut sort_key = cut_in(database, key);
 
-	return m->map.hashed ? shard_slot(key) : shard_at(&m->map, cut_slice(&place));
+	return m->map.hashed ? shard_slot(key) : shard_at(&m->map, cut_slice(&sort_key));
 }
 
 int
-import_shard_of_place(const Import *m, int place)
+import_shard_at(const Import *m, int sort_key)
 {
-	const uint8_t slot[] = { (uint8_t) (place >> 8), (uint8_t) place };
+	const uint8_t slot[] = { (uint8_t) (sort_key >> 8), (uint8_t) sort_key };
 
-	return m->map.hashed ? shard_at(&m->map, slice_of(slot, sizeof slot)) : place;
+	return m->map.hashed ? shard_at(&m->map, slice_of(slot, sizeof slot)) : sort_key;
 }
 
 static bool

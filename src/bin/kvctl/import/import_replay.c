@@ -36,7 +36,7 @@ take_command(Slice *in, Buf *words, Slice **word, size_t *n)
 {
 	RedisValue v;
 
-	replay_skip_notes(in);
+	replay_skip_annotations(in);
 	if (in->len == 0 || in->data[0] == '#')
 		return ST_NOT_FOUND;
 	if (in->data[0] != '*')
@@ -59,7 +59,7 @@ take_command(Slice *in, Buf *words, Slice **word, size_t *n)
 }
 
 void
-replay_skip_notes(Slice *in)
+replay_skip_annotations(Slice *in)
 {
 	const uint8_t *end;
 

@@ -49,7 +49,7 @@ typedef struct Replay {
 /* Applies the complete commands at the front of *in, and removes them from it. A MULTI is complete with its EXEC. */
 KV_CHECK Status replay_commands(Replay *r, Slice *in);
 /* Skips the annotation lines that an append-only file has between its commands, such as "#TS:1798379627". */
-void replay_skip_notes(Slice *in);
+void replay_skip_annotations(Slice *in);
 /* Queues a command that kvd knows for the database Replay.here. With Import.checks it only calls replay_check(). */
 KV_CHECK Status replay_write(Replay *r, const Slice *word, size_t n);
 /* Sends the queued commands, and then a command about whole databases in a transaction of its own. */

@@ -75,10 +75,10 @@ import_snapshot(Import *m, Slice answer)
 	m->source.at -= r.bytes.len; /* the commands may have begun */
 	m->selected = r.selected;
 	rdb_reader_free(&r);
-	while (st == ST_OK && marked && source_unread(&m->source).len < EOF_MARK_BYTES)
+	while (st == ST_OK && marked && source_unread(&m->source).len < EOF_MARKER_BYTES)
 		st = source_await(&m->source);
 	if (st == ST_OK && marked)
-		m->source.at += EOF_MARK_BYTES;
+		m->source.at += EOF_MARKER_BYTES;
 	return st;
 }
 

@@ -67,28 +67,28 @@ parse_login(const char *p, const char *at, SourceAddress *out)
 }
 
 static Status
-parse_place(const char *p, SourceAddress *out)
+parse_host_and_port(const char *p, SourceAddress *out)
 {
 	size_t bracket = *p == '[', len = strcspn(p + bracket, bracket ? "]" : ":/"), digits;
 	uint64_t port = REDIS_PORT, database = 0;
-	bool sound = len > 0 && len < sizeof out->host && (!bracket || p[len + 1] == ']');
+	bool valid = len > 0 && len < sizeof out->host && (!bracket || p[len + 1] == ']');
 
-	if (sound) {
+	if (valid) {
 		memcpy(out->host, p + bracket, len);
 		p += len + 2 * bracket;
 	}
-	if (sound && *p == ':') {
+	if (valid && *p == ':') {
 		digits = strcspn(++p, "/");
-		sound = integer_parse_u64(slice_of(p, digits), &port) && port > 0 && port <= UINT16_MAX;
+		valid = integer_parse_u64(slice_of(p, digits), &port) && port > 0 && port <= UINT16_MAX;
 		p += digits;
 	}
-	if (sound && *p != '\0' && strcmp(p, "/") != 0) {
-		sound = *p == '/' && integer_parse_u64(slice_str(p + 1), &database) && database <= INT32_MAX;
+	if (valid && *p != '\0' && strcmp(p, "/") != 0) {
+		valid = *p == '/' && integer_parse_u64(slice_str(p + 1), &database) && database <= INT32_MAX;
 		out->database = (int) (database & INT32_MAX);
 	}
 	out->port = (uint16_t) port;
 	(void) snprintf(out->shown, sizeof out->shown, "%s:%u", out->host, out->port);
-	return sound ? ST_OK
+	return valid ? ST_OK
 				 : status_fail(ST_USAGE, "write the server as redis://USER:PASSWORD@HOST:PORT/DATABASE");
 }
 
@@ -98,14 +98,14 @@ parse_socket(const char *path, size_t len, SourceAddress *out)
 {
 	const char *query = path + len;
 	uint64_t database = 0;
-	bool sound = len > 0 && len < sizeof out->host;
+	bool valid = len > 0 && len < sizeof out->host;
 
-	if (sound && *query != '\0') {
-		sound = begins_with(query, "?db=") &&
+	if (valid && *query != '\0') {
+		valid = begins_with(query, "?db=") &&
 				integer_parse_u64(slice_str(query + strlen("?db=")), &database) && database <= INT32_MAX;
 		out->database = (int) (database & INT32_MAX);
 	}
-	if (!sound)
+	if (!valid)
 		return status_fail(ST_USAGE, "write the socket as unix://USER:PASSWORD@/PATH?db=DATABASE");
 	memcpy(out->host, path, len);
 	memcpy(out->shown, path, len);
@@ -122,7 +122,7 @@ parse_url(const char *url, SourceAddress *out)
 		KV_TRY(parse_login(p, at, out));
 		p = at + 1;
 	}
-	return begins_with(url, "unix://") ? parse_socket(p, strcspn(p, "?"), out) : parse_place(p, out);
+	return begins_with(url, "unix://") ? parse_socket(p, strcspn(p, "?"), out) : parse_host_and_port(p, out);
 }
 
 Status

@@ -7,7 +7,7 @@
  */
 #include <inttypes.h>
 
-#include "common/moment.h"
+#include "common/timepoint.h"
 #include "kv_raw.h"
 #include "kvctl.h"
 
@@ -15,13 +15,13 @@ enum { LIMIT, SIZES, LOCAL, COMPACT, REVISIONS, DATABASE };
 
 /* Formats a time. A table shows local time, which --at accepts. Other formats have milliseconds since 1970. */
 static Cell
-time_cell(const Ctl *ctl, uint64_t ms, char text[MOMENT_TEXT])
+time_cell(const Ctl *ctl, uint64_t ms, char text[TIMEPOINT_TEXT])
 {
 	if (ms == 0)
 		return (Cell){ .kind = CELL_NONE };
 	if (ctl->out.now != FORMAT_TABLE)
 		return CELL_OF_U64(ms);
-	moment_text_exact(ms, text);
+	timepoint_text_exact(ms, text);
 	return CELL_OF_STR(text);
 }
 
@@ -32,7 +32,7 @@ event_row(Ctl *ctl, kv_bytes key, const kv_history_page *page, size_t i, bool va
 	static const char *const names[] = {
 		[KV_HISTORY_PUT] = "put", [KV_HISTORY_DELETE] = "delete", [KV_HISTORY_EXPIRE] = "expire"
 	};
-	char time[MOMENT_TEXT], expires[MOMENT_TEXT], summary[SUMMARY_TEXT];
+	char time[TIMEPOINT_TEXT], expires[TIMEPOINT_TEXT], summary[SUMMARY_TEXT];
 	bool known = e->kind >= KV_HISTORY_PUT && e->kind <= KV_HISTORY_EXPIRE;
 	Cell cells[6] = { CELL_OF_U64(e->version), time_cell(ctl, e->time_ms, time),
 					  CELL_OF_STR(known ? names[e->kind] : "?") };

@@ -17,15 +17,15 @@ typedef struct ScratchDir {
 	int lock;
 } ScratchDir;
 /*
- * Creates a temporary directory in the folder `place`, which is made if it is missing. `number` tells apart the
+ * Creates a temporary directory in the folder `parent`, which is made if it is missing. `number` tells apart the
  * directories that this process makes there. Returns an exit code, after printing any failure.
  */
-int scratch_make(Ctl *ctl, const char *place, size_t number, ScratchDir *out);
+int scratch_make(Ctl *ctl, const char *parent, size_t number, ScratchDir *out);
 void scratch_drop(Ctl *ctl, ScratchDir *d);
 /* Removes a directory with all that kvd has made there. */
 void scratch_remove(Ctl *ctl, const char *dir);
-/* Removes the directories that killed processes have left in `place`. */
-void scratch_sweep(Ctl *ctl, const char *place);
+/* Removes the directories that killed processes have left in `parent`. */
+void scratch_sweep(Ctl *ctl, const char *parent);
 /*
  * Between these two calls, signals that would end the program set ctl_interrupted instead, so that it can clean up.
  * scratch_resume_signals() then ends the program by that signal.

@@ -84,7 +84,7 @@ try_fifo(const char *dir)
 }
 
 int
-scratch_make(Ctl *ctl, const char *place, size_t number, ScratchDir *out)
+scratch_make(Ctl *ctl, const char *parent, size_t number, ScratchDir *out)
 {
 	char dir[CTL_PATH_MAX], lock[CTL_PATH_MAX + sizeof LOCK], count[24] = "";
 	pid_t holder;
@@ -92,10 +92,11 @@ scratch_make(Ctl *ctl, const char *place, size_t number, ScratchDir *out)
 	out->path[0] = '\0';
 	if (number > 0)
 		snprintf(count, sizeof count, "-%zu", number);
-	if ((size_t) snprintf(dir, sizeof dir, "%s/" PREFIX "%ld%s", place, (long) getpid(), count) >= sizeof dir)
+	if ((size_t) snprintf(dir, sizeof dir, "%s/" PREFIX "%ld%s", parent, (long) getpid(), count) >=
+		sizeof dir)
 		return ctl_usage(ctl, "the name of the folder is too long");
 	lock_path(dir, lock);
-	if ((access(place, F_OK) == 0 || fs_mkdir(place) == ST_OK) &&
+	if ((access(parent, F_OK) == 0 || fs_mkdir(parent) == ST_OK) &&
 		child_lock_file(lock, &out->lock, &holder) == ST_OK) {
 		char why[STATUS_DETAIL_MAX];
 
@@ -138,12 +139,12 @@ note_copy(void *names, const char *name)
  * only in folders of backups, which have a file "lock".
  */
 static bool
-is_left_without_lock(const char *place, const char *dir, const char *name)
+is_left_without_lock(const char *parent, const char *dir, const char *name)
 {
 	char path[CTL_PATH_MAX + sizeof LOCK];
 	long pid = strtol(name + sizeof PREFIX - 1, NULL, 10);
 
-	snprintf(path, sizeof path, "%s/lock", place);
+	snprintf(path, sizeof path, "%s/lock", parent);
 	if (!fs_is_file(path))
 		return false;
 	/* If the directory has such a file itself, it is the backup folder of a shard with this name. */
@@ -152,29 +153,29 @@ is_left_without_lock(const char *place, const char *dir, const char *name)
 }
 
 static void
-sweep_one(Ctl *ctl, const char *place, const char *name)
+sweep_one(Ctl *ctl, const char *parent, const char *name)
 {
 	char lock[CTL_PATH_MAX + sizeof LOCK];
 	ScratchDir d = { .lock = -1 };
 	pid_t holder;
 
-	if ((size_t) snprintf(d.path, sizeof d.path, "%s/%s", place, name) >= sizeof d.path)
+	if ((size_t) snprintf(d.path, sizeof d.path, "%s/%s", parent, name) >= sizeof d.path)
 		return;
 	lock_path(d.path, lock);
 	if (fs_is_file(lock) ? child_lock_file(lock, &d.lock, &holder) == ST_OK
-						 : is_left_without_lock(place, d.path, name))
+						 : is_left_without_lock(parent, d.path, name))
 		scratch_drop(ctl, &d);
 }
 
 void
-scratch_sweep(Ctl *ctl, const char *place)
+scratch_sweep(Ctl *ctl, const char *parent)
 {
 	Buf names = { 0 };
 
 	/* A folder that cannot be listed is reported by the command that uses it. */
-	if (access(place, W_OK) == 0 && fs_list(place, note_copy, &names) == ST_OK)
+	if (access(parent, W_OK) == 0 && fs_list(parent, note_copy, &names) == ST_OK)
 		for (size_t at = 0; at < names.len; at += strlen((const char *) names.data + at) + 1)
-			sweep_one(ctl, place, (const char *) names.data + at);
+			sweep_one(ctl, parent, (const char *) names.data + at);
 	buf_free(&names);
 }
 

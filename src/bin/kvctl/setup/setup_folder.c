@@ -253,7 +253,7 @@ take_options(Folder *f)
 /* ---- nodes */
 
 static Status
-place_node(Folder *f, int number, const char *address)
+set_node_address(Folder *f, int number, const char *address)
 {
 	SetupAddress at;
 
@@ -279,7 +279,7 @@ read_folder(Folder *f)
 		if (!fs_is_file(bundle_path(f, i).text))
 			continue;
 		KV_TRY(bundle_read(bundle_path(f, i).text, &f->node[i].bundle));
-		KV_TRY(place_node(f, i, (const char *) f->node[i].bundle.part[BUNDLE_ADDRESS].data));
+		KV_TRY(set_node_address(f, i, (const char *) f->node[i].bundle.part[BUNDLE_ADDRESS].data));
 	}
 	if (f->count == 0)
 		return status_fail(ST_USAGE, "%s has no bundles: copy those of the nodes back into it", f->dir);
@@ -563,7 +563,7 @@ found_cluster(Folder *f)
 		return status_fail(ST_USAGE, "a cluster has at most %d nodes, and usually three or five",
 						   FOUNDERS_MAX);
 	for (int i = 2; i < f->args->n; i++)
-		KV_TRY(place_node(f, i - 1, word(f, i)));
+		KV_TRY(set_node_address(f, i - 1, word(f, i)));
 	KV_TRY(option(f, SETUP_SHARD_OF) != NULL ? read_shared(f, option(f, SETUP_SHARD_OF)) : make_shared(f));
 	KV_TRY(take_options(f));
 	for (int i = 1; i <= f->last; i++)
@@ -586,7 +586,7 @@ add_nodes(Folder *f)
 {
 	KV_TRY(read_folder(f));
 	for (int i = 2; i < f->args->n; i++) {
-		KV_TRY(place_node(f, f->last + 1, word(f, i)));
+		KV_TRY(set_node_address(f, f->last + 1, word(f, i)));
 		KV_TRY(make_bundle(f, f->last, option(f, SETUP_STANDBY) != NULL ? "add" BUNDLE_STANDBY : "add"));
 	}
 	return fill_bundles(f);
@@ -609,7 +609,7 @@ replace_node(Folder *f)
 	if (f->count == 1)
 		return status_fail(ST_USAGE, "%s is the only node, so no other has its data: restore a backup", name);
 	if (f->args->n > 3)
-		KV_TRY(place_node(f, number, word(f, 3)));
+		KV_TRY(set_node_address(f, number, word(f, 3)));
 	KV_TRY(make_bundle(
 		f, number, bundle_is_for_standby(&f->node[number].bundle) ? "replace" BUNDLE_STANDBY : "replace"));
 	KV_TRY(fill_bundles(f));

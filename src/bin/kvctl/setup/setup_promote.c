@@ -8,8 +8,8 @@
  */
 #include <poll.h>
 
-#include "common/moment.h"
 #include "cluster/member_view.h"
+#include "common/timepoint.h"
 #include "port/clock.h"
 #include "port/conn.h"
 #include "port/fs.h"
@@ -98,9 +98,9 @@ tell_age(const Ctl *ctl, const MemberView *v)
 {
 	const ChecklistMember *self = member_view_self(v);
 	uint64_t newest = v->applied_time_ms, now = clock_wall_ms();
-	char when[MOMENT_TEXT];
+	char when[TIMEPOINT_TEXT];
 
-	moment_text(newest, when);
+	timepoint_text(newest, when);
 	terminal_printf(ctl->out.file, "The newest data of %s is from %s, so it is %lld s old.\n", v->node, when,
 					now > newest ? (long long) (now - newest) / 1000 : 0);
 	if (self != NULL && self->lag_ms != 0)

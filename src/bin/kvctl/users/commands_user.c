@@ -114,10 +114,11 @@ add_until(Changes *c, uint64_t ms)
 static int
 confirm_grant(Ctl *ctl, kv_bytes grant)
 {
-	const char *text = grant.data, *rights = strrchr(text, '=');
+	const char *text = grant.data, *permissions = strrchr(text, '=');
 
-	return rights != NULL ? arg_stored_prefix(ctl, (kv_bytes){ text, (size_t) (rights - text) }, rights)
-						  : EXIT_DONE;
+	return permissions != NULL
+			   ? arg_stored_prefix(ctl, (kv_bytes){ text, (size_t) (permissions - text) }, permissions)
+			   : EXIT_DONE;
 }
 
 /* Asks about what is allowed, but is probably a mistake. */
@@ -218,7 +219,7 @@ read_password(const char *path, char out[PASSWORD_MAX + 2])
 		line[0] = '\0';
 	if (f != stdin)
 		fclose(f);
-	st = credentials_skip_mark(line, path);
+	st = credentials_skip_bom(line, path);
 	memcpy(out, line, PASSWORD_MAX + 1);
 	out[PASSWORD_MAX + 1] = '\0';
 	secret_wipe(line, sizeof line);
@@ -309,7 +310,7 @@ add_password(Changes *c, const Args *a, const char *shown, char password[PASSWOR
 
 typedef struct Shown {
 	char name[SCRAM_USER_MAX + 1];
-	Buf rights, from;
+	Buf permissions, from;
 	uint64_t until_ms;
 	char connections[8];
 	const char *login;
@@ -326,16 +327,16 @@ static Status
 take_fact(Shown *s, const char *word, const char *value)
 {
 	if (strcmp(word, "grant") == 0)
-		return append_word(&s->rights, "", value);
+		return append_word(&s->permissions, "", value);
 	if (strcmp(word, "group") == 0)
-		return append_word(&s->rights, "group:", value);
+		return append_word(&s->permissions, "group:", value);
 	if (strcmp(word, "admin") == 0 || strcmp(word, "backup") == 0 || strcmp(word, "monitor") == 0 ||
 		strcmp(word, "script") == 0)
-		return append_word(&s->rights, word, "");
+		return append_word(&s->permissions, word, "");
 	if (strcmp(word, "no_flush") == 0)
-		return append_word(&s->rights, "no-flush", "");
+		return append_word(&s->permissions, "no-flush", "");
 	if (strcmp(word, "confined") == 0)
-		return append_word(&s->rights, word, "");
+		return append_word(&s->permissions, word, "");
 	if (strcmp(word, "from") == 0)
 		return append_word(&s->from, "", value);
 	if (strcmp(word, "until") == 0)
@@ -374,10 +375,10 @@ show_row(Ctl *ctl, Shown *s)
 
 	valid_text(s->until_ms, valid);
 	if (s->name[0] != '\0')
-		output_row(&ctl->out, (Cell[]){ CELL_OF_STR(s->name), CELL_OF_BYTES(s->rights), CELL_OF_STR(s->login),
-										CELL_OF_BYTES(s->from), CELL_OF_STR(valid),
+		output_row(&ctl->out, (Cell[]){ CELL_OF_STR(s->name), CELL_OF_BYTES(s->permissions),
+										CELL_OF_STR(s->login), CELL_OF_BYTES(s->from), CELL_OF_STR(valid),
 										CELL_OF_STR(s->connections[0] != '\0' ? s->connections : "any") });
-	buf_clear(&s->rights);
+	buf_clear(&s->permissions);
 	buf_clear(&s->from);
 	s->until_ms = 0;
 	s->connections[0] = '\0';
@@ -409,7 +410,7 @@ show_users(Ctl *ctl, char *text)
 	}
 	show_row(ctl, &s);
 	output_end(&ctl->out, true);
-	buf_free(&s.rights);
+	buf_free(&s.permissions);
 	buf_free(&s.from);
 	return st == ST_OK ? EXIT_DONE : ctl_fail(ctl, st);
 }

@@ -32,69 +32,69 @@ begin(void **state)
 
 /* So many clients take turns for a second, at `rate` in all. Returns the percentage of receives that met a crowd. */
 static uint64_t
-percent_crowded(uint64_t clients, uint64_t rate)
+percent_batching(uint64_t clients, uint64_t rate)
 {
-	uint64_t crowded = 0;
+	uint64_t batching = 0;
 
 	for (uint64_t i = 0; i < rate; i++) {
 		now_ns += SECOND_NS / rate;
-		crowded += batch_sched_count(&backends[i % clients], &shared, now_ns);
+		batching += batch_sched_count(&backends[i % clients], &shared, now_ns);
 	}
-	return (100 * crowded + rate - 1) / rate;
+	return (100 * batching + rate - 1) / rate;
 }
 
 static void
-test_few_clients_are_no_crowd_at_any_rate(void **state)
+test_few_clients_are_not_batched_at_any_rate(void **state)
 {
 	for (uint64_t clients = 1; clients <= BATCH_SCHED_BACKENDS; clients++) {
 		for (uint64_t rate = 100; rate <= 1000000; rate *= 10) {
 			begin(state);
-			assert_int_equal(percent_crowded(clients, rate), 0);
+			assert_int_equal(percent_batching(clients, rate), 0);
 		}
 	}
 }
 
 /* Writers that share a sync send in rounds, each in another order. Returns the receives that met a crowd. */
 static uint64_t
-crowded_in_rounds(uint64_t clients, uint64_t rounds)
+batching_in_rounds(uint64_t clients, uint64_t rounds)
 {
-	uint64_t crowded = 0;
+	uint64_t batching = 0;
 
 	for (uint64_t round = 0; round < rounds; round++) {
 		now_ns += BATCH_SCHED_SAMPLE_NS / 21 + 1; /* an odd number of rounds between two samples */
 		for (uint64_t i = 0; i < clients; i++)
-			crowded += batch_sched_count(&backends[round % 2 == 0 ? i : clients - 1 - i], &shared, now_ns);
+			batching += batch_sched_count(&backends[round % 2 == 0 ? i : clients - 1 - i], &shared, now_ns);
 	}
-	return crowded;
+	return batching;
 }
 
 static void
 test_clients_that_send_in_rounds_are_counted_once(void **state)
 {
-	assert_int_equal(crowded_in_rounds(8, 1000), 0);
+	assert_int_equal(batching_in_rounds(8, 1000), 0);
 	begin(state);
-	assert_in_range(crowded_in_rounds(50, 1000), 47500, 50000);
+	assert_in_range(batching_in_rounds(50, 1000), 47500, 50000);
 }
 
 static void
-test_many_clients_are_a_crowd_only_at_a_high_rate(void **state)
+test_many_clients_are_batched_only_at_a_high_rate(void **state)
 {
 	static const uint64_t counts[] = { 16, 50, BACKENDS_MAX };
 
 	for (size_t i = 0; i < sizeof counts / sizeof *counts; i++) {
 		begin(state);
-		assert_int_equal(percent_crowded(counts[i], BATCH_SCHED_RATE * 9 / 10), 0);
-		assert_in_range(percent_crowded(counts[i], UINT64_C(2) * BATCH_SCHED_RATE), 90, 100);
+		assert_int_equal(percent_batching(counts[i], BATCH_SCHED_RATE * 9 / 10), 0);
+		assert_in_range(percent_batching(counts[i], UINT64_C(2) * BATCH_SCHED_RATE), 90, 100);
 	}
 }
 
 static void
-test_clients_that_stay_notice_that_the_crowd_has_gone(void **state)
+test_clients_that_stay_notice_that_the_others_have_gone(void **state)
 {
 	(void) state;
-	assert_in_range(percent_crowded(50, 100000), 95, 100);
-	assert_in_range(percent_crowded(8, 100000), 0, 3);
-	assert_int_equal(percent_crowded(8, 100000), 0);
+	assert_in_range(percent_batching(50, 100000), 95, 100);
+	assert_in_range(percent_batching(8, 100000), 0, 3);
+	assert_int_equal(percent_batching(8, 100000), 0);
 }
 
 static void
@@ -103,7 +103,7 @@ test_a_new_backend_ignores_earlier_counts(void **state)
 	(void) state;
 	atomic_store(&shared.receives, UINT32_MAX);
 	atomic_store(&shared.samples, UINT32_MAX);
-	assert_int_equal(percent_crowded(1, 1000), 0);
+	assert_int_equal(percent_batching(1, 1000), 0);
 }
 
 static void
@@ -160,10 +160,10 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_few_clients_are_no_crowd_at_any_rate),
+		cmocka_unit_test(test_few_clients_are_not_batched_at_any_rate),
 		cmocka_unit_test_setup(test_clients_that_send_in_rounds_are_counted_once, begin),
-		cmocka_unit_test(test_many_clients_are_a_crowd_only_at_a_high_rate),
-		cmocka_unit_test_setup(test_clients_that_stay_notice_that_the_crowd_has_gone, begin),
+		cmocka_unit_test(test_many_clients_are_batched_only_at_a_high_rate),
+		cmocka_unit_test_setup(test_clients_that_stay_notice_that_the_others_have_gone, begin),
 		cmocka_unit_test_setup(test_a_new_backend_ignores_earlier_counts, begin),
 		cmocka_unit_test_setup(test_shared_memory_is_written_only_by_samples, begin),
 #ifdef __linux__

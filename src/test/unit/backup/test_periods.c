@@ -42,10 +42,10 @@ add_set(uint64_t since_ms, uint64_t until_ms, int shards, uint64_t moves)
 }
 
 static void
-add_mark(int folder, Mark m)
+add_event(int folder, LogEvent m)
 {
 	m.end = m.end != 0 ? m.end : m.ms;
-	assert_int_equal(buf_append(&folders[folder].marks.buf, &m, sizeof m), ST_OK);
+	assert_int_equal(buf_append(&folders[folder].events.buf, &m, sizeof m), ST_OK);
 }
 
 static void
@@ -53,7 +53,8 @@ add_map(uint64_t ms, int shards)
 {
 	for (int i = 0; i < SHARDS; i++)
 		if ((shards >> i & 1) != 0)
-			add_mark(0, (Mark){ .kind = MARK_MAP, .ms = ms, .version = ms, .shard = (uint16_t) (i + 1) });
+			add_event(
+				0, (LogEvent){ .kind = LOG_EVENT_MAP, .ms = ms, .version = ms, .shard = (uint16_t) (i + 1) });
 }
 
 /* A restore, which asks for one moment, has to agree with the list at each one. */
@@ -91,7 +92,7 @@ begin(void **state)
 		set_free(&sets[--all.sets]);
 	while (all.folders > 0) {
 		buf_free(&folders[--all.folders].windows.buf);
-		buf_free(&folders[all.folders].marks.buf);
+		buf_free(&folders[all.folders].events.buf);
 	}
 	add_folder(1000, 50000);
 	add_folder(2000, 51000);
@@ -114,9 +115,10 @@ a_handover_is_avoided_unless_a_set_covers_the_moment(void **state)
 {
 	(void) state;
 	add_set(31000, 40000, A | B, 1);
-	add_mark(0, (Mark){ .kind = MARK_HANDOVER, .ms = 30000 });
+	add_event(0, (LogEvent){ .kind = LOG_EVENT_HANDOVER, .ms = 30000 });
 	expect_whole("[2000 27999][31000 50000]");
-	add_mark(1, (Mark){ .kind = MARK_HANDOVER, .ms = 31500, .end = 30000 }); /* its clock is ahead */
+	add_event(1,
+			  (LogEvent){ .kind = LOG_EVENT_HANDOVER, .ms = 31500, .end = 30000 }); /* its clock is ahead */
 	expect_whole("[2000 27999][31500 50000]");
 }
 
@@ -125,7 +127,7 @@ each_shard_of_the_map_has_to_have_started(void **state)
 {
 	(void) state;
 	add_map(1000, A | B);
-	add_mark(1, (Mark){ .kind = MARK_FOUNDING, .ms = 5000 });
+	add_event(1, (LogEvent){ .kind = LOG_EVENT_FOUNDING, .ms = 5000 });
 	expect_whole("[5000 50000]");
 }
 
@@ -155,7 +157,7 @@ damaged_log_may_hide_a_handover(void **state)
 {
 	(void) state;
 	add_set(30000, 40000, A | B, 1);
-	add_mark(1, (Mark){ .kind = MARK_DAMAGE, .ms = 25000 });
+	add_event(1, (LogEvent){ .kind = LOG_EVENT_DAMAGE, .ms = 25000 });
 	expect_whole("[2000 22999][30000 50000]");
 }
 

@@ -18,7 +18,7 @@
 #define DOCUMENT "doc/dev/protocol.md" /* tests run in the source tree */
 
 static const char *const words[] = { [OUTCOME_DONE] = "done",
-									 [OUTCOME_JUDGED] = "decided",
+									 [OUTCOME_REJECTED] = "decided",
 									 [OUTCOME_REFUSED] = "refused",
 									 [OUTCOME_IN_DOUBT] = "in doubt" };
 
@@ -83,7 +83,7 @@ other_copies_count(void **state)
 }
 
 static void
-strangers_are_in_doubt(void **state)
+unknown_statuses_are_in_doubt(void **state)
 {
 	(void) state;
 	assert_int_equal(outcome_of(-1), OUTCOME_IN_DOUBT);
@@ -98,7 +98,7 @@ main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(the_document_says_the_same),
 		cmocka_unit_test(other_copies_count),
-		cmocka_unit_test(strangers_are_in_doubt),
+		cmocka_unit_test(unknown_statuses_are_in_doubt),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

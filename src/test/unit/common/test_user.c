@@ -20,9 +20,9 @@ a_user_comes_back(void **state)
 	memset(u.salt, 7, sizeof u.salt);
 	memset(u.keys, 9, sizeof u.keys);
 	assert_int_equal(user_network_parse(slice_str("10.1.2.3/8"), &u.network[u.networks++]), ST_OK);
-	assert_int_equal(user_grant(&u, (UserGrant){ GRANT_PREFIX, RIGHT_READ, slice_of("a\0b", 3) }), ST_OK);
+	assert_int_equal(user_grant(&u, (UserGrant){ GRANT_PREFIX, PERM_READ, slice_of("a\0b", 3) }), ST_OK);
 	assert_int_equal(user_grant(&u, (UserGrant){ GRANT_GROUP, 0, slice_str("staff") }), ST_OK);
-	assert_int_equal(user_grant(&u, (UserGrant){ GRANT_CLUSTER, RIGHT_MONITOR, slice_of(NULL, 0) }), ST_OK);
+	assert_int_equal(user_grant(&u, (UserGrant){ GRANT_CLUSTER, PERM_MONITOR, slice_of(NULL, 0) }), ST_OK);
 	assert_int_equal(user_encode(&u, &out), ST_OK);
 	assert_int_equal(user_decode(slice_buf(&out), &back), ST_OK);
 	assert_int_equal(back.flags, u.flags);
@@ -32,7 +32,7 @@ a_user_comes_back(void **state)
 	assert_memory_equal(&back.network[0], &u.network[0], sizeof u.network[0]);
 	assert_int_equal(back.grants, 3);
 	assert_true(slice_eq(back.grant[0].text, slice_of("a\0b", 3)));
-	assert_int_equal(user_cluster_rights(&back), RIGHT_MONITOR);
+	assert_int_equal(user_cluster_permissions(&back), PERM_MONITOR);
 	for (size_t n = 0; n < out.len; n++) /* whatever is missing */
 		assert_int_equal(user_decode(slice_of(out.data, n), &back), ST_CORRUPT);
 	out.data[0] = 2;
@@ -46,16 +46,16 @@ grants_are_one_for_each_thing(void **state)
 	User u = { 0 };
 
 	(void) state;
-	assert_int_equal(user_grant(&u, (UserGrant){ GRANT_PREFIX, RIGHT_READ, slice_str("a") }), ST_OK);
-	assert_int_equal(user_grant(&u, (UserGrant){ GRANT_PREFIX, RIGHT_WRITE, slice_str("a") }), ST_OK);
+	assert_int_equal(user_grant(&u, (UserGrant){ GRANT_PREFIX, PERM_READ, slice_str("a") }), ST_OK);
+	assert_int_equal(user_grant(&u, (UserGrant){ GRANT_PREFIX, PERM_WRITE, slice_str("a") }), ST_OK);
 	assert_int_equal(u.grants, 1);
-	assert_int_equal(u.grant[0].rights, RIGHT_WRITE);
+	assert_int_equal(u.grant[0].permissions, PERM_WRITE);
 	assert_false(user_revoke(&u, GRANT_GROUP, slice_str("a")));
 	assert_true(user_revoke(&u, GRANT_PREFIX, slice_str("a")));
 	assert_int_equal(u.grants, 0);
 	for (int i = 0; i < USER_GRANTS_MAX; i++)
 		u.grant[u.grants++] = (UserGrant){ GRANT_GROUP, 0, slice_of("0123456789", 10) };
-	assert_int_equal(user_grant(&u, (UserGrant){ GRANT_PREFIX, RIGHT_READ, slice_str("a") }),
+	assert_int_equal(user_grant(&u, (UserGrant){ GRANT_PREFIX, PERM_READ, slice_str("a") }),
 					 ST_BATCH_TOO_LARGE);
 }
 

@@ -11,9 +11,9 @@
 #include "kv.h"
 
 /* Size, the last member and its place, as in the first release on machines with pointers of 64 bits. */
-#define KEPT(type, size, member, place)                                                                      \
+#define KEPT(type, size, member, offset)                                                                     \
 	{                                                                                                        \
-#type, sizeof(type), size, offsetof(type, member), place                                             \
+#type, sizeof(type), size, offsetof(type, member), offset                                            \
 	}
 
 static void
@@ -21,7 +21,7 @@ structs_of_callers_do_not_grow(void **state)
 {
 	static const struct {
 		const char *name;
-		size_t size, kept_size, place, kept_place;
+		size_t size, kept_size, offset, kept_offset;
 	} structs[] = {
 		KEPT(kv_bytes, 16, len, 8),
 		KEPT(kv_info, 392, timeout_ms, 384),
@@ -41,10 +41,10 @@ structs_of_callers_do_not_grow(void **state)
 	if (sizeof(void *) != 8)
 		skip();
 	for (size_t i = 0; i < sizeof structs / sizeof structs[0]; i++) {
-		if (structs[i].size != structs[i].kept_size || structs[i].place != structs[i].kept_place)
+		if (structs[i].size != structs[i].kept_size || structs[i].offset != structs[i].kept_offset)
 			print_error("%s has changed: options that are new come by the URI\n", structs[i].name);
 		assert_int_equal(structs[i].size, structs[i].kept_size);
-		assert_int_equal(structs[i].place, structs[i].kept_place);
+		assert_int_equal(structs[i].offset, structs[i].kept_offset);
 	}
 }
 

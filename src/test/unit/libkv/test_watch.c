@@ -186,7 +186,7 @@ serve_initial(Fake *f, int fd, int n)
 }
 
 static void
-the_initial_change_begins_anew_until_it_is_whole(void **state)
+the_initial_change_begins_again_until_it_is_whole(void **state)
 {
 	kv_watch *w;
 
@@ -396,7 +396,7 @@ main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(changes_are_whole_and_come_once),
-		cmocka_unit_test(the_initial_change_begins_anew_until_it_is_whole),
+		cmocka_unit_test(the_initial_change_begins_again_until_it_is_whole),
 		cmocka_unit_test(a_cursor_is_too_old_only_if_all_hosts_say_so),
 		cmocka_unit_test(a_silent_host_is_left),
 		cmocka_unit_test(another_cluster_ends_it),

@@ -34,7 +34,7 @@ begin(const char *from, bool initial, kv_range keys)
 	cursor_free(&cursor);
 	assert_int_equal(cursor_parse(&cursor, from, initial), ST_OK);
 	assert_int_equal(range_of(&keys, &r), ST_OK);
-	assert_int_equal(cursor_set_places(&cursor, PLACEMENT_ORDERED, &r), ST_OK);
+	assert_int_equal(cursor_set_bounds(&cursor, PLACEMENT_ORDERED, &r), ST_OK);
 	range_free(&r);
 	assign_by_map(5);
 }

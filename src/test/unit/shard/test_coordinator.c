@@ -67,11 +67,11 @@ has(uint16_t id, unsigned from, unsigned end, uint64_t number)
 static uint16_t
 owner(unsigned n)
 {
-	uint8_t place[2] = { (uint8_t) (n >> 8), (uint8_t) n };
+	uint8_t node_index[2] = { (uint8_t) (n >> 8), (uint8_t) n };
 	size_t ranges;
 	const ShardRange *r = shard_map_ranges(&h.map, &ranges);
 
-	return r[shard_map_find(&h.map, slice_of(place, 2), slice_str("k"))].shard;
+	return r[shard_map_find(&h.map, slice_of(node_index, 2), slice_str("k"))].shard;
 }
 
 /* What is stored is what comes back. */
@@ -215,7 +215,7 @@ a_move_that_a_later_one_overtakes_begins_again(void **state)
 
 /* The home is replaced like any other: first another one keeps the map. */
 static void
-the_home_may_be_removed(void **state)
+the_coordinator_may_be_removed(void **state)
 {
 	bool left;
 
@@ -480,8 +480,8 @@ nodes_that_are_down_are_stored(void **state)
 	assert_false(coordinator_set_down(&h, 99, 1));
 	assert_int_equal(coordinator_encode(&h, &bytes), ST_OK);
 	assert_int_equal(coordinator_decode(&h, slice_buf(&bytes)), ST_OK);
-	for (unsigned place = 0; place < 64; place++)
-		assert_int_equal(coordinator_node_is_down(&h, &asked, place), place == 2);
+	for (unsigned node_index = 0; node_index < 64; node_index++)
+		assert_int_equal(coordinator_node_is_down(&h, &asked, node_index), node_index == 2);
 	asked.addresses = slice_str("b:3,b:1,b:2");
 	assert_false(coordinator_node_is_down(&h, &asked, 2));
 	buf_free(&bytes);
@@ -526,7 +526,7 @@ main(void)
 		cmocka_unit_test(a_full_list_takes_a_move_when_another_has_ended),
 		cmocka_unit_test(the_next_plan_has_the_moves_that_did_not_fit),
 		cmocka_unit_test(a_move_that_a_later_one_overtakes_begins_again),
-		cmocka_unit_test(the_home_may_be_removed),
+		cmocka_unit_test(the_coordinator_may_be_removed),
 		cmocka_unit_test(what_cannot_be_is_refused),
 		cmocka_unit_test(one_move_into_and_one_out_of_a_shard_at_a_time),
 		cmocka_unit_test(a_shard_that_is_not_founded_gets_nothing),

@@ -19,7 +19,7 @@
 
 #define SHARDS 4
 #define RUNS 300
-#define TURNS 400
+#define ITERATIONS 400
 
 static Prng prng;
 static Coordinator map[SHARDS + 1];    /* by id: as its log has it */
@@ -44,7 +44,7 @@ copy(Coordinator *to, const Coordinator *from)
 }
 
 static bool
-is_home(uint16_t id)
+is_coordinator(uint16_t id)
 {
 	return coordinator_id(&map[id].map) == id;
 }
@@ -77,10 +77,10 @@ begin(void)
 static void
 ask_for_change(uint16_t id)
 {
-	const ShardInfo *home = shard_map_shard(&map[id].map, id);
+	const ShardInfo *coordinator = shard_map_shard(&map[id].map, id);
 	bool left;
 
-	if (!is_home(id))
+	if (!is_coordinator(id))
 		return;
 	if (prng_below(&prng, 3) == 0) {
 		size_t n;
@@ -88,7 +88,7 @@ ask_for_change(uint16_t id)
 		(void) shard_map_shards(&map[id].map, &n);
 		for (size_t i = 0; i < n; i++)
 			coordinator_shards(&map[id])[i].weight = COORDINATOR_WEIGHT;
-		assert_int_equal(coordinator_remove(&map[id], home->name, &left), ST_OK);
+		assert_int_equal(coordinator_remove(&map[id], coordinator->name, &left), ST_OK);
 		assert_int_not_equal(coordinator_id(&map[id].map), id);
 	}
 	map[id].last_move = ++changes;
@@ -119,22 +119,22 @@ hear(uint16_t id)
 static void
 check(void)
 {
-	int homes = 0;
+	int coordinators = 0;
 
 	for (uint16_t i = 1; i <= SHARDS; i++)
-		homes += is_home(i);
-	assert_in_range(homes, 0, 1);
+		coordinators += is_coordinator(i);
+	assert_in_range(coordinators, 0, 1);
 }
 
 static void
-there_is_one_home_at_most(void **state)
+there_is_one_coordinator_at_most(void **state)
 {
 	(void) state;
 	for (int run = 0; run < RUNS; run++) {
-		uint16_t home;
+		uint16_t coordinator;
 
 		begin();
-		for (int turn = 0; turn < TURNS; turn++) {
+		for (int iteration = 0; iteration < ITERATIONS; iteration++) {
 			uint16_t id = any();
 
 			switch (prng_below(&prng, 8)) {
@@ -161,11 +161,11 @@ there_is_one_home_at_most(void **state)
 			ask(id);
 			hear(id);
 		}
-		home = coordinator_id(&map[1].map);
-		assert_true(is_home(home));
+		coordinator = coordinator_id(&map[1].map);
+		assert_true(is_coordinator(coordinator));
 		for (uint16_t i = 1; i <= SHARDS; i++) {
 			assert_int_equal(map[i].last_move, changes);
-			assert_int_equal(coordinator_id(&map[i].map), home);
+			assert_int_equal(coordinator_id(&map[i].map), coordinator);
 			coordinator_free(&map[i]);
 			coordinator_free(&answer[i]);
 		}
@@ -175,7 +175,7 @@ there_is_one_home_at_most(void **state)
 int
 main(void)
 {
-	const struct CMUnitTest tests[] = { cmocka_unit_test(there_is_one_home_at_most) };
+	const struct CMUnitTest tests[] = { cmocka_unit_test(there_is_one_coordinator_at_most) };
 
 	prng_seed(&prng, seed_or(1));
 	return cmocka_run_group_tests(tests, NULL, NULL);

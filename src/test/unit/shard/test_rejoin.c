@@ -20,14 +20,14 @@
 #include "shard/salvage.h"
 
 #define SHARDS 3
-#define PLACES 4
+#define PIECES 4
 #define STATES 9
 #define SURVIVES STATES
 #define RANGES_MAX 16
-#define TURNS_MAX 30
+#define ITERATIONS_MAX 30
 #define WALL_MS 1000000
 
-static const char *const bounds[PLACES + 1] = { "", "b", "c", "d", "" };
+static const char *const bounds[PIECES + 1] = { "", "b", "c", "d", "" };
 
 /* What a shard's directory has at one point in time. */
 typedef struct Stored {
@@ -58,9 +58,9 @@ take(uint16_t id, MoveStep s)
 }
 
 static const OwnedRange *
-range_at(uint16_t id, int place)
+range_at(uint16_t id, int piece)
 {
-	Cut start = cut(bounds[place]);
+	Cut start = cut(bounds[piece]);
 
 	return &shard[id].table.range[ownership_at(&shard[id].table, &start)];
 }
@@ -99,11 +99,11 @@ save(int *state)
 
 /* The states in the middle are saved if `state` is given. */
 static void
-move(int place, uint16_t from, uint16_t to, bool is_kept, int *state)
+move(int piece, uint16_t from, uint16_t to, bool is_kept, int *state)
 {
 	Coordinator *h = &shard[1].map;
 	MoveStep s = {
-		.start = cut(bounds[place]), .end = cut(bounds[place + 1]), .other = from, .kind = STEP_COMING
+		.start = cut(bounds[piece]), .end = cut(bounds[piece + 1]), .other = from, .kind = STEP_COMING
 	};
 
 	assert_int_equal(coordinator_move(h, &s.start, &s.end, to, 0), ST_OK);
@@ -239,7 +239,7 @@ play_round(uint16_t id)
 					  .skipped = s->skipped,
 					  .is_restored = true,
 					  .is_serving = s->serves,
-					  .notes_restores = true,
+					  .records_restores = true,
 					  .answer = answer,
 					  .answers = ask_others(id, answer),
 					  .wall_ms = ++wall_ms };
@@ -257,11 +257,11 @@ play_round(uint16_t id)
 }
 
 static void
-salvage(uint16_t id, int place)
+salvage(uint16_t id, int piece)
 {
-	const OwnedRange *r = range_at(id, place);
+	const OwnedRange *r = range_at(id, piece);
 	MoveStep s = {
-		.kind = STEP_COMING, .move = r->move, .start = cut(bounds[place]), .end = cut(bounds[place + 1])
+		.kind = STEP_COMING, .move = r->move, .start = cut(bounds[piece]), .end = cut(bounds[piece + 1])
 	};
 	const Ownership *tables[SHARDS];
 	size_t n = 0;
@@ -279,8 +279,8 @@ salvage(uint16_t id, int place)
 	salvaged += found.verdict == SALVAGE_COPY;
 	emptied += found.verdict == SALVAGE_NOTHING;
 	for (uint16_t other = 1; other <= SHARDS; other++) /* no true copy is passed over */
-		if (other != id && range_is_kept(range_at(other, place)) && range_at(other, place)->other == id)
-			assert_true(found.verdict == SALVAGE_COPY && range_at(found.shard, place)->other != 0);
+		if (other != id && range_is_kept(range_at(other, piece)) && range_at(other, piece)->other == id)
+			assert_true(found.verdict == SALVAGE_COPY && range_at(found.shard, piece)->other != 0);
 	take(id, s);
 	s.kind = STEP_OWN;
 	take(id, s);
@@ -289,12 +289,12 @@ salvage(uint16_t id, int place)
 /* ---- all of them */
 
 static int
-count_writers(int place)
+count_writers(int piece)
 {
 	int writers = 0;
 
 	for (uint16_t id = 1; id <= SHARDS; id++)
-		writers += !shard[id].has_marker && range_is_here(range_at(id, place));
+		writers += !shard[id].has_marker && range_is_here(range_at(id, piece));
 	return writers;
 }
 
@@ -302,21 +302,21 @@ count_writers(int place)
 static void
 let_run(void)
 {
-	for (int turn = 0, calm = 0; calm < SHARDS; turn++) {
-		uint16_t id = (uint16_t) (turn % SHARDS + 1);
+	for (int iteration = 0, calm = 0; calm < SHARDS; iteration++) {
+		uint16_t id = (uint16_t) (iteration % SHARDS + 1);
 		uint64_t before = position + (uint64_t) effects;
 		bool had_marker = shard[id].has_marker;
 
-		assert_true(turn < TURNS_MAX);
+		assert_true(iteration < ITERATIONS_MAX);
 		if (shard[id].runs && shard[id].has_marker)
 			play_round(id);
 		if (shard[id].runs && shard[id].has_marker && !shard[id].serves)
 			play_round(id);
-		for (int place = 0; place < PLACES; place++) {
+		for (int piece = 0; piece < PIECES; piece++) {
 			if (shard[id].runs && !shard[id].has_marker &&
-				range_is_salvaged(&shard[id].table, range_at(id, place)))
-				salvage(id, place);
-			assert_true(count_writers(place) <= 1);
+				range_is_salvaged(&shard[id].table, range_at(id, piece)))
+				salvage(id, piece);
+			assert_true(count_writers(piece) <= 1);
 		}
 		calm = position + (uint64_t) effects == before && shard[id].has_marker == had_marker ? calm + 1 : 0;
 	}
@@ -345,8 +345,8 @@ check_end(const int state[SHARDS + 1])
 
 	for (uint16_t id = 1; id <= SHARDS; id++)
 		newest = max_u64(newest, history[state[id]][id].shared);
-	for (int place = 0; place < PLACES; place++)
-		assert_int_equal(count_writers(place), 1);
+	for (int piece = 0; piece < PIECES; piece++)
+		assert_int_equal(count_writers(piece), 1);
 	for (uint16_t id = 1; id <= SHARDS; id++) {
 		assert_false(shard[id].has_marker);
 		assert_int_equal(shard[id].shared, newest);

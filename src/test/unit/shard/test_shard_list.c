@@ -31,12 +31,12 @@ all_slots_are_given_once_and_evenly(void **state)
 
 			assert_true(shard_list_ownership(&m, (uint16_t) id, &table));
 			for (uint32_t slot = 0; slot < SHARD_SLOTS; slot++) {
-				uint8_t place[2] = { (uint8_t) (slot >> 8), (uint8_t) slot };
+				uint8_t sort_key[2] = { (uint8_t) (slot >> 8), (uint8_t) slot };
 				const OwnedRange *r =
-					&table.range[ownership_find(&table, slice_of(place, 2), slice_str("k"))];
+					&table.range[ownership_find(&table, slice_of(sort_key, 2), slice_str("k"))];
 				size_t ranges;
 				uint16_t has =
-					shard_map_ranges(&m, &ranges)[shard_map_find(&m, slice_of(place, 2), slice_str("k"))]
+					shard_map_ranges(&m, &ranges)[shard_map_find(&m, slice_of(sort_key, 2), slice_str("k"))]
 						.shard;
 
 				assert_int_equal(r->state == RANGE_OWNED, has == id);

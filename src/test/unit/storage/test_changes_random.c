@@ -139,14 +139,14 @@ write_record(void)
 	Lsn start, end;
 
 	for (uint64_t writes = below(4); writes > 0; writes--) {
-		bool stamped = below(3) == 0;
+		bool has_session = below(3) == 0;
 
-		serial += stamped && below(4) != 0; /* else it is a repeat */
-		if (stamped)
+		serial += has_session && below(4) != 0; /* else it is a repeat */
+		if (has_session)
 			MUST(session_encode_stamp(&body, session, serial, slice_of(NULL, 0)));
-		count += stamped;
+		count += has_session;
 		for (uint64_t i = 0, n = below(3) == 0 ? 1 + below(6) : 1; i < n; i++, count++)
-			add_op(&body, stamped || i > 0);
+			add_op(&body, has_session || i > 0);
 	}
 	part = slice_buf(&body);
 	MUST(wal_insert(wal_generation(), count > 0 ? WAL_WRITE : WAL_TIME, count, time, &part, count > 0, &start,

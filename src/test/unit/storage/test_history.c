@@ -41,7 +41,7 @@ write_record(uint64_t time)
 }
 
 static void
-check_place(const Snapshot *s, Lsn cursor, HistoryPosition want)
+check_reserved_connection(const Snapshot *s, Lsn cursor, HistoryPosition want)
 {
 	HistoryPosition p;
 
@@ -69,10 +69,10 @@ check_records(const Lsn *start, uint64_t base)
 		uint64_t before = time_of(base, i - 1), time = time_of(base, i);
 		Lsn at = start[i], end = start[i + 1];
 
-		check_place(&s, at, (HistoryPosition){ at, before, at, before, 0 });
-		check_place(&s, at + 1, (HistoryPosition){ at + 1, time, at, before, 0 });
-		check_place(&s, at + 2, (HistoryPosition){ end, time, end, time, 0 });
-		check_place(&s, end - 1, (HistoryPosition){ end, time, end, time, 0 });
+		check_reserved_connection(&s, at, (HistoryPosition){ at, before, at, before, 0 });
+		check_reserved_connection(&s, at + 1, (HistoryPosition){ at + 1, time, at, before, 0 });
+		check_reserved_connection(&s, at + 2, (HistoryPosition){ end, time, end, time, 0 });
+		check_reserved_connection(&s, end - 1, (HistoryPosition){ end, time, end, time, 0 });
 		MUST(history_locate_time(&s, time, &p));
 		CHECK(p.cursor == start[i % 3 == 1 ? i + 2 : i + 1] && p.time == time);
 	}

@@ -103,7 +103,7 @@ test_matches_as_a_list_does(void **state)
 }
 
 static void
-test_a_line_goes_by_tickets(void **state)
+test_a_queue_goes_by_arrival(void **state)
 {
 	const Span span = span_of_interest(interest_first(slice_str("queue")));
 	InterestIndex index = { 0 };
@@ -125,7 +125,7 @@ main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_matches_as_a_list_does),
-		cmocka_unit_test(test_a_line_goes_by_tickets),
+		cmocka_unit_test(test_a_queue_goes_by_arrival),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

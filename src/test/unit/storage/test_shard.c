@@ -147,7 +147,7 @@ a_snapshot_has_the_table_of_then(void)
 }
 
 static void
-what_was_judged_by_an_older_table_stays_out(void)
+what_was_checked_by_an_older_table_stays_out(void)
 {
 	static const char key[] = { 1, 0, 15, 'k' };
 	Op op = { .kind = OP_PUT, .key = slice_of(key, sizeof key), .value = slice_of("v", 1) };
@@ -207,7 +207,7 @@ IN_CHILD(a_founding_counts_once)
 IN_CHILD(keys_without_slots_are_not_hashed)
 IN_CHILD(ordered_keys_may_be_there)
 IN_CHILD(a_snapshot_has_the_table_of_then)
-IN_CHILD(what_was_judged_by_an_older_table_stays_out)
+IN_CHILD(what_was_checked_by_an_older_table_stays_out)
 
 static void
 the_table_is_there_after_a_start(void **state)
@@ -225,7 +225,7 @@ main(void)
 	const struct CMUnitTest tests[] = {
 		CASE(test_whoever_is_alone_has_no_table),     CASE(test_a_founding_counts_once),
 		CASE(test_keys_without_slots_are_not_hashed), CASE(test_ordered_keys_may_be_there),
-		CASE(test_a_snapshot_has_the_table_of_then),  CASE(test_what_was_judged_by_an_older_table_stays_out),
+		CASE(test_a_snapshot_has_the_table_of_then),  CASE(test_what_was_checked_by_an_older_table_stays_out),
 		CASE(the_table_is_there_after_a_start)
 	};
 

@@ -130,17 +130,17 @@ expect_all(void)
 }
 
 static void
-expect_place(ZsetBound place)
+expect_bound(ZsetBound bound)
 {
 	size_t before = 0;
 	uint64_t n;
 
 	for (size_t i = 0; i < count; i++) {
-		ZsetEntry e = { place.by == ZSET_BY_SCORE ? place.at.member : model[i].member, model[i].score };
+		ZsetEntry e = { bound.by == ZSET_BY_SCORE ? bound.at.member : model[i].member, model[i].score };
 
-		before += zset_compare(e, place.at) < (int) place.after;
+		before += zset_compare(e, bound.at) < (int) bound.after;
 	}
-	OK(zset_count_before(set, &place, &n));
+	OK(zset_count_before(set, &bound, &n));
 	assert_int_equal(n, before);
 }
 
@@ -155,9 +155,9 @@ read_at_random(bool one_score)
 	assert_int_equal(zset_rank(set, member, &rank), expected < count ? ST_OK : ST_NOT_FOUND);
 	assert_int_equal(rank, expected);
 	expect_ranks(first, prng_below(&dice, count - first + 1) % 20, yes);
-	expect_place((ZsetBound){ ZSET_BY_SCORE, { member, draw_score() }, yes });
+	expect_bound((ZsetBound){ ZSET_BY_SCORE, { member, draw_score() }, yes });
 	if (one_score)
-		expect_place((ZsetBound){ ZSET_BY_MEMBER, { member, 0 }, yes });
+		expect_bound((ZsetBound){ ZSET_BY_MEMBER, { member, 0 }, yes });
 }
 
 static void

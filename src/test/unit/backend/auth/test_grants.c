@@ -26,7 +26,7 @@ free_fixture(Grants *g)
 typedef struct Text {
 	uint8_t bytes[24];
 	size_t len;
-	unsigned rights;
+	unsigned permissions;
 	bool own;
 } Text;
 
@@ -35,7 +35,9 @@ static Text
 random_text(Prng *g, size_t most)
 {
 	static const uint8_t bytes[] = { 0, 1, 'a', 'b', 0xfe, 0xff };
-	Text t = { .len = prng_next(g) % (most + 1), .rights = prng_next(g) % 4, .own = prng_next(g) % 3 != 0 };
+	Text t = { .len = prng_next(g) % (most + 1),
+			   .permissions = prng_next(g) % 4,
+			   .own = prng_next(g) % 3 != 0 };
 
 	for (size_t i = 0; i < t.len; i++)
 		t.bytes[i] = bytes[prng_next(g) % (prng_next(g) % 2 == 0 ? 2 : sizeof bytes)];
@@ -68,7 +70,7 @@ by_longest_prefix(const Text *grant, int n, Slice key)
 {
 	size_t longest = 0;
 	bool found = false, own = false;
-	unsigned rights = 0;
+	unsigned permissions = 0;
 
 	for (int i = 0; i < n; i++)
 		if (slice_has_prefix(key, slice(&grant[i])) && grant[i].len >= longest) {
@@ -79,8 +81,8 @@ by_longest_prefix(const Text *grant, int n, Slice key)
 		own |= grant[i].own && grant[i].len == longest && slice_has_prefix(key, slice(&grant[i]));
 	for (int i = 0; i < n; i++)
 		if (grant[i].own == own && grant[i].len == longest && slice_has_prefix(key, slice(&grant[i])))
-			rights |= grant[i].rights;
-	return found ? (int) rights : -1;
+			permissions |= grant[i].permissions;
+	return found ? (int) permissions : -1;
 }
 
 /* A user has one grant of his own for a prefix. */
@@ -94,16 +96,17 @@ is_new(const Text *grant, int n, const Text *t)
 }
 
 static void
-check_key(const Grants *g, const Text *grant, int n, const Text *key, const KeySpan *span, int span_rights)
+check_key(const Grants *g, const Text *grant, int n, const Text *key, const KeySpan *span,
+		  int span_permissions)
 {
 	uint8_t internal[1 + sizeof key->bytes] = { KEYSPACE_USER };
 	int expected = by_longest_prefix(grant, n, slice(key));
 	const GrantRange *r = grants_find(g, slice(key));
 
-	assert_int_equal(r == NULL || r->prefix < 0 ? -1 : (int) r->rights, expected);
+	assert_int_equal(r == NULL || r->prefix < 0 ? -1 : (int) r->permissions, expected);
 	memcpy(internal + 1, key->bytes, key->len);
 	if (key_span_has(span, slice_of(internal, 1 + key->len)))
-		assert_int_equal(expected, span_rights);
+		assert_int_equal(expected, span_permissions);
 }
 
 static void
@@ -118,25 +121,25 @@ the_longest_prefix_decides(void **state)
 		int n = 0, most = (int) (prng_next(&random) % (GRANTS + 1));
 		Grants g = { 0 };
 		KeySpan span = { 0 };
-		int span_rights = -1;
+		int span_permissions = -1;
 
 		for (int i = 0; i < most; i++) {
 			grant[n] = random_text(&random, sizeof grant[n].bytes);
 			if (!is_new(grant, n, &grant[n]))
 				continue;
-			assert_int_equal(grants_add(&g, slice(&grant[n]), grant[n].rights, grant[n].own), ST_OK);
+			assert_int_equal(grants_add(&g, slice(&grant[n]), grant[n].permissions, grant[n].own), ST_OK);
 			n++;
 		}
 		assert_int_equal(grants_settle(&g), ST_OK);
 		for (int i = 0; i < KEYS; i++) {
 			Text key = random_key(&random, grant, n);
 
-			check_key(&g, grant, n, &key, &span, span_rights);
+			check_key(&g, grant, n, &key, &span, span_permissions);
 			if (i % 8 == 0 && n > 0) {
 				const GrantRange *r = grants_find(&g, slice(&key));
 
 				span = grants_span(&g, r, KEYSPACE_USER);
-				span_rights = r->prefix < 0 ? -1 : (int) r->rights;
+				span_permissions = r->prefix < 0 ? -1 : (int) r->permissions;
 			}
 		}
 		free_fixture(&g);

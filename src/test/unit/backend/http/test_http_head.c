@@ -19,11 +19,11 @@ static Status
 parse(const char *text, size_t len, HttpHead *h)
 {
 	Slice in = slice_of(text, len);
-	size_t looked = 0, end = 0, looked_once = 0, end_at_once;
+	size_t searched = 0, end = 0, looked_once = 0, end_at_once;
 	Status st = ST_OK, once = http_head_end(in, &looked_once, &end_at_once);
 
 	for (size_t n = 1; n <= len && end == 0 && st == ST_OK; n++)
-		st = http_head_end(slice_of(text, n), &looked, &end);
+		st = http_head_end(slice_of(text, n), &searched, &end);
 	assert_int_equal(st, once);
 	assert_int_equal(end, end_at_once);
 	if (st != ST_OK)

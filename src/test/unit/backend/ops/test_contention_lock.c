@@ -36,7 +36,7 @@ typedef struct Seen {
 } Seen;
 
 static Seen *seen;
-static uint32_t turn;
+static uint32_t lock;
 
 static Slice
 key(void)
@@ -53,7 +53,7 @@ setup(void **state)
 	contention_locks_shmem_init(shared_new(contention_locks_shmem_size()));
 	seen = shared_new(sizeof *seen);
 	procslot_attach(PROC_AUX_COUNT, PROC_BACKEND);
-	turn = contention_lock_of(key());
+	lock = contention_lock_of(key());
 	return 0;
 }
 
@@ -86,17 +86,17 @@ release_since(uint64_t began_ns)
 {
 	if (clock_mono_ns() - began_ns > CONTENTION_LOCK_MS / 2 * UINT64_C(1000000))
 		seen->late = true;
-	contention_lock_release(turn);
+	contention_lock_release(lock);
 }
 
 static void
-take_turns(void)
+contend_for_lock(void)
 {
 	for (int i = 0; i < ROUNDS; i++) {
 		uint64_t began;
 		int n;
 
-		if (!contention_lock_acquire(turn, FOR_EVER))
+		if (!contention_lock_acquire(lock, FOR_EVER))
 			_exit(1);
 		began = clock_mono_ns();
 		n = atomic_fetch_add(&seen->inside, 1) + 1;
@@ -117,19 +117,19 @@ one_at_a_time(void **state)
 
 	(void) state;
 	for (int i = 0; i < PROCESSES; i++)
-		pid[i] = fork_process(i, take_turns);
+		pid[i] = fork_process(i, contend_for_lock);
 	for (int i = 0; i < PROCESSES; i++)
 		assert_int_equal(end_of(pid[i]), 0);
 	assert_int_equal(seen->taken, PROCESSES * ROUNDS);
 	assert_true(seen->most == 1 || seen->late);
-	assert_false(contention_lock_is_held(turn));
+	assert_false(contention_lock_is_held(lock));
 }
 
 static void
 take_and_die(void)
 {
-	if (contention_lock_acquire(turn, FOR_EVER))
-		contention_lock_block_plain_writes(turn);
+	if (contention_lock_acquire(lock, FOR_EVER))
+		contention_lock_block_plain_writes(lock);
 	raise(SIGKILL);
 }
 
@@ -141,14 +141,14 @@ a_dead_owner_is_passed(void **state)
 
 	(void) state;
 	assert_int_equal(end_of(fork_process(0, take_and_die)), -SIGKILL);
-	assert_true(contention_lock_is_held(turn) && contention_locks_block_writes());
+	assert_true(contention_lock_is_held(lock) && contention_locks_block_writes());
 	began = clock_mono_ns();
-	assert_false(contention_lock_acquire(turn, began + 1000000)); /* who is in a hurry goes on without */
+	assert_false(contention_lock_acquire(lock, began + 1000000)); /* who is in a hurry goes on without */
 	contention_lock_await(key(), PATIENT);
 	assert_true(clock_mono_ns() - began >= CONTENTION_LOCK_MS / 2 * UINT64_C(1000000));
-	assert_true(contention_lock_acquire(turn, FOR_EVER));
-	contention_lock_release(turn);
-	assert_false(contention_lock_is_held(turn));
+	assert_true(contention_lock_acquire(lock, FOR_EVER));
+	contention_lock_release(lock);
+	assert_false(contention_lock_is_held(lock));
 	contention_lock_await(key(), PATIENT);
 	assert_false(contention_locks_block_writes());
 }
@@ -162,16 +162,16 @@ heed_once(void)
 
 /* A plain write waits only for an owner that insists, and then until it is done. */
 static void
-plain_writes_heed_who_insists(void **state)
+plain_writes_wait_for_a_blocking_lock(void **state)
 {
 	uint64_t began = clock_mono_ns();
 	pid_t pid;
 
 	(void) state;
-	assert_true(contention_lock_acquire(turn, FOR_EVER));
+	assert_true(contention_lock_acquire(lock, FOR_EVER));
 	assert_false(contention_locks_block_writes());
 	contention_lock_await(key(), PATIENT);
-	contention_lock_block_plain_writes(turn);
+	contention_lock_block_plain_writes(lock);
 	assert_true(contention_locks_block_writes());
 	seen->inside = 1;
 	pid = fork_process(0, heed_once);
@@ -187,7 +187,7 @@ static const CheckedRange ranges[] = { { { (const uint8_t *) "c", 1 }, { (const 
 
 /* The turn ends at once, so nobody sleeps, and the result says who would have. */
 static void
-insist_for_a_moment(const CheckedRange *on, size_t n)
+block_writes_briefly(const CheckedRange *on, size_t n)
 {
 	assert_true(range_lock_acquire(on, n, NULL, 1, FOR_EVER) != 0);
 }
@@ -222,7 +222,7 @@ static void
 writes_into_ranges_wait(void **state)
 {
 	(void) state;
-	insist_for_a_moment(ranges, 2);
+	block_writes_briefly(ranges, 2);
 	assert_false(waits("c", "c")); /* the owner does not */
 	assert_true(child_says(0, write_beside_and_into_ranges));
 }
@@ -259,7 +259,7 @@ many_keys_are_joined_at_the_smallest_gaps(void **state)
 		snprintf(names[i + 1], sizeof names[i], "m:%03u", i);
 	for (int i = 0; i < 102; i++)
 		keys[i] = (CheckedRange){ slice_str(names[i]), slice_of(names[i], strlen(names[i]) + 1) };
-	insist_for_a_moment(keys, 102);
+	block_writes_briefly(keys, 102);
 	assert_true(child_says(0, write_between_the_prefixes));
 }
 
@@ -282,7 +282,7 @@ take_it_as_another_user(void)
 }
 
 static void
-a_user_has_half_of_the_turns_for_ranges(void **state)
+a_user_has_half_of_the_range_locks(void **state)
 {
 	(void) state;
 	for (; seen->taken < 8; seen->taken++)
@@ -300,11 +300,11 @@ main(void)
 	const struct CMUnitTest tests[] = {
 		TEST(one_at_a_time),
 		TEST(a_dead_owner_is_passed),
-		TEST(plain_writes_heed_who_insists),
+		TEST(plain_writes_wait_for_a_blocking_lock),
 		TEST(writes_into_ranges_wait),
 		TEST(all_writes_wait_only_as_long_as_is_said),
 		TEST(many_keys_are_joined_at_the_smallest_gaps),
-		TEST(a_user_has_half_of_the_turns_for_ranges),
+		TEST(a_user_has_half_of_the_range_locks),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

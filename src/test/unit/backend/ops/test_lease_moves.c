@@ -260,11 +260,11 @@ the_wait_for_a_switch_stops_growing(void)
 	CHECK(reap(LEASE).expired == 1 && is_stored('h', "-"));
 }
 
-#define NOTED_FIRST 10
-#define NOTED_END 40
+#define ANCHORED_FIRST 10
+#define ANCHORED_END 40
 
 typedef struct Brought {
-	int pages, puts, lease[NOTED_END];
+	int pages, puts, lease[ANCHORED_END];
 } Brought;
 
 static void
@@ -293,7 +293,7 @@ read_pass(uint32_t page_bytes)
 		Buf bytes = { 0 };
 		CopyPage page;
 
-		CHECK(b.pages < 2 * NOTED_END);
+		CHECK(b.pages < 2 * ANCHORED_END);
 		copy_ask(&progress, &ask);
 		MUST(shard_read_page(&ask, &bytes));
 		MUST(copy_page_decode(&page, slice_buf(&bytes)));
@@ -326,17 +326,17 @@ static void
 leases_without_keys_fill_many_pages(void)
 {
 	start_shard();
-	for (uint64_t id = NOTED_FIRST; id < NOTED_END; id++)
+	for (uint64_t id = ANCHORED_FIRST; id < ANCHORED_END; id++)
 		MUST(lease_anchor_write(wal_generation(), slice_str(id % 2 ? "g" : "p"), grant(id), TTL_MS, WAIT_MS));
-	CHECK(read_pass(1).pages > (NOTED_END - NOTED_FIRST) / 2);
-	CHECK(read_pass(1).lease[NOTED_END - 1] == 1);
+	CHECK(read_pass(1).pages > (ANCHORED_END - ANCHORED_FIRST) / 2);
+	CHECK(read_pass(1).lease[ANCHORED_END - 1] == 1);
 	write_part("a");
 	write_part("b");
 	for (uint32_t page_bytes = 1; page_bytes < 2000; page_bytes += 13) {
 		Brought b = read_pass(page_bytes);
 
 		CHECK(b.puts == 3);
-		for (int id = NOTED_FIRST; id < NOTED_END; id++)
+		for (int id = ANCHORED_FIRST; id < ANCHORED_END; id++)
 			CHECK(b.lease[id] == id % 2);
 	}
 }

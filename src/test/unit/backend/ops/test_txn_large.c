@@ -116,7 +116,7 @@ v5_a_write_elsewhere_is_none(void)
 
 /* ---- time limits */
 
-enum { TURN_IS_HELD = 1, TURN_IS_WANTED };
+enum { LOCK_IS_HELD = 1, LOCK_IS_WANTED };
 static _Atomic int *step;
 
 static void
@@ -127,13 +127,13 @@ await_step(int wanted)
 }
 
 static void
-hold_turn_until_wanted(void)
+hold_lock_until_wanted(void)
 {
 	const CheckedRange range = range_names(key('a'), key('z'));
 
 	CHECK(range_lock_acquire(&range, 1, NULL, TIMEOUT_MS * MS_NS, UINT64_MAX) != 0);
-	*step = TURN_IS_HELD;
-	await_step(TURN_IS_WANTED);
+	*step = LOCK_IS_HELD;
+	await_step(LOCK_IS_WANTED);
 	range_lock_release();
 }
 
@@ -151,7 +151,7 @@ grow_at_the_deadline(Txn *t, void *arg)
 	if (runs++ == 0) {
 		CHECK(st == ST_RUN_AGAIN);
 		t->large.runs->ranges->deadline_ns = clock_mono_ns();
-		*step = TURN_IS_WANTED;
+		*step = LOCK_IS_WANTED;
 	}
 	return st == ST_OK ? put_many(t, CHAIN_KEYS) : st;
 }
@@ -163,8 +163,8 @@ it_waits_for_another_one_beyond_its_deadline(void)
 
 	start_with_low_bounds();
 	step = shared_new(sizeof *step);
-	owner = fork_into(my_slot_no + 1, hold_turn_until_wanted);
-	await_step(TURN_IS_HELD);
+	owner = fork_into(my_slot_no + 1, hold_lock_until_wanted);
+	await_step(LOCK_IS_HELD);
 	MUST(op_txn(&client, TIMEOUT_MS, grow_at_the_deadline, NULL, NULL));
 	CHECK(runs == 2 && is_stored('p', "own"));
 	CHECK(end_of(owner) == 0);

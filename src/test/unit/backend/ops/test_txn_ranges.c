@@ -175,7 +175,7 @@ x7_the_store_tells_what_has_left_the_ring(void)
 
 /* ---- the turn */
 
-static int turns_seen;
+static int locks_seen;
 
 static bool
 has_lock(void)
@@ -184,29 +184,29 @@ has_lock(void)
 }
 
 static void
-write_until_the_turn_is_taken(void)
+write_until_the_lock_is_taken(void)
 {
-	if (!has_lock() || ++turns_seen < 30)
+	if (!has_lock() || ++locks_seen < 30)
 		insert_op(put_op('f', "1"));
 }
 
 /* Writers that were already past the turn do not use up the twelve runs. */
 static void
-after_two_conflicts_it_takes_the_turn(void)
+after_two_conflicts_it_takes_the_range_lock(void)
 {
 	start_with_keys();
 	runs = 0;
-	meanwhile = write_until_the_turn_is_taken;
+	meanwhile = write_until_the_lock_is_taken;
 	times = 100;
 	if (op_txn(&client, 60000, count_into_z, NULL, NULL) == ST_OK)
 		CHECK(runs == 32 && is_stored('z', "3"));
 	else /* this machine is so slow that both turns have ended */
-		CHECK(turns_seen > 0 && runs > 12);
+		CHECK(locks_seen > 0 && runs > 12);
 	CHECK(!has_lock());
 }
 
 static void
-a_run_of_an_hour_gets_a_turn_of_ten_seconds(void)
+an_attempt_of_an_hour_gets_a_lock_of_ten_seconds(void)
 {
 	const uint64_t second = 1000000000, now = clock_mono_ns();
 	RangeRuns slow = { .deadline_ns = now + 3600 * second, .began_ns = now - 3600 * second, .conflicts = 1 };
@@ -305,8 +305,8 @@ x8_the_log_time_is_advanced_once(void)
 	X(x7_a_write_in_the_tail_before_the_walk_is_seen)                                                        \
 	X(x7_only_what_was_walked_counts)                                                                        \
 	X(x7_the_store_tells_what_has_left_the_ring)                                                             \
-	X(a_run_of_an_hour_gets_a_turn_of_ten_seconds)                                                           \
-	X(after_two_conflicts_it_takes_the_turn)                                                                 \
+	X(an_attempt_of_an_hour_gets_a_lock_of_ten_seconds)                                                      \
+	X(after_two_conflicts_it_takes_the_range_lock)                                                           \
 	X(x8_the_log_time_is_advanced_once)                                                                      \
 	X(x8_an_expiry_is_a_conflict)                                                                            \
 	X(x8_the_own_record_makes_nothing_expire)

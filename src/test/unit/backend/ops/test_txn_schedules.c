@@ -34,11 +34,11 @@ draw_letter(void)
 static void
 insert_random_record(void)
 {
-	uint32_t n = 1 + draw(&seed, 3) / 2, stamped = draw(&seed, 20) == 0;
+	uint32_t n = 1 + draw(&seed, 3) / 2, has_session = draw(&seed, 20) == 0;
 	uint8_t version[8] = { 0 };
 	Buf body = { 0 };
 
-	if (stamped)
+	if (has_session)
 		MUST(session_encode_stamp(&body, session_never_opened(0), 1, slice_of(NULL, 0)));
 	put_u64(version, wal_reserved() - 64); /* perhaps that of the record before */
 	for (uint32_t i = 0; i < n; i++) {
@@ -48,11 +48,11 @@ insert_random_record(void)
 			op.flags = OP_TTL;
 			op.ttl_ms = 100000000;
 		}
-		if (stamped || (i > 0 && draw(&seed, 2) == 0))
+		if (has_session || (i > 0 && draw(&seed, 2) == 0))
 			op.flags |= OP_GROUPED;
 		MUST(op_encode(&body, &op));
 	}
-	insert_body(&body, n + stamped);
+	insert_body(&body, n + has_session);
 }
 
 static void

@@ -9,7 +9,7 @@
 /* The owner keeps its turn for so long after the write has begun. A write that does not wait is over by then. */
 #define OWNER_STAYS_NS UINT64_C(300000000)
 
-typedef enum Stage { BEGUN, TURN_TAKEN, WRITING, TURN_ENDS } Stage;
+typedef enum Stage { BEGUN, LOCK_TAKEN, WRITING, LOCK_ENDS } Stage;
 
 static const WriteOptions options = { .ack = ACK_QUORUM, .timeout_ms = 60000 };
 static _Atomic Stage *stage;
@@ -29,18 +29,18 @@ await_stage(Stage wanted)
 
 /* As a transaction after its second conflict in [c, m]. */
 static void
-have_the_turn(void)
+hold_the_lock(void)
 {
 	const CheckedRange range = { .first = key('c'), .last = key('m') };
 	uint64_t until_ns;
 
 	CHECK(range_lock_acquire(&range, 1, NULL, AN_HOUR_NS, UINT64_MAX) != 0);
-	atomic_store(stage, TURN_TAKEN);
+	atomic_store(stage, LOCK_TAKEN);
 	await_stage(WRITING);
 	until_ns = clock_mono_ns() + OWNER_STAYS_NS;
 	while (clock_mono_ns() < until_ns)
 		nap();
-	atomic_store(stage, TURN_ENDS);
+	atomic_store(stage, LOCK_ENDS);
 	range_lock_release();
 }
 
@@ -56,12 +56,12 @@ check_that_it_waits(void (*remove_key)(int letter))
 	insert_op(put_op('x', "1"));
 	commit_tail();
 	stage = shared_new(sizeof *stage);
-	owner = fork_into(PROC_AUX_COUNT + 1, have_the_turn);
-	await_stage(TURN_TAKEN);
+	owner = fork_into(PROC_AUX_COUNT + 1, hold_the_lock);
+	await_stage(LOCK_TAKEN);
 	remove_key('x'); /* outside the range: the owner does not go on before this is done */
 	atomic_store(stage, WRITING);
 	remove_key('e');
-	has_waited = atomic_load(stage) == TURN_ENDS;
+	has_waited = atomic_load(stage) == LOCK_ENDS;
 	CHECK(waitpid(owner, &status, 0) == owner && status == 0);
 	CHECK(has_waited);
 	CHECK(is_stored('e', "-") && is_stored('x', "-"));
@@ -91,18 +91,18 @@ by_a_run(int letter)
 }
 
 static void
-a_step_of_delete_range_waits_for_the_turn(void)
+a_step_of_delete_range_waits_for_the_contention_lock(void)
 {
 	check_that_it_waits(by_a_step);
 }
 
 static void
-a_run_waits_for_the_turn(void)
+a_run_waits_for_the_contention_lock(void)
 {
 	check_that_it_waits(by_a_run);
 }
 
 #define CASES(X)                                                                                             \
-	X(a_step_of_delete_range_waits_for_the_turn)                                                             \
-	X(a_run_waits_for_the_turn)
+	X(a_step_of_delete_range_waits_for_the_contention_lock)                                                  \
+	X(a_run_waits_for_the_contention_lock)
 RUN_CASES(CASES)

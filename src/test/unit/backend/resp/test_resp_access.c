@@ -9,7 +9,7 @@
 #include <cmocka.h>
 
 #include "../../../../backend/resp/resp_commands.h"
-#include "backend/rights.h"
+#include "backend/permissions.h"
 #include "common/proto.h"
 
 static void
@@ -48,11 +48,11 @@ static void
 what_has_no_row_is_for_administrators(void **state)
 {
 	(void) state;
-	my_client->rights = (Rights){ .fresh = access_epoch(), .all = RIGHTS_OF_KEYS };
-	my_client->rights.cluster = RIGHT_MONITOR | RIGHT_BACKUP;
-	assert_int_equal(rights_command(ACCESS_UNKNOWN, "new"), ST_DENIED);
-	my_client->rights.cluster |= RIGHT_ADMIN;
-	assert_int_equal(rights_command(ACCESS_UNKNOWN, "new"), ST_OK);
+	my_client->permissions = (Permissions){ .fresh = access_epoch(), .all = PERM_READ_WRITE };
+	my_client->permissions.cluster = PERM_MONITOR | PERM_BACKUP;
+	assert_int_equal(permissions_command(ACCESS_UNKNOWN, "new"), ST_DENIED);
+	my_client->permissions.cluster |= PERM_ADMIN;
+	assert_int_equal(permissions_command(ACCESS_UNKNOWN, "new"), ST_OK);
 }
 
 int

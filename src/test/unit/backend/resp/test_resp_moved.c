@@ -47,7 +47,7 @@ leave(void)
 
 RouteDestination __wrap_route_destination_of_key(const Router *r, Slice key, int database);
 RouteDestination __wrap_route_destination(const Router *r, const RouteRequest *q);
-Status __wrap_route_add(Router *r, RouteDestination place, const RouteRequest *q);
+Status __wrap_route_add(Router *r, RouteDestination destination, const RouteRequest *q);
 
 RouteDestination
 __wrap_route_destination_of_key(const Router *r, Slice key, int database)
@@ -69,10 +69,10 @@ __wrap_route_destination(const Router *r, const RouteRequest *q)
 }
 
 Status
-__wrap_route_add(Router *r, RouteDestination place, const RouteRequest *q)
+__wrap_route_add(Router *r, RouteDestination destination, const RouteRequest *q)
 {
 	(void) q;
-	return resp_simple(resp_client(r->client), place == 2 ? "passed on" : "where to?");
+	return resp_simple(resp_client(r->client), destination == 2 ? "passed on" : "where to?");
 }
 
 /* ---- */

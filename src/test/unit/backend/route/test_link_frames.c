@@ -41,10 +41,10 @@ a_frame_has_its_layout_and_a_limit(void **state)
 }
 
 static void
-check_request(const IdentifiedTry *noted, FrameKind kind)
+check_request(const IdentifiedTry *identified, FrameKind kind)
 {
-	const RequestFrame q = { ID + 1, ID + 2, 4, slice_str("who"), slice_str("context"), slice_str("PING"),
-							 *noted };
+	const RequestFrame q = { ID + 1,     ID + 2, 4, slice_str("who"), slice_str("context"), slice_str("PING"),
+							 *identified };
 	RequestFrame got = { 0 };
 	Buf b = { 0 };
 	Slice all;
@@ -53,15 +53,17 @@ check_request(const IdentifiedTry *noted, FrameKind kind)
 	all = payload_of(&b, kind);
 	for (size_t len = 0; len <= all.len; len++)
 		assert_int_equal(frame_read_request(&(Frame){ kind, .payload = slice_of(all.data, len) }, &got),
-						 len >= all.len - q.requests.len + noted->answered);
+						 len >= all.len - q.requests.len + identified->answered);
 	assert_true(got.cutoff_ms == q.cutoff_ms && got.told_version == q.told_version &&
 				got.protocol == q.protocol);
 	assert_true(slice_eq(got.sender, q.sender) && slice_eq(got.context, q.context) &&
 				slice_eq(got.requests, q.requests));
-	assert_memory_equal(&got.noted.id, &noted->id, sizeof noted->id);
-	assert_true(got.noted.recalls == noted->recalls && got.noted.answered == noted->answered);
-	assert_true(got.noted.begins == noted->begins && got.noted.one_ends == noted->one_ends &&
-				slice_eq(got.noted.earlier, noted->earlier));
+	assert_memory_equal(&got.identified.id, &identified->id, sizeof identified->id);
+	assert_true(got.identified.recalls == identified->recalls &&
+				got.identified.answered == identified->answered);
+	assert_true(got.identified.begins == identified->begins &&
+				got.identified.one_ends == identified->one_ends &&
+				slice_eq(got.identified.earlier, identified->earlier));
 	buf_free(&b);
 }
 
@@ -73,7 +75,7 @@ a_request_comes_back(void **state)
 	(void) state;
 	check_request(&(IdentifiedTry){ 0 }, FRAME_REQUEST);
 	check_request(&(IdentifiedTry){ id, .begins = 5, .one_ends = 6, .earlier = slice_str("entries") },
-				  FRAME_NOTED);
+				  FRAME_IDENTIFIED);
 	check_request(&(IdentifiedTry){ id, .recalls = true, .answered = 2 }, FRAME_RECALL);
 }
 

@@ -14,8 +14,8 @@ connections_say_where_a_node_is(void **state)
 	assert_string_equal(out, "[fd00::7]:8400");
 	location_seen("db:8400", "unknown", out);
 	assert_string_equal(out, "");
-	assert_true(place_is_local("127.0.0.1:8400") && place_is_local("[::1]:1") &&
-				!place_is_local("10.0.0.7:8400"));
+	assert_true(address_is_loopback("127.0.0.1:8400") && address_is_loopback("[::1]:1") &&
+				!address_is_loopback("10.0.0.7:8400"));
 }
 
 static void

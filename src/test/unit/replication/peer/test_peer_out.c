@@ -56,8 +56,8 @@ who_calls_itself_this_machine_is_where_it_connects_from(void **state)
 	assert_false(peers_reached(id_of(1), &at));
 	h = hello_of(3); /* of a newer configuration than ours */
 	snprintf(h.peer_address, sizeof h.peer_address, "127.0.0.1:8400");
-	peer_out_guest(&h, "10.0.0.7:51234");
-	assert_string_equal(peer_out_find(id_of(3))->places.by[LOCATION_RECORDED].address, "10.0.0.7:8400");
+	peer_out_to_non_member(&h, "10.0.0.7:51234");
+	assert_string_equal(peer_out_find(id_of(3))->locations.by[LOCATION_RECORDED].address, "10.0.0.7:8400");
 }
 
 /* As a container that is started again. The machine that is gone does not even refuse, and the name stands for it. */
@@ -74,8 +74,8 @@ who_connects_from_elsewhere_is_not_awaited_where_it_was(void **state)
 	assert_int_equal(net_listen("127.0.0.1", 0, 1, &silent, 1, &n, &port), ST_OK);
 	o = peer_out_find(id_of(1));
 	snprintf(h.peer_address, sizeof h.peer_address, "10.0.0.7:%u", port);
-	o->places.by[LOCATION_RECORDED].address[0] = '\0';
-	o->places.now = LOCATION_SEEN;
+	o->locations.by[LOCATION_RECORDED].address[0] = '\0';
+	o->locations.now = LOCATION_SEEN;
 	peer_out_heard(&h, "127.0.0.1:51234");
 	while (o->state != OUT_GREETING) {
 		assert_true(clock_mono_ns() < until);
@@ -86,7 +86,7 @@ who_connects_from_elsewhere_is_not_awaited_where_it_was(void **state)
 	peer_out_heard(&h, "127.0.0.8:51234");
 	assert_int_equal(o->state, OUT_IDLE);
 	snprintf(h.peer_address, sizeof h.peer_address, "127.0.0.8:%u", port);
-	assert_string_equal(o->places.by[LOCATION_SEEN].address, h.peer_address);
+	assert_string_equal(o->locations.by[LOCATION_SEEN].address, h.peer_address);
 	close(silent);
 }
 

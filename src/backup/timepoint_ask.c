@@ -1,5 +1,5 @@
 /*
- * moment_ask.c - a local time in the hour that the clocks repeat: which of the two is meant?
+ * timepoint_ask.c - a local time in the hour that the clocks repeat: which of the two is meant?
  *
  * When daylight saving time ends, the time of a restore can have two meanings, and the wrong one restores other data. A
  * person at a terminal is asked. A script cannot answer, so it gets the later one and a warning.
@@ -10,28 +10,28 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "backup/moment.h"
+#include "backup/timepoint.h"
 #include "port/clock.h"
 
 static void (*prepare_question)(void);
 
 void
-moment_prepare_question_with(void (*prepare)(void))
+timepoint_prepare_question_with(void (*prepare)(void))
 {
 	prepare_question = prepare;
 }
 
 Status
-moment_ask(const char *program, const char *text, uint64_t *ms)
+timepoint_ask(const char *program, const char *text, uint64_t *ms)
 {
-	char first[MOMENT_TEXT], second[MOMENT_TEXT], answer[16];
+	char first[TIMEPOINT_TEXT], second[TIMEPOINT_TEXT], answer[16];
 	uint64_t earlier;
 
-	KV_TRY(moment_readings(text, clock_wall_ms(), &earlier, ms));
+	KV_TRY(timepoint_readings(text, clock_wall_ms(), &earlier, ms));
 	if (earlier == *ms)
 		return ST_OK;
-	moment_text(earlier, first);
-	moment_text(*ms, second);
+	timepoint_text(earlier, first);
+	timepoint_text(*ms, second);
 	if (!isatty(STDIN_FILENO) || !isatty(STDERR_FILENO)) {
 		fprintf(stderr,
 				"%s: warning: the clocks show %s twice, and the later one is used; to choose, write '%s' or "

@@ -1,5 +1,5 @@
 /*
- * ailments.c - a node that is behind, full or damaged says so, and lets another one lead (rule C8).
+ * health.c - a node that is behind, full or damaged says so, and lets another one lead (rule C8).
  *
  * Raft keeps a leader as long as it sends heartbeats, even if it cannot serve. So the members tell each other their
  * *ailments*: being far behind in applying the log, a full disk, or damaged data. An ailing leader hands over to a
@@ -133,10 +133,10 @@ log_change(Ailments now)
 /* ---- the other members */
 
 void
-ailments_tell(uint64_t id)
+health_tell(uint64_t id)
 {
 	RaftMsg m = {
-		.kind = AILMENTS_MSG, .from = cons.raft.self, .to = id, .term = cons.raft.vote.term, .flags = own
+		.kind = HEALTH_MSG, .from = cons.raft.self, .to = id, .term = cons.raft.vote.term, .flags = own
 	};
 
 	if (id == cons.raft.self || (child_retire && own == 0))
@@ -157,14 +157,14 @@ tell_members(uint64_t us, bool changed)
 		return;
 	again_us = us + (own != 0 || fetch_active() ? cons.raft.timing.heartbeat_us : timeouts_us(1));
 	for (int i = 0; i < cons.current.members.n; i++)
-		ailments_tell(cons.current.members.node[i].incarnation);
+		health_tell(cons.current.members.node[i].incarnation);
 	if (cons.raft.leader != 0 && membership_find(&cons.current.members, cons.raft.leader) == NULL)
 		/* The leader has joined in the part of the log that this node lacks. */
-		ailments_tell(cons.raft.leader);
+		health_tell(cons.raft.leader);
 }
 
 void
-ailments_tell_news(uint64_t us)
+health_tell_news(uint64_t us)
 {
 	if (standing_of(cons.raft.self)->phase != JOIN_IN_STEP || fetch_active())
 		tell_members(us, false);
@@ -185,28 +185,28 @@ rank_of(uint64_t id)
 }
 
 Ailments
-ailments_of(uint64_t id)
+health_problems_of(uint64_t id)
 {
 	return id == cons.raft.self ? own : (Ailments) (rank_of(id) / 2);
 }
 
 bool
-ailments_says_healthy(uint64_t id)
+health_is_reported_good(uint64_t id)
 {
 	return rank_of(id) == 0;
 }
 
 bool
-ailments_member_waits(void)
+health_member_waits(void)
 {
 	for (int i = 0; i < cons.current.members.n; i++)
-		if ((ailments_of(cons.current.members.node[i].incarnation) & AILS_NO_SECOND_COPY) != 0)
+		if ((health_problems_of(cons.current.members.node[i].incarnation) & AILS_NO_SECOND_COPY) != 0)
 			return true;
 	return false;
 }
 
 uint64_t
-ailments_in_step_us(uint64_t led_us)
+health_in_step_us(uint64_t led_us)
 {
 	uint64_t span = timeouts_us(BEHIND_TIMEOUTS);
 
@@ -247,10 +247,10 @@ room_of_followers(void)
 
 		if (id == cons.raft.self)
 			continue;
-		if (ailments_says_healthy(id) && standing_of(id)->phase == JOIN_IN_STEP) {
+		if (health_is_reported_good(id) && standing_of(id)->phase == JOIN_IN_STEP) {
 			healthy_voters += votes;
 			of_healthy = least_room(of_healthy, room);
-		} else if (votes && ailments_of(id) == AILS_FULL) {
+		} else if (votes && health_problems_of(id) == AILS_FULL) {
 			of_full = least_room(of_full, room);
 		}
 	}
@@ -258,7 +258,7 @@ room_of_followers(void)
 }
 
 void
-ailments_message(const RaftMsg *m)
+health_message(const RaftMsg *m)
 {
 	standing_message(m);
 	for (int i = 0; i < cons.current.members.n; i++)
@@ -307,7 +307,7 @@ successor_heard_since(uint64_t since_us)
 }
 
 uint64_t
-ailments_successor(void)
+health_successor(void)
 {
 	return successor_heard_since(0);
 }
@@ -318,7 +318,7 @@ ailments_successor(void)
  * lasts a whole timeout.
  */
 bool
-ailments_poll_successor(uint64_t us, uint64_t *successor)
+health_poll_successor(uint64_t us, uint64_t *successor)
 {
 	static uint64_t asked_us;
 
@@ -327,7 +327,7 @@ ailments_poll_successor(uint64_t us, uint64_t *successor)
 		consensus_tell(RAFT_EV_READ, 0, 0, 0);
 	}
 	*successor = successor_heard_since(asked_us);
-	if (*successor != ailments_successor() && us < asked_us + timeouts_us(1) / (*successor != 0 ? 4 : 1))
+	if (*successor != health_successor() && us < asked_us + timeouts_us(1) / (*successor != 0 ? 4 : 1))
 		return false;
 	asked_us = 0;
 	return true;
@@ -336,7 +336,7 @@ ailments_poll_successor(uint64_t us, uint64_t *successor)
 static bool
 may_succeed(uint64_t id)
 {
-	return id != 0 && (own != 0 ? ailments_of(id) < own : rank_of(id) == 0);
+	return id != 0 && (own != 0 ? health_problems_of(id) < own : rank_of(id) == 0);
 }
 
 /* Hands the lead to a healthier node, or from a stopping node to a healthy one. So the lead never moves in a circle. */
@@ -355,8 +355,8 @@ give_up_lead(uint64_t us)
 	}
 	if (us < again_us || cons.raft.transferring)
 		return;
-	to = ailments_successor();
-	if (may_succeed(to) && !ailments_poll_successor(us, &to))
+	to = health_successor();
+	if (may_succeed(to) && !health_poll_successor(us, &to))
 		return;
 	if (may_succeed(to)) {
 		again_us = us + timeouts_us(HAND_OVER_AGAIN_TIMEOUTS);
@@ -371,7 +371,7 @@ give_up_lead(uint64_t us)
 }
 
 void
-ailments_tick(uint64_t us)
+health_tick(uint64_t us)
 {
 	Ailments now = examine(us);
 	bool changed = now != own;

@@ -1,11 +1,11 @@
 /*
- * moments.c - the moments to which all shards can be restored together. They are what lists and refusals name.
+ * timepoints.c - the moments to which all shards can be restored together. They are what lists and refusals name.
  *
  * Each shard has its own folder of backups, which covers some periods of time, its *windows*. A point in time
  * (*moment*) is usable only if all shards have it, and no keys were changing their shard just then. periods.c decides
  * that from the *sets*, the records of which backups belong together. This file makes lists and advice of the result.
  */
-#include "backup/moment.h"
+#include "backup/timepoint.h"
 #include "backup_internal.h"
 
 #define SECOND 1000U
@@ -18,7 +18,7 @@ windows_of(const Buf *b, size_t *n)
 }
 
 Status
-repo_has_moment(const Repo *r, uint64_t *ms, bool *has)
+repo_has_timepoint(const Repo *r, uint64_t *ms, bool *has)
 {
 	Buf windows = { 0 };
 	size_t n;
@@ -118,7 +118,7 @@ repo_common_windows(const Repo *r, Buf *windows, size_t *n)
 Status
 sets_advice(const Sets *s, Buf *options)
 {
-	char moment[MOMENT_TEXT];
+	char timepoint[TIMEPOINT_TEXT];
 	size_t n, members;
 	const BackupSet *set = sets_list(s, &n);
 
@@ -130,10 +130,10 @@ sets_advice(const Sets *s, Buf *options)
 			continue;
 		if (id[0] != '\0')
 			return buf_printf(options, "--backup %s", id);
-		moment_text_exact(set[n].until_ms, moment);
+		timepoint_text_exact(set[n].until_ms, timepoint);
 		KV_TRY(is_whole(s, set[n].until_ms, &whole));
 		if (whole)
-			return buf_printf(options, "--time '%s'", moment);
+			return buf_printf(options, "--time '%s'", timepoint);
 	}
 	return ST_OK;
 }
@@ -141,7 +141,7 @@ sets_advice(const Sets *s, Buf *options)
 Status
 repo_advice(const char *root, Buf *options)
 {
-	char moment[MOMENT_TEXT];
+	char timepoint[TIMEPOINT_TEXT];
 	Buf windows = { 0 };
 	size_t n = 0;
 	Status st = ST_OK;
@@ -150,8 +150,8 @@ repo_advice(const char *root, Buf *options)
 	if (repo_open(&r, root) == ST_OK && repo_windows(&r, &windows, &n) == ST_OK && n > 0) {
 		const RepoWindow *w = windows_of(&windows, &n);
 
-		moment_text_exact(w[n - 1].until_ms, moment);
-		st = buf_printf(options, "--time '%s'", moment);
+		timepoint_text_exact(w[n - 1].until_ms, timepoint);
+		st = buf_printf(options, "--time '%s'", timepoint);
 	}
 	buf_free(&windows);
 	return st;

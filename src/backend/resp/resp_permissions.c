@@ -1,11 +1,11 @@
 /*
- * resp_rights.c - the permissions that a request needs, found without running it. A backend runs it.
+ * resp_permissions.c - the permissions that a request needs, found without running it. A backend runs it.
  *
  * Usually each operation checks its own key. But ACL DRYRUN and redis.acl_check_cmd() must not run the request, and one
  * that is split among shards has to be refused before any piece is done. So this file predicts those checks from the
  * table of commands. A write needs the permission to read, too, unless it reveals nothing of the old value.
  */
-#include "resp_rights.h"
+#include "resp_permissions.h"
 
 #include "commands/resp_key_specs.h"
 #include "syntax/resp_match.h"
@@ -45,13 +45,13 @@ check_keys(const RespRequest *r, bool in_txn)
 	RespKeys keys = resp_keys(r);
 	KeySpec spec[KEY_SPECS_MAX];
 	size_t specs = resp_key_specs(r->command, spec);
-	unsigned of_written = writes_blindly(r, keys, in_txn) ? RIGHT_WRITE : RIGHTS_OF_KEYS;
+	unsigned of_written = writes_blindly(r, keys, in_txn) ? PERM_WRITE : PERM_READ_WRITE;
 
 	for (size_t i = 0; i < keys.span && specs > 0; i += keys.step) {
 		bool reads = (r->command->flags & (RESP_WRITE | RESP_ATOMIC)) == 0 ||
 					 (specs > 1 && strncmp(spec[i == 0 ? 0 : specs - 1].flags, "RO", 2) == 0);
 
-		KV_TRY(rights_name(keys.first[i], reads ? RIGHT_READ : of_written, "this key"));
+		KV_TRY(permissions_name(keys.first[i], reads ? PERM_READ : of_written, "this key"));
 	}
 	return ST_OK;
 }
@@ -65,7 +65,7 @@ check_prefix(Slice prefix, unsigned wanted)
 
 	range.end = slice_buf(&end);
 	if (st == ST_OK)
-		st = rights_range(&range, wanted);
+		st = permissions_range(&range, wanted);
 	buf_free(&end);
 	return st;
 }
@@ -82,8 +82,8 @@ check_pattern(const RespRequest *r, const Slice *pattern)
 		pattern != NULL ? resp_match_prefix(*pattern, &prefix, &whole) : resp_pattern_prefix(r, &prefix);
 
 	if (st == ST_OK)
-		st = whole ? rights_name(slice_buf(&prefix), RIGHT_READ, "this channel")
-				   : check_prefix(slice_buf(&prefix), RIGHT_READ);
+		st = whole ? permissions_name(slice_buf(&prefix), PERM_READ, "this channel")
+				   : check_prefix(slice_buf(&prefix), PERM_READ);
 	buf_free(&prefix);
 	return st;
 }
@@ -94,12 +94,12 @@ check_channels(const RespRequest *r)
 	const RespCommand *c = r->command;
 
 	if (resp_command_is_among(c, "publish spublish"))
-		return rights_name(r->arg[1], RIGHT_WRITE, "this channel");
+		return permissions_name(r->arg[1], PERM_WRITE, "this channel");
 	if (!resp_command_is_among(c, "subscribe ssubscribe psubscribe pubsub|numsub pubsub|shardnumsub"))
 		return ST_OK;
 	for (int i = strchr(c->name, '|') != NULL ? 2 : 1; i < r->n; i++)
 		KV_TRY(resp_command_is(c, "psubscribe") ? check_pattern(r, &r->arg[i])
-												: rights_name(r->arg[i], RIGHT_READ, "this channel"));
+												: permissions_name(r->arg[i], PERM_READ, "this channel"));
 	return ST_OK;
 }
 
@@ -117,21 +117,21 @@ needs_lua(const RespRequest *r)
 Status
 resp_check_command(const RespCommand *c)
 {
-	KV_TRY(rights_command(c->access, c->name));
-	return resp_command_is_among(c, "flushall flushdb swapdb") ? rights_flush() : ST_OK;
+	KV_TRY(permissions_command(c->access, c->name));
+	return resp_command_is_among(c, "flushall flushdb swapdb") ? permissions_flush() : ST_OK;
 }
 
 Status
-resp_check_rights(const RespRequest *r, bool in_txn)
+resp_check_permissions(const RespRequest *r, bool in_txn)
 {
 	const RespCommand *c = r->command;
 
-	KV_TRY(needs_lua(r) ? rights_command(ACCESS_SCRIPT, c->name) : resp_check_command(c));
+	KV_TRY(needs_lua(r) ? permissions_command(ACCESS_SCRIPT, c->name) : resp_check_command(c));
 	if ((c->flags & RESP_PUBSUB) != 0)
 		return check_channels(r);
 	if ((c->flags & RESP_PATTERN) != 0)
 		return check_pattern(r, NULL);
 	if ((c->flags & RESP_ALL_KEYS) != 0 || resp_command_is_among(c, "randomkey swapdb"))
-		return check_prefix(slice_str(""), (c->flags & RESP_READ) != 0 ? RIGHT_READ : RIGHTS_OF_KEYS);
+		return check_prefix(slice_str(""), (c->flags & RESP_READ) != 0 ? PERM_READ : PERM_READ_WRITE);
 	return check_keys(r, in_txn);
 }

@@ -1,5 +1,5 @@
 /*
- * test_moment.c - moments as people write them: what they mean, and what is no moment.
+ * test_timepoint.c - moments as people write them: what they mean, and what is no moment.
  */
 #include <stdarg.h>
 #include <stddef.h>
@@ -11,7 +11,7 @@
 #include <string.h>
 #include <time.h>
 
-#include "common/moment.h"
+#include "common/timepoint.h"
 
 #define NOW_MS UINT64_C(1797636600000) /* 2026-12-18 23:30Z */
 
@@ -20,7 +20,7 @@ parsed(const char *text)
 {
 	uint64_t earlier, ms = 0;
 
-	assert_int_equal(moment_readings(text, NOW_MS, &earlier, &ms), ST_OK);
+	assert_int_equal(timepoint_readings(text, NOW_MS, &earlier, &ms), ST_OK);
 	return ms;
 }
 
@@ -47,9 +47,9 @@ means_one_moment(void **state)
 	assert_int_equal(parsed("@1797595200"), noon);
 	assert_int_equal(parsed("1797595200.25"), noon + 250);
 	assert_int_equal(parsed("20261218T120000Z"), noon);
-	assert_true(moment_is_backup_id("20261218T120000Z"));
-	assert_false(moment_is_backup_id("20261218T120000"));
-	assert_false(moment_is_backup_id("2026"));
+	assert_true(timepoint_is_backup_id("20261218T120000Z"));
+	assert_false(timepoint_is_backup_id("20261218T120000"));
+	assert_false(timepoint_is_backup_id("2026"));
 	assert_int_equal(parsed("2028-02-29 00:00Z") - parsed("2028-02-28 00:00Z"), 86400000);
 	assert_int_equal(parsed("2026-07-01 14:00"), parsed("2026-07-01 12:00Z")); /* summer */
 }
@@ -57,13 +57,13 @@ means_one_moment(void **state)
 static void
 what_is_printed_is_understood(void **state)
 {
-	char text[MOMENT_TEXT];
+	char text[TIMEPOINT_TEXT];
 
 	(void) state;
 	for (uint64_t ms = 1000; ms < UINT64_C(4000000000000); ms += UINT64_C(86400000) * 37 + 12345000) {
-		moment_text_utc(ms, text);
+		timepoint_text_utc(ms, text);
 		assert_int_equal(parsed(text), ms);
-		moment_text(ms, text);
+		timepoint_text(ms, text);
 		assert_int_equal(parsed(text), ms);
 	}
 }
@@ -71,14 +71,14 @@ what_is_printed_is_understood(void **state)
 static void
 prints_deadlines_in_the_far_future(void **state)
 {
-	char text[MOMENT_TEXT];
+	char text[TIMEPOINT_TEXT];
 
 	(void) state;
 	setenv("TZ", "UTC0", 1);
 	tzset();
-	moment_text_exact(UINT64_C(1797595200250), text);
+	timepoint_text_exact(UINT64_C(1797595200250), text);
 	assert_string_equal(text, "2026-12-18 12:00:00.250 UTC");
-	moment_text_exact(INT64_MAX, text);
+	timepoint_text_exact(INT64_MAX, text);
 	assert_string_equal(text, "292278994-08-17 07:12:55.807 UTC");
 }
 
@@ -118,7 +118,7 @@ refuses_what_is_none(void **state)
 
 	(void) state;
 	for (size_t i = 0; i < sizeof wrong / sizeof *wrong; i++)
-		assert_int_equal(moment_readings(wrong[i], NOW_MS, &ms, &ms), ST_USAGE);
+		assert_int_equal(timepoint_readings(wrong[i], NOW_MS, &ms, &ms), ST_USAGE);
 }
 
 static void
@@ -150,14 +150,14 @@ when_the_clocks_change(void **state)
 
 	(void) state;
 	setenv("TZ", "CET-1CEST,M3.5.0,M10.5.0/3", 1);
-	assert_int_equal(moment_readings("2026-10-25 02:30", NOW_MS, &earlier, &later), ST_OK);
+	assert_int_equal(timepoint_readings("2026-10-25 02:30", NOW_MS, &earlier, &later), ST_OK);
 	assert_int_equal(earlier, parsed("2026-10-25 00:30Z"));
 	assert_int_equal(later, parsed("2026-10-25 01:30Z"));
 	assert_int_equal(earlier, parsed("2026-10-25 02:30 CEST"));
 	assert_int_equal(later, parsed("2026-10-25 02:30 CET"));
-	assert_int_equal(moment_readings("2026-10-25 03:00", NOW_MS, &earlier, &later), ST_OK);
+	assert_int_equal(timepoint_readings("2026-10-25 03:00", NOW_MS, &earlier, &later), ST_OK);
 	assert_int_equal(earlier, later);
-	assert_int_equal(moment_readings("2026-03-29 02:30", NOW_MS, &earlier, &later), ST_USAGE);
+	assert_int_equal(timepoint_readings("2026-03-29 02:30", NOW_MS, &earlier, &later), ST_USAGE);
 	assert_non_null(strstr(status_detail(), "skip it"));
 }
 

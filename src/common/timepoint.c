@@ -1,11 +1,11 @@
 /*
- * moment.c - points in time to text and back. Pure, but for the time zone.
+ * timepoint.c - points in time to text and back. Pure, but for the time zone.
  *
  * A *moment* is a point in time, in milliseconds since 1970. Operators name one to restore a backup or to read old
  * data, often by pasting it from other output. So the parser takes many forms, among them all that this file prints
- * (common/moment.h).
+ * (common/timepoint.h).
  */
-#include "common/moment.h"
+#include "common/timepoint.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -23,38 +23,38 @@
 #define NAME_LETTERS 3 /* The length of the abbreviated name of a month or a weekday. */
 
 void
-moment_text(uint64_t ms, char out[MOMENT_TEXT])
+timepoint_text(uint64_t ms, char out[TIMEPOINT_TEXT])
 {
 	time_t s = (time_t) (ms / 1000);
 	struct tm t;
 
 	localtime_r(&s, &t);
-	strftime(out, MOMENT_TEXT, "%Y-%m-%d %H:%M:%S %Z", &t);
+	strftime(out, TIMEPOINT_TEXT, "%Y-%m-%d %H:%M:%S %Z", &t);
 }
 
 void
-moment_text_exact(uint64_t ms, char out[MOMENT_TEXT])
+timepoint_text_exact(uint64_t ms, char out[TIMEPOINT_TEXT])
 {
-	char whole[MOMENT_TEXT], fraction[8] = "";
+	char whole[TIMEPOINT_TEXT], fraction[8] = "";
 	const char *zone;
 
-	moment_text(ms, whole);
+	timepoint_text(ms, whole);
 	zone = strrchr(whole, ' '); /* a deadline's year may have up to nine digits */
 	if (zone == NULL)
 		zone = whole + strlen(whole);
 	if (ms % 1000 != 0)
 		snprintf(fraction, sizeof fraction, ".%03u", (unsigned) (ms % 1000));
-	snprintf(out, MOMENT_TEXT, "%.*s%s%s", (int) (zone - whole), whole, fraction, zone);
+	snprintf(out, TIMEPOINT_TEXT, "%.*s%s%s", (int) (zone - whole), whole, fraction, zone);
 }
 
 void
-moment_text_utc(uint64_t ms, char out[MOMENT_TEXT])
+timepoint_text_utc(uint64_t ms, char out[TIMEPOINT_TEXT])
 {
 	time_t s = (time_t) (ms / 1000);
 	struct tm t;
 
 	gmtime_r(&s, &t);
-	strftime(out, MOMENT_TEXT, "%Y-%m-%dT%H:%M:%SZ", &t);
+	strftime(out, TIMEPOINT_TEXT, "%Y-%m-%dT%H:%M:%SZ", &t);
 }
 
 /*
@@ -286,28 +286,28 @@ kind_of_word(const char *word)
  * incomplete date.
  */
 static bool
-date_of_words(const char *const word[WORD_KINDS], const char *zone, uint64_t now_ms, char out[MOMENT_TEXT])
+date_of_words(const char *const word[WORD_KINDS], const char *zone, uint64_t now_ms, char out[TIMEPOINT_TEXT])
 {
 	int64_t now = (int64_t) (now_ms / 1000), ahead = 0;
 	time_t shown;
 	struct tm t;
 
 	if (word[WORD_YEAR] != NULL && word[WORD_MONTH] != NULL && word[WORD_DAY] != NULL)
-		return snprintf(out, MOMENT_TEXT, "%s-%02d-%02ld", word[WORD_YEAR],
+		return snprintf(out, TIMEPOINT_TEXT, "%s-%02d-%02ld", word[WORD_YEAR],
 						name_number(word[WORD_MONTH], MONTHS),
-						strtol(word[WORD_DAY], NULL, 10)) < MOMENT_TEXT;
+						strtol(word[WORD_DAY], NULL, 10)) < TIMEPOINT_TEXT;
 	for (int kind = WORD_WEEKDAY; kind <= WORD_YEAR; kind++)
 		if (word[kind] != NULL)
 			return false;
 	shown = (time_t) (now + (fixed_zone(zone, &ahead) ? ahead : local_offset(now)));
-	return strftime(out, MOMENT_TEXT, "%Y-%m-%d", gmtime_r(&shown, &t)) > 0;
+	return strftime(out, TIMEPOINT_TEXT, "%Y-%m-%d", gmtime_r(&shown, &t)) > 0;
 }
 
 /* Rewrites "14:59", and "Fri Dec 18 02:59:07 PM CET 2026" as date(1) prints it, for date_and_time(). */
 static bool
 rewrite_words(const char *text, uint64_t now_ms, char out[WRITTEN_MAX])
 {
-	char copy[WRITTEN_MAX], date[MOMENT_TEXT], *rest = NULL, *minutes;
+	char copy[WRITTEN_MAX], date[TIMEPOINT_TEXT], *rest = NULL, *minutes;
 	const char *word[WORD_KINDS] = { NULL }, *zone;
 	long hour;
 
@@ -381,7 +381,7 @@ time_ago(const char *text, size_t len, uint64_t now_ms, uint64_t *ms)
 }
 
 Status
-moment_readings(const char *text, uint64_t now_ms, uint64_t *earlier_ms, uint64_t *later_ms)
+timepoint_readings(const char *text, uint64_t now_ms, uint64_t *earlier_ms, uint64_t *later_ms)
 {
 	int64_t seconds[2] = { 0, 0 };
 	size_t len = strlen(text);
@@ -406,18 +406,18 @@ moment_readings(const char *text, uint64_t now_ms, uint64_t *earlier_ms, uint64_
 }
 
 Status
-moment_or_version(const char *text, uint64_t now_ms, uint64_t *out, bool *is_time)
+timepoint_or_version(const char *text, uint64_t now_ms, uint64_t *out, bool *is_time)
 {
 	uint64_t earlier;
 
 	*is_time = !integer_parse_u64(slice_str(text), out) || *out == 0;
-	if (!*is_time || moment_readings(text, now_ms, &earlier, out) == ST_OK)
+	if (!*is_time || timepoint_readings(text, now_ms, &earlier, out) == ST_OK)
 		return ST_OK;
 	return status_prefix(ST_USAGE, "this is no version and no time");
 }
 
 bool
-moment_is_backup_id(const char *text)
+timepoint_is_backup_id(const char *text)
 {
 	return strspn(text, DIGITS) == 8 && text[8] == 'T' && strspn(text + 9, DIGITS) == 6 &&
 		   strcmp(text + 15, "Z") == 0;

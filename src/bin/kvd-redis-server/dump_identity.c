@@ -1,5 +1,5 @@
 /*
- * dump_stamp.c - tells whether somebody has touched or put back an RDB dump that kvd wrote.
+ * dump_identity.c - tells whether somebody has touched or put back an RDB dump that kvd wrote.
  *
  * Users of Redis restore a backup by copying it over dump.rdb and restarting. kvd-redis-server normally notices that
  * by the checksum. But the backup may be kvd's own latest dump, put back to undo the writes since then. So a *stamp*,
@@ -14,16 +14,16 @@
 #include "launcher.h"
 #include "port/fs.h"
 
-#define MARK_PLACED "placed"
-#define MARK_SENT "sent"
+#define MARKER_PLACED "placed"
+#define MARKER_SENT "sent"
 #define UNKNOWN "-"
 /* A client on this machine has written its downloaded dump within this many seconds, plus the time for its size. */
 #define DOWNLOAD_S 5
 #define DOWNLOAD_BYTES_PER_S (5 * MB)
 
-typedef struct Stamp {
+typedef struct FileIdentity {
 	const char *sum, *file, *changed, *store;
-} Stamp;
+} FileIdentity;
 
 static const char *
 identity_of(const char *path)
@@ -47,87 +47,87 @@ change_time_of(const char *path)
 }
 
 /*
- * Returns the current inode and times of the dump. The data directory is identified by its file MARK_MADE, which is
+ * Returns the current inode and times of the dump. The data directory is identified by its file MARKER_MADE, which is
  * never rewritten, so only a copy of the directory has another one.
  */
-static Stamp
-present_stamp(const char *store, const char *sum)
+static FileIdentity
+present_identity(const char *store, const char *sum)
 {
-	return (Stamp){ sum, identity_of(options.dump_name.text), change_time_of(options.dump_name.text),
-					identity_of(mark_path(store, MARK_MADE)) };
+	return (FileIdentity){ sum, identity_of(options.dump_name.text), change_time_of(options.dump_name.text),
+						   identity_of(marker_path(store, MARKER_MADE)) };
 }
 
 /* Reads the recorded inode and times of the dump with this checksum. A dump without a record counts as touched. */
 static Status
-read_stamp(const char *store, const char *sum, Stamp *s)
+read_identity(const char *store, const char *sum, FileIdentity *s)
 {
 	const char *text;
 
-	KV_TRY(mark_read(store, MARK_PLACED, &text));
+	KV_TRY(marker_read(store, MARKER_PLACED, &text));
 	if (!redis_files_next(&text, &s->sum, &s->file) || !redis_files_next(&text, &s->changed, &s->store) ||
 		strcmp(s->sum, sum) != 0) {
-		*s = present_stamp(store, sum);
+		*s = present_identity(store, sum);
 		s->changed = UNKNOWN;
 	}
 	return ST_OK;
 }
 
 static Status
-write_stamp(const char *store, Stamp s)
+write_identity(const char *store, FileIdentity s)
 {
-	return mark_write(store, MARK_PLACED, text_of("%s %s\n%s %s\n", s.sum, s.file, s.changed, s.store));
+	return marker_write(store, MARKER_PLACED, text_of("%s %s\n%s %s\n", s.sum, s.file, s.changed, s.store));
 }
 
 Status
-dump_stamp_note(const char *store, const char *sum)
+dump_identity_note(const char *store, const char *sum)
 {
-	return write_stamp(store, present_stamp(store, sum));
+	return write_identity(store, present_identity(store, sum));
 }
 
 Status
-dump_stamp_compare(const char *store, const char *sum, DumpFate *fate)
+dump_identity_compare(const char *store, const char *sum, DumpFate *fate)
 {
-	Stamp noted, now = present_stamp(store, sum);
+	FileIdentity recorded, now = present_identity(store, sum);
 
-	KV_TRY(read_stamp(store, sum, &noted));
-	if (strcmp(noted.file, now.file) != 0)
-		*fate = strcmp(noted.store, now.store) == 0 ? DUMP_IS_BACK : DUMP_COPIED;
-	else if (strcmp(noted.changed, "copied") == 0)
+	KV_TRY(read_identity(store, sum, &recorded));
+	if (strcmp(recorded.file, now.file) != 0)
+		*fate = strcmp(recorded.store, now.store) == 0 ? DUMP_IS_BACK : DUMP_COPIED;
+	else if (strcmp(recorded.changed, "copied") == 0)
 		*fate = DUMP_COPIED;
 	else
-		*fate = strcmp(noted.changed, now.changed) == 0 ? DUMP_UNTOUCHED : DUMP_TOUCHED;
+		*fate = strcmp(recorded.changed, now.changed) == 0 ? DUMP_UNTOUCHED : DUMP_TOUCHED;
 	return ST_OK;
 }
 
 Status
-dump_stamp_note_start(const char *store, const char *sum, bool is_current)
+dump_identity_note_start(const char *store, const char *sum, bool is_current)
 {
-	Stamp now = present_stamp(store, sum);
+	FileIdentity now = present_identity(store, sum);
 	DumpFate fate;
 
 	if (sum == NULL)
 		return ST_OK;
-	KV_TRY(dump_stamp_compare(store, sum, &fate));
+	KV_TRY(dump_identity_compare(store, sum, &fate));
 	if (!is_current && fate != DUMP_UNTOUCHED)
 		now.changed = fate == DUMP_TOUCHED ? UNKNOWN : "copied";
-	return write_stamp(store, now);
+	return write_identity(store, now);
 }
 
 /* ---- a dump beside the append-only files of a store that is gone, so this stamp lies outside the store */
 
 static const char *
-log_stamp_path(const char *store)
+log_identity_path(const char *store)
 {
 	return text_of("%s.written", store);
 }
 
 Status
-dump_stamp_note_log(const char *store, const char *base)
+dump_identity_note_log(const char *store, const char *base)
 {
 	const char *text = text_of("%s %s %s\n", identity_of(base), change_time_of(base),
 							   change_time_of(options.dump_name.text));
 
-	return fs_replace_file(log_stamp_path(store), text, strlen(text));
+	return fs_replace_file(log_identity_path(store), text, strlen(text));
 }
 
 static bool
@@ -145,59 +145,60 @@ was_written_after(const char *path, const char *other)
  * -R changes all ctimes, but a rewritten dump still has a newer mtime.
  */
 Status
-dump_stamp_follows_log(const char *store, const char *base, bool is_covered, bool *follows)
+dump_identity_follows_log(const char *store, const char *base, bool is_covered, bool *follows)
 {
-	const char *noted, *same = text_of("%s ", identity_of(base));
+	const char *recorded, *same = text_of("%s ", identity_of(base));
 	const char *untouched = text_of("%s%s ", same, change_time_of(base));
 
-	KV_TRY(read_text(log_stamp_path(store), &noted));
-	if (is_covered && !was_written_after(options.dump_name.text, log_stamp_path(store)))
-		*follows = begins_with(noted, untouched) &&
-				   strcmp(noted, text_of("%s%s\n", untouched, change_time_of(options.dump_name.text))) != 0;
+	KV_TRY(read_text(log_identity_path(store), &recorded));
+	if (is_covered && !was_written_after(options.dump_name.text, log_identity_path(store)))
+		*follows =
+			begins_with(recorded, untouched) &&
+			strcmp(recorded, text_of("%s%s\n", untouched, change_time_of(options.dump_name.text))) != 0;
 	else
-		*follows = begins_with(noted, same);
+		*follows = begins_with(recorded, same);
 	return ST_OK;
 }
 
 /* ---- redis-cli --rdb onto the server's own dump */
 
 Status
-dump_stamp_note_download(const char *store, const char *path)
+dump_identity_note_download(const char *store, const char *path)
 {
 	const char *sum;
 
 	KV_TRY(file_sum(path, &sum));
-	KV_TRY(dump_stamp_forget_download(store));
-	return sum != NULL ? mark_write(store, MARK_SENT, sum) : ST_OK;
+	KV_TRY(dump_identity_forget_download(store));
+	return sum != NULL ? marker_write(store, MARKER_SENT, sum) : ST_OK;
 }
 
 Status
-dump_stamp_forget_download(const char *store)
+dump_identity_forget_download(const char *store)
 {
-	return mark_remove(store, MARK_SENT);
+	return marker_remove(store, MARKER_SENT);
 }
 
 /* Only a file that appears soon after SYNC is a download. The same bytes at a later time are a restored backup. */
 Status
-dump_stamp_adopt_download(const char *store)
+dump_identity_adopt_download(const char *store)
 {
 	const char *name = options.dump_name.text, *sent, *sum, *known;
-	struct stat mark, file;
-	Stamp now;
+	struct stat marker, file;
+	FileIdentity now;
 
-	if (stat(mark_path(store, MARK_SENT), &mark) != 0 || stat(name, &file) != 0 || !S_ISREG(file.st_mode) ||
-		file.st_ctime < mark.st_mtime ||
-		file.st_ctime > mark.st_mtime + DOWNLOAD_S + (time_t) (file.st_size / (off_t) DOWNLOAD_BYTES_PER_S))
+	if (stat(marker_path(store, MARKER_SENT), &marker) != 0 || stat(name, &file) != 0 ||
+		!S_ISREG(file.st_mode) || file.st_ctime < marker.st_mtime ||
+		file.st_ctime > marker.st_mtime + DOWNLOAD_S + (time_t) (file.st_size / (off_t) DOWNLOAD_BYTES_PER_S))
 		return ST_OK;
-	KV_TRY(mark_read(store, MARK_SENT, &sent));
+	KV_TRY(marker_read(store, MARKER_SENT, &sent));
 	KV_TRY(file_sum(name, &sum));
 	if (sum == NULL || strcmp(sum, sent) != 0)
 		return ST_OK;
-	now = present_stamp(store, sum);
+	now = present_identity(store, sum);
 	now.changed = UNKNOWN;
-	KV_TRY(write_stamp(store, now));
-	KV_TRY(mark_read(store, MARK_KNOWN_FILES, &known));
-	KV_TRY(mark_write(store, MARK_KNOWN_FILES,
-					  text_of("%s%s %s\n", redis_files_without(known, name), sum, name)));
-	return dump_stamp_forget_download(store);
+	KV_TRY(write_identity(store, now));
+	KV_TRY(marker_read(store, MARKER_KNOWN_FILES, &known));
+	KV_TRY(marker_write(store, MARKER_KNOWN_FILES,
+						text_of("%s%s %s\n", redis_files_without(known, name), sum, name)));
+	return dump_identity_forget_download(store);
 }

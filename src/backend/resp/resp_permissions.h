@@ -1,11 +1,12 @@
 /*
- * resp_rights.h - would the client be allowed a request? Commands do not need this: their operations check each key.
+ * resp_permissions.h - would the client be allowed a request? Commands do not need this: their operations check each
+ * key.
  *
  * It is for callers that need the verdict without the effect: ACL DRYRUN, redis.acl_check_cmd(), and a request that is
  * split among shards, which must not be refused when half of it is done.
  */
-#ifndef BACKEND_RESP_RIGHTS_H
-#define BACKEND_RESP_RIGHTS_H
+#ifndef BACKEND_RESP_PERMISSIONS_H
+#define BACKEND_RESP_PERMISSIONS_H
 
 #include "resp_commands.h"
 
@@ -17,7 +18,7 @@ KV_CHECK Status resp_check_command(const RespCommand *c);
  * Check the command, and the keys, channels and patterns that the request names. Returns DENIED, with the missing
  * permission in the detail, if the client may not send it. REQUIRES that the arity has been checked.
  */
-KV_CHECK Status resp_check_rights(const RespRequest *r, bool in_txn);
+KV_CHECK Status resp_check_permissions(const RespRequest *r, bool in_txn);
 /*
  * Returns true if the request needs the permission to read in a transaction, but not alone, as SET with KEEPTTL does.
  */

@@ -1,16 +1,16 @@
 /*
- * rights.h - checks the permissions of the current client.
+ * permissions.h - checks the permissions of the current client.
  *
  * Each access to a key is checked, so the stored permissions are cached. They are read again after a new login, or when
  * access_number() shows that users have changed. The operations on keys make the check (backend/ops.h), so that a
- * protocol cannot forget it. For the command itself, the protocol has to call rights_command().
+ * protocol cannot forget it. For the command itself, the protocol has to call permissions_command().
  *
  * Nothing may be written with a permission that was revoked before the write began. So writes are checked once all
  * log from before the last election is applied, and the log refuses a write that was checked before the newest change
  * of permissions. Reads are checked after the barrier that makes them linearizable.
  */
-#ifndef BACKEND_RIGHTS_H
-#define BACKEND_RIGHTS_H
+#ifndef BACKEND_PERMISSIONS_H
+#define BACKEND_PERMISSIONS_H
 
 #include "backend/audit_keys.h"
 #include "backend/client.h"
@@ -24,26 +24,28 @@ struct KeyRange;
 struct Op;
 
 /*
- * True if keys are audited or size limits exist, so that no access may take a fast path. rights_refresh() updates it.
+ * True if keys are audited or size limits exist, so that no access may take a fast path. permissions_refresh() updates
+ * it.
  */
 extern bool key_accesses_are_tracked;
 
 /*
- * RIGHTS_ARE_CHECKED is false only in a server that is built to measure the cost of permission checks
+ * PERMISSIONS_ARE_CHECKED is false only in a server that is built to measure the cost of permission checks
  * (contrib/kvbench/bench_rights). There, every client may do everything.
  */
-#if defined KVD_UNJUDGED || defined KVD_RIGHTS_UNJUDGED
-#define RIGHTS_ARE_CHECKED false
+#if defined KVD_UNCHECKED || defined KVD_PERMISSIONS_UNCHECKED
+#define PERMISSIONS_ARE_CHECKED false
 #else
-#define RIGHTS_ARE_CHECKED true
+#define PERMISSIONS_ARE_CHECKED true
 #endif
 
 /* Returns true if my_client has the `wanted` Right bits on every key. */
 static inline bool
-rights_on_all(unsigned wanted)
+permissions_on_all(unsigned wanted)
 {
-	return !RIGHTS_ARE_CHECKED || (wanted == RIGHTS_OF_KEYS ? my_client->rights.all == wanted
-															: (my_client->rights.all & wanted) == wanted);
+	return !PERMISSIONS_ARE_CHECKED ||
+		   (wanted == PERM_READ_WRITE ? my_client->permissions.all == wanted
+									  : (my_client->permissions.all & wanted) == wanted);
 }
 
 /*
@@ -51,22 +53,22 @@ rights_on_all(unsigned wanted)
  * ones. After false, the key needs a full check. REQUIRES that keys are not hashed.
  */
 static inline bool
-rights_reads(Slice internal)
+permissions_reads(Slice internal)
 {
-	return rights_on_all(RIGHT_READ) || key_span_has(&my_client->rights.reads, internal);
+	return permissions_on_all(PERM_READ) || key_span_has(&my_client->permissions.reads, internal);
 }
 
 /* Returns true if a grant allows my_client to read this internal key. It records no refusal. */
-bool rights_grant_read(Slice internal);
+bool permissions_grant_read(Slice internal);
 /*
  * Returns true if grants give at least one of the permissions any_of on each key in [start, end), as clients name keys.
  */
-bool rights_grant_span(Slice start, Slice end, unsigned any_of);
+bool permissions_grant_span(Slice start, Slice end, unsigned any_of);
 /* Returns true if my_client may read or write this key, as clients name it. */
-bool rights_grant_any(Slice name);
+bool permissions_grant_any(Slice name);
 
-/* The slow path of rights_refresh(). Call that function instead. */
-void rights_renew(void);
+/* The slow path of permissions_refresh(). Call that function instead. */
+void permissions_renew(void);
 /*
  * Updates my_client's cached permissions, except within a read, and returns the access epoch for which they are valid.
  * Writes that are checked after this call may enter the log while access_epoch() has that value. While
@@ -74,35 +76,35 @@ void rights_renew(void);
  * refuses.
  */
 static inline uint64_t
-rights_refresh(void)
+permissions_refresh(void)
 {
 	uint64_t number = access_epoch();
 
-	if (!RIGHTS_ARE_CHECKED || number == my_client->rights.fresh)
+	if (!PERMISSIONS_ARE_CHECKED || number == my_client->permissions.fresh)
 		return number;
-	rights_renew();
-	return my_client->rights.checked_epoch;
+	permissions_renew();
+	return my_client->permissions.checked_epoch;
 }
 /*
- * Returns true if my_client's cached permissions need no refresh. Without RIGHTS_ARE_CHECKED, returns true if there is
- * only one shard.
+ * Returns true if my_client's cached permissions need no refresh. Without PERMISSIONS_ARE_CHECKED, returns true if
+ * there is only one shard.
  */
 static inline bool
-rights_are_fresh(void)
+permissions_are_fresh(void)
 {
-	return RIGHTS_ARE_CHECKED ? access_epoch() == my_client->rights.fresh : shard_number() == 0;
+	return PERMISSIONS_ARE_CHECKED ? access_epoch() == my_client->permissions.fresh : shard_number() == 0;
 }
 /*
  * The fastest check of a read. Returns true if the client's key may be read, is in this shard, has a valid length, and
  * needs no auditing. After false, the key needs a full check. `front` has GLANCE_FRONT bytes, of which the last 8 are
- * 0, and then the key, `len` bytes in all. REQUIRES rights_are_fresh().
+ * 0, and then the key, `len` bytes in all. REQUIRES permissions_are_fresh().
  */
 static inline bool
-rights_at_a_glance(const uint8_t *front, size_t len)
+permissions_at_a_glance(const uint8_t *front, size_t len)
 {
-	const KeyGlance *g = &my_client->rights.glance;
+	const KeyGlance *g = &my_client->permissions.glance;
 
-	if (!RIGHTS_ARE_CHECKED)
+	if (!PERMISSIONS_ARE_CHECKED)
 		return len - GLANCE_FRONT - 1 < INTERNAL_KEY_MAX - 1 && !audit_keys_on();
 	return len - g->shortest <= g->more && key_word_at(front + g->at[0]) == g->is[0] &&
 		   key_word_at(front + g->at[1]) == g->is[1];
@@ -111,69 +113,69 @@ rights_at_a_glance(const uint8_t *front, size_t len)
  * Returns OK if my_client's login is still valid or none is needed, and otherwise DENIED or LOGIN_NEEDED. Call this
  * outside a read.
  */
-KV_CHECK Status rights_login_valid(void);
+KV_CHECK Status permissions_login_valid(void);
 /* Drops my_client's cached permissions, because its identity has changed. */
-void rights_forget(void);
+void permissions_forget(void);
 /* Frees my_client's cached permissions, after the client has left. */
-void rights_free(void);
+void permissions_free(void);
 /*
- * Call rights_reload() after settings have changed. Each other client calls rights_take_settings() when it finds that
- * rights_reloads has risen.
+ * Call permissions_reload() after settings have changed. Each other client calls permissions_take_settings() when it
+ * finds that permissions_reloads has risen.
  */
-void rights_reload(void);
-extern unsigned rights_reloads;
-void rights_take_settings(void);
+void permissions_reload(void);
+extern unsigned permissions_reloads;
+void permissions_take_settings(void);
 /*
  * While `may` is set, my_client may write its own user although it is no administrator. This is for op_user.c, which
  * has checked the change. Returns DENIED if the client's login is no longer valid.
  */
-KV_CHECK Status rights_change_own(bool may);
+KV_CHECK Status permissions_change_own(bool may);
 
 /*
  * ---- keys. `wanted` has Right bits. The checks return DENIED, with a text that names the permission and the prefix,
  * or LOGIN_NEEDED to a client without a login.
  */
-KV_CHECK Status rights_check_key(Slice internal, unsigned wanted);
-KV_CHECK Status rights_check_range(const struct KeyRange *range, unsigned wanted);
+KV_CHECK Status permissions_check_key(Slice internal, unsigned wanted);
+KV_CHECK Status permissions_check_range(const struct KeyRange *range, unsigned wanted);
 /*
  * Checks the permission for an operation of a client's write. Parts of collections and keys of the system need none.
- * Only a change of a key that defines access, such as a user, needs an administrator, unless rights_change_own() allows
- * it.
+ * Only a change of a key that defines access, such as a user, needs an administrator, unless permissions_change_own()
+ * allows it.
  */
-KV_CHECK Status rights_check_op(const struct Op *op);
+KV_CHECK Status permissions_check_op(const struct Op *op);
 static inline Status
-rights_key(Slice internal, unsigned wanted)
+permissions_key(Slice internal, unsigned wanted)
 {
-	return rights_on_all(wanted) ? ST_OK : rights_check_key(internal, wanted);
+	return permissions_on_all(wanted) ? ST_OK : permissions_check_key(internal, wanted);
 }
 /*
- * Like rights_check_key(), for a key as clients name it, or for a channel. `what` is for the message, as "this
+ * Like permissions_check_key(), for a key as clients name it, or for a channel. `what` is for the message, as "this
  * channel".
  */
-KV_CHECK Status rights_check_name(Slice name, unsigned wanted, const char *what);
+KV_CHECK Status permissions_check_name(Slice name, unsigned wanted, const char *what);
 static inline Status
-rights_name(Slice name, unsigned wanted, const char *what)
+permissions_name(Slice name, unsigned wanted, const char *what)
 {
-	return rights_on_all(wanted) ? ST_OK : rights_check_name(name, wanted, what);
+	return permissions_on_all(wanted) ? ST_OK : permissions_check_name(name, wanted, what);
 }
 /* Checks that my_client has the `wanted` permissions on the whole range. */
 static inline Status
-rights_range(const struct KeyRange *range, unsigned wanted)
+permissions_range(const struct KeyRange *range, unsigned wanted)
 {
-	return rights_on_all(wanted) ? ST_OK : rights_check_range(range, wanted);
+	return permissions_on_all(wanted) ? ST_OK : permissions_check_range(range, wanted);
 }
 /*
  * Finds the next readable range of clients' keys at or after *from, and before `to` unless `unbounded` is set. The
  * result is [*from, *end), or reaches to the end of all keys if *last is set. *found is false if there is no such
  * range.
  */
-KV_CHECK Status rights_next_span(Buf *from, Slice to, bool unbounded, Buf *end, bool *last, bool *found);
+KV_CHECK Status permissions_next_span(Buf *from, Slice to, bool unbounded, Buf *end, bool *last, bool *found);
 /*
- * rights_each_grant() visits the prefixes of the grants of my_client and of its groups, in order. For a key, the
+ * permissions_each_grant() visits the prefixes of the grants of my_client and of its groups, in order. For a key, the
  * longest matching prefix decides.
  */
-typedef Status (*RightsVisit)(void *arg, Slice prefix, unsigned granted);
-KV_CHECK Status rights_each_grant(RightsVisit visit, void *arg);
+typedef Status (*GrantVisit)(void *arg, Slice prefix, unsigned granted);
+KV_CHECK Status permissions_each_grant(GrantVisit visit, void *arg);
 
 /* ---- commands: access_table.c */
 /* The permission that a command needs. */
@@ -200,8 +202,11 @@ Access access_of_http(const char *path, bool reads);
  * ACCESS_KEYS and ACCESS_OWN always pass, because they are checked later. With ACCESS_ADMIN, a client without a login
  * may also get the failure of first_start_serves().
  */
-KV_CHECK Status rights_command(Access access, const char *name);
-/* Returns DENIED if my_client has USER_NO_FLUSH, and so may not delete many keys at once. REQUIRES rights_refresh(). */
-KV_CHECK Status rights_flush(void);
+KV_CHECK Status permissions_command(Access access, const char *name);
+/*
+ * Returns DENIED if my_client has USER_NO_FLUSH, and so may not delete many keys at once. REQUIRES
+ * permissions_refresh().
+ */
+KV_CHECK Status permissions_flush(void);
 
 #endif

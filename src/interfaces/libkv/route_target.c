@@ -1,5 +1,5 @@
 /*
- * route_place.c - which shard a request belongs to, by the map and the keys in the request's own bytes.
+ * route_target.c - which shard a request belongs to, by the map and the keys in the request's own bytes.
  *
  * The *map* assigns ranges of keys, or of their hash *slots*, to shards (common/shard_map.h). Reading the keys from
  * the encoded request lets single calls and pipelines share this code.
@@ -78,16 +78,16 @@ route_owner_in(const Router *r, int database, Slice key)
 												  : route_last_owner(&r->map);
 }
 
-typedef struct PlacedOp {
+typedef struct RoutedOp {
 	Slice key;
 	bool range;
 	/* For a range, its end. It is empty if there is no upper bound. */
 	Slice end;
-} PlacedOp;
+} RoutedOp;
 
 /* Read the keys of the next operation of an encoded request. Returns false if the bytes are too few. */
 static bool
-next_op(Reader *r, PlacedOp *op)
+next_op(Reader *r, RoutedOp *op)
 {
 	uint8_t kind = read_u8(r), flags;
 	uint32_t key, value, expected;
@@ -113,7 +113,7 @@ next_op(Reader *r, PlacedOp *op)
 
 /* Does one shard have all of the operation's range, which begins in the map's range number `at`? */
 static bool
-has_to_the_end(const ShardMap *m, size_t at, const PlacedOp *op)
+has_to_the_end(const ShardMap *m, size_t at, const RoutedOp *op)
 {
 	size_t n;
 	const ShardRange *r = shard_map_ranges(m, &n);
@@ -126,7 +126,7 @@ has_to_the_end(const ShardMap *m, size_t at, const PlacedOp *op)
 }
 
 static Status
-place_ordered(const ShardMap *m, const PlacedOp *op, size_t first, uint64_t number)
+route_op_ordered(const ShardMap *m, const RoutedOp *op, size_t first, uint64_t number)
 {
 	size_t n, at = range_of_key(m, op->key);
 	const ShardRange *r = shard_map_ranges(m, &n);
@@ -141,7 +141,7 @@ place_ordered(const ShardMap *m, const PlacedOp *op, size_t first, uint64_t numb
 }
 
 static Status
-place_hashed(const PlacedOp *op, uint16_t first, uint64_t number)
+route_op_hashed(const RoutedOp *op, uint16_t first, uint64_t number)
 {
 	uint16_t slot = 0;
 
@@ -155,11 +155,11 @@ place_hashed(const PlacedOp *op, uint16_t first, uint64_t number)
 }
 
 static Status
-place_ops(const ShardMap *m, Reader *r, RouteTarget *out, uint64_t *failed)
+target_of_ops(const ShardMap *m, Reader *r, RouteTarget *out, uint64_t *failed)
 {
 	size_t first = 0;
 	uint16_t slot = 0;
-	PlacedOp op;
+	RoutedOp op;
 
 	for (uint64_t i = 0; reader_left(r) > 0; i++) {
 		if (!next_op(r, &op))
@@ -172,15 +172,15 @@ place_ops(const ShardMap *m, Reader *r, RouteTarget *out, uint64_t *failed)
 				(void) shard_range_slot(op.key, op.end, op.end.len == 0, &slot);
 		}
 		*failed = i;
-		KV_TRY(m->placement == PLACEMENT_HASHED ? place_hashed(&op, slot, i)
-												: place_ordered(m, &op, first, i));
+		KV_TRY(m->placement == PLACEMENT_HASHED ? route_op_hashed(&op, slot, i)
+												: route_op_ordered(m, &op, first, i));
 	}
 	*failed = 0;
 	return ST_OK;
 }
 
 static Status
-place_lease(const ShardMap *m, Slice payload, RouteTarget *out)
+target_of_lease(const ShardMap *m, Slice payload, RouteTarget *out)
 {
 	ProtoLease q;
 
@@ -190,7 +190,7 @@ place_lease(const ShardMap *m, Slice payload, RouteTarget *out)
 }
 
 static Status
-place_lock(const ShardMap *m, Slice payload, RouteTarget *out)
+target_of_lock(const ShardMap *m, Slice payload, RouteTarget *out)
 {
 	ProtoLock q;
 	LockKey key;
@@ -208,7 +208,7 @@ route_destination(const Router *router, int command, Slice payload, RouteTarget 
 	Reader r = reader_of(payload.data, payload.len);
 
 	if (command == PROTO_LEASE || command == PROTO_LOCK)
-		return (command == PROTO_LEASE ? place_lease : place_lock)(m, payload, out);
+		return (command == PROTO_LEASE ? target_of_lease : target_of_lock)(m, payload, out);
 	if (payload.data[2] != 0 && (m = route_scanned_map(router, payload.data[2])) == NULL) {
 		*out = route_last_owner(&router->map);
 		return ST_OK;
@@ -222,5 +222,5 @@ route_destination(const Router *router, int command, Slice payload, RouteTarget 
 					  PROTO_WRITE_PREFIX + ((payload.data[1] & PROTO_WRITE_STAMPED) != 0 ? PROTO_STAMP : 0));
 	if (command == PROTO_BATCH)
 		(void) read_u64(&r);
-	return place_ops(m, &r, out, failed);
+	return target_of_ops(m, &r, out, failed);
 }

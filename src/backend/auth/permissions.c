@@ -1,12 +1,12 @@
 /*
- * rights.c - loads the permissions of the current client's user, and checks requests against them.
+ * permissions.c - loads the permissions of the current client's user, and checks requests against them.
  *
  * Each access to a key is checked, so the check has to be cheap. A *grant* gives permissions for the keys with a
  * prefix. The grants of the user and of its groups are turned into sorted ranges (grants.h), which the client keeps
  * until its login or the stored users change or expire. The last range that allowed an access is cached as a few
  * integers (a KeySpan or a KeyGlance), so most requests only compare the first bytes of their key with these.
  */
-#include "backend/rights.h"
+#include "backend/permissions.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -38,38 +38,38 @@
 #define NO_GLANCE ((KeyGlance){ .shortest = SIZE_MAX })
 
 CLIENT_STATE bool key_accesses_are_tracked;
-unsigned rights_reloads;
+unsigned permissions_reloads;
 
 /* Drops the cached permissions. Nothing is allowed until they have been read again. */
 static void
-clear(Rights *r)
+clear(Permissions *r)
 {
 	free(r->why);
 	grants_clear(&r->grants);
-	*r = (Rights){ .number = RIGHTS_UNKNOWN,
-				   .checked_epoch = RIGHTS_UNKNOWN,
-				   .fresh = RIGHTS_UNKNOWN,
-				   .since = UINT64_MAX,
-				   .glance = NO_GLANCE,
-				   .account = r->account,
-				   .reloads = rights_reloads,
-				   .grants = r->grants,
-				   .refused = ST_DENIED,
-				   .own_user = r->own_user,
-				   .by_certificate = config.tls == TLS_CERTIFICATE };
+	*r = (Permissions){ .number = PERMISSIONS_UNKNOWN,
+						.checked_epoch = PERMISSIONS_UNKNOWN,
+						.fresh = PERMISSIONS_UNKNOWN,
+						.since = UINT64_MAX,
+						.glance = NO_GLANCE,
+						.account = r->account,
+						.reloads = permissions_reloads,
+						.grants = r->grants,
+						.refused = ST_DENIED,
+						.own_user = r->own_user,
+						.by_certificate = config.tls == TLS_CERTIFICATE };
 }
 
 static Status
 refusal(void)
 {
-	const Rights *r = &my_client->rights;
+	const Permissions *r = &my_client->permissions;
 
 	return status_fail(r->refused, "%s",
 					   r->why != NULL ? r->why : "the permissions of this client are not known yet");
 }
 
 /*
- * Sets the quick test of rights_at_a_glance() to the keys with `prefix`, which the client may read. With shards,
+ * Sets the quick test of permissions_at_a_glance() to the keys with `prefix`, which the client may read. With shards,
  * tracked accesses or a long prefix, the test lets no key pass.
  */
 static void
@@ -78,7 +78,7 @@ set_glance(Slice prefix)
 	uint8_t front[2 * GLANCE_FRONT] = { 0 };
 	KeyGlance g = { .shortest = GLANCE_FRONT + (prefix.len > 0 ? prefix.len : 1) };
 
-	my_client->rights.glance = NO_GLANCE;
+	my_client->permissions.glance = NO_GLANCE;
 	if (shard_number() != 0 || key_accesses_are_tracked || prefix.len > sizeof front - GLANCE_FRONT)
 		return;
 	if (prefix.len > 0)
@@ -88,7 +88,7 @@ set_glance(Slice prefix)
 	g.at[0] = prefix.len > 8 ? g.at[1] - 8 : g.at[1];
 	g.is[0] = key_word_at(front + g.at[0]);
 	g.is[1] = key_word_at(front + g.at[1]);
-	my_client->rights.glance = g;
+	my_client->permissions.glance = g;
 }
 
 /* ---- reading ---------------------------------------------------------------- */
@@ -96,10 +96,11 @@ set_glance(Slice prefix)
 static Status
 add_grants(const User *u, bool group)
 {
-	my_client->rights.cluster |= user_cluster_rights(u);
+	my_client->permissions.cluster |= user_cluster_permissions(u);
 	for (int i = 0; i < u->grants; i++)
 		if (u->grant[i].kind == GRANT_PREFIX)
-			KV_TRY(grants_add(&my_client->rights.grants, u->grant[i].text, u->grant[i].rights, !group));
+			KV_TRY(grants_add(&my_client->permissions.grants, u->grant[i].text, u->grant[i].permissions,
+							  !group));
 	return ST_OK;
 }
 
@@ -115,12 +116,12 @@ add_groups(Snapshot *s, const User *u)
 
 	KV_DEBUG_ASSERT(kvstore_is_reading());
 	for (int i = 0; i < u->grants; i++) {
-		uint64_t since = my_client->rights.since;
+		uint64_t since = my_client->permissions.since;
 		Status st;
 
 		if (u->grant[i].kind != GRANT_GROUP)
 			continue;
-		my_client->rights.since = UINT64_MAX;
+		my_client->permissions.since = UINT64_MAX;
 		st = kvstore_get(s, user_key(u->grant[i].text, key), &e);
 		if (st == ST_NOT_FOUND)
 			continue;
@@ -128,8 +129,8 @@ add_groups(Snapshot *s, const User *u)
 		KV_TRY(user_decode(e.value, &group));
 		if ((group.flags & USER_DISABLED) != 0 || login_time_is_over(group.until_ms))
 			continue;
-		my_client->rights.since = e.version > since ? e.version : since;
-		my_client->rights.until_ms = login_earlier_end(my_client->rights.until_ms, group.until_ms);
+		my_client->permissions.since = e.version > since ? e.version : since;
+		my_client->permissions.until_ms = login_earlier_end(my_client->permissions.until_ms, group.until_ms);
 		KV_TRY(add_grants(&group, true));
 	}
 	return ST_OK;
@@ -139,10 +140,10 @@ static Status
 read_user(Snapshot *s, const Identity *who, CheckedLogin *login)
 {
 	KV_TRY(login_check(s, who, who->login != LOGIN_NONE, login));
-	my_client->rights.until_ms = login->until_ms;
-	my_client->rights.since = login->version;
-	my_client->rights.no_flush = (login->user.flags & USER_NO_FLUSH) != 0;
-	my_client->rights.confined = (login->user.flags & USER_CONFINED) != 0;
+	my_client->permissions.until_ms = login->until_ms;
+	my_client->permissions.since = login->version;
+	my_client->permissions.no_flush = (login->user.flags & USER_NO_FLUSH) != 0;
+	my_client->permissions.confined = (login->user.flags & USER_CONFINED) != 0;
 	KV_TRY(add_grants(&login->user, false));
 	return add_groups(s, &login->user);
 }
@@ -153,19 +154,19 @@ settle(void)
 {
 	const GrantRange *r;
 
-	KV_TRY(grants_settle(&my_client->rights.grants));
-	if ((my_client->rights.cluster & RIGHT_ADMIN) != 0) {
-		my_client->rights.cluster = RIGHTS_ALL & ~(unsigned) RIGHTS_OF_KEYS;
-		my_client->rights.all = RIGHTS_OF_KEYS;
-	} else if (grants_ranges(&my_client->rights.grants, &r) == 1)
-		my_client->rights.all = r->rights;
+	KV_TRY(grants_settle(&my_client->permissions.grants));
+	if ((my_client->permissions.cluster & PERM_ADMIN) != 0) {
+		my_client->permissions.cluster = PERM_ALL & ~(unsigned) PERM_READ_WRITE;
+		my_client->permissions.all = PERM_READ_WRITE;
+	} else if (grants_ranges(&my_client->permissions.grants, &r) == 1)
+		my_client->permissions.all = r->permissions;
 	return ST_OK;
 }
 
 static Status
 allow_all(void)
 {
-	my_client->rights.cluster = RIGHT_ADMIN;
+	my_client->permissions.cluster = PERM_ADMIN;
 	return settle();
 }
 
@@ -183,7 +184,7 @@ is_holder(const Identity *who)
 
 /* Loads the permissions of `who` for the client. REQUIRES that no read is open. */
 static Status
-read_rights(const Identity *who)
+read_permissions(const Identity *who)
 {
 	static CheckedLogin login;
 	Snapshot s;
@@ -208,8 +209,8 @@ static void
 renew_glance(void)
 {
 	key_accesses_are_tracked = audit_keys_on() || size_limits_exist() || size_limits_had_no_sync();
-	my_client->rights.glance = NO_GLANCE;
-	if ((my_client->rights.all & RIGHT_READ) != 0)
+	my_client->permissions.glance = NO_GLANCE;
+	if ((my_client->permissions.all & PERM_READ) != 0)
 		set_glance(slice_of(NULL, 0));
 }
 
@@ -218,7 +219,7 @@ renew_glance(void)
  * not, the next request reads them again.
  */
 static bool
-read_again(Rights *r, uint64_t number)
+read_again(Permissions *r, uint64_t number)
 {
 	bool is_applied;
 	Status st = users_await_change(number, &is_applied);
@@ -228,7 +229,7 @@ read_again(Rights *r, uint64_t number)
 	r->account = share_account();
 	wait_charge_to(r->account);
 	if (st == ST_OK)
-		st = read_rights(identity());
+		st = read_permissions(identity());
 	if (st != ST_OK) {
 		clear(r);
 		r->why = strdup(status_detail());
@@ -238,9 +239,9 @@ read_again(Rights *r, uint64_t number)
 }
 
 void
-rights_renew(void)
+permissions_renew(void)
 {
-	Rights *r = &my_client->rights;
+	Permissions *r = &my_client->permissions;
 	uint64_t checked_epoch = access_epoch(), number = access_number();
 
 	/* Reads do not nest, so within a read the permissions stay as they were when it began. */
@@ -257,50 +258,50 @@ rights_renew(void)
 }
 
 void
-rights_forget(void)
+permissions_forget(void)
 {
-	clear(&my_client->rights);
+	clear(&my_client->permissions);
 }
 
 void
-rights_free(void)
+permissions_free(void)
 {
-	rights_forget();
-	grants_free(&my_client->rights.grants);
+	permissions_forget();
+	grants_free(&my_client->permissions.grants);
 }
 
 void
-rights_reload(void)
+permissions_reload(void)
 {
-	rights_reloads++;
+	permissions_reloads++;
 	key_accesses_are_tracked |= audit_keys_on();
-	rights_take_settings();
+	permissions_take_settings();
 }
 
 void
-rights_take_settings(void)
+permissions_take_settings(void)
 {
-	Rights *r = &my_client->rights;
+	Permissions *r = &my_client->permissions;
 
 	if (r->by_certificate != (config.tls == TLS_CERTIFICATE))
-		r->number = RIGHTS_UNKNOWN;
-	r->fresh = RIGHTS_UNKNOWN;
+		r->number = PERMISSIONS_UNKNOWN;
+	r->fresh = PERMISSIONS_UNKNOWN;
 	r->glance = NO_GLANCE;
-	r->reloads = rights_reloads;
+	r->reloads = permissions_reloads;
 }
 
 Status
-rights_login_valid(void)
+permissions_login_valid(void)
 {
-	rights_refresh();
-	return !RIGHTS_ARE_CHECKED || my_client->rights.refused == ST_OK ? ST_OK : refusal();
+	permissions_refresh();
+	return !PERMISSIONS_ARE_CHECKED || my_client->permissions.refused == ST_OK ? ST_OK : refusal();
 }
 
 Status
-rights_change_own(bool may)
+permissions_change_own(bool may)
 {
-	my_client->rights.own_user = may && my_client->rights.refused == ST_OK;
-	return may && my_client->rights.refused != ST_OK ? refusal() : ST_OK;
+	my_client->permissions.own_user = may && my_client->permissions.refused == ST_OK;
+	return may && my_client->permissions.refused != ST_OK ? refusal() : ST_OK;
 }
 
 static bool
@@ -308,7 +309,7 @@ is_own_user(Slice key)
 {
 	uint8_t own[USER_KEY_MAX];
 
-	return my_client->rights.own_user && slice_eq(key, user_key(slice_str(identity()->user), own));
+	return my_client->permissions.own_user && slice_eq(key, user_key(slice_str(identity()->user), own));
 }
 
 /* ---- checking --------------------------------------------------------------- */
@@ -325,86 +326,86 @@ denied(const GrantRange *range, unsigned wanted, const char *what)
 {
 	bool granted = range != NULL && range->prefix >= 0;
 	const char *word =
-		(wanted & RIGHT_WRITE) == 0 || (granted && (range->rights & RIGHT_WRITE) != 0) ? "read" : "write";
+		(wanted & PERM_WRITE) == 0 || (granted && (range->permissions & PERM_WRITE) != 0) ? "read" : "write";
 	Slice prefix;
 	Buf shown = { 0 };
 	Status st;
 
-	if (my_client->rights.refused != ST_OK)
+	if (my_client->permissions.refused != ST_OK)
 		return refusal();
 	if (!granted)
 		return status_fail(ST_DENIED, "user %s may not %s %s: no grant has its prefix", who_is_it(), word,
 						   what);
-	prefix = grants_prefix(&my_client->rights.grants, range);
+	prefix = grants_prefix(&my_client->permissions.grants, range);
 	st = escape_text(&shown, slice_of(prefix.data, prefix.len < SHOWN_MAX ? prefix.len : SHOWN_MAX));
 	if (st == ST_OK)
 		st = buf_append(&shown, "", 1);
 	if (st == ST_OK)
 		st = status_fail(ST_DENIED, "user %s may not %s %s: the grant for \"%s\" is %s", who_is_it(), word,
-						 what, (const char *) shown.data, user_letters(range->rights));
+						 what, (const char *) shown.data, user_letters(range->permissions));
 	buf_free(&shown);
 	return st;
 }
 
 Status
-rights_check_key(Slice internal, unsigned wanted)
+permissions_check_key(Slice internal, unsigned wanted)
 {
-	const GrantRange *r = grants_find(&my_client->rights.grants, op_key_given(internal));
+	const GrantRange *r = grants_find(&my_client->permissions.grants, op_key_given(internal));
 
-	if (r == NULL || (r->rights & wanted) != wanted)
+	if (r == NULL || (r->permissions & wanted) != wanted)
 		return refusals_about(denied(r, wanted, "this key"), REFUSED_KEY, op_key_given(internal));
 	if (internal.data[0] == KEYSPACE_SYSTEM || shard_is_hashed())
 		return ST_OK;
-	if ((r->rights & RIGHT_READ) != 0) {
+	if ((r->permissions & PERM_READ) != 0) {
 		Slice prefix;
 
-		my_client->rights.reads = grants_span(&my_client->rights.grants, r, internal.data[0]);
-		if (internal.data[0] == KEYSPACE_USER && grants_whole(&my_client->rights.grants, r, &prefix))
+		my_client->permissions.reads = grants_span(&my_client->permissions.grants, r, internal.data[0]);
+		if (internal.data[0] == KEYSPACE_USER && grants_whole(&my_client->permissions.grants, r, &prefix))
 			set_glance(prefix);
 	}
-	if (r->rights == RIGHTS_OF_KEYS)
-		my_client->rights.writes = grants_span(&my_client->rights.grants, r, internal.data[0]);
+	if (r->permissions == PERM_READ_WRITE)
+		my_client->permissions.writes = grants_span(&my_client->permissions.grants, r, internal.data[0]);
 	return ST_OK;
 }
 
 bool
-rights_grant_read(Slice internal)
+permissions_grant_read(Slice internal)
 {
-	const GrantRange *r = grants_find(&my_client->rights.grants, op_key_given(internal));
+	const GrantRange *r = grants_find(&my_client->permissions.grants, op_key_given(internal));
 
-	return r != NULL && (r->rights & RIGHT_READ) != 0;
+	return r != NULL && (r->permissions & PERM_READ) != 0;
 }
 
 bool
-rights_grant_span(Slice start, Slice end, unsigned any_of)
+permissions_grant_span(Slice start, Slice end, unsigned any_of)
 {
-	const Grants *grants = &my_client->rights.grants;
+	const Grants *grants = &my_client->permissions.grants;
 	const GrantRange *all, *r = grants_find(grants, start);
 	size_t n = grants_ranges(grants, &all);
 
-	while (r != NULL && (r->rights & any_of) != 0)
+	while (r != NULL && (r->permissions & any_of) != 0)
 		if (++r == all + n || slice_cmp(grants_start(grants, r), end) >= 0)
 			return true;
 	return false;
 }
 
 bool
-rights_grant_any(Slice name)
+permissions_grant_any(Slice name)
 {
 	const GrantRange *r;
 
-	if (rights_on_all(RIGHT_READ))
+	if (permissions_on_all(PERM_READ))
 		return true;
-	r = grants_find(&my_client->rights.grants, name);
-	return r != NULL && (r->rights & RIGHTS_OF_KEYS) != 0;
+	r = grants_find(&my_client->permissions.grants, name);
+	return r != NULL && (r->permissions & PERM_READ_WRITE) != 0;
 }
 
 Status
-rights_check_name(Slice name, unsigned wanted, const char *what)
+permissions_check_name(Slice name, unsigned wanted, const char *what)
 {
-	const GrantRange *r = grants_find(&my_client->rights.grants, name);
+	const GrantRange *r = grants_find(&my_client->permissions.grants, name);
 
-	if (r != NULL && (r->rights & wanted) == wanted)
+	if (r != NULL && (r->permissions & wanted) == wanted)
 		return ST_OK;
 	return refusals_about(denied(r, wanted, what),
 						  strcmp(what, "this channel") == 0 ? REFUSED_CHANNEL : REFUSED_KEY, name);
@@ -415,75 +416,76 @@ check_message(const Op *op)
 {
 	Slice channel = message_channel(op);
 
-	return rights_name(slice_of(channel.data + 1, channel.len - 1), RIGHT_WRITE,
-					   channel.data[0] > CHANNEL_CAUSES ? "this key" : "this channel");
+	return permissions_name(slice_of(channel.data + 1, channel.len - 1), PERM_WRITE,
+							channel.data[0] > CHANNEL_CAUSES ? "this key" : "this channel");
 }
 
 /* Checks that the client has the permissions `wanted` for all keys from `start` on, and before `end` if bounded. */
 static Status
 check_span(Slice start, Slice end, bool unbounded, unsigned wanted)
 {
-	const GrantRange *all, *r = grants_find(&my_client->rights.grants, start);
-	size_t n = grants_ranges(&my_client->rights.grants, &all);
+	const GrantRange *all, *r = grants_find(&my_client->permissions.grants, start);
+	size_t n = grants_ranges(&my_client->permissions.grants, &all);
 
 	if (r == NULL)
 		return denied(NULL, wanted, "all of this range");
 	do {
-		if ((r->rights & wanted) != wanted)
+		if ((r->permissions & wanted) != wanted)
 			return denied(r, wanted, "all of this range");
 		r++;
-	} while (r < all + n && (unbounded || slice_cmp(grants_start(&my_client->rights.grants, r), end) < 0));
+	} while (r < all + n &&
+			 (unbounded || slice_cmp(grants_start(&my_client->permissions.grants, r), end) < 0));
 	return ST_OK;
 }
 
 Status
-rights_check_range(const KeyRange *range, unsigned wanted)
+permissions_check_range(const KeyRange *range, unsigned wanted)
 {
-	if (range->places && shard_is_hashed()) /* keys of any name lie between two sort keys */
+	if (range->sort_keys && shard_is_hashed()) /* keys of any name lie between two sort keys */
 		return check_span(slice_of(NULL, 0), slice_of(NULL, 0), true, wanted);
 	return check_span(range->start, range->end, range->unbounded, wanted);
 }
 
 Status
-rights_next_span(Buf *from, Slice to, bool unbounded, Buf *end, bool *last, bool *found)
+permissions_next_span(Buf *from, Slice to, bool unbounded, Buf *end, bool *last, bool *found)
 {
-	const GrantRange *r = grants_find(&my_client->rights.grants, slice_buf(from)), *first = r, *stop;
-	size_t n = grants_ranges(&my_client->rights.grants, &stop);
+	const GrantRange *r = grants_find(&my_client->permissions.grants, slice_buf(from)), *first = r, *stop;
+	size_t n = grants_ranges(&my_client->permissions.grants, &stop);
 
 	stop += n;
 	*found = false;
-	while (r != NULL && r < stop && (r->rights & RIGHT_READ) == 0)
+	while (r != NULL && r < stop && (r->permissions & PERM_READ) == 0)
 		r++;
 	if (r == NULL || r == stop)
 		return ST_OK;
 	if (r != first)
-		KV_TRY(buf_set(from, grants_start(&my_client->rights.grants, r)));
+		KV_TRY(buf_set(from, grants_start(&my_client->permissions.grants, r)));
 	if (!unbounded && slice_cmp(slice_buf(from), to) >= 0)
 		return ST_OK;
 	*found = true;
-	while (r < stop && (r->rights & RIGHT_READ) != 0)
+	while (r < stop && (r->permissions & PERM_READ) != 0)
 		r++;
 	*last = unbounded && r == stop;
 	if (*last)
 		return ST_OK;
-	return buf_set(end,
-				   r < stop && (unbounded || slice_cmp(grants_start(&my_client->rights.grants, r), to) < 0)
-					   ? grants_start(&my_client->rights.grants, r)
-					   : to);
+	return buf_set(
+		end, r < stop && (unbounded || slice_cmp(grants_start(&my_client->permissions.grants, r), to) < 0)
+				 ? grants_start(&my_client->permissions.grants, r)
+				 : to);
 }
 
 Status
-rights_each_grant(RightsVisit visit, void *arg)
+permissions_each_grant(GrantVisit visit, void *arg)
 {
 	const GrantRange *r;
-	size_t n = grants_ranges(&my_client->rights.grants, &r);
+	size_t n = grants_ranges(&my_client->permissions.grants, &r);
 
-	if (my_client->rights.all != 0)
-		return visit(arg, slice_str(""), my_client->rights.all);
+	if (my_client->permissions.all != 0)
+		return visit(arg, slice_str(""), my_client->permissions.all);
 	for (size_t i = 0; i < n; i++)
-		if (r[i].prefix >= 0 && slice_eq(grants_start(&my_client->rights.grants, &r[i]),
-										 grants_prefix(&my_client->rights.grants, &r[i])))
-			KV_TRY(visit(arg, grants_start(&my_client->rights.grants, &r[i]), r[i].rights));
+		if (r[i].prefix >= 0 && slice_eq(grants_start(&my_client->permissions.grants, &r[i]),
+										 grants_prefix(&my_client->permissions.grants, &r[i])))
+			KV_TRY(visit(arg, grants_start(&my_client->permissions.grants, &r[i]), r[i].permissions));
 	return ST_OK;
 }
 
@@ -492,13 +494,13 @@ check_deleted(const Op *op)
 {
 	DeletedNames names = deleted_names(op);
 
-	return check_span(names.start, names.end, names.end.len == 0, RIGHT_WRITE);
+	return check_span(names.start, names.end, names.end.len == 0, PERM_WRITE);
 }
 
 Status
-rights_flush(void)
+permissions_flush(void)
 {
-	if (!my_client->rights.no_flush)
+	if (!my_client->permissions.no_flush)
 		return ST_OK;
 	return status_fail(ST_DENIED,
 					   "user %s may not flush or swap databases, or delete ranges of keys: it has the "
@@ -507,9 +509,9 @@ rights_flush(void)
 }
 
 Status
-rights_check_op(const Op *op)
+permissions_check_op(const Op *op)
 {
-	unsigned wanted = op->kind == OP_CHECK ? RIGHT_READ : RIGHT_WRITE;
+	unsigned wanted = op->kind == OP_CHECK ? PERM_READ : PERM_WRITE;
 
 	if (op->kind == OP_MESSAGE)
 		return check_message(op);
@@ -518,30 +520,30 @@ rights_check_op(const Op *op)
 	if (op->key.data[0] == KEYSPACE_SYSTEM)
 		return op->kind == OP_CHECK || !access_is_about(op->key) || is_own_user(op->key)
 				   ? ST_OK
-				   : rights_command(ACCESS_ADMIN, "user");
+				   : permissions_command(ACCESS_ADMIN, "user");
 	if (op->kind == OP_DELETE_RANGE)
-		KV_TRY(rights_flush());
-	if ((my_client->rights.all & RIGHTS_OF_KEYS) == RIGHTS_OF_KEYS)
+		KV_TRY(permissions_flush());
+	if ((my_client->permissions.all & PERM_READ_WRITE) == PERM_READ_WRITE)
 		return ST_OK;
 	if (op->kind == OP_DELETE_RANGE)
 		return check_deleted(op);
 	/* A client that learns whether a condition held, or what the result was, learns what is stored. */
 	if (op->condition != COND_NONE || op->kind == OP_INCR || op->kind == OP_TOUCH)
-		wanted |= RIGHT_READ;
-	return rights_check_key(op->key, wanted);
+		wanted |= PERM_READ;
+	return permissions_check_key(op->key, wanted);
 }
 
 Status
-rights_command(Access access, const char *name)
+permissions_command(Access access, const char *name)
 {
 	static const struct {
 		unsigned right;
 		const char *word;
-	} asks[] = { [ACCESS_UNKNOWN] = { RIGHT_ADMIN, "admin" },
-				 [ACCESS_MONITOR] = { RIGHT_MONITOR, "monitor" },
-				 [ACCESS_BACKUP] = { RIGHT_BACKUP, "backup" },
-				 [ACCESS_SCRIPT] = { RIGHT_SCRIPT, "script" },
-				 [ACCESS_ADMIN] = { RIGHT_ADMIN, "admin" } };
+	} asks[] = { [ACCESS_UNKNOWN] = { PERM_ADMIN, "admin" },
+				 [ACCESS_MONITOR] = { PERM_MONITOR, "monitor" },
+				 [ACCESS_BACKUP] = { PERM_BACKUP, "backup" },
+				 [ACCESS_SCRIPT] = { PERM_SCRIPT, "script" },
+				 [ACCESS_ADMIN] = { PERM_ADMIN, "admin" } };
 	const GrantRange *r;
 	size_t n;
 	bool writer;
@@ -551,14 +553,14 @@ rights_command(Access access, const char *name)
 	/* A shard that has lost its data has lost its users, too. Shards without a secret have none. */
 	if (access == ACCESS_ADMIN && identity()->login == LOGIN_NONE && secret_required())
 		KV_TRY(first_start_serves());
-	rights_refresh();
-	n = grants_ranges(&my_client->rights.grants, &r);
-	writer = (my_client->rights.all & RIGHT_WRITE) != 0;
+	permissions_refresh();
+	n = grants_ranges(&my_client->permissions.grants, &r);
+	writer = (my_client->permissions.all & PERM_WRITE) != 0;
 	for (size_t i = 0; i < n && access == ACCESS_WRITER; i++)
-		writer |= (r[i].rights & RIGHT_WRITE) != 0;
-	if (access == ACCESS_WRITER ? writer : (my_client->rights.cluster & asks[access].right) != 0)
+		writer |= (r[i].permissions & PERM_WRITE) != 0;
+	if (access == ACCESS_WRITER ? writer : (my_client->permissions.cluster & asks[access].right) != 0)
 		return ST_OK;
-	if (my_client->rights.refused != ST_OK)
+	if (my_client->permissions.refused != ST_OK)
 		return refusal();
 	if (access == ACCESS_WRITER)
 		return status_fail(ST_DENIED, "user %s may not write anything (%s)", who_is_it(), name);

@@ -1,5 +1,5 @@
 /*
- * marks.c - what the launcher remembers from one start to the next, as small files in the data directory.
+ * markers.c - what the launcher remembers from one start to the next, as small files in the data directory.
  *
  * kvd-redis-server, the *launcher*, has to know some facts before a server runs, such as which of Redis' files it has
  * imported. Such a file is a *mark*, and the directory is the *store*. An unchanged mark is not written again, because
@@ -12,38 +12,38 @@
 #include "port/fs.h"
 
 const char *
-mark_path(const char *store, const char *name)
+marker_path(const char *store, const char *name)
 {
 	return text_of("%s/redis-server.%s", store, name);
 }
 
 bool
-mark_exists(const char *store, const char *name)
+marker_exists(const char *store, const char *name)
 {
-	return fs_is_file(mark_path(store, name));
+	return fs_is_file(marker_path(store, name));
 }
 
 Status
-mark_read(const char *store, const char *name, const char **text)
+marker_read(const char *store, const char *name, const char **text)
 {
-	return read_text(mark_path(store, name), text);
+	return read_text(marker_path(store, name), text);
 }
 
 Status
-mark_write(const char *store, const char *name, const char *text)
+marker_write(const char *store, const char *name, const char *text)
 {
 	const char *before;
 
-	KV_TRY(mark_read(store, name, &before));
-	if (mark_exists(store, name) && strcmp(before, text) == 0)
+	KV_TRY(marker_read(store, name, &before));
+	if (marker_exists(store, name) && strcmp(before, text) == 0)
 		return ST_OK;
-	return fs_replace_file(mark_path(store, name), text, strlen(text));
+	return fs_replace_file(marker_path(store, name), text, strlen(text));
 }
 
 Status
-mark_remove(const char *store, const char *name)
+marker_remove(const char *store, const char *name)
 {
-	return mark_exists(store, name) ? fs_unlink(mark_path(store, name)) : ST_OK;
+	return marker_exists(store, name) ? fs_unlink(marker_path(store, name)) : ST_OK;
 }
 
 /*
@@ -70,14 +70,14 @@ drop_sums_of_failures(const char *name, const char **known)
 }
 
 Status
-mark_expect_file(const char *store, const char *path, const char *name, const char **sum)
+marker_expect_file(const char *store, const char *path, const char *name, const char **sum)
 {
 	const char *known;
 
 	KV_TRY(file_sum(path, sum));
 	if (*sum == NULL)
 		return status_fail(ST_NOT_FOUND, "somebody has removed %s", path);
-	KV_TRY(mark_read(store, MARK_KNOWN_FILES, &known));
+	KV_TRY(marker_read(store, MARKER_KNOWN_FILES, &known));
 	KV_TRY(drop_sums_of_failures(name, &known));
-	return mark_write(store, MARK_KNOWN_FILES, text_of("%s%s %s\n", known, *sum, name));
+	return marker_write(store, MARKER_KNOWN_FILES, text_of("%s%s %s\n", known, *sum, name));
 }
