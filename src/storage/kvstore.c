@@ -98,7 +98,6 @@ kvstore_shmem_init(void *mem, const Control *control)
 	kvs->hashing = (_Atomic uint64_t *) &kvs->hold[kvs->nslots];
 	kvs->reading = (_Atomic Lsn *) &kvs->hashing[kvs->nslots];
 	atomic_store(&kvs->keep_log, UINT64_MAX);
-	atomic_store(&kvs->absent_most, UINT64_MAX); /* until the WAL writer has measured the data */
 	atomic_store(&kvs->absent_most, UINT64_MAX);
 	for (int i = 0; i < kvs->nmem; i++) {
 		kvs->mem[i].memory = p;
