@@ -52,6 +52,8 @@
 #define KEEP_BYTES 65536
 
 static CLIENT_STATE _Atomic(Conn *) conn_for_signal; /* NULL: none */
+/* A batch is under way whose client gets last answers before a close (rule O13). */
+static CLIENT_STATE volatile sig_atomic_t owes_answers;
 
 size_t
 backend_shmem_size(int slots)
@@ -99,7 +101,10 @@ on_terminate(int signo)
 	errno = saved;
 }
 
-/* activity_end(). The shutdown ends every wait for the client, also one that has not begun yet. */
+/*
+ * activity_end(). The shutdown ends every wait for the client, also one that has not begun yet. A client whose batch is
+ * under way has to get its last answers, so only its input is ended.
+ */
 static void
 on_end_client(int signo)
 {
@@ -107,8 +112,12 @@ on_end_client(int signo)
 	Conn *conn = conn_for_signal;
 
 	(void) signo;
-	if (conn != NULL && my_client->seat >= 0 && seat_is_asked(my_client->seat))
-		net_shutdown(conn->fd);
+	if (conn != NULL && my_client->seat >= 0 && seat_is_asked(my_client->seat)) {
+		if (owes_answers)
+			conn_stop_reading(conn);
+		else
+			net_shutdown(conn->fd);
+	}
 	errno = saved;
 }
 
@@ -199,6 +208,25 @@ keeps_reserved(const Client *c)
 	return c->protocol == backend_protocols[0] && c->known && c->request_since_ns == 0;
 }
 
+/* The last step after SIGQUIT. The socket's timeout for sending is short, so this hardly waits. */
+static void
+send_last_answers(void)
+{
+	Client *c = my_client;
+
+	client_put_last_answers(c);
+	if (c->out.len > 0 && conn_send_now(&c->conn, c->out.data, c->out.len))
+		conn_finish(&c->conn);
+}
+
+/* Says whether a batch of the client is under way, or has answers that are not sent yet. */
+static void
+note_batch(const Client *c, bool is_under_way)
+{
+	owes_answers = is_under_way && client_has_last_answers(c);
+	child_before_quit(owes_answers ? send_last_answers : NULL);
+}
+
 /* Returns the client, who may have become one of another protocol. */
 static Client *
 serve(Client *c)
@@ -223,10 +251,13 @@ serve(Client *c)
 			delegate_wait();
 		if (st == ST_OK && !c->known)
 			c = meet(c, &st);
+		note_batch(c, true);
 		if (st == ST_OK && (c->known || c->in.len < PROTOCOL_FIRST_BYTES))
 			st = client_run(c);
-		if (st != ST_OK || child_stop)
+		if (st != ST_OK || child_stop) {
+			client_put_last_answers(c);
 			c->withholds = 0;
+		}
 		if (c->out.len > 0) {
 			Status sent = client_send(c);
 
@@ -235,6 +266,7 @@ serve(Client *c)
 		} else if (slow_answers_left && st == ST_OK && slow_expects_entry()) {
 			st = client_await_answer(c); /* else the entry would wait for the client's next request */
 		}
+		note_batch(c, false);
 		if (st != ST_OK || c->closing || child_stop)
 			return c;
 		(void) activity_wait(WAITS_FOR_REQUEST);

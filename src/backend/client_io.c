@@ -12,6 +12,7 @@
 #include <stdlib.h>
 
 #include "backend/activity.h"
+#include "backend/seat.h"
 #include "backend/slow.h"
 #include "common/config.h"
 #include "common/elog.h"
@@ -254,6 +255,8 @@ send_some(Client *c, size_t *done)
 {
 	ssize_t n = conn_send(&c->conn, c->out.data + *done, c->out.len - *done);
 
+	if (child_quit) /* some of the output has left, so it must not be sent again as the last answers */
+		child_before_quit(NULL);
 	child_end_if_orphaned();
 	if (n > 0)
 		*done += (size_t) n;
@@ -382,6 +385,8 @@ send_slowly(Client *c, size_t *done)
 		uint64_t now;
 		int ready;
 
+		if (c->owns_seat && seat_is_asked(c->seat))
+			return status_fail(ST_CLOSED, "another client has ended this connection");
 		if (c->out.len + c->ahead.len >= WORK_MEMORY_STEP)
 			work_keep(identity()->user, c->out.len + c->ahead.len);
 		ready = conn_wait(&c->conn, want, clock_mono_ns() + SEND_AGAIN_NS);

@@ -18,6 +18,8 @@
 volatile sig_atomic_t child_stop;
 volatile sig_atomic_t child_retire;
 volatile sig_atomic_t child_reload;
+volatile sig_atomic_t child_quit;
+static CLIENT_STATE void (*volatile before_quit)(void);
 static CLIENT_STATE pid_t postmaster;
 static CLIENT_STATE int stopped_by;
 static CLIENT_STATE int death_pipe = -1;
@@ -27,9 +29,11 @@ static CLIENT_STATE int report_pipe = -1;
 static void
 on_signal(int signo)
 {
-	if (signo == SIGQUIT)
+	if (signo == SIGQUIT && before_quit == NULL)
 		child_exit(EXIT_QUIT);
-	if (signo == stopped_by)
+	if (signo == SIGQUIT)
+		child_quit = 1;
+	else if (signo == stopped_by)
 		child_stop = 1;
 	else if (signo == CHILDSIG_RETIRE_BACKEND)
 		child_retire = 1;
@@ -74,11 +78,30 @@ child_watches_postmaster(void)
 }
 
 void
+child_before_quit(void (*last_step)(void))
+{
+	before_quit = last_step;
+	child_end_if_quit();
+}
+
+void
+child_quit_now(void)
+{
+	void (*last_step)(void) = before_quit;
+
+	before_quit = NULL; /* a wait inside the last step ends the process */
+	if (last_step != NULL)
+		last_step();
+	child_exit(EXIT_QUIT);
+}
+
+void
 child_end_if_orphaned(void)
 {
 	uint64_t now;
 	char c;
 
+	child_end_if_quit();
 	if (death_pipe < 0 || (now = clock_mono_ns()) < death_look_ns)
 		return;
 	death_look_ns = now + DEATH_LOOK_NS;

@@ -9,6 +9,7 @@
 
 #include <stdio.h>
 
+#include "ipc/childsig.h"
 #include "port/child.h"
 #include "port/fs.h"
 
@@ -45,8 +46,10 @@ stop_point_wait(const char *name)
 	if (!fs_is_file(armed) || fs_rename(armed, held) != ST_OK)
 		return; /* The point is not armed, or no longer. */
 	tell_pid(held);
-	while (fs_is_file(held))
+	while (fs_is_file(held)) {
 		child_poll(NULL, NULL, 0, LOOK_MS);
+		child_end_if_quit();
+	}
 }
 
 bool

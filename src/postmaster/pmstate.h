@@ -86,7 +86,7 @@ typedef struct PmActions {
 } PmActions;
 
 #define PM_NUDGE_MS 200          /* the stop signal is repeated: it may come between a check and a blocking call */
-#define PM_QUIT_GRACE_MS 100     /* SIGQUIT, then SIGKILL: a restart has to fit into a second */
+#define PM_QUIT_GRACE_MS 1000    /* SIGQUIT, then SIGKILL: backends first answer the writes in doubt (rule O13) */
 #define PM_BACKEND_GRACE_MS 5000 /* fast stop: a backend that does not end (a client that takes nothing) is killed */
 #define PM_FAILED_STARTS_MAX 5   /* children killed during so many starts in a row: give up */
 

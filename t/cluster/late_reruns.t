@@ -55,21 +55,31 @@ for my $role (qw(leader follower)) {
 
 $cluster->wait_settled;
 my $leader = $cluster->wait_leader;
-my ($resets, $pops, $observer) = workers($leader, 3);
-my $ids = join '|', map { $_->call(qw(CLIENT ID)) } $resets, $pops;
+my ($resets, $pops, $closes, $half_closes, $observer) = workers($leader, 5);
+my $ids = join '|', map { $_->call(qw(CLIENT ID)) } $resets, $pops, $closes;
 $observer->call(qw(RPUSH jobs only));
+my ($consensus) = @{ $leader->children->{consensus} };
+kill 'STOP', $consensus; # so the leader cannot step down before it has logged the writes
 cut_off($leader);
-send_line($resets, 'SET value old');
-send_line($pops, 'BRPOP jobs 0');
+for ([ $resets, 'SET value old' ], [ $pops, 'BRPOP jobs 0' ], [ $closes, 'INCR again' ], [ $half_closes, 'INCR half' ]) {
+	my $before = $cluster->stats($leader)->{'log.inserted'};
+	send_line(@$_);
+	poll_until(sub { $cluster->stats($leader)->{'log.inserted'} > $before }, 60, "$_->[1] to be in the log");
+}
+kill 'CONT', $consensus;
 my $next = at_leader(not => [$leader]);
 setsockopt $resets->socket, SOL_SOCKET, SO_LINGER, pack 'ii', 1, 0;
-close $_->socket for $resets, $pops;
+close $_->socket for $resets, $pops, $closes;
+shutdown $half_closes->socket, 1;
 $next->call(qw(SET value new));
+$next->call(qw(INCR again));
 $cluster->heal;
 $cluster->wait_settled;
 poll_until(sub { $observer->call(qw(CLIENT LIST)) !~ /^id=(?:$ids) /m }, 60, 'the connections to end');
 is($observer->call(qw(GET value)), 'new', 'a deposed leader does not repeat the write of a connection that was reset');
 is($observer->call(qw(LLEN jobs)), 1, '... nor the blocking pop of one that was closed');
+is($observer->call(qw(GET again)), 1, '... nor a write that its client has sent again elsewhere after a close');
+like($half_closes->answer, qr/\A-ERR outcome unknown/, 'a client that still reads gets an error');
 
 $cluster->no_crashes;
 $cluster->stop_node($_) for $cluster->nodes;

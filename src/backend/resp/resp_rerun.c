@@ -98,19 +98,22 @@ resp_rerun_save_multi(RespClient *k)
 }
 
 /*
- * Checks that a dropped write may run again. A client that has reset its connection has given its writes up (rule G8).
- * One that has only closed its side may still want its answers, but a blocking pop must take nothing for it (rule B2).
+ * Checks that a dropped write may run again. A client that has closed its connection may have sent the write to another
+ * node (rule G8), and a blocking pop must take nothing for it (rule B2). If the client has only closed its sending
+ * side, it still reads, so any other write gets an error.
  */
 static Status
-check_still_wanted(const RespClient *k)
+check_still_wanted(RespClient *k)
 {
 	const Client *c = &k->client;
 	NetState socket = resp_owns_connection(k) ? net_state(c->conn.fd) : NET_OPEN;
 	bool is_pop =
 		k->block != NULL || (c->leader_wait.limit_ms == ROUTE_RECALL_FOREVER && !k->router.write_expires);
 
-	if (socket == NET_ENDED || (socket == NET_INPUT_ENDED && is_pop))
+	if (socket == NET_ENDED || socket == NET_INPUT_ENDED) {
+		k->batch.is_in_doubt = !is_pop;
 		return status_fail(ST_CLOSED, "client closed the connection");
+	}
 	return route_check_expiry(&k->router, c->leader_wait.since_ns);
 }
 
@@ -122,6 +125,7 @@ resp_rerun_prepare(RespClient *k)
 
 	if (st != ST_OK) {
 		k->client.closing = k->cut_off = true;
+		route_mark(&k->router, k->batch.held_from, k->client.out.len);
 		return st;
 	}
 	if (k->span != NULL || k->split != NULL) {

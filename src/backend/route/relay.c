@@ -91,6 +91,7 @@ link_wait(Relay *r, int want, uint64_t *deadline_ns)
 	stopwatch_wait();
 	ready = conn_wait(&r->conn, want, now < *deadline_ns ? now : *deadline_ns);
 	stopwatch_waited(SPENT_OTHER);
+	child_end_if_quit();
 	(void) activity_wait(before);
 	if (ready > 0 && r->step_ends_ns != 0)
 		r->step_ends_ns = clock_mono_ns() + MS_NS * CONNECT_MS;

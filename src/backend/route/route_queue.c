@@ -152,8 +152,10 @@ answer_all(Router *r, const Queued *queue, size_t n, Slice own)
 		due = i + 1 < n && work_answers_are_due(&since_ns);
 		if (due && r->holds_answers)
 			KV_TRY(work_check_call());
-		if ((due || c->out.len >= OUT_FLUSH_BYTES) && !r->holds_answers)
+		if ((due || c->out.len >= OUT_FLUSH_BYTES) && !r->holds_answers) {
 			KV_TRY(client_send(c));
+			r->safe_out = 0;
+		}
 	}
 	return done < own.len ? buf_append(&c->out, own.data + done, own.len - done) : ST_OK;
 }

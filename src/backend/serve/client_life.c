@@ -161,6 +161,23 @@ client_run(Client *c)
 	return st;
 }
 
+bool
+client_has_last_answers(const Client *c)
+{
+	return c->known && c->protocol->pool != NULL && c->protocol->pool->put_last_answers != NULL;
+}
+
+void
+client_put_last_answers(Client *c)
+{
+	if (!client_has_last_answers(c))
+		return;
+	c->withholds = 0;
+	c->protocol->pool->put_last_answers(c);
+	if (audit_keys_gathered) /* audit lines precede the answers */
+		audit_keys_flush();
+}
+
 void
 client_shrink(Client *c, size_t keep)
 {

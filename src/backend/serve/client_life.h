@@ -37,5 +37,11 @@ KV_CHECK Status client_run(Client *c);
 void client_shrink(Client *c, size_t keep);
 /* Release all that the client has, and close its connection last. my_client becomes no_client. */
 void client_free(Client *c);
+/*
+ * Call client_put_last_answers() before the server closes a connection, and then send Client.out (rule O13). It does
+ * nothing unless client_has_last_answers(), which says that the protocol has PoolKind.put_last_answers().
+ */
+bool client_has_last_answers(const Client *c);
+void client_put_last_answers(Client *c);
 
 #endif

@@ -37,6 +37,7 @@ volatile sig_atomic_t loop_continues;
 uint64_t loop_removed_ns;
 bool loop_dismisses;
 static Link senders = { &senders, &senders };
+static Link connections = { &connections, &connections };
 
 static Connection *
 connection_of(const Client *c)
@@ -59,6 +60,7 @@ connection_close(Connection *n)
 		atomic_fetch_sub(&my_pool->open_links, 1);
 	work_keep_queued(&n->memory, 0);
 	member_remove(&n->member);
+	link_remove(&n->all);
 	link_remove(&n->sends);
 	link_remove(&n->handshake);
 	buf_free(&n->unsent.bytes);
@@ -230,6 +232,32 @@ connections_send(void)
 	client_switch(&no_client);
 }
 
+/*
+ * Sends the last answers of a connection that has to be closed without a wait (rule O13). Its input is then read,
+ * because closing with unread input resets the connection, which may discard those answers.
+ */
+static void
+send_last_answers(Connection *n)
+{
+	Client *c = n->member.client;
+
+	if (n->stage < STAGE_OPEN || n->gone_ns != 0 || !client_has_last_answers(c))
+		return;
+	client_put_last_answers(c);
+	if (queue_take_all(&n->unsent, &c->out) != ST_OK || n->unsent.bytes.len == 0)
+		return;
+	while (n->unsent.bytes.len > 0 && queue_send(&n->unsent, &c->conn) > 0)
+		;
+	(void) receive_available(&c->conn, &c->ahead, BATCH_BYTES);
+}
+
+void
+connections_abandon(void)
+{
+	for (Link *at = connections.next; at != &connections; at = at->next)
+		send_last_answers(OWNER_OF(at, Connection, all));
+}
+
 /* ---- running */
 
 static bool
@@ -304,6 +332,7 @@ begin_closing(Connection *n)
 {
 	Client *c = n->member.client;
 
+	client_put_last_answers(c);
 	n->stage = STAGE_CLOSING;
 	c->withholds = 0;
 	c->pool.lingers |= c->in_at < c->in.len || client_has_ahead(c) || child_stop || child_retire;
@@ -377,6 +406,7 @@ run_connection(PoolMember *m)
 	if (st == ST_OK && n->stage < STAGE_OPEN && !connection_start(n))
 		return;
 	if (st != ST_OK || serve_connection(n) != ST_OK) {
+		send_last_answers(n);
 		connection_close(n);
 	} else if (n->stage == STAGE_OPEN && m->client->pool.needs_tunnel && (st = tunnel_begin(n)) != ST_OK) {
 		m->client->pool.needs_tunnel = false;
@@ -415,6 +445,7 @@ connection_open(int fd)
 	n->source = (EventSource){ .ready = on_ready, .fd = fd };
 	n->continues = loop_continues != 0 ? -1 : 0;
 	n->active_ns = loop_now_ns;
+	link_append(&connections, &n->all);
 	link_init(&n->sends);
 	link_init(&n->handshake);
 	c->arrival.own_port = own != NULL;

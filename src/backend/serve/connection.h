@@ -28,6 +28,8 @@ typedef struct Connection {
 	PoolMember member;
 	EventSource source;
 	ConnectionStage stage;
+	/* Links the connection into the list of all connections of this process. */
+	Link all;
 	/* Links the connection into the list of those that send at the end of this iteration, if it is one of them. */
 	Link sends;
 	/* Links the connection into the queue of TLS handshakes that can continue, if it is one of them. */
@@ -68,6 +70,8 @@ KV_CHECK Status connection_listen(Connection *n);
  */
 void connection_send_soon(Client *c);
 void connections_send(void);
+/* Sends each client its last answers, as far as its socket takes them. Call this just before the process exits. */
+void connections_abandon(void);
 
 /* ---- connection_start.c */
 

@@ -14,6 +14,7 @@
 #include "backend/seat.h"
 #include "client_life.h"
 #include "common/integer.h"
+#include "ipc/childsig.h"
 #include "ipc/procslot.h"
 #include "ipc/rare_way.h"
 #include "ipc/shortcut.h"
@@ -376,6 +377,7 @@ members_run(void)
 	while (more && loop_now_ns < until_ns) {
 		PoolMember *m = OWNER_OF(members.ready.next, PoolMember, waits);
 
+		child_end_if_quit();
 		more = &m->waits != last;
 		link_remove(&m->waits);
 		m->ready = false;

@@ -286,8 +286,10 @@ pool_main(int number)
 					   1000000); /* otherwise its successor would fail again at once */
 		child_exit(EXIT_FATAL);
 	}
+	child_before_quit(connections_abandon);
 	while (!has_stopped())
 		run_loop_iteration();
+	connections_abandon();
 	procslot_detach();
 	child_exit(EXIT_SUCCESS);
 }

@@ -43,6 +43,11 @@ typedef struct PoolKind {
 	 * closed. May be NULL.
 	 */
 	bool (*owes_outcome)(const Client *c);
+	/*
+	 * Completes Client.out before the connection is closed, so that the client repeats no write (rule O13). Any backend
+	 * calls this, also while the client is parked, or in the middle of a request after child_quit. May be NULL.
+	 */
+	void (*put_last_answers)(Client *c);
 } PoolKind;
 
 /* ---- pool_shared.c */

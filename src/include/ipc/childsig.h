@@ -7,7 +7,7 @@
  *   SIGUSR2  the others: finish and go: child_stop. From the postmaster only. Backends: take no more clients, go when
  *            the one that is served has left: child_retire.
  *   SIGHUP   re-read settings: child_reload
- *   SIGQUIT  _exit(2) at once
+ *   SIGQUIT  _exit(2) at once, or after the step that child_before_quit() has named: child_quit
  *   SIGUSR1  open the log file again; else nothing but an interruption of a sleep
  *   SIGURG   backends: another client may have ended this one's connection (CLIENT KILL). Ignored elsewhere
  *   SIGINT, SIGPIPE ignored (a ^C at a terminal is the postmaster's to handle)
@@ -30,12 +30,30 @@ extern volatile sig_atomic_t child_stop;
 extern volatile sig_atomic_t child_retire;
 extern volatile sig_atomic_t child_reload; /* set by the handler, cleared by whoever reloads */
 
+extern volatile sig_atomic_t child_quit;
+
+/*
+ * Makes SIGQUIT only set child_quit. The process then calls last_step() and ends in its next child_end_if_quit(), and
+ * the postmaster kills it if that takes a second. Shared memory may be damaged by then, so last_step() must not rely on
+ * it. With NULL, SIGQUIT ends the process at once again, as does a SIGQUIT that has come before.
+ */
+void child_before_quit(void (*last_step)(void));
+_Noreturn void child_quit_now(void);
+
+static inline void
+child_end_if_quit(void)
+{
+	if (child_quit)
+		child_quit_now();
+}
+
 /* death_fd: read end of the pipe whose write end only the postmaster has; -1 if the system kills this process with it.
  * report_fd: see child_report(), -1 none. stop_signal: one of CHILDSIG_STOP_*. */
 void childsig_setup(int death_fd, int report_fd, int stop_signal);
 /*
  * End this process if the postmaster is gone (rule P4). Every loop that waits or serves without a bound calls it;
- * procslot_sleep() does so for its callers. It reads the death pipe at most ten times a second.
+ * procslot_sleep() does so for its callers. It reads the death pipe at most ten times a second, and includes
+ * child_end_if_quit().
  */
 void child_end_if_orphaned(void);
 /* True if the system does not kill this process with the postmaster. Then no wait may last longer than a second. */

@@ -18,6 +18,7 @@
 #include "common/elog.h"
 #include "resp_forward.h"
 #include "resp_multi.h"
+#include "resp_farewell.h"
 #include "resp_outage.h"
 #include "resp_kind.h"
 
@@ -155,4 +156,5 @@ take_context(Client *c, Slice context, bool from_node)
 const PoolKind resp_pool_kind = { .put_context = put_context,
 								  .take_context = take_context,
 								  .recall = resp_recall,
-								  .owes_outcome = resp_outage_owes_outcome };
+								  .owes_outcome = resp_outage_owes_outcome,
+								  .put_last_answers = resp_put_last_answers };

@@ -45,6 +45,8 @@ KV_CHECK Status resp_split_multi(RespClient *k, const RespRequest *exec, const S
 
 /* May a request that is being split have changed a key? */
 bool resp_split_has_written(const RespClient *k);
+/* Returns true if a command that is being split writes keys, and has no answer yet. Its pieces may be under way. */
+bool resp_split_owes_outcome(const RespClient *k);
 /* Frees RespClient.split, if there is one. */
 void resp_split_end(RespClient *k);
 

@@ -31,6 +31,19 @@ resp_split_has_written(const RespClient *k)
 	return s != NULL && s->kind != SPLIT_MESSAGES && has_written(split_next(s), split_end(s));
 }
 
+bool
+resp_split_owes_outcome(const RespClient *k)
+{
+	const RespSplit *s = k->split;
+
+	if (s == NULL || s->kind == SPLIT_MESSAGES)
+		return false;
+	for (const SplitCommand *c = split_next(s); c < split_end(s); c++)
+		if (split_writes(c))
+			return true;
+	return false;
+}
+
 /* Answers with the failure of a request of which nothing is done. */
 static Status
 refuse(RespClient *k, const SplitFailure *f)

@@ -1,0 +1,85 @@
+/*
+ * resp_farewell.c - answers the rest of a pipeline before its connection is closed (resp_farewell.h). A backend.
+ *
+ * kvd keeps no object for a request, so the requests without an answer are counted by parsing the input again. They
+ * begin at the mark, or at the first answer that is held (README.md).
+ */
+#include "resp_farewell.h"
+
+#include "backend/park.h"
+#include "cluster/resp_split.h"
+#include "common/integer.h"
+#include "ipc/childsig.h"
+#include "resp_outage.h"
+
+#define UNKNOWN                                                                                              \
+	"-ERR outcome unknown: the server closes this connection: the request may have been done or not\r\n"
+/* LOADING would not do, because redis-py takes that error for a broken connection. */
+#define NOT_DONE "-TRYAGAIN the server closes this connection: this request was not done\r\n"
+
+/* Returns true if a command that may write in several steps, such as one for several shards, has begun. */
+static bool
+is_between_steps(const RespClient *k)
+{
+	return k->continues != NULL && k->block == NULL && k->split == NULL;
+}
+
+/*
+ * Returns true if a request without an answer may have taken effect. A client that is cut off was found to have no such
+ * request (resp_outage_closes()).
+ */
+static bool
+is_in_doubt(const RespClient *k, bool is_cut_short)
+{
+	if (k->cut_off)
+		return k->batch.is_in_doubt;
+	if (resp_split_owes_outcome(k))
+		return true;
+	if (!k->has_written)
+		return false;
+	return op_writes_wait(&k->client) || route_may_have_written(&k->router) ||
+		   ((is_cut_short || is_between_steps(k)) && k->batch.first_write_end != 0);
+}
+
+/* Appends `error` once for each complete request from the offset `at` of the input on, as far as memory suffices. */
+static void
+refuse_rest(Client *c, size_t at, Slice error)
+{
+	RespParser parser = { .max_value = SIZE_MAX, .max_request = SIZE_MAX, .room = 1 };
+
+	for (size_t used; at < c->in.len; at += used) {
+		RespFound found = resp_parse(&parser, slice_after(slice_buf(&c->in), at), &used);
+
+		if (found == RESP_MORE || found == RESP_BROKEN ||
+			(found != RESP_NOTHING && buf_append_slice(&c->out, error) != ST_OK))
+			break;
+	}
+	buf_free(&parser.args.buf);
+	buf_free(&parser.copies);
+}
+
+/* A worker in a blocking command is closed although its pipeline has written before, because an error would end it. */
+void
+resp_farewell(RespClient *k, bool is_cut_short)
+{
+	Client *c = &k->client;
+	bool was_open = k->batch.is_open, has_doubt;
+
+	k->batch.is_open = false;
+	if (!was_open || !resp_owns_connection(k) || k->reply != REPLY_ON || k->mutes)
+		return;
+	has_doubt = is_in_doubt(k, is_cut_short);
+	if (!route_put_last_answers(&k->router))
+		return;
+	if (!has_doubt && (k->block != NULL || !resp_outage_follows_write(k)))
+		return;
+	c->out.len = min_u64(c->out.len, k->router.safe_out);
+	refuse_rest(c, c->held.items.len > 0 ? k->batch.held_from : k->router.safe_in,
+				slice_str(has_doubt ? UNKNOWN : NOT_DONE));
+}
+
+void
+resp_put_last_answers(Client *c)
+{
+	resp_farewell(resp_client(c), child_quit && !client_is_parked(c));
+}

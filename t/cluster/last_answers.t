@@ -1,0 +1,120 @@
+#!/usr/bin/perl
+#
+# last_answers.t - a connection that ends inside a pipeline first gets an answer to each request (rule O13): when the
+# node restarts after a crash, at an immediate or a fast stop, and after CLIENT KILL.
+#
+# Why so: ioredis repeats the requests without an answer, and redis-py the whole pipeline. All consensus workers are
+# frozen, so the writes stay in doubt, and the leader keeps its lead however slow the machine is.
+#
+use strict;
+use warnings;
+use Test::More;
+use FindBin;
+use lib "$FindBin::Bin/..";
+use Kvd::Cluster;
+use Kvd::Redis;
+use Kvd::StopPoint;
+use Kvd::Test;
+
+my $UNKNOWN = qr/-ERR outcome unknown: .*\n/;
+my $ERROR = qr/-.*\n/;
+
+sub send_lines
+{
+	my ($c, @lines) = @_;
+	return $c->send_bytes(join '', map { Kvd::Redis::encoded(split) } @lines);
+}
+
+sub until_closed
+{
+	my ($c) = @_;
+	my $all = '';
+	while (defined(my $answer = eval { $c->answer })) { $all .= $answer }
+	return $all;
+}
+
+sub connected
+{
+	my ($node) = @_;
+	my $c = Kvd::Redis->new($node->port);
+	$c->ask([qw(DEL none)]);
+	return $c;
+}
+
+my %END = (
+	'a crash' => sub { $_[0]->kill9('walwriter') },
+	'an immediate stop' => sub { kill 'QUIT', $_[0]->pid },
+	'a fast stop' => sub { kill 'INT', $_[0]->pid },
+);
+
+# The pipeline's first write is in the leader's log afterwards.
+sub send_pipeline
+{
+	my ($c, $observer) = @_;
+	my $before = $observer->stats('log.')->{'log.inserted'};
+	send_lines($c, 'ECHO known', 'INCR a', 'GET a', 'INCR b', 'CLIENT GETNAME', 'INCR c');
+	return poll_until(sub { $observer->stats('log.')->{'log.inserted'} > $before }, 60, 'the write to be in the log');
+}
+
+sub in_doubt
+{
+	my ($pool, $how) = @_;
+	my $cluster = Kvd::Cluster->new(election => 2000, steady => 1, settings => { pool_backends => $pool })->start;
+	$cluster->wait_settled;
+	my %node = (leader => $cluster->wait_leader, follower => ($cluster->followers)[0]);
+	my %clients = map { my $node = $node{$_}; ($_ => [ map { connected($node) } 1 .. 4 ]) } keys %node;
+	my %killed = map { ($_ => $clients{$_}[1]->call(qw(CLIENT ID))) } keys %node;
+	my ($blocked, $observer) = (connected($node{leader}), $node{leader}->client);
+	send_lines($blocked, 'BRPOP none 0');
+	poll_until(sub { $clients{leader}[3]->call(qw(INFO clients)) =~ /^blocked_clients:1/m }, 60, 'a blocked worker');
+	my @frozen = map { @{ $_->children->{consensus} } } $cluster->followers, $node{leader};
+	kill 'STOP', @frozen;
+	send_pipeline($_, $observer) for map { @$_[ 0, 1 ] } values %clients;
+
+	my $answers = qr/\A(?:\$5\r\nknown\r\n|$UNKNOWN)$UNKNOWN$ERROR$ERROR(?:\$-1\r\n|$ERROR)$ERROR\z/;
+	for my $role (qw(follower leader)) {
+		my ($pipeline, $killed, $idle, $killer) = @{ $clients{$role} };
+		send_lines($killer, "CLIENT KILL ID $killed{$role}");
+		$killer->answer;
+		my $after_kill = $pool ? until_closed($killed) : undef; # a backend of its own first finishes its wait
+		$END{$how}->($node{$role});
+		like($after_kill // until_closed($killed), $answers, "$role: after CLIENT KILL, each request has an answer");
+		like(until_closed($pipeline), $answers, "$role: after $how, each request has an answer");
+		is(until_closed($idle), '', "$role: an idle client gets nothing");
+	}
+	is(until_closed($blocked), '', 'nor does a blocked worker') if $how ne 'a fast stop';
+	kill 'CONT', @frozen;
+	$cluster->kill9($_) for $cluster->nodes;
+	return;
+}
+
+subtest "$_, in the pool" => \&in_doubt, 1, $_ for sort keys %END;
+subtest 'a crash, without the pool' => \&in_doubt, 0, 'a crash';
+
+subtest 'a crash while a request runs' => sub {
+	my $node = Kvd::Test->new('running')->init(pool_backends => 1)->start;
+	my $c = connected($node);
+	my $point = Kvd::StopPoint->new(transaction => 'any');
+	send_lines($c, 'INCR a', 'CLIENT GETNAME', 'APPEND b x', 'PING');
+	$point->wait_held;
+	$node->kill9('walwriter');
+	like(until_closed($c), qr/\A:1\r\n\$-1\r\n$UNKNOWN$UNKNOWN\z/, 'the known answers come first');
+	$point->release;
+	$node->wait_restart(1);
+	$node->stop;
+};
+
+subtest 'a smart stop between two requests' => sub {
+	my $node = Kvd::Test->new('stopping')->init(pool_backends => 1)->start;
+	my $c = connected($node);
+	my $point = Kvd::StopPoint->new(transaction => 'any');
+	send_lines($c, 'APPEND b x', 'FLUSHDB', 'PING');
+	$point->wait_held;
+	kill 'USR2', $point->pid; # the postmaster's signal, which must have come before the release
+	kill 'TERM', $node->pid;
+	$point->release;
+	like(until_closed($c), qr/\A:1\r\n(?:-TRYAGAIN .* not done\r\n){2}\z/,
+		'the rest of a pipeline that has written is refused');
+	$node->stop('smart');
+};
+done_testing;
