@@ -15,7 +15,7 @@ Kvd::Counters - programs whose unchanged Redis libraries number their writes, be
 
 The programs are F<t/programs/apps/counter.*>, with ioredis, redis-py and redis-client. C<start> takes a language and
 its I<targets>: keys, each with the URL or the options of its connection. It returns false if the library is not
-installed. C<every> is the pause between two calls in seconds, and C<options> is a module with options for ioredis.
+installed. C<every> is the pause between two calls in seconds, and C<options> is a module with the library's timeouts.
 
 A program increments each key in turn by INCR, a script, EXEC and a pipeline, so it knows each answer. Another
 connection waits in BRPOP. With ioredis, a key that ends in C<subscriber> is a channel instead. The programs print:

@@ -15,7 +15,8 @@ Kvd::HAProxy - HAProxy with the recipe of doc/redis.md
 =head1 DESCRIPTION
 
 C<check> replaces the recipe's health check with other lines, and C<balance> its way to choose a server.
-With C<as_service>, it imitates the Service of the Helm chart: it checks rarely, and never closes a connection.
+With C<as_service>, it imitates the Service of the Helm chart: it checks as often as the chart's readiness probe, and
+never closes a connection. C<chart_probe> returns the numbers of that probe.
 C<wait_up> waits until HAProxy uses exactly these servers.
 
 =cut
@@ -24,6 +25,7 @@ use strict;
 use warnings;
 use File::Basename qw(dirname);
 use IO::Socket::INET;
+use List::Util qw(max);
 use Test::More ();
 use Kvd::Test;
 
@@ -37,6 +39,21 @@ sub or_skip
 	return;
 }
 
+sub chart_probe
+{
+	my $chart = slurp(dirname(__FILE__) . '/../../contrib/helm/templates/nodes.yaml');
+	my ($probe) = $chart =~ /readinessProbe:\s+\{ httpGet: \{.*?\}(.*?)\}/s or die "no readiness probe\n";
+	return (periodSeconds => 10, timeoutSeconds => 1, failureThreshold => 3, $probe =~ /(\w+): (\d+)/g);
+}
+
+# The kubelet's period includes the time of a probe. HAProxy pauses after each check, which takes a second if it fails.
+sub checks_of_service
+{
+	my %probe = chart_probe();
+	return sprintf 'default-server check inter %ds fastinter %ds fall %d rise 1', $probe{periodSeconds},
+		max(2, @probe{qw(periodSeconds timeoutSeconds)}) - 1, $probe{failureThreshold};
+}
+
 sub start
 {
 	my ($class, %o) = @_;
@@ -45,7 +62,7 @@ sub start
 	$recipe =~ s/bind \S+/bind 127.0.0.1:$self->{port}/;
 	$recipe =~ s/^ *server .*\n//mg;
 	$recipe =~ s/option httpchk.*/$o{check}/ if $o{check};
-	$recipe =~ s/default-server .*/default-server check inter 5s fall 3 rise 1/ if $o{as_service};
+	$recipe =~ s/default-server .*/checks_of_service()/e if $o{as_service};
 	$recipe =~ s/balance \w+/balance $o{balance}/ if $o{balance};
 	my $path = test_dir() . "/haproxy.$self->{port}";
 	spew("$path.cfg", join '', "global\n    stats socket 127.0.0.1:$self->{stats}\n", $recipe,

@@ -14,12 +14,15 @@ use Test::More;
 use FindBin;
 use lib "$FindBin::Bin/..";
 use JSON::PP ();
+use List::Util qw(max);
 use Kvd::Counters;
 use Kvd::HAProxy;
 use Kvd::Http;
 use Kvd::Production;
 use Kvd::Redis;
 use Kvd::Test;
+
+use constant { PING_S => 1, UNKNOWN_AFTER_S => 11 };
 
 Kvd::HAProxy->or_skip;
 plan skip_all => 'this suite operates nodes of kvd' if $ENV{KVD_ON_REDIS};
@@ -32,9 +35,20 @@ my $recipe = Kvd::HAProxy->start(ports => \@ports, balance => 'first');
 my $service = Kvd::HAProxy->start(ports => \@ports, balance => 'first', as_service => 1);
 $_->wait_up(@ports) for $recipe, $service;
 
-my ($printed) = slurp("$FindBin::Bin/../../doc/frameworks.md") =~ m{^// timeouts.js\n(.*?)^```}ms
-	or die "no timeouts\n";
-spew(my $timeouts = test_dir() . '/timeouts.js', $printed);
+my %printed = slurp("$FindBin::Bin/../../doc/frameworks.md") =~ m{^(?://|#) timeouts\.(js|py)\n(.*?)^```}msg;
+my %timeouts = map { ($_ => test_dir() . "/timeouts.$_") } qw(js py);
+spew($timeouts{$_}, $printed{$_}) for qw(js py);
+
+# A slow machine would stretch a measured time, so the 15 seconds are checked by adding up the timeouts.
+my %probe = Kvd::HAProxy::chart_probe();
+my $leaves_service = $probe{periodSeconds} + $probe{failureThreshold} * max(@probe{qw(periodSeconds timeoutSeconds)});
+for my $language (qw(js py)) {
+	my ($answer, @connect) = map { $language eq 'js' ? $_ / 1000 : $_ } $printed{$language} =~ /: ([\d.]+)/g;
+	cmp_ok(PING_S + $answer + max(@connect), '<', 15, "$language: the manual's timeouts add up to less than 15 s");
+	cmp_ok($answer, '>', UNKNOWN_AFTER_S, '... but outlast the wait for "outcome unknown"');
+	cmp_ok($leaves_service, '<', $answer, '... and the time in which a silent pod leaves the Service');
+}
+
 my %login = (username => 'app', password => $cluster->password('app'));
 my %by_sentinel = (sentinels => [ map { { host => '127.0.0.1', port => 0 + $_ } } @ports ], name => 'mymaster', %login,
 	tls => {}, sentinelUsername => 'app', sentinelPassword => $login{password}, sentinelTLS => {},
@@ -50,13 +64,14 @@ sub targets
 
 my $counters = Kvd::Counters->new;
 $counters->start(js => targets([qw(js subscriber)], 'haproxy'), every => 0.05);
-$counters->start(js => targets([qw(js subscriber)], qw(service sentinel)), every => 0.05, options => $timeouts);
-$counters->start(py => targets(['py'], keys %target), every => 0.05);
+$counters->start(js => targets([qw(js subscriber)], qw(service sentinel)), every => 0.05, options => $timeouts{js});
+$counters->start(py => targets(['py'], 'haproxy'), every => 0.05);
+$counters->start(py => targets(['py'], qw(service sentinel)), every => 0.05, options => $timeouts{py});
 $counters->wait_for_calls;
 
 my ($silent, $since) = ($cluster->wait_leader, Kvd::Test::now());
 $cluster->stop($silent);
-for my $way (qw(haproxy sentinel service)) {
+for my $way (qw(haproxy service sentinel)) {
 	ok(eval { $counters->wait_for_calls(qr/\A$way:/); 1 }, "$way: the programs leave a silent node") or diag $@;
 	note sprintf 'they had all continued after %.1f s', Kvd::Test::now() - $since;
 }

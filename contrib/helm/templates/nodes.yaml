@@ -118,8 +118,10 @@ spec:
             { httpGet: { path: /livez, port: clients }, periodSeconds: 5, timeoutSeconds: 5, failureThreshold: 720 }
           livenessProbe: { httpGet: { path: /livez, port: clients }, timeoutSeconds: 5, failureThreshold: 6 }
           # The disks of all nodes fill together, and clients still have to reach them to read and to delete.
+          # A pod that hangs has to leave the Service before its clients time out and connect again.
           readinessProbe:
-            { httpGet: { path: "/readyz?exclude=space", port: clients }, periodSeconds: 5, timeoutSeconds: 5 }
+            { httpGet: { path: "/readyz?exclude=space", port: clients }, periodSeconds: 2, timeoutSeconds: 2,
+              failureThreshold: 4 }
           # The Service stops sending new clients meanwhile.
           lifecycle: { preStop: { exec: { command: [sleep, "3"] } } }
           resources: {{ toJson .Values.resources }}

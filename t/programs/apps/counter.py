@@ -1,12 +1,15 @@
 """Numbers its writes with redis-py, beside a blocked worker. t/Kvd/Counters.pm describes what it reads and prints."""
 import json
 import os
+import runpy
 import threading
 import time
 
 import redis
 
 APP = json.loads(os.environ['COUNTER'])
+OPTIONS = runpy.run_path(APP['options']) if 'options' in APP else {}
+TIMEOUTS = OPTIONS.get('timeouts', {'socket_timeout': 15, 'socket_connect_timeout': 15})
 
 
 def say(text):
@@ -15,11 +18,11 @@ def say(text):
 
 def connect(target):
     if isinstance(target, str):
-        return redis.Redis.from_url(target, socket_timeout=15, socket_connect_timeout=15)
+        return redis.Redis.from_url(target, **TIMEOUTS)
     login = {'username': target['username'], 'password': target['password'], 'ssl': True}
     nodes = [(node['host'], node['port']) for node in target['sentinels']]
-    return redis.Sentinel(nodes, sentinel_kwargs={**login, 'socket_timeout': 2}).master_for(
-        'mymaster', socket_timeout=15, **login)
+    return redis.Sentinel(nodes, sentinel_kwargs={**login, **OPTIONS['sentinel_kwargs']}).master_for(
+        'mymaster', **TIMEOUTS, **login)
 
 
 def write_and_read(pipeline, key):
