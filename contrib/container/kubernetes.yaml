@@ -105,7 +105,8 @@ spec:
           # A node that waits for the others, or replays its log, is not to be restarted: it has an hour.
           startupProbe: { httpGet: { path: /livez, port: clients }, periodSeconds: 5, failureThreshold: 720 }
           livenessProbe: { httpGet: { path: /livez, port: clients }, timeoutSeconds: 5, failureThreshold: 6 }
-          readinessProbe: { httpGet: { path: /readyz, port: clients }, timeoutSeconds: 5 }
+          readinessProbe:
+            { httpGet: { path: /readyz, port: clients }, periodSeconds: 2, timeoutSeconds: 2, failureThreshold: 4 }
           resources:
             requests: { memory: 1Gi }
             limits: { memory: 2Gi }

@@ -65,7 +65,7 @@ sub in_doubt
 	my %clients = map { my $node = $node{$_}; ($_ => [ map { connected($node) } 1 .. 4 ]) } keys %node;
 	my %killed = map { ($_ => $clients{$_}[1]->call(qw(CLIENT ID))) } keys %node;
 	my ($blocked, $observer) = (connected($node{leader}), $node{leader}->client);
-	send_lines($blocked, 'BRPOP none 0');
+	send_lines($blocked, 'DEL none', 'BRPOP none 0');
 	poll_until(sub { $clients{leader}[3]->call(qw(INFO clients)) =~ /^blocked_clients:1/m }, 60, 'a blocked worker');
 	my @frozen = map { @{ $_->children->{consensus} } } $cluster->followers, $node{leader};
 	kill 'STOP', @frozen;
@@ -82,7 +82,7 @@ sub in_doubt
 		like(until_closed($pipeline), $answers, "$role: after $how, each request has an answer");
 		is(until_closed($idle), '', "$role: an idle client gets nothing");
 	}
-	is(until_closed($blocked), '', 'nor does a blocked worker') if $how ne 'a fast stop';
+	is(until_closed($blocked), ":0\r\n", 'a blocked worker gets no error');
 	kill 'CONT', @frozen;
 	$cluster->kill9($_) for $cluster->nodes;
 	return;

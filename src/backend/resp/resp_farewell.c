@@ -2,11 +2,12 @@
  * resp_farewell.c - answers the rest of a pipeline before its connection is closed (resp_farewell.h). A backend.
  *
  * kvd keeps no object for a request, so the requests without an answer are counted by parsing the input again. They
- * begin at the mark, or at the first answer that is held (README.md).
+ * begin at the checkpoint, or at the first answer that is held (README.md).
  */
 #include "resp_farewell.h"
 
 #include "backend/park.h"
+#include "blocking/resp_block.h"
 #include "cluster/resp_split.h"
 #include "common/integer.h"
 #include "ipc/childsig.h"
@@ -33,7 +34,7 @@ is_in_doubt(const RespClient *k, bool is_cut_short)
 {
 	if (k->cut_off)
 		return k->batch.is_in_doubt;
-	if (resp_split_owes_outcome(k))
+	if (resp_split_owes_outcome(k) || resp_block_has_lost_answer(k))
 		return true;
 	if (!k->has_written)
 		return false;

@@ -125,7 +125,7 @@ resp_rerun_prepare(RespClient *k)
 
 	if (st != ST_OK) {
 		k->client.closing = k->cut_off = true;
-		route_mark(&k->router, k->batch.held_from, k->client.out.len);
+		route_checkpoint(&k->router, k->batch.held_from, k->client.out.len);
 		return st;
 	}
 	if (k->span != NULL || k->split != NULL) {

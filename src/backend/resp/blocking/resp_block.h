@@ -97,6 +97,8 @@ KV_CHECK Status resp_block_look(RespClient *k, const RespRequest *r, int ms);
  * waiting, and sets *taken.
  */
 KV_CHECK Status resp_block_span_mpop(RespClient *k, const RespRequest *r, bool *taken);
+/* Returns true if the client's blocking command is still asking whether one of its tries has taken an element. */
+bool resp_block_has_lost_answer(const RespClient *k);
 /* Ends and frees the client's blocking command, if there is one. */
 void resp_block_end(RespClient *k);
 
