@@ -107,13 +107,13 @@ subtest 'a crash while a request runs' => sub {
 subtest 'a smart stop between two requests' => sub {
 	my $node = Kvd::Test->new('stopping')->init(pool_backends => 1)->start;
 	my $c = connected($node);
-	my $point = Kvd::StopPoint->new(transaction => 'any');
-	send_lines($c, 'APPEND b x', 'FLUSHDB', 'PING');
+	my $point = Kvd::StopPoint->new(insert => $node->backend_of($c));
+	send_lines($c, 'SET b x', 'FLUSHDB', 'PING');
 	$point->wait_held;
 	kill 'USR2', $point->pid; # the postmaster's signal, which must have come before the release
 	kill 'TERM', $node->pid;
 	$point->release;
-	like(until_closed($c), qr/\A:1\r\n(?:-TRYAGAIN .* not done\r\n){2}\z/,
+	like(until_closed($c), qr/\A\+OK\r\n(?:-TRYAGAIN .* not done\r\n){2}\z/,
 		'the rest of a pipeline that has written is refused');
 	$node->stop('smart');
 };
