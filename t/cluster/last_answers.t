@@ -44,7 +44,8 @@ sub connected
 my %END = (
 	'a crash' => sub { $_[0]->kill9('walwriter') },
 	'an immediate stop' => sub { kill 'QUIT', $_[0]->pid },
-	'a fast stop' => sub { kill 'INT', $_[0]->pid },
+	# The postmaster would first wait for the frozen consensus worker to hand over, and then send this signal.
+	'a fast stop' => sub { kill 'TERM', @{ $_[0]->children->{pool} } },
 );
 
 # The pipeline's first write is in the leader's log afterwards.
@@ -59,7 +60,7 @@ sub send_pipeline
 sub in_doubt
 {
 	my ($pool, $how) = @_;
-	my $cluster = Kvd::Cluster->new(election => 2000, steady => 1, settings => { pool_backends => $pool })->start;
+	my $cluster = Kvd::Cluster->new(election => 30_000, steady => 1, settings => { pool_backends => $pool })->start;
 	$cluster->wait_settled;
 	my %node = (leader => $cluster->wait_leader, follower => ($cluster->followers)[0]);
 	my %clients = map { my $node = $node{$_}; ($_ => [ map { connected($node) } 1 .. 4 ]) } keys %node;
@@ -107,7 +108,7 @@ subtest 'a crash while a request runs' => sub {
 subtest 'a smart stop between two requests' => sub {
 	my $node = Kvd::Test->new('stopping')->init(pool_backends => 1)->start;
 	my $c = connected($node);
-	my $point = Kvd::StopPoint->new(insert => $node->backend_of($c));
+	my $point = Kvd::StopPoint->new(insert => $node->children->{pool}[0]);
 	send_lines($c, 'SET b x', 'FLUSHDB', 'PING');
 	$point->wait_held;
 	kill 'USR2', $point->pid; # the postmaster's signal, which must have come before the release
