@@ -18,6 +18,7 @@ use Kvd::Test;
 
 my $UNKNOWN = qr/-ERR outcome unknown: .*\n/;
 my $ERROR = qr/-.*\n/;
+my $letter = 'a';
 
 sub send_lines
 {
@@ -60,8 +61,8 @@ sub send_pipeline
 sub in_doubt
 {
 	my ($pool, $how) = @_;
-	my $cluster = Kvd::Cluster->new(election => 30_000, steady => 1, settings => { pool_backends => $pool })->start;
-	$cluster->wait_settled;
+	my $cluster = Kvd::Cluster->new(letter => $letter++, election => 30_000, steady => 1,
+		settings => { pool_backends => $pool })->start;
 	my %node = (leader => $cluster->wait_leader, follower => ($cluster->followers)[0]);
 	my %clients = map { my $node = $node{$_}; ($_ => [ map { connected($node) } 1 .. 4 ]) } keys %node;
 	my %killed = map { ($_ => $clients{$_}[1]->call(qw(CLIENT ID))) } keys %node;
