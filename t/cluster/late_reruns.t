@@ -61,7 +61,8 @@ $observer->call(qw(RPUSH jobs only));
 my ($consensus) = @{ $leader->children->{consensus} };
 kill 'STOP', $consensus; # so the leader cannot step down before it has logged the writes
 cut_off($leader);
-for ([ $resets, 'SET value old' ], [ $pops, 'BRPOP jobs 0' ], [ $closes, 'INCR again' ], [ $half_closes, 'INCR half' ]) {
+for ([ $resets, 'SET value old' ], [ $pops, 'BRPOP jobs 0' ], [ $closes, 'INCR again' ],
+	[ $half_closes, 'INCR half' ]) {
 	my $before = $cluster->stats($leader)->{'log.inserted'};
 	send_line(@$_);
 	poll_until(sub { $cluster->stats($leader)->{'log.inserted'} > $before }, 60, "$_->[1] to be in the log");

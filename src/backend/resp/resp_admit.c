@@ -193,3 +193,11 @@ resp_admit_joined(RespClient *k, const RespRequest *r)
 	count_request(k, r->command);
 	(void) resp_stats_count(resp_stats_row(r->command->name), 1);
 }
+
+size_t
+resp_longest_argument(const RespClient *k)
+{
+	if (!resp_owns_connection(k))
+		return KV_RECORD_MAX;
+	return config.max_value_size > KV_KEY_MAX ? (size_t) config.max_value_size : KV_KEY_MAX;
+}

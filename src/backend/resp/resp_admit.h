@@ -14,6 +14,11 @@
 #include "storage/limit_reads.h"
 
 /*
+ * Returns the longest argument that the parser accepts. It allows for a key or a value, and commands check their own
+ * limits. In a CALL, which another node may forward, one argument of KVD FILL may contain many elements.
+ */
+size_t resp_longest_argument(const RespClient *k);
+/*
  * Admits the present request if that has not happened yet. Call this before each attempt. Returns the function that
  * refuses the request if its connection may not send it, and otherwise NULL.
  */
