@@ -145,6 +145,8 @@ audit_access(const char *action, int prefix, Status st)
 		return;
 	if (dump_login_is_automatic("") && slice_has_prefix(slice_str(action), slice_str("read ")))
 		return;
+	if (st == ST_NEEDS_BACKEND) /* The read was not made. No code of control flow appears in the log. */
+		st = ST_TIMEOUT;
 	if (last.times > 0 &&
 		(last.action != action || last.prefix != prefix || last.result != st || !identity_is(&last.who)))
 		end_line();

@@ -91,10 +91,10 @@ answer_failure(void)
 }
 
 static void
-end_attempt(void)
+end_attempt(Status st)
 {
 	my_client->login.scram_user = 0;
-	my_client->login.is_parked = client_is_parked(my_client);
+	my_client->login.is_parked = st == ST_PARKED;
 	if (my_client->login.is_parked)
 		return;
 	login_hash_end();
@@ -246,7 +246,7 @@ login_finish(Slice text, Buf *out)
 	st = begin_attempt(scram->server.user, 0);
 	if (st == ST_OK)
 		st = check_proof(scram, text, out);
-	end_attempt();
+	end_attempt(st);
 	return st;
 }
 
@@ -336,7 +336,7 @@ login_password(Slice user, Slice password)
 	if (st == ST_OK)
 		st = check_password(name, password);
 	stopwatch_waited(st == ST_OK ? SPENT_CPU : SPENT_ON_PURPOSE);
-	end_attempt();
+	end_attempt(st);
 	secret_wipe(name, sizeof name); /* it may be a mistyped password */
 	return st;
 }
@@ -436,7 +436,7 @@ login_token(Slice token)
 	st = begin_attempt("", login_name_credentials('t', "", token));
 	if (st == ST_OK)
 		st = check_token(token);
-	end_attempt();
+	end_attempt(st);
 	return st;
 }
 
@@ -545,7 +545,7 @@ login_signed_token(Slice token)
 	st = begin_attempt(name, login_name_credentials('e', name, token));
 	if (st == ST_OK)
 		st = check_signed_token(name, token);
-	end_attempt();
+	end_attempt(st);
 	if (st == ST_OK)
 		login_keep(token);
 	return st;

@@ -217,9 +217,6 @@ lower_position(Lsn a, Lsn b)
 	return a == 0 || (b != 0 && b < a) ? b : a;
 }
 
-/* The status that a function returns after it has suspended its call. The scheduler looks only at the task's state. */
-#define SUSPENDED ST_BUSY
-
 /* ---- task.c */
 /* Returns a new task in the state TASK_RECEIVING, or NULL if there is no memory. */
 Task *task_new(const CallStart *start, bool unary);
@@ -239,7 +236,7 @@ void task_retire(Task *t);
 void task_free(Task *t);
 /* Ends the task's method, and drops its state and replies, so that it can start again. The caller sets its state. */
 void task_reset(Task *t);
-/* Makes the task wait in TASK_HELD or TASK_UNSENT, until Task.patience_ns at the latest. Returns SUSPENDED. */
+/* Makes the task wait in TASK_HELD or TASK_UNSENT, until Task.patience_ns at the latest. Returns PARKED. */
 Status task_hold(Task *t, TaskState state);
 
 /* ---- task_identity.c */
@@ -248,7 +245,7 @@ Status task_hold(Task *t, TaskState state);
  * fails, the task is finished with the error.
  */
 void task_log_in(Task *t);
-/* Holds the task until it gets a permit to have its login checked. Returns SUSPENDED. */
+/* Holds the task until it gets a permit to have its login checked. Returns PARKED. */
 Status task_await_login(Task *t);
 /* Releases the result of a failed login if its delay is over. Call it in each iteration while Loop.login_ns is set. */
 void logins_look(void);
@@ -354,7 +351,7 @@ void follower_forget(void);
 /* ---- history_mark.c */
 /*
  * Records in the log that this cluster serves etcd's API, after a step that has returned `stepped`. Returns the status
- * that counts for the step, which is SUSPENDED if the task has to wait for that record and run again.
+ * that counts for the step, which is PARKED if the task has to wait for that record and run again.
  */
 KV_CHECK Status task_mark_history(Task *t, Status stepped);
 

@@ -57,7 +57,7 @@ task_hold(Task *t, TaskState state)
 		t->patience_ns = loop.now_ns + PATIENCE_NS;
 	task_review_at(loop.stop_ns != 0 ? loop.now_ns : t->patience_ns);
 	task_move(t, state);
-	return SUSPENDED;
+	return ST_PARKED;
 }
 
 /* ---- the beginning */

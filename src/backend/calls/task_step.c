@@ -34,7 +34,7 @@ call_pause(Call *call)
 		keep_versions(t->keeps);
 	}
 	task_move(t, TASK_PAUSED);
-	return SUSPENDED;
+	return ST_PARKED;
 }
 
 Status
@@ -49,7 +49,7 @@ call_wait(Call *call, uint64_t deadline_ns, Lsn position)
 	task_review_at(loop.stop_ns != 0 ? loop.now_ns : deadline_ns);
 	loop.waiting_for = lower_position(loop.waiting_for, position);
 	task_move(t, deadline_ns <= loop.now_ns && loop.stop_ns == 0 ? TASK_PAUSED : TASK_WAITING);
-	return SUSPENDED;
+	return ST_PARKED;
 }
 
 const char *

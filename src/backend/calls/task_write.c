@@ -196,7 +196,7 @@ call_write_end(Call *call, RangeCheck *check)
 		range_check_free(check);
 	if (check != NULL)
 		*check = (RangeCheck){ 0 };
-	return st == ST_OK ? SUSPENDED : st;
+	return st == ST_OK ? ST_PARKED : st;
 }
 
 Status
@@ -215,7 +215,7 @@ call_change_lease(Call *call, LeaseAction action, uint64_t id, uint64_t ttl_ms)
 		*(urgent ? &writes.last->renews : &writes.renews) = true;
 	task_of(call)->lease_action = action;
 	call->lease = (LeaseRenewal){ .id = id };
-	return SUSPENDED;
+	return ST_PARKED;
 }
 
 static Status
@@ -242,7 +242,7 @@ call_write_record(Call *call, Slice body, uint32_t count)
 	t->lease_action = 0;
 	t->own_record = true;
 	task_move(t, TASK_WRITING);
-	return SUSPENDED;
+	return ST_PARKED;
 }
 
 static void

@@ -64,7 +64,7 @@ step_authenticate(Call *call)
 
 	KV_TRY(pb_decode(&pb_authenticate_request, call->request, &q));
 	st = log_in(call, &q, &token);
-	if (st != ST_BUSY) /* a suspended call needs the password again */
+	if (st != ST_PARKED) /* a suspended call needs the password again */
 		wipe(q.password);
 	if (st == ST_OK)
 		st = reply_begin(call, history_now().revision, &w);

@@ -75,7 +75,7 @@ write_compact(Call *call, CompactState *s, Lsn below)
 	KV_TRY(history_encode_compact(&body, below));
 	st = call_write_record(call, slice_buf(&body), 1);
 	buf_free(&body);
-	if (st == ST_BUSY)
+	if (st == ST_PARKED)
 		*s = (CompactState){ .written = true, .outcome = ST_OUTCOME_UNKNOWN };
 	return st;
 }

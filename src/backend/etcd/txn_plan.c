@@ -359,8 +359,7 @@ prepare_singly(Plan *p, Keys keys)
 	Slice first = { 0 }, last = { 0 };
 
 	KV_TRY(internal_bounds(p, keys, &first, &last));
-	deletion_prepare(first, last);
-	return ST_OK;
+	return deletion_prepare(first, last);
 }
 
 /*

@@ -182,7 +182,7 @@ http_poll(HttpClient *k, const HttpHead *h)
 		op_end_read(&k->client);
 	}
 	st = poll_key(k, h, k->poll);
-	if (!client_is_parked(&k->client))
+	if (st != ST_PARKED)
 		http_poll_end(k);
 	return st;
 }

@@ -74,15 +74,15 @@ try_here(HttpClient *k, const HttpJob *job)
 	Status st;
 
 	k->router.following = job->forwards;
-	st = op_writes_wait(c) ? op_write_commit(c, false) : job->serve(k, job->head);
+	st = client_result(c, op_writes_wait(c) ? op_write_commit(c, false) : job->serve(k, job->head));
 	k->router.following = false;
 	op_end_read(c);
-	if (!client_is_interrupted(c))
+	if (!status_is_interruption(st))
 		return st == ST_OK ? follow(k, job) : st;
 	c->out.len = out_start;
-	(void) client_take_needs_backend(c);
+	client_cancel_needs_backend(c);
 	k->router.pending = false;
-	if (client_is_parked(c))
+	if (st == ST_PARKED)
 		return ST_PARKED;
 	if (k->trip.lacks_backend)
 		return give_up(k, job, login_no_slot());

@@ -180,7 +180,7 @@ end_request(HttpClient *k)
 	}
 }
 
-/* Run the current request until it has its answer, or parks. */
+/* Runs the current request until it has its answer, or returns PARKED. */
 static Status
 run_request(HttpClient *k)
 {
@@ -194,7 +194,7 @@ run_request(HttpClient *k)
 	c->leader_wait.limit_ms = k->router.from_node ? 0 : NEXT_LEADER_MS;
 	c->leader_wait.keeps_deadline = true;
 	st = http_serve(k, &q->head);
-	if (!client_is_parked(c)) {
+	if (st != ST_PARKED) {
 		end_request(k);
 		return st;
 	}
@@ -202,7 +202,7 @@ run_request(HttpClient *k)
 	q->closes = c->closing;
 	c->closing = false;
 	c->in_at = q->at;
-	return ST_OK;
+	return ST_PARKED;
 }
 
 /* Start a request and run it. `used` is the number of input bytes that its header fields and received body take. */
@@ -301,8 +301,10 @@ next_request(HttpClient *k, Status *st)
 		return false;
 	if (*st == ST_OK)
 		k->admitted = http_admit(k, &h);
-	if (client_is_parked(c)) /* the login has to wait */
+	if (*st == ST_OK && k->admitted == ST_PARKED) { /* the login has to wait */
+		*st = ST_PARKED;
 		return false;
+	}
 	wanted = *st == ST_OK && k->admitted == ST_OK && !c->reserved_slot && http_wants_body(k, &h, &max);
 	if (wanted)
 		*st = take_body(k, &h, max, p + end, n - end, &used);
@@ -315,7 +317,7 @@ next_request(HttpClient *k, Status *st)
 		return false;
 	}
 	*st = serve(k, &h, end + used);
-	return !client_is_parked(c);
+	return *st != ST_PARKED;
 }
 
 static Status
@@ -325,13 +327,11 @@ after_request(Client *c, uint64_t *since_ns)
 
 	if (c->out.len >= OUT_FLUSH_BYTES || (more && work_answers_are_due(since_ns)))
 		KV_TRY(client_send(c));
-	if (more && client_should_yield(c))
-		(void) client_yield(c);
-	return ST_OK;
+	return more && client_should_yield(c) ? client_yield(c) : ST_OK;
 }
 
 static Status
-handle(Client *c)
+run_requests(Client *c)
 {
 	HttpClient *k = http_client(c);
 	uint64_t since_ns = 0;
@@ -341,11 +341,18 @@ handle(Client *c)
 		KV_TRY(run_request(k));
 	else if (c->linked)
 		return serve_frame(k);
-	while (st == ST_OK && !client_is_parked(c) && !c->closing && client_discard(c) && c->in_at < c->in.len &&
-		   next_request(k, &st))
+	while (st == ST_OK && !c->closing && client_discard(c) && c->in_at < c->in.len && next_request(k, &st))
 		if (st == ST_OK)
 			st = after_request(c, &since_ns);
 	return st;
+}
+
+static Status
+handle(Client *c)
+{
+	Status st = run_requests(c);
+
+	return st == ST_PARKED ? ST_OK : st;
 }
 
 static bool

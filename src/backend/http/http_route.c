@@ -291,8 +291,9 @@ make_page(HttpClient *k, const HttpHead *h)
 	Status st;
 
 	buf_clear(&k->body);
-	st = pages[page_of(k, h)].page(k, h, &a);
-	KV_TRY(client_interruption(&k->client));
+	st = client_result(&k->client, pages[page_of(k, h)].page(k, h, &a));
+	if (status_is_interruption(st))
+		return st;
 	if (st != ST_OK)
 		return refuse(k, h, 500, "", st);
 	a.body = slice_buf(&k->body);
@@ -361,10 +362,11 @@ run_route(HttpClient *k, const HttpHead *h, const Route *r)
 	if ((r->flags & FOR_KEYS) != 0)
 		return http_serve_or_forward(k, h, r->serve, job.borrows);
 	if (!k->client.pooled || (!job.borrows && !k->trip.under_way)) {
-		Status st = job.serve(k, h);
+		Status st = client_result(&k->client, job.serve(k, h));
 
-		if (!client_take_needs_backend(&k->client))
+		if (st != ST_NEEDS_BACKEND)
 			return st;
+		client_cancel_needs_backend(&k->client);
 	}
 	job.borrows = true;
 	return http_pool_serve(k, &job);

@@ -180,7 +180,7 @@ http_watch(HttpClient *k, const HttpHead *h)
 	}
 	if (st == ST_OK)
 		st = continue_stream(s);
-	if (client_is_parked(&k->client) && s->watch != NULL)
+	if (st == ST_PARKED && s->watch != NULL)
 		return st;
 	if (st != ST_OK && st != ST_CLOSED)
 		st = put_failure(s, st);

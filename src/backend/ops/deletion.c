@@ -135,7 +135,7 @@ pin_history(Status measured, uint64_t bytes)
 			 status_detail());
 }
 
-void
+Status
 deletion_prepare(Slice first, Slice last)
 {
 	bool reads = kvstore_is_reading();
@@ -144,18 +144,17 @@ deletion_prepare(Slice first, Slice last)
 	Status st;
 
 	if (!replstate_may_lead())
-		return;
+		return ST_OK;
 	/* History may have to write a file, which would block the pool. */
-	if (my_client->pooled) {
-		(void) client_require_backend(my_client);
-		return;
-	}
+	if (my_client->pooled)
+		return client_require_backend(my_client);
 	if (!reads)
 		kvstore_begin_own_read(&s);
 	st = measure_outside_caches(first, last, &bytes);
 	if (!reads)
 		kvstore_end_read();
 	pin_history(st, bytes);
+	return ST_OK;
 }
 
 /* ---- the command that undoes a deletion */

@@ -207,8 +207,7 @@ prepare_deletion(Client *c, const Step *step)
 		return ST_OK;
 	if (!step->range->unbounded && !shard_is_hashed())
 		KV_TRY(op_key_copy_in(step->range->end, first.key.data[0], &c->key, &last));
-	deletion_prepare(first.key, last);
-	return ST_OK;
+	return deletion_prepare(first.key, last);
 }
 
 /* Reports a step in the server's log. If its record is before the position `since`, the request was a repetition. */

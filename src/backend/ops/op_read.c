@@ -35,8 +35,11 @@ reach_version(Client *c, uint64_t version, const ReadOptions *o)
 		return ST_OK;
 	if (wal_generation_open(wal_generation()))
 		return op_await_barrier(c, o->timeout_ms);
-	if (c->pooled)
-		return op_pause(c, left) != ST_TIMEOUT ? client_interruption(c) : replstate_not_leader();
+	if (c->pooled) {
+		Status st = op_pause(c, left);
+
+		return st != ST_TIMEOUT ? st : replstate_not_leader();
+	}
 	for (; left > 0; left -= FOLLOWER_LOOK_MS)
 		if (kvstore_wait_applied(shard_position(version), FOLLOWER_LOOK_MS) == ST_OK)
 			return ST_OK;
@@ -131,7 +134,7 @@ start_read(Client *c, const ReadOptions *o)
 	uint64_t now = o->freshness == READ_LINEARIZABLE ? KVSTORE_ASK_CLOCK : 0;
 
 	op_end_read(c);
-	KV_TRY(client_interruption(c));
+	KV_TRY(client_may_continue(c));
 	c->read.is_granted = follower_serves(&c->follower);
 	if (c->read.is_granted && o->freshness == READ_LINEARIZABLE)
 		return start_granted_read(c, o);
@@ -211,18 +214,20 @@ op_advance_time(Client *c)
 	Status st;
 
 	/* Only the leader can advance the log time. */
-	if (follower_serves(&c->follower))
-		return client_is_interrupted(c) ? client_interruption(c) : give_up(c, WAY_EXPIRY);
-	op_await_range(c);
-	KV_TRY(client_interruption(c));
+	if (follower_serves(&c->follower)) {
+		KV_TRY(client_may_continue(c));
+		return give_up(c, WAY_EXPIRY);
+	}
+	KV_TRY(op_await_range(c));
+	KV_TRY(client_may_continue(c));
 	/* The read has not looked at the clock, so it has only waited for a moving range. */
 	if (c->snapshot.now == KVSTORE_ASK_CLOCK)
 		return ST_OK;
 	/* Wait only for a range lock that blocks all keys, because its owner needs log time to stand still (rule X8). */
 	if (contention_locks_block_writes() && c->pooled &&
 		contention_lock_would_block(slice_of("", 0), slice_of("", 0), UINT64_MAX) &&
-		op_pause(c, CONTENTION_LOCK_MS) != ST_TIMEOUT)
-		return client_interruption(c);
+		(st = op_pause(c, CONTENTION_LOCK_MS)) != ST_TIMEOUT)
+		return st;
 	if (contention_locks_block_writes() && !c->pooled)
 		(void) range_lock_await(slice_of(NULL, 0), slice_of(NULL, 0),
 								&(ContentionWait){ .since_ns = clock_mono_ns(), .deadline_ns = UINT64_MAX });

@@ -259,27 +259,29 @@ shard_has_now(Client *c, Slice first, Slice end)
 	return check_read_access(c, shard_table(&number), first, end);
 }
 
-void
+Status
 op_await_range(Client *c)
 {
 	uint64_t number = shard_number(), until = clock_mono_ns() + UINT64_C(1000000) * ARRIVAL_MS;
+	Status st = ST_OK;
 
 	op_end_read(c);
 	while (my_client->op_wait.move != 0 && shard_arrives(my_client->op_wait.move) &&
 		   shard_number() == number && clock_mono_ns() < until) {
 		if (c->pooled) {
-			(void) op_pause(c, ARRIVAL_MS);
+			st = op_pause(c, ARRIVAL_MS);
 			break;
 		}
 		procslot_sleep(procslot_prepare_sleep(), TABLE_NAP_US);
 	}
 	my_client->op_wait.move = 0;
+	return st == ST_TIMEOUT ? ST_OK : st;
 }
 
 static void
 note_read(Slice key, Status found)
 {
-	if (!key_accesses_are_tracked || my_client->needs_backend || (found != ST_OK && found != ST_NOT_FOUND))
+	if (!key_accesses_are_tracked || (found != ST_OK && found != ST_NOT_FOUND))
 		return;
 	if (follower_serves(&my_client->follower))
 		size_limits_report_read(key, found == ST_OK);
@@ -294,7 +296,7 @@ look_up_checked(Client *c, Slice key, Status (*look_up)(Snapshot *s, Slice key, 
 
 	if (st == ST_OK) {
 		st = look_up(&c->snapshot, key, e);
-		if (!c->needs_backend)
+		if (st != ST_NEEDS_BACKEND)
 			hot_keys_read(key);
 		note_read(key, st);
 	}

@@ -571,8 +571,12 @@ read_here(Client *c, Watch *w, EventVisit visit, void *arg, FeedPage *page)
 	Status st = read_feed(w, visit, arg, page);
 	const FeedPiece *away;
 
-	if (c->pooled && is_coming(st, page) && op_pause(c, ARRIVAL_MS) != ST_TIMEOUT)
-		return client_interruption(c);
+	if (c->pooled && is_coming(st, page)) {
+		Status paused = op_pause(c, ARRIVAL_MS);
+
+		if (paused != ST_TIMEOUT)
+			return paused;
+	}
 	for (int i = 0; !c->pooled && is_coming(st, page) && i < ARRIVAL_MS * 1000 / ARRIVAL_NAP_US; i++) {
 		procslot_sleep(procslot_prepare_sleep(), ARRIVAL_NAP_US);
 		st = read_feed(w, visit, arg, page);
@@ -592,9 +596,11 @@ check_future(Client *c, Watch *w)
 	uint64_t highest = changes_highest(w->feed);
 
 	if (highest > shard_version(kvstore_applied())) {
-		if (!wal_generation_open(wal_generation()) || op_await_barrier(c, BARRIER_MS) != ST_OK)
-			/* Without that confirmation the cursor is accepted for now, and its page is empty. */
-			return client_is_parked(c) ? ST_PARKED : ST_OK;
+		Status st = wal_generation_open(wal_generation()) ? op_await_barrier(c, BARRIER_MS) : ST_NOT_LEADER;
+
+		/* Without that confirmation the cursor is accepted for now, and its page is empty. */
+		if (st != ST_OK)
+			return st == ST_PARKED ? ST_PARKED : ST_OK;
 		if (highest > shard_version(kvstore_applied()))
 			return status_fail(
 				ST_BAD_REQUEST, "cursor %llu is from the future: this cluster has reached only version %llu",

@@ -42,7 +42,7 @@ note_hash(Snapshot *snapshot, Slice key, Entry *head, Hashes *hashes)
 
 /*
  * Reads what applying this operation will read, and sets *value to the size of the key's value. Returns IO_ERROR if the
- * disk cannot be read.
+ * disk cannot be read, and NEEDS_BACKEND if a pooled client would have to wait for it.
  */
 static Status
 warm_up_op(Snapshot *snapshot, const Op *op, size_t *value, Hashes *hashes)
@@ -60,9 +60,9 @@ warm_up_op(Snapshot *snapshot, const Op *op, size_t *value, Hashes *hashes)
 		*value = e.value.len;
 	if (st == ST_OK && e.typed)
 		return note_hash(snapshot, op->key, &e, hashes);
-	if (op->kind == OP_STAMP && st != ST_IO_ERROR)
+	if (op->kind == OP_STAMP && st != ST_IO_ERROR && st != ST_NEEDS_BACKEND)
 		st = kvstore_get(snapshot, session_key(session_of_slot(op->key), key), &e);
-	return st == ST_IO_ERROR ? st : ST_OK;
+	return st == ST_IO_ERROR || st == ST_NEEDS_BACKEND ? st : ST_OK;
 }
 
 static void
@@ -97,9 +97,7 @@ warm_up(Slice ops, WriteRequest *w, const Submission *record, RangeCheck *live)
 		if (w != NULL && n > w->first + w->count)
 			w++;
 		op_avoid_disk(my_client, true);
-		st = warm_up_op(&snapshot, &op, &value, &hashes);
-		if (my_client->needs_backend)
-			st = ST_NEEDS_BACKEND;
+		st = client_result(my_client, warm_up_op(&snapshot, &op, &value, &hashes));
 		if (st != ST_OK)
 			break;
 		prefetch_rest(&reader, &snapshot);

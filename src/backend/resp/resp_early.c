@@ -56,7 +56,7 @@ resp_early_confirm(RespClient *k)
 	bool same_term = k->early_term == 0 ||
 					 (leader_has_term(k, k->early_term) && k->early_term == atomic_load(&nodestate()->term));
 
-	KV_TRY(client_interruption(&k->client));
+	KV_TRY(client_may_continue(&k->client));
 	k->early_term = 0;
 	if (same_term)
 		return ST_OK;

@@ -147,7 +147,7 @@ learn_forwarded_writes(RespClient *embedded, RespLink *link)
 
 	stop_point("call-written");
 	if (!route_to_leader(&embedded->router, false) ||
-		!resp_ask_own_writes(embedded, &own, &embedded->client.told_version) ||
+		resp_ask_own_writes(embedded, &own, &embedded->client.told_version) != ST_OK ||
 		link->connections != connections)
 		return status_fail(ST_OUTCOME_UNKNOWN, "the connection to the leader has ended");
 	return ST_OK;

@@ -28,11 +28,11 @@ resp_assert_between_requests(const RespClient *k)
 	KV_DEBUG_ASSERT(k->span == NULL && k->block == NULL);
 	/* A split runs several requests at once. Each of the later ones then only takes its answer. */
 	KV_DEBUG_ASSERT(k->continues == NULL || k->split != NULL);
-	KV_DEBUG_ASSERT(!client_is_interrupted(c) && !k->router.rewinds && !route_is_asking(&k->router));
+	KV_DEBUG_ASSERT(client_may_continue(c) == ST_OK && !k->router.rewinds && !route_is_asking(&k->router));
 }
 
 /*
- * Checks the client's state before resp_handle() returns st. Other clients run next, and the input is reused unless
+ * Checks the client's state after a batch has ended with `st`. Other clients run next, and the input is reused unless
  * this client is parked.
  */
 static inline void
@@ -42,10 +42,10 @@ resp_assert_after_batch(const RespClient *k, Status st)
 
 	KV_DEBUG_ASSERT(!c->read.is_open && k->txn == NULL && c->txn == NULL);
 	KV_DEBUG_ASSERT(c->in_at <= c->in.len);
-	if (st != ST_OK) /* the connection is closed, and client_free() ends the rest */
+	if (st != ST_OK && st != ST_PARKED) /* the connection is closed, and client_free() ends the rest */
 		return;
-	KV_DEBUG_ASSERT(!c->needs_backend && !k->router.rewinds);
-	if (client_is_parked(c))
+	KV_DEBUG_ASSERT(client_may_continue(c) == st && !k->router.rewinds);
+	if (st == ST_PARKED)
 		return;
 	KV_DEBUG_ASSERT(!op_writes_wait(c) && !route_gathers(&k->router) && !route_is_asking(&k->router));
 	KV_DEBUG_ASSERT(k->span == NULL && k->block == NULL);

@@ -78,7 +78,7 @@ describe_last(const RespClient *k, RequestSummary *summary)
 {
 	RespRequest r = { .command = k->timing.command };
 
-	if (r.command == NULL || client_is_interrupted(&k->client))
+	if (r.command == NULL || client_may_continue(&k->client) != ST_OK)
 		return false;
 	r.arg = resp_args(&k->parser, &r.n);
 	describe(k, &r, summary);

@@ -115,7 +115,7 @@ ask_on_links(Router *r, const RouteRequest *how)
 		if (q->ended)
 			continue;
 		st = advance(r, q, *how, &a);
-		if (!client_is_parked(c)) {
+		if (st != ST_PARKED) {
 			KV_TRY(st == ST_CLOSED ? st : end_with(q, st, a.bytes));
 			continue;
 		}

@@ -210,7 +210,7 @@ route_recall_borrowed(Router *r)
 		Status st = pooled_exchange(r, ROUTE_BORROWED, &q, &how);
 
 		if (st != ST_OK)
-			return client_is_parked(c) ? ST_OK : st;
+			return st == ST_PARKED ? ST_OK : st;
 	}
 	if (how != EXCHANGE_RECALLED)
 		return ST_NOT_LEADER;

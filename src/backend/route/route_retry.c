@@ -241,19 +241,19 @@ route_run(Router *r, const RouteRequest *q)
 
 /* ---- a pipeline is read again */
 
-void
+Status
 route_rewind(Router *r)
 {
 	Client *c = r->client;
 
 	r->rewinds = r->borrows = false;
-	(void) client_take_needs_backend(c);
+	client_cancel_needs_backend(c);
 	c->in_at = r->safe_in;
 	c->out.len = r->safe_out;
-	if (c->link.refused != ST_OK)
-		c->in.len = r->safe_in;
-	else
-		(void) route_pause(r, &r->tries); /* the caller sees that the client is parked */
+	if (c->link.refused == ST_OK)
+		return route_pause(r, &r->tries);
+	c->in.len = r->safe_in;
+	return ST_OK;
 }
 
 /* ---- steps of a command */
@@ -267,13 +267,13 @@ route_at_leader(Router *r, Slice key, int database, RouteHere here, RouteThere t
 	for (;;) {
 		RouteDestination destination = r->asks ? r->exchange->destination : route_destination(r, &q);
 		bool elected = false;
-		Status st = destination != ROUTE_HERE ? there(arg, destination, &elected) : here(arg);
+		Status st = client_result(r->client,
+								  destination != ROUTE_HERE ? there(arg, destination, &elected) : here(arg));
 		bool moved = st == ST_WRONG_SHARD && (reports_refusals(r) || route_crosses_shards(r));
 
 		if (elected)
 			continue;
-		if ((!moved && (destination != ROUTE_HERE || st != ST_NOT_LEADER)) ||
-			client_is_interrupted(r->client))
+		if ((!moved && (destination != ROUTE_HERE || st != ST_NOT_LEADER)) || status_is_interruption(st))
 			return st;
 		r->final = !reports_refusals(r);
 		if (!route_forwards(r, false) || r->client->link.refused_for != 0 ||

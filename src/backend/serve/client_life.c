@@ -107,7 +107,7 @@ assert_client_invariants(const Client *c)
 {
 	KV_DEBUG_ASSERT(c->protocol != NULL);
 	KV_DEBUG_ASSERT(c->in_at <= c->in.len && c->ahead_at <= c->ahead.len);
-	KV_DEBUG_ASSERT(c->pooled || !c->needs_backend);
+	KV_DEBUG_ASSERT(c->pooled || client_may_continue(c) != ST_NEEDS_BACKEND);
 	/* Other clients of the process run in between, so no transaction or read outlasts a call. */
 	KV_DEBUG_ASSERT(c->txn == NULL);
 	KV_DEBUG_ASSERT(!c->read.is_open || !c->pooled);

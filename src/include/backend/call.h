@@ -10,7 +10,7 @@
  *
  *   - It returns OK and has not suspended the call. The call is finished.
  *   - It returns a failure. The call ends with it: see call_fail() and CallService.explain().
- *   - A function marked "suspends" has suspended the call. The step returns what that function returned.
+ *   - A function marked "suspends" has suspended the call. The step returns that function's PARKED.
  *
  *   static Status
  *   step(Call *call)

@@ -455,7 +455,7 @@ struct Client {
 	bool linked;
 	/* The client was parked, so this call of Protocol.handle() continues a batch. */
 	bool resumes;
-	/* The current request has done nothing, and needs a borrowed backend. */
+	/* A step of the current request has returned NEEDS_BACKEND. Only client_result() reads this (backend/park.h). */
 	bool needs_backend;
 	/* No request of the current batch has been of a kind that can take long. A protocol may leave this false. */
 	bool is_quick;

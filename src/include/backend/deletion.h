@@ -40,10 +40,10 @@ typedef struct BulkDeletion {
 
 /*
  * Has history keep the internal keys [first, last), which are about to be deleted. The range may span several
- * databases. A read may be open. A pooled client is marked as needing a borrowed backend instead. On a follower, this
+ * databases. A read may be open. A pooled client gets NEEDS_BACKEND instead. On a follower, this
  * does nothing.
  */
-void deletion_prepare(Slice first, Slice last);
+KV_CHECK Status deletion_prepare(Slice first, Slice last);
 /*
  * Logs the deletion, if `outcome` is OK or OUTCOME_UNKNOWN. `version` is that of its write as clients see it, or 0 if
  * that is not known.

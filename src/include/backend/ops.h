@@ -178,9 +178,9 @@ op_snapshot(const Client *c)
 KV_CHECK Status op_advance_time(Client *c);
 /*
  * Ends the read. If it got WRONG_SHARD for a range that is about to arrive at this shard, waits briefly for that range,
- * so that the caller can try again.
+ * so that the caller can try again. A pooled client gets PARKED instead of the wait.
  */
-void op_await_range(Client *c);
+KV_CHECK Status op_await_range(Client *c);
 /* Returns CROSS_SHARD, with a text that names these two keys of a client, and says how to co-locate them. */
 KV_CHECK Status op_refuse_apart(Slice one, Slice other, int database);
 /* If the key's range is just being handed to another shard, waits for that. Call this before routing a write. */
@@ -235,16 +235,16 @@ op_get_any(Client *c, Slice key, Entry *e)
 	if (shard_number() != 0 || !permissions_reads(key) || key_accesses_are_tracked)
 		return op_get_checked(c, key, e);
 	st = kvstore_get(&c->snapshot, key, e);
-	if (!c->needs_backend)
+	if (st != ST_NEEDS_BACKEND)
 		hot_keys_read(key);
 	return st;
 }
 /*
  * Call this when a request has ended with NEEDS_BACKEND. If a disk read was the reason, parks the request for one
- * iteration instead, and returns true: a quick disk delivers the block while the other clients run. Returns false after
- * a few such retries, or for any other reason. The request then still needs a borrowed backend.
+ * iteration instead, and returns PARKED: a quick disk delivers the block while the other clients run. Returns
+ * NEEDS_BACKEND after a few such retries, or for any other reason.
  */
-bool op_retry_cold(Client *c);
+KV_CHECK Status op_retry_cold(Client *c);
 /* Looks up an internal key. Returns NOT_FOUND if it is absent, and WRONG_TYPE if it is a collection. */
 static inline Status
 op_get_internal(Client *c, Slice key, Entry *e)

@@ -10,8 +10,10 @@
  *  - NEEDS_BACKEND: the request has done nothing, and a borrowed backend runs it, which may sleep. Only a pooled client
  *    gets this.
  *
- * The Client remembers the interruption, too. The storage engine reports a read that it has not made only as BUSY, and
- * a command may treat any failure of a lookup alike. client_interruption() gives the true code after such a step.
+ * Callers tell these from failures by the result. A read that the storage engine has not made returns NEEDS_BACKEND,
+ * too. But a command or a script may treat all failures of a lookup alike, and continue. As a safeguard, the Client
+ * therefore remembers the interruption. client_may_continue() keeps such a command from having an effect, and
+ * client_result() restores the code where the command returns.
  *
  * Client.in neither moves nor grows while a request is parked.
  */
@@ -77,20 +79,31 @@ client_owns_backend(const Client *c)
 	return !c->pooled && !c->linked;
 }
 
+/* Returns true if `st` is PARKED or NEEDS_BACKEND. */
+static inline bool
+status_is_interruption(Status st)
+{
+	return st == ST_PARKED || st == ST_NEEDS_BACKEND;
+}
+
 /* Marks the request as needing a borrowed backend, and returns NEEDS_BACKEND. REQUIRES Client.pooled. */
 Status client_require_backend(Client *c);
 
-static inline bool
-client_is_interrupted(const Client *c)
+/*
+ * Returns the result of a step that has returned `st`, and that may have ignored an interruption. That is PARKED or
+ * NEEDS_BACKEND if there was one, and otherwise `st`.
+ */
+static inline Status
+client_result(const Client *c, Status st)
 {
-	return c->needs_backend || client_is_parked(c);
+	return client_is_parked(c) ? ST_PARKED : c->needs_backend ? ST_NEEDS_BACKEND : st;
 }
 
-/* Returns PARKED or NEEDS_BACKEND if the request is interrupted, and otherwise OK. */
+/* Returns PARKED or NEEDS_BACKEND if an earlier step was interrupted. A step that has an effect begins with this. */
 static inline Status
-client_interruption(const Client *c)
+client_may_continue(const Client *c)
 {
-	return client_is_parked(c) ? ST_PARKED : c->needs_backend ? ST_NEEDS_BACKEND : ST_OK;
+	return client_result(c, ST_OK);
 }
 
 /*
@@ -109,14 +122,10 @@ status_for_client(Status code)
  * it, have it done elsewhere, or be right without it.
  */
 
-/* Clears Client.needs_backend, and returns its previous value. */
-static inline bool
-client_take_needs_backend(Client *c)
+static inline void
+client_cancel_needs_backend(Client *c)
 {
-	bool needed_backend = c->needs_backend;
-
 	c->needs_backend = false;
-	return needed_backend;
 }
 
 static inline void

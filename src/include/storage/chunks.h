@@ -40,7 +40,7 @@ KV_CHECK Status chunks_complete_head(Slice key, Entry *e);
  */
 KV_CHECK Status chunks_join(Lsn at, Slice key, Buf *memory, Entry *e);
 /*
- * Call this before joining `len` bytes of chunks. Returns TIMEOUT, like a read that would wait for the disk, if that is
+ * Call this before joining `len` bytes of chunks. Fails like a read that would wait for the disk if that is
  * slow and the process serves other clients.
  */
 KV_CHECK Status chunks_check_quick(size_t len);

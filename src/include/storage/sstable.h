@@ -175,8 +175,8 @@ void table_files_dir(const char *dir);
 KV_CHECK Status table_visit_block(const TableInfo *t, uint64_t offset, void (*visit)(void *arg, const Entry *e),
                                   void *arg);
 
-/* While this is set, a read of a block that would wait for the disk calls it, and fails with TIMEOUT. */
-typedef void (*DiskRefusal)(void);
+/* While this is set, a read of a block that would wait for the disk calls it, and fails with its result. */
+typedef Status (*DiskRefusal)(void);
 extern PROCESS_LOCAL DiskRefusal disk_refusal;
 
 #endif

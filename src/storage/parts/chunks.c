@@ -25,7 +25,7 @@ typedef struct StoredChunks {
 	Buf prefix, key, end;
 } StoredChunks;
 
-static PROCESS_LOCAL void (*large_refusal)(void);
+static PROCESS_LOCAL Status (*large_refusal)(void);
 
 static Status
 chunk_key(const StoredChunks *c, size_t number, Buf *out)
@@ -89,7 +89,7 @@ chunks_read_all(const Superversion *sv, Lsn at, Slice key, Slice head, Buf *out)
 }
 
 void
-kvstore_refuse_large(void (*refusal)(void))
+kvstore_refuse_large(Status (*refusal)(void))
 {
 	large_refusal = refusal;
 }
@@ -99,8 +99,7 @@ chunks_check_quick(size_t len)
 {
 	if (len <= QUICK_BYTES || disk_refusal == NULL)
 		return ST_OK;
-	large_refusal();
-	return status_fail(ST_TIMEOUT, "the read would delay other clients");
+	return large_refusal();
 }
 
 Status

@@ -54,8 +54,7 @@ read_or_refuse(int fd, void *to, size_t len, uint64_t offset, size_t *got)
 		return ST_OK;
 	if (disk_refusal != NULL && (cached == FS_NOT_CACHED || clock_mono_ns() < cold_until_ns)) {
 		fs_will_need(fd, offset, len < AHEAD_BYTES_MAX ? len : AHEAD_BYTES_MAX);
-		disk_refusal();
-		return status_fail(ST_TIMEOUT, "the read would wait for the disk");
+		return disk_refusal();
 	}
 	disk_waited |= cached == FS_NOT_CACHED;
 	return read_timed(fd, to, len, offset, got);

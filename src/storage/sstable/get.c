@@ -111,7 +111,7 @@ step_filter(TableLookup *l)
 	Slice page;
 	Status st = load(l, &page);
 
-	if (st == ST_TIMEOUT)
+	if (st == ST_TIMEOUT || status_is_control(st)) /* a prefetch has begun the read, or disk_refusal() has refused it */
 		return done(l, st);
 	/* a page that can't be read says maybe: reading the table will tell what is wrong, or find the key */
 	if (st == ST_OK && !filter_probe(page.data, l->info->filter_pages, l->hash))

@@ -148,7 +148,7 @@ static void
 end_look(Client *c)
 {
 	op_end_read(c);
-	(void) client_take_needs_backend(c);
+	client_cancel_needs_backend(c);
 	client_unpark(c);
 }
 

@@ -334,7 +334,7 @@ block_span(RespClient *k)
 	how.timeout_ms = b->await_ms + RESP_PATIENCE_MS;
 	st = route_ask_all(&k->router, &how);
 	round = look_at_answers(k);
-	if (st == ST_OK || (client_is_parked(&k->client) && is_decided(k, &round)))
+	if (st == ST_OK || (st == ST_PARKED && is_decided(k, &round)))
 		return end_round(k, &round);
 	k->client.park.needs_client = b->again;
 	return st;

@@ -240,7 +240,7 @@ ask(RespClient *k, const char *name, const char *word, RespHandler here)
 	st = resp_forward_alone(k, &request, b->destination, b->step == BLOCK_FORWARDS && takes(b));
 	k->router.holds_answers = held;
 	b->arg[2] = slice_of(NULL, 0);
-	if (client_is_parked(&k->client))
+	if (st == ST_PARKED)
 		end_with_client(k);
 	return st;
 }
@@ -277,15 +277,16 @@ block_try(RespClient *k)
 	buf_clear(&b->answer);
 	b->destination = resp_destination(k, &b->inner);
 	k->router.borrows = false;
-	KV_TRY(client_interruption(c));
+	KV_TRY(client_may_continue(c));
 	if (b->destination != ROUTE_HERE || !c->pooled)
 		return begin_forward(b, b->destination);
-	st = keys_may_leave(k) ? client_require_backend(c) : try_here(k, NULL);
-	if (client_take_needs_backend(c)) {
+	st = keys_may_leave(k) ? client_require_backend(c) : client_result(c, try_here(k, NULL));
+	if (st == ST_NEEDS_BACKEND) {
+		client_cancel_needs_backend(c);
 		take_back(k, out_start);
 		return begin_forward(b, ROUTE_BORROWED);
 	}
-	if (client_is_parked(c))
+	if (st == ST_PARKED)
 		end_with_client(k);
 	KV_TRY(st);
 	return block_tried_here(k, out_start, b->found_nothing);
@@ -301,8 +302,7 @@ block_forward(RespClient *k)
 
 	(void) snprintf(word, sizeof word, "%s%s", b->again ? "AGAIN" : "FIRST", b->retry_id.text);
 	st = ask(k, "TRY", word, try_here);
-	if (client_is_parked(&k->client) &&
-		!route_is_asking(&k->router)) { /* it was refused, and is routed again */
+	if (st == ST_PARKED && !route_is_asking(&k->router)) { /* it was refused, and is routed again */
 		retry_id_end(&b->retry_id);
 		b->step = BLOCK_TRIES;
 	}

@@ -56,10 +56,10 @@ KV_CHECK Status resp_ask_leader(RespClient *k, Slice requests, int n, Slice *ans
 KV_CHECK Status resp_ask_at(RespClient *k, RouteDestination destination, Slice requests, int n, Slice *answer,
 							bool *elected);
 /*
- * Sends the leader one request that changes nothing. Returns false if no answer came within timeout_ms, if this node
- * leads, or if the client has parked.
+ * Sends the leader one request that changes nothing. Fails if no answer came within timeout_ms, and with
+ * NOT_LEADER if this node has become the leader meanwhile. A pooled client gets PARKED until the answer is there.
  */
-bool resp_ask_leader_within(RespClient *k, Slice request, int timeout_ms, Slice *answer);
+KV_CHECK Status resp_ask_leader_within(RespClient *k, Slice request, int timeout_ms, Slice *answer);
 
 /* ---- resp_whole_multi.c */
 /*

@@ -183,7 +183,7 @@ split_answer_exec(RespClient *k, const RespRequest *r)
 	const SplitCommand *end = split_after(s, split_next(s));
 	Status st = run_exec(k, split_next(s), end);
 
-	if (client_is_parked(&k->client))
+	if (st == ST_PARKED)
 		return st;
 	if (st != ST_OK || end == split_end(s)) {
 		resp_split_end(k);

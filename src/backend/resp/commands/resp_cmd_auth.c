@@ -46,7 +46,7 @@ resp_log_in(RespClient *k, Slice user, Slice password, bool *good)
 			login_was_readable(&k->client.conn);
 	}
 	*good = st == ST_OK;
-	if (client_is_parked(&k->client))
+	if (st == ST_PARKED)
 		return st;
 	/* The client entry shows the new user. */
 	resp_roster_enter(k);
@@ -72,7 +72,7 @@ void
 resp_wipe(RespClient *k)
 {
 	/* An interrupted request runs again from these bytes, so they have to stay. */
-	if (!client_is_interrupted(&k->client))
+	if (client_may_continue(&k->client) == ST_OK)
 		client_wipe(&k->client);
 	secret_wipe(k->parser.copies.data, k->parser.copies.cap);
 }

@@ -144,7 +144,8 @@ flush(RespClient *k, const RespRequest *r, Status (*one)(RespClient *k, int data
 	KV_TRY(st);
 	KV_TRY(shard_check_whole()); /* a salvage would bring keys back */
 	if (permissions_on_all(PERM_WRITE))
-		deletion_prepare(slice_of(&first, 1), range_space_end(all ? resp_space(RESP_DATABASES - 1) : first));
+		KV_TRY(deletion_prepare(slice_of(&first, 1),
+								range_space_end(all ? resp_space(RESP_DATABASES - 1) : first)));
 	for (int i = 0; i < RESP_DATABASES; i++)
 		if (all || i == k->database)
 			KV_TRY(one(k, i));

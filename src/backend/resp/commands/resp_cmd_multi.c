@@ -612,11 +612,12 @@ run_others(RespClient *k, struct RespMulti *m)
 		else if (i > m->next && k->client.pooled && clock_mono_ns() > began_ns + CLIENT_BUDGET_NS)
 			st = client_yield(&k->client);
 		else
-			st = run_other(k, &(RespRequest){ q[i].command, q[i].n, args });
-		if (client_is_interrupted(&k->client)) {
+			st = client_result(&k->client, run_other(k, &(RespRequest){ q[i].command, q[i].n, args }));
+		if (status_is_interruption(st)) {
 			m->next = i;
 			k->answered = out_start;
-			return buf_set(&m->answer, slice_of(out->data + out_start, before - out_start));
+			KV_TRY(buf_set(&m->answer, slice_of(out->data + out_start, before - out_start)));
+			return st;
 		}
 		KV_TRY(st);
 		k->router.borrows = false;
@@ -767,7 +768,7 @@ exec_there(void *arg, RouteDestination destination, bool *elected)
 	if (st == ST_OK)
 		st = resp_ask_at(k, destination, slice_buf(&block), requests, &answer, elected);
 	buf_free(&block);
-	if (st == ST_TIMEOUT && !client_is_interrupted(&k->client)) {
+	if (st == ST_TIMEOUT) {
 		k->client.out.len = x->out_start;
 		x->refused = true;
 		return resp_refuse_at(k, destination, st);
@@ -793,7 +794,7 @@ exec_here(void *arg)
 
 	k->script_shard = 0;
 	st = run_here(x);
-	if (st == ST_OK || k->script_shard == 0 || client_is_interrupted(&k->client))
+	if (st == ST_OK || k->script_shard == 0 || status_is_interruption(st))
 		return st;
 	attempt_discard();
 	return exec_there(x, k->script_shard, &elected);
@@ -872,8 +873,8 @@ cmd_exec(RespClient *k, const RespRequest *r)
 	if (is_idempotent(k->multi))
 		resp_rerun_set_limit_for_idempotent(k);
 	st = k->multi->aborted ? resp_error(k, "EXECABORT Transaction discarded because of previous errors.")
-						   : run_exec(k, k->multi);
-	if (client_is_interrupted(&k->client))
+						   : client_result(&k->client, run_exec(k, k->multi));
+	if (status_is_interruption(st))
 		k->multi->open = true;
 	else
 		resp_multi_end(k);

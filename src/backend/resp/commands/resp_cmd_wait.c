@@ -270,7 +270,7 @@ wait_there(void *question, RouteDestination destination, bool *elected)
 	request.put = put_question;
 	st = route_ask(&k->router, destination, &request, &a);
 	*elected = a.elected;
-	if (client_is_interrupted(&k->client) || a.elected)
+	if (status_is_interruption(st) || a.elected)
 		return st;
 	if (st == ST_TIMEOUT && clock_mono_ns() >= k->copies.until_ns)
 		return settle_without(k, destination);
@@ -360,12 +360,12 @@ continue_wait(RespClient *k, const RespRequest *r)
 	Status st = wait_everywhere(&q);
 	bool is_refused;
 
-	if (client_is_parked(&k->client) && route_is_asking(&k->router)) {
+	if (st == ST_PARKED && route_is_asking(&k->router)) {
 		uint64_t look_ns = min_u64(clock_mono_ns() + LOOK_NS, end_of_patience(&k->copies));
 
 		park->until_ns = park->until_ns != 0 ? min_u64(park->until_ns, look_ns) : look_ns;
 	}
-	if (client_is_parked(&k->client) || !k->copies.is_marked)
+	if (st == ST_PARKED || !k->copies.is_marked)
 		return answer(&q, st);
 	is_refused = st == ST_OK && !q.is_refused && resp_roster_blocked() == UNBLOCKED_ERROR;
 	resp_roster_end_blocking();

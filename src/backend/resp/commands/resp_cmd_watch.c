@@ -236,7 +236,7 @@ cmd_watch(RespClient *k, const RespRequest *r)
 		k->multi->watched_shard = shard_of(k);
 	if (st == ST_OK && k->multi->settled < k->multi->watches.n)
 		st = multi_at_leader(k, watch_here, watch_there, k);
-	if (client_is_interrupted(&k->client))
+	if (status_is_interruption(st))
 		return st;
 	/* An answer in the output is the leader's refusal. */
 	refused = k->client.out.len > out_start;

@@ -103,14 +103,15 @@ find_position(RespClient *k, Barrier *b)
 {
 	uint64_t newest = 0;
 	OwnWrites unused;
+	Status st;
 
 	if (!b->own_shard)
 		return ST_OK;
 	if (!b->at_follower && !route_is_asking(&k->router) && !route_to_leader(&k->router, false))
 		b->position = size_limits_early_end(); /* all other writes are applied before their answer */
-	else if (resp_ask_own_writes_within(k, PATIENCE_MS, &unused, &newest))
+	else if ((st = resp_ask_own_writes_within(k, PATIENCE_MS, &unused, &newest)) == ST_OK)
 		b->position = shard_position(newest) + 1;
-	else if (client_is_parked(&k->client))
+	else if (st == ST_PARKED)
 		return ST_PARKED;
 	else
 		resp_tracking_lose(k);
@@ -186,8 +187,7 @@ resp_barrier_resume(RespClient *k)
 
 /* While a command blocks, earlier answers and the invalidations of others' writes have to leave. */
 void
-resp_barrier_leave(RespClient *k)
+resp_barrier_leave(RespClient *k, bool is_parked)
 {
-	withhold(k,
-			 k->tracking->barrier.step != BARRIER_NONE && client_is_parked(&k->client) && k->block == NULL);
+	withhold(k, k->tracking->barrier.step != BARRIER_NONE && is_parked && k->block == NULL);
 }

@@ -63,6 +63,6 @@ KV_CHECK Status resp_barrier_pass(RespClient *k);
 /* Call this when a parked batch continues. It finishes a wait for invalidations that had begun. */
 KV_CHECK Status resp_barrier_resume(RespClient *k);
 /* Call this when the batch parks or ends. It decides whether the answers so far may be sent, or are withheld. */
-void resp_barrier_leave(RespClient *k);
+void resp_barrier_leave(RespClient *k, bool is_parked);
 
 #endif

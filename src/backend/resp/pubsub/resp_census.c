@@ -94,7 +94,7 @@ resp_census(RespClient *k, Census *c)
 		KV_TRY(open_questions(k, c));
 	}
 	st = route_ask_all(&k->router, &(RouteRequest){ .tag = 1, .timeout_ms = PATIENCE_MS });
-	if (client_is_parked(&k->client))
+	if (st == ST_PARKED)
 		return ST_PARKED;
 	if (st == ST_OK)
 		st = resp_census_of_shard(c);

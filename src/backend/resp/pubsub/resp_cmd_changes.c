@@ -127,7 +127,7 @@ answer(RespClient *k, const RespRequest *unused)
 	Status st = gather(k, k->changes);
 
 	(void) unused;
-	if (client_is_parked(&k->client))
+	if (st == ST_PARKED)
 		return ST_PARKED;
 	if (st == ST_OK) {
 		st = resp_bulk(k, slice_buf(&k->changes->answer));

@@ -67,7 +67,7 @@ put_names(RespClient *k, const Buf *names)
 static Status
 without_census(RespClient *k, Status st)
 {
-	return client_is_parked(&k->client) ? st : resp_feed_refuse(k, st);
+	return st == ST_PARKED ? st : resp_feed_refuse(k, st);
 }
 
 /* The RespHandler that answers PUBSUB CHANNELS, and is called again after the client has parked. */

@@ -130,7 +130,7 @@ confirm_new(RespClient *k, const RespRequest *r)
 	size_t next = k->subscriptions->first_new, n = count(k, kind) - (resp_subscriptions(k, kind) - next);
 	Status st = announce_new(k, kind, next);
 
-	if (client_is_parked(&k->client))
+	if (st == ST_PARKED)
 		return st;
 	if (st != ST_OK)
 		return refuse_new(k, kind, next, st);
@@ -164,7 +164,7 @@ await_other_shards(RespClient *k, const RespRequest *r)
 	Remote *remote = &k->subscriptions->remote;
 	Status st = remote_await(remote);
 
-	if (client_is_parked(&k->client))
+	if (st == ST_PARKED)
 		return st;
 	if (st == ST_OK && kind == TO_SHARD_CHANNEL && remote->audience != NULL && !remote_covers(remote))
 		st = op_check_keys(r->arg + 1, (size_t) r->n - 1, 1, 0);
@@ -205,7 +205,7 @@ unsubscribe(RespClient *k, const RespRequest *r, const Slice *names, size_t n)
 		Lsn *position = &k->subscriptions->ends_at;
 		Status st = *position == 0 ? resp_announce(k, false, kind, names, n, position) : ST_OK;
 
-		if (st == ST_OUT_OF_MEMORY || client_is_parked(&k->client))
+		if (st == ST_OUT_OF_MEMORY || st == ST_PARKED)
 			return st;
 		if (*position == 0)
 			*position = kvstore_applied();

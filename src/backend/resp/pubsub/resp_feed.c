@@ -322,7 +322,7 @@ resp_feed_catch_up(RespClient *k, Lsn position)
 	st = await_position(k, position);
 	if (st == ST_OK)
 		st = catch_up(k);
-	if (client_is_parked(&k->client))
+	if (st == ST_PARKED)
 		return ST_PARKED;
 	k->feed->gives_up_ns = k->feed->catches_up_to = 0;
 	return st == ST_OK ? resp_tracking_put_mail(k) : ST_OK;
@@ -335,7 +335,7 @@ resp_feed_put_invalidations(RespClient *k, Lsn position)
 
 	if (st == ST_OK)
 		st = read_pages(k);
-	if (client_is_parked(&k->client))
+	if (st == ST_PARKED)
 		return ST_PARKED;
 	k->feed->gives_up_ns = k->feed->catches_up_to = 0;
 	if (st != ST_OK) {

@@ -217,8 +217,8 @@ is_outdated(const ShardStream *s)
 		   (s->asked_barrier == s->barrier && s->barrier != s->audience->barrier);
 }
 
-/* Begin or continue one request. An agent may park. */
-static void
+/* Begins or continues one request. Returns true if the agent has parked for its answer. */
+static bool
 ask(ShardStream *s, Router *router)
 {
 	RouteRequest q = { .tag = 1, .timeout_ms = REQUEST_MS };
@@ -235,13 +235,14 @@ ask(ShardStream *s, Router *router)
 	q.bytes = slice_buf(&s->request);
 	if (st == ST_OK)
 		st = route_ask(router, s->shard, &q, &answer);
-	if (client_is_parked(router->client))
-		return;
+	if (st == ST_PARKED)
+		return true;
 	buf_clear(&s->request);
 	if (st == ST_OK)
 		st = take_answer(s, answer.bytes);
 	if (st != ST_OK)
 		take_failure(s, st);
+	return false;
 }
 
 static void
@@ -297,9 +298,7 @@ run_agent(Client *agent, void *stream)
 		(void) client_yield(agent);
 		return;
 	}
-	if (clock_mono_ns() >= s->retry_ns)
-		ask(s, &resp_client(agent)->router);
-	if (!client_is_parked(agent))
+	if (clock_mono_ns() < s->retry_ns || !ask(s, &resp_client(agent)->router))
 		(void) client_park(
 			agent, (Park){ .on = s->retry_ns != 0 ? PARK_TIME : PARK_ITERATION, .until_ns = s->retry_ns });
 }

@@ -225,7 +225,7 @@ run(Client *agent, void *tally)
 		(agent->pool.woken & (WOKEN_ROLE | WOKEN_SIGNAL)) != 0) {
 		Status st = tell_leader(t);
 
-		if (client_is_parked(agent))
+		if (st == ST_PARKED)
 			return;
 		if (st != ST_OK)
 			give_up(t);

@@ -293,7 +293,7 @@ resp_tracking_request(RespClient *k, const RespRequest *r)
 
 /* ---- changes */
 
-bool
+Status
 resp_ask_own_writes_within(RespClient *k, int timeout_ms, OwnWrites *own, uint64_t *newest)
 {
 	const Slice request = slice_str("*2\r\n$3\r\nKVD\r\n$7\r\nWRITTEN\r\n");
@@ -301,9 +301,9 @@ resp_ask_own_writes_within(RespClient *k, int timeout_ms, OwnWrites *own, uint64
 	int64_t n, version, ops;
 
 	own->n = 0;
-	if (!resp_ask_leader_within(k, request, timeout_ms, &answer) || answer.data[0] != '*' ||
-		!resp_take_number(&answer, &n))
-		return false;
+	KV_TRY(resp_ask_leader_within(k, request, timeout_ms, &answer));
+	if (answer.data[0] != '*' || !resp_take_number(&answer, &n))
+		return ST_PROTOCOL;
 	while (resp_take_number(&answer, &version) && resp_take_number(&answer, &ops)) {
 		if (newest != NULL && (uint64_t) version > *newest)
 			*newest = (uint64_t) version;
@@ -312,10 +312,10 @@ resp_ask_own_writes_within(RespClient *k, int timeout_ms, OwnWrites *own, uint64
 		own->record[own->n].version = (uint64_t) version;
 		own->record[own->n++].ops = (uint32_t) ops;
 	}
-	return true;
+	return ST_OK;
 }
 
-bool
+Status
 resp_ask_own_writes(RespClient *k, OwnWrites *own, uint64_t *newest)
 {
 	return resp_ask_own_writes_within(k, RESP_PATIENCE_MS, own, newest);
@@ -328,9 +328,7 @@ resp_tracking_learn_writes(RespClient *k)
 
 	if (t == NULL || !t->wrote_at_leader)
 		return ST_OK;
-	if (t->o.noloop)
-		(void) resp_ask_own_writes(k, &t->own, NULL);
-	t->wrote_at_leader = client_is_parked(&k->client);
+	t->wrote_at_leader = t->o.noloop && resp_ask_own_writes(k, &t->own, NULL) == ST_PARKED;
 	return t->wrote_at_leader ? ST_PARKED : ST_OK;
 }
 

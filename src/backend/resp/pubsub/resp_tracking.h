@@ -113,10 +113,11 @@ KV_CHECK Status resp_tracking_put_mail(RespClient *k);
 
 /*
  * Asks the leader's backend that has made this client's writes for their versions. Unless `newest` is NULL, it is
- * raised so that no write exceeds it. Returns false if the leader has not answered with them.
+ * raised so that no write exceeds it. Fails as resp_ask_leader_within() does, and with PROTOCOL if the leader has
+ * answered with anything else.
  */
-bool resp_ask_own_writes(RespClient *k, OwnWrites *own, uint64_t *newest);
+KV_CHECK Status resp_ask_own_writes(RespClient *k, OwnWrites *own, uint64_t *newest);
 /* Like resp_ask_own_writes(), but waits for at most timeout_ms. */
-bool resp_ask_own_writes_within(RespClient *k, int timeout_ms, OwnWrites *own, uint64_t *newest);
+KV_CHECK Status resp_ask_own_writes_within(RespClient *k, int timeout_ms, OwnWrites *own, uint64_t *newest);
 
 #endif

@@ -67,7 +67,7 @@ await_shards(RespClient *k, const RespRequest *unused)
 	Status st = route_ask_all(&k->router, &(RouteRequest){ .tag = 1, .timeout_ms = RESP_TELL_MS });
 
 	(void) unused;
-	if (client_is_parked(&k->client))
+	if (st == ST_PARKED)
 		return st;
 	if (st == ST_OK)
 		st = join_answers(k);
