@@ -13,6 +13,7 @@
 #include "backup/snapshot_file.h"
 #include "backup_internal.h"
 #include "common/crc32c.h"
+#include "common/kv_assert.h"
 #include "common/sha256.h"
 #include "ipc/logclock.h"
 #include "port/clock.h"
@@ -63,6 +64,7 @@ put_head(SnapshotWriter *w, const char *name, bool is_shared, uint64_t bytes)
 {
 	char path[NAME_MAX_TAR], head[TAR_BLOCK];
 
+	KV_DEBUG_ASSERT(w->ready.len == 0);
 	if (is_shared)
 		snprintf(path, sizeof path, REPO_FILES "/%s", name);
 	else

@@ -14,6 +14,7 @@
 #include "common/shard_map.h"
 
 #include "common/coding.h"
+#include "common/kv_assert.h"
 
 #define MAP_HEADER 16
 #define SHARD_HEADER 6
@@ -122,6 +123,7 @@ shard_map_find(const ShardMap *m, Slice prefix, Slice key)
 	size_t n, low = 0;
 	const ShardRange *r = shard_map_ranges(m, &n);
 
+	KV_DEBUG_ASSERT(n > 0);
 	while (n - low > 1) { /* r[low].start <= sort key < r[n].start */
 		size_t middle = low + (n - low) / 2;
 

@@ -9,6 +9,7 @@
 #include "ipc/cutoff.h"
 
 #include "common/integer.h"
+#include "common/kv_assert.h"
 #include "port/clock.h"
 
 static Cutoff without_client;
@@ -62,6 +63,7 @@ cutoff_is_fenced(uint64_t gate_from, uint64_t log_end)
 	bool is_for_other_leader = cutoff->since < gate_from || cutoff->since > log_end;
 	bool was_recalled = cutoff->since <= atomic_load(cutoff->fence);
 
+	KV_DEBUG_ASSERT(cutoff->fence != NULL);
 	cutoff->missed |= is_for_other_leader || was_recalled;
 	return cutoff->missed;
 }

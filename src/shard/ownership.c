@@ -146,6 +146,7 @@ split(Ownership *o, const Cut *c)
 {
 	uint32_t i = ownership_at(o, c);
 
+	KV_DEBUG_ASSERT(o->n < OWNERSHIP_RANGES_MAX || cut_eq(&o->range[i].start, c));
 	if (cut_eq(&o->range[i].start, c))
 		return i;
 	memmove(&o->range[i + 1], &o->range[i], (o->n - i) * sizeof *o->range);

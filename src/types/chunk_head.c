@@ -8,6 +8,7 @@
 #include "types/chunk_head.h"
 
 #include "common/coding.h"
+#include "common/kv_assert.h"
 #include "common/limits.h"
 
 /* The offsets in the head of a string in chunks. It begins like any head with parts, with 0 as count and last page. */
@@ -47,6 +48,7 @@ chunk_head_encode(const ChunkHead *h, uint8_t room[CHUNK_HEAD_SIZE])
 Status
 chunks_copy(const ChunkHead *h, ChunkSource source, void *arg, size_t from, size_t len, Buf *out)
 {
+	KV_DEBUG_ASSERT(len == 0 || from + len <= h->length);
 	buf_clear(out);
 	KV_TRY(buf_reserve(out, len));
 	while (out->len < len) {

@@ -236,6 +236,7 @@ number_in_front(Sequence *s, uint64_t *number)
 	uint64_t before;
 	Run run;
 
+	KV_DEBUG_ASSERT(s->collection->count > 0);
 	KV_TRY(seek_run(s, 0, &run, &before));
 	*number = --s->low;
 	if (run.first == *number + 1)

@@ -19,6 +19,7 @@
 #include "common/config.h"
 #include "common/crc32c.h"
 #include "common/elog.h"
+#include "common/kv_assert.h"
 #include "ipc/childsig.h"
 #include "ipc/nodestate.h"
 #include "port/clock.h"
@@ -122,6 +123,7 @@ first_auth_make_user(User *u)
 	char password[PASSWORD_MAX + 1];
 	uint8_t salted[SHA256_SIZE];
 
+	KV_DEBUG_ASSERT(config.first_user[0] != '\0');
 	*u = (User){ .rounds = SCRAM_ROUNDS_TYPED, .passwords = 1 };
 	KV_TRY(user_grant(u, (UserGrant){ .kind = GRANT_CLUSTER, .permissions = PERM_ADMIN }));
 	KV_TRY(make_salt(u->salt));

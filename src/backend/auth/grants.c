@@ -9,6 +9,7 @@
  * begins a range. Where its keys end, another range begins, with the permissions of the enclosing prefix.
  */
 #include "grants.h"
+#include "common/kv_assert.h"
 
 #include <stdlib.h>
 
@@ -154,6 +155,7 @@ grants_prefix(const Grants *g, const GrantRange *r)
 {
 	const Prefix *all = g->prefixes.items;
 
+	KV_DEBUG_ASSERT(r->prefix >= 0);
 	return slice_of(g->texts.data + all[r->prefix].at, all[r->prefix].len);
 }
 

@@ -9,6 +9,7 @@
  */
 #include "backend/login.h"
 #include "calls_internal.h"
+#include "common/kv_assert.h"
 #include "common/process_local.h"
 #include "forward_frames.h"
 #include "ipc/cutoff.h"
@@ -46,6 +47,7 @@ follower_forget(void)
 static Call **
 slot_of(uint32_t id)
 {
+	KV_ASSERT(id < by_id.len / sizeof(Call *));
 	return (Call **) (void *) by_id.data + id;
 }
 

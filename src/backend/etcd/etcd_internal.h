@@ -80,7 +80,7 @@ keys_are_unbounded(Keys k)
 
 bool keys_are_none(Keys k);
 bool keys_contain(Keys k, Slice key);
-/* Returns the keys as a range for op_scan(). REQUIRES that keys_are_one(k) is false. */
+/* Returns the keys as a range for op_scan(). If keys_are_one(k), the caller has to set the end. */
 KeyRange keys_range(Keys k);
 /*
  * Check that the client has the permissions `wanted` (bits of Right) for all of these keys. Returns DENIED or

@@ -15,6 +15,7 @@
 #include "backend/log_share.h"
 #include "common/config.h"
 #include "common/elog.h"
+#include "common/kv_assert.h"
 #include "storage/history.h"
 #include "storage/history_keep.h"
 #include "storage/history_request.h"
@@ -574,6 +575,7 @@ deletion_prepare_keys(Slice ops)
 	Snapshot s;
 	Op op;
 
+	KV_DEBUG_ASSERT(!my_client->pooled);
 	if (!replstate_may_lead() || stride == 0)
 		return;
 	if (!reads)

@@ -304,5 +304,6 @@ flush_by_ranges(Client *c, uint8_t space)
 Status
 flush_slots(Client *c, uint32_t from, uint32_t to)
 {
+	KV_DEBUG_ASSERT(shard_is_hashed());
 	return flush_space(c, KEYSPACE_USER, from, to);
 }

@@ -6,6 +6,7 @@
  * apart from Client.out, where nothing can send them early. op_write_commit() waits for them.
  */
 #include "backend/deletion.h"
+#include "common/kv_assert.h"
 #include "common/process_local.h"
 #include "ipc/epoch.h"
 #include "ipc/latency.h"
@@ -104,6 +105,7 @@ held_add(Client *c, size_t out_start, uint64_t tag, const RecordId *needs, uint6
 Status
 op_hold_answer(Client *c, size_t out_start, uint64_t tag)
 {
+	KV_DEBUG_ASSERT(!c->run.begun);
 	return held_add(c, out_start, tag, &(RecordId){ 0 }, 0);
 }
 

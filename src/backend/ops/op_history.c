@@ -165,6 +165,7 @@ past_round_snapshot(Lsn at)
 	Lsn cursor = at;
 	Snapshot s;
 
+	KV_DEBUG_ASSERT(!kvstore_is_reading());
 	if (at >= kvstore_applied() || !history_begun() || history_begin_read(&s, &cursor) != ST_OK)
 		return at;
 	/* A failure is ignored: the read itself reports what is wrong with the snapshot, and it needs no log. */

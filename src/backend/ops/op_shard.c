@@ -138,6 +138,7 @@ shard_refuse_range(const Cut *start, const Cut *end, uint16_t shard, uint64_t mo
 	uint64_t number;
 	const Ownership *o = shard_table(&number);
 
+	KV_DEBUG_ASSERT(o != NULL);
 	wrong = (WrongShard){ .move = move, .shard = shard };
 	wrong.is_salvaged = range_is_salvaged(o, &o->range[ownership_at(o, start)]);
 	if (shard_is_hashed() && start->len >= SHARD_SORT_KEY_PREFIX)
@@ -401,6 +402,7 @@ shard_pass(Client *c, Slice key, bool reverse, Buf *next, bool *passes)
 	const Ownership *o;
 	uint32_t i;
 
+	KV_DEBUG_ASSERT(kvstore_is_reading());
 	*passes = true;
 	KV_TRY(shard_table_at(&c->snapshot, &o));
 	if (o == NULL || !is_in_ownership_table(key))

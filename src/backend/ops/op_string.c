@@ -131,7 +131,10 @@ op_string_open(Client *c, Slice key, OpenString *s)
 	return ST_OK;
 }
 
-/* Reads the bytes of an undivided string, if opening it has left them out. REQUIRES a transaction. */
+/*
+ * Reads the bytes of an undivided string, if opening it has left them out. REQUIRES a transaction, unless the value is
+ * loaded already.
+ */
 static Status
 load_whole(OpenString *s)
 {
@@ -140,6 +143,7 @@ load_whole(OpenString *s)
 
 	if (s->stored.value.data != NULL || s->length == 0)
 		return ST_OK;
+	KV_DEBUG_ASSERT(s->client->txn != NULL);
 	st = txn_read_unchecked(s->client->txn, s->key, &e);
 	if (st == ST_NOT_FOUND || (st == ST_OK && (e.typed || e.value.len != s->length)))
 		return status_fail(ST_INTERNAL, "a string has changed within one view of a transaction");
@@ -190,6 +194,7 @@ write_in_chunk(TxnChunks *c, size_t at, const uint8_t *bytes, size_t n)
 	size_t number = at / c->head.chunk_bytes, skip = at % c->head.chunk_bytes,
 		   had = chunk_length(&c->head, number);
 
+	KV_DEBUG_ASSERT(at <= c->head.length);
 	KV_TRY(chunks_copy(&c->head, get_chunk, c, at - skip, skip > 0 || n < had ? had : 0, &c->chunk));
 	KV_TRY(buf_reserve(&c->chunk, n));
 	if (bytes != NULL)

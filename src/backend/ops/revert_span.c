@@ -10,8 +10,10 @@
  */
 #include "revert_span.h"
 
+#include "common/kv_assert.h"
 #include "ops_internal.h"
 #include "storage/history.h"
+#include "storage/kvstore.h"
 #include "storage/range.h"
 #include "storage/shard.h"
 
@@ -148,6 +150,7 @@ revert_span_find(Client *c, const Revert *r, RevertSpan *span)
 	RevertSpan own = { 0 };
 	Status st;
 
+	KV_DEBUG_ASSERT(kvstore_is_reading());
 	KV_TRY(wanted_bounds(r, &span->first, &span->last));
 	KV_TRY(take_cursor(r, span));
 	st = cut_to_own(c, r, span, &own);
@@ -193,6 +196,7 @@ revert_span_check(Client *c, const Revert *r, const RevertSpan *span)
 	RevertSpan all = { 0 }, then = { 0 };
 	Status st;
 
+	KV_DEBUG_ASSERT(kvstore_is_reading());
 	/* A read before the first log position finds the empty store, so an undo would take every key for a new one. */
 	if (!r->at_time && shard_position(r->at) < wal_first_lsn(kvstore_control()))
 		return status_fail(

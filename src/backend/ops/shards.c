@@ -13,6 +13,7 @@
 #include <stdlib.h>
 
 #include "backend/seen_bounds.h"
+#include "common/kv_assert.h"
 #include "op_wait.h"
 #include "ops_internal.h"
 #include "shard_hints.h"
@@ -670,6 +671,7 @@ last_own_move(const Cut *sort_key)
 	uint64_t number;
 	const Ownership *o = shard_table(&number);
 
+	KV_DEBUG_ASSERT(o != NULL);
 	return o->range[ownership_at(o, sort_key)].move;
 }
 

@@ -12,6 +12,7 @@
 
 #include "common/arena.h"
 #include "common/bytes.h"
+#include "common/kv_assert.h"
 
 typedef struct KeyTable {
 	size_t entry_size;
@@ -38,10 +39,11 @@ void *key_table_find(const KeyTable *t, Slice key);
 void key_table_prefetch(const KeyTable *t, Slice key);
 /* Removes an entry, and moves the last entry into its position. The bytes of all keys may move. */
 void key_table_remove(KeyTable *t, void *entry);
-/* Returns entry number i. REQUIRES i < t->n. */
+/* Returns entry number i, or the end of the entries if i is t->n. REQUIRES i <= t->n. */
 static inline void *
 key_table_at(const KeyTable *t, size_t i)
 {
+	KV_DEBUG_ASSERT(i <= t->n);
 	return t->entries.data + i * t->entry_size;
 }
 /* Returns roughly how many bytes of memory the table uses. */

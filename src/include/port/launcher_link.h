@@ -14,6 +14,7 @@
 #include <stdatomic.h>
 
 #include "common/bytes.h"
+#include "common/kv_assert.h"
 
 #define LAUNCHER_PAIRS_MAX 32768
 #define LAUNCHER_PATH_MAX 4096
@@ -192,6 +193,7 @@ launcher_is_loading(void)
 static inline uint64_t
 launcher_unsaved_changes(void)
 {
+	KV_DEBUG_ASSERT(launcher != NULL);
 	/* This is read first, so that the difference cannot be negative. */
 	uint64_t saved = atomic_load(&launcher->saved_changes);
 
@@ -204,6 +206,7 @@ launcher_unrewritten_changes(void)
 {
 	uint64_t rewritten = atomic_load(&launcher->rewritten_changes);
 
+	KV_DEBUG_ASSERT(launcher != NULL);
 	return atomic_load(&launcher->changes) - rewritten;
 }
 

@@ -11,6 +11,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "common/kv_assert.h"
 #include "common/proto.h"
 #include "fetch_internal.h"
 #include "port/clock.h"
@@ -232,6 +233,7 @@ fetch_client_ask_bytes(FetchClient *c, uint64_t number, uint64_t at, uint32_t n)
 {
 	uint8_t ask[24] = { 0 };
 
+	KV_DEBUG_ASSERT(n <= FETCH_CHUNK);
 	put_u64(ask, number);
 	put_u64(ask + 8, at);
 	put_u32(ask + 16, n);

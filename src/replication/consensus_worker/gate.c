@@ -10,6 +10,7 @@
  * waits until the log is synced.
  */
 #include "common/elog.h"
+#include "common/kv_assert.h"
 #include "consensus_internal.h"
 #include "ipc/nodestate.h"
 #include "ipc/procslot.h"
@@ -34,6 +35,7 @@ flush_all(void)
 void
 gate_set_alone(bool alone)
 {
+	KV_DEBUG_ASSERT(!cons.gate_open);
 	if (alone == cons.alone_without_end)
 		return;
 	/*

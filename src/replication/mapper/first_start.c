@@ -16,6 +16,7 @@
 #include "mapper_internal.h"
 
 #include "common/config.h"
+#include "common/kv_assert.h"
 
 static bool listed;
 static FirstStart seen;
@@ -165,6 +166,7 @@ first_start_accept(Coordinator *own, uint16_t id)
 {
 	CoordinatorShard *s = coordinator_shard(own, id);
 
+	KV_DEBUG_ASSERT(s != NULL);
 	s->lost = false;
 	s->has_run |= records_runs(own) && (is_first_map(own) || id == coordinator_id(&own->map));
 }

@@ -13,6 +13,7 @@
 #include "ipc/procslot.h"
 #include "kvstore_internal.h"
 #include "port/launcher_link.h"
+#include "storage/kvstore.h"
 
 #define FLUSH_LOOK_US 1000
 
@@ -174,6 +175,7 @@ chain_around(Lsn position, ChainSpan *out)
 	Status st =
 		superversion_get(read_superversion(), slice_of(CHAIN_KEY, sizeof CHAIN_KEY - 1), position, &e);
 
+	KV_DEBUG_ASSERT(kvstore_is_reading());
 	*out = (ChainSpan){ 0 };
 	if (st != ST_OK)
 		return st == ST_NOT_FOUND ? ST_OK : st;

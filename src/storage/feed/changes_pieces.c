@@ -11,8 +11,10 @@
  * versions of that table tell where they are in the log.
  */
 #include "changes_internal.h"
+#include "common/kv_assert.h"
 #include "move/shard_internal.h"
 #include "storage/databases.h"
+#include "storage/kvstore.h"
 #include "storage/range.h"
 
 /* An OWN or GONE record that took effect, by which this shard got a range or gave it away. */
@@ -415,6 +417,7 @@ pieces_update(Feed *f)
 	Snapshot s;
 	Status st;
 
+	KV_DEBUG_ASSERT(!kvstore_is_reading());
 	if (shard_number() == 0) {
 		KV_TRY(resolve_all(f, NULL));
 		f->pieces.known = applied;

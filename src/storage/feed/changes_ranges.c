@@ -11,6 +11,7 @@
 
 #include "changes_internal.h"
 #include "common/hash.h"
+#include "common/kv_assert.h"
 #include "storage/message.h"
 
 #define BUCKETS_MIN 8
@@ -72,6 +73,7 @@ find(const WatchedSet *set, const FeedRange *r)
 	uint64_t hash = hash_of(r);
 	Watched **at = &set->bucket[hash & (set->buckets - 1)];
 
+	KV_DEBUG_ASSERT(set->buckets > 0);
 	for (; *at != NULL; at = &(*at)->chain) {
 		const FeedRange *o = &(*at)->range;
 

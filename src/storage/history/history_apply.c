@@ -12,6 +12,7 @@
 #include "history_internal.h"
 #include "common/kv_assert.h"
 #include "ipc/lwlock.h"
+#include "storage/kvstore.h"
 
 enum { MARK_END = 0, MARK_TERM = 8, MARK_TIME = 16, MARK_STEPS = 24 };
 
@@ -99,6 +100,7 @@ read_value(Slice key, Lsn at, size_t size, const uint8_t **value)
 	Entry e;
 	Status st = superversion_get(read_superversion(), key, at, &e);
 
+	KV_DEBUG_ASSERT(kvstore_is_reading());
 	*value = NULL;
 	if (st != ST_OK)
 		return st == ST_NOT_FOUND ? ST_OK : st;
@@ -115,6 +117,7 @@ history_mark_below(Lsn at, LogPoint *out)
 {
 	const uint8_t *mark;
 
+	KV_DEBUG_ASSERT(kvstore_is_reading());
 	KV_TRY(read_value(clock_key(), at, HISTORY_MARK_SIZE, &mark));
 	*out = mark == NULL ? (LogPoint){ 0 } : (LogPoint){ get_u64(mark + MARK_END), get_u64(mark + MARK_TIME) };
 	return ST_OK;
@@ -125,6 +128,7 @@ history_steps_at(const Snapshot *s, uint64_t *steps)
 {
 	const uint8_t *mark;
 
+	KV_DEBUG_ASSERT(kvstore_is_reading());
 	KV_TRY(read_value(clock_key(), s->at, HISTORY_MARK_SIZE, &mark));
 	*steps = mark == NULL ? 0 : get_u64(mark + MARK_STEPS);
 	return ST_OK;

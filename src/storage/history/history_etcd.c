@@ -25,6 +25,7 @@ history_look_for_etcd(const Snapshot *s)
 	Entry e;
 	Status st;
 
+	KV_DEBUG_ASSERT(kvstore_is_reading());
 	if (atomic_load(&kvs->history.etcd_stored))
 		return ST_OK;
 	st = superversion_peek(read_superversion(), etcd_key(), s->at, &e);

@@ -12,10 +12,12 @@
 
 #include "common/big_endian.h"
 #include "common/hash.h"
+#include "common/kv_assert.h"
 #include "common/process_local.h"
 #include "history_internal.h"
 #include "ipc/procslot.h"
 #include "port/clock.h"
+#include "storage/kvstore.h"
 
 #define PREFIX "\0hk"
 #define PREFIX_END "\0hl"
@@ -75,6 +77,7 @@ history_keep(Snapshot *now, Lsn at, Slice user)
 	Entry e;
 	Status st = kvstore_peek(&s, key_of(at, holder_of(user), room), &e);
 
+	KV_DEBUG_ASSERT(kvstore_is_reading());
 	if (st != ST_OK && st != ST_NOT_FOUND)
 		return st;
 	if (st == ST_OK && e.expire_ms > kvstore_clock() + READER_MS - READER_MS / 10)
@@ -120,6 +123,7 @@ history_lowest_kept(const Snapshot *now, Lsn from, uint64_t time, Lsn *lowest)
 	Entry e;
 	Status st;
 
+	KV_DEBUG_ASSERT(kvstore_is_reading());
 	KV_TRY(kvstore_scan_open(&s, key_of(from - 1, FOR_DELETION, room), slice_of(PREFIX_END, PREFIX_SIZE),
 							 false, false, false, &scan));
 	st = kvstore_scan_next(scan, &e);

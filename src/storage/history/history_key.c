@@ -7,9 +7,11 @@
  * Run by any process within history_begin_read(). Point reads lead from each version to the one before. A tombstone is
  * an event only if the key was live below it, and an expiry is derived from the deadline, as a watch derives it.
  */
+#include "common/kv_assert.h"
 #include "history_internal.h"
 #include "port/clock.h"
 #include "storage/chunks.h"
+#include "storage/kvstore.h"
 
 /* Each call may read this many versions however slow the machine is, so that it makes progress. */
 #define STEPS_SURE 16
@@ -163,6 +165,7 @@ history_of_key(Snapshot *s, Lsn floor, const KeyPast *asked, Lsn *next)
 	uint64_t until_ns = clock_mono_ns() + SCAN_MS_MAX * UINT64_C(1000000);
 	bool over = false;
 
+	KV_DEBUG_ASSERT(kvstore_is_reading());
 	if (asked->below != 0 && asked->below < s->at)
 		w.below = asked->below;
 	if (w.below < floor)

@@ -8,7 +8,9 @@
  */
 #include "storage/lease_anchor.h"
 
+#include "common/kv_assert.h"
 #include "kvstore_internal.h"
+#include "storage/kvstore.h"
 #include "storage/lease.h"
 
 #define ANCHOR_TAG 'w'
@@ -103,6 +105,7 @@ lease_anchor_each(Snapshot *s, const Cut *start, const Cut *end, LeaseAnchorWalk
 	Scan *scan;
 	Status st;
 
+	KV_DEBUG_ASSERT(kvstore_is_reading());
 	if (cut_database(start) != 0) /* Leases are granted for keys of database 0. */
 		return ST_OK;
 	KV_TRY(scan_open_changes(s, slice_cmp(w->from, from) > 0 ? w->from : from, to, w->since, &scan));

@@ -7,10 +7,12 @@
  *
  * Any process, within a read of its own.
  */
+#include "common/kv_assert.h"
 #include "ipc/scaled_bound.h"
 #include "kvstore_internal.h"
 #include "lease_internal.h"
 #include "storage/history.h"
+#include "storage/kvstore.h"
 #include "storage/shard.h"
 
 /* lease_count() stops at this number. */
@@ -184,6 +186,7 @@ lease_count(Snapshot *s, uint64_t *n, bool *all)
 	LeaseWalk w = { 0 };
 	Status st = lease_walk_leases(&w, 0);
 
+	KV_DEBUG_ASSERT(kvstore_is_reading());
 	*n = 0;
 	if (st == ST_OK)
 		st = lease_walk_on(&w, s, count_lease, n);

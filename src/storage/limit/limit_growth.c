@@ -9,7 +9,9 @@
  * keys of a range. These are read only until they make up for what it adds, so a small write reads few of them.
  */
 #include "common/integer.h"
+#include "common/kv_assert.h"
 #include "limit_internal.h"
+#include "storage/kvstore.h"
 #include "storage/op_effect.h"
 #include "storage/prefetch.h"
 #include "types/collection.h"
@@ -59,6 +61,7 @@ add_staged(Snapshot *s, Slice guard, uint64_t *bytes)
 	Entry e;
 	Status st = kvstore_get(s, guard, &e);
 
+	KV_DEBUG_ASSERT(kvstore_is_reading());
 	if (st == ST_OK && e.value.len == sizeof *bytes)
 		*bytes += get_u64(e.value.data);
 	return st == ST_NOT_FOUND ? ST_OK : st;

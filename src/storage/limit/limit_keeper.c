@@ -17,6 +17,7 @@
 #include "ipc/shortcut.h"
 #include "limit_internal.h"
 #include "port/clock.h"
+#include "storage/kvstore.h"
 
 #define WRITE_TIMEOUT_MS 2000
 /* The interval at which the reaper reads the log while it grows. */
@@ -488,6 +489,7 @@ share_memory(Keeper *k)
 static Status
 count_evictions(Keeper *k, Lsn version)
 {
+	KV_DEBUG_ASSERT(kvstore_is_reading());
 	for (Reader r = reader_of(k->body.data, k->body.len); reader_left(&r) > 0; version++) {
 		const SizeLimit *l;
 		Slice head;
@@ -604,6 +606,7 @@ measure(Keeper *k)
 {
 	MeterView *v = &k->view;
 
+	KV_DEBUG_ASSERT(kvstore_is_reading());
 	v->table = &k->table;
 	v->now.log_time = k->time;
 	v->before = (Snapshot){ .at = k->at, .log_time = k->time };

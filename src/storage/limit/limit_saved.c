@@ -10,7 +10,9 @@
  */
 #include "limit_saved.h"
 
+#include "common/kv_assert.h"
 #include "limit_internal.h"
+#include "storage/kvstore.h"
 
 #define SAVED_BYTES 40
 /* A size is saved again when it has changed by 1/DRIFT_PART, plus DRIFT_BYTES. */
@@ -25,6 +27,7 @@ saved_size_table_version(Snapshot *s, uint64_t *out)
 	Entry e;
 	Status st = kvstore_peek(s, size_limits_key(), &e);
 
+	KV_DEBUG_ASSERT(kvstore_is_reading());
 	*out = st == ST_OK ? e.version : 0;
 	return st == ST_NOT_FOUND || st == ST_CORRUPT ? ST_OK : st;
 }

@@ -8,9 +8,11 @@
  */
 #include "storage/limit_uncached.h"
 
+#include "common/kv_assert.h"
 #include "ipc/scaled_bound.h"
 #include "limit_internal.h"
 #include "port/clock.h"
+#include "storage/kvstore.h"
 
 #define COUNT_KEYS_MAX scaled_bound(65536)
 #define COUNT_MS_MAX 1000
@@ -84,6 +86,7 @@ limit_count_uncached(Slice first, Slice last, uint64_t *bytes)
 	Count c = { .last = last };
 	Status st = ST_OK;
 
+	KV_DEBUG_ASSERT(kvstore_is_reading());
 	KV_TRY(kvstore_scan_open(&now, first, last, false, false, false, &c.scan));
 	kvstore_scan_keys_only(c.scan);
 	scan_bound(c.scan, SCAN_KEYS_MAX, COUNT_MS_MAX);

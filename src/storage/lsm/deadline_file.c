@@ -11,6 +11,7 @@
 
 #include "common/coding.h"
 #include "common/crc32c.h"
+#include "common/kv_assert.h"
 #include "lsm_internal.h"
 #include "port/fs.h"
 
@@ -81,6 +82,7 @@ put_row(const Table *t, Buf *out)
 {
 	uint8_t *row = out->data + out->len;
 
+	KV_DEBUG_ASSERT(out->cap - out->len >= ROW_BYTES);
 	if (!atomic_load(&t->deadlines_known))
 		return;
 	put_u64(row, t->info.file_id);

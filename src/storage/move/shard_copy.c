@@ -14,6 +14,7 @@
 #include "kvstore_internal.h"
 #include "shard_internal.h"
 #include "storage/history.h"
+#include "storage/kvstore.h"
 #include "storage/level.h"
 #include "storage/part_keys.h"
 
@@ -58,6 +59,7 @@ kvstore_shard_progress(uint64_t move, CopyProgress *out)
 	Entry e;
 	Status st;
 
+	KV_DEBUG_ASSERT(!kvstore_is_reading());
 	copy_begin(out, 0, 0);
 	kvstore_begin_read(&s, 0);
 	st = kvstore_get(&s, progress_key(move, key), &e);

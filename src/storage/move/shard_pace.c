@@ -10,6 +10,7 @@
  */
 #include "common/kv_assert.h"
 #include "common/process_local.h"
+#include "ipc/lwlock.h"
 #include "kvstore_internal.h"
 #include "shard_internal.h"
 #include "port/clock.h"
@@ -25,6 +26,7 @@
 void
 shard_pace_set(const MoveStep *s)
 {
+	KV_DEBUG_ASSERT(lwlock_mine(LWLOCK_APPLY, 0));
 	atomic_store(&kvs->shard_pace, s->position);
 	atomic_store(&kvs->shard_paced_whole, s->version != PACE_TAKES_CHUNKS);
 	atomic_store(&kvs->shard_paced_move, s->move);

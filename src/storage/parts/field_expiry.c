@@ -11,9 +11,11 @@
 #include "common/hash.h"
 #include "common/item.h"
 #include "common/key_table.h"
+#include "common/kv_assert.h"
 #include "kvstore_internal.h"
 #include "storage/access.h"
 #include "storage/databases.h"
+#include "storage/kvstore.h"
 #include "storage/message.h"
 #include "storage/shard.h"
 #include "storage/part_keys.h"
@@ -308,6 +310,7 @@ field_expiry_delete_hashes(Slice keys, const Submission *next)
 	Status st = ST_OK;
 	Buf body = { 0 };
 
+	KV_DEBUG_ASSERT(!kvstore_is_reading());
 	while (reader_left(&left) > 0 && (st == ST_OK || st == ST_WRONG_SHARD)) {
 		Reader after = left;
 

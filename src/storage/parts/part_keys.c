@@ -7,8 +7,10 @@
  */
 #include "storage/part_keys.h"
 
+#include "common/kv_assert.h"
 #include "kvstore_internal.h"
 #include "parts_internal.h"
+#include "storage/kvstore.h"
 
 #define ESCAPED_ZERO 0xff
 #define ESCAPED_KEY_END 0x01
@@ -152,6 +154,7 @@ parts_add_estimate(Slice start, Slice end, EntrySum *sum)
 	uint32_t cuts;
 	Status st;
 
+	KV_DEBUG_ASSERT(kvstore_is_reading());
 	if (!parts_keyspace_is_used())
 		return ST_OK;
 	st = parts_bound(start, &first);

@@ -10,8 +10,10 @@
 #include "sweep_plan.h"
 
 #include "common/hash.h"
+#include "common/kv_assert.h"
 #include "ipc/scaled_bound.h"
 #include "recent_log.h"
+#include "storage/kvstore.h"
 #include "storage/prefetch.h"
 #include "storage/part_keys.h"
 #include "types/collection.h"
@@ -296,6 +298,7 @@ prefetch_due(KeyTable *t, size_t left, uint64_t now)
 Status
 sweep_plan_next(SweepPlan *p, Buf *start, Buf *end)
 {
+	KV_DEBUG_ASSERT(kvstore_is_reading());
 	p->overlaps = p->range;
 	if (p->range)
 		return take_range(p, start, end);

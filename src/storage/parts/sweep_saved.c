@@ -7,7 +7,9 @@
  */
 #include "sweep_saved.h"
 
+#include "common/kv_assert.h"
 #include "kvstore_internal.h"
+#include "storage/kvstore.h"
 
 #define SAVED_BYTES 16
 
@@ -18,6 +20,7 @@ sweep_saved_read(SweepSaved *out)
 	Entry e;
 	Status st;
 
+	KV_DEBUG_ASSERT(!kvstore_is_reading());
 	*out = (SweepSaved){ 0 };
 	kvstore_begin_read(&s, 0);
 	st = kvstore_get(&s, sweep_saved_key(), &e);

@@ -18,6 +18,7 @@
  * The deletions need no conditions. A generation that is dead in an applied snapshot of a range that the shard owns
  * stays dead, and so do the trimmed elements that a trash part lists (storage/trash.h; rules K2 to K4).
  */
+#include "common/kv_assert.h"
 #include "common/process_local.h"
 #include "ipc/nodestate.h"
 #include "ipc/stop_point.h"
@@ -25,6 +26,7 @@
 #include "port/clock.h"
 #include "port/proc.h"
 #include "storage/databases.h"
+#include "storage/kvstore.h"
 #include "storage/trash.h"
 #include "sweep_plan.h"
 #include "types/collection.h"
@@ -349,6 +351,7 @@ gather(Sweeper *w)
 {
 	uint64_t until_ns = clock_mono_ns() + STEP_NS;
 
+	KV_DEBUG_ASSERT(kvstore_is_reading());
 	do {
 		Status st;
 

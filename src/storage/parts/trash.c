@@ -7,7 +7,9 @@
  */
 #include "storage/trash.h"
 
+#include "common/kv_assert.h"
 #include "kvstore_internal.h"
+#include "storage/kvstore.h"
 
 typedef struct GenerationTrash {
 	Slice prefix;            /* This must come first (common/key_table.h). */
@@ -29,6 +31,7 @@ trash_read(Snapshot *s, Slice key, TrashRun *out)
 	PartKey part;
 	Entry e;
 
+	KV_DEBUG_ASSERT(kvstore_is_reading());
 	KV_TRY(kvstore_get(s, key, &e));
 	return part_key_parse(key, &part) && trash_decode(&part, e.value, out) ? ST_OK : ST_NOT_FOUND;
 }
@@ -128,6 +131,7 @@ trash_load(Trash *t, Snapshot *s, Slice prefix)
 	Buf start = { 0 }, end = { 0 };
 	Status st;
 
+	KV_DEBUG_ASSERT(kvstore_is_reading());
 	if (g == NULL)
 		return ST_OUT_OF_MEMORY;
 	if (t->generations.n == known)

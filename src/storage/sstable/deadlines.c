@@ -48,6 +48,7 @@ deadlines_summarize(DeadlineSample *s, Deadlines *out)
 {
 	size_t n = s->seen < DEADLINE_SAMPLES ? (size_t) s->seen : DEADLINE_SAMPLES;
 
+	KV_DEBUG_ASSERT(s->seen > 0);
 	qsort(s->sample, n, sizeof s->sample[0], u64_order);
 	out->bytes = s->bytes;
 	out->at[0] = s->first;

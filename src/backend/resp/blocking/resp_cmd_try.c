@@ -13,6 +13,7 @@
  */
 #include "backend/outcome_log.h"
 #include "common/integer.h"
+#include "common/kv_assert.h"
 #include "common/process_local.h"
 #include "port/clock.h"
 #include "launcher/resp_renames.h"
@@ -61,6 +62,7 @@ resp_block_wait(RespClient *k, const RespWait *wait)
 {
 	Buf *out = &k->client.out;
 
+	KV_DEBUG_ASSERT(resp_may_block());
 	current.waits = true;
 	if (k->called) /* XREADGROUP may have made a consumer, and this is not the answer that the client gets */
 		outcome_log_request_continues();

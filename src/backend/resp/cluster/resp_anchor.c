@@ -10,6 +10,7 @@
 #include "backend/joining.h"
 #include "backend/seen_bounds.h"
 #include "backend/shards.h"
+#include "common/kv_assert.h"
 #include "resp_databases.h"
 #include "resp_kind.h"
 #include "resp_multi.h"
@@ -24,6 +25,7 @@ shard_of(Slice key, int database)
 Slice
 resp_routing_key(RespKeys keys)
 {
+	KV_DEBUG_ASSERT(keys.span > 0);
 	return seen_first_key(keys.first, keys.span, keys.step);
 }
 

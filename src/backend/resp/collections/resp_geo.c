@@ -7,6 +7,7 @@
  * Clients compare scores and distances with those of Redis, so the order of the floating-point operations matters.
  */
 #include "resp_geo.h"
+#include "common/kv_assert.h"
 
 #include <math.h>
 
@@ -114,6 +115,7 @@ geo_is_valid(GeoPoint p)
 double
 geo_score(GeoPoint p)
 {
+	KV_DEBUG_ASSERT(geo_is_valid(p));
 	return (double) hash_of_cell(cell_at(p, LATITUDE_MAX, GRID_BITS));
 }
 

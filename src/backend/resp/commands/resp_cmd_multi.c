@@ -22,6 +22,7 @@
 #include "cluster/resp_kind.h"
 #include "common/integer.h"
 #include "common/key_table.h"
+#include "common/kv_assert.h"
 #include "common/redis_wire.h"
 #include "port/clock.h"
 #include "resp_answer.h"
@@ -419,6 +420,7 @@ resp_multi_find_anchor(const RespClient *k, RespAnchor *a)
 Status
 resp_multi_set_anchor(RespClient *k, const RespAnchor *a)
 {
+	KV_DEBUG_ASSERT(resp_multi_executes(k));
 	return resp_anchor_add_key(k, &k->multi->anchor, slice_buf(&a->key), a->database);
 }
 

@@ -13,6 +13,7 @@
 
 #include "backend/collection.h"
 #include "common/integer.h"
+#include "common/kv_assert.h"
 #include "storage/part_keys.h"
 #include "types/fields.h"
 
@@ -81,6 +82,7 @@ field_watch_check(Txn *t, Slice key, uint64_t watched, const Entry *e, const Buf
 	Collection *hash;
 	Status st, closed;
 
+	KV_DEBUG_ASSERT(field_watch_has_version(watched, e));
 	*expired = false;
 	if (from == 0 || from > txn_now(t))
 		return ST_OK;

@@ -12,6 +12,7 @@
 
 #include "common/config.h"
 #include "common/integer.h"
+#include "common/kv_assert.h"
 #include "common/redis_advice.h"
 #include "ipc/childsig.h"
 #include "ipc/procslot.h"
@@ -61,6 +62,7 @@ resp_launcher_save(RespClient *k, const char *how)
 	DumpRequest q;
 	Status st;
 
+	KV_DEBUG_ASSERT(launcher != NULL);
 	fix_snapshot(how, &q);
 	st = resp_launcher_ask(q.word, DUMP_WORDS, answer);
 	audit("request dump", slice_str(how), st);

@@ -8,6 +8,7 @@
  */
 #include "resp_launcher.h"
 
+#include "common/kv_assert.h"
 #include "ipc/childsig.h"
 #include "port/child.h"
 #include "port/net.h"
@@ -42,6 +43,7 @@ resp_launcher_ask(const Slice *word, size_t n, char answer[LAUNCHER_ANSWER_MAX])
 	int ends[2];
 	Status st;
 
+	KV_DEBUG_ASSERT(launcher != NULL);
 	answer[0] = '\0';
 	KV_TRY(child_pipe(ends));
 	st = launcher_send(word, n, ends[1]);

@@ -16,6 +16,7 @@
 #include "backend/share.h"
 #include "common/elog.h"
 #include "common/hash.h"
+#include "common/kv_assert.h"
 #include "ipc/lwlock.h"
 #include "ipc/procslot.h"
 
@@ -105,6 +106,7 @@ resp_channels_shmem_init(void *mem, int slots)
 static Slice
 text_at(uint32_t at)
 {
+	KV_DEBUG_ASSERT(lwlock_mine(LWLOCK_CHANNELS, 0));
 	return slice_of(sh->text + at + TEXT_HEAD, get_u32(sh->text + at + 4));
 }
 

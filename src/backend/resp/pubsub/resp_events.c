@@ -9,6 +9,7 @@
 
 #include <stdio.h>
 
+#include "common/kv_assert.h"
 #include "syntax/resp_match.h"
 
 #define MESSAGE_MAX 1024
@@ -83,6 +84,7 @@ resp_events_between(const RespEndpoints *before, const RespEndpoints *now, const
 	bool switched = !same_address(&before->leader, leader);
 	char message[MESSAGE_MAX];
 
+	KV_DEBUG_ASSERT(now->leader.port != 0);
 	if (switched) {
 		snprintf(message, sizeof message, "%s %s %u %s %u", master, old->host, old->port, leader->host,
 				 leader->port);

@@ -172,6 +172,7 @@ resp_feed_outdate(RespClient *k)
 int64_t
 resp_feed_classes(const RespClient *k)
 {
+	KV_DEBUG_ASSERT(k->feed != NULL);
 	return k->feed->classes;
 }
 
@@ -315,6 +316,7 @@ resp_feed_catch_up(RespClient *k, Lsn position)
 {
 	Status st;
 
+	KV_DEBUG_ASSERT(k->txn == NULL);
 	if (k->feed == NULL)
 		return ST_OK;
 	KV_TRY(resp_commit(k));

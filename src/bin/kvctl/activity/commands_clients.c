@@ -6,6 +6,7 @@
  * map. It is found by its name, and a missing one counts as empty.
  */
 #include "commands_clients.h"
+#include "common/kv_assert.h"
 
 #include <inttypes.h>
 
@@ -70,6 +71,7 @@ ask(Ctl *ctl, const char *const *words, int n, kv_answer **out)
 {
 	kv_bytes bytes[4];
 
+	KV_DEBUG_ASSERT(n <= 4);
 	for (int i = 0; i < n; i++)
 		bytes[i] = (kv_bytes){ words[i], strlen(words[i]) };
 	return ask_words(ctl, bytes, n, out);

@@ -10,6 +10,7 @@
 #include <time.h>
 
 #include "common/integer.h"
+#include "common/kv_assert.h"
 #include "common/proto.h"
 #include "common/redis_wire.h"
 #include "kv_raw.h"
@@ -299,6 +300,7 @@ write_with_expiry(RedisBatch *b, int database, const Slice *given, size_t n, Exp
 	char digits[INTEGER_TEXT_MAX];
 	Slice word[FILL_WORDS + 2];
 
+	KV_DEBUG_ASSERT(n <= FILL_WORDS);
 	if (!expiry.absolute && expiry.ms > PROTO_TTL_MAX)
 		expiry = expiry_from_now(expiry.ms);
 	memcpy(word, given, n * sizeof *word);
