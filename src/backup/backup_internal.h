@@ -97,8 +97,8 @@ KV_CHECK Status backup_first_timepoint(const Repo *r, const Backup *b, uint64_t 
 
 /* ---- passing.c */
 /*
- * Appends to `events` a Mark for each event in this record, whose wall time is `ms`: a handover, a founding, or a shard
- * map.
+ * Appends to `events` a LogEvent for each event in this record, whose wall time is `ms`: a handover, a founding, or a
+ * shard map.
  */
 KV_CHECK Status passing_add_events(const WalRecord *r, uint64_t ms, Buf *events);
 /* Returns whether an older kvctl has marked this backup as made while keys moved between shards. */

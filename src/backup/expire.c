@@ -2,7 +2,7 @@
  * expire.c - which points in time can be restored, and the removal of old backups.
  *
  * Backups share files, and archived log is useful only after a backup. So nothing can be removed by its age alone. A
- * *window* is a period in which every point in time (*moment*) can be restored.
+ * *window* is a period in which every point in time can be restored.
  *
  * An old backup is first withdrawn in one atomic step. Then the files and the log that no remaining backup needs are
  * deleted. That is computed again each time, so an interrupted run only leaves garbage for the next one.

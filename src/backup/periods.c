@@ -2,12 +2,12 @@
  * periods.c - which points in time a set of shards can restore (backup/periods.h). Pure.
  *
  * Each shard is backed up into a folder of its own. Restored to a time near the handover of a range, two shards might
- * both have its keys, or neither (passing.c). So a point in time (*moment*) is restorable (*whole*) if no handover
- * makes it ambiguous, and each shard that existed then has it in its folder.
+ * both have its keys, or neither (passing.c). So a point in time is restorable (*whole*) if no handover makes it
+ * ambiguous, and each shard that existed then has it in its folder.
  *
  * There are three inputs. A *window* is a period that one folder covers. A *set* records a period in which all shards
- * kept their ranges. A *mark* is an event in a shard's log, such as a handover. The answer changes only at their edges,
- * so only those times are evaluated.
+ * kept their ranges. A LogEvent is an event in a shard's log, such as a handover. The answer changes only at their
+ * edges, so only those times are evaluated.
  */
 #include "backup/periods.h"
 
@@ -151,7 +151,7 @@ shard_has(const Timepoint *m, uint16_t shard, bool is_named)
 	return member != NULL && m->after != NULL; /* its folder is elsewhere, and may end with the newest set */
 }
 
-/* ---- all shards of a moment */
+/* ---- all shards at one point in time */
 
 static bool
 members_have(const Timepoint *m, const BackupSet *set, bool are_named)

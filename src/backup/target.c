@@ -1,10 +1,10 @@
 /*
- * target.c - from a moment to the backup before it, and the log position at which to stop.
+ * target.c - from a point in time to the backup before it, and the log position at which to stop.
  *
- * A restore unpacks a backup, and replays log up to the wanted point in time (*moment*). This file reads that log
- * beforehand, so that an impossible request (*wish*) is refused, with the periods (*windows*) that would work. Log may
- * be missing, or keys may have been *passing* between shards, so that two shards or none would have them. A *set*
- * records which backups of several shards belong together.
+ * A restore unpacks a backup, and replays log up to the wanted point in time. This file reads that log beforehand, so
+ * that an impossible request (*wish*) is refused, with the periods (*windows*) that would work. Log may be missing, or
+ * keys may have been *passing* between shards, so that two shards or none would have them. A *set* records which
+ * backups of several shards belong together.
  */
 #include "backup/target.h"
 
@@ -324,7 +324,7 @@ has_time(const Sets *sets, const Repo *r, uint64_t ms)
 	return has;
 }
 
-/* ---- refusals. Each moment that they name can be restored. */
+/* ---- refusals. Each point in time that they name can be restored. */
 
 /* Returns the last set that had begun by the time `ms`, or NULL if there is none. */
 static const BackupSet *

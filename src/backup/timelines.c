@@ -2,8 +2,8 @@
  * timelines.c - reads from each shard's backups which times they cover, and when ranges changed their shard.
  *
  * Shards can be restored together only to a time that all of them have, and at which no range was being handed over.
- * This file collects such events (*marks*) from their logs, and periods.c decides. A *set* records a period in which
- * all shards kept their ranges. So log is read only outside the sets, and not between two that show no change.
+ * This file collects such events from their logs, and periods.c decides. A *set* records a period in which all shards
+ * kept their ranges. So log is read only outside the sets, and not between two that show no change.
  */
 #include <stdlib.h>
 

@@ -1,9 +1,9 @@
 /*
- * timepoints.c - the moments to which all shards can be restored together. They are what lists and refusals name.
+ * timepoints.c - the points in time to which all shards can be restored together, for lists and refusals.
  *
- * Each shard has its own folder of backups, which covers some periods of time, its *windows*. A point in time
- * (*moment*) is usable only if all shards have it, and no keys were changing their shard just then. periods.c decides
- * that from the *sets*, the records of which backups belong together. This file makes lists and advice of the result.
+ * Each shard has its own folder of backups, which covers some periods of time, its *windows*. A point in time is usable
+ * only if all shards have it, and no keys were changing their shard just then. periods.c decides that from the *sets*,
+ * the records of which backups belong together. This file makes lists and advice of the result.
  */
 #include "backup/timepoint.h"
 #include "backup_internal.h"

@@ -1,7 +1,7 @@
 /*
  * outcome.c - classifies each status code by whether the write that got it may have happened.
  *
- * After an error, a client has to know that, or a retry could apply the write twice. *Judged* means that it was
+ * After an error, a client has to know that, or a retry could apply the write twice. *Rejected* means that it was
  * evaluated against the stored data and rejected, as by a failed condition. *Refused* means that this attempt was not
  * run, which says nothing about an earlier attempt. Any other error leaves it in doubt (common/outcome.h).
  *

@@ -1,7 +1,7 @@
 /*
  * timepoint.c - points in time to text and back. Pure, but for the time zone.
  *
- * A *moment* is a point in time, in milliseconds since 1970. Operators name one to restore a backup or to read old
+ * A point in time is given in milliseconds since 1970. Operators name one to restore a backup or to read old
  * data, often by pasting it from other output. So the parser takes many forms, among them all that this file prints
  * (common/timepoint.h).
  */

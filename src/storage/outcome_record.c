@@ -102,7 +102,7 @@ outcome_record_take_entry(Reader *entries, OutcomeEntry *out)
 		out->answers = read_bytes(entries, read_varint(entries));
 	if (!reader_ok(entries) || kind < OUTCOME_ENTRY_EARLIER || kind > OUTCOME_ENTRY_UNKNOWN ||
 		end > UINT32_MAX || ops > OP_RECORD_MAX)
-		return status_fail(ST_CORRUPT, "a note in the log has a malformed entry");
+		return status_fail(ST_CORRUPT, "an outcome record in the log has a malformed entry");
 	return ST_OK;
 }
 

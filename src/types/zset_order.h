@@ -54,7 +54,7 @@ typedef struct Order {
 	TreeCursor cursor;
 	/* The boundary that is being sought. */
 	ZsetBound bound;
-	/* The tree key of place.at, if an entry is sought by both score and member. Otherwise it is empty. */
+	/* The tree key of bound.at, if an entry is sought by both score and member. Otherwise it is empty. */
 	Slice key;
 } Order;
 

@@ -1,8 +1,8 @@
 /*
- * op_cluster.c - which nodes are in the cluster and how each of them does; changes of it; its figures.
+ * op_cluster.c - the status of the cluster's nodes, changes of its membership, and the metrics of replication.
  *
- * The status is answered by any node from what its consensus worker publishes, everything else by the
- * leader's consensus worker through its mailbox. Nothing is pinned meanwhile.
+ * Any node answers the status from the view that its consensus worker, the process that runs Raft, publishes. A change
+ * goes to the mailbox of the leader's consensus worker. The backend pins no snapshot while it waits for the answer.
  */
 #include <stdio.h>
 #include <stdlib.h>
@@ -17,7 +17,8 @@
 #include "replication/replstate.h"
 #include "admin_internal.h"
 
-#define VIEW_NAP_NS UINT64_C(50000000) /* between two looks at what the consensus worker publishes */
+/* How long a backend sleeps between two reads of the view that the consensus worker publishes. */
+#define VIEW_NAP_NS UINT64_C(50000000)
 
 /* ---- status --------------------------------------------------------------- */
 
@@ -49,7 +50,7 @@ state_word(const ReplView *v, const ReplPeer *p)
 	return (size_t) p->state < sizeof words / sizeof *words ? words[p->state] : "?";
 }
 
-/* A field: bytes that would end it are blanks. */
+/* Appends a text field. Control characters become blanks, because a tab or a line break would end the field. */
 static Status
 put_text(Buf *b, const char *text)
 {
@@ -62,7 +63,7 @@ put_text(Buf *b, const char *text)
 	return ST_OK;
 }
 
-/* A number, or nothing. Each field but the last ends with a tab. */
+/* Appends a numeric field and its closing tab. The field is empty unless `known` is true. */
 static Status
 put_number(Buf *b, bool known, uint64_t n)
 {
@@ -103,7 +104,10 @@ put_cluster(Buf *b, const ReplView *v)
 	return buf_printf(b, "\t%u\t%llu\n\n", (unsigned) v->level, (unsigned long long) logclock_to_wall(time_ms));
 }
 
-/* How far it is behind, as far as this node can know: the leader of all, others of themselves. */
+/*
+ * Sets *bytes and *ms to how far the member p lags behind. Returns false if this node cannot know that: a leader knows
+ * the lag of each member that has answered it, and any other node only its own.
+ */
 static bool
 lag_of(const ReplView *v, const ReplPeer *p, uint64_t *bytes, uint64_t *ms)
 {
@@ -114,7 +118,7 @@ lag_of(const ReplView *v, const ReplPeer *p, uint64_t *bytes, uint64_t *ms)
 	*ms = p->id == v->self ? replstate_lag_ms() : p->lag_ms;
 	if (p->id == v->self)
 		return *ms != UINT32_MAX;
-	return v->role == NODE_LEADER && p->acked != 0; /* LSN 0 is none: it has not answered this leader yet */
+	return v->role == NODE_LEADER && p->acked != 0; /* 0 means that p has not answered this leader yet */
 }
 
 void
@@ -127,7 +131,7 @@ op_member(const ReplView *v, int i, OpMember *out)
 	*out =
 		(OpMember){ .peer = p, .self = p->id == v->self, .role = role_word(v, p), .state = state_word(v, p) };
 	memcpy(out->client_address, p->client_address, sizeof out->client_address);
-	/* A configuration from before nodes had addresses: this one knows its own. */
+	/* An old configuration has no client addresses, but this node knows its own. */
 	if (out->self && out->client_address[0] == '\0' &&
 		address_of_self(own_peer, out->client_address) != ST_OK)
 		out->client_address[0] = '\0';
@@ -181,7 +185,7 @@ op_cluster_status(Buf *b)
 
 /* ---- changes -------------------------------------------------------------- */
 
-/* What an action must name is checked here; whether it makes sense is the consensus worker's to say. */
+/* Checks that the request has the name and the address that its action needs. The consensus worker checks the rest. */
 static Status
 check_arguments(const ReplRequest *q)
 {
@@ -199,6 +203,7 @@ check_arguments(const ReplRequest *q)
 	return ST_OK;
 }
 
+/* Returns TIMEOUT once the deadline has passed. kvstore_content_hash() calls this while it works. */
 static Status
 in_time(void *deadline_ns)
 {
@@ -208,7 +213,7 @@ in_time(void *deadline_ns)
 					   "hashing the contents takes longer than the request allows: give it more time");
 }
 
-/* As of a HASH record of now; *lsn is its position, 0 if there is none. */
+/* Logs a HASH record, and hashes the contents as of that record. *lsn is its position, or 0 if it was not logged. */
 static Status
 hash_now(int timeout_ms, Lsn *lsn, uint64_t *hash, uint64_t *entries)
 {
@@ -223,7 +228,7 @@ hash_now(int timeout_ms, Lsn *lsn, uint64_t *hash, uint64_t *entries)
 	return kvstore_content_hash(*lsn, log_time, in_time, &deadline_ns, hash, entries);
 }
 
-/* A node without others has no checker process: its contents are hashed here. */
+/* Hashes the contents in this backend, because a node without peers has no checker process. */
 static Status
 hash_alone(int timeout_ms, Buf *out)
 {
@@ -239,7 +244,10 @@ hash_alone(int timeout_ms, Buf *out)
 					  (unsigned long long) hash, (unsigned long long) entries);
 }
 
-/* Wait for the end of the comparison as of `lsn`, or of a newer one, while this node leads in `generation`. */
+/*
+ * Waits for the verdict of the comparison at the position `lsn`, or of a later one, and appends it to `out`. Returns
+ * BAD_REQUEST if the nodes differ, and NOT_LEADER if the log's generation is no longer `generation`.
+ */
 static Status
 wait_compared(Lsn lsn, uint32_t generation, uint64_t deadline_ns, Buf *out)
 {
@@ -263,6 +271,7 @@ wait_compared(Lsn lsn, uint32_t generation, uint64_t deadline_ns, Buf *out)
 	return v.verdict_equal ? ST_OK : status_fail(ST_BAD_REQUEST, "%s", v.verdict_text);
 }
 
+/* Has all nodes compare their contents, and waits for the verdict. */
 static Status
 compare(const ReplRequest *q, int timeout_ms, Buf *out)
 {
@@ -297,7 +306,7 @@ change(const ReplRequest *q, int timeout_ms, Buf *out)
 		return compare(q, timeout_ms, out);
 	st = replstate_request(q, timeout_ms, out);
 	if (st == ST_TIMEOUT && !q->dry_run)
-		return ST_OUTCOME_UNKNOWN; /* the worker goes on with it: not what TIMEOUT promises to a client */
+		return ST_OUTCOME_UNKNOWN; /* The worker continues, but TIMEOUT would promise that nothing was done. */
 	return st;
 }
 
@@ -318,7 +327,7 @@ op_cluster_change(const ReplRequest *q, int timeout_ms, Buf *out)
 	return st;
 }
 
-/* ---- figures -------------------------------------------------------------- */
+/* ---- metrics -------------------------------------------------------------- */
 
 static Status
 emit_peer(const ReplView *v, const ReplPeer *p, StatsEmit emit, void *arg)
@@ -349,7 +358,7 @@ emit_peer(const ReplView *v, const ReplPeer *p, StatsEmit emit, void *arg)
 	return ST_OK;
 }
 
-/* Of the followers, where this node leads; of this node, where another one does. */
+/* Finds the largest known lag. A leader knows those of its followers, and a follower only its own. */
 static void
 largest_lag(const ReplView *v, uint64_t *bytes, uint64_t *ms)
 {
@@ -367,7 +376,7 @@ largest_lag(const ReplView *v, uint64_t *bytes, uint64_t *ms)
 Status
 replication_emit(StatsEmit emit, void *arg)
 {
-	uint64_t lag_bytes, lag_ms, voters = 0, standbys = 0, ailing = 0;
+	uint64_t lag_bytes, lag_ms, voters = 0, standbys = 0, unhealthy = 0;
 	ReplReads reads;
 	ReplView v;
 
@@ -377,9 +386,9 @@ replication_emit(StatsEmit emit, void *arg)
 	for (int i = 0; i < v.n; i++) {
 		voters += v.peer[i].voter;
 		standbys += v.peer[i].standby;
-		ailing += v.peer[i].ailments != 0;
+		unhealthy += v.peer[i].ailments != 0;
 	}
-	KV_TRY(emit(arg, "replication.ailing", ailing));
+	KV_TRY(emit(arg, "replication.ailing", unhealthy));
 	KV_TRY(emit(arg, "replication.alarm", v.alarm != REPL_NO_ALARM));
 	KV_TRY(emit(arg, "replication.behind", replview_is_behind(&v)));
 	KV_TRY(emit(arg, "replication.compared_ranges", v.compared_ranges));

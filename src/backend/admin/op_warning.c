@@ -3,7 +3,7 @@
  *
  * The server and "kvctl doctor" should warn of the same things, so they share the rules in common/checklist.h. This
  * file gives those rules their input: the node's metrics, its settings, and the state of each member of the cluster. A
- * *finding* is one problem or warning. An *ailment* is a reason why a member is unhealthy.
+ * *finding* is one problem or warning.
  */
 #include <stdio.h>
 

@@ -2,8 +2,8 @@
  * shard_stats.c - the metrics of STATS about shards and their moves. Runs in a backend, while no read is open.
  *
  * They let an operator follow the *moves*, which transfer ranges of keys between shards. They come from this shard's
- * own table of ranges, and from the map of all shards with its list of moves (a Home). The map may have hundreds of
- * kilobytes, so one decoding serves all counts of shards and moves.
+ * own table of ranges, and from the map of all shards with its list of moves (a Coordinator). The map may have hundreds
+ * of kilobytes, so one decoding serves all counts of shards and moves.
  */
 #include "admin_internal.h"
 #include "backend/shards.h"

@@ -4,8 +4,8 @@
  * Users should keep their access, and must not gain any, but the two models differ. In etcd all permissions that cover
  * a key add up. kvd grants permissions only for key prefixes, and the longest matching one decides. So a prefix also
  * gets the permissions of the shorter ones, and a user gets a grant of its own wherever its groups would give it too
- * little. A permission for a single key or another range is dropped, with a note for the operator, because the nearest
- * prefix would allow more. Passwords are not imported. The caller does the I/O (backend/etcd_snapshot.h).
+ * little. A permission for a single key or another range is dropped, with a remark for the operator, because the
+ * nearest prefix would allow more. Passwords are not imported. The caller does the I/O (backend/etcd_snapshot.h).
  */
 #include "backend/etcd_snapshot.h"
 #include "common/escape.h"

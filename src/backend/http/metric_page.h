@@ -13,7 +13,7 @@
 
 typedef struct MetricPage {
 	Buf *out;
-	/* The names and values that STATS reports, as an array of Figure (http_metrics.c). */
+	/* The names and values that STATS reports, as an array of StatsValue (http_metrics.c). */
 	Buf stats;
 	bool openmetrics;
 } MetricPage;

@@ -7,7 +7,7 @@
  *
  * A process has one read open at a time, so the old values are fetched during the read of the present. That read does
  * not stop compaction from dropping them. So each fetch is followed by a check of the *floor*, the oldest log position
- * whose versions are kept. If the floor has not passed the wanted moment, nothing was missing (rule H2).
+ * whose versions are kept. If the floor has not passed the wanted point in time, nothing was missing (rule H2).
  */
 #include "backend/collection.h"
 #include "backend/identity.h"

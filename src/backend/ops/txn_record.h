@@ -4,8 +4,8 @@
  * Transactions are optimistic: one may take effect only if the keys that it read are unchanged. As a rule the leader
  * checks that beforehand, and logs only the writes, the *effects*. The next transaction can build on those without
  * waiting for the sync. Where the leader cannot tell, the record also gets conditions on the keys that were read, which
- * are evaluated when it is applied. An operation's *place* is its index within the record, a *sum* is the result of an
- * increment, and the client's *run* is its buffer for the next record.
+ * are evaluated when it is applied. A *sum* is the result of an increment, and the client's *run* is its buffer for the
+ * next record.
  */
 #ifndef BACKEND_TXN_RECORD_H
 #define BACKEND_TXN_RECORD_H

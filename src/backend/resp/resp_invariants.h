@@ -22,7 +22,7 @@ resp_assert_between_requests(const RespClient *k)
 
 	KV_DEBUG_ASSERT(k->request_at <= c->in_at && c->in_at <= c->in.len);
 	KV_DEBUG_ASSERT(k->answered <= c->out.len);
-	/* A rewind returns to this mark, so it must neither skip a request nor bring back bytes that were sent. */
+	/* A rewind returns to this checkpoint, so it must neither skip a request nor bring back bytes that were sent. */
 	KV_DEBUG_ASSERT(k->router.safe_in <= c->in_at && k->router.safe_out <= c->out.len);
 	KV_DEBUG_ASSERT(k->txn == NULL && c->txn == NULL && !k->in_script);
 	KV_DEBUG_ASSERT(k->span == NULL && k->block == NULL);

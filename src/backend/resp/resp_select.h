@@ -3,7 +3,7 @@
  *
  * Some libraries only log that failure, and continue in the previous database. Their next FLUSHDB would empty another
  * program's database. So a SELECT of another database first marks its connection as having none, and a successful
- * SELECT clears the mark.
+ * SELECT clears the flag.
  */
 #ifndef BACKEND_RESP_SELECT_H
 #define BACKEND_RESP_SELECT_H
@@ -14,7 +14,7 @@
 
 /*
  * Marks the connection as having no database, until the SELECT succeeds. Call this before anything can refuse the
- * SELECT. A SELECT of the present database sets no mark, because its failure does no harm.
+ * SELECT. A SELECT of the present database sets no flag, because its failure does no harm.
  */
 static inline void
 resp_select_begin(RespClient *k, const RespRequest *r)

@@ -3,12 +3,12 @@
  *
  * A *link* is one connection on which many clients' requests go to another process. So each message, a *frame*, has an
  * id that matches answers to requests, and a request carries its sender and its connection's state (*context*). The
- * *cutoff* is its deadline. A *noted* request has an id, and can be found in the log if its answer is lost. A follower
- * sends a *question* for the log *position* that its reads have to see.
+ * *cutoff* is its deadline. An *identified* request has an id, and can be found in the log if its answer is lost. A
+ * follower sends a *question* for the log *position* that its reads have to see.
  *
  *   frame    u32 length of the payload, u8 kind, u64 id, payload
  *   request  u64 cutoff, u64 version, u8 protocol, u16 length of the sender, u32 of the context, these two, requests
- *   noted    16 bytes id, u64 since, u32 each: answered, begins, one_ends, length of earlier; earlier, a request
+ *   with id  16 bytes id, u64 since, u32 each: answered, begins, one_ends, length of earlier; earlier, a request
  *   answer   u8 end, u32 done, u64 version, u32 length of the context, u16 shard if redirected, the context, answers
  *   question u64 node, u64 commit
  *   position u64 position, u64 log time, u64 term, u64 digest

@@ -4,7 +4,7 @@
  * A client should not see an error for an election, or for a move of keys between shards. A request that is refused for
  * such a reason has done nothing, so it is safe to retry, with growing pauses, until its deadline. There are two ways:
  *  - A request that was forwarded, or that runs by itself, goes to the leader or the new shard: follow().
- *  - Requests of a pipeline that ran here together are parsed again from the input, and so are routed anew:
+ *  - Requests of a pipeline that ran here together are parsed again from the input, and so are routed again:
  *    route_rewind(). The Redis protocol asks for this, because its clients do not repeat requests themselves.
  *
  * Requests that got no answer at all are handled in relay.c and route_recall.c.

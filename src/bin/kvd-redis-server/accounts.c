@@ -5,9 +5,9 @@
  * *launcher*, compares the two and sends the differences. An unchanged user is not written, so that the server also
  * starts on a full disk.
  *
- * Users that an operator has added with kvctl must stay. So the launcher keeps a small file, a *mark*, for each user
- * of redis.conf, and removes only marked users. The mark has the salted password hashes (*verifiers*) that were stored
- * last, which show whether a password has changed.
+ * Users that an operator has added with kvctl must stay. So the launcher keeps a small file, a *marker*, for each user
+ * of redis.conf, and removes only marked users. The marker has the salted password hashes (*verifiers*) that were
+ * stored last, which show whether a password has changed.
  */
 #include <stdlib.h>
 
@@ -17,7 +17,7 @@
 #include "port/fs.h"
 #include "port/proc.h"
 
-/* The mark file of the user "default". It also shows that the launcher has set the login mode. */
+/* The marker file of the user "default". It also shows that the launcher has set the login mode. */
 #define MARKER_DEFAULT "requirepass"
 #define MARKER_USER "user."
 /*
@@ -192,7 +192,7 @@ change_permissions(const Account *a, const char *shown, Changes *changes)
 
 /* ---- users */
 
-/* Creates or updates a user. Its mark file is written first, so that a later start can always remove the user. */
+/* Creates or updates a user. Its marker file is written first, so that a later start can always remove the user. */
 static Status
 store_user(const char *store, kv_client *c, const Account *a)
 {
@@ -302,13 +302,13 @@ update_mode(const char *store, kv_client *c, const Accounts *all)
 	return all->is_open && !stays_protected ? marker_remove(store, MARKER_DEFAULT) : ST_OK;
 }
 
-/* A list of the users that have a mark file, except for the user "default". */
+/* A list of the users that have a marker file, except for the user "default". */
 typedef struct Marked {
 	const struct Marked *next;
 	const char *name;
 } Marked;
 
-/* An FsListFn that adds the user to the Marked list at `first` if `file` is a user's mark file. */
+/* An FsListFn that adds the user to the Marked list at `first` if `file` is a user's marker file. */
 static Status
 note_marked(void *first, const char *file)
 {

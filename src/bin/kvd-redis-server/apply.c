@@ -6,7 +6,7 @@
  * size.
  *
  * Stored caches would outlive the removal of that line, but those that an operator has made with kvctl must stay. So a
- * small file, a *mark* (markers.c), records that maxmemory was applied. Only if it exists does a start without
+ * small file, a *marker* (markers.c), records that maxmemory was applied. Only if it exists does a start without
  * maxmemory remove the caches.
  */
 #include <ctype.h>
@@ -179,7 +179,7 @@ apply_connect(const char *store, kv_client **c)
 }
 
 /*
- * Warns of caches and users that no directive asks for. A restored backup has no mark files, so it is unknown whether
+ * Warns of caches and users that no directive asks for. A restored backup has no marker files, so it is unknown whether
  * earlier directives or an operator made them.
  */
 static Status

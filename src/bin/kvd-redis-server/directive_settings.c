@@ -7,7 +7,7 @@
  *
  * A few settings, such as log_level, are *shared* with the operator: a value from kvctl or kvd.conf wins, because the
  * directive is often only a line of Redis' sample file. To tell the operator's value from its own, the launcher
- * records the latter in a small file, a *mark*.
+ * records the latter in a small file, a *marker*.
  */
 #include "directive.h"
 #include "port/config_files.h"

@@ -1,8 +1,8 @@
 /*
- * dump_identity.c - tells whether somebody has touched or put back an RDB dump that kvd wrote.
+ * dump_identity.c - tells whether an operator or a script has touched or put back an RDB dump that kvd wrote.
  *
  * Users of Redis restore a backup by copying it over dump.rdb and restarting. kvd-redis-server normally notices that
- * by the checksum. But the backup may be kvd's own latest dump, put back to undo the writes since then. So a *stamp*,
+ * by the checksum. But the backup may be kvd's own latest dump, put back to undo the writes since then. So a *marker*,
  * a small file in the data directory (the *store*), records the inode and the times of the dump as kvd left it.
  *
  * chown, or a copy of the whole volume, changes these too, so they are only hints. They never make a start fail, and a
@@ -113,7 +113,7 @@ dump_identity_note_start(const char *store, const char *sum, bool is_current)
 	return write_identity(store, now);
 }
 
-/* ---- a dump beside the append-only files of a store that is gone, so this stamp lies outside the store */
+/* ---- a dump beside the append-only files of a store that is gone, so this marker lies outside the store */
 
 static const char *
 log_identity_path(const char *store)

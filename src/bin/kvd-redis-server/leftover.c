@@ -10,9 +10,9 @@
  * 2. nobody has copied them back, moved them or linked them since kvd wrote them;
  * 3. their store was deleted, and not moved away or found damaged.
  *
- * A small file, the *stamp*, records their inodes and times, to check 2. It has one hard link inside the store and one
- * outside, so a link count of one shows that the store was deleted. Without a matching stamp the files are imported,
- * which loses nothing, so the stamp needs neither a sync nor an atomic write.
+ * A marker file records their inodes and times, to check 2. It has one hard link inside the store and one
+ * outside, so a link count of one shows that the store was deleted. Without a matching marker the files are imported,
+ * which loses nothing, so the marker needs neither a sync nor an atomic write.
  */
 #include <sys/stat.h>
 #include <unistd.h>
@@ -22,7 +22,7 @@
 
 #define MARKER_UNASKED "unasked"
 
-/* Returns the name of the stamp's link outside the data directory. The name is chosen to survive rm -r kvd-data*. */
+/* Returns the name of the marker's link outside the data directory. The name is chosen to survive rm -r kvd-data*. */
 static const char *
 outer_name(void)
 {
@@ -47,7 +47,7 @@ present_identity(void)
 				   line_of(options.append_dir.text));
 }
 
-/* Overwrites the stamp file in place, because a rename would separate its two hard links. */
+/* Overwrites the marker file in place, because a rename would separate its two hard links. */
 static Status
 write_marker_in_place(const char *store, const char *text)
 {
@@ -80,7 +80,7 @@ leftover_note(const char *store, bool are_first, bool is_requested)
 		return leftover_rule_out(store);
 	if (are_first) {
 		if (marker_exists(store,
-						  MARKER_UNASKED)) /* the stamp of files by another name is about to lose a link */
+						  MARKER_UNASKED)) /* the marker of files by another name is about to lose a link */
 			KV_TRY(write_marker_in_place(store, "-\n"));
 		KV_TRY(marker_write(store, MARKER_UNASKED, ""));
 		give_mode_of_redis(marker, 0644);

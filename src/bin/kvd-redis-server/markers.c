@@ -2,10 +2,10 @@
  * markers.c - what the launcher remembers from one start to the next, as small files in the data directory.
  *
  * kvd-redis-server, the *launcher*, has to know some facts before a server runs, such as which of Redis' files it has
- * imported. Such a file is a *mark*, and the directory is the *store*. An unchanged mark is not written again, because
- * the disk may be full.
+ * imported. Such a file is a *marker*, and the directory is the *store*. An unchanged marker is not written again,
+ * because the disk may be full.
  *
- * The launcher and its child that writes dumps both update marks. Each fact has a file of its own, so that updating
+ * The launcher and its child that writes dumps both update markers. Each fact has a file of its own, so that updating
  * one cannot overwrite another. doc/dev/data-directory.md lists them.
  */
 #include "launcher.h"

@@ -3,8 +3,8 @@
  *
  * One process may serve many clients, and a login may be suspended halfway. So this state is in each Client, and not in
  * static variables. LoginDoor limits how long a client may stay without a login, Login is an attempt under way, and
- * Rights caches the user's permissions. A login is checked only with one of the node's few permits, which slows down
- * the guessing of passwords.
+ * Permissions caches the user's permissions. A login is checked only with one of the node's few permits, which slows
+ * down the guessing of passwords.
  */
 #ifndef BACKEND_CLIENT_LOGIN_H
 #define BACKEND_CLIENT_LOGIN_H
@@ -142,7 +142,9 @@ typedef struct Permissions {
 	bool by_certificate; /* the permissions were read under the setting tls = certificate */
 } Permissions;
 
-/* The value of Rights.number for a client that is new or has just logged in, whose permissions are not read yet. */
+/*
+ * The value of Permissions.number for a client that is new or has just logged in, whose permissions are not read yet.
+ */
 #define PERMISSIONS_UNKNOWN UINT64_MAX
 
 #endif

@@ -98,7 +98,7 @@ bool users_ask_login(const Identity *who);
 
 /*
  * Does a connection that has logged in so belong to the user of identity()? A name is not enough: its user may have
- * been deleted and added anew. So the credential has to be valid now. Without a login the name is "default".
+ * been deleted and added again. So the credential has to be valid now. Without a login the name is "default".
  */
 bool users_is_mine(const char *name, Credential credential);
 

@@ -2,8 +2,8 @@
  * revert.h - brings keys back from history, in bounded steps (doc/dev/protocol-collections.md, KVD REVERT).
  *
  * kvd keeps old versions of keys for a while, its *history*. So "kvctl restore --at" can set a range of keys back to an
- * earlier moment without a backup. The range may be too large for one transaction, and lie on several shards. So the
- * client asks for one *step* at a time, with a cursor.
+ * earlier point in time without a backup. The range may be too large for one transaction, and lie on several shards. So
+ * the client asks for one *step* at a time, with a cursor.
  *
  * A step compares some keys of one shard as they were with what they are now, and writes the old state in one
  * transaction. So each key comes back whole, also a large collection. A step may be repeated.

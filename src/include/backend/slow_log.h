@@ -3,7 +3,7 @@
  *
  * Operators look here (SLOWLOG, LATENCY, kvctl slow) for the requests that took long, and for where their time went.
  * backend/slow.h finds them. Many processes serve requests, and any of them may be asked, so the log and the history
- * are in shared memory. They begin anew with each start. There is no lock, which a killed process could keep.
+ * are in shared memory. They are empty after each start. There is no lock, which a killed process could keep.
  */
 #ifndef BACKEND_SLOW_LOG_H
 #define BACKEND_SLOW_LOG_H

@@ -4,7 +4,7 @@
  * Each shard is backed up separately. A point in time is usable only if all shards have it, and no range was changing
  * its shard just then, which could leave keys on two shards or on none. kvctl backup --list, the restore and its error
  * messages all ask here, so that they agree. A *set* records a period in which all shards kept their ranges (set.h).
- * Between sets that differ, the logs are searched for the events that matter, the *marks*.
+ * Between sets that differ, the logs are searched for the events that matter (LogEvent).
  */
 #ifndef BACKUP_PERIODS_H
 #define BACKUP_PERIODS_H

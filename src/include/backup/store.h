@@ -18,7 +18,7 @@
 #define STORE_HOLDER_MAX 256
 
 /*
- * The operations of a place for backups: a local folder, or a remote of rclone. Buffers that receive a path have
+ * The operations of a backup store: a local folder, or a remote of rclone. Buffers that receive a path have
  * FS_PATH_MAX bytes. A missing file gives NOT_FOUND, and so does a remote folder without files.
  */
 typedef struct Store {

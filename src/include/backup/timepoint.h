@@ -1,8 +1,8 @@
 /*
  * timepoint.h - choosing the point in time to restore.
  *
- * A user names the point in time (*moment*) of a restore in local time. When daylight saving time ends, an hour occurs
- * twice, so the text has two *readings*. The wrong one would restore other data, so the choice is never silent.
+ * A user names the point in time of a restore in local time. When daylight saving time ends, an hour occurs twice, so
+ * the text has two *readings*. The wrong one would restore other data, so the choice is never silent.
  */
 #ifndef BACKUP_TIMEPOINT_H
 #define BACKUP_TIMEPOINT_H

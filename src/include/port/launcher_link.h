@@ -25,7 +25,7 @@
 #define LAUNCHER_KEY_VARIABLE "KVCTL_DUMP_KEY"
 
 /*
- * This mark file shows that kvd-redis-server has written a dump of the data directory. Under a plain kvd, backup
+ * This marker file shows that kvd-redis-server has written a dump of the data directory. Under a plain kvd, backup
  * scripts would keep copying that dump, although it gets no further writes.
  */
 #define LAUNCHER_MARKER_DUMPED "dumped"

@@ -4,8 +4,8 @@
  * A node with the setting `shards` creates its shard in any empty directory. After the loss of its disks, a shard would
  * thus report its keys as absent. Only the other shards can tell that it has run before.
  *
- * So the coordinator shard notes in the shard map which shards have run, itself last, and every shard keeps a copy of
- * the map. If a shard finds its note in another's copy but not in its own, it marks itself as lost. That mark is
+ * So the coordinator shard records in the shard map which shards have run, itself last, and every shard keeps a copy of
+ * the map. If a shard finds that entry in another's copy but not in its own, it marks itself as lost. That flag is
  * written through its log, so all of its nodes refuse to serve.
  */
 #ifndef REPLICATION_FIRST_START_H

@@ -15,8 +15,8 @@
  */
 Lsn apply_pace_durable(Lsn durable);
 /*
- * Hands the lead to a node without a known ailment if this node is a new leader that is far behind in applying the log
- * because of disk reads. It does so at most once a minute.
+ * Hands the lead to a node without a known health problem if this node is a new leader that is far behind in applying
+ * the log because of disk reads. It does so at most once a minute.
  */
 void apply_pace_tick(uint64_t us);
 

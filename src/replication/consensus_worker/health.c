@@ -2,12 +2,12 @@
  * health.c - a node that is behind, full or damaged says so, and lets another one lead (rule C8).
  *
  * Raft keeps a leader as long as it sends heartbeats, even if it cannot serve. So the members tell each other their
- * *ailments*: being far behind in applying the log, a full disk, or damaged data. An ailing leader hands over to a
- * node that ails less, if there is one.
+ * health problems (Ailments): being far behind in applying the log, a full disk, or damaged data. An unhealthy leader
+ * hands over to a healthier node, if there is one.
  *
- * Runs in the consensus worker, the process that runs Raft. An ailing or fetching node reports at each heartbeat
+ * Runs in the consensus worker, the process that runs Raft. An unhealthy or fetching node reports at each heartbeat
  * interval, since messages may be lost, and any other once in an election timeout. A silent node, such as one of an
- * older release, has no known ailment, but one that says it is healthy is preferred as successor.
+ * older release, has no known problem, but one that says it is healthy is preferred as successor.
  *
  * A node that is shutting down may wait long for its clients. So it hands over, too, and stops saying that it is
  * healthy.
@@ -232,7 +232,7 @@ least_room(ChainRoom a, ChainRoom b)
 /*
  * Returns how much disk space a large write may use at the followers. It must not fill the disk of a member that is
  * healthy and has caught up, even of a standby. Other members hold back no write, with one exception: voters whose only
- * ailment is a full disk count if the healthy voters are no majority.
+ * problem is a full disk count if the healthy voters are no majority.
  */
 static ChainRoom
 room_of_followers(void)

@@ -2,11 +2,11 @@
  * read_rounds.c - linearizable reads without a lease: ReadIndex (Ongaro's thesis, 6.4).
  *
  * A leader whose read lease has expired may have been replaced, so it must hear from a majority before it answers a
- * read. To let all waiting readers share that round trip, each takes a ticket number in the order of arrival
+ * read. To let all waiting readers share that round trip, each takes a sequence number in the order of arrival
  * (state/replstate_reads.c).
  *
- * The consensus worker, the process that runs Raft, starts a *round* by noting the newest ticket and the time. Once a
- * majority has answered a message that was sent after that time, all reads up to that ticket may proceed (rule R4).
+ * The consensus worker, the process that runs Raft, starts a *round* by recording the newest number and the time. Once
+ * a majority has answered a message that was sent after that time, all reads up to that number may proceed (rule R4).
  */
 #include <string.h>
 

@@ -5,13 +5,13 @@
  * process copies this state in the background. A shard that was restored must not spread its old state. *Spread rules*
  * say which key prefixes may be divided among shards.
  *
- * So the state carries a version stamp: a rising number, and the hash of the content that got this number. A shard
- * copies only a newer state (shard/shared_version.h). Commands that change the content merely note the time, and the
- * mapper of the coordinator shard stamps it afterwards. A shard has one active mapper, so two copies never mix.
+ * So the state carries a version: a rising number, and the hash of the content that got this number. A shard copies
+ * only a newer state (shard/shared_version.h). Commands that change the content merely note the time, and the mapper of
+ * the coordinator shard gives it a version afterwards. A shard has one active mapper, so two copies never mix.
  *
- * SHARED, little-endian (doc/dev/protocol.md). The request: u64 number of the stamp, u16 shard, hash of the users. The
- * answer: the stamp, u64 time of the last change, u8 flags, u32 length of the rules, u32 of the limits, both tables,
- * and the users if they differ.
+ * SHARED, little-endian (doc/dev/protocol.md). The request: u64 number of the version, u16 shard, hash of the users.
+ * The answer: the version, u64 time of the last change, u8 flags, u32 length of the rules, u32 of the limits, both
+ * tables, and the users if they differ.
  */
 #include "mapper_internal.h"
 

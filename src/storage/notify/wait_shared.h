@@ -17,7 +17,7 @@
 #include "ipc/procslot.h"
 
 #define WAIT_QUEUE_BYTES 2048
-/* A waiter's *mark* is its number modulo this. Waiters of a process that share a mark are woken together. */
+/* A waiter's wake bit is its number modulo this. Waiters of a process that share a bit are woken together. */
 #define WAKE_BITS 16384
 
 typedef enum InterestMessageKind {

@@ -3,7 +3,7 @@
  *
  * Such a command needs keys of several shards, so the client's node asks each and merges the answers (resp_span.h):
  *
- *   KVD PART place command arg ...
+ *   KVD PART sort-key command arg ...
  *
  * The leader runs the command on what its shard has, and never forwards it. `sort_key` is the sort key at which a SCAN
  * continues. The answer is RESP_PART_ELSEWHERE if a key has moved, and nothing was done. A command about all keys also

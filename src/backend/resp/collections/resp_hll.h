@@ -71,7 +71,7 @@ typedef struct HllRegister {
  */
 bool hll_is_patchable(Slice header, size_t length);
 HllRegister hll_register_of(Slice element);
-/* Raises an element's register in a copy of the two bytes at place->at. Returns false if it was high enough already. */
+/* Raises an element's register in a copy of the two bytes at reg->at. Returns false if it was high enough already. */
 bool hll_raise_at(const HllRegister *reg, uint8_t bytes[2]);
 
 #endif

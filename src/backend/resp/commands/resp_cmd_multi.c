@@ -759,7 +759,7 @@ exec_there(void *arg, RouteDestination destination, bool *elected)
 	int64_t n;
 	Status st;
 
-	if (op_writes_wait(&k->client)) /* the place has changed since cmd_exec() looked */
+	if (op_writes_wait(&k->client)) /* the destination has changed since cmd_exec() looked */
 		return k->called ? status_fail(ST_BUSY, "the leader has just changed: nothing was done")
 						 : client_yield(&k->client);
 	if (has_moved(x, destination))

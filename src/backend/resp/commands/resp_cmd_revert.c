@@ -3,7 +3,7 @@
  *
  * The server keeps old versions for a while, so a mistaken write can be undone without a backup. Each request does one
  * bounded step, and returns a cursor for the next. This file only parses the request and encodes the result. The
- * *moment* is the time or version to go back to.
+ * *point in time* is the time or version to go back to.
  */
 #include <inttypes.h>
 #include <stdio.h>

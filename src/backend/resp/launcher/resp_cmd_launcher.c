@@ -141,8 +141,8 @@ ask_for_file(Client *c, int *file)
 }
 
 /*
- * Sends the dump between two random marks. If its length were sent instead, redis-cli would leave the tail of a longer
- * file.
+ * Sends the dump between two random markers. If its length were sent instead, redis-cli would leave the tail of a
+ * longer file.
  */
 static Status
 send_file(Client *c, int file)

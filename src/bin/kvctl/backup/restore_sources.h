@@ -1,5 +1,5 @@
 /*
- * restore_sources.h - the temporary copies that kvctl restore reads: one for each shard that had keys at that moment.
+ * restore_sources.h - the temporary copies that kvctl restore reads: one for each shard that had keys at that time.
  *
  * kvctl restore writes keys of a backup into a running server. To read them, it restores the backup into a temporary
  * directory, a *copy*, and starts a kvd there. Keys move between shards, so the copies have to be chosen such that

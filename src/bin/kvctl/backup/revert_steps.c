@@ -228,7 +228,7 @@ revert_release(RevertSteps *r)
 	char why[STATUS_DETAIL_MAX];
 
 	memcpy(why, status_detail(), strlen(status_detail()) + 1);
-	/* If this fails, the server lets the moment go after a few minutes. */
+	/* If this fails, the server releases that point of its history after a few minutes. */
 	if (r->kept_ms != 0)
 		(void) !tell_shards(r, "RELEASE");
 	(void) status_fail(ST_OK, "%s", why);

@@ -1,9 +1,9 @@
 /*
- * revert_steps.h - asks the server for the steps of KVD REVERT, and has it keep a moment of its history meanwhile.
+ * revert_steps.h - asks the server for the steps of KVD REVERT, and has it keep a point of its history meanwhile.
  *
  * KVD REVERT is the server's side of kvctl restore --at: it returns a range of keys to their state at an earlier time
- * or version, the *moment*. A range may be large, so each request does one *step*, and returns a cursor. The server
- * drops old history unless it is reminded to keep it.
+ * or version. A range may be large, so each request does one *step*, and returns a cursor. The server drops old history
+ * unless it is reminded to keep it.
  */
 #ifndef KVCTL_REVERT_STEPS_H
 #define KVCTL_REVERT_STEPS_H
