@@ -69,19 +69,54 @@ $c->call(HSET => work => map { ($_, 'new') } 1 .. 5000);
 like(start("$pops while true do end")->answer, qr/It got more time/, 'such a script gets more time');
 
 say_why('a loop that invents keys');
-my $script = start_until_logged("for i = 1, 20000 do call('incr', 'user:' .. i) end LOG while true do end");
-is($c->call(qw(SET user:other 1)), 'OK', 'another client writes within its prefix');
-ok(!has_answer($script, 0), '... and another client writes while it runs');
-$c->call(qw(SCRIPT KILL));
-$script->answer;
+# With this timeout, a script is still there however late the test looks.
+$node->kvctl(qw(config set script_timeout 2min));
+poll_until(sub { $node->kvctl(qw(config get script_timeout))->{out} =~ /2min/ }, 30, 'the setting');
+my $script;
+
+sub writes_beside_script
+{
+	my ($key, $name) = @_;
+	my $writer = Kvd::Redis->new($node->port);
+	$writer->send_bytes(Kvd::Redis::encoded(SET => $key, 1));
+	ok(has_answer($writer, scaled_timeout(20)) && $writer->answer eq "+OK\r\n" && !has_answer($script, 0), $name);
+	return;
+}
+
+sub kill_script { $c->call(qw(SCRIPT KILL)); $script->answer; return }
+
+$script = start_until_logged("for i = 1, 20000 do call('incr', 'user:' .. i) end LOG while true do end");
+writes_beside_script('user:other', 'another client writes within its prefix');
+kill_script();
+
+$c->call(MSET => map { ("old:$_", 1) } 1 .. 1000);
+$script = start_until_logged("for i = 1, 20000 do call('incr', 'old:' .. i) end LOG while true do end");
+writes_beside_script('old:other', '... also if the loop has first passed keys that exist');
+kill_script();
+
+# The loop looks for conflicts whenever its keys have doubled, and then starts again.
+$script = start_until_logged(
+	"for i = 1, math.huge do call('incr', 'user:' .. i) if i == 6000 then LOG end for j = 1, 5000 do end end");
+my $from = $node->log_size;
+writes_beside_script('user:5', 'another client writes a key that the loop has read');
+poll_until(sub { $node->log($from) =~ /it is there/ }, 100, 'the next attempt');
+writes_beside_script('user:other', '... and after that conflict, others still write within its prefix');
+writes_beside_script('user:6', '... and other keys that it has read');
+my $again = Kvd::Redis->new($node->port);
+$again->send_bytes(Kvd::Redis::encoded(qw(SET user:5 2)));
+ok(!has_answer($again, 0.3), '... but the key of the conflict is locked');
+kill_script();
+$again->answer;
+
+$script = start("for i = 1, 20000 do call('incr', 'new:' .. i) for j = 1, 1000 do end end return 1");
+for (my $n = 0; !has_answer($script, 0); $n++) { $c->ask([ SET => 'new:' . (1 + $n % 20000), 1 ]) }
+is($script->answer, ":1\r\n", 'a script that invents keys finishes, while a client writes one after the other of them');
 
 say_why('a client leaves');
 # os.clock() is the processor time of the backend.
 my $spin = 'local stop = os.clock() + 1.5 while os.clock() < stop do end';
 my $keys_and_spin = sub { "for i = 1, 3000 do call('set', '$_[0]:' .. i, 1) end for i = 1, 3e6 do end LOG $spin" };
 my $victim = Kvd::Redis->new($node->port);
-$node->kvctl(qw(config set script_timeout 2min));
-poll_until(sub { $node->kvctl(qw(config get script_timeout))->{out} =~ /2min/ }, 30, 'the setting');
 my $ended_runs = sub { $node->client->stats->{'script.run'} };
 for my $way ('a close', 'a reset') {
 	my $name = $way =~ tr/ //dr;

@@ -25,6 +25,16 @@ typedef struct LargeRuns {
 	 * when the range lock is taken or changed.
 	 */
 	RangeCheck read;
+	/* The range lock was last taken for `read`, and not for `contended`. */
+	bool covers_reads;
+	/* Keys that an attempt had read, and that other clients have then written. */
+	RangeCheck contended;
+	/* The body of an attempt has returned, so it is no endless loop. */
+	bool body_has_ended;
+	/* How many attempts have let other writers pass, and had to start again before their end. */
+	int restarts;
+	/* The time from began_ns to the end of the last attempt that has let other writers pass. */
+	uint64_t lost_ns;
 	Buf scratch;
 	/*
 	 * Attempts run as of a log time `lead_ms` in the future, so that expiring keys do not defeat them (rule V8).
@@ -52,6 +62,10 @@ typedef struct TxnLarge {
 	 * something that a chain cannot check: unapplied writes, unread increments, or an expiry ahead of log time.
 	 */
 	bool starts_again;
+	/* The attempt has invented keys, and so has gone on without a range lock on all that it has read. */
+	bool lets_writers_pass;
+	/* Of the first keys_counted keys in Txn.keys, the attempt has read and found `stored`. */
+	size_t keys_counted, stored;
 	/* How many parts of collections the attempt has written. */
 	size_t parts;
 	/* The total bytes of the values whose deadlines the attempt has changed. */
@@ -77,10 +91,13 @@ typedef struct TxnLarge {
 /* ---- txn_growth.c */
 
 /*
- * Takes a range lock on what the transaction has read, and waits for the writes that are already in the log. Returns OK
- * even if the lock was not free in time. REQUIRES that no read is open.
+ * Takes a range lock on what the transaction has read, and waits for the writes that are already in the log. A loop that
+ * invents keys may get only LargeRuns.contended. Returns OK even if the lock was not free in time. REQUIRES that no read
+ * is open.
  */
 KV_CHECK Status growth_hold_writers(Txn *t);
+/* Adds a key to LargeRuns.contended. */
+KV_CHECK Status growth_note_conflict(Txn *t, Slice key);
 /* Restarts the transaction's timeout, because it has made progress. Progress after TXN_PROGRESS_MS no longer counts. */
 void growth_extend_deadline(const LargeRuns *runs, uint64_t now_ns);
 /* Extends the transaction's range lock, if it has one. Call it regularly during long work. */
