@@ -9,12 +9,13 @@
 #include <stdint.h>
 
 #include "common/block_reuse.h"
+#include "common/integer.h"
 
 #define ALIGNMENT 8
 /* Most arenas serve one short request. malloc() keeps blocks below 1 kB at hand, and has to search for larger ones. */
 #define FIRST_BLOCK_SIZE 992
 /* An arena that has grown takes large blocks, because only those can lie in temporary files (common/block_reuse.h). */
-#define GROWN_BYTES (2 * LARGE_BLOCK_MIN)
+#define GROWN_BYTES (LARGE_BLOCK_MIN / 2)
 #define GROWN_BLOCK_MAX ((size_t) 4 << 20)
 
 struct ArenaBlock {
@@ -29,7 +30,7 @@ static size_t
 block_size(const Arena *a)
 {
 	if (a->blocks != NULL && a->blocks->total >= GROWN_BYTES)
-		return a->blocks->total / 2 < GROWN_BLOCK_MAX ? a->blocks->total / 2 : GROWN_BLOCK_MAX;
+		return min_u64(max_u64(a->blocks->total / 2, LARGE_BLOCK_MIN), GROWN_BLOCK_MAX);
 	if (a->block_size != 0)
 		return a->block_size;
 	return a->blocks == NULL ? FIRST_BLOCK_SIZE : ARENA_BLOCK_SIZE - sizeof(ArenaBlock);

@@ -12,6 +12,7 @@ use FindBin;
 use IO::Select;
 use lib "$FindBin::Bin/..";
 use Kvd::Container;
+use Kvd::Proto qw(:all);
 use Kvd::Redis;
 use Kvd::Test;
 
@@ -109,6 +110,48 @@ sub slow_readers_on_a_full_disk
 	return;
 }
 
+# Sends the same bytes on each connection, a piece at a time, so that all requests are under way together.
+sub send_to_all
+{
+	my ($bytes, @clients) = @_;
+	for my $piece (unpack '(a65536)*', $bytes) {
+		$_->send_bytes($piece) for @clients;
+		$container->sample($node);
+	}
+	return;
+}
+
+# Each client has a process of its own, and no request is large.
+sub many_medium_requests
+{
+	$container = Kvd::Container->new(256);
+	local %Kvd::Test::SMALL = (port => 0, wal_segment_size => '8MB', disk_reserve => '64MB', pool_backends => 0,
+		script_timeout => '5min', client_timeout => '5min');
+	$node = Kvd::Test->new('crowd')->init->start(under => [ $container->under ]);
+	answers_of(sent(values_script("old$_", 1000))) for 1 .. 12;
+
+	my @writers = map { $node->client } 1 .. 100;
+	send_to_all(frame(id => 9, type => $CMD{PUT}, payload => put_payload('medium', 'v' x 900_000)), @writers);
+	is(scalar(grep { $container->sample($node); $_->receive->{status} eq 'OK' } @writers),
+		100, '100 clients of the binary protocol at once put 900 kB each');
+	cmp_ok($container->peak_mb, '<', 256, '... within the limit');
+	$_->close for @writers;
+	poll_until(sub { $node->client->stats->{'process.backends'} < 10 }, 60, 'the connections end');
+
+	my $heap = 'local t = {} for i = 1, 2500 do t[i] = ("x"):rep(900) .. i end for i = 1, 1e6 do end return 1';
+	my @callers = map { Kvd::Redis->new($node->port) } 1 .. 100;
+	$_->call('PING') for @callers;
+	send_to_all(Kvd::Redis::encoded(EVAL => $heap, 0), @callers);
+	my @answers = answers_of(@callers);
+	is(scalar(grep { !/\A:1\r|$REFUSED/ } @answers), 0, '100 scripts of 2.5 MB succeed, or their refusal names a setting')
+		or diag @answers;
+	cmp_ok($container->peak_mb, '<', 256, '... and wait for each other within the limit');
+	note 'the peak was ', $container->peak_mb;
+	$node->stop;
+	return;
+}
+
+many_medium_requests();
 for my $mb (256, 512, 1024) {
 	$container = Kvd::Container->new($mb);
 	say_why("$mb MB, in " . ($container->is_real ? 'a control group' : 'a simulated limit'));

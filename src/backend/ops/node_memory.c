@@ -2,7 +2,11 @@
  * node_memory.c - the budget for the private memory of all backends (backend/node_memory.h). Runs in backends.
  *
  * Each process publishes its bytes in shared memory, and adds up those of the others before it grows. It publishes
- * first, so of two processes that grow at once, at least one sees the other. Below one megabyte it does neither.
+ * first, so of two processes that grow at once, at least one sees the other. A process without a large block or a long
+ * command does neither.
+ *
+ * A process with a few megabytes is not refused as a rule, but a small node has no room for a hundred of them. So there a
+ * transaction first *reserves* that much, and waits while the reservations of others use up the memory.
  */
 #include "backend/node_memory.h"
 
@@ -18,6 +22,7 @@
 #include "common/integer.h"
 #include "common/kv_assert.h"
 #include "common/process_local.h"
+#include "ipc/childsig.h"
 #include "ipc/nodestate.h"
 #include "ipc/procslot.h"
 #include "port/clock.h"
@@ -25,8 +30,10 @@
 #include "port/fs_temporary.h"
 #include "port/proc.h"
 
-/* A process with less private memory than this is never refused. */
+/* A process with less private memory than this is refused only on a node that such processes have overfilled. */
 #define SMALL_PROCESS_BYTES ((uint64_t) 4 << 20)
+/* A process with less private memory than this is never refused. */
+#define TINY_PROCESS_BYTES ((uint64_t) 2 << 20)
 /* About this much of what looks like a backend's private memory is still shared with the postmaster. */
 #define INHERITED_BYTES ((uint64_t) 768 << 10)
 /* If the node has this much memory for each process, what idle backends keep does not matter. */
@@ -43,17 +50,31 @@
 #define WRITE_SPACE_TIMES 2
 /* Even when the node has no memory left, temporary files leave this fraction of disk_reserve free. */
 #define RESERVE_KEPT_PART 4
+/* A reservation ends after this time, so that long transactions keep nobody out. By then they have been measured. */
+#define RESERVATION_NS (500 * MS_NS)
+/* This many transactions may have a reservation even if the node has no memory left. */
+#define RESERVATIONS_LEAST 2
+#define RESERVATION_LOOK_US 2000
 
 typedef struct Mapping {
 	void *memory;
 	size_t bytes;
 } Mapping;
 
-/*
- * The private bytes of each slot's process, in shared memory. Only that process writes its value. A stale value delays
- * one decision by a step.
- */
-static _Atomic uint64_t *published;
+/* What one process tells the others. Only that process writes it. A stale value delays one decision by a step. */
+typedef struct Published {
+	_Atomic uint64_t bytes;
+	/* When the process's reservation ends, or 0 if it has none. */
+	_Atomic uint64_t reserved_until_ns;
+} Published;
+
+typedef struct SharedMemoryUse {
+	/* A recent result of memory_for_commands_now(), and when it was measured. Any backend writes them. */
+	_Atomic uint64_t for_commands_bytes, for_commands_ns;
+	Published slot[];
+} SharedMemoryUse;
+
+static SharedMemoryUse *shared;
 
 static CLIENT_STATE struct {
 	/* The bytes of large blocks that come from malloc(), whether or not their pages are used yet. */
@@ -68,19 +89,21 @@ static CLIENT_STATE struct {
 	size_t nmappings;
 	/* The last result of bytes_outside_commands(), and when it was measured. */
 	uint64_t outside_bytes, outside_ns;
-	bool is_backend, has_logged_failure;
+	bool is_backend, has_logged_failure, has_reservation;
+	/* The present command has begun on a node that small processes had overfilled, or has got no reservation. */
+	bool is_one_too_many;
 } process;
 
 size_t
 node_memory_shmem_size(int slots)
 {
-	return ((size_t) slots * sizeof *published + 63) & ~(size_t) 63;
+	return (sizeof *shared + (size_t) slots * sizeof *shared->slot + 63) & ~(size_t) 63;
 }
 
 void
 node_memory_shmem_init(void *mem, int slots)
 {
-	published = memset(mem, 0, node_memory_shmem_size(slots));
+	shared = memset(mem, 0, node_memory_shmem_size(slots));
 }
 
 static void
@@ -88,18 +111,17 @@ publish(void)
 {
 	uint64_t bytes = max_u64(process.large_bytes, process.measured_bytes);
 
-	if (bytes < WORK_MEMORY_STEP)
-		bytes = 0;
 	if (bytes != process.published_bytes)
-		atomic_store(&published[my_slot_no], process.published_bytes = bytes);
+		atomic_store(&shared->slot[my_slot_no].bytes, process.published_bytes = bytes);
 }
 
 static uint64_t
 bytes_published_by(int slot)
 {
-	bool serves = procslot_duty(slot) == DUTY_SERVING || procslot_duty(slot) == DUTY_POOL;
+	uint64_t bytes = atomic_load(&shared->slot[slot].bytes);
 
-	return serves ? atomic_load(&published[slot]) : 0;
+	return bytes != 0 && (procslot_duty(slot) == DUTY_SERVING || procslot_duty(slot) == DUTY_POOL) ? bytes
+																								   : 0;
 }
 
 static uint64_t
@@ -111,6 +133,43 @@ bytes_of_other_processes(void)
 		if (i != my_slot_no)
 			sum += bytes_published_by(i);
 	return sum;
+}
+
+/* Returns what a backend has beyond the memory that it publishes: its connections, and pages that malloc() keeps. */
+static uint64_t
+unpublished_bytes(int slot, uint32_t pid)
+{
+	uint64_t bytes = proc_private_bytes(pid);
+
+	return bytes - min_u64(bytes, INHERITED_BYTES + bytes_published_by(slot));
+}
+
+/*
+ * Returns the private memory of the other processes that no running command has published. Each measurement reads a
+ * file, so the backends are left out if the node has plenty of memory for each of them.
+ */
+static uint64_t
+bytes_outside_commands(void)
+{
+	uint64_t now_ns = clock_mono_ns();
+	int slots = procslot_high_water();
+	bool is_tight;
+
+	if (process.outside_ns != 0 &&
+		now_ns < process.outside_ns + MEASURE_OUTSIDE_NS * (uint64_t) (1 + slots / 64))
+		return process.outside_bytes;
+	is_tight = config_memory_for_commands(config_memory_shared(&config), 0) < (uint64_t) slots * PLENTY_BYTES;
+	process.outside_ns = now_ns;
+	process.outside_bytes = 0;
+	for (int i = 0; i < slots; i++) {
+		uint32_t pid = atomic_load(&procslot_get(i)->pid);
+
+		if (pid != 0 && procslot_duty(i) == DUTY_NONE)
+			process.outside_bytes += proc_private_bytes(pid);
+		else if (pid != 0 && i != my_slot_no && is_tight)
+			process.outside_bytes += unpublished_bytes(i, pid);
+	}
+	return process.outside_bytes;
 }
 
 /* ---- temporary files */
@@ -194,6 +253,15 @@ share_of_large_blocks(void)
 	return config_memory_for_commands(config_memory_shared(&config), process.outside_bytes) / 2;
 }
 
+size_t
+node_memory_may_keep(void)
+{
+	uint64_t each =
+		config_memory_for_commands(config_memory_shared(&config), 0) / 2 / (uint64_t) procslot_high_water();
+
+	return process.is_backend && procslot_duty(my_slot_no) != DUTY_POOL ? min_u64(each, SIZE_MAX) : SIZE_MAX;
+}
+
 static bool
 node_exceeds_share(void)
 {
@@ -218,7 +286,8 @@ free_large_block(void *block, size_t size)
 	free(block);
 	count_large_blocks(size >= LARGE_BLOCK_MIN ? size : 0, 0);
 	/* malloc() would keep the pages, while another process takes the share that has just become free. */
-	if (size >= SMALL_PROCESS_BYTES && size > share_of_large_blocks() / KEPT_PART)
+	if ((size >= SMALL_PROCESS_BYTES && size > share_of_large_blocks() / KEPT_PART) ||
+		size > node_memory_may_keep())
 		proc_trim_memory();
 }
 
@@ -248,6 +317,9 @@ resize_large_block(void *block, size_t size, size_t new_size)
 	size_t counted = !is_in_file && size >= LARGE_BLOCK_MIN ? size : 0;
 	void *mapped, *moved;
 
+	/* The share depends on what other processes have, and blocks that are in memory cannot leave it later. */
+	if (process.large_bytes >= SMALL_PROCESS_BYTES / 2)
+		(void) bytes_outside_commands();
 	count_large_blocks(counted, new_size);
 	mapped = exceeds_share_of_memory() ? map_large_block(new_size) : NULL;
 	moved = mapped != NULL ? mapped : realloc(is_in_file ? NULL : block, new_size);
@@ -266,49 +338,12 @@ node_memory_start(void)
 	static const LargeBlocks functions = { resize_large_block, free_large_block };
 
 	/* The slot's last process may have been killed before it cleared its value. */
-	atomic_store(&published[my_slot_no], 0);
+	atomic_store(&shared->slot[my_slot_no].bytes, 0);
 	block_reuse_set_large(&functions);
 	process.is_backend = true;
 }
 
 /* ---- all private memory */
-
-/* Returns what a backend has beyond the memory that it publishes: its connections, and pages that malloc() keeps. */
-static uint64_t
-unpublished_bytes(int slot, uint32_t pid)
-{
-	uint64_t bytes = proc_private_bytes(pid);
-
-	return bytes - min_u64(bytes, INHERITED_BYTES + bytes_published_by(slot));
-}
-
-/*
- * Returns the private memory of the other processes that no running command has published. Each measurement reads a
- * file, so the backends are left out if the node has plenty of memory for each of them.
- */
-static uint64_t
-bytes_outside_commands(void)
-{
-	uint64_t now_ns = clock_mono_ns();
-	int slots = procslot_high_water();
-	bool is_tight;
-
-	if (process.outside_ns != 0 &&
-		now_ns < process.outside_ns + MEASURE_OUTSIDE_NS * (uint64_t) (1 + slots / 64))
-		return process.outside_bytes;
-	is_tight = config_memory_for_commands(config_memory_shared(&config), 0) < (uint64_t) slots * PLENTY_BYTES;
-	process.outside_ns = now_ns;
-	process.outside_bytes = 0;
-	for (int i = 0; i < slots; i++) {
-		uint32_t pid = atomic_load(&procslot_get(i)->pid);
-
-		if (pid != 0 && procslot_duty(i) == DUTY_NONE)
-			process.outside_bytes += proc_private_bytes(pid);
-		else if (pid != 0 && i != my_slot_no && is_tight)
-			process.outside_bytes += unpublished_bytes(i, pid);
-	}
-	return process.outside_bytes;
-}
 
 /*
  * Returns the memory that commands may use now. Shared memory counts only as far as it is taken, because a node with
@@ -327,7 +362,7 @@ has_room_for(size_t more)
 
 	process.measured_bytes = (bytes != 0 ? bytes : process.large_bytes) + more;
 	publish();
-	return process.measured_bytes < SMALL_PROCESS_BYTES ||
+	return process.measured_bytes < (process.is_one_too_many ? TINY_PROCESS_BYTES : SMALL_PROCESS_BYTES) ||
 		   process.measured_bytes + bytes_of_other_processes() <= memory_for_commands_now();
 }
 
@@ -356,14 +391,75 @@ node_memory_check(size_t more)
 		(unsigned long long) memory_for_commands_now() >> 20);
 }
 
+/* ---- reservations */
+
+/* Returns memory_for_commands_now() as some backend has measured it lately, because hundreds may ask at once. */
+static uint64_t
+recent_memory_for_commands(uint64_t now_ns)
+{
+	uint64_t measured_ns = atomic_load(&shared->for_commands_ns);
+
+	if (now_ns >= measured_ns + MEASURE_OUTSIDE_NS &&
+		atomic_compare_exchange_strong(&shared->for_commands_ns, &measured_ns, now_ns))
+		atomic_store(&shared->for_commands_bytes, memory_for_commands_now());
+	return atomic_load(&shared->for_commands_bytes);
+}
+
+static bool
+try_to_reserve(uint64_t now_ns)
+{
+	uint64_t room = recent_memory_for_commands(now_ns), bytes = 0;
+	int reservations = 0;
+
+	atomic_store(&shared->slot[my_slot_no].reserved_until_ns, now_ns + RESERVATION_NS);
+	process.has_reservation = true;
+	for (int i = 0, slots = procslot_high_water(); i < slots; i++) {
+		bool is_reserved = now_ns < atomic_load(&shared->slot[i].reserved_until_ns);
+
+		reservations += is_reserved;
+		bytes += max_u64(bytes_published_by(i), is_reserved ? SMALL_PROCESS_BYTES : 0);
+	}
+	if (reservations > RESERVATIONS_LEAST && bytes > room)
+		node_memory_end_reservation();
+	process.is_one_too_many =
+		!process.has_reservation || bytes > room + (RESERVATIONS_LEAST + 1) * SMALL_PROCESS_BYTES;
+	return process.has_reservation;
+}
+
+void
+node_memory_reserve(uint64_t until_ns)
+{
+	uint64_t began_ns;
+
+	if (node_memory_may_keep() >= SMALL_PROCESS_BYTES / 2)
+		return;
+	began_ns = clock_mono_ns();
+	for (uint64_t now_ns = began_ns; !try_to_reserve(now_ns); now_ns = clock_mono_ns()) {
+		if (now_ns >= until_ns || child_stop || work_client_has_gone(began_ns, now_ns))
+			return;
+		procslot_sleep(procslot_prepare_sleep(), RESERVATION_LOOK_US);
+	}
+}
+
+void
+node_memory_end_reservation(void)
+{
+	if (process.has_reservation)
+		atomic_store(&shared->slot[my_slot_no].reserved_until_ns, 0);
+	process.has_reservation = false;
+}
+
 /* New pages are expensive, so freed ones go back to the system at once only if others may need them. */
 void
 node_memory_release(void)
 {
+	node_memory_end_reservation();
+	process.is_one_too_many = false;
 	if (process.measured_bytes == 0)
 		return;
-	if (process.measured_bytes >= SMALL_PROCESS_BYTES / 2 &&
-		process.measured_bytes > memory_for_commands_now() / KEPT_PART)
+	if (process.measured_bytes - min_u64(process.measured_bytes, INHERITED_BYTES) > node_memory_may_keep() ||
+		(process.measured_bytes >= SMALL_PROCESS_BYTES / 2 &&
+		 process.measured_bytes > memory_for_commands_now() / KEPT_PART))
 		proc_trim_memory();
 	process.measured_bytes = 0;
 	publish();

@@ -11,6 +11,7 @@
 
 #include <stdbool.h>
 #include <stddef.h>
+#include <stdint.h>
 
 #include "common/status.h"
 
@@ -21,14 +22,22 @@ void node_memory_start(void);
 
 /*
  * Measures this process, which is about to allocate `more` bytes. Returns BATCH_TOO_LARGE if the node has no memory for
- * that. A process that has only a few megabytes is never refused.
+ * that. A process that has only a few megabytes is refused only if node_memory_reserve() has found no room.
  */
 KV_CHECK Status node_memory_check(size_t more);
 /*
- * Returns true if `commands` processes could each take the few megabytes that node_memory_check() never refuses, beside
+ * Returns true if `commands` processes could each take the few megabytes that node_memory_check() does not refuse, beside
  * the large commands that run.
  */
 bool node_memory_has_room_for_commands(int commands);
+/*
+ * Reserves those few megabytes for a transaction's body, if the node has too little memory to give them to each
+ * process. Waits for them at most until until_ns. In a pool backend it does nothing.
+ */
+void node_memory_reserve(uint64_t until_ns);
+void node_memory_end_reservation(void);
+/* Returns how much freed memory this process may keep for later requests, given that all others may do the same. */
+size_t node_memory_may_keep(void);
 /* Tells the other processes that this one has freed its memory. Call this after a command or a MULTI. */
 void node_memory_release(void);
 

@@ -68,6 +68,8 @@ typedef struct ScriptHost {
 	void *arg;
 	/* The bytes of memory that one run of a script may take. */
 	size_t memory;
+	/* The bytes of garbage that a run may leave uncollected. */
+	size_t garbage;
 	/* Further bytes that the run may take beyond `memory`. The host may raise this during the run. */
 	size_t extra_memory;
 	/* The host sets this when the run has turned out to work through many keys. */
