@@ -41,11 +41,13 @@ sub restart_with
 
 sub copy_of { my ($key) = @_; return $c->call(COPY => $key, 'c', 'REPLACE') == 1 || die "cannot copy $key\n" }
 
+sub list_of { my ($answer) = @_; return ref $answer ? @$answer : $answer }
+
 sub has_members
 {
 	my ($key, $what, @numbers) = @_;
-	my @found = map { @{ $c->call(ZRANGE => $key, $_ * 10_000, $_ * 10_000 + 9999) } } 0 .. N / 10_000;
-	my @scores = map { @{ $c->call(ZMSCORE => $key, map { member($_) } $_ * 10_000 .. $_ * 10_000 + 9999) } }
+	my @found = map { list_of($c->call(ZRANGE => $key, $_ * 10_000, $_ * 10_000 + 9999)) } 0 .. N / 10_000;
+	my @scores = map { list_of($c->call(ZMSCORE => $key, map { member($_) } $_ * 10_000 .. $_ * 10_000 + 9999)) }
 		0 .. N / 10_000 - 1;
 	return ok("@found" eq join(' ', map { member($_) } @numbers) && @numbers == grep({defined} @scores), $what);
 }

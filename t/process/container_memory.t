@@ -132,9 +132,9 @@ sub many_medium_requests
 
 	my @writers = map { $node->client } 1 .. 100;
 	send_to_all(frame(id => 9, type => $CMD{PUT}, payload => put_payload('medium', 'v' x 900_000)), @writers);
-	is(scalar(grep { $container->sample($node); $_->receive->{status} eq 'OK' } @writers),
-		100, '100 clients of the binary protocol at once put 900 kB each');
-	cmp_ok($container->peak_mb, '<', 256, '... within the limit');
+	my $written = grep { $container->sample($node); eval { $_->receive->{status} eq 'OK' } } @writers;
+	ok($written == 100 && $container->peak_mb < 256, '100 clients of the binary protocol at once put 900 kB each')
+		or return diag "$written have written, and the peak was ", $container->peak_mb;
 	$_->close for @writers;
 	poll_until(sub { $node->client->stats->{'process.backends'} < 10 }, 60, 'the connections end');
 
@@ -143,15 +143,14 @@ sub many_medium_requests
 	$_->call('PING') for @callers;
 	send_to_all(Kvd::Redis::encoded(EVAL => $heap, 0), @callers);
 	my @answers = answers_of(@callers);
-	is(scalar(grep { !/\A:1\r|$REFUSED/ } @answers), 0, '100 scripts of 2.5 MB succeed, or their refusal names a setting')
-		or diag @answers;
-	cmp_ok($container->peak_mb, '<', 256, '... and wait for each other within the limit');
+	my @wrong = grep { !/\A:1\r|$REFUSED/ } @answers;
+	ok(!@wrong && $container->peak_mb < 256, '100 scripts of 2.5 MB wait for each other, or their refusal names a setting')
+		or diag @wrong;
 	note 'the peak was ', $container->peak_mb;
 	$node->stop;
 	return;
 }
 
-many_medium_requests();
 for my $mb (256, 512, 1024) {
 	$container = Kvd::Container->new($mb);
 	say_why("$mb MB, in " . ($container->is_real ? 'a control group' : 'a simulated limit'));
@@ -190,4 +189,5 @@ for my $mb (256, 512, 1024) {
 	is_deeply([ glob $node->dir . '/kvd.temp.*' ], [], 'no temporary file is left');
 	$node->stop;
 }
+many_medium_requests();
 done_testing();

@@ -83,7 +83,12 @@ sub writes_beside_script
 	return;
 }
 
-sub kill_script { $c->call(qw(SCRIPT KILL)); $script->answer; return }
+# A script can be killed only after it has run for a moment.
+sub kill_script
+{
+	poll_until(sub { $c->call(qw(SCRIPT KILL)) eq 'OK' }, 60, 'SCRIPT KILL');
+	return $script->answer;
+}
 
 $script = start_until_logged("for i = 1, 20000 do call('incr', 'user:' .. i) end LOG while true do end");
 writes_beside_script('user:other', 'another client writes within its prefix');
