@@ -194,29 +194,34 @@ redis_failure(Slice text)
 					   (const char *) text.data);
 }
 
+/* Appends the line of a count or a length, and makes room for `more` bytes after it. */
 static Status
-put_count(Buf *out, char type, size_t n)
+put_count(Buf *out, char type, size_t n, size_t more)
 {
-	char line[INTEGER_TEXT_MAX + 3] = { type };
-	size_t len = 1 + integer_format_u64(n, line + 1);
-
-	line[len++] = '\r';
-	line[len++] = '\n';
-	return buf_append(out, line, len);
+	KV_TRY(buf_reserve(out, INTEGER_TEXT_MAX + 3 + more));
+	out->data[out->len++] = (uint8_t) type;
+	out->len += integer_format_u64(n, (char *) out->data + out->len);
+	out->data[out->len++] = '\r';
+	out->data[out->len++] = '\n';
+	return ST_OK;
 }
 
 Status
 redis_put_word(Buf *out, Slice word)
 {
-	KV_TRY(put_count(out, '$', word.len));
-	KV_TRY(buf_append_slice(out, word));
-	return buf_append(out, "\r\n", 2);
+	KV_TRY(put_count(out, '$', word.len, word.len + 2));
+	if (word.len > 0)
+		memcpy(out->data + out->len, word.data, word.len);
+	out->len += word.len;
+	out->data[out->len++] = '\r';
+	out->data[out->len++] = '\n';
+	return ST_OK;
 }
 
 Status
 redis_put_command(Buf *out, const Slice *word, size_t n)
 {
-	KV_TRY(put_count(out, '*', n));
+	KV_TRY(put_count(out, '*', n, 0));
 	for (size_t i = 0; i < n; i++)
 		KV_TRY(redis_put_word(out, word[i]));
 	return ST_OK;

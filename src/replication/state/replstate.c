@@ -19,6 +19,8 @@
 #include "common/kv_assert.h"
 #include "replstate_internal.h"
 
+_Static_assert(sizeof(ReplView) == REPL_VIEW_WORDS * sizeof(uint64_t), "a view is copied in whole words");
+
 ReplShared *repl_sh;
 
 size_t
@@ -58,7 +60,6 @@ replstate_publish(const ReplView *v)
 void
 replstate_view(ReplView *out)
 {
-	uint64_t words[REPL_VIEW_WORDS];
 	uint64_t seq;
 
 	do {
@@ -66,11 +67,13 @@ replstate_view(ReplView *out)
 
 		seq = atomic_load_explicit(&repl_sh->view_seq, memory_order_acquire);
 		from = repl_sh->view[seq & 1];
-		for (size_t i = 0; i < REPL_VIEW_WORDS; i++)
-			words[i] = atomic_load_explicit(&from[i], memory_order_relaxed);
+		for (size_t i = 0; i < REPL_VIEW_WORDS; i++) {
+			uint64_t word = atomic_load_explicit(&from[i], memory_order_relaxed);
+
+			memcpy((char *) out + i * sizeof word, &word, sizeof word);
+		}
 		atomic_thread_fence(memory_order_acquire);
 	} while (atomic_load_explicit(&repl_sh->view_seq, memory_order_relaxed) != seq);
-	memcpy(out, words, sizeof *out);
 }
 
 /* A frozen process, or a machine without power, leaves its connections open. */

@@ -225,8 +225,11 @@ resp_builtin_of_digest(Slice digits)
 	ScriptDigest d;
 	size_t loaded;
 
+	if (digits.len != SCRIPT_DIGITS)
+		return NULL;
+	/* Each EVALSHA comes here, and the first digit tells nearly all of them from a script of the table. */
 	for (size_t i = 0; i < SCRIPTS; i++)
-		if (resp_is_word(digits, scripts[i].digest))
+		if ((digits.data[0] | 0x20) == scripts[i].digest[0] && resp_is_word(digits, scripts[i].digest))
 			return &scripts[i];
 	return script_digest_parse(digits, &d) && resp_digests_get(d.bytes, &loaded) ? &scripts[loaded] : NULL;
 }
