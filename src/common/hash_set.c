@@ -64,13 +64,6 @@ hash_set_has(const HashSet *set, Slice key)
 }
 
 void
-hash_set_prefetch(const HashSet *set, Slice key)
-{
-	if (set->buckets > 0)
-		__builtin_prefetch(&set->bucket[hash_of(key) & (set->buckets - 1)]);
-}
-
-void
 hash_set_free(HashSet *set)
 {
 	free(set->bucket);

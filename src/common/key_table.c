@@ -152,16 +152,6 @@ key_table_find(const KeyTable *t, Slice key)
 	return number != 0 ? key_table_at(t, number - 1) : NULL;
 }
 
-void
-key_table_prefetch(const KeyTable *t, Slice key)
-{
-	size_t mask;
-	const Bucket *buckets = buckets_of(t, &mask);
-
-	if (t->buckets.len > 0)
-		__builtin_prefetch(&buckets[hash_of(key) & mask]);
-}
-
 /* Frees a bucket. The keys that follow it without a gap may have stepped over it, so they are inserted again. */
 static void
 free_bucket(KeyTable *t, Bucket *bucket)

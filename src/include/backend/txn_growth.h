@@ -16,10 +16,6 @@
  * for conflicts and takes its range lock now.
  */
 KV_CHECK Status txn_expect_growth(Txn *t);
-/* Does the transaction have so many keys that its tables no longer fit into the processor's cache? */
-bool txn_has_grown(const Txn *t);
-/* Announces a key that the body is about to use among others, so that their cache misses in its tables overlap. */
-void txn_prefetch_key(const Txn *t, Slice key);
 /*
  * Sets *is_real if the body has made real progress since the last call. Call this between two commands of the body.
  * Entries that were read before become invalid.

@@ -20,8 +20,6 @@ typedef struct HashSet {
 KV_CHECK Status hash_set_add(HashSet *set, Slice key);
 /* Returns whether `key`, or another key with the same hash, was added. */
 bool hash_set_has(const HashSet *set, Slice key);
-/* Starts to load the memory that a search for this key will read. */
-void hash_set_prefetch(const HashSet *set, Slice key);
 void hash_set_free(HashSet *set);
 
 #endif

@@ -35,8 +35,6 @@ typedef struct KeyTable {
 KV_CHECK void *key_table_entry(KeyTable *t, Slice key);
 /* Returns the entry of a key, or NULL if the table has none. */
 void *key_table_find(const KeyTable *t, Slice key);
-/* Starts to load the memory that a search for this key will read, so that the cache misses of several keys overlap. */
-void key_table_prefetch(const KeyTable *t, Slice key);
 /* Removes an entry, and moves the last entry into its position. The bytes of all keys may move. */
 void key_table_remove(KeyTable *t, void *entry);
 /* Returns entry number i, or the end of the entries if i is t->n. REQUIRES i <= t->n. */
