@@ -144,7 +144,8 @@ sub many_medium_requests
 	send_to_all(Kvd::Redis::encoded(EVAL => $heap, 0), @callers);
 	my @answers = answers_of(@callers);
 	my @wrong = grep { !/\A:1\r|$REFUSED/ } @answers;
-	ok(!@wrong && $container->peak_mb < 256, '100 scripts of 2.5 MB wait for each other, or their refusal names a setting')
+	ok(!@wrong && $container->peak_mb < 256,
+		'100 scripts of 2.5 MB wait for each other, or their refusal names a setting')
 		or diag @wrong;
 	note 'the peak was ', $container->peak_mb;
 	$node->stop;

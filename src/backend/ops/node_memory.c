@@ -5,8 +5,8 @@
  * first, so of two processes that grow at once, at least one sees the other. A process without a large block or a long
  * command does neither.
  *
- * A process with a few megabytes is not refused as a rule, but a small node has no room for a hundred of them. So there a
- * transaction first *reserves* that much, and waits while the reservations of others use up the memory.
+ * A process with a few megabytes is not refused as a rule, but a small node has no room for a hundred of them. So there
+ * a transaction first *reserves* that much, and waits while the reservations of others use up the memory.
  */
 #include "backend/node_memory.h"
 

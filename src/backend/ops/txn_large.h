@@ -91,9 +91,9 @@ typedef struct TxnLarge {
 /* ---- txn_growth.c */
 
 /*
- * Takes a range lock on what the transaction has read, and waits for the writes that are already in the log. A loop that
- * invents keys may get only LargeRuns.contended. Returns OK even if the lock was not free in time. REQUIRES that no read
- * is open.
+ * Takes a range lock on what the transaction has read, and waits for the writes that are already in the log. A loop
+ * that invents keys may get only LargeRuns.contended. Returns OK even if the lock was not free in time. REQUIRES that
+ * no read is open.
  */
 KV_CHECK Status growth_hold_writers(Txn *t);
 /* Adds a key to LargeRuns.contended. */

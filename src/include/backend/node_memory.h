@@ -22,7 +22,7 @@ void node_memory_start(void);
 
 /*
  * Measures this process, which is about to allocate `more` bytes. Returns BATCH_TOO_LARGE if the node has no memory for
- * that. A process that has only a few megabytes is refused only if node_memory_reserve() has found no room.
+ * that. A process with a few megabytes is refused only if node_memory_reserve() has found no room.
  */
 KV_CHECK Status node_memory_check(size_t more);
 /*
