@@ -113,9 +113,17 @@ ok(!has_answer($again, 0.3), '... but the key of the conflict is locked');
 kill_script();
 $again->answer;
 
-$script = start("for i = 1, 20000 do call('incr', 'new:' .. i) for j = 1, 1000 do end end return 1");
-for (my $n = 0; !has_answer($script, 0); $n++) { $c->ask([ SET => 'new:' . (1 + $n % 20000), 1 ]) }
-is($script->answer, ":1\r\n", 'a script that invents keys finishes, while a client writes one after the other of them');
+$from = $node->log_size;
+$script = start("redis.log(redis.LOG_WARNING, 'an attempt') for i = 1, 20000 do call('incr', 'new:' .. i) "
+		. 'for j = 1, 1000 do end end return 1');
+my @writers;
+until (has_answer($script, 0.005)) {
+	next if @writers >= (() = $node->log($from) =~ /an attempt/g);
+	push @writers, Kvd::Redis->new($node->port);
+	$writers[-1]->send_bytes(Kvd::Redis::encoded(SET => 'new:' . @writers, 1));
+}
+is($script->answer, ":1\r\n", 'a script that invents keys finishes, although each attempt meets another write');
+$_->answer for @writers;
 
 say_why('a client leaves');
 # os.clock() is the processor time of the backend.
