@@ -26,8 +26,8 @@ void node_memory_start(void);
  */
 KV_CHECK Status node_memory_check(size_t more);
 /*
- * Returns true if `commands` processes could each take the few megabytes that node_memory_check() does not refuse, beside
- * the large commands that run.
+ * Returns true if `commands` processes could each take the few megabytes that node_memory_check() does not refuse,
+ * beside the large commands that run.
  */
 bool node_memory_has_room_for_commands(int commands);
 /*
