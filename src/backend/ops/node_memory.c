@@ -256,10 +256,12 @@ share_of_large_blocks(void)
 size_t
 node_memory_may_keep(void)
 {
-	uint64_t each =
-		config_memory_for_commands(config_memory_shared(&config), 0) / 2 / (uint64_t) procslot_high_water();
+	uint64_t for_all;
 
-	return process.is_backend && procslot_duty(my_slot_no) != DUTY_POOL ? min_u64(each, SIZE_MAX) : SIZE_MAX;
+	if (!process.is_backend || procslot_duty(my_slot_no) == DUTY_POOL)
+		return SIZE_MAX;
+	for_all = config_memory_for_commands(config_memory_shared(&config), 0) / 2;
+	return min_u64(for_all / (uint64_t) procslot_high_water(), SIZE_MAX);
 }
 
 static bool

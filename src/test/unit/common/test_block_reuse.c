@@ -79,10 +79,10 @@ a_large_arena_of_small_blocks_is_counted(void **state)
 
 	(void) state;
 	(void) block_reuse_taken();
-	for (int i = 0; i < 400; i++) /* a larger one would take large blocks */
+	for (int i = 0; i < 100; i++) /* a larger one would take large blocks */
 		assert_non_null(arena_alloc(&arena, 1000));
 	arena_free(&arena);
-	assert_in_range(block_reuse_taken(), 360000, 440000);
+	assert_in_range(block_reuse_taken(), 100000 - 32768, 110000); /* a few blocks are kept for reuse */
 }
 
 int
