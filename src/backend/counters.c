@@ -271,6 +271,12 @@ count_connection(void)
 	figure_add(&all[my_slot_no].connections, 1);
 }
 
+uint64_t
+lost_answers(LostAnswer what)
+{
+	return atomic_load(&node->lost_answers[what]);
+}
+
 void
 count_lost_answer(LostAnswer what)
 {

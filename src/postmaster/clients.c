@@ -394,6 +394,13 @@ clients_release_held(void)
 }
 
 /* Those in the queue are told why. So are later ones, where the system keeps listening. */
+const int *
+clients_listeners(int *n)
+{
+	*n = nlisteners;
+	return listeners;
+}
+
 void
 clients_stop_listening(void)
 {

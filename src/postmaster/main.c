@@ -20,6 +20,7 @@
 #include "common/elog.h"
 #include "common/elog_journal.h"
 #include "common/integer.h"
+#include "gateway_internal.h"
 #include "port/child.h"
 #include "port/config_files.h"
 #include "port/data_owner.h"
@@ -45,6 +46,7 @@ typedef struct Arguments {
 	Wish wish;
 	bool snapshot;       /* `restore` names the file of etcdctl snapshot save */
 	bool hash;           /* of what is restored */
+	const char *gateway; /* URI of --gateway; NULL: this is no gateway */
 	const char *import;  /* file of --import-etcd; NULL: nothing is imported */
 } Arguments;
 
@@ -55,6 +57,7 @@ static const char help_text[] =
 	"       kvd -D DIR --check | --config | --check-config | --recover-alone [--yes]\n"
 	"       kvd -D DIR --restore FOLDER [--time TIME | --lsn N | --backup ID]\n"
 	"       kvd -D DIR --import-etcd FILE\n"
+	"       kvd --gateway URI [-p PORT] [-c NAME=VALUE]...\n"
 	"       kvd --make-secret FILE\n"
 	"\n"
 	"  -D DIR          data directory; kvd creates it if it does not exist\n"
@@ -82,6 +85,8 @@ static const char help_text[] =
 	"                  and check only the keys with the prefix P\n"
 	"  --hash          with --restore: print the hash of the contents, as kvctl cluster check does\n"
 	"  --import-etcd FILE  make the data directory DIR from a snapshot of etcd (or etcd-export), then end\n"
+	"  --gateway URI   serve Redis clients on this machine for the cluster at URI, such as kv://db1,db2,db3, so that\n"
+	"                  they notice no failure of a node. A gateway has no data directory, no secret and no login\n"
 	"  --make-secret FILE  make a secret for the nodes of a cluster, for the setting peer_secret_file\n"
 	"  --help          print this text\n"
 	"  --version       print the version, and which optional features this build has\n"
@@ -201,6 +206,8 @@ check_modes(const Arguments *a)
 {
 	int modes = a->init_only + a->check + a->show_config + a->recover_alone + (a->restore != NULL);
 
+	if (a->gateway != NULL && (a->dir != NULL || modes + a->cluster_init + a->join + a->check_config > 0 || a->import))
+		usage("--gateway works only with -p and -c: a gateway has no data directory", "");
 	if (modes > 1)
 		usage("use only one of --init-only, --check, --config, --recover-alone and --restore", "");
 	if (a->cluster_init + a->join + a->check + a->show_config + a->recover_alone + (a->restore != NULL) > 1)
@@ -244,6 +251,8 @@ parse(int argc, char **argv, Arguments *a)
 		} else if (strcmp(s, "--restore") == 0 || strcmp(s, "--backup") == 0 || strcmp(s, "--time") == 0 ||
 		           strcmp(s, "--lsn") == 0) {
 			parse_restore(argc, argv, &i, a);
+		} else if (strcmp(s, "--gateway") == 0) {
+			a->gateway = word_after(argc, argv, &i);
 		} else if (strcmp(s, "--link-for") == 0) {
 			a->wish.link_for = word_after(argc, argv, &i);
 		} else if (strcmp(s, "--import-etcd") == 0) {
@@ -263,7 +272,7 @@ parse(int argc, char **argv, Arguments *a)
 		}
 	}
 	check_modes(a);
-	if (a->dir == NULL && !a->show_config)
+	if (a->dir == NULL && !a->show_config && a->gateway == NULL)
 		usage("name the data directory: -D DIR", "");
 }
 
@@ -625,6 +634,17 @@ prepare(const Arguments *a, const char *dir)
 	return empty;
 }
 
+static int
+run_gateway(const char *uri)
+{
+	Status st = gateway_run(uri);
+
+	if (st == ST_USAGE)
+		usage(status_detail(), "");
+	must(st);
+	return 0;
+}
+
 int
 main(int argc, char **argv)
 {
@@ -643,6 +663,8 @@ main(int argc, char **argv)
 	config_init();
 	memory_find_limits();
 	parse(argc, argv, &a);
+	if (a.gateway != NULL)
+		return run_gateway(a.gateway);
 	if (a.restore != NULL)
 		address_note_typed(a.restore);
 	if (a.dir == NULL) { /* no files: environment and arguments over the defaults */

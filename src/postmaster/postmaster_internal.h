@@ -196,6 +196,8 @@ int shmem_slots(void);
 int shmem_first_reserved(void);
 /* Map (the first time) or zero it, and initialise. No child may be alive. */
 KV_CHECK Status shmem_create(const Control *control);
+/* The same in memory of this process alone, once. That is for a gateway. */
+KV_CHECK Status shmem_create_private(const Control *control);
 
 /* ---- launch.c */
 typedef struct LaunchPipes {
@@ -265,6 +267,8 @@ void unix_socket_remove(void);
 /* ---- clients.c: listening sockets, accepting, refusing */
 /* On all ports for clients. *port: what is asked for (0: any), then what it became (0: no TCP). */
 KV_CHECK Status clients_listen(int *port);
+/* Returns the *n sockets that clients_listen() has made. */
+const int *clients_listeners(int *n);
 /* From now on the system refuses connections, whichever process has the sockets. Further calls do nothing. */
 void clients_stop_listening(void);
 /* The start is over: serve or refuse those who have waited for that. Call it before spares take all slots. */

@@ -341,14 +341,11 @@ map_all(void)
 	return st == ST_OK || st == ST_BAD_SETTING ? st : memory_failed(st, mapping_bytes);
 }
 
-Status
-shmem_create(const Control *control)
+static Status
+make_pieces(const Control *control)
 {
 	size_t at = 0;
 
-	fresh_memory_set(mapping == NULL);
-	if (mapping == NULL) /* else it is used again: many times as fast as a new one, and cannot fail */
-		KV_TRY(map_all());
 	init_control = control;
 	for (size_t i = 0; i < PIECES; i++) {
 		KV_TRY(pieces[i].make((char *) mapping + at));
@@ -357,6 +354,33 @@ shmem_create(const Control *control)
 	fresh_memory_set(false);
 	/* Sizes were asked for before the first piece was made, and are the same now. */
 	KV_ASSERT(pages_round(at) == mapping_bytes);
+	return ST_OK;
+}
+
+/* The system provides a page only when it is first written, and a gateway never writes most of them. */
+Status
+shmem_create_private(const Control *control)
+{
+	static char *block;
+
+	for (size_t i = 0; i < PIECES; i++)
+		mapping_bytes += piece_room(i);
+	mapping_bytes = pages_round(mapping_bytes);
+	block = calloc(1, mapping_bytes + PIECE_ALIGN);
+	if (block == NULL)
+		return status_fail(ST_OUT_OF_MEMORY, "cannot reserve %zu MB of addresses", mapping_bytes >> 20);
+	mapping = block + (PIECE_ALIGN - (uintptr_t) block % PIECE_ALIGN);
+	fresh_memory_set(true);
+	return make_pieces(control);
+}
+
+Status
+shmem_create(const Control *control)
+{
+	fresh_memory_set(mapping == NULL);
+	if (mapping == NULL) /* else it is used again: many times as fast as a new one, and cannot fail */
+		KV_TRY(map_all());
+	KV_TRY(make_pieces(control));
 	nodestate()->memory_mapped = mapping_bytes;
 	nodestate()->memory_limit = limit;
 	pages_begin();

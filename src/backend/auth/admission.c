@@ -354,7 +354,7 @@ login_listens(void)
 void
 login_review(bool keeps_reserved)
 {
-	bool must_log_in = !my_client->door.node && users_ask_login(identity());
+	bool must_log_in = !my_client->door.node && !my_client->door.vouched && users_ask_login(identity());
 
 	if (identity()->login == LOGIN_NONE && !my_client->door.per_call)
 		login_release_slot();

@@ -550,3 +550,35 @@ login_signed_token(Slice token)
 		login_keep(token);
 	return st;
 }
+
+Status
+login_make_signature(uint8_t out[SHA256_SIZE])
+{
+	Buf token = { 0 };
+	Status st = login_make_signed_token(&token);
+
+	for (size_t i = 0; i < SHA256_SIZE && st == ST_OK; i++) {
+		const char *digits = (const char *) token.data + token.len - SIGNED_TOKEN_MAC + 2 * i;
+
+		out[i] = (uint8_t) (16 * hex_digit(digits[0]) + hex_digit(digits[1]));
+	}
+	secret_wipe(token.data, token.cap);
+	buf_free(&token);
+	return st;
+}
+
+Status
+login_signature(const char *user, const uint8_t signature[SHA256_SIZE])
+{
+	Buf token = { 0 };
+	Status st =
+		buf_printf(&token, SIGNED_TOKEN_PREFIX "%llu.%s.", (unsigned long long) SIGNED_TOKEN_END_MS, user);
+
+	for (size_t i = 0; i < SHA256_SIZE && st == ST_OK; i++)
+		st = buf_printf(&token, "%02x", signature[i]);
+	if (st == ST_OK)
+		st = login_signed_token(slice_buf(&token));
+	secret_wipe(token.data, token.cap);
+	buf_free(&token);
+	return st;
+}

@@ -112,7 +112,9 @@ login_take_slot(const char *user, int most)
 	uint64_t who = hash64(user, strlen(user), get_u64(door->key)) | 1;
 	uint64_t before = seat_count_in(TALLY_USER, who);
 
-	if (most == 0 || seats_at_most(TALLY_USER, who) <= most || seats_exactly(TALLY_USER, who) <= most)
+	my_client->login.most_connections = most;
+	if (most == 0 || !my_client->owns_seat || seats_at_most(TALLY_USER, who) <= most ||
+		seats_exactly(TALLY_USER, who) <= most)
 		return ST_OK;
 	(void) seat_count_in(TALLY_USER, before);
 	return status_fail(

@@ -16,6 +16,7 @@
 #include "backend/refusals.h"
 #include "common/kv_assert.h"
 #include "deleted_names.h"
+#include "ipc/nodestate.h"
 #include "port/secret.h"
 #include "replication/first_start.h"
 #include "storage/kvstore.h"
@@ -171,6 +172,20 @@ allow_all(void)
 }
 
 /*
+ * A gateway has no users. The leader checks each key and each forwarded command, so only the commands about other
+ * clients of the gateway are left. Those are for administrators, whom a gateway knows only where no login is needed.
+ */
+static Status
+allow_at_gateway(const Identity *who)
+{
+	if (who->login == LOGIN_NONE && atomic_load(&nodestate()->gateway_login_mode) != 0)
+		return allow_all();
+	KV_TRY(grants_add(&my_client->permissions.grants, slice_str(""), PERM_READ_WRITE, true));
+	my_client->permissions.cluster = PERM_SCRIPT;
+	return settle();
+}
+
+/*
  * Is this a client that tls = certificate admits by its certificate alone? For a forwarded request, the setting of the
  * node to which the client is connected decides.
  */
@@ -193,6 +208,8 @@ read_permissions(const Identity *who)
 	KV_DEBUG_ASSERT(!kvstore_is_reading());
 	if (users_ask_login(who))
 		return users_refuse();
+	if (node_is_gateway())
+		return allow_at_gateway(who);
 	if (who->login == LOGIN_NONE) /* it may have a name, from a node without the secret */
 		KV_TRY(users_known());
 	if (who->login == LOGIN_ADMIN_KEY || strcmp(who->user, USER_OF_ADMIN_KEY) == 0 || is_holder(who) ||
@@ -283,7 +300,7 @@ permissions_take_settings(void)
 {
 	Permissions *r = &my_client->permissions;
 
-	if (r->by_certificate != (config.tls == TLS_CERTIFICATE))
+	if (r->by_certificate != (config.tls == TLS_CERTIFICATE) || node_is_gateway())
 		r->number = PERMISSIONS_UNKNOWN;
 	r->fresh = PERMISSIONS_UNKNOWN;
 	r->glance = NO_GLANCE;

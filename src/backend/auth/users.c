@@ -77,6 +77,10 @@ renew_mode(void)
 UserMode
 users_mode(void)
 {
+	uint32_t told = atomic_load(&nodestate()->gateway_login_mode);
+
+	if (node_is_gateway()) /* Until a leader has told the mode, requests go there, and that leader refuses them. */
+		return told != 0 ? (UserMode) (told - 1) : USER_MODE_OPEN;
 	if (renew_mode() != ST_OK || config.tls == TLS_CERTIFICATE)
 		return USER_MODE_REQUIRED;
 	if (access_number() == 0 || (mode.number == 0 && mode.value[0] == 0))
@@ -267,6 +271,8 @@ users_is_mine(const char *name, Credential credential)
 	if (credential.kind == other.credential.kind &&
 		memcmp(credential.id, other.credential.id, sizeof credential.id) == 0)
 		return true;
+	if (node_is_gateway()) /* It cannot check the other credential. */
+		return false;
 	other.credential = credential;
 	kvstore_begin_read(&s, 0);
 	st = login_check(&s, &other, false, &login);

@@ -316,6 +316,8 @@ void http_node_version_field(const HttpClient *k, uint64_t version, char out[HTT
  */
 typedef Status (*HttpPage)(HttpClient *k, const HttpHead *h, HttpAnswer *a);
 /* http_health.c */
+/* Answers any request to kvd --gateway (http_for_gateway.c). */
+KV_CHECK Status http_serve_for_gateway(HttpClient *k, const HttpHead *h);
 KV_CHECK Status http_livez(HttpClient *k, const HttpHead *h, HttpAnswer *a);
 KV_CHECK Status http_readyz(HttpClient *k, const HttpHead *h, HttpAnswer *a);
 /* Returns the HTTP status code with which /readyz fails for this query: 404 with unready=404, otherwise 503. */

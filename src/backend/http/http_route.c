@@ -13,6 +13,7 @@
 #include "backend/pool.h"
 #include "common/config.h"
 #include "http_lease.h"
+#include "ipc/nodestate.h"
 
 /* The clients to which a page is served. A path that is no page needs a login if the cluster asks for one. */
 typedef enum Audience {
@@ -219,6 +220,8 @@ http_admit(HttpClient *k, const HttpHead *h)
 	bool for_gateway = http_is_gateway(k, h);
 	Audience audience = page < PAGES ? pages[page].audience : for_gateway ? FOR_ANYBODY : FOR_USERS;
 
+	if (node_is_gateway()) /* Its pages need no login, and it has no users to check one. */
+		return ST_OK;
 	if (k->client.linked && !k->router.from_node) /* the pool backend has admitted it */
 		return ST_OK;
 	if (h->from_node || k->router.from_node) {
@@ -404,6 +407,8 @@ http_serve(HttpClient *k, const HttpHead *h)
 	const Route *r = route_of(k, h);
 	size_t page = page_of(k, h);
 
+	if (node_is_gateway())
+		return http_serve_for_gateway(k, h);
 	if (k->request.resumes)
 		return r != NULL ? run_route(k, h, r) : run_page(k, h);
 	note_request(k, h, r, page);

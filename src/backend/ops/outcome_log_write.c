@@ -10,7 +10,9 @@
 #include <stdlib.h>
 
 #include "backend/outcome_log.h"
+#include "common/hash.h"
 #include "common/kv_assert.h"
+#include "common/sha256.h"
 #include "ipc/stop_point.h"
 #include "op_wait.h"
 #include "ops_internal.h"
@@ -19,6 +21,26 @@
 /* The buffers of the outcome log are freed when a try ends, if they together are larger than this. */
 #define KEEP_BYTES 4096
 #define UNKNOWN_WAIT_MS 10000
+
+/* One user's requests can raise only this many fences, so that it cannot keep other users' writes out of the log. */
+#define FENCES_OF_USER 8
+
+void
+outcome_log_id_of_user(Slice chosen, RequestId *id)
+{
+	const char *user = identity()->user;
+	uint64_t fence = hash64(user, strlen(user), 0);
+	uint8_t digest[SHA256_SIZE];
+	Sha256 h;
+
+	sha256_begin(&h);
+	sha256_add(&h, chosen.data, chosen.len);
+	sha256_add(&h, user, strlen(user));
+	sha256_end(&h, digest);
+	memcpy(id->bytes, digest, sizeof id->bytes);
+	fence += digest[0] % FENCES_OF_USER;
+	put_u16(id->bytes, (uint16_t) (REQUEST_FENCES / 2 + fence % (REQUEST_FENCES / 2)));
+}
 
 Lsn
 outcome_log_since(void)

@@ -12,6 +12,7 @@
 
 #include "backend/activity.h"
 #include "backend/users.h"
+#include "cluster/resp_gateway.h"
 #include "common/config.h"
 #include "launcher/resp_launcher.h"
 #include "pubsub/resp_subscribe.h"
@@ -134,6 +135,8 @@ refusal_of(RespClient *k, const RespRequest *r)
 		return refuse_without_login;
 	if (needs_login(c) && resp_login_has_ended(k))
 		return refuse_ended_login;
+	if (resp_gateway_refuses(c))
+		return resp_gateway_refuse;
 	if ((c->flags & RESP_OF_NODES) != 0 && !resp_is_forwarded(k))
 		return refuse_from_client;
 	if (launcher_is_loading() && !k->called && (resp_touches_keys(c) || (c->flags & RESP_AFTER_LOADING) != 0))

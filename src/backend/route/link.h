@@ -38,6 +38,8 @@ typedef enum ExchangeState {
 	EXCHANGE_NO_LINK,
 	/* No backend could be borrowed to run the requests, for example because all backends are in use. */
 	EXCHANGE_NO_BACKEND,
+	/* A gateway's requests have done nothing, and get the error in Exchange.denial. */
+	EXCHANGE_DENIED,
 } ExchangeState;
 
 typedef struct Exchange {
@@ -120,6 +122,8 @@ typedef struct Exchange {
 	bool lacks_outcomes;
 	/* The recall was answered by another node than the one that had lost the frame. */
 	bool recalled_elsewhere;
+	/* With EXCHANGE_DENIED, this is the text of the error, with a NUL. */
+	Buf denial;
 	/* The address of the node at which the frame was lost. */
 	char address[MEMBERSHIP_ADDRESS_MAX + 1];
 } Exchange;
@@ -151,6 +155,8 @@ typedef struct NodeLink {
 	bool half_closed;
 	/* The other node has answered that it does not lead. The next review of the link clears this. */
 	bool refused;
+	/* An exchange has been sent on the link, so the other node may keep state that ends with it. */
+	bool carried;
 	ByteQueue in, out;
 	uint64_t bytes_sent;
 	/* The exchanges that were sent on this link and have not ended, oldest first. */
@@ -205,6 +211,8 @@ void exchange_free(Exchange *x);
 void exchange_cancel(Exchange *x);
 /* Takes the exchange off its queue or link, sets its state to `how`, and wakes its client. */
 void exchange_end(Exchange *x, ExchangeState how);
+/* Ends the exchange as EXCHANGE_DENIED, or as EXCHANGE_REFUSED if there is no memory for the text. */
+void exchange_deny(Exchange *x, Slice why);
 /* Tells the other node that the client has taken the answers that have come, so that it may send more. */
 void exchange_want_more(Exchange *x);
 /* Tells the other node, once for each try, that the client's input has ended. */
@@ -263,6 +271,22 @@ void dial_tend(NodeLink *l, uint64_t now_ns);
 void dial_connected(NodeLink *l);
 void dial_take_welcome(NodeLink *l);
 void dial_take_frame(NodeLink *l, const Frame *f);
+/* Records why a node has closed a gateway's link before it was ready, if TLS is the reason. */
+void dial_explain_end(const NodeLink *l);
+
+/* ---- gateway_nodes.c: only in a gateway (backend/gateway.h) */
+/* Begins TLS on a link that the node has welcomed, and greets it as a gateway. Returns false if that fails. */
+bool gateway_begin_link(NodeLink *l);
+/* Takes the payload of FRAME_STATUS. Returns false if the link must not be used. */
+bool gateway_take_status(NodeLink *l, Slice payload);
+/* Records why the node at the other end cannot be used, and logs that once. */
+void gateway_note_trouble(const NodeLink *l, Slice why);
+/* Returns FOREIGN with that reason if it stands in the way of all requests, so that waiting would not help. */
+KV_CHECK Status gateway_check_obstacle(void);
+/* Has the nodes asked often for a while, because the leader may have failed or changed. */
+void gateway_doubt_leader(uint64_t now_ns);
+/* Asks the nodes for their status, and publishes the view. Returns when it is to be called again. */
+uint64_t gateway_tend(uint64_t now_ns);
 
 /* ---- link_destinations.c and link_borrow.c. The *_tend() functions return when they are to be called again. */
 

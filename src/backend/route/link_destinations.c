@@ -17,6 +17,7 @@
 #include "backend/ops.h"
 #include "common/elog.h"
 #include "common/integer.h"
+#include "ipc/nodestate.h"
 #include "link_position.h"
 #include "replication/leaderless.h"
 #include "route_internal.h"
@@ -27,6 +28,8 @@
 /* A node that takes no link is asked again after this time. */
 #define DECLINED_NS (2000 * MS_NS)
 #define LOOK_NS (100 * MS_NS)
+/* A gateway asks the other nodes who leads when the leader has owed a sign of life for this long. */
+#define DOUBT_NS (100 * MS_NS)
 /*
  * Clocks drift apart. So the other node's clock is read again after CLOCK_READ_NS, and no request is sent with a
  * reading that is older than CLOCK_TRUSTED_NS.
@@ -235,12 +238,17 @@ review_link(Destination *p, NodeLink *l, uint64_t now_ns)
 	}
 	if (l->stage <= LINK_READY)
 		check_silence(p, l, now_ns);
+	if (node_is_gateway() && l->stage == LINK_DECLINED) /* A gateway has no relays to fall back on. */
+		l->stage = LINK_BROKEN;
 	if ((l == p->current || l->set_aside) && l->stage == LINK_DECLINED) {
 		memcpy(p->declined, l->address, sizeof p->declined);
 		p->declined_until_ns = now_ns + DECLINED_NS;
 	} else if (l == p->current && (l->refused || l->stage == LINK_BROKEN) && !has_other(p, l)) {
 		try_next_node(p, now_ns); /* only once for each node, or the next one would be skipped */
 	}
+	if (node_is_gateway() &&
+		(l->refused || l->stage != LINK_READY || node_link_silent_since(l, now_ns) < now_ns - DOUBT_NS))
+		gateway_doubt_leader(now_ns);
 	l->refused = false;
 	if (l == p->current && l->stage > LINK_READY)
 		p->current = NULL;
@@ -268,6 +276,17 @@ end_queue(Destination *p, ExchangeState how)
 {
 	while (!link_is_alone(&p->queue))
 		exchange_end(first_exchange(&p->queue), how);
+}
+
+/* Gives the waiting exchanges the error that has just been made. */
+static void
+deny_queue(Destination *p)
+{
+	char why[STATUS_DETAIL_MAX];
+
+	(void) snprintf(why, sizeof why, "%s", status_detail());
+	while (!link_is_alone(&p->queue))
+		exchange_deny(first_exchange(&p->queue), slice_str(why));
 }
 
 static void
@@ -308,6 +327,8 @@ serve_queue(Destination *p, uint64_t now_ns)
 	/* If this node leads meanwhile, or the shard has left the map, the clients route their requests again. */
 	if (p->id == ROUTE_LEADER ? wal_generation_open(wal_generation()) : address[0] == '\0')
 		end_queue(p, EXCHANGE_REFUSED);
+	else if (node_is_gateway() && !has_open_link(p) && gateway_check_obstacle() != ST_OK)
+		deny_queue(p);
 	else if (address[0] == '\0' && leaderless_is_removed() && leaderless_lacks_majority())
 		expire_queue(p, now_ns);
 	else if (address[0] == '\0')

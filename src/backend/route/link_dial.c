@@ -8,9 +8,12 @@
  * *relay*, an ordinary connection for one client. That also works with a release that has no links, or else brings the
  * client an error that says what is wrong with the secret or the settings.
  */
+#include <stdio.h>
+
 #include "link.h"
 
 #include "common/coding.h"
+#include "ipc/nodestate.h"
 #include "port/clock.h"
 #include "port/tls.h"
 #include "relay_internal.h"
@@ -21,6 +24,7 @@
 #define STEP_NS (10000 * MS_NS)
 /* The size of the answer in which a node names itself: the cluster's id and the node's incarnation. */
 #define WHO_BYTES 24
+#define TOO_OLD "it is too old for a gateway: upgrade the nodes first. Its release is older than 0.7"
 
 static void
 enter(NodeLink *l, LinkStage stage)
@@ -87,10 +91,14 @@ dial_take_welcome(NodeLink *l)
 	if (!slice_eq(came, slice_str(LINK_WELCOME))) {
 		l->stage =
 			came.data[0] == '-' && !slice_has_prefix(came, slice_str("-LOAD")) ? LINK_DECLINED : LINK_BROKEN;
+		if (node_is_gateway() && slice_has_prefix(came, slice_str("-ERR unknown")))
+			gateway_note_trouble(l, slice_str(TOO_OLD ", or has pool_backends = 0"));
 		return;
 	}
 	queue_drop(&l->in, came.len);
-	if (tls_connect_node(&l->conn, l->dialer.host, false))
+	if (node_is_gateway())
+		enter(l, gateway_begin_link(l) ? LINK_SAYS_HELLO : LINK_BROKEN);
+	else if (tls_connect_node(&l->conn, l->dialer.host, false))
 		ask(l, LINK_ASKS_WHO, relay_who_question());
 	else
 		l->stage = LINK_BROKEN;
@@ -127,6 +135,8 @@ dial_take_frame(NodeLink *l, const Frame *f)
 	LinkStage stage = f->kind == FRAME_AUTH ? l->stage : LINK_DECLINED;
 	uint8_t step[NODE_PROOF_READ_SIZE];
 
+	if (node_is_gateway() && f->kind == FRAME_DECLINE)
+		gateway_note_trouble(l, f->payload.len > 0 ? f->payload : slice_str(TOO_OLD));
 	if (stage == LINK_ASKS_WHO)
 		take_who(l, f->payload);
 	else if (stage == LINK_PROVES && node_proof_read(&l->proof, f->payload, step) == ST_OK)
@@ -135,4 +145,15 @@ dial_take_frame(NodeLink *l, const Frame *f)
 		say_hello(l);
 	else
 		l->stage = LINK_DECLINED;
+}
+
+void
+dial_explain_end(const NodeLink *l)
+{
+	char why[STATUS_DETAIL_MAX];
+
+	if (conn_is_plain(&l->conn) || l->conn.why == NULL)
+		return;
+	(void) snprintf(why, sizeof why, "no encrypted connection to it: %s", l->conn.why);
+	gateway_note_trouble(l, slice_str(why));
 }

@@ -16,6 +16,7 @@
 #include "backend/link_frames.h"
 
 #include "common/coding.h"
+#include "common/integer.h"
 
 enum { FRAME_HEAD = 13, REQUEST_HEAD = 23, ANSWER_HEAD = 17, QUESTION_BYTES = 16, POSITION_BYTES = 32 };
 enum { IDENTIFIED_HEAD = REQUEST_ID_BYTES + 24 };
@@ -30,6 +31,18 @@ frame_take(Slice in, size_t most, Frame *out)
 		*out = (Frame){ in.data[4], get_u64(in.data + 5), slice_of(in.data + FRAME_HEAD, len),
 						FRAME_HEAD + len };
 	return len <= most;
+}
+
+bool
+frame_peek(Slice in, Frame *out)
+{
+	size_t len = in.len >= FRAME_HEAD ? get_u32(in.data) : 0;
+
+	if (in.len < FRAME_HEAD)
+		return false;
+	*out = (Frame){ in.data[4], get_u64(in.data + 5),
+					slice_of(in.data + FRAME_HEAD, min_u64(len, in.len - FRAME_HEAD)), FRAME_HEAD + len };
+	return true;
 }
 
 /* Appends a frame whose payload consists of the n parts. After a failure, nothing is appended. */
@@ -145,6 +158,16 @@ take_identified(Slice *rest, IdentifiedTry *t)
 }
 
 bool
+frame_peek_sender(const Frame *f, Slice *sender)
+{
+	Slice rest = f->payload, head;
+	IdentifiedTry unused;
+
+	return (f->kind == FRAME_REQUEST || take_identified(&rest, &unused)) &&
+		   take_part(&rest, REQUEST_HEAD, &head) && take_part(&rest, get_u16(head.data + 17), sender);
+}
+
+bool
 frame_read_request(const Frame *f, RequestFrame *out)
 {
 	Slice head, *rest = &out->requests;
@@ -165,7 +188,7 @@ frame_read_answer(Slice payload, AnswerFrame *out)
 {
 	const uint8_t *head = payload.data;
 
-	if (payload.len < ANSWER_HEAD || head[0] > ANSWER_NEEDS_TIME)
+	if (payload.len < ANSWER_HEAD || head[0] > ANSWER_DENIED)
 		return false;
 	*out = (AnswerFrame){ (AnswerEnd) head[0], get_u32(head + 1), get_u64(head + 5),
 						  .answers = slice_after(payload, ANSWER_HEAD) };

@@ -44,8 +44,9 @@ recall_give_id(Exchange *x, Lsn since)
 	put_u64(id->bytes, ids.random[0]);
 	put_u16(id->bytes, (uint16_t) ((ids.random[0] + ids.serial) % (REQUEST_FENCES / 2)));
 	put_u64(id->bytes + 8, ids.random[1] + ids.serial);
-	/* A follower's own position is newer than that of a link which has been idle. */
-	id->since = x->destination == ROUTE_LEADER && outcome_log_since() > OUTCOME_LOG_SINCE_UNKNOWN
+	/* A follower's own position is newer than that of a link which has been idle. A gateway has none. */
+	id->since = x->destination == ROUTE_LEADER && !node_is_gateway() &&
+						outcome_log_since() > OUTCOME_LOG_SINCE_UNKNOWN
 					? max_u64(since, outcome_log_since())
 					: since;
 }

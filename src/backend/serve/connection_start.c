@@ -9,6 +9,7 @@
  * Handshakes therefore wait in a queue, which gets a bounded time in each iteration of the loop.
  */
 #include "backend/activity.h"
+#include "backend/backend.h"
 #include "backend/counters.h"
 #include "backend/link_frames.h"
 #include "backend/login.h"
@@ -20,6 +21,7 @@
 #include "connection.h"
 #include "first_bytes.h"
 #include "ipc/childsig.h"
+#include "ipc/nodestate.h"
 #include "port/clock.h"
 #include "port/net.h"
 #include "port/net_state.h"
@@ -74,6 +76,16 @@ welcome_link(Connection *n)
 	return connection_listen(n);
 }
 
+/* A socket that is closed with unread bytes is reset, and its client may then miss the last answer. */
+static void
+discard_received(int fd)
+{
+	uint8_t unread[4096];
+
+	(void) net_receive_some(fd, unread, sizeof unread);
+	secret_wipe(unread, sizeof unread);
+}
+
 static void
 keep(Connection *n, ConnectionStage stage)
 {
@@ -99,6 +111,13 @@ look_at_first_bytes(Connection *n)
 		return connection_listen(n);
 	if (newcomer == NEWCOMER_UNSURE)
 		return peek_later(n);
+	if (node_is_gateway() && newcomer != NEWCOMER_PLAIN) {
+		(void) backend_refuse(
+			n->source.fd, ST_BAD_REQUEST,
+			"this is a gateway, which serves only Redis clients without TLS: connect to a node");
+		discard_received(n->source.fd);
+		return ST_CLOSED;
+	}
 	if (n->is_link && net_peek(n->source.fd, &first, 1) > 0)
 		newcomer = first == TLS_FIRST_BYTE ? NEWCOMER_TLS : NEWCOMER_PLAIN;
 	if (newcomer == NEWCOMER_LINK)

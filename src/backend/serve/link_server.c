@@ -28,6 +28,7 @@
 #include "ipc/rare_way.h"
 #include "link_backlog.h"
 #include "link_confirm.h"
+#include "link_gateway.h"
 #include "linked.h"
 #include "port/net.h"
 #include "replication/replstate.h"
@@ -46,6 +47,8 @@
 typedef struct LinkClient {
 	Client client; /* must be the first field */
 	NodeLogin node;
+	GatewayLink *gateway; /* NULL unless the other end is a gateway */
+	size_t skips;         /* the bytes of a gateway's refused frame that have yet to come */
 	bool greeted;
 	int opening_frames;
 	ARRAY_OF(struct Visitor *) visitors; /* the linked clients, indexed by the lower half of their ids */
@@ -73,6 +76,10 @@ typedef struct Visitor {
 	uint64_t used_ns, checked_ns;
 	size_t sender_len;
 	uint8_t sender[RELAY_SPOKEN_MAX];
+	GatewayShare share;
+	/* The payload of a gateway's frame that waits for its sender's login, and that frame's kind. */
+	Buf waiting;
+	uint8_t waiting_kind;
 } Visitor;
 
 static LinkClient *
@@ -121,6 +128,8 @@ dismiss(Visitor *v)
 {
 	set_busy(v, false);
 	backlog_disown(v->backlog);
+	if (v->link->gateway != NULL)
+		gateway_link_release(v->link->gateway, &v->share);
 	*entry_of(v->link, v->id) = NULL;
 	v->link = NULL;
 	member_wake(v->member.client, 0);
@@ -171,6 +180,8 @@ send_answers(Visitor *v, const Status *end)
 
 	KV_TRY(confirmations_tell_writes(&v->link->confirmations));
 	KV_TRY(tell_since(v->link));
+	if (v->link->gateway != NULL)
+		KV_TRY(gateway_link_tell_status(v->link->gateway, true));
 	st = end != NULL ? linked_put_end(c, *end, v->id, frames) : linked_put_piece(c, v->id, frames);
 	connection_send_soon(link);
 	v->link->passed += v->link->backlogs.count > 0 ? link->out.len - before : 0;
@@ -223,7 +234,7 @@ finish_frame(Visitor *v, Status st)
 	}
 	set_busy(v, false);
 	client_shrink(c, KEEP_BYTES);
-	if (st != ST_OK || c->closing)
+	if (st != ST_OK || c->closing || v->share.is_unauthenticated)
 		dismiss(v);
 }
 
@@ -247,6 +258,80 @@ check_reader(Visitor *v)
 		member_wake_at(&v->member, loop_now_ns + LINK_SIGN_NS);
 }
 
+/* Starts the frame in its linked client, which is my_client. A gateway's request ids count only for their user. */
+static Status
+begin_frame(Visitor *v, RequestFrame *q)
+{
+	const RequestId chosen = q->identified.id;
+
+	if (v->link->gateway != NULL) {
+		gateway_link_vouch(v->link->gateway);
+		if (chosen.since != 0)
+			outcome_log_id_of_user(slice_of(chosen.bytes, sizeof chosen.bytes), &q->identified.id);
+	}
+	KV_TRY(linked_begin(q, true));
+	v->continues = loop_continues;
+	set_busy(v, true);
+	member_wake(my_client, 0);
+	return ST_OK;
+}
+
+/* Answers a gateway's frame that has not run because of `why`. A login that has ended closes its client, as here. */
+static Status
+refuse_frame(LinkClient *l, uint64_t id, Status why)
+{
+	AnswerFrame a = { .end = ANSWER_DENIED, .answers = slice_str(status_detail()) };
+
+	if (why == ST_LOGIN_FAILED || why == ST_BUSY || why == ST_STARTING)
+		a = (AnswerFrame){ .end = why == ST_LOGIN_FAILED ? ANSWER_CLOSES : ANSWER_BUSY };
+	connection_send_soon(&l->client);
+	return frame_put_answer(&l->client.out, id, &a);
+}
+
+/* Logs the stand-in for a gateway's client in, and starts its frame. Returns PARKED if the login has to wait. */
+static Status
+admit_and_begin(Visitor *v, RequestFrame *q)
+{
+	LinkClient *l = v->link;
+	Status st;
+
+	v->sender_len = 0;
+	st = gateway_link_admit(l->gateway, q->sender, &v->share);
+	if (st == ST_PARKED)
+		return st;
+	if (st != ST_OK) {
+		st = refuse_frame(l, v->id, st);
+		dismiss(v);
+		return st;
+	}
+	_Static_assert(GATEWAY_SENDER_MAX <= sizeof v->sender, "an admitted sender fits");
+	memcpy(v->sender, q->sender.data, q->sender.len);
+	v->sender_len = q->sender.len;
+	return begin_frame(v, q);
+}
+
+/* Continues the login for which a gateway's frame waits. */
+static void
+resume_login(Visitor *v)
+{
+	const Frame f = { v->waiting_kind, v->id, slice_buf(&v->waiting), 0 };
+	Client *c = v->member.client, *link = &v->link->client;
+	RequestFrame q;
+	Status st;
+
+	client_unpark(c);
+	st = frame_read_request(&f, &q) ? admit_and_begin(v, &q) : ST_BAD_REQUEST;
+	if (st == ST_PARKED) {
+		member_wake_at(&v->member,
+					   max_u64(c->park.on == PARK_TIME ? c->park.until_ns : 0, loop_now_ns + MS_NS));
+		return;
+	}
+	secret_wipe(v->waiting.data, v->waiting.len);
+	buf_free(&v->waiting);
+	link->closing |= st != ST_OK;
+	member_wake(link, 0);
+}
+
 /* MemberKind.run() */
 static void
 run_visitor(PoolMember *m)
@@ -257,7 +342,12 @@ run_visitor(PoolMember *m)
 	if (v->link == NULL) {
 		work_keep_queued(&v->memory, 0);
 		member_remove(m);
+		buf_free(&v->waiting);
 		free(v);
+		return;
+	}
+	if (v->waiting.len > 0) {
+		resume_login(v);
 		return;
 	}
 	if (v->busy && !c->pool.congested) {
@@ -309,17 +399,16 @@ new_visitor(LinkClient *l, uint64_t id, const Protocol *protocol)
 	v->link = l;
 	v->id = id;
 	c->linked = true;
+	c->link.of_gateway = l->gateway != NULL;
 	c->send = send_piece;
 	client_stand_in(-1, 0, l->client.activity->address);
 	return v;
 }
 
-/* my_client gets the identity that the link may claim for it. */
+/* my_client gets the identity that another node's link may claim for it. */
 static Status
 take_sender(Visitor *v, const Identity *of_link, Slice sender)
 {
-	if (v->sender_len > 0 && slice_eq(sender, slice_of(v->sender, v->sender_len)))
-		return ST_OK;
 	if (sender.len < PROTO_AUTH_HEAD || sender.len > sizeof v->sender || sender.data[0] != RELAY_SPEAK_STEP)
 		return status_fail(ST_BAD_REQUEST, "a frame of a link names no client");
 	identity_become(of_link);
@@ -327,6 +416,19 @@ take_sender(Visitor *v, const Identity *of_link, Slice sender)
 	memcpy(v->sender, sender.data, sender.len);
 	v->sender_len = sender.len;
 	return ST_OK;
+}
+
+static Status
+take_gateway_request(Visitor *v, const Frame *f, RequestFrame *q)
+{
+	Status st = admit_and_begin(v, q);
+
+	if (st != ST_PARKED)
+		return st;
+	v->waiting_kind = f->kind;
+	set_busy(v, true);
+	member_wake(my_client, 0);
+	return buf_set(&v->waiting, f->payload);
 }
 
 /* ---- frames */
@@ -341,23 +443,24 @@ take_request(LinkClient *l, const Frame *f)
 	RequestFrame q;
 
 	if (!frame_read_request(f, &q) || (protocol = protocol_by_setting(q.protocol)) == NULL ||
-		(uint32_t) f->id >= LINK_INDEXES ||
+		(uint32_t) f->id >= LINK_INDEXES || (l->gateway != NULL && !gateway_link_allows(f, &q)) ||
 		(v != NULL && (v->busy || v->member.client->protocol != protocol)))
 		return status_fail(ST_BAD_REQUEST, "a frame of a link is malformed");
-	if (is_stopping() || rare_way_is_forced(RARE_REFUSE))
+	/* A follower may not know of a new password yet, and would take a valid login for one that has ended. */
+	if (is_stopping() || rare_way_is_forced(RARE_REFUSE) || (l->gateway != NULL && !replstate_may_lead()))
 		return frame_put_answer(&l->client.out, f->id, &(AnswerFrame){ .end = ANSWER_NOT_LEADER });
 	if (v == NULL && (v = new_visitor(l, f->id, protocol)) == NULL)
 		return status_fail(ST_OUT_OF_MEMORY, "no memory for a forwarded request");
 	client_switch(v->member.client);
-	KV_TRY(take_sender(v, of_link, q.sender));
 	my_client->never_early = l->client.never_early; /* the context may set it for this frame */
 	my_client->trace = l->trace;
-	KV_TRY(linked_begin(&q, true));
-	v->continues = loop_continues;
-	set_busy(v, true);
-	member_wake(my_client, 0);
 	l->client.activity->requests++;
-	return ST_OK;
+	if (v->sender_len > 0 && slice_eq(q.sender, slice_of(v->sender, v->sender_len)))
+		return begin_frame(v, &q);
+	if (l->gateway != NULL)
+		return take_gateway_request(v, f, &q);
+	KV_TRY(take_sender(v, of_link, q.sender));
+	return begin_frame(v, &q);
 }
 
 static Status
@@ -420,6 +523,18 @@ tell_clock(LinkClient *l)
 }
 
 static Status
+greet_gateway(LinkClient *l, const Frame *f)
+{
+	if (gateway_link_open(f->payload, &l->gateway) != ST_OK)
+		return frame_put(&l->client.out, FRAME_DECLINE, 0, slice_str(status_detail()));
+	l->greeted = true;
+	net_tune(l->client.conn.fd, SOCKET_BYTES, 0);
+	login_listens();
+	KV_TRY(gateway_link_tell_status(l->gateway, false));
+	return tell_clock(l);
+}
+
+static Status
 take_frame(LinkClient *l, const Frame *f)
 {
 	Visitor *v = find(l, f->id);
@@ -429,6 +544,12 @@ take_frame(LinkClient *l, const Frame *f)
 		return status_fail(ST_BAD_REQUEST, "the other end of a link has not proved that it is a node");
 	if (!l->greeted && f->kind == FRAME_AUTH)
 		return take_auth(l, f->payload);
+	if (!l->greeted && f->kind == FRAME_GATEWAY)
+		return greet_gateway(l, f);
+	if (l->gateway != NULL && !gateway_link_takes(f->kind))
+		return status_fail(ST_BAD_REQUEST, "a gateway has sent a frame that only nodes may send");
+	if (l->gateway != NULL && (f->kind == FRAME_STATUS || f->kind == FRAME_CLOCK))
+		login_listens();
 	if (!l->greeted && (f->kind != FRAME_HELLO || !greet(l, f->id)))
 		return frame_put(&l->client.out, FRAME_DECLINE, 0, slice_of(NULL, 0));
 	if (f->kind == FRAME_HELLO || f->kind == FRAME_CLOCK) {
@@ -436,6 +557,8 @@ take_frame(LinkClient *l, const Frame *f)
 	} else if (f->kind == FRAME_REQUEST || f->kind == FRAME_IDENTIFIED || f->kind == FRAME_RECALL) {
 		st = take_request(l, f);
 		client_switch(&l->client);
+	} else if (f->kind == FRAME_STATUS && l->gateway != NULL) {
+		st = gateway_link_tell_status(l->gateway, false);
 	} else if (f->kind == FRAME_TRACE) {
 		trace_take(&l->trace, f->payload);
 	} else if (f->kind == FRAME_POSITION) {
@@ -482,11 +605,43 @@ send_backlogs(LinkClient *l)
 	return backlogs_take(&l->backlogs, &l->client.out, l->client.out.len + l->portion);
 }
 
+/*
+ * Drops the bytes of a gateway's frame that is too large for a link without a login, after answering it. Returns PARKED
+ * while that is being decided.
+ */
+static Status
+skip_refused_frames(LinkClient *l)
+{
+	Client *c = &l->client;
+
+	for (;;) {
+		size_t skipped = min_u64(l->skips, c->in.len - c->in_at);
+		Slice rest = slice_after(slice_buf(&c->in), c->in_at + skipped);
+		Status st = l->skips > skipped ? ST_OK : gateway_link_check_size(l->gateway, rest);
+		Frame head;
+
+		l->skips -= skipped;
+		c->in_at += skipped;
+		if (st == ST_OK || st == ST_PARKED || !frame_peek(rest, &head))
+			return st;
+		l->skips = head.size;
+		KV_TRY(refuse_frame(l, head.id, st));
+	}
+}
+
+/* Returns true if this node no longer takes the link of a node that has not proved the secret. */
+static bool
+has_lost_trust(const LinkClient *l)
+{
+	return l->greeted && l->gateway == NULL && !l->node.proved &&
+		   (secret_known() || l->client.door.needs_login);
+}
+
 static Status
 handle(Client *c)
 {
 	LinkClient *l = link_of(c);
-	bool leaves = is_stopping() || (l->greeted && !l->node.proved && (secret_known() || c->door.needs_login));
+	bool leaves = is_stopping() || has_lost_trust(l);
 	Frame f;
 
 	if (leaves && l->busy == 0) {
@@ -495,6 +650,11 @@ handle(Client *c)
 		return frame_put(&c->out, FRAME_GOODBYE, 0, slice_of(NULL, 0));
 	}
 	while (c->in_at < c->in.len) {
+		Status st = l->gateway != NULL ? skip_refused_frames(l) : ST_OK;
+
+		if (st == ST_PARKED || c->in_at == c->in.len)
+			break;
+		KV_TRY(st);
 		if (!frame_take(slice_after(slice_buf(&c->in), c->in_at),
 						l->greeted ? LINK_FRAME_MAX : LOGIN_REQUEST_MAX, &f))
 			return status_fail(ST_BAD_REQUEST, "a frame of a link is too large");
@@ -555,6 +715,7 @@ end(Client *c)
 	for (uint64_t i = 0; (entry = entry_of(l, i)) != NULL; i++)
 		if (*entry != NULL)
 			dismiss(*entry);
+	gateway_link_free(l->gateway);
 	confirmations_end(&l->confirmations);
 	backlogs_free(&l->backlogs);
 	buf_free(&l->visitors.buf);

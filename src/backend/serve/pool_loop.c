@@ -8,6 +8,7 @@
 #include <stdlib.h>
 
 #include "backend/agent.h"
+#include "backend/backend.h"
 #include "backend/spin.h"
 #include "backend/counters.h"
 #include "backend/links.h"
@@ -22,7 +23,9 @@
 #include "common/elog.h"
 #include "common/integer.h"
 #include "connection.h"
+#include "gateway_accept.h"
 #include "ipc/childsig.h"
+#include "ipc/nodestate.h"
 #include "ipc/procslot.h"
 #include "link_confirm.h"
 #include "port/child.h"
@@ -90,6 +93,18 @@ admit_connections(void)
 		publish_room();
 		loop.stale_incoming = 0;
 		pool_count_taken(&my_pool->incoming);
+	}
+}
+
+/* A gateway has no postmaster, and so takes its clients from the listening sockets itself. */
+static void
+accept_connections(void)
+{
+	if (child_stop || child_retire) {
+		gateway_stop_listening();
+	} else if (gateway_accept(atomic_load(&my_pool->room)) != ST_OK) {
+		elog(LOG_LEVEL_FATAL, "the gateway cannot wait for clients: %s", status_detail());
+		child_exit(EXIT_FATAL);
 	}
 }
 
@@ -214,6 +229,8 @@ run_loop_iteration(void)
 	connections_shake_hands();
 	if (loop.has_arrivals && !connections_await_handshake())
 		admit_connections();
+	if (node_is_gateway())
+		accept_connections();
 	if (members_are_ready()) /* usually because their records have just been applied */
 		due_ns = run_ready_clients();
 	loop.tunnels = tunnels_tend();
@@ -269,8 +286,8 @@ start_pool_backend(int number)
 	return events_want(&loop.arrivals, CONN_READ);
 }
 
-void
-pool_main(int number)
+static void
+prepare_process(void)
 {
 	procslot_set_duty(DUTY_POOL);
 #ifndef KV_DEBUG /* the sanitizers have to see each block freed */
@@ -280,6 +297,23 @@ pool_main(int number)
 	count_process();
 	proc_signal(CHILDSIG_END_CLIENT, on_end_client);
 	proc_signal(SIGCONT, on_continue);
+}
+
+Status
+gateway_serve(const int *listeners, int n)
+{
+	prepare_process();
+	KV_TRY(start_pool_backend(0));
+	KV_TRY(gateway_listen(listeners, n));
+	while (!has_stopped())
+		run_loop_iteration();
+	return ST_OK;
+}
+
+void
+pool_main(int number)
+{
+	prepare_process();
 	if (start_pool_backend(number) != ST_OK) {
 		elog(LOG_LEVEL_ERROR, "a pool backend cannot start: %s", status_detail());
 		procslot_sleep(procslot_prepare_sleep(),

@@ -40,6 +40,11 @@ backend_few_wait(int waiting, int wanted)
  * its own, or there is no pool. Else as pool_give().
  */
 KV_CHECK Status backend_pass_to_pool(int fd);
+/*
+ * Runs the event loop of a gateway, which accepts clients from these listening sockets, until it is told to stop. Call
+ * gateway_follow() first (backend/gateway.h).
+ */
+KV_CHECK Status gateway_serve(const int *listeners, int n);
 
 typedef enum RefusalStep {
 	REFUSAL_WAITS, /* the client has sent nothing yet, so nothing was sent */

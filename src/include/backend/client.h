@@ -366,6 +366,8 @@ typedef struct PooledState {
 
 /* What a client that stands in for another process's client has to tell that process. */
 typedef struct LinkedState {
+	/* The client stands in for a client of a gateway, which is no node and may be anybody's. */
+	bool of_gateway;
 	/* The reason why the rest of the input did not run, or OK. The sender then routes those requests again. */
 	Status refused;
 	/* With WRONG_SHARD, this is the shard to which the refused request belongs, or 0 if that is not known. */

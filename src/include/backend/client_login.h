@@ -27,6 +27,8 @@ typedef struct LoginDoor {
 	bool heard;
 	/* The client has proved to be a node, so it needs no login, whichever client it speaks for. */
 	bool node;
+	/* The connection is a gateway's link, and one of that gateway's clients has proved a login on it. */
+	bool vouched;
 	/* The client's calls bring their own tokens. Between calls, the connection counts for the last call's user. */
 	bool per_call;
 	/* login_listens() has admitted the client as a subscriber without a login. */
@@ -48,6 +50,8 @@ typedef struct Login {
 	struct LoginScram *scram;
 	/* The state of a password that is being hashed in slices, and otherwise NULL. */
 	struct LoginHashing *hashing;
+	/* The most connections that the user of the last login may have, or 0 for any number. */
+	int most_connections;
 	/* The index of the permit with which this login is being checked. */
 	int permit;
 	/* The value that this login has written into its permit, or 0 if it has no permit. */

@@ -65,6 +65,7 @@ void count_compilation(void);
 /* What followed when the answer to a forwarded write, or to a pipeline of writes, was lost. */
 typedef enum LostAnswer { LOST_FOUND, LOST_REPEATED, LOST_UNKNOWN, LOST_KINDS } LostAnswer;
 void count_lost_answer(LostAnswer what);
+uint64_t lost_answers(LostAnswer what);
 /* Counts a page that a watch has read, with its number of events, or a watch whose cursor was too old. */
 void count_watch_page(uint32_t events, bool too_old);
 /*

@@ -58,7 +58,11 @@ typedef enum FrameKind {
 	/* The next three kinds need a receiver with LINK_HAS_OUTCOME_RECORDS, which logs outcome records. */
 	FRAME_SINCE = 16,      /* the id is outcome_log_since(). The sender asks for this once */
 	FRAME_IDENTIFIED = 17, /* a FRAME_REQUEST with a request id */
-	FRAME_RECALL = 18      /* repeats a FRAME_IDENTIFIED, and asks for the outcome of that earlier frame */
+	FRAME_RECALL = 18,     /* repeats a FRAME_IDENTIFIED, and asks for the outcome of that earlier frame */
+
+	/* The next two kinds are for gateways (backend/gateway_frames.h). */
+	FRAME_GATEWAY = 20, /* takes the place of FRAME_HELLO. The answer is FRAME_STATUS, and then FRAME_CLOCK */
+	FRAME_STATUS = 21   /* asks for the node's status, and tells it */
 } FrameKind;
 
 /* What the receiving end can do: bits in the first byte of its FRAME_CLOCK, which may be empty. */
@@ -74,6 +78,13 @@ typedef struct Frame {
 
 /* Parses the frame at the front of `in`. Returns false if its payload is longer than `most` bytes. */
 bool frame_take(Slice in, size_t most, Frame *out);
+/*
+ * Parses as much of the frame at the front of `in` as has come. `size` is the whole frame's. Returns false if not even
+ * its head is there.
+ */
+bool frame_peek(Slice in, Frame *out);
+/* Finds the sender of a request, of which only the beginning has to be there. Returns false if it is not. */
+bool frame_peek_sender(const Frame *f, Slice *sender);
 KV_CHECK Status frame_put(Buf *out, FrameKind kind, uint64_t id, Slice payload);
 
 typedef struct RequestFrame {
@@ -115,7 +126,10 @@ typedef enum AnswerEnd {
 	ANSWER_RECALLED = 6,    /* the try has done the requests before `done`, and will never do the others */
 	ANSWER_UNKNOWN = 7,     /* like ANSWER_RECALLED, but one answer says that its outcome is unknown */
 	ANSWER_REDIRECTED = 8,  /* as ANSWER_WRONG_SHARD, and the request at `done` belongs to `shard` */
-	ANSWER_NEEDS_TIME = 9   /* the request at `done` is a large write, and has to come with a later cutoff */
+	ANSWER_NEEDS_TIME = 9,  /* the request at `done` is a large write, and has to come with a later cutoff */
+	/* Only a gateway gets the next two. No request has done anything. */
+	ANSWER_BUSY = 10,  /* the frame may come again in a moment */
+	ANSWER_DENIED = 11 /* the requests get an error, whose text is in the place of the answers */
 } AnswerEnd;
 
 typedef struct AnswerFrame {

@@ -43,6 +43,9 @@ KV_CHECK Status login_token(Slice token);
 KV_CHECK Status login_make_signed_token(Buf *out);
 bool login_is_signed_token(Slice text);
 KV_CHECK Status login_signed_token(Slice token);
+/* A gateway keeps only the signature of a signed token. These two make one, and log in with one. */
+KV_CHECK Status login_make_signature(uint8_t out[SHA256_SIZE]);
+KV_CHECK Status login_signature(const char *user, const uint8_t signature[SHA256_SIZE]);
 /*
  * While `sleepless` is set, logins by password, token and signed token do not sleep. They return BUSY if they get no
  * permit, and the caller tries again in a moment. A failure returns at once, and the caller delays its answer while

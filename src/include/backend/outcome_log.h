@@ -98,6 +98,11 @@ outcome_log_give_up(void)
  * outcome records. Returns OUTCOME_LOG_SINCE_UNKNOWN while that level is not known.
  */
 Lsn outcome_log_since(void);
+/*
+ * Sets the bytes of a request id from those that a client has chosen. They depend on my_client's user, so nobody can
+ * recall another user's answers, or raise that user's fences at will.
+ */
+void outcome_log_id_of_user(Slice chosen, RequestId *id);
 /* Makes my_client's next requests belong to this try. If the try has no id, no outcomes are logged. */
 KV_CHECK Status outcome_log_begin(const IdentifiedTry *t);
 void outcome_log_end(void);

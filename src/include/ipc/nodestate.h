@@ -56,6 +56,10 @@ typedef struct NodeState {
 	_Atomic uint32_t damaged;
 	/* set by the replay process when a repair has replaced the tables; cleared by the consensus worker */
 	_Atomic uint32_t refilling;
+	/* Written once, at the start of kvd --gateway (backend/gateway.h). */
+	bool is_gateway;
+	/* A gateway: the UserMode that its leader has told, plus 1. It is 0 until then. */
+	_Atomic uint32_t gateway_login_mode;
 	/* Consensus worker: this node is a standby; it votes, or has applied the record that made it a member. */
 	_Atomic bool is_standby, has_joined;
 	/* Consensus worker: the others have said that this node is no member, and no leader has spoken to it since. */
@@ -83,6 +87,13 @@ typedef struct NodeState {
 size_t nodestate_shmem_size(void);
 void nodestate_shmem_init(void *mem);
 NodeState *nodestate(void);
+
+static inline bool
+node_is_gateway(void)
+{
+	return nodestate()->is_gateway;
+}
+
 /* Has `reloads` risen since this process asked last? A child inherits what the postmaster has seen. */
 bool nodestate_take_reload(void);
 /* A probe was told that the node is ready. */

@@ -85,6 +85,7 @@ my @VALUES = (
 	[ qr/\A(?:function-code|library-name|serialized-libraries)\z/, \&library ],
 	[ qr/\Akvd\|(?:part|batch) (?:place|arg)\z/, sub { $_[0]{key}->() } ],
 	[ 'kvd|changes scope', sub { $_[0]{key}->() } ],
+	[ 'kvd|changes channels', sub { $_[0]{key}->() } ],
 	[ 'kvd|scripts command', sub {'SCRIPT'} ],
 	[ 'kvd|scripts subcommand', sub {'LOAD'} ],
 	[ 'sha1', sub {$DIGEST} ],

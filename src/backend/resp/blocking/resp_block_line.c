@@ -76,6 +76,7 @@ resp_block_stall(Client *c)
 	if (k->block == NULL || k->block->interests == 0 || k->block->step == BLOCK_AWAITS)
 		return;
 	block_remove_interests(k);
+	block_leave_gateway_queue(k->block);
 	if (c->park.on == PARK_CHANGE) /* no change would wake it */
 		c->park.until_ns = 1;
 }
@@ -150,6 +151,18 @@ end_look(Client *c)
 	op_end_read(c);
 	client_cancel_needs_backend(c);
 	client_unpark(c);
+}
+
+bool
+block_leaves_more(RespClient *k, int key)
+{
+	Entry e;
+	bool more = key < k->block->wait.keys && begin_look(&k->client) &&
+				op_peek_internal(&k->client, key_at(k, key), &e) == ST_OK &&
+				claim_leaves_more(key_at(k, key), &e);
+
+	end_look(&k->client);
+	return more;
 }
 
 bool

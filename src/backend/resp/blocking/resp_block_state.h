@@ -16,6 +16,9 @@
 /* The interval at which a blocked client tries its command if it cannot rely on being woken. */
 #define BLOCK_POLL_NS (250 * MS_NS)
 
+/* A gateway gets this answer to a KVD AWAIT that has waited, if there are elements for further waiters, too. */
+#define AWAIT_LEAVES_MORE (-1)
+
 /* The states of a blocking command. A try is one run of the command without blocking. A step that parks runs again. */
 typedef enum BlockStep {
 	/* No try is under way, and the client waits for a change of its keys. */
@@ -62,6 +65,20 @@ typedef struct BlockSpan {
 	bool at_once;
 } BlockSpan;
 
+/* What a blocked client of a gateway waits for: two sums over its keys, and a digest of everything else. */
+typedef struct GatewayWait {
+	uint64_t keys[2];
+	uint8_t others[SHA256_SIZE];
+} GatewayWait;
+
+/* A blocked client's position in a queue of a gateway (resp_block_gateway.c). */
+typedef struct GatewayQueued {
+	/* The client, or NULL while it is in no queue. */
+	Client *client;
+	Link link;
+	GatewayWait wait;
+} GatewayQueued;
+
 typedef struct RespBlock {
 	/* The client's command. */
 	RespRequest inner;
@@ -107,6 +124,7 @@ typedef struct RespBlock {
 	uint64_t sent_ns;
 
 	BlockSpan span;
+	GatewayQueued queued;
 
 	/*
 	 * The words of the internal request: KVD, two more words, and the arguments of `inner`. Their bytes follow the
@@ -148,6 +166,14 @@ bool block_look_at_copy(RespClient *k);
  * them all.
  */
 bool block_claim_element(RespClient *k, int first);
+/* Claims an element of the key with this index. Returns true if it has many, and some are left for other waiters. */
+bool block_leaves_more(RespClient *k, int key);
+
+/* ---- resp_block_gateway.c */
+/* Puts the client into its queue. Returns true if it has to wait at the leader, and false if it will be woken. */
+bool block_is_first_at_gateway(RespClient *k);
+/* Takes the client out of its queue, if it is in one, and wakes its successor. */
+void block_leave_gateway_queue(RespBlock *b);
 
 /* ---- resp_block_try.c. Each function does the step of its name, and chooses the next one. */
 

@@ -443,6 +443,8 @@ block_await(RespClient *k)
 	(void) snprintf(ms, sizeof ms, "%d", b->await_ms);
 	KV_TRY(k->client.pooled ? await_on_link(k, ms) : ask(k, "AWAIT", ms, await_here));
 	b->due = !begins(answer_since(k, out_start), ":0\r\n");
+	if (begins(answer_since(k, out_start), ":-1\r\n")) /* AWAIT_LEAVES_MORE */
+		block_leave_gateway_queue(b);
 	take_back(k, out_start);
 	b->has_parked = false;
 	b->step = BLOCK_WAITS;

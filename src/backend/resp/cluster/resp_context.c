@@ -144,7 +144,8 @@ take_context(Client *c, Slice context, bool from_node)
 	k->tracks_script = (context.data[FLAGS_AT] & FLAG_TRACKS_SCRIPT) != 0;
 	k->read_unnamed = false;
 	k->router.from_node = from_node;
-	k->router.wants_table = c->pooled && (context.data[FLAGS_AT] & FLAG_WANTS_TABLE) != 0;
+	k->router.wants_table =
+		c->pooled && !c->link.of_gateway && (context.data[FLAGS_AT] & FLAG_WANTS_TABLE) != 0;
 	k->early_term = 0;
 	if (from_node &&
 		get_u64(context.data + TERM_AT) == 0) /* that node does not know the cache yet (rule Z4) */

@@ -7,6 +7,8 @@
  */
 #include "backend/login.h"
 #include "backend/park.h"
+#include "cluster/resp_gateway.h"
+#include "ipc/nodestate.h"
 #include "pubsub/resp_feed.h"
 #include "resp_answer.h"
 #include "resp_commands.h"
@@ -28,8 +30,18 @@ is_anybody(Slice user)
 	UserLogin u;
 
 	logged_out.login = logged_out.certified[0] != '\0' ? LOGIN_CERTIFICATE : LOGIN_NONE;
-	return slice_eq(user, slice_str("default")) && !users_ask_login(&logged_out) &&
+	return !node_is_gateway() && slice_eq(user, slice_str("default")) && !users_ask_login(&logged_out) &&
 		   users_login("default", &u) == ST_OK && u.n == 0;
+}
+
+static Status
+log_in_at_gateway(RespClient *k, Slice user, Slice password, bool *good)
+{
+	KV_TRY(resp_gateway_log_in(k, user, password, good));
+	resp_roster_enter(k);
+	if (k->feed != NULL)
+		resp_feed_hurry(k);
+	return ST_OK;
 }
 
 Status
@@ -38,6 +50,8 @@ resp_log_in(RespClient *k, Slice user, Slice password, bool *good)
 	Status st = ST_OK;
 
 	op_end_read(&k->client);
+	if (node_is_gateway())
+		return log_in_at_gateway(k, user, password, good);
 	if (is_anybody(user)) {
 		identity_reset();
 	} else {
@@ -90,8 +104,10 @@ cmd_auth(RespClient *k, const RespRequest *r)
 		st = resp_error(k, NO_PASSWORD);
 	else {
 		st = resp_log_in(k, user, r->arg[r->n - 1], &good);
-		if (st == ST_OK && good)
-			st = resp_ok(k);
+		if (st == ST_OK && good) /* A gateway learns only now that the user has no password. */
+			st = r->n == 2 && node_is_gateway() && identity()->login == LOGIN_NONE
+					 ? resp_error(k, NO_PASSWORD)
+					 : resp_ok(k);
 	}
 	resp_wipe(k);
 	return st;
@@ -117,6 +133,35 @@ cmd_kvd_auth(RespClient *k, const RespRequest *r)
 	return st;
 }
 
+/*
+ * Carries out KVD LOGIN user password, which checks a login for a gateway. The answer is the signature of a signed
+ * token, or empty if the client needs no login. The stand-in stays what the frame's sender has proved.
+ */
+static Status
+cmd_kvd_login(RespClient *k, const RespRequest *r)
+{
+	const Identity sender = *identity();
+	uint8_t signature[SHA256_SIZE];
+	Status st;
+
+	if (!k->client.link.of_gateway)
+		return resp_error(k, "ERR only a gateway sends KVD LOGIN");
+	if (is_anybody(r->arg[2]))
+		return resp_bulk(k, slice_str(""));
+	st = login_password(r->arg[2], r->arg[3]);
+	if (st == ST_PARKED)
+		return st;
+	if (st == ST_OK)
+		st = login_make_signature(signature);
+	identity_become(&sender);
+	if (st == ST_OK)
+		st = resp_bulk(k, slice_of(signature, sizeof signature));
+	else
+		st = st == ST_LOGIN_FAILED ? resp_error(k, WRONG_PASSWORD) : resp_refuse(k, st);
+	resp_wipe(k);
+	return st;
+}
+
 static Status
 cmd_acl_whoami(RespClient *k, const RespRequest *r)
 {
@@ -128,6 +173,9 @@ const RespCommand resp_auth_commands[] = {
 	{ "kvd|auth", cmd_kvd_auth, 3, RESP_ALONE | RESP_NO_MULTI | RESP_BEFORE_LOGIN | RESP_OF_CONNECTION,
 	  ACCESS_FREE, RESP_NO_KEYS, PROTO_AUTH, "cluster", "payload",
 	  "Proves that the client is another node, and names the client whose requests it forwards." },
+	{ "kvd|login", cmd_kvd_login, 4, RESP_ALONE | RESP_NO_MULTI | RESP_BEFORE_LOGIN | RESP_OF_NODES,
+	  ACCESS_FREE, RESP_NO_KEYS, PROTO_AUTH, "cluster", "username password",
+	  "Checks the login of a gateway's client." },
 	{ "auth", cmd_auth, -2, RESP_ALONE | RESP_FAST | RESP_NO_MULTI | RESP_BEFORE_LOGIN | RESP_OF_CONNECTION,
 	  ACCESS_FREE, RESP_NO_KEYS, PROTO_PING, "connection", "[username] password", "Logs the client in." },
 	{ "acl", cmd_acl_whoami, -2, RESP_ALONE | RESP_PARENT, ACCESS_FREE, RESP_NO_KEYS, PROTO_PING, "server",

@@ -19,11 +19,13 @@
 #include "backend/node_memory.h"
 #include "backend/outcome_log.h"
 #include "backend/work.h"
+#include "cluster/resp_gateway.h"
 #include "cluster/resp_kind.h"
 #include "common/integer.h"
 #include "common/key_table.h"
 #include "common/kv_assert.h"
 #include "common/redis_wire.h"
+#include "ipc/nodestate.h"
 #include "port/clock.h"
 #include "resp_answer.h"
 #include "resp_collection.h"
@@ -220,7 +222,8 @@ resp_queue(RespClient *k, const RespRequest *r, bool *taken)
 			resp_wipe(k);
 		return resp_error(k, "ERR Command not allowed inside a transaction");
 	}
-	st = permissions_command(r->command->access, r->command->name);
+	st =
+		resp_gateway_forwards(r->command) ? ST_OK : permissions_command(r->command->access, r->command->name);
 	if (st == ST_OK)
 		st = keep_request(k->multi, r);
 	multi_show_state(k->multi);
@@ -366,7 +369,8 @@ runs_in_transaction(const Queued *q)
 static bool
 needs_leader(const Queued *q)
 {
-	return runs_in_transaction(q) || (q->command->flags & RESP_LEADER) != 0;
+	return runs_in_transaction(q) || (q->command->flags & RESP_LEADER) != 0 ||
+		   resp_gateway_forwards(q->command);
 }
 
 static Queued *
@@ -579,7 +583,8 @@ run_other(RespClient *k, const RespRequest *r)
 	Status st;
 
 	k->router.final = true; /* nothing of this EXEC may be read again */
-	if (k->client.pooled && ((r->command->flags & RESP_BORROWS) != 0 || k->router.borrows))
+	if (k->client.pooled && !node_is_gateway() &&
+		((r->command->flags & RESP_BORROWS) != 0 || k->router.borrows))
 		return resp_forward_alone(k, r, ROUTE_BORROWED, false);
 	st = resp_run_allowed(k, r);
 	op_end_read(&k->client);

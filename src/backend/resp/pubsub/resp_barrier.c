@@ -11,6 +11,7 @@
 #include "resp_barrier.h"
 
 #include "backend/shards.h"
+#include "ipc/nodestate.h"
 #include "resp_commands.h"
 #include "resp_feed.h"
 #include "resp_multi.h"
@@ -49,8 +50,9 @@ make_due(RespClient *k, bool own_shard, bool other_shards)
 	if (b->step == BARRIER_NONE)
 		*b = (Barrier){ .step = BARRIER_DUE, .shard_table = shard_number() };
 	b->write_end = k->client.in_at;
-	b->own_shard |= own_shard;
-	b->other_shards |= other_shards;
+	/* A gateway gets all events in the way of other shards' events. */
+	b->own_shard |= own_shard && !node_is_gateway();
+	b->other_shards |= other_shards || node_is_gateway();
 	b->at_follower |= route_to_leader(&k->router, false);
 	withhold(k, true);
 }

@@ -21,6 +21,8 @@
 typedef struct RespChanges {
 	Watch *watch;
 	Scope scope;
+	/* The channels that a gateway has named. */
+	ScopeChannels channels;
 	uint64_t cursor;
 	/* Until when the present request waits for an event. */
 	uint64_t until_ns;
@@ -49,7 +51,7 @@ has_keys(void)
 	for (uint32_t i = 0; o != NULL && i < o->n; i++)
 		if (o->range[i].state == RANGE_OWNED || o->range[i].state == RANGE_LEAVING)
 			return true;
-	return false;
+	return o == NULL;
 }
 
 /* A FeedRangeVisit that adds a range of the scope to the watch. */
@@ -59,7 +61,7 @@ add_range(void *arg, const FeedRange *range)
 	const RespChanges *c = arg;
 	FeedRange r = *range;
 
-	r.filter = r.space != CHANNEL_SHARD ? get_u64(c->scope.filter) : 0;
+	r.filter = r.space != CHANNEL_SHARD && r.space != CHANNEL_PLAIN ? get_u64(c->scope.filter) : 0;
 	return watch_add(c->watch, &r);
 }
 
@@ -77,6 +79,7 @@ open_watch(RespChanges *c)
 			  ((wants & WANTS_NEW) != 0 ? FEED_PREVIOUS : 0U) |
 			  ((wants & WANTS_EACH_DELETION) != 0 ? FEED_EXPAND : FEED_NEVER_EXPAND);
 	KV_TRY(watch_open(&o, &c->watch));
+	KV_TRY(scope_each_channel(&c->channels, add_range, c));
 	return scope_each_range(&c->scope, add_range, c);
 }
 
@@ -143,19 +146,25 @@ cmd_changes(RespClient *k, const RespRequest *r)
 {
 	static const uint8_t head[CHANGES_HEAD];
 	int64_t cursor, wait_ms;
+	ScopeChannels channels;
 	Scope scope;
 
-	if (!k->router.from_node || !scope_read(r->arg[2], &scope) || !integer_parse(r->arg[3], &cursor) ||
-		cursor < 0 || !integer_parse(r->arg[4], &wait_ms) || wait_ms < 0 || wait_ms > WAIT_MAX_MS)
+	if (!k->router.from_node || r->n > 6 ||
+		!scope_read_channels(r->n > 5 ? r->arg[5] : slice_str(""), &channels) ||
+		!scope_read(r->arg[2], &scope) || !integer_parse(r->arg[3], &cursor) || cursor < 0 ||
+		!integer_parse(r->arg[4], &wait_ms) || wait_ms < 0 || wait_ms > WAIT_MAX_MS)
 		return resp_error(k, "ERR only nodes send this command, with a scope, a cursor and a timeout");
 	if (k->changes != NULL &&
-		(k->changes->cursor != (uint64_t) cursor || memcmp(&k->changes->scope, &scope, sizeof scope) != 0))
+		(k->changes->cursor != (uint64_t) cursor || memcmp(&k->changes->scope, &scope, sizeof scope) != 0 ||
+		 !scope_same_channels(&k->changes->channels, &channels)))
 		resp_changes_end(k);
 	if (k->changes == NULL) {
 		k->changes = malloc(sizeof *k->changes);
 		if (k->changes == NULL)
 			return status_fail(ST_OUT_OF_MEMORY, "no memory for a subscription");
-		*k->changes = (RespChanges){ .scope = scope, .cursor = (uint64_t) cursor, .had_keys = true };
+		*k->changes = (RespChanges){
+			.scope = scope, .channels = channels, .cursor = (uint64_t) cursor, .had_keys = true
+		};
 	}
 	k->changes->until_ns = clock_mono_ns() + (uint64_t) wait_ms * MS_NS;
 	KV_TRY(buf_set(&k->changes->answer, slice_of(head, sizeof head)));
@@ -163,8 +172,8 @@ cmd_changes(RespClient *k, const RespRequest *r)
 }
 
 const RespCommand resp_changes_commands[] = {
-	{ "kvd|changes", cmd_changes, 5, RESP_ALONE | RESP_NO_MULTI, ACCESS_KEYS, RESP_NO_KEYS, PROTO_WATCH,
-	  "cluster", "scope cursor timeout",
-	  "Returns this shard's events for the subscribers of another shard." },
+	{ "kvd|changes", cmd_changes, -5, RESP_ALONE | RESP_NO_MULTI, ACCESS_KEYS, RESP_NO_KEYS, PROTO_WATCH,
+	  "cluster", "scope cursor timeout [channels]",
+	  "Returns this shard's events for the subscribers of another shard, or of a gateway." },
 	{ 0 },
 };

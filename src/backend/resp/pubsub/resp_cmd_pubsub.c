@@ -228,6 +228,11 @@ cmd_listen(RespClient *k, const RespRequest *r)
 
 	if (k->router.from_node && listen && resp_is_word(r->arg[2], "counts")) {
 		st = take_counts(k, r);
+	} else if (k->router.from_node && listen && resp_is_word(r->arg[2], "check") &&
+			   take_kind(r->arg[3], &kind)) {
+		st = check_asker(k);
+		for (int i = 4; i < r->n && st == ST_OK; i++)
+			st = resp_may_subscribe(kind, r->arg[i], true);
 	} else if (k->router.from_node && take_kind(r->arg[2], &kind)) {
 		st = check_asker(k);
 		for (int i = 3; i < r->n && st == ST_OK; i++)

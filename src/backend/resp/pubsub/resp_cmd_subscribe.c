@@ -9,7 +9,10 @@
  * to Sentinel's channels, and gets nothing from the log.
  */
 #include "cluster/resp_kind.h"
+#include "cluster/resp_forward.h"
 #include "cluster/resp_shards.h"
+#include "common/redis_wire.h"
+#include "ipc/nodestate.h"
 #include "resp_answer.h"
 #include "resp_commands.h"
 #include "resp_events.h"
@@ -56,7 +59,7 @@ subscription_at(const RespClient *k, SubscriptionKind kind, size_t i)
 static bool
 needs_log(SubscriptionKind kind, Slice name)
 {
-	if (kind == TO_SHARD_CHANNEL || name.len > SENTINEL_NAME_MAX ||
+	if (kind == TO_SHARD_CHANNEL || node_is_gateway() || name.len > SENTINEL_NAME_MAX ||
 		!resp_events_have(name, kind == TO_PATTERN))
 		return true;
 	return kind == TO_PATTERN && permissions_login_valid() == ST_OK && history_require() == ST_OK;
@@ -81,7 +84,7 @@ subscribe_to(RespClient *k, SubscriptionKind kind, Slice name)
 	KV_TRY(resp_may_subscribe(kind, name, has_room && name.len <= SENTINEL_NAME_MAX));
 	KV_TRY(resp_check_gets_messages());
 	KV_TRY(resp_feed_open(k, kind != TO_SHARD_CHANNEL && resp_events_have(name, kind == TO_PATTERN)));
-	return resp_subscribe(k, kind, name, shard_version(kvstore_applied()));
+	return resp_subscribe(k, kind, name, node_is_gateway() ? 1 : shard_version(kvstore_applied()));
 }
 
 /* Tell the leader of the subscriptions from `first` on. They begin at its position, since this node may be behind. */
@@ -177,12 +180,41 @@ await_other_shards(RespClient *k, const RespRequest *r)
 	return resp_continue_with(k, r, confirm_new);
 }
 
+/*
+ * Has the leader check the client's permissions for the channels, because a gateway has no users. After a refusal, the
+ * error is in the output, and *may is false.
+ */
+static Status
+check_at_leader(RespClient *k, const RespRequest *r, bool *may)
+{
+	Buf request = { 0 };
+	Slice answer;
+	bool elected;
+	Status st = buf_printf(&request, "*%d\r\n$3\r\nKVD\r\n$6\r\nLISTEN\r\n$5\r\nCHECK\r\n$1\r\n%d\r\n",
+						   r->n + 3, (int) kind_of(r));
+
+	for (int i = 1; i < r->n && st == ST_OK; i++)
+		st = redis_put_word(&request, r->arg[i]);
+	if (st == ST_OK)
+		st = resp_ask_leader(k, slice_buf(&request), 1, &answer, &elected);
+	buf_free(&request);
+	*may = st == ST_OK && answer.data[0] != '-';
+	if (st != ST_OK)
+		return resp_refuse_at(k, ROUTE_LEADER, st);
+	return *may ? ST_OK : buf_append_slice(&k->client.out, answer);
+}
+
 static Status
 cmd_subscribe(RespClient *k, const RespRequest *r)
 {
 	SubscriptionKind kind = kind_of(r);
 	size_t first = resp_subscriptions(k, kind);
+	bool may = true;
 
+	if (node_is_gateway())
+		KV_TRY(check_at_leader(k, r, &may));
+	if (!may)
+		return ST_OK;
 	for (int i = 1; i < r->n; i++) {
 		Status st = subscribe_to(k, kind, r->arg[i]);
 

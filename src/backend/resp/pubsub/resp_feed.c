@@ -19,6 +19,7 @@
 #include "common/config.h"
 #include "common/kv_assert.h"
 #include "ipc/childsig.h"
+#include "ipc/nodestate.h"
 #include "port/clock.h"
 #include "resp_announce.h"
 #include "resp_answer.h"
@@ -37,6 +38,8 @@
 struct RespFeed {
 	/* The reader of the log, or NULL if it has failed and has to be opened again at `cursor`. */
 	Watch *watch;
+	/* A gateway has no log, and so no watch. This says that its client's ranges are known to resp_remote.c. */
+	bool has_told_ranges;
 	/* All changes below this cursor have been delivered. */
 	uint64_t cursor;
 	/* True if a part of the change at `cursor` has been delivered, too. */
@@ -101,20 +104,21 @@ renew_watch(RespClient *k)
 	Status st;
 
 	f->outdated |= f->tracks != (k->tracking != NULL) || f->classes != classes_wanted(k);
-	if (f->watch != NULL && (f->fragment || !f->outdated))
+	if ((f->watch != NULL || f->has_told_ranges) && (f->fragment || !f->outdated))
 		return ST_OK;
 	close_watch(f);
 	f->outdated = false;
 	f->tracks = k->tracking != NULL;
 	f->classes = classes_wanted(k);
 	o.flags = flags_of(f);
-	st = watch_open(&o, &f->watch);
+	st = node_is_gateway() ? ST_OK : watch_open(&o, &f->watch);
 	if (st == ST_OK)
 		st = resp_subscriptions_watch(k);
 	if (st == ST_OK)
 		st = resp_tracking_watch(k);
 	if (st != ST_OK)
 		close_watch(f);
+	f->has_told_ranges = st == ST_OK && node_is_gateway();
 	return st;
 }
 
@@ -124,7 +128,8 @@ resp_feed_open(RespClient *k, bool even_cut_off)
 	KV_DEBUG_ASSERT(!kvstore_is_reading());
 	if (!even_cut_off)
 		KV_TRY(client_check_leader());
-	KV_TRY(history_require());
+	if (!node_is_gateway())
+		KV_TRY(history_require());
 	if (k->feed == NULL) {
 		k->feed = calloc(1, sizeof *k->feed);
 		if (k->feed == NULL)
@@ -188,7 +193,8 @@ next_due_ns(const RespClient *k)
 	if ((k->subscriptions != NULL && remote_polls(&k->subscriptions->remote)) ||
 		(k->tracking != NULL && remote_polls(&k->tracking->remote)))
 		every_ns = REMOTE_POLL_NS;
-	else if (resp_subscribed_to_sentinel(k) || (k->feed != NULL && k->feed->watch == NULL))
+	else if (resp_subscribed_to_sentinel(k) ||
+			 (k->feed != NULL && k->feed->watch == NULL && !node_is_gateway()))
 		every_ns = CLIENT_DUE_MS * MS_NS;
 	else if (k->feed == NULL)
 		return WAIT_FOREVER;
@@ -245,10 +251,10 @@ read_page(RespClient *k, uint64_t until, bool *more)
 {
 	struct RespFeed *f = k->feed;
 	size_t out_start = k->client.out.len;
-	FeedPage page;
+	FeedPage page = { .cursor = f->cursor };
 	Status st = renew_watch(k);
 
-	if (st == ST_OK)
+	if (st == ST_OK && !node_is_gateway())
 		st = watch_read(&k->client, f->watch, take_event, k, &page);
 	if (st != ST_OK) {
 		k->client.out.len = out_start;
@@ -270,7 +276,7 @@ await_position(RespClient *k, Lsn position)
 {
 	struct RespFeed *f = k->feed;
 
-	if (position <= kvstore_applied())
+	if (position <= kvstore_applied() || node_is_gateway())
 		return ST_OK;
 	if (f->gives_up_ns == 0)
 		f->gives_up_ns = clock_mono_ns() + CATCH_UP_MS * MS_NS;
@@ -291,7 +297,8 @@ read_pages(RespClient *k)
 		f->catches_up_to = cursor_of_now();
 	resp_tracking_prepare(k);
 	KV_TRY(renew_watch(k));
-	watch_catch_up(f->watch);
+	if (f->watch != NULL)
+		watch_catch_up(f->watch);
 	while (more) {
 		KV_TRY(read_page(k, f->catches_up_to, &more));
 		k->answered = k->client.out.len;

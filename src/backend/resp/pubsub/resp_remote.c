@@ -4,6 +4,8 @@
  * A node sees only the log of its own shard, but an ordinary client expects the events of all keys. So a backend
  * polls each other shard with KVD CHANGES and a cursor, which is a *stream*. Its subscribers with the same login form
  * an *audience*, and so do its tracking clients. An audience shares its streams, so that not each client has to poll.
+ *
+ * A gateway has no log at all, so each of its audiences also has a stream from the leader.
  */
 #include "resp_remote.h"
 
@@ -12,12 +14,14 @@
 
 #include "backend/agent.h"
 #include "backend/events.h"
+#include "backend/gateway.h"
 #include "backend/shards.h"
 #include "cluster/resp_kind.h"
 #include "cluster/resp_older.h"
 #include "cluster/resp_shards.h"
 #include "common/config.h"
 #include "common/redis_wire.h"
+#include "ipc/nodestate.h"
 #include "resp_feed.h"
 
 /* How long KVD CHANGES waits at a shard that has no event. */
@@ -28,6 +32,9 @@
 #define RETRY_NS (100 * MS_NS)
 #define RARE_RETRY_NS (1000 * MS_NS)
 
+/* This stands for the leader in the place of a shard's id. */
+#define GATEWAY_LEADER UINT16_MAX
+
 typedef struct Audience {
 	Link all, members, streams;
 	Identity login;
@@ -35,6 +42,9 @@ typedef struct Audience {
 	/* True once the map of shards has been followed, so that a shard without a stream is a new one. */
 	bool knows_map;
 	Scope scope;
+	/* At a gateway, these take the place of scope.channels, and channel_changes counts their changes. */
+	ScopeChannels channels;
+	uint64_t channel_changes;
 	/* The number of the newest barrier, with which a member waits for all events up to some point in time. */
 	uint64_t barrier;
 } Audience;
@@ -57,7 +67,7 @@ typedef struct ShardStream {
 	/* The request that is under way. */
 	Buf request;
 	Scope asked_scope;
-	uint64_t asked_barrier, asked_ns;
+	uint64_t asked_channel_changes, asked_barrier, asked_ns;
 } ShardStream;
 
 static Link audiences = { &audiences, &audiences };
@@ -155,14 +165,18 @@ take_answer(ShardStream *s, Slice answer)
 static void
 take_failure(ShardStream *s, Status why)
 {
+	bool has_lost_login = why == ST_CLOSED && node_is_gateway();
 	uint64_t now = clock_mono_ns();
 
-	if (s->failing_since_ns == 0)
+	/* A cursor outlasts any outage, so a gateway's subscribers wait for the next leader. A cache must not. */
+	if (s->failing_since_ns == 0 ||
+		(s->shard == GATEWAY_LEADER && !s->audience->tracks && gateway_check_leader() != ST_OK))
 		s->failing_since_ns = now;
 	if (why == ST_UNKNOWN_COMMAND && s->cursor <= CHANGES_FROM_START) {
 		s->state = STREAM_OLDER_RELEASE;
 		s->cursor = CHANGES_FROM_NOW;
-	} else if (s->state == STREAM_UP && now - s->failing_since_ns >= PATIENCE_NS - REQUEST_MS * MS_NS) {
+	} else if (s->state == STREAM_UP &&
+			   (has_lost_login || now - s->failing_since_ns >= PATIENCE_NS - REQUEST_MS * MS_NS)) {
 		s->state = STREAM_DOWN;
 		lose_events(s);
 	} else if (s->state == STREAM_DOWN && !s->audience->tracks) {
@@ -180,6 +194,8 @@ scope_of(const Audience *a)
 	int64_t classes = config.notify_keyspace_events;
 	Scope scope = a->scope;
 
+	if (node_is_gateway())
+		scope.channels = (ScopePrefix){ 0 };
 	if (a->tracks)
 		scope.wants = WANTS_INVALIDATIONS | WANTS_EXPIRY;
 	else
@@ -193,16 +209,21 @@ static Status
 make_request(ShardStream *s)
 {
 	bool waits = s->agent != NULL && s->barrier == s->audience->barrier && s->cursor > CHANGES_FROM_START;
+	const ScopeChannels *channels = &s->audience->channels;
 	char cursor[24];
 	int digits = snprintf(cursor, sizeof cursor, "%llu", (unsigned long long) s->cursor);
-	const Slice word[] = { slice_str("KVD"), slice_str("CHANGES"),
+	const Slice word[] = { slice_str("KVD"),
+						   slice_str("CHANGES"),
 						   slice_of(&s->asked_scope, sizeof s->asked_scope),
-						   slice_of(cursor, (size_t) digits), slice_str(waits ? WAIT_MS : "0") };
+						   slice_of(cursor, (size_t) digits),
+						   slice_str(waits ? WAIT_MS : "0"),
+						   slice_of(channels->prefix, channels->n * sizeof *channels->prefix) };
 
 	s->asked_scope = scope_of(s->audience);
+	s->asked_channel_changes = s->audience->channel_changes;
 	s->asked_barrier = s->audience->barrier;
 	s->asked_ns = clock_mono_ns();
-	return redis_put_command(&s->request, word, sizeof word / sizeof *word);
+	return redis_put_command(&s->request, word, sizeof word / sizeof *word - !node_is_gateway());
 }
 
 /*
@@ -214,6 +235,7 @@ is_outdated(const ShardStream *s)
 	Scope scope = scope_of(s->audience);
 
 	return memcmp(&scope, &s->asked_scope, sizeof scope) != 0 ||
+		   s->asked_channel_changes != s->audience->channel_changes ||
 		   (s->asked_barrier == s->barrier && s->barrier != s->audience->barrier);
 }
 
@@ -234,7 +256,7 @@ ask(ShardStream *s, Router *router)
 		st = make_request(s);
 	q.bytes = slice_buf(&s->request);
 	if (st == ST_OK)
-		st = route_ask(router, s->shard, &q, &answer);
+		st = route_ask(router, s->shard != GATEWAY_LEADER ? s->shard : ROUTE_LEADER, &q, &answer);
 	if (st == ST_PARKED)
 		return true;
 	buf_clear(&s->request);
@@ -270,7 +292,8 @@ end_stream(ShardStream *s)
 static bool
 ends_with_its_shard(ShardStream *s)
 {
-	if (shard_map_shard(shards_map(), s->shard) != NULL || (s->request.len > 0 && !s->has_no_keys))
+	if (s->shard == GATEWAY_LEADER || shard_map_shard(shards_map(), s->shard) != NULL ||
+		(s->request.len > 0 && !s->has_no_keys))
 		return false;
 	if (!s->has_no_keys && s->state != STREAM_OLDER_RELEASE)
 		lose_events(s);
@@ -341,6 +364,8 @@ follow_map(Audience *a)
 	for (size_t i = 0; i < n; i++)
 		if (shard[i].id != shards_self() && !has_stream(a, shard[i].id))
 			add_stream(a, shard[i].id);
+	if (node_is_gateway() && !has_stream(a, GATEWAY_LEADER))
+		add_stream(a, GATEWAY_LEADER);
 	a->knows_map = true;
 }
 
@@ -375,8 +400,8 @@ find_audience(bool tracks)
 
 /* ---- its members */
 
-void
-remote_leave(Remote *m)
+static void
+leave_audience(Remote *m)
 {
 	Audience *a = m->audience;
 
@@ -396,20 +421,46 @@ remote_leave(Remote *m)
 	free(a);
 }
 
+void
+remote_end(Remote *m)
+{
+	leave_audience(m);
+	free(m->channels);
+	m->channels = NULL;
+}
+
 static void
 share_scope(const Remote *m)
 {
-	Scope before = m->audience->scope;
+	Audience *a = m->audience;
+	Scope before = a->scope;
+	uint64_t changes = a->channel_changes;
 
-	scope_merge(&m->audience->scope, &m->scope);
-	if (memcmp(&before, &m->audience->scope, sizeof before) != 0)
-		wake_agents(m->audience);
+	scope_merge(&a->scope, &m->scope);
+	for (size_t i = 0; m->channels != NULL && i < m->channels->n; i++)
+		a->channel_changes += scope_add_channel(
+			&a->channels, slice_of(m->channels->prefix[i].bytes, m->channels->prefix[i].len));
+	if (memcmp(&before, &a->scope, sizeof before) != 0 || changes != a->channel_changes)
+		wake_agents(a);
 }
 
 void
 remote_add(Remote *m, const FeedRange *range)
 {
+	bool is_channel = range->space == CHANNEL_PLAIN || range->space == CHANNEL_SHARD;
+
+	if (range->space == CHANNEL_PLAIN &&
+		!node_is_gateway()) /* Each shard has those messages in its own log. */
+		return;
 	scope_add(&m->scope, range);
+	if (is_channel && node_is_gateway()) {
+		if (m->channels == NULL)
+			m->channels = calloc(1, sizeof *m->channels);
+		if (m->channels != NULL)
+			(void) scope_add_channel(m->channels, range->start);
+		else
+			note_gap(m, 0);
+	}
 	if (m->audience != NULL)
 		share_scope(m);
 }
@@ -428,7 +479,7 @@ settle(Remote *m)
 	if (m->audience != NULL && (!belongs || !identity_same(&m->audience->login, identity(), false))) {
 		if (!link_is_alone(&m->audience->streams) && (belongs || tracks))
 			note_gap(m, 0);
-		remote_leave(m);
+		leave_audience(m);
 	}
 	if (!belongs)
 		return;
@@ -466,8 +517,12 @@ poll_streams(const Remote *m)
 static Status
 fail_with_gap(const Remote *m)
 {
-	Slice name = resp_shard_name(m->gap_shard);
+	Slice name = m->gap_shard != GATEWAY_LEADER ? resp_shard_name(m->gap_shard) : slice_str("");
 
+	if (node_is_gateway() && name.len == 0)
+		return status_fail(ST_TIMEOUT,
+						   "this subscriber may have missed messages: no leader has sent them, or its login "
+						   "has ended");
 	if (name.len == 0)
 		return status_fail(ST_TIMEOUT, "this subscriber may have missed messages of other shards");
 	return status_fail(ST_TIMEOUT, "the messages of shard %.*s do not arrive", RESP_SHOWN(name));

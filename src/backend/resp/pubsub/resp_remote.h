@@ -32,6 +32,8 @@ typedef struct Remote {
 	bool (*invalidate)(RespClient *k, const Event *e);
 
 	Scope scope;
+	/* At a gateway, the channels that the client has subscribed to. It is NULL until there is one. */
+	ScopeChannels *channels;
 	struct Audience *audience;
 	Link members;
 	Buf inbox;
@@ -62,7 +64,8 @@ KV_CHECK Status remote_deliver(Remote *m, EventVisit visit, void *arg);
 bool remote_covers(const Remote *m);
 /* Returns true if the client gets the events of other shards only by calling remote_look() every REMOTE_POLL_NS. */
 bool remote_polls(const Remote *m);
-void remote_leave(Remote *m);
+/* Takes the client out of its audience, and frees its state. */
+void remote_end(Remote *m);
 
 /* Frees the state of KVD CHANGES at the shard that answers it (resp_cmd_changes.c). */
 void resp_changes_end(RespClient *k);

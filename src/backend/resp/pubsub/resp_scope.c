@@ -48,7 +48,7 @@ widen_keys(Scope *s, Slice prefix, uint16_t databases, uint64_t filter)
 void
 scope_add(Scope *s, const FeedRange *r)
 {
-	if (r->space == CHANNEL_SHARD)
+	if (r->space == CHANNEL_SHARD || r->space == CHANNEL_PLAIN)
 		widen(&s->channels, r->start);
 	else if (r->space <= KEYSPACE_LAST)
 		widen_keys(s, r->start, database_bit(r->space), r->filter);
@@ -63,10 +63,74 @@ scope_merge(Scope *s, const Scope *other)
 		widen_keys(s, text_of(&other->keys), get_u16(other->databases), get_u64(other->filter));
 }
 
+/* Merges the two neighbours with the longest common prefix, which adds the fewest channels that nobody wants. */
+static void
+merge_closest(ScopeChannels *c)
+{
+	ScopePrefix best = { 0 };
+
+	for (size_t i = 0; i + 1 < c->n; i++) {
+		ScopePrefix common = c->prefix[i];
+
+		widen(&common, text_of(&c->prefix[i + 1]));
+		if (!best.used || common.len > best.len)
+			best = common;
+	}
+	(void) scope_add_channel(c, text_of(&best));
+}
+
+bool
+scope_add_channel(ScopeChannels *c, Slice name)
+{
+	ScopePrefix added = { 0 };
+	size_t at = 0, end;
+
+	widen(&added, name);
+	name = text_of(&added);
+	for (; at < c->n && slice_cmp(text_of(&c->prefix[at]), name) <= 0; at++)
+		if (slice_has_prefix(name, text_of(&c->prefix[at])))
+			return false;
+	for (end = at; end < c->n && slice_has_prefix(text_of(&c->prefix[end]), name);)
+		end++;
+	memmove(c->prefix + at + 1, c->prefix + end, (c->n - end) * sizeof added);
+	c->prefix[at] = added;
+	c->n = c->n + 1 - (end - at);
+	if (c->n > SCOPE_CHANNELS_MAX)
+		merge_closest(c);
+	return true;
+}
+
+bool
+scope_read_channels(Slice bytes, ScopeChannels *out)
+{
+	ScopePrefix p;
+
+	memset(out, 0, sizeof *out);
+	if (bytes.len % sizeof p != 0 || bytes.len > SCOPE_CHANNELS_MAX * sizeof p)
+		return false;
+	for (size_t at = 0; at < bytes.len; at += sizeof p) {
+		memcpy(&p, bytes.data + at, sizeof p);
+		if (p.len > SCOPE_PREFIX_MAX)
+			return false;
+		(void) scope_add_channel(out, text_of(&p));
+	}
+	return true;
+}
+
+Status
+scope_each_channel(const ScopeChannels *c, FeedRangeVisit visit, void *arg)
+{
+	for (size_t i = 0; i < c->n; i++) {
+		KV_TRY(resp_visit_prefix(CHANNEL_PLAIN, text_of(&c->prefix[i]), false, visit, arg));
+		KV_TRY(resp_visit_prefix(CHANNEL_SHARD, text_of(&c->prefix[i]), false, visit, arg));
+	}
+	return ST_OK;
+}
+
 bool
 scope_has(const Scope *s, const Event *e)
 {
-	if (e->space == CHANNEL_SHARD)
+	if (e->space == CHANNEL_SHARD || e->space == CHANNEL_PLAIN)
 		return s->channels.used && slice_has_prefix(e->key, text_of(&s->channels));
 	if (e->kind == EVENT_RANGE)
 		return s->keys.used;

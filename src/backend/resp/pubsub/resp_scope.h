@@ -33,6 +33,19 @@ typedef struct Scope {
 	uint8_t wants;
 } Scope;
 
+#define SCOPE_CHANNELS_MAX 32
+
+/*
+ * The channels that a gateway asks for, plain ones included: prefixes in ascending order, of which none begins with
+ * another. Like a Scope, they cover at least what the subscribers want, and only grow. The first n are sent as they lie
+ * in memory.
+ */
+typedef struct ScopeChannels {
+	size_t n;
+	/* The last element is room for adding one. */
+	ScopePrefix prefix[SCOPE_CHANNELS_MAX + 1];
+} ScopeChannels;
+
 enum { WANTS_EXPIRY = 1, WANTS_NEW = 2, WANTS_EACH_DELETION = 4, WANTS_INVALIDATIONS = 8 };
 
 /* Two special cursors of KVD CHANGES. CHANGES_FROM_START is for a shard that has just been added. */
@@ -46,6 +59,18 @@ enum { CHANGES_MORE = 1, CHANGES_NO_KEYS = 2, CHANGES_LOST = 4 };
 /* Widens the scope to cover the range. REQUIRES that the range is one name, or all names with a prefix. */
 void scope_add(Scope *s, const FeedRange *r);
 void scope_merge(Scope *s, const Scope *other);
+/* Widens the channels to cover all names that begin with `name`. Returns true if they have changed. */
+bool scope_add_channel(ScopeChannels *c, Slice name);
+
+static inline bool
+scope_same_channels(const ScopeChannels *a, const ScopeChannels *b)
+{
+	return a->n == b->n && memcmp(a->prefix, b->prefix, a->n * sizeof *a->prefix) == 0;
+}
+
+/* Decodes channels. Returns false if the bytes are malformed. */
+bool scope_read_channels(Slice bytes, ScopeChannels *out);
+KV_CHECK Status scope_each_channel(const ScopeChannels *c, FeedRangeVisit visit, void *arg);
 bool scope_has(const Scope *s, const Event *e);
 /* Decodes a scope. Returns false if the bytes are malformed. */
 bool scope_read(Slice bytes, Scope *out);

@@ -13,6 +13,7 @@
 
 #include "backend/work.h"
 #include "common/config.h"
+#include "ipc/nodestate.h"
 #include "port/clock.h"
 #include "resp_answer.h"
 #include "resp_events.h"
@@ -58,7 +59,7 @@ is_about_keys(SubscriptionKind kind, Slice prefix)
 static bool
 is_sentinel(SubscriptionKind kind, Slice name)
 {
-	return kind != TO_SHARD_CHANNEL && resp_events_have(name, kind == TO_PATTERN);
+	return kind != TO_SHARD_CHANNEL && !node_is_gateway() && resp_events_have(name, kind == TO_PATTERN);
 }
 
 Status
@@ -255,7 +256,7 @@ resp_unsubscribe_all(RespClient *k)
 			resp_channels_leave(((const Subscription *) key_table_at(&all->of[kind], i))->member);
 		key_table_free(&all->of[kind]);
 	}
-	remote_leave(&all->remote);
+	remote_end(&all->remote);
 	free(all->reported);
 	buf_free(&all->channel);
 	free(all);

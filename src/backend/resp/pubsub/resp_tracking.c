@@ -10,6 +10,7 @@
 #include <stdlib.h>
 
 #include "backend/shards.h"
+#include "ipc/nodestate.h"
 #include "resp_answer.h"
 #include "resp_commands.h"
 #include "launcher/resp_encodings.h"
@@ -139,7 +140,7 @@ resp_tracking_end(RespClient *k)
 	key_table_free(&t->keys);
 	key_table_free(&t->changed);
 	buf_free(&t->scratch);
-	remote_leave(&t->remote);
+	remote_end(&t->remote);
 	free(t);
 	k->tracking = NULL;
 	k->client.withholds = 0;
@@ -188,6 +189,13 @@ watch_key(RespClient *k, Slice entry)
 	return false;
 }
 
+/* Returns true if the changes of this key are not in this node's own log. */
+static bool
+is_elsewhere(Slice key, int database)
+{
+	return node_is_gateway() || (shard_number() != 0 && op_check_keys(&key, 1, 1, database) != ST_OK);
+}
+
 static void
 track_key(RespClient *k, int database, Slice key)
 {
@@ -197,8 +205,7 @@ track_key(RespClient *k, int database, Slice key)
 	if (t->all_changed || resp_check_key(key) != ST_OK)
 		return;
 	/* Another shard's events may not come here, and a refused read must not reveal when its key changes. */
-	if (!may_read(key) ||
-		(shard_number() != 0 && !remote_covers(&t->remote) && op_check_keys(&key, 1, 1, database) != ST_OK))
+	if (!may_read(key) || (!remote_covers(&t->remote) && is_elsewhere(key, database)))
 		note_change(t, entry);
 	else if (!t->o.bcast && !watch_key(k, entry))
 		t->all_changed = true;

@@ -1,0 +1,128 @@
+/*
+ * resp_gateway.c - which Redis commands a gateway runs itself, and the logins of its clients (resp_gateway.h).
+ *
+ * A client's password goes to the leader once, with KVD LOGIN. The answer is the signature of a signed token, which the
+ * gateway keeps as the client's credential, and sends with each of its requests.
+ */
+#include "resp_gateway.h"
+
+#include "common/redis_wire.h"
+#include "ipc/nodestate.h"
+#include "replication/replstate.h"
+#include "resp_answer.h"
+#include "resp_commands.h"
+#include "resp_forward.h"
+#include "resp_multi.h"
+
+/* Commands that list or end the gateway's own connections, or have a constant answer. A parent stands for its rows. */
+static const char *const own_commands[] = { "acl|whoami",  "asking",      "client|id",      "client|info",
+											"client|kill", "client|list", "client|unblock", "client|no-evict",
+											"command",     "unwatch" };
+/* Commands about one node, which would mean whichever node leads, or which only nodes send. */
+static const char *const refused_commands[] = { "client|pause", "client|unpause", "kvd|auth",
+												"kvd|passed",   "kvd|shard",      "monitor",
+												"replconf",     "sentinel",       "shutdown",
+												"sync" };
+
+static const RespCommand unknown_command = { .name = "unknown",
+											 .run = resp_gateway_refuse,
+											 .arity = -1,
+											 .flags = RESP_ATOMIC,
+											 .access = ACCESS_FREE,
+											 .group = "server" };
+
+static bool
+is_among(const RespCommand *c, const char *const *names, size_t n)
+{
+	for (size_t i = 0; i < n; i++) {
+		size_t len = strlen(names[i]);
+
+		if (strncmp(c->name, names[i], len) == 0 && (c->name[len] == '\0' || c->name[len] == '|'))
+			return true;
+	}
+	return false;
+}
+
+bool
+resp_gateway_takes_unknown(const RespClient *k, RespRequest *r)
+{
+	if (!node_is_gateway() || resp_queueing(k) || k->client.door.needs_login)
+		return false;
+	r->command = &unknown_command;
+	return true;
+}
+
+bool
+resp_gateway_forwards(const RespCommand *c)
+{
+	return node_is_gateway() &&
+		   (resp_touches_keys(c) || ((c->flags & (RESP_OF_CONNECTION | RESP_AT_ONCE | RESP_ECHOES)) == 0 &&
+									 !is_among(c, own_commands, sizeof own_commands / sizeof *own_commands)));
+}
+
+bool
+resp_gateway_refuses(const RespCommand *c)
+{
+	return !resp_touches_keys(c) && node_is_gateway() &&
+		   is_among(c, refused_commands, sizeof refused_commands / sizeof *refused_commands);
+}
+
+Status
+resp_gateway_refuse(RespClient *k, const RespRequest *r)
+{
+	char leader[MEMBERSHIP_ADDRESS_MAX + 1];
+
+	KV_TRY(resp_commit(k));
+	resp_queue_abort(k);
+	replstate_leader_address(leader);
+	return resp_error(k, "ERR a gateway does not serve '%s', which is about one node: connect to a node%s%s",
+					  r->command->name, leader[0] != '\0' ? ", such as " : "", leader);
+}
+
+static Status
+ask_leader(RespClient *k, Slice user, Slice password, Slice *answer)
+{
+	const Slice word[] = { slice_str("KVD"), slice_str("LOGIN"), user, password };
+	Buf request = { 0 };
+	bool elected;
+	Status st = redis_put_command(&request, word, sizeof word / sizeof *word);
+
+	if (st == ST_OK)
+		st = resp_ask_leader(k, slice_buf(&request), 1, answer, &elected);
+	secret_wipe(request.data, request.cap);
+	buf_free(&request);
+	return st;
+}
+
+/* The question goes without the present login, which may have ended, and would then close the connection. */
+Status
+resp_gateway_log_in(RespClient *k, Slice user, Slice password, bool *good)
+{
+	const Identity before = *identity();
+	Credential credential = { .kind = LOGIN_PASSWORD };
+	char name[USER_NAME_MAX + 1];
+	RedisValue signature;
+	Slice answer;
+	Status st;
+
+	*good = false;
+	identity_reset();
+	st = ask_leader(k, user, password, &answer);
+	identity_set(before.user, before.credential);
+	if (st != ST_OK)
+		return resp_refuse_at(k, ROUTE_LEADER, st);
+	route_wipe_requests(&k->router);
+	if (answer.data[0] != '$')
+		return buf_append_slice(&k->client.out, answer);
+	KV_TRY(redis_take(&answer, &signature));
+	*good = true;
+	if (signature.text.len != sizeof credential.id) {
+		identity_reset();
+		return ST_OK;
+	}
+	memcpy(credential.id, signature.text.data, sizeof credential.id);
+	(void) snprintf(name, sizeof name, "%.*s", (int) user.len, (const char *) user.data);
+	identity_set(name, credential);
+	login_pass();
+	return ST_OK;
+}

@@ -1,0 +1,29 @@
+/*
+ * resp_gateway.h - which Redis commands a gateway runs itself, and the logins of its clients.
+ *
+ * A gateway has no data, scripts, settings or users (backend/gateway.h). So it runs only the commands about its own
+ * connections, and forwards all others, even those that it does not know.
+ */
+#ifndef BACKEND_RESP_GATEWAY_H
+#define BACKEND_RESP_GATEWAY_H
+
+#include "resp_commands.h"
+
+/*
+ * Call this for a command that this release does not know. Returns true if this process is a gateway that forwards it,
+ * because the leader may be newer. r->command is then a row that stands for any write.
+ */
+bool resp_gateway_takes_unknown(const RespClient *k, RespRequest *r);
+/* Returns true if this process is a gateway, and the leader has to run the command. */
+bool resp_gateway_forwards(const RespCommand *c);
+/* Returns true if this process is a gateway, and the command needs a connection to a node. */
+bool resp_gateway_refuses(const RespCommand *c);
+/* The RespHandler that refuses such a command. */
+KV_CHECK Status resp_gateway_refuse(RespClient *k, const RespRequest *r);
+/*
+ * Has the leader check a login, and parks meanwhile. After a refusal, the client's error is in the output, and *good is
+ * false. A client of the user "default" that needs no password stays without a login.
+ */
+KV_CHECK Status resp_gateway_log_in(RespClient *k, Slice user, Slice password, bool *good);
+
+#endif

@@ -1,0 +1,147 @@
+/*
+ * gateway_frames.c - encodes and decodes what only a gateway and its nodes exchange (backend/gateway_frames.h). Pure.
+ *
+ *   hello   u8 version, u8 length of the release, the release
+ *   status  u8 version, 16 bytes cluster id, u64 each: node, leader, term; u32 each: election timeout, level;
+ *           u8 flags, u8 login mode, u64 each: notify_keyspace_events, max_value_size; u8 number of members, members
+ *   member  u64 id, u8 votes, u8 length of the address, the address
+ *   sender  u8 flags; with a login also 32 bytes signature, and the user's name
+ */
+#include "backend/gateway_frames.h"
+
+#include "common/coding.h"
+
+enum { STATUS_HEAD = 68, MEMBER_HEAD = 10 };
+enum { STATUS_SERVES = 1, STATUS_HAS_SHARDS = 2 };
+enum { SENDER_IS_LOCAL = 1, SENDER_IS_ENCRYPTED = 2 };
+
+_Static_assert(MEMBERSHIP_ADDRESS_MAX <= UINT8_MAX, "one byte has the length of an address");
+
+/* Copies text to `out`, which has room for `most` bytes and a NUL. Returns false if it is longer, or contains a NUL. */
+static bool
+copy_text(Slice text, size_t most, char *out)
+{
+	if (text.len > most || (text.len > 0 && memchr(text.data, 0, text.len) != NULL))
+		return false;
+	if (text.len > 0)
+		memcpy(out, text.data, text.len);
+	out[text.len] = '\0';
+	return true;
+}
+
+Status
+gateway_put_hello(Buf *out, const GatewayHello *hello)
+{
+	const uint8_t head[] = { hello->version, (uint8_t) hello->release.len };
+
+	KV_TRY(buf_append(out, head, sizeof head));
+	return buf_append_slice(out, hello->release);
+}
+
+bool
+gateway_read_hello(Slice payload, GatewayHello *out)
+{
+	Reader r = reader_of(payload.data, payload.len);
+
+	out->version = read_u8(&r);
+	out->release = read_bytes(&r, read_u8(&r));
+	return reader_ok(&r) && out->version > 0;
+}
+
+Status
+gateway_put_status(Buf *out, const GatewayStatus *s)
+{
+	uint8_t head[STATUS_HEAD] = { s->version };
+
+	memcpy(head + 1, s->cluster_id, sizeof s->cluster_id);
+	put_u64(head + 17, s->node);
+	put_u64(head + 25, s->leader);
+	put_u64(head + 33, s->term);
+	put_u32(head + 41, s->election_ms);
+	put_u32(head + 45, s->level);
+	head[49] = (uint8_t) ((s->serves ? STATUS_SERVES : 0) | (s->has_shards ? STATUS_HAS_SHARDS : 0));
+	head[50] = (uint8_t) s->settings.login_mode;
+	put_u64(head + 51, (uint64_t) s->settings.notify_keyspace_events);
+	put_u64(head + 59, (uint64_t) s->settings.max_value_size);
+	head[67] = (uint8_t) s->n;
+	KV_TRY(buf_append(out, head, sizeof head));
+	for (const GatewayMember *m = s->member; m < s->member + s->n; m++) {
+		uint8_t member[MEMBER_HEAD] = { [8] = m->votes, [9] = (uint8_t) strlen(m->address) };
+
+		put_u64(member, m->id);
+		KV_TRY(buf_append(out, member, sizeof member));
+		KV_TRY(buf_append_slice(out, slice_str(m->address)));
+	}
+	return ST_OK;
+}
+
+static bool
+read_members(Reader *r, GatewayStatus *out)
+{
+	out->n = read_u8(r);
+	if (out->n > MEMBERSHIP_NODES_MAX)
+		return false;
+	for (GatewayMember *m = out->member; m < out->member + out->n; m++) {
+		Slice address;
+
+		m->id = read_u64(r);
+		m->votes = read_u8(r) != 0;
+		address = read_bytes(r, read_u8(r));
+		if (!reader_ok(r) || !copy_text(address, MEMBERSHIP_ADDRESS_MAX, m->address))
+			return false;
+	}
+	return reader_ok(r);
+}
+
+bool
+gateway_read_status(Slice payload, GatewayStatus *out)
+{
+	Reader r = reader_of(payload.data, payload.len);
+	uint8_t flags, mode;
+
+	if (payload.len < STATUS_HEAD)
+		return false;
+	out->version = read_u8(&r);
+	memcpy(out->cluster_id, read_bytes(&r, sizeof out->cluster_id).data, sizeof out->cluster_id);
+	out->node = read_u64(&r);
+	out->leader = read_u64(&r);
+	out->term = read_u64(&r);
+	out->election_ms = read_u32(&r);
+	out->level = read_u32(&r);
+	flags = read_u8(&r);
+	out->serves = (flags & STATUS_SERVES) != 0;
+	out->has_shards = (flags & STATUS_HAS_SHARDS) != 0;
+	mode = read_u8(&r);
+	out->settings.login_mode = mode < USER_MODE_REQUIRED ? (UserMode) mode : USER_MODE_REQUIRED;
+	out->settings.notify_keyspace_events = (int64_t) (read_u64(&r) & INT64_MAX);
+	out->settings.max_value_size = (int64_t) (read_u64(&r) & INT64_MAX);
+	return out->version > 0 && read_members(&r, out);
+}
+
+Status
+gateway_put_sender(Buf *out, const GatewaySender *s)
+{
+	const uint8_t flags =
+		(uint8_t) ((s->is_local ? SENDER_IS_LOCAL : 0) | (s->is_encrypted ? SENDER_IS_ENCRYPTED : 0));
+
+	KV_TRY(buf_append(out, &flags, sizeof flags));
+	if (s->user[0] == '\0')
+		return ST_OK;
+	KV_TRY(buf_append(out, s->signature, sizeof s->signature));
+	return buf_append_slice(out, slice_str(s->user));
+}
+
+bool
+gateway_read_sender(Slice bytes, GatewaySender *out)
+{
+	if (bytes.len == 0)
+		return false;
+	*out = (GatewaySender){ .is_local = (bytes.data[0] & SENDER_IS_LOCAL) != 0,
+							.is_encrypted = (bytes.data[0] & SENDER_IS_ENCRYPTED) != 0 };
+	if (bytes.len == 1)
+		return true;
+	if (bytes.len <= 1 + sizeof out->signature)
+		return false;
+	memcpy(out->signature, bytes.data + 1, sizeof out->signature);
+	return copy_text(slice_after(bytes, 1 + sizeof out->signature), USER_NAME_MAX, out->user);
+}

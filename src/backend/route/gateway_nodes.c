@@ -1,0 +1,477 @@
+/*
+ * gateway_nodes.c - finds and follows the leader of a gateway's cluster (backend/gateway.h). Runs in the gateway.
+ *
+ * A follower learns of a new leader from Raft. A gateway keeps a link to each node instead, and asks for its status.
+ * It asks rarely while the leader answers, and often as soon as there is doubt, so it knows of an election's result
+ * about as early as a follower does. These links carry no requests, and need no login.
+ *
+ * The addresses are those of the URI, and the advertised ones of members that no address of the URI leads to. The first
+ * node that answers decides which cluster this is.
+ */
+#include <stdio.h>
+
+#include "backend/gateway.h"
+#include "backend/gateway_frames.h"
+#include "backend/permissions.h"
+#include "common/config.h"
+#include "common/elog.h"
+#include "common/integer.h"
+#include "ipc/nodestate.h"
+#include "link.h"
+#include "port/clock.h"
+#include "replication/replstate.h"
+#include "storage/level.h"
+#include "storage/notifier.h"
+
+/* The pauses between two questions to a node: while the leader answers, in doubt, and in a long outage. */
+#define CALM_NS (1000 * MS_NS)
+#define DOUBT_NS (20 * MS_NS)
+#define OUTAGE_NS (250 * MS_NS)
+/* Doubt lasts this long after its cause, and counts as an outage after LONG_DOUBT_NS. */
+#define DOUBT_LASTS_NS (200 * MS_NS)
+#define LONG_DOUBT_NS (10000 * MS_NS)
+/* A node's status no longer counts if a question has been open for this long. Its link is replaced after SILENT_NS. */
+#define STALE_NS (2000 * MS_NS)
+#define SILENT_NS (5000 * MS_NS)
+#define REDIAL_MIN_NS (100 * MS_NS)
+#define LOOKUP_NS (2 * MS_NS)
+/* The gateway's own id in the view. No member has it. */
+#define OWN_ID UINT64_MAX
+#define NODES_MAX (GATEWAY_ADDRESSES_MAX + MEMBERSHIP_NODES_MAX)
+#define TROUBLE_BYTES 256
+
+/* One address at which a node may answer. */
+typedef struct Node {
+	/* The address, or "" if this entry is free. */
+	char address[MEMBERSHIP_ADDRESS_MAX + 1];
+	NodeLink *link;
+	/* When the last status was asked for, or the last link was opened, and when the last status came. */
+	uint64_t asked_ns, heard_ns;
+	/* The last status. It is valid only if heard_ns is not 0. */
+	GatewayStatus status;
+	/* Why this gateway cannot use the node although it answers, or "". */
+	char trouble[TROUBLE_BYTES];
+} Node;
+
+static struct {
+	const GatewayTarget *target;
+	/* The first target->n entries have the addresses of the URI. */
+	Node node[NODES_MAX];
+	Link links;
+	bool knows_id;
+	uint8_t id[16];
+	/* When the present doubt began and when it ends. */
+	uint64_t doubt_began_ns, doubt_ends_ns;
+	/* When gateway_tend() has to look at the nodes again. */
+	uint64_t due_ns;
+	ReplView view;
+} cluster;
+
+static Node *
+nodes_end(void)
+{
+	return cluster.node + NODES_MAX;
+}
+
+static Node *
+node_at(const char *address)
+{
+	for (Node *n = cluster.node; n < nodes_end(); n++)
+		if (strcmp(n->address, address) == 0)
+			return n;
+	return NULL;
+}
+
+static bool
+is_up(const Node *n, uint64_t now_ns)
+{
+	return n->heard_ns != 0 && n->link != NULL &&
+		   (n->asked_ns <= n->heard_ns || now_ns < n->asked_ns + STALE_NS);
+}
+
+/* Returns the first address at which the member answers, so that one of the URI is preferred. Returns NULL without. */
+static const Node *
+node_of_member(uint64_t id, uint64_t now_ns)
+{
+	for (const Node *n = cluster.node; n < nodes_end(); n++)
+		if (is_up(n, now_ns) && n->status.node == id)
+			return n;
+	return NULL;
+}
+
+/* ---- opening a link */
+
+static Status
+make_tls_context(TlsContext **out)
+{
+	const TlsOptions o = { .cert = "", .key = "", .ca = cluster.target->ca };
+
+	return tls_client_context(&o, cluster.target->check, out);
+}
+
+/* The CA is read for each link, so a renewed one takes effect without a restart. */
+bool
+gateway_begin_link(NodeLink *l)
+{
+	Buf hello = { 0 };
+	TlsContext *context = NULL;
+	Status st = cluster.target->encrypts ? make_tls_context(&context) : ST_OK;
+
+	if (st == ST_OK && context != NULL)
+		st = tls_connect(&l->conn, context, l->dialer.host);
+	tls_context_free(context);
+	if (st == ST_OK)
+		st = gateway_put_hello(&hello, &(GatewayHello){ GATEWAY_VERSION, slice_str(KVD_VERSION) });
+	if (st == ST_OK)
+		node_link_put(l, FRAME_GATEWAY, (uint64_t) l->destination, slice_buf(&hello));
+	else
+		gateway_note_trouble(l, slice_str(status_detail()));
+	buf_free(&hello);
+	return st == ST_OK;
+}
+
+void
+gateway_note_trouble(const NodeLink *l, Slice why)
+{
+	Node *n = node_at(l->address);
+	char text[TROUBLE_BYTES];
+
+	(void) snprintf(text, sizeof text, "%.*s", (int) why.len, (const char *) why.data);
+	for (char *p = text; *p != '\0';
+		 p++) /* The text may come from the other end, and goes to logs and errors. */
+		*p = *p >= ' ' && *p <= '~' ? *p : (char) ' ';
+	if (n == NULL || strcmp(n->trouble, text) == 0)
+		return;
+	memcpy(n->trouble, text, sizeof text);
+	elog(LOG_LEVEL_WARNING, "the node at %s cannot be used: %s", n->address, text);
+}
+
+/* ---- the status */
+
+/* Returns why this gateway cannot serve the cluster of a node with this status, or NULL if it can. */
+static const char *
+objection_to(const GatewayStatus *s)
+{
+	if (cluster.knows_id && memcmp(s->cluster_id, cluster.id, sizeof cluster.id) != 0)
+		return "it belongs to another cluster than the node that answered first. If the cluster was "
+			   "replaced, "
+			   "restart this gateway";
+	if (s->has_shards)
+		return "its cluster has shards, which a gateway does not serve: connect to the nodes";
+	if (s->level != 0 && s->level < LEVEL_OUTCOME_RECORDS)
+		return "its cluster is at too old a feature level: upgrade all nodes, and see kvctl cluster upgrade";
+	return NULL;
+}
+
+static void
+follow_settings(const GatewaySettings *s)
+{
+	if (atomic_exchange(&nodestate()->gateway_login_mode, (uint32_t) s->login_mode + 1) != s->login_mode + 1)
+		permissions_reload();
+	config.max_value_size = s->max_value_size;
+	if (config.notify_keyspace_events == s->notify_keyspace_events)
+		return;
+	config.notify_keyspace_events = s->notify_keyspace_events;
+	notifier_role_changed(); /* Subscribers have to ask for other events now. */
+}
+
+bool
+gateway_take_status(NodeLink *l, Slice payload)
+{
+	GatewayStatus s;
+	Node *n = node_at(l->address);
+	const char *objection;
+
+	if (!gateway_read_status(payload, &s))
+		return false;
+	objection = objection_to(&s);
+	if (objection != NULL) {
+		gateway_note_trouble(l, slice_str(objection));
+		return false;
+	}
+	cluster.knows_id = true;
+	memcpy(cluster.id, s.cluster_id, sizeof cluster.id);
+	if (s.serves)
+		follow_settings(&s.settings);
+	if (n != NULL && n->link == l) {
+		n->status = s;
+		n->heard_ns = clock_mono_ns();
+		n->trouble[0] = '\0';
+		cluster.due_ns = 0;
+	}
+	return true;
+}
+
+/* ---- the view */
+
+/* Returns the status that knows best: one that names a leader, of the highest term. Returns NULL if none answers. */
+static const GatewayStatus *
+newest_status(uint64_t now_ns)
+{
+	const GatewayStatus *best = NULL;
+
+	for (const Node *n = cluster.node; n < nodes_end(); n++) {
+		const GatewayStatus *s = &n->status;
+
+		if (is_up(n, now_ns) && (best == NULL || (s->leader != 0) > (best->leader != 0) ||
+								 ((s->leader != 0) == (best->leader != 0) && s->term > best->term)))
+			best = s;
+	}
+	return best;
+}
+
+static bool
+is_member_address(const GatewayStatus *s, const char *address)
+{
+	for (const GatewayMember *m = s->member; m < s->member + s->n; m++)
+		if (strcmp(m->address, address) == 0)
+			return true;
+	return false;
+}
+
+/* Adds the addresses of members that answer at no other one, and drops those that are no longer needed. */
+static void
+learn_addresses(const GatewayStatus *s, uint64_t now_ns)
+{
+	for (Node *n = cluster.node + cluster.target->n; n < nodes_end(); n++) {
+		bool is_second = is_up(n, now_ns) && node_of_member(n->status.node, now_ns) != n;
+
+		if (n->address[0] == '\0' || (is_member_address(s, n->address) && !is_second))
+			continue;
+		if (n->link != NULL)
+			node_link_free(n->link);
+		memset(n, 0, sizeof *n);
+	}
+	for (const GatewayMember *m = s->member; m < s->member + s->n; m++) {
+		Node *unused = node_at("");
+
+		if (m->address[0] != '\0' && unused != NULL && node_at(m->address) == NULL &&
+			node_of_member(m->id, now_ns) == NULL)
+			memcpy(unused->address, m->address, sizeof unused->address);
+	}
+}
+
+/* The advertised address is the second choice, for an address of the URI that leads to another node each time. */
+static void
+describe_member(const GatewayMember *m, ReplPeer *p, uint64_t now_ns)
+{
+	const Node *n = node_of_member(m->id, now_ns);
+	const ReplPeer before = *p;
+
+	*p = (ReplPeer){ .id = m->id, .voter = m->votes };
+	memcpy(p->direct_address, m->address, sizeof p->direct_address);
+	if (n == NULL) {
+		memcpy(p->client_address, before.id == m->id ? before.client_address : m->address,
+			   sizeof p->client_address);
+		return;
+	}
+	memcpy(p->client_address, n->address, sizeof p->client_address);
+	p->heard_ms = n->heard_ns / MS_NS;
+	p->release.level = LEVEL_OUTCOME_RECORDS; /* In a view, this says that the member is connected. */
+}
+
+static void
+note_leader(const GatewayStatus *s)
+{
+	ReplView *v = &cluster.view;
+	uint64_t leader = s != NULL ? s->leader : 0;
+	const ReplPeer *p = leader != 0 ? replview_peer(v, leader) : NULL;
+
+	if (leader == v->leader && (leader == 0 || s->term == v->term))
+		return;
+	v->leader = leader;
+	v->term = s != NULL && leader != 0 ? s->term : v->term;
+	v->leader_changes += leader != 0;
+	atomic_store(&nodestate()->term, v->term);
+	if (p != NULL)
+		elog(LOG_LEVEL_LOG, "the leader is at %s, in term %llu", p->client_address,
+			 (unsigned long long) v->term);
+	else
+		elog(LOG_LEVEL_LOG, s != NULL ? "no node knows a leader" : "no node answers");
+	notifier_role_changed();
+}
+
+static void
+publish_view(uint64_t now_ns)
+{
+	const GatewayStatus *s = newest_status(now_ns);
+	ReplView *v = &cluster.view;
+	GatewayStatus copy;
+
+	if (s != NULL)
+		s = memcpy(&copy, s, sizeof copy); /* Its entry may be dropped now. */
+	if (s != NULL)
+		learn_addresses(s, now_ns);
+	for (int i = 0; i < v->n && s == NULL; i++)
+		v->peer[i].release.level = 0;
+	if (s != NULL) {
+		v->n = s->n;
+		v->election_ms = s->election_ms;
+		for (int i = 0; i < s->n; i++)
+			describe_member(&s->member[i], &v->peer[i], now_ns);
+	}
+	note_leader(s);
+	if (v->leader != 0)
+		v->leader_heard_ms = now_ns / MS_NS;
+	replstate_publish(v);
+}
+
+/* ---- asking */
+
+static bool
+leader_serves(uint64_t now_ns)
+{
+	const Node *n = cluster.view.leader != 0 ? node_of_member(cluster.view.leader, now_ns) : NULL;
+
+	return n != NULL && n->status.serves;
+}
+
+void
+gateway_doubt_leader(uint64_t now_ns)
+{
+	if (now_ns >= cluster.doubt_ends_ns) {
+		cluster.doubt_began_ns = now_ns;
+		cluster.due_ns = 0;
+	}
+	cluster.doubt_ends_ns = now_ns + DOUBT_LASTS_NS;
+}
+
+static uint64_t
+pause_ns(uint64_t now_ns)
+{
+	if (now_ns >= cluster.doubt_ends_ns)
+		return CALM_NS;
+	return now_ns < cluster.doubt_began_ns + LONG_DOUBT_NS ? DOUBT_NS : OUTAGE_NS;
+}
+
+static void
+open_link(Node *n, uint64_t now_ns)
+{
+	n->asked_ns = now_ns;
+	n->link = node_link_new(&cluster.links, now_ns);
+	if (n->link == NULL)
+		return;
+	n->link->destination = ROUTE_LEADER;
+	memcpy(n->link->address, n->address, sizeof n->link->address);
+	dial_begin(n->link, now_ns);
+}
+
+/* Opens the node's link, or asks on it. Returns when the node has to be looked at again. */
+static uint64_t
+tend_node(Node *n, uint64_t now_ns)
+{
+	uint64_t pause = pause_ns(now_ns),
+			 redial = n->trouble[0] != '\0' ? CALM_NS : max_u64(pause, REDIAL_MIN_NS);
+
+	if (n->link == NULL && now_ns >= n->asked_ns + redial)
+		open_link(n, now_ns);
+	if (n->link == NULL)
+		return n->asked_ns + redial;
+	if (n->link->stage < LINK_READY) {
+		dial_tend(n->link, now_ns);
+	} else if (n->link->stage == LINK_READY && n->asked_ns <= n->heard_ns && now_ns >= n->asked_ns + pause) {
+		n->asked_ns = now_ns;
+		node_link_put(n->link, FRAME_STATUS, 0, slice_of(NULL, 0));
+	}
+	node_link_send(n->link);
+	if (n->link->stage > LINK_READY || (n->asked_ns > n->heard_ns && now_ns >= n->asked_ns + SILENT_NS)) {
+		node_link_free(n->link);
+		n->link = NULL;
+		n->heard_ns = 0;
+		return now_ns + REDIAL_MIN_NS;
+	}
+	if (n->link->stage == LINK_LOOKS_UP)
+		return now_ns + LOOKUP_NS;
+	return n->asked_ns > n->heard_ns ? now_ns + OUTAGE_NS : n->asked_ns + pause;
+}
+
+/* Returns true if a link is being opened or has broken, which no timer announces. */
+static bool
+has_link_to_tend(void)
+{
+	for (const Link *at = cluster.links.next; at != &cluster.links; at = at->next) {
+		const NodeLink *l = OWNER_OF(at, NodeLink, all);
+
+		if (l->stage != LINK_READY || l->out.bytes.len > 0)
+			return true;
+	}
+	return false;
+}
+
+uint64_t
+gateway_tend(uint64_t now_ns)
+{
+	if (now_ns < cluster.due_ns && !has_link_to_tend())
+		return cluster.due_ns;
+	publish_view(now_ns);
+	if (!leader_serves(now_ns))
+		gateway_doubt_leader(now_ns);
+	cluster.due_ns = now_ns + pause_ns(now_ns);
+	for (Node *n = cluster.node; n < nodes_end(); n++)
+		if (n->address[0] != '\0')
+			cluster.due_ns = min_u64(cluster.due_ns, tend_node(n, now_ns));
+	return cluster.due_ns;
+}
+
+/* ---- for the rest of the gateway */
+
+Status
+gateway_follow(const GatewayTarget *target)
+{
+	TlsContext *context = NULL;
+
+	cluster.target = target;
+	if (target->encrypts)
+		KV_TRY(make_tls_context(&context));
+	tls_context_free(context);
+	link_init(&cluster.links);
+	for (int i = 0; i < target->n; i++)
+		memcpy(cluster.node[i].address, target->address[i], sizeof cluster.node[i].address);
+	cluster.view = (ReplView){ .self = OWN_ID,
+							   .role = NODE_FOLLOWER,
+							   .level = LEVEL_OUTCOME_RECORDS,
+							   .election_ms = (uint32_t) config.election_timeout,
+							   .leader_heard_ms = clock_mono_ms() };
+	replstate_publish(&cluster.view);
+	return ST_OK;
+}
+
+/* A leader that the gateway cannot use is an obstacle, too, while other nodes already run a newer release. */
+Status
+gateway_check_obstacle(void)
+{
+	uint64_t now_ns = clock_mono_ns();
+	const ReplPeer *leader = replview_peer(&cluster.view, cluster.view.leader);
+	const Node *n = leader != NULL ? node_at(leader->client_address) : NULL;
+
+	for (const Node *any = cluster.node; any < nodes_end() && n == NULL; any++)
+		if (any->trouble[0] != '\0' && newest_status(now_ns) == NULL)
+			n = any;
+	if (n == NULL || n->trouble[0] == '\0')
+		return ST_OK;
+	return status_fail(ST_FOREIGN, "the gateway cannot use the node at %s: %s", n->address, n->trouble);
+}
+
+Status
+gateway_check_leader(void)
+{
+	GatewayCounters c = gateway_counters();
+
+	if (leader_serves(clock_mono_ns()))
+		return ST_OK;
+	KV_TRY(gateway_check_obstacle());
+	return status_fail(ST_NOT_LEADER, "no leader answers, and %d of %d nodes do", c.nodes_up, c.nodes);
+}
+
+GatewayCounters
+gateway_counters(void)
+{
+	GatewayCounters c = { .leader_changes = cluster.view.leader_changes };
+	uint64_t now_ns = clock_mono_ns();
+
+	for (const Node *n = cluster.node; n < nodes_end(); n++) {
+		c.nodes += n->address[0] != '\0';
+		c.nodes_up += is_up(n, now_ns);
+	}
+	return c;
+}

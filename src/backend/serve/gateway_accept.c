@@ -1,0 +1,114 @@
+/*
+ * gateway_accept.c - accepts the connections of a gateway's clients. Runs in the gateway.
+ *
+ * A node has a postmaster and waiting backends for this. A gateway is one process, so its event loop also listens.
+ */
+#include "gateway_accept.h"
+
+#include "backend/events.h"
+#include "backend/login.h"
+#include "backend/pool_shared.h"
+#include "common/config.h"
+#include "common/elog.h"
+#include "common/kv_assert.h"
+#include "connection.h"
+#include "first_bytes.h"
+#include "port/net.h"
+
+#define LISTENERS_MAX 64
+#define ACCEPTS_AT_ONCE 64
+/* After a failure of accept(), such as a lack of descriptors, the sockets are left alone for this long. */
+#define PAUSE_NS (100 * MS_NS)
+
+static struct {
+	EventSource source[LISTENERS_MAX];
+	bool has_client[LISTENERS_MAX];
+	int n;
+	/* The time until which nothing is accepted, or 0. */
+	uint64_t paused_until_ns;
+} listeners;
+
+/* EventSource.ready() */
+static void
+on_client(EventSource *s)
+{
+	listeners.has_client[s - listeners.source] = true;
+}
+
+static Status
+watch_all(int want)
+{
+	for (int i = 0; i < listeners.n; i++)
+		KV_TRY(events_want(&listeners.source[i], want));
+	return ST_OK;
+}
+
+Status
+gateway_listen(const int *fds, int n)
+{
+	KV_ASSERT(n <= LISTENERS_MAX);
+	listeners.n = n;
+	for (int i = 0; i < n; i++)
+		listeners.source[i] = (EventSource){ .ready = on_client, .fd = fds[i] };
+	return watch_all(CONN_READ);
+}
+
+void
+gateway_stop_listening(void)
+{
+	for (int i = 0; i < listeners.n; i++) {
+		events_forget(&listeners.source[i]);
+		net_close(listeners.source[i].fd);
+	}
+	listeners.n = 0;
+}
+
+/* The first bytes may not have come yet, so the refusal is always in Redis' protocol. */
+static void
+refuse(int fd)
+{
+	static const char text[] =
+		"-ERR max number of clients reached at this gateway " MAX_CONNECTIONS_NAMED "\r\n";
+
+	login_log_refusal(
+		"a client was refused, because max_connections are in use, or all files that a process may open");
+	(void) net_send_some(fd, text, sizeof text - 1);
+	net_close(fd);
+}
+
+static Status
+accept_from(int listener, int room)
+{
+	for (int i = 0; i < ACCEPTS_AT_ONCE; i++) {
+		int fd;
+
+		KV_TRY(net_accept(listener, &fd));
+		if (fd < 0)
+			break;
+		if (i < room && pool_connections() < config.max_connections)
+			connection_open(fd);
+		else
+			refuse(fd);
+	}
+	return ST_OK;
+}
+
+Status
+gateway_accept(int room)
+{
+	if (listeners.paused_until_ns != 0 && loop_now_ns >= listeners.paused_until_ns) {
+		listeners.paused_until_ns = 0;
+		KV_TRY(watch_all(CONN_READ));
+	}
+	for (int i = 0; i < listeners.n; i++) {
+		bool has_client = listeners.has_client[i];
+
+		listeners.has_client[i] = false;
+		if (!has_client || accept_from(listeners.source[i].fd, room) == ST_OK)
+			continue;
+		login_log_refusal(status_detail());
+		listeners.paused_until_ns = loop_now_ns + PAUSE_NS;
+		return watch_all(0);
+	}
+	return ST_OK;
+}

@@ -1,0 +1,339 @@
+/*
+ * link_gateway.c - the logins and bounds on the link of a gateway (link_gateway.h). Runs in a pool backend.
+ *
+ * Whoever can reach the port can open such a link, and send any frame on it. So the link gets what the same peer would
+ * get with connections of its own, and no more: the permissions of the logins that it proves, its own address, and a
+ * share of the node for each user.
+ */
+#include "link_gateway.h"
+
+#include <stdlib.h>
+
+#include "backend/activity.h"
+#include "backend/login.h"
+#include "backend/permissions.h"
+#include "backend/shards.h"
+#include "backend/users.h"
+#include "client_life.h"
+#include "common/config.h"
+#include "common/integer.h"
+#include "common/key_table.h"
+#include "replication/replstate.h"
+#include "storage/access.h"
+
+#define LIBRARY "kvd-gateway"
+/* The link remembers this many logins, so that a new stand-in needs no permit, and leaves no line in the audit log. */
+#define KNOWN_LOGINS 32
+/* At most this many stand-ins of one link wait for a login, or run a request without the login that they need. */
+#define UNAUTHENTICATED_MAX 64
+/* Without a login, a link may use only so many indexes, and frames of this size. The latter has room for an AUTH. */
+#define UNAUTHENTICATED_INDEXES 4096
+#define UNAUTHENTICATED_FRAME_MAX (2 * LOGIN_REQUEST_MAX)
+/* A user's stand-ins in one pool backend may number this part of max_connections. */
+#define USER_PART 2
+/* Beside its clients' stand-ins, a user needs some for the events and the counts of its subscribers. */
+#define USER_EXTRA 8
+
+typedef struct KnownLogin {
+	GatewaySender sender;
+	Credential credential;
+} KnownLogin;
+
+struct GatewayLink {
+	Client *link;
+	/* The link's own address and encryption, without a login. */
+	Identity origin;
+	uint8_t version;
+	GatewaySettings told;
+	KnownLogin known[KNOWN_LOGINS];
+	unsigned logins;
+	int unauthenticated;
+	/* The value of access_number() when a client of the gateway last proved a login. */
+	uint64_t vouched_at;
+};
+
+typedef struct UserCount {
+	/* The user's name. It must come first, as the key of common/key_table.h. */
+	Slice name;
+	int stand_ins;
+} UserCount;
+
+/* The stand-ins of all gateways in this process, as a table of UserCount. */
+static KeyTable user_counts = { .entry_size = sizeof(UserCount) };
+
+Status
+gateway_link_open(Slice payload, GatewayLink **out)
+{
+	const Identity *who = identity();
+	GatewayHello hello;
+	GatewayLink *g;
+
+	if (!gateway_read_hello(payload, &hello))
+		return status_fail(ST_BAD_REQUEST, "the greeting of a gateway is malformed");
+	if ((config.protocols & PROTOCOLS_REDIS) == 0 && !my_client->arrival.own_port)
+		return status_fail(ST_BAD_REQUEST,
+						   "the Redis protocol is switched off on this port (setting protocols)");
+	g = *out = calloc(1, sizeof *g);
+	if (g == NULL)
+		return status_fail(ST_OUT_OF_MEMORY, "no memory for the link of a gateway");
+	g->link = my_client;
+	g->version = (uint8_t) min_u64(hello.version, GATEWAY_VERSION);
+	g->origin = (Identity){ .loopback = who->loopback, .tls = who->tls, .family = who->family };
+	memcpy(g->origin.address, who->address, sizeof g->origin.address);
+	activity_set_text(ACTIVITY_LIBRARY, slice_str(LIBRARY));
+	activity_set_text(ACTIVITY_LIBRARY_VERSION, hello.release);
+	return ST_OK;
+}
+
+void
+gateway_link_free(GatewayLink *g)
+{
+	if (g != NULL)
+		secret_wipe(g, sizeof *g);
+	free(g);
+}
+
+/* ---- the status */
+
+static GatewaySettings
+settings_for(const GatewayLink *g)
+{
+	Identity remote = g->origin;
+	GatewaySettings s = { USER_MODE_REQUIRED, config.notify_keyspace_events, config.max_value_size };
+
+	remote.loopback = false;
+	if (!users_ask_login(&g->origin))
+		s.login_mode = users_ask_login(&remote) ? USER_MODE_LOCAL : USER_MODE_OPEN;
+	return s;
+}
+
+static void
+describe_node(const GatewayLink *g, GatewayStatus *s)
+{
+	ReplView v;
+
+	replstate_view(&v);
+	*s = (GatewayStatus){ .version = g->version,
+						  .node = v.self,
+						  .leader = v.leader,
+						  .term = v.term,
+						  .election_ms = v.election_ms,
+						  .level = kvstore_level(),
+						  .serves = replstate_may_lead(),
+						  .has_shards = shard_number() != 0,
+						  .settings = g->told };
+	memcpy(s->cluster_id, kvstore_control()->cluster_id, sizeof s->cluster_id);
+	for (const ReplPeer *p = v.peer; p < v.peer + v.n; p++) {
+		GatewayMember *m = &s->member[s->n];
+
+		if (!replview_is_listed(&v, p))
+			continue;
+		*m = (GatewayMember){ .id = p->id, .votes = p->voter };
+		memcpy(m->address, p->client_address, sizeof m->address);
+		s->n++;
+	}
+}
+
+Status
+gateway_link_tell_status(GatewayLink *g, bool only_news)
+{
+	GatewayStatus s;
+	GatewaySettings now = settings_for(g);
+
+	if (only_news && now.login_mode == g->told.login_mode && now.max_value_size == g->told.max_value_size &&
+		now.notify_keyspace_events == g->told.notify_keyspace_events)
+		return ST_OK;
+	g->told = now;
+	describe_node(g, &s);
+	buf_clear(&g->link->key);
+	KV_TRY(gateway_put_status(&g->link->key, &s));
+	return frame_put(&g->link->out, FRAME_STATUS, 0, slice_buf(&g->link->key));
+}
+
+/* ---- frames */
+
+bool
+gateway_link_takes(uint8_t kind)
+{
+	return kind == FRAME_REQUEST || kind == FRAME_IDENTIFIED || kind == FRAME_RECALL || kind == FRAME_TRACE ||
+		   kind == FRAME_CANCEL || kind == FRAME_TAKEN || kind == FRAME_READS || kind == FRAME_INPUT_ENDED ||
+		   kind == FRAME_CLOCK || kind == FRAME_SINCE || kind == FRAME_STATUS;
+}
+
+/* Only a pool backend that passes a frame to a backend of its own node has a use for the other fields of a try. */
+bool
+gateway_link_allows(const Frame *f, const RequestFrame *q)
+{
+	const IdentifiedTry *t = &q->identified;
+
+	return (uint32_t) f->id < GATEWAY_INDEXES && q->protocol == PROTOCOLS_REDIS && q->told_version == 0 &&
+		   t->earlier.len == 0 && t->begins == 0 && t->one_ends == 0;
+}
+
+/* ---- logins */
+
+/* The gateway can deny that its client is local or encrypted. It cannot claim more than its link is. */
+static Identity
+identity_without_login(const GatewayLink *g, const GatewaySender *s)
+{
+	Identity who = g->origin;
+
+	who.loopback &= s->is_local;
+	who.tls &= s->is_local || s->is_encrypted;
+	return who;
+}
+
+static const KnownLogin *
+find_known(const GatewayLink *g, const GatewaySender *s)
+{
+	for (const KnownLogin *k = g->known; k < g->known + KNOWN_LOGINS; k++)
+		if (strcmp(k->sender.user, s->user) == 0 &&
+			secret_equal(k->sender.signature, s->signature, sizeof s->signature))
+			return k;
+	return NULL;
+}
+
+/* Logs my_client in as the sender. A remembered login is checked against the user as it is stored now. */
+static Status
+log_in(GatewayLink *g, const GatewaySender *s)
+{
+	const Identity who = identity_without_login(g, s);
+	const KnownLogin *known;
+
+	identity_become(&who);
+	if (s->user[0] == '\0')
+		return ST_OK;
+	if (users_are_changing())
+		return users_park(my_client);
+	known = find_known(g, s);
+	if (known != NULL && !my_client->login.is_parked) {
+		KV_TRY(users_admit(s->user, known->credential, &who));
+		identity_set(s->user, known->credential);
+		return ST_OK;
+	}
+	KV_TRY(login_signature(s->user, s->signature));
+	g->known[g->logins++ % KNOWN_LOGINS] = (KnownLogin){ *s, identity()->credential };
+	return ST_OK;
+}
+
+static void
+vouch(GatewayLink *g)
+{
+	g->vouched_at = access_number();
+	g->link->door.vouched = true;
+	login_pass();
+}
+
+void
+gateway_link_vouch(GatewayLink *g)
+{
+	Client *stand_in = my_client;
+
+	if (g->link->door.vouched || identity()->login == LOGIN_NONE || permissions_login_valid() != ST_OK)
+		return;
+	client_switch(g->link);
+	vouch(g);
+	client_switch(stand_in);
+}
+
+/* The link only borrows the login for the check. As that user's connection, the user could end it for all others. */
+static Status
+vouch_by_sender(GatewayLink *g, const GatewaySender *s)
+{
+	const Identity own = *identity();
+	Status st = s->user[0] != '\0' ? log_in(g, s) : ST_LOGIN_FAILED;
+
+	identity_become(&own);
+	activity_set_user(&own);
+	login_release_slot();
+	if (st == ST_OK)
+		vouch(g);
+	return st == ST_OK || st == ST_PARKED ? st : ST_LOGIN_FAILED;
+}
+
+Status
+gateway_link_check_size(GatewayLink *g, Slice in)
+{
+	Client *c = g->link;
+	GatewaySender sender;
+	Slice bytes;
+	Frame head;
+
+	if (c->door.vouched && g->vouched_at != access_number()) { /* That login may have ended. */
+		c->door.vouched = false;
+		login_review(false);
+	}
+	if (!c->door.needs_login || !frame_peek(in, &head) ||
+		(head.size <= UNAUTHENTICATED_FRAME_MAX && (uint32_t) head.id < UNAUTHENTICATED_INDEXES))
+		return ST_OK;
+	if (head.kind != FRAME_REQUEST && head.kind != FRAME_IDENTIFIED && head.kind != FRAME_RECALL)
+		return head.size <= UNAUTHENTICATED_FRAME_MAX ? ST_OK : ST_LOGIN_FAILED;
+	if (in.len < min_u64(head.size, UNAUTHENTICATED_FRAME_MAX))
+		return ST_OK;
+	if (!frame_peek_sender(&head, &bytes) || !gateway_read_sender(bytes, &sender))
+		return ST_LOGIN_FAILED;
+	if (sender.user[0] == '\0' && head.size <= UNAUTHENTICATED_FRAME_MAX)
+		return ST_BUSY; /* This AUTH can come again when another client has logged in. */
+	return vouch_by_sender(g, &sender);
+}
+
+/* ---- bounds */
+
+static Status
+count_for_user(GatewayShare *share)
+{
+	const char *user = identity()->user;
+	int most = (int) (config.max_connections / USER_PART), own = my_client->login.most_connections;
+	UserCount *count = key_table_entry(&user_counts, slice_str(user));
+
+	if (count == NULL)
+		return status_fail(ST_OUT_OF_MEMORY, "no memory for a forwarded request");
+	most = user[0] != '\0' && own != 0 && own < most ? own : most;
+	if (count->stand_ins >= most + USER_EXTRA)
+		return status_fail(
+			ST_TOO_MANY_CONNECTIONS,
+			"user %s may have %d connections, and has more that are active at gateways (kvctl user set "
+			"--connections; max_connections)",
+			user[0] != '\0' ? user : "default", most);
+	count->stand_ins++;
+	share->counts_for_user = true;
+	memcpy(share->user, user, sizeof share->user);
+	return ST_OK;
+}
+
+Status
+gateway_link_admit(GatewayLink *g, Slice sender, GatewayShare *share)
+{
+	bool has_waited = share->is_unauthenticated;
+	GatewaySender s;
+	Status st;
+
+	gateway_link_release(g, share);
+	if (!gateway_read_sender(sender, &s))
+		return status_fail(ST_BAD_REQUEST, "a frame of a gateway names no client");
+	if (!has_waited && g->unauthenticated >= UNAUTHENTICATED_MAX && s.user[0] != '\0' &&
+		find_known(g, &s) == NULL)
+		return ST_BUSY;
+	st = log_in(g, &s);
+	secret_wipe(&s, sizeof s);
+	if (st == ST_OK && !users_ask_login(identity()))
+		return count_for_user(share);
+	if (st != ST_OK && st != ST_PARKED)
+		return st;
+	if (!has_waited && g->unauthenticated >= UNAUTHENTICATED_MAX)
+		return ST_BUSY;
+	share->is_unauthenticated = true;
+	g->unauthenticated++;
+	return st;
+}
+
+void
+gateway_link_release(GatewayLink *g, GatewayShare *share)
+{
+	UserCount *count = share->counts_for_user ? key_table_find(&user_counts, slice_str(share->user)) : NULL;
+
+	g->unauthenticated -= share->is_unauthenticated;
+	if (count != NULL && --count->stand_ins == 0)
+		key_table_remove(&user_counts, count);
+	*share = (GatewayShare){ 0 };
+}

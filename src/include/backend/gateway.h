@@ -1,0 +1,41 @@
+/*
+ * gateway.h - what a gateway knows of its cluster.
+ *
+ * A gateway (kvd --gateway) is one pool backend without data, users or a secret. It acts as a follower that never has
+ * a copy of anything: each request goes to the leader on a link, and a lost answer is recalled. In the place of Raft,
+ * it asks each node for its status, and publishes the result as the view of replication/replstate.h. So the code that
+ * forwards requests needs no other way to find the leader. node_is_gateway() tells whether this process is one.
+ */
+#ifndef BACKEND_GATEWAY_H
+#define BACKEND_GATEWAY_H
+
+#include "common/status.h"
+#include "port/tls.h"
+#include "replication/membership.h"
+
+#define GATEWAY_ADDRESSES_MAX 32
+
+/* The cluster that a gateway serves, as its URI names it. */
+typedef struct GatewayTarget {
+	char address[GATEWAY_ADDRESSES_MAX][MEMBERSHIP_ADDRESS_MAX + 1];
+	int n;
+	bool encrypts;
+	/* With `encrypts`, these say how the nodes' certificates are checked. `ca` is "" with TLS_CHECK_NOTHING. */
+	TlsCheck check;
+	char ca[1024];
+} GatewayTarget;
+
+/* Begins to follow this cluster. `target` has to outlive the process. Returns BAD_SETTING if the CA is unusable. */
+KV_CHECK Status gateway_follow(const GatewayTarget *target);
+/* Returns OK if a leader has answered just now. Otherwise the text of the failure says what is wrong with each node. */
+KV_CHECK Status gateway_check_leader(void);
+
+typedef struct GatewayCounters {
+	/* The number of addresses that are asked, and of those that have answered lately. */
+	int nodes, nodes_up;
+	uint64_t leader_changes;
+} GatewayCounters;
+
+GatewayCounters gateway_counters(void);
+
+#endif
