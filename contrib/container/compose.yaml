@@ -6,6 +6,8 @@
 # Commands inside a container may do everything at its node. All others have to log in:
 #
 #   docker compose -f contrib/container/compose.yaml exec n1 kvctl user add app =rw
+#
+# Redis programs connect to the gateway, at localhost:7410 or gateway:7400. They then do not notice when a node fails.
 name: kvd
 
 x-node: &node
@@ -50,6 +52,16 @@ services:
     environment: { <<: *settings, KVD_NODE_NAME: n3, KVD_ADVERTISE_ADDRESS: n3, KVD_PEER_ADVERTISE_ADDRESS: n3 }
     ports: ["127.0.0.1:7402:7400"]
     volumes: ["n3:/var/lib/kvd", "secret:/run/kvd:ro", "backups:/backups"]
+  gateway:
+    image: kvd
+    restart: unless-stopped
+    depends_on:
+      secret: { condition: service_completed_successfully } # which builds the image
+    entrypoint: [kvd, --gateway, "kv://n1,n2,n3", -c, "listen_addresses=*"]
+    stop_signal: SIGTERM
+    ports: ["127.0.0.1:7410:7400"]
+    healthcheck:
+      test: [CMD, bash, -c, 'exec <>/dev/tcp/127.0.0.1/7400; printf "GET /livez HTTP/1.0\r\n\r\n" >&0; grep -q " 200 "']
 
 volumes:
   backups:

@@ -75,12 +75,13 @@ if [ "$1" -gt 1 ] && [ -e /var/lib/kvd/kvd.control ]; then
 fi
 
 %post
-%{?systemd_post:%systemd_post kvd.service kvd-export.service}
+%{?systemd_post:%systemd_post kvd.service kvd-export.service kvd-gateway.service}
 
 %preun
-%{?systemd_preun:%systemd_preun kvd.service kvd-export.service}
+%{?systemd_preun:%systemd_preun kvd.service kvd-export.service kvd-gateway.service}
 
 %postun
+# The gateway is not restarted, because its programs would notice that.
 %{?systemd_postun_with_restart:%systemd_postun_with_restart kvd.service kvd-export.service}
 
 %files
@@ -92,6 +93,7 @@ fi
 %{_bindir}/kvd-redis-server
 %dir %{_sysconfdir}/kvd
 %{_unitdir}/kvd-export.service
+%{_unitdir}/kvd-gateway.service
 %{_unitdir}/kvd.service
 %{_sysusersdir}/kvd.conf
 %{_mandir}/man1/kv_*.1*

@@ -35,6 +35,7 @@ $guest->until(map {"curl -f localhost:$_/readyz"} 7400 .. 7402);
 my ($password) = $guest->ok('... and its commands', @others) =~ /(\S+)\n\z/;
 is($guest->must("REDISCLI_AUTH='$password' redis-cli -p 740$_ --user app incr n"), $_ + 1 . "\n", "port 740$_ writes")
 	for 0 .. 2;
+is($guest->until("REDISCLI_AUTH='$password' redis-cli -e -p 7410 --user app get n"), "3\n", 'the gateway reads');
 like($guest->ok('a setting for all nodes', recipe('contrib/container/README.md', 'set --all')),
 	qr/\A(?:n\d\t1h\t.*\n){3}\z/, '... reaches each');
 $guest->ok("a node's backup is on a volume", recipe('contrib/container/README.md', 'user add backup'),

@@ -68,6 +68,15 @@ unlink "$dir/shop/templates/service.yaml";
 is(parent('kvd.fullnameOverride=shop,kvd.existingSecret=ours'), 'shop shop-nodes',
 	'the name of the release needs no confirmation');
 
+say_why('the sidecar');
+my ($by_hand, $included) = slurp("$TREE/contrib/helm/README.md") =~ /^```yaml\n(initContainers:.*?)^```/msg;
+spew("$dir/shop/templates/pod.yaml", "kind: Pod\nspec:\n  template:\n    spec:\n" . $included =~ s/^/      /mgr);
+my $pod = run_command($helm, qw(template kvd -n default --set kvd.fullnameOverride=kvd -s templates/pod.yaml),
+	"$dir/shop");
+is_deeply([ grep { index($pod->{out}, $_) < 0 } map { s/^ *//r =~ s/kvd-login/kvd/r } split /\n/, $by_hand ], [],
+	"the templates give a parent's pod each line of the README's sidecar") or diag $pod->{out}, $pod->{err};
+unlink "$dir/shop/templates/pod.yaml";
+
 say_why('names where Helm sees a cluster. In this copy of the chart, global values stand in for its objects.');
 my $helpers = "$dir/shop/charts/kvd/templates/_helpers.tpl";
 spew($helpers, slurp($helpers) =~ s/\(lookup [^()]* ""\)/true/gr

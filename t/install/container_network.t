@@ -131,6 +131,28 @@ sub done_in
 	return $r->{out};
 }
 
+# Starts the gateway of compose.yaml, and waits until its health check passes.
+sub start_gateway
+{
+	my ($arguments, $check) = slurp("$FindBin::Bin/../../contrib/container/compose.yaml")
+		=~ /entrypoint: \[kvd, (--gateway.*)\]\n(?:.*\n)*? +test: \[CMD, bash, -c, '(.*)'\]/;
+	my @inside = (qw(ip netns exec), space('gateway'));
+	my $log = test_dir() . '/gateway.log';
+	isnt(run_command(@inside, 'bash', '-c', $check)->{code}, 0, 'the health check fails without a gateway');
+	delete local @ENV{ grep { /^KVD_/ } keys %ENV };
+	$pid{gateway} = start_command({ out => $log, err => $log }, @inside, $kvd, map {tr/"//dr} split /, /, $arguments);
+	poll_until(sub { run_command(@inside, 'bash', '-c', $check)->{code} == 0 }, 60, sub { slurp($log) });
+	return;
+}
+
+# Sends inline commands to the gateway's name, and returns the answers.
+sub ask_gateway
+{
+	my (@commands) = @_;
+	return run_command({ timeout => 60, stdin => join('', map {"$_\r\n"} @commands, 'QUIT') }, qw(ip netns exec),
+		space('gateway'), 'bash', '-c', 'exec 3<>/dev/tcp/gateway/7400; cat >&3; cat <&3')->{out};
+}
+
 sub leader
 {
 	my ($asked) = @_;
@@ -142,7 +164,7 @@ subtest 'three nodes' => sub {
 	$services = services('compose.yaml');
 	my @names = sort keys %$services;
 	is("@names", 'n1 n2 n3', 'services of the file');
-	connect_services(@names);
+	connect_services(@names, 'gateway');
 	start_service($_) for @names;
 	poll_until(sub { leader('n1') }, 60, 'a leader');
 	done_in('a write', 'n1', qw(put hello world));
@@ -157,9 +179,15 @@ subtest 'three nodes' => sub {
 	};
 	is($r->{out}, 'world', '... and then may read') or diag $r->{err};
 
+	start_gateway();
+	like(ask_gateway('GET hello'), qr/\A-NOAUTH/, "the gateway's clients have to log in, too");
+	my $login = 'AUTH app ' . slurp($secret{password}) =~ s/\s+\z//r;
+	like(ask_gateway($login, 'INCR n'), qr/^:1\r$/m, '... and then may write');
+
 	my $cut = leader('n1');
 	my ($near, $other) = grep { $_ ne $cut } @names;
 	ok(ip("-n $net link set to-$cut down"), "the leader's link is cut");
+	like(ask_gateway($login, 'INCR n'), qr/^:2\r$/m, 'the gateway finds the next leader');
 	done_in('the others go on', $near, qw(put without it));
 	is(done_in('... and read', $other, qw(get hello)), 'world', 'what was written before');
 	ok(ip("-n $net link set to-$cut up"), 'the link is back');

@@ -30,7 +30,7 @@ is($r->{code}, 0, 'make install') or BAIL_OUT($r->{err});
 ok(-x "$root/usr/bin/$_", "$_ is installed") for qw(kvd kvctl kvd-redis-server kvbench kv_waldump kv_sstdump);
 ok(-s "$root/usr/$_", "$_, too") for qw(include/kv.h lib/here/libkv.so.0 lib/here/libkv.so lib/here/libkv.a
 	share/bash-completion/completions/kvctl share/zsh/site-functions/_kvctl lib/systemd/system/kvd.service
-	lib/systemd/system/kvd-export.service);
+	lib/systemd/system/kvd-export.service lib/systemd/system/kvd-gateway.service);
 like(slurp("$root/usr/lib/systemd/system/kvd.service"), qr{^ExecStart=/usr/bin/kvd }m, 'the unit names the program');
 
 # 2. The example of libkv(3), built as a user builds it.

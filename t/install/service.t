@@ -95,6 +95,26 @@ SKIP: {
 	is($r->{code}, 0, 'and finds it closed (at most 2.0 of 10)') or diag $r->{out}, $r->{err};
 }
 
+# The gateway's unit: systemd understands it, and its command says when it is ready, although no node answers.
+my $gateway_unit = slurp($unit_file =~ s/kvd(?=\.service)/kvd-gateway/r) =~ s{/usr/bin/kvd}{kvd_bin('kvd')}ger;
+SKIP: {
+	skip 'systemd-analyze is not installed', 1 if run_command('sh', '-c', 'command -v systemd-analyze')->{code} != 0;
+	spew("$dir/kvd-gateway.service", $gateway_unit);
+	my $r = run_command('systemd-analyze', 'verify', '--man=no', "$dir/kvd-gateway.service");
+	unlike($r->{out} . $r->{err}, qr/kvd-gateway\.service/, "systemd understands the gateway's unit");
+}
+{
+	my $socket = IO::Socket::UNIX->new(Type => SOCK_DGRAM, Local => "\0$name-3") or last;
+	my @command = ('sh', '-c', 'exec ' . ($gateway_unit =~ /^ExecStart=(.*)$/m)[0]);
+	local @ENV{qw(NOTIFY_SOCKET URI KVD_PORT)} = ("\@$name-3", 'kv://127.0.0.1:' . keep_port(), keep_port());
+	my $pid = start_command({ out => "$dir/gateway.log", err => "$dir/gateway.log" }, @command);
+	is(message($socket)->{READY}, 1, 'a gateway is ready without its nodes') or diag slurp("$dir/gateway.log");
+	kill 'TERM', $pid;
+	is(Kvd::Test::wait_for($pid, 60), 0, '... and stops');
+	is(run_command('env', $_, @command)->{code}, 2, "with $_, it is not started again")
+		for 'URI=', 'OPTIONS=-c idle_timeout=soon';
+}
+
 # kvctl's messages advise --replace, and a service starts again at each boot.
 my ($guard) = slurp($unit_file =~ s/kvd(?=\.service)/kvd-export/r) =~ s/\\\n/ /gr =~ /^ExecStart=(.*)$/m;
 my @guard = ('sh', '-c', ($guard // '') =~ s/\$\$/\$/gr =~ s{/usr/bin/kvctl}{echo}r);

@@ -1,6 +1,6 @@
 #!/usr/bin/perl
 #
-# frameworks.t - the settings of doc/frameworks.md work as printed, also after their node has died or fallen silent.
+# frameworks.t - the settings of doc/frameworks.md work as printed, also after a node has died or fallen silent.
 #
 # Only the port is replaced. Each application notes the words that its jobs have got, or that its cache returns.
 #
@@ -10,6 +10,7 @@ use Test::More;
 use FindBin;
 use lib "$FindBin::Bin/..";
 use POSIX qw(WNOHANG);
+use Kvd::Gateway;
 use Kvd::HAProxy;
 use Kvd::Production;
 use Kvd::Programs ();
@@ -93,8 +94,10 @@ $cluster->administer(split ' ', printed('kvctl limit') =~ s/kvctl //r);
 spew("$dir/app.password", $cluster->password('app'));
 spew("$dir/ca.pem", slurp($cluster->ca_file));
 my $balancer = Kvd::HAProxy->start(ports => [ map { $_->port } $cluster->nodes ]);
-my ($environment) = $page =~ /^```sh\n(.*?)^```/ms;
-$environment =~ s/localhost:\K6379/$balancer->port/e or die "the page has no port\n";
+my $gateway = Kvd::Gateway->new('gateway', $cluster)->start->wait_ready;
+my ($environment, $without_gateway) = $page =~ /^```sh\n(.*?)^```/msg;
+$environment =~ s/localhost:\K6379/$gateway->port/e or die "the page has no port\n";
+$without_gateway =~ s/localhost:\K6379/$balancer->port/e or die "the page has no second port\n";
 
 sub in_environment { my ($command) = @_; return ('sh', '-ec', "cd '$dir'\n${environment}exec $command") }
 
@@ -135,7 +138,20 @@ sub lead_at_used_node
 	return $used;
 }
 
+sub stop_frameworks
+{
+	kill 'TERM', values %pid;
+	Kvd::Test::wait_for($_, PATIENCE_S) for values %pid;
+	%pid = ();
+	return;
+}
+
 spew("$dir/notes", '');
+send_words('behind', 'a gateway');
+stop_frameworks();
+$gateway->stop;
+
+$environment = $without_gateway;
 send_words('before');
 my $killed = lead_at_used_node();
 $cluster->kill9($killed);
@@ -147,8 +163,7 @@ $cluster->stop($silent);
 send_words('despite', 'a silent machine');
 $cluster->kill9($silent);
 
-kill 'TERM', values %pid;
-Kvd::Test::wait_for($_, PATIENCE_S) for values %pid;
+stop_frameworks();
 $balancer->stop;
 $cluster->stop_node($_) for $cluster->running;
 done_testing;
