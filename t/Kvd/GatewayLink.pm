@@ -22,11 +22,12 @@ use strict;
 use warnings;
 use IO::Select;
 use IO::Socket::INET;
+use Socket qw(IPPROTO_TCP TCP_NODELAY);
 use Kvd::Redis;
 use Kvd::Test;
 
-use constant { CLOCK => 3, REQUEST => 5, ANSWER => 6, IDENTIFIED => 17, RECALL => 18, GATEWAY => 20, LOCAL => "\1",
-	REDIS => 2 };
+use constant { CLOCK => 3, REQUEST => 5, ANSWER => 6, IDENTIFIED => 17, RECALL => 18, GATEWAY => 20, STATUS => 21,
+	LOCAL => "\1", REDIS => 2 };
 
 my @ENDS = qw(continues complete not-leader wrong-shard closes failed recalled unknown redirected needs-time
 	busy denied);
@@ -35,6 +36,7 @@ sub new
 {
 	my ($class, $port, %o) = @_;
 	my $socket = IO::Socket::INET->new(PeerAddr => '127.0.0.1', PeerPort => $port) or die "cannot connect: $@\n";
+	$socket->setsockopt(IPPROTO_TCP, TCP_NODELAY, 1);
 	my $self = bless { socket => $socket, in => '', ids => 0 }, $class;
 	syswrite $socket, Kvd::Redis::encoded(qw(KVD LINK));
 	($self->take(7) // '') eq "+LINK\r\n" or die "the node takes no link\n";

@@ -12,7 +12,7 @@
 #include "common/coding.h"
 
 enum { STATUS_HEAD = 68, MEMBER_HEAD = 10 };
-enum { STATUS_SERVES = 1, STATUS_HAS_SHARDS = 2 };
+enum { STATUS_SERVES = 1, STATUS_HAS_SHARDS = 2, STATUS_IS_REDIS_7_0 = 4 };
 enum { SENDER_IS_LOCAL = 1, SENDER_IS_ENCRYPTED = 2 };
 
 _Static_assert(MEMBERSHIP_ADDRESS_MAX <= UINT8_MAX, "one byte has the length of an address");
@@ -60,6 +60,7 @@ gateway_put_status(Buf *out, const GatewayStatus *s)
 	put_u32(head + 41, s->election_ms);
 	put_u32(head + 45, s->level);
 	head[49] = (uint8_t) ((s->serves ? STATUS_SERVES : 0) | (s->has_shards ? STATUS_HAS_SHARDS : 0));
+	head[49] |= s->settings.is_redis_7_0 ? STATUS_IS_REDIS_7_0 : 0;
 	head[50] = (uint8_t) s->settings.login_mode;
 	put_u64(head + 51, (uint64_t) s->settings.notify_keyspace_events);
 	put_u64(head + 59, (uint64_t) s->settings.max_value_size);
@@ -102,7 +103,8 @@ gateway_read_status(Slice payload, GatewayStatus *out)
 	if (payload.len < STATUS_HEAD)
 		return false;
 	out->version = read_u8(&r);
-	memcpy(out->cluster_id, read_bytes(&r, sizeof out->cluster_id).data, sizeof out->cluster_id);
+	for (size_t i = 0; i < sizeof out->cluster_id; i++)
+		out->cluster_id[i] = read_u8(&r);
 	out->node = read_u64(&r);
 	out->leader = read_u64(&r);
 	out->term = read_u64(&r);
@@ -111,6 +113,7 @@ gateway_read_status(Slice payload, GatewayStatus *out)
 	flags = read_u8(&r);
 	out->serves = (flags & STATUS_SERVES) != 0;
 	out->has_shards = (flags & STATUS_HAS_SHARDS) != 0;
+	out->settings.is_redis_7_0 = (flags & STATUS_IS_REDIS_7_0) != 0;
 	mode = read_u8(&r);
 	out->settings.login_mode = mode < USER_MODE_REQUIRED ? (UserMode) mode : USER_MODE_REQUIRED;
 	out->settings.notify_keyspace_events = (int64_t) (read_u64(&r) & INT64_MAX);

@@ -169,6 +169,7 @@ follow_settings(const GatewaySettings *s)
 	if (atomic_exchange(&nodestate()->gateway_login_mode, (uint32_t) s->login_mode + 1) != s->login_mode + 1)
 		permissions_reload();
 	config.max_value_size = s->max_value_size;
+	config.redis_version = s->is_redis_7_0 ? 0 : 1;
 	if (config.notify_keyspace_events == s->notify_keyspace_events)
 		return;
 	config.notify_keyspace_events = s->notify_keyspace_events;

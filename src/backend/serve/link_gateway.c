@@ -99,7 +99,8 @@ static GatewaySettings
 settings_for(const GatewayLink *g)
 {
 	Identity remote = g->origin;
-	GatewaySettings s = { USER_MODE_REQUIRED, config.notify_keyspace_events, config.max_value_size };
+	GatewaySettings s = { USER_MODE_REQUIRED, config.notify_keyspace_events, config.max_value_size,
+						  config.redis_version == 0 };
 
 	remote.loopback = false;
 	if (!users_ask_login(&g->origin))
@@ -141,7 +142,8 @@ gateway_link_tell_status(GatewayLink *g, bool only_news)
 	GatewaySettings now = settings_for(g);
 
 	if (only_news && now.login_mode == g->told.login_mode && now.max_value_size == g->told.max_value_size &&
-		now.notify_keyspace_events == g->told.notify_keyspace_events)
+		now.notify_keyspace_events == g->told.notify_keyspace_events &&
+		now.is_redis_7_0 == g->told.is_redis_7_0)
 		return ST_OK;
 	g->told = now;
 	describe_node(g, &s);

@@ -36,6 +36,8 @@ typedef struct GatewaySettings {
 	/* Who has to log in among the clients of this gateway. */
 	UserMode login_mode;
 	int64_t notify_keyspace_events, max_value_size;
+	/* The setting redis_version is 7.0. */
+	bool is_redis_7_0;
 } GatewaySettings;
 
 /* The payload of a node's FRAME_STATUS. It needs no login, so it says nothing about keys or users. */

@@ -27,6 +27,9 @@ sub turned_away
 		$allowed{later} = 1 if $request->{acts_as_node};
 		push @turned, $allowed{$kind}
 			|| $visit->{outcomes}[$i]{raw} =~ /\A-ERR the last SELECT was refused/ # the other server may not get that
+			|| ($way->{gateway} && $visit->{outcomes}[$i]{raw} =~ /\A-ERR (?:this is )?a gateway\b/)
+			|| ($way->{gateway} && $step->{identity}{password_ends}
+				&& $visit->{outcomes}[$i]{raw} =~ /\A-.*(?:was not done|nothing was done)/)
 			|| ($kind eq 'elsewhere' && $request->{any_node})
 			|| ($kind =~ /elsewhere|later/ && $way->{away} && $request->{range})
 			|| ($kind eq 'error' && $site->{is_ordered} && $request->{whole_shard})
@@ -80,6 +83,17 @@ sub watch_has_failed
 		&& grep { $names[$_] eq 'exec' && $outcomes->[$_]{raw} =~ /\A(?:\*-1|_)\r\n\z/ } 0 .. $#$outcomes;
 }
 
+# A gateway has no users, so only EXEC meets the refusal. The rules still see to it that nothing forbidden is done.
+sub gateway_has_queued_forbidden
+{
+	my ($step, $visit) = @_;
+	my $wire = $visit->{wire};
+	return grep {
+		my $needs = $wire->{sent}[$_]{needs};
+		$wire->{answers}[$_]{raw} eq "+QUEUED\r\n" && $needs && !$step->{identity}{may}{$needs}
+	} 0 .. $#{ $visit->{outcomes} };
+}
+
 # No other server can say what is right after a write in doubt, after one to all keys of some shard, or when a move may
 # end a subscription.
 sub is_comparable
@@ -89,6 +103,7 @@ sub is_comparable
 	return 0 if ($way->{turns} || {})->{unknown} && grep { $_->{kind} eq 'unknown' } @{ $visit->{outcomes} };
 	return 0 if $way->{away} && $way->{start} && grep { $_->{ends_with_move} } @$sent;
 	return 0 if $way->{name} =~ /during a move/ && watch_has_failed($visit); # a key that moves counts as changed
+	return 0 if $way->{gateway} && gateway_has_queued_forbidden($step, $visit);
 	return !($way->{away} && grep { $_->{whole_shard} && $_->{writes} } @$sent);
 }
 

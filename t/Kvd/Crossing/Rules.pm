@@ -39,6 +39,8 @@ sub one_answer_each
 	my $rule = 'each request has one answer, in order';
 	# HTTP may end a connection with any answer that says so.
 	my $was_told = $answered && $answered < $sent && $wire->{answers}[-1]{closes};
+	# A gateway ends a connection that begins as that of a node.
+	$was_told ||= $answered == 1 && $wire->{answers}[0]{raw} =~ /\A-ERR this is a gateway/;
 	# A Redis connection is closed when its login has ended.
 	$was_told ||= $answered < $sent && $step->{identity}{password_ends} && $step->{protocol}{family} eq 'Redis';
 	return each_outcome($rule, $visit, sub { $_[1]{miscounted} && 'one result for each queued request' })

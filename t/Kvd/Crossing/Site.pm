@@ -5,6 +5,7 @@ package Kvd::Crossing::Site;
 
 use strict;
 use warnings;
+use Kvd::Gateway;
 use Kvd::Neighbours;
 use Kvd::Paths;
 use Kvd::Proto qw(:all);
@@ -239,6 +240,13 @@ sub port_of
 {
 	my ($self, $node, $tls) = @_;
 	return $tls && $self->{has_tls} ? $node->{tunnel} //= tunnel($node->port, 'ca') : $node->port;
+}
+
+sub gateway
+{
+	my ($self) = @_;
+	return $self->{gateway} //= Kvd::Gateway->new("gateway-$self->{names}[0]",
+		'kv://' . join ',', map { '127.0.0.1:' . $_->port } $self->nodes)->start->wait_ready;
 }
 
 # The lines about crashes that the nodes have logged since the last call.

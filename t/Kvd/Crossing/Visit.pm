@@ -19,6 +19,7 @@ sub connect_to
 	my ($site, $way, $step, %options) = @_;
 	my ($protocol, $identity) = @$step{qw(protocol identity)};
 	my $port = $site->port_of($way->{node}->($site, $step->{choice}), delete $options{tls});
+	$port = $site->gateway->port if $way->{gateway} && $protocol->{family} eq 'Redis';
 	$identity->{prepare}->($site) if $identity->{prepare};
 	$site->wait_applied if $identity->{meanwhile};
 	my $wire = Kvd::Crossing::Wire->new($protocol, $port, $site->login_of($identity), %options);

@@ -6,6 +6,7 @@ package Kvd::Crossing::Ways;
 #   node      the node that the client connects to
 #   start     begins a change that goes on during the step; see start_transfer() of Site.pm
 #   away      the keys may be another shard's
+#   gateway   a Redis client connects to the site's gateway instead
 #   turns     the kinds of answers that may say "not here" or "not now" to any request
 
 use strict;
@@ -42,6 +43,7 @@ our @ALL = (
 		node => sub { (grep { !redirects($_) } $_[0]->followers)[0] } },
 	{ name => 'follower that redirects', weight => 6, site => 'cluster', turns => { elsewhere => 1 },
 		node => sub { (grep { redirects($_) } $_[0]->followers)[0] } },
+	{ name => 'gateway', weight => 8, site => 'cluster', gateway => 1, node => sub { $_[0]->leader } },
 	shard_ways('hashed', 2),
 	shard_ways('ordered', 1),
 	shard_ways('ordered and forced', 2),

@@ -15,9 +15,9 @@
 #include "resp_multi.h"
 
 /* Commands that list or end the gateway's own connections, or have a constant answer. A parent stands for its rows. */
-static const char *const own_commands[] = { "acl|whoami",  "asking",      "client|id",      "client|info",
-											"client|kill", "client|list", "client|unblock", "client|no-evict",
-											"command",     "unwatch" };
+static const char *const own_commands[] = { "acl|whoami",     "asking",      "client|id",
+											"client|info",    "client|kill", "client|list",
+											"client|unblock", "command",     "unwatch" };
 /* Commands about one node, which would mean whichever node leads, or which only nodes send. */
 static const char *const refused_commands[] = { "client|pause", "client|unpause", "kvd|auth",
 												"kvd|passed",   "kvd|shard",      "monitor",
