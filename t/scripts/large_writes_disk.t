@@ -41,6 +41,9 @@ sub leave_free
 	return;
 }
 
+# With no byte free, even a deletion is refused for the moment until the node has removed its old log.
+sub takes_deletion { return poll_until(sub { $c->call(qw(DEL small)) eq '1' }) }
+
 # Each case has a new node, which has no old log that it could delete to get space.
 sub fill_at
 {
@@ -63,7 +66,7 @@ sub fill_at
 for my $point (qw(chain_start chain chain_end)) {
 	my $client = fill_at($point)->{client};
 	like($client->answer, qr/\A-OOM .*nothing was changed/, "a disk that fills at $point refuses the write");
-	is($c->call(qw(DEL small)), 1, '... and takes deletions');
+	ok(takes_deletion(), '... and takes deletions');
 	$node->stop;
 	$c = Kvd::Redis->new($node->start->port);
 	is(state_of($c), 1, '... and a restart');
@@ -87,7 +90,7 @@ sub check_recovered
 {
 	my ($when) = @_;
 	is(state_of($c), 2, "all of the write is there, although the disk has filled $when");
-	is($c->call(qw(DEL small)), 1, '... and deletions are taken');
+	ok(takes_deletion(), '... and deletions are taken');
 	ok(poll_until(sub { $c->call(qw(SET small v)) eq 'OK' }), '... and other writes, once its log is gone');
 	ok(!-e "$dir/kvd.reserved", '... and no space stays reserved');
 	$node->stop;
