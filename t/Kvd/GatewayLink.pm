@@ -101,7 +101,7 @@ sub log_in
 {
 	my ($self, $user, $password) = @_;
 	my $answer = $self->ask(LOCAL, [ qw(KVD LOGIN), $user, $password ])->{answers};
-	return $answer =~ /\A\$32\r\n(.{32})/s ? LOCAL . $1 . $user : die "$user cannot log in: $answer";
+	return $answer =~ /\A\$3[26]\r\n(.{32})/s ? LOCAL . $1 . $user : die "$user cannot log in: $answer";
 }
 
 1;

@@ -356,7 +356,7 @@ login_review(bool keeps_reserved)
 {
 	bool must_log_in = !my_client->door.node && !my_client->door.vouched && users_ask_login(identity());
 
-	if (identity()->login == LOGIN_NONE && !my_client->door.per_call)
+	if (identity()->login == LOGIN_NONE && !my_client->door.per_call && !my_client->door.vouched)
 		login_release_slot();
 	if (must_log_in && !my_client->door.needs_login)
 		require_login();

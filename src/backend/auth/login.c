@@ -125,10 +125,13 @@ static Status
 fail(const char *user)
 {
 	Login *l = &my_client->login;
+	bool is_new_guess = login_note_failure(l->credentials);
 
 	l->delayed_until_ns = l->began_ns + MS_NS * (uint64_t) login_penalty_ms(user);
 	login_hash_end();
-	login_release_permit(login_note_failure(l->credentials) ? login_delayed_until() : 0);
+	login_release_permit(is_new_guess ? login_delayed_until() : 0);
+	if (l->is_crowded && !is_new_guess)
+		l->delayed_until_ns = 0;
 	audit_login(user, ST_LOGIN_FAILED);
 	return answer_failure();
 }

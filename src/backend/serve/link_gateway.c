@@ -7,6 +7,7 @@
  */
 #include "link_gateway.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "backend/activity.h"
@@ -77,6 +78,7 @@ gateway_link_open(Slice payload, GatewayLink **out)
 	if (g == NULL)
 		return status_fail(ST_OUT_OF_MEMORY, "no memory for the link of a gateway");
 	g->link = my_client;
+	g->link->login.is_crowded = true; /* All frames wait while the link checks the login of a large one. */
 	g->version = (uint8_t) min_u64(hello.version, GATEWAY_VERSION);
 	g->origin = (Identity){ .loopback = who->loopback, .tls = who->tls, .family = who->family };
 	memcpy(g->origin.address, who->address, sizeof g->origin.address);
@@ -218,12 +220,25 @@ log_in(GatewayLink *g, const GatewaySender *s)
 	return ST_OK;
 }
 
-static void
-vouch(GatewayLink *g)
+/*
+ * Lifts the limits of the link that is my_client, for a user who may have `most` connections. That user's links are
+ * counted apart from its connections, under a name that no user can have.
+ */
+static Status
+vouch(GatewayLink *g, const char *user, int most)
 {
+	char links[USER_NAME_MAX + sizeof " links"];
+
+	(void) snprintf(links, sizeof links, "%s links", user);
+	if (login_take_slot(links, most != 0 ? most + USER_EXTRA : 0) != ST_OK)
+		return status_fail(
+			ST_TOO_MANY_CONNECTIONS,
+			"user %s uses too many gateways for its %d connections (kvctl user set --connections)", user,
+			most);
 	g->vouched_at = access_number();
 	g->link->door.vouched = true;
 	login_pass();
+	return ST_OK;
 }
 
 void
@@ -234,7 +249,8 @@ gateway_link_vouch(GatewayLink *g)
 	if (g->link->door.vouched || identity()->login == LOGIN_NONE || permissions_login_valid() != ST_OK)
 		return;
 	client_switch(g->link);
-	vouch(g);
+	/* After a refusal, the link still takes small frames. */
+	(void) vouch(g, stand_in->identity.user, stand_in->login.most_connections);
 	client_switch(stand_in);
 }
 
@@ -249,8 +265,8 @@ vouch_by_sender(GatewayLink *g, const GatewaySender *s)
 	activity_set_user(&own);
 	login_release_slot();
 	if (st == ST_OK)
-		vouch(g);
-	return st == ST_OK || st == ST_PARKED ? st : ST_LOGIN_FAILED;
+		return vouch(g, s->user, my_client->login.most_connections);
+	return st == ST_PARKED ? st : ST_LOGIN_FAILED;
 }
 
 Status
@@ -316,6 +332,7 @@ gateway_link_admit(GatewayLink *g, Slice sender, GatewayShare *share)
 	if (!has_waited && g->unauthenticated >= UNAUTHENTICATED_MAX && s.user[0] != '\0' &&
 		find_known(g, &s) == NULL)
 		return ST_BUSY;
+	my_client->login.is_crowded = g->unauthenticated >= UNAUTHENTICATED_MAX / 2;
 	st = log_in(g, &s);
 	secret_wipe(&s, sizeof s);
 	if (st == ST_OK && !users_ask_login(identity()))

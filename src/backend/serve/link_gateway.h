@@ -35,7 +35,7 @@ bool gateway_link_allows(const Frame *f, const RequestFrame *q);
 /*
  * Checks the frame at the front of `in`, which may be incomplete, before the link that is my_client receives more of
  * it. Until a client of the gateway has proved a login, the link has the limits of an unauthenticated connection.
- * Returns OK if the frame may be received, PARKED while its login is checked, and LOGIN_FAILED if it is to be skipped.
+ * Returns OK if the frame may be received, and PARKED while its login is checked. Otherwise it is to be skipped.
  */
 KV_CHECK Status gateway_link_check_size(GatewayLink *g, Slice in);
 /*

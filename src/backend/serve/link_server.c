@@ -299,6 +299,11 @@ admit_and_begin(Visitor *v, RequestFrame *q)
 	st = gateway_link_admit(l->gateway, q->sender, &v->share);
 	if (st == ST_PARKED)
 		return st;
+	if (q->identified.recalls &&
+		st == ST_TOO_MANY_CONNECTIONS) /* An error would deny that the write was done. */
+		st = ST_BUSY;
+	if (q->identified.recalls && v->share.is_unauthenticated) /* A recall may search the whole log. */
+		st = ST_LOGIN_FAILED;
 	if (st != ST_OK) {
 		st = refuse_frame(l, v->id, st);
 		dismiss(v);

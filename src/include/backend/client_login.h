@@ -68,6 +68,8 @@ typedef struct Login {
 	uint64_t delayed_until_ns;
 	/* Logins must not sleep (login_set_sleepless()). */
 	bool is_sleepless;
+	/* Other logins wait for this client's place, so credentials that have failed before fail again without a delay. */
+	bool is_crowded;
 	/* The login has parked the client, and continues when the request runs again. */
 	bool is_parked;
 	/* The digest of the credentials that login_keep() has stored. */

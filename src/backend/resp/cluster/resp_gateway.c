@@ -6,6 +6,7 @@
  */
 #include "resp_gateway.h"
 
+#include "common/coding.h"
 #include "common/redis_wire.h"
 #include "ipc/nodestate.h"
 #include "replication/replstate.h"
@@ -102,7 +103,7 @@ resp_gateway_log_in(RespClient *k, Slice user, Slice password, bool *good)
 	Credential credential = { .kind = LOGIN_PASSWORD };
 	char name[USER_NAME_MAX + 1];
 	RedisValue signature;
-	Slice answer;
+	Slice answer, limit;
 	Status st;
 
 	*good = false;
@@ -115,13 +116,18 @@ resp_gateway_log_in(RespClient *k, Slice user, Slice password, bool *good)
 	if (answer.data[0] != '$')
 		return buf_append_slice(&k->client.out, answer);
 	KV_TRY(redis_take(&answer, &signature));
-	*good = true;
-	if (signature.text.len != sizeof credential.id) {
+	if (signature.text.len < sizeof credential.id) {
+		*good = true;
 		identity_reset();
 		return ST_OK;
 	}
 	memcpy(credential.id, signature.text.data, sizeof credential.id);
 	(void) snprintf(name, sizeof name, "%.*s", (int) user.len, (const char *) user.data);
+	limit = slice_after(signature.text, sizeof credential.id);
+	st = login_take_slot(name, limit.len >= 4 ? (int) (get_u32(limit.data) & INT32_MAX) : 0);
+	if (st != ST_OK)
+		return resp_refuse(k, st);
+	*good = true;
 	identity_set(name, credential);
 	login_pass();
 	return ST_OK;

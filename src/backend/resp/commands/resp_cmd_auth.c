@@ -8,6 +8,7 @@
 #include "backend/login.h"
 #include "backend/park.h"
 #include "cluster/resp_gateway.h"
+#include "common/coding.h"
 #include "ipc/nodestate.h"
 #include "pubsub/resp_feed.h"
 #include "resp_answer.h"
@@ -135,13 +136,15 @@ cmd_kvd_auth(RespClient *k, const RespRequest *r)
 
 /*
  * Carries out KVD LOGIN user password, which checks a login for a gateway. The answer is the signature of a signed
- * token, or empty if the client needs no login. The stand-in stays what the frame's sender has proved.
+ * token, or empty if the client needs no login. If the user's connections are limited, a u32 with that limit follows.
+ * The stand-in stays what the frame's sender has proved.
  */
 static Status
 cmd_kvd_login(RespClient *k, const RespRequest *r)
 {
 	const Identity sender = *identity();
-	uint8_t signature[SHA256_SIZE];
+	uint8_t signature[SHA256_SIZE + 4];
+	int own = k->client.login.most_connections, most;
 	Status st;
 
 	if (!k->client.link.of_gateway)
@@ -153,9 +156,12 @@ cmd_kvd_login(RespClient *k, const RespRequest *r)
 		return st;
 	if (st == ST_OK)
 		st = login_make_signature(signature);
+	most = k->client.login.most_connections;
+	put_u32(signature + SHA256_SIZE, (uint32_t) most);
 	identity_become(&sender);
+	k->client.login.most_connections = own;
 	if (st == ST_OK)
-		st = resp_bulk(k, slice_of(signature, sizeof signature));
+		st = resp_bulk(k, slice_of(signature, most != 0 ? sizeof signature : SHA256_SIZE));
 	else
 		st = st == ST_LOGIN_FAILED ? resp_error(k, WRONG_PASSWORD) : resp_refuse(k, st);
 	resp_wipe(k);

@@ -14,6 +14,7 @@
 #include "resp_answer.h"
 #include "resp_commands.h"
 #include "resp_remote.h"
+#include "storage/access.h"
 #include "storage/shard.h"
 
 #define WAIT_MAX_MS 5000
@@ -97,6 +98,17 @@ put_event(void *arg, const Event *e)
 	return c->answer.len <= CHANGES_BYTES_MAX ? scope_put_event(&c->answer, e) : ST_SNAPSHOT_GONE;
 }
 
+/*
+ * Returns true if a gateway's clients may cache keys whose events are now left out, because the users have changed
+ * since the cursor. A node notices that in its own copy of the users.
+ */
+static bool
+may_cache_unreadable_keys(const RespClient *k, const RespChanges *c)
+{
+	return k->client.link.of_gateway && (c->scope.wants & WANTS_INVALIDATIONS) != 0 &&
+		   c->cursor > CHANGES_FROM_START && access_number() >= c->cursor && !permissions_on_all(PERM_READ);
+}
+
 /* Completes the answer in c->answer, or parks the client until there is an event. */
 static Status
 gather(RespClient *k, RespChanges *c)
@@ -111,6 +123,8 @@ gather(RespClient *k, RespChanges *c)
 		KV_TRY(open_watch(c));
 	watch_catch_up(c->watch);
 	KV_TRY(watch_read(&k->client, c->watch, put_event, c, &page));
+	if (!page.fragment && may_cache_unreadable_keys(k, c))
+		KV_TRY(scope_put_event(&c->answer, &(Event){ .kind = EVENT_RANGE }));
 	if (page.fragment ||
 		(c->answer.len == CHANGES_HEAD && (has || !c->had_keys) && clock_mono_ns() < c->until_ns))
 		return watch_park(&k->client, c->watch, c->until_ns);

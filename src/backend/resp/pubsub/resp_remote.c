@@ -16,10 +16,12 @@
 #include "backend/events.h"
 #include "backend/gateway.h"
 #include "backend/shards.h"
+#include "backend/work.h"
 #include "cluster/resp_kind.h"
 #include "cluster/resp_older.h"
 #include "cluster/resp_shards.h"
 #include "common/config.h"
+#include "common/elog.h"
 #include "common/redis_wire.h"
 #include "ipc/nodestate.h"
 #include "resp_feed.h"
@@ -110,6 +112,33 @@ pass_barrier(ShardStream *s)
 }
 
 static void
+empty_inbox(Remote *m)
+{
+	buf_free(&m->inbox);
+	work_keep_queued(&m->memory, 0);
+}
+
+/*
+ * Counts the inbox for user_memory. Beyond that limit, a client that does not read loses its messages, and is closed.
+ * REQUIRES that my_client has the member's login.
+ */
+static void
+count_inbox(Remote *m)
+{
+	const Client *c = &m->client->client;
+
+	if (!c->pooled || !c->pool.congested)
+		return;
+	work_keep_queued(&m->memory, m->inbox.len);
+	if (work_check_queued(m->memory) == ST_OK)
+		return;
+	elog(LOG_LEVEL_WARNING, "closing a subscriber of user \"%s\" that reads no message: %s", identity()->user,
+		 status_detail());
+	empty_inbox(m);
+	note_gap(m, 0);
+}
+
+static void
 hand_out(Remote *m, Reader events)
 {
 	bool has_news = false;
@@ -125,6 +154,7 @@ hand_out(Remote *m, Reader events)
 		else
 			m->has_gap = scope_put_event(&m->inbox, &e) != ST_OK;
 	}
+	count_inbox(m);
 	if (has_news || m->has_gap || m->inbox.len > 0)
 		wake(m);
 }
@@ -407,7 +437,7 @@ leave_audience(Remote *m)
 
 	if (a == NULL)
 		return;
-	buf_free(&m->inbox);
+	empty_inbox(m);
 	link_remove(&m->members);
 	m->audience = NULL;
 	m->barrier = 0;
@@ -521,8 +551,8 @@ fail_with_gap(const Remote *m)
 
 	if (node_is_gateway() && name.len == 0)
 		return status_fail(ST_TIMEOUT,
-						   "this subscriber may have missed messages: no leader has sent them, or its login "
-						   "has ended");
+						   "this subscriber may have missed messages: no leader has sent them, it has not "
+						   "read them, or its login has ended");
 	if (name.len == 0)
 		return status_fail(ST_TIMEOUT, "this subscriber may have missed messages of other shards");
 	return status_fail(ST_TIMEOUT, "the messages of shard %.*s do not arrive", RESP_SHOWN(name));
@@ -599,7 +629,7 @@ remote_deliver(Remote *m, EventVisit visit, void *arg)
 	(void) permissions_refresh();
 	while (st == ST_OK && scope_take_event(&events, &e))
 		st = visit(arg, &e);
-	buf_free(&m->inbox);
+	empty_inbox(m);
 	if (st != ST_OK)
 		note_gap(m, 0);
 	return st;

@@ -37,6 +37,8 @@ typedef struct Remote {
 	struct Audience *audience;
 	Link members;
 	Buf inbox;
+	/* How the inbox counts for user_memory. */
+	struct WorkQueued *memory;
 	bool has_gap;
 	/* The shard whose events were missed, or 0 if no particular shard is the cause. */
 	uint16_t gap_shard;

@@ -1,0 +1,104 @@
+#!/usr/bin/perl
+#
+# neighbours.t - a user's limits and permissions apply through a gateway, so that it cannot keep other users out.
+#
+# Why so: a gateway's clients share its memory, its connections and one link, and the gateway knows no users.
+#
+use strict;
+use warnings;
+use Test::More;
+use FindBin;
+use lib "$FindBin::Bin/..";
+use Kvd::Gateway;
+use Kvd::GatewayLink;
+use Kvd::Redis;
+use Kvd::Test;
+
+use constant { NOBODY => "\1" };
+
+my $node = Kvd::Test->new('main')->init->start;
+my %password;
+
+sub administer
+{
+	my $r = run_command(kvd_bin('kvctl'), '-D', $node->dir, @_);
+	return $r->{code} == 0 ? $r->{out} =~ s/\n\z//r : die "kvctl @_: $r->{err}";
+}
+
+for my $user ([qw(boss --admin)], [qw(red red:=rw)], [qw(blue blue:=rw)], [qw(few few:=rw --connections 2)]) {
+	administer(qw(user add), @$user);
+	$password{ $user->[0] } = administer(qw(user passwd), $user->[0]);
+}
+administer(qw(auth required));
+my $gateway = Kvd::Gateway->new('gw', $node)->start(qw(-c user_memory=16MB))->wait_ready;
+
+sub log_in
+{
+	my ($user) = @_;
+	my $redis = Kvd::Redis->new($gateway->port);
+	return ($redis, $redis->ask([ AUTH => $user, $password{$user} ]));
+}
+
+sub client { my ($redis, $answer) = log_in(@_); return $answer eq "+OK\r\n" ? $redis : die "no login: $answer" }
+sub new_link { return Kvd::GatewayLink->new($node->port) }
+
+subtest 'a cache is emptied when its user loses a permission' => sub {
+	my ($boss, $blue) = map { client($_) } qw(boss blue);
+	administer(qw(user grant blue shared:=r));
+	$blue->ask([qw(HELLO 3)], [qw(CLIENT TRACKING on)], [qw(GET shared:k)]);
+	administer(qw(user revoke blue shared:));
+	$boss->call(qw(SET shared:k 1));
+	is(eval { $blue->answer } // $@, ">2\r\n\$10\r\ninvalidate\r\n_\r\n", 'it would hear of no further change');
+};
+
+subtest 'subscribers that do not read count for user_memory' => sub {
+	my ($red, $blue, $reader, @deaf) = map { client($_) } qw(red blue), ('red') x 5;
+	$_->ask([qw(SUBSCRIBE red:news)]) for $reader, @deaf;
+	$blue->ask([qw(SUBSCRIBE blue:news)]);
+	my $heard = grep { $red->call(PUBLISH => 'red:news', 'x' x 500_000); $reader->answer =~ /\A\*3/ } 1 .. 50;
+	is($heard, 50, 'a subscriber that reads gets all messages');
+	my $is_cut = sub { (eval { $_[0]->answer } // '') =~ /\A\*3/ or return 1 for 1 .. 50; return 0 };
+	ok((grep { $is_cut->($_) } @deaf), 'the gateway does not keep them for the others');
+	client('blue')->call(qw(PUBLISH blue:news hello));
+	like($blue->answer, qr/hello/, "another user's subscriber stays");
+};
+
+subtest "a user's limit on connections" => sub {
+	my @few = map { client('few') } 1, 2;
+	like((log_in('few'))[1], qr/user few may have 2 connections/, 'applies at the gateway');
+	shift @few;
+	poll_until(sub { (log_in('few'))[1] eq "+OK\r\n" }, 30, 'a closed connection to make room');
+
+	my $few = new_link()->log_in(few => $password{few});
+	my @links = map { new_link() } 1 .. 12;
+	my @answers = map { $_->ask($few, [ SET => 'few:large', 'x' x 100_000 ])->{answers} } @links;
+	is($answers[0], "+OK\r\n", 'its login lifts the limits of some links');
+	like($answers[-1], qr/user few uses too many gateways/, '... but not of any number');
+};
+
+subtest 'recalls' => sub {
+	my $link = new_link();
+	my @recall = ([qw(INCR few:n)], try => 'one request id', recall => 1);
+	is($link->ask(NOBODY, @recall, since => 1)->{end}, 'closes', 'the log is not searched without a login');
+	my $few = $link->log_in(few => $password{few});
+	$link->send_request($few, [qw(KVD AWAIT 5000 BLPOP few:none 0)]) for 1 .. 10;
+	is($link->ask($few, @recall)->{end}, 'busy', "a user's limit delays a recall, because its write may be done");
+};
+
+subtest 'an outdated password keeps no other login out' => sub {
+	my $link = new_link();
+	my @outdated = qw(KVD LOGIN red outdated);
+	$link->ask(NOBODY, \@outdated);
+	my %ends;
+	for my $id (101 .. 200) {
+		$link->send_request(NOBODY, \@outdated, id => $id);
+		$link->send_request(NOBODY, ['PING'], id => $id + 1000);
+		my $answer;
+		do { $answer = $link->next_answer; $ends{ $answer->{end} }++ } while $answer->{id} != $id + 1000;
+	}
+	is($ends{busy}, undef, 'its failures leave room on the link');
+	ok($link->log_in(blue => $password{blue}), 'another user logs in');
+};
+is($gateway->stop, 0, 'the gateway stops');
+$node->stop;
+done_testing;
