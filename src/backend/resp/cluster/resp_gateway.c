@@ -61,6 +61,18 @@ resp_gateway_forwards(const RespCommand *c)
 									 !is_among(c, own_commands, sizeof own_commands / sizeof *own_commands)));
 }
 
+Status
+resp_check_unless_forwarded(const RespCommand *c)
+{
+	return resp_gateway_forwards(c) ? ST_OK : permissions_command(c->access, c->name);
+}
+
+bool
+resp_can_borrow(const RespClient *k)
+{
+	return k->client.pooled && !node_is_gateway();
+}
+
 bool
 resp_gateway_refuses(const RespCommand *c)
 {

@@ -16,6 +16,10 @@
 bool resp_gateway_takes_unknown(const RespClient *k, RespRequest *r);
 /* Returns true if this process is a gateway, and the leader has to run the command. */
 bool resp_gateway_forwards(const RespCommand *c);
+/* Checks the client's permission for the command, unless this is a gateway that leaves that to the leader. */
+KV_CHECK Status resp_check_unless_forwarded(const RespCommand *c);
+/* Returns true if the client is pooled, and its process has backends to borrow, which a gateway has not. */
+bool resp_can_borrow(const RespClient *k);
 /* Returns true if this process is a gateway, and the command needs a connection to a node. */
 bool resp_gateway_refuses(const RespCommand *c);
 /* The RespHandler that refuses such a command. */

@@ -25,7 +25,6 @@
 #include "common/key_table.h"
 #include "common/kv_assert.h"
 #include "common/redis_wire.h"
-#include "ipc/nodestate.h"
 #include "port/clock.h"
 #include "resp_answer.h"
 #include "resp_collection.h"
@@ -222,8 +221,7 @@ resp_queue(RespClient *k, const RespRequest *r, bool *taken)
 			resp_wipe(k);
 		return resp_error(k, "ERR Command not allowed inside a transaction");
 	}
-	st =
-		resp_gateway_forwards(r->command) ? ST_OK : permissions_command(r->command->access, r->command->name);
+	st = resp_check_unless_forwarded(r->command);
 	if (st == ST_OK)
 		st = keep_request(k->multi, r);
 	multi_show_state(k->multi);
@@ -583,8 +581,7 @@ run_other(RespClient *k, const RespRequest *r)
 	Status st;
 
 	k->router.final = true; /* nothing of this EXEC may be read again */
-	if (k->client.pooled && !node_is_gateway() &&
-		((r->command->flags & RESP_BORROWS) != 0 || k->router.borrows))
+	if (resp_can_borrow(k) && ((r->command->flags & RESP_BORROWS) != 0 || k->router.borrows))
 		return resp_forward_alone(k, r, ROUTE_BORROWED, false);
 	st = resp_run_allowed(k, r);
 	op_end_read(&k->client);
