@@ -2,8 +2,8 @@
 #
 # random_frames.t - damaged frames on a gateway's link crash nothing, and reach no key of another user.
 #
-# Why so: fuzz_gateway_frames.c tries the decoders. What a node does with frames that decode, in an order that no gateway
-# would send, shows only in a running node.
+# Why so: fuzz_gateway_frames.c tries the decoders. What a node does with frames that decode, in an order that no
+# gateway would send, shows only in a running node.
 #
 use strict;
 use warnings;
