@@ -10,6 +10,7 @@
 
 #include "common/config.h"
 #include "backend/backend.h"
+#include "backend/resp.h"
 #include "common/elog.h"
 #include "gateway_internal.h"
 #include "ipc/childsig.h"
@@ -146,6 +147,7 @@ listen_and_serve(const GatewayTarget *target)
 	listeners = clients_listeners(&n);
 	KV_TRY(become_pool_backend(port));
 	KV_TRY(gateway_follow(target));
+	resp_keep_gateway_maps();
 	announce(target, port);
 	return gateway_serve(listeners, n);
 }

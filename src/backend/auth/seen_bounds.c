@@ -83,6 +83,19 @@ seen_range_has_key(Slice start, Slice end, bool unbounded)
 	return false;
 }
 
+bool
+seen_prefix_has_key(Slice prefix)
+{
+	const Permissions *r = &my_client->permissions;
+	const GrantRange *all;
+
+	for (size_t i = 0, n = grants_ranges(&r->grants, &all); i < n; i++)
+		if ((all[i].permissions & PERM_READ_WRITE) != 0 &&
+			slice_has_prefix(grants_start(&r->grants, &all[i]), prefix))
+			return true;
+	return permissions_grant_any(prefix);
+}
+
 /* Finds the range without permissions that contains the bound. Returns false if the client may see the bound. */
 static bool
 find_gap(Slice bound, Gap *gap)
@@ -168,8 +181,13 @@ add_range(ShardMap *m, ShardRange range)
 static Status
 add_seen_range(ShardMap *m, const ShardRange *r, bool is_last, Gap *gap)
 {
-	if (!find_gap(r->start, gap))
+	int database = bound_database(r->start);
+
+	if (!find_gap(bound_key(r->start), gap))
 		return add_range(m, *r);
+	gap->start = cut_in(database, cut_slice(&gap->start));
+	if (gap->end.len > 0)
+		gap->end = cut_in(database, cut_slice(&gap->end));
 	KV_TRY(add_range(m, (ShardRange){ cut_slice(&gap->start), r->shard, 0 }));
 	if (gap->end.len == 0 || (!is_last && slice_cmp(r[1].start, cut_slice(&gap->end)) <= 0))
 		return ST_OK;

@@ -12,6 +12,7 @@
 
 #include <stdlib.h>
 
+#include "backend/gateway_map.h"
 #include "backend/seen_bounds.h"
 #include "common/kv_assert.h"
 #include "op_wait.h"
@@ -35,6 +36,7 @@
 #include "shard/shard_list.h"
 #include "storage/op.h"
 #include "storage/databases.h"
+#include "storage/spread.h"
 
 #define PLAN_FILE "kvd.shard"
 #define PLAN_HEADER 8
@@ -55,6 +57,9 @@
  */
 #define REJOIN_WAIT_MS 1000
 #define REJOIN_REFUSE_MS 3000
+
+/* A flag in the first byte of the answer to KVD MAP. */
+#define MAP_GREW_FROM_PLAIN 1
 
 /* The values of the setting `placement`. */
 enum { SETTING_AUTO, SETTING_ORDERED, SETTING_HASHED };
@@ -79,6 +84,8 @@ static bool apart, grew;
  * keys are not hashed and `grew` is false.
  */
 static bool has_database_keys;
+/* In a gateway, the maps come from here and not from the log. */
+static const GatewayMaps *gateway_maps;
 
 static Slice
 map_key(void)
@@ -375,7 +382,7 @@ shards_check_directory(void)
 Status
 shards_serves(void)
 {
-	if (shard_number() == 0)
+	if (shard_number() == 0 || node_is_gateway())
 		return ST_OK;
 	KV_TRY(first_start_serves());
 	if (claim_state() == CLAIM_HOLDS && !was_read_early)
@@ -538,11 +545,76 @@ read_map(uint16_t id)
 }
 
 void
+shards_use_gateway_maps(const GatewayMaps *maps)
+{
+	gateway_maps = maps;
+}
+
+void
+shards_doubt_at_gateway(void)
+{
+	gateway_maps->renew();
+}
+
+/* Appends the spread rules that concern the client's keys. Other prefixes are parts of other users' keys. */
+static Status
+put_seen_rules(Buf *out)
+{
+	const Cut all_databases = prefix_of_databases();
+	SpreadRules seen = *spread_rules();
+	size_t n = 0;
+
+	for (const SpreadRule *r = seen.rule; r < seen.rule + seen.n; r++)
+		if (cut_compare(&r->prefix, &all_databases) == 0 || seen_prefix_has_key(cut_key(&r->prefix)))
+			seen.rule[n++] = *r;
+	seen.n = n;
+	return rules_encode(&seen, out);
+}
+
+Status
+shards_put_for_gateway(Buf *out)
+{
+	const uint8_t flags = grew ? MAP_GREW_FROM_PLAIN : 0;
+
+	KV_TRY(shards_check_directory());
+	KV_TRY(buf_append(out, &flags, sizeof flags));
+	KV_TRY(seen_map_encode(&map, out));
+	return spread_has_independent() ? put_seen_rules(out) : ST_OK;
+}
+
+/* Logins that may see all bounds have the same map, so a change between their clients costs only a comparison. */
+Status
+shards_take_at_gateway(Slice answer, uint16_t shard)
+{
+	size_t used;
+
+	if (self != 0 && slice_eq(answer, slice_buf(&map_bytes)))
+		return ST_OK;
+	self = 0;
+	shard_map_free(&map);
+	KV_TRY(buf_set(&map_bytes, answer));
+	if (answer.len == 0)
+		return status_fail(ST_CORRUPT, "the map is empty");
+	KV_TRY(shard_map_decode_front(&map, slice_after(slice_buf(&map_bytes), 1), &used));
+	if (map.ranges.len == 0)
+		return status_fail(ST_CORRUPT, "the map has no ranges");
+	KV_TRY(map_databases());
+	spread_apply(&(Entry){ .key = spread_key(), .value = slice_after(answer, 1 + used) });
+	grew = (answer.data[0] & MAP_GREW_FROM_PLAIN) != 0;
+	self = shard;
+	return ST_OK;
+}
+
+void
 shards_look_again(void)
 {
 	const Ownership *table;
 	uint64_t number;
 
+	if (gateway_maps != NULL) {
+		gateway_maps->select();
+		return;
+	}
 	if (shard_number() == SHARD_AWAITED)
 		wait_for_founding();
 	number = shard_number();

@@ -4,6 +4,8 @@
  *   hello   u8 version, u8 length of the release, the release
  *   status  u8 version, 16 bytes cluster id, u64 each: node, leader, term; u32 each: election timeout, level;
  *           u8 flags, u8 login mode, u64 each: notify_keyspace_events, max_value_size; u8 number of members, members
+ *           and with shards: u16 each: own shard, coordinator shard; u8 hashed, u64 version of the map,
+ *           u16 length of the coordinator shard's addresses, the addresses
  *   member  u64 id, u8 votes, u8 length of the address, the address
  *   sender  u8 flags; with a login also 32 bytes signature, and the user's name
  */
@@ -11,7 +13,7 @@
 
 #include "common/coding.h"
 
-enum { STATUS_HEAD = 68, MEMBER_HEAD = 10 };
+enum { STATUS_HEAD = 68, MEMBER_HEAD = 10, SHARDS_HEAD = 15 };
 enum { STATUS_SERVES = 1, STATUS_HAS_SHARDS = 2, STATUS_IS_REDIS_7_0 = 4 };
 enum { SENDER_IS_LOCAL = 1, SENDER_IS_ENCRYPTED = 2 };
 
@@ -48,6 +50,19 @@ gateway_read_hello(Slice payload, GatewayHello *out)
 	return reader_ok(&r) && out->version > 0;
 }
 
+static Status
+put_shards(Buf *out, const GatewayShards *s)
+{
+	uint8_t head[SHARDS_HEAD] = { [4] = s->is_hashed };
+
+	put_u16(head, s->own);
+	put_u16(head + 2, s->coordinator);
+	put_u64(head + 5, s->map_version);
+	put_u16(head + 13, (uint16_t) strlen(s->addresses));
+	KV_TRY(buf_append(out, head, sizeof head));
+	return buf_append_slice(out, slice_str(s->addresses));
+}
+
 Status
 gateway_put_status(Buf *out, const GatewayStatus *s)
 {
@@ -73,7 +88,21 @@ gateway_put_status(Buf *out, const GatewayStatus *s)
 		KV_TRY(buf_append(out, member, sizeof member));
 		KV_TRY(buf_append_slice(out, slice_str(m->address)));
 	}
-	return ST_OK;
+	return s->has_shards ? put_shards(out, &s->shards) : ST_OK;
+}
+
+static bool
+read_shards(Reader *r, GatewayShards *out)
+{
+	Slice addresses;
+
+	out->own = read_u16(r);
+	out->coordinator = read_u16(r);
+	out->is_hashed = read_u8(r) != 0;
+	out->map_version = read_u64(r);
+	addresses = read_bytes(r, read_u16(r));
+	return reader_ok(r) && out->own <= SHARD_ID_MAX &&
+		   copy_text(addresses, SHARD_ADDRESSES_MAX, out->addresses);
 }
 
 static bool
@@ -118,7 +147,8 @@ gateway_read_status(Slice payload, GatewayStatus *out)
 	out->settings.login_mode = mode < USER_MODE_REQUIRED ? (UserMode) mode : USER_MODE_REQUIRED;
 	out->settings.notify_keyspace_events = (int64_t) (read_u64(&r) & INT64_MAX);
 	out->settings.max_value_size = (int64_t) (read_u64(&r) & INT64_MAX);
-	return out->version > 0 && read_members(&r, out);
+	memset(&out->shards, 0, sizeof out->shards);
+	return out->version > 0 && read_members(&r, out) && (!out->has_shards || read_shards(&r, &out->shards));
 }
 
 Status

@@ -7,6 +7,9 @@
  *
  * The addresses are those of the URI, and the advertised ones of members that no address of the URI leads to. The first
  * node that answers decides which cluster this is.
+ *
+ * Among shards, that cluster is the coordinator shard, and a node of another shard only tells its addresses. The
+ * leaders of the other shards are found as a node finds them, by trying their nodes in turn (link_destinations.c).
  */
 #include <stdio.h>
 
@@ -20,6 +23,7 @@
 #include "link.h"
 #include "port/clock.h"
 #include "replication/replstate.h"
+#include "route_internal.h"
 #include "storage/level.h"
 #include "storage/notifier.h"
 
@@ -65,6 +69,15 @@ static struct {
 	/* When gateway_tend() has to look at the nodes again. */
 	uint64_t due_ns;
 	ReplView view;
+	/* The cluster's id as a shard, or 0 if it is none, and the version of its leader's map. */
+	uint16_t shard;
+	uint64_t map_version;
+	/* The last trouble with a node of another shard that has no entry in `node`. */
+	char trouble[TROUBLE_BYTES];
+	/* With shards, this takes the place of the engine's head. */
+	ShardHead head;
+	/* For each other shard, the cluster id of the first node that has answered for it. All zero stands for none. */
+	uint8_t id_of_shard[SHARD_ID_MAX + 1][16];
 } cluster;
 
 static Node *
@@ -83,10 +96,23 @@ node_at(const char *address)
 }
 
 static bool
-is_up(const Node *n, uint64_t now_ns)
+is_of_cluster(const GatewayStatus *s)
+{
+	return cluster.knows_id && memcmp(s->cluster_id, cluster.id, sizeof cluster.id) == 0;
+}
+
+static bool
+answers(const Node *n, uint64_t now_ns)
 {
 	return n->heard_ns != 0 && n->link != NULL &&
 		   (n->asked_ns <= n->heard_ns || now_ns < n->asked_ns + STALE_NS);
+}
+
+/* Returns true if the node answers, and is a member of the cluster and not of another shard. */
+static bool
+is_up(const Node *n, uint64_t now_ns)
+{
+	return answers(n, now_ns) && is_of_cluster(&n->status);
 }
 
 /* Returns the first address at which the member answers, so that one of the URI is preferred. Returns NULL without. */
@@ -134,30 +160,57 @@ void
 gateway_note_trouble(const NodeLink *l, Slice why)
 {
 	Node *n = node_at(l->address);
-	char text[TROUBLE_BYTES];
+	char text[TROUBLE_BYTES], *last = n != NULL ? n->trouble : cluster.trouble;
 
 	(void) snprintf(text, sizeof text, "%.*s", (int) why.len, (const char *) why.data);
 	for (char *p = text; *p != '\0';
 		 p++) /* The text may come from the other end, and goes to logs and errors. */
 		*p = *p >= ' ' && *p <= '~' ? *p : (char) ' ';
-	if (n == NULL || strcmp(n->trouble, text) == 0)
+	if (strcmp(last, text) == 0)
 		return;
-	memcpy(n->trouble, text, sizeof text);
-	elog(LOG_LEVEL_WARNING, "the node at %s cannot be used: %s", n->address, text);
+	memcpy(last, text, sizeof text);
+	elog(LOG_LEVEL_WARNING, "the node at %s cannot be used: %s", l->address, text);
 }
 
 /* ---- the status */
 
-/* Returns why this gateway cannot serve the cluster of a node with this status, or NULL if it can. */
-static const char *
-objection_to(const GatewayStatus *s)
+/* Returns true if the node belongs to another shard than the one whose leader the gateway follows, or will follow. */
+static bool
+is_of_other_shard(const GatewayStatus *s)
 {
-	if (cluster.knows_id && memcmp(s->cluster_id, cluster.id, sizeof cluster.id) != 0)
+	if (!cluster.knows_id)
+		return s->shards.own != s->shards.coordinator;
+	return s->has_shards && cluster.shard != 0 && s->shards.own != cluster.shard;
+}
+
+/* Returns true if the node is of the cluster that has first answered for its shard. */
+static bool
+is_same_shard(const GatewayStatus *s)
+{
+	static const uint8_t none[sizeof cluster.id];
+	uint8_t *first = cluster.id_of_shard[s->shards.own];
+
+	if (memcmp(first, none, sizeof none) == 0)
+		memcpy(first, s->cluster_id, sizeof none);
+	return memcmp(first, s->cluster_id, sizeof none) == 0;
+}
+
+static bool
+is_stranger(const NodeLink *l, const GatewayStatus *s, bool carries_requests)
+{
+	if (l->destination != ROUTE_LEADER)
+		return s->shards.own != l->destination || !is_same_shard(s);
+	return cluster.knows_id && !is_of_cluster(s) && (carries_requests || !is_of_other_shard(s));
+}
+
+/* Returns why this gateway cannot use the link to a node with this status, or NULL if it can. */
+static const char *
+objection_to(const NodeLink *l, const GatewayStatus *s, bool carries_requests)
+{
+	if (is_stranger(l, s, carries_requests))
 		return "it belongs to another cluster than the node that answered first. If the cluster was "
 			   "replaced, "
 			   "restart this gateway";
-	if (s->has_shards)
-		return "its cluster has shards, which a gateway does not serve: connect to the nodes";
 	if (s->level != 0 && s->level < LEVEL_OUTCOME_RECORDS)
 		return "its cluster is at too old a feature level: upgrade all nodes, and see kvctl cluster upgrade";
 	return NULL;
@@ -176,25 +229,73 @@ follow_settings(const GatewaySettings *s)
 	notifier_role_changed(); /* Subscribers have to ask for other events now. */
 }
 
+/* Makes this process route by the map of shards. Requests that already wait for the leader may belong elsewhere. */
+static void
+follow_shards(const GatewayShards *s)
+{
+	cluster.shard = s->own;
+	atomic_store(&cluster.head.number, 1);
+	atomic_store(&cluster.head.hashed, s->is_hashed);
+	shard_head = &cluster.head;
+	permissions_reload();
+	destinations_route_again();
+	elog(LOG_LEVEL_LOG, "the cluster has shards");
+}
+
+static void
+follow_cluster(const GatewayStatus *s)
+{
+	cluster.knows_id = true;
+	memcpy(cluster.id, s->cluster_id, sizeof cluster.id);
+	if (s->shards.own != 0 && cluster.shard == 0)
+		follow_shards(&s->shards);
+	if (!s->serves)
+		return;
+	follow_settings(&s->settings);
+	cluster.map_version = s->shards.map_version;
+}
+
+static void
+add_address(const char address[MEMBERSHIP_ADDRESS_MAX + 1])
+{
+	Node *unused = node_at("");
+
+	if (address[0] != '\0' && unused != NULL && node_at(address) == NULL)
+		memcpy(unused->address, address, sizeof unused->address);
+}
+
+static void
+add_coordinator_addresses(const GatewayShards *s)
+{
+	char address[MEMBERSHIP_ADDRESS_MAX + 1];
+
+	for (int i = 0; i < MEMBERSHIP_NODES_MAX; i++) {
+		route_nth_address(slice_str(s->addresses), i, address);
+		add_address(address);
+	}
+}
+
 bool
 gateway_take_status(NodeLink *l, Slice payload)
 {
 	GatewayStatus s;
 	Node *n = node_at(l->address);
+	bool carries_requests = n == NULL || n->link != l;
 	const char *objection;
 
-	if (!gateway_read_status(payload, &s))
+	/* A node that does not know its shard yet is asked again, but a link that is in use stays. */
+	if (!gateway_read_status(payload, &s) || (s.has_shards && s.shards.own == 0 && l->stage != LINK_READY))
 		return false;
-	objection = objection_to(&s);
+	objection = objection_to(l, &s, carries_requests);
 	if (objection != NULL) {
 		gateway_note_trouble(l, slice_str(objection));
 		return false;
 	}
-	cluster.knows_id = true;
-	memcpy(cluster.id, s.cluster_id, sizeof cluster.id);
-	if (s.serves)
-		follow_settings(&s.settings);
-	if (n != NULL && n->link == l) {
+	if (is_of_cluster(&s) || (!cluster.knows_id && !is_of_other_shard(&s)))
+		follow_cluster(&s);
+	else if (!cluster.knows_id)
+		add_coordinator_addresses(&s.shards);
+	if (!carries_requests) {
 		n->status = s;
 		n->heard_ns = clock_mono_ns();
 		n->trouble[0] = '\0';
@@ -243,13 +344,9 @@ learn_addresses(const GatewayStatus *s, uint64_t now_ns)
 			node_link_free(n->link);
 		memset(n, 0, sizeof *n);
 	}
-	for (const GatewayMember *m = s->member; m < s->member + s->n; m++) {
-		Node *unused = node_at("");
-
-		if (m->address[0] != '\0' && unused != NULL && node_at(m->address) == NULL &&
-			node_of_member(m->id, now_ns) == NULL)
-			memcpy(unused->address, m->address, sizeof unused->address);
-	}
+	for (const GatewayMember *m = s->member; m < s->member + s->n; m++)
+		if (node_of_member(m->id, now_ns) == NULL)
+			add_address(m->address);
 }
 
 /* The advertised address is the second choice, for an address of the URI that leads to another node each time. */
@@ -464,6 +561,18 @@ gateway_check_leader(void)
 	return status_fail(ST_NOT_LEADER, "no leader answers, and %d of %d nodes do", c.nodes_up, c.nodes);
 }
 
+uint16_t
+gateway_shard(void)
+{
+	return cluster.shard;
+}
+
+uint64_t
+gateway_map_version(void)
+{
+	return cluster.map_version;
+}
+
 GatewayCounters
 gateway_counters(void)
 {
@@ -472,7 +581,7 @@ gateway_counters(void)
 
 	for (const Node *n = cluster.node; n < nodes_end(); n++) {
 		c.nodes += n->address[0] != '\0';
-		c.nodes_up += is_up(n, now_ns);
+		c.nodes_up += answers(n, now_ns);
 	}
 	return c;
 }

@@ -293,6 +293,8 @@ uint64_t gateway_tend(uint64_t now_ns);
 KV_CHECK Status destinations_enqueue(Exchange *x);
 /* Registers the leader as a destination, so that a link to it is opened whenever position_wants_link() is true. */
 KV_CHECK Status destinations_add_leader(void);
+/* Refuses the exchanges that wait for a link, so that their clients route them again. */
+void destinations_route_again(void);
 uint64_t destinations_tend(uint64_t now_ns);
 void borrow_enqueue(Exchange *x);
 uint64_t borrow_tend(uint64_t now_ns);

@@ -246,7 +246,7 @@ review_link(Destination *p, NodeLink *l, uint64_t now_ns)
 	} else if (l == p->current && (l->refused || l->stage == LINK_BROKEN) && !has_other(p, l)) {
 		try_next_node(p, now_ns); /* only once for each node, or the next one would be skipped */
 	}
-	if (node_is_gateway() &&
+	if (node_is_gateway() && p->id == ROUTE_LEADER &&
 		(l->refused || l->stage != LINK_READY || node_link_silent_since(l, now_ns) < now_ns - DOUBT_NS))
 		gateway_doubt_leader(now_ns);
 	l->refused = false;
@@ -276,6 +276,13 @@ end_queue(Destination *p, ExchangeState how)
 {
 	while (!link_is_alone(&p->queue))
 		exchange_end(first_exchange(&p->queue), how);
+}
+
+void
+destinations_route_again(void)
+{
+	for (Destination *p = destinations; p != NULL; p = p->next)
+		end_queue(p, EXCHANGE_REFUSED);
 }
 
 /* Gives the waiting exchanges the error that has just been made. */
@@ -327,7 +334,8 @@ serve_queue(Destination *p, uint64_t now_ns)
 	/* If this node leads meanwhile, or the shard has left the map, the clients route their requests again. */
 	if (p->id == ROUTE_LEADER ? wal_generation_open(wal_generation()) : address[0] == '\0')
 		end_queue(p, EXCHANGE_REFUSED);
-	else if (node_is_gateway() && !has_open_link(p) && gateway_check_obstacle() != ST_OK)
+	else if (node_is_gateway() && p->id == ROUTE_LEADER && !has_open_link(p) &&
+			 gateway_check_obstacle() != ST_OK)
 		deny_queue(p);
 	else if (address[0] == '\0' && leaderless_is_removed() && leaderless_lacks_majority())
 		expire_queue(p, now_ns);

@@ -9,10 +9,12 @@
  *
  * Requests that got no answer at all are handled in relay.c and route_recall.c.
  */
+#include "backend/gateway_map.h"
 #include "backend/ops.h"
 #include "backend/shards.h"
 #include "common/elog.h"
 #include "ipc/childsig.h"
+#include "ipc/nodestate.h"
 #include "ipc/procslot.h"
 #include "link.h"
 #include "port/clock.h"
@@ -64,6 +66,10 @@ route_pause(Router *r, RouteTries *t)
 void
 route_doubt_map(Router *r, RouteDestination destination, const RouteTries *t)
 {
+	if (node_is_gateway()) {
+		shards_doubt_at_gateway();
+		return;
+	}
 	if (destination <= ROUTE_LEADER || destination == shards_self() || r->kind->rereads_ms == 0)
 		return;
 	r->wants_table = t->n > 0 && t->n % DOUBT_TRIES == 0;

@@ -12,6 +12,7 @@
 
 #include "backend/activity.h"
 #include "backend/login.h"
+#include "backend/ops.h"
 #include "backend/permissions.h"
 #include "backend/shards.h"
 #include "backend/users.h"
@@ -20,6 +21,7 @@
 #include "common/integer.h"
 #include "common/key_table.h"
 #include "replication/replstate.h"
+#include "shard/coordinator.h"
 #include "storage/access.h"
 
 #define LIBRARY "kvd-gateway"
@@ -46,6 +48,7 @@ struct GatewayLink {
 	Identity origin;
 	uint8_t version;
 	GatewaySettings told;
+	uint64_t told_map_version;
 	KnownLogin known[KNOWN_LOGINS];
 	unsigned logins;
 	int unauthenticated;
@@ -111,6 +114,20 @@ settings_for(const GatewayLink *g)
 }
 
 static void
+describe_shards(GatewayShards *s)
+{
+	Slice addresses = op_shard_addresses(coordinator_id(shards_map()));
+
+	*s = (GatewayShards){ .own = shards_self(),
+						  .coordinator = coordinator_id(shards_map()),
+						  .is_hashed = shard_is_hashed(),
+						  .map_version = shards_map()->version };
+	if (addresses.len > 0)
+		(void) snprintf(s->addresses, sizeof s->addresses, "%.*s", (int) addresses.len,
+						(const char *) addresses.data);
+}
+
+static void
 describe_node(const GatewayLink *g, GatewayStatus *s)
 {
 	ReplView v;
@@ -126,6 +143,8 @@ describe_node(const GatewayLink *g, GatewayStatus *s)
 						  .has_shards = shard_number() != 0,
 						  .settings = g->told };
 	memcpy(s->cluster_id, kvstore_control()->cluster_id, sizeof s->cluster_id);
+	if (shards_self() != 0)
+		describe_shards(&s->shards);
 	for (const ReplPeer *p = v.peer; p < v.peer + v.n; p++) {
 		GatewayMember *m = &s->member[s->n];
 
@@ -145,9 +164,10 @@ gateway_link_tell_status(GatewayLink *g, bool only_news)
 
 	if (only_news && now.login_mode == g->told.login_mode && now.max_value_size == g->told.max_value_size &&
 		now.notify_keyspace_events == g->told.notify_keyspace_events &&
-		now.is_redis_7_0 == g->told.is_redis_7_0)
+		now.is_redis_7_0 == g->told.is_redis_7_0 && shards_map()->version == g->told_map_version)
 		return ST_OK;
 	g->told = now;
+	g->told_map_version = shards_map()->version;
 	describe_node(g, &s);
 	buf_clear(&g->link->key);
 	KV_TRY(gateway_put_status(&g->link->key, &s));

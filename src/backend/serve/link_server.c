@@ -533,6 +533,8 @@ greet_gateway(LinkClient *l, const Frame *f)
 	if (gateway_link_open(f->payload, &l->gateway) != ST_OK)
 		return frame_put(&l->client.out, FRAME_DECLINE, 0, slice_str(status_detail()));
 	l->greeted = true;
+	l->client.never_early =
+		f->id != 0; /* As in greet(), the id names a shard whose terms the peer does not know. */
 	net_tune(l->client.conn.fd, SOCKET_BYTES, 0);
 	login_listens();
 	KV_TRY(gateway_link_tell_status(l->gateway, false));

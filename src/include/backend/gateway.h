@@ -29,6 +29,10 @@ typedef struct GatewayTarget {
 KV_CHECK Status gateway_follow(const GatewayTarget *target);
 /* Returns OK if a leader has answered just now. Otherwise the text of the failure says what is wrong with each node. */
 KV_CHECK Status gateway_check_leader(void);
+/* Returns the id of the shard whose leader the gateway follows, or 0 if the cluster has no shards. */
+uint16_t gateway_shard(void);
+/* Returns the version of that leader's map of shards. */
+uint64_t gateway_map_version(void);
 
 typedef struct GatewayCounters {
 	/* The number of addresses that are asked, and of those that have answered lately. */

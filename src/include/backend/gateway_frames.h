@@ -9,6 +9,7 @@
 #define BACKEND_GATEWAY_FRAMES_H
 
 #include "backend/identity.h"
+#include "common/shard_map.h"
 #include "common/user.h"
 #include "replication/membership.h"
 
@@ -40,6 +41,16 @@ typedef struct GatewaySettings {
 	bool is_redis_7_0;
 } GatewaySettings;
 
+/* What a node of shards adds to its status. All is zero until the node knows its shard. */
+typedef struct GatewayShards {
+	/* The ids of the node's shard and of the coordinator shard. */
+	uint16_t own, coordinator;
+	bool is_hashed;
+	uint64_t map_version;
+	/* The addresses of the coordinator shard's nodes, separated by commas. */
+	char addresses[SHARD_ADDRESSES_MAX + 1];
+} GatewayShards;
+
 /* The payload of a node's FRAME_STATUS. It needs no login, so it says nothing about keys or users. */
 typedef struct GatewayStatus {
 	uint8_t version;
@@ -56,6 +67,8 @@ typedef struct GatewayStatus {
 	GatewaySettings settings;
 	int n;
 	GatewayMember member[MEMBERSHIP_NODES_MAX];
+	/* This is valid with has_shards, and all zero without. */
+	GatewayShards shards;
 } GatewayStatus;
 
 /* The sender of a gateway's FRAME_REQUEST. It names no address, and its flags can only take permissions away. */

@@ -73,4 +73,7 @@ KV_CHECK Status resp_pause_shmem_init(void *mem);
 size_t resp_pubsub_shmem_size(int slots);
 void resp_pubsub_shmem_init(void *mem, int slots);
 
+/* Has this process, a gateway, ask its leader for the maps of shards (backend/gateway_map.h). */
+void resp_keep_gateway_maps(void);
+
 #endif

@@ -26,6 +26,8 @@ bool seen_key_is_hidden(Slice key);
 Slice seen_first_key(const Slice *keys, size_t span, size_t step);
 /* Returns true if the range has a key that is not hidden from the client. */
 bool seen_range_has_key(Slice start, Slice end, bool unbounded);
+/* Returns true if the client may use a key under this prefix, and so may know of it. Hashing changes nothing here. */
+bool seen_prefix_has_key(Slice prefix);
 
 bool seen_bound_is_hidden(Slice bound);
 /*

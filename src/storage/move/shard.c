@@ -82,6 +82,8 @@ shard_table(uint64_t *number)
 	if (!is_table(*number))
 		return NULL;
 	if (*number != own_number) {
+		if (shard_head != &kvs->shard) /* A gateway of shards has a head of its own, and no table. */
+			return NULL;
 		lwlock_acquire(LWLOCK_SHARD_TABLE, 0);
 		copy_table(&own, kvs->shard_table, 0);
 		own_number = atomic_load_explicit(&kvs->shard.number, memory_order_relaxed);

@@ -173,8 +173,10 @@ key_named_by(const RespBlock *b, const RouteQuestion *q)
 	size_t n = resp_keys(&b->span.whole).span;
 	int64_t number = 1;
 
-	if (!q->ended || q->outcome != ST_OK || (resp_take_number(&answer, &number) && number < 1))
+	if (!q->ended || q->outcome != ST_OK || (resp_take_number(&answer, &number) && number == 0))
 		return SIZE_MAX;
+	if (number == AWAIT_LEAVES_MORE) /* This answer to a gateway names no key. */
+		number = 1;
 	for (size_t i = 0; i < n; i++)
 		if (shards_of_keys(b)[i] == q->shard && --number == 0)
 			return i;

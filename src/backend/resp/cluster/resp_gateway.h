@@ -29,5 +29,12 @@ KV_CHECK Status resp_gateway_refuse(RespClient *k, const RespRequest *r);
  * false. A client of the user "default" that needs no password stays without a login.
  */
 KV_CHECK Status resp_gateway_log_in(RespClient *k, Slice user, Slice password, bool *good);
+/*
+ * Call this in a gateway of shards before a request is routed. It selects the map of the client's login, and parks the
+ * client until there is one (backend/gateway_map.h). Sets *refused if the request has got an error instead.
+ */
+KV_CHECK Status resp_gateway_await_map(RespClient *k, const RespRequest *r, bool *refused);
+/* The RespHandler of KVD MAP, which runs at a node. */
+KV_CHECK Status resp_gateway_tell_map(RespClient *k, const RespRequest *r);
 
 #endif

@@ -33,6 +33,8 @@ is_taken_for_plain(const RespClient *k)
 {
 	if (!route_crosses_shards(&k->router) || shards_apart())
 		return false;
+	if (node_is_gateway()) /* A client of Redis Cluster would connect to the nodes. */
+		return shard_number() != 0;
 	if (config.redis_clients != CLIENTS_AUTO)
 		return config.redis_clients == CLIENTS_PLAIN;
 	if (k->guess.settled && !k->called)

@@ -14,6 +14,7 @@
 
 #include "backend/shards.h"
 #include "common/config.h"
+#include "ipc/nodestate.h"
 #include "port/clock.h"
 #include "resp_commands.h"
 #include "resp_kind.h"
@@ -112,7 +113,7 @@ note_shards(RespClient *k)
 static bool
 expects_plain_clients(void)
 {
-	return config.redis_clients == CLIENTS_PLAIN ||
+	return config.redis_clients == CLIENTS_PLAIN || node_is_gateway() ||
 		   (config.redis_clients == CLIENTS_AUTO && shards_grew_from_plain());
 }
 

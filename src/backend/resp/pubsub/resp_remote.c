@@ -5,7 +5,8 @@
  * polls each other shard with KVD CHANGES and a cursor, which is a *stream*. Its subscribers with the same login form
  * an *audience*, and so do its tracking clients. An audience shares its streams, so that not each client has to poll.
  *
- * A gateway has no log at all, so each of its audiences also has a stream from the leader.
+ * A gateway has no log at all, so each of its audiences also has a stream from the leader. Only that stream brings the
+ * messages of PUBLISH, which each shard has in its log.
  */
 #include "resp_remote.h"
 
@@ -43,7 +44,8 @@ typedef struct Audience {
 	bool tracks;
 	/* True once the map of shards has been followed, so that a shard without a stream is a new one. */
 	bool knows_map;
-	Scope scope;
+	/* These are the unions of Remote.scope and of Remote.of_other_shards. */
+	Scope scope, of_other_shards;
 	/* At a gateway, these take the place of scope.channels, and channel_changes counts their changes. */
 	ScopeChannels channels;
 	uint64_t channel_changes;
@@ -92,12 +94,25 @@ note_gap(Remote *m, uint16_t shard)
 
 /* ---- one stream */
 
+static bool
+needs_other_shards(const Scope *of_other_shards, bool tracks)
+{
+	return tracks || of_other_shards->keys.used || of_other_shards->channels.used;
+}
+
+static bool
+needs_stream(const Remote *m, const ShardStream *s)
+{
+	return s->shard == GATEWAY_LEADER || needs_other_shards(&m->of_other_shards, m->invalidate != NULL);
+}
+
 static void
 lose_events(ShardStream *s)
 {
 	s->cursor = CHANGES_FROM_NOW;
 	for (Link *at = s->audience->members.next; at != &s->audience->members; at = at->next)
-		note_gap(OWNER_OF(at, Remote, members), s->shard);
+		if (needs_stream(OWNER_OF(at, Remote, members), s))
+			note_gap(OWNER_OF(at, Remote, members), s->shard);
 }
 
 static void
@@ -219,12 +234,13 @@ take_failure(ShardStream *s, Status why)
 }
 
 static Scope
-scope_of(const Audience *a)
+scope_of(const ShardStream *s)
 {
+	const Audience *a = s->audience;
 	int64_t classes = config.notify_keyspace_events;
-	Scope scope = a->scope;
+	Scope scope = s->shard == GATEWAY_LEADER ? a->scope : a->of_other_shards;
 
-	if (node_is_gateway())
+	if (s->shard == GATEWAY_LEADER)
 		scope.channels = (ScopePrefix){ 0 };
 	if (a->tracks)
 		scope.wants = WANTS_INVALIDATIONS | WANTS_EXPIRY;
@@ -249,11 +265,11 @@ make_request(ShardStream *s)
 						   slice_str(waits ? WAIT_MS : "0"),
 						   slice_of(channels->prefix, channels->n * sizeof *channels->prefix) };
 
-	s->asked_scope = scope_of(s->audience);
+	s->asked_scope = scope_of(s);
 	s->asked_channel_changes = s->audience->channel_changes;
 	s->asked_barrier = s->audience->barrier;
 	s->asked_ns = clock_mono_ns();
-	return redis_put_command(&s->request, word, sizeof word / sizeof *word - !node_is_gateway());
+	return redis_put_command(&s->request, word, sizeof word / sizeof *word - (s->shard != GATEWAY_LEADER));
 }
 
 /*
@@ -262,7 +278,7 @@ make_request(ShardStream *s)
 static bool
 is_outdated(const ShardStream *s)
 {
-	Scope scope = scope_of(s->audience);
+	Scope scope = scope_of(s);
 
 	return memcmp(&scope, &s->asked_scope, sizeof scope) != 0 ||
 		   s->asked_channel_changes != s->audience->channel_changes ||
@@ -389,14 +405,16 @@ static void
 follow_map(Audience *a)
 {
 	size_t n = 0;
-	const ShardInfo *shard = resp_has_other_shards() ? shard_map_shards(shards_map(), &n) : NULL;
+	bool wants_shards = needs_other_shards(&a->of_other_shards, a->tracks);
+	const ShardInfo *shard =
+		wants_shards && resp_has_other_shards() ? shard_map_shards(shards_map(), &n) : NULL;
 
 	for (size_t i = 0; i < n; i++)
 		if (shard[i].id != shards_self() && !has_stream(a, shard[i].id))
 			add_stream(a, shard[i].id);
 	if (node_is_gateway() && !has_stream(a, GATEWAY_LEADER))
 		add_stream(a, GATEWAY_LEADER);
-	a->knows_map = true;
+	a->knows_map = wants_shards;
 }
 
 static void
@@ -463,14 +481,16 @@ static void
 share_scope(const Remote *m)
 {
 	Audience *a = m->audience;
-	Scope before = a->scope;
+	const Scope before[] = { a->scope, a->of_other_shards };
 	uint64_t changes = a->channel_changes;
 
 	scope_merge(&a->scope, &m->scope);
+	scope_merge(&a->of_other_shards, &m->of_other_shards);
 	for (size_t i = 0; m->channels != NULL && i < m->channels->n; i++)
 		a->channel_changes += scope_add_channel(
 			&a->channels, slice_of(m->channels->prefix[i].bytes, m->channels->prefix[i].len));
-	if (memcmp(&before, &a->scope, sizeof before) != 0 || changes != a->channel_changes)
+	if (memcmp(before, (const Scope[]){ a->scope, a->of_other_shards }, sizeof before) != 0 ||
+		changes != a->channel_changes)
 		wake_agents(a);
 }
 
@@ -483,6 +503,8 @@ remote_add(Remote *m, const FeedRange *range)
 		!node_is_gateway()) /* Each shard has those messages in its own log. */
 		return;
 	scope_add(&m->scope, range);
+	if (range->space != CHANNEL_PLAIN)
+		scope_add(&m->of_other_shards, range);
 	if (is_channel && node_is_gateway()) {
 		if (m->channels == NULL)
 			m->channels = calloc(1, sizeof *m->channels);
@@ -577,7 +599,7 @@ awaited_shard(const Remote *m)
 	for (Link *at = m->audience->streams.next; at != &m->audience->streams; at = at->next) {
 		const ShardStream *s = OWNER_OF(at, ShardStream, all);
 
-		if (s->barrier < m->barrier &&
+		if (s->barrier < m->barrier && needs_stream(m, s) &&
 			(s->state == STREAM_UP || (s->state == STREAM_DOWN && m->invalidate == NULL)))
 			return s->shard;
 	}

@@ -32,6 +32,8 @@ typedef struct Remote {
 	bool (*invalidate)(RespClient *k, const Event *e);
 
 	Scope scope;
+	/* The part of `scope` that other shards have to send. It lacks the channels of PUBLISH at a gateway. */
+	Scope of_other_shards;
 	/* At a gateway, the channels that the client has subscribed to. It is NULL until there is one. */
 	ScopeChannels *channels;
 	struct Audience *audience;
