@@ -35,6 +35,7 @@ A list of answers is a text file:
   ? sorted               the elements come in any order
 
 Each file begins with an empty database. C<write_answers> makes the file anew from what redis-server says.
+C<wrong_answers(PATH, PORT, VERSION)> sends its requests to a server, and returns a text for each answer that differs.
 
 =cut
 
@@ -45,8 +46,8 @@ use IO::Socket::INET;
 use Kvd::Access;
 use Kvd::Test;
 
-our @EXPORT = qw(read_answers write_answers answer_is value_of elements start_redis python_with node_with shown
-	wait_for_channels has_lua answering_as set_redis_version);
+our @EXPORT = qw(read_answers write_answers answer_is wrong_answers value_of elements start_redis python_with node_with
+	shown wait_for_channels has_lua answering_as set_redis_version);
 
 use constant PATIENCE_S => 60;
 
@@ -362,6 +363,20 @@ sub answer_is
 	my $n = $1;
 	my ($most) = $wanted =~ /\A:(\d+)/;
 	return $n <= $most && $n >= $most - $case->{less};
+}
+
+sub wrong_answers
+{
+	my ($path, $port, $version) = @_;
+	my ($c, @wrong) = Kvd::Redis->new($port);
+	$c->ask([ 'HELLO', $version ], ['FLUSHALL']);
+	for my $case (read_answers($path)) {
+		my ($got) = $c->ask($case->{words});
+		next if answer_is($case, $version, $got);
+		push @wrong, sprintf "%s:%d: %s\n  wanted %s\n  got    %s\n", $path =~ s{.*/}{}r, $case->{line}, $case->{text},
+			shown($case->{other} // $case->{$version}), shown($got);
+	}
+	return @wrong;
 }
 
 # Ask the server at this port and write its answers into the file.

@@ -7,6 +7,7 @@ use warnings;
 use Test::More;
 use FindBin;
 use lib "$FindBin::Bin/..";
+use IO::Select;
 use IO::Socket::UNIX;
 use Kvd::Gateway;
 use Kvd::Redis;
@@ -61,6 +62,13 @@ subtest 'commands without keys run at the node' => sub {
 	$direct->call(qw(SELECT 3));
 	is($direct->call(qw(STRLEN big)), 3_000_000, 'a large value in another database');
 	is(length $redis->call(qw(GET big)), 3_000_000, '... comes back');
+};
+
+subtest 'CLIENT KILL' => sub {
+	my $idle = $gateway->redis;
+	is($redis->call(qw(CLIENT KILL ID), $idle->call(qw(CLIENT ID))), 1, 'finds an idle client');
+	$redis->call(qw(GET a)) for 1, 2; # The gateway goes through its loop while these are at the node.
+	ok(IO::Select->new($idle->socket)->can_read(0), '... and closes it without waiting for a timer');
 };
 
 subtest 'what it does not serve' => sub {

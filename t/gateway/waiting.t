@@ -70,6 +70,12 @@ subtest 'notifications and invalidations' => sub {
 
 subtest 'blocked pops' => sub {
 	my @waiters = map { my $client = sent($gateway->redis, qw(BLPOP jobs other 0)); wait_blocked($_); $client } 1 .. 40;
+	for my $version (3, 2) {
+		$redis->call(HELLO => $version);
+		like($redis->call('INFO'),
+			qr/\A(?:txt:)?# Server\r.*\n\r\n# Clients\r\n[^#]*^blocked_clients:40\r[^#]*\n\r\n# Memory/ms,
+			"INFO counts the gateway's waiters, in RESP$version");
+	}
 	my $before = counter('cmdstat_kvd\|await:calls=') + counter('cmdstat_kvd\|try:calls=');
 	my @got = map { $direct->call(RPUSH => jobs => $_); next_of($waiters[$_]) } 0 .. 9;
 	is_deeply(\@got, [ map {"jobs $_"} 0 .. 9 ], 'waiters are served in their order');

@@ -30,18 +30,7 @@ my %nodes = map {
 
 for my $path (@lists) {
 	my ($list) = $path =~ /redis_(\w+)/;
-	for my $version (2, 3) {
-		my $c = Kvd::Redis->new($nodes{$version}->port);
-		$c->ask([ 'HELLO', $version ], ['FLUSHALL']);
-		my (@wrong, %of);
-		for my $case (read_answers($path)) {
-			my ($got) = $c->ask($case->{words});
-			next if answer_is($case, $version, $got);
-			push @wrong, sprintf "%s:%d: %s\n  wanted %s\n  got    %s\n", $list, $case->{line}, $case->{text},
-				shown($case->{other} // $case->{$version}), shown($got);
-		}
-		ok(!@wrong, "$list in RESP$version") or diag(@wrong);
-	}
+	is(join('', wrong_answers($path, $nodes{$_}->port, $_)), '', "$list in RESP$_") for 2, 3;
 }
 
 $_->stop for values %nodes;

@@ -15,6 +15,7 @@
 #include "common/config.h"
 #include "ipc/childsig.h"
 #include "ipc/delegate.h"
+#include "ipc/nodestate.h"
 #include "ipc/procslot.h"
 #include "port/net.h"
 #include "port/proc.h"
@@ -309,7 +310,10 @@ activity_end(const ConnectionView *v)
 	if (slot < 0)
 		return;
 	atomic_store(&wants_signal[slot], true);
-	child_report(REPORT_END_CLIENT);
+	if (node_is_gateway()) /* A gateway has no postmaster, so its loop calls activity_take_signal(). */
+		procslot_wake(slot);
+	else
+		child_report(REPORT_END_CLIENT);
 	if (v->is.waits_for == WAITS_FOR_CHANGE)
 		wait_poke(slot);
 }

@@ -7,6 +7,7 @@
  */
 #include <stdlib.h>
 
+#include "backend/activity.h"
 #include "backend/agent.h"
 #include "backend/backend.h"
 #include "backend/spin.h"
@@ -158,7 +159,7 @@ look_at_signals(void)
 		loop.stop_ends_ns = loop_now_ns + DISMISS_NS;
 		members_wake_all(WOKEN_SIGNAL);
 	}
-	if (loop.killed) {
+	if (loop.killed || (node_is_gateway() && activity_take_signal(my_slot_no))) {
 		loop.killed = 0;
 		members_wake_killed();
 	}

@@ -74,6 +74,12 @@ resp_can_borrow(const RespClient *k)
 }
 
 bool
+resp_gateway_amends(const RespCommand *c)
+{
+	return node_is_gateway() && resp_command_is(c, "info");
+}
+
+bool
 resp_gateway_refuses(const RespCommand *c)
 {
 	return !resp_touches_keys(c) && node_is_gateway() &&

@@ -20,6 +20,8 @@ bool resp_gateway_forwards(const RespCommand *c);
 KV_CHECK Status resp_check_unless_forwarded(const RespCommand *c);
 /* Returns true if the client is pooled, and its process has backends to borrow, which a gateway has not. */
 bool resp_can_borrow(const RespClient *k);
+/* Returns true if, outside a MULTI, such a command asks the leader by itself, because it changes the answer. */
+bool resp_gateway_amends(const RespCommand *c);
 /* Returns true if this process is a gateway, and the command needs a connection to a node. */
 bool resp_gateway_refuses(const RespCommand *c);
 /* The RespHandler that refuses such a command. */

@@ -95,7 +95,9 @@ put_event(void *arg, const Event *e)
 	if ((is_silent && (c->scope.wants & WANTS_INVALIDATIONS) == 0) ||
 		(e->kind != EVENT_RANGE && permissions_name(e->key, PERM_READ, "this") != ST_OK))
 		return ST_OK;
-	return c->answer.len <= CHANGES_BYTES_MAX ? scope_put_event(&c->answer, e) : ST_SNAPSHOT_GONE;
+	if (c->answer.len > CHANGES_BYTES_MAX)
+		return ST_SNAPSHOT_GONE;
+	return scope_put_event(&c->answer, e, (c->scope.wants & WANTS_VERSIONS) != 0);
 }
 
 /*
@@ -124,7 +126,7 @@ gather(RespClient *k, RespChanges *c)
 	watch_catch_up(c->watch);
 	KV_TRY(watch_read(&k->client, c->watch, put_event, c, &page));
 	if (!page.fragment && may_cache_unreadable_keys(k, c))
-		KV_TRY(scope_put_event(&c->answer, &(Event){ .kind = EVENT_RANGE }));
+		KV_TRY(scope_put_event(&c->answer, &(Event){ .kind = EVENT_RANGE }, false));
 	if (page.fragment ||
 		(c->answer.len == CHANGES_HEAD && (has || !c->had_keys) && clock_mono_ns() < c->until_ns))
 		return watch_park(&k->client, c->watch, c->until_ns);

@@ -164,10 +164,10 @@ hand_out(Remote *m, Reader events)
 			note_gap(m, 0);
 		else if (!scope_has(&m->scope, &e))
 			continue;
-		else if (m->invalidate != NULL)
+		else if (m->invalidate != NULL && !m->defers)
 			has_news |= m->invalidate(m->client, &e);
 		else
-			m->has_gap = scope_put_event(&m->inbox, &e) != ST_OK;
+			m->has_gap = scope_put_event(&m->inbox, &e, e.entry.version != 0) != ST_OK;
 	}
 	count_inbox(m);
 	if (has_news || m->has_gap || m->inbox.len > 0)
@@ -248,6 +248,9 @@ scope_of(const ShardStream *s)
 		scope.wants = (uint8_t) (((classes & NOTIFY_EXPIRED) != 0 ? WANTS_EXPIRY : 0) |
 								 ((classes & NOTIFY_NEW) != 0 ? WANTS_NEW : 0) |
 								 ((classes & NOTIFY_GENERIC) != 0 ? WANTS_EACH_DELETION : 0));
+	/* NOLOOP compares versions with those of the client's writes at the leader. Another shard's could be the same. */
+	if (a->tracks && s->shard == GATEWAY_LEADER)
+		scope.wants |= WANTS_VERSIONS;
 	return scope;
 }
 

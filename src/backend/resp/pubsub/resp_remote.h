@@ -30,6 +30,8 @@ typedef struct Remote {
 	 * woken. If this is NULL, events wait in the inbox.
 	 */
 	bool (*invalidate)(RespClient *k, const Event *e);
+	/* True if a tracking client's events wait in the inbox, too. The owner may change this at any time. */
+	bool defers;
 
 	Scope scope;
 	/* The part of `scope` that other shards have to send. It lacks the channels of PUBLISH at a gateway. */

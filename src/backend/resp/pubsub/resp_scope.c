@@ -163,16 +163,21 @@ scope_each_range(const Scope *s, FeedRangeVisit visit, void *arg)
 }
 
 /* The bounds of a deleted range are not sent, because the user may not be allowed to read them. */
+enum { EVENT_HAS_EXISTED = 1, EVENT_HAS_VERSION = 2 };
+
 Status
-scope_put_event(Buf *out, const Event *e)
+scope_put_event(Buf *out, const Event *e, bool with_version)
 {
-	uint8_t head[13] = { (uint8_t) e->kind, (uint8_t) e->reason, e->cause, e->space, e->previous != NULL };
+	uint8_t head[21] = { (uint8_t) e->kind, (uint8_t) e->reason, e->cause, e->space };
 	Slice key = e->kind != EVENT_RANGE ? e->key : slice_str("");
 	Slice message = e->kind == EVENT_MESSAGE ? e->entry.value : slice_str("");
 
+	head[4] =
+		(uint8_t) ((e->previous != NULL ? EVENT_HAS_EXISTED : 0) | (with_version ? EVENT_HAS_VERSION : 0));
 	put_u32(head + 5, (uint32_t) key.len);
 	put_u32(head + 9, (uint32_t) message.len);
-	KV_TRY(buf_append(out, head, sizeof head));
+	put_u64(head + 13, e->entry.version);
+	KV_TRY(buf_append(out, head, with_version ? sizeof head : sizeof head - 8));
 	KV_TRY(buf_append_slice(out, key));
 	return buf_append_slice(out, message);
 }
@@ -182,14 +187,17 @@ scope_take_event(Reader *r, Event *e)
 {
 	static const Entry existed;
 	uint32_t key_len, message_len;
+	uint8_t flags;
 
 	*e = (Event){ .kind = (EventKind) read_u8(r), .revision = UINT64_MAX };
 	e->reason = (DeleteReason) read_u8(r);
 	e->cause = read_u8(r);
 	e->space = read_u8(r);
-	e->previous = read_u8(r) != 0 ? &existed : NULL;
+	flags = read_u8(r);
+	e->previous = (flags & EVENT_HAS_EXISTED) != 0 ? &existed : NULL;
 	key_len = read_u32(r);
 	message_len = read_u32(r);
+	e->entry.version = (flags & EVENT_HAS_VERSION) != 0 ? read_u64(r) : 0;
 	e->key = read_bytes(r, key_len);
 	e->entry.value = read_bytes(r, message_len);
 	return reader_ok(r);

@@ -46,7 +46,13 @@ typedef struct ScopeChannels {
 	ScopePrefix prefix[SCOPE_CHANNELS_MAX + 1];
 } ScopeChannels;
 
-enum { WANTS_EXPIRY = 1, WANTS_NEW = 2, WANTS_EACH_DELETION = 4, WANTS_INVALIDATIONS = 8 };
+enum {
+	WANTS_EXPIRY = 1,
+	WANTS_NEW = 2,
+	WANTS_EACH_DELETION = 4,
+	WANTS_INVALIDATIONS = 8,
+	WANTS_VERSIONS = 16
+};
 
 /* Two special cursors of KVD CHANGES. CHANGES_FROM_START is for a shard that has just been added. */
 enum { CHANGES_FROM_NOW = 0, CHANGES_FROM_START = 1 };
@@ -76,10 +82,11 @@ bool scope_has(const Scope *s, const Event *e);
 bool scope_read(Slice bytes, Scope *out);
 KV_CHECK Status scope_each_range(const Scope *s, FeedRangeVisit visit, void *arg);
 
-KV_CHECK Status scope_put_event(Buf *out, const Event *e);
+/* REQUIRES for `with_version` that the reader has asked with WANTS_VERSIONS, which older releases never do. */
+KV_CHECK Status scope_put_event(Buf *out, const Event *e, bool with_version);
 /*
- * Decodes the next event. It has no version, and its revision is above all cursors. Returns false if no whole event
- * follows.
+ * Decodes the next event. Its version is 0 if none was sent, and its revision is above all cursors. Returns false if no
+ * whole event follows.
  */
 bool scope_take_event(Reader *r, Event *e);
 

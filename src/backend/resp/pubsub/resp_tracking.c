@@ -64,6 +64,14 @@ take_remote_event(RespClient *k, const Event *e)
 	return k->tracking->all_changed || k->tracking->changed.n > 0;
 }
 
+/* An EventVisit for the events that have waited until the client's own writes are known (Remote.defers). */
+static Status
+take_deferred_event(void *client, const Event *e)
+{
+	resp_tracking_event(client, e);
+	return ST_OK;
+}
+
 /* A FeedRangeVisit that watches a range on this shard and on the others. */
 static Status
 watch_range(void *client, const FeedRange *range)
@@ -90,6 +98,8 @@ resp_tracking_begin(RespClient *k, const TrackingOptions *o)
 	}
 	KV_TRY(resp_feed_open(k, false));
 	t->o = *o;
+	/* At a gateway, the event of a write may come before the answer that says whose write it was. */
+	t->remote.defers = o->noloop && node_is_gateway();
 	k->client.keeps_writes = o->noloop || k->router.from_node;
 	t->broken = false;
 	return ST_OK;
@@ -346,6 +356,7 @@ resp_tracking_prepare(RespClient *k)
 
 	if (t == NULL)
 		return;
+	t->all_changed |= remote_deliver(&t->remote, take_deferred_event, k) != ST_OK;
 	t->all_changed |= remote_look(&t->remote) != ST_OK;
 	/* The client may have cached keys that have left this shard, or of which it may not be told any more. */
 	t->all_changed |=
