@@ -57,6 +57,8 @@ C<isolate(NODE)> all of a node's, C<bridge(NODE)> leaves only the links to and f
 C<proxy> is the L<Kvd::Proxy>. Its link C<< n1>n2 >> leads to a peer port. With C<all_links =E<gt> 1> there is also
 C<<< n1>>n2 >>> to the port for clients, which carries copies and forwarded requests. C<distance(NODE, MS, RATE)> gives
 all links of a node a round trip of MS, and each connection a rate in bytes a second (0: any).
+A proxy accepts connections for a dead node, so followers notice a killed leader only after the election timeout.
+After C<bypass_proxy>, each node connects directly from its next start on.
 
 =head2 Load
 
@@ -161,13 +163,15 @@ sub arguments
 sub detours
 {
 	my ($self, $node) = @_;
-	return '' if !$self->{proxy};
+	return '' if !$self->{proxy} || $self->{bypasses_proxy};
 	my $from = $node->name;
 	my %link = map { $self->peer_address($_) => "$from>$_" } $self->others($node);
 	$link{"$self->{host}:$self->{node}{$_}{client_port}"} = "$from>>$_"
 		for $self->{all_links} ? $self->others($node) : ();
 	return join ' ', map { "$_=127.0.0.1:" . $self->proxy->port($link{$_}) } sort keys %link;
 }
+
+sub bypass_proxy { my ($self) = @_; $self->{bypasses_proxy} = 1; return }
 
 sub delay_file { my ($node) = @_; return $node->dir . '.sync_delay' }
 

@@ -18,12 +18,14 @@ its I<targets>: keys, each with the URL or the options of its connection. It ret
 installed. C<every> is the pause between two calls in seconds, and C<options> is a module with the library's timeouts.
 
 A program increments each key in turn by INCR, a script, EXEC and a pipeline, so it knows each answer. Another
-connection waits in BRPOP. With ioredis, a key that ends in C<subscriber> is a channel instead. The programs print:
+connection waits in BRPOP. With ioredis, a key that ends in C<subscriber> is a channel of numbered messages.
+The programs print to the file C<report>:
 
   ok KEY ...      some more calls have succeeded, or a message has come
   wrong KEY ...   a number is missing or has come twice, and no error explains that. A call that has failed may
                   take effect after later ones
   error KEY ...   a call has failed
+  closed KEY      ioredis has lost a connection
 
 C<take> returns the lines of one kind that it has not returned before. C<wait_for_calls> waits until all keys, or those
 that match a pattern, have made progress.
@@ -59,6 +61,8 @@ sub start
 	push @{ $self->{keys} }, keys %$targets;
 	return 1;
 }
+
+sub report { my ($self) = @_; return $self->{path} }
 
 sub text_from
 {

@@ -9,6 +9,7 @@ Kvd::Gateway - a kvd --gateway in front of a node or a cluster
   my $gateway = Kvd::Gateway->new('gw', $cluster)->start;     # or a node, or a URI
   $gateway->redis->call(qw(SET k v));                         # logged in as app, if the cluster is a Kvd::Production
   $gateway->redis('boss');                                    # as another user; with undef, without a login
+  $gateway->redis_url;                                        # for a program that logs in as app
   $gateway->page('/readyz');                                  # { code, body }
   $gateway->stop;                                             # the exit code
 
@@ -87,6 +88,8 @@ sub redis
 	my ($answer) = $redis->ask([ 'AUTH', $user, $self->{target}->password($user) ]);
 	return $answer eq "+OK\r\n" ? $redis : die "cannot log in at the gateway: $answer";
 }
+
+sub redis_url { my ($self) = @_; return $self->{target}->redis_url($self->port) =~ s/\Arediss:/redis:/r }
 
 sub stop
 {

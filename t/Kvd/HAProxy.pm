@@ -72,6 +72,7 @@ sub start
 	return $self;
 }
 
+sub pid { my ($self) = @_; return $self->{pid} }
 sub port { my ($self) = @_; return $self->{port} }
 
 sub stats

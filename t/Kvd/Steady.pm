@@ -23,7 +23,7 @@ C<sentinels>, which are ports. It appends these lines to the file C<report>:
 
 C<log> is what the libraries print. C<every> sets another pause between two calls, in seconds. Celery
 stores C<results> if that is set, and its worker keeps each job for C<countdown> seconds before it runs it.
-BullMQ's worker runs C<concurrency> jobs at a time.
+BullMQ's worker runs C<concurrency> jobs at a time. With C<plain>, the four queues connect without TLS, as to a gateway.
 
 A I<store> first writes C<items> values of C<item_bytes> each. Each call then reads and writes every C<stride>th item
 together, so any cut among its keys lies between keys of one call.
@@ -34,21 +34,22 @@ use strict;
 use warnings;
 use Exporter 'import';
 use JSON::PP qw(encode_json);
+use List::Util qw(sum0 uniq);
 use Test::More;
 use Kvd::Production;
 use Kvd::Programs;
 use Kvd::Test;
 
-our @EXPORT = qw(wait_for_each wait_for_calls drain check_running replace_workers);
+our @EXPORT = qw(wait_for_each wait_for_calls drain check_running check_jobs replace_workers);
 
 use constant { PATIENCE_S => 180, ITEMS => 1000 };
 
-# `worker` is a second process.
+# `worker` is a second process. `failed` are the sorted sets of failed jobs, which Celery only logs.
 my %PROGRAMS = (
 	celery => { needs => [qw(py celery redis)], queue => 1, worker => 1 },
-	rq => { needs => [qw(py rq)], queue => 1, worker => 1 },
-	sidekiq => { needs => [qw(rb sidekiq)], queue => 1, worker => 1 },
-	bullmq => { needs => [qw(js bullmq ioredis)], queue => 1, worker => 1 },
+	rq => { needs => [qw(py rq)], queue => 1, worker => 1, failed => ['rq:failed:NAME'] },
+	sidekiq => { needs => [qw(rb sidekiq)], queue => 1, worker => 1, failed => [qw(retry dead)] },
+	bullmq => { needs => [qw(js bullmq ioredis)], queue => 1, worker => 1, failed => ['bull:NAME:failed'] },
 	socketio => { needs => [qw(js socket.io @socket.io/redis-adapter ioredis)], listens => 1 },
 	django => { needs => [qw(py django_redis)] },
 	channels => { needs => [qw(py channels_redis)] },
@@ -91,7 +92,8 @@ sub start
 	my $password = $o{password} =~ s/([^\w-])/sprintf '%%%02X', ord $1/ger;
 	$self->{json} = encode_json({ %$self{qw(name password report pause every results countdown concurrency)},
 		items => ITEMS, item_bytes => 1500, stride => 200,
-		sentinels => [ map { 0 + $_ } @{ $o{sentinels} } ], url => "rediss://$o{name}:$password\@127.0.0.1:$o{port}" });
+		sentinels => [ map { 0 + $_ } @{ $o{sentinels} } ],
+		url => ($o{plain} ? 'redis' : 'rediss') . "://$o{name}:$password\@127.0.0.1:$o{port}" });
 	spew($_, '') for @$self{qw(report log)};
 	$self->start_function($_) for @{ $o{functions} };
 	return $self;
@@ -127,6 +129,7 @@ sub replace_workers
 }
 
 sub name { my ($self) = @_; return $self->{name} }
+sub report { my ($self) = @_; return $self->{report} }
 sub log { my ($self) = @_; return slurp($self->{log}) }
 sub pause { my ($self) = @_; spew($self->{pause}, ''); return }
 sub resume { my ($self) = @_; unlink $self->{pause}; return }
@@ -219,6 +222,22 @@ sub check_running
 	wait_for_calls(@running);
 	my @exited = grep { $_->exited } @running;
 	is(join(' ', map { $_->name } @exited), '', "$when: no program exits") or diag map { $_->describe } @exited;
+	return;
+}
+
+# Tests that the drained queues have noticed nothing. `redis` is a connection to their server.
+sub check_jobs
+{
+	my ($redis, @queues) = @_;
+	for my $queue (@queues) {
+		my @logged = grep {/\bERR\b|TRYAGAIN|MASTERDOWN|CLUSTERDOWN|Error|ERROR/} split /\n/, $queue->log;
+		my @failed = map { s/NAME/$queue->{name}/r } @{ $queue->{failed} // [] };
+		is(join("\n", uniq $queue->said('error'), @logged), '', $queue->name . ' gets no error');
+		is(sum0(map { $redis->call(ZCARD => $_) } @failed), 0, '... has no failed job') if @failed;
+		is(join(' ', $queue->jobs_not_done), '', '... runs each job');
+		is(join(' ', $queue->jobs_done_twice), '', '... and none twice');
+		note scalar $queue->said('done'), ' jobs';
+	}
 	return;
 }
 

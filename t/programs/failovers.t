@@ -12,7 +12,6 @@ use warnings;
 use Test::More;
 use FindBin;
 use lib "$FindBin::Bin/..";
-use List::Util qw(sum0 uniq);
 use Kvd::Failovers;
 use Kvd::Redis;
 use Kvd::Steady;
@@ -28,12 +27,11 @@ seed();
 my @FAULTS = ('the leader is killed, and its last answers are lost', 'the leader is paused', 'the leader is killed',
 	'the leader is cut off', 'the leader stops in order');
 
-# `failed` are the sorted sets of failed jobs. Celery only logs them.
 my %QUEUES = (
-	bullmq => { every => 0.01, concurrency => 20, failed => ['bull:bullmq:failed'] },
-	celery => { every => 0.05, results => 1, failed => [] },
-	rq => { every => 0.1, failed => ['rq:failed:rq'] },
-	sidekiq => { every => 0.02, failed => [qw(retry dead)] },
+	bullmq => { every => 0.01, concurrency => 20 },
+	celery => { every => 0.05, results => 1 },
+	rq => { every => 0.1 },
+	sidekiq => { every => 0.02 },
 );
 
 my $site = Kvd::Failovers->start(election => ELECTION_MS);
@@ -53,15 +51,7 @@ for my $fault (map { $FAULTS[ $_ % @FAULTS ] } 0 .. FAILOVERS - 1) {
 check_running('the end', @queues);
 drain(@queues);
 
-my $c = Kvd::Redis->new($site->entry->port);
-for my $queue (@queues) {
-	my @errors = ($queue->said('error'), grep {/\bERR\b|TRYAGAIN|MASTERDOWN|Error|ERROR/} split /\n/, $queue->log);
-	is(join("\n", uniq @errors), '', $queue->name . ' gets no error');
-	is(sum0(map { $c->call(ZCARD => $_) } @{ $queue->{failed} }), 0, '... has no failed job') if @{ $queue->{failed} };
-	is(join(' ', $queue->jobs_not_done), '', '... runs each job');
-	is(join(' ', $queue->jobs_done_twice), '', '... and none twice');
-	note scalar $queue->said('done'), ' jobs';
-}
+check_jobs(Kvd::Redis->new($site->entry->port), @queues);
 is($site->outcomes('unknown'), 0, 'the follower counts no unknown outcome') if FAILOVERS;
 
 $_->stop for @queues;

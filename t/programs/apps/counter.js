@@ -2,7 +2,8 @@
 const Redis = require('ioredis'), { setTimeout: sleep } = require('timers/promises');
 const app = JSON.parse(process.env.COUNTER);
 const options = app.options ? require(app.options) : {};
-const connect = target => new Redis(target, options).on('error', () => {});
+const connect = (target, key) =>
+	new Redis(target, options).on('error', () => {}).on('close', () => console.log(`closed ${key}`));
 
 const writes = [
 	(redis, key) => redis.incr(key),
@@ -39,18 +40,26 @@ async function work(redis, key) {
 }
 
 // A subscriber sends nothing by itself, so only a PING lets a timeout notice a silent server.
-function listen(subscriber, publisher, key) {
-	subscriber.on('message', () => console.log(`ok ${key}`)).subscribe(key);
-	setInterval(() => publisher.publish(key, 'news').catch(() => {}), 200);
+async function listen(subscriber, publisher, key) {
+	let sent = 0, heard = 0;
+	subscriber.on('message', (channel, text) => {
+		if (Number(text) !== heard + 1)
+			console.log(`wrong ${key} ${text} after ${heard}`);
+		heard = Number(text);
+		console.log(`ok ${key} ${heard}`);
+	});
+	// While ioredis logs in, it lets a PUBLISH overtake those that it has queued before it was connected.
+	await Promise.all([subscriber.subscribe(key), publisher.get(key)]);
+	setInterval(() => publisher.publish(key, ++sent).catch(error => console.log(`error ${key} ${error}`)), 200);
 	if (options.socketTimeout)
 		setInterval(() => subscriber.ping().catch(() => {}), 1000);
 }
 
 for (const [key, target] of Object.entries(app.targets)) {
 	if (key.endsWith('subscriber')) {
-		listen(connect(target), connect(target), key);
+		listen(connect(target, key), connect(target, key), key);
 	} else {
-		count(connect(target), key);
-		work(connect(target), key);
+		count(connect(target, key), key);
+		work(connect(target, key), key);
 	}
 }

@@ -9,6 +9,7 @@ import uuid
 APP = json.loads(os.environ['STEADY'])
 NAME, URL = APP['name'], APP['url']
 HOST = os.environ.get('STEADY_HOST', NAME)
+ENCRYPTS = URL.startswith('rediss:')
 SENTINELS = [('127.0.0.1', port) for port in APP['sentinels']]
 LOGIN = {'username': NAME, 'password': APP['password'], 'ssl': True}
 
@@ -52,10 +53,10 @@ def celery_task():
     from celery import Celery
     nodes = [URL.replace('rediss:', 'sentinel:').rsplit(':', 1)[0] + f':{port}' for _, port in SENTINELS]
     app = Celery(NAME, broker=';'.join(nodes) or URL)
-    app.conf.update(task_default_queue=NAME, broker_use_ssl={'ssl_cert_reqs': ssl.CERT_REQUIRED},
+    app.conf.update(task_default_queue=NAME, broker_use_ssl=ENCRYPTS and {'ssl_cert_reqs': ssl.CERT_REQUIRED},
                     broker_transport_options={'master_name': 'mymaster', 'sentinel_kwargs': LOGIN})
     if APP['results']:
-        app.conf.update(result_backend=URL + '?ssl_cert_reqs=required')
+        app.conf.update(result_backend=URL + ('?ssl_cert_reqs=required' if ENCRYPTS else ''))
     return app.task(job, name='job')
 
 
