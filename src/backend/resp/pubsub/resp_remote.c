@@ -212,6 +212,8 @@ take_failure(ShardStream *s, Status why)
 {
 	bool has_lost_login = why == ST_CLOSED && node_is_gateway();
 	uint64_t now = clock_mono_ns();
+	/* A gateway may be the only one that does not reach the leader, so its clients' caches may be stale already. */
+	bool risks_caches = node_is_gateway() && s->audience->tracks && now - s->asked_ns >= REQUEST_MS * MS_NS;
 
 	/* A cursor outlasts any outage, so a gateway's subscribers wait for the next leader. A cache must not. */
 	if (s->failing_since_ns == 0 ||
@@ -220,8 +222,8 @@ take_failure(ShardStream *s, Status why)
 	if (why == ST_UNKNOWN_COMMAND && s->cursor <= CHANGES_FROM_START) {
 		s->state = STREAM_OLDER_RELEASE;
 		s->cursor = CHANGES_FROM_NOW;
-	} else if (s->state == STREAM_UP &&
-			   (has_lost_login || now - s->failing_since_ns >= PATIENCE_NS - REQUEST_MS * MS_NS)) {
+	} else if (s->state == STREAM_UP && (has_lost_login || risks_caches ||
+										 now - s->failing_since_ns >= PATIENCE_NS - REQUEST_MS * MS_NS)) {
 		s->state = STREAM_DOWN;
 		lose_events(s);
 	} else if (s->state == STREAM_DOWN && !s->audience->tracks) {

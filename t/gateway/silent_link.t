@@ -1,0 +1,51 @@
+#!/usr/bin/perl
+#
+# silent_link.t - the way from a gateway to its leader breaks or falls silent, while the leader lives.
+#
+use strict;
+use warnings;
+use Test::More;
+use FindBin;
+use lib "$FindBin::Bin/..";
+use Kvd::Gateway;
+use Kvd::Proxy;
+use Kvd::Redis;
+use Kvd::Test;
+
+my $node = Kvd::Test->new('main')->init->start;
+my $address = '127.0.0.1:' . $node->port;
+my $proxy = Kvd::Proxy->start(link => $address);
+my $gateway = Kvd::Gateway->new('gw', $node);
+{
+	local $ENV{KVD_TEST_PEERS} = "$address=127.0.0.1:" . $proxy->port('link');
+	$gateway->start('-cidle_timeout=8s')->wait_ready;
+}
+
+subtest 'the link breaks in the middle of a large answer' => sub {
+	my $value = 'v' x 900_000;
+	Kvd::Redis->new($node->port)->call(SET => large => $value);
+	my $limit = $proxy->counts('link')->{back} + 800_000;
+	$proxy->set('link', back_limit => $limit);
+	my $redis = $gateway->redis;
+	$redis->send_bytes(Kvd::Redis::encoded(qw(GET large)));
+	poll_until(sub { $proxy->counts('link')->{back} >= $limit }, 60, 'most of the answer');
+	$proxy->cut('link');
+	$proxy->set('link', back_limit => 0);
+	ok((eval { $redis->answer } // '') eq "\$900000\r\n$value\r\n", 'the client gets all of it');
+};
+
+# The gateway's own idle_timeout is the clock here, so a busy machine delays both events alike.
+subtest 'the link falls silent' => sub {
+	my $redis = $gateway->wait_ready->redis;
+	$redis->ask([qw(HELLO 3)], [qw(CLIENT TRACKING ON)], [qw(GET cached)]);
+	my $idle = $gateway->redis;
+	$idle->call('PING');
+	$proxy->set('link', state => 'blocked');
+	like($redis->answer, qr/invalidate\r\n_/, 'a cache is emptied');
+	is(eval { $idle->call('PING') }, 'PONG', '... as soon as one request for changes has timed out');
+	$proxy->heal;
+};
+
+$gateway->stop;
+$node->stop;
+done_testing;
