@@ -32,6 +32,7 @@ $gateway->wait_ready;
 is(said($redis, "MGET $here $there", "INCR $here", "INCR $there"), '1 2|2|3', 'one node of another shard leads to all');
 is(said($redis, "WATCH $there", 'MULTI', "SET {$there}x 1", 'EXEC'), 'OK|OK|QUEUED|OK', 'WATCH in one slot');
 like(said($redis, "MSET $here 1 $there 1"), qr/different slots/, 'MSET over two slots is refused, as at a node');
+is(said($redis, 'READONLY', 'ASKING', "GET $there"), 'OK|OK|3', 'no command makes it a client of Redis Cluster');
 is(said($redis, 'FLUSHALL', 'DBSIZE'), 'OK|0', 'FLUSHALL');
 
 subtest 'a message arrives once, wherever it is published' => sub {

@@ -176,7 +176,7 @@ resp_slot_guess_settle(RespClient *k)
 {
 	k->guess.settled = true;
 	note_shards(k);
-	k->router.knows_shards = !k->called;
+	k->router.knows_shards = !k->called && !node_is_gateway();
 }
 
 void
