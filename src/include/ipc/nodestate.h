@@ -88,10 +88,13 @@ size_t nodestate_shmem_size(void);
 void nodestate_shmem_init(void *mem);
 NodeState *nodestate(void);
 
+/* A program without the node's shared memory, such as a unit test, is no gateway. */
 static inline bool
 node_is_gateway(void)
 {
-	return nodestate()->is_gateway;
+	const NodeState *state = nodestate();
+
+	return state != NULL && state->is_gateway;
 }
 
 /* Has `reloads` risen since this process asked last? A child inherits what the postmaster has seen. */

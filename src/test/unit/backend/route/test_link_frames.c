@@ -94,7 +94,7 @@ check_answer(AnswerEnd end, uint16_t shard)
 	assert_true(got.end == a.end && got.done == a.done && got.told_version == a.told_version);
 	assert_true(slice_eq(got.context, a.context) && slice_eq(got.answers, a.answers));
 	assert_int_equal(got.shard, shard);
-	b.data[b.len - all.len] = ANSWER_NEEDS_TIME + 1;
+	b.data[b.len - all.len] = ANSWER_DENIED + 1;
 	assert_false(frame_read_answer(all, &got));
 	buf_free(&b);
 }
