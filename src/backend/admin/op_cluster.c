@@ -81,7 +81,8 @@ put_cluster(Buf *b, const ReplView *v)
 
 	KV_TRY(buf_printf(
 		b, "cluster\tnode\trole\tterm\tleader\tleader_address\tapplied\tcommit\tdurable\tend\tlag_ms\t"
-		   "election_ms\ttransferring\thash_lsn\thash_ms\thash_agree\thash_asked\talarm\tlevel\tapplied_time_ms\n"));
+		   "election_ms\ttransferring\thash_lsn\thash_ms\thash_agree\thash_asked\talarm\tlevel\tapplied_time_"
+		   "ms\n"));
 	for (int i = 0; i < 16; i++)
 		KV_TRY(buf_printf(b, "%02x", id[i]));
 	KV_TRY(buf_printf(b, "\t%s\t", self != NULL ? self->name : ""));
@@ -101,7 +102,8 @@ put_cluster(Buf *b, const ReplView *v)
 	KV_TRY(put_number(b, v->hash_asked != 0, (uint64_t) v->hash_agree));
 	KV_TRY(put_number(b, v->hash_asked != 0, (uint64_t) v->hash_asked));
 	KV_TRY(put_text(b, v->alarm != REPL_NO_ALARM ? v->alarm_text : ""));
-	return buf_printf(b, "\t%u\t%llu\n\n", (unsigned) v->level, (unsigned long long) logclock_to_wall(time_ms));
+	return buf_printf(b, "\t%u\t%llu\n\n", (unsigned) v->level,
+					  (unsigned long long) logclock_to_wall(time_ms));
 }
 
 /*
@@ -161,7 +163,8 @@ put_member(Buf *b, const ReplView *v, int i)
 	if (p->release.level == 0)
 		KV_TRY(buf_printf(b, "\t\t\t\t"));
 	else
-		KV_TRY(buf_printf(b, "\t%u\t%s\t%d\t", (unsigned) p->release.level, p->release.version, p->release.holds));
+		KV_TRY(buf_printf(b, "\t%u\t%s\t%d\t", (unsigned) p->release.level, p->release.version,
+						  p->release.holds));
 	KV_TRY(put_number(b, p->copy.total != 0, p->copy.done));
 	KV_TRY(put_number(b, p->copy.total != 0, p->copy.total));
 	KV_TRY(put_number(b, p->copy.left_ms != 0, p->copy.left_ms));
@@ -177,7 +180,8 @@ op_cluster_status(Buf *b)
 	KV_TRY(put_cluster(b, &v));
 	KV_TRY(buf_printf(
 		b, "name\tid\trole\tvoter\tstate\tself\tpeer_address\tclient_address\tsent\tacked\tlag_bytes\t"
-		   "lag_ms\theard_ms\ttrouble\tlevel\tversion\tholds\tcopied_bytes\tcopy_bytes\tcopy_left_ms\tpriority\n"));
+		   "lag_ms\theard_ms\ttrouble\tlevel\tversion\tholds\tcopied_bytes\tcopy_bytes\tcopy_left_"
+		   "ms\tpriority\n"));
 	for (int i = 0; i < v.n; i++)
 		KV_TRY(put_member(b, &v, i));
 	return ST_OK;
@@ -190,8 +194,8 @@ static Status
 check_arguments(const ReplRequest *q)
 {
 	bool address = q->action == REPL_ADD || q->action == REPL_ADD_STANDBY || q->action == REPL_REPLACE;
-	bool name = address || q->action == REPL_REMOVE || q->action == REPL_PROMOTE || q->action == REPL_DEMOTE ||
-				q->action == REPL_REPAIR;
+	bool name = address || q->action == REPL_REMOVE || q->action == REPL_PROMOTE ||
+				q->action == REPL_DEMOTE || q->action == REPL_REPAIR;
 
 	if (name && q->name[0] == '\0')
 		return status_fail(ST_BAD_REQUEST, "the name of a node is missing");
@@ -262,9 +266,10 @@ wait_compared(Lsn lsn, uint32_t generation, uint64_t deadline_ns, Buf *out)
 		if (v.verdict_lsn >= lsn)
 			break;
 		if (now_ns >= deadline_ns)
-			return status_fail(ST_TIMEOUT,
-							   "not all nodes have answered yet, and the comparison continues. kvctl cluster shows "
-							   "whether one is down, and later the result");
+			return status_fail(
+				ST_TIMEOUT,
+				"not all nodes have answered yet, and the comparison continues. kvctl cluster shows "
+				"whether one is down, and later the result");
 		procslot_sleep_until(procslot_prepare_sleep(), nap_ns < deadline_ns ? nap_ns : deadline_ns);
 	}
 	KV_TRY(buf_append_slice(out, slice_str(v.verdict_text)));
