@@ -35,21 +35,10 @@ static const char *const own_settings[] = {
 
 /* These make the process a follower that forwards everything, and keep the unused engine small. */
 static const char *const fixed_settings[] = {
-	"follower_requests=forward",
-	"follower_reads=forward",
-	"stale_reads=off",
-	"protocols=http,redis",
-	"pool_backends=1",
-	"max_backends=1",
-	"spare_backends=0",
-	"reserved_connections=0",
-	"memtable_size=32MB",
-	"memtable_count=2",
-	"wal_buffers=66MB",
-	"block_cache_size=1MB",
-	"metadata_size=1MB",
-	"tls=off",
-	"peer_port=0",
+	"follower_requests=forward", "follower_reads=forward", "stale_reads=off",  "redis_follower_role=master",
+	"protocols=http,redis",      "pool_backends=1",        "max_backends=1",   "spare_backends=0",
+	"reserved_connections=0",    "memtable_size=32MB",     "memtable_count=2", "wal_buffers=66MB",
+	"block_cache_size=1MB",      "metadata_size=1MB",      "tls=off",          "peer_port=0",
 };
 
 static bool

@@ -38,6 +38,7 @@ subtest 'it starts while the node is down' => sub {
 };
 
 subtest 'commands without keys run at the node' => sub {
+	like(($redis->ask([qw(HELLO 2)]))[0], qr/role\r\n.6\r\nmaster/, 'HELLO says that it takes writes');
 	my $direct = Kvd::Redis->new($port);
 	$direct->call(qw(MSET a 1 b 2));
 	is($redis->call('DBSIZE'), $direct->call('DBSIZE'), 'DBSIZE');

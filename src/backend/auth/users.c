@@ -77,10 +77,12 @@ renew_mode(void)
 UserMode
 users_mode(void)
 {
-	uint32_t told = atomic_load(&nodestate()->gateway_login_mode);
+	if (node_is_gateway()) {
+		uint32_t told = atomic_load(&nodestate()->gateway_login_mode);
 
-	if (node_is_gateway()) /* Until a leader has told the mode, requests go there, and that leader refuses them. */
+		/* Until a leader has told the mode, requests go there, and that leader refuses them. */
 		return told != 0 ? (UserMode) (told - 1) : USER_MODE_OPEN;
+	}
 	if (renew_mode() != ST_OK || config.tls == TLS_CERTIFICATE)
 		return USER_MODE_REQUIRED;
 	if (access_number() == 0 || (mode.number == 0 && mode.value[0] == 0))
