@@ -11,7 +11,10 @@
 #include "kvstore_internal.h"
 #include "storage/absent_log.h"
 
-/* Of the log that is only lent, what lies below may go. */
+/*
+ * Returns the position up to which a hold with HOLD_LENT is ignored. Such a hold keeps at most wal_keep_max bytes of
+ * log, and none while the disk is full.
+ */
 static Lsn
 lent_floor(void)
 {

@@ -23,7 +23,7 @@ typedef struct HttpStream {
 	const HttpHead *h;
 	HttpWatch q;
 	Watch *watch;
-	/* It writes the messages into HttpClient.body. */
+	/* This writer puts the watch's messages into HttpClient.body. */
 	ChangeWriter writer;
 	/* The answer's status line is in Client.out, or has been sent. */
 	bool begun;

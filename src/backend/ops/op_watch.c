@@ -66,7 +66,7 @@ struct Watch {
 	uint64_t due;
 	/* The next watch in Client.timed_watches. Valid while `due` is not 0. */
 	Watch *next_timed;
-	/* It still has to be checked that the cursor is not in the future. */
+	/* The watch has not checked yet that its cursor is not in the future. */
 	bool may_be_future;
 	/* Copies of FeedPage.more and FeedPage.fragment from the last page. */
 	bool more, fragment;

@@ -2,9 +2,9 @@
  * follower_read.c - decides whether a follower serves a read, and waits until it may (backend/follower_read.h).
  *
  * A follower may lag. So a linearizable read waits until the follower has applied the log up to the leader's position,
- * and is forwarded where that fails. This serves Redis and HTTP clients. The process that has the connection (a *pool
- * backend*) decides. If it hands the read to a worker process (a borrowed backend), it sends its decision along as a
- * ReadGrant, and the worker only uses that.
+ * and is forwarded where that fails. This serves Redis and HTTP clients. The pool backend that has the connection
+ * decides. If it hands the read to a borrowed backend, it sends its decision along as a ReadGrant, and the borrowed
+ * backend only uses that.
  */
 #include "backend/follower_read.h"
 

@@ -17,7 +17,7 @@
 #include "route_internal.h"
 
 #define PAUSE_NS (20 * MS_NS)
-/* A request is refused after more lost tries than this, because it may be what ends the processes that run it. */
+/* A request is refused after more lost tries than this, because it may be what crashes the processes that run it. */
 #define RECALLS_MAX 5
 /* A heavy request is refused when this many leaders in a row have ended while they ran it (rule N6). */
 #define LEADERS_MAX 2

@@ -30,7 +30,10 @@ Client *client_become(const Protocol *protocol);
 
 /* Make `c` the client that runs. REQUIRES that no request runs. */
 void client_switch(Client *c);
-/* Append what is due for a subscriber, and handle the input until it ends or a request parks. */
+/*
+ * Appends what is due for a subscriber, and handles the input until it ends or a request parks. Returns OK in both
+ * cases, so the caller has to ask client_is_parked().
+ */
 KV_CHECK Status client_run(Client *c);
 
 /* Give back the client's buffers that are larger than `keep` and hold nothing. */

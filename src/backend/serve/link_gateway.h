@@ -25,7 +25,10 @@ typedef struct GatewayShare {
 /* Accepts FRAME_GATEWAY on the link that is my_client. After a failure, its text is for the gateway. */
 KV_CHECK Status gateway_link_open(Slice hello, GatewayLink **out);
 void gateway_link_free(GatewayLink *g);
-/* Appends FRAME_STATUS to the link's output. With only_news, it does so only if the gateway's settings have changed. */
+/*
+ * Appends FRAME_STATUS to the link's output. With only_news, it does so only if the version of the map of shards, or a
+ * setting that gateways follow, has changed since the last such frame.
+ */
 KV_CHECK Status gateway_link_tell_status(GatewayLink *g, bool only_news);
 /* Returns true for the kinds of frames that a gateway may send. */
 bool gateway_link_takes(uint8_t kind);

@@ -1,5 +1,5 @@
 /*
- * link_server.c - runs the requests that another node forwards for its clients. Runs in a pool backend.
+ * link_server.c - runs the requests that another node or a gateway forwards for its clients. Runs in a pool backend.
  *
  * Those clients share one connection, a *link*, with a protocol of its own. Each message (*frame*) has the id of its
  * client. So that one waiting request does not block the others, each id gets a stand-in Client here, a *linked*
@@ -194,7 +194,7 @@ send_answers(Visitor *v, const Status *end)
 	return st;
 }
 
-/* Client.send() */
+/* The Client.send() of a linked client. It sends the answers so far, while the frame is still running. */
 static Status
 send_piece(Client *c)
 {
@@ -206,7 +206,10 @@ send_piece(Client *c)
 	return send_answers(v, NULL);
 }
 
-/* A stop ends a wait for a change, which has done nothing. So the other node may ask elsewhere. */
+/*
+ * Runs the linked client's requests until they end or park. If the server stops, a request that waits for a change is
+ * refused instead. It has done nothing, so the other node may send it elsewhere.
+ */
 static Status
 run_frame(Visitor *v)
 {
@@ -276,7 +279,7 @@ begin_frame(Visitor *v, RequestFrame *q)
 	return ST_OK;
 }
 
-/* Answers a gateway's frame that has not run because of `why`. A login that has ended closes its client, as here. */
+/* Answers a gateway's frame that has not run because of `why`. After LOGIN_FAILED, the gateway closes its client. */
 static Status
 refuse_frame(LinkClient *l, uint64_t id, Status why)
 {
@@ -337,7 +340,7 @@ resume_login(Visitor *v)
 	member_wake(link, 0);
 }
 
-/* MemberKind.run() */
+/* The MemberKind.run() of a linked client. It continues the client's login or frame, or frees a dismissed client. */
 static void
 run_visitor(PoolMember *m)
 {

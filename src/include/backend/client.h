@@ -85,8 +85,8 @@ typedef struct Protocol {
 	 */
 	Client *(*begin)(void);
 	/*
-	 * Handles every whole request in Client.in. After a failure, the backend sends Client.out and closes the
-	 * connection.
+	 * Handles the whole requests in Client.in, until none is left or one parks. Returns OK in both cases, and
+	 * Client.park tells which. After a failure, the backend sends Client.out and closes the connection.
 	 */
 	Status (*handle)(Client *c);
 	/*
@@ -366,7 +366,7 @@ typedef struct PooledState {
 
 /* What a client that stands in for another process's client has to tell that process. */
 typedef struct LinkedState {
-	/* The client stands in for a client of a gateway, which is no node and may be anybody's. */
+	/* The client stands in for a client of a gateway. Any peer can act as a gateway, so it gets no node's trust. */
 	bool of_gateway;
 	/* The reason why the rest of the input did not run, or OK. The sender then routes those requests again. */
 	Status refused;

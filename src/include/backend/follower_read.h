@@ -27,7 +27,7 @@ typedef struct FollowerRequest {
 	bool (*visits_leader)(const Client *c);
 } FollowerRequest;
 
-/* Does the setting stale_reads apply to a connection? readonly: the connection has asked for reads at replicas. */
+/* Returns true if stale_reads applies to a connection. `readonly` says that it has asked for reads at replicas. */
 bool follower_allows_stale(bool readonly);
 /*
  * Decides whether this follower serves the read, and stores that in FollowerReads.way. Returns PARKED if the request

@@ -27,7 +27,10 @@ typedef struct GatewayTarget {
 
 /* Begins to follow this cluster. `target` has to outlive the process. Returns BAD_SETTING if the CA is unusable. */
 KV_CHECK Status gateway_follow(const GatewayTarget *target);
-/* Returns OK if a leader has answered just now. Otherwise the text of the failure says what is wrong with each node. */
+/*
+ * Returns OK if the leader answers, and its last status says that it serves. Otherwise returns FOREIGN, with the reason
+ * why one node cannot be used, or NOT_LEADER, with the number of nodes that answer.
+ */
 KV_CHECK Status gateway_check_leader(void);
 /* Returns the id of the shard whose leader the gateway follows, or 0 if the cluster has no shards. */
 uint16_t gateway_shard(void);

@@ -24,7 +24,7 @@ struct Keeper {
 	void *arg;
 	pthread_t thread;
 	bool started;
-	/* It is used with the owner's lease_lock, which also protects `stops`. */
+	/* This condition variable is used with the owner's lease_lock, which also protects `stops`. */
 	pthread_cond_t wake;
 	bool stops;
 };

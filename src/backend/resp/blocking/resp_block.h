@@ -34,7 +34,7 @@ bool resp_may_block(void);
  * wake itself.
  */
 bool resp_has_blocked(void);
-/* Notes that the running command has found nothing in its first `keys` keys. */
+/* Records that the running command has found nothing in its first `keys` keys. */
 void resp_block_passes(int keys);
 /* Says what the running command waits for. Call this instead of appending an answer. REQUIRES resp_may_block(). */
 KV_CHECK Status resp_block_wait(RespClient *k, const RespWait *wait);

@@ -31,7 +31,7 @@ typedef enum BlockStep {
 	BLOCK_FORWARDS,
 	/* The try's answer was lost, and the destination is asked for its receipt. */
 	BLOCK_RECALLS,
-	/* Another shard has the keys, and waits for them on this client's behalf. */
+	/* The leader of another shard, or the leader of a gateway's cluster, waits for the keys on this client's behalf. */
 	BLOCK_AWAITS,
 	/* The keys are in several shards, which are asked which key to try. */
 	BLOCK_SPANS,
@@ -183,9 +183,9 @@ KV_CHECK Status block_forward(RespClient *k);
 KV_CHECK Status block_recall(RespClient *k);
 KV_CHECK Status block_await(RespClient *k);
 void block_set_deadline(RespBlock *b, int64_t timeout_ms);
-/* Returns for how many ms another shard may wait for the keys before it answers KVD AWAIT. */
+/* Returns for how many ms the other node may wait for the keys before it answers KVD AWAIT. */
 int block_await_ms(const RespClient *k);
-/* Moves to the step BLOCK_AWAITS, in which `shard` waits for the keys. */
+/* Moves to the step BLOCK_AWAITS, in which `shard` waits for the keys. A gateway may pass ROUTE_LEADER. */
 void block_begin_await(RespClient *k, RouteDestination shard);
 /*
  * Moves to the step BLOCK_COMMITS after a try has run on this node. The try's answer is in the output from the offset

@@ -360,7 +360,7 @@ block_recall(RespClient *k)
 	return use_answer(k);
 }
 
-/* ---- keys of another shard */
+/* ---- KVD AWAIT, for keys of another shard and for the clients of a gateway */
 
 /* The RespHandler for KVD AWAIT if the keys have come to this shard. It answers that a try is worthwhile. */
 static Status
