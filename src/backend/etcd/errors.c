@@ -4,6 +4,7 @@
  * kvd has other errors, in other words. So the tables here map a failure to the gRPC code and the exact words that
  * etcd would send. kvd's own message travels separately, in the trailer kvd-detail.
  */
+#include "backend/park.h"
 #include "common/config.h"
 #include "etcd_internal.h"
 
@@ -74,8 +75,10 @@ etcd_fail(Call *call, EtcdError error)
 CallCode
 etcd_explain(Status st, const char **text)
 {
-	bool known = (size_t) st < sizeof statuses / sizeof *statuses && statuses[st].code != CALL_OK;
+	bool known;
 
+	st = status_for_client(st);
+	known = (size_t) st < sizeof statuses / sizeof *statuses && statuses[st].code != CALL_OK;
 	if (st == ST_LOGIN_NEEDED && identity()->login == LOGIN_NONE && config.tls != TLS_CERTIFICATE)
 		(void) status_fail(st,
 						   "log in first, as with \"etcdctl --user NAME\". A certificate logs in only if its "

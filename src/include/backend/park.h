@@ -107,9 +107,8 @@ client_may_continue(const Client *c)
 }
 
 /*
- * The binary protocol, HTTP and Redis pass a code through this function before they encode an error. A code of control
- * flow there is a bug. A client can safely repeat such a request, so only a build for debugging stops. etcd_explain()
- * does not call this function, and reports such a code as an internal error.
+ * Each protocol passes a code through this function before it encodes an error. A code of control flow there is a bug.
+ * A client can safely repeat such a request, so only a build for debugging stops.
  */
 static inline Status
 status_for_client(Status code)
