@@ -159,7 +159,7 @@ choose_destination(HttpClient *k, const HttpCall *q)
  * finds that the request had no effect.
  */
 static Status
-run(HttpClient *k, const HttpHead *h, HttpCall *q)
+run_call(HttpClient *k, const HttpHead *h, HttpCall *q)
 {
 	KV_TRY(parse(k, h, q));
 	if (!outcome_log_is_recalling())
@@ -200,7 +200,7 @@ http_call(HttpClient *k, const HttpHead *h)
 
 	if (!k->router.from_node)
 		http_count(k, PROTO_CALL);
-	st = run(k, h, &q);
+	st = run_call(k, h, &q);
 	has_run = q.answer.len > 0;
 	free_call(&q);
 	if (!has_run && (st == ST_OK || outcome_log_is_recalling()))

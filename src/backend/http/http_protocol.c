@@ -228,7 +228,7 @@ begin_request(HttpClient *k, const HttpHead *h, size_t used)
  * chunked, too large, or waits for "100 Continue", the connection is closed instead.
  */
 static Status
-serve(HttpClient *k, const HttpHead *h, size_t used)
+serve_request(HttpClient *k, const HttpHead *h, size_t used)
 {
 	Client *c = &k->client;
 	bool rest =
@@ -316,7 +316,7 @@ next_request(HttpClient *k, Status *st)
 		*st = wait_for_more(c);
 		return false;
 	}
-	*st = serve(k, &h, end + used);
+	*st = serve_request(k, &h, end + used);
 	return *st != ST_PARKED;
 }
 

@@ -76,7 +76,7 @@ evaluate(Txn *t, const Op *op, Attempt *a, Known *out)
  * the reason was a conflicting write.
  */
 static bool
-attempt(Client *c, uint32_t generation, Attempt *a, bool *again)
+attempt_transaction(Client *c, uint32_t generation, Attempt *a, bool *again)
 {
 	Txn t = { .client = c, .keys.entry_size = sizeof(TxnKey), .any_slot = true };
 	Reader reader = reader_of(c->run.body.data, c->run.body.len);
@@ -160,7 +160,7 @@ txn_of_run(Client *c, uint32_t generation, bool *done)
 		return ST_OK;
 	a.body = (Buf){ 0 };
 	for (int i = 0; i < ATTEMPTS_MAX && again && !*done; i++)
-		*done = attempt(c, generation, &a, &again);
+		*done = attempt_transaction(c, generation, &a, &again);
 	st = *done ? answer_all(c, &a, n) : ST_OK;
 	buf_free(&a.body);
 	return st;

@@ -222,7 +222,7 @@ end_with_client(RespClient *k)
 
 /* Runs KVD `name` `word` with the blocking command at RespBlock.destination. The answer is appended, but not sent. */
 static Status
-ask(RespClient *k, const char *name, const char *word, RespHandler here)
+ask_destination(RespClient *k, const char *name, const char *word, RespHandler here)
 {
 	RespBlock *b = k->block;
 	const RespCommand command = { .name = b->inner.command->name,
@@ -301,7 +301,7 @@ block_forward(RespClient *k)
 	Status st;
 
 	(void) snprintf(word, sizeof word, "%s%s", b->again ? "AGAIN" : "FIRST", b->retry_id.text);
-	st = ask(k, "TRY", word, try_here);
+	st = ask_destination(k, "TRY", word, try_here);
 	if (st == ST_PARKED && !route_is_asking(&k->router)) { /* it was refused, and is routed again */
 		retry_id_end(&b->retry_id);
 		b->step = BLOCK_TRIES;
@@ -331,7 +331,7 @@ block_recall(RespClient *k)
 	if (b->destination == ROUTE_LEADER && k->client.pooled && !route_is_asking(&k->router) &&
 		!route_to_leader(&k->router, false))
 		b->destination = ROUTE_BORROWED; /* this node was elected */
-	KV_TRY(ask(k, "RECALL", b->retry_id.text, NULL));
+	KV_TRY(ask_destination(k, "RECALL", b->retry_id.text, NULL));
 	answer = answer_since(k, out_start);
 	leaderless =
 		lacks_leader(k, answer) || begins(answer, "-ERR outcome unknown") || begins(answer, "-TRYAGAIN ");
@@ -441,7 +441,7 @@ block_await(RespClient *k)
 	char ms[16];
 
 	(void) snprintf(ms, sizeof ms, "%d", b->await_ms);
-	KV_TRY(k->client.pooled ? await_on_link(k, ms) : ask(k, "AWAIT", ms, await_here));
+	KV_TRY(k->client.pooled ? await_on_link(k, ms) : ask_destination(k, "AWAIT", ms, await_here));
 	b->due = !begins(answer_since(k, out_start), ":0\r\n");
 	if (begins(answer_since(k, out_start), ":-1\r\n")) /* AWAIT_LEAVES_MORE */
 		block_leave_gateway_queue(b);

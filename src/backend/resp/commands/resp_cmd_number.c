@@ -17,7 +17,7 @@
 #include "syntax/resp_word.h"
 
 static Status
-add(RespClient *k, Slice key, int64_t step)
+add_to_integer(RespClient *k, Slice key, int64_t step)
 {
 	uint8_t bytes[8] = { 0 };
 	Op op = { .kind = OP_INCR, .key = key, .value = slice_of(bytes, sizeof bytes) };
@@ -38,13 +38,13 @@ not_integer(RespClient *k)
 static Status
 cmd_incr(RespClient *k, const RespRequest *r)
 {
-	return add(k, r->arg[1], 1);
+	return add_to_integer(k, r->arg[1], 1);
 }
 
 static Status
 cmd_decr(RespClient *k, const RespRequest *r)
 {
-	return add(k, r->arg[1], -1);
+	return add_to_integer(k, r->arg[1], -1);
 }
 
 static Status
@@ -52,7 +52,7 @@ cmd_incrby(RespClient *k, const RespRequest *r)
 {
 	int64_t step;
 
-	return integer_parse(r->arg[2], &step) ? add(k, r->arg[1], step) : not_integer(k);
+	return integer_parse(r->arg[2], &step) ? add_to_integer(k, r->arg[1], step) : not_integer(k);
 }
 
 static Status
@@ -62,7 +62,8 @@ cmd_decrby(RespClient *k, const RespRequest *r)
 
 	if (!integer_parse(r->arg[2], &step))
 		return not_integer(k);
-	return step == INT64_MIN ? resp_error(k, "ERR decrement would overflow") : add(k, r->arg[1], -step);
+	return step == INT64_MIN ? resp_error(k, "ERR decrement would overflow")
+							 : add_to_integer(k, r->arg[1], -step);
 }
 
 static Status
