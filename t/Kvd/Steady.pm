@@ -133,6 +133,7 @@ sub report { my ($self) = @_; return $self->{report} }
 sub log { my ($self) = @_; return slurp($self->{log}) }
 sub pause { my ($self) = @_; spew($self->{pause}, ''); return }
 sub resume { my ($self) = @_; unlink $self->{pause}; return }
+sub signal { my ($self, $signal) = @_; kill $signal, values %{ $self->{pids} }; return }
 
 # The rest of each line that begins with this word, or in scalar context their number.
 sub said

@@ -137,15 +137,20 @@ sub check_reports
 	return;
 }
 
-# The node that leads now remains, in this role.
+# The node that leads now remains, in this role. Celery writes as soon as it has reconnected, and exits if that write is
+# in doubt. So the resting workers continue only when the node knows that it has no leader.
 sub lose_majority
 {
 	my ($role) = @_;
-	my @others = $cluster->followers;
+	my ($remaining, @others) = ($cluster->wait_leader, $cluster->followers);
+	my @resting = grep { $_->{rests} } @running;
 	transfer_to($others[1]) if $role eq 'follower';
 	wait_for_calls(@running);
 	let_workers_rest();
+	$_->signal('STOP') for @resting;
 	$cluster->stop_node($_) for @others;
+	poll_until(sub { !$cluster->stats($remaining)->{'replication.leader_known'} }, PATIENCE_S, 'the loss');
+	$_->signal('CONT') for @resting;
 	sleep OUTAGE_S;
 	start_nodes(@others);
 	check_programs("a $role without a majority");
