@@ -185,7 +185,11 @@ subtest 'the log for an absent member' => sub {
 	# A follower's last report may be older than the whole load. It can need only log that is still there.
 	checkpoint();
 	$cluster->wait_for(sub { !grep { @{ [ glob $_->dir . '/wal/*' ] } > 12 } $n1, $n2 }, 60, 'the old log to go');
+	my %logged = map { ($_->name => $_->log_size) } $n1, $n2;
 	$cluster->kill9($n3);
+	# Until a follower misses the member, it keeps only wal_keep, which these writes pass within milliseconds.
+	$cluster->wait_for(sub { !grep { $_->log($logged{ $_->name }) !~ /no connection to node a3/ } $n1, $n2 }, 60,
+		'the member to be missed');
 	put(0, 8, 'b');
 	checkpoint();
 	for my $node ($n1, $n2) { # a crash restarts the node, with the settings that it had
