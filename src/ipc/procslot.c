@@ -425,6 +425,12 @@ procslot_forbid_sleep(_Atomic uint64_t *counter)
 	forbidden_sleeps = counter;
 }
 
+bool
+procslot_may_sleep(void)
+{
+	return forbidden_sleeps == NULL;
+}
+
 void
 procslot_note_sleep(void)
 {

@@ -14,7 +14,6 @@
 #include "common/kv_assert.h"
 #include "common/process_local.h"
 #include "ipc/logclock.h"
-#include "ipc/nodestate.h"
 #include "op_wait.h"
 #include "ops_internal.h"
 #include "port/clock.h"
@@ -314,5 +313,5 @@ bool
 op_park_for_history(Client *c)
 {
 	return c->pooled && !c->subscribed && !history_begun() && kvstore_level_allows(LEVEL_HISTORY) &&
-		   !node_is_gateway() && op_pause(c, BEGIN_WAIT_MS) != ST_TIMEOUT;
+		   wal_generation_open(wal_generation()) && op_pause(c, BEGIN_WAIT_MS) != ST_TIMEOUT;
 }

@@ -54,7 +54,7 @@ KV_CHECK Status op_compact(uint64_t revision, int timeout_ms, uint64_t *floor);
 void op_audit_compact(Status outcome);
 
 /*
- * History begins one sync after the feature level has risen. Until then a node parks each pooled client before its
+ * History begins one sync after the feature level has risen. Until then a leader parks each pooled client before its
  * requests, which would sleep in history_require(). Returns true if the client has parked.
  */
 bool op_park_for_history(Client *c);

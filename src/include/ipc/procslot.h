@@ -184,6 +184,7 @@ int procslot_use_pipe(int pipe);
  */
 void procslot_forbid_sleep(_Atomic uint64_t *counter);
 void procslot_note_sleep(void);
+bool procslot_may_sleep(void);
 /*
  * Instead of prepare and sleep:
  *   for (;;) { look at everything; wait_ms = procslot_prepare_pipe_sleep(&seen) ? some : 0; poll();
