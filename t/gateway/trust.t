@@ -9,6 +9,7 @@ use warnings;
 use Test::More;
 use FindBin;
 use lib "$FindBin::Bin/..";
+use List::Util qw(first);
 use Kvd::Gateway;
 use Kvd::GatewayLink;
 use Kvd::Redis;
@@ -149,8 +150,9 @@ subtest 'bounds' => sub {
 	my $red = $link->log_in(red => $password{red});
 	is(new_link()->ask($red, $large)->{answers}, "+OK\r\n", 'with a login it may be the first of a link');
 
-	$link->send_request(NOBODY, [qw(KVD LOGIN nobody wrong)]) for 1 .. 100;
-	is($link->next_answer->{end}, 'busy', 'only some logins are checked at a time');
+	# The first logins may be answered before the last ones have arrived.
+	$link->send_request(NOBODY, [qw(KVD LOGIN nobody wrong)]) for 1 .. 300;
+	ok((first { $link->next_answer->{end} eq 'busy' } 1 .. 300), 'only some logins are checked at a time');
 	$link = new_link();
 
 	add_user(qw(few =rw --connections 2));
