@@ -119,8 +119,15 @@ subtest 'a follower that was down, and is restarted while it waits for space' =>
 	my $logged = $n3->log_size;
 	my $point = Kvd::StopPoint->new(discard => 'any');
 	$cluster->start_node($n3, no_wait => 1);
-	$cluster->wait_for(sub { $n3->log($logged) =~ /trying again.*No space/ }, 60, 'its disk to fill');
+	# If the log takes the last byte, no flush fails, and the node goes straight on to discard its data.
+	$cluster->wait_for(sub { $n3->log($logged) =~ /trying again.*No space/ || $point->is_held }, 60,
+		'its disk to fill');
+	my $was_held = $point->is_held;
 	$cluster->kill9($n3);
+	if ($was_held) {
+		$point->release;
+		$point = Kvd::StopPoint->new(discard => 'any');
+	}
 	$cluster->start_node($n3, no_wait => 1);
 	$point->wait_held;
 	$volume->leave_free(0); # discarding needs no free byte
