@@ -348,8 +348,8 @@ look_at_peers(void)
 			break;
 		case PEER_EV_DOWN:
 			consensus_tell(RAFT_EV_PEER_DOWN, p.id, 0, 0);
-			absent_tick(clock_mono_ns() /
-						1000); /* By the next tick, the member's log might be gone (rule C19). */
+			/* By the next tick, the member's log might be gone (rule C19). */
+			absent_tick(clock_mono_ns() / 1000);
 			break;
 		case PEER_EV_LOST:
 			assemble_lost(p.id);
