@@ -50,7 +50,10 @@
 #define WRITE_SPACE_TIMES 2
 /* Even when the node has no memory left, temporary files leave this fraction of disk_reserve free. */
 #define RESERVE_KEPT_PART 4
-/* A reservation ends after this time, so that long transactions keep nobody out. By then they have been measured. */
+/*
+ * A reservation ends after this time, so that long transactions do not keep others out. By then their memory has been
+ * measured.
+ */
 #define RESERVATION_NS (500 * MS_NS)
 /* This many transactions may have a reservation even if the node has no memory left. */
 #define RESERVATIONS_LEAST 2

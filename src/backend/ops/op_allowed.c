@@ -18,7 +18,7 @@ typedef struct AllowedParts {
 	/* The bounds of what is left. `from` moves up in a forward scan, and `to` moves down in a reverse one. */
 	Buf from, to;
 	bool unbounded;
-	/* The bounds of the present part. */
+	/* The bounds of the part of the range that is being visited. */
 	Buf first, last;
 	KeyRange part;
 	uint64_t until_ns;

@@ -175,7 +175,7 @@ range_before(const Ownership *o, Slice end)
 			   : i;
 }
 
-/* Checks who owns the ranges that the internal keys [first, end) touch. Without `end`, only `first` counts. */
+/* Checks which shard owns the ranges that the internal keys [first, end) touch. Without `end`, only `first` counts. */
 static OwnershipVerdict
 check_ownership(const Ownership *o, Slice first, Slice end, bool write)
 {

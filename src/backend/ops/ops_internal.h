@@ -117,7 +117,7 @@ KV_CHECK Status write_answer_part(Client *c, const WriteRun *run, const WritePar
 								  uint64_t version);
 /* Writes the lines of a part's requests to the audit log and the log of deletions, without answering them. */
 void write_log_part(const WriteRun *run, const WritePart *part, Status st, uint64_t version);
-/* Forget the requests of the run. */
+/* Empties the run: its requests are forgotten. */
 void write_run_reset(WriteRun *run);
 /*
  * Inserts `body` in place of Client.run, provided that the keys which `view` watches are unchanged. `body` has the

@@ -625,7 +625,7 @@ shards_look_again(void)
 	if (read_map(table->self) == ST_OK && (number == map_of || grew || table->placement == PLACEMENT_HASHED ||
 										   map_has_database_keys(&has_database_keys) == ST_OK)) {
 		map_of = number;
-		/* `self` is set only now, because code that finds it set goes on to look into the map. */
+		/* `self` is set only now, because code that finds it set then looks into the map. */
 		self = table->self;
 	} else
 		elog(LOG_LEVEL_WARNING, "the map of shards cannot be read: %s", status_detail());

@@ -55,7 +55,7 @@ typedef struct TxnLarge {
 	/* The state that the request's attempts share, or NULL if the transaction may not become a chain of records. */
 	LargeRuns *runs;
 	bool is_chain;
-	/* This attempt has used so many keys that it counts as large. */
+	/* True if this attempt has used enough keys to count as large. */
 	bool has_grown;
 	/*
 	 * The attempt has to be repeated, because it could not get its range lock, has already met a conflict, or relies on
@@ -64,7 +64,7 @@ typedef struct TxnLarge {
 	bool starts_again;
 	/* The attempt has invented keys, and so has gone on without a range lock on all that it has read. */
 	bool lets_writers_pass;
-	/* Of the first keys_counted keys in Txn.keys, the attempt has read and found `stored`. */
+	/* Among the first keys_counted keys in Txn.keys, `stored` is the number that the attempt has read and found. */
 	size_t keys_counted, stored;
 	/* How many parts of collections the attempt has written. */
 	size_t parts;

@@ -79,7 +79,7 @@ write_reason(Status st)
 	}
 }
 
-/* The new value of an increment. */
+/* Returns the number that an increment has stored in this entry. */
 static uint64_t
 number_of(const Entry *e)
 {

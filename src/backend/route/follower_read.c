@@ -129,7 +129,8 @@ confirm(Router *r, const FollowerRequest *q)
 		follower_forward_rest(b, reason);
 	if (b->stage == CONFIRM_NEW) {
 		op_end_read(c);
-		readers_note(); /* apply catches up while the question is under way */
+		/* Announce a reader now, so that apply catches up while the question to the leader is under way. */
+		readers_note();
 		position_ask(c);
 	}
 	if (b->stage == CONFIRM_ASKS)
@@ -138,7 +139,8 @@ confirm(Router *r, const FollowerRequest *q)
 		await_apply(c);
 	if (b->stage != CONFIRM_DONE)
 		return b->stage == CONFIRM_FORWARDS ? b->reason : WAY_NONE;
-	if (b->answer.term != atomic_load(&nodestate()->term)) /* this node may have led meanwhile */
+	/* An answer from another term is useless, because this node may have led meanwhile. */
+	if (b->answer.term != atomic_load(&nodestate()->term))
 		return WAY_UNCONFIRMED;
 	if (may_miss_early_set(&b->answer, q))
 		return WAY_NO_SYNC;

@@ -151,7 +151,7 @@ typedef struct NodeLink {
 	LinkStage stage;
 	/* The link leads to a borrowed backend of this node, and carries one exchange at a time. */
 	bool local;
-	/* The end of a client's input was passed on by closing the sending side, so the link is not used again. */
+	/* The end of a client's input was forwarded by closing the sending side, so the link is not used again. */
 	bool half_closed;
 	/* The other node has answered that it does not lead. The next review of the link clears this. */
 	bool refused;

@@ -28,7 +28,7 @@
 /* A node that takes no link is asked again after this time. */
 #define DECLINED_NS (2000 * MS_NS)
 #define LOOK_NS (100 * MS_NS)
-/* A gateway asks the other nodes who leads when the leader has owed a sign of life for this long. */
+/* A gateway asks the other nodes which node leads when the leader has owed a sign of life for this long. */
 #define DOUBT_NS (100 * MS_NS)
 /*
  * Clocks drift apart. So the other node's clock is read again after CLOCK_READ_NS, and no request is sent with a
@@ -136,7 +136,7 @@ try_next_node(Destination *p, uint64_t now_ns)
 }
 
 /*
- * Ends the exchanges on a silent link that can continue elsewhere, unless a part of their answer was passed on. Those
+ * Ends the exchanges on a silent link that can continue elsewhere, unless a part of their answer was forwarded. Those
  * are the ones that are harmless when done twice. With `recalls`, another link is open, so writes that can be recalled
  * there are ended, too.
  */
@@ -181,7 +181,8 @@ check_silence(Destination *p, NodeLink *l, uint64_t now_ns)
 
 	if (p->id != ROUTE_LEADER && since_ns < now_ns) {
 		nodes = op_shard_addresses((uint16_t) p->id);
-		nodes = nodes.len > 0 ? nodes : slice_str(l->address); /* the shard has left the map */
+		/* If the shard has left the map, it has no addresses, so keep the address of the link. */
+		nodes = nodes.len > 0 ? nodes : slice_str(l->address);
 	}
 	verdict = silence_check(&l->silence, l->address, nodes, since_ns, now_ns);
 	if (verdict == SILENCE_HARMLESS) {
@@ -244,7 +245,8 @@ review_link(Destination *p, NodeLink *l, uint64_t now_ns)
 		memcpy(p->declined, l->address, sizeof p->declined);
 		p->declined_until_ns = now_ns + DECLINED_NS;
 	} else if (l == p->current && (l->refused || l->stage == LINK_BROKEN) && !has_other(p, l)) {
-		try_next_node(p, now_ns); /* only once for each node, or the next one would be skipped */
+		/* Advance only once for each failed node, or the next node would be skipped. */
+		try_next_node(p, now_ns);
 	}
 	if (node_is_gateway() && p->id == ROUTE_LEADER &&
 		(l->refused || l->stage != LINK_READY || node_link_silent_since(l, now_ns) < now_ns - DOUBT_NS))

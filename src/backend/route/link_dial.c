@@ -111,7 +111,10 @@ say_hello(NodeLink *l)
 	node_link_put(l, FRAME_HELLO, (uint64_t) l->destination, slice_of(NULL, 0));
 }
 
-/* Checks the other node's identity, since another cluster may listen at the leader's address, and goes on greeting. */
+/*
+ * Checks the other node's identity, since another cluster may listen at the leader's address, and continues the
+ * greeting.
+ */
 static void
 take_who(NodeLink *l, Slice who)
 {

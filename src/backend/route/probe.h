@@ -15,7 +15,7 @@ typedef enum ProbeState {
 	PROBE_LOOKS_UP,
 	PROBE_CONNECTS,
 	PROBE_LISTENS,
-	/* The probe has ended in the following states. */
+	/* In this state and all following ones, the probe has ended. */
 	PROBE_UNANSWERED,
 	PROBE_LIVES,
 	PROBE_LEADS

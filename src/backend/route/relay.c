@@ -133,7 +133,8 @@ link_send(Relay *r, Slice s, size_t *at, size_t to)
 bool
 relay_say(Relay *r, Slice s, uint64_t deadline_ns)
 {
-	for (size_t at = 0; at < s.len;) /* a send may have to wait for the TLS handshake */
+	/* Send in a loop, because a send may have to wait for the TLS handshake. */
+	for (size_t at = 0; at < s.len;)
 		if (!link_send(r, s, &at, s.len) || (at < s.len && !link_wait(r, CONN_WRITE, &deadline_ns)))
 			return false;
 	return true;
@@ -405,7 +406,8 @@ end_exchange(Relay *r, const RelayKind *kind)
 			items[i - 1].state = RELAY_LOST;
 	r->next = r->end = 0;
 	retry_refused(r);
-	if (next_range(r, &first, &end) && !(ended && r->kept)) /* a failed old connection is replaced at once */
+	/* Pause before a retry, unless a connection kept from earlier has failed: that one is replaced at once. */
+	if (next_range(r, &first, &end) && !(ended && r->kept))
 		pause_relay(r);
 }
 
@@ -538,14 +540,16 @@ stops_waiting(Relay *r)
 	uint64_t now = clock_mono_ns(), silent_ns;
 	SilenceVerdict verdict;
 
-	if (now - r->heard_ns < MS_NS * LOOK_MS) /* too early to speak of silence */
+	/* The other node was heard too recently to count as silent. */
+	if (now - r->heard_ns < MS_NS * LOOK_MS)
 		return false;
 	verdict = relay_check_silence(r, now, &silent_ns);
 	if (verdict != SILENCE_GIVE_UP && (silent_ns < MS_NS * GRACE_MS || now < deadline_in_silence(r)) &&
 		(has_once(r, r->next, r->end) || (verdict != SILENCE_MOVE_READS && !is_overdue(r, now))))
 		return false;
 	r->patience_ns *= 2;
-	r->kept &= r->nodes.len == 0; /* in another shard, try the next node */
+	/* If the destination is another shard, the retry goes to that shard's next node. */
+	r->kept &= r->nodes.len == 0;
 	return true;
 }
 
@@ -559,7 +563,8 @@ go_on(Relay *r, const RelayKind *kind)
 
 	if (ok && sends)
 		ok = link_send(r, slice_buf(&r->requests), &r->sent, r->send_to);
-	if (ok) { /* answers count even if the connection has ended after them */
+	/* Answers that have arrived count, even if the connection has closed after them. */
+	if (ok) {
 		size_t had = r->in.len - r->in_at;
 		bool lives = relay_receive(r);
 
@@ -630,7 +635,8 @@ relay_full(const Relay *r)
 void
 relay_clear(Relay *r)
 {
-	if (r->next < r->end) /* answers under way would be taken for those of later requests */
+	/* Close the connection, because answers still under way would be taken for those of later requests. */
+	if (r->next < r->end)
 		relay_close(r);
 	r->told = r->next = r->end = 0;
 	r->deadline_ns = r->full_since_ns = 0;

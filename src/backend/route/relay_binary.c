@@ -83,7 +83,8 @@ relay_binary_ask(Relay *r, Slice payload, Slice *answer, uint64_t deadline_ns)
 Status
 relay_binary_put_hello(Buf *out)
 {
-	uint8_t hello[] = PROTO_MAGIC "vvffnn" HELLO_NAME; /* version, flags, and the length of the name */
+	/* The letters "vvffnn" reserve room for the version, the flags, and the length of the name. */
+	uint8_t hello[] = PROTO_MAGIC "vvffnn" HELLO_NAME;
 
 	put_u16(hello + 4, PROTO_VERSION);
 	put_u16(hello + 6, PROTO_HELLO_FORWARDED);

@@ -92,7 +92,8 @@ relay_tell_cutoff(Relay *r, const RelayKind *kind, uint64_t deadline_ns)
 	Buf request = { 0 };
 	bool ok;
 
-	if (cutoff_at_ns() != 0 && cutoff_at_ns() < at_ns) /* the client is a node, and gives up earlier */
+	/* If the client is a node that gives up earlier, its cutoff applies. */
+	if (cutoff_at_ns() != 0 && cutoff_at_ns() < at_ns)
 		at_ns = cutoff_at_ns();
 	trace_forward(&my_client->trace, r->address, tell + sizeof tell - TRACE_BYTES);
 	if (r->cutoff.takes_trace && r->cutoff.told_trace != my_client->trace.id)

@@ -81,7 +81,8 @@ speech_begin(Relay *r, Speech *s, bool fresh, bool asked)
 		(!secret_known() && identity()->user[0] == '\0' && r->spoken_len == 0) ||
 		(n == r->spoken_len && memcmp(client, r->spoken, n) == 0))
 		return;
-	memcpy(r->spoken, client, n); /* even if it is refused: asking again changes nothing */
+	/* Remember the identity even if the other node refuses it, because asking again would change nothing. */
+	memcpy(r->spoken, client, n);
 	r->spoken_len = n;
 	if (!r->proved && secret_known())
 		ask(s, SPEECH_ASKS_WHO, relay_who_question().data, relay_who_question().len);
@@ -119,7 +120,8 @@ speech_take(Relay *r, Speech *s, Slice answer)
 		take_proof(r, s, answer);
 	else if (answer.data != NULL || (!r->proved && s->fresh))
 		s->step = SPEECH_DONE;
-	else if (r->proved && s->step == SPEECH_NAMES) /* a node of an older release refuses the credential */
+	/* A node of an older release refuses the credential, so name the client again without it. */
+	else if (r->proved && s->step == SPEECH_NAMES)
 		ask(s, SPEECH_NAMES_BRIEFLY, r->spoken, r->spoken_len - IDENTITY_CREDENTIAL);
 	else
 		s->step = SPEECH_FAILED;

@@ -55,15 +55,16 @@ relay_check_silence(Relay *r, uint64_t now_ns, uint64_t *silent_ns)
 	*silent_ns = 0;
 	if (s == NULL) {
 		s = r->silence = calloc(1, sizeof *s);
-		if (s == NULL) /* the deadline still ends the wait */
+		/* Without memory for checking the silence, the deadline still ends the wait. */
+		if (s == NULL)
 			return SILENCE_HARMLESS;
 		s->heard_ns = now_ns;
 	}
 	ask_for_sign(r, s, now_ns);
 	since_ns = s->asked_ns != 0 ? s->asked_ns : now_ns;
 	*silent_ns = now_ns - since_ns;
-	if (r->nodes.len == 0 &&
-		relay_leader(r) == RELAY_OTHER_LEADER) /* only an answer counts for a former leader */
+	/* If the other node no longer leads, only its answers count as signs of life. */
+	if (r->nodes.len == 0 && relay_leader(r) == RELAY_OTHER_LEADER)
 		since_ns = r->heard_ns;
 	return silence_check(&s->rule, r->address, slice_buf(&r->nodes), since_ns, now_ns);
 }

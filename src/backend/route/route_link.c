@@ -122,7 +122,8 @@ link_failure(const RouteLink *l, const RelayItem *i)
 {
 	const Relay *relay = &l->relay;
 
-	l->router->has_lost_write |= i->state == RELAY_LOST; /* a read is lost only with a later write */
+	/* A read is lost only together with a later write, so any lost item means a lost write. */
+	l->router->has_lost_write |= i->state == RELAY_LOST;
 	if (i->state == RELAY_LOST && !i->once)
 		return status_fail(ST_BUSY, "the request was sent to %s and no answer came", relay->silent);
 	if (i->state == RELAY_LOST) {
@@ -164,7 +165,8 @@ route_ask(Router *r, RouteDestination destination, const RouteRequest *q, RouteA
 		else if (!out->elected)
 			st = link_failure(l, i);
 	}
-	relay_clear(&l->relay); /* keeps the memory that out->bytes points to */
+	/* relay_clear() keeps the memory that out->bytes points to. */
+	relay_clear(&l->relay);
 	return st;
 }
 

@@ -94,7 +94,8 @@ advance(Router *r, RouteQuestion *q, RouteRequest request, RouteAnswer *a)
 	if (request.write)
 		KV_TRY(route_note_write(r, destination));
 	complete(&request, q);
-	r->asked_shard = (uint16_t) destination; /* the context is made of the client's own Router */
+	/* The forwarded context is built from the client's own Router, so the shard is set there. */
+	r->asked_shard = (uint16_t) destination;
 	st = pooled_ask(way, destination, &request, a);
 	r->asked_shard = 0;
 	if (st == ST_TIMEOUT)

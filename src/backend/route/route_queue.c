@@ -114,7 +114,8 @@ route_add(Router *r, RouteDestination destination, const RouteRequest *q)
 	if (route_gathers(r) && !joins(r, destination, q))
 		KV_TRY(route_finish_queue(r));
 	st = gathering_link(r, destination, &l);
-	if (st == ST_BUSY && !route_gathers(r)) /* the shard has left the map while the queue was answered */
+	/* The shard may have left the map while the queue was being answered. */
+	if (st == ST_BUSY && !route_gathers(r))
 		return r->kind->refuse(r, q, destination, st, NULL);
 	KV_TRY(st);
 	r->by_key = is_by_key(r, destination);
@@ -143,7 +144,8 @@ answer_all(Router *r, const Queued *queue, size_t n, Slice own)
 		size_t before = queue[i].at - queue[0].at;
 		bool due;
 
-		if (i > 0 && r->holds_answers && c->out.len > KV_FRAME_MAX) /* only a CALL holds several */
+		/* Only a CALL keeps several answers back, and they have to fit into one frame. */
+		if (i > 0 && r->holds_answers && c->out.len > KV_FRAME_MAX)
 			return status_fail(ST_BATCH_TOO_LARGE, "the answers do not fit into a frame");
 		if (before > done)
 			KV_TRY(buf_append(&c->out, own.data + done, before - done));
@@ -171,7 +173,8 @@ route_finish_queue(Router *r)
 	if (r->client->pooled)
 		return pooled_finish(r);
 	op_end_read(r->client);
-	buf_clear(&r->queue); /* a request that runs here after all finds nothing gathered */
+	/* Empty the queue first, so that a request that runs on this node after all finds nothing queued. */
+	buf_clear(&r->queue);
 	buf_clear(&r->keys);
 	r->by_key = r->writes = false;
 	for (RouteLink *l = r->links; l != NULL; l = l->next)

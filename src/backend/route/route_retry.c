@@ -77,7 +77,8 @@ route_doubt_map(Router *r, RouteDestination destination, const RouteTries *t)
 		return;
 	r->wants_table = false;
 	op_end_read(r->client);
-	if (shards_fetch_hints((uint16_t) destination) != ST_OK) /* a later try asks again */
+	/* A failure is harmless, because a later try asks again. */
+	if (shards_fetch_hints((uint16_t) destination) != ST_OK)
 		elog(LOG_LEVEL_DEBUG, "shard %d does not tell its ranges: %s", (int) destination, status_detail());
 }
 

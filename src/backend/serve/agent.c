@@ -29,7 +29,7 @@ typedef struct Agent {
 
 static Link agents = { &agents, &agents };
 
-/* MemberKind.run() */
+/* Runs an agent when its pool backend schedules it. This implements MemberKind.run(). */
 static void
 run_agent(PoolMember *m)
 {

@@ -33,9 +33,12 @@
 static struct {
 	Conn conn;
 	Buf in, out;
-	uint64_t id;         /* the id of the frame that runs */
-	bool takes_part;     /* that frame's LocalSender.takes_part */
-	size_t answer_bytes; /* the bytes of answers that were sent for it so far */
+	/* The id of the frame whose requests are running. */
+	uint64_t id;
+	/* The running frame's LocalSender.takes_part: its later requests may be left undone. */
+	bool takes_part;
+	/* The bytes of answers that were sent for the running frame so far. */
+	size_t answer_bytes;
 } lender;
 
 /*
@@ -60,7 +63,8 @@ send_frames(void)
 	stopwatch_waited(SPENT_ON_PURPOSE);
 	work_keep(identity()->user, 0);
 	buf_clear(&lender.out);
-	if (st != ST_OK) /* a frame was cut off, so the link is unusable */
+	/* A failed send has cut a frame off, so the link is unusable. */
+	if (st != ST_OK)
 		net_shutdown(lender.conn.fd);
 	return st;
 }
@@ -137,7 +141,8 @@ stand_in(const Protocol *protocol, const LocalSender *sender)
 	c->trace = sender->trace;
 	c->follower = (FollowerReads){ .way = sender->grant.way, .batch.grant = sender->grant };
 	client_stand_in(sender->seat, sender->number, sender->address);
-	if (sender->seat < 0) /* the client needs a seat here, so that SCRIPT KILL finds it */
+	/* The client needs a seat here, so that SCRIPT KILL finds it. */
+	if (sender->seat < 0)
 		activity_begin(-1);
 	identity_become(&sender->who);
 	activity_set_user(&sender->who);

@@ -132,7 +132,8 @@ client_run(Client *c)
 	}
 	c->resumes = resumes;
 	client_unpark(c);
-	c->op_wait.parked &= resumes; /* rule R4: after a park that was cancelled, the input may be new */
+	/* Rule R4: after a park that was cancelled, the input may be new, so the request does not count as resumed. */
+	c->op_wait.parked &= resumes;
 	op_wait_resume(c);
 	if (!resumes && !c->linked) {
 		follower_end_batch(&c->follower);
@@ -149,7 +150,8 @@ client_run(Client *c)
 		first_auth_found();
 	if (c->subscribed && has_all_answers)
 		KV_TRY(c->protocol->put_due(c));
-	else if (c->subscribed) /* this run may use up the wake-up for a change */
+	/* This run may use up the wake-up for a change, so make the subscription due at once. */
+	else if (c->subscribed)
 		c->due_ns = 1;
 	assert_client_invariants(c);
 	request_time_enter();
@@ -174,7 +176,8 @@ client_put_last_answers(Client *c)
 		return;
 	c->withholds = 0;
 	c->protocol->pool->put_last_answers(c);
-	if (audit_keys_gathered) /* audit lines precede the answers */
+	/* Audit lines have to be written before the answers are sent. */
+	if (audit_keys_gathered)
 		audit_keys_flush();
 }
 
@@ -183,8 +186,8 @@ client_shrink(Client *c, size_t keep)
 {
 	if (client_is_parked(c))
 		return;
-	if (c->in.cap > keep ||
-		c->out.cap > keep) /* the request may have been parked for longer than idle_memory.c waits */
+	/* Count the large buffers as reused: the request may have been parked for longer than idle_memory.c waits. */
+	if (c->in.cap > keep || c->out.cap > keep)
 		block_reuse_count(c->in.cap + c->out.cap);
 	if (c->out.cap > keep && !c->copies)
 		buf_free(&c->out);
@@ -223,6 +226,7 @@ client_free(Client *c)
 	activity_leave();
 	(void) status_fail(ST_OK, "%s", "");
 	client_switch(&no_client);
-	conn_close(&c->conn); /* last, so a client that sees the end knows that nothing is held any more */
+	/* Close the socket last, so that a client that sees the close knows that its resources are released. */
+	conn_close(&c->conn);
 	free(c);
 }

@@ -29,7 +29,8 @@
 #include "port/net_state.h"
 #include "storage/wait.h"
 
-#define BATCH_BYTES ((size_t) 262144) /* the most bytes that are received at a time */
+/* The most bytes that are received from a connection at a time. */
+#define BATCH_BYTES ((size_t) 262144)
 #define KEEP_BYTES 65536
 #define LINK_UNSENT_BYTES ((size_t) 16 << 20)
 
@@ -172,7 +173,7 @@ connection_send_soon(Client *c)
 		link_append(&senders, &n->sends);
 }
 
-/* Client.send() */
+/* Queues the client's answers for sending. This implements Client.send() for a pooled connection. */
 static Status
 queue_answers(Client *c)
 {
@@ -396,7 +397,7 @@ serve_connection(Connection *n)
 	return connection_listen(n);
 }
 
-/* MemberKind.run() */
+/* Runs a connection when its pool backend schedules it. This implements MemberKind.run(). */
 static void
 run_connection(PoolMember *m)
 {
@@ -416,7 +417,7 @@ run_connection(PoolMember *m)
 	}
 }
 
-/* EventSource.ready() */
+/* The event loop calls this, as EventSource.ready(), when the connection's socket is ready. */
 static void
 on_ready(EventSource *s)
 {

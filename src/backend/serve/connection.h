@@ -14,10 +14,12 @@
 #include "member.h"
 
 typedef enum ConnectionStage {
-	STAGE_UNREAD, /* nothing is read yet, so the socket may still go to a backend of its own */
+	/* Nothing is read yet, so the socket may still go to a backend of its own. */
+	STAGE_UNREAD,
 	STAGE_HANDSHAKE,
 	STAGE_OPEN,
-	STAGE_CLOSING, /* the connection is closed once its answers are sent */
+	/* The connection is closed once its answers are sent. */
+	STAGE_CLOSING,
 	/*
 	 * The answers are sent. Further input is read and dropped, because closing with unread input resets the connection.
 	 */
@@ -35,15 +37,21 @@ typedef struct Connection {
 	/* Links the connection into the queue of TLS handshakes that can continue, if it is one of them. */
 	Link handshake;
 	ByteQueue unsent;
-	struct WorkQueued *memory; /* accounts for the connection's queued bytes under user_memory */
+	/* The record that accounts for the connection's queued bytes under user_memory. */
+	struct WorkQueued *memory;
 	bool readable;
-	bool is_link;           /* the connection has begun with LINK_GREETING */
-	bool rests;             /* the connection is idle, and has freed its buffers */
-	sig_atomic_t continues; /* the value of loop_continues when the socket was last checked */
+	/* True if the connection has begun with LINK_GREETING, and so is a link from another node. */
+	bool is_link;
+	/* True if the connection is idle, and has freed its buffers. */
+	bool rests;
+	/* The value of loop_continues when the socket was last checked. */
+	sig_atomic_t continues;
 	/* When the socket failed, or 0 if it has not. From then on, the connection's answers are dropped. */
 	uint64_t gone_ns;
-	uint64_t active_ns; /* when bytes last came or left */
-	uint64_t tried_ns;  /* when a send was last tried */
+	/* When bytes were last received or sent. */
+	uint64_t active_ns;
+	/* When a send was last tried. */
+	uint64_t tried_ns;
 	/* Since when the socket has not taken all answers, or 0 if it has, and the bytes that have moved since then. */
 	uint64_t full_ns, full_bytes;
 } Connection;

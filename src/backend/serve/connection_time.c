@@ -22,7 +22,8 @@
 
 #define LINGER_MS 1000
 #define STOP_LINGER_MS 100
-#define REST_MS 200 /* a connection that is silent for this long frees its buffers */
+/* A connection that is silent for this long frees its buffers. */
+#define REST_MS 200
 /* How long the requests of a client that has gone keep running: quick ones, and any others (rule P7). */
 #define GONE_QUICK_MS 30000
 #define GONE_MS 1000
@@ -131,7 +132,8 @@ connection_check_time(Connection *n)
 		return check_handshake(n);
 	if (n->full_ns != 0)
 		return check_reader(n);
-	if (n->unsent.bytes.len > 0 || c->out.len > 0) { /* they are about to be sent */
+	/* The connection is not idle, because its answers are about to be sent. */
+	if (n->unsent.bytes.len > 0 || c->out.len > 0) {
 		n->active_ns = loop_now_ns;
 		n->rests = false;
 	}

@@ -59,7 +59,8 @@ newcomer_by_hello(Slice hello, const Protocol *own)
 {
 	bool prefers_h2 = own != NULL && own->setting == PROTOCOLS_ETCD;
 
-	if (!tls_first_record_ends(hello)) /* a server without TLS refuses at once, and needs no whole hello */
+	/* A server without TLS refuses at once, and needs no whole hello. */
+	if (!tls_first_record_ends(hello))
 		return config.tls == TLS_OFF && tls_nodes() == TLS_NODES_PLAIN ? NEWCOMER_TLS : NEWCOMER_UNSURE;
 	if (tls_from_node(hello) || tls_offers(hello, TLS_ALPN_KVD) ||
 		(tls_offers(hello, TLS_ALPN_H2) && (prefers_h2 || !tls_offers(hello, TLS_ALPN_HTTP))))
@@ -80,7 +81,8 @@ newcomer_by_bytes(Slice came, const Protocol *own)
 	if (tls_begins(came))
 		return newcomer_by_hello(came, own);
 	p = protocol_of(own, came, false);
-	if (p == NULL) /* only the first line of HTTP or Redis can be so long */
+	/* Only the first line of HTTP or Redis can be so long. */
+	if (p == NULL)
 		return came.len < PEEK_BYTES ? NEWCOMER_UNSURE : NEWCOMER_PLAIN;
 	if (p->pool == NULL || (p->from_node != NULL && p->from_node(came)))
 		return NEWCOMER_OWN;
@@ -97,7 +99,8 @@ newcomer_of(int fd, const Protocol *own)
 	if (n <= 0)
 		return n < 0 ? NEWCOMER_SILENT : NEWCOMER_GONE;
 	newcomer = newcomer_by_bytes(slice_of(first, (size_t) n), own);
-	secret_wipe(first, (size_t) n); /* they may hold a password */
+	/* Wipe the first bytes, because they may contain a password. */
+	secret_wipe(first, (size_t) n);
 	return newcomer;
 }
 
@@ -123,7 +126,8 @@ put_refusal(Buf *out, const Protocol *p, Slice came, Status code, const char *te
 {
 	enum { RECORD_ALERT = 21, FATAL = 2, HANDSHAKE_FAILURE = 40, INTERNAL_ERROR = 80 };
 	uint8_t reason = code == ST_BAD_REQUEST ? HANDSHAKE_FAILURE : INTERNAL_ERROR;
-	uint8_t alert[] = { RECORD_ALERT, 3, 3, 0, 2, FATAL, reason }; /* RFC 8446, 5.1 and 6 */
+	/* This is a fatal TLS alert record, as in RFC 8446, sections 5.1 and 6. */
+	uint8_t alert[] = { RECORD_ALERT, 3, 3, 0, 2, FATAL, reason };
 
 	if (!tls_begins(came) || tls_offers(came, TLS_ALPN_KVD) || tls_from_node(came))
 		return p->refuse(out, came, code, text);
@@ -153,7 +157,8 @@ backend_refuse(int client_fd, Status code, const char *text)
 	const Protocol *p = protocol_of(own_port_protocol(backend_protocols, client_fd), came, true);
 	Buf b = { 0 };
 
-	if (n < 0) /* browsers keep silent connections ready, and would take a refusal for their first answer */
+	/* Browsers keep silent connections ready, and would take a refusal for their first answer. */
+	if (n < 0)
 		return REFUSAL_WAITS;
 	if (put_refusal(&b, p, came, code, text) != ST_OK || b.len == 0) {
 		buf_free(&b);
@@ -166,8 +171,8 @@ backend_refuse(int client_fd, Status code, const char *text)
 }
 
 /*
- * Reserved slots serve administrators, who ask for one in the first protocol's HELLO, and HTTP for a single request,
- * such as a health check.
+ * Reserved slots serve administrators, who ask for one in the binary protocol's HELLO. They also serve HTTP for a
+ * single request, such as a health check.
  */
 static Status
 check_protocol(const Client *c, const Protocol *p)

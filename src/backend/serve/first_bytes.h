@@ -12,11 +12,14 @@
 
 typedef enum Newcomer {
 	NEWCOMER_SILENT,
-	NEWCOMER_UNSURE, /* more bytes are needed to decide */
+	/* More bytes are needed to tell what kind of connection this is. */
+	NEWCOMER_UNSURE,
 	NEWCOMER_GONE,
-	NEWCOMER_OWN, /* the connection needs a backend of its own */
+	/* The connection needs a backend of its own. */
+	NEWCOMER_OWN,
 	NEWCOMER_LINK,
-	NEWCOMER_TLS, /* a pool backend does the handshake */
+	/* The client begins with TLS, and a pool backend does the handshake. */
+	NEWCOMER_TLS,
 	NEWCOMER_PLAIN
 } Newcomer;
 

@@ -15,9 +15,11 @@
 
 struct Backlog {
 	Link queue_link;
-	uint64_t due; /* the value of Backlogs.share at which its first frame is due */
+	/* The value of Backlogs.share at which this backlog's first frame is due. */
+	uint64_t due;
 	ByteQueue frames;
-	Backlog **owner; /* the owner's pointer to this backlog, or NULL if the owner has gone */
+	/* The owner's pointer to this backlog, or NULL if the owner has gone. */
+	Backlog **owner;
 };
 
 static Slice

@@ -19,7 +19,11 @@ typedef struct Backlog Backlog;
 typedef struct Backlogs {
 	Link by_due_time;
 	size_t count;
-	uint64_t share; /* the bytes that a client would have got if it had always been waiting */
+	/*
+	 * The bytes that a client would have been sent so far if it had always been waiting. This is the clock for
+	 * Backlog.due.
+	 */
+	uint64_t share;
 } Backlogs;
 
 /* Moves the complete frames in `frames` to the end of the backlog *owner, which is created if it is NULL. */

@@ -21,7 +21,8 @@
 #define ALARM_LOOK_NS (100 * MS_NS)
 
 static struct {
-	Link waiting; /* Confirmations with a pending question */
+	/* The list of the Confirmations that have a pending question. */
+	Link waiting;
 	uint64_t looked_ns;
 	bool replicas_differ;
 	/* Writes that an earlier table of limits has admitted end before this position. */

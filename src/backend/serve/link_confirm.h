@@ -15,7 +15,8 @@ typedef struct PendingQuestion {
 	uint64_t id;
 	QuestionFrame question;
 	uint32_t generation;
-	uint64_t read_round; /* identifies the ReadIndex round that it waits for, or is 0 without a question */
+	/* Identifies the ReadIndex round that the question waits for. It is 0 if no question is pending. */
+	uint64_t read_round;
 } PendingQuestion;
 
 /* The leader's state for answering a follower's questions about its log position. Each link has one. */
@@ -27,7 +28,8 @@ typedef struct Confirmations {
 	 * those between the two.
 	 */
 	PendingQuestion oldest, newest;
-	bool tells_writes; /* the follower has sent FRAME_WRITTEN */
+	/* True if the follower has sent FRAME_WRITTEN. */
+	bool tells_writes;
 	Lsn told_writes;
 } Confirmations;
 

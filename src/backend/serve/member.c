@@ -39,11 +39,15 @@ uint64_t loop_now_ns;
 static struct {
 	Link all, ready, on_log, on_round, on_copies, on_conflict;
 	size_t count;
-	ARRAY_OF(PoolMember *) timers; /* a heap by due_ns, with room for all members */
-	const PoolMember *last;        /* the member that has begun the most recent batch */
+	/* The members that have a timer, as a heap ordered by due_ns. It has room for all members. */
+	ARRAY_OF(PoolMember *) timers;
+	/* The member that has begun the most recent batch. */
+	const PoolMember *last;
 	uint64_t batches_of_last, batches_of_writes;
-	bool have_written;   /* a member has begun to wait for the log in this members_run() */
-	uint32_t generation; /* the generation of the gate at the last check */
+	/* True if a member has begun to wait for the log in this members_run(). */
+	bool have_written;
+	/* The generation of the gate at the last check. */
+	uint32_t generation;
 } members = { .all = { &members.all, &members.all },
 			  .ready = { &members.ready, &members.ready },
 			  .on_log = { &members.on_log, &members.on_log },

@@ -25,10 +25,14 @@ struct PoolMember {
 	const MemberKind *kind;
 	Client *client;
 	Link all;
-	Link waits;      /* links it into the list of ready members, or into a list of waiting ones */
-	bool ready;      /* the member is in the list of ready ones */
-	uint64_t due_ns; /* the member runs by this time, or has no timer if it is 0 */
-	size_t timer;    /* the member's index in the heap of timers */
+	/* Links the member into the list of ready members, or into a list of waiting ones. */
+	Link waits;
+	/* True if the member is in the list of ready ones. */
+	bool ready;
+	/* The time by which the member has to run, or 0 if it has no timer. */
+	uint64_t due_ns;
+	/* The member's index in the heap of timers. */
+	size_t timer;
 };
 
 /* The clock_mono_ns() time as the event loop last read it, in its current iteration. */

@@ -57,10 +57,12 @@ static struct {
 	int stale_incoming;
 	uint64_t ticked_ns;
 	uint64_t users_seen;
-	int stop_seen; /* 0 without a stop, 1 after a smart one, and 2 after a fast one */
+	/* The stop that the loop has noticed: 0 for none, 1 for a smart stop, and 2 for a fast one. */
+	int stop_seen;
 	uint64_t stop_ends_ns;
 	Spin spin;
-	volatile sig_atomic_t killed; /* a member may have been named by CLIENT KILL */
+	/* True if a member may have been named by CLIENT KILL. */
+	volatile sig_atomic_t killed;
 } loop;
 
 /* ---- new connections */
@@ -70,7 +72,8 @@ publish_room(void)
 {
 	int room = loop.capacity - atomic_load(&my_pool->connections) - 2 * loop.tunnels;
 
-	kvstore_allow_files(room); /* open tables give way to sockets */
+	/* Open table files have to give their descriptors up to sockets. */
+	kvstore_allow_files(room);
 	if (room != atomic_load(&my_pool->room))
 		atomic_store(&my_pool->room, room);
 	if (room > 0 || loop.warned_full)
@@ -133,9 +136,11 @@ tick(void)
 	if (loop.stale_incoming > 0 && !loop.has_arrivals)
 		(void) atomic_compare_exchange_strong(&my_pool->incoming, &loop.stale_incoming, 0);
 	loop.stale_incoming = atomic_load(&my_pool->incoming);
-	if (access_number() != loop.users_seen && !users_are_changing()) { /* a login may have become necessary */
+	/* After users have changed, a login may have become necessary. */
+	if (access_number() != loop.users_seen && !users_are_changing()) {
 		loop.users_seen = access_number();
-		serve_changes_look(); /* rule W7: subscribers first learn which log they have slept through */
+		/* Rule W7: subscribers first learn which log they have slept through. */
+		serve_changes_look();
 		members_wake_all(WOKEN_SIGNAL);
 	}
 }
@@ -195,7 +200,7 @@ run_ready_clients(void)
 	return min_u64(due_ns, members_wake_due());
 }
 
-/* SpinProbe */
+/* Returns true if the loop has something to do. This is the SpinProbe that is polled while the process spins. */
 static bool
 has_events(int unused)
 {
@@ -232,7 +237,8 @@ run_loop_iteration(void)
 		admit_connections();
 	if (node_is_gateway())
 		accept_connections();
-	if (members_are_ready()) /* usually because their records have just been applied */
+	/* Members may be ready again, usually because their records have just been applied. */
+	if (members_are_ready())
 		due_ns = run_ready_clients();
 	loop.tunnels = tunnels_tend();
 	publish_room();

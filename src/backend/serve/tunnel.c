@@ -16,15 +16,18 @@
 #include "port/clock.h"
 #include "port/net.h"
 
-#define BUFFER_BYTES ((size_t) 262144) /* in each direction */
+/* The most bytes that a tunnel buffers in each direction. */
+#define BUFFER_BYTES ((size_t) 262144)
 
 typedef struct TunnelEnd {
 	EventSource source;
 	Conn conn;
 	ByteQueue unsent;
 	bool ready;
-	bool ended;    /* nothing more is received from this end */
-	bool told_end; /* this end was told that nothing more is sent to it */
+	/* True if nothing more is received from this end. */
+	bool ended;
+	/* True if this end was told that nothing more is sent to it. */
+	bool told_end;
 	bool broken;
 } TunnelEnd;
 
@@ -36,7 +39,7 @@ typedef struct Tunnel {
 
 static Link tunnels = { &tunnels, &tunnels };
 
-/* EventSource.ready() */
+/* The event loop calls this, as EventSource.ready(), when one end of a tunnel is ready. */
 static void
 on_ready(EventSource *s)
 {

@@ -19,15 +19,24 @@
 #define ACTIVITY_NAME_BYTES 256
 
 typedef enum WaitsFor {
-	WAITS_FOR_REQUEST, /* the connection is idle */
-	WAITS_FOR_NOTHING, /* a request is running */
-	WAITS_FOR_LOG,     /* until a write is synced and committed */
-	WAITS_FOR_NODE,    /* for the node to which a request was forwarded */
-	WAITS_FOR_CHANGE,  /* for an event, a message, an element or a lock */
-	WAITS_FOR_KEY,     /* for a key that another client's transaction has locked */
-	WAITS_FOR_CLIENT,  /* for the client, which does not read its answers */
-	WAITS_FOR_BACKEND, /* for its pool backend, which serves other connections first */
-	WAITS_FOR_SERVER,  /* for any other reason */
+	/* The connection is idle. */
+	WAITS_FOR_REQUEST,
+	/* A request is running. */
+	WAITS_FOR_NOTHING,
+	/* The connection waits until a write is synced and committed. */
+	WAITS_FOR_LOG,
+	/* The connection waits for the node to which a request was forwarded. */
+	WAITS_FOR_NODE,
+	/* The connection waits for an event, a message, an element or a lock. */
+	WAITS_FOR_CHANGE,
+	/* The connection waits for a key that another client's transaction has locked. */
+	WAITS_FOR_KEY,
+	/* The connection waits for the client, which does not read its answers. */
+	WAITS_FOR_CLIENT,
+	/* The connection waits for its pool backend, which serves other connections first. */
+	WAITS_FOR_BACKEND,
+	/* The connection waits for the server, for any other reason. */
+	WAITS_FOR_SERVER,
 	WAITS_FOR_KINDS
 } WaitsFor;
 
@@ -45,7 +54,8 @@ typedef struct Activity {
 	WaitsFor waits_for;
 	uint64_t bytes_in, bytes_out;
 
-	uint64_t id; /* the connection's client_number() */
+	/* The connection's client_number(). */
+	uint64_t id;
 	uint64_t connected_ns;
 	/* The socket's descriptor in the process that serves the connection, or -1 if there is no socket. */
 	int fd;
@@ -125,12 +135,15 @@ activity_wait(WaitsFor what)
 /* ---- any backend */
 
 typedef struct ConnectionView {
-	Activity is; /* a copy of the connection's Activity */
+	/* A copy of the connection's Activity. */
+	Activity is;
 	int seat;
-	uint32_t pid; /* the serving process, or 0 if the connection has just ended */
+	/* The serving process, or 0 if the connection has just ended. */
+	uint32_t pid;
 	bool pooled;
 	uint64_t age_ms, idle_ms;
-	char command[ACTIVITY_TEXT_BYTES]; /* the last command with its HTTP method, or "" before the first */
+	/* The last command with its HTTP method, or "" before the first. */
+	char command[ACTIVITY_TEXT_BYTES];
 } ConnectionView;
 
 /* Reads the entry `seat` of the table of connections. Returns false if no connection has that entry. */

@@ -32,8 +32,10 @@ KV_CHECK Status op_checkpoint(bool compact, int timeout_ms, Lsn *target);
 /* ---- health: op_health.c */
 #define HEALTH_CHECKS 4
 typedef struct HealthCheck {
-	const char *name;    /* the check's name, one word */
-	const char *trouble; /* why this node should get no requests for now, or NULL if the check passes */
+	/* The check's name, one word. */
+	const char *name;
+	/* Why this node should get no requests for now, or NULL if the check passes. */
+	const char *trouble;
 } HealthCheck;
 /* Runs all health checks of this node. It never waits. */
 void op_health(HealthCheck out[HEALTH_CHECKS]);
@@ -41,12 +43,16 @@ void op_health(HealthCheck out[HEALTH_CHECKS]);
 /* ---- the cluster: op_cluster.c */
 /* A member of the cluster as this node sees it. `role` and `state` use the words of doc/dev/protocol.md. */
 typedef struct OpMember {
-	const ReplPeer *peer; /* points into the ReplView */
+	/* The member's entry in the ReplView from which this struct was filled. */
+	const ReplPeer *peer;
 	const char *role, *state;
-	char client_address[MEMBERSHIP_ADDRESS_MAX + 1]; /* "" if it is not known */
+	/* The address at which clients reach the member, or "" if it is not known. */
+	char client_address[MEMBERSHIP_ADDRESS_MAX + 1];
 	bool self, lag_known, heard;
-	uint64_t lag_bytes, lag_ms; /* how far the member is behind the leader, if lag_known is set */
-	uint64_t heard_ms;          /* the age of the member's newest message, if `heard` is set */
+	/* How far the member is behind the leader, if lag_known is set. */
+	uint64_t lag_bytes, lag_ms;
+	/* The age of the member's newest message, if `heard` is set. */
+	uint64_t heard_ms;
 } OpMember;
 /* Describes the i-th member of a view that replstate_view() has filled. */
 void op_member(const ReplView *v, int i, OpMember *out);
@@ -65,7 +71,8 @@ KV_CHECK Status op_cluster_change(const ReplRequest *q, int timeout_ms, Buf *out
 typedef struct UserRequest {
 	ProtoUserAction action;
 	Slice name;
-	Slice changes; /* a list of WORD=VALUE, each after its length (u16) */
+	/* The requested changes to the user: a list of WORD=VALUE, each after its length (u16). */
+	Slice changes;
 	int timeout_ms;
 } UserRequest;
 /*

@@ -67,7 +67,8 @@ typedef enum CallCode {
 } CallCode;
 
 typedef enum CallKind {
-	CALL_UNARY, /* one request, one reply */
+	/* The call has one request and one reply. */
+	CALL_UNARY,
 	/* A stream in which each message is served as a separate unary call. The replies keep their order. */
 	CALL_EACH,
 	/* One request and any number of replies. Such a call stays on this node, and never starts again. */
@@ -85,7 +86,8 @@ typedef struct Call {
 	Slice request;
 	/* The random number that identifies the node to which the client is connected, also for a forwarded call. */
 	uint64_t member;
-	bool gateway; /* the client speaks JSON */
+	/* True if the client speaks JSON to the HTTP gateway, instead of gRPC. */
+	bool gateway;
 	/* Tells CallMethod.end() that the client has cancelled the call, or has left. */
 	bool cancelled;
 	/* How often the call has started again because its write met a conflict. */
@@ -107,12 +109,15 @@ typedef struct Call {
 	 * reply. That step may then run before the write is applied. The reply is still sent only afterwards.
 	 */
 	bool reply_is_known;
-	LeaseRenewal lease; /* the outcome of call_change_lease() */
+	/* The outcome of call_change_lease(). */
+	LeaseRenewal lease;
 } Call;
 
 typedef struct CallMethod {
-	const char *path;      /* the gRPC path, such as "/etcdserverpb.KV/Range" */
-	const char *http_path; /* the gateway's path after "/v3/", such as "kv/range", or NULL if it has none */
+	/* The gRPC path, such as "/etcdserverpb.KV/Range". */
+	const char *path;
+	/* The gateway's path after "/v3/", such as "kv/range", or NULL if it has none. */
+	const char *http_path;
 	CallKind kind;
 	/* The method does no harm when it runs twice, so a call is sent again if a leader gave no answer. */
 	bool repeatable;
@@ -124,11 +129,13 @@ typedef struct CallMethod {
 	Status (*step)(Call *call);
 	/* Frees what Call.state owns. It runs once after the last step, under the call's identity. May be NULL. */
 	void (*end)(Call *call);
-	const void *request_type, *reply_type; /* descriptions of the messages, which only the service reads */
+	/* The descriptions of the request and reply messages. Only the method's service reads them. */
+	const void *request_type, *reply_type;
 } CallMethod;
 
 typedef struct CallService {
-	const CallMethod *methods; /* at most CALL_METHODS_MAX */
+	/* The service's methods, of which there are at most CALL_METHODS_MAX. */
+	const CallMethod *methods;
 	size_t count;
 	/* Sets identity() to the user of this token. It runs outside a read, and fails as a step does. */
 	Status (*login)(Call *call, Slice token);
@@ -194,9 +201,12 @@ KV_CHECK Status call_fail(Call *call, CallCode code, const char *text);
 /* ---- reading */
 
 typedef enum CallRead {
-	CALL_READ_LOCAL,     /* this node's data, which includes all that it has passed back from the leader */
-	CALL_READ_CONFIRMED, /* linearizable; a follower waits until its own copy is new enough. For large reads */
-	CALL_READ_LEADER     /* linearizable; a follower forwards the call. For small reads, and before writes */
+	/* The read uses this node's data, which includes all that the node has passed back from the leader. */
+	CALL_READ_LOCAL,
+	/* The read is linearizable: a follower waits until its own copy is new enough. This suits large reads. */
+	CALL_READ_CONFIRMED,
+	/* The read is linearizable: a follower forwards the call. This suits small reads, and reads before writes. */
+	CALL_READ_LEADER
 } CallRead;
 
 /*

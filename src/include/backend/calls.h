@@ -24,19 +24,27 @@ typedef struct CallStart {
 	const CallMethod *method;
 	/* The call's login token, which is copied. If it is empty, the call runs as the connection's user. */
 	Slice token;
-	uint64_t timeout_ns; /* 0 if the call has no timeout */
-	bool needs_leader;   /* the call fails at once on a node that has no leader */
+	/* The time that the call may take, or 0 if it has no timeout. */
+	uint64_t timeout_ns;
+	/* True if the call fails at once on a node that has no leader. */
+	bool needs_leader;
 	bool gateway;
-	bool among_others; /* with `gateway`: the connection has other calls, so a login must not sleep */
-	uint64_t member;   /* becomes Call.member; 0 stands for this node */
-	void *owner;       /* the transport's own pointer, which call_owner() returns */
+	/* For a call of the JSON gateway: true if its connection has other calls, so that a login must not sleep. */
+	bool among_others;
+	/* The value for Call.member, in which 0 stands for this node. */
+	uint64_t member;
+	/* The transport's own pointer, which call_owner() returns. */
+	void *owner;
 } CallStart;
 
 typedef struct CallResult {
 	CallCode code;
-	const char *text;   /* "" with CALL_OK */
-	const char *detail; /* kvd's own message, or "" */
-	bool refused;       /* nothing was done: the call may be sent again, later or to another node */
+	/* The error text for the client, or "" with CALL_OK. */
+	const char *text;
+	/* kvd's own message about the failure, or "" if there is none. */
+	const char *detail;
+	/* True if nothing was done, so that the call may be sent again, later or to another node. */
+	bool refused;
 } CallResult;
 
 typedef struct CallTransport {
@@ -56,7 +64,7 @@ typedef struct CallTransport {
 void calls_begin(Client *c, const CallService *service);
 /* Serves the connection's calls until none is left. A failure closes the connection. */
 KV_CHECK Status calls_serve(Client *c, const CallTransport *t);
-/* Make identity() the connection's own again. */
+/* Sets identity() back to the connection's own identity, after a call has run under another one. */
 void calls_reset_identity(void);
 /* Records that the client is a proxy. From now on, none of its calls counts as coming from this machine. */
 void calls_come_by_proxy(void);

@@ -142,10 +142,14 @@ typedef struct Permissions {
 	Status refused;
 	/* The text for `refused`. It is NULL if the permissions have not been read yet. */
 	char *why;
-	bool own_user;       /* set by permissions_change_own() */
-	bool no_flush;       /* the user has the flag USER_NO_FLUSH */
-	bool confined;       /* the user has the flag USER_CONFINED */
-	bool by_certificate; /* the permissions were read under the setting tls = certificate */
+	/* True while the client may write its own user without being an administrator (permissions_change_own()). */
+	bool own_user;
+	/* True if the user has the flag USER_NO_FLUSH. */
+	bool no_flush;
+	/* True if the user has the flag USER_CONFINED. */
+	bool confined;
+	/* True if the permissions were read under the setting tls = certificate. */
+	bool by_certificate;
 } Permissions;
 
 /*

@@ -18,7 +18,7 @@
 #include "common/status.h"
 
 size_t conflict_queue_shmem_size(void);
-/* Postmaster, before fork. */
+/* Sets up the queue in the shared memory at `mem`. The postmaster calls this before it forks. */
 KV_CHECK Status conflict_queue_shmem_init(void *mem);
 
 /* ---- for pooled transactions */

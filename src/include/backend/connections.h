@@ -41,7 +41,8 @@ const char *connection_user(const ConnectionView *v);
 #define CONNECTION_FIELDS 15
 typedef struct ConnectionField {
 	const char *name;
-	const char *text; /* "" if the value is not known; NULL if the field is `number` */
+	/* The field's value as text, which is "" if the value is not known. NULL means that `number` has the value. */
+	const char *text;
 	uint64_t number;
 } ConnectionField;
 typedef struct ConnectionFields {

@@ -83,7 +83,8 @@ void count_etcd_call(size_t method, const char *path, int code, uint64_t took_ns
 #define GRPC_CODES 17
 /* The counters of one method of etcd's API, for the whole node. Any backend adds to them. */
 typedef struct EtcdCalls {
-	_Alignas(64) _Atomic uint64_t ended[GRPC_CODES]; /* by status code */
+	/* The number of calls that have ended with each gRPC status code. */
+	_Alignas(64) _Atomic uint64_t ended[GRPC_CODES];
 	TimeCounts times;
 } EtcdCalls;
 /* Returns the counters of a method, or NULL if no call of it has ended yet. */

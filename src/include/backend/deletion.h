@@ -26,16 +26,22 @@ typedef enum DeletionKind {
 	DELETES_DATABASE,
 	DELETES_ALL,
 	DELETES_BY_SWAP,
-	DELETES_KEYS /* a request that deletes many single keys */
+	/* One request deletes many single keys. */
+	DELETES_KEYS
 } DeletionKind;
 
 typedef struct BulkDeletion {
 	DeletionKind kind;
-	int database, other; /* `other` is the second database of SWAPDB */
-	Slice start, end;    /* the bounds of a range, as clients name keys; an empty end means no bound */
-	Slice first, last;   /* those bounds as internal keys, if they are known */
-	Slice ops;           /* the encoded DELETEs, if this is one step through the range */
-	bool repeated;       /* an earlier request with the same session and serial has done the deletion */
+	/* The database from which keys are deleted. `other` is the second database of SWAPDB. */
+	int database, other;
+	/* The bounds of a range, as clients name keys; an empty end means no bound. */
+	Slice start, end;
+	/* The bounds of the range as internal keys, if they are known. */
+	Slice first, last;
+	/* The encoded DELETE operations, if this deletion is one step through the range. */
+	Slice ops;
+	/* True if an earlier request with the same session and serial has done the deletion. */
+	bool repeated;
 } BulkDeletion;
 
 /*
@@ -61,7 +67,7 @@ bool deletion_has_many_keys(Slice ops);
  * client that is not pooled.
  */
 void deletion_prepare_keys(Slice ops);
-/* As deletion_log(), if these operations delete many keys. */
+/* Logs the encoded operations as deletion_log() does, but only if they delete many keys. */
 void deletion_log_keys(Slice ops, Status outcome, uint64_t version);
 /*
  * A deletion in several writes calls this after each, so that restore --before finds the first one. *first_step is 0 at

@@ -14,8 +14,9 @@
 /* Returns the Credential of USER_OF_ADMIN_KEY after a login with these keys. It tells which password was used. */
 Credential dump_login_credential(const ScramKeys *keys);
 /*
- * Returns true if a request of `who` belongs to a running dump. `command` is its name in the binary protocol, or "". A
- * client is unknown before its login, so during a dump the HELLO and AUTH of any client without a login count, too.
+ * Returns true if a request of the client `who` belongs to a running dump. `command` is its name in the binary
+ * protocol, or "". A client is unknown before its login, so during a dump the HELLO and AUTH of any client without a
+ * login count, too.
  */
 bool dump_login_is(const Identity *who, const char *command);
 /* Like dump_login_is() for my_client, but true only for an automatic dump, which no client has asked for. */

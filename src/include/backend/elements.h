@@ -40,21 +40,28 @@ summary_count32(const Summary *s)
 
 typedef struct ElementsPage {
 	/* The caller sets the fields from `key` to `put`. */
-	Slice key;     /* the key as the client gave it */
-	uint8_t space; /* the key's keyspace, or 0 for KEYSPACE_USER */
-	uint64_t from; /* the number of the first item */
-	uint64_t
-		version;    /* the version that the key must have, or 0 for any. The call stores the key's version */
-	uint32_t limit; /* the most items, or 0 for no limit */
-	size_t bytes;   /* the most bytes to add to `out`; a single item may be larger */
+	/* The key as the client gave it. */
+	Slice key;
+	/* The key's keyspace, or 0 for KEYSPACE_USER. */
+	uint8_t space;
+	/* The number of the first item that the page is to contain. */
+	uint64_t from;
+	/* The version that the key must have, or 0 for any. The call stores the key's version. */
+	uint64_t version;
+	/* The most items that the page may contain, or 0 for no limit. */
+	uint32_t limit;
+	/* The most bytes to add to `out`; a single item may be larger. */
+	size_t bytes;
 	Buf *out;
 	Status (*put)(Buf *out, const Item *item);
 	/* op_elements() sets the remaining fields. */
 	Summary summary;
 	uint64_t expire_ms;
-	bool has_deadlines; /* fields of the collection have deadlines */
+	/* True if fields of the collection have deadlines. */
+	bool has_deadlines;
 	uint32_t items;
-	uint64_t next; /* the value of `from` for the next page, or 0 after the last page */
+	/* The value of `from` for the next page, or 0 after the last page. */
+	uint64_t next;
 } ElementsPage;
 
 /*

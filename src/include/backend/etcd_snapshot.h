@@ -23,7 +23,8 @@ typedef struct Bolt {
 	void *arg;
 	uint32_t page_size;
 	uint64_t pages, root;
-	bool has_checksum; /* etcd has appended the file's SHA-256, and that checksum is correct */
+	/* True if etcd has appended the file's SHA-256, and that checksum is correct. */
+	bool has_checksum;
 } Bolt;
 
 /* Does a file that begins with these bytes claim to be one of bbolt? */
@@ -40,7 +41,8 @@ KV_CHECK Status bolt_walk(const Bolt *b, const char *bucket, BoltVisit visit, vo
 typedef struct EtcdSnapshot {
 	Bolt file;
 	uint64_t revision;
-	KeyTable newest; /* for each key that exists, the revision that has its value */
+	/* Maps each key that exists to the revision that has its value. */
+	KeyTable newest;
 } EtcdSnapshot;
 
 /* Opens the snapshot. This reads all revisions, and keeps the keys in memory, without their values. */
@@ -55,16 +57,21 @@ void etcd_snapshot_free(EtcdSnapshot *s);
 /* ---- import_users.c */
 
 typedef struct ImportedUser {
-	Slice key;  /* the name of the user or group */
-	Buf stored; /* as user_encode() makes it */
+	/* The name of the user or group. */
+	Slice key;
+	/* The record of the user or group, as user_encode() makes it. */
+	Buf stored;
 	bool is_group, had_password;
 } ImportedUser;
 
 /* Zero-initialise. Free it with etcd_users_free(), also after a failure. */
 typedef struct EtcdUsers {
-	bool logins;  /* etcd's authentication was enabled */
-	KeyTable all; /* the users and groups, each as an ImportedUser */
-	Buf remarks;  /* lines for the operator about what could not be imported exactly */
+	/* True if etcd's authentication was enabled. */
+	bool logins;
+	/* The users and groups, each as an ImportedUser. */
+	KeyTable all;
+	/* Lines for the operator about what could not be imported exactly. */
+	Buf remarks;
 } EtcdUsers;
 
 /* Converts etcd's users into users without passwords, and its roles into groups. No user gains a permission. */

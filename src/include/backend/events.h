@@ -19,7 +19,8 @@ typedef struct EventSource {
 	/* Called when the socket is ready, has ended or is broken. The function must not free any EventSource. */
 	void (*ready)(struct EventSource *s);
 	int fd;
-	int wanted; /* CONN_READ and CONN_WRITE, as last given to events_want() */
+	/* The events to wait for (CONN_READ and CONN_WRITE), as last given to events_want(). */
+	int wanted;
 } EventSource;
 
 KV_CHECK Status events_open(void);

@@ -11,12 +11,14 @@
 
 #include "common/checklist.h"
 
-#define FINDINGS_MAX 48 /* more than all rules together can report */
+/* The capacity of a list of findings, which is more than all rules together can report. */
+#define FINDINGS_MAX 48
 
 typedef struct NodeFindings {
 	ChecklistFinding item[FINDINGS_MAX];
 	int n;
-	const char *first_problem; /* the text of the first problem, or NULL if there is none */
+	/* The text of the first problem, or NULL if there is none. */
+	const char *first_problem;
 } NodeFindings;
 
 KV_CHECK Status op_findings(NodeFindings *out);

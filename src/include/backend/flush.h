@@ -16,7 +16,7 @@ bool flush_spares(const Entry *e);
 KV_CHECK Status flush_by_ranges(Client *c, uint8_t space);
 /* Like flush_by_ranges(), for the hash slots [from, to) of database 0. REQUIRES hashed keys. */
 KV_CHECK Status flush_slots(Client *c, uint32_t from, uint32_t to);
-/* Returns false if so many range deletions are kept already that further ones would soon cut history short. */
+/* Returns false if the store already keeps enough range deletions that further ones would soon cut history short. */
 bool flush_may_use_ranges(void);
 
 #endif

@@ -15,7 +15,8 @@
 #include "backend/route.h"
 
 typedef struct FollowerRequest {
-	bool needs_leader; /* only the leader can answer the request */
+	/* True if only the leader can answer the request. */
+	bool needs_leader;
 	bool may_be_stale;
 	/*
 	 * The request's keys as the client gave them: every `step`-th of `span` elements. With span 0, it may read any key.

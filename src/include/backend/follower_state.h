@@ -31,14 +31,18 @@ typedef enum ReadWay { WAY_NONE, READ_WAY_LIST(READ_WAY_NAME) READ_WAYS } ReadWa
 
 /* The permission to read the follower's own store. A borrowed backend gets it together with the requests. */
 typedef struct ReadGrant {
-	ReadWay way;         /* WAY_CONFIRMED or WAY_STALE, or WAY_NONE if there is no grant */
-	uint32_t generation; /* the generation of the gate in which the grant is valid */
-	uint64_t time_ms;    /* the log time by which deadlines are evaluated */
+	/* How the reads are served: WAY_CONFIRMED or WAY_STALE, or WAY_NONE if there is no grant. */
+	ReadWay way;
+	/* The grant is valid only while the gate, which admits access to the store, has this generation. */
+	uint32_t generation;
+	/* The log time against which the deadlines of keys are evaluated. */
+	uint64_t time_ms;
 } ReadGrant;
 
 /* The leader's answer to a follower that has asked how much log its reads have to see (rule R7). */
 typedef struct LeaderPosition {
-	Lsn position; /* the log position to apply before reading, or 0 if the leader refuses */
+	/* The log position to apply before reading, or 0 if the leader refuses. */
+	Lsn position;
 	uint64_t time_ms;
 	uint64_t term;
 	/*
@@ -52,15 +56,19 @@ typedef enum ConfirmStage {
 	CONFIRM_ASKS,
 	CONFIRM_APPLIES,
 	CONFIRM_DONE,
-	CONFIRM_FORWARDS /* the rest of the batch reads at the leader, unless it may be stale */
+	/* The rest of the batch reads at the leader, unless it may be stale. */
+	CONFIRM_FORWARDS
 } ConfirmStage;
 
 /* The progress of getting the leader's confirmation for one batch of requests. It begins as all zero. */
 typedef struct FollowerBatch {
 	ConfirmStage stage;
-	ReadWay reason;  /* with CONFIRM_FORWARDS, why the reads are forwarded */
-	bool has_failed; /* a read was given up, so stale reads are forwarded, too */
-	Link waits;      /* with CONFIRM_ASKS, links the batch into a queue of route/link_position.c */
+	/* In the stage CONFIRM_FORWARDS, the reason why the reads are forwarded. */
+	ReadWay reason;
+	/* True if a read was given up, so stale reads are forwarded, too. */
+	bool has_failed;
+	/* In the stage CONFIRM_ASKS, this links the batch into a queue of route/link_position.c. */
+	Link waits;
 	uint64_t question, asked_ns, answered_ns;
 	/* Until this time, a stale read waits for FollowerReads.own_position to be applied. */
 	uint64_t own_write_until_ns;
@@ -69,7 +77,8 @@ typedef struct FollowerBatch {
 } FollowerBatch;
 
 typedef struct FollowerReads {
-	ReadWay way; /* how the current request is served */
+	/* How the current request is served. */
+	ReadWay way;
 	FollowerBatch batch;
 	/*
 	 * A log position at or after the end of the client's acknowledged writes. It is OWN_POSITION_UNKNOWN if only the

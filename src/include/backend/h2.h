@@ -17,10 +17,13 @@
 
 #define H2_PREFACE "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 #define H2_FRAME_HEAD 9
-#define H2_FRAME_MAX 16384 /* bytes of payload, in both directions */
+/* The largest payload of a frame in bytes, in both directions. */
+#define H2_FRAME_MAX 16384
 #define H2_STREAMS_MAX 65536
-#define H2_FIELDS_MAX 16384 /* bytes of a request's fields, as the RFC counts them */
-#define H2_BLOCK_MAX 65536  /* a longer header block is not decoded, and ends the connection */
+/* The most bytes that a request's header fields may have, as the RFC counts them. */
+#define H2_FIELDS_MAX 16384
+/* The longest header block in bytes. A longer one is not decoded, and closes the connection. */
+#define H2_BLOCK_MAX 65536
 #define H2_STREAM_WINDOW (1 << 20)
 #define H2_CONNECTION_WINDOW (16 << 20)
 
@@ -38,14 +41,20 @@ typedef enum H2Error {
 
 typedef struct H2Stream {
 	uint32_t id;
-	bool ended;               /* the client has sent all of its request */
-	bool answered;            /* a header block has been sent */
-	void *owner, *translator; /* pointers for the user of this module */
+	/* True if the client has sent all of its request. */
+	bool ended;
+	/* True if a header block has been sent. */
+	bool answered;
+	/* The user of this module may keep its own pointers here. */
+	void *owner, *translator;
 
-	/* Private. */
-	int64_t window; /* the bytes that may still be sent; a lower setting can make this negative */
-	uint32_t owed;  /* bytes received that the client has not been granted again */
-	bool waits;     /* the stream has data that waits for its own window */
+	/* The remaining fields are private to the HTTP/2 module. */
+	/* The bytes that may still be sent on the stream. A lower window setting can make this negative. */
+	int64_t window;
+	/* The bytes received that have not yet been added to the client's flow-control window again. */
+	uint32_t owed;
+	/* True if the stream has data that waits for its own window. */
+	bool waits;
 	struct H2Stream *same_hash;
 	/* Link the streams that wait for the connection's window. starved_link is NULL if this stream does not wait. */
 	struct H2Stream *next_starved, **starved_link;
@@ -73,20 +82,28 @@ typedef struct H2 {
 	const H2Events *events;
 	void *arg;
 	Buf *out;
-	uint32_t streams; /* how many are open */
-	bool leaving;     /* a GOAWAY has been sent: new streams are refused */
+	/* The number of open streams. */
+	uint32_t streams;
+	/* True if a GOAWAY has been sent, so that new streams are refused. */
+	bool leaving;
 
-	/* Private. */
+	/* The remaining fields are private to the HTTP/2 module. */
 	bool has_preface, has_settings;
-	bool owes_table_size; /* the client has limited the table that it keeps for our fields */
-	uint32_t last_id;     /* the id of the newest stream */
+	/*
+	 * True if the client has limited the table that it keeps for our header fields, and still has to be told its size.
+	 */
+	bool owes_table_size;
+	/* The id of the newest stream. */
+	uint32_t last_id;
 	int64_t window, initial_window;
 	uint32_t owed;
 	H2Stream **buckets;
 	uint32_t nbuckets;
 	H2Stream *starved, **starved_end;
-	uint32_t block_id; /* the stream whose header block is incomplete, or 0 */
-	bool block_ends;   /* that block ends its stream */
+	/* The stream whose header block is incomplete, or 0. */
+	uint32_t block_id;
+	/* True if the incomplete header block ends its stream. */
+	bool block_ends;
 	Buf block;
 	size_t field_bytes;
 	Hpack hpack;
@@ -94,7 +111,7 @@ typedef struct H2 {
 
 /* Appends the server's settings. h2_free() is needed also after a failure. */
 KV_CHECK Status h2_begin(H2 *h, const H2Events *events, void *arg, Buf *out);
-/* Frees all streams, without events. */
+/* Frees all streams of the connection, without reporting events for them. */
 void h2_free(H2 *h);
 /*
  * Handles all whole frames of `in`, and sets *used to their size. After a failure the output has a GOAWAY: send that,

@@ -23,20 +23,27 @@ uint64_t op_read_revision(Client *c);
 
 typedef struct HistoryPage {
 	/* The caller sets the fields from `key` to `arg`. */
-	Slice key;      /* the key as the client gave it */
-	uint8_t space;  /* the key's keyspace, or 0 for KEYSPACE_USER */
-	uint64_t below; /* only versions below this are listed, or all if it is 0 */
+	/* The key as the client gave it. */
+	Slice key;
+	/* The key's keyspace, or 0 for KEYSPACE_USER. */
+	uint8_t space;
+	/* Only versions below this are listed, or all if it is 0. */
+	uint64_t below;
 	/* The most events, up to HISTORY_PAGE_EVENTS. The page has one more if a put comes with the event that ended it. */
 	uint32_t limit;
-	bool values; /* the events include their values, as in KeyPast */
-	bool heads;  /* a collection has its head as its value, instead of an empty one */
-	Buf *out;    /* the page ends when OUT_FLUSH_BYTES have been added to it */
+	/* True if the events include their values, as in KeyPast. */
+	bool values;
+	/* True if a collection has its head as its value, instead of an empty one. */
+	bool heads;
+	/* The buffer for the events. The page ends when OUT_FLUSH_BYTES have been added to it. */
+	Buf *out;
 	Status (*put)(Buf *out, const KeyEvent *event, void *arg);
 	void *arg;
 	/* op_history() sets the remaining fields. */
 	uint32_t events;
 	uint64_t floor;
-	uint64_t next; /* the value of `below` for the next page, or 0 after the last page */
+	/* The value of `below` for the next page, or 0 after the last page. */
+	uint64_t next;
 } HistoryPage;
 
 /*

@@ -20,10 +20,10 @@
 /* The number of keys that are tracked at a time, and the number that is listed unless a client asks for more. */
 #define HOT_KEYS_MAX 512
 #define HOT_KEYS_USUAL 20
-/* A longer key is cut to this length. No grant has a longer prefix, so the rest still decides who may see the key. */
+/* Hot keys are cut to this length. No grant has a longer prefix, so a cut key still decides which users may see it. */
 #define HOT_KEY_BYTES USER_PREFIX_MAX
 
-/* Postmaster, before fork. */
+/* Returns the bytes of shared memory that hot keys need. The postmaster calls this before it forks. */
 size_t hot_keys_shmem_size(void);
 void hot_keys_shmem_init(void *mem);
 
@@ -81,7 +81,8 @@ typedef struct HotKey {
 	uint64_t reads, writes;
 	int database;
 	size_t len;
-	uint8_t key[HOT_KEY_BYTES]; /* as clients name it */
+	/* The key as clients name it. */
+	uint8_t key[HOT_KEY_BYTES];
 } HotKey;
 
 /* Append the `most` hottest keys that the client may read to *out, as HotKey[], the hottest first. REQUIRES no read. */

@@ -19,13 +19,17 @@ typedef struct HpackEntry {
 	uint16_t at, name_len, value_len;
 } HpackEntry;
 
-/* The decoder of one connection. */
+/* The state for decoding the compressed HTTP/2 header fields (HPACK) of one connection. */
 typedef struct Hpack {
-	HpackEntry entry[HPACK_ENTRIES_MAX]; /* a ring of `count` entries from `oldest` on */
+	/* The dynamic table: a ring of `count` entries that begins at the index `oldest`. */
+	HpackEntry entry[HPACK_ENTRIES_MAX];
 	uint32_t oldest, count;
-	uint32_t size, limit;                /* the table's size and its limit, in bytes as the RFC counts them */
-	uint32_t end;                        /* the offset in `bytes` at which the newest entry ends */
-	uint8_t bytes[2 * HPACK_TABLE_SIZE]; /* names and values, the oldest first */
+	/* The table's size and its limit, in bytes as the RFC counts them. */
+	uint32_t size, limit;
+	/* The offset in `bytes` at which the newest entry ends. */
+	uint32_t end;
+	/* The names and values of the entries, the oldest first. */
+	uint8_t bytes[2 * HPACK_TABLE_SIZE];
 	Buf scratch;
 } Hpack;
 

@@ -15,8 +15,10 @@ extern const Protocol http_protocol;
 /* ---- http_exchange.c: the gateway and the pages of etcd_port, for a transport with many calls (backend/calls.h) */
 
 typedef struct HttpFields {
-	bool post, reads;                   /* `post` is set for the method POST, and `reads` for GET and HEAD */
-	Slice target, host, origin, accept; /* the data of a field that was not sent is NULL */
+	/* `post` is set for the method POST, and `reads` for GET and HEAD. */
+	bool post, reads;
+	/* The request's target and three of its header fields. The data of a field that was not sent is NULL. */
+	Slice target, host, origin, accept;
 	Slice token;
 } HttpFields;
 
@@ -27,11 +29,13 @@ typedef struct HttpExchange {
 	 */
 	struct Call *call;
 	bool awaits_body;
-	int code; /* the HTTP status of the answer, or 0 while it is not known */
+	/* The HTTP status of the answer, or 0 while it is not known. */
+	int code;
 	char type[96];
-	bool ends; /* the answer ends with the present output */
+	/* True if the answer ends with the present output. */
+	bool ends;
 
-	/* Private. */
+	/* The remaining fields are private to the HTTP module. */
 	Buf body, out;
 	size_t out_at, reply_bytes;
 } HttpExchange;

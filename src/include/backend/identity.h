@@ -24,20 +24,28 @@
  */
 #define USER_HOLDER_PREFIX "cn="
 
-/* How a client has proved who it is. Nodes send these numbers: never renumber. */
+/* How a client has proved its identity. Nodes send these numbers to each other, so never renumber them. */
 typedef enum LoginKind {
-	LOGIN_NONE, /* the client has not logged in */
+	/* The client has not logged in. */
+	LOGIN_NONE,
 	LOGIN_PASSWORD,
 	LOGIN_TOKEN,
-	LOGIN_ADMIN_KEY,   /* with the admin key of the data directory */
-	LOGIN_CERTIFICATE, /* with the connection's TLS certificate (port/tls.h) */
-	LOGIN_NODE /* another node, which knows the cluster's secret; it speaks for `user`, if that is not empty */
+	/* The client has logged in with the admin key of the data directory. */
+	LOGIN_ADMIN_KEY,
+	/* The client has logged in with the connection's TLS certificate (port/tls.h). */
+	LOGIN_CERTIFICATE,
+	/*
+	 * The client is another node, which knows the cluster's secret. It speaks for Identity.user, if that is not empty.
+	 */
+	LOGIN_NODE
 } LoginKind;
 
 /* What a user has logged in with. It stays the same when another node speaks for the client. */
 typedef struct Credential {
-	LoginKind kind;          /* LOGIN_NONE if that is unknown, because a node of an older release forwards */
-	uint8_t id[SHA256_SIZE]; /* the SHA-256 of a token, or of a password's StoredKey; otherwise zero */
+	/* The way of the login, or LOGIN_NONE if that is unknown because a node of an older release forwards. */
+	LoginKind kind;
+	/* The SHA-256 of a token, or of a password's StoredKey; otherwise zero. */
+	uint8_t id[SHA256_SIZE];
 } Credential;
 
 typedef struct Identity {
@@ -47,11 +55,15 @@ typedef struct Identity {
 	char user[USER_NAME_MAX + 1];
 	LoginKind login;
 	Credential credential;
-	bool loopback; /* the client connects from this machine */
+	/* True if the client connects from this machine. */
+	bool loopback;
 	bool tls;
-	uint8_t family;                    /* the IP version, 4 or 6, or 0 if it is not known */
-	uint8_t address[16];               /* the client's IP address, of 4 or 16 bytes */
-	char certified[USER_NAME_MAX + 1]; /* the user that the connection's certificate has logged in, or "" */
+	/* The IP version, 4 or 6, or 0 if it is not known. */
+	uint8_t family;
+	/* The client's IP address, of 4 or 16 bytes. */
+	uint8_t address[16];
+	/* The user that the connection's certificate has logged in, or "". */
+	char certified[USER_NAME_MAX + 1];
 } Identity;
 
 /* ---- identity.c */
@@ -106,8 +118,10 @@ bool users_is_mine(const char *name, Credential credential);
 typedef struct UserLogin {
 	uint8_t salt[SCRAM_SALT];
 	uint32_t rounds;
-	ScramKeys keys[2]; /* the keys of the newer and of the older password */
-	int n;             /* the number of valid entries in `keys`; with 0, no password is accepted */
+	/* The keys of the newer and of the older password. */
+	ScramKeys keys[2];
+	/* The number of valid entries in `keys`; with 0, no password is accepted. */
+	int n;
 } UserLogin;
 /*
  * Gets the data for checking the password of a user, who may be USER_OF_ADMIN_KEY. For a user that does not exist, it

@@ -97,25 +97,34 @@ op_key_given(Slice internal)
  * slot by slot.
  */
 typedef struct KeyRange {
-	Slice start, end; /* clients' keys: [start, end) */
-	bool after_start; /* `start` itself is not in the range */
-	bool unbounded;   /* the range reaches to the last key, and `end` is empty */
-	uint8_t space;    /* the keyspace, or 0 for KEYSPACE_USER */
-	bool sort_keys;   /* `start` and `end` are sort keys */
+	/* The bounds [start, end) of the range, as clients name keys unless `sort_keys` is set. */
+	Slice start, end;
+	/* True if `start` itself is not in the range. */
+	bool after_start;
+	/* True if the range reaches to the last key, and `end` is empty. */
+	bool unbounded;
+	/* The keyspace to scan, or 0 for KEYSPACE_USER. */
+	uint8_t space;
+	/* True if `start` and `end` are sort keys. */
+	bool sort_keys;
 	/* Keys that the client may not read are left out. Otherwise a range with such keys is refused with DENIED. */
 	bool allowed;
 	/* Keys of other shards are left out. Otherwise a range with such keys is refused with WRONG_SHARD. */
 	bool own;
-	bool heads;       /* a collection has its head as its value, also in a walk for keys only */
-	bool skips_audit; /* the scan is not audited, because the caller sees to that (audit_keys.h) */
-	bool some_slots;  /* if the range spans several slots, only first_slot to last_slot are visited */
+	/* True if a collection has its head as its value, also in a walk for keys only. */
+	bool heads;
+	/* True if the scan is not audited, because the caller sees to that (audit_keys.h). */
+	bool skips_audit;
+	/* If this is set and the range spans several hash slots, only first_slot to last_slot are visited. */
+	bool some_slots;
 	uint16_t first_slot, last_slot;
 	/*
 	 * If keys are hashed, the sort key at which the scan continues. A reverse scan continues before it. If it is empty,
 	 * the scan starts at the beginning.
 	 */
 	Slice from;
-	bool after_from; /* the scan continues after `from`, not at it */
+	/* True if the scan continues after `from`, not at it. */
+	bool after_from;
 } KeyRange;
 /* op_sort_key() returns an internal key without its keyspace. op_key_at_sort_key() returns the client's key in that. */
 static inline Slice

@@ -17,7 +17,8 @@
 
 typedef struct KeyCount {
 	uint64_t keys, expiring;
-	double ttls_ms; /* the sum of the TTLs of the expiring keys */
+	/* The sum of the TTLs of the expiring keys. */
+	double ttls_ms;
 } KeyCount;
 
 size_t key_count_shmem_size(void);

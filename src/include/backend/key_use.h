@@ -10,7 +10,7 @@
 
 #include "common/bytes.h"
 
-/* Postmaster, before fork. */
+/* Returns the bytes of shared memory that this module needs. The postmaster calls this before it forks. */
 size_t key_use_shmem_size(void);
 KV_CHECK Status key_use_shmem_init(void *mem);
 

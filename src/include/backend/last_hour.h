@@ -14,8 +14,10 @@
 typedef enum LatencyGroup { GROUP_READ, GROUP_WRITE, GROUP_LOG_SYNC, LATENCY_GROUPS } LatencyGroup;
 
 typedef struct HourSample {
-	uint64_t time_ms, span_ms; /* when the sample ended, by the wall clock, and its length */
-	uint64_t reads, writes, log_bytes, table_bytes; /* totals during the sample */
+	/* When the sample ended, by the wall clock, and its length. */
+	uint64_t time_ms, span_ms;
+	/* The totals of reads, writes and bytes during the sample. */
+	uint64_t reads, writes, log_bytes, table_bytes;
 	/* sizes at the sample's end, or UINT64_MAX if the estimate failed */
 	uint64_t stored_bytes, file_bytes;
 	/* For each group, the median and the 99th percentile, at most 4.3 s. They are 0 if nothing was measured. */

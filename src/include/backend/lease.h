@@ -37,7 +37,8 @@
 typedef struct LeaseInfo {
 	uint64_t id;
 	uint64_t ttl_ms;
-	uint64_t left_ms; /* at least 1 while the lease lives */
+	/* The time until the lease expires, which is at least 1 while the lease lives. */
+	uint64_t left_ms;
 	/*
 	 * The user to whom the lease was granted. It is empty if that client had no login, after op_lease_own_at(), and for
 	 * another user's lease unless the asking client is an administrator or a monitor.
@@ -58,10 +59,12 @@ KV_CHECK Status op_lease_grant(uint64_t id, uint64_t ttl_ms, int timeout_ms, Lea
 uint64_t op_lease_gones(void);
 
 typedef struct LeaseRenewal {
-	uint64_t id; /* set by the caller */
+	/* The lease to renew, which the caller sets. */
+	uint64_t id;
 	/* OK, LEASE_GONE, or DENIED if the lease is another user's and the client is no administrator. */
 	Status status;
-	uint64_t ttl_ms; /* with OK, the time that the lease has left after the renewal */
+	/* If `status` is OK, the time that the lease has left after the renewal. */
+	uint64_t ttl_ms;
 } LeaseRenewal;
 
 /*

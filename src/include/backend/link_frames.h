@@ -34,46 +34,68 @@
 /* The lower 32 bits of a frame's id are an index below this. The same index with other upper bits is a new client. */
 #define LINK_INDEXES (UINT32_C(1) << 22)
 
-/* Nodes send these numbers: never renumber. */
+/* The kinds of frames on a link between nodes. Nodes send these numbers, so never renumber them. */
 typedef enum FrameKind {
-	FRAME_AUTH = 1,    /* a step of AUTH, mechanism 4, and its answer */
-	FRAME_HELLO = 2,   /* the id is the shard that is wanted, or 0. The answer is FRAME_CLOCK */
-	FRAME_CLOCK = 3,   /* asks for the other end's clock, which is the id of the answer, in ms */
-	FRAME_DECLINE = 4, /* the answer to a FRAME_AUTH or FRAME_HELLO that is refused */
+	/* The frame is a step of AUTH with mechanism 4, or the answer to that step. */
+	FRAME_AUTH = 1,
+	/* The frame's id is the shard that the sender wants, or 0. The answer is FRAME_CLOCK. */
+	FRAME_HELLO = 2,
+	/* The frame asks for the other end's clock. The answer has that clock as its id, in ms. */
+	FRAME_CLOCK = 3,
+	/* The frame answers a FRAME_AUTH or FRAME_HELLO that is refused. */
+	FRAME_DECLINE = 4,
 	FRAME_REQUEST = 5,
 	FRAME_ANSWER = 6,
-	FRAME_TAKEN = 7,   /* the client has taken the pieces so far, so more may come */
-	FRAME_CANCEL = 8,  /* the client no longer waits for the answers */
-	FRAME_GOODBYE = 9, /* requests without an answer were not begun, and none will be */
-	FRAME_READS = 10,  /* the client still reads earlier pieces */
-	FRAME_TRACE = 14,  /* the trace id (backend/trace.h) of the next FRAME_REQUEST */
+	/* The client has taken the pieces of the answer that were sent so far, so more may come. */
+	FRAME_TAKEN = 7,
+	/* The client no longer waits for the answers. */
+	FRAME_CANCEL = 8,
+	/* The requests that have no answer yet were not begun, and none of them will be. */
+	FRAME_GOODBYE = 9,
+	/* The client still reads earlier pieces of the answer. */
+	FRAME_READS = 10,
+	/* The frame carries the trace id (backend/trace.h) of the next FRAME_REQUEST. */
+	FRAME_TRACE = 14,
 	/* The client sends no more, and may have left. An older node ignores this, and finishes the requests. */
 	FRAME_INPUT_ENDED = 19,
 	/* The next four kinds need a receiver with LINK_HAS_POSITIONS. */
-	FRAME_POSITION = 11, /* a follower's question, with its number as the id, and the leader's answer */
-	FRAME_USES = 12,     /* a follower's report of the keys that it has read (storage/use_report.h) */
-	FRAME_HOT_KEY = 15,  /* a follower's report of a hot key (backend/hot_keys.h) */
+	/*
+	 * The frame is a follower's question for the log position that its reads must see, or the leader's answer. The id
+	 * is the question's number.
+	 */
+	FRAME_POSITION = 11,
+	/* The frame is a follower's report of the keys that it has read (storage/use_report.h). */
+	FRAME_USES = 12,
+	/* The frame is a follower's report of a hot key (backend/hot_keys.h). */
+	FRAME_HOT_KEY = 15,
 	/* The id is the log position at which the writes of later answers end. The follower asks for these frames once. */
 	FRAME_WRITTEN = 13,
 	/* The next three kinds need a receiver with LINK_HAS_OUTCOME_RECORDS, which logs outcome records. */
-	FRAME_SINCE = 16,      /* the id is outcome_log_since(). The sender asks for this once */
-	FRAME_IDENTIFIED = 17, /* a FRAME_REQUEST with a request id */
-	FRAME_RECALL = 18,     /* repeats a FRAME_IDENTIFIED, and asks for the outcome of that earlier frame */
+	/* The frame's id is the value of outcome_log_since(). The sender of requests asks for it once. */
+	FRAME_SINCE = 16,
+	/* The frame is a FRAME_REQUEST that has a request id. */
+	FRAME_IDENTIFIED = 17,
+	/* The frame repeats a FRAME_IDENTIFIED, and asks for the outcome of that earlier frame. */
+	FRAME_RECALL = 18,
 
 	/* The next two kinds are for gateways (backend/gateway_frames.h). */
-	FRAME_GATEWAY = 20, /* takes the place of FRAME_HELLO. The answer is FRAME_STATUS, and then FRAME_CLOCK */
-	FRAME_STATUS = 21   /* asks for the node's status, and tells it */
+	/* A gateway sends this instead of FRAME_HELLO. The answer is FRAME_STATUS, and then FRAME_CLOCK. */
+	FRAME_GATEWAY = 20,
+	/* The frame asks for the node's status, or tells that status. */
+	FRAME_STATUS = 21
 } FrameKind;
 
 /* What the receiving end can do: bits in the first byte of its FRAME_CLOCK, which may be empty. */
 #define LINK_HAS_POSITIONS 1
-#define LINK_HAS_OUTCOME_RECORDS 2 /* outcome_log_since() follows that byte, as u64 */
+/* The receiver logs outcome records. The value of outcome_log_since() follows that first byte, as u64. */
+#define LINK_HAS_OUTCOME_RECORDS 2
 
 typedef struct Frame {
 	uint8_t kind;
 	uint64_t id;
 	Slice payload;
-	size_t size; /* the frame's size with its head, or 0 if it has not arrived completely */
+	/* The frame's size with its head, or 0 if it has not arrived completely. */
+	size_t size;
 } Frame;
 
 /* Parses the frame at the front of `in`. Returns false if its payload is longer than `most` bytes. */
@@ -91,11 +113,15 @@ typedef struct RequestFrame {
 	/* The time after which the requests must not be written, by the receiver's clock (rule G8), or 0 for no limit. */
 	uint64_t cutoff_ms;
 	uint64_t told_version;
-	uint8_t protocol; /* the Protocol.setting of the requests' protocol */
-	Slice sender;     /* who the client is: step 3 of AUTH between nodes, or a LocalSender */
-	Slice context;    /* the connection's state, from PoolKind.put_context() */
+	/* The Protocol.setting of the requests' protocol. */
+	uint8_t protocol;
+	/* The client's identity, encoded as step 3 of AUTH between nodes, or as a LocalSender. */
+	Slice sender;
+	/* The state of the client's connection, as PoolKind.put_context() encodes it. */
+	Slice context;
 	Slice requests;
-	IdentifiedTry identified; /* the request id, if any, which decides the FrameKind */
+	/* The request id, if any, which decides the FrameKind. */
+	IdentifiedTry identified;
 } RequestFrame;
 
 /*
@@ -108,28 +134,43 @@ typedef struct LocalSender {
 	bool from_node, own_port, shared_port, never_early;
 	/* The backend may end with ANSWER_COMPLETE and leave the requests from AnswerFrame.done on undone. */
 	bool takes_part;
-	bool takes_back; /* becomes LinkedState.hands_back */
+	/*
+	 * True if the borrowed backend is to hand writes for other shards back to the pool backend
+	 * (LinkedState.hands_back).
+	 */
+	bool takes_back;
 	char address[ACTIVITY_TEXT_BYTES];
-	Stopwatch spent; /* the request's time so far, from request_time_hand_over() */
+	/* The time that the request has spent so far, from request_time_hand_over(). */
+	Stopwatch spent;
 	ReadGrant grant;
 	Trace trace;
 } LocalSender;
 
-/* Nodes send these numbers: never renumber. */
+/* How the answers to a frame of requests end. Nodes send these numbers, so never renumber them. */
 typedef enum AnswerEnd {
 	ANSWER_CONTINUES = 0,
 	ANSWER_COMPLETE = 1,
-	ANSWER_NOT_LEADER = 2,  /* the requests from `done` on have done nothing */
-	ANSWER_WRONG_SHARD = 3, /* the requests from `done` on have done nothing, because their keys have moved */
-	ANSWER_CLOSES = 4,      /* the client's connection is closed after these bytes */
-	ANSWER_FAILED = 5,      /* the outcome of the requests without an answer is unknown */
-	ANSWER_RECALLED = 6,    /* the try has done the requests before `done`, and will never do the others */
-	ANSWER_UNKNOWN = 7,     /* like ANSWER_RECALLED, but one answer says that its outcome is unknown */
-	ANSWER_REDIRECTED = 8,  /* as ANSWER_WRONG_SHARD, and the request at `done` belongs to `shard` */
-	ANSWER_NEEDS_TIME = 9,  /* the request at `done` is a large write, and has to come with a later cutoff */
-	/* Only a gateway gets the next two. No request has done anything. */
-	ANSWER_BUSY = 10,  /* the frame may come again in a moment */
-	ANSWER_DENIED = 11 /* the requests get an error, whose text is in the place of the answers */
+	/* The node does not lead. The requests from AnswerFrame.done on have done nothing. */
+	ANSWER_NOT_LEADER = 2,
+	/* The requests from AnswerFrame.done on have done nothing, because their keys have moved to another shard. */
+	ANSWER_WRONG_SHARD = 3,
+	/* The client's connection is closed after these bytes. */
+	ANSWER_CLOSES = 4,
+	/* The outcome of the requests without an answer is unknown. */
+	ANSWER_FAILED = 5,
+	/* The recalled try has done the requests before AnswerFrame.done, and will never do the others. */
+	ANSWER_RECALLED = 6,
+	/* This is like ANSWER_RECALLED, but one answer says that its outcome is unknown. */
+	ANSWER_UNKNOWN = 7,
+	/* This is like ANSWER_WRONG_SHARD, and the request at AnswerFrame.done belongs to AnswerFrame.shard. */
+	ANSWER_REDIRECTED = 8,
+	/* The request at AnswerFrame.done is a large write, and has to be sent again with a later cutoff. */
+	ANSWER_NEEDS_TIME = 9,
+	/* Only a gateway gets the next two values. With both, no request has done anything. */
+	/* The node is busy, and the frame may be sent again in a moment. */
+	ANSWER_BUSY = 10,
+	/* The requests get an error, whose text the frame carries instead of answers. */
+	ANSWER_DENIED = 11
 } AnswerEnd;
 
 typedef struct AnswerFrame {
@@ -140,14 +181,16 @@ typedef struct AnswerFrame {
 	 */
 	uint32_t done;
 	uint64_t told_version;
-	Slice context; /* in the last piece, the connection's state after the requests */
+	/* In the last piece of an answer, the state of the client's connection after the requests. */
+	Slice context;
 	Slice answers;
 	uint16_t shard;
 } AnswerFrame;
 
 typedef struct QuestionFrame {
 	uint64_t node;
-	Lsn commit; /* the commit position that the asking node knows */
+	/* The commit position that the asking node knows. */
+	Lsn commit;
 } QuestionFrame;
 
 KV_CHECK Status frame_put_question(Buf *out, uint64_t id, const QuestionFrame *q);

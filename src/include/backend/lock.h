@@ -22,7 +22,8 @@
 #include "common/arena.h"
 
 typedef struct LockWaiter {
-	Slice prefix, key; /* keys as the client gave them; `key` begins with `prefix` */
+	/* The lock's prefix and the waiter's key, which begins with that prefix. Both are as the client gave them. */
+	Slice prefix, key;
 	uint64_t lease;
 	Slice value;
 	/*
@@ -32,7 +33,8 @@ typedef struct LockWaiter {
 	WriteOptions write;
 	/* The fencing token that the key must have. If it is 0, a function that finds the key sets it. */
 	uint64_t token;
-	bool holds; /* the key holds the lock; this is set together with `token` */
+	/* True if `key` holds the lock. This is set together with `token`. */
+	bool holds;
 } LockWaiter;
 
 /* Puts the waiter's key at the end of the lock's queue, unless it is there. Returns LEASE_GONE if its lease is over. */

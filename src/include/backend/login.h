@@ -61,8 +61,10 @@ void login_certificate(const Conn *c);
 /* ---- login_node.c */
 /* The state of a connection on which another node proves that it knows the cluster's secret. It begins as all zero. */
 typedef struct NodeLogin {
-	uint64_t node; /* the incarnation of the node that has proved itself, or is about to */
-	bool asked;    /* the first step is done: the second one has to bring `proof` */
+	/* The incarnation of the node that has proved itself, or is about to. */
+	uint64_t node;
+	/* True if the first step of the login is done, so that the second one has to bring `proof`. */
+	bool asked;
 	bool proved;
 	uint8_t proof[SECRET_PROOF];
 } NodeLogin;

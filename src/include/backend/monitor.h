@@ -39,17 +39,24 @@ void monitor_show(const RequestSummary *summary, const Slice *words, size_t n, b
 
 typedef struct MonitorCursor {
 	uint64_t at;
-	uint64_t lapses;   /* how many lapses of the lease the reader has been told of */
-	uint64_t stuck_ns; /* since when the record at `at` has been incomplete, or 0 */
+	/* How many lapses of the reader's lease the reader has been told of. */
+	uint64_t lapses;
+	/* The time since which the record at `at` has been incomplete, or 0 if it is not. */
+	uint64_t stuck_ns;
 } MonitorCursor;
 
 typedef struct MonitorRecord {
-	uint64_t time_us; /* since 1970 */
+	/* The time of the request, in microseconds since 1970. */
+	uint64_t time_us;
 	RequestSummary summary;
-	char address[SLOW_TEXT]; /* the client's address, or "lua" for a command of a script */
-	uint32_t words;          /* the number of words that the request had */
-	uint32_t word_max;       /* words were cut to this length */
-	Slice bytes;             /* the remaining words, which monitor_next_word() reads */
+	/* The client's address, or "lua" for a command of a script. */
+	char address[SLOW_TEXT];
+	/* The number of words that the request had. */
+	uint32_t words;
+	/* The length to which the request's words were cut. */
+	uint32_t word_max;
+	/* The words that monitor_next_word() has not read yet. */
+	Slice bytes;
 	uint8_t room[MONITOR_RECORD_MAX];
 } MonitorRecord;
 

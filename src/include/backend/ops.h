@@ -120,12 +120,14 @@ KV_CHECK Status op_await_early(Client *c, Lsn end, int timeout_ms);
 typedef struct ReadOptions {
 	ReadFreshness freshness;
 	int timeout_ms;
-	uint64_t at_least; /* a version that the read must see */
+	/* A version that the read must see: its data is at least as new as that version. */
+	uint64_t at_least;
 	/* A snapshot that op_snapshot() returned earlier, at which to read. With 0, the read sees the present. */
 	uint64_t snapshot;
 	/* If this is not 0, the read sees the past as of this revision, and `snapshot` is ignored. */
 	uint64_t at;
-	bool at_time; /* `at` is a time, in ms since 1970 */
+	/* True if `at` is a time in ms since 1970, instead of a revision. */
+	bool at_time;
 	/* The caller itself waits for the SETs that were answered before their sync (rule Z4), so the read does not. */
 	bool skips_early;
 	/* For a pooled client, the first lookup that would wait for the disk ends with NEEDS_BACKEND. */
@@ -288,9 +290,12 @@ KV_CHECK Status op_found(Client *c, Slice key, Status found, Entry *e);
 
 /* ---- ranges: op_range.c */
 typedef enum ScanEnd {
-	SCAN_DONE,    /* the whole range was visited */
-	SCAN_STOPPED, /* the visitor stopped the scan, and did not take the last entry that it got */
-	SCAN_PAUSED   /* the read's budget is used up: continue after the position in Client.key */
+	/* The whole range was visited. */
+	SCAN_DONE,
+	/* The visitor stopped the scan, and did not take the last entry that it got. */
+	SCAN_STOPPED,
+	/* The read's budget is used up. The caller continues after the position in Client.key. */
+	SCAN_PAUSED
 } ScanEnd;
 /* op_scan() calls this for each entry, whose key is internal. Setting *stop ends the scan without this entry. */
 typedef Status (*ScanVisit)(Client *c, void *arg, const Entry *e, bool *stop);
@@ -334,8 +339,10 @@ typedef struct WriteOptions {
 
 /* The result of one write request, which Protocol.answer_write() encodes. */
 struct WriteOutcome {
-	uint64_t tag;  /* as given to op_write_end() */
-	Status status; /* the text of a failure is in status_detail() */
+	/* The value that the protocol gave to op_write_end() to recognize the request. */
+	uint64_t tag;
+	/* The status of the write. The text of a failure is in status_detail(). */
+	Status status;
 	/* The version of the request's first operation. It is 0 unless the ack is QUORUM (rule G4). */
 	uint64_t version;
 	/* The result of a single increment. With WriteOptions.separate, the number of operations that took effect. */
@@ -425,7 +432,7 @@ void op_write_seen(Client *c, const WriteOptions *o, Slice ops, const SeenRange 
 				   WriteOutcome *out);
 
 void write_run_free(WriteRun *run);
-/* Returns true if so many answers are held that op_write_commit() has to come before the next op_txn_held(). */
+/* Returns true if the held answers have reached their limit: op_write_commit() must precede the next op_txn_held(). */
 bool op_held_is_full(const Client *c);
 void op_held_free(Client *c);
 /*

@@ -26,8 +26,10 @@
 /* The request id of forwarded requests or of a CALL, and how these requests relate to their pipeline. */
 typedef struct IdentifiedTry {
 	RequestId id;
-	bool recalls;      /* the requests do not run, because only their outcome is wanted */
-	uint32_t answered; /* in a recall, the number of request bytes whose answers the sender has */
+	/* True if the requests do not run, because only their outcome is wanted. */
+	bool recalls;
+	/* In a recall, the number of request bytes whose answers the sender has. */
+	uint32_t answered;
 	/*
 	 * A borrowed backend may get only a part of the pipeline. This is the offset in the pipeline where that part
 	 * begins.
@@ -38,32 +40,41 @@ typedef struct IdentifiedTry {
 	 * offset.
 	 */
 	uint32_t one_ends;
-	Slice earlier; /* entries for earlier answers, which the next outcome record has to carry */
+	/* The entries for earlier answers, which the next outcome record has to carry. */
+	Slice earlier;
 } IdentifiedTry;
 
 /* What the next record of op_write_one() or write_ahead() means for its request. */
 typedef enum RecordRole {
-	RECORD_IS_STEP,  /* the request has an effect, and may have more */
-	RECORD_PREPARES, /* the record has no effect that a client can see */
-	RECORD_DECIDES   /* the record is the whole effect, and OutcomeLog.answer is the answer */
+	/* The request has an effect, and may have more. */
+	RECORD_IS_STEP,
+	/* The record has no effect that a client can see. */
+	RECORD_PREPARES,
+	/* The record is the whole effect, and OutcomeLog.answer is the answer. */
+	RECORD_DECIDES
 } RecordRole;
 
 /* A client's state for logging the outcomes of its requests (Client.outcome_log). */
 typedef struct OutcomeLog {
-	IdentifiedTry of; /* the current try. Its `earlier` is not used, but the buffer below */
+	/* The current try. Its field `earlier` is not used: the buffer `earlier` below has those entries. */
+	IdentifiedTry of;
 	Buf earlier;
-	Buf op; /* the outcome record that is being made */
+	/* The outcome record that is being built. */
+	Buf op;
 	RecordRole role;
 	Slice answer;
 	/* The pipeline offset at which the request ends for which outcome_log_request_continues() was called. */
 	uint32_t continues_at;
 	/* The log has an OUTCOME_ENTRY_UNKNOWN for the requests up to this pipeline offset. */
 	uint32_t unknown_until;
-	RecordId unknown; /* the log record that has that entry */
-	bool is_torn;     /* a part of the present answer has left Client.out */
+	/* The log record that contains the OUTCOME_ENTRY_UNKNOWN for the requests up to `unknown_until`. */
+	RecordId unknown;
+	/* True if a part of the present answer has left Client.out. */
+	bool is_torn;
 	/* This node cannot tell an outcome. It writes and answers nothing further, and the sender has to recall the try. */
 	bool gave_up;
-	bool lacks_outcomes; /* in a recall, one of the answers says that its outcome is unknown */
+	/* In a recall, true if one of the answers says that its outcome is unknown. */
+	bool lacks_outcomes;
 } OutcomeLog;
 
 static inline bool
@@ -99,7 +110,7 @@ outcome_log_give_up(void)
  */
 Lsn outcome_log_since(void);
 /*
- * Sets the bytes of a request id from those that a client has chosen. They depend on my_client's user, so nobody can
+ * Sets the bytes of a request id from those that a client has chosen. They depend on my_client's user, so no user can
  * recall another user's answers, or raise that user's fences at will.
  */
 void outcome_log_id_of_user(Slice chosen, RequestId *id);

@@ -18,7 +18,8 @@
 typedef struct OwnWrites {
 	uint32_t n;
 	struct {
-		uint64_t version; /* the version of the record's first operation, as clients see it */
+		/* The version of the record's first operation, as clients see it. */
+		uint64_t version;
 		uint32_t ops;
 	} record[OWN_WRITES_MAX];
 } OwnWrites;

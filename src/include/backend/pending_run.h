@@ -27,10 +27,12 @@
  */
 typedef struct PendingRun {
 	WriteRun run;
-	RangeCheck
-		check;   /* the caller may set this, so that the run is written only if these ranges are unchanged */
-	bool urgent; /* the caller may set this, to write as kvstore_write_urgent() does */
-	bool warm;   /* the keys of the run's conditions have been read */
+	/* The caller may set this, so that the run is written only if these ranges are unchanged. */
+	RangeCheck check;
+	/* The caller may set this, to write as kvstore_write_urgent() does. */
+	bool urgent;
+	/* True if the keys of the run's conditions have been read. */
+	bool warm;
 	/* Until this time, the run gives way to the contention locks of other backends. It is 0 if the run has met none. */
 	uint64_t yields_until_ns;
 	RecordId record;

@@ -180,15 +180,20 @@ KV_CHECK Status permissions_each_grant(GrantVisit visit, void *arg);
 /* ---- commands: access_table.c */
 /* The permission that a command needs. */
 typedef enum Access {
-	ACCESS_UNKNOWN, /* the command is missing in the table, so only administrators may run it */
-	ACCESS_FREE,    /* no permission */
-	ACCESS_KEYS,    /* permissions on its keys, which are checked when it runs */
-	ACCESS_WRITER,  /* the permission to write at least some key */
+	/* The command is missing in the table, so only administrators may run it. */
+	ACCESS_UNKNOWN,
+	/* The command needs no permission. */
+	ACCESS_FREE,
+	/* The command needs permissions on its keys, which are checked when it runs. */
+	ACCESS_KEYS,
+	/* The command needs the permission to write at least some key. */
+	ACCESS_WRITER,
 	ACCESS_MONITOR,
 	ACCESS_BACKUP,
 	ACCESS_SCRIPT,
 	ACCESS_ADMIN,
-	ACCESS_OWN /* the permission depends on the request, so the command checks by itself */
+	/* The permission depends on the request, so the command checks by itself. */
+	ACCESS_OWN
 } Access;
 /*
  * Returns the permission that a command of the binary protocol needs. `action` is the first byte of the request, or -1

@@ -18,10 +18,12 @@
 /* Descriptors that a pool backend keeps for tables, links, the queues and other files. */
 #define POOL_OTHER_FDS 384
 
-/* Why a backend is borrowed. */
+/* The reason why a pooled client's request runs in a borrowed backend. */
 typedef enum PoolReason {
-	POOL_FOR_REQUEST, /* this kind of request always needs one */
-	POOL_FOR_BUDGET,  /* the request took too long, had to sleep, had a large answer, or read from the disk */
+	/* This kind of request always needs a borrowed backend. */
+	POOL_FOR_REQUEST,
+	/* The request took too long, had to sleep, had a large answer, or read from the disk. */
+	POOL_FOR_BUDGET,
 	POOL_REASONS
 } PoolReason;
 
@@ -30,14 +32,19 @@ typedef enum PoolReason {
  * valid only while that process lives.
  */
 typedef struct PoolCounters {
-	_Alignas(64) _Atomic int slot; /* the process' slot number + 1, or 0 before its start */
-	_Atomic uint32_t generation;   /* the generation of that slot */
-	_Atomic int room;              /* further connections for which it has descriptors */
+	/* The pool backend's process slot number + 1, or 0 before its start. */
+	_Alignas(64) _Atomic int slot;
+	/* The generation of the pool backend's process slot. */
+	_Atomic uint32_t generation;
+	/* The number of further connections for which the pool backend has file descriptors. */
+	_Atomic int room;
 	_Atomic int connections;
-	_Atomic int open_links; /* how many of its connections are links from other nodes */
+	/* How many of the pool backend's connections are links from other nodes. */
+	_Atomic int open_links;
 	/* When its oldest request began that waits for a further borrowed backend, or 0 if no request waits. */
 	_Atomic uint64_t lacks_since_ns;
-	_Atomic uint64_t lent_ns; /* when one of its requests last got a borrowed backend */
+	/* When a request of this pool backend last got a borrowed backend. */
+	_Atomic uint64_t lent_ns;
 	/*
 	 * The number of sockets on their way to it. Any process adds before it passes one, and the pool backend subtracts.
 	 */
@@ -91,16 +98,20 @@ void pool_count_taken(_Atomic int *queued);
 /* ---- from a pool backend to the next spare */
 
 typedef enum ArrivalKind {
-	ARRIVAL_CLIENT,   /* an unread socket */
-	ARRIVAL_BORROWER, /* a link from a pool backend that borrows the receiver */
-	ARRIVAL_TUNNEL    /* a client whose bytes the pool backend copies */
+	/* The descriptor is a client's socket, from which nothing has been read. */
+	ARRIVAL_CLIENT,
+	/* The descriptor is a link from a pool backend that borrows the receiver. */
+	ARRIVAL_BORROWER,
+	/* The descriptor is a tunnel to a client whose bytes the pool backend copies. */
+	ARRIVAL_TUNNEL
 } ArrivalKind;
 
 typedef struct Arrival {
 	ArrivalKind kind;
 	int fd;
 	/* The remaining fields are only for ARRIVAL_TUNNEL. */
-	int socket; /* the client's own socket, which tells its addresses, or -1 without a tunnel */
+	/* The client's own socket, which tells its addresses, or -1 without a tunnel. */
+	int socket;
 	Identity who;
 	TunnelTls tls;
 } Arrival;

@@ -13,22 +13,27 @@
 #include "common/user.h"
 
 #define REFUSALS_MAX 128
-#define REFUSAL_OBJECT_MAX 128 /* bytes; a longer name is cut */
+/* The most bytes that are kept of the name of a refused object. A longer name is cut. */
+#define REFUSAL_OBJECT_MAX 128
 
 typedef enum RefusalReason { REFUSED_COMMAND, REFUSED_KEY, REFUSED_CHANNEL, REFUSED_LOGIN } RefusalReason;
 
 typedef struct Refusal {
-	uint64_t id;                /* ids count up from 0 */
-	uint64_t first_ms, last_ms; /* since 1970 */
-	uint64_t count;             /* equal refusals within a minute of each other are one entry */
+	/* The entry's id. Ids count up from 0. */
+	uint64_t id;
+	/* The times of the entry's first and last refusal, in ms since 1970. */
+	uint64_t first_ms, last_ms;
+	/* The number of refusals in this entry. Equal refusals within a minute of each other share one entry. */
+	uint64_t count;
 	RefusalReason reason;
-	UserNetwork from; /* the origin of the first refusal; its family is 0 if that is not known */
+	/* The client address of the first refusal. Its family is 0 if the address is not known. */
+	UserNetwork from;
 	char user[USER_NAME_MAX + 1];
 	size_t object_len;
 	uint8_t object[REFUSAL_OBJECT_MAX];
 } Refusal;
 
-/* Postmaster, before fork. */
+/* Returns the bytes of shared memory for the list of refusals. The postmaster calls this before it forks. */
 size_t refusals_shmem_size(void);
 KV_CHECK Status refusals_shmem_init(void *mem);
 

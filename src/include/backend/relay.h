@@ -25,22 +25,30 @@
 typedef enum RelayState {
 	RELAY_TODO,
 	RELAY_DONE,
-	RELAY_REFUSED, /* a node that does not lead has refused the request, so it has done nothing */
-	RELAY_LOST     /* the request was sent, got no answer, and must not be sent again */
+	/* A node that does not lead has refused the request, so it has done nothing. */
+	RELAY_REFUSED,
+	/* The request was sent, got no answer, and must not be sent again. */
+	RELAY_LOST
 } RelayState;
 
 typedef struct RelayItem {
-	uint64_t tag; /* the protocol's own value for recognizing the request */
+	/* The protocol's own value for recognizing the request. */
+	uint64_t tag;
 	bool write;
-	bool once;  /* the request must not be sent a second time */
-	bool doubt; /* the request is a write of which an earlier copy got no answer */
+	/* True if the request must not be sent a second time. */
+	bool once;
+	/* True if the request is a write of which an earlier copy got no answer. */
+	bool doubt;
 	int timeout_ms;
-	bool no_grace; /* as in RouteRequest */
+	/* The request's RouteRequest.no_grace. */
+	bool no_grace;
 	/* The request may run for long, so it is given up even if its client has only stopped sending (rule P7). */
 	bool slow;
 	RelayState state;
-	size_t at, len;               /* where the request is in Relay.requests */
-	size_t answer_at, answer_len; /* where its answer is in Relay.answers, once it is DONE or REFUSED */
+	/* Where the request is in Relay.requests. */
+	size_t at, len;
+	/* Where the answer is in Relay.answers, once the state is RELAY_DONE or RELAY_REFUSED. */
+	size_t answer_at, answer_len;
 } RelayItem;
 
 /* The largest size, in bytes, of the request that tells another node which client this node speaks for. */
@@ -56,23 +64,30 @@ typedef struct RelayCutoff {
 	CutoffSupport support;
 	/* At this node's time read_ns, the other node's clock showed at least clock_ms. */
 	uint64_t read_ns, clock_ms;
-	uint64_t told_ns;  /* the last cutoff that was sent, or 0 */
-	bool refused;      /* a request was refused since then, perhaps because that cutoff was too early */
-	bool answer_comes; /* the answer to the cutoff is still to come, before those of the items */
-	bool takes_trace;  /* the other node accepts a trace id with the cutoff */
+	/* The last cutoff that was sent, or 0 if none was. */
+	uint64_t told_ns;
+	/* True if a request was refused since the last cutoff was sent, perhaps because that cutoff was too early. */
+	bool refused;
+	/* True if the answer to the cutoff is still to come, before those of the items. */
+	bool answer_comes;
+	/* True if the other node accepts a trace id with the cutoff. */
+	bool takes_trace;
 	uint64_t told_trace;
 } RelayCutoff;
 
 typedef struct Relay {
 	bool open;
-	bool plain; /* the next connection is made without TLS, because the last one failed with it */
+	/* True if the next connection is made without TLS, because the last one failed with it. */
+	bool plain;
 	/* The other node takes no forwarded requests of this protocol: relay_note_unsupported(). */
 	bool unsupported;
-	Conn conn; /* the connection to `address`, if `open` is set */
+	/* The connection to `address`, if `open` is set. */
+	Conn conn;
 	char address[MEMBERSHIP_ADDRESS_MAX + 1];
 	ARRAY_OF(RelayItem) items;
 	Buf requests, answers;
-	Buf in; /* the bytes received; those from in_at on are not parsed yet */
+	/* The bytes received. Those from the offset in_at on are not parsed yet. */
+	Buf in;
 	size_t in_at;
 	/* The address of the node that got the last unanswered write, for error messages. */
 	char silent[MEMBERSHIP_ADDRESS_MAX + 1];
@@ -80,21 +95,32 @@ typedef struct Relay {
 	char full[MEMBERSHIP_ADDRESS_MAX + 1];
 	/* Since when nodes have refused connections for that reason, or 0 if one has been accepted. */
 	uint64_t full_since_ns;
-	int timeout_ms;       /* the longest timeout among the items */
-	bool no_grace;        /* all items have RelayItem.no_grace */
-	uint64_t deadline_ns; /* when the items time out, or 0 if nothing has been sent */
-	int told;             /* the number of items that relay_next() has returned */
-	int next, end;        /* the items [next, end) are being sent, or wait for their answers */
-	size_t sent, send_to; /* `requests` is sent up to the offset `sent`, and is to be sent up to send_to */
-	bool kept;            /* the items were sent on a connection that was open already */
+	/* The longest timeout among the items. */
+	int timeout_ms;
+	/* True if all items have RelayItem.no_grace. */
+	bool no_grace;
+	/* When the items time out, or 0 if nothing has been sent. */
+	uint64_t deadline_ns;
+	/* The number of items that relay_next() has returned. */
+	int told;
+	/* The items [next, end) are being sent, or wait for their answers. */
+	int next, end;
+	/* `requests` is sent up to the offset `sent`, and is to be sent up to send_to. */
+	size_t sent, send_to;
+	/* True if the items were sent on a connection that was open already. */
+	bool kept;
 	/* When the items were sent or the other node last answered, and how long that node may then stay silent. */
 	uint64_t heard_ns, patience_ns;
 	/* While the connection is being prepared, the time by which the next answer has to arrive. Otherwise 0. */
 	uint64_t step_ends_ns;
-	int silence_ms;    /* RouteKind.silence_ms */
-	uint64_t alive_ns; /* when the items' first try began, or a node that worked on them was last heard */
-	bool is_patient;   /* a write has missed the early cutoff, so the next try has all of its time */
-	struct RelaySilence *silence; /* the state of relay_silence.c while no byte arrives, and otherwise NULL */
+	/* The protocol's RouteKind.silence_ms. */
+	int silence_ms;
+	/* When the items' first try began, or a node that worked on them was last heard. */
+	uint64_t alive_ns;
+	/* True if a write has missed the early cutoff, so the next try has all of its time. */
+	bool is_patient;
+	/* The state of relay_silence.c while no byte arrives, and otherwise NULL. */
+	struct RelaySilence *silence;
 	/*
 	 * For a relay to another shard, the HOST:PORT of its nodes, separated by commas. They are tried one after the
 	 * other, and `address_index` selects the current one. If the list is empty, the relay goes to this shard's leader.
@@ -109,9 +135,10 @@ typedef struct Relay {
 	uint8_t spoken[RELAY_SPOKEN_MAX];
 	size_t spoken_len;
 	RelayCutoff cutoff;
-	uint64_t late_ns; /* how much of the requests' time had passed before they were added */
-	struct RelayDial
-		*dial; /* the state of relay_dial_begin() until the dialing has ended, and otherwise NULL */
+	/* How much of the requests' time had passed before they were added. */
+	uint64_t late_ns;
+	/* The state of relay_dial_begin() until the dialing has ended, and otherwise NULL. */
+	struct RelayDial *dial;
 } Relay;
 
 /* The functions that a protocol supplies to a relay. */
@@ -148,7 +175,7 @@ KV_CHECK Status relay_serves(void);
  * `write`, `once` and `timeout_ms` in `item`.
  */
 KV_CHECK Status relay_add(Relay *r, size_t at, RelayItem item);
-/* Has so much gathered that it must be sent before more is added? */
+/* Returns true if the relay has gathered enough requests that they must be sent before another is added. */
 bool relay_full(const Relay *r);
 /* Starts to send the added requests, so that other nodes can be asked, or work be done here, before relay_next(). */
 void relay_begin(Relay *r, const RelayKind *kind);
@@ -213,10 +240,10 @@ RelayLeader relay_leader(const Relay *r);
  * the frame is too large or has a wrong checksum.
  */
 bool relay_binary_frame(Slice in, ProtoHeader *h, size_t *len);
-/* RelayKind.put_ask(), whose request has this id. */
+/* relay_binary_put_ask() implements RelayKind.put_ask() for the binary protocol, and gives its request this id. */
 #define RELAY_BINARY_ID 1
 KV_CHECK Status relay_binary_put_ask(Buf *out, Slice payload);
-/* RelayKind.ask(), and the work of RelayKind.prepare(). */
+/* For the binary protocol, these two implement RelayKind.ask() and the work of RelayKind.prepare(). */
 bool relay_binary_ask(Relay *r, Slice payload, Slice *answer, uint64_t deadline_ns);
 bool relay_binary_greet(Relay *r, const RelayKind *kind, bool fresh, uint64_t deadline_ns);
 

@@ -13,14 +13,20 @@
 #include "ipc/stopwatch.h"
 
 typedef struct RequestTime {
-	Stopwatch parked; /* the saved stopwatch of a parked request, with its wait still running */
-	SpentKind waits;  /* the kind of that wait */
+	/* The saved stopwatch of a parked request, with its wait still running. */
+	Stopwatch parked;
+	/* What the parked request waits for. */
+	SpentKind waits;
 
 	/* The remaining fields are for a batch that is a sample for the latency metrics. */
-	uint64_t began_ns;                 /* when the batch began, or 0 if it is no sample */
-	uint32_t share;                    /* the number of batches that this sample stands for */
-	bool delegated;                    /* the batch's answers were left to the WAL writer */
-	uint32_t commands[PROTO_COMMANDS]; /* how often the batch has each command, from count_command() */
+	/* When the batch began, or 0 if it is not a sample for the latency metrics. */
+	uint64_t began_ns;
+	/* The number of batches that this sample stands for. */
+	uint32_t share;
+	/* True if the batch's answers were left to the WAL writer. */
+	bool delegated;
+	/* How often each command occurs in the batch, as count_command() counts it. */
+	uint32_t commands[PROTO_COMMANDS];
 } RequestTime;
 
 /* Call the first before my_client runs, and the second after it has run or parked. */

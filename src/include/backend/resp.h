@@ -25,8 +25,10 @@ KV_CHECK Status resp_embedded_call(Client *host, int database, Slice commands, s
 bool resp_embedded_covers_shards(void);
 /* What a client may do when the answer of a call is lost. */
 typedef enum EmbeddedCall {
-	EMBEDDED_READS,  /* the call only reads, so the client may repeat it */
-	EMBEDDED_WRITES, /* the call is one command that changes keys, so the client may recall its answer */
+	/* The call only reads, so the client may repeat it. */
+	EMBEDDED_READS,
+	/* The call is one command that changes keys, so the client may recall its answer. */
+	EMBEDDED_WRITES,
 	EMBEDDED_OTHER
 } EmbeddedCall;
 /*
@@ -34,7 +36,7 @@ typedef enum EmbeddedCall {
  * node's shard. Fails as resp_embedded_call() does before any command runs.
  */
 KV_CHECK Status resp_embedded_describe(int database, Slice commands, EmbeddedCall *kind, uint16_t *shard);
-/* RouteRequest.is_heavy for the first of these commands. */
+/* Returns the value of RouteRequest.is_heavy for the first of these commands. */
 bool resp_embedded_is_heavy(Slice commands);
 /*
  * A write that is forwarded as a whole call is treated like a forwarded Redis command. The client's own node counts it,

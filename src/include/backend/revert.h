@@ -26,23 +26,32 @@ typedef enum RevertAction {
 } RevertAction;
 
 typedef enum RevertKind {
-	REVERT_MISSING, /* the key was there, and is gone */
-	REVERT_CHANGED, /* the key has another value or deadline now */
-	REVERT_ADDED,   /* the key was not there */
-	REVERT_EXPIRED, /* the key differs, but its old deadline has passed, so it is left alone */
-	REVERT_LEASED,  /* the key differs, but was or is on a lease, so it is left alone */
+	/* The key existed at the earlier point in time, and is gone now. */
+	REVERT_MISSING,
+	/* The key has another value or deadline than at the earlier point in time. */
+	REVERT_CHANGED,
+	/* The key did not exist at the earlier point in time. */
+	REVERT_ADDED,
+	/* The key differs, but its old deadline has passed, so it is left alone. */
+	REVERT_EXPIRED,
+	/* The key differs, but was or is on a lease, so it is left alone. */
+	REVERT_LEASED,
 	REVERT_KINDS
 } RevertKind;
 
 typedef struct Revert {
 	/* The caller sets the fields from `action` to `arg`. */
 	RevertAction action;
-	RevertKind up_to; /* the kinds up to this one are written; at most REVERT_ADDED */
-	uint64_t at;      /* the revision or time to go back to, as in ReadOptions */
+	/* Differences of the kinds up to this one are reverted. This is at most REVERT_ADDED. */
+	RevertKind up_to;
+	/* The revision or time to go back to, as in ReadOptions. */
+	uint64_t at;
 	bool at_time;
-	uint16_t shard; /* only the keys of this shard, or of all shards with 0 */
+	/* Only the keys of this shard are reverted. With 0, those of all shards are. */
+	uint16_t shard;
 	uint8_t space;
-	Slice start, end; /* the range, as clients name keys; an empty end means no bound */
+	/* The range, as clients name keys; an empty end means no bound. */
+	Slice start, end;
 	/*
 	 * Empty for the first step, and then `next` of the previous step. Read as a key, it belongs to the shard that has
 	 * to take the step.
@@ -56,7 +65,8 @@ typedef struct Revert {
 	 * The number of keys of each kind. For the kinds up to `up_to`, REVERT_WRITE counts the keys that it has written.
 	 */
 	uint64_t count[REVERT_KINDS];
-	Buf next; /* the next step's cursor, or empty after the last step. The caller frees it */
+	/* The next step's cursor, or empty after the last step. The caller frees it. */
+	Buf next;
 } Revert;
 
 /*

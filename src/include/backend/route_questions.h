@@ -19,22 +19,27 @@
 typedef struct RouteQuestion {
 	uint16_t shard;
 	Buf request;
-	int timeout_ms; /* with 0, the timeout given to route_ask_all() applies */
+	/* The timeout of this question. With 0, the timeout given to route_ask_all() applies. */
+	int timeout_ms;
 	bool ended;
 	/*
 	 * The status as route_ask() would return it. WRONG_SHARD means that nothing was done, because the map or the leader
 	 * has changed, and the caller should ask again.
 	 */
 	Status outcome;
-	Buf answer; /* the answer, or the error text if the outcome is not OK */
-	size_t at;  /* for the caller's own use; it begins as 0 */
+	/* The answer, or the error text if the outcome is not OK. */
+	Buf answer;
+	/* A position for the caller's own use. It begins as 0. */
+	size_t at;
 	/* For the caller's own use. Unlike `at`, it keeps its value when the question is closed. */
 	uint64_t brief_until_ns;
 
 	/* The remaining fields are private to route_questions.c. */
 	bool open;
-	Router way;      /* forwards the question of a pooled client */
-	RouteLink *link; /* forwards the question of any other client */
+	/* The router that forwards the question of a pooled client. */
+	Router way;
+	/* The connection that forwards the question of a client that is not pooled. */
+	RouteLink *link;
 	struct RouteQuestion *next;
 } RouteQuestion;
 

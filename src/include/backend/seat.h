@@ -45,8 +45,10 @@ bool seat_was_asked(int seat, uint64_t client);
  */
 typedef enum SeatTally {
 	TALLY_USER,
-	TALLY_DOOR,    /* by the way in which an unauthenticated client waits (auth/admission.c) */
-	TALLY_ADDRESS, /* by the address of an unauthenticated client */
+	/* Counts unauthenticated clients by the way in which they wait (auth/admission.c). */
+	TALLY_DOOR,
+	/* Counts unauthenticated clients by their address. */
+	TALLY_ADDRESS,
 	TALLY_KINDS
 } SeatTally;
 /* Counts my_client's own seat in this tally, or in none of this kind with 0. Returns the tally that it was in. */

@@ -13,30 +13,39 @@
 #include "backend/activity.h"
 #include "backend/seat.h"
 
-#define SEAT_SUBSCRIPTION_KINDS 3 /* channels, patterns and shard channels */
+/* A client can subscribe to three kinds of things: channels, patterns and shard channels. */
+#define SEAT_SUBSCRIPTION_KINDS 3
 #define WATCHER_KEY_MAX 64
 #define BLOCKING_HASHES 32
 
 /* What other processes can see of a Redis client (resp/resp_roster.h). */
 typedef struct RespClientEntry {
-	uint64_t id; /* the client_number(), or 0 if the connection is no Redis client */
+	/* The connection's client_number(), or 0 if the connection is not a Redis client. */
+	uint64_t id;
 	int database, version;
 	/* The number of commands queued after MULTI, or -1 outside of MULTI, and the number of keys under WATCH. */
 	int queued, watched;
 	uint32_t subscriptions[SEAT_SUBSCRIPTION_KINDS];
-	uint64_t redirect;   /* the REDIRECT of CLIENT TRACKING, or 0 */
-	bool tracks, bcasts; /* CLIENT TRACKING, and its BCAST */
+	/* The client id that CLIENT TRACKING has named with REDIRECT, or 0 if there is none. */
+	uint64_t redirect;
+	/* Whether CLIENT TRACKING is on, and whether it has the option BCAST. */
+	bool tracks, bcasts;
 	bool monitors, no_touch;
-	bool from_node; /* another node forwards requests on this connection */
-	bool listens;   /* the client's backend can be woken to send it a message */
-	bool blocked;   /* the client waits in a blocking command */
+	/* True if another node forwards requests on this connection. */
+	bool from_node;
+	/* True if the client's backend can be woken to send it a message. */
+	bool listens;
+	/* True if the client waits in a blocking command. */
+	bool blocked;
 } RespClientEntry;
 
 /* What a client watches, for the list of watchers (backend/watchers.h). */
 typedef struct WatchSummary {
 	char user[USER_NAME_MAX + 1];
-	int64_t protocol; /* Protocol.setting */
-	uint32_t ranges;  /* the number of watched ranges, or 0 if the client watches nothing */
+	/* The Protocol.setting of the client's protocol. */
+	int64_t protocol;
+	/* The number of watched ranges, or 0 if the client watches nothing. */
+	uint32_t ranges;
 	/* The next fields describe one of the ranges. It begins at `first`, which is cut to WATCHER_KEY_MAX bytes. */
 	bool channels, single;
 	uint8_t first_len, first[WATCHER_KEY_MAX];
@@ -47,9 +56,12 @@ typedef struct WatchSummary {
  * size of a row decides how many connections fit into `memory`.
  */
 typedef struct Awaited {
-	uint32_t rest_hash; /* the sum of the hashes of the keys that `hash` has no room for */
-	uint16_t rest;      /* the number of those keys */
-	uint8_t hashes;     /* the entries in `hash`; with 0, the union has `watch` */
+	/* The sum of the hashes of the keys that `hash` has no room for. */
+	uint32_t rest_hash;
+	/* The number of keys that `hash` has no room for. */
+	uint16_t rest;
+	/* The number of entries in `hash`. With 0, the union contains `watch` instead. */
+	uint8_t hashes;
 	union {
 		WatchSummary watch;
 		uint32_t hash[BLOCKING_HASHES];
@@ -57,7 +69,8 @@ typedef struct Awaited {
 } Awaited;
 
 typedef struct SeatRow {
-	_Alignas(64) _Atomic uint64_t changes; /* odd between seat_begin_change() and seat_end_change() */
+	/* A change counter for readers, which is odd between seat_begin_change() and seat_end_change(). */
+	_Alignas(64) _Atomic uint64_t changes;
 	Activity activity;
 	RespClientEntry entry;
 	Awaited awaited;

@@ -37,7 +37,7 @@ bool seen_bound_is_hidden(Slice bound);
 bool seen_bounds_lower(Cut *start, Cut *end);
 /* Like seen_bounds_lower(), but raises the start instead, so that the range gains no key. */
 bool seen_bounds_shrink(Cut *start, Cut *end);
-/* As shard_map_encode(), with lowered bounds. */
+/* Encodes the map as shard_map_encode() does, but with its bounds lowered by seen_bounds_lower(). */
 KV_CHECK Status seen_map_encode(const ShardMap *m, Buf *out);
 
 #endif

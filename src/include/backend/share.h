@@ -14,7 +14,7 @@
 /* The number of accounts in which a table counts what users take. Users whose names hash alike share an account. */
 #define SHARE_ACCOUNTS 4096
 
-/* The account of the client that is served. */
+/* Returns the account of the current client's user, which is below SHARE_ACCOUNTS. */
 static inline uint16_t
 share_account(void)
 {

@@ -17,15 +17,18 @@
 #include "storage/wait.h"
 
 typedef struct ClientSleep {
-	uint64_t deadline_ns; /* as in WaitSleep */
+	/* When the sleep ends at the latest, as in WaitSleep. */
+	uint64_t deadline_ns;
 	Lsn position;
-	const Conn *other; /* another connection, such as a relay, whose bytes end the sleep with WOKEN_OTHER */
+	/* Another connection, such as a relay, whose bytes end the sleep with WOKEN_OTHER. */
+	const Conn *other;
 	/*
 	 * End with WOKEN_CLIENT when the client has sent more than the bytes in Client.in; the caller checks those itself.
 	 * Otherwise such bytes are kept for later. Client.in does not move in either case.
 	 */
 	bool until_input;
-	bool needs_leader; /* fail with NOT_LEADER once client_check_leader() does */
+	/* If this is set, the sleep fails with NOT_LEADER as soon as client_check_leader() does. */
+	bool needs_leader;
 } ClientSleep;
 
 /*
@@ -33,7 +36,7 @@ typedef struct ClientSleep {
  * asleep counts neither as idle nor as latency. Waiting writes must have been committed and answered before.
  *
  * Returns CLOSED if the client has gone or does not read, and SHUTTING_DOWN if the server stops, which the caller
- * passes on to the client. With how->needs_leader, it fails as client_check_leader() does.
+ * reports to the client. With how->needs_leader, it fails as client_check_leader() does.
  */
 KV_CHECK Status client_sleep(Client *c, const ClientSleep *how, unsigned *woken);
 

@@ -27,13 +27,18 @@ typedef enum SlowProtocol { SLOW_BINARY, SLOW_HTTP, SLOW_REDIS, SLOW_ETCD } Slow
 /* Describes a request for the slow log and MONITOR. It never contains a value. */
 typedef struct RequestSummary {
 	SlowProtocol protocol;
-	bool is_redis; /* the command is one of Redis, which the other protocols can send, too */
-	bool waits;    /* the request may wait on purpose, so SPENT_OTHER does not count */
+	/* True if the command is one of Redis, which the other protocols can send, too. */
+	bool is_redis;
+	/* True if the request may wait on purpose, so SPENT_OTHER does not count. */
+	bool waits;
 	uint8_t database;
-	uint32_t unnamed; /* the number of arguments of a Redis command that are left out */
-	uint32_t key_len; /* the full length of the first key or of a range's start, or 0 without one */
+	/* The number of arguments of a Redis command that are left out. */
+	uint32_t unnamed;
+	/* The full length of the first key or of a range's start, or 0 without one. */
+	uint32_t key_len;
 	char command[SLOW_TEXT];
-	char script[SLOW_TEXT]; /* a script's digest or a function's name, or "" */
+	/* A script's digest or a function's name, or "". */
+	char script[SLOW_TEXT];
 	uint8_t key[SLOW_KEY_BYTES];
 } RequestSummary;
 
@@ -47,10 +52,12 @@ const char *slow_protocol_name(SlowProtocol protocol);
 /* The command as Redis' tools show it: "GET", but "kvd:GET" and "etcd:Range". */
 void summary_redis_name(const RequestSummary *n, char out[2 * SLOW_TEXT]);
 
-/* The requests of a batch whose answers wait. */
+/* The requests of a batch whose answers still wait, for the slow log. */
 typedef struct SlowBatch {
-	uint32_t waiting;     /* their number, which is 0 when a batch begins */
-	RequestSummary first; /* the first of them. The protocol fills this in when `waiting` becomes non-zero */
+	/* The number of requests whose answers wait, which is 0 when a batch begins. */
+	uint32_t waiting;
+	/* The first request whose answer waits. The protocol fills this in when `waiting` becomes non-zero. */
+	RequestSummary first;
 } SlowBatch;
 
 /*
@@ -84,11 +91,12 @@ slow_is_due(void)
 	return false;
 }
 
-/* How slow_end_lap() has divided a lap. */
+/* How slow_end_lap() has divided the time of a stopwatch lap among requests. */
 typedef struct SlowShares {
-	uint64_t own,
-		earlier; /* the ticks charged to the request, and to the earlier ones whose answers waited */
-	bool slow;   /* the lap has reached slow_limit, so every such lap gets here */
+	/* The stopwatch ticks charged to the current request, and to the earlier requests whose answers waited. */
+	uint64_t own, earlier;
+	/* True if the lap has reached slow_limit. */
+	bool slow;
 } SlowShares;
 
 /*

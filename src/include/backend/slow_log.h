@@ -20,16 +20,20 @@ void slow_review_limit(void);
 
 typedef struct SlowEntry {
 	uint64_t id;
-	uint64_t time_ms;  /* when the request ended, since 1970 */
-	uint64_t total_us; /* the sum of us[] */
+	/* When the request ended, in ms since 1970. */
+	uint64_t time_ms;
+	/* The request's whole time, which is the sum of us[]. */
+	uint64_t total_us;
 	uint64_t us[SPENT_ON_PURPOSE];
-	uint32_t
-		requests; /* the number of requests that spent this time together; `summary` describes the first */
+	/* The number of requests that spent this time together; `summary` describes the first. */
+	uint32_t requests;
 	RequestSummary summary;
 	char user[USER_NAME_MAX + 1];
 	char address[SLOW_TEXT];
-	char client[SLOW_TEXT]; /* the name that the client has given itself */
-	uint64_t trace;         /* backend/trace.h */
+	/* The name that the client has given itself. */
+	char client[SLOW_TEXT];
+	/* The request's trace id (backend/trace.h). */
+	uint64_t trace;
 	uint8_t hop;
 	char next_node
 		[SLOW_TEXT]; /* the node that the request waited for: a member's name, another address, or "" */
@@ -53,9 +57,11 @@ void slow_log_reset(void);
 typedef struct LatencyHistory {
 	size_t n;
 	struct {
-		uint32_t second, ms;   /* a second since 1970, and the longest time measured in it */
-	} sample[LATENCY_SAMPLES]; /* oldest first */
-	uint32_t max_ms;           /* the longest time since the start or the last reset */
+		/* A second since 1970, and the longest time measured in it. */
+		uint32_t second, ms;
+	} sample[LATENCY_SAMPLES]; /* the oldest sample comes first */
+	/* The longest time since the start or the last reset. */
+	uint32_t max_ms;
 } LatencyHistory;
 
 const char *latency_event_name(int event);

@@ -21,8 +21,10 @@ typedef struct OpenString {
 	size_t length;
 	Client *client;
 	Slice key;
-	Entry stored;     /* the key's entry, whose value may be left out */
-	ChunkHead chunks; /* the head of a chunked string, with generation 0 if it is stored whole */
+	/* The key's entry, whose value may be left out. */
+	Entry stored;
+	/* The head of a chunked string, with generation 0 if it is stored whole. */
+	ChunkHead chunks;
 } OpenString;
 
 typedef struct StringPatch {

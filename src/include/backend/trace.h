@@ -18,11 +18,15 @@
 #define TRACE_NODE_TEXT 64
 
 typedef struct Trace {
-	uint64_t id; /* 0 until an id is needed */
+	/* The request's trace id, which is 0 until an id is needed. */
+	uint64_t id;
 	uint64_t made_ns;
-	uint8_t hop;              /* the number of nodes that have had the request before this one */
-	bool is_used;             /* the next request needs another id */
-	char to[TRACE_NODE_TEXT]; /* the address of the node that was asked last, or "" */
+	/* The number of nodes that have had the request before this one. */
+	uint8_t hop;
+	/* True if the id has been used, so that the next request needs another one. */
+	bool is_used;
+	/* The address of the node that was asked last, or "". */
+	char to[TRACE_NODE_TEXT];
 } Trace;
 
 /* Call this before a batch of requests. It drops an id that has been used, unless another node has sent that id. */

@@ -188,8 +188,10 @@ uint64_t txn_future_ms(const Txn *t);
  */
 int txn_extra_time_ms(void);
 typedef struct TxnProgress {
-	size_t items;   /* the different keys that the transaction has used, plus the parts that it has written */
-	uint64_t at_ns; /* when `items` last grew by a thousand, or 0 if it never did */
+	/* The number of different keys that the transaction has used, plus the parts that it has written. */
+	size_t items;
+	/* When `items` last grew by a thousand, or 0 if it never did. */
+	uint64_t at_ns;
 } TxnProgress;
 TxnProgress txn_progress(const Txn *t);
 /*

@@ -44,15 +44,21 @@ typedef enum WatchShards {
 
 /* How a watch checks permissions. In each case it checks them again before the first page after users have changed. */
 typedef enum WatchPermissions {
-	WATCH_ALL_OR_DENIED, /* the client must be allowed to read all ranges */
-	WATCH_ALLOWED_ONLY,  /* events that the client may not read are left out, and range events are cut */
-	WATCH_UNCHECKED /* the visitor checks each event with permissions_key(); the permissions are up to date there */
+	/* The client must be allowed to read all ranges. */
+	WATCH_ALL_OR_DENIED,
+	/* Events that the client may not read are left out, and range events are cut. */
+	WATCH_ALLOWED_ONLY,
+	/* The visitor checks each event with permissions_key(); the permissions are up to date there. */
+	WATCH_UNCHECKED
 } WatchPermissions;
 
 typedef struct WatchOptions {
-	unsigned flags;            /* FEED_* */
-	uint64_t cursor;           /* where to begin; with 0, at what this node has applied now */
-	const CursorPiece *pieces; /* with WATCH_PIECES, these replace `cursor`. They are copied */
+	/* The options of the watch's feed, as FEED_* bits. */
+	unsigned flags;
+	/* The cursor at which the watch begins. With 0, it begins at what this node has applied now. */
+	uint64_t cursor;
+	/* With WATCH_PIECES, these pieces replace `cursor`. The watch copies them. */
+	const CursorPiece *pieces;
 	uint32_t npieces;
 	/*
 	 * The approximate size of a page's keys and values, or 0 for PROTO_PAGE_DEFAULT. A larger event gets a page of its
@@ -63,7 +69,8 @@ typedef struct WatchOptions {
 	WatchPermissions permissions;
 	/* A leader waits for a cursor that it has not reached, as a follower does, instead of returning BAD_REQUEST. */
 	bool future;
-	uint64_t needed; /* as in FeedOptions */
+	/* If this is not 0, the watch needs only the changes from this version on (FeedOptions.needed). */
+	uint64_t needed;
 } WatchOptions;
 
 /*

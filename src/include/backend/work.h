@@ -38,7 +38,7 @@ KV_CHECK Status work_go_on(Client *c, size_t cost);
 /*
  * Checks whether the command may continue. Returns TIMEOUT if its deadline has passed, and SHUTTING_DOWN if the server
  * stops. Returns CLOSED, and sets Client.closing, if its client has gone or was killed. Returns NEEDS_BACKEND if a
- * pooled client has used up CLIENT_BUDGET_NS, and BATCH_TOO_LARGE if memory is short. It also passes on the failures of
+ * pooled client has used up CLIENT_BUDGET_NS, and BATCH_TOO_LARGE if memory is short. It also returns the failures of
  * txn_note_progress() and WorkLimit.check(). A failure dooms the transaction whose body runs. Outside of a command, the
  * result is OK.
  */
@@ -73,7 +73,7 @@ bool work_answers_are_due(uint64_t *since_ns);
 KV_CHECK Status work_check_call(void);
 /* Call this before a step that is known to be long or large. In a pool backend's command it returns NEEDS_BACKEND. */
 KV_CHECK Status work_check_long(Client *c);
-/* Has a check failed since work_begin()? */
+/* Returns true if work_check() has failed since work_begin(). */
 bool work_is_stopped(void);
 
 /* A part of a command with a time of its own, such as a script. It may outlast the command's deadline. */
@@ -94,7 +94,8 @@ typedef enum WorkMemory {
 	WORK_RESULT,
 	WORK_ANSWER,
 	WORK_TXN,
-	WORK_SCRIPT, /* a script's memory has its own limit, and counts here only for user_memory */
+	/* A script's memory has its own limit, and counts here only for user_memory. */
+	WORK_SCRIPT,
 	WORK_MEMORY_KINDS
 } WorkMemory;
 /*

@@ -28,7 +28,7 @@ typedef struct LogFile {
 	uint8_t cluster_id[16];
 	/* The point at which the file begins, and the point after the last record that was read. */
 	LogPoint from, now;
-	/* private */
+	/* The remaining fields are private to the log file's reader. */
 	int fd;
 	/* The size of the file, and the offset up to which it has been read into `buf`. */
 	uint64_t size, read_to;

@@ -50,7 +50,7 @@ typedef enum ProtoLockAction {
 	PROTO_LOCK_JOIN
 } ProtoLockAction;
 
-/* A request LOCK, decoded in place. It begins like a write prefix, with the action in the place of the ack. */
+/* A request LOCK, decoded in place. It begins like a write prefix, but has the action where that has the ack. */
 typedef struct ProtoLock {
 	ProtoLockAction action;
 	bool has_session;
@@ -63,7 +63,9 @@ typedef struct ProtoLock {
 	Slice value;
 } ProtoLock;
 
-/* These two append the payload of a request. The session id and serial number of a stamped request are left zero. */
+/*
+ * These two append the payload of a request. The session id and serial number of a request that has them are left zero.
+ */
 KV_CHECK Status proto_lease_encode(Buf *out, const ProtoLease *q);
 KV_CHECK Status proto_lock_encode(Buf *out, const ProtoLock *q);
 /*

@@ -12,7 +12,7 @@
 
 #include "ipc/time_counts.h"
 
-/* The consensus worker writes all fields. */
+/* The times measured for one peer. The consensus worker writes all fields. */
 typedef struct PeerTimes {
 	/* The member's id, or 0 if this entry is free. */
 	_Atomic uint64_t id;

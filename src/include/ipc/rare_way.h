@@ -24,7 +24,7 @@ typedef enum RareWay {
 	RARE_YIELD,
 	/* A parked client runs before the event that it waits for. */
 	RARE_WAKE,
-	/* A frame gets NOT_LEADER before it runs. */
+	/* A frame of forwarded requests gets NOT_LEADER before it runs. */
 	RARE_REFUSE,
 	RARE_WAYS
 } RareWay;

@@ -230,7 +230,7 @@ KV_CHECK Status map_has_database_keys(bool *any);
 
 /* ---- change.c: an operator's requests to the coordinator */
 typedef struct MapRequest {
-	/* Holds a ProtoMapAction. */
+	/* The requested action, as a ProtoMapAction. */
 	uint8_t action;
 	bool dry_run;
 	/* Only an administrator is shown keys in the answer. */

@@ -36,7 +36,7 @@ typedef enum JoinKind {
 typedef struct Join {
 	/* When the join was recorded, by the wall clock. */
 	uint64_t time_ms;
-	/* Holds a JoinKind. */
+	/* The kind of this entry, as a JoinKind. */
 	uint8_t kind;
 	/* The request had only simple commands such as MSET, which may span shards if the keys are declared independent. */
 	bool simple;

@@ -17,13 +17,13 @@
 /* A STEP_PACE with this value in `version` tells the source that the target accepts large strings in chunks. */
 #define PACE_TAKES_CHUNKS UINT64_MAX
 
-/* Zero-initialise this at the start of a move. */
+/* The state for pacing writes to a range while it moves. Zero-initialise it at the start of a move. */
 typedef struct MovePace {
 	/* The bytes a second that clients may write to the moving range, or 0 for no limit. */
 	uint64_t rate;
 	/* The duration of the shortest round since the rate was changed, or 0 if there was none. */
 	uint64_t shortest_ns;
-	/* The number of rounds since the shortest one. */
+	/* The number of copy rounds since the shortest one. */
 	int longer;
 	/* The copy no longer pauses for clients, because it does not catch up. */
 	bool hurry;

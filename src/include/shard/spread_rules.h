@@ -32,7 +32,7 @@ typedef enum SpreadState {
 } SpreadState;
 
 typedef struct SpreadRule {
-	/* Holds a SpreadState. */
+	/* The rule's state, as a SpreadState. */
 	uint8_t state;
 	/* Simple commands such as MSET may span shards, and then run in each shard separately. */
 	bool independent;

@@ -29,7 +29,7 @@ typedef struct RequestId {
 	Lsn since;
 } RequestId;
 
-/* These numbers are on disk: never renumber. */
+/* The kinds of entries in an outcome record. These numbers are on disk, so never renumber them. */
 typedef enum OutcomeEntryKind {
 	/* The entry has the answers of earlier requests, which have no operation in this record. */
 	OUTCOME_ENTRY_EARLIER = 1,

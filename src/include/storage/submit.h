@@ -37,7 +37,7 @@ typedef enum WhenFull {
 	FULL_REFUSES,
 	/* The record may use the allowance, unless it creates a key. */
 	FULL_UPDATES,
-	/* The record may use the allowance. */
+	/* The record may use the allowance, a small margin above the size limit. */
 	FULL_ALLOWS,
 	/* The record is not checked, because its commands only remove data. */
 	FULL_IGNORES

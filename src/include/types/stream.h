@@ -76,7 +76,7 @@ typedef struct Stream {
 	StreamCounters counters;
 	/* The caller may set this so that stream_lag.c follows Redis 7.4, and not 7.0. */
 	bool lag_as_7_4;
-	/* The rest is private. */
+	/* The remaining fields are private to the stream module. */
 	Sequence entries;
 	Tree groups;
 	/* A cursor in `groups`. */
@@ -194,7 +194,7 @@ KV_CHECK Status stream_pending_find(Stream *s, const StreamGroup *g, StreamId id
 KV_CHECK Status stream_pending_put(Stream *s, const StreamGroup *g, const StreamPending *p);
 /* Removes an id from the group's pending entries. Returns NOT_FOUND if it is not pending. */
 KV_CHECK Status stream_pending_delete(Stream *s, const StreamGroup *g, StreamId id);
-/* For stream.c: check the groups, and add the number of their parts to *parts. */
+/* Checks the stream's consumer groups, and adds the number of their parts to *parts. Only stream.c calls this. */
 KV_CHECK Status stream_groups_verify(Stream *s, uint64_t *parts);
 
 /* ---- stream_references.c: a group needs an entry until it has read and acknowledged it */
