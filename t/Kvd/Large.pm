@@ -16,6 +16,8 @@ Kvd::Large - atomic writes of several records, with bounds so low that 400 keys 
 
 The keys are C<big:1> to C<big:400>. With C<SPILLS>, the write is larger than the smallest memtable.
 C<hold_large_write> sends a request on a new connection, its C<client>, and returns when it stands at the stop point.
+It first calls C<await_first_members>: a new node logs its members some time after its start, and that record would
+make a held write void.
 C<chains(NODE)> says how many large writes have taken effect at the node, and how many were void.
 
 =cut
@@ -26,8 +28,9 @@ use Exporter 'import';
 use List::Util qw(uniq);
 use Kvd::Redis;
 use Kvd::StopPoint;
+use Kvd::Test qw(poll_until);
 
-our @EXPORT = qw(KEYS SPILLS each_key large_write state_of hold_large_write chains);
+our @EXPORT = qw(KEYS SPILLS each_key large_write state_of await_first_members hold_large_write chains);
 
 use constant { KEYS => 400, SPILLS => 100_000 };
 
@@ -54,9 +57,16 @@ sub state_of
 	return ref $values ? join ',', sort(uniq(map { $_ // 'none' } @$values)) : $values;
 }
 
+sub await_first_members
+{
+	my ($node) = @_;
+	return poll_until(sub { $node->log =~ /members: / }, 60, 'the first record of the members');
+}
+
 sub hold_large_write
 {
 	my ($node, $where, @request) = @_;
+	await_first_members($node);
 	my ($point, $client) = (Kvd::StopPoint->new($where => 'any'), Kvd::Redis->new($node->port));
 	$client->send_bytes(Kvd::Redis::encoded(@request));
 	return { point => $point->wait_held, client => $client };

@@ -54,6 +54,7 @@ sub write_large
 sub hold_once_taken
 {
 	my ($leader, $where) = @_;
+	await_first_members($leader);
 	my ($point, $client) = (Kvd::StopPoint->new($where => 'any'), Kvd::Redis->new($leader->port));
 	my $send = sub { $client->send_bytes(Kvd::Redis::encoded(large_write(SPILLS))) };
 	$send->();
@@ -102,9 +103,9 @@ for my $role ([ leader => $n3, 'chain_fits' ], [ follower => $n1, 'chain_end' ])
 			'its first tables');
 		$volume->leave_free(0);
 		$held->{point}->release;
-		$held->{client}->answer; # the leader may hand over first
+		my $answer = $held->{client}->answer; # the leader may hand over first
 		wait_recovered('it recovers');
-		is(state_of(Kvd::Redis->new($n1->port)), ++$writes, 'all of the write is there');
+		is(state_of(Kvd::Redis->new($n1->port)), ++$writes, 'all of the write is there') or diag("its answer: $answer");
 		is(discards(), 0, '... and the node has kept its data');
 		$volume->release;
 		lead($n1);

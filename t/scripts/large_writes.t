@@ -16,9 +16,10 @@ use Kvd::Test;
 
 plan skip_all => 'kvd was built without Lua' if !has_lua();
 
-my $node = Kvd::Test->new->init(memtable_size => '32MB', stuck_timeout => '10min')->start;
+# The port stays, because a new one would be logged after each restart, and that record would interrupt a large write.
+my $node = Kvd::Test->new->init(port => keep_port(), memtable_size => '32MB', stuck_timeout => '10min')->start;
 wait_for_channels($node);
-poll_until(sub { $node->log =~ /members: / }, 60, 'the first record of the members, which would interrupt a chain');
+await_first_members($node);
 my $c = Kvd::Redis->new($node->port);
 
 sub metric { my ($name) = @_; return $node->client->stats($name)->{$name} }
