@@ -30,7 +30,8 @@ static PROCESS_LOCAL struct {
 	int depth;
 	AttemptStart innermost;
 	size_t counts;
-	Buf records; /* the buffered records, each after its RecordHead */
+	/* The buffered records, each after its RecordHead. */
+	Buf records;
 	/* The bytes that have been published and removed from `records`. The offset AttemptStart.records includes them. */
 	size_t published;
 	Count count[COUNTS_MAX];

@@ -124,7 +124,8 @@ client_take_ahead(Client *c)
 		c->ahead_at = 0;
 	}
 	if (c->request_since_ns != 0)
-		c->request_since_ns = clock_mono_ns(); /* the delay was the server's, not the client's */
+		/* Restart the request's timeout, because the delay was the server's, not the client's. */
+		c->request_since_ns = clock_mono_ns();
 	return ST_OK;
 }
 
@@ -227,7 +228,8 @@ client_receive_now(Client *c)
 	KV_TRY(make_room(c));
 	if (c->ahead.len > 0)
 		return client_take_ahead(c);
-	if (encrypted) /* the bytes that have arrived may be only a part of a TLS record */
+	/* Do not block, because the bytes that have arrived may be only a part of a TLS record. */
+	if (encrypted)
 		net_set_waiting(c->conn.fd, false);
 	n = conn_recv(&c->conn, c->in.data + c->in.len, c->in.cap - c->in.len);
 	if (encrypted)
@@ -255,7 +257,8 @@ send_some(Client *c, size_t *done)
 {
 	ssize_t n = conn_send(&c->conn, c->out.data + *done, c->out.len - *done);
 
-	if (child_quit) /* some of the output has left, so it must not be sent again as the last answers */
+	/* Some of the output has been sent, so it must not be sent again as the last answers. */
+	if (child_quit)
 		child_before_quit(NULL);
 	child_end_if_orphaned();
 	if (n > 0)
@@ -302,7 +305,8 @@ client_receive_ahead(Client *c, bool serves_rest)
 {
 	bool ended;
 
-	do /* the end of the connection may be right after a last request, such as QUIT (rule B2) */
+	/* The end of the connection may come right after a last request, such as QUIT (rule B2). */
+	do
 		KV_TRY(receive_ahead(c, &ended));
 	while (!ended && !ahead_is_full(c) && conn_wait(&c->conn, CONN_READ, 0) == CONN_READ);
 	if (ended && !(serves_rest && client_has_ahead(c)))
@@ -375,7 +379,8 @@ static Status
 send_slowly(Client *c, size_t *done)
 {
 	uint64_t began_ns = clock_mono_ns(), moved_ns = began_ns;
-	uint64_t bytes = 0; /* in both directions */
+	/* The bytes transferred in both directions. */
+	uint64_t bytes = 0;
 	bool ended = c->closing || my_client->door.needs_login;
 
 	procslot_note_sleep();

@@ -21,7 +21,8 @@
 #include "port/net.h"
 #include "port/tls.h"
 
-#define REFUSAL_LOG_S 60 /* each reason for a failed handshake is logged at most this often */
+/* Each reason for a failed handshake is logged at most this often. */
+#define REFUSAL_LOG_S 60
 
 /*
  * Returns true if this reason for a failed handshake should be logged now. Each entry of the shared list has a reason's
@@ -95,18 +96,20 @@ client_begin_tls(Client *c)
 	const TlsContext *t;
 
 	if (!node && tls_own_load() != ST_OK)
-		elog(LOG_LEVEL_DEBUG, "%s", status_detail()); /* the postmaster logs this failure, too */
+		/* The postmaster logs this failure, too. */
+		elog(LOG_LEVEL_DEBUG, "%s", status_detail());
 	t = node ? tls_node_server() : tls_own();
 	if (t == NULL)
 		return status_fail(ST_BAD_SETTING,
 						   "this server accepts no encrypted connections (its setting tls is off)");
 	c->tls_from_node = node;
 	KV_TRY(tls_accept(&c->conn, t, slice_buf(&c->in)));
-	if (c->arrival.own_port && c->protocol->setting == PROTOCOLS_ETCD &&
-		!c->reserved_slot) /* a reserved slot is for HTTP/1.1 */
+	/* Do not offer HTTP/2 in a reserved slot, which is for HTTP/1.1. */
+	if (c->arrival.own_port && c->protocol->setting == PROTOCOLS_ETCD && !c->reserved_slot)
 		tls_prefer_h2(&c->conn);
 	buf_clear(&c->in);
-	identity_begin(&c->conn); /* the identity has to show that the connection is encrypted now */
+	/* The identity has to show that the connection is encrypted now. */
+	identity_begin(&c->conn);
 	return ST_OK;
 }
 

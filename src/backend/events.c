@@ -121,7 +121,8 @@ receive_available(Conn *conn, Buf *in, size_t most)
 		if (n <= 0)
 			return n == CONN_SIGNAL ? CONN_AGAIN : (int) n;
 		st = buf_append(in, bytes, (size_t) n);
-		secret_wipe(bytes, (size_t) n); /* they may hold a password */
+		/* Wipe the bytes, because they may contain a password. */
+		secret_wipe(bytes, (size_t) n);
 		if (st != ST_OK)
 			return CONN_BROKEN;
 		received += (size_t) n;

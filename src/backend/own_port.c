@@ -72,7 +72,8 @@ op_address_for(const Client *c, const ReplPeer *node, char out[MEMBERSHIP_ADDRES
 	closed &= setting;
 	if (c->arrival.own_port || closed != 0)
 		own = node != NULL ? node->own_port[place_of(setting)] : config_own_port(place_of(setting));
-	if (own == 0 && closed != 0) /* the node speaks this protocol at no port */
+	/* The node speaks this protocol at no port. */
+	if (own == 0 && closed != 0)
 		common[0] = '\0';
 	if (own == 0 || !address_at_port(common, own, out))
 		memcpy(out, common, sizeof common);

@@ -22,7 +22,8 @@
 #include "port/proc.h"
 
 #define AUTO_POOL_BACKENDS_MAX 8
-#define QUEUE_BACK POOL_BACKENDS_MAX /* the index of the queue from the pool to the spare backends */
+/* The index of the queue from the pool to the spare backends. */
+#define QUEUE_BACK POOL_BACKENDS_MAX
 
 typedef struct PoolShared {
 	/* The approximate number of arrivals in QUEUE_BACK. Each process that adds or takes one updates it. */
@@ -292,7 +293,8 @@ pool_emit(Status (*emit)(void *arg, const char *name, uint64_t value), void *arg
 	KV_TRY(emit(arg, "pool.links_most", links_most));
 	for (size_t i = 0; i < sizeof sums / sizeof *sums; i++)
 		KV_TRY(emit(arg, sums[i].name, sum(sums[i].offset)));
-	return emit(arg, "pool.left.speed", 0); /* a released name: no backend is borrowed for this reason */
+	/* This metric's name is released, so it stays, although no backend is borrowed for this reason. */
+	return emit(arg, "pool.left.speed", 0);
 }
 
 /* ---- queues */
@@ -349,7 +351,11 @@ least_busy(int (*load_of)(const PoolCounters *f))
 	for (int i = 0; i < pool_backends_most(); i++) {
 		const PoolCounters *f = &pool_shared->pool[i];
 		bool lives = pool_lives(f);
-		int n = 2 * load_of(f) + (!lives && i != 0); /* the first one is always started */
+		/*
+		 * A pool backend that does not run yet counts as slightly busier, except the first one, which is always
+		 * started.
+		 */
+		int n = 2 * load_of(f) + (!lives && i != 0);
 
 		if (n > fewest || (lives && atomic_load(&f->incoming) >= atomic_load(&f->room)))
 			continue;

@@ -16,8 +16,10 @@
 #include "common/config.h"
 #include "ipc/procslot.h"
 
-#define SEATS_MAX (3 * 65536) /* above the largest max_connections and number of slots together */
-#define TALLIES 2039          /* a prime */
+/* The most seats, which is more than the largest max_connections and number of process slots together. */
+#define SEATS_MAX (3 * 65536)
+/* The size of each table of tallies, which is a prime. */
+#define TALLIES 2039
 #define READ_TRIES 100
 #define SWEEP_NS (100 * MS_NS)
 
@@ -27,14 +29,19 @@ typedef struct Seat {
 	 * is the slot's number + 1.
 	 */
 	_Atomic uint64_t holder;
-	_Atomic uint64_t client;             /* the connection's client_number(). The holder writes it */
-	_Atomic uint64_t tally[TALLY_KINDS]; /* the tallies in which the seat counts. The holder writes them */
-	_Atomic uint64_t asked; /* the number of a client that was asked to leave. Any process writes it */
+	/* The connection's client_number(). The holder writes it. */
+	_Atomic uint64_t client;
+	/* The tallies in which the seat counts. The holder writes them. */
+	_Atomic uint64_t tally[TALLY_KINDS];
+	/* The number of a client that was asked to leave. Any process writes it. */
+	_Atomic uint64_t asked;
 } Seat;
 
 typedef struct Seats {
-	_Alignas(64) _Atomic int high_water; /* raised by each process that takes a higher seat */
-	_Atomic uint64_t swept_ns;           /* when any process last ran seats_sweep() */
+	/* The high-water mark of the seats in use. Each process that takes a higher seat raises it. */
+	_Alignas(64) _Atomic int high_water;
+	/* When any process last ran seats_sweep(). */
+	_Atomic uint64_t swept_ns;
 	/*
 	 * The holders of seats change the next two arrays. `taken` has a bit for each taken seat, and only speeds up the
 	 * search.
@@ -45,13 +52,15 @@ typedef struct Seats {
 } Seats;
 
 static Seats *all;
-static SeatRow *rows; /* the seats' rows, whose pages are not touched before they are needed */
+/* The seats' rows, whose pages are not touched before they are needed. */
+static SeatRow *rows;
 static int most;
 
 int
 seats_most(int slots)
 {
-	return (int) config.max_connections + slots; /* the limit is kept by counts that may be a moment old */
+	/* There are spare seats, because the connection limit is enforced by counts that may be slightly out of date. */
+	return (int) config.max_connections + slots;
 }
 
 static size_t

@@ -220,7 +220,8 @@ archive_fetch(Archive *a, FetchClient *c, Lsn at_least, uint64_t until_ms)
 		KV_TRY(open_file(a));
 		KV_TRY(fetch_some(a, c, give_up, &more));
 	}
-	a->until_ms = until_ms; /* also if it is earlier: the clock was set back */
+	/* Accept the time even if it is earlier than before, which means that the clock was set back. */
+	a->until_ms = until_ms;
 	return sync_all(a, a->repo->store->log_file_enough);
 }
 
@@ -228,7 +229,8 @@ void
 archive_close(Archive *a)
 {
 	if (log_writer_close(&a->log) != ST_OK)
-		(void) status_detail(); /* all that counts was synced earlier */
+		/* A failure is ignored, because everything that counts was synced earlier. */
+		(void) status_detail();
 	if (a->lock >= 0)
 		a->repo->store->unlock(a->lock);
 	a->lock = -1;

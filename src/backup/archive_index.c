@@ -144,7 +144,8 @@ archive_index(const Repo *r, ArchiveIndex *out)
 	KV_TRY(list_files(r, out));
 	if (out->synced <= (out->n > 0 ? out->files[out->n - 1].end : 0))
 		return ST_OK;
-	archive_index_free(out); /* the store may remember the files from before STATE was read */
+	/* Try again, because the store may remember the files from before STATE was read. */
+	archive_index_free(out);
 	repo_path(r, REPO_LOG, "", path);
 	KV_TRY(r->store->refresh(path));
 	return list_files(r, out);
@@ -236,8 +237,8 @@ archive_complete_until(const ArchiveIndex *x, const Backup *b, Lsn end, uint64_t
 /* ---- one stream */
 
 /*
- * That is the log time at the end of the backup's tables. A server that was new has none, so the time of its first
- * record counts.
+ * Sets *ms to the first point in time of a backup: the log time at the end of its tables. A server that was new has no
+ * tables, so the time of its first record counts.
  */
 Status
 backup_first_timepoint(const Repo *r, const Backup *b, uint64_t *ms)
@@ -299,7 +300,8 @@ go_over(LogChain *c)
 	WalRecord r;
 	Slice raw;
 
-	if (f == NULL || f->from == c->archived) /* the rest of this one is cut off */
+	/* The rest of this log file is cut off. */
+	if (f == NULL || f->from == c->archived)
 		return ST_NOT_FOUND;
 	if (c->archived == 0)
 		KV_TRY(archive_expect(c->repo, c->index, (size_t) (f - c->index->files)));

@@ -125,7 +125,8 @@ take_fields(char **at, const char *field[FIELDS_MAX])
 	char *p = *at;
 	int n = 0;
 
-	*at = strchr(p, '\n') + 1; /* the text ends with a newline */
+	/* strchr() cannot fail, because the text ends with a newline. */
+	*at = strchr(p, '\n') + 1;
 	(*at)[-1] = '\0';
 	while (p != NULL && n <= FIELDS_MAX) {
 		char *tab = strchr(p, '\t');

@@ -66,7 +66,8 @@ pass_record(Pass *p, const Backup *b, const WalRecord *record)
 	Target *t = p->target;
 	int64_t set = INT64_MIN;
 
-	if (record->header.kind != WAL_TERM) /* the time before a new term may have been skipped */
+	/* The time before a new term may have been skipped. */
+	if (record->header.kind != WAL_TERM)
 		KV_TRY(check_until(p, p->offset, record->header.log_time));
 	log_point_pass(&p->now, record);
 	clock_offset_of_record(record, &set);
@@ -138,7 +139,8 @@ pass_all(Pass *p, Backup *b, size_t n)
 {
 	uint64_t until_ms;
 
-	qsort(b, n, sizeof *b, by_end); /* their ids come from a clock, too */
+	/* Sort the backups by their end in the log, because their ids come from a clock, too. */
+	qsort(b, n, sizeof *b, by_end);
 	p->now = (LogPoint){ .at = b->flushed, .time = b->log_time };
 	p->offset = b->clock_offset;
 	for (size_t i = 0; i < n; i++)
@@ -166,7 +168,8 @@ clock_steps_check(const Repo *r, uint64_t wall_ms, int64_t offset, Target *t)
 		return status_fail(ST_OUT_OF_MEMORY, "no memory for the list of %zu backups", listed);
 	}
 	for (size_t i = 0; st == ST_OK && i < listed; i++, id += strlen(id) + 1)
-		n += repo_find(r, id, &all[n]) == ST_OK; /* a damaged one must not prevent the restore of another */
+		/* Skip a damaged backup, which must not prevent the restore of another. */
+		n += repo_find(r, id, &all[n]) == ST_OK;
 	if (n > 0)
 		st = pass_all(&p, all, n);
 	while (n > 0)

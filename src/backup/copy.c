@@ -42,12 +42,13 @@ typedef struct Copy {
 	TransferList *list;
 	/* The newest existing backup, with its files sorted by name. It has the checksums of files that need no copying. */
 	Backup before;
+	/* The file that has arrived last, which a child checks and syncs. */
 	struct {
 		Beside work;
 		uint64_t i;
 		int fd; /* The file's descriptor, or -1 if no file is being checked. */
 		char part[FS_PATH_MAX], path[FS_PATH_MAX];
-	} last; /* the file that has arrived last, which a child checks and syncs */
+	} last;
 	LogWriter log;
 	uint64_t log_read_ns;
 	bool awaits_goal;
@@ -77,7 +78,8 @@ count(Copy *c, uint64_t bytes)
 	c->paced_bytes += bytes;
 	if (c->job->rate > 0) {
 		rest(c->paced_ns + (uint64_t) ((double) c->paced_bytes / (double) c->job->rate * 1e9));
-		if (clock_mono_ns() - c->paced_ns > UINT64_C(5000000000)) { /* no credit for slow times */
+		/* Restart the pacing now and then, so that slow periods earn no credit for a burst. */
+		if (clock_mono_ns() - c->paced_ns > UINT64_C(5000000000)) {
 			c->paced_ns = clock_mono_ns();
 			c->paced_bytes = 0;
 		}
@@ -236,7 +238,8 @@ nap_between_slices(void *arg, uint64_t bytes)
 {
 	uint64_t *napped_at = arg;
 
-	if (bytes - *napped_at < (uint64_t) 2 * FETCH_SLICE) /* checking is quicker than writing */
+	/* Nap less often here, because checking is quicker than writing. */
+	if (bytes - *napped_at < (uint64_t) 2 * FETCH_SLICE)
 		return;
 	clock_nap_us(FETCH_NAP_US);
 	*napped_at = bytes;
@@ -315,7 +318,8 @@ get_new(Copy *c, uint64_t i, const TransferFile *f, const char *path, uint32_t *
 	repo_path(&c->work, REPO_INCOMING, "", dir);
 	transfer_fetched_path(dir, f, part, sizeof part);
 	KV_TRY(fetch_file(&c->client, &(FetchFile){ part, f->number, f->bytes, after_piece, c, crc, &fd }));
-	KV_TRY(settle(c)); /* the one before */
+	/* Finish the previous file first. */
+	KV_TRY(settle(c));
 	c->last.i = i;
 	c->last.fd = fd;
 	snprintf(c->last.part, sizeof c->last.part, "%s", part);
@@ -350,7 +354,8 @@ get_file(Copy *c, uint64_t i)
 static Status
 open_snapshot(Copy *c)
 {
-	uint8_t ask[25] = { [24] = 1 }; /* the last byte asks for the clock offset; older releases refuse it */
+	/* The last byte asks for the clock offset; older releases refuse it. */
+	uint8_t ask[25] = { [24] = 1 };
 	Backup *b = c->b;
 	Slice a;
 	Status st;
@@ -399,7 +404,8 @@ survey_files(const Copy *c, uint64_t *needed)
 
 		transfer_fetched_path(files, &f, path, sizeof path);
 		if (c->repo->store->size(path, &bytes) != ST_OK)
-			*needed += f.bytes; /* a part of it may be there */
+			/* Count the whole file, although a part of it may be there already. */
+			*needed += f.bytes;
 		else if (bytes == f.bytes && known_file(c, path + strlen(files) + 1) == NULL)
 			st = buf_append(&unchecked, path, strlen(path) + 1);
 	}
@@ -574,7 +580,8 @@ static Status
 get_tables(Copy *c)
 {
 	CopyJob *job = c->job;
-	bool both_have_tables = c->before.nfiles > 2 && c->sum.files > 0; /* LIST and LOG are always there */
+	/* The files LIST and LOG are always there, so only further files are tables. */
+	bool both_have_tables = c->before.nfiles > 2 && c->sum.files > 0;
 
 	job->why_all = NULL;
 	if (job->may_extend && both_have_tables && c->before.node != 0 && c->before.node != job->node) {
@@ -596,7 +603,8 @@ look_back(Copy *c)
 
 	if (st == ST_NOT_FOUND)
 		return ST_OK;
-	if (st == ST_CORRUPT) /* callers take CORRUPT for damage on the node */
+	/* Change the code, because callers take CORRUPT for damage on the node. */
+	if (st == ST_CORRUPT)
 		return status_prefix(ST_IO_ERROR, "remove the folder of the newest backup, then run this again");
 	KV_TRY(st);
 	if (memcmp(c->before.control.cluster_id, c->self.cluster_id, 16) != 0)
@@ -630,7 +638,8 @@ finish(Copy *c)
 	uint64_t bytes;
 	uint32_t crc;
 
-	KV_TRY(log_writer_close(&c->log)); /* SMB does not rename a folder with an open file in it */
+	/* Close the log first, because SMB does not rename a folder with an open file in it. */
+	KV_TRY(log_writer_close(&c->log));
 	backup_file_path(&c->work, c->b, BACKUP_LOG, path);
 	KV_TRY(backup_file_sum(path, NULL, &bytes, &crc));
 	add_file(c, BACKUP_LOG, bytes, crc);
@@ -653,7 +662,8 @@ copy_all(Copy *c)
 
 	KV_TRY(repo_work_folder(c->repo, &c->work));
 	repo_backup_dir(&c->work, REPO_UNFINISHED, c->dir);
-	KV_TRY(fs_remove_tree(c->dir)); /* left by an interrupted backup */
+	/* An interrupted backup may have left this folder. */
+	KV_TRY(fs_remove_tree(c->dir));
 	if (c->job->via != NULL) {
 		c->client = *c->job->via;
 		memcpy(c->self.cluster_id, c->job->cluster_id, sizeof c->self.cluster_id);
@@ -695,8 +705,8 @@ backup_copy(const Repo *r, CopyJob *job, Backup *out)
 	job->files = c.sum.files;
 	beside_end(&c.last.work);
 	if (c.last.fd >= 0)
-		(void) !fs_close(
-			c.last.fd); /* it stays in incoming/, and is checked when the next backup goes on with it */
+		/* The file stays in incoming/, and is checked when the next backup continues with it. */
+		(void) !fs_close(c.last.fd);
 	fetch_client_close(&c.client);
 	closed = log_writer_close(&c.log);
 	transfer_list_free(c.list);

@@ -191,9 +191,11 @@ note_useless(void *arg, const char *name)
 	Sweep *s = arg;
 	char final[FS_PATH_MAX];
 
-	repo_final_name(name, final); /* the two differ after an interrupted upload, which no backup needs */
+	/* The name differs from the final one after an interrupted upload, which no backup needs. */
+	repo_final_name(name, final);
 	if (!repo_is_numbered(final, ".kvt") && !repo_is_numbered(final, ".kvv"))
-		return ST_OK; /* not a file of kvd */
+		/* Leave files alone that are not kvd's. */
+		return ST_OK;
 	return bsearch(name, s->names, s->n, sizeof *s->names, name_order) != NULL
 			   ? ST_OK
 			   : buf_append(&s->useless, name, strlen(name) + 1);
@@ -204,7 +206,8 @@ remove_file(const Repo *r, const char *path, uint64_t *bytes)
 {
 	uint64_t size = 0;
 
-	(void) !r->store->size(path, &size); /* the size is only reported */
+	/* A failure is ignored, because the size is only reported. */
+	(void) !r->store->size(path, &size);
 	KV_TRY(r->store->remove(path));
 	*bytes += size;
 	return ST_OK;
@@ -387,7 +390,8 @@ remove_shard(Repo *r, const Backups *all, uint64_t *bytes)
 	repo_path(r, REPO_LOCK, "", path);
 	KV_TRY(r->store->remove(path));
 	KV_TRY(r->store->sync(r->root));
-	(void) !fs_rmdir(r->root); /* it fails if foreign files are left, and a remote needs none */
+	/* A failure is ignored: foreign files may be left in the folder, and a remote store needs no rmdir. */
+	(void) !fs_rmdir(r->root);
 	return ST_OK;
 }
 
@@ -427,13 +431,15 @@ expire(Repo *r, const Backups *all, const Sets *s, uint64_t before_ms, size_t *b
 	size_t first = first_to_keep(all, before_ms), n;
 	const BackupSet *keep = first_set_to_keep(s, before_ms);
 
-	if (keep != NULL && !keep_for_sets(s, keep, all, &first)) { /* the shard was removed */
+	/* This shard was removed from the cluster. */
+	if (keep != NULL && !keep_for_sets(s, keep, all, &first)) {
 		if (keep->since_ms > before_ms || sets_folders(s, &n)->newest_ms > before_ms)
 			return ST_OK;
 		*backups = all->n;
 		return remove_shard(r, all, bytes);
 	}
-	if (keep == NULL && s->sharded) /* backups of an older kvctl may be the only ones that belong together */
+	/* Backups of an older kvctl may be the only ones that belong together. */
+	if (keep == NULL && s->sharded)
 		return ST_OK;
 	if (first > 0)
 		KV_TRY(check_successor(r, all, first));
@@ -479,7 +485,8 @@ repo_withdraw(const char *root, const char *id)
 				st = r.store->sync(r.root);
 			repo_close(&r);
 		}
-		st = st == ST_NOT_FOUND ? ST_OK : st; /* the shard was added later */
+		/* NOT_FOUND means that the shard was added later. */
+		st = st == ST_NOT_FOUND ? ST_OK : st;
 	}
 	sets_free(&sets);
 	return st;

@@ -28,7 +28,8 @@ insert(Holdings *h, const HeldRange *range)
 	all = h->ranges.items;
 	while (at > 0 && cut_order(&all[at - 1].start, &range->start) > 0)
 		at--;
-	if (at > 0 && continues(&all[at - 1], range)) { /* each shard's ranges come in ascending order */
+	/* Each shard's ranges come in ascending order. */
+	if (at > 0 && continues(&all[at - 1], range)) {
 		all[at - 1].end = range->end;
 		return ST_OK;
 	}
@@ -60,7 +61,8 @@ holdings_add(Holdings *h, uint16_t shard, Slice start, Slice end)
 Status
 holdings_add_table(Holdings *h, Slice table)
 {
-	static Ownership o; /* too large for the stack */
+	/* This is static because it is too large for the stack. */
+	static Ownership o;
 
 	KV_TRY(ownership_decode(&o, table));
 	for (uint32_t i = 0; i < o.n; i++) {

@@ -132,6 +132,7 @@ void
 log_file_end(LogFile *f)
 {
 	if (fs_close(f->fd) != ST_OK)
-		(void) status_detail(); /* the file was only read */
+		/* A failure is ignored, because the file was only read. */
+		(void) status_detail();
 	buf_free(&f->buf);
 }

@@ -22,7 +22,8 @@ log_writer_begin(LogWriter *w, const char *path, const uint8_t cluster_id[16], c
 	*w = (LogWriter){ .now = *from, .bytes = sizeof head, .fd = -1 };
 	memcpy(w->cluster_id, cluster_id, sizeof w->cluster_id);
 	log_head_encode(cluster_id, from, head);
-	KV_TRY(fs_replace_file(path, head, sizeof head)); /* a file without its header would count as damage */
+	/* Write the header atomically, because a file without its header would count as damage. */
+	KV_TRY(fs_replace_file(path, head, sizeof head));
 	return fs_open(path, FS_WRITE, &w->fd);
 }
 

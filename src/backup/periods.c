@@ -69,7 +69,8 @@ is_in_the_way(const Timepoint *m, const Timeline *f, const LogEvent *handover)
 	if (m->before == NULL && m->after != NULL && m->after->map.departed == 0)
 		set = m->after;
 	member = set != NULL ? set_member(set, f->cluster_id) : NULL;
-	if (member == NULL) /* the other side of the handover decides */
+	/* The other side of the handover decides. */
+	if (member == NULL)
 		return set == NULL;
 	if (handover->end > member->from)
 		return handover->ms <= m->ms;
@@ -148,7 +149,8 @@ shard_has(const Timepoint *m, uint16_t shard, bool is_named)
 		return has_log(f, m->ms, m->ms) &&
 			   (is_within_sets(m) || !has_event(f, LOG_EVENT_DAMAGE, gap_ms, m->ms + PASSING_MS));
 	}
-	return member != NULL && m->after != NULL; /* its folder is elsewhere, and may end with the newest set */
+	/* The shard's folder is elsewhere, and may end with the newest set. */
+	return member != NULL && m->after != NULL;
 }
 
 /* ---- all shards at one point in time */

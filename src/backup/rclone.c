@@ -77,7 +77,8 @@ rclone_anchor(void)
 
 	if (state.start[0] != '\0')
 		return ST_OK;
-	if (child_enter_dir(".", state.start, sizeof state.start) != ST_OK) /* sudo -u leaves it unreadable */
+	/* After sudo -u, the working directory may be unreadable. */
+	if (child_enter_dir(".", state.start, sizeof state.start) != ST_OK)
 		snprintf(state.start, sizeof state.start, "/");
 	if ((size_t) snprintf(state.temp_dir, sizeof state.temp_dir, "%s%s%s", absolute ? "" : state.start,
 						  absolute ? "" : "/", temp) < sizeof state.temp_dir)
@@ -129,7 +130,8 @@ rclone_launch(Program *p, const char *const *words, Slice input)
 
 	while (argv[n] != NULL)
 		n++;
-	if (state.has_bucket) /* else rclone tries to create it before an upload, which few keys of S3 may do */
+	/* Without this option, rclone tries to create the bucket before an upload, which few S3 keys may do. */
+	if (state.has_bucket)
 		argv[n++] = "--s3-no-check-bucket";
 	while (strcmp(argv[n - 1], "--") != 0)
 		argv[n++] = *words++;
@@ -211,7 +213,8 @@ rclone_try(const char *const *words, Slice input)
 static void
 remove_temp(const void *dir)
 {
-	for (int i = 0; i < 3 && fs_remove_tree(dir) != ST_OK; i++) /* a dying rclone may still add a file */
+	/* Try several times, because a dying rclone may still add a file. */
+	for (int i = 0; i < 3 && fs_remove_tree(dir) != ST_OK; i++)
 		;
 }
 
@@ -244,7 +247,8 @@ make_temp(void)
 	pid_t holder;
 
 	KV_TRY(rclone_anchor());
-	(void) !fs_list(state.temp_dir, sweep_one, NULL); /* the folder may be usable without being listable */
+	/* A failure is ignored, because the folder may be usable without being listable. */
+	(void) !fs_list(state.temp_dir, sweep_one, NULL);
 	snprintf(dir, sizeof dir, "%s/" TEMP_PREFIX "XXXXXX", state.temp_dir);
 	KV_TRY(program_make_temp_dir(dir));
 	memcpy(state.dir, dir, sizeof dir);

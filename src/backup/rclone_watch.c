@@ -98,7 +98,8 @@ rclone_has_ended(const Rclone *r)
 
 	if (program_has_ended(&r->program)) {
 		program_kill(&watch.probe);
-		if (watch.next_probe_ns > now + PROBE_EVERY_NS) /* the next outage gets a warning of its own */
+		/* The next outage gets a warning of its own. */
+		if (watch.next_probe_ns > now + PROBE_EVERY_NS)
 			watch.next_probe_ns = now + PROBE_EVERY_NS;
 		return true;
 	}

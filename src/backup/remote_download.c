@@ -57,7 +57,8 @@ discard(Batch *b)
 {
 	program_kill(&b->rclone.program);
 	if (b->dir[0] != '\0')
-		(void) !fs_remove_tree(b->dir); /* what stays goes with the temporary folder */
+		/* Whatever stays is removed later with the temporary folder. */
+		(void) !fs_remove_tree(b->dir);
 	buf_free(&b->objects);
 	*b = (Batch){ .number = 0 };
 }
@@ -133,7 +134,8 @@ start(Batch *b, const char *from, bool of_plan)
 		const char *object = (char *) b->objects.data + at, *name = object + strlen(from) + 1;
 
 		st = buf_printf(&list, "%s\n", name);
-		if (st == ST_OK && listing_is_staged(object)) /* it may have been renamed since */
+		/* A staged object may have been renamed since the listing, so ask for both names. */
+		if (st == ST_OK && listing_is_staged(object))
 			st = buf_printf(&list, "%s" REMOTE_STAGED "\n", name);
 	}
 	if (st == ST_OK)
@@ -258,7 +260,8 @@ download_newest(const char *object, char *local)
 	KV_TRY(start(b, folder, false));
 	b->rclone.may_lack = true;
 	st = await(b, object, local);
-	buf_clear(&b->objects); /* it may be newer than the listing, so it serves no other reader */
+	/* The downloaded object may be newer than the listing, so it must not serve another reader. */
+	buf_clear(&b->objects);
 	return st;
 }
 

@@ -97,6 +97,7 @@ remote_lacks_bucket(const char *folder, bool *lacks)
 	KV_TRY(rclone_start(&r, "list", bucket, WORDS("lsf", "--dirs-only", "--", bucket), NO_INPUT));
 	r.may_lack = true;
 	*lacks = rclone_wait(&r, NULL) == ST_OK && !rclone_has_bucket();
-	store_resume(); /* a key may be allowed to list only its own folder */
+	/* Forget a failure, because a key may be allowed to list only its own folder. */
+	store_resume();
 	return ST_OK;
 }

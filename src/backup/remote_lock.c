@@ -38,8 +38,8 @@ renew(const void *object)
 {
 	char text[TEXT_MAX];
 
-	(void) rclone_try(WORDS("rcat", RCLONE_BRIEFLY, "--", object),
-					  describe_holder(text)); /* the next renewal tries again */
+	/* If this fails, the next renewal tries again. */
+	(void) rclone_try(WORDS("rcat", RCLONE_BRIEFLY, "--", object), describe_holder(text));
 }
 
 /*
@@ -153,7 +153,10 @@ remote_lock(const char *root, bool archive, int *lock, char holder[STORE_HOLDER_
 	snprintf(own, sizeof own, "%.440s%08" PRIx32 "-%ld", kind, keeper_machine(), (long) child_self());
 	KV_TRY(rclone_run("write to", root, WORDS("rcat", "--", own), describe_holder(text)));
 	st = keeper_start(&keepers[archive], &(KeeperWork){ renew, RENEW_MS, release, own });
-	if (st == ST_BUSY) /* no process could be started, which does not mean that another has the lock */
+	/*
+	 * BUSY here says that no process could be started. Callers would take it to mean that another process has the lock.
+	 */
+	if (st == ST_BUSY)
 		return ST_IO_ERROR;
 	if (st == ST_OK)
 		st = check_others(root, kind, own, holder);

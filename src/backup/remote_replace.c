@@ -40,7 +40,8 @@ write_object(const char *local, const char *object, const char *staged)
 	KV_TRY(listing_cover(folder));
 	if (!listing_find(object, &bytes))
 		return upload(local, object);
-	if (listing_is_staged(object)) /* it is the only copy, and must not be overwritten */
+	/* The staged object is the only copy, and must not be overwritten. */
+	if (listing_is_staged(object))
 		KV_TRY(promote(staged, object));
 	KV_TRY(remote_features(listing_base(), &features));
 	if (!features.writes_in_place)
@@ -61,6 +62,7 @@ remote_replace(const char *local, const char *object)
 	KV_TRY(store_folder.size(local, &bytes));
 	st = write_object(local, object, remote_staged_name(object, staged));
 	if (st != ST_OK)
-		listing_end(); /* it is unknown which of the two objects exist now */
+		/* Drop the listing, because it is unknown which of the two objects exist now. */
+		listing_end();
 	return st == ST_OK ? listing_note(object, bytes) : st;
 }

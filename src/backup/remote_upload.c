@@ -34,7 +34,8 @@ discard(Upload *u)
 {
 	program_kill(&u->rclone.program);
 	if (u->dir[0] != '\0')
-		(void) !fs_remove_tree(u->dir); /* what stays goes with the temporary folder */
+		/* Whatever stays is removed later with the temporary folder. */
+		(void) !fs_remove_tree(u->dir);
 	*u = (Upload){ .files = 0 };
 }
 

@@ -198,7 +198,7 @@ repo_open(Repo *r, const char *root)
 static Status
 make_folders(const Repo *r)
 {
-	/* The last one makes it a repository. */
+	/* Creating the last of these folders makes the directory a repository. */
 	static const char *const folders[] = { REPO_FILES, REPO_BACKUPS };
 	char path[FS_PATH_MAX];
 
@@ -266,7 +266,8 @@ repo_set_aside(const char *root, char *to)
 	st = archive_check_idle(&r);
 	repo_close(&r);
 	KV_TRY(st);
-	for (unsigned i = 1;; i++) { /* no shard has a plus in its name */
+	/* These names cannot collide with a shard's, because no shard has a plus in its name. */
+	for (unsigned i = 1;; i++) {
 		snprintf(to, FS_PATH_MAX, "%.400s+old%u", root, i);
 		st = store_list(to, look_at, &f);
 		if (st != ST_OK)

@@ -292,7 +292,8 @@ sets_of_shard(const Repo *r, Sets *out)
 	if (out->sharded)
 		KV_TRY(add_parts(out, parent, true));
 	sort_sets(out);
-	return store_failure(); /* folders that could not be read were passed over */
+	/* Folders that could not be read were skipped, so report that failure now. */
+	return store_failure();
 }
 
 Status

@@ -31,7 +31,8 @@ store_looks_remote(const char *path)
 	snprintf(first, sizeof first, "%.*s", (int) len, path);
 	snprintf(why, sizeof why, "%s", status_detail());
 	st = fs_list(first, store_ignore_name, NULL);
-	(void) status_fail(st, "%s", why); /* a caller may be about to report an earlier failure */
+	/* Restore the error text, because a caller may be about to report an earlier failure. */
+	(void) status_fail(st, "%s", why);
 	return st != ST_OK;
 }
 

@@ -41,7 +41,8 @@ anchor(const char *root, char *out, size_t size)
 {
 	size_t len = 0;
 
-	if (store_looks_remote(root)) /* the message has the name as it was typed */
+	/* Check the name here, so that the message has it as it was typed. */
+	if (store_looks_remote(root))
 		return check_name(root) != ST_OK ? ST_USAGE : repo_is_missing(ST_NOT_FOUND, root);
 	if (root[0] != '/') {
 		KV_TRY(child_enter_dir(".", out, size - 1));
@@ -161,7 +162,8 @@ static void
 unlock(int fd)
 {
 	if (fs_close(fd) != ST_OK)
-		(void) status_detail(); /* nothing was written through it */
+		/* A failure is ignored, because nothing was written through the descriptor. */
+		(void) status_detail();
 }
 
 /* Makes a folder and its missing parents, so that they survive a power cut. */
@@ -181,7 +183,8 @@ make_path(const char *root)
 		if (fs_may_use(above, false) == ST_OK)
 			KV_TRY(fs_sync_dir(above));
 	}
-	return fs_mkdir(root); /* says what is wrong with a name that exists */
+	/* fs_mkdir() reports what is wrong with a name that exists. */
+	return fs_mkdir(root);
 }
 
 const Store store_folder = {

@@ -439,6 +439,7 @@ const Store store_remote = {
 	.lock = lock,
 	.unlock = unlock,
 	.log_file_max = 64U << 20,
-	.log_file_enough = 1U << 20, /* each round uploads the newest file again */
+	/* Keep log files small, because each round uploads the newest one again. */
+	.log_file_enough = 1U << 20,
 	.poll_ms = 1000,
 };

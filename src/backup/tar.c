@@ -135,7 +135,8 @@ put_all(const Repo *r, const Backup *b, const BackupSet *set, const BackupSink *
 			snprintf(name, sizeof name, REPO_BACKUPS "/%s/%s", b->id, f->name);
 		KV_TRY(put_file(&t, path, name, f));
 	}
-	snprintf(name, sizeof name, REPO_BACKUPS "/%s/BACKUP", b->id); /* last, as in the folder */
+	/* The file BACKUP comes last, as it does in the folder. */
+	snprintf(name, sizeof name, REPO_BACKUPS "/%s/BACKUP", b->id);
 	repo_path(r, "", name, path);
 	KV_TRY(put_file(&t, path, name, NULL));
 	if (set != NULL)

@@ -103,7 +103,8 @@ choose_without_set(const Search *s, const ShardFolder *own, Backup *out)
 	size_t n = ARRAY_COUNT(own->backups);
 
 	for (size_t i = n; i-- > 0;)
-		if (!b[i].in_set_only || b[i].end == 0) /* a damaged one is reported */
+		/* A damaged backup is chosen, too, so that its damage is reported. */
+		if (!b[i].in_set_only || b[i].end == 0)
 			return repo_find(s->repo, b[i].id, out);
 	if (n == 0 || s->wish.apart)
 		return repo_find(s->repo, NULL, out);
@@ -270,9 +271,11 @@ is_passing(Search *s, const Target *t, const Walk *walk)
 		return false;
 	if (s->has_sets && s->wish.time_ms != 0)
 		return false;
-	if (s->set != NULL) /* after the newest set nothing is known of the other shards */
+	/* After the newest set nothing is known of the other shards. */
+	if (s->set != NULL)
 		from = end = at[0];
-	else if (s->wish.time_ms == 0) /* the others end elsewhere */
+	else if (s->wish.time_ms == 0)
+		/* The other shards' logs end elsewhere. */
 		from = passing_others_end(s->repo, end);
 	s->moved = walk->moved;
 	return passing_is_near(at, n, from, end, &s->before_ms, &s->after_ms);
@@ -627,7 +630,8 @@ find(Search *s, Target *t)
 	if (s->has_sets && s->wish.time_ms != 0 && !s->wish.anyway)
 		KV_TRY(check_time(s, &of_all));
 	KV_TRY(search(s, t));
-	if (s->obstacle == OBSTACLE_MISSING && s->wish.time_ms != 0) { /* its milliseconds may be cut off */
+	/* The wanted time may have been given without its milliseconds. */
+	if (s->obstacle == OBSTACLE_MISSING && s->wish.time_ms != 0) {
 		KV_TRY(repo_has_timepoint(s->repo, &s->wish.time_ms, &has));
 		if (has) {
 			target_free(t);
@@ -660,7 +664,8 @@ target_find(const Repo *r, const Wish *w, Target *out)
 	if (st == ST_OK)
 		st = find(&s, out);
 	sets_free(&sets);
-	KV_TRY(store_failure()); /* log that could not be read may have been taken for its end */
+	/* Log that could not be read may have been taken for its end. */
+	KV_TRY(store_failure());
 	return st;
 }
 

@@ -104,7 +104,8 @@ copy_file(const Unpack *u, const char *from, const char *to, uint32_t *crc, int 
 	if (st == ST_OK) {
 		st = copy_pieces(u, linked ? *out : in, *out, crc);
 		if (st != ST_OK && fs_close(*out) != ST_OK)
-			(void) status_detail(); /* the earlier failure is reported */
+			/* A failure to close is ignored, because the earlier failure is reported. */
+			(void) status_detail();
 	}
 	closed = fs_close(in);
 	return st != ST_OK ? status_prefix(st, "copying \"%s\" to %s", from, to) : closed;
@@ -159,7 +160,8 @@ unpack_all(const Repo *r, const Backup *b, const char *to, const BackupProgress 
 		st = settle(&u);
 	beside_end(&u.sync);
 	if (u.last >= 0 && fs_close(u.last) != ST_OK)
-		(void) status_detail(); /* the earlier failure is reported */
+		/* A failure to close is ignored, because the earlier failure is reported. */
+		(void) status_detail();
 	return st;
 }
 

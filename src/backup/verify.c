@@ -340,12 +340,13 @@ repo_verify(const Repo *r, const BackupProgress *p, void (*finding)(void *arg, c
 		st = report_damage(&v, archive_index(r, &x));
 	if (st == ST_OK && x.n == 0)
 		st = report_damage(&v, archive_check_whole(r, &x, 0));
-	if (st == ST_OK && x.n > 0 && n > 0) { /* all backups have the seed of its checksums */
+	/* This check needs a backup. Any backup has the seed of the archive's checksums. */
+	if (st == ST_OK && x.n > 0 && n > 0) {
 		Lsn last = x.files[x.n - 1].from;
 
 		st = repo_find(r, NULL, &newest);
-		if (st ==
-			ST_OK) /* a backup bridges a gap before it, but the archive cannot go on without its last file */
+		/* A backup bridges a gap before it, but the archive cannot continue without its last file. */
+		if (st == ST_OK)
 			st = report_damage(&v, archive_check_whole(r, &x, newest.end < last ? newest.end : last));
 		if (st == ST_OK)
 			st = wal_offline(&newest.control);

@@ -84,7 +84,8 @@ address_option_is_secret(Slice name)
 										 "credential", "sas_url", "sig",    "auth" };
 	const char *p = (const char *) name.data;
 
-	if (is_word(p, name.len, "sslkey") || is_word(p, name.len, "env_auth")) /* a path, and a switch */
+	/* These two are not secrets: one is a path, and the other a switch. */
+	if (is_word(p, name.len, "sslkey") || is_word(p, name.len, "env_auth"))
 		return false;
 	for (size_t i = 0; i < sizeof parts / sizeof *parts; i++)
 		for (size_t at = 0, len = strlen(parts[i]); at + len <= name.len; at++)

@@ -92,7 +92,8 @@ block_reuse_free(void *block, size_t size)
 		kept.block[s][kept.count[s]++] = block;
 		return;
 	}
-	block_reuse_count(size); /* small blocks count, too, because a large arena consists of them */
+	/* Small blocks count, too, because a large arena consists of them. */
+	block_reuse_count(size);
 	if (size >= LARGE_BLOCK_MIN && kept.large != NULL)
 		kept.large->free(block, size);
 	else

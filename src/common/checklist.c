@@ -252,7 +252,8 @@ static void
 members_are_up(const Checklist *c, ChecklistFinding *f)
 {
 	for (const ChecklistMember *m = c->member; m < c->member + c->members; m++) {
-		if (strstr(m->trouble, "belongs to another cluster") != NULL) /* it may have the only new writes */
+		/* A member that belongs to another cluster may have the only new writes. */
+		if (strstr(m->trouble, "belongs to another cluster") != NULL)
 			advise(f,
 				   "sudo systemctl stop kvd  # on the other nodes, if %s was recovered or restored "
 				   "(recovery.md); else on %s",

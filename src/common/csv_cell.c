@@ -83,7 +83,8 @@ csv_write_cell(Buf *out, Slice bytes)
 		return buf_append(out, "\"\"}\"", 4);
 	}
 	for (size_t i = 0; i < bytes.len && !quote; i++)
-		quote = p[i] < 0x20 || strchr(",;|\"", p[i]) != NULL; /* other programs may take another delimiter */
+		/* Quote any common delimiter, because other programs may assume another one. */
+		quote = p[i] < 0x20 || strchr(",;|\"", p[i]) != NULL;
 	if (quote)
 		KV_TRY(buf_append(out, "\"", 1));
 	if (begins_special(behind_apostrophes(bytes)) && !is_negative_number(bytes))

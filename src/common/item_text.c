@@ -69,7 +69,8 @@ put_part(Buf *out, const Item *item, ItemPart part)
 		return escape_json(out, item->group);
 	case PART_OF_PAIRS:
 		return item_put_pairs(out, item->value);
-	case PART_OF_SCORE: /* JSON has no infinite numbers */
+	/* JSON has no infinite numbers, so those are written as strings. */
+	case PART_OF_SCORE:
 		return isinf(item->score) ? escape_json(out, item_score_text(item->score, room))
 								  : buf_append_slice(out, item_score_text(item->score, room));
 	case PART_OF_ID:

@@ -269,7 +269,8 @@ static bool
 take_whole(Json *j, uint64_t *out)
 {
 	const char *p = j->p, *end;
-	int64_t exponent, places = (int64_t) digits(j); /* digits before the point */
+	/* `places` is the number of digits before the decimal point. */
+	int64_t exponent, places = (int64_t) digits(j);
 
 	if (places == 0)
 		return false;

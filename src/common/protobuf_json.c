@@ -21,7 +21,8 @@ too_deep(void)
 typedef struct Parser {
 	Json json;
 	PbWriter writer;
-	Buf memory, bytes; /* scratch */
+	/* These two buffers are scratch space. */
+	Buf memory, bytes;
 } Parser;
 
 /* Returns whether `given` is the field name `name`, as it is or in camelCase. */

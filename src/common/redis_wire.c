@@ -124,7 +124,8 @@ put_scalar(const RedisValue *v, Buf *out)
 		return buf_append(out, "}", 1);
 	case REDIS_STRING:
 		return escape_json(out, v->text);
-	default: /* inf and nan are no numbers of JSON */
+	/* JSON has no numbers for inf and nan. */
+	default:
 		return v->text.len == 0 || memchr(v->text.data, 'n', v->text.len) != NULL
 				   ? escape_json(out, v->text)
 				   : buf_append_slice(out, v->text);

@@ -284,7 +284,8 @@ scram_server_finish(ScramServer *s, Slice text, const ScramKeys *keys, int n, Bu
 		return bad("the text is too long");
 	if (!next_field(&rest, 'c', &binding) || !next_field(&rest, 'r', &nonce))
 		return bad("the last message has to be c=BINDING,r=NONCE,p=PROOF");
-	while (rest.len > 1 && rest.data[0] != 'p') /* extensions, of which we know none */
+	/* Skip extensions, of which kvd knows none. */
+	while (rest.len > 1 && rest.data[0] != 'p')
 		if (!next_field(&rest, (char) rest.data[0], &other))
 			return bad("the last message has a field without a name");
 	before = text.len - rest.len - 1;

@@ -124,7 +124,8 @@ shard_map_find(const ShardMap *m, Slice prefix, Slice key)
 	const ShardRange *r = shard_map_ranges(m, &n);
 
 	KV_DEBUG_ASSERT(n > 0);
-	while (n - low > 1) { /* r[low].start <= sort key < r[n].start */
+	/* The loop keeps r[low].start <= sort key < r[n].start. */
+	while (n - low > 1) {
 		size_t middle = low + (n - low) / 2;
 
 		if (shard_sort_key_is_from(r[middle].start, prefix, key))
@@ -140,7 +141,8 @@ shard_sort_key_cut(Placement placement, int database, Slice key)
 {
 	uint8_t slot[SHARD_SORT_KEY_PREFIX];
 
-	if (database == 0 && placement == PLACEMENT_HASHED) /* no range divides a slot */
+	/* No range divides a slot. */
+	if (database == 0 && placement == PLACEMENT_HASHED)
 		key = slice_of(slot, shard_sort_key_prefix(placement, key, slot));
 	return cut_in(database, key);
 }

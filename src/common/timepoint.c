@@ -39,7 +39,8 @@ timepoint_text_exact(uint64_t ms, char out[TIMEPOINT_TEXT])
 	const char *zone;
 
 	timepoint_text(ms, whole);
-	zone = strrchr(whole, ' '); /* a deadline's year may have up to nine digits */
+	/* A deadline's year may have up to nine digits. */
+	zone = strrchr(whole, ' ');
 	if (zone == NULL)
 		zone = whole + strlen(whole);
 	if (ms % 1000 != 0)

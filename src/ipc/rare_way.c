@@ -18,7 +18,7 @@
 
 #define SEED_WORD "seed="
 
-/* Any backend writes any field. */
+/* The counts of random draws for each rare path, and of those that forced it. Any backend writes any field. */
 typedef struct Draws {
 	_Alignas(64) _Atomic uint64_t made[RARE_WAYS];
 	_Atomic uint64_t forced[RARE_WAYS];

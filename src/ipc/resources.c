@@ -17,7 +17,7 @@
 
 #define FRESH_NS (100 * MS_NS)
 
-/* Any backend writes any field. */
+/* The cached measurement of the node's memory and processor time. Any backend writes any field. */
 typedef struct Measured {
 	_Alignas(64) _Atomic uint64_t at_ns; /* When the sum was last measured, or 0 if never. */
 	_Atomic uint64_t private_bytes, peak_bytes;

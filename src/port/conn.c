@@ -42,7 +42,8 @@ tcp_stale(Conn *c)
 static void
 tcp_close(Conn *c)
 {
-	(void) c; /* closing the socket is all that TCP needs */
+	/* Closing the socket is all that TCP needs. */
+	(void) c;
 }
 
 const ConnKind conn_tcp = { .sendv = tcp_sendv, .stale = tcp_stale, .close = tcp_close };
@@ -62,7 +63,8 @@ conn_close(Conn *c)
 	if (c->fd < 0)
 		return;
 	c->kind->close(c);
-	(void) close(c->fd); /* a socket: no data of ours depends on the result */
+	/* The result is ignored, because no data depends on the closing of a socket. */
+	(void) close(c->fd);
 	*c = (Conn) CONN_NONE;
 }
 
@@ -182,7 +184,8 @@ conn_wait(const Conn *c, int want, uint64_t until_ns)
 void
 conn_stop_reading(Conn *c)
 {
-	(void) shutdown(c->fd, SHUT_RD); /* fails only when the connection is gone, which ends receiving, too */
+	/* This fails only when the connection is gone, which ends receiving, too. */
+	(void) shutdown(c->fd, SHUT_RD);
 }
 
 Status

@@ -37,10 +37,12 @@ core_allow(bool allowed)
 	kept = allowed;
 	if (getrlimit(RLIMIT_CORE, &r) == 0) {
 		r.rlim_cur = allowed ? r.rlim_max : 0;
-		(void) setrlimit(RLIMIT_CORE, &r); /* below the hard limit: always allowed */
+		/* This cannot fail, because a value up to the hard limit is always allowed. */
+		(void) setrlimit(RLIMIT_CORE, &r);
 	}
 	if (fd < 0)
-		return; /* this system has no coredump_filter */
+		/* This system has no coredump_filter. */
+		return;
 	(void) !write(fd, filter, strlen(filter));
 	(void) close(fd);
 }
@@ -71,7 +73,8 @@ core_map_hidden(size_t bytes)
 	if (p == MAP_FAILED)
 		return NULL;
 #ifdef MADV_DONTDUMP
-	(void) madvise(p, bytes, MADV_DONTDUMP); /* refused only by a kernel that does not know it */
+	/* Only a kernel that does not know this advice refuses it. */
+	(void) madvise(p, bytes, MADV_DONTDUMP);
 #endif
 	return p;
 }

@@ -120,15 +120,18 @@ follows_call(uintptr_t p)
 	if (p % 4 != 0 || p - code_begin < 4)
 		return false;
 	memcpy(&before, (const void *) (p - 4), sizeof before);
-	return (before & 0xfc000000u) == 0x94000000u || (before & 0xfffffc1fu) == 0xd63f0000u; /* bl, blr */
+	/* These are the call instructions bl and blr. */
+	return (before & 0xfc000000u) == 0x94000000u || (before & 0xfffffc1fu) == 0xd63f0000u;
 #else
 	const uint8_t *at = (const uint8_t *) p;
 
 	if (p - code_begin < 7)
 		return false;
-	if (at[-5] == 0xe8) /* call to a distance of 32 bits */
+	/* 0xe8 is a call with a 32-bit distance. */
+	if (at[-5] == 0xe8)
 		return true;
-	for (int n = 2; n <= 7; n++) /* call by register or memory: ff /2, and what its kind of address takes */
+	/* A call through a register or memory is ff /2, followed by the bytes that its kind of address takes. */
+	for (int n = 2; n <= 7; n++)
 		if (at[-n] == 0xff && (at[1 - n] & 0x38) == 0x10)
 			return true;
 	return false;
@@ -241,10 +244,12 @@ on_crash(int signo, siginfo_t *info, void *context)
 			report(signals[i].name, info, context);
 #ifdef __linux__
 	if (!core_allowed())
-		(void) prctl(PR_SET_DUMPABLE, 0); /* registers hold some bytes of memory, too */
+		/* Forbid the dump, because the registers contain some bytes of memory, too. */
+		(void) prctl(PR_SET_DUMPABLE, 0);
 #endif
 	(void) raise(signo);
-	_exit(EXIT_OF_SIGNAL + signo); /* process 1 of a container does not die of it */
+	/* Process 1 of a container does not die of the raised signal. */
+	_exit(EXIT_OF_SIGNAL + signo);
 }
 
 #ifdef __linux__
@@ -262,20 +267,23 @@ on_object(struct dl_phdr_info *info, size_t size, void *arg)
 			code_end = code_begin + h->p_memsz;
 		}
 	}
-	return 1; /* the first object is the program itself */
+	/* The first object is the program itself. */
+	return 1;
 }
 #endif
 
 void
 crash_begin(void)
 {
-	static char stack[65536]; /* the kernel puts all registers there, some kB */
+	/* The kernel saves all registers on this signal stack, which takes some kB. */
+	static char stack[65536];
 	struct sigaction act = { .sa_flags = SA_SIGINFO | SA_ONSTACK | SA_RESETHAND | SA_NODEFER }, old;
 	stack_t other = { .ss_sp = stack, .ss_size = sizeof stack };
 
 #ifdef __linux__
 	(void) dl_iterate_phdr(on_object, NULL);
-	stack_end = (uintptr_t) environ; /* the environment lies above all stack frames */
+	/* The environment lies above all stack frames. */
+	stack_end = (uintptr_t) environ;
 #endif
 	if (sigaltstack(&other, NULL) != 0)
 		act.sa_flags &= ~SA_ONSTACK;

@@ -60,7 +60,8 @@ fs_new_files_belong_to(const char *dir, long user)
 		(fd = mkstemp(path)) < 0)
 		return false;
 	belongs = fstat(fd, &st) == 0 && (long) st.st_uid == user;
-	close(fd); /* nothing was written through it */
+	/* The result is ignored, because nothing was written through the descriptor. */
+	close(fd);
 	return unlink(path) == 0 && belongs;
 }
 
@@ -119,7 +120,8 @@ give_all(int fd, const struct stat *owner, bool below)
 	Status s = ST_OK;
 
 	if (dir == NULL) {
-		close(fd); /* nothing was written through it */
+		/* The result is ignored, because nothing was written through the descriptor. */
+		close(fd);
 		return status_fail_errno(ST_IO_ERROR, "cannot read a directory");
 	}
 	while (s == ST_OK && (e = readdir(dir)) != NULL) {
@@ -127,7 +129,8 @@ give_all(int fd, const struct stat *owner, bool below)
 			fstatat(fd, e->d_name, &st, AT_SYMLINK_NOFOLLOW) != 0 ||
 			(!S_ISDIR(st.st_mode) && st.st_nlink != 1))
 			continue;
-		if ((st.st_uid != owner->st_uid || st.st_gid != owner->st_gid) && /* some mounts refuse any chown */
+		/* Change the owner only if it differs, because some mounts refuse any chown. */
+		if ((st.st_uid != owner->st_uid || st.st_gid != owner->st_gid) &&
 			fchownat(fd, e->d_name, owner->st_uid, owner->st_gid, AT_SYMLINK_NOFOLLOW) != 0)
 			s = status_fail_errno(ST_IO_ERROR, "cannot give \"%s\" to user %lu", e->d_name,
 								  (unsigned long) owner->st_uid);
@@ -157,6 +160,7 @@ fs_give_to_owner(const char *path)
 	s = fstat(fd, &st) == 0 ? ST_OK : status_fail_errno(ST_IO_ERROR, "cannot look at directory \"%s\"", path);
 	if (s == ST_OK && st.st_uid != 0)
 		return give_all(fd, &st, true);
-	close(fd); /* nothing was written through it */
+	/* The result is ignored, because nothing was written through the descriptor. */
+	close(fd);
 	return s;
 }

@@ -15,7 +15,8 @@ fs_allocate(const char *path, uint64_t bytes)
 	int fd, rc = 0;
 
 	KV_TRY(fs_open(path, FS_CREATE, &fd));
-	if (fs == &fs_posix && bytes > 0) /* the descriptors of a simulated disk mean nothing to the kernel */
+	/* The descriptors of a simulated disk mean nothing to the kernel. */
+	if (fs == &fs_posix && bytes > 0)
 		do
 			rc = posix_fallocate(fd, 0, (off_t) bytes);
 		while (rc == EINTR);

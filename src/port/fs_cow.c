@@ -32,7 +32,8 @@ fs_change_in_place(const char *dir)
 		return;
 	if (ioctl(fd, FS_IOC_GETFLAGS, &flags) == 0 && (flags & FS_NOCOW_FL) == 0) {
 		flags |= FS_NOCOW_FL;
-		(void) ioctl(fd, FS_IOC_SETFLAGS, &flags); /* most file systems have no such thing and need none */
+		/* A failure is ignored, because most file systems have no copy-on-write to switch off. */
+		(void) ioctl(fd, FS_IOC_SETFLAGS, &flags);
 	}
 	close(fd);
 #else

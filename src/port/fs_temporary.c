@@ -34,7 +34,8 @@ fs_map_temporary(const char *path, size_t bytes, void **out)
 	int error = fd < 0 || unlink(path) != 0 ? errno : allocate_and_map(fd, bytes, out);
 
 	if (fd >= 0)
-		(void) close(fd); /* nothing was written through it */
+		/* The result is ignored, because nothing was written through the descriptor. */
+		(void) close(fd);
 	if (error == 0)
 		return ST_OK;
 	return status_fail(error == ENOSPC || error == EDQUOT || error == EFBIG ? ST_NO_SPACE : ST_IO_ERROR,
@@ -45,17 +46,20 @@ fs_map_temporary(const char *path, size_t bytes, void **out)
 void
 fs_expect_random_access(void *memory, size_t bytes)
 {
-	(void) posix_madvise(memory, bytes, POSIX_MADV_RANDOM); /* a hint may fail */
+	/* This is only a hint, so it may fail. */
+	(void) posix_madvise(memory, bytes, POSIX_MADV_RANDOM);
 }
 
 void
 fs_expect_whole_read(void *memory, size_t bytes)
 {
-	(void) posix_madvise(memory, bytes, POSIX_MADV_WILLNEED); /* a hint may fail */
+	/* This is only a hint, so it may fail. */
+	(void) posix_madvise(memory, bytes, POSIX_MADV_WILLNEED);
 }
 
 void
 fs_unmap_temporary(void *memory, size_t bytes)
 {
-	(void) munmap(memory, bytes); /* it fails only for a range that is no mapping */
+	/* munmap() fails only for a range that is not a mapping. */
+	(void) munmap(memory, bytes);
 }

@@ -40,7 +40,8 @@ keep_only(int line)
 	long most = sysconf(_SC_OPEN_MAX);
 
 	for (int fd = 0; null >= 0 && fd < LINE; fd++)
-		(void) dup2(null, fd); /* both are open, so it cannot fail */
+		/* dup2() cannot fail, because both descriptors are open. */
+		(void) dup2(null, fd);
 	(void) dup2(line, LINE);
 #ifdef SYS_close_range
 	if (syscall(SYS_close_range, LINE + 1, ~0U, 0) == 0)
@@ -56,9 +57,11 @@ keep(int line, const KeeperWork *work)
 	struct pollfd owner = { .fd = LINE, .events = POLLIN };
 	int ready;
 
-	(void) setsid(); /* a new child leads no group, so it cannot fail */
+	/* setsid() cannot fail, because a new child leads no process group. */
+	(void) setsid();
 	proc_signal(SIGINT, SIG_IGN);
-	proc_signal(SIGTERM, SIG_IGN); /* a service manager sends it to all processes at once */
+	/* A service manager sends SIGTERM to all processes at once. */
+	proc_signal(SIGTERM, SIG_IGN);
 	proc_signal(SIGHUP, SIG_IGN);
 	child_unblock_signals();
 	keep_only(line);
@@ -77,7 +80,8 @@ keeper_start(Keeper *k, const KeeperWork *work)
 
 	if (socketpair(AF_UNIX, SOCK_STREAM, 0, line) != 0)
 		return status_fail_errno(ST_IO_ERROR, "cannot make a pair of sockets");
-	(void) fcntl(line[0], F_SETFD, FD_CLOEXEC); /* it cannot fail on a new descriptor */
+	/* fcntl() cannot fail on a new descriptor. */
+	(void) fcntl(line[0], F_SETFD, FD_CLOEXEC);
 	st = child_fork(&k->pid);
 	if (st == ST_OK && k->pid == 0)
 		keep(line[1], work);
@@ -93,7 +97,8 @@ keeper_end(Keeper *k)
 {
 	if (k->pid == 0)
 		return;
-	(void) shutdown(k->line, SHUT_RDWR); /* children may have the descriptor, too */
+	/* close() alone would not be noticed, because children may have the descriptor, too. */
+	(void) shutdown(k->line, SHUT_RDWR);
 	(void) close(k->line);
 	while (waitpid(k->pid, NULL, 0) < 0 && errno == EINTR)
 		;

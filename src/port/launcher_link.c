@@ -146,7 +146,8 @@ launcher_link_attach(void)
 		fcntl(sockets[1], F_SETFD, FD_CLOEXEC) != 0 || unsetenv(VARIABLE) != 0)
 		return status_fail(ST_BAD_SETTING, "only kvd-redis-server of this version may set " VARIABLE);
 	KV_TRY(map_memory());
-	(void) close(memory_fd); /* the mapping keeps the memory */
+	/* The mapping keeps the memory after the descriptor is closed. */
+	(void) close(memory_fd);
 	return ST_OK;
 }
 

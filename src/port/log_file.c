@@ -51,7 +51,8 @@ follow_name(void)
 	if (exists ? same_file(log_fd, &s) : errno != ENOENT || fstat(log_fd, &s) != 0)
 		return;
 	if (log_file_reopen() == 0 && !exists)
-		(void) fchmod(log_fd, s.st_mode & 0666); /* at worst it stays 0600 */
+		/* If this fails, the file keeps its mode 0600. */
+		(void) fchmod(log_fd, s.st_mode & 0666);
 }
 
 bool
@@ -98,7 +99,8 @@ log_file_reopen(void)
 		(errors_too && dup2(fd, STDERR_FILENO) < 0))
 		err = errno;
 	if (fd >= 0)
-		(void) close(fd); /* nothing was written through it */
+		/* The result is ignored, because nothing was written through the descriptor. */
+		(void) close(fd);
 	if (log_fd > STDERR_FILENO)
 		(void) fcntl(log_fd, F_SETFD, FD_CLOEXEC);
 	errno = saved;

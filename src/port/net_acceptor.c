@@ -126,5 +126,6 @@ net_acceptor_await_bytes(const NetAcceptor *a, int fd, int timeout_ms)
 
 	for (int i = 0; i <= n; i++)
 		p[i] = (struct pollfd){ .fd = i < n ? a->listeners[i] : fd, .events = POLLIN };
-	(void) poll(p, (nfds_t) n + 1, timeout_ms); /* after a failure, the connection counts as silent */
+	/* After a failure, the connection counts as silent. */
+	(void) poll(p, (nfds_t) n + 1, timeout_ms);
 }

@@ -134,7 +134,8 @@ net_connect(const char *host, uint16_t port, int timeout_ms, int *fd)
 		errno = err;
 		return status_fail_errno(ST_CANNOT_CONNECT, "cannot connect to %s port %u", host, port);
 	}
-	(void) fcntl(*fd, F_SETFL, 0); /* this cannot fail on an open socket */
+	/* This cannot fail on an open socket. */
+	(void) fcntl(*fd, F_SETFL, 0);
 	(void) setsockopt(*fd, IPPROTO_TCP, TCP_NODELAY, &one, sizeof one);
 	return ST_OK;
 }

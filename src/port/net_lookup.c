@@ -109,7 +109,8 @@ look_up(int out, pid_t parent, const char *host, uint16_t port)
 	else if (net_resolve(host, port, a.address, NET_LOOKUP_ADDRESSES, &n, &named) != ST_OK)
 		snprintf(a.why, sizeof a.why, "%s", status_detail());
 	a.n = n;
-	(void) !write(out, &a, sizeof a); /* if the parent has stopped reading, it needs no answer */
+	/* If the parent has stopped reading, it needs no answer. */
+	(void) !write(out, &a, sizeof a);
 	_exit(0);
 }
 

@@ -46,7 +46,8 @@ net_poller_change(NetPoller *p, int fd, int wanted, void *tag)
 void
 net_poller_remove(NetPoller *p, int fd)
 {
-	(void) epoll_ctl(p->fd, EPOLL_CTL_DEL, fd, NULL); /* it fails only if the descriptor is not in the set */
+	/* This fails only if the descriptor is not in the set. */
+	(void) epoll_ctl(p->fd, EPOLL_CTL_DEL, fd, NULL);
 }
 
 int

@@ -87,7 +87,8 @@ net_unix_listen(const char *path, mode_t mode, gid_t group, int backlog, int *fd
 
 		st = status_fail_errno(ST_BAD_SETTING, "cannot make the socket \"%s\"", path);
 		if (!is_taken)
-			(void) unlink(path); /* exfat-fuse makes a plain file instead; mostly there is none */
+			/* exfat-fuse leaves a plain file instead of a socket. Usually there is nothing to remove. */
+			(void) unlink(path);
 		return st;
 	}
 	if (group != (gid_t) -1 && chown(path, (uid_t) -1, group) != 0)

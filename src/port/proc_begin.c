@@ -113,7 +113,8 @@ proc_most_fds(void)
 
 		r.rlim_cur = r.rlim_max;
 		if (setrlimit(RLIMIT_NOFILE, &r) != 0)
-			r.rlim_cur = soft; /* macOS: more than OPEN_MAX is refused */
+			/* macOS refuses a limit above OPEN_MAX. */
+			r.rlim_cur = soft;
 	}
 	return r.rlim_cur < INT_MAX ? (int) r.rlim_cur : INT_MAX;
 }

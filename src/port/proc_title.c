@@ -116,7 +116,8 @@ proc_title_state(const char state[PROC_STATE_BYTES])
 void
 proc_title(const char *title)
 {
-	(void) prctl(PR_SET_NAME, title); /* the kernel keeps 15 bytes */
+	/* The kernel keeps only 15 bytes of the name. */
+	(void) prctl(PR_SET_NAME, title);
 	kind = title;
 	proc_title_detail("");
 }

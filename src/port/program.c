@@ -79,10 +79,12 @@ become(const Program *p, const char *const *argv, const char *dir, Slice variabl
 	int err;
 
 	child_unblock_signals();
-	child_private_umask(); /* the files that it makes may hold keys and values */
+	/* The files that the program creates may contain keys and values. */
+	child_private_umask();
 	if (set_variables(variables) && dup2(in, STDIN_FILENO) >= 0 && dup2(p->out, STDOUT_FILENO) >= 0 &&
 		dup2(p->err, STDERR_FILENO) >= 0) {
-		(void) !chdir(dir); /* only relative names need it, and the program reports those */
+		/* A failure is ignored: only relative names need the directory, and the program reports those. */
+		(void) !chdir(dir);
 		execvp(argv[0], (char *const *) (uintptr_t) argv);
 	}
 	err = errno;
@@ -99,7 +101,8 @@ launch(Program *p, const char *const *argv, const char *dir, Slice variables, in
 
 	if (pipe(report) != 0)
 		return status_fail_errno(ST_IO_ERROR, "cannot make a pipe");
-	(void) fcntl(report[0], F_SETFD, FD_CLOEXEC); /* it cannot fail on a new descriptor */
+	/* fcntl() cannot fail on a new descriptor. */
+	(void) fcntl(report[0], F_SETFD, FD_CLOEXEC);
 	(void) fcntl(report[1], F_SETFD, FD_CLOEXEC);
 	st = child_fork(&p->pid);
 	if (st == ST_OK && p->pid == 0) {

@@ -158,7 +158,8 @@ load_file(const char *path)
 	st = check_owner(fd, path);
 	if (st == ST_OK)
 		st = read_all(fd, path);
-	(void) close(fd); /* the file was only read */
+	/* The result is ignored, because the file was only read. */
+	(void) close(fd);
 	if (st == ST_OK)
 		page->known = page->next;
 	secret_wipe(&page->next, sizeof page->next);

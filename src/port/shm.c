@@ -122,7 +122,8 @@ map_fresh(size_t bytes)
 		return MAP_FAILED;
 	p = mmap(NULL, bytes, PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
 	err = errno;
-	close(fd); /* the mapping keeps the memory */
+	/* The mapping keeps the memory after the descriptor is closed. */
+	close(fd);
 	errno = err;
 	return p;
 }
@@ -147,13 +148,16 @@ shm_touch(void *p, size_t bytes)
 #ifdef MADV_POPULATE_WRITE
 	if (madvise(p, bytes, MADV_POPULATE_WRITE) == 0)
 		return 0;
-	if (errno == EFAULT) /* an access would have caused SIGBUS */
+	/* EFAULT means that an access would have caused SIGBUS. */
+	if (errno == EFAULT)
 		return ENOSPC;
-	if (errno != EINVAL) /* EINVAL: Linux before 5.14 */
+	/* Linux before 5.14 answers EINVAL. */
+	if (errno != EINVAL)
 		return errno;
 #endif
 	for (size_t at = 0; at < bytes;
-		 at += SMALL_PAGE_LEAST) /* it may be in use, and a read makes the page, too */
+		 /* Only read each page: the memory may be in use, and a read creates the page, too. */
+		 at += SMALL_PAGE_LEAST)
 		(void) ((const volatile char *) p)[at];
 	return 0;
 }
@@ -178,7 +182,8 @@ proc_shm_map(size_t bytes, void **out)
 	if (p == MAP_FAILED)
 		return shm_fail(bytes, errno);
 #ifdef MADV_NOHUGEPAGE
-	(void) madvise(p, bytes, MADV_NOHUGEPAGE); /* a system without large pages has none to refuse */
+	/* A failure is ignored, because a system without large pages has none to refuse. */
+	(void) madvise(p, bytes, MADV_NOHUGEPAGE);
 #endif
 	*out = p;
 	return ST_OK;

@@ -27,7 +27,8 @@
 #if defined __linux__ && defined MAP_ANONYMOUS
 
 #ifndef MADV_COLLAPSE
-#define MADV_COLLAPSE 25 /* newer than the C library's headers */
+/* This constant is newer than the C library's headers. */
+#define MADV_COLLAPSE 25
 #endif
 #ifndef MAP_HUGE_SHIFT
 #define MAP_HUGE_SHIFT 26
@@ -43,7 +44,8 @@
 static size_t
 joined_size(void)
 {
-	static size_t size = SIZE_MAX; /* SIZE_MAX until the first call; children inherit the result */
+	/* This is SIZE_MAX until the first call. Children inherit the result. */
+	static size_t size = SIZE_MAX;
 	char text[32];
 
 	if (size != SIZE_MAX)
@@ -80,7 +82,8 @@ map_reserved(size_t bytes, size_t page)
 		return NULL;
 	if (madvise(p, bytes, MADV_POPULATE_WRITE) == 0)
 		return p;
-	munmap(p, bytes); /* a control group allows fewer: touching them would be SIGBUS */
+	/* A control group allows fewer large pages, and touching the others would cause SIGBUS. */
+	munmap(p, bytes);
 #else
 	(void) bytes;
 	(void) page;
@@ -159,8 +162,8 @@ proc_shm_map_large(size_t bytes, bool all, void **out, ProcLarge *large)
 		if (p == MAP_FAILED)
 			return shm_fail(bytes, errno);
 		*large = (ProcLarge){ 0, true };
-		(void) madvise(p, bytes,
-					   MADV_HUGEPAGE); /* where the system's settings give them at the first touch */
+		/* Ask for large pages at the first touch, where the system's settings allow that. */
+		(void) madvise(p, bytes, MADV_HUGEPAGE);
 		if (joined > 0)
 			join_first(p, bytes, page, all, large);
 	}

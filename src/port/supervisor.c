@@ -63,10 +63,11 @@ supervisor_tell(const char *lines)
 	fd = socket(AF_UNIX, SOCK_DGRAM, 0);
 	if (fd < 0)
 		return status_fail_errno(ST_IO_ERROR, "cannot make a socket");
-	(void) setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &patience,
-					  sizeof patience); /* without it the wait may be longer */
+	/* If this fails, the send may only wait longer. */
+	(void) setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &patience, sizeof patience);
 	if (sendto(fd, lines, strlen(lines), MSG_NOSIGNAL, (struct sockaddr *) &address, len) < 0)
 		st = status_fail_errno(ST_IO_ERROR, "cannot send to the socket %s", name);
-	(void) close(fd); /* nothing is buffered in it */
+	/* The result is ignored, because nothing is buffered in the socket. */
+	(void) close(fd);
 	return st;
 }

@@ -48,7 +48,8 @@ no_passphrase(char *to, int size, int writing, void *arg)
 	(void) size;
 	(void) writing;
 	(void) arg;
-	return 0; /* never prompt for a passphrase */
+	/* Never prompt for a passphrase. */
+	return 0;
 }
 
 /*
@@ -150,9 +151,10 @@ tls_server_context(const TlsOptions *f, TlsContext **out)
 	(void) SSL_CTX_set_ciphersuites((*out)->ctx, SUITES);
 	SSL_CTX_set_options((*out)->ctx,
 						SSL_OP_NO_TICKET | SSL_OP_CIPHER_SERVER_PREFERENCE | SSL_OP_PRIORITIZE_CHACHA);
-	(void) SSL_CTX_set_num_tickets((*out)->ctx, 0); /* the option alone still sends them in version 1.3 */
-	(void) SSL_CTX_set_mode((*out)->ctx,
-							SSL_MODE_RELEASE_BUFFERS); /* they would cost each idle client 33 kB */
+	/* SSL_OP_NO_TICKET alone still sends session tickets in TLS 1.3. */
+	(void) SSL_CTX_set_num_tickets((*out)->ctx, 0);
+	/* OpenSSL's buffers would cost each idle client 33 kB. */
+	(void) SSL_CTX_set_mode((*out)->ctx, SSL_MODE_RELEASE_BUFFERS);
 	SSL_CTX_set_alpn_select_cb((*out)->ctx, choose_protocol, NULL);
 	if (f->cert[0] != '\0' || f->key[0] != '\0')
 		st = tls_use_certificate(*out, f);

@@ -69,7 +69,8 @@ control(BIO *bio, int command, long number, void *p)
 	(void) bio;
 	(void) number;
 	(void) p;
-	return command == BIO_CTRL_FLUSH; /* the rest does not apply */
+	/* No other BIO command applies here. */
+	return command == BIO_CTRL_FLUSH;
 }
 
 static int
@@ -148,7 +149,8 @@ tls_note(SSL *ssl, const char *fmt, ...)
 	va_list args;
 
 	if (t == NULL || t->why[0] != '\0')
-		return; /* the first reason is kept */
+		/* The first reason is kept. */
+		return;
 	va_start(args, fmt);
 	vsnprintf(t->why, sizeof t->why, fmt, args);
 	va_end(args);
@@ -291,7 +293,8 @@ decrypt(Tls *t, uint8_t *out, size_t len, bool *end)
 		}
 		t->ended |= SSL_get_error(t->ssl, 0) != SSL_ERROR_WANT_READ;
 		if (got > 0 || !t->ended)
-			break; /* a failure is met again by the next call */
+			/* If this was a failure, the next call meets it again. */
+			break;
 		*end = SSL_get_error(t->ssl, 0) == SSL_ERROR_ZERO_RETURN;
 		return -1;
 	}
@@ -465,7 +468,8 @@ tls_goodbye(Conn *c)
 	t->sealed = false;
 	ERR_clear_error();
 	(void) SSL_shutdown(t->ssl);
-	(void) tls_flush(c, MSG_NOSIGNAL | MSG_DONTWAIT); /* one that does not go at once is not needed */
+	/* If the goodbye cannot be sent at once, it is not needed. */
+	(void) tls_flush(c, MSG_NOSIGNAL | MSG_DONTWAIT);
 }
 
 static void

@@ -105,9 +105,11 @@ describe(const char *path, Content wanted)
 
 	if (f == NULL)
 		return "";
-	(void) setvbuf(f, NULL, _IONBF, 0); /* no copy of a key stays in a buffer */
+	/* Read without a buffer, so that no copy of a key stays in one. */
+	(void) setvbuf(f, NULL, _IONBF, 0);
 	words = describe_bytes(slice_of(head, fread(head, 1, sizeof head, f)), wanted);
-	(void) fclose(f); /* it was only read */
+	/* The result is ignored, because the file was only read. */
+	(void) fclose(f);
 	secret_wipe(head, sizeof head);
 	return words;
 }
@@ -217,7 +219,8 @@ tls_use_ca(TlsContext *t, const char *ca, bool server)
 		return unusable(ca, "certificate of a CA", WANT_CERTIFICATE);
 	/* An issuing CA in the file is trusted by itself. Its root would vouch for all other CAs below that root, too. */
 	(void) X509_VERIFY_PARAM_set_flags(SSL_CTX_get0_param(t->ctx), X509_V_FLAG_PARTIAL_CHAIN);
-	if (server) /* clients choose their certificate by these names */
+	/* Clients choose their certificate by these names. */
+	if (server)
 		SSL_CTX_set_client_CA_list(t->ctx, SSL_load_client_CA_file(ca));
 	return ST_OK;
 }

@@ -67,7 +67,8 @@ prove(Tls *t)
 	uint8_t proof[TLS_PROOF];
 	size_t n;
 
-	if (t->prove == NULL || SSL_session_reused(t->ssl)) /* a pre-shared key has proved both */
+	/* A pre-shared key has already authenticated both sides. */
+	if (t->prove == NULL || SSL_session_reused(t->ssl))
 		return 1;
 	if (!t->proved &&
 		(!t->prove(t->ssl, t->client, false, proof) || SSL_write_ex(t->ssl, proof, sizeof proof, &n) != 1))
@@ -97,7 +98,8 @@ tls_shake(Conn *c, bool receiving)
 			done = prove(t);
 			code = done == 0 ? SSL_ERROR_WANT_READ : SSL_ERROR_SSL;
 		}
-		n = tls_flush(c, tls_flags(t)); /* after a failure, this sends the alert with its reason */
+		/* After a failure, this sends the alert with its reason. */
+		n = tls_flush(c, tls_flags(t));
 		if (done != 1 && code != SSL_ERROR_WANT_READ)
 			return tls_broken(c);
 		if (n != 1)
@@ -106,7 +108,8 @@ tls_shake(Conn *c, bool receiving)
 			return tls_broken(c);
 		if (done == 1) {
 			t->ready = true;
-			c->recv_needs = CONN_READ; /* either direction may have waited for the handshake */
+			/* Either direction may have waited for the handshake. */
+			c->recv_needs = CONN_READ;
 			c->send_needs = CONN_WRITE;
 			return 1;
 		}

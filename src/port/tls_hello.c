@@ -32,9 +32,12 @@ offered_protocols(Slice hello)
 	Slice rest = slice_after(hello, hello.len < BEFORE_SESSION_ID ? hello.len : BEFORE_SESSION_ID),
 		  extensions;
 
-	(void) take_vector(&rest, 1); /* the session */
-	(void) take_vector(&rest, 2); /* ciphers */
-	(void) take_vector(&rest, 1); /* compression */
+	/* Skip the session id. */
+	(void) take_vector(&rest, 1);
+	/* Skip the cipher suites. */
+	(void) take_vector(&rest, 2);
+	/* Skip the compression methods. */
+	(void) take_vector(&rest, 1);
 	extensions = take_vector(&rest, 2);
 	while (extensions.len >= 4) {
 		bool wanted = extensions.data[0] == 0 && extensions.data[1] == EXTENSION_ALPN;

@@ -132,7 +132,8 @@ key_of(SSL *ssl, int line)
 static int
 offer(SSL *ssl, const EVP_MD *hash, const unsigned char **name, size_t *len, SSL_SESSION **key)
 {
-	static _Thread_local Offer offered; /* lives until the hello is made */
+	/* The offer has to live until the ClientHello is built. */
+	static _Thread_local Offer offered;
 
 	*key = NULL;
 	if (!secret_known() || config.peer_tls == PEER_TLS_CERTIFICATE ||
@@ -214,7 +215,8 @@ signs(void)
 	const char *const names[] = { config.tls_cert_file, config.tls_key_file, config.peer_ca_file };
 	Signs s;
 
-	memset(&s, 0, sizeof s); /* compared as bytes */
+	/* Clear the padding, too, because the struct is compared as bytes. */
+	memset(&s, 0, sizeof s);
 	s.peer_tls = config.peer_tls;
 	if (config.peer_ca_file[0] != '\0')
 		file_signs(names, &s.files);

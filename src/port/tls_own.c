@@ -32,7 +32,8 @@ signs(void)
 	const char *const names[] = { config.tls_cert_file, config.tls_key_file, config.tls_ca_file };
 	Signs s;
 
-	memset(&s, 0, sizeof s); /* compared as bytes */
+	/* Clear the padding, too, because the struct is compared as bytes. */
+	memset(&s, 0, sizeof s);
 	s.tls = config.tls;
 	s.tls_min_version = config.tls_min_version;
 	s.nodes = tls_nodes();

@@ -24,7 +24,8 @@ tunnel_sockets(int pair[2])
 void
 tunnel_end_output(int fd)
 {
-	(void) shutdown(fd, SHUT_WR); /* it fails only if the other side has gone */
+	/* This fails only if the other side has gone. */
+	(void) shutdown(fd, SHUT_WR);
 }
 
 static ssize_t

@@ -123,7 +123,7 @@ bit_bswap(lua_State *L)
 	return push_bits(L, __builtin_bswap32(bits_at(L, 1)));
 }
 
-/* A negative number of digits asks for capitals. */
+/* Implements bit.tohex(). A negative number of digits asks for capitals. */
 static int
 bit_tohex(lua_State *L)
 {

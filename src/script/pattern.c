@@ -161,7 +161,7 @@ match_longest(Matcher *m, size_t at, Class c, size_t least, size_t most)
 	return end;
 }
 
-/* The quantifier -: as few bytes as possible. */
+/* Matches a class with the quantifier -, which takes as few bytes as possible. */
 static size_t
 match_shortest(Matcher *m, size_t at, Class c)
 {

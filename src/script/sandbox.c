@@ -364,7 +364,7 @@ own_clock(lua_State *L)
 	return 1;
 }
 
-/* As in Valkey, `os` has nothing but the processor time. */
+/* Opens the library `os`. As in Valkey, it has nothing but the processor time. */
 static void
 open_os(lua_State *L)
 {

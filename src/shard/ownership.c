@@ -127,7 +127,8 @@ ownership_find(const Ownership *o, Slice prefix, Slice key)
 {
 	uint32_t low = 0, high = o->n;
 
-	while (high - low > 1) { /* range[low].start <= the sort key < range[high].start */
+	/* The loop keeps range[low].start <= the sort key < range[high].start. */
+	while (high - low > 1) {
 		uint32_t middle = low + (high - low) / 2;
 
 		if (shard_sort_key_is_from(cut_slice(&o->range[middle].start), prefix, key))

@@ -23,7 +23,7 @@
 #define NEXT_ATTEMPT_MS                                                                                      \
 	600000 /* A member whose copy was given up is expected to try again within this time. */
 
-/* Only the compaction worker uses this. */
+/* True while a copy or a backup has links to the table files. Only the compaction worker uses this. */
 static bool is_exported;
 
 void

@@ -128,8 +128,8 @@ hold_look(void)
 	kvstore_end_read();
 	KV_TRY(st);
 	atomic_store(&kvs->archives, k.from);
-	atomic_compare_exchange_strong(&kvs->backup_ms, &shown_ms,
-								   k.backup_ms); /* hold_written() may know more. */
+	/* Replace the value only if it is unchanged, because hold_written() may know more. */
+	atomic_compare_exchange_strong(&kvs->backup_ms, &shown_ms, k.backup_ms);
 	atomic_store(&kvs->archived_ms, k.archived_ms);
 	if (k.archived_ms != 0)
 		atomic_store(&kvs->archive_seen_ms, k.archived_ms);

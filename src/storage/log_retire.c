@@ -99,7 +99,10 @@ retire_log(void)
 	below = min_u64(most, below) / segment * segment;
 	if (below <= old)
 		return ST_OK;
-	/* Who wants to hold it from now on sees that it is going; who did so before is seen (kvstore_hold_log()). */
+	/*
+	 * A process that wants to keep this log from now on sees that it is being removed. One that asked earlier is seen
+	 * here (kvstore_hold_log()).
+	 */
 	atomic_store(&kvs->log_floor, below);
 	below = oldest_hold(below) / segment * segment;
 	if (below < old)

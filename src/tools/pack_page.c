@@ -42,7 +42,8 @@ static void __attribute__((format(printf, 1, 2), noreturn)) fail(const char *for
 /* ---- texts ---------------------------------------------------------------- */
 
 typedef struct Text {
-	char *data; /* with a NUL behind it, once there is something */
+	/* The text, with a NUL after it. This is NULL while the text is empty. */
+	char *data;
 	size_t len, cap;
 } Text;
 
@@ -90,7 +91,7 @@ read_file(const char *path)
 
 /* ---- digests ------------------------------------------------------------- */
 
-/* As Content-Security-Policy wants it: base64. */
+/* Writes the digest of the text in base64, as Content-Security-Policy wants it. */
 static void
 digest(const Text *t, char out[45])
 {
@@ -138,7 +139,7 @@ read_part(const char *name)
 
 	snprintf(path, sizeof path, "%s%s", folder, name);
 	t = read_file(path);
-	/* The browser would end the part there. */
+	/* A browser would end the script or style at these sequences. */
 	if (strstr(t.data, "</s") != NULL || strstr(t.data, "<!--") != NULL)
 		fail("%s: write \"</s\" and \"<!--\" in another way", path);
 	return t;

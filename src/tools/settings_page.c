@@ -14,7 +14,8 @@
 #include "common/config.h"
 
 #define MARKER "@SETTINGS@\n"
-#define WRAP_COLUMN 60 /* a line ends at the first space after this column */
+/* A line ends at the first space after this column. */
+#define WRAP_COLUMN 60
 
 /* Writes text as lines of mdoc. Each sentence begins a line, and \& keeps a line from being read as a macro. */
 static void

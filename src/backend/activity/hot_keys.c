@@ -45,14 +45,19 @@ typedef struct SampledKey {
 } SampledKey;
 
 typedef struct HotEntry {
-	_Atomic uint64_t hash;              /* the hash of the internal key, or 0 if the entry is free */
-	_Atomic uint64_t heat;              /* a tally of all accesses, which is halved with each period */
-	_Atomic uint64_t tally[2][PERIODS]; /* the reads ([0]) and the writes ([1]) in each period */
-	_Atomic uint64_t unreported;        /* reads served as a follower, and not yet reported to the leader */
+	/* The hash of the internal key, or 0 if the entry is free. */
+	_Atomic uint64_t hash;
+	/* A count of all accesses to the key, which is halved with each period. */
+	_Atomic uint64_t heat;
+	/* The key's reads ([0]) and writes ([1]) in each period. */
+	_Atomic uint64_t tally[2][PERIODS];
+	/* Reads served as a follower, and not yet reported to the leader. */
+	_Atomic uint64_t unreported;
 } HotEntry;
 
 typedef struct HotName {
-	uint64_t checksum; /* name_checksum() */
+	/* The value of name_checksum() for this name, by which a reader detects a torn one. */
+	uint64_t checksum;
 	uint32_t whole_len;
 	uint8_t keyspace;
 	uint8_t bytes[HOT_KEY_BYTES];
@@ -61,10 +66,12 @@ typedef struct HotName {
 typedef struct HotTable {
 	_Alignas(64) HotEntry entry[HOT_KEYS_MAX];
 	HotName name[HOT_KEYS_MAX];
-	_Atomic uint64_t report_ns; /* when reports to the leader are due, or 0 if none waits */
+	/* When reports to the leader are due, or 0 if none waits. */
+	_Atomic uint64_t report_ns;
 } HotTable;
 
-static HotTable *table; /* NULL in programs that only test operations */
+/* The table in shared memory, or NULL in programs that only test operations. */
+static HotTable *table;
 
 size_t
 hot_keys_shmem_size(void)
@@ -83,7 +90,8 @@ hot_keys_shmem_init(void *mem)
 static uint64_t
 period_at(uint64_t now_ns)
 {
-	return now_ns / (PERIOD_SECONDS * SECOND_NS) + PERIODS; /* so that period 0 is long ago */
+	/* PERIODS is added so that period 0 is long ago. */
+	return now_ns / (PERIOD_SECONDS * SECOND_NS) + PERIODS;
 }
 
 static uint64_t
@@ -222,7 +230,8 @@ add_to_tally(HotEntry *e, const SampledKey *k, bool written, uint64_t counted, u
 		atomic_fetch_add(tally, counted);
 	} else {
 		atomic_store(tally, period << COUNT_BITS | counted);
-		write_name(e, k); /* in each period, so that a name does not stay torn */
+		/* Write the name again in each period, so that a torn name does not stay torn. */
+		write_name(e, k);
 	}
 }
 

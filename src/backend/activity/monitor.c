@@ -27,17 +27,21 @@
 
 /* The head of a record. The address, the command, the key and the words follow it, each after its length. */
 typedef struct Head {
-	uint64_t checksum; /* covers the rest of the record, and its position */
+	/* The checksum of the rest of the record, and of the record's position. */
+	uint64_t checksum;
 	uint64_t time_us;
-	uint16_t len;      /* the record's length, including this head */
-	uint16_t word_max; /* the words of the request are cut to this length */
+	/* The record's length, including this head. */
+	uint16_t len;
+	/* The words of the request are cut to this length. */
+	uint16_t word_max;
 	uint32_t words, key_len;
 	uint8_t protocol, is_redis, database, unused;
 } Head;
 
 /* Any backend writes any field but `seed`. */
 typedef struct Ring {
-	_Alignas(64) _Atomic uint64_t until_ns; /* when the readers' lease ends, or 0 if it has lapsed */
+	/* When the readers' lease expires, or 0 if it has lapsed. */
+	_Alignas(64) _Atomic uint64_t until_ns;
 	_Atomic uint64_t lapses;
 	uint64_t seed;
 	_Alignas(64) _Atomic uint64_t end;

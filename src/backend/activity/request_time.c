@@ -19,10 +19,13 @@
 #include "backend/counters.h"
 
 #define SHARE_MAX 256
-#define TIMED_PER_SECOND 20 /* at least this many batches a second are timed, if there are that many */
+/* At least this many batches a second are timed, if there are that many. */
+#define TIMED_PER_SECOND 20
 
-static CLIENT_STATE uint32_t left = 1;  /* the batches until the next timed one, including that one */
-static CLIENT_STATE uint32_t share = 1; /* the number of batches for which the next timed one stands */
+/* The number of batches until the next timed one, including that one. */
+static CLIENT_STATE uint32_t left = 1;
+/* The number of batches for which the next timed one stands. */
+static CLIENT_STATE uint32_t share = 1;
 
 /* Batches in the second that began at second_ns, and in the one before. */
 static CLIENT_STATE uint64_t second_ns, batches, batches_before;
@@ -69,7 +72,8 @@ request_time_end(void)
 	end = delegate_sent_ns();
 	if (end == 0 && !t->delegated)
 		end = clock_mono_ns();
-	if (end != 0) /* otherwise the answers were never sent */
+	/* Without an end time, the answers were never sent, and there is nothing to record. */
+	if (end != 0)
 		add(t, end - t->began_ns);
 	t->began_ns = 0;
 }

@@ -18,17 +18,22 @@ typedef struct Slot {
 } Slot;
 
 typedef struct Event {
-	_Atomic uint64_t count;                   /* the number of samples that were ever begun */
-	_Atomic uint64_t sample[LATENCY_SAMPLES]; /* each is second << 32 | ms, or 0 if it is unused */
+	/* The number of samples that were ever begun. */
+	_Atomic uint64_t count;
+	/* The samples. Each is second << 32 | ms, or 0 if it is unused. */
+	_Atomic uint64_t sample[LATENCY_SAMPLES];
 	_Atomic uint64_t max_ms;
 } Event;
 
 /* Any backend writes any field but `seed`. */
 typedef struct Shared {
-	_Alignas(64) _Atomic uint64_t limit; /* the word to which slow_limit points */
+	/* The limit for slow requests, to which slow_limit points. */
+	_Alignas(64) _Atomic uint64_t limit;
 	_Alignas(64) _Atomic uint64_t next_id;
-	_Atomic uint64_t first_id; /* earlier entries are forgotten */
-	uint64_t seed;             /* the seed of the checksums, which differs after each start */
+	/* The id of the first entry that still counts. Earlier entries are forgotten. */
+	_Atomic uint64_t first_id;
+	/* The seed of the checksums, which differs after each start. */
+	uint64_t seed;
 	Event event[LATENCY_EVENTS];
 	Slot slots[SLOW_LOG_MAX];
 } Shared;
@@ -87,7 +92,8 @@ slow_review_limit(void)
 	if (atomic_load(&shared->limit) == limit)
 		return;
 	atomic_store(&shared->limit, limit);
-	if (limit != 0 && monitor_is_on()) /* a MONITOR has begun meanwhile */
+	/* A MONITOR has begun meanwhile. */
+	if (limit != 0 && monitor_is_on())
 		atomic_store(&shared->limit, 0);
 }
 

@@ -22,9 +22,10 @@ CLIENT_STATE bool slow_answers_left;
 
 /* The requests whose answers were left to the WAL writer. */
 static CLIENT_STATE struct {
-	const _Atomic uint64_t
-		*limit;        /* the real slow_limit until the protocol has described them, and otherwise NULL */
-	uint32_t requests; /* their number, or 0 while they are not described */
+	/* The real slow_limit, kept here until the protocol has described these requests. Otherwise this is NULL. */
+	const _Atomic uint64_t *limit;
+	/* The number of these requests, or 0 while the protocol has not described them. */
+	uint32_t requests;
 	uint64_t since;
 	Lap lap;
 	RequestSummary summary;
@@ -170,8 +171,8 @@ record(const RequestSummary *summary, const Lap *lap, uint32_t requests, const I
 	if (!is_for_log(e.total_us))
 		return;
 	e.requests = requests;
-	summary_begin(&e.summary, summary->protocol,
-				  summary->command); /* field by field, so that no stale byte is shared */
+	/* Copy the summary field by field, so that no stale byte gets into shared memory. */
+	summary_begin(&e.summary, summary->protocol, summary->command);
 	summary_set_key(&e.summary, slice_of(summary->key, summary->key_len));
 	copy_text(e.summary.script, sizeof e.summary.script, slice_str(summary->script));
 	e.summary.is_redis = summary->is_redis;

@@ -189,7 +189,8 @@ last_hour_step(void)
 	if ((before.at_ms != 0 && now.at_ms - before.at_ms < scaled_bound(SAMPLE_MS)) ||
 		!atomic_load(&nodestate()->replayed))
 		return;
-	sampled.totals.at_ms = now.at_ms; /* so that a failed reading is not retried at once */
+	/* Advance the time first, so that a failed reading is not retried at once. */
+	sampled.totals.at_ms = now.at_ms;
 	if (read_totals(&now) != ST_OK) {
 		sampled.is_whole = false;
 		return;
@@ -224,7 +225,8 @@ last_hour_visit(Status (*visit)(void *arg, const HourSample *s), void *arg)
 		HourSample s = *slot_of(i);
 
 		atomic_thread_fence(memory_order_acquire);
-		if (atomic_load(&ring->added) - i <= kept) /* else this reader was held up, and the slot is reused */
+		/* Skip the sample if this reader was held up for so long that its slot has been reused. */
+		if (atomic_load(&ring->added) - i <= kept)
 			KV_TRY(visit(arg, &s));
 	}
 	return ST_OK;

@@ -29,7 +29,8 @@
 static uint64_t
 certificate_ends(void)
 {
-	(void) !tls_own_load(); /* the postmaster reports what is wrong with a new one */
+	/* A failure is ignored here, because the postmaster reports what is wrong with a new certificate. */
+	(void) !tls_own_load();
 	return (uint64_t) tls_own_ends();
 }
 

@@ -120,7 +120,8 @@ lag_of(const ReplView *v, const ReplPeer *p, uint64_t *bytes, uint64_t *ms)
 	*ms = p->id == v->self ? replstate_lag_ms() : p->lag_ms;
 	if (p->id == v->self)
 		return *ms != UINT32_MAX;
-	return v->role == NODE_LEADER && p->acked != 0; /* 0 means that p has not answered this leader yet */
+	/* An acknowledged position of 0 means that the peer has not answered this leader yet. */
+	return v->role == NODE_LEADER && p->acked != 0;
 }
 
 void
@@ -262,7 +263,8 @@ wait_compared(Lsn lsn, uint32_t generation, uint64_t deadline_ns, Buf *out)
 
 		replstate_view(&v);
 		if (wal_generation() != generation)
-			return replstate_not_leader(); /* a comparison ends with its leader's term; nothing was changed */
+			/* A comparison ends with its leader's term. Nothing was changed. */
+			return replstate_not_leader();
 		if (v.verdict_lsn >= lsn)
 			break;
 		if (now_ns >= deadline_ns)

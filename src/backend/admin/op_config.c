@@ -59,7 +59,8 @@ write_setting(const char *name, const char *value)
 		procslot_sleep(procslot_prepare_sleep(), CONFIG_LOCK_RETRY_US);
 	KV_TRY(st);
 	st = config_write_auto(".", name, value);
-	closed = fs_close(fd); /* gives the lock back */
+	/* Closing the file releases the lock. */
+	closed = fs_close(fd);
 	return st != ST_OK ? st : closed;
 }
 
@@ -107,7 +108,8 @@ set(const char *name, const char *value)
 	Status st;
 
 	if (config_find(name) < 0)
-		return config_check(name, ""); /* returns the error for an unknown name */
+		/* config_check() returns the error for an unknown name. */
+		return config_check(name, "");
 	if (config_is_guard(name))
 		return status_fail(ST_BAD_SETTING,
 						   "%s protects this node from clients, so they cannot change it: edit " CONFIG_FILE

@@ -62,7 +62,8 @@ try_change(Client *c, const SizeLimit *l, int timeout_ms, Stored *stored, Stored
 	KV_TRY(change_add(&ch, OP_PUT, size_limits_key(), slice_buf(&stored->value), stored->version));
 	if (!was_cached && is_cached(&t, l) && kvstore_level_allows(LEVEL_CONFINED))
 		KV_TRY(count_new_cache(&ch, counts, l->space));
-	c->run.next.deletes_only = true; /* allowed on a full disk: a smaller cache makes room */
+	/* This write is allowed on a full disk, because a smaller cache makes room. */
+	c->run.next.deletes_only = true;
 	return change_end(&ch);
 }
 

@@ -19,7 +19,7 @@
 
 /* ---- administrators ------------------------------------------------------------ */
 
-/* Is this user an administrator who can log in at present? */
+/* Returns true if this user is an administrator who can log in at present. */
 static bool
 is_admin(const User *u)
 {
@@ -131,7 +131,8 @@ try_user(Client *c, const UserRequest *q, Look *l)
 	if (q->action == PROTO_USER_ADD && shard_number() != 0)
 		KV_TRY(map_may_have_users());
 	KV_TRY(prepare(q, l, &gone));
-	if (q->action == PROTO_USER_ADD) /* leases may be left by an older release or a failed deletion */
+	/* An older release or a failed deletion may have left leases under this name. */
+	if (q->action == PROTO_USER_ADD)
 		KV_TRY(lease_disown(wal_generation(), q->name, q->timeout_ms));
 	gone &= mode_of(&l->mode) != USER_MODE_OPEN;
 	if (gone)
@@ -144,7 +145,8 @@ try_user(Client *c, const UserRequest *q, Look *l)
 		KV_TRY(change_add(&ch, OP_DELETE, slice_buf(&l->user.key), none, l->user.version));
 	else
 		KV_TRY(change_add(&ch, OP_PUT, slice_buf(&l->user.key), slice_buf(&l->value), l->user.version));
-	if (l->mode.version == 0) /* the mode is stored with the first user */
+	/* The mode is stored with the first user. */
+	if (l->mode.version == 0)
 		KV_TRY(change_add(&ch, OP_PUT, slice_buf(&l->mode.key), slice_of(mode, sizeof mode), 0));
 	else
 		KV_TRY(change_add(&ch, OP_CHECK, slice_buf(&l->mode.key), none, l->mode.version));
@@ -392,7 +394,8 @@ op_user(Client *c, const UserRequest *request, Buf *out)
 	UserRequest named = *request, *q = &named;
 	Status st;
 
-	if (!reads(q)) { /* a new leader first has to apply all earlier changes */
+	/* A new leader first has to apply all earlier changes. */
+	if (!reads(q)) {
 		if (!replstate_may_lead())
 			return replstate_not_leader();
 		KV_TRY(kvstore_wait_gate(wal_generation(), q->timeout_ms));

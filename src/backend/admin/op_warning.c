@@ -81,7 +81,8 @@ op_findings(NodeFindings *out)
 	}
 	c.alarm = alarm_of(&v);
 	c.now_ms = clock_wall_ms();
-	KV_TRY(map_findings(take_finding, out)); /* first, because a loss makes the best headline */
+	/* The findings about the shard map come first, because a loss makes the best headline. */
+	KV_TRY(map_findings(take_finding, out));
 	checklist_run(&c);
 	return ST_OK;
 }

@@ -96,7 +96,8 @@ change_add(Change *ch, OpKind kind, Slice key, Slice value, uint64_t version)
 	Op op = { .kind = kind, .key = key, .value = value };
 
 	op.condition = version == 0 ? COND_ABSENT : COND_VERSION;
-	put_u64(ch->version, shard_version(version)); /* conditions know versions as clients do */
+	/* Conditions compare versions as clients see them. */
+	put_u64(ch->version, shard_version(version));
 	if (version != 0)
 		op.expected = slice_of(ch->version, sizeof ch->version);
 	return op_write_add(ch->c, &op);
@@ -130,11 +131,13 @@ change_end(Change *ch)
 	KV_TRY(note_time(ch));
 	/* The write of the time must not keep a full disk from taking the change. */
 	ch->c->run.next.deletes_only = deletes_only;
-	replstate_urge(); /* followers check logins and permissions on their own (rule C17) */
+	/* Replicate at once, because followers check logins and permissions on their own (rule C17). */
+	replstate_urge();
 	KV_TRY(op_write_end(ch->c, &ch->options, 0));
 	KV_TRY(op_write_one(ch->c, &out, NULL, NULL));
 	replstate_urge();
-	wal_sync_below(kvstore_applied()); /* a power cut must not bring an old password back (rule L12) */
+	/* A power cut must not bring an old password back (rule L12). */
+	wal_sync_below(kvstore_applied());
 	return out.status == ST_NOT_FOUND ? ST_CONDITION_FAILED : out.status;
 }
 

@@ -303,7 +303,8 @@ login_leave(void)
 void
 login_enter(bool reserved)
 {
-	login_leave(); /* the last process in this slot may have been killed */
+	/* The last process in this slot may have been killed. */
+	login_leave();
 	my_client->door.reserved = reserved;
 	if (reserved) {
 		start_clock();

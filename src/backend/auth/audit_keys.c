@@ -50,7 +50,8 @@ bool audit_keys_gathered;
 static Status
 take_word(const char *word, size_t len)
 {
-	if (len != 1 || *word != '*') /* a lone star means all keys */
+	/* A lone star means all keys, so its prefix is empty. */
+	if (len != 1 || *word != '*')
 		KV_TRY(unescape(&prefixes.bytes, word, len));
 	if (prefixes.n == PREFIXES_MAX)
 		return status_fail(ST_BAD_SETTING, "more than %d prefixes", PREFIXES_MAX);
@@ -267,7 +268,8 @@ audit_op(const Op *op, Status st)
 	};
 	DeletedNames names = op->kind == OP_DELETE_RANGE ? deleted_names(op) : (DeletedNames){ 0 };
 
-	if (is_parts_keyspace(op->key.data[0])) /* the collection's head is audited instead */
+	/* Parts are not audited, because the collection's head is. */
+	if (is_parts_keyspace(op->key.data[0]))
 		return;
 	if (key_is_library(op->key))
 		note_library(op, st);

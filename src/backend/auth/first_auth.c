@@ -173,7 +173,8 @@ write_plan(void)
 	Status st;
 
 	if (config.first_auth == USER_MODE_OPEN && config.first_user[0] == '\0')
-		return first_auth_drop(); /* left by an initialisation that was cut off */
+		/* Drop a file that an interrupted initialisation may have left. */
+		return first_auth_drop();
 	st = make_plan(&out);
 	if (st == ST_OK)
 		st = fs_replace_file(PLAN_FILE, out.data, out.len);
@@ -232,7 +233,8 @@ renew_plan(void)
 	plan.data[6] = (uint8_t) config.first_auth;
 	put_u32(plan.data, crc32c(0, plan.data + 4, plan.len - 4));
 	st = fs_replace_file(PLAN_FILE, plan.data, plan.len);
-	buf_free(&plan); /* a node that joins a cluster drops the file before it is loaded for good */
+	/* A node that joins a cluster drops the file before it is loaded for good. */
+	buf_free(&plan);
 	first_auth_waits = false;
 	return st;
 }
@@ -271,7 +273,8 @@ first_auth_has_user(void)
 {
 	if (plan.len == 0 || plan.data[7] == 0 || access_number() != 0)
 		return ST_OK;
-	KV_TRY(nodestate_check_refilled()); /* the cluster has users, but this node has discarded them */
+	/* The cluster has users, but this node has discarded them. */
+	KV_TRY(nodestate_check_refilled());
 	return status_fail(ST_STARTING,
 					   "this cluster is new and has not stored its first user yet: try again in a "
 					   "moment");
@@ -320,7 +323,8 @@ write_record(uint32_t generation, int timeout_ms)
 		st = kvstore_write(generation, &body, ops, timeout_ms != 0 ? ACK_QUORUM : ACK_NONE, timeout_ms, true,
 						   &version);
 	buf_free(&body);
-	if (st != ST_OK) /* a later call tries again; until then kvd.first applies */
+	/* A later call tries again. Until then, kvd.first applies. */
+	if (st != ST_OK)
 		elog(LOG_LEVEL_DEBUG, "the first users are not written yet: %s", status_detail());
 	return st;
 }

@@ -169,7 +169,8 @@ admit(const char *user, Credential credential)
 	if (st == ST_TOO_MANY_CONNECTIONS)
 		audit_login(user, st);
 	KV_TRY(st);
-	if (credential.kind == LOGIN_ADMIN_KEY) /* users_admit() has recounted any other login */
+	/* For any other kind of login, users_admit() has already counted the connection again. */
+	if (credential.kind == LOGIN_ADMIN_KEY)
 		login_release_slot();
 	identity_set(user, credential);
 	audit_login(user, ST_OK);
@@ -233,7 +234,8 @@ check_proof(LoginScram *scram, Slice text, Buf *out)
 		st = admit(user, credential);
 	secret_wipe(user, sizeof user);
 	if (st != ST_OK)
-		out->len = at; /* only an admitted client gets the server's proof */
+		/* Only an admitted client gets the server's proof. */
+		out->len = at;
 	return st;
 }
 
@@ -334,13 +336,15 @@ login_password(Slice user, Slice password)
 
 	if (user.len > 0 && user.len < sizeof name && memchr(user.data, '\0', user.len) == NULL)
 		memcpy(name, user.data, user.len);
-	stopwatch_wait(); /* failed logins must not push entries out of the slow log */
+	/* Failed logins must not push entries out of the slow log. */
+	stopwatch_wait();
 	st = begin_attempt(name, login_name_credentials('p', name, password));
 	if (st == ST_OK)
 		st = check_password(name, password);
 	stopwatch_waited(st == ST_OK ? SPENT_CPU : SPENT_ON_PURPOSE);
 	end_attempt(st);
-	secret_wipe(name, sizeof name); /* it may be a mistyped password */
+	/* Wipe the name, because it may be a mistyped password. */
+	secret_wipe(name, sizeof name);
 	return st;
 }
 

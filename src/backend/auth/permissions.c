@@ -210,7 +210,8 @@ read_permissions(const Identity *who)
 		return users_refuse();
 	if (node_is_gateway())
 		return allow_at_gateway(who);
-	if (who->login == LOGIN_NONE) /* it may have a name, from a node without the secret */
+	/* A client without a login may still have a name, from a node that lacks the cluster's secret. */
+	if (who->login == LOGIN_NONE)
 		KV_TRY(users_known());
 	if (who->login == LOGIN_ADMIN_KEY || strcmp(who->user, USER_OF_ADMIN_KEY) == 0 || is_holder(who) ||
 		((who->login == LOGIN_NONE || who->login == LOGIN_NODE) && who->user[0] == '\0'))
@@ -270,7 +271,8 @@ permissions_renew(void)
 		if (r->until_ms == 0)
 			r->fresh = checked_epoch;
 	}
-	r->reads = r->writes = (KeySpan){ 0 }; /* keys may begin with hash slots now */
+	/* Forget the cached spans, because keys may begin with hash slots now. */
+	r->reads = r->writes = (KeySpan){ 0 };
 	renew_glance();
 }
 
@@ -458,7 +460,8 @@ check_span(Slice start, Slice end, bool unbounded, unsigned wanted)
 Status
 permissions_check_range(const KeyRange *range, unsigned wanted)
 {
-	if (range->sort_keys && shard_is_hashed()) /* keys of any name lie between two sort keys */
+	/* Keys of any name lie between two sort keys, so the client needs the permission for all keys. */
+	if (range->sort_keys && shard_is_hashed())
 		return check_span(slice_of(NULL, 0), slice_of(NULL, 0), true, wanted);
 	return check_span(range->start, range->end, range->unbounded, wanted);
 }
@@ -532,7 +535,8 @@ permissions_check_op(const Op *op)
 
 	if (op->kind == OP_MESSAGE)
 		return check_message(op);
-	if (is_parts_keyspace(op->key.data[0])) /* no request names a part, and its head is checked */
+	/* Parts need no permission: no request names a part, and the collection's head is checked. */
+	if (is_parts_keyspace(op->key.data[0]))
 		return ST_OK;
 	if (op->key.data[0] == KEYSPACE_SYSTEM)
 		return op->kind == OP_CHECK || !access_is_about(op->key) || is_own_user(op->key)

@@ -48,7 +48,8 @@ seen_key_is_hidden(Slice key)
 		return false;
 	if (r->checked_epoch != access_epoch())
 		(void) permissions_refresh();
-	if (r->number == PERMISSIONS_UNKNOWN && r->refused != ST_OK) /* this node cannot read the users yet */
+	/* This node cannot read the users yet. */
+	if (r->number == PERMISSIONS_UNKNOWN && r->refused != ST_OK)
 		return false;
 	return !is_seen(key);
 }
@@ -200,7 +201,8 @@ seen_map_encode(const ShardMap *m, Buf *out)
 	ShardMap seen = { .version = m->version, .placement = m->placement, .shards = m->shards };
 	size_t n;
 	const ShardRange *r = shard_map_ranges(m, &n);
-	Gap *gaps = calloc(n + 1, sizeof *gaps); /* `seen` points into them */
+	/* The entries of `seen` point into these gaps. */
+	Gap *gaps = calloc(n + 1, sizeof *gaps);
 	Status st = ST_OK;
 
 	if (gaps == NULL)

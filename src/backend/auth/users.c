@@ -27,7 +27,10 @@
 
 /* ---- the mode --------------------------------------------------------------- */
 
-/* The cached value of the key that stores who has to log in. `number` is the access_number() at which it was read. */
+/*
+ * The cached value of the key that stores which clients have to log in. `number` is the access_number() at which it was
+ * read.
+ */
 static struct {
 	uint64_t number;
 	uint8_t value[USER_MODE_SIZE];

@@ -134,7 +134,8 @@ void
 forward_end(void)
 {
 	relay_dial_end(&leader.relay);
-	send_bytes(); /* cancellations may still be unsent */
+	/* Send once more, because cancellations may still be unsent. */
+	send_bytes();
 	relay_end(&leader.relay);
 	buf_free(&leader.destinations);
 	memset(&leader, 0, sizeof leader);
@@ -257,7 +258,8 @@ forward_cancel(Task *t)
 
 	destination_of(q.id)->task = NULL;
 	if (forward_put_request(&leader.relay.requests, &q) != ST_OK)
-		leader.drain_ns = loop.now_ns; /* the end of the connection ends the call, too */
+		/* Without memory for the request, close the connection, which ends the call, too. */
+		leader.drain_ns = loop.now_ns;
 }
 
 static bool
@@ -362,7 +364,8 @@ pass_back(Task *t, const ForwardAnswer *a)
 {
 	char text[STATUS_DETAIL_MAX], detail[STATUS_DETAIL_MAX];
 
-	task_move(t, TASK_READY); /* so that finishing the task sends no cancellation */
+	/* Make the task ready first, so that finishing it sends no cancellation. */
+	task_move(t, TASK_READY);
 	if (!task_admit_replies(t, a->message.len))
 		return;
 	if (task_add_replies(t, a->message) != ST_OK) {
@@ -443,8 +446,8 @@ forward_receive(void)
 			disconnect();
 			return;
 		}
-		more =
-			more && relay_heard(r).len > 0; /* after a whole frame, another read would likely find nothing */
+		/* After a whole frame, another read would likely find nothing. */
+		more = more && relay_heard(r).len > 0;
 	}
 	if (r->open && leader.unanswered == 0 && !has_unsent_bytes())
 		relay_shrink(r, KEEP_BYTES);

@@ -44,7 +44,8 @@ store_mark(bool *awaited)
 		return ST_OK;
 	if (mark.end == 0 || mark.generation != generation) {
 		if (wal_out_of_space() || history_insert_etcd(generation, &mark.end) != ST_OK)
-			return ST_OK; /* the next call tries again */
+			/* The failure is harmless, because the next call tries again. */
+			return ST_OK;
 		mark.generation = generation;
 		mark.until_ns = loop.now_ns + MARK_NS;
 	}
@@ -88,7 +89,8 @@ task_mark_history(Task *t, Status stepped)
 		return stepped;
 	if (t->state == TASK_WRITING || t->has_written) {
 		if (t->state == TASK_WRITING || stepped == ST_OK)
-			(void) !store_mark(&awaited); /* the write cannot be taken back, and the next call tries again */
+			/* A failure is ignored: the write cannot be taken back, and the next call tries again. */
+			(void) !store_mark(&awaited);
 		return stepped;
 	}
 	if (t->state != TASK_RUNNING || stepped != ST_OK)

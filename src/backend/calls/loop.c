@@ -36,7 +36,8 @@ calls_begin(Client *c, const CallService *service)
 		link_init(&loop.open);
 		count_etcd_client(true);
 	} else if (!identity_is(&loop.identity)) {
-		forward_end(); /* the leader was told another identity */
+		/* Close the connection to the leader, because the leader was told another identity. */
+		forward_end();
 		tokens_forget();
 	}
 	loop.identity = *identity();
@@ -60,7 +61,8 @@ is_stalled(const Task *t)
 static void
 end_at_stop(Task *t)
 {
-	if (loop.for_follower && t->state != TASK_WRITING) /* the follower asks the next leader */
+	/* Refuse the call, so that the follower asks the next leader. */
+	if (loop.for_follower && t->state != TASK_WRITING)
 		task_finish(t, (CallResult){ CALL_UNAVAILABLE, "", "", true });
 	else
 		task_fail(t, status_fail(ST_SHUTTING_DOWN, "the server is shutting down"));
@@ -246,7 +248,8 @@ static bool
 may_leave(const CallTransport *t)
 {
 	if (loop.stop_ns != 0 && loop.now_ns >= loop.stop_ns + REVIEW_NS)
-		return true; /* the client does not take its replies */
+		/* Give up after the grace period of a stop, because the client does not take its replies. */
+		return true;
 	if (t->receive == NULL)
 		return loop.tasks == 0 && !forward_is_connecting();
 	return loop.tasks == 0 && (loop.stop_ns != 0 || (!forward_is_busy() && loop.login_ns == 0));
@@ -315,7 +318,8 @@ close_all(void)
 	while (!link_is_alone(&loop.open)) {
 		Task *t = task_at(loop.open.next, offsetof(Task, sibling));
 
-		if (loop.for_follower) /* no cancellation: the follower may send the call again */
+		/* A forwarded call ends as unavailable instead of cancelled, so that the follower may send it again. */
+		if (loop.for_follower)
 			task_finish(t, (CallResult){ CALL_UNAVAILABLE, "", "", false });
 		call_close(&t->call);
 	}

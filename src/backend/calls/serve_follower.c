@@ -107,7 +107,8 @@ take_request(Client *c, const ForwardRequest *q)
 	slot = slot_of(q->id);
 	if (q->kind != FORWARD_CANCEL)
 		return open_call(c, q, slot);
-	if (*slot == NULL) /* its answer is on its way */
+	/* The call has ended already, and its answer is on its way. */
+	if (*slot == NULL)
 		return ST_OK;
 	call_close(*slot);
 	*slot = NULL;

@@ -65,7 +65,8 @@ task_hold(Task *t, TaskState state)
 const CallMethod *
 calls_method(Slice path)
 {
-	static CLIENT_STATE size_t last; /* the search starts at the last match, since clients repeat calls */
+	/* The index of the last match. The search starts there, since clients repeat calls. */
+	static CLIENT_STATE size_t last;
 
 	for (size_t n = 0; n < loop.service->count; n++, last++) {
 		last %= loop.service->count;
@@ -254,7 +255,8 @@ task_finish(Task *t, CallResult result)
 	set_result(t, result);
 	if (t->unary && result.code != CALL_OK)
 		t->out_whole = 0;
-	if (!loop.for_follower && t->parent == NULL && m->path[0] != '\0') /* count only the client's own calls */
+	/* Count only the client's own calls, not forwarded or internal ones. */
+	if (!loop.for_follower && t->parent == NULL && m->path[0] != '\0')
 		count_etcd_call((size_t) (m - loop.service->methods), m->path, (int) result.code,
 						clock_mono_ns() - t->began_ns);
 	call_add_news(&t->call);
@@ -271,7 +273,8 @@ task_fail(Task *t, Status st)
 	const char *text = NULL;
 	CallCode code;
 
-	code = loop.service->explain(st, &text); /* this may reword the detail */
+	/* explain() may reword status_detail(), so copy the detail afterwards. */
+	code = loop.service->explain(st, &text);
 	memcpy(detail, status_detail(), strlen(status_detail()) + 1);
 	audit_error(st);
 	task_finish(t, (CallResult){ code, text != NULL ? text : detail, text != NULL ? detail : "", false });

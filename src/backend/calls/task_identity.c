@@ -140,7 +140,8 @@ check_token(Task *t)
 	begin_login(t);
 	st = loop.service->login(&t->call, slice_buf(&t->token));
 	end_login(t);
-	if (st == ST_BUSY) { /* an expired signed token fails without a permit */
+	/* An expired signed token fails without a permit. */
+	if (st == ST_BUSY) {
 		t->token_unchecked = !was_valid(slice_buf(&t->token));
 		return ST_OK;
 	}
@@ -184,7 +185,8 @@ calls_admit(Slice token)
 
 	if (t == NULL)
 		return false;
-	t->parent = t; /* a task with a parent is neither given to the transport nor counted */
+	/* A task with a parent is neither given to the transport nor counted. */
+	t->parent = t;
 	task_log_in(t);
 	valid = !t->finished;
 	call_close(&t->call);

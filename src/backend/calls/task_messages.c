@@ -224,7 +224,8 @@ call_reply_begin(Call *call, Buf **out)
 	Task *t = task_of(call);
 
 	t->out.len = t->out_whole;
-	drop_front(&t->out, &t->out_at, &t->out_whole); /* only now: the method may keep offsets later */
+	/* Drop sent bytes only here, because the method may keep offsets into the buffer afterwards. */
+	drop_front(&t->out, &t->out_at, &t->out_whole);
 	*out = &t->out;
 	return buf_append(&t->out, prefix, sizeof prefix);
 }
@@ -345,7 +346,8 @@ call_sent(Call *call, size_t bytes)
 	if (bytes > 0)
 		calls_client_reads();
 	t->out_at += bytes;
-	if (t->out_at == t->out.len) /* so no reply is open */
+	/* All output has been taken, so no reply is open, and the buffer may be emptied. */
+	if (t->out_at == t->out.len)
 		drop_front(&t->out, &t->out_at, &t->out_whole);
 	task_count_bytes(t);
 	if (!had_room && call_has_room(call) && t->state == TASK_WAITING)

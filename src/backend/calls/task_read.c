@@ -119,7 +119,8 @@ confirm(Task *t, CallRead how, uint32_t generation)
 	}
 	if (leads && !replstate_may_lead())
 		return ST_NOT_LEADER;
-	KV_TRY(permissions_login_valid()); /* the leader is not asked for an unauthenticated client */
+	/* The leader is not asked for an unauthenticated client. */
+	KV_TRY(permissions_login_valid());
 	if (!reads.asks)
 		begin_round(generation);
 	return hold_for(t, 0);
@@ -147,7 +148,8 @@ await_passed_back(Task *t)
 static void
 need_confirmed(Task *t)
 {
-	Lsn early = size_limits_had_no_sync() ? size_limits_early_end() : 0; /* SETs answered early (rule Z4) */
+	/* The read also has to see SETs that were answered before their sync (rule Z4). */
+	Lsn early = size_limits_had_no_sync() ? size_limits_early_end() : 0;
 
 	t->commit_arrival = t->arrival;
 	if (t->needs_position < early)
@@ -178,14 +180,16 @@ call_read(Call *call, CallRead how)
 		need_confirmed(t);
 	if (leads && kvstore_applied() < t->needs_position)
 		return hold_for(t, t->needs_position);
-	permissions_refresh(); /* only now, so that what was revoked before this read is known */
+	/* Refresh the permissions only now, so that all that was revoked before this read is known. */
+	permissions_refresh();
 	begin_own_read(c, leads ? KVSTORE_ASK_CLOCK : 0);
 	call->confirmed = how == CALL_READ_LOCAL ? 0 : reads.done.revision;
 	if (!t->unary)
 		t->patience_ns = 0;
 	if (how == CALL_READ_LOCAL || wal_generation() == generation)
 		return ST_OK;
-	op_end_read(c); /* a node that was deposed may have applied more than its successor */
+	/* A node that was deposed may have applied more than its successor. */
+	op_end_read(c);
 	return hold_for(t, 0);
 }
 
@@ -212,7 +216,8 @@ task_read_too_early(Task *t)
 
 	if (!loop.client->read.is_open || !s->time_behind || !t->unary || t->has_written)
 		return false;
-	if (s->past) /* the version is no longer kept, which the next try finds out */
+	/* The version is no longer kept, which the next try finds out. */
+	if (s->past)
 		return true;
 	if (t->moved_time || s->now == KVSTORE_ASK_CLOCK)
 		return false;

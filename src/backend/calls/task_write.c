@@ -135,7 +135,8 @@ call_write_begin(Call *call, uint32_t count, size_t bytes)
 
 	if (!replstate_may_lead())
 		return ST_NOT_LEADER;
-	if (kvstore_applied() < wal_gate_from()) { /* the log of before the election may change permissions */
+	/* The log from before the election may change permissions, so wait until it is applied. */
+	if (kvstore_applied() < wal_gate_from()) {
 		loop.held_for = lower_position(loop.held_for, wal_gate_from());
 		return task_hold(t, TASK_HELD);
 	}
@@ -187,7 +188,8 @@ call_write_end(Call *call, RangeCheck *check)
 	bool checked = check != NULL && !range_check_is_empty(check);
 	bool early =
 		call->client->read.is_open && call->client->snapshot.time_behind && !t->moved_time && !t->has_written;
-	Status st = early ? ST_BUSY : end_group(t, checked); /* task_read_too_early() starts it again */
+	/* A task that has read too early is started again by task_read_too_early(). */
+	Status st = early ? ST_BUSY : end_group(t, checked);
 
 	t->lease_action = 0;
 	if (st == ST_OK && checked)
@@ -304,7 +306,8 @@ after_conflict(Record *r, size_t i, Task *t)
 	if (++t->call.rounds >= ROUNDS_BEFORE_BLOCKING && writes.blocker == NULL &&
 		pending_block_other_writes(&r->pending, i)) {
 		writes.blocker = t;
-		t->needs_position = wal_reserved(); /* what is under way comes first */
+		/* The writes that are under way have to be applied first. */
+		t->needs_position = wal_reserved();
 	}
 	task_move(t, TASK_READY);
 }
@@ -346,7 +349,8 @@ settle_request(Record *r, size_t i, Status st, const char *detail)
 	/* A write that was not inserted for one of these reasons is tried again, and audited then. */
 	if (r->inserted || (st != ST_CONDITION_FAILED && st != ST_WRONG_SHARD && st != ST_NOT_LEADER))
 		pending_outcome(&r->pending, i, st, &outcome);
-	if (outcome.status == ST_OK && t->lease_action != 0) /* the audit log needs it also for a finished call */
+	/* The audit log needs the outcome of a lease operation, even if the call has finished. */
+	if (outcome.status == ST_OK && t->lease_action != 0)
 		outcome.status = op_lease_outcome(c, t->lease_action, outcome.version, &t->call.lease);
 	writes.last_writes -= t->complaint != NULL;
 	if (t->complaint != NULL && outcome.status != ST_OK)
@@ -449,7 +453,8 @@ answer_renewal(const Record *r, Task *t, uint64_t waited_ms)
 	begin_own_read(c, 0);
 	st = op_lease_own_at(c, t->call.lease.id, r->until_ms, &lease);
 	op_end_read(c);
-	if (st != ST_OK || waited_ms >= lease.ttl_ms) /* the outcome of the record will tell */
+	/* Do nothing here: the outcome of the record will tell what became of the lease. */
+	if (st != ST_OK || waited_ms >= lease.ttl_ms)
 		return;
 	earlier = left_by_earlier(r, lease.id, lease.ttl_ms);
 	left = earlier > lease.left_ms ? earlier : lease.left_ms;
@@ -562,7 +567,8 @@ writes_insert(void)
 		;
 	if (newest == NULL)
 		return;
-	if (loop.tasks > 1 || newest->renews) { /* a renewal must not be held up in a sync */
+	/* Leave the sync to another process, because it must not hold up other tasks or a renewal. */
+	if (loop.tasks > 1 || newest->renews) {
 		kvstore_leave(&newest->pending.record);
 	} else if (!answer_ahead(newest)) {
 		kvstore_help(&newest->pending.record);
@@ -599,7 +605,8 @@ writes_await(WaitSleep *how)
 	if (writes.uninserted != NULL)
 		look_ns = loop.now_ns + RETRY_NS / 5;
 	else if (wal_generation() == r->pending.record.generation)
-		look_ns = loop.now_ns + 10 * RETRY_NS; /* only to notice the record's timeout */
+		/* This wake-up only serves to notice the record's timeout. */
+		look_ns = loop.now_ns + 10 * RETRY_NS;
 	how->deadline_ns = look_ns < how->deadline_ns ? look_ns : how->deadline_ns;
 	return true;
 }

@@ -64,7 +64,8 @@ step_authenticate(Call *call)
 
 	KV_TRY(pb_decode(&pb_authenticate_request, call->request, &q));
 	st = log_in(call, &q, &token);
-	if (st != ST_PARKED) /* a suspended call needs the password again */
+	/* A suspended call needs the password again. */
+	if (st != ST_PARKED)
 		wipe(q.password);
 	if (st == ST_OK)
 		st = reply_begin(call, history_now().revision, &w);
@@ -92,7 +93,8 @@ step_auth_status(Call *call)
 Status
 etcd_login(Call *call, Slice token)
 {
-	const Slice basic = slice_str("Basic "); /* the gateway over HTTP/2 gives its header as the token */
+	/* Over HTTP/2, the gateway gives its Authorization header as the token. */
+	const Slice basic = slice_str("Basic ");
 	Status st;
 
 	if (slice_has_prefix(token, basic))

@@ -208,7 +208,8 @@ end_move_leader(Call *call)
 	MoveState *s = call->state;
 
 	if (s->transfer_id != 0)
-		(void) !collect_transfer(s); /* only the audit log gets the outcome */
+		/* Only the audit log gets the outcome of the leadership transfer. */
+		(void) !collect_transfer(s);
 }
 
 Status

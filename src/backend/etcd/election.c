@@ -22,7 +22,8 @@ line_open(Line *line, Slice name)
 	KV_TRY(buf_set(&line->start, name));
 	KV_TRY(buf_append(&line->start, "/", 1));
 	KV_TRY(buf_set(&line->end, name));
-	return buf_append(&line->end, "0", 1); /* the byte after the slash */
+	/* '0' is the byte after the slash, so this ends the range of the prefix. */
+	return buf_append(&line->end, "0", 1);
 }
 
 static Keys
@@ -169,7 +170,8 @@ begin_contest(Call *call, ContestState *s, const LockRequest *q, uint64_t own_le
 	if (call->written != 0) {
 		KV_TRY(op_lease_refusal(&call->lease));
 		KV_TRY(name_key(s, call->lease.id));
-		return call_wait(call, 0, 0); /* the next write is that of the key */
+		/* The next write of this call is that of the key. */
+		return call_wait(call, 0, 0);
 	}
 	KV_TRY(line_open(&s->line, q->name));
 	KV_TRY(keys_check_permissions(call->client, line_keys(&s->line), PERM_READ_WRITE, "lock"));
@@ -231,7 +233,8 @@ wait_until_first(Call *call, ContestState *s, const LockRequest *q)
 	s->ahead_created = search.created;
 	wait_add(interest_key(slice_buf(&s->key)));
 	wait_add(interest_key(slice_buf(&s->ahead)));
-	return call_wait(call, 0, 0); /* look again, now that no change can be missed */
+	/* Check again at once, now that no change can be missed. */
+	return call_wait(call, 0, 0);
 }
 
 Status
@@ -246,7 +249,8 @@ step_contest(Call *call)
 	KV_TRY(decode_contest(call, &q, &own_lease));
 	if (s->key.len == 0)
 		KV_TRY(value_size_check(q.value.len));
-	if (call->written == 0 && s->created == 0) /* the key may be that of a contender that has just given up */
+	/* The key may be that of a contender that has just given up. */
+	if (call->written == 0 && s->created == 0)
 		KV_TRY(call_await_last_writes(call));
 	if (call->written == 0)
 		KV_TRY(call_read(call, CALL_READ_LEADER));
@@ -442,7 +446,8 @@ step_observe(Call *call)
 
 		memcpy(&revision, s->revisions.buf.data + s->at, sizeof revision);
 		s->at += sizeof revision;
-		if (revision < watch_floor()) /* a compaction has come between the change and this look */
+		/* A compaction may have come between the change and this check. */
+		if (revision < watch_floor())
 			revision = watch_floor();
 		KV_TRY(keys_begin_past(call->client, revision));
 		KV_TRY(tell_leader(call, s, revision));

@@ -38,7 +38,7 @@ typedef enum EtcdError {
 } EtcdError;
 
 /*
- * End the call with etcd's code and text for this error. Returns the failure of call_fail(), which the step passes on.
+ * Ends the call with etcd's code and text for this error. Returns the failure of call_fail(), which the step passes on.
  */
 KV_CHECK Status etcd_fail(Call *call, EtcdError error);
 /* Returns the gRPC code for a status. *text is etcd's message for it, or NULL if kvd's own message is to be sent. */
@@ -48,7 +48,7 @@ CallCode etcd_explain(Status st, const char **text);
 
 /* Check the client's login, and decode the request of a unary call into the struct of its method's request type. */
 KV_CHECK Status etcd_request(Call *call, void *out);
-/* Begin a reply with its header. */
+/* Begins a reply in *w, and writes its header with this revision. */
 KV_CHECK Status reply_begin(Call *call, uint64_t revision, PbWriter *w);
 KV_CHECK Status reply_end(Call *call, const PbWriter *w);
 /* Send a reply that has only its header. */
@@ -107,7 +107,7 @@ KV_CHECK Status keys_begin_past(Client *c, uint64_t revision);
 
 /* ---- the step functions of the methods, by file. Each struct is the state of one method's call */
 
-/* range.c */
+/* Runs one step of the method Range (range.c). */
 KV_CHECK Status step_range(Call *call);
 void end_range(Call *call);
 typedef struct CompactState {
@@ -118,15 +118,15 @@ typedef struct CompactState {
 KV_CHECK Status step_compact(Call *call);
 void end_compact(Call *call);
 
-/* txn.c: Put, DeleteRange and Txn */
+/* Runs one step of the methods Put, DeleteRange and Txn (txn.c). */
 KV_CHECK Status step_txn(Call *call);
 void end_txn(Call *call);
 
-/* watch.c */
+/* Runs one step of the method Watch (watch.c). */
 KV_CHECK Status step_watch(Call *call);
 void end_watch(Call *call);
 
-/* lease.c */
+/* The state of a call about leases (lease.c). */
 typedef struct LeaseState {
 	/* For LeaseGrant, the grant is under way. For LeaseRevoke, the revocation is done. */
 	bool changed;
@@ -137,7 +137,7 @@ KV_CHECK Status step_keep_alive(Call *call);
 KV_CHECK Status step_time_to_live(Call *call);
 KV_CHECK Status step_leases(Call *call);
 
-/* cluster.c */
+/* These functions run the steps of the methods about the cluster and its members (cluster.c). */
 KV_CHECK Status step_members(Call *call);
 KV_CHECK Status step_status(Call *call);
 KV_CHECK Status step_alarm(Call *call);
@@ -152,7 +152,7 @@ KV_CHECK Status step_move_leader(Call *call);
 void end_move_leader(Call *call);
 KV_CHECK Status step_health(Call *call);
 
-/* snapshot.c */
+/* The state of a Snapshot call (snapshot.c). */
 typedef struct SnapshotState {
 	struct SnapshotWriter *writer;
 	uint64_t revision;
@@ -163,13 +163,13 @@ typedef struct SnapshotState {
 KV_CHECK Status step_snapshot(Call *call);
 void end_snapshot(Call *call);
 
-/* user_list.c: UserList and RoleList */
+/* Runs one step of the methods UserList and RoleList (user_list.c). */
 KV_CHECK Status step_list_users(Call *call);
 
-/* auth.c */
+/* Runs one step of the method Authenticate (auth.c). */
 KV_CHECK Status step_authenticate(Call *call);
 KV_CHECK Status step_auth_status(Call *call);
-/* CallService.login() */
+/* Logs the call in with its token. This implements CallService.login() for etcd. */
 KV_CHECK Status etcd_login(Call *call, Slice token);
 
 #endif

@@ -105,7 +105,8 @@ Status
 etcd_snapshot_open(EtcdSnapshot *s)
 {
 	s->newest.entry_size = sizeof(Newest);
-	s->revision = 1; /* the revision of an empty etcd */
+	/* An empty etcd has revision 1. */
+	s->revision = 1;
 	KV_TRY(bolt_open(&s->file));
 	KV_TRY(bolt_walk(&s->file, "key", note_change, s));
 	return bolt_walk(&s->file, "meta", note_compaction, s);

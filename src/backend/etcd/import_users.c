@@ -141,7 +141,8 @@ store(Import *im, Slice name, bool is_group, bool had_password)
 static Status
 as_prefix(const Permission *p, Slice *prefix, bool *is)
 {
-	const Slice zero = slice_of("", 1); /* the first key, and as an end: all further keys */
+	/* In etcd, a single zero byte is the first key. As the end of a range, it means all further keys. */
+	const Slice zero = slice_of("", 1);
 	Buf end = { 0 };
 	bool unbounded;
 
@@ -193,7 +194,8 @@ read_role(void *arg, Slice name, Slice value)
 
 	if (pb_decode(&pb_role, value, &stored) != ST_OK || !slice_eq(stored.name, name))
 		return unreadable("a role");
-	if (slice_eq(name, slice_str("root"))) /* its users become administrators */
+	/* The role root is not imported, because its users become administrators. */
+	if (slice_eq(name, slice_str("root")))
 		return ST_OK;
 	role = key_table_entry(&im->roles, name);
 	if (role == NULL)

@@ -106,7 +106,8 @@ step_grant(Call *call)
 	if (id != 0) {
 		KV_TRY(call_read(call, CALL_READ_LEADER));
 		KV_TRY(check_unused(call, id));
-		KV_TRY(end_lease(call, id)); /* a lease that is over may still have the id */
+		/* A lease that has expired may still have the id, so end it first. */
+		KV_TRY(end_lease(call, id));
 	} else {
 		KV_TRY(op_lease_draw_id(&id));
 	}
@@ -158,7 +159,8 @@ put_key(Client *c, void *arg, const Entry *e, bool *stop)
 	PbWriter *w = arg;
 
 	(void) c;
-	*stop = w->out->len > CALL_REPLY_MAX; /* the reply is refused then */
+	/* Stop when the reply is too large, because it is refused then anyway. */
+	*stop = w->out->len > CALL_REPLY_MAX;
 	if (e->key.data[0] == KEYSPACE_USER)
 		pb_put_any_bytes(w, LEASE_KEYS, op_key_given(e->key));
 	return w->status;

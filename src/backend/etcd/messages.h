@@ -12,7 +12,7 @@
 
 /* ---- in many messages */
 
-/* Each response begins with a header. */
+/* The field number of the header, with which each response begins. */
 enum { RESPONSE_HEADER = 1 };
 enum { HEADER_CLUSTER_ID = 1, HEADER_MEMBER_ID, HEADER_REVISION, HEADER_RAFT_TERM };
 enum { KV_KEY = 1, KV_CREATE_REVISION, KV_MOD_REVISION, KV_VERSION, KV_VALUE, KV_LEASE };

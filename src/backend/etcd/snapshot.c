@@ -61,7 +61,8 @@ begin(Call *call, SnapshotState *s)
 	op_end_read(call->client);
 	st = snapshot_writer_open(&s->writer);
 	audit("copy all data", slice_of(NULL, 0), st);
-	if (st == ST_BUSY || st == ST_NO_SPACE) /* etcd's own texts for these would mislead */
+	/* Etcd's own texts for these would mislead. */
+	if (st == ST_BUSY || st == ST_NO_SPACE)
 		return call_fail(call, CALL_RESOURCE_EXHAUSTED, status_detail());
 	s->revision = history_now().revision;
 	note_progress(s);

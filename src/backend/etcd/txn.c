@@ -48,7 +48,8 @@ list_past(Call *call, TxnState *t, Step *s)
 	if (!done)
 		return call_pause(call);
 	listing_put_count(&t->listing, &w);
-	return call->client->snapshot.time_behind ? history_too_old() : w.status; /* compacted meanwhile */
+	/* The snapshot may have been compacted meanwhile. */
+	return call->client->snapshot.time_behind ? history_too_old() : w.status;
 }
 
 /*
@@ -239,7 +240,8 @@ begin_read(Call *call, TxnState *t)
 {
 	bool ended = false;
 
-	if (!t->listing_begun) /* else it has paused inside a read of the past */
+	/* If the listing has begun, it has paused inside a read of the past, which continues. */
+	if (!t->listing_begun)
 		KV_TRY(call_read(call, freshness_of(t)));
 	if (t->stage == TXN_PARSED)
 		KV_TRY(answer_past(call, t, &ended));

@@ -135,7 +135,8 @@ parse_step(Parser *p, Choice op, uint32_t parent, int depth)
 	case REQUEST_TXN:
 		return parse_txn(p, op.message, self, depth);
 	default:
-		return etcd_fail(p->call, ETCD_KEY_NOT_FOUND); /* as etcd says of an empty operation */
+		/* etcd gives this error for an empty operation. */
+		return etcd_fail(p->call, ETCD_KEY_NOT_FOUND);
 	}
 }
 

@@ -15,7 +15,8 @@
 static void
 put_names(PbWriter *w, Slice text, bool only_groups)
 {
-	Slice pending = { NULL, 0 }; /* the name that is listed unless a later line rules it out */
+	/* The name that is listed next, unless a later line rules it out. */
+	Slice pending = { NULL, 0 };
 
 	while (text.len > 0) {
 		Slice line = slice_take_until(&text, '\n');

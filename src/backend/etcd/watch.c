@@ -322,7 +322,7 @@ tell_progress(Call *call, WatchState *s)
 /* ---- the stream */
 
 /*
- * Break up a pass that has failed. The cause may concern only some of its watchers, whose start was compacted or who
+ * Break up a pass that has failed. The cause may concern only some of its watchers, whose start was compacted or which
  * have lost a permission. Those are cancelled, and the others continue in another pass.
  */
 static Status
@@ -459,6 +459,7 @@ end_watch(Call *call)
 
 	while (s->watchers.n > 0)
 		forget_watcher(s, watcher_at(s, s->watchers.n - 1));
-	(void) !passes_tidy(s); /* empty passes are only freed */
+	/* A failure is ignored, because empty passes only have to be freed. */
+	(void) !passes_tidy(s);
 	key_table_free(&s->watchers);
 }

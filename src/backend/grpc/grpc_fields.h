@@ -34,7 +34,7 @@ typedef struct GrpcRequest {
 	/* The call's timeout, or 0 if it has none. */
 	uint64_t timeout_ns;
 	size_t path_len, token_len;
-	/* A longer path is truncated. */
+	/* The request's path. A longer path is truncated. */
 	uint8_t path[GRPC_PATH_MAX];
 	uint8_t token[GRPC_TOKEN_MAX];
 	/* These headers are needed only for plain HTTP requests. */

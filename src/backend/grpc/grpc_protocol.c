@@ -89,7 +89,8 @@ handle(Client *c)
 	static const CallTransport transport = { .receive = receive, .send = grpc_send, .stop = stop };
 	GrpcClient *g = grpc_client(c);
 
-	if (!c->known) /* the first bytes may still turn out to be TLS */
+	/* The first bytes may still turn out to be TLS. */
+	if (!c->known)
 		return ST_OK;
 	if (!g->begun) {
 		g->begun = true;
@@ -129,7 +130,8 @@ end(Client *c)
 	while (g->http_streams != NULL)
 		grpc_free_http(g->http_streams);
 	if (g->h2.leaving)
-		conn_finish(&c->conn); /* what the client still sends must not destroy the GOAWAY */
+		/* Close gracefully, so that what the client still sends does not destroy the GOAWAY. */
+		conn_finish(&c->conn);
 	h2_free(&g->h2);
 	buf_free(&g->block);
 	secret_wipe(g->request.token, sizeof g->request.token);

@@ -104,7 +104,8 @@ open_call(GrpcClient *g, H2Stream *s, bool too_large)
 							  .owner = s };
 	char text[GRPC_PATH_MAX + 32];
 
-	if (q->proxied || too_large) /* with too_large, a proxy's field may have been missed */
+	/* If the header was too large, a proxy's field may have been missed. */
+	if (q->proxied || too_large)
 		calls_come_by_proxy();
 	if (!too_large && grpc_is_http(g))
 		return grpc_open_http(g, s);

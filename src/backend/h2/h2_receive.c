@@ -17,7 +17,8 @@
 static Status
 connection_error(H2 *h, H2Error error, const char *why)
 {
-	h->leaving = false; /* an earlier GOAWAY named no error */
+	/* Send a GOAWAY with the error, even if an earlier one without an error has been sent. */
+	h->leaving = false;
 	KV_TRY(h2_go_away(h, error, why));
 	return status_fail(ST_PROTOCOL, "HTTP/2: %s", why);
 }
@@ -222,7 +223,7 @@ set_initial_window(H2 *h, uint32_t window)
 	return fits ? ST_OK : window_overflows(h);
 }
 
-/* Unknown settings are ignored. */
+/* Applies one setting of the client's SETTINGS frame. Unknown settings are ignored. */
 static Status
 apply_setting(H2 *h, unsigned name, uint32_t value)
 {

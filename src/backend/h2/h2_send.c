@@ -77,7 +77,8 @@ put_settings(Buf *out)
 Status
 h2_begin(H2 *h, const H2Events *events, void *arg, Buf *out)
 {
-	memset(h, 0, offsetof(H2, hpack)); /* the pages of the table stay untouched until they are used */
+	/* Clear only up to `hpack`, so that the pages of its table stay untouched until they are used. */
+	memset(h, 0, offsetof(H2, hpack));
 	hpack_init(&h->hpack);
 	h->events = events;
 	h->arg = arg;
@@ -148,7 +149,8 @@ h2_grant_connection(H2 *h)
 static Status
 put_block(H2 *h, H2Stream *s, Slice block, uint8_t flags)
 {
-	enum { NO_TABLE = 0x20 }; /* a table size update to 0, since the encoder uses no table */
+	/* This byte updates the table size to 0, since the encoder uses no table. */
+	enum { NO_TABLE = 0x20 };
 	const Frame f = { .type = FRAME_HEADERS, .flags = FLAG_END_HEADERS | flags, .id = s->id };
 	uint8_t *p = begin_frame(h->out, &f, h->owes_table_size + block.len);
 
@@ -195,7 +197,8 @@ h2_send_data(H2 *h, H2Stream *s, Slice bytes, size_t *sent)
 static Status
 after_end(H2 *h, H2Stream *s, Status st)
 {
-	if (st == ST_OK && !s->ended) /* the rest of the request is not needed */
+	/* Reset the stream, because the rest of the request is not needed. */
+	if (st == ST_OK && !s->ended)
 		return h2_reset_stream(h, s, H2_NO_ERROR);
 	h2_remove_stream(h, s);
 	return st;

@@ -14,7 +14,7 @@ typedef struct Field {
 	Slice name, value;
 } Field;
 
-/* RFC 7541, appendix A. Indexes begin at 1. */
+/* HPACK's static table, from RFC 7541, appendix A. Indexes begin at 1. */
 /* clang-format off */
 #define TEXT(s) { (const uint8_t *) (s), sizeof(s) - 1 }
 #define F(name, value) { TEXT(name), TEXT(value) }
@@ -167,7 +167,8 @@ read_literal(Hpack *h, Reader *r, uint8_t first, Field *f)
 	h->scratch.len = 0;
 	if (index == 0 ? !read_string(h, r, &f->name) : !look_up(h, index, f))
 		return false;
-	if (adds && index > STATIC_ENTRIES) { /* the new entry may evict the one that has its name */
+	/* Copy the name, because the new entry may evict the one that contains it. */
+	if (adds && index > STATIC_ENTRIES) {
 		f->name.data = memcpy(h->scratch.data, f->name.data, f->name.len);
 		h->scratch.len = f->name.len;
 	}
@@ -232,7 +233,8 @@ put_string(Buf *block, Slice s)
 Status
 hpack_put(Buf *block, const char *name, Slice value)
 {
-	KV_TRY(buf_append(block, "", 1)); /* a literal with a name of its own, which is not added to the table */
+	/* A zero byte begins a literal field with a name of its own, which is not added to the table. */
+	KV_TRY(buf_append(block, "", 1));
 	KV_TRY(put_string(block, slice_str(name)));
 	return put_string(block, value);
 }

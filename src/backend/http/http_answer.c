@@ -111,9 +111,11 @@ http_answer(Buf *out, const HttpHead *h, bool closing, const HttpAnswer *a)
 		p = stpcpy(stpcpy(p, "\r\nCache-Control: "), cache);
 		p = stpcpy(p, "\r\nX-Content-Type-Options: nosniff\r\n");
 	} else if (a->code == 304 && !a->streamed) {
-		p = stpcpy(stpcpy(stpcpy(p, "Cache-Control: "), cache), "\r\n"); /* RFC 9110 15.4.5: as in a 200 */
+		/* A 304 has the same Cache-Control as a 200 (RFC 9110 15.4.5). */
+		p = stpcpy(stpcpy(stpcpy(p, "Cache-Control: "), cache), "\r\n");
 	} else if (!a->streamed && a->code != 204) {
-		p = stpcpy(p, "Content-Length: 0\r\n"); /* without it a client waits for a body: RFC 9112 6.3 */
+		/* Without a Content-Length, a client waits for a body (RFC 9112 6.3). */
+		p = stpcpy(p, "Content-Length: 0\r\n");
 	}
 	out->len = (size_t) (stpcpy(p, "\r\n") - (char *) out->data);
 	return h != NULL && h->method == HTTP_HEAD ? ST_OK : buf_append_slice(out, a->body);
@@ -130,7 +132,8 @@ http_begin_stream(Client *c, const HttpHead *h, const char *type)
 			 "Content-Type: %s\r\nCache-Control: no-store\r\nX-Content-Type-Options: nosniff\r\n"
 			 "X-Accel-Buffering: no\r\n%s",
 			 type, h->old ? "" : "Transfer-Encoding: chunked\r\n");
-	c->closing |= h->old; /* HTTP/1.0 has no chunks, so closing the connection ends the body */
+	/* HTTP/1.0 has no chunks, so closing the connection ends the body. */
+	c->closing |= h->old;
 	return http_answer(&c->out, h, c->closing, &a);
 }
 

@@ -167,7 +167,8 @@ run_call(HttpClient *k, const HttpHead *h, HttpCall *q)
 	if (k->router.pending)
 		return ST_OK;
 	KV_TRY(resp_embedded_call(&k->client, q->database, slice_buf(&q->command), TXN_ANSWERS_MAX, &q->answer));
-	if (k->router.from_node) /* rule A7: the client's later local reads at its own node see this write */
+	/* Rule A7: the client's later local reads at its own node see this write. */
+	if (k->router.from_node)
 		k->client.told_version = shard_version(kvstore_applied() - 1);
 	return q->answer.len > 0 ? put_result(slice_buf(&q->answer), &k->body) : ST_OK;
 }
@@ -206,7 +207,8 @@ http_call(HttpClient *k, const HttpHead *h)
 	if (!has_run && (st == ST_OK || outcome_log_is_recalling()))
 		return st;
 	if (has_run && k->router.from_node && (st == ST_NOT_LEADER || st == ST_WRONG_SHARD))
-		st = ST_BUSY; /* the sender would take the command's own error for a refusal, and repeat it */
+		/* The sender would take the command's own error for a refusal, and repeat it. */
+		st = ST_BUSY;
 	a.body = slice_buf(&k->body);
 	return st == ST_OK ? http_answer(&k->client.out, h, k->client.closing, &a) : http_refuse(k, h, st, 0);
 }

@@ -315,7 +315,6 @@ void http_node_version_field(const HttpClient *k, uint64_t version, char out[HTT
  * fails, the client gets the error instead.
  */
 typedef Status (*HttpPage)(HttpClient *k, const HttpHead *h, HttpAnswer *a);
-/* http_health.c */
 /* Answers any request to kvd --gateway (http_for_gateway.c). */
 KV_CHECK Status http_serve_for_gateway(HttpClient *k, const HttpHead *h);
 KV_CHECK Status http_livez(HttpClient *k, const HttpHead *h, HttpAnswer *a);
@@ -326,25 +325,25 @@ KV_CHECK Status http_readyz_for_reads(HttpClient *k, const HttpHead *h, HttpAnsw
 KV_CHECK Status http_leader(HttpClient *k, const HttpHead *h, HttpAnswer *a);
 KV_CHECK Status http_etcd_health(HttpClient *k, const HttpHead *h, HttpAnswer *a);
 KV_CHECK Status http_etcd_version(HttpClient *k, const HttpHead *h, HttpAnswer *a);
-/* http_metrics.c */
+/* Answers a request for the metrics (http_metrics.c). */
 KV_CHECK Status http_metrics(HttpClient *k, const HttpHead *h, HttpAnswer *a);
-/* http_console.c */
+/* Answers a request for the web console (http_console.c). */
 KV_CHECK Status http_console(HttpClient *k, const HttpHead *h, HttpAnswer *a);
-/* http_status.c */
+/* Answers a request for the node's status (http_status.c). */
 KV_CHECK Status http_status(HttpClient *k, const HttpHead *h, HttpAnswer *a);
-/* http_slow.c */
+/* Answers a request for the slow log (http_slow.c). */
 KV_CHECK Status http_slow(HttpClient *k, const HttpHead *h, HttpAnswer *a);
 /* Show the request to the clients that run MONITOR. REQUIRES monitor_wants(). */
 void http_show(const HttpClient *k, const HttpHead *h);
 /* End the timing of the request with slow_end_lap(), which enters it in the slow log if it took too long. */
 void http_end_lap(HttpClient *k, const HttpHead *h);
 
-/* http_watchers.c */
+/* Answers a request for the list of watchers (http_watchers.c). */
 KV_CHECK Status http_watchers(HttpClient *k, const HttpHead *h, HttpAnswer *a);
-/* http_users.c, http_scripts.c */
+/* These functions answer requests for the lists of users (http_users.c) and of scripts (http_scripts.c). */
 KV_CHECK Status http_users(HttpClient *k, const HttpHead *h);
 KV_CHECK Status http_scripts(HttpClient *k, const HttpHead *h);
-/* http_me.c */
+/* Answers a request for the client's own user and permissions (http_me.c). */
 KV_CHECK Status http_me(HttpClient *k, const HttpHead *h, HttpAnswer *a);
 /* ---- http_shards.c: /v1/shards */
 KV_CHECK Status http_shards(HttpClient *k, const HttpHead *h);

@@ -45,7 +45,8 @@ step_page(Call *call)
 {
 	HttpHead h = { .method = HTTP_GET, .accept = call->request };
 	HttpAnswer a = { .code = 200, .type = HTTP_TEXT };
-	HttpClient k = { 0 }; /* these pages use only k.body */
+	/* An empty client is enough, because these pages use only k.body. */
+	HttpClient k = { 0 };
 	Status st;
 
 	h.query = slice_take_until(&h.accept, '\0');

@@ -32,7 +32,7 @@ http_forward_wants_body(const HttpClient *k, const HttpHead *h, Status st)
 	return st == ST_OK || (st == ST_NOT_LEADER && (may_forward(k, h) || k->node.greeted));
 }
 
-/* RouteRequest.put() */
+/* Appends the encoded request for forwarding. This implements RouteRequest.put(). */
 static Status
 put_parsed(const void *parsed, Buf *out)
 {
@@ -91,7 +91,8 @@ http_serve_or_forward(HttpClient *k, const HttpHead *h, HttpServe serve, bool bo
 	job.reads_key = !borrows && (h->method == HTTP_GET || h->method == HTTP_HEAD);
 	if (!client_is_borrowed(&k->client) || k->relays)
 		return run_job(k, &job);
-	k->router.following = job.forwards; /* only find the destination: the pool backend has the link to it */
+	/* Only find the destination, because the pool backend has the link to it. */
+	k->router.following = job.forwards;
 	st = serve(k, h);
 	k->router.following = false;
 	return st;
@@ -127,7 +128,8 @@ http_forward_fetch(HttpClient *k, const HttpHead *h, uint16_t shard, int timeout
 	if (reply.code == 200 && whole)
 		return ST_OK;
 	if (!whole)
-		relay_end(&a.link->relay); /* the rest would be taken for the next answer */
+		/* Close the connection, or the rest of this answer would be taken for the next one. */
+		relay_end(&a.link->relay);
 	return status_fail(ST_BAD_REQUEST, "its node answers with HTTP code %d", reply.code);
 }
 
@@ -173,7 +175,8 @@ run_here(Router *router, const RouteRequest *q, const RouteLink *doubt)
 {
 	const Relayed *r = q->parsed;
 
-	(void) doubt; /* no write is sent twice */
+	/* No write is sent twice, so there is never any doubt. */
+	(void) doubt;
 	return r->serve(http_client(router->client), r->head);
 }
 
@@ -184,7 +187,8 @@ refuse(Router *router, const RouteRequest *q, RouteDestination destination, Stat
 	const Relayed *r = q->parsed;
 
 	(void) destination;
-	if (why == ST_UNKNOWN_COMMAND) /* then the client is redirected */
+	/* If the other node does not know the request, running it here redirects the client. */
+	if (why == ST_UNKNOWN_COMMAND)
 		return run_here(router, q, doubt);
 	return http_refuse(http_client(router->client), r->head, why, 0);
 }

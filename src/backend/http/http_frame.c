@@ -33,7 +33,7 @@ static const size_t texts[] = {
 
 /*
  * Returns the flags of an encoded request. FLAG_PROXIED keeps the other node from taking a remote or logged-in client
- * for a local one, since without a cluster secret this node cannot tell it who the client is.
+ * for a local one, since without a cluster secret this node cannot tell it the client's identity.
  */
 static uint8_t
 flags_of(const HttpClient *k, const HttpHead *h)
@@ -126,7 +126,7 @@ check(Slice context)
 	return ST_OK;
 }
 
-/* PoolKind.take_context() */
+/* Takes over the client's state that came with a frame of requests. This implements PoolKind.take_context(). */
 static Status
 take_context(Client *c, Slice context, bool from_node)
 {
@@ -134,7 +134,8 @@ take_context(Client *c, Slice context, bool from_node)
 
 	KV_TRY(check(context));
 	http_poll_end(k);
-	if (from_node) /* the sending node needs the write's version, to wait for it */
+	/* The sending node needs the write's version, to wait for it. */
+	if (from_node)
 		op_never_answer_early();
 	else
 		c->own_version = get_u64(context.data + OWN_VERSION_AT);
@@ -157,7 +158,10 @@ http_frame_take_back(Router *router, Slice context, bool local)
 	return ST_OK;
 }
 
-/* PoolKind.keeps_backend() */
+/*
+ * Returns true if a connection with these first bytes needs a backend of its own: it is for the gateway of etcd's API,
+ * or from another node. This implements PoolKind.keeps_backend().
+ */
 static bool
 keeps_backend(Slice came)
 {

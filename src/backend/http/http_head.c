@@ -294,7 +294,8 @@ take_expect(HttpHead *out, Seen *seen, Slice value)
 {
 	(void) seen;
 	if (out->old)
-		return ST_OK; /* such a client would take "100 Continue" for the answer: RFC 9110 10.1.1 */
+		/* An HTTP/1.0 client would take "100 Continue" for the answer (RFC 9110 10.1.1). */
+		return ST_OK;
 	out->expects_continue = http_same_word(value, "100-continue");
 	return out->expects_continue ? ST_OK : bad("the only supported Expect value is 100-continue");
 }

@@ -166,7 +166,8 @@ find_span(Listing *l)
 		st = permissions_next_span(&l->start, slice_buf(&l->prefix_end), l->all_after, &l->end, &l->unbounded,
 								   &found);
 	if (shard_is_hashed() && !slice_eq(slice_buf(&asked), slice_buf(&l->start)))
-		buf_clear(&l->sort_key); /* permissions have changed, and this is another span */
+		/* The permissions have changed, and this is another span. */
+		buf_clear(&l->sort_key);
 	buf_free(&asked);
 	l->over = !found;
 	return st;
@@ -184,7 +185,7 @@ end_span(Listing *l)
 	return find_span(l);
 }
 
-/* With hashed keys: do all keys of the span have one slot? */
+/* If keys are hashed, returns true if all keys of the listing's span have one hash slot, and sets *slot to it. */
 static bool
 has_one_slot(const Listing *l, uint16_t *slot)
 {
@@ -271,7 +272,8 @@ find_border(Client *c, const Listing *l, Buf *border)
 	for (uint32_t i = 0; st == ST_OK && found && slice_cmp(slice_buf(border), slice_buf(&at)) <= 0;)
 		st = op_next_own(c, space, &i, &first, border, &found);
 	if (st == ST_OK && !found)
-		st = buf_set(border, slice_of(&space, 1)); /* an empty sort key means no border */
+		/* An empty sort key means no border. */
+		st = buf_set(border, slice_of(&space, 1));
 	buf_free(&at);
 	buf_free(&first);
 	return st;
@@ -327,7 +329,8 @@ read_to(Client *c, Listing *l, Slice border)
 			return move_to_border(l, border);
 		KV_TRY(buf_set(&l->sort_key, slice_buf(&c->key)));
 		if (end == SCAN_PAUSED)
-			KV_TRY(buf_append(&l->sort_key, "", 1)); /* the next possible sort key */
+			/* Appending a zero byte gives the next possible sort key. */
+			KV_TRY(buf_append(&l->sort_key, "", 1));
 		KV_TRY(work_next_walk(c, &since_ns));
 	} while (end == SCAN_PAUSED && l->sort_key.len > CURSOR_SORT_KEY_MAX);
 	return ST_OK;
@@ -347,7 +350,8 @@ read_page(Client *c, Listing *l)
 		return ST_OK;
 	KV_TRY(enter_span(l));
 	if (!shard_is_hashed() && !l->unbounded && slice_cmp(slice_buf(&l->sort_key), slice_buf(&l->end)) >= 0)
-		return end_span(l); /* permissions have changed */
+		/* The sort key is beyond the span only if the permissions have changed. */
+		return end_span(l);
 	if (l->skip)
 		return skip_shard(l);
 	st = find_border(c, l, &border);

@@ -87,7 +87,7 @@ read_key(HttpClient *k, const HttpHead *h, const HttpKv *q)
 /* The bits of a write's tag, which tell its answer that the request had "If-None-Match: *", or a weak If-Match. */
 enum { TAG_CREATES = 1, TAG_WEAK_MATCH = 2 };
 
-/* Protocol.answer_write() */
+/* Appends the HTTP answer for the outcome of a write. This implements Protocol.answer_write(). */
 Status
 http_kv_answer(Client *c, const WriteOutcome *o)
 {
@@ -97,7 +97,8 @@ http_kv_answer(Client *c, const WriteOutcome *o)
 	HttpAnswer a = { .code = (o->tag & TAG_CREATES) != 0 ? 201 : 204, .fields = fields };
 	char number[INTEGER_TEXT_MAX + 2];
 
-	if (o->status == ST_NOT_FOUND) /* the request had If-Match, and the key does not exist */
+	/* The request had If-Match, and the key does not exist. */
+	if (o->status == ST_NOT_FOUND)
 		return http_refuse(k, h, ST_CONDITION_FAILED, 0);
 	if (o->status == ST_CONDITION_FAILED && (o->tag & TAG_WEAK_MATCH) != 0)
 		return http_refuse(k, h, condition_failed(true), o->found_version);
@@ -228,7 +229,8 @@ prepare_write(HttpClient *k, const HttpHead *h, HttpKv *q, Slice *value)
 {
 	*value = k->value;
 	KV_TRY(check_write(h, q));
-	if (h->method == HTTP_PUT && !k->has_value) /* the body was skipped because this node did not lead then */
+	/* The body was skipped because this node did not lead when the request arrived. */
+	if (h->method == HTTP_PUT && !k->has_value)
 		return status_fail(ST_BUSY, "leadership has just moved, try again");
 	if (h->method == HTTP_PUT && q->is_short)
 		KV_TRY(http_short_body(k->value, &k->body, q, value));

@@ -79,7 +79,7 @@ parse_conditions(const HttpHead *h, HttpKv *q)
 {
 	KV_TRY(http_tags_parse(h->if_match, false, &q->match));
 	if ((1U << h->method & HTTP_WRITES) == 0) {
-		/* ignore it: sending the value is always safe */
+		/* A malformed If-None-Match is ignored, because sending the value is always safe. */
 		if (http_tags_parse(h->if_none_match, true, &q->none_match) != ST_OK)
 			q->none_match.match = MATCH_NOTHING;
 		return ST_OK;
@@ -113,7 +113,8 @@ Status
 http_kv_parse(const HttpHead *h, Buf *key, HttpKv *q)
 {
 	const Slice path = slice_str(KV_PATH);
-	size_t before = path.len + 1; /* with the slash */
+	/* This length includes the slash after the path. */
+	size_t before = path.len + 1;
 
 	*q = (HttpKv){ .is_short = !slice_has_prefix(h->path, path) };
 	if (q->is_short)
@@ -126,7 +127,8 @@ http_kv_parse(const HttpHead *h, Buf *key, HttpKv *q)
 			return status_fail(ST_BAD_REQUEST, "give the key in the path or in key=, not in both");
 		q->given = slice_of(h->path.data + before, h->path.len - before);
 	}
-	KV_TRY(buf_set(key, slice_of("\0\0", OP_KEY_ROOM))); /* room for the prefix of an internal key */
+	/* Leave room for the prefix of an internal key. */
+	KV_TRY(buf_set(key, slice_of("\0\0", OP_KEY_ROOM)));
 	KV_TRY(q->in_query ? http_decode_query(q->given, key) : http_decode(q->given, false, key));
 	q->key = slice_of(key->data + OP_KEY_ROOM, key->len - OP_KEY_ROOM);
 	return op_check_key(q->key);

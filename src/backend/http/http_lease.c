@@ -64,7 +64,8 @@ static const HttpOption options[] = {
 static Status
 parse(const HttpHead *h, LeaseRequest *q)
 {
-	size_t before = sizeof LEASE_PATH; /* with the slash */
+	/* This length includes the slash after the path. */
+	size_t before = sizeof LEASE_PATH;
 
 	KV_TRY(http_options(h, options, sizeof options / sizeof *options, q));
 	if (h->path.len >= before)
@@ -146,7 +147,7 @@ grant_or_renew(const LeaseRequest *q)
 	return http_json_close(q->body, '}');
 }
 
-/* ScanVisit */
+/* A ScanVisit that appends one key of the lease to the answer. */
 static Status
 put_key(Client *c, void *arg, const Entry *e, bool *stop)
 {
@@ -161,7 +162,7 @@ put_key(Client *c, void *arg, const Entry *e, bool *stop)
 	return http_json_close(b, '}');
 }
 
-/* OpRead */
+/* An OpRead that builds the answer about one lease. */
 static Status
 show(Client *c, void *arg)
 {
@@ -179,7 +180,7 @@ show(Client *c, void *arg)
 	return http_json_close(q->body, '}');
 }
 
-/* LeaseVisit */
+/* A LeaseVisit that appends one lease to the list. */
 static Status
 put_listed(Client *c, void *arg, const LeaseInfo *lease, bool *stop)
 {
@@ -193,7 +194,7 @@ put_listed(Client *c, void *arg, const LeaseInfo *lease, bool *stop)
 	return http_json_close(l->out, '}');
 }
 
-/* HttpList.read */
+/* Reads this shard's list of leases. This implements HttpList.read. */
 static Status
 list(Client *c, void *arg)
 {

@@ -32,7 +32,7 @@ is_streamed(const RelayItem *i, const HttpReply *reply)
 	return i->tag != HTTP_HEAD && (reply->chunked || reply->length > OUT_FLUSH_BYTES);
 }
 
-/* RelayKind.answer() */
+/* Finds the HTTP answer to a forwarded request at the front of `in`. This implements RelayKind.answer(). */
 static bool
 answer_to(const RelayItem *i, Slice in, size_t *len, bool *refused)
 {
@@ -53,7 +53,7 @@ answer_to(const RelayItem *i, Slice in, size_t *len, bool *refused)
 
 /* ---- the greeting and the login */
 
-/* RelayKind.put_ask() */
+/* Appends an HTTP request that carries a step of the login between nodes. This implements RelayKind.put_ask(). */
 static Status
 put_ask(Buf *out, Slice payload)
 {
@@ -85,7 +85,7 @@ converse(Relay *r, Slice payload, uint64_t deadline_ns, HttpReply *reply, Slice 
 	return true;
 }
 
-/* RelayKind.ask() */
+/* Sends a step of the login between nodes, and waits for its answer. This implements RelayKind.ask(). */
 static bool
 ask(Relay *r, Slice payload, Slice *answer, uint64_t deadline_ns)
 {
@@ -104,14 +104,15 @@ const RelayKind http_relay_kind = {
 	.prepare = prepare, .ask = ask, .answer = answer_to, .put_ask = put_ask, .ask_tag = HTTP_POST
 };
 
-/* RelayKind.prepare() */
+/* Prepares the connection for forwarding requests. This implements RelayKind.prepare(). */
 static bool
 prepare(Relay *r, bool fresh, uint64_t deadline_ns)
 {
 	Slice answer = { 0 };
 	HttpReply reply;
 
-	if (!fresh) /* if an answer came before all of its request was sent, the other node still waits for the rest */
+	/* If an answer came before all of its request was sent, the other node still waits for the rest. */
+	if (!fresh)
 		return r->sent >= r->send_to && relay_speak(r, &http_relay_kind, false, false, deadline_ns);
 	if (!converse(r, slice_of(NULL, 0), deadline_ns, &reply, &answer))
 		return false;
@@ -142,8 +143,8 @@ http_link_put_request(Buf *out, const HttpHead *h, Slice body)
 		KV_TRY(buf_printf(out, "?%.*s", (int) h->query.len, (const char *) h->query.data));
 	KV_TRY(buf_printf(out, " HTTP/1.1\r\n" COMMON_FIELDS));
 	/*
-	 * Without a cluster secret, this node cannot say who the client is. Via keeps the other node from taking a remote
-	 * or logged-in client for a local one.
+	 * Without a cluster secret, this node cannot say which client it speaks for. Via keeps the other node from taking a
+	 * remote or logged-in client for a local one.
 	 */
 	if (!identity()->loopback || identity()->login != LOGIN_NONE)
 		KV_TRY(put_field(out, "Via", slice_str("1.1 kvd")));
@@ -212,11 +213,13 @@ copy_chunks(Relay *r, Client *c, bool framed)
 Status
 http_link_answer(Relay *r, HttpClient *k, const HttpHead *h, const RelayItem *item, const HttpReply *reply)
 {
-	HttpAnswer a = { .code = reply->code, .streamed = true }; /* the fields say how long it is */
+	/* The relayed header fields already say how long the body is. */
+	HttpAnswer a = { .code = reply->code, .streamed = true };
 	Client *c = &k->client;
 	Status st;
 
-	c->closing |= reply->chunked && h->old; /* for HTTP/1.0, closing the connection ends the body */
+	/* For HTTP/1.0, closing the connection ends the body. */
+	c->closing |= reply->chunked && h->old;
 	buf_clear(&k->body);
 	KV_TRY(http_reply_fields(reply, !h->old, &k->body));
 	a.fields = (const char *) k->body.data;

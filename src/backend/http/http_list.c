@@ -13,7 +13,7 @@
 /* How long to wait for the answer of one shard. */
 #define SHARD_MS 5000
 
-/* OpRead */
+/* An OpRead that reads this shard's part of the list. */
 static Status
 read_own(Client *c, void *arg)
 {

@@ -98,7 +98,8 @@ is_read(const HttpHead *h)
 static Status
 parse(const HttpHead *h, Buf *memory, LockRequest *q)
 {
-	size_t before = sizeof LOCK_PATH; /* with the slash */
+	/* This length includes the slash after the path. */
+	size_t before = sizeof LOCK_PATH;
 
 	KV_TRY(http_options(h, options, sizeof options / sizeof *options, q));
 	q->lists = h->path.len < before;
@@ -150,7 +151,7 @@ put_lock(Buf *b, Slice name, const LockLine *line, Slice holder_value, size_t li
 	return http_json_close(b, '}');
 }
 
-/* OpRead */
+/* An OpRead that builds the answer about one lock. */
 static Status
 show(Client *c, void *arg)
 {
@@ -167,7 +168,7 @@ show(Client *c, void *arg)
 	return st;
 }
 
-/* LockVisit */
+/* A LockVisit that appends one lock to the list. */
 static Status
 put_listed(void *arg, Slice name, const LockLine *line, bool *stop)
 {
@@ -180,7 +181,7 @@ put_listed(void *arg, Slice name, const LockLine *line, bool *stop)
 	return ST_OK;
 }
 
-/* HttpList.read */
+/* Reads this shard's list of locks. This implements HttpList.read. */
 static Status
 list(Client *c, void *arg)
 {
@@ -216,7 +217,8 @@ take(Client *c, const LockRequest *q, LockWaiter *w)
 
 	if (q->wait_ms == 0)
 		return op_lock_try(c, w);
-	KV_TRY(op_lock_join(c, w)); /* a short wait does not limit the time for this write */
+	/* Join before the timeout is set, so that a short wait does not limit the time for this write. */
+	KV_TRY(op_lock_join(c, w));
 	w->write.timeout_ms = (int) q->wait_ms;
 	st = w->holds ? ST_OK : op_lock_acquire(c, w);
 	return st == ST_TIMEOUT ? ST_CONDITION_FAILED : st;
@@ -234,7 +236,8 @@ change(HttpClient *k, const HttpHead *h, const LockRequest *q)
 	KV_TRY(check_write(h));
 	if (h->method == HTTP_DELETE)
 		return op_lock_release(&k->client, &w);
-	if (!k->has_value) /* the body was skipped because this node did not lead then */
+	/* The body was skipped because this node did not lead when the request arrived. */
+	if (!k->has_value)
 		return status_fail(ST_BUSY, "leadership has just moved, try again");
 	w.value = k->value;
 	KV_TRY(h->method == HTTP_PUT ? op_lock_proclaim(&k->client, &w) : take(&k->client, q, &w));

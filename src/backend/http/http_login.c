@@ -83,7 +83,8 @@ http_log_in(const HttpHead *h, bool private_link)
 		return ST_OK;
 	identity_reset();
 	if (!private_link && !users_ask_login(identity()))
-		return ST_OK; /* no login is required, and the header may be meant for a proxy */
+		/* No login is required, and the header may be meant for a proxy. */
+		return ST_OK;
 	if (!private_link)
 		st = log_in_readably(value);
 	else if (take_scheme(&value, "Basic"))

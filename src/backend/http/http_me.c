@@ -19,7 +19,7 @@ put_letters(Buf *b, unsigned granted)
 	return http_json_flag(b, "write", (granted & PERM_WRITE) != 0);
 }
 
-/* GrantVisit */
+/* A GrantVisit that appends one of the user's grants to the answer. */
 static Status
 put_grant(void *arg, Slice prefix, unsigned granted)
 {

@@ -41,7 +41,8 @@ http_node_admit(HttpClient *k, const HttpHead *h, bool for_keys)
 		identity_set_local(false);
 	if (k->client.linked)
 		return admit_forwarded(for_keys);
-	if (!n->login.proved) /* a node that has proved itself says where its client is */
+	/* A node that has proved itself says where its client is. */
+	if (!n->login.proved)
 		identity_set_local(k->same_machine && !h->proxied);
 	if (!n->greeted)
 		KV_TRY(client_check_tls(&k->client));

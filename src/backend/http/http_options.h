@@ -68,7 +68,7 @@ KV_CHECK Status http_take_word(Slice *to, Slice value, const char *name);
  */
 KV_CHECK Status http_flag(Slice value, const char *name, bool *out);
 
-/* HttpOption.take() for `db`. */
+/* Parses the option `db`, which selects a database. This implements HttpOption.take(). */
 KV_CHECK Status http_take_db(void *q, Slice value);
 /* HttpOption.take() for `at`: a version or a time. In http_history.c. */
 KV_CHECK Status http_take_at(void *q, Slice value);

@@ -30,7 +30,7 @@ http_plus_readings(Slice given, Buf *with_spaces, Buf *up_to_plus)
 			   : ST_OK;
 }
 
-/* ScanVisit */
+/* A ScanVisit that stops the scan at its first entry. */
 static Status
 stop_at_first(Client *c, void *arg, const Entry *e, bool *stop)
 {
@@ -50,7 +50,8 @@ http_find_key(Client *c, const ReadOptions *read, const KeyRange *range, bool *f
 	Buf sort_key = { 0 };
 	Status st = ST_OK;
 
-	rest.skips_audit = true; /* the client has not asked for this read */
+	/* This read is not audited, because the client has not asked for it. */
+	rest.skips_audit = true;
 	while (st == ST_OK && end == SCAN_PAUSED) {
 		st = op_begin_read(c, read);
 		if (st == ST_OK)
@@ -96,7 +97,8 @@ http_plus_check_key(Client *c, const ReadOptions *read, Slice given)
 		return ST_OK;
 	st = http_decode(given, true, &key);
 	if (st == ST_OK)
-		st = buf_append(&key, "", 1); /* the next possible key */
+		/* Appending a zero byte gives the next possible key. */
+		st = buf_append(&key, "", 1);
 	if (st == ST_OK)
 		st = http_plus_check(c, read, "key", slice_of(key.data, key.len - 1), slice_buf(&key));
 	buf_free(&key);

@@ -98,12 +98,14 @@ look(HttpClient *k, const HttpHead *h, Poll *p)
 	k->router.holds_answers = true;
 	st = http_serve_or_forward_as(k, h, &sent, p->wait_ms, http_kv);
 	k->router.holds_answers = false;
-	p->final |= st != ST_OK && out->len > out_start; /* only a value comes in pieces */
+	/* Only a value comes in pieces. */
+	p->final |= st != ST_OK && out->len > out_start;
 	KV_TRY(st);
 	p->looks = false;
 	p->remote = (k->client.pooled ? k->trip.to : k->forwarded.to) > ROUTE_LEADER;
 	p->again_ns = p->remote ? min_u64(p->again_ns, p->deadline_ns) : p->deadline_ns;
-	if (k->forwarded.to != ROUTE_HERE) /* a part of a large answer has left already */
+	/* A part of a large answer has been sent already. */
+	if (k->forwarded.to != ROUTE_HERE)
 		reply.code = k->forwarded.code;
 	else if (out->len == out_start ||
 			 !http_reply_parse(slice_of(out->data + out_start, out->len - out_start), &reply))
@@ -136,7 +138,8 @@ poll_key(HttpClient *k, const HttpHead *h, Poll *p)
 
 	if (k->request.resumes && !p->final && (!p->looks || p->wait_ms > 0))
 		st = client_check_wait(!p->remote);
-	if (st != ST_OK && p->looks) { /* the other shard need not wait any longer */
+	/* Close the connection to the other shard, which need not wait any longer. */
+	if (st != ST_OK && p->looks) {
 		route_end(&k->router);
 		k->trip.under_way = false;
 	}

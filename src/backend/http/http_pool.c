@@ -16,7 +16,7 @@
 /* The pause before each hop beyond PROMPT_HOPS. */
 #define PAUSE_MS 16
 
-/* RouteRequest.put() */
+/* Appends the request as the client has sent it. This implements RouteRequest.put(). */
 static Status
 put_sent(const void *head, Buf *out)
 {
@@ -111,7 +111,8 @@ send_away(HttpClient *k, const HttpJob *job)
 							 .put = put_sent };
 	Status st;
 
-	k->router.tries.since_ns = k->trip.since_ns; /* all destinations share one deadline */
+	/* All destinations share one deadline. */
+	k->router.tries.since_ns = k->trip.since_ns;
 	k->router.tries.recalls = k->trip.recalls;
 	k->router.tries.leaders = k->trip.leaders;
 	k->router.borrows = k->trip.to == ROUTE_BORROWED && !job->borrows;
@@ -130,7 +131,8 @@ begin_again(HttpClient *k, const HttpJob *job)
 	if (st == ST_OK)
 		st = route_check_time(r, k->trip.to);
 	if (st == ST_TIMEOUT && job->serve == http_call && k->trip.to != ROUTE_BORROWED)
-		st = k->trip.to == ROUTE_LEADER ? ST_NOT_LEADER : ST_BUSY; /* as for MASTERDOWN and CLUSTERDOWN */
+		/* A timeout becomes the status that Redis clients know as MASTERDOWN or CLUSTERDOWN. */
+		st = k->trip.to == ROUTE_LEADER ? ST_NOT_LEADER : ST_BUSY;
 	r->rewinds = false;
 	k->trip.recalls = r->tries.recalls;
 	k->trip.leaders = r->tries.leaders;

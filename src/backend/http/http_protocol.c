@@ -139,7 +139,8 @@ take_body(HttpClient *k, const HttpHead *h, size_t max, uint8_t *p, size_t n, si
 {
 	if (h->chunked) {
 		KV_TRY(http_chunks(&k->chunks, p, n, max, &k->has_value));
-		if (!k->has_value) /* the framing can be hundreds of times as large as the body */
+		/* Compact the chunks, because their framing can be hundreds of times as large as the body. */
+		if (!k->has_value)
 			k->client.in.len -= n - http_chunks_compact(&k->chunks, p, n);
 		*used = k->chunks.at;
 		k->value = slice_of(p, k->chunks.len);
@@ -281,7 +282,8 @@ next_request(HttpClient *k, Status *st)
 	HttpHead h;
 
 	if (n >= 2 && p[0] == '\r' && p[1] == '\n') {
-		c->in_at += 2; /* some clients send an empty line behind a body: RFC 9112 2.2 */
+		/* Some clients send an empty line after a body (RFC 9112 2.2). */
+		c->in_at += 2;
 		c->request_since_ns = 0;
 		k->searched = 0;
 		return true;
@@ -301,7 +303,8 @@ next_request(HttpClient *k, Status *st)
 		return false;
 	if (*st == ST_OK)
 		k->admitted = http_admit(k, &h);
-	if (*st == ST_OK && k->admitted == ST_PARKED) { /* the login has to wait */
+	/* The login has to wait. */
+	if (*st == ST_OK && k->admitted == ST_PARKED) {
 		*st = ST_PARKED;
 		return false;
 	}
@@ -423,7 +426,8 @@ static void
 end(Client *c)
 {
 	if (c->pool.lingers && client_owns_backend(c))
-		conn_finish(&c->conn); /* the client was refused while it was still sending */
+		/* The client was refused while it was still sending. */
+		conn_finish(&c->conn);
 	http_poll_end(http_client(c));
 	http_watch_end(http_client(c));
 	calls_end();

@@ -53,7 +53,8 @@ code_of(Status st)
 	case ST_STARTING:
 	case ST_SHUTTING_DOWN:
 	case ST_TOO_MANY_CONNECTIONS:
-		return 503; /* certainly not done: it may be sent again */
+		/* The request was certainly not done, so it may be sent again. */
+		return 503;
 	default:
 		return 500;
 	}
@@ -149,6 +150,7 @@ Status
 http_break_off(Status st)
 {
 	http_note_failure(st);
-	my_client->closing = true; /* so a link still delivers what was sent */
+	/* Setting `closing` makes a link still deliver what was sent. */
+	my_client->closing = true;
 	return status_prefix(ST_CLOSED, "an answer is incomplete");
 }

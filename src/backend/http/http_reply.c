@@ -20,7 +20,8 @@ next_field(Slice *lines, Slice *name, Slice *value)
 
 	if (!http_next_element(lines, '\n', &line) || line.len < 2)
 		return false;
-	line.len--; /* its CR */
+	/* Drop the line's CR. */
+	line.len--;
 	if (!http_next_element(&line, ':', name))
 		return false;
 	if (!http_next_element(&line, '\n', value))

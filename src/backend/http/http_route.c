@@ -83,7 +83,7 @@ static const Route routes[] = {
 	{ "/v1/scan", false, HTTP_READS | HTTP_DELETES, NULL, http_scan, FOR_KEYS },
 	{ "/v1/history", true, HTTP_READS, NULL, http_history, FOR_KEYS },
 	{ "/v1/elements", true, HTTP_READS, NULL, http_elements, FOR_KEYS },
-	/* forwards by itself */
+	/* This page forwards its requests by itself. */
 	{ "/v1/call", false, HTTP_POSTS, http_call_wants_body, http_call, HAS_OUTCOME_RECORD },
 	{ "/v1/keys", false, HTTP_READS, NULL, http_keys, FOR_KEYS },
 	{ "/v1/watch", false, HTTP_READS, NULL, http_watch, IN_POOL },
@@ -125,7 +125,8 @@ page_at(unsigned here, Slice path)
 static size_t
 page_of(const HttpClient *k, const HttpHead *h)
 {
-	if (slice_has_prefix(h->path, slice_str("/v1/kv/"))) /* a shortcut for the most common requests */
+	/* This is a shortcut for the most common requests. */
+	if (slice_has_prefix(h->path, slice_str("/v1/kv/")))
 		return PAGES;
 	return page_at(k->client.arrival.shared_port ? AT_ETCD_PORT : AT_KVD, h->path);
 }
@@ -222,7 +223,8 @@ http_admit(HttpClient *k, const HttpHead *h)
 
 	if (node_is_gateway()) /* Its pages need no login, and it has no users to check one. */
 		return ST_OK;
-	if (k->client.linked && !k->router.from_node) /* the pool backend has admitted it */
+	/* The pool backend has already admitted the request. */
+	if (k->client.linked && !k->router.from_node)
 		return ST_OK;
 	if (h->from_node || k->router.from_node) {
 		const Route *r = route_of(k, h);
@@ -395,7 +397,8 @@ serve_route(HttpClient *k, const HttpHead *h, const Route *r)
 static void
 note_request(const HttpClient *k, const HttpHead *h, const Route *r, size_t page)
 {
-	if (r == &gateway && k->admitted == ST_OK) /* the etcd call is counted instead */
+	/* A request to the gateway is not counted here, because its etcd call is. */
+	if (r == &gateway && k->admitted == ST_OK)
 		return;
 	my_client->activity->method = http_method_name(h->method);
 	activity_requests(page < PAGES ? pages[page].path : r != NULL ? r->path : "unknown", 1);

@@ -165,7 +165,8 @@ put_chunk(Client *c, Lines *l, bool *more)
 	if (!l->chunked)
 		return ST_OK;
 	n = c->out.len - l->chunk - CHUNK_LINE;
-	if (n == 0) { /* an empty chunk would be the last one */
+	/* Send no empty chunk, because that would end the body. */
+	if (n == 0) {
 		c->out.len = l->chunk;
 		return ST_OK;
 	}
@@ -270,11 +271,13 @@ Status
 http_scan_check_plus(Client *c, const HttpScan *q)
 {
 	bool prefix = q->prefix.data != NULL, unbounded;
-	Buf text = { 0 }, end = { 0 }; /* `end` is the range's end if each + is a space; empty if unbounded */
+	/* `end` is the range's end if each + is read as a space. It is empty if the range is unbounded. */
+	Buf text = { 0 }, end = { 0 };
 	Status st;
 
 	if (q->cursor.data != NULL)
-		return ST_OK; /* the first page was checked */
+		/* A request with a cursor needs no check, because its first page was checked. */
+		return ST_OK;
 	st = http_decode(prefix ? q->prefix : q->last, true, prefix ? &text : &end);
 	if (st == ST_OK && prefix)
 		st = slice_prefix_end(slice_buf(&text), &end, &unbounded);
@@ -325,13 +328,15 @@ answer_lines(HttpClient *k, const HttpHead *h, Lines *l)
 		c->out.len = begin;
 		return http_refuse(k, h, classify_refusal(c, l->q, st), 0);
 	}
-	c->closing |= h->old; /* HTTP/1.0 has no chunks, so closing the connection ends the body */
+	/* HTTP/1.0 has no chunks, so closing the connection ends the body. */
+	c->closing |= h->old;
 	if (h->method == HTTP_HEAD) {
 		c->out.len = head;
 		return ST_OK;
 	}
 	while (more) {
-		if (c->out.len > 0) /* sending shows whether the client is there, but a page may have no lines */
+		/* Sending shows whether the client is there, but a page may have no lines. */
+		if (c->out.len > 0)
 			since_ns = 0;
 		KV_TRY(client_send(c));
 		KV_TRY(work_next_walk(c, &since_ns));
@@ -351,7 +356,8 @@ delete_range(HttpClient *k, const HttpHead *h, const HttpScan *q)
 	Slice start = http_scan_key(&q->start), end = http_scan_key(&q->end);
 	Op op = { .kind = OP_DELETE_RANGE };
 
-	if (start.len == 0 && q->unbounded) /* perhaps a variable of a script was empty */
+	/* Refuse this by default, because a variable of a script may have been empty. */
+	if (start.len == 0 && q->unbounded)
 		return status_fail(ST_BAD_REQUEST, "this would delete every key: if you mean that, send start=%%00");
 	if (!q->unbounded && slice_cmp(start, end) >= 0)
 		return status_fail(ST_BAD_REQUEST, "the start of a range has to lie before its end");

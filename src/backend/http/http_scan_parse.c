@@ -172,7 +172,8 @@ http_scan_move(HttpScan *q, Slice key, bool with_it)
 	}
 	q->unbounded = false;
 	KV_TRY(set_key(&q->end, key));
-	return with_it ? buf_append(&q->end, "", 1) : ST_OK; /* the next possible key */
+	/* Appending a zero byte gives the next possible key. */
+	return with_it ? buf_append(&q->end, "", 1) : ST_OK;
 }
 
 bool
@@ -253,7 +254,8 @@ decode_cursor(HttpScan *q, Slice bytes)
 	q->terms.read.snapshot = snapshot;
 	q->terms.read.at = (flags & CURSOR_AT) != 0 ? snapshot : 0;
 	q->terms.read.at_time = (flags & CURSOR_AT_TIME) != 0;
-	q->terms.read.freshness = READ_LOCAL; /* a snapshot is the same on all nodes */
+	/* A local read is enough, because a snapshot is the same on all nodes. */
+	q->terms.read.freshness = READ_LOCAL;
 	if ((asked.reverse && !q->reverse) || slice_cmp(start, http_scan_key(&asked.start)) < 0 ||
 		(!asked.unbounded && (q->unbounded || slice_cmp(end, http_scan_key(&asked.end)) > 0)))
 		return status_fail(ST_BAD_REQUEST, "the cursor belongs to another range: send it without a range");
@@ -266,7 +268,8 @@ static Status
 take_up_cursor(HttpScan *q)
 {
 	Buf text = { 0 }, bytes = { 0 };
-	Status st = http_decode(q->cursor, false, &text); /* base64 has no spaces */
+	/* A + is not decoded as a space, because base64 has no spaces. */
+	Status st = http_decode(q->cursor, false, &text);
 
 	if (st == ST_OK && base64_decode(&bytes, (const char *) text.data, text.len) != ST_OK)
 		buf_clear(&bytes);

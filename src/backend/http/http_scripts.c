@@ -79,7 +79,7 @@ put_script(Buf *b, const char *digits, const Entry *e, Slice text)
 	return http_json_close(b, '}');
 }
 
-/* ScriptTextVisit */
+/* A ScriptTextVisit that adds one stored script to the list. */
 static Status
 add_script(void *arg, Slice digest, const Entry *e)
 {

@@ -69,7 +69,8 @@ answer_settings(HttpClient *k, const HttpHead *h, int only)
 		KV_TRY(put_setting(b, i));
 		KV_TRY(buf_append(b, ",\n", 2));
 	}
-	b->len -= 2; /* remove the comma after the last setting; there is at least one */
+	/* Remove the comma after the last setting. There is at least one setting. */
+	b->len -= 2;
 	KV_TRY(buf_append(b, "]\n", 2));
 	a.body = slice_buf(b);
 	return http_answer(&k->client.out, h, k->client.closing, &a);
@@ -86,7 +87,8 @@ take_value(Json *j, Buf *memory, Buf *value, bool *reset)
 	if (*reset)
 		return ST_OK;
 	if (json_peek(j) != '"')
-		return json_copy(j, memory, value); /* a number, true, false */
+		/* A value that is not a string, such as a number, true or false, is copied as it is. */
+		return json_copy(j, memory, value);
 	KV_TRY(json_string(j, memory, &text));
 	if (text.len > 0 && memchr(text.data, '\0', text.len) != NULL)
 		return status_fail(ST_USAGE, "a setting cannot contain a NUL byte");

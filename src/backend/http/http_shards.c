@@ -117,7 +117,8 @@ put_keys(Client *c, Buf *b)
 		permissions_on_all(PERM_READ) ? count_own(c, KEYSPACE_USER, COUNTED_MAX, &keys, &exact) : ST_DENIED;
 
 	KV_DEBUG_ASSERT(kvstore_is_reading());
-	if (st != ST_OK && st != ST_DENIED && st != ST_CORRUPT) /* the warning tells of damage */
+	/* CORRUPT does not fail the page, because the node's warning reports the damage. */
+	if (st != ST_OK && st != ST_DENIED && st != ST_CORRUPT)
 		return st;
 	op_end_read(c);
 	KV_TRY(http_json_number(b, "keys", st == ST_OK, keys));
@@ -161,7 +162,8 @@ put_own_state(Client *c, Buf *b)
 	Status st;
 
 	if (shards_self() == 0)
-		read.freshness = READ_LOCAL; /* /v1/status tells of the nodes, and every node has the keys */
+		/* Without shards a local read is enough: every node has the keys, and /v1/status reports on the nodes. */
+		read.freshness = READ_LOCAL;
 	st = op_begin_read(c, &read);
 	if (st == ST_OK)
 		st = buf_append(b, "{", 1);

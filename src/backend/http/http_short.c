@@ -13,7 +13,7 @@
 
 /* The parsed body of PUT /KEY: the value, and its TTL in seconds (0 for none). */
 typedef struct Short {
-	/* Its data is NULL until a value has been parsed. */
+	/* The parsed value. Its data is NULL until a value has been parsed. */
 	Slice value;
 	uint64_t ttl;
 } Short;

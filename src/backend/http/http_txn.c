@@ -291,7 +291,8 @@ answer(HttpClient *k, const HttpHead *h, const Run *r, uint64_t version)
 	Buf body = { 0 };
 	Status st = put_results(r, version, &body);
 
-	if (k->body.cap > OUT_FLUSH_BYTES) /* large results are held twice at most */
+	/* Free the buffer now, so that at most two copies of a large result exist. */
+	if (k->body.cap > OUT_FLUSH_BYTES)
 		buf_free(&k->body);
 	http_node_version_field(k, version, field);
 	a.body = slice_buf(&body);
@@ -352,7 +353,8 @@ http_txn(HttpClient *k, const HttpHead *h)
 	Status st = check_request(h);
 
 	http_count(k, PROTO_BATCH);
-	if (st == ST_OK && !k->has_value) /* the body was skipped because this node did not lead then */
+	/* The body was skipped because this node did not lead when the request arrived. */
+	if (st == ST_OK && !k->has_value)
 		st = status_fail(ST_BUSY, "leadership has just moved, try again");
 	if (st == ST_OK)
 		st = http_txn_parse(k->value, &txn);

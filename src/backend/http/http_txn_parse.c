@@ -452,7 +452,8 @@ parse_item(Parser *p, HttpSteps list)
 	size_t members = 0;
 	Slice name;
 
-	put_u64(i.step.number, 1); /* an increment without "by" */
+	/* An increment without "by" adds 1. */
+	put_u64(i.step.number, 1);
 	for (;;) {
 		KV_TRY(json_member(&p->json, &begun, &p->name, &name, &found));
 		if (!found)

@@ -32,7 +32,8 @@ put_entry(Buf *out, const Entry *e, bool keys_only)
 	}
 	if (e->expire_ms != 0)
 		KV_TRY(buf_printf(out, ",\"expires_ms\":%llu", (unsigned long long) logclock_to_wall(e->expire_ms)));
-	if (e->version != 0) /* this transaction's own writes have no version yet */
+	/* This transaction's own writes have no version yet. */
+	if (e->version != 0)
 		KV_TRY(buf_printf(out, ",\"version\":\"%llu\"", (unsigned long long) e->version));
 	KV_TRY(http_txn_check_size(out));
 	return buf_append(out, "}", 1);

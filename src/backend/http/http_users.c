@@ -113,7 +113,7 @@ put_flags(Buf *b, const User *u)
 	return ST_OK;
 }
 
-/* UserVisit */
+/* A UserVisit that appends one user to the list. */
 static Status
 put_user(void *arg, const char *name, const User *u)
 {

@@ -69,7 +69,7 @@ take_progress(void *q, Slice value)
 	return http_wait_time(value, "progress", &((HttpWatch *) q)->progress_ms);
 }
 
-/* Of the options that all reads share, a watch takes only those that change nothing for it. */
+/* Refuses the read option at_least. A watch accepts only those read options that change nothing for it. */
 static Status
 refuse_at_least(void *q, Slice value)
 {

@@ -19,7 +19,7 @@
 #define LABELS_MAX 160
 _Static_assert(GRPC_CODES == CALL_CODES, "each code is counted");
 
-/* As gRPC's library for Go spells them. */
+/* The names of gRPC's status codes, as its library for Go spells them. */
 static const char *const code_names[CALL_CODES] = {
 	"OK",       "Canceled",       "Unknown",          "InvalidArgument",   "DeadlineExceeded",
 	"NotFound", "AlreadyExists",  "PermissionDenied", "ResourceExhausted", "FailedPrecondition",

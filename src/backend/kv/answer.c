@@ -20,7 +20,8 @@ static Status
 answer_wrong_shard(Client *c, uint32_t id, uint8_t type)
 {
 	const WrongShard *to = op_wrong_shard();
-	uint8_t move[8], shard[3] = { 0 }; /* a 0 that ends the text, and the shard's id */
+	/* `shard` has a zero byte that ends the text, and then the shard's id. */
+	uint8_t move[8], shard[3] = { 0 };
 	size_t at;
 
 	put_u64(move, to->move);
@@ -70,7 +71,8 @@ answer_error(Client *c, const Request *r, Status code, uint64_t detail)
 		code = refuse_client_with_one_map();
 	audit_error(code);
 	if (code == ST_NOT_LEADER)
-		(void) replstate_not_leader(); /* its text says where to go */
+		/* This call sets the error text, which tells the client where the leader is. */
+		(void) replstate_not_leader();
 	if (code == ST_NOT_LEADER && leaderless_is_removed())
 		detail = NO_MEMBER_DETAIL;
 	if (code == ST_SNAPSHOT_GONE && detail == 0)

@@ -147,7 +147,8 @@ run_action(Client *c, LeaseAnswer *a)
 	case PROTO_LEASE_REVOKE:
 		return op_lease_revoke(q->id, a->timeout_ms, &version);
 	default:
-		KV_TRY(permissions_login_valid()); /* these need no permission, but a user that still exists */
+		/* These actions need no permission, but the client's user must still exist. */
+		KV_TRY(permissions_login_valid());
 		return op_read_with(c, &(ReadOptions){ .timeout_ms = a->timeout_ms },
 							q->action == PROTO_LEASE_SHOW ? show : list, a);
 	}

@@ -146,7 +146,8 @@ cmd_lock(Client *c, const Request *r)
 	size_t at;
 	Status st = proto_lock_decode(slice_of(r->payload, r->header.length), &q);
 
-	if (st == ST_OK && q.action == PROTO_LOCK_LIST) /* a list omits forbidden keys instead of failing */
+	/* A list omits forbidden keys instead of failing. */
+	if (st == ST_OK && q.action == PROTO_LOCK_LIST)
 		st = permissions_login_valid();
 	if (st == ST_OK && (q.action == PROTO_LOCK_HOLDER || q.action == PROTO_LOCK_LIST))
 		return answer_reading(c, r, &q);

@@ -142,7 +142,8 @@ read_log(Client *c, const LogRequest *l, size_t head_at)
 						   (unsigned long long) wal_files_floor());
 	if (l->from > commit)
 		return status_fail(ST_CONDITION_FAILED, "only %llu is committed here", (unsigned long long) commit);
-	wal_sync_below(until); /* a power cut must not give these positions to other records (rule L12) */
+	/* A power cut must not give these positions to other records (rule L12). */
+	wal_sync_below(until);
 	if (l->from < until)
 		KV_TRY(append_records(c, l, until, &end));
 	head = c->out.data + head_at;

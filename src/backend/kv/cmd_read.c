@@ -75,7 +75,8 @@ get_at_once(Client *c, const Request *r, Status *st)
 		hot_keys_read(internal);
 		*st = kvstore_get(&c->snapshot, internal, &e);
 		key[-1] = 0;
-		done = !c->snapshot.time_behind && !(*st == ST_OK && e.typed); /* else cmd_get() is needed */
+		/* An outdated log time or a collection needs the general path, cmd_get(). */
+		done = !c->snapshot.time_behind && !(*st == ST_OK && e.typed);
 	}
 	if (done) {
 		count_command(PROTO_GET);
@@ -204,7 +205,8 @@ scan_page(Client *c, const RangeRequest *q, size_t at)
 	KV_TRY(buf_append(&c->out, head, sizeof head));
 	p.from = c->out.len;
 	KV_TRY(op_scan(c, &q->range, (q->flags & PROTO_SCAN_REVERSE) != 0, p.keys_only, page_add, &p, &end));
-	if (end == SCAN_PAUSED) /* the last key looked at follows the entries */
+	/* After a paused scan, the last key that was examined follows the entries. */
+	if (end == SCAN_PAUSED)
 		KV_TRY(buf_append_slice(&c->out, op_key_at_sort_key(slice_buf(&c->key))));
 	read_note_first_page(&c->snapshot);
 	put_u64(answer_at(c, at), op_snapshot(c));

@@ -147,11 +147,13 @@ cmd_shard_step(Client *c, const Request *r)
 	MoveStep s = { 0 };
 	Status st = change(c, r, generation, &s, &position);
 
-	if (st == ST_CORRUPT) /* the request is damaged, not the stored data */
+	/* The request is damaged, not the stored data. */
+	if (st == ST_CORRUPT)
 		st = status_fail(ST_BAD_REQUEST, "%s", status_detail());
 	if (st == ST_OK)
 		st = look(&s, answer);
-	if (st == ST_OK && s.kind == STEP_FREEZE) /* must come after look() */
+	/* The fence must be set after look(). */
+	if (st == ST_OK && s.kind == STEP_FREEZE)
 		st = kvstore_shard_fence(generation, deadline_of(get_u32(r->payload + 4)), &fence);
 	if (st != ST_OK)
 		return answer_error(c, r, st, 0);

@@ -85,7 +85,8 @@ read_piece(uint64_t number, uint64_t offset, uint32_t length, Buf *out)
 		KV_TRY(snapshot_read(number, offset + from, (size_t) (to - from), out));
 		read_us += (clock_mono_ns() - begun_ns) / 1000;
 		if (out->len - before < to - from)
-			break; /* the end of the file */
+			/* A short read means the end of the file. */
+			break;
 	}
 	return ST_OK;
 }

@@ -65,12 +65,14 @@ first_key(const Request *r)
 		break;
 	case PROTO_DELETE_RANGE:
 		skip_write_prefix(&reader);
-		(void) reader_take(&reader, 8); /* limit, flags */
+		/* Skip the limit and the flags. */
+		(void) reader_take(&reader, 8);
 		key = start_of_range(&reader);
 		break;
 	case PROTO_SCAN:
 	case PROTO_COUNT:
-		(void) reader_take(&reader, PROTO_READ_PREFIX + 20); /* snapshot, limit, bytes of a page, flags */
+		/* Skip the read prefix, the snapshot, the limit, the bytes of a page and the flags. */
+		(void) reader_take(&reader, PROTO_READ_PREFIX + 20);
 		key = start_of_range(&reader);
 		break;
 	case PROTO_LOCK:

@@ -125,7 +125,8 @@ dispatch(Client *c, const Request *r)
 	bool known = command > 0 && command < PROTO_COMMANDS;
 	RouteDestination destination;
 
-	if (!call_has_id(r)) /* cmd_call() knows which of its tries counts */
+	/* A CALL with a request id is counted by cmd_call(), which knows which of its tries counts. */
+	if (!call_has_id(r))
 		count_command(known ? command : 0);
 	activity_requests(known ? proto_command_name(command) : "unknown", 1);
 	if (!k->hello_done && command != PROTO_HELLO) {
@@ -181,7 +182,8 @@ refuse_frame(Client *c, const Request *r, Status code, bool close_after)
 	char detail[STATUS_DETAIL_MAX];
 
 	memcpy(detail, status_detail(), strlen(status_detail()) + 1);
-	KV_TRY(op_write_commit(c, false)); /* it may fail with a detail of its own */
+	/* The commit may fail with a detail of its own, which is why this one was saved. */
+	KV_TRY(op_write_commit(c, false));
 	KV_TRY(forwarded_answers(c));
 	(void) status_fail(code, "%s", detail);
 	op_end_read(c);
@@ -235,7 +237,8 @@ kv_handle(Client *c)
 		}
 		kv_client(c)->together = 1;
 		st = frame == FRAME_WHOLE ? dispatch(c, &r) : refuse_frame(c, &r, why, frame == FRAME_BROKEN);
-		untimed = frame == FRAME_WHOLE && c->in_at == c->in.len; /* the last one's time includes its commit */
+		/* The time of the batch's last request includes its commit, so it is taken later. */
+		untimed = frame == FRAME_WHOLE && c->in_at == c->in.len;
 		if (frame == FRAME_WHOLE && !untimed)
 			time_request(c, &r, &batch);
 		if (st == ST_OK &&

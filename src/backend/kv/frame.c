@@ -35,7 +35,8 @@ early_size_check(const ProtoHeader *h, const uint8_t *payload, size_t have)
 	if (get_u32(op + AT_OP_KEY) > KV_KEY_MAX)
 		return status_fail(ST_KEY_TOO_LARGE, "a key has at most %d bytes, this one %u", KV_KEY_MAX,
 						   get_u32(op + AT_OP_KEY));
-	if (op[0] == PROTO_OP_DELETE_RANGE) /* its value is the end, a key */
+	/* The value of a range deletion is the range's end, so the limit for keys applies. */
+	if (op[0] == PROTO_OP_DELETE_RANGE)
 		return get_u32(op + AT_OP_VALUE) <= KV_KEY_MAX
 				   ? ST_OK
 				   : status_fail(ST_KEY_TOO_LARGE, "a key has at most %d bytes, this one %u", KV_KEY_MAX,

@@ -157,7 +157,8 @@ get_run(Client *c, const Request *r, bool *taken)
 	ReadOptions o;
 
 	*taken = false;
-	if (c->in_at == c->in.len) /* usually no request follows */
+	/* Usually no request follows. */
+	if (c->in_at == c->in.len)
 		return ST_OK;
 	gather(c, r, &run);
 	if (run.n < 2 || !shortcut_is_on(SHORTCUT_GET_RUN) || slow_wants_each()) {

@@ -198,7 +198,7 @@ KV_CHECK Status write_answer(Client *c, const WriteOutcome *o);
 /* ---- decode.c. These functions return BAD_REQUEST for a malformed request. */
 /* Decodes the 16 bytes with which the payload of a read begins. Sets *space to the keyspace of its database. */
 KV_CHECK Status decode_read_prefix(const Request *r, ReadOptions *o, uint8_t *space);
-/* Decodes a write's stamp: the session and the serial number by which a repeated write takes effect only once. */
+/* Decodes the session id and the serial number by which a repeated write takes effect only once. */
 KV_CHECK Status decode_session_serial(Reader *r, WriteOptions *o);
 /* Decodes the fixed fields with which a write begins, and its session and serial number if it has them. */
 KV_CHECK Status decode_write_prefix(Reader *r, WriteOptions *o, uint8_t *space);

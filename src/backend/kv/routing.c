@@ -122,7 +122,8 @@ is_write(const Request *r)
 	case PROTO_COMPACT:
 	case PROTO_INCR:
 	case PROTO_SESSION:
-	case PROTO_USER: /* even to read, so that an administrator sees the latest change */
+	/* USER goes to the leader even to read, so that an administrator sees the latest change. */
+	case PROTO_USER:
 		return true;
 	case PROTO_CLUSTER:
 		return r->header.length > 0 && r->payload[0] != PROTO_CLUSTER_STATUS;
@@ -163,7 +164,8 @@ is_repeatable(const Request *r)
 {
 	if (!is_write(r) || r->header.type == PROTO_SESSION)
 		return true;
-	if (r->header.type == PROTO_LEASE) /* a second revocation would say that nothing was done */
+	/* A revocation is not repeatable: a second one would say that nothing was done. */
+	if (r->header.type == PROTO_LEASE)
 		return r->payload[0] != PROTO_LEASE_REVOKE;
 	return r->header.type != PROTO_CLUSTER && r->header.type != PROTO_SHARD_MAP &&
 		   r->header.type != PROTO_USER && r->header.length > 1 && (r->payload[1] & PROTO_WRITE_STAMPED) != 0;
@@ -188,7 +190,8 @@ routing_stays(const KvClient *k, const Request *r, RouteDestination *destination
 	RouteRequest q;
 
 	if (r->header.flags != 0 || r->header.status != 0)
-		return true; /* it is refused here */
+		/* A request with such a header is refused on this node. */
+		return true;
 	q = (RouteRequest){ .write = is_write(r), .database = database_of(r) };
 	if (!routing_key(r, &q.key)) {
 		q.key = slice_of(NULL, 0);
@@ -201,8 +204,8 @@ routing_stays(const KvClient *k, const Request *r, RouteDestination *destination
 	if (q.write && route_to_leader(&k->router, false) && seen_key_is_hidden(q.key))
 		q.tells = false;
 	*destination = route_destination(&k->router, &q);
-	if (r->header.type == PROTO_LOCK &&
-		q.key.data != NULL) /* it may wait until after a move that is yet to begin */
+	/* A LOCK may wait until after a move that is yet to begin. */
+	if (r->header.type == PROTO_LOCK && q.key.data != NULL)
 		return false;
 	return *destination == ROUTE_HERE && (q.key.data == NULL || !shards_move() ||
 										  !route_may_follow(&k->router, q.key, q.database, q.write));
@@ -230,7 +233,8 @@ routing_request(const Request *r)
 
 	if (!routing_key(r, &q.key))
 		q.key = slice_of(NULL, 0);
-	if (r->header.length >= 8) /* prefixes, CLUSTER and SHARD_MAP have the deadline at offset 4 */
+	/* Read and write prefixes, CLUSTER and SHARD_MAP all have the deadline at offset 4. */
+	if (r->header.length >= 8)
 		q.timeout_ms = request_deadline(r, get_u32(r->payload + 4));
 	q.tag = ROUTING_TAG(type, has_version, r->header.id);
 	return q;

@@ -132,7 +132,8 @@ decode_op(Reader *r, OpKind want, uint8_t space, Op *op)
 		return status_fail(ST_BAD_REQUEST, "request ends inside an operation");
 	if (!sizes_fit(op))
 		return status_fail(ST_BAD_REQUEST, "sizes do not fit the kind and condition of an operation");
-	op->key = op_key_in(op->key, space); /* overwrites the end of the header, which is decoded */
+	/* This overwrites the end of the operation's header, which is already decoded. */
+	op->key = op_key_in(op->key, space);
 	return ST_OK;
 }
 

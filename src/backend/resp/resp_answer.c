@@ -35,7 +35,8 @@ put_number(uint8_t *p, char type, int64_t n)
 	p[at++] = (uint8_t) type;
 	if (n < 0 || n > 99) {
 		at += integer_format(n, (char *) p + at);
-	} else { /* as most lengths are */
+	} else {
+		/* Most lengths are this short, and need no general formatting. */
 		p[at] = (uint8_t) ('0' + n / 10);
 		at += n > 9;
 		p[at++] = (uint8_t) ('0' + n % 10);
@@ -320,7 +321,8 @@ say_moved(RespClient *k, Status *st)
 	snprintf(address, sizeof address, "%.*s", (int) node.len, (const char *) node.data);
 	if (address_split(address, 0, host, &port) != ST_OK)
 		return false;
-	*st = resp_error(k, "MOVED %u %s:%u", (unsigned) to->slot, host, port); /* IPv6 without brackets */
+	/* In MOVED, an IPv6 address has no brackets. */
+	*st = resp_error(k, "MOVED %u %s:%u", (unsigned) to->slot, host, port);
 	return true;
 }
 
@@ -338,7 +340,8 @@ resp_refuse(RespClient *k, Status st)
 	Status said;
 
 	if ((st == ST_BATCH_TOO_LARGE || st == ST_DENIED || st == ST_RUN_AGAIN) && k->txn != NULL)
-		return st; /* the whole transaction is refused */
+		/* Inside a transaction, these failures refuse the whole transaction. */
+		return st;
 	/* The sender of the CALL repeats it at the next leader, with a new request id. */
 	if (st == ST_NOT_LEADER && k->called)
 		outcome_log_give_up();

@@ -40,7 +40,8 @@ answer_failure(RespClient *k, Status st, size_t out_start, size_t opened, size_t
 	memcpy(why, status_detail(), strlen(status_detail()) + 1);
 	if (k->txn != NULL && (op_collections_changed(opened) || txn_writes(k->txn) != writes))
 		(void) txn_break(k->txn, st);
-	(void) !op_collections_close(opened); /* it fails only if the transaction is broken already */
+	/* Closing fails only if the transaction is broken already. */
+	(void) !op_collections_close(opened);
 	broken = k->txn != NULL && txn_failure(k->txn) != ST_OK;
 	(void) status_fail(st, "%s", why);
 	if (broken)
@@ -88,7 +89,8 @@ resp_call(RespClient *k, const RespRequest *r, RespHandler run)
 	bool outer = k->uses_collections, uses;
 	Status st;
 
-	if (resp_select_forbids(k, r->command)) /* the SELECT was in the same transaction or script */
+	/* The forbidden SELECT was in the same transaction or script. */
+	if (resp_select_forbids(k, r->command))
 		return resp_select_refuse(k);
 	k->uses_collections = false;
 	if (k->txn == NULL)
@@ -146,14 +148,16 @@ resp_open_to_write(RespClient *k, Slice key, CollectionType type, Collection **c
 {
 	KV_TRY(before_open(k, key));
 	KV_TRY(permissions_key(resp_internal(k, key), PERM_READ_WRITE));
-	return op_collection_open(&k->client, resp_internal(k, key), type, c); /* neither a hit nor a miss */
+	/* Opening a key for writing counts neither as a hit nor as a miss. */
+	return op_collection_open(&k->client, resp_internal(k, key), type, c);
 }
 
 Status
 resp_replace(RespClient *k, Slice key, CollectionType type, Collection **c)
 {
 	KV_TRY(before_open(k, key));
-	KV_TRY(permissions_key(resp_internal(k, key), PERM_READ_WRITE)); /* also if the result is empty */
+	/* The permission to write is needed even if the result is empty. */
+	KV_TRY(permissions_key(resp_internal(k, key), PERM_READ_WRITE));
 	return op_collection_replace(&k->client, resp_internal(k, key), type, c);
 }
 

@@ -349,7 +349,7 @@ bool resp_script_admit(RespClient *k, RespRequest *r);
 /* Returns Redis' name for the eviction policy that applies to this user's keys in the selected database. */
 const char *resp_eviction_policy(const RespClient *k);
 /* ---- resp_cmd_server.c */
-/* A command that only answers OK. */
+/* Runs a command that has no effect in kvd, and only answers OK. */
 KV_CHECK Status resp_cmd_nothing_to_do(RespClient *k, const RespRequest *r);
 /* ---- resp_cmd_range.c */
 /* Answers with the error that a value would be longer than max_value_size. */

@@ -190,10 +190,12 @@ run_commands(RespClient *embedded, Client *host, int database, Slice commands)
 	link = take_writing_link(embedded);
 	if (st == ST_OK && link != NULL && !slice_has_prefix(slice_buf(&c->out), slice_str("-"))) {
 		st = learn_forwarded_writes(embedded, link);
-		link->wrote = false; /* the question counts as a write, too */
+		/* Clear the flag again, because the question just asked has counted as a write, too. */
+		link->wrote = false;
 	}
 	early_end = embedded->early_term != 0 ? size_limits_early_end() : 0;
-	if (early_end > host->own_version + 1) /* a SET may have been answered before its sync */
+	/* A SET may have been answered before its sync. */
+	if (early_end > host->own_version + 1)
 		host->own_version = early_end - 1;
 	embedded->early_term = 0;
 	host->told_version = c->told_version;

@@ -42,7 +42,8 @@ resp_assert_after_batch(const RespClient *k, Status st)
 
 	KV_DEBUG_ASSERT(!c->read.is_open && k->txn == NULL && c->txn == NULL);
 	KV_DEBUG_ASSERT(c->in_at <= c->in.len);
-	if (st != ST_OK && st != ST_PARKED) /* the connection is closed, and client_free() ends the rest */
+	/* After a failure the connection is closed, and client_free() cleans up the rest. */
+	if (st != ST_OK && st != ST_PARKED)
 		return;
 	KV_DEBUG_ASSERT(client_may_continue(c) == st && !k->router.rewinds);
 	if (st == ST_PARKED)

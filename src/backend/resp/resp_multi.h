@@ -56,9 +56,9 @@ typedef struct Queued {
 	/* If `answered` is set: the offset at which the answer ends, counted from the beginning of the first answer. */
 	size_t answer;
 } Queued;
-/* Is EXEC running after WATCH? */
+/* Returns true if the client's EXEC is running, and keys were watched before it. */
 bool resp_multi_executes_watched(const RespClient *k);
-/* Is EXEC running? */
+/* Returns true if the client's EXEC is running. */
 bool resp_multi_executes(const RespClient *k);
 /* Returns true if EXEC is running, and one of its commands is a script that may write. */
 bool resp_multi_executes_script(const RespClient *k);

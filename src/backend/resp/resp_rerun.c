@@ -77,7 +77,8 @@ save(RespClient *k, const EarlierState *state)
 		return false;
 	if (buf_append(&k->earlier_states, state, sizeof *state) == ST_OK)
 		return true;
-	k->client.leader_wait.limit_ms = 0; /* nothing can run again, so a dropped write stays in doubt */
+	/* Nothing can run again, so a dropped write stays in doubt. */
+	k->client.leader_wait.limit_ms = 0;
 	return false;
 }
 
@@ -92,7 +93,8 @@ resp_rerun_save_multi(RespClient *k)
 {
 	EarlierState state = { k->client.in_at, k->database, k->lacks_database, k->multi };
 
-	if (resp_multi_executes(k)) /* its commands may have selected another database */
+	/* The commands of the EXEC may have selected another database. */
+	if (resp_multi_executes(k))
 		resp_multi_first_database(k->multi, &state.database, &state.lacks_database);
 	return save(k, &state);
 }

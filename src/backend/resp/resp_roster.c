@@ -372,7 +372,7 @@ resp_roster_asked(void)
 	return my_client->seat >= 0 && seat_is_asked(my_client->seat);
 }
 
-/* The AttemptCounter for hits and misses. */
+/* Adds to this process's count of keyspace hits, or of misses if `hit` is 0. This is an AttemptCounter. */
 static void
 add_lookups(uint32_t hit, uint64_t more)
 {

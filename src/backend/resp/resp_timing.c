@@ -165,7 +165,8 @@ resp_timing_queue(RespClient *k, const RespRequest *r)
 	t->queues = !resp_command_is(r->command, "exec") && !resp_command_is(r->command, "discard");
 	if (!t->queues)
 		return;
-	t->row = t->weight = 0; /* it is timed when it runs */
+	/* A queued command is not timed now, but when EXEC runs it. */
+	t->row = t->weight = 0;
 	if (t->queued.key_len == 0 && keys.span > 0) {
 		summary_set_key(&t->queued, *keys.first);
 		t->queued.database = (uint8_t) resp_database_after(k, r);
@@ -189,8 +190,8 @@ resp_timing_call(RespClient *k, const RespRequest *r, RespHandler run)
 
 	t->fails = row;
 	st = resp_call(k, r, run);
-	if (st == ST_OK && out->len > out_start &&
-		out->data[out_start] == '-') /* a script writes its errors itself */
+	/* A script writes its errors into the answer itself, so count them here. */
+	if (st == ST_OK && out->len > out_start && out->data[out_start] == '-')
 		resp_count_failure(k, false);
 	if (inner) {
 		resp_stats_time(row, ticks_between(began, ticks_now()), 1);

@@ -150,8 +150,8 @@ client_run(Client *c)
 		first_auth_found();
 	if (c->subscribed && has_all_answers)
 		KV_TRY(c->protocol->put_due(c));
-	/* This run may use up the wake-up for a change, so make the subscription due at once. */
 	else if (c->subscribed)
+		/* This run may use up the wake-up for a change, so make the subscription due at once. */
 		c->due_ns = 1;
 	assert_client_invariants(c);
 	request_time_enter();

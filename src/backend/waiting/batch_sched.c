@@ -14,7 +14,8 @@
 
 static BatchSchedShared *node;
 static CLIENT_STATE BatchSched mine;
-static CLIENT_STATE bool is_batch; /* this file has changed the scheduling of the process */
+/* True if this file has switched the process to batch scheduling. */
+static CLIENT_STATE bool is_batch;
 
 /* Returns true if the other backends' receives and samples during `ns` are enough for batch scheduling. */
 static bool

@@ -49,7 +49,8 @@ typedef struct BatchSchedSample {
  */
 typedef struct BatchSched {
 	BatchSchedSample last, earlier;
-	uint64_t receives, added_receives, samples; /* the counts of this process itself */
+	/* The receives and samples that this process itself has counted. */
+	uint64_t receives, added_receives, samples;
 	bool is_batching;
 } BatchSched;
 
@@ -59,13 +60,13 @@ typedef struct BatchSched {
  */
 bool batch_sched_count(BatchSched *c, BatchSchedShared *shared, uint64_t now_ns);
 
-/* Postmaster, before fork. */
+/* Returns the bytes of shared memory for batch scheduling. The postmaster calls this before it forks. */
 size_t batch_sched_shmem_size(void);
 void batch_sched_shmem_init(void *mem);
 /*
  * Counts that this backend, in process slot `slot`, has received requests. With `schedules`, it also switches batch
  * scheduling on or off as the load demands.
  */
-uint64_t batch_sched_note(int slot, bool schedules); /* returns clock_mono_ns() */
+uint64_t batch_sched_note(int slot, bool schedules);
 
 #endif

@@ -91,7 +91,11 @@ sleep_once(Client *c, const ClientSleep *how, unsigned *woken)
 	(void) activity_wait(WAITS_FOR_CHANGE);
 	*woken = wait_sleep(&sleep);
 	(void) activity_wait(WAITS_FOR_NOTHING);
-	stopwatch_restart(); /* waiting on purpose is not slow, nor does a long stream add up to that */
+	/*
+	 * Restart the stopwatch: waiting on purpose is not slow, and the parts of a long stream must not add up to a slow
+	 * request.
+	 */
+	stopwatch_restart();
 	(void) reload_if_asked();
 	KV_TRY(check_may_wait(how));
 	if ((*woken & WOKEN_CLIENT) != 0)
@@ -126,7 +130,8 @@ client_await(Client *c, const WaitSleep *how, bool receives, unsigned *woken)
 
 	request_time_drop();
 	KV_TRY(client_send(c));
-	if (!child_stop && (receives || client_may_receive_ahead(c))) /* a stop has ended the input */
+	/* Do not watch the client during a stop, which has already ended its input. */
+	if (!child_stop && (receives || client_may_receive_ahead(c)))
 		sleep.client = &c->conn;
 	if (receives && client_has_ahead(c))
 		sleep.deadline_ns = 0;
@@ -135,7 +140,8 @@ client_await(Client *c, const WaitSleep *how, bool receives, unsigned *woken)
 		kvstore_release_files();
 	}
 	*woken = wait_sleep(&sleep);
-	if (*woken == WOKEN_SIGNAL && child_stop) /* wait_sleep() does not sleep any more */
+	/* During a stop, wait_sleep() no longer sleeps, so nap here instead of spinning. */
+	if (*woken == WOKEN_SIGNAL && child_stop)
 		procslot_sleep(procslot_prepare_sleep(), STOPPING_NAP_US);
 	if ((*woken & WOKEN_SIGNAL) != 0)
 		(void) reload_if_asked();

@@ -56,8 +56,10 @@
 #define LOOK_CLIENTS 64
 
 static CLIENT_STATE NetAcceptor acceptor = { .waiter = -1, .also = -1 };
-static CLIENT_STATE int clients;              /* the number of clients that this process has waited for */
-static CLIENT_STATE uint64_t bytes_at_client; /* counted_bytes() when the last client arrived */
+/* The number of clients that this process has waited for. */
+static CLIENT_STATE int clients;
+/* The value of counted_bytes() when the last client arrived. */
+static CLIENT_STATE uint64_t bytes_at_client;
 
 void
 backend_listeners(const Protocol *const *protocols, const int *fds, int n)
@@ -82,11 +84,12 @@ reload_if_asked(void)
 	(void) !secret_load();
 	permissions_reload();
 	slow_review_limit();
-	(void) !tls_own_load(); /* load now: later, only one file of a new pair may be there */
+	/* Load the certificate now. Later, only one file of a new pair may be there. */
+	(void) !tls_own_load();
 	return true;
 }
 
-/* Returns true if this process has served so many clients, or has grown so large, that a new one should replace it. */
+/* Returns true if this process has served enough clients, or has grown large enough, for a new one to replace it. */
 static bool
 worn_out(void)
 {
@@ -168,7 +171,8 @@ wait_once(Arrival *m)
 		return false;
 	(void) idle_memory_tend();
 	st = net_acceptor_next(&acceptor, LOOK_MS, &m->fd, &silent);
-	if (st == ST_CLOSED) /* the node stops */
+	/* CLOSED means that the node stops. */
+	if (st == ST_CLOSED)
 		return false;
 	if (st != ST_OK) {
 		elog(LOG_LEVEL_WARNING, "%s", status_detail());
@@ -180,7 +184,8 @@ wait_once(Arrival *m)
 	if (!silent)
 		return true;
 	child_end_if_orphaned();
-	if (first_auth_waits) /* all clients may be at followers, where they wait for the first user */
+	/* All clients may be at followers, where they wait for the first user. */
+	if (first_auth_waits)
 		first_auth_found();
 	kvstore_release_files();
 	return !too_many();

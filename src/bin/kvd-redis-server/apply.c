@@ -169,7 +169,8 @@ apply_connect(const char *store, kv_client **c)
 										  : text_of("%s%%%02X", uri, (unsigned char) *p);
 	KV_TRY((Status) kv_open(c, text_of("%s/?sslmode=disable&admin=yes", uri), PROGRAM));
 	kv_set_timeout(*c, TIMEOUT_MS);
-	if (getenv(LAUNCHER_KEY_VARIABLE) != NULL) /* this process writes a dump */
+	/* If this variable is set, this process writes a dump. */
+	if (getenv(LAUNCHER_KEY_VARIABLE) != NULL)
 		return (Status) kv_set_login(*c, "#local", launcher->dump_key);
 	KV_TRY(fs_read_file(text_of("%s/admin.key", store), PATH_BYTES, &key, &len));
 	key[strcspn(key, "\n")] = '\0';

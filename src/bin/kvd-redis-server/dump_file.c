@@ -109,7 +109,8 @@ dump_file_check_replaceable(const char *store, bool is_requested)
 	const char *sum;
 	Occupant who;
 
-	if (is_requested && options.dump_name.text[0] != '\0') /* any file may be replaced, so none is read */
+	/* A requested dump may replace any file, so none is read. */
+	if (is_requested && options.dump_name.text[0] != '\0')
 		return ST_OK;
 	return check_occupant(store, is_requested, &who, &sum);
 }
@@ -124,7 +125,8 @@ keep_under_another_name(const char *ending, const char *why)
 	const char *name = options.dump_name.text, *kept = text_of("%s%s", name, ending);
 
 	for (int n = 2; access(kept, F_OK) == 0; n++) {
-		if (stat_of(kept).st_ino == stat_of(name).st_ino) /* a job was killed after this step */
+		/* An earlier job may have been killed after it had made this link. */
+		if (stat_of(kept).st_ino == stat_of(name).st_ino)
 			return ST_OK;
 		kept = text_of("%s%s.%d", name, ending, n);
 	}

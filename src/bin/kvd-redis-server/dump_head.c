@@ -137,7 +137,8 @@ servers_of(const char *path)
 		return ending_with_deadlines(FOR_REDIS_5 ",redis-7", is_valkey);
 	if (version < 702)
 		return dump_head_note_value(path, NOTE_FOR, begins_with(head, "VALKEY") ? "valkey-9" : NULL);
-	if (valkey == 0 && is_called_valkey) /* Valkey cannot read the files of a later Redis */
+	/* Valkey cannot read the files of a later Redis. */
+	if (valkey == 0 && is_called_valkey)
 		return NULL;
 	own = text_of("%s-%lu.%lu", is_valkey ? "valkey" : "redis", version / 100, version % 100);
 	return version >= (is_valkey ? 900 : 704) ? own : ending_with_deadlines(own, is_valkey);

@@ -158,7 +158,8 @@ export_to(const DumpJob *job, const char *path, uint64_t keep_free)
 	if (job->snapshot != 0)
 		words_add(&command, text_of("--snapshot=%" PRIu64, job->snapshot));
 	KV_TRY(children_run(&command));
-	return job->snapshot != 0 ? ST_OK : await_sync(job->store); /* the backend has synced its snapshot */
+	/* With a snapshot, the backend has already synced the log. */
+	return job->snapshot != 0 ? ST_OK : await_sync(job->store);
 }
 
 /*
@@ -199,7 +200,8 @@ hand_to_backends(const DumpJob *job, const char *path)
 	const int *socket = (const int *) (const void *) job->backends.data;
 	int fd;
 
-	if (dump_identity_note_download(job->store, path) != ST_OK) /* a full disk must not stop a backup */
+	/* A failure is only logged, because a full disk must not stop a backup. */
+	if (dump_identity_note_download(job->store, path) != ST_OK)
 		log_line("%s", status_detail());
 	KV_TRY(fs_open(path, FS_READ, &fd));
 	for (size_t i = 0; i < job->backends.len / sizeof *socket; i++)

@@ -29,7 +29,8 @@
 
 static bool
 	applies; /* The next automatic rewrite makes expendable files on the data directory's file system. */
-static bool exist;     /* Expendable append-only files exist now. */
+/* True if expendable append-only files exist now. */
+static bool exist;
 static bool is_logged; /* The warning that there is no space for a rewrite has been logged. */
 static uint64_t room_needed, shortage_ms;
 
@@ -219,7 +220,8 @@ remove_files(const char *store, const char *purpose)
 			 "kvd-follow-appendonly yes",
 			 location, (unsigned long long) (bytes / MB), purpose, store);
 	is_logged = true;
-	wait_for_room(2 * bytes); /* each later rewrite needs the space twice */
+	/* Each later rewrite needs the space twice. */
+	wait_for_room(2 * bytes);
 	atomic_store(&launcher->rewritten_changes, 0);
 	atomic_store(&launcher->rewrite_has_failed, true);
 	atomic_store(&launcher->files_are_removed, true);
@@ -234,7 +236,8 @@ expendable_remove(const char *store, const char *purpose)
 
 	expendable_refresh(store);
 	is_removed = exist && remove_files(store, purpose);
-	exist = false; /* also after a failure, so that the server does not wait for another attempt */
+	/* Clear this even after a failure, so that the server does not wait for another attempt. */
+	exist = false;
 	text_release(checkpoint);
 	return is_removed;
 }

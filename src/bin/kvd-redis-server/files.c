@@ -28,7 +28,8 @@ give_mode_of_redis(const char *path, mode_t mode)
 	mode_t mask = umask(0);
 
 	(void) umask(mask);
-	(void) chmod(path, mode & ~mask); /* some file systems have no modes */
+	/* A failure is ignored, because some file systems have no modes. */
+	(void) chmod(path, mode & ~mask);
 }
 
 static Status
@@ -66,7 +67,8 @@ file_copy(const char *from, const char *to, uint64_t keep_free)
 	st = fs_open(to, FS_CREATE_NEW, &out);
 	if (st == ST_OK) {
 		st = copy_bytes(in, out, to, keep_free);
-		(void) close(out); /* it is synced, or of no use */
+		/* A failure of close() does not matter: the file is synced, or of no use. */
+		(void) close(out);
 	}
 	(void) close(in);
 	return st;

@@ -79,8 +79,8 @@ leftover_note(const char *store, bool are_first, bool is_requested)
 	if (is_requested || append_files_are_wanted_by_directive())
 		return leftover_rule_out(store);
 	if (are_first) {
-		if (marker_exists(store,
-						  MARKER_UNASKED)) /* the marker of files by another name is about to lose a link */
+		/* The marker of files by another name is about to lose a link. */
+		if (marker_exists(store, MARKER_UNASKED))
 			KV_TRY(write_marker_in_place(store, "-\n"));
 		KV_TRY(marker_write(store, MARKER_UNASKED, ""));
 		give_mode_of_redis(marker, 0644);

@@ -38,7 +38,8 @@ open_as_output(const char *name)
 	bool is_open = fd >= 0 && dup2(fd, STDOUT_FILENO) >= 0;
 
 	if (fd >= 0)
-		(void) close(fd); /* standard output keeps it open */
+		/* Standard output keeps the log file open. */
+		(void) close(fd);
 	return is_open;
 }
 

@@ -60,7 +60,8 @@ remove_obsolete_files(const char *pending)
 		KV_TRY(fs_unlink(name));
 		KV_TRY(fs_sync_dir(dirname(text_of("%s", name))));
 	}
-	(void) rmdir(options.append_dir.text); /* it may be a mount, or have other files */
+	/* A failure is ignored: the folder may be a mount point, or contain other files. */
+	(void) rmdir(options.append_dir.text);
 	return marker_remove(pending, MARKER_OBSOLETE);
 }
 

@@ -26,7 +26,8 @@
 static struct {
 	bool has_come;
 	LastDump dump;
-	int answer_fd; /* -1: the client cannot read a plain answer */
+	/* The socket for the answer, or -1 if the client cannot read a plain answer. */
+	int answer_fd;
 } shutdown_request = { .answer_fd = -1 };
 
 /* The write may fail, because the backend or client that has asked may be gone. */

@@ -255,7 +255,8 @@ start_remover(void)
 	for (size_t i = 0; i < sizeof ignored / sizeof *ignored; i++)
 		proc_signal(ignored[i], SIG_IGN);
 	proc_title("remover of temporary data");
-	(void) close(STDOUT_FILENO); /* their readers wait until all writers have gone */
+	/* Close standard output and error, because their readers wait until all writers have gone. */
+	(void) close(STDOUT_FILENO);
 	(void) close(STDERR_FILENO);
 	while (child_pipe_get(ends[0], &byte, 1) >= 0)
 		child_poll(ends, &is_readable, 1, STOP_WAIT_MS);

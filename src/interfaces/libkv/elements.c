@@ -51,7 +51,8 @@ encode_request(const kv_elements *e, uint32_t page_bytes, Buf *out)
 	KV_TRY(encode_u64(out, e->snapshot));
 	KV_TRY(encode_u64(out, e->about.version));
 	KV_TRY(encode_u64(out, e->next));
-	KV_TRY(encode_u32(out, 0)); /* no limit */
+	/* A limit of 0 means no limit. */
+	KV_TRY(encode_u32(out, 0));
 	KV_TRY(encode_u32(out, page_bytes));
 	return buf_append_slice(out, slice_buf(&e->key));
 }
@@ -120,7 +121,8 @@ first_page(kv_elements *e, uint64_t version)
 	if (version == 0 ||
 		(st == ST_OK ? e->about.version == version : st != ST_NOT_FOUND && st != ST_WRONG_TYPE))
 		return st;
-	e->about.version = version; /* ask again, so that the server's refusal says what became of that version */
+	/* Ask again, so that the server's refusal says what became of that version. */
+	e->about.version = version;
 	e->next = 0;
 	return next_page(e);
 }
@@ -265,7 +267,8 @@ kv_elements_next(kv_elements *e, const kv_element **out)
 
 	*out = &e->element;
 	KV_TRY(kv_raw_next_item(e, &item));
-	if (!item_is_element(&item)) /* the counters and groups of a stream follow */
+	/* The counters and groups of a stream follow its last element. */
+	if (!item_is_element(&item))
 		return status_fail(ST_NOT_FOUND, "no more elements");
 	e->element = (kv_element){ .member = { item.member.data, item.member.len },
 							   .score = item.score,

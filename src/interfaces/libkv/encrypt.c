@@ -156,7 +156,8 @@ encrypt_connection_for(kv_client *c, const char *protocol, uint64_t deadline_ns)
 		return ST_OK;
 	if (plain_answer(c) != ST_OK)
 		return plain_answer(c);
-	if (c->conn.why == NULL) /* the connection was cut, perhaps by a restart */
+	/* The connection was cut, perhaps by a restart. */
+	if (c->conn.why == NULL)
 		return status_prefix(st == ST_TIMEOUT ? ST_CANNOT_CONNECT : st, "%s:%u", c->at.name, c->at.port);
 	return status_fail(ST_PROTOCOL, "no encrypted connection to %s:%u: %s", c->at.name, c->at.port,
 					   c->conn.why);

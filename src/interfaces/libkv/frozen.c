@@ -182,7 +182,8 @@ step_while_alive(kv_client *c, uint64_t deadline_ns)
 		if (st != ST_TIMEOUT)
 			return st;
 		if (pipeline_is_repeatable(c) && !host_is_alive(c, deadline_ns))
-			return io_step(c, deadline_in(1)); /* the answer may have come meanwhile */
+			/* The answer may have come meanwhile. */
+			return io_step(c, deadline_in(1));
 	}
 }
 
@@ -203,8 +204,8 @@ static Status
 step_while_working(kv_client *c, bool has_other_host, uint64_t *deadline_ns, uint64_t began_ns,
 				   kv_client **probe)
 {
-	uint64_t last_ns =
-		began_ns + PROTO_DEADLINE_MAX_MS * MS_NS; /* a backend may hang in the middle of its work */
+	/* Set an upper bound, because a backend may hang in the middle of its work. */
+	uint64_t last_ns = began_ns + PROTO_DEADLINE_MAX_MS * MS_NS;
 
 	for (;;) {
 		uint64_t look_ns = deadline_in(SIGN_OF_LIFE_MS);
@@ -216,7 +217,8 @@ step_while_working(kv_client *c, bool has_other_host, uint64_t *deadline_ns, uin
 		if (st != ST_TIMEOUT)
 			return st;
 		if (has_other_host && !host_answers(c, &c->at, SIGN_OF_LIFE_MS)) {
-			st = io_step(c, deadline_in(1)); /* the answer may have come meanwhile */
+			/* The answer may have come meanwhile. */
+			st = io_step(c, deadline_in(1));
 			if (st == ST_TIMEOUT)
 				connect_note_silence(c);
 			return st;

@@ -150,7 +150,8 @@ decode_events(kv_client *c, Slice answer, bool values, kv_history_page *out)
 		if (values)
 			e->value = (kv_bytes){ read_bytes(&r, e->size).data, e->size };
 	}
-	for (size_t i = 0; i < out->n && reader_left(&r) > 0; i++) /* a large write needs more than 16 bits */
+	/* The distances come again as 32 bits, because a large write needs more than 16. */
+	for (size_t i = 0; i < out->n && reader_left(&r) > 0; i++)
 		distances_of(out)[i] = read_u32(&r);
 	return reader_ok(&r) ? ST_OK : call_short_answer(c, PROTO_HISTORY);
 }

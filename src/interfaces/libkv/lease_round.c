@@ -198,7 +198,8 @@ ask_all(Round *r)
 	Status st = ST_OK;
 
 	r->searched = lease_state(r->owner, r->request.id).changes;
-	if (r->moved && r->via->router == NULL) /* the server has become a shard since this connection began */
+	/* The server has become a shard since this connection began. */
+	if (r->moved && r->via->router == NULL)
 		st = route_learn(r->via, r->deadline_ns);
 	if (st == ST_OK)
 		st = lease_all_shards(r->via, r->deadline_ns, &shards);
@@ -221,7 +222,8 @@ run_round(Round *r)
 	if (r->known.buf.len == 0 || r->moved || state.changes != state.searched ||
 		(revokes && r->lost && r->via->router != NULL))
 		KV_TRY(ask_all(r));
-	if (r->moved && r->via->router == NULL) /* only now has an answer shown that there are shards */
+	/* Only now has an answer shown that there are shards. */
+	if (r->moved && r->via->router == NULL)
 		KV_TRY(ask_all(r));
 	if (r->lost && !revokes)
 		return lease_gone(r->request.id);
@@ -279,7 +281,8 @@ lease_extend(kv_client *c, uint64_t id, Slice key)
 	LeaseState state = lease_state(c, id);
 
 	if (!state.granted || c->router == NULL)
-		return ST_LEASE_GONE; /* the server's error text stays */
+		/* Return the bare code, so that the server's error text stays. */
+		return ST_LEASE_GONE;
 	KV_TRY(lease_renew(c, c, id, deadline_ns));
 	return lease_grant_at(
 		c, 0, &(ProtoLease){ .action = PROTO_LEASE_GRANT, .id = id, .ttl_ms = state.ttl_ms, .key = key },

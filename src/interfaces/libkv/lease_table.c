@@ -227,7 +227,8 @@ void
 lease_table_free(kv_client *owner, void (*stop)(Keeper *k))
 {
 	size_t n;
-	Lease *all = all_leases(owner, &n); /* keepers add no lease, so the table does not move */
+	/* Keepers add no lease, so the table does not move. */
+	Lease *all = all_leases(owner, &n);
 
 	for (size_t i = 0; i < n; i++)
 		if (all[i].state.keeper != NULL)

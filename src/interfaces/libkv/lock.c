@@ -171,7 +171,8 @@ give_up(kv_client *via, QueueEntry *p, Status st)
 			p);
 	} else {
 		via->cancelled = false;
-		(void) !queue_entry_release(via, p, 0); /* a renewal tries again */
+		/* If this fails, a later renewal tries again. */
+		(void) !queue_entry_release(via, p, 0);
 	}
 	return status_fail(st, "%s", why);
 }

@@ -126,7 +126,8 @@ login_prove(kv_client *c, ScramClient *s, uint64_t deadline_ns)
 	Slice payload;
 	Status st;
 
-	KV_TRY(io_ask(c, NULL, 0, deadline_ns, &h, &payload)); /* the first step has left already */
+	/* Only wait for the answer, because the first step has been sent already. */
+	KV_TRY(io_ask(c, NULL, 0, deadline_ns, &h, &payload));
 	if (h.status == ST_BAD_REQUEST && s->bound && c->options.encryption.mode == SSLMODE_VERIFY_FULL)
 		KV_TRY(ask_unbound(c, s, deadline_ns, &h, &payload));
 	KV_TRY(answer(c, &h, payload));

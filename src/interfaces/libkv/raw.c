@@ -139,7 +139,8 @@ kv_raw_connect_redis(kv_client *like, struct Conn *out, kv_raw_redis_login *logi
 									   .password = o->login.who.password,
 									   .is_private = is_local || o->encryption.mode == SSLMODE_VERIFY_FULL };
 		*out = copy->conn;
-		copy->fd = -1; /* so closing the handle leaves the connection open */
+		/* Take the descriptor away, so that closing the handle leaves the connection open. */
+		copy->fd = -1;
 	}
 	kv_close(copy);
 	return st;

@@ -82,7 +82,8 @@ open_member(const kv_client *c, Slice addresses, kv_client **out)
 	if (*out == NULL)
 		return st;
 	(*out)->member = true;
-	(*out)->was_connected = true; /* the map lists these nodes, so wait for one that is briefly down */
+	/* The map lists these nodes, so wait for one that is briefly down. */
+	(*out)->was_connected = true;
 	return ST_OK;
 }
 
@@ -401,8 +402,8 @@ look_if_removed(void *arg)
 
 	if (clock_mono_ns() >= a->look_ns) {
 		snprintf(why, sizeof why, "%s", status_detail());
-		(void) ask_a_member(a->c,
-							soon < a->deadline_ns ? soon : a->deadline_ns); /* on failure, keep the old map */
+		/* On failure, the old map is kept. */
+		(void) ask_a_member(a->c, soon < a->deadline_ns ? soon : a->deadline_ns);
 		(void) status_fail(ST_CANNOT_CONNECT, "%s", why);
 		a->look_ns = deadline_in(spread(REFRESH_SPREAD_MS));
 	}
@@ -424,7 +425,8 @@ ask_shard(kv_client *c, uint16_t shard, Slice addresses, Call *call, uint64_t de
 	c->out = m->out;
 	m->out = request;
 	m->out_sent = 0;
-	call->session = 0; /* sessions belong to a shard */
+	/* A session belongs to one shard, so the call needs a new one. */
+	call->session = 0;
 	call->doubt = false;
 	c->asking = m;
 	m->cancelled = c->cancelled;
@@ -439,7 +441,8 @@ ask_shard(kv_client *c, uint16_t shard, Slice addresses, Call *call, uint64_t de
 	c->out = request;
 	c->out_sent = m->out_sent = 0;
 	c->answerer = m;
-	if (st == ST_CANNOT_CONNECT) /* the shard may have other nodes now */
+	/* The shard may have other nodes now. */
+	if (st == ST_CANNOT_CONNECT)
 		c->router->refresh_ns = clock_mono_ns();
 	if (st == ST_LOGIN_NEEDED && c->options.login.only.name[0] != '\0')
 		return status_fail(st,

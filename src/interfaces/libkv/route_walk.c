@@ -73,7 +73,7 @@ part_ordered(const ShardMap *m, RouteWalk *w)
 	else {
 		i = w->range.unbounded ? n - 1 : shard_map_find(m, none, stop);
 		if (!w->range.unbounded && i > 0 && slice_eq(r[i].start, stop))
-			/* the end is exclusive */
+			/* The end of the range is exclusive. */
 			i--;
 	}
 	end = run_end(r, n, i, w->reverse);
@@ -169,7 +169,8 @@ walk_part(kv_client *c, RouteWalk *w)
 	if (w->fixed && w->shard != 0 && w->fixed_shard == 0)
 		return moved_away();
 	if (w->fixed)
-		w->shard = w->fixed_shard; /* even if the keys have moved since */
+		/* A fixed walk stays with its shard, even if the keys have moved since. */
+		w->shard = w->fixed_shard;
 	w->chosen = true;
 	return ST_OK;
 }

@@ -161,7 +161,8 @@ own_item(TxnScan *s, Slice key, kv_item *item)
 	*item = (kv_item){ .found = 1, .key = { key.data, key.len } };
 	if (k == NULL)
 		return ST_OUT_OF_MEMORY;
-	if (s->keys_only && k->write == WRITE_ADD) /* it exists, and its number need not be read */
+	/* A key with a pending addition exists, and its number need not be read. */
+	if (s->keys_only && k->write == WRITE_ADD)
 		return ST_OK;
 	KV_TRY((Status) kv_txn_get(s->txn, item->key, &s->value));
 	if (!s->keys_only)
@@ -178,7 +179,8 @@ static Status
 pass_key(TxnScan *s, TxnRange *r, const Slice *own, kv_item *item)
 {
 	Slice stored = slice_of(s->stored.key.data, s->stored.key.len);
-	int order = own == NULL ? 1 : -1; /* negative: the own key comes first */
+	/* A negative order means that the transaction's own key comes first. */
+	int order = own == NULL ? 1 : -1;
 	Status st = ST_OK;
 
 	if (own != NULL && s->ahead == STORED_ITEM)
@@ -198,7 +200,7 @@ pass_key(TxnScan *s, TxnRange *r, const Slice *own, kv_item *item)
 	return st;
 }
 
-/* IterView.next */
+/* Returns the next item of a scan inside a transaction. This implements IterView.next. */
 static Status
 next_item(kv_iter *it, void *arg, kv_item *item)
 {
@@ -224,7 +226,7 @@ next_item(kv_iter *it, void *arg, kv_item *item)
 	return status_fail(ST_NOT_FOUND, "no more items");
 }
 
-/* IterView.free */
+/* Frees a scan inside a transaction. This implements IterView.free. */
 static void
 free_scan(void *arg)
 {

@@ -87,7 +87,8 @@ read_initial_page(kv_watch *w, bool *have)
 		return finish_page(w, &advanced);
 	part = take_fragments(w, w->current);
 	KV_TRY(finish_page(w, &advanced));
-	*have = advanced; /* otherwise this shard had none of the keys */
+	/* If the page has not advanced, this shard had none of the keys. */
+	*have = advanced;
 	return set_change(w, &part, true);
 }
 

@@ -39,7 +39,7 @@ typedef struct PageChange {
 typedef struct PagePiece {
 	uint64_t version, move;
 	uint16_t shard;
-	/* One of ProtoPieceState. */
+	/* The state of the piece, a ProtoPieceState. */
 	uint8_t state;
 	/* The sort keys that bound the piece. An empty `end` means that there is no upper bound. */
 	Slice start, end;
@@ -260,7 +260,7 @@ struct kv_watch {
 
 /* Give each piece of the cursor a stream, and drop the requests that are out of date. */
 KV_CHECK Status streams_plan(kv_watch *w);
-/* As stream_failed(), and the map is read again soon. */
+/* Handles a stream's failure as stream_failed() does, and also has the shard map read again soon. */
 KV_CHECK Status streams_fail(kv_watch *w, Stream *s, Status st);
 /*
  * Wait until a stream has a page (w->current), the deadline passes, or a signal comes. *polled is set once the sockets

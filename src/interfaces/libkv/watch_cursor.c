@@ -315,7 +315,8 @@ cursor_assign(Cursor *c, const ShardMap *map)
 			if (r[i].shard != p->shard && r[i].move >= p->move)
 				assign(p, r[i].shard, r[i].move, false);
 			else if (p->lost && piece_is_new(p))
-				assign(p, p->shard, p->move, false); /* the shard may have it by now */
+				/* Ask again, because the shard may have the piece by now. */
+				assign(p, p->shard, p->move, false);
 		}
 	}
 	join_alike(c);

@@ -152,7 +152,8 @@ start_stream(kv_watch *w, Stream *s)
 Status
 streams_fail(kv_watch *w, Stream *s, Status st)
 {
-	read_map_later(w); /* the shard may have other nodes now, or be removed */
+	/* Read the map again soon, because the shard may have other nodes now, or have been removed. */
+	read_map_later(w);
 	return stream_failed(s, st);
 }
 

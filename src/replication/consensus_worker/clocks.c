@@ -60,7 +60,7 @@ static struct {
 	uint64_t term;
 	int64_t less_mono_ms;
 } known;
-/* The last message of the newest leader: the leader's time stamp in it, and when it was sent by this node's clock. */
+/* The last message of the newest leader: the leader's timestamp in it, and when it was sent by this node's clock. */
 static struct {
 	uint64_t id, term, stamp_us, sent_us;
 } stream;
@@ -115,7 +115,7 @@ read_clock(uint64_t id, int64_t *out)
 
 /*
  * Estimates when a message was sent, by this node's clock. Two messages of a leader were sent as far apart as their
- * time stamps say. A tenth is added, because the two clocks may run at different rates. That would in time hide a
+ * timestamps say. A tenth is added, because the two clocks may run at different rates. That would in time hide a
  * lasting queue, so it is left out while messages are queued.
  */
 static uint64_t
@@ -124,7 +124,7 @@ sent_us(const RaftMsg *m)
 	uint64_t sent = now_us(), passed = m->stamp_us > stream.stamp_us ? m->stamp_us - stream.stamp_us : 0;
 
 	if (m->kind == RAFT_APPEND_REPLY)
-		/* A reply echoes the time stamp of this node's own message. */
+		/* A reply echoes the timestamp of this node's own message. */
 		return m->stamp_us;
 	if (m->stamp_us == 0 || m->term < stream.term)
 		return sent;

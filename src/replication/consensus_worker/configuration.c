@@ -71,8 +71,8 @@ log_members(void)
 }
 
 /*
- * Writes the file of members. It is only a copy, because the log and the tables decide who is a member (rule C2). So it
- * can wait for disk space.
+ * Writes the file of members. It is only a copy, because the log and the tables decide which nodes are members (rule
+ * C2). So it can wait for disk space.
  */
 static void
 save_members(void)

@@ -161,7 +161,7 @@ count_ranges(uint32_t *count)
 	return st;
 }
 
-/* An empty request dismisses nothing, and counts all. */
+/* With an empty request, this dismisses nothing, and counts all. */
 Status
 map_dismiss_emptied(Slice request, Buf *out)
 {

@@ -53,7 +53,10 @@ uint32_t source_clients(void);
 KV_CHECK Status salvage_find(uint32_t generation, MoveStep *range, uint16_t *keeper);
 
 /* ---- welcome.c: spare backends for the clients that come with a range */
-/* Zero-initialise this at the start of a move. */
+/*
+ * The state of starting spare backends for the clients that come with a range. Zero-initialise it at the start of a
+ * move.
+ */
 typedef struct Welcome {
 	int iterations;
 } Welcome;

@@ -75,7 +75,7 @@ peer_check_hello(const PeerHello *h)
 			"node %s has lost its data directory. To let it join again with an empty one: kvctl "
 			"cluster replace %s %s",
 			peer_self.name, peer_self.name, peer_self.peer_address);
-	/* A caller with a newer configuration knows better who is a member. A removed node has an older one. */
+	/* A caller with a newer configuration knows better which nodes are members. A removed node has an older one. */
 	if (peer_self.blank || membership_find(&peer_self.members, h->self) != NULL ||
 		h->config_at > peer_self.at)
 		return ST_OK;

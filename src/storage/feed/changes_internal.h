@@ -113,7 +113,7 @@ typedef struct Pieces {
 	/* The feed reads no record from this position on, because a piece has not arrived yet. */
 	Lsn stop;
 	ARRAY_OF(FeedPiece) reported;
-	/* This is FeedOptions.disguise. */
+	/* The feed's FeedOptions.disguise callback. */
 	bool (*disguise)(Cut *start, Cut *end);
 	/* If this is false, the pieces cover only database 0, as those of a client's cursor do. */
 	bool all_databases;

@@ -36,7 +36,7 @@ _Static_assert(2 * RECORD_KEY_BYTES + RECORD_KEYS * KEY_OVERHEAD + RECORD_LEASES
 				   KV_RECORD_MAX - WAL_HEADER_SIZE - 8,
 			   "the largest record fits");
 
-/* How much a record has. */
+/* How much the record that is being built contains so far. */
 typedef struct Filled {
 	size_t body, key_bytes;
 	uint32_t ops, keys, leases;

@@ -20,7 +20,7 @@
 #define CUTOFF_DRAWS 512
 /* The stride is prime and larger than any sample, so steps of this length meet no key twice. */
 #define STRIDE UINT64_C(2654435761)
-/* The work of one step. */
+/* The limits on the work of one eviction step. */
 #define STEP_KEYS 65536
 #define STEP_WALKS 8
 #define RECORD_BYTES_MAX ((size_t) 1 << 20)

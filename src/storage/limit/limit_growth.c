@@ -19,7 +19,8 @@
 #define RENEW_OPS 1024
 
 typedef struct Written {
-	Slice key; /* This must come first (common/key_table.h). */
+	/* The entry's key, which must be the first field (common/key_table.h). */
+	Slice key;
 	uint64_t size;
 	uint64_t old_generation, new_generation;
 } Written;

@@ -29,7 +29,8 @@
 #define RENEW_KEYS 1024
 
 typedef struct Changed {
-	Slice key; /* This must come first (common/key_table.h). */
+	/* The entry's key, which must be the first field (common/key_table.h). */
+	Slice key;
 	int64_t growth;
 	/* The generation that the key's head names in both snapshots. See carry_new_key(). */
 	uint64_t kept;
@@ -37,7 +38,8 @@ typedef struct Changed {
 } Changed;
 
 typedef struct Generation {
-	Slice prefix; /* This must come first (common/key_table.h). */
+	/* The generation's key prefix, which must be the first field (common/key_table.h). */
+	Slice prefix;
 	uint64_t bytes;
 	int64_t trash_parts;
 } Generation;

@@ -199,7 +199,8 @@ shard_cut_key(const Cut *c, bool end, uint8_t buf[1 + CUT_MAX])
 	Slice key = cut_key(c);
 
 	if (end && c->len == 0)
-		return range_space_end(KEYSPACE_LAST); /* See storage/databases.h. */
+		/* An empty end bound reaches to the end of the last database (storage/databases.h). */
+		return range_space_end(KEYSPACE_LAST);
 	buf[0] = (uint8_t) (KEYSPACE_USER + cut_database(c));
 	memcpy(buf + 1, key.data, key.len);
 	return slice_of(buf, key.len + 1);
@@ -269,7 +270,8 @@ has_keys(Lsn below, uint64_t now_ms, bool *any)
 		if (st == ST_BUSY)
 			st = buf_set(&next, kvstore_scan_last(sc));
 		else if (st == ST_OK)
-			st = ST_NOT_FOUND; /* One entry decides. */
+			/* The first entry decides the result. */
+			st = ST_NOT_FOUND;
 		kvstore_scan_close(sc);
 	}
 	buf_free(&next);

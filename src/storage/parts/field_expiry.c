@@ -28,7 +28,8 @@
 #define PUT_OFF_MS_MAX 60000
 
 typedef struct ChangedPart {
-	Slice key; /* This must come first (common/key_table.h). */
+	/* The entry's key, which must be the first field (common/key_table.h). */
+	Slice key;
 	Slice value;
 	bool deleted;
 } ChangedPart;

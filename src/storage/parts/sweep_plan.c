@@ -29,7 +29,8 @@
 #define PREFETCH_AMONG 16384
 
 typedef struct DueKey {
-	Slice key; /* This must come first (common/key_table.h). */
+	/* The entry's key, which must be the first field (common/key_table.h). */
+	Slice key;
 	uint64_t due;
 } DueKey;
 

@@ -12,7 +12,8 @@
 #include "storage/kvstore.h"
 
 typedef struct GenerationTrash {
-	Slice prefix;            /* This must come first (common/key_table.h). */
+	/* The generation's key prefix, which must be the first field (common/key_table.h). */
+	Slice prefix;
 	ARRAY_OF(TrashRun) runs; /* The runs are ascending, and never overlap. */
 } GenerationTrash;
 

@@ -44,9 +44,10 @@ static struct {
 	/* The state when that search began. It is zero after a round, which may have left ranges out. */
 	Changes seen;
 	uint64_t spent_ns; /* The time spent in the steps of the search. */
-	uint64_t began_ns; /* When the round began. */
-	Buf done;          /* The search or the round has passed the keys up to this one. */
-	uint64_t look_ns;  /* No search begins before this time. */
+	/* When the current round began. */
+	uint64_t began_ns;
+	Buf done;         /* The search or the round has passed the keys up to this one. */
+	uint64_t look_ns; /* No search begins before this time. */
 	Buf end;
 } deleted;
 

@@ -41,7 +41,8 @@ try_file(void)
 	st = fs_pwritev(fd, &block, 1, 0);
 	closed = fs_close(fd);
 	KV_TRY(st != ST_OK ? st : closed);
-	return fs_unlink(TRIAL_FILE); /* wal_segment_settle() removes what a crash leaves. */
+	/* If a crash leaves this file, wal_segment_settle() removes it. */
+	return fs_unlink(TRIAL_FILE);
 }
 
 void

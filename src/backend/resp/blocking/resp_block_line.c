@@ -53,8 +53,8 @@ interest_at(RespClient *k, int i)
 	Slice key = key_at(k, i), group;
 	Interest interest = b->in_line ? interest_first(key) : interest_key(key);
 
-	if (!b->only_looks &&
-		resp_reads_for_group(&b->inner, &group)) /* what one consumer does not find, no other would */
+	/* Consumers of a group queue up, because what one consumer does not find, no other would. */
+	if (!b->only_looks && resp_reads_for_group(&b->inner, &group))
 		interest = interest_first_in(key, group);
 	interest.since_ns = b->since_ns;
 	return interest;
@@ -77,7 +77,8 @@ resp_block_stall(Client *c)
 		return;
 	block_remove_interests(k);
 	block_leave_gateway_queue(k->block);
-	if (c->park.on == PARK_CHANGE) /* no change would wake it */
+	/* Without its interests, no change would wake the parked client, so make it due at once. */
+	if (c->park.on == PARK_CHANGE)
 		c->park.until_ns = 1;
 }
 

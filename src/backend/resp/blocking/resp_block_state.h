@@ -27,7 +27,7 @@ typedef enum BlockStep {
 	BLOCK_TRIES,
 	/* The try has run on this node, and its answer is held until the commit. */
 	BLOCK_COMMITS,
-	/* The try runs at RespBlock.destination. */
+	/* The next try of the blocking command is forwarded to RespBlock.destination. */
 	BLOCK_FORWARDS,
 	/* The try's answer was lost, and the destination is asked for its receipt. */
 	BLOCK_RECALLS,

@@ -155,7 +155,8 @@ use_answer(RespClient *k)
 	retry_id_end(&b->retry_id);
 	if (resp_try_waits(answer, &b->wait))
 		return is_last_try(b) ? answer_empty(k) : wait_as_told(b);
-	if (begins(answer, "-CROSSSLOT ") && resp_may_span(k, &b->inner)) /* the map of this node is behind */
+	/* CROSSSLOT for a command that may span shards means that this node's shard map is out of date. */
+	if (begins(answer, "-CROSSSLOT ") && resp_may_span(k, &b->inner))
 		return block_begin_span(k);
 	if ((lacks_leader(k, answer) || (b->found_nothing && begins(answer, "-ERR outcome unknown"))) &&
 		!is_last_try(b) && block_postpone(k))
@@ -302,7 +303,8 @@ block_forward(RespClient *k)
 
 	(void) snprintf(word, sizeof word, "%s%s", b->again ? "AGAIN" : "FIRST", b->retry_id.text);
 	st = ask_destination(k, "TRY", word, try_here);
-	if (st == ST_PARKED && !route_is_asking(&k->router)) { /* it was refused, and is routed again */
+	/* If the client is parked without an open question, the try was refused, and is routed again. */
+	if (st == ST_PARKED && !route_is_asking(&k->router)) {
 		retry_id_end(&b->retry_id);
 		b->step = BLOCK_TRIES;
 	}
@@ -328,9 +330,10 @@ block_recall(RespClient *k)
 	bool leaderless, not_done, trusted;
 	Slice answer;
 
+	/* This node has been elected meanwhile, so the recall runs here. */
 	if (b->destination == ROUTE_LEADER && k->client.pooled && !route_is_asking(&k->router) &&
 		!route_to_leader(&k->router, false))
-		b->destination = ROUTE_BORROWED; /* this node was elected */
+		b->destination = ROUTE_BORROWED;
 	KV_TRY(ask_destination(k, "RECALL", b->retry_id.text, NULL));
 	answer = answer_since(k, out_start);
 	leaderless =
@@ -443,7 +446,8 @@ block_await(RespClient *k)
 	(void) snprintf(ms, sizeof ms, "%d", b->await_ms);
 	KV_TRY(k->client.pooled ? await_on_link(k, ms) : ask_destination(k, "AWAIT", ms, await_here));
 	b->due = !begins(answer_since(k, out_start), ":0\r\n");
-	if (begins(answer_since(k, out_start), ":-1\r\n")) /* AWAIT_LEAVES_MORE */
+	/* The answer -1 stands for AWAIT_LEAVES_MORE. */
+	if (begins(answer_since(k, out_start), ":-1\r\n"))
 		block_leave_gateway_queue(b);
 	take_back(k, out_start);
 	b->has_parked = false;

@@ -64,7 +64,8 @@ resp_block_wait(RespClient *k, const RespWait *wait)
 
 	KV_DEBUG_ASSERT(resp_may_block());
 	current.waits = true;
-	if (k->called) /* XREADGROUP may have made a consumer, and this is not the answer that the client gets */
+	/* The request is not finished: XREADGROUP may have created a consumer, and the client does not get this answer. */
+	if (k->called)
 		outcome_log_request_continues();
 	KV_TRY(
 		buf_printf(out, WAIT_ANSWER " %lld %d %d", (long long) wait->timeout_ms, wait->keys, wait->in_line));

@@ -129,8 +129,8 @@ own_nodes(const RespClient *k, ClusterNodes *out)
 	for (int i = 0; i < p.others; i++) {
 		int at = find_node_index(out, &p.other[i]);
 
-		if (at >= 0 &&
-			(p.leads || !p.other[i].up)) /* a leader knows better than the map, a follower may not */
+		/* A leader knows better than the shard map which nodes are up. A follower may not. */
+		if (at >= 0 && (p.leads || !p.other[i].up))
 			out->node[at].down = !p.other[i].up;
 	}
 	if (self >= 0) {
@@ -203,7 +203,8 @@ has_slots(RespClient *k)
 		shards_look();
 	if (!resp_has_slots())
 		return false;
-	if (!k->in_script) /* what a script asks says nothing of its client */
+	/* A command that a script calls says nothing about the kind of its client. */
+	if (!k->in_script)
 		resp_slot_guess_settle(k);
 	return true;
 }
@@ -249,7 +250,7 @@ static Status
 cmd_cluster_slots(RespClient *k, const RespRequest *r)
 {
 	const ShardMap *m = shards_map();
-	static ClusterNodes nodes; /* large */
+	static ClusterNodes nodes; /* This struct is large. */
 	size_t n;
 	const ShardRange *range;
 	unsigned first, end;
@@ -514,7 +515,8 @@ cmd_cluster_countkeysinslot(RespClient *k, const RespRequest *r)
 static Status
 set_readonly(RespClient *k, bool readonly)
 {
-	(void) has_slots(k); /* with slots, the command marks a client of Redis Cluster */
+	/* Called for its side effect: with hash slots, this command marks the client as one of Redis Cluster. */
+	(void) has_slots(k);
 	if (!k->in_script)
 		k->readonly = readonly;
 	return resp_ok(k);

@@ -147,8 +147,11 @@ take_context(Client *c, Slice context, bool from_node)
 	k->router.wants_table =
 		c->pooled && !c->link.of_gateway && (context.data[FLAGS_AT] & FLAG_WANTS_TABLE) != 0;
 	k->early_term = 0;
-	if (from_node &&
-		get_u64(context.data + TERM_AT) == 0) /* that node does not know the cache yet (rule Z4) */
+	/*
+	 * A term of 0 means that the forwarding node does not know of the cache yet, so it gets no early answers (rule
+	 * Z4).
+	 */
+	if (from_node && get_u64(context.data + TERM_AT) == 0)
 		op_never_answer_early();
 	buf_clear(&k->router.written_shards);
 	return from_node ? ST_OK : resp_take_back_context(&k->router, context, true);

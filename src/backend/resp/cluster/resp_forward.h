@@ -51,7 +51,7 @@ KV_CHECK Status resp_ask_shard(RespClient *k, const RespRequest *r, uint16_t sha
 KV_CHECK Status resp_ask_leader(RespClient *k, Slice requests, int n, Slice *answer, bool *elected);
 /*
  * Like resp_ask_leader(), for any destination. Returns WRONG_SHARD if the keys have moved, which the caller must not
- * pass on to the client.
+ * report to the client.
  */
 KV_CHECK Status resp_ask_at(RespClient *k, RouteDestination destination, Slice requests, int n, Slice *answer,
 							bool *elected);

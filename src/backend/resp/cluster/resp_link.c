@@ -166,7 +166,8 @@ greet(Relay *r, bool fresh, uint64_t deadline_ns)
 	buf_free(&out);
 	while (ok && n > 0) {
 		Slice heard = relay_heard(r);
-		bool may_fail = n == 1 && tells_no_touch(l, fresh); /* an older release has no idle times */
+		/* CLIENT NO-TOUCH may fail at a node of an older release, which has no idle times. */
+		bool may_fail = n == 1 && tells_no_touch(l, fresh);
 		size_t len = 0;
 
 		ok = heard.len == 0 ||

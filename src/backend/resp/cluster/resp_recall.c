@@ -110,7 +110,8 @@ take_entry(void *recall, const OutcomeEntry *e, const WriteOutcome *outcome)
 {
 	Recall *r = recall;
 	Buf *out = &r->k->client.out;
-	size_t end = r->k->called ? r->k->client.in.len : e->end; /* a call has one command */
+	/* A CALL has only one command, which ends where the input ends. */
+	size_t end = r->k->called ? r->k->client.in.len : e->end;
 	size_t n, out_start = out->len, count = count_until(r, end);
 	Slice messages, answers = resp_unpack_answer(e->answers, &messages);
 	Recalled *all = requests_of(r, &n);
@@ -225,7 +226,8 @@ recall(Recall *r)
 
 	c->out = (Buf){ 0 };
 	memcpy(failure, status_detail(), strlen(status_detail()) + 1);
-	if (st == ST_OUTCOME_UNKNOWN) /* rule N5: a failed search does not say that anything is undone */
+	/* Rule N5: a failed search for outcomes does not prove that any request is undone. */
+	if (st == ST_OUTCOME_UNKNOWN)
 		r->done = count_until(r, c->in.len);
 	if (st != ST_NOT_LEADER)
 		st = answer_in_order(r, slice_buf(&found), st != ST_OK ? failure : NULL);

@@ -104,7 +104,7 @@ split_end(const RespSplit *s)
 	return (SplitCommand *) (void *) (s->commands.buf.data + s->commands.buf.len);
 }
 
-/* The command after `c`, or after its MULTI. */
+/* Returns the command after `c`, or after the MULTI that `c` belongs to. */
 static inline SplitCommand *
 split_after(const RespSplit *s, SplitCommand *c)
 {

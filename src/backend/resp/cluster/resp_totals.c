@@ -49,7 +49,8 @@ add_answer(const RouteQuestion *q, KeyCount *total)
 {
 	Slice answer = slice_buf(&q->answer), shard = resp_shard_name(q->shard);
 
-	if (shard.len == 0) /* it has been removed */
+	/* A shard without a name has been removed, and has no keys to count. */
+	if (shard.len == 0)
 		return ST_OK;
 	if (q->outcome != ST_OK || answer.data[0] == '-')
 		return status_fail(ST_TIMEOUT, "shard %.*s has not counted its keys", RESP_SHOWN(shard));

@@ -311,7 +311,8 @@ store_points(RespClient *k, const Search *s)
 	for (size_t i = 0; st == ST_OK && i < n; i++) {
 		ZsetEntry e = found[i].entry;
 
-		if (s->store_distance) /* rounding can leave no distance between opposite points */
+		/* Rounding can make the distance between opposite points NaN, which is stored as 0. */
+		if (s->store_distance)
 			e.score = isnan(found[i].meters) ? 0 : found[i].meters / s->shape.unit;
 		st = resp_result_add(&entries, &e, sizeof e);
 	}

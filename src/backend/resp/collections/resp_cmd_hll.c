@@ -95,7 +95,8 @@ change_first_key(RespClient *k, const RespRequest *r, Change change, const Union
 	Hll h;
 	Status st = read_hll(k, r->arg[1], &old, &error);
 
-	if (st == ST_OK) /* the permission is needed even if nothing changes */
+	/* The permission to write is needed even if nothing changes. */
+	if (st == ST_OK)
 		st = permissions_key(resp_internal(k, r->arg[1]), PERM_READ_WRITE);
 	if (st != ST_OK)
 		return resp_refuse(k, st);
@@ -162,7 +163,8 @@ add_in_place(RespClient *k, const RespRequest *r, OpenString *s)
 {
 	Raised raised = { .n = 0 };
 
-	KV_TRY(permissions_key(resp_internal(k, r->arg[1]), PERM_READ_WRITE)); /* even if nothing changes */
+	/* The permission to write is needed even if nothing changes. */
+	KV_TRY(permissions_key(resp_internal(k, r->arg[1]), PERM_READ_WRITE));
 	for (int i = 2; i < r->n; i++)
 		KV_TRY(raise_for(s, r->arg[i], &raised));
 	if (raised.n > 0)

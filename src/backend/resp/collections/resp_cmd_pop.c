@@ -116,7 +116,7 @@ typedef struct Kept {
 	Slice element;
 } Kept;
 
-/* ListVisit */
+/* A ListVisit that copies the visited element into the Kept struct. */
 static Status
 keep_element(void *kept, uint64_t index, Slice element)
 {
@@ -156,7 +156,8 @@ cmd_move(RespClient *k, const RespRequest *r)
 	KV_TRY(open_first(k, &pop, resp_null, &key, &from));
 	if (from == NULL)
 		return ST_OK;
-	KV_TRY(resp_check_key(r->arg[2])); /* a refusal after the pop would end the whole MULTI */
+	/* Check the destination first, because a refusal after the pop would end the whole MULTI. */
+	KV_TRY(resp_check_key(r->arg[2]));
 	KV_TRY(resp_open_to_write(k, r->arg[2], TYPE_LIST, &to));
 	if (to != from)
 		op_collection_drains(to);
@@ -185,7 +186,7 @@ cmd_pop_first(RespClient *k, const RespRequest *r)
 	return resp_zpop((ZsetAnswer){ k, ZSET_FLAT }, c, pop.high, 1);
 }
 
-/* RespKeyPositions.find for LMPOP and its like */
+/* Finds the keys of LMPOP and similar commands, which give their number first. This is a RespKeyPositions.find. */
 static RespKeys
 counted_keys(const RespRequest *r)
 {

@@ -53,7 +53,8 @@ cmd_smove(RespClient *k, const RespRequest *r)
 	KV_TRY(fields_have(from, r->arg[3], &there));
 	if (!there || from == to)
 		return resp_int(k, there);
-	KV_TRY(resp_check_key(r->arg[2])); /* a refusal after the removal would end the whole MULTI */
+	/* Check the destination first, because a refusal after the removal would end the whole MULTI. */
+	KV_TRY(resp_check_key(r->arg[2]));
 	KV_TRY(fields_have(to, r->arg[3], &there));
 	KV_TRY(fields_remove(from, r->arg[3]));
 	KV_TRY(resp_save(from, CAUSE_SREM));

@@ -101,7 +101,8 @@ compute(Algebra *a)
 		KV_TRY(resp_replace(a->k, *a->destination, TYPE_SET, &a->target));
 	if (a->operation == INTERSECTION)
 		qsort(a->source, a->keys, sizeof *a->source, smaller_first);
-	if (a->operation != UNION && a->keys > 1 && a->limit == 0) /* later sets may be asked for few members */
+	/* Tell the second set how many lookups to expect, which may be few compared with its size. */
+	if (a->operation != UNION && a->keys > 1 && a->limit == 0)
 		op_collection_expect(a->source[1].set, a->source[0].set->count);
 	for (size_t i = 0; i < (a->operation == UNION ? a->keys : 1); i++) {
 		KV_TRY(resp_walk_elements(a->source[i].set, fields_each_name, consider, a));

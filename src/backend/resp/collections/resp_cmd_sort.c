@@ -367,8 +367,8 @@ open_keys(Sort *s)
 	KV_TRY(resp_open(s->k, s->r->arg[1], TYPE_NONE, &s->source));
 	if (s->source->type == TYPE_HASH || s->source->type == TYPE_STREAM)
 		return status_fail(ST_WRONG_TYPE, "a %s cannot be sorted", type_name(s->source->type));
-	if (s->keeps_order &&
-		s->source->type == TYPE_SET) { /* a set has no order, and a stored result must be deterministic */
+	/* A set has no order of its own, but a stored result must be deterministic. */
+	if (s->keeps_order && s->source->type == TYPE_SET) {
 		s->descending &= s->destination != NULL;
 		s->keeps_order = s->destination == NULL;
 		s->alpha = true;

@@ -293,7 +293,7 @@ put_score_as_string(void *client, const Element *e)
 	return st;
 }
 
-/* ElementVisit */
+/* An ElementVisit that appends the element's score to the client's answer. */
 static Status
 put_score(void *client, const Element *e)
 {

@@ -156,7 +156,7 @@ add_to_result(Combination *x, Slice member, double score)
 	return ST_OK;
 }
 
-/* ElementVisit */
+/* An ElementVisit that adds the element, with its score, to the result of the union. */
 static Status
 add_to_union(void *combination, const Element *e)
 {
@@ -190,7 +190,8 @@ static Status
 walk_source(Combination *x, const Source *s, ElementVisit visit)
 {
 	x->walked = s;
-	if (x->operation != UNION && x->n > 1 && x->limit == 0) /* later sources may be asked for few members */
+	/* Tell the second source how many lookups to expect, which may be few compared with its size. */
+	if (x->operation != UNION && x->n > 1 && x->limit == 0)
 		op_collection_expect(x->sources[1].c, s->c->count);
 	return resp_walk_elements(s->c, s->c->type == TYPE_SET ? fields_each_name : collection_each, visit, x);
 }

@@ -151,7 +151,8 @@ geo_hash_text(GeoPoint p, char text[GEO_HASH_LENGTH])
 
 	for (int i = 0; i < GEO_HASH_LENGTH - 1; i++)
 		text[i] = digits[hash >> (2 * GRID_BITS - 5 * (i + 1)) & 31];
-	text[GEO_HASH_LENGTH - 1] = '0'; /* 52 bits fill only ten digits */
+	/* The 52 bits of the hash fill only ten digits, so the last one is always 0. */
+	text[GEO_HASH_LENGTH - 1] = '0';
 }
 
 static double
@@ -160,7 +161,7 @@ distance_north(GeoPoint a, GeoPoint b)
 	return EARTH_RADIUS * fabs(b.latitude * DEGREE - a.latitude * DEGREE);
 }
 
-/* The haversine formula. */
+/* Returns the distance between two points in meters, by the haversine formula. */
 double
 geo_distance(GeoPoint a, GeoPoint b)
 {
@@ -252,7 +253,8 @@ geo_ranges(const GeoShape *s, GeoRange ranges[GEO_RANGES_MAX])
 
 		if (center.bits > 1 && ends_before(shape, bounds_of_cell(center), steps[i].east, steps[i].north))
 			continue;
-		if (n > 0 && hash == last) /* in the coarsest grid, opposite neighbours are one cell */
+		/* Skip a repeated cell: in the coarsest grid, opposite neighbours are the same cell. */
+		if (n > 0 && hash == last)
 			continue;
 		ranges[n++] = (GeoRange){ (double) (hash << shift), (double) ((hash + 1) << shift) };
 		last = hash;

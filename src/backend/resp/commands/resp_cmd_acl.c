@@ -183,7 +183,7 @@ put_users(RespClient *k, bool with_rules, Buf *names)
 	return resp_begin_before(k, sigil, resp_array, n);
 }
 
-/* ACL LIST and ACL USERS */
+/* Runs ACL LIST and ACL USERS. */
 static Status
 cmd_acl_list(RespClient *k, const RespRequest *r)
 {

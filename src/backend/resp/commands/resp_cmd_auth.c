@@ -63,7 +63,7 @@ resp_log_in(RespClient *k, Slice user, Slice password, bool *good)
 	*good = st == ST_OK;
 	if (st == ST_PARKED)
 		return st;
-	/* The client entry shows the new user. */
+	/* Publish the client entry again, so that it shows the new user. */
 	resp_roster_enter(k);
 	if (k->feed != NULL)
 		/* The new user's permissions decide which keys may wake the client (rule W7). */

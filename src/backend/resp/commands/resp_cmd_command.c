@@ -147,7 +147,8 @@ words_of(const RespCommand *c, bool categories)
 		all.word[all.n++] = "noscript";
 	if (!categories && c->keys.find != NULL && strcmp(c->group, "scripting") == 0)
 		all.word[all.n++] = "no_mandatory_keys";
-	if (!categories && c->keys.find != NULL) /* clients of Redis Cluster then ask COMMAND GETKEYS */
+	/* This flag makes clients of Redis Cluster find the keys with COMMAND GETKEYS. */
+	if (!categories && c->keys.find != NULL)
 		all.word[all.n++] = "movablekeys";
 	if (categories && (c->flags & RESP_FAST) == 0)
 		all.word[all.n++] = "@slow";
@@ -253,7 +254,8 @@ put_info(RespClient *k, const RespCommand *c)
 	KV_TRY(resp_int(k, c->keys.last));
 	KV_TRY(resp_int(k, c->keys.step));
 	KV_TRY(put_words(k, c, true));
-	KV_TRY(resp_set(k, 0)); /* tips for proxies */
+	/* The set of tips for proxies is empty. */
+	KV_TRY(resp_set(k, 0));
 	KV_TRY(put_key_specs(k, c));
 	if ((c->flags & RESP_PARENT) == 0)
 		return resp_array(k, 0);
@@ -473,7 +475,8 @@ cmd_command_list(RespClient *k, const RespRequest *r)
 	if (r->n != 2 && by == NULL)
 		return resp_error(k, "ERR syntax error");
 	KV_TRY(buf_set(&what, r->arg[r->n - 1]));
-	for (size_t i = 0; i < what.len; i++) /* the names are in lower case */
+	/* Command names are in lower case, so convert the argument. */
+	for (size_t i = 0; i < what.len; i++)
 		if (what.data[i] >= 'A' && what.data[i] <= 'Z')
 			what.data[i] |= 0x20;
 	st = put_listed(k, by, slice_buf(&what));
@@ -507,7 +510,8 @@ cmd_command_getkeys(RespClient *k, const RespRequest *r)
 	if (!resp_has_arity(c, n))
 		return resp_error(k, "ERR Invalid number of arguments specified for command");
 	keys = resp_keys(&inner);
-	if (keys.span == 0 && strcmp(c->group, "scripting") != 0) /* a script may have none */
+	/* A command without keys is an error here, except for a script, which may have none. */
+	if (keys.span == 0 && strcmp(c->group, "scripting") != 0)
 		return resp_error(k, "ERR Invalid arguments specified for command");
 	KV_TRY(resp_array(k, keys.span > 0 ? (keys.span + keys.step - 1) / keys.step : 0));
 	for (size_t i = 0; i < keys.span; i += keys.step)

@@ -304,7 +304,8 @@ has_value(const RespClient *k, const Parameter *p, Slice value)
 	Slice present = slice_str(value_of(k, p, room));
 	int64_t wanted, bytes;
 
-	if (strcmp(p->name, "requirepass") == 0) /* it is shown as empty even if there is a password */
+	/* requirepass is shown as empty even if there is a password, so its shown value cannot be compared. */
+	if (strcmp(p->name, "requirepass") == 0)
 		return value.len == 0 && !k->client.read.is_open && users_mode() == USER_MODE_OPEN;
 	if (p->tell == tell_maxmemory)
 		return resp_parameter_bytes(value, &wanted) == ST_OK && integer_parse(present, &bytes) &&
@@ -395,7 +396,8 @@ set_launchers_pairs(const RespRequest *r, const LauncherPairs *directives, char 
 		st = resp_launcher_ask((const Slice *) (void *) words.data, words.len / sizeof(Slice), answer);
 	for (int i = 2; i < r->n; i += 2)
 		if (is_launchers(directives, r->arg[i]))
-			audit("config set", r->arg[i], st); /* without the value, which may be a password */
+			/* The audit line leaves out the value, which may be a password. */
+			audit("config set", r->arg[i], st);
 	buf_free(&words);
 	return st;
 }
@@ -418,7 +420,7 @@ cmd_config_set(RespClient *k, const RespRequest *r)
 	st = set_launchers_pairs(r, &directives, answer);
 	if (st != ST_OK)
 		return answer[0] != '\0' ? resp_error(k, "%s", answer) : resp_refuse(k, st);
-	if (launcher != NULL && !wal_defers()) /* appendfsync may just have become always */
+	if (launcher != NULL && !wal_defers()) /* The setting appendfsync may just have become `always`. */
 		wal_defer_settle();
 	KV_TRY(set_own_pairs(k, r, &directives, false, &refused));
 	return refused ? ST_OK : resp_ok(k);

@@ -100,8 +100,8 @@ flush_few(RespClient *k, int database)
 }
 
 /*
- * Empties a database inside MULTI or a script. A range deletion needs no scan, so it is preferred unless there are so
- * many that history would soon be given up. Where keys are hashed there is no choice, because a scan there stays in one
+ * Empties a database inside MULTI or a script. A range deletion needs no scan, so it is preferred unless further range
+ * deletions would soon cut history short. Where keys are hashed there is no choice, because a scan there stays in one
  * slot.
  */
 static Status
@@ -142,7 +142,8 @@ flush(RespClient *k, const RespRequest *r, Status (*one)(RespClient *k, int data
 	if (st == ST_BAD_REQUEST)
 		return resp_refuse(k, st);
 	KV_TRY(st);
-	KV_TRY(shard_check_whole()); /* a salvage would bring keys back */
+	/* Refuse if the shard lacks a range, because a later salvage would bring keys back. */
+	KV_TRY(shard_check_whole());
 	if (permissions_on_all(PERM_WRITE))
 		KV_TRY(deletion_prepare(slice_of(&first, 1),
 								range_space_end(all ? resp_space(RESP_DATABASES - 1) : first)));

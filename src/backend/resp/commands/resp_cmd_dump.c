@@ -300,7 +300,8 @@ cmd_kvd_fill(RespClient *k, const RespRequest *r)
 	CollectionType type = type_by_name(r->arg[3]);
 	bool if_absent = resp_is_word(r->arg[4], "absent"), there = false;
 	bool fresh = if_absent || resp_is_word(r->arg[4], "new");
-	bool any = type == TYPE_HASH && resp_is_word(r->arg[4], "any"); /* fields may have expired meanwhile */
+	/* The word ANY is for a hash, whose fields may have expired meanwhile. */
+	bool any = type == TYPE_HASH && resp_is_word(r->arg[4], "any");
 	bool timed = r->n == 8 && (resp_is_word(r->arg[6], "px") || resp_is_word(r->arg[6], "pxat"));
 	uint64_t count = 0, expire_ms = 0;
 	const char *error = timed ? parse_deadline(k, r->arg[7], r->arg[6].len > 2, &expire_ms) : NULL;

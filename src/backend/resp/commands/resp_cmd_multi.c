@@ -321,8 +321,8 @@ resp_multi_check_keys(RespClient *k, const RespRequest *r, bool *refused)
 	RespKeys keys = resp_keys(r);
 	Status st;
 
-	if (route_gathers(&k->router) ||
-		!resp_queueing(k)) /* earlier requests may be dispatched again until then */
+	/* Commit first, because earlier requests may be dispatched again until they are committed. */
+	if (route_gathers(&k->router) || !resp_queueing(k))
 		KV_TRY(resp_commit(k));
 	KV_TRY(multi_make(k));
 	*refused = false;
@@ -488,7 +488,7 @@ may_write(const struct RespMulti *m)
 static Status
 between_commands(Txn *t, RespClient *k, const Queued *done, uint64_t until_ns)
 {
-	KV_TRY(txn_failure(t)); /* the command may have taken it for an error of its own */
+	KV_TRY(txn_failure(t)); /* The last command may have reported this failure as its own error. */
 	if (clock_mono_ns() < until_ns)
 		return work_go_on(&k->client, (done->command->flags & RESP_FAST) == 0 ? WORK_STEP : 0);
 	return status_fail(ST_BATCH_TOO_LARGE,
@@ -550,10 +550,10 @@ run_queue(Txn *t, void *arg)
 		txn_be_exact(t);
 	if (!may_write(x->m))
 		KV_TRY(txn_only_reads(t));
-	x->m->changed = false; /* the write that an earlier run met may have been lost */
+	x->m->changed = false; /* The write that an earlier attempt met may have been lost. */
 	x->m->retry_id = slice_of(NULL, 0);
 	KV_TRY(multi_compare_watched(t, x->m));
-	k->client.out.len = x->out_start; /* the body makes all of the answer, which may be held */
+	k->client.out.len = x->out_start; /* The body builds the whole answer, which may be held. */
 	if (x->m->changed)
 		return resp_null_array(k);
 	KV_TRY(resp_array(k, n));
@@ -580,7 +580,7 @@ run_other(RespClient *k, const RespRequest *r)
 {
 	Status st;
 
-	k->router.final = true; /* nothing of this EXEC may be read again */
+	k->router.final = true; /* No part of this EXEC may be parsed and run again. */
 	if (resp_can_borrow(k) && ((r->command->flags & RESP_BORROWS) != 0 || k->router.borrows))
 		return resp_forward_alone(k, r, ROUTE_BORROWED, false);
 	st = resp_run_allowed(k, r);
@@ -674,7 +674,7 @@ run_here(void *arg)
 	if (has_moved(x, ROUTE_HERE))
 		return resp_null_array(x->k);
 	KV_TRY(check_keys_again(x->k));
-	if (!has_others(x->m) && !goes_to_all_shards(x->m)) /* they are done once it is committed */
+	if (!has_others(x->m) && !goes_to_all_shards(x->m)) /* Nothing is left to do after the commit. */
 		return resp_txn(x->k, run_queue, arg, x->out_start, 1);
 	if (x->k->client.pooled && goes_to_all_shards(x->m))
 		return client_require_backend(&x->k->client);
@@ -761,7 +761,7 @@ exec_there(void *arg, RouteDestination destination, bool *elected)
 	int64_t n;
 	Status st;
 
-	if (op_writes_wait(&k->client)) /* the destination has changed since cmd_exec() looked */
+	if (op_writes_wait(&k->client)) /* The destination has changed since cmd_exec() chose it. */
 		return k->called ? status_fail(ST_BUSY, "the leader has just changed: nothing was done")
 						 : client_yield(&k->client);
 	if (has_moved(x, destination))

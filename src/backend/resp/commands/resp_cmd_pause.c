@@ -87,7 +87,8 @@ has_to_wait(RespClient *k, const RespRequest *r)
 	/* The pool backend has already let the request pass. It may belong to the EXEC that has begun the pause. */
 	if (client_is_borrowed(&k->client) && !writes(r->command) && !resp_queueing(k))
 		return false;
-	if (tried != NULL) /* a follower forwards XREAD in this way, too */
+	/* KVD TRY is paused if the command that it wraps is. A follower forwards XREAD in this way, too. */
+	if (tried != NULL)
 		return resp_pause_holds(tried);
 	queue_is_held = false;
 	if (resp_queueing(k) && resp_command_is(r->command, "exec"))

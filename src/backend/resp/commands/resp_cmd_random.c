@@ -222,15 +222,16 @@ cmd_randomkey(RespClient *k, const RespRequest *r)
 		st = choose(k, &sort_key, &key, &counted);
 	if (st == ST_OK && k->is_part && counted >= FEW)
 		st = estimate_keys(k, &counted);
-	if (st == ST_OK && key.len == 0) /* null says that no shard has a key */
+	/* A null answer says that no shard has a key, so all shards have to be on this node. */
+	if (st == ST_OK && key.len == 0)
 		st = resp_check_all_here(k);
 	if (st == ST_OK)
 		st = key.len > 0 ? resp_bulk(k, op_key_at_sort_key(slice_buf(&key))) : resp_null(k);
 	if (st == ST_OK)
 		st = resp_part_add_coverage(k, r, out_start);
 	if (st == ST_OK && k->is_part) {
-		k->client.out.data[out_start + 1] =
-			'3'; /* the array gets a third element, the weight of this shard */
+		/* The array gets a third element, the weight of this shard. */
+		k->client.out.data[out_start + 1] = '3';
 		st = resp_int(k, (int64_t) counted);
 	}
 	buf_free(&sort_key);

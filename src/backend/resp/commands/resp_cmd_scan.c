@@ -152,7 +152,8 @@ walk_begin(Walk *w)
 	w->all = w->pattern.len == w->start.len + 1 && !whole && w->pattern.data[w->start.len] == '*';
 	w->budget = (RespMatchBudget){ RESP_MATCH_STEPS, count_steps, w };
 	w->range = (KeyRange){ .space = resp_space(w->k->database), .own = wants_own_keys(w->k) };
-	if (whole) { /* this key only */
+	/* The range contains only this one key. */
+	if (whole) {
 		KV_TRY(buf_append_slice(&w->end, slice_buf(&w->start)));
 		KV_TRY(buf_append(&w->end, "", 1));
 	} else {
@@ -198,7 +199,7 @@ is_beyond_border(const Walk *w, Slice sort_key)
 	return w->border.len > 0 && slice_cmp(sort_key, slice_buf(&w->border)) >= 0;
 }
 
-/* ScanVisit: append the key if it matches. */
+/* A ScanVisit that appends the entry's key to the answer if it matches. */
 static Status
 visit(Client *c, void *arg, const Entry *e, bool *stop)
 {

@@ -123,7 +123,8 @@ cmd_role(RespClient *k, const RespRequest *r)
 	KV_TRY(resp_array(k, 3));
 	KV_TRY(resp_text(k, "master"));
 	KV_TRY(resp_int(k, (int64_t) wal_commit()));
-	if (!p.leads) /* only the leader knows how far the others are */
+	/* Only the leader knows how far the other members have replicated. */
+	if (!p.leads)
 		return resp_array(k, 0);
 	for (int i = 0; i < p.others; i++)
 		up += p.other[i].up;

@@ -241,7 +241,8 @@ put_pairs(RespClient *k, const RespRequest *r, OpCondition condition, RespSays s
 
 	if (r->n % 2 == 0)
 		return resp_error(k, "ERR wrong number of arguments for '%s' command", r->command->name);
-	if (r->n / 2 > KV_BATCH_OPS_MAX && k->txn == NULL) /* only a transaction can be larger than a record */
+	/* Only a transaction can be larger than a record. */
+	if (r->n / 2 > KV_BATCH_OPS_MAX && k->txn == NULL)
 		return resp_atomic(k, r, r->command->run);
 	st = resp_write_pairs(k, r->arg + 1, r->n / 2, condition, says);
 	return st == ST_OK ? ST_OK : resp_refuse(k, st);

@@ -263,7 +263,8 @@ wait_there(void *question, RouteDestination destination, bool *elected)
 	*elected = false;
 	if (stops_asking(k))
 		return settle_without(k, destination);
-	if (!k->client.pooled) /* a pooled client runs again in time, and then cancels */
+	/* Only a client with its own backend needs a timeout. A pooled client runs again in time, and then cancels. */
+	if (!k->client.pooled)
 		request.timeout_ms = patience_left_ms(&k->copies) + 1;
 	request.no_grace = true;
 	request.parsed = q;

@@ -223,8 +223,8 @@ cmd_watch(RespClient *k, const RespRequest *r)
 		st = r->arg[i].len > 0 ? resp_check_key(r->arg[i]) : check_empty_key(k, r->arg[i]);
 	if (st == ST_OK)
 		st = multi_make(k);
-	if (st == ST_OK &&
-		k->multi->changed) { /* EXEC fails anyway, and a key that was refused is to be refused again */
+	/* EXEC will fail anyway, so forget the watches. A key that was refused then gets refused again. */
+	if (st == ST_OK && k->multi->changed) {
 		key_table_free(&k->multi->watches);
 		k->multi->watches = (KeyTable){ .entry_size = sizeof(Watch) };
 		k->multi->settled = 0;
@@ -252,7 +252,8 @@ static Status
 cmd_unwatch(RespClient *k, const RespRequest *r)
 {
 	(void) r;
-	if (k->txn == NULL) /* inside of EXEC the watch is over anyway */
+	/* Inside EXEC, the watch is over anyway. */
+	if (k->txn == NULL)
 		resp_multi_end(k);
 	return resp_ok(k);
 }

@@ -32,7 +32,8 @@ count_key(Client *c, void *arg, const Entry *e, bool *stop)
 
 	(void) c;
 	*stop = n->found.keys >= COUNT_KEYS;
-	if (e->expire_ms != 0 && e->expire_ms <= n->now_ms) /* a local read does not advance log time */
+	/* Skip expired keys by the clock, because a local read does not advance log time. */
+	if (e->expire_ms != 0 && e->expire_ms <= n->now_ms)
 		return ST_OK;
 	n->found.keys++;
 	if (e->expire_ms != 0) {

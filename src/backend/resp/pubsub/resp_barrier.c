@@ -80,7 +80,8 @@ note_request(RespClient *k, const RespRequest *r, int database)
 		if (!resp_tracking_has_name(k, keys.first[i]))
 			continue;
 		is_here = !has_shards || op_check_keys(&keys.first[i], 1, 1, database) == ST_OK;
-		if (has_shards && shards_move()) /* the write may follow its key */
+		/* While ranges move, the write may follow its key to another shard. */
+		if (has_shards && shards_move())
 			make_due(k, true, true);
 		else
 			make_due(k, is_here, !is_here);
@@ -110,7 +111,8 @@ find_position(RespClient *k, Barrier *b)
 	if (!b->own_shard)
 		return ST_OK;
 	if (!b->at_follower && !route_is_asking(&k->router) && !route_to_leader(&k->router, false))
-		b->position = size_limits_early_end(); /* all other writes are applied before their answer */
+		/* Only early answers matter here, because all other writes are applied before they are answered. */
+		b->position = size_limits_early_end();
 	else if ((st = resp_ask_own_writes_within(k, PATIENCE_MS, &unused, &newest)) == ST_OK)
 		b->position = shard_position(newest) + 1;
 	else if (st == ST_PARKED)

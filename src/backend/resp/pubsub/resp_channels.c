@@ -367,7 +367,8 @@ resp_channels_list(SubscriptionKind kind, Buf *list)
 		left--;
 		st = buf_append(list, sh->text + n->at, TEXT_HEAD + text_at(n->at).len);
 		if (st == ST_OK)
-			put_u32(list->data + at, n->count); /* in place of its number */
+			/* In the copied header, the subscriber count replaces the name's number. */
+			put_u32(list->data + at, n->count);
 	}
 	unlock();
 	return st;

@@ -129,7 +129,8 @@ cmd_monitor(RespClient *k, const RespRequest *r)
 {
 	(void) r;
 	if (k->monitors)
-		return ST_OK; /* as in Redis, there is no answer */
+		/* As in Redis, a second MONITOR gets no answer. */
+		return ST_OK;
 	audit("monitor", slice_str(""), ST_OK);
 	k->monitor = monitor_begin();
 	k->monitors = true;

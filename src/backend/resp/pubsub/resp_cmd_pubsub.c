@@ -86,7 +86,7 @@ answer_channels(RespClient *k, const RespRequest *r)
 	return st;
 }
 
-/* PUBSUB CHANNELS, SHARDCHANNELS */
+/* Runs PUBSUB CHANNELS and PUBSUB SHARDCHANNELS. */
 static Status
 cmd_channels(RespClient *k, const RespRequest *r)
 {
@@ -128,7 +128,7 @@ answer_numsub(RespClient *k, const RespRequest *r)
 	return st;
 }
 
-/* PUBSUB NUMSUB, SHARDNUMSUB */
+/* Runs PUBSUB NUMSUB and PUBSUB SHARDNUMSUB. */
 static Status
 cmd_numsub(RespClient *k, const RespRequest *r)
 {
@@ -186,7 +186,8 @@ cmd_census(RespClient *k, const RespRequest *r)
 	for (size_t i = c.rows.n; i-- > 0;) {
 		CensusRow *row = key_table_at(&c.rows, i);
 
-		if (c.n > 0 && permissions_grant_any(row->name)) /* a publisher is told the number, too */
+		/* A client that may publish to the channel is told the number of subscribers, too. */
+		if (c.n > 0 && permissions_grant_any(row->name))
 			continue;
 		if (permissions_name(row->name, PERM_READ, "this channel") != ST_OK)
 			key_table_remove(&c.rows, row);
@@ -216,7 +217,7 @@ take_counts(RespClient *k, const RespRequest *r)
 	return full ? resp_channels_full() : ST_OK;
 }
 
-/* KVD LISTEN, UNLISTEN */
+/* Runs KVD LISTEN and KVD UNLISTEN. */
 static Status
 cmd_listen(RespClient *k, const RespRequest *r)
 {

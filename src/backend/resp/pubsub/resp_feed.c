@@ -145,8 +145,12 @@ resp_feed_refuse(RespClient *k, Status st)
 	k->router.final = true;
 	if (st == ST_TIMEOUT)
 		return resp_error(k, "CLUSTERDOWN %s", status_detail());
+	/*
+	 * NOT_LEADER is reported as it is, because resp_refuse()
+	 * would turn it into READONLY.
+	 */
 	return st == ST_NOT_LEADER && !resp_outage_closes(k, st) ? resp_put_error(&k->client.out, st, "")
-															 : resp_refuse(k, st); /* not READONLY */
+															 : resp_refuse(k, st);
 }
 
 Status
@@ -348,7 +352,8 @@ resp_feed_put_invalidations(RespClient *k, Lsn position)
 		return ST_PARKED;
 	k->feed->gives_up_ns = k->feed->catches_up_to = 0;
 	if (st != ST_OK) {
-		resp_feed_hurry(k); /* resp_feed_put_due() meets a failure of the watch again, and deals with it */
+		/* resp_feed_put_due() will meet a failure of the watch again, and deal with it. */
+		resp_feed_hurry(k);
 		resp_tracking_lose(k);
 		KV_TRY(resp_tracking_flush(k));
 	}
@@ -364,7 +369,8 @@ read_applied(RespClient *k, bool *more)
 {
 	uint64_t until = cursor_of_now();
 
-	k->feed->gives_up_ns = k->feed->catches_up_to = 0; /* no command is under way */
+	/* No command is under way, so nothing waits for the feed to catch up. */
+	k->feed->gives_up_ns = k->feed->catches_up_to = 0;
 	resp_tracking_prepare(k);
 	do {
 		KV_TRY(read_page(k, until, more));

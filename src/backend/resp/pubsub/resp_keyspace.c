@@ -244,7 +244,8 @@ visit_keys(int database, Slice prefix, bool whole, FeedRangeVisit visit, void *a
 {
 	uint8_t space = (uint8_t) (KEYSPACE_USER + database);
 
-	if (whole && prefix.len == 0) /* no key is empty */
+	/* No key is empty, so an exact empty name matches nothing. */
+	if (whole && prefix.len == 0)
 		return ST_OK;
 	KV_TRY(resp_visit_prefix(space, prefix, whole, visit, arg));
 	return resp_visit_prefix((uint8_t) (CHANNEL_CAUSES + space), prefix, whole, visit, arg);
@@ -293,7 +294,8 @@ uint64_t
 resp_keyspace_filter(Slice name, Slice prefix, bool whole)
 {
 	Slice suffix = whole ? prefix : suffix_of(name);
-	Slice expired = slice_str(":expired"); /* the whole name of the event: `hexpired` is an ordinary write */
+	/* Match the whole name of the event, because `hexpired` is an ordinary write. */
+	Slice expired = slice_str(":expired");
 	const uint8_t *colon = suffix.len > 0 ? memchr(suffix.data, ':', suffix.len) : NULL;
 
 	if (slice_has_prefix(prefix, slice_str(NOTIFY_PREFIX "event@")) && suffix.len >= expired.len &&

@@ -35,7 +35,7 @@
 #define RETRY_NS (100 * MS_NS)
 #define RARE_RETRY_NS (1000 * MS_NS)
 
-/* This stands for the leader in the place of a shard's id. */
+/* This value stands for the leader where a shard's id is expected. */
 #define GATEWAY_LEADER UINT16_MAX
 
 typedef struct Audience {
@@ -46,7 +46,7 @@ typedef struct Audience {
 	bool knows_map;
 	/* These are the unions of Remote.scope and of Remote.of_other_shards. */
 	Scope scope, of_other_shards;
-	/* At a gateway, these take the place of scope.channels, and channel_changes counts their changes. */
+	/* At a gateway, these replace scope.channels, and channel_changes counts their changes. */
 	ScopeChannels channels;
 	uint64_t channel_changes;
 	/* The number of the newest barrier, with which a member waits for all events up to some point in time. */

@@ -63,7 +63,7 @@ scope_merge(Scope *s, const Scope *other)
 		widen_keys(s, text_of(&other->keys), get_u16(other->databases), get_u64(other->filter));
 }
 
-/* Merges the two neighbours with the longest common prefix, which adds the fewest channels that nobody wants. */
+/* Merges the two neighbours with the longest common prefix, which adds the fewest channels that no subscriber wants. */
 static void
 merge_closest(ScopeChannels *c)
 {

@@ -14,7 +14,7 @@
 
 typedef struct ScopePrefix {
 	uint8_t used, len;
-	/* The prefix. The bytes after `len` are zero. */
+	/* The bytes of the prefix. Those after `len` are zero. */
 	uint8_t bytes[SCOPE_PREFIX_MAX];
 } ScopePrefix;
 
@@ -29,7 +29,7 @@ typedef struct Scope {
 	uint8_t databases[2];
 	/* A u64, the FeedRange.filter of the keys. */
 	uint8_t filter[8];
-	/* The WANTS_ flags. */
+	/* What the subscribers want, as WANTS_ flags. */
 	uint8_t wants;
 } Scope;
 
@@ -42,7 +42,7 @@ typedef struct Scope {
  */
 typedef struct ScopeChannels {
 	size_t n;
-	/* The last element is room for adding one. */
+	/* The channel prefixes. The array has one spare element, for adding a prefix before two are merged. */
 	ScopePrefix prefix[SCOPE_CHANNELS_MAX + 1];
 } ScopeChannels;
 

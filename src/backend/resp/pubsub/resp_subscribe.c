@@ -372,7 +372,8 @@ put_sentinel_messages(RespClient *k)
 
 	login_listens();
 	resp_endpoints(&k->client, &now);
-	if (now.leader.port == 0) /* clients could only be told that there is no master */
+	/* Without a known leader, clients could only be told that there is no master. */
+	if (now.leader.port == 0)
 		return ST_OK;
 	KV_TRY(resp_events_between(reported, &now, config.sentinel_master_name, deliver_sentinel, k));
 	*reported = now;

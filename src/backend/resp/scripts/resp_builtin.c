@@ -174,19 +174,19 @@ increment_existing(RespClient *k, const Locks *l)
 #define ELSE_NOT ")elsereturn0end"
 
 static const Builtin scripts[] = {
-	/* redis-py: Lock.release(), reacquire(), extend() */
+	/* These are the scripts of redis-py's Lock.release(), reacquire() and extend(). */
 	{ "c3f8721cbb97f72bc19e972846bd7aaf91901658", NULL, 1, release },
 	{ "1cac51482acf5858da00f6d685d68f886cd6b6b2", NULL, 2, keep_ms },
 	{ "a4e8783852e6b949f9ef3a97212805108459a890", NULL, 3, extend },
-	/* redlock 4 of npm */
+	/* These are the scripts of npm's redlock 4. */
 	{ "e5a322e2634ef59a516e8ea150cb085afafee684", NULL, 2, acquire },
 	{ "0f0f23b9048b36752b5be114f357ba083449f908", NULL, 1, release },
 	{ "ce46f80993d5dac20dd066eb301a4e37994bdbed", NULL, 2, keep_ms },
-	/* redlock 5 */
+	/* These are the scripts of npm's redlock 5. */
 	{ "96da70f7716f27d278a5218544df37fd8b0a5e4c", NULL, 2, acquire },
 	{ "e4612211c9f8f51c257e26e056b0a654b3187242", NULL, 1, release },
 	{ "aed6f382e410db8ba7926d4e5e9aab410bf2a78a", NULL, 2, keep_ms },
-	/* other clients, which differ in spaces and quotes */
+	/* These are the scripts of other clients, which differ in spaces and quotes. */
 	{ "68861aa8724846c4d49fb1b44ff4aa7d57e0fe5c", IF_MINE "'del',keys[1]" ELSE_NOT, 1, release },
 	{ "9a986bcc6034fd4f6b064f07ab6b02d8bd2631e2", IF_MINE "'pexpire',keys[1],argv[2]" ELSE_NOT, 2, keep_ms },
 	{ "9d14560700a7bb3af67165b582245aab2b4f080e", IF_MINE "'expire',keys[1],argv[2]" ELSE_NOT, 2, keep_s },

@@ -71,7 +71,8 @@ with_catalog(RespClient *k, const RespRequest *r, WithCatalog run)
 {
 	Work w = { 0 };
 	Slice rows = { 0 };
-	Status st = run != call_function ? catalog_get(k, &rows) : ST_OK; /* FCALL keeps its own copy */
+	/* FCALL needs no catalog here, because it keeps its own copy. */
+	Status st = run != call_function ? catalog_get(k, &rows) : ST_OK;
 
 	if (st == ST_OK)
 		st = buf_set(&w.rows, rows);

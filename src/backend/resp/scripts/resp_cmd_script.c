@@ -139,7 +139,8 @@ run_stored(RespClient *k, ScriptCall *call, bool read_only)
 	if (st == ST_NOT_FOUND)
 		return no_script(k);
 	if (st == ST_OK && !ready)
-		(void) resp_builtin_spelled(slice_buf(&text)); /* another node may have stored it */
+		/* Check whether the text is a built-in script, because another node may have stored it. */
+		(void) resp_builtin_spelled(slice_buf(&text));
 	if (st == ST_OK)
 		st = ready ? resp_script_run(k, call, flags, read_only)
 				   : run_text(k, call, slice_buf(&text), read_only);
@@ -209,7 +210,8 @@ load_lua(RespClient *k, const RespRequest *r, const ScriptDigest *d)
 	KV_TRY(resp_script_allowed());
 	KV_TRY(resp_script_compile(k, d, r->arg[2], &flags));
 	KV_TRY(script_store_has(k, d, &there));
-	if (!there) /* workers load their scripts at each start, and have to start on a full disk, too */
+	/* Workers load their scripts at each start, and have to start on a full disk, too. */
+	if (!there)
 		KV_TRY(script_store_is_open());
 	if (script_store_is_open() == ST_OK)
 		KV_TRY(script_store_put(k, d, r->arg[2], true));

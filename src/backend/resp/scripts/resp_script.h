@@ -49,7 +49,7 @@ KV_CHECK Status resp_script_kill(RespClient *k, const RespRequest *r, RespRunnin
 /* Have the other shards run this request of SCRIPT or FUNCTION, too, unless it has come from one of them. */
 KV_CHECK Status resp_script_share(RespClient *k, const RespRequest *r);
 /*
- * Carries out KVD SCRIPTS, with which another shard passes on a request of SCRIPT or FUNCTION. This needs no
+ * Carries out KVD SCRIPTS, with which another shard forwards a request of SCRIPT or FUNCTION. This needs no
  * transaction.
  */
 KV_CHECK Status resp_script_shared(RespClient *k, const RespRequest *r);

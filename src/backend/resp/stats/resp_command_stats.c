@@ -81,7 +81,7 @@ resp_stats_count(uint32_t row, uint32_t calls)
 	return (uint32_t) (before % SAMPLE + calls) / SAMPLE * SAMPLE;
 }
 
-/* The next four functions are AttemptCounters. */
+/* This function and the next three add to a command's statistics. They are AttemptCounters. */
 static void
 add_calls(uint32_t row, uint64_t n)
 {

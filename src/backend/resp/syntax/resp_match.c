@@ -64,7 +64,7 @@ resp_match(Slice pattern, Slice text)
 	return resp_match_within(pattern, text, &steps);
 }
 
-/* How far a match has come. */
+/* The position that a glob match has reached. */
 typedef struct Progress {
 	const uint8_t *p;
 	/* The pattern after the last star, which is being tried from text.data[from] on. */
@@ -96,7 +96,8 @@ finish_match(Slice pattern, Slice text, Progress *so_far, int64_t *steps, bool *
 			p = after_star;
 			at = ++from;
 		} else {
-			*matches = after_star != NULL; /* a * at the end takes the rest */
+			/* A * at the end of the pattern matches the rest of the text. */
+			*matches = after_star != NULL;
 			return true;
 		}
 	}

@@ -185,7 +185,7 @@ resp_expire_allowed(const RespExpireOptions *o, uint64_t old)
 		   !(o->lt && old != 0 && o->at_ms >= before);
 }
 
-/* A cursor may be anything that strtoull() takes. */
+/* Parses the cursor of a SCAN. As in Redis, it may be anything that strtoull() accepts. */
 Status
 resp_scan_cursor(Slice arg, uint64_t *cursor)
 {

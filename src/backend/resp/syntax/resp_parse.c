@@ -172,7 +172,8 @@ take_number(RespParser *p, Slice in, int64_t *number)
 		n = n * 10 + (uint64_t) (*digit++ - '0');
 	if (digit < end && *digit != '\r') {
 		digit = memchr(digit, '\r', (size_t) (end - digit));
-		from = digit; /* it is no number */
+		/* The line is not a number, so treat it as having no digits. */
+		from = digit;
 	}
 	if (digit == NULL || digit == end)
 		return in.len - p->at > RESP_LINE_MAX ? LINE_ENDLESS : LINE_MORE;

@@ -56,7 +56,8 @@ is_key(const Command *c, const kv_bytes *words, int i)
 		return word[0] != '-';
 	if (c->completes == TAB_REDIS)
 		return !is_first_argument(words, i);
-	if (c->max == ARGS_THEN_COMMAND) /* the name of a lock, and then another program's command line */
+	/* This command takes the name of a lock, and then another program's command line. */
+	if (c->max == ARGS_THEN_COMMAND)
 		return is_first_argument(words, i);
 	action = command_action(c, before);
 	return is_key_kind(action != NULL ? action->next : c->completes);

@@ -226,7 +226,8 @@ expected_argument(const Ctl *ctl, const Command *c, const char *const *given, in
 
 	if (of_meta != NULL)
 		return n == 0 ? *of_meta : (Tab){ .kind = TAB_NOTHING };
-	if (c == NULL) /* it may be a Redis command */
+	/* An unknown command may be a Redis command. */
+	if (c == NULL)
 		return (Tab){ .kind = ctl_is_interactive(ctl) ? TAB_KEYS : TAB_NOTHING };
 	if (n == 0)
 		return (Tab){ .kind = c->completes };
@@ -260,7 +261,8 @@ option_with_value(const Command *c, const char *word)
 int
 complete_words(Ctl *ctl, const kv_bytes *words, int n, Offers *to)
 {
-	const char *given[2] = { NULL, NULL }; /* the command and its first argument */
+	/* These are the command and its first argument. */
+	const char *given[2] = { NULL, NULL };
 	const Command *c = NULL;
 	int i = 0, arguments_given = -1;
 	bool options = true;
@@ -280,7 +282,8 @@ complete_words(Ctl *ctl, const kv_bytes *words, int n, Offers *to)
 		}
 		if (options && word[0] == '-' && strcmp(word, "--") != 0)
 			taken = options_take(ctl, words, n - 1, &i);
-		if (taken < 0) /* its value is the last word, or it is wrong */
+		/* The option's value is the last word, or the option is wrong. */
+		if (taken < 0)
 			return offer_kind(ctl, c, options_tab(word), to);
 		if (taken > 0)
 			continue;

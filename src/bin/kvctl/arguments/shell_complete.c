@@ -73,7 +73,8 @@ take(void *arg, kv_bytes name)
 	}
 	while (same < name.len && same < names->common && names->first.data[same] == bytes[same])
 		same++;
-	while (same > 0 && same < name.len && (bytes[same] & 0xc0) == 0x80) /* not within a character */
+	/* Do not end the common prefix within a UTF-8 character. */
+	while (same > 0 && same < name.len && (bytes[same] & 0xc0) == 0x80)
 		same--;
 	names->common = same;
 	if (names->n > SHOWN_MAX)
@@ -169,7 +170,8 @@ write_word(const Names *names, const Typed *t, const char *line, size_t len, Com
 {
 	const char *text = (const char *) names->first.data;
 	bool whole = names->n == 1 && strchr(":/.=", text[names->common - 1]) == NULL;
-	bool meta = t->start == 0 && text[0] == '\\'; /* a \command */
+	/* A word that begins the line with a backslash is a command of the shell. */
+	bool meta = t->start == 0 && text[0] == '\\';
 	size_t typed = len - t->start;
 
 	if (!meta && (t->quote != 0 || needs_quotes(text, names->common)))
@@ -197,7 +199,7 @@ split_typed(const char *line, size_t len, const Typed *t, Words *w, Buf *typed, 
 {
 	size_t skip = 0, from = t->start + (t->quote != 0);
 
-	/* A \command is no escape. */
+	/* A backslash at the start of the line begins a command of the shell, and is not an escape. */
 	if (line[0] == '\\' && t->start > 0) {
 		skip = strcspn(line, " \t");
 		KV_TRY(buf_append(name, line, skip));

@@ -85,7 +85,8 @@ static void
 stop(Child *c)
 {
 	if (c->pid != 0) {
-		(void) kill(c->pid, SIGKILL); /* an archive may be killed at any time */
+		/* An archiving process may safely be killed at any time. */
+		(void) kill(c->pid, SIGKILL);
 		reap(c, 0);
 		c->code = EXIT_DONE;
 	}
@@ -293,7 +294,8 @@ write_set(Archiver *g, const Survey *now)
 		m[i].to = seen > m[i].to ? seen : m[i].to;
 	}
 	if (!g->written) {
-		KV_TRY(store_of(g->root)->refresh(g->root)); /* the processes of the shards have written there */
+		/* Refresh the listing, because the processes of the shards have written there. */
+		KV_TRY(store_of(g->root)->refresh(g->root));
 		continue_last_set(g);
 	}
 	g->written = true;

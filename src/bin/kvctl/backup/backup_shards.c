@@ -96,7 +96,8 @@ ask_shard(kv_client *client, Survey *s, SetMember *member)
 		code = kv_raw_shards(client, &m);
 	if (code == KV_OK && m.self != member->shard)
 		code = status_fail(ST_BUSY, "the server at its address is not this shard; try again in a moment");
-	if (code == KV_OK) /* only a server that serves as this shard may displace the shard's backups */
+	/* Only a server that serves as this shard may displace the shard's backups. */
+	if (code == KV_OK)
 		memcpy(member->cluster_id, state.cluster_id, sizeof member->cluster_id);
 	s->lacks_shard = s->lacks_shard || (code == KV_OK && names_newer_shard(&m, &s->shards));
 	if (code == KV_OK)

@@ -418,7 +418,8 @@ source_link_close(SourceLink *l)
 bool
 source_may_link(int code)
 {
-	return code == ST_CLOSED && !secret_known(); /* a secret that is refused is not replaced by a login */
+	/* A secret that is refused is not replaced by a login. */
+	return code == ST_CLOSED && !secret_known();
 }
 
 int

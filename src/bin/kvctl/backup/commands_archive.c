@@ -154,7 +154,8 @@ renew_hold(Archiving *g)
 		return;
 	h = (Hold){ HOLD_ARCHIVE, g->archive.log.now.at, g->archive.until_ms, slice_str(g->name) };
 	code = source_tell(g->ctl, &g->state, g->linked, &h);
-	if (code != KV_TIMEOUT && code != KV_OUTCOME_UNKNOWN) /* after these, the next round tries again */
+	/* After a timeout or an unknown outcome, the next round tries again. */
+	if (code != KV_TIMEOUT && code != KV_OUTCOME_UNKNOWN)
 		g->held_ns = now;
 	if (code != KV_OK && !g->troubled)
 		ctl_warn(g->ctl, status_detail());
@@ -232,7 +233,8 @@ after_round(Archiving *g, int code)
 {
 	bool gap = code == ST_NOT_FOUND;
 
-	if (code == KV_OK || store_failure() != ST_OK || /* a remote may answer again in the next round */
+	/* A failure of a remote store is not final, because it may answer again in the next round. */
+	if (code == KV_OK || store_failure() != ST_OK ||
 		(!gap && code != ST_FOREIGN && code != ST_NO_SPACE && code != ST_IO_ERROR && code != ST_CORRUPT)) {
 		if (code != KV_OK && !g->troubled)
 			ctl_warn(g->ctl, status_detail());
@@ -243,7 +245,8 @@ after_round(Archiving *g, int code)
 		return backup_fail(g->ctl, g->repo.root, code);
 	ctl_warn(g->ctl, "the server no longer has the log that comes next: the archive has a gap, and continues "
 					 "after a new backup");
-	beside_end(&g->backup); /* it has the folder's lock, and the new backup reuses its files */
+	/* Stop a running backup: it has the folder's lock, and the new backup reuses its files. */
+	beside_end(&g->backup);
 	archive_close(&g->archive);
 	g->open = false;
 	return open_archive(g, true);
@@ -273,7 +276,8 @@ renew_backup(Archiving *g, bool once)
 		return EXIT_DONE;
 	postpone_if_failed(g, beside_wait(&g->backup));
 	st = is_backup_due(g, &due);
-	if (due) /* another process may have made one */
+	/* Refresh the listing, because another process may have made a backup. */
+	if (due)
 		st = g->repo.store->refresh(g->repo.root);
 	if (due && st == ST_OK)
 		st = is_backup_due(g, &due);
@@ -282,7 +286,8 @@ renew_backup(Archiving *g, bool once)
 	if (st != ST_OK)
 		return ctl_fail_hint(g->ctl, KV_USAGE, "");
 	if (due && once)
-		(void) backup_into(g->ctl, g->repo.root, g->task); /* it reports a failure; the log is archived */
+		/* backup_into() reports its own failure, and the log is archived in any case. */
+		(void) backup_into(g->ctl, g->repo.root, g->task);
 	else if (due)
 		start_backup(g);
 	return EXIT_DONE;
@@ -312,7 +317,8 @@ archive_loop(Archiving *g, uint64_t every_ms, bool once)
 	while (code == EXIT_DONE && !ctl_interrupted) {
 		uint64_t next_ns = clock_mono_ns() + every_ms * 1000000;
 
-		if (g->task->shard == 0) /* the process of a shard is started again instead */
+		/* The process of a shard does not renew its key, but is started again instead. */
+		if (g->task->shard == 0)
 			(void) ctl_renew_key(g->ctl);
 		store_resume();
 		store_round_due(once ? 0 : next_ns + OVERDUE_NS);

@@ -177,7 +177,8 @@ find_last_node(const Repo *repo, const SourceState *state, char *address)
 	Backup newest = { .node = 0 };
 	bool found = repo_find(repo, NULL, &newest) == ST_OK && source_address_of(state, newest.node, address);
 
-	backup_free(&newest); /* the copy reads it again, and reports a failure */
+	/* The copy reads the newest backup again, and reports a failure. */
+	backup_free(&newest);
 	return found;
 }
 
@@ -244,9 +245,10 @@ back_up(Ctl *ctl, const Repo *repo, const BackupTask *task, SourceState *state)
 	if (job.why_all != NULL)
 		explain_full_copy(ctl, &job);
 	show_backup(ctl, repo->root, &b, &job);
+	/* Warn, because the server's metrics will not show this backup. */
 	if (led &&
 		source_tell(ctl, state, linked, &(Hold){ HOLD_BACKUP, b.end, b.began_ms, { NULL, 0 } }) != KV_OK)
-		ctl_warn(ctl, status_detail()); /* the metrics of the server will not show it */
+		ctl_warn(ctl, status_detail());
 	return EXIT_DONE;
 }
 

@@ -307,7 +307,8 @@ repo_command(Ctl *ctl, const char *root, bool verifying, uint64_t age_ms)
 	int code = EXIT_DONE, found = 0, one;
 	Repo repo;
 
-	if (repo_open(&repo, root) == ST_OK) { /* it may also have folders of shards that came later */
+	/* A repository may also have folders of shards that were added later. */
+	if (repo_open(&repo, root) == ST_OK) {
 		found++;
 		code = one_repository(ctl, root, root, verifying, age_ms);
 	}
@@ -319,8 +320,8 @@ repo_command(Ctl *ctl, const char *root, bool verifying, uint64_t age_ms)
 		one = one_repository(ctl, root, path, verifying, age_ms);
 		code = one > code ? one : code;
 	}
-	if (found > 0 && code == EXIT_DONE &&
-		store_failure() != ST_OK) /* some folders may have been passed over */
+	/* After a failure of the store, some folders may have been skipped. */
+	if (found > 0 && code == EXIT_DONE && store_failure() != ST_OK)
 		return fail_here(ctl);
 	if (found > 0 && verifying && code == EXIT_DONE)
 		code = verify_members(ctl, root);

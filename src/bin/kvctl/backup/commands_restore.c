@@ -282,7 +282,8 @@ copy_from(Restoring *r, const char *dir)
 			strstr(status_detail(), "ERR syntax error") != NULL)
 			code = status_fail(ST_USAGE,
 							   "the server is of an older release, which lacks --missing: upgrade it first");
-		else if (code != KV_OK && r->keys > 0) /* the last ones may not have been stored */
+		else if (code != KV_OK && r->keys > 0)
+			/* The last keys that were sent may not have been stored. */
 			(void) status_prefix((Status) code, "after at most %" PRIu64 " keys", r->keys);
 		code = code == KV_OK || code == KV_NOT_FOUND ? EXIT_DONE : ctl_fail(r->ctl, code);
 		kv_close(from);

@@ -57,7 +57,8 @@ ask_hash(kv_client *client, Contents *c)
 	int code = kv_cluster(client, KV_CLUSTER_CHECK, NULL, NULL, 0, LONG_DEADLINE_MAX_MS, &text);
 
 	if (code == KV_OK && text.data != NULL && take_hash(text.data, c)) {
-		p = strpbrk(text.data, "0123456789"); /* the position comes first */
+		/* The log position is the first number in the text. */
+		p = strpbrk(text.data, "0123456789");
 		c->at = p != NULL ? strtoull(p, NULL, 10) : 0;
 	}
 	kv_value_free(&text);
@@ -89,7 +90,8 @@ begin_hash(void *arg)
 {
 	Hashing *h = arg;
 
-	beside_end(&h->process); /* end the process of an earlier attempt at another node */
+	/* End the process of an earlier attempt at another node. */
+	beside_end(&h->process);
 	KV_TRY((Status) source_ask(h->ctl->client, &h->state));
 	return beside_start(&h->process, hash_beside, h);
 }
@@ -156,7 +158,8 @@ drill(Ctl *ctl, const char *root, const char *dir, const BackupTask *task)
 
 	if (client == NULL)
 		return code;
-	if (mkdir(dir, 0700) != 0) { /* so that what is removed at the end is ours */
+	/* Create the directory, so that what is removed at the end is certainly ours. */
+	if (mkdir(dir, 0700) != 0) {
 		(void) status_fail_errno(ST_IO_ERROR,
 								 "cannot make \"%s\", where the backup is to be restored for the test", dir);
 		return ctl_fail_hint(ctl, KV_USAGE, "name a directory that does not exist");

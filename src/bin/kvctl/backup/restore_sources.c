@@ -240,7 +240,8 @@ make_copy(Copying *c, const char *root, const char *how, const char **dir)
 	c->copies->len += sizeof d;
 	*dir = kept->path;
 	code = scratch_restore(c->ctl, root, d.path, more, &said);
-	if (code == EXIT_DONE && more[3] == NULL) /* the user has asked for the newest state */
+	/* The user has asked for the newest state. */
+	if (code == EXIT_DONE && more[3] == NULL)
 		repeat_warnings(c->ctl, root, slice_buf(&said));
 	buf_free(&said);
 	return code;
@@ -274,7 +275,8 @@ ask_ranges(Ctl *ctl, const Source *source, const char *dir, Holdings *held, bool
 			code = holdings_add_table(held, slice_buf(&state.table));
 		else if (code == KV_OK && source->joined)
 			*belongs = false;
-		else if (code == KV_OK) /* it was no shard yet */
+		else if (code == KV_OK)
+			/* The server was not a shard yet, so it had all keys. */
 			code = holdings_add(held, 0, slice_of(NULL, 0), slice_of(NULL, 0));
 		code = code == KV_OK ? EXIT_DONE : ctl_fail(ctl, code);
 		kv_close(copy);

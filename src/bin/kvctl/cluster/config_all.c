@@ -64,7 +64,8 @@ static void
 put_row(Round *r, const char *node, kv_value *text)
 {
 	static const char *const columns[] = { "node", "value", "source", "restart" };
-	Table t = { .names = FIELDS, .next = text->data }; /* this answer has no heading */
+	/* This answer has no heading line. */
+	Table t = { .names = FIELDS, .next = text->data };
 	bool has_row = t.next != NULL && table_next(&t);
 
 	if (r->done++ == 0)

@@ -170,7 +170,8 @@ check_node(Visit *v, kv_client *client, bool with_cluster)
 	KV_TRY(read_metrics(client, CHECKLIST_LEADER_PORT, &c));
 	KV_TRY((Status) kv_config_list(client, NULL, &node->text));
 	KV_TRY(doctor_read_settings(node, &settings));
-	c.address = settings.redis_only ? "HOST" : node->address; /* the path of a socket may have spaces */
+	/* The path of a socket may have spaces. */
+	c.address = settings.redis_only ? "HOST" : node->address;
 	v->lacks_service = node->lacks_service = checklist_lacks_service(&c);
 	c.alarm = v->view->alarm;
 	c.members = with_cluster ? v->view->members : 0;

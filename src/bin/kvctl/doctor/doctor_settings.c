@@ -12,7 +12,8 @@ Status
 doctor_read_settings(DoctorNode *node, Config *out)
 {
 	enum { NAME, VALUE, UNIT, SOURCE, RESTART, FIELDS };
-	Table t = { .names = FIELDS, .next = node->text.data }; /* this answer has no heading */
+	/* This answer has no heading line. */
+	Table t = { .names = FIELDS, .next = node->text.data };
 
 	while (t.next != NULL && table_next(&t)) {
 		DoctorSetting s = { .name = t.cell[NAME],
@@ -21,7 +22,8 @@ doctor_read_settings(DoctorNode *node, Config *out)
 							.pending = strcmp(t.cell[RESTART], "pending") == 0,
 							.needs_restart = strcmp(t.cell[RESTART], "no") != 0 };
 
-		(void) !config_assign(s.name, s.value, out); /* another release may have other settings */
+		/* A failure is ignored, because another release may have other settings. */
+		(void) !config_assign(s.name, s.value, out);
 		KV_TRY(buf_append(&node->settings, &s, sizeof s));
 	}
 	return ST_OK;
@@ -105,7 +107,8 @@ most_common(const Doctor *d, const char *name, const DoctorNode **owner)
 static void
 advise_value(DoctorFinding *f, const DoctorNode *node, const DoctorSetting *s, const char *value)
 {
-	if (strchr(value, '\'') != NULL) /* the line has to be safe to paste */
+	/* The line has to be safe to paste. */
+	if (strchr(value, '\'') != NULL)
 		value = "VALUE";
 	if (is_from(s, SOURCE_ENV) || is_from(s, SOURCE_COMMAND_LINE))
 		snprintf(f->fix, sizeof f->fix, "sudo systemctl edit kvd  # %s comes from its %s", s->name,

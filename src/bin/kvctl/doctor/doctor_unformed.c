@@ -161,7 +161,8 @@ check_list(Doctor *d, const char *ca_file)
 	for (int i = 0; i < all.n; i++)
 		if (all.node[i].runs)
 			add_waiting(d, all.node[i].name, missing, NULL);
-	if (d->node_count == 0) /* kvctl may have been given further hosts, such as a standby */
+	/* Kvctl may have been given further hosts, such as a standby. */
+	if (d->node_count == 0)
 		buf_free(&d->findings);
 	return d->node_count > 0;
 }

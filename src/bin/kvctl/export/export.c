@@ -68,7 +68,8 @@ warn_of_size(Export *e)
 
 	if (name_key(e->key.name, st) == st)
 		ctl_warn(e->ctl, status_detail());
-	e->told_of_stream = e->follow != NULL; /* each round would say it again */
+	/* With --follow, warn only once, or each round would repeat the warning. */
+	e->told_of_stream = e->follow != NULL;
 }
 
 Status
@@ -109,7 +110,8 @@ export_key(Export *e, kv_iter *it, const kv_item *item)
 	if (st != ST_OK)
 		return st == ST_NOT_FOUND ? ST_OK : name_key(slice_kv(item->key), st);
 	if (elements != NULL)
-		about = kv_elements_about(elements); /* the scan also counts fields that have expired */
+		/* The scan also counts fields that have expired. */
+		about = kv_elements_about(elements);
 	e->key = (ExportKey){ slice_kv(item->key), (CollectionType) about->type, about->count,
 						  min_u64(kv_raw_deadline(it, item), DEADLINE_MAX),
 						  elements != NULL && kv_raw_has_deadlines(elements) };

@@ -18,7 +18,8 @@
  */
 #define QUEUE_BYTES (4u << 20)
 #define COMMAND_WORDS 1024
-#define RESTORE_MAX ((size_t) 512 << 20) /* Redis' default of proto-max-bulk-len */
+/* The largest payload of a RESTORE, which is Redis' default for proto-max-bulk-len. */
+#define RESTORE_MAX ((size_t) 512 << 20)
 /*
  * The latest deadline that is exported for a field. Redis refuses one from 2^46 ms on, and a day is left for delays and
  * for the difference between the clocks.
@@ -105,7 +106,8 @@ explain_loss(const Export *e, Status st, size_t sent)
 {
 	uint64_t held = e->in_transaction ? e->bytes - e->bytes_before_transaction : sent;
 
-	if (st != ST_CLOSED || held < CLIENT_LIMIT_MIN / 2) /* Redis needs more for a command than its bytes */
+	/* Half of the limit is the threshold, because Redis needs more memory for a command than its bytes. */
+	if (st != ST_CLOSED || held < CLIENT_LIMIT_MIN / 2)
 		return st;
 	return add_cure(st, "if that repeats, raise Redis' client-query-buffer-limit and maxmemory-clients");
 }
@@ -217,7 +219,8 @@ info_number(Slice info, const char *name)
 static bool
 info_has_config_file(Slice info)
 {
-	return info_text(info, "config_file:").data != NULL; /* its value may be empty */
+	/* Only the presence of the field counts, because its value may be empty. */
+	return info_text(info, "config_file:").data != NULL;
 }
 
 static bool
@@ -239,7 +242,8 @@ open_server(Export *e, const char *name)
 	RedisValue info;
 	Slice version;
 
-	(void) name; /* e->address has it */
+	/* The name is already in e->address. */
+	(void) name;
 	e->incomplete.entry_size = sizeof(Slice);
 	KV_TRY(server_connect(&e->server));
 	KV_TRY(source_say(&e->server, "INFO"));
@@ -289,7 +293,8 @@ select_database(Export *e, int database)
 
 	if (e->address.database >= 0)
 		database = e->address.database;
-	if (database == e->selected) /* a user of database 0 may lack SELECT */
+	/* Send no needless SELECT, because a user of database 0 may lack the permission for it. */
+	if (database == e->selected)
 		return ST_OK;
 	if (!e->in_transaction)
 		KV_TRY(server_settle(e));
@@ -505,7 +510,8 @@ remove_incomplete(Export *e, Status failure)
 	(void) snprintf(why, sizeof why, "%s", status_detail());
 	buf_clear(&e->unfinished);
 	if (!e->out_of_step)
-		(void) !server_settle(e); /* the first failure is the one to report */
+		/* A failure here is ignored, because the first failure is the one to report. */
+		(void) !server_settle(e);
 	if (unfinished.len > 0 && key_table_find(&e->incomplete, unfinished) == NULL)
 		remove_key(e, unfinished);
 	for (size_t i = 0; i < e->incomplete.n; i++)

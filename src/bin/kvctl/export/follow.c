@@ -162,14 +162,16 @@ prove_marker(Follow *f)
 	KV_TRY(changes_check_history(f));
 	if (!f->must_compare || !f->marker.is_whole)
 		return ST_OK;
-	if (f->history_is_unproved) { /* the collected changes may be of two histories */
+	/* The collected changes may be of two different histories. */
+	if (f->history_is_unproved) {
 		f->marker.last = (LastChange){ 0 };
 		KV_TRY(changes_begin(f, f->marker.cursor));
 		buf_clear(&f->seams);
 	}
 	if (!f->ctl->quiet && !has_terminal(f))
 		(void) fputs("comparing Redis with kvd\n", stderr);
-	KV_TRY(round_look_around(f)); /* for the clock */
+	/* This reads Redis' clock. */
+	KV_TRY(round_look_around(f));
 	KV_TRY(compare_with_marker(f));
 	target_note_proof(f);
 	f->must_compare = f->history_is_unproved = false;
@@ -265,7 +267,8 @@ plan_deletion(Follow *f, bool replaces, const char *why, uint64_t *doomed)
 		KV_TRY(obstacles_of_keys(f));
 	if (sum + libraries > 0)
 		KV_TRY(confirm_deletion(f, why, sum, libraries, clients));
-	KV_TRY(target_connect_again(f)); /* Redis' `timeout` may have closed the old ones meanwhile */
+	/* Redis' setting `timeout` may have closed the old connections meanwhile. */
+	KV_TRY(target_connect_again(f));
 	/* The first copy reads kvd later, so it has the changes that came during the question. */
 	KV_TRY(changes_begin(f, 0));
 	for (int database = 0; database < DATABASES; database++)
@@ -286,7 +289,8 @@ make_first_copy(Follow *f, const Args *a, uint64_t doomed)
 	f->must_compare = f->history_is_unproved = false;
 	f->deleted = doomed;
 	st = round_run(f, ROUND_BEFORE_COPY, 0);
-	f->has_begun = f->marker.cluster_id[0] != '\0'; /* Redis has run a transaction */
+	/* A marker with a cluster id shows that Redis has run a transaction of the export. */
+	f->has_begun = f->marker.cluster_id[0] != '\0';
 	KV_TRY(st);
 	kv_get_info(f->ctl->client, &before);
 	be_patient(f->ctl);
@@ -330,7 +334,8 @@ start(Follow *f, const Args *a, bool replaces)
 		return st;
 	if (st != ST_NOT_FOUND)
 		(void) snprintf(why, sizeof why, "%s", status_detail());
-	if (f->must_compare) { /* a comparison leaves answers unread */
+	/* Connect again, because a comparison leaves answers unread. */
+	if (f->must_compare) {
 		KV_TRY(target_connect(f));
 		st = target_read_marker(f);
 		if (st != ST_OK && st != ST_NOT_FOUND && st != ST_FOREIGN && st != ST_NO_SPACE)

@@ -164,7 +164,8 @@ typedef struct Follow {
 	Source asked;
 	/* The database that is selected on the connection `asked`, by Redis' number. */
 	int asked_database;
-	uint32_t tried; /* a bit for each database that Redis is known to have */
+	/* This has a bit for each database that Redis is known to have. */
+	uint32_t tried;
 	/* A WriteCommand for each command that Redis counts as a write. It is empty if Redis does not list them. */
 	KeyTable write_commands;
 	bool told_uncounted;

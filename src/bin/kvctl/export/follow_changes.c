@@ -377,7 +377,8 @@ changes_take(Follow *f, Changes taken[DATABASES])
 {
 	memcpy(taken, f->changes, sizeof f->changes);
 	memset(f->changes, 0, sizeof f->changes);
-	changes_free(f->changes); /* that sets the sizes of their entries */
+	/* changes_free() also sets the entry sizes of the emptied tables. */
+	changes_free(f->changes);
 }
 
 static Status

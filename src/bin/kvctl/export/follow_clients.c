@@ -12,7 +12,8 @@ void
 clients_note_imports(Slice replication, Counts *out)
 {
 	while (replication.len > 0) {
-		Slice line = slice_take_until(&replication, '\n'); /* slave0:ip=10.0.0.7,port=0,state=online,... */
+		/* A line looks like slave0:ip=10.0.0.7,port=0,state=online,... */
+		Slice line = slice_take_until(&replication, '\n');
 
 		/* No connection comes from that address. A hosted service shows such a replica of its own. */
 		if (slice_has_suffix(slice_take_until(&line, ','), slice_str(":ip=0.0.0.0")))

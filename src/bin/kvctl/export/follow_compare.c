@@ -92,7 +92,8 @@ digest_item(void *comparison, const Item *given)
 		return ST_OK;
 	item.time_ms = 0;
 	if (item.kind == ITEM_SCORED && item.score == 0)
-		item.score = 0; /* not -0 */
+		/* This turns -0 into 0. */
+		item.score = 0;
 	if (item.kind == ITEM_COUNTERS || item.kind == ITEM_GROUP) {
 		item.count = 0;
 		item.deleted_id = (StreamId){ 0 };

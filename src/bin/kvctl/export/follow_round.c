@@ -40,7 +40,8 @@ static Status
 begin_transaction(Follow *f)
 {
 	KV_TRY(server_begin(f->export, follow_first_database(f->export), slice_str(EXPORT_MARKER)));
-	return target_check_marker(f); /* from here on, WATCH guards it */
+	/* From here on, WATCH guards the marker. */
+	return target_check_marker(f);
 }
 
 /*

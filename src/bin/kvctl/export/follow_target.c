@@ -143,7 +143,8 @@ read_counts(Follow *f, Counts *out)
 	out->unsaved = info_number(v.text, "rdb_changes_since_last_save:");
 	out->saves = info_number(v.text, "rdb_saves:") + info_number(v.text, "rdb_last_save_time:");
 	KV_TRY(server_expect(&f->asked, &v, NULL));
-	out->was_replica = info_number(v.text, "second_repl_offset:") > 0; /* otherwise it is -1 */
+	/* The field is -1 for a Redis that has never been a replica. */
+	out->was_replica = info_number(v.text, "second_repl_offset:") > 0;
 	clients_note_imports(v.text, out);
 	KV_TRY(server_expect(&f->asked, &v, NULL));
 	out->blocked = info_number(v.text, "blocked_clients:");
@@ -200,7 +201,8 @@ target_check(Follow *f, uint64_t own)
 	Counts found;
 
 	KV_TRY(read_counts(f, &found));
-	if (strcmp(found.run_id, f->run_id) != 0) /* a proxy has kept the connection */
+	/* A proxy may have kept the connection while Redis was replaced. */
+	if (strcmp(found.run_id, f->run_id) != 0)
 		return status_fail(ST_CLOSED, "another Redis answers at %s now", f->export->address.shown);
 	f->must_compare |= found.doubtful != f->counts.doubtful && !is_unchanged(f, &found, own);
 	if (found.writes != UNCOUNTED && found.writes > expected_writes(f, own))
@@ -543,8 +545,10 @@ read_marker(Follow *f, Parsed *p)
 	is_marker = v.kind == REDIS_STRING && parse_marker(f, v.text, p);
 	KV_TRY(note_counts(f, &found));
 	KV_TRY(buf_set(&f->stored,
-				   slice_buf(&f->storing))); /* only now, so that it stays the text of Follow.marker */
-	f->has_begun = false;                    /* so no message speaks of a state that Redis has lost */
+				   /* Update `stored` only now, so that it stays the text of Follow.marker. */
+				   slice_buf(&f->storing)));
+	/* Clear this, so that no message speaks of a state that Redis has lost. */
+	f->has_begun = false;
 	if (v.kind == REDIS_NULL)
 		return status_fail(ST_NOT_FOUND, "Redis no longer has the key " EXPORT_MARKER);
 	if (!is_marker)
@@ -597,7 +601,8 @@ target_count_keys(Follow *f, uint64_t keys[DATABASES], uint64_t *clients)
 	KV_TRY(source_say(&f->asked, "INFO keyspace"));
 	KV_TRY(server_expect(&f->asked, &v, NULL));
 	*clients = info_number(v.text, "connected_clients:");
-	*clients -= min_u64(*clients, 2); /* kvctl's own */
+	/* Do not count kvctl's own two connections. */
+	*clients -= min_u64(*clients, 2);
 	KV_TRY(server_expect(&f->asked, &v, NULL));
 	for (int database = follow_first_database(e); database <= follow_last_database(e); database++) {
 		char name[32];

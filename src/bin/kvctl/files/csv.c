@@ -29,11 +29,13 @@ csv_cut(void *state, const char *p, size_t n, size_t *used)
 				return false;
 			i = (size_t) (quote - p);
 			c->at = CSV_QUOTE;
-		} else if (c->at == CSV_BREAK) { /* after a CR: a following LF belongs to the same line end */
+		} else if (c->at == CSV_BREAK) {
+			/* An LF that follows a CR belongs to the same line end. */
 			*used = i + (p[i] == '\n');
 			c->at = CSV_START;
 			return true;
-		} else if (p[i] == '"' && c->at != CSV_PLAIN) /* an opening quote, or the second of a doubled one */
+		} else if (p[i] == '"' && c->at != CSV_PLAIN)
+			/* This is an opening quote, or the second of a doubled one. */
 			c->at = CSV_QUOTED;
 		else if (p[i] == '\n') {
 			*used = i + 1;
@@ -131,7 +133,8 @@ csv_split(CsvRow *row, const char *text, size_t len, char delimiter)
 	end = text + len;
 	row->n = 0;
 	buf_clear(&row->text);
-	KV_TRY(buf_reserve(&row->text, len + 1)); /* cells point into it, so it must not move */
+	/* Reserve all room now: cells point into this buffer, so it must not move. */
+	KV_TRY(buf_reserve(&row->text, len + 1));
 	for (;;) {
 		size_t from = row->text.len;
 

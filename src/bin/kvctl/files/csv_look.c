@@ -59,7 +59,8 @@ csv_find_delimiter(Slice sample, bool whole, char *out)
 
 	*out = ',';
 	if (!count_row(&sample, whole, first))
-		return ST_OK; /* a row that is longer than the sample, or none at all */
+		/* The first row is longer than the sample, or there is no row at all. */
+		return ST_OK;
 	for (int k = 0; k < CANDIDATES; k++)
 		present[k] = even[k] = first[k] > 0;
 	while (rows++ < ROWS_SAMPLED && count_row(&sample, whole, count)) {
@@ -85,7 +86,8 @@ csv_find_delimiter(Slice sample, bool whole, char *out)
 			found += even[k];
 		}
 	}
-	if (found > 1 && present[2]) /* text has commas, but hardly tabs */
+	/* Prefer the tab, because text has commas, but hardly ever tabs. */
+	if (found > 1 && present[2])
 		present[0] = present[1] = false;
 	else if (found > 1 || (found == 0 && first[0] + first[1] + first[2] > 0))
 		return status_fail(
@@ -177,7 +179,8 @@ csv_look(Slice sample, bool whole, char delimiter, CsvLook *out)
 		if (!csv_cut(&cut, p, left, &used) && !whole)
 			break;
 		if (csv_split(&row, p, used, delimiter) != ST_OK)
-			break; /* the reader reports this row when it gets there */
+			/* The reader reports this row when it gets there. */
+			break;
 		look_at(out, &row);
 		p += used;
 		left -= used;

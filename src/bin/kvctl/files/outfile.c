@@ -93,7 +93,8 @@ follow_links(const char *path, char target[CTL_PATH_MAX], int *fd)
 
 		*fd = descriptor_of(target);
 		if (*fd >= 0 || (n = readlink(target, link, sizeof link - 1)) < 0)
-			return ST_OK; /* no link, or none that can be read: opening says so */
+			/* The target is not a readable symbolic link. If something is wrong with it, opening it reports that. */
+			return ST_OK;
 		link[n] = '\0';
 		if ((size_t) snprintf(next, sizeof next, "%.*s%s",
 							  link[0] == '/' || slash == NULL ? 0 : (int) (slash - target + 1), target,
@@ -187,7 +188,8 @@ keep_mode(const OutFile *o)
 	mode = info.st_mode & 0777;
 	if (fchown(fd, info.st_uid, info.st_gid) != 0 && fchown(fd, (uid_t) -1, info.st_gid) != 0)
 		mode &= 0707;
-	(void) fchmod(fd, mode); /* at worst it stays 0600 */
+	/* If this fails, the file keeps its mode 0600. */
+	(void) fchmod(fd, mode);
 }
 
 /*
@@ -244,7 +246,8 @@ outfile_close(OutFile *o, bool complete)
 		(void) unlink(doomed);
 	leave_signals();
 	if (!complete)
-		return ST_OK; /* the caller knows why */
+		/* The caller knows why the output is incomplete, and reports that. */
+		return ST_OK;
 	KV_TRY(st);
 	return sync_directory(o->target);
 }

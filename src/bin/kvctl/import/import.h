@@ -205,7 +205,8 @@ typedef struct Import {
 	uint64_t term;
 	/* A bit for each cache in `limits` that must not evict, because replayed commands depend on its keys. */
 	uint64_t used_caches;
-	uint32_t built_on; /* a bit for each database that import_check_no_new_cache() has to check */
+	/* This has a bit for each database that import_check_no_new_cache() has to check. */
+	uint32_t built_on;
 	/* When import_look_around() last checked the caches, by the monotonic clock. */
 	uint64_t checked_ms;
 	size_t value_max;
@@ -229,7 +230,8 @@ typedef struct Import {
 	 */
 	KeyTable owned[DATABASES], left_out[DATABASES + 1];
 	KeyTable tracked_copies[DATABASES];
-	uint32_t had_keys; /* a bit for each database that was not seen empty before the import */
+	/* This has a bit for each database that was not seen empty before the import. */
+	uint32_t had_keys;
 	bool told_newer_version;
 	/* True if expired_check() has refused the import, because an expired copy would replace a live key. */
 	bool met_live_key;

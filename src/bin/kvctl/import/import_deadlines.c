@@ -121,7 +121,8 @@ deadline_defer_command(const Slice **given, size_t *n, DeferredCommand *memory)
 		return defer_option(word, 3, *n, memory);
 	if (word_is(word[0], "hsetex"))
 		return defer_hsetex(word, *n, memory);
-	if (*n >= 3 && word_is(word[0], "hpexpireat")) /* deferring keeps the order, so GT and LT still hold */
+	/* Deferring keeps the order of deadlines, so the conditions GT and LT still hold. */
+	if (*n >= 3 && word_is(word[0], "hpexpireat"))
 		return defer(&word[2], &forms[AT_MS], memory);
 	if (*n >= 4 && word_is(word[0], "restore"))
 		return defer_restore(word, n, memory);
@@ -137,7 +138,8 @@ deadline_defer_command(const Slice **given, size_t *n, DeferredCommand *memory)
 	for (const TimeForm *form = forms; form < forms + FORMS && *n >= 3; form++)
 		if (word_is(word[0], form->command)) {
 			word[0] = slice_str("PEXPIREAT");
-			*n = 3; /* drop the condition, which has already held in Redis */
+			/* Drop the condition, which has already held in Redis. */
+			*n = 3;
 			return defer(&word[2], form, memory);
 		}
 	return ST_OK;
@@ -223,7 +225,8 @@ restore_gathered(Pass *p)
 	while (redis_take(&answers, &v) == ST_OK) {
 		Slice word[3] = { slice_str("PEXPIREAT") };
 
-		if (v.kind != REDIS_INTEGER) /* the answer to SELECT */
+		/* Skip the answer to SELECT. */
+		if (v.kind != REDIS_INTEGER)
 			continue;
 		word[1] = item_take_string(&keys);
 		if (!deadline_is_deferred(v.integer))

@@ -141,7 +141,8 @@ sample_listed(FieldSample *fields, const Slice *word, size_t n)
 	while (at < n && !word_is(word[at], "fields"))
 		at++;
 	if (at + 1 >= n || !integer_parse_u64(word[at + 1], &count) || count > (n - at - 2) / step)
-		return; /* kvd will refuse it */
+		/* The command is malformed, and kvd will refuse it. */
+		return;
 	end = at + 2 + step * (size_t) count;
 	for (size_t i = 2; i < n; i = i == at ? end : i + 1)
 		if (is_past(word[i]))
@@ -262,7 +263,8 @@ expired_note_write(Import *m, int selected, const Slice *word, size_t n, int her
 		KV_TRY(change_state(&state, word, n, is_first));
 		return expired_note(m, here, key, state);
 	}
-	if (is_first) /* the target comes next, and needs the state of the source */
+	/* The target key comes next, and needs the state of the source key. */
+	if (is_first)
 		return ST_OK;
 	state = state_of(m, selected, word[1]);
 	KV_TRY(expired_note(m, here, key, state));

@@ -509,7 +509,8 @@ announces_commands(Slice start)
 	RdbReader r = { .bytes = start, .string_max = HEADER_BYTES };
 	RdbRecord record;
 
-	(void) !rdb_read_record(&r, &record); /* the pass reports any damage */
+	/* A failure is ignored here, because the import's pass over the file reports any damage. */
+	(void) !rdb_read_record(&r, &record);
 	rdb_reader_free(&r);
 	return r.begins_commands || begins_command(start);
 }
@@ -568,7 +569,8 @@ read_part(Files *f, const Part *part, bool first, bool last)
 	if (f->rereadable && lseek(part->fd, 0, SEEK_SET) != 0)
 		return status_fail_errno(ST_USAGE, "cannot read it again");
 	f->fd = part->fd;
-	if (f->rereadable || !first) { /* the start of a pipe may have been read */
+	/* The start of a pipe may have been read already, and must then stay in the buffer. */
+	if (f->rereadable || !first) {
 		f->in.len = f->at = f->bytes = 0;
 		f->ended = false;
 	}

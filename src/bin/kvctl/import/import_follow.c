@@ -118,7 +118,8 @@ report(Follower *f)
 	KV_TRY(source_send(&m->source));
 	st = ask_offset(f, &there);
 	if (st != ST_OK)
-		return st == ST_BUSY ? ST_OK : st; /* the next report asks again */
+		/* After BUSY, the next report asks again. */
+		return st == ST_BUSY ? ST_OK : st;
 	f->lag = there > m->offset ? there - m->offset : 0;
 	if (signalled)
 		f->until = there + 1;
@@ -147,7 +148,8 @@ try_to_continue(Follower *f)
 						(const char *) v.text.data + named.len);
 	if (slice_has_prefix(v.text, slice_str("CONTINUE")))
 		return ST_OK;
-	(void) slice_take_until(&v.text, ' '); /* FULLRESYNC ID OFFSET */
+	/* The answer has the form FULLRESYNC ID OFFSET. */
+	(void) slice_take_until(&v.text, ' ');
 	if (!slice_has_prefix(v.text, slice_str(m->replication_id)))
 		return status_fail(ST_SNAPSHOT_GONE,
 						   "the connection to Redis was lost, and Redis no longer has the commands since "

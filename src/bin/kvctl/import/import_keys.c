@@ -213,7 +213,8 @@ take_item(void *arg, const Item *item)
 				 ? batch_put_string(f->batch, f->database, f->key, item->member, k->expiry)
 				 : filling_add(f, &deferred);
 	k->failed = st != ST_OK;
-	if (f->count <= 1) /* once for each piece, because it reads the clock */
+	/* Update the progress only once for each piece, because that reads the clock. */
+	if (f->count <= 1)
 		progress_update(&m->progress, m->keys, m->bytes);
 	return st;
 }
@@ -283,7 +284,8 @@ take_key(Import *m, RdbReader *r, const RdbRecord *record)
 	k.copy.past_deadline = record->expire_ms >= 0 && (uint64_t) record->expire_ms <= clock_wall_ms();
 	if (st == ST_OK && k.refusal == ST_OK && k.copy.past_deadline)
 		KV_TRY(note_copy(&k));
-	r->passed_over = st != ST_OK && r->source == NULL; /* a payload has only this value */
+	/* A payload contains only this one value, so a failure can skip it. */
+	r->passed_over = st != ST_OK && r->source == NULL;
 	if (st == ST_OK)
 		st = rdb_read_value(r, record->encoding, take_item, &k);
 	if (st != ST_OK && !r->passed_over)

@@ -69,7 +69,8 @@ ask_for_evictions(const Import *m, Caches *c)
 	Status st = (Status) kv_call(m->batch.client, limits, 3, NULL, &a);
 	Slice run;
 
-	c->uncounted = st != ST_BAD_REQUEST; /* a release without limits needs no counts */
+	/* A release without limits needs no counts. */
+	c->uncounted = st != ST_BAD_REQUEST;
 	if (st != ST_OK)
 		return st == ST_BAD_REQUEST || st == ST_DENIED ? ST_OK : st;
 	for (size_t i = 0; i < a->count; i++)
@@ -260,7 +261,8 @@ import_check_no_cache(Import *m, int here, const Slice *key)
 		import_tell(m,
 					"this release of kvd does not record new caches, so kvctl may miss one that makes keys "
 					"incomplete: set no cache until the import has finished");
-		m->caches.uncounted = false; /* one warning is enough */
+		/* One warning is enough. */
+		m->caches.uncounted = false;
 	}
 	m->built_on |= (uint32_t) !m->checks << here;
 	if (!m->caches.exist[here])

@@ -246,7 +246,8 @@ replay_ask_aside(Replay *r, const Slice *word, size_t n, RedisValue *v, Slice *e
 	KV_TRY(batch_send(&r->asking));
 	answers = slice_of(r->asking.answers.data, r->asking.answers.len);
 	if (r->here != 0)
-		KV_TRY(redis_take(&answers, v)); /* the answer to SELECT */
+		/* Skip the answer to SELECT. */
+		KV_TRY(redis_take(&answers, v));
 	KV_TRY(redis_take(&answers, v));
 	if (elements != NULL)
 		*elements = answers;

@@ -37,7 +37,8 @@ take_rdb_line(Source *s, uint64_t *size, bool *marked)
 	Slice line;
 
 	for (;;) {
-		while (s->at < s->in.len && s->in.data[s->at] == '\n') /* Redis is still writing it */
+		/* Redis sends newlines while it is still writing the snapshot. */
+		while (s->at < s->in.len && s->in.data[s->at] == '\n')
 			s->at++;
 		line = source_unread(s);
 		end = line.len > 0 ? memchr(line.data, '\n', line.len) : NULL;
@@ -72,7 +73,8 @@ import_snapshot(Import *m, Slice answer)
 	memcpy(m->replication_id, id, (size_t) (space - id));
 	KV_TRY(take_rdb_line(&m->source, &m->progress.total, &marked));
 	st = import_records(m, &r);
-	m->source.at -= r.bytes.len; /* the commands may have begun */
+	/* Give the unused bytes back, because the commands after the snapshot may have begun. */
+	m->source.at -= r.bytes.len;
 	m->selected = r.selected;
 	rdb_reader_free(&r);
 	while (st == ST_OK && marked && source_unread(&m->source).len < EOF_MARKER_BYTES)
@@ -106,7 +108,8 @@ dump_keys(Import *m, int database, Slice keys, const char *ask_deadline)
 			record.expire_ms =
 				v.integer + (strcmp(ask_deadline, "PTTL") == 0 ? (int64_t) clock_wall_ms() : 0);
 		KV_TRY(source_expect(s, &v, NULL));
-		if (v.kind == REDIS_STRING) /* else it is gone by now */
+		/* Any other answer means that the key is gone by now. */
+		if (v.kind == REDIS_STRING)
 			KV_TRY(import_payload(m, v.text, &record));
 	}
 	return ST_OK;
@@ -196,8 +199,8 @@ list_databases(Import *m, Buf *listed)
 
 	KV_TRY(source_say(&m->source, "INFO keyspace"));
 	KV_TRY(source_answer(&m->source, &v, NULL));
-	if (v.kind == REDIS_ERROR &&
-		slice_has_prefix(v.text, slice_str("TRYAGAIN"))) /* a shard of a kvd is down */
+	/* TRYAGAIN comes from a kvd of which a shard is down. */
+	if (v.kind == REDIS_ERROR && slice_has_prefix(v.text, slice_str("TRYAGAIN")))
 		return status_fail(ST_TIMEOUT, "%.*s", (int) v.text.len, (const char *) v.text.data);
 	for (size_t i = 0; i < v.text.len; i++) {
 		Slice rest = slice_of(v.text.data + i, v.text.len - i);

@@ -271,7 +271,8 @@ source_answer(Source *s, RedisValue *v, Slice *elements)
 	*v = (RedisValue){ .kind = REDIS_NULL };
 	KV_TRY(source_send(s));
 	for (;;) {
-		while (s->at < s->in.len && s->in.data[s->at] == '\n') /* Redis shows that it is alive */
+		/* Redis sends newlines to show that it is alive. */
+		while (s->at < s->in.len && s->in.data[s->at] == '\n')
 			s->at++;
 		unread = source_unread(s);
 		st = redis_take_whole(&unread, &whole);

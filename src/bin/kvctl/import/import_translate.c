@@ -214,7 +214,8 @@ translate_restore(Replay *r, Slice *word, size_t n)
 
 	if (r->import->checks)
 		KV_TRY(import_check_payload(r->import, word[1], word[3]));
-	else /* that check has passed */
+	else
+		/* The payload has passed import_check_payload() earlier, and only has to be sealed again. */
 		KV_TRY(rdb_reseal_payload(&word[3], &r->payload));
 	word[0] = slice_str("RESTORE");
 	KV_TRY(replay_write(r, word, n));

@@ -394,7 +394,8 @@ write_and_check(Writing *w, bool keeps)
 	cancelled_client = j->client;
 	(void) sigemptyset(&action.sa_mask);
 	for (size_t i = 0; i < 2; i++)
-		(void) sigaddset(&action.sa_mask, endings[i]); /* so that the handler counts both */
+		/* Block both signals in the handler, so that it counts each of them. */
+		(void) sigaddset(&action.sa_mask, endings[i]);
 	for (size_t i = 0; i < 2; i++)
 		(void) sigaction(endings[i], &action, &before[i]);
 	st = write_keys(w);
@@ -402,7 +403,8 @@ write_and_check(Writing *w, bool keeps)
 	if (st != ST_OK) {
 		code = fail(j, st, j->acknowledged > 0 ? LATER_HINT : "");
 		if (j->acknowledged == 0)
-			(void) unlink(j->path); /* it lists nothing, and would be in the way of the next attempt */
+			/* The journal lists nothing, and would be in the way of the next attempt. */
+			(void) unlink(j->path);
 	} else {
 		code = check_all(j, true);
 	}
@@ -477,6 +479,7 @@ run_journal(Ctl *ctl, const Args *a)
 	int code = a->option[CHECK] != NULL ? check_journal(&j, a) : keep_journal(&j, a);
 
 	if (j.file != NULL)
-		(void) fclose(j.file); /* each line has been flushed */
+		/* A failure does not matter, because each line has been flushed. */
+		(void) fclose(j.file);
 	return code;
 }

@@ -89,7 +89,8 @@ journal_report_pause(const Journal *j, uint64_t pause_ns, const char *leader)
 	if (f != NULL)
 		terminal_printf(f, "%s no answer for %.1f s%s%s\n", when, (double) pause_ns / (double) SECOND_NS,
 						leader[0] != '\0' ? "; the leader is now " : "", leader);
-	(void) fflush(j->ctl->out.file); /* kvctl reports a failure of this file at the command's end */
+	/* Kvctl reports a failure of this file at the command's end. */
+	(void) fflush(j->ctl->out.file);
 }
 
 void

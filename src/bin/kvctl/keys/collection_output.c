@@ -79,7 +79,8 @@ print_json_line(Ctl *ctl, Buf *text)
 {
 	if (ctl->out.tty)
 		KV_TRY(terminal_escape(text, true));
-	(void) fwrite(text->data, 1, text->len, ctl->out.file); /* command_run() reports output that is lost */
+	/* Command_run() reports output that is lost. */
+	(void) fwrite(text->data, 1, text->len, ctl->out.file);
 	(void) fputc('\n', ctl->out.file);
 	return ST_OK;
 }

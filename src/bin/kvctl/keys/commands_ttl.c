@@ -109,7 +109,8 @@ set_ttl(Ctl *ctl, kv_bytes key, uint64_t ttl_ms)
 	if (code == KV_OK)
 		return show_version(ctl, version);
 	code = ctl_fail(ctl, code);
-	txn_step_failed(ctl); /* also if the key is absent, as with put --if-present */
+	/* The step also fails if the key is absent, as with put --if-present. */
+	txn_step_failed(ctl);
 	return code;
 }
 

@@ -159,7 +159,8 @@ key_delete(Ctl *ctl, kv_client *client, kv_bytes key, const kv_write_options *o,
 
 	if (ctl->txn == NULL)
 		return kv_delete(client, key, o, version);
-	if (o->condition == KV_IF_PRESENT) /* deleting an absent key does not fail the transaction */
+	/* Deleting an absent key does not fail the transaction. */
+	if (o->condition == KV_IF_PRESENT)
 		code = evaluate_condition(ctl->txn, key, o, version);
 	else
 		code = admit_write(ctl, key, o, version);

@@ -81,7 +81,8 @@ batch_write(RedisBatch *b, int database, const Slice *word, size_t n, bool repea
 static Status
 name_command(Slice command, Status st)
 {
-	RedisValue word[4] = { { .kind = REDIS_NULL } }; /* the array, and its first words */
+	/* These are the command's array and its first words. */
+	RedisValue word[4] = { { .kind = REDIS_NULL } };
 	int n = 0;
 
 	while (n < 4 && redis_take(&command, &word[n]) == ST_OK)

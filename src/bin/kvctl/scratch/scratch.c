@@ -74,7 +74,8 @@ become(const char *kvd, const char *const *argv, pid_t parent, bool with_home)
 
 	proc_never_outlive(parent);
 	(void) setpgid(0, 0);
-	(void) signal(SIGTTOU, SIG_IGN); /* it writes its failures to the terminal */
+	/* Ignore SIGTTOU, because the child writes its failures to the terminal. */
+	(void) signal(SIGTTOU, SIG_IGN);
 	if (list != NULL)
 		environ = list;
 	execvp(kvd, (char *const *) (uintptr_t) argv);
@@ -121,7 +122,8 @@ scratch_run(Ctl *ctl, const char *const *argv, int fd, Buf *said)
 	(void) close(fds[0]);
 	if (ctl_interrupted) {
 		(void) kill(-pid, SIGKILL);
-		(void) kill(pid, SIGKILL); /* it may not have its group yet */
+		/* Also kill the child itself, because it may not have its process group yet. */
+		(void) kill(pid, SIGKILL);
 	}
 	while (waitpid(pid, &status, 0) < 0 && errno == EINTR)
 		;

@@ -207,7 +207,8 @@ bundle_read(const char *path, Bundle *b)
 	Status st = setup_read_file(path, &text);
 
 	if (st == ST_OK && text.data != NULL && decode(path, (const char *) text.data, b) != ST_OK) {
-		setup_trim_lines(&text); /* a copy from a terminal has such blanks */
+		/* A copy from a terminal may have blanks around its lines. */
+		setup_trim_lines(&text);
 		st = decode(path, (const char *) text.data, b);
 	}
 	buf_free(&text);

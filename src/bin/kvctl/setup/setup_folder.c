@@ -576,7 +576,8 @@ found_cluster(Folder *f)
 	if (f->has_own_ca)
 		KV_TRY(setup_write_file(f->dir, "ca.key", slice_buf(&f->ca_key)));
 	KV_TRY(setup_write_file(f->dir, "client/ca.pem", slice_buf(&f->ca)));
-	(void) chmod(setup_path(f->dir, "client/ca.pem").text, 0644); /* so that programs can read a copy */
+	/* Make the certificate readable, so that programs can read a copy. */
+	(void) chmod(setup_path(f->dir, "client/ca.pem").text, 0644);
 	KV_TRY(setup_write_file(f->dir, "client/admin.password", slice_buf(&f->password)));
 	return setup_write_file(f->dir, "cluster.secret", slice_buf(&f->secret));
 }

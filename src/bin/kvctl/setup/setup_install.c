@@ -188,7 +188,8 @@ write_files(SetupNode *in)
 	if (in->is_installed || in->backups != NULL)
 		return ST_OK;
 	kvd_path(in->ctl, kvd, sizeof kvd);
-	(void) unsetenv("KVD_FIRST_AUTH"); /* it would override kvd.conf */
+	/* This variable would override kvd.conf. */
+	(void) unsetenv("KVD_FIRST_AUTH");
 	if (freopen("/dev/null", "w", stdout) == NULL)
 		return status_fail_errno(ST_USAGE, "cannot open /dev/null");
 	KV_TRY(node_run_program(
@@ -404,7 +405,8 @@ start_node(SetupNode *in, const char **state)
 	*state = "runs, and joins as a standby as soon as all nodes of the folder do";
 	if (is_standby && !is_answered && (founding_awaits_standby(in) || !waits_for_cluster(in)))
 		return ST_OK;
-	if (is_standby && !is_answered) { /* the cluster may have been founded just now, with this node */
+	/* The cluster may have been founded just now, with this node. */
+	if (is_standby && !is_answered) {
 		KV_TRY(correct_way(in, &way, &is_answered));
 		if (!waits_for_cluster(in))
 			return ST_OK;

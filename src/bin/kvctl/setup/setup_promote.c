@@ -247,7 +247,8 @@ recover_alone(SetupNode *in)
 	char kvd[CTL_PATH_MAX];
 
 	kvd_path(in->ctl, kvd, sizeof kvd);
-	if (freopen("/dev/null", "w", stdout) == NULL) /* kvd's advice is meant for voters */
+	/* Hide kvd's advice, which is meant for voters. */
+	if (freopen("/dev/null", "w", stdout) == NULL)
 		return status_fail_errno(ST_USAGE, "cannot open /dev/null");
 	return node_run_program(WORDS(kvd, "-D", in->dir, "--recover-alone", "--fence", "--yes"));
 }

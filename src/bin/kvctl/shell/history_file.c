@@ -46,7 +46,8 @@ append_locked(int fd, Slice text)
 	struct stat s;
 	bool has_header;
 
-	(void) fcntl(fd, F_SETLKW, &whole); /* some file systems have no locks, and appending works without one */
+	/* Some file systems have no locks, and appending works without one. */
+	(void) fcntl(fd, F_SETLKW, &whole);
 	if (fstat(fd, &s) != 0 || fchmod(fd, 0600) != 0)
 		return false;
 	has_header =
@@ -71,7 +72,8 @@ append(Slice text)
 		return;
 	}
 	fd = open(path, O_RDWR | O_APPEND | O_CREAT | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC, 0600);
-	errno = fd < 0 ? errno : ENOSPC; /* a short write sets none */
+	/* A short write sets no errno, so report it as a full disk. */
+	errno = fd < 0 ? errno : ENOSPC;
 	if (fd < 0 || !append_locked(fd, text)) {
 		terminal_printf(stderr, "history is not kept: %s: %s\n", path, strerror(errno));
 		path[0] = '\0';

@@ -108,7 +108,8 @@ return_to_directory(Ctl *ctl)
 		return;
 	(void) ctl_renew_key(ctl); /* Each start of the server makes a new admin key. */
 	kv_raw_return_to_named(ctl->client);
-	(void) kv_reconnect(ctl->client); /* the prompt shows a failure */
+	/* The prompt shows whether this has failed. */
+	(void) kv_reconnect(ctl->client);
 }
 
 void

@@ -80,7 +80,8 @@ paste_drop(const char *reason)
 	bytewise.c_lflag &= ~(tcflag_t) (ICANON | ECHO);
 	bytewise.c_cc[VMIN] = 1;
 	bytewise.c_cc[VTIME] = 0;
-	(void) tcsetattr(STDIN_FILENO, TCSANOW, &bytewise); /* if that fails, whole lines are still read */
+	/* If this fails, whole lines are still read. */
+	(void) tcsetattr(STDIN_FILENO, TCSANOW, &bytewise);
 	lines = read_and_count_lines();
 	(void) tcsetattr(STDIN_FILENO, TCSANOW, &before);
 	if (lines == 0)

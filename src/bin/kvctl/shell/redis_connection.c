@@ -74,7 +74,8 @@ redis_connection_send(RedisConnection *r, const kv_bytes *words, int n)
 	if (st == ST_OK)
 		st = send_bytes(r, slice_buf(&out));
 	if (out.data != NULL)
-		secret_wipe(out.data, out.len); /* it may be the login */
+		/* Wipe the request, because it may be the login. */
+		secret_wipe(out.data, out.len);
 	buf_free(&out);
 	return st;
 }
@@ -144,7 +145,8 @@ redis_connection_cancel(RedisConnection *r, Slice *answer)
 
 	if (r->conn.kind->goodbye != NULL)
 		r->conn.kind->goodbye(&r->conn);
-	(void) shutdown(r->conn.fd, SHUT_WR); /* if that fails, the connection has ended already */
+	/* If this fails, the connection has closed already. */
+	(void) shutdown(r->conn.fd, SHUT_WR);
 	while (st == ST_NOT_FOUND && clock_mono_ms() < until_ms)
 		st = try_receive(r, answer);
 	return st == ST_OK;

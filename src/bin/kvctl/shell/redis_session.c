@@ -111,10 +111,12 @@ open_connection(Ctl *ctl, const RedisRow *row, int database, RedisConnection *r)
 												  : kv_call(ctl->client, &ping, 1, NULL, &answer);
 
 	kv_answer_free(answer);
-	if (code == KV_OUTCOME_UNKNOWN) /* only the PING's outcome is unknown */
+	/* Only the PING's outcome is unknown. */
+	if (code == KV_OUTCOME_UNKNOWN)
 		return status_fail(ST_CLOSED, "nothing was done, because the server does not answer");
 	KV_TRY((Status) code);
-	shell_cancel_at(NULL); /* from here on, Ctrl-C has no reason to close the handle's connection */
+	/* From here on, Ctrl-C has no reason to close the handle's connection. */
+	shell_cancel_at(NULL);
 	return redis_connection_open(ctl, database, r);
 }
 

@@ -50,7 +50,8 @@ fold_line(FILE *f, const char *line, size_t len, size_t width)
 		while (end > 0 && line[end] != ' ')
 			end--;
 		if (end <= (room == width ? column : 0))
-			break; /* one long word */
+			/* One long word cannot be folded. */
+			break;
 		fprintf(f, "%.*s\n%*s", (int) end, line, (int) column, "");
 		line += end + 1;
 		len -= end + 1;

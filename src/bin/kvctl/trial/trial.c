@@ -141,7 +141,8 @@ run_steps(Trial *t, const Args *a)
 	KV_TRY(trial_connect(t));
 	KV_TRY(trial_read_statistics(t, true));
 	if (watches)
-		KV_TRY(trial_measure_write(t)); /* before the import keeps the disk busy */
+		/* Measure before the import keeps the disk busy. */
+		KV_TRY(trial_measure_write(t));
 	if (data != NULL)
 		KV_TRY(trial_check_data(t, data->data));
 	else

@@ -170,7 +170,7 @@ take_counts(Trial *t, TrialCommand *c, Slice line)
 	return ST_OK;
 }
 
-/* A line is "cmdstat_get:calls=21,usec=175,...". */
+/* Reads Redis' command statistics, whose lines look like "cmdstat_get:calls=21,usec=175,...". */
 Status
 trial_read_statistics(Trial *t, bool is_first)
 {
@@ -282,7 +282,8 @@ report_config_set(Trial *t, const char *uptime)
 	const char *counted = "it";
 	char calls[COUNT_TEXT];
 
-	if (c == NULL || c->calls == 0) { /* Redis 6 counts no subcommands */
+	/* Redis 6 counts no subcommands. */
+	if (c == NULL || c->calls == 0) {
 		c = key_table_find(&t->commands, slice_str("config"));
 		counted = "CONFIG with any subcommand";
 	}

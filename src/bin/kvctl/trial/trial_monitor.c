@@ -185,7 +185,8 @@ take_words(Slice line, TrialRequest *r)
 
 	buf_clear(&r->words);
 	buf_clear(&r->bytes);
-	KV_TRY(buf_reserve(&r->bytes, 1)); /* so that empty words point somewhere */
+	/* Allocate the buffer, so that empty words have a valid pointer. */
+	KV_TRY(buf_reserve(&r->bytes, 1));
 	while (line.len > 0)
 		KV_TRY(take_word(&line, r));
 	r->word = word = (Slice *) (void *) r->words.data;

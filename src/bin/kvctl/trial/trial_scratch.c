@@ -21,7 +21,8 @@ remove_directory(const void *arg)
 	const Trial *t = arg;
 	ScratchDir dir = t->scratch.dir;
 
-	dir.lock = -1; /* a keeper has none of its owner's descriptors */
+	/* A keeper has none of its owner's descriptors. */
+	dir.lock = -1;
 	scratch_drop(t->ctl, &dir);
 }
 

@@ -150,7 +150,8 @@ check_copies(Trial *t, Slice info)
 					slice_has_prefix(line, slice_str("port=")) &&
 					!slice_has_prefix(line, slice_str("port=0,"));
 	}
-	if (replicas > 0) /* a warning would change the exit code of release 0.5 */
+	/* This finding is not a warning, because that would change the exit code of release 0.5. */
+	if (replicas > 0)
 		trial_add(
 			t, SEVERITY_ADVICE, "settings", NULL, TRIAL_REPLICA_FIX,
 			"Redis has %d replica%s. kvd feeds none, so replication will stop, and they will serve old data",

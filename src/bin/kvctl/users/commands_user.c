@@ -207,7 +207,8 @@ read_password(const char *path, char out[PASSWORD_MAX + 2])
 {
 	bool input = strcmp(path, "-") == 0, person = input && isatty(STDIN_FILENO) && isatty(STDERR_FILENO);
 	FILE *f = input ? stdin : fopen(path, "r");
-	char line[PASSWORD_MAX + 2 + sizeof "\xef\xbb\xbf"] = ""; /* with room for a byte-order mark */
+	/* The line has room for a byte-order mark. */
+	char line[PASSWORD_MAX + 2 + sizeof "\xef\xbb\xbf"] = "";
 	Status st;
 	size_t n;
 
@@ -489,7 +490,8 @@ change_user(Ctl *ctl, kv_client *client, UserAction action, const Args *a)
 					   name, c.text, c.n, (int) ctl->timeout_ms, &changed);
 	free_changes(&c);
 	kv_value_free(&shown);
-	if (code == KV_OK && changed.len > 0) /* drop the final newline */
+	/* Drop the final newline. */
+	if (code == KV_OK && changed.len > 0)
 		((char *) changed.data)[changed.len - 1] = '\0';
 	if (may_be_done(code) && password[0] != '\0')
 		output_fact(&ctl->out, "password", CELL_OF_STR(password), NULL);

@@ -45,7 +45,8 @@ login_ask_secret(const char *question, char *out, size_t size)
 	if (tcsetattr(STDIN_FILENO, TCSAFLUSH, &silent) != 0)
 		return false;
 	told = input_word(question, out, size);
-	(void) tcsetattr(STDIN_FILENO, TCSAFLUSH, &before); /* if that fails, so does the terminal */
+	/* If this fails, the terminal itself is broken. */
+	(void) tcsetattr(STDIN_FILENO, TCSAFLUSH, &before);
 	fputc('\n', stderr);
 	return told;
 }

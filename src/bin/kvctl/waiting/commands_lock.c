@@ -107,7 +107,7 @@ parse(Ctl *ctl, const Args *a, Locking *l)
 	return ST_OK;
 }
 
-/* Tells a user at a terminal who has the lock, so that the wait is explained. */
+/* Tells a user at a terminal which client holds the lock, so that the wait is explained. */
 static void
 tell_holder(Ctl *ctl, const Locking *l)
 {

@@ -83,7 +83,8 @@ parse_arguments(Watching *w, const Args *a)
 	if (w->options.cursor != NULL && w->options.cursor[0] == '\0')
 		return ctl_usage(w->ctl, "--from is empty; leave it out to begin now");
 	if (w->options.cursor != NULL && strcmp(w->options.cursor, "0") == 0)
-		w->options.cursor = "1"; /* for libkv, 0 is now */
+		/* For libkv, the cursor 0 means now, so the beginning of history is 1. */
+		w->options.cursor = "1";
 	/* A short --timeout also makes the watch leave a silent node sooner. */
 	if (w->ctl->timeout_ms < CTL_TIMEOUT_MS)
 		w->options.progress_ms = (int) w->ctl->timeout_ms;
@@ -132,11 +133,13 @@ save_cursor(Watching *w)
 	if (cursor[0] == '\0' || (w->saved != NULL && strcmp(cursor, w->saved) == 0))
 		return ST_OK;
 	KV_TRY(outfile_open(&file, w->path));
-	(void) fprintf(file.file, "%s\n", cursor); /* outfile_close() reports a failure */
+	/* Outfile_close() reports a failure. */
+	(void) fprintf(file.file, "%s\n", cursor);
 	KV_TRY(outfile_close(&file, true));
 	free(w->saved);
 	w->saved = strdup(cursor);
-	w->options.cursor = NULL; /* it may have pointed to the old text */
+	/* The cursor may have pointed to the old text. */
+	w->options.cursor = NULL;
 	return ST_OK;
 }
 
@@ -338,7 +341,8 @@ watch_until_end(Watching *w)
 	watch_signals_catch();
 	code = follow(w);
 	if (ctl_interrupted && w->ctl->out.tty && (w->ctl->shell || w->ctl->out.cut))
-		(void) fputc('\n', w->ctl->out.file); /* after the terminal's ^C */
+		/* Begin a new line after the terminal's after the terminal's ^CC. */
+		(void) fputc('\n', w->ctl->out.file);
 	if (w->prints)
 		output_end(&w->ctl->out, false);
 	watch_signals_release(w->ctl);

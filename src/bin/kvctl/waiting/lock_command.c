@@ -299,7 +299,8 @@ end_group(Job *job)
 	(void) kill(-job->pid, SIGKILL);
 	if (job->ended)
 		return;
-	(void) kill(job->pid, SIGKILL); /* it may have left its group */
+	/* Also kill the command itself, because it may have left its process group. */
+	(void) kill(job->pid, SIGKILL);
 	while (waitpid(job->pid, &job->status, 0) < 0 && errno == EINTR)
 		;
 }
@@ -322,7 +323,8 @@ lock_command_run(Ctl *ctl, char *const *command, uint64_t lease, uint64_t ttl_ms
 		return ctl_fail(ctl, ST_USAGE);
 	if (job.pid == 0)
 		execute(command, parent);
-	(void) setpgid(job.pid, job.pid); /* the child does the same, and either may be first */
+	/* The child sets its process group, too, because either process may run first. */
+	(void) setpgid(job.pid, job.pid);
 	job.terminal = open("/dev/tty", O_RDWR | O_CLOEXEC | O_NOCTTY);
 	*lost = !supervise(&job);
 	if (*lost)
