@@ -33,7 +33,7 @@ KV_CHECK Status client_receive_now(Client *c);
  * client may send all of them before it reads.
  */
 KV_CHECK Status client_await_answer(Client *c);
-/* How long one wait for the client's bytes may last. */
+/* Returns how long one wait for the client's bytes may last, in ms. */
 int client_receive_ms(void);
 /*
  * Requests that arrive while Client.in is in use are kept in Client.ahead, up to a limit, and client_receive() takes
@@ -48,7 +48,7 @@ KV_CHECK Status client_receive_ahead(Client *c, bool serves_rest);
 void client_drop_handled(Client *c);
 KV_CHECK Status client_take_ahead(Client *c);
 
-/* How long a request or an answer of this size may take. */
+/* Returns how many ms a request or an answer of this size may take. */
 uint64_t client_allowed_ms(uint64_t bytes);
 /* Logs that my_client reads nothing while its user exceeds user_memory. Returns CLOSED. */
 KV_CHECK Status client_close_for_memory(void);

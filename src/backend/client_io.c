@@ -137,7 +137,10 @@ client_receive_ms(void)
 	return my_client->door.needs_login ? UNAUTHENTICATED_CHECK_MS : (int) config.client_timeout;
 }
 
-/* A receive may block for long. So if memory is due to be given back, wait for that time first, and give it back. */
+/*
+ * Gives idle memory back before a receive, which may block for long. If that is due later, this first waits for input
+ * until then.
+ */
 static inline void
 tend_memory(Client *c)
 {

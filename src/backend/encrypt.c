@@ -49,7 +49,10 @@ refusal_is_due(const char *why)
 	return old >= 0 && atomic_compare_exchange_strong(&logged[old], &old_entry, (uint64_t) sum << 32 | now_s);
 }
 
-/* Any client can make a handshake fail, so the log gets only a few lines a minute, and none for a client that left. */
+/*
+ * Logs a failed TLS handshake. Any client can make a handshake fail, so the log gets only a few lines a minute, and
+ * none for a client that left.
+ */
 static void
 log_failed_handshake(const Conn *conn)
 {
@@ -73,7 +76,9 @@ next_look_ns(uint64_t until_ns)
 	return my_client->door.provisional && look_ns < until_ns ? look_ns : until_ns;
 }
 
-/* A node is told from a client by its whole hello, which TCP may deliver in pieces. */
+/*
+ * Receives the client's whole TLS hello. A node is told from a client by that hello, which TCP may deliver in pieces.
+ */
 static Status
 receive_hello(Client *c, uint64_t until_ns)
 {

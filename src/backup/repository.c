@@ -91,8 +91,8 @@ note_next(void *arg, const char *name)
 }
 
 /*
- * Clutter is skipped, because a NAS mirrors the folders in @eaDir and #recycle. But names of shards may begin with a
- * dot.
+ * Folders of other programs are skipped, because a NAS mirrors the folders in @eaDir and #recycle. But names of shards
+ * may begin with a dot.
  */
 bool
 repo_next_part(const char *root, char *name, char *path)

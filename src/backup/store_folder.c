@@ -121,8 +121,8 @@ publish(const char *local, const char *folder)
 }
 
 /*
- * In a local repository, the folder's name makes it a backup. A missing BACKUP is damage, unless the folder is another
- * program's.
+ * Returns true if the folder counts as a backup. In a local repository, the folder's name makes it a backup. A missing
+ * BACKUP is damage, unless the folder is another program's.
  */
 static bool
 is_published(const char *folder)

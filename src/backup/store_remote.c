@@ -68,7 +68,10 @@ anchor(const char *root, char *out, size_t size)
 	return rclone_anchor();
 }
 
-/* A folder at the top of a remote counts as its own parent, because its neighbours are other buckets. */
+/*
+ * Writes the parent folder of `root` to `out`. A folder at the top of a remote counts as its own parent, because its
+ * neighbours are other buckets.
+ */
 static void
 parent(const char *root, char *out)
 {
@@ -134,8 +137,8 @@ size(const char *path, uint64_t *bytes)
 }
 
 /*
- * This lists the folder again if the object is missing, because a running archive may have staged or renamed it since
- * the listing.
+ * Downloads an object. If it is missing, this lists the folder again, because a running archive may have staged or
+ * renamed it since the listing.
  */
 static Status
 fetch(const char *path, char *local)

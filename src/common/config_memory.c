@@ -278,8 +278,9 @@ fit(Config *c, MemoryNamed named, MemoryLimits limits)
 }
 
 /*
- * With redis_only, max_connections is Redis' maxclients: an upper bound, which Redis lowers to what the system allows.
- * The node has as many backends as without it, and no more connections than leave room for its processes.
+ * Fits the settings to Redis' maxclients. With redis_only, max_connections is Redis' maxclients: an upper bound, which
+ * Redis lowers to what the system allows. The node has as many backends as without it, and no more connections than
+ * leave room for its processes.
  */
 static void
 take_maxclients(Config *c, MemoryNamed *named, MemoryLimits limits)

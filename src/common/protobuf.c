@@ -259,7 +259,7 @@ pb_put_encoded(PbWriter *w, Slice fields)
 		w->status = buf_append_slice(w->out, fields);
 }
 
-/* The guess is written as the length, so pb_end() sees how many bytes were left for the real one. */
+/* The expected size is written as the length for now, so pb_end() sees how many bytes were left for the real length. */
 size_t
 pb_begin(PbWriter *w, uint32_t field, size_t expected)
 {

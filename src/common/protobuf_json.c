@@ -78,7 +78,7 @@ parse_bool(Parser *p, uint64_t *out)
 	return ST_OK;
 }
 
-/* Protobuf's JSON allows both alphabets of base64, with or without padding. */
+/* Decodes base64 text into `out`. Protobuf's JSON allows both alphabets of base64, with or without padding. */
 static Status
 decode_base64(Buf *text, Buf *out)
 {

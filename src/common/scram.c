@@ -30,7 +30,10 @@ scram_salt_begin(ScramSalting *s, Slice password, Slice salt, uint32_t rounds)
 	s->left = rounds > 0 ? rounds - 1 : 0;
 }
 
-/* Each round is the HMAC of the previous result. The key stays the same, so its two pads are hashed only once. */
+/*
+ * Computes up to most_rounds further rounds of the salted password. Each round is the HMAC of the previous result. The
+ * key stays the same, so its two pads are hashed only once.
+ */
 void
 scram_salt_step(ScramSalting *s, uint32_t most_rounds)
 {

@@ -67,7 +67,7 @@ take_block(uint32_t state[8], const uint8_t *block)
 void
 sha256_begin(Sha256 *h)
 {
-	/* The fractions of the square roots of the first eight primes. */
+	/* SHA-256 begins with the fractions of the square roots of the first eight primes. */
 	*h = (Sha256){ .state = { 0x6a09e667, 0xbb67ae85, 0x3c6ef372, 0xa54ff53a, 0x510e527f, 0x9b05688c,
 							  0x1f83d9ab, 0x5be0cd19 } };
 }

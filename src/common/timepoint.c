@@ -398,7 +398,7 @@ timepoint_readings(const char *text, uint64_t now_ms, uint64_t *earlier_ms, uint
 		seconds[1] = seconds[0];
 	else
 		KV_TRY(calendar_time(text, now_ms, seconds, &rest));
-	/* To a restore the time 0 means "the newest". */
+	/* For a restore, the time 0 means "the newest". */
 	if (seconds[0] <= 0)
 		return status_fail(ST_USAGE, "\"%s\" is not a time that a backup can have: it is too early", text);
 	*earlier_ms = (uint64_t) seconds[0] * 1000 + (uint64_t) rest;

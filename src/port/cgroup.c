@@ -36,8 +36,8 @@ number_in(const char *folder, const char *file, int column)
 }
 
 /*
- * memory.high counts as a limit, too. Above it the kernel slows a group down until it frees memory, which shared memory
- * never does.
+ * Returns the lowest memory limit of the control group in `folder`. memory.high counts as a limit, too. Above it the
+ * kernel slows a group down until it frees memory, which shared memory never does.
  */
 static uint64_t
 memory_of(const char *folder)

@@ -65,7 +65,10 @@ fs_new_files_belong_to(const char *dir, long user)
 	return unlink(path) == 0 && belongs;
 }
 
-/* A key that root owns may be readable by its group, as Debian arranges with ssl-cert. */
+/*
+ * Returns true if other users can access the key file. A key that root owns may be readable by its group, as Debian
+ * arranges with ssl-cert.
+ */
 bool
 fs_key_is_open(const char *path)
 {

@@ -191,7 +191,10 @@ launcher_send(const Slice *word, size_t n, int answer_fd)
 	return st;
 }
 
-/* A message without a descriptor only wakes the launcher. If the socket is full, the launcher is woken anyway. */
+/*
+ * Tells the launcher that the server needs disk space. A message without a descriptor only wakes the launcher. If the
+ * socket is full, the launcher is woken anyway.
+ */
 static void
 ask_for_space(void)
 {

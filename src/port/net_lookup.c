@@ -70,7 +70,7 @@ static void
 close_all_but(int keep)
 {
 #ifdef SYS_close_range
-	/* Linux 5.9; glibc has a function for it since 2.34. */
+	/* close_range exists since Linux 5.9, but glibc has a function for it only since 2.34. */
 	if (syscall(SYS_close_range, 0U, (unsigned) keep - 1, 0U) == 0 &&
 		syscall(SYS_close_range, (unsigned) keep + 1, ~0U, 0U) == 0)
 		return;

@@ -197,7 +197,10 @@ proc_shm_touch(void *p, size_t bytes)
 	return err == 0 ? ST_OK : shm_fail(bytes, err);
 }
 
-/* Only anonymous memory is given back. A shared memory object has its space reserved, and has to keep it. */
+/*
+ * Returns shared memory to the system. Only anonymous memory is given back. A shared memory object has its space
+ * reserved, and has to keep it.
+ */
 Status
 proc_shm_give_back(void *p, size_t bytes)
 {

@@ -304,9 +304,9 @@ decrypt(Tls *t, uint8_t *out, size_t len, bool *end)
 static bool tls_pending(const Conn *c);
 
 /*
- * An end of input without close_notify counts as a normal end, as with plain TCP, because requests and answers carry
- * their own length. A client can send records without data for ever, such as key updates, so a server then returns
- * EINTR.
+ * Implements conn_recv() for TLS. An end of input without close_notify counts as a normal end, as with plain TCP,
+ * because requests and answers carry their own length. A client can send records without data for ever, such as key
+ * updates, so a server then returns EINTR.
  */
 static ssize_t
 tls_recv(Conn *c, void *out, size_t len)

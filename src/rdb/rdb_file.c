@@ -124,7 +124,10 @@ read_header(RdbReader *r)
 	return ST_OK;
 }
 
-/* A checksum of 0 means that the server has computed none. */
+/*
+ * Reads the file's checksum, and returns CORRUPT if it is wrong. A checksum of 0 means that the server has computed
+ * none.
+ */
 static Status
 read_checksum(RdbReader *r)
 {

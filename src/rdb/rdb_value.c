@@ -176,8 +176,9 @@ read_packed_with_deadlines(const Value *v)
 }
 
 /*
- * Redis writes the earliest deadline, and before each field its own distance from that, plus 1. Valkey writes a
- * deadline after each value, and the release candidates of Redis 7.4 one before each field.
+ * Reads a hash whose fields have deadlines. Redis writes the earliest deadline, and before each field its own distance
+ * from that, plus 1. Valkey writes a deadline after each value, and the release candidates of Redis 7.4 one before each
+ * field.
  */
 static Status
 read_hash_with_deadlines(const Value *v, bool valkey)

@@ -224,7 +224,10 @@ redis_log(lua_State *L)
 	return 0;
 }
 
-/* All writes of a script are replicated, whatever it asks for. */
+/*
+ * Implements redis.set_repl(), which only checks its argument: all writes of a script are replicated, whatever it asks
+ * for.
+ */
 static int
 redis_set_repl(lua_State *L)
 {
@@ -246,7 +249,10 @@ redis_replicate_commands(lua_State *L)
 	return 1;
 }
 
-/* There is no debugger, so these two do what they do in Redis outside of it. */
+/*
+ * Implements redis.breakpoint(). There is no debugger, so this and the next function do what they do in Redis outside
+ * of it.
+ */
 static int
 redis_breakpoint(lua_State *L)
 {

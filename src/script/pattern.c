@@ -37,7 +37,7 @@ fail(Matcher *m, const char *error)
 	return PATTERN_NO_MATCH;
 }
 
-/* A result other than "no match here" ends all backtracking. */
+/* Returns true if this result ends all backtracking, as anything other than "no match here" does. */
 static bool
 is_final(const Matcher *m, size_t end)
 {

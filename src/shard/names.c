@@ -32,7 +32,7 @@ shard_name_ok(Slice s)
 	return s.len > 0 && s.len <= SHARD_NAME_MAX;
 }
 
-/* The port has to be between 1 and 65535. */
+/* Besides the form HOST:PORT, this checks that the port is between 1 and 65535. */
 bool
 shard_address_ok(Slice s)
 {

@@ -219,7 +219,10 @@ extend(RunState *s, const DeadWalk *w, Slice key, uint64_t expire_ms)
 	s->since_skip++;
 }
 
-/* Without memory the scan steps over the keys, which gives the same result. */
+/*
+ * Tracks a long run of dead keys in a scan, and returns where the scan may skip to. Without memory the scan steps over
+ * the keys, which gives the same result.
+ */
 DeadSkip
 dead_walk_long(DeadWalk *w, Slice key, uint64_t expire_ms)
 {

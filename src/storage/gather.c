@@ -72,7 +72,10 @@ gather_wait(uint64_t most_ns)
 	return came;
 }
 
-/* A wait longer than a sync would lose more than it saves. */
+/*
+ * Returns how long to wait for more writes: as long as a usual sync, up to WAIT_MAX_NS. A longer wait would lose more
+ * than it saves.
+ */
 static uint64_t
 wait_ns(void)
 {

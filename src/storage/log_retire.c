@@ -24,7 +24,7 @@ lent_floor(void)
 	return atomic_load(&kvs->no_space) ? UINT64_MAX : written > most ? written - most : 0;
 }
 
-/* The log from here on is needed by a process that serves it; at most `limit`. */
+/* Returns the lowest log position that any process still holds, or `limit` if that is lower. */
 static Lsn
 oldest_hold(Lsn limit)
 {
@@ -42,8 +42,9 @@ oldest_hold(Lsn limit)
 }
 
 /*
- * The log below this is of no use: tables have it, wal_keep, followers and archives (up to wal_keep_max) don't ask
- * for it, nor do joining nodes (copies.c). Where the disk is full, followers get tables instead.
+ * Returns the position below which the log is of no use: tables have its writes, and neither wal_keep, followers and
+ * archives (up to wal_keep_max), nor joining nodes (copies.c) ask for it. Where the disk is full, followers get tables
+ * instead.
  */
 static Lsn
 retire_target(bool is_tight)

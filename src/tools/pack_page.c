@@ -145,7 +145,9 @@ read_part(const char *name)
 	return t;
 }
 
-/* What stands between `before` and `after` at p; false if it does not look so. */
+/*
+ * Copies the text between `before` and `after` at p to `out`. Returns false if the text at p does not have that form.
+ */
 static bool
 between(const char *p, const char *before, const char *after, char out[PATH_MAX_BYTES])
 {
@@ -162,7 +164,10 @@ between(const char *p, const char *before, const char *after, char out[PATH_MAX_
 	return true;
 }
 
-/* What a line at the top of a script gives a name to. Browsers refuse all of a script in which two have the same. */
+/*
+ * Checks that the name which a top-level line of a script declares is new. Browsers refuse a whole script that declares
+ * one name twice.
+ */
 static void
 check_name(const char *line, const char *file)
 {
@@ -260,7 +265,7 @@ pack(const char *path)
 	return page;
 }
 
-/* A line of the page is a line of C. */
+/* Prints the text as C string literals, one for each line. */
 static void
 print_text(const Text *t)
 {

@@ -260,7 +260,11 @@ number_after(Sequence *s, uint64_t index, uint64_t *number)
 		s, (Run[]){ { run.first, stay }, { *number, 1 }, { run.first + stay, run.count - stay } }, 3);
 }
 
-/* Either end would need 2^63 insertions to use up its numbers, so only damage leaves none. */
+/*
+ * Fails if the sequence has no free element number at one of its ends. Either end would need 2Either end would need
+ * 2^63 insertions to use up its numbers, so only damage leaves none63 insertions to use up its numbers, so only damage
+ * leaves none.
+ */
 static Status
 check_free_numbers(const Sequence *s)
 {

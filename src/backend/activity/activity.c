@@ -183,7 +183,10 @@ activity_set_protocol(const Protocol *protocol)
 	show_title();
 }
 
-/* Each call of gRPC has its own login, and a node forwards such calls on one connection, too. */
+/*
+ * Returns true if the connection may carry requests of several users. Each gRPC call has its own login, and a node
+ * forwards such calls on one connection, too.
+ */
 static bool
 carries_many_logins(const Activity *a)
 {

@@ -235,7 +235,10 @@ add_to_tally(HotEntry *e, const SampledKey *k, bool written, uint64_t counted, u
 	}
 }
 
-/* A sample stands for n accesses, but the first one of a key proves only one. Otherwise rare keys would look hot. */
+/*
+ * Adds a sampled access to the table of hot keys. A sample stands for n accesses, but the first sample of a key proves
+ * only one. Otherwise rare keys would look hot.
+ */
 static void
 add(Slice key, bool written, uint64_t n, uint64_t now_ns)
 {

@@ -126,7 +126,10 @@ put_word(uint8_t *record, Head *h, Slice word)
 	return true;
 }
 
-/* Long words are cut so that they do not hide the later ones, as a script would hide its keys. */
+/*
+ * Returns the length to which the words have to be cut to fit into `room`. Long words are cut so that they do not hide
+ * the later ones, as a script would hide its keys.
+ */
 static uint16_t
 word_max_of(const Slice *words, size_t n, size_t room)
 {

@@ -68,7 +68,7 @@ raise_to(_Atomic uint64_t *word, uint64_t value)
 		continue;
 }
 
-/* Entries beyond slow_log_length stay forgotten if that setting is raised later. */
+/* Forgets the entries beyond slow_log_length. They stay forgotten if that setting is raised later. */
 static void
 trim(void)
 {

@@ -15,7 +15,7 @@
 
 #define KEEP_NS (500 * MS_NS)
 
-/* An id only has to differ from the others in the logs. It is no secret. */
+/* Gives the trace a new id. An id only has to differ from the others in the logs. It is no secret. */
 static void
 make_id(Trace *t, uint64_t now_ns)
 {

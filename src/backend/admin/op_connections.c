@@ -87,7 +87,7 @@ op_end_connections(Client *c, const char *command, ConnectionMatch matches, cons
 		else
 			activity_end(&v);
 	}
-	/* The refusal does not tell whether a connection of another user matches. */
+	/* The refusal does not reveal whether a connection of another user matches. */
 	return of_all || *ended > 0 ? ST_OK : permissions_command(ACCESS_ADMIN, command);
 }
 

@@ -123,7 +123,10 @@ look_for_cache(void *space, Slice prefix, unsigned granted)
 	return granted != 0 && l != NULL && l->kind == LIMIT_CACHE ? ST_NOT_FOUND : ST_OK;
 }
 
-/* Where a grant and a cache meet, one of them begins within the other. */
+/*
+ * If a grant's prefix and a cache's prefix overlap, one of them begins with the other. So it is enough to test both
+ * ways.
+ */
 bool
 op_may_lose_keys(uint8_t space)
 {

@@ -48,7 +48,7 @@ look_for_admin(void *arg, Slice key, Slice value, uint64_t version)
 	return buf_set(&s->found->key, key);
 }
 
-/* The walk keeps the first administrator that it finds. */
+/* The walk over the stored users keeps the first administrator that it finds. */
 Status
 user_other_admin(Slice except, Stored *out)
 {
@@ -174,7 +174,10 @@ said_again(Client *c, const UserRequest *q, Status st)
 	return status_fail(st, "%s", why);
 }
 
-/* A new password ends all logins with the old one, except that of the connection which has set it. */
+/*
+ * Keeps this connection logged in after it has changed its own password. A new password ends all other logins with the
+ * old one.
+ */
 static void
 keep_own_login(const UserRequest *q, const User *u)
 {
@@ -376,7 +379,10 @@ find_name(UserRequest *q)
 	return ST_OK;
 }
 
-/* A follower's copy may lack the last change. It answers from that copy only while it knows no leader. */
+/*
+ * Returns true if this node is a follower that knows a leader. A follower's copy of the users may lack the last change,
+ * so it answers from that copy only while it knows no leader.
+ */
 static bool
 follows_a_leader(void)
 {

@@ -269,7 +269,7 @@ static Status
 change_no_flush(User *u, Slice value)
 {
 	KV_TRY(change_flag(u, "no_flush", value, USER_NO_FLUSH));
-	/* A release of a lower level would lock such a user out. */
+	/* A release of a lower feature level would lock a user with this flag out. */
 	if ((u->flags & USER_NO_FLUSH) != 0 && !kvstore_level_allows(LEVEL_CACHE))
 		return kvstore_level_refuse(ST_BAD_REQUEST, "users with no-flush need", LEVEL_CACHE);
 	return ST_OK;

@@ -182,7 +182,7 @@ login_audit_missing(void)
 		audit_times("refused", slice_of(NULL, 0), n, ST_LOGIN_NEEDED);
 }
 
-/* Without shared memory, as in a unit test, each line is the first. */
+/* Without shared memory, as in a unit test, nothing is counted, and each log line counts as the user's first. */
 uint32_t
 log_share_take(const char *user)
 {

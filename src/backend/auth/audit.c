@@ -112,7 +112,10 @@ write_line(const char *action, Slice object, uint64_t n, Status result, bool dur
 	(void) status_fail(result, "%s", why);
 }
 
-/* Only what may have changed something is synced, so logins and refusals cannot keep the disk busy. */
+/*
+ * An audit line is synced only if its action may have changed something, so logins and refusals cannot keep the disk
+ * busy.
+ */
 void
 audit(const char *action, Slice object, Status result)
 {

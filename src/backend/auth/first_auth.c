@@ -220,7 +220,10 @@ first_auth_load(void)
 	return ST_OK;
 }
 
-/* A first user that was named when the directory was made stays, unless the settings name one now. */
+/*
+ * Updates the file that plans the first login mode and user from the settings. A first user that was named when the
+ * directory was made stays, unless the settings name one now.
+ */
 static Status
 renew_plan(void)
 {
@@ -345,7 +348,10 @@ first_auth_found(void)
 		(void) write_record(generation, FOUND_MS);
 }
 
-/* A process logs the record once in each generation, and all its clients share one time limit. */
+/*
+ * Parks a pooled client while the first users are being logged, and returns true if it has. A process logs that record
+ * once in each generation, and all its clients share one time limit.
+ */
 bool
 first_auth_park(Client *c)
 {

@@ -14,7 +14,7 @@
 #include <stdlib.h>
 
 typedef struct Prefix {
-	/* The offset and the length of the prefix in Grants.texts. */
+	/* The offset and the length of the grant's prefix in Grants.texts. */
 	size_t at, len;
 	unsigned permissions;
 	bool own;

@@ -517,7 +517,10 @@ read_signed_token(Slice token, char name[USER_NAME_MAX + 1])
 	return rest.len > 0 && strlen(name) == rest.len;
 }
 
-/* A signed token can be made from a guessed password, so a wrong token is delayed like a wrong password. */
+/*
+ * Checks a signed token against the user's passwords. A signed token can be made from a guessed password, so a wrong
+ * token is delayed like a wrong password.
+ */
 static Status
 check_signed_token(const char *name, Slice token)
 {

@@ -85,8 +85,9 @@ take_credential(Slice *name)
 }
 
 /*
- * A node without the secret is an anonymous client. It may still name a user, because that only takes permissions
- * away: it gets those of the user, as long as it needs no login. The address that it names is ignored.
+ * Restricts the connection to the user that `client` names. A node without the secret is an anonymous client. It may
+ * still name a user, because that only takes permissions away: it gets those of the user, as long as it needs no login.
+ * The address that it names is ignored.
  */
 static void
 restrict_to(const Identity *client)

@@ -32,7 +32,7 @@
 #include "ipc/epoch.h"
 #include "login_check.h"
 
-/* The most bytes of a prefix that a message shows. */
+/* The most bytes of a key prefix that an error message shows. */
 #define SHOWN_MAX 80
 
 /* A KeyGlance that lets no key pass, because none has this length. */
@@ -172,8 +172,9 @@ allow_all(void)
 }
 
 /*
- * A gateway has no users. The leader checks each key and each forwarded command, so only the commands about other
- * clients of the gateway are left. Those are for administrators, whom a gateway knows only where no login is needed.
+ * Sets a client's permissions at a gateway. A gateway has no users. The leader checks each key and each forwarded
+ * command, so only the commands about other clients of the gateway are left. Those are for administrators, whom a
+ * gateway knows only where no login is needed.
  */
 static Status
 allow_at_gateway(const Identity *who)

@@ -83,7 +83,9 @@ users_mode(void)
 	if (node_is_gateway()) {
 		uint32_t told = atomic_load(&nodestate()->gateway_login_mode);
 
-		/* Until a leader has told the mode, requests go there, and that leader refuses them. */
+		/*
+		 * Until a leader has told the login mode, requests are forwarded to the leader, which refuses them if need be.
+		 */
 		return told != 0 ? (UserMode) (told - 1) : USER_MODE_OPEN;
 	}
 	if (renew_mode() != ST_OK || config.tls == TLS_CERTIFICATE)
@@ -126,7 +128,10 @@ users_in_use(void)
 	return access_number() != 0 || config.tls == TLS_CERTIFICATE;
 }
 
-/* With tls = certificate, a password or a token is not enough. A node has checked the clients that it speaks for. */
+/*
+ * Returns true if the client has not shown a certificate. With tls = certificate, a password or a token is not enough.
+ * A node has checked the clients that it speaks for.
+ */
 static bool
 lacks_certificate(const Identity *who)
 {

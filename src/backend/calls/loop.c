@@ -269,7 +269,7 @@ serve_once(Client *c, const CallTransport *t)
 	return ST_OK;
 }
 
-/* What the list of connections shows while the loop sleeps. */
+/* Returns the wait that the list of connections shows while the loop of calls sleeps. */
 static WaitsFor
 what_calls_wait_for(void)
 {
@@ -325,7 +325,7 @@ close_all(void)
 	}
 }
 
-/* The audit log and the methods' ends need the outcomes of the writes that are under way. */
+/* Waits for the writes that are under way, because the audit log and the methods' end functions need their outcomes. */
 static void
 await_writes(void)
 {

@@ -49,7 +49,9 @@ logins_look(void)
 	task_review_at(until_ns);
 }
 
-/* With HTTP/1.1 the gateway has one call at a time, so its logins may sleep. */
+/*
+ * Chooses whether the task's login may sleep. It may in the JSON gateway over HTTP/1.1, which has one call at a time.
+ */
 static void
 begin_login(const Task *t)
 {

@@ -41,7 +41,7 @@ reply_bytes(const Task *t)
 	return t->out.len - t->out_at > t->building ? t->out.len - t->out_at : t->building;
 }
 
-/* The replies of a connection count for the user whose call has last changed them. */
+/* Charges the connection's unsent replies to user_memory, for the user whose call has last changed them. */
 static void
 keep_replies(const Task *t, size_t bytes)
 {

@@ -28,7 +28,10 @@ put_url(PbWriter *w, uint32_t field, const char *scheme, const char *address)
 	pb_put_any_bytes(w, field, slice_str(url));
 }
 
-/* Patroni asks for the members before it logs in. So this needs no login, but then tells only where clients connect. */
+/*
+ * Runs MemberList. Patroni asks for the members before it logs in. So this needs no login, but then tells only where
+ * clients connect.
+ */
 Status
 step_members(Call *call)
 {
@@ -118,7 +121,7 @@ put_alarm(PbWriter *w, uint64_t member, uint64_t type)
 	pb_end(w, begun);
 }
 
-/* An alarm ends with its cause, so disarming does nothing. */
+/* Runs etcd's method Alarm. An alarm ends with its cause, so disarming does nothing. */
 Status
 step_alarm(Call *call)
 {

@@ -137,8 +137,8 @@ name_key(ContestState *s, uint64_t lease)
 }
 
 /*
- * The id of a contender's own lease is drawn once, and added to the request. A call that starts again, perhaps at
- * another leader, then renews that lease and finds its key, instead of waiting behind it.
+ * Decodes a Lock or Campaign request. The id of a contender's own lease is drawn once, and added to the request. A call
+ * that starts again, perhaps at another leader, then renews that lease and finds its key, instead of waiting behind it.
  */
 static Status
 decode_contest(Call *call, LockRequest *q, uint64_t *own_lease)
@@ -339,7 +339,7 @@ decode_with_leader(Call *call, LockRequest *q, LockRequest *leader)
 	return q->leader.data == NULL ? etcd_fail(call, ETCD_LEADER_MISSING) : ST_OK;
 }
 
-/* Proclaim changes the leader's value. The key stays on its lease. */
+/* Runs Proclaim, which changes the value of an election's leader. The key stays on its lease. */
 Status
 step_proclaim(Call *call)
 {
@@ -427,7 +427,7 @@ note_change(void *arg, const Event *e)
 	return e->first ? buf_append(arg, &e->revision, sizeof e->revision) : ST_OK;
 }
 
-/* Observe reads the election's keys as of each change, so it leaves out no proclamation. */
+/* Runs Observe. It reads the election's keys as of each change, so it leaves out no proclamation. */
 Status
 step_observe(Call *call)
 {

@@ -115,7 +115,10 @@ step_grant(Call *call)
 	return call_change_lease(call, LEASE_GRANT, id, (uint64_t) q.ttl * MS_PER_SECOND);
 }
 
-/* If the client gives up between the revocation and the end of the keys, the reaper deletes them. */
+/*
+ * Runs LeaseRevoke. If the client gives up between the revocation and the deletion of the keys, the reaper deletes
+ * them.
+ */
 Status
 step_revoke(Call *call)
 {
@@ -135,7 +138,7 @@ step_revoke(Call *call)
 	return reply_header(call, history_now().revision);
 }
 
-/* A lease that is gone has the TTL 0, and is no error. */
+/* Runs LeaseKeepAlive. A lease that is gone has the TTL 0, and is no error. */
 Status
 step_keep_alive(Call *call)
 {
@@ -180,7 +183,7 @@ put_keys(Client *c, uint64_t id, PbWriter *w, Buf *after)
 	}
 }
 
-/* A lease that is gone has the TTL -1, and is no error. */
+/* Runs LeaseTimeToLive. A lease that is gone has the TTL -1, and is no error. */
 Status
 step_time_to_live(Call *call)
 {

@@ -221,7 +221,10 @@ answer(Call *call, TxnState *t)
 
 /* ---- the stages */
 
-/* As in etcd, a Txn whose operations are all serializable Ranges is served by this node alone. */
+/*
+ * Returns how fresh the transaction's reads have to be. As in etcd, a Txn whose operations are all serializable Ranges
+ * is served by this node alone.
+ */
 static CallRead
 freshness_of(const TxnState *t)
 {

@@ -94,6 +94,6 @@ huffman_decode(Slice in, uint8_t *out, size_t *out_len)
 		have -= len;
 		bits &= (UINT64_C(1) << have) - 1;
 	}
-	/* The padding is less than a byte of ones. */
+	/* The padding at the end must be less than a byte, and consist of ones. */
 	return symbol < 0 && have < 8 && bits == (UINT64_C(1) << have) - 1;
 }

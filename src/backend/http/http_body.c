@@ -42,7 +42,7 @@ http_chunk_line(Slice in, size_t *size, size_t *end)
 	return ST_OK;
 }
 
-/* Fields may follow the last chunk, up to an empty line. They are discarded: RFC 9112 7.1.2. */
+/* Skips the header fields that may follow the last chunk, up to an empty line (RFC 9112 7.1.2). */
 static Status
 skip_trailer(HttpChunks *s, const uint8_t *p, size_t n, bool *whole)
 {

@@ -49,7 +49,7 @@ take_limit(void *arg, Slice value)
 			   : status_fail(ST_BAD_REQUEST, "limit must be a number from 1 to %" PRIu32, UINT32_MAX);
 }
 
-/* A cursor is the position, the snapshot and the key's version, with dots between them. */
+/* Parses a cursor: the position, the snapshot and the key's version, with dots between them. */
 static Status
 take_cursor(void *arg, Slice value)
 {

@@ -187,7 +187,10 @@ take_page(HttpExchange *x, Slice reply)
 	return buf_append_slice(&x->out, rest);
 }
 
-/* The call keeps the reply until its text has left, so that the limit on unsent replies counts it. */
+/*
+ * Turns the call's next reply into output of the exchange. The call keeps the reply until its text has left, so that
+ * the limit on unsent replies counts it.
+ */
 static Status
 take_reply(HttpExchange *x, Slice output)
 {

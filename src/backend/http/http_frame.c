@@ -104,7 +104,10 @@ http_frame_take(HttpClient *k, Slice request, HttpHead *h)
 
 /* ---- the context */
 
-/* PoolKind.put_context(). A frame for another node reaches a borrowed backend if that node has no links. */
+/*
+ * Encodes the client's state that travels with its request (PoolKind.put_context()). A frame for another node reaches a
+ * borrowed backend if that node has no links.
+ */
 static Status
 put_context(const Client *c, Buf *out)
 {

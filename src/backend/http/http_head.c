@@ -169,7 +169,10 @@ method_of(Slice word)
 	return HTTP_OTHER;
 }
 
-/* "http://host/path" means what "/path" does, and its host counts instead of the Host field (RFC 9112 3.2.2). */
+/*
+ * Returns the target without scheme and host, and sets *authority to the host. "http://host/path" means what "/path"
+ * does, and its host counts instead of the Host field (RFC 9112 3.2.2).
+ */
 static Slice
 cut_authority(Slice target, Slice *authority)
 {
@@ -334,7 +337,10 @@ take_none_match(HttpHead *out, Seen *seen, Slice value)
 	return take_once(&out->if_none_match, value);
 }
 
-/* W3C Trace Context: VERSION-TRACE-PARENT-FLAGS, with 2, 32, 16 and 2 digits. A malformed one is to be ignored. */
+/*
+ * Takes the trace id from a W3C Trace Context header: VERSION-TRACE-PARENT-FLAGS, with 2, 32, 16 and 2 digits. A
+ * malformed header is ignored.
+ */
 static Status
 take_trace(HttpHead *out, Seen *seen, Slice value)
 {

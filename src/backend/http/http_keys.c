@@ -279,7 +279,7 @@ find_border(Client *c, const Listing *l, Buf *border)
 	return st;
 }
 
-/* The part of the span from the position up to the border. */
+/* Returns the part of the listing's span from its current position up to `border`. */
 static KeyRange
 range_to(const Listing *l, Slice border)
 {

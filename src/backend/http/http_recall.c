@@ -8,7 +8,10 @@
 #include "backend/outcome_log.h"
 #include "http_client.h"
 
-/* OutcomeVisit. The frame has one request, which writes a key or is a transaction. */
+/*
+ * An OutcomeVisit that rebuilds the HTTP answer from a logged outcome. The recalled frame has one request, which writes
+ * a key or is a transaction.
+ */
 static Status
 take_entry(void *client, const OutcomeEntry *e, const WriteOutcome *outcome)
 {

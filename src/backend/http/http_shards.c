@@ -242,7 +242,7 @@ put_range(Buf *b, const ShardRange *range, const ShardRange *next)
 	return http_json_close(b, '}');
 }
 
-/* Neighbouring ranges of the map that belong to one shard are shown as one. */
+/* Appends the shard's key ranges as JSON. Neighbouring ranges of the map that belong to one shard are shown as one. */
 static Status
 put_ranges(Buf *b, uint16_t shard)
 {

@@ -82,7 +82,10 @@ take_get(Parser *p, Item *i, bool base64)
 	return take_key(p, i, base64);
 }
 
-/* A value that is stored has at most max_value_size bytes. One that is compared may be from before that was lowered. */
+/*
+ * Parses the value of a step or condition. A value that is stored has at most max_value_size bytes. One that is
+ * compared may be from before that setting was lowered.
+ */
 static Status
 take_value(Parser *p, Item *i, bool base64)
 {

@@ -39,7 +39,10 @@ put_entry(Buf *out, const Entry *e, bool keys_only)
 	return buf_append(out, "}", 1);
 }
 
-/* ScanVisit. It stops at the last entry that is wanted, so that no key after it is checked. */
+/*
+ * A ScanVisit that counts an entry and appends it to the listing. It stops at the last entry that is wanted, so that no
+ * key after it is checked.
+ */
 static Status
 add_entry(Client *c, void *arg, const Entry *e, bool *stop)
 {
@@ -53,7 +56,7 @@ add_entry(Client *c, void *arg, const Entry *e, bool *stop)
 	return put_entry(l->out, e, l->range->keys_only);
 }
 
-/* With hashed keys, the range and all keys of the transaction have to share a slot (rule M10). */
+/* Checks that, with hashed keys, the range and all keys of the transaction share a hash slot (rule M10). */
 static Status
 check_slot(Txn *t, const HttpRange *r)
 {

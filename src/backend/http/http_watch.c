@@ -162,7 +162,10 @@ http_watch_end(HttpClient *k)
 	k->stream = NULL;
 }
 
-/* Only the check of a + can interrupt the request before its watch is open. It then begins again. */
+/*
+ * Before the watch is open, only the check for an ambiguous + in its keys can interrupt the request. The request then
+ * begins again.
+ */
 Status
 http_watch(HttpClient *k, const HttpHead *h)
 {

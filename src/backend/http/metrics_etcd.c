@@ -175,7 +175,7 @@ put_disk_times(MetricPage *p)
 	return metric_put_histogram(p, commits, "", LATENCY_COMMIT);
 }
 
-/* etcd names a member by its id, in hexadecimal digits. */
+/* Appends etcd's metrics about the other members. etcd names a member by its id, in hexadecimal digits. */
 static Status
 put_peers(MetricPage *p)
 {

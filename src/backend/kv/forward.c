@@ -18,7 +18,7 @@ command_of(uint64_t tag)
 	return (uint8_t) (tag >> 32);
 }
 
-/* Does the answer begin with the version that the write made? */
+/* Returns true if the answer to the request with this tag begins with the version that the write made. */
 static bool
 has_version(uint64_t tag)
 {
@@ -115,7 +115,7 @@ request_of(Slice frame)
 	return r;
 }
 
-/* If the answer at `at` in `out` names another shard for the request's key, the request follows. */
+/* Redirects the request if the answer at the offset `at` of the client's output names another shard for its key. */
 static void
 redirect(Router *router, const RouteRequest *q, size_t at)
 {

@@ -54,7 +54,10 @@ refused(Client *c, const ProtoHeader *h, FrameState state)
 	return state;
 }
 
-/* Not all of a request is here: refuse it already if its sizes say so, else wait for the rest. */
+/*
+ * Handles a request that has arrived only in part: refuses it at once if its sizes are wrong, and otherwise waits for
+ * the rest.
+ */
 static FrameState
 frame_incomplete(KvClient *k, const ProtoHeader *h, const uint8_t *payload, size_t have, Status *why)
 {

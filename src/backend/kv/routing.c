@@ -94,7 +94,10 @@ routing_database(const Request *r)
 	return has_one && r->payload[2] < CUT_DATABASES ? r->payload[2] : 0;
 }
 
-/* A request without a key is for this shard, whatever its database. */
+/*
+ * Returns the database by which the request is routed. A request without a key gets 0, because it is for this shard
+ * whatever its database.
+ */
 static int
 database_of(const Request *r)
 {

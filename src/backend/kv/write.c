@@ -218,7 +218,10 @@ decode_checked_batch(Reader *reader, uint8_t space, uint32_t count, uint32_t che
 									: status_fail(ST_BAD_REQUEST, "bytes left over after the last operation");
 }
 
-/* A batch that checks ranges has a record of its own, because the requests before it may write into them. */
+/*
+ * Writes a batch that checks ranges. It gets a record of its own, because the requests before it may write into those
+ * ranges.
+ */
 static Status
 write_checked_batch(Client *c, const Request *r, Reader *reader, const WriteOptions *o, uint8_t space,
 					uint32_t count, uint32_t checks)

@@ -67,7 +67,7 @@ typedef struct RangeLock {
 	/* When the lock was taken. This also tells one owner from the next. */
 	_Atomic uint64_t taken_ns;
 	_Atomic uint32_t spans;
-	/* Has a bit for each span in which the owner writes. */
+	/* This has a bit for each span of the lock in which its owner writes. */
 	_Atomic uint32_t written;
 	/* Until this time, the lock blocks the writes of all keys. */
 	_Atomic uint64_t all_ns;
@@ -358,7 +358,7 @@ typedef struct Spans {
 	CheckedRange span[SPANS];
 	size_t n;
 	uint32_t written;
-	/* Owns the bytes to which the bounds in `span` point. */
+	/* This owns the bytes to which the bounds in `span` point. */
 	RangeCheck names;
 } Spans;
 

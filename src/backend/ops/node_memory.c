@@ -249,7 +249,10 @@ count_large_blocks(size_t freed, size_t taken)
 	publish();
 }
 
-/* Large blocks get half of the memory. The other half is for Lua, for connections and for the pages of files. */
+/*
+ * Returns the bytes that large blocks may take: half of the memory for commands. The other half is for Lua, for
+ * connections and for the pages of files.
+ */
 static uint64_t
 share_of_large_blocks(void)
 {

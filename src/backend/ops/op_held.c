@@ -190,7 +190,7 @@ outcome_of(Client *c, Held *h)
 	if (!c->pooled)
 		st = write_await(c, &h->needs, ACK_QUORUM, h->deadline_ns);
 	else if (!write_poll_outcome(c, &h->needs, &h->deadline_ns, &unused,
-								 /* The record was committed just too late to be applied in time. */
+								 /* The log record was committed just too late to be applied in time. */
 								 &st))
 		st = status_fail(ST_OUTCOME_UNKNOWN, "no majority has the write within the request's time");
 	if (st != ST_OK)

@@ -175,7 +175,7 @@ op_lock_try(Client *c, LockWaiter *w)
 	return status_fail(ST_CONDITION_FAILED, "another client holds the lock");
 }
 
-/* A key that is first stays first until it is deleted, so the condition on its token suffices. */
+/* A key that is first in a lock's queue stays first until it is deleted, so a condition on its token suffices. */
 Status
 op_lock_proclaim(Client *c, LockWaiter *w)
 {

@@ -446,7 +446,10 @@ walk(Client *c, Walk *w, ScanVisit visit, void *arg, Rest *rest, ScanEnd *end)
 	return tell_end(c, w, st, rest, end);
 }
 
-/* Transactions of libkv read a key by a scan of it alone. That counts as any other read in a transaction. */
+/*
+ * Counts a scan of exactly one key as a read of that key, for hot keys and caches. Transactions of libkv read keys in
+ * that way.
+ */
 static void
 note_single_key(const Walk *w)
 {

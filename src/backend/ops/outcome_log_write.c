@@ -188,7 +188,10 @@ insert_unknown(OutcomeLog *n, uint32_t until)
 	return ST_OK;
 }
 
-/* The client may wait for several shards at once, and such a wait knows only times. So a pooled one polls. */
+/*
+ * The client may wait for several shards at once, and such a wait can only be woken by a time. So a pooled client
+ * polls.
+ */
 Status
 outcome_log_before_forwarding(size_t end)
 {

@@ -84,7 +84,10 @@ shards_fetch_hints(uint16_t shard)
 	return asked != NULL ? add_hint(asked, slice_of(NULL, 0)) : ST_OK;
 }
 
-/* Each step is a later move, so there is no circle. Only this shard's own table can say that it has a range. */
+/*
+ * Each hint that is followed names a later move, so the search cannot go in circles. Only this shard's own table can
+ * say that this shard has a range.
+ */
 uint16_t
 shard_hints_follow(const Cut *sort_key, uint16_t shard, uint64_t move)
 {

@@ -787,7 +787,7 @@ shards_owner_of_sort_key(Slice sort_key, int database)
 bool
 shards_node_is_down(const ShardInfo *s, unsigned sort_key)
 {
-	/* Few clients ask this, so only they have all of map_bytes decoded. */
+	/* Few clients ask this, so map_bytes is decoded completely only for them. */
 	static Coordinator coordinator;
 	static uint64_t coordinator_version;
 

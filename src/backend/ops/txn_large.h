@@ -13,7 +13,7 @@
 #include "common/hash_set.h"
 #include "txn_ranges.h"
 
-/* What the attempts of one request have in common. */
+/* The state that all attempts of one large transaction share. */
 typedef struct LargeRuns {
 	RangeRuns *ranges;
 	uint64_t began_ns;

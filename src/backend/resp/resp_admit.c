@@ -112,7 +112,10 @@ needs_own_connection(const RespClient *k, const RespCommand *c)
 	return (c->flags & RESP_OF_CONNECTION) != 0 && !((c->flags & RESP_SELECTS) != 0 && resp_queueing(k));
 }
 
-/* With redis_only there is no leader to discover, so even PING needs a login, as in Redis. */
+/*
+ * Returns true if the command needs a login. With redis_only there is no leader to discover, so even PING needs a
+ * login, as in Redis.
+ */
 static bool
 needs_login(const RespCommand *c)
 {

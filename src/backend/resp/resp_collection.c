@@ -66,8 +66,8 @@ run_and_note_use(RespClient *k, const RespRequest *r, RespHandler run)
 }
 
 /*
- * A shard that takes no writes (rule M19) also has to refuse a write that finds nothing to change, and so never reaches
- * the log.
+ * Checks a write command that has changed nothing. A shard that takes no writes (rule M19) also has to refuse a write
+ * that finds nothing to change, and so never reaches the log.
  */
 static Status
 check_empty_write(Txn *t, const RespRequest *r)

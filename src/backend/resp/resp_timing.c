@@ -28,7 +28,10 @@ describe_command(const RespClient *k, const char *name, RequestSummary *summary)
 	summary->database = (uint8_t) k->database;
 }
 
-/* A script's text may hold values, so only its digest is kept. */
+/*
+ * Puts the digest or name of the request's script into the summary. A script's text may contain values, so only its
+ * digest is kept.
+ */
 static void
 describe_script(const RespRequest *r, RequestSummary *summary)
 {

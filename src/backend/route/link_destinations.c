@@ -287,7 +287,7 @@ destinations_route_again(void)
 		end_queue(p, EXCHANGE_REFUSED);
 }
 
-/* Gives the waiting exchanges the error that has just been made. */
+/* Fails the exchanges that wait for this destination with the error in status_detail(). */
 static void
 deny_queue(Destination *p)
 {
@@ -312,8 +312,9 @@ carry_queue(Destination *p, uint64_t now_ns)
 }
 
 /*
- * No leader will come to a removed node, so its requests need not wait for their deadlines. Those that were waiting
- * when it learned of that go to its last leader, which refuses them if it no longer leads.
+ * Refuses all queued requests of a node that was removed from its cluster. No leader will come, so they need not wait
+ * for their deadlines. Those that were waiting when the node learned of its removal go to its last leader, which
+ * refuses them if it no longer leads.
  */
 static void
 expire_queue(Destination *p, uint64_t now_ns)

@@ -189,7 +189,10 @@ position_lacks_link(void)
 
 /* ---- answers */
 
-/* An answer from another term than this node's is not used, because its position may belong to another log. */
+/*
+ * Takes the leader's answer about its log position. An answer from another term than this node's is not used, because
+ * its position may belong to another log.
+ */
 void
 position_take_answer(NodeLink *l, const Frame *f)
 {

@@ -112,7 +112,10 @@ take_proof(Relay *r, Speech *s, Slice answer)
 	}
 }
 
-/* After a refusal a new connection stays anonymous, but an older one might keep the previous user's name. */
+/*
+ * Takes the other node's answer to one step of the login between nodes. After a refusal a new connection stays
+ * anonymous, but an older one might keep the previous user's name.
+ */
 void
 speech_take(Relay *r, Speech *s, Slice answer)
 {

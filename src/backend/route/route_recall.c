@@ -179,7 +179,10 @@ recall_check_expiry(const Router *r)
 	return route_check_expiry(r, x->recall_until_ns - MS_NS * (uint64_t) x->recall_ms);
 }
 
-/* If this node has been elected meanwhile, the recall goes to one of its own backends. */
+/*
+ * Prepares the exchange for a recall. If this node has been elected meanwhile, the recall goes to one of its own
+ * backends.
+ */
 void
 recall_prepare(Exchange *x)
 {

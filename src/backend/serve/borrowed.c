@@ -76,7 +76,10 @@ send_plain(FrameKind kind, uint64_t id)
 	return send_frames();
 }
 
-/* Client.send(). The rest of a pipeline with large answers waits in the pool, where a slow reader needs no process. */
+/*
+ * Sends a piece of the answers to the pool backend (Client.send()). The rest of a pipeline with large answers waits in
+ * the pool, where a slow reader needs no process.
+ */
 static Status
 send_piece(Client *c)
 {

@@ -202,7 +202,7 @@ client_shrink(Client *c, size_t keep)
 	c->protocol->shrink(c, keep);
 }
 
-/* Rule P6: nothing of a client is left for the next one. t/process/next_client.t meets a process again and again. */
+/* Rule P6: no state of a client may be left for the process's next client. t/process/next_client.t tests that. */
 void
 client_free(Client *c)
 {

@@ -267,7 +267,10 @@ has_left_its_wait(const Client *c)
 	return c->input_ended && (c->park.on == PARK_CHANGE || c->park.needs_client);
 }
 
-/* A library repeats the requests of a closed connection, so a write in doubt gets an error first (rule O13). */
+/*
+ * Returns true if the connection's parked client has a write whose outcome it still has to be told. A library repeats
+ * the requests of a closed connection, so a write in doubt gets an error first (rule O13).
+ */
 static bool
 owes_outcome(const Connection *n)
 {

@@ -76,7 +76,10 @@ welcome_link(Connection *n)
 	return connection_listen(n);
 }
 
-/* A socket that is closed with unread bytes is reset, and its client may then miss the last answer. */
+/*
+ * Reads and discards bytes that have arrived. A socket that is closed with unread bytes is reset, and its client may
+ * then miss the last answer.
+ */
 static void
 discard_received(int fd)
 {

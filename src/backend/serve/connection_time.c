@@ -76,7 +76,10 @@ check_handshake(Connection *n)
 	return ST_OK;
 }
 
-/* Only a try to send shows that the client has not read: this process may have been delayed since. */
+/*
+ * Checks whether a client that does not read its answers has to be closed. The stall is measured up to the last try to
+ * send, because this process itself may have been delayed since.
+ */
 static Status
 check_reader(Connection *n)
 {

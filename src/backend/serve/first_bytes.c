@@ -53,7 +53,10 @@ protocol_by_setting(int64_t setting)
 
 /* ---- which backend */
 
-/* HTTP/2 has only etcd's API, so a client that also offers HTTP/1.1 gets HTTP/2 only at etcd's own port. */
+/*
+ * Classifies a new connection by its TLS hello. HTTP/2 has only etcd's API, so a client that also offers HTTP/1.1 gets
+ * HTTP/2 only at etcd's own port.
+ */
 static Newcomer
 newcomer_by_hello(Slice hello, const Protocol *own)
 {
@@ -117,9 +120,10 @@ backend_pass_to_pool(int fd)
 /* ---- refusals */
 
 /*
- * A client that begins a TLS handshake can read nothing but TLS. Only libkv and other nodes get the reason in plain
- * text: they look for it, and decide by it whether to try again. The others get an alert, except from a server that
- * starts or stops. Libraries hand an alert to their program, but try again after a closed connection.
+ * Appends the refusal of a new connection. A client that begins a TLS handshake can read nothing but TLS. Only libkv
+ * and other nodes get the reason in plain text: they look for it, and decide by it whether to try again. The others get
+ * an alert, except from a server that starts or stops. Libraries hand an alert to their program, but try again after a
+ * closed connection.
  */
 static Status
 put_refusal(Buf *out, const Protocol *p, Slice came, Status code, const char *text)
@@ -171,8 +175,8 @@ backend_refuse(int client_fd, Status code, const char *text)
 }
 
 /*
- * Reserved slots serve administrators, who ask for one in the binary protocol's HELLO. They also serve HTTP for a
- * single request, such as a health check.
+ * Checks that the client may use the protocol `p` on this connection. Reserved slots serve administrators, who ask for
+ * one in the binary protocol's HELLO. They also serve HTTP for a single request, such as a health check.
  */
 static Status
 check_protocol(const Client *c, const Protocol *p)

@@ -43,7 +43,10 @@ confirmations_end(Confirmations *s)
 	link_remove(&s->waits);
 }
 
-/* Rule C7: until the operator has repaired a node, all clients get the leader's contents. */
+/*
+ * Returns true if a comparison has found that the replicas differ. Then, until the operator has repaired a node, all
+ * clients get the leader's contents (rule C7).
+ */
 static bool
 replicas_differ(void)
 {

@@ -39,9 +39,15 @@ void confirmations_end(Confirmations *s);
  * Answers a FRAME_POSITION, now or when a majority has confirmed this leader. Returns BAD_REQUEST if it is malformed.
  */
 KV_CHECK Status confirmations_take(Confirmations *s, const Frame *f);
-/* Before answers leave on the link: say where the writes end that they may acknowledge. */
+/*
+ * Tells the follower where the writes end that the link's next answers may acknowledge. Call this before answers are
+ * sent.
+ */
 KV_CHECK Status confirmations_tell_writes(Confirmations *s);
-/* For the loop: answer the questions whose rounds have ended. The end of a round wakes this process. */
+/*
+ * Answers the followers' questions whose ReadIndex rounds have ended. The loop calls this, and the end of a round wakes
+ * it.
+ */
 void confirmations_tend(void);
 
 #endif

@@ -104,7 +104,7 @@ drop_timer(PoolMember *m)
 		sift(h[n - 1], m->timer);
 }
 
-/* A timer is never put off, so a busy client hardly touches the heap. */
+/* A timer is never postponed, so a busy client hardly touches the heap of timers. */
 void
 member_wake_at(PoolMember *m, uint64_t at_ns)
 {

@@ -46,7 +46,7 @@ void member_remove(PoolMember *m);
 void member_wake(Client *c, unsigned woken);
 /* Makes the member run at at_ns at the latest. It may run earlier. */
 void member_wake_at(PoolMember *m, uint64_t at_ns);
-/* client_run() within the client's slice of time. Then the member waits for whatever its request has parked on. */
+/* Calls client_run() within the client's time slice. Then the member waits for whatever its request has parked on. */
 KV_CHECK Status member_run_client(PoolMember *m);
 
 /* ---- for the loop */

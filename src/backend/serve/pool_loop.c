@@ -100,7 +100,7 @@ admit_connections(void)
 	}
 }
 
-/* A gateway has no postmaster, and so takes its clients from the listening sockets itself. */
+/* Accepts new clients at a gateway, which has no postmaster and so takes them from the listening sockets itself. */
 static void
 accept_connections(void)
 {
@@ -222,7 +222,10 @@ wait_until(uint64_t until_ns)
 	loop_now_ns = clock_mono_ns();
 }
 
-/* New connections wait while handshakes do, so their login_timeout has not begun yet. */
+/*
+ * Runs one iteration of the pool backend's loop. New connections are not admitted while TLS handshakes wait, so their
+ * login_timeout does not begin yet.
+ */
 static void
 run_loop_iteration(void)
 {

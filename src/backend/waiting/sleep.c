@@ -51,7 +51,10 @@ client_check_leader(void)
 	return client_is_cut_off(clock_mono_ns()) ? replstate_not_leader() : ST_OK;
 }
 
-/* Wake up in time to close deleted files, to give memory back, and to look at a client that has yet to log in. */
+/*
+ * Returns when to wake up in time to close deleted files, to give memory back, and to check a client that has yet to
+ * log in.
+ */
 static uint64_t
 housekeeping_ns(uint64_t now)
 {

@@ -165,7 +165,7 @@ dump_head_servers(const char *list)
 	return newest != NULL ? newest : ending_with_deadlines("redis-7", is_called_valkey);
 }
 
-/* The two versions are those from which rdb_server_has_short_sizes() is true. */
+/* The versions in this test are the first ones for which rdb_server_has_short_sizes() is true. */
 bool
 dump_head_needs_own_format(const char *servers)
 {

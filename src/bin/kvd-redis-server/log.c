@@ -54,7 +54,7 @@ follow_rename(void)
 		(void) open_as_output(path);
 }
 
-/* kvd gets the name of a plain file, so that it can follow a rename, too. */
+/* If the log is a plain file, kvd gets its name, so that kvd can follow a rename, too. */
 Status
 log_open(bool in_background, Words *settings)
 {
@@ -137,7 +137,7 @@ log_begin_syslog(void)
 	return ST_OK;
 }
 
-/* A log that cannot be written does not stop the server. */
+/* Writes one line to the launcher's log. A log that cannot be written does not stop the server. */
 void
 log_line(const char *format, ...)
 {

@@ -221,7 +221,10 @@ store_is_temporary(void)
 	return store_is_unwanted() && access(".", W_OK) != 0 && access(usual_name(), F_OK) != 0;
 }
 
-/* The removal is retried, because processes that were killed with the launcher may still create a file. */
+/*
+ * Removes the data directory if it is a temporary one. The removal is retried, because processes that were killed with
+ * the launcher may still create a file.
+ */
 void
 store_remove_if_temporary(void)
 {
@@ -375,7 +378,10 @@ store_name_with_id(const char *name)
 	return text_of("%.*s-%s%s", stem, name, server_id(), name + stem);
 }
 
-/* A server that finds the usual directory in use gets one of its own, unless its data may be in the usual one. */
+/*
+ * Chooses a data directory and locks it. A server that finds the usual directory in use gets one of its own, unless its
+ * data may be in the usual one.
+ */
 Status
 store_lock(const char **store)
 {

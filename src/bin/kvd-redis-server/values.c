@@ -94,7 +94,10 @@ parse_file_name(const Directive *d, Value *v)
 			   : status_fail(ST_USAGE, "the value has to be a name without a path");
 }
 
-/* As in Redis, several save lines add up until an empty one comes, and CONFIG SET replaces them all. */
+/*
+ * Parses the directive `save`. As in Redis, several save lines add up until an empty one comes, and CONFIG SET replaces
+ * them all.
+ */
 Status
 parse_save(const Directive *d, Value *v)
 {
@@ -153,7 +156,9 @@ parse_log_level(const Directive *d, Value *v)
 	return ST_OK;
 }
 
-/* An unknown facility counts as "user". Redis refuses it, but release 0.4 started with it. */
+/*
+ * Parses the syslog facility. An unknown facility counts as "user". Redis refuses it, but release 0.4 started with it.
+ */
 Status
 parse_facility(const Directive *d, Value *v)
 {
@@ -170,7 +175,7 @@ parse_policy(const Directive *d, Value *v)
 	return ST_OK;
 }
 
-/* Every format but json becomes text, because Valkey's other formats are text for people. */
+/* Parses the log format. Every format but json becomes text, because Valkey's other formats are text for people. */
 Status
 parse_log_format(const Directive *d, Value *v)
 {
@@ -179,7 +184,10 @@ parse_log_format(const Directive *d, Value *v)
 	return ST_OK;
 }
 
-/* CONFIG GET shows at most DATABASES, because a tool that reads this number then selects each database. */
+/*
+ * Parses the directive `databases`. CONFIG GET shows at most DATABASES, because a tool that reads this number then
+ * selects each database.
+ */
 Status
 parse_databases(const Directive *d, Value *v)
 {
@@ -188,7 +196,7 @@ parse_databases(const Directive *d, Value *v)
 	return ST_OK;
 }
 
-/* A time of zero or less means no limit. */
+/* Parses the time limit for scripts. A time of zero or less means no limit. */
 Status
 parse_script_time(const Directive *d, Value *v)
 {
@@ -198,7 +206,8 @@ parse_script_time(const Directive *d, Value *v)
 }
 
 /*
- * Each line sets some classes of clients, and CONFIG GET shows all. kvd has bounds of its own, so nothing is refused.
+ * Parses client-output-buffer-limit. Each line sets some classes of clients, and CONFIG GET shows all. kvd has bounds
+ * of its own, so nothing is refused.
  */
 Status
 parse_output_limits(const Directive *d, Value *v)

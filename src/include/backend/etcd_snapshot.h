@@ -64,7 +64,10 @@ typedef struct ImportedUser {
 	bool is_group, had_password;
 } ImportedUser;
 
-/* Zero-initialise. Free it with etcd_users_free(), also after a failure. */
+/*
+ * The users and roles of an etcd snapshot, converted for kvd. Zero-initialise it, and free it with etcd_users_free(),
+ * also after a failure.
+ */
 typedef struct EtcdUsers {
 	/* True if etcd's authentication was enabled. */
 	bool logins;

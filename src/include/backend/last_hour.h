@@ -18,7 +18,7 @@ typedef struct HourSample {
 	uint64_t time_ms, span_ms;
 	/* The totals of reads, writes and bytes during the sample. */
 	uint64_t reads, writes, log_bytes, table_bytes;
-	/* sizes at the sample's end, or UINT64_MAX if the estimate failed */
+	/* The stored bytes and the bytes of files at the sample's end, or UINT64_MAX if the estimate failed. */
 	uint64_t stored_bytes, file_bytes;
 	/* For each group, the median and the 99th percentile, at most 4.3 s. They are 0 if nothing was measured. */
 	uint32_t latency_ns[LATENCY_GROUPS][2];

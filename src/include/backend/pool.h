@@ -54,10 +54,13 @@ typedef struct PoolKind {
 
 #define POOL_BACKENDS_MAX 16
 
-/* How many pool backends there may be, by the setting pool_backends. */
+/* Returns how many pool backends there may be, by the setting pool_backends. */
 int pool_backends_most(void);
 bool pool_is_on(void);
-/* Postmaster, before fork. Connections that were moving when the node crashed are closed. */
+/*
+ * Returns the size of the pool's shared memory. The postmaster calls these before it forks. Connections that were
+ * moving between processes when the node crashed are closed.
+ */
 size_t pool_shmem_size(int slots);
 KV_CHECK Status pool_shmem_init(void *mem, int slots);
 /* Must the pool backend with this number be started? The first always runs, and the others once they have a client. */
@@ -73,9 +76,11 @@ int pool_borrowed(void);
  */
 int pool_returning(void);
 int pool_back_fd(void);
-/* How many more connections there may be, if `backends` are running. */
+/* Returns how many more connections there may be, if `backends` are running. */
 int pool_room_for_connections(int backends);
-/* How many more backends there may be for new clients, if `backends` are running. It may be negative. */
+/*
+ * Returns how many more backends there may be for new clients, if `backends` are running. The result may be negative.
+ */
 int pool_room_for_backends(int backends);
 typedef struct ConnectionLimit {
 	int most;

@@ -70,9 +70,9 @@ pool_count(_Atomic uint64_t *counter, uint64_t n)
 
 /* Returns how many more backends max_backends allows to serve clients. */
 int pool_free_backends(void);
-/* How many other pool backends lack a borrowed backend for a request that began before this time. */
+/* Returns how many other pool backends lack a borrowed backend for a request that began before this time. */
 int pool_others_lacking(uint64_t before_ns);
-/* When any request of this node last got a borrowed backend. */
+/* Returns when any request of this node last got a borrowed backend. */
 uint64_t pool_last_lent_ns(void);
 /* Records whether this backend is borrowed. A borrowed backend does not count as a connection. */
 void pool_note_borrowed(bool borrowed);

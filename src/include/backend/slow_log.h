@@ -12,7 +12,10 @@
 
 #define SLOW_LOG_MAX 1024
 
-/* Postmaster, before fork. It includes the memory of backend/monitor.h. */
+/*
+ * Returns the size of the slow log's shared memory, including that of backend/monitor.h. The postmaster calls this
+ * before it forks.
+ */
 size_t slow_shmem_size(void);
 void slow_shmem_init(void *mem);
 /* Computes *slow_limit again. Call this when the settings may have changed, or MONITOR has begun or ended. */

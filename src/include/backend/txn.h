@@ -78,7 +78,7 @@ Status txn_break(Txn *t, Status st);
  * so that a recall can find it (backend/outcome_log.h). The bytes are not copied. op_txn_held() does this by itself.
  */
 void txn_set_answer(Txn *t, Slice answer);
-/* How many writes of keys the body has made so far. */
+/* Returns how many writes of keys the transaction's body has made so far. */
 size_t txn_writes(const Txn *t);
 /*
  * Says how full size limits treat the writes of a command, which it has made since txn_writes() returned `before`.

@@ -34,7 +34,7 @@ Status users_park(Client *c);
 KV_CHECK Status users_await_change(uint64_t number, bool *is_applied);
 /* Returns LOGIN_NEEDED, with a text that explains how to log in. */
 KV_CHECK Status users_refuse(void);
-/* Is there a user of this name? False also if that cannot be read. Not within a read. */
+/* Returns true if a user of this name exists, and false also if that cannot be read. REQUIRES that no read is open. */
 bool users_exist(const char *name);
 /*
  * Returns STARTING if this node has just joined and is copying the cluster's log, so that it may not know all users

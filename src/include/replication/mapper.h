@@ -127,7 +127,7 @@ typedef struct ShardTable {
 } ShardTable;
 /* On a leader, appends the answer to the action TABLE: this shard's table of ranges, and which member lacks it. */
 KV_CHECK Status map_table(Buf *out);
-/* Asks the shard s for its table of ranges. */
+/* Asks the shard `s` for its table of ranges. */
 struct Ownership;
 KV_CHECK Status map_ask_ranges(const ShardInfo *s, struct Ownership *out);
 /*

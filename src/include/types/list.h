@@ -22,7 +22,8 @@ KV_CHECK Status list_set(Collection *c, uint64_t index, Slice element);
 KV_CHECK Status list_trim(Collection *c, uint64_t left, uint64_t right);
 
 /*
- * Is called for each element of a walk, which lives until it returns. NOT_FOUND ends the walk, which then returns OK.
+ * A callback for each element of a walk. The element lives until the callback returns. NOT_FOUND ends the walk, which
+ * then returns OK.
  */
 typedef Status (*ListVisit)(void *arg, uint64_t index, Slice element);
 /* Visits n elements, after skipping `skip` from this end, and keeps none in memory. REQUIRES skip + n <= count. */

@@ -167,7 +167,7 @@ give_up(kv_client *via, QueueEntry *p, Status st)
 		queue_entry_free(p);
 	} else if (p->held.token == 0) {
 		queue_entry_abandon(
-			/* the server did not answer, and a release would take as long */
+			/* The server did not answer, and a release would take as long. */
 			p);
 	} else {
 		via->cancelled = false;

@@ -213,7 +213,10 @@ snapshot_list(TransferList **out)
 	return transfer_list_read(dir, out);
 }
 
-/* transfer_verify() looks for a table under the name that a receiver gives it, so that name is linked first. */
+/*
+ * Verifies the i-th file of the open snapshot. transfer_verify() looks for a table under the name that a receiver gives
+ * it, so that name is linked first.
+ */
 Status
 snapshot_verify(const TransferList *list, uint64_t i)
 {

@@ -39,8 +39,8 @@ is_first_map(const Coordinator *h)
 }
 
 /*
- * A shard also waits until the map says that the coordinator has run. So each shard that has served knows that all
- * others have run.
+ * Decides whether the first start of the shard `id` is confirmed, or the shard has lost its data. A shard also waits
+ * until the map says that the coordinator has run. So each shard that has served knows that all others have run.
  */
 FirstStart
 first_start_of(const Coordinator *own, uint16_t id)
@@ -233,7 +233,10 @@ first_start_compare(uint32_t generation, uint16_t id, const Coordinator *other)
 	return st;
 }
 
-/* A refusal here also keeps the reporting shard from replacing its users with those of this empty directory. */
+/*
+ * Checks a shard's report for signs that this shard has lost its data. A refusal here also keeps the reporting shard
+ * from replacing its users with those of this empty directory.
+ */
 Status
 first_start_check_report(Coordinator *own, uint64_t version, const Reporter *from)
 {

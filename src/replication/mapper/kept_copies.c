@@ -39,7 +39,7 @@ typedef struct Inquiry {
 	uint16_t asked;
 	Status answered;
 	bool is_silent[SHARD_ID_MAX + 1];
-	/* Why the last range that was found unsafe is so. */
+	/* The reason why the last range that was found unsafe is unsafe. */
 	char why[STATUS_DETAIL_MAX];
 } Inquiry;
 

@@ -73,8 +73,8 @@ refuse_newer_shard(void)
 }
 
 /*
- * A reporting shard that cannot be asked gets the restored coordinator's map all the same, because only then does it
- * report its address.
+ * At a restored coordinator, checks the report of a shard that has an older map. A reporting shard that cannot be asked
+ * gets the coordinator's map all the same, because only then does it report its address.
  */
 Status
 rejoin_check_report(const Coordinator *own, const Reporter *from)

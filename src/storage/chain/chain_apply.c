@@ -41,8 +41,8 @@ chain_open(ChainSpan span)
 }
 
 /*
- * A process that counted keys during the chain saw its writes counted, but not their effect. Counting the writes again
- * makes it notice the change.
+ * Counts the chain's writes again when it takes effect. A process that counted keys during the chain saw those writes
+ * counted, but not their effect, and notices the change in this way.
  */
 static void
 count_writes_again(const ChainShared *c)

@@ -169,7 +169,10 @@ chain_reserve_space(ChainSpan span, uint64_t extra)
 	return st == ST_NO_SPACE ? chain_check_own_space(span.end, extra) : st;
 }
 
-/* A follower cannot refuse a chain. So it takes the space, or what there is of it, when it meets the first record. */
+/*
+ * Reserves disk space for an open chain at a follower. A follower cannot refuse a chain, so it takes the space, or what
+ * there is of it, when it meets the first record.
+ */
 static void
 reserve_on_follower(void)
 {

@@ -78,7 +78,7 @@ raise_position(_Atomic uint64_t *word, Lsn position, uint32_t generation)
 		;
 }
 
-/* A writer raises `unseen_from` first. So a mixture of two chains is an empty range. */
+/* A writer raises `unseen_from` first. So a reader that mixes the bounds of two chains gets an empty range. */
 Lsn
 chain_visible_end(Lsn commit)
 {

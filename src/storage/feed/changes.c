@@ -249,7 +249,7 @@ enter_record(Feed *f, const WalRecord *rec)
 	return shard_step_of(rec, &s) && s.kind == STEP_OWN ? enter_own(f, &s) : ST_OK;
 }
 
-/* A page that is nearly full ends between two changes, so small changes are not cut. */
+/* Ends the page between two writes if it is nearly full, so that small changes are not cut. */
 static Status
 between_writes(Feed *f)
 {

@@ -9,7 +9,7 @@
 #include "storage/chunks.h"
 #include "storage/message.h"
 
-/* What an event counts in a page besides its bytes. */
+/* The bytes that an event counts in a page besides its own. */
 #define EVENT_OVERHEAD 64
 
 /* Does the cursor ask for the current write's change of this key? */

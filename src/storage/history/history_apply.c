@@ -226,7 +226,10 @@ apply_compact(Lsn below, Lsn version)
 	atomic_store(&kvs->history.compacted, below);
 }
 
-/* In a store that has had no write yet, history has everything from the log's first position on. */
+/*
+ * Sets where history begins, if it has not begun yet. In a store that has had no write yet, history has everything from
+ * the log's first position on.
+ */
 static void
 apply_beginning(LogPoint before, bool first_write)
 {

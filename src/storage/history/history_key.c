@@ -90,7 +90,10 @@ skip_move(const KeyWalk *w, Lsn *at)
 	return ST_OK;
 }
 
-/* The chunks of a string are complete at the end of the write, or of the move, that has put its head. */
+/*
+ * Joins the chunks of a past string into its value. They are complete at the end of the write, or of the move, that has
+ * put the string's head.
+ */
 static Status
 join_chunks(const KeyWalk *w, Entry *e)
 {
@@ -128,7 +131,7 @@ visit_put(const KeyWalk *w, Lsn version, uint64_t expire_ms)
 			return ST_OK;
 	}
 	KV_TRY(visit_end(w, &event.entry));
-	/* Last, because the look-ups above may reuse the memory of a value. */
+	/* Get the value last, because the lookups above may reuse the memory of a value. */
 	KV_TRY((w->asked->values ? superversion_get : superversion_peek)(read_superversion(), w->asked->key,
 																	 version + 1, &event.entry));
 	KV_TRY(join_chunks(w, &event.entry));

@@ -30,7 +30,10 @@ given_key(Slice key)
 	return key.len > before ? slice_of(key.data + before, key.len - before) : slice_of(NULL, 0);
 }
 
-/* A put whose deadline has already passed acts as a deletion, so it does not count as plain. */
+/*
+ * Returns true for a put of a string without a condition or lease. A put whose deadline has already passed acts as a
+ * deletion, so it does not count as plain.
+ */
 static bool
 is_plain_put(const Op *op)
 {

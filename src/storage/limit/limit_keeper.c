@@ -420,7 +420,7 @@ continue_walk(Keeper *k, Meter *m)
 	return ST_OK;
 }
 
-/* The meter has followed the log. Writers and evictions are about to rely on its size. */
+/* Asserts a meter's invariants. It has followed the log, and writers and evictions are about to rely on its size. */
 static void
 assert_before_publishing(const Meter *m, uint64_t admitted)
 {
@@ -456,7 +456,10 @@ keep_limit(Keeper *k, Meter *m, uint64_t admitted)
 	return ST_OK;
 }
 
-/* The table of uses gets half of eviction_memory, and the samples a quarter, because one may double within a step. */
+/*
+ * Divides eviction_memory. The table of uses gets half, and the caches' samples a quarter, because a sample may double
+ * within a step.
+ */
 static Status
 share_memory(Keeper *k)
 {
@@ -623,7 +626,10 @@ measure(Keeper *k)
 	return ST_OK;
 }
 
-/* Deadlines go by the leader's clock, because log time stands still while all writes are refused. */
+/*
+ * Runs one step of keeping the size limits. Deadlines go by the leader's clock, because log time stands still while all
+ * writes are refused.
+ */
 static Status
 take_step(Keeper *k, uint32_t generation)
 {

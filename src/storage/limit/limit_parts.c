@@ -17,7 +17,10 @@
 /* The most parts that one scan looks at. */
 #define SUM_PARTS_MAX 262144
 
-/* A quota protects the disk, so it always counts what is stored. */
+/*
+ * Returns true if this limit counts sizes as Redis would. Only a cache can: a quota protects the disk, so it always
+ * counts what is stored.
+ */
 static bool
 counts_as_redis(const SizeLimit *l)
 {

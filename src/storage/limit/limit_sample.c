@@ -61,7 +61,10 @@ sample_recall(const Sample *s, Slice key, uint64_t now_ms, Entry *out)
 	return k->typed || k->leased ? ST_BUSY : ST_OK;
 }
 
-/* This counts capacities, because buffers double when they grow, and keep their size when keys leave. */
+/*
+ * Returns the memory that the sample takes. This counts capacities, because buffers double when they grow, and keep
+ * their size when keys leave.
+ */
 size_t
 sample_bytes(const Sample *s)
 {

@@ -132,7 +132,10 @@ size_limits_had_no_sync(void)
 	return limit_shared != NULL && atomic_load(&limit_shared->newest_early) != 0;
 }
 
-/* A limit keeps its measured size if the change leaves it the same keys. */
+/*
+ * Records which limits differ between the old table and the new one. A limit keeps its measured size if the change
+ * leaves it the same keys.
+ */
 static void
 note_changes(const SizeLimits *old, const SizeLimits *t)
 {

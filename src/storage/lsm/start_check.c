@@ -41,7 +41,10 @@ note_name(void *arg, const char *name)
 	return buf_append(&l->numbers.buf, &number, sizeof number);
 }
 
-/* A missing folder counts as empty: a copy through an object store has no empty folders. */
+/*
+ * Lists the numbers of the files in a folder, in ascending order. A missing folder counts as empty: a copy through an
+ * object store has no empty folders.
+ */
 static Status
 list_folder(const char *folder, Listing *l)
 {
@@ -143,7 +146,10 @@ take_last(Buf *list, void *out, size_t size)
 	memcpy(out, list->data + list->len, size);
 }
 
-/* A file that a compaction has dropped since the start needs no check. */
+/*
+ * Checks the next table or value file that is still unchecked. A file that a compaction has dropped since the start
+ * needs no check.
+ */
 static Status
 check_next(void)
 {

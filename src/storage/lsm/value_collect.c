@@ -49,7 +49,10 @@ end_batch(void)
 	gc.copied = 0;
 }
 
-/* Collection and the other compactions share the worker by the bytes that they write, so that neither starves. */
+/*
+ * Returns true if the garbage collection of value files runs before the next compaction. The two share the worker by
+ * the bytes that they write, so that neither starves.
+ */
 static bool
 goes_before_compaction(GcNeed need)
 {

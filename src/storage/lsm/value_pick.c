@@ -330,7 +330,10 @@ gc_batch_free(GcBatch *batch)
 
 /* ---- its steps */
 
-/* Neighbouring tables are rewritten together, because each step makes a value file, which would otherwise be tiny. */
+/*
+ * Picks the tables for one step of a collection, beginning with the table `first`. Neighbouring tables are rewritten
+ * together, because each step makes a value file, which would otherwise be tiny.
+ */
 static Pick
 step_from(const PickConfig *c, const Version *v, const GcBatch *batch, uint64_t room, uint32_t level,
 		  uint32_t first)

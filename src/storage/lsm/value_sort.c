@@ -88,7 +88,10 @@ is_too_wide(const ValueFileInfo *file, const Use *use)
 	return width > (double) value_file_tables * (use->is_from_above ? 1 : SETTLED_TIMES);
 }
 
-/* Work that is to free space sorts nothing, because sorting takes space until the last part of a file is copied. */
+/*
+ * Returns true if this compaction may sort value files that are settled. Work that is to free space sorts nothing,
+ * because sorting takes space until the last part of a file is copied.
+ */
 static bool
 may_sort_settled_files(const Version *v, const Pick *p, const LsmSpace *space)
 {

@@ -260,7 +260,10 @@ reasons_to_wake(const WaitSleep *how, uint64_t now)
 	return woken;
 }
 
-/* A connection that cannot be polled counts as ready: its next call says what is wrong. */
+/*
+ * Returns true if the connection has input. One that cannot be polled counts as ready: its next call says what is
+ * wrong.
+ */
 static bool
 has_input(const Conn *conn)
 {

@@ -308,7 +308,10 @@ sweep_generation(Sweeper *w)
 	return done ? buf_set(&w->pass->next, slice_buf(&w->end)) : ST_OK;
 }
 
-/* A generation with a damaged block stays as it is. The clients of its collection get that error. */
+/*
+ * Sweeps the present generation of a collection, or skips it if it has a damaged block. The clients of that collection
+ * get the error.
+ */
 static Status
 sweep_unless_damaged(Sweeper *w)
 {
@@ -372,7 +375,7 @@ gather(Sweeper *w)
 	return ST_OK;
 }
 
-/* A clock that counts the time in which the process computes or waits for the disk, but not for a processor. */
+/* Returns a clock that counts the time in which the process computes or waits for the disk, but not for a processor. */
 static uint64_t
 working_ns(void)
 {
@@ -460,7 +463,10 @@ continue_pass(Sweeper *w, Pass *pass, uint64_t *nap_us)
 	return ST_OK;
 }
 
-/* While nothing is written and nothing expires, another pass would find nothing. */
+/*
+ * Begins a pass of the sweeper if one is due. While nothing is written and nothing expires, another pass would find
+ * nothing.
+ */
 static Status
 begin_pass_if_due(Sweeper *w)
 {
@@ -551,7 +557,7 @@ expire_due_hashes(Sweeper *w, uint64_t *nap_us)
 
 /* ---- the process */
 
-/* What a failed step has passed over is left to a new pass through everything. */
+/* Resets the sweeper after a failed step. What that step has skipped is left to a new pass through all parts. */
 static void
 start_again(Sweeper *w)
 {

@@ -88,7 +88,7 @@ close_down_to(int n)
 		close_file(files.oldest);
 }
 
-/* Without memory for more buckets, the old ones only get longer chains. */
+/* Doubles the buckets of the table of open files. Without memory for that, the old ones only get longer chains. */
 static void
 grow_buckets(void)
 {

@@ -112,7 +112,9 @@ latest_time(Snapshot *s)
 	return now > last_log_time ? now : last_log_time;
 }
 
-/* *e is the key's entry before an operation of the tail, and becomes the one after it. */
+/*
+ * Applies one operation of the unapplied log to *e, which is the key's entry before it and becomes the entry after it.
+ */
 static Status
 follow_op(Ahead *a, Snapshot *s, const TailOp *found, bool with_value, Entry *e)
 {

@@ -80,7 +80,7 @@ wal_defer_has_time(void)
 Lsn
 wal_synced(void)
 {
-	/* Load this first: a flush joins the backlog before it raises this. */
+	/* Load the durable position first: a flush joins the backlog before it raises that position. */
 	Lsn durable = wal_durable();
 
 	return wal_has_backlog() ? min_u64(backlog_start(), durable) : durable;

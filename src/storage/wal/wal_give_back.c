@@ -21,7 +21,7 @@
 #include "ipc/stop_point.h"
 #include "wal_internal.h"
 
-/* Less old log than this frees no large page. */
+/* Giving back less old log than this frees no large page. */
 #define WORTH_BYTES (UINT64_C(2) << 20)
 
 void

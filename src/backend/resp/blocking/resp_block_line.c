@@ -185,8 +185,8 @@ block_claim_element(RespClient *k, int first)
 }
 
 /*
- * If the copy shows no element, the try at the leader is skipped. That saves a round trip, whose outcome a failover
- * could leave unknown.
+ * If the follower's copy shows no element, the try at the leader is skipped. That saves a round trip, whose outcome a
+ * failover could leave unknown.
  */
 bool
 block_look_at_copy(RespClient *k)

@@ -195,7 +195,10 @@ block_tried_here(RespClient *k, size_t out_start, bool found_nothing)
 	return keep_answer(k, out_start);
 }
 
-/* A try without an answer was refused, because the lead or its keys have moved. */
+/*
+ * Commits the try of a blocking command, and uses its answer. A try without an answer was refused, because leadership
+ * or its keys have moved.
+ */
 Status
 block_commit(RespClient *k)
 {

@@ -225,7 +225,10 @@ cmd_kvd_try(RespClient *k, const RespRequest *r)
 	return st;
 }
 
-/* KVD RECALL has no keys for routing, because a receipt stays in the shard that has run the try. */
+/*
+ * Runs KVD RECALL, which looks up the receipt of a try. It has no keys for routing, because a receipt stays in the
+ * shard that has run the try.
+ */
 static Status
 cmd_kvd_recall(RespClient *k, const RespRequest *r)
 {
@@ -260,7 +263,10 @@ resp_would_answer(RespClient *k, RespRequest *r, bool again)
 	return current.passed + 1;
 }
 
-/* KVD AWAIT pops nothing, so a client that leaves meanwhile loses no element, and a lost answer does no harm. */
+/*
+ * Runs KVD AWAIT, which waits for the keys of a blocking command. It pops nothing, so a client that leaves meanwhile
+ * loses no element, and a lost answer does no harm.
+ */
 static Status
 cmd_kvd_await(RespClient *k, const RespRequest *r)
 {

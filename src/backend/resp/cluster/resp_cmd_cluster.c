@@ -398,7 +398,7 @@ own_slots(void)
 	return slots;
 }
 
-/* A node knows only of its own shard whether it has a leader. */
+/* Runs CLUSTER INFO. A node can tell only for its own shard whether that has a leader. */
 static Status
 cmd_cluster_info(RespClient *k, const RespRequest *r)
 {
@@ -496,7 +496,7 @@ count_slot(RespClient *k, uint16_t slot, uint64_t *count)
 	return st;
 }
 
-/* As in Redis, the count is 0 for a slot of another shard. */
+/* Runs CLUSTER COUNTKEYSINSLOT. As in Redis, the count is 0 for a slot of another shard. */
 static Status
 cmd_cluster_countkeysinslot(RespClient *k, const RespRequest *r)
 {

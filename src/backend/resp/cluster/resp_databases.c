@@ -29,7 +29,7 @@ is_in_further_database(const RespClient *k, const RespRequest *r)
 	return k->database != 0 && (r->command->flags & RESP_ALL_DATABASES) == 0;
 }
 
-/* A database that is whole now may be divided when the request arrives. */
+/* A database that is in one shard now may be divided among shards by the time the request arrives. */
 bool
 resp_is_for_one_shard(const RespClient *k, const RespRequest *r)
 {

@@ -77,7 +77,7 @@ bit_of(uint16_t shard)
 	return UINT64_C(1) << shard % 64;
 }
 
-/* The shards to which this one has given slots. */
+/* Returns a bit for each shard to which this shard has given hash slots. */
 static uint64_t
 receivers(void)
 {

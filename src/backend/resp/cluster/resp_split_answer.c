@@ -64,7 +64,10 @@ answer_unknown(RespClient *k, const SplitFailure *f)
 					   RESP_SHOWN(resp_shard_name(f->shard)), (int) why.len, (const char *) why.data));
 }
 
-/* As on one node, the last value does not count for command_memory. */
+/*
+ * Answers with the array of the values of all pieces. As on one node, the last value does not count against
+ * command_memory.
+ */
 static Status
 answer_elements(RespClient *k, const SplitCommand *c)
 {

@@ -92,7 +92,10 @@ pieces_asked_of(const SplitCommand *c, uint16_t shard)
 	return n;
 }
 
-/* A single message goes as KVD PUBLISH, which shards without KVD BATCH know, too. */
+/*
+ * Returns true if the subrequest is sent without KVD BATCH around it. A single message goes as KVD PUBLISH, which
+ * shards without KVD BATCH know, too.
+ */
 static bool
 sends_bare_command(const RespSplit *s)
 {
@@ -332,7 +335,10 @@ take_answer(const RespClient *k, SplitCommand *c, uint16_t shard, Slice answer)
 	return ST_OK;
 }
 
-/* The shard may have run only the first commands of a pipeline. */
+/*
+ * Distributes a shard's answers among the commands of the round. The shard may have run only the first commands of a
+ * pipeline.
+ */
 static Status
 take_answers(RespClient *k, const RouteQuestion *q)
 {
@@ -353,7 +359,7 @@ take_answers(RespClient *k, const RouteQuestion *q)
 	return ST_OK;
 }
 
-/* A removed shard has no subscribers. */
+/* Gives the commands for a removed shard the answer 0, because such a shard has no subscribers. */
 static Status
 skip_removed_shard(const RespClient *k, uint16_t shard)
 {

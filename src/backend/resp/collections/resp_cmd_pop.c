@@ -29,7 +29,7 @@ blocks(const RespRequest *r)
 	return (r->command->flags & RESP_BLOCKS) != 0;
 }
 
-/* The command's name without the B of one that blocks. */
+/* Returns the command's name, without the leading B if it is a blocking command. */
 static const char *
 plain_name(const RespRequest *r)
 {

@@ -73,7 +73,10 @@ put_all(RespClient *k, Collection *c)
 	return resp_walk_elements(c, fields_each_name, resp_put_member, k);
 }
 
-/* Saving an empty set deletes the key, and its parts go as after DEL. That is cheaper than to remove each member. */
+/*
+ * Answers with all members of the set, and deletes it. Saving an empty set deletes the key, and its parts are removed
+ * as after DEL. That is cheaper than removing each member.
+ */
 static Status
 pop_all(RespClient *k, Collection *c)
 {

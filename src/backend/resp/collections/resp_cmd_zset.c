@@ -279,7 +279,7 @@ cmd_zrevrank(RespClient *k, const RespRequest *r)
 	return answer_rank(k, r, true);
 }
 
-/* ElementVisit. ZSCAN gives scores as strings in both versions of the protocol. */
+/* An ElementVisit that appends the score as a string, as ZSCAN gives it in both versions of the protocol. */
 static Status
 put_score_as_string(void *client, const Element *e)
 {

@@ -163,7 +163,10 @@ add_to_union(void *combination, const Element *e)
 	return add_to_result(combination, e->member, walked_score(combination, e));
 }
 
-/* ElementVisit, for the first source: an intersection needs the member in all others, and a difference in none. */
+/*
+ * An ElementVisit for the first source. It adds the member to the result if all other sources have it (intersection),
+ * or if none has (difference).
+ */
 static Status
 add_if_others_agree(void *combination, const Element *e)
 {

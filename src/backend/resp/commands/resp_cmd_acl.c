@@ -164,7 +164,9 @@ answer_or_refuse(RespClient *k, size_t sigil, Status st)
 	return resp_refuse(k, st);
 }
 
-/* A user that is deleted meanwhile is left out. */
+/*
+ * Appends the names of all users, or with `with_rules` their ACL lines. A user that is deleted meanwhile is left out.
+ */
 static Status
 put_users(RespClient *k, bool with_rules, Buf *names)
 {

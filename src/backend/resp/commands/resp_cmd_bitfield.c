@@ -199,7 +199,7 @@ read_excerpt(OpenString *s, Excerpt *x)
 	return buf_set(&x->new, slice_buf(&x->old));
 }
 
-/* Nothing is written if the string stays as it is. */
+/* Writes the changed bytes of the excerpt back to the string. Nothing is written if the string stays as it is. */
 static Status
 write_excerpt(OpenString *s, Excerpt *x, size_t length)
 {

@@ -198,8 +198,8 @@ find_bit(OpenString *s, bool bit, uint64_t from, uint64_t to, int64_t *found)
 }
 
 /*
- * Without an end argument, the string counts as followed by zeros. So in a string of ones, the first 0 is after its
- * end.
+ * Runs BITPOS. Without an end argument, the string counts as followed by zeros. So in a string of ones, the first 0 is
+ * after its end.
  */
 static Status
 cmd_bitpos(RespClient *k, const RespRequest *r)

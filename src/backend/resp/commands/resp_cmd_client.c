@@ -85,7 +85,10 @@ entry_of_client(const ConnectionView *v)
 			   : (RespClientEntry){ .queued = -1, .version = 2 };
 }
 
-/* Spaces separate the fields, so no value may have one. */
+/*
+ * Appends " name=value" to a line of CLIENT LIST. Spaces separate the fields, so spaces and control characters in the
+ * value become underscores.
+ */
 static Status
 put_word(Buf *b, const char *name, const char *value)
 {

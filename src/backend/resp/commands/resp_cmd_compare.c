@@ -58,7 +58,7 @@ delete_if(RespClient *k, Slice key, Slice value, const RespComparison *c)
 	return resp_int(k, holds);
 }
 
-/* Redis does not look at the condition for an absent key. */
+/* Runs DELEX. As in Redis, the condition is not examined if the key is absent. */
 static Status
 cmd_delex(RespClient *k, const RespRequest *r)
 {

@@ -65,7 +65,10 @@ tell_cluster(char room[VALUE_MAX])
 	return room;
 }
 
-/* All processes of a node work in the data directory. */
+/*
+ * Returns the value of Redis' parameter `dir`. That is the working directory, since all processes of a node work in the
+ * data directory.
+ */
 static const char *
 tell_dir(char room[VALUE_MAX])
 {
@@ -86,7 +89,10 @@ tell_socket(char room[VALUE_MAX])
 	return room;
 }
 
-/* A data directory of kvd-redis-server has a cache of the same size in each database. */
+/*
+ * Returns the value of Redis' parameter maxmemory: the size of the cache of database 0, or 0. A data directory of
+ * kvd-redis-server has a cache of the same size in each database.
+ */
 static const char *
 tell_maxmemory(char room[VALUE_MAX])
 {

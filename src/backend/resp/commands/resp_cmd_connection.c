@@ -262,7 +262,9 @@ cmd_kvd_shard(RespClient *k, const RespRequest *r)
 	return resp_ok(k);
 }
 
-/* KVD TERM: a follower asks whether the leader that has answered its client's SETs still leads (rule Z4). */
+/*
+ * Runs KVD TERM, by which a follower asks whether the leader that has answered its client's SETs still leads (rule Z4).
+ */
 static Status
 cmd_kvd_term(RespClient *k, const RespRequest *r)
 {

@@ -34,8 +34,8 @@ flush_range(RespClient *k, int database)
 }
 
 /*
- * A second range deletion removes the parts of the database, which saves the sweeper that work. MULTI must not do so:
- * a record deletes its ranges first, and that would include what has been staged for it.
+ * Flushes a database, and removes the parts of its collections by a second range deletion, which saves the sweeper that
+ * work. MULTI must not do so: a record deletes its ranges first, and that would include what has been staged for it.
  */
 static Status
 flush_with_parts(RespClient *k, int database)

@@ -223,7 +223,7 @@ store_payload(Restore *q)
 	return resp_save(t.collection, CAUSE_RESTORE);
 }
 
-/* The payload is read twice, so that a damaged one is refused before anything is written. */
+/* Runs RESTORE. The payload is read twice, so that a damaged one is refused before anything is written. */
 static Status
 cmd_restore(RespClient *k, const RespRequest *r)
 {

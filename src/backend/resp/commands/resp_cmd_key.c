@@ -21,7 +21,7 @@ cmd_del(RespClient *k, const RespRequest *r)
 	return st == ST_OK ? ST_OK : resp_refuse(k, st);
 }
 
-/* EXISTS, TOUCH: a key counts as often as it is named. */
+/* Runs EXISTS and TOUCH. A key counts as often as it is named. */
 static Status
 cmd_exists(RespClient *k, const RespRequest *r)
 {
@@ -86,7 +86,7 @@ cmd_object_encoding(RespClient *k, const RespRequest *r)
 	return resp_text(k, integer_parse(start, &n) ? "int" : start.len <= EMBSTR_MAX ? "embstr" : "raw");
 }
 
-/* KVD VERIFY key: answers how many parts the collection has. */
+/* Runs KVD VERIFY key, which checks a collection and answers how many parts it has. */
 static Status
 cmd_kvd_verify(RespClient *k, const RespRequest *r)
 {

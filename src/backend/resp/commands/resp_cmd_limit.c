@@ -173,7 +173,10 @@ add_shard(RespClient *k, uint16_t shard, Listing *all)
 	return ST_OK;
 }
 
-/* A shard that does not answer leaves the sizes unknown. The map may be replaced while one is asked. */
+/*
+ * Asks each other shard for the sizes of its limits. A shard that does not answer leaves the sizes unknown. The shard
+ * map may be replaced while one is asked.
+ */
 static void
 add_other_shards(RespClient *k, Listing *all)
 {

@@ -450,7 +450,7 @@ resp_multi_executes_script(const RespClient *k)
 	return false;
 }
 
-/* A move may have separated the keys since they were queued, or there were no shards then. */
+/* Checks the shard of the queued keys again: a move may have separated them, or there were no shards at first. */
 static Status
 check_keys_again(RespClient *k)
 {
@@ -496,7 +496,7 @@ between_commands(Txn *t, RespClient *k, const Queued *done, uint64_t until_ns)
 					   EXEC_MS_MAX / 1000);
 }
 
-/* KVD ONCE has to come first, because an existing receipt ends the transaction as a changed key of WATCH does. */
+/* Runs KVD ONCE, which must be first in MULTI: an existing receipt for its retry id aborts like a changed WATCH. */
 static Status
 cmd_kvd_once(RespClient *k, const RespRequest *r)
 {

@@ -136,8 +136,8 @@ cmd_role(RespClient *k, const RespRequest *r)
 }
 
 /*
- * Scripts take the closed connection for the end of the server. So the launcher gets a copy of the socket, and keeps it
- * until it has written the last dump and exits.
+ * Asks the launcher to stop the server. Shell scripts take the closed connection for the end of the server. So the
+ * launcher gets a copy of the socket, and keeps it until it has written the last dump and exits.
  */
 static Status
 ask_launcher_to_stop(RespClient *k, const char *dump)
@@ -156,7 +156,10 @@ ask_launcher_to_stop(RespClient *k, const char *dump)
 	return ST_OK;
 }
 
-/* A stop syncs the log, so the options concern only the dump. As in Redis, the answer is the closed connection. */
+/*
+ * Runs SHUTDOWN. A stop syncs the log, so the options concern only the dump. As in Redis, the answer is the closed
+ * connection.
+ */
 static Status
 cmd_shutdown(RespClient *k, const RespRequest *r)
 {

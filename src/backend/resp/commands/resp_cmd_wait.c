@@ -373,7 +373,10 @@ continue_wait(RespClient *k, const RespRequest *r)
 	return is_refused ? resp_error(k, "UNBLOCKED client unblocked via CLIENT UNBLOCK") : answer(&q, st);
 }
 
-/* If another node has sent the request, that node has already shortened the timeout. */
+/*
+ * Returns when the first round of a WAIT ends. If another node has sent the request, that node has already shortened
+ * the timeout.
+ */
 static uint64_t
 end_of_first_round(const RespClient *k)
 {

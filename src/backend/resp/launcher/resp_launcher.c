@@ -16,7 +16,7 @@
 /* The longest sleep, in ms, because a signal to stop may come just before it. */
 #define LOOK_MS 200
 
-/* The launcher writes one line of the Redis protocol, in one piece. */
+/* Waits for the launcher's answer, which is one line of the Redis protocol, written in one piece. */
 static Status
 await_answer(int fd, char answer[LAUNCHER_ANSWER_MAX])
 {

@@ -115,7 +115,7 @@ resp_is_offered(const RespCommand *c)
 	return r == NULL || r->name.len > 0;
 }
 
-/* As in Redis, a later line sees the names that the earlier ones have given. */
+/* Applies one line of rename-command. As in Redis, a later line sees the names that the earlier ones have given. */
 static Status
 rename_command(const char *from, const char *to)
 {

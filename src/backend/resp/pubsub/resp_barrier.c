@@ -50,7 +50,7 @@ make_due(RespClient *k, bool own_shard, bool other_shards)
 	if (b->step == BARRIER_NONE)
 		*b = (Barrier){ .step = BARRIER_DUE, .shard_table = shard_number() };
 	b->write_end = k->client.in_at;
-	/* A gateway gets all events in the way of other shards' events. */
+	/* A gateway receives all events as if they came from other shards. */
 	b->own_shard |= own_shard && !node_is_gateway();
 	b->other_shards |= other_shards || node_is_gateway();
 	b->at_follower |= route_to_leader(&k->router, false);
@@ -189,7 +189,7 @@ resp_barrier_resume(RespClient *k)
 	return k->tracking->barrier.step > BARRIER_DUE ? resp_barrier_pass(k) : ST_OK;
 }
 
-/* While a command blocks, earlier answers and the invalidations of others' writes have to leave. */
+/* While a command blocks, earlier answers and the invalidations for other clients' writes still have to be sent. */
 void
 resp_barrier_leave(RespClient *k, bool is_parked)
 {

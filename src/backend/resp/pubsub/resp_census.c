@@ -63,7 +63,10 @@ open_questions(RespClient *k, const Census *c)
 	return st;
 }
 
-/* A shard that has been removed, or runs an older release, is left out. */
+/*
+ * Adds a shard's counts of subscribers to the census. A shard that has been removed, or runs an older release, is left
+ * out.
+ */
 static Status
 add_answer(Census *c, const RouteQuestion *q)
 {
@@ -82,7 +85,7 @@ add_answer(Census *c, const RouteQuestion *q)
 	return ST_OK;
 }
 
-/* A transaction and a script cannot wait for other shards. */
+/* Inside a transaction or a script, only this shard is counted, because they cannot wait for other shards. */
 Status
 resp_census(RespClient *k, Census *c)
 {

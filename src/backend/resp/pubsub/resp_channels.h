@@ -36,7 +36,7 @@ void resp_channels_shmem_init(void *mem, int slots);
  * Returns BATCH_TOO_LARGE, with *member 0, if the user's share of the table is used up.
  */
 KV_CHECK Status resp_channels_join(SubscriptionKind kind, Slice name, uint32_t *member);
-/* Returns BATCH_TOO_LARGE, with a detail that begins with RESP_CHANNELS_FULL. */
+/* Returns BATCH_TOO_LARGE for a full table of subscriptions, with a detail that begins with RESP_CHANNELS_FULL. */
 Status resp_channels_full(void);
 #define RESP_CHANNELS_FULL "all clients together"
 /* Takes a subscriber out of the counts. Only the process that has added it may call this. A member of 0 is ignored. */

@@ -19,7 +19,7 @@
 #include "resp_listeners.h"
 #include "resp_receipt.h"
 
-/* The last two arguments are the channel and the message. */
+/* Checks the channel and the message of a publish, which are the request's last two arguments. */
 static Status
 check_message(const RespRequest *r, ChannelSpace space)
 {

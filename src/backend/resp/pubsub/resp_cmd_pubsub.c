@@ -171,7 +171,10 @@ take_kind(Slice word, SubscriptionKind *kind)
 	return true;
 }
 
-/* KVD CENSUS. Any client can claim to be a node, so it gets only the names that its user may read. */
+/*
+ * Runs KVD CENSUS, by which a node asks for this shard's subscriber counts. Any client can claim to be a node, so it
+ * gets only the names that its user may read.
+ */
 static Status
 cmd_census(RespClient *k, const RespRequest *r)
 {
@@ -197,7 +200,7 @@ cmd_census(RespClient *k, const RespRequest *r)
 	return st;
 }
 
-/* KVD LISTEN COUNTS serial [kind count name ...]. A full table does not keep the other counts from falling. */
+/* Runs KVD LISTEN COUNTS serial [kind count name ...]. If the table is full, the counts that fall are still applied. */
 static Status
 take_counts(RespClient *k, const RespRequest *r)
 {

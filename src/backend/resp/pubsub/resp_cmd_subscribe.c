@@ -227,7 +227,10 @@ cmd_subscribe(RespClient *k, const RespRequest *r)
 
 /* ---- unsubscribing */
 
-/* What was published before this command still arrives, also on a follower that is a little behind. */
+/*
+ * Ends subscriptions of the client. Messages that were published before this command still arrive, also on a follower
+ * that is a little behind.
+ */
 static Status
 unsubscribe(RespClient *k, const RespRequest *r, const Slice *names, size_t n)
 {

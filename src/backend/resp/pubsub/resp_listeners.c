@@ -111,7 +111,10 @@ resp_listeners_expect(RespClient *k, uint64_t serial)
 	return ST_OK;
 }
 
-/* A pool backend lowers its counts before it leaves. So its link has broken if some are left. */
+/*
+ * Forgets the subscribers that a closed connection has reported. A pool backend lowers its counts before it leaves, so
+ * if some are left, its link has broken.
+ */
 void
 resp_listeners_end(RespClient *k)
 {

@@ -206,7 +206,10 @@ take_answer(ShardStream *s, Slice answer)
 	return ST_OK;
 }
 
-/* Until a shard is upgraded, clients get what they got from the older release: only their own shard's events. */
+/*
+ * Handles a failed request for another shard's events. Until that shard is upgraded, clients get what they got from the
+ * older release: only their own shard's events.
+ */
 static void
 take_failure(ShardStream *s, Status why)
 {

@@ -380,7 +380,9 @@ put_sentinel_messages(RespClient *k)
 	return ST_OK;
 }
 
-/* A pattern that was subscribed before the login, or during an upgrade, gets messages from the log once it can. */
+/*
+ * Lets patterns get messages from the log once they can, if they were subscribed before the login or during an upgrade.
+ */
 static void
 connect_patterns(RespClient *k)
 {
@@ -402,7 +404,7 @@ connect_patterns(RespClient *k)
 	}
 }
 
-/* A shard channel whose slot has moved away is unsubscribed, so that the client subscribes at the new shard. */
+/* Unsubscribes the shard channels whose slots have moved away, so that the client subscribes at the new shard. */
 static Status
 leave_moved_channels(RespClient *k)
 {

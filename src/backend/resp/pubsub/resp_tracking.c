@@ -105,7 +105,7 @@ resp_tracking_begin(RespClient *k, const TrackingOptions *o)
 	return ST_OK;
 }
 
-/* Redis tracks names, whatever their database is. */
+/* Visits the prefix's range in each database, because Redis tracks key names whatever their database is. */
 static Status
 visit_prefix(RespClient *k, Slice prefix, FeedRangeVisit visit)
 {
@@ -251,7 +251,10 @@ track_request(RespClient *k, const RespRequest *r, int database)
 		resp_feed_hurry(k);
 }
 
-/* As in Redis, CLIENT CACHING outlasts other CLIENT commands, and covers a whole MULTI. */
+/*
+ * Returns true if this command uses up a CLIENT CACHING. As in Redis, that outlasts other CLIENT commands, and covers a
+ * whole MULTI.
+ */
 static bool
 uses_up_caching(const RespClient *k, const RespCommand *c)
 {
@@ -515,7 +518,10 @@ invalidate_by_prefix(RespClient *k, Slice *name, size_t n)
 	return ST_OK;
 }
 
-/* BCAST has one message for each prefix, and the default mode one for each key. */
+/*
+ * Sends invalidations for the tracked keys that have changed. BCAST has one message for each prefix, and the default
+ * mode one for each key.
+ */
 static Status
 invalidate_changed(RespClient *k, Buf *names)
 {

@@ -62,7 +62,10 @@ builtin_of(const ScriptDigest *d)
 	return resp_builtin_of_digest(slice_str(digits));
 }
 
-/* A script also runs when its text cannot be stored. EVALSHA then asks for the text again. */
+/*
+ * Stores a script's text if that is allowed and possible. The script also runs when it is not: EVALSHA then asks for
+ * the text again.
+ */
 static Status
 store_if_possible(RespClient *k, const ScriptDigest *d, Slice text, bool for_good)
 {

@@ -75,7 +75,10 @@ await_shards(RespClient *k, const RespRequest *unused)
 	return st;
 }
 
-/* A leader does not ask itself, because that would take a connection, and slow scripts may have used them up. */
+/*
+ * Kills the running script or function at the leader of each shard. A leader does not ask itself, because that would
+ * take a connection, and slow scripts may have used them up.
+ */
 static Status
 kill_everywhere(RespClient *k, const RespRequest *r, RespRunning what)
 {

@@ -118,7 +118,7 @@ take_word(const uint8_t *line, size_t end, size_t *at, Buf *out)
 	return quote == 0;
 }
 
-/* The words are copied, so the line stays as it came and can be parsed again. */
+/* Parses an inline request. The words are copied, so the line stays as it came and can be parsed again. */
 static RespFound
 parse_words(RespParser *p, Slice in, size_t *used)
 {

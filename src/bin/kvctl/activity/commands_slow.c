@@ -140,7 +140,7 @@ show_for_people(Ctl *ctl, const kv_answer *entries)
 static void
 show_for_programs(Ctl *ctl, const kv_answer *entries)
 {
-	/* Programs may count the columns of the other formats. */
+	/* Programs may count the columns of the other formats, so only JSON and tables get further ones. */
 	int n = ctl->out.format == FORMAT_JSON || output_is_table(&ctl->out) ? SLOW_COLUMNS : SLOW_FIRST_COLUMNS;
 	Cell cells[SLOW_COLUMNS];
 

@@ -189,7 +189,10 @@ csv_look(Slice sample, bool whole, char delimiter, CsvLook *out)
 	return st;
 }
 
-/* A word above a column of numbers suggests a heading. Fewer than two rows of numbers are no evidence. */
+/*
+ * Returns true if the first row looks like a heading, because it has a word above a column of numbers. Fewer than two
+ * rows of numbers are no evidence.
+ */
 bool
 csv_looks_headed(const CsvLook *look)
 {

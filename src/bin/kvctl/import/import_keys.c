@@ -367,7 +367,10 @@ import_send_everywhere(Import *m, const Slice *word, size_t n)
 	return repeats ? batch_send(&m->batch) : batch_send_once(&m->batch);
 }
 
-/* A first pass loads an empty text. kvd refuses that in any case, but first says whether it takes any library. */
+/*
+ * The import's first pass loads an empty text. kvd refuses that in any case, but first says whether it takes any
+ * library.
+ */
 Status
 import_function(Import *m, const Slice *word, size_t n)
 {

@@ -115,7 +115,8 @@ set_ttl(Ctl *ctl, kv_bytes key, uint64_t ttl_ms)
 }
 
 /*
- * The time needs a unit, because a bare number would mean seconds to a user of Redis, and milliseconds to one of kvctl.
+ * Runs kvctl expire. The time needs a unit, because a bare number would mean seconds to a user of Redis, and
+ * milliseconds to one of kvctl.
  */
 int
 run_expire(Ctl *ctl, const Args *a)

@@ -85,7 +85,7 @@ setup_trim_lines(Buf *text)
 	text->len = len;
 }
 
-/* A path that is too long becomes empty, and so names no file. */
+/* Returns the path dir/name. A path that is too long becomes empty, and so names no file. */
 SetupPath
 setup_path(const char *dir, const char *name)
 {

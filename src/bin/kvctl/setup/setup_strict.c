@@ -207,7 +207,8 @@ strict_check_authority(Buf *warnings, X509 *ca, bool is_root)
 }
 
 /*
- * The advice is two days below the limit, because a certificate is valid from yesterday on, and its last second counts.
+ * Warns if a node's certificate lasts longer than Apple's systems accept. The advice is two days below the limit,
+ * because a certificate is valid from yesterday on, and its last second counts.
  */
 Status
 strict_check_node(Buf *warnings, const X509 *node)

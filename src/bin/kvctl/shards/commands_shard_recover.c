@@ -55,7 +55,7 @@ end_of_prefix(int database, Slice prefix)
 	return end;
 }
 
-/* The keys are restored, so a failure here is no failure of the command: the doctor merely keeps its finding. */
+/* The keys are already restored, so a failure here does not fail the command: kvctl doctor merely keeps its finding. */
 void
 shard_dismiss_restored(Ctl *ctl, kv_client *client, int database, kv_bytes prefix)
 {

@@ -21,8 +21,8 @@ confirm_can_ask(const Ctl *ctl)
 }
 
 /*
- * A redirected output still allows a question, but only in the foreground: a background job would be stopped if it read
- * from its terminal.
+ * Returns true if a person can be asked to confirm. A redirected output still allows a question, but only in the
+ * foreground: a background job would be stopped if it read from its terminal.
  */
 bool
 confirm_has_person(const Ctl *ctl)

@@ -45,7 +45,10 @@ note_slow_entry(Trial *t, Slice entry)
 	return ST_OK;
 }
 
-/* A refusal is no finding, because that would change the exit code for a user who was made for an older trial. */
+/*
+ * Reads Redis' slow log for long scripts. If Redis refuses that, no finding is made, because that would change the exit
+ * code for a Redis user that was set up for an older trial.
+ */
 Status
 trial_read_slow_log(Trial *t)
 {
@@ -61,7 +64,10 @@ trial_read_slow_log(Trial *t)
 	return ST_OK;
 }
 
-/* A long script is reported only as advice, because kvd gives more time to a script that works through many keys. */
+/*
+ * Reports a script that has run for longer than kvd allows by default. That is only advice, because kvd gives more time
+ * to a script that works through many keys.
+ */
 void
 trial_report_scripts(Trial *t)
 {
