@@ -55,7 +55,8 @@ store_round_due(uint64_t ns)
 static void
 start_probe(const Rclone *r, uint64_t now)
 {
-	const char *folder = listing_base()[0] != '\0' ? listing_base() : r->object; /* a listing comes first */
+	/* Probe the folder of the listing, if there is one, and otherwise the object. */
+	const char *folder = listing_base()[0] != '\0' ? listing_base() : r->object;
 
 	watch.next_probe_ns = now + PROBE_EVERY_NS;
 	remote_warn(rclone_launch(&watch.probe, WORDS("lsf", RCLONE_BRIEFLY, "--", folder), slice_of(NULL, 0)));

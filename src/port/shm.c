@@ -155,9 +155,8 @@ shm_touch(void *p, size_t bytes)
 	if (errno != EINVAL)
 		return errno;
 #endif
-	for (size_t at = 0; at < bytes;
-		 /* Only read each page: the memory may be in use, and a read creates the page, too. */
-		 at += SMALL_PAGE_LEAST)
+	/* Only read each page: the memory may be in use, and a read creates the page, too. */
+	for (size_t at = 0; at < bytes; at += SMALL_PAGE_LEAST)
 		(void) ((const volatile char *) p)[at];
 	return 0;
 }

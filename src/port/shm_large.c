@@ -82,7 +82,7 @@ map_reserved(size_t bytes, size_t page)
 		return NULL;
 	if (madvise(p, bytes, MADV_POPULATE_WRITE) == 0)
 		return p;
-	/* A control group allows fewer large pages, and touching the others would cause SIGBUS. */
+	/* A control group may allow fewer large pages, and touching the others would cause SIGBUS. */
 	munmap(p, bytes);
 #else
 	(void) bytes;

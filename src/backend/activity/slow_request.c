@@ -24,7 +24,7 @@ CLIENT_STATE bool slow_answers_left;
 static CLIENT_STATE struct {
 	/* The real slow_limit, kept here until the protocol has described these requests. Otherwise this is NULL. */
 	const _Atomic uint64_t *limit;
-	/* The number of these requests, or 0 while the protocol has not described them. */
+	/* The number of requests whose answers were left, or 0 while the protocol has not described them. */
 	uint32_t requests;
 	uint64_t since;
 	Lap lap;

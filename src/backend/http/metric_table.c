@@ -16,7 +16,7 @@
 #define NO_METRIC(stats_name, why) { stats_name, NULL, false, 0, NULL, why }
 
 const Metric metric_table[] = {
-	/* node */
+	/* These metrics are about the node. */
 	GAUGE("derived.started_ms", 3, "process_start_time_seconds", NULL,
 		"When the server was started, in seconds since 1970."),
 	COUNTER("derived.cpu_ms", 3, "process_cpu_seconds", NULL, "CPU time of all processes of the server."),
@@ -72,7 +72,7 @@ const Metric metric_table[] = {
 	COUNTER("process.started", 0, "kvd_backends_started", NULL, "Processes started for clients."),
 	COUNTER("process.reused", 0, "kvd_backends_reused", NULL,
 		"Clients that got a process which had served others before."),
-	/* requests */
+	/* These metrics are about requests. */
 	COUNTER("client.bytes_in", 0, "kvd_client_received_bytes", NULL, "Bytes received from clients."),
 	COUNTER("client.bytes_out", 0, "kvd_client_sent_bytes", NULL, "Bytes sent to clients."),
 	COUNTER("client.connections", 0, "kvd_connections_accepted", NULL, "Connections that clients have made."),
@@ -123,7 +123,7 @@ const Metric metric_table[] = {
 	GAUGE("leases.open", 0, "kvd_leases", NULL, "Leases of clients."),
 	COUNTER("leases.expired", 0, "kvd_leases_expired", NULL,
 		"Leases that this node has ended because they were not renewed."),
-	/* collections */
+	/* These metrics are about collections. */
 	COUNTER("collection.parts_read", 0, "kvd_collection_parts_read", NULL, "Parts of collections that commands read."),
 	COUNTER("collection.parts_written", 0, "kvd_collection_parts_written", NULL,
 		"Parts of collections that commands wrote or deleted."),
@@ -144,7 +144,7 @@ const Metric metric_table[] = {
 	GAUGE("limits.eviction_memory", 0, "kvd_eviction_memory_bytes", NULL, "How much of eviction_memory is in use."),
 	/* latency: histograms in http_metrics.c */
 	NO_METRIC("latency.*", "see kvd_log_sync_duration_seconds, kvd_commit_ and kvd_request_"),
-	/* log */
+	/* These metrics are about the log. */
 	GAUGE("log.inserted", 0, "kvd_log_position_bytes", "position=\"inserted\"",
 		"Positions in the log, in bytes since its beginning."),
 	GAUGE("log.written", 0, "kvd_log_position_bytes", "position=\"written\"",
@@ -196,7 +196,7 @@ const Metric metric_table[] = {
 		"Log files made, reused, and those that a commit had to wait for."),
 	COUNTER("log.segments_inline", 0, "kvd_log_segments", "how=\"inline\"",
 		"Log files made, reused, and those that a commit had to wait for."),
-	/* memory */
+	/* These metrics are about memory. */
 	GAUGE("derived.resident", 0, "process_resident_memory_bytes", NULL,
 		"Shared memory that is taken, and on Linux the private memory of all processes."),
 	GAUGE("memory.mapped", 0, "kvd_memory_shared_bytes", NULL, "Shared memory."),
@@ -229,7 +229,7 @@ const Metric metric_table[] = {
 	COUNTER("cache.bypassed", 0, "kvd_cache_bypassed", NULL, "Blocks read without the cache."),
 	GAUGE("cache.frames_used", 0, "kvd_cache_frames_used", NULL, "Blocks in the cache."),
 	GAUGE("cache.frames_total", 0, "kvd_cache_frames", NULL, "Blocks for which the cache has room."),
-	/* tables and merging */
+	/* These metrics are about tables and their compaction. */
 	COUNTER("flush.count", 0, "kvd_flushes", NULL, "Memtables written out."),
 	COUNTER("flush.bytes", 0, "kvd_flushed_bytes", NULL, "Bytes of the tables and value files that they became."),
 	GAUGE("level.*.tables", 0, "kvd_tables", "level", "Tables by level."),
@@ -272,7 +272,7 @@ const Metric metric_table[] = {
 	GAUGE("values.dead_bytes", 0, "kvd_value_dead_bytes", NULL, "Bytes of value files that wait to be collected."),
 	COUNTER("values.relocated_bytes", 0, "kvd_value_relocated_bytes", NULL,
 		"Values copied out of files of which little was live."),
-	/* range deletions */
+	/* These metrics are about range deletions. */
 	GAUGE("ranges.kept", 0, "kvd_range_deletions_kept", NULL, "Range deletions that still hide something."),
 	GAUGE("ranges.kept_max", 0, "kvd_range_deletions_kept_max", NULL, "Number of range deletions at "
 		"which new ones are refused."),
@@ -284,7 +284,7 @@ const Metric metric_table[] = {
 	COUNTER("ranges.bytes_dropped", 0, "kvd_range_dropped_bytes", NULL, "Bytes of these tables."),
 	COUNTER("ranges.entries_dropped", 0, "kvd_range_dropped_entries", NULL,
 		"Entries left out because of range deletions."),
-	/* disk space */
+	/* These metrics are about disk space. */
 	GAUGE("space.free", 0, "kvd_disk_free_bytes", NULL, "Free bytes on the file system of the data directory."),
 	GAUGE("space.needed", 0, "kvd_disk_needed_bytes", NULL, "Free bytes that writes need."),
 	NO_METRIC("space.full", "see kvd_writes_refused"),
@@ -296,7 +296,7 @@ const Metric metric_table[] = {
 		"Tables rewritten on a full disk without their deleted data."),
 	COUNTER("space.reclaimed_bytes", 0, "kvd_disk_reclaimed_bytes", NULL, "Bytes freed by rewriting "
 		"tables on a full disk."),
-	/* shards */
+	/* These metrics are about shards. */
 	GAUGE("shard.count", 0, "kvd_shards", NULL, "Shards that share one set of keys; 1 if this server has all keys."),
 	NO_METRIC("shard.hashed", "it never changes"),
 	NO_METRIC("shard.slots_unread", "other nodes ask for it"),
@@ -320,7 +320,7 @@ const Metric metric_table[] = {
 		"for the incoming move."),
 	GAUGE("shard.move_trouble", 0, "kvd_shard_move_stuck", NULL,
 		"1 while the incoming move makes no progress."),
-	/* replication */
+	/* These metrics are about replication. */
 	GAUGE("derived.is_leader", 0, "kvd_is_leader", NULL, "1 if this node leads."),
 	NO_METRIC("replication.role", "see kvd_is_leader"),
 	GAUGE("replication.leader_known", 0, "kvd_leader_known", NULL, "1 if this node knows a leader."),

@@ -147,7 +147,7 @@ put_answer(RouteLink *l, const RouteRequest *q, const RelayItem *i)
 		get_u64(answer.data + PROTO_HEADER_SIZE) > c->told_version)
 		c->told_version = get_u64(answer.data + PROTO_HEADER_SIZE);
 	KV_TRY(buf_append_slice(&c->out, answer));
-	/* with this ack, the client expects no version */
+	/* With another ack than ACK_QUORUM, the client expects no version. */
 	if (versioned && q->bytes.data[PROTO_HEADER_SIZE] != ACK_QUORUM) {
 		put_u64(c->out.data + at + PROTO_HEADER_SIZE, 0);
 		proto_finish(&c->out, at, h.id, h.type, ST_OK);

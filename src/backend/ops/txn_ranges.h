@@ -26,11 +26,8 @@ typedef struct RangeRuns {
 	uint64_t read_ns;
 	/* When the request's range lock expires, or 0 if it has none. */
 	uint64_t lock_until_ns;
-	RangeCheck
-		/*
-		 * The written keys, for range_lock_acquire(). The caller sets this around the calls that may take a range lock.
-		 */
-		*writes;
+	/* The written keys, for range_lock_acquire(). The caller sets this around the calls that may take a range lock. */
+	RangeCheck *writes;
 	int conflicts, locks;
 	/* Counts the slow attempts that met a conflict which no lock on their ranges can prevent. */
 	int in_vain;

@@ -170,12 +170,8 @@ write_before_expiry(ClientWrite *w, RecordId *out)
 		if (my_client->pooled && tries > 0)
 			return client_require_backend(my_client);
 		tail.end = wal_inserted();
-		if (tries >
-			/*
-			 * A step of a move is a conflict until it is applied, so wait for the log. The next try reports any
-			 * failure.
-			 */
-			0)
+		/* A step of a move is a conflict until it is applied, so wait for the log. The next try reports any failure. */
+		if (tries > 0)
 			(void) !kvstore_await(&tail, ACK_QUORUM, deadline_ns);
 	}
 	return status_fail(ST_TIMEOUT, "hashes that this write names kept expiring until its time was over: "

@@ -41,7 +41,8 @@ static struct {
 	const NodeLink *link;
 	uint64_t number, sent_ns;
 	uint64_t paused_until_ns, paused_term;
-	uint64_t self; /* this node's id */
+	/* This node's id. */
+	uint64_t self;
 	bool has_read;
 	uint64_t reports_until_ns, reported_ns;
 } questions = { .unasked = { &questions.unasked, &questions.unasked },

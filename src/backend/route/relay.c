@@ -574,7 +574,8 @@ go_on(Relay *r, const RelayKind *kind)
 	}
 	if (!ok || r->next == r->end) {
 		end_exchange(r, kind);
-	} else if (r->next > was) { /* each answer renews the timeout, because many large ones take long */
+	} else if (r->next > was) {
+		/* Each answer renews the timeout, because many large ones take long. */
 		r->heard_ns = r->alive_ns = clock_mono_ns();
 		r->deadline_ns = r->heard_ns + patience(r);
 	}

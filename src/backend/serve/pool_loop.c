@@ -300,7 +300,7 @@ static void
 prepare_process(void)
 {
 	procslot_set_duty(DUTY_POOL);
-#ifndef KV_DEBUG /* the sanitizers have to see each block freed */
+#ifndef KV_DEBUG /* The sanitizers have to see each block freed. */
 	block_reuse_start();
 #endif
 	node_memory_start();

@@ -403,8 +403,8 @@ op_writes_wait(const Client *c)
 static inline Status
 op_write_commit(Client *c, bool last)
 {
-	return op_writes_wait(c) ? op_write_finish(c, last)
-							 : ST_OK; /* the usual case, because reads call this, too */
+	/* Usually no writes wait, because reads call this function, too. */
+	return op_writes_wait(c) ? op_write_finish(c, last) : ST_OK;
 }
 /*
  * Like op_write_commit() for a single waiting request, but stores the outcome in *out and appends no answer. If the

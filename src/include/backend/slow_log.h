@@ -62,7 +62,7 @@ typedef struct LatencyHistory {
 	struct {
 		/* A second since 1970, and the longest time measured in it. */
 		uint32_t second, ms;
-	} sample[LATENCY_SAMPLES]; /* the oldest sample comes first */
+	} sample[LATENCY_SAMPLES]; /* The oldest sample comes first. */
 	/* The longest time since the start or the last reset. */
 	uint32_t max_ms;
 } LatencyHistory;

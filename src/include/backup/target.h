@@ -26,9 +26,8 @@ typedef struct Wish {
 	bool anyway;
 	/* Restore this shard by itself, without regard to the backups of the others. `anyway` implies this. */
 	bool apart;
-	const char
-		/* Make a linked copy (storage/linked_copy.h) for this key prefix, which is written with C escapes. */
-		*link_for;
+	/* Make a linked copy (storage/linked_copy.h) for this key prefix, which is written with C escapes. */
+	const char *link_for;
 } Wish;
 
 typedef struct Target {

@@ -119,12 +119,11 @@ typedef struct RejoinPlan {
 	/* The answer whose users, limits and rules this shard takes, or NULL if it keeps its own. */
 	const RejoinAnswer *shared_from;
 	Coordinator map;
-	Coordinator
-		/*
-		 * The ranges that other shards have handed to this one, and of which they still keep a copy. Its other fields
-		 * mean nothing.
-		 */
-		given;
+	/*
+	 * The ranges that other shards have handed to this one, and of which they still keep a copy. Its other fields mean
+	 * nothing.
+	 */
+	Coordinator given;
 	SkippedVersions skipped;
 	bool stores_map;
 } RejoinPlan;

@@ -166,9 +166,8 @@ give_up(kv_client *via, QueueEntry *p, Status st)
 		(p->held.token == 0 && !may_pass(st) && outcome_of(st) != OUTCOME_IN_DOUBT)) {
 		queue_entry_free(p);
 	} else if (p->held.token == 0) {
-		queue_entry_abandon(
-			/* The server did not answer, and a release would take as long. */
-			p);
+		/* The server did not answer, and a release would take as long. */
+		queue_entry_abandon(p);
 	} else {
 		via->cancelled = false;
 		/* If this fails, a later renewal tries again. */

@@ -141,12 +141,10 @@ first_start_note(Coordinator *h, uint16_t id, uint64_t version)
 
 	if (!records_runs(h) || id == coordinator_id(&h->map) || version == 0)
 		return false;
-	if (version ==
-		/*
-		 * A shard with the first map needs a later one before it is recorded, to distinguish its directory from a new
-		 * one.
-		 */
-		COORDINATOR_FIRST_VERSION)
+	/*
+	 * A shard with the first map needs a later one before it is recorded, to distinguish its directory from a new one.
+	 */
+	if (version == COORDINATOR_FIRST_VERSION)
 		return is_first_map(h);
 	changed = coordinator_set_has_run(h, id);
 	(void) shard_map_shards(&h->map, &n);
@@ -193,9 +191,8 @@ first_start_shows_loss(const Coordinator *own, uint16_t id, const Coordinator *o
 
 	if (!own->checks_loss || coordinator_has_run(own, id) || other->map.version <= COORDINATOR_FIRST_VERSION)
 		return false;
-	if (id !=
-		/* A removed shard has no has_run flag any more, and other shards have its first range. */
-		coordinator_id(&own->map))
+	/* A removed shard has no has_run flag any more, and other shards have its first range. */
+	if (id != coordinator_id(&own->map))
 		return is_first_map(own) && (coordinator_has_run(other, id) || coordinator_shard(other, id) == NULL);
 	for (size_t i = 0; i < n; i++)
 		if (coordinator_shards(other)[i].has_run && lacks_first_start(own, s[i].id))

@@ -333,7 +333,7 @@ block_recall(RespClient *k)
 	bool leaderless, not_done, trusted;
 	Slice answer;
 
-	/* This node has been elected meanwhile, so the recall runs here. */
+	/* This node has been elected meanwhile, so the recall goes to one of its own backends. */
 	if (b->destination == ROUTE_LEADER && k->client.pooled && !route_is_asking(&k->router) &&
 		!route_to_leader(&k->router, false))
 		b->destination = ROUTE_BORROWED;

@@ -358,9 +358,8 @@ cmd_client_kill(RespClient *k, const RespRequest *r)
 	st = op_end_connections(&k->client, r->command->name, is_victim, &victims, &ended);
 	if (st != ST_OK)
 		return resp_refuse(k, st);
-	if (k->called && k->client.closing &&
-		/* An embedded client cannot close its real client's connection in the usual way. */
-		activity_read(my_client->seat, &own))
+	/* An embedded client cannot close its real client's connection in the usual way. */
+	if (k->called && k->client.closing && activity_read(my_client->seat, &own))
 		activity_end(&own);
 	if (r->n > 3)
 		return resp_int(k, (int64_t) ended);

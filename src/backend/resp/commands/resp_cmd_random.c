@@ -193,9 +193,8 @@ choose(RespClient *k, Buf *sort_key, Buf *key, uint64_t *counted)
 	KV_TRY(random_below(n, &skip));
 	KV_TRY(key_at(k, &range, false, skip, key));
 	range = database_of(k);
-	return key->len > 0 ? ST_OK
-						/* All keys from the sort key on are gone, so take one of the last. */
-						: key_at(k, &range, true, skip, key);
+	/* All keys from the sort key on are gone, so take one of the last. */
+	return key->len > 0 ? ST_OK : key_at(k, &range, true, skip, key);
 }
 
 static Status

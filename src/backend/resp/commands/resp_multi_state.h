@@ -55,12 +55,11 @@ struct RespMulti {
 	/* The value of `bytes` at MULTI. */
 	size_t watch_bytes;
 	RespAnchor anchor;
-	RouteDestination
-		/*
-		 * The shard that has told the watched versions, as route_destination_of_key() names it, or 0 if only another
-		 * node knows.
-		 */
-		watched_shard;
+	/*
+	 * The shard that has told the watched versions, as route_destination_of_key() names it, or 0 if only another node
+	 * knows.
+	 */
+	RouteDestination watched_shard;
 
 	/* True once the transaction is done, and the commands that are not part of it run. One of those may park. */
 	bool committed;

@@ -189,7 +189,7 @@ cmd_census(RespClient *k, const RespRequest *r)
 	for (size_t i = c.rows.n; i-- > 0;) {
 		CensusRow *row = key_table_at(&c.rows, i);
 
-		/* A client that may publish to the channel is told the number of subscribers, too. */
+		/* Any grant for a named channel is enough, because a publisher is told the number, too. */
 		if (c.n > 0 && permissions_grant_any(row->name))
 			continue;
 		if (permissions_name(row->name, PERM_READ, "this channel") != ST_OK)

@@ -265,7 +265,7 @@ shell_complete(Ctl *ctl, const char *line, size_t len, Completion *out)
 	if (!t.closed && split_typed(line, len, &t, &w, &typed, &name) == ST_OK)
 		find_names(ctl, &w, &typed, &name, &names);
 	if (names.lost || names.n == 0) {
-		/* nothing */
+		/* There is nothing to complete. */
 	} else if (names.n == 1 || names.common + 1 > typed.len) {
 		st = write_word(&names, &t, line, len, out);
 	} else {

@@ -93,7 +93,7 @@ follow_links(const char *path, char target[CTL_PATH_MAX], int *fd)
 
 		*fd = descriptor_of(target);
 		if (*fd >= 0 || (n = readlink(target, link, sizeof link - 1)) < 0)
-			/* The target is not a readable symbolic link. If something is wrong with it, opening it reports that. */
+			/* There is no symbolic link to follow. If the path is unusable, opening it reports that. */
 			return ST_OK;
 		link[n] = '\0';
 		if ((size_t) snprintf(next, sizeof next, "%.*s%s",
