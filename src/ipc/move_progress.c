@@ -85,7 +85,8 @@ move_trouble_text(MoveTrouble trouble)
 void
 move_progress_begin(uint64_t move, uint16_t source)
 {
-	if (atomic_load(&sh->move) != move) { /* Otherwise the counters continue. */
+	/* Reset the counters only for a new move. For the same move they continue. */
+	if (atomic_load(&sh->move) != move) {
 		atomic_store(&sh->source, source);
 		atomic_store(&sh->since_ms, clock_wall_ms());
 		atomic_store(&sh->bytes, 0);

@@ -129,7 +129,7 @@ tls_own_validity(TlsValidity *out)
 {
 	const TlsContext *const contexts[] = { own, config.peer_ca_file[0] != '\0' ? tls_node_server() : NULL };
 
-	/* Both show the same certificate. They differ only in their CAs, and so in their ends. */
+	/* Both contexts show the same certificate. They differ only in their CAs, and so in when they expire. */
 	memset(out, 0, sizeof *out);
 	for (size_t i = 0; i < sizeof contexts / sizeof contexts[0]; i++) {
 		const TlsValidity *v = contexts[i] != NULL ? tls_context_validity(contexts[i]) : NULL;

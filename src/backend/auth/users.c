@@ -281,7 +281,8 @@ users_is_mine(const char *name, Credential credential)
 	if (credential.kind == other.credential.kind &&
 		memcmp(credential.id, other.credential.id, sizeof credential.id) == 0)
 		return true;
-	if (node_is_gateway()) /* It cannot check the other credential. */
+	/* A gateway has no users, so it cannot check the other credential. */
+	if (node_is_gateway())
 		return false;
 	other.credential = credential;
 	kvstore_begin_read(&s, 0);

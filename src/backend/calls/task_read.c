@@ -28,7 +28,10 @@ typedef struct Confirmation {
 	/* The confirmation covers the requests up to this value of Loop.arrivals. */
 	uint64_t arrivals;
 	uint32_t generation;
-	/* Those requests may read once the log is applied up to this position. It is 0 until the round has an answer. */
+	/*
+	 * The confirmed requests may read once the log is applied up to this position. It is 0 until the round has an
+	 * answer.
+	 */
 	Lsn position;
 	/* On a follower, the leader's revision at `position`. */
 	uint64_t revision;

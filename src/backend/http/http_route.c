@@ -221,7 +221,8 @@ http_admit(HttpClient *k, const HttpHead *h)
 	bool for_gateway = http_is_gateway(k, h);
 	Audience audience = page < PAGES ? pages[page].audience : for_gateway ? FOR_ANYBODY : FOR_USERS;
 
-	if (node_is_gateway()) /* Its pages need no login, and it has no users to check one. */
+	/* A gateway's pages need no login, and it has no users against which to check one. */
+	if (node_is_gateway())
 		return ST_OK;
 	/* The pool backend has already admitted the request. */
 	if (k->client.linked && !k->router.from_node)

@@ -177,7 +177,7 @@ decode_range_check(Reader *r, SeenRange *seen)
 						   "the check of a range has kind %d, no condition, no flags, and %d "
 						   "expected bytes",
 						   PROTO_OP_CHECK_RANGE, PROTO_CHECK_RANGE_EXPECTED);
-	/* One more byte, for the range that ends just after the longest key. */
+	/* The end may have one more byte, for the range that ends just after the longest key. */
 	if (get_u32(p + 4) > KV_KEY_MAX || get_u32(p + 8) > KV_KEY_MAX + 1)
 		return status_fail(ST_KEY_TOO_LARGE, "a key has at most %d bytes", KV_KEY_MAX);
 	seen->start = read_bytes(r, get_u32(p + 4));

@@ -598,7 +598,7 @@ check_future(Client *c, Watch *w)
 	if (highest > shard_version(kvstore_applied())) {
 		Status st = wal_generation_open(wal_generation()) ? op_await_barrier(c, BARRIER_MS) : ST_NOT_LEADER;
 
-		/* Without that confirmation the cursor is accepted for now, and its page is empty. */
+		/* If leadership cannot be confirmed, the cursor is accepted for now, and its page is empty. */
 		if (st != ST_OK)
 			return st == ST_PARKED ? ST_PARKED : ST_OK;
 		if (highest > shard_version(kvstore_applied()))

@@ -57,7 +57,7 @@ typedef struct Revert {
 	 * to take the step.
 	 */
 	Slice cursor;
-	/* REVERT_PLAN calls it for each key that would be written. */
+	/* REVERT_PLAN calls this for each key that would be written. */
 	Status (*visit)(void *arg, RevertKind kind, Slice key);
 	void *arg;
 	/* op_revert() sets the remaining fields. */

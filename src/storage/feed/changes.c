@@ -543,8 +543,8 @@ finish_page(Feed *f)
 	Lsn delivered = is_within_write(p) ? p->write : p->record, needed = needed_position(f);
 
 	history_reader_move(&f->reader, jumps_to(f, needed) ? needed : p->record);
-	page->initial |=
-		f->initial && f->initial_revision != 0; /* That is so even if the page had no time for a key. */
+	/* The page counts as part of the initial listing even if it had no time for a key. */
+	page->initial |= f->initial && f->initial_revision != 0;
 	if (page->initial) {
 		page->fragment = f->initial;
 		page->revision = f->initial_revision;

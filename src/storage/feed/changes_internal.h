@@ -26,7 +26,7 @@ typedef struct Span {
 typedef enum SpanKind {
 	/* All watched ranges except single keys, as clients' keys after a keyspace byte. */
 	SPANS_RANGES,
-	/* Those of SPANS_RANGES whose FeedRange.from the current revision has reached. */
+	/* The spans of SPANS_RANGES whose FeedRange.from the current revision has reached. */
 	SPANS_ACTIVE,
 	/* Everything that is watched, as internal keys. */
 	SPANS_ALL,

@@ -114,7 +114,8 @@ raise_to_announced(uint64_t now_ms)
 		return false;
 	}
 	history_set_kept(h->announced);
-	(void) find_readers(kept, h->announced.at, true); /* Their other feeds need a new position. */
+	/* Wake the readers, because their other feeds need a new position. */
+	(void) find_readers(kept, h->announced.at, true);
 	return true;
 }
 

@@ -211,7 +211,8 @@ belongs_to_batch(const Choice *c, const Candidate *first, const Candidate *file)
 static Status
 add_file(Candidate *file, GcBatch *batch, uint64_t *live, uint64_t *gain)
 {
-	file->is_rejected = true; /* That matters only if this batch is rejected. */
+	/* Mark the file now. The mark matters only if this batch is rejected. */
+	file->is_rejected = true;
 	*live += live_bytes(file->values);
 	*gain += values_dead_bytes(file->values);
 	return buf_append(&batch->files, &file->values->file->info.file_id, sizeof(uint64_t));

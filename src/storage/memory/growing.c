@@ -145,7 +145,8 @@ growing_parts(bool attached, Growing out[GROWING_PARTS])
 	out[CACHE] = (Growing){ .memory = cache_frames() };
 	if (!attached)
 		return;
-	if (atomic_load(&nodestate()->replayed)) /* Only then is the log's end known. */
+	/* The log's end is known only after the replay. */
+	if (atomic_load(&nodestate()->replayed))
 		measure_ring(load, &out[RING]);
 	out[HEAP].used = shheap_used();
 	epoch_enter();

@@ -204,8 +204,11 @@ kvstore_shard_copy(uint32_t generation, MoveStep *step, const CopyProgress *prog
 	step->version = page->version;
 	st = encode_copy(step, progress, page, &body);
 	if (st == ST_OK && sum.index_bytes > 0 && body.len + sum.index_bytes > KV_RECORD_MAX)
-		st = status_fail(ST_BAD_REQUEST,
-						 "a page has too many keys on leases"); /* Apply would leave them out. */
+		/*
+		 * Refuse a page whose index entries for leases do not fit into the record, because apply would
+		 * leave them out.
+		 */
+		st = status_fail(ST_BAD_REQUEST, "a page has too many keys on leases");
 	if (st == ST_OK && behind == NULL)
 		st = kvstore_write(generation, &body, sum.ops + 1, ACK_QUORUM, timeout_ms, false, position);
 	else if (st == ST_OK)

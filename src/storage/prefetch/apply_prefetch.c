@@ -78,7 +78,8 @@ apply_note_progress(void)
 	if (kvstore_taken() >= wal_commit() || atomic_load(&kvs->stalled))
 		atomic_store(&kvs->apply_cold_ms, 0);
 	if (!wal_generation_open(wal_generation()))
-		procslot_wake(PROC_CONSENSUS); /* That worker may be delaying an acknowledgement (rule C15). */
+		/* The consensus worker may be delaying an acknowledgement (rule C15). */
+		procslot_wake(PROC_CONSENSUS);
 }
 
 uint64_t

@@ -141,7 +141,8 @@ wal_sync_below(Lsn end)
 	if (!wal_has_backlog() || wal_synced() >= end)
 		return;
 	wal_mark_lock();
-	if (wal_synced() < end) /* Otherwise the last holder of the lock has done it. */
+	/* Check again, because the last holder of the lock may have raised the mark already. */
+	if (wal_synced() < end)
 		wal_mark_raise();
 	lwlock_release(LWLOCK_WAL_SEGMENT, 0);
 }

@@ -150,7 +150,7 @@ ask_launcher_to_stop(RespClient *k, const char *dump)
 	KV_TRY(launcher_send(words, sizeof words / sizeof *words, k->called ? STDIN_FILENO : c->conn.fd));
 	if (k->called)
 		return ST_OK;
-	/* Otherwise the backend might shut the socket down, which would also end the launcher's copy. */
+	/* Without this flag the backend might shut the socket down, which would also end the launcher's copy. */
 	c->input_ended = true;
 	tls_omit_goodbye(&c->conn);
 	return ST_OK;

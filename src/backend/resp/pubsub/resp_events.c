@@ -46,7 +46,7 @@ static const char *const channels[] = {
 	"+reboot",
 	"+tilt",
 	"-tilt",
-	"switch-master" /* Sentinel's manual has it without the plus, and node-redis subscribes to that */
+	"switch-master" /* Sentinel's manual omits this channel's plus, and node-redis follows it. */
 };
 
 bool

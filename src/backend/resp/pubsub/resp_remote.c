@@ -507,8 +507,8 @@ remote_add(Remote *m, const FeedRange *range)
 {
 	bool is_channel = range->space == CHANNEL_PLAIN || range->space == CHANNEL_SHARD;
 
-	if (range->space == CHANNEL_PLAIN &&
-		!node_is_gateway()) /* Each shard has those messages in its own log. */
+	/* Each shard has the messages of plain channels in its own log. */
+	if (range->space == CHANNEL_PLAIN && !node_is_gateway())
 		return;
 	scope_add(&m->scope, range);
 	if (range->space != CHANNEL_PLAIN)

@@ -303,7 +303,9 @@ make_first_copy(Follow *f, const Args *a, uint64_t doomed)
 	e->before_sending = NULL;
 	kv_set_timeout(f->ctl->client, before.timeout_ms);
 	KV_TRY(st);
-	/* Otherwise a failure of the first round would make the copy look like the writes of another client. */
+	/*
+	 * Renew the marker now, or a failure of the first round would make the copy look like the writes of another client.
+	 */
 	KV_TRY(round_renew_marker(f));
 	f->deleted = 0;
 	progress_end(&e->progress, e->keys, e->bytes);

@@ -111,7 +111,7 @@ redis_line_has_secret(const char *line)
 	bool is_whole = words_split(&w, line, strlen(line)) == ST_OK;
 	bool has_secret = w.n > 0 && (redis_row_of_line(&w)->flags & ROW_HAS_SECRET) != 0;
 
-	/* Such a setting is followed by a password, perhaps with an unclosed quote. */
+	/* The name of a secret setting is followed by a password, perhaps with an unclosed quote. */
 	for (size_t i = 0; i + is_whole < w.n; i++)
 		has_secret |= is_secret_setting(w.word[i].data);
 	words_free(&w);

@@ -147,7 +147,7 @@ is_left_without_lock(const char *parent, const char *dir, const char *name)
 	snprintf(path, sizeof path, "%s/lock", parent);
 	if (!fs_is_file(path))
 		return false;
-	/* If the directory has such a file itself, it is the backup folder of a shard with this name. */
+	/* If `dir` has a file "lock" itself, it is the backup folder of a shard with this name. */
 	snprintf(path, sizeof path, "%s/lock", dir);
 	return !fs_is_file(path) && pid > 0 && kill((pid_t) pid, 0) != 0 && errno == ESRCH;
 }
