@@ -117,16 +117,16 @@ static Status
 list_files(const Repo *r, ArchiveIndex *out)
 {
 	char path[FS_PATH_MAX];
-	Buf files = { 0 };
+	ARRAY_OF(ArchiveFile) files = { 0 };
 	Status st;
 
 	repo_path(r, REPO_LOG, "", path);
 	st = store_list(path, note_file, &files);
-	out->files = (ArchiveFile *) (void *) files.data;
+	out->files = files.items;
 	if (st == ST_NOT_FOUND)
 		return ST_OK;
 	KV_TRY(st);
-	out->n = files.len / sizeof(ArchiveFile);
+	out->n = ARRAY_COUNT(files);
 	if (out->n > 0)
 		qsort(out->files, out->n, sizeof(ArchiveFile), file_order);
 	for (size_t i = 0; i < out->n; i++)

@@ -96,10 +96,10 @@ pass_last_file(const Repo *r, const Backup *b, const ArchiveIndex *x, Lsn end, R
  * time. So after a clock was set back, the later times of earlier windows are out of reach.
  */
 static Status
-add_window(const Repo *r, const Backup *b, const ArchiveIndex *x, RepoWindow *w, Buf *windows)
+add_window(const Repo *r, const Backup *b, const ArchiveIndex *x, RepoWindow *w, RepoWindowArray *windows)
 {
-	RepoWindow *earlier = (RepoWindow *) (void *) windows->data;
-	size_t n = windows->len / sizeof *w;
+	RepoWindow *earlier = windows->items;
+	size_t n = ARRAY_COUNT(*windows);
 	Lsn end = archive_reaches(x, b->end);
 
 	w->until = b->end;
@@ -111,12 +111,12 @@ add_window(const Repo *r, const Backup *b, const ArchiveIndex *x, RepoWindow *w,
 		n--;
 	if (n > 0 && earlier[n - 1].until_ms > w->until_ms)
 		earlier[n - 1].until_ms = w->until_ms;
-	windows->len = n * sizeof *w;
-	return buf_append(windows, w, sizeof *w);
+	windows->buf.len = n * sizeof *w;
+	return buf_append(&windows->buf, w, sizeof *w);
 }
 
 static Status
-collect(const Repo *r, const Backups *all, const ArchiveIndex *x, Buf *windows)
+collect(const Repo *r, const Backups *all, const ArchiveIndex *x, RepoWindowArray *windows)
 {
 	RepoWindow w = { .backups = 0 };
 
@@ -137,7 +137,7 @@ collect(const Repo *r, const Backups *all, const ArchiveIndex *x, Buf *windows)
 }
 
 Status
-repo_windows(const Repo *r, Buf *windows, size_t *n)
+repo_windows(const Repo *r, RepoWindowArray *windows, size_t *n)
 {
 	Backups all;
 	ArchiveIndex x = { .n = 0 };
@@ -147,7 +147,7 @@ repo_windows(const Repo *r, Buf *windows, size_t *n)
 		st = archive_index(r, &x);
 	if (st == ST_OK)
 		st = collect(r, &all, &x, windows);
-	*n = windows->len / sizeof(RepoWindow);
+	*n = ARRAY_COUNT(*windows);
 	archive_index_free(&x);
 	free_all(&all);
 	return st;

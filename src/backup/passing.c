@@ -46,7 +46,7 @@ map_of(const WalRecord *r)
 	if (r->header.kind == WAL_WRITE && r->body.len >= OP_HEADER_SIZE && op_decode(&body, &op) == ST_OK &&
 		op.kind == OP_PUT && slice_eq(op.key, slice_of(MAP_KEY, sizeof MAP_KEY - 1)) &&
 		shard_map_decode_front(&map, op.value, &used) != ST_OK)
-		buf_clear(&map.shards);
+		buf_clear(&map.shards.buf);
 	return map;
 }
 
@@ -116,14 +116,14 @@ passing_marked(const Repo *r, const char *id)
 static uint64_t
 end_of(const char *root)
 {
-	Buf windows = { 0 };
+	RepoWindowArray windows = { 0 };
 	uint64_t end = 0;
 	size_t n = 0;
 	Repo r;
 
 	if (repo_open(&r, root) == ST_OK && repo_windows(&r, &windows, &n) == ST_OK && n > 0)
-		end = ((const RepoWindow *) (const void *) windows.data)[n - 1].until_ms;
-	buf_free(&windows);
+		end = (windows.items)[n - 1].until_ms;
+	buf_free(&windows.buf);
 	return end;
 }
 

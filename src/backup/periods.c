@@ -269,15 +269,15 @@ evaluate_period(const Timelines *all, uint64_t ms)
 /* ---- periods */
 
 static Status
-add_edges(Buf *edges, uint64_t first_ms, uint64_t last_ms)
+add_edges(Uint64Array *edges, uint64_t first_ms, uint64_t last_ms)
 {
 	const uint64_t both[] = { first_ms, last_ms + 1 };
 
-	return buf_append(edges, both, sizeof both);
+	return buf_append(&edges->buf, both, sizeof both);
 }
 
 static Status
-find_edges(const Timelines *t, Buf *edges)
+find_edges(const Timelines *t, Uint64Array *edges)
 {
 	for (size_t i = 0; i < t->sets; i++)
 		KV_TRY(add_edges(edges, t->set[i].since_ms, t->set[i].until_ms));
@@ -288,41 +288,41 @@ find_edges(const Timelines *t, Buf *edges)
 		for (size_t k = 0; k < windows; k++)
 			KV_TRY(add_edges(edges, w[k].from_ms, w[k].until_ms));
 		for (size_t k = 0; k < events; k++) {
-			KV_TRY(buf_append(edges, &event[k].ms, sizeof event[k].ms));
+			KV_TRY(buf_append(&edges->buf, &event[k].ms, sizeof event[k].ms));
 			if (event[k].kind != LOG_EVENT_MAP)
 				KV_TRY(add_edges(edges, event[k].ms - min_u64(event[k].ms, PASSING_MS),
 								 event[k].ms + PASSING_MS));
 		}
 	}
-	if (edges->len > 0)
-		qsort(edges->data, edges->len / sizeof(uint64_t), sizeof(uint64_t), u64_order);
+	if (edges->buf.len > 0)
+		qsort(edges->buf.data, ARRAY_COUNT(*edges), sizeof(uint64_t), u64_order);
 	return ST_OK;
 }
 
 Status
-periods_of(const Timelines *t, uint64_t from_ms, uint64_t until_ms, Buf *periods)
+periods_of(const Timelines *t, uint64_t from_ms, uint64_t until_ms, PeriodArray *periods)
 {
 	Period last = { from_ms, until_ms, evaluate_period(t, from_ms) };
-	Buf edges = { 0 };
+	Uint64Array edges = { 0 };
 	Status st = find_edges(t, &edges);
-	const uint64_t *edge = (const uint64_t *) (const void *) edges.data;
+	const uint64_t *edge = edges.items;
 
-	for (size_t i = 0; st == ST_OK && i < edges.len / sizeof *edge && edge[i] <= until_ms; i++) {
+	for (size_t i = 0; st == ST_OK && i < ARRAY_COUNT(edges) && edge[i] <= until_ms; i++) {
 		bool is_new = edge[i] > from_ms && (i == 0 || edge[i] != edge[i - 1]);
 		PeriodKind kind = is_new ? evaluate_period(t, edge[i]) : last.kind;
 
 		if (kind == last.kind)
 			continue;
 		last.until_ms = edge[i] - 1;
-		st = buf_append(periods, &last, sizeof last);
+		st = buf_append(&periods->buf, &last, sizeof last);
 		last = (Period){ edge[i], until_ms, kind };
 	}
-	buf_free(&edges);
-	return st == ST_OK ? buf_append(periods, &last, sizeof last) : st;
+	buf_free(&edges.buf);
+	return st == ST_OK ? buf_append(&periods->buf, &last, sizeof last) : st;
 }
 
 uint64_t
-periods_nearest(const Buf *periods, uint64_t ms, bool later)
+periods_nearest(const PeriodArray *periods, uint64_t ms, bool later)
 {
 	size_t n;
 	const Period *all = periods_list(periods, &n);

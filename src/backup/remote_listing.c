@@ -18,14 +18,14 @@ typedef struct Object {
 	uint64_t bytes;
 } Object;
 
-static char base[FS_PATH_MAX]; /* The folder whose listing is cached, or "" if there is none. */
-static Buf objects;            /* The cached listing, an array of Object sorted by name. */
+static char base[FS_PATH_MAX];   /* The folder whose listing is cached, or "" if there is none. */
+static ARRAY_OF(Object) objects; /* The cached listing, an array of Object sorted by name. */
 
 static Object *
 all(size_t *n)
 {
-	*n = objects.len / sizeof(Object);
-	return (Object *) (void *) objects.data;
+	*n = ARRAY_COUNT(objects);
+	return objects.items;
 }
 
 bool
@@ -65,12 +65,12 @@ append(const char *name, uint64_t bytes)
 {
 	Object o = { .bytes = bytes };
 
-	KV_TRY(buf_reserve(&objects, sizeof o));
+	KV_TRY(buf_reserve(&objects.buf, sizeof o));
 	o.name = strdup(name);
 	if (o.name == NULL)
 		return status_fail(ST_OUT_OF_MEMORY, "no memory for the list of a remote's files");
-	memcpy(objects.data + objects.len, &o, sizeof o);
-	objects.len += sizeof o;
+	memcpy(objects.buf.data + objects.buf.len, &o, sizeof o);
+	objects.buf.len += sizeof o;
 	return ST_OK;
 }
 
@@ -123,8 +123,8 @@ listing_refresh(const char *folder)
 	buf_free(&text);
 	if (st != ST_OK)
 		listing_end();
-	else if (objects.len > 0)
-		qsort(objects.data, objects.len / sizeof(Object), sizeof(Object), name_order);
+	else if (objects.buf.len > 0)
+		qsort(objects.buf.data, ARRAY_COUNT(objects), sizeof(Object), name_order);
 	return st;
 }
 
@@ -236,7 +236,7 @@ listing_drop(const char *name)
 			o[kept++] = o[i];
 	if (i < n)
 		memmove(o + kept, o + i, (n - i) * sizeof *o);
-	objects.len -= (i - kept) * sizeof *o;
+	objects.buf.len -= (i - kept) * sizeof *o;
 }
 
 void
@@ -247,6 +247,6 @@ listing_end(void)
 
 	for (size_t i = 0; i < n; i++)
 		free(o[i].name);
-	buf_free(&objects);
+	buf_free(&objects.buf);
 	base[0] = '\0';
 }

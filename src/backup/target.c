@@ -345,7 +345,7 @@ static Status
 advise_times(const Search *s, Buf *advice)
 {
 	uint64_t wanted = s->set != NULL ? UINT64_MAX : s->wish.time_ms != 0 ? s->wish.time_ms : s->before_ms;
-	Buf periods = { 0 };
+	PeriodArray periods = { 0 };
 	Status st = s->has_sets ? sets_periods(s->sets, 0, UINT64_MAX, &periods) : ST_OK;
 
 	for (int later = 0; st == ST_OK && later < 2; later++) {
@@ -359,7 +359,7 @@ advise_times(const Search *s, Buf *advice)
 		timepoint_text_exact(ms, timepoint);
 		st = buf_printf(advice, advice->len > 0 ? " or '%s'" : "--time '%s'", timepoint);
 	}
-	buf_free(&periods);
+	buf_free(&periods.buf);
 	return st;
 }
 
@@ -431,10 +431,10 @@ advise_windows(const Search *s, Buf *advice)
 {
 	char from[TIMEPOINT_TEXT], until[TIMEPOINT_TEXT];
 	bool positions = s->wish.lsn != 0, alone = positions || s->wish.anyway;
-	Buf windows = { 0 };
+	RepoWindowArray windows = { 0 };
 	size_t n;
 	Status st = alone ? repo_windows(s->repo, &windows, &n) : repo_common_windows(s->repo, &windows, &n);
-	const RepoWindow *w = (const RepoWindow *) (const void *) windows.data;
+	const RepoWindow *w = windows.items;
 
 	if (st == ST_OK && n > 0)
 		st = buf_printf(advice, "every %s from %s", positions ? "log position" : "moment",
@@ -449,7 +449,7 @@ advise_windows(const Search *s, Buf *advice)
 		}
 		st = buf_printf(advice, "%s to %s%s", from, until, i + 1 < n ? ", or " : "");
 	}
-	buf_free(&windows);
+	buf_free(&windows.buf);
 	return st;
 }
 
@@ -517,12 +517,12 @@ static void
 note_newer_backup(const Search *s, Target *t)
 {
 	size_t n;
-	const Buf *backups = &sets_folders(s->sets, &n)->backups.buf;
-	const BackupEnd *b = (const BackupEnd *) (const void *) backups->data;
+	const BackupEndArray *backups = &sets_folders(s->sets, &n)->backups;
+	const BackupEnd *b = backups->items;
 
 	if (s->wish.backup != NULL || s->wish.time_ms != 0 || s->wish.lsn != 0)
 		return;
-	for (n = backups->len / sizeof *b; n > 0 && b[n - 1].end <= t->end.at;)
+	for (n = ARRAY_COUNT(*backups); n > 0 && b[n - 1].end <= t->end.at;)
 		n--;
 	if (n > 0 && (s->wish.apart || s->wish.anyway))
 		add_remark(
@@ -583,7 +583,7 @@ static Status
 check_time(Search *s, Obstacle *obstacle)
 {
 	uint64_t ms = s->wish.time_ms, whole;
-	Buf periods = { 0 };
+	PeriodArray periods = { 0 };
 	size_t n;
 	Status st = sets_periods(s->sets, ms, ms % 1000 == 0 ? ms + 999 : ms, &periods);
 	const Period *p = periods_list(&periods, &n);
@@ -595,7 +595,7 @@ check_time(Search *s, Obstacle *obstacle)
 		*obstacle = OBSTACLE_PASSING;
 	else if (!s->wish.apart)
 		*obstacle = OBSTACLE_MISSING;
-	buf_free(&periods);
+	buf_free(&periods.buf);
 	return st;
 }
 

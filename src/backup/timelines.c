@@ -93,7 +93,7 @@ read_timeline(const Timelines *t, const ShardFolder *f, Period wanted, Timeline 
 	size_t n;
 
 	memcpy(out->cluster_id, f->cluster_id, sizeof out->cluster_id);
-	KV_TRY(repo_windows(&f->repo, &out->windows.buf, &n));
+	KV_TRY(repo_windows(&f->repo, &out->windows, &n));
 	for (size_t i = 0; i <= t->sets; i++) {
 		const BackupSet *before = i > 0 ? &t->set[i - 1] : NULL, *after = i < t->sets ? &t->set[i] : NULL;
 		/* The list ends with the newest set, and should not read a day's log for the few records after that. */
@@ -107,7 +107,7 @@ read_timeline(const Timelines *t, const ShardFolder *f, Period wanted, Timeline 
 }
 
 Status
-sets_periods(const Sets *s, uint64_t from_ms, uint64_t until_ms, Buf *periods)
+sets_periods(const Sets *s, uint64_t from_ms, uint64_t until_ms, PeriodArray *periods)
 {
 	Timelines t;
 	const ShardFolder *folder = sets_folders(s, &t.folders);

@@ -11,16 +11,16 @@
 #define SECOND 1000U
 
 static const RepoWindow *
-windows_of(const Buf *b, size_t *n)
+windows_of(const RepoWindowArray *b, size_t *n)
 {
-	*n = b->len / sizeof(RepoWindow);
-	return (const RepoWindow *) (const void *) b->data;
+	*n = ARRAY_COUNT(*b);
+	return b->items;
 }
 
 Status
 repo_has_timepoint(const Repo *r, uint64_t *ms, bool *has)
 {
-	Buf windows = { 0 };
+	RepoWindowArray windows = { 0 };
 	size_t n;
 	Status st = repo_windows(r, &windows, &n);
 	const RepoWindow *w = windows_of(&windows, &n);
@@ -31,15 +31,15 @@ repo_has_timepoint(const Repo *r, uint64_t *ms, bool *has)
 			*ms = w[i].from_ms;
 		*has = *ms >= w[i].from_ms && *ms <= w[i].until_ms;
 	}
-	buf_free(&windows);
+	buf_free(&windows.buf);
 	return st;
 }
 
 /* Reduces the periods in *common to the times that the folder `r` can restore, too. */
 static Status
-intersect(Buf *common, const Repo *r)
+intersect(RepoWindowArray *common, const Repo *r)
 {
-	Buf has = { 0 }, both = { 0 };
+	RepoWindowArray has = { 0 }, both = { 0 };
 	size_t n, m;
 	Status st = repo_windows(r, &has, &m);
 	const RepoWindow *a = windows_of(common, &n), *b = windows_of(&has, &m);
@@ -50,10 +50,10 @@ intersect(Buf *common, const Repo *r)
 							 .until_ms = a[i].until_ms < b[k].until_ms ? a[i].until_ms : b[k].until_ms };
 
 			if (w.from_ms <= w.until_ms)
-				st = buf_append(&both, &w, sizeof w);
+				st = buf_append(&both.buf, &w, sizeof w);
 		}
-	buf_free(&has);
-	buf_free(common);
+	buf_free(&has.buf);
+	buf_free(&common->buf);
 	*common = both;
 	return st;
 }
@@ -72,34 +72,35 @@ has_older_backups(const ShardFolder *f)
  * Fills `windows` with the periods up to the end of the set `newest` that all shards, and the folder `r`, can restore.
  */
 static Status
-common_windows(const Sets *s, const BackupSet *newest, const Repo *r, Buf *windows)
+common_windows(const Sets *s, const BackupSet *newest, const Repo *r, RepoWindowArray *windows)
 {
-	Buf periods = { 0 };
+	PeriodArray periods = { 0 };
 	size_t n;
 	Status st = sets_periods(s, 0, newest->until_ms, &periods);
 	const Period *p = periods_list(&periods, &n);
 
 	for (size_t i = 0; st == ST_OK && i < n; i++)
 		if (p[i].kind == PERIOD_WHOLE)
-			st = buf_append(windows, &(RepoWindow){ .from_ms = p[i].from_ms, .until_ms = p[i].until_ms },
-							sizeof(RepoWindow));
-	buf_free(&periods);
+			st =
+				buf_append(&windows->buf, &(RepoWindow){ .from_ms = p[i].from_ms, .until_ms = p[i].until_ms },
+						   sizeof(RepoWindow));
+	buf_free(&periods.buf);
 	return st == ST_OK ? intersect(windows, r) : st;
 }
 
 static Status
 is_whole(const Sets *s, uint64_t ms, bool *whole)
 {
-	Buf periods = { 0 };
+	PeriodArray periods = { 0 };
 	Status st = sets_periods(s, ms, ms, &periods);
 
 	*whole = periods_nearest(&periods, ms, true) != 0;
-	buf_free(&periods);
+	buf_free(&periods.buf);
 	return st;
 }
 
 Status
-repo_common_windows(const Repo *r, Buf *windows, size_t *n)
+repo_common_windows(const Repo *r, RepoWindowArray *windows, size_t *n)
 {
 	Sets s;
 	Status st = sets_of_shard(r, &s);
@@ -142,7 +143,7 @@ Status
 repo_advice(const char *root, Buf *options)
 {
 	char timepoint[TIMEPOINT_TEXT];
-	Buf windows = { 0 };
+	RepoWindowArray windows = { 0 };
 	size_t n = 0;
 	Status st = ST_OK;
 	Repo r;
@@ -153,6 +154,6 @@ repo_advice(const char *root, Buf *options)
 		timepoint_text_exact(w[n - 1].until_ms, timepoint);
 		st = buf_printf(options, "--time '%s'", timepoint);
 	}
-	buf_free(&windows);
+	buf_free(&windows.buf);
 	return st;
 }

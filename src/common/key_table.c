@@ -18,10 +18,10 @@
 #define REMOVED_BYTES_MIN 65536
 
 /* One bucket of the hash index. It stores the hash, so that a search rarely reads the entry of another key. */
-typedef struct Bucket {
+typedef struct KeyBucket {
 	uint32_t number; /* The index of the entry plus 1, or 0 if the bucket is free. */
 	uint32_t hash;
-} Bucket;
+} KeyBucket;
 
 /* Returns the key of the entry with this index. Every entry begins with its key. */
 static Slice
@@ -38,19 +38,19 @@ hash_of(Slice key)
 	return (uint32_t) hash64(key.data, key.len, 0);
 }
 
-static Bucket *
+static KeyBucket *
 buckets_of(const KeyTable *t, size_t *mask)
 {
-	*mask = t->buckets.len / sizeof(Bucket) - 1;
-	return (Bucket *) (void *) t->buckets.data;
+	*mask = ARRAY_COUNT(t->buckets) - 1;
+	return t->buckets.items;
 }
 
 /* Returns the bucket that has this key, or else the free bucket in which it belongs. */
-static Bucket *
+static KeyBucket *
 bucket_of(const KeyTable *t, Slice key, uint32_t hash)
 {
 	size_t mask;
-	Bucket *buckets = buckets_of(t, &mask);
+	KeyBucket *buckets = buckets_of(t, &mask);
 	size_t i = hash & mask;
 
 	while (buckets[i].number != 0 &&
@@ -61,10 +61,10 @@ bucket_of(const KeyTable *t, Slice key, uint32_t hash)
 
 /* Puts `p` into the first free bucket for its hash. Its key must not be in the index yet. */
 static void
-put_bucket(KeyTable *t, Bucket p)
+put_bucket(KeyTable *t, KeyBucket p)
 {
 	size_t mask;
-	Bucket *buckets = buckets_of(t, &mask);
+	KeyBucket *buckets = buckets_of(t, &mask);
 	size_t i = p.hash & mask;
 
 	while (buckets[i].number != 0)
@@ -85,15 +85,15 @@ find_without_index(const KeyTable *t, Slice key)
 static Status
 grow_buckets(KeyTable *t)
 {
-	size_t size = t->buckets.len > 0 ? t->buckets.len * 2 : BUCKETS_FIRST * sizeof(Bucket);
+	size_t size = t->buckets.buf.len > 0 ? t->buckets.buf.len * 2 : BUCKETS_FIRST * sizeof(KeyBucket);
 
-	if ((t->n + 1) * 2 * sizeof(Bucket) <= t->buckets.len)
+	if ((t->n + 1) * 2 * sizeof(KeyBucket) <= t->buckets.buf.len)
 		return ST_OK;
-	KV_TRY(buf_reserve(&t->buckets, size - t->buckets.len));
-	t->buckets.len = size;
-	memset(t->buckets.data, 0, size);
+	KV_TRY(buf_reserve(&t->buckets.buf, size - t->buckets.buf.len));
+	t->buckets.buf.len = size;
+	memset(t->buckets.buf.data, 0, size);
 	for (uint32_t i = 0; i < t->n; i++)
-		put_bucket(t, (Bucket){ i + 1, hash_of(key_of(t, i)) });
+		put_bucket(t, (KeyBucket){ i + 1, hash_of(key_of(t, i)) });
 	return ST_OK;
 }
 
@@ -125,9 +125,9 @@ void *
 key_table_entry(KeyTable *t, Slice key)
 {
 	uint32_t hash;
-	Bucket *bucket;
+	KeyBucket *bucket;
 
-	if (t->buckets.len == 0 && t->n < WITHOUT_INDEX_MAX) {
+	if (t->buckets.buf.len == 0 && t->n < WITHOUT_INDEX_MAX) {
 		void *entry = find_without_index(t, key);
 		uint32_t no_bucket;
 
@@ -146,7 +146,7 @@ key_table_find(const KeyTable *t, Slice key)
 {
 	uint32_t number;
 
-	if (t->buckets.len == 0)
+	if (t->buckets.buf.len == 0)
 		return find_without_index(t, key);
 	number = bucket_of(t, key, hash_of(key))->number;
 	return number != 0 ? key_table_at(t, number - 1) : NULL;
@@ -154,14 +154,14 @@ key_table_find(const KeyTable *t, Slice key)
 
 /* Frees a bucket. The keys that follow it without a gap may have stepped over it, so they are inserted again. */
 static void
-free_bucket(KeyTable *t, Bucket *bucket)
+free_bucket(KeyTable *t, KeyBucket *bucket)
 {
 	size_t mask;
-	Bucket *buckets = buckets_of(t, &mask);
+	KeyBucket *buckets = buckets_of(t, &mask);
 
 	bucket->number = 0;
 	for (size_t i = (size_t) (bucket - buckets + 1) & mask; buckets[i].number != 0; i = (i + 1) & mask) {
-		Bucket moved = buckets[i];
+		KeyBucket moved = buckets[i];
 
 		buckets[i].number = 0;
 		put_bucket(t, moved);
@@ -194,8 +194,8 @@ key_table_remove(KeyTable *t, void *entry)
 	Slice key = *(Slice *) entry;
 	void *last = key_table_at(t, t->n - 1);
 
-	if (t->buckets.len > 0) {
-		Bucket *bucket = bucket_of(t, key, hash_of(key));
+	if (t->buckets.buf.len > 0) {
+		KeyBucket *bucket = bucket_of(t, key, hash_of(key));
 		uint32_t number = bucket->number;
 
 		free_bucket(t, bucket);
@@ -216,7 +216,7 @@ void
 key_table_free(KeyTable *t)
 {
 	buf_free(&t->entries);
-	buf_free(&t->buckets);
+	buf_free(&t->buckets.buf);
 	arena_free(&t->memory);
 	t->n = t->key_bytes = t->removed_bytes = 0;
 }

@@ -167,12 +167,12 @@ shard_map_of_database(const ShardMap *m, int database, ShardMap *out)
 
 	out->version = m->version;
 	out->placement = m->placement;
-	buf_clear(&out->ranges);
-	KV_TRY(buf_set(&out->shards, slice_buf(&m->shards)));
+	buf_clear(&out->ranges.buf);
+	KV_TRY(buf_set(&out->shards.buf, slice_buf(&m->shards.buf)));
 	for (size_t i = first; i < n && bound_database(r[i].start) <= database; i++) {
 		ShardRange range = { i > first ? bound_key(r[i].start) : slice_str(""), r[i].shard, r[i].move };
 
-		KV_TRY(buf_append(&out->ranges, &range, sizeof range));
+		KV_TRY(buf_append(&out->ranges.buf, &range, sizeof range));
 	}
 	return ST_OK;
 }
@@ -295,7 +295,7 @@ decode(ShardMap *m, Reader *r)
 	for (uint32_t i = 0; i < get_u16(head + 10); i++) {
 		if (!decode_shard(m, r, &shard))
 			return status_fail(ST_CORRUPT, "shard %u of the map is invalid", i + 1);
-		KV_TRY(buf_append(&m->shards, &shard, sizeof shard));
+		KV_TRY(buf_append(&m->shards.buf, &shard, sizeof shard));
 	}
 	for (uint32_t i = 0; i < get_u32(head + 12); i++) {
 		size_t n;
@@ -303,7 +303,7 @@ decode(ShardMap *m, Reader *r)
 
 		if (!decode_range(m, r, n == 0 ? NULL : &all[n - 1], &range))
 			return status_fail(ST_CORRUPT, "range %u of the map is invalid", i + 1);
-		KV_TRY(buf_append(&m->ranges, &range, sizeof range));
+		KV_TRY(buf_append(&m->ranges.buf, &range, sizeof range));
 	}
 	return ST_OK;
 }
@@ -314,8 +314,8 @@ shard_map_decode_front(ShardMap *m, Slice bytes, size_t *used)
 	Reader r = reader_of(bytes.data, bytes.len);
 	Status st;
 
-	buf_clear(&m->shards);
-	buf_clear(&m->ranges);
+	buf_clear(&m->shards.buf);
+	buf_clear(&m->ranges.buf);
 	st = decode(m, &r);
 	if (st != ST_OK)
 		shard_map_free(m);
@@ -338,7 +338,7 @@ shard_map_decode(ShardMap *m, Slice bytes)
 void
 shard_map_free(ShardMap *m)
 {
-	buf_free(&m->shards);
-	buf_free(&m->ranges);
+	buf_free(&m->shards.buf);
+	buf_free(&m->ranges.buf);
 	*m = (ShardMap){ 0 };
 }

@@ -83,24 +83,24 @@ net_poller_add(NetPoller *p, int fd, int wanted, void *tag)
 	short events =
 		(short) (((wanted & CONN_READ) != 0 ? POLLIN : 0) | ((wanted & CONN_WRITE) != 0 ? POLLOUT : 0));
 
-	KV_TRY(buf_reserve(&p->tags, sizeof tag));
-	KV_TRY(buf_append(&p->fds, &(struct pollfd){ .fd = fd, .events = events }, sizeof(struct pollfd)));
-	return buf_append(&p->tags, &tag, sizeof tag);
+	KV_TRY(buf_reserve(&p->tags.buf, sizeof tag));
+	KV_TRY(buf_append(&p->fds.buf, &(struct pollfd){ .fd = fd, .events = events }, sizeof(struct pollfd)));
+	return buf_append(&p->tags.buf, &tag, sizeof tag);
 }
 
 void
 net_poller_remove(NetPoller *p, int fd)
 {
-	struct pollfd *fds = (struct pollfd *) (void *) p->fds.data;
-	void **tags = (void **) (void *) p->tags.data;
-	size_t n = p->fds.len / sizeof *fds;
+	struct pollfd *fds = p->fds.items;
+	void **tags = p->tags.items;
+	size_t n = ARRAY_COUNT(p->fds);
 
 	for (size_t i = 0; i < n; i++)
 		if (fds[i].fd == fd) {
 			fds[i] = fds[n - 1];
 			tags[i] = tags[n - 1];
-			p->fds.len -= sizeof *fds;
-			p->tags.len -= sizeof *tags;
+			p->fds.buf.len -= sizeof *fds;
+			p->tags.buf.len -= sizeof *tags;
 			return;
 		}
 }
@@ -108,9 +108,9 @@ net_poller_remove(NetPoller *p, int fd)
 int
 net_poller_wait(NetPoller *p, int timeout_ms, void *ready[NET_POLLER_READY_MAX])
 {
-	struct pollfd *fds = (struct pollfd *) (void *) p->fds.data;
-	void **tags = (void **) (void *) p->tags.data;
-	size_t all = p->fds.len / sizeof *fds;
+	struct pollfd *fds = p->fds.items;
+	void **tags = p->tags.items;
+	size_t all = ARRAY_COUNT(p->fds);
 	int n = 0;
 
 	if (poll(fds, (nfds_t) all, timeout_ms) <= 0)

@@ -23,12 +23,12 @@
 #define CONTAINER_PACKED 2
 #define SCORE_TEXT 32
 
-typedef struct Held {
+typedef struct HeldElement {
 	double score;
 	int64_t number;
 	uint8_t member_len, value_len;
 	uint8_t member[ELEMENT_BYTES], value[ELEMENT_BYTES];
-} Held;
+} HeldElement;
 
 static Status
 begin_block(RdbWriter *w)
@@ -84,12 +84,12 @@ end_list(RdbWriter *w)
 	c->step = w->needs_items_again ? COMPACT_COUNTED : COMPACT_NONE;
 	c->counted = c->blocks;
 	c->blocks = 0;
-	KV_TRY(buf_set(&c->held,
+	KV_TRY(buf_set(&c->held.buf,
 				   slice_of(w->out.data + c->items_at, w->needs_items_again ? 0 : w->out.len - c->items_at)));
 	w->out.data[c->encoding_at] = c->block.is_ziplist ? RDB_LIST_ZIPLISTS : RDB_LIST_LISTPACKS;
 	w->out.len = c->value_at;
 	KV_TRY(rdb_put_length(&w->out, c->counted));
-	return buf_append_slice(&w->out, slice_buf(&c->held));
+	return buf_append_slice(&w->out, slice_buf(&c->held.buf));
 }
 
 /* ---- small hashes, sets and sorted sets */
@@ -98,9 +98,9 @@ static Status
 hold_element(RdbCompact *c, const Item *item)
 {
 	Slice value = c->type == TYPE_HASH ? item->value : slice_str("");
-	Held e = { .score = item->score,
-			   .member_len = (uint8_t) item->member.len,
-			   .value_len = (uint8_t) value.len };
+	HeldElement e = { .score = item->score,
+					  .member_len = (uint8_t) item->member.len,
+					  .value_len = (uint8_t) value.len };
 
 	if (item->member.len > ELEMENT_BYTES || value.len > ELEMENT_BYTES) {
 		c->step = COMPACT_NONE;
@@ -111,13 +111,13 @@ hold_element(RdbCompact *c, const Item *item)
 	if (value.len > 0)
 		memcpy(e.value, value.data, value.len);
 	c->has_only_integers = c->has_only_integers && integer_parse(item->member, &e.number);
-	return buf_append(&c->held, &e, sizeof e);
+	return buf_append(&c->held.buf, &e, sizeof e);
 }
 
 static int
 by_number(const void *a, const void *b)
 {
-	const Held *x = a, *y = b;
+	const HeldElement *x = a, *y = b;
 
 	return (x->number > y->number) - (x->number < y->number);
 }
@@ -125,7 +125,7 @@ by_number(const void *a, const void *b)
 static int
 by_score(const void *a, const void *b)
 {
-	const Held *x = a, *y = b;
+	const HeldElement *x = a, *y = b;
 
 	if (x->score != y->score)
 		return x->score < y->score ? -1 : 1;
@@ -133,7 +133,7 @@ by_score(const void *a, const void *b)
 }
 
 static Status
-make_intset(Held *e, size_t n, Buf *out)
+make_intset(HeldElement *e, size_t n, Buf *out)
 {
 	uint8_t bytes[8];
 	uint32_t width = 8;
@@ -161,7 +161,7 @@ score_text(double score, char text[SCORE_TEXT])
 }
 
 static Status
-make_block(RdbCompact *c, Held *e, size_t n)
+make_block(RdbCompact *c, HeldElement *e, size_t n)
 {
 	char text[SCORE_TEXT];
 
@@ -190,8 +190,8 @@ static Status
 end_small(RdbWriter *w)
 {
 	RdbCompact *c = &w->compact;
-	Held *e = (Held *) (void *) c->held.data;
-	size_t n = c->held.len / sizeof *e, plain_end = w->out.len, len;
+	HeldElement *e = c->held.answers;
+	size_t n = ARRAY_COUNT(c->held), plain_end = w->out.len, len;
 
 	c->step = COMPACT_NONE;
 	if (n == 0 || (encoding_of_block(c) == RDB_SET_LISTPACK && !w->has_set_listpacks))
@@ -222,7 +222,7 @@ compact_begin(RdbWriter *w, CollectionType type)
 	c->items_at = w->out.len;
 	c->blocks = 0;
 	c->has_only_integers = type == TYPE_SET;
-	buf_clear(&c->held);
+	buf_clear(&c->held.buf);
 	return begin_block(w);
 }
 

@@ -52,8 +52,8 @@ rdb_damaged(const char *what)
 void
 rdb_reader_free(RdbReader *r)
 {
-	Buf *all[] = { &r->key,    &r->block, &r->packed,  &r->first,
-				   &r->second, &r->pairs, &r->pending, &r->template_names };
+	Buf *all[] = { &r->key,    &r->block, &r->packed,      &r->first,
+				   &r->second, &r->pairs, &r->pending.buf, &r->template_names };
 
 	for (size_t i = 0; i < sizeof all / sizeof all[0]; i++)
 		buf_free(all[i]);

@@ -169,7 +169,7 @@ read_pending(RdbReader *r, size_t *count)
 {
 	uint64_t n;
 
-	buf_clear(&r->pending);
+	buf_clear(&r->pending.buf);
 	KV_TRY(rdb_read_length(r, &n));
 	for (*count = 0; *count < n; ++*count) {
 		Pending p = { 0 };
@@ -177,10 +177,10 @@ read_pending(RdbReader *r, size_t *count)
 		KV_TRY(read_raw_id(r, &p.id));
 		KV_TRY(rdb_read_u64(r, &p.delivered_ms));
 		KV_TRY(rdb_read_length(r, &p.deliveries));
-		KV_TRY(buf_append(&r->pending, &p, sizeof p));
+		KV_TRY(buf_append(&r->pending.buf, &p, sizeof p));
 	}
 	if (*count > 0)
-		qsort(r->pending.data, *count, sizeof(Pending), compare_pending);
+		qsort(r->pending.items, *count, sizeof(Pending), compare_pending);
 	return ST_OK;
 }
 
@@ -207,7 +207,7 @@ read_consumer(StreamInput *s, size_t *unowned)
 
 		KV_TRY(read_raw_id(r, &item.id));
 		if (*unowned > 0)
-			p = bsearch(&item.id, r->pending.data, r->pending.len / sizeof *p, sizeof *p, compare_pending);
+			p = bsearch(&item.id, r->pending.items, ARRAY_COUNT(r->pending), sizeof *p, compare_pending);
 		if (p == NULL || p->owned)
 			return rdb_damaged("a consumer of a stream");
 		p->owned = true;

@@ -465,7 +465,7 @@ rdb_writer_free(RdbWriter *w)
 {
 	buf_free(&w->out);
 	buf_free(&w->compact.block.bytes);
-	buf_free(&w->compact.held);
+	buf_free(&w->compact.held.buf);
 	buf_free(&w->lzf);
 	buf_free(&w->lzf_table);
 	buf_free(&w->node);

@@ -79,7 +79,7 @@ separator_keeps(const SpreadRule *r, const Join *j)
 }
 
 const Join *
-advice_veto(const SpreadRule *r, const SpreadRules *rules, const Buf *joins)
+advice_veto(const SpreadRule *r, const SpreadRules *rules, const JoinArray *joins)
 {
 	size_t n;
 	const Join *all = joins_of(joins, &n);
@@ -98,7 +98,7 @@ advice_veto(const SpreadRule *r, const SpreadRules *rules, const Buf *joins)
 }
 
 Advice
-advice_for(const Cut *prefix, uint8_t by, const SpreadRules *rules, const Buf *joins)
+advice_for(const Cut *prefix, uint8_t by, const SpreadRules *rules, const JoinArray *joins)
 {
 	Advice a = { .rule = { .state = SPREAD_ASSUMED, .prefix = *prefix } };
 	const Join *veto;
@@ -120,10 +120,10 @@ advice_for(const Cut *prefix, uint8_t by, const SpreadRules *rules, const Buf *j
 
 typedef struct Search {
 	const SpreadRules *rules;
-	const Buf *joins;
+	const JoinArray *joins;
 	bool has_joins;
 	uint64_t total;
-	Buf *out;
+	AdviceArray *out;
 } Search;
 
 /* The sampled keys that share one prefix of `len` bytes. */
@@ -283,7 +283,7 @@ withdraw(const Search *s, const Advice *a)
 
 	if (cut_compare(&all[n - 1].rule.prefix, &a->rule.prefix) != 0)
 		return false;
-	s->out->len -= sizeof *a;
+	s->out->buf.len -= sizeof *a;
 	return true;
 }
 
@@ -307,7 +307,7 @@ search_below(const Search *s, const Branch *parent, const Advice *above)
 		if (!is_better && above->leave && b.bytes > above->bytes - above->bytes / BULK_PART)
 			is_better = withdraw(s, above);
 		if (is_better)
-			KV_TRY(buf_append(s->out, &a, sizeof a));
+			KV_TRY(buf_append(&s->out->buf, &a, sizeof a));
 		if (!is_safe(&a))
 			KV_TRY(search_below(s, &b, is_better ? &a : above));
 	}
@@ -325,27 +325,27 @@ by_key(const void *a, const void *b)
  * that a rebalance may adopt by itself stay.
  */
 static Status
-advise_all(const Advice *for_all, bool keep_safe, size_t old_len, Buf *out)
+advise_all(const Advice *for_all, bool keep_safe, size_t old_len, AdviceArray *out)
 {
-	size_t n = (out->len - old_len) / sizeof *for_all, kept = 0;
+	size_t n = (out->buf.len - old_len) / sizeof *for_all, kept = 0;
 	Advice *a;
 
-	KV_TRY(buf_append(out, for_all, sizeof *for_all));
-	a = (Advice *) (void *) (out->data + old_len);
+	KV_TRY(buf_append(&out->buf, for_all, sizeof *for_all));
+	a = out->items + old_len / sizeof *a;
 	for (size_t i = 0; i < n && keep_safe; i++)
 		if (is_safe(&a[i]))
 			a[kept++] = a[i];
 	memmove(a + 1, a, kept * sizeof *a);
 	*a = *for_all;
-	out->len = old_len + (kept + 1) * sizeof *a;
+	out->buf.len = old_len + (kept + 1) * sizeof *a;
 	return ST_OK;
 }
 
 Status
-advice_make(Buf *sample, const SpreadRules *rules, const Buf *joins, Buf *out)
+advice_make(SampledKeyArray *sample, const SpreadRules *rules, const JoinArray *joins, AdviceArray *out)
 {
-	SampledKey *k = (SampledKey *) (void *) sample->data;
-	size_t n = sample->len / sizeof *k, old_len = out->len;
+	SampledKey *k = sample->items;
+	size_t n = ARRAY_COUNT(*sample), old_len = out->buf.len;
 	Search s = { .rules = rules, .joins = joins, .out = out };
 	uint64_t covered = 0;
 	const Advice *found;
@@ -372,12 +372,12 @@ advice_make(Buf *sample, const SpreadRules *rules, const Buf *joins, Buf *out)
 }
 
 uint8_t
-advice_other_separator(const Buf *sample, const SpreadRule *r)
+advice_other_separator(const SampledKeyArray *sample, const SpreadRule *r)
 {
-	const SampledKey *k = (const SampledKey *) (const void *) sample->data;
+	const SampledKey *k = sample->items;
 	uint8_t other = 0;
 
-	for (size_t i = 0; i < sample->len / sizeof *k; i++) {
+	for (size_t i = 0; i < ARRAY_COUNT(*sample); i++) {
 		Slice key = cut_key(&k[i].key);
 
 		if (!prefix_contains(&r->prefix, &k[i].key))
@@ -391,7 +391,7 @@ advice_other_separator(const Buf *sample, const SpreadRule *r)
 }
 
 Status
-advice_assume(const Buf *advice, SpreadRules *rules)
+advice_assume(const AdviceArray *advice, SpreadRules *rules)
 {
 	size_t n;
 	const Advice *a = advice_of(advice, &n);

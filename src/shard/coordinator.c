@@ -15,8 +15,8 @@
 static ShardInfo *
 infos(const Coordinator *h, size_t *n)
 {
-	*n = h->map.shards.len / sizeof(ShardInfo);
-	return (ShardInfo *) (void *) h->map.shards.data;
+	*n = ARRAY_COUNT(h->map.shards);
+	return h->map.shards.items;
 }
 
 /* Is the range end `end` after the key `at`? An empty end is after all keys. */
@@ -155,7 +155,7 @@ append_shard(Coordinator *h, uint16_t id, Slice name, Slice addresses, Coordinat
 	KV_TRY(keep(h, name, &s.name));
 	KV_TRY(keep(h, addresses, &s.addresses));
 	KV_TRY(buf_append(&h->shards.buf, &more, sizeof more));
-	KV_TRY(buf_append(&h->map.shards, &s, sizeof s));
+	KV_TRY(buf_append(&h->map.shards.buf, &s, sizeof s));
 	h->last_shard = id;
 	return ST_OK;
 }
@@ -168,7 +168,7 @@ coordinator_begin(Coordinator *h, Slice name, Slice addresses, Placement placeme
 	h->map.placement = placement;
 	KV_TRY(append_shard(h, 1, name, addresses,
 						(CoordinatorShard){ .weight = COORDINATOR_WEIGHT, .founded = true }));
-	return buf_append(&h->map.ranges, &all, sizeof all);
+	return buf_append(&h->map.ranges.buf, &all, sizeof all);
 }
 
 /*
@@ -307,7 +307,7 @@ coordinator_remove(Coordinator *h, Slice name, bool *left)
 	coordinator_shards(h)[i].weight = 0;
 	if (coordinator_ranges_of(h, s->id) > 0 || is_moving(h, s->id))
 		return ST_OK;
-	cut_out(&h->map.shards, i, sizeof(ShardInfo));
+	cut_out(&h->map.shards.buf, i, sizeof(ShardInfo));
 	cut_out(&h->shards.buf, i, sizeof(CoordinatorShard));
 	*left = true;
 	return ST_OK;
@@ -366,11 +366,11 @@ coordinator_node_is_down(const Coordinator *h, const ShardInfo *s, unsigned node
 /* ---- ranges */
 
 static Status
-append_range(Coordinator *h, Buf *out, Slice start, uint16_t shard, uint64_t move)
+append_range(Coordinator *h, ShardRangeArray *out, Slice start, uint16_t shard, uint64_t move)
 {
-	size_t n = out->len / sizeof(ShardRange);
+	size_t n = ARRAY_COUNT(*out);
 	ShardRange r = { .shard = shard, .move = move };
-	const ShardRange *last = (const ShardRange *) (const void *) out->data + n - (n > 0);
+	const ShardRange *last = out->items + n - (n > 0);
 
 	/*
 	 * Ranges with different move numbers are never merged. A later report with a number between the two would be
@@ -379,7 +379,7 @@ append_range(Coordinator *h, Buf *out, Slice start, uint16_t shard, uint64_t mov
 	if (n > 0 && last->shard == shard && last->move == move)
 		return ST_OK;
 	KV_TRY(keep(h, start, &r.start));
-	return buf_append(out, &r, sizeof r);
+	return buf_append(&out->buf, &r, sizeof r);
 }
 
 Status
@@ -388,7 +388,7 @@ coordinator_has(Coordinator *h, uint16_t id, const Cut *start, const Cut *end, u
 	size_t n;
 	const ShardRange *r = shard_map_ranges(&h->map, &n);
 	Slice from = cut_slice(start), to = cut_slice(end);
-	Buf ranges = { 0 };
+	ShardRangeArray ranges = { 0 };
 	Status st = ST_OK;
 
 	*changed = false;
@@ -409,11 +409,11 @@ coordinator_has(Coordinator *h, uint16_t id, const Cut *start, const Cut *end, u
 			st = append_range(h, &ranges, to, r[i].shard, r[i].move);
 	}
 	if (st != ST_OK) {
-		buf_free(&ranges);
+		buf_free(&ranges.buf);
 		return st;
 	}
-	buf_free(&h->map.ranges);
-	h->map.ranges = ranges;
+	buf_free(&h->map.ranges.buf);
+	h->map.ranges.buf = ranges.buf;
 	return ST_OK;
 }
 

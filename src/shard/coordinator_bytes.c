@@ -108,7 +108,7 @@ static Status
 decode_rest(Coordinator *h, Reader *r)
 {
 	const uint8_t *head = reader_take(r, HEAD), *p;
-	size_t shards = h->map.shards.len / sizeof(ShardInfo);
+	size_t shards = ARRAY_COUNT(h->map.shards);
 
 	if (head == NULL || head[0] != FORMAT || head[1] > 1)
 		return status_fail(ST_CORRUPT,

@@ -10,10 +10,10 @@
 #include <stdlib.h>
 
 static Cut *
-cuts_of(const Buf *list, size_t *n)
+cuts_of(const CutArray *list, size_t *n)
 {
-	*n = list->len / sizeof(Cut);
-	return (Cut *) (void *) list->data;
+	*n = ARRAY_COUNT(*list);
+	return list->items;
 }
 
 static int
@@ -50,7 +50,7 @@ static Status
 keep_outermost(Cutter *c)
 {
 	size_t n, kept = 0;
-	Cut *whole = cuts_of(&c->whole.buf, &n);
+	Cut *whole = cuts_of(&c->whole, &n);
 
 	if (n > 0)
 		qsort(whole, n, sizeof *whole, ascending);
@@ -64,7 +64,7 @@ keep_outermost(Cutter *c)
 }
 
 Status
-cutter_make(Cutter *c, const SpreadRules *rules, const Buf *whole)
+cutter_make(Cutter *c, const SpreadRules *rules, const JoinArray *whole)
 {
 	size_t n;
 	const Join *j = joins_of(whole, &n);
@@ -93,7 +93,7 @@ static Cut
 prefix_around(const Cutter *c, const Cut *cut)
 {
 	size_t n, len = shard_cut_inside_tag(cut_key(cut));
-	const Cut *whole = cuts_of(&c->whole.buf, &n);
+	const Cut *whole = cuts_of(&c->whole, &n);
 
 	n = count_up_to(whole, n, cut);
 	if (n > 0 && whole[n - 1].len < cut->len && prefix_contains(&whole[n - 1], cut))
@@ -117,7 +117,7 @@ Cut
 cutter_bound(const Cutter *c, const Cut *start, const Cut *end)
 {
 	size_t n;
-	const Cut *bounds = cuts_of(&c->bounds.buf, &n);
+	const Cut *bounds = cuts_of(&c->bounds, &n);
 	size_t i = count_up_to(bounds, n, start);
 
 	return i < n ? cutter_allow(c, &bounds[i], end) : *end;

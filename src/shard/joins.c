@@ -246,7 +246,7 @@ shorten(Join *j, size_t n)
 }
 
 void
-joins_tidy(Buf *list, uint64_t now_ms)
+joins_tidy(JoinArray *list, uint64_t now_ms)
 {
 	size_t n, kept = 0;
 	Join *j = joins_of(list, &n);
@@ -262,11 +262,11 @@ joins_tidy(Buf *list, uint64_t now_ms)
 		shorten(j, kept);
 		kept = JOINS_MAX;
 	}
-	list->len = kept * sizeof *j;
+	list->buf.len = kept * sizeof *j;
 }
 
 bool
-joins_have_import(const Buf *list, uint64_t now_ms)
+joins_have_import(const JoinArray *list, uint64_t now_ms)
 {
 	size_t n;
 	const Join *j = joins_of(list, &n);
@@ -292,7 +292,7 @@ override_entry(const Cut *prefix, bool overrides)
 
 /* Returns the time of the list's override_entry() entry for these arguments, or 0 if there is none. */
 static uint64_t
-time_of_override(const Buf *list, const Cut *prefix, bool overrides)
+time_of_override(const JoinArray *list, const Cut *prefix, bool overrides)
 {
 	const Join entry = override_entry(prefix, overrides);
 	size_t n;
@@ -305,7 +305,7 @@ time_of_override(const Buf *list, const Cut *prefix, bool overrides)
 }
 
 Join
-join_of_override(const Buf *list, const Cut *prefix, bool overrides, uint64_t now_ms)
+join_of_override(const JoinArray *list, const Cut *prefix, bool overrides, uint64_t now_ms)
 {
 	Join entry = override_entry(prefix, overrides);
 	uint64_t other_ms = time_of_override(list, prefix, !overrides);
@@ -315,13 +315,13 @@ join_of_override(const Buf *list, const Cut *prefix, bool overrides, uint64_t no
 }
 
 bool
-joins_are_overridden(const Buf *list, const Cut *prefix)
+joins_are_overridden(const JoinArray *list, const Cut *prefix)
 {
 	return time_of_override(list, prefix, true) > time_of_override(list, prefix, false);
 }
 
 void
-joins_make_old(Buf *list)
+joins_make_old(JoinArray *list)
 {
 	size_t n, kept = 0;
 	Join *j = joins_of(list, &n);
@@ -333,11 +333,11 @@ joins_make_old(Buf *list)
 		if (cut_database(&j[i].family[0]) == 0)
 			j[kept++] = j[i];
 	}
-	list->len = kept * sizeof *j;
+	list->buf.len = kept * sizeof *j;
 }
 
 Status
-joins_encode(const Buf *list, Buf *out)
+joins_encode(const JoinArray *list, Buf *out)
 {
 	size_t n;
 	const Join *j = joins_of(list, &n);

@@ -51,7 +51,7 @@ apply_rule(Pieces all, const SpreadRule *r)
 }
 
 static bool
-may_leave_rest(const Cut *prefix, const SpreadRules *rules, const Buf *joins)
+may_leave_rest(const Cut *prefix, const SpreadRules *rules, const JoinArray *joins)
 {
 	size_t n;
 	const Join *j = joins_of(joins, &n);
@@ -100,7 +100,7 @@ is_in_one_shard(Pieces under)
 }
 
 void
-pieces_classify(Pieces all, const SpreadRules *rules, const Buf *quotas, const Buf *joins)
+pieces_classify(Pieces all, const SpreadRules *rules, const JoinArray *quotas, const JoinArray *joins)
 {
 	Cut databases = prefix_of_databases();
 	Pieces under = pieces_under(all, &databases);

@@ -107,7 +107,7 @@ put_map(const List *l, Placement placement, Buf *out)
 {
 	uint8_t start[SHARD_LIST_MAX][SHARD_SORT_KEY_PREFIX];
 	ShardMap m = { .version = 1, .placement = placement };
-	Status st = buf_append(&m.shards, l->shard, l->n * sizeof *l->shard);
+	Status st = buf_append(&m.shards.buf, l->shard, l->n * sizeof *l->shard);
 
 	for (size_t i = 0; i < l->n && st == ST_OK; i++) {
 		uint32_t slot = (uint32_t) (i * SHARD_SLOTS / l->n);
@@ -116,7 +116,7 @@ put_map(const List *l, Placement placement, Buf *out)
 		start[i][0] = (uint8_t) (slot >> 8);
 		start[i][1] = (uint8_t) slot;
 		r.start = slice_of(start[i], i == 0 ? 0 : SHARD_SORT_KEY_PREFIX);
-		st = buf_append(&m.ranges, &r, sizeof r);
+		st = buf_append(&m.ranges.buf, &r, sizeof r);
 	}
 	if (st == ST_OK)
 		st = shard_map_encode(&m, out);

@@ -67,7 +67,7 @@ share_of(const Together *t, const PlanShard *s)
  * for them so far.
  */
 static Status
-make_units(const Together *t, Round r, Buf *units)
+make_units(const Together *t, Round r, PlanPieceArray *units)
 {
 	for (const PlacedPiece *p = t->all.piece, *end = p + t->all.n; p < end;) {
 		PlanPiece unit = { .shard = p->plan.to };
@@ -79,7 +79,7 @@ make_units(const Together *t, Round r, Buf *units)
 		} while (++p < end && p->glued);
 		unit.stays |= r.of == OF_UNSPREAD && unit.bytes == 0 && !t->empties;
 		if (counts)
-			KV_TRY(buf_append(units, &unit, sizeof unit));
+			KV_TRY(buf_append(&units->buf, &unit, sizeof unit));
 	}
 	return ST_OK;
 }
@@ -88,14 +88,15 @@ make_units(const Together *t, Round r, Buf *units)
 static Status
 balance(const Together *t, const PlanShard *shards, Round r)
 {
-	Buf units = { 0 }, moves = { 0 };
+	PlanPieceArray units = { 0 };
+	Buf moves = { 0 };
 	Status st = make_units(t, r, &units);
-	PlanPiece *unit = (PlanPiece *) (void *) units.data;
+	PlanPiece *unit = units.items;
 	size_t next = 0;
 	bool counts = false;
 
 	if (st == ST_OK)
-		st = plan_balance(shards, t->n_shards, unit, units.len / sizeof *unit, &moves);
+		st = plan_balance(shards, t->n_shards, unit, ARRAY_COUNT(units), &moves);
 	for (PlacedPiece *p = t->all.piece; p < t->all.piece + t->all.n && st == ST_OK && unit != NULL; p++) {
 		if (!p->glued) {
 			counts = takes_part(p, r);
@@ -106,7 +107,7 @@ balance(const Together *t, const PlanShard *shards, Round r)
 			p->plan.stays = true;
 		}
 	}
-	buf_free(&units);
+	buf_free(&units.buf);
 	buf_free(&moves);
 	return st;
 }

@@ -252,7 +252,7 @@ settle_groups(Together *t, PlacedPiece **order, bool has_joins)
 }
 
 Status
-plan_together(Together *t, const Buf *joins)
+plan_together(Together *t, const JoinArray *joins)
 {
 	PlacedPiece **order = (PlacedPiece **) calloc(t->all.n + 1, sizeof(PlacedPiece *));
 	size_t n;

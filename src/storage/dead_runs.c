@@ -158,7 +158,7 @@ find_changes(RunState *s, const Snapshot *snapshot)
 static size_t
 changes_before(const RecentKeys *changed, Slice key, bool or_equal)
 {
-	const Slice *keys = (const Slice *) (const void *) changed->keys.data;
+	const Slice *keys = changed->keys.items;
 	size_t low = 0, high = changed->n;
 
 	while (low < high) {
@@ -179,7 +179,7 @@ changes_before(const RecentKeys *changed, Slice key, bool or_equal)
 static DeadSkip
 skip_known(RunState *s, Slice key, bool reverse)
 {
-	const Slice *changed = (const Slice *) (const void *) s->changed.keys.data;
+	const Slice *changed = s->changed.keys.items;
 	size_t before = changes_before(&s->changed, key, false), up_to = changes_before(&s->changed, key, true);
 	DeadRun *found = &s->found;
 

@@ -152,13 +152,13 @@ remove_indexes(Collection *c, const uint64_t *index, size_t n, ListEnd from)
 Status
 list_remove_matches(Collection *c, const ListSearch *search, uint64_t *removed)
 {
-	Buf indexes = { 0 };
-	Status st = list_find(c, search, &indexes);
+	ARRAY_OF(uint64_t) indexes = { 0 };
+	Status st = list_find(c, search, &indexes.buf);
 
-	*removed = indexes.len / sizeof(uint64_t);
+	*removed = ARRAY_COUNT(indexes);
 	if (st == ST_OK && *removed > 0)
-		st = remove_indexes(c, (const uint64_t *) (const void *) indexes.data, *removed, search->from);
-	buf_free(&indexes);
+		st = remove_indexes(c, indexes.items, *removed, search->from);
+	buf_free(&indexes.buf);
 	return st;
 }
 

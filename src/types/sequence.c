@@ -18,6 +18,8 @@ typedef struct Run {
 	uint64_t first, count;
 } Run;
 
+typedef ARRAY_OF(Run) RunArray;
+
 static bool
 is_inline(const Sequence *s)
 {
@@ -399,7 +401,7 @@ by_first(const void *a, const void *b)
 }
 
 static Status
-check_runs_apart(Sequence *s, Buf *all)
+check_runs_apart(Sequence *s, RunArray *all)
 {
 	Run *runs, run;
 	size_t n;
@@ -407,11 +409,11 @@ check_runs_apart(Sequence *s, Buf *all)
 	KV_TRY(tree_seek_first(&s->cursor));
 	while (s->cursor.valid) {
 		KV_TRY(take_run(s, &run));
-		KV_TRY(buf_append(all, &run, sizeof run));
+		KV_TRY(buf_append(&all->buf, &run, sizeof run));
 		KV_TRY(tree_next(&s->cursor));
 	}
-	runs = (Run *) (void *) all->data;
-	n = all->len / sizeof run;
+	runs = all->items;
+	n = all->buf.len / sizeof run;
 	if (n > 1)
 		qsort(runs, n, sizeof run, by_first);
 	for (size_t i = 1; i < n; i++)
@@ -423,7 +425,7 @@ check_runs_apart(Sequence *s, Buf *all)
 Status
 sequence_verify(Sequence *s, uint64_t *parts)
 {
-	Buf runs = { 0 };
+	RunArray runs = { 0 };
 	Slice element;
 	Status st;
 
@@ -432,7 +434,7 @@ sequence_verify(Sequence *s, uint64_t *parts)
 	KV_TRY(check_free_numbers(s));
 	KV_TRY(tree_check(&s->runs, parts));
 	st = check_runs_apart(s, &runs);
-	buf_free(&runs);
+	buf_free(&runs.buf);
 	for (uint64_t i = 0; i < s->collection->count && st == ST_OK; i++)
 		st = sequence_get(s, i, &element);
 	*parts += s->collection->count;

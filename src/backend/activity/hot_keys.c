@@ -413,7 +413,7 @@ hottest_first(const void *a, const void *b)
 }
 
 Status
-hot_keys_list(size_t most, Buf *out)
+hot_keys_list(size_t most, HotKeyArray *out)
 {
 	uint64_t period = period_at(clock_mono_ns());
 	size_t n = 0;
@@ -426,11 +426,11 @@ hot_keys_list(size_t most, Buf *out)
 		if (!read_entry(i, period, &hot) ||
 			permissions_name(slice_of(hot.key, hot.len), PERM_READ, "this key") != ST_OK)
 			continue;
-		KV_TRY(buf_append(out, &hot, sizeof hot));
+		KV_TRY(buf_append(&out->buf, &hot, sizeof hot));
 		n++;
 	}
 	if (n > 0)
-		qsort(out->data, n, sizeof hot, hottest_first);
-	out->len = (n < most ? n : most) * sizeof hot;
+		qsort(out->buf.data, n, sizeof hot, hottest_first);
+	out->buf.len = (n < most ? n : most) * sizeof hot;
 	return ST_OK;
 }

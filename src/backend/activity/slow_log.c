@@ -124,7 +124,7 @@ slow_log_add(SlowEntry *e)
 }
 
 Status
-slow_log_read(size_t most, Buf *entries)
+slow_log_read(size_t most, SlowEntryArray *entries)
 {
 	uint64_t id = atomic_load(&shared->next_id);
 
@@ -135,7 +135,7 @@ slow_log_read(size_t most, Buf *entries)
 		memcpy(&p, &shared->slots[(id - 1) % SLOW_LOG_MAX], sizeof p);
 		if (p.entry.id != id - 1 || p.checksum != hash64(&p.entry, sizeof p.entry, shared->seed))
 			continue;
-		KV_TRY(buf_append(entries, &p.entry, sizeof p.entry));
+		KV_TRY(buf_append(&entries->buf, &p.entry, sizeof p.entry));
 		most--;
 	}
 	return ST_OK;

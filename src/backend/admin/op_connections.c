@@ -51,7 +51,7 @@ Status
 op_connections(const char *command, ConnectionVisit visit, void *arg)
 {
 	Status st = ST_OK;
-	Buf found = { 0 };
+	ARRAY_OF(ConnectionView) found = { 0 };
 	ConnectionView v;
 	size_t n;
 	bool of_all;
@@ -59,13 +59,13 @@ op_connections(const char *command, ConnectionVisit visit, void *arg)
 	KV_TRY(check_reach(ACCESS_MONITOR, command, &of_all));
 	for (int seat = 0; seat < seats_high_water() && st == ST_OK; seat++)
 		if (activity_read(seat, &v) && (of_all || connection_is_mine(&v)))
-			st = buf_append(&found, &v, sizeof v);
-	n = found.len / sizeof v;
+			st = buf_append(&found.buf, &v, sizeof v);
+	n = found.buf.len / sizeof v;
 	if (n > 0)
-		qsort(found.data, n, sizeof v, oldest_first);
+		qsort(found.buf.data, n, sizeof v, oldest_first);
 	for (size_t i = 0; i < n && st == ST_OK; i++)
-		st = visit(arg, (const ConnectionView *) (const void *) found.data + i);
-	buf_free(&found);
+		st = visit(arg, found.items + i);
+	buf_free(&found.buf);
 	return st;
 }
 

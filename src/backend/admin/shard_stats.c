@@ -28,7 +28,7 @@ read_map(uint64_t *shards, uint64_t *version, uint64_t *running, uint64_t *waiti
 	for (size_t i = 0; i < n; i++)
 		*(m[i].state == COORDINATOR_WAITS ? waiting : running) += 1;
 	if (st == ST_OK) {
-		*shards = h.map.shards.len / sizeof(ShardInfo);
+		*shards = ARRAY_COUNT(h.map.shards);
 		*version = h.map.version;
 	}
 	coordinator_free(&h);

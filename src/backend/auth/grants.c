@@ -84,7 +84,7 @@ begin(Grants *g, size_t at, size_t len, int32_t prefix)
 	new.head = key_head(grants_start(g, &new));
 	new.permissions = prefix < 0 ? 0 : all[prefix].permissions;
 	if (g->ranges.buf.len > 0) {
-		last = (GrantRange *) (void *) (g->ranges.buf.data + g->ranges.buf.len - sizeof *last);
+		last = ARRAY_END(g->ranges) - 1;
 		if (slice_eq(grants_start(g, last), grants_start(g, &new))) {
 			*last = new;
 			return ST_OK;

@@ -171,8 +171,8 @@ add_range(ShardMap *m, ShardRange range)
 	const ShardRange *r = shard_map_ranges(m, &n);
 
 	if (n > 0 && slice_eq(r[n - 1].start, range.start))
-		m->ranges.len -= sizeof range;
-	return buf_append(&m->ranges, &range, sizeof range);
+		m->ranges.buf.len -= sizeof range;
+	return buf_append(&m->ranges.buf, &range, sizeof range);
 }
 
 /*
@@ -198,7 +198,7 @@ add_seen_range(ShardMap *m, const ShardRange *r, bool is_last, Gap *gap)
 Status
 seen_map_encode(const ShardMap *m, Buf *out)
 {
-	ShardMap seen = { .version = m->version, .placement = m->placement, .shards = m->shards };
+	ShardMap seen = { .version = m->version, .placement = m->placement, .shards.buf = m->shards.buf };
 	size_t n;
 	const ShardRange *r = shard_map_ranges(m, &n);
 	/* The entries of `seen` point into these gaps. */
@@ -211,7 +211,7 @@ seen_map_encode(const ShardMap *m, Buf *out)
 		st = add_seen_range(&seen, &r[i], i + 1 == n, &gaps[i]);
 	if (st == ST_OK)
 		st = shard_map_encode(&seen, out);
-	buf_free(&seen.ranges);
+	buf_free(&seen.ranges.buf);
 	free(gaps);
 	return st;
 }

@@ -50,7 +50,7 @@ typedef struct Destination {
 static CLIENT_STATE struct {
 	/* The connection to the leader. Frames gather in its buffer `requests`. */
 	Relay relay;
-	Buf destinations;
+	ARRAY_OF(Destination) destinations;
 	uint32_t first_free, unanswered;
 	/* The number of bytes that were sent, and have been removed from the front of relay.requests. */
 	uint64_t dropped;
@@ -69,9 +69,7 @@ static CLIENT_STATE struct {
 static Destination *
 destination_of(uint32_t id)
 {
-	return id > 0 && id <= leader.destinations.len / sizeof(Destination)
-			   ? (Destination *) (void *) leader.destinations.data + id - 1
-			   : NULL;
+	return id > 0 && id <= ARRAY_COUNT(leader.destinations) ? leader.destinations.items + id - 1 : NULL;
 }
 
 /* ---- the connection */
@@ -98,7 +96,7 @@ disconnect(void)
 								  "the call was sent to %s and no answer came: it may have been done or not",
 								  leader.relay.address));
 	}
-	buf_clear(&leader.destinations);
+	buf_clear(&leader.destinations.buf);
 	buf_clear(&leader.relay.requests);
 	relay_shrink(&leader.relay, KEEP_BYTES);
 	leader.relay.sent = leader.first_free = leader.unanswered = 0;
@@ -137,7 +135,7 @@ forward_end(void)
 	/* Send once more, because cancellations may still be unsent. */
 	send_bytes();
 	relay_end(&leader.relay);
-	buf_free(&leader.destinations);
+	buf_free(&leader.destinations.buf);
 	memset(&leader, 0, sizeof leader);
 }
 
@@ -171,8 +169,8 @@ take_destination(Task *t)
 		t->forward_id = leader.first_free;
 		leader.first_free = p->next_free;
 	} else {
-		KV_TRY(buf_append(&leader.destinations, &(Destination){ 0 }, sizeof(Destination)));
-		t->forward_id = (uint32_t) (leader.destinations.len / sizeof(Destination));
+		KV_TRY(buf_append(&leader.destinations.buf, &(Destination){ 0 }, sizeof(Destination)));
+		t->forward_id = (uint32_t) (ARRAY_COUNT(leader.destinations));
 	}
 	*destination_of(t->forward_id) = (Destination){ .task = t, .used = true };
 	return ST_OK;

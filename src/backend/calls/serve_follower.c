@@ -17,7 +17,7 @@
 #include "storage/history.h"
 
 /* An array of Call pointers, indexed by the follower's ids. The entry of a free id is NULL. */
-static CLIENT_STATE Buf by_id;
+static CLIENT_STATE ARRAY_OF(Call *) by_id;
 
 /* The step for a FORWARD_POSITION: confirms leadership, and keeps the log position and its revision for the answer. */
 static Status
@@ -40,15 +40,15 @@ static const CallMethod position_method = {
 void
 follower_forget(void)
 {
-	buf_free(&by_id);
+	buf_free(&by_id.buf);
 }
 
 /* Returns the entry of by_id for this id. REQUIRES that make_slot() has succeeded for the id. */
 static Call **
 slot_of(uint32_t id)
 {
-	KV_ASSERT(id < by_id.len / sizeof(Call *));
-	return (Call **) (void *) by_id.data + id;
+	KV_ASSERT(id < ARRAY_COUNT(by_id));
+	return by_id.items + id;
 }
 
 static Status
@@ -58,8 +58,8 @@ make_slot(uint32_t id)
 
 	if (id > CALLS_MAX + 1)
 		return status_fail(ST_PROTOCOL, "a forwarded call has too high an id");
-	while (by_id.len / sizeof(Call *) <= id)
-		KV_TRY(buf_append(&by_id, (const void *) &none, sizeof(Call *)));
+	while (ARRAY_COUNT(by_id) <= id)
+		KV_TRY(buf_append(&by_id.buf, (const void *) &none, sizeof(Call *)));
 	return ST_OK;
 }
 

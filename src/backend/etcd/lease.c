@@ -211,6 +211,8 @@ typedef struct Listed {
 	uint64_t left_ms, id;
 } Listed;
 
+typedef ARRAY_OF(Listed) ListedArray;
+
 static Status
 note_lease(Client *c, void *arg, const LeaseInfo *lease, bool *stop)
 {
@@ -231,15 +233,15 @@ by_expiry(const void *left, const void *right)
 
 /* Append the ids of all leases in the order of their expiry, as etcd lists them. */
 static Status
-put_leases(Client *c, Buf *found, PbWriter *w)
+put_leases(Client *c, ListedArray *found, PbWriter *w)
 {
 	Listed *all;
 	bool more;
 	size_t n;
 
 	KV_TRY(op_lease_page(c, 0, note_lease, found, &more));
-	all = (Listed *) (void *) found->data;
-	n = found->len / sizeof *all;
+	all = found->items;
+	n = ARRAY_COUNT(*found);
 	if (n > 1)
 		qsort(all, n, sizeof *all, by_expiry);
 	for (size_t i = 0; i < n; i++) {
@@ -254,7 +256,7 @@ put_leases(Client *c, Buf *found, PbWriter *w)
 Status
 step_leases(Call *call)
 {
-	Buf found = { 0 };
+	ListedArray found = { 0 };
 	PbWriter w;
 	Status st;
 
@@ -262,7 +264,7 @@ step_leases(Call *call)
 	KV_TRY(call_read(call, CALL_READ_LEADER));
 	KV_TRY(reply_begin(call, op_read_revision(call->client), &w));
 	st = put_leases(call->client, &found, &w);
-	buf_free(&found);
+	buf_free(&found.buf);
 	KV_TRY(st);
 	return reply_end(call, &w);
 }

@@ -138,8 +138,8 @@ rank_order(const void *left, const void *right)
 static Ranked *
 ranked_of(const Listing *l, size_t *n)
 {
-	*n = l->ranked.len / sizeof(Ranked);
-	return (Ranked *) (void *) l->ranked.data;
+	*n = ARRAY_COUNT(l->ranked);
+	return l->ranked.items;
 }
 
 static void
@@ -152,7 +152,7 @@ keep_first(Listing *l, size_t keep)
 		l->taken -= all[i].bytes.len;
 		buf_free(&all[i].bytes);
 	}
-	l->ranked.len = keep * sizeof(Ranked);
+	l->ranked.buf.len = keep * sizeof(Ranked);
 }
 
 static void
@@ -201,13 +201,13 @@ rank(Walk *walk, const Entry *e)
 	if (q->sort_target == SORT_BY_VALUE && !e->typed)
 		pb_put_encoded(&w, e->value);
 	if (w.status == ST_OK)
-		w.status = buf_append(&l->ranked, &r, sizeof r);
+		w.status = buf_append(&l->ranked.buf, &r, sizeof r);
 	if (w.status != ST_OK) {
 		buf_free(&r.bytes);
 		return w.status;
 	}
 	l->taken += r.bytes.len;
-	n = l->ranked.len / sizeof r;
+	n = l->ranked.buf.len / sizeof r;
 	if (q->limit > 0 && (walk->writer->out->len + l->taken > bytes_max() ||
 						 (n >= RANKED_SPARE && n / 2 >= (uint64_t) q->limit)))
 		sort_and_cut(l);
@@ -375,7 +375,7 @@ void
 listing_free(Listing *l)
 {
 	keep_first(l, 0);
-	buf_free(&l->ranked);
+	buf_free(&l->ranked.buf);
 	buf_free(&l->last);
 	buf_free(&l->page_end);
 	*l = (Listing){ 0 };

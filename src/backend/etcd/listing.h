@@ -32,7 +32,7 @@ typedef struct Listing {
 	/* The last key of the page, once the limit is reached. */
 	Buf page_end;
 	/* The best entries so far, if the result is sorted by something other than the key. */
-	Buf ranked;
+	ARRAY_OF(struct Ranked) ranked;
 } Listing;
 
 /* Validate the key and the sort options of a RangeRequest, and fail the call if they are malformed. */

@@ -252,7 +252,7 @@ begin_read(Call *call, TxnState *t)
 	if (ended)
 		KV_TRY(call_read(call, freshness_of(t)));
 	t->revision = op_read_revision(call->client);
-	buf_clear(&t->verdicts);
+	buf_clear(&t->verdicts.buf);
 	return ST_OK;
 }
 
@@ -294,7 +294,7 @@ end_txn(Call *call)
 
 	buf_free(&t->steps.buf);
 	buf_free(&t->past);
-	buf_free(&t->verdicts);
+	buf_free(&t->verdicts.buf);
 	buf_free(&t->compared);
 	listing_free(&t->listing);
 }

@@ -64,7 +64,7 @@ typedef struct TxnState {
 	 */
 	bool comparing;
 	/* The results of the compares of ranges so far, in order. */
-	Buf verdicts;
+	ARRAY_OF(struct Verdict) verdicts;
 	/* The sort key up to which the paused compare of a range holds. */
 	Buf compared;
 	/* The revision for the header of the reply. */

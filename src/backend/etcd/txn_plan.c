@@ -31,10 +31,12 @@ typedef struct Planned {
 	uint64_t number;
 } Planned;
 
+typedef ARRAY_OF(Planned) PlannedArray;
+
 typedef struct Plan {
 	Call *call;
 	TxnState *txn;
-	ARRAY_OF(Planned) writes, guards;
+	PlannedArray writes, guards;
 	ARRAY_OF(Keys) ranges; /* The ranges that were read, and must not change before the writes are logged. */
 	/* The earliest expiry time of a key in `ranges`, or 0 if none expires. */
 	uint64_t deadline_ms;
@@ -48,16 +50,16 @@ typedef struct Plan {
 } Plan;
 
 static uint32_t
-count_of(const Buf *planned)
+count_of(const PlannedArray *planned)
 {
-	return (uint32_t) (planned->len / sizeof(Planned));
+	return (uint32_t) (ARRAY_COUNT(*planned));
 }
 
 static Status
-plan_op(Plan *p, Buf *list, const Planned *planned)
+plan_op(Plan *p, PlannedArray *list, const Planned *planned)
 {
 	p->bytes += OP_HEADER_SIZE + planned->op.key.len + planned->op.value.len + planned->op.expected.len;
-	return buf_append(list, planned, sizeof *planned);
+	return buf_append(&list->buf, planned, sizeof *planned);
 }
 
 static Status
@@ -193,11 +195,11 @@ compare_range(Plan *p, Keys keys, Comparison *k)
 	TxnState *t = p->txn;
 	Verdict *kept;
 
-	if (p->verdicts_used == t->verdicts.len / sizeof *kept) {
-		KV_TRY(buf_append(&t->verdicts, &(Verdict){ .partial = true }, sizeof *kept));
+	if (p->verdicts_used == ARRAY_COUNT(t->verdicts)) {
+		KV_TRY(buf_append(&t->verdicts.buf, &(Verdict){ .partial = true }, sizeof *kept));
 		buf_clear(&t->compared);
 	}
-	kept = (Verdict *) (void *) t->verdicts.data + p->verdicts_used++;
+	kept = t->verdicts.items + p->verdicts_used++;
 	k->verdict = *kept;
 	k->verdict.partial = false;
 	if (kept->partial)
@@ -248,7 +250,7 @@ decide(Plan *p, PbList compares, bool *holds)
 			p->ranges.buf.len = ranges;
 		}
 		k.guard.op.key = keys.key;
-		KV_TRY(keys_are_one(keys) ? plan_op(p, &p->guards.buf, &k.guard)
+		KV_TRY(keys_are_one(keys) ? plan_op(p, &p->guards, &k.guard)
 								  : buf_append(&p->ranges.buf, &keys, sizeof keys));
 	}
 	return ST_OK;
@@ -300,7 +302,7 @@ plan_put(Plan *p, const PutRequest *q)
 		op_set_lease(&put.op, (uint64_t) q->lease);
 	if (q->ignore_value || q->ignore_lease)
 		KV_TRY(keep_from_entry(p, q, &put));
-	return plan_op(p, &p->writes.buf, &put);
+	return plan_op(p, &p->writes, &put);
 }
 
 typedef struct Deletion {
@@ -320,7 +322,7 @@ fits_singly(const Deletion *d)
 
 	(void) txn_steps(p->txn, &steps);
 	return d->keys <= DELETED_SINGLY_MAX && keys <= CALL_SINGLY_MAX && bytes <= CALL_SINGLY_BYTES &&
-		   keys + steps + count_of(&p->guards.buf) <= KV_BATCH_OPS_MAX &&
+		   keys + steps + count_of(&p->guards) <= KV_BATCH_OPS_MAX &&
 		   bytes + p->call->request.len <= CALL_REQUEST_MAX;
 }
 
@@ -339,7 +341,7 @@ delete_entry(Client *c, void *arg, const Entry *e, bool *stop)
 		return ST_OK;
 	note_deadline(&d->plan->deadline_ms, e->expire_ms);
 	KV_TRY(copy_bytes(d->plan, op_key_given(e->key), &del.op.key));
-	return plan_op(d->plan, &d->plan->writes.buf, &del);
+	return plan_op(d->plan, &d->plan->writes, &del);
 }
 
 static Status
@@ -378,7 +380,7 @@ plan_delete(Plan *p, Keys keys, bool *changes)
 	KV_TRY(keys_walk(p->call->client, keys, false, keys_are_one(keys) ? note_found : delete_entry, &d));
 	*changes |= d.found;
 	if (keys_are_one(keys))
-		return plan_op(p, &p->writes.buf, &(Planned){ .op = { .kind = OP_DELETE, .key = keys.key } });
+		return plan_op(p, &p->writes, &(Planned){ .op = { .kind = OP_DELETE, .key = keys.key } });
 	if (!d.whole) {
 		KV_TRY(d.found ? prepare_singly(p, keys) : ST_OK);
 		p->singly += d.keys;
@@ -387,7 +389,7 @@ plan_delete(Plan *p, Keys keys, bool *changes)
 	}
 	p->writes.buf.len = writes;
 	p->bytes = bytes;
-	return plan_op(p, &p->writes.buf,
+	return plan_op(p, &p->writes,
 				   &(Planned){ .op = { .kind = OP_DELETE_RANGE, .key = keys.key, .value = keys.end } });
 }
 
@@ -403,7 +405,7 @@ plan_steps(Plan *p, bool *changes)
 		const Step *parent = &steps[s->parent];
 
 		s->on_path = i == 0 || (parent->on_path && parent->succeeded == (i < parent->failure));
-		s->op_index = count_of(&p->writes.buf);
+		s->op_index = count_of(&p->writes);
 		if (!s->on_path)
 			continue;
 		*changes |= s->kind == REQUEST_PUT;
@@ -444,9 +446,9 @@ internal_bounds(Plan *p, Keys keys, Slice *first, Slice *last)
 }
 
 static Status
-add_ops(Plan *p, const Buf *list)
+add_ops(Plan *p, const PlannedArray *list)
 {
-	const Planned *all = (const Planned *) (const void *) list->data;
+	const Planned *all = list->items;
 	Client *c = p->call->client;
 
 	for (uint32_t i = 0; i < count_of(list); i++) {
@@ -478,7 +480,7 @@ join_last_guard(Plan *p)
 
 	if (p->guards.buf.len == 0 || first->op.kind == OP_DELETE_RANGE || first->op.condition != COND_NONE)
 		return;
-	guard = p->guards.items + count_of(&p->guards.buf) - 1;
+	guard = p->guards.items + count_of(&p->guards) - 1;
 	if (!slice_eq(guard->op.key, first->op.key))
 		return;
 	first->op.condition = guard->op.condition;
@@ -511,14 +513,14 @@ write_group(Plan *p, RangeCheck *check)
 	uint32_t count;
 
 	join_last_guard(p);
-	count = count_of(&p->writes.buf) + count_of(&p->guards.buf);
+	count = count_of(&p->writes) + count_of(&p->guards);
 	if (count > KV_BATCH_OPS_MAX)
 		return etcd_fail(p->call, ETCD_TOO_MANY_OPS);
 	if (p->ranges.buf.len > 0)
 		KV_TRY(fill_check(p, check));
 	KV_TRY(call_write_begin(p->call, count, p->bytes));
-	KV_TRY(add_ops(p, &p->writes.buf));
-	KV_TRY(add_ops(p, &p->guards.buf));
+	KV_TRY(add_ops(p, &p->writes));
+	KV_TRY(add_ops(p, &p->guards));
 	return call_write_end(p->call, range_check_is_empty(check) ? NULL : check);
 }
 

@@ -328,25 +328,25 @@ tell_progress(Call *call, WatchState *s)
 static Status
 dissolve(Call *call, WatchState *s, Pass *p, Status why)
 {
-	Buf leaving = { 0 };
+	ARRAY_OF(Watcher *) leaving = { 0 };
 	Watcher **all;
 	Status st = ST_OK;
 
 	if (why != ST_SNAPSHOT_GONE && why != ST_DENIED && why != ST_LOGIN_NEEDED && why != ST_VALUE_TOO_LARGE)
 		return why;
 	for (Watcher *w = p->first; w != NULL && st == ST_OK; w = w->after)
-		st = buf_append(&leaving, &w, sizeof(Watcher *));
+		st = buf_append(&leaving.buf, &w, sizeof(Watcher *));
 	while (st == ST_OK && p->first != NULL)
 		pass_leave(p->first);
-	all = (Watcher **) (void *) leaving.data;
-	for (size_t i = 0; i < leaving.len / sizeof(Watcher *) && st == ST_OK; i++) {
+	all = leaving.items;
+	for (size_t i = 0; i < ARRAY_COUNT(leaving) && st == ST_OK; i++) {
 		bool ends = why == ST_VALUE_TOO_LARGE || (why == ST_SNAPSHOT_GONE && all[i]->next < watch_floor());
 		Status joined = ends ? why : pass_join(s, all[i]);
 
 		if (joined != ST_OK)
 			st = cancel(call, s, all[i], joined);
 	}
-	buf_free(&leaving);
+	buf_free(&leaving.buf);
 	return st;
 }
 

@@ -112,7 +112,7 @@ take_limit(Slice query, uint64_t *limit)
 }
 
 static Status
-list_hot_keys(Buf *b, Slice query, Buf *found)
+list_hot_keys(Buf *b, Slice query, HotKeyArray *found)
 {
 	uint64_t limit;
 
@@ -120,19 +120,19 @@ list_hot_keys(Buf *b, Slice query, Buf *found)
 	KV_TRY(hot_keys_list((size_t) limit, found));
 	KV_TRY(buf_append(b, "{", 1));
 	KV_TRY(http_json_open(b, "keys", '['));
-	for (size_t i = 0; i < found->len / sizeof(HotKey); i++)
-		KV_TRY(put_hot_key(b, (const HotKey *) (const void *) found->data + i));
+	for (size_t i = 0; i < ARRAY_COUNT(*found); i++)
+		KV_TRY(put_hot_key(b, found->items + i));
 	return buf_append(b, "]}\n", 3);
 }
 
 Status
 http_hot_keys(HttpClient *k, const HttpHead *h)
 {
-	Buf found = { 0 };
+	HotKeyArray found = { 0 };
 	Status st;
 
 	buf_clear(&k->body);
 	st = list_hot_keys(&k->body, h->query, &found);
-	buf_free(&found);
+	buf_free(&found.buf);
 	return answer(k, h, st);
 }

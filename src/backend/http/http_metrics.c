@@ -38,14 +38,14 @@ add_stats_value(void *arg, const char *name, uint64_t value)
 	StatsValue f = { .value = value };
 
 	memcpy(f.name, name, len < sizeof f.name ? len : sizeof f.name - 1);
-	return buf_append(&p->stats, &f, sizeof f);
+	return buf_append(&p->stats.buf, &f, sizeof f);
 }
 
 static const StatsValue *
 stats_values_of(const MetricPage *p, size_t *n)
 {
-	*n = p->stats.len / sizeof(StatsValue);
-	return (const StatsValue *) (const void *) p->stats.data;
+	*n = ARRAY_COUNT(p->stats);
+	return p->stats.items;
 }
 
 uint64_t
@@ -339,7 +339,7 @@ http_metrics(HttpClient *k, const HttpHead *h, HttpAnswer *a)
 	MetricPage p = { .out = &k->body, .openmetrics = http_wants_openmetrics(h->accept) };
 	Status st = put_all(&p);
 
-	buf_free(&p.stats);
+	buf_free(&p.stats.buf);
 	a->type = p.openmetrics ? OPENMETRICS_TYPE : TEXT_TYPE;
 	return st;
 }

@@ -125,15 +125,15 @@ put_entry(Buf *b, const SlowEntry *e)
 }
 
 static Status
-put_all(Buf *b, Buf *entries)
+put_all(Buf *b, SlowEntryArray *entries)
 {
 	KV_TRY(slow_log_read(SLOW_LOG_MAX, entries));
 	KV_TRY(buf_append(b, "{", 1));
 	KV_TRY(http_json_number(b, "slow_request_us", config.slow_request_us >= 0,
 							(uint64_t) config.slow_request_us));
 	KV_TRY(http_json_open(b, "requests", '['));
-	for (size_t at = 0; at < entries->len; at += sizeof(SlowEntry))
-		KV_TRY(put_entry(b, (const SlowEntry *) (const void *) (entries->data + at)));
+	for (size_t i = 0; i < ARRAY_COUNT(*entries); i++)
+		KV_TRY(put_entry(b, &entries->items[i]));
 	KV_TRY(http_json_close(b, ']'));
 	return buf_append(b, "}\n", 2);
 }
@@ -141,13 +141,13 @@ put_all(Buf *b, Buf *entries)
 Status
 http_slow(HttpClient *k, const HttpHead *h, HttpAnswer *a)
 {
-	Buf entries = { 0 };
+	SlowEntryArray entries = { 0 };
 	Status st;
 
 	(void) h;
 	a->type = "application/json";
 	permissions_refresh();
 	st = put_all(&k->body, &entries);
-	buf_free(&entries);
+	buf_free(&entries.buf);
 	return st;
 }

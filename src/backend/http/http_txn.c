@@ -92,8 +92,8 @@ run_step(Txn *t, Run *r, const HttpStep *step)
 static const HttpStep *
 steps_of(const HttpTxn *t, HttpSteps list, size_t *n)
 {
-	*n = t->list[list].len / sizeof(HttpStep);
-	return (const HttpStep *) (const void *) t->list[list].data;
+	*n = ARRAY_COUNT(t->list[list]);
+	return t->list[list].items;
 }
 
 /* Evaluate the conditions of "if", and set r->done to whether all of them hold. */
@@ -226,7 +226,7 @@ run(Txn *t, void *arg)
 }
 
 static Status
-append_keys(const HttpTxn *t, HttpSteps list, Buf *keys)
+append_keys(const HttpTxn *t, HttpSteps list, SliceArray *keys)
 {
 	size_t n;
 	const HttpStep *step = steps_of(t, list, &n);
@@ -238,7 +238,7 @@ append_keys(const HttpTxn *t, HttpSteps list, Buf *keys)
 		if (range != NULL && !http_is_on_one_shard(range->start, range->end, range->end.len == 0))
 			return status_fail(ST_CROSS_SHARD,
 							   "several shards have keys of a range: a transaction reads only one");
-		KV_TRY(buf_append(keys, &key, sizeof key));
+		KV_TRY(buf_append(&keys->buf, &key, sizeof key));
 	}
 	return ST_OK;
 }
@@ -250,14 +250,14 @@ append_keys(const HttpTxn *t, HttpSteps list, Buf *keys)
 static Status
 refusal_of_keys(const Run *r)
 {
-	Buf keys = { 0 };
+	SliceArray keys = { 0 };
 	Status st = append_keys(r->txn, STEPS_IF, &keys);
 
 	if (st == ST_OK && r->decided)
 		st = append_keys(r->txn, r->done ? STEPS_THEN : STEPS_ELSE, &keys);
 	if (st == ST_OK)
-		st = op_check_keys((const Slice *) (const void *) keys.data, keys.len / sizeof(Slice), 1, 0);
-	buf_free(&keys);
+		st = op_check_keys(keys.items, ARRAY_COUNT(keys), 1, 0);
+	buf_free(&keys.buf);
 	return st == ST_OK ? ST_WRONG_SHARD : st;
 }
 

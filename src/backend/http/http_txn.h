@@ -37,7 +37,7 @@ typedef enum HttpSteps { STEPS_IF, STEPS_THEN, STEPS_ELSE, STEPS_LISTS } HttpSte
 
 typedef struct HttpTxn {
 	/* One array of HttpStep each for "if", "then" and "else". */
-	Buf list[STEPS_LISTS];
+	ARRAY_OF(HttpStep) list[STEPS_LISTS];
 	/* The keys, values and ranges of the steps are allocated here. */
 	Arena memory;
 } HttpTxn;

@@ -472,7 +472,7 @@ parse_item(Parser *p, HttpSteps list)
 		i.step.op.expected = i.step.op.value;
 		i.step.op.value = slice_of(NULL, 0);
 	}
-	return buf_append(&p->txn->list[list], &i.step, sizeof i.step);
+	return buf_append(&p->txn->list[list].buf, &i.step, sizeof i.step);
 }
 
 static Status
@@ -480,7 +480,7 @@ parse_list(Parser *p, HttpSteps list)
 {
 	bool begun = false, found;
 
-	if (p->txn->list[list].len > 0)
+	if (ARRAY_COUNT(p->txn->list[list]) > 0)
 		return bad("if, then and else may each appear once");
 	for (;;) {
 		KV_TRY(json_more(&p->json, '[', &begun, &found));
@@ -525,9 +525,9 @@ http_txn_parse(Slice json, HttpTxn *out)
 	buf_free(&p.name);
 	buf_free(&p.text);
 	for (int list = 0; list < STEPS_LISTS; list++) {
-		HttpStep *step = (HttpStep *) (void *) out->list[list].data;
+		HttpStep *step = out->list[list].items;
 
-		for (size_t n = out->list[list].len / sizeof *step; n > 0; n--, step++) {
+		for (size_t n = ARRAY_COUNT(out->list[list]); n > 0; n--, step++) {
 			if (step->op.condition == COND_VERSION || step->op.condition == COND_CREATED)
 				step->op.expected = slice_of(step->number, sizeof step->number);
 			if (step->op.kind == OP_INCR)
@@ -541,6 +541,6 @@ void
 http_txn_free(HttpTxn *t)
 {
 	for (int list = 0; list < STEPS_LISTS; list++)
-		buf_free(&t->list[list]);
+		buf_free(&t->list[list].buf);
 	arena_free(&t->memory);
 }

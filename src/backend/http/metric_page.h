@@ -14,7 +14,7 @@
 typedef struct MetricPage {
 	Buf *out;
 	/* The names and values that STATS reports, as an array of StatsValue (http_metrics.c). */
-	Buf stats;
+	ARRAY_OF(struct StatsValue) stats;
 	bool openmetrics;
 } MetricPage;
 

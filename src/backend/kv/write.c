@@ -198,7 +198,8 @@ decode_range_check(Reader *r, SeenRange *seen)
  * check.
  */
 static Status
-decode_checked_batch(Reader *reader, uint8_t space, uint32_t count, uint32_t checks, Buf *ops, Buf *ranges)
+decode_checked_batch(Reader *reader, uint8_t space, uint32_t count, uint32_t checks, Buf *ops,
+					 SeenRangeArray *ranges)
 {
 	for (uint32_t i = 0; i < count - checks; i++) {
 		Op op = { 0 };
@@ -212,7 +213,7 @@ decode_checked_batch(Reader *reader, uint8_t space, uint32_t count, uint32_t che
 		SeenRange seen = { .space = space };
 
 		KV_TRY(decode_range_check(reader, &seen));
-		KV_TRY(buf_append(ranges, &seen, sizeof seen));
+		KV_TRY(buf_append(&ranges->buf, &seen, sizeof seen));
 	}
 	return reader_left(reader) == 0 ? ST_OK
 									: status_fail(ST_BAD_REQUEST, "bytes left over after the last operation");
@@ -226,16 +227,17 @@ static Status
 write_checked_batch(Client *c, const Request *r, Reader *reader, const WriteOptions *o, uint8_t space,
 					uint32_t count, uint32_t checks)
 {
-	Buf ops = { 0 }, ranges = { 0 };
+	Buf ops = { 0 };
+	SeenRangeArray ranges = { 0 };
 	WriteOutcome out = { 0 };
 
 	KV_TRY(op_write_commit(c, false));
 	out.status = o->ack == ACK_QUORUM ? decode_checked_batch(reader, space, count, checks, &ops, &ranges)
 									  : status_fail(ST_BAD_REQUEST, "checks of ranges need ack 0 (quorum)");
 	if (out.status == ST_OK)
-		op_write_seen(c, o, slice_buf(&ops), (const SeenRange *) (const void *) ranges.data, checks, &out);
+		op_write_seen(c, o, slice_buf(&ops), ranges.items, checks, &out);
 	buf_free(&ops);
-	buf_free(&ranges);
+	buf_free(&ranges.buf);
 	out.tag = tag_of(r);
 	return write_answer(c, &out);
 }

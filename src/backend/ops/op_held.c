@@ -18,7 +18,7 @@
 /* Buffers for held answers are freed after use if they together are larger than this. */
 #define HELD_KEEP_BYTES 16384
 
-typedef struct Held {
+typedef struct HeldAnswer {
 	RecordId needs;
 	uint64_t deadline_ns;
 	/* How many bytes the item has in HeldAnswers.bytes. They are an answer, or the text of `refusal`. */
@@ -27,7 +27,7 @@ typedef struct Held {
 	/* The requests in HeldAnswers.written for which the item stands. The part is empty for a finished answer. */
 	WritePart part;
 	Status refusal;
-} Held;
+} HeldAnswer;
 
 /* ---- the versions that outcomes are read from (rule A8) */
 
@@ -58,7 +58,7 @@ held_release_versions(Client *c)
 {
 	HeldAnswers *h = &c->held;
 
-	if (h->kept == 0 || h->items.len > 0)
+	if (h->kept == 0 || h->answers.buf.len > 0)
 		return;
 	*(h->older != NULL ? &h->older->newer : &keepers.oldest) = h->newer;
 	*(h->newer != NULL ? &h->newer->older : &keepers.newest) = h->older;
@@ -72,15 +72,15 @@ held_release_versions(Client *c)
 bool
 op_held_is_full(const Client *c)
 {
-	return c->held.items.len >= HELD_ANSWERS_MAX * sizeof(Held) ||
+	return c->held.answers.buf.len >= HELD_ANSWERS_MAX * sizeof(HeldAnswer) ||
 		   c->held.bytes.len + c->held.written.body.len >= OUT_FLUSH_BYTES;
 }
 
 static Status
-add_item(HeldAnswers *all, Held *h, Slice bytes)
+add_item(HeldAnswers *all, HeldAnswer *h, Slice bytes)
 {
 	h->len = bytes.len;
-	KV_TRY(buf_reserve(&all->items, sizeof *h));
+	KV_TRY(buf_reserve(&all->answers.buf, sizeof *h));
 	KV_TRY(buf_append_slice(&all->bytes, bytes));
 	if (h->needs.end > all->newest.end ||
 		(h->needs.end != 0 && h->needs.generation != all->newest.generation))
@@ -89,13 +89,13 @@ add_item(HeldAnswers *all, Held *h, Slice bytes)
 		all->generation = h->needs.generation;
 		all->has_record = true;
 	}
-	return buf_append(&all->items, h, sizeof *h);
+	return buf_append(&all->answers.buf, h, sizeof *h);
 }
 
 Status
 held_add(Client *c, size_t out_start, uint64_t tag, const RecordId *needs, uint64_t deadline_ns)
 {
-	Held h = { .needs = *needs, .deadline_ns = deadline_ns, .tag = tag };
+	HeldAnswer h = { .needs = *needs, .deadline_ns = deadline_ns, .tag = tag };
 
 	KV_TRY(add_item(&c->held, &h, slice_of(c->out.data + out_start, c->out.len - out_start)));
 	c->out.len = out_start;
@@ -134,9 +134,9 @@ Status
 held_add_part(Client *c, const WritePart *part, Status refusal, const RecordId *record)
 {
 	size_t before = ARRAY_COUNT(c->held.written.requests);
-	Held h = { .deadline_ns = kvstore_deadline(c->run.timeout_ms),
-			   .part = { .from = before, .to = before + part->to - part->from, .first = part->first },
-			   .refusal = refusal };
+	HeldAnswer h = { .deadline_ns = kvstore_deadline(c->run.timeout_ms),
+					 .part = { .from = before, .to = before + part->to - part->from, .first = part->first },
+					 .refusal = refusal };
 
 	if (refusal == ST_OK)
 		h.needs = *record;
@@ -150,12 +150,12 @@ held_add_part(Client *c, const WritePart *part, Status refusal, const RecordId *
 static Status
 park_for_records(Client *c)
 {
-	Held *h = (Held *) (void *) c->held.items.data;
+	HeldAnswer *h = c->held.answers.items;
 	Park park = { .on = PARK_LOG };
 	uint64_t again_ns;
 	Status unused;
 
-	for (size_t n = c->held.items.len / sizeof *h; n > 0; n--, h++) {
+	for (size_t n = ARRAY_COUNT(c->held.answers); n > 0; n--, h++) {
 		if (write_poll_outcome(c, &h->needs, &h->deadline_ns, &again_ns, &unused) ||
 			h->needs.end < park.position)
 			continue;
@@ -182,7 +182,7 @@ held_await(Client *c, uint64_t deadline_ns)
 }
 
 static Status
-outcome_of(Client *c, Held *h)
+outcome_of(Client *c, HeldAnswer *h)
 {
 	uint64_t unused;
 	Status st;
@@ -205,7 +205,7 @@ outcome_of(Client *c, Held *h)
 /* ---- answering */
 
 static Status
-answer_item(Client *c, const Held *h, Slice bytes, Status st)
+answer_item(Client *c, const HeldAnswer *h, Slice bytes, Status st)
 {
 	if (h->part.to == 0)
 		return c->protocol->answer_write(c, &(WriteOutcome){ .tag = h->tag, .status = st, .answer = bytes });
@@ -220,21 +220,22 @@ forget_all(Client *c)
 {
 	HeldAnswers *h = &c->held;
 
-	buf_clear(&h->items);
+	buf_clear(&h->answers.buf);
 	buf_clear(&h->bytes);
 	write_run_reset(&h->written);
 	h->newest.end = h->sampled_ns = 0;
 	h->has_record = h->is_dropped = false;
 	held_release_versions(c);
-	if (h->items.cap + h->bytes.cap + h->written.body.cap + h->written.requests.buf.cap > HELD_KEEP_BYTES)
+	if (h->answers.buf.cap + h->bytes.cap + h->written.body.cap + h->written.requests.buf.cap >
+		HELD_KEEP_BYTES)
 		op_held_free(c);
 }
 
 Status
 op_held_answer(Client *c)
 {
-	Held *h = (Held *) (void *) c->held.items.data;
-	size_t n = c->held.items.len / sizeof *h, at = 0;
+	HeldAnswer *h = c->held.answers.items;
+	size_t n = ARRAY_COUNT(c->held.answers), at = 0;
 	Status st = ST_OK;
 
 	if (n == 0)
@@ -257,7 +258,7 @@ op_held_answer(Client *c)
 void
 op_held_free(Client *c)
 {
-	buf_free(&c->held.items);
+	buf_free(&c->held.answers.buf);
 	buf_free(&c->held.bytes);
 	write_run_free(&c->held.written);
 	held_release_versions(c);
@@ -269,9 +270,9 @@ op_held_free(Client *c)
 void
 op_held_abandon(Client *c)
 {
-	Held *h = (Held *) (void *) c->held.items.data;
+	HeldAnswer *h = c->held.answers.items;
 
-	for (size_t n = c->held.items.len / sizeof *h; n > 0; n--, h++)
+	for (size_t n = ARRAY_COUNT(c->held.answers); n > 0; n--, h++)
 		write_log_part(&c->held.written, &h->part, h->refusal != ST_OK ? h->refusal : ST_OUTCOME_UNKNOWN,
 					   h->needs.start);
 	if (c->held.newest.end > kvstore_applied())

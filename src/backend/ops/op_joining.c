@@ -79,8 +79,7 @@ op_join_pair(uint8_t space, Slice one, Slice other)
 static void
 join_write(const Client *c, bool is_mset)
 {
-	const WriteRequest *w =
-		(const WriteRequest *) (const void *) (c->run.requests.buf.data + c->run.requests.buf.len);
+	const WriteRequest *w = ARRAY_END(c->run.requests);
 	Reader r;
 	Cut first;
 	Op op;

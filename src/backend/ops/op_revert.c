@@ -56,9 +56,11 @@ typedef struct Listed {
 	RevertKind kind;
 } Listed;
 
+typedef ARRAY_OF(Listed) ListedArray;
+
 typedef struct List {
 	Arena *memory;
-	ARRAY_OF(Listed) items;
+	ListedArray items;
 	size_t bytes;
 	/* Values count towards `bytes`, and not only keys. */
 	bool weighs;
@@ -74,7 +76,7 @@ typedef struct Step {
 	Arena memory;
 	List old, new;
 	Buf ends_at, value;
-	ARRAY_OF(Listed) writes;
+	ListedArray writes;
 	/* The items [from, to) of `writes` are those that the present transaction writes. */
 	size_t from, to;
 	/* How many of the keys to write were found to exist, when only missing keys are to be restored. */
@@ -88,10 +90,10 @@ typedef struct Step {
 } Step;
 
 static const Listed *
-items_of(const Buf *items, size_t *n)
+items_of(const ListedArray *items, size_t *n)
 {
-	*n = items->len / sizeof(Listed);
-	return (const Listed *) (const void *) items->data;
+	*n = ARRAY_COUNT(*items);
+	return items->items;
 }
 
 /* ---- the two lists */
@@ -248,7 +250,7 @@ static Status
 compare_lists(Client *c, Step *s)
 {
 	size_t olds, news, i = 0, j = 0;
-	const Listed *old = items_of(&s->old.items.buf, &olds), *new = items_of(&s->new.items.buf, &news);
+	const Listed *old = items_of(&s->old.items, &olds), *new = items_of(&s->new.items, &news);
 
 	buf_clear(&s->writes.buf);
 	memset(s->asked->count, 0, sizeof s->asked->count);
@@ -448,7 +450,7 @@ write_keys(Txn *t, void *arg)
 {
 	Step *s = arg;
 	size_t n;
-	const Listed *item = items_of(&s->writes.buf, &n);
+	const Listed *item = items_of(&s->writes, &n);
 
 	s->present = 0;
 	memset(s->expired, 0, sizeof s->expired);
@@ -500,7 +502,7 @@ carry_out(Client *c, Step *s)
 {
 	Revert *r = s->asked;
 	size_t n;
-	const Listed *item = items_of(&s->writes.buf, &n);
+	const Listed *item = items_of(&s->writes, &n);
 
 	for (size_t i = 0; i < n && r->action == REVERT_PLAN; i++)
 		KV_TRY(r->visit(r->arg, item[i].kind, op_key_given(item[i].key)));

@@ -228,7 +228,7 @@ shards_await(void)
 	if (st == ST_NOT_FOUND)
 		return ST_OK;
 	KV_TRY(st);
-	if (m.shards.len > sizeof(ShardInfo) && !apart)
+	if (m.shards.buf.len > sizeof(ShardInfo) && !apart)
 		first_start_set_listed();
 	shard_map_free(&m);
 	free(bytes);
@@ -282,7 +282,7 @@ found(uint32_t generation)
 	inserted_in = st == ST_OK ? generation : 0;
 	if (st == ST_OK)
 		elog(LOG_LEVEL_LOG, "this is shard %.*s of %zu now", (int) shard_map_shard(&m, id)->name.len,
-			 (const char *) shard_map_shard(&m, id)->name.data, m.shards.len / sizeof(ShardInfo));
+			 (const char *) shard_map_shard(&m, id)->name.data, ARRAY_COUNT(m.shards));
 	shard_map_free(&m);
 	free(bytes);
 	return st;
@@ -480,8 +480,8 @@ leave_self(uint16_t id)
 
 	KV_TRY(address_of_self(peers, address));
 	one.addresses = slice_str(address);
-	KV_TRY(buf_set(&map.shards, slice_of(&one, sizeof one)));
-	return buf_set(&map.ranges, slice_of(&all, sizeof all));
+	KV_TRY(buf_set(&map.shards.buf, slice_of(&one, sizeof one)));
+	return buf_set(&map.ranges.buf, slice_of(&all, sizeof all));
 }
 
 static Status
@@ -596,7 +596,7 @@ shards_take_at_gateway(Slice answer, uint16_t shard)
 	if (answer.len == 0)
 		return status_fail(ST_CORRUPT, "the map is empty");
 	KV_TRY(shard_map_decode_front(&map, slice_after(slice_buf(&map_bytes), 1), &used));
-	if (map.ranges.len == 0)
+	if (map.ranges.buf.len == 0)
 		return status_fail(ST_CORRUPT, "the map has no ranges");
 	KV_TRY(map_databases());
 	spread_apply(&(Entry){ .key = spread_key(), .value = slice_after(answer, 1 + used) });
@@ -695,7 +695,8 @@ shards_database_is_whole(int database)
 bool
 shards_take_databases(void)
 {
-	return self == 0 || grew || (map.placement == PLACEMENT_ORDERED && map.shards.len == sizeof(ShardInfo));
+	return self == 0 || grew ||
+		   (map.placement == PLACEMENT_ORDERED && map.shards.buf.len == sizeof(ShardInfo));
 }
 
 bool

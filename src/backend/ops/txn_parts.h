@@ -39,7 +39,7 @@ typedef struct TxnGeneration {
 	/* `table_bytes` is the memory that is freed with `parts`. `deleted_parts` counts the deletions in `parts`. */
 	size_t table_bytes, deleted_parts;
 	/* An array of PartSegment: further written parts, which have moved to temporary files (txn_spill.c). */
-	Buf segments;
+	ARRAY_OF(PartSegment) segments;
 	/* ---- `head` and `goes` are set when the transaction commits */
 	/* The index of the collection's key in Txn.keys. */
 	size_t head;
@@ -83,7 +83,7 @@ txn_find_part(const TxnGeneration *g, Slice kind_and_name, TxnPart *out)
 
 	if (p != NULL)
 		*out = *p;
-	return p != NULL || (g->segments.len > 0 && spill_find_part(g, kind_and_name, out));
+	return p != NULL || (g->segments.buf.len > 0 && spill_find_part(g, kind_and_name, out));
 }
 
 /* ---- txn_parts.c: inside of a body. A failed write or read of the present breaks the transaction. */

@@ -48,8 +48,8 @@ struct PartSegment {
 static PartSegment *
 segments_of(const TxnGeneration *g, size_t *n)
 {
-	*n = g->segments.len / sizeof(PartSegment);
-	return (PartSegment *) (void *) g->segments.data;
+	*n = ARRAY_COUNT(g->segments);
+	return g->segments.items;
 }
 
 static size_t
@@ -192,7 +192,8 @@ write_segment(Txn *t, TxnGeneration *g)
 		bytes += RECORD_HEADER + p->key.len + p->len;
 	}
 	log_bytes = bytes + g->parts.n * (OP_HEADER_SIZE + g->prefix.len);
-	if (t->spilled_log_bytes + log_bytes > CHAIN_BYTES_MAX || buf_reserve(&g->segments, sizeof s) != ST_OK)
+	if (t->spilled_log_bytes + log_bytes > CHAIN_BYTES_MAX ||
+		buf_reserve(&g->segments.buf, sizeof s) != ST_OK)
 		return false;
 	s.filter =
 		node_memory_map_file(s.filter_words * sizeof *s.filter + s.nbuckets * sizeof *s.buckets + bytes);
@@ -203,8 +204,8 @@ write_segment(Txn *t, TxnGeneration *g)
 	for (size_t i = 0; i < g->parts.n; i++)
 		add_record(&s, key_table_at(&g->parts, i));
 	fs_expect_random_access(s.filter, mapped_bytes(&s));
-	memcpy(g->segments.data + g->segments.len, &s, sizeof s);
-	g->segments.len += sizeof s;
+	memcpy(g->segments.buf.data + g->segments.buf.len, &s, sizeof s);
+	g->segments.buf.len += sizeof s;
 	t->spilled_log_bytes += log_bytes;
 	return true;
 }
@@ -233,5 +234,5 @@ spill_free(TxnGeneration *g)
 
 	while (n > 0)
 		node_memory_unmap_file(segments[--n].filter);
-	buf_free(&g->segments);
+	buf_free(&g->segments.buf);
 }

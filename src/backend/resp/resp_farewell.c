@@ -75,7 +75,7 @@ resp_farewell(RespClient *k, bool is_cut_short)
 	if (!has_doubt && (k->block != NULL || !resp_outage_follows_write(k)))
 		return;
 	c->out.len = min_u64(c->out.len, k->router.safe_out);
-	refuse_rest(c, c->held.items.len > 0 ? k->batch.held_from : k->router.safe_in,
+	refuse_rest(c, c->held.answers.buf.len > 0 ? k->batch.held_from : k->router.safe_in,
 				slice_str(has_doubt ? UNKNOWN : NOT_DONE));
 }
 

@@ -156,7 +156,8 @@ may_have_written(const RespClient *k, Status st)
 		return true;
 	if (!k->has_written)
 		return false;
-	if (st == ST_OUTCOME_UNKNOWN || r->has_lost_write || r->lost_until > 0 || k->client.held.items.len > 0)
+	if (st == ST_OUTCOME_UNKNOWN || r->has_lost_write || r->lost_until > 0 ||
+		k->client.held.answers.buf.len > 0)
 		return true;
 	if (resp_outage_follows_write(k) && !is_planned(k, st))
 		return true;

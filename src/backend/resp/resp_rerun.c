@@ -24,8 +24,8 @@ typedef struct EarlierState {
 static EarlierState *
 states_of(const RespClient *k, size_t *n)
 {
-	*n = k->earlier_states.len / sizeof(EarlierState);
-	return (EarlierState *) (void *) k->earlier_states.data;
+	*n = ARRAY_COUNT(k->earlier_states);
+	return k->earlier_states.items;
 }
 
 /* Forwarded requests and CALLs do not wait, because their sender asks the next leader by itself. */
@@ -66,7 +66,7 @@ resp_rerun_forget(RespClient *k)
 
 	for (size_t i = 0; i < n; i++)
 		resp_multi_free(all[i].multi);
-	buf_free(&k->earlier_states);
+	buf_free(&k->earlier_states.buf);
 }
 
 /* Saves a state if requests may have to run again, and returns true if it did. A single node never drops records. */
@@ -75,7 +75,7 @@ save(RespClient *k, const EarlierState *state)
 {
 	if (!k->client.held.has_record || k->client.leader_wait.limit_ms == 0 || wal_alone())
 		return false;
-	if (buf_append(&k->earlier_states, state, sizeof *state) == ST_OK)
+	if (buf_append(&k->earlier_states.buf, state, sizeof *state) == ST_OK)
 		return true;
 	/* Nothing can run again, so a dropped write stays in doubt. */
 	k->client.leader_wait.limit_ms = 0;

@@ -37,10 +37,10 @@ void resp_rerun_forget(RespClient *k);
 static inline void
 resp_rerun_checkpoint(RespClient *k, size_t at)
 {
-	if (k->client.held.items.len > 0)
+	if (k->client.held.answers.buf.len > 0)
 		return;
 	k->batch.held_from = at;
-	if (k->earlier_states.len > 0)
+	if (k->earlier_states.buf.len > 0)
 		resp_rerun_forget(k);
 }
 

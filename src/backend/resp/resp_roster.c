@@ -171,11 +171,11 @@ is_blocked(int seat)
 }
 
 static Status
-add_word(Buf *all, uint32_t hash, uint32_t keys)
+add_word(Uint64Array *all, uint32_t hash, uint32_t keys)
 {
 	uint64_t word = (uint64_t) hash << 32 | keys;
 
-	return keys > 0 ? buf_append(all, &word, sizeof word) : ST_OK;
+	return keys > 0 ? buf_append(&all->buf, &word, sizeof word) : ST_OK;
 }
 
 /*
@@ -183,7 +183,7 @@ add_word(Buf *all, uint32_t hash, uint32_t keys)
  * of keys that it stands for.
  */
 static Status
-gather_blocking_keys(Buf *all)
+gather_blocking_keys(Uint64Array *all)
 {
 	Awaited a;
 
@@ -206,10 +206,10 @@ word_order(const void *a, const void *b)
 Status
 resp_roster_blocking_keys(uint64_t *n)
 {
-	Buf all = { 0 };
+	Uint64Array all = { 0 };
 	Status st = gather_blocking_keys(&all);
-	uint64_t *word = (uint64_t *) (void *) all.data;
-	size_t words = all.len / sizeof *word;
+	uint64_t *word = all.items;
+	size_t words = ARRAY_COUNT(all);
 
 	*n = 0;
 	if (words > 0)
@@ -217,7 +217,7 @@ resp_roster_blocking_keys(uint64_t *n)
 	for (size_t i = 0; i < words; i++)
 		if (i == 0 || word[i] != word[i - 1])
 			*n += word[i] & UINT32_MAX;
-	buf_free(&all);
+	buf_free(&all.buf);
 	return st;
 }
 

@@ -32,10 +32,10 @@ typedef struct Queued {
 } Queued;
 
 static const Queued *
-queue_of(const Buf *queue, size_t *n)
+queue_of(const Router *r, size_t *n)
 {
-	*n = queue->len / sizeof(Queued);
-	return (const Queued *) (const void *) queue->data;
+	*n = r->queue.len / sizeof(Queued);
+	return r->queued;
 }
 
 /* ---- gathering */
@@ -63,7 +63,7 @@ static bool
 joins(const Router *r, RouteDestination destination, const RouteRequest *q)
 {
 	size_t n, bit;
-	const Queued *first = queue_of(&r->queue, &n);
+	const Queued *first = queue_of(r, &n);
 
 	if (!r->by_key || !is_by_key(r, destination))
 		return first->link->destination == destination;
@@ -167,7 +167,7 @@ route_finish_queue(Router *r)
 {
 	Buf *out = &r->client->out, own = { 0 };
 	size_t n;
-	const Queued *queue = queue_of(&r->queue, &n);
+	const Queued *queue = queue_of(r, &n);
 	Status st = ST_OK;
 
 	if (r->client->pooled)

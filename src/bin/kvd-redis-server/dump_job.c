@@ -197,14 +197,14 @@ conclude(DumpJob *job, unsigned target, Status st)
 static Status
 hand_to_backends(const DumpJob *job, const char *path)
 {
-	const int *socket = (const int *) (const void *) job->backends.data;
+	const int *socket = job->backends.items;
 	int fd;
 
 	/* A failure is only logged, because a full disk must not stop a backup. */
 	if (dump_identity_note_download(job->store, path) != ST_OK)
 		log_line("%s", status_detail());
 	KV_TRY(fs_open(path, FS_READ, &fd));
-	for (size_t i = 0; i < job->backends.len / sizeof *socket; i++)
+	for (size_t i = 0; i < ARRAY_COUNT(job->backends); i++)
 		(void) net_pass_fd(socket[i], fd, 0);
 	return fs_close(fd);
 }

@@ -250,7 +250,8 @@ typedef struct WriteRun {
 
 /* The answers of a client that wait until their log records are applied (op_held.c). */
 typedef struct HeldAnswers {
-	Buf items, bytes;
+	ARRAY_OF(struct HeldAnswer) answers;
+	Buf bytes;
 	/* The newest record for which an answer waits. The client's next transaction has to see this record. */
 	RecordId newest;
 	/* The generation of the gate that belongs to the first record for which an answer waits. */

@@ -85,8 +85,10 @@ typedef struct HotKey {
 	uint8_t key[HOT_KEY_BYTES];
 } HotKey;
 
+typedef ARRAY_OF(HotKey) HotKeyArray;
+
 /* Append the `most` hottest keys that the client may read to *out, as HotKey[], the hottest first. REQUIRES no read. */
-KV_CHECK Status hot_keys_list(size_t most, Buf *out);
+KV_CHECK Status hot_keys_list(size_t most, HotKeyArray *out);
 /*
  * Returns the reads and writes of an internal key in the last minute, or 0 if it is not in the sample. This checks no
  * permission.

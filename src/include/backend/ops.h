@@ -389,7 +389,7 @@ KV_CHECK Status op_hold_answer(Client *c, size_t out_start, uint64_t tag);
 static inline bool
 op_writes_wait(const Client *c)
 {
-	return c->run.ops > 0 || c->held.items.len > 0;
+	return c->run.ops > 0 || c->held.answers.buf.len > 0;
 }
 /*
  * Writes the waiting requests as one record, waits once, and has the protocol answer each request. `last` says that no
@@ -423,6 +423,8 @@ typedef struct SeenRange {
 	uint64_t snapshot, keys;
 	uint8_t space;
 } SeenRange;
+
+typedef ARRAY_OF(SeenRange) SeenRangeArray;
 /*
  * Writes one atomic group of operations (op_write_seen.c) if the ranges still have the keys and versions that were
  * seen. `ops` was made by op_encode(). REQUIRES ACK_QUORUM, and that no writes wait. If a range differs, the status is

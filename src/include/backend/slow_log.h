@@ -42,13 +42,15 @@ typedef struct SlowEntry {
 		[SLOW_TEXT]; /* the node that the request waited for: a member's name, another address, or "" */
 } SlowEntry;
 
+typedef ARRAY_OF(SlowEntry) SlowEntryArray;
+
 /* Returns "cpu", "disk", "sync", "conflicts" or "other" for a kind of time. */
 const char *spent_name(SpentKind kind);
 
 /* Adds an entry to the slow log, and sets e->id. */
 void slow_log_add(SlowEntry *e);
-/* Append the newest entries, at most `most`, newest first, as SlowEntry[]. */
-KV_CHECK Status slow_log_read(size_t most, Buf *entries);
+/* Append the newest entries, at most `most`, newest first. */
+KV_CHECK Status slow_log_read(size_t most, SlowEntryArray *entries);
 void slow_log_reset(void);
 
 /* ---- latency events: one for each SpentKind that counts, and one for whole requests */

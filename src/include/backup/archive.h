@@ -98,11 +98,13 @@ typedef struct RepoWindow {
 	Lsn from, until;
 	size_t backups;
 } RepoWindow;
+
+typedef ARRAY_OF(RepoWindow) RepoWindowArray;
 /*
  * Fills the empty buffer `windows` with a RepoWindow for each period that can be restored, oldest first, and sets *n to
  * their number. It reads no tables.
  */
-KV_CHECK Status repo_windows(const Repo *r, Buf *windows, size_t *n);
+KV_CHECK Status repo_windows(const Repo *r, RepoWindowArray *windows, size_t *n);
 
 /*
  * Removes the backups that are not needed to restore times from before_ms on, and then the files and log that no backup

@@ -43,7 +43,7 @@ typedef struct LogEvent {
 /* What one shard's folder of backups offers: the periods that it can restore, and the events in its log. */
 typedef struct Timeline {
 	uint8_t cluster_id[16];
-	ARRAY_OF(RepoWindow) windows;
+	RepoWindowArray windows;
 	/* The events in the shard's log. None are needed between two sets for which sets_are_alike() is true. */
 	ARRAY_OF(LogEvent) events;
 } Timeline;
@@ -71,6 +71,8 @@ typedef struct Period {
 	PeriodKind kind;
 } Period;
 
+typedef ARRAY_OF(Period) PeriodArray;
+
 /* ---- periods.c; pure */
 /* Returns whether two sets of backups have the same shards, and no keys have changed their shard between them. */
 bool sets_are_alike(const BackupSet *earlier, const BackupSet *later);
@@ -78,18 +80,18 @@ bool sets_are_alike(const BackupSet *earlier, const BackupSet *later);
  * Divides the time from from_ms to until_ms into periods that can or cannot be restored. It fills the empty buffer with
  * Period elements, oldest first, in which neighbours differ in kind.
  */
-KV_CHECK Status periods_of(const Timelines *t, uint64_t from_ms, uint64_t until_ms, Buf *periods);
+KV_CHECK Status periods_of(const Timelines *t, uint64_t from_ms, uint64_t until_ms, PeriodArray *periods);
 /*
  * Returns the restorable time that is nearest to `ms`: at or after it if `later`, and otherwise at or before it.
  * Returns 0 if there is none.
  */
-uint64_t periods_nearest(const Buf *periods, uint64_t ms, bool later);
+uint64_t periods_nearest(const PeriodArray *periods, uint64_t ms, bool later);
 
 static inline const Period *
-periods_list(const Buf *periods, size_t *n)
+periods_list(const PeriodArray *periods, size_t *n)
 {
-	*n = periods->len / sizeof(Period);
-	return (const Period *) (const void *) periods->data;
+	*n = ARRAY_COUNT(*periods);
+	return periods->items;
 }
 
 /* ---- timelines.c */
@@ -97,6 +99,6 @@ periods_list(const Buf *periods, size_t *n)
  * Reads the shards' folders, and calls periods_of() for them. It reads log only for times that are neither within a set
  * nor between two alike sets.
  */
-KV_CHECK Status sets_periods(const Sets *s, uint64_t from_ms, uint64_t until_ms, Buf *periods);
+KV_CHECK Status sets_periods(const Sets *s, uint64_t from_ms, uint64_t until_ms, PeriodArray *periods);
 
 #endif

@@ -67,11 +67,13 @@ typedef struct BackupEnd {
 	bool in_set_only;
 } BackupEnd;
 
+typedef ARRAY_OF(BackupEnd) BackupEndArray;
+
 typedef struct ShardFolder {
 	Repo repo;
 	uint8_t cluster_id[16];
 	/* The folder's backups, oldest first. */
-	ARRAY_OF(BackupEnd) backups;
+	BackupEndArray backups;
 	ArchiveIndex index;
 	/* The folder has no data from after this time. */
 	uint64_t newest_ms;
@@ -138,7 +140,7 @@ const BackupSet *sets_named(const Sets *s, const char *id);
 /*
  * Works like repo_windows(), but for the folder of a shard it gives only the times to which all shards can be restored.
  */
-KV_CHECK Status repo_common_windows(const Repo *r, Buf *windows, size_t *n);
+KV_CHECK Status repo_common_windows(const Repo *r, RepoWindowArray *windows, size_t *n);
 /*
  * Sets *has if this folder can restore the time *ms. If *ms is a whole second, and a restorable period begins within
  * that second, *ms is raised to that beginning.

@@ -114,7 +114,13 @@ void buf_free(Buf *b);
 	}
 /* NOLINTNEXTLINE(bugprone-sizeof-expression): the elements may be pointers */
 #define ARRAY_COUNT(array) ((array).buf.len / sizeof *(array).items)
+/* Points just after the last element, where the next one is built after buf_reserve(). */
+#define ARRAY_END(array) ((array).items + ARRAY_COUNT(array))
 _Static_assert(offsetof(Buf, data) == 0, "ARRAY_OF() lays `items` over Buf.data");
+typedef ARRAY_OF(uint16_t) Uint16Array;
+typedef ARRAY_OF(int) IntArray;
+typedef ARRAY_OF(uint64_t) Uint64Array;
+typedef ARRAY_OF(Slice) SliceArray;
 
 /*
  * The smallest key greater than every key that begins with `prefix`: last byte that is not

@@ -32,6 +32,8 @@ typedef struct Cut {
 	uint8_t bytes[CUT_BYTES_MAX];
 } Cut;
 
+typedef ARRAY_OF(Cut) CutArray;
+
 static inline Slice
 cut_slice(const Cut *c)
 {

@@ -21,7 +21,7 @@ typedef struct KeyTable {
 	/* The array of the entries. */
 	Buf entries;
 	/* The hash index, whose size is a power of two. It is empty while the table has few entries. */
-	Buf buckets;
+	ARRAY_OF(struct KeyBucket) buckets;
 	/* The copies of the keys are allocated here. */
 	Arena memory;
 	/* The bytes of `memory` that the present keys take, and those that removed keys still take. */
@@ -48,7 +48,7 @@ key_table_at(const KeyTable *t, size_t i)
 static inline size_t
 key_table_bytes(const KeyTable *t)
 {
-	return t->entries.len + t->buckets.len + t->key_bytes;
+	return t->entries.len + t->buckets.buf.len + t->key_bytes;
 }
 /* Frees the table's memory. The table is then empty, and may be used again. */
 void key_table_free(KeyTable *t);

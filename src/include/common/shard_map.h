@@ -51,6 +51,8 @@ typedef struct ShardInfo {
 	Slice addresses;
 } ShardInfo;
 
+typedef ARRAY_OF(ShardInfo) ShardInfoArray;
+
 /* One range of a shard map. It has the sort keys from `start` up to the start of the next range. */
 typedef struct ShardRange {
 	Slice start;
@@ -58,6 +60,8 @@ typedef struct ShardRange {
 	/* The number of the move that brought the range to this shard, or 0 if it was always there. */
 	uint64_t move;
 } ShardRange;
+
+typedef ARRAY_OF(ShardRange) ShardRangeArray;
 
 /*
  * The map that assigns ranges of keys to shards. Begin with zeros. It does not own the bytes of its slices, which point
@@ -68,23 +72,23 @@ typedef struct ShardMap {
 	uint64_t version;
 	Placement placement;
 	/* An array of ShardInfo: the coordinator shard, and then the others by ascending ids. */
-	Buf shards;
+	ShardInfoArray shards;
 	/* An array of ShardRange by ascending starts, of which the first is empty. Without shards, the array is empty. */
-	Buf ranges;
+	ShardRangeArray ranges;
 } ShardMap;
 
 static inline const ShardInfo *
 shard_map_shards(const ShardMap *m, size_t *n)
 {
-	*n = m->shards.len / sizeof(ShardInfo);
-	return (const ShardInfo *) (const void *) m->shards.data;
+	*n = ARRAY_COUNT(m->shards);
+	return m->shards.items;
 }
 
 static inline const ShardRange *
 shard_map_ranges(const ShardMap *m, size_t *n)
 {
-	*n = m->ranges.len / sizeof(ShardRange);
-	return (const ShardRange *) (const void *) m->ranges.data;
+	*n = ARRAY_COUNT(m->ranges);
+	return m->ranges.items;
 }
 
 /* Returns the key's hash slot as in Redis Cluster, from 0 to SHARD_SLOTS - 1. */

@@ -13,9 +13,9 @@ typedef struct NetPoller {
 	/* The epoll descriptor, or -1 on a system without epoll. */
 	int fd;
 	/* Without epoll, this is the array of struct pollfd for poll(). */
-	Buf fds;
+	ARRAY_OF(struct pollfd) fds;
 	/* Without epoll, this is the array of the callers' pointers, in the order of `fds`. */
-	Buf tags;
+	ARRAY_OF(void *) tags;
 	/* Without epoll, the next search for ready descriptors continues from this index, so that none is starved. */
 	size_t next;
 } NetPoller;

@@ -88,7 +88,9 @@ typedef struct RdbReader {
 	const char *lacks;
 	/* True if the value was refused for that reason but read to its end, so that the next record can be read. */
 	bool passed_over;
-	Buf key, block, packed, first, second, pairs, pending;
+	Buf key, block, packed, first, second, pairs;
+	/* The pending entries of the stream's group that is being read, sorted by their ids. */
+	ARRAY_OF(struct Pending) pending;
 	/* The hash templates of the file, which rdb_template.c keeps. */
 	KeyTable templates;
 	Buf template_names;
@@ -183,7 +185,7 @@ typedef struct RdbCompact {
 	uint64_t blocks, counted;
 	bool has_only_integers;
 	RdbBlock block;
-	Buf held;
+	ARRAY_OF(struct HeldElement) held;
 } RdbCompact;
 
 /* The state of writing RDB data. Zero it first, and free it with rdb_writer_free(). */

@@ -22,6 +22,8 @@ typedef struct SampledKey {
 	bool may_be_queue;
 } SampledKey;
 
+typedef ARRAY_OF(SampledKey) SampledKeyArray;
+
 typedef struct Advice {
 	SpreadRule rule;
 	/* No rule is safe, so the prefix should stay in one shard. */
@@ -36,34 +38,37 @@ typedef struct Advice {
 	uint64_t bytes, keys;
 } Advice;
 
+typedef ARRAY_OF(Advice) AdviceArray;
+
 static inline const Advice *
-advice_of(const Buf *list, size_t *n)
+advice_of(const AdviceArray *list, size_t *n)
 {
-	*n = list->len / sizeof(Advice);
-	return (const Advice *) (const void *) list->data;
+	*n = ARRAY_COUNT(*list);
+	return list->items;
 }
 
 /*
  * Returns a join (a pair of prefixes that clients use together) whose requests might be refused under the rule r, or
  * NULL. Rules with longer prefixes in `rules` take precedence over r.
  */
-const Join *advice_veto(const SpreadRule *r, const SpreadRules *rules, const Buf *joins);
+const Join *advice_veto(const SpreadRule *r, const SpreadRules *rules, const JoinArray *joins);
 /*
  * Returns the weakest rule under which the prefix can be divided without breaking a join, or the advice to leave it.
  * `by` is the separator to advise if one is needed, or 0 to advise none.
  */
-Advice advice_for(const Cut *prefix, uint8_t by, const SpreadRules *rules, const Buf *joins);
+Advice advice_for(const Cut *prefix, uint8_t by, const SpreadRules *rules, const JoinArray *joins);
 /*
  * Finds the prefixes that may be divided among shards, and appends Advice[] to `out` in the order of the prefixes.
  * `sample` is SampledKey[] of one database, and is sorted in place.
  */
-KV_CHECK Status advice_make(Buf *sample, const SpreadRules *rules, const Buf *joins, Buf *out);
+KV_CHECK Status advice_make(SampledKeyArray *sample, const SpreadRules *rules, const JoinArray *joins,
+							AdviceArray *out);
 /*
  * If no sampled key under the rule's prefix contains the rule's separator, returns a separator that those keys do
  * contain. Otherwise returns 0.
  */
-uint8_t advice_other_separator(const Buf *sample, const SpreadRule *r);
+uint8_t advice_other_separator(const SampledKeyArray *sample, const SpreadRule *r);
 /* Adds to `rules` the entries of `advice` that are safe enough for a rebalance to adopt without asking the operator. */
-KV_CHECK Status advice_assume(const Buf *advice, SpreadRules *rules);
+KV_CHECK Status advice_assume(const AdviceArray *advice, SpreadRules *rules);
 
 #endif

@@ -48,6 +48,8 @@ typedef struct CoordinatorMove {
 	Cut start, end;
 } CoordinatorMove;
 
+typedef ARRAY_OF(CoordinatorMove) CoordinatorMoveArray;
+
 typedef struct CoordinatorShard {
 	/* The shard's share of the data, relative to the other shards. A shard with weight 0 is being emptied. */
 	uint16_t weight;

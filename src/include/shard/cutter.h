@@ -19,16 +19,16 @@
 typedef struct Cutter {
 	const SpreadRules *rules;
 	/* The cuts at which a piece has to end, in ascending order. */
-	ARRAY_OF(Cut) bounds;
+	CutArray bounds;
 	/* The prefixes that must not be divided, in ascending order. None of them contains another. */
-	ARRAY_OF(Cut) whole;
+	CutArray whole;
 } Cutter;
 
 /*
  * Prepares a Cutter. `whole` is a list of joins (Join[]) whose prefixes must not be divided. Call cutter_free() even
  * after a failure.
  */
-KV_CHECK Status cutter_make(Cutter *c, const SpreadRules *rules, const Buf *whole);
+KV_CHECK Status cutter_make(Cutter *c, const SpreadRules *rules, const JoinArray *whole);
 void cutter_free(Cutter *c);
 /* Returns the first cut at or after `wanted` at which a piece of keys may end, but no later one than `end`. */
 Cut cutter_allow(const Cutter *c, const Cut *wanted, const Cut *end);

@@ -44,11 +44,15 @@ typedef struct Join {
 	Cut family[2];
 } Join;
 
+typedef ARRAY_OF(Join) JoinArray;
+
+typedef JoinArray JoinArray;
+
 static inline Join *
-joins_of(const Buf *list, size_t *n)
+joins_of(const JoinArray *list, size_t *n)
 {
-	*n = list->len / sizeof(Join);
-	return (Join *) (void *) list->data;
+	*n = ARRAY_COUNT(*list);
+	return list->items;
 }
 
 /* Does this join require all keys of both its prefixes to be in one shard? */
@@ -90,23 +94,23 @@ bool join_is_divided(const Join *j, const Cut *start, const Cut *end);
  */
 #define JOIN_OF_IMPORT ((Join){ .kind = JOIN_UNPINNED })
 /* Does the list record an import that is less than JOIN_KEPT_MS old? */
-bool joins_have_import(const Buf *list, uint64_t now_ms);
+bool joins_have_import(const JoinArray *list, uint64_t now_ms);
 
 /*
  * Returns the list entry which records whether the operator has forced the rule for this prefix against the joins. It
  * is newer than the opposite entry of `list`. It looks like a removed pin, so all releases keep it.
  */
-Join join_of_override(const Buf *list, const Cut *prefix, bool overrides, uint64_t now_ms);
-bool joins_are_overridden(const Buf *list, const Cut *prefix);
+Join join_of_override(const JoinArray *list, const Cut *prefix, bool overrides, uint64_t now_ms);
+bool joins_are_overridden(const JoinArray *list, const Cut *prefix);
 
 /* Sorts the list, keeps only the newest copy of each join, drops expired joins, and shortens the list to JOINS_MAX. */
-void joins_tidy(Buf *list, uint64_t now_ms);
+void joins_tidy(JoinArray *list, uint64_t now_ms);
 /*
  * Converts the list for a reader below feature level 6, which knows neither `simple` nor prefixes in the databases 1 to
  * 15.
  */
-void joins_make_old(Buf *list);
-KV_CHECK Status joins_encode(const Buf *list, Buf *out);
+void joins_make_old(JoinArray *list);
+KV_CHECK Status joins_encode(const JoinArray *list, Buf *out);
 /* Appends the decoded joins to the list. Returns BAD_REQUEST if the bytes are invalid. */
 KV_CHECK Status joins_decode(Buf *list, Slice bytes);
 

@@ -42,6 +42,8 @@ typedef struct PlacedPiece {
 	bool glued;
 } PlacedPiece;
 
+typedef ARRAY_OF(PlacedPiece) PlacedPieceArray;
+
 typedef struct Pieces {
 	/* The pieces, in the order of their keys. */
 	PlacedPiece *piece;
@@ -54,7 +56,7 @@ Pieces pieces_under(Pieces all, const Cut *prefix);
  * Sets `kind`, `rule` and `has_quota` of each piece of ordered keys. For each quota, `quotas` has a join of its prefix
  * with itself.
  */
-void pieces_classify(Pieces all, const SpreadRules *rules, const Buf *quotas, const Buf *joins);
+void pieces_classify(Pieces all, const SpreadRules *rules, const JoinArray *quotas, const JoinArray *joins);
 /*
  * Returns the shard with the most bytes in pieces whose kind is at least `least`, or 0 if no shard has such a piece.
  * Shards with weight 0 are ignored.

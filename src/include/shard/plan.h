@@ -34,6 +34,8 @@ typedef struct PlanPiece {
 	bool stays;
 } PlanPiece;
 
+typedef ARRAY_OF(PlanPiece) PlanPieceArray;
+
 /* A run of pieces, [first, first + n), that goes from one shard to another. */
 typedef struct PlannedMove {
 	uint32_t first, n;

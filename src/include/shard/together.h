@@ -37,7 +37,7 @@ typedef struct Together {
  * Plans a rebalance by setting plan.to of each piece. Prefixes that `joins` pins together end up in one shard. Fails as
  * plan_balance() does.
  */
-KV_CHECK Status plan_together(Together *t, const Buf *joins);
+KV_CHECK Status plan_together(Together *t, const JoinArray *joins);
 /*
  * Queues the planned moves in h. Adjacent pieces with the same source and target become one move. When the queue or a
  * shard's table is full, the remaining moves are left for the next plan. `cost` is the number of bytes that was added

@@ -41,7 +41,7 @@ typedef struct Ahead {
 	/* The earliest deadline of the values that were read, or 0 if none has a deadline. */
 	uint64_t deadline_ms;
 	/* The hashes and tags of the keys that were passed to ahead_watch(). */
-	Buf watched;
+	ARRAY_OF(struct Watched) watched;
 	/* The memory of the operations that were copied from the log. */
 	Arena memory;
 	/* The number of bytes that were copied from the log. */

@@ -22,6 +22,8 @@ typedef struct ApartKeys {
 	Cut key[2];
 } ApartKeys;
 
+typedef ARRAY_OF(ApartKeys) ApartKeysArray;
+
 size_t apart_shmem_size(void);
 void apart_shmem_init(void *mem);
 
@@ -42,6 +44,6 @@ KV_CHECK Status apart_encode(Buf *out);
  * Decodes the output of apart_encode(), and appends an ApartKeys to `list` for each pair. Returns BAD_REQUEST if the
  * bytes are invalid.
  */
-KV_CHECK Status apart_decode(Slice bytes, Buf *list);
+KV_CHECK Status apart_decode(Slice bytes, ApartKeysArray *list);
 
 #endif

@@ -39,9 +39,9 @@ bool joined_is_due(uint64_t after_ms);
 /* Records that an import begins, as a special Join, and stores that at once on a leader. */
 void joined_note_import(uint16_t account);
 /* Adds every Join that this node knows, stored or not, to the list, and tidies the list. */
-KV_CHECK Status joined_load(Buf *list);
+KV_CHECK Status joined_load(JoinArray *list);
 /* Works like joined_load(), and then stores the list. Runs on the leader, and fails as kvstore_write() does. */
-KV_CHECK Status joined_store(Buf *list, int timeout_ms);
+KV_CHECK Status joined_store(JoinArray *list, int timeout_ms);
 /* Stores the recorded pairs of prefixes if joined_is_due(). A failure is logged, and they become due again later. */
 void joined_save(uint64_t after_ms);
 

@@ -18,6 +18,8 @@ typedef struct ZsetEntry {
 	double score;
 } ZsetEntry;
 
+typedef ARRAY_OF(ZsetEntry) ZsetEntryArray;
+
 /* Compares two entries by score and then by member. The result is negative, 0 or positive, as for strcmp(). */
 int zset_compare(ZsetEntry a, ZsetEntry b);
 void zset_sort(ZsetEntry *entries, size_t n);

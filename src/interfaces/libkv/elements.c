@@ -26,7 +26,8 @@
 struct kv_elements {
 	kv_client *client;
 	int database;
-	Buf key, page, fields;
+	Buf key, page;
+	ARRAY_OF(kv_bytes) fields;
 	ReadOptions read;
 	uint64_t snapshot, next;
 	kv_collection about;
@@ -250,13 +251,13 @@ take_fields(kv_elements *e, Slice pairs)
 	Reader r = reader_of(pairs.data, pairs.len);
 
 	e->element.field_count = 2 * (size_t) read_varint(&r);
-	buf_clear(&e->fields);
+	buf_clear(&e->fields.buf);
 	for (size_t i = 0; i < e->element.field_count; i++) {
 		Slice s = item_take_string(&r);
 
-		KV_TRY(buf_append(&e->fields, &(kv_bytes){ s.data, s.len }, sizeof(kv_bytes)));
+		KV_TRY(buf_append(&e->fields.buf, &(kv_bytes){ s.data, s.len }, sizeof(kv_bytes)));
 	}
-	e->element.fields = (const kv_bytes *) (const void *) e->fields.data;
+	e->element.fields = e->fields.items;
 	return ST_OK;
 }
 
@@ -287,6 +288,6 @@ kv_elements_free(kv_elements *e)
 		return;
 	buf_free(&e->key);
 	buf_free(&e->page);
-	buf_free(&e->fields);
+	buf_free(&e->fields.buf);
 	free(e);
 }

@@ -23,15 +23,15 @@ grant(kv_client *c, Slice key, uint64_t ttl_ms, uint64_t *lease)
 {
 	uint64_t sent_ns = clock_mono_ns(), deadline_ns = deadline_in(c->options.timeout_ms);
 	ProtoLease q = { .action = PROTO_LEASE_GRANT, .ttl_ms = ttl_ms, .key = key };
-	Buf shards = { 0 };
+	Uint16Array shards = { 0 };
 	Status st;
 
 	KV_TRY(proc_random(&q.id, sizeof q.id));
 	q.id = q.id >> 1 | 1;
 	st = key.len > 0 ? lease_grant_at(c, 0, &q, deadline_ns) : lease_all_shards(c, deadline_ns, &shards);
-	for (size_t i = 0; st == ST_OK && i < shards.len / sizeof(uint16_t); i++)
-		st = lease_grant_at(c, ((const uint16_t *) (const void *) shards.data)[i], &q, deadline_ns);
-	buf_free(&shards);
+	for (size_t i = 0; st == ST_OK && i < ARRAY_COUNT(shards); i++)
+		st = lease_grant_at(c, (shards.items)[i], &q, deadline_ns);
+	buf_free(&shards.buf);
 	KV_TRY(st);
 	lease_note_round(c, q.id, sent_ns, 0);
 	*lease = q.id;
@@ -114,14 +114,14 @@ list_shard(kv_client *c, uint16_t shard, kv_lease_visit visit, void *arg)
 int
 kv_lease_list(kv_client *c, kv_lease_visit visit, void *arg)
 {
-	Buf shards = { 0 };
+	Uint16Array shards = { 0 };
 	Status st;
 
 	KV_TRY(call_begin(c));
 	st = lease_all_shards(c, deadline_in(c->options.timeout_ms), &shards);
-	for (size_t i = 0; st == ST_OK && i < shards.len / sizeof(uint16_t); i++)
-		st = list_shard(c, ((const uint16_t *) (const void *) shards.data)[i], visit, arg);
-	buf_free(&shards);
+	for (size_t i = 0; st == ST_OK && i < ARRAY_COUNT(shards); i++)
+		st = list_shard(c, (shards.items)[i], visit, arg);
+	buf_free(&shards.buf);
 	return call_end(c, st);
 }
 

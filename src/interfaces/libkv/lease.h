@@ -53,9 +53,11 @@ typedef struct LeaseShard {
 	uint64_t moves;
 } LeaseShard;
 
+typedef ARRAY_OF(LeaseShard) LeaseShardArray;
+
 LeaseState lease_state(kv_client *owner, uint64_t id);
-/* Append the shards that are known to have the lease, as an array of LeaseShard. */
-KV_CHECK Status lease_shards(kv_client *owner, uint64_t id, Buf *out);
+/* Append the shards that are known to have the lease. */
+KV_CHECK Status lease_shards(kv_client *owner, uint64_t id, LeaseShardArray *out);
 /*
  * Record that a shard has granted or renewed the lease. LeaseState.changes rises if the shard's count of moves has
  * changed, or if a renewal has found a new shard.
@@ -118,6 +120,8 @@ typedef struct QueueEntry {
 	struct QueueEntry *next;
 } QueueEntry;
 
+typedef ARRAY_OF(QueueEntry) QueueEntryArray;
+
 /* Create a queue entry for the lock `name`, with a key that no other entry of the handle has. Nothing is sent. */
 KV_CHECK Status queue_entry_open(kv_client *owner, kv_bytes name, uint64_t lease, QueueEntry **out);
 /*
@@ -159,7 +163,7 @@ KV_CHECK Status lease_call(kv_client *via, uint16_t shard, const ProtoLease *q, 
 /* Read the next lease of an answer, with the server's status for it. Returns PROTOCOL if the answer is too short. */
 KV_CHECK Status lease_next(kv_client *via, LeaseAnswer *a, kv_lease_info *out, Status *status);
 /* Append the ids of all shards as uint16_t, or a single 0 if the server has no shards. */
-KV_CHECK Status lease_all_shards(kv_client *via, uint64_t deadline_ns, Buf *out);
+KV_CHECK Status lease_all_shards(kv_client *via, uint64_t deadline_ns, Uint16Array *out);
 /* Grant a lease at one shard, and record it. Shard 0 means the shard of the request's key, or the only one. */
 KV_CHECK Status lease_grant_at(kv_client *c, uint16_t shard, const ProtoLease *q, uint64_t deadline_ns);
 /* Renew a lease at all shards that know it. Returns LEASE_GONE if it has ended, or a lock on it has lost its key. */

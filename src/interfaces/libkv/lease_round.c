@@ -56,7 +56,7 @@ lease_next(kv_client *via, LeaseAnswer *a, kv_lease_info *out, Status *status)
 }
 
 Status
-lease_all_shards(kv_client *via, uint64_t deadline_ns, Buf *out)
+lease_all_shards(kv_client *via, uint64_t deadline_ns, Uint16Array *out)
 {
 	static const uint16_t only = 0;
 	const ShardInfo *all;
@@ -64,11 +64,11 @@ lease_all_shards(kv_client *via, uint64_t deadline_ns, Buf *out)
 
 	KV_TRY(route_ready(via, deadline_ns));
 	if (via->router == NULL)
-		return buf_append(out, &only, sizeof only);
+		return buf_append(&out->buf, &only, sizeof only);
 	KV_TRY(route_learn_from_coordinator(via, deadline_ns));
 	all = shard_map_shards(&via->router->map, &n);
 	for (size_t i = 0; i < n; i++)
-		KV_TRY(buf_append(out, &all[i].id, sizeof all[i].id));
+		KV_TRY(buf_append(&out->buf, &all[i].id, sizeof all[i].id));
 	return ST_OK;
 }
 
@@ -105,7 +105,7 @@ typedef struct Round {
 	kv_client *owner, *via;
 	ProtoLease request;
 	uint64_t deadline_ns;
-	ARRAY_OF(LeaseShard) known; /* The shards that were known to have the lease when the round began. */
+	LeaseShardArray known; /* The shards that were known to have the lease when the round began. */
 	/* At least one shard had the lease. */
 	bool found;
 	/* A shard that was known to have the lease no longer has it. */
@@ -194,7 +194,7 @@ ask_known(Round *r)
 static Status
 ask_all(Round *r)
 {
-	Buf shards = { 0 };
+	Uint16Array shards = { 0 };
 	Status st = ST_OK;
 
 	r->searched = lease_state(r->owner, r->request.id).changes;
@@ -203,9 +203,9 @@ ask_all(Round *r)
 		st = route_learn(r->via, r->deadline_ns);
 	if (st == ST_OK)
 		st = lease_all_shards(r->via, r->deadline_ns, &shards);
-	for (size_t i = 0, n = shards.len / sizeof(uint16_t); st == ST_OK && i < n; i++)
-		ask(r, ((const uint16_t *) (const void *) shards.data)[i], n - i);
-	buf_free(&shards);
+	for (size_t i = 0, n = ARRAY_COUNT(shards); st == ST_OK && i < n; i++)
+		ask(r, (shards.items)[i], n - i);
+	buf_free(&shards.buf);
 	return st;
 }
 
@@ -216,7 +216,7 @@ run_round(Round *r)
 	bool revokes = r->request.action == PROTO_LEASE_REVOKE;
 
 	KV_TRY(route_ready(r->via, r->deadline_ns));
-	KV_TRY(lease_shards(r->owner, r->request.id, &r->known.buf));
+	KV_TRY(lease_shards(r->owner, r->request.id, &r->known));
 	ask_known(r);
 	state = lease_state(r->owner, r->request.id);
 	if (r->known.buf.len == 0 || r->moved || state.changes != state.searched ||

@@ -22,8 +22,8 @@ typedef struct Lease {
 static Lease *
 all_leases(const kv_client *c, size_t *n)
 {
-	*n = c->leases.len / sizeof(Lease);
-	return (Lease *) (void *) c->leases.data;
+	*n = ARRAY_COUNT(c->leases);
+	return c->leases.items;
 }
 
 /* Returns the index of the first lease whose id is at least `id`. */
@@ -79,7 +79,7 @@ prune(kv_client *c)
 		else
 			buf_free(&all[i].shards.buf);
 	}
-	c->leases.len = kept * sizeof(Lease);
+	c->leases.buf.len = kept * sizeof(Lease);
 	c->leases_kept = kept;
 }
 
@@ -91,13 +91,13 @@ insert(kv_client *c, uint64_t id, bool granted)
 	Lease *all;
 
 	prune(c);
-	if (buf_reserve(&c->leases, sizeof(Lease)) != ST_OK)
+	if (buf_reserve(&c->leases.buf, sizeof(Lease)) != ST_OK)
 		return NULL;
 	all = all_leases(c, &n);
 	at = position(c, id);
 	memmove(&all[at + 1], &all[at], (n - at) * sizeof(Lease));
 	all[at] = (Lease){ .id = id, .state.granted = granted };
-	c->leases.len += sizeof(Lease);
+	c->leases.buf.len += sizeof(Lease);
 	return &all[at];
 }
 
@@ -123,10 +123,10 @@ lease_state(kv_client *owner, uint64_t id)
 }
 
 Status
-lease_shards(kv_client *owner, uint64_t id, Buf *out)
+lease_shards(kv_client *owner, uint64_t id, LeaseShardArray *out)
 {
 	const Lease *l = enter(owner, id);
-	Status st = l != NULL ? buf_append_slice(out, slice_buf(&l->shards.buf)) : ST_OK;
+	Status st = l != NULL ? buf_append_slice(&out->buf, slice_buf(&l->shards.buf)) : ST_OK;
 
 	leave(owner);
 	return st;
@@ -235,7 +235,7 @@ lease_table_free(kv_client *owner, void (*stop)(Keeper *k))
 			stop(all[i].state.keeper);
 	for (size_t i = 0; i < n; i++)
 		buf_free(&all[i].shards.buf);
-	buf_free(&owner->leases);
+	buf_free(&owner->leases.buf);
 }
 
 Status

@@ -162,7 +162,7 @@ struct kv_client {
 
 	/* Leases and locks (lease.h). */
 	pthread_mutex_t lease_lock; /* controls the next three */
-	Buf leases;
+	ARRAY_OF(struct Lease) leases;
 	size_t leases_kept;         /* when those that had ended were removed last */
 	struct QueueEntry *places;
 	_Atomic(LockWaiter *) waiters;

@@ -329,15 +329,15 @@ list_shard(kv_client *c, uint16_t shard, Slice prefix, Buf *after, kv_lock_visit
 int
 kv_lock_list(kv_client *c, kv_bytes prefix, kv_lock_visit visit, void *arg)
 {
-	Buf shards = { 0 }, after = { 0 };
+	Uint16Array shards = { 0 };
+	Buf after = { 0 };
 	Status st;
 
 	KV_TRY(call_begin(c));
 	st = lease_all_shards(c, deadline_in(c->options.timeout_ms), &shards);
-	for (size_t i = 0; st == ST_OK && i < shards.len / sizeof(uint16_t); i++)
-		st = list_shard(c, ((const uint16_t *) (const void *) shards.data)[i],
-						slice_of(prefix.data, prefix.len), &after, visit, arg);
-	buf_free(&shards);
+	for (size_t i = 0; st == ST_OK && i < ARRAY_COUNT(shards); i++)
+		st = list_shard(c, (shards.items)[i], slice_of(prefix.data, prefix.len), &after, visit, arg);
+	buf_free(&shards.buf);
 	buf_free(&after);
 	return call_end(c, st);
 }

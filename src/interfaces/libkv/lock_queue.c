@@ -165,14 +165,14 @@ queue_entry_set_holds(QueueEntry *p, bool holds)
 
 /* Append copies of the entries whose locks are held on this lease. Other threads may free the originals at any time. */
 static Status
-copy_held(kv_client *owner, uint64_t lease, Buf *out)
+copy_held(kv_client *owner, uint64_t lease, QueueEntryArray *out)
 {
 	Status st = ST_OK;
 
 	pthread_mutex_lock(&owner->lease_lock);
 	for (const QueueEntry *p = owner->places; p != NULL && st == ST_OK; p = p->next)
 		if (p->holds && p->held.lease == lease)
-			st = buf_append(out, p, sizeof *p);
+			st = buf_append(&out->buf, p, sizeof *p);
 	pthread_mutex_unlock(&owner->lease_lock);
 	return st;
 }
@@ -197,12 +197,11 @@ is_still_held(const QueueEntry *copy)
 Status
 queue_entries_check(kv_client *owner, kv_client *via, uint64_t lease, uint64_t deadline_ns)
 {
-	Buf held = { 0 };
+	QueueEntryArray held = { 0 };
 	Status st = copy_held(owner, lease, &held);
 
-	for (size_t at = 0; st == ST_OK && at < held.len && clock_mono_ns() < deadline_ns;
-		 at += sizeof(QueueEntry)) {
-		QueueEntry *p = (QueueEntry *) (void *) (held.data + at);
+	for (size_t i = 0; st == ST_OK && i < ARRAY_COUNT(held) && clock_mono_ns() < deadline_ns; i++) {
+		QueueEntry *p = &held.answers[i];
 		Call call = { .repeatable = true, .timeout_ms = deadline_left_ms(deadline_ns) + 1 };
 
 		p->name = slice_of(p->key.text + strlen(LOCK_KEY_START), p->name.len);
@@ -212,6 +211,6 @@ queue_entries_check(kv_client *owner, kv_client *via, uint64_t lease, uint64_t d
 							 "the key of a lock on lease " LEASE_ID_FORMAT " was deleted or overwritten",
 							 lease);
 	}
-	buf_free(&held);
+	buf_free(&held.buf);
 	return st;
 }

@@ -489,18 +489,18 @@ read_refusal(const Call *call)
 }
 
 static Status
-add_range(Buf *b, Slice start, uint16_t shard, uint64_t move)
+add_range(ShardRangeArray *b, Slice start, uint16_t shard, uint64_t move)
 {
 	ShardRange r = { .start = start, .shard = shard, .move = move };
 
-	return buf_append(b, &r, sizeof r);
+	return buf_append(&b->buf, &r, sizeof r);
 }
 
 /*
  * Append the map's ranges to `out`, with the owner from the refusal wherever its move is newer. *changed is set if so.
  */
 static Status
-patch_ranges(const ShardMap *m, const Refusal *f, Buf *out, bool *changed)
+patch_ranges(const ShardMap *m, const Refusal *f, ShardRangeArray *out, bool *changed)
 {
 	size_t n;
 	const ShardRange *r = shard_map_ranges(m, &n);
@@ -524,18 +524,18 @@ patch_ranges(const ShardMap *m, const Refusal *f, Buf *out, bool *changed)
 
 /* Append the map's shards to `out`, and the shard that the refusal names if the map lacks it. */
 static Status
-patch_shards(const ShardMap *m, const Refusal *f, Buf *out)
+patch_shards(const ShardMap *m, const Refusal *f, ShardInfoArray *out)
 {
 	ShardInfo new = { .id = f->to.shard, .name = slice_str("new"), .addresses = f->addresses };
 	size_t n, i = 0;
 	const ShardInfo *s = shard_map_shards(m, &n);
 
 	while (i < n && (i == 0 || s[i].id < new.id))
-		KV_TRY(buf_append(out, &s[i++], sizeof *s));
+		KV_TRY(buf_append(&out->buf, &s[i++], sizeof *s));
 	if (shard_map_shard(m, new.id) == NULL)
-		KV_TRY(buf_append(out, &new, sizeof new));
+		KV_TRY(buf_append(&out->buf, &new, sizeof new));
 	while (i < n)
-		KV_TRY(buf_append(out, &s[i++], sizeof *s));
+		KV_TRY(buf_append(&out->buf, &s[i++], sizeof *s));
 	return ST_OK;
 }
 

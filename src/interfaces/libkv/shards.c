@@ -96,9 +96,11 @@ typedef struct KeptRange {
 	ShardRange range;
 } KeptRange;
 
+typedef ARRAY_OF(KeptRange) KeptRangeArray;
+
 /* Replace the ranges of `m`, the map of database 0, by those of all databases. They point into `kept`. */
 static Status
-add_databases(kv_client *c, int timeout_ms, ShardMap *m, Buf *kept)
+add_databases(kv_client *c, int timeout_ms, ShardMap *m, KeptRangeArray *kept)
 {
 	KeptRange last = { 0 };
 	const uint8_t *head;
@@ -114,15 +116,15 @@ add_databases(kv_client *c, int timeout_ms, ShardMap *m, Buf *kept)
 			if (i == 0 && r->shard == last.range.shard && r->move == last.range.move)
 				continue;
 			last = (KeptRange){ cut_in(database, r[i].start), r[i] };
-			KV_TRY(buf_append(kept, &last, sizeof last));
+			KV_TRY(buf_append(&kept->buf, &last, sizeof last));
 		}
 	}
-	buf_clear(&m->ranges);
-	for (size_t at = 0; at < kept->len; at += sizeof last) {
-		KeptRange *k = (KeptRange *) (void *) (kept->data + at);
+	buf_clear(&m->ranges.buf);
+	for (size_t i = 0; i < ARRAY_COUNT(*kept); i++) {
+		KeptRange *k = &kept->items[i];
 
 		k->range.start = cut_slice(&k->start);
-		KV_TRY(buf_append(&m->ranges, &k->range, sizeof k->range));
+		KV_TRY(buf_append(&m->ranges.buf, &k->range, sizeof k->range));
 	}
 	return ST_OK;
 }
@@ -132,7 +134,7 @@ fetch(kv_client *c, bool all_databases, int timeout_ms, kv_shard_map *out)
 {
 	const uint8_t *head = NULL;
 	ShardMap m = { 0 };
-	Buf kept = { 0 };
+	KeptRangeArray kept = { 0 };
 	uint16_t self;
 	Status st;
 
@@ -147,7 +149,7 @@ fetch(kv_client *c, bool all_databases, int timeout_ms, kv_shard_map *out)
 	if (st == ST_OK)
 		out->self = self;
 	shard_map_free(&m);
-	buf_free(&kept);
+	buf_free(&kept.buf);
 	return call_end(c, st);
 }
 

@@ -32,9 +32,8 @@ typedef struct TxnScan {
 	bool keys_only;
 	/* The number of items that are still wanted. */
 	uint64_t left;
-	ARRAY_OF(Slice)
 	/* The keys that the transaction had written in the range when the scan began, in the order of the scan. */
-	own;
+	SliceArray own;
 	/* How many keys of `own` the scan has passed. */
 	size_t passed;
 	enum { STORED_UNKNOWN, STORED_ITEM, STORED_END } ahead;
@@ -123,16 +122,16 @@ is_written_in(const TxnKey *k, const Range *r)
 }
 
 static Status
-find_own_keys(const kv_txn *t, const TxnRange *r, Buf *own)
+find_own_keys(const kv_txn *t, const TxnRange *r, SliceArray *own)
 {
 	for (size_t i = 0; i < t->keys.n; i++) {
 		const TxnKey *k = key_table_at(&t->keys, i);
 
 		if (is_written_in(k, &r->range))
-			KV_TRY(buf_append(own, &k->key, sizeof k->key));
+			KV_TRY(buf_append(&own->buf, &k->key, sizeof k->key));
 	}
-	if (own->len > 0)
-		qsort(own->data, own->len / sizeof(Slice), sizeof(Slice), r->reverse ? descending : slice_order);
+	if (ARRAY_COUNT(*own) > 0)
+		qsort(own->items, ARRAY_COUNT(*own), sizeof(Slice), r->reverse ? descending : slice_order);
 	return ST_OK;
 }
 
@@ -244,7 +243,7 @@ open_scan(TxnScan *s, kv_scan_options o, kv_iter **out)
 
 	KV_TRY(add_range(s->txn, &o.range, o.reverse != 0));
 	s->range = range_count(s->txn) - 1;
-	KV_TRY(find_own_keys(s->txn, range_at(s->txn, s->range), &s->own.buf));
+	KV_TRY(find_own_keys(s->txn, range_at(s->txn, s->range), &s->own));
 	s->keys_only = o.keys_only != 0;
 	s->left = o.limit > 0 ? o.limit : UINT64_MAX;
 	/* Each own key may hide a stored one. The end of the stored keys must mean the end of the range. */

@@ -88,7 +88,7 @@ typedef struct Piece {
  * between `low` and `high`, so each piece contains watched keys.
  */
 typedef struct Cursor {
-	Buf pieces;
+	ARRAY_OF(Piece) pieces;
 	/* The bounds of the watched sort keys. An empty `high` means that there is no upper bound. */
 	Buf low, high;
 	/* If the cursor was given as a single version, this is that version. Otherwise it is 0. */
@@ -100,8 +100,8 @@ typedef struct Cursor {
 static inline Piece *
 cursor_pieces(const Cursor *c, size_t *n)
 {
-	*n = c->pieces.len / sizeof(Piece);
-	return (Piece *) (void *) c->pieces.data;
+	*n = ARRAY_COUNT(c->pieces);
+	return c->pieces.items;
 }
 
 /*

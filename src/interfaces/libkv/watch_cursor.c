@@ -28,7 +28,7 @@ start_of(const Piece *p)
 void
 cursor_free(Cursor *c)
 {
-	buf_free(&c->pieces);
+	buf_free(&c->pieces.buf);
 	buf_free(&c->low);
 	buf_free(&c->high);
 }
@@ -91,7 +91,7 @@ cursor_parse(Cursor *c, const char *text, bool initial)
 
 	*c = (Cursor){ 0 };
 	for (bool ok = parse_version(&rest, &p.version); ok; ok = parse_next_piece(&rest, &p)) {
-		KV_TRY(buf_append(&c->pieces, &p, sizeof p));
+		KV_TRY(buf_append(&c->pieces.buf, &p, sizeof p));
 		c->bare = p.start_len == 0 ? p.version : 0;
 		if (*rest == '\0')
 			return ST_OK;
@@ -203,10 +203,10 @@ cut(Cursor *c, Slice sort_key, size_t *at)
 	if (sort_key.len > WATCH_SORT_KEY_MAX)
 		return status_fail(ST_PROTOCOL, "a range of a shard starts with more than %d bytes",
 						   WATCH_SORT_KEY_MAX);
-	KV_TRY(buf_reserve(&c->pieces, sizeof *p));
+	KV_TRY(buf_reserve(&c->pieces.buf, sizeof *p));
 	p = cursor_pieces(c, &n);
 	memmove(&p[low], &p[low - 1], (n - low + 1) * sizeof *p);
-	c->pieces.len += sizeof *p;
+	c->pieces.buf.len += sizeof *p;
 	p[low].start_len = (uint8_t) sort_key.len;
 	memcpy(p[low].start, sort_key.data, sort_key.len);
 	return ST_OK;
@@ -248,7 +248,7 @@ join_alike(Cursor *c)
 	for (size_t i = 1; i < n; i++)
 		if (!are_alike(&p[kept - 1], &p[i]))
 			p[kept++] = p[i];
-	c->pieces.len = kept * sizeof *p;
+	c->pieces.buf.len = kept * sizeof *p;
 }
 
 static Status
@@ -283,7 +283,7 @@ cursor_set_bounds(Cursor *c, Placement placement, const Range *keys)
 		else
 			p[kept++] = p[i];
 	}
-	c->pieces.len = kept * sizeof *p;
+	c->pieces.buf.len = kept * sizeof *p;
 	return ST_OK;
 }
 

@@ -303,10 +303,10 @@ cancel(Coordinator *h, const MapRequest *q, bool *changed)
 static Status
 add_planned(Coordinator *h, void *arg, bool *changed)
 {
-	const Buf *planned = arg;
-	const CoordinatorMove *m = (const CoordinatorMove *) (const void *) planned->data;
+	const CoordinatorMoveArray *planned = arg;
+	const CoordinatorMove *m = planned->items;
 
-	for (size_t i = 0; i < planned->len / sizeof *m; i++) {
+	for (size_t i = 0; i < ARRAY_COUNT(*planned); i++) {
 		Status st = coordinator_move(h, &m[i].start, &m[i].end, m[i].to, m[i].bytes);
 
 		if (st != ST_OK && st != ST_BAD_REQUEST)

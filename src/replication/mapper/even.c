@@ -49,9 +49,9 @@ drop_vetoed(Survey *s, Buf *remarks)
 {
 	for (size_t i = s->rules.n; i-- > 0;) {
 		SpreadRule *r = &s->rules.rule[i];
-		const Join *veto = rule_spreads(r) ? advice_veto(r, &s->rules, &s->joins.buf) : NULL;
+		const Join *veto = rule_spreads(r) ? advice_veto(r, &s->rules, &s->joins) : NULL;
 
-		if (veto == NULL || (r->state == SPREAD_DECLARED && joins_are_overridden(&s->joins.buf, &r->prefix)))
+		if (veto == NULL || (r->state == SPREAD_DECLARED && joins_are_overridden(&s->joins, &r->prefix)))
 			continue;
 		KV_TRY(explain_veto(r, veto, remarks));
 		if (r->state == SPREAD_ASSUMED)
@@ -108,7 +108,7 @@ static Status
 put_commands(const Survey *s, bool leave, Buf *remarks, size_t *count)
 {
 	size_t n;
-	const Advice *a = advice_of(&s->advice.buf, &n);
+	const Advice *a = advice_of(&s->advice, &n);
 	const Cut *last = NULL;
 
 	for (size_t i = 0; i < n && *count < REMARK_COMMANDS; i++) {
@@ -136,7 +136,7 @@ explain_rest(const Coordinator *h, Survey *s, Buf *remarks)
 	KV_TRY(begin_remark(
 		remarks,
 		"The shards stay uneven, because only the keys under a spread prefix move: see kvctl shard advise."));
-	if (joins_have_import(&s->joins.buf, clock_wall_ms()))
+	if (joins_have_import(&s->joins, clock_wall_ms()))
 		KV_TRY(begin_remark(remarks, "Nothing is assumed, because " IMPORT_WARNING "."));
 	for (int database = s->advice.buf.len > 0; database < (h->grew ? CUT_DATABASES : 1); database++)
 		KV_TRY(survey_advice(h, s, database));
@@ -202,7 +202,7 @@ check_final_room(const Coordinator *h, const Survey *s, Together *next)
 
 	for (size_t i = 0; i < next->all.n; i++)
 		next->all.piece[i].plan.shard = now[i].plan.to;
-	KV_TRY(plan_together(next, &s->joins.buf));
+	KV_TRY(plan_together(next, &s->joins));
 	for (size_t i = 0; i < next->all.n; i++)
 		next->all.piece[i].plan.shard = now[i].plan.shard;
 	return survey_check_room(h, next);
@@ -216,17 +216,17 @@ static Status
 plan_within_room(const Coordinator *h, Survey *s, bool dry_run)
 {
 	Together next = s->plan;
-	Buf pieces = { 0 };
+	ARRAY_OF(PlacedPiece) pieces = { 0 };
 	Status st;
 
-	KV_TRY(buf_append_slice(&pieces, slice_buf(&s->placed)));
-	next.all.piece = (PlacedPiece *) (void *) pieces.data;
-	st = plan_together(&s->plan, &s->joins.buf);
+	KV_TRY(buf_append_slice(&pieces.buf, slice_buf(&s->placed.buf)));
+	next.all.piece = pieces.items;
+	st = plan_together(&s->plan, &s->joins);
 	if (st == ST_OK && (s->plan.returning > 0 || (dry_run && s->plan.empties)))
 		st = survey_check_room(h, &s->plan);
 	if (st == ST_OK && s->plan.returning > 0 && dry_run)
 		st = check_final_room(h, s, &next);
-	buf_free(&pieces);
+	buf_free(&pieces.buf);
 	return st;
 }
 
@@ -238,9 +238,9 @@ plan(Coordinator *h, Survey *s, bool dry_run, bool force, Buf *remarks)
 	if (!force)
 		KV_TRY(drop_vetoed(s, remarks));
 	if (is_ordered && !rules_have(&s->stored, SPREAD_DECLARED) &&
-		!joins_have_import(&s->joins.buf, clock_wall_ms())) {
+		!joins_have_import(&s->joins, clock_wall_ms())) {
 		KV_TRY(survey_advice(h, s, 0));
-		KV_TRY(advice_assume(&s->advice.buf, &s->rules));
+		KV_TRY(advice_assume(&s->advice, &s->rules));
 	}
 	KV_TRY(survey_pieces(h, s, true));
 	KV_TRY(plan_within_room(h, s, dry_run));

@@ -241,15 +241,15 @@ ends_up_at(const Coordinator *h, const Cut *family, const Cut *prefix, uint16_t 
 }
 
 static void
-drop_united_joins(const Coordinator *h, const Cut *prefix, uint16_t to, Buf *joins)
+drop_united_joins(const Coordinator *h, const Cut *prefix, uint16_t to, JoinArray *joins)
 {
-	Join *j = (Join *) (void *) joins->data;
+	Join *j = joins->items;
 	size_t kept = 0;
 
-	for (size_t i = 0; i < joins->len / sizeof *j; i++)
+	for (size_t i = 0; i < ARRAY_COUNT(*joins); i++)
 		if (!ends_up_at(h, &j[i].family[0], prefix, to) || !ends_up_at(h, &j[i].family[1], prefix, to))
 			j[kept++] = j[i];
-	joins->len = kept * sizeof *j;
+	joins->buf.len = kept * sizeof *j;
 }
 
 static Status
@@ -264,8 +264,8 @@ move_prefix_to_shard(Coordinator *h, Survey *s, const RuleRequest *r, Buf *text)
 						   (int) r->more.len, (const char *) r->more.data);
 	KV_TRY(move_keys(h, s, r, to->id, text));
 	KV_TRY(buf_printf(text, r->dry_run ? "\n" : "\n\n"));
-	drop_united_joins(h, &r->rule.prefix, to->id, &s->joins.buf);
-	return warn_of_joins(&s->joins.buf, &s->rules, &r->rule.prefix, &end, text);
+	drop_united_joins(h, &r->rule.prefix, to->id, &s->joins);
+	return warn_of_joins(&s->joins, &s->rules, &r->rule.prefix, &end, text);
 }
 
 Status

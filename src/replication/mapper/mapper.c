@@ -288,7 +288,7 @@ keep_up(uint32_t generation, uint64_t *nap_us)
 	Status st = map_load(&h, &version);
 
 	if (st == ST_OK && o != NULL) {
-		*nap_us = PAUSE_US + PAUSE_SHARD_US * (h.map.shards.len / sizeof(ShardInfo));
+		*nap_us = PAUSE_US + PAUSE_SHARD_US * (ARRAY_COUNT(h.map.shards));
 		st = report_make(&h, heard_generation != generation, &report);
 	}
 	if (st == ST_OK && o != NULL) {

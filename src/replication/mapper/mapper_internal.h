@@ -382,8 +382,8 @@ KV_CHECK Status gather_cancel(const Coordinator *h, const CoordinatorMoves *whic
 
 /* ---- pins.c: runs on the coordinator. h is empty on a server that is not a shard yet. */
 /* Appends the joins of the shard at these addresses to `list`, which may be NULL. */
-KV_CHECK Status joins_ask(Slice addresses, Buf *list);
-KV_CHECK Status joins_collect(const Coordinator *h, Buf *list);
+KV_CHECK Status joins_ask(Slice addresses, JoinArray *list);
+KV_CHECK Status joins_collect(const Coordinator *h, JoinArray *list);
 /* Appends one prefix of a join in readable form. */
 KV_CHECK Status joins_put_family(Buf *text, const Cut *family);
 /* Appends both prefixes of a join in quotes, or only one if they are equal. */
@@ -397,8 +397,8 @@ KV_CHECK Status pins_request(const Coordinator *h, const MapRequest *q, Buf *tex
  * Appends a warning line for each of the first few joins that a move of this range would divide. `rules` are the spread
  * rules after the move.
  */
-KV_CHECK Status warn_of_joins(const Buf *list, const SpreadRules *rules, const Cut *start, const Cut *end,
-							  Buf *text);
+KV_CHECK Status warn_of_joins(const JoinArray *list, const SpreadRules *rules, const Cut *start,
+							  const Cut *end, Buf *text);
 KV_CHECK Status warnings_request(const Coordinator *h, const MapRequest *q, Buf *text);
 
 /*

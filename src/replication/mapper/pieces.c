@@ -348,7 +348,7 @@ cut_ranges(const Cutter *c, Buf *out)
  * and expects that no cut divides the keys with one number.
  */
 static Status
-rules_of_entities(const Buf *list, SpreadRules *rules)
+rules_of_entities(const JoinArray *list, SpreadRules *rules)
 {
 	size_t n;
 	const Join *j = joins_of(list, &n);
@@ -366,7 +366,7 @@ map_pieces(Slice request, bool has_rules, Buf *out)
 {
 	Reader r = reader_of(request.data, request.len);
 	SpreadRules rules;
-	Buf whole = { 0 };
+	JoinArray whole = { 0 };
 	Cutter c = { 0 };
 	uint64_t number;
 	const Ownership *o = shard_table(&number);
@@ -378,7 +378,7 @@ map_pieces(Slice request, bool has_rules, Buf *out)
 	KV_TRY(rules_decode(has_rules ? read_bytes(&r, read_u32(&r)) : slice_of(NULL, 0), &rules));
 	if (!reader_ok(&r))
 		return status_fail(ST_BAD_REQUEST, "the request for pieces is cut off");
-	st = joins_decode(&whole, slice_of(r.p, reader_left(&r)));
+	st = joins_decode(&whole.buf, slice_of(r.p, reader_left(&r)));
 	if (st == ST_OK)
 		st = rules_of_entities(&whole, &rules);
 	if (st == ST_OK)
@@ -386,7 +386,7 @@ map_pieces(Slice request, bool has_rules, Buf *out)
 	if (st == ST_OK)
 		st = cut_ranges(&c, out);
 	cutter_free(&c);
-	buf_free(&whole);
+	buf_free(&whole.buf);
 	return st;
 }
 

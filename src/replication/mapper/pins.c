@@ -14,20 +14,20 @@
 Status
 map_joins(Slice given, bool is_current, int timeout_ms, Buf *out)
 {
-	Buf list = { 0 };
+	JoinArray list = { 0 };
 	Status st;
 
 	KV_TRY(kvstore_wait_gate(wal_generation(), timeout_ms));
 	if (!kvstore_level_allows(LEVEL_CONFINED))
 		return kvstore_level_refuse(ST_BAD_REQUEST, "these shards need", LEVEL_CONFINED);
-	st = joins_decode(&list, given);
+	st = joins_decode(&list.buf, given);
 	if (st == ST_OK)
 		st = given.len > 0 ? joined_store(&list, timeout_ms) : joined_load(&list);
 	if (!is_current)
 		joins_make_old(&list);
 	if (st == ST_OK)
 		st = joins_encode(&list, out);
-	buf_free(&list);
+	buf_free(&list.buf);
 	return st;
 }
 
@@ -46,15 +46,15 @@ ask(Slice addresses, bool is_current, Slice given, Buf *list)
 }
 
 Status
-joins_ask(Slice addresses, Buf *list)
+joins_ask(Slice addresses, JoinArray *list)
 {
-	Status st = ask(addresses, true, slice_of(NULL, 0), list);
+	Status st = ask(addresses, true, slice_of(NULL, 0), &list->buf);
 
-	return st == ST_BAD_REQUEST ? ask(addresses, false, slice_of(NULL, 0), list) : st;
+	return st == ST_BAD_REQUEST ? ask(addresses, false, slice_of(NULL, 0), &list->buf) : st;
 }
 
 Status
-joins_collect(const Coordinator *h, Buf *list)
+joins_collect(const Coordinator *h, JoinArray *list)
 {
 	size_t n;
 	const ShardInfo *s = shard_map_shards(&h->map, &n);
@@ -117,7 +117,7 @@ joins_put_families(Buf *text, const Join *j)
 }
 
 static Status
-put_pins(const Buf *list, Buf *text)
+put_pins(const JoinArray *list, Buf *text)
 {
 	static const char *const reasons[] = {
 		[JOIN_USED] = "used", [JOIN_ENTITY] = "used by number", [JOIN_PINNED] = "pinned"
@@ -144,7 +144,7 @@ put_pins(const Buf *list, Buf *text)
  * ahead.
  */
 static uint64_t
-next_time(const Buf *list)
+next_time(const JoinArray *list)
 {
 	uint64_t time_ms = clock_wall_ms();
 	size_t n;
@@ -157,7 +157,7 @@ next_time(const Buf *list)
 }
 
 static Status
-pin(Buf *list, Slice one, Slice other)
+pin(JoinArray *list, Slice one, Slice other)
 {
 	Join added = join_of_prefixes(JOIN_PINNED, cut_in(0, one), cut_in(0, other));
 	size_t n, pins = 0;
@@ -170,11 +170,11 @@ pin(Buf *list, Slice one, Slice other)
 	if (pins >= JOIN_PINS_MAX)
 		return status_fail(ST_BAD_REQUEST, "there are %d pins already: use shorter prefixes", JOIN_PINS_MAX);
 	added.time_ms = next_time(list);
-	return buf_append(list, &added, sizeof added);
+	return buf_append(&list->buf, &added, sizeof added);
 }
 
 static Status
-unpin(const Buf *list, Slice prefix)
+unpin(const JoinArray *list, Slice prefix)
 {
 	uint64_t time_ms = next_time(list);
 	size_t n, found = 0;
@@ -191,7 +191,7 @@ unpin(const Buf *list, Slice prefix)
 }
 
 static Status
-change_pins(const Coordinator *h, const MapRequest *q, Buf *list, Buf *text)
+change_pins(const Coordinator *h, const MapRequest *q, JoinArray *list, Buf *text)
 {
 	bool pins = q->action == PROTO_MAP_PIN;
 
@@ -209,11 +209,11 @@ change_pins(const Coordinator *h, const MapRequest *q, Buf *list, Buf *text)
 Status
 pins_request(const Coordinator *h, const MapRequest *q, Buf *text)
 {
-	Buf list = { 0 };
+	JoinArray list = { 0 };
 	Status st = joins_collect(h, &list);
 
 	if (st == ST_OK)
 		st = q->action == PROTO_MAP_PINS ? put_pins(&list, text) : change_pins(h, q, &list, text);
-	buf_free(&list);
+	buf_free(&list.buf);
 	return st;
 }

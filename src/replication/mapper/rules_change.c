@@ -55,7 +55,7 @@ take_request(const MapRequest *q, RuleRequest *r)
 static Status
 put_objection(const Survey *s, const SpreadRule *r, const Join *veto, Buf *text)
 {
-	Advice a = advice_for(&r->prefix, ':', &s->rules, &s->joins.buf);
+	Advice a = advice_for(&r->prefix, ':', &s->rules, &s->joins);
 
 	KV_TRY(buf_printf(text, "clients have used keys of "));
 	KV_TRY(joins_put_families(text, veto));
@@ -67,7 +67,7 @@ put_objection(const Survey *s, const SpreadRule *r, const Join *veto, Buf *text)
 static Status
 check_spread(const Coordinator *h, const Survey *s, const RuleRequest *r)
 {
-	const Join *veto = r->force ? NULL : advice_veto(&r->rule, &s->rules, &s->joins.buf);
+	const Join *veto = r->force ? NULL : advice_veto(&r->rule, &s->rules, &s->joins);
 	const SpreadRule *now = rules_at(&s->rules, &r->rule.prefix);
 	Buf why = { 0 };
 	Status st;
@@ -99,12 +99,12 @@ check_spread(const Coordinator *h, const Survey *s, const RuleRequest *r)
 static Status
 note_override(Survey *s, const RuleRequest *r)
 {
-	Join entry = join_of_override(&s->joins.buf, &r->rule.prefix, r->force, clock_wall_ms());
+	Join entry = join_of_override(&s->joins, &r->rule.prefix, r->force, clock_wall_ms());
 
-	if (kvstore_no_space() && r->force == joins_are_overridden(&s->joins.buf, &r->rule.prefix))
+	if (kvstore_no_space() && r->force == joins_are_overridden(&s->joins, &r->rule.prefix))
 		return ST_OK;
 	KV_TRY(buf_append(&s->joins.buf, &entry, sizeof entry));
-	return joined_store(&s->joins.buf, MAPPER_TIMEOUT_MS);
+	return joined_store(&s->joins, MAPPER_TIMEOUT_MS);
 }
 
 static Status
@@ -132,7 +132,7 @@ spread(const Coordinator *h, Survey *s, RuleRequest *r, Buf *text)
 	if (r->rule.independent)
 		KV_TRY(buf_printf(
 			text, " and independent: MSET and MULTI with simple commands are atomic only within each shard"));
-	if (!r->force && joins_have_import(&s->joins.buf, clock_wall_ms()))
+	if (!r->force && joins_have_import(&s->joins, clock_wall_ms()))
 		KV_TRY(buf_printf(text, ". Note that " IMPORT_WARNING));
 	if (!r->dry_run && rules_await(h) != ST_OK)
 		return buf_printf(text, ". Not all shards know that yet (%s)", status_detail());

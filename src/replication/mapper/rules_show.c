@@ -89,9 +89,9 @@ put_seen(const Advice *a, bool imported, Buf *text)
 static Status
 put_advice(const Survey *s, Buf *text)
 {
-	bool imported = joins_have_import(&s->joins.buf, clock_wall_ms());
+	bool imported = joins_have_import(&s->joins, clock_wall_ms());
 	size_t n;
-	const Advice *a = advice_of(&s->advice.buf, &n);
+	const Advice *a = advice_of(&s->advice, &n);
 
 	KV_TRY(buf_printf(text, "prefix\tdatabase\tbytes\tkeys\tseen\tadvice\trule\n"));
 	for (size_t i = 0; i < n; i++) {
@@ -134,7 +134,7 @@ show_advice(const Coordinator *h, int database, Buf *text)
  * added to *silent. A node of an earlier release keeps no such list.
  */
 static void
-ask_for_refusals(const Coordinator *h, const ShardInfo *shard, Buf *list, unsigned *silent)
+ask_for_refusals(const Coordinator *h, const ShardInfo *shard, ApartKeysArray *list, unsigned *silent)
 {
 	unsigned node_index = 0;
 
@@ -189,10 +189,10 @@ newest_first(const void *a, const void *b)
 }
 
 static Status
-put_refusals(const Coordinator *h, Buf *list, bool with_keys, Buf *text)
+put_refusals(const Coordinator *h, ApartKeysArray *list, bool with_keys, Buf *text)
 {
-	ApartKeys *a = (ApartKeys *) (void *) list->data;
-	size_t n = list->len / sizeof *a;
+	ApartKeys *a = list->items;
+	size_t n = ARRAY_COUNT(*list);
 	uint64_t now = clock_wall_ms();
 
 	if (n > 0)
@@ -218,7 +218,7 @@ map_show_refusals(bool with_keys, Buf *text)
 {
 	unsigned silent = 0;
 	uint64_t version;
-	Buf list = { 0 };
+	ApartKeysArray list = { 0 };
 	Coordinator h = { 0 };
 	Status st = shard_number() != 0 ? map_load(&h, &version) : ST_OK;
 	size_t n;
@@ -230,7 +230,7 @@ map_show_refusals(bool with_keys, Buf *text)
 		st = put_refusals(&h, &list, with_keys, text);
 	if (st == ST_OK && silent > 0)
 		st = buf_printf(text, "\nthe list may be incomplete: %u of the nodes did not answer\n", silent);
-	buf_free(&list);
+	buf_free(&list.buf);
 	coordinator_free(&h);
 	return st;
 }
@@ -239,7 +239,7 @@ map_show_refusals(bool with_keys, Buf *text)
 
 /* Cuts the map's ranges into pieces at the cutter's bounds. No shard is asked, so the pieces have no sizes. */
 static Status
-cut_map(const ShardMap *map, const Cutter *c, Buf *placed)
+cut_map(const ShardMap *map, const Cutter *c, PlacedPieceArray *placed)
 {
 	size_t n;
 	const ShardRange *r = shard_map_ranges(map, &n);
@@ -253,7 +253,7 @@ cut_map(const ShardMap *map, const Cutter *c, Buf *placed)
 		do {
 			p.start = p.end;
 			p.end = cutter_bound(c, &p.start, &end);
-			KV_TRY(buf_append(placed, &p, sizeof p));
+			KV_TRY(buf_append(&placed->buf, &p, sizeof p));
 		} while (cut_compare(&p.end, &end) != 0);
 	}
 	return ST_OK;
@@ -267,11 +267,11 @@ put_rest(const Coordinator *h, Survey *s, Cutter *c, Buf *text)
 	const ShardInfo *shard = shard_map_shards(&h->map, &n);
 	Pieces all;
 
-	KV_TRY(survey_quotas(&h->map, &s->quotas.buf));
-	KV_TRY(cutter_make(c, &s->rules, &s->quotas.buf));
+	KV_TRY(survey_quotas(&h->map, &s->quotas));
+	KV_TRY(cutter_make(c, &s->rules, &s->quotas));
 	KV_TRY(cut_map(&h->map, c, &s->placed));
-	all = (Pieces){ (PlacedPiece *) (void *) s->placed.data, s->placed.len / sizeof(PlacedPiece) };
-	pieces_classify(all, &s->rules, &s->quotas.buf, &s->joins.buf);
+	all = (Pieces){ s->placed.items, ARRAY_COUNT(s->placed) };
+	pieces_classify(all, &s->rules, &s->quotas, &s->joins);
 	for (size_t i = 0; i < n; i++)
 		if (pieces_main_shard(pieces_under(all, &first_database), PIECE_REST, &(PlanShard){ shard[i].id, 1 },
 							  1) != 0)

@@ -45,7 +45,7 @@ ask(const ShardInfo *s, ProtoMapAction action, Slice request, Buf *out)
  * disk.
  */
 Status
-survey_quotas(const ShardMap *map, Buf *quotas)
+survey_quotas(const ShardMap *map, JoinArray *quotas)
 {
 	const SizeLimits *t = size_limits();
 
@@ -54,7 +54,7 @@ survey_quotas(const ShardMap *map, Buf *quotas)
 		Join j = join_of_prefixes(JOIN_USED, prefix, prefix);
 
 		if (l->kind == LIMIT_QUOTA && l->len > 0 && prefix_is_in_one_shard(map, &prefix))
-			KV_TRY(buf_append(quotas, &j, sizeof j));
+			KV_TRY(buf_append(&quotas->buf, &j, sizeof j));
 	}
 	return ST_OK;
 }
@@ -64,8 +64,8 @@ survey_begin(const Coordinator *h, Survey *s)
 {
 	memset(s, 0, sizeof *s);
 	s->rules = s->stored = *spread_rules();
-	KV_TRY(joins_collect(h, &s->joins.buf));
-	return coordinator_id(&h->map) != 0 ? survey_quotas(&h->map, &s->quotas.buf) : ST_OK;
+	KV_TRY(joins_collect(h, &s->joins));
+	return coordinator_id(&h->map) != 0 ? survey_quotas(&h->map, &s->quotas) : ST_OK;
 }
 
 Status
@@ -84,19 +84,19 @@ survey_free(Survey *s)
 	buf_free(&s->joins.buf);
 	buf_free(&s->quotas.buf);
 	buf_free(&s->advice.buf);
-	buf_free(&s->placed);
-	buf_free(&s->shards);
+	buf_free(&s->placed.buf);
+	buf_free(&s->shards.buf);
 }
 
 /* ---- samples */
 
 static Status
-sample_all(const Coordinator *h, Survey *s, uint8_t database, Buf *bytes, Buf *sample)
+sample_all(const Coordinator *h, Survey *s, uint8_t database, Buf *bytes, SampledKeyArray *sample)
 {
 	size_t n;
 	const ShardInfo *shard = shard_map_shards(&h->map, &n);
 	Cut all = cut_in(database, slice_of(NULL, 0));
-	bool imported = joins_have_import(&s->joins.buf, clock_wall_ms());
+	bool imported = joins_have_import(&s->joins, clock_wall_ms());
 	uint16_t only = 0;
 
 	if (n > 0 && prefix_is_in_one_shard(&h->map, &all))
@@ -119,7 +119,7 @@ sample_all(const Coordinator *h, Survey *s, uint8_t database, Buf *bytes, Buf *s
 		k.may_be_queue = read_u8(&r) != 0 && imported;
 		if (!cut_from_bytes(read_bytes(&r, read_u8(&r)), &k.key) || !reader_ok(&r))
 			return status_fail(ST_CLOSED, "a shard's sample of keys is cut off");
-		KV_TRY(buf_append(sample, &k, sizeof k));
+		KV_TRY(buf_append(&sample->buf, &k, sizeof k));
 	}
 	return ST_OK;
 }
@@ -130,14 +130,15 @@ survey_advice(const Coordinator *h, Survey *s, int database)
 	Status st = ST_OK;
 
 	for (int i = 0; i < CUT_DATABASES && st == ST_OK; i++) {
-		Buf bytes = { 0 }, sample = { 0 };
+		Buf bytes = { 0 };
+		SampledKeyArray sample = { 0 };
 
 		if (database < 0 || i == database)
 			st = sample_all(h, s, (uint8_t) i, &bytes, &sample);
 		if (st == ST_OK)
-			st = advice_make(&sample, &s->rules, &s->joins.buf, &s->advice.buf);
+			st = advice_make(&sample, &s->rules, &s->joins, &s->advice);
 		buf_free(&bytes);
-		buf_free(&sample);
+		buf_free(&sample.buf);
 	}
 	return st;
 }
@@ -145,12 +146,13 @@ survey_advice(const Coordinator *h, Survey *s, int database)
 Status
 survey_check_separator(const Coordinator *h, Survey *s, const SpreadRule *r)
 {
-	Buf bytes = { 0 }, sample = { 0 };
+	Buf bytes = { 0 };
+	SampledKeyArray sample = { 0 };
 	Status st = sample_all(h, s, (uint8_t) cut_database(&r->prefix), &bytes, &sample);
 	uint8_t other = st == ST_OK ? advice_other_separator(&sample, r) : 0;
 
 	buf_free(&bytes);
-	buf_free(&sample);
+	buf_free(&sample.buf);
 	if (other == 0)
 		return st;
 	return status_fail(ST_BAD_REQUEST,
@@ -162,7 +164,7 @@ survey_check_separator(const Coordinator *h, Survey *s, const SpreadRule *r)
 /* ---- pieces */
 
 static Status
-take_pieces(const Coordinator *h, Slice answer, uint16_t shard, Buf *placed)
+take_pieces(const Coordinator *h, Slice answer, uint16_t shard, PlacedPieceArray *placed)
 {
 	for (Reader r = reader_of(answer.data, answer.len); reader_left(&r) > 0;) {
 		PlacedPiece p = { .plan = { .bytes = read_u64(&r), .shard = shard, .to = shard } };
@@ -172,7 +174,7 @@ take_pieces(const Coordinator *h, Slice answer, uint16_t shard, Buf *placed)
 			!cut_from_bytes(read_bytes(&r, end), &p.end) || !reader_ok(&r))
 			return status_fail(ST_CLOSED, "its pieces are cut off");
 		p.plan.bytes += h->map.placement == PLACEMENT_HASHED ? SLOT_COST : 0;
-		KV_TRY(buf_append(placed, &p, sizeof p));
+		KV_TRY(buf_append(&placed->buf, &p, sizeof p));
 	}
 	return ST_OK;
 }
@@ -181,17 +183,18 @@ take_pieces(const Coordinator *h, Slice answer, uint16_t shard, Buf *placed)
 static Status
 ask_older(const ShardInfo *shard, const Survey *s, Buf *answer)
 {
-	Buf joins = { 0 }, request = { 0 };
-	Status st = buf_set(&joins, slice_buf(&s->joins.buf));
+	JoinArray joins = { 0 };
+	Buf request = { 0 };
+	Status st = buf_set(&joins.buf, slice_buf(&s->joins.buf));
 
 	if (st == ST_OK)
-		st = buf_append_slice(&joins, slice_buf(&s->quotas.buf));
+		st = buf_append_slice(&joins.buf, slice_buf(&s->quotas.buf));
 	joins_make_old(&joins);
 	if (st == ST_OK)
 		st = joins_encode(&joins, &request);
 	if (st == ST_OK)
 		st = ask(shard, PROTO_MAP_PIECES, slice_buf(&request), answer);
-	buf_free(&joins);
+	buf_free(&joins.buf);
 	buf_free(&request);
 	return st;
 }
@@ -219,7 +222,7 @@ static Status
 make_request(const Survey *s, bool obeys_pins, Buf *request)
 {
 	size_t n;
-	const Join *j = joins_of(&s->joins.buf, &n);
+	const Join *j = joins_of(&s->joins, &n);
 
 	KV_TRY(buf_append(request, &(uint32_t){ 0 }, sizeof(uint32_t)));
 	KV_TRY(rules_encode(&s->rules, request));
@@ -228,9 +231,10 @@ make_request(const Survey *s, bool obeys_pins, Buf *request)
 		return ST_OK;
 	for (size_t i = 0; i < n; i++)
 		if (j[i].kind == JOIN_PINNED)
-			KV_TRY(
-				joins_encode(&(Buf){ .data = s->joins.buf.data + i * sizeof *j, .len = sizeof *j }, request));
-	return joins_encode(&s->quotas.buf, request);
+			KV_TRY(joins_encode(
+				&(JoinArray){ .buf = { .data = s->joins.buf.data + i * sizeof *j, .len = sizeof *j } },
+				request));
+	return joins_encode(&s->quotas, request);
 }
 
 static int
@@ -250,23 +254,22 @@ survey_pieces(const Coordinator *h, Survey *s, bool obeys_pins)
 	for (size_t i = 0; i < n && st == ST_OK; i++) {
 		if (!coordinator_shards(h)[i].founded)
 			continue;
-		st = buf_append(&s->shards, &(PlanShard){ shard[i].id, coordinator_shards(h)[i].weight },
+		st = buf_append(&s->shards.buf, &(PlanShard){ shard[i].id, coordinator_shards(h)[i].weight },
 						sizeof(PlanShard));
 		if (st == ST_OK && coordinator_ranges_of(h, shard[i].id) > 0)
 			st = pieces_of(h, &shard[i], slice_buf(&request), s);
 	}
 	buf_free(&request);
 	KV_TRY(st);
-	if (s->placed.len == 0)
+	if (s->placed.buf.len == 0)
 		return status_fail(ST_BUSY, "all keys are being handed over: try again");
-	s->plan =
-		(Together){ .shards = (const PlanShard *) (const void *) s->shards.data,
-					.n_shards = s->shards.len / sizeof(PlanShard),
-					.all = { (PlacedPiece *) (void *) s->placed.data, s->placed.len / sizeof(PlacedPiece) } };
-	qsort(s->placed.data, s->plan.all.n, sizeof(PlacedPiece), by_start);
+	s->plan = (Together){ .shards = s->shards.items,
+						  .n_shards = ARRAY_COUNT(s->shards),
+						  .all = { s->placed.items, ARRAY_COUNT(s->placed) } };
+	qsort(s->placed.buf.data, s->plan.all.n, sizeof(PlacedPiece), by_start);
 	if (h->map.placement == PLACEMENT_ORDERED) {
 		s->plan.rules = &s->rules;
-		pieces_classify(s->plan.all, &s->rules, &s->quotas.buf, &s->joins.buf);
+		pieces_classify(s->plan.all, &s->rules, &s->quotas, &s->joins);
 	}
 	return ST_OK;
 }

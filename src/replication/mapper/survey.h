@@ -28,13 +28,14 @@ typedef struct Survey {
 	SpreadRules stored;
 	/* A working copy of the stored rules, which a request may change. */
 	SpreadRules rules;
-	ARRAY_OF(Join) joins;
+	JoinArray joins;
 	/* The prefixes of the quotas that lie in one shard, each as a join with itself. */
-	ARRAY_OF(Join) quotas;
-	ARRAY_OF(Advice) advice;
+	JoinArray quotas;
+	AdviceArray advice;
 	/* A shard has given no sample, because it runs an earlier release. */
 	bool has_older;
-	Buf placed, shards;
+	PlacedPieceArray placed;
+	ARRAY_OF(PlanShard) shards;
 	/* The plan points into `placed` and `shards`. */
 	Together plan;
 } Survey;
@@ -42,7 +43,7 @@ typedef struct Survey {
 /* ---- survey.c. Call survey_free() even after a failure. h is empty on a server that is not a shard yet. */
 /* Initialises s with the spread rules, the joins of all shards, and the quotas. */
 KV_CHECK Status survey_begin(const Coordinator *h, Survey *s);
-KV_CHECK Status survey_quotas(const ShardMap *map, Buf *quotas);
+KV_CHECK Status survey_quotas(const ShardMap *map, JoinArray *quotas);
 /*
  * Samples the keys of a database in all shards, and appends the advice for them to s->advice. Database -1 means all
  * databases.

@@ -55,7 +55,7 @@ works_across_shards(const SpreadRules *rules, const Join *j)
 }
 
 Status
-warn_of_joins(const Buf *list, const SpreadRules *rules, const Cut *start, const Cut *end, Buf *text)
+warn_of_joins(const JoinArray *list, const SpreadRules *rules, const Cut *start, const Cut *end, Buf *text)
 {
 	size_t n, shown = 0;
 	const Join *j = joins_of(list, &n), *last = NULL;
@@ -91,7 +91,7 @@ warn_of_limits(const Coordinator *h, Buf *text)
 static Status
 warn_of_move(const Coordinator *h, const MapRequest *q, Buf *text)
 {
-	Buf list = { 0 };
+	JoinArray list = { 0 };
 	Cut start, end;
 	Status st;
 
@@ -102,7 +102,7 @@ warn_of_move(const Coordinator *h, const MapRequest *q, Buf *text)
 	st = joins_collect(h, &list);
 	if (st == ST_OK)
 		st = warn_of_joins(&list, spread_rules(), &start, &end, text);
-	buf_free(&list);
+	buf_free(&list.buf);
 	return st;
 }
 

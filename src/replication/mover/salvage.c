@@ -45,7 +45,7 @@ ask_all(const Coordinator *h, ShardTable *answers, const Ownership **tables, siz
 static Status
 choose(const Coordinator *h, const MoveStep *range, Salvage *out)
 {
-	size_t shards = h->map.shards.len / sizeof(ShardInfo), n = 0;
+	size_t shards = ARRAY_COUNT(h->map.shards), n = 0;
 	ShardTable *answers = calloc(shards, sizeof *answers);
 	const Ownership **tables = (const Ownership **) calloc(shards, sizeof(const Ownership *));
 	Status st = answers != NULL && tables != NULL

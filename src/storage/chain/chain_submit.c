@@ -46,8 +46,7 @@ typedef struct Writer {
 Status
 chain_plan_add(ChainPlan *plan, size_t bytes, size_t touched)
 {
-	ChainCut *last =
-		plan->cuts.buf.len > 0 ? (ChainCut *) (void *) (plan->cuts.buf.data + plan->cuts.buf.len) - 1 : NULL;
+	ChainCut *last = plan->cuts.buf.len > 0 ? ARRAY_END(plan->cuts) - 1 : NULL;
 	ChainCut next = { (last != NULL ? last->end : 0) + bytes, 1, bytes + touched };
 
 	if (last == NULL || last->ops >= RECORD_OPS || last->weight + next.weight > RECORD_WEIGHT)

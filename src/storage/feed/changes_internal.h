@@ -22,6 +22,8 @@ typedef struct Span {
 	Slice start, end;
 } Span;
 
+typedef ARRAY_OF(Span) SpanArray;
+
 /* The lists of key ranges that a WatchedSet derives. Each is sorted, and its spans neither overlap nor touch. */
 typedef enum SpanKind {
 	/* All watched ranges except single keys, as clients' keys after a keyspace byte. */
@@ -50,7 +52,7 @@ typedef struct WatchedSet {
 	/* The serial numbers of the newest range, and of the newest range whose deadlines are known. */
 	uint64_t serial, walked_serial;
 	/* An array of Span for each SpanKind. */
-	Buf spans[SPAN_KINDS];
+	SpanArray spans[SPAN_KINDS];
 	bool valid[SPAN_KINDS];
 	/* The list SPANS_ACTIVE is valid below this revision. */
 	uint64_t active_until;
@@ -104,7 +106,7 @@ typedef struct Pieces {
 	/* The pieces in key order. There is at least one. */
 	ARRAY_OF(Piece) list;
 	/* The OWN and GONE records below `known`, as far back as they matter. */
-	Buf handovers;
+	ARRAY_OF(struct Handover) handovers;
 	/* The snapshot as of which the pieces' states were found, or 0 if they were not found yet. */
 	Lsn known;
 	/* The value of WatchedSet.serial when the states were found. */

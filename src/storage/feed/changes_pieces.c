@@ -60,7 +60,7 @@ void
 pieces_free(Pieces *p)
 {
 	buf_free(&p->list.buf);
-	buf_free(&p->handovers);
+	buf_free(&p->handovers.buf);
 	buf_free(&p->reported.buf);
 }
 
@@ -190,10 +190,11 @@ note_record(Pieces *p, const WalRecord *rec, size_t offset)
 	KV_TRY(find_other(&h));
 	KV_TRY(split(p, &h.start));
 	KV_TRY(split(p, &h.end));
-	KV_TRY(buf_reserve(&p->handovers, sizeof h));
-	memmove(p->handovers.data + offset + sizeof h, p->handovers.data + offset, p->handovers.len - offset);
-	memcpy(p->handovers.data + offset, &h, sizeof h);
-	p->handovers.len += sizeof h;
+	KV_TRY(buf_reserve(&p->handovers.buf, sizeof h));
+	memmove(p->handovers.buf.data + offset + sizeof h, p->handovers.buf.data + offset,
+			p->handovers.buf.len - offset);
+	memcpy(p->handovers.buf.data + offset, &h, sizeof h);
+	p->handovers.buf.len += sizeof h;
 	return ST_OK;
 }
 
@@ -201,7 +202,7 @@ note_record(Pieces *p, const WalRecord *rec, size_t offset)
 static Status
 find_handovers(Pieces *p, Lsn from, Lsn below)
 {
-	size_t offset = p->handovers.len;
+	size_t offset = p->handovers.buf.len;
 
 	for (;;) {
 		HistoryWalk walk = { .until = below };
@@ -256,10 +257,10 @@ typedef struct Period {
 static bool
 find_period(const Pieces *p, const Piece *piece, uint64_t version, bool owned_now, Period *out)
 {
-	const Handover *h = (const Handover *) (const void *) p->handovers.data;
+	const Handover *h = p->handovers.items;
 
 	*out = (Period){ 0 };
-	for (size_t i = 0; i < p->handovers.len / sizeof *h; i++) {
+	for (size_t i = 0; i < ARRAY_COUNT(p->handovers); i++) {
 		if (!covers(&h[i], piece))
 			continue;
 		if (h[i].own) {
@@ -472,9 +473,7 @@ report(Pieces *p, const Piece *piece, bool disguised)
 					  .move = piece->move,
 					  .shard = piece->shard,
 					  .state = piece->state };
-	FeedPiece *last = p->reported.buf.len > 0
-						  ? (FeedPiece *) (void *) (p->reported.buf.data + p->reported.buf.len) - 1
-						  : NULL;
+	FeedPiece *last = p->reported.buf.len > 0 ? ARRAY_END(p->reported) - 1 : NULL;
 
 	if (disguised && !p->disguise(&now.start, &now.end))
 		return ST_OK;

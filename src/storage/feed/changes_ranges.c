@@ -292,7 +292,7 @@ watched_free(WatchedSet *set)
 	}
 	free(set->bucket);
 	for (int i = 0; i < SPAN_KINDS; i++)
-		buf_free(&set->spans[i]);
+		buf_free(&set->spans[i].buf);
 }
 
 /* ---- sorted lists */
@@ -304,10 +304,10 @@ span_order(const void *a, const void *b)
 }
 
 static void
-sort_and_join(Buf *list)
+sort_and_join(SpanArray *list)
 {
-	Span *s = (Span *) (void *) list->data;
-	size_t n = list->len / sizeof *s, last = 0;
+	Span *s = list->items;
+	size_t n = ARRAY_COUNT(*list), last = 0;
 
 	if (n == 0)
 		return;
@@ -318,7 +318,7 @@ sort_and_join(Buf *list)
 		else if (slice_cmp(s[i].end, s[last].end) > 0)
 			s[last].end = s[i].end;
 	}
-	list->len = (last + 1) * sizeof *s;
+	list->buf.len = (last + 1) * sizeof *s;
 }
 
 static Status
@@ -326,16 +326,16 @@ make_list(WatchedSet *set, SpanKind kind, uint64_t revision)
 {
 	bool names = kind == SPANS_RANGES || kind == SPANS_ACTIVE;
 	uint64_t after = kind == SPANS_UNWALKED ? set->walked_serial : 0;
-	Buf *list = &set->spans[kind];
+	SpanArray *list = &set->spans[kind];
 
-	buf_clear(list);
+	buf_clear(&list->buf);
 	if (kind == SPANS_ACTIVE)
 		set->active_until = UINT64_MAX;
 	for (const Watched *w = set->newest; w != NULL && w->serial > after; w = w->older) {
 		if (w->range.single ? names : kind == SPANS_SINGLES)
 			continue;
 		if (kind != SPANS_ACTIVE || w->range.from <= revision)
-			KV_TRY(buf_append(list, names ? &w->names : &w->keys, sizeof(Span)));
+			KV_TRY(buf_append(&list->buf, names ? &w->names : &w->keys, sizeof(Span)));
 		else if (w->range.from < set->active_until)
 			set->active_until = w->range.from;
 	}
@@ -351,8 +351,8 @@ watched_spans(WatchedSet *set, SpanKind kind, uint64_t revision, const Span **sp
 		kind = SPANS_RANGES;
 	if (!set->valid[kind] || (kind == SPANS_ACTIVE && revision >= set->active_until))
 		KV_TRY(make_list(set, kind, revision));
-	*spans = (const Span *) (const void *) set->spans[kind].data;
-	*n = set->spans[kind].len / sizeof(Span);
+	*spans = set->spans[kind].items;
+	*n = ARRAY_COUNT(set->spans[kind]);
 	return ST_OK;
 }
 

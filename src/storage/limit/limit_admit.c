@@ -59,7 +59,7 @@ typedef struct KeyUse {
  * The KeyUse array of the record in size_limits_admit(). The uses count once the record is admitted, however often it
  * has tried.
  */
-static PROCESS_LOCAL Buf uses;
+static PROCESS_LOCAL ARRAY_OF(KeyUse) uses;
 
 /*
  * Returns true if writers have to wait until the reaper has published a size, which may be an estimate. A quota cannot
@@ -141,15 +141,15 @@ note_use(const SizeLimit *l, const Op *op)
 		return ST_OK;
 	use.hash = use_hash(op->key);
 	use_prefetch(use.hash);
-	return buf_append(&uses, &use, sizeof use);
+	return buf_append(&uses.buf, &use, sizeof use);
 }
 
 static void
 count_uses(void)
 {
-	const KeyUse *use = (const KeyUse *) (const void *) uses.data;
+	const KeyUse *use = uses.items;
 
-	for (size_t i = 0; i < uses.len / sizeof *use; i++)
+	for (size_t i = 0; i < ARRAY_COUNT(uses); i++)
 		use_count(use[i].hash, use[i].slot);
 }
 
@@ -391,7 +391,7 @@ admit_by_table(const Submission *s, bool divisible, Admission *a)
 	const SizeLimits *t = size_limits();
 	uint64_t scope_id = limit_scope_id(s->generation);
 
-	buf_clear(&uses);
+	buf_clear(&uses.buf);
 	a->met = 0;
 	a->looks = atomic_load(&limit_shared->looks);
 	memset(a->bytes, 0, sizeof a->bytes);

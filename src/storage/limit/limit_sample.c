@@ -68,7 +68,7 @@ sample_recall(const Sample *s, Slice key, uint64_t now_ms, Entry *out)
 size_t
 sample_bytes(const Sample *s)
 {
-	return s->keys.entries.cap + s->keys.buckets.cap + s->keys.key_bytes + s->keys.removed_bytes;
+	return s->keys.entries.cap + s->keys.buckets.buf.cap + s->keys.key_bytes + s->keys.removed_bytes;
 }
 
 static void

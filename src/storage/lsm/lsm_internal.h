@@ -324,7 +324,8 @@ typedef struct Pick {
 	bool trivial;              /* only move: nothing below overlaps */
 	uint32_t out_level;        /* that of the only input: it is rewritten in place */
 	uint32_t idle;             /* 0: it is due; n: number n, from 1 on, of pick_idle() */
-	const Buf *collected;      /* GcBatch.files if this is a step of collecting dead values; otherwise NULL. */
+	/* GcBatch.files if this is a step of collecting dead values; otherwise NULL. */
+	const Uint64Array *collected;
 	/* Inputs: tables [first, first + n) of each level. Of level 0: the oldest ones. */
 	uint32_t first[LSM_LEVELS], n[LSM_LEVELS];
 } Pick;

@@ -34,7 +34,7 @@ uint64_t gc_priority(GcNeed need);
 /* Value files whose live values are all copied before other files are begun. Zero-initialise it. */
 typedef struct GcBatch {
 	/* The ids of the files as uint64_t, in ascending order. This is empty if there is no batch. */
-	Buf files;
+	Uint64Array files;
 	/* Only tables that share keys with [first, last] can refer to these files. */
 	Buf first, last;
 } GcBatch;

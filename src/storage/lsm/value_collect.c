@@ -45,7 +45,7 @@ lsm_collecting_bytes(void)
 static void
 end_batch(void)
 {
-	buf_clear(&gc.batch.files);
+	buf_clear(&gc.batch.files.buf);
 	gc.copied = 0;
 }
 
@@ -57,7 +57,7 @@ static bool
 goes_before_compaction(GcNeed need)
 {
 	uint64_t bytes_out = atomic_load(&lsm_shared->bytes_out);
-	uint64_t priority = max_u64(gc_priority(need), gc.batch.files.len > 0);
+	uint64_t priority = max_u64(gc_priority(need), gc.batch.files.buf.len > 0);
 
 	if (bytes_out != gc.bytes_out) {
 		uint64_t allowed = gc.others_written * priority;
@@ -78,7 +78,7 @@ choose_batch(const PickConfig *c, const Version *v, GcNeed need, uint64_t room)
 							room - room / MORE_ROOM_PART <= gc.failed_room))
 		return ST_OK;
 	KV_TRY(gc_choose_batch(c, v, need, room, &gc.batch));
-	if (gc.batch.files.len > 0) {
+	if (gc.batch.files.buf.len > 0) {
 		gc.need = need;
 		return ST_OK;
 	}

@@ -215,7 +215,7 @@ add_file(Candidate *file, GcBatch *batch, uint64_t *live, uint64_t *gain)
 	file->is_rejected = true;
 	*live += live_bytes(file->values);
 	*gain += values_dead_bytes(file->values);
-	return buf_append(&batch->files, &file->values->file->info.file_id, sizeof(uint64_t));
+	return buf_append(&batch->files.buf, &file->values->file->info.file_id, sizeof(uint64_t));
 }
 
 /* Fills the batch with `first` and its neighbours, and empties it again unless it fits and is worth its cost. */
@@ -237,7 +237,7 @@ try_batch(Choice *c, Candidate *first, GcBatch *batch)
 			KV_TRY(add_file(file, batch, &live, &gain));
 	}
 	if (live + c->largest_table > c->room || gain < c->keys / c->rule->keys_per_gain)
-		buf_clear(&batch->files);
+		buf_clear(&batch->files.buf);
 	return ST_OK;
 }
 
@@ -248,10 +248,10 @@ try_batch(Choice *c, Candidate *first, GcBatch *batch)
 static uint64_t
 bytes_in_batch(const Version *v, const Table *t, const GcBatch *batch)
 {
-	const uint64_t *ids = (const uint64_t *) (const void *) batch->files.data;
+	const uint64_t *ids = batch->files.items;
 	uint64_t sum = 0;
 
-	for (size_t i = 0; i < batch->files.len / sizeof *ids; i++) {
+	for (size_t i = 0; i < ARRAY_COUNT(batch->files); i++) {
 		uint64_t bytes = bytes_referred_to(t, ids[i]);
 		const LiveValues *l = bytes > 0 ? version_values_find(v, ids[i]) : NULL;
 
@@ -288,16 +288,16 @@ choose(Choice *c, GcBatch *out)
 {
 	for (uint32_t i = 0; i < c->version->nvalues; i++)
 		c->candidates[i].values = &c->version->values[i];
-	for (int attempt = 0; attempt < ATTEMPTS && out->files.len == 0; attempt++) {
+	for (int attempt = 0; attempt < ATTEMPTS && out->files.buf.len == 0; attempt++) {
 		Candidate *first = find_first_file(c);
 
 		if (first == NULL)
 			break;
 		KV_TRY(try_batch(c, first, out));
 	}
-	if (out->files.len == 0)
+	if (out->files.buf.len == 0)
 		return ST_OK;
-	qsort(out->files.data, out->files.len / sizeof(uint64_t), sizeof(uint64_t), u64_order);
+	qsort(out->files.buf.data, ARRAY_COUNT(out->files), sizeof(uint64_t), u64_order);
 	return set_key_range(c->version, out);
 }
 
@@ -309,7 +309,7 @@ gc_choose_batch(const PickConfig *c, const Version *v, GcNeed need, uint64_t roo
 	Choice choice = { c, v, &rules[need], room, .candidates = candidates, .neighbours = neighbours };
 	Status st;
 
-	KV_ASSERT(need != GC_NONE && out->files.len == 0);
+	KV_ASSERT(need != GC_NONE && out->files.buf.len == 0);
 	if (candidates != NULL && neighbours != NULL)
 		st = choose(&choice, out);
 	else
@@ -317,14 +317,14 @@ gc_choose_batch(const PickConfig *c, const Version *v, GcNeed need, uint64_t roo
 	free(candidates);
 	free(neighbours);
 	if (st != ST_OK)
-		buf_clear(&out->files);
+		buf_clear(&out->files.buf);
 	return st;
 }
 
 void
 gc_batch_free(GcBatch *batch)
 {
-	buf_free(&batch->files);
+	buf_free(&batch->files.buf);
 	buf_free(&batch->first);
 	buf_free(&batch->last);
 }
@@ -364,7 +364,7 @@ gc_next_step(const PickConfig *c, const Version *v, const GcBatch *batch, uint64
 {
 	Slice first = slice_buf(&batch->first), last = slice_buf(&batch->last);
 
-	for (uint32_t level = 0; level < LSM_LEVELS && batch->files.len > 0; level++) {
+	for (uint32_t level = 0; level < LSM_LEVELS && batch->files.buf.len > 0; level++) {
 		uint32_t i = level == 0 ? 0 : version_find(v->tables[level], v->ntables[level], first);
 
 		for (; i < v->ntables[level] && (level == 0 || table_overlaps(v->tables[level][i], first, last)); i++)

@@ -34,6 +34,8 @@ typedef struct Use {
 	bool is_from_above;
 } Use;
 
+typedef ARRAY_OF(Use) UseArray;
+
 static int
 use_order(const void *a, const void *b)
 {
@@ -53,7 +55,7 @@ count_outputs(const PickConfig *c, const Version *v, const Pick *p)
 
 /* Appends one Use for each file of each input. A table of an earlier release may be cut into many. */
 static Status
-list_uses(const PickConfig *c, const Version *v, const Pick *p, uint64_t outputs, Buf *uses)
+list_uses(const PickConfig *c, const Version *v, const Pick *p, uint64_t outputs, UseArray *uses)
 {
 	for (uint32_t level = 0; level < LSM_LEVELS; level++) {
 		for (uint32_t i = 0; i < p->n[level]; i++) {
@@ -64,19 +66,19 @@ list_uses(const PickConfig *c, const Version *v, const Pick *p, uint64_t outputs
 				const ValueShare *s = &t->values[k];
 				Use use = { s->file_id, s->bytes, min_u64(pieces, s->values), level < p->out_level };
 
-				KV_TRY(buf_append(uses, &use, sizeof use));
+				KV_TRY(buf_append(&uses->buf, &use, sizeof use));
 			}
 		}
 	}
-	if (uses->len > 0)
-		qsort(uses->data, uses->len / sizeof(Use), sizeof(Use), use_order);
+	if (uses->buf.len > 0)
+		qsort(uses->buf.data, ARRAY_COUNT(*uses), sizeof(Use), use_order);
 	return ST_OK;
 }
 
 static bool
 is_in_batch(const Pick *p, uint64_t file_id)
 {
-	return p->collected != NULL && bsearch(&file_id, p->collected->data, p->collected->len / sizeof file_id,
+	return p->collected != NULL && bsearch(&file_id, p->collected->items, ARRAY_COUNT(*p->collected),
 										   sizeof file_id, u64_order) != NULL;
 }
 
@@ -126,11 +128,11 @@ value_fates(const PickConfig *c, const Version *v, const Pick *p, const LsmSpace
 {
 	uint64_t outputs = count_outputs(c, v, p);
 	bool sorts_settled = may_sort_settled_files(v, p, space);
-	Buf list = { 0 };
+	UseArray list = { 0 };
 	Status st = list_uses(c, v, p, outputs, &list);
-	const Use *uses = (const Use *) (const void *) list.data;
+	const Use *uses = list.items;
 
-	for (size_t i = 0, n = list.len / sizeof *uses; i < n && st == ST_OK;) {
+	for (size_t i = 0, n = ARRAY_COUNT(list); i < n && st == ST_OK;) {
 		Use sum = { .file_id = uses[i].file_id };
 		FileFate fate = { .file_id = sum.file_id };
 
@@ -143,7 +145,7 @@ value_fates(const PickConfig *c, const Version *v, const Pick *p, const LsmSpace
 		if (fate.fate != VALUES_STAY)
 			st = buf_append(out, &fate, sizeof fate);
 	}
-	buf_free(&list);
+	buf_free(&list.buf);
 	return st;
 }
 

@@ -149,7 +149,7 @@ apart_encode(Buf *out)
 }
 
 Status
-apart_decode(Slice bytes, Buf *list)
+apart_decode(Slice bytes, ApartKeysArray *list)
 {
 	for (Reader r = reader_of(bytes.data, bytes.len); reader_left(&r) > 0;) {
 		ApartKeys a = { .time_ms = read_u64(&r) };
@@ -158,7 +158,7 @@ apart_decode(Slice bytes, Buf *list)
 		for (int i = 0; i < 2; i++)
 			if (!cut_from_bytes(read_bytes(&r, read_u8(&r)), &a.key[i]) || !reader_ok(&r))
 				return status_fail(ST_BAD_REQUEST, "the list of refused keys is invalid");
-		KV_TRY(buf_append(list, &a, sizeof a));
+		KV_TRY(buf_append(&list->buf, &a, sizeof a));
 	}
 	return ST_OK;
 }

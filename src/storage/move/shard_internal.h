@@ -59,7 +59,7 @@ KV_CHECK Status shard_op_encode(const Buf *value, Buf *body);
 /* ---- shard_recent.c. Zero-initialise; shard_recent_free(). */
 typedef struct RecentKeys {
 	/* A sorted array of `n` distinct keys, as Slices that point into `log`. */
-	Buf keys;
+	ARRAY_OF(Slice) keys;
 	size_t n;
 	Buf log;
 	/* True if the log has range deletions or steps of moves, which may have changed any keys. */

@@ -30,7 +30,8 @@ take_key(void *arg, const Op *op)
 
 	t->out->ranges |= op->kind == OP_DELETE_RANGE || op->kind == OP_SHARD;
 	return op->kind == OP_DELETE_RANGE || slice_cmp(t->start, op->key) > 0 ||
-		   slice_cmp(op->key, t->end) >= 0 || buf_append(&t->out->keys, &op->key, sizeof op->key) == ST_OK;
+		   slice_cmp(op->key, t->end) >= 0 ||
+		   buf_append(&t->out->keys.buf, &op->key, sizeof op->key) == ST_OK;
 }
 
 bool
@@ -39,13 +40,13 @@ recent_keys(Lsn from, Lsn to, uint64_t most, Slice start, Slice end, RecentKeys 
 	Slice *key;
 	size_t n;
 
-	buf_clear(&out->keys);
+	buf_clear(&out->keys.buf);
 	out->n = 0;
 	out->ranges = false;
 	if (!recent_log_each(from, to, most, &out->log, take_key, &(Taking){ start, end, out }))
 		return false;
-	key = (Slice *) (void *) out->keys.data;
-	n = out->keys.len / sizeof *key;
+	key = out->keys.items;
+	n = ARRAY_COUNT(out->keys);
 	if (n > 0)
 		qsort(key, n, sizeof *key, slice_order);
 	for (size_t i = 0; i < n; i++)
@@ -64,5 +65,5 @@ void
 shard_recent_free(RecentKeys *r)
 {
 	buf_free(&r->log);
-	buf_free(&r->keys);
+	buf_free(&r->keys.buf);
 }

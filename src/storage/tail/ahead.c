@@ -57,7 +57,7 @@ ahead_fall_back(Ahead *a, const Snapshot *s)
 void
 ahead_free(Ahead *a)
 {
-	buf_free(&a->watched);
+	buf_free(&a->watched.buf);
 	arena_free(&a->memory);
 }
 
@@ -254,16 +254,16 @@ ahead_watch(Ahead *a, Slice key, size_t tag)
 {
 	Watched w = { tail_index_hash(key), tag };
 
-	return buf_append(&a->watched, &w, sizeof w);
+	return buf_append(&a->watched.buf, &w, sizeof w);
 }
 
 /* Are the watched keys untouched in [from, to)? If not, Ahead.conflict may say why. */
 static bool
 is_untouched(Ahead *a, Lsn from, Lsn to)
 {
-	const Watched *w = (const Watched *) (const void *) a->watched.data;
+	const Watched *w = a->watched.items;
 
-	for (size_t i = 0; i < a->watched.len / sizeof *w; i++) {
+	for (size_t i = 0; i < ARRAY_COUNT(a->watched); i++) {
 		TailOp op = { 0 };
 
 		if (tail_index_next(w[i].hash, from, to, &op)) {
@@ -290,7 +290,7 @@ ahead_validate(Ahead *a, Lsn *at, uint64_t *log_time)
 {
 	Lsn from = *at;
 
-	if (a->watched.len == 0)
+	if (a->watched.buf.len == 0)
 		*at = 0;
 	else if (wal_reserved() != from)
 		*at = tail_index_extend(a->needs.generation, from);

@@ -25,7 +25,7 @@ typedef struct SpanKey {
 static SpanKey *
 keys_of(const RespClient *k)
 {
-	return (SpanKey *) (void *) k->span->keys.data;
+	return k->span->keys.items;
 }
 
 static Status
@@ -34,7 +34,7 @@ begin(RespClient *k, const RespRequest *r)
 	size_t bytes = resp_keys(r).span * sizeof(SpanKey);
 
 	KV_TRY(resp_span_check_keys(k, r));
-	KV_TRY(buf_reserve(&k->span->keys, bytes));
+	KV_TRY(buf_reserve(&k->span->keys.buf, bytes));
 	memset(keys_of(k), 0, bytes);
 	return ST_OK;
 }

@@ -32,7 +32,7 @@ typedef struct RespSpan {
 	bool lacks_weights;
 
 	/* For a command that names its keys: a SpanKey for each (resp_span_keys.c). */
-	Buf keys;
+	ARRAY_OF(struct SpanKey) keys;
 	/* For a command about all keys: the range of sort keys that it concerns. */
 	PartBounds bounds;
 	/* The checksum of the ranges that no shard has covered yet, which is 0 when all are covered (resp_span_all.c). */

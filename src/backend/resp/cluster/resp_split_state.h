@@ -101,7 +101,7 @@ split_next(const RespSplit *s)
 static inline SplitCommand *
 split_end(const RespSplit *s)
 {
-	return (SplitCommand *) (void *) (s->commands.buf.data + s->commands.buf.len);
+	return ARRAY_END(s->commands);
 }
 
 /* Returns the command after `c`, or after the MULTI that `c` belongs to. */

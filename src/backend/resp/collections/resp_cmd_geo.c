@@ -95,12 +95,12 @@ static Status
 cmd_geoadd(RespClient *k, const RespRequest *r)
 {
 	ZaddOptions o = { 0 };
-	Buf entries = { 0 };
-	Status st = parse_points(r, &o, &entries);
+	ZsetEntryArray entries = { 0 };
+	Status st = parse_points(r, &o, &entries.buf);
 
 	if (st == ST_OK)
 		st = resp_zadd(k, r->arg[1], &entries, &o);
-	buf_free(&entries);
+	buf_free(&entries.buf);
 	return st;
 }
 

@@ -305,7 +305,7 @@ store_points(RespClient *k, const Search *s)
 {
 	size_t n;
 	const Found *found = found_points(s, &n);
-	Buf entries = { 0 };
+	ZsetEntryArray entries = { 0 };
 	Status st = ST_OK;
 
 	for (size_t i = 0; st == ST_OK && i < n; i++) {
@@ -314,7 +314,7 @@ store_points(RespClient *k, const Search *s)
 		/* Rounding can make the distance between opposite points NaN, which is stored as 0. */
 		if (s->store_distance)
 			e.score = isnan(found[i].meters) ? 0 : found[i].meters / s->shape.unit;
-		st = resp_result_add(&entries, &e, sizeof e);
+		st = resp_result_add(&entries.buf, &e, sizeof e);
 	}
 	if (st == ST_OK) {
 		ZsetEntry *all = resp_zset_entries(&entries, &n);
@@ -323,7 +323,7 @@ store_points(RespClient *k, const Search *s)
 		st = resp_zset_store(k, *s->destination, &entries,
 							 s->syntax.center == CENTER_OPTION ? CAUSE_GEOSEARCHSTORE : CAUSE_GEORADIUSSTORE);
 	}
-	buf_free(&entries);
+	buf_free(&entries.buf);
 	return st;
 }
 

@@ -111,10 +111,10 @@ take_lpos_option(Slice name, Slice value, ListSearch *search, bool *many)
 }
 
 static Status
-answer_indexes(RespClient *k, const Buf *indexes, bool many)
+answer_indexes(RespClient *k, const Uint64Array *indexes, bool many)
 {
-	const uint64_t *index = (const uint64_t *) (const void *) indexes->data;
-	size_t n = indexes->len / sizeof *index;
+	const uint64_t *index = indexes->items;
+	size_t n = ARRAY_COUNT(*indexes);
 
 	if (!many)
 		return n > 0 ? resp_int(k, (int64_t) index[0]) : resp_null(k);
@@ -129,7 +129,7 @@ static Status
 cmd_lpos(RespClient *k, const RespRequest *r)
 {
 	ListSearch search = { .element = r->arg[2], .matches = 1 };
-	Buf indexes = { 0 };
+	Uint64Array indexes = { 0 };
 	bool many = false;
 	Collection *c;
 	Status st;
@@ -138,10 +138,10 @@ cmd_lpos(RespClient *k, const RespRequest *r)
 		KV_TRY(i + 1 < r->n ? take_lpos_option(r->arg[i], r->arg[i + 1], &search, &many)
 							: resp_syntax_error());
 	KV_TRY(resp_open(k, r->arg[1], TYPE_LIST, &c));
-	st = list_find(c, &search, &indexes);
+	st = list_find(c, &search, &indexes.buf);
 	if (st == ST_OK)
 		st = answer_indexes(k, &indexes, many);
-	buf_free(&indexes);
+	buf_free(&indexes.buf);
 	return st;
 }
 

@@ -89,7 +89,7 @@ typedef struct Sort {
 	size_t gets;
 	/* The remaining members are set while the command runs. */
 	Collection *source, *target;
-	Buf items;
+	ARRAY_OF(Item) items;
 	/* The strings of `items` are allocated here. */
 	Arena memory;
 	/* The bytes of `items` and `memory` together, for the memory limit. */
@@ -239,8 +239,8 @@ look_up(Sort *s, Slice pattern, Slice member, Slice *value)
 static Item *
 items_of(const Sort *s, size_t *n)
 {
-	*n = s->items.len / sizeof(Item);
-	return (Item *) (void *) s->items.data;
+	*n = ARRAY_COUNT(s->items);
+	return s->items.items;
 }
 
 /* Copy a text into the sort's memory. The copy ends with a zero byte, for strtod(). */
@@ -265,10 +265,10 @@ static Status
 add_item(void *arg, const Element *e)
 {
 	Sort *s = arg;
-	Item item = { .position = s->items.len / sizeof item };
+	Item item = { .position = s->items.buf.len / sizeof item };
 
 	KV_TRY(keep(s, e->member, &item.member));
-	return buf_append(&s->items, &item, sizeof item);
+	return buf_append(&s->items.buf, &item, sizeof item);
 }
 
 static Status
@@ -428,7 +428,7 @@ cmd_sort(RespClient *k, const RespRequest *r)
 	if (st != ST_OK)
 		return resp_refuse(k, st);
 	st = run(&s);
-	buf_free(&s.items);
+	buf_free(&s.items.buf);
 	buf_free(&s.key);
 	buf_free(&s.value);
 	arena_free(&s.memory);

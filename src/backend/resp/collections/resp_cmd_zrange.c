@@ -248,7 +248,7 @@ static Status
 cmd_zrangestore(RespClient *k, const RespRequest *r)
 {
 	Range range = { .kind = BY_RANK };
-	Buf entries = { 0 };
+	ZsetEntryArray entries = { 0 };
 	Collection *c;
 	Span span;
 	Status st;
@@ -259,7 +259,7 @@ cmd_zrangestore(RespClient *k, const RespRequest *r)
 	st = zset_walk(c, span.first, span.n, false, resp_zset_collect, &entries);
 	if (st == ST_OK)
 		st = resp_zset_store(k, r->arg[1], &entries, CAUSE_ZRANGESTORE);
-	buf_free(&entries);
+	buf_free(&entries.buf);
 	return st;
 }
 

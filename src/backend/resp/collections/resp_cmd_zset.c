@@ -31,7 +31,7 @@ take_option(Slice word, ZaddOptions *o)
 }
 
 static Status
-parse_zadd(const RespRequest *r, ZaddOptions *o, Buf *entries)
+parse_zadd(const RespRequest *r, ZaddOptions *o, ZsetEntryArray *entries)
 {
 	int at = 2;
 
@@ -49,7 +49,7 @@ parse_zadd(const RespRequest *r, ZaddOptions *o, Buf *entries)
 		ZsetEntry e = { .member = r->arg[at + 1] };
 
 		KV_TRY(resp_parse_score(r->arg[at], NULL, &e.score));
-		KV_TRY(resp_result_add(entries, &e, sizeof e));
+		KV_TRY(resp_result_add(&entries->buf, &e, sizeof e));
 	}
 	return ST_OK;
 }
@@ -89,7 +89,7 @@ add_member(Collection *c, ZsetEntry e, const ZaddOptions *o, ZaddOutcome *out)
 }
 
 Status
-resp_zadd(RespClient *k, Slice key, const Buf *array, const ZaddOptions *o)
+resp_zadd(RespClient *k, Slice key, const ZsetEntryArray *array, const ZaddOptions *o)
 {
 	size_t n;
 	const ZsetEntry *entries = resp_zset_entries(array, &n);
@@ -113,12 +113,12 @@ resp_zadd(RespClient *k, Slice key, const Buf *array, const ZaddOptions *o)
 static Status
 add_members(RespClient *k, const RespRequest *r, ZaddOptions o)
 {
-	Buf entries = { 0 };
+	ZsetEntryArray entries = { 0 };
 	Status st = parse_zadd(r, &o, &entries);
 
 	if (st == ST_OK)
 		st = resp_zadd(k, r->arg[1], &entries, &o);
-	buf_free(&entries);
+	buf_free(&entries.buf);
 	return st;
 }
 

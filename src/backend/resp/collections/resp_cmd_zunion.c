@@ -237,14 +237,15 @@ deliver(RespClient *k, const RespRequest *r, Combination *x)
 		[UNION] = CAUSE_ZUNIONSTORE, [INTERSECTION] = CAUSE_ZINTERSTORE, [DIFFERENCE] = CAUSE_ZDIFFSTORE
 	};
 	ZsetAnswer answer = resp_zset_answer(k, x->with_scores);
+	ZsetEntryArray result = { .buf = x->result.entries };
 	size_t n;
-	ZsetEntry *entries = resp_zset_entries(&x->result.entries, &n);
+	ZsetEntry *entries = resp_zset_entries(&result, &n);
 
 	if (x->output == TO_COUNT)
 		return resp_int(k, x->counted);
 	zset_sort(entries, n);
 	if (x->output == TO_KEY)
-		return resp_zset_store(k, r->arg[1], &x->result.entries, causes[x->operation]);
+		return resp_zset_store(k, r->arg[1], &result, causes[x->operation]);
 	KV_TRY(resp_zset_array(answer, n));
 	for (size_t i = 0; i < n; i++)
 		KV_TRY(
@@ -346,14 +347,14 @@ find_sources(const RespRequest *r)
 static RespKeys
 find_all_keys(const RespRequest *r)
 {
-	static Buf all;
+	static ARRAY_OF(Slice) all;
 	RespKeys sources = resp_counted_keys(r, keys_at(TO_KEY));
 
-	buf_clear(&all);
-	if (sources.span == 0 || buf_append(&all, r->arg + 1, sizeof(Slice)) != ST_OK ||
-		buf_append(&all, sources.first, sources.span * sizeof(Slice)) != ST_OK)
+	buf_clear(&all.buf);
+	if (sources.span == 0 || buf_append(&all.buf, r->arg + 1, sizeof(Slice)) != ST_OK ||
+		buf_append(&all.buf, sources.first, sources.span * sizeof(Slice)) != ST_OK)
 		return (RespKeys){ r->arg + 1, 1, 1 };
-	return (RespKeys){ (const Slice *) (void *) all.data, 1 + sources.span, 1 };
+	return (RespKeys){ all.items, 1 + sources.span, 1 };
 }
 
 #define SOURCES "numkeys key [key ...]"

@@ -128,7 +128,7 @@ resp_zset_collect(void *array, const Element *e)
 }
 
 Status
-resp_zset_store(RespClient *k, Slice key, const Buf *array, Cause cause)
+resp_zset_store(RespClient *k, Slice key, const ZsetEntryArray *array, Cause cause)
 {
 	size_t n;
 	const ZsetEntry *entries = resp_zset_entries(array, &n);

@@ -65,13 +65,13 @@ KV_CHECK Status resp_result_add(Buf *array, const void *item, size_t size);
 KV_CHECK Status resp_zset_collect(void *array, const Element *e);
 
 static inline ZsetEntry *
-resp_zset_entries(const Buf *array, size_t *n)
+resp_zset_entries(const ZsetEntryArray *array, size_t *n)
 {
-	*n = array->len / sizeof(ZsetEntry);
-	return (ZsetEntry *) (void *) array->data;
+	*n = ARRAY_COUNT(*array);
+	return array->items;
 }
 /* Replace a key by a sorted array of ZsetEntry, and answer with their number. An empty one deletes the key. */
-KV_CHECK Status resp_zset_store(RespClient *k, Slice key, const Buf *array, Cause cause);
+KV_CHECK Status resp_zset_store(RespClient *k, Slice key, const ZsetEntryArray *array, Cause cause);
 
 /* ---- resp_cmd_zset.c */
 
@@ -80,7 +80,7 @@ typedef struct ZaddOptions {
 } ZaddOptions;
 
 /* Run ZADD with an array of ZsetEntry, and append its answer. */
-KV_CHECK Status resp_zadd(RespClient *k, Slice key, const Buf *array, const ZaddOptions *o);
+KV_CHECK Status resp_zadd(RespClient *k, Slice key, const ZsetEntryArray *array, const ZaddOptions *o);
 /* Pop n elements, the highest ones if `max`. Append them in this form, without the beginning of an array. */
 KV_CHECK Status resp_zpop(ZsetAnswer a, Collection *c, bool max, uint64_t n);
 

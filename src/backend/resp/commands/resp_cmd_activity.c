@@ -66,13 +66,13 @@ put_hot_key(RespClient *k, const HotKey *hot)
 }
 
 static Status
-put_hot_keys(RespClient *k, const Buf *found)
+put_hot_keys(RespClient *k, const HotKeyArray *found)
 {
-	size_t n = found->len / sizeof(HotKey);
+	size_t n = ARRAY_COUNT(*found);
 
 	KV_TRY(resp_array(k, n));
 	for (size_t i = 0; i < n; i++)
-		KV_TRY(put_hot_key(k, (const HotKey *) (const void *) found->data + i));
+		KV_TRY(put_hot_key(k, found->items + i));
 	return ST_OK;
 }
 
@@ -80,7 +80,7 @@ static Status
 cmd_kvd_hotkeys(RespClient *k, const RespRequest *r)
 {
 	int64_t most = HOT_KEYS_USUAL;
-	Buf found = { 0 };
+	HotKeyArray found = { 0 };
 	Status st;
 
 	if (r->n > 3)
@@ -90,7 +90,7 @@ cmd_kvd_hotkeys(RespClient *k, const RespRequest *r)
 	op_end_read(&k->client);
 	st = hot_keys_list((size_t) most, &found);
 	st = st == ST_OK ? put_hot_keys(k, &found) : resp_refuse(k, st);
-	buf_free(&found);
+	buf_free(&found.buf);
 	return st;
 }
 

@@ -25,6 +25,8 @@ typedef struct Step {
 	int64_t n;
 } Step;
 
+typedef ARRAY_OF(Step) StepArray;
+
 /* The bytes of the string that one step uses. */
 typedef struct ByteRange {
 	size_t at, end;
@@ -33,9 +35,8 @@ typedef struct ByteRange {
 
 /* A copy of only those bytes of the string that the subcommands of BITFIELD use. */
 typedef struct Excerpt {
-	ARRAY_OF(ByteRange)
 	/* The ranges of bytes in ascending order. After read_excerpt(), no range overlaps an earlier one. */
-	byte_ranges;
+	ARRAY_OF(ByteRange) byte_ranges;
 	/* The bytes of all ranges, one after the other, before and after the subcommands have run. */
 	Buf old, new;
 	ARRAY_OF(StringPatch) patches;
@@ -118,7 +119,7 @@ take_step(const RespRequest *r, int *i, Step *s, bool *is_step)
  * writes.
  */
 static Status
-take_steps(const RespRequest *r, Buf *steps, int64_t *last)
+take_steps(const RespRequest *r, StepArray *steps, int64_t *last)
 {
 	Step s = { .overflow = FIELD_WRAP };
 
@@ -132,7 +133,7 @@ take_steps(const RespRequest *r, Buf *steps, int64_t *last)
 			continue;
 		end = s.kind == STEP_GET ? -1 : (int64_t) s.field.at + s.field.bits - 1;
 		*last = end > *last ? end : *last;
-		KV_TRY(buf_append(steps, &s, sizeof s));
+		KV_TRY(buf_append(&steps->buf, &s, sizeof s));
 	}
 	return ST_OK;
 }
@@ -220,10 +221,10 @@ write_excerpt(OpenString *s, Excerpt *x, size_t length)
 }
 
 static Status
-run_steps(RespClient *k, Slice key, Buf *steps, int64_t last, Excerpt *x)
+run_steps(RespClient *k, Slice key, StepArray *steps, int64_t last, Excerpt *x)
 {
-	Step *step = (Step *) (void *) steps->data;
-	size_t n = steps->len / sizeof *step, needed = (size_t) (last + 8) / 8;
+	Step *step = steps->items;
+	size_t n = ARRAY_COUNT(*steps), needed = (size_t) (last + 8) / 8;
 	OpenString s;
 	Status st = resp_open_string(k, key, &s);
 
@@ -246,7 +247,7 @@ run_steps(RespClient *k, Slice key, Buf *steps, int64_t last, Excerpt *x)
 static Status
 bitfield(RespClient *k, const RespRequest *r, bool only_read)
 {
-	Buf steps = { 0 };
+	StepArray steps = { 0 };
 	Excerpt x = { 0 };
 	int64_t last;
 	Status st = take_steps(r, &steps, &last);
@@ -263,7 +264,7 @@ bitfield(RespClient *k, const RespRequest *r, bool only_read)
 	buf_free(&x.old);
 	buf_free(&x.new);
 	buf_free(&x.patches.buf);
-	buf_free(&steps);
+	buf_free(&steps.buf);
 	return st;
 }
 

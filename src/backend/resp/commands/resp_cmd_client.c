@@ -213,7 +213,7 @@ typedef struct Listing {
 	const RespRequest *request;
 	bool by_id, by_type;
 	/* The ids that follow CLIENT LIST ID, in ascending order. */
-	ARRAY_OF(uint64_t) ids;
+	Uint64Array ids;
 	Buf lines;
 } Listing;
 
@@ -226,23 +226,23 @@ by_number(const void *a, const void *b)
 }
 
 static Status
-take_ids(const RespRequest *r, Buf *ids)
+take_ids(const RespRequest *r, Uint64Array *ids)
 {
 	int64_t id;
 
 	for (int i = 3; i < r->n; i++) {
 		if (!integer_parse(r->arg[i], &id))
 			return status_fail(ST_BAD_REQUEST, "Invalid client ID");
-		KV_TRY(buf_append(ids, &id, sizeof id));
+		KV_TRY(buf_append(&ids->buf, &id, sizeof id));
 	}
-	qsort(ids->data, ids->len / sizeof id, sizeof id, by_number);
+	qsort(ids->items, ARRAY_COUNT(*ids), sizeof id, by_number);
 	return ST_OK;
 }
 
 static bool
-is_listed(const Buf *ids, uint64_t id)
+is_listed(const Uint64Array *ids, uint64_t id)
 {
-	return bsearch(&id, ids->data, ids->len / sizeof id, sizeof id, by_number) != NULL;
+	return bsearch(&id, ids->items, ARRAY_COUNT(*ids), sizeof id, by_number) != NULL;
 }
 
 static Status
@@ -251,8 +251,7 @@ list_one(void *arg, const ConnectionView *v)
 	Listing *l = arg;
 	RespClientEntry c = entry_of_client(v);
 
-	if ((l->by_id && !is_listed(&l->ids.buf, v->is.id)) ||
-		(l->by_type && !is_of_type(&c, l->request->arg[3])))
+	if ((l->by_id && !is_listed(&l->ids, v->is.id)) || (l->by_type && !is_of_type(&c, l->request->arg[3])))
 		return ST_OK;
 	return put_line(v, &c, NULL, NULL, &l->lines);
 }
@@ -269,7 +268,7 @@ cmd_client_list(RespClient *k, const RespRequest *r)
 		return resp_error(k, "ERR syntax error");
 	if (l.by_type && !is_a_type(r->arg[3]))
 		return resp_error(k, "ERR Unknown client type '%.*s'", RESP_SHOWN(r->arg[3]));
-	st = l.by_id ? take_ids(r, &l.ids.buf) : ST_OK;
+	st = l.by_id ? take_ids(r, &l.ids) : ST_OK;
 	resp_roster_enter(k);
 	op_end_read(&k->client);
 	if (st == ST_OK)

@@ -392,19 +392,19 @@ set_own_pairs(RespClient *k, const RespRequest *r, const LauncherPairs *directiv
 static Status
 set_launchers_pairs(const RespRequest *r, const LauncherPairs *directives, char answer[LAUNCHER_ANSWER_MAX])
 {
-	Buf words = { 0 };
-	Status st = buf_append(&words, (Slice[]){ slice_str("CONFIG") }, sizeof(Slice));
+	ARRAY_OF(Slice) words = { 0 };
+	Status st = buf_append(&words.buf, (Slice[]){ slice_str("CONFIG") }, sizeof(Slice));
 
 	for (int i = 2; i < r->n && st == ST_OK; i += 2)
 		if (is_launchers(directives, r->arg[i]))
-			st = buf_append(&words, r->arg + i, 2 * sizeof(Slice));
-	if (st == ST_OK && words.len > sizeof(Slice))
-		st = resp_launcher_ask((const Slice *) (void *) words.data, words.len / sizeof(Slice), answer);
+			st = buf_append(&words.buf, r->arg + i, 2 * sizeof(Slice));
+	if (st == ST_OK && words.buf.len > sizeof(Slice))
+		st = resp_launcher_ask(words.items, ARRAY_COUNT(words), answer);
 	for (int i = 2; i < r->n; i += 2)
 		if (is_launchers(directives, r->arg[i]))
 			/* The audit line leaves out the value, which may be a password. */
 			audit("config set", r->arg[i], st);
-	buf_free(&words);
+	buf_free(&words.buf);
 	return st;
 }
 

@@ -175,16 +175,16 @@ answer_common(RespClient *k, Slice b, const LcsPart *part, size_t n)
 static Status
 answer_lcs(RespClient *k, const LcsOptions *o, Slice a, Slice b)
 {
-	Buf parts = { 0 };
+	ARRAY_OF(LcsPart) parts = { 0 };
 	uint32_t len = 0;
 	Status st = (uint64_t) a.len * b.len > LCS_QUICK_PAIRS ? work_check_long(&k->client) : ST_OK;
 	const LcsPart *part;
 	size_t n;
 
 	if (st == ST_OK)
-		st = resp_lcs(a, b, &len, o->len ? NULL : &parts);
-	part = (const LcsPart *) (const void *) parts.data;
-	n = parts.len / sizeof *part;
+		st = resp_lcs(a, b, &len, o->len ? NULL : &parts.buf);
+	part = parts.items;
+	n = ARRAY_COUNT(parts);
 	if (st == ST_OUT_OF_RANGE)
 		st = resp_error(k, "ERR Insufficient memory, transient memory for LCS exceeds proto-max-bulk-len");
 	else if (st != ST_OK)
@@ -193,7 +193,7 @@ answer_lcs(RespClient *k, const LcsOptions *o, Slice a, Slice b)
 		st = resp_int(k, len);
 	else
 		st = o->idx ? answer_parts(k, o, part, n, len) : answer_common(k, b, part, n);
-	buf_free(&parts);
+	buf_free(&parts.buf);
 	return st;
 }
 

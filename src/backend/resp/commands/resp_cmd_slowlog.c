@@ -113,7 +113,7 @@ static Status
 put_entries(RespClient *k, const RespRequest *r, Status (*put)(RespClient *, const SlowEntry *))
 {
 	int64_t most = DEFAULT_ENTRIES;
-	Buf entries = { 0 };
+	SlowEntryArray entries = { 0 };
 	Status st;
 
 	if (r->n > 3)
@@ -125,10 +125,10 @@ put_entries(RespClient *k, const RespRequest *r, Status (*put)(RespClient *, con
 	permissions_refresh();
 	st = slow_log_read(most < 0 || most > SLOW_LOG_MAX ? SLOW_LOG_MAX : (size_t) most, &entries);
 	if (st == ST_OK)
-		st = resp_array(k, entries.len / sizeof(SlowEntry));
-	for (size_t at = 0; at < entries.len && st == ST_OK; at += sizeof(SlowEntry))
-		st = put(k, (const SlowEntry *) (const void *) (entries.data + at));
-	buf_free(&entries);
+		st = resp_array(k, ARRAY_COUNT(entries));
+	for (size_t i = 0; i < ARRAY_COUNT(entries) && st == ST_OK; i++)
+		st = put(k, &entries.items[i]);
+	buf_free(&entries.buf);
 	return st;
 }
 
@@ -147,13 +147,13 @@ cmd_slowlog_details(RespClient *k, const RespRequest *r)
 static Status
 cmd_slowlog_len(RespClient *k, const RespRequest *r)
 {
-	Buf entries = { 0 };
+	SlowEntryArray entries = { 0 };
 	Status st = slow_log_read(SLOW_LOG_MAX, &entries);
 
 	(void) r;
 	if (st == ST_OK)
-		st = resp_int(k, (int64_t) (entries.len / sizeof(SlowEntry)));
-	buf_free(&entries);
+		st = resp_int(k, (int64_t) ARRAY_COUNT(entries));
+	buf_free(&entries.buf);
 	return st;
 }
 

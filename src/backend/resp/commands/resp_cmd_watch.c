@@ -277,7 +277,7 @@ multi_compare_watched(Txn *t, struct RespMulti *m)
 		}
 		m->changed = !same;
 		if (st == ST_OK && same)
-			KV_TRY(field_watch_check(t, w->key, w->version, &e, &m->args.buf, &m->changed));
+			KV_TRY(field_watch_check(t, w->key, w->version, &e, &m->args, &m->changed));
 	}
 	return ST_OK;
 }

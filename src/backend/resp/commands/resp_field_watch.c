@@ -56,9 +56,9 @@ field_watch_has_version(uint64_t watched, const Entry *e)
  * of a field, even an argument of a script.
  */
 static Status
-find_expired(Collection *hash, uint64_t from, uint64_t now, const Buf *words, bool *expired)
+find_expired(Collection *hash, uint64_t from, uint64_t now, const SliceArray *words, bool *expired)
 {
-	const Slice *word = (const Slice *) (const void *) words->data;
+	const Slice *word = words->items;
 	uint64_t deadline = 0;
 	Slice field;
 	Status st = fields_first_due(hash, from, now, &field, &deadline);
@@ -66,7 +66,7 @@ find_expired(Collection *hash, uint64_t from, uint64_t now, const Buf *words, bo
 	if (st != ST_OK)
 		return st == ST_NOT_FOUND ? ST_OK : st;
 	*expired = deadline + GRACE_MS <= now;
-	for (size_t i = 0; i < words->len / sizeof *word && !*expired; i++) {
+	for (size_t i = 0; i < ARRAY_COUNT(*words) && !*expired; i++) {
 		KV_TRY(fields_deadline(hash, word[i], &deadline));
 		parts_forget(hash->parts);
 		*expired = deadline >= from && deadline <= now;
@@ -75,7 +75,7 @@ find_expired(Collection *hash, uint64_t from, uint64_t now, const Buf *words, bo
 }
 
 Status
-field_watch_check(Txn *t, Slice key, uint64_t watched, const Entry *e, const Buf *words, bool *expired)
+field_watch_check(Txn *t, Slice key, uint64_t watched, const Entry *e, const SliceArray *words, bool *expired)
 {
 	uint64_t from = hash_first_deadline(e);
 	size_t open_count = op_collections_open_count();

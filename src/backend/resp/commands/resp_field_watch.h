@@ -18,7 +18,7 @@ bool field_watch_has_version(uint64_t watched, const Entry *e);
  * Sets *expired if a field of the watched hash has expired since the WATCH, so that EXEC must fail. `words` are the
  * arguments of all queued requests. REQUIRES field_watch_has_version().
  */
-KV_CHECK Status field_watch_check(Txn *t, Slice key, uint64_t watched, const Entry *e, const Buf *words,
-								  bool *expired);
+KV_CHECK Status field_watch_check(Txn *t, Slice key, uint64_t watched, const Entry *e,
+								  const SliceArray *words, bool *expired);
 
 #endif

@@ -48,7 +48,7 @@ struct RespMulti {
 	size_t settled;
 	ARRAY_OF(Queued) queue;
 	/* The arguments of all queued requests, whose bytes are in `memory`. */
-	ARRAY_OF(Slice) args;
+	SliceArray args;
 	/* The bytes of the arguments, with room before each. */
 	Arena memory;
 	size_t bytes;

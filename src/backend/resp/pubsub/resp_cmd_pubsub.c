@@ -38,7 +38,7 @@ kind_of(const RespRequest *r)
 
 /* Append a Slice for each name that the request asks for, and that the client may read. */
 static Status
-choose_names(const RespRequest *r, const KeyTable *rows, Buf *names)
+choose_names(const RespRequest *r, const KeyTable *rows, SliceArray *names)
 {
 	int64_t steps = PATTERN_STEPS * (int64_t) RESP_CHANNEL_BYTES;
 
@@ -47,18 +47,18 @@ choose_names(const RespRequest *r, const KeyTable *rows, Buf *names)
 
 		if (permissions_name(name, PERM_READ, "this channel") == ST_OK &&
 			(r->n == 2 || resp_match_within(r->arg[2], name, &steps)))
-			KV_TRY(buf_append(names, &name, sizeof name));
+			KV_TRY(buf_append(&names->buf, &name, sizeof name));
 	}
 	return steps >= 0 ? ST_OK : status_fail(ST_BAD_REQUEST, "matching this pattern takes too long");
 }
 
 static Status
-put_names(RespClient *k, const Buf *names)
+put_names(RespClient *k, const SliceArray *names)
 {
-	const Slice *name = (const Slice *) (const void *) names->data;
+	const Slice *name = names->items;
 
-	KV_TRY(resp_array(k, names->len / sizeof *name));
-	for (size_t i = 0; i < names->len / sizeof *name; i++)
+	KV_TRY(resp_array(k, ARRAY_COUNT(*names)));
+	for (size_t i = 0; i < ARRAY_COUNT(*names); i++)
 		KV_TRY(resp_bulk(k, name[i]));
 	return ST_OK;
 }
@@ -75,14 +75,14 @@ static Status
 answer_channels(RespClient *k, const RespRequest *r)
 {
 	Census c = { .kind = kind_of(r) };
-	Buf names = { 0 };
+	SliceArray names = { 0 };
 	Status st = resp_census(k, &c);
 
 	if (st == ST_OK)
 		st = choose_names(r, &c.rows, &names);
 	st = st == ST_OK ? put_names(k, &names) : without_census(k, st);
 	key_table_free(&c.rows);
-	buf_free(&names);
+	buf_free(&names.buf);
 	return st;
 }
 

@@ -92,17 +92,16 @@ static Status
 announce_new(RespClient *k, SubscriptionKind kind, size_t first)
 {
 	size_t end = resp_subscriptions(k, kind);
-	Buf names = { 0 };
+	ARRAY_OF(Slice) names = { 0 };
 	Lsn position = 0;
 	Status st = ST_OK;
 
 	for (size_t i = first; i < end && st == ST_OK; i++)
 		if (subscription_at(k, kind, i)->from != 0)
-			st = buf_append(&names, &subscription_at(k, kind, i)->name, sizeof(Slice));
+			st = buf_append(&names.buf, &subscription_at(k, kind, i)->name, sizeof(Slice));
 	if (st == ST_OK)
-		st = resp_announce(k, true, kind, (const Slice *) (const void *) names.data,
-						   names.len / sizeof(Slice), &position);
-	buf_free(&names);
+		st = resp_announce(k, true, kind, names.items, ARRAY_COUNT(names), &position);
+	buf_free(&names.buf);
 	for (size_t i = first; i < end && position != 0; i++) {
 		Subscription *s = subscription_at(k, kind, i);
 
@@ -257,7 +256,7 @@ unsubscribe(RespClient *k, const RespRequest *r, const Slice *names, size_t n)
 
 /* Append a Slice for each subscription of this kind, with a copy of its name. */
 static Status
-copy_names(const RespClient *k, SubscriptionKind kind, Arena *memory, Buf *names)
+copy_names(const RespClient *k, SubscriptionKind kind, Arena *memory, SliceArray *names)
 {
 	for (size_t i = 0; i < resp_subscriptions(k, kind); i++) {
 		Slice name = subscription_at(k, kind, i)->name;
@@ -266,7 +265,7 @@ copy_names(const RespClient *k, SubscriptionKind kind, Arena *memory, Buf *names
 		if (copy == NULL)
 			return status_fail(ST_OUT_OF_MEMORY, "no memory for the name of a channel");
 		name.data = memcpy(copy, name.data, name.len);
-		KV_TRY(buf_append(names, &name, sizeof name));
+		KV_TRY(buf_append(&names->buf, &name, sizeof name));
 	}
 	return ST_OK;
 }
@@ -276,7 +275,7 @@ static Status
 unsubscribe_named(RespClient *k, const RespRequest *r)
 {
 	Arena memory = { 0 };
-	Buf names = { 0 };
+	SliceArray names = { 0 };
 	Status st;
 
 	if (r->n > 1)
@@ -285,8 +284,8 @@ unsubscribe_named(RespClient *k, const RespRequest *r)
 		return resp_confirm(k, r->command->name, NULL, count(k, kind_of(r)));
 	st = copy_names(k, kind_of(r), &memory, &names);
 	if (st == ST_OK)
-		st = unsubscribe(k, r, (const Slice *) (const void *) names.data, names.len / sizeof(Slice));
-	buf_free(&names);
+		st = unsubscribe(k, r, names.items, ARRAY_COUNT(names));
+	buf_free(&names.buf);
 	arena_free(&memory);
 	return st;
 }

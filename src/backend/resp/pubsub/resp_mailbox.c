@@ -124,7 +124,8 @@ copy_unread(int seat, Buf *items, bool *lost)
 Status
 resp_mailbox_take(int seat, uint64_t id, MailVisit visit, void *arg)
 {
-	Buf items = { 0 }, keys = { 0 };
+	Buf items = { 0 };
+	ARRAY_OF(Slice) keys = { 0 };
 	bool lost;
 	Reader r;
 	Status st;
@@ -139,16 +140,16 @@ resp_mailbox_take(int seat, uint64_t id, MailVisit visit, void *arg)
 		uint64_t to = read_u64(&r);
 		uint32_t n = read_u32(&r);
 
-		buf_clear(&keys);
+		buf_clear(&keys.buf);
 		for (uint32_t i = 0; i < n && st == ST_OK; i++) {
 			Slice key = read_bytes(&r, read_u32(&r));
 
-			st = buf_append(&keys, &key, sizeof key);
+			st = buf_append(&keys.buf, &key, sizeof key);
 		}
 		if (st == ST_OK && to == id)
-			st = visit(arg, (const Slice *) (const void *) keys.data, n);
+			st = visit(arg, keys.items, n);
 	}
-	buf_free(&keys);
+	buf_free(&keys.buf);
 	buf_free(&items);
 	return st;
 }

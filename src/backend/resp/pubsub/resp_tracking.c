@@ -523,7 +523,7 @@ invalidate_by_prefix(RespClient *k, Slice *name, size_t n)
  * mode one for each key.
  */
 static Status
-invalidate_changed(RespClient *k, Buf *names)
+invalidate_changed(RespClient *k, SliceArray *names)
 {
 	struct RespTracking *t = k->tracking;
 
@@ -536,18 +536,16 @@ invalidate_changed(RespClient *k, Buf *names)
 			key_table_remove(&t->keys, watched);
 		}
 		if (may_read(name))
-			KV_TRY(t->o.bcast ? buf_append(names, &name, sizeof name) : invalidate(k, &name, 1));
+			KV_TRY(t->o.bcast ? buf_append(&names->buf, &name, sizeof name) : invalidate(k, &name, 1));
 	}
-	return names->len > 0
-			   ? invalidate_by_prefix(k, (Slice *) (void *) names->data, names->len / sizeof(Slice))
-			   : ST_OK;
+	return names->buf.len > 0 ? invalidate_by_prefix(k, names->items, ARRAY_COUNT(*names)) : ST_OK;
 }
 
 Status
 resp_tracking_flush(RespClient *k)
 {
 	struct RespTracking *t = k->tracking;
-	Buf names = { 0 };
+	SliceArray names = { 0 };
 	Status st;
 
 	if (t == NULL)
@@ -557,7 +555,7 @@ resp_tracking_flush(RespClient *k)
 	if (!t->all_changed && t->changed.n == 0)
 		return ST_OK;
 	st = t->all_changed ? invalidate_all(k) : invalidate_changed(k, &names);
-	buf_free(&names);
+	buf_free(&names.buf);
 	key_table_free(&t->changed);
 	t->all_changed = false;
 	return st;

@@ -36,17 +36,19 @@ typedef struct Row {
 	double requests, in, out;
 } Row;
 
+typedef ARRAY_OF(Row) RowArray;
+
 typedef struct Look {
 	kv_answer *connections;
 	uint64_t at_ms;
-	ARRAY_OF(Row) rows; /* A row for each connection, sorted by id. */
+	RowArray rows; /* A row for each connection, sorted by id. */
 } Look;
 
 static Row *
-rows_of(const Buf *rows, size_t *n)
+rows_of(const RowArray *rows, size_t *n)
 {
-	*n = rows->len / sizeof(Row);
-	return (Row *) (void *) rows->data;
+	*n = ARRAY_COUNT(*rows);
+	return rows->items;
 }
 
 static int
@@ -98,8 +100,7 @@ row_of(const kv_answer *connection, const Look *before, uint64_t ms)
 			  .idle_ms = member_number(connection, "idle_ms"),
 			  .works = !slice_eq(wait, slice_str("request")) && !slice_eq(wait, slice_str("change")) };
 	size_t n;
-	const Row *all = rows_of(&before->rows.buf, &n),
-			  *old = n > 0 ? bsearch(&r, all, n, sizeof r, by_id) : NULL;
+	const Row *all = rows_of(&before->rows, &n), *old = n > 0 ? bsearch(&r, all, n, sizeof r, by_id) : NULL;
 
 	r.requests = rate(&r, old, "requests", ms);
 	r.in = rate(&r, old, "bytes_in", ms);
@@ -271,12 +272,12 @@ put_hot_keys(Buf *frame, const kv_answer *keys)
  * space.
  */
 static Status
-make_frame(Buf *frame, const Look *look, const kv_answer *keys, size_t lines, Buf *sorted)
+make_frame(Buf *frame, const Look *look, const kv_answer *keys, size_t lines, RowArray *sorted)
 {
 	size_t n, shown;
 	Row *rows;
 
-	KV_TRY(buf_set(sorted, slice_buf(&look->rows.buf)));
+	KV_TRY(buf_set(&sorted->buf, slice_buf(&look->rows.buf)));
 	rows = rows_of(sorted, &n);
 	if (n > 0)
 		qsort(rows, n, sizeof *rows, busiest_first);
@@ -380,7 +381,8 @@ static int
 show_frame(Ctl *ctl, const Look *look, bool live)
 {
 	size_t lines = 0, most = HOT_KEYS_SHOWN;
-	Buf frame = { 0 }, sorted = { 0 };
+	Buf frame = { 0 };
+	RowArray sorted = { 0 };
 	kv_answer *keys;
 	Status st;
 	int code;
@@ -401,7 +403,7 @@ show_frame(Ctl *ctl, const Look *look, bool live)
 		fwrite(frame.data, 1, frame.len, ctl->out.file);
 	fflush(ctl->out.file);
 	buf_free(&frame);
-	buf_free(&sorted);
+	buf_free(&sorted.buf);
 	kv_answer_free(keys);
 	return st == ST_OK ? EXIT_DONE : ctl_fail(ctl, st);
 }

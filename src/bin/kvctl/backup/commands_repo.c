@@ -54,10 +54,10 @@ show_fallback(FILE *f, const Repo *repo, const char *head, bool *nothing)
 static Status
 show_windows(FILE *f, const Repo *repo, const char *head, bool *nothing)
 {
-	Buf windows = { 0 };
+	RepoWindowArray windows = { 0 };
 	size_t n;
 	Status st = repo_common_windows(repo, &windows, &n);
-	const RepoWindow *w = (const RepoWindow *) (const void *) windows.data;
+	const RepoWindow *w = windows.items;
 
 	*nothing = false;
 	if (st == ST_OK && n == 0)
@@ -69,7 +69,7 @@ show_windows(FILE *f, const Repo *repo, const char *head, bool *nothing)
 		timepoint_text_exact(w[i].until_ms, until);
 		fprintf(f, "%severy moment from %s to %s can be restored\n", head, from, until);
 	}
-	buf_free(&windows);
+	buf_free(&windows.buf);
 	return st;
 }
 

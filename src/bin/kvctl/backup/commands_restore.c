@@ -295,19 +295,19 @@ copy_from(Restoring *r, const char *dir)
 static int
 restore_from(Restoring *r, const RestoreWish *w)
 {
-	Buf list = { 0 };
+	ScratchDirArray list = { 0 };
 	ScratchDir *copies;
 	int code;
 
 	scratch_defer_signals();
 	code = restore_make_copies(r->ctl, w, &list);
-	copies = (ScratchDir *) (void *) list.data;
-	for (size_t i = 0; i < list.len / sizeof *copies; i++) {
+	copies = list.items;
+	for (size_t i = 0; i < ARRAY_COUNT(list); i++) {
 		if (code == EXIT_DONE)
 			code = copy_from(r, copies[i].path);
 		scratch_drop(r->ctl, &copies[i]);
 	}
-	buf_free(&list);
+	buf_free(&list.buf);
 	scratch_resume_signals();
 	warn_of_leased_keys(r->ctl, r->leased);
 	if (r->others)

@@ -30,7 +30,7 @@ typedef struct Copying {
 	const RestoreWish *wish;
 	Sets sets;
 	ARRAY_OF(Source) sources;
-	Buf *copies;
+	ScratchDirArray *copies;
 } Copying;
 
 static Status
@@ -213,7 +213,7 @@ make_copy(Copying *c, const char *root, const char *how, const char **dir)
 	const RestoreWish *w = c->wish;
 	char prefix[CHECKED_PREFIX_MAX * ESCAPED_BYTE + 1];
 	const char *more[] = { how, "--link-for", prefix, NULL, w->backup != NULL ? w->backup : w->lsn, NULL };
-	size_t number = c->copies->len / sizeof(ScratchDir);
+	size_t number = ARRAY_COUNT(*c->copies);
 	ScratchDir d, *kept;
 	Buf said = { 0 };
 	char time[32], work_path[FS_PATH_MAX];
@@ -227,7 +227,7 @@ make_copy(Copying *c, const char *root, const char *how, const char **dir)
 		more[3] = "--time";
 		more[4] = time;
 	}
-	if (buf_reserve(c->copies, sizeof d) != ST_OK)
+	if (buf_reserve(&c->copies->buf, sizeof d) != ST_OK)
 		return ctl_fail(c->ctl, KV_OUT_OF_MEMORY);
 	if (w->work_dir == NULL && store_of(root)->work_folder(root, work_path) != ST_OK)
 		return ctl_fail_hint(c->ctl, KV_USAGE, "");
@@ -235,9 +235,9 @@ make_copy(Copying *c, const char *root, const char *how, const char **dir)
 							   : scratch_make(c->ctl, work_path, 0, &d);
 	if (code != EXIT_DONE)
 		return code;
-	kept = (ScratchDir *) (void *) c->copies->data + number;
+	kept = c->copies->items + number;
 	*kept = d;
-	c->copies->len += sizeof d;
+	c->copies->buf.len += sizeof d;
 	*dir = kept->path;
 	code = scratch_restore(c->ctl, root, d.path, more, &said);
 	/* The user has asked for the newest state. */
@@ -250,8 +250,8 @@ make_copy(Copying *c, const char *root, const char *how, const char **dir)
 static void
 drop_last_copy(Copying *c)
 {
-	c->copies->len -= sizeof(ScratchDir);
-	scratch_drop(c->ctl, (ScratchDir *) (void *) (c->copies->data + c->copies->len));
+	c->copies->buf.len -= sizeof(ScratchDir);
+	scratch_drop(c->ctl, ARRAY_END(*c->copies));
 }
 
 /*
@@ -358,7 +358,7 @@ sweep(Ctl *ctl, const RestoreWish *w)
 }
 
 int
-restore_make_copies(Ctl *ctl, const RestoreWish *w, Buf *copies)
+restore_make_copies(Ctl *ctl, const RestoreWish *w, ScratchDirArray *copies)
 {
 	Copying c = { .ctl = ctl, .wish = w, .copies = copies };
 	const char *dir;

@@ -29,6 +29,6 @@ typedef struct RestoreWish {
  * `copies`. If w->root is the folder of one shard, the one copy has only that shard's keys. Returns an exit code. The
  * caller has to drop the copies even after a failure.
  */
-int restore_make_copies(Ctl *ctl, const RestoreWish *w, Buf *copies);
+int restore_make_copies(Ctl *ctl, const RestoreWish *w, ScratchDirArray *copies);
 
 #endif

@@ -324,7 +324,7 @@ run_doctor(Ctl *ctl, const Args *a)
 			return ctl_usage(ctl, "--skip %s: expected one of " CHECKLIST_NAMES, a->list[i]);
 	if (doctor_check_unformed(&d)) {
 		(void) doctor_report(&d);
-		buf_free(&d.findings);
+		buf_free(&d.findings.buf);
 		return EXIT_CONNECT;
 	}
 	ctl->connect_hint =
@@ -343,9 +343,9 @@ run_doctor(Ctl *ctl, const Args *a)
 	for (DoctorNode *node = d.nodes, *next; node != NULL; node = next) {
 		next = node->next;
 		kv_value_free(&node->text);
-		buf_free(&node->settings);
+		buf_free(&node->settings.buf);
 		free(node);
 	}
-	buf_free(&d.findings);
+	buf_free(&d.findings.buf);
 	return code;
 }

@@ -44,7 +44,7 @@ typedef struct DoctorNode {
 	/* The node's answer to CONFIG, split in place into the strings that `settings` points to. */
 	kv_value text;
 	/* An array with a DoctorSetting for each setting. Its strings point into `text`. */
-	Buf settings;
+	ARRAY_OF(DoctorSetting) settings;
 	struct DoctorNode *next;
 } DoctorNode;
 
@@ -53,7 +53,7 @@ typedef struct Doctor {
 	const Args *args;
 	DoctorNode *nodes;
 	int node_count;
-	Buf findings;
+	ARRAY_OF(struct ReportEntry) findings;
 	/* The coordinator shard's finding about a shard that does not report. Its text is empty if there is none. */
 	DoctorFinding silence;
 	/* True if there is a shard of which no node has answered. */

@@ -7,22 +7,22 @@
  */
 #include "doctor.h"
 
-typedef struct Entry {
+typedef struct ReportEntry {
 	char where[DOCTOR_NAME];
 	DoctorFinding is;
-} Entry;
+} ReportEntry;
 
 /* Returns the finding with index i, or NULL after the last one. */
-static const Entry *
+static const ReportEntry *
 entry_at(const Doctor *d, size_t i)
 {
-	const Entry *all = (const void *) d->findings.data;
+	const ReportEntry *all = d->findings.items;
 
-	return i < d->findings.len / sizeof *all ? &all[i] : NULL;
+	return i < ARRAY_COUNT(d->findings) ? &all[i] : NULL;
 }
 
 static bool
-are_alike(const Entry *a, const Entry *b)
+are_alike(const ReportEntry *a, const ReportEntry *b)
 {
 	return strcmp(a->is.check, b->is.check) == 0 && strcmp(a->is.text, b->is.text) == 0;
 }
@@ -30,8 +30,8 @@ are_alike(const Entry *a, const Entry *b)
 void
 doctor_add(Doctor *d, const char *where, const DoctorFinding *f)
 {
-	Entry added = { .is = *f };
-	const Entry *e;
+	ReportEntry added = { .is = *f };
+	const ReportEntry *e;
 
 	for (int i = 0; i < d->args->listed; i++)
 		if (strcmp(d->args->list[i], f->check) == 0)
@@ -40,13 +40,13 @@ doctor_add(Doctor *d, const char *where, const DoctorFinding *f)
 		if (are_alike(e, &added) && strcmp(e->where, where) == 0)
 			return;
 	snprintf(added.where, sizeof added.where, "%s", where);
-	d->out_of_memory |= buf_append(&d->findings, &added, sizeof added) != ST_OK;
+	d->out_of_memory |= buf_append(&d->findings.buf, &added, sizeof added) != ST_OK;
 }
 
 static bool
-repeats_earlier(const Doctor *d, const Entry *e, bool with_fix)
+repeats_earlier(const Doctor *d, const ReportEntry *e, bool with_fix)
 {
-	for (const Entry *earlier = entry_at(d, 0); earlier != NULL && earlier < e; earlier++)
+	for (const ReportEntry *earlier = entry_at(d, 0); earlier != NULL && earlier < e; earlier++)
 		if (are_alike(earlier, e) && (!with_fix || strcmp(earlier->is.fix, e->is.fix) == 0))
 			return true;
 	return false;
@@ -80,10 +80,10 @@ print_paragraph(const Output *o, const char *text)
 }
 
 static void
-print_group(const Doctor *d, const Entry *first)
+print_group(const Doctor *d, const ReportEntry *first)
 {
 	const Output *o = &d->ctl->out;
-	const Entry *e;
+	const ReportEntry *e;
 
 	fprintf(o->file, "%s: %s", severity_name(first->is.severity), first->is.check);
 	for (size_t i = 0; (e = entry_at(d, i)) != NULL; i++)
@@ -104,7 +104,7 @@ static int
 print_findings(const Doctor *d, Severity severity)
 {
 	Output *o = &d->ctl->out;
-	const Entry *e;
+	const ReportEntry *e;
 	int n = 0;
 
 	for (size_t i = 0; (e = entry_at(d, i)) != NULL; i++) {
@@ -133,7 +133,7 @@ plural(int n)
 static bool
 has_found_fault(const Doctor *d)
 {
-	const Entry *e;
+	const ReportEntry *e;
 
 	for (size_t i = 0; (e = entry_at(d, i)) != NULL; i++)
 		if ((e->is.severity == SEVERITY_PROBLEM || e->is.severity == SEVERITY_WARNING) &&

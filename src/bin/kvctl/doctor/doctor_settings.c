@@ -24,7 +24,7 @@ doctor_read_settings(DoctorNode *node, Config *out)
 
 		/* A failure is ignored, because another release may have other settings. */
 		(void) !config_assign(s.name, s.value, out);
-		KV_TRY(buf_append(&node->settings, &s, sizeof s));
+		KV_TRY(buf_append(&node->settings.buf, &s, sizeof s));
 	}
 	return ST_OK;
 }
@@ -33,9 +33,9 @@ doctor_read_settings(DoctorNode *node, Config *out)
 static const DoctorSetting *
 setting_at(const DoctorNode *node, size_t i)
 {
-	const DoctorSetting *all = (const void *) node->settings.data;
+	const DoctorSetting *all = node->settings.items;
 
-	return i < node->settings.len / sizeof *all ? &all[i] : NULL;
+	return i < ARRAY_COUNT(node->settings) ? &all[i] : NULL;
 }
 
 static bool

@@ -163,7 +163,7 @@ check_list(Doctor *d, const char *ca_file)
 			add_waiting(d, all.node[i].name, missing, NULL);
 	/* Kvctl may have been given further hosts, such as a standby. */
 	if (d->node_count == 0)
-		buf_free(&d->findings);
+		buf_free(&d->findings.buf);
 	return d->node_count > 0;
 }
 

@@ -166,7 +166,7 @@ prove_marker(Follow *f)
 	if (f->history_is_unproved) {
 		f->marker.last = (LastChange){ 0 };
 		KV_TRY(changes_begin(f, f->marker.cursor));
-		buf_clear(&f->seams);
+		buf_clear(&f->seams.buf);
 	}
 	if (!f->ctl->quiet && !has_terminal(f))
 		(void) fputs("comparing Redis with kvd\n", stderr);
@@ -394,7 +394,7 @@ run_round(Follow *f, Pace *p, RoundKind kind)
 		KV_TRY(prove_marker(f));
 		time_ms = clock_wall_ms();
 		KV_TRY(changes_catch_up(f));
-	} while (f->seams.len > 0);
+	} while (f->seams.buf.len > 0);
 	KV_TRY(round_run(f, kind, time_ms));
 	took_ms = clock_mono_ms() - f->began_ms;
 	p->next_ms = clock_mono_ms() +
@@ -591,7 +591,7 @@ follow_free(Follow *f)
 	kv_answer_free(f->libraries);
 	buf_free(&f->options);
 	buf_free(&f->loaded);
-	buf_free(&f->seams);
+	buf_free(&f->seams.buf);
 	buf_free(&f->stored);
 	buf_free(&f->storing);
 	buf_free(&f->largest);

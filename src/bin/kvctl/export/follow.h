@@ -140,7 +140,7 @@ typedef struct Follow {
 	/* The watch's count of requests when `seams` was last updated. A different count means that it has reconnected. */
 	uint64_t watch_requests;
 	/* A Seam for each position at which the watch has reconnected, until changes_check_history() has checked it. */
-	Buf seams;
+	ARRAY_OF(struct Seam) seams;
 	/* True if changes_check_history() could not tell whether kvd kept its history across a reconnection. */
 	bool history_is_unproved;
 	Changes changes[DATABASES];

@@ -171,9 +171,10 @@ note_seam(Follow *f)
 
 	f->watch_requests = kv_raw_watch_requests(f->watch);
 	if (f->watch_requests == before || f->position == 0 ||
-		(f->seams.len > 0 && memcmp(f->seams.data + f->seams.len - sizeof seam, &seam, sizeof seam) == 0))
+		(f->seams.buf.len > 0 &&
+		 memcmp(f->seams.buf.data + f->seams.buf.len - sizeof seam, &seam, sizeof seam) == 0))
 		return ST_OK;
-	return buf_append(&f->seams, &seam, sizeof seam);
+	return buf_append(&f->seams.buf, &seam, sizeof seam);
 }
 
 static Status
@@ -229,8 +230,8 @@ check_seam(const Follow *f, const Seam *seam, kv_watch *watch)
 Status
 changes_check_history(Follow *f)
 {
-	for (; f->seams.len > 0; f->seams.len -= sizeof(Seam)) {
-		const Seam *seam = (const Seam *) (const void *) (f->seams.data + f->seams.len) - 1;
+	for (; f->seams.buf.len > 0; f->seams.buf.len -= sizeof(Seam)) {
+		const Seam *seam = ARRAY_END(f->seams) - 1;
 		kv_watch *watch = NULL;
 		Status st = seam->last.revision != 0 ? open_at(f, seam->last.revision, &watch) : ST_SNAPSHOT_GONE;
 
@@ -262,7 +263,7 @@ changes_begin(Follow *f, uint64_t cursor)
 	changes_free(f->changes);
 	f->position = cursor;
 	f->last = cursor != 0 ? f->marker.last : (LastChange){ 0 };
-	buf_clear(&f->seams);
+	buf_clear(&f->seams.buf);
 	st = open_watch(f);
 	f->base = f->position;
 	return st;

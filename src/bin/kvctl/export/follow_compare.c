@@ -38,7 +38,7 @@ typedef struct Comparison {
 	Digest digest;
 	Buf item;
 	/* A uint64_t for each key of kvd: the hash of its name and database. */
-	Buf names;
+	Uint64Array names;
 	/*
 	 * The batch of keys that Redis is asked for next: their names, kvd's digests of them, their number and their size.
 	 */
@@ -233,7 +233,7 @@ end_key(Export *e)
 	Comparison *c = comparison_of(e);
 	const uint64_t name = hash_of_name(c, e->key.name);
 
-	KV_TRY(buf_append(&c->names, &name, sizeof name));
+	KV_TRY(buf_append(&c->names.buf, &name, sizeof name));
 	KV_TRY(item_put_string(&c->asked, e->key.name));
 	KV_TRY(ask(c, "PTTL", e->key.name));
 	KV_TRY(ask(c, "DUMP", e->key.name));
@@ -277,8 +277,8 @@ check_known(Follow *f, Slice key, void *comparison)
 
 	if (key.len == 0)
 		return changes_listen(f);
-	if (c->names.len > 0 &&
-		bsearch(&name, c->names.data, c->names.len / sizeof name, sizeof name, compare_hashes) != NULL)
+	if (ARRAY_COUNT(c->names) > 0 &&
+		bsearch(&name, c->names.items, ARRAY_COUNT(c->names), sizeof name, compare_hashes) != NULL)
 		return ST_OK;
 	KV_TRY(ask(c, "PTTL", key));
 	KV_TRY(take_deadline(c, &expire_ms));
@@ -299,8 +299,8 @@ compare_all(Comparison *c)
 
 	KV_TRY(export_keys(&c->export));
 	KV_TRY(compare_asked(c));
-	if (c->names.len > 0)
-		qsort(c->names.data, c->names.len / sizeof(uint64_t), sizeof(uint64_t), compare_hashes);
+	if (ARRAY_COUNT(c->names) > 0)
+		qsort(c->names.items, ARRAY_COUNT(c->names), sizeof(uint64_t), compare_hashes);
 	KV_TRY(target_count_keys(c->follow, keys, &clients));
 	for (c->database = 0; c->database < DATABASES; c->database++)
 		if (keys[c->database] > 0)
@@ -322,7 +322,7 @@ compare_with_marker(Follow *f)
 	st = compare_all(&c);
 	revert_end(&c.pin);
 	buf_free(&c.item);
-	buf_free(&c.names);
+	buf_free(&c.names.buf);
 	buf_free(&c.asked);
 	if (st == ST_SNAPSHOT_GONE)
 		return status_fail(st, "kvd's history no longer has Redis' state, so kvctl cannot compare them");

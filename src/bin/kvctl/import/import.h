@@ -374,7 +374,7 @@ uint64_t deadline_deferred(int64_t at_ms);
 bool deadline_is_deferred(int64_t at_ms);
 /* A command whose deadline is deferred. Its words point into the original and into this struct. */
 typedef struct DeferredCommand {
-	Buf words;
+	ARRAY_OF(Slice) words;
 	char digits[INTEGER_TEXT_MAX];
 } DeferredCommand;
 /* If the command sets a deadline, points *word and *n at an equivalent command that sets the deferred deadline. */

@@ -114,9 +114,9 @@ deadline_defer_command(const Slice **given, size_t *n, DeferredCommand *memory)
 {
 	Slice *word;
 
-	KV_TRY(buf_set(&memory->words, slice_of(*given, *n * sizeof *word)));
-	KV_TRY(buf_reserve(&memory->words, sizeof *word));
-	*given = word = (Slice *) (void *) memory->words.data;
+	KV_TRY(buf_set(&memory->words.buf, slice_of(*given, *n * sizeof *word)));
+	KV_TRY(buf_reserve(&memory->words.buf, sizeof *word));
+	*given = word = memory->words.items;
 	if (word_is(word[0], "set"))
 		return defer_option(word, 3, *n, memory);
 	if (word_is(word[0], "hsetex"))

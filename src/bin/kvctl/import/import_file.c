@@ -629,8 +629,8 @@ import_file(Import *m, const char *path)
 	Files f = { .import = m, .path = path, .replay.import = m };
 	Status st = import_parts(&f);
 
-	for (size_t at = 0; at < f.parts.buf.len; at += sizeof(Part))
-		(void) close(((const Part *) (const void *) (f.parts.buf.data + at))->fd);
+	for (size_t i = 0; i < ARRAY_COUNT(f.parts); i++)
+		(void) close(f.parts.items[i].fd);
 	buf_free(&f.parts.buf);
 	buf_free(&f.in);
 	replay_free(&f.replay);

@@ -32,7 +32,7 @@ typedef struct Waiting {
 
 /* Parses one command from the front of *in. Returns NOT_FOUND if it is incomplete, and PROTOCOL if it is malformed. */
 static Status
-take_command(Slice *in, Buf *words, Slice **word, size_t *n)
+take_command(Slice *in, SliceArray *words, Slice **word, size_t *n)
 {
 	RedisValue v;
 
@@ -45,16 +45,16 @@ take_command(Slice *in, Buf *words, Slice **word, size_t *n)
 	*n = v.count;
 	if (*n == 0)
 		return ST_PROTOCOL;
-	buf_clear(words);
+	buf_clear(&words->buf);
 	for (size_t i = 0; i < *n; i++) {
 		if (in->len > 0 && in->data[0] != '$')
 			return ST_PROTOCOL;
 		KV_TRY(redis_take(in, &v));
 		if (v.kind != REDIS_STRING || memcmp(v.text.data + v.text.len, "\r\n", 2) != 0)
 			return ST_PROTOCOL;
-		KV_TRY(buf_append(words, &v.text, sizeof v.text));
+		KV_TRY(buf_append(&words->buf, &v.text, sizeof v.text));
 	}
-	*word = (Slice *) (void *) words->data;
+	*word = words->items;
 	return ST_OK;
 }
 
@@ -72,8 +72,8 @@ replay_skip_annotations(Slice *in)
 static Waiting *
 waiting_of(const Replay *r, size_t *n)
 {
-	*n = r->waiting.len / sizeof(Waiting);
-	return (Waiting *) (void *) r->waiting.data;
+	*n = ARRAY_COUNT(r->waiting);
+	return r->waiting.items;
 }
 
 static Status
@@ -180,7 +180,7 @@ send_waiting(Replay *r)
 
 	if (n > 0)
 		KV_TRY(r->import->sharded ? send_to_shards(r, w, n) : send_units(r, w, n));
-	buf_clear(&r->waiting);
+	buf_clear(&r->waiting.buf);
 	buf_clear(&r->waiting_bytes);
 	return ST_OK;
 }
@@ -197,7 +197,7 @@ replay_send(Replay *r)
 static bool
 is_full(const Replay *r, size_t more)
 {
-	return r->waiting.len / sizeof(Waiting) >= JOINED_COMMANDS || r->waiting_bytes.len + more > JOINED_BYTES;
+	return ARRAY_COUNT(r->waiting) >= JOINED_COMMANDS || r->waiting_bytes.len + more > JOINED_BYTES;
 }
 
 Status
@@ -232,7 +232,7 @@ replay_write(Replay *r, const Slice *word, size_t n)
 	KV_TRY(batch_send(b));
 	w.shard = r->import->sharded ? replay_shard(r, word, n) : 0;
 	KV_TRY(redis_put_command(&r->waiting_bytes, word, n));
-	return buf_append(&r->waiting, &w, sizeof w);
+	return buf_append(&r->waiting.buf, &w, sizeof w);
 }
 
 Status
@@ -272,7 +272,7 @@ take_unit(Replay *r, Slice in, Slice *unit)
 	bool multi = false;
 
 	do {
-		Status st = take_command(&rest, &r->words.buf, &word, &n);
+		Status st = take_command(&rest, &r->words, &word, &n);
 
 		r->malformed = st == ST_PROTOCOL;
 		if (r->malformed)
@@ -296,7 +296,7 @@ apply_unit(Replay *r, Slice unit)
 	if (is_full(r, unit.len))
 		KV_TRY(r->import->checks ? ST_OK : send_waiting(r));
 	while (unit.len > 0) {
-		KV_TRY(take_command(&unit, &r->words.buf, &word, &n));
+		KV_TRY(take_command(&unit, &r->words, &word, &n));
 		KV_TRY(replay_apply(r, word, n));
 	}
 	w = waiting_of(r, &n);
@@ -323,8 +323,8 @@ replay_commands(Replay *r, Slice *in)
 void
 replay_free(Replay *r)
 {
-	Buf *all[] = { &r->words.buf, &r->made.buf,      &r->payload,      &r->deferred.words,
-				   &r->waiting,   &r->waiting_bytes, &r->waiting_words };
+	Buf *all[] = { &r->words.buf,   &r->made.buf,      &r->payload,          &r->deferred.words.buf,
+				   &r->waiting.buf, &r->waiting_bytes, &r->waiting_words.buf };
 
 	for (size_t i = 0; i < sizeof all / sizeof all[0]; i++)
 		buf_free(all[i]);

@@ -26,8 +26,8 @@ typedef struct Replay {
 	bool atomic;
 	/* True if the last failure was caused by input that is not a well-formed command. */
 	bool malformed;
-	ARRAY_OF(Slice) words; /* The words of the current command. */
-	ARRAY_OF(Slice) made;  /* Scratch space for translating a command, usually the words of the result. */
+	SliceArray words;     /* The words of the current command. */
+	ARRAY_OF(Slice) made; /* Scratch space for translating a command, usually the words of the result. */
 	/* A resealed copy of a RESTORE payload whose version or checksum kvd would not accept. */
 	Buf payload;
 	DeferredCommand deferred;
@@ -35,7 +35,9 @@ typedef struct Replay {
 	 * The commands that wait for the next transaction: a Waiting for each, their encoded bytes, and scratch space for
 	 * the words of one.
 	 */
-	Buf waiting, waiting_bytes, waiting_words;
+	ARRAY_OF(struct Waiting) waiting;
+	Buf waiting_bytes;
+	SliceArray waiting_words;
 	RedisBatch asking;
 	/* A cache that says, for each command name, whether kvd has that command. */
 	KeyTable names;

@@ -192,7 +192,7 @@ select_database(Import *m, int database, bool has_keys)
 
 /* Appends an int for each line such as "db3:keys=1" of INFO. A server that refuses INFO lists none. */
 static Status
-list_databases(Import *m, Buf *listed)
+list_databases(Import *m, IntArray *listed)
 {
 	const Slice start = slice_str("\ndb");
 	RedisValue v;
@@ -211,18 +211,18 @@ list_databases(Import *m, Buf *listed)
 			integer_parse_u64(slice_of(rest.data + start.len, (size_t) (colon - rest.data) - start.len),
 							  &n) &&
 			n <= INT32_MAX)
-			KV_TRY(buf_append(listed, &(int){ (int) n }, sizeof(int)));
+			KV_TRY(buf_append(&listed->buf, &(int){ (int) n }, sizeof(int)));
 	}
 	return ST_OK;
 }
 
 /* Imports the databases above 0 that INFO has listed as having keys. */
 static Status
-scan_listed(Import *m, const Buf *listed, const char *ask_deadline, Buf *page)
+scan_listed(Import *m, const IntArray *listed, const char *ask_deadline, Buf *page)
 {
-	const int *database = (const int *) (const void *) listed->data;
+	const int *database = listed->items;
 
-	for (size_t i = 0; i < listed->len / sizeof *database; i++) {
+	for (size_t i = 0; i < ARRAY_COUNT(*listed); i++) {
 		Status st;
 
 		if (database[i] == 0 || (m->only >= 0 && database[i] != m->only))
@@ -266,7 +266,8 @@ static Status
 import_by_scan(Import *m)
 {
 	const char *ask_deadline;
-	Buf page = { 0 }, listed = { 0 };
+	Buf page = { 0 };
+	IntArray listed = { 0 };
 	RedisValue v;
 	Status st;
 
@@ -277,9 +278,9 @@ import_by_scan(Import *m)
 	if (st == ST_OK && m->only <= 0)
 		st = scan_database(m, 0, ask_deadline, &page);
 	if (st == ST_OK && m->only != 0)
-		st = listed.len > 0 ? scan_listed(m, &listed, ask_deadline, &page)
-							: scan_unlisted(m, ask_deadline, &page);
-	buf_free(&listed);
+		st = listed.buf.len > 0 ? scan_listed(m, &listed, ask_deadline, &page)
+								: scan_unlisted(m, ask_deadline, &page);
+	buf_free(&listed.buf);
 	buf_free(&page);
 	KV_TRY(st);
 	KV_TRY(dump_libraries(m));

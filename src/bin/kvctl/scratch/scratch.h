@@ -16,6 +16,8 @@ typedef struct ScratchDir {
 	char path[CTL_PATH_MAX];
 	int lock;
 } ScratchDir;
+
+typedef ARRAY_OF(ScratchDir) ScratchDirArray;
 /*
  * Creates a temporary directory in the folder `parent`, which is made if it is missing. `number` tells apart the
  * directories that this process makes there. Returns an exit code, after printing any failure.

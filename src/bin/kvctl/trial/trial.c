@@ -247,7 +247,7 @@ run_trial(Ctl *ctl, const Args *a)
 	source_close(&t.source);
 	key_table_free(&t.commands);
 	buf_free(&t.recording);
-	buf_free(&t.report.findings);
+	buf_free(&t.report.findings.buf);
 	buf_free(&t.address.user);
 	buf_free(&t.address.password);
 	return code;

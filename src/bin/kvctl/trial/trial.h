@@ -69,7 +69,8 @@ typedef struct TrialRequest {
 	size_t n;
 	/* The entry of this command in Trial.commands. It is valid until the next request is parsed. */
 	TrialCommand *command;
-	Buf words, bytes;
+	ARRAY_OF(Slice) words;
+	Buf bytes;
 } TrialRequest;
 
 typedef struct TrialScratch {

@@ -174,7 +174,7 @@ take_word(Slice *line, TrialRequest *r)
 	KV_TRY(unescape(&r->bytes, (const char *) line->data + 1, end - 1));
 	*line = slice_after(*line, min_u64(end + 2, line->len));
 	word = slice_of(NULL, r->bytes.len - before);
-	return buf_append(&r->words, &word, sizeof word);
+	return buf_append(&r->words.buf, &word, sizeof word);
 }
 
 static Status
@@ -183,14 +183,14 @@ take_words(Slice line, TrialRequest *r)
 	const uint8_t *next;
 	Slice *word;
 
-	buf_clear(&r->words);
+	buf_clear(&r->words.buf);
 	buf_clear(&r->bytes);
 	/* Allocate the buffer, so that empty words have a valid pointer. */
 	KV_TRY(buf_reserve(&r->bytes, 1));
 	while (line.len > 0)
 		KV_TRY(take_word(&line, r));
-	r->word = word = (Slice *) (void *) r->words.data;
-	r->n = r->words.len / sizeof *word;
+	r->word = word = r->words.items;
+	r->n = ARRAY_COUNT(r->words);
 	next = r->bytes.data;
 	for (size_t i = 0; i < r->n; next += word[i++].len)
 		word[i].data = next;
@@ -247,6 +247,6 @@ trial_take_request(Slice *lines, TrialRequest *r)
 void
 trial_request_free(TrialRequest *r)
 {
-	buf_free(&r->words);
+	buf_free(&r->words.buf);
 	buf_free(&r->bytes);
 }

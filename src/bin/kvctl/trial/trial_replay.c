@@ -25,7 +25,7 @@ typedef struct TrialReplay {
 	Trial *trial;
 	Source *kvd;
 	int database;
-	Buf pending;
+	ARRAY_OF(Pending) pending;
 	/* The texts of the scripts that have been loaded into the scratch kvd. */
 	KeyTable scripts;
 	TrialRequest answered;
@@ -99,13 +99,13 @@ take_answer(TrialReplay *p, Pending q, Buf *error)
 static Status
 take_answers(TrialReplay *p)
 {
-	const Pending *q = (const void *) p->pending.data;
+	const Pending *q = p->pending.items;
 	Buf error = { 0 };
 	Status st = ST_OK;
 
-	for (size_t i = 0; st == ST_OK && i < p->pending.len / sizeof *q; i++)
+	for (size_t i = 0; st == ST_OK && i < ARRAY_COUNT(p->pending); i++)
 		st = take_answer(p, q[i], &error);
-	buf_clear(&p->pending);
+	buf_clear(&p->pending.buf);
 	buf_free(&error);
 	return st;
 }
@@ -127,7 +127,7 @@ ask(TrialReplay *p, Pending q, Asked asked, const Slice *word, size_t n)
 	KV_TRY(redis_put_command(&p->kvd->out, word, n));
 	if (asked == ASKED_IN_MULTI)
 		KV_TRY(source_say(p->kvd, "EXEC"));
-	return buf_append(&p->pending, &q, sizeof q);
+	return buf_append(&p->pending.buf, &q, sizeof q);
 }
 
 static Status
@@ -266,6 +266,6 @@ trial_replay(Trial *t)
 	key_table_free(&p.scripts);
 	trial_request_free(&r);
 	trial_request_free(&p.answered);
-	buf_free(&p.pending);
+	buf_free(&p.pending.buf);
 	return st;
 }

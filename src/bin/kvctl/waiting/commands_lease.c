@@ -130,10 +130,11 @@ add_shard_name(Buf *names, const kv_shard_map *map, int shard)
 static int
 print_joined(Ctl *ctl, const kv_shard_map *map)
 {
-	Buf all = { 0 }, names = { 0 };
+	ARRAY_OF(LeaseCopy) all = { 0 };
+	Buf names = { 0 };
 	int code = kv_lease_list(ctl->client, keep_copy, &all);
-	LeaseCopy *copy = (LeaseCopy *) (void *) all.data;
-	size_t n = all.len / sizeof *copy;
+	LeaseCopy *copy = all.items;
+	size_t n = ARRAY_COUNT(all);
 	uint64_t left_ms = UINT64_MAX;
 	char id[LEASE_ID_TEXT];
 
@@ -152,7 +153,7 @@ print_joined(Ctl *ctl, const kv_shard_map *map)
 		buf_clear(&names);
 		left_ms = UINT64_MAX;
 	}
-	buf_free(&all);
+	buf_free(&all.buf);
 	buf_free(&names);
 	return code;
 }

@@ -61,7 +61,8 @@ add_map(uint64_t ms, int shards)
 static void
 expect_whole(const char *expected)
 {
-	Buf periods = { 0 }, one = { 0 }, text = { 0 };
+	PeriodArray periods = { 0 }, one = { 0 };
+	Buf text = { 0 };
 	const Period *p;
 	size_t n, ones;
 
@@ -70,7 +71,7 @@ expect_whole(const char *expected)
 		if (p->kind == PERIOD_WHOLE)
 			assert_int_equal(buf_printf(&text, "[%d %d]", (int) p->from_ms, (int) p->until_ms), ST_OK);
 		for (uint64_t ms = p->from_ms; ms <= p->until_ms; ms++) {
-			buf_clear(&one);
+			buf_clear(&one.buf);
 			assert_int_equal(periods_of(&all, ms, ms, &one), ST_OK);
 			assert_int_equal(periods_list(&one, &ones)->kind, p->kind);
 			assert_int_equal(ms > 0 && periods_nearest(&periods, ms, ms % 2 == 0) == ms,
@@ -79,8 +80,8 @@ expect_whole(const char *expected)
 	}
 	assert_int_equal(buf_append(&text, "", 1), ST_OK);
 	assert_string_equal((const char *) text.data, expected);
-	buf_free(&periods);
-	buf_free(&one);
+	buf_free(&periods.buf);
+	buf_free(&one.buf);
 	buf_free(&text);
 }
 

@@ -43,7 +43,7 @@ add_shard(ShardMap *m, uint16_t id, const char *name, const char *addresses)
 {
 	ShardInfo s = { id, slice_str(name), slice_str(addresses) };
 
-	assert_int_equal(buf_append(&m->shards, &s, sizeof s), ST_OK);
+	assert_int_equal(buf_append(&m->shards.buf, &s, sizeof s), ST_OK);
 }
 
 static void
@@ -51,7 +51,7 @@ add_range(ShardMap *m, Slice start, uint16_t shard, uint64_t move)
 {
 	ShardRange r = { start, shard, move };
 
-	assert_int_equal(buf_append(&m->ranges, &r, sizeof r), ST_OK);
+	assert_int_equal(buf_append(&m->ranges.buf, &r, sizeof r), ST_OK);
 }
 
 static uint16_t
@@ -114,7 +114,7 @@ a_map_travels(void **state)
 	/* Cut anywhere, or with more behind it, it is refused and leaves an empty map. */
 	for (size_t len = 0; len < bytes.len; len++) {
 		assert_int_equal(shard_map_decode(&back, slice_of(bytes.data, len)), ST_CORRUPT);
-		assert_int_equal(back.ranges.len, 0);
+		assert_int_equal(back.ranges.buf.len, 0);
 	}
 	assert_int_equal(buf_append(&bytes, "", 1), ST_OK);
 	assert_int_equal(shard_map_decode(&back, slice_buf(&bytes)), ST_CORRUPT);

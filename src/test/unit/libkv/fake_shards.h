@@ -174,8 +174,8 @@ fake_tell_map(FakeShards *s, uint16_t self, int fd, const ProtoHeader *h)
 		slot[i][1] = (uint8_t) o->slot;
 		if (i > 0)
 			r.start = s->placement == PLACEMENT_HASHED ? slice_of(slot[i], 2) : slice_str(o->start);
-		fake_append(&m.shards, &info, sizeof info);
-		fake_append(&m.ranges, &r, sizeof r);
+		fake_append(&m.shards.buf, &info, sizeof info);
+		fake_append(&m.ranges.buf, &r, sizeof r);
 	}
 	assert_int_equal(shard_map_encode(&m, &b), ST_OK);
 	fake_frame(fd, h, 0, b.data, b.len);

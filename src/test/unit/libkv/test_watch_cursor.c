@@ -21,8 +21,8 @@ assign_by_map(uint64_t move)
 	ShardInfo shards[] = { { .id = 1 }, { .id = 2 } };
 	ShardRange ranges[] = { { .shard = 1 }, { .start = slice_str("m"), .shard = 2, .move = move } };
 
-	assert_int_equal(buf_set(&map.shards, slice_of(shards, sizeof shards)), ST_OK);
-	assert_int_equal(buf_set(&map.ranges, slice_of(ranges, sizeof ranges)), ST_OK);
+	assert_int_equal(buf_set(&map.shards.buf, slice_of(shards, sizeof shards)), ST_OK);
+	assert_int_equal(buf_set(&map.ranges.buf, slice_of(ranges, sizeof ranges)), ST_OK);
 	assert_int_equal(cursor_assign(&cursor, &map), ST_OK);
 }
 

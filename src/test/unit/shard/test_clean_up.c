@@ -49,8 +49,8 @@ map_says(uint16_t middle, uint64_t by, uint16_t rest, uint64_t rest_by)
 					   { .start = slice_str("g"), .shard = middle, .move = by },
 					   { .start = slice_str("p"), .shard = rest, .move = rest_by } };
 
-	buf_clear(&map.ranges);
-	assert_int_equal(buf_append(&map.ranges, r, sizeof r), ST_OK);
+	buf_clear(&map.ranges.buf);
+	assert_int_equal(buf_append(&map.ranges.buf, r, sizeof r), ST_OK);
 }
 
 static bool

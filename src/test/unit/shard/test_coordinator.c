@@ -169,7 +169,7 @@ gather_scattered(void)
 		piece[i] = (PlacedPiece){ .start = slot(i), .end = slot(i + 1), .plan.bytes = 1000 };
 		piece[i].plan.shard = r[shard_map_find(&h.map, slice_str(""), cut_slice(&piece[i].start))].shard;
 	}
-	assert_int_equal(plan_together(&t, &(Buf){ 0 }), ST_OK);
+	assert_int_equal(plan_together(&t, &(JoinArray){ 0 }), ST_OK);
 	assert_int_equal(together_add_moves(&t, 0, &h), ST_OK);
 	(void) coordinator_moves(&h, &planned);
 	while (coordinator_begin_moves(&h) > 0) {
@@ -368,7 +368,7 @@ a_reported_range_has_to_end_after_its_start(void **state)
 	add("s2");
 	refused(coordinator_has(&h, 2, &high, &low, 5, &changed), "does not end after its start");
 	refused(coordinator_has(&h, 2, &low, &low, 5, &changed), "does not end after its start");
-	assert_int_equal(h.map.ranges.len, sizeof(ShardRange));
+	assert_int_equal(h.map.ranges.buf.len, sizeof(ShardRange));
 }
 
 static void

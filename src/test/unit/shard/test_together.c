@@ -23,21 +23,21 @@ cut(const char *key)
 }
 
 static void
-use(Buf *list, const char *one, const char *other)
+use(JoinArray *list, const char *one, const char *other)
 {
 	const Cut key[] = { cut(one), cut(other) };
 	Join j;
 
 	assert_true(join_of_keys(&key[0], &key[1], &j));
-	assert_int_equal(buf_append(list, &j, sizeof j), ST_OK);
+	assert_int_equal(buf_append(&list->buf, &j, sizeof j), ST_OK);
 }
 
 static void
-add_pin(Buf *list, const char *one, const char *other)
+add_pin(JoinArray *list, const char *one, const char *other)
 {
 	Join j = join_of_prefixes(JOIN_PINNED, cut(one), cut(other));
 
-	assert_int_equal(buf_append(list, &j, sizeof j), ST_OK);
+	assert_int_equal(buf_append(&list->buf, &j, sizeof j), ST_OK);
 }
 
 static void
@@ -61,7 +61,7 @@ cut_is(const Cutter *c, const char *start, const char *wanted, const char *expec
 static void
 cuts_obey_rules_and_pins(void **state)
 {
-	Buf list = { 0 };
+	JoinArray list = { 0 };
 	Cutter c;
 
 	(void) state;
@@ -76,14 +76,16 @@ cuts_obey_rules_and_pins(void **state)
 	cut_is(&c, "s", "z", "user:");
 	cut_is(&c, "user:", "user:ann:n", "user:ann;");
 	cutter_free(&c);
-	buf_free(&list);
+	buf_free(&list.buf);
 }
 
 /* The work of a plan depends on its pieces, and only the bounds of the cutter add to those that sizes make. */
 static void
 recorded_joins_make_no_pieces(void **state)
 {
-	Buf joins = { 0 }, sample = { 0 }, advice = { 0 };
+	JoinArray joins = { 0 };
+	SampledKeyArray sample = { 0 };
+	AdviceArray advice = { 0 };
 	char user[32], feed[32];
 	Cutter c;
 
@@ -96,42 +98,42 @@ recorded_joins_make_no_pieces(void **state)
 		(void) snprintf(feed, sizeof feed, "feed%s", user + 4);
 		use(&joins, user, feed);
 		k[1].key = cut(user);
-		assert_int_equal(buf_append(&sample, k, sizeof k), ST_OK);
+		assert_int_equal(buf_append(&sample.buf, k, sizeof k), ST_OK);
 	}
 	assert_int_equal(advice_make(&sample, &rules, &joins, &advice), ST_OK);
-	assert_int_equal(advice.len, 2 * sizeof(Advice));
+	assert_int_equal(advice.buf.len, 2 * sizeof(Advice));
 	assert_int_equal(advice_assume(&advice, &rules), ST_OK);
 	assert_int_equal(rules.n, 1);
 	assert_string_equal((const char *) rules.rule[0].prefix.bytes, "log:");
-	assert_int_equal(cutter_make(&c, &rules, &(Buf){ 0 }), ST_OK);
+	assert_int_equal(cutter_make(&c, &rules, &(JoinArray){ 0 }), ST_OK);
 	assert_int_equal(c.bounds.buf.len, 4 * sizeof(Cut));
 	cutter_free(&c);
-	buf_free(&joins);
-	buf_free(&sample);
-	buf_free(&advice);
+	buf_free(&joins.buf);
+	buf_free(&sample.buf);
+	buf_free(&advice.buf);
 }
 
 static void
 only_pins_last(void **state)
 {
 	Join pin = join_of_prefixes(JOIN_PINNED, cut("a"), cut("b"));
-	Buf list = { 0 };
+	JoinArray list = { 0 };
 
 	(void) state;
 	use(&list, "a", "b");
 	use(&list, "b", "a");
-	assert_int_equal(buf_append(&list, &pin, sizeof pin), ST_OK);
+	assert_int_equal(buf_append(&list.buf, &pin, sizeof pin), ST_OK);
 	joins_tidy(&list, JOIN_KEPT_MS - 1);
-	assert_int_equal(list.len, 2 * sizeof pin);
+	assert_int_equal(list.buf.len, 2 * sizeof pin);
 	joins_tidy(&list, JOIN_KEPT_MS);
-	assert_int_equal(list.len, sizeof pin);
-	buf_free(&list);
+	assert_int_equal(list.buf.len, sizeof pin);
+	buf_free(&list.buf);
 }
 
 static void
 a_crowded_prefix_displaces_only_itself(void **state)
 {
-	Buf list = { 0 };
+	JoinArray list = { 0 };
 	const Join *j;
 	char name[32];
 	size_t n;
@@ -145,7 +147,7 @@ a_crowded_prefix_displaces_only_itself(void **state)
 		(void) snprintf(name, sizeof name, "team:b:%d:", i);
 		newer = join_of_prefixes(JOIN_USED, cut(i % 2 != 0 ? name : "team:b:"), cut(name));
 		newer.time_ms = 1;
-		assert_int_equal(buf_append(&list, &newer, sizeof newer), ST_OK);
+		assert_int_equal(buf_append(&list.buf, &newer, sizeof newer), ST_OK);
 	}
 	joins_tidy(&list, 1);
 	joins_tidy(&list, 1); /* it would drop a join that the first call has doubled */
@@ -153,7 +155,7 @@ a_crowded_prefix_displaces_only_itself(void **state)
 	assert_int_equal(n, JOINS_MAX);
 	assert_string_equal((const char *) j[0].family[0].bytes, "team:a:");
 	assert_string_equal((const char *) j[n - 1].family[0].bytes, "team:c:");
-	buf_free(&list);
+	buf_free(&list.buf);
 }
 
 /*
@@ -161,7 +163,7 @@ a_crowded_prefix_displaces_only_itself(void **state)
  * several moves.
  */
 static bool
-plan_is(const Buf *list, uint32_t first_weight, const char *before, const char *after)
+plan_is(const JoinArray *list, uint32_t first_weight, const char *before, const char *after)
 {
 	const PlanShard shards[] = { { 1, first_weight }, { 2, 100 } };
 	PlacedPiece piece[PIECES_MAX];
@@ -172,7 +174,7 @@ plan_is(const Buf *list, uint32_t first_weight, const char *before, const char *
 								  .end = { 1, { (uint8_t) ('b' + i) } },
 								  .plan = { .bytes = 'a' + i == 'f' ? 0 : 1000,
 											.shard = (uint16_t) (before[i] - '0') } };
-	pieces_classify(t.all, &rules, &(Buf){ 0 }, list);
+	pieces_classify(t.all, &rules, &(JoinArray){ 0 }, list);
 	assert_int_equal(plan_together(&t, list), ST_OK);
 	for (size_t i = 0; i < t.all.n; i++)
 		assert_int_equal(piece[i].plan.to, after[i] - '0');
@@ -182,7 +184,7 @@ plan_is(const Buf *list, uint32_t first_weight, const char *before, const char *
 static void
 a_group_stays_or_moves_as_one_range(void **state)
 {
-	Buf list = { 0 };
+	JoinArray list = { 0 };
 
 	(void) state;
 	rules.n = 0;
@@ -194,13 +196,13 @@ a_group_stays_or_moves_as_one_range(void **state)
 	assert_false(plan_is(&list, 0, "2111", "2222"));
 	add_pin(&list, "a", "c");
 	assert_true(plan_is(&list, 0, "2121", "2222"));
-	buf_free(&list);
+	buf_free(&list.buf);
 }
 
 static void
 the_rest_stays_and_leaves_whole(void **state)
 {
-	const Buf none = { 0 };
+	const JoinArray none = { 0 };
 
 	(void) state;
 	rules.n = 0;

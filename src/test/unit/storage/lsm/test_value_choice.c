@@ -163,8 +163,8 @@ chosen(GcNeed why, uint64_t room_mb)
 
 	gc_batch_free(&batch);
 	ok(gc_choose_batch(&settings, &store, why, room_mb == any_room ? any_room : room_mb * MB, &batch));
-	for (; n < batch.files.len / sizeof(uint64_t); n++)
-		text[n] = (char) ((const uint64_t *) (const void *) batch.files.data)[n];
+	for (; n < ARRAY_COUNT(batch.files); n++)
+		text[n] = (char) (batch.files.items)[n];
 	text[n] = '\0';
 	return text;
 }
@@ -270,7 +270,7 @@ a_neighbour_that_lies_mostly_in_other_tables_waits(void **state)
 
 /* Such as "A:sorted B:scattered", for a compaction of all tables from this level on. */
 static const char *
-fates(uint32_t from, LsmSpace space, const Buf *collected)
+fates(uint32_t from, LsmSpace space, const Uint64Array *collected)
 {
 	static const char *const names[] = { "stay", "scattered", "sorted", "collected" };
 	static char text[256];
