@@ -175,8 +175,8 @@ meet(Client *c, Status *st)
 	}
 	p = protocol_of(c->arrival.own_port ? c->protocol : NULL, slice_buf(&c->in), false);
 	if (p == NULL) {
-		if (c->request_since_ns == 0)
-			c->request_since_ns = clock_mono_ns();
+		if (c->receiving.request_since_ns == 0)
+			c->receiving.request_since_ns = clock_mono_ns();
 		return c;
 	}
 	conn_for_signal = NULL;
@@ -205,7 +205,7 @@ receive(Client *c)
 static bool
 keeps_reserved(const Client *c)
 {
-	return c->protocol == backend_protocols[0] && c->known && c->request_since_ns == 0;
+	return c->protocol == backend_protocols[0] && c->known && c->receiving.request_since_ns == 0;
 }
 
 /* The last step after SIGQUIT. The socket's timeout for sending is short, so this hardly waits. */
@@ -235,7 +235,7 @@ serve(Client *c)
 
 	(void) reload_if_asked(); /* the deadline for the login is set only once */
 	slow_review_limit();
-	login_enter(c->reserved_slot);
+	login_enter(c->peer.reserved_slot);
 	waits_ms = take_timeouts(c->conn.fd);
 	for (;;) {
 		Status st = client_is_parked(c) ? client_sleep_parked(c) : receive(c);
@@ -309,7 +309,7 @@ serve_client(Arrival *came, bool reserved)
 	}
 	c->arrival.own_port = own != NULL;
 	c->arrival.tls_port = own_port_needs_tls(client_fd);
-	c->reserved_slot = reserved;
+	c->peer.reserved_slot = reserved;
 	if (tell)
 		net_peer_name(client_fd, peer, sizeof peer);
 	client_connect(client_fd);

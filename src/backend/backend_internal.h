@@ -36,15 +36,18 @@ KV_CHECK Status client_await_answer(Client *c);
 /* Returns how long one wait for the client's bytes may last, in ms. */
 int client_receive_ms(void);
 /*
- * Requests that arrive while Client.in is in use are kept in Client.ahead, up to a limit, and client_receive() takes
- * them later. client_receive_ahead() REQUIRES that the connection is readable. It returns CLOSED if the client has
- * ended the connection, unless serves_rest is set and requests are left.
+ * Requests that arrive while Client.in is in use are kept in Client.receiving.ahead, up to a limit, and
+ * client_receive() takes them later. client_receive_ahead() REQUIRES that the connection is readable. It returns CLOSED
+ * if the client has ended the connection, unless serves_rest is set and requests are left.
  */
 bool client_has_ahead(const Client *c);
 bool client_may_receive_ahead(const Client *c);
 KV_CHECK Status client_receive_ahead(Client *c, bool serves_rest);
 
-/* The first moves the unhandled bytes to the front of Client.in. The second appends the next piece of Client.ahead. */
+/*
+ * The first moves the unhandled bytes to the front of Client.in. The second appends the next piece of
+ * Client.receiving.ahead.
+ */
 void client_drop_handled(Client *c);
 KV_CHECK Status client_take_ahead(Client *c);
 

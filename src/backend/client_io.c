@@ -82,15 +82,16 @@ too_slow(const Client *c)
 {
 	uint64_t allowed_ms = client_allowed_ms(c->in.len - c->in_at);
 
-	return c->request_since_ns != 0 && clock_mono_ns() - c->request_since_ns > allowed_ms * 1000000;
+	return c->receiving.request_since_ns != 0 &&
+		   clock_mono_ns() - c->receiving.request_since_ns > allowed_ms * 1000000;
 }
 
 static Status
 wait_over(Client *c, uint64_t idle_since_ns)
 {
-	if (too_slow(c) || c->discard > 0)
+	if (too_slow(c) || c->receiving.discard > 0)
 		return status_fail(ST_CLOSED, "client stalled inside a request");
-	if (c->request_since_ns == 0 && *c->protocol->idle_timeout > 0 && !c->subscribed &&
+	if (c->receiving.request_since_ns == 0 && *c->protocol->idle_timeout > 0 && !c->subscribed &&
 		clock_mono_ns() - idle_since_ns > (uint64_t) *c->protocol->idle_timeout * 1000000)
 		return status_fail(ST_CLOSED, "client idle for longer than its idle timeout");
 	return ST_OK;
@@ -102,30 +103,31 @@ only_idles(const Client *c)
 {
 	uint8_t first;
 
-	return c->protocol->comes_back && c->request_since_ns == 0 && c->discard == 0 && c->in.len == c->in_at &&
-		   !conn_pending(&c->conn) && net_peek(c->conn.fd, &first, 1) < 0;
+	return c->protocol->comes_back && c->receiving.request_since_ns == 0 && c->receiving.discard == 0 &&
+		   c->in.len == c->in_at && !conn_pending(&c->conn) && net_peek(c->conn.fd, &first, 1) < 0;
 }
 
 Status
 client_take_ahead(Client *c)
 {
-	size_t left = c->ahead.len - c->ahead_at, n = left < AHEAD_PIECE_BYTES ? left : AHEAD_PIECE_BYTES;
+	size_t left = c->receiving.ahead.len - c->receiving.ahead_at,
+		   n = left < AHEAD_PIECE_BYTES ? left : AHEAD_PIECE_BYTES;
 
-	KV_TRY(buf_append(&c->in, c->ahead.data + c->ahead_at, n));
-	c->ahead_at += n;
+	KV_TRY(buf_append(&c->in, c->receiving.ahead.data + c->receiving.ahead_at, n));
+	c->receiving.ahead_at += n;
 	if (n == left) {
-		secret_wipe(c->ahead.data, c->ahead.len);
-		buf_free(&c->ahead);
-		c->ahead_at = 0;
-	} else if (c->ahead_at > c->ahead.len / 2) {
-		memmove(c->ahead.data, c->ahead.data + c->ahead_at, left - n);
-		secret_wipe(c->ahead.data + left - n, c->ahead_at);
-		c->ahead.len = left - n;
-		c->ahead_at = 0;
+		secret_wipe(c->receiving.ahead.data, c->receiving.ahead.len);
+		buf_free(&c->receiving.ahead);
+		c->receiving.ahead_at = 0;
+	} else if (c->receiving.ahead_at > c->receiving.ahead.len / 2) {
+		memmove(c->receiving.ahead.data, c->receiving.ahead.data + c->receiving.ahead_at, left - n);
+		secret_wipe(c->receiving.ahead.data + left - n, c->receiving.ahead_at);
+		c->receiving.ahead.len = left - n;
+		c->receiving.ahead_at = 0;
 	}
-	if (c->request_since_ns != 0)
+	if (c->receiving.request_since_ns != 0)
 		/* Restart the request's timeout, because the delay was the server's, not the client's. */
-		c->request_since_ns = clock_mono_ns();
+		c->receiving.request_since_ns = clock_mono_ns();
 	return ST_OK;
 }
 
@@ -176,12 +178,12 @@ client_receive(Client *c)
 	uint64_t idle_since_ns = *c->protocol->idle_timeout > 0 ? clock_mono_ns() : 0, until_ns = 0;
 
 	KV_TRY(make_room(c));
-	if (c->ahead.len > 0)
+	if (c->receiving.ahead.len > 0)
 		return client_take_ahead(c);
 	procslot_note_sleep();
 	/* A client that waits for an answer from the WAL writer sends nothing before it, so spinning would be in vain. */
 	if (!conn_pending(&c->conn) && !delegate_pending() && !c->subscribed)
-		spin_wait(&c->spin, c->conn.fd);
+		spin_wait(&c->receiving.spin, c->conn.fd);
 	tend_memory(c);
 	for (;;) {
 		ssize_t n;
@@ -229,7 +231,7 @@ client_receive_now(Client *c)
 		c->in_at = 0;
 	}
 	KV_TRY(make_room(c));
-	if (c->ahead.len > 0)
+	if (c->receiving.ahead.len > 0)
 		return client_take_ahead(c);
 	/* Do not block, because the bytes that have arrived may be only a part of a TLS record. */
 	if (encrypted)
@@ -269,17 +271,17 @@ send_some(Client *c, size_t *done)
 	return n != CONN_BROKEN ? ST_OK : conn_failed(&c->conn, ST_CLOSED, "cannot send to the client");
 }
 
-/* Receives into Client.ahead. Sets *ended if nothing more will come. client_receive() later finds out why. */
+/* Receives into Client.receiving.ahead. Sets *ended if nothing more will come. client_receive() later finds out why. */
 static Status
 receive_ahead(Client *c, bool *ended)
 {
 	ssize_t n;
 
-	KV_TRY(buf_reserve(&c->ahead, AHEAD_PIECE_BYTES));
-	n = conn_recv(&c->conn, c->ahead.data + c->ahead.len, AHEAD_PIECE_BYTES);
+	KV_TRY(buf_reserve(&c->receiving.ahead, AHEAD_PIECE_BYTES));
+	n = conn_recv(&c->conn, c->receiving.ahead.data + c->receiving.ahead.len, AHEAD_PIECE_BYTES);
 	*ended = n == CONN_END || n == CONN_BROKEN;
 	if (n > 0) {
-		c->ahead.len += (size_t) n;
+		c->receiving.ahead.len += (size_t) n;
 		count_received((uint64_t) n);
 	}
 	return ST_OK;
@@ -288,13 +290,13 @@ receive_ahead(Client *c, bool *ended)
 static bool
 ahead_is_full(const Client *c)
 {
-	return c->ahead.len - c->ahead_at >= AHEAD_BYTES_MAX;
+	return c->receiving.ahead.len - c->receiving.ahead_at >= AHEAD_BYTES_MAX;
 }
 
 bool
 client_has_ahead(const Client *c)
 {
-	return c->ahead.len > c->ahead_at;
+	return c->receiving.ahead.len > c->receiving.ahead_at;
 }
 
 bool
@@ -339,7 +341,7 @@ does_not_read(const Client *c)
 {
 	char peer[64];
 
-	if (c->fetches_dump) {
+	if (c->peer.fetches_dump) {
 		net_peer_name(c->conn.fd, peer, sizeof peer);
 		elog(LOG_LEVEL_WARNING,
 			 "closing the connection from %s: it has stalled for %d times client_timeout while it fetched a "
@@ -367,7 +369,7 @@ Status
 client_check_reader(const Client *c, const WorkQueued *memory, uint64_t stalled_ns, uint64_t full_ns,
 					uint64_t bytes)
 {
-	uint64_t times = c->fetches_dump ? DUMP_TIMEOUTS : 1;
+	uint64_t times = c->peer.fetches_dump ? DUMP_TIMEOUTS : 1;
 
 	if (stalled_ns / times > client_allowed_ms(0) * MS_NS ||
 		full_ns / times > client_allowed_ms(bytes) * MS_NS)
@@ -388,15 +390,15 @@ send_slowly(Client *c, size_t *done)
 
 	procslot_note_sleep();
 	while (*done < c->out.len) {
-		size_t before = *done + c->ahead.len;
+		size_t before = *done + c->receiving.ahead.len;
 		int want = CONN_WRITE | (ended || ahead_is_full(c) ? 0 : CONN_READ);
 		uint64_t now;
 		int ready;
 
 		if (c->owns_seat && seat_is_asked(c->seat))
 			return status_fail(ST_CLOSED, "another client has ended this connection");
-		if (c->out.len + c->ahead.len >= WORK_MEMORY_STEP)
-			work_keep(identity()->user, c->out.len + c->ahead.len);
+		if (c->out.len + c->receiving.ahead.len >= WORK_MEMORY_STEP)
+			work_keep(identity()->user, c->out.len + c->receiving.ahead.len);
 		ready = conn_wait(&c->conn, want, clock_mono_ns() + SEND_AGAIN_NS);
 		if (ready < 0)
 			return status_fail(ST_CLOSED, "cannot wait for the client");
@@ -407,9 +409,9 @@ send_slowly(Client *c, size_t *done)
 		if (my_client->door.watched)
 			KV_TRY(login_in_time());
 		now = clock_mono_ns();
-		if (*done + c->ahead.len > before)
+		if (*done + c->receiving.ahead.len > before)
 			moved_ns = now;
-		bytes += *done + c->ahead.len - before;
+		bytes += *done + c->receiving.ahead.len - before;
 		KV_TRY(client_check_reader(c, NULL, now - moved_ns, now - began_ns, bytes));
 	}
 	return ST_OK;
@@ -428,7 +430,7 @@ send_rest(Client *c, size_t done, Status st)
 		st = send_slowly(c, &done);
 	stopwatch_waited(SPENT_ON_PURPOSE);
 	(void) activity_wait(before);
-	if (c->out.len + c->ahead.len >= WORK_MEMORY_STEP)
+	if (c->out.len + c->receiving.ahead.len >= WORK_MEMORY_STEP)
 		work_keep(identity()->user, 0);
 	count_sent(done);
 	/* Keep exactly the unsent bytes. A goodbye may be sent after them, and no byte may be sent twice. */

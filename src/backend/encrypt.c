@@ -107,10 +107,10 @@ client_begin_tls(Client *c)
 	if (t == NULL)
 		return status_fail(ST_BAD_SETTING,
 						   "this server accepts no encrypted connections (its setting tls is off)");
-	c->tls_from_node = node;
+	c->peer.tls_from_node = node;
 	KV_TRY(tls_accept(&c->conn, t, slice_buf(&c->in)));
 	/* Do not offer HTTP/2 in a reserved slot, which is for HTTP/1.1. */
-	if (c->arrival.own_port && c->protocol->setting == PROTOCOLS_ETCD && !c->reserved_slot)
+	if (c->arrival.own_port && c->protocol->setting == PROTOCOLS_ETCD && !c->peer.reserved_slot)
 		tls_prefer_h2(&c->conn);
 	buf_clear(&c->in);
 	/* The identity has to show that the connection is encrypted now. */
@@ -123,7 +123,7 @@ client_continue_tls(Client *c, uint64_t until_ns)
 {
 	Status st = tls_handshake(&c->conn, until_ns);
 
-	if (st == ST_OK && !c->tls_from_node)
+	if (st == ST_OK && !c->peer.tls_from_node)
 		login_certificate(&c->conn);
 	else if (st != ST_OK && st != ST_TIMEOUT)
 		log_failed_handshake(&c->conn);
@@ -152,7 +152,7 @@ client_check_tls(const Client *c)
 	if (c->arrival.tls_port && config.tls_redis_certificate && !tls_has_certificate(&c->conn))
 		return status_fail(ST_TLS_NEEDED, "this port serves only clients that show a certificate of its CA");
 	if (config.tls == TLS_CERTIFICATE &&
-		(conn_is_plain(&c->conn) || (!c->tls_from_node && identity()->certified[0] == '\0')))
+		(conn_is_plain(&c->conn) || (!c->peer.tls_from_node && identity()->certified[0] == '\0')))
 		return status_fail(ST_TLS_NEEDED, "this server serves only clients that use TLS and show a "
 										  "certificate of its CA (tls = certificate)");
 	if (config.tls != TLS_REQUIRE || !conn_is_plain(&c->conn) || identity()->loopback)

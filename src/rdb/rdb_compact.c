@@ -190,7 +190,7 @@ static Status
 end_small(RdbWriter *w)
 {
 	RdbCompact *c = &w->compact;
-	HeldElement *e = c->held.answers;
+	HeldElement *e = c->held.items;
 	size_t n = ARRAY_COUNT(c->held), plain_end = w->out.len, len;
 
 	c->step = COMPACT_NONE;

@@ -100,7 +100,7 @@ request_time_enter(void)
 {
 	Client *c = my_client;
 
-	if ((c->resumes || client_is_borrowed(c)) && c->time.parked.depth > 0) {
+	if ((c->batch.resumes || client_is_borrowed(c)) && c->time.parked.depth > 0) {
 		stopwatch = c->time.parked;
 		stopwatch_waited(c->time.waits);
 		c->time.parked.depth = 0;

@@ -126,11 +126,11 @@ receive(Client *c)
 		if (len == 0)
 			break;
 		c->in_at += len;
-		c->request_since_ns = 0;
+		c->receiving.request_since_ns = 0;
 		KV_TRY(take_request(c, &q));
 	}
-	if (c->in_at < c->in.len && c->request_since_ns == 0)
-		c->request_since_ns = loop.now_ns;
+	if (c->in_at < c->in.len && c->receiving.request_since_ns == 0)
+		c->receiving.request_since_ns = loop.now_ns;
 	return ST_OK;
 }
 

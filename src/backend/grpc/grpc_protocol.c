@@ -71,9 +71,9 @@ receive(Client *c)
 	KV_TRY(h2_receive(&grpc_client(c)->h2, slice_of(c->in.data + c->in_at, c->in.len - c->in_at), &used));
 	c->in_at += used;
 	if (used > 0)
-		c->request_since_ns = 0;
-	if (c->in_at < c->in.len && c->request_since_ns == 0)
-		c->request_since_ns = clock_mono_ns();
+		c->receiving.request_since_ns = 0;
+	if (c->in_at < c->in.len && c->receiving.request_since_ns == 0)
+		c->receiving.request_since_ns = clock_mono_ns();
 	return c->in.len == c->in.cap && c->in.cap < RECEIVE_BYTES ? buf_reserve(&c->in, c->in.cap) : ST_OK;
 }
 

@@ -169,7 +169,7 @@ run_call(HttpClient *k, const HttpHead *h, HttpCall *q)
 	KV_TRY(resp_embedded_call(&k->client, q->database, slice_buf(&q->command), TXN_ANSWERS_MAX, &q->answer));
 	/* Rule A7: the client's later local reads at its own node see this write. */
 	if (k->router.from_node)
-		k->client.told_version = shard_version(kvstore_applied() - 1);
+		k->client.own.told_version = shard_version(kvstore_applied() - 1);
 	return q->answer.len > 0 ? put_result(slice_buf(&q->answer), &k->body) : ST_OK;
 }
 

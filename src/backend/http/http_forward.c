@@ -159,8 +159,8 @@ put_answer(RouteLink *l, const RouteRequest *q, const RelayItem *i)
 			k, r->head, status_fail(ST_OUTCOME_UNKNOWN, "the answer of %s cannot be read", l->relay.address),
 			0);
 	/* Later reads of this connection see the write, local ones too. Another shard's versions say nothing here. */
-	if (l->destination == ROUTE_LEADER && reply.version > k->client.told_version)
-		k->client.told_version = reply.version;
+	if (l->destination == ROUTE_LEADER && reply.version > k->client.own.told_version)
+		k->client.own.told_version = reply.version;
 	if (!reply.elsewhere)
 		k->forwarded = (HttpForwarded){ .to = l->destination, .code = reply.code };
 	st = reply.elsewhere ? take_redirect(l, r->head, (uint16_t) reply.shard)

@@ -11,7 +11,7 @@
  *
  *   request: u8 method, u8 flags, u64 Content-Length, each of `texts` as u32 n + 1 (0: absent) and n bytes, the body
  *   context: u8 flags, u8 the command that the request counts as, u16 the shard that has to serve it (0: the leader),
- *            u64 Client.own_version, which is valid only within a node (rule A7: reads see own writes)
+ *            u64 Client.own.version, which is valid only within a node (rule A7: reads see own writes)
  */
 #include "backend/pool.h"
 #include "backend/shards.h"
@@ -117,7 +117,7 @@ put_context(const Client *c, Buf *out)
 	context[0] = (uint8_t) ((k->trip.to != ROUTE_BORROWED ? CONTEXT_RELAYS : 0) |
 							(k->router.pending ? CONTEXT_ELSEWHERE : 0));
 	put_u16(context + 2, k->router.pending ? (uint16_t) k->router.to : 0);
-	put_u64(context + OWN_VERSION_AT, c->own_version);
+	put_u64(context + OWN_VERSION_AT, c->own.version);
 	return buf_append(out, context, sizeof context);
 }
 
@@ -141,7 +141,7 @@ take_context(Client *c, Slice context, bool from_node)
 	if (from_node)
 		op_never_answer_early();
 	else
-		c->own_version = get_u64(context.data + OWN_VERSION_AT);
+		c->own.version = get_u64(context.data + OWN_VERSION_AT);
 	k->router.from_node = from_node;
 	k->router.pending = k->request.runs = false;
 	k->relays = (context.data[0] & CONTEXT_RELAYS) != 0;
@@ -153,7 +153,7 @@ http_frame_take_back(Router *router, Slice context, bool local)
 {
 	KV_TRY(check(context));
 	if (local)
-		router->client->own_version = get_u64(context.data + OWN_VERSION_AT);
+		router->client->own.version = get_u64(context.data + OWN_VERSION_AT);
 	if (local && context.data[1] != 0)
 		http_count(http_client(router->client), context.data[1]);
 	router->pending = (context.data[0] & CONTEXT_ELSEWHERE) != 0;

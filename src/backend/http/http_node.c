@@ -109,8 +109,8 @@ void
 http_node_version_field(const HttpClient *k, uint64_t version, char out[HTTP_VERSION_FIELD_MAX])
 {
 	out[0] = '\0';
-	if (route_came_on_link(&k->router) && version > my_client->told_version)
-		my_client->told_version = version;
+	if (route_came_on_link(&k->router) && version > my_client->own.told_version)
+		my_client->own.told_version = version;
 	if (k->node.greeted && version != 0)
 		snprintf(out, HTTP_VERSION_FIELD_MAX, HTTP_VERSION_FIELD ": %llu\r\n", (unsigned long long) version);
 }

@@ -116,7 +116,7 @@ refuse_bytes(Client *c, Status why)
 {
 	c->closing = true;
 	c->pool.lingers = true;
-	c->request_since_ns = 0;
+	c->receiving.request_since_ns = 0;
 	audit_error(why);
 	return http_error(&c->out, NULL, true, why == ST_VALUE_TOO_LARGE ? 413 : 400, "", why, status_detail());
 }
@@ -125,8 +125,8 @@ refuse_bytes(Client *c, Status why)
 static Status
 wait_for_more(Client *c)
 {
-	if (c->request_since_ns == 0)
-		c->request_since_ns = clock_mono_ns();
+	if (c->receiving.request_since_ns == 0)
+		c->receiving.request_since_ns = clock_mono_ns();
 	return ST_OK;
 }
 
@@ -213,7 +213,7 @@ begin_request(HttpClient *k, const HttpHead *h, size_t used)
 	Client *c = &k->client;
 
 	k->request = (HttpRequest){ .head = *h, .at = c->in_at, .end = c->in_at + used, .runs = true };
-	c->request_since_ns = 0;
+	c->receiving.request_since_ns = 0;
 	k->searched = 0;
 	if (!c->linked)
 		trace_begin(&c->trace);
@@ -235,10 +235,10 @@ serve_request(HttpClient *k, const HttpHead *h, size_t used)
 	bool rest =
 		!k->has_value && (h->chunked || h->expects_continue || h->body > (uint64_t) config.max_value_size);
 
-	c->closing |= !h->keep_alive || (k->brief && !h->from_node) || rest || c->reserved_slot || child_retire ||
-				  k->admitted == ST_TLS_NEEDED;
+	c->closing |= !h->keep_alive || (k->brief && !h->from_node) || rest || c->peer.reserved_slot ||
+				  child_retire || k->admitted == ST_TLS_NEEDED;
 	if (!c->closing && !k->has_value)
-		c->discard = h->body;
+		c->receiving.discard = h->body;
 	c->pool.lingers |= c->closing && !k->has_value && (h->body > 0 || h->chunked);
 	return begin_request(k, h, used);
 }
@@ -284,7 +284,7 @@ next_request(HttpClient *k, Status *st)
 	if (n >= 2 && p[0] == '\r' && p[1] == '\n') {
 		/* Some clients send an empty line after a body (RFC 9112 2.2). */
 		c->in_at += 2;
-		c->request_since_ns = 0;
+		c->receiving.request_since_ns = 0;
 		k->searched = 0;
 		return true;
 	}
@@ -308,7 +308,7 @@ next_request(HttpClient *k, Status *st)
 		*st = ST_PARKED;
 		return false;
 	}
-	wanted = *st == ST_OK && k->admitted == ST_OK && !c->reserved_slot && http_wants_body(k, &h, &max);
+	wanted = *st == ST_OK && k->admitted == ST_OK && !c->peer.reserved_slot && http_wants_body(k, &h, &max);
 	if (wanted)
 		*st = take_body(k, &h, max, p + end, n - end, &used);
 	if (*st != ST_OK) {

@@ -424,7 +424,7 @@ http_serve(HttpClient *k, const HttpHead *h)
 		return http_refuse(k, h, k->admitted, 0);
 	if (page < PAGES)
 		return serve_page(k, h, page);
-	if (k->client.reserved_slot) {
+	if (k->client.peer.reserved_slot) {
 		count_refused_connection();
 		(void) status_fail(ST_TOO_MANY_CONNECTIONS, "all %d connections are in use (%s)",
 						   pool_limit_reached().most, pool_limit_reached().setting);

@@ -37,7 +37,7 @@ check_may_back_up(const Client *c)
 Status
 check_reserved_connection(Client *c)
 {
-	if (!c->reserved_slot)
+	if (!c->peer.reserved_slot)
 		return ST_OK;
 	permissions_refresh();
 	if ((my_client->permissions.cluster & PERM_ADMIN) != 0)

@@ -180,7 +180,7 @@ cmd_shard_read(Client *c, const Request *r)
 {
 	size_t at;
 
-	c->copies = true;
+	c->peer.copies = true;
 	KV_TRY(answer_begin(c, &at));
 	return answer_done(c, r, at, read_page(c, r));
 }

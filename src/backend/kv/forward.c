@@ -144,8 +144,8 @@ put_answer(RouteLink *l, const RouteRequest *q, const RelayItem *i)
 	 * Later reads of this connection have to see the write, on this node too. Versions of another shard do not apply.
 	 */
 	if (l->destination == ROUTE_LEADER && versioned &&
-		get_u64(answer.data + PROTO_HEADER_SIZE) > c->told_version)
-		c->told_version = get_u64(answer.data + PROTO_HEADER_SIZE);
+		get_u64(answer.data + PROTO_HEADER_SIZE) > c->own.told_version)
+		c->own.told_version = get_u64(answer.data + PROTO_HEADER_SIZE);
 	KV_TRY(buf_append_slice(&c->out, answer));
 	/* With another ack than ACK_QUORUM, the client expects no version. */
 	if (versioned && q->bytes.data[PROTO_HEADER_SIZE] != ACK_QUORUM) {

@@ -48,8 +48,8 @@ early_size_check(const ProtoHeader *h, const uint8_t *payload, size_t have)
 static FrameState
 refused(Client *c, const ProtoHeader *h, FrameState state)
 {
-	c->discard = (uint64_t) PROTO_HEADER_SIZE + h->length;
-	c->request_since_ns = 0;
+	c->receiving.discard = (uint64_t) PROTO_HEADER_SIZE + h->length;
+	c->receiving.request_since_ns = 0;
 	(void) client_discard(c);
 	return state;
 }
@@ -66,8 +66,8 @@ frame_incomplete(KvClient *k, const ProtoHeader *h, const uint8_t *payload, size
 	*why = k->hello_done ? early_size_check(h, payload, have) : ST_OK;
 	if (*why != ST_OK)
 		return refused(c, h, FRAME_REFUSED);
-	if (c->request_since_ns == 0)
-		c->request_since_ns = clock_mono_ns();
+	if (c->receiving.request_since_ns == 0)
+		c->receiving.request_since_ns = clock_mono_ns();
 	return FRAME_NONE;
 }
 
@@ -98,8 +98,8 @@ next_frame(KvClient *k, Request *r, Status *why)
 	p = c->in.data + c->in_at;
 	have = c->in.len - c->in_at;
 	if (have < PROTO_HEADER_SIZE) {
-		if (c->request_since_ns == 0)
-			c->request_since_ns = clock_mono_ns();
+		if (c->receiving.request_since_ns == 0)
+			c->receiving.request_since_ns = clock_mono_ns();
 		return FRAME_NONE;
 	}
 	proto_get_header(p, &r->header);
@@ -112,7 +112,7 @@ next_frame(KvClient *k, Request *r, Status *why)
 		*why = status_fail(ST_BAD_REQUEST, "wrong checksum: the connection can't be trusted any more");
 		return refused(c, &r->header, FRAME_BROKEN);
 	}
-	c->request_since_ns = 0;
+	c->receiving.request_since_ns = 0;
 	r->payload = p + PROTO_HEADER_SIZE;
 	c->in_at += PROTO_HEADER_SIZE + (size_t) r->header.length;
 	return FRAME_WHOLE;

@@ -80,7 +80,7 @@ next_frame_at_once(KvClient *k, Request *r)
 	size_t have = c->in.len - c->in_at;
 	uint8_t *p = c->in.data + c->in_at;
 
-	if (have < PROTO_HEADER_SIZE || c->discard > 0 || !k->hello_done || my_client->door.needs_login)
+	if (have < PROTO_HEADER_SIZE || c->receiving.discard > 0 || !k->hello_done || my_client->door.needs_login)
 		return false;
 	proto_get_header(p, &r->header);
 	if (r->header.length > have - PROTO_HEADER_SIZE || r->header.length > KV_FRAME_MAX ||
@@ -88,7 +88,7 @@ next_frame_at_once(KvClient *k, Request *r)
 		return false;
 	r->payload = p + PROTO_HEADER_SIZE;
 	c->in_at += PROTO_HEADER_SIZE + (size_t) r->header.length;
-	c->request_since_ns = 0;
+	c->receiving.request_since_ns = 0;
 	return true;
 }
 

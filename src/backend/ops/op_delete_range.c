@@ -258,7 +258,7 @@ delete_step(Client *c, const KeyRange *range, uint32_t limit, const WriteOptions
 		KV_TRY(size_limits_await_early(size_limits_early_end(), o->timeout_ms));
 	/* The step also has to see what its client has written with a weak ack (rule A7). */
 	if (own_version_in_log(c) != 0)
-		KV_TRY(kvstore_wait_applied(c->own_version, o->timeout_ms));
+		KV_TRY(kvstore_wait_applied(c->own.version, o->timeout_ms));
 	step.checked_epoch = permissions_refresh();
 	KV_TRY(permissions_range(range, PERM_WRITE));
 	KV_TRY(permissions_flush());

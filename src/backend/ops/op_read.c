@@ -67,7 +67,7 @@ static __attribute__((noinline)) Status
 reach(Client *c, const ReadOptions *o)
 {
 	uint64_t at = o->at == 0 ? o->snapshot : o->at_time ? 0 : o->at + 1;
-	uint64_t at_least = o->at_least > c->told_version ? o->at_least : c->told_version;
+	uint64_t at_least = o->at_least > c->own.told_version ? o->at_least : c->own.told_version;
 	bool shards = shard_number() != 0;
 
 	if (at > at_least + 1 && (shards || at <= wal_inserted() || !wal_generation_open(wal_generation())))
@@ -77,7 +77,7 @@ reach(Client *c, const ReadOptions *o)
 		at_least = 0;
 	}
 	if (at_least < own_version_in_log(c))
-		at_least = c->own_version;
+		at_least = c->own.version;
 	if (at_least == 0 || kvstore_applied() > at_least)
 		return ST_OK;
 	return op_await_applied(c, at_least, o->timeout_ms);
@@ -89,7 +89,8 @@ check_freshness(Client *c, const ReadOptions *o)
 {
 	KV_TRY(o->freshness == READ_LINEARIZABLE ? op_await_barrier(c, o->timeout_ms)
 											 : nodestate_check_refilled());
-	return (o->snapshot | o->at | o->at_least | c->told_version | c->own_version) == 0 ? ST_OK : reach(c, o);
+	return (o->snapshot | o->at | o->at_least | c->own.told_version | c->own.version) == 0 ? ST_OK
+																						   : reach(c, o);
 }
 
 static Status
@@ -111,7 +112,7 @@ start_granted_read(Client *c, const ReadOptions *o)
 
 	if ((o->snapshot | o->at) != 0 ||
 		(o->at_least != 0 && shard_position(o->at_least) >= kvstore_applied()) ||
-		(c->told_version != 0 && shard_position(c->told_version) >= kvstore_applied()))
+		(c->own.told_version != 0 && shard_position(c->own.told_version) >= kvstore_applied()))
 		return give_up(c, WAY_COMMAND);
 	/* Refresh after the wait, so that each revocation before this read is known. */
 	permissions_refresh();
@@ -180,7 +181,7 @@ op_begin_read_at_once(Client *c)
 	uint32_t generation = wal_generation();
 
 	KV_DEBUG_ASSERT(!kvstore_is_reading());
-	if ((c->told_version | c->own_version) != 0 || !replstate_reads_at_once(generation))
+	if ((c->own.told_version | c->own.version) != 0 || !replstate_reads_at_once(generation))
 		return false;
 	kvstore_begin_read(&c->snapshot, KVSTORE_ASK_CLOCK);
 	c->read.is_open = c->snapshot.hides_hashes = c->snapshot.joins_chunks = true;
@@ -203,7 +204,7 @@ op_begin_read(Client *c, const ReadOptions *o)
 {
 	if ((o->snapshot | o->at) == 0 && c->read.is_open && c->read.is_shared &&
 		c->read.freshness == o->freshness && o->at_least < c->snapshot.at &&
-		c->own_version < c->snapshot.at && c->read.is_granted == follower_serves(&c->follower))
+		c->own.version < c->snapshot.at && c->read.is_granted == follower_serves(&c->follower))
 		return ST_OK;
 	return start_read(c, o);
 }

@@ -64,7 +64,7 @@ struct Watch {
 	bool suspended;
 	/* The log time of the next expiry of a watched key, or 0 if there is none. */
 	uint64_t due;
-	/* The next watch in Client.timed_watches. Valid while `due` is not 0. */
+	/* The next watch in Client.watches.timed. Valid while `due` is not 0. */
 	Watch *next_timed;
 	/* The watch has not checked yet that its cursor is not in the future. */
 	bool may_be_future;
@@ -93,11 +93,11 @@ set_due(Watch *w, uint64_t due)
 	if (due == w->due)
 		return;
 	if (w->due == 0) {
-		w->next_timed = my_client->timed_watches;
-		my_client->timed_watches = w;
+		w->next_timed = my_client->watches.timed;
+		my_client->watches.timed = w;
 	}
 	w->due = due;
-	for (Watch **at = &my_client->timed_watches; *at != NULL;) {
+	for (Watch **at = &my_client->watches.timed; *at != NULL;) {
 		if ((*at)->due == 0) {
 			*at = (*at)->next_timed;
 			continue;
@@ -131,11 +131,11 @@ list_first_range(void *arg, const FeedRange *r, Slice first, Slice last)
 static void
 list_page(const Client *c, const Watch *w, const FeedPage *page)
 {
-	if (my_client->listed_watch == NULL || my_client->listed_watch == w)
+	if (my_client->watches.listed == NULL || my_client->watches.listed == w)
 		watchers_progress(page->cursor);
-	if (my_client->listed_watch == NULL && changes_ranges(w->feed) > 0) {
+	if (my_client->watches.listed == NULL && changes_ranges(w->feed) > 0) {
 		(void) !changes_each_range(w->feed, list_first_range, &(Listing){ c, changes_ranges(w->feed) });
-		my_client->listed_watch = w;
+		my_client->watches.listed = w;
 	}
 }
 
@@ -143,10 +143,10 @@ list_page(const Client *c, const Watch *w, const FeedPage *page)
 static void
 unlist(const Watch *w)
 {
-	if (my_client->listed_watch != w)
+	if (my_client->watches.listed != w)
 		return;
 	watchers_leave();
-	my_client->listed_watch = NULL;
+	my_client->watches.listed = NULL;
 }
 
 /* ---- ranges */

@@ -306,11 +306,11 @@ const char *write_reason(Status st);
  */
 Ack write_ack(Ack asked);
 
-/* Client.own_version, or 0 if a new leader has cut that write off and the log has not grown that far again. */
+/* Client.own.version, or 0 if a new leader has cut that write off and the log has not grown that far again. */
 static inline Lsn
 own_version_in_log(const Client *c)
 {
-	return c->own_version != 0 && c->own_version < wal_reserved() ? c->own_version : 0;
+	return c->own.version != 0 && c->own.version < wal_reserved() ? c->own.version : 0;
 }
 
 /* ---- op_shard.c: op_next_own() for a snapshot that belongs to no client */

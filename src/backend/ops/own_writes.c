@@ -32,10 +32,10 @@ struct RecentWrites {
 void
 own_writes_note(uint32_t generation, Lsn position, uint32_t ops)
 {
-	struct RecentWrites *recent = my_client->own_writes;
+	struct RecentWrites *recent = my_client->own.recent;
 
-	if (recent == NULL && my_client->keeps_writes)
-		recent = my_client->own_writes = calloc(1, sizeof *recent);
+	if (recent == NULL && my_client->own.keeps_recent)
+		recent = my_client->own.recent = calloc(1, sizeof *recent);
 	if (recent == NULL)
 		return;
 	if (generation != recent->generation)
@@ -48,7 +48,7 @@ own_writes_note(uint32_t generation, Lsn position, uint32_t ops)
 void
 own_writes_list(OwnWrites *out)
 {
-	const struct RecentWrites *recent = my_client->own_writes;
+	const struct RecentWrites *recent = my_client->own.recent;
 	/* The applied position has to be read before the generation (rule G3). */
 	Lsn applied = kvstore_applied();
 
@@ -75,7 +75,7 @@ own_writes_have(const OwnWrites *w, uint64_t version)
 Status
 own_writes_hand_over(Buf *out)
 {
-	struct RecentWrites *recent = my_client->own_writes;
+	struct RecentWrites *recent = my_client->own.recent;
 
 	if (recent == NULL)
 		return ST_OK;

@@ -147,7 +147,7 @@ learn_forwarded_writes(RespClient *embedded, RespLink *link)
 
 	stop_point("call-written");
 	if (!route_to_leader(&embedded->router, false) ||
-		resp_ask_own_writes(embedded, &own, &embedded->client.told_version) != ST_OK ||
+		resp_ask_own_writes(embedded, &own, &embedded->client.own.told_version) != ST_OK ||
 		link->connections != connections)
 		return status_fail(ST_OUTCOME_UNKNOWN, "the connection to the leader has ended");
 	return ST_OK;
@@ -180,8 +180,8 @@ run_commands(RespClient *embedded, Client *host, int database, Slice commands)
 	embedded->lacks_database = false;
 	embedded->timing.host = host->protocol->setting == 0 ? SLOW_BINARY : SLOW_HTTP;
 	embedded->wants_debugger = false;
-	c->own_version = host->own_version;
-	c->told_version = host->told_version;
+	c->own.version = host->own.version;
+	c->own.told_version = host->own.told_version;
 	c->in_at = 0;
 	buf_clear(&c->out);
 	KV_TRY(buf_set(&c->in, commands));
@@ -195,10 +195,10 @@ run_commands(RespClient *embedded, Client *host, int database, Slice commands)
 	}
 	early_end = embedded->early_term != 0 ? size_limits_early_end() : 0;
 	/* A SET may have been answered before its sync. */
-	if (early_end > host->own_version + 1)
-		host->own_version = early_end - 1;
+	if (early_end > host->own.version + 1)
+		host->own.version = early_end - 1;
 	embedded->early_term = 0;
-	host->told_version = c->told_version;
+	host->own.told_version = c->own.told_version;
 	resp_multi_end(embedded);
 	if (c->in.cap > KEPT_BYTES)
 		buf_free(&c->in);

@@ -136,7 +136,7 @@ end(Client *c)
 	resp_slot_guess_end(k);
 	buf_free(&k->parser.args.buf);
 	buf_free(&k->parser.copies);
-	free(c->own_writes);
+	free(c->own.recent);
 	buf_free(&k->held);
 	buf_free(&k->name);
 	buf_free(&k->for_shards);

@@ -34,7 +34,7 @@ client_switch(Client *c)
 {
 	my_client = c;
 	cutoff = &c->cutoff;
-	my_waiter = &c->waiter;
+	my_waiter = &c->watches.waiter;
 	if (c->permissions.reloads != permissions_reloads)
 		permissions_take_settings();
 }
@@ -83,7 +83,7 @@ client_become(const Protocol *protocol)
 		return NULL;
 	*now = *before;
 	now->protocol = protocol;
-	now->request_since_ns = 0;
+	now->receiving.request_since_ns = 0;
 	client_switch(now);
 	free(before);
 	return now;
@@ -106,7 +106,7 @@ static void
 assert_client_invariants(const Client *c)
 {
 	KV_DEBUG_ASSERT(c->protocol != NULL);
-	KV_DEBUG_ASSERT(c->in_at <= c->in.len && c->ahead_at <= c->ahead.len);
+	KV_DEBUG_ASSERT(c->in_at <= c->in.len && c->receiving.ahead_at <= c->receiving.ahead.len);
 	KV_DEBUG_ASSERT(c->pooled || client_may_continue(c) != ST_NEEDS_BACKEND);
 	/* Other clients of the process run in between, so no transaction or read outlasts a call. */
 	KV_DEBUG_ASSERT(c->txn == NULL);
@@ -117,7 +117,7 @@ assert_client_invariants(const Client *c)
 Status
 client_run(Client *c)
 {
-	bool resumes = client_is_parked(c) && !c->awaits_users;
+	bool resumes = client_is_parked(c) && !c->batch.awaits_users;
 	bool has_all_answers = !resumes || c->park.on == PARK_CHANGE;
 	Status st;
 
@@ -125,12 +125,12 @@ client_run(Client *c)
 	 * A subscriber does not park here, because it would lose PooledState.woken. Its writes wait for the change of
 	 * users.
 	 */
-	c->awaits_users = c->pooled && !c->subscribed && !client_is_parked(c) && users_are_changing();
-	if (c->awaits_users) {
+	c->batch.awaits_users = c->pooled && !c->subscribed && !client_is_parked(c) && users_are_changing();
+	if (c->batch.awaits_users) {
 		(void) users_park(c);
 		return ST_OK;
 	}
-	c->resumes = resumes;
+	c->batch.resumes = resumes;
 	client_unpark(c);
 	/* Rule R4: after a park that was cancelled, the input may be new, so the request does not count as resumed. */
 	c->op_wait.parked &= resumes;
@@ -140,9 +140,9 @@ client_run(Client *c)
 		trace_begin(&c->trace);
 	}
 	shards_look();
-	c->awaits_users =
+	c->batch.awaits_users =
 		!resumes && (shards_park(c) || op_park_for_history(c) || (first_auth_waits && first_auth_park(c)));
-	if (c->awaits_users)
+	if (c->batch.awaits_users)
 		return ST_OK;
 	if (outcome_log_is_recalling())
 		return recall(c);
@@ -189,7 +189,7 @@ client_shrink(Client *c, size_t keep)
 	/* Count the large buffers as reused: the request may have been parked for longer than idle_memory.c waits. */
 	if (c->in.cap > keep || c->out.cap > keep)
 		block_reuse_count(c->in.cap + c->out.cap);
-	if (c->out.cap > keep && !c->copies)
+	if (c->out.cap > keep && !c->peer.copies)
 		buf_free(&c->out);
 	if (c->in.cap > keep && c->in_at == c->in.len) {
 		buf_free(&c->in);
@@ -213,9 +213,9 @@ client_free(Client *c)
 	audit_keys_send();
 	c->protocol->end(c);
 	write_run_free(&c->run);
-	secret_wipe(c->ahead.data, c->ahead.len);
+	secret_wipe(c->receiving.ahead.data, c->receiving.ahead.len);
 	outcome_log_free(c);
-	buf_free(&c->ahead);
+	buf_free(&c->receiving.ahead);
 	buf_free(&c->in);
 	buf_free(&c->out);
 	buf_free(&c->key);

@@ -109,8 +109,9 @@ may_receive(const Connection *n)
 		return !c->input_ended;
 	if (c->door.needs_login)
 		return false;
-	return c->pool.congested || c->park.on == PARK_CHANGE ? client_may_receive_ahead(c)
-														  : c->ahead.len - c->ahead_at < BATCH_BYTES;
+	return c->pool.congested || c->park.on == PARK_CHANGE
+			   ? client_may_receive_ahead(c)
+			   : c->receiving.ahead.len - c->receiving.ahead_at < BATCH_BYTES;
 }
 
 Status
@@ -127,13 +128,13 @@ takes_requests(const Client *c)
 	return !client_is_parked(c) && !c->pool.congested;
 }
 
-/* Receives the bytes that have arrived. Sets *fresh if they went to Client.in, and not to Client.ahead. */
+/* Receives the bytes that have arrived. Sets *fresh if they went to Client.in, and not to Client.receiving.ahead. */
 static Status
 receive_requests(Connection *n, bool *fresh)
 {
 	Client *c = n->member.client;
 	bool direct = n->stage == STAGE_OPEN && takes_requests(c) && !client_has_ahead(c);
-	Buf *to = direct ? &c->in : &c->ahead;
+	Buf *to = direct ? &c->in : &c->receiving.ahead;
 	size_t before;
 	int end;
 
@@ -249,7 +250,7 @@ send_last_answers(Connection *n)
 		return;
 	while (n->unsent.bytes.len > 0 && queue_send(&n->unsent, &c->conn) > 0)
 		;
-	(void) receive_available(&c->conn, &c->ahead, BATCH_BYTES);
+	(void) receive_available(&c->conn, &c->receiving.ahead, BATCH_BYTES);
 }
 
 void
@@ -299,8 +300,8 @@ is_finished(const Connection *n)
 	/* A library replaces an idle connection that it finds closed, but fails a request that gets no answer. */
 	if (n->active_ns < loop_removed_ns && c->known && c->protocol->setting == PROTOCOLS_REDIS)
 		return true;
-	return !client_has_ahead(c) &&
-		   (c->input_ended || (child_retire && !n->is_link && c->in_at == c->in.len && c->discard == 0));
+	return !client_has_ahead(c) && (c->input_ended || (child_retire && !n->is_link && c->in_at == c->in.len &&
+													   c->receiving.discard == 0));
 }
 
 static Status

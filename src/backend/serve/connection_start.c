@@ -51,12 +51,13 @@ peek_later(Connection *n)
 {
 	Client *c = n->member.client;
 
-	if (c->request_since_ns == 0)
-		c->request_since_ns = loop_now_ns;
+	if (c->receiving.request_since_ns == 0)
+		c->receiving.request_since_ns = loop_now_ns;
 	c->door.heard = true;
 	events_forget(&n->source);
 	member_wake_at(&n->member,
-				   loop_now_ns + min_u64(MS_NS + (loop_now_ns - c->request_since_ns) / 2, PEEK_AGAIN_MAX_NS));
+				   loop_now_ns +
+					   min_u64(MS_NS + (loop_now_ns - c->receiving.request_since_ns) / 2, PEEK_AGAIN_MAX_NS));
 	return ST_OK;
 }
 
@@ -95,7 +96,7 @@ keep(Connection *n, ConnectionStage stage)
 	n->stage = stage;
 	n->readable = true;
 	n->active_ns = loop_now_ns;
-	n->member.client->request_since_ns = 0;
+	n->member.client->receiving.request_since_ns = 0;
 	net_set_waiting(n->source.fd, false);
 	count_connection();
 	pool_count(&my_pool->arrived, 1);
@@ -225,7 +226,8 @@ connection_meet(Connection *n)
 	if (c->in.len >= PROTOCOL_FIRST_BYTES || (c->arrival.own_port && c->protocol->pool != NULL))
 		p = n->is_link ? &link_protocol : protocol_of(own_protocol(c), slice_buf(&c->in), false);
 	if (p == NULL) {
-		c->request_since_ns = c->request_since_ns != 0 ? c->request_since_ns : loop_now_ns;
+		c->receiving.request_since_ns =
+			c->receiving.request_since_ns != 0 ? c->receiving.request_since_ns : loop_now_ns;
 		return ST_OK;
 	}
 	st = client_meet(p);

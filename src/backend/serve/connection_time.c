@@ -98,11 +98,12 @@ check_sender(Connection *n)
 	const Client *c = n->member.client;
 	uint64_t idle_ms = (uint64_t) *c->protocol->idle_timeout;
 
-	if ((c->request_since_ns != 0 &&
-		 is_past(n, c->request_since_ns, client_allowed_ms(c->in.len - c->in_at))) ||
-		(c->discard > 0 && is_past(n, n->active_ns, client_allowed_ms(0))))
+	if ((c->receiving.request_since_ns != 0 &&
+		 is_past(n, c->receiving.request_since_ns, client_allowed_ms(c->in.len - c->in_at))) ||
+		(c->receiving.discard > 0 && is_past(n, n->active_ns, client_allowed_ms(0))))
 		return status_fail(ST_CLOSED, "client stalled inside a request");
-	if (c->request_since_ns == 0 && idle_ms > 0 && !c->subscribed && is_past(n, n->active_ns, idle_ms))
+	if (c->receiving.request_since_ns == 0 && idle_ms > 0 && !c->subscribed &&
+		is_past(n, n->active_ns, idle_ms))
 		return status_fail(ST_CLOSED, "client idle for longer than its idle timeout");
 	return ST_OK;
 }
@@ -124,11 +125,11 @@ connection_check_time(Connection *n)
 	const Client *c = n->member.client;
 
 	work_keep_queued(&n->memory,
-					 n->is_link ? 0 : n->unsent.bytes.len + c->ahead.len + links_untaken_bytes(c));
+					 n->is_link ? 0 : n->unsent.bytes.len + c->receiving.ahead.len + links_untaken_bytes(c));
 	if (n->stage == STAGE_LINGERING)
 		return is_past(n, n->active_ns, child_stop || child_retire ? STOP_LINGER_MS : LINGER_MS) ? ST_CLOSED
 																								 : ST_OK;
-	if (n->gone_ns != 0 && is_past(n, n->gone_ns, c->is_quick ? GONE_QUICK_MS : GONE_MS))
+	if (n->gone_ns != 0 && is_past(n, n->gone_ns, c->batch.is_quick ? GONE_QUICK_MS : GONE_MS))
 		return status_fail(ST_CLOSED, "the client has gone");
 	KV_TRY(check_login(n));
 	if (n->stage == STAGE_HANDSHAKE)

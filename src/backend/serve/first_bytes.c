@@ -187,7 +187,7 @@ check_protocol(const Client *c, const Protocol *p)
 	if ((config.protocols & p->setting) == 0 && !c->arrival.own_port &&
 		(p->from_node == NULL || !p->from_node(slice_buf(&c->in))))
 		return status_fail(ST_BAD_REQUEST, "%s is switched off on this port (setting protocols)", p->name);
-	return c->reserved_slot && p->setting != PROTOCOLS_HTTP ? login_no_slot() : ST_OK;
+	return c->peer.reserved_slot && p->setting != PROTOCOLS_HTTP ? login_no_slot() : ST_OK;
 }
 
 Status

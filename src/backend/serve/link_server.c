@@ -669,10 +669,11 @@ handle(Client *c)
 						l->greeted ? LINK_FRAME_MAX : LOGIN_REQUEST_MAX, &f))
 			return status_fail(ST_BAD_REQUEST, "a frame of a link is too large");
 		if (f.size == 0) {
-			c->request_since_ns = c->request_since_ns != 0 ? c->request_since_ns : loop_now_ns;
+			c->receiving.request_since_ns =
+				c->receiving.request_since_ns != 0 ? c->receiving.request_since_ns : loop_now_ns;
 			break;
 		}
-		c->request_since_ns = 0;
+		c->receiving.request_since_ns = 0;
 		c->in_at += f.size;
 		KV_TRY(take_frame(l, &f));
 	}

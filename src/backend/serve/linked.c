@@ -27,8 +27,8 @@ linked_begin(const RequestFrame *q, bool from_node)
 	c->link.refused = ST_OK;
 	c->link.refused_for = 0;
 	c->link.needs_time = false;
-	c->in_at = c->link.answered_in = c->own_version = c->discard = 0;
-	c->told_version = q->told_version;
+	c->in_at = c->link.answered_in = c->own.version = c->receiving.discard = 0;
+	c->own.told_version = q->told_version;
 	cutoff_set_at(q->cutoff_ms < UINT64_MAX / MS_NS ? q->cutoff_ms * MS_NS : 0);
 	KV_TRY(outcome_log_begin(&q->identified));
 	KV_TRY(c->protocol->pool->take_context(c, q->context, from_node));
@@ -38,7 +38,7 @@ linked_begin(const RequestFrame *q, bool from_node)
 static Status
 put_answers(Client *c, uint64_t id, AnswerFrame *a, Buf *frames)
 {
-	a->told_version = c->told_version;
+	a->told_version = c->own.told_version;
 	a->answers = outcome_log_gave_up() ? slice_of(NULL, 0) : slice_buf(&c->out);
 	KV_TRY(frame_put_answer(frames, id, a));
 	c->out.len = c->link.answered_in = 0;

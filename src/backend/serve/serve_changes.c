@@ -21,7 +21,7 @@ seat_of_client(void)
 static void
 wake(Waiter *w)
 {
-	member_wake((Client *) (void *) ((char *) w - offsetof(Client, waiter)), WOKEN_CHANGE);
+	member_wake((Client *) (void *) ((char *) w - offsetof(Client, watches.waiter)), WOKEN_CHANGE);
 }
 
 /* No event tells that a node has been without a leader for too long, but the loop runs at least twice a second. */

@@ -72,8 +72,9 @@ call_backend(const Client *c, TunnelEnd *backend)
 		return ST_TOO_MANY_CONNECTIONS;
 	}
 	KV_TRY(buf_append_slice(&backend->unsent.bytes, slice_after(slice_buf(&c->in), c->in_at)));
-	if (c->ahead.len > 0)
-		KV_TRY(buf_append_slice(&backend->unsent.bytes, slice_after(slice_buf(&c->ahead), c->ahead_at)));
+	if (c->receiving.ahead.len > 0)
+		KV_TRY(buf_append_slice(&backend->unsent.bytes,
+								slice_after(slice_buf(&c->receiving.ahead), c->receiving.ahead_at)));
 	return pool_call_backend(&a, &backend->conn.fd);
 }
 

@@ -397,6 +397,67 @@ typedef struct OpenRead {
 	uint32_t lag_ms;
 } OpenRead;
 
+/* What is special about the program at the other end of a connection. */
+typedef struct ClientPeer {
+	/* The client is another node that copies data. Large answers follow each other, so its output is not shrunk. */
+	bool copies;
+	/* The client is redis-cli --rdb, which may stall for longer than other clients. */
+	bool fetches_dump;
+	/* The client uses one of the reserved_connections, which are meant for administrators. */
+	bool reserved_slot;
+	/* The TLS handshake was made with the cluster's secret, so the peer is a node. */
+	bool tls_from_node;
+} ClientPeer;
+
+/* The state of receiving requests, apart from the bytes in Client.in. */
+typedef struct ClientReceiving {
+	/* Bytes that were received while Client.in was in use. They are moved to Client.in later. */
+	Buf ahead;
+	/* The bytes of `ahead` before this offset have been moved to Client.in already. */
+	size_t ahead_at;
+	/* The number of bytes that still have to be dropped from a request that was refused for its size. */
+	uint64_t discard;
+	Spin spin;
+	/*
+	 * Since when the server has waited for the rest of an incomplete request, or 0 if no request is incomplete. This
+	 * time begins again after a delay of the server's own, and while an oversized Redis request is being dropped.
+	 */
+	uint64_t request_since_ns;
+} ClientReceiving;
+
+/* The state of the current batch, which is the requests that a client has sent together. */
+typedef struct ClientBatch {
+	/* The client was parked, so this call of Protocol.handle() continues a batch. */
+	bool resumes;
+	/* No request of the current batch has been of a kind that can take long. A protocol may leave this false. */
+	bool is_quick;
+	/* The client is parked before its batch has begun, for example until a change of users is applied. */
+	bool awaits_users;
+} ClientBatch;
+
+/* What a client has written, so that its later reads see those writes. */
+typedef struct ClientWrites {
+	/* The client's recent writes are remembered in `recent` (backend/own_writes.h). */
+	bool keeps_recent;
+	struct RecentWrites *recent;
+	/* The log position of the client's last write with a weak ack. Its later reads wait for that write (rule A7). */
+	Lsn version;
+	/*
+	 * The newest version that another node or process has reported for a forwarded write of this client. The client's
+	 * later reads wait for that version. At the node that runs a forwarded write, this is the version to report.
+	 */
+	uint64_t told_version;
+} ClientWrites;
+
+/* What a client needs in order to wait for changes of keys. */
+typedef struct ClientWatches {
+	Waiter waiter;
+	/* The list of the client's watches that have a deadline (op_watch.c). */
+	struct Watch *timed;
+	/* The watch that the list of watchers shows for this client. With NULL, the next watch that is read is shown. */
+	const struct Watch *listed;
+} ClientWatches;
+
 struct Client {
 	const Protocol *protocol;
 	Conn conn;
@@ -407,12 +468,7 @@ struct Client {
 	bool closing;
 	/* The client waits for messages from Protocol.put_due(), so the idle timeout does not apply. */
 	bool subscribed;
-	/* The client is another node that copies data. Large answers follow each other, so `out` is not shrunk. */
-	bool copies;
-	/* The client is redis-cli --rdb, which may stall for longer than other clients. */
-	bool fetches_dump;
-	/* The client uses one of the reserved_connections, which are meant for administrators. */
-	bool reserved_slot;
+	ClientPeer peer;
 	/*
 	 * For a subscriber, the time by which Protocol.put_due() has to be called again. With 0 it is called every
 	 * CLIENT_DUE_MS, and with WAIT_FOREVER only after a wake-up.
@@ -421,18 +477,7 @@ struct Client {
 	/* The bytes received. Those from the offset `in_at` on are not handled yet. */
 	Buf in;
 	size_t in_at;
-	/* Bytes that were received while `in` was in use. They are moved to `in` later. */
-	Buf ahead;
-	/* The bytes of `ahead` before this offset have been moved to `in` already. */
-	size_t ahead_at;
-	/* The number of bytes that still have to be dropped from a request that was refused for its size. */
-	uint64_t discard;
-	Spin spin;
-	/*
-	 * Since when the server has waited for the rest of an incomplete request, or 0 if no request is incomplete. This
-	 * time begins again after a delay of the server's own, and while an oversized Redis request is being dropped.
-	 */
-	uint64_t request_since_ns;
+	ClientReceiving receiving;
 	Buf out;
 	/*
 	 * client_send() sends nothing while `out` has at most this many bytes, because they have to leave together with
@@ -456,12 +501,9 @@ struct Client {
 	bool pooled;
 	/* The client stands in for the client of another process, whose requests arrive on a link. */
 	bool linked;
-	/* The client was parked, so this call of Protocol.handle() continues a batch. */
-	bool resumes;
+	ClientBatch batch;
 	/* A step of the current request has returned NEEDS_BACKEND. Only client_result() reads this (backend/park.h). */
 	bool needs_backend;
-	/* No request of the current batch has been of a kind that can take long. A protocol may leave this false. */
-	bool is_quick;
 	/*
 	 * The pool backend has seen the end of the client's input. The client may have gone, or still await answers. This
 	 * is also set when the socket was handed to the launcher, so that the server does not shut the socket down.
@@ -485,12 +527,8 @@ struct Client {
 	int seat;
 	/* The entry `seat` is this client's own. False if the client has none, or stands in for the entry's owner. */
 	bool owns_seat;
-	/* The TLS handshake was made with the cluster's secret, so the peer is a node. */
-	bool tls_from_node;
 	/* The client's accesses to function libraries are being audited (backend/audit_keys.h). */
 	bool audits_libraries;
-	/* The client is parked before its batch has begun, for example until a change of users is applied. */
-	bool awaits_users;
 	/* What the list of connections shows about this client. It is never NULL. */
 	struct Activity *activity;
 	Identity identity;
@@ -509,14 +547,8 @@ struct Client {
 	/* The embedded Redis client that runs this client's CALLs (backend/resp.h), or NULL before the first CALL. */
 	Client *embedded;
 
-	/* The client's recent writes are remembered in `own_writes` (backend/own_writes.h). */
-	bool keeps_writes;
-	struct RecentWrites *own_writes;
-	Waiter waiter;
-	/* The list of the client's watches that have a deadline (op_watch.c). */
-	struct Watch *timed_watches;
-	/* The watch that the list of watchers shows for this client. With NULL, the next watch that is read is shown. */
-	const struct Watch *listed_watch;
+	ClientWrites own;
+	ClientWatches watches;
 
 	/* The range that the client deletes in steps, and the version of its first step, which is 0 after the last one. */
 	struct UnfinishedDeletion {
@@ -530,13 +562,6 @@ struct Client {
 
 	OpenRead read;
 	Snapshot snapshot;
-	/* The log position of the client's last write with a weak ack. Its later reads wait for that write (rule A7). */
-	Lsn own_version;
-	/*
-	 * The newest version that another node or process has reported for a forwarded write of this client. The client's
-	 * later reads wait for that version. At the node that runs a forwarded write, this is the version to report.
-	 */
-	uint64_t told_version;
 	/*
 	 * Scratch space, for example for an internal key that cannot be built in place, or a key that an operation found.
 	 */
@@ -561,11 +586,11 @@ static inline bool
 client_discard(Client *c)
 {
 	size_t have = c->in.len - c->in_at;
-	size_t n = c->discard < have ? (size_t) c->discard : have;
+	size_t n = c->receiving.discard < have ? (size_t) c->receiving.discard : have;
 
 	c->in_at += n;
-	c->discard -= n;
-	return c->discard == 0;
+	c->receiving.discard -= n;
+	return c->receiving.discard == 0;
 }
 
 #endif

@@ -141,8 +141,8 @@ typedef struct ReadOptions {
 KV_CHECK Status op_begin_read(Client *c, const ReadOptions *o);
 /*
  * The fast path of op_begin_read(), for one request's linearizable read of the present. Returns false, with no read
- * open, if the read might have to wait, as it might whenever Client.own_version or Client.told_version is set, or if
- * the client's cached permissions are outdated (permissions_are_fresh()). REQUIRES that no read is open.
+ * open, if the read might have to wait, as it might whenever Client.own.version or Client.own.told_version is set, or
+ * if the client's cached permissions are outdated (permissions_are_fresh()). REQUIRES that no read is open.
  */
 bool op_begin_read_at_once(Client *c);
 /* Ends the client's read, if one is open. REQUIRES that no transaction's body runs, which would lose its snapshot. */

@@ -3,7 +3,7 @@
  *
  * With CLIENT TRACKING, a client caches keys and is told when they change. With NOLOOP, it does not want to hear of its
  * own writes. Changes are read from the log, so their versions are compared with this list, which is kept if
- * Client.keeps_writes is set. Older records are forgotten, which only costs a needless invalidation.
+ * Client.own.keeps_recent is set. Older records are forgotten, which only costs a needless invalidation.
  *
  * The *gate* is open while this node leads and accepts writes. If it has closed since, a remembered position may hold
  * another leader's record. A *borrowed* backend runs slow requests for a *pool backend*, which has the connection.

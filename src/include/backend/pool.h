@@ -18,7 +18,7 @@
 /*
  * A request that leaves on a link carries the state of its connection that answers depend on. The linked client at the
  * other end gets that state, runs the requests through Protocol.handle(), and sends its own state back. The identity
- * and Client.told_version travel by themselves. Nodes send these bytes, so fields can only be added at the end.
+ * and Client.own.told_version travel by themselves. Nodes send these bytes, so fields can only be added at the end.
  */
 typedef struct PoolKind {
 	Status (*put_context)(const Client *c, Buf *out);

@@ -201,7 +201,7 @@ queue_entries_check(kv_client *owner, kv_client *via, uint64_t lease, uint64_t d
 	Status st = copy_held(owner, lease, &held);
 
 	for (size_t i = 0; st == ST_OK && i < ARRAY_COUNT(held) && clock_mono_ns() < deadline_ns; i++) {
-		QueueEntry *p = &held.answers[i];
+		QueueEntry *p = &held.items[i];
 		Call call = { .repeatable = true, .timeout_ms = deadline_left_ms(deadline_ns) + 1 };
 
 		p->name = slice_of(p->key.text + strlen(LOCK_KEY_START), p->name.len);

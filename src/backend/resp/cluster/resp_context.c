@@ -133,7 +133,7 @@ take_context(Client *c, Slice context, bool from_node)
 	KV_ASSERT(k->reply == REPLY_ON && !k->mutes && k->name.len == 0 && !k->wants_debugger && !k->monitors);
 	KV_ASSERT(k->tracking == NULL && k->subscriptions == NULL && k->block == NULL && k->span == NULL);
 	resp_multi_end(k);
-	c->keeps_writes = true;
+	c->own.keeps_recent = true;
 	k->router.asked_shard = c->pooled ? 0 : get_u16(context.data + ASKED_AT);
 	k->version = context.data[VERSION_AT];
 	k->database = context.data[DATABASE_AT];

@@ -238,7 +238,7 @@ cmd_kvd_passed(RespClient *k, const RespRequest *r)
 	(void) r;
 	if (closed && !has_other_nodes())
 		return resp_refuse_closed(k);
-	k->router.from_node = k->client.keeps_writes = true;
+	k->router.from_node = k->client.own.keeps_recent = true;
 	/* This connection does not say whether WAIT at the other node knows of early answers (rule Z4). */
 	op_never_answer_early();
 	k->needs_proof |= closed && secret_known();

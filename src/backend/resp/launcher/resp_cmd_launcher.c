@@ -100,7 +100,7 @@ cmd_replconf(RespClient *k, const RespRequest *r)
 			return resp_error(k, LAUNCHER_NO_REPLICAS);
 	}
 	(void) permissions_refresh();
-	k->client.fetches_dump = k->wants_dump && permissions_command(ACCESS_BACKUP, "") == ST_OK;
+	k->client.peer.fetches_dump = k->wants_dump && permissions_command(ACCESS_BACKUP, "") == ST_OK;
 	return resp_ok(k);
 }
 

@@ -100,7 +100,7 @@ resp_tracking_begin(RespClient *k, const TrackingOptions *o)
 	t->o = *o;
 	/* At a gateway, the event of a write may come before the answer that says whose write it was. */
 	t->remote.defers = o->noloop && node_is_gateway();
-	k->client.keeps_writes = o->noloop || k->router.from_node;
+	k->client.own.keeps_recent = o->noloop || k->router.from_node;
 	t->broken = false;
 	return ST_OK;
 }

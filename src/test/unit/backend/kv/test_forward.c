@@ -321,7 +321,7 @@ answers_come_in_order(void **state)
 	add_all("wrw", 20000);
 	assert_int_equal(route_finish(&s.router), ST_OK);
 	EXPECT(ST_OK, ST_OK, ST_OK);
-	assert_int_equal(s.client.told_version, 1002); /* later reads here wait for it */
+	assert_int_equal(s.client.own.told_version, 1002); /* later reads here wait for it */
 	add_all("rrr", 20000); /* on the same connection; answers larger than a socket holds */
 	assert_int_equal(route_finish(&s.router), ST_OK);
 	EXPECT(ST_OK, ST_OK, ST_OK);
