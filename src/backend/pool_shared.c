@@ -255,7 +255,7 @@ pool_limit_reached(void)
 }
 
 static uint64_t
-sum(size_t offset)
+sum_over_pool(size_t offset)
 {
 	uint64_t total = 0;
 
@@ -292,7 +292,7 @@ pool_emit(Status (*emit)(void *arg, const char *name, uint64_t value), void *arg
 	KV_TRY(emit(arg, "pool.borrowed", (uint64_t) pool_borrowed()));
 	KV_TRY(emit(arg, "pool.links_most", links_most));
 	for (size_t i = 0; i < sizeof sums / sizeof *sums; i++)
-		KV_TRY(emit(arg, sums[i].name, sum(sums[i].offset)));
+		KV_TRY(emit(arg, sums[i].name, sum_over_pool(sums[i].offset)));
 	/* This metric's name is released, so it stays, although no backend is borrowed for this reason. */
 	return emit(arg, "pool.left.speed", 0);
 }
@@ -300,7 +300,7 @@ pool_emit(Status (*emit)(void *arg, const char *name, uint64_t value), void *arg
 /* ---- queues */
 
 static Status
-put(int queue, const Arrival *a)
+send_arrival(int queue, const Arrival *a)
 {
 	size_t len = a->kind == ARRIVAL_TUNNEL ? sizeof *a : sizeof a->kind;
 
@@ -319,7 +319,7 @@ arrival_close(const Arrival *a)
 }
 
 static bool
-take(int fd, Arrival *out)
+receive_arrival(int fd, Arrival *out)
 {
 	int fds[NET_PASS_FDS];
 
@@ -373,7 +373,7 @@ give_to(int number, int fd)
 	PoolCounters *f = &pool_shared->pool[number];
 
 	atomic_fetch_add(&f->incoming, 1);
-	if (put(number, &(Arrival){ .fd = fd, .socket = -1 }) != ST_OK) {
+	if (send_arrival(number, &(Arrival){ .fd = fd, .socket = -1 }) != ST_OK) {
 		pool_count_taken(&f->incoming);
 		return ST_BUSY;
 	}
@@ -424,7 +424,7 @@ pool_take(int *fd)
 {
 	Arrival a;
 
-	if (!take(pool_queue_fd(), &a))
+	if (!receive_arrival(pool_queue_fd(), &a))
 		return false;
 	*fd = a.fd;
 	return true;
@@ -440,7 +440,7 @@ Status
 pool_send_back(const Arrival *a)
 {
 	int returning = atomic_fetch_add(&pool_shared->returning, 1) + 1;
-	Status st = put(QUEUE_BACK, a);
+	Status st = send_arrival(QUEUE_BACK, a);
 
 	if (st != ST_OK)
 		pool_count_taken(&pool_shared->returning);
@@ -469,7 +469,7 @@ pool_call_backend(Arrival *a, int *fd)
 bool
 pool_take_back(Arrival *out)
 {
-	if (pool_back_fd() < 0 || !take(pool_back_fd(), out))
+	if (pool_back_fd() < 0 || !receive_arrival(pool_back_fd(), out))
 		return false;
 	pool_count_taken(&pool_shared->returning);
 	return true;

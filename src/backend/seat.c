@@ -97,7 +97,7 @@ holder_of(int slot)
 }
 
 static bool
-lives(uint64_t holder)
+holder_is_alive(uint64_t holder)
 {
 	int slot = (int) (uint32_t) holder - 1;
 
@@ -130,7 +130,7 @@ count_in(Seat *s, SeatTally kind, uint64_t tally)
 }
 
 static void
-clear(Seat *s)
+clear_seat(Seat *s)
 {
 	atomic_store(&s->client, 0);
 	for (int kind = 0; kind < TALLY_KINDS; kind++)
@@ -139,22 +139,23 @@ clear(Seat *s)
 
 /* Makes this process the holder of a seat that has none, or a dead one. Returns false if that fails. */
 static bool
-seize(Seat *s)
+seize_seat(Seat *s)
 {
 	uint64_t holder = atomic_load(&s->holder);
 
-	return !lives(holder) && atomic_compare_exchange_strong(&s->holder, &holder, holder_of(my_slot_no));
+	return !holder_is_alive(holder) &&
+		   atomic_compare_exchange_strong(&s->holder, &holder, holder_of(my_slot_no));
 }
 
 static bool
-take(int seat)
+take_seat(int seat)
 {
 	Seat *s = &all->seat[seat];
 	int high = seats_high_water();
 
-	if (!seize(s))
+	if (!seize_seat(s))
 		return false;
-	clear(s);
+	clear_seat(s);
 	memset(&rows[seat], 0, sizeof *rows);
 	while (high <= seat && !atomic_compare_exchange_weak(&all->high_water, &high, seat + 1))
 		continue;
@@ -172,12 +173,12 @@ seat_take(void)
 		for (uint64_t vacant = ~atomic_load(&all->taken[first / 64]); vacant != 0; vacant &= vacant - 1) {
 			int seat = first + __builtin_ctzll(vacant);
 
-			if (seat < most && take(seat))
+			if (seat < most && take_seat(seat))
 				return true;
 		}
 	seats_sweep();
 	for (int seat = 0; seat < most; seat++)
-		if (take(seat))
+		if (take_seat(seat))
 			return true;
 	return false;
 }
@@ -185,7 +186,7 @@ seat_take(void)
 void
 seat_free(int seat)
 {
-	clear(&all->seat[seat]);
+	clear_seat(&all->seat[seat]);
 	atomic_fetch_and(&all->taken[seat / 64], ~bit_of(seat));
 	atomic_store(&all->seat[seat].holder, 0);
 }
@@ -198,14 +199,14 @@ seats_sweep(void)
 	if (now < before + SWEEP_NS || !atomic_compare_exchange_strong(&all->swept_ns, &before, now))
 		return;
 	for (int seat = 0, high = seats_high_water(); seat < high; seat++)
-		if (atomic_load(&all->seat[seat].holder) != 0 && seize(&all->seat[seat]))
+		if (atomic_load(&all->seat[seat].holder) != 0 && seize_seat(&all->seat[seat]))
 			seat_free(seat);
 }
 
 uint64_t
 seat_client(int seat)
 {
-	return lives(atomic_load(&all->seat[seat].holder)) ? atomic_load(&all->seat[seat].client) : 0;
+	return holder_is_alive(atomic_load(&all->seat[seat].holder)) ? atomic_load(&all->seat[seat].client) : 0;
 }
 
 int

@@ -86,7 +86,7 @@ archive_progress(const char *root, ArchiveIndex *out)
 /* ---- files */
 
 static Status
-note_file(void *arg, const char *name)
+collect_file(void *arg, const char *name)
 {
 	ArchiveFile f = { .from = strtoull(name, NULL, 16) };
 
@@ -121,7 +121,7 @@ list_files(const Repo *r, ArchiveIndex *out)
 	Status st;
 
 	repo_path(r, REPO_LOG, "", path);
-	st = store_list(path, note_file, &files);
+	st = store_list(path, collect_file, &files);
 	out->files = files.items;
 	if (st == ST_NOT_FOUND)
 		return ST_OK;

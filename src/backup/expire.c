@@ -186,7 +186,7 @@ typedef struct Sweep {
 } Sweep;
 
 static Status
-note_useless(void *arg, const char *name)
+collect_if_useless(void *arg, const char *name)
 {
 	Sweep *s = arg;
 	char final[FS_PATH_MAX];
@@ -222,7 +222,7 @@ remove_files(const Repo *r, const Backups *all, size_t first, uint64_t *bytes)
 
 	repo_path(r, REPO_FILES, "", path);
 	if (st == ST_OK)
-		st = store_list(path, note_useless, &s);
+		st = store_list(path, collect_if_useless, &s);
 	st = st == ST_NOT_FOUND ? ST_OK : st;
 	for (size_t at = 0; st == ST_OK && at < s.useless.len;) {
 		const char *name = (const char *) s.useless.data + at;

@@ -81,7 +81,7 @@ typedef struct Next {
 } Next;
 
 static Status
-note_next(void *arg, const char *name)
+keep_next_name(void *arg, const char *name)
 {
 	Next *n = arg;
 
@@ -101,7 +101,7 @@ repo_next_part(const char *root, char *name, char *path)
 		Found f = { .ours = false };
 		Next n = { .after = name };
 
-		if (store_list(root, note_next, &n) != ST_OK || n.name[0] == '\0')
+		if (store_list(root, keep_next_name, &n) != ST_OK || n.name[0] == '\0')
 			return false;
 		memcpy(name, n.name, sizeof n.name);
 		snprintf(path, FS_PATH_MAX, "%.400s/%.100s", root, name);
@@ -312,7 +312,7 @@ typedef struct Ids {
 } Ids;
 
 static Status
-note_id(void *arg, const char *name)
+collect_id(void *arg, const char *name)
 {
 	const Ids *ids = arg;
 	char dir[FS_PATH_MAX];
@@ -337,7 +337,7 @@ repo_backups(const Repo *r, Buf *ids, size_t *n)
 
 	*n = 0;
 	repo_path(r, REPO_BACKUPS, "", path);
-	KV_TRY(store_list(path, note_id, &(Ids){ r, ids }));
+	KV_TRY(store_list(path, collect_id, &(Ids){ r, ids }));
 	for (size_t i = 0; i < ids->len; i++)
 		*n += ids->data[i] == '\0';
 	if (*n == 0)

@@ -211,7 +211,7 @@ merge(Sets *all, Sets *one, const ShardFolder *own)
 }
 
 static void
-note_unrelated(Sets *all, const Sets *one)
+record_unrelated(Sets *all, const Sets *one)
 {
 	size_t n;
 	const BackupSet *set = sets_list(one, &n);
@@ -243,7 +243,7 @@ add_part(Sets *all, const char *path, bool related)
 			 (!related || mentions(all, other->cluster_id) || mentions(&one, own->cluster_id)))
 		st = merge(all, &one, own);
 	else
-		note_unrelated(all, &one);
+		record_unrelated(all, &one);
 	sets_free(&one);
 	return st;
 }

@@ -514,7 +514,7 @@ static void KV_PRINTF(2, 3) add_remark(Target *t, const char *fmt, ...)
  * but a shard that alone is lost may use a later backup.
  */
 static void
-note_newer_backup(const Search *s, Target *t)
+warn_of_newer_backup(const Search *s, Target *t)
 {
 	size_t n;
 	const BackupEndArray *backups = &sets_folders(s->sets, &n)->backups;
@@ -539,7 +539,7 @@ note_newer_backup(const Search *s, Target *t)
 }
 
 static void
-note_shards(const Search *s, Target *t)
+warn_about_shards(const Search *s, Target *t)
 {
 	const BackupSet *set = s->set, *all;
 	const SetMember *m;
@@ -555,7 +555,7 @@ note_shards(const Search *s, Target *t)
 			t,
 			"warning: this backup belongs to no complete set. With backups of the other shards, keys may be "
 			"missing or on two shards\n");
-	note_newer_backup(s, t);
+	warn_of_newer_backup(s, t);
 	if (set == NULL)
 		return;
 	all = sets_list(s->sets, &n);
@@ -647,9 +647,9 @@ find(Search *s, Target *t)
 	if (s->set != NULL && !s->wish.apart && s->sets->unrelated_ms > s->set->until_ms)
 		return refuse_replaced(s);
 	if (!s->wish.apart && !s->wish.anyway)
-		note_shards(s, t);
+		warn_about_shards(s, t);
 	else
-		note_newer_backup(s, t);
+		warn_of_newer_backup(s, t);
 	return s->wish.time_ms != 0 ? clock_steps_check(s->repo, s->wish.time_ms, s->clock_offset, t) : ST_OK;
 }
 

@@ -230,7 +230,7 @@ take_part(Json *j, ItemMemory *m, Item *item, ItemPart part)
  * that name's column in seen[kind] for each kind that has it.
  */
 static ItemPart
-note_name(Slice name, unsigned seen[ITEM_KINDS])
+field_of_name(Slice name, unsigned seen[ITEM_KINDS])
 {
 	ItemPart part = PART_OF_NONE;
 
@@ -259,7 +259,7 @@ item_take_json(Json *j, bool bare, ItemMemory *memory, Item *item)
 		KV_TRY(json_member(j, &begun, &memory->name, &name, &found));
 		if (!found)
 			break;
-		part = note_name(name, seen);
+		part = field_of_name(name, seen);
 		if (part == PART_OF_NONE)
 			return status_fail(ST_USAGE, "no element has a member \"%.*s\"",
 							   name.len < 40 ? (int) name.len : 40, (const char *) name.data);

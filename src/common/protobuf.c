@@ -92,7 +92,7 @@ find_field(const PbMessage *m, uint32_t number)
 
 /* Counts an element of a repeated field. `from` is the encoded message from this element on. */
 static void
-note_element(PbList *list, const PbField *f, Slice from)
+count_element(PbList *list, const PbField *f, Slice from)
 {
 	if (list->number == 0)
 		*list = (PbList){ .rest = from, .number = f->number };
@@ -107,7 +107,7 @@ store(const PbField *f, const Item *item, Slice from, void *out)
 	if (f->label == PB_ONEOF)
 		*(uint32_t *) out = f->number;
 	if (f->label == PB_REPEATED)
-		note_element(member, f, from);
+		count_element(member, f, from);
 	else if (f->type == PB_BOOL)
 		*(bool *) member = item->number != 0;
 	else if (f->type < PB_BYTES)
@@ -156,7 +156,7 @@ pb_field_value(const PbMessage *m, size_t i, Slice bytes, PbValue *out)
 			continue;
 		}
 		KV_TRY(check_type(f, &item));
-		note_element(&out->list, f, from);
+		count_element(&out->list, f, from);
 		out->present = true;
 		out->number = item.number;
 		out->bytes = item.bytes;

@@ -22,7 +22,7 @@ fs_is_file(const char *path)
 }
 
 static Status
-note_name(void *names, const char *name)
+collect_name(void *names, const char *name)
 {
 	return buf_append(names, name, strlen(name) + 1);
 }
@@ -40,7 +40,7 @@ fs_remove_tree(const char *path) /* NOLINT(misc-no-recursion): FS_PATH_MAX bound
 		st = fs_unlink(path);
 		return st == ST_NOT_FOUND ? ST_OK : st;
 	}
-	st = fs_list(path, note_name, &names);
+	st = fs_list(path, collect_name, &names);
 	for (size_t at = 0; st == ST_OK && at < names.len;) {
 		const char *name = (const char *) names.data + at;
 		char below[FS_PATH_MAX];

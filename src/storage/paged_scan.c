@@ -40,7 +40,7 @@ recorded_time(ScanTime *t, Lsn at)
 }
 
 static void
-note_time(ScanTime *t, Lsn at, uint64_t time)
+store_time(ScanTime *t, Lsn at, uint64_t time)
 {
 	atomic_store(&t->time, time);
 	atomic_store(&t->checksum, checksum(at, time));
@@ -52,7 +52,7 @@ read_note_first_page(const Snapshot *s)
 	ScanTime *t = &kvs->first_pages[s->at % SCAN_TIMES_KEPT];
 
 	if (!s->past && !read_is_later_page() && recorded_time(t, s->at) == 0)
-		note_time(t, s->at, s->log_time);
+		store_time(t, s->at, s->log_time);
 }
 
 /* Returns the index of the table's entry that has this snapshot, or else of the one that was used least recently. */
@@ -78,7 +78,7 @@ paged_scan_note(Lsn at, uint64_t time)
 	atomic_store(&kvs->scans[slot].used_ms, clock_mono_ms());
 	atomic_store(&kvs->scans[slot].at, at);
 	if (time != 0)
-		note_time(&kvs->scans[slot].time, at, time);
+		store_time(&kvs->scans[slot].time, at, time);
 }
 
 static Status

@@ -298,7 +298,7 @@ fields_last_deadline(Collection *c, uint64_t exact_until, uint64_t *deadline)
 /* ---- the view */
 
 static void
-note_deadline(FieldView *v, uint64_t deadline)
+record_deadline(FieldView *v, uint64_t deadline)
 {
 	if (deadline <= v->now_ms && deadline > v->expired_at)
 		v->expired_at = deadline;
@@ -318,18 +318,18 @@ fields_is_expired(Collection *c, Slice field, bool *expired)
 		/* The view already depends on the earliest deadline, so this field is live and adds nothing. */
 		return ST_OK;
 	KV_TRY(fields_deadline(c, field, &deadline));
-	note_deadline(&c->view, deadline);
+	record_deadline(&c->view, deadline);
 	*expired = deadline != 0 && deadline <= c->view.now_ms;
 	return ST_OK;
 }
 
 static Status
-note_cursor(const Order *o, Collection *c)
+record_cursor_deadline(const Order *o, Collection *c)
 {
 	uint64_t deadline = 0;
 
 	KV_TRY(deadline_in_key(c, o->cursor.item.key, &deadline));
-	note_deadline(&c->view, deadline);
+	record_deadline(&c->view, deadline);
 	return ST_OK;
 }
 
@@ -342,9 +342,9 @@ count_live(Order *o, Collection *c, uint64_t *live)
 		return parts_damaged("the order of the deadlines");
 	*live = c->count - o->cursor.position;
 	if (o->cursor.valid)
-		KV_TRY(note_cursor(o, c));
+		KV_TRY(record_cursor_deadline(o, c));
 	KV_TRY(tree_previous(&o->cursor));
-	return note_cursor(o, c);
+	return record_cursor_deadline(o, c);
 }
 
 Status
@@ -356,7 +356,7 @@ fields_count_live(Collection *c, uint64_t *live)
 	if (fields_have_expired(c))
 		return order_close(&o, count_live(&o, c, live));
 	if (c->view.now_ms != 0 && fields_have_deadlines(c))
-		note_deadline(&c->view, fields_earliest(c));
+		record_deadline(&c->view, fields_earliest(c));
 	return ST_OK;
 }
 

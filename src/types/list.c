@@ -106,7 +106,7 @@ typedef struct Finding {
 
 /* A ListVisit that records the index of each match, and ends the walk when there are enough. */
 static Status
-note_match(void *arg, uint64_t index, Slice element)
+record_match(void *arg, uint64_t index, Slice element)
 {
 	Finding *f = arg;
 
@@ -121,7 +121,7 @@ list_find(Collection *c, const ListSearch *search, Buf *indexes)
 {
 	uint64_t n = search->length != 0 && search->length < c->count ? search->length : c->count;
 
-	return list_walk(c, search->from, 0, n, note_match, &(Finding){ search, 0, indexes });
+	return list_walk(c, search->from, 0, n, record_match, &(Finding){ search, 0, indexes });
 }
 
 /* Returns the i-th highest of n indexes, which are in the order of a search from the end `from`. */

@@ -22,7 +22,7 @@ typedef struct Needed {
 } Needed;
 
 static void
-note_needed(Needed *first, const StreamGroup *g, StreamId id, bool is_unread)
+keep_first_needed(Needed *first, const StreamGroup *g, StreamId id, bool is_unread)
 {
 	int order = first->exists ? stream_id_cmp(id, first->id) : -1;
 
@@ -46,11 +46,11 @@ first_needed(Stream *s, StreamId from, Needed *first)
 		KV_TRY(stream_group_at(s, i, &g));
 		st = stream_pending_from(s, &g, STREAM_ANY_CONSUMER, from, &p);
 		if (st == ST_OK)
-			note_needed(first, &g, p.id, false);
+			keep_first_needed(first, &g, p.id, false);
 		else if (st != ST_NOT_FOUND)
 			return st;
 		if (stream_id_next(&g.last_id))
-			note_needed(first, &g, stream_id_cmp(g.last_id, from) > 0 ? g.last_id : from, true);
+			keep_first_needed(first, &g, stream_id_cmp(g.last_id, from) > 0 ? g.last_id : from, true);
 	}
 	return ST_OK;
 }

@@ -94,7 +94,7 @@ is_before(ZsetEntry e, const ZsetBound *bound)
 }
 
 static Status
-find_place(const Collection *c, const ZsetBound *bound, uint64_t *rank, size_t *offset)
+find_position(const Collection *c, const ZsetBound *bound, uint64_t *rank, size_t *offset)
 {
 	Reader r = read_body(c);
 
@@ -115,7 +115,7 @@ inline_count_before(Collection *c, const ZsetBound *bound, uint64_t *n)
 {
 	size_t offset;
 
-	return find_place(c, bound, n, &offset);
+	return find_position(c, bound, n, &offset);
 }
 
 static Status
@@ -173,7 +173,7 @@ inline_insert(Collection *c, ZsetEntry e)
 	uint64_t rank;
 	size_t offset;
 
-	KV_TRY(find_place(c, &(ZsetBound){ .by = ZSET_BY_BOTH, .at = e }, &rank, &offset));
+	KV_TRY(find_position(c, &(ZsetBound){ .by = ZSET_BY_BOTH, .at = e }, &rank, &offset));
 	return insert_at(c, offset, e);
 }
 

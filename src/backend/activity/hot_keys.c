@@ -143,7 +143,7 @@ set_of(uint64_t hash)
 }
 
 static HotEntry *
-find(uint64_t hash)
+find_entry(uint64_t hash)
 {
 	HotEntry *set = set_of(hash);
 
@@ -240,12 +240,12 @@ add_to_tally(HotEntry *e, const SampledKey *k, bool written, uint64_t counted, u
  * only one. Otherwise rare keys would look hot.
  */
 static void
-add(Slice key, bool written, uint64_t n, uint64_t now_ns)
+add_sample(Slice key, bool written, uint64_t n, uint64_t now_ns)
 {
 	Slice given = op_key_given(key);
 	const SampledKey k = { hash_of(key), (uint32_t) given.len, key.data[0],
 						   slice_of(given.data, kept_len(given.len)) };
-	HotEntry *e = find(k.hash);
+	HotEntry *e = find_entry(k.hash);
 	uint64_t period = period_at(now_ns), counted = e != NULL && heat_of(e, period) > 0 ? n : 1;
 
 	e = add_heat(e, k.hash, n, period);
@@ -300,7 +300,7 @@ hot_report_apply(Slice report)
 					  slice_after(report, REPORT_HEAD) };
 	reads = get_u32(report.data + 8);
 	if (table != NULL)
-		add_to_tally(add_heat(find(k.hash), k.hash, reads, period), &k, false, reads, period);
+		add_to_tally(add_heat(find_entry(k.hash), k.hash, reads, period), &k, false, reads, period);
 	return ST_OK;
 }
 
@@ -326,13 +326,13 @@ draw_skipped(uint64_t accesses, uint64_t now_ns)
  * Samples one access, and draws the gap to the next. Empty keys, and those outside clients' databases, are not counted.
  */
 static void
-sample(Slice key, bool written)
+sample_access(Slice key, bool written)
 {
 	uint64_t now = clock_mono_ns(), accesses = (uint64_t) my_client->hot_pace.skipped + 1;
 
 	if (table != NULL && key.len > op_key_before() && key.data[0] >= KEYSPACE_USER &&
 		key.data[0] <= KEYSPACE_LAST)
-		add(key, written, accesses, now);
+		add_sample(key, written, accesses, now);
 	my_client->hot_pace.skipped = draw_skipped(accesses, now);
 	my_client->hot_pace.left += (int) my_client->hot_pace.skipped + 1;
 }
@@ -340,7 +340,7 @@ sample(Slice key, bool written)
 void
 hot_keys_sample(Slice key)
 {
-	sample(key, false);
+	sample_access(key, false);
 }
 
 void
@@ -349,14 +349,14 @@ hot_keys_sample_op(const Op *op)
 	bool changes_key =
 		op->kind == OP_PUT || op->kind == OP_DELETE || op->kind == OP_INCR || op->kind == OP_TOUCH;
 
-	sample(changes_key ? op->key : slice_of(NULL, 0), true);
+	sample_access(changes_key ? op->key : slice_of(NULL, 0), true);
 }
 
 void
 hot_keys_sample_many(const Slice *keys, int n)
 {
 	while (my_client->hot_pace.left < 0)
-		sample(keys[n + my_client->hot_pace.left], false);
+		sample_access(keys[n + my_client->hot_pace.left], false);
 }
 
 int
@@ -379,7 +379,7 @@ hot_keys_resume(int left)
 uint64_t
 hot_keys_accesses(Slice key)
 {
-	const HotEntry *e = find(hash_of(key));
+	const HotEntry *e = find_entry(hash_of(key));
 	uint64_t period = period_at(clock_mono_ns());
 
 	return e != NULL ? last_minute(e, false, period) + last_minute(e, true, period) : 0;

@@ -100,7 +100,7 @@ monitor_look(void)
 }
 
 static void
-publish(uint8_t *record, size_t len)
+publish_record(uint8_t *record, size_t len)
 {
 	uint64_t at = atomic_fetch_add(&ring->end, aligned(len)), checksum = checksum_of(record, len, at);
 	size_t offset = at % RING_BYTES, first = (size_t) min_u64(len, RING_BYTES - offset);
@@ -170,7 +170,7 @@ monitor_show(const RequestSummary *summary, const Slice *words, size_t n, bool f
 	for (size_t i = 0; i < n && put_word(record, &h, words[i]); i++)
 		continue;
 	memcpy(record, &h, sizeof h);
-	attempt_record(publish, record, h.len);
+	attempt_record(publish_record, record, h.len);
 }
 
 /* ---- readers */

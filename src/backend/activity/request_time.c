@@ -31,7 +31,7 @@ static CLIENT_STATE uint32_t share = 1;
 static CLIENT_STATE uint64_t second_ns, batches, batches_before;
 
 static void
-draw(uint64_t now)
+draw_sample_gap(uint64_t now)
 {
 	uint64_t most, mean;
 
@@ -49,7 +49,7 @@ draw(uint64_t now)
 }
 
 static void
-add(const RequestTime *t, uint64_t ns)
+add_latencies(const RequestTime *t, uint64_t ns)
 {
 	count_cpu();
 	for (int i = 1; i < PROTO_COMMANDS; i++)
@@ -74,7 +74,7 @@ request_time_end(void)
 		end = clock_mono_ns();
 	/* Without an end time, the answers were never sent, and there is nothing to record. */
 	if (end != 0)
-		add(t, end - t->began_ns);
+		add_latencies(t, end - t->began_ns);
 	t->began_ns = 0;
 }
 
@@ -92,7 +92,7 @@ begin_sample(RequestTime *t)
 	t->delegated = false;
 	t->share = share;
 	t->began_ns = clock_mono_ns();
-	draw(t->began_ns);
+	draw_sample_gap(t->began_ns);
 }
 
 void

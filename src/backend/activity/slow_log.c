@@ -70,7 +70,7 @@ raise_to(_Atomic uint64_t *word, uint64_t value)
 
 /* Forgets the entries beyond slow_log_length. They stay forgotten if that setting is raised later. */
 static void
-trim(void)
+trim_entries(void)
 {
 	uint64_t next = atomic_load(&shared->next_id), length = (uint64_t) config.slow_log_length;
 
@@ -120,7 +120,7 @@ slow_log_add(SlowEntry *e)
 	p = &shared->slots[e->id % SLOW_LOG_MAX];
 	memcpy(&p->entry, e, sizeof *e);
 	p->checksum = hash64(e, sizeof *e, shared->seed);
-	trim();
+	trim_entries();
 }
 
 Status
@@ -128,7 +128,7 @@ slow_log_read(size_t most, SlowEntryArray *entries)
 {
 	uint64_t id = atomic_load(&shared->next_id);
 
-	trim();
+	trim_entries();
 	for (uint64_t first = atomic_load(&shared->first_id); id > first && most > 0; id--) {
 		Slot p;
 

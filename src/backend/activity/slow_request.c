@@ -153,8 +153,8 @@ is_of_dump(const RequestSummary *summary, const Identity *who)
 
 /* Adds the lap to the slow log and to the latency events, if it is long enough. It ended `ago` ticks ago. */
 static void
-record(const RequestSummary *summary, const Lap *lap, uint32_t requests, const Identity *who, Trace *trace,
-	   uint64_t ago)
+record_if_slow(const RequestSummary *summary, const Lap *lap, uint32_t requests, const Identity *who,
+			   Trace *trace, uint64_t ago)
 {
 	uint64_t us = ticks_to_us(lap_total(lap));
 	SlowEntry e;
@@ -188,7 +188,7 @@ record(const RequestSummary *summary, const Lap *lap, uint32_t requests, const I
 void
 slow_record_lap(const RequestSummary *summary, const Lap *lap, const Identity *who, Trace *trace)
 {
-	record(summary, lap, 1, who, trace, 0);
+	record_if_slow(summary, lap, 1, who, trace, 0);
 }
 
 /* Take the waits that belong to earlier requests out of the lap. */
@@ -240,11 +240,11 @@ slow_end_lap(const SlowBatch *batch, const RequestSummary *summary, uint32_t req
 	if (shared && leaves)
 		keep_for_later(&batch->first, &earlier, batch->waiting, identity(), &my_client->trace);
 	else if (shared)
-		record(&batch->first, &earlier, batch->waiting, identity(), &my_client->trace, 0);
+		record_if_slow(&batch->first, &earlier, batch->waiting, identity(), &my_client->trace, 0);
 	if (summary != NULL && leaves && !shared)
 		keep_for_later(summary, &lap, requests, identity(), &my_client->trace);
 	else if (summary != NULL)
-		record(summary, &lap, requests, identity(), &my_client->trace, 0);
+		record_if_slow(summary, &lap, requests, identity(), &my_client->trace, 0);
 	shares.own = lap_total(&lap);
 	shares.earlier = lap_total(&earlier);
 	return shares;
@@ -289,7 +289,7 @@ slow_answers_sent(void)
 		return;
 	left.lap.ticks[SPENT_SYNC] += ticks_between(left.since, sent);
 	if (lap_total(&left.lap) >= atomic_load(slow_limit))
-		record(&left.summary, &left.lap, left.requests, &left.who, &left.trace,
-			   ticks_between(sent > left.since ? sent : left.since, ticks_now()));
+		record_if_slow(&left.summary, &left.lap, left.requests, &left.who, &left.trace,
+					   ticks_between(sent > left.since ? sent : left.since, ticks_now()));
 	left.requests = 0;
 }

@@ -280,7 +280,7 @@ wait_compared(Lsn lsn, uint32_t generation, uint64_t deadline_ns, Buf *out)
 
 /* Has all nodes compare their contents, and waits for the verdict. */
 static Status
-compare(const ReplRequest *q, int timeout_ms, Buf *out)
+compare_nodes(const ReplRequest *q, int timeout_ms, Buf *out)
 {
 	uint64_t deadline_ns = clock_mono_ns() + (uint64_t) timeout_ms * 1000000;
 	uint32_t generation = wal_generation();
@@ -298,7 +298,7 @@ compare(const ReplRequest *q, int timeout_ms, Buf *out)
 }
 
 static Status
-change(const ReplRequest *q, int timeout_ms, Buf *out)
+change_members(const ReplRequest *q, int timeout_ms, Buf *out)
 {
 	Status st;
 
@@ -310,7 +310,7 @@ change(const ReplRequest *q, int timeout_ms, Buf *out)
 	if (q->action == REPL_CHECK && config.peer_port == 0 && !q->dry_run)
 		return hash_alone(timeout_ms, out);
 	if (q->action == REPL_CHECK && !q->dry_run)
-		return compare(q, timeout_ms, out);
+		return compare_nodes(q, timeout_ms, out);
 	st = replstate_request(q, timeout_ms, out);
 	if (st == ST_TIMEOUT && !q->dry_run)
 		return ST_OUTCOME_UNKNOWN; /* The worker continues, but TIMEOUT would promise that nothing was done. */
@@ -327,7 +327,7 @@ op_cluster_change(const ReplRequest *q, int timeout_ms, Buf *out)
 		[REPL_REPAIR] = "cluster repair",   [REPL_UPGRADE] = "cluster upgrade",
 		[REPL_DEMOTE] = "cluster demote",   [REPL_ADD_STANDBY] = "cluster add --standby"
 	};
-	Status st = change(q, timeout_ms, out);
+	Status st = change_members(q, timeout_ms, out);
 
 	if (!q->dry_run && st != ST_NOT_LEADER)
 		audit(words[q->action], slice_str(q->name), st);

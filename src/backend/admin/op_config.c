@@ -103,7 +103,7 @@ warn_if_overridden(const char *name)
 }
 
 static Status
-set(const char *name, const char *value)
+set_setting(const char *name, const char *value)
 {
 	Status st;
 
@@ -131,7 +131,7 @@ Status
 op_config_set(const char *name, const char *value)
 {
 	char change[64 + CONFIG_TEXT_MAX];
-	Status st = set(name, value);
+	Status st = set_setting(name, value);
 
 	snprintf(change, sizeof change, value != NULL ? "%s=%s" : "%s", name, value);
 	audit(value != NULL ? "config set" : "config reset", slice_str(change), st);

@@ -18,7 +18,7 @@
 #define REACH_KEPT_NS (10000 * MS_NS)
 
 static const char *
-running(const ReplView *v)
+check_running(const ReplView *v)
 {
 	(void) v;
 	return child_stop || child_retire || atomic_load(&nodestate()->phase) == NODE_STOPPING
@@ -38,7 +38,7 @@ health_unreachable_port(const ReplView *v)
 }
 
 static const char *
-leader(const ReplView *v)
+check_leader(const ReplView *v)
 {
 	if (v->leader == 0)
 		return "no leader is known";
@@ -52,7 +52,7 @@ leader(const ReplView *v)
 }
 
 static const char *
-data(const ReplView *v)
+check_data(const ReplView *v)
 {
 	if (shard_number() != 0 && (shards_is_copy() || claim_serves() != ST_OK))
 		return "this node is a copy of a shard whose original may be running, or has lost its data";
@@ -71,7 +71,7 @@ data(const ReplView *v)
 }
 
 static const char *
-space(const ReplView *v)
+check_space(const ReplView *v)
 {
 	(void) v;
 	if (kvstore_metadata_is_full())
@@ -85,9 +85,10 @@ op_health(HealthCheck out[HEALTH_CHECKS])
 	static const struct {
 		const char *name;
 		const char *(*trouble)(const ReplView *v);
-	} checks[HEALTH_CHECKS] = {
-		{ "running", running }, { "leader", leader }, { "data", data }, { "space", space }
-	};
+	} checks[HEALTH_CHECKS] = { { "running", check_running },
+								{ "leader", check_leader },
+								{ "data", check_data },
+								{ "space", check_space } };
 	ReplView v;
 
 	replstate_view(&v);

@@ -94,7 +94,7 @@ user_unknown(Slice name)
 
 /* Reads the user and the mode, and applies the request to l->now. Sets *gone if that removes an administrator. */
 static Status
-prepare(const UserRequest *q, Look *l, bool *gone)
+prepare_change(const UserRequest *q, Look *l, bool *gone)
 {
 	uint8_t key[USER_KEY_MAX];
 	bool adds = q->action == PROTO_USER_ADD, was;
@@ -130,7 +130,7 @@ try_user(Client *c, const UserRequest *q, Look *l)
 
 	if (q->action == PROTO_USER_ADD && shard_number() != 0)
 		KV_TRY(map_may_have_users());
-	KV_TRY(prepare(q, l, &gone));
+	KV_TRY(prepare_change(q, l, &gone));
 	/* An older release or a failed deletion may have left leases under this name. */
 	if (q->action == PROTO_USER_ADD)
 		KV_TRY(lease_disown(wal_generation(), q->name, q->timeout_ms));
@@ -214,7 +214,7 @@ do_user(Client *c, const UserRequest *q, Buf *out)
 }
 
 static Status
-describe(void *arg, Slice key, Slice value, uint64_t version)
+describe_stored_user(void *arg, Slice key, Slice value, uint64_t version)
 {
 	static User u;
 	char name[SCRAM_USER_MAX + 1] = "";
@@ -240,7 +240,7 @@ show_user(const UserRequest *q, Buf *out)
 	if (st == ST_OK && s.version == 0)
 		st = user_unknown(q->name);
 	if (st == ST_OK)
-		st = describe(out, slice_buf(&s.key), slice_buf(&s.value), s.version);
+		st = describe_stored_user(out, slice_buf(&s.key), slice_buf(&s.value), s.version);
 	if (st == ST_OK)
 		st = user_decode(slice_buf(&s.value), &u);
 	if (st == ST_OK && u.passwords > 0)
@@ -257,7 +257,7 @@ show_user(const UserRequest *q, Buf *out)
 /* ---- the command ------------------------------------------------------------------- */
 
 static bool
-reads(const UserRequest *q)
+only_reads(const UserRequest *q)
 {
 	return q->action == PROTO_USER_LIST || q->action == PROTO_USER_SHOW || q->action == PROTO_USER_TOKENS ||
 		   (q->action == PROTO_USER_MODE && q->changes.len == 0);
@@ -303,7 +303,7 @@ do_action(Client *c, const UserRequest *q, Buf *out)
 {
 	switch (q->action) {
 	case PROTO_USER_LIST:
-		return stored_list(USER_TAG, q->changes, describe, out);
+		return stored_list(USER_TAG, q->changes, describe_stored_user, out);
 	case PROTO_USER_SHOW:
 		return show_user(q, out);
 	case PROTO_USER_ADD:
@@ -344,7 +344,7 @@ describe_changes(const UserRequest *q, Buf *out)
 
 /* Writes the change and its result to the audit log. Returns `st`, with its message unchanged. */
 static Status
-note_change(const UserRequest *q, Status st)
+audit_change(const UserRequest *q, Status st)
 {
 	static const char *const words[] = {
 		[PROTO_USER_ADD] = "user add",        [PROTO_USER_CHANGE] = "user change",
@@ -401,7 +401,7 @@ op_user(Client *c, const UserRequest *request, Buf *out)
 	Status st;
 
 	/* A new leader first has to apply all earlier changes. */
-	if (!reads(q)) {
+	if (!only_reads(q)) {
 		if (!replstate_may_lead())
 			return replstate_not_leader();
 		KV_TRY(kvstore_wait_gate(wal_generation(), q->timeout_ms));
@@ -410,15 +410,15 @@ op_user(Client *c, const UserRequest *request, Buf *out)
 	}
 	permissions_refresh();
 	KV_TRY(find_name(q));
-	if (!reads(q) && !kvstore_level_allows(LEVEL_CHECKS))
+	if (!only_reads(q) && !kvstore_level_allows(LEVEL_CHECKS))
 		return kvstore_level_refuse(ST_BUSY, "users need", LEVEL_CHECKS);
 	KV_TRY(shards_check_directory());
 	KV_TRY(check_right(q));
-	if (!reads(q) && (st = shards_take_shared_change(q->timeout_ms)) != ST_OK) {
+	if (!only_reads(q) && (st = shards_take_shared_change(q->timeout_ms)) != ST_OK) {
 		(void) !permissions_change_own(false);
 		return st;
 	}
 	st = do_action(c, q, out);
 	(void) !permissions_change_own(false);
-	return reads(q) ? st : note_change(q, st);
+	return only_reads(q) ? st : audit_change(q, st);
 }

@@ -126,7 +126,7 @@ typedef struct Leaving {
 } Leaving;
 
 static Status
-leave(void *arg, Slice key, Slice value, uint64_t version)
+remove_from_group(void *arg, Slice key, Slice value, uint64_t version)
 {
 	static User u;
 	Leaving *l = arg;
@@ -143,7 +143,7 @@ Status
 group_drop(Change *ch, Slice name)
 {
 	Leaving l = { .ch = ch, .group = name };
-	Status st = stored_each(USER_TAG, leave, &l);
+	Status st = stored_each(USER_TAG, remove_from_group, &l);
 
 	buf_free(&l.value);
 	return st;

@@ -19,7 +19,7 @@ typedef struct OwnedSessions {
 
 /* An EachStored that collects the ids of the owner's sessions. It skips other system keys that have the same tag. */
 static Status
-note_session(void *arg, Slice key, Slice value, uint64_t version)
+collect_session(void *arg, Slice key, Slice value, uint64_t version)
 {
 	OwnedSessions *found = arg;
 	uint64_t id;
@@ -50,7 +50,7 @@ Status
 sessions_drop(Slice name, int timeout_ms)
 {
 	OwnedSessions found = { .owner = name };
-	Status st = stored_each(SESSION_TAG, note_session, &found);
+	Status st = stored_each(SESSION_TAG, collect_session, &found);
 	const uint64_t *ids = found.ids.items;
 	size_t n = ARRAY_COUNT(found.ids);
 

@@ -108,7 +108,7 @@ change_add(Change *ch, OpKind kind, Slice key, Slice value, uint64_t version)
  * users and limits (shard/shared_version.h).
  */
 static Status
-note_time(Change *ch)
+write_change_time(Change *ch)
 {
 	uint8_t now[8];
 	uint64_t ms;
@@ -128,7 +128,7 @@ change_end(Change *ch)
 	WriteOutcome out = { 0 };
 	bool deletes_only = ch->c->run.next.deletes_only;
 
-	KV_TRY(note_time(ch));
+	KV_TRY(write_change_time(ch));
 	/* The write of the time must not keep a full disk from taking the change. */
 	ch->c->run.next.deletes_only = deletes_only;
 	/* Replicate at once, because followers check logins and permissions on their own (rule C17). */

@@ -110,7 +110,7 @@ admission_shmem_init(void *mem, int slots)
 }
 
 static Slot *
-my(void)
+my_admission_slot(void)
 {
 	return &shared->slot[my_slot_no];
 }
@@ -136,7 +136,7 @@ admission_share(void)
 
 /* Returns the limit on connections of the client's kind, which is pooled or with a backend of its own. */
 static int64_t
-room(void)
+connection_limit(void)
 {
 	return my_client->pooled ? config.max_connections : config.max_backends;
 }
@@ -151,7 +151,7 @@ slot_is_wanted(uint64_t now_ns)
 
 /* Counts an event. Returns the number of events that a log line is to report now, or 0 if it is too early for one. */
 static uint64_t
-throttle(Throttle *t, uint64_t interval_ns)
+throttle_log(Throttle *t, uint64_t interval_ns)
 {
 	uint64_t before = atomic_load(&t->written_ns), now = clock_mono_ns();
 
@@ -165,7 +165,7 @@ throttle(Throttle *t, uint64_t interval_ns)
 void
 login_log_refusal(const char *why)
 {
-	uint64_t n = throttle(&shared->refusals, LOG_NS);
+	uint64_t n = throttle_log(&shared->refusals, LOG_NS);
 
 	count_refused_connection();
 	if (n > 0)
@@ -176,7 +176,7 @@ login_log_refusal(const char *why)
 void
 login_audit_missing(void)
 {
-	uint64_t n = config.audit_log[0] != '\0' ? throttle(&shared->missing_logins, AUDIT_NS) : 0;
+	uint64_t n = config.audit_log[0] != '\0' ? throttle_log(&shared->missing_logins, AUDIT_NS) : 0;
 
 	if (n > 0)
 		audit_times("refused", slice_of(NULL, 0), n, ST_LOGIN_NEEDED);
@@ -217,8 +217,8 @@ count_as(uint64_t door, uint64_t address)
 static bool
 share_has_room(void)
 {
-	return seats_at_most(TALLY_DOOR, tally_of(WAITS_IN_SHARE)) < share_of(room()) &&
-		   seats_at_most(TALLY_ADDRESS, tally_of(my_client->door.address)) < share_of(room()) / 2;
+	return seats_at_most(TALLY_DOOR, tally_of(WAITS_IN_SHARE)) < share_of(connection_limit()) &&
+		   seats_at_most(TALLY_ADDRESS, tally_of(my_client->door.address)) < share_of(connection_limit()) / 2;
 }
 
 /* Counts the client in the share of unauthenticated clients. If that is full, counts it beyond and returns false. */
@@ -251,7 +251,7 @@ older_has_just_passed(uint64_t now_ns)
 
 /* Stores a time in this backend's slot, unless the client is pooled. An unchanged value is not written again. */
 static void
-note_in_slot(_Atomic uint64_t *word, uint64_t ns)
+store_in_slot(_Atomic uint64_t *word, uint64_t ns)
 {
 	if (!my_client->pooled && atomic_load_explicit(word, memory_order_relaxed) != ns)
 		atomic_store(word, ns);
@@ -262,7 +262,7 @@ set_provisional(bool provisional)
 {
 	my_client->door.provisional = provisional;
 	my_client->door.watched = provisional || my_client->door.needs_login;
-	note_in_slot(&my()->checked_ns, provisional ? clock_mono_ns() : 0);
+	store_in_slot(&my_admission_slot()->checked_ns, provisional ? clock_mono_ns() : 0);
 }
 
 static void
@@ -285,8 +285,8 @@ require_login(void)
 	d->in_burst = seats_at_most(TALLY_DOOR, tally_of(WAITS_IN_SHARE)) >= LOGIN_BURST_CLIENTS;
 	beyond_share = !enter_share();
 	d->in_burst |= beyond_share;
-	note_in_slot(&my()->since_ns, d->since_ns);
-	note_in_slot(&my()->passed_ns, 0);
+	store_in_slot(&my_admission_slot()->since_ns, d->since_ns);
+	store_in_slot(&my_admission_slot()->passed_ns, 0);
 	set_provisional(d->reserved || beyond_share);
 }
 
@@ -294,9 +294,9 @@ void
 login_leave(void)
 {
 	count_as(0, 0);
-	note_in_slot(&my()->checked_ns, 0);
-	if (atomic_load(&my()->reserved))
-		atomic_store(&my()->reserved, false);
+	store_in_slot(&my_admission_slot()->checked_ns, 0);
+	if (atomic_load(&my_admission_slot()->reserved))
+		atomic_store(&my_admission_slot()->reserved, false);
 	my_client->door = (LoginDoor){ 0 };
 }
 
@@ -309,7 +309,7 @@ login_enter(bool reserved)
 	if (reserved) {
 		start_clock();
 		set_provisional(true);
-		atomic_store(&my()->reserved, !my_client->pooled);
+		atomic_store(&my_admission_slot()->reserved, !my_client->pooled);
 	}
 	if (users_ask_login(identity()))
 		require_login();
@@ -330,7 +330,7 @@ login_pass(void)
 	if (!d->needs_login)
 		return;
 	count_as(0, 0);
-	note_in_slot(&my()->passed_ns, clock_mono_ns());
+	store_in_slot(&my_admission_slot()->passed_ns, clock_mono_ns());
 	admission_note_progress();
 	d->needs_login = d->listens = false;
 	set_provisional(d->reserved);
@@ -343,7 +343,7 @@ login_listens(void)
 		return;
 	if (!my_client->door.listens) {
 		seats_sweep();
-		if (seats_at_most(TALLY_DOOR, tally_of(WAITS_LISTENING)) >= room() / LISTENERS_PART)
+		if (seats_at_most(TALLY_DOOR, tally_of(WAITS_LISTENING)) >= connection_limit() / LISTENERS_PART)
 			return;
 		count_as(tally_of(WAITS_LISTENING), 0);
 		my_client->door.listens = true;
@@ -370,7 +370,7 @@ login_review(bool keeps_reserved)
 
 /* Logs the failure that was just made. */
 static Status
-logged(Status st)
+log_failure(Status st)
 {
 	login_log_refusal(status_detail());
 	return st;
@@ -381,9 +381,10 @@ login_no_slot(void)
 {
 	ConnectionLimit limit = pool_limit_reached();
 
-	return logged(status_fail(ST_TOO_MANY_CONNECTIONS,
-							  "all %d connections are in use (%s); the last ones are kept for administration",
-							  limit.most, limit.setting));
+	return log_failure(
+		status_fail(ST_TOO_MANY_CONNECTIONS,
+					"all %d connections are in use (%s); the last ones are kept for administration",
+					limit.most, limit.setting));
 }
 
 static Status
@@ -391,11 +392,12 @@ refuse_provisional(void)
 {
 	if (my_client->door.reserved)
 		return login_no_slot();
-	return logged(status_fail(ST_TOO_MANY_CONNECTIONS,
-							  "too many connections have not logged in: at most %d may wait, %d from one "
-							  "address (an eighth of %s). Log in right after connecting",
-							  share_of(room()), share_of(room()) / 2,
-							  my_client->pooled ? "max_connections" : "max_backends"));
+	return log_failure(
+		status_fail(ST_TOO_MANY_CONNECTIONS,
+					"too many connections have not logged in: at most %d may wait, %d from one "
+					"address (an eighth of %s). Log in right after connecting",
+					share_of(connection_limit()), share_of(connection_limit()) / 2,
+					my_client->pooled ? "max_connections" : "max_backends"));
 }
 
 static Status
@@ -406,7 +408,7 @@ check_provisional(uint64_t now_ns)
 	bool wanted = slot_is_wanted(now_ns) && waited_ns > (d->heard ? HEARD_WANTED_NS : SILENT_WANTED_NS);
 	bool is_silent = !d->heard && waited_ns >= SILENT_NS && (!my_client->pooled || d->reserved);
 
-	note_in_slot(&my()->checked_ns, now_ns);
+	store_in_slot(&my_admission_slot()->checked_ns, now_ns);
 	if (++d->looks < LOOKS_MIN || (!wanted && !is_silent))
 		return ST_OK;
 	if (!d->reserved && enter_share()) {
@@ -449,7 +451,7 @@ login_in_time(void)
 bool
 admission_ends_wait(uint64_t since_ns, uint64_t now_ns)
 {
-	note_in_slot(&my()->checked_ns, now_ns);
+	store_in_slot(&my_admission_slot()->checked_ns, now_ns);
 	if (slot_is_wanted(now_ns) && now_ns - since_ns > HEARD_WANTED_NS)
 		return true;
 	return my_client->door.needs_login

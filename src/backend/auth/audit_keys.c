@@ -181,7 +181,7 @@ audit_keys_told(void)
 /* ---- what is audited -------------------------------------------------------- */
 
 static void
-note_key(const char *action, Slice internal, Status st)
+audit_key_access(const char *action, Slice internal, Status st)
 {
 	char why[STATUS_DETAIL_MAX];
 
@@ -200,12 +200,12 @@ note_key(const char *action, Slice internal, Status st)
 void
 audit_key_read(Slice internal, Status st)
 {
-	note_key("read key", internal, st);
+	audit_key_access("read key", internal, st);
 }
 
 /* Does the range contain keys that begin with `prefix`? */
 static bool
-meets(Slice prefix, Slice start, Slice end, bool unbounded)
+range_meets_prefix(Slice prefix, Slice start, Slice end, bool unbounded)
 {
 	return (unbounded || slice_cmp(prefix, end) < 0) &&
 		   (slice_cmp(start, prefix) <= 0 || slice_has_prefix(start, prefix));
@@ -213,7 +213,7 @@ meets(Slice prefix, Slice start, Slice end, bool unbounded)
 
 /* Audits the access once for each prefix that the range overlaps, so that a wider range cannot hide an access. */
 static void
-note_range(const char *action, Slice start, Slice end, bool unbounded, Status st)
+audit_range_access(const char *action, Slice start, Slice end, bool unbounded, Status st)
 {
 	char why[STATUS_DETAIL_MAX];
 
@@ -222,7 +222,7 @@ note_range(const char *action, Slice start, Slice end, bool unbounded, Status st
 	snprintf(why, sizeof why, "%s", status_detail());
 	look_at_setting();
 	for (int i = 0; i < prefixes.n; i++)
-		if (meets(prefix_at(i), start, end, unbounded))
+		if (range_meets_prefix(prefix_at(i), start, end, unbounded))
 			audit_access(action, i, st);
 	(void) status_fail(st, "%s", why);
 }
@@ -232,7 +232,8 @@ audit_range(const char *action, const KeyRange *range, Status st)
 {
 	bool all = range->unbounded || (range->sort_keys && shard_is_hashed());
 
-	note_range(action, all && range->sort_keys ? slice_of(NULL, 0) : range->start, range->end, all, st);
+	audit_range_access(action, all && range->sort_keys ? slice_of(NULL, 0) : range->start, range->end, all,
+					   st);
 }
 
 /* A library (doc/dev/formats-ops.md) runs with each caller's permissions, so its changes are always audited. */
@@ -248,7 +249,7 @@ audit_expect_system_write(Slice internal)
  * change that has met a conflict is tried again, and audited then.
  */
 static void
-note_library(const Op *op, Status st)
+audit_library_change(const Op *op, Status st)
 {
 	Slice name = slice_of(op->key.data + 2, op->key.len - 2);
 
@@ -272,9 +273,9 @@ audit_op(const Op *op, Status st)
 	if (is_parts_keyspace(op->key.data[0]))
 		return;
 	if (key_is_library(op->key))
-		note_library(op, st);
+		audit_library_change(op, st);
 	else if (op->kind == OP_DELETE_RANGE && op->key.data[0] != KEYSPACE_SYSTEM)
-		note_range("delete range", names.start, names.end, names.end.len == 0, st);
+		audit_range_access("delete range", names.start, names.end, names.end.len == 0, st);
 	else if ((size_t) op->kind < sizeof actions / sizeof *actions && actions[op->kind] != NULL)
-		note_key(actions[op->kind], op->key, st);
+		audit_key_access(actions[op->kind], op->key, st);
 }

@@ -59,7 +59,7 @@ by_text(const void *a, const void *b)
 
 /* Merges the sorted prefixes that have the same text, and returns how many are left. */
 static int32_t
-unite(Prefix *all, size_t n)
+merge_equal_prefixes(Prefix *all, size_t n)
 {
 	int32_t kept = 0;
 
@@ -76,7 +76,7 @@ unite(Prefix *all, size_t n)
  * with the same start is empty, and is replaced.
  */
 static Status
-begin(Grants *g, size_t at, size_t len, int32_t prefix)
+begin_range(Grants *g, size_t at, size_t len, int32_t prefix)
 {
 	const Prefix *all = g->prefixes.items;
 	GrantRange new = { .at = at, .len = len, .prefix = prefix }, *last;
@@ -95,7 +95,7 @@ begin(Grants *g, size_t at, size_t len, int32_t prefix)
 
 /* Begins a range after the last key with prefix `p`, in which the enclosing prefix decides again. */
 static Status
-end(Grants *g, const Prefix *p)
+begin_after_prefix(Grants *g, const Prefix *p)
 {
 	Buf behind = { 0 };
 	bool last;
@@ -105,29 +105,29 @@ end(Grants *g, const Prefix *p)
 	if (st == ST_OK && !last)
 		st = buf_append_slice(&g->texts, slice_buf(&behind));
 	if (st == ST_OK && !last)
-		st = begin(g, at, behind.len, p->around);
+		st = begin_range(g, at, behind.len, p->around);
 	buf_free(&behind);
 	return st;
 }
 
 static Status
-cut(Grants *g, Prefix *all, int32_t n)
+cut_into_ranges(Grants *g, Prefix *all, int32_t n)
 {
 	int32_t open = -1;
 
-	KV_TRY(begin(g, 0, 0, -1));
+	KV_TRY(begin_range(g, 0, 0, -1));
 	for (int32_t i = 0; i <= n; i++) {
 		while (open >= 0 &&
 			   (i == n || !slice_has_prefix(slice_of(g->texts.data + all[i].at, all[i].len),
 											slice_of(g->texts.data + all[open].at, all[open].len)))) {
-			KV_TRY(end(g, &all[open]));
+			KV_TRY(begin_after_prefix(g, &all[open]));
 			open = all[open].around;
 		}
 		if (i == n)
 			break;
 		all[i].around = open;
 		open = i;
-		KV_TRY(begin(g, all[i].at, all[i].len, i));
+		KV_TRY(begin_range(g, all[i].at, all[i].len, i));
 	}
 	return ST_OK;
 }
@@ -144,7 +144,7 @@ grants_settle(Grants *g)
 		return ST_OK;
 	sorted = g->texts.data;
 	qsort(all, n, sizeof *all, by_text);
-	st = cut(g, all, unite(all, n));
+	st = cut_into_ranges(g, all, merge_equal_prefixes(all, n));
 	if (st != ST_OK)
 		grants_clear(g);
 	return st;

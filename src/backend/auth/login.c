@@ -122,7 +122,7 @@ login_abandon(void)
  * guess keeps its permit meanwhile.
  */
 static Status
-fail(const char *user)
+fail_login(const char *user)
 {
 	Login *l = &my_client->login;
 	bool is_new_guess = login_note_failure(l->credentials);
@@ -153,18 +153,18 @@ begin_attempt(const char *user, uint64_t credentials)
 		st = login_acquire_permit();
 	else if (login_delayed_until() != 0 || (st = login_try_permit()) == ST_BUSY)
 		return status_fail(ST_BUSY, "other logins are being checked");
-	return st == ST_LOGIN_FAILED ? fail(user) : st;
+	return st == ST_LOGIN_FAILED ? fail_login(user) : st;
 }
 
 /* Logs the client in after its password or token was right, unless the user's restrictions refuse it. */
 static Status
-admit(const char *user, Credential credential)
+admit_user(const char *user, Credential credential)
 {
 	Status st = users_admit(user, credential, identity());
 
 	if (st == ST_LOGIN_FAILED || st == ST_DENIED) {
 		elog(LOG_LEVEL_LOG, "a login was refused although the password was right: %s", status_detail());
-		return fail(user);
+		return fail_login(user);
 	}
 	if (st == ST_TOO_MANY_CONNECTIONS)
 		audit_login(user, st);
@@ -229,9 +229,9 @@ check_proof(LoginScram *scram, Slice text, Buf *out)
 	credential = credential_of(user, &scram->user.keys[scram->server.matched]);
 	scram_end();
 	if (st == ST_LOGIN_FAILED)
-		st = fail(user);
+		st = fail_login(user);
 	else if (st == ST_OK)
-		st = admit(user, credential);
+		st = admit_user(user, credential);
 	secret_wipe(user, sizeof user);
 	if (st != ST_OK)
 		/* Only an admitted client gets the server's proof. */
@@ -316,7 +316,7 @@ check_password(const char *name, Slice password)
 	Status st;
 
 	if (name[0] == '\0')
-		return fail("");
+		return fail_login("");
 	KV_TRY(users_login(name, &u));
 	st = find_key(password, &u, &key);
 	if (key >= 0)
@@ -325,7 +325,7 @@ check_password(const char *name, Slice password)
 	secret_wipe(&u, sizeof u);
 	KV_TRY(st);
 	stop_point("password");
-	return key >= 0 ? admit(name, credential) : fail(name);
+	return key >= 0 ? admit_user(name, credential) : fail_login(name);
 }
 
 Status
@@ -429,9 +429,9 @@ check_token(Slice token)
 	sha256_end(&h, credential.id);
 	st = users_of_token(credential.id, name);
 	if (st == ST_NOT_FOUND)
-		return fail(name);
+		return fail_login(name);
 	KV_TRY(st);
-	return admit(name, credential);
+	return admit_user(name, credential);
 }
 
 Status
@@ -536,7 +536,7 @@ check_signed_token(const char *name, Slice token)
 			credential = credential_of(name, &u.keys[i]);
 	}
 	secret_wipe(&u, sizeof u);
-	return credential.kind != LOGIN_NONE ? admit(name, credential) : fail(name);
+	return credential.kind != LOGIN_NONE ? admit_user(name, credential) : fail_login(name);
 }
 
 Status

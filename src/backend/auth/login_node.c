@@ -41,7 +41,7 @@ tell_who(Buf *out)
 
 /* Step 1 of a node's login: the other node names itself and proves the secret. The answer has this node's proof. */
 static Status
-ask(NodeLogin *n, const uint8_t *p, Buf *out)
+exchange_proofs(NodeLogin *n, const uint8_t *p, Buf *out)
 {
 	const Control *control = kvstore_control();
 	uint8_t said[PROTO_AUTH_SAID], answer[NODE_PROOF_ANSWER_SIZE];
@@ -104,7 +104,7 @@ restrict_to(const Identity *client)
  * that client were connected here.
  */
 static Status
-speak(const NodeLogin *n, Slice rest)
+assume_client_identity(const NodeLogin *n, Slice rest)
 {
 	Identity client = { .tls = false };
 	Slice name = rest.len > IDENTITY_HEAD ? slice_of(rest.data + IDENTITY_HEAD, rest.len - IDENTITY_HEAD)
@@ -155,7 +155,7 @@ login_node(Client *c, NodeLogin *n, Slice request, Buf *out)
 	if (step == 0 && rest.len == 0)
 		return tell_who(out);
 	if (step == 3)
-		return speak(n, rest);
+		return assume_client_identity(n, rest);
 	if (step == CUTOFF_AUTH_STEP &&
 		(rest.len == 0 || rest.len == sizeof(uint64_t) || rest.len == sizeof(uint64_t) + TRACE_BYTES))
 		return set_cutoff(rest, out);
@@ -164,7 +164,7 @@ login_node(Client *c, NodeLogin *n, Slice request, Buf *out)
 		return status_fail(ST_FOREIGN, "this node takes the secret only over TLS, and with a certificate if "
 									   "its peer_tls says so: compare peer_tls or KVD_PEER_TLS with that");
 	if (step == 1 && request.len == NODE_PROOF_ASK_SIZE)
-		return ask(n, rest.data, out);
+		return exchange_proofs(n, rest.data, out);
 	if (step != 2 || request.len != NODE_PROOF_READ_SIZE || !asked)
 		return status_fail(ST_BAD_REQUEST, "a node authenticates in two steps");
 	n->proved = secret_equal(rest.data, n->proof, SECRET_PROOF);

@@ -43,7 +43,7 @@ unsigned permissions_reloads;
 
 /* Drops the cached permissions. Nothing is allowed until they have been read again. */
 static void
-clear(Permissions *r)
+clear_permissions(Permissions *r)
 {
 	free(r->why);
 	grants_clear(&r->grants);
@@ -61,7 +61,7 @@ clear(Permissions *r)
 }
 
 static Status
-refusal(void)
+stored_refusal(void)
 {
 	const Permissions *r = &my_client->permissions;
 
@@ -151,7 +151,7 @@ read_user(Snapshot *s, const Identity *who, CheckedLogin *login)
 
 /* Builds the client's sorted ranges from its grants, and works out which permissions it has for all keys. */
 static Status
-settle(void)
+build_ranges(void)
 {
 	const GrantRange *r;
 
@@ -168,7 +168,7 @@ static Status
 allow_all(void)
 {
 	my_client->permissions.cluster = PERM_ADMIN;
-	return settle();
+	return build_ranges();
 }
 
 /*
@@ -183,7 +183,7 @@ allow_at_gateway(const Identity *who)
 		return allow_all();
 	KV_TRY(grants_add(&my_client->permissions.grants, slice_str(""), PERM_READ_WRITE, true));
 	my_client->permissions.cluster = PERM_SCRIPT;
-	return settle();
+	return build_ranges();
 }
 
 /*
@@ -221,7 +221,7 @@ read_permissions(const Identity *who)
 	st = read_user(&s, who, &login);
 	kvstore_end_read();
 	buf_free(&login.stored);
-	return st == ST_OK ? settle() : st;
+	return st == ST_OK ? build_ranges() : st;
 }
 
 static void
@@ -243,14 +243,14 @@ read_again(Permissions *r, uint64_t number)
 	bool is_applied;
 	Status st = users_await_change(number, &is_applied);
 
-	clear(r);
+	clear_permissions(r);
 	r->since = 0;
 	r->account = share_account();
 	wait_charge_to(r->account);
 	if (st == ST_OK)
 		st = read_permissions(identity());
 	if (st != ST_OK) {
-		clear(r);
+		clear_permissions(r);
 		r->why = strdup(status_detail());
 	}
 	r->refused = st;
@@ -280,7 +280,7 @@ permissions_renew(void)
 void
 permissions_forget(void)
 {
-	clear(&my_client->permissions);
+	clear_permissions(&my_client->permissions);
 }
 
 void
@@ -314,14 +314,14 @@ Status
 permissions_login_valid(void)
 {
 	permissions_refresh();
-	return !PERMISSIONS_ARE_CHECKED || my_client->permissions.refused == ST_OK ? ST_OK : refusal();
+	return !PERMISSIONS_ARE_CHECKED || my_client->permissions.refused == ST_OK ? ST_OK : stored_refusal();
 }
 
 Status
 permissions_change_own(bool may)
 {
 	my_client->permissions.own_user = may && my_client->permissions.refused == ST_OK;
-	return may && my_client->permissions.refused != ST_OK ? refusal() : ST_OK;
+	return may && my_client->permissions.refused != ST_OK ? stored_refusal() : ST_OK;
 }
 
 static bool
@@ -342,7 +342,7 @@ who_is_it(void)
 
 /* Returns the error for an access that `range` does not allow. `range` is NULL if the client has no grants. */
 static Status
-denied(const GrantRange *range, unsigned wanted, const char *what)
+deny_access(const GrantRange *range, unsigned wanted, const char *what)
 {
 	bool granted = range != NULL && range->prefix >= 0;
 	const char *word =
@@ -352,7 +352,7 @@ denied(const GrantRange *range, unsigned wanted, const char *what)
 	Status st;
 
 	if (my_client->permissions.refused != ST_OK)
-		return refusal();
+		return stored_refusal();
 	if (!granted)
 		return status_fail(ST_DENIED, "user %s may not %s %s: no grant has its prefix", who_is_it(), word,
 						   what);
@@ -373,7 +373,7 @@ permissions_check_key(Slice internal, unsigned wanted)
 	const GrantRange *r = grants_find(&my_client->permissions.grants, op_key_given(internal));
 
 	if (r == NULL || (r->permissions & wanted) != wanted)
-		return refusals_about(denied(r, wanted, "this key"), REFUSED_KEY, op_key_given(internal));
+		return refusals_about(deny_access(r, wanted, "this key"), REFUSED_KEY, op_key_given(internal));
 	if (internal.data[0] == KEYSPACE_SYSTEM || shard_is_hashed())
 		return ST_OK;
 	if ((r->permissions & PERM_READ) != 0) {
@@ -427,7 +427,7 @@ permissions_check_name(Slice name, unsigned wanted, const char *what)
 
 	if (r != NULL && (r->permissions & wanted) == wanted)
 		return ST_OK;
-	return refusals_about(denied(r, wanted, what),
+	return refusals_about(deny_access(r, wanted, what),
 						  strcmp(what, "this channel") == 0 ? REFUSED_CHANNEL : REFUSED_KEY, name);
 }
 
@@ -448,10 +448,10 @@ check_span(Slice start, Slice end, bool unbounded, unsigned wanted)
 	size_t n = grants_ranges(&my_client->permissions.grants, &all);
 
 	if (r == NULL)
-		return denied(NULL, wanted, "all of this range");
+		return deny_access(NULL, wanted, "all of this range");
 	do {
 		if ((r->permissions & wanted) != wanted)
-			return denied(r, wanted, "all of this range");
+			return deny_access(r, wanted, "all of this range");
 		r++;
 	} while (r < all + n &&
 			 (unbounded || slice_cmp(grants_start(&my_client->permissions.grants, r), end) < 0));
@@ -583,7 +583,7 @@ permissions_command(Access access, const char *name)
 	if (access == ACCESS_WRITER ? writer : (my_client->permissions.cluster & asks[access].right) != 0)
 		return ST_OK;
 	if (my_client->permissions.refused != ST_OK)
-		return refusal();
+		return stored_refusal();
 	if (access == ACCESS_WRITER)
 		return status_fail(ST_DENIED, "user %s may not write anything (%s)", who_is_it(), name);
 	return refusals_about(status_fail(ST_DENIED, "%s needs the permission %s, which user %s does not have",

@@ -76,7 +76,7 @@ kind_of(const Refusal *r)
 }
 
 static void
-add(Refusal *r, const char *user)
+add_refusal(Refusal *r, const char *user)
 {
 	uint64_t now = clock_wall_ms(), kind;
 	Slot *s;
@@ -111,7 +111,7 @@ refusals_add_denied(void)
 
 	if (checked_text[0] == '\0' || strstr(status_detail(), checked_text) == NULL)
 		set_object(&r, REFUSED_COMMAND, slice_str(status_detail()));
-	add(&r, identity()->user);
+	add_refusal(&r, identity()->user);
 }
 
 void
@@ -120,7 +120,7 @@ refusals_add_login(const char *user)
 	Refusal r;
 
 	set_object(&r, REFUSED_LOGIN, slice_str("AUTH"));
-	add(&r, user);
+	add_refusal(&r, user);
 }
 
 static int

@@ -205,7 +205,7 @@ users_exist(const char *name)
  * same salt, and one of the numbers of rounds that real users have.
  */
 static void
-decoy(const char *name, UserLogin *out)
+make_decoy_login(const char *name, UserLogin *out)
 {
 	uint8_t hash[SHA256_SIZE];
 	Slice piece = slice_str(name);
@@ -230,7 +230,7 @@ users_login(const char *name, UserLogin *out)
 	}
 	KV_TRY(first_auth_has_user());
 	*out = (UserLogin){ 0 };
-	decoy(name, out);
+	make_decoy_login(name, out);
 	st = read_key(user_key(slice_str(name), key), &value);
 	if (st == ST_OK)
 		st = user_decode(slice_buf(&value), &u);

@@ -83,7 +83,7 @@ send_again(Task *t)
 }
 
 static void
-disconnect(void)
+disconnect_leader(void)
 {
 	uint64_t left = leader.dropped + leader.relay.sent;
 
@@ -119,7 +119,7 @@ send_bytes(void)
 	if (!r->open || !has_unsent_bytes())
 		return;
 	if (!relay_send(r)) {
-		disconnect();
+		disconnect_leader();
 	} else if (r->sent >= r->requests.len - r->sent) {
 		memmove(r->requests.data, r->requests.data + r->sent, r->requests.len - r->sent);
 		r->requests.len -= r->sent;
@@ -154,7 +154,7 @@ check_connection(void)
 		leader.drain_ns = loop.now_ns;
 	if (leader.drain_ns != 0 ? leader.unanswered == 0 || loop.now_ns >= leader.drain_ns
 							 : leader.unanswered == 0 && loop.now_ns >= leader.used_ns + IDLE_NS)
-		disconnect();
+		disconnect_leader();
 	return leader.relay.open && leader.drain_ns == 0 && who == RELAY_SAME_LEADER;
 }
 
@@ -349,7 +349,7 @@ forward_failure(void)
  * connections wait for that position, so a node's clients read their own writes.
  */
 static void
-note_passed_back(Lsn applied)
+publish_answered_position(Lsn applied)
 {
 	uint64_t before = atomic_load_explicit(&nodestate()->passed_back, memory_order_relaxed);
 
@@ -370,7 +370,7 @@ pass_back(Task *t, const ForwardAnswer *a)
 		task_fail(t, status_prefix(ST_OUTCOME_UNKNOWN, "the leader's answer is lost"));
 		return;
 	}
-	note_passed_back(a->applied);
+	publish_answered_position(a->applied);
 	snprintf(text, sizeof text, "%.*s", (int) a->text.len, (const char *) a->text.data);
 	snprintf(detail, sizeof detail, "%.*s", (int) a->detail.len, (const char *) a->detail.data);
 	task_finish(
@@ -441,7 +441,7 @@ forward_receive(void)
 		more = relay_heard(r).len > had;
 		leader.asked_ns = more ? 0 : leader.asked_ns;
 		if (!take_answers() || !lives) {
-			disconnect();
+			disconnect_leader();
 			return;
 		}
 		/* After a whole frame, another read would likely find nothing. */

@@ -68,7 +68,7 @@ forward_put_answer(Buf *out, const ForwardAnswer *a)
 }
 
 static Status
-malformed(void)
+malformed_frame(void)
 {
 	return status_fail(ST_PROTOCOL, "a frame of forwarded calls is malformed");
 }
@@ -82,11 +82,11 @@ get_frame(Slice in, uint8_t type, size_t max, ProtoHeader *h, size_t *len)
 		return ST_OK;
 	proto_get_header(in.data, h);
 	if (h->type != type || h->length > max + TEXTS_MAX)
-		return malformed();
+		return malformed_frame();
 	if (in.len - PROTO_HEADER_SIZE < h->length)
 		return ST_OK;
 	*len = PROTO_HEADER_SIZE + (size_t) h->length;
-	return proto_crc_ok(in.data, h) ? ST_OK : malformed();
+	return proto_crc_ok(in.data, h) ? ST_OK : malformed_frame();
 }
 
 Status
@@ -104,7 +104,7 @@ forward_get_request(Slice in, size_t max, ForwardRequest *q, size_t *len)
 	kind = read_u8(&r);
 	flags = read_u8(&r);
 	if (kind < FORWARD_CALL || kind > FORWARD_CUTOFF)
-		return malformed();
+		return malformed_frame();
 	*q = (ForwardRequest){ .id = h.id, .kind = (ForwardKind) kind, .gateway = (flags & 1) != 0 };
 	path_len = read_u16(&r);
 	token_len = read_u16(&r);
@@ -114,7 +114,7 @@ forward_get_request(Slice in, size_t max, ForwardRequest *q, size_t *len)
 	q->path = read_bytes(&r, path_len);
 	q->token = read_bytes(&r, token_len);
 	q->message = read_bytes(&r, reader_left(&r));
-	return reader_ok(&r) ? ST_OK : malformed();
+	return reader_ok(&r) ? ST_OK : malformed_frame();
 }
 
 Status
@@ -136,5 +136,5 @@ forward_get_answer(Slice in, size_t max, ForwardAnswer *a, size_t *len)
 	a->text = read_bytes(&r, text_len);
 	a->detail = read_bytes(&r, detail_len);
 	a->message = read_bytes(&r, reader_left(&r));
-	return reader_ok(&r) && (a->refused || h.status == ST_OK) ? ST_OK : malformed();
+	return reader_ok(&r) && (a->refused || h.status == ST_OK) ? ST_OK : malformed_frame();
 }

@@ -69,7 +69,7 @@ end_at_stop(Task *t)
 }
 
 static void
-review(Task *t, bool leaderless)
+review_task(Task *t, bool leaderless)
 {
 	if (has_passed(t->deadline_ns)) {
 		t->call.cancelled = true;
@@ -113,7 +113,7 @@ review_queue(TaskState state, bool leaderless)
 
 		task_move(t, state);
 		if (!t->finished)
-			review(t, leaderless);
+			review_task(t, leaderless);
 	}
 }
 

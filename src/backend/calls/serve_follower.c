@@ -116,7 +116,7 @@ take_request(Client *c, const ForwardRequest *q)
 }
 
 static Status
-receive(Client *c)
+receive_requests(Client *c)
 {
 	for (;;) {
 		size_t max = my_client->door.needs_login ? CALL_BEFORE_LOGIN_BYTES : CALL_REQUEST_MAX, len;
@@ -166,7 +166,7 @@ send_answers(Client *c, bool *more)
 Status
 calls_serve_follower(Client *c)
 {
-	static const CallTransport transport = { .receive = receive, .send = send_answers };
+	static const CallTransport transport = { .receive = receive_requests, .send = send_answers };
 
 	loop.for_follower = true;
 	return calls_serve(c, &transport);

@@ -29,7 +29,7 @@
 #define STREAM_BYTES ((size_t) 256 << 10)
 
 static void
-recount(size_t *sum, size_t *part, size_t now)
+update_sum(size_t *sum, size_t *part, size_t now)
 {
 	*sum += now - *part;
 	*part = now;
@@ -53,9 +53,9 @@ task_count_bytes(Task *t)
 {
 	size_t whole = t->state == TASK_RECEIVING ? 0 : t->in_whole;
 
-	recount(&loop.unfinished, &t->counted_unfinished, t->in.len - whole);
-	recount(&loop.received, &t->counted_received, whole - t->in_at);
-	recount(&loop.replies, &t->counted_replies, reply_bytes(t));
+	update_sum(&loop.unfinished, &t->counted_unfinished, t->in.len - whole);
+	update_sum(&loop.received, &t->counted_received, whole - t->in_at);
+	update_sum(&loop.replies, &t->counted_replies, reply_bytes(t));
 	keep_replies(t, loop.replies);
 }
 

@@ -101,7 +101,7 @@ reads_look(void)
 }
 
 static Status
-confirm(Task *t, CallRead how, uint32_t generation)
+confirm_read(Task *t, CallRead how, uint32_t generation)
 {
 	bool leads = wal_generation_open(generation);
 	Lsn index;
@@ -178,7 +178,7 @@ call_read(Call *call, CallRead how)
 	bool leads = how != CALL_READ_LOCAL && wal_generation_open(generation);
 
 	op_end_read(c);
-	KV_TRY(how == CALL_READ_LOCAL ? await_passed_back(t) : confirm(t, how, generation));
+	KV_TRY(how == CALL_READ_LOCAL ? await_passed_back(t) : confirm_read(t, how, generation));
 	if (leads && t->commit_arrival != t->arrival)
 		need_confirmed(t);
 	if (leads && kvstore_applied() < t->needs_position)

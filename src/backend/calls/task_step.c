@@ -109,7 +109,7 @@ run_method(Task *t)
 
 /* Acts on the status of a step that has neither suspended nor finished its task. */
 static void
-conclude(Task *t, Status st)
+conclude_step(Task *t, Status st)
 {
 	if (st == ST_NOT_LEADER)
 		task_needs_leader(t);
@@ -147,7 +147,7 @@ task_step(Task *t)
 		(void) task_admit_replies(t, 0);
 	task_count_bytes(t);
 	if (t->state == TASK_RUNNING && !t->finished)
-		conclude(t, st);
+		conclude_step(t, st);
 	if (t->finished && t->state != TASK_WRITING)
 		task_retire(t);
 }

@@ -20,7 +20,7 @@ static const SpentKind kind_of_state[TASK_STATES] = {
  * Describes the task for the slow log or MONITOR. Returns false for an internal task, which has no method of the API.
  */
 static bool
-describe(const Task *t, RequestSummary *summary)
+describe_task(const Task *t, RequestSummary *summary)
 {
 	const CallMethod *m = t->call.method;
 
@@ -33,7 +33,7 @@ describe(const Task *t, RequestSummary *summary)
 }
 
 static void
-charge(Task *t)
+charge_time(Task *t)
 {
 	uint64_t now = ticks_now();
 
@@ -60,10 +60,10 @@ record_if_slow(Task *t)
 
 	if (t->call.method->waits)
 		lap_move(&t->lap, SPENT_OTHER, SPENT_ON_PURPOSE);
-	if (t->answered_ahead && describe(t, &summary))
+	if (t->answered_ahead && describe_task(t, &summary))
 		slow_answer_ahead(&summary, &t->lap, who, &t->trace);
 	else if (lap_total(&t->lap) >= atomic_load_explicit(slow_limit, memory_order_relaxed) &&
-			 describe(t, &summary))
+			 describe_task(t, &summary))
 		slow_record_lap(&summary, &t->lap, who, &t->trace);
 }
 
@@ -72,12 +72,12 @@ task_time_move(Task *t, TaskState next)
 {
 	RequestSummary summary;
 
-	charge(t);
+	charge_time(t);
 	if (next == TASK_DONE && t->state != TASK_DONE && t->unary)
 		record_if_slow(t);
 	if (next != TASK_RUNNING)
 		return;
-	if (!t->shown && t->parent == NULL && monitor_wants() && describe(t, &summary))
+	if (!t->shown && t->parent == NULL && monitor_wants() && describe_task(t, &summary))
 		monitor_show(&summary, NULL, 0, false);
 	t->shown = true;
 	stopwatch.began = t->state_since;

@@ -248,7 +248,7 @@ call_write_record(Call *call, Slice body, uint32_t count)
 }
 
 static void
-complain(const char *complaint)
+log_complaint(const char *complaint)
 {
 	elog(LOG_LEVEL_LOG, "%s: %s", complaint, status_detail());
 }
@@ -281,7 +281,7 @@ call_write_last(Call *call, Op *op, const char *complaint)
 		writes.last_writes++;
 		return;
 	}
-	complain(complaint);
+	log_complaint(complaint);
 	task_free(t);
 }
 
@@ -354,7 +354,7 @@ settle_request(Record *r, size_t i, Status st, const char *detail)
 		outcome.status = op_lease_outcome(c, t->lease_action, outcome.version, &t->call.lease);
 	writes.last_writes -= t->complaint != NULL;
 	if (t->complaint != NULL && outcome.status != ST_OK)
-		complain(t->complaint);
+		log_complaint(t->complaint);
 	task_move(t, TASK_READY);
 	if (t->finished)
 		task_retire(t);
@@ -370,7 +370,7 @@ settle_request(Record *r, size_t i, Status st, const char *detail)
  * The steps of those tasks may seal further records meanwhile.
  */
 static void
-settle(Record *r, Record *previous, Status st)
+settle_record(Record *r, Record *previous, Status st)
 {
 	char detail[STATUS_DETAIL_MAX];
 
@@ -493,7 +493,7 @@ writes_settle(bool give_up)
 	Status st;
 
 	while (writes.first != NULL && is_settled(writes.first, give_up, &st))
-		settle(writes.first, NULL, st);
+		settle_record(writes.first, NULL, st);
 	if (writes.first != NULL && loop.now_ns >= writes.first->since_ns + SLOW_RENEWAL_MS * MS_NS)
 		answer_slow_renewals();
 }
@@ -515,7 +515,7 @@ record_before(const Record *r)
  * the error. Returns false if the insertion has to be tried again later.
  */
 static bool
-insert(Record *r, Record **newest)
+insert_record(Record *r, Record **newest)
 {
 	Status st;
 
@@ -530,7 +530,7 @@ insert(Record *r, Record **newest)
 	if (pending_tag(&r->pending, pending_requests(&r->pending) - 1) == (uintptr_t) writes.blocker)
 		writes_stop_blocking(writes.blocker);
 	if (st != ST_OK) {
-		settle(r, record_before(r), st == ST_BUSY ? ST_TIMEOUT : st);
+		settle_record(r, record_before(r), st == ST_BUSY ? ST_TIMEOUT : st);
 		return true;
 	}
 	r->inserted = true;
@@ -553,7 +553,7 @@ answer_ahead(Record *r)
 		return false;
 	writes.answered = r->pending.record;
 	t->answered_ahead = true;
-	settle(r, NULL, ST_OK);
+	settle_record(r, NULL, ST_OK);
 	return true;
 }
 
@@ -563,7 +563,7 @@ writes_insert(void)
 	Record *newest = NULL;
 
 	writes_seal();
-	while (writes.uninserted != NULL && insert(writes.uninserted, &newest))
+	while (writes.uninserted != NULL && insert_record(writes.uninserted, &newest))
 		;
 	if (newest == NULL)
 		return;

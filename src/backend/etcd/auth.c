@@ -43,7 +43,7 @@ log_in(Call *call, const AuthenticateRequest *q, Buf *token)
 }
 
 static void
-wipe(Slice password)
+wipe_password(Slice password)
 {
 	union {
 		const uint8_t *in;
@@ -66,7 +66,7 @@ step_authenticate(Call *call)
 	st = log_in(call, &q, &token);
 	/* A suspended call needs the password again. */
 	if (st != ST_PARKED)
-		wipe(q.password);
+		wipe_password(q.password);
 	if (st == ST_OK)
 		st = reply_begin(call, history_now().revision, &w);
 	if (st == ST_OK) {

@@ -182,7 +182,7 @@ elements_of(const Level *l)
 
 /* Descend into the next level, and check its page. REQUIRES that the page is loaded, with at least PAGE_HEAD bytes. */
 static Status
-enter(Walk *w, uint64_t id)
+enter_page(Walk *w, uint64_t id)
 {
 	Level *l = &w->level[w->depth++];
 
@@ -210,7 +210,7 @@ append_pages(Walk *w, uint64_t id, uint64_t count, Buf *to)
 }
 
 static Status
-descend(Walk *w, uint64_t id)
+descend_to_page(Walk *w, uint64_t id)
 {
 	Buf *page;
 	uint32_t further;
@@ -229,7 +229,7 @@ descend(Walk *w, uint64_t id)
 		return page_damaged(id, "goes on beyond the last page");
 	if (further > 0)
 		KV_TRY(append_pages(w, id + 1, further, page));
-	return enter(w, id);
+	return enter_page(w, id);
 }
 
 static Status
@@ -261,7 +261,7 @@ walk_levels(Walk *w)
 		if (l->next++ == elements_of(l))
 			w->depth--;
 		else if (kind_of(l) == PAGE_BRANCH)
-			KV_TRY(descend(w, get_u64(l->page.data + at + 8)));
+			KV_TRY(descend_to_page(w, get_u64(l->page.data + at + 8)));
 		else
 			KV_TRY(visit_element(w, l, at));
 	}
@@ -280,9 +280,9 @@ walk_tree(Walk *w, uint64_t root, Slice inside)
 	if (root == 0 && inside.len >= PAGE_HEAD) {
 		st = buf_set(&w->level[0].page, inside);
 		if (st == ST_OK)
-			st = enter(w, 0);
+			st = enter_page(w, 0);
 	} else {
-		st = descend(w, root);
+		st = descend_to_page(w, root);
 	}
 	if (st == ST_OK)
 		st = walk_levels(w);

@@ -49,7 +49,7 @@ typedef struct Search {
 } Search;
 
 static Status
-consider(Client *c, void *arg, const Entry *e, bool *stop)
+consider_candidate(Client *c, void *arg, const Entry *e, bool *stop)
 {
 	Search *s = arg;
 	uint64_t created = entry_created(e);
@@ -71,7 +71,7 @@ find_leader(Client *c, const Line *line, Entry *out)
 {
 	Buf key = { 0 };
 	Search s = { .key = &key };
-	Status st = keys_walk(c, line_keys(line), false, consider, &s);
+	Status st = keys_walk(c, line_keys(line), false, consider_candidate, &s);
 
 	KV_DEBUG_ASSERT(kvstore_is_reading());
 	if (st == ST_OK)
@@ -227,7 +227,7 @@ wait_until_first(Call *call, ContestState *s, const LockRequest *q)
 			return st;
 	}
 	stop_waiting(s);
-	KV_TRY(keys_walk(call->client, line_keys(&s->line), false, consider, &search));
+	KV_TRY(keys_walk(call->client, line_keys(&s->line), false, consider_candidate, &search));
 	if (search.created == 0)
 		return answer_contest(call, s, q);
 	s->ahead_created = search.created;
@@ -422,7 +422,7 @@ begin_observing(Call *call, ObserveState *s)
 }
 
 static Status
-note_change(void *arg, const Event *e)
+collect_revision(void *arg, const Event *e)
 {
 	return e->first ? buf_append(arg, &e->revision, sizeof e->revision) : ST_OK;
 }
@@ -438,7 +438,7 @@ step_observe(Call *call)
 		KV_TRY(begin_observing(call, s));
 	if (s->at == s->revisions.buf.len && call_has_room(call)) {
 		s->at = s->revisions.buf.len = 0;
-		KV_TRY(watch_read(call->client, s->watch, note_change, &s->revisions.buf, &page));
+		KV_TRY(watch_read(call->client, s->watch, collect_revision, &s->revisions.buf, &page));
 		s->more = page.more;
 	}
 	while (s->at < s->revisions.buf.len && call_has_room(call) && !call_should_pause(call)) {

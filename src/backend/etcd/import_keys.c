@@ -59,7 +59,7 @@ decode_change(Slice key, Slice value, Change *c)
 }
 
 static Status
-note_change(void *arg, Slice key, Slice value)
+index_change(void *arg, Slice key, Slice value)
 {
 	EtcdSnapshot *s = arg;
 	Newest *newest;
@@ -88,7 +88,7 @@ note_change(void *arg, Slice key, Slice value)
  * deletion.
  */
 static Status
-note_compaction(void *arg, Slice key, Slice value)
+raise_to_compaction(void *arg, Slice key, Slice value)
 {
 	EtcdSnapshot *s = arg;
 
@@ -108,8 +108,8 @@ etcd_snapshot_open(EtcdSnapshot *s)
 	/* An empty etcd has revision 1. */
 	s->revision = 1;
 	KV_TRY(bolt_open(&s->file));
-	KV_TRY(bolt_walk(&s->file, "key", note_change, s));
-	return bolt_walk(&s->file, "meta", note_compaction, s);
+	KV_TRY(bolt_walk(&s->file, "key", index_change, s));
+	return bolt_walk(&s->file, "meta", raise_to_compaction, s);
 }
 
 void

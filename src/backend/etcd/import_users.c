@@ -78,7 +78,7 @@ typedef struct Import {
 } Import;
 
 static Status
-unreadable(const char *what)
+fail_unreadable(const char *what)
 {
 	return status_fail(ST_CORRUPT, "it is damaged: %s cannot be read", what);
 }
@@ -124,7 +124,7 @@ sum_of_permissions(const KeyTable *prefixes, Slice key)
 }
 
 static Status
-store(Import *im, Slice name, bool is_group, bool had_password)
+store_user(Import *im, Slice name, bool is_group, bool had_password)
 {
 	ImportedUser *u = key_table_entry(&im->out->all, name);
 
@@ -154,7 +154,7 @@ as_prefix(const Permission *p, Slice *prefix, bool *is)
 }
 
 static Status
-note_permission(Import *im, Slice role, const Permission *p, unsigned permissions, bool is_prefix)
+remark_lost_permission(Import *im, Slice role, const Permission *p, unsigned permissions, bool is_prefix)
 {
 	Buf *remarks = &im->out->remarks;
 
@@ -177,11 +177,11 @@ read_permission(Import *im, Role *role, Slice bytes)
 	bool is_prefix = false;
 
 	if (pb_decode(&pb_permission, bytes, &p) != ST_OK || p.type < 0 || p.type > 2)
-		return unreadable("a permission");
+		return fail_unreadable("a permission");
 	KV_TRY(as_prefix(&p, &prefix, &is_prefix));
 	if (is_prefix && prefix.len <= USER_PREFIX_MAX)
 		return add_prefix(&role->prefixes, prefix, permissions[p.type]);
-	return note_permission(im, role->key, &p, permissions[p.type], is_prefix);
+	return remark_lost_permission(im, role->key, &p, permissions[p.type], is_prefix);
 }
 
 static Status
@@ -193,7 +193,7 @@ read_role(void *arg, Slice name, Slice value)
 	Role *role;
 
 	if (pb_decode(&pb_role, value, &stored) != ST_OK || !slice_eq(stored.name, name))
-		return unreadable("a role");
+		return fail_unreadable("a role");
 	/* The role root is not imported, because its users become administrators. */
 	if (slice_eq(name, slice_str("root")))
 		return ST_OK;
@@ -240,7 +240,7 @@ make_group(Import *im, Role *role)
 	if (role->granted < role->prefixes.n)
 		KV_TRY(add_remark(im, "role ", role->key,
 						  " has more prefixes than a group can have: its users get the others directly"));
-	return store(im, role->key, true, false);
+	return store_user(im, role->key, true, false);
 }
 
 /* ---- users */
@@ -314,7 +314,7 @@ make_user(Import *im, StoredUser *stored, Permissions *r)
 			KV_TRY(join_role(im, role, r));
 	}
 	KV_TRY(grant_the_rest(im, stored->name, r));
-	return store(im, stored->name, false, stored->password.len > 0);
+	return store_user(im, stored->name, false, stored->password.len > 0);
 }
 
 static Status
@@ -325,7 +325,7 @@ read_user(void *arg, Slice name, Slice value)
 	Status st;
 
 	if (pb_decode(&pb_user, value, &stored) != ST_OK || !slice_eq(stored.name, name))
-		return unreadable("a user");
+		return fail_unreadable("a user");
 	if (!user_name_ok(name))
 		return add_remark(arg, "user ", name,
 						  " is left out: a name has up to 63 letters, digits and . _ - @");
@@ -344,7 +344,7 @@ read_switch(void *arg, Slice key, Slice value)
 	if (slice_eq(key, slice_str("authRevision")))
 		return ST_OK;
 	if (!slice_eq(key, slice_str("authEnabled")) || value.len != 1 || value.data[0] > 1)
-		return unreadable("the setting that enables authentication");
+		return fail_unreadable("the setting that enables authentication");
 	((EtcdUsers *) arg)->logins = value.data[0] == 1;
 	return ST_OK;
 }

@@ -24,7 +24,7 @@ reply_lease(Call *call, uint64_t id, int64_t ttl, PbWriter *w)
 }
 
 static Status
-answer(Call *call, uint64_t id, int64_t ttl)
+answer_with_lease(Call *call, uint64_t id, int64_t ttl)
 {
 	PbWriter w;
 
@@ -83,7 +83,7 @@ finish_grant(Call *call, const IdRequest *q)
 		return etcd_fail(call, ETCD_LEASE_EXISTS);
 	if (q->id != 0)
 		KV_TRY(check_first(call, call->lease.id));
-	return answer(call, call->lease.id, q->ttl);
+	return answer_with_lease(call, call->lease.id, q->ttl);
 }
 
 Status
@@ -147,13 +147,14 @@ step_keep_alive(Call *call)
 	KV_TRY(etcd_request(call, &q));
 	KV_TRY(permissions_command(ACCESS_WRITER, "LeaseKeepAlive"));
 	if (q.id == 0)
-		return answer(call, 0, 0);
+		return answer_with_lease(call, 0, 0);
 	if (call->written == 0)
 		return call_change_lease(call, LEASE_RENEW, (uint64_t) q.id, 0);
 	if (call->lease.status == ST_DENIED)
 		return op_lease_refusal(&call->lease);
-	return answer(call, (uint64_t) q.id,
-				  call->lease.status == ST_OK ? (int64_t) (call->lease.ttl_ms / MS_PER_SECOND) : 0);
+	return answer_with_lease(call, (uint64_t) q.id,
+							 call->lease.status == ST_OK ? (int64_t) (call->lease.ttl_ms / MS_PER_SECOND)
+														 : 0);
 }
 
 static Status
@@ -197,7 +198,7 @@ step_time_to_live(Call *call)
 	KV_TRY(call_read(call, CALL_READ_LEADER));
 	st = op_lease_get(call->client, (uint64_t) q.id, &lease);
 	if (st != ST_OK)
-		return st == ST_LEASE_GONE ? answer(call, (uint64_t) q.id, -1) : st;
+		return st == ST_LEASE_GONE ? answer_with_lease(call, (uint64_t) q.id, -1) : st;
 	KV_TRY(reply_lease(call, lease.id, (int64_t) (lease.left_ms / MS_PER_SECOND), &w));
 	pb_put_number(&w, LEASE_GRANTED_TTL, lease.ttl_ms / MS_PER_SECOND);
 	if (q.keys)
@@ -214,7 +215,7 @@ typedef struct Listed {
 typedef ARRAY_OF(Listed) ListedArray;
 
 static Status
-note_lease(Client *c, void *arg, const LeaseInfo *lease, bool *stop)
+collect_lease(Client *c, void *arg, const LeaseInfo *lease, bool *stop)
 {
 	(void) c;
 	*stop = false;
@@ -239,7 +240,7 @@ put_leases(Client *c, ListedArray *found, PbWriter *w)
 	bool more;
 	size_t n;
 
-	KV_TRY(op_lease_page(c, 0, note_lease, found, &more));
+	KV_TRY(op_lease_page(c, 0, collect_lease, found, &more));
 	all = found->items;
 	n = ARRAY_COUNT(*found);
 	if (n > 1)

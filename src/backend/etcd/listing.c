@@ -186,7 +186,7 @@ sort_number(int64_t target, const Entry *e)
 
 /* Keep an entry for a sort by version, revision or value. In such a listing, Listing.taken counts bytes, not keys. */
 static Status
-rank(Walk *walk, const Entry *e)
+keep_for_sort(Walk *walk, const Entry *e)
 {
 	Listing *l = walk->listing;
 	const RangeRequest *q = &l->asked;
@@ -286,7 +286,7 @@ remember_count(Listing *l)
 /* ---- the walk */
 
 static Status
-take(Walk *walk, const Entry *e)
+add_to_reply(Walk *walk, const Entry *e)
 {
 	Listing *l = walk->listing;
 
@@ -305,7 +305,7 @@ take(Walk *walk, const Entry *e)
 
 /* A ScanVisit that counts an entry and adds it to the result. If it stops the scan, this entry is already done. */
 static Status
-visit(Client *c, void *arg, const Entry *e, bool *stop)
+visit_entry(Client *c, void *arg, const Entry *e, bool *stop)
 {
 	Walk *walk = arg;
 	Listing *l = walk->listing;
@@ -313,7 +313,7 @@ visit(Client *c, void *arg, const Entry *e, bool *stop)
 	(void) c;
 	l->count++;
 	if (!l->asked.count_only && passes_filters(&l->asked, e))
-		KV_TRY(is_ranked(&l->asked) ? rank(walk, e) : take(walk, e));
+		KV_TRY(is_ranked(&l->asked) ? keep_for_sort(walk, e) : add_to_reply(walk, e));
 	if (l->asked.range_end.len == 0)
 		return ST_OK;
 	walk->pauses = l->count % ENTRIES_PER_LOOK == 0 && call_should_pause(walk->call);
@@ -332,7 +332,7 @@ walk_range(Client *c, Walk *walk, KeyRange range)
 		range.from = slice_buf(&l->last);
 		range.after_from = range.skips_audit = l->last.len > 0;
 		walk->with_values = needs_values(l);
-		KV_TRY(op_scan(c, &range, is_reverse(&l->asked), !walk->with_values, visit, walk, &end));
+		KV_TRY(op_scan(c, &range, is_reverse(&l->asked), !walk->with_values, visit_entry, walk, &end));
 		walk->finished |= end == SCAN_DONE;
 		walk->pauses |= end == SCAN_PAUSED;
 		if (end == SCAN_PAUSED)
@@ -350,7 +350,7 @@ listing_continue(Call *call, Listing *l, PbWriter *w, bool *done)
 	KV_DEBUG_ASSERT(kvstore_is_reading());
 	*done = true;
 	if (keys_are_one(keys) || keys_are_none(keys))
-		return keys_walk(call->client, keys, needs_values(l), visit, &walk);
+		return keys_walk(call->client, keys, needs_values(l), visit_entry, &walk);
 	if (l->last.len == 0 && is_page(l))
 		l->known = recall_count(l);
 	KV_TRY(walk_range(call->client, &walk, keys_range(keys)));

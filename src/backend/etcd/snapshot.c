@@ -43,7 +43,7 @@ check_allowed(Call *call)
 }
 
 static void
-note_progress(SnapshotState *s)
+restart_timeout(SnapshotState *s)
 {
 	s->until_ns = clock_mono_ns() + (uint64_t) config.client_timeout * MS_NS;
 }
@@ -53,7 +53,7 @@ note_progress(SnapshotState *s)
  * call.
  */
 static Status
-begin(Call *call, SnapshotState *s)
+open_snapshot(Call *call, SnapshotState *s)
 {
 	Status st;
 
@@ -65,7 +65,7 @@ begin(Call *call, SnapshotState *s)
 	if (st == ST_BUSY || st == ST_NO_SPACE)
 		return call_fail(call, CALL_RESOURCE_EXHAUSTED, status_detail());
 	s->revision = history_now().revision;
-	note_progress(s);
+	restart_timeout(s);
 	return st;
 }
 
@@ -102,7 +102,7 @@ send_blob(Call *call, SnapshotState *s)
 	pb_put_number(&w, SNAPSHOT_REMAINING_BYTES, snapshot_writer_left(s->writer));
 	pb_put_bytes(&w, SNAPSHOT_BLOB, slice_buf(&s->blob));
 	pb_put_bytes(&w, SNAPSHOT_VERSION, slice_str(etcd_cluster_version()));
-	note_progress(s);
+	restart_timeout(s);
 	return reply_end(call, &w);
 }
 
@@ -127,7 +127,7 @@ step_snapshot(Call *call)
 	op_end_read(call->client);
 	KV_TRY(check_allowed(call));
 	if (s->writer == NULL)
-		KV_TRY(begin(call, s));
+		KV_TRY(open_snapshot(call, s));
 	while (snapshot_writer_left(s->writer) > 0) {
 		if (!call_has_room(call) || !snapshot_writer_is_ready(s->writer))
 			return wait_or_give_up(call, s);

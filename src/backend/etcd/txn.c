@@ -196,7 +196,7 @@ answer_step(Call *call, TxnState *t, Step *steps, PbWriter *w, bool *done)
 }
 
 static Status
-answer(Call *call, TxnState *t)
+answer_txn(Call *call, TxnState *t)
 {
 	PbWriter w = { 0 };
 	uint32_t n;
@@ -262,7 +262,7 @@ run_stages(Call *call, TxnState *t)
 	if (call->written != 0)
 		t->revision = call->written;
 	if (call->written != 0 || t->stage == TXN_ANSWERING)
-		return answer(call, t);
+		return answer_txn(call, t);
 	if (t->stage == TXN_NEW) {
 		KV_TRY(txn_parse(call, t));
 		t->stage = TXN_PARSED;
@@ -273,7 +273,7 @@ run_stages(Call *call, TxnState *t)
 	if (!call->reply_is_known)
 		t->before = history_now();
 	KV_TRY(txn_plan(call, t));
-	return answer(call, t);
+	return answer_txn(call, t);
 }
 
 Status

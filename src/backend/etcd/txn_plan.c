@@ -76,7 +76,7 @@ copy_bytes(Plan *p, Slice bytes, Slice *out)
 }
 
 static void
-note_deadline(uint64_t *earliest_ms, uint64_t deadline_ms)
+keep_earliest_deadline(uint64_t *earliest_ms, uint64_t deadline_ms)
 {
 	if (deadline_ms != 0 && (*earliest_ms == 0 || deadline_ms < *earliest_ms))
 		*earliest_ms = deadline_ms;
@@ -179,7 +179,7 @@ compare_entry(Client *c, void *arg, const Entry *e, bool *stop)
 	order = order_of_entry(&k->asked, e);
 	v->found = true;
 	v->holds = has_result(k->asked.result, order);
-	note_deadline(&v->deadline_ms, e->expire_ms);
+	keep_earliest_deadline(&v->deadline_ms, e->expire_ms);
 	choose_guard(&k->asked, e, order, &k->guard);
 	v->partial = v->holds && ++k->entries % ENTRIES_PER_LOOK == 0 && call_should_pause(k->plan->call);
 	*stop = !v->holds || v->partial;
@@ -206,7 +206,7 @@ compare_range(Plan *p, Keys keys, Comparison *k)
 		KV_TRY(keys_walk_after(p->call->client, keys, k->asked.target == TARGET_VALUE, compare_entry, k,
 							   &t->compared));
 	*kept = k->verdict;
-	note_deadline(&p->deadline_ms, kept->deadline_ms);
+	keep_earliest_deadline(&p->deadline_ms, kept->deadline_ms);
 	t->comparing = kept->partial;
 	return t->comparing ? call_pause(p->call) : ST_OK;
 }
@@ -228,7 +228,7 @@ decode_compare(Slice message, Compare *q)
  * fails, only its check is kept, because the outcome depends on it alone.
  */
 static Status
-decide(Plan *p, PbList compares, bool *holds)
+evaluate_compares(Plan *p, PbList compares, bool *holds)
 {
 	size_t guards = p->guards.buf.len, ranges = p->ranges.buf.len;
 	Slice message;
@@ -339,13 +339,13 @@ delete_entry(Client *c, void *arg, const Entry *e, bool *stop)
 	d->whole = *stop = !fits_singly(d);
 	if (*stop)
 		return ST_OK;
-	note_deadline(&d->plan->deadline_ms, e->expire_ms);
+	keep_earliest_deadline(&d->plan->deadline_ms, e->expire_ms);
 	KV_TRY(copy_bytes(d->plan, op_key_given(e->key), &del.op.key));
 	return plan_op(d->plan, &d->plan->writes, &del);
 }
 
 static Status
-note_found(Client *c, void *arg, const Entry *e, bool *stop)
+stop_at_first_key(Client *c, void *arg, const Entry *e, bool *stop)
 {
 	(void) c;
 	(void) e;
@@ -377,7 +377,8 @@ plan_delete(Plan *p, Keys keys, bool *changes)
 
 	if (!keys_are_one(keys))
 		KV_TRY(permissions_flush());
-	KV_TRY(keys_walk(p->call->client, keys, false, keys_are_one(keys) ? note_found : delete_entry, &d));
+	KV_TRY(
+		keys_walk(p->call->client, keys, false, keys_are_one(keys) ? stop_at_first_key : delete_entry, &d));
 	*changes |= d.found;
 	if (keys_are_one(keys))
 		return plan_op(p, &p->writes, &(Planned){ .op = { .kind = OP_DELETE, .key = keys.key } });
@@ -410,7 +411,7 @@ plan_steps(Plan *p, bool *changes)
 			continue;
 		*changes |= s->kind == REQUEST_PUT;
 		if (s->kind == REQUEST_TXN)
-			KV_TRY(decide(p, s->u.compares, &s->succeeded));
+			KV_TRY(evaluate_compares(p, s->u.compares, &s->succeeded));
 		else if (s->kind == REQUEST_PUT)
 			KV_TRY(plan_put(p, &s->u.put));
 		else if (s->kind == REQUEST_DELETE)

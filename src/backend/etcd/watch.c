@@ -98,7 +98,7 @@ describe_failure(Status st, char reason[REASON_MAX])
 }
 
 static Status
-refuse(Call *call, const char *reason)
+refuse_watcher(Call *call, const char *reason)
 {
 	return send_notice(call, (Notice){ .id = NO_WATCH_ID,
 									   .revision = history_now().revision,
@@ -109,7 +109,7 @@ refuse(Call *call, const char *reason)
 
 /* Remove a watcher, and tell the client. `why` is the failure, or OK if the client has asked for the cancellation. */
 static Status
-cancel(Call *call, WatchState *s, Watcher *w, Status why)
+cancel_watcher(Call *call, WatchState *s, Watcher *w, Status why)
 {
 	Notice n = { .id = w->id, .revision = pass_delivered(w), .canceled = true };
 	uint64_t current = history_now().revision;
@@ -189,7 +189,7 @@ reason_against(const WatchState *s, const WatchCreate *q)
  * before the watcher's start.
  */
 static Status
-create(Call *call, WatchState *s, Slice message)
+create_watcher(Call *call, WatchState *s, Slice message)
 {
 	HistoryNow now = history_now();
 	char reason[REASON_MAX];
@@ -202,7 +202,7 @@ create(Call *call, WatchState *s, Slice message)
 		q.key = slice_of("", 1);
 	s->had_watchers = true;
 	if (reason_against(s, &q) != NULL)
-		return refuse(call, reason_against(s, &q));
+		return refuse_watcher(call, reason_against(s, &q));
 	w = make_watcher(s, &q);
 	if (w == NULL)
 		return status_fail(ST_OUT_OF_MEMORY, "out of memory opening a watch");
@@ -214,7 +214,7 @@ create(Call *call, WatchState *s, Slice message)
 	if (st != ST_OK) {
 		describe_failure(st, reason);
 		forget_watcher(s, w);
-		return refuse(call, reason);
+		return refuse_watcher(call, reason);
 	}
 	st = call_mark_history(call);
 	if (st != ST_OK) {
@@ -228,7 +228,7 @@ create(Call *call, WatchState *s, Slice message)
 }
 
 static Status
-handle(Call *call, WatchState *s, Slice message)
+handle_message(Call *call, WatchState *s, Slice message)
 {
 	const WatcherEntry *entry;
 	Choice request;
@@ -237,12 +237,12 @@ handle(Call *call, WatchState *s, Slice message)
 	KV_TRY(pb_decode(&pb_watch_request, message, &request));
 	s->asked |= request.kind == WATCH_PROGRESS;
 	if (request.kind == WATCH_CREATE)
-		return create(call, s, request.message);
+		return create_watcher(call, s, request.message);
 	if (request.kind != WATCH_CANCEL)
 		return ST_OK;
 	KV_TRY(pb_decode(&pb_watch_cancel, request.message, &q));
 	entry = key_table_find(&s->watchers, id_key(&q.id));
-	return entry != NULL ? cancel(call, s, entry->watcher, ST_OK) : ST_OK;
+	return entry != NULL ? cancel_watcher(call, s, entry->watcher, ST_OK) : ST_OK;
 }
 
 /* ---- progress */
@@ -326,7 +326,7 @@ tell_progress(Call *call, WatchState *s)
  * have lost a permission. Those are cancelled, and the others continue in another pass.
  */
 static Status
-dissolve(Call *call, WatchState *s, Pass *p, Status why)
+dissolve_pass(Call *call, WatchState *s, Pass *p, Status why)
 {
 	ARRAY_OF(Watcher *) leaving = { 0 };
 	Watcher **all;
@@ -344,7 +344,7 @@ dissolve(Call *call, WatchState *s, Pass *p, Status why)
 		Status joined = ends ? why : pass_join(s, all[i]);
 
 		if (joined != ST_OK)
-			st = cancel(call, s, all[i], joined);
+			st = cancel_watcher(call, s, all[i], joined);
 	}
 	buf_free(&leaving.buf);
 	return st;
@@ -371,7 +371,7 @@ handle_requests(Call *call, WatchState *s)
 	KV_TRY(call_read(call, CALL_READ_LOCAL));
 	op_end_read(call->client);
 	while (takes_requests(call, s, &message)) {
-		KV_TRY(handle(call, s, message));
+		KV_TRY(handle_message(call, s, message));
 		call_take(call);
 		if (s->asked)
 			choose_target(s);
@@ -395,7 +395,7 @@ advance_passes(Call *call, WatchState *s)
 			continue;
 		}
 		st = pass_advance(call, s, p, &failed);
-		KV_TRY(failed ? dissolve(call, s, p, st) : st);
+		KV_TRY(failed ? dissolve_pass(call, s, p, st) : st);
 	}
 	return passes_tidy(s);
 }

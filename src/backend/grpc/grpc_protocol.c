@@ -25,7 +25,7 @@
 #define WARN_NS UINT64_C(600000000000)
 
 static Client *
-begin(void)
+grpc_begin_client(void)
 {
 	GrpcClient *g = malloc(sizeof *g);
 
@@ -36,7 +36,7 @@ begin(void)
 }
 
 static Beginning
-begins(Slice came, bool all)
+grpc_recognize(Slice came, bool all)
 {
 	if (slice_has_prefix(came, slice_str(FIRST_LINE)))
 		return BEGINS_SO;
@@ -64,7 +64,7 @@ warn_of_connections(void)
 }
 
 static Status
-receive(Client *c)
+receive_frames(Client *c)
 {
 	size_t used;
 
@@ -78,15 +78,17 @@ receive(Client *c)
 }
 
 static Status
-stop(Client *c)
+send_goaway(Client *c)
 {
 	return h2_go_away(&grpc_client(c)->h2, H2_NO_ERROR, STOPPING);
 }
 
 static Status
-handle(Client *c)
+grpc_handle(Client *c)
 {
-	static const CallTransport transport = { .receive = receive, .send = grpc_send, .stop = stop };
+	static const CallTransport transport = { .receive = receive_frames,
+											 .send = grpc_send,
+											 .stop = send_goaway };
 	GrpcClient *g = grpc_client(c);
 
 	/* The first bytes may still turn out to be TLS. */
@@ -103,7 +105,7 @@ handle(Client *c)
 }
 
 static Status
-refuse(Buf *out, Slice came, Status code, const char *text)
+grpc_refuse_connection(Buf *out, Slice came, Status code, const char *text)
 {
 	(void) came;
 	(void) code;
@@ -111,20 +113,20 @@ refuse(Buf *out, Slice came, Status code, const char *text)
 }
 
 static void
-shrink(Client *c, size_t keep)
+grpc_shrink_client(Client *c, size_t keep)
 {
 	(void) c;
 	(void) keep;
 }
 
 static void
-end(Client *c)
+grpc_end_client(Client *c)
 {
 	GrpcClient *g = grpc_client(c);
 
 	if (!g->begun)
 		return;
-	if ((child_stop || child_retire) && c->out.len == 0 && stop(c) == ST_OK && client_send(c) != ST_OK)
+	if ((child_stop || child_retire) && c->out.len == 0 && send_goaway(c) == ST_OK && client_send(c) != ST_OK)
 		elog(LOG_LEVEL_DEBUG, "client left before the goodbye");
 	calls_end();
 	while (g->http_streams != NULL)
@@ -145,10 +147,10 @@ const Protocol grpc_protocol = {
 	.setting = PROTOCOLS_ETCD,
 	.idle_timeout = &config.idle_timeout,
 	.comes_back = true,
-	.begin = begin,
-	.begins = begins,
-	.handle = handle,
-	.refuse = refuse,
-	.shrink = shrink,
-	.end = end,
+	.begin = grpc_begin_client,
+	.begins = grpc_recognize,
+	.handle = grpc_handle,
+	.refuse = grpc_refuse_connection,
+	.shrink = grpc_shrink_client,
+	.end = grpc_end_client,
 };

@@ -88,7 +88,7 @@ on_drop_fields(void *arg)
 }
 
 static Status
-refuse(GrpcClient *g, H2Stream *s, CallCode code, const char *text)
+refuse_stream(GrpcClient *g, H2Stream *s, CallCode code, const char *text)
 {
 	return end_stream(g, s, &(CallResult){ code, text, "", false });
 }
@@ -110,16 +110,16 @@ open_call(GrpcClient *g, H2Stream *s, bool too_large)
 	if (!too_large && grpc_is_http(g))
 		return grpc_open_http(g, s);
 	if (client_check_tls(&g->client) != ST_OK)
-		return refuse(g, s, CALL_PERMISSION_DENIED, status_detail());
+		return refuse_stream(g, s, CALL_PERMISSION_DENIED, status_detail());
 	if (too_large)
-		return refuse(g, s, CALL_RESOURCE_EXHAUSTED, "the header fields of a call have at most 16 KB");
+		return refuse_stream(g, s, CALL_RESOURCE_EXHAUSTED, "the header fields of a call have at most 16 KB");
 	if (!q->post || !q->grpc)
 		return h2_end_stream(&g->h2, s, grpc_unsupported_block());
 	if (q->malformed)
-		return refuse(g, s, CALL_INTERNAL, "grpc-timeout is malformed, or the token is too long");
+		return refuse_stream(g, s, CALL_INTERNAL, "grpc-timeout is malformed, or the token is too long");
 	if (start.method == NULL) {
 		snprintf(text, sizeof text, "unknown method %.*s", (int) q->path_len, (const char *) q->path);
-		return refuse(g, s, CALL_UNIMPLEMENTED, text);
+		return refuse_stream(g, s, CALL_UNIMPLEMENTED, text);
 	}
 	s->owner = call_open(&start);
 	if (s->owner == NULL)

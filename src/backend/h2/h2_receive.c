@@ -48,7 +48,7 @@ stream_of(H2 *h, const Frame *f, H2Stream **s)
 
 /* Take the padding off the payload, and `skip` further bytes off its front. */
 static Status
-strip(H2 *h, Frame *f, size_t skip)
+strip_padding(H2 *h, Frame *f, size_t skip)
 {
 	size_t padded = (f->flags & FLAG_PADDED) != 0,
 		   padding = padded && f->payload.len > 0 ? f->payload.data[0] : 0;
@@ -68,7 +68,7 @@ on_data(H2 *h, Frame *f)
 	H2Stream *s;
 
 	KV_TRY(stream_of(h, f, &s));
-	KV_TRY(strip(h, f, 0));
+	KV_TRY(strip_padding(h, f, 0));
 	h->owed += counted;
 	if (h->owed > H2_CONNECTION_WINDOW)
 		return connection_error(h, H2_FLOW_CONTROL_ERROR, "more data came than the window allows");
@@ -135,7 +135,7 @@ on_headers(H2 *h, Frame *f)
 {
 	if (f->id % 2 == 0)
 		return connection_error(h, H2_PROTOCOL_ERROR, "a client's streams have odd numbers");
-	KV_TRY(strip(h, f, (f->flags & FLAG_PRIORITY) != 0 ? PRIORITY_BYTES : 0));
+	KV_TRY(strip_padding(h, f, (f->flags & FLAG_PRIORITY) != 0 ? PRIORITY_BYTES : 0));
 	h->block_ends = (f->flags & FLAG_END_STREAM) != 0;
 	if ((f->flags & FLAG_END_HEADERS) != 0)
 		return on_block(h, f->id, f->payload);

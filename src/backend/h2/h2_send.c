@@ -122,7 +122,7 @@ h2_refuse(Buf *out, const char *why)
 /* ---- windows for the client */
 
 static Status
-grant(H2 *h, uint32_t id, uint32_t *owed, uint32_t window)
+grant_window(H2 *h, uint32_t id, uint32_t *owed, uint32_t window)
 {
 	uint32_t more = *owed;
 
@@ -135,13 +135,13 @@ grant(H2 *h, uint32_t id, uint32_t *owed, uint32_t window)
 Status
 h2_grant_stream(H2 *h, H2Stream *s)
 {
-	return s->ended ? ST_OK : grant(h, s->id, &s->owed, H2_STREAM_WINDOW);
+	return s->ended ? ST_OK : grant_window(h, s->id, &s->owed, H2_STREAM_WINDOW);
 }
 
 Status
 h2_grant_connection(H2 *h)
 {
-	return grant(h, 0, &h->owed, H2_CONNECTION_WINDOW);
+	return grant_window(h, 0, &h->owed, H2_CONNECTION_WINDOW);
 }
 
 /* ---- answers */

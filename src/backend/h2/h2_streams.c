@@ -36,7 +36,7 @@ link_stream(H2 *h, H2Stream *s)
 }
 
 static bool
-grow(H2 *h)
+grow_buckets(H2 *h)
 {
 	uint32_t before = h->nbuckets, n = before == 0 ? BUCKETS_FIRST : 2 * before;
 	H2Stream **old = h->buckets, **buckets = (H2Stream **) calloc(n, sizeof(H2Stream *));
@@ -57,7 +57,7 @@ grow(H2 *h)
 H2Stream *
 h2_add_stream(H2 *h, uint32_t id)
 {
-	H2Stream *s = h->streams < h->nbuckets || grow(h) ? malloc(sizeof *s) : NULL;
+	H2Stream *s = h->streams < h->nbuckets || grow_buckets(h) ? malloc(sizeof *s) : NULL;
 
 	if (s == NULL)
 		return NULL;

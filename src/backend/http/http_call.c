@@ -98,7 +98,7 @@ encode_command(Json *j, ItemMemory *memory, HttpCall *q)
 }
 
 static Status
-parse(HttpClient *k, const HttpHead *h, HttpCall *q)
+parse_call(HttpClient *k, const HttpHead *h, HttpCall *q)
 {
 	ItemMemory memory = { 0 };
 	Json j;
@@ -161,7 +161,7 @@ choose_destination(HttpClient *k, const HttpCall *q)
 static Status
 run_call(HttpClient *k, const HttpHead *h, HttpCall *q)
 {
-	KV_TRY(parse(k, h, q));
+	KV_TRY(parse_call(k, h, q));
 	if (!outcome_log_is_recalling())
 		KV_TRY(choose_destination(k, q));
 	if (k->router.pending)
@@ -185,7 +185,7 @@ bool
 http_call_is_heavy(HttpClient *k, const HttpHead *h)
 {
 	HttpCall q = { 0 };
-	bool is_heavy = parse(k, h, &q) == ST_OK && resp_embedded_is_heavy(slice_buf(&q.command));
+	bool is_heavy = parse_call(k, h, &q) == ST_OK && resp_embedded_is_heavy(slice_buf(&q.command));
 
 	free_call(&q);
 	return is_heavy;

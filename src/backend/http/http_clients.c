@@ -73,7 +73,7 @@ serve_clients(HttpClient *k, const HttpHead *h)
 }
 
 static Status
-answer(HttpClient *k, const HttpHead *h, Status st)
+answer_or_refuse(HttpClient *k, const HttpHead *h, Status st)
 {
 	HttpAnswer a = { .code = 200, .type = "application/json", .fields = "", .body = slice_buf(&k->body) };
 
@@ -84,7 +84,7 @@ Status
 http_clients(HttpClient *k, const HttpHead *h)
 {
 	buf_clear(&k->body);
-	return answer(k, h, serve_clients(k, h));
+	return answer_or_refuse(k, h, serve_clients(k, h));
 }
 
 static Status
@@ -134,5 +134,5 @@ http_hot_keys(HttpClient *k, const HttpHead *h)
 	buf_clear(&k->body);
 	st = list_hot_keys(&k->body, h->query, &found);
 	buf_free(&found.buf);
-	return answer(k, h, st);
+	return answer_or_refuse(k, h, st);
 }

@@ -17,7 +17,7 @@
  * contains.
  */
 static Status
-page(HttpClient *k, const HttpHead *h, HttpAnswer *a)
+serve_page(HttpClient *k, const HttpHead *h, HttpAnswer *a)
 {
 	static char fields[2048];
 
@@ -55,7 +55,7 @@ name_us(const HttpHead *h, char out[280])
 }
 
 static Status
-lines(HttpClient *k, const HttpHead *h, HttpAnswer *a)
+serve_plain_text(HttpClient *k, const HttpHead *h, HttpAnswer *a)
 {
 	static const struct {
 		const char *command, *path, *behind;
@@ -82,5 +82,5 @@ lines(HttpClient *k, const HttpHead *h, HttpAnswer *a)
 Status
 http_console(HttpClient *k, const HttpHead *h, HttpAnswer *a)
 {
-	return http_accepts(h->accept, "text/html", "") > 0 ? page(k, h, a) : lines(k, h, a);
+	return http_accepts(h->accept, "text/html", "") > 0 ? serve_page(k, h, a) : serve_plain_text(k, h, a);
 }

@@ -80,7 +80,7 @@ put_item(Buf *out, const Item *item)
 
 /* Build the body of the answer in k->body. The caller has to end the read that this opens. */
 static Status
-list(HttpClient *k, const HttpElements *q)
+list_elements(HttpClient *k, const HttpElements *q)
 {
 	ElementsPage page = { .key = slice_buf(&k->key),
 						  .space = q->terms.space,
@@ -117,9 +117,9 @@ http_elements(HttpClient *k, const HttpHead *h)
 	if (st == ST_OK)
 		st = http_named_key(h, PATH_BEFORE_KEY, q.given, &k->key);
 	if (st == ST_OK)
-		st = list(k, &q);
+		st = list_elements(k, &q);
 	if (op_read_again(c, c->out.len, &again))
-		st = again == ST_OK ? list(k, &q) : again;
+		st = again == ST_OK ? list_elements(k, &q) : again;
 	op_end_read(c);
 	a.body = slice_buf(&k->body);
 	return st == ST_OK ? http_answer(&c->out, h, c->closing, &a) : http_refuse(k, h, st, 0);

@@ -88,7 +88,7 @@ send_request(HttpExchange *x, Slice messages)
 
 /* Fail the exchange's call with `code` and the last status detail. */
 static void
-refuse(HttpExchange *x, CallCode code)
+fail_exchange(HttpExchange *x, CallCode code)
 {
 	(void) !call_fail(x->call, code, status_detail());
 }
@@ -122,7 +122,7 @@ http_exchange_open(HttpExchange *x, Client *c, const HttpFields *q, void *owner)
 	if (x->call == NULL)
 		return false;
 	if (st != ST_OK)
-		refuse(x, CALL_PERMISSION_DENIED);
+		fail_exchange(x, CALL_PERMISSION_DENIED);
 	else if (!q->post)
 		ask_for_page(x, q);
 	else if (method == NULL)

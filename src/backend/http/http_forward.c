@@ -42,7 +42,7 @@ put_parsed(const void *parsed, Buf *out)
 }
 
 static RouteRequest
-describe(const Relayed *r, int timeout_ms)
+route_request_of(const Relayed *r, int timeout_ms)
 {
 	bool write = r->head->method != HTTP_GET && r->head->method != HTTP_HEAD;
 
@@ -77,7 +77,7 @@ run_job(HttpClient *k, const HttpJob *job)
 		return http_pool_serve(k, job);
 	if (!job->forwards)
 		return job->serve(k, job->head);
-	q = describe(&r, job->timeout_ms);
+	q = route_request_of(&r, job->timeout_ms);
 	return route_run(&k->router, &q);
 }
 
@@ -112,7 +112,7 @@ Status
 http_forward_fetch(HttpClient *k, const HttpHead *h, uint16_t shard, int timeout_ms, Slice *body)
 {
 	const Relayed r = { .head = h, .sent = h };
-	const RouteRequest q = describe(&r, timeout_ms);
+	const RouteRequest q = route_request_of(&r, timeout_ms);
 	HttpReply reply;
 	RouteAnswer a;
 	Status st = route_ask(&k->router, shard, &q, &a);
@@ -181,8 +181,8 @@ run_here(Router *router, const RouteRequest *q, const RouteLink *doubt)
 }
 
 static Status
-refuse(Router *router, const RouteRequest *q, RouteDestination destination, Status why,
-	   const RouteLink *doubt)
+refuse_routed(Router *router, const RouteRequest *q, RouteDestination destination, Status why,
+			  const RouteLink *doubt)
 {
 	const Relayed *r = q->parsed;
 
@@ -198,6 +198,6 @@ const RouteKind http_route_kind = {
 	.link_size = sizeof(RouteLink),
 	.answer = put_answer,
 	.run = run_here,
-	.refuse = refuse,
+	.refuse = refuse_routed,
 	.take_back = http_frame_take_back,
 };

@@ -122,7 +122,7 @@ put_context(const Client *c, Buf *out)
 }
 
 static Status
-check(Slice context)
+check_context(Slice context)
 {
 	if (context.len < CONTEXT_BYTES)
 		return status_fail(ST_BAD_REQUEST, "the context of a forwarded request is malformed");
@@ -135,7 +135,7 @@ take_context(Client *c, Slice context, bool from_node)
 {
 	HttpClient *k = http_client(c);
 
-	KV_TRY(check(context));
+	KV_TRY(check_context(context));
 	http_poll_end(k);
 	/* The sending node needs the write's version, to wait for it. */
 	if (from_node)
@@ -151,7 +151,7 @@ take_context(Client *c, Slice context, bool from_node)
 Status
 http_frame_take_back(Router *router, Slice context, bool local)
 {
-	KV_TRY(check(context));
+	KV_TRY(check_context(context));
 	if (local)
 		router->client->own.version = get_u64(context.data + OWN_VERSION_AT);
 	if (local && context.data[1] != 0)

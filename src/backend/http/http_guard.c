@@ -24,7 +24,7 @@ name_of(Slice host)
 
 /* Is the name in the setting, a comma-separated list of hosts with optional ports? */
 static bool
-listed(Slice name, const char *setting)
+is_listed(Slice name, const char *setting)
 {
 	Slice list = slice_str(setting), one;
 
@@ -99,9 +99,9 @@ http_guard(const HttpHead *h, bool local)
 		return status_fail(ST_BAD_REQUEST,
 						   "this request was made by a page of another site (Origin); if the page is this "
 						   "node's console behind a proxy, add its NAME:PORT to the setting http_hosts");
-	if (local && !owned_by_nobody(name) && !listed(name, config.http_hosts) &&
-		!listed(name, config.advertise_address) && !listed(name, config.listen_addresses) &&
-		!listed(name, config.node_name))
+	if (local && !owned_by_nobody(name) && !is_listed(name, config.http_hosts) &&
+		!is_listed(name, config.advertise_address) && !is_listed(name, config.listen_addresses) &&
+		!is_listed(name, config.node_name))
 		return status_fail(ST_BAD_REQUEST, "Host is not a name of this node: use an address or localhost, or "
 										   "add the name to the setting http_hosts");
 	return ST_OK;

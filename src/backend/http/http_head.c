@@ -15,7 +15,7 @@
 #define LENGTH_DIGITS 18
 
 static Status
-bad(const char *why)
+bad_request(const char *why)
 {
 	return status_fail(ST_BAD_REQUEST, "%s", why);
 }
@@ -117,13 +117,13 @@ http_head_end(Slice in, size_t *searched, size_t *end)
 		if (!after_return)
 			i = skip_text(p, i, in.len - 1);
 		if (i >= HTTP_HEAD_MAX)
-			return bad("the head of a request may have at most 16384 bytes");
+			return bad_request("the head of a request may have at most 16384 bytes");
 		if (p[i] == '\n' && !after_return)
-			return bad("a line ends in LF alone instead of CR LF");
+			return bad_request("a line ends in LF alone instead of CR LF");
 		if (p[i] != '\n' && after_return)
-			return bad("a line contains a CR");
+			return bad_request("a line contains a CR");
 		if ((p[i] < ' ' && p[i] != '\r' && p[i] != '\n' && p[i] != '\t') || p[i] == 0x7f)
-			return bad("the head of the request contains a control character");
+			return bad_request("the head of the request contains a control character");
 		if (p[i] == '\n' && (i < 2 || p[i - 2] == '\n')) {
 			*end = i + 1;
 			return ST_OK;
@@ -195,14 +195,14 @@ parse_target(Slice target, HttpHead *out, Slice *authority)
 
 	for (size_t i = 0; i < target.len; i++)
 		if (target.data[i] <= ' ' || target.data[i] >= 0x7f || target.data[i] == '#')
-			return bad(
+			return bad_request(
 				"the request line is not METHOD /PATH HTTP/1.1; other characters of a path are written %XX");
 	target = cut_authority(target, authority);
 	if (target.len == 0 && authority->len > 0)
 		target = slice_str("/");
 	if (target.len == 0 ||
 		(target.data[0] != '/' && !(out->method == HTTP_OTHER && slice_eq(target, slice_str("*")))))
-		return bad("the path of a request must begin with /");
+		return bad_request("the path of a request must begin with /");
 	found = memchr(target.data, '?', target.len);
 	out->path = slice_of(target.data, found != NULL ? (size_t) (found - target.data) : target.len);
 	out->query = found != NULL ? slice_of(found + 1, target.len - out->path.len - 1) : slice_of(NULL, 0);
@@ -217,14 +217,14 @@ parse_request_line(Slice line, HttpHead *out, Slice *authority)
 	Slice method, version;
 
 	if (blank == NULL)
-		return bad("the request line is not METHOD /PATH HTTP/1.1");
+		return bad_request("the request line is not METHOD /PATH HTTP/1.1");
 	method = slice_of(line.data, (size_t) (blank - line.data));
 	if (line.len < method.len + 1 + new.len || !is_token(method))
-		return bad("the request line is not METHOD /PATH HTTP/1.1");
+		return bad_request("the request line is not METHOD /PATH HTTP/1.1");
 	version = slice_of(line.data + line.len - new.len, new.len);
 	out->old = slice_eq(version, old);
 	if (!out->old && !slice_eq(version, new))
-		return bad("the request line does not end in HTTP/1.1 or HTTP/1.0");
+		return bad_request("the request line does not end in HTTP/1.1 or HTTP/1.0");
 	out->method = method_of(method);
 	out->keep_alive = !out->old;
 	return parse_target(slice_of(blank + 1, line.len - method.len - 1 - new.len), out, authority);
@@ -242,10 +242,10 @@ take_host(HttpHead *out, Seen *seen, Slice value)
 {
 	(void) seen;
 	if (out->host.data != NULL)
-		return bad("there is more than one Host");
+		return bad_request("there is more than one Host");
 	for (size_t i = 0; i < value.len; i++)
 		if (value.data[i] <= ' ' || value.data[i] >= 0x7f || strchr("/?#@,", value.data[i]) != NULL)
-			return bad("Host is not a name or an address, with or without a port");
+			return bad_request("Host is not a name or an address, with or without a port");
 	out->host = value;
 	return ST_OK;
 }
@@ -254,13 +254,13 @@ static Status
 take_length(HttpHead *out, Seen *seen, Slice value)
 {
 	if (seen->length)
-		return bad("there is more than one Content-Length");
+		return bad_request("there is more than one Content-Length");
 	seen->length = true;
 	if (value.len == 0 || value.len > LENGTH_DIGITS)
-		return bad("Content-Length is not a number of bytes");
+		return bad_request("Content-Length is not a number of bytes");
 	for (size_t i = 0; i < value.len; i++) {
 		if (value.data[i] < '0' || value.data[i] > '9')
-			return bad("Content-Length is not a number of bytes");
+			return bad_request("Content-Length is not a number of bytes");
 		out->body = out->body * 10 + (uint64_t) (value.data[i] - '0');
 	}
 	return ST_OK;
@@ -270,7 +270,7 @@ static Status
 take_coding(HttpHead *out, Seen *seen, Slice value)
 {
 	if (seen->coding || !http_same_word(value, "chunked"))
-		return bad("the only Transfer-Encoding known here is chunked, once");
+		return bad_request("the only Transfer-Encoding known here is chunked, once");
 	seen->coding = out->chunked = true;
 	return ST_OK;
 }
@@ -300,7 +300,7 @@ take_expect(HttpHead *out, Seen *seen, Slice value)
 		/* An HTTP/1.0 client would take "100 Continue" for the answer (RFC 9110 10.1.1). */
 		return ST_OK;
 	out->expects_continue = http_same_word(value, "100-continue");
-	return out->expects_continue ? ST_OK : bad("the only supported Expect value is 100-continue");
+	return out->expects_continue ? ST_OK : bad_request("the only supported Expect value is 100-continue");
 }
 
 static Status
@@ -308,7 +308,7 @@ take_origin(HttpHead *out, Seen *seen, Slice value)
 {
 	(void) seen;
 	if (out->origin.data != NULL)
-		return bad("there is more than one Origin");
+		return bad_request("there is more than one Origin");
 	out->origin = value;
 	return ST_OK;
 }
@@ -318,7 +318,7 @@ static Status
 take_once(Slice *field, Slice value)
 {
 	if (field->data != NULL)
-		return bad("there is more than one If-Match or If-None-Match");
+		return bad_request("there is more than one If-Match or If-None-Match");
 	*field = value;
 	return ST_OK;
 }
@@ -366,7 +366,7 @@ take_event_id(HttpHead *out, Seen *seen, Slice value)
 {
 	(void) seen;
 	if (out->last_event_id.data != NULL)
-		return bad("there is more than one Last-Event-ID");
+		return bad_request("there is more than one Last-Event-ID");
 	out->last_event_id = value;
 	return ST_OK;
 }
@@ -376,7 +376,7 @@ take_authorization(HttpHead *out, Seen *seen, Slice value)
 {
 	(void) seen;
 	if (out->authorization.data != NULL)
-		return bad("there is more than one Authorization");
+		return bad_request("there is more than one Authorization");
 	out->authorization = value;
 	return ST_OK;
 }
@@ -386,7 +386,7 @@ take_type(HttpHead *out, Seen *seen, Slice value)
 {
 	(void) seen;
 	if (out->content_type.data != NULL)
-		return bad("there is more than one Content-Type");
+		return bad_request("there is more than one Content-Type");
 	out->content_type = value;
 	return ST_OK;
 }
@@ -445,12 +445,12 @@ parse_field(Slice line, HttpHead *out, Seen *seen)
 	Slice name;
 
 	if (is_blank(line.data[0]))
-		return bad("a header line begins with a space: folded lines are not supported");
+		return bad_request("a header line begins with a space: folded lines are not supported");
 	if (colon == NULL)
-		return bad("a header line has no colon");
+		return bad_request("a header line has no colon");
 	name = slice_of(line.data, (size_t) (colon - line.data));
 	if (!is_token(name))
-		return bad("the name of a header contains a space or another invalid character");
+		return bad_request("the name of a header contains a space or another invalid character");
 	for (size_t i = 0; i < sizeof known / sizeof *known; i++)
 		if (http_same_word(name, known[i].name))
 			return known[i].take(out, seen, trim(slice_of(colon + 1, line.len - name.len - 1)));
@@ -463,11 +463,11 @@ static Status
 check_together(const HttpHead *h, const Seen *seen)
 {
 	if (seen->length && seen->coding)
-		return bad("a request may have Content-Length or Transfer-Encoding, not both");
+		return bad_request("a request may have Content-Length or Transfer-Encoding, not both");
 	if (seen->coding && h->old)
-		return bad("HTTP/1.0 has no Transfer-Encoding");
+		return bad_request("HTTP/1.0 has no Transfer-Encoding");
 	if (!h->old && h->host.data == NULL)
-		return bad("HTTP/1.1 needs a Host");
+		return bad_request("HTTP/1.1 needs a Host");
 	return ST_OK;
 }
 
@@ -482,7 +482,7 @@ http_head_parse(Slice head, HttpHead *out)
 	KV_TRY(parse_request_line(line, out, &authority));
 	for (line = next_line(&head); line.len > 0; line = next_line(&head)) {
 		if (++fields > HTTP_FIELDS_MAX)
-			return bad("a request may have at most 100 headers");
+			return bad_request("a request may have at most 100 headers");
 		KV_TRY(parse_field(line, out, &seen));
 	}
 	KV_TRY(check_together(out, &seen));

@@ -37,7 +37,7 @@ has_option(Slice query, const char *option, const char *name)
 }
 
 static bool
-excluded(Slice query, const char *name)
+is_excluded(Slice query, const char *name)
 {
 	return has_option(query, "exclude=", name);
 }
@@ -55,11 +55,11 @@ http_readyz(HttpClient *k, const HttpHead *h, HttpAnswer *a)
 	HealthCheck check[HEALTH_CHECKS];
 
 	resp_outage_note_balancer();
-	if (!excluded(h->query, "leader"))
+	if (!is_excluded(h->query, "leader"))
 		KV_TRY(route_check_reach(&k->client));
 	op_health(check);
 	for (int i = 0; i < HEALTH_CHECKS; i++) {
-		bool left_out = excluded(h->query, check[i].name);
+		bool left_out = is_excluded(h->query, check[i].name);
 		const char *said = left_out ? "excluded" : check[i].trouble != NULL ? check[i].trouble : "ok";
 		bool good = left_out || check[i].trouble == NULL;
 
@@ -92,10 +92,10 @@ http_readyz_for_reads(HttpClient *k, const HttpHead *h, HttpAnswer *a)
 static bool
 counts_for_etcd(Slice query, const char *check)
 {
-	if (excluded(query, check))
+	if (is_excluded(query, check))
 		return false;
 	if (strcmp(check, "space") == 0)
-		return !excluded(query, "NOSPACE");
+		return !is_excluded(query, "NOSPACE");
 	return strcmp(check, "running") == 0 || !has_option(query, "serializable=", "true");
 }
 

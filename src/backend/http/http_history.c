@@ -83,7 +83,7 @@ static const HttpOption options[] = {
 };
 
 static Status
-parse(const HttpHead *h, HttpHistory *q, Buf *key)
+parse_query(const HttpHead *h, HttpHistory *q, Buf *key)
 {
 	KV_TRY(http_options(h, options, sizeof options / sizeof *options, q));
 	return http_named_key(h, PATH_BEFORE_KEY, q->given, key);
@@ -123,7 +123,7 @@ put_event(Buf *out, const KeyEvent *event, void *arg)
 
 /* Build the body of the answer in k->body. The caller has to end the read that this opens. */
 static Status
-list(HttpClient *k, HttpHistory *q)
+list_versions(HttpClient *k, HttpHistory *q)
 {
 	HistoryPage page = { .key = slice_buf(&k->key),
 						 .space = q->terms.space,
@@ -149,13 +149,13 @@ http_history(HttpClient *k, const HttpHead *h)
 	HttpAnswer a = { .code = 200, .type = "application/x-ndjson", .fields = "" };
 	HttpHistory q = { .limit = PAGE_EVENTS };
 	Client *c = &k->client;
-	Status again, st = parse(h, &q, &k->key);
+	Status again, st = parse_query(h, &q, &k->key);
 
 	http_count(k, PROTO_HISTORY);
 	if (st == ST_OK)
-		st = list(k, &q);
+		st = list_versions(k, &q);
 	if (op_read_again(c, c->out.len, &again))
-		st = again == ST_OK ? list(k, &q) : again;
+		st = again == ST_OK ? list_versions(k, &q) : again;
 	op_end_read(c);
 	if (st != ST_OK)
 		return http_refuse(k, h, st, 0);

@@ -116,7 +116,7 @@ parse_cursor(Listing *l)
 }
 
 static Status
-parse(const HttpHead *h, Listing *l)
+parse_listing(const HttpHead *h, Listing *l)
 {
 	KV_TRY(http_options(h, options, sizeof options / sizeof *options, l));
 	KV_TRY(http_decode_query(l->given_prefix, &l->prefix));
@@ -373,10 +373,10 @@ put_last_line(const Listing *l, Buf *out)
 
 /* Build the body of the answer in k->body. The caller has to end the read that this opens. */
 static Status
-list(HttpClient *k, const HttpHead *h)
+list_keys(HttpClient *k, const HttpHead *h)
 {
 	Listing l = { .limit = PAGE_KEYS };
-	Status st = parse(h, &l);
+	Status st = parse_listing(h, &l);
 
 	buf_clear(&k->body);
 	if (st == ST_OK)
@@ -401,9 +401,9 @@ http_keys(HttpClient *k, const HttpHead *h)
 	Status again, st;
 
 	http_count(k, PROTO_SCAN);
-	st = list(k, h);
+	st = list_keys(k, h);
 	if (op_read_again(c, c->out.len, &again))
-		st = again == ST_OK ? list(k, h) : again;
+		st = again == ST_OK ? list_keys(k, h) : again;
 	op_end_read(c);
 	if (st != ST_OK)
 		return http_refuse(k, h, st, 0);

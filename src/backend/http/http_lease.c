@@ -62,7 +62,7 @@ static const HttpOption options[] = {
 };
 
 static Status
-parse(const HttpHead *h, LeaseRequest *q)
+parse_request(const HttpHead *h, LeaseRequest *q)
 {
 	/* This length includes the slash after the path. */
 	size_t before = sizeof LEASE_PATH;
@@ -164,7 +164,7 @@ put_key(Client *c, void *arg, const Entry *e, bool *stop)
 
 /* An OpRead that builds the answer about one lease. */
 static Status
-show(Client *c, void *arg)
+show_lease(Client *c, void *arg)
 {
 	const LeaseRequest *q = arg;
 	LeaseInfo lease;
@@ -196,7 +196,7 @@ put_listed(Client *c, void *arg, const LeaseInfo *lease, bool *stop)
 
 /* Reads this shard's list of leases. This implements HttpList.read. */
 static Status
-list(Client *c, void *arg)
+list_leases(Client *c, void *arg)
 {
 	HttpList *l = arg;
 
@@ -204,23 +204,23 @@ list(Client *c, void *arg)
 }
 
 static Status
-run(HttpClient *k, const HttpHead *h, LeaseRequest *q)
+run_lease_request(HttpClient *k, const HttpHead *h, LeaseRequest *q)
 {
 	uint64_t version;
 
-	KV_TRY(parse(h, q));
+	KV_TRY(parse_request(h, q));
 	KV_TRY(check_shard(q, &k->key));
 	if (h->method == HTTP_POST)
 		return grant_or_renew(q);
 	if (h->method == HTTP_DELETE)
 		return op_lease_revoke(q->id, q->terms.write.timeout_ms, &version);
 	if (q->id != 0)
-		return op_read_with(&k->client, &q->terms.read, show, q);
+		return op_read_with(&k->client, &q->terms.read, show_lease, q);
 	return http_list(k, h,
 					 &(HttpList){ .name = "leases",
 								  .options = &q->terms.read,
 								  .own = q->own || q->key.len + q->lock.len > 0,
-								  .read = list });
+								  .read = list_leases });
 }
 
 Status
@@ -230,5 +230,5 @@ http_lease(HttpClient *k, const HttpHead *h)
 
 	http_count(k, PROTO_LEASE);
 	buf_clear(&k->body);
-	return http_json_answer(k, h, run(k, h, &q));
+	return http_json_answer(k, h, run_lease_request(k, h, &q));
 }

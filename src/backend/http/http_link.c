@@ -67,7 +67,7 @@ put_ask(Buf *out, Slice payload)
  * Returns false if the connection cannot be used any more.
  */
 static bool
-converse(Relay *r, Slice payload, uint64_t deadline_ns, HttpReply *reply, Slice *body)
+send_and_await(Relay *r, Slice payload, uint64_t deadline_ns, HttpReply *reply, Slice *body)
 {
 	Buf request = { 0 };
 	bool ok = put_ask(&request, payload) == ST_OK && relay_say(r, slice_buf(&request), deadline_ns);
@@ -87,26 +87,28 @@ converse(Relay *r, Slice payload, uint64_t deadline_ns, HttpReply *reply, Slice 
 
 /* Sends a step of the login between nodes, and waits for its answer. This implements RelayKind.ask(). */
 static bool
-ask(Relay *r, Slice payload, Slice *answer, uint64_t deadline_ns)
+ask_login_step(Relay *r, Slice payload, Slice *answer, uint64_t deadline_ns)
 {
 	HttpReply reply;
 
-	if (!converse(r, payload, deadline_ns, &reply, answer) || reply.closes)
+	if (!send_and_await(r, payload, deadline_ns, &reply, answer) || reply.closes)
 		return false;
 	if (reply.code != 200)
 		*answer = slice_of(NULL, 0);
 	return true;
 }
 
-static bool prepare(Relay *r, bool fresh, uint64_t deadline_ns);
+static bool prepare_connection(Relay *r, bool fresh, uint64_t deadline_ns);
 
-const RelayKind http_relay_kind = {
-	.prepare = prepare, .ask = ask, .answer = answer_to, .put_ask = put_ask, .ask_tag = HTTP_POST
-};
+const RelayKind http_relay_kind = { .prepare = prepare_connection,
+									.ask = ask_login_step,
+									.answer = answer_to,
+									.put_ask = put_ask,
+									.ask_tag = HTTP_POST };
 
 /* Prepares the connection for forwarding requests. This implements RelayKind.prepare(). */
 static bool
-prepare(Relay *r, bool fresh, uint64_t deadline_ns)
+prepare_connection(Relay *r, bool fresh, uint64_t deadline_ns)
 {
 	Slice answer = { 0 };
 	HttpReply reply;
@@ -114,7 +116,7 @@ prepare(Relay *r, bool fresh, uint64_t deadline_ns)
 	/* If an answer came before all of its request was sent, the other node still waits for the rest. */
 	if (!fresh)
 		return r->sent >= r->send_to && relay_speak(r, &http_relay_kind, false, false, deadline_ns);
-	if (!converse(r, slice_of(NULL, 0), deadline_ns, &reply, &answer))
+	if (!send_and_await(r, slice_of(NULL, 0), deadline_ns, &reply, &answer))
 		return false;
 	if (reply.code == 503 && slice_has_prefix(answer, slice_str("{\"error\":\"TOO_MANY_CONNECTIONS\"")))
 		relay_note_full(r);

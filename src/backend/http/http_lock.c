@@ -96,7 +96,7 @@ is_read(const HttpHead *h)
 
 /* Parse a request for /v1/lock into q. q->name points into `memory`. */
 static Status
-parse(const HttpHead *h, Buf *memory, LockRequest *q)
+parse_request(const HttpHead *h, Buf *memory, LockRequest *q)
 {
 	/* This length includes the slash after the path. */
 	size_t before = sizeof LOCK_PATH;
@@ -153,7 +153,7 @@ put_lock(Buf *b, Slice name, const LockLine *line, Slice holder_value, size_t li
 
 /* An OpRead that builds the answer about one lock. */
 static Status
-show(Client *c, void *arg)
+show_lock(Client *c, void *arg)
 {
 	const LockRequest *q = arg;
 	LockLine line = { 0 };
@@ -183,7 +183,7 @@ put_listed(void *arg, Slice name, const LockLine *line, bool *stop)
 
 /* Reads this shard's list of locks. This implements HttpList.read. */
 static Status
-list(Client *c, void *arg)
+list_locks(Client *c, void *arg)
 {
 	HttpList *l = arg;
 	const LockRequest *q = l->arg;
@@ -211,7 +211,7 @@ http_lock_wants_body(HttpClient *k, const HttpHead *h, size_t *max)
 }
 
 static Status
-take(Client *c, const LockRequest *q, LockWaiter *w)
+acquire_lock(Client *c, const LockRequest *q, LockWaiter *w)
 {
 	Status st;
 
@@ -225,7 +225,7 @@ take(Client *c, const LockRequest *q, LockWaiter *w)
 }
 
 static Status
-change(HttpClient *k, const HttpHead *h, const LockRequest *q)
+change_lock(HttpClient *k, const HttpHead *h, const LockRequest *q)
 {
 	LockWaiter w = { .prefix = lock_key_prefix(&q->key),
 					 .key = lock_key_whole(&q->key),
@@ -240,22 +240,23 @@ change(HttpClient *k, const HttpHead *h, const LockRequest *q)
 	if (!k->has_value)
 		return status_fail(ST_BUSY, "leadership has just moved, try again");
 	w.value = k->value;
-	KV_TRY(h->method == HTTP_PUT ? op_lock_proclaim(&k->client, &w) : take(&k->client, q, &w));
+	KV_TRY(h->method == HTTP_PUT ? op_lock_proclaim(&k->client, &w) : acquire_lock(&k->client, q, &w));
 	KV_TRY(put_queue_entry(q->body, &(LockPosition){ .key = w.key, .lease = w.lease, .token = w.token }));
 	return http_json_close(q->body, '}');
 }
 
 static Status
-run(HttpClient *k, const HttpHead *h, LockRequest *q)
+run_lock_request(HttpClient *k, const HttpHead *h, LockRequest *q)
 {
-	KV_TRY(parse(h, &k->key, q));
+	KV_TRY(parse_request(h, &k->key, q));
 	if (!is_read(h))
-		return change(k, h, q);
+		return change_lock(k, h, q);
 	if (!q->lists)
-		return op_read_with(&k->client, &q->terms.read, show, q);
+		return op_read_with(&k->client, &q->terms.read, show_lock, q);
 	return http_list(
 		k, h,
-		&(HttpList){ .name = "locks", .options = &q->terms.read, .own = q->own, .read = list, .arg = q });
+		&(HttpList){
+			.name = "locks", .options = &q->terms.read, .own = q->own, .read = list_locks, .arg = q });
 }
 
 Status
@@ -265,5 +266,5 @@ http_lock(HttpClient *k, const HttpHead *h)
 
 	http_count(k, PROTO_LOCK);
 	buf_clear(&k->body);
-	return http_json_answer(k, h, run(k, h, &q));
+	return http_json_answer(k, h, run_lock_request(k, h, &q));
 }

@@ -84,7 +84,7 @@ add_absent_errors(MetricPage *p)
 
 /* Add the values that STATS does not have: the process's resources, and some that are computed from other values. */
 static Status
-derive(MetricPage *p)
+add_derived_values(MetricPage *p)
 {
 	uint64_t applied = metric_value(p, "log.applied"), flushed = metric_value(p, "log.flushed");
 	Resources used;
@@ -169,7 +169,7 @@ put_label(Buf *out, const char *name, Slice value)
 
 /* Does this name from STATS match the row's pattern? If so, *star is the text that the pattern's * matched. */
 static bool
-matches(const Metric *m, const char *name, Slice *star)
+matches_pattern(const Metric *m, const char *name, Slice *star)
 {
 	const char *at = strchr(m->stats_name, '*');
 	size_t before = at != NULL ? (size_t) (at - m->stats_name) : 0, len = strlen(name);
@@ -204,7 +204,7 @@ put_metric(MetricPage *p, const Metric *m, const char **last)
 	Slice star;
 
 	for (size_t i = 0; i < n; i++) {
-		if (m->stats_name[0] != f[i].name[0] || !matches(m, f[i].name, &star))
+		if (m->stats_name[0] != f[i].name[0] || !matches_pattern(m, f[i].name, &star))
 			continue;
 		if (*last == NULL || strcmp(*last, m->name) != 0)
 			KV_TRY(metric_put_head(p, m->name, m->counter ? "counter" : "gauge", m->help));
@@ -309,7 +309,7 @@ put_all(MetricPage *p)
 	const char *last = NULL;
 
 	KV_TRY(op_stats(add_stats_value, p));
-	KV_TRY(derive(p));
+	KV_TRY(add_derived_values(p));
 	KV_TRY(put_names(p));
 	for (const Metric *m = metric_table; m->stats_name != NULL; m++)
 		if (m->name != NULL)

@@ -55,7 +55,7 @@ http_node_admit(HttpClient *k, const HttpHead *h, bool for_keys)
  * Accept another node's greeting. The answer is "1" if that node has to prove that it knows the secret, otherwise "0".
  */
 static Status
-greet(HttpClient *k)
+accept_greeting(HttpClient *k)
 {
 	k->node.greeted = k->router.from_node = true;
 	op_never_answer_early();
@@ -67,7 +67,7 @@ static Status
 log_in(HttpClient *k)
 {
 	if (k->has_value && k->value.len == 0 && !k->node.greeted)
-		return greet(k);
+		return accept_greeting(k);
 	if (!k->node.greeted || k->value.len < PROTO_AUTH_HEAD || k->value.data[1] != PROTO_AUTH_NODE)
 		return status_fail(ST_BAD_REQUEST, "a node greets once, and then sends the steps of AUTH");
 	return login_node(&k->client, &k->node.login, k->value, &k->body);

@@ -175,7 +175,7 @@ static const HttpOption shared[] = {
 };
 
 static const HttpOption *
-find(const HttpOption *known, size_t n, Slice name, HttpMethod method)
+find_option(const HttpOption *known, size_t n, Slice name, HttpMethod method)
 {
 	for (size_t i = 0; i < n; i++)
 		if (slice_eq(name, slice_str(known[i].name)) && (known[i].methods >> method & 1) != 0)
@@ -253,10 +253,10 @@ http_options(const HttpHead *h, const HttpOption *known, size_t n, void *q)
 	terms->space = KEYSPACE_USER;
 	terms->read.timeout_ms = terms->write.timeout_ms = PROTO_DEADLINE_MS;
 	while (next_option(&query, &name, &value)) {
-		const HttpOption *o = find(known, n, name, h->method);
+		const HttpOption *o = find_option(known, n, name, h->method);
 
 		if (o == NULL)
-			o = find(shared, sizeof shared / sizeof *shared, name, h->method);
+			o = find_option(shared, sizeof shared / sizeof *shared, name, h->method);
 		if (o == NULL)
 			return status_fail(ST_BAD_REQUEST, "%.*s is not an option of this request",
 							   (int) (name.len < 64 ? name.len : 64), (const char *) name.data);

@@ -85,7 +85,7 @@ begin_look(HttpClient *k, const HttpHead *h, Poll *p)
 
 /* Run one GET. Its answer stays in the client's output only if it is final, which p->final tells. */
 static Status
-look(HttpClient *k, const HttpHead *h, Poll *p)
+run_one_get(HttpClient *k, const HttpHead *h, Poll *p)
 {
 	Buf *out = &k->client.out;
 	size_t out_start = out->len;
@@ -148,7 +148,7 @@ poll_key(HttpClient *k, const HttpHead *h, Poll *p)
 	if (st != ST_OK)
 		return give_up(k, h, st);
 	if (p->looks)
-		KV_TRY(look(k, h, p));
+		KV_TRY(run_one_get(k, h, p));
 	if (p->final)
 		return ST_OK;
 	op_end_read(c);

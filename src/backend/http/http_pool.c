@@ -24,7 +24,7 @@ put_sent(const void *head, Buf *out)
 }
 
 static bool
-writes(const HttpHead *h)
+is_write(const HttpHead *h)
 {
 	return h->method != HTTP_GET && h->method != HTTP_HEAD;
 }
@@ -41,7 +41,7 @@ give_up(HttpClient *k, const HttpJob *job, Status why)
  * from another node makes no hop here, because that node follows the redirect itself.
  */
 static Status
-follow(HttpClient *k, const HttpJob *job)
+follow_answer(HttpClient *k, const HttpJob *job)
 {
 	Router *r = &k->router;
 	HttpTrip *t = &k->trip;
@@ -78,7 +78,7 @@ try_here(HttpClient *k, const HttpJob *job)
 	k->router.following = false;
 	op_end_read(c);
 	if (!status_is_interruption(st))
-		return st == ST_OK ? follow(k, job) : st;
+		return st == ST_OK ? follow_answer(k, job) : st;
 	c->out.len = out_start;
 	client_cancel_needs_backend(c);
 	k->router.pending = false;
@@ -95,9 +95,9 @@ static Status
 send_away(HttpClient *k, const HttpJob *job)
 {
 	bool is_call = job->serve == http_call && k->trip.to != ROUTE_BORROWED;
-	const RouteRequest q = { .write = writes(job->head),
-							 .once = writes(job->head),
-							 .recall_ms = writes(job->head) && http_has_outcome_record(k, job->head)
+	const RouteRequest q = { .write = is_write(job->head),
+							 .once = is_write(job->head),
+							 .recall_ms = is_write(job->head) && http_has_outcome_record(k, job->head)
 											  ? job->timeout_ms
 											  : 0,
 							 .needs_outcome_log = job->serve == http_call,
@@ -126,7 +126,7 @@ static Status
 begin_again(HttpClient *k, const HttpJob *job)
 {
 	Router *r = &k->router;
-	Status st = route_check_lost(r, writes(job->head));
+	Status st = route_check_lost(r, is_write(job->head));
 
 	if (st == ST_OK)
 		st = route_check_time(r, k->trip.to);
@@ -164,7 +164,7 @@ choose_way(HttpClient *k)
 }
 
 static Status
-step(HttpClient *k, const HttpJob *job)
+advance_job(HttpClient *k, const HttpJob *job)
 {
 	HttpTrip *t = &k->trip;
 
@@ -177,7 +177,7 @@ step(HttpClient *k, const HttpJob *job)
 	if (!route_gathers(&k->router))
 		KV_TRY(send_away(k, job));
 	KV_TRY(route_finish(&k->router));
-	return k->router.rewinds ? begin_again(k, job) : follow(k, job);
+	return k->router.rewinds ? begin_again(k, job) : follow_answer(k, job);
 }
 
 Status
@@ -191,7 +191,7 @@ http_pool_serve(HttpClient *k, const HttpJob *job)
 	}
 	k->client.follower.way = k->trip.way;
 	while (k->trip.under_way && st == ST_OK)
-		st = step(k, job);
+		st = advance_job(k, job);
 	follower_read_end(&k->client, !k->trip.under_way);
 	return st;
 }

@@ -27,7 +27,7 @@
 #define KEEP_ALIVE_RESERVE 10
 
 static Client *
-begin(void)
+http_begin_client(void)
 {
 	HttpClient *k = calloc(1, sizeof *k);
 
@@ -43,7 +43,7 @@ begin(void)
  * the first word decides.
  */
 static Beginning
-begins(Slice came, bool all)
+http_recognize(Slice came, bool all)
 {
 	const uint8_t *end = memchr(came.data, '\n', came.len);
 	Slice line = slice_of(came.data, end != NULL ? (size_t) (end - came.data) : came.len);
@@ -89,7 +89,7 @@ look_at_peer(HttpClient *k)
 
 /* Record the client's User-Agent. Only a connection's first request is searched for it, so the others cost nothing. */
 static void
-note_library(const HttpHead *h, Slice head)
+record_user_agent(const HttpHead *h, Slice head)
 {
 	const Slice name = slice_str("user-agent:");
 	Slice line;
@@ -296,7 +296,7 @@ next_request(HttpClient *k, Status *st)
 	if (*st == ST_OK)
 		*st = http_head_parse(slice_of(p, end), &h);
 	if (!k->met && *st == ST_OK)
-		note_library(&h, slice_of(p, end));
+		record_user_agent(&h, slice_of(p, end));
 	if (!k->met)
 		look_at_peer(k);
 	if (*st == ST_OK && asks_for_tunnel(k, &h))
@@ -351,7 +351,7 @@ run_requests(Client *c)
 }
 
 static Status
-handle(Client *c)
+http_handle(Client *c)
 {
 	Status st = run_requests(c);
 
@@ -396,7 +396,7 @@ code_of_refusal(Slice came)
  * is alive. The header Refresh makes a browser that asked for / try again.
  */
 static Status
-refuse(Buf *out, Slice came, Status code, const char *text)
+http_refuse_connection(Buf *out, Slice came, Status code, const char *text)
 {
 	HttpAnswer a = { .code = 200, .type = HTTP_TEXT, .fields = "", .body = slice_str("ok\n") };
 	const char *later = asks_for(came, "/ ") ? "Retry-After: 1\r\nRefresh: 1\r\n" : "Retry-After: 1\r\n";
@@ -413,7 +413,7 @@ refuse(Buf *out, Slice came, Status code, const char *text)
 }
 
 static void
-shrink(Client *c, size_t keep)
+http_shrink_client(Client *c, size_t keep)
 {
 	route_shrink(&http_client(c)->router, keep);
 	if (http_client(c)->body.cap > keep)
@@ -423,7 +423,7 @@ shrink(Client *c, size_t keep)
 }
 
 static void
-end(Client *c)
+http_end_client(Client *c)
 {
 	if (c->pool.lingers && client_owns_backend(c))
 		/* The client was refused while it was still sending. */
@@ -445,13 +445,13 @@ const Protocol http_protocol = {
 	.idle_timeout = &config.http_idle_timeout,
 	.comes_back = true,
 	.checks_tls = true,
-	.begin = begin,
-	.begins = begins,
-	.handle = handle,
+	.begin = http_begin_client,
+	.begins = http_recognize,
+	.handle = http_handle,
 	.answer_write = http_kv_answer,
 	.write_answer_max = HTTP_WRITE_ANSWER_MAX,
-	.refuse = refuse,
-	.shrink = shrink,
-	.end = end,
+	.refuse = http_refuse_connection,
+	.shrink = http_shrink_client,
+	.end = http_end_client,
 	.pool = &http_pool_kind,
 };

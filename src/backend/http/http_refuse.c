@@ -62,7 +62,7 @@ code_of(Status st)
 
 /* Redirect the client to another node. The code 307 keeps method and body, and is not cached, since leaders change. */
 static Status
-redirect(HttpClient *k, const HttpHead *h, Slice node, Status why, const char *text)
+redirect_client(HttpClient *k, const HttpHead *h, Slice node, Status why, const char *text)
 {
 	Client *c = &k->client;
 	Buf fields = { 0 };
@@ -106,7 +106,7 @@ http_refuse(HttpClient *k, const HttpHead *h, Status st, uint64_t version)
 	if (st == ST_NOT_LEADER) {
 		op_leader_address(c, leader);
 		if (leader[0] != '\0')
-			return redirect(k, h, slice_str(leader), st, "ask the leader");
+			return redirect_client(k, h, slice_str(leader), st, "ask the leader");
 		replstate_leader_address(leader);
 		if (leader[0] != '\0')
 			(void) status_fail(st, "the leader has no port that speaks HTTP");
@@ -118,7 +118,7 @@ http_refuse(HttpClient *k, const HttpHead *h, Status st, uint64_t version)
 		Slice node = op_shard_addresses(op_wrong_shard()->shard), first;
 
 		if (http_next_element(&node, ',', &first))
-			return redirect(k, h, first, st, status_detail());
+			return redirect_client(k, h, first, st, status_detail());
 	}
 	log_failure(st);
 	if (code == 503)

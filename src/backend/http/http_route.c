@@ -284,7 +284,7 @@ http_wants_body(HttpClient *k, const HttpHead *h, size_t *max)
 }
 
 static Status
-refuse(HttpClient *k, const HttpHead *h, int code, const char *fields, Status st)
+refuse_request(HttpClient *k, const HttpHead *h, int code, const char *fields, Status st)
 {
 	audit_error(st);
 	return http_error(&k->client.out, h, k->client.closing, code, fields, st, status_detail());
@@ -301,7 +301,7 @@ make_page(HttpClient *k, const HttpHead *h)
 	if (status_is_interruption(st))
 		return st;
 	if (st != ST_OK)
-		return refuse(k, h, 500, "", st);
+		return refuse_request(k, h, 500, "", st);
 	a.body = slice_buf(&k->body);
 	return http_answer(&k->client.out, h, k->client.closing, &a);
 }
@@ -335,7 +335,7 @@ serve_page(HttpClient *k, const HttpHead *h, size_t i)
 		return http_refuse(k, h, st, 0);
 	if (h->method != HTTP_GET && h->method != HTTP_HEAD) {
 		(void) status_fail(ST_BAD_REQUEST, "%s is for GET and HEAD", pages[i].path);
-		return refuse(k, h, 405, "Allow: GET, HEAD\r\n", ST_BAD_REQUEST);
+		return refuse_request(k, h, 405, "Allow: GET, HEAD\r\n", ST_BAD_REQUEST);
 	}
 	return run_page(k, h);
 }
@@ -351,7 +351,7 @@ refuse_method(HttpClient *k, const HttpHead *h, const Route *r)
 			n += snprintf(allowed + n, sizeof allowed - (size_t) n, "%s%s", n > 0 ? ", " : "",
 						  http_method_name((HttpMethod) i));
 	snprintf(field, sizeof field, "Allow: %s\r\n", allowed);
-	return refuse(k, h, 405, field, status_fail(ST_BAD_REQUEST, "%s takes %s", r->path, allowed));
+	return refuse_request(k, h, 405, field, status_fail(ST_BAD_REQUEST, "%s takes %s", r->path, allowed));
 }
 
 static Status
@@ -391,12 +391,12 @@ serve_route(HttpClient *k, const HttpHead *h, const Route *r)
 		return http_refuse(k, h, st, 0);
 	code = content_refusal(h);
 	if (code != 0)
-		return refuse(k, h, code, code == 415 ? "Accept-Encoding: identity\r\n" : "", ST_BAD_REQUEST);
+		return refuse_request(k, h, code, code == 415 ? "Accept-Encoding: identity\r\n" : "", ST_BAD_REQUEST);
 	return run_route(k, h, r);
 }
 
 static void
-note_request(const HttpClient *k, const HttpHead *h, const Route *r, size_t page)
+count_request(const HttpClient *k, const HttpHead *h, const Route *r, size_t page)
 {
 	/* A request to the gateway is not counted here, because its etcd call is. */
 	if (r == &gateway && k->admitted == ST_OK)
@@ -415,9 +415,9 @@ http_serve(HttpClient *k, const HttpHead *h)
 		return http_serve_for_gateway(k, h);
 	if (k->request.resumes)
 		return r != NULL ? run_route(k, h, r) : run_page(k, h);
-	note_request(k, h, r, page);
+	count_request(k, h, r, page);
 	if (k->admitted == ST_BAD_REQUEST || k->admitted == ST_TLS_NEEDED)
-		return refuse(k, h, 403, "", k->admitted);
+		return refuse_request(k, h, 403, "", k->admitted);
 	if (k->admitted == ST_STARTING && http_is_gateway(k, h))
 		return http_gateway_unavailable(&k->client.out, h, k->client.closing, status_detail());
 	if (k->admitted != ST_OK)
@@ -430,7 +430,7 @@ http_serve(HttpClient *k, const HttpHead *h)
 						   pool_limit_reached().most, pool_limit_reached().setting);
 		if (http_is_gateway(k, h))
 			return http_gateway_unavailable(&k->client.out, h, k->client.closing, status_detail());
-		return refuse(k, h, 503, "Retry-After: 1\r\n", ST_TOO_MANY_CONNECTIONS);
+		return refuse_request(k, h, 503, "Retry-After: 1\r\n", ST_TOO_MANY_CONNECTIONS);
 	}
 	if (http_node_logs_in(h))
 		return http_node_log_in(k, h);
@@ -443,5 +443,5 @@ http_serve(HttpClient *k, const HttpHead *h)
 		(void) no_page_of_etcd();
 	else
 		(void) status_fail(ST_NOT_FOUND, "there is nothing at this path; doc/http.md lists what there is");
-	return refuse(k, h, 404, "", ST_NOT_FOUND);
+	return refuse_request(k, h, 404, "", ST_NOT_FOUND);
 }

@@ -97,7 +97,7 @@ add_script(void *arg, Slice digest, const Entry *e)
 }
 
 static Status
-list(HttpClient *k, const HttpHead *h)
+list_scripts(HttpClient *k, const HttpHead *h)
 {
 	ScriptPage page = { .out = &k->body };
 
@@ -113,5 +113,5 @@ list(HttpClient *k, const HttpHead *h)
 Status
 http_scripts(HttpClient *k, const HttpHead *h)
 {
-	return http_json_answer(k, h, list(k, h));
+	return http_json_answer(k, h, list_scripts(k, h));
 }

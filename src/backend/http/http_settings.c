@@ -119,7 +119,7 @@ take_change(Slice body, Buf *memory, Buf *value, int *index, bool *reset)
 }
 
 static Status
-change(HttpClient *k, const HttpHead *h, int *index)
+change_setting(HttpClient *k, const HttpHead *h, int *index)
 {
 	Buf memory = { 0 }, value = { 0 };
 	ConfigItem s;
@@ -161,7 +161,7 @@ http_settings(HttpClient *k, const HttpHead *h)
 	http_count(k, PROTO_CONFIG);
 	if (h->method != HTTP_PUT)
 		return answer_settings(k, h, -1);
-	st = change(k, h, &index);
+	st = change_setting(k, h, &index);
 	if (st == ST_OK)
 		return answer_settings(k, h, index);
 	audit_error(st);

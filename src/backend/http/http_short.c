@@ -46,7 +46,7 @@ take_member(Json *j, Slice name, Buf *memory, Short *out)
 }
 
 static Status
-parse(Slice body, Buf *memory, Short *out)
+parse_body(Slice body, Buf *memory, Short *out)
 {
 	Json j = json_of(body);
 	Buf names = { 0 };
@@ -69,7 +69,7 @@ Status
 http_short_body(Slice body, Buf *memory, HttpKv *q, Slice *value)
 {
 	Short s = { 0 };
-	Status st = parse(body, memory, &s);
+	Status st = parse_body(body, memory, &s);
 
 	if (st == ST_USAGE)
 		return status_prefix(

@@ -43,7 +43,7 @@ describe_key(const HttpHead *h, const char *route, RequestSummary *summary)
  * are described where they run.
  */
 static bool
-describe(const HttpClient *k, const HttpHead *h, RequestSummary *summary)
+describe_request(const HttpClient *k, const HttpHead *h, RequestSummary *summary)
 {
 	const char *route = http_route_name(k, h);
 	char command[SLOW_TEXT];
@@ -64,7 +64,7 @@ http_show(const HttpClient *k, const HttpHead *h)
 {
 	RequestSummary summary;
 
-	if (k->admitted == ST_OK && describe(k, h, &summary))
+	if (k->admitted == ST_OK && describe_request(k, h, &summary))
 		monitor_show(&summary, NULL, 0, false);
 }
 
@@ -74,7 +74,7 @@ http_end_lap(HttpClient *k, const HttpHead *h)
 	RequestSummary summary;
 	static const SlowBatch alone;
 	bool is_passed_on = client_is_borrowed(&k->client) && k->router.pending;
-	bool described = !k->request.is_timed_elsewhere && !is_passed_on && describe(k, h, &summary);
+	bool described = !k->request.is_timed_elsewhere && !is_passed_on && describe_request(k, h, &summary);
 
 	(void) slow_end_lap(&alone, described ? &summary : NULL, 1);
 }

@@ -180,7 +180,7 @@ forecast_step(void *arg, size_t i, Prefetch *p)
  * 1 (0 if it is not written), a u32 length, and its JSON.
  */
 static Status
-note_results(Txn *t, Run *r)
+record_results(Txn *t, Run *r)
 {
 	const Result *result = r->results.items;
 	size_t n = ARRAY_COUNT(r->results), from = 0;
@@ -215,14 +215,14 @@ take_logged_results(Run *r, Slice outcome)
 }
 
 static Status
-run(Txn *t, void *arg)
+run_txn_body(Txn *t, void *arg)
 {
 	Forecast f;
 
 	txn_keep_in_one_record(t);
 	forecast_begin(&f, forecast_step, arg);
 	KV_TRY(forecast_end(&f, run_steps(t, arg)));
-	return outcome_log_is_on() ? note_results(t, arg) : ST_OK;
+	return outcome_log_is_on() ? record_results(t, arg) : ST_OK;
 }
 
 static Status
@@ -284,7 +284,7 @@ put_results(const Run *r, uint64_t version, Buf *out)
 }
 
 static Status
-answer(HttpClient *k, const HttpHead *h, const Run *r, uint64_t version)
+answer_txn(HttpClient *k, const HttpHead *h, const Run *r, uint64_t version)
 {
 	char field[HTTP_VERSION_FIELD_MAX];
 	HttpAnswer a = { .code = r->done ? 200 : 412, .type = "application/json", .fields = field };
@@ -309,7 +309,7 @@ http_txn_answer_recalled(HttpClient *k, Slice outcome, uint64_t version)
 	Status st = take_logged_results(&r, outcome);
 
 	if (st == ST_OK)
-		st = answer(k, &k->request.head, &r, version);
+		st = answer_txn(k, &k->request.head, &r, version);
 	buf_free(&r.results.buf);
 	return st;
 }
@@ -359,10 +359,10 @@ http_txn(HttpClient *k, const HttpHead *h)
 	if (st == ST_OK)
 		st = http_txn_parse(k->value, &txn);
 	if (st == ST_OK)
-		st = op_txn(&k->client, PROTO_DEADLINE_MS, run, &r, &version);
+		st = op_txn(&k->client, PROTO_DEADLINE_MS, run_txn_body, &r, &version);
 	if (st == ST_WRONG_SHARD)
 		st = refusal_of_keys(&r);
-	st = st == ST_OK ? answer(k, h, &r, version) : http_refuse(k, h, st, 0);
+	st = st == ST_OK ? answer_txn(k, h, &r, version) : http_refuse(k, h, st, 0);
 	buf_free(&r.results.buf);
 	buf_free(&r.outcome);
 	http_txn_free(&txn);

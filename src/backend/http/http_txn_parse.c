@@ -39,14 +39,14 @@ typedef struct Item {
 } Item;
 
 static Status
-bad(const char *what)
+bad_request(const char *what)
 {
 	return status_fail(ST_BAD_REQUEST, "%s", what);
 }
 
 /* Copy bytes into the transaction's memory, with room before them for the prefix of an internal key. */
 static Status
-keep(Parser *p, Slice s, Slice *out)
+keep_bytes(Parser *p, Slice s, Slice *out)
 {
 	uint8_t *copy = arena_alloc(&p->txn->memory, s.len + OP_KEY_ROOM);
 
@@ -66,10 +66,10 @@ take_key(Parser *p, Item *i, bool base64)
 	Slice key = { 0 };
 
 	if (i->has_key)
-		return bad("an object must name one key and one operation");
+		return bad_request("an object must name one key and one operation");
 	i->has_key = true;
 	KV_TRY(base64 ? json_base64(&p->json, &p->text, &key) : json_string(&p->json, &p->text, &key));
-	KV_TRY(keep(p, key, &key));
+	KV_TRY(keep_bytes(p, key, &key));
 	KV_TRY(op_check_key(key));
 	i->step.op.key = op_key_in_place(key);
 	return ST_OK;
@@ -94,9 +94,9 @@ take_value(Parser *p, Item *i, bool base64)
 	Slice value = { 0 };
 
 	KV_TRY(base64 ? json_base64(&p->json, &p->text, &value) : json_text(&p->json, &p->text, &value));
-	KV_TRY(keep(p, value, &value));
+	KV_TRY(keep_bytes(p, value, &value));
 	if (i->has_value)
-		return bad("an object may have only one value");
+		return bad_request("an object may have only one value");
 	if (value.len > (uint64_t) max)
 		return status_fail(ST_VALUE_TOO_LARGE, "a value has at most %lld bytes%s, this one %zu", max,
 						   compared ? "" : " (max_value_size)", value.len);
@@ -115,7 +115,7 @@ take_by(Parser *p, Item *i, bool base64)
 	(void) base64;
 	KV_TRY(json_whole(&p->json, &negative, &n));
 	if (n > (uint64_t) INT64_MAX + negative)
-		return bad("it must be a 64-bit integer");
+		return bad_request("it must be a 64-bit integer");
 	put_u64(i->step.number, negative ? 0 - n : n);
 	i->has_step = true;
 	return ST_OK;
@@ -133,13 +133,13 @@ take_ttl(Parser *p, Item *i, bool base64)
 	i->step.op.flags |= OP_TTL;
 	return !negative && i->step.op.ttl_ms > 0 && i->step.op.ttl_ms <= PROTO_TTL_MAX
 			   ? ST_OK
-			   : bad("it must be 1 to 2^53");
+			   : bad_request("it must be 1 to 2^53");
 }
 
 static Status
 want_true(Parser *p)
 {
-	return json_take_word(&p->json, "true") ? ST_OK : bad("it must be true, or left out");
+	return json_take_word(&p->json, "true") ? ST_OK : bad_request("it must be true, or left out");
 }
 
 static Status
@@ -149,14 +149,14 @@ take_keep_ttl(Parser *p, Item *i, bool base64)
 	if (json_take_word(&p->json, "null") || json_take_word(&p->json, "false"))
 		return ST_OK;
 	i->step.op.flags |= OP_KEEP_TTL;
-	return json_take_word(&p->json, "true") ? ST_OK : bad("it must be true or false");
+	return json_take_word(&p->json, "true") ? ST_OK : bad_request("it must be true or false");
 }
 
 static Status
 set_condition(Item *i, OpCondition condition)
 {
 	if (i->step.op.condition != COND_NONE)
-		return bad("an object of \"if\" may have only one condition");
+		return bad_request("an object of \"if\" may have only one condition");
 	i->step.op.condition = condition;
 	return ST_OK;
 }
@@ -169,10 +169,10 @@ take_number(Parser *p, Item *i, OpCondition condition)
 
 	KV_TRY(set_condition(i, condition));
 	if (json_peek(&p->json) != '"')
-		return bad("a version must be a string: many programs would round the number");
+		return bad_request("a version must be a string: many programs would round the number");
 	KV_TRY(json_string(&p->json, &p->text, &s));
 	if (!integer_parse_u64(s, &version))
-		return bad("a version must be a whole number in quotes");
+		return bad_request("a version must be a whole number in quotes");
 	put_u64(i->step.number, version);
 	return ST_OK;
 }
@@ -233,9 +233,9 @@ take_bound(Parser *p, bool base64, Slice *out)
 	Slice key = { 0 };
 
 	if (out->data != NULL)
-		return bad("it may appear only once");
+		return bad_request("it may appear only once");
 	KV_TRY(base64 ? json_base64(&p->json, &p->text, &key) : json_string(&p->json, &p->text, &key));
-	KV_TRY(keep(p, key, out));
+	KV_TRY(keep_bytes(p, key, out));
 	return key.len > 0 ? op_check_key(key) : ST_OK;
 }
 
@@ -264,14 +264,14 @@ take_limit(Parser *p, Item *i, bool base64)
 
 	(void) base64;
 	KV_TRY(json_whole(&p->json, &negative, &i->range->limit));
-	return !negative && i->range->limit > 0 ? ST_OK : bad("it must be at least 1");
+	return !negative && i->range->limit > 0 ? ST_OK : bad_request("it must be at least 1");
 }
 
 static Status
 take_flag(Parser *p, bool *flag)
 {
 	*flag = json_take_word(&p->json, "true");
-	return *flag || json_take_word(&p->json, "false") ? ST_OK : bad("it must be true or false");
+	return *flag || json_take_word(&p->json, "false") ? ST_OK : bad_request("it must be true or false");
 }
 
 static Status
@@ -362,11 +362,11 @@ range_of_prefix(Parser *p, Item *i)
 	Status st;
 
 	if (i->range->start.data != NULL || i->range->end.data != NULL)
-		return bad("use prefix, or start and end, not both");
+		return bad_request("use prefix, or start and end, not both");
 	i->range->start = i->prefix;
 	st = slice_prefix_end(i->prefix, &end, &unbounded);
 	if (st == ST_OK && !unbounded)
-		st = keep(p, slice_buf(&end), &i->range->end);
+		st = keep_bytes(p, slice_buf(&end), &i->range->end);
 	buf_free(&end);
 	return st;
 }
@@ -381,7 +381,7 @@ take_range(Parser *p, Item *i, const TxnMember *members)
 	Status st;
 
 	if (i->range != NULL)
-		return bad("an object may have only one range");
+		return bad_request("an object may have only one range");
 	i->range = arena_alloc(&p->txn->memory, sizeof *i->range);
 	if (i->range == NULL)
 		return status_fail(ST_OUT_OF_MEMORY, "no memory for a transaction");
@@ -421,9 +421,9 @@ check_condition(const Item *i)
 {
 	return i->has_key && i->step.op.condition != COND_NONE
 			   ? ST_OK
-			   : bad("an object of \"if\" needs a key and one of version, created, value, absent and "
-					 "present, or "
-					 "empty");
+			   : bad_request("an object of \"if\" needs a key and one of version, created, value, absent and "
+							 "present, or "
+							 "empty");
 }
 
 static Status
@@ -433,14 +433,14 @@ check_step(const Item *i)
 	bool put = i->has_key && op->kind == OP_PUT, incr = i->has_key && op->kind == OP_INCR;
 
 	if (!i->has_key)
-		return bad("an object needs one of get, put, del and incr, with the key, or scan or count");
+		return bad_request("an object needs one of get, put, del and incr, with the key, or scan or count");
 	if (put != i->has_value)
-		return bad("a value belongs to put, and put needs one");
+		return bad_request("a value belongs to put, and put needs one");
 	if (op->lease != 0 && (!put || (op->flags & (OP_TTL | OP_KEEP_TTL)) != 0))
-		return bad("lease belongs to a put without ttl_ms and keep_ttl");
+		return bad_request("lease belongs to a put without ttl_ms and keep_ttl");
 	if ((op->flags != 0 && !put && !(incr && op->flags == OP_TTL)) || op->flags == (OP_TTL | OP_KEEP_TTL))
-		return bad("ttl_ms belongs to put or incr, keep_ttl to a put without ttl_ms");
-	return i->has_step && !incr ? bad("\"by\" belongs to incr") : ST_OK;
+		return bad_request("ttl_ms belongs to put or incr, keep_ttl to a put without ttl_ms");
+	return i->has_step && !incr ? bad_request("\"by\" belongs to incr") : ST_OK;
 }
 
 /*
@@ -467,7 +467,7 @@ parse_item(Parser *p, HttpSteps list)
 	if (i.range == NULL)
 		KV_TRY(list == STEPS_IF ? check_condition(&i) : check_step(&i));
 	else if (members > 1)
-		return bad("an object with a range has no other member");
+		return bad_request("an object with a range has no other member");
 	if (list == STEPS_IF && i.has_value) {
 		i.step.op.expected = i.step.op.value;
 		i.step.op.value = slice_of(NULL, 0);
@@ -481,7 +481,7 @@ parse_list(Parser *p, HttpSteps list)
 	bool begun = false, found;
 
 	if (ARRAY_COUNT(p->txn->list[list]) > 0)
-		return bad("if, then and else may each appear once");
+		return bad_request("if, then and else may each appear once");
 	for (;;) {
 		KV_TRY(json_more(&p->json, '[', &begun, &found));
 		if (!found)
@@ -509,7 +509,8 @@ parse_all(Parser *p)
 		while (list < STEPS_LISTS && !slice_eq(name, slice_str(lists[list])))
 			list++;
 		if (list == STEPS_LISTS)
-			return http_in_member(name, bad("it is unknown here; a transaction has if, then and else"));
+			return http_in_member(name,
+								  bad_request("it is unknown here; a transaction has if, then and else"));
 		KV_TRY(parse_list(p, (HttpSteps) list));
 	}
 }

@@ -75,7 +75,7 @@ check_slot(Txn *t, const HttpRange *r)
 }
 
 static Status
-walk(Txn *t, Listing *l, uint64_t until_ns)
+walk_range(Txn *t, Listing *l, uint64_t until_ns)
 {
 	const HttpRange *r = l->range;
 	KeyRange range = { .start = r->start, .end = r->end, .unbounded = r->end.len == 0, .after_from = true };
@@ -104,7 +104,7 @@ http_txn_is_empty(Txn *t, const HttpStep *step, uint64_t until_ns, bool *empty)
 {
 	Listing l = { .range = step->range, .limit = 1 };
 
-	KV_TRY(walk(t, &l, until_ns));
+	KV_TRY(walk_range(t, &l, until_ns));
 	*empty = l.entries == 0;
 	return ST_OK;
 }
@@ -118,7 +118,7 @@ http_txn_put_range(Txn *t, const HttpStep *step, uint64_t until_ns, Buf *out)
 
 	if (l.out != NULL)
 		KV_TRY(buf_printf(out, "\"entries\":["));
-	KV_TRY(walk(t, &l, until_ns));
+	KV_TRY(walk_range(t, &l, until_ns));
 	if (l.out != NULL)
 		KV_TRY(buf_printf(out, "],"));
 	return buf_printf(out, "\"count\":%llu", (unsigned long long) l.entries);

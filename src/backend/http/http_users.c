@@ -135,7 +135,7 @@ put_user(void *arg, const char *name, const User *u)
 }
 
 static Status
-list(HttpClient *k, const HttpHead *h)
+list_users(HttpClient *k, const HttpHead *h)
 {
 	UserPage page = { .out = &k->body };
 
@@ -154,5 +154,5 @@ list(HttpClient *k, const HttpHead *h)
 Status
 http_users(HttpClient *k, const HttpHead *h)
 {
-	return http_json_answer(k, h, list(k, h));
+	return http_json_answer(k, h, list_users(k, h));
 }

@@ -49,7 +49,7 @@ check_reserved_connection(Client *c)
 }
 
 static Status
-begin(Client *c, Slice text, bool plus)
+begin_scram(Client *c, Slice text, bool plus)
 {
 	uint8_t binding[TLS_BINDING];
 	size_t bound = conn_binding(&c->conn, binding) ? sizeof binding : 0;
@@ -61,7 +61,7 @@ begin(Client *c, Slice text, bool plus)
 }
 
 static Status
-authenticate(Client *c, const Request *r)
+run_auth_step(Client *c, const Request *r)
 {
 	Slice text;
 
@@ -74,7 +74,7 @@ authenticate(Client *c, const Request *r)
 		return status_fail(ST_BAD_REQUEST, "users log in by mechanism %d or %d of AUTH", PROTO_AUTH_SCRAM,
 						   PROTO_AUTH_SCRAM_PLUS);
 	if (r->payload[0] == 1)
-		return begin(c, text, r->payload[1] == PROTO_AUTH_SCRAM_PLUS);
+		return begin_scram(c, text, r->payload[1] == PROTO_AUTH_SCRAM_PLUS);
 	if (r->payload[0] != 2)
 		return status_fail(ST_BAD_REQUEST, "AUTH has two steps");
 	KV_TRY(login_finish(text, &c->out));
@@ -87,5 +87,5 @@ cmd_auth(Client *c, const Request *r)
 	size_t at;
 
 	KV_TRY(answer_begin(c, &at));
-	return answer_done(c, r, at, authenticate(c, r));
+	return answer_done(c, r, at, run_auth_step(c, r));
 }

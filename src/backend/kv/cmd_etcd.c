@@ -11,20 +11,20 @@
 #include "kv_client.h"
 
 static void
-shrink(Client *c, size_t keep)
+etcd_shrink_client(Client *c, size_t keep)
 {
 	kv_protocol.shrink(c, keep);
 }
 
 static void
-end(Client *c)
+etcd_end_client(Client *c)
 {
 	calls_end();
 	kv_protocol.end(c);
 }
 
 static Status
-refuse(Buf *out, Slice came, Status code, const char *text)
+etcd_refuse_connection(Buf *out, Slice came, Status code, const char *text)
 {
 	return kv_protocol.refuse(out, came, code, text);
 }
@@ -35,9 +35,9 @@ static const Protocol forwarded_calls = {
 	.idle_timeout = &config.idle_timeout,
 	.comes_back = true,
 	.handle = calls_serve_follower,
-	.refuse = refuse,
-	.shrink = shrink,
-	.end = end,
+	.refuse = etcd_refuse_connection,
+	.shrink = etcd_shrink_client,
+	.end = etcd_end_client,
 };
 
 Status

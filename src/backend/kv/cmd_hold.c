@@ -12,7 +12,7 @@
 #define HEAD (MEMBER_ID_SIZE + 24)
 
 static Status
-decode(Client *c, const Request *r, int *timeout_ms, Hold *h)
+decode_hold(Client *c, const Request *r, int *timeout_ms, Hold *h)
 {
 	Reader reader = reader_of(r->payload, r->header.length);
 	uint32_t kind;
@@ -33,7 +33,7 @@ decode(Client *c, const Request *r, int *timeout_ms, Hold *h)
 }
 
 static Status
-hold(Client *c, const Request *r)
+run_hold(Client *c, const Request *r)
 {
 	Buf body = { 0 };
 	uint64_t version;
@@ -41,7 +41,7 @@ hold(Client *c, const Request *r)
 	Hold h;
 	Status st;
 
-	KV_TRY(decode(c, r, &timeout_ms, &h));
+	KV_TRY(decode_hold(c, r, &timeout_ms, &h));
 	if (!kvstore_level_allows(LEVEL_CHECKS))
 		return kvstore_level_refuse(ST_BUSY, "this request needs", LEVEL_CHECKS);
 	st = hold_encode(&body, &h);
@@ -56,7 +56,7 @@ hold(Client *c, const Request *r)
 Status
 cmd_hold(Client *c, const Request *r)
 {
-	Status st = hold(c, r);
+	Status st = run_hold(c, r);
 	size_t at;
 
 	if (st != ST_OK)

@@ -43,7 +43,7 @@ put_lease(Client *c, LeaseAnswer *a, const LeaseInfo *lease, Status status)
 }
 
 static Status
-grant(Client *c, LeaseAnswer *a)
+grant_lease(Client *c, LeaseAnswer *a)
 {
 	LeaseInfo lease;
 
@@ -52,7 +52,7 @@ grant(Client *c, LeaseAnswer *a)
 }
 
 static Status
-renew(Client *c, LeaseAnswer *a)
+renew_leases(Client *c, LeaseAnswer *a)
 {
 	const ProtoLease *q = a->request;
 	size_t n = 1 + q->rest.len / 8;
@@ -102,7 +102,7 @@ put_key(Client *c, void *arg, const Entry *e, bool *stop)
 
 /* An OpRead that appends the requested lease, and a page of its keys. */
 static Status
-show(Client *c, void *arg)
+show_lease(Client *c, void *arg)
 {
 	LeaseAnswer *a = arg;
 	LeaseInfo lease;
@@ -123,7 +123,7 @@ put_listed(Client *c, void *arg, const LeaseInfo *lease, bool *stop)
 
 /* An OpRead that appends a page of the list of leases. */
 static Status
-list(Client *c, void *arg)
+list_leases(Client *c, void *arg)
 {
 	LeaseAnswer *a = arg;
 
@@ -141,16 +141,16 @@ run_action(Client *c, LeaseAnswer *a)
 		KV_TRY(op_check_keys(&q->key, 1, 1, 0));
 	switch (q->action) {
 	case PROTO_LEASE_GRANT:
-		return grant(c, a);
+		return grant_lease(c, a);
 	case PROTO_LEASE_RENEW:
-		return renew(c, a);
+		return renew_leases(c, a);
 	case PROTO_LEASE_REVOKE:
 		return op_lease_revoke(q->id, a->timeout_ms, &version);
 	default:
 		/* These actions need no permission, but the client's user must still exist. */
 		KV_TRY(permissions_login_valid());
 		return op_read_with(c, &(ReadOptions){ .timeout_ms = a->timeout_ms },
-							q->action == PROTO_LEASE_SHOW ? show : list, a);
+							q->action == PROTO_LEASE_SHOW ? show_lease : list_leases, a);
 	}
 }
 

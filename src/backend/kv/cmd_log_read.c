@@ -60,7 +60,7 @@ check_member(Client *c, Reader *r, bool *node)
 }
 
 static Status
-decode(Client *c, const Request *r, LogRequest *out)
+decode_request(Client *c, const Request *r, LogRequest *out)
 {
 	Reader reader = reader_of(r->payload, r->header.length);
 	uint32_t flags;
@@ -89,7 +89,7 @@ decode(Client *c, const Request *r, LogRequest *out)
  * it, and it names that term (rule L1).
  */
 static bool
-follows(const WalRecord *first, uint64_t term)
+follows_term(const WalRecord *first, uint64_t term)
 {
 	if (first->header.kind != WAL_TERM)
 		return first->header.term == term;
@@ -114,7 +114,7 @@ append_records(Client *c, const LogRequest *l, Lsn until, Lsn *end)
 	if (st == ST_NOT_FOUND || st == ST_CORRUPT)
 		st = status_fail(ST_CONDITION_FAILED, "no record begins at %llu: %s", (unsigned long long) l->from,
 						 status_detail());
-	else if (st == ST_OK && !follows(&rec, l->term))
+	else if (st == ST_OK && !follows_term(&rec, l->term))
 		st = status_fail(ST_CONDITION_FAILED, "the record before %llu is not of term %llu",
 						 (unsigned long long) l->from, (unsigned long long) l->term);
 	while (st == ST_OK) {
@@ -204,7 +204,7 @@ cmd_log_read(Client *c, const Request *r)
 		KV_TRY(answer_begin(c, &at));
 		return answer_done(c, r, at, tell_position(c, r));
 	}
-	st = decode(c, r, &l);
+	st = decode_request(c, r, &l);
 	if (st != ST_OK)
 		return answer_error(c, r, st, 0);
 	KV_TRY(answer_begin(c, &at));

@@ -269,7 +269,7 @@ cmd_count(Client *c, const Request *r)
 #define ESTIMATE_SIZE 48
 
 static Status
-estimate(Client *c, const Request *r, EntrySum *sum, uint64_t *keys, uint32_t *cuts)
+estimate_range(Client *c, const Request *r, EntrySum *sum, uint64_t *keys, uint32_t *cuts)
 {
 	RangeRequest q;
 
@@ -292,7 +292,7 @@ cmd_estimate(Client *c, const Request *r)
 	uint32_t cuts = 0;
 	size_t at;
 	uint64_t keys = 0;
-	Status st = estimate(c, r, &sum, &keys, &cuts);
+	Status st = estimate_range(c, r, &sum, &keys, &cuts);
 
 	if (st != ST_OK)
 		return answer_error(c, r, st, 0);

@@ -21,7 +21,7 @@
 #define HEAD 8
 
 static Status
-found(uint32_t generation, Slice table, int timeout_ms)
+found_shard(uint32_t generation, Slice table, int timeout_ms)
 {
 	static Ownership o;
 
@@ -31,7 +31,7 @@ found(uint32_t generation, Slice table, int timeout_ms)
 
 /* Logs a step COPY. `rest` has the length and the bytes of the progress, and then a page as SHARD_READ returns it. */
 static Status
-copy(uint32_t generation, MoveStep *s, Slice rest, int timeout_ms, uint64_t *position)
+log_copy_step(uint32_t generation, MoveStep *s, Slice rest, int timeout_ms, uint64_t *position)
 {
 	Reader r = reader_of(rest.data, rest.len);
 	Slice progress = read_bytes(&r, read_u32(&r));
@@ -74,7 +74,7 @@ check_target(const MoveStep *s)
 
 /* Decodes the request into *s, and logs the step. If the request founds the shard instead, *s stays empty. */
 static Status
-change(const Client *c, const Request *r, uint32_t generation, MoveStep *s, uint64_t *position)
+log_step(const Client *c, const Request *r, uint32_t generation, MoveStep *s, uint64_t *position)
 {
 	const uint8_t *p = r->payload;
 	size_t used;
@@ -92,10 +92,11 @@ change(const Client *c, const Request *r, uint32_t generation, MoveStep *s, uint
 	what = slice_of(p + HEAD, r->header.length - HEAD);
 	KV_TRY(kvstore_wait_gate(generation, timeout_ms));
 	if (p[0] == PROTO_SHARD_FOUND)
-		return found(generation, what, timeout_ms);
+		return found_shard(generation, what, timeout_ms);
 	KV_TRY(move_step_decode(s, what, &used));
 	if (p[0] == PROTO_SHARD_COPY)
-		return copy(generation, s, slice_of(what.data + used, what.len - used), timeout_ms, position);
+		return log_copy_step(generation, s, slice_of(what.data + used, what.len - used), timeout_ms,
+							 position);
 	if (used != what.len || s->kind == STEP_COPY)
 		return status_fail(ST_BAD_REQUEST, "this step cannot be sent alone");
 	KV_TRY(check_target(s));
@@ -107,7 +108,7 @@ change(const Client *c, const Request *r, uint32_t generation, MoveStep *s, uint
 
 /* Writes the state of the range at the step's start into the answer, as of one snapshot after the step. */
 static Status
-look(const MoveStep *s, uint8_t answer[STEP_ANSWER])
+put_range_state(const MoveStep *s, uint8_t answer[STEP_ANSWER])
 {
 	const OwnedRange *range;
 	const Ownership *o;
@@ -145,14 +146,14 @@ cmd_shard_step(Client *c, const Request *r)
 	uint32_t generation = wal_generation();
 	uint64_t position = 0, fence = 0;
 	MoveStep s = { 0 };
-	Status st = change(c, r, generation, &s, &position);
+	Status st = log_step(c, r, generation, &s, &position);
 
 	/* The request is damaged, not the stored data. */
 	if (st == ST_CORRUPT)
 		st = status_fail(ST_BAD_REQUEST, "%s", status_detail());
 	if (st == ST_OK)
-		st = look(&s, answer);
-	/* The fence must be set after look(). */
+		st = put_range_state(&s, answer);
+	/* The fence must be set after put_range_state(). */
 	if (st == ST_OK && s.kind == STEP_FREEZE)
 		st = kvstore_shard_fence(generation, deadline_of(get_u32(r->payload + 4)), &fence);
 	if (st != ST_OK)

@@ -19,7 +19,7 @@
 #define HEAD 8
 
 static void
-note_change(const MapRequest *q, Status st)
+audit_change(const MapRequest *q, Status st)
 {
 	static const char *const words[] = { [PROTO_MAP_ADD] = "shard add",
 										 [PROTO_MAP_REMOVE] = "shard remove",
@@ -73,7 +73,7 @@ ask_coordinator(const Request *r, MapRequest *q, int timeout_ms, Buf *out)
 	q->database_clients = resp_database_clients();
 	q->is_admin = (my_client->permissions.cluster & PERM_ADMIN) != 0;
 	st = map_request(q, timeout_ms, out);
-	note_change(q, st);
+	audit_change(q, st);
 	return st;
 }
 
@@ -154,7 +154,7 @@ asks_for_findings(const Request *r)
 }
 
 static Status
-answer(const Client *c, const Request *r, Buf *out)
+answer_map_request(const Client *c, const Request *r, Buf *out)
 {
 	const uint8_t *p = r->payload;
 	MapRequest q;
@@ -178,5 +178,5 @@ cmd_shard_map(Client *c, const Request *r)
 	size_t at;
 
 	KV_TRY(answer_begin(c, &at));
-	return answer_done(c, r, at, answer(c, r, &c->out));
+	return answer_done(c, r, at, answer_map_request(c, r, &c->out));
 }

@@ -65,7 +65,7 @@ end_frame(Answer *a, const FeedPage *page, bool last)
 }
 
 static bool
-fits(const Answer *a, size_t bytes)
+fits_in_frame(const Answer *a, size_t bytes)
 {
 	return a->client->out.len - a->frame - PROTO_HEADER_SIZE + bytes <= KV_FRAME_MAX;
 }
@@ -112,7 +112,7 @@ put_item(Answer *a, const Event *e, bool previous)
 	KV_TRY(entry_summary(entry, &summary));
 	if (entry->typed)
 		value = slice_of(NULL, 0);
-	if (!fits(a, PROTO_WATCH_CHANGE + head_bytes + key.len + value.len))
+	if (!fits_in_frame(a, PROTO_WATCH_CHANGE + head_bytes + key.len + value.len))
 		KV_TRY(split_frame(a));
 	if (a->change == 0)
 		KV_TRY(begin_change(a, e));
@@ -151,7 +151,7 @@ put_pieces(Answer *a, const FeedPage *page)
 	Buf *out = &a->client->out;
 
 	a->sent.initial = page->initial;
-	if (!fits(a, (size_t) page->npieces * (PROTO_WATCH_PIECE + 2 * CUT_MAX)))
+	if (!fits_in_frame(a, (size_t) page->npieces * (PROTO_WATCH_PIECE + 2 * CUT_MAX)))
 		KV_TRY(split_frame(a));
 	for (const FeedPiece *p = page->pieces; p < page->pieces + page->npieces; p++) {
 		uint8_t head[PROTO_WATCH_PIECE] = { [18] = (uint8_t) p->state, p->start.len, p->end.len };
@@ -210,7 +210,7 @@ put_last_page(Answer *a)
 
 /* Sends pages until the answer ends. After a failure, Client.out ends with a whole frame. */
 static Status
-serve(Answer *a, Watch *w, const WatchRequest *q)
+send_pages(Answer *a, Watch *w, const WatchRequest *q)
 {
 	Client *c = a->client;
 	uint64_t interval_ns = MS_NS * (q->stream ? q->progress_ms : (uint32_t) deadline_of(q->deadline_ms));
@@ -273,7 +273,7 @@ cmd_watch(Client *c, const Request *r)
 	a.sent.initial = (q.options.flags & FEED_INITIAL) != 0;
 	a.sent.sharded = shard_number() != 0;
 	if (st == ST_OK)
-		st = serve(&a, w, &q);
+		st = send_pages(&a, w, &q);
 	watch_close(w);
 	if (st == ST_OK || st == ST_CLOSED)
 		return st;

@@ -102,7 +102,7 @@ forwarded_answers(Client *c)
  * is forwarded if its key turns out to have moved.
  */
 static Status
-forward(Client *c, const Request *r, RouteDestination destination)
+forward_request(Client *c, const Request *r, RouteDestination destination)
 {
 	Router *router = &kv_client(c)->router;
 	RouteRequest q = routing_request(r);
@@ -118,7 +118,7 @@ forward(Client *c, const Request *r, RouteDestination destination)
 }
 
 static Status
-dispatch(Client *c, const Request *r)
+dispatch_frame(Client *c, const Request *r)
 {
 	KvClient *k = kv_client(c);
 	int command = r->header.type;
@@ -137,7 +137,7 @@ dispatch(Client *c, const Request *r)
 	if (monitor_wants())
 		request_show(r);
 	if (!route_all_here() && !routing_stays(k, r, &destination))
-		return forward(c, r, destination);
+		return forward_request(c, r, destination);
 	if (route_gathers(&k->router) && (command != PROTO_GET || !route_lets_reads_pass(&k->router)))
 		KV_TRY(forwarded_answers(c));
 	if (known && commands[command].class == CLASS_WRITE) {
@@ -236,7 +236,7 @@ kv_handle(Client *c)
 			return st;
 		}
 		kv_client(c)->together = 1;
-		st = frame == FRAME_WHOLE ? dispatch(c, &r) : refuse_frame(c, &r, why, frame == FRAME_BROKEN);
+		st = frame == FRAME_WHOLE ? dispatch_frame(c, &r) : refuse_frame(c, &r, why, frame == FRAME_BROKEN);
 		/* The time of the batch's last request includes its commit, so it is taken later. */
 		untimed = frame == FRAME_WHOLE && c->in_at == c->in.len;
 		if (frame == FRAME_WHOLE && !untimed)

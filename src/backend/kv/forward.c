@@ -117,7 +117,7 @@ request_of(Slice frame)
 
 /* Redirects the request if the answer at the offset `at` of the client's output names another shard for its key. */
 static void
-redirect(Router *router, const RouteRequest *q, size_t at)
+follow_redirect(Router *router, const RouteRequest *q, size_t at)
 {
 	Request r = request_of(q->bytes);
 	Slice key, nodes = { NULL, 0 };
@@ -153,7 +153,7 @@ put_answer(RouteLink *l, const RouteRequest *q, const RelayItem *i)
 		proto_finish(&c->out, at, h.id, h.type, ST_OK);
 	}
 	KV_TRY(check_doubt(c, q->tag, at, i->doubt ? l : NULL, i->state == RELAY_DONE));
-	redirect(l->router, q, at);
+	follow_redirect(l->router, q, at);
 	return ST_OK;
 }
 
@@ -178,14 +178,14 @@ run_here(Router *router, const RouteRequest *q, const RouteLink *doubt)
 	KV_TRY(st);
 	if (doubt != NULL)
 		return check_doubt(c, q->tag, at, doubt, false);
-	redirect(router, q, at);
+	follow_redirect(router, q, at);
 	return ST_OK;
 }
 
 /* Appends the error `why` as the answer to a request that will get no other (RouteKind.refuse). */
 static Status
-refuse(Router *router, const RouteRequest *q, RouteDestination destination, Status why,
-	   const RouteLink *doubt)
+refuse_routed(Router *router, const RouteRequest *q, RouteDestination destination, Status why,
+			  const RouteLink *doubt)
 {
 	Client *c = router->client;
 	size_t at = c->out.len;
@@ -201,5 +201,5 @@ const RouteKind kv_route_kind = {
 	.link_size = sizeof(RouteLink),
 	.answer = put_answer,
 	.run = run_here,
-	.refuse = refuse,
+	.refuse = refuse_routed,
 };

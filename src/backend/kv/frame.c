@@ -46,7 +46,7 @@ early_size_check(const ProtoHeader *h, const uint8_t *payload, size_t have)
 
 /* Has a refused frame discarded, including the part that is still to come. Returns `state`. */
 static FrameState
-refused(Client *c, const ProtoHeader *h, FrameState state)
+discard_refused(Client *c, const ProtoHeader *h, FrameState state)
 {
 	c->receiving.discard = (uint64_t) PROTO_HEADER_SIZE + h->length;
 	c->receiving.request_since_ns = 0;
@@ -65,7 +65,7 @@ frame_incomplete(KvClient *k, const ProtoHeader *h, const uint8_t *payload, size
 
 	*why = k->hello_done ? early_size_check(h, payload, have) : ST_OK;
 	if (*why != ST_OK)
-		return refused(c, h, FRAME_REFUSED);
+		return discard_refused(c, h, FRAME_REFUSED);
 	if (c->receiving.request_since_ns == 0)
 		c->receiving.request_since_ns = clock_mono_ns();
 	return FRAME_NONE;
@@ -105,12 +105,12 @@ next_frame(KvClient *k, Request *r, Status *why)
 	proto_get_header(p, &r->header);
 	*why = check_length(k, &r->header);
 	if (*why != ST_OK)
-		return refused(c, &r->header, FRAME_BROKEN);
+		return discard_refused(c, &r->header, FRAME_BROKEN);
 	if (have - PROTO_HEADER_SIZE < r->header.length)
 		return frame_incomplete(k, &r->header, p + PROTO_HEADER_SIZE, have - PROTO_HEADER_SIZE, why);
 	if (!proto_crc_ok(p, &r->header)) {
 		*why = status_fail(ST_BAD_REQUEST, "wrong checksum: the connection can't be trusted any more");
-		return refused(c, &r->header, FRAME_BROKEN);
+		return discard_refused(c, &r->header, FRAME_BROKEN);
 	}
 	c->receiving.request_since_ns = 0;
 	r->payload = p + PROTO_HEADER_SIZE;

@@ -40,7 +40,7 @@ joins_run(const GetRun *run, const Request *r)
 }
 
 static void
-add(GetRun *run, const Request *r)
+add_get(GetRun *run, const Request *r)
 {
 	/* The last bytes of the prefix, decoded and 0, are where the beginning of the internal key goes. */
 	Slice key = slice_of(r->payload + PROTO_READ_PREFIX, r->header.length - PROTO_READ_PREFIX);
@@ -51,7 +51,7 @@ add(GetRun *run, const Request *r)
 
 /* Fills *run with `r` and the complete, well-formed GETs that follow it in the input. */
 static void
-gather(Client *c, const Request *r, GetRun *run)
+gather_gets(Client *c, const Request *r, GetRun *run)
 {
 	Request next;
 	bool shards = shard_number() != 0;
@@ -63,7 +63,7 @@ gather(Client *c, const Request *r, GetRun *run)
 	run->end = c->in_at;
 	if (!joins_run(run, r))
 		return;
-	add(run, r);
+	add_get(run, r);
 	while (run->n < KVSTORE_BATCH_MAX && c->in.len - run->end >= PROTO_HEADER_SIZE) {
 		uint8_t *p = c->in.data + run->end;
 
@@ -72,7 +72,7 @@ gather(Client *c, const Request *r, GetRun *run)
 		if (next.header.length > c->in.len - run->end - PROTO_HEADER_SIZE || !joins_run(run, &next) ||
 			!proto_crc_ok(p, &next.header) || (shards && !routing_stays(kv_client(c), &next, &destination)))
 			return;
-		add(run, &next);
+		add_get(run, &next);
 		run->end += PROTO_HEADER_SIZE + next.header.length;
 	}
 }
@@ -160,7 +160,7 @@ get_run(Client *c, const Request *r, bool *taken)
 	/* Usually no request follows. */
 	if (c->in_at == c->in.len)
 		return ST_OK;
-	gather(c, r, &run);
+	gather_gets(c, r, &run);
 	if (run.n < 2 || !shortcut_is_on(SHORTCUT_GET_RUN) || slow_wants_each()) {
 		restore_input(&run, 0);
 		return ST_OK;

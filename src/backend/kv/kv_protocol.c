@@ -3,7 +3,7 @@
  *
  * One port serves several protocols, so the process that serves a client (its *backend*) drives each through a table
  * of functions (backend/client.h). This is the table for kvctl and libkv. A backend serves further clients afterwards,
- * so end() releases what this one had open. The *launcher* is kvd-redis-server.
+ * so kv_end_client() releases what this one had open. The *launcher* is kvd-redis-server.
  */
 #include "backend/resp.h"
 #include "cmd_cluster_data.h"
@@ -17,7 +17,7 @@
 #include <stdlib.h>
 
 static Client *
-begin(void)
+kv_begin_client(void)
 {
 	KvClient *k = calloc(1, sizeof *k);
 
@@ -34,20 +34,20 @@ put_error(Buf *out, Status code, const char *text)
 }
 
 static Status
-refuse(Buf *out, Slice came, Status code, const char *text)
+kv_refuse_connection(Buf *out, Slice came, Status code, const char *text)
 {
 	(void) came;
 	return put_error(out, code, text);
 }
 
 static void
-shrink(Client *c, size_t keep)
+kv_shrink_client(Client *c, size_t keep)
 {
 	route_shrink(&kv_client(c)->router, keep);
 }
 
 static void
-end(Client *c)
+kv_end_client(Client *c)
 {
 	route_end(&kv_client(c)->router);
 	cluster_data_end();
@@ -59,7 +59,7 @@ end(Client *c)
  * The programs of such a server speak Redis' protocol.
  */
 static Status
-handle(Client *c)
+handle_input(Client *c)
 {
 	bool ignored;
 	Status st;
@@ -78,12 +78,12 @@ const Protocol kv_protocol = {
 	.name = "kvd's own protocol",
 	.alpn = TLS_ALPN_KVD,
 	.idle_timeout = &config.idle_timeout,
-	.begin = begin,
-	.handle = handle,
+	.begin = kv_begin_client,
+	.handle = handle_input,
 	.answer_write = write_answer,
 	.write_answer_max = WRITE_ANSWER_MAX,
 	.put_error = put_error,
-	.refuse = refuse,
-	.shrink = shrink,
-	.end = end,
+	.refuse = kv_refuse_connection,
+	.shrink = kv_shrink_client,
+	.end = kv_end_client,
 };

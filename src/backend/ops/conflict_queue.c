@@ -58,13 +58,13 @@ conflict_queue_shmem_init(void *mem)
 }
 
 static uint64_t
-pack(ConflictQueue q)
+pack_queue(ConflictQueue q)
 {
 	return (q.expires_ms << HEAD_BITS | (uint64_t) (q.head + 1)) << POOL_BACKENDS_MAX | q.waiting;
 }
 
 static ConflictQueue
-unpack(uint64_t word)
+unpack_queue(uint64_t word)
 {
 	return (ConflictQueue){ .waiting = (uint32_t) (word % (1U << POOL_BACKENDS_MAX)),
 							.head = (int) ((word >> POOL_BACKENDS_MAX) % (1U << HEAD_BITS)) - 1,
@@ -97,20 +97,20 @@ conflict_queue_enter(void)
 	ConflictQueue q;
 
 	do {
-		q = unpack(word);
+		q = unpack_queue(word);
 		if (q.head == me)
 			return true;
 		q.waiting |= 1U << me;
 		if (q.head == NO_HEAD || clock_mono_ms() >= q.expires_ms)
 			q = with_head(q, me);
-	} while (pack(q) != word && !atomic_compare_exchange_weak(shared, &word, pack(q)));
+	} while (pack_queue(q) != word && !atomic_compare_exchange_weak(shared, &word, pack_queue(q)));
 	return q.head == me;
 }
 
 uint64_t
 conflict_queue_due_ns(void)
 {
-	ConflictQueue q = unpack(atomic_load(shared));
+	ConflictQueue q = unpack_queue(atomic_load(shared));
 
 	return (q.waiting & 1U << pool_my_number()) != 0 ? q.expires_ms * MS_NS : 0;
 }
@@ -122,11 +122,11 @@ conflict_queue_leave(void)
 	ConflictQueue q;
 
 	do {
-		if (unpack(word).head != pool_my_number())
+		if (unpack_queue(word).head != pool_my_number())
 			return;
 		stop_point("conflict-queue");
-		q = with_next_head(unpack(word));
-	} while (!atomic_compare_exchange_weak(shared, &word, pack(q)));
+		q = with_next_head(unpack_queue(word));
+	} while (!atomic_compare_exchange_weak(shared, &word, pack_queue(q)));
 	if (q.head != NO_HEAD)
 		pool_wake(q.head);
 }

@@ -239,7 +239,7 @@ another_owner_blocks_writes(KeyLock *t, uint64_t now)
 /* ---- spans */
 
 static Slice
-cut(Slice key)
+cut_bound(Slice key)
 {
 	return slice_of(key.data, key.len < BOUND_BYTES ? key.len : BOUND_BYTES);
 }
@@ -247,7 +247,7 @@ cut(Slice key)
 static void
 store_bound(Bound *b, Slice key)
 {
-	key = cut(key);
+	key = cut_bound(key);
 	for (size_t i = 0; i < key.len; i++)
 		atomic_store_explicit(&b->bytes[i], key.data[i], memory_order_relaxed);
 	atomic_store_explicit(&b->len, (uint8_t) key.len, memory_order_relaxed);
@@ -261,7 +261,7 @@ compare_bound(Bound *b, Slice key)
 
 	for (size_t i = 0; i < len; i++)
 		bytes[i] = atomic_load_explicit(&b->bytes[i], memory_order_relaxed);
-	return slice_cmp(slice_of(bytes, len), cut(key));
+	return slice_cmp(slice_of(bytes, len), cut_bound(key));
 }
 
 /* Does a span of the lock overlap the keys from `first` to `last`? `among` has a bit for each span that counts. */
@@ -269,7 +269,7 @@ static bool
 spans_have(RangeLock *t, Slice first, Slice last, uint32_t among)
 {
 	uint32_t spans = atomic_load(&t->spans);
-	CheckedRange r = range_names(cut(first), cut(last));
+	CheckedRange r = range_names(cut_bound(first), cut_bound(last));
 
 	for (uint32_t i = 0; i < spans; i++)
 		if ((among >> i & 1) != 0 && compare_bound(&t->first[i], r.last) <= 0 &&
@@ -295,7 +295,7 @@ has_foreign_keys(Slice from, Slice to)
 static size_t
 narrowness(const CheckedRange *before)
 {
-	Slice a = cut(before[0].last), b = cut(before[1].first);
+	Slice a = cut_bound(before[0].last), b = cut_bound(before[1].first);
 	size_t n = 0;
 
 	while (n < a.len && n < b.len && a.data[n] == b.data[n])
@@ -427,7 +427,7 @@ own_ranges(void)
  * processes writes there. Returns NULL if there is none.
  */
 static RangeLock *
-overlapping(const Spans *s, const RangeLock *end)
+find_overlapping_lock(const Spans *s, const RangeLock *end)
 {
 	uint64_t now = clock_mono_ns();
 
@@ -474,7 +474,7 @@ range_lock_acquire(const CheckedRange *ranges, size_t n, RangeCheck *writes, uin
 
 	make_spans(ranges, n, writes, &spans);
 	for (;;) {
-		RangeLock *t = overlapping(&spans, sh->ranges + RANGE_LOCKS);
+		RangeLock *t = find_overlapping_lock(&spans, sh->ranges + RANGE_LOCKS);
 
 		range_lock_release();
 		t = t != NULL ? t : range_lock_for_user(user);
@@ -486,7 +486,7 @@ range_lock_acquire(const CheckedRange *ranges, size_t n, RangeCheck *writes, uin
 		atomic_store(&t->all_ns, 0);
 		store_spans(t, &spans);
 		block_plain_writes(&t->lock);
-		if (overlapping(&spans, t) == NULL)
+		if (find_overlapping_lock(&spans, t) == NULL)
 			break;
 	}
 	range_check_free(&spans.names);

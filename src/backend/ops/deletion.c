@@ -40,7 +40,7 @@
 /* ---- before the deletion */
 
 static Status
-measure(Slice first, Slice last, uint64_t *bytes)
+measure_range(Slice first, Slice last, uint64_t *bytes)
 {
 	for (int i = first.data[0]; i <= KEYSPACE_LAST; i++) {
 		uint8_t space = (uint8_t) i;
@@ -71,8 +71,8 @@ measure_prefix(const SizeLimit *l, Slice first, Slice last, uint64_t *bytes)
 	memcpy(key + 1, l->prefix, l->len);
 	st = slice_prefix_end(start, &end, &endless);
 	if (st == ST_OK)
-		st = measure(slice_cmp(first, start) > 0 ? first : start,
-					 slice_cmp(last, slice_buf(&end)) < 0 ? last : slice_buf(&end), bytes);
+		st = measure_range(slice_cmp(first, start) > 0 ? first : start,
+						   slice_cmp(last, slice_buf(&end)) < 0 ? last : slice_buf(&end), bytes);
 	buf_free(&end);
 	return st;
 }
@@ -111,7 +111,7 @@ measure_outside_caches(Slice first, Slice last, uint64_t *bytes)
 	const SizeLimits *t = size_limits();
 	uint64_t cached = 0;
 
-	KV_TRY(measure(first, last, bytes));
+	KV_TRY(measure_range(first, last, bytes));
 	for (const SizeLimit *l = t->limit; l < t->limit + t->n; l++) {
 		bool is_cache = l->kind == LIMIT_CACHE;
 
@@ -375,7 +375,7 @@ weigh_step(Weight *w, Slice ops)
 }
 
 static Status
-weigh(Weight *w, const BulkDeletion *d)
+weigh_deletion(Weight *w, const BulkDeletion *d)
 {
 	if (d->kind == DELETES_KEYS)
 		return ST_BUSY;
@@ -410,7 +410,7 @@ may_be_large(const BulkDeletion *d, uint64_t version)
 	if (!reads)
 		kvstore_begin_own_read(&s);
 	if ((version != 0 || d->ops.len > 0) && w.before.at >= history_floor())
-		st = weigh(&w, d);
+		st = weigh_deletion(&w, d);
 	if (!reads)
 		kvstore_end_read();
 	return st != ST_OK;

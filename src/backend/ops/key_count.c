@@ -67,7 +67,7 @@ typedef struct Row {
 	/* The checksum of the other fields. If it is wrong, there is no count yet, or a process is just storing one. */
 	uint64_t checksum;
 	/*
-	 * The log position at which the scan began. The next three fields are as of that time, too. recount() advances `at`
+	 * The log position at which the scan began. The next three fields are as of that time, too. update_count() advances `at`
 	 * and `writes`, but not the other two.
 	 */
 	Lsn at;
@@ -237,7 +237,7 @@ doubt_of(uint8_t space, const Row *r)
 }
 
 static Status
-tell(const Row *r, KeyCount *out)
+report_count(const Row *r, KeyCount *out)
 {
 	double passed_ms = (double) age_ms(r) * (double) r->count.expiring;
 
@@ -251,7 +251,7 @@ tell(const Row *r, KeyCount *out)
 /* ---- walks */
 
 static void
-note_end(Row *r, uint64_t at_ms)
+count_expiry(Row *r, uint64_t at_ms)
 {
 	uint64_t ms = at_ms > r->clock_ms ? at_ms - r->clock_ms : 0;
 
@@ -265,7 +265,7 @@ add_entry(Row *r, const Entry *e)
 	if (e->expire_ms > r->clock_ms) {
 		r->count.expiring++;
 		r->count.ttls_ms += (double) (e->expire_ms - r->clock_ms);
-		note_end(r, e->expire_ms);
+		count_expiry(r, e->expire_ms);
 	}
 }
 
@@ -275,7 +275,7 @@ add_key(Row *r, Snapshot *s, const Entry *e)
 {
 	add_entry(r, e);
 	if (s->fields_until != 0)
-		note_end(r, s->fields_until);
+		count_expiry(r, s->fields_until);
 	s->fields_until = 0;
 }
 
@@ -339,7 +339,7 @@ walk_some(Walk *w, int64_t entries)
 }
 
 static void
-charge(uint8_t space, uint64_t began_ns, uint64_t took_ns)
+charge_rest(uint8_t space, uint64_t began_ns, uint64_t took_ns)
 {
 	_Atomic uint64_t *rests = &shared->rests_until_ns[space - KEYSPACE_USER];
 	uint64_t until_ns = atomic_load(rests);
@@ -408,7 +408,7 @@ key_count_step(uint64_t *nap_us)
 	/* Only damage and disk errors are stored. A process that wants the count meets any other failure by itself. */
 	if (st == ST_OK || st == ST_CORRUPT || st == ST_IO_ERROR)
 		store_row(w->space, &w->row);
-	charge(w->space, began_ns, w->row.took_ns);
+	charge_rest(w->space, began_ns, w->row.took_ns);
 	atomic_store(&shared->wanted_ns[w->space - KEYSPACE_USER], 0);
 	buf_free(&w->next);
 	*w = (Walk){ 0 };
@@ -469,7 +469,7 @@ recount_pays(uint8_t space, const Row *r)
  * reports whatever is wrong with the store.
  */
 static void
-recount(uint8_t space, Row *r)
+update_count(uint8_t space, Row *r)
 {
 	const FeedOptions o = { .flags = FEED_PREVIOUS | FEED_KEYS_ONLY | FEED_HEADS | FEED_NO_EXPIRY |
 									 FEED_NEVER_EXPAND,
@@ -504,10 +504,10 @@ key_count_last(Snapshot *s, uint8_t space, KeyCount *out)
 
 	KV_DEBUG_ASSERT(kvstore_is_reading());
 	if (has_row && !has_lost_range(space, &row))
-		return tell(&row, out);
+		return report_count(&row, out);
 	KV_TRY(estimate_own(s, space, NULL, &all, NULL));
 	if (has_row && row.is_large && row.count.keys <= entry_sum_keys(&all))
-		return tell(&row, out);
+		return report_count(&row, out);
 	*out = (KeyCount){ .keys = entry_sum_keys(&all) };
 	return ST_OK;
 }
@@ -549,7 +549,7 @@ count_if_small(uint8_t space, KeyCount *out)
 	buf_free(&w.next);
 	KV_TRY(st);
 	store_row(space, &w.row);
-	return tell(&w.row, out);
+	return report_count(&w.row, out);
 }
 
 /*
@@ -583,7 +583,7 @@ load_with_doubt(uint8_t space, Row *r)
 	if (!load_row(space, r))
 		*r = (Row){ .failure = ST_NOT_FOUND };
 	if (recount_pays(space, r))
-		recount(space, r);
+		update_count(space, r);
 	doubt = doubt_of(space, r);
 	return r->failure == ST_OK && has_lost_range(space, r) ? add_lost_ranges(space, r, doubt) : doubt;
 }
@@ -616,7 +616,7 @@ count_in_steps(Walk *w)
 		st = walk_some(w, (int64_t) scaled_bound(STEP_ENTRIES));
 		cpu_ns = clock_cpu_ns(0) - cpu_ns;
 		w->row.took_ns += cpu_ns;
-		charge(w->space, began_ns, cpu_ns);
+		charge_rest(w->space, began_ns, cpu_ns);
 	}
 	return st;
 }
@@ -660,7 +660,7 @@ key_count_of(uint8_t space, int wait_ms, KeyCount *out)
 	if (doubt <= row.count.keys / FAR_OFF_PART) {
 		if (doubt > (row.took_ns > LONG_NS ? row.count.keys / WORTH_PART : 0))
 			(void) ask_reaper(space, 0);
-		return tell(&row, out);
+		return report_count(&row, out);
 	}
 	await_count(space, doubt, row.took_ns < 2 * wait_ns ? wait_ns : 0);
 	return count_last_now(space, out);

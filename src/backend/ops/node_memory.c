@@ -110,7 +110,7 @@ node_memory_shmem_init(void *mem, int slots)
 }
 
 static void
-publish(void)
+publish_usage(void)
 {
 	uint64_t bytes = max_u64(process.large_bytes, process.measured_bytes);
 
@@ -246,7 +246,7 @@ count_large_blocks(size_t freed, size_t taken)
 {
 	/* A block may be older than node_memory_start(). */
 	process.large_bytes += taken - min_u64(freed, process.large_bytes);
-	publish();
+	publish_usage();
 }
 
 /*
@@ -369,7 +369,7 @@ has_room_for(size_t more)
 	uint64_t bytes = proc_private_bytes(0);
 
 	process.measured_bytes = (bytes != 0 ? bytes : process.large_bytes) + more;
-	publish();
+	publish_usage();
 	return process.measured_bytes < (process.is_one_too_many ? TINY_PROCESS_BYTES : SMALL_PROCESS_BYTES) ||
 		   process.measured_bytes + bytes_of_other_processes() <= memory_for_commands_now();
 }
@@ -470,5 +470,5 @@ node_memory_release(void)
 		 process.measured_bytes > memory_for_commands_now() / KEPT_PART))
 		proc_trim_memory();
 	process.measured_bytes = 0;
-	publish();
+	publish_usage();
 }

@@ -27,7 +27,7 @@ typedef struct ShownKey {
  * works with a shortened key.
  */
 static ShownKey
-shown(Slice key)
+quoted_key(Slice key)
 {
 	ShownKey s = { "'" };
 	size_t n = 0;
@@ -54,7 +54,7 @@ Status
 op_refuse_apart(Slice one, Slice other, int database)
 {
 	const Cut sort_key[] = { cut_in(database, one), cut_in(database, other) };
-	ShownKey a = shown(one), b = shown(other);
+	ShownKey a = quoted_key(one), b = quoted_key(other);
 	Buf cure = { 0 };
 	Status st = shard_is_hashed() ? ST_OK : rules_put_cure(spread_rules(), sort_key, &cure);
 

@@ -102,7 +102,7 @@ make_step(Client *c, Step *step)
 
 /* Fills *out from an encoded answer. The step is done by now, so a lack of memory is reported as OUTCOME_UNKNOWN. */
 static Status
-tell(Client *c, uint64_t version, Slice answer, DeletedRange *out)
+decode_answer(Client *c, uint64_t version, Slice answer, DeletedRange *out)
 {
 	if (buf_set(&c->key, slice_of(answer.data + ANSWER_HEAD, answer.len - ANSWER_HEAD)) != ST_OK)
 		return status_prefix(ST_OUTCOME_UNKNOWN, "the step is done, but its answer is lost");
@@ -139,7 +139,7 @@ write_step(Client *c, Step *step, DeletedRange *out)
 
 	if (step->count > 0)
 		KV_TRY(commit_step(c, step, &step->ops, &version));
-	return tell(c, write_ack(o->ack) == ACK_QUORUM ? version : 0, slice_buf(&step->answer), out);
+	return decode_answer(c, write_ack(o->ack) == ACK_QUORUM ? version : 0, slice_buf(&step->answer), out);
 }
 
 /* Fills *out from the answer in the session's slot, which comes from this step or from an earlier try of it. */
@@ -162,7 +162,7 @@ tell_from_slot(Client *c, const Step *step, uint64_t version, DeletedRange *out)
 	else if (st != ST_OK && st != ST_SESSION_EXPIRED)
 		st = status_prefix(ST_OUTCOME_UNKNOWN, "cannot read the outcome");
 	if (st == ST_OK)
-		st = tell(c, get_u64(slot.answer.data) > 0 ? done + 1 : 0, slot.answer, out);
+		st = decode_answer(c, get_u64(slot.answer.data) > 0 ? done + 1 : 0, slot.answer, out);
 	kvstore_end_read();
 	return st;
 }

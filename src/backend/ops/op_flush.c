@@ -102,7 +102,7 @@ add_span(Flush *f, uint16_t slot)
 
 /* A LeaseWalkVisit that adds a span for each key of a lock. */
 static Status
-note_leased_key(void *arg, const Entry *index, bool *stop)
+add_leased_key(void *arg, const Entry *index, bool *stop)
 {
 	Flush *f = arg;
 	Slice key = slice_of(index->key.data + LEASE_KEY_SIZE, index->key.len - LEASE_KEY_SIZE);
@@ -139,7 +139,7 @@ find_spans(Flush *f)
 	KV_TRY(range_check_add(c->walked, slice_buf(&f->start), slice_buf(&f->end), false));
 	KV_TRY(lease_walk_index(&f->index));
 	while (!f->index.done) {
-		KV_TRY(lease_walk_on(&f->index, &c->snapshot, note_leased_key, f));
+		KV_TRY(lease_walk_on(&f->index, &c->snapshot, add_leased_key, f));
 		KV_TRY(work_next_walk(c, &since_ns));
 	}
 	return ST_OK;
@@ -147,7 +147,7 @@ find_spans(Flush *f)
 
 /* Narrows [first, last) to what lies within [start, end). */
 static Status
-narrow(Buf *first, Buf *last, const Buf *start, const Buf *end)
+narrow_range(Buf *first, Buf *last, const Buf *start, const Buf *end)
 {
 	if (slice_cmp(slice_buf(first), slice_buf(start)) < 0)
 		KV_TRY(buf_set(first, slice_buf(start)));
@@ -169,14 +169,14 @@ bound_span(Flush *f, Span span)
 {
 	KV_TRY(set_span_bound(&f->start, span.first, LOCK_KEY_START));
 	KV_TRY(set_span_bound(&f->end, span.last, LOCK_KEY_END));
-	return narrow(&f->start, &f->end, &f->first, &f->last);
+	return narrow_range(&f->start, &f->end, &f->first, &f->last);
 }
 
 /* ---- deleting */
 
 /* A ScanVisit that collects the keys to delete, which are all but those of locks. */
 static Status
-note_key(Client *c, void *arg, const Entry *e, bool *stop)
+collect_key(Client *c, void *arg, const Entry *e, bool *stop)
 {
 	Flush *f = arg;
 	uint8_t len[4];
@@ -209,7 +209,7 @@ delete_within_span(Flush *f)
 	do {
 		range.start = op_sort_key(slice_buf(&f->start));
 		buf_clear(&f->keys);
-		KV_TRY(op_scan(c, &range, false, true, note_key, f, &end));
+		KV_TRY(op_scan(c, &range, false, true, collect_key, f, &end));
 		if (end == SCAN_PAUSED) {
 			f->start.len = 1;
 			KV_TRY(buf_append_slice(&f->start, slice_buf(&c->key)));
@@ -260,12 +260,12 @@ delete_step(Flush *f)
 {
 	KV_TRY(op_slot_start(&f->start, KEYSPACE_USER, f->from));
 	KV_TRY(op_slot_start(&f->end, KEYSPACE_USER, f->to));
-	KV_TRY(narrow(&f->first, &f->last, &f->start, &f->end));
+	KV_TRY(narrow_range(&f->first, &f->last, &f->start, &f->end));
 	if (slice_cmp(slice_buf(&f->first), slice_buf(&f->last)) >= 0)
 		return ST_OK;
 	if (f->to - f->from == 1 || flush_may_use_ranges())
 		return delete_around_spans(f);
-	KV_TRY(narrow(&f->start, &f->end, &f->first, &f->last));
+	KV_TRY(narrow_range(&f->start, &f->end, &f->first, &f->last));
 	return delete_within_span(f);
 }
 

@@ -270,7 +270,7 @@ op_history(Client *c, const ReadOptions *o, HistoryPage *page)
 /* ---- COMPACT */
 
 static Status
-compact(uint64_t revision, int timeout_ms)
+compact_history(uint64_t revision, int timeout_ms)
 {
 	uint32_t generation = wal_generation();
 	Lsn below = revision != 0 ? shard_position(revision) : HISTORY_COMPACT_ALL;
@@ -301,7 +301,7 @@ op_audit_compact(Status outcome)
 Status
 op_compact(uint64_t revision, int timeout_ms, uint64_t *floor)
 {
-	Status st = compact(revision, timeout_ms);
+	Status st = compact_history(revision, timeout_ms);
 
 	*floor = shard_version(history_floor());
 	if (st != ST_NOT_LEADER)

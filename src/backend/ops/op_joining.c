@@ -24,7 +24,7 @@
  * keys for which the user has no grant are ignored: a user has no say in where the keys of others are kept.
  */
 static void
-note_key(Cut *first, uint8_t space, Slice key, bool simple)
+record_key(Cut *first, uint8_t space, Slice key, bool simple)
 {
 	if (!shard_is_hashed() && permissions_grant_any(key))
 		joined_note(first, space, key, simple, my_client->permissions.account);
@@ -47,7 +47,7 @@ void
 txn_join_named(Txn *t, uint8_t space, Slice key)
 {
 	if (key.len > 0)
-		note_key(&t->first_joined, space, key, t->joins_simple);
+		record_key(&t->first_joined, space, key, t->joins_simple);
 }
 
 void
@@ -58,7 +58,7 @@ txn_join_used(Txn *t)
 	for (size_t i = 0; i < t->keys.n; i++) {
 		Slice key = txn_key_at(t, i)->key;
 
-		note_key(&t->first_joined, key.data[0], op_sort_key(key), t->joins_simple);
+		record_key(&t->first_joined, key.data[0], op_sort_key(key), t->joins_simple);
 		if ((i + 1) % KEYS_PER_RENEWAL == 0)
 			txn_stay_alive(t);
 	}
@@ -72,8 +72,8 @@ op_join_pair(uint8_t space, Slice one, Slice other)
 	/* The empty key is absent on every shard, so it ties nothing together. */
 	if (one.len == 0 || other.len == 0)
 		return;
-	note_key(&first, space, one, false);
-	note_key(&first, space, other, false);
+	record_key(&first, space, one, false);
+	record_key(&first, space, other, false);
 }
 
 static void
@@ -92,7 +92,7 @@ join_write(const Client *c, bool is_mset)
 		return;
 	first.len = 0;
 	while (reader_left(&r) > 0 && op_decode(&r, &op) == ST_OK)
-		note_key(&first, op.key.data[0], op_sort_key(op.key), is_mset && !w->conditional);
+		record_key(&first, op.key.data[0], op_sort_key(op.key), is_mset && !w->conditional);
 }
 
 void

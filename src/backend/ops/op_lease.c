@@ -22,7 +22,7 @@
 #define GRANT_TRIES 3
 
 static Status
-gone(uint64_t id)
+fail_lease_gone(uint64_t id)
 {
 	return status_fail(ST_LEASE_GONE, "lease %016llx has ended, or never was", (unsigned long long) id);
 }
@@ -59,7 +59,7 @@ op_lease_gones(void)
 
 /* Checks that this node leads, has applied the earlier log, and may write leases. */
 static Status
-prepare(uint32_t generation, int timeout_ms)
+check_may_write_leases(uint32_t generation, int timeout_ms)
 {
 	KV_TRY(write_admit(generation, timeout_ms));
 	KV_TRY(shard_founded());
@@ -146,7 +146,7 @@ static Status
 change_all(uint32_t generation, LeaseChange change, LeaseRenewal *leases, uint32_t n, int timeout_ms)
 {
 	Buf body = { 0 };
-	Status st = prepare(generation, timeout_ms);
+	Status st = check_may_write_leases(generation, timeout_ms);
 
 	for (uint32_t i = 0; i < n && st == ST_OK; i++) {
 		change.id = leases[i].id;
@@ -234,7 +234,7 @@ op_lease_refusal(const LeaseRenewal *lease)
 	if (lease->status == ST_DENIED)
 		return status_fail(ST_DENIED, "lease %016llx belongs to another user",
 						   (unsigned long long) lease->id);
-	return lease->status == ST_OK ? ST_OK : gone(lease->id);
+	return lease->status == ST_OK ? ST_OK : fail_lease_gone(lease->id);
 }
 
 Status
@@ -255,13 +255,13 @@ op_lease_revoke(uint64_t id, int timeout_ms, uint64_t *version)
 
 /* Fills *out with the lease's state. Returns LEASE_GONE if it has expired. */
 static Status
-describe(Client *c, const Lease *lease, LeaseInfo *out)
+describe_lease(Client *c, const Lease *lease, LeaseInfo *out)
 {
 	out->id = lease->id;
 	out->ttl_ms = lease->ttl_ms;
 	memcpy(out->user, lease->user, sizeof out->user);
 	KV_TRY(lease_left(&c->snapshot, lease, &out->left_ms));
-	return out->left_ms > 0 ? ST_OK : gone(lease->id);
+	return out->left_ms > 0 ? ST_OK : fail_lease_gone(lease->id);
 }
 
 Status
@@ -273,10 +273,10 @@ op_lease_get(Client *c, uint64_t id, LeaseInfo *out)
 	KV_TRY(shard_founded());
 	st = lease_get(&c->snapshot, id, &lease);
 	if (st != ST_OK)
-		return st == ST_NOT_FOUND ? gone(id) : st;
+		return st == ST_NOT_FOUND ? fail_lease_gone(id) : st;
 	if (strcmp(lease.user, identity()->user) != 0 && !sees_all_users())
 		memset(lease.user, 0, sizeof lease.user);
-	return describe(c, &lease, out);
+	return describe_lease(c, &lease, out);
 }
 
 Status
@@ -287,13 +287,13 @@ op_lease_own_at(Client *c, uint64_t id, uint64_t time_ms, LeaseInfo *out)
 	Status st = lease_get(&then, id, &lease);
 
 	if (st != ST_OK)
-		return st == ST_NOT_FOUND ? gone(id) : st;
+		return st == ST_NOT_FOUND ? fail_lease_gone(id) : st;
 	if (strcmp(lease.user, identity()->user) != 0 && !lease_client_is_admin())
 		return op_lease_refusal(&(LeaseRenewal){ .id = id, .status = ST_DENIED });
 	*out = (LeaseInfo){ .id = id, .ttl_ms = lease.ttl_ms };
 	then.now = time_ms;
 	KV_TRY(lease_left(&then, &lease, &out->left_ms));
-	return out->left_ms > 0 ? ST_OK : gone(id);
+	return out->left_ms > 0 ? ST_OK : fail_lease_gone(id);
 }
 
 typedef struct Listing {
@@ -340,7 +340,7 @@ list_lease(void *arg, const Entry *e, bool *stop)
 	KV_TRY(lease_decode(e, &lease));
 	if (!l->all_users && strcmp(lease.user, identity()->user) != 0)
 		return ST_OK;
-	st = describe(l->client, &lease, &info);
+	st = describe_lease(l->client, &lease, &info);
 	if (st != ST_OK)
 		return st == ST_LEASE_GONE ? ST_OK : st;
 	KV_TRY(l->visit_lease(l->client, l->arg, &info, stop));

@@ -130,7 +130,7 @@ op_lock_release(Client *c, const LockWaiter *w)
  * still on its way does nothing either.
  */
 static Status
-join(Client *c, Look *look, bool queues)
+join_queue(Client *c, Look *look, bool queues)
 {
 	LockWaiter *w = look->waiter;
 
@@ -148,7 +148,7 @@ Status
 op_lock_join(Client *c, LockWaiter *w)
 {
 	Look look = { .waiter = w };
-	Status st = join(c, &look, true);
+	Status st = join_queue(c, &look, true);
 
 	lock_line_free(&look.line);
 	return st;
@@ -158,7 +158,7 @@ Status
 op_lock_try(Client *c, LockWaiter *w)
 {
 	Look look = { .waiter = w };
-	Status st = join(c, &look, false);
+	Status st = join_queue(c, &look, false);
 	bool queued = look.own != NULL;
 
 	lock_line_free(&look.line);
@@ -167,7 +167,7 @@ op_lock_try(Client *c, LockWaiter *w)
 	if (queued) {
 		LockWaiter leaving = *w;
 
-		/* join() has already used the session's serial. */
+		/* join_queue() has already used the session's serial. */
 		leaving.write.has_session = false;
 		KV_TRY(op_lock_release(c, &leaving));
 	}
@@ -199,7 +199,7 @@ typedef struct Watched {
 } Watched;
 
 static void
-unwatch(Watched *watched)
+unwatch_key(Watched *watched)
 {
 	if (watched->key.len > 0)
 		wait_remove(interest_key(watched->key));
@@ -208,9 +208,9 @@ unwatch(Watched *watched)
 }
 
 static Status
-watch(Watched *watched, Slice key)
+watch_key(Watched *watched, Slice key)
 {
-	unwatch(watched);
+	unwatch_key(watched);
 	KV_TRY(op_key_copy(key, &watched->memory, &watched->key));
 	wait_add(interest_key(watched->key));
 	return ST_OK;
@@ -245,10 +245,10 @@ wait_until_first(Client *c, Look *look, uint64_t deadline_ns, Watched *own, Watc
 							   "another client still holds the lock. This waiter keeps its place: "
 							   "ask again, or release it");
 		if (own->key.len == 0)
-			KV_TRY(watch(own, look->waiter->key));
+			KV_TRY(watch_key(own, look->waiter->key));
 		/* After a new key is watched, the queue is read again, because it may have changed before the watch began. */
 		if (predecessor->key.len == 0 || !slice_eq(op_key_given(predecessor->key), before))
-			KV_TRY(watch(predecessor, before));
+			KV_TRY(watch_key(predecessor, before));
 		else
 			KV_TRY(sleep_until(c, deadline_ns));
 		KV_TRY(find_own_position(c, look));
@@ -262,12 +262,12 @@ op_lock_acquire(Client *c, LockWaiter *w)
 	uint64_t deadline_ns = clock_mono_ns() + UINT64_C(1000000) * (uint64_t) w->write.timeout_ms;
 	Watched own = { 0 }, predecessor = { 0 };
 	Look look = { .waiter = w };
-	Status st = w->token == 0 ? join(c, &look, true) : find_own_position(c, &look);
+	Status st = w->token == 0 ? join_queue(c, &look, true) : find_own_position(c, &look);
 
 	if (st == ST_OK)
 		st = wait_until_first(c, &look, deadline_ns, &own, &predecessor);
-	unwatch(&own);
-	unwatch(&predecessor);
+	unwatch_key(&own);
+	unwatch_key(&predecessor);
 	lock_line_free(&look.line);
 	return st;
 }

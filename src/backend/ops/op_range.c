@@ -161,7 +161,7 @@ sieve_slot(Sieve *v, Slice key, bool *passes)
 }
 
 static Status
-sieve(Client *c, Sieve *v, Slice key, bool *passes)
+sieve_key(Client *c, Sieve *v, Slice key, bool *passes)
 {
 	*passes = true;
 	if (v->own)
@@ -259,7 +259,7 @@ next_passing(Client *c, Walk *w, Entry *e)
 
 	for (;;) {
 		KV_TRY(w->own.txn != NULL ? txn_walk_next(&w->own, e) : kvstore_scan_next(w->scan, e));
-		KV_TRY(sieve(c, &w->sieve, e->key, &passes));
+		KV_TRY(sieve_key(c, &w->sieve, e->key, &passes));
 		if (passes)
 			return ST_OK;
 		if (w->own.txn == NULL)
@@ -292,7 +292,7 @@ next_entry(Client *c, Walk *w, Entry *e)
  * of the range, and writes of those are no conflict (rule P8).
  */
 static Status
-note_names(Client *c, const Walk *w)
+record_scanned_names(Client *c, const Walk *w)
 {
 	Bounds b = { 0 };
 	Status st = put_bounds(w->sieve.range, w->bounds.first.data[0], slice_str(RANGE_NAMES_SLOT), &b);
@@ -305,13 +305,13 @@ note_names(Client *c, const Walk *w)
 
 /* Records the scanned range for the conflict check, up to the last key that the scan has looked at (rule X7). */
 static Status
-note_walked(Client *c, const Walk *w)
+record_scanned_range(Client *c, const Walk *w)
 {
 	Slice first = slice_buf(&w->bounds.first), last = slice_buf(&w->bounds.last);
 	Slice reached = kvstore_scan_last(w->scan);
 
 	if (w->sieve.slots)
-		return note_names(c, w);
+		return record_scanned_names(c, w);
 	if (w->at_end || w->own.ahead == AHEAD_END || reached.len == 0)
 		return range_check_add(c->walked, first, last, false);
 	return w->sieve.reverse ? range_check_add(c->walked, reached, last, false)
@@ -322,7 +322,7 @@ note_walked(Client *c, const Walk *w)
 static Status
 end_walk(Client *c, Walk *w, Status st)
 {
-	Status skips_audit = c->walked != NULL ? note_walked(c, w) : ST_OK;
+	Status skips_audit = c->walked != NULL ? record_scanned_range(c, w) : ST_OK;
 
 	close_walk(w);
 	if (skips_audit == ST_OK)
@@ -422,7 +422,7 @@ visit_collection(Client *c, const Walk *w, Entry *e, ScanVisit visit, void *arg,
 }
 
 static Status
-walk(Client *c, Walk *w, ScanVisit visit, void *arg, Rest *rest, ScanEnd *end)
+walk_entries(Client *c, Walk *w, ScanVisit visit, void *arg, Rest *rest, ScanEnd *end)
 {
 	bool stop = false;
 	Entry e;
@@ -451,7 +451,7 @@ walk(Client *c, Walk *w, ScanVisit visit, void *arg, Rest *rest, ScanEnd *end)
  * that way.
  */
 static void
-note_single_key(const Walk *w)
+record_single_key(const Walk *w)
 {
 	Slice key = slice_buf(&w->bounds.first), end = slice_buf(&w->bounds.last);
 
@@ -476,8 +476,8 @@ op_scan(Client *c, const KeyRange *range, bool reverse, bool keys_only, ScanVisi
 	do {
 		st = open_walk(c, &rest.range, reverse, keys_only, &w);
 		if (st == ST_OK) {
-			note_single_key(&w);
-			st = end_walk(c, &w, walk(c, &w, visit, arg, &rest, end));
+			record_single_key(&w);
+			st = end_walk(c, &w, walk_entries(c, &w, visit, arg, &rest, end));
 		}
 	} while (walks_on(c, st, &rest));
 	return st;

@@ -64,7 +64,7 @@ snapshot_position(const Client *c, uint64_t snapshot)
  * for a snapshot beyond its log.
  */
 static __attribute__((noinline)) Status
-reach(Client *c, const ReadOptions *o)
+await_position(Client *c, const ReadOptions *o)
 {
 	uint64_t at = o->at == 0 ? o->snapshot : o->at_time ? 0 : o->at + 1;
 	uint64_t at_least = o->at_least > c->own.told_version ? o->at_least : c->own.told_version;
@@ -89,8 +89,9 @@ check_freshness(Client *c, const ReadOptions *o)
 {
 	KV_TRY(o->freshness == READ_LINEARIZABLE ? op_await_barrier(c, o->timeout_ms)
 											 : nodestate_check_refilled());
-	return (o->snapshot | o->at | o->at_least | c->own.told_version | c->own.version) == 0 ? ST_OK
-																						   : reach(c, o);
+	return (o->snapshot | o->at | o->at_least | c->own.told_version | c->own.version) == 0
+			   ? ST_OK
+			   : await_position(c, o);
 }
 
 static Status

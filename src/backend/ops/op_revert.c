@@ -99,7 +99,7 @@ items_of(const ListedArray *items, size_t *n)
 /* ---- the two lists */
 
 static Status
-weigh(List *l, const Entry *e, uint64_t *earliest)
+weigh_entry(List *l, const Entry *e, uint64_t *earliest)
 {
 	Head head = { .earliest = UINT64_MAX };
 
@@ -128,7 +128,7 @@ add_key(Client *c, void *arg, const Entry *e, bool *stop)
 	*stop = slice_cmp(e->key, slice_buf(l->ends_at)) >= 0;
 	if (*stop)
 		return ST_OK;
-	KV_TRY(weigh(l, e, &item.earliest));
+	KV_TRY(weigh_entry(l, e, &item.earliest));
 	*stop = l->items.buf.len > 0 && (l->items.buf.len == STEP_KEYS * sizeof item || l->bytes > STEP_BYTES);
 	if (*stop)
 		return buf_set(l->ends_at, e->key);

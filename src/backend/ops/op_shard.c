@@ -68,7 +68,7 @@ ask_map(const Ownership *o, Slice sort_key)
 }
 
 static void
-note_wrong(const Ownership *o, uint32_t at, Slice sort_key)
+record_wrong_shard(const Ownership *o, uint32_t at, Slice sort_key)
 {
 	const OwnedRange *r = &o->range[at];
 
@@ -186,7 +186,7 @@ check_ownership(const Ownership *o, Slice first, Slice end, bool write)
 	awaited = 0;
 	if (v != OWNERSHIP_ELSEWHERE)
 		return v;
-	note_wrong(o, at, cut_slice(&sort_key));
+	record_wrong_shard(o, at, cut_slice(&sort_key));
 	if (o->range[at].state != RANGE_COMING || !shard_arrives(o->range[at].move))
 		return v;
 	awaited = o->range[at].move;
@@ -280,7 +280,7 @@ op_await_range(Client *c)
 }
 
 static void
-note_read(Slice key, Status found)
+record_read(Slice key, Status found)
 {
 	if (!key_accesses_are_tracked || (found != ST_OK && found != ST_NOT_FOUND))
 		return;
@@ -299,7 +299,7 @@ look_up_checked(Client *c, Slice key, Status (*look_up)(Snapshot *s, Slice key, 
 		st = look_up(&c->snapshot, key, e);
 		if (st != ST_NEEDS_BACKEND)
 			hot_keys_read(key);
-		note_read(key, st);
+		record_read(key, st);
 	}
 	if (audit_keys_on())
 		audit_key_read(key, st);
@@ -333,7 +333,7 @@ op_get_many_checked(Client *c, const Slice *keys, int n, Entry *e, Status *found
 			found[i] = st;
 		else if (found[i] == ST_OK)
 			e[i].version = shard_version(e[i].version);
-		note_read(keys[i], found[i]);
+		record_read(keys[i], found[i]);
 		/* Keys with another status are read again one by one, and audited then. */
 		if (audit_keys_on() && (found[i] == ST_OK || found[i] == ST_NOT_FOUND))
 			audit_key_read(keys[i], found[i]);
@@ -343,7 +343,7 @@ op_get_many_checked(Client *c, const Slice *keys, int n, Entry *e, Status *found
 
 /* Sets *out to the start of range `i` as an internal key, or to the nearer edge of the keyspace if it lies outside. */
 static Status
-bound(const Ownership *o, uint32_t i, uint8_t space, Buf *out)
+range_start_key(const Ownership *o, uint32_t i, uint8_t space, Buf *out)
 {
 	uint8_t room[1 + CUT_MAX];
 	Slice key = i < o->n ? shard_cut_key(&o->range[i].start, false, room) : range_space_end(space);
@@ -390,10 +390,10 @@ op_next_own_at(Snapshot *s, uint8_t space, uint32_t *i, Buf *first, Buf *last, b
 	*found = *i < end;
 	if (!*found)
 		return ST_OK;
-	KV_TRY(bound(o, *i, space, first));
+	KV_TRY(range_start_key(o, *i, space, first));
 	while (*i < end && is_read(o, *i))
 		++*i;
-	return bound(o, *i, space, last);
+	return range_start_key(o, *i, space, last);
 }
 
 Status
@@ -411,7 +411,7 @@ shard_pass(Client *c, Slice key, bool reverse, Buf *next, bool *passes)
 	*passes = is_read(o, i);
 	if (range_is_salvaged(o, &o->range[i]))
 		return refuse_as_salvaged();
-	return *passes ? ST_OK : bound(o, reverse ? i : i + 1, key.data[0], next);
+	return *passes ? ST_OK : range_start_key(o, reverse ? i : i + 1, key.data[0], next);
 }
 
 /*
@@ -526,7 +526,7 @@ check_keys_access(const Slice *keys, size_t n, size_t step, int database, bool s
 		if (first != &keys[i] && by_slot && shard_slot(keys[i]) != shard_slot(*first))
 			return op_refuse_apart(*first, keys[i], database);
 		if (!here) {
-			note_wrong(o, at, cut_slice(&sort_key));
+			record_wrong_shard(o, at, cut_slice(&sort_key));
 			my_client->op_wait.move = o->range[at].state == RANGE_COMING ? o->range[at].move : 0;
 		}
 		all.here |= here;

@@ -141,7 +141,7 @@ list_page(const Client *c, const Watch *w, const FeedPage *page)
 
 /* Removes the watch from the list of watchers, because its ranges change or it is closed. */
 static void
-unlist(const Watch *w)
+unlist_watch(const Watch *w)
 {
 	if (my_client->watches.listed != w)
 		return;
@@ -208,7 +208,7 @@ remove_interest(void *spans, const FeedRange *r, Slice first, Slice last)
 }
 
 static void
-note_permissions(Watch *w)
+remember_permissions(Watch *w)
 {
 	w->permissions_number = my_client->permissions.number;
 	w->permissions_until_ms = my_client->permissions.until_ms;
@@ -247,7 +247,7 @@ watch_open(const WatchOptions *o, Watch **out)
 	w->flags = o->flags;
 	w->permissions = o->permissions;
 	w->may_be_future = !o->future;
-	note_permissions(w);
+	remember_permissions(w);
 	*out = w;
 	return ST_OK;
 }
@@ -257,7 +257,7 @@ watch_close(Watch *w)
 {
 	if (w == NULL)
 		return;
-	unlist(w);
+	unlist_watch(w);
 	(void) !changes_each_range(w->feed, remove_interest, &w->spans.buf);
 	buf_free(&w->spans.buf);
 	set_due(w, 0);
@@ -377,14 +377,14 @@ watch_add(Watch *w, const FeedRange *r)
 		range.from = shard_version(kvstore_applied());
 	if (changes_ranges(w->feed) == 0)
 		KV_TRY(narrow_interests(w));
-	unlist(w);
+	unlist_watch(w);
 	return changes_add(w->feed, &range, add_interest, &w->spans.buf);
 }
 
 void
 watch_remove(Watch *w, const FeedRange *r)
 {
-	unlist(w);
+	unlist_watch(w);
 	(void) !changes_remove(w->feed, r, remove_interest, &w->spans.buf);
 }
 
@@ -458,7 +458,7 @@ check_permissions(Watch *w)
 		w->permissions == WATCH_UNCHECKED && !w->suspended)
 		changes_skip(w->feed, skip_all);
 	KV_TRY(narrow_interests(w));
-	note_permissions(w);
+	remember_permissions(w);
 	return ST_OK;
 }
 

@@ -52,7 +52,7 @@ count_key(Client *c, void *arg, const Entry *e, bool *stop)
 }
 
 static Status
-recount(SeenWrite *w, const SeenRange *seen)
+recount_range(SeenWrite *w, const SeenRange *seen)
 {
 	Client *c = w->client;
 	Recount r = { .seen = seen };
@@ -92,7 +92,7 @@ recount_all(SeenWrite *w, RangeCheck *check, bool *again)
 	ranges_begin(c, &w->runs, check);
 	w->changed = false;
 	for (size_t i = 0; i < w->n && st == ST_OK && !w->changed; i++)
-		st = recount(w, &w->ranges[i]);
+		st = recount_range(w, &w->ranges[i]);
 	ranges_end_walks(c, &w->runs);
 	/* A range that has moved to another shard counts as changed. */
 	if (st == ST_WRONG_SHARD) {

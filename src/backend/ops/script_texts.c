@@ -38,7 +38,7 @@ walk_some(Snapshot *s, Buf *from, const TextWalk *w)
 }
 
 static Status
-walk(Snapshot *s, Slice digest, const TextWalk *w)
+walk_texts(Snapshot *s, Slice digest, const TextWalk *w)
 {
 	static const uint8_t first[] = { KEYSPACE_SYSTEM, SCRIPT_TEXTS_TAG };
 	Buf from = { 0 };
@@ -68,7 +68,7 @@ Status
 script_texts_measure(Snapshot *s, ScriptTexts *out)
 {
 	*out = (ScriptTexts){ 0 };
-	return walk(s, slice_str(""), &(TextWalk){ true, count_text, out });
+	return walk_texts(s, slice_str(""), &(TextWalk){ true, count_text, out });
 }
 
 Status
@@ -98,7 +98,7 @@ script_texts_each(Slice digest, ScriptTextVisit visit, void *arg)
 	KV_DEBUG_ASSERT(!kvstore_is_reading());
 	KV_TRY(shards_check_directory());
 	kvstore_begin_read(&s, 0);
-	st = walk(&s, digest, &(TextWalk){ false, visit, arg });
+	st = walk_texts(&s, digest, &(TextWalk){ false, visit, arg });
 	kvstore_end_read();
 	return st;
 }

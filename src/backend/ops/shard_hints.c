@@ -33,7 +33,7 @@ hint_of(uint16_t shard)
 }
 
 static void
-drop(Hint **at)
+drop_hint(Hint **at)
 {
 	Hint *h = *at;
 
@@ -45,7 +45,7 @@ void
 shard_hints_forget(void)
 {
 	while (hints != NULL)
-		drop(&hints);
+		drop_hint(&hints);
 }
 
 /* Stores a shard's ownership table as a hint. The table is fetched from `asked` or, if that is NULL, decoded. */
@@ -64,7 +64,7 @@ add_hint(const ShardInfo *asked, Slice encoded)
 	}
 	older = hint_of(h->table.self);
 	if (*older != NULL)
-		drop(older);
+		drop_hint(older);
 	h->next = hints;
 	hints = h;
 	return ST_OK;

@@ -258,7 +258,7 @@ write_map(uint32_t generation, const ShardMap *m, int timeout_ms)
 }
 
 static Status
-found(uint32_t generation)
+found_first_shard(uint32_t generation)
 {
 	/* The table is too large for the stack. */
 	static Ownership table;
@@ -301,7 +301,7 @@ wait_for_founding(void)
 		Status st;
 
 		if (wal_generation_open(generation)) {
-			st = found(generation);
+			st = found_first_shard(generation);
 			if (st != ST_OK && st != ST_CONDITION_FAILED && !complained)
 				elog(LOG_LEVEL_WARNING, "this shard could not be founded yet: %s", status_detail());
 			complained |= st != ST_OK && st != ST_CONDITION_FAILED;
@@ -809,7 +809,7 @@ shards_gave(Slice key, int database, uint16_t *shard)
 }
 
 static bool
-leaves(const OwnedRange *r)
+is_leaving(const OwnedRange *r)
 {
 	return r->keep != 0 || r->state == RANGE_LEAVING;
 }
@@ -827,7 +827,7 @@ shards_move(void)
 	number = now;
 	moves = false;
 	for (uint32_t i = 0; i < o->n; i++)
-		moves |= leaves(&o->range[i]) || o->range[i].state == RANGE_COMING;
+		moves |= is_leaving(&o->range[i]) || o->range[i].state == RANGE_COMING;
 	return moves;
 }
 
@@ -845,5 +845,5 @@ shards_move_of(Slice key, int database)
 	r = &o->range[ownership_at(o, &sort_key)];
 	if (r->state == RANGE_COMING)
 		return KEY_COMES;
-	return leaves(r) ? KEY_LEAVES : KEY_STAYS;
+	return is_leaving(r) ? KEY_LEAVES : KEY_STAYS;
 }

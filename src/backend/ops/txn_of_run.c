@@ -43,7 +43,7 @@ typedef struct Attempt {
 
 /* Evaluates one operation, and appends its effect to a->body. Returns false if only apply can evaluate it. */
 static bool
-evaluate(Txn *t, const Op *op, Attempt *a, Known *out)
+evaluate_op(Txn *t, const Op *op, Attempt *a, Known *out)
 {
 	TxnKey *k = key_table_entry(&t->keys, op->key);
 	WriteOutcome done = { 0 };
@@ -94,7 +94,7 @@ attempt_transaction(Client *c, uint32_t generation, Attempt *a, bool *again)
 	known = t.view.at >= t.must_see;
 	c->txn = &t;
 	for (Known *k = a->request; known && reader_left(&reader) > 0; k++)
-		known = t.view.sees_tail && op_decode(&reader, &op) == ST_OK && evaluate(&t, &op, a, k);
+		known = t.view.sees_tail && op_decode(&reader, &op) == ST_OK && evaluate_op(&t, &op, a, k);
 	c->txn = NULL;
 	/* A run without effects never passes the log's fence, so the access epoch is checked here. */
 	known = known && !c->snapshot.time_behind && access_epoch() == c->run.checked_epoch;

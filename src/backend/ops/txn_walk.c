@@ -11,7 +11,7 @@
 #include <stdlib.h>
 
 static int
-up(const void *a, const void *b)
+compare_ascending(const void *a, const void *b)
 {
 	const TxnOwn *x = a, *y = b;
 
@@ -19,9 +19,9 @@ up(const void *a, const void *b)
 }
 
 static int
-down(const void *a, const void *b)
+compare_descending(const void *a, const void *b)
 {
-	return up(b, a);
+	return compare_ascending(b, a);
 }
 
 Status
@@ -36,7 +36,8 @@ txn_walk_open(TxnWalk *w, const Txn *t, Scan *scan, Slice first, Slice last, boo
 			KV_TRY(buf_append(&w->own.buf, &own, sizeof own));
 	}
 	if (w->own.buf.len > 0)
-		qsort(w->own.buf.data, ARRAY_COUNT(w->own), sizeof(TxnOwn), reverse ? down : up);
+		qsort(w->own.buf.data, ARRAY_COUNT(w->own), sizeof(TxnOwn),
+			  reverse ? compare_descending : compare_ascending);
 	return ST_OK;
 }
 
@@ -59,7 +60,7 @@ next_own(const TxnWalk *w)
  * Compares a written key with a stored one in the direction of the walk. The result is negative if `own` comes first.
  */
 static int
-order(const TxnWalk *w, const TxnKey *own, Slice key)
+compare_with_stored(const TxnWalk *w, const TxnKey *own, Slice key)
 {
 	int c = slice_cmp(own->key, key);
 
@@ -117,9 +118,10 @@ txn_walk_next(TxnWalk *w, Entry *out)
 		 * The caller continues after the scan's last key, so the written keys up to there have to come before the
 		 * pause.
 		 */
-		if (w->ahead == AHEAD_PAUSE && (own == NULL || order(w, own, kvstore_scan_last(w->scan)) > 0))
+		if (w->ahead == AHEAD_PAUSE &&
+			(own == NULL || compare_with_stored(w, own, kvstore_scan_last(w->scan)) > 0))
 			return ST_BUSY;
-		c = own == NULL ? 1 : w->ahead != AHEAD_ENTRY ? -1 : order(w, own, w->entry.key);
+		c = own == NULL ? 1 : w->ahead != AHEAD_ENTRY ? -1 : compare_with_stored(w, own, w->entry.key);
 		if (c > 0) {
 			*out = w->entry;
 			w->ahead = AHEAD_UNKNOWN;

@@ -27,7 +27,7 @@ typedef struct Hashes {
 } Hashes;
 
 static Status
-note_hash(Snapshot *snapshot, Slice key, Entry *head, Hashes *hashes)
+check_hash_deadline(Snapshot *snapshot, Slice key, Entry *head, Hashes *hashes)
 {
 	uint64_t now = kvstore_clock(), deadline;
 
@@ -59,7 +59,7 @@ warm_up_op(Snapshot *snapshot, const Op *op, size_t *value, Hashes *hashes)
 	if (st == ST_OK)
 		*value = e.value.len;
 	if (st == ST_OK && e.typed)
-		return note_hash(snapshot, op->key, &e, hashes);
+		return check_hash_deadline(snapshot, op->key, &e, hashes);
 	if (op->kind == OP_STAMP && st != ST_IO_ERROR && st != ST_NEEDS_BACKEND)
 		st = kvstore_get(snapshot, session_key(session_of_slot(op->key), key), &e);
 	return st == ST_IO_ERROR || st == ST_NEEDS_BACKEND ? st : ST_OK;

@@ -47,7 +47,7 @@ put_number(uint8_t *p, char type, int64_t n)
 }
 
 static Status
-number(RespClient *k, char type, int64_t n)
+append_number(RespClient *k, char type, int64_t n)
 {
 	Buf *out = &k->client.out;
 
@@ -71,7 +71,7 @@ resp_simple(RespClient *k, const char *text)
 Status
 resp_int(RespClient *k, int64_t n)
 {
-	return number(k, ':', n);
+	return append_number(k, ':', n);
 }
 
 /*
@@ -89,7 +89,7 @@ check_large(RespClient *k, size_t more)
 }
 
 static inline Status
-string(RespClient *k, char type, Slice prefix, Slice s)
+append_string(RespClient *k, char type, Slice prefix, Slice s)
 {
 	Buf *out = &k->client.out;
 	uint8_t *p;
@@ -116,7 +116,7 @@ string(RespClient *k, char type, Slice prefix, Slice s)
 Status
 resp_bulk(RespClient *k, Slice s)
 {
-	return string(k, '$', slice_of(NULL, 0), s);
+	return append_string(k, '$', slice_of(NULL, 0), s);
 }
 
 Status
@@ -149,25 +149,25 @@ resp_null_array(RespClient *k)
 Status
 resp_array(RespClient *k, size_t n)
 {
-	return number(k, '*', (int64_t) n);
+	return append_number(k, '*', (int64_t) n);
 }
 
 Status
 resp_map(RespClient *k, size_t n)
 {
-	return k->version == 2 ? number(k, '*', 2 * (int64_t) n) : number(k, '%', (int64_t) n);
+	return k->version == 2 ? append_number(k, '*', 2 * (int64_t) n) : append_number(k, '%', (int64_t) n);
 }
 
 Status
 resp_set(RespClient *k, size_t n)
 {
-	return number(k, k->version == 2 ? '*' : '~', (int64_t) n);
+	return append_number(k, k->version == 2 ? '*' : '~', (int64_t) n);
 }
 
 Status
 resp_push(RespClient *k, size_t n)
 {
-	return number(k, k->version == 2 ? '*' : '>', (int64_t) n);
+	return append_number(k, k->version == 2 ? '*' : '>', (int64_t) n);
 }
 
 void
@@ -195,7 +195,7 @@ resp_begin_before(RespClient *k, size_t out_start, Status (*begin)(RespClient *,
 Status
 resp_verbatim(RespClient *k, Slice text)
 {
-	return k->version == 2 ? resp_bulk(k, text) : string(k, '=', slice_str("txt:"), text);
+	return k->version == 2 ? resp_bulk(k, text) : append_string(k, '=', slice_str("txt:"), text);
 }
 
 Status
@@ -328,7 +328,7 @@ say_moved(RespClient *k, Status *st)
 
 /* Returns true if a command that fails with st counts as rejected, which means that it has not begun. */
 static bool
-rejects(Status st)
+counts_as_rejected(Status st)
 {
 	return st == ST_LOGIN_NEEDED || st == ST_DENIED || st == ST_WRONG_SHARD || st == ST_CROSS_SHARD ||
 		   st == ST_NOT_LEADER || st == ST_STARTING || st == ST_SHUTTING_DOWN || st == ST_NO_SPACE;
@@ -352,7 +352,7 @@ resp_refuse(RespClient *k, Status st)
 		return k->txn != NULL ? st : buf_append_slice(&k->client.out, slice_str(RESP_PART_ELSEWHERE));
 	if (route_takes(&k->router, st))
 		return ST_OK;
-	resp_count_failure(k, rejects(st));
+	resp_count_failure(k, counts_as_rejected(st));
 	k->router.has_lost_write |= st == ST_OUTCOME_UNKNOWN;
 	if (st == ST_OUTCOME_UNKNOWN && k->client.leader_wait.timed_out)
 		route_note_leaderless(&k->router);

@@ -55,7 +55,7 @@ answer_failure(RespClient *k, Status st, size_t out_start, size_t opened, size_t
  * NO-TOUCH.
  */
 static Status
-run_and_note_use(RespClient *k, const RespRequest *r, RespHandler run)
+run_and_record_use(RespClient *k, const RespRequest *r, RespHandler run)
 {
 	bool ignored = key_use_ignore((r->command->flags & RESP_INSPECTS) != 0 ||
 								  (k->no_touch && !resp_command_is(r->command, "touch")));
@@ -95,7 +95,7 @@ resp_call(RespClient *k, const RespRequest *r, RespHandler run)
 	k->uses_collections = false;
 	if (k->txn == NULL)
 		work_begin(0, RESP_DEADLINE_MS);
-	st = run_and_note_use(k, r, run);
+	st = run_and_record_use(k, r, run);
 	if (k->txn == NULL)
 		work_end();
 	else

@@ -67,13 +67,13 @@ resp_shmem_init(void *mem)
 }
 
 static uint64_t
-load(const _Atomic uint64_t *word)
+load_word(const _Atomic uint64_t *word)
 {
 	return atomic_load_explicit(word, memory_order_relaxed);
 }
 
 static void
-store(_Atomic uint64_t *word, uint64_t value)
+store_word(_Atomic uint64_t *word, uint64_t value)
 {
 	atomic_store_explicit(word, value, memory_order_relaxed);
 }
@@ -97,13 +97,14 @@ slot_to_take(uint64_t number, uint64_t owner_hash)
 	uint64_t best_rank = 0;
 
 	for (CursorSlot *s = set; s < set + WAYS; s++) {
-		uint64_t awaited = load(&s->awaited), weight = awaited == 0 ? WAYS + 2 : awaited == owner_hash, rank;
+		uint64_t awaited = load_word(&s->awaited), weight = awaited == 0 ? WAYS + 2 : awaited == owner_hash,
+				 rank;
 
-		if (load(&s->number) == 0)
+		if (load_word(&s->number) == 0)
 			return s;
 		for (int i = 0; i < WAYS && awaited != 0; i++)
-			weight += load(&set[i].awaited) == awaited;
-		rank = weight << RESP_CURSOR_SHORT_BITS | ((number - load(&s->number)) & SHORT_MASK);
+			weight += load_word(&set[i].awaited) == awaited;
+		rank = weight << RESP_CURSOR_SHORT_BITS | ((number - load_word(&s->number)) & SHORT_MASK);
 		if (rank > best_rank) {
 			best_rank = rank;
 			best = s;
@@ -119,7 +120,7 @@ slot_of(uint64_t number)
 	CursorSlot *set = shared->set[number % SETS];
 
 	for (CursorSlot *s = set; s < set + WAYS; s++)
-		if (load(&s->number) == number)
+		if (load_word(&s->number) == number)
 			return s;
 	return NULL;
 }
@@ -148,12 +149,12 @@ resp_cursor_put(const char *owner, Slice key, bool is_short)
 		memcpy(words + 1, key.data, key.len);
 	number = unused_number(is_short);
 	slot = slot_to_take(number, owner_hash);
-	store(&slot->awaited, owner_hash);
-	store(&slot->number, number);
-	store(&slot->len, words[0]);
+	store_word(&slot->awaited, owner_hash);
+	store_word(&slot->number, number);
+	store_word(&slot->len, words[0]);
 	for (size_t i = 0; i < WORDS; i++)
-		store(&slot->key[i], words[1 + i]);
-	store(&slot->checksum, checksum(number, owner, words));
+		store_word(&slot->key[i], words[1 + i]);
+	store_word(&slot->checksum, checksum(number, owner, words));
 	return number;
 }
 
@@ -166,12 +167,12 @@ resp_cursor_get(const char *owner, uint64_t number, Buf *key, bool *known)
 	*known = false;
 	if (slot == NULL)
 		return ST_OK;
-	words[0] = load(&slot->len);
+	words[0] = load_word(&slot->len);
 	for (size_t i = 0; i < WORDS; i++)
-		words[1 + i] = load(&slot->key[i]);
-	*known = words[0] <= RESP_CURSOR_KEY_MAX && load(&slot->checksum) == checksum(number, owner, words);
+		words[1 + i] = load_word(&slot->key[i]);
+	*known = words[0] <= RESP_CURSOR_KEY_MAX && load_word(&slot->checksum) == checksum(number, owner, words);
 	if (!*known)
 		return ST_OK;
-	store(&slot->awaited, 0);
+	store_word(&slot->awaited, 0);
 	return buf_set(key, slice_of(words + 1, words[0]));
 }

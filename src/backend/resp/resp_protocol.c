@@ -53,7 +53,7 @@ resp_pubsub_shmem_init(void *mem, int slots)
 }
 
 static Client *
-begin(void)
+resp_begin_client(void)
 {
 	RespClient *k = calloc(1, sizeof *k);
 
@@ -69,7 +69,7 @@ begin(void)
  * frame of the binary protocol, bytes 2 and 3 are zero.
  */
 static Beginning
-begins(Slice came, bool all)
+resp_recognize(Slice came, bool all)
 {
 	uint8_t first = came.data[0], letter = first | 0x20;
 
@@ -95,7 +95,7 @@ from_node(Slice came)
  * Other nodes always get the error, because it tells them whether to try again.
  */
 static Status
-refuse(Buf *out, Slice came, Status code, const char *text)
+resp_refuse_connection(Buf *out, Slice came, Status code, const char *text)
 {
 	bool is_node = from_node(came) || slice_has_prefix(came, slice_str(LINK_GREETING));
 
@@ -105,7 +105,7 @@ refuse(Buf *out, Slice came, Status code, const char *text)
 }
 
 static void
-shrink(Client *c, size_t keep)
+resp_shrink_client(Client *c, size_t keep)
 {
 	RespClient *k = resp_client(c);
 
@@ -121,7 +121,7 @@ shrink(Client *c, size_t keep)
 }
 
 static void
-end(Client *c)
+resp_end_client(Client *c)
 {
 	RespClient *k = resp_client(c);
 
@@ -147,8 +147,8 @@ const Protocol resp_protocol = {
 	.setting = PROTOCOLS_REDIS,
 	.idle_timeout = &config.idle_timeout,
 	.comes_back = true,
-	.begin = begin,
-	.begins = begins,
+	.begin = resp_begin_client,
+	.begins = resp_recognize,
 	.from_node = from_node,
 	.handle = resp_handle,
 	.put_due = resp_feed_put_due,
@@ -156,8 +156,8 @@ const Protocol resp_protocol = {
 	.answers_early = true,
 	.answer_write = resp_answer_write,
 	.write_answer_max = RESP_WRITE_ANSWER_MAX,
-	.refuse = refuse,
-	.shrink = shrink,
-	.end = end,
+	.refuse = resp_refuse_connection,
+	.shrink = resp_shrink_client,
+	.end = resp_end_client,
 	.pool = &resp_pool_kind,
 };

@@ -71,7 +71,7 @@ resp_rerun_forget(RespClient *k)
 
 /* Saves a state if requests may have to run again, and returns true if it did. A single node never drops records. */
 static bool
-save(RespClient *k, const EarlierState *state)
+save_state(RespClient *k, const EarlierState *state)
 {
 	if (!k->client.held.has_record || k->client.leader_wait.limit_ms == 0 || wal_alone())
 		return false;
@@ -85,7 +85,7 @@ save(RespClient *k, const EarlierState *state)
 void
 resp_rerun_save_database(RespClient *k)
 {
-	(void) save(k, &(EarlierState){ k->client.in_at, k->database, k->lacks_database, NULL });
+	(void) save_state(k, &(EarlierState){ k->client.in_at, k->database, k->lacks_database, NULL });
 }
 
 bool
@@ -96,7 +96,7 @@ resp_rerun_save_multi(RespClient *k)
 	/* The commands of the EXEC may have selected another database. */
 	if (resp_multi_executes(k))
 		resp_multi_first_database(k->multi, &state.database, &state.lacks_database);
-	return save(k, &state);
+	return save_state(k, &state);
 }
 
 /*

@@ -50,7 +50,7 @@ describe_script(const RespRequest *r, RequestSummary *summary)
 }
 
 static void
-describe(const RespClient *k, const RespRequest *r, RequestSummary *summary)
+describe_request(const RespClient *k, const RespRequest *r, RequestSummary *summary)
 {
 	const RespCommand *c = r->command;
 	const RequestSummary *queued = &k->timing.queued;
@@ -84,7 +84,7 @@ describe_last(const RespClient *k, RequestSummary *summary)
 	if (r.command == NULL || client_may_continue(&k->client) != ST_OK)
 		return false;
 	r.arg = resp_args(&k->parser, &r.n);
-	describe(k, &r, summary);
+	describe_request(k, &r, summary);
 	return true;
 }
 

@@ -49,7 +49,7 @@ follower_allows_stale(bool readonly)
 }
 
 static ReadWay
-grant(Client *c, ReadWay way, uint64_t time_ms)
+grant_read(Client *c, ReadWay way, uint64_t time_ms)
 {
 	ReadGrant *g = &c->follower.batch.grant;
 
@@ -59,7 +59,7 @@ grant(Client *c, ReadWay way, uint64_t time_ms)
 	return way;
 }
 
-/* ---- confirmed reads. confirm() returns WAY_NONE if the client has parked. */
+/* ---- confirmed reads. confirm_read() returns WAY_NONE if the client has parked. */
 
 static ReadWay
 reason_not_to_ask(const Client *c, const FollowerRequest *q)
@@ -113,7 +113,7 @@ may_miss_early_set(const LeaderPosition *answer, const FollowerRequest *q)
 }
 
 static ReadWay
-confirm(Router *r, const FollowerRequest *q)
+confirm_read(Router *r, const FollowerRequest *q)
 {
 	Client *c = r->client;
 	FollowerBatch *b = &c->follower.batch;
@@ -146,7 +146,7 @@ confirm(Router *r, const FollowerRequest *q)
 		return WAY_NO_SYNC;
 	if (b->answer.early_digest == 0)
 		c->follower.own_position = 0;
-	return grant(c, WAY_CONFIRMED, b->answer.time_ms);
+	return grant_read(c, WAY_CONFIRMED, b->answer.time_ms);
 }
 
 /* ---- stale reads */
@@ -161,7 +161,7 @@ is_fresh_enough(void)
 static ReadWay
 grant_stale(Client *c)
 {
-	return grant(c, WAY_STALE, logclock_from_wall(logclock_cluster_ms()));
+	return grant_read(c, WAY_STALE, logclock_from_wall(logclock_cluster_ms()));
 }
 
 /*
@@ -185,7 +185,7 @@ parks_for_own_write(Client *c)
 }
 
 static ReadWay
-choose(Router *r, const FollowerRequest *q)
+choose_read_way(Router *r, const FollowerRequest *q)
 {
 	Client *c = r->client;
 
@@ -202,10 +202,10 @@ choose(Router *r, const FollowerRequest *q)
 	if (op_writes_wait(c) || route_gathers_for(r) == ROUTE_LEADER)
 		return c->follower.batch.stage == CONFIRM_FORWARDS ? c->follower.batch.reason : WAY_PIPELINE;
 	if (!q->may_be_stale || !is_fresh_enough())
-		return confirm(r, q);
+		return confirm_read(r, q);
 	if (kvstore_applied() >= c->follower.own_position)
 		return grant_stale(c);
-	return !route_gathers(r) && parks_for_own_write(c) ? WAY_NONE : confirm(r, q);
+	return !route_gathers(r) && parks_for_own_write(c) ? WAY_NONE : confirm_read(r, q);
 }
 
 Status
@@ -213,7 +213,7 @@ follower_read_begin(Router *r, const FollowerRequest *q)
 {
 	Client *c = r->client;
 
-	c->follower.way = choose(r, q);
+	c->follower.way = choose_read_way(r, q);
 	if (c->follower.way > WAY_STALE)
 		follower_forward_rest(&c->follower.batch, c->follower.way);
 	return client_is_parked(c) ? ST_PARKED : ST_OK;

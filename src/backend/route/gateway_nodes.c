@@ -102,7 +102,7 @@ is_of_cluster(const GatewayStatus *s)
 }
 
 static bool
-answers(const Node *n, uint64_t now_ns)
+is_answering(const Node *n, uint64_t now_ns)
 {
 	return n->heard_ns != 0 && n->link != NULL &&
 		   (n->asked_ns <= n->heard_ns || now_ns < n->asked_ns + STALE_NS);
@@ -112,7 +112,7 @@ answers(const Node *n, uint64_t now_ns)
 static bool
 is_up(const Node *n, uint64_t now_ns)
 {
-	return answers(n, now_ns) && is_of_cluster(&n->status);
+	return is_answering(n, now_ns) && is_of_cluster(&n->status);
 }
 
 /* Returns the first address at which the member answers, so that one of the URI is preferred. Returns NULL without. */
@@ -196,7 +196,7 @@ is_same_shard(const GatewayStatus *s)
 }
 
 static bool
-is_stranger(const NodeLink *l, const GatewayStatus *s, bool carries_requests)
+is_wrong_node(const NodeLink *l, const GatewayStatus *s, bool carries_requests)
 {
 	if (l->destination != ROUTE_LEADER)
 		return s->shards.own != l->destination || !is_same_shard(s);
@@ -207,7 +207,7 @@ is_stranger(const NodeLink *l, const GatewayStatus *s, bool carries_requests)
 static const char *
 objection_to(const NodeLink *l, const GatewayStatus *s, bool carries_requests)
 {
-	if (is_stranger(l, s, carries_requests))
+	if (is_wrong_node(l, s, carries_requests))
 		return "it belongs to another cluster than the node that answered first. If the cluster was "
 			   "replaced, "
 			   "restart this gateway";
@@ -369,7 +369,7 @@ describe_member(const GatewayMember *m, ReplPeer *p, uint64_t now_ns)
 }
 
 static void
-note_leader(const GatewayStatus *s)
+record_leader(const GatewayStatus *s)
 {
 	ReplView *v = &cluster.view;
 	uint64_t leader = s != NULL ? s->leader : 0;
@@ -408,7 +408,7 @@ publish_view(uint64_t now_ns)
 		for (int i = 0; i < s->n; i++)
 			describe_member(&s->member[i], &v->peer[i], now_ns);
 	}
-	note_leader(s);
+	record_leader(s);
 	if (v->leader != 0)
 		v->leader_heard_ms = now_ns / MS_NS;
 	replstate_publish(v);
@@ -581,7 +581,7 @@ gateway_counters(void)
 
 	for (const Node *n = cluster.node; n < nodes_end(); n++) {
 		c.nodes += n->address[0] != '\0';
-		c.nodes_up += answers(n, now_ns);
+		c.nodes_up += is_answering(n, now_ns);
 	}
 	return c;
 }

@@ -367,7 +367,7 @@ lacks_replacement(const Destination *p)
 
 /* Reviews the destination's links, and sends its queue. Returns the nanoseconds until it needs another call. */
 static uint64_t
-tend(Destination *p, uint64_t now_ns)
+tend_destination(Destination *p, uint64_t now_ns)
 {
 	uint64_t rest_ns = CLOCK_READ_NS;
 
@@ -398,6 +398,6 @@ destinations_tend(uint64_t now_ns)
 	uint64_t due_ns = WAIT_FOREVER;
 
 	for (Destination *p = destinations; p != NULL; p = p->next)
-		due_ns = min_u64(due_ns, now_ns + tend(p, now_ns));
+		due_ns = min_u64(due_ns, now_ns + tend_destination(p, now_ns));
 	return due_ns;
 }

@@ -27,7 +27,7 @@
 #define TOO_OLD "it is too old for a gateway: upgrade the nodes first. Its release is older than 0.7"
 
 static void
-enter(NodeLink *l, LinkStage stage)
+enter_stage(NodeLink *l, LinkStage stage)
 {
 	l->stage = stage;
 	l->asked_ns = clock_mono_ns();
@@ -41,7 +41,7 @@ connect_next(NodeLink *l)
 
 	if (fd >= 0)
 		node_link_use(l, fd);
-	enter(l, fd >= 0 && events_want(&l->source, CONN_WRITE) == ST_OK ? LINK_CONNECTS : LINK_BROKEN);
+	enter_stage(l, fd >= 0 && events_want(&l->source, CONN_WRITE) == ST_OK ? LINK_CONNECTS : LINK_BROKEN);
 }
 
 void
@@ -49,7 +49,7 @@ dial_begin(NodeLink *l, uint64_t now_ns)
 {
 	l->heard_ns = now_ns;
 	dialer_begin(&l->dialer, l->address);
-	enter(l, LINK_LOOKS_UP);
+	enter_stage(l, LINK_LOOKS_UP);
 	dial_tend(l, now_ns);
 }
 
@@ -69,15 +69,15 @@ dial_connected(NodeLink *l)
 {
 	if (net_connect_end(l->conn.fd) == ST_OK &&
 		buf_append_slice(&l->out.bytes, slice_str(LINK_GREETING)) == ST_OK)
-		enter(l, LINK_GREETS);
+		enter_stage(l, LINK_GREETS);
 	else
 		connect_next(l);
 }
 
 static void
-ask(NodeLink *l, LinkStage stage, Slice step)
+send_login_step(NodeLink *l, LinkStage stage, Slice step)
 {
-	enter(l, stage);
+	enter_stage(l, stage);
 	node_link_put(l, FRAME_AUTH, 0, step);
 }
 
@@ -97,9 +97,9 @@ dial_take_welcome(NodeLink *l)
 	}
 	queue_drop(&l->in, came.len);
 	if (node_is_gateway())
-		enter(l, gateway_begin_link(l) ? LINK_SAYS_HELLO : LINK_BROKEN);
+		enter_stage(l, gateway_begin_link(l) ? LINK_SAYS_HELLO : LINK_BROKEN);
 	else if (tls_connect_node(&l->conn, l->dialer.host, false))
-		ask(l, LINK_ASKS_WHO, relay_who_question());
+		send_login_step(l, LINK_ASKS_WHO, relay_who_question());
 	else
 		l->stage = LINK_BROKEN;
 }
@@ -107,7 +107,7 @@ dial_take_welcome(NodeLink *l)
 static void
 say_hello(NodeLink *l)
 {
-	enter(l, LINK_SAYS_HELLO);
+	enter_stage(l, LINK_SAYS_HELLO);
 	node_link_put(l, FRAME_HELLO, (uint64_t) l->destination, slice_of(NULL, 0));
 }
 
@@ -129,7 +129,7 @@ take_who(NodeLink *l, Slice who)
 		say_hello(l);
 	else if (node_proof_ask(&l->proof, who.data, control->node_incarnation, get_u64(who.data + cluster.len),
 							step) == ST_OK)
-		ask(l, LINK_PROVES, slice_of(step, sizeof step));
+		send_login_step(l, LINK_PROVES, slice_of(step, sizeof step));
 }
 
 void
@@ -143,7 +143,7 @@ dial_take_frame(NodeLink *l, const Frame *f)
 	if (stage == LINK_ASKS_WHO)
 		take_who(l, f->payload);
 	else if (stage == LINK_PROVES && node_proof_read(&l->proof, f->payload, step) == ST_OK)
-		ask(l, LINK_CONFIRMS, slice_of(step, sizeof step));
+		send_login_step(l, LINK_CONFIRMS, slice_of(step, sizeof step));
 	else if (stage == LINK_CONFIRMS)
 		say_hello(l);
 	else

@@ -75,7 +75,7 @@ relay_close(Relay *r)
  * or the wait has failed. A stop of the server shortens *deadline_ns.
  */
 static bool
-link_wait(Relay *r, int want, uint64_t *deadline_ns)
+wait_for_socket(Relay *r, int want, uint64_t *deadline_ns)
 {
 	uint64_t now = clock_mono_ns();
 	WaitsFor before;
@@ -121,7 +121,7 @@ relay_receive(Relay *r)
 
 /* Sends as much of s[*at, to) as the socket takes, and advances *at. Returns false if the connection has failed. */
 static bool
-link_send(Relay *r, Slice s, size_t *at, size_t to)
+send_requests(Relay *r, Slice s, size_t *at, size_t to)
 {
 	ssize_t n = conn_send(&r->conn, s.data + *at, to - *at);
 
@@ -135,7 +135,7 @@ relay_say(Relay *r, Slice s, uint64_t deadline_ns)
 {
 	/* Send in a loop, because a send may have to wait for the TLS handshake. */
 	for (size_t at = 0; at < s.len;)
-		if (!link_send(r, s, &at, s.len) || (at < s.len && !link_wait(r, CONN_WRITE, &deadline_ns)))
+		if (!send_requests(r, s, &at, s.len) || (at < s.len && !wait_for_socket(r, CONN_WRITE, &deadline_ns)))
 			return false;
 	return true;
 }
@@ -143,7 +143,7 @@ relay_say(Relay *r, Slice s, uint64_t deadline_ns)
 bool
 relay_hear(Relay *r, uint64_t deadline_ns)
 {
-	return link_wait(r, CONN_READ, &deadline_ns) && relay_receive(r);
+	return wait_for_socket(r, CONN_READ, &deadline_ns) && relay_receive(r);
 }
 
 void
@@ -227,7 +227,7 @@ is_own_cluster(Relay *r, const RelayKind *kind, uint64_t deadline_ns)
  * for TLS and the login together would shut out a distant or busy node.
  */
 static bool
-link_prepare(Relay *r, const RelayKind *kind, bool fresh, bool direct, uint64_t deadline_ns)
+prepare_connection(Relay *r, const RelayKind *kind, bool fresh, bool direct, uint64_t deadline_ns)
 {
 	bool is_ready;
 
@@ -244,7 +244,7 @@ link_prepare(Relay *r, const RelayKind *kind, bool fresh, bool direct, uint64_t 
  * `once`, a request must not be sent twice, so a connection that was kept is first checked for having ended.
  */
 static bool
-link_open(Relay *r, const RelayKind *kind, bool once, uint64_t deadline_ns)
+open_connection(Relay *r, const RelayKind *kind, bool once, uint64_t deadline_ns)
 {
 	char address[MEMBERSHIP_ADDRESS_MAX + 1], host[MEMBERSHIP_ADDRESS_MAX + 1];
 	bool fresh, direct = false;
@@ -274,7 +274,7 @@ link_open(Relay *r, const RelayKind *kind, bool once, uint64_t deadline_ns)
 			return false;
 		}
 	}
-	if (link_prepare(r, kind, fresh, direct, deadline_ns)) {
+	if (prepare_connection(r, kind, fresh, direct, deadline_ns)) {
 		relay_note_accepted(r);
 		return true;
 	}
@@ -288,7 +288,7 @@ link_open(Relay *r, const RelayKind *kind, bool once, uint64_t deadline_ns)
 bool
 relay_send(Relay *r)
 {
-	return link_send(r, slice_buf(&r->requests), &r->sent, r->requests.len);
+	return send_requests(r, slice_buf(&r->requests), &r->sent, r->requests.len);
 }
 
 RelayLeader
@@ -418,7 +418,7 @@ grace_ns(const Relay *r)
 }
 
 static uint64_t
-patience(const Relay *r)
+answer_timeout_ns(const Relay *r)
 {
 	return MS_NS * (uint64_t) r->timeout_ms + grace_ns(r);
 }
@@ -489,20 +489,20 @@ begin_exchange(Relay *r, const RelayKind *kind)
 	bool again = r->deadline_ns != 0;
 
 	if (!again) {
-		r->deadline_ns = now + patience(r) - min_u64(r->late_ns, patience(r));
+		r->deadline_ns = now + answer_timeout_ns(r) - min_u64(r->late_ns, answer_timeout_ns(r));
 		r->patience_ns = UINT64_C(1000000) * PATIENCE_MS;
 		r->alive_ns = now;
 		r->is_patient = false;
 	} else if (has_missed_early_cutoff(r, now)) {
-		r->deadline_ns = now + patience(r);
+		r->deadline_ns = now + answer_timeout_ns(r);
 		r->is_patient = true;
 	}
 	if (!next_range(r, &first, &end) || is_too_late(r, now) || (child_stop && again) ||
-		(again && is_abandoned(r, first, r->deadline_ns - min_u64(patience(r), r->deadline_ns))) ||
+		(again && is_abandoned(r, first, r->deadline_ns - min_u64(answer_timeout_ns(r), r->deadline_ns))) ||
 		(r->nodes.len == 0 && wal_generation_open(wal_generation())))
 		return false;
 	r->kept = r->open;
-	if (!link_open(r, kind, has_once(r, first, end), r->deadline_ns)) {
+	if (!open_connection(r, kind, has_once(r, first, end), r->deadline_ns)) {
 		if (!r->kept)
 			pause_relay(r);
 		return true;
@@ -517,7 +517,7 @@ begin_exchange(Relay *r, const RelayKind *kind)
 	r->end = end;
 	r->sent = items[first].at;
 	r->send_to = items[end - 1].at + items[end - 1].len;
-	if (!link_send(r, slice_buf(&r->requests), &r->sent, r->send_to))
+	if (!send_requests(r, slice_buf(&r->requests), &r->sent, r->send_to))
 		end_exchange(r, kind);
 	return true;
 }
@@ -559,10 +559,10 @@ go_on(Relay *r, const RelayKind *kind)
 {
 	int was = r->next;
 	bool sends = r->sent < r->send_to;
-	bool ok = link_wait(r, CONN_READ | (sends ? CONN_WRITE : 0), &r->deadline_ns);
+	bool ok = wait_for_socket(r, CONN_READ | (sends ? CONN_WRITE : 0), &r->deadline_ns);
 
 	if (ok && sends)
-		ok = link_send(r, slice_buf(&r->requests), &r->sent, r->send_to);
+		ok = send_requests(r, slice_buf(&r->requests), &r->sent, r->send_to);
 	/* Answers that have arrived count, even if the connection has closed after them. */
 	if (ok) {
 		size_t had = r->in.len - r->in_at;
@@ -577,7 +577,7 @@ go_on(Relay *r, const RelayKind *kind)
 	} else if (r->next > was) {
 		/* Each answer renews the timeout, because many large ones take long. */
 		r->heard_ns = r->alive_ns = clock_mono_ns();
-		r->deadline_ns = r->heard_ns + patience(r);
+		r->deadline_ns = r->heard_ns + answer_timeout_ns(r);
 	}
 }
 

@@ -51,7 +51,7 @@ relay_binary_put_ask(Buf *out, Slice payload)
  * until more is received. Returns false after any failure.
  */
 static bool
-converse(Relay *r, Buf *request, Status made, uint64_t deadline_ns, ProtoHeader *h, Slice *answer)
+send_and_await(Relay *r, Buf *request, Status made, uint64_t deadline_ns, ProtoHeader *h, Slice *answer)
 {
 	size_t len = 0;
 	bool ok = made == ST_OK && relay_say(r, slice_buf(request), deadline_ns);
@@ -72,7 +72,7 @@ relay_binary_ask(Relay *r, Slice payload, Slice *answer, uint64_t deadline_ns)
 	Buf request = { 0 };
 	ProtoHeader h;
 
-	if (!converse(r, &request, relay_binary_put_ask(&request, payload), deadline_ns, &h, answer) ||
+	if (!send_and_await(r, &request, relay_binary_put_ask(&request, payload), deadline_ns, &h, answer) ||
 		h.type != (PROTO_AUTH | PROTO_ANSWER))
 		return false;
 	if (h.status != ST_OK)
@@ -108,7 +108,7 @@ say_hello(Relay *r, uint64_t deadline_ns, bool *asked)
 	ProtoHeader h;
 	Slice answer;
 
-	return converse(r, &request, relay_binary_put_hello(&request), deadline_ns, &h, &answer) &&
+	return send_and_await(r, &request, relay_binary_put_hello(&request), deadline_ns, &h, &answer) &&
 		   relay_binary_take_hello(r, &h, answer, asked);
 }
 

@@ -40,7 +40,7 @@ typedef struct RelayDial {
 } RelayDial;
 
 static void
-enter(RelayDial *d, DialStage stage)
+enter_stage(RelayDial *d, DialStage stage)
 {
 	d->stage = stage;
 	d->step_ends_ns = clock_mono_ns() + (stage == DIAL_LOOKS_UP ? LOOKUP_NS : STEP_NS);
@@ -57,7 +57,7 @@ connect_next(Relay *r)
 	r->open = fd >= 0;
 	if (r->open)
 		conn_open(&r->conn, fd);
-	enter(r->dial, r->open ? DIAL_CONNECTS : DIAL_FAILED);
+	enter_stage(r->dial, r->open ? DIAL_CONNECTS : DIAL_FAILED);
 }
 
 static void
@@ -70,7 +70,7 @@ look_at_socket(Relay *r)
 		return;
 	if (ready > 0 && net_connect_end(r->conn.fd) == ST_OK &&
 		tls_connect_node(&r->conn, d->dialer.host, r->plain))
-		enter(d, relay_binary_put_hello(&r->requests) == ST_OK ? DIAL_SAYS_HELLO : DIAL_FAILED);
+		enter_stage(d, relay_binary_put_hello(&r->requests) == ST_OK ? DIAL_SAYS_HELLO : DIAL_FAILED);
 	else
 		connect_next(r);
 }
@@ -78,9 +78,9 @@ look_at_socket(Relay *r)
 /* ---- the greeting */
 
 static void
-ask(Relay *r, DialStage stage, ProtoCommand command, Slice payload)
+send_step(Relay *r, DialStage stage, ProtoCommand command, Slice payload)
 {
-	enter(r->dial, relay_binary_put(&r->requests, command, payload) == ST_OK ? stage : DIAL_FAILED);
+	enter_stage(r->dial, relay_binary_put(&r->requests, command, payload) == ST_OK ? stage : DIAL_FAILED);
 }
 
 static void
@@ -91,13 +91,13 @@ ask_next(Relay *r)
 	if (s->step == SPEECH_FAILED)
 		r->dial->stage = DIAL_FAILED;
 	else if (s->step != SPEECH_DONE)
-		ask(r, DIAL_SPEAKS, PROTO_AUTH, s->question);
+		send_step(r, DIAL_SPEAKS, PROTO_AUTH, s->question);
 	else if (r->cutoff.support == CUTOFF_NOT_ASKED)
-		ask(r, DIAL_READS_CLOCK, PROTO_AUTH, relay_clock_question());
+		send_step(r, DIAL_READS_CLOCK, PROTO_AUTH, relay_clock_question());
 	else if (r->dial->direct && r->dial->stage != DIAL_ASKS_WHO)
-		ask(r, DIAL_ASKS_WHO, PROTO_AUTH, relay_who_question());
+		send_step(r, DIAL_ASKS_WHO, PROTO_AUTH, relay_who_question());
 	else
-		ask(r, DIAL_OFFERS_CALLS, PROTO_ETCD, slice_of(NULL, 0));
+		send_step(r, DIAL_OFFERS_CALLS, PROTO_ETCD, slice_of(NULL, 0));
 }
 
 static void
@@ -142,7 +142,7 @@ has_unsent(const Relay *r)
 }
 
 static void
-converse(Relay *r)
+advance_exchange(Relay *r)
 {
 	while (r->dial->stage < DIAL_DONE) {
 		ProtoHeader h;
@@ -172,7 +172,7 @@ relay_dial_begin(Relay *r)
 	r->dial->direct = relay_leader_address(r->address);
 	if (r->address[0] != '\0')
 		dialer_begin(&r->dial->dialer, r->address);
-	enter(r->dial, DIAL_LOOKS_UP);
+	enter_stage(r->dial, DIAL_LOOKS_UP);
 }
 
 void
@@ -201,7 +201,7 @@ relay_dial_step(Relay *r)
 	if (d->stage == DIAL_CONNECTS)
 		look_at_socket(r);
 	if (d->stage > DIAL_CONNECTS)
-		converse(r);
+		advance_exchange(r);
 	if (d->stage < DIAL_DONE && now_ns < d->step_ends_ns)
 		return false;
 	if (d->stage == DIAL_DONE)

@@ -59,7 +59,7 @@ relay_put_client(const Identity *who, uint8_t out[RELAY_SPOKEN_MAX])
 }
 
 static void
-ask(Speech *s, SpeechStep step, const uint8_t *question, size_t len)
+set_question(Speech *s, SpeechStep step, const uint8_t *question, size_t len)
 {
 	s->step = step;
 	s->question = slice_of(question, len);
@@ -85,9 +85,9 @@ speech_begin(Relay *r, Speech *s, bool fresh, bool asked)
 	memcpy(r->spoken, client, n);
 	r->spoken_len = n;
 	if (!r->proved && secret_known())
-		ask(s, SPEECH_ASKS_WHO, relay_who_question().data, relay_who_question().len);
+		set_question(s, SPEECH_ASKS_WHO, relay_who_question().data, relay_who_question().len);
 	else
-		ask(s, SPEECH_NAMES, r->spoken, n);
+		set_question(s, SPEECH_NAMES, r->spoken, n);
 }
 
 /*
@@ -102,13 +102,13 @@ take_proof(Relay *r, Speech *s, Slice answer)
 		Status st = node_proof_ask(&s->proof, answer.data, kvstore_control()->node_incarnation,
 								   get_u64(answer.data + 16), s->bytes);
 
-		ask(s, st == ST_OK ? SPEECH_PROVES : SPEECH_FAILED, s->bytes, NODE_PROOF_ASK_SIZE);
+		set_question(s, st == ST_OK ? SPEECH_PROVES : SPEECH_FAILED, s->bytes, NODE_PROOF_ASK_SIZE);
 	} else if (s->step == SPEECH_PROVES && answer.data != NULL &&
 			   node_proof_read(&s->proof, answer, s->bytes) == ST_OK) {
-		ask(s, SPEECH_CONFIRMS, s->bytes, NODE_PROOF_READ_SIZE);
+		set_question(s, SPEECH_CONFIRMS, s->bytes, NODE_PROOF_READ_SIZE);
 	} else {
 		r->proved = s->step == SPEECH_CONFIRMS && answer.data != NULL;
-		ask(s, r->proved || s->fresh ? SPEECH_NAMES : SPEECH_FAILED, r->spoken, r->spoken_len);
+		set_question(s, r->proved || s->fresh ? SPEECH_NAMES : SPEECH_FAILED, r->spoken, r->spoken_len);
 	}
 }
 
@@ -125,7 +125,7 @@ speech_take(Relay *r, Speech *s, Slice answer)
 		s->step = SPEECH_DONE;
 	else if (r->proved && s->step == SPEECH_NAMES)
 		/* A node of an older release refuses the credential, so name the client again without it. */
-		ask(s, SPEECH_NAMES_BRIEFLY, r->spoken, r->spoken_len - IDENTITY_CREDENTIAL);
+		set_question(s, SPEECH_NAMES_BRIEFLY, r->spoken, r->spoken_len - IDENTITY_CREDENTIAL);
 	else
 		s->step = SPEECH_FAILED;
 }

@@ -64,7 +64,7 @@ end_with(RouteQuestion *q, Status outcome, Slice answer)
 }
 
 static Status
-find_place(const Router *r, const RouteQuestion *q, RouteDestination *destination)
+find_destination(const Router *r, const RouteQuestion *q, RouteDestination *destination)
 {
 	*destination =
 		q->shard == shards_self() && !wal_generation_open(wal_generation()) ? ROUTE_LEADER : q->shard;
@@ -73,7 +73,7 @@ find_place(const Router *r, const RouteQuestion *q, RouteDestination *destinatio
 }
 
 static void
-complete(RouteRequest *request, const RouteQuestion *q)
+complete_request(RouteRequest *request, const RouteQuestion *q)
 {
 	request->bytes = slice_buf(&q->request);
 	if (q->timeout_ms != 0)
@@ -83,17 +83,17 @@ complete(RouteRequest *request, const RouteQuestion *q)
 /* ---- on links */
 
 static Status
-advance(Router *r, RouteQuestion *q, RouteRequest request, RouteAnswer *a)
+advance_question(Router *r, RouteQuestion *q, RouteRequest request, RouteAnswer *a)
 {
 	Router *way = &q->way;
 	RouteDestination destination = way->asks ? way->exchange->destination : ROUTE_HERE;
 	Status st;
 
 	if (!way->asks)
-		KV_TRY(find_place(r, q, &destination));
+		KV_TRY(find_destination(r, q, &destination));
 	if (request.write)
 		KV_TRY(route_note_write(r, destination));
-	complete(&request, q);
+	complete_request(&request, q);
 	/* The forwarded context is built from the client's own Router, so the shard is set there. */
 	r->asked_shard = (uint16_t) destination;
 	st = pooled_ask(way, destination, &request, a);
@@ -115,7 +115,7 @@ ask_on_links(Router *r, const RouteRequest *how)
 
 		if (q->ended)
 			continue;
-		st = advance(r, q, *how, &a);
+		st = advance_question(r, q, *how, &a);
 		if (st != ST_PARKED) {
 			KV_TRY(st == ST_CLOSED ? st : end_with(q, st, a.bytes));
 			continue;
@@ -135,8 +135,8 @@ send_on_relay(Router *r, RouteQuestion *q, RouteRequest request)
 {
 	RouteDestination destination;
 
-	complete(&request, q);
-	KV_TRY(find_place(r, q, &destination));
+	complete_request(&request, q);
+	KV_TRY(find_destination(r, q, &destination));
 	KV_TRY(link_for(r, destination, slice_of(NULL, 0), &q->link));
 	KV_TRY(link_add(q->link, &request));
 	if (request.timeout_ms < BRIEF_MS && destination > ROUTE_LEADER)

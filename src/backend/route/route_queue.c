@@ -60,7 +60,7 @@ goes_alone(const Router *r, RouteDestination destination, const RouteRequest *q)
 
 /* May the request leave together with the queue, which is not empty? */
 static bool
-joins(const Router *r, RouteDestination destination, const RouteRequest *q)
+may_join_queue(const Router *r, RouteDestination destination, const RouteRequest *q)
 {
 	size_t n, bit;
 	const Queued *first = queue_of(r, &n);
@@ -78,7 +78,7 @@ joins(const Router *r, RouteDestination destination, const RouteRequest *q)
 }
 
 static Status
-note_key(Router *r, const RouteRequest *q)
+remember_key(Router *r, const RouteRequest *q)
 {
 	size_t bit = bit_of(q->key);
 
@@ -111,7 +111,7 @@ route_add(Router *r, RouteDestination destination, const RouteRequest *q)
 	KV_DEBUG_ASSERT(!kvstore_is_reading());
 	if (r->client->pooled)
 		return pooled_add(r, destination, q);
-	if (route_gathers(r) && !joins(r, destination, q))
+	if (route_gathers(r) && !may_join_queue(r, destination, q))
 		KV_TRY(route_finish_queue(r));
 	st = gathering_link(r, destination, &l);
 	/* The shard may have left the map while the queue was being answered. */
@@ -121,7 +121,7 @@ route_add(Router *r, RouteDestination destination, const RouteRequest *q)
 	r->by_key = is_by_key(r, destination);
 	r->writes |= q->write;
 	if (r->by_key && !alone)
-		KV_TRY(note_key(r, q));
+		KV_TRY(remember_key(r, q));
 	KV_TRY(link_add(l, q));
 	KV_TRY(buf_append(&r->queue, &(Queued){ l, r->client->out.len }, sizeof(Queued)));
 	return alone || relay_full(&l->relay) ? route_finish_queue(r) : ST_OK;

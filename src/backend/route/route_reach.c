@@ -46,7 +46,7 @@ has_result(uint64_t age_ns, uint64_t now_ns)
  * Ends the check, and publishes its result. `unreachable` is the leader's address if it did not answer, or else NULL.
  */
 static void
-finish(const char *unreachable, uint64_t now_ns)
+finish_check(const char *unreachable, uint64_t now_ns)
 {
 	char host[MEMBERSHIP_ADDRESS_MAX + 1];
 	uint16_t port = 0;
@@ -78,7 +78,7 @@ has_answered(Probe *p, const char *address, uint64_t now_ns)
 
 /* Begins a check of the leader's port, or continues the one under way. Returns true if the check has ended. */
 static bool
-advance(uint64_t now_ns)
+advance_check(uint64_t now_ns)
 {
 	char advertised[MEMBERSHIP_ADDRESS_MAX + 1], direct[MEMBERSHIP_ADDRESS_MAX + 1];
 	uint64_t term = atomic_load(&nodestate()->term);
@@ -91,9 +91,9 @@ advance(uint64_t now_ns)
 	if (advertised[0] == '\0' || atomic_load(&nodestate()->role) == NODE_LEADER ||
 		!route_forwards(&(Router){ 0 }, false) || has_answered(&reach.probe[0], advertised, now_ns) ||
 		(route_leader_address(true, direct) && has_answered(&reach.probe[1], direct, now_ns)))
-		finish(NULL, now_ns);
+		finish_check(NULL, now_ns);
 	else if (now_ns >= reach.began_ns + ANSWER_NS)
-		finish(advertised, now_ns);
+		finish_check(advertised, now_ns);
 	return reach.began_ns == 0;
 }
 
@@ -104,7 +104,7 @@ route_check_reach(Client *c)
 
 	if (has_result(FRESH_NS + (pool_repeats ? 2 * ANSWER_NS : 0), clock_mono_ns()))
 		return ST_OK;
-	while (!advance(clock_mono_ns())) {
+	while (!advance_check(clock_mono_ns())) {
 		if (c->pooled)
 			return client_park_for_ms(c, LOOK_MS);
 		procslot_sleep(procslot_prepare_sleep(), LOOK_MS * UINT64_C(1000));
@@ -119,5 +119,5 @@ reach_tend(uint64_t now_ns)
 	bool wanted = atomic_load(&n->reach_wanted) != 0 && atomic_exchange(&n->reach_wanted, 0) != 0;
 	bool due = (wanted || atomic_load(&n->unreachable_port) != 0) && !has_result(FRESH_NS, now_ns);
 
-	return (due || reach.began_ns != 0) && !advance(now_ns) ? now_ns + LOOK_MS * MS_NS : WAIT_FOREVER;
+	return (due || reach.began_ns != 0) && !advance_check(now_ns) ? now_ns + LOOK_MS * MS_NS : WAIT_FOREVER;
 }

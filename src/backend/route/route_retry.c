@@ -3,7 +3,7 @@
  *
  * A client should not see an error for an election, or for a move of keys between shards. A request that is refused for
  * such a reason has done nothing, so it is safe to retry, with growing pauses, until its deadline. There are two ways:
- *  - A request that was forwarded, or that runs by itself, goes to the leader or the new shard: follow().
+ *  - A request that was forwarded, or that runs by itself, goes to the leader or the new shard: follow_redirects().
  *  - Requests of a pipeline that ran here together are parsed again from the input, and so are routed again:
  *    route_rewind(). The Redis protocol asks for this, because its clients do not repeat requests themselves.
  *
@@ -150,7 +150,8 @@ route_takes(Router *r, Status st)
 /* ---- one request follows */
 
 static Status
-refuse(Router *r, const RouteRequest *q, RouteDestination destination, Status why, const RouteLink *doubt)
+refuse_request(Router *r, const RouteRequest *q, RouteDestination destination, Status why,
+			   const RouteLink *doubt)
 {
 	r->following = false;
 	r->final = true;
@@ -167,7 +168,7 @@ take_item(RouteLink *l, const RouteRequest *q, const RelayItem *i)
 		return r->kind->answer(l, q, i);
 	if (link_left_it_here(l, i))
 		return r->kind->run(r, q, doubt);
-	return refuse(r, q, l->destination, link_failure(l, i), doubt);
+	return refuse_request(r, q, l->destination, link_failure(l, i), doubt);
 }
 
 /* Tries the request once at Router.to, in the time that the earlier tries have left. */
@@ -181,7 +182,7 @@ try_there(Router *r, const RouteRequest *q, const RouteTries *tries)
 		return r->kind->run(r, q, NULL);
 	st = link_for(r, r->to, slice_buf(&r->to_nodes), &l);
 	if (st != ST_OK || l == NULL)
-		return refuse(r, q, r->to, st, NULL);
+		return refuse_request(r, q, r->to, st, NULL);
 	st = link_add(l, q);
 	l->relay.late_ns += clock_mono_ns() - tries->since_ns;
 	if (st == ST_OK)
@@ -203,7 +204,7 @@ route_time_is_over(RouteDestination to)
  * begins at offset `out_start` of Client.out, and each further try replaces that answer.
  */
 static Status
-follow(Router *r, const RouteRequest *q, RouteTries tries, size_t out_start, Status st)
+follow_redirects(Router *r, const RouteRequest *q, RouteTries tries, size_t out_start, Status st)
 {
 	while (st == ST_OK && r->pending) {
 		r->pending = false;
@@ -212,7 +213,7 @@ follow(Router *r, const RouteRequest *q, RouteTries tries, size_t out_start, Sta
 			(void) route_pause(r, &tries);
 			st = try_there(r, q, &tries);
 		} else {
-			st = refuse(r, q, r->to, route_time_is_over(r->to), NULL);
+			st = refuse_request(r, q, r->to, route_time_is_over(r->to), NULL);
 		}
 	}
 	r->following = r->pending = false;
@@ -232,7 +233,7 @@ retry_answer(RouteLink *l, const RelayItem *i)
 							 .slow = i->slow };
 
 	r->following = true;
-	return follow(r, &q, (RouteTries){ 0 }, out_start, take_item(l, &q, i));
+	return follow_redirects(r, &q, (RouteTries){ 0 }, out_start, take_item(l, &q, i));
 }
 
 Status
@@ -243,7 +244,7 @@ route_run(Router *r, const RouteRequest *q)
 
 	KV_ASSERT(!route_gathers(r) && !r->following && !r->client->pooled);
 	r->following = true;
-	return follow(r, q, tries, out_start, r->kind->run(r, q, NULL));
+	return follow_redirects(r, q, tries, out_start, r->kind->run(r, q, NULL));
 }
 
 /* ---- a pipeline is read again */

@@ -90,7 +90,7 @@ client_become(const Protocol *protocol)
 }
 
 static Status
-recall(Client *c)
+recall_outcomes(Client *c)
 {
 	Status st = c->protocol->pool->recall(c);
 
@@ -145,7 +145,7 @@ client_run(Client *c)
 	if (c->batch.awaits_users)
 		return ST_OK;
 	if (outcome_log_is_recalling())
-		return recall(c);
+		return recall_outcomes(c);
 	if (first_auth_waits && !c->pooled)
 		first_auth_found();
 	if (c->subscribed && has_all_answers)

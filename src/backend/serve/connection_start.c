@@ -91,7 +91,7 @@ discard_received(int fd)
 }
 
 static void
-keep(Connection *n, ConnectionStage stage)
+keep_connection(Connection *n, ConnectionStage stage)
 {
 	n->stage = stage;
 	n->readable = true;
@@ -129,7 +129,7 @@ look_at_first_bytes(Connection *n)
 	if (newcomer == NEWCOMER_OWN)
 		return pool_send_back(&(Arrival){ .fd = n->source.fd, .socket = -1 }) == ST_OK ? ST_CLOSED
 																					   : peek_later(n);
-	keep(n, newcomer == NEWCOMER_TLS ? STAGE_HANDSHAKE : STAGE_OPEN);
+	keep_connection(n, newcomer == NEWCOMER_TLS ? STAGE_HANDSHAKE : STAGE_OPEN);
 	return ST_OK;
 }
 
@@ -170,7 +170,7 @@ shake_hands(Client *c)
 }
 
 static void
-note_step(void)
+count_login_step(void)
 {
 	burst.steps = loop_now_ns < burst.last_ns + BURST_PAUSE_NS ? burst.steps + 1 : 0;
 	burst.last_ns = loop_now_ns;
@@ -192,7 +192,7 @@ connections_shake_hands(void)
 		if (conn_is_plain(&my_client->conn))
 			n->active_ns = loop_now_ns;
 		member_wake_at(&n->member, n->active_ns + MS_NS * (uint64_t) config.login_timeout);
-		note_step();
+		count_login_step();
 		st = shake_hands(my_client);
 		n->readable = st == ST_OK;
 		if (st == ST_OK) {

@@ -109,7 +109,7 @@ check_sender(Connection *n)
 }
 
 static void
-rest(Connection *n)
+let_connection_rest(Connection *n)
 {
 	Client *c = n->member.client;
 
@@ -142,6 +142,6 @@ connection_check_time(Connection *n)
 		n->rests = false;
 	}
 	if (!n->rests && is_past(n, n->active_ns, REST_MS))
-		rest(n);
+		let_connection_rest(n);
 	return client_is_parked(c) || client_has_ahead(c) ? ST_OK : check_sender(n);
 }

@@ -65,7 +65,7 @@ gateway_stop_listening(void)
 
 /* The first bytes may not have come yet, so the refusal is always in Redis' protocol. */
 static void
-refuse(int fd)
+refuse_connection(int fd)
 {
 	static const char text[] =
 		"-ERR max number of clients reached at this gateway " MAX_CONNECTIONS_NAMED "\r\n";
@@ -88,7 +88,7 @@ accept_from(int listener, int room)
 		if (i < room && pool_connections() < config.max_connections)
 			connection_open(fd);
 		else
-			refuse(fd);
+			refuse_connection(fd);
 	}
 	return ST_OK;
 }

@@ -33,7 +33,7 @@ first_frame(const Backlog *b)
 }
 
 static void
-schedule(Backlogs *all, Backlog *b)
+schedule_backlog(Backlogs *all, Backlog *b)
 {
 	Link *later = &all->by_due_time;
 
@@ -59,7 +59,7 @@ backlog_add(Backlogs *all, Backlog **owner, Buf *frames)
 	*frames = (Buf){ 0 };
 	link_init(&b->queue_link);
 	all->count++;
-	schedule(all, b);
+	schedule_backlog(all, b);
 	return ST_OK;
 }
 
@@ -102,7 +102,7 @@ backlogs_take(Backlogs *all, Buf *out, size_t bytes)
 		all->share += frame.len / all->count + 1;
 		queue_drop(&b->frames, frame.len);
 		if (backlog_bytes(b) > 0)
-			schedule(all, b);
+			schedule_backlog(all, b);
 		else
 			backlog_drop(all, b);
 	}

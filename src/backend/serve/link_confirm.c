@@ -79,7 +79,7 @@ early_digest(Lsn position)
 
 /* Answers a follower's question. `index` is the position that a read at this node would wait for, or 0 to refuse. */
 static Status
-answer(Confirmations *s, const PendingQuestion *q, Lsn index)
+answer_question(Confirmations *s, const PendingQuestion *q, Lsn index)
 {
 	LeaderPosition a = { 0 };
 
@@ -105,9 +105,9 @@ confirmations_take(Confirmations *s, const Frame *f)
 	if (!frame_read_question(f->payload, &q.question))
 		return status_fail(ST_BAD_REQUEST, "a frame of a link is malformed");
 	if (replstate_reads_by_lease(q.generation, &index))
-		return answer(s, &q, max_u64(index, 1));
+		return answer_question(s, &q, max_u64(index, 1));
 	if (!replstate_may_lead())
-		return answer(s, &q, 0);
+		return answer_question(s, &q, 0);
 	q.read_round = replstate_read_ask();
 	*(s->oldest.read_round == 0 ? &s->oldest : &s->newest) = q;
 	if (link_is_alone(&s->waits))
@@ -134,7 +134,7 @@ answer_ended(Confirmations *s)
 
 		if (replstate_read_poll(s->oldest.read_round, s->oldest.generation, &index) == ST_OK && index == 0)
 			return;
-		if (answer(s, &s->oldest, index) != ST_OK) {
+		if (answer_question(s, &s->oldest, index) != ST_OK) {
 			s->link->closing = true;
 			member_wake(s->link, 0);
 		}

@@ -245,7 +245,7 @@ log_in(GatewayLink *g, const GatewaySender *s)
  * counted apart from its connections, under a name that no user can have.
  */
 static Status
-vouch(GatewayLink *g, const char *user, int most)
+lift_link_limits(GatewayLink *g, const char *user, int most)
 {
 	char links[USER_NAME_MAX + sizeof " links"];
 
@@ -270,7 +270,7 @@ gateway_link_vouch(GatewayLink *g)
 		return;
 	client_switch(g->link);
 	/* After a refusal, the link still takes small frames. */
-	(void) vouch(g, stand_in->identity.user, stand_in->login.most_connections);
+	(void) lift_link_limits(g, stand_in->identity.user, stand_in->login.most_connections);
 	client_switch(stand_in);
 }
 
@@ -285,7 +285,7 @@ vouch_by_sender(GatewayLink *g, const GatewaySender *s)
 	activity_set_user(&own);
 	login_release_slot();
 	if (st == ST_OK)
-		return vouch(g, s->user, my_client->login.most_connections);
+		return lift_link_limits(g, s->user, my_client->login.most_connections);
 	return st == ST_PARKED ? st : ST_LOGIN_FAILED;
 }
 

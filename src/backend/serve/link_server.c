@@ -102,7 +102,7 @@ entry_of(const LinkClient *l, uint64_t id)
 }
 
 static Visitor *
-find(const LinkClient *l, uint64_t id)
+find_stand_in(const LinkClient *l, uint64_t id)
 {
 	Visitor **entry = entry_of(l, id);
 
@@ -124,7 +124,7 @@ set_busy(Visitor *v, bool busy)
 }
 
 static void
-dismiss(Visitor *v)
+dismiss_stand_in(Visitor *v)
 {
 	set_busy(v, false);
 	backlog_disown(v->backlog);
@@ -238,7 +238,7 @@ finish_frame(Visitor *v, Status st)
 	set_busy(v, false);
 	client_shrink(c, KEEP_BYTES);
 	if (st != ST_OK || c->closing || v->share.is_unauthenticated)
-		dismiss(v);
+		dismiss_stand_in(v);
 }
 
 /*
@@ -309,7 +309,7 @@ admit_and_begin(Visitor *v, RequestFrame *q)
 		st = ST_LOGIN_FAILED;
 	if (st != ST_OK) {
 		st = refuse_frame(l, v->id, st);
-		dismiss(v);
+		dismiss_stand_in(v);
 		return st;
 	}
 	_Static_assert(GATEWAY_SENDER_MAX <= sizeof v->sender, "an admitted sender fits");
@@ -369,7 +369,7 @@ run_visitor(PoolMember *m)
 	if (v->link == NULL || v->busy || c->subscribed)
 		return;
 	if (loop_now_ns >= v->used_ns + IDLE_NS)
-		dismiss(v);
+		dismiss_stand_in(v);
 	else
 		member_wake_at(m, v->used_ns + IDLE_NS);
 }
@@ -402,7 +402,7 @@ new_visitor(LinkClient *l, uint64_t id, const Protocol *protocol)
 		return NULL;
 	}
 	if (*entry != NULL)
-		dismiss(*entry);
+		dismiss_stand_in(*entry);
 	*entry = v;
 	v->link = l;
 	v->id = id;
@@ -446,7 +446,7 @@ static Status
 take_request(LinkClient *l, const Frame *f)
 {
 	const Identity *of_link = identity();
-	Visitor *v = find(l, f->id);
+	Visitor *v = find_stand_in(l, f->id);
 	const Protocol *protocol;
 	RequestFrame q;
 
@@ -504,7 +504,7 @@ is_trusted(const LinkClient *l)
  * directory may be running at that shard's address.
  */
 static bool
-greet(LinkClient *l, uint64_t shard)
+accept_greeting(LinkClient *l, uint64_t shard)
 {
 	uint64_t number;
 	const Ownership *o = shard != 0 ? shard_table(&number) : NULL;
@@ -537,7 +537,7 @@ greet_gateway(LinkClient *l, const Frame *f)
 		return frame_put(&l->client.out, FRAME_DECLINE, 0, slice_str(status_detail()));
 	l->greeted = true;
 	l->client.never_early =
-		f->id != 0; /* As in greet(), the id names a shard whose terms the peer does not know. */
+		f->id != 0; /* As in accept_greeting(), the id names a shard whose terms the peer does not know. */
 	net_tune(l->client.conn.fd, SOCKET_BYTES, 0);
 	login_listens();
 	KV_TRY(gateway_link_tell_status(l->gateway, false));
@@ -547,7 +547,7 @@ greet_gateway(LinkClient *l, const Frame *f)
 static Status
 take_frame(LinkClient *l, const Frame *f)
 {
-	Visitor *v = find(l, f->id);
+	Visitor *v = find_stand_in(l, f->id);
 	Status st = ST_OK;
 
 	if (!l->greeted && ++l->opening_frames > OPENING_FRAMES_MAX)
@@ -560,7 +560,7 @@ take_frame(LinkClient *l, const Frame *f)
 		return status_fail(ST_BAD_REQUEST, "a gateway has sent a frame that only nodes may send");
 	if (l->gateway != NULL && (f->kind == FRAME_STATUS || f->kind == FRAME_CLOCK))
 		login_listens();
-	if (!l->greeted && (f->kind != FRAME_HELLO || !greet(l, f->id)))
+	if (!l->greeted && (f->kind != FRAME_HELLO || !accept_greeting(l, f->id)))
 		return frame_put(&l->client.out, FRAME_DECLINE, 0, slice_of(NULL, 0));
 	if (f->kind == FRAME_HELLO || f->kind == FRAME_CLOCK) {
 		st = tell_clock(l);
@@ -583,7 +583,7 @@ take_frame(LinkClient *l, const Frame *f)
 		l->tells_since = true;
 	} else if (f->kind == FRAME_CANCEL && v != NULL) {
 		backlog_drop(&l->backlogs, v->backlog);
-		dismiss(v);
+		dismiss_stand_in(v);
 	} else if (f->kind == FRAME_INPUT_ENDED && v != NULL && v->busy) {
 		v->member.client->input_ended = true;
 		member_wake(v->member.client, 0);
@@ -648,7 +648,7 @@ has_lost_trust(const LinkClient *l)
 }
 
 static Status
-handle(Client *c)
+link_server_handle(Client *c)
 {
 	LinkClient *l = link_of(c);
 	bool leaves = is_stopping() || has_lost_trust(l);
@@ -684,7 +684,7 @@ handle(Client *c)
 }
 
 static Client *
-begin(void)
+link_server_begin(void)
 {
 	LinkClient *l = calloc(1, sizeof *l);
 
@@ -703,7 +703,7 @@ always_from_node(Slice came)
 }
 
 static Status
-refuse(Buf *out, Slice came, Status code, const char *text)
+link_server_refuse(Buf *out, Slice came, Status code, const char *text)
 {
 	(void) came;
 	(void) code;
@@ -711,21 +711,21 @@ refuse(Buf *out, Slice came, Status code, const char *text)
 }
 
 static void
-shrink(Client *c, size_t keep)
+link_server_shrink(Client *c, size_t keep)
 {
 	(void) c;
 	(void) keep;
 }
 
 static void
-end(Client *c)
+link_server_end(Client *c)
 {
 	LinkClient *l = link_of(c);
 	Visitor **entry;
 
 	for (uint64_t i = 0; (entry = entry_of(l, i)) != NULL; i++)
 		if (*entry != NULL)
-			dismiss(*entry);
+			dismiss_stand_in(*entry);
 	gateway_link_free(l->gateway);
 	confirmations_end(&l->confirmations);
 	backlogs_free(&l->backlogs);
@@ -738,9 +738,9 @@ const Protocol link_protocol = {
 	.name = "a link",
 	.idle_timeout = &never,
 	.from_node = always_from_node,
-	.begin = begin,
-	.handle = handle,
-	.refuse = refuse,
-	.shrink = shrink,
-	.end = end,
+	.begin = link_server_begin,
+	.handle = link_server_handle,
+	.refuse = link_server_refuse,
+	.shrink = link_server_shrink,
+	.end = link_server_end,
 };

@@ -58,7 +58,7 @@ static struct {
 /* ---- timers */
 
 static PoolMember **
-heap(size_t *n)
+timer_heap(size_t *n)
 {
 	*n = ARRAY_COUNT(members.timers);
 	return members.timers.items;
@@ -66,10 +66,10 @@ heap(size_t *n)
 
 /* Put `m` into the hole at `at`, or as far above or below it as its time demands. */
 static void
-sift(PoolMember *m, size_t at)
+sift_timer(PoolMember *m, size_t at)
 {
 	size_t n;
-	PoolMember **h = heap(&n);
+	PoolMember **h = timer_heap(&n);
 
 	for (;;) {
 		size_t child = 2 * at + 1, to;
@@ -94,14 +94,14 @@ static void
 drop_timer(PoolMember *m)
 {
 	size_t n;
-	PoolMember **h = heap(&n);
+	PoolMember **h = timer_heap(&n);
 
 	if (m->due_ns == 0)
 		return;
 	m->due_ns = 0;
 	members.timers.buf.len -= sizeof(PoolMember *);
 	if (h[n - 1] != m)
-		sift(h[n - 1], m->timer);
+		sift_timer(h[n - 1], m->timer);
 }
 
 /* A timer is never postponed, so a busy client hardly touches the heap of timers. */
@@ -115,7 +115,7 @@ member_wake_at(PoolMember *m, uint64_t at_ns)
 		members.timers.buf.len += sizeof(PoolMember *);
 	}
 	m->due_ns = at_ns;
-	sift(m, m->timer);
+	sift_timer(m, m->timer);
 }
 
 uint64_t
@@ -124,7 +124,7 @@ members_wake_due(void)
 	uint64_t queue_ns = link_is_alone(&members.on_conflict) ? WAIT_FOREVER : conflict_queue_due_ns();
 
 	for (size_t n; members.timers.buf.len > 0;) {
-		PoolMember *first = heap(&n)[0];
+		PoolMember *first = timer_heap(&n)[0];
 
 		if (first->due_ns > loop_now_ns)
 			return min_u64(first->due_ns, queue_ns);
@@ -300,7 +300,7 @@ members_tend_log(void)
 /* ---- running */
 
 static void
-note_batch(const PoolMember *m, uint64_t requests)
+count_batch(const PoolMember *m, uint64_t requests)
 {
 	bool writes = m->client->park.on == PARK_LOG;
 
@@ -360,7 +360,7 @@ member_run_client(PoolMember *m)
 	c->pool.woken = m->ready ? c->pool.woken : 0;
 	pool_count(&my_pool->requests, c->activity->requests - requests);
 	if (begins)
-		note_batch(m, c->activity->requests - requests);
+		count_batch(m, c->activity->requests - requests);
 	begin_wait(m);
 	return st;
 }

@@ -126,7 +126,7 @@ look_at_membership(void)
 }
 
 static void
-tick(void)
+run_periodic_work(void)
 {
 	loop.ticked_ns = loop_now_ns;
 	count_cpu();
@@ -233,7 +233,7 @@ run_loop_iteration(void)
 
 	look_at_signals();
 	if (loop_now_ns >= loop.ticked_ns + TICK_NS)
-		tick();
+		run_periodic_work();
 	due_ns = run_ready_clients();
 	connections_shake_hands();
 	if (loop.has_arrivals && !connections_await_handshake())

@@ -19,7 +19,7 @@ seat_of_client(void)
 }
 
 static void
-wake(Waiter *w)
+wake_waiter(Waiter *w)
 {
 	member_wake((Client *) (void *) ((char *) w - offsetof(Client, watches.waiter)), WOKEN_CHANGE);
 }
@@ -31,7 +31,7 @@ serve_changes_look(void)
 	static bool was_cut_off, was_removed;
 	bool cut_off = client_is_cut_off(loop_now_ns), removed = cut_off && leaderless_is_removed();
 
-	if (wait_look_for_all(seat_of_client, wake) || cut_off != was_cut_off || removed != was_removed)
+	if (wait_look_for_all(seat_of_client, wake_waiter) || cut_off != was_cut_off || removed != was_removed)
 		members_wake_all(WOKEN_ROLE);
 	was_cut_off = cut_off;
 	was_removed = removed;

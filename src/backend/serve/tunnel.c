@@ -109,7 +109,7 @@ may_read(const TunnelEnd *from, const TunnelEnd *to)
 }
 
 static void
-copy(TunnelEnd *from, TunnelEnd *to)
+copy_bytes(TunnelEnd *from, TunnelEnd *to)
 {
 	if (from->ready && may_read(from, to)) {
 		int end = receive_available(&from->conn, &to->unsent.bytes, BUFFER_BYTES);
@@ -136,7 +136,7 @@ listen_to(TunnelEnd *e, const TunnelEnd *other)
  * has no seat, so it must not be able to stay by sending more.
  */
 static bool
-tend(Tunnel *t)
+tend_tunnel(Tunnel *t)
 {
 	bool ready = t->client.ready || t->backend.ready;
 
@@ -147,8 +147,8 @@ tend(Tunnel *t)
 		return false;
 	if (!ready)
 		return true;
-	copy(&t->client, &t->backend);
-	copy(&t->backend, &t->client);
+	copy_bytes(&t->client, &t->backend);
+	copy_bytes(&t->backend, &t->client);
 	if (t->client.ended && t->backend.unsent.bytes.len == 0 && !t->backend.told_end) {
 		t->backend.told_end = true;
 		tunnel_end_output(t->backend.conn.fd);
@@ -166,7 +166,7 @@ tunnels_tend(void)
 		Tunnel *t = OWNER_OF(at, Tunnel, all);
 
 		next = at->next;
-		if (tend(t)) {
+		if (tend_tunnel(t)) {
 			n++;
 			continue;
 		}

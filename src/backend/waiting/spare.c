@@ -99,7 +99,7 @@ worn_out(void)
 }
 
 static bool
-wanted(void)
+spare_is_wanted(void)
 {
 	return !child_stop && !child_retire && config.spare_backends > 0 && acceptor.n > 0 &&
 		   (pool_connections() == 0 || pool_room_for_backends(procslot_count_duty(DUTY_SERVING) +
@@ -167,7 +167,7 @@ wait_once(Arrival *m)
 	(void) reload_if_asked();
 	if (take_from_pool(m))
 		return true;
-	if (!wanted())
+	if (!spare_is_wanted())
 		return false;
 	(void) idle_memory_tend();
 	st = net_acceptor_next(&acceptor, LOOK_MS, &m->fd, &silent);

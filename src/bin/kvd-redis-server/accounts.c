@@ -310,7 +310,7 @@ typedef struct Marked {
 
 /* An FsListFn that adds the user to the Marked list at `first` if `file` is a user's marker file. */
 static Status
-note_marked(void *first, const char *file)
+collect_marked(void *first, const char *file)
 {
 	const char *head = "redis-server." MARKER_USER;
 	Marked *m;
@@ -330,7 +330,7 @@ accounts_need_applying(const char *store)
 
 	return options.users != NULL || options.password.text[0] != '\0' ||
 		   marker_exists(store, MARKER_DEFAULT) ||
-		   (fs_list(store, note_marked, (void *) &marked) == ST_OK && marked != NULL);
+		   (fs_list(store, collect_marked, (void *) &marked) == ST_OK && marked != NULL);
 }
 
 /* Each line about a user begins with its name and a tab. */
@@ -374,7 +374,7 @@ accounts_apply(const char *store, kv_client *c, AccountsScope scope)
 		if (admins)
 			KV_TRY(update_mode(store, c, &all));
 	}
-	KV_TRY(fs_list(store, note_marked, (void *) &marked));
+	KV_TRY(fs_list(store, collect_marked, (void *) &marked));
 	for (; marked != NULL; marked = marked->next) {
 		if (is_wanted(&all, marked->name) || (strcmp(marked->name, KEEPER) == 0 && needs_keeper(&all)))
 			continue;

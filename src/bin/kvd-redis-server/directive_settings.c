@@ -13,7 +13,7 @@
 #include "port/config_files.h"
 
 static Status
-note_value(const char *store, const Directive *d)
+update_marker(const char *store, const Directive *d)
 {
 	if (!d->setting_is_shared)
 		return ST_OK;
@@ -60,7 +60,7 @@ claim_at_start(const char *store, const Directive *d, bool *is_own)
 	KV_TRY(value_in(store, CONFIG_FILE, d->setting, &written));
 	*is_own = saved != NULL ? strcmp(saved, recorded) == 0 : written == NULL;
 	if (*is_own)
-		return note_value(store, d);
+		return update_marker(store, d);
 	if (d->value->origin != NULL)
 		log_line("%s is overridden by %s = %s in %s", d->value->origin, d->setting,
 				 saved != NULL ? saved : written, saved != NULL ? CONFIG_AUTO_FILE : CONFIG_FILE);
@@ -100,7 +100,7 @@ directives_send_settings(const char *store, kv_client *c, const Options *before)
 			(const Value *) (const void *) ((const char *) before + ((char *) d->value - (char *) &options));
 		if (earlier->text == d->value->text)
 			continue;
-		KV_TRY(note_value(store, d));
+		KV_TRY(update_marker(store, d));
 		KV_TRY((Status) (d->value->origin != NULL ? kv_config_set(c, d->setting, d->value->text, NULL)
 												  : kv_config_reset(c, d->setting, NULL)));
 	}

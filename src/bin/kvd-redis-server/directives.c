@@ -152,7 +152,7 @@ take_line(const Directive *d, const Words *w, const char *origin)
 }
 
 static void
-note_for_log(const Directive *d, const char *name, const char *text)
+remember_for_log(const Directive *d, const char *name, const char *text)
 {
 	if (d->class == NOT_APPLIED && !is_harmless(d, text))
 		options.not_applied = text_of("%s%s is not applied. %s\n", options.not_applied, name, d->help);
@@ -183,7 +183,7 @@ take(const Directive *d, const char *entry, const Words *w, const char *origin)
 			ST_USAGE,
 			"it takes one value, not %d. Quote a value with spaces, and give a comment its own line",
 			w->n - 1);
-	note_for_log(d, w->word[0], v.text);
+	remember_for_log(d, w->word[0], v.text);
 	KV_TRY(convert(d, &v));
 	keep(d, entry, &v);
 	return ST_OK;

@@ -133,7 +133,7 @@ lease_shards(kv_client *owner, uint64_t id, LeaseShardArray *out)
 }
 
 static Status
-note_shard(Lease *l, LeaseShard shard, uint64_t ttl_ms, bool granted)
+record_shard(Lease *l, LeaseShard shard, uint64_t ttl_ms, bool granted)
 {
 	LeaseShard *known = find_shard(l, shard.id);
 
@@ -153,7 +153,7 @@ lease_note_shard(kv_client *owner, uint64_t id, LeaseShard shard, uint64_t ttl_m
 
 	if (l == NULL)
 		l = insert(owner, id, granted);
-	st = l != NULL ? note_shard(l, shard, ttl_ms, granted) : ST_OUT_OF_MEMORY;
+	st = l != NULL ? record_shard(l, shard, ttl_ms, granted) : ST_OUT_OF_MEMORY;
 	leave(owner);
 	return st;
 }

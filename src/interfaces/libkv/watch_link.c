@@ -159,7 +159,7 @@ concerns_one_host(Status st)
 }
 
 static void
-note_refusal(Stream *s, uint64_t now)
+record_refusal(Stream *s, uint64_t now)
 {
 	if (s->refused_hosts == 0)
 		s->refused_ns = now;
@@ -189,7 +189,7 @@ stream_failed(Stream *s, Status st)
 	if (!passes(st) && (!concerns_one_host(st) || s->client == NULL))
 		return st;
 	if (!passes(st))
-		note_refusal(s, now);
+		record_refusal(s, now);
 	if (s->refused_hosts != 0 && all_have_refused(s, now))
 		return status_fail(s->refusal, "%s", s->refusal_text);
 	if (had_host)

@@ -78,7 +78,7 @@ typedef struct Pass {
 } Pass;
 
 static Status
-note_lease(int64_t id, int64_t ttl)
+record_lease(int64_t id, int64_t ttl)
 {
 	KnownLease *lease;
 
@@ -145,7 +145,7 @@ check_snapshot(void)
 	job.revision = s->revision;
 	if (job.revision > REVISION_MAX)
 		return status_fail(ST_BAD_REQUEST, "the revision is too high for kvd");
-	KV_TRY(etcd_snapshot_leases(s, note_lease));
+	KV_TRY(etcd_snapshot_leases(s, record_lease));
 	KV_TRY(etcd_snapshot_users(s, &job.users));
 	return etcd_snapshot_keys(s, take_key, &p);
 }
@@ -153,7 +153,7 @@ check_snapshot(void)
 /* ---- an export */
 
 static Status
-note_page(const ExportLine *page)
+record_page(const ExportLine *page)
 {
 	if (page->revision > REVISION_MAX)
 		return status_fail(ST_BAD_REQUEST, "the revision is too high for kvd");
@@ -203,9 +203,9 @@ read_line(Pass *p)
 	KV_TRY(export_read_line(slice_buf(&p->text), &p->memory, &line));
 	buf_clear(&p->text);
 	if (p->key == NULL && line.header.data != NULL)
-		KV_TRY(note_page(&line));
+		KV_TRY(record_page(&line));
 	else if (p->key == NULL && line.ttl >= 0)
-		KV_TRY(note_lease(line.lease, line.granted_ttl));
+		KV_TRY(record_lease(line.lease, line.granted_ttl));
 	return read_keys(p, &line);
 }
 

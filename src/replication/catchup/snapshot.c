@@ -130,7 +130,7 @@ snapshot_open(uint64_t member, TransferSum *out)
 }
 
 static Status
-note_earlier(void *path, const char *name)
+find_earlier(void *path, const char *name)
 {
 	if (member_of(name) == reader)
 		snprintf(path, FS_PATH_MAX, FETCH_SNAPSHOTS "/%s", name);
@@ -147,7 +147,7 @@ take_earlier(TransferSum *out)
 	char earlier[FS_PATH_MAX] = "";
 	TransferList *list;
 
-	KV_TRY(fs_list(FETCH_SNAPSHOTS, note_earlier, earlier));
+	KV_TRY(fs_list(FETCH_SNAPSHOTS, find_earlier, earlier));
 	if (earlier[0] == '\0')
 		return ST_NOT_FOUND;
 	new_name(dir);
@@ -278,7 +278,7 @@ must_go(const Sweep *s, const char *name)
 }
 
 static Status
-note_dead(void *arg, const char *name)
+collect_dead(void *arg, const char *name)
 {
 	Sweep *s = arg;
 	char *dash;
@@ -293,7 +293,7 @@ note_dead(void *arg, const char *name)
 static Status
 remove_dead(Sweep s)
 {
-	Status st = fs_list(FETCH_SNAPSHOTS, note_dead, &s);
+	Status st = fs_list(FETCH_SNAPSHOTS, collect_dead, &s);
 
 	for (size_t at = 0; st == ST_OK && at < s.names.len;) {
 		const char *name = (const char *) s.names.data + at;
@@ -310,7 +310,7 @@ remove_dead(Sweep s)
 }
 
 static Status
-note_any(void *found, const char *name)
+detect_any(void *found, const char *name)
 {
 	(void) name;
 	*(bool *) found = true;
@@ -323,7 +323,7 @@ snapshot_exists(void)
 	bool found = false;
 
 	/* The folder is missing until the first copy. snapshot_sweep() reports any other failure to list it. */
-	return fs_list(FETCH_SNAPSHOTS, note_any, &found) == ST_OK && found;
+	return fs_list(FETCH_SNAPSHOTS, detect_any, &found) == ST_OK && found;
 }
 
 Status

@@ -132,7 +132,7 @@ rest(void *arg)
  * sequence since the damage.
  */
 static void
-note_readable(const HashBound *from, const HashBound *to)
+record_readable(const HashBound *from, const HashBound *to)
 {
 	static HashBound reached;
 	static bool proving;
@@ -154,7 +154,7 @@ hash_ordered(const CheckOrder *o, Work *w, CheckReport *r)
 	if (!kvstore_hash_wanted(&lsn, &log_time) || lsn != o->lsn)
 		return status_fail(ST_SNAPSHOT_GONE, "this node no longer keeps them");
 	KV_TRY(kvstore_hash_range(lsn, log_time, o->bytes, rest, w, &cursor));
-	note_readable(&o->from.at, &cursor.at);
+	record_readable(&o->from.at, &cursor.at);
 	r->hash = cursor.hash;
 	r->entries = cursor.entries;
 	r->next = cursor.at;

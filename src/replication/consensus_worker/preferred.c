@@ -23,7 +23,7 @@ static int setbacks;
 static uint64_t setback_us;
 
 static void
-note_setback(uint64_t us)
+count_setback(uint64_t us)
 {
 	setbacks += setbacks < SETBACKS_MAX;
 	setback_us = us;
@@ -39,7 +39,7 @@ preferred_count_setbacks(uint64_t us)
 	if (cons.raft.leader == 0 || cons.raft.leader == leader)
 		return;
 	if (standing_of(leader)->priority > standing_of(cons.raft.leader)->priority)
-		note_setback(us);
+		count_setback(us);
 	leader = cons.raft.leader;
 }
 
@@ -88,7 +88,7 @@ preferred_tick(uint64_t us)
 
 	if (leads && tried_term == cons.raft.vote.term) {
 		tried_term = 0;
-		note_setback(us);
+		count_setback(us);
 	}
 	if (p == NULL || p->id != fit_id) {
 		fit_id = p != NULL ? p->id : 0;

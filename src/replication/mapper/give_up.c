@@ -213,7 +213,7 @@ learn_from(Coordinator *h, const Buf *tables, Status (*learn)(Coordinator *h, co
  * ignored, because the mover of an older node would not fetch them.
  */
 static Status
-note_copies(Remains *r, const Buf *answer)
+add_kept_copies(Remains *r, const Buf *answer)
 {
 	KV_TRY(decode_table(answer));
 	r->highest = max_u64(r->highest, get_u64(answer->data + 2));
@@ -252,7 +252,7 @@ ask_remaining(Remains *r, bool only_ask, int timeout_ms)
 	buf_clear(&r->copies.buf);
 	for (size_t i = 0; i < n && st == ST_OK; i++)
 		if (tables[i].len > 0)
-			st = note_copies(r, &tables[i]);
+			st = add_kept_copies(r, &tables[i]);
 	if (st == ST_OK)
 		st = learn_from(h, tables, give_up_learn_owned);
 	if (st == ST_OK)

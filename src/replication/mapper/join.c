@@ -41,7 +41,7 @@ join_ask(ShardLink *l, const Coordinator *h, const ShardInfo *s, bool dry_run, B
 
 /* A MapChange that marks the shard whose id is in `arg` as founded. */
 static Status
-note_founded(Coordinator *h, void *arg, bool *changed)
+set_founded(Coordinator *h, void *arg, bool *changed)
 {
 	const uint16_t *id = arg;
 	size_t n;
@@ -67,7 +67,7 @@ join_found(uint16_t id, int timeout_ms)
 		st = join_ask(&link, &h, s, false, &addresses);
 	link_close(&link);
 	if (s != NULL && st == ST_OK)
-		st = map_change(&h, note_founded, &id, timeout_ms);
+		st = map_change(&h, set_founded, &id, timeout_ms);
 	buf_free(&addresses);
 	coordinator_free(&h);
 	return st;

@@ -96,7 +96,7 @@ is_safe(void *arg, uint16_t id, const Cut *start, const Cut *end, uint64_t move)
 }
 
 static void
-note_kept(const char *why)
+report_kept(const char *why)
 {
 	static uint64_t since_ns;
 	char text[FINDING_TEXT] = "";
@@ -124,7 +124,7 @@ kept_clean_up(uint32_t generation, const Coordinator *h)
 			break;
 		KV_TRY(kvstore_shard_step(generation, &s, MAPPER_TIMEOUT_MS, &position));
 	}
-	note_kept(q.why);
+	report_kept(q.why);
 	return ST_OK;
 }
 

@@ -231,7 +231,7 @@ refuse_waiting(const Round *r, const RejoinFacts *f, const RejoinPlan *plan)
 }
 
 static void
-note_awaited(const RejoinPlan *plan)
+report_awaited(const RejoinPlan *plan)
 {
 	const ShardInfo *s = plan->awaited;
 	uint32_t id = s == NULL ? 0 : coordinator_find(&plan->map, s->name) != NULL ? s->id : CLAIM_AWAITS_NAMED;
@@ -321,7 +321,7 @@ carry_out(uint32_t generation, const Round *r, const RejoinFacts *f, RejoinPlan 
 		KV_TRY(map_store(generation, &plan->map, r->version, MAPPER_TIMEOUT_MS));
 	if (plan->stores_map)
 		mapper_report_again();
-	note_awaited(plan);
+	report_awaited(plan);
 	return ST_OK;
 }
 

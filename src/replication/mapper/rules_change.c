@@ -97,7 +97,7 @@ check_spread(const Coordinator *h, const Survey *s, const RuleRequest *r)
  * joined_note_old_rules() cannot take the rule for one of release 0.4.
  */
 static Status
-note_override(Survey *s, const RuleRequest *r)
+record_override(Survey *s, const RuleRequest *r)
 {
 	Join entry = join_of_override(&s->joins, &r->rule.prefix, r->force, clock_wall_ms());
 
@@ -124,7 +124,7 @@ spread(const Coordinator *h, Survey *s, RuleRequest *r, Buf *text)
 			rules_remove(&s->rules, i);
 	KV_TRY(rules_set(&s->rules, &r->rule));
 	if (!r->dry_run) {
-		KV_TRY(note_override(s, r));
+		KV_TRY(record_override(s, r));
 		KV_TRY(survey_store_rules(s));
 	}
 	KV_TRY(prefix_put_arguments(&r->rule.prefix, text));

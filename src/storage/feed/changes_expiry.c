@@ -206,7 +206,7 @@ expiry_needs_walk(const Feed *f)
 }
 
 static Status
-note_deadline(Feed *f, const Entry *e)
+track_deadline(Feed *f, const Entry *e)
 {
 	return e->expire_ms == 0 ? ST_OK : expiry_add(&f->expiry, e->key, e->expire_ms);
 }
@@ -229,7 +229,7 @@ fill(Feed *f)
 					  .end = range_space_end(KEYSPACE_LAST),
 					  .keys_only = true,
 					  .deadlines_only = true,
-					  .visit = note_deadline };
+					  .visit = track_deadline };
 
 		if (x->walk_next.len == 0)
 			x->walk_serial = f->watched.serial;

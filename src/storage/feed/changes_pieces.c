@@ -174,7 +174,7 @@ find_other(Handover *h)
 
 /* Inserts a record that has changed the table of ranges at this offset of the list, if it is an OWN or a GONE. */
 static Status
-note_record(Pieces *p, const WalRecord *rec, size_t offset)
+insert_record(Pieces *p, const WalRecord *rec, size_t offset)
 {
 	Handover h = { .position = rec->header.lsn };
 	MoveStep s;
@@ -217,7 +217,7 @@ find_handovers(Pieces *p, Lsn from, Lsn below)
 		walk.at = below = table.version;
 		st = history_walk_next(&walk, &rec);
 		if (st == ST_OK)
-			st = note_record(p, &rec, offset);
+			st = insert_record(p, &rec, offset);
 		history_walk_end(&walk);
 		KV_TRY(st);
 	}

@@ -58,7 +58,7 @@ waiting_at(const Repeater *r, size_t i)
  * has ended.
  */
 static Status
-note_change(Repeater *r, Slice bytes, Lsn end)
+remember_change(Repeater *r, Slice bytes, Lsn end)
 {
 	Reader reader = reader_of(bytes.data, bytes.len);
 	LeaseChange change;
@@ -97,7 +97,7 @@ read_record(Repeater *r)
 		if (op_header_kind(op) == OP_LEASE && size <= sizeof op) {
 			if (!wal_ring_fetch(r->generation, at, op, size))
 				return ST_NOT_FOUND;
-			KV_TRY(note_change(r, slice_of(op, size), end));
+			KV_TRY(remember_change(r, slice_of(op, size), end));
 		}
 		at += size;
 	}

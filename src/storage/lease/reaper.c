@@ -111,7 +111,7 @@ lease_count_grant(const char *user, uint32_t most)
 
 /* Lists a lease if it may expire soon. An arriving lease is always listed, because its move may end at any time. */
 static Status
-note_lease(void *arg, const Entry *e, bool *stop)
+list_if_due_soon(void *arg, const Entry *e, bool *stop)
 {
 	Reaper *r = arg;
 	Lease lease;
@@ -155,7 +155,7 @@ walk(Reaper *r)
 		Snapshot s;
 
 		kvstore_begin_read(&s, 0);
-		st = lease_walk_on_readable(&w, &s, note_lease, r);
+		st = lease_walk_on_readable(&w, &s, list_if_due_soon, r);
 		kvstore_end_read();
 	}
 	lease_walk_free(&w);

@@ -133,7 +133,7 @@ size_at_most(const Room *r)
 /* ---- what a record adds */
 
 static Status
-note_use(const SizeLimit *l, const Op *op)
+record_use(const SizeLimit *l, const Op *op)
 {
 	KeyUse use = { .slot = l->slot };
 
@@ -180,7 +180,7 @@ sum_record(const SizeLimits *t, Slice body, uint64_t *bytes, uint64_t *met)
 		*met |= UINT64_C(1) << (l->slot);
 		st = limit_add_at_most(&op, &bytes[l->slot]);
 		if (st == ST_OK)
-			st = note_use(l, &op);
+			st = record_use(l, &op);
 	}
 	buf_free(&scratch);
 	return st;

@@ -51,7 +51,7 @@ restart_meters(Follower *f, uint64_t which)
 
 /* Tells the meter of a key's limit that the key has changed. A changed part also changes the size of its collection. */
 static Status
-note_key(Follower *f, Slice key)
+meter_key(Follower *f, Slice key)
 {
 	const SizeLimit *l;
 	Slice head;
@@ -104,7 +104,7 @@ overlaps(Follower *f, const SizeLimit *l, const Op *op, bool *out)
  * names them. Returns BUSY if they are too many.
  */
 static Status
-note_keys_of_range(Follower *f, const Op *op)
+meter_keys_of_range(Follower *f, const Op *op)
 {
 	Scan *scan;
 	Entry e;
@@ -116,7 +116,7 @@ note_keys_of_range(Follower *f, const Op *op)
 	do {
 		st = kvstore_scan_next(scan, &e);
 		if (st == ST_OK)
-			st = note_key(f, e.key);
+			st = meter_key(f, e.key);
 	} while (st == ST_OK);
 	kvstore_scan_close(scan);
 	return st == ST_NOT_FOUND ? ST_OK : st;
@@ -166,7 +166,7 @@ narrow_meters(Follower *f, const Op *op, uint64_t *which)
 }
 
 static Status
-note_range(Follower *f, const Op *op)
+meter_range(Follower *f, const Op *op)
 {
 	uint64_t which = 0;
 	Status st;
@@ -178,18 +178,18 @@ note_range(Follower *f, const Op *op)
 		which |= (uint64_t) (met && listens(meter_at(f, i))) << i;
 	}
 	KV_TRY(narrow_meters(f, op, &which));
-	st = which != 0 ? note_keys_of_range(f, op) : ST_OK;
+	st = which != 0 ? meter_keys_of_range(f, op) : ST_OK;
 	return st == ST_BUSY ? restart_meters(f, which) : st;
 }
 
 /* A RecentVisit that tells the meters which keys an operation may have changed. */
 static bool
-note_op(void *arg, const Op *op)
+meter_op(void *arg, const Op *op)
 {
 	Follower *f = arg;
 
 	if (op->key.data[0] != KEYSPACE_SYSTEM && op->kind != OP_CHECK)
-		f->failure = op->kind == OP_DELETE_RANGE ? note_range(f, op) : note_key(f, op->key);
+		f->failure = op->kind == OP_DELETE_RANGE ? meter_range(f, op) : meter_key(f, op->key);
 	return f->failure == ST_OK;
 }
 
@@ -201,7 +201,7 @@ follow_log(Meter *meters, MeterView *v)
 
 	for (int i = 0; i < v->table->n; i++)
 		any |= listens(meter_at(&f, i));
-	if (any && !recent_log_follow(v->before.at, v->now.at, note_op, &f))
+	if (any && !recent_log_follow(v->before.at, v->now.at, meter_op, &f))
 		KV_TRY(f.failure != ST_OK ? f.failure : restart_meters(&f, UINT64_MAX));
 	for (int i = 0; i < v->table->n; i++) {
 		Meter *m = meter_at(&f, i);

@@ -115,7 +115,7 @@ each_op(Tally *t, Status (*visit)(Tally *t, const Op *op))
 /* ---- what the record names */
 
 static Status
-note_trash(Tally *t, const Op *op)
+record_trash(Tally *t, const Op *op)
 {
 	return op->kind == OP_PUT ? trash_note(&t->trash, op->key, op->value) : ST_OK;
 }
@@ -256,7 +256,7 @@ static Status
 tally(Tally *t, bool divisible)
 {
 	if (!divisible)
-		KV_TRY(each_op(t, note_trash));
+		KV_TRY(each_op(t, record_trash));
 	KV_TRY(each_op(t, add_op));
 	t->growth.alone &= t->groups <= 1;
 	if (divisible)

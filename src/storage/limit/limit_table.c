@@ -137,7 +137,7 @@ size_limits_had_no_sync(void)
  * leaves it the same keys.
  */
 static void
-note_changes(const SizeLimits *old, const SizeLimits *t)
+record_changes(const SizeLimits *old, const SizeLimits *t)
 {
 	uint64_t caches = 0;
 
@@ -171,7 +171,7 @@ publish(Slice bytes)
 	expect_early_answers(&t);
 	(void) read_table(&old);
 	atomic_fetch_add(&limit_shared->number, 1);
-	note_changes(&old, &t);
+	record_changes(&old, &t);
 	for (size_t i = 0; i < bytes.len; i++)
 		atomic_store(&limit_shared->table[i], bytes.data[i]);
 	atomic_store(&limit_shared->length, (uint32_t) bytes.len);
@@ -320,7 +320,7 @@ limit_reads_pass_by(bool is_on)
 
 /* Counts or buffers a read for its key's limit. A miss is not a use of the key, but the write that follows it is. */
 static void
-note_read(Slice key, LimitRead how, bool reports)
+record_read(Slice key, LimitRead how, bool reports)
 {
 	const SizeLimit *l = limit_of_head(size_limits(), key);
 	TrackedRead r;
@@ -341,13 +341,13 @@ note_read(Slice key, LimitRead how, bool reports)
 void
 size_limits_note_read(Slice key, LimitRead how)
 {
-	note_read(key, how, false);
+	record_read(key, how, false);
 }
 
 void
 size_limits_report_read(Slice key, bool hit)
 {
-	note_read(key, hit ? LIMIT_HIT : LIMIT_MISS, true);
+	record_read(key, hit ? LIMIT_HIT : LIMIT_MISS, true);
 }
 
 size_t

@@ -30,7 +30,7 @@ typedef struct Listing {
 } Listing;
 
 static Status
-note_name(void *arg, const char *name)
+collect_number(void *arg, const char *name)
 {
 	Listing *l = arg;
 	uint64_t number;
@@ -48,7 +48,7 @@ note_name(void *arg, const char *name)
 static Status
 list_folder(const char *folder, Listing *l)
 {
-	Status st = fs_list(folder, note_name, l);
+	Status st = fs_list(folder, collect_number, l);
 
 	if (l->numbers.buf.len > 0)
 		qsort(l->numbers.buf.data, ARRAY_COUNT(l->numbers), sizeof(uint64_t), u64_order);

@@ -154,7 +154,7 @@ bytes_referred_to(const Table *t, uint64_t file_id)
 }
 
 static void
-note_table(Choice *c, const Table *t)
+count_shared_bytes(Choice *c, const Table *t)
 {
 	c->keys += t->info.bytes;
 	c->largest_table = max_u64(c->largest_table, t->info.bytes);
@@ -190,7 +190,7 @@ find_neighbours(Choice *c, const Candidate *first)
 	for (uint32_t level = 0; level < LSM_LEVELS; level++)
 		for (uint32_t i = 0; i < v->ntables[level]; i++)
 			if (bytes_referred_to(v->tables[level][i], first->values->file->info.file_id) > 0)
-				note_table(c, v->tables[level][i]);
+				count_shared_bytes(c, v->tables[level][i]);
 	qsort(c->neighbours, c->nneighbours, sizeof(Candidate *), deadest_first);
 }
 

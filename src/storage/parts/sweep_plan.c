@@ -167,7 +167,7 @@ sweep_plan_add_hash(SweepPlan *p, Slice key, uint64_t due)
  * the next pass lists the hash again.
  */
 static void
-note_deadline(SweepPlan *p, const Op *op)
+update_hash_deadline(SweepPlan *p, const Op *op)
 {
 	DueKey *k = op->kind == OP_DELETE && p->hashes.n > 0 ? key_table_find(&p->hashes, op->key) : NULL;
 	Head head;
@@ -201,7 +201,7 @@ take_op(void *arg, const Op *op)
 	if (!is_parts_keyspace(op->key.data[0])) {
 		if (op->kind == OP_DELETE_RANGE)
 			return add_range(p, op->key, op->value);
-		note_deadline(p, op);
+		update_hash_deadline(p, op);
 		if (op->kind != OP_CHECK && may_have_parts(p, op->key))
 			sweep_plan_add(p, op->key, 0);
 		else if (op->kind != OP_CHECK && p->unfiltered > 0)

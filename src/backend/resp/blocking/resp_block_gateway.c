@@ -69,7 +69,7 @@ queue_of(const RespBlock *b)
 
 /* Without memory, the client stays outside, and waits at the leader by itself. */
 static void
-join(RespClient *k)
+join_group(RespClient *k)
 {
 	RespBlock *b = k->block;
 	Queue *q;
@@ -99,7 +99,7 @@ block_is_first_at_gateway(RespClient *k)
 	if (b->wait.keys == 0 || !(b->wait.in_line || resp_reads_for_group(&b->inner, &unused)))
 		return true;
 	if (b->queued.client == NULL)
-		join(k);
+		join_group(k);
 	return b->queued.client == NULL || queue_of(b)->members->next == &b->queued.link;
 }
 

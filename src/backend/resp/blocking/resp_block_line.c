@@ -105,7 +105,7 @@ block_renew_interests(RespClient *k)
  * Adds a claim, and returns how many this version of the key has now. A wrong number costs only a try, or a short wait.
  */
 static uint64_t
-claim(Slice key, const Entry *e)
+add_claim(Slice key, const Entry *e)
 {
 	uint64_t hash = hash64(key.data, key.len, 0), tag = hash_mix(hash + e->version) & ~CLAIMS_MASK, before,
 			 now;
@@ -134,7 +134,7 @@ claim_leaves_more(Slice key, const Entry *e)
 {
 	uint64_t elements = elements_of(e);
 
-	return elements > ONE_BY_ONE_MAX && claim(key, e) < elements;
+	return elements > ONE_BY_ONE_MAX && add_claim(key, e) < elements;
 }
 
 static bool
@@ -178,7 +178,7 @@ block_claim_element(RespClient *k, int first)
 		uint64_t elements = st == ST_OK ? elements_of(&e) : 0;
 
 		found |= st == ST_OK;
-		may_try = st != ST_NOT_FOUND && (elements == 0 || claim(key, &e) <= elements);
+		may_try = st != ST_NOT_FOUND && (elements == 0 || add_claim(key, &e) <= elements);
 	}
 	end_look(&k->client);
 	return may_try || !found;

@@ -118,7 +118,7 @@ block_end_span(RespClient *k)
  * `index`.
  */
 static void
-narrow(RespBlock *b, uint16_t shard, size_t index)
+narrow_command(RespBlock *b, uint16_t shard, size_t index)
 {
 	const RespRequest *whole = &b->span.whole;
 	RespKeys keys = resp_keys(whole);
@@ -154,7 +154,7 @@ open_questions(RespClient *k)
 	for (q = NULL; st == ST_OK && (q = route_next_question(&k->router, q)) != NULL;) {
 		if (!b->span.waits && !b->span.at_once && clock_mono_ns() < q->brief_until_ns)
 			q->timeout_ms = BRIEF_MS;
-		narrow(b, q->shard, 0);
+		narrow_command(b, q->shard, 0);
 		st = redis_put_command(&q->request, b->arg, (size_t) b->inner.n + RESP_TRY_WORDS);
 	}
 	b->arg[2] = slice_of(NULL, 0);
@@ -268,7 +268,7 @@ end_round(RespClient *k, const Round *round)
 					(b->span.met_outage || !(b->span.waits && round->has_failed));
 	if (round->ready != SIZE_MAX && (now < b->deadline_ns || b->span.tries < PROMPT_TRIES)) {
 		b->not_before_ns = ++b->span.tries > PROMPT_TRIES ? now + PAUSE_NS : 0;
-		narrow(b, 0, round->ready);
+		narrow_command(b, 0, round->ready);
 		b->step = BLOCK_TRIES;
 		return b->again ? block_begin_try(k) : ST_OK;
 	}

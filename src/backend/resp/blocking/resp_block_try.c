@@ -27,7 +27,7 @@
 #define HALF_CLOSED_NS (1000 * MS_NS)
 
 static bool
-takes(const RespBlock *b)
+takes_elements(const RespBlock *b)
 {
 	return (b->inner.command->flags & RESP_READ) == 0;
 }
@@ -57,7 +57,7 @@ keep_answer(RespClient *k, size_t out_start)
 }
 
 static bool
-begins(Slice answer, const char *text)
+answer_begins_with(Slice answer, const char *text)
 {
 	return slice_has_prefix(answer, slice_str(text));
 }
@@ -66,11 +66,11 @@ begins(Slice answer, const char *text)
 static bool
 lacks_leader(const RespClient *k, Slice answer)
 {
-	return begins(answer, "-MASTERDOWN ") || begins(answer, "-LOADING ") ||
-		   (begins(answer, "-READONLY ") && route_forwards(&k->router, false)) ||
-		   (begins(answer, "-TRYAGAIN ") &&
+	return answer_begins_with(answer, "-MASTERDOWN ") || answer_begins_with(answer, "-LOADING ") ||
+		   (answer_begins_with(answer, "-READONLY ") && route_forwards(&k->router, false)) ||
+		   (answer_begins_with(answer, "-TRYAGAIN ") &&
 			(k->block->again || k->block->found_nothing || client_check_leader() != ST_OK)) ||
-		   (begins(answer, "-CLUSTERDOWN ") && k->block->destination > ROUTE_LEADER);
+		   (answer_begins_with(answer, "-CLUSTERDOWN ") && k->block->destination > ROUTE_LEADER);
 }
 
 void
@@ -156,13 +156,14 @@ use_answer(RespClient *k)
 	if (resp_try_waits(answer, &b->wait))
 		return is_last_try(b) ? answer_empty(k) : wait_as_told(b);
 	/* CROSSSLOT for a command that may span shards means that this node's shard map is out of date. */
-	if (begins(answer, "-CROSSSLOT ") && resp_may_span(k, &b->inner))
+	if (answer_begins_with(answer, "-CROSSSLOT ") && resp_may_span(k, &b->inner))
 		return block_begin_span(k);
-	if ((lacks_leader(k, answer) || (b->found_nothing && begins(answer, "-ERR outcome unknown"))) &&
+	if ((lacks_leader(k, answer) ||
+		 (b->found_nothing && answer_begins_with(answer, "-ERR outcome unknown"))) &&
 		!is_last_try(b) && block_postpone(k))
 		return ST_OK;
 	b->step = BLOCK_ANSWERED;
-	if (begins(answer, "-ERR unknown subcommand"))
+	if (answer_begins_with(answer, "-ERR unknown subcommand"))
 		return resp_error(k,
 						  "ERR the leader has no blocking commands, as it runs an older release: upgrade %s",
 						  resp_names_older_shard(answer) ? "the other shard" : "it");
@@ -241,7 +242,7 @@ ask_destination(RespClient *k, const char *name, const char *word, RespHandler h
 	b->arg[1] = slice_str(name);
 	b->arg[2] = slice_str(word);
 	k->router.holds_answers = true;
-	st = resp_forward_alone(k, &request, b->destination, b->step == BLOCK_FORWARDS && takes(b));
+	st = resp_forward_alone(k, &request, b->destination, b->step == BLOCK_FORWARDS && takes_elements(b));
 	k->router.holds_answers = held;
 	b->arg[2] = slice_of(NULL, 0);
 	if (st == ST_PARKED)
@@ -256,7 +257,7 @@ begin_forward(RespBlock *b, RouteDestination destination)
 	b->step = BLOCK_FORWARDS;
 	b->sent_ns = clock_mono_ns();
 	b->found_nothing = false;
-	return destination >= ROUTE_LEADER && takes(b) ? retry_id_begin(&b->retry_id) : ST_OK;
+	return destination >= ROUTE_LEADER && takes_elements(b) ? retry_id_begin(&b->retry_id) : ST_OK;
 }
 
 static bool
@@ -265,7 +266,7 @@ keys_may_leave(const RespClient *k)
 	RespKeys keys = resp_keys(&k->block->inner);
 
 	return shard_number() != 0 && keys.span > 0 &&
-		   route_may_follow(&k->router, resp_routing_key(keys), k->database, takes(k->block));
+		   route_may_follow(&k->router, resp_routing_key(keys), k->database, takes_elements(k->block));
 }
 
 Status
@@ -313,7 +314,7 @@ block_forward(RespClient *k)
 	}
 	KV_TRY(st);
 	KV_TRY(keep_answer(k, out_start));
-	if (b->retry_id.text[0] == '\0' || !begins(slice_buf(&b->answer), "-ERR outcome unknown"))
+	if (b->retry_id.text[0] == '\0' || !answer_begins_with(slice_buf(&b->answer), "-ERR outcome unknown"))
 		return use_answer(k);
 	if (route_had_request_id(&k->router))
 		return use_answer(k);
@@ -339,11 +340,11 @@ block_recall(RespClient *k)
 		b->destination = ROUTE_BORROWED;
 	KV_TRY(ask_destination(k, "RECALL", b->retry_id.text, NULL));
 	answer = answer_since(k, out_start);
-	leaderless =
-		lacks_leader(k, answer) || begins(answer, "-ERR outcome unknown") || begins(answer, "-TRYAGAIN ");
-	not_done = begins(answer, RECEIPT_NOT_DONE);
+	leaderless = lacks_leader(k, answer) || answer_begins_with(answer, "-ERR outcome unknown") ||
+				 answer_begins_with(answer, "-TRYAGAIN ");
+	not_done = answer_begins_with(answer, RECEIPT_NOT_DONE);
 	trusted = clock_mono_ns() - b->sent_ns < RECEIPT_TRUSTED_MS * MS_NS;
-	if (!not_done && !begins(answer, "-"))
+	if (!not_done && !answer_begins_with(answer, "-"))
 		KV_TRY(keep_answer(k, out_start));
 	take_back(k, out_start);
 	if (not_done && trusted) {
@@ -448,9 +449,9 @@ block_await(RespClient *k)
 
 	(void) snprintf(ms, sizeof ms, "%d", b->await_ms);
 	KV_TRY(k->client.pooled ? await_on_link(k, ms) : ask_destination(k, "AWAIT", ms, await_here));
-	b->due = !begins(answer_since(k, out_start), ":0\r\n");
+	b->due = !answer_begins_with(answer_since(k, out_start), ":0\r\n");
 	/* The answer -1 stands for AWAIT_LEAVES_MORE. */
-	if (begins(answer_since(k, out_start), ":-1\r\n"))
+	if (answer_begins_with(answer_since(k, out_start), ":-1\r\n"))
 		block_leave_gateway_queue(b);
 	take_back(k, out_start);
 	b->has_parked = false;

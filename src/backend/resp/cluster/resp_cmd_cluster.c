@@ -219,7 +219,7 @@ has_slots_to_describe(RespClient *k)
 }
 
 static Status
-refuse(RespClient *k)
+refuse_cluster_command(RespClient *k)
 {
 	return resp_error(k, "ERR This instance has cluster support disabled");
 }
@@ -257,7 +257,7 @@ cmd_cluster_slots(RespClient *k, const RespRequest *r)
 
 	(void) r;
 	if (!has_slots(k))
-		return refuse(k);
+		return refuse_cluster_command(k);
 	resp_kind_note_map_read(k);
 	range = shard_map_ranges(m, &n);
 	KV_TRY(resp_array(k, (size_t) count_ranges(0)));
@@ -323,7 +323,7 @@ cmd_cluster_shards(RespClient *k, const RespRequest *r)
 
 	(void) r;
 	if (!has_slots(k))
-		return refuse(k);
+		return refuse_cluster_command(k);
 	resp_kind_note_map_read(k);
 	s = shard_map_shards(shards_map(), &n);
 	KV_TRY(resp_array(k, n));
@@ -371,7 +371,7 @@ cmd_cluster_nodes(RespClient *k, const RespRequest *r)
 
 	(void) r;
 	if (!has_slots(k))
-		return refuse(k);
+		return refuse_cluster_command(k);
 	resp_kind_note_map_read(k);
 	s = shard_map_shards(shards_map(), &n);
 	for (size_t i = 0; i < n; i++) {
@@ -412,7 +412,7 @@ cmd_cluster_info(RespClient *k, const RespRequest *r)
 
 	(void) r;
 	if (!has_slots_to_describe(k))
-		return refuse(k);
+		return refuse_cluster_command(k);
 	s = shard_map_shards(shards_map(), &shards);
 	for (size_t i = 0; i < shards; i++) {
 		nodes_of(k, &s[i], &nodes);
@@ -439,7 +439,7 @@ cmd_cluster_myshardid(RespClient *k, const RespRequest *r)
 
 	(void) r;
 	if (!has_slots(k))
-		return refuse(k);
+		return refuse_cluster_command(k);
 	snprintf(number, sizeof number, "%u", (unsigned) shards_self());
 	make_id(slice_str(number), id);
 	return resp_text(k, id);
@@ -453,7 +453,7 @@ cmd_cluster_myid(RespClient *k, const RespRequest *r)
 
 	(void) r;
 	if (!has_slots(k))
-		return refuse(k);
+		return refuse_cluster_command(k);
 	self = shard_map_shard(shards_map(), shards_self());
 	if (self == NULL)
 		return resp_error(k, "ERR this node's shard was removed: its nodes can be stopped");
@@ -467,7 +467,7 @@ cmd_cluster_myid(RespClient *k, const RespRequest *r)
 static Status
 cmd_cluster_keyslot(RespClient *k, const RespRequest *r)
 {
-	return has_slots_to_describe(k) ? resp_int(k, shard_slot(r->arg[2])) : refuse(k);
+	return has_slots_to_describe(k) ? resp_int(k, shard_slot(r->arg[2])) : refuse_cluster_command(k);
 }
 
 static Status
@@ -505,7 +505,7 @@ cmd_cluster_countkeysinslot(RespClient *k, const RespRequest *r)
 	Status st;
 
 	if (!has_slots(k))
-		return refuse(k);
+		return refuse_cluster_command(k);
 	if (!integer_parse(r->arg[2], &slot) || slot < 0 || slot >= SHARD_SLOTS)
 		return resp_error(k, "ERR Invalid slot");
 	st = count_slot(k, (uint16_t) slot, &count);
@@ -541,7 +541,7 @@ static Status
 cmd_cluster_mode(RespClient *k, const RespRequest *r)
 {
 	(void) r;
-	return has_slots(k) ? resp_ok(k) : refuse(k);
+	return has_slots(k) ? resp_ok(k) : refuse_cluster_command(k);
 }
 
 const RespCommand resp_cluster_commands[] = {

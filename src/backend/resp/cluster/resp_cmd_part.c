@@ -76,7 +76,7 @@ coverage_of(int database, Slice start, Slice end)
 }
 
 static bool
-concerns(const RespClient *k, const RespRequest *r, int database)
+concerns_database(const RespClient *k, const RespRequest *r, int database)
 {
 	if ((r->command->flags & RESP_ALL_DATABASES) == 0)
 		return database == k->database;
@@ -89,7 +89,7 @@ resp_part_whole_coverage(const RespClient *k, const RespRequest *r, const PartBo
 	uint64_t sum = 0;
 
 	for (int i = 0; i < RESP_DATABASES; i++)
-		if (concerns(k, r, i))
+		if (concerns_database(k, r, i))
 			sum += coverage_of(i, slice_buf(&b->start), slice_buf(&b->end));
 	return sum;
 }
@@ -141,7 +141,7 @@ resp_part_add_coverage(RespClient *k, const RespRequest *r, size_t out_start)
 		return ST_OK;
 	st = resp_part_bounds(r, &b);
 	for (int i = 0; i < RESP_DATABASES && st == ST_OK; i++)
-		if (concerns(k, r, i))
+		if (concerns_database(k, r, i))
 			st = add_database(k, i, &b, &sum);
 	resp_part_bounds_free(&b);
 	if (st != ST_OK) {

@@ -86,7 +86,7 @@ put_context(const Client *c, Buf *out)
 }
 
 static Status
-check(Slice context)
+check_context(Slice context)
 {
 	const uint8_t *head = context.data;
 
@@ -101,7 +101,7 @@ resp_take_back_context(Router *router, Slice context, bool local)
 {
 	Slice rest;
 
-	KV_TRY(check(context));
+	KV_TRY(check_context(context));
 	rest = slice_after(context, HEAD_BYTES + 2 * (size_t) get_u16(context.data + SHARDS_AT));
 	if ((context.data[FLAGS_AT] & FLAG_READ_UNNAMED) != 0)
 		resp_client(router->client)->read_unnamed = true;
@@ -126,7 +126,7 @@ take_context(Client *c, Slice context, bool from_node)
 {
 	RespClient *k = resp_client(c);
 
-	KV_TRY(check(context));
+	KV_TRY(check_context(context));
 	if (k->continues != NULL)
 		return status_fail(ST_BAD_REQUEST, "the last forwarded request of this client is unfinished");
 	/* Rule O8: an earlier frame of another client must have left no state that the context does not overwrite. */

@@ -25,7 +25,7 @@ take_address(const Client *c, const ReplPeer *node, RespEndpoint *out)
 }
 
 static void
-take(const Client *c, const ReplView *v, const ReplPeer *p, RespEndpoint *out)
+describe_endpoint(const Client *c, const ReplView *v, const ReplPeer *p, RespEndpoint *out)
 {
 	uint64_t now_ms = clock_mono_ns() / 1000000;
 
@@ -64,7 +64,7 @@ resp_endpoints(const Client *c, RespEndpoints *out)
 		if (!replview_is_listed(&v, &v.peer[i]))
 			continue;
 		p = leader ? &out->leader : &out->follower[out->followers++];
-		take(c, &v, &v.peer[i], p);
+		describe_endpoint(c, &v, &v.peer[i], p);
 		if (self)
 			take_self(c, p);
 		else

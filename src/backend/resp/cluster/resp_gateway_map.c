@@ -83,7 +83,7 @@ take_answer(LoginMap *m, Slice answer)
 
 /* Begins or continues the request. Returns true if the agent has parked for the answer. */
 static bool
-ask(LoginMap *m, Router *router)
+ask_for_map(LoginMap *m, Router *router)
 {
 	const RouteRequest q = { .tag = 1, .timeout_ms = RESP_PATIENCE_MS, .bytes = slice_str(REQUEST) };
 	RouteAnswer answer = { 0 };
@@ -120,7 +120,7 @@ run_agent(Client *agent, void *map)
 	uint64_t now = clock_mono_ns();
 
 	m->is_wanted |= m->map.len > 0 && m->outcome != ST_CLOSED && m->version < gateway_map_version();
-	if (m->is_wanted && now >= m->pause_ends_ns && ask(m, &resp_client(agent)->router))
+	if (m->is_wanted && now >= m->pause_ends_ns && ask_for_map(m, &resp_client(agent)->router))
 		return;
 	if (now >= m->used_ns + UNUSED_NS)
 		free_map(m);
@@ -151,7 +151,7 @@ map_of_login(void)
 }
 
 static void
-want(LoginMap *m)
+request_map(LoginMap *m)
 {
 	if (!m->is_wanted)
 		agent_wake(m->agent);
@@ -171,7 +171,7 @@ use_own_map(void)
 	m->used_ns = clock_mono_ns();
 	select_map(m);
 	if (m->used_ns >= m->pause_ends_ns + (m->map.len > 0 ? RENEW_NS : 0))
-		want(m);
+		request_map(m);
 	return m;
 }
 
@@ -187,7 +187,7 @@ renew_own_map(void)
 	LoginMap *m = use_own_map();
 
 	if (m != NULL)
-		want(m);
+		request_map(m);
 }
 
 void

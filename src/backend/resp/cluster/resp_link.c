@@ -87,7 +87,7 @@ put_ask(Buf *out, Slice payload)
 
 /* Sends KVD AUTH with this payload, and waits for the answer (RelayKind.ask()). Returns false if none comes. */
 static bool
-ask(Relay *r, Slice payload, Slice *answer, uint64_t deadline_ns)
+ask_login_step(Relay *r, Slice payload, Slice *answer, uint64_t deadline_ns)
 {
 	const uint8_t *body = NULL;
 	Buf out = { 0 };
@@ -123,7 +123,7 @@ is_full(Relay *r)
  * Authenticates the connection. This comes before the greeting, which an unauthenticated client would get no answer to.
  */
 static bool
-speak(Relay *r, bool fresh, uint64_t deadline_ns)
+authenticate_connection(Relay *r, bool fresh, uint64_t deadline_ns)
 {
 	Buf out = { 0 };
 	size_t len = 0;
@@ -154,13 +154,13 @@ has_write(const Relay *r)
 
 /* Authenticates the connection, and tells the other node the client's state (RelayKind.prepare()). */
 static bool
-greet(Relay *r, bool fresh, uint64_t deadline_ns)
+prepare_connection(Relay *r, bool fresh, uint64_t deadline_ns)
 {
 	RespLink *l = link_of(r);
 	const RespClient *k = resp_client(l->link.router->client);
 	Buf out = { 0 };
 	int n;
-	bool ok = speak(r, fresh, deadline_ns) && put_greeting(l, fresh, &out, &n) == ST_OK &&
+	bool ok = authenticate_connection(r, fresh, deadline_ns) && put_greeting(l, fresh, &out, &n) == ST_OK &&
 			  (n == 0 || relay_say(r, slice_buf(&out), deadline_ns));
 
 	buf_free(&out);
@@ -222,8 +222,8 @@ answer_to(const RelayItem *i, Slice in, size_t *len, bool *refused)
 }
 
 const RelayKind resp_relay_kind = { .reads_keep_order = true,
-									.prepare = greet,
-									.ask = ask,
+									.prepare = prepare_connection,
+									.ask = ask_login_step,
 									.answer = answer_to,
 									.put_ask = put_ask,
 									.ask_tag = 1 };

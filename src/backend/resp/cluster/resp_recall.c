@@ -217,7 +217,7 @@ answer_in_order(const Recall *r, Slice found, const char *failure)
 }
 
 static Status
-recall(Recall *r)
+recall_answers(Recall *r)
 {
 	char failure[STATUS_DETAIL_MAX];
 	Client *c = &r->k->client;
@@ -248,7 +248,7 @@ resp_recall(Client *c)
 		return route_recall_borrowed(&r.k->router);
 	st = list_requests(&r, &parser);
 	if (st == ST_OK)
-		st = recall(&r);
+		st = recall_answers(&r);
 	buf_free(&parser.args.buf);
 	buf_free(&parser.copies);
 	buf_free(&r.requests.buf);

@@ -41,7 +41,7 @@ first_slot(const Ownership *o, uint32_t range)
 
 /* Returns the probability that a client without a map would have used only slots that this shard has or had. */
 static double
-chance(const RespClient *k, const Ownership *o)
+chance_without_map(const RespClient *k, const Ownership *o)
 {
 	unsigned slots = 0;
 	double result = 1, share;
@@ -79,7 +79,7 @@ bit_of(uint16_t shard)
 
 /* Returns a bit for each shard to which this shard has given hash slots. */
 static uint64_t
-receivers(void)
+receiving_shards(void)
 {
 	uint64_t number, shards = 0;
 	const Ownership *o = shard_table(&number);
@@ -95,13 +95,13 @@ receivers(void)
  * so would get MOVED.
  */
 static void
-note_shards(RespClient *k)
+remember_known_shards(RespClient *k)
 {
 	size_t n;
 	const ShardRange *r = shard_map_ranges(shards_map(), &n);
 
 	k->guess.table = shard_number();
-	k->guess.shards = receivers();
+	k->guess.shards = receiving_shards();
 	for (size_t i = 0; i < n; i++)
 		k->guess.shards |= bit_of(r[i].shard);
 }
@@ -126,7 +126,7 @@ resp_slot_guess_key(RespClient *k, Slice key)
 	const OwnedRange *r;
 
 	if (k->guess.table != shard_number())
-		note_shards(k);
+		remember_known_shards(k);
 	if (k->guess.settled || !resp_owns_connection(k) || !resp_has_slots() || expects_plain_clients())
 		return;
 	o = shard_table(&number);
@@ -142,7 +142,7 @@ resp_slot_guess_key(RespClient *k, Slice key)
 		return;
 	if (k->guess.oldest_move == 0 || r->move < k->guess.oldest_move)
 		k->guess.oldest_move = r->move;
-	k->router.knows_shards = chance(k, o) < CHANCE_MAX;
+	k->router.knows_shards = chance_without_map(k, o) < CHANCE_MAX;
 }
 
 bool
@@ -153,8 +153,8 @@ resp_slot_guess_is_stale(RespClient *k, const RespRequest *r)
 	if ((r->command->flags & RESP_ALL_KEYS) == 0 || !resp_owns_connection(k) || !resp_has_slots() ||
 		(k->guess.settled && !k->router.knows_shards) || resp_is_plain(k))
 		return false;
-	stale = (receivers() & ~k->guess.shards) != 0;
-	note_shards(k);
+	stale = (receiving_shards() & ~k->guess.shards) != 0;
+	remember_known_shards(k);
 	return stale;
 }
 
@@ -164,7 +164,7 @@ resp_slot_guess_request(RespClient *k, const RespRequest *r)
 	RespKeys keys = resp_keys(r);
 
 	if (k->guess.table == 0)
-		note_shards(k);
+		remember_known_shards(k);
 	if (r->command->counts == PROTO_SCAN)
 		k->guess.listed_ns = clock_mono_ns();
 	else if (keys.span > 0)
@@ -175,7 +175,7 @@ void
 resp_slot_guess_settle(RespClient *k)
 {
 	k->guess.settled = true;
-	note_shards(k);
+	remember_known_shards(k);
 	k->router.knows_shards = !k->called && !node_is_gateway();
 }
 

@@ -14,7 +14,7 @@
 #include "resp_span_state.h"
 
 static Status
-begin(RespClient *k, const RespRequest *r)
+begin_all_shards(RespClient *k, const RespRequest *r)
 {
 	return resp_part_bounds(r, &k->span->bounds);
 }
@@ -38,7 +38,7 @@ has_some(uint16_t shard, int database, const PartBounds *b)
 }
 
 static Status
-ask(RespClient *k, const RespRequest *r)
+ask_all_shards(RespClient *k, const RespRequest *r)
 {
 	RespSpan *s = k->span;
 	bool asks_all = s->tries.n > 0 || (r->command->flags & RESP_ALL_DATABASES) != 0;
@@ -84,7 +84,7 @@ is_chosen(RespSpan *s, Slice told)
  * chosen.
  */
 static Status
-merge(RespSpan *s, Slice answer, Slice weight)
+merge_answer(RespSpan *s, Slice answer, Slice weight)
 {
 	Slice rest = answer;
 	RedisValue v;
@@ -102,7 +102,7 @@ merge(RespSpan *s, Slice answer, Slice weight)
 }
 
 static Status
-take(RespClient *k, const RespRequest *r, uint16_t shard, Slice answer)
+take_shard_answer(RespClient *k, const RespRequest *r, uint16_t shard, Slice answer)
 {
 	RespSpan *s = k->span;
 	int64_t n, coverage;
@@ -115,11 +115,11 @@ take(RespClient *k, const RespRequest *r, uint16_t shard, Slice answer)
 		return span_bad_answer();
 	s->coverage -= (uint64_t) coverage;
 	s->is_complete = s->coverage == 0;
-	return merge(s, inner, answer);
+	return merge_answer(s, inner, answer);
 }
 
 static Status
-answer(RespClient *k, const RespRequest *r)
+answer_merged(RespClient *k, const RespRequest *r)
 {
 	const RespSpan *s = k->span;
 
@@ -134,4 +134,4 @@ answer(RespClient *k, const RespRequest *r)
 	return buf_append_slice(&k->client.out, slice_buf(&s->elements));
 }
 
-const SpanKind span_of_all = { begin, ask, take, answer };
+const SpanKind span_of_all = { begin_all_shards, ask_all_shards, take_shard_answer, answer_merged };

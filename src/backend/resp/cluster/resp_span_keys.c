@@ -29,7 +29,7 @@ keys_of(const RespClient *k)
 }
 
 static Status
-begin(RespClient *k, const RespRequest *r)
+begin_keys(RespClient *k, const RespRequest *r)
 {
 	size_t bytes = resp_keys(r).span * sizeof(SpanKey);
 
@@ -41,7 +41,7 @@ begin(RespClient *k, const RespRequest *r)
 
 /* Makes a subrequest for each shard that has unfinished keys. RouteQuestion.at counts the shard's keys. */
 static Status
-ask(RespClient *k, const RespRequest *r)
+ask_shards_of_keys(RespClient *k, const RespRequest *r)
 {
 	RespKeys keys = resp_keys(r);
 	SpanKey *key = keys_of(k);
@@ -65,7 +65,7 @@ ask(RespClient *k, const RespRequest *r)
 }
 
 static Status
-take(RespClient *k, const RespRequest *r, uint16_t shard, Slice answer)
+take_keys_answer(RespClient *k, const RespRequest *r, uint16_t shard, Slice answer)
 {
 	RespSpan *s = k->span;
 	SpanKey *key = keys_of(k), *end = key + resp_keys(r).span;
@@ -93,7 +93,7 @@ take(RespClient *k, const RespRequest *r, uint16_t shard, Slice answer)
 }
 
 static Status
-answer(RespClient *k, const RespRequest *r)
+answer_keys(RespClient *k, const RespRequest *r)
 {
 	const RespSpan *s = k->span;
 	const SpanKey *key = keys_of(k);
@@ -111,4 +111,4 @@ answer(RespClient *k, const RespRequest *r)
 	return ST_OK;
 }
 
-const SpanKind span_of_keys = { begin, ask, take, answer };
+const SpanKind span_of_keys = { begin_keys, ask_shards_of_keys, take_keys_answer, answer_keys };

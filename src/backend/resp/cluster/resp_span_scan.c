@@ -29,18 +29,18 @@
 #define SHORT_POSITIONS (UINT64_C(1) << RESP_CURSOR_SHORT_BITS)
 
 static uint64_t
-widened(uint64_t cursor)
+widen_cursor(uint64_t cursor)
 {
 	return cursor < RESP_CURSOR_LEAST ? cursor / SHORT_POSITIONS * POSITIONS + cursor % SHORT_POSITIONS
 									  : cursor;
 }
 
 static uint64_t
-shortened(uint64_t wide)
+shorten_cursor(uint64_t wide)
 {
 	uint64_t cursor = wide / POSITIONS * SHORT_POSITIONS + wide % POSITIONS;
 
-	return widened(cursor) == wide ? cursor : wide;
+	return widen_cursor(cursor) == wide ? cursor : wide;
 }
 
 bool
@@ -49,17 +49,17 @@ span_continues_scan(const RespRequest *r)
 	uint64_t cursor;
 
 	return (r->command->flags & RESP_PAGES) != 0 && resp_scan_cursor(r->arg[1], &cursor) == ST_OK &&
-		   widened(cursor) / POSITIONS <= SHARD_ID_MAX &&
-		   shard_map_shard(shards_map(), (uint16_t) (widened(cursor) / POSITIONS)) != NULL;
+		   widen_cursor(cursor) / POSITIONS <= SHARD_ID_MAX &&
+		   shard_map_shard(shards_map(), (uint16_t) (widen_cursor(cursor) / POSITIONS)) != NULL;
 }
 
 static Status
-begin(RespClient *k, const RespRequest *r)
+begin_scan(RespClient *k, const RespRequest *r)
 {
 	RespSpan *s = k->span;
 
 	KV_TRY(resp_scan_cursor(r->arg[1], &s->cursor));
-	s->cursor = widened(s->cursor);
+	s->cursor = widen_cursor(s->cursor);
 	KV_TRY(resp_part_bounds(r, &s->bounds));
 	return buf_set(&s->sort_key, slice_buf(&s->bounds.start));
 }
@@ -92,7 +92,7 @@ put_number(Buf *out, uint64_t n)
 }
 
 static Status
-ask(RespClient *k, const RespRequest *r)
+ask_next_shard(RespClient *k, const RespRequest *r)
 {
 	RespSpan *s = k->span;
 	RespScanOptions o;
@@ -110,7 +110,7 @@ ask(RespClient *k, const RespRequest *r)
 }
 
 static Status
-take(RespClient *k, const RespRequest *r, uint16_t shard, Slice answer)
+take_page(RespClient *k, const RespRequest *r, uint16_t shard, Slice answer)
 {
 	RespSpan *s = k->span;
 	RedisValue cursor, sort_key;
@@ -136,7 +136,7 @@ take(RespClient *k, const RespRequest *r, uint16_t shard, Slice answer)
 }
 
 static Status
-answer(RespClient *k, const RespRequest *r)
+answer_scan(RespClient *k, const RespRequest *r)
 {
 	const RespSpan *s = k->span;
 	uint64_t given;
@@ -144,9 +144,9 @@ answer(RespClient *k, const RespRequest *r)
 	KV_TRY(resp_scan_cursor(r->arg[1], &given));
 	KV_TRY(span_check_memory(s->elements.len));
 	KV_TRY(resp_array(k, 2));
-	KV_TRY(put_number(&k->client.out, given >= POSITIONS ? s->cursor : shortened(s->cursor)));
+	KV_TRY(put_number(&k->client.out, given >= POSITIONS ? s->cursor : shorten_cursor(s->cursor)));
 	KV_TRY(resp_array(k, (size_t) s->count));
 	return buf_append_slice(&k->client.out, slice_buf(&s->elements));
 }
 
-const SpanKind span_of_scan = { begin, ask, take, answer };
+const SpanKind span_of_scan = { begin_scan, ask_next_shard, take_page, answer_scan };

@@ -46,7 +46,7 @@ resp_split_owes_outcome(const RespClient *k)
 
 /* Answers with the failure of a request of which nothing is done. */
 static Status
-refuse(RespClient *k, const SplitFailure *f)
+refuse_whole_request(RespClient *k, const SplitFailure *f)
 {
 	if (f->outcome == ST_OK)
 		return resp_put_forwarded(&k->client.out, f->shard, f->text);
@@ -90,7 +90,7 @@ static Status
 answer_command(RespClient *k, const SplitCommand *c)
 {
 	if (c->failure.text.data != NULL)
-		return c->may_have_written ? answer_unknown(k, &c->failure) : refuse(k, &c->failure);
+		return c->may_have_written ? answer_unknown(k, &c->failure) : refuse_whole_request(k, &c->failure);
 	if (c->type == '*')
 		return answer_elements(k, c);
 	return c->type == ':' ? resp_int(k, c->sum) : buf_append_slice(&k->client.out, c->piece->answer);
@@ -142,12 +142,13 @@ run_exec(RespClient *k, const SplitCommand *first, const SplitCommand *end)
 
 	for (c = first; c < end; c++)
 		if (refuses_multi(&c->failure))
-			return refuse(k, &c->failure);
+			return refuse_whole_request(k, &c->failure);
 	for (c = first; c < end; c++)
 		KV_TRY(split_run(k, c));
 	for (c = first; c < end; c++)
 		if (c->failure.shard != 0)
-			return has_written(first, end) ? answer_unknown(k, &c->failure) : refuse(k, &c->failure);
+			return has_written(first, end) ? answer_unknown(k, &c->failure)
+										   : refuse_whole_request(k, &c->failure);
 	KV_TRY(resp_array(k, (size_t) (end - first)));
 	for (c = first; c < end; c++)
 		KV_TRY(answer_command(k, c));

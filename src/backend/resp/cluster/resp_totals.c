@@ -70,7 +70,7 @@ add_answer(const RouteQuestion *q, KeyCount *total)
 }
 
 static Status
-ask(RespClient *k, bool briefly, bool exact)
+ask_for_totals(RespClient *k, bool briefly, bool exact)
 {
 	Slice question = slice_str(exact ? QUESTION : briefly ? QUESTION_BRIEF : QUESTION_RECENT);
 	bool all;
@@ -88,7 +88,7 @@ ask(RespClient *k, bool briefly, bool exact)
 Status
 resp_totals_add_others(RespClient *k, bool briefly, bool exact, KeyCount total[RESP_DATABASES])
 {
-	Status st = ask(k, briefly, exact);
+	Status st = ask_for_totals(k, briefly, exact);
 
 	for (const RouteQuestion *q = NULL; st == ST_OK && (q = route_next_question(&k->router, q)) != NULL;)
 		st = add_answer(q, total);

@@ -209,7 +209,7 @@ found_points(const Search *s, size_t *n)
  * An ElementVisit that keeps a place if it is in the shape. It returns NOT_FOUND to end the walk once ANY has enough.
  */
 static Status
-consider(void *search, const Element *e)
+keep_if_in_shape(void *search, const Element *e)
 {
 	Search *s = search;
 	Found f = { .entry = { e->member, e->score }, .serial = s->found.buf.len / sizeof f };
@@ -227,7 +227,7 @@ search_range(Search *s, GeoRange range)
 
 	KV_TRY(zset_count_before(s->source, &(ZsetBound){ .by = ZSET_BY_SCORE, .at.score = range.min }, &first));
 	KV_TRY(zset_count_before(s->source, &(ZsetBound){ .by = ZSET_BY_SCORE, .at.score = range.max }, &end));
-	return zset_walk(s->source, first, end > first ? end - first : 0, false, consider, s);
+	return zset_walk(s->source, first, end > first ? end - first : 0, false, keep_if_in_shape, s);
 }
 
 static int

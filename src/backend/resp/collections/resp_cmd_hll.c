@@ -110,7 +110,7 @@ change_first_key(RespClient *k, const RespRequest *r, Change change, const Union
 }
 
 static Status
-save(RespClient *k, Slice key, const Entry *old, const Hll *h)
+save_hll(RespClient *k, Slice key, const Entry *old, const Hll *h)
 {
 	KV_TRY(resp_check_value(slice_buf(&h->bytes)));
 	return txn_replace(txn_with_cause(k->txn, CAUSE_PFADD), resp_internal(k, key), old, slice_buf(&h->bytes));
@@ -125,7 +125,7 @@ add_elements(RespClient *k, const RespRequest *r, const Entry *old, Hll *h, cons
 			return resp_error(k, DAMAGED);
 	if (!h->changed && old->value.len > 0)
 		return resp_int(k, 0);
-	KV_TRY(save(k, r->arg[1], old, h));
+	KV_TRY(save_hll(k, r->arg[1], old, h));
 	return resp_int(k, 1);
 }
 
@@ -196,7 +196,7 @@ add_union(RespClient *k, const RespRequest *r, const Entry *old, Hll *h, const U
 {
 	if ((u->has_dense && !hll_make_dense(h)) || !hll_add_registers(h, &u->registers))
 		return resp_error(k, DAMAGED);
-	KV_TRY(save(k, r->arg[1], old, h));
+	KV_TRY(save_hll(k, r->arg[1], old, h));
 	return resp_ok(k);
 }
 

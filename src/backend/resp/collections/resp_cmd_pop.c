@@ -24,7 +24,7 @@ typedef struct Pop {
 } Pop;
 
 static bool
-blocks(const RespRequest *r)
+is_blocking(const RespRequest *r)
 {
 	return (r->command->flags & RESP_BLOCKS) != 0;
 }
@@ -33,7 +33,7 @@ blocks(const RespRequest *r)
 static const char *
 plain_name(const RespRequest *r)
 {
-	return r->command->name + blocks(r);
+	return r->command->name + is_blocking(r);
 }
 
 static CollectionType
@@ -151,7 +151,7 @@ cmd_move(RespClient *k, const RespRequest *r)
 		KV_TRY(parse_end(r->arg[3], TYPE_LIST, &pop.high));
 		KV_TRY(parse_end(r->arg[4], TYPE_LIST, &to_right));
 	}
-	if (blocks(r))
+	if (is_blocking(r))
 		KV_TRY(resp_timeout_seconds(r->arg[r->n - 1], &pop.timeout_ms));
 	KV_TRY(open_first(k, &pop, resp_null, &key, &from));
 	if (from == NULL)
@@ -190,17 +190,17 @@ cmd_pop_first(RespClient *k, const RespRequest *r)
 static RespKeys
 counted_keys(const RespRequest *r)
 {
-	return resp_counted_keys(r, 1 + blocks(r));
+	return resp_counted_keys(r, 1 + is_blocking(r));
 }
 
 static Status
 parse_mpop(const RespRequest *r, Pop *pop, int64_t *count)
 {
 	RespKeys keys = counted_keys(r);
-	int at = 2 + blocks(r) + (int) keys.span;
+	int at = 2 + is_blocking(r) + (int) keys.span;
 	int64_t n;
 
-	KV_TRY(resp_integer_from(r->arg[1 + blocks(r)], 1, "numkeys should be greater than 0", &n));
+	KV_TRY(resp_integer_from(r->arg[1 + is_blocking(r)], 1, "numkeys should be greater than 0", &n));
 	if (keys.span == 0 || at == r->n)
 		return resp_syntax_error();
 	*pop = (Pop){ .type = type_of_command(r), .keys = keys.first, .n = (int) keys.span };
@@ -212,7 +212,7 @@ parse_mpop(const RespRequest *r, Pop *pop, int64_t *count)
 	}
 	if (at < r->n)
 		return resp_syntax_error();
-	return blocks(r) ? resp_timeout_seconds(r->arg[1], &pop->timeout_ms) : ST_OK;
+	return is_blocking(r) ? resp_timeout_seconds(r->arg[1], &pop->timeout_ms) : ST_OK;
 }
 
 /* Runs LMPOP, ZMPOP, BLMPOP and BZMPOP. */

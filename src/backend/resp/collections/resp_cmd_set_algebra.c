@@ -66,7 +66,7 @@ add_to_result(Algebra *a, Slice member)
  * first.
  */
 static Status
-consider(void *arg, const Element *e)
+consider_member(void *arg, const Element *e)
 {
 	Algebra *a = arg;
 
@@ -93,7 +93,7 @@ smaller_first(const void *a, const void *b)
 }
 
 static Status
-compute(Algebra *a)
+compute_result(Algebra *a)
 {
 	for (size_t i = 0; i < a->keys; i++)
 		KV_TRY(resp_open(a->k, a->key[i], TYPE_SET, &a->source[i].set));
@@ -105,14 +105,14 @@ compute(Algebra *a)
 	if (a->operation != UNION && a->keys > 1 && a->limit == 0)
 		op_collection_expect(a->source[1].set, a->source[0].set->count);
 	for (size_t i = 0; i < (a->operation == UNION ? a->keys : 1); i++) {
-		KV_TRY(resp_walk_elements(a->source[i].set, fields_each_name, consider, a));
+		KV_TRY(resp_walk_elements(a->source[i].set, fields_each_name, consider_member, a));
 		KV_TRY(work_go_on(&a->k->client, WORK_LOOK_UP));
 	}
 	return ST_OK;
 }
 
 static Status
-run(Algebra *a)
+run_set_operation(Algebra *a)
 {
 	Status st;
 
@@ -120,7 +120,7 @@ run(Algebra *a)
 	a->source = calloc(a->keys, sizeof *a->source);
 	if (a->source == NULL)
 		return status_fail(ST_OUT_OF_MEMORY, "no memory for %zu sets", a->keys);
-	st = compute(a);
+	st = compute_result(a);
 	free(a->source);
 	key_table_free(&a->answered);
 	return st == ENOUGH && a->found == a->limit ? ST_OK : st;
@@ -132,7 +132,7 @@ answer_result(RespClient *k, const RespRequest *r, Operation operation)
 	Algebra a = { .k = k, .operation = operation, .key = r->arg + 1, .keys = (size_t) r->n - 1 };
 	size_t out_start = k->client.out.len;
 
-	KV_TRY(run(&a));
+	KV_TRY(run_set_operation(&a));
 	return resp_begin_before(k, out_start, resp_set, a.found);
 }
 
@@ -145,7 +145,7 @@ store_result(RespClient *k, const RespRequest *r, Operation operation, Cause cau
 				  .keys = (size_t) r->n - 2,
 				  .destination = &r->arg[1] };
 
-	KV_TRY(run(&a));
+	KV_TRY(run_set_operation(&a));
 	return resp_answer_stored(k, a.target, cause);
 }
 
@@ -209,7 +209,7 @@ cmd_sintercard(RespClient *k, const RespRequest *r)
 	}
 	a.keys = (size_t) keys;
 	a.limit = (uint64_t) limit;
-	KV_TRY(run(&a));
+	KV_TRY(run_set_operation(&a));
 	return resp_int(k, (int64_t) a.found);
 }
 

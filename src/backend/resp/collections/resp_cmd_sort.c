@@ -245,7 +245,7 @@ items_of(const Sort *s, size_t *n)
 
 /* Copy a text into the sort's memory. The copy ends with a zero byte, for strtod(). */
 static Status
-keep(Sort *s, Slice text, Slice *copy)
+keep_text(Sort *s, Slice text, Slice *copy)
 {
 	uint8_t *room;
 
@@ -267,12 +267,12 @@ add_item(void *arg, const Element *e)
 	Sort *s = arg;
 	Item item = { .position = s->items.buf.len / sizeof item };
 
-	KV_TRY(keep(s, e->member, &item.member));
+	KV_TRY(keep_text(s, e->member, &item.member));
 	return buf_append(&s->items.buf, &item, sizeof item);
 }
 
 static Status
-weigh(Sort *s, Item *item)
+weigh_item(Sort *s, Item *item)
 {
 	Slice value;
 	Status st = s->by != NULL ? look_up(s, *s->by, item->member, &value) : ST_OK;
@@ -282,7 +282,7 @@ weigh(Sort *s, Item *item)
 		return st == ST_NOT_FOUND ? ST_OK : st;
 	item->text = item->member;
 	if (s->by != NULL)
-		KV_TRY(keep(s, value, &item->text));
+		KV_TRY(keep_text(s, value, &item->text));
 	if (s->alpha)
 		return ST_OK;
 	errno = 0;
@@ -322,7 +322,7 @@ sort_items(Sort *s)
 	Item *item = items_of(s, &n);
 
 	for (size_t i = 0; i < n; i++) {
-		KV_TRY(weigh(s, &item[i]));
+		KV_TRY(weigh_item(s, &item[i]));
 		item[i].position = s->descending ? n - i : i;
 	}
 	if (n > 1)
@@ -394,7 +394,7 @@ read_items(Sort *s, uint64_t skipped, uint64_t n, uint64_t *first)
 }
 
 static Status
-run(Sort *s)
+run_sort(Sort *s)
 {
 	uint64_t skipped = s->offset > 0 ? (uint64_t) s->offset : 0, n, first;
 	const Item *item;
@@ -427,7 +427,7 @@ cmd_sort(RespClient *k, const RespRequest *r)
 
 	if (st != ST_OK)
 		return resp_refuse(k, st);
-	st = run(&s);
+	st = run_sort(&s);
 	buf_free(&s.items.buf);
 	buf_free(&s.key);
 	buf_free(&s.value);

@@ -139,7 +139,7 @@ count_before(Collection *c, const Bound *b, uint64_t *n)
 
 /* Apply LIMIT to a span of ranks. A negative offset leaves nothing, and a negative count means no limit. */
 static Span
-limited(Span all, const Range *range)
+apply_limit(Span all, const Range *range)
 {
 	uint64_t offset = (uint64_t) range->offset, n;
 
@@ -160,7 +160,7 @@ find_span(Collection *c, const Range *range, Span *span)
 	}
 	KV_TRY(count_before(c, &range->min, &first));
 	KV_TRY(count_before(c, &range->max, &end));
-	*span = limited((Span){ first, end > first ? end - first : 0 }, range);
+	*span = apply_limit((Span){ first, end > first ? end - first : 0 }, range);
 	return ST_OK;
 }
 

@@ -166,7 +166,7 @@ resp_zpop(ZsetAnswer a, Collection *c, bool max, uint64_t n)
 }
 
 static Status
-pop(RespClient *k, const RespRequest *r, bool max)
+pop_members(RespClient *k, const RespRequest *r, bool max)
 {
 	ZsetAnswer answer = r->n == 2 ? (ZsetAnswer){ k, ZSET_FLAT } : resp_zset_answer(k, true);
 	int64_t wanted = 1;
@@ -186,13 +186,13 @@ pop(RespClient *k, const RespRequest *r, bool max)
 static Status
 cmd_zpopmin(RespClient *k, const RespRequest *r)
 {
-	return pop(k, r, false);
+	return pop_members(k, r, false);
 }
 
 static Status
 cmd_zpopmax(RespClient *k, const RespRequest *r)
 {
-	return pop(k, r, true);
+	return pop_members(k, r, true);
 }
 
 /* ---- reading */

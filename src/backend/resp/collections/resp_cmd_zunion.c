@@ -110,7 +110,7 @@ number_or_zero(double score)
 }
 
 static double
-aggregate(const Combination *x, double so_far, double score)
+aggregate_scores(const Combination *x, double so_far, double score)
 {
 	if (x->aggregate == BY_SUM)
 		return number_or_zero(so_far + score);
@@ -152,7 +152,7 @@ add_to_result(Combination *x, Slice member, double score)
 	e = key_table_entry(&x->result, member);
 	if (e == NULL)
 		return ST_OUT_OF_MEMORY;
-	e->score = x->result.n > before ? score : aggregate(x, e->score, score);
+	e->score = x->result.n > before ? score : aggregate_scores(x, e->score, score);
 	return ST_OK;
 }
 
@@ -184,7 +184,7 @@ add_if_others_agree(void *combination, const Element *e)
 		if ((st == ST_OK) != (x->operation == INTERSECTION))
 			return ST_OK;
 		if (st == ST_OK)
-			total = aggregate(x, total, s->weight * score);
+			total = aggregate_scores(x, total, s->weight * score);
 	}
 	return add_to_result(x, e->member, total);
 }
@@ -214,7 +214,7 @@ smallest_first(const void *left, const void *right)
  * depends on the order.
  */
 static Status
-compute(Combination *x)
+compute_result(Combination *x)
 {
 	Status st = ST_OK;
 
@@ -231,7 +231,7 @@ compute(Combination *x)
  * Answer with the result, or store it. This sorts the entries of x->result, so no member can be looked up afterwards.
  */
 static Status
-deliver(RespClient *k, const RespRequest *r, Combination *x)
+deliver_result(RespClient *k, const RespRequest *r, Combination *x)
 {
 	static const Cause causes[] = {
 		[UNION] = CAUSE_ZUNIONSTORE, [INTERSECTION] = CAUSE_ZINTERSTORE, [DIFFERENCE] = CAUSE_ZDIFFSTORE
@@ -265,12 +265,12 @@ combine_sources(RespClient *k, const RespRequest *r, Combination *x)
 		KV_TRY(open_source(k, keys[i], &x->sources[i].c));
 	}
 	KV_TRY(parse_options(x, options, (size_t) (r->arg + r->n - options)));
-	KV_TRY(compute(x));
-	return deliver(k, r, x);
+	KV_TRY(compute_result(x));
+	return deliver_result(k, r, x);
 }
 
 static Status
-combine(RespClient *k, const RespRequest *r, Operation operation, Output output)
+combine_sets(RespClient *k, const RespRequest *r, Operation operation, Output output)
 {
 	Combination x = { .operation = operation, .output = output, .result.entry_size = sizeof(ZsetEntry) };
 	int64_t n;
@@ -294,43 +294,43 @@ combine(RespClient *k, const RespRequest *r, Operation operation, Output output)
 static Status
 cmd_zunion(RespClient *k, const RespRequest *r)
 {
-	return combine(k, r, UNION, TO_ANSWER);
+	return combine_sets(k, r, UNION, TO_ANSWER);
 }
 
 static Status
 cmd_zunionstore(RespClient *k, const RespRequest *r)
 {
-	return combine(k, r, UNION, TO_KEY);
+	return combine_sets(k, r, UNION, TO_KEY);
 }
 
 static Status
 cmd_zinter(RespClient *k, const RespRequest *r)
 {
-	return combine(k, r, INTERSECTION, TO_ANSWER);
+	return combine_sets(k, r, INTERSECTION, TO_ANSWER);
 }
 
 static Status
 cmd_zinterstore(RespClient *k, const RespRequest *r)
 {
-	return combine(k, r, INTERSECTION, TO_KEY);
+	return combine_sets(k, r, INTERSECTION, TO_KEY);
 }
 
 static Status
 cmd_zintercard(RespClient *k, const RespRequest *r)
 {
-	return combine(k, r, INTERSECTION, TO_COUNT);
+	return combine_sets(k, r, INTERSECTION, TO_COUNT);
 }
 
 static Status
 cmd_zdiff(RespClient *k, const RespRequest *r)
 {
-	return combine(k, r, DIFFERENCE, TO_ANSWER);
+	return combine_sets(k, r, DIFFERENCE, TO_ANSWER);
 }
 
 static Status
 cmd_zdiffstore(RespClient *k, const RespRequest *r)
 {
-	return combine(k, r, DIFFERENCE, TO_KEY);
+	return combine_sets(k, r, DIFFERENCE, TO_KEY);
 }
 
 static RespKeys

@@ -245,7 +245,7 @@ run_steps(RespClient *k, Slice key, StepArray *steps, int64_t last, Excerpt *x)
 }
 
 static Status
-bitfield(RespClient *k, const RespRequest *r, bool only_read)
+run_bitfield(RespClient *k, const RespRequest *r, bool only_read)
 {
 	StepArray steps = { 0 };
 	Excerpt x = { 0 };
@@ -271,13 +271,13 @@ bitfield(RespClient *k, const RespRequest *r, bool only_read)
 static Status
 cmd_bitfield(RespClient *k, const RespRequest *r)
 {
-	return bitfield(k, r, false);
+	return run_bitfield(k, r, false);
 }
 
 static Status
 cmd_bitfield_ro(RespClient *k, const RespRequest *r)
 {
-	return bitfield(k, r, true);
+	return run_bitfield(k, r, true);
 }
 
 const RespCommand resp_bitfield_commands[] = {

@@ -313,7 +313,7 @@ take_option(Slice name, Slice value, Victims *v)
 }
 
 static bool
-fits(Slice wanted, const char *text)
+matches_filter(Slice wanted, const char *text)
 {
 	return wanted.data == NULL || slice_eq(wanted, slice_str(text));
 }
@@ -325,8 +325,9 @@ is_victim(const void *arg, const ConnectionView *v)
 	RespClientEntry c = entry_of_client(v);
 
 	return (x->id == 0 || (uint64_t) x->id == v->is.id) && v->age_ms / 1000 >= (uint64_t) x->least_age &&
-		   fits(x->address, v->is.address) && fits(x->local_address, v->is.local_address) &&
-		   fits(x->user, connection_user(v)) && (x->type.data == NULL || is_of_type(&c, x->type)) &&
+		   matches_filter(x->address, v->is.address) &&
+		   matches_filter(x->local_address, v->is.local_address) &&
+		   matches_filter(x->user, connection_user(v)) && (x->type.data == NULL || is_of_type(&c, x->type)) &&
 		   !(x->skip_me && v->seat == my_client->seat);
 }
 
@@ -366,7 +367,7 @@ cmd_client_kill(RespClient *k, const RespRequest *r)
 }
 
 static bool
-unblock(const ConnectionView *v, RespBlocked how)
+unblock_client(const ConnectionView *v, RespBlocked how)
 {
 	bool done = resp_roster_unblock(v, how);
 
@@ -392,7 +393,7 @@ cmd_client_unblock(RespClient *k, const RespRequest *r)
 		return resp_refuse(k, ST_NOT_INTEGER);
 	for (int i = 0; i < seats_high_water(); i++)
 		if (activity_read(i, &v) && v.is.id == (uint64_t) id)
-			return resp_int(k, unblock(&v, error ? UNBLOCKED_ERROR : UNBLOCKED_TIMEOUT));
+			return resp_int(k, unblock_client(&v, error ? UNBLOCKED_ERROR : UNBLOCKED_TIMEOUT));
 	return resp_int(k, 0);
 }
 

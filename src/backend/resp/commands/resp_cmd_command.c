@@ -410,7 +410,7 @@ cmd_command_docs(RespClient *k, const RespRequest *r)
  * "module" or NULL.
  */
 static bool
-listed(const RespCommand *c, const char *by, Slice what)
+is_listed(const RespCommand *c, const char *by, Slice what)
 {
 	Words categories = words_of(c, true);
 
@@ -430,10 +430,10 @@ put_listed(RespClient *k, const char *by, Slice what)
 	size_t n = 0;
 
 	for (const RespCommand *c = resp_next(NULL); c != NULL; c = resp_next(c))
-		n += listed(c, by, what);
+		n += is_listed(c, by, what);
 	KV_TRY(resp_array(k, n));
 	for (const RespCommand *c = resp_next(NULL); c != NULL; c = resp_next(c))
-		if (listed(c, by, what))
+		if (is_listed(c, by, what))
 			KV_TRY(resp_text(k, c->name));
 	return ST_OK;
 }

@@ -57,7 +57,7 @@ typedef struct Few {
 
 /* A ScanVisit that collects the keys to delete, and stops when there are too many. */
 static Status
-note_key(Client *c, void *arg, const Entry *e, bool *stop)
+collect_key(Client *c, void *arg, const Entry *e, bool *stop)
 {
 	Few *few = arg;
 	uint8_t len[4];
@@ -81,7 +81,7 @@ flush_one(RespClient *k, int database, Status (*many)(RespClient *k, int databas
 	KeyRange range = resp_all_of(database);
 	Few few = { 0 };
 	ScanEnd end;
-	Status st = op_scan(&k->client, &range, false, true, note_key, &few, &end);
+	Status st = op_scan(&k->client, &range, false, true, collect_key, &few, &end);
 	Reader r = reader_of(few.keys.data, few.keys.len);
 
 	if (st == ST_OK && (end != SCAN_DONE || few.n > FEW))
@@ -119,7 +119,7 @@ is_flushall(const RespRequest *r)
 }
 
 static Status
-note_flush(RespClient *k, const RespRequest *r)
+record_flush(RespClient *k, const RespRequest *r)
 {
 	return txn_note_deletion(k->txn, (BulkDeletion){ .kind = is_flushall(r) ? DELETES_ALL : DELETES_DATABASE,
 													 .database = k->database });
@@ -127,7 +127,7 @@ note_flush(RespClient *k, const RespRequest *r)
 
 /* Carries out FLUSHDB or FLUSHALL, and calls `one` to empty each database. REQUIRES a transaction. */
 static Status
-flush(RespClient *k, const RespRequest *r, Status (*one)(RespClient *k, int database))
+run_flush(RespClient *k, const RespRequest *r, Status (*one)(RespClient *k, int database))
 {
 	bool all = is_flushall(r);
 	size_t out_start = k->client.out.len;
@@ -150,7 +150,7 @@ flush(RespClient *k, const RespRequest *r, Status (*one)(RespClient *k, int data
 	for (int i = 0; i < RESP_DATABASES; i++)
 		if (all || i == k->database)
 			KV_TRY(one(k, i));
-	KV_TRY(note_flush(k, r));
+	KV_TRY(record_flush(k, r));
 	KV_TRY(resp_ok(k));
 	return resp_part_add_coverage(k, r, out_start);
 }
@@ -160,7 +160,7 @@ static Status
 flush_alone(RespClient *k, const RespRequest *r)
 {
 	txn_allow_any_slot(k->txn);
-	return flush(k, r, flush_few);
+	return run_flush(k, r, flush_few);
 }
 
 /* The progress of a flush outside of MULTI and scripts, which may take several transactions. */
@@ -189,7 +189,7 @@ take_step(const Steps *s)
 	txn_allow_any_slot(k->txn);
 	KV_TRY(flush_slots(&k->client, s->done, s->done + s->slots));
 	if (!s->has_written)
-		KV_TRY(note_flush(k, s->r));
+		KV_TRY(record_flush(k, s->r));
 	if (s->done + s->slots < SHARD_SLOTS)
 		return ST_OK;
 	for (int i = 1; i < RESP_DATABASES && is_flushall(s->r); i++)
@@ -276,7 +276,7 @@ cmd_flush(RespClient *k, const RespRequest *r)
 {
 	if (!flush_options(r))
 		return resp_error(k, "ERR syntax error");
-	return k->txn == NULL ? flush_outside_transaction(k, r) : flush(k, r, flush_in_transaction);
+	return k->txn == NULL ? flush_outside_transaction(k, r) : run_flush(k, r, flush_in_transaction);
 }
 
 const RespCommand resp_database_commands[] = {

@@ -28,7 +28,7 @@ resp_eviction_policy(const RespClient *k)
 /* ---- changes */
 
 static Status
-take_place(const RespRequest *r, SizeLimit *l)
+take_database_and_prefix(const RespRequest *r, SizeLimit *l)
 {
 	int64_t database;
 
@@ -46,7 +46,7 @@ take_place(const RespRequest *r, SizeLimit *l)
 static Status
 take_limit(const RespRequest *r, SizeLimit *l)
 {
-	KV_TRY(take_place(r, l));
+	KV_TRY(take_database_and_prefix(r, l));
 	if (l->space != KEYSPACE_USER && !op_has_databases())
 		return status_fail(ST_BAD_REQUEST, "with shards there is only database 0");
 	l->kind = resp_is_word(r->arg[4], "cache") ? LIMIT_CACHE : LIMIT_QUOTA;
@@ -81,7 +81,7 @@ ask_shard(RespClient *k, uint16_t shard, const Slice *word, int n, bool changes,
 }
 
 static Status
-change(RespClient *k, const RespRequest *r, const SizeLimit *l)
+change_limit(RespClient *k, const RespRequest *r, const SizeLimit *l)
 {
 	Slice answer;
 	Status st;
@@ -103,16 +103,16 @@ cmd_kvd_limit(RespClient *k, const RespRequest *r)
 	SizeLimit l = { 0 };
 	Status st = take_limit(r, &l);
 
-	return st == ST_OK ? change(k, r, &l) : resp_refuse(k, st);
+	return st == ST_OK ? change_limit(k, r, &l) : resp_refuse(k, st);
 }
 
 static Status
 cmd_kvd_unlimit(RespClient *k, const RespRequest *r)
 {
 	SizeLimit l = { 0 };
-	Status st = take_place(r, &l);
+	Status st = take_database_and_prefix(r, &l);
 
-	return st == ST_OK ? change(k, r, &l) : resp_refuse(k, st);
+	return st == ST_OK ? change_limit(k, r, &l) : resp_refuse(k, st);
 }
 
 /* ---- the list */

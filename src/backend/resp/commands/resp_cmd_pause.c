@@ -39,7 +39,7 @@ resp_pause_shmem_init(void *mem)
 }
 
 static bool
-lasts(_Atomic uint64_t *until_ns)
+pause_lasts(_Atomic uint64_t *until_ns)
 {
 	uint64_t until = atomic_load(until_ns);
 
@@ -51,7 +51,7 @@ lasts(_Atomic uint64_t *until_ns)
 
 /* Returns true if CLIENT PAUSE WRITE applies to the command. KVD TRY is a blocking command that a follower forwards. */
 static bool
-writes(const RespCommand *c)
+counts_as_write(const RespCommand *c)
 {
 	return (c->flags & (RESP_WRITE | RESP_ATOMIC)) != 0 || resp_command_is(c, "kvd|try");
 }
@@ -60,10 +60,10 @@ writes(const RespCommand *c)
 bool
 resp_pause_holds(const RespCommand *c)
 {
-	if (!lasts(&resp_pause->writes_until_ns))
+	if (!pause_lasts(&resp_pause->writes_until_ns))
 		return false;
-	return writes(c) ||
-		   (lasts(&resp_pause->all_until_ns) &&
+	return counts_as_write(c) ||
+		   (pause_lasts(&resp_pause->all_until_ns) &&
 			!resp_command_is_among(
 				c, "auth client|setinfo client|unpause hello kvd|auth kvd|passed kvd|shard quit select"));
 }
@@ -85,7 +85,7 @@ has_to_wait(RespClient *k, const RespRequest *r)
 	const RespCommand *tried = tries ? resp_find(r->arg[TRIED_AT]) : NULL;
 
 	/* The pool backend has already let the request pass. It may belong to the EXEC that has begun the pause. */
-	if (client_is_borrowed(&k->client) && !writes(r->command) && !resp_queueing(k))
+	if (client_is_borrowed(&k->client) && !counts_as_write(r->command) && !resp_queueing(k))
 		return false;
 	/* KVD TRY is paused if the command that it wraps is. A follower forwards XREAD in this way, too. */
 	if (tried != NULL)
@@ -105,7 +105,7 @@ waits_for_stop(const RespClient *k, const RespCommand *c)
 {
 	uint64_t from_ms = atomic_load(&nodestate()->rest_from_ms);
 
-	return from_ms != 0 && (c->flags & RESP_BLOCKS) != 0 && writes(c) && !resp_queueing(k) &&
+	return from_ms != 0 && (c->flags & RESP_BLOCKS) != 0 && counts_as_write(c) && !resp_queueing(k) &&
 		   !resp_is_forwarded(k) && clock_mono_ms() >= from_ms;
 }
 
@@ -123,7 +123,7 @@ resp_pause_wait(RespClient *k, const RespRequest *r)
 
 /* Moves the end of a pause to end_ns, unless it is later already. A new pause never shortens an earlier one. */
 static void
-prolong(_Atomic uint64_t *until_ns, uint64_t end_ns)
+prolong_pause(_Atomic uint64_t *until_ns, uint64_t end_ns)
 {
 	uint64_t until = atomic_load(until_ns);
 
@@ -148,8 +148,8 @@ cmd_client_pause(RespClient *k, const RespRequest *r)
 		return resp_error(k, "ERR timeout is negative");
 	end_ns = clock_mono_ns() + (uint64_t) ms * MS_NS;
 	if (all)
-		prolong(&resp_pause->all_until_ns, end_ns);
-	prolong(&resp_pause->writes_until_ns, end_ns);
+		prolong_pause(&resp_pause->all_until_ns, end_ns);
+	prolong_pause(&resp_pause->writes_until_ns, end_ns);
 	audit(all ? "client pause" : "client pause write", r->arg[2], ST_OK);
 	return resp_ok(k);
 }

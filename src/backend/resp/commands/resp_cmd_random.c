@@ -53,7 +53,7 @@ typedef struct Pick {
 
 /* A ScanVisit that skips Pick.skip keys, and stops at the next one. */
 static Status
-pick(Client *c, void *arg, const Entry *e, bool *stop)
+pick_key(Client *c, void *arg, const Entry *e, bool *stop)
 {
 	Pick *p = arg;
 
@@ -78,7 +78,7 @@ key_at(RespClient *k, const KeyRange *all, bool reverse, uint64_t skip, Buf *key
 	Status st;
 
 	buf_clear(&p.key);
-	while ((st = op_scan(c, &range, reverse, true, pick, &p, &end)) == ST_OK && end == SCAN_PAUSED &&
+	while ((st = op_scan(c, &range, reverse, true, pick_key, &p, &end)) == ST_OK && end == SCAN_PAUSED &&
 		   p.key.len == 0) {
 		/* This read has met only deleted keys, so the scan continues in a new one. */
 		st = buf_set(&at, slice_buf(&c->key));
@@ -175,7 +175,7 @@ random_sort_key(RespClient *k, Buf *sort_key)
 
 /* Chooses a random key, whose sort key goes into *key. *counted is the number of keys, or FEW if there may be more. */
 static Status
-choose(RespClient *k, Buf *sort_key, Buf *key, uint64_t *counted)
+choose_random_key(RespClient *k, Buf *sort_key, Buf *key, uint64_t *counted)
 {
 	KeyRange range = database_of(k);
 	uint64_t n, skip;
@@ -218,7 +218,7 @@ cmd_randomkey(RespClient *k, const RespRequest *r)
 	Status st = resp_begin_read(k);
 
 	if (st == ST_OK)
-		st = choose(k, &sort_key, &key, &counted);
+		st = choose_random_key(k, &sort_key, &key, &counted);
 	if (st == ST_OK && k->is_part && counted >= FEW)
 		st = estimate_keys(k, &counted);
 	/* A null answer says that no shard has a key, so all shards have to be on this node. */

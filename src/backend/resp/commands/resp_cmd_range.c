@@ -26,7 +26,7 @@ resp_too_long(RespClient *k)
 
 /* Writes `part` at the offset `at` of the string, padding it with zeros, and answers with the new length. */
 static Status
-change(RespClient *k, Cause cause, OpenString *s, size_t at, Slice part)
+write_at_offset(RespClient *k, Cause cause, OpenString *s, size_t at, Slice part)
 {
 	size_t len = at + part.len > s->length ? at + part.len : s->length;
 
@@ -44,7 +44,7 @@ cmd_append(RespClient *k, const RespRequest *r)
 		return st;
 	if (s.length + r->arg[2].len > (size_t) config.max_value_size)
 		return resp_too_long(k);
-	return change(k, CAUSE_APPEND, &s, s.length, r->arg[2]);
+	return write_at_offset(k, CAUSE_APPEND, &s, s.length, r->arg[2]);
 }
 
 static Status
@@ -65,7 +65,7 @@ cmd_setrange(RespClient *k, const RespRequest *r)
 		return resp_int(k, (int64_t) s.length);
 	if (at > config.max_value_size || (size_t) at + r->arg[3].len > (size_t) config.max_value_size)
 		return resp_too_long(k);
-	return change(k, CAUSE_SETRANGE, &s, (size_t) at, r->arg[3]);
+	return write_at_offset(k, CAUSE_SETRANGE, &s, (size_t) at, r->arg[3]);
 }
 
 static Status

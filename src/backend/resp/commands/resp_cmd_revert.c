@@ -35,7 +35,7 @@ number_of(Slice word, const char *const *words, int n)
 }
 
 static Status
-parse(const RespRequest *r, Revert *q)
+parse_revert(const RespRequest *r, Revert *q)
 {
 	int action = number_of(r->arg[ACTION], actions, REVERT_BEFORE + 1);
 	int scope = number_of(r->arg[SCOPE], kinds, REVERT_ADDED + 1);
@@ -65,7 +65,7 @@ parse(const RespRequest *r, Revert *q)
 
 /* Appends a key to the Buf `keys` as its kind, its length and its bytes (Revert.visit). */
 static Status
-note_key(void *keys, RevertKind kind, Slice key)
+append_key(void *keys, RevertKind kind, Slice key)
 {
 	uint8_t head[5] = { (uint8_t) kind };
 
@@ -92,7 +92,7 @@ put_keys(RespClient *k, const Revert *q, const Buf *keys)
 
 /* Answers KVD REVERT. The point in time is repeated in an absolute form, which stays the same, unlike "5min ago". */
 static Status
-answer(RespClient *k, const Revert *q, const Buf *keys)
+answer_revert(RespClient *k, const Revert *q, const Buf *keys)
 {
 	char timepoint[TIMEPOINT_MAX];
 
@@ -114,14 +114,14 @@ static Status
 cmd_kvd_revert(RespClient *k, const RespRequest *r)
 {
 	Buf keys = { 0 };
-	Revert q = { .space = resp_space(k->database), .visit = note_key, .arg = &keys };
+	Revert q = { .space = resp_space(k->database), .visit = append_key, .arg = &keys };
 	Status st;
 
 	KV_TRY(resp_commit(k));
-	st = parse(r, &q);
+	st = parse_revert(r, &q);
 	if (st == ST_OK)
 		st = op_revert(&k->client, &q);
-	st = st == ST_OK ? answer(k, &q, &keys) : resp_refuse(k, st);
+	st = st == ST_OK ? answer_revert(k, &q, &keys) : resp_refuse(k, st);
 	buf_free(&q.next);
 	buf_free(&keys);
 	return st;

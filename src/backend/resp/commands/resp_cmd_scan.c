@@ -178,7 +178,7 @@ resp_pattern_prefix(const RespRequest *r, Buf *prefix)
 }
 
 static Slice
-cut(Slice key)
+cut_for_cursor(Slice key)
 {
 	return slice_of(key.data, key.len < RESP_CURSOR_KEY_MAX ? key.len : RESP_CURSOR_KEY_MAX);
 }
@@ -190,7 +190,7 @@ cut(Slice key)
 static bool
 may_end_before(const Walk *w, Slice key)
 {
-	return key.len <= RESP_CURSOR_KEY_MAX || !slice_eq(cut(key), slice_buf(&w->last));
+	return key.len <= RESP_CURSOR_KEY_MAX || !slice_eq(cut_for_cursor(key), slice_buf(&w->last));
 }
 
 static bool
@@ -201,7 +201,7 @@ is_beyond_border(const Walk *w, Slice sort_key)
 
 /* A ScanVisit that appends the entry's key to the answer if it matches. */
 static Status
-visit(Client *c, void *arg, const Entry *e, bool *stop)
+append_if_matches(Client *c, void *arg, const Entry *e, bool *stop)
 {
 	Walk *w = arg;
 	Slice key = op_key_given(e->key), sort_key = op_sort_key(e->key);
@@ -214,11 +214,11 @@ visit(Client *c, void *arg, const Entry *e, bool *stop)
 	if (w->limit > 0 && (w->found >= w->limit || (w->looks >= w->limit && w->looks >= PAGE_LOOKS)) &&
 		may_end_before(w, sort_key)) {
 		*stop = true;
-		return buf_set(&w->next, cut(sort_key));
+		return buf_set(&w->next, cut_for_cursor(sort_key));
 	}
 	w->looks++;
 	if (w->limit > 0)
-		KV_TRY(buf_set(&w->last, cut(sort_key)));
+		KV_TRY(buf_set(&w->last, cut_for_cursor(sort_key)));
 	if (!w->all)
 		KV_TRY(resp_match_next(w->pattern, key, &w->budget, &matches));
 	if (!matches || (w->typed && w->type != (e->typed ? head_type(e->value) : TYPE_NONE)))
@@ -229,14 +229,14 @@ visit(Client *c, void *arg, const Entry *e, bool *stop)
 
 /* Appends all matching keys, or one page of them if w->limit is set. */
 static Status
-walk(Walk *w)
+walk_keys(Walk *w)
 {
 	Client *c = &w->k->client;
 	ScanEnd end;
 
 	for (;;) {
 		KV_TRY(whole_or_refused(w->k, literal_start(w->pattern),
-								op_scan(c, &w->range, false, true, visit, w, &end)));
+								op_scan(c, &w->range, false, true, append_if_matches, w, &end)));
 		if (end != SCAN_PAUSED || is_beyond_border(w, slice_buf(&c->key)))
 			return ST_OK;
 		/* The read has lasted long enough, so the scan continues in a new one, after the last key. */
@@ -251,14 +251,14 @@ walk(Walk *w)
 }
 
 static Status
-keys(RespClient *k, Slice pattern)
+answer_keys(RespClient *k, Slice pattern)
 {
 	Walk w = { .k = k, .pattern = pattern };
 	size_t at = k->client.out.len, head;
 	Status st = walk_begin(&w);
 
 	if (st == ST_OK)
-		st = walk(&w);
+		st = walk_keys(&w);
 	head = k->client.out.len;
 	if (st == ST_OK)
 		st = resp_array(k, (size_t) w.found);
@@ -277,7 +277,7 @@ cmd_keys(RespClient *k, const RespRequest *r)
 	Status st = resp_begin_read(k);
 
 	if (st == ST_OK)
-		st = keys(k, r->arg[1]);
+		st = answer_keys(k, r->arg[1]);
 	if (st == ST_OK)
 		st = resp_part_add_coverage(k, r, out_start);
 	return st == ST_OK ? ST_OK : resp_refuse(k, st);
@@ -318,7 +318,7 @@ answer_next_sort_key(RespClient *k, const Walk *w, bool is_here)
  * twice, but must not be missed.
  */
 static Status
-scan(RespClient *k, const RespRequest *r, uint64_t cursor, const RespScanOptions *o)
+answer_scan_page(RespClient *k, const RespRequest *r, uint64_t cursor, const RespScanOptions *o)
 {
 	Walk w = { .k = k, .pattern = o->pattern, .limit = o->count };
 	size_t at = k->client.out.len;
@@ -335,7 +335,7 @@ scan(RespClient *k, const RespRequest *r, uint64_t cursor, const RespScanOptions
 	w.type = type_by_name(o->type);
 	w.range.heads = w.typed;
 	if (st == ST_OK && is_here && (!w.typed || w.type != TYPE_NONE || resp_is_word(o->type, "string")))
-		st = walk(&w);
+		st = walk_keys(&w);
 	if (st == ST_OK)
 		st = answer_page(k, &w, at);
 	if (st == ST_OK && k->is_part)
@@ -358,7 +358,7 @@ cmd_scan(RespClient *k, const RespRequest *r)
 	if (st == ST_OK)
 		st = resp_begin_read(k);
 	if (st == ST_OK)
-		st = scan(k, r, cursor, &o);
+		st = answer_scan_page(k, r, cursor, &o);
 	return st == ST_OK ? ST_OK : resp_refuse(k, st);
 }
 

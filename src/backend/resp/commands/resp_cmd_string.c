@@ -49,7 +49,7 @@ values_in_txn(RespClient *k, const RespRequest *r)
 }
 
 static Status
-values(RespClient *k, const RespRequest *r)
+answer_values(RespClient *k, const RespRequest *r)
 {
 	Slice key[KVSTORE_BATCH_MAX];
 	Status st = ST_OK;
@@ -78,7 +78,7 @@ cmd_mget(RespClient *k, const RespRequest *r)
 	if (st == ST_OK)
 		st = resp_array(k, (size_t) r->n - 1);
 	if (st == ST_OK)
-		st = k->txn != NULL ? values_in_txn(k, r) : values(k, r);
+		st = k->txn != NULL ? values_in_txn(k, r) : answer_values(k, r);
 	if (st == ST_OK)
 		return ST_OK;
 	k->client.out.len = out_start;
@@ -171,7 +171,7 @@ cmd_getset(RespClient *k, const RespRequest *r)
 
 /* Writes one value. `says` has to suit the operation's condition. */
 static Status
-put(RespClient *k, Op *op, RespSays says)
+put_value(RespClient *k, Op *op, RespSays says)
 {
 	Status st = resp_room(k, 1, op->key.len + op->value.len);
 
@@ -196,7 +196,7 @@ cmd_set(RespClient *k, const RespRequest *r)
 	op.condition = (o.flags & RESP_NX) != 0   ? COND_ABSENT
 				   : (o.flags & RESP_XX) != 0 ? COND_PRESENT
 											  : COND_NONE;
-	return put(k, &op, op.condition == COND_NONE ? RESP_OK : RESP_OK_OR_NULL);
+	return put_value(k, &op, op.condition == COND_NONE ? RESP_OK : RESP_OK_OR_NULL);
 }
 
 static Status
@@ -204,7 +204,7 @@ cmd_setnx(RespClient *k, const RespRequest *r)
 {
 	Op op = { .kind = OP_PUT, .condition = COND_ABSENT, .key = r->arg[1], .value = r->arg[2] };
 
-	return put(k, &op, RESP_ONE_OR_ZERO);
+	return put_value(k, &op, RESP_ONE_OR_ZERO);
 }
 
 /* Carries out SETEX and PSETEX, in which the time comes before the value. */
@@ -219,7 +219,7 @@ put_until(RespClient *k, const RespRequest *r, bool seconds)
 	if (st != ST_OK)
 		return resp_refuse(k, st);
 	resp_op_deadline(k, &op, at_ms);
-	return put(k, &op, RESP_OK);
+	return put_value(k, &op, RESP_OK);
 }
 
 static Status

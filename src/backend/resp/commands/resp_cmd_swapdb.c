@@ -46,7 +46,7 @@ add_name(Client *c, void *arg, const Entry *e, bool *stop)
 }
 
 static Status
-collect(RespClient *k, int database, Names *names)
+collect_names(RespClient *k, int database, Names *names)
 {
 	KeyRange range = resp_all_of(database);
 	ScanEnd end;
@@ -93,7 +93,7 @@ put_or_delete(RespClient *k, Slice key, int database, bool there, const Entry *e
 }
 
 static Status
-exchange(RespClient *k, Slice key, int a, int b)
+swap_key(RespClient *k, Slice key, int a, int b)
 {
 	Entry in_a = { 0 }, in_b = { 0 };
 	Buf value = { 0 };
@@ -129,7 +129,7 @@ exchange_all(RespClient *k, Names *in_a, Names *in_b, int a, int b)
 
 		if (x.len == 0 && y.len == 0)
 			return ST_OK;
-		KV_TRY(exchange(k, op_key_at_sort_key(order <= 0 ? x : y), a, b));
+		KV_TRY(swap_key(k, op_key_at_sort_key(order <= 0 ? x : y), a, b));
 		if (order <= 0)
 			skip_name(in_a, x);
 		if (order >= 0)
@@ -159,9 +159,9 @@ cmd_swapdb(RespClient *k, const RespRequest *r)
 		return resp_ok(k);
 	KV_TRY(resp_check_whole_databases(k, (int) a, (int) b));
 	txn_allow_any_slot(k->txn);
-	st = collect(k, (int) a, &in_a);
+	st = collect_names(k, (int) a, &in_a);
 	if (st == ST_OK)
-		st = collect(k, (int) b, &in_b);
+		st = collect_names(k, (int) b, &in_b);
 	if (st == ST_OK)
 		st = exchange_all(k, &in_a, &in_b, (int) a, (int) b);
 	if (st == ST_OK)

@@ -339,7 +339,7 @@ wait_everywhere(Question *q)
 /* ---- the commands */
 
 static Status
-answer(const Question *q, Status st)
+answer_wait(const Question *q, Status st)
 {
 	if (q->is_refused || st == ST_CLOSED)
 		return st;
@@ -367,10 +367,10 @@ continue_wait(RespClient *k, const RespRequest *r)
 		park->until_ns = park->until_ns != 0 ? min_u64(park->until_ns, look_ns) : look_ns;
 	}
 	if (st == ST_PARKED || !k->copies.is_marked)
-		return answer(&q, st);
+		return answer_wait(&q, st);
 	is_refused = st == ST_OK && !q.is_refused && resp_roster_blocked() == UNBLOCKED_ERROR;
 	resp_roster_end_blocking();
-	return is_refused ? resp_error(k, "UNBLOCKED client unblocked via CLIENT UNBLOCK") : answer(&q, st);
+	return is_refused ? resp_error(k, "UNBLOCKED client unblocked via CLIENT UNBLOCK") : answer_wait(&q, st);
 }
 
 /*
@@ -405,7 +405,7 @@ begin_wait(RespClient *k, const RespRequest *r, bool local, int64_t wanted)
 							  .timeout_ns = now_ns + (at_once ? 0 : MS_NS * (uint64_t) resp_wait_ms(r)) };
 	k->copies.until_ns = end_of_first_round(k);
 	if (at_once)
-		return answer(&q, wait_here(&q));
+		return answer_wait(&q, wait_here(&q));
 	resp_roster_begin_blocking(k, r);
 	k->copies.is_marked = k->client.owns_seat && resp_roster_blocked() == BLOCKED;
 	return resp_continue_with(k, r, continue_wait);

@@ -177,7 +177,7 @@ add_watch(struct RespMulti *m, Slice key, uint64_t version)
 
 /* Marks all watched keys as having their versions. With `failed`, the next EXEC does nothing. */
 static void
-settle(struct RespMulti *m, bool failed)
+settle_watched_keys(struct RespMulti *m, bool failed)
 {
 	if (m == NULL)
 		return;
@@ -198,7 +198,7 @@ cmd_kvd_watched(RespClient *k, const RespRequest *r)
 		st = is_internal(r->arg[i]) && integer_parse(r->arg[i + 1], &version)
 				 ? add_watch(k->multi, r->arg[i], (uint64_t) version)
 				 : status_fail(ST_BAD_REQUEST, "syntax error");
-	settle(k->multi, st != ST_OK);
+	settle_watched_keys(k->multi, st != ST_OK);
 	return st == ST_OK ? resp_ok(k) : resp_refuse(k, st);
 }
 
@@ -240,7 +240,7 @@ cmd_watch(RespClient *k, const RespRequest *r)
 		return st;
 	/* An answer in the output is the leader's refusal. */
 	refused = k->client.out.len > out_start;
-	settle(k->multi, st != ST_OK || refused);
+	settle_watched_keys(k->multi, st != ST_OK || refused);
 	if (k->multi != NULL)
 		multi_show_state(k->multi);
 	if (refused)

@@ -69,7 +69,7 @@ go_back(const Table *t, Buf *parts)
 }
 
 static uint32_t
-fill(Table *t)
+fill_table(Table *t)
 {
 	for (size_t i = 1; i <= t->a.len; i++) {
 		uint32_t *done = t->row;
@@ -95,7 +95,7 @@ resp_lcs(Slice a, Slice b, uint32_t *len, Buf *parts)
 	t.row = calloc(b.len + 1, sizeof *t.row);
 	t.up = parts != NULL ? calloc(pairs / 8 + 1, 1) : NULL;
 	if (t.above != NULL && t.row != NULL && (parts == NULL || t.up != NULL)) {
-		*len = fill(&t);
+		*len = fill_table(&t);
 		st = parts != NULL ? go_back(&t, parts) : ST_OK;
 	} else {
 		st = status_fail(ST_OUT_OF_MEMORY, "no memory to compare %zu with %zu bytes", a.len, b.len);

@@ -29,7 +29,7 @@ is_token(Slice word)
 
 /* Determines the kind and the contents of a part, whose enclosing brackets have been removed. */
 static void
-classify(Slice text, SyntaxPart *out)
+classify_part(Slice text, SyntaxPart *out)
 {
 	size_t word = up_to(text, ' ');
 	Slice first = slice_of(text.data, word), second = slice_after(text, word < text.len ? word + 1 : word);
@@ -78,9 +78,9 @@ syntax_next(Slice *rest, bool alternatives, SyntaxPart *out)
 		return false;
 	if (alternatives) {
 		n = up_to(*rest, '|');
-		classify(slice_of(rest->data, n), out);
+		classify_part(slice_of(rest->data, n), out);
 	} else if ((n = repeated_front(*rest)) > 0) {
-		classify(slice_of(rest->data, n), out);
+		classify_part(slice_of(rest->data, n), out);
 		out->repeated = true;
 		n += n + 7;
 	} else {
@@ -94,7 +94,7 @@ syntax_next(Slice *rest, bool alternatives, SyntaxPart *out)
 		out->repeated = slice_has_suffix(text, slice_str(" ..."));
 		if (out->repeated)
 			text.len -= 4;
-		classify(text, out);
+		classify_part(text, out);
 	}
 	*rest = slice_after(*rest, n < rest->len ? n + 1 : n);
 	return true;

@@ -172,7 +172,7 @@ resp_parameter_bytes(Slice text, int64_t *n)
 }
 
 static Status
-parse(Form form, Slice text, int64_t *n)
+parse_value(Form form, Slice text, int64_t *n)
 {
 	if (form == FORM_BYTES)
 		return resp_parameter_bytes(text, n);
@@ -192,7 +192,7 @@ resp_encoding_set(size_t i, Slice value, bool only_check)
 	int which = names[i].value;
 	int64_t n = 0;
 
-	KV_TRY(parse(values[which].form, value, &n));
+	KV_TRY(parse_value(values[which].form, value, &n));
 	if (n < values[which].least || n > values[which].most)
 		return status_fail(ST_BAD_REQUEST, "argument must be between %lld and %lld inclusive",
 						   (long long) values[which].least, (long long) values[which].most);

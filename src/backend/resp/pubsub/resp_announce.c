@@ -48,7 +48,7 @@ has_leader_to_tell(RespClient *k, RespAnnounced *a)
 
 /* Send KVD LISTEN or UNLISTEN with n names. After a failure, or if the connection is a new one, a->link is NULL. */
 static Status
-ask(RespClient *k, bool listen, SubscriptionKind kind, Slice names, size_t n, Lsn *position)
+send_announcement(RespClient *k, bool listen, SubscriptionKind kind, Slice names, size_t n, Lsn *position)
 {
 	RespAnnounced *a = &k->subscriptions->announced;
 	RouteRequest q = { .tag = 1, .timeout_ms = PATIENCE_MS };
@@ -97,7 +97,7 @@ announce_kind(RespClient *k, SubscriptionKind kind, Lsn *position, bool *failed)
 		st = s->from != 0 ? redis_put_word(&names, s->name) : ST_OK;
 	}
 	if (st == ST_OK && n > 0)
-		st = ask(k, true, kind, slice_buf(&names), n, position);
+		st = send_announcement(k, true, kind, slice_buf(&names), n, position);
 	*failed = n > 0 && k->subscriptions->announced.link == NULL;
 	buf_free(&names);
 	return st;
@@ -206,7 +206,7 @@ resp_announce(RespClient *k, bool listen, SubscriptionKind kind, const Slice *na
 	for (size_t i = 0; i < n && st == ST_OK && a->link != NULL; i++)
 		st = redis_put_word(&encoded, names[i]);
 	if (st == ST_OK && a->link != NULL)
-		st = ask(k, listen, kind, slice_buf(&encoded), n, position);
+		st = send_announcement(k, listen, kind, slice_buf(&encoded), n, position);
 	buf_free(&encoded);
 	return st == ST_OK && listen && a->link == NULL ? announce_all(k, position) : st;
 }

@@ -35,7 +35,7 @@ writes_keys(const RespCommand *c)
 
 /* Sets whether the client's answers are withheld. With CLIENT REPLY OFF there is no answer to withhold. */
 static void
-withhold(RespClient *k, bool wanted)
+withhold_answers(RespClient *k, bool wanted)
 {
 	k->client.withholds = wanted && k->reply == REPLY_ON ? WITHHELD_BYTES_MAX : 0;
 }
@@ -54,7 +54,7 @@ make_due(RespClient *k, bool own_shard, bool other_shards)
 	b->own_shard |= own_shard && !node_is_gateway();
 	b->other_shards |= other_shards || node_is_gateway();
 	b->at_follower |= route_to_leader(&k->router, false);
-	withhold(k, true);
+	withhold_answers(k, true);
 }
 
 /*
@@ -62,7 +62,7 @@ make_due(RespClient *k, bool own_shard, bool other_shards)
  * such as FLUSHDB, may change any key.
  */
 static void
-note_request(RespClient *k, const RespRequest *r, int database)
+require_barrier_for(RespClient *k, const RespRequest *r, int database)
 {
 	bool has_shards = shard_number() != 0;
 	RespKeys keys;
@@ -94,9 +94,9 @@ resp_barrier_note(RespClient *k, const RespRequest *r)
 	if (!resp_tracking_tells_own_writes(k))
 		return;
 	if (!resp_queueing(k))
-		note_request(k, r, k->database);
+		require_barrier_for(k, r, k->database);
 	else if ((r->command->flags & RESP_EXECUTES) != 0)
-		resp_queue_visit(k, note_request);
+		resp_queue_visit(k, require_barrier_for);
 }
 
 /* ---- passing it */
@@ -140,7 +140,7 @@ resp_barrier_pass(RespClient *k)
 
 	if (b->step == BARRIER_NONE)
 		return ST_OK;
-	withhold(k, true);
+	withhold_answers(k, true);
 	if (b->step == BARRIER_DUE) {
 		KV_TRY(resp_commit(k));
 		op_end_read(&k->client);
@@ -160,7 +160,7 @@ resp_barrier_pass(RespClient *k)
 	}
 	KV_TRY(read_log(k, b->position));
 	*b = (Barrier){ 0 };
-	withhold(k, false);
+	withhold_answers(k, false);
 	return ST_OK;
 }
 
@@ -193,5 +193,5 @@ resp_barrier_resume(RespClient *k)
 void
 resp_barrier_leave(RespClient *k, bool is_parked)
 {
-	withhold(k, k->tracking->barrier.step != BARRIER_NONE && is_parked && k->block == NULL);
+	withhold_answers(k, k->tracking->barrier.step != BARRIER_NONE && is_parked && k->block == NULL);
 }

@@ -19,7 +19,7 @@
 #define PUBLISHER_MS 1000
 
 static Status
-add(Census *c, Slice name, int64_t subscribers)
+add_subscribers(Census *c, Slice name, int64_t subscribers)
 {
 	CensusRow *row = key_table_entry(&c->rows, name);
 
@@ -40,11 +40,11 @@ resp_census_of_shard(Census *c)
 
 	c->rows.entry_size = sizeof(CensusRow);
 	while (st == ST_OK && resp_channels_next(&reader, &name, &subscribers))
-		st = add(c, name, subscribers);
+		st = add_subscribers(c, name, subscribers);
 	buf_free(&list);
 	for (size_t i = 0; i < c->n && st == ST_OK; i++)
 		if (key_table_find(&c->rows, c->names[i]) == NULL)
-			st = add(c, c->names[i], resp_channels_subscribers(c->kind, c->names[i]));
+			st = add_subscribers(c, c->names[i], resp_channels_subscribers(c->kind, c->names[i]));
 	return st;
 }
 
@@ -80,7 +80,7 @@ add_answer(Census *c, const RouteQuestion *q)
 	for (size_t i = 0; i < all.count; i += 2) {
 		KV_TRY(redis_take(&answer, &name));
 		KV_TRY(redis_take(&answer, &count));
-		KV_TRY(add(c, name.text, count.integer));
+		KV_TRY(add_subscribers(c, name.text, count.integer));
 	}
 	return ST_OK;
 }

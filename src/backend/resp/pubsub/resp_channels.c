@@ -260,7 +260,7 @@ sweep_slot(int slot)
 }
 
 static void
-lock(void)
+lock_channels(void)
 {
 	uint64_t now = clock_mono_ns();
 
@@ -273,7 +273,7 @@ lock(void)
 }
 
 static void
-unlock(void)
+unlock_channels(void)
 {
 	lwlock_release(LWLOCK_CHANNELS, 0);
 }
@@ -307,10 +307,10 @@ refuse_member(void)
 Status
 resp_channels_join(SubscriptionKind kind, Slice name, uint32_t *member)
 {
-	lock();
+	lock_channels();
 	sweep_slot(my_slot_no);
 	*member = add_member(kind, name);
-	unlock();
+	unlock_channels();
 	return *member != 0 ? ST_OK : refuse_member();
 }
 
@@ -319,9 +319,9 @@ resp_channels_leave(uint32_t member)
 {
 	if (member == 0)
 		return;
-	lock();
+	lock_channels();
 	drop_member(member);
-	unlock();
+	unlock_channels();
 }
 
 /* ---- counting */
@@ -333,10 +333,10 @@ resp_channels_subscribers(SubscriptionKind kind, Slice name)
 
 	if (sh->members == 0)
 		return 0;
-	lock();
+	lock_channels();
 	i = find_name(kind, name);
 	n = i != 0 ? sh->name[i].count : 0;
-	unlock();
+	unlock_channels();
 	return n;
 }
 
@@ -345,9 +345,9 @@ resp_channels_names(SubscriptionKind kind)
 {
 	uint32_t n;
 
-	lock();
+	lock_channels();
 	n = sh->names[kind];
-	unlock();
+	unlock_channels();
 	return n;
 }
 
@@ -357,7 +357,7 @@ resp_channels_list(SubscriptionKind kind, Buf *list)
 	Status st = ST_OK;
 
 	buf_clear(list);
-	lock();
+	lock_channels();
 	for (uint32_t i = 1, left = sh->names[kind]; left > 0 && st == ST_OK; i++) {
 		const Name *n = &sh->name[i];
 		size_t at = list->len;
@@ -370,7 +370,7 @@ resp_channels_list(SubscriptionKind kind, Buf *list)
 			/* In the copied header, the subscriber count replaces the name's number. */
 			put_u32(list->data + at, n->count);
 	}
-	unlock();
+	unlock_channels();
 	return st;
 }
 

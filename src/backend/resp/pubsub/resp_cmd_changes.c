@@ -113,7 +113,7 @@ may_cache_unreadable_keys(const RespClient *k, const RespChanges *c)
 
 /* Completes the answer in c->answer, or parks the client until there is an event. */
 static Status
-gather(RespClient *k, RespChanges *c)
+gather_events(RespClient *k, RespChanges *c)
 {
 	/* This is checked before the page is read, which then has the last changes of keys that have left. */
 	bool has = has_keys();
@@ -140,10 +140,10 @@ gather(RespClient *k, RespChanges *c)
 
 /* The RespHandler that answers KVD CHANGES, and is called again after the client has parked. */
 static Status
-answer(RespClient *k, const RespRequest *unused)
+answer_changes(RespClient *k, const RespRequest *unused)
 {
 	static const uint8_t lost[CHANGES_HEAD] = { [CHANGES_HEAD - 1] = CHANGES_LOST };
-	Status st = gather(k, k->changes);
+	Status st = gather_events(k, k->changes);
 
 	(void) unused;
 	if (st == ST_PARKED)
@@ -184,7 +184,7 @@ cmd_changes(RespClient *k, const RespRequest *r)
 	}
 	k->changes->until_ns = clock_mono_ns() + (uint64_t) wait_ms * MS_NS;
 	KV_TRY(buf_set(&k->changes->answer, slice_of(head, sizeof head)));
-	return resp_continue_with(k, r, answer);
+	return resp_continue_with(k, r, answer_changes);
 }
 
 const RespCommand resp_changes_commands[] = {

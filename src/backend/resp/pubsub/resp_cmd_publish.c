@@ -80,7 +80,7 @@ write_message(RespClient *k, const RespRequest *r, ChannelSpace space, bool ever
 }
 
 static Status
-publish(RespClient *k, const RespRequest *r, ChannelSpace space)
+publish_message(RespClient *k, const RespRequest *r, ChannelSpace space)
 {
 	bool everywhere = resp_goes_to_all_shards(r->command), alone = everywhere && k->txn == NULL;
 	bool counts_all =
@@ -104,7 +104,7 @@ publish(RespClient *k, const RespRequest *r, ChannelSpace space)
 static Status
 cmd_publish(RespClient *k, const RespRequest *r)
 {
-	return publish(k, r, CHANNEL_PLAIN);
+	return publish_message(k, r, CHANNEL_PLAIN);
 }
 
 /*
@@ -138,7 +138,7 @@ cmd_kvd_publish(RespClient *k, const RespRequest *r)
 static Status
 cmd_spublish(RespClient *k, const RespRequest *r)
 {
-	return publish(k, r, CHANNEL_SHARD);
+	return publish_message(k, r, CHANNEL_SHARD);
 }
 
 const RespCommand resp_publish_commands[] = {

@@ -38,7 +38,7 @@ kind_of(const RespRequest *r)
 
 /* Returns the number of subscriptions that a confirmation reports. Shard channels are counted separately. */
 static size_t
-count(const RespClient *k, SubscriptionKind kind)
+count_subscriptions(const RespClient *k, SubscriptionKind kind)
 {
 	return kind == TO_SHARD_CHANNEL ? resp_subscriptions(k, kind)
 									: resp_subscriptions(k, TO_CHANNEL) + resp_subscriptions(k, TO_PATTERN);
@@ -129,7 +129,8 @@ static Status
 confirm_new(RespClient *k, const RespRequest *r)
 {
 	SubscriptionKind kind = kind_of(r);
-	size_t next = k->subscriptions->first_new, n = count(k, kind) - (resp_subscriptions(k, kind) - next);
+	size_t next = k->subscriptions->first_new,
+		   n = count_subscriptions(k, kind) - (resp_subscriptions(k, kind) - next);
 	Status st = announce_new(k, kind, next);
 
 	if (st == ST_PARKED)
@@ -231,7 +232,7 @@ cmd_subscribe(RespClient *k, const RespRequest *r)
  * that is a little behind.
  */
 static Status
-unsubscribe(RespClient *k, const RespRequest *r, const Slice *names, size_t n)
+unsubscribe_names(RespClient *k, const RespRequest *r, const Slice *names, size_t n)
 {
 	SubscriptionKind kind = kind_of(r);
 
@@ -248,7 +249,7 @@ unsubscribe(RespClient *k, const RespRequest *r, const Slice *names, size_t n)
 	}
 	for (size_t i = 0; i < n; i++) {
 		KV_TRY(resp_unsubscribe(k, kind, names[i]));
-		KV_TRY(resp_confirm(k, r->command->name, &names[i], count(k, kind)));
+		KV_TRY(resp_confirm(k, r->command->name, &names[i], count_subscriptions(k, kind)));
 	}
 	resp_subscriptions_settle(k);
 	return ST_OK;
@@ -279,12 +280,12 @@ unsubscribe_named(RespClient *k, const RespRequest *r)
 	Status st;
 
 	if (r->n > 1)
-		return unsubscribe(k, r, r->arg + 1, (size_t) r->n - 1);
+		return unsubscribe_names(k, r, r->arg + 1, (size_t) r->n - 1);
 	if (resp_subscriptions(k, kind_of(r)) == 0)
-		return resp_confirm(k, r->command->name, NULL, count(k, kind_of(r)));
+		return resp_confirm(k, r->command->name, NULL, count_subscriptions(k, kind_of(r)));
 	st = copy_names(k, kind_of(r), &memory, &names);
 	if (st == ST_OK)
-		st = unsubscribe(k, r, names.items, ARRAY_COUNT(names));
+		st = unsubscribe_names(k, r, names.items, ARRAY_COUNT(names));
 	buf_free(&names.buf);
 	arena_free(&memory);
 	return st;

@@ -402,7 +402,7 @@ is_behind(void)
 
 /* Handles the failure `st` of the watch. The connection is closed unless this returns OK. */
 static Status
-recover(RespClient *k, Status st)
+recover_watch(RespClient *k, Status st)
 {
 	struct RespFeed *f = k->feed;
 	bool waits = st == ST_NOT_LEADER || st == ST_STARTING;
@@ -461,7 +461,7 @@ resp_feed_put_due(Client *c)
 		if (st == ST_OK)
 			st = read_applied(k, &more);
 		if (st != ST_OK)
-			KV_TRY(recover(k, st));
+			KV_TRY(recover_watch(k, st));
 	}
 	if (resp_subscribed_to_log(k))
 		KV_TRY(put_remote(k));

@@ -34,7 +34,7 @@ struct RespListeners {
 };
 
 static Status
-begin(RespClient *k)
+begin_listeners(RespClient *k)
 {
 	if (k->listeners != NULL)
 		return ST_OK;
@@ -74,7 +74,7 @@ resp_listeners_set(RespClient *k, SubscriptionKind kind, Slice name, uint64_t su
 	Listened *l;
 	Status st;
 
-	KV_TRY(begin(k));
+	KV_TRY(begin_listeners(k));
 	if (subscribers > 0 && resp_may_subscribe(kind, name, true) != ST_OK)
 		subscribers = 0;
 	l = key_table_entry(&k->listeners->of[kind], name);
@@ -104,7 +104,7 @@ resp_listeners_expect(RespClient *k, uint64_t serial)
 {
 	if (serial == 0)
 		forget_all(k);
-	KV_TRY(begin(k));
+	KV_TRY(begin_listeners(k));
 	if (serial != k->listeners->serial)
 		return ST_NOT_FOUND;
 	k->listeners->serial++;

@@ -70,7 +70,7 @@ piece_at(uint64_t at, size_t len)
 }
 
 static void
-append(Slice s)
+append_to_ring(Slice s)
 {
 	for (size_t done = 0, n; done < s.len; done += n, sh->end += n) {
 		n = piece_at(sh->end, s.len - done);
@@ -93,11 +93,11 @@ resp_mailbox_post(int seat, uint64_t id, const Slice *keys, size_t n)
 	lwlock_acquire(LWLOCK_MAILBOX, 0);
 	if (seat_client(seat) == id && atomic_exchange(&sh->unread[seat].client, id) != id)
 		sh->unread[seat].at = sh->end;
-	append(slice_of(head, sizeof head));
+	append_to_ring(slice_of(head, sizeof head));
 	for (size_t i = 0; i < n; i++) {
 		put_u32(len, (uint32_t) keys[i].len);
-		append(slice_of(len, sizeof len));
-		append(keys[i]);
+		append_to_ring(slice_of(len, sizeof len));
+		append_to_ring(keys[i]);
 	}
 	lwlock_release(LWLOCK_MAILBOX, 0);
 }

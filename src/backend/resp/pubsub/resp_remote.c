@@ -77,7 +77,7 @@ typedef struct ShardStream {
 static Link audiences = { &audiences, &audiences };
 
 static void
-wake(const Remote *m)
+wake_member(const Remote *m)
 {
 	resp_feed_hurry(m->client);
 	if (m->client->client.pooled)
@@ -85,11 +85,11 @@ wake(const Remote *m)
 }
 
 static void
-note_gap(Remote *m, uint16_t shard)
+record_gap(Remote *m, uint16_t shard)
 {
 	m->has_gap = true;
 	m->gap_shard = shard;
-	wake(m);
+	wake_member(m);
 }
 
 /* ---- one stream */
@@ -112,7 +112,7 @@ lose_events(ShardStream *s)
 	s->cursor = CHANGES_FROM_NOW;
 	for (Link *at = s->audience->members.next; at != &s->audience->members; at = at->next)
 		if (needs_stream(OWNER_OF(at, Remote, members), s))
-			note_gap(OWNER_OF(at, Remote, members), s->shard);
+			record_gap(OWNER_OF(at, Remote, members), s->shard);
 }
 
 static void
@@ -123,7 +123,7 @@ pass_barrier(ShardStream *s)
 	s->barrier = s->asked_barrier;
 	for (Link *at = s->audience->members.next; at != &s->audience->members; at = at->next)
 		if (OWNER_OF(at, Remote, members)->barrier != 0)
-			wake(OWNER_OF(at, Remote, members));
+			wake_member(OWNER_OF(at, Remote, members));
 }
 
 static void
@@ -150,7 +150,7 @@ count_inbox(Remote *m)
 	elog(LOG_LEVEL_WARNING, "closing a subscriber of user \"%s\" that reads no message: %s", identity()->user,
 		 status_detail());
 	empty_inbox(m);
-	note_gap(m, 0);
+	record_gap(m, 0);
 }
 
 static void
@@ -161,7 +161,7 @@ hand_out(Remote *m, Reader events)
 
 	while (!m->has_gap && reader_left(&events) > 0) {
 		if (!scope_take_event(&events, &e) || m->inbox.len > CHANGES_BYTES_MAX)
-			note_gap(m, 0);
+			record_gap(m, 0);
 		else if (!scope_has(&m->scope, &e))
 			continue;
 		else if (m->invalidate != NULL && !m->defers)
@@ -171,7 +171,7 @@ hand_out(Remote *m, Reader events)
 	}
 	count_inbox(m);
 	if (has_news || m->has_gap || m->inbox.len > 0)
-		wake(m);
+		wake_member(m);
 }
 
 static Status
@@ -295,7 +295,7 @@ is_outdated(const ShardStream *s)
 
 /* Begins or continues one request. Returns true if the agent has parked for its answer. */
 static bool
-ask(ShardStream *s, Router *router)
+ask_stream(ShardStream *s, Router *router)
 {
 	RouteRequest q = { .tag = 1, .timeout_ms = REQUEST_MS };
 	RouteAnswer answer = { 0 };
@@ -375,7 +375,7 @@ run_agent(Client *agent, void *stream)
 		(void) client_yield(agent);
 		return;
 	}
-	if (clock_mono_ns() < s->retry_ns || !ask(s, &resp_client(agent)->router))
+	if (clock_mono_ns() < s->retry_ns || !ask_stream(s, &resp_client(agent)->router))
 		(void) client_park(
 			agent, (Park){ .on = s->retry_ns != 0 ? PARK_TIME : PARK_ITERATION, .until_ns = s->retry_ns });
 }
@@ -519,7 +519,7 @@ remote_add(Remote *m, const FeedRange *range)
 		if (m->channels != NULL)
 			(void) scope_add_channel(m->channels, range->start);
 		else
-			note_gap(m, 0);
+			record_gap(m, 0);
 	}
 	if (m->audience != NULL)
 		share_scope(m);
@@ -530,7 +530,7 @@ remote_add(Remote *m, const FeedRange *range)
  * second one.
  */
 static void
-settle(Remote *m)
+join_right_audience(Remote *m)
 {
 	bool tracks = m->invalidate != NULL;
 	bool belongs = (tracks || m->scope.keys.used || m->scope.channels.used) &&
@@ -538,7 +538,7 @@ settle(Remote *m)
 
 	if (m->audience != NULL && (!belongs || !identity_same(&m->audience->login, identity(), false))) {
 		if (!link_is_alone(&m->audience->streams) && (belongs || tracks))
-			note_gap(m, 0);
+			record_gap(m, 0);
 		leave_audience(m);
 	}
 	if (!belongs)
@@ -550,7 +550,7 @@ settle(Remote *m)
 	if (m->audience != NULL)
 		follow_map(m->audience);
 	else
-		note_gap(m, 0);
+		record_gap(m, 0);
 }
 
 bool
@@ -570,7 +570,7 @@ poll_streams(const Remote *m)
 		next = at->next;
 		if (!ends_with_its_shard(s) && now >= s->retry_ns &&
 			(m->barrier != 0 || now >= s->asked_ns + REMOTE_POLL_NS / 2))
-			ask(s, &m->client->router);
+			ask_stream(s, &m->client->router);
 	}
 }
 
@@ -591,7 +591,7 @@ fail_with_gap(const Remote *m)
 Status
 remote_look(Remote *m)
 {
-	settle(m);
+	join_right_audience(m);
 	if (remote_polls(m))
 		poll_streams(m);
 	if (!m->has_gap)
@@ -626,7 +626,7 @@ remote_await_within(Remote *m, uint64_t patience_ns)
 	Client *c = &m->client->client;
 	uint16_t shard;
 
-	settle(m);
+	join_right_audience(m);
 	if (m->audience == NULL)
 		return ST_OK;
 	if (m->barrier == 0) {
@@ -642,7 +642,7 @@ remote_await_within(Remote *m, uint64_t patience_ns)
 						 : client_park_for_ms(c, REMOTE_POLL_NS / MS_NS);
 	m->barrier = 0;
 	if (shard != 0)
-		note_gap(m, shard);
+		record_gap(m, shard);
 	return m->has_gap ? fail_with_gap(m) : ST_OK;
 }
 
@@ -661,7 +661,7 @@ remote_deliver(Remote *m, EventVisit visit, void *arg)
 		st = visit(arg, &e);
 	empty_inbox(m);
 	if (st != ST_OK)
-		note_gap(m, 0);
+		record_gap(m, 0);
 	return st;
 }
 

@@ -27,7 +27,7 @@ text_of(const ScopePrefix *p)
 }
 
 static void
-widen(ScopePrefix *p, Slice name)
+widen_prefix(ScopePrefix *p, Slice name)
 {
 	size_t most = min_u64(name.len, p->used ? p->len : SCOPE_PREFIX_MAX);
 	ScopePrefix common = { .used = 1 };
@@ -42,14 +42,14 @@ widen_keys(Scope *s, Slice prefix, uint16_t databases, uint64_t filter)
 {
 	put_u64(s->filter, !s->keys.used || get_u64(s->filter) == filter ? filter : 0);
 	put_u16(s->databases, get_u16(s->databases) | databases);
-	widen(&s->keys, prefix);
+	widen_prefix(&s->keys, prefix);
 }
 
 void
 scope_add(Scope *s, const FeedRange *r)
 {
 	if (r->space == CHANNEL_SHARD || r->space == CHANNEL_PLAIN)
-		widen(&s->channels, r->start);
+		widen_prefix(&s->channels, r->start);
 	else if (r->space <= KEYSPACE_LAST)
 		widen_keys(s, r->start, database_bit(r->space), r->filter);
 }
@@ -58,7 +58,7 @@ void
 scope_merge(Scope *s, const Scope *other)
 {
 	if (other->channels.used)
-		widen(&s->channels, text_of(&other->channels));
+		widen_prefix(&s->channels, text_of(&other->channels));
 	if (other->keys.used)
 		widen_keys(s, text_of(&other->keys), get_u16(other->databases), get_u64(other->filter));
 }
@@ -72,7 +72,7 @@ merge_closest(ScopeChannels *c)
 	for (size_t i = 0; i + 1 < c->n; i++) {
 		ScopePrefix common = c->prefix[i];
 
-		widen(&common, text_of(&c->prefix[i + 1]));
+		widen_prefix(&common, text_of(&c->prefix[i + 1]));
 		if (!best.used || common.len > best.len)
 			best = common;
 	}
@@ -85,7 +85,7 @@ scope_add_channel(ScopeChannels *c, Slice name)
 	ScopePrefix added = { 0 };
 	size_t at = 0, end;
 
-	widen(&added, name);
+	widen_prefix(&added, name);
 	name = text_of(&added);
 	for (; at < c->n && slice_cmp(text_of(&c->prefix[at]), name) <= 0; at++)
 		if (slice_has_prefix(name, text_of(&c->prefix[at])))

@@ -138,7 +138,7 @@ walk_ranges(RangeWalk *w, SubscriptionKind kind, Slice name)
 
 /* Adds all ranges of a subscription to the watch, or none if that fails. */
 static Status
-watch(RespClient *k, SubscriptionKind kind, Slice name, uint64_t from)
+watch_subscription(RespClient *k, SubscriptionKind kind, Slice name, uint64_t from)
 {
 	RangeWalk add = { .client = k, .from = from, .visit = resp_feed_add, .limit = SIZE_MAX };
 	Status st = walk_ranges(&add, kind, name);
@@ -157,7 +157,7 @@ resp_subscriptions_watch(RespClient *k)
 			const Subscription *s = key_table_at(&k->subscriptions->of[kind], i);
 
 			if (s->from != 0)
-				KV_TRY(watch(k, kind, s->name, s->from));
+				KV_TRY(watch_subscription(k, kind, s->name, s->from));
 		}
 	return ST_OK;
 }
@@ -181,7 +181,7 @@ join_log(RespClient *k, SubscriptionKind kind, Subscription *s, uint64_t from)
 	Status st;
 
 	KV_TRY(resp_channels_join(kind, s->name, &s->member));
-	st = watch(k, kind, s->name, from);
+	st = watch_subscription(k, kind, s->name, from);
 	if (st != ST_OK) {
 		resp_channels_leave(s->member);
 		s->member = 0;
@@ -310,7 +310,7 @@ put_message(RespClient *k, const char *word, const Slice *pattern, Slice channel
 
 /* A KeyspaceEmit that appends a message for each of the client's subscriptions that matches the channel. */
 static Status
-deliver(void *arg, Slice channel, Slice message)
+deliver_message(void *arg, Slice channel, Slice message)
 {
 	const Delivery *d = arg;
 	const KeyTable *of = d->client->subscriptions->of;
@@ -337,9 +337,9 @@ resp_subscriptions_event(RespClient *k, const Event *e)
 	if (permissions_name(e->key, PERM_READ, "this") != ST_OK)
 		return ST_OK;
 	if (e->space == CHANNEL_PLAIN)
-		return deliver(&d, e->key, e->entry.value);
+		return deliver_message(&d, e->key, e->entry.value);
 	if (e->space != CHANNEL_SHARD)
-		return resp_keyspace_notify(e, resp_feed_classes(k), &all->channel, deliver, &d);
+		return resp_keyspace_notify(e, resp_feed_classes(k), &all->channel, deliver_message, &d);
 	if (is_for(key_table_find(&all->of[TO_SHARD_CHANNEL], e->key), &d))
 		return put_message(k, "smessage", NULL, e->key, e->entry.value);
 	return ST_OK;
@@ -362,7 +362,7 @@ resp_subscriptions_put_remote(RespClient *k)
 static Status
 deliver_sentinel(void *arg, const char *channel, const char *message)
 {
-	return deliver(&(Delivery){ .client = arg }, slice_str(channel), slice_str(message));
+	return deliver_message(&(Delivery){ .client = arg }, slice_str(channel), slice_str(message));
 }
 
 static Status

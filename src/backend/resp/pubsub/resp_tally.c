@@ -57,7 +57,7 @@ typedef struct Tally {
 static Link tallies = { &tallies, &tallies };
 
 static void
-note_change(Tally *t, SubscriptionKind kind, Slice name)
+record_change(Tally *t, SubscriptionKind kind, Slice name)
 {
 	t->lost = t->lost || key_table_entry(&t->changed[kind], name) == NULL;
 }
@@ -71,7 +71,7 @@ count_changes(const Tally *t)
 /* ---- the agent */
 
 static void
-release(Link *shares)
+release_shares(Link *shares)
 {
 	while (!link_is_alone(shares)) {
 		agent_wake(OWNER_OF(shares->next, TallyShare, waits)->client);
@@ -88,8 +88,8 @@ give_up(Tally *t)
 	for (int kind = 0; kind < SUBSCRIPTION_KINDS; kind++)
 		key_table_free(&t->changed[kind]);
 	t->lost = true;
-	release(&t->asked);
-	release(&t->waiting);
+	release_shares(&t->asked);
+	release_shares(&t->waiting);
 }
 
 static void
@@ -99,7 +99,7 @@ change_all(Tally *t)
 	t->serial = 0;
 	for (SubscriptionKind kind = 0; kind < SUBSCRIPTION_KINDS; kind++)
 		for (size_t i = 0; i < t->counts[kind].n; i++)
-			note_change(t, kind, ((const Count *) key_table_at(&t->counts[kind], i))->name);
+			record_change(t, kind, ((const Count *) key_table_at(&t->counts[kind], i))->name);
 }
 
 static Status
@@ -167,7 +167,7 @@ take_answer(Tally *t, Slice answer)
 		s->refused |= full;
 	}
 	if (t->is_last)
-		release(&t->asked);
+		release_shares(&t->asked);
 	return ST_OK;
 }
 
@@ -217,7 +217,7 @@ free_tally(Tally *t)
 
 /* Runs the tally's agent. A new leader and a reload both bring a new link, so they cause a request at once. */
 static void
-run(Client *agent, void *tally)
+run_tally_agent(Client *agent, void *tally)
 {
 	Tally *t = tally;
 
@@ -255,7 +255,7 @@ find_tally(void)
 		if (is_of_my_login(OWNER_OF(at, Tally, all)))
 			return OWNER_OF(at, Tally, all);
 	t = calloc(1, sizeof *t);
-	if (t == NULL || (t->agent = agent_new(run, t)) == NULL) {
+	if (t == NULL || (t->agent = agent_new(run_tally_agent, t)) == NULL) {
 		free(t);
 		return NULL;
 	}
@@ -305,7 +305,7 @@ tally_add(TallyShare *s, SubscriptionKind kind, Slice name)
 	if (count == NULL)
 		return ST_OUT_OF_MEMORY;
 	count->subscribers++;
-	note_change(s->tally, kind, name);
+	record_change(s->tally, kind, name);
 	agent_wake(s->tally->agent);
 	return ST_OK;
 }
@@ -317,7 +317,7 @@ tally_subtract(TallyShare *s, SubscriptionKind kind, Slice name)
 
 	if (--count->subscribers == 0)
 		key_table_remove(&s->tally->counts[kind], count);
-	note_change(s->tally, kind, name);
+	record_change(s->tally, kind, name);
 	agent_wake(s->tally->agent);
 }
 

@@ -174,7 +174,7 @@ make_entry(struct RespTracking *t, uint8_t space, Slice key)
 }
 
 static void
-note_change(struct RespTracking *t, Slice entry)
+record_change(struct RespTracking *t, Slice entry)
 {
 	if (!t->all_changed && key_table_entry(&t->changed, entry) == NULL)
 		t->all_changed = true;
@@ -216,7 +216,7 @@ track_key(RespClient *k, int database, Slice key)
 		return;
 	/* Another shard's events may not come here, and a refused read must not reveal when its key changes. */
 	if (!may_read(key) || (!remote_covers(&t->remote) && is_elsewhere(key, database)))
-		note_change(t, entry);
+		record_change(t, entry);
 	else if (!t->o.bcast && !watch_key(k, entry))
 		t->all_changed = true;
 }
@@ -274,7 +274,7 @@ resp_tracking_admit(RespClient *k, const RespRequest *r)
 }
 
 static void
-note_write(RespClient *k, const RespCommand *c)
+record_write(RespClient *k, const RespCommand *c)
 {
 	if ((c->flags & (RESP_EXECUTES | RESP_WRITE | RESP_ATOMIC)) != 0)
 		k->tracking->wrote_at_leader |= route_to_leader(&k->router, false);
@@ -286,7 +286,7 @@ resp_tracking_before_block(RespClient *k, const RespRequest *r)
 	if (k->tracking == NULL)
 		return ST_OK;
 	KV_TRY(resp_tracking_learn_writes(k));
-	note_write(k, r->command);
+	record_write(k, r->command);
 	return ST_OK;
 }
 
@@ -298,7 +298,7 @@ resp_tracking_request(RespClient *k, const RespRequest *r)
 	if (resp_queueing(k) && !exec)
 		return ST_OK;
 	if ((r->command->flags & RESP_BLOCKS) == 0)
-		note_write(k, r->command);
+		record_write(k, r->command);
 	/* A read waits for earlier writes anyway. If they are committed first, the watch need not report them. */
 	if ((exec || is_tracked(r->command)) && op_writes_wait(&k->client))
 		KV_TRY(resp_commit(k));
@@ -427,7 +427,7 @@ resp_tracking_event(RespClient *k, const Event *e)
 		return;
 	entry = make_entry(t, e->space, e->key);
 	if (!t->all_changed && (prefix_of(t, e->key) < t->prefixes.n || key_table_find(&t->keys, entry) != NULL))
-		note_change(t, entry);
+		record_change(t, entry);
 }
 
 void
@@ -477,7 +477,7 @@ redirect_invalidation(RespClient *k, const Slice *keys, size_t n)
 }
 
 static Status
-invalidate(RespClient *k, const Slice *keys, size_t n)
+invalidate_keys(RespClient *k, const Slice *keys, size_t n)
 {
 	if (k->tracking->o.redirect != 0)
 		return redirect_invalidation(k, keys, n);
@@ -500,7 +500,7 @@ invalidate_all(RespClient *k)
 	for (size_t i = 0; i < t->keys.n; i++)
 		KV_TRY(unwatch_key(k, slice_at(&t->keys, i)));
 	key_table_free(&t->keys);
-	return invalidate(k, NULL, 0);
+	return invalidate_keys(k, NULL, 0);
 }
 
 /* Sends one invalidation for each prefix of BCAST. Sorting brings the keys of each prefix together. */
@@ -513,7 +513,7 @@ invalidate_by_prefix(RespClient *k, Slice *name, size_t n)
 
 		while (to < n && prefix_of(k->tracking, name[to]) == prefix)
 			to++;
-		KV_TRY(invalidate(k, name + from, to - from));
+		KV_TRY(invalidate_keys(k, name + from, to - from));
 	}
 	return ST_OK;
 }
@@ -536,7 +536,7 @@ invalidate_changed(RespClient *k, SliceArray *names)
 			key_table_remove(&t->keys, watched);
 		}
 		if (may_read(name))
-			KV_TRY(t->o.bcast ? buf_append(&names->buf, &name, sizeof name) : invalidate(k, &name, 1));
+			KV_TRY(t->o.bcast ? buf_append(&names->buf, &name, sizeof name) : invalidate_keys(k, &name, 1));
 	}
 	return names->buf.len > 0 ? invalidate_by_prefix(k, names->items, ARRAY_COUNT(*names)) : ST_OK;
 }

@@ -49,7 +49,7 @@ get_mine(RespClient *k, const Locks *l, int i, Entry *e)
 }
 
 static Status
-release(RespClient *k, const Locks *l)
+release_locks(RespClient *k, const Locks *l)
 {
 	int released = 0;
 	Entry e;
@@ -68,7 +68,7 @@ release(RespClient *k, const Locks *l)
 
 /* Computes the deadline that lies l->arg[1] after `from`, in ms since 1970. */
 static Status
-deadline(const Locks *l, bool seconds, int64_t from, uint64_t *expire_ms)
+compute_deadline(const Locks *l, bool seconds, int64_t from, uint64_t *expire_ms)
 {
 	RespTimeUnit unit = { .seconds = seconds };
 	RespExpireOptions o;
@@ -83,7 +83,7 @@ deadline(const Locks *l, bool seconds, int64_t from, uint64_t *expire_ms)
  * deadline.
  */
 static Status
-keep(RespClient *k, const Locks *l, bool seconds, bool longer)
+set_lock_deadlines(RespClient *k, const Locks *l, bool seconds, bool longer)
 {
 	int64_t from = resp_now(k);
 	uint64_t expire_ms;
@@ -97,7 +97,7 @@ keep(RespClient *k, const Locks *l, bool seconds, bool longer)
 		KV_TRY(st);
 		from = longer ? (int64_t) e.expire_ms : from;
 	}
-	st = deadline(l, seconds, from, &expire_ms);
+	st = compute_deadline(l, seconds, from, &expire_ms);
 	if (st != ST_OK)
 		return resp_refuse(k, st);
 	for (int i = 0; i < l->n; i++)
@@ -108,25 +108,25 @@ keep(RespClient *k, const Locks *l, bool seconds, bool longer)
 static Status
 keep_ms(RespClient *k, const Locks *l)
 {
-	return keep(k, l, false, false);
+	return set_lock_deadlines(k, l, false, false);
 }
 
 static Status
 keep_s(RespClient *k, const Locks *l)
 {
-	return keep(k, l, true, false);
+	return set_lock_deadlines(k, l, true, false);
 }
 
 /* Extends the locks for redis-py. If arg[2] is "0", the time is added to the present deadline. */
 static Status
-extend(RespClient *k, const Locks *l)
+extend_locks(RespClient *k, const Locks *l)
 {
-	return keep(k, l, false, resp_is_word(l->arg[2], "0"));
+	return set_lock_deadlines(k, l, false, resp_is_word(l->arg[2], "0"));
 }
 
 /* Takes all locks, or none if one is taken. */
 static Status
-acquire(RespClient *k, const Locks *l)
+acquire_locks(RespClient *k, const Locks *l)
 {
 	uint64_t expire_ms;
 	Status st;
@@ -139,7 +139,7 @@ acquire(RespClient *k, const Locks *l)
 		if (st != ST_NOT_FOUND)
 			return st;
 	}
-	st = deadline(l, false, resp_now(k), &expire_ms);
+	st = compute_deadline(l, false, resp_now(k), &expire_ms);
 	if (st != ST_OK)
 		return resp_refuse(k, st);
 	for (int i = 0; i < l->n; i++)
@@ -150,7 +150,7 @@ acquire(RespClient *k, const Locks *l)
 /* ---- counters. The answer is the new number ---- */
 
 static Status
-increment(RespClient *k, const Locks *l)
+increment_counter(RespClient *k, const Locks *l)
 {
 	Slice words[] = { slice_str("incrby"), l->key[0], l->arg[0] };
 	const RespCommand *incrby = resp_find(words[0]);
@@ -166,7 +166,7 @@ increment_existing(RespClient *k, const Locks *l)
 
 	KV_TRY(resp_check_key_size(l->key[0]));
 	KV_TRY(txn_exists(k->txn, resp_internal(k, l->key[0]), &exists));
-	return exists ? increment(k, l) : resp_null(k);
+	return exists ? increment_counter(k, l) : resp_null(k);
 }
 
 #define INCREMENT "returnredis.call('incrby',keys[1],argv[1])"
@@ -174,20 +174,20 @@ increment_existing(RespClient *k, const Locks *l)
 #define ELSE_NOT ")elsereturn0end"
 
 static const Builtin scripts[] = {
-	/* These are the scripts of redis-py's Lock.release(), reacquire() and extend(). */
-	{ "c3f8721cbb97f72bc19e972846bd7aaf91901658", NULL, 1, release },
+	/* These are the scripts of redis-py's Lock.release(), reacquire() and extend_locks(). */
+	{ "c3f8721cbb97f72bc19e972846bd7aaf91901658", NULL, 1, release_locks },
 	{ "1cac51482acf5858da00f6d685d68f886cd6b6b2", NULL, 2, keep_ms },
-	{ "a4e8783852e6b949f9ef3a97212805108459a890", NULL, 3, extend },
+	{ "a4e8783852e6b949f9ef3a97212805108459a890", NULL, 3, extend_locks },
 	/* These are the scripts of npm's redlock 4. */
-	{ "e5a322e2634ef59a516e8ea150cb085afafee684", NULL, 2, acquire },
-	{ "0f0f23b9048b36752b5be114f357ba083449f908", NULL, 1, release },
+	{ "e5a322e2634ef59a516e8ea150cb085afafee684", NULL, 2, acquire_locks },
+	{ "0f0f23b9048b36752b5be114f357ba083449f908", NULL, 1, release_locks },
 	{ "ce46f80993d5dac20dd066eb301a4e37994bdbed", NULL, 2, keep_ms },
 	/* These are the scripts of npm's redlock 5. */
-	{ "96da70f7716f27d278a5218544df37fd8b0a5e4c", NULL, 2, acquire },
-	{ "e4612211c9f8f51c257e26e056b0a654b3187242", NULL, 1, release },
+	{ "96da70f7716f27d278a5218544df37fd8b0a5e4c", NULL, 2, acquire_locks },
+	{ "e4612211c9f8f51c257e26e056b0a654b3187242", NULL, 1, release_locks },
 	{ "aed6f382e410db8ba7926d4e5e9aab410bf2a78a", NULL, 2, keep_ms },
 	/* These are the scripts of other clients, which differ in spaces and quotes. */
-	{ "68861aa8724846c4d49fb1b44ff4aa7d57e0fe5c", IF_MINE "'del',keys[1]" ELSE_NOT, 1, release },
+	{ "68861aa8724846c4d49fb1b44ff4aa7d57e0fe5c", IF_MINE "'del',keys[1]" ELSE_NOT, 1, release_locks },
 	{ "9a986bcc6034fd4f6b064f07ab6b02d8bd2631e2", IF_MINE "'pexpire',keys[1],argv[2]" ELSE_NOT, 2, keep_ms },
 	{ "9d14560700a7bb3af67165b582245aab2b4f080e", IF_MINE "'expire',keys[1],argv[2]" ELSE_NOT, 2, keep_s },
 	/*
@@ -196,11 +196,11 @@ static const Builtin scripts[] = {
 	{ "f4a7da3e5d8ea3b46642af08427151cae0190400",
 	  "localexists=redis.call('exists',keys[1])if(exists==1)then" INCREMENT "elsereturnfalseend", 1,
 	  increment_existing },
-	{ "4d15273b16b10c15e1d9202cbe93c959ab7d250b", INCREMENT, 1, increment },
+	{ "4d15273b16b10c15e1d9202cbe93c959ab7d250b", INCREMENT, 1, increment_counter },
 };
 
 static bool
-says(const Builtin *s, Slice text)
+has_text(const Builtin *s, Slice text)
 {
 	const char *want = s->text;
 
@@ -240,7 +240,7 @@ resp_builtin_spelled(Slice text)
 	for (size_t i = 0; i < SCRIPTS; i++) {
 		ScriptDigest d;
 
-		if (!says(&scripts[i], text))
+		if (!has_text(&scripts[i], text))
 			continue;
 		d = script_digest(text);
 		resp_digests_put(d.bytes, i);

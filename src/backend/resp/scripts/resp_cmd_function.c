@@ -211,7 +211,7 @@ add_library(RespClient *k, Work *w, Slice text, bool replace)
 }
 
 static Status
-save(RespClient *k, const RespRequest *r, const Work *w)
+save_catalog(RespClient *k, const RespRequest *r, const Work *w)
 {
 	KV_TRY(catalog_put(k, slice_buf(&w->rows)));
 	return resp_script_share(k, r);
@@ -230,7 +230,7 @@ load_library(RespClient *k, const RespRequest *r, Work *w)
 	KV_TRY(script_store_is_open());
 	KV_TRY(add_library(k, w, text, r->n > 3));
 	KV_TRY(library_put(k, w->next.library, text));
-	KV_TRY(save(k, r, w));
+	KV_TRY(save_catalog(k, r, w));
 	return resp_bulk(k, w->next.library);
 }
 
@@ -249,7 +249,7 @@ delete_library(RespClient *k, const RespRequest *r, Work *w)
 	else if (!resp_has_other_shards())
 		return resp_error(k, "ERR Library not found");
 	remove_library(&w->rows, r->arg[2]);
-	KV_TRY(save(k, r, w));
+	KV_TRY(save_catalog(k, r, w));
 	return resp_ok(k);
 }
 
@@ -276,7 +276,7 @@ flush_libraries(RespClient *k, const RespRequest *r, Work *w)
 	KV_TRY(may_change(r));
 	KV_TRY(delete_all(k, slice_buf(&w->rows)));
 	buf_clear(&w->rows);
-	KV_TRY(save(k, r, w));
+	KV_TRY(save_catalog(k, r, w));
 	return resp_ok(k);
 }
 
@@ -357,7 +357,7 @@ restore_libraries(RespClient *k, const RespRequest *r, Work *w)
 		KV_TRY(delete_all(k, slice_buf(&w->payload)));
 	}
 	KV_TRY(pass_over(k, body, w, PASS_STORE));
-	KV_TRY(save(k, r, w));
+	KV_TRY(save_catalog(k, r, w));
 	return resp_ok(k);
 }
 

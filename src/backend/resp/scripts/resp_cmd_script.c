@@ -152,7 +152,7 @@ run_stored(RespClient *k, ScriptCall *call, bool read_only)
 }
 
 static Status
-eval(RespClient *k, const RespRequest *r)
+run_eval(RespClient *k, const RespRequest *r)
 {
 	bool read_only = (r->command->flags & RESP_READ) != 0;
 	ScriptCall call = { 0 };
@@ -176,7 +176,7 @@ eval(RespClient *k, const RespRequest *r)
 static Status
 cmd_eval(RespClient *k, const RespRequest *r)
 {
-	return resp_atomic_everywhere(k, r, eval);
+	return resp_atomic_everywhere(k, r, run_eval);
 }
 
 /* ---- SCRIPT */

@@ -70,7 +70,7 @@ is_due(_Atomic uint64_t *due_ns, uint64_t interval_ns)
 }
 
 static Status
-measure(Snapshot *s)
+measure_scripts(Snapshot *s)
 {
 	ScriptTexts texts;
 
@@ -108,7 +108,7 @@ script_room_take(Snapshot *s, size_t bytes, bool for_good)
 {
 	bytes += TEXT_OVERHEAD;
 	if (is_due(&room->measure_ns, MEASURED_NS))
-		KV_TRY(measure(s));
+		KV_TRY(measure_scripts(s));
 	if (room->used >= (uint64_t) config.script_store_size)
 		KV_TRY(take_reserve(bytes, for_good));
 	room->used += bytes;

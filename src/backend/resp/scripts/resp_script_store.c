@@ -38,7 +38,7 @@ key_of(StoreKey *key, uint8_t tag, const void *name, size_t len)
 
 /* Makes the transaction's next write cause no keyspace notification. */
 static Txn *
-silently(Txn *t)
+without_notification(Txn *t)
 {
 	return txn_with_cause(t, CAUSE_SILENT);
 }
@@ -67,7 +67,7 @@ script_store_use(RespClient *k, const ScriptDigest *d, Buf *text)
 		KV_TRY(buf_set(text, e.value));
 	if (e.expire_ms == 0 || e.expire_ms + DAY_MS > until_ms || script_store_is_open() != ST_OK)
 		return ST_OK;
-	KV_TRY(txn_touch(silently(k->txn), key, until_ms));
+	KV_TRY(txn_touch(without_notification(k->txn), key, until_ms));
 	return txn_set_aside(k->txn, key);
 }
 
@@ -93,7 +93,7 @@ script_store_put(RespClient *k, const ScriptDigest *d, Slice text, bool for_good
 		return st;
 	if (st == ST_NOT_FOUND)
 		KV_TRY(script_room_take(&k->client.snapshot, text.len, for_good));
-	KV_TRY(txn_put(silently(k->txn), key, text, for_good ? 0 : txn_now(k->txn) + EVAL_KEEP_MS));
+	KV_TRY(txn_put(without_notification(k->txn), key, text, for_good ? 0 : txn_now(k->txn) + EVAL_KEEP_MS));
 	return for_good ? ST_OK : txn_set_aside(k->txn, key);
 }
 
@@ -113,7 +113,7 @@ delete_some(Txn *t, Buf *from, int *left)
 							 false, false, &scan));
 	kvstore_scan_keys_only(scan);
 	while (*left > 0 && st == ST_OK && (st = kvstore_scan_next(scan, &e)) == ST_OK) {
-		st = txn_delete(silently(t), e.key);
+		st = txn_delete(without_notification(t), e.key);
 		--*left;
 	}
 	if (st == ST_BUSY && kvstore_scan_last(scan).len > 0 &&
@@ -159,7 +159,7 @@ library_put(RespClient *k, Slice name, Slice text)
 {
 	StoreKey memory;
 
-	return txn_put(silently(k->txn), key_of(&memory, TAG_LIBRARY, name.data, name.len), text, 0);
+	return txn_put(without_notification(k->txn), key_of(&memory, TAG_LIBRARY, name.data, name.len), text, 0);
 }
 
 Status
@@ -167,7 +167,7 @@ library_delete(RespClient *k, Slice name)
 {
 	StoreKey memory;
 
-	return txn_delete(silently(k->txn), key_of(&memory, TAG_LIBRARY, name.data, name.len));
+	return txn_delete(without_notification(k->txn), key_of(&memory, TAG_LIBRARY, name.data, name.len));
 }
 
 Status

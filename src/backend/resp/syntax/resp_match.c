@@ -43,7 +43,7 @@ in_class(const uint8_t **at, const uint8_t *end, uint8_t c)
  * Returns true if the pattern's element at *at, which is not a star, matches the byte c. Moves *at after the element.
  */
 static bool
-takes(const uint8_t **at, const uint8_t *end, uint8_t c)
+element_matches(const uint8_t **at, const uint8_t *end, uint8_t c)
 {
 	uint8_t first = *(*at)++;
 
@@ -84,7 +84,7 @@ finish_match(Slice pattern, Slice text, Progress *so_far, int64_t *steps, bool *
 
 	while (at < text.len && *steps >= 0) {
 		const uint8_t *element = p;
-		bool star = p < end && *p == '*', taken = p < end && !star && takes(&p, end, text.data[at]);
+		bool star = p < end && *p == '*', taken = p < end && !star && element_matches(&p, end, text.data[at]);
 
 		*steps -= 1 + (p - element);
 		if (star) {

@@ -15,7 +15,7 @@
 #include "resp_word.h"
 
 static Status
-syntax(void)
+syntax_error(void)
 {
 	return status_fail(ST_BAD_REQUEST, "syntax error");
 }
@@ -122,7 +122,7 @@ resp_set_options(bool getex, const Slice *arg, int n, RespSetOptions *o)
 		if (option == NULL) {
 			if (getex || (flags & (RESP_NX | RESP_XX | RESP_IF)) != 0 || i + 1 == n ||
 				!resp_comparison(arg[i], arg[i + 1], &o->comparison))
-				return syntax();
+				return syntax_error();
 			flags |= RESP_IF;
 			i++;
 			continue;
@@ -131,7 +131,7 @@ resp_set_options(bool getex, const Slice *arg, int n, RespSetOptions *o)
 		if ((option->flag & TIMES) == 0)
 			continue;
 		if (++i == n)
-			return syntax();
+			return syntax_error();
 		o->when = arg[i];
 		o->unit = option->unit;
 	}
@@ -211,7 +211,7 @@ resp_scan_options(const Slice *arg, int n, const char *own, RespScanOptions *o)
 		if (i == n)
 			break;
 		if (i + 1 == n)
-			return syntax();
+			return syntax_error();
 		if (resp_is_word(arg[i], "match")) {
 			o->pattern = arg[i + 1];
 		} else if (of_keys && resp_is_word(arg[i], "type")) {
@@ -220,7 +220,7 @@ resp_scan_options(const Slice *arg, int n, const char *own, RespScanOptions *o)
 		} else if (resp_is_word(arg[i], "count") && !integer_parse(arg[i + 1], &o->count)) {
 			return status_fail(ST_BAD_REQUEST, "value is not an integer or out of range");
 		} else if (!resp_is_word(arg[i], "count") || o->count < 1) {
-			return syntax();
+			return syntax_error();
 		} else {
 			o->has_count = true;
 		}

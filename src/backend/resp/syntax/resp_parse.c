@@ -23,7 +23,7 @@ begin_request(RespParser *p)
 
 /* Marks the request as refused. The rest of it is discarded as it arrives. */
 static void
-refuse(RespParser *p, Status why)
+refuse_request(RespParser *p, Status why)
 {
 	p->refused = why;
 	buf_clear(&p->args.buf);
@@ -31,7 +31,7 @@ refuse(RespParser *p, Status why)
 
 /* Adjusts the arguments found so far, after the input has moved to `start`. */
 static void
-follow(RespParser *p, const uint8_t *start)
+rebase_arguments(RespParser *p, const uint8_t *start)
 {
 	Slice *arg = p->args.items;
 
@@ -41,13 +41,13 @@ follow(RespParser *p, const uint8_t *start)
 
 /* Adds an argument. If memory is short, refuses the request and returns false. */
 static bool
-add(RespParser *p, const uint8_t *data, size_t len)
+add_argument(RespParser *p, const uint8_t *data, size_t len)
 {
 	Slice s = slice_of(data, len);
 
 	if (buf_append(&p->args.buf, &s, sizeof s) == ST_OK)
 		return true;
-	refuse(p, ST_OUT_OF_MEMORY);
+	refuse_request(p, ST_OUT_OF_MEMORY);
 	return false;
 }
 
@@ -136,7 +136,7 @@ parse_words(RespParser *p, Slice in, size_t *used)
 	*used = len + 1;
 	buf_clear(&p->copies);
 	if (buf_reserve(&p->copies, len + (len / 2 + 1) * room) != ST_OK) {
-		refuse(p, ST_OUT_OF_MEMORY);
+		refuse_request(p, ST_OUT_OF_MEMORY);
 		return RESP_REFUSED;
 	}
 	for (size_t at = 0;;) {
@@ -149,7 +149,7 @@ parse_words(RespParser *p, Slice in, size_t *used)
 			(void) status_fail(ST_PROTOCOL, "unbalanced quotes in request");
 			return RESP_BROKEN;
 		}
-		if (!add(p, p->copies.data + from, p->copies.len - from))
+		if (!add_argument(p, p->copies.data + from, p->copies.len - from))
 			return RESP_REFUSED;
 	}
 	return p->args.buf.len > 0 ? RESP_REQUEST : RESP_NOTHING;
@@ -217,9 +217,9 @@ check_request_size(RespParser *p, int64_t len)
 	if (resp_refusing(p))
 		return;
 	if ((uint64_t) len > p->max_value)
-		refuse(p, ST_VALUE_TOO_LARGE);
+		refuse_request(p, ST_VALUE_TOO_LARGE);
 	else if (p->at + (size_t) len > p->max_request)
-		refuse(p, ST_BATCH_TOO_LARGE);
+		refuse_request(p, ST_BATCH_TOO_LARGE);
 }
 
 static RespFound
@@ -259,7 +259,7 @@ take_string(RespParser *p, Slice in)
 		return false;
 	}
 	if (!resp_refusing(p))
-		(void) add(p, in.data + p->at, (size_t) p->bulk - 2);
+		(void) add_argument(p, in.data + p->at, (size_t) p->bulk - 2);
 	p->at += (size_t) p->bulk;
 	p->bulk = 0;
 	p->missing--;
@@ -311,7 +311,7 @@ set_apart(RespParser *p)
 		bytes += p->room + arg[i].len;
 	buf_clear(&p->copies);
 	if (buf_reserve(&p->copies, bytes) != ST_OK) {
-		refuse(p, ST_OUT_OF_MEMORY);
+		refuse_request(p, ST_OUT_OF_MEMORY);
 		return RESP_REFUSED;
 	}
 	for (size_t i = 0; i < n; i++) {
@@ -335,7 +335,7 @@ resp_parse(RespParser *p, Slice in, size_t *used)
 	if (fresh)
 		begin_request(p);
 	else if (p->start != (uintptr_t) in.data)
-		follow(p, in.data);
+		rebase_arguments(p, in.data);
 	p->start = (uintptr_t) in.data;
 	if (in.len == 0)
 		return RESP_MORE;

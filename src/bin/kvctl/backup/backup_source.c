@@ -119,7 +119,7 @@ address_in(const kv_info *info, char *out)
 }
 
 static void
-note_leader(kv_client *client, SourceState *s)
+remember_leader(kv_client *client, SourceState *s)
 {
 	kv_info info;
 
@@ -152,7 +152,7 @@ ask_as_user(kv_client *client, Slice question, SourceState *s)
 	if (code == KV_OK)
 		code = take_position(slice_of(answer.data, answer.len), s);
 	kv_value_free(&answer);
-	note_leader(client, s);
+	remember_leader(client, s);
 	return code;
 }
 

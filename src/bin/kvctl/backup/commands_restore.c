@@ -255,7 +255,7 @@ copy_databases(Restoring *r, kv_client *from)
 
 /* A ChecklistReport for the temporary server of a backup. It warns if a recovery had emptied a range there. */
 static void
-note_gap(void *arg, const ChecklistFinding *f)
+warn_of_gap(void *arg, const ChecklistFinding *f)
 {
 	Restoring *r = arg;
 	char text[sizeof f->text + 64];
@@ -275,7 +275,7 @@ copy_from(Restoring *r, const char *dir)
 	kv_client *from = scratch_start(r->ctl, dir, &pid);
 
 	if (from != NULL) {
-		code = r->alone ? (int) doctor_ask_findings(from, note_gap, r) : KV_OK;
+		code = r->alone ? (int) doctor_ask_findings(from, warn_of_gap, r) : KV_OK;
 		if (code == KV_OK)
 			code = copy_databases(r, from);
 		if (code == KV_BAD_REQUEST && r->pieces.if_absent &&

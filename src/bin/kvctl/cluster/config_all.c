@@ -87,7 +87,7 @@ node_lacks_setting(const Round *r, Status st)
 }
 
 static void
-note_missed(Round *r, const char *node, Status st)
+record_missed_node(Round *r, const char *node, Status st)
 {
 	char text[MEMBER_NAME_TEXT + STATUS_DETAIL_MAX + 16];
 	bool is_older = node_lacks_setting(r, st);
@@ -121,7 +121,7 @@ ask_node(void *arg, const char *name, kv_client *node, Status st)
 	if (st == ST_OK)
 		put_row(r, name, &text);
 	else
-		note_missed(r, name, st);
+		record_missed_node(r, name, st);
 	kv_value_free(&text);
 }
 

@@ -81,7 +81,7 @@ doctor_ask_findings(kv_client *node, ChecklistReport report, void *arg)
  * that.
  */
 static void
-note_trouble(void *has_trouble, const ChecklistFinding *f)
+detect_trouble(void *has_trouble, const ChecklistFinding *f)
 {
 	*(bool *) has_trouble |= !f->of_cluster && strstr(f->text, CHECKLIST_SILENT) == NULL;
 }
@@ -92,7 +92,7 @@ doctor_await_recovery(Doctor *d, kv_client *node)
 	while (!d->misses_shard && !ctl_interrupted && (d->settled_ms == 0 || clock_mono_ms() < d->settled_ms)) {
 		bool has_trouble = false;
 
-		KV_TRY(doctor_ask_findings(node, note_trouble, &has_trouble));
+		KV_TRY(doctor_ask_findings(node, detect_trouble, &has_trouble));
 		if (!has_trouble)
 			break;
 		if (d->settled_ms == 0)

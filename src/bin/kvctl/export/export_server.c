@@ -152,7 +152,7 @@ server_settle(Export *e)
  * the real answer is a part of the answer to EXEC.
  */
 static Status
-note_queued(Export *e, Slice key)
+record_queued_key(Export *e, Slice key)
 {
 	e->n_queued += e->in_transaction;
 	return e->in_transaction ? item_put_string(&e->queued, key) : ST_OK;
@@ -160,26 +160,26 @@ note_queued(Export *e, Slice key)
 
 /* Records that an answer is due. Call it after adding each command. `key` is empty if the command has none. */
 static Status
-note_command(Export *e, Slice key)
+record_answer_due(Export *e, Slice key)
 {
-	KV_TRY(note_queued(e, key));
+	KV_TRY(record_queued_key(e, key));
 	KV_TRY(buf_append(&e->unanswered, &(uint8_t){ e->unfinished.len > 0 }, 1));
 	return item_put_string(&e->unanswered, key);
 }
 
 static Status
-note_write(Export *e, Slice key)
+record_write(Export *e, Slice key)
 {
 	e->has_sent |= key.len > 0;
 	e->writes++;
-	return note_command(e, key);
+	return record_answer_due(e, key);
 }
 
 /* Records that the answer to a write is due, and sends the buffered commands once they are large enough. */
 static Status
 expect_answer(Export *e, Slice key)
 {
-	KV_TRY(note_write(e, key));
+	KV_TRY(record_write(e, key));
 	return e->server.out.len >= (e->in_transaction ? QUEUE_BYTES : SEND_BYTES) ? server_settle(e) : ST_OK;
 }
 
@@ -301,7 +301,7 @@ select_database(Export *e, int database)
 	e->selected = database;
 	KV_TRY(source_say(&e->server, "SELECT %d", database));
 	if (e->in_transaction)
-		return note_command(e, slice_of(NULL, 0));
+		return record_answer_due(e, slice_of(NULL, 0));
 	st = take_answer(e, slice_of(NULL, 0));
 	return st == ST_OK ? ST_OK : status_prefix(st, "database %d", database);
 }
@@ -342,7 +342,7 @@ try_deadlines(Export *e)
 
 	KV_TRY(server_settle(e));
 	KV_TRY(redis_put_command(&e->server.out, word, 6));
-	KV_TRY(note_queued(e, e->key.name));
+	KV_TRY(record_queued_key(e, e->key.name));
 	st = server_expect(&e->server, &v, NULL);
 	e->takes_deadlines = st == ST_OK;
 	e->sent_writes = ++e->writes;
@@ -395,7 +395,7 @@ add_elements(Export *e)
 	e->n_words = 0;
 	if (e->key.expire_ms == 0)
 		return expect_answer(e, e->key.name);
-	KV_TRY(note_write(e, e->key.name));
+	KV_TRY(record_write(e, e->key.name));
 	return expire_key(e);
 }
 
@@ -553,9 +553,9 @@ server_begin(Export *e, int database, Slice watched)
 
 	KV_TRY(select_database(e, database));
 	KV_TRY(redis_put_command(&e->server.out, word, 2));
-	KV_TRY(note_command(e, watched));
+	KV_TRY(record_answer_due(e, watched));
 	KV_TRY(source_say(&e->server, "MULTI"));
-	KV_TRY(note_command(e, slice_of(NULL, 0)));
+	KV_TRY(record_answer_due(e, slice_of(NULL, 0)));
 	/* After a refusal of MULTI, Redis would run the next commands at once. */
 	KV_TRY(server_settle(e));
 	e->in_transaction = true;

@@ -45,7 +45,7 @@ changes_exist(const Changes *c)
  * absent.
  */
 static Status
-note_range(Changes *c, Slice start, Slice end)
+record_deleted_range(Changes *c, Slice start, Slice end)
 {
 	size_t before = c->ranges.n;
 	DeletedRange *r = key_table_entry(&c->ranges, start);
@@ -66,14 +66,14 @@ note_range(Changes *c, Slice start, Slice end)
 }
 
 static Status
-note_event(Follow *f, const kv_raw_event *raw)
+record_event(Follow *f, const kv_raw_event *raw)
 {
 	const kv_event *e = &raw->event;
 	Changes *c = &f->changes[raw->database];
 	ChangedKey *key;
 
 	if (e->kind == KV_EVENT_DELETE_RANGE && (e->key.len > 0 || e->end.len > 0))
-		return note_range(c, slice_kv(e->key), slice_kv(e->end));
+		return record_deleted_range(c, slice_kv(e->key), slice_kv(e->end));
 	if (e->kind == KV_EVENT_DELETE_RANGE) {
 		forget(c);
 		c->is_flushed = true;
@@ -116,7 +116,7 @@ refuse_shards(void)
 }
 
 static Status
-note_position(Follow *f)
+record_position(Follow *f)
 {
 	const char *cursor = kv_watch_cursor(f->watch);
 
@@ -164,7 +164,7 @@ typedef struct Seam {
  * nothing from the new connection yet.
  */
 static Status
-note_seam(Follow *f)
+record_seam(Follow *f)
 {
 	const Seam seam = { f->last, max_u64(f->position, f->last.revision + 1) };
 	const uint64_t before = f->watch_requests;
@@ -185,8 +185,8 @@ open_watch(Follow *f)
 	KV_TRY(changes_present(f, &present));
 	KV_TRY(open_at(f, f->position, &f->watch));
 	f->watch_requests = 0;
-	KV_TRY(note_seam(f));
-	return note_position(f);
+	KV_TRY(record_seam(f));
+	return record_position(f);
 }
 
 static Status
@@ -280,15 +280,15 @@ changes_listen(Follow *f)
 		KV_TRY(open_watch(f));
 	do {
 		st = (Status) kv_watch_next(f->watch, 0, &change);
-		KV_TRY(note_seam(f));
+		KV_TRY(record_seam(f));
 		if (st == ST_OK)
 			f->last = (LastChange){ change->revision, change->time_ms };
 		for (size_t i = 0; st == ST_OK && i < change->count; i++)
-			KV_TRY(note_event(f, (const kv_raw_event *) (const void *) change->events[i]));
+			KV_TRY(record_event(f, (const kv_raw_event *) (const void *) change->events[i]));
 		f->listened_ms = clock_mono_ms();
 	} while (st == ST_OK && f->listened_ms < until_ms);
 	f->has_more = st == ST_OK;
-	KV_TRY(note_position(f));
+	KV_TRY(record_position(f));
 	if (st == ST_OK || st == ST_TIMEOUT)
 		return check_memory(f);
 	changes_close_watch(f);
@@ -391,7 +391,7 @@ put_before(Changes *newer, const Changes *older)
 	for (size_t i = 0; i < older->ranges.n; i++) {
 		const DeletedRange *r = key_table_at(&older->ranges, i);
 
-		KV_TRY(note_range(newer, r->start, r->end));
+		KV_TRY(record_deleted_range(newer, r->start, r->end));
 	}
 	for (size_t i = 0; i < older->keys.n; i++) {
 		const ChangedKey *old = key_table_at(&older->keys, i);

@@ -83,7 +83,7 @@ is_doubtful(Slice command)
 }
 
 static void
-note_rise(WriteCommand *c, uint64_t calls, Counts *out)
+describe_rise(WriteCommand *c, uint64_t calls, Counts *out)
 {
 	size_t at = strlen(out->risen);
 
@@ -113,7 +113,7 @@ sum_calls(Follow *f, Slice stats, Counts *out)
 			out->doubtful += calls;
 		} else {
 			out->writes += calls;
-			note_rise(c, calls, out);
+			describe_rise(c, calls, out);
 		}
 	}
 }
@@ -252,7 +252,7 @@ check_policy(Follow *f)
 
 /* Reads Redis' counters, and keeps them as the baseline for all later checks on this connection. */
 static Status
-note_counts(Follow *f, Counts *found)
+read_baseline_counts(Follow *f, Counts *found)
 {
 	KV_TRY(read_counts(f, found));
 	memcpy(f->run_id, found->run_id, sizeof f->run_id);
@@ -543,7 +543,7 @@ read_marker(Follow *f, Parsed *p)
 	is_known = f->has_begun && slice_eq(v.text, slice_buf(&f->stored));
 	KV_TRY(buf_set(&f->storing, v.text));
 	is_marker = v.kind == REDIS_STRING && parse_marker(f, v.text, p);
-	KV_TRY(note_counts(f, &found));
+	KV_TRY(read_baseline_counts(f, &found));
 	KV_TRY(buf_set(&f->stored,
 				   /* Update `stored` only now, so that it stays the text of Follow.marker. */
 				   slice_buf(&f->storing)));

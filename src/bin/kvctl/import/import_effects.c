@@ -316,7 +316,7 @@ typedef struct Written {
 } Written;
 
 static Status
-note_write(Replay *r, const Touched *t, void *written)
+record_write(Replay *r, const Touched *t, void *written)
 {
 	const Written *w = written;
 
@@ -328,7 +328,7 @@ replay_check(Replay *r, const Slice *word, size_t n)
 {
 	KV_TRY(each_key(r, word, n, check_reserved_connection, &(Checked){ word, -1 }));
 	if (r->import->tracks_expired)
-		KV_TRY(each_key(r, word, n, note_write, &(Written){ word, n }));
+		KV_TRY(each_key(r, word, n, record_write, &(Written){ word, n }));
 	return import_check_request(word, n);
 }
 

@@ -138,7 +138,7 @@ read_manifest(Files *f, const char *folder, const char *path)
 
 /* An FsListFn that copies the name of the folder's manifest to `found`. Returns USAGE at a second manifest. */
 static Status
-note_manifest(void *found, const char *name)
+find_manifest(void *found, const char *name)
 {
 	if (!ends_with(name, ".manifest") || strncmp(name, "temp-", strlen("temp-")) == 0)
 		return ST_OK;
@@ -153,7 +153,7 @@ open_folder(Files *f)
 {
 	char name[FS_PATH_MAX] = "", path[CTL_PATH_MAX];
 
-	if (fs_list(f->path, note_manifest, name) != ST_OK)
+	if (fs_list(f->path, find_manifest, name) != ST_OK)
 		return ST_USAGE;
 	if (name[0] == '\0')
 		return status_fail(ST_USAGE,

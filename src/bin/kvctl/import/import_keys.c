@@ -171,7 +171,7 @@ is_over(const Import *m, uint64_t deadline_ms)
  * first pass, so kvd is asked at once.
  */
 static Status
-note_copy(const ImportedKey *k)
+record_copy_expiry(const ImportedKey *k)
 {
 	Import *m = k->import;
 	const Filling *f = &m->filling;
@@ -207,7 +207,7 @@ take_item(void *arg, const Item *item)
 	}
 	if (m->defers && item->kind == ITEM_TIMED_FIELD)
 		deferred.time_ms = deadline_deferred((int64_t) item->time_ms);
-	st = k->type == TYPE_HASH && filling_is_full(f, item) ? note_copy(k) : ST_OK;
+	st = k->type == TYPE_HASH && filling_is_full(f, item) ? record_copy_expiry(k) : ST_OK;
 	if (st == ST_OK)
 		st = f->type == KV_TYPE_STRING
 				 ? batch_put_string(f->batch, f->database, f->key, item->member, k->expiry)
@@ -251,7 +251,7 @@ end_key(Import *m, const ImportedKey *k)
 	bool is_gone = k->has_expired && !f->begun && f->count == 0;
 
 	if (k->type == TYPE_HASH)
-		KV_TRY(note_copy(k));
+		KV_TRY(record_copy_expiry(k));
 	m->expired += is_gone;
 	if (!k->stores || is_gone)
 		return ST_OK;
@@ -283,7 +283,7 @@ take_key(Import *m, RdbReader *r, const RdbRecord *record)
 	k.stores &= !k.has_expired;
 	k.copy.past_deadline = record->expire_ms >= 0 && (uint64_t) record->expire_ms <= clock_wall_ms();
 	if (st == ST_OK && k.refusal == ST_OK && k.copy.past_deadline)
-		KV_TRY(note_copy(&k));
+		KV_TRY(record_copy_expiry(&k));
 	/* A payload contains only this one value, so a failure can skip it. */
 	r->passed_over = st != ST_OK && r->source == NULL;
 	if (st == ST_OK)

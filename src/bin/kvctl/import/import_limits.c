@@ -184,7 +184,7 @@ ask_for_term(const Import *m, uint64_t *term)
  * cache that the list of limits no longer shows.
  */
 static Status
-note_caches(Import *m)
+record_caches(Import *m)
 {
 	Caches c;
 	Status st;
@@ -207,7 +207,7 @@ import_note_caches(Import *m)
 	int tries = 0;
 
 	do
-		m->caches_status = note_caches(m);
+		m->caches_status = record_caches(m);
 	while (batch_tries_again(m->caches_status, ++tries));
 	m->checked_ms = clock_mono_ms();
 }
@@ -242,7 +242,7 @@ import_is_in_cache(kv_client *client, Slice key)
 	Import m = { .batch.client = client };
 	InCache answer = MAYBE_IN_CACHE;
 
-	if (note_caches(&m) == ST_OK && !m.caches.exist[0])
+	if (record_caches(&m) == ST_OK && !m.caches.exist[0])
 		answer = NOT_IN_CACHE;
 	else if (m.limits != NULL)
 		answer = caches_of(m.limits, 0, &key) != 0 ? IN_CACHE : NOT_IN_CACHE;

@@ -188,7 +188,7 @@ end_pause(Writing *w)
 }
 
 static Status
-note_acknowledged(Writing *w, const char *key)
+record_acknowledged(Writing *w, const char *key)
 {
 	Journal *j = w->journal;
 	uint64_t pause_ns = end_pause(w), checked;
@@ -210,7 +210,7 @@ note_acknowledged(Writing *w, const char *key)
  * failures belong to the experiment.
  */
 static Status
-note_failure(Writing *w, int code)
+count_failure(Writing *w, int code)
 {
 	Journal *j = w->journal;
 	char text[STATUS_DETAIL_MAX + 32];
@@ -242,7 +242,7 @@ write_key(Writing *w)
 		w->waits_since_ns = start_ns;
 	code = kv_put(j->client, kv_str(key), kv_str(key), NULL, NULL);
 	j->slowest_ns = max_u64(j->slowest_ns, clock_mono_ns() - start_ns);
-	return code == KV_OK ? note_acknowledged(w, key) : note_failure(w, code);
+	return code == KV_OK ? record_acknowledged(w, key) : count_failure(w, code);
 }
 
 static void

@@ -121,7 +121,7 @@ scratch_make(Ctl *ctl, const char *parent, size_t number, ScratchDir *out)
 
 /* An FsListFn. For a temporary directory or its lock file, it appends the directory's name and a NUL to `names`. */
 static Status
-note_copy(void *names, const char *name)
+collect_copy(void *names, const char *name)
 {
 	size_t len = sizeof PREFIX - 1;
 
@@ -173,7 +173,7 @@ scratch_sweep(Ctl *ctl, const char *parent)
 	Buf names = { 0 };
 
 	/* A folder that cannot be listed is reported by the command that uses it. */
-	if (access(parent, W_OK) == 0 && fs_list(parent, note_copy, &names) == ST_OK)
+	if (access(parent, W_OK) == 0 && fs_list(parent, collect_copy, &names) == ST_OK)
 		for (size_t at = 0; at < names.len; at += strlen((const char *) names.data + at) + 1)
 			sweep_one(ctl, parent, (const char *) names.data + at);
 	buf_free(&names);

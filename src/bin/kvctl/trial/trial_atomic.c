@@ -128,7 +128,7 @@ end_group(AtomicCheck *a, bool has_run)
 }
 
 static Status
-note_request(AtomicCheck *a, Slice line, const TrialRequest *r)
+examine_request(AtomicCheck *a, Slice line, const TrialRequest *r)
 {
 	Slice *in_multi = key_table_find(&a->in_multi, r->client);
 	bool is_exec = word_is(r->word[0], "EXEC");
@@ -156,7 +156,7 @@ note_request(AtomicCheck *a, Slice line, const TrialRequest *r)
 }
 
 static Status
-note_all(AtomicCheck *a, TrialRequest *r)
+examine_requests(AtomicCheck *a, TrialRequest *r)
 {
 	Slice rest = slice_buf(&a->trial->recording);
 
@@ -165,7 +165,7 @@ note_all(AtomicCheck *a, TrialRequest *r)
 
 		KV_TRY(trial_take_again(a->trial, &rest, r));
 		line.len -= rest.len;
-		KV_TRY(note_request(a, line, r));
+		KV_TRY(examine_request(a, line, r));
 	}
 	/* The recording may have ended within a large group, because of its size. */
 	a->group.has_refused_command = false;
@@ -177,7 +177,7 @@ trial_check_atomic(Trial *t, Refusals *refusals)
 {
 	AtomicCheck a = { .trial = t, .refusals = refusals, .in_multi.entry_size = sizeof(Slice) };
 	TrialRequest r = { 0 };
-	Status st = note_all(&a, &r);
+	Status st = examine_requests(&a, &r);
 
 	trial_request_free(&r);
 	trial_request_free(&a.member);

@@ -54,7 +54,7 @@ mask_key(const char *text, char out[STATUS_DETAIL_MAX])
 }
 
 static void
-note_left_out(void *arg, const LeftOut *entry)
+record_left_out(void *arg, const LeftOut *entry)
 {
 	DataCheck *d = arg;
 	size_t len = strlen(entry->why), head = len - min_u64(entry->cause_len, len), kept = 0;
@@ -164,7 +164,7 @@ trial_check_data(Trial *t, const char *from)
 				 .only = -1,
 				 .into = -1,
 				 .progress.shown = t->shows_progress,
-				 .take_left_out = note_left_out,
+				 .take_left_out = record_left_out,
 				 .take_left_out_arg = &d };
 	uint64_t start_ns = clock_mono_ns();
 	Status st;

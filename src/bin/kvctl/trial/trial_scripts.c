@@ -32,7 +32,7 @@ trial_note_duration(Trial *t, Slice command, uint64_t us)
  * Records the duration in one entry of SLOWLOG, which begins with its id, its time, its microseconds and the request.
  */
 static Status
-note_slow_entry(Trial *t, Slice entry)
+record_slow_entry(Trial *t, Slice entry)
 {
 	enum { ENTRY, ID, TIME, DURATION, WORDS, COMMAND, VALUES };
 	RedisValue v[VALUES];
@@ -59,7 +59,7 @@ trial_read_slow_log(Trial *t)
 	KV_TRY(source_answer(&t->source, &v, &entries));
 	while (v.kind == REDIS_ARRAY && entries.len > 0) {
 		KV_TRY(redis_take_whole(&entries, &entry));
-		KV_TRY(note_slow_entry(t, entry));
+		KV_TRY(record_slow_entry(t, entry));
 	}
 	return ST_OK;
 }
