@@ -239,7 +239,7 @@ serve(Client *c)
 	waits_ms = take_timeouts(c->conn.fd);
 	for (;;) {
 		Status st = client_is_parked(c) ? client_sleep_parked(c) : receive(c);
-		uint64_t now_ns = batch_sched_note(my_slot_no, config.sched_batch);
+		uint64_t now_ns = batch_sched_count_requests(my_slot_no, config.sched_batch);
 
 		if (c->in.len != 0 && !client_is_parked(c)) /* else it was only woken */
 			activity_heard(now_ns);
@@ -351,7 +351,7 @@ backend_main(int client_fd, bool reserved)
 	node_memory_start();
 	count_process();
 	if (client_fd >= 0) {
-		pool_note_borrowed(false);
+		pool_set_borrowed(false);
 		procslot_set_duty(DUTY_SERVING);
 		serve_client(&came, reserved);
 	}

@@ -181,7 +181,7 @@ pool_connections(void)
 }
 
 void
-pool_note_borrowed(bool borrowed)
+pool_set_borrowed(bool borrowed)
 {
 	if (pool_shared != NULL && atomic_load(&pool_shared->borrowed[my_slot_no]) != borrowed)
 		atomic_store(&pool_shared->borrowed[my_slot_no], borrowed);

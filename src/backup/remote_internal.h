@@ -129,7 +129,7 @@ const char *remote_staged_name(const char *object, char out[REMOTE_STAGED_MAX]);
 /* Appends the names of all objects below the folder, each with its NUL. */
 KV_CHECK Status listing_below(const char *folder, Buf *objects);
 /* Adds an object that this process has written to the cached listing. */
-KV_CHECK Status listing_note(const char *object, uint64_t bytes);
+KV_CHECK Status listing_add_written(const char *object, uint64_t bytes);
 /* Removes an object, or a folder with its contents, from the cached listing. */
 void listing_drop(const char *name);
 void listing_end(void);

@@ -204,7 +204,7 @@ listing_below(const char *folder, Buf *names)
 }
 
 Status
-listing_note(const char *object, uint64_t bytes)
+listing_add_written(const char *object, uint64_t bytes)
 {
 	size_t n, i = place_of(object);
 	Object *o = all(&n), added;

@@ -64,5 +64,5 @@ remote_replace(const char *local, const char *object)
 	if (st != ST_OK)
 		/* Drop the listing, because it is unknown which of the two objects exist now. */
 		listing_end();
-	return st == ST_OK ? listing_note(object, bytes) : st;
+	return st == ST_OK ? listing_add_written(object, bytes) : st;
 }

@@ -354,7 +354,7 @@ publish(const char *dir, const char *folder)
 		KV_TRY(object_of(path, object));
 		KV_TRY(store_folder.size(local, &bytes));
 		KV_TRY(put(local, path));
-		KV_TRY(listing_note(object, bytes));
+		KV_TRY(listing_add_written(object, bytes));
 	}
 	KV_TRY(upload_sync());
 	snprintf(local, sizeof local, "%.480s/" BACKUP_RECORD, dir);

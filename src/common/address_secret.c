@@ -311,7 +311,7 @@ address_may_have_secret(const char *text)
 }
 
 void
-address_note_typed(const char *word)
+address_remember_typed(const char *word)
 {
 	if (strnlen(word, STATUS_DETAIL_MAX) < STATUS_DETAIL_MAX && address_may_have_secret(word))
 		login_was_typed = true;

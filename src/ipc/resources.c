@@ -87,7 +87,7 @@ resources_measure(Resources *out)
 }
 
 uint64_t
-resources_note_peak(uint64_t used_bytes)
+resources_update_peak(uint64_t used_bytes)
 {
 	return raise_to(&last->peak_bytes, used_bytes);
 }

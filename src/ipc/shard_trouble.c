@@ -71,7 +71,7 @@ shard_trouble_get(ShardTrouble kind, char text[FINDING_TEXT])
 }
 
 void
-shard_trouble_note_report(uint16_t shard)
+shard_trouble_record_report(uint16_t shard)
 {
 	if (shard <= SHARD_ID_MAX)
 		atomic_fetch_or(&sh->reported[shard / 64], UINT64_C(1) << shard % 64);
@@ -86,7 +86,7 @@ shard_trouble_take_report(uint16_t shard)
 }
 
 void
-shard_trouble_note_stray(void)
+shard_trouble_record_stray(void)
 {
 	atomic_store(&sh->stray_ns, clock_mono_ns());
 }

@@ -115,7 +115,7 @@ net_poller_wait(NetPoller *p, int timeout_ms, void *ready[NET_POLLER_READY_MAX])
 
 	if (poll(fds, (nfds_t) all, timeout_ms) <= 0)
 		return 0;
-	for (size_t looked = 0; looked < all && n < NET_POLLER_READY_MAX; looked++) {
+	for (size_t examined = 0; examined < all && n < NET_POLLER_READY_MAX; examined++) {
 		p->next = (p->next + 1) % all;
 		if (fds[p->next].revents != 0)
 			ready[n++] = tags[p->next];

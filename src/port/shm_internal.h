@@ -1,7 +1,7 @@
 /*
  * shm_internal.h - what the files about shared memory have in common.
  *
- * shm.c maps the memory that the server's processes share, shm_large.c puts it into large pages, and launcher_link.c
+ * shm.c maps the memory that the server's processes share, shm_large.c puts it into large pages, and launcher_shared.c
  * needs some that survives an exec. They share these steps and the message for a failure. To *touch* memory is to have
  * the kernel allocate its pages now instead of at their first use.
  */

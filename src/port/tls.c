@@ -132,7 +132,7 @@ choose_protocol(SSL *ssl, const unsigned char **out, unsigned char *out_len, con
 	(void) arg;
 	if (SSL_select_next_proto(&chosen, out_len, t->prefers_h2 ? h2_first : usual, sizeof usual - 1, in,
 							  in_len) != OPENSSL_NPN_NEGOTIATED) {
-		tls_note(ssl, "the client wants a protocol (ALPN) that kvd does not speak");
+		tls_record_failure(ssl, "the client wants a protocol (ALPN) that kvd does not speak");
 		return SSL_TLSEXT_ERR_ALERT_FATAL;
 	}
 	*out = chosen;

@@ -143,7 +143,7 @@ tls_new(const TlsContext *context, Slice came)
 /* ---- what went wrong */
 
 void
-tls_note(SSL *ssl, const char *fmt, ...)
+tls_record_failure(SSL *ssl, const char *fmt, ...)
 {
 	Tls *t = SSL_get_app_data(ssl);
 	va_list args;
@@ -186,9 +186,9 @@ tls_broken(Conn *c)
 	const char *reason = ERR_reason_error_string(ERR_peek_error());
 
 	if (!t->ready && t->failure_hint != NULL)
-		tls_note(t->ssl, "%s", t->failure_hint);
-	tls_note(t->ssl, "TLS: %s%s", reason != NULL ? reason : "the connection cannot go on",
-			 meaning(t, ERR_peek_error()));
+		tls_record_failure(t->ssl, "%s", t->failure_hint);
+	tls_record_failure(t->ssl, "TLS: %s%s", reason != NULL ? reason : "the connection cannot go on",
+					   meaning(t, ERR_peek_error()));
 	ERR_clear_error();
 	c->why = t->why;
 	errno = EPROTO;

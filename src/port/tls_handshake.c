@@ -52,8 +52,9 @@ agreed(const Tls *t)
 	SSL_get0_alpn_selected(t->ssl, &name, &len);
 	if (t->protocol == NULL || slice_eq(slice_of(name, len), slice_str(t->protocol)))
 		return true;
-	tls_note(t->ssl, "the server speaks TLS but does not know %s: it is not kvd, or a proxy is in between",
-			 t->protocol);
+	tls_record_failure(t->ssl,
+					   "the server speaks TLS but does not know %s: it is not kvd, or a proxy is in between",
+					   t->protocol);
 	return false;
 }
 
@@ -119,11 +120,11 @@ tls_shake(Conn *c, bool receiving)
 		if (n == 0 && receiving)
 			return 0;
 		if (n == 0)
-			tls_note(t->ssl, "the other side left during the TLS handshake%s%s",
-					 t->failure_hint != NULL ? "; perhaps " : "",
-					 t->failure_hint != NULL ? t->failure_hint : "");
+			tls_record_failure(t->ssl, "the other side left during the TLS handshake%s%s",
+							   t->failure_hint != NULL ? "; perhaps " : "",
+							   t->failure_hint != NULL ? t->failure_hint : "");
 		if (n > 0 && is_strange(t))
-			tls_note(t->ssl, "the server does not answer with TLS");
+			tls_record_failure(t->ssl, "the server does not answer with TLS");
 		if (n == 0 || t->strange)
 			return tls_broken(c);
 	}

@@ -99,7 +99,7 @@ void tls_free(Tls *t);
  * Stores the reason for a failure with the connection, unless it has one already. OpenSSL's callbacks use this, because
  * they know more than its error code.
  */
-void tls_note(SSL *ssl, const char *fmt, ...) KV_PRINTF(2, 3);
+void tls_record_failure(SSL *ssl, const char *fmt, ...) KV_PRINTF(2, 3);
 /* Records in Conn.why the reason why TLS has failed, sets errno to EPROTO, and returns -1. */
 ssize_t tls_broken(Conn *c);
 /*

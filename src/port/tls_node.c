@@ -194,7 +194,7 @@ prove(SSL *ssl, bool of_client, bool check, uint8_t proof[TLS_PROOF])
 	}
 	if (secret_of_proof(&claim, proof) != SECRET_NONE)
 		return true;
-	tls_note(ssl, "%s", UNKNOWN_SECRET);
+	tls_record_failure(ssl, "%s", UNKNOWN_SECRET);
 	return false;
 }
 

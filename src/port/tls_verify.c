@@ -92,28 +92,31 @@ tls_verify(int ok, X509_STORE_CTX *store)
 		return ok;
 	switch (error) {
 	case X509_V_ERR_CERT_HAS_EXPIRED:
-		tls_note(ssl, "the certificate of %s expired on %s", tls_name_of(X509_get_subject_name(cert), text),
-				 date(X509_get0_notAfter(cert), when));
+		tls_record_failure(ssl, "the certificate of %s expired on %s",
+						   tls_name_of(X509_get_subject_name(cert), text),
+						   date(X509_get0_notAfter(cert), when));
 		break;
 	case X509_V_ERR_CERT_NOT_YET_VALID:
-		tls_note(ssl, "the certificate of %s is not valid before %s: is a clock wrong?",
-				 tls_name_of(X509_get_subject_name(cert), text), date(X509_get0_notBefore(cert), when));
+		tls_record_failure(ssl, "the certificate of %s is not valid before %s: is a clock wrong?",
+						   tls_name_of(X509_get_subject_name(cert), text),
+						   date(X509_get0_notBefore(cert), when));
 		break;
 	case X509_V_ERR_HOSTNAME_MISMATCH:
 	case X509_V_ERR_IP_ADDRESS_MISMATCH:
-		tls_note(ssl, "the certificate is for another host: it names %s", hosts_of(cert, text));
+		tls_record_failure(ssl, "the certificate is for another host: it names %s", hosts_of(cert, text));
 		break;
 	case X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT:
 	case X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT_LOCALLY:
 	case X509_V_ERR_UNABLE_TO_VERIFY_LEAF_SIGNATURE:
 	case X509_V_ERR_DEPTH_ZERO_SELF_SIGNED_CERT:
 	case X509_V_ERR_SELF_SIGNED_CERT_IN_CHAIN:
-		tls_note(ssl, "the certificate is signed by a CA that is not trusted here: %s",
-				 tls_name_of(X509_get_issuer_name(cert), text));
+		tls_record_failure(ssl, "the certificate is signed by a CA that is not trusted here: %s",
+						   tls_name_of(X509_get_issuer_name(cert), text));
 		break;
 	default:
-		tls_note(ssl, "the certificate of %s is not trusted: %s",
-				 tls_name_of(X509_get_subject_name(cert), text), X509_verify_cert_error_string(error));
+		tls_record_failure(ssl, "the certificate of %s is not trusted: %s",
+						   tls_name_of(X509_get_subject_name(cert), text),
+						   X509_verify_cert_error_string(error));
 		break;
 	}
 	return ok;

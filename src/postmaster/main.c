@@ -25,7 +25,7 @@
 #include "port/config_files.h"
 #include "port/data_owner.h"
 #include "port/fs.h"
-#include "port/launcher_link.h"
+#include "port/launcher_shared.h"
 #include "port/log_file.h"
 #include "port/proc.h"
 #include "port/secret.h"
@@ -481,7 +481,7 @@ serve(Control *control, const char *dir)
 	open_log();
 	elog(LOG_LEVEL_LOG, "starting kvd %s, data in %s", KVD_VERSION, dir);
 	pidfile_log_last_run();
-	must(launcher_link_attach());
+	must(launcher_shared_attach());
 	if (launcher != NULL && config.redis_only) /* with that setting, a node with peers does not start */
 		wal_defer_follow(&launcher->defers_syncs);
 	if (launcher_has_left_dump())
@@ -666,7 +666,7 @@ main(int argc, char **argv)
 	if (a.gateway != NULL)
 		return run_gateway(a.gateway);
 	if (a.restore != NULL)
-		address_note_typed(a.restore);
+		address_remember_typed(a.restore);
 	if (a.dir == NULL) { /* no files: environment and arguments over the defaults */
 		must(config_apply(slice_of(NULL, 0), slice_of(NULL, 0), false, NULL));
 		return print_config();

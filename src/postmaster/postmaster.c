@@ -31,7 +31,7 @@
 #include "port/clock.h"
 #include "port/config_files.h"
 #include "port/fs.h"
-#include "port/launcher_link.h"
+#include "port/launcher_shared.h"
 #include "port/log_file.h"
 #include "port/proc.h"
 #include "port/secret.h"

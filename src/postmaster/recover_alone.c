@@ -183,7 +183,7 @@ decide(void *arg)
 			   "With --fence, too, former members stop if they return and reach this node\n");
 	fflush(stdout);
 	if (asked->yes && asked->fences)
-		KV_TRY(fence_note_promotion(asked->control->cluster_id, config.node_name));
+		KV_TRY(fence_record_promotion(asked->control->cluster_id, config.node_name));
 	return asked->yes ? leave_cluster(asked->control, &now.members) : status_fail(ST_USAGE, "not done without --yes");
 }
 

@@ -73,7 +73,7 @@ take_words(lua_State *L)
 		if (lua_type(L, i) == LUA_TNUMBER)
 			number_to_string(L, i);
 		word[i - 1] = string_at(L, i);
-		interpreter_note_word(in, word[i - 1].len);
+		interpreter_count_word(in, word[i - 1].len);
 	}
 	return word;
 }

@@ -426,7 +426,7 @@ ownership_step(Ownership *o, const MoveStep *s, uint64_t position)
 }
 
 void
-ownership_note_gone(Ownership *o, const MoveStep *s, uint64_t position, uint64_t time)
+ownership_record_gone(Ownership *o, const MoveStep *s, uint64_t position, uint64_t time)
 {
 	OwnedRange *r = &o->range[ownership_at(o, &s->start)];
 

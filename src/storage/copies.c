@@ -27,7 +27,7 @@
 static bool is_exported;
 
 void
-copies_note_export(bool exists)
+copies_record_export(bool exists)
 {
 	is_exported = exists;
 }

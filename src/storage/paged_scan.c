@@ -47,7 +47,7 @@ store_time(ScanTime *t, Lsn at, uint64_t time)
 }
 
 void
-read_note_first_page(const Snapshot *s)
+read_remember_first_page(const Snapshot *s)
 {
 	ScanTime *t = &kvs->first_pages[s->at % SCAN_TIMES_KEPT];
 
@@ -71,7 +71,7 @@ slot_for(Lsn at)
 }
 
 void
-paged_scan_note(Lsn at, uint64_t time)
+paged_scan_keep(Lsn at, uint64_t time)
 {
 	int slot = slot_for(at);
 

@@ -20,7 +20,7 @@ KV_CHECK Status paged_scan_time(Lsn at, uint64_t *time);
  * Keeps a scan's snapshot for snapshot_retention from now on. Call this for each page. `time` comes from
  * paged_scan_time().
  */
-void paged_scan_note(Lsn at, uint64_t time);
+void paged_scan_keep(Lsn at, uint64_t time);
 
 /* ---- read.c */
 bool read_is_later_page(void);

@@ -6,7 +6,7 @@
  * follower decides on that must not be overlooked.
  *
  * A process that waits for the log to be applied first publishes that: in want[], or by a flag if it is the notifier,
- * which wakes the watchers of keys. Then it calls readers_note(). The process that runs Raft (the consensus worker)
+ * which wakes the watchers of keys. Then it calls readers_announce(). The process that runs Raft (the consensus worker)
  * first stores READERS_LOOKING, then looks for waiters, and then exchanges the state. All of these are sequentially
  * consistent. So the worker finds the waiter, or its exchange fails, or the waiter finds READERS_ABSENT.
  */
@@ -17,7 +17,7 @@
 #include "notify/wait_shared.h"
 
 void
-readers_note(void)
+readers_announce(void)
 {
 	if (atomic_load(&kvs->readers) == READERS_SEEN ||
 		atomic_exchange(&kvs->readers, READERS_SEEN) != READERS_ABSENT)

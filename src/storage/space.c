@@ -29,7 +29,7 @@
 #include "kvstore_internal.h"
 #include "port/clock.h"
 #include "port/fs.h"
-#include "port/launcher_link.h"
+#include "port/launcher_shared.h"
 #include "storage/copies.h"
 #include "storage/metadata.h"
 
@@ -207,11 +207,11 @@ space_check(uint64_t now_ms)
 	atomic_store(&kvs->space_tight, tight);
 	atomic_store_explicit(&kvs->throttle.releases_log, going != 0, memory_order_relaxed);
 	plan_next_check(tight, going != 0, left > needed ? left - needed : 0);
-	chain_note_free_space(left);
+	chain_update_free_space(left);
 	atomic_store(&kvs->space_free, left);
 	atomic_store(&kvs->crowded, left < needed + (uint64_t) config.disk_reserve / 2);
 	atomic_store(&kvs->space_needed, needed);
-	launcher_note_free_space(left, needed + max_u64((uint64_t) config.disk_reserve / 2, tight_bytes()));
+	launcher_report_free_space(left, needed + max_u64((uint64_t) config.disk_reserve / 2, tight_bytes()));
 	copies_check_space(left > needed && !full ? left - needed : 0, now_ms);
 	throttle_for_space(tight, left, needed, tight_bytes());
 	if (full != was) {

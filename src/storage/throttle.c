@@ -17,7 +17,7 @@
 #include "ipc/stopwatch.h"
 #include "kvstore_internal.h"
 #include "port/clock.h"
-#include "port/launcher_link.h"
+#include "port/launcher_shared.h"
 #include "storage/space_rate.h"
 
 /* Before anything was measured: what a slow disk does. */

@@ -69,7 +69,7 @@ order_save(Order *o)
 	KV_TRY(tree_put_root(&o->tree[MIDDLE], &o->c->body));
 	if (tree_weight(&o->tree[FRONT]) + tree_weight(&o->tree[BACK]) == 0)
 		return ST_OK;
-	parts_note_saving(o->c->parts, SAVE_BY_EDGES);
+	parts_record_saving(o->c->parts, SAVE_BY_EDGES);
 	KV_TRY(tree_put_root(&o->tree[FRONT], &o->c->body));
 	return tree_put_root(&o->tree[BACK], &o->c->body);
 }

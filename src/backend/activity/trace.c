@@ -32,7 +32,7 @@ trace_use(Trace *t)
 }
 
 void
-trace_note_node(Trace *t, const char *address)
+trace_record_node(Trace *t, const char *address)
 {
 	size_t len = strnlen(address, sizeof t->to - 1);
 
@@ -46,7 +46,7 @@ trace_forward(Trace *t, const char *address, uint8_t out[TRACE_BYTES])
 	if (t->id == 0 ||
 		(t->hop == 0 && !t->is_used && t->to[0] == '\0' && clock_mono_ns() > t->made_ns + KEEP_NS))
 		make_id(t, clock_mono_ns());
-	trace_note_node(t, address);
+	trace_record_node(t, address);
 	put_u64(out, t->id);
 	out[8] = (uint8_t) (t->hop + (t->hop < UINT8_MAX));
 }

@@ -13,7 +13,7 @@
 #include "backend/identity.h"
 #include "common/elog.h"
 #include "port/fs.h"
-#include "port/launcher_link.h"
+#include "port/launcher_shared.h"
 #include "port/proc.h"
 
 #define KEY_SIZE 32

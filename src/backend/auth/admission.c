@@ -316,10 +316,10 @@ login_enter(bool reserved)
 }
 
 void
-admission_note_progress(void)
+admission_record_progress(void)
 {
 	if (my_client->pooled && my_client->door.in_burst)
-		login_note_burst();
+		login_record_burst();
 }
 
 void
@@ -331,7 +331,7 @@ login_pass(void)
 		return;
 	count_as(0, 0);
 	store_in_slot(&my_admission_slot()->passed_ns, clock_mono_ns());
-	admission_note_progress();
+	admission_record_progress();
 	d->needs_login = d->listens = false;
 	set_provisional(d->reserved);
 }
@@ -428,7 +428,7 @@ login_is_late(uint64_t since_ns, uint64_t until_ns, uint64_t now_ns)
 }
 
 void
-login_note_burst(void)
+login_record_burst(void)
 {
 	atomic_store(&shared->progress_ns, clock_mono_ns());
 }

@@ -153,7 +153,7 @@ audit_error(Status code)
 		audit("refused", slice_of(NULL, 0), code);
 	if (code == ST_LOGIN_NEEDED)
 		login_audit_missing();
-	code = apart_note_answer(code, my_client != NULL && my_client->txn != NULL);
+	code = apart_record_answer(code, my_client != NULL && my_client->txn != NULL);
 	if (code != ST_OK)
 		count_error(code);
 }

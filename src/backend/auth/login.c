@@ -125,12 +125,12 @@ static Status
 fail_login(const char *user)
 {
 	Login *l = &my_client->login;
-	bool is_new_guess = login_note_failure(l->credentials);
+	bool is_new_guess = login_record_failure(l->credentials);
 
 	l->delayed_until_ns = l->began_ns + MS_NS * (uint64_t) login_penalty_ms(user);
 	login_hash_end();
 	login_release_permit(is_new_guess ? login_delayed_until() : 0);
-	if (l->is_crowded && !is_new_guess)
+	if (l->has_waiting_logins && !is_new_guess)
 		l->delayed_until_ns = 0;
 	audit_login(user, ST_LOGIN_FAILED);
 	return answer_failure();
@@ -408,7 +408,7 @@ login_certificate(const Conn *c)
 	Credential credential = { .kind = LOGIN_CERTIFICATE };
 	char user[USER_NAME_MAX + 1];
 
-	admission_note_progress();
+	admission_record_progress();
 	if (config.tls == TLS_CERTIFICATE ? !name_holder(c, user) : !admit_named_user(c, credential, user))
 		return;
 	identity_set(user, credential);

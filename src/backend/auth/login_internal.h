@@ -37,7 +37,7 @@ uint64_t login_name_credentials(char kind, const char *user, Slice secret);
 /* Has an attempt to log in failed that had this number from login_name_credentials()? */
 bool login_has_failed(uint64_t credentials);
 /* Records that an attempt with this number from login_name_credentials() has failed. Returns true if that is new. */
-bool login_note_failure(uint64_t credentials);
+bool login_record_failure(uint64_t credentials);
 
 /* ---- admission.c */
 size_t admission_shmem_size(int slots);
@@ -48,7 +48,7 @@ int admission_share(void);
 bool admission_ends_wait(uint64_t since_ns, uint64_t now_ns);
 void admission_wait_is_over(void);
 /* Records that the client has finished its TLS handshake or has logged in, which gives a burst of clients more time. */
-void admission_note_progress(void);
+void admission_record_progress(void);
 
 /* ---- login_permits.c */
 size_t login_permits_shmem_size(void);

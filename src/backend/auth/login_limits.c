@@ -203,7 +203,7 @@ login_has_failed(uint64_t credentials)
 }
 
 bool
-login_note_failure(uint64_t credentials)
+login_record_failure(uint64_t credentials)
 {
 	return credentials == 0 || atomic_exchange(&door->wrong[credentials % WRONG], credentials) != credentials;
 }

@@ -13,7 +13,7 @@
 
 #include "backend/calls.h"
 #include "backend/relay.h"
-#include "common/link.h"
+#include "common/list_node.h"
 #include "ipc/stopwatch.h"
 
 #define MS_NS UINT64_C(1000000)
@@ -49,7 +49,7 @@ typedef struct Task {
 	/* This has to be the first field, because task_of() casts its address. */
 	Call call;
 	TaskState state;
-	Link queue, news;
+	ListNode queue, news;
 	void *owner;
 	/* The task has one request and one reply. That includes the task for one message of a CALL_EACH stream. */
 	bool unary;
@@ -141,7 +141,7 @@ typedef struct Task {
 
 	/* A CALL_EACH stream has a child task for each of its messages (task_each.c). */
 	struct Task *parent;
-	Link children, sibling;
+	ListNode children, sibling;
 	uint32_t nchildren;
 
 	/* The id of the call's frame on the connection to the leader (forward.c). */
@@ -158,9 +158,9 @@ typedef struct Loop {
 	bool for_follower;
 	/* The connection's own identity, which calls without a token use. */
 	Identity identity;
-	Link queue[TASK_STATES], news;
+	ListNode queue[TASK_STATES], news;
 	/* The calls that the transport has not closed, linked by Task.sibling. */
-	Link open;
+	ListNode open;
 	/* The number of tasks that have not been freed. */
 	uint32_t tasks;
 	/* The bytes of incomplete requests, of complete ones, and of unsent replies, summed over all tasks. */
@@ -198,7 +198,7 @@ task_of(const Call *call)
 
 /* Returns the task that contains `l`, which is the member of Task at `offset`. */
 static inline Task *
-task_at(Link *l, size_t offset)
+task_at(ListNode *l, size_t offset)
 {
 	return (Task *) (void *) ((char *) l - offset);
 }
@@ -207,7 +207,8 @@ task_at(Link *l, size_t offset)
 static inline Task *
 first_task(TaskState state)
 {
-	return link_is_alone(&loop.queue[state]) ? NULL : task_at(loop.queue[state].next, offsetof(Task, queue));
+	return list_node_is_alone(&loop.queue[state]) ? NULL
+												  : task_at(loop.queue[state].next, offsetof(Task, queue));
 }
 
 /* Returns the lower of two log positions. A position of 0 is absent, and so is ignored. */

@@ -384,7 +384,7 @@ take_answer(const ForwardAnswer *a)
 	Destination *p = destination_of(a->id);
 
 	if (a->id == CUTOFF_ID) {
-		relay_note_clock(&leader.relay, a->applied);
+		relay_record_clock(&leader.relay, a->applied);
 		return true;
 	}
 	if (a->id == POSITION_ID ? !leader.asks_position : p == NULL || !p->used)

@@ -39,7 +39,7 @@ store_mark(bool *awaited)
 	op_end_read(loop.client);
 	if (!history_begun() || calls_shard_refusal() != NULL || permissions_login_valid() != ST_OK)
 		return ST_OK;
-	KV_TRY(history_note_etcd_call());
+	KV_TRY(history_record_etcd_call());
 	if (history_knows_etcd() || !wal_generation_open(generation))
 		return ST_OK;
 	if (mark.end == 0 || mark.generation != generation) {

@@ -31,9 +31,9 @@ calls_begin(Client *c, const CallService *service)
 	if (loop.client == NULL) {
 		loop = (Loop){ .client = c, .service = service, .review_ns = WAIT_FOREVER };
 		for (int state = 0; state < TASK_STATES; state++)
-			link_init(&loop.queue[state]);
-		link_init(&loop.news);
-		link_init(&loop.open);
+			list_node_init(&loop.queue[state]);
+		list_node_init(&loop.news);
+		list_node_init(&loop.open);
 		count_etcd_client(true);
 	} else if (!identity_is(&loop.identity)) {
 		/* Close the connection to the leader, because the leader was told another identity. */
@@ -102,13 +102,13 @@ review_task(Task *t, bool leaderless)
 static void
 review_queue(TaskState state, bool leaderless)
 {
-	Link *head = &loop.queue[state], unseen;
+	ListNode *head = &loop.queue[state], unseen;
 
-	if (link_is_alone(head))
+	if (list_node_is_alone(head))
 		return;
-	link_append(head, &unseen);
-	link_remove(head);
-	while (!link_is_alone(&unseen)) {
+	list_node_append(head, &unseen);
+	list_node_remove(head);
+	while (!list_node_is_alone(&unseen)) {
 		Task *t = task_at(unseen.next, offsetof(Task, queue));
 
 		task_move(t, state);
@@ -125,10 +125,10 @@ review_queue(TaskState state, bool leaderless)
 static void
 review_unread(void)
 {
-	const Link *head = &loop.queue[TASK_DONE];
+	const ListNode *head = &loop.queue[TASK_DONE];
 	bool unread = false;
 
-	for (Link *l = head->next; l != head && !unread && !loop.for_follower; l = l->next) {
+	for (ListNode *l = head->next; l != head && !unread && !loop.for_follower; l = l->next) {
 		const Task *t = task_at(l, offsetof(Task, queue));
 
 		unread = t->parent == NULL && t != loop.delayed && (t->among_others || call_output(&t->call).len > 0);
@@ -315,7 +315,7 @@ calls_serve(Client *c, const CallTransport *t)
 static void
 close_all(void)
 {
-	while (!link_is_alone(&loop.open)) {
+	while (!list_node_is_alone(&loop.open)) {
 		Task *t = task_at(loop.open.next, offsetof(Task, sibling));
 
 		/* A forwarded call ends as unavailable instead of cancelled, so that the follower may send it again. */

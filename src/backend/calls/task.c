@@ -30,8 +30,8 @@ void
 task_move(Task *t, TaskState state)
 {
 	task_time_move(t, state);
-	link_remove(&t->queue);
-	link_append(&loop.queue[state], &t->queue);
+	list_node_remove(&t->queue);
+	list_node_append(&loop.queue[state], &t->queue);
 	t->state = state;
 }
 
@@ -91,10 +91,10 @@ task_new(const CallStart *start, bool unary)
 		(Call){ .client = loop.client, .method = start->method, .state = t + 1, .gateway = start->gateway };
 	t->call.member = start->member != 0 ? start->member : kvstore_control()->node_incarnation;
 	memset(t->call.state, 0, start->method->state_size);
-	link_init(&t->queue);
-	link_init(&t->news);
-	link_init(&t->children);
-	link_init(&t->sibling);
+	list_node_init(&t->queue);
+	list_node_init(&t->news);
+	list_node_init(&t->children);
+	list_node_init(&t->sibling);
 	if (buf_set(&t->token, start->token) != ST_OK) {
 		free(t);
 		return NULL;
@@ -122,7 +122,7 @@ call_open(const CallStart *start)
 	t = task_new(start, kind == CALL_UNARY || loop.for_follower);
 	if (t == NULL)
 		return NULL;
-	link_append(&loop.open, &t->sibling);
+	list_node_append(&loop.open, &t->sibling);
 	count_command(PROTO_ETCD);
 	my_client->activity->method = NULL;
 	activity_requests(start->method->path, 1);
@@ -148,14 +148,14 @@ call_add_news(Call *call)
 
 	if (t->parent != NULL && t->parent->state == TASK_WAITING)
 		task_move(t->parent, TASK_READY);
-	else if (t->parent == NULL && !t->closed && link_is_alone(&t->news))
-		link_append(&loop.news, &t->news);
+	else if (t->parent == NULL && !t->closed && list_node_is_alone(&t->news))
+		list_node_append(&loop.news, &t->news);
 }
 
 bool
 calls_have_news(void)
 {
-	return !link_is_alone(&loop.news);
+	return !list_node_is_alone(&loop.news);
 }
 
 Call *
@@ -166,7 +166,7 @@ calls_next_news(void)
 	if (!calls_have_news())
 		return NULL;
 	t = task_at(loop.news.next, offsetof(Task, news));
-	link_remove(&t->news);
+	list_node_remove(&t->news);
 	return &t->call;
 }
 
@@ -211,7 +211,7 @@ task_free(Task *t)
 	/* The scheduler must not release the delayed result of a failed login after its task is gone. */
 	if (loop.delayed == t)
 		loop.delayed = NULL;
-	link_remove(&t->queue);
+	list_node_remove(&t->queue);
 	buf_free(&t->in);
 	buf_free(&t->out);
 	t->in_at = t->in_whole = t->out_at = 0;
@@ -314,8 +314,8 @@ call_close(Call *call)
 	}
 	t->closed = true;
 	t->parent = NULL;
-	link_remove(&t->news);
-	link_remove(&t->sibling);
+	list_node_remove(&t->news);
+	list_node_remove(&t->sibling);
 	if (t->state == TASK_DONE)
 		task_free(t);
 }

@@ -14,7 +14,7 @@
 static Task *
 first_child(Task *t)
 {
-	return link_is_alone(&t->children) ? NULL : task_at(t->children.next, offsetof(Task, sibling));
+	return list_node_is_alone(&t->children) ? NULL : task_at(t->children.next, offsetof(Task, sibling));
 }
 
 static void
@@ -36,17 +36,17 @@ each_close_children(Task *t)
  * came before the calls that are ready now, and a revocation must not overtake a renewal.
  */
 static void
-put_in_front(Task *child, Link **after)
+put_in_front(Task *child, ListNode **after)
 {
 	if (child->state != TASK_READY)
 		return;
-	link_remove(&child->queue);
-	link_append((*after)->next, &child->queue);
+	list_node_remove(&child->queue);
+	list_node_append((*after)->next, &child->queue);
 	*after = &child->queue;
 }
 
 static Status
-add_child(Task *t, Slice request, Link **after)
+add_child(Task *t, Slice request, ListNode **after)
 {
 	const CallStart start = { .method = t->call.method,
 							  .token = slice_buf(&t->token),
@@ -55,7 +55,7 @@ add_child(Task *t, Slice request, Link **after)
 
 	if (child != NULL) {
 		child->parent = t;
-		link_append(&t->children, &child->sibling);
+		list_node_append(&t->children, &child->sibling);
 		t->nchildren++;
 		child->who = t->who != NULL ? malloc(sizeof *t->who) : NULL;
 	}
@@ -97,7 +97,7 @@ Status
 each_step(Call *call)
 {
 	Task *t = task_of(call);
-	Link *after = &loop.queue[TASK_READY];
+	ListNode *after = &loop.queue[TASK_READY];
 	Slice request;
 
 	KV_TRY(take_replies(t));

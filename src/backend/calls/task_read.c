@@ -249,13 +249,13 @@ keep_versions(Lsn from)
 void
 release_versions(void)
 {
-	const Link *head = &loop.queue[TASK_PAUSED];
+	const ListNode *head = &loop.queue[TASK_PAUSED];
 	Lsn needed;
 
 	if (loop.kept == 0)
 		return;
 	needed = writes_keep();
-	for (Link *l = head->next; l != head; l = l->next)
+	for (ListNode *l = head->next; l != head; l = l->next)
 		needed = lower_position(needed, task_at(l, offsetof(Task, queue))->keeps);
 	if (needed != loop.kept)
 		epoch_keep(needed != 0 ? needed : UINT64_MAX);

@@ -171,7 +171,7 @@ KV_CHECK Status http_refuse(HttpClient *k, const HttpHead *h, Status st, uint64_
 /* Prefix the detail text of a failure with the name of the JSON member that caused it. Returns st. */
 KV_CHECK Status http_in_member(Slice name, Status st);
 /* Count, audit and log a failure that does not pass http_refuse(). */
-void http_note_failure(Status st);
+void http_report_failure(Status st);
 /*
  * Record that an answer failed after a part of it was sent. Returns CLOSED, which makes the caller close the
  * connection.
@@ -200,10 +200,10 @@ bool http_peer_is_loopback(void);
 /* ---- http_login.c */
 /*
  * Set the client's identity from the request's Authorization header. Returns LOGIN_FAILED if the credentials are
- * refused. private_link says that the connection uses TLS or stays on this machine. REQUIRES that http_guard() has
- * passed, so that another site's page cannot try passwords.
+ * refused. is_private_connection says that the connection uses TLS or stays on this machine. REQUIRES that http_guard()
+ * has passed, so that another site's page cannot try passwords.
  */
-KV_CHECK Status http_log_in(const HttpHead *h, bool private_link);
+KV_CHECK Status http_log_in(const HttpHead *h, bool is_private_connection);
 
 /* ---- http_route.c */
 /*

@@ -9,7 +9,7 @@
  * request to it, and turns the outcome into an HTTP answer.
  */
 #include "common/proto.h"
-#include "http_link.h"
+#include "http_relay.h"
 #include "http_options.h"
 
 /* The request to which RouteRequest.parsed points. */
@@ -38,7 +38,7 @@ put_parsed(const void *parsed, Buf *out)
 {
 	const Relayed *r = parsed;
 
-	return http_link_put_request(out, r->sent, r->body);
+	return http_relay_put_request(out, r->sent, r->body);
 }
 
 static RouteRequest
@@ -129,7 +129,7 @@ http_forward_fetch(HttpClient *k, const HttpHead *h, uint16_t shard, int timeout
 		return ST_OK;
 	if (!whole)
 		/* Close the connection, or the rest of this answer would be taken for the next one. */
-		relay_end(&a.link->relay);
+		relay_end(&a.via->relay);
 	return status_fail(ST_BAD_REQUEST, "its node answers with HTTP code %d", reply.code);
 }
 
@@ -137,7 +137,7 @@ http_forward_fetch(HttpClient *k, const HttpHead *h, uint16_t shard, int timeout
 
 /* Handle an answer in which the other node only names the next destination. Shard 0 means the same shard's leader. */
 static Status
-take_redirect(RouteLink *l, const HttpHead *h, uint16_t shard)
+take_redirect(RouteRelay *l, const HttpHead *h, uint16_t shard)
 {
 	if (route_redirect(l->router, shard != 0 ? shard : l->destination, slice_of(NULL, 0)))
 		return ST_OK;
@@ -147,7 +147,7 @@ take_redirect(RouteLink *l, const HttpHead *h, uint16_t shard)
 }
 
 static Status
-put_answer(RouteLink *l, const RouteRequest *q, const RelayItem *i)
+put_answer(RouteRelay *l, const RouteRequest *q, const RelayItem *i)
 {
 	HttpClient *k = http_client(l->router->client);
 	const Relayed *r = q->parsed;
@@ -164,14 +164,14 @@ put_answer(RouteLink *l, const RouteRequest *q, const RelayItem *i)
 	if (!reply.elsewhere)
 		k->forwarded = (HttpForwarded){ .to = l->destination, .code = reply.code };
 	st = reply.elsewhere ? take_redirect(l, r->head, (uint16_t) reply.shard)
-						 : http_link_answer(&l->relay, k, r->head, i, &reply);
+						 : http_relay_answer(&l->relay, k, r->head, i, &reply);
 	if (reply.closes)
 		relay_end(&l->relay);
 	return st;
 }
 
 static Status
-run_here(Router *router, const RouteRequest *q, const RouteLink *doubt)
+run_here(Router *router, const RouteRequest *q, const RouteRelay *doubt)
 {
 	const Relayed *r = q->parsed;
 
@@ -182,7 +182,7 @@ run_here(Router *router, const RouteRequest *q, const RouteLink *doubt)
 
 static Status
 refuse_routed(Router *router, const RouteRequest *q, RouteDestination destination, Status why,
-			  const RouteLink *doubt)
+			  const RouteRelay *doubt)
 {
 	const Relayed *r = q->parsed;
 
@@ -195,7 +195,7 @@ refuse_routed(Router *router, const RouteRequest *q, RouteDestination destinatio
 
 const RouteKind http_route_kind = {
 	.relay = &http_relay_kind,
-	.link_size = sizeof(RouteLink),
+	.relay_size = sizeof(RouteRelay),
 	.answer = put_answer,
 	.run = run_here,
 	.refuse = refuse_routed,

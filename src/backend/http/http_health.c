@@ -54,7 +54,7 @@ http_readyz(HttpClient *k, const HttpHead *h, HttpAnswer *a)
 {
 	HealthCheck check[HEALTH_CHECKS];
 
-	resp_outage_note_balancer();
+	resp_outage_record_balancer();
 	if (!is_excluded(h->query, "leader"))
 		KV_TRY(route_check_reach(&k->client));
 	op_health(check);

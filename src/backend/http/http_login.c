@@ -69,7 +69,7 @@ log_in_readably(Slice value)
 }
 
 Status
-http_log_in(const HttpHead *h, bool private_link)
+http_log_in(const HttpHead *h, bool is_private_connection)
 {
 	Slice value = h->authorization;
 	Status st;
@@ -82,10 +82,10 @@ http_log_in(const HttpHead *h, bool private_link)
 	if (login_stands(h->authorization))
 		return ST_OK;
 	identity_reset();
-	if (!private_link && !users_ask_login(identity()))
+	if (!is_private_connection && !users_ask_login(identity()))
 		/* No login is required, and the header may be meant for a proxy. */
 		return ST_OK;
-	if (!private_link)
+	if (!is_private_connection)
 		st = log_in_readably(value);
 	else if (take_scheme(&value, "Basic"))
 		st = login_basic(value);

@@ -6,7 +6,7 @@
  * cluster has logins, and names the client for which it speaks (login_node.c). The requests are then checked as if that
  * client were here. They are not forwarded a second time: the sender is told where to ask instead.
  *
- * The other end is http_link.c. A *linked* client arrives on a connection that many clients of the sender share.
+ * The other end is http_relay.c. A *linked* client arrives on a connection that many clients of the sender share.
  */
 #include <stdio.h>
 

@@ -140,7 +140,7 @@ http_in_member(Slice name, Status st)
 }
 
 void
-http_note_failure(Status st)
+http_report_failure(Status st)
 {
 	audit_error(st);
 	log_failure(st);
@@ -149,7 +149,7 @@ http_note_failure(Status st)
 Status
 http_break_off(Status st)
 {
-	http_note_failure(st);
+	http_report_failure(st);
 	/* Setting `closing` makes a link still deliver what was sent. */
 	my_client->closing = true;
 	return status_prefix(ST_CLOSED, "an answer is incomplete");

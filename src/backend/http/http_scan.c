@@ -128,7 +128,7 @@ next_page(Client *c, Lines *l, bool *more)
 	if (st == ST_OK) {
 		/* Later pages can be local reads, because a committed snapshot is the same on all nodes and never changes. */
 		read->snapshot = op_snapshot(c);
-		read_note_first_page(&c->snapshot);
+		read_remember_first_page(&c->snapshot);
 		read->freshness = READ_LOCAL;
 	}
 	op_end_read(c);

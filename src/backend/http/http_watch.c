@@ -60,7 +60,7 @@ put_failure(Stream *s, Status st)
 		return http_refuse(s->k, s->h, st, 0);
 	if (st == ST_NOT_LEADER)
 		(void) status_fail(st, "this node has no leader, or is behind it: resume at another one");
-	http_note_failure(st);
+	http_report_failure(st);
 	buf_clear(text);
 	KV_TRY(http_put_failure(text, s->writer.event_stream, st, status_detail()));
 	KV_TRY(put_chunk(s, slice_buf(text)));

@@ -208,7 +208,7 @@ scan_page(Client *c, const RangeRequest *q, size_t at)
 	/* After a paused scan, the last key that was examined follows the entries. */
 	if (end == SCAN_PAUSED)
 		KV_TRY(buf_append_slice(&c->out, op_key_at_sort_key(slice_buf(&c->key))));
-	read_note_first_page(&c->snapshot);
+	read_remember_first_page(&c->snapshot);
 	put_u64(answer_at(c, at), op_snapshot(c));
 	put_u32(answer_at(c, at) + 8, p.count);
 	answer_at(c, at)[12] = more[end];
@@ -253,7 +253,7 @@ cmd_count(Client *c, const Request *r)
 		st = op_count(c, &q.range, q.limit, &count, &end);
 	if (st != ST_OK)
 		return answer_error(c, r, st, 0);
-	read_note_first_page(&c->snapshot);
+	read_remember_first_page(&c->snapshot);
 	put_u64(head, op_snapshot(c));
 	put_u64(head + 8, count);
 	head[16] = end != SCAN_DONE;

@@ -63,7 +63,7 @@ say_hello(Relay *f, bool fresh, uint64_t deadline_ns)
  * `answered` means that the last copy's answer came from another node.
  */
 static Status
-check_doubt(Client *c, uint64_t tag, size_t at, const RouteLink *doubt, bool answered)
+check_doubt(Client *c, uint64_t tag, size_t at, const RouteRelay *doubt, bool answered)
 {
 	ProtoHeader h;
 	Status code;
@@ -130,7 +130,7 @@ follow_redirect(Router *router, const RouteRequest *q, size_t at)
 
 /* Passes another node's answer to the client, or has the request follow to another shard (RouteKind.answer). */
 static Status
-put_answer(RouteLink *l, const RouteRequest *q, const RelayItem *i)
+put_answer(RouteRelay *l, const RouteRequest *q, const RelayItem *i)
 {
 	Client *c = l->router->client;
 	Slice answer = relay_answer(&l->relay, i);
@@ -162,7 +162,7 @@ put_answer(RouteLink *l, const RouteRequest *q, const RelayItem *i)
  * still have to be forwarded.
  */
 static Status
-run_here(Router *router, const RouteRequest *q, const RouteLink *doubt)
+run_here(Router *router, const RouteRequest *q, const RouteRelay *doubt)
 {
 	Client *c = router->client;
 	size_t at = c->out.len;
@@ -185,7 +185,7 @@ run_here(Router *router, const RouteRequest *q, const RouteLink *doubt)
 /* Appends the error `why` as the answer to a request that will get no other (RouteKind.refuse). */
 static Status
 refuse_routed(Router *router, const RouteRequest *q, RouteDestination destination, Status why,
-			  const RouteLink *doubt)
+			  const RouteRelay *doubt)
 {
 	Client *c = router->client;
 	size_t at = c->out.len;
@@ -198,7 +198,7 @@ refuse_routed(Router *router, const RouteRequest *q, RouteDestination destinatio
 
 const RouteKind kv_route_kind = {
 	.relay = &kind,
-	.link_size = sizeof(RouteLink),
+	.relay_size = sizeof(RouteRelay),
 	.answer = put_answer,
 	.run = run_here,
 	.refuse = refuse_routed,

@@ -10,7 +10,7 @@
 #include "common/config.h"
 #include "backend/key_use.h"
 #include "kv_client.h"
-#include "port/launcher_link.h"
+#include "port/launcher_shared.h"
 #include "storage/limit_reads.h"
 #include "common/process_local.h"
 #include "port/tls.h"

@@ -132,7 +132,7 @@ conflict_queue_leave(void)
 }
 
 void
-conflict_queue_note_conflict(void)
+conflict_queue_record_conflict(void)
 {
 	if (my_pool == NULL || pool_backends_most() < 2 || !shortcut_is_on(SHORTCUT_CONFLICT_QUEUE))
 		return;

@@ -498,7 +498,7 @@ deletion_log_ops(Slice ops, Status outcome, uint64_t version, Lsn since)
 }
 
 void
-deletion_note_step(uint64_t *first_step, uint64_t version)
+deletion_record_step(uint64_t *first_step, uint64_t version)
 {
 	Status st = ST_OK;
 
@@ -630,7 +630,7 @@ deletion_log_keys(Slice ops, Status outcome, uint64_t version)
 
 /* A repeated flush is recorded only once, because one command undoes it however often the transaction repeats it. */
 Status
-txn_note_deletion(Txn *t, BulkDeletion d)
+txn_record_deletion(Txn *t, BulkDeletion d)
 {
 	const BulkDeletion *recorded = t->deletions.items;
 

@@ -67,8 +67,8 @@ typedef struct Row {
 	/* The checksum of the other fields. If it is wrong, there is no count yet, or a process is just storing one. */
 	uint64_t checksum;
 	/*
-	 * The log position at which the scan began. The next three fields are as of that time, too. update_count() advances `at`
-	 * and `writes`, but not the other two.
+	 * The log position at which the scan began. The next three fields are as of that time, too. update_count() advances
+	 * `at` and `writes`, but not the other two.
 	 */
 	Lsn at;
 	uint64_t writes, shard_table, clock_ms;

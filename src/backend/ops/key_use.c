@@ -67,17 +67,17 @@ now_in_era(void)
 }
 
 void
-key_use_note_many(const Slice *keys, int n)
+key_use_record_many(const Slice *keys, int n)
 {
 	if (table != NULL && !ignoring)
 		use_table_touch(keys, n, now_in_era(), follower_serves(&my_client->follower));
 }
 
 void
-key_use_note(Slice key)
+key_use_record(Slice key)
 {
 	if (key.len > 0 && !is_parts_keyspace(key.data[0]))
-		key_use_note_many(&key, 1);
+		key_use_record_many(&key, 1);
 }
 
 void

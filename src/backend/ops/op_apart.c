@@ -43,7 +43,7 @@ quoted_key(Slice key)
 }
 
 Status
-op_note_apart(Status st, Cut one, Cut other)
+op_record_apart(Status st, Cut one, Cut other)
 {
 	if (permissions_grant_any(cut_key(&one)) && permissions_grant_any(cut_key(&other)))
 		apart_expect(st, (Cut[]){ one, other }, my_client->txn != NULL && my_client->txn->broken == st);
@@ -71,7 +71,7 @@ op_refuse_apart(Slice one, Slice other, int database)
 						 "the keys %s and %s are in different shards, so nothing was done: run %.*s", a.text,
 						 b.text, (int) cure.len, (const char *) cure.data);
 	buf_free(&cure);
-	return op_note_apart(st, sort_key[0], sort_key[1]);
+	return op_record_apart(st, sort_key[0], sort_key[1]);
 }
 
 Status

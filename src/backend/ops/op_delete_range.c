@@ -234,7 +234,7 @@ link_step(struct UnfinishedDeletion *d, const KeyRange *range, const DeletedRang
 
 	if (d->range_hash != range_hash)
 		*d = (struct UnfinishedDeletion){ .range_hash = range_hash };
-	deletion_note_step(&d->first_step, done->version);
+	deletion_record_step(&d->first_step, done->version);
 	if (!done->more)
 		d->first_step = 0;
 }

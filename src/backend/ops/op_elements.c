@@ -149,7 +149,7 @@ read_items(Client *c, Slice key, ElementsPage *page)
 		collection->view.live_until = 0;
 	if (page->next == 0)
 		return st;
-	read_note_first_page(&c->snapshot);
+	read_remember_first_page(&c->snapshot);
 	page->next += collection->view.skipped + (collection->count - page->summary.count) * collection->count;
 	return ST_OK;
 }

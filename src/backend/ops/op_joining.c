@@ -27,7 +27,7 @@ static void
 record_key(Cut *first, uint8_t space, Slice key, bool simple)
 {
 	if (!shard_is_hashed() && permissions_grant_any(key))
-		joined_note(first, space, key, simple, my_client->permissions.account);
+		joined_record(first, space, key, simple, my_client->permissions.account);
 }
 
 void

@@ -460,7 +460,7 @@ record_single_key(const Walk *w)
 		return;
 	hot_keys_read(key);
 	if (key_accesses_are_tracked)
-		size_limits_note_read(key, LIMIT_IN_TRANSACTION);
+		size_limits_record_read(key, LIMIT_IN_TRANSACTION);
 }
 
 Status

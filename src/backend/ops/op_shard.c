@@ -287,7 +287,7 @@ record_read(Slice key, Status found)
 	if (follower_serves(&my_client->follower))
 		size_limits_report_read(key, found == ST_OK);
 	else
-		size_limits_note_read(key, found == ST_OK ? LIMIT_HIT : LIMIT_MISS);
+		size_limits_record_read(key, found == ST_OK ? LIMIT_HIT : LIMIT_MISS);
 }
 
 static Status

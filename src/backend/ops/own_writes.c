@@ -30,7 +30,7 @@ struct RecentWrites {
 };
 
 void
-own_writes_note(uint32_t generation, Lsn position, uint32_t ops)
+own_writes_remember(uint32_t generation, Lsn position, uint32_t ops)
 {
 	struct RecentWrites *recent = my_client->own.recent;
 
@@ -97,6 +97,6 @@ own_writes_take_over(Slice encoded)
 
 	for (size_t at = 0; at + sizeof w <= encoded.len; at += sizeof w) {
 		memcpy(&w, encoded.data + at, sizeof w);
-		own_writes_note(w.generation, w.position, w.ops);
+		own_writes_remember(w.generation, w.position, w.ops);
 	}
 }

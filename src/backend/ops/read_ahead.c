@@ -364,7 +364,7 @@ read_ahead_expect(ReadAhead *a, uint64_t fields, uint64_t count)
 }
 
 bool
-read_ahead_note(ReadAhead *a, const PartRead *read)
+read_ahead_record(ReadAhead *a, const PartRead *read)
 {
 	PartWindow *w = &a->window;
 	uint64_t number;

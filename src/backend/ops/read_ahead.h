@@ -69,7 +69,7 @@ void read_ahead_expect(ReadAhead *a, uint64_t fields, uint64_t count);
  * Records a read of a part, and has to be called for each. Returns false if read_ahead_get() would not help, as for all
  * short commands.
  */
-bool read_ahead_note(ReadAhead *a, const PartRead *read);
+bool read_ahead_record(ReadAhead *a, const PartRead *read);
 /*
  * Tries to answer a read from the copies, and may scan for more first, which may renew the client's read. REQUIRES that
  * the command sees this part as the snapshot has it.

@@ -59,7 +59,7 @@ read_ahead(SlotWalk *w, const Snapshot *s, Slice prefix, bool rises)
 }
 
 void
-slot_walk_note(SlotWalk *w, const Snapshot *s, Slice prefix, PartKind kind, Slice name)
+slot_walk_record(SlotWalk *w, const Snapshot *s, Slice prefix, PartKind kind, Slice name)
 {
 	uint64_t before = w->slot;
 

@@ -27,6 +27,6 @@ typedef struct SlotWalk {
  * Records a read of a part, and may prefetch the next fields. Call it before each read of a part with this prefix.
  * Entries of earlier lookups become invalid. REQUIRES an open read.
  */
-void slot_walk_note(SlotWalk *w, const Snapshot *s, Slice prefix, PartKind kind, Slice name);
+void slot_walk_record(SlotWalk *w, const Snapshot *s, Slice prefix, PartKind kind, Slice name);
 
 #endif

@@ -97,7 +97,7 @@ typedef struct TxnLarge {
  */
 KV_CHECK Status growth_hold_writers(Txn *t);
 /* Adds a key to LargeRuns.contended. */
-KV_CHECK Status growth_note_conflict(Txn *t, Slice key);
+KV_CHECK Status growth_record_conflict(Txn *t, Slice key);
 /* Restarts the transaction's timeout, because it has made progress. Progress after TXN_PROGRESS_MS no longer counts. */
 void growth_extend_deadline(const LargeRuns *runs, uint64_t now_ns);
 /* Extends the transaction's range lock, if it has one. Call it regularly during long work. */

@@ -355,7 +355,7 @@ resp_refuse(RespClient *k, Status st)
 	resp_count_failure(k, counts_as_rejected(st));
 	k->router.has_lost_write |= st == ST_OUTCOME_UNKNOWN;
 	if (st == ST_OUTCOME_UNKNOWN && k->client.leader_wait.timed_out)
-		route_note_leaderless(&k->router);
+		route_record_leaderless(&k->router);
 	k->client.leader_wait.timed_out = false;
 	if (resp_outage_closes(k, st)) {
 		k->client.closing = k->cut_off = true;

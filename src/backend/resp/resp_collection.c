@@ -99,7 +99,7 @@ resp_call(RespClient *k, const RespRequest *r, RespHandler run)
 	if (k->txn == NULL)
 		work_end();
 	else
-		txn_note_when_full(k->txn, writes, (WhenFull) RESP_WHEN_FULL(r->command->flags));
+		txn_set_rule_when_full(k->txn, writes, (WhenFull) RESP_WHEN_FULL(r->command->flags));
 	uses = k->uses_collections;
 	k->uses_collections = outer;
 	if (st == ST_OK && (k->client.out.len <= out_start || k->client.out.data[out_start] != '-'))

@@ -19,7 +19,7 @@
 #include "storage/size_limit.h"
 
 void
-resp_early_note(RespClient *k, const RespRequest *r)
+resp_early_remember_term(RespClient *k, const RespRequest *r)
 {
 	const SizeLimit *l;
 

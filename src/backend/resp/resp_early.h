@@ -14,7 +14,7 @@
  * Remembers the Raft term if this is a SET that may be answered before its sync. Call this before a request is written
  * or forwarded.
  */
-void resp_early_note(RespClient *k, const RespRequest *r);
+void resp_early_remember_term(RespClient *k, const RespRequest *r);
 /*
  * Returns OUTCOME_UNKNOWN if the term has changed since a SET of this client was answered before its sync. Call this
  * after the leader has applied such SETs. The client may park.

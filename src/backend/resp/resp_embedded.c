@@ -23,7 +23,7 @@
 #include "resp_pause.h"
 #include "cluster/resp_forward.h"
 #include "cluster/resp_kind.h"
-#include "cluster/resp_link.h"
+#include "cluster/resp_relay.h"
 #include "pubsub/resp_tracking.h"
 #include "resp_multi.h"
 #include "storage/kvstore.h"
@@ -140,29 +140,29 @@ check_call(int database)
  * answer had been lost.
  */
 static Status
-learn_forwarded_writes(RespClient *embedded, RespLink *link)
+learn_forwarded_writes(RespClient *embedded, RespRelay *relay)
 {
-	uint64_t connections = link->connections;
+	uint64_t connections = relay->connections;
 	OwnWrites own;
 
 	stop_point("call-written");
 	if (!route_to_leader(&embedded->router, false) ||
 		resp_ask_own_writes(embedded, &own, &embedded->client.own.told_version) != ST_OK ||
-		link->connections != connections)
+		relay->connections != connections)
 		return status_fail(ST_OUTCOME_UNKNOWN, "the connection to the leader has ended");
 	return ST_OK;
 }
 
-/* The link that has carried a write to the leader since this was last asked, or NULL. */
-static RespLink *
-take_writing_link(RespClient *embedded)
+/* The relay that has carried a write to the leader since this was last asked, or NULL. */
+static RespRelay *
+take_writing_relay(RespClient *embedded)
 {
-	for (RouteLink *l = embedded->router.links; l != NULL; l = l->next) {
-		RespLink *link = (RespLink *) (void *) l;
+	for (RouteRelay *l = embedded->router.relays; l != NULL; l = l->next) {
+		RespRelay *relay = (RespRelay *) (void *) l;
 
-		if (l->destination == ROUTE_LEADER && link->wrote) {
-			link->wrote = false;
-			return link;
+		if (l->destination == ROUTE_LEADER && relay->wrote) {
+			relay->wrote = false;
+			return relay;
 		}
 	}
 	return NULL;
@@ -172,7 +172,7 @@ static Status
 run_commands(RespClient *embedded, Client *host, int database, Slice commands)
 {
 	Client *c = &embedded->client;
-	RespLink *link;
+	RespRelay *relay;
 	Lsn early_end;
 	Status st;
 
@@ -187,11 +187,11 @@ run_commands(RespClient *embedded, Client *host, int database, Slice commands)
 	KV_TRY(buf_set(&c->in, commands));
 	stopwatch_restart();
 	st = outcome_log_is_recalling() ? resp_recall(c) : resp_handle(c);
-	link = take_writing_link(embedded);
-	if (st == ST_OK && link != NULL && !slice_has_prefix(slice_buf(&c->out), slice_str("-"))) {
-		st = learn_forwarded_writes(embedded, link);
+	relay = take_writing_relay(embedded);
+	if (st == ST_OK && relay != NULL && !slice_has_prefix(slice_buf(&c->out), slice_str("-"))) {
+		st = learn_forwarded_writes(embedded, relay);
 		/* Clear the flag again, because the question just asked has counted as a write, too. */
-		link->wrote = false;
+		relay->wrote = false;
 	}
 	early_end = embedded->early_term != 0 ? size_limits_early_end() : 0;
 	/* A SET may have been answered before its sync. */

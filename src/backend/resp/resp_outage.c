@@ -76,13 +76,13 @@ record_sign(Sign sign, const char *user)
 }
 
 void
-resp_outage_note_worker(void)
+resp_outage_record_worker(void)
 {
 	record_sign(SIGN_OF_WORKER, identity()->user);
 }
 
 void
-resp_outage_note_program(void)
+resp_outage_record_program(void)
 {
 	record_sign(SIGN_OF_PROGRAM, identity()->user);
 }
@@ -92,7 +92,7 @@ resp_outage_note_program(void)
  * A check from the node's own machine is more likely an operator's, and is ignored.
  */
 void
-resp_outage_note_balancer(void)
+resp_outage_record_balancer(void)
 {
 	if (!identity()->loopback)
 		record_sign(SIGN_OF_PROGRAM, ANY_USER);

@@ -19,13 +19,13 @@ void resp_outage_shmem_init(void *mem);
  * Notes that the client has sent a blocking command. Clients with its user and address then count as workers of a job
  * queue.
  */
-void resp_outage_note_worker(void);
+void resp_outage_record_worker(void);
 bool resp_outage_is_worker(void);
 /*
  * Notes that the client has looked for the master. Clients with its user and address then count as programs, and not as
  * people.
  */
-void resp_outage_note_program(void);
+void resp_outage_record_program(void);
 /* Returns true if the client's connection is to be closed without an answer, instead of getting the error for `st`. */
 bool resp_outage_closes(const RespClient *k, Status st);
 /* Is a client in a blocking command to be closed, because no leader will ever come to this node? */
@@ -48,7 +48,7 @@ KV_CHECK Status resp_outage_check_kill(RespClient *k);
  * for a request.
  */
 static inline void
-resp_outage_note_request(RespClient *k, int64_t flags, bool in_multi)
+resp_outage_record_request(RespClient *k, int64_t flags, bool in_multi)
 {
 	bool writes = (flags & (RESP_WRITE | RESP_ATOMIC | RESP_ADMIN)) != 0 && (flags & RESP_PUBSUB) == 0;
 	size_t *first_end = &k->batch.first_write_end;

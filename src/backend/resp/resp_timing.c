@@ -115,7 +115,7 @@ resp_timing_end_lap(RespClient *k)
 }
 
 void
-resp_timing_note_waiting(RespClient *k)
+resp_timing_count_waiting(RespClient *k)
 {
 	RespTiming *t = &k->timing;
 

@@ -15,7 +15,7 @@
 
 /* These two are only for the inline functions below. */
 void resp_timing_end_lap(RespClient *k);
-void resp_timing_note_waiting(RespClient *k);
+void resp_timing_count_waiting(RespClient *k);
 
 /* Counts a request that is about to run for the first time, and decides whether it is timed as a sample. */
 static inline void
@@ -57,7 +57,7 @@ resp_timing_end(RespClient *k, bool last)
 	if (!last && !op_writes_wait(&k->client) && !route_gathers(&k->router))
 		t->batch.waiting = 0;
 	else if (!last)
-		resp_timing_note_waiting(k);
+		resp_timing_count_waiting(k);
 	t->command = NULL;
 	t->fails = 0;
 }

@@ -130,7 +130,7 @@ confirm_read(Router *r, const FollowerRequest *q)
 	if (b->stage == CONFIRM_NEW) {
 		op_end_read(c);
 		/* Announce a reader now, so that apply catches up while the question to the leader is under way. */
-		readers_note();
+		readers_announce();
 		position_ask(c);
 	}
 	if (b->stage == CONFIRM_ASKS)
@@ -243,7 +243,7 @@ follower_read_end(Client *c, uint32_t done)
 		pool_count(&my_pool->reads[f->way], done);
 		if (follower_serves(f)) {
 			store.cold_streak = 0;
-			position_note_read();
+			position_record_read();
 		} else if (f->way == WAY_COLD && store.cold_streak < COLD_STREAK) {
 			store.cold_streak++;
 		}

@@ -61,7 +61,7 @@ static struct {
 	const GatewayTarget *target;
 	/* The first target->n entries have the addresses of the URI. */
 	Node node[NODES_MAX];
-	Link links;
+	ListNode links;
 	bool knows_id;
 	uint8_t id[16];
 	/* When the present doubt began and when it ends. */
@@ -151,13 +151,13 @@ gateway_begin_link(NodeLink *l)
 	if (st == ST_OK)
 		node_link_put(l, FRAME_GATEWAY, (uint64_t) l->destination, slice_buf(&hello));
 	else
-		gateway_note_trouble(l, slice_str(status_detail()));
+		gateway_record_trouble(l, slice_str(status_detail()));
 	buf_free(&hello);
 	return st == ST_OK;
 }
 
 void
-gateway_note_trouble(const NodeLink *l, Slice why)
+gateway_record_trouble(const NodeLink *l, Slice why)
 {
 	Node *n = node_at(l->address);
 	char text[TROUBLE_BYTES], *last = n != NULL ? n->trouble : cluster.trouble;
@@ -288,7 +288,7 @@ gateway_take_status(NodeLink *l, Slice payload)
 		return false;
 	objection = objection_to(l, &s, carries_requests);
 	if (objection != NULL) {
-		gateway_note_trouble(l, slice_str(objection));
+		gateway_record_trouble(l, slice_str(objection));
 		return false;
 	}
 	if (is_of_cluster(&s) || (!cluster.knows_id && !is_of_other_shard(&s)))
@@ -487,7 +487,7 @@ tend_node(Node *n, uint64_t now_ns)
 static bool
 has_link_to_tend(void)
 {
-	for (const Link *at = cluster.links.next; at != &cluster.links; at = at->next) {
+	for (const ListNode *at = cluster.links.next; at != &cluster.links; at = at->next) {
 		const NodeLink *l = OWNER_OF(at, NodeLink, all);
 
 		if (l->stage != LINK_READY || l->out.bytes.len > 0)
@@ -522,7 +522,7 @@ gateway_follow(const GatewayTarget *target)
 	if (target->encrypts)
 		KV_TRY(make_tls_context(&context));
 	tls_context_free(context);
-	link_init(&cluster.links);
+	list_node_init(&cluster.links);
 	for (int i = 0; i < target->n; i++)
 		memcpy(cluster.node[i].address, target->address[i], sizeof cluster.node[i].address);
 	cluster.view = (ReplView){ .self = OWN_ID,

@@ -15,7 +15,7 @@
 #include "backend/link_frames.h"
 #include "backend/pool_shared.h"
 #include "backend/route.h"
-#include "common/link.h"
+#include "common/list_node.h"
 #include "dialer.h"
 #include "port/node_proof.h"
 #include "silence.h"
@@ -93,7 +93,7 @@ typedef struct Exchange {
 	uint64_t id;
 	ExchangeState state;
 	/* The exchange's entry in the queue that waits for a link, or in NodeLink.sent. */
-	Link waits;
+	ListNode waits;
 	struct NodeLink *link;
 	uint64_t sent_ns;
 	/* When the first try began, or when a node that worked on a try was last heard. */
@@ -146,7 +146,7 @@ typedef enum LinkStage {
 typedef struct NodeLink {
 	EventSource source;
 	/* The link's entry in the list of its destination, or in that of the borrowed backends. */
-	Link all;
+	ListNode all;
 	Conn conn;
 	LinkStage stage;
 	/* The link leads to a borrowed backend of this node, and carries one exchange at a time. */
@@ -160,7 +160,7 @@ typedef struct NodeLink {
 	ByteQueue in, out;
 	uint64_t bytes_sent;
 	/* The exchanges that were sent on this link and have not ended, oldest first. */
-	Link sent;
+	ListNode sent;
 	/* used_ns: when the link was made, or last carried a request or an answer. heard_ns: when bytes last came. */
 	uint64_t used_ns, heard_ns;
 	/* Since when the other node owes a FRAME_CLOCK or a step of the greeting, or 0 if it owes none. */
@@ -196,9 +196,9 @@ typedef struct NodeLink {
 } NodeLink;
 
 static inline Exchange *
-first_exchange(const Link *list)
+first_exchange(const ListNode *list)
 {
-	return link_is_alone(list) ? NULL : OWNER_OF(list->next, Exchange, waits);
+	return list_node_is_alone(list) ? NULL : OWNER_OF(list->next, Exchange, waits);
 }
 
 /* ---- link.c */
@@ -219,7 +219,7 @@ void exchange_want_more(Exchange *x);
 void exchange_report_input_end(Exchange *x);
 
 /* Returns a new link without a socket, which is appended to `list`, or NULL if there is no memory. */
-NodeLink *node_link_new(Link *list, uint64_t now_ns);
+NodeLink *node_link_new(ListNode *list, uint64_t now_ns);
 /* Closes the link's socket, and makes it use `fd` instead. With -1, the link is left without a socket. */
 void node_link_use(NodeLink *l, int fd);
 /* Appends a frame to the link's output. If that fails, the link becomes LINK_BROKEN. */
@@ -280,7 +280,7 @@ bool gateway_begin_link(NodeLink *l);
 /* Takes the payload of FRAME_STATUS. Returns false if the link must not be used. */
 bool gateway_take_status(NodeLink *l, Slice payload);
 /* Records why the node at the other end cannot be used, and logs that once. */
-void gateway_note_trouble(const NodeLink *l, Slice why);
+void gateway_record_trouble(const NodeLink *l, Slice why);
 /* Returns FOREIGN with that reason if it stands in the way of all requests, so that waiting would not help. */
 KV_CHECK Status gateway_check_obstacle(void);
 /* Has the nodes asked often for a while, because the leader may have failed or changed. */

@@ -35,8 +35,8 @@
 
 static struct {
 	/* The exchanges that wait for a borrowed backend. */
-	Link queue;
-	Link links;
+	ListNode queue;
+	ListNode links;
 } borrowed = { { &borrowed.queue, &borrowed.queue }, { &borrowed.links, &borrowed.links } };
 
 typedef struct Census {
@@ -46,7 +46,7 @@ typedef struct Census {
 void
 borrow_enqueue(Exchange *x)
 {
-	link_append(&borrowed.queue, &x->waits);
+	list_node_append(&borrowed.queue, &x->waits);
 }
 
 static bool
@@ -63,7 +63,7 @@ has_used_share(uint64_t user, const Census *n)
 
 	if (user == 0 || n->all < share || share == 0)
 		return false;
-	for (Link *at = borrowed.links.next; at != &borrowed.links; at = at->next) {
+	for (ListNode *at = borrowed.links.next; at != &borrowed.links; at = at->next) {
 		const Exchange *x = first_exchange(&OWNER_OF(at, NodeLink, all)->sent);
 
 		share -= x != NULL && x->user == user;
@@ -74,10 +74,10 @@ has_used_share(uint64_t user, const Census *n)
 static Census
 review_links(uint64_t now_ns)
 {
-	bool keeps = !link_is_alone(&borrowed.queue) || !is_stopping();
+	bool keeps = !list_node_is_alone(&borrowed.queue) || !is_stopping();
 	Census n = { 0 };
 
-	for (Link *at = borrowed.links.next, *next; at != &borrowed.links; at = next) {
+	for (ListNode *at = borrowed.links.next, *next; at != &borrowed.links; at = next) {
 		NodeLink *l = OWNER_OF(at, NodeLink, all);
 		const Exchange *x = first_exchange(&l->sent);
 		bool idle = x == NULL && l->stage == LINK_READY;
@@ -85,7 +85,7 @@ review_links(uint64_t now_ns)
 		next = at->next;
 		if (l->stage > LINK_READY || (x == NULL && (!keeps || l->half_closed)) ||
 			(idle && now_ns >= l->used_ns + IDLE_NS) ||
-			(idle && now_ns >= l->used_ns + LOOK_NS && link_is_alone(&borrowed.queue) &&
+			(idle && now_ns >= l->used_ns + LOOK_NS && list_node_is_alone(&borrowed.queue) &&
 			 pool_free_backends() <= 0)) {
 			node_link_free(l);
 			continue;
@@ -99,12 +99,12 @@ review_links(uint64_t now_ns)
 
 /* Returns the first idle link from *at on, or NULL. The fixed order keeps a few backends warm, and the others idle. */
 static NodeLink *
-next_idle(Link **at)
+next_idle(ListNode **at)
 {
 	for (; *at != &borrowed.links; *at = (*at)->next) {
 		NodeLink *l = OWNER_OF(*at, NodeLink, all);
 
-		if (l->stage == LINK_READY && link_is_alone(&l->sent))
+		if (l->stage == LINK_READY && list_node_is_alone(&l->sent))
 			return l;
 	}
 	return NULL;
@@ -171,10 +171,10 @@ static uint64_t
 serve_queue(Census *n, uint64_t now_ns)
 {
 	int coming = is_stopping() ? 0 : n->starting;
-	Link *idle = borrowed.links.next;
+	ListNode *idle = borrowed.links.next;
 	uint64_t over_share = 0, lacks_since_ns = 0;
 
-	for (Link *at = borrowed.queue.next, *next; at != &borrowed.queue; at = next) {
+	for (ListNode *at = borrowed.queue.next, *next; at != &borrowed.queue; at = next) {
 		Exchange *x = OWNER_OF(at, Exchange, waits);
 		NodeLink *l = next_idle(&idle);
 
@@ -204,7 +204,7 @@ serve_queue(Census *n, uint64_t now_ns)
 			exchange_end(x, EXCHANGE_NO_BACKEND);
 		}
 	}
-	return link_is_alone(&borrowed.queue) ? 0 : lacks_since_ns;
+	return list_node_is_alone(&borrowed.queue) ? 0 : lacks_since_ns;
 }
 
 static void
@@ -224,18 +224,18 @@ borrow_tend(uint64_t now_ns)
 	uint64_t due_ns = WAIT_FOREVER;
 	Census n;
 
-	if (link_is_alone(&borrowed.links) && link_is_alone(&borrowed.queue) &&
+	if (list_node_is_alone(&borrowed.links) && list_node_is_alone(&borrowed.queue) &&
 		atomic_load(&my_pool->lacks_since_ns) == 0)
 		return due_ns;
 	n = review_links(now_ns);
 	atomic_store(&my_pool->lacks_since_ns, serve_queue(&n, now_ns));
-	for (Link *at = borrowed.links.next; at != &borrowed.links; at = at->next) {
+	for (ListNode *at = borrowed.links.next; at != &borrowed.links; at = at->next) {
 		NodeLink *l = OWNER_OF(at, NodeLink, all);
 
 		node_link_send(l);
 		pass_on_end_of_input(l);
-		if (l->stage != LINK_READY || (link_is_alone(&l->sent) && now_ns < l->used_ns + LOOK_NS))
+		if (l->stage != LINK_READY || (list_node_is_alone(&l->sent) && now_ns < l->used_ns + LOOK_NS))
 			due_ns = now_ns + LOOK_NS;
 	}
-	return link_is_alone(&borrowed.queue) ? due_ns : now_ns + LOOK_NS;
+	return list_node_is_alone(&borrowed.queue) ? due_ns : now_ns + LOOK_NS;
 }

@@ -43,8 +43,8 @@ typedef struct Destination {
 	/* This entry serves the large requests for `id`. Small requests have an entry of their own. */
 	bool large;
 	/* The exchanges that wait for a link. */
-	Link queue;
-	Link links;
+	ListNode queue;
+	ListNode links;
 	/* The member of `links` that new requests take, or NULL. */
 	NodeLink *current;
 	/* Counts the nodes that were tried, and so selects the address for the next link. */
@@ -66,8 +66,8 @@ destination_of(RouteDestination id, bool large)
 	if (p != NULL || (p = malloc(sizeof *p)) == NULL)
 		return p;
 	*p = (Destination){ .next = destinations, .id = id, .large = large };
-	link_init(&p->queue);
-	link_init(&p->links);
+	list_node_init(&p->queue);
+	list_node_init(&p->links);
 	return destinations = p;
 }
 
@@ -78,7 +78,7 @@ destinations_enqueue(Exchange *x)
 
 	if (p == NULL)
 		return status_fail(ST_OUT_OF_MEMORY, "no memory to forward a request");
-	link_append(&p->queue, &x->waits);
+	list_node_append(&p->queue, &x->waits);
 	return ST_OK;
 }
 
@@ -100,7 +100,7 @@ links_renew(void)
 	for (Destination *p = destinations; p != NULL; p = p->next) {
 		p->current = NULL;
 		p->declined_until_ns = 0;
-		for (Link *at = p->links.next; at != &p->links; at = at->next)
+		for (ListNode *at = p->links.next; at != &p->links; at = at->next)
 			OWNER_OF(at, NodeLink, all)->set_aside = false;
 	}
 }
@@ -143,7 +143,7 @@ try_next_node(Destination *p, uint64_t now_ns)
 static void
 take_back_requests(NodeLink *l, bool recalls)
 {
-	for (Link *at = l->sent.next, *next; at != &l->sent; at = next) {
+	for (ListNode *at = l->sent.next, *next; at != &l->sent; at = next) {
 		Exchange *x = OWNER_OF(at, Exchange, waits);
 
 		next = at->next;
@@ -204,8 +204,8 @@ check_silence(Destination *p, NodeLink *l, uint64_t now_ns)
 static bool
 is_needed(const Destination *p, const NodeLink *l)
 {
-	return l == p->current || !link_is_alone(&l->sent) ||
-		   (l->set_aside && l->stage < LINK_READY && !link_is_alone(&p->queue));
+	return l == p->current || !list_node_is_alone(&l->sent) ||
+		   (l->set_aside && l->stage < LINK_READY && !list_node_is_alone(&p->queue));
 }
 
 /*
@@ -235,7 +235,7 @@ review_link(Destination *p, NodeLink *l, uint64_t now_ns)
 		ask_for_clock(l, now_ns);
 	if (l->stage == LINK_READY && l->heard_ns >= l->shared_ns + LINK_SIGN_NS) {
 		l->shared_ns = l->heard_ns;
-		probe_note_heard(l->address, l->heard_ns);
+		probe_record_heard(l->address, l->heard_ns);
 	}
 	if (l->stage <= LINK_READY)
 		check_silence(p, l, now_ns);
@@ -276,7 +276,7 @@ open_link(Destination *p, const char address[MEMBERSHIP_ADDRESS_MAX + 1], uint64
 static void
 end_queue(Destination *p, ExchangeState how)
 {
-	while (!link_is_alone(&p->queue))
+	while (!list_node_is_alone(&p->queue))
 		exchange_end(first_exchange(&p->queue), how);
 }
 
@@ -294,7 +294,7 @@ deny_queue(Destination *p)
 	char why[STATUS_DETAIL_MAX];
 
 	(void) snprintf(why, sizeof why, "%s", status_detail());
-	while (!link_is_alone(&p->queue))
+	while (!list_node_is_alone(&p->queue))
 		exchange_deny(first_exchange(&p->queue), slice_str(why));
 }
 
@@ -307,7 +307,7 @@ carry_queue(Destination *p, uint64_t now_ns)
 		return;
 	if (carries_questions(p))
 		position_send(l, now_ns);
-	while (!link_is_alone(&p->queue) && queue_bytes(&l->out).len < LINK_WINDOW_BYTES)
+	while (!list_node_is_alone(&p->queue) && queue_bytes(&l->out).len < LINK_WINDOW_BYTES)
 		node_link_carry(l, first_exchange(&p->queue), now_ns);
 }
 
@@ -322,7 +322,7 @@ expire_queue(Destination *p, uint64_t now_ns)
 	if (now_ns < p->next_try_ns + LINK_SIGN_NS)
 		carry_queue(p, now_ns);
 	p->next_try_ns = 0;
-	for (Link *at = p->queue.next; at != &p->queue; at = at->next)
+	for (ListNode *at = p->queue.next; at != &p->queue; at = at->next)
 		OWNER_OF(at, Exchange, waits)->deadline_ns = now_ns;
 	end_queue(p, EXCHANGE_REFUSED);
 }
@@ -359,7 +359,7 @@ serve_queue(Destination *p, uint64_t now_ns)
 static bool
 lacks_replacement(const Destination *p)
 {
-	for (const Link *at = p->links.next; p->current == NULL && at != &p->links; at = at->next)
+	for (const ListNode *at = p->links.next; p->current == NULL && at != &p->links; at = at->next)
 		if (OWNER_OF(at, NodeLink, all)->set_aside)
 			return true;
 	return false;
@@ -371,25 +371,25 @@ tend_destination(Destination *p, uint64_t now_ns)
 {
 	uint64_t rest_ns = CLOCK_READ_NS;
 
-	for (Link *at = p->links.next, *next; at != &p->links; at = next) {
+	for (ListNode *at = p->links.next, *next; at != &p->links; at = next) {
 		next = at->next;
 		review_link(p, OWNER_OF(at, NodeLink, all), now_ns);
 	}
-	if ((!link_is_alone(&p->queue) || lacks_replacement(p) ||
+	if ((!list_node_is_alone(&p->queue) || lacks_replacement(p) ||
 		 (carries_questions(p) && position_wants_link(now_ns))) &&
 		now_ns >= p->next_try_ns)
 		serve_queue(p, now_ns);
-	for (Link *at = p->links.next; at != &p->links; at = at->next) {
+	for (ListNode *at = p->links.next; at != &p->links; at = at->next) {
 		NodeLink *l = OWNER_OF(at, NodeLink, all);
 		bool was_full = queue_bytes(&l->out).len >= LINK_WINDOW_BYTES;
 
 		node_link_send(l);
 		if (l->stage > LINK_READY || (was_full && l->out.bytes.len == 0))
 			rest_ns = 0;
-		else if (l->stage < LINK_READY || !link_is_alone(&l->sent))
+		else if (l->stage < LINK_READY || !list_node_is_alone(&l->sent))
 			rest_ns = min_u64(rest_ns, l->stage == LINK_LOOKS_UP ? 2 * MS_NS : LOOK_NS);
 	}
-	return link_is_alone(&p->queue) ? rest_ns : min_u64(rest_ns, PAUSE_NS);
+	return list_node_is_alone(&p->queue) ? rest_ns : min_u64(rest_ns, PAUSE_NS);
 }
 
 uint64_t

@@ -92,7 +92,7 @@ dial_take_welcome(NodeLink *l)
 		l->stage =
 			came.data[0] == '-' && !slice_has_prefix(came, slice_str("-LOAD")) ? LINK_DECLINED : LINK_BROKEN;
 		if (node_is_gateway() && slice_has_prefix(came, slice_str("-ERR unknown")))
-			gateway_note_trouble(l, slice_str(TOO_OLD ", or has pool_backends = 0"));
+			gateway_record_trouble(l, slice_str(TOO_OLD ", or has pool_backends = 0"));
 		return;
 	}
 	queue_drop(&l->in, came.len);
@@ -139,7 +139,7 @@ dial_take_frame(NodeLink *l, const Frame *f)
 	uint8_t step[NODE_PROOF_READ_SIZE];
 
 	if (node_is_gateway() && f->kind == FRAME_DECLINE)
-		gateway_note_trouble(l, f->payload.len > 0 ? f->payload : slice_str(TOO_OLD));
+		gateway_record_trouble(l, f->payload.len > 0 ? f->payload : slice_str(TOO_OLD));
 	if (stage == LINK_ASKS_WHO)
 		take_who(l, f->payload);
 	else if (stage == LINK_PROVES && node_proof_read(&l->proof, f->payload, step) == ST_OK)
@@ -158,5 +158,5 @@ dial_explain_end(const NodeLink *l)
 	if (conn_is_plain(&l->conn) || l->conn.why == NULL)
 		return;
 	(void) snprintf(why, sizeof why, "no encrypted connection to it: %s", l->conn.why);
-	gateway_note_trouble(l, slice_str(why));
+	gateway_record_trouble(l, slice_str(why));
 }

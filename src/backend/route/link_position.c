@@ -36,7 +36,7 @@ static struct {
 	/*
 	 * The clients that wait for the next question, and those whose question has left. Both lists have the oldest first.
 	 */
-	Link unasked, asked;
+	ListNode unasked, asked;
 	/* The link on which the last question was sent. */
 	const NodeLink *link;
 	uint64_t number, sent_ns;
@@ -49,13 +49,13 @@ static struct {
 				.asked = { &questions.asked, &questions.asked } };
 
 static Client *
-first_of(const Link *queue)
+first_of(const ListNode *queue)
 {
-	return link_is_alone(queue) ? NULL : OWNER_OF(queue->next, Client, follower.batch.waits);
+	return list_node_is_alone(queue) ? NULL : OWNER_OF(queue->next, Client, follower.batch.waits);
 }
 
 static void
-forward_all(Link *queue)
+forward_all(ListNode *queue)
 {
 	for (Client *c; (c = first_of(queue)) != NULL;) {
 		follower_forward_rest(&c->follower.batch, WAY_UNCONFIRMED);
@@ -85,11 +85,11 @@ position_ask(Client *c)
 		return;
 	}
 	b->stage = CONFIRM_ASKS;
-	link_append(&questions.unasked, &b->waits);
+	list_node_append(&questions.unasked, &b->waits);
 }
 
 void
-position_note_read(void)
+position_record_read(void)
 {
 	questions.has_read = destinations_add_leader() == ST_OK;
 }
@@ -99,8 +99,8 @@ position_note_read(void)
 static bool
 is_question_due(uint64_t now_ns)
 {
-	return !link_is_alone(&questions.unasked) &&
-		   (link_is_alone(&questions.asked) || now_ns >= questions.sent_ns + GATHER_NS);
+	return !list_node_is_alone(&questions.unasked) &&
+		   (list_node_is_alone(&questions.asked) || now_ns >= questions.sent_ns + GATHER_NS);
 }
 
 static bool
@@ -158,10 +158,10 @@ send_question(NodeLink *l, uint64_t now_ns)
 	questions.link = l;
 	questions.sent_ns = now_ns;
 	for (Client *c; (c = first_of(&questions.unasked)) != NULL;) {
-		trace_note_node(&c->trace, l->address);
+		trace_record_node(&c->trace, l->address);
 		c->follower.batch.question = questions.number;
-		link_remove(&c->follower.batch.waits);
-		link_append(&questions.asked, &c->follower.batch.waits);
+		list_node_remove(&c->follower.batch.waits);
+		list_node_append(&questions.asked, &c->follower.batch.waits);
 	}
 }
 
@@ -173,7 +173,7 @@ position_send(NodeLink *l, uint64_t now_ns)
 		pause_until(now_ns + SILENCE_PAUSE_NS);
 		return;
 	}
-	if (!link_is_alone(&questions.unasked))
+	if (!list_node_is_alone(&questions.unasked))
 		send_question(l, now_ns);
 	send_uses(l, now_ns);
 	if (now_ns >= hot_keys_due_ns(now_ns))
@@ -207,7 +207,7 @@ position_take_answer(NodeLink *l, const Frame *f)
 	for (Client *c; (c = first_of(&questions.asked)) != NULL && c->follower.batch.question <= f->id;) {
 		FollowerBatch *b = &c->follower.batch;
 
-		link_remove(&b->waits);
+		list_node_remove(&b->waits);
 		b->stage = kvstore_applied() >= answer.position ? CONFIRM_DONE : CONFIRM_APPLIES;
 		b->answer = answer;
 		b->answered_ns = l->heard_ns;
@@ -227,7 +227,8 @@ position_forget_link(const NodeLink *l)
 uint64_t
 position_tend(uint64_t now_ns)
 {
-	const Client *oldest = first_of(link_is_alone(&questions.asked) ? &questions.unasked : &questions.asked);
+	const Client *oldest =
+		first_of(list_node_is_alone(&questions.asked) ? &questions.unasked : &questions.asked);
 
 	if (questions.has_read)
 		questions.reports_until_ns = now_ns + REPORTING_NS;
@@ -236,6 +237,6 @@ position_tend(uint64_t now_ns)
 		return has_uses(now_ns) ? now_ns + REPORT_NS : max_u64(now_ns + REPORT_NS, hot_keys_due_ns(now_ns));
 	if (now_ns >= oldest->follower.batch.asked_ns + ANSWER_NS)
 		pause_until(now_ns + SILENCE_PAUSE_NS);
-	return link_is_alone(&questions.unasked) ? oldest->follower.batch.asked_ns + ANSWER_NS
-											 : now_ns + GATHER_NS;
+	return list_node_is_alone(&questions.unasked) ? oldest->follower.batch.asked_ns + ANSWER_NS
+												  : now_ns + GATHER_NS;
 }

@@ -17,7 +17,7 @@
  */
 void position_ask(Client *c);
 /* Records that this process has served a read, so that it will report the keys that were used to the leader. */
-void position_note_read(void);
+void position_record_read(void);
 
 /* ---- for the links */
 

@@ -26,7 +26,7 @@
 #define TIME_BITS ((UINT64_C(1) << 44) - 1)
 
 void
-probe_note_heard(const char *address, uint64_t at_ns)
+probe_record_heard(const char *address, uint64_t at_ns)
 {
 	uint64_t hash = hash64(address, strlen(address), 0);
 
@@ -102,7 +102,7 @@ read_answer(Probe *p, uint64_t now_ns)
 	int n = net_receive_some(p->fd, head, sizeof head);
 
 	if (n > 0) {
-		probe_note_heard(p->address, now_ns);
+		probe_record_heard(p->address, now_ns);
 		close_socket(p, slice_eq(slice_of(head, (size_t) n), slice_str(LEADS)) ? PROBE_LEADS : PROBE_LIVES);
 	} else if (n != -1 || now_ns >= p->step_ends_ns) {
 		close_socket(p, PROBE_UNANSWERED);

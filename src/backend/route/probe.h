@@ -45,7 +45,7 @@ ProbeState probe_step(Probe *p, uint64_t now_ns);
 void probe_end(Probe *p);
 
 /* Publishes in shared memory that the node at `address` was heard at at_ns, so that other processes need not probe. */
-void probe_note_heard(const char *address, uint64_t at_ns);
+void probe_record_heard(const char *address, uint64_t at_ns);
 /* Returns when a process of this node last heard the node at `address`, or 0 if that is not known. */
 uint64_t probe_heard_ns(const char *address);
 

@@ -147,7 +147,7 @@ relay_hear(Relay *r, uint64_t deadline_ns)
 }
 
 void
-relay_note_full(Relay *r)
+relay_record_full(Relay *r)
 {
 	uint64_t now = clock_mono_ns();
 
@@ -159,7 +159,7 @@ relay_note_full(Relay *r)
 }
 
 void
-relay_note_unsupported(Relay *r)
+relay_record_unsupported(Relay *r)
 {
 	r->unsupported = true;
 	r->deadline_ns = GIVEN_UP;
@@ -200,7 +200,7 @@ relay_switch_leader_address(void)
 }
 
 void
-relay_note_accepted(Relay *r)
+relay_record_accepted(Relay *r)
 {
 	r->full_since_ns = 0;
 	if (strcmp(r->full, r->address) == 0)
@@ -209,7 +209,7 @@ relay_note_accepted(Relay *r)
 
 /* A node that does not encrypt yet is asked in plain text, if the setting peer_tls allows it. */
 void
-relay_note_rejected(Relay *r)
+relay_record_rejected(Relay *r)
 {
 	r->plain = !r->unsupported && !conn_is_plain(&r->conn) && tls_nodes() == TLS_NODES_PREFER;
 }
@@ -275,12 +275,12 @@ open_connection(Relay *r, const RelayKind *kind, bool once, uint64_t deadline_ns
 		}
 	}
 	if (prepare_connection(r, kind, fresh, direct, deadline_ns)) {
-		relay_note_accepted(r);
+		relay_record_accepted(r);
 		return true;
 	}
 	r->plain = false;
 	if (fresh)
-		relay_note_rejected(r);
+		relay_record_rejected(r);
 	relay_close(r);
 	return false;
 }

@@ -96,7 +96,7 @@ bool
 relay_binary_take_hello(Relay *r, const ProtoHeader *h, Slice answer, bool *asked)
 {
 	if (h->status == ST_TOO_MANY_CONNECTIONS)
-		relay_note_full(r);
+		relay_record_full(r);
 	*asked = answer.len > HELLO_FLAGS_AT && (answer.data[HELLO_FLAGS_AT] & PROTO_HELLO_LOGIN) != 0;
 	return h->status == ST_OK && h->type == (PROTO_HELLO | PROTO_ANSWER);
 }

@@ -22,7 +22,7 @@
 #define CLOCK_TRUSTED_NS (60000 * MS_NS)
 
 void
-relay_note_clock(Relay *r, uint64_t clock_ms)
+relay_record_clock(Relay *r, uint64_t clock_ms)
 {
 	uint64_t now = clock_mono_ns();
 
@@ -48,7 +48,7 @@ relay_take_clock(Relay *r, Slice answer)
 	r->cutoff = (RelayCutoff){ .support = answer.len >= sizeof(uint64_t) ? CUTOFF_KEPT : CUTOFF_NOT_KEPT,
 							   .takes_trace = answer.len > sizeof(uint64_t) };
 	if (r->cutoff.support == CUTOFF_KEPT)
-		relay_note_clock(r, get_u64(answer.data));
+		relay_record_clock(r, get_u64(answer.data));
 	return r->cutoff.support == CUTOFF_KEPT || !r->proved;
 }
 

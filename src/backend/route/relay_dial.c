@@ -205,11 +205,11 @@ relay_dial_step(Relay *r)
 	if (d->stage < DIAL_DONE && now_ns < d->step_ends_ns)
 		return false;
 	if (d->stage == DIAL_DONE)
-		relay_note_accepted(r);
+		relay_record_accepted(r);
 	else
 		relay_switch_leader_address();
 	if (d->stage != DIAL_DONE && r->open)
-		relay_note_rejected(r);
+		relay_record_rejected(r);
 	relay_dial_end(r);
 	return true;
 }

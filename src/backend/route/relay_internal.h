@@ -21,9 +21,9 @@
 bool relay_leader_address(char out[MEMBERSHIP_ADDRESS_MAX + 1]);
 void relay_switch_leader_address(void);
 /* Records that the other node has accepted the greeting, and so no longer counts as full. */
-void relay_note_accepted(Relay *r);
+void relay_record_accepted(Relay *r);
 /* Decides whether the next try goes without TLS, after a failed greeting. Call it before the connection is closed. */
-void relay_note_rejected(Relay *r);
+void relay_record_rejected(Relay *r);
 
 /* ---- relay_login.c. Questions and answers are those of RelayKind.ask(). */
 

@@ -106,7 +106,7 @@ route_destination(const Router *r, const RouteRequest *q)
 }
 
 Status
-route_note_write(Router *r, RouteDestination destination)
+route_record_write(Router *r, RouteDestination destination)
 {
 	uint8_t shard[2];
 

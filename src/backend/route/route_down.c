@@ -28,7 +28,7 @@ is_listed(const RouteDown *d, RouteDestination destination)
 }
 
 void
-down_note(Router *r, RouteDestination destination, int timeout_ms)
+down_record_timeout(Router *r, RouteDestination destination, int timeout_ms)
 {
 	RouteDown *d = &r->down;
 	uint64_t now_ns = clock_mono_ns(), patience_ns = MS_NS * (uint64_t) r->kind->silence_ms;
@@ -49,9 +49,9 @@ down_note(Router *r, RouteDestination destination, int timeout_ms)
 }
 
 void
-route_note_leaderless(Router *r)
+route_record_leaderless(Router *r)
 {
-	down_note(r, ROUTE_LEADER, r->kind->silence_ms);
+	down_record_timeout(r, ROUTE_LEADER, r->kind->silence_ms);
 }
 
 Status

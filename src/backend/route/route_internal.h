@@ -3,7 +3,7 @@
  *
  * They forward requests to a destination: the leader, or another shard (backend/route.h). There are two ways. A
  * *pooled* client shares its process with others and must not block, so it uses shared connections. Any other client
- * has connections of its own (*relays*, each in a RouteLink), and sleeps until the answer comes.
+ * has connections of its own (*relays*, each in a RouteRelay), and sleeps until the answer comes.
  */
 #ifndef BACKEND_ROUTE_INTERNAL_H
 #define BACKEND_ROUTE_INTERNAL_H
@@ -31,7 +31,7 @@ KV_CHECK Status route_timed_out(RouteDestination destination);
 /*
  * Records that a request has waited timeout_ms for the destination in vain, so that its pipeline need not wait again.
  */
-void down_note(Router *r, RouteDestination destination, int timeout_ms);
+void down_record_timeout(Router *r, RouteDestination destination, int timeout_ms);
 /* Returns TIMEOUT if an earlier request of the pipeline has recently waited for this destination in vain. */
 KV_CHECK Status down_check(const Router *r, RouteDestination destination);
 
@@ -42,17 +42,17 @@ KV_CHECK Status pooled_finish(Router *r);
 KV_CHECK Status pooled_ask(Router *r, RouteDestination destination, const RouteRequest *q, RouteAnswer *out);
 void pooled_shrink(Router *r, size_t keep);
 
-/* ---- route_link.c */
+/* ---- route_relay.c */
 /*
  * Finds or makes a relay to the destination on which no requests have gathered. `nodes` lists the addresses of the
  * shard. If it is empty, they are taken from the shard map. Returns BUSY if the map does not have them.
  */
-KV_CHECK Status link_for(Router *r, RouteDestination destination, Slice nodes, RouteLink **out);
-KV_CHECK Status link_add(RouteLink *l, const RouteRequest *q);
+KV_CHECK Status route_relay_for(Router *r, RouteDestination destination, Slice nodes, RouteRelay **out);
+KV_CHECK Status route_relay_add(RouteRelay *l, const RouteRequest *q);
 /* Is the request to run on this node after all, because this node has become the leader meanwhile? */
-bool link_left_it_here(const RouteLink *l, const RelayItem *i);
+bool route_relay_left_it_here(const RouteRelay *l, const RelayItem *i);
 /* Returns the client's error for an item that got no answer, and so is neither RELAY_DONE nor RELAY_REFUSED. */
-KV_CHECK Status link_failure(const RouteLink *l, const RelayItem *i);
+KV_CHECK Status route_relay_failure(const RouteRelay *l, const RelayItem *i);
 
 /* ---- route_reach.c: continues the check of the leader's port, and returns when to call it again */
 
@@ -66,6 +66,6 @@ void questions_free(Router *r);
 /* ---- route_retry.c */
 
 /* Appends the answer to an item that relay_next() has returned. A refused request is first retried where it belongs. */
-KV_CHECK Status retry_answer(RouteLink *l, const RelayItem *i);
+KV_CHECK Status retry_answer(RouteRelay *l, const RelayItem *i);
 
 #endif

@@ -92,14 +92,14 @@ advance_question(Router *r, RouteQuestion *q, RouteRequest request, RouteAnswer 
 	if (!way->asks)
 		KV_TRY(find_destination(r, q, &destination));
 	if (request.write)
-		KV_TRY(route_note_write(r, destination));
+		KV_TRY(route_record_write(r, destination));
 	complete_request(&request, q);
 	/* The forwarded context is built from the client's own Router, so the shard is set there. */
 	r->asked_shard = (uint16_t) destination;
 	st = pooled_ask(way, destination, &request, a);
 	r->asked_shard = 0;
 	if (st == ST_TIMEOUT)
-		down_note(r, destination, request.timeout_ms);
+		down_record_timeout(r, destination, request.timeout_ms);
 	return st;
 }
 
@@ -137,25 +137,25 @@ send_on_relay(Router *r, RouteQuestion *q, RouteRequest request)
 
 	complete_request(&request, q);
 	KV_TRY(find_destination(r, q, &destination));
-	KV_TRY(link_for(r, destination, slice_of(NULL, 0), &q->link));
-	KV_TRY(link_add(q->link, &request));
+	KV_TRY(route_relay_for(r, destination, slice_of(NULL, 0), &q->via));
+	KV_TRY(route_relay_add(q->via, &request));
 	if (request.timeout_ms < BRIEF_MS && destination > ROUTE_LEADER)
-		q->link->relay.late_ns = BRIEF_MS * MS_NS;
-	relay_begin(&q->link->relay, r->kind->relay);
+		q->via->relay.late_ns = BRIEF_MS * MS_NS;
+	relay_begin(&q->via->relay, r->kind->relay);
 	return ST_OK;
 }
 
 static Status
 receive_on_relay(Router *r, RouteQuestion *q)
 {
-	RouteLink *l = q->link;
+	RouteRelay *l = q->via;
 	const RelayItem *i = relay_next(&l->relay, r->kind->relay);
 
 	if (relay_has_answer(i))
 		return end_with(q, ST_OK, relay_answer(&l->relay, i));
 	return end_with(q,
-					link_left_it_here(l, i) ? status_fail(ST_WRONG_SHARD, "the leader has changed")
-											: link_failure(l, i),
+					route_relay_left_it_here(l, i) ? status_fail(ST_WRONG_SHARD, "the leader has changed")
+												   : route_relay_failure(l, i),
 					slice_of(NULL, 0));
 }
 
@@ -174,9 +174,9 @@ ask_on_relays(Router *r, const RouteRequest *how)
 	while ((q = route_next_question(r, q)) != NULL) {
 		if (!q->ended && receive_on_relay(r, q) != ST_OK)
 			st = ST_OUT_OF_MEMORY;
-		if (q->link != NULL)
-			relay_clear(&q->link->relay);
-		q->link = NULL;
+		if (q->via != NULL)
+			relay_clear(&q->via->relay);
+		q->via = NULL;
 	}
 	return st;
 }

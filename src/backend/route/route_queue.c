@@ -24,7 +24,7 @@
 
 /* One request that has gathered for another node. Router.queue is an array of these. */
 typedef struct Queued {
-	RouteLink *link;
+	RouteRelay *via;
 	/*
 	 * The offset in Client.out at which the request's answer belongs, after those that this node has given before it.
 	 */
@@ -66,14 +66,14 @@ may_join_queue(const Router *r, RouteDestination destination, const RouteRequest
 	const Queued *first = queue_of(r, &n);
 
 	if (!r->by_key || !is_by_key(r, destination))
-		return first->link->destination == destination;
+		return first->via->destination == destination;
 	if (goes_alone(r, destination, q))
 		return false;
 	if (!q->write && !r->writes)
 		return true;
 	bit = bit_of(q->key);
 	/* One read may go before the first write. No answer of this node may be in between. */
-	return first->link->destination == destination && (r->writes || n == 1) &&
+	return first->via->destination == destination && (r->writes || n == 1) &&
 		   first->at == r->client->out.len && (r->keys.data[bit / 8] >> bit % 8 & 1) == 0;
 }
 
@@ -93,19 +93,19 @@ remember_key(Router *r, const RouteRequest *q)
 
 /* Finds the relay on which requests for this destination have gathered, or else one that is free. */
 static Status
-gathering_link(Router *r, RouteDestination destination, RouteLink **out)
+gathering_relay(Router *r, RouteDestination destination, RouteRelay **out)
 {
-	for (*out = r->links; *out != NULL; *out = (*out)->next)
+	for (*out = r->relays; *out != NULL; *out = (*out)->next)
 		if ((*out)->destination == destination && (*out)->relay.items.buf.len > 0)
 			return ST_OK;
-	return link_for(r, destination, slice_of(NULL, 0), out);
+	return route_relay_for(r, destination, slice_of(NULL, 0), out);
 }
 
 Status
 route_add(Router *r, RouteDestination destination, const RouteRequest *q)
 {
 	bool alone = goes_alone(r, destination, q);
-	RouteLink *l = NULL;
+	RouteRelay *l = NULL;
 	Status st;
 
 	KV_DEBUG_ASSERT(!kvstore_is_reading());
@@ -113,7 +113,7 @@ route_add(Router *r, RouteDestination destination, const RouteRequest *q)
 		return pooled_add(r, destination, q);
 	if (route_gathers(r) && !may_join_queue(r, destination, q))
 		KV_TRY(route_finish_queue(r));
-	st = gathering_link(r, destination, &l);
+	st = gathering_relay(r, destination, &l);
 	/* The shard may have left the map while the queue was being answered. */
 	if (st == ST_BUSY && !route_gathers(r))
 		return r->kind->refuse(r, q, destination, st, NULL);
@@ -122,7 +122,7 @@ route_add(Router *r, RouteDestination destination, const RouteRequest *q)
 	r->writes |= q->write;
 	if (r->by_key && !alone)
 		KV_TRY(remember_key(r, q));
-	KV_TRY(link_add(l, q));
+	KV_TRY(route_relay_add(l, q));
 	KV_TRY(buf_append(&r->queue, &(Queued){ l, r->client->out.len }, sizeof(Queued)));
 	return alone || relay_full(&l->relay) ? route_finish_queue(r) : ST_OK;
 }
@@ -150,7 +150,7 @@ answer_all(Router *r, const Queued *queue, size_t n, Slice own)
 		if (before > done)
 			KV_TRY(buf_append(&c->out, own.data + done, before - done));
 		done = before;
-		KV_TRY(retry_answer(queue[i].link, relay_next(&queue[i].link->relay, r->kind->relay)));
+		KV_TRY(retry_answer(queue[i].via, relay_next(&queue[i].via->relay, r->kind->relay)));
 		due = i + 1 < n && work_answers_are_due(&since_ns);
 		if (due && r->holds_answers)
 			KV_TRY(work_check_call());
@@ -177,7 +177,7 @@ route_finish_queue(Router *r)
 	buf_clear(&r->queue);
 	buf_clear(&r->keys);
 	r->by_key = r->writes = false;
-	for (RouteLink *l = r->links; l != NULL; l = l->next)
+	for (RouteRelay *l = r->relays; l != NULL; l = l->next)
 		if (l->relay.items.buf.len > 0)
 			relay_begin(&l->relay, r->kind->relay);
 	if (out->len > queue[0].at) {
@@ -188,7 +188,7 @@ route_finish_queue(Router *r)
 		st = answer_all(r, queue, n, slice_buf(&own));
 	KV_ASSERT(!route_gathers(r));
 	buf_free(&own);
-	for (RouteLink *l = r->links; l != NULL; l = l->next)
+	for (RouteRelay *l = r->relays; l != NULL; l = l->next)
 		relay_clear(&l->relay);
 	return st;
 }

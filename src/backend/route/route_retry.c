@@ -151,7 +151,7 @@ route_takes(Router *r, Status st)
 
 static Status
 refuse_request(Router *r, const RouteRequest *q, RouteDestination destination, Status why,
-			   const RouteLink *doubt)
+			   const RouteRelay *doubt)
 {
 	r->following = false;
 	r->final = true;
@@ -159,31 +159,31 @@ refuse_request(Router *r, const RouteRequest *q, RouteDestination destination, S
 }
 
 static Status
-take_item(RouteLink *l, const RouteRequest *q, const RelayItem *i)
+take_item(RouteRelay *l, const RouteRequest *q, const RelayItem *i)
 {
 	Router *r = l->router;
-	const RouteLink *doubt = i->doubt ? l : NULL;
+	const RouteRelay *doubt = i->doubt ? l : NULL;
 
 	if (relay_has_answer(i))
 		return r->kind->answer(l, q, i);
-	if (link_left_it_here(l, i))
+	if (route_relay_left_it_here(l, i))
 		return r->kind->run(r, q, doubt);
-	return refuse_request(r, q, l->destination, link_failure(l, i), doubt);
+	return refuse_request(r, q, l->destination, route_relay_failure(l, i), doubt);
 }
 
 /* Tries the request once at Router.to, in the time that the earlier tries have left. */
 static Status
 try_there(Router *r, const RouteRequest *q, const RouteTries *tries)
 {
-	RouteLink *l = NULL;
+	RouteRelay *l = NULL;
 	Status st;
 
 	if (r->to == ROUTE_LEADER && !route_to_leader(r, false))
 		return r->kind->run(r, q, NULL);
-	st = link_for(r, r->to, slice_buf(&r->to_nodes), &l);
+	st = route_relay_for(r, r->to, slice_buf(&r->to_nodes), &l);
 	if (st != ST_OK || l == NULL)
 		return refuse_request(r, q, r->to, st, NULL);
-	st = link_add(l, q);
+	st = route_relay_add(l, q);
 	l->relay.late_ns += clock_mono_ns() - tries->since_ns;
 	if (st == ST_OK)
 		st = take_item(l, q, relay_next(&l->relay, r->kind->relay));
@@ -221,7 +221,7 @@ follow_redirects(Router *r, const RouteRequest *q, RouteTries tries, size_t out_
 }
 
 Status
-retry_answer(RouteLink *l, const RelayItem *i)
+retry_answer(RouteRelay *l, const RelayItem *i)
 {
 	Router *r = l->router;
 	size_t out_start = r->client->out.len;

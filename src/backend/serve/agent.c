@@ -22,12 +22,12 @@
 
 typedef struct Agent {
 	PoolMember member;
-	Link all;
+	ListNode all;
 	void (*run)(Client *agent, void *arg);
 	void *arg;
 } Agent;
 
-static Link agents = { &agents, &agents };
+static ListNode agents = { &agents, &agents };
 
 /* Runs an agent when its pool backend schedules it. This implements MemberKind.run(). */
 static void
@@ -43,7 +43,7 @@ run_agent(PoolMember *m)
 		member_wake_at(m, c->park.on == PARK_ITERATION ? loop_now_ns : c->park.until_ns);
 		return;
 	}
-	link_remove(&a->all);
+	list_node_remove(&a->all);
 	member_remove(m);
 	free(a);
 }
@@ -63,7 +63,7 @@ agent_new(void (*run)(Client *agent, void *arg), void *arg)
 		client_switch(founder);
 		return NULL;
 	}
-	link_append(&agents, &a->all);
+	list_node_append(&agents, &a->all);
 	a->run = run;
 	a->arg = arg;
 	client_stand_in(-1, 0, founder->activity->address);
@@ -80,8 +80,8 @@ agent_wake(Client *c)
 }
 
 void
-agents_note_lost_link(void)
+agents_wake_for_lost_link(void)
 {
-	for (Link *at = agents.next; at != &agents; at = at->next)
+	for (ListNode *at = agents.next; at != &agents; at = at->next)
 		member_wake(OWNER_OF(at, Agent, all)->member.client, WOKEN_ROLE);
 }

@@ -37,8 +37,8 @@
 volatile sig_atomic_t loop_continues;
 uint64_t loop_removed_ns;
 bool loop_dismisses;
-static Link senders = { &senders, &senders };
-static Link connections = { &connections, &connections };
+static ListNode senders = { &senders, &senders };
+static ListNode connections = { &connections, &connections };
 
 static Connection *
 connection_of(const Client *c)
@@ -61,9 +61,9 @@ connection_close(Connection *n)
 		atomic_fetch_sub(&my_pool->open_links, 1);
 	work_keep_queued(&n->memory, 0);
 	member_remove(&n->member);
-	link_remove(&n->all);
-	link_remove(&n->sends);
-	link_remove(&n->handshake);
+	list_node_remove(&n->all);
+	list_node_remove(&n->sends);
+	list_node_remove(&n->handshake);
 	buf_free(&n->unsent.bytes);
 	free(n);
 }
@@ -170,8 +170,8 @@ connection_send_soon(Client *c)
 {
 	Connection *n = connection_of(c);
 
-	if (link_is_alone(&n->sends))
-		link_append(&senders, &n->sends);
+	if (list_node_is_alone(&n->sends))
+		list_node_append(&senders, &n->sends);
 }
 
 /* Queues the client's answers for sending. This implements Client.send() for a pooled connection. */
@@ -194,7 +194,7 @@ send_answers(Connection *n)
 	ssize_t sent;
 
 	KV_TRY(client_send(c));
-	link_remove(&n->sends);
+	list_node_remove(&n->sends);
 	sent = n->gone_ns == 0 ? queue_send(&n->unsent, &c->conn) : 0;
 	if (sent < 0)
 		KV_TRY(lose_client(n, "cannot send to the client"));
@@ -224,7 +224,7 @@ send_answers(Connection *n)
 void
 connections_send(void)
 {
-	while (!link_is_alone(&senders)) {
+	while (!list_node_is_alone(&senders)) {
 		Connection *n = OWNER_OF(senders.next, Connection, sends);
 
 		client_switch(n->member.client);
@@ -256,7 +256,7 @@ send_last_answers(Connection *n)
 void
 connections_abandon(void)
 {
-	for (Link *at = connections.next; at != &connections; at = at->next)
+	for (ListNode *at = connections.next; at != &connections; at = at->next)
 		send_last_answers(OWNER_OF(at, Connection, all));
 }
 
@@ -450,9 +450,9 @@ connection_open(int fd)
 	n->source = (EventSource){ .ready = on_ready, .fd = fd };
 	n->continues = loop_continues != 0 ? -1 : 0;
 	n->active_ns = loop_now_ns;
-	link_append(&connections, &n->all);
-	link_init(&n->sends);
-	link_init(&n->handshake);
+	list_node_append(&connections, &n->all);
+	list_node_init(&n->sends);
+	list_node_init(&n->handshake);
 	c->arrival.own_port = own != NULL;
 	c->arrival.tls_port = own_port_needs_tls(fd);
 	c->send = queue_answers;

@@ -31,11 +31,11 @@ typedef struct Connection {
 	EventSource source;
 	ConnectionStage stage;
 	/* Links the connection into the list of all connections of this process. */
-	Link all;
+	ListNode all;
 	/* Links the connection into the list of those that send at the end of this iteration, if it is one of them. */
-	Link sends;
+	ListNode sends;
 	/* Links the connection into the queue of TLS handshakes that can continue, if it is one of them. */
-	Link handshake;
+	ListNode handshake;
 	ByteQueue unsent;
 	/* The record that accounts for the connection's queued bytes under user_memory. */
 	struct WorkQueued *memory;

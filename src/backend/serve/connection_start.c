@@ -30,7 +30,7 @@
 #define BURST_PAUSE_NS (100 * MS_NS)
 #define PEEK_AGAIN_MAX_NS (100 * MS_NS)
 
-static Link handshakes = { &handshakes, &handshakes };
+static ListNode handshakes = { &handshakes, &handshakes };
 
 /* How many steps of handshakes have followed each other without a pause, and when the last one was. */
 static struct {
@@ -140,10 +140,10 @@ connection_start(Connection *n)
 
 	if (st == ST_OK && n->stage == STAGE_OPEN)
 		return true;
-	if (st == ST_OK && n->stage == STAGE_HANDSHAKE && n->readable && link_is_alone(&n->handshake)) {
+	if (st == ST_OK && n->stage == STAGE_HANDSHAKE && n->readable && list_node_is_alone(&n->handshake)) {
 		n->member.client->door.heard = true;
 		events_forget(&n->source);
-		link_append(&handshakes, &n->handshake);
+		list_node_append(&handshakes, &n->handshake);
 	}
 	if (child_stop || child_retire)
 		/* Reset the connection, as for a refusal, because libraries take an end inside TLS for an attack. */
@@ -175,7 +175,7 @@ count_login_step(void)
 	burst.steps = loop_now_ns < burst.last_ns + BURST_PAUSE_NS ? burst.steps + 1 : 0;
 	burst.last_ns = loop_now_ns;
 	if (burst.steps >= LOGIN_BURST_CLIENTS || my_client->door.in_burst)
-		login_note_burst();
+		login_record_burst();
 }
 
 void
@@ -183,11 +183,11 @@ connections_shake_hands(void)
 {
 	uint64_t until_ns = loop_now_ns + HANDSHAKES_NS;
 
-	while (!link_is_alone(&handshakes) && loop_now_ns < until_ns) {
+	while (!list_node_is_alone(&handshakes) && loop_now_ns < until_ns) {
 		Connection *n = OWNER_OF(handshakes.next, Connection, handshake);
 		Status st;
 
-		link_remove(&n->handshake);
+		list_node_remove(&n->handshake);
 		client_switch(n->member.client);
 		if (conn_is_plain(&my_client->conn))
 			n->active_ns = loop_now_ns;
@@ -209,7 +209,7 @@ connections_shake_hands(void)
 bool
 connections_await_handshake(void)
 {
-	return !link_is_alone(&handshakes);
+	return !list_node_is_alone(&handshakes);
 }
 
 /* ---- the protocol */

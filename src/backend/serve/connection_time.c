@@ -70,7 +70,7 @@ static Status
 check_handshake(Connection *n)
 {
 	(void) is_past(n, loop_now_ns, UNAUTHENTICATED_CHECK_MS);
-	if (link_is_alone(&n->handshake) &&
+	if (list_node_is_alone(&n->handshake) &&
 		login_is_late(n->active_ns, n->active_ns + MS_NS * (uint64_t) config.login_timeout, loop_now_ns))
 		return status_fail(ST_CLOSED, "the TLS handshake took too long");
 	return ST_OK;
@@ -87,7 +87,7 @@ check_reader(Connection *n)
 
 	(void) is_past(n, loop_now_ns, SEND_AGAIN_MS);
 	(void) activity_wait(WAITS_FOR_CLIENT);
-	links_note_reading(n->member.client, n->active_ns);
+	links_record_reading(n->member.client, n->active_ns);
 	return client_check_reader(n->member.client, n->memory, stalled_ns, loop_now_ns - n->full_ns,
 							   n->full_bytes);
 }

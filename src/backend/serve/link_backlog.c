@@ -14,7 +14,7 @@
 #include "common/kv_assert.h"
 
 struct Backlog {
-	Link queue_link;
+	ListNode queue_link;
 	/* The value of Backlogs.share at which this backlog's first frame is due. */
 	uint64_t due;
 	ByteQueue frames;
@@ -35,14 +35,14 @@ first_frame(const Backlog *b)
 static void
 schedule_backlog(Backlogs *all, Backlog *b)
 {
-	Link *later = &all->by_due_time;
+	ListNode *later = &all->by_due_time;
 
-	link_remove(&b->queue_link);
+	list_node_remove(&b->queue_link);
 	b->due = all->share + first_frame(b).len;
 	while (later->previous != &all->by_due_time &&
 		   OWNER_OF(later->previous, Backlog, queue_link)->due > b->due)
 		later = later->previous;
-	link_append(later, &b->queue_link);
+	list_node_append(later, &b->queue_link);
 }
 
 Status
@@ -57,7 +57,7 @@ backlog_add(Backlogs *all, Backlog **owner, Buf *frames)
 		return status_fail(ST_OUT_OF_MEMORY, "no memory for the answer to a forwarded request");
 	*b = (Backlog){ .frames.bytes = *frames, .owner = owner };
 	*frames = (Buf){ 0 };
-	link_init(&b->queue_link);
+	list_node_init(&b->queue_link);
 	all->count++;
 	schedule_backlog(all, b);
 	return ST_OK;
@@ -84,7 +84,7 @@ backlog_drop(Backlogs *all, Backlog *b)
 	if (b == NULL)
 		return;
 	backlog_disown(b);
-	link_remove(&b->queue_link);
+	list_node_remove(&b->queue_link);
 	all->count--;
 	buf_free(&b->frames.bytes);
 	free(b);
@@ -112,7 +112,7 @@ backlogs_take(Backlogs *all, Buf *out, size_t bytes)
 void
 backlogs_free(Backlogs *all)
 {
-	for (Link *at = all->by_due_time.next, *next; at != &all->by_due_time; at = next) {
+	for (ListNode *at = all->by_due_time.next, *next; at != &all->by_due_time; at = next) {
 		next = at->next;
 		backlog_drop(all, OWNER_OF(at, Backlog, queue_link));
 	}

@@ -10,14 +10,14 @@
 #define BACKEND_LINK_BACKLOG_H
 
 #include "common/bytes.h"
-#include "common/link.h"
+#include "common/list_node.h"
 
 /* The waiting frames of one client. Its owner's pointer is NULL while there are none. */
 typedef struct Backlog Backlog;
 
-/* The backlogs of one link. Initialize it with zeros, and call link_init() for the list by_due_time. */
+/* The backlogs of one link. Initialize it with zeros, and call list_node_init() for the list by_due_time. */
 typedef struct Backlogs {
-	Link by_due_time;
+	ListNode by_due_time;
 	size_t count;
 	/*
 	 * The bytes that a client would have been sent so far if it had always been waiting. This is the clock for

@@ -22,8 +22,8 @@
 
 static struct {
 	/* The list of the Confirmations that have a pending question. */
-	Link waiting;
-	uint64_t looked_ns;
+	ListNode waiting;
+	uint64_t checked_ns;
 	bool replicas_differ;
 	/* Writes that an earlier table of limits has admitted end before this position. */
 	uint64_t limits_number;
@@ -34,13 +34,13 @@ void
 confirmations_begin(Confirmations *s, Client *link)
 {
 	s->link = link;
-	link_init(&s->waits);
+	list_node_init(&s->waits);
 }
 
 void
 confirmations_end(Confirmations *s)
 {
-	link_remove(&s->waits);
+	list_node_remove(&s->waits);
 }
 
 /*
@@ -50,12 +50,12 @@ confirmations_end(Confirmations *s)
 static bool
 replicas_differ(void)
 {
-	if (loop_now_ns >= confirming.looked_ns + ALARM_LOOK_NS) {
+	if (loop_now_ns >= confirming.checked_ns + ALARM_LOOK_NS) {
 		ReplView v;
 
 		replstate_view(&v);
 		confirming.replicas_differ = v.alarm == REPL_ALARM_DIFFERS;
-		confirming.looked_ns = loop_now_ns;
+		confirming.checked_ns = loop_now_ns;
 	}
 	return confirming.replicas_differ;
 }
@@ -110,8 +110,8 @@ confirmations_take(Confirmations *s, const Frame *f)
 		return answer_question(s, &q, 0);
 	q.read_round = replstate_read_ask();
 	*(s->oldest.read_round == 0 ? &s->oldest : &s->newest) = q;
-	if (link_is_alone(&s->waits))
-		link_append(&confirming.waiting, &s->waits);
+	if (list_node_is_alone(&s->waits))
+		list_node_append(&confirming.waiting, &s->waits);
 	return ST_OK;
 }
 
@@ -141,13 +141,13 @@ answer_ended(Confirmations *s)
 		s->oldest = s->newest;
 		s->newest.read_round = 0;
 	}
-	link_remove(&s->waits);
+	list_node_remove(&s->waits);
 }
 
 void
 confirmations_tend(void)
 {
-	for (Link *at = confirming.waiting.next, *next; at != &confirming.waiting; at = next) {
+	for (ListNode *at = confirming.waiting.next, *next; at != &confirming.waiting; at = next) {
 		next = at->next;
 		answer_ended(OWNER_OF(at, Confirmations, waits));
 	}

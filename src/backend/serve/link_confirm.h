@@ -22,7 +22,7 @@ typedef struct PendingQuestion {
 /* The leader's state for answering a follower's questions about its log position. Each link has one. */
 typedef struct Confirmations {
 	Client *link;
-	Link waits;
+	ListNode waits;
 	/*
 	 * The questions that wait for a round, because there is no read lease. The answer to the newest one also covers
 	 * those between the two.

@@ -81,7 +81,8 @@ gateway_link_open(Slice payload, GatewayLink **out)
 	if (g == NULL)
 		return status_fail(ST_OUT_OF_MEMORY, "no memory for the link of a gateway");
 	g->link = my_client;
-	g->link->login.is_crowded = true; /* All frames wait while the link checks the login of a large one. */
+	g->link->login.has_waiting_logins =
+		true; /* All frames wait while the link checks the login of a large one. */
 	g->version = (uint8_t) min_u64(hello.version, GATEWAY_VERSION);
 	g->origin = (Identity){ .loopback = who->loopback, .tls = who->tls, .family = who->family };
 	memcpy(g->origin.address, who->address, sizeof g->origin.address);
@@ -352,7 +353,7 @@ gateway_link_admit(GatewayLink *g, Slice sender, GatewayShare *share)
 	if (!has_waited && g->unauthenticated >= UNAUTHENTICATED_MAX && s.user[0] != '\0' &&
 		find_known(g, &s) == NULL)
 		return ST_BUSY;
-	my_client->login.is_crowded = g->unauthenticated >= UNAUTHENTICATED_MAX / 2;
+	my_client->login.has_waiting_logins = g->unauthenticated >= UNAUTHENTICATED_MAX / 2;
 	st = log_in(g, &s);
 	secret_wipe(&s, sizeof s);
 	if (st == ST_OK && !users_ask_login(identity()))

@@ -253,7 +253,7 @@ check_reader(Visitor *v)
 	if (v->backlog != NULL || is_socket_full(v->link) || loop_now_ns >= v->checked_ns + STALL_NS / 2)
 		v->used_ns = loop_now_ns;
 	v->checked_ns = loop_now_ns;
-	links_note_reading(c, v->used_ns);
+	links_record_reading(c, v->used_ns);
 	work_keep_queued(&v->memory, backlog_bytes(v->backlog) + links_untaken_bytes(c));
 	if (c->pool.congested && loop_now_ns >= v->used_ns + STALL_NS && work_check_queued(v->memory) != ST_OK)
 		finish_frame(v, client_close_for_memory());
@@ -690,7 +690,7 @@ link_server_begin(void)
 
 	if (l == NULL)
 		return NULL;
-	link_init(&l->backlogs.by_due_time);
+	list_node_init(&l->backlogs.by_due_time);
 	confirmations_begin(&l->confirmations, &l->client);
 	return &l->client;
 }

@@ -37,7 +37,7 @@
 uint64_t loop_now_ns;
 
 static struct {
-	Link all, ready, on_log, on_round, on_copies, on_conflict;
+	ListNode all, ready, on_log, on_round, on_copies, on_conflict;
 	size_t count;
 	/* The members that have a timer, as a heap ordered by due_ns. It has room for all members. */
 	ARRAY_OF(PoolMember *) timers;
@@ -121,7 +121,7 @@ member_wake_at(PoolMember *m, uint64_t at_ns)
 uint64_t
 members_wake_due(void)
 {
-	uint64_t queue_ns = link_is_alone(&members.on_conflict) ? WAIT_FOREVER : conflict_queue_due_ns();
+	uint64_t queue_ns = list_node_is_alone(&members.on_conflict) ? WAIT_FOREVER : conflict_queue_due_ns();
 
 	for (size_t n; members.timers.buf.len > 0;) {
 		PoolMember *first = timer_heap(&n)[0];
@@ -142,8 +142,8 @@ member_add(PoolMember *m, const MemberKind *kind, Client *c)
 	KV_TRY(buf_reserve(&members.timers.buf,
 					   (members.count + 1) * sizeof(PoolMember *) - members.timers.buf.len));
 	*m = (PoolMember){ .kind = kind, .client = c };
-	link_init(&m->waits);
-	link_append(&members.all, &m->all);
+	list_node_init(&m->waits);
+	list_node_append(&members.all, &m->all);
 	members.count++;
 	c->pool.member = m;
 	c->pooled = true;
@@ -155,8 +155,8 @@ member_remove(PoolMember *m)
 {
 	client_free(m->client);
 	drop_timer(m);
-	link_remove(&m->waits);
-	link_remove(&m->all);
+	list_node_remove(&m->waits);
+	list_node_remove(&m->all);
 	members.count--;
 	if (members.last == m)
 		members.last = NULL;
@@ -179,14 +179,14 @@ member_wake(Client *c, unsigned woken)
 	if (m->ready)
 		return;
 	m->ready = true;
-	link_remove(&m->waits);
-	link_append(&members.ready, &m->waits);
+	list_node_remove(&m->waits);
+	list_node_append(&members.ready, &m->waits);
 }
 
 void
 members_wake_all(unsigned woken)
 {
-	for (Link *at = members.all.next; at != &members.all; at = at->next) {
+	for (ListNode *at = members.all.next; at != &members.all; at = at->next) {
 		Client *c = OWNER_OF(at, PoolMember, all)->client;
 
 		if (client_is_parked(c) || c->subscribed || (woken & WOKEN_SIGNAL) != 0)
@@ -197,7 +197,7 @@ members_wake_all(unsigned woken)
 void
 members_wake_killed(void)
 {
-	for (Link *at = members.all.next; at != &members.all; at = at->next) {
+	for (ListNode *at = members.all.next; at != &members.all; at = at->next) {
 		Client *c = OWNER_OF(at, PoolMember, all)->client;
 
 		if (c->seat >= 0 && seat_is_asked(c->seat))
@@ -215,7 +215,7 @@ wake_applied(Lsn *last)
 	Lsn applied = kvstore_applied(), first = 0;
 
 	*last = 0;
-	for (Link *at = members.on_log.next, *next; at != &members.on_log; at = next) {
+	for (ListNode *at = members.on_log.next, *next; at != &members.on_log; at = next) {
 		Client *c = OWNER_OF(at, PoolMember, waits)->client;
 		Lsn position = c->park.position;
 
@@ -237,7 +237,7 @@ wake_applied(Lsn *last)
 static void
 wake_confirmed(void)
 {
-	for (Link *at = members.on_round.next, *next; at != &members.on_round; at = next) {
+	for (ListNode *at = members.on_round.next, *next; at != &members.on_round; at = next) {
 		Client *c = OWNER_OF(at, PoolMember, waits)->client;
 		Lsn index;
 
@@ -253,7 +253,7 @@ wake_confirmed(void)
 static void
 wake_copied(void)
 {
-	for (Link *at = members.on_copies.next, *next; at != &members.on_copies; at = next) {
+	for (ListNode *at = members.on_copies.next, *next; at != &members.on_copies; at = next) {
 		Client *c = OWNER_OF(at, PoolMember, waits)->client;
 
 		next = at->next;
@@ -269,12 +269,12 @@ wake_copied(void)
 static void
 wake_conflicting(void)
 {
-	while (!link_is_alone(&members.on_conflict)) {
+	while (!list_node_is_alone(&members.on_conflict)) {
 		PoolMember *m = OWNER_OF(members.on_conflict.previous, PoolMember, waits);
 
 		m->ready = true;
-		link_remove(&m->waits);
-		link_append(members.ready.next, &m->waits);
+		list_node_remove(&m->waits);
+		list_node_append(members.ready.next, &m->waits);
 	}
 }
 
@@ -334,13 +334,13 @@ begin_wait(PoolMember *m)
 	if (c->park.on == PARK_ITERATION || (client_is_parked(c) && rare_way_is_forced(RARE_WAKE)))
 		member_wake(c, 0);
 	else if (c->park.on == PARK_CONFLICT_QUEUE && !m->ready)
-		link_append(&members.on_conflict, &m->waits);
+		list_node_append(&members.on_conflict, &m->waits);
 	else if (c->park.on == PARK_COPIES && !m->ready)
-		link_append(&members.on_copies, &m->waits);
+		list_node_append(&members.on_copies, &m->waits);
 	else if (c->park.position != 0 && !m->ready)
-		link_append(&members.on_log, &m->waits);
+		list_node_append(&members.on_log, &m->waits);
 	else if (c->op_wait.parked && c->op_wait.read_round != 0 && c->op_wait.index == 0 && !m->ready)
-		link_append(&members.on_round, &m->waits);
+		list_node_append(&members.on_round, &m->waits);
 }
 
 Status
@@ -370,10 +370,10 @@ bool
 members_run(void)
 {
 	uint64_t until_ns = loop_now_ns + ITERATION_NS;
-	const Link *last;
+	const ListNode *last;
 	bool more;
 
-	if (!link_is_alone(&members.on_conflict) && conflict_queue_enter())
+	if (!list_node_is_alone(&members.on_conflict) && conflict_queue_enter())
 		wake_conflicting();
 	last = members.ready.previous;
 	more = members_are_ready();
@@ -383,7 +383,7 @@ members_run(void)
 
 		child_end_if_quit();
 		more = &m->waits != last;
-		link_remove(&m->waits);
+		list_node_remove(&m->waits);
 		m->ready = false;
 		client_switch(m->client);
 		m->kind->run(m);
@@ -391,7 +391,7 @@ members_run(void)
 	}
 	client_switch(&no_client);
 	/* If members wait for the conflict queue, this process keeps its position there, even if it is the head by now. */
-	if (link_is_alone(&members.on_conflict))
+	if (list_node_is_alone(&members.on_conflict))
 		conflict_queue_leave();
 	return members.have_written;
 }
@@ -399,7 +399,7 @@ members_run(void)
 bool
 members_are_ready(void)
 {
-	return !link_is_alone(&members.ready);
+	return !list_node_is_alone(&members.ready);
 }
 
 bool

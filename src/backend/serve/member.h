@@ -9,7 +9,7 @@
 #define BACKEND_MEMBER_H
 
 #include "backend/client.h"
-#include "common/link.h"
+#include "common/list_node.h"
 
 typedef struct PoolMember PoolMember;
 
@@ -24,9 +24,9 @@ typedef struct MemberKind {
 struct PoolMember {
 	const MemberKind *kind;
 	Client *client;
-	Link all;
+	ListNode all;
 	/* Links the member into the list of ready members, or into a list of waiting ones. */
-	Link waits;
+	ListNode waits;
 	/* True if the member is in the list of ready ones. */
 	bool ready;
 	/* The time by which the member has to run, or 0 if it has no timer. */

@@ -287,7 +287,7 @@ start_pool_backend(int number)
 	pool_attach(number, loop.capacity);
 	loop.wakes = (EventSource){ on_wake, procslot_use_pipe(PROC_PIPE_POOL + number), 0 };
 	loop.arrivals = (EventSource){ on_arrival, pool_queue_fd(), 0 };
-	links_open(member_wake, agents_note_lost_link);
+	links_open(member_wake, agents_wake_for_lost_link);
 	work_serve(-1);
 	slow_review_limit();
 	serve_changes_look();

@@ -32,12 +32,12 @@ typedef struct TunnelEnd {
 } TunnelEnd;
 
 typedef struct Tunnel {
-	Link all;
+	ListNode all;
 	TunnelEnd client, backend;
 	uint64_t active_ns;
 } Tunnel;
 
-static Link tunnels = { &tunnels, &tunnels };
+static ListNode tunnels = { &tunnels, &tunnels };
 
 /* The event loop calls this, as EventSource.ready(), when one end of a tunnel is ready. */
 static void
@@ -97,7 +97,7 @@ tunnel_begin(Connection *n)
 	t->backend.source = (EventSource){ on_ready, t->backend.conn.fd, 0 };
 	n->unsent = (ByteQueue){ 0 };
 	t->client.conn = connection_release(n);
-	link_append(&tunnels, &t->all);
+	list_node_append(&tunnels, &t->all);
 	pool_count(&my_pool->left[POOL_FOR_REQUEST], 1);
 	return ST_OK;
 }
@@ -162,7 +162,7 @@ tunnels_tend(void)
 {
 	int n = 0;
 
-	for (Link *at = tunnels.next, *next; at != &tunnels; at = next) {
+	for (ListNode *at = tunnels.next, *next; at != &tunnels; at = next) {
 		Tunnel *t = OWNER_OF(at, Tunnel, all);
 
 		next = at->next;
@@ -170,7 +170,7 @@ tunnels_tend(void)
 			n++;
 			continue;
 		}
-		link_remove(at);
+		list_node_remove(at);
 		close_end(&t->client);
 		close_end(&t->backend);
 		free(t);

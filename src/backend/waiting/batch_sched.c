@@ -61,7 +61,7 @@ batch_sched_shmem_init(void *mem)
 }
 
 uint64_t
-batch_sched_note(int slot, bool schedules)
+batch_sched_count_requests(int slot, bool schedules)
 {
 	uint64_t now = clock_mono_ns();
 	bool before = mine.is_batching;

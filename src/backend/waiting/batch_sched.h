@@ -67,6 +67,6 @@ void batch_sched_shmem_init(void *mem);
  * Counts that this backend, in process slot `slot`, has received requests. With `schedules`, it also switches batch
  * scheduling on or off as the load demands.
  */
-uint64_t batch_sched_note(int slot, bool schedules);
+uint64_t batch_sched_count_requests(int slot, bool schedules);
 
 #endif

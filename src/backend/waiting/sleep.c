@@ -154,7 +154,7 @@ client_await(Client *c, const WaitSleep *how, bool receives, unsigned *woken)
 	if (!receives)
 		return client_receive_ahead(c, false);
 	if (config.sched_batch)
-		batch_sched_note(my_slot_no, true);
+		batch_sched_count_requests(my_slot_no, true);
 	(void) reload_if_asked();
 	shards_look();
 	return client_receive_now(c);

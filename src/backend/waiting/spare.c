@@ -202,7 +202,7 @@ next_client(Arrival *m)
 			;
 		net_acceptor_leave(&acceptor);
 	}
-	pool_note_borrowed(m->fd >= 0 && m->kind == ARRIVAL_BORROWER);
+	pool_set_borrowed(m->fd >= 0 && m->kind == ARRIVAL_BORROWER);
 	procslot_set_duty(m->fd >= 0 ? DUTY_SERVING : DUTY_LEAVING);
 	if (m->fd < 0)
 		return false;

@@ -96,7 +96,7 @@ main(int argc, char **given)
 	} else if (i < argc && strcmp(argv[i], "--complete") == 0) {
 		code = complete_for_shell(&ctl, words + i + 1, argc - i - 1);
 	} else if (i < argc && argv[i][0] == '-') {
-		address_note_typed(argv[i]);
+		address_remember_typed(argv[i]);
 		ctl_usage(&ctl, "unknown option %s; see kvctl --help", argv[i]);
 	} else if (i < argc) {
 		const Command *c = command_find(argv[i]);

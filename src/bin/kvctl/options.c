@@ -163,7 +163,7 @@ options_take(Ctl *ctl, const kv_bytes *words, int n, int *i)
 			value = words[(*i)++].data;
 		}
 		if (value != NULL)
-			address_note_typed(value);
+			address_remember_typed(value);
 		/* With an unset variable, the command would go to another server than the one that was meant. */
 		if ((table[k].id == OPT_HOST || table[k].id == OPT_URI) && value != NULL && value[0] == '\0' &&
 			confirm_doubt(ctl, "%s is empty, so the default server is used", table[k].name) != EXIT_DONE)

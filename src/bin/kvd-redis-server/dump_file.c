@@ -170,7 +170,7 @@ dump_file_replace(const char *store, const char *path, bool is_requested)
 	give_mode_of_redis(path, 0666);
 	KV_TRY(fs_rename(path, name));
 	KV_TRY(fs_sync_dir("."));
-	KV_TRY(dump_identity_note(store, sum));
+	KV_TRY(dump_identity_record(store, sum));
 	/* Any earlier dump by this name is unknown from now on, so it is noticed when it comes back. */
 	KV_TRY(marker_read(store, MARKER_KNOWN_FILES, &known));
 	return marker_write(store, MARKER_KNOWN_FILES,

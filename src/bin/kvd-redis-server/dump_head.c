@@ -94,7 +94,7 @@ dump_head_note(const char *store, const char *servers, const char *beside)
 /* ---- the server for which dumps are written */
 
 void
-dump_head_note_program(const char *argv0)
+dump_head_remember_program(const char *argv0)
 {
 	const char *slash = strrchr(argv0, '/');
 

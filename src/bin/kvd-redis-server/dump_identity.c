@@ -79,7 +79,7 @@ write_identity(const char *store, FileIdentity s)
 }
 
 Status
-dump_identity_note(const char *store, const char *sum)
+dump_identity_record(const char *store, const char *sum)
 {
 	return write_identity(store, present_identity(store, sum));
 }
@@ -100,7 +100,7 @@ dump_identity_compare(const char *store, const char *sum, DumpFate *fate)
 }
 
 Status
-dump_identity_note_start(const char *store, const char *sum, bool is_current)
+dump_identity_record_start(const char *store, const char *sum, bool is_current)
 {
 	FileIdentity now = present_identity(store, sum);
 	DumpFate fate;
@@ -122,7 +122,7 @@ log_identity_path(const char *store)
 }
 
 Status
-dump_identity_note_log(const char *store, const char *base)
+dump_identity_record_log(const char *store, const char *base)
 {
 	const char *text = text_of("%s %s %s\n", identity_of(base), change_time_of(base),
 							   change_time_of(options.dump_name.text));
@@ -163,7 +163,7 @@ dump_identity_follows_log(const char *store, const char *base, bool is_covered, 
 /* ---- redis-cli --rdb onto the server's own dump */
 
 Status
-dump_identity_note_download(const char *store, const char *path)
+dump_identity_record_download(const char *store, const char *path)
 {
 	const char *sum;
 

@@ -201,7 +201,7 @@ hand_to_backends(const DumpJob *job, const char *path)
 	int fd;
 
 	/* A failure is only logged, because a full disk must not stop a backup. */
-	if (dump_identity_note_download(job->store, path) != ST_OK)
+	if (dump_identity_record_download(job->store, path) != ST_OK)
 		log_line("%s", status_detail());
 	KV_TRY(fs_open(path, FS_READ, &fd));
 	for (size_t i = 0; i < ARRAY_COUNT(job->backends); i++)

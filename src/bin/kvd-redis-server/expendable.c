@@ -7,9 +7,9 @@
  * The files are *expendable* if this data directory (the *store*) has written them by itself. They stop being so when
  * a client asks for a rewrite, or with kvd-follow-appendonly yes. Later rewrites of such files do not change that.
  *
- * The server publishes how much free space it wants, and asks for the removal when less is left (port/launcher_link.h).
- * Expendable files are written only in the *room* above that amount. After a shortage, the next attempt waits for more
- * room, so that the launcher does not write and remove the files again and again.
+ * The server publishes how much free space it wants, and asks for the removal when less is left
+ * (port/launcher_shared.h). Expendable files are written only in the *room* above that amount. After a shortage, the
+ * next attempt waits for more room, so that the launcher does not write and remove the files again and again.
  */
 #include <sys/stat.h>
 
@@ -66,7 +66,7 @@ was_asked_for(const char *store)
 }
 
 Status
-expendable_note_rewrite(const char *store, bool is_requested)
+expendable_record_rewrite(const char *store, bool is_requested)
 {
 	if (is_requested || was_asked_for(store))
 		return marker_remove(store, MARKER_EXPENDABLE);
@@ -186,14 +186,14 @@ expendable_disk_is_short(const char *store)
 }
 
 void
-expendable_note_failure(const char *store)
+expendable_record_failure(const char *store)
 {
 	if (expendable_disk_is_short(store))
 		wait_for_room(present_room() + present_room() / GROWTH_PART);
 }
 
 void
-expendable_note_success(void)
+expendable_record_success(void)
 {
 	room_needed = 0;
 	is_logged = false;

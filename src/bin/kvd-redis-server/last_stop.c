@@ -43,7 +43,7 @@ last_stop_read(const char *store, const char *files, unsigned *current)
 }
 
 Status
-last_stop_note(const char *store, unsigned current)
+last_stop_record(const char *store, unsigned current)
 {
 	const char *name = options.dump_name.text, *known, *text;
 

@@ -72,7 +72,7 @@ leftover_rule_out(const char *store)
 }
 
 Status
-leftover_note(const char *store, bool are_first, bool is_requested)
+leftover_record(const char *store, bool are_first, bool is_requested)
 {
 	const char *marker = marker_path(store, MARKER_UNASKED);
 

@@ -4,7 +4,7 @@
  * kvd itself knows nothing of redis.conf or of RDB dumps. So its worker processes, the *backends*, forward these
  * commands to kvd-redis-server, the *launcher*, which has started it.
  *
- * Backends send these as Redis commands (port/launcher_link.h), after they have checked the client's permission:
+ * Backends send these as Redis commands (port/launcher_shared.h), after they have checked the client's permission:
  *   SAVE|BGSAVE|BGREWRITEAOF changes snapshot
  *   SYNC changes snapshot                           its descriptor is a socket, which gets the open file
  *   CONFIG name value [name value ...]
@@ -209,7 +209,7 @@ serving_run(const char *store, int requests_fd)
 		children_await(requests_fd, saving_step());
 		take_requests(store);
 	}
-	store_note_stop();
+	store_record_stop();
 	saving_cancel();
 	KV_TRY(server_wait());
 	take_requests(store);

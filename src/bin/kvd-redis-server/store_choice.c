@@ -103,7 +103,7 @@ store_compare_append_name(const char *store, bool *differs)
 }
 
 Status
-store_note_append_name(const char *store)
+store_record_append_name(const char *store)
 {
 	return options.appendonly.number ? marker_write(store, MARKER_APPEND_NAME, append_name) : ST_OK;
 }
@@ -324,7 +324,7 @@ store_previous_server(void)
 }
 
 void
-store_note_stop(void)
+store_record_stop(void)
 {
 	if (lock_fd >= 0 && fs_pwrite(lock_fd, STOPPING, strlen(STOPPING), 2 * strlen(owner_line())) != ST_OK)
 		log_line("%s", status_detail());
@@ -484,6 +484,6 @@ store_lock_folder(const char **store)
 	if (*store == own)
 		own_dump_name = store_name_with_id(options.dump_name.text);
 	KV_TRY(lock(*store, &is_others));
-	store_note_stop();
+	store_record_stop();
 	return ST_OK;
 }

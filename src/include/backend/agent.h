@@ -21,6 +21,6 @@ Client *agent_new(void (*run)(Client *agent, void *arg), void *arg);
 /* Makes an agent, or a client that waits for one, run soon. */
 void agent_wake(Client *c);
 /* Wakes all agents with WOKEN_ROLE after a link has ended, because the other node forgets what they told it there. */
-void agents_note_lost_link(void);
+void agents_wake_for_lost_link(void);
 
 #endif

@@ -69,7 +69,7 @@ typedef struct Login {
 	/* Logins must not sleep (login_set_sleepless()). */
 	bool is_sleepless;
 	/* Other logins wait for this client's place, so credentials that have failed before fail again without a delay. */
-	bool is_crowded;
+	bool has_waiting_logins;
 	/* The login has parked the client, and continues when the request runs again. */
 	bool is_parked;
 	/* The digest of the credentials that login_keep() has stored. */

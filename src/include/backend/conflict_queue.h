@@ -23,7 +23,7 @@ KV_CHECK Status conflict_queue_shmem_init(void *mem);
 
 /* ---- for pooled transactions */
 
-void conflict_queue_note_conflict(void);
+void conflict_queue_record_conflict(void);
 /*
  * Call this before an attempt of a transaction. Returns false if this process has to wait in the queue. The request
  * then parks with PARK_CONFLICT_QUEUE.

@@ -73,11 +73,11 @@ void deletion_log_keys(Slice ops, Status outcome, uint64_t version);
  * A deletion in several writes calls this after each, so that restore --before finds the first one. *first_step is 0 at
  * the beginning. A version of 0 means that the step has written nothing, or that its version is unknown.
  */
-void deletion_note_step(uint64_t *first_step, uint64_t version);
+void deletion_record_step(uint64_t *first_step, uint64_t version);
 /*
  * Call this inside a transaction's body, to have the deletion logged once the transaction is written. `d` must have no
  * `start` and no `end`.
  */
-KV_CHECK Status txn_note_deletion(Txn *t, BulkDeletion d);
+KV_CHECK Status txn_record_deletion(Txn *t, BulkDeletion d);
 
 #endif

@@ -8,7 +8,7 @@
 #ifndef BACKEND_FOLLOWER_STATE_H
 #define BACKEND_FOLLOWER_STATE_H
 
-#include "common/link.h"
+#include "common/list_node.h"
 #include "storage/wal.h"
 
 /* How a follower serves a read, with the name of its counter. All ways but the first two forward the read. */
@@ -68,7 +68,7 @@ typedef struct FollowerBatch {
 	/* True if a read was given up, so stale reads are forwarded, too. */
 	bool has_failed;
 	/* In the stage CONFIRM_ASKS, this links the batch into a queue of route/link_position.c. */
-	Link waits;
+	ListNode waits;
 	uint64_t question, asked_ns, answered_ns;
 	/* Until this time, a stale read waits for FollowerReads.own_position to be applied. */
 	uint64_t own_write_until_ns;
@@ -100,7 +100,7 @@ static inline void
 follower_forward_rest(FollowerBatch *b, ReadWay reason)
 {
 	if (b->stage == CONFIRM_ASKS)
-		link_remove(&b->waits);
+		list_node_remove(&b->waits);
 	if (b->stage != CONFIRM_FORWARDS)
 		b->reason = reason;
 	b->stage = CONFIRM_FORWARDS;

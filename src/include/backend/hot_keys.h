@@ -36,7 +36,7 @@ void hot_keys_sample_many(const Slice *keys, int n);
 static inline void
 hot_keys_read(Slice key)
 {
-	key_use_note(key);
+	key_use_record(key);
 	if (__builtin_expect(--my_client->hot_pace.left < 0, 0))
 		hot_keys_sample(key);
 }
@@ -44,7 +44,7 @@ hot_keys_read(Slice key)
 static inline void
 hot_keys_read_many(const Slice *keys, int n)
 {
-	key_use_note_many(keys, n);
+	key_use_record_many(keys, n);
 	my_client->hot_pace.left -= n;
 	if (__builtin_expect(my_client->hot_pace.left < 0, 0))
 		hot_keys_sample_many(keys, n);
@@ -54,7 +54,7 @@ static inline void
 hot_keys_written(const Op *op)
 {
 	if (op->kind != OP_CHECK)
-		key_use_note(op->key);
+		key_use_record(op->key);
 	if (__builtin_expect(--my_client->hot_pace.left < 0, 0))
 		hot_keys_sample_op(op);
 }

@@ -39,7 +39,7 @@ void op_join_mset(const Client *c);
  * the keys with that prefix. If the failure reaches the client, it counts as CROSS_SHARD, and the keys are remembered
  * (storage/apart.h). Nothing is recorded unless the client may read or write both keys. Returns st.
  */
-KV_CHECK Status op_note_apart(Status st, Cut one, Cut other);
+KV_CHECK Status op_record_apart(Status st, Cut one, Cut other);
 /* Appends the tables "rules" and "refusals" of SHARD_MAP. It ends the read, and asks all nodes. */
 KV_CHECK Status op_show_apart(Client *c, Buf *rules, Buf *refusals);
 

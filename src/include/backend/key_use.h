@@ -15,9 +15,9 @@ size_t key_use_shmem_size(void);
 KV_CHECK Status key_use_shmem_init(void *mem);
 
 /* Records that a client has just used this internal key. */
-void key_use_note(Slice key);
-/* Like key_use_note() for several keys, none of which may be a part of a collection. */
-void key_use_note_many(const Slice *keys, int n);
+void key_use_record(Slice key);
+/* Like key_use_record() for several keys, none of which may be a part of a collection. */
+void key_use_record_many(const Slice *keys, int n);
 /* Applies a follower's report of the keys that it has read for its clients (storage/use_report.h). */
 void key_use_take_report(Slice uses);
 /* Sets whether the accesses of this process are ignored from now on. Returns the previous setting. */

@@ -26,6 +26,6 @@ void links_renew(void);
 /* The bytes of answers that a link has brought, and that the client has not taken yet. */
 size_t links_untaken_bytes(const Client *c);
 /* Records that the client was reading its answers at at_ns, and tells the node that has the rest of its answer. */
-void links_note_reading(const Client *c, uint64_t at_ns);
+void links_record_reading(const Client *c, uint64_t at_ns);
 
 #endif

@@ -127,12 +127,12 @@ void login_review(bool keeps_reserved);
 void login_listens(void);
 /*
  * Thousands of handshakes can take longer than login_timeout. So pooled clients get more time while a burst of at least
- * this many new connections makes progress. login_note_burst() records such progress, and login_is_late() allows for
+ * this many new connections makes progress. login_record_burst() records such progress, and login_is_late() allows for
  * it.
  */
 #define LOGIN_BURST_CLIENTS 128
 bool login_is_late(uint64_t since_ns, uint64_t until_ns, uint64_t now_ns);
-void login_note_burst(void);
+void login_record_burst(void);
 /* Ends the limits that login_enter() has started, after the client has left. */
 void login_leave(void);
 /*

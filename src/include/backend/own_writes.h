@@ -25,7 +25,7 @@ typedef struct OwnWrites {
 } OwnWrites;
 
 /* Remembers that my_client has inserted a record at `position`, in this generation of the gate. */
-void own_writes_note(uint32_t generation, Lsn position, uint32_t ops);
+void own_writes_remember(uint32_t generation, Lsn position, uint32_t ops);
 /*
  * Lists my_client's recent records that are certain: they are applied, and the gate has not closed since their
  * insertion.

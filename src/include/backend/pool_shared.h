@@ -75,7 +75,7 @@ int pool_others_lacking(uint64_t before_ns);
 /* Returns when any request of this node last got a borrowed backend. */
 uint64_t pool_last_lent_ns(void);
 /* Records whether this backend is borrowed. A borrowed backend does not count as a connection. */
-void pool_note_borrowed(bool borrowed);
+void pool_set_borrowed(bool borrowed);
 
 /* ---- to a pool backend */
 

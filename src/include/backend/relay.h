@@ -79,7 +79,7 @@ typedef struct Relay {
 	bool open;
 	/* True if the next connection is made without TLS, because the last one failed with it. */
 	bool plain;
-	/* The other node takes no forwarded requests of this protocol: relay_note_unsupported(). */
+	/* The other node takes no forwarded requests of this protocol: relay_record_unsupported(). */
 	bool unsupported;
 	/* The connection to `address`, if `open` is set. */
 	Conn conn;
@@ -252,7 +252,7 @@ bool relay_binary_greet(Relay *r, const RelayKind *kind, bool fresh, uint64_t de
 bool relay_read_clock(Relay *r, const RelayKind *kind, uint64_t deadline_ns);
 bool relay_clock_is_due(const Relay *r);
 /* Records the other node's clock, which an answer has just brought. */
-void relay_note_clock(Relay *r, uint64_t clock_ms);
+void relay_record_clock(Relay *r, uint64_t clock_ms);
 /*
  * Says that the next requests are given up at at_ns. Returns true if the caller has to send a new cutoff, which is then
  * *clock_ms, by the other node's clock.
@@ -273,10 +273,10 @@ size_t relay_put_client(const Identity *who, uint8_t out[RELAY_SPOKEN_MAX]);
  */
 bool relay_speak(Relay *r, const RelayKind *kind, bool fresh, bool asked, uint64_t deadline_ns);
 /* Records that the other node has refused the connection, because all of its connections are in use. */
-void relay_note_full(Relay *r);
+void relay_record_full(Relay *r);
 /* Records that the other node takes no forwarded requests of this protocol, so that they are not tried again. */
-void relay_note_unsupported(Relay *r);
-/* Returns true if the relay tries nothing more, after relay_note_unsupported() or because the client has gone. */
+void relay_record_unsupported(Relay *r);
+/* Returns true if the relay tries nothing more, after relay_record_unsupported() or because the client has gone. */
 bool relay_has_given_up(const Relay *r);
 /* Sends all of `s`, waiting if necessary. Returns false if the connection fails or the deadline passes. */
 bool relay_say(Relay *r, Slice s, uint64_t deadline_ns);

@@ -39,7 +39,7 @@ typedef struct RouteQuestion {
 	/* The router that forwards the question of a pooled client. */
 	Router way;
 	/* The connection that forwards the question of a client that is not pooled. */
-	RouteLink *link;
+	RouteRelay *via;
 	struct RouteQuestion *next;
 } RouteQuestion;
 

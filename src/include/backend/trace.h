@@ -42,8 +42,8 @@ trace_begin(Trace *t)
 /* Reserves the id for the current batch alone, and makes one if there is none. */
 void trace_use(Trace *t);
 /* Records that the request waits for the node at this address. */
-void trace_note_node(Trace *t, const char *address);
-/* Like trace_note_node(), and also encodes the trace for that node in `out`. */
+void trace_record_node(Trace *t, const char *address);
+/* Like trace_record_node(), and also encodes the trace for that node in `out`. */
 void trace_forward(Trace *t, const char *address, uint8_t out[TRACE_BYTES]);
 /* Takes the trace that another node has sent. If `told` is too short, this node counts as the request's first. */
 void trace_take(Trace *t, Slice told);

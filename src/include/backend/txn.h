@@ -84,7 +84,7 @@ size_t txn_writes(const Txn *t);
  * Says how full size limits treat the writes of a command, which it has made since txn_writes() returned `before`.
  * `rule` comes from the command's row in its table.
  */
-void txn_note_when_full(Txn *t, size_t before, WhenFull rule);
+void txn_set_rule_when_full(Txn *t, size_t before, WhenFull rule);
 /* Returns the log time, in ms, by which this transaction decides whether something has expired. */
 uint64_t txn_now(const Txn *t);
 /*
@@ -198,7 +198,7 @@ TxnProgress txn_progress(const Txn *t);
  * Extends the transaction's time limits if it has made progress. For a large transaction it also renews the range lock
  * and checks for conflicts early, so it may fail. work_check() calls this.
  */
-KV_CHECK Status txn_note_progress(Txn *t, uint64_t now_ns);
+KV_CHECK Status txn_record_progress(Txn *t, uint64_t now_ns);
 /* Makes any write of several records fail with BATCH_TOO_LARGE. This is for a caller that has a cheaper way. */
 void txn_forbid_staging(Txn *t);
 /*

@@ -39,8 +39,8 @@ KV_CHECK Status work_go_on(Client *c, size_t cost);
  * Checks whether the command may continue. Returns TIMEOUT if its deadline has passed, and SHUTTING_DOWN if the server
  * stops. Returns CLOSED, and sets Client.closing, if its client has gone or was killed. Returns NEEDS_BACKEND if a
  * pooled client has used up CLIENT_BUDGET_NS, and BATCH_TOO_LARGE if memory is short. It also returns the failures of
- * txn_note_progress() and WorkLimit.check(). A failure dooms the transaction whose body runs. Outside of a command, the
- * result is OK.
+ * txn_record_progress() and WorkLimit.check(). A failure dooms the transaction whose body runs. Outside of a command,
+ * the result is OK.
  */
 KV_CHECK Status work_check(Client *c);
 /*

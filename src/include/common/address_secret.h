@@ -27,12 +27,12 @@ bool address_has_secret(const char *text);
 /*
  * Returns whether `text` may contain a secret, counting USER:PASSWORD@HOST without a port. That form looks like the key
  * user:ada@example.com, but address_shown() and address_hide_in_status() hide it, too. address_hide() hides it only
- * after address_note_typed() has been given a word that the user typed and that may have a secret. Until then, keys in
- * messages stay readable.
+ * after address_remember_typed() has been given a word that the user typed and that may have a secret. Until then, keys
+ * in messages stay readable.
  */
 bool address_may_have_secret(const char *text);
-void address_note_typed(const char *word);
-/* Undoes all calls of address_note_typed(). A shell calls this before each command. */
+void address_remember_typed(const char *word);
+/* Undoes all calls of address_remember_typed(). A shell calls this before each command. */
 void address_forget_typed(void);
 
 /* One ",NAME=VALUE" or ",NAME" of a connection string of rclone. The value includes its quotes. */

@@ -26,6 +26,6 @@ void resources_shmem_init(void *mem);
 /* Reports the node's memory and CPU time. The result may be a tenth of a second old. Any backend may call this. */
 void resources_measure(Resources *out);
 /* Returns the highest number that any backend has passed since the node started. */
-uint64_t resources_note_peak(uint64_t used_bytes);
+uint64_t resources_update_peak(uint64_t used_bytes);
 
 #endif

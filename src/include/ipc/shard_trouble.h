@@ -42,13 +42,13 @@ bool shard_trouble_get(ShardTrouble kind, char text[FINDING_TEXT]);
  * Sets the flag which says that `shard` has reported to this node. Any backend may call this. The mapper tests and
  * clears the flag with shard_trouble_take_report().
  */
-void shard_trouble_note_report(uint16_t shard);
+void shard_trouble_record_report(uint16_t shard);
 bool shard_trouble_take_report(uint16_t shard);
 /*
  * A backend of a server without shards calls the first function when a shard has mistaken this server for its
  * coordinator. The second one returns the monotonic time of the last such call, or 0 if there was none.
  */
-void shard_trouble_note_stray(void);
+void shard_trouble_record_stray(void);
 uint64_t shard_trouble_stray_ns(void);
 
 #endif

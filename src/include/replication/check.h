@@ -113,7 +113,7 @@ void check_add_differing(CheckVerdict *v, uint64_t id);
 void check_report(CheckRound *r, uint64_t id, const CheckReport *report);
 /* Tell, as often as you like, which members can be reached. */
 void check_reached(CheckRound *r, uint64_t id, bool reached, uint64_t now_ms);
-CheckVerdict check_judge(const CheckRound *r, uint64_t now_ms);
+CheckVerdict check_verdict(const CheckRound *r, uint64_t now_ms);
 /* A sentence for the log, the alarm and the answer to `kvctl cluster check`. */
 void check_text(const CheckVerdict *v, const CheckRound *r, char *out, size_t size);
 /*

@@ -27,7 +27,7 @@
 /*
  * Records in FENCE_PROMOTED_FILE that this node, called `name`, leaves the cluster `cluster_id` because it is promoted.
  */
-KV_CHECK Status fence_note_promotion(const uint8_t cluster_id[16], const char *name);
+KV_CHECK Status fence_record_promotion(const uint8_t cluster_id[16], const char *name);
 /*
  * Gets the notice with which this node refuses the members of a former cluster. Returns NOT_FOUND if this node was not
  * promoted out of the cluster `cluster_id`.

@@ -155,7 +155,8 @@ KV_CHECK Status map_overtake_versions(uint32_t generation, uint64_t others);
  * Logs a warning that a recovery leaves this range empty. From feature level 7 on, it also stores the range for kvctl
  * doctor.
  */
-KV_CHECK Status map_note_emptied(uint32_t generation, const Coordinator *h, const Cut *start, const Cut *end);
+KV_CHECK Status map_record_emptied(uint32_t generation, const Coordinator *h, const Cut *start,
+								   const Cut *end);
 /*
  * Answers the action EMPTIED: forgets the emptied ranges within the request's bounds, and appends their number as u32.
  */

@@ -18,7 +18,7 @@
 
 /* Is it true, as far as this node knows, that no client has asked any node for the map of hash slots? */
 bool slots_are_unread(void);
-void slots_note_read(void);
+void slots_record_read(void);
 /*
  * A backend calls this to have the mapper ask all nodes whether a client has read the map of hash slots. Returns a
  * number, never 0, with which slots_nodes_were_asked() tells when that is done.

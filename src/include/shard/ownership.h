@@ -204,7 +204,7 @@ bool ownership_step(Ownership *o, const MoveStep *s, uint64_t position);
  * Counts a GONE step that has taken effect, and keeps its version and log time in the range. Call it from feature level
  * 3 on.
  */
-void ownership_note_gone(Ownership *o, const MoveStep *s, uint64_t position, uint64_t time);
+void ownership_record_gone(Ownership *o, const MoveStep *s, uint64_t position, uint64_t time);
 /*
  * Is the version of the step's record at `position` not above s->version, although its kind requires that? Then the
  * step has no effect, and the versions have to be raised first.
@@ -241,7 +241,7 @@ OwnershipVerdict ownership_verdict(const Ownership *o, uint32_t first, uint32_t 
 
 /* Appends the table as it is stored under a system key (doc/dev/formats-ops.md). Fails only with OUT_OF_MEMORY. */
 KV_CHECK Status ownership_encode(const Ownership *o, Buf *out);
-/* Appends the table in format 1, which every release reads. That format lacks what ownership_note_gone() records. */
+/* Appends the table in format 1, which every release reads. That format lacks what ownership_record_gone() records. */
 KV_CHECK Status ownership_encode_ranges(const Ownership *o, Buf *out);
 /* Decodes a table of ranges. Returns CORRUPT if the bytes are invalid, and o then owns nothing. */
 KV_CHECK Status ownership_decode(Ownership *o, Slice bytes);

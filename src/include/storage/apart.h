@@ -36,7 +36,7 @@ void apart_expect(Status code, const Cut key[2], bool breaks);
  * Call this when an error is sent to a client. If apart_expect() has announced this error, its keys enter the list of
  * refusals. Returns the code under which the error is counted, or OK if it is counted later.
  */
-Status apart_note_answer(Status code, bool in_transaction);
+Status apart_record_answer(Status code, bool in_transaction);
 
 bool apart_are_independent(const Cut key[2]);
 KV_CHECK Status apart_encode(Buf *out);

@@ -37,7 +37,7 @@ void copies_weaken_holds(void);
  * Records whether a copy or a backup has links to the table files, so that deleting them frees no space. The compaction
  * worker calls this.
  */
-void copies_note_export(bool exists);
+void copies_record_export(bool exists);
 bool copies_are_exported(void);
 /*
  * Returns true if an absent member needs disk space here, for its log or for its next attempt to copy the tables. The

@@ -20,12 +20,12 @@ void joined_shmem_init(void *mem);
  * Records that one atomic operation uses this client's key together with its first key. *first keeps that first key,
  * and has to be empty at the beginning. `simple` is as in Join. `account` is that of the operation's user (rule P7).
  */
-void joined_note(Cut *first, uint8_t space, Slice key, bool simple, uint16_t account);
+void joined_record(Cut *first, uint8_t space, Slice key, bool simple, uint16_t account);
 /*
  * Records the declared spread rules of a directory at feature level 6 as forced. Release 0.4 followed each declared
  * rule even against keys that are used together. A rule whose declaration has left its own entry is an exception.
  */
-void joined_note_old_rules(const SpreadRules *rules);
+void joined_record_old_rules(const SpreadRules *rules);
 /* Returns true if this session has sent a batch of a bulk load. `is_bulk` says that it sends one now. */
 bool joined_session_loads(uint64_t session, bool is_bulk);
 
@@ -37,7 +37,7 @@ bool joined_is_due(uint64_t after_ms);
 /* The functions below REQUIRE that no read is open. */
 
 /* Records that an import begins, as a special Join, and stores that at once on a leader. */
-void joined_note_import(uint16_t account);
+void joined_record_import(uint16_t account);
 /* Adds every Join that this node knows, stored or not, to the list, and tidies the list. */
 KV_CHECK Status joined_load(JoinArray *list);
 /* Works like joined_load(), and then stores the list. Runs on the leader, and fails as kvstore_write() does. */

@@ -10,7 +10,7 @@
 
 #include <stdbool.h>
 
-/* Makes this process buffer the reads that it passes to size_limits_note_read(), until limit_reads_release(). */
+/* Makes this process buffer the reads that it passes to size_limits_record_read(), until limit_reads_release(). */
 void limit_reads_hold(void);
 /*
  * Ends the buffering that limit_reads_hold() began. The buffered reads are counted if `count` is true, or else dropped.

@@ -30,7 +30,7 @@ KV_CHECK Status read_begin_page(Snapshot *s, uint64_t now, Lsn at);
  * Remembers the log time of a read that a client may continue with further pages, because history may not keep that
  * time until then.
  */
-void read_note_first_page(const Snapshot *s);
+void read_remember_first_page(const Snapshot *s);
 /*
  * Returns a log time such that entries which had expired by then are gone for the open read, whatever was written after
  * its snapshot.

@@ -21,7 +21,7 @@ typedef enum ReadersState {
 } ReadersState;
 
 /* Announces that this process reads, or has just published that it waits for apply. This usually costs one load. */
-void readers_note(void);
+void readers_announce(void);
 
 /* ---- the consensus worker */
 

@@ -116,11 +116,11 @@ uint64_t size_limits_memory(void);
 KV_CHECK Status size_limits_cover(Slice key, bool *out);
 
 /*
- * size_limits_note_read() counts a client's lookup of an internal key for its size limit. This is the result of the
+ * size_limits_record_read() counts a client's lookup of an internal key for its size limit. This is the result of the
  * lookup. A lookup in a transaction is neither a hit nor a miss.
  */
 typedef enum LimitRead { LIMIT_MISS, LIMIT_HIT, LIMIT_IN_TRANSACTION } LimitRead;
-void size_limits_note_read(Slice key, LimitRead how);
+void size_limits_record_read(Slice key, LimitRead how);
 /*
  * Queues a lookup that this follower has served, so that the leader counts it for the key's size limit
  * (storage/use_report.h).
@@ -162,7 +162,7 @@ bool size_limits_answer_early(Slice body);
  * Publishes the position of a record that is answered before its sync, so that readers of its keys wait for it. Call
  * this before the answer is sent.
  */
-void size_limits_note_early(Slice body, const RecordId *record);
+void size_limits_publish_early(Slice body, const RecordId *record);
 /*
  * Return a log position from which on a snapshot contains the records that were answered before their sync. The first
  * function covers all such records, and the second one those that have `key`, as clients name it.

@@ -31,7 +31,7 @@ KV_CHECK Status trash_read(Snapshot *s, Slice key, TrashRun *out);
 KV_CHECK Status trash_bounds(Slice prefix, TrashRun run, Buf *start, Buf *end);
 
 /* Adds the entry's run of trimmed elements to `t`, if the entry is a trash part. */
-KV_CHECK Status trash_note(Trash *t, Slice key, Slice value);
+KV_CHECK Status trash_record(Trash *t, Slice key, Slice value);
 /*
  * Adds the readable trash parts of the generation with this key prefix, unless `t` has that generation already.
  * REQUIRES an open read.

@@ -76,7 +76,7 @@ call_end(kv_client *c, Status st)
 		give_back_answers(c->answerer);
 	c->answerer = NULL;
 	if (st != ST_OK)
-		not_applied_note(st, c->may_have_written);
+		not_applied_record(st, c->may_have_written);
 	c->may_have_written = false;
 	pthread_mutex_unlock(&c->lock);
 	return st;

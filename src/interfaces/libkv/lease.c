@@ -33,7 +33,7 @@ grant(kv_client *c, Slice key, uint64_t ttl_ms, uint64_t *lease)
 		st = lease_grant_at(c, (shards.items)[i], &q, deadline_ns);
 	buf_free(&shards.buf);
 	KV_TRY(st);
-	lease_note_round(c, q.id, sent_ns, 0);
+	lease_record_round(c, q.id, sent_ns, 0);
 	*lease = q.id;
 	return ST_OK;
 }

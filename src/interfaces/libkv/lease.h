@@ -62,16 +62,16 @@ KV_CHECK Status lease_shards(kv_client *owner, uint64_t id, LeaseShardArray *out
  * Record that a shard has granted or renewed the lease. LeaseState.changes rises if the shard's count of moves has
  * changed, or if a renewal has found a new shard.
  */
-KV_CHECK Status lease_note_shard(kv_client *owner, uint64_t id, LeaseShard shard, uint64_t ttl_ms,
-								 bool granted);
+KV_CHECK Status lease_record_shard(kv_client *owner, uint64_t id, LeaseShard shard, uint64_t ttl_ms,
+								   bool granted);
 /* Remove a shard that has left the map from the lease's shards. This raises LeaseState.changes. */
 void lease_drop_shard(kv_client *owner, uint64_t id, uint16_t shard);
 /*
  * Record that all shards of the lease have answered a request that was sent at sent_ns. If every shard of the map was
  * asked, `searched` is the value of LeaseState.changes from just before that. Otherwise it is 0.
  */
-void lease_note_round(kv_client *owner, uint64_t id, uint64_t sent_ns, uint64_t searched);
-void lease_note_gone(kv_client *owner, uint64_t id);
+void lease_record_round(kv_client *owner, uint64_t id, uint64_t sent_ns, uint64_t searched);
+void lease_record_gone(kv_client *owner, uint64_t id);
 /* Replace the lease's renewing thread `from` by `to`. Returns false if the lease is unknown, or has another thread. */
 bool lease_swap_keeper(kv_client *owner, uint64_t id, Keeper *from, Keeper *to);
 /*

@@ -69,7 +69,7 @@ keep(void *arg)
 		LeaseState state = lease_state(k->owner, k->lease);
 
 		if (clock_mono_ns() >= lease_lost_ns(&state)) {
-			lease_note_gone(k->owner, k->lease);
+			lease_record_gone(k->owner, k->lease);
 			if (state.gone && last != ST_LEASE_GONE)
 				(void) lease_gone(k->lease);
 			else if (last == ST_OK)

@@ -96,7 +96,7 @@ lease_grant_at(kv_client *c, uint16_t shard, const ProtoLease *q, uint64_t deadl
 	LeaseAnswer a = { 0 };
 
 	KV_TRY(prolong(c, shard, q, deadline_ns, &a, &lease));
-	return lease_note_shard(c, q->id, a.shard, lease.ttl_ms, true);
+	return lease_record_shard(c, q->id, a.shard, lease.ttl_ms, true);
 }
 
 /* ---- rounds */
@@ -146,7 +146,7 @@ send_request(Round *r, uint16_t shard, uint64_t deadline_ns, LeaseAnswer *a)
 	if (r->request.action == PROTO_LEASE_REVOKE)
 		return lease_call(r->via, shard, &r->request, deadline_ns, a);
 	KV_TRY(prolong(r->via, shard, &r->request, deadline_ns, a, &lease));
-	return lease_note_shard(r->owner, r->request.id, a->shard, lease.ttl_ms, false);
+	return lease_record_shard(r->owner, r->request.id, a->shard, lease.ttl_ms, false);
 }
 
 /*
@@ -246,11 +246,11 @@ lease_renew(kv_client *owner, kv_client *via, uint64_t id, uint64_t deadline_ns)
 	if (st == ST_OK) {
 		uint64_t checked_ns = clock_mono_ns() + lease_state(owner, id).ttl_ms * NS_PER_MS / CHECK_PART;
 
-		lease_note_round(owner, id, sent_ns, r.searched);
+		lease_record_round(owner, id, sent_ns, r.searched);
 		st = queue_entries_check(owner, via, id, checked_ns < deadline_ns ? checked_ns : deadline_ns);
 	}
 	if (st == ST_LEASE_GONE) {
-		lease_note_gone(owner, id);
+		lease_record_gone(owner, id);
 		queue_entries_clean(owner, NULL, id, 0);
 	} else if (st == ST_OK) {
 		queue_entries_clean(owner, via, id, deadline_ns);
@@ -267,7 +267,7 @@ lease_revoke(kv_client *c, uint64_t id, uint64_t deadline_ns)
 				.deadline_ns = deadline_ns };
 	Status st;
 
-	lease_note_gone(c, id);
+	lease_record_gone(c, id);
 	queue_entries_clean(c, NULL, id, 0);
 	st = run_round(&r);
 	buf_free(&r.known.buf);

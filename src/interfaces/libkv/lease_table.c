@@ -146,7 +146,7 @@ record_shard(Lease *l, LeaseShard shard, uint64_t ttl_ms, bool granted)
 }
 
 Status
-lease_note_shard(kv_client *owner, uint64_t id, LeaseShard shard, uint64_t ttl_ms, bool granted)
+lease_record_shard(kv_client *owner, uint64_t id, LeaseShard shard, uint64_t ttl_ms, bool granted)
 {
 	Lease *l = enter(owner, id);
 	Status st;
@@ -173,7 +173,7 @@ lease_drop_shard(kv_client *owner, uint64_t id, uint16_t shard)
 }
 
 void
-lease_note_round(kv_client *owner, uint64_t id, uint64_t sent_ns, uint64_t searched)
+lease_record_round(kv_client *owner, uint64_t id, uint64_t sent_ns, uint64_t searched)
 {
 	Lease *l = enter(owner, id);
 
@@ -189,7 +189,7 @@ lease_note_round(kv_client *owner, uint64_t id, uint64_t sent_ns, uint64_t searc
 }
 
 void
-lease_note_gone(kv_client *owner, uint64_t id)
+lease_record_gone(kv_client *owner, uint64_t id)
 {
 	Lease *l = enter(owner, id);
 

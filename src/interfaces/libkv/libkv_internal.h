@@ -267,7 +267,7 @@ void handle_lock(kv_client *c);
 
 /* --- not_applied.c --- */
 /* A call of this thread has ended with this code. */
-void not_applied_note(int code, bool may_have_written);
+void not_applied_record(int code, bool may_have_written);
 
 /* --- frozen.c --- */
 /* io_step() for requests that may be sent again. TIMEOUT comes early if the host is frozen and another can be asked. */

@@ -16,7 +16,7 @@
 static _Thread_local bool follows_writes[CODES];
 
 void
-not_applied_note(int code, bool may_have_written)
+not_applied_record(int code, bool may_have_written)
 {
 	if (code > 0 && code < CODES)
 		follows_writes[code] = may_have_written;

@@ -441,7 +441,7 @@ kv_get_reply(kv_client *c, kv_reply *r)
 	c->pending_head = (c->pending_head + 1) % KV_OUTSTANDING_MAX;
 	c->pending_count--;
 	c->pending_stamped -= p->stamped;
-	not_applied_note(r->code, false);
+	not_applied_record(r->code, false);
 	pthread_mutex_unlock(&c->lock);
 	return KV_OK;
 }

@@ -7,7 +7,7 @@
  *
  *	watch.c          the calls of kv.h: pages become whole changes
  *	watch_streams.c  which shards are asked, and the wait for their pages
- *	watch_link.c     one stream: the connection to one shard, and what its failures mean
+ *	watch_connection.c     one stream: the connection to one shard, and what its failures mean
  *	watch_cursor.c   the pieces of the cursor, and which shard is asked for each     pure
  *	watch_page.c     the bytes of a page                                             pure
  */
@@ -151,7 +151,7 @@ KV_CHECK Status cursor_advance(Cursor *c, uint16_t shard, const Page *page, uint
  */
 KV_CHECK Status cursor_finish_page(Cursor *c, uint16_t shard, const Page *page, bool *advanced);
 
-/* ---- watch_link.c */
+/* ---- watch_connection.c */
 
 typedef struct Stream {
 	/* The shard that this stream asks, or 0 if the server has no shard map. */

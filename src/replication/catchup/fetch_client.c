@@ -3,7 +3,7 @@
  *
  * A replica that is far behind copies log and table files from another node, and so does a backup. They ask at the
  * client port, so that an ordinary server process reads the files, and the process that runs Raft never does. Requests
- * to other shards use this client, too (replication/shard_link.h).
+ * to other shards use this client, too (replication/shard_client.h).
  *
  * It blocks in poll(), by default for at most FETCH_ANSWER_MS without a byte. It uses no locks or shared memory, so it
  * also works outside the server.

@@ -15,7 +15,8 @@
 #define FAILED 1u /* RaftMsg.flags of a report */
 #define DAMAGED 2u
 
-_Static_assert(HASH_BOUND_MAX == RAFT_TAIL_MAX * sizeof(RaftTerm), "a bound travels in the place of the terms");
+_Static_assert(HASH_BOUND_MAX == RAFT_TAIL_MAX * sizeof(RaftTerm),
+			   "a bound travels in the place of the terms");
 
 static void
 put_bound(const HashBound *b, RaftMsg *m)
@@ -103,7 +104,8 @@ check_repair_get(const RaftMsg *m, uint64_t *lsn)
 	return m->kind == CHECK_MSG_REPAIR;
 }
 
-_Static_assert(MEMBERSHIP_NODES_MAX <= RAFT_TAIL_MAX, "the nodes that differ travel in the place of the terms");
+_Static_assert(MEMBERSHIP_NODES_MAX <= RAFT_TAIL_MAX,
+			   "the nodes that differ travel in the place of the terms");
 
 void
 check_verdict_put(const CheckVerdict *v, RaftMsg *m)
@@ -230,7 +232,8 @@ awaits(const CheckRound *r, uint64_t now_ms)
 
 	for (int i = 0; i < r->members.n; i++) {
 		missing += !r->answered[i];
-		gone += !r->answered[i] && (r->excused[i] || (r->gone_ms[i] != 0 && now_ms - r->gone_ms[i] >= CHECK_GONE_MS));
+		gone += !r->answered[i] &&
+				(r->excused[i] || (r->gone_ms[i] != 0 && now_ms - r->gone_ms[i] >= CHECK_GONE_MS));
 	}
 	return missing > 0 && now_ms - r->begun_ms < CHECK_ROUND_MS && (missing > gone || majority(r) < 0);
 }
@@ -254,7 +257,7 @@ disagree(const CheckRound *r)
 }
 
 CheckVerdict
-check_judge(const CheckRound *r, uint64_t now_ms)
+check_verdict(const CheckRound *r, uint64_t now_ms)
 {
 	CheckVerdict v = { .lsn = r->lsn, .asked = r->members.n };
 	int right;

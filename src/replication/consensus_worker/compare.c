@@ -353,7 +353,7 @@ evaluate_round(uint64_t us)
 
 		check_reached(&current, id, can_answer(id), us / 1000);
 	}
-	v = check_judge(&current, us / 1000);
+	v = check_verdict(&current, us / 1000);
 	if (v.outcome != CHECK_WAITING)
 		end_round(&v, us);
 	else if (us >= pass.repeat_us)

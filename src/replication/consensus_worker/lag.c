@@ -26,7 +26,7 @@ static Ring rings[] = { { .every_us = 20000 }, { .every_us = 1000000 }, { .every
 #define RINGS (sizeof rings / sizeof *rings)
 
 void
-lag_note(Lsn end, uint64_t us)
+lag_record(Lsn end, uint64_t us)
 {
 	for (size_t i = 0; i < RINGS; i++) {
 		Ring *r = &rings[i];

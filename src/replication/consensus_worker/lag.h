@@ -15,7 +15,7 @@
  * Records that the log ends at `end` at the monotonic time `us`. It may be called often, because samples that follow
  * too closely are skipped.
  */
-void lag_note(Lsn end, uint64_t us);
+void lag_record(Lsn end, uint64_t us);
 /*
  * Returns how many milliseconds ago the log byte at `acked` was written, up to about eight hours. `acked` is below the
  * end of the log.

@@ -255,7 +255,7 @@ report_tick(uint64_t us)
 	uint64_t states_now = states_of_members();
 	bool new_role = leader != r->leader || gate_open != cons.gate_open;
 
-	lag_note(r->end, us);
+	lag_record(r->end, us);
 	publish_copies();
 	if (atomic_load(&nodestate()->refilling) != 0 && replstate_lag_ms() != UINT32_MAX)
 		atomic_store(&nodestate()->refilling, 0);

@@ -161,7 +161,7 @@ void
 wake_ups_hear(const RaftMsg *m)
 {
 	if (m->kind == RAFT_APPEND && (m->flags & RAFT_URGENT) != 0)
-		readers_note();
+		readers_announce();
 }
 
 /* ---- each iteration */

@@ -29,13 +29,13 @@ announce_begin(void)
 Status
 announce_to(const ShardInfo *s, Slice map)
 {
-	ShardLink link = SHARD_LINK_CLOSED;
+	ShardClient remote = SHARD_CLIENT_CLOSED;
 	Slice answer;
 	Status st;
 
-	link.client.answer_ms = ANSWER_MS;
-	st = map_call(&link, s->addresses, PROTO_MAP_ANNOUNCE, map, &answer);
-	link_close(&link);
+	remote.client.answer_ms = ANSWER_MS;
+	st = map_call(&remote, s->addresses, PROTO_MAP_ANNOUNCE, map, &answer);
+	shard_client_close(&remote);
 	/* An older release refuses the action, and has to hear of the map from other shards. */
 	return st == ST_BAD_REQUEST ? ST_OK : st;
 }
@@ -97,7 +97,7 @@ take_from_coordinator(uint32_t generation, const Coordinator *own, uint64_t vers
 		return status_fail(ST_BUSY, "this map comes from a coordinator that has lost its data");
 	KV_TRY(first_start_compare(generation, map_self(), news));
 	/* This shard keeps its own flag for whether it was restored and still awaits the confirmation of its ranges. */
-	unconfirmed_note(news, map_self(), unconfirmed_is_recorded(own, map_self()));
+	unconfirmed_record(news, map_self(), unconfirmed_is_recorded(own, map_self()));
 	return news->map.version > own->map.version ? map_store(generation, news, version, timeout_ms) : ST_OK;
 }
 

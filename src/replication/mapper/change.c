@@ -71,11 +71,11 @@ take_weight(Slice text, uint16_t *weight)
 static Status
 try_shard(const Coordinator *h, const Addition *a, Buf *addresses)
 {
-	ShardLink link = SHARD_LINK_CLOSED;
+	ShardClient remote = SHARD_CLIENT_CLOSED;
 	const ShardInfo *s = shard_map_shard(&h->map, a->id);
-	Status st = join_ask(&link, h, s, true, addresses);
+	Status st = join_ask(&remote, h, s, true, addresses);
 
-	link_close(&link);
+	shard_client_close(&remote);
 	if (st == ST_CLOSED || st == ST_CANNOT_CONNECT || st == ST_TIMEOUT || st == ST_NOT_LEADER)
 		return status_prefix(ST_BAD_REQUEST, "the new shard cannot be reached");
 	return st == ST_OK ? ST_OK : status_prefix(ST_BAD_REQUEST, "this cannot become a shard");
@@ -408,12 +408,12 @@ know(const Coordinator *h, size_t first, size_t end)
 	const ShardInfo *s = shard_map_shards(&h->map, &n);
 
 	while (i < end && clock_mono_ns() < until) {
-		ShardLink link = SHARD_LINK_CLOSED;
+		ShardClient remote = SHARD_CLIENT_CLOSED;
 		Slice status;
-		Status st = map_call(&link, s[i].addresses, PROTO_MAP_STATUS, slice_of(NULL, 0), &status);
+		Status st = map_call(&remote, s[i].addresses, PROTO_MAP_STATUS, slice_of(NULL, 0), &status);
 		bool knows = st == ST_OK && version_told(status) >= h->map.version;
 
-		link_close(&link);
+		shard_client_close(&remote);
 		if (knows)
 			i++;
 		else

@@ -14,11 +14,11 @@
 static Status
 check_level(Slice name, Slice addresses)
 {
-	ShardLink link = SHARD_LINK_CLOSED;
+	ShardClient remote = SHARD_CLIENT_CLOSED;
 	Slice rules;
-	Status st = map_call(&link, addresses, PROTO_MAP_RULES, slice_of(NULL, 0), &rules);
+	Status st = map_call(&remote, addresses, PROTO_MAP_RULES, slice_of(NULL, 0), &rules);
 
-	link_close(&link);
+	shard_client_close(&remote);
 	if (st == ST_BAD_REQUEST)
 		st = status_fail(st, "dividing the databases 1 to 15 needs feature level 6: upgrade it first");
 	return st == ST_OK

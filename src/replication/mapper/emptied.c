@@ -103,7 +103,7 @@ rewrite(uint32_t generation, const Cut *first, const Cut *last, bool adds, uint3
 }
 
 Status
-map_note_emptied(uint32_t generation, const Coordinator *h, const Cut *start, const Cut *end)
+map_record_emptied(uint32_t generation, const Coordinator *h, const Cut *start, const Cut *end)
 {
 	uint32_t removed;
 	Buf range = { 0 };
@@ -185,17 +185,17 @@ map_dismiss_emptied(Slice request, Buf *out)
 static Status
 dismiss_at(const ShardInfo *s, Slice request, uint32_t *count)
 {
-	ShardLink link = SHARD_LINK_CLOSED;
+	ShardClient remote = SHARD_CLIENT_CLOSED;
 	Buf own = { 0 };
 	Slice answer = { NULL, 0 };
 	Status st = s->id == map_self() ? map_dismiss_emptied(request, &own)
-									: map_call(&link, s->addresses, PROTO_MAP_EMPTIED, request, &answer);
+									: map_call(&remote, s->addresses, PROTO_MAP_EMPTIED, request, &answer);
 
 	if (own.len > 0)
 		answer = slice_buf(&own);
 	if (st == ST_OK && answer.len >= sizeof *count)
 		*count += get_u32(answer.data);
-	link_close(&link);
+	shard_client_close(&remote);
 	buf_free(&own);
 	if (st == ST_OK || st == ST_BAD_REQUEST)
 		return ST_OK;

@@ -134,7 +134,7 @@ records_runs(const Coordinator *h)
 }
 
 bool
-first_start_note(Coordinator *h, uint16_t id, uint64_t version)
+first_start_record(Coordinator *h, uint16_t id, uint64_t version)
 {
 	size_t n, others = 0;
 	bool changed;

@@ -160,17 +160,17 @@ decode_table(const Buf *answer)
 static Status
 ask_for_table(const Coordinator *h, const ShardInfo *s, Slice request, int timeout_ms, Buf *out)
 {
-	ShardLink link = SHARD_LINK_CLOSED;
+	ShardClient remote = SHARD_CLIENT_CLOSED;
 	Slice answer;
 	Status st;
 
 	if (s->id == map_self())
 		return map_part_with(request, timeout_ms, out);
-	link.client.answer_ms = ANSWER_MS;
-	st = map_call(&link, s->addresses, PROTO_MAP_PART_WITH, request, &answer);
+	remote.client.answer_ms = ANSWER_MS;
+	st = map_call(&remote, s->addresses, PROTO_MAP_PART_WITH, request, &answer);
 	if (st == ST_OK)
 		st = buf_set(out, answer);
-	link_close(&link);
+	shard_client_close(&remote);
 	if (st == ST_BAD_REQUEST)
 		return status_prefix(st, "upgrade shard %.*s first", NAME(s));
 	if (st == ST_OK && (out->len < ANSWER_HEAD || decode_table(out) != ST_OK || table.self != s->id))

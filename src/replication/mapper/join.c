@@ -20,7 +20,7 @@
 #define HEAD 4
 
 Status
-join_ask(ShardLink *l, const Coordinator *h, const ShardInfo *s, bool dry_run, Buf *addresses)
+join_ask(ShardClient *l, const Coordinator *h, const ShardInfo *s, bool dry_run, Buf *addresses)
 {
 	uint8_t head[HEAD] = { dry_run };
 	Buf request = { 0 };
@@ -56,7 +56,7 @@ set_founded(Coordinator *h, void *arg, bool *changed)
 Status
 join_found(uint16_t id, int timeout_ms)
 {
-	ShardLink link = SHARD_LINK_CLOSED;
+	ShardClient remote = SHARD_CLIENT_CLOSED;
 	Buf addresses = { 0 };
 	uint64_t version;
 	Coordinator h = { 0 };
@@ -64,8 +64,8 @@ join_found(uint16_t id, int timeout_ms)
 	const ShardInfo *s = st == ST_OK ? shard_map_shard(&h.map, id) : NULL;
 
 	if (s != NULL)
-		st = join_ask(&link, &h, s, false, &addresses);
-	link_close(&link);
+		st = join_ask(&remote, &h, s, false, &addresses);
+	shard_client_close(&remote);
 	if (s != NULL && st == ST_OK)
 		st = map_change(&h, set_founded, &id, timeout_ms);
 	buf_free(&addresses);
@@ -124,15 +124,15 @@ check_databases(void)
 static uint32_t
 database_clients_at(const char *address)
 {
-	ShardLink link = SHARD_LINK_CLOSED;
+	ShardClient remote = SHARD_CLIENT_CLOSED;
 	Slice answer = { 0 };
-	Status st = map_call(&link, slice_str(address), PROTO_MAP_DATABASE_CLIENTS, slice_of(NULL, 0), &answer);
+	Status st = map_call(&remote, slice_str(address), PROTO_MAP_DATABASE_CLIENTS, slice_of(NULL, 0), &answer);
 	uint32_t n = st == ST_OK && answer.len >= sizeof n ? get_u32(answer.data) : 0;
 
 	if (st != ST_OK)
 		elog(LOG_LEVEL_LOG, "shard add cannot learn which databases the clients of %s use: %s", address,
 			 status_detail());
-	link_close(&link);
+	shard_client_close(&remote);
 	return n;
 }
 

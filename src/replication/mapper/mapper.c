@@ -33,7 +33,7 @@
 #define BALANCE_NS UINT64_C(60000000000)
 #define COMPLAIN_NS UINT64_C(60000000000)
 
-static ShardLink coordinator_link = SHARD_LINK_CLOSED;
+static ShardClient coordinator_client = SHARD_CLIENT_CLOSED;
 static Buf report;
 /* The generation of this leader in which the coordinator has taken its report. */
 static uint32_t heard_generation;
@@ -59,7 +59,7 @@ complain(const char *what)
 	/* The detail of NOT_LEADER is the leader's address, if one is known. */
 	const char *why = status_detail()[0] != '\0' ? status_detail() : "this node cannot confirm that it leads";
 
-	troubles_note_failure(what, why);
+	troubles_record_failure(what, why);
 	if (last_ns != 0 && now - last_ns < COMPLAIN_NS)
 		return;
 	last_ns = now;
@@ -89,7 +89,7 @@ learn(uint32_t generation, const Coordinator *own, uint16_t self, Slice news, ui
 		st = first_start_compare(generation, self, &h);
 	if (st == ST_OK)
 		st = rejoin_offer_map(own, &h);
-	unconfirmed_note(&h, self, unconfirmed_is_recorded(own, self));
+	unconfirmed_record(&h, self, unconfirmed_is_recorded(own, self));
 	if (st == ST_OK)
 		st = map_store(generation, &h, version, MAPPER_TIMEOUT_MS);
 	if (st == ST_OK && first_start_of(&h, self) == FIRST_START_UNCONFIRMED)
@@ -129,13 +129,13 @@ report_to_coordinator(uint32_t generation, const Coordinator *h, uint64_t versio
 	Slice news;
 
 	in_vain = true;
-	KV_TRY(map_call(&coordinator_link, to->addresses, PROTO_MAP_REPORT, slice_buf(&report), &news));
+	KV_TRY(map_call(&coordinator_client, to->addresses, PROTO_MAP_REPORT, slice_buf(&report), &news));
 	if (news.len > 0)
 		KV_TRY(learn(generation, h, self, news, version, &coordinator));
 	in_vain = news.len == 0 && to->id != coordinator;
 	if (to->id == coordinator)
 		heard_generation = generation;
-	return to->id == coordinator ? shared_follow(&coordinator_link, generation, h, to, users) : ST_OK;
+	return to->id == coordinator ? shared_follow(&coordinator_client, generation, h, to, users) : ST_OK;
 }
 
 static void
@@ -334,7 +334,7 @@ mapper_step(uint64_t *nap_us)
 	troubles_watch(shard_number() != 0 && wal_generation_open(generation));
 	o = shard_table(&number);
 	if (o == NULL || !wal_generation_open(generation)) {
-		link_close(&coordinator_link);
+		shard_client_close(&coordinator_client);
 		if (claim_state() == CLAIM_UNCHECKED || claim_state() == CLAIM_WAITS)
 			*nap_us = HURRY_US;
 		return claim_follow();

@@ -16,7 +16,7 @@
 #include "replication/first_start.h"
 #include "replication/mapper.h"
 #include "replication/replstate.h"
-#include "replication/shard_link.h"
+#include "replication/shard_client.h"
 #include "shard/joins.h"
 #include "shard/rejoin.h"
 #include "shard/spread_rules.h"
@@ -27,10 +27,11 @@
 
 void slots_answer_backends(void);
 
-/* ---- map_call.c: sends the command SHARD_MAP with an action to another shard, and fails as link_request() does */
+/* ---- map_call.c: sends SHARD_MAP with an action to another shard, and fails as shard_client_request() does */
 /* The size of the request's header: u8 action, u8 flags, two zero bytes, and u32 deadline. */
 #define MAP_CALL_HEAD 8
-KV_CHECK Status map_call(ShardLink *l, Slice addresses, ProtoMapAction action, Slice payload, Slice *answer);
+KV_CHECK Status map_call(ShardClient *l, Slice addresses, ProtoMapAction action, Slice payload,
+						 Slice *answer);
 
 /*
  * These two functions load and conditionally store any system key, as map_load() and map_store() do for the map
@@ -95,7 +96,7 @@ KV_CHECK Status first_start_encode_map(const ShardMap *m, Buf *out);
  * On the coordinator, records in h that the shard `id` has run, given the map version in its report. Returns whether h
  * has to be stored as a new version.
  */
-bool first_start_note(Coordinator *h, uint16_t id, uint64_t version);
+bool first_start_record(Coordinator *h, uint16_t id, uint64_t version);
 /* Has a coordinator recorded in the map h that the shard `id` has run? */
 bool first_start_is_recorded(const Coordinator *h, uint16_t id);
 /*
@@ -153,7 +154,7 @@ bool unconfirmed_is_recorded(const Coordinator *h, uint16_t id);
  * Sets in h whether the restored shard `id` still awaits the confirmation of its ranges. Call it also before storing
  * another shard's map, so that this shard keeps its own flag.
  */
-void unconfirmed_note(Coordinator *h, uint16_t id, bool unconfirmed);
+void unconfirmed_record(Coordinator *h, uint16_t id, bool unconfirmed);
 /*
  * With unconfirmed_set(), the mapper tells the backends whether this shard's ranges await confirmation.
  * unconfirmed_load() derives that from the map and CLAIM_RESTORED_FILE, and creates that file if it is missing.
@@ -206,7 +207,7 @@ KV_CHECK Status rejoin_ranges(uint32_t generation, const RejoinPlan *plan, bool 
  * Handles a report that reaches a server which is not a shard, and always returns NOT_FOUND. is_report is false if the
  * sender merely asks for a map. Otherwise the server refuses writes for a while.
  */
-KV_CHECK Status rejoin_note_dispute(bool is_report);
+KV_CHECK Status rejoin_record_dispute(bool is_report);
 KV_CHECK Status rejoin_request(const MapRequest *q, int timeout_ms, Buf *text);
 
 /* ---- emptied.c */
@@ -287,14 +288,14 @@ KV_CHECK Status shared_load(const Coordinator *h, SharedState *out);
  * Gets the users, rules and limits of the shard at these addresses. An older release sends no version, so out->version
  * is unchanged then.
  */
-KV_CHECK Status shared_ask(ShardLink *l, Slice addresses, const SharedState *own, SharedState *out);
+KV_CHECK Status shared_ask(ShardClient *l, Slice addresses, const SharedState *own, SharedState *out);
 KV_CHECK Status shared_take(uint32_t generation, const SharedState *own, const SharedState *theirs);
 /*
  * The mapper takes the users, rules and limits of the shard `from` if they are newer. *is_current is set if nothing is
  * left to take.
  */
-KV_CHECK Status shared_follow(ShardLink *l, uint32_t generation, const Coordinator *h, const ShardInfo *from,
-							  bool *is_current);
+KV_CHECK Status shared_follow(ShardClient *l, uint32_t generation, const Coordinator *h,
+							  const ShardInfo *from, bool *is_current);
 /*
  * The coordinator's mapper takes the users, rules and limits of a shard that is ahead, and gives a changed state a new
  * number.
@@ -308,7 +309,7 @@ KV_CHECK Status rules_check_level(void);
  * Stores the time of a change of the spread rules, so that the state gets a new number even if the change is undone at
  * once.
  */
-KV_CHECK Status shared_note_change(void);
+KV_CHECK Status shared_record_change(void);
 /*
  * On the coordinator, replaces the spread rules `before` by `rules`, and briefly waits for the other shards. Returns
  * STARTING as map_may_change_shared() does.
@@ -428,7 +429,7 @@ KV_CHECK Status give_up_shards(const MapRequest *q, int timeout_ms, Buf *text);
  * leads a shard.
  */
 void troubles_watch(bool leads);
-void troubles_note_failure(const char *what, const char *why);
+void troubles_record_failure(const char *what, const char *why);
 
 /* ---- status.c */
 /* Does a server answer at this address that is not the shard `name`? */
@@ -447,7 +448,7 @@ KV_CHECK Status put_moves_table(const Coordinator *h, Buf *text);
  * Asks the cluster at s->addresses to become the shard s. With dry_run, it only asks whether it could. `addresses` gets
  * the client addresses of its nodes.
  */
-KV_CHECK Status join_ask(ShardLink *l, const Coordinator *h, const ShardInfo *s, bool dry_run,
+KV_CHECK Status join_ask(ShardClient *l, const Coordinator *h, const ShardInfo *s, bool dry_run,
 						 Buf *addresses);
 /* Calls join_ask() for the shard `id` of the stored map, and marks that shard as founded. */
 KV_CHECK Status join_found(uint16_t id, int timeout_ms);

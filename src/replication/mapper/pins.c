@@ -34,14 +34,14 @@ map_joins(Slice given, bool is_current, int timeout_ms, Buf *out)
 static Status
 ask(Slice addresses, bool is_current, Slice given, Buf *list)
 {
-	ShardLink link = SHARD_LINK_CLOSED;
+	ShardClient remote = SHARD_CLIENT_CLOSED;
 	Slice answer;
 	Status st =
-		map_call(&link, addresses, is_current ? PROTO_MAP_ALL_JOINS : PROTO_MAP_JOINS, given, &answer);
+		map_call(&remote, addresses, is_current ? PROTO_MAP_ALL_JOINS : PROTO_MAP_JOINS, given, &answer);
 
 	if (st == ST_OK && list != NULL)
 		st = joins_decode(list, answer);
-	link_close(&link);
+	shard_client_close(&remote);
 	return st;
 }
 

@@ -106,15 +106,15 @@ static Status
 ask_shared(const Round *r, const ShardInfo *s, const RejoinAnswer *a, SharedState *out)
 {
 	const ShardInfo *known = coordinator_find(&a->map, a->name);
-	ShardLink link = SHARD_LINK_CLOSED;
+	ShardClient remote = SHARD_CLIENT_CLOSED;
 	Status st;
 
 	/* An older release sends no version, so these values stay. */
 	if (known != NULL)
 		out->version = (SharedVersion){ .is_coordinator = known->id == coordinator_id(&a->map.map),
 										.is_restored = unconfirmed_is_recorded(&a->map, known->id) };
-	st = shared_ask(&link, s->addresses, &r->shared, out);
-	link_close(&link);
+	st = shared_ask(&remote, s->addresses, &r->shared, out);
+	shard_client_close(&remote);
 	return st == ST_FOREIGN && first_start_of(&r->own, r->id) != FIRST_START_LOST ? ST_OK : st;
 }
 
@@ -316,7 +316,7 @@ carry_out(uint32_t generation, const Round *r, const RejoinFacts *f, RejoinPlan 
 		KV_TRY(rejoin_store_skipped(plan->skipped));
 	if (plan->stores_map && map_is_coordinator(&plan->map))
 		announce_begin();
-	unconfirmed_note(&plan->map, r->id, is_unconfirmed);
+	unconfirmed_record(&plan->map, r->id, is_unconfirmed);
 	if (plan->stores_map || is_unconfirmed != unconfirmed_is_recorded(f->map, r->id))
 		KV_TRY(map_store(generation, &plan->map, r->version, MAPPER_TIMEOUT_MS));
 	if (plan->stores_map)

@@ -129,7 +129,7 @@ rejoin_take_offer(uint32_t generation, const Coordinator *own, uint64_t version,
 	KV_TRY(coordinator_replace_addresses(offer, self->id, self->addresses));
 	offer->map.version = max_u64(own->map.version, offer->map.version) + 1;
 	offer->last_move = max_u64(own->last_move, offer->last_move + REJOIN_MOVES_SKIPPED);
-	unconfirmed_note(offer, self->id, true);
+	unconfirmed_record(offer, self->id, true);
 	KV_TRY(map_store(generation, offer, version, timeout_ms));
 	return status_fail(ST_BUSY, "it was restored, and has just taken this shard's later map");
 }

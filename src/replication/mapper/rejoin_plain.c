@@ -46,12 +46,12 @@ claim_check_undisputed(void)
 }
 
 Status
-rejoin_note_dispute(bool is_report)
+rejoin_record_dispute(bool is_report)
 {
 	if (is_report && !claim_is_disputed())
 		elog(LOG_LEVEL_WARNING, "this server takes no writes, because " DISPUTE_TEXT ". " DISPUTE_ADVICE);
 	if (is_report)
-		shard_trouble_note_stray();
+		shard_trouble_record_stray();
 	return status_fail(ST_NOT_FOUND, "a shard reports to this server, which is no shard. " DISPUTE_ADVICE);
 }
 
@@ -117,7 +117,7 @@ found(Coordinator *h, const Ownership *table, bool has_keys, int timeout_ms)
 	buf_free(&old);
 	KV_TRY(st);
 	coordinator_shard(h, table->self)->lost = !has_keys;
-	unconfirmed_note(h, table->self, true);
+	unconfirmed_record(h, table->self, true);
 	KV_TRY(claim_begin_rejoin());
 	KV_TRY(map_store(generation, h, version, timeout_ms));
 	st = kvstore_shard_found(generation, table, timeout_ms);

@@ -159,18 +159,18 @@ report_make(const Coordinator *h, bool is_first, Buf *out)
 static Status
 send_empty(const ShardInfo *other, uint16_t self, uint64_t version, Coordinator *out)
 {
-	ShardLink link = SHARD_LINK_CLOSED;
+	ShardClient remote = SHARD_CLIENT_CLOSED;
 	uint8_t report[REPORT_HEAD] = { 0 };
 	Slice answer;
 	Status st;
 
 	put_u16(report, self);
 	put_u64(report + 12, version);
-	link.client.answer_ms = ANSWER_MS;
-	st = map_call(&link, other->addresses, PROTO_MAP_REPORT, slice_of(report, sizeof report), &answer);
+	remote.client.answer_ms = ANSWER_MS;
+	st = map_call(&remote, other->addresses, PROTO_MAP_REPORT, slice_of(report, sizeof report), &answer);
 	if (st == ST_OK)
 		st = coordinator_decode(out, answer);
-	link_close(&link);
+	shard_client_close(&remote);
 	return st;
 }
 
@@ -269,7 +269,7 @@ report_take(Coordinator *h, void *arg, bool *changed)
 	if (shard_map_shard(&h->map, id) == NULL)
 		return status_fail(ST_BAD_REQUEST, REMOVED);
 	KV_TRY(coordinator_set_addresses(h, id, slice_of(addresses, get_u16(head + 2)), changed));
-	*changed |= first_start_note(h, id, get_u64(head + 12));
+	*changed |= first_start_record(h, id, get_u64(head + 12));
 	KV_TRY(take_ranges(h, id, &r, get_u32(head + 4), changed));
 	*changed |= take_moves(h, id, &r, get_u32(head + 8));
 	if (!reader_ok(&r) || reader_left(&r) != 0)
@@ -339,11 +339,11 @@ map_take_report(Slice report, int timeout_ms, Buf *news)
 	Status st = map_load(&h, &version);
 
 	if (st == ST_NOT_FOUND && shard_number() == 0)
-		st = rejoin_note_dispute(report.len >= REPORT_HEAD && get_u64(report.data + 12) != 0);
+		st = rejoin_record_dispute(report.len >= REPORT_HEAD && get_u64(report.data + 12) != 0);
 	if (report.len < REPORT_HEAD)
 		st = status_fail(ST_BAD_REQUEST, "a report of a shard is cut off");
 	if (st == ST_OK && get_u64(report.data + 12) != 0)
-		shard_trouble_note_report(get_u16(report.data));
+		shard_trouble_record_report(get_u16(report.data));
 	if (st == ST_OK)
 		st = check_reporter(&h, version, report);
 	/* A shard that is not the coordinator only returns its map, which names the coordinator. */

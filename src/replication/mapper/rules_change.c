@@ -94,7 +94,7 @@ check_spread(const Coordinator *h, const Survey *s, const RuleRequest *r)
 /*
  * Records among the joins whether the operator has forced this rule, in which case a rebalance ignores the joins
  * against it, even later ones. Each declaration gets such an entry if the disk has room, so that
- * joined_note_old_rules() cannot take the rule for one of release 0.4.
+ * joined_record_old_rules() cannot take the rule for one of release 0.4.
  */
 static Status
 record_override(Survey *s, const RuleRequest *r)

@@ -139,16 +139,16 @@ ask_for_refusals(const Coordinator *h, const ShardInfo *shard, ApartKeysArray *l
 	unsigned node_index = 0;
 
 	for (Slice rest = shard->addresses, node, answer; shard_next_address(&rest, &node);) {
-		ShardLink link = SHARD_LINK_CLOSED;
+		ShardClient remote = SHARD_CLIENT_CLOSED;
 		Status st = ST_CANNOT_CONNECT;
 
-		link.client.answer_ms = ANSWER_MS;
+		remote.client.answer_ms = ANSWER_MS;
 		if (!coordinator_node_is_down(h, shard, node_index++))
-			st = map_call(&link, node, PROTO_MAP_REFUSALS, slice_of(NULL, 0), &answer);
+			st = map_call(&remote, node, PROTO_MAP_REFUSALS, slice_of(NULL, 0), &answer);
 		if (st == ST_OK)
 			st = apart_decode(answer, list);
 		*silent += st != ST_OK && st != ST_BAD_REQUEST;
-		link_close(&link);
+		shard_client_close(&remote);
 	}
 }
 

@@ -28,14 +28,14 @@ map_sessions(Buf *out)
 Status
 sessions_left(Slice addresses, uint64_t *open, uint64_t *left_ms)
 {
-	ShardLink link = SHARD_LINK_CLOSED;
+	ShardClient remote = SHARD_CLIENT_CLOSED;
 	Slice answer = { NULL, 0 };
-	Status st = map_call(&link, addresses, PROTO_MAP_SESSIONS, slice_of(NULL, 0), &answer);
+	Status st = map_call(&remote, addresses, PROTO_MAP_SESSIONS, slice_of(NULL, 0), &answer);
 
 	if (st == ST_OK && answer.len < ANSWER)
 		st = status_fail(ST_CLOSED, "the shard's answer is too short");
 	*open = st == ST_OK ? get_u64(answer.data) : 0;
 	*left_ms = st == ST_OK ? get_u64(answer.data + 8) : 0;
-	link_close(&link);
+	shard_client_close(&remote);
 	return st;
 }

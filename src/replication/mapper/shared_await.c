@@ -30,15 +30,15 @@
 static void
 await_table_at(const ShardInfo *s, ProtoMapAction action, Slice table, uint64_t until_ns)
 {
-	ShardLink link = SHARD_LINK_CLOSED;
+	ShardClient remote = SHARD_CLIENT_CLOSED;
 	Slice theirs;
 
-	link.client.connect_ms = link.client.answer_ms = COPY_ASK_MS;
+	remote.client.connect_ms = remote.client.answer_ms = COPY_ASK_MS;
 	while (clock_mono_ns() < until_ns &&
-		   map_call(&link, s->addresses, action, slice_str("\1"), &theirs) == ST_OK &&
+		   map_call(&remote, s->addresses, action, slice_str("\1"), &theirs) == ST_OK &&
 		   !slice_eq(theirs, table))
 		procslot_sleep(procslot_prepare_sleep(), NAP_US / 5);
-	link_close(&link);
+	shard_client_close(&remote);
 }
 
 /*
@@ -93,7 +93,7 @@ rules_store(const SpreadRules *before, const SpreadRules *rules)
 {
 	KV_TRY(map_may_change_shared());
 	if (!rules_are_equal(before, rules))
-		KV_TRY(shared_note_change());
+		KV_TRY(shared_record_change());
 	KV_TRY(spread_store(before, rules, MAPPER_TIMEOUT_MS));
 	await_table(PROTO_MAP_RULES);
 	return ST_OK;
@@ -103,7 +103,7 @@ Status
 rules_await_at(const ShardInfo *s)
 {
 	uint64_t until = clock_mono_ns() + MS_NS * 2 * MAPPER_TIMEOUT_MS;
-	ShardLink link = SHARD_LINK_CLOSED;
+	ShardClient remote = SHARD_CLIENT_CLOSED;
 	Buf own = { 0 };
 	Slice table;
 	Status st;
@@ -112,13 +112,13 @@ rules_await_at(const ShardInfo *s)
 		buf_clear(&own);
 		st = rules_encode(spread_rules(), &own);
 		if (st == ST_OK)
-			st = map_call(&link, s->addresses, PROTO_MAP_RULES, slice_str("\1"), &table);
+			st = map_call(&remote, s->addresses, PROTO_MAP_RULES, slice_str("\1"), &table);
 		if (st == ST_OK && !slice_eq(table, slice_buf(&own))) {
 			procslot_sleep(procslot_prepare_sleep(), NAP_US);
 			st = status_fail(ST_BUSY, "it has not copied the rules for prefixes yet");
 		}
 	} while (st == ST_BUSY && clock_mono_ns() < until);
-	link_close(&link);
+	shard_client_close(&remote);
 	buf_free(&own);
 	if (st == ST_BAD_REQUEST)
 		st = status_fail(st, "rules for prefixes need feature level 6: upgrade it first");

@@ -261,7 +261,7 @@ decode(Slice answer, SharedState *out)
  * its release or feature level has no such part.
  */
 static Status
-ask_part(ShardLink *l, Slice addresses, ProtoMapAction action, Slice request, Buf *out)
+ask_part(ShardClient *l, Slice addresses, ProtoMapAction action, Slice request, Buf *out)
 {
 	Slice answer;
 	Status st = map_call(l, addresses, action, request, &answer);
@@ -270,7 +270,7 @@ ask_part(ShardLink *l, Slice addresses, ProtoMapAction action, Slice request, Bu
 }
 
 Status
-shared_ask(ShardLink *l, Slice addresses, const SharedState *own, SharedState *out)
+shared_ask(ShardClient *l, Slice addresses, const SharedState *own, SharedState *out)
 {
 	uint8_t request[10 + SHA256_SIZE];
 	Slice answer, none = slice_of(NULL, 0);
@@ -303,7 +303,7 @@ put_key(uint32_t generation, Slice key, Slice value)
 }
 
 Status
-shared_note_change(void)
+shared_record_change(void)
 {
 	uint8_t changed_ms[8];
 	uint64_t ms;
@@ -381,7 +381,7 @@ is_settled(const Buf *users)
 }
 
 Status
-shared_follow(ShardLink *l, uint32_t generation, const Coordinator *h, const ShardInfo *from,
+shared_follow(ShardClient *l, uint32_t generation, const Coordinator *h, const ShardInfo *from,
 			  bool *is_current)
 {
 	SharedState own = { 0 }, theirs = { .version.is_coordinator = !map_is_coordinator(h) };
@@ -426,11 +426,11 @@ shared_lead(uint32_t generation, const Coordinator *h)
 {
 	uint16_t id = (uint16_t) atomic_exchange(&nodestate()->shared_ahead_at, 0);
 	const ShardInfo *ahead = shard_map_shard(&h->map, id);
-	ShardLink link = SHARD_LINK_CLOSED;
+	ShardClient remote = SHARD_CLIENT_CLOSED;
 	bool is_current;
-	Status st = ahead != NULL ? shared_follow(&link, generation, h, ahead, &is_current) : ST_OK;
+	Status st = ahead != NULL ? shared_follow(&remote, generation, h, ahead, &is_current) : ST_OK;
 
-	link_close(&link);
+	shard_client_close(&remote);
 	KV_TRY(st);
 	return h->last_shard > FIRST_SHARD ? number_changes(generation, h) : ST_OK;
 }

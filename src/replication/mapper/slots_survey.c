@@ -22,15 +22,15 @@
 static void
 ask_node(Slice address)
 {
-	ShardLink link = SHARD_LINK_CLOSED;
+	ShardClient remote = SHARD_CLIENT_CLOSED;
 	Slice answer;
 
-	link.client.answer_ms = ANSWER_MS;
-	if (link_request(&link, address, PROTO_STATS, slice_str(METRIC), &answer) != ST_OK)
+	remote.client.answer_ms = ANSWER_MS;
+	if (shard_client_request(&remote, address, PROTO_STATS, slice_str(METRIC), &answer) != ST_OK)
 		elog(LOG_LEVEL_INFO, "cannot ask a node for clients of Redis Cluster: %s", status_detail());
 	else if (!slice_has_prefix(answer, slice_str(METRIC " 1")))
-		slots_note_read();
-	link_close(&link);
+		slots_record_read();
+	shard_client_close(&remote);
 }
 
 void

@@ -261,14 +261,14 @@ map_status(Buf *text)
 static bool
 ask_for_status(Slice address, Buf *text)
 {
-	ShardLink link = SHARD_LINK_CLOSED;
+	ShardClient remote = SHARD_CLIENT_CLOSED;
 	Slice answer;
 	bool has_it;
 
-	link.client.answer_ms = ANSWER_MS;
-	has_it = map_call(&link, address, PROTO_MAP_STATUS, slice_of(NULL, 0), &answer) == ST_OK &&
+	remote.client.answer_ms = ANSWER_MS;
+	has_it = map_call(&remote, address, PROTO_MAP_STATUS, slice_of(NULL, 0), &answer) == ST_OK &&
 			 buf_set(text, answer) == ST_OK && buf_append(text, "", 1) == ST_OK;
-	link_close(&link);
+	shard_client_close(&remote);
 	return has_it;
 }
 

@@ -29,13 +29,13 @@ at_shard(const ShardInfo *s, Status st)
 static Status
 ask(const ShardInfo *s, ProtoMapAction action, Slice request, Buf *out)
 {
-	ShardLink link = SHARD_LINK_CLOSED;
+	ShardClient remote = SHARD_CLIENT_CLOSED;
 	Slice answer;
-	Status st = map_call(&link, s->addresses, action, request, &answer);
+	Status st = map_call(&remote, s->addresses, action, request, &answer);
 
 	if (st == ST_OK)
 		st = buf_append_slice(out, answer);
-	link_close(&link);
+	shard_client_close(&remote);
 	return st;
 }
 
@@ -297,14 +297,14 @@ room_of(const ShardInfo *shard)
 	uint64_t least = UINT64_MAX;
 
 	for (Slice rest = shard->addresses, node, answer; shard_next_address(&rest, &node);) {
-		ShardLink link = SHARD_LINK_CLOSED;
+		ShardClient remote = SHARD_CLIENT_CLOSED;
 
-		link.client.answer_ms = ROOM_ANSWER_MS;
-		if (map_call(&link, node, PROTO_MAP_ROOM, slice_of(NULL, 0), &answer) != ST_OK)
+		remote.client.answer_ms = ROOM_ANSWER_MS;
+		if (map_call(&remote, node, PROTO_MAP_ROOM, slice_of(NULL, 0), &answer) != ST_OK)
 			elog(LOG_LEVEL_INFO, "cannot ask a node for its free space: %s", status_detail());
 		else if (answer.len == sizeof least && get_u64(answer.data) < least)
 			least = get_u64(answer.data);
-		link_close(&link);
+		shard_client_close(&remote);
 	}
 	return least;
 }

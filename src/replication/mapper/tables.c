@@ -92,15 +92,15 @@ decode(Slice answer, ShardTable *out)
 Status
 table_ask_at(Slice addresses, ShardTable *out)
 {
-	ShardLink link = SHARD_LINK_CLOSED;
+	ShardClient remote = SHARD_CLIENT_CLOSED;
 	Slice answer;
 	Status st;
 
-	link.client.answer_ms = ANSWER_MS;
-	st = map_call(&link, addresses, PROTO_MAP_TABLE, slice_of(NULL, 0), &answer);
+	remote.client.answer_ms = ANSWER_MS;
+	st = map_call(&remote, addresses, PROTO_MAP_TABLE, slice_of(NULL, 0), &answer);
 	if (st == ST_OK)
 		st = decode(answer, out);
-	link_close(&link);
+	shard_client_close(&remote);
 	return st;
 }
 

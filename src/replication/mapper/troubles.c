@@ -52,7 +52,7 @@ lasts(Lasting *l, bool is_so, uint64_t now)
 }
 
 void
-troubles_note_failure(const char *what, const char *why)
+troubles_record_failure(const char *what, const char *why)
 {
 	has_failed = true;
 	(void) snprintf(failure, sizeof failure, "%.60s: %.250s", what, why);

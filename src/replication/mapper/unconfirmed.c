@@ -34,7 +34,7 @@ unconfirmed_is_recorded(const Coordinator *h, uint16_t id)
 }
 
 void
-unconfirmed_note(Coordinator *h, uint16_t id, bool unconfirmed)
+unconfirmed_record(Coordinator *h, uint16_t id, bool unconfirmed)
 {
 	CoordinatorShard *s = coordinator_shard(h, id);
 

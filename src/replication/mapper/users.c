@@ -275,7 +275,7 @@ users_add_to_hash(Slice list, Sha256 *h)
 
 /* Gets the users of the shard at these addresses. *answer is empty if it has none, or if its list equals `known`. */
 static Status
-ask_users(ShardLink *l, Slice addresses, Slice known, Slice *answer)
+ask_users(ShardClient *l, Slice addresses, Slice known, Slice *answer)
 {
 	uint8_t hash[SHA256_SIZE];
 
@@ -288,7 +288,7 @@ ask_users(ShardLink *l, Slice addresses, Slice known, Slice *answer)
  * not show to this node.
  */
 static Status
-has_some(ShardLink *l, Slice addresses, bool *some)
+has_some(ShardClient *l, Slice addresses, bool *some)
 {
 	Slice answer = { NULL, 0 };
 	Status st = ask_users(l, addresses, slice_of(NULL, 0), &answer);
@@ -300,19 +300,19 @@ has_some(ShardLink *l, Slice addresses, bool *some)
 Status
 users_are_there(Slice addresses)
 {
-	ShardLink link = SHARD_LINK_CLOSED;
+	ShardClient remote = SHARD_CLIENT_CLOSED;
 	Buf own = { 0 };
 	Slice answer = { NULL, 0 };
 	bool same = true;
 	Status st = users_list(&own);
 
 	if (st == ST_OK)
-		st = ask_users(&link, addresses, slice_buf(&own), &answer);
+		st = ask_users(&remote, addresses, slice_buf(&own), &answer);
 	if (st == ST_OK && answer.len > 0)
 		same = false;
 	else if (st == ST_OK && own.len > 0)
-		st = has_some(&link, addresses, &same);
-	link_close(&link);
+		st = has_some(&remote, addresses, &same);
+	shard_client_close(&remote);
 	buf_free(&own);
 	return st == ST_OK && !same ? status_fail(ST_BUSY, "it does not have all users yet") : st;
 }
@@ -333,10 +333,10 @@ map_libraries(bool proved, Buf *out)
 Status
 libraries_take(uint32_t generation, const ShardInfo *from)
 {
-	ShardLink link = SHARD_LINK_CLOSED;
+	ShardClient remote = SHARD_CLIENT_CLOSED;
 	Buf own = { 0 };
 	Slice theirs = { NULL, 0 };
-	Status st = map_call(&link, from->addresses, PROTO_MAP_LIBRARIES, slice_of(NULL, 0), &theirs);
+	Status st = map_call(&remote, from->addresses, PROTO_MAP_LIBRARIES, slice_of(NULL, 0), &theirs);
 
 	if (st != ST_OK) {
 		elog(LOG_LEVEL_WARNING,
@@ -347,7 +347,7 @@ libraries_take(uint32_t generation, const ShardInfo *from)
 		st = ST_OK;
 	} else if (theirs.len > 0 && (st = list_tag(LIBRARY_TAG, &own)) == ST_OK)
 		st = users_take(generation, slice_buf(&own), theirs);
-	link_close(&link);
+	shard_client_close(&remote);
 	buf_free(&own);
 	return st;
 }
@@ -357,7 +357,7 @@ libraries_take(uint32_t generation, const ShardInfo *from)
 static Status
 give(Slice addresses, Slice list)
 {
-	ShardLink link = SHARD_LINK_CLOSED;
+	ShardClient remote = SHARD_CLIENT_CLOSED;
 	Reader r = reader_of(list.data, list.len);
 	const uint8_t *sent = r.p;
 	Status st = ST_OK;
@@ -366,10 +366,10 @@ give(Slice addresses, Slice list)
 
 	while (st == ST_OK && next_user(&r, &u))
 		if (r.p - sent >= GIVEN_BYTES || reader_left(&r) == 0) {
-			st = map_call(&link, addresses, PROTO_MAP_GIVE, slice_of(sent, (size_t) (r.p - sent)), &answer);
+			st = map_call(&remote, addresses, PROTO_MAP_GIVE, slice_of(sent, (size_t) (r.p - sent)), &answer);
 			sent = r.p;
 		}
-	link_close(&link);
+	shard_client_close(&remote);
 	return st;
 }
 

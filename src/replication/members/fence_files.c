@@ -32,7 +32,7 @@ copy_line(const char *text, char notice[FENCE_NOTICE_SIZE])
 }
 
 Status
-fence_note_promotion(const uint8_t cluster_id[16], const char *name)
+fence_record_promotion(const uint8_t cluster_id[16], const char *name)
 {
 	char id[ID_TEXT], when[TIMEPOINT_TEXT], *earlier = NULL;
 	Buf text = { 0 };

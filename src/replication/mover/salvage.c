@@ -76,7 +76,7 @@ take_without_copy(uint32_t generation, const Coordinator *h, MoveStep *s)
 	if (s->other == 0) {
 		s->kind = STEP_WIPE;
 		KV_TRY(kvstore_shard_step(generation, s, LOG_MS, &position));
-		KV_TRY(map_note_emptied(generation, h, &s->start, &s->end));
+		KV_TRY(map_record_emptied(generation, h, &s->start, &s->end));
 	} else
 		KV_TRY(lease_release_orphans(generation, &s->start, &s->end, LOG_MS));
 	s->kind = STEP_OWN;

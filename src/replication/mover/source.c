@@ -13,7 +13,7 @@
 #include "ipc/logclock.h"
 #include "mover_internal.h"
 #include "replication/mapper.h"
-#include "replication/shard_link.h"
+#include "replication/shard_client.h"
 #include "storage/op.h"
 #include "types/fields.h"
 
@@ -28,7 +28,7 @@ static struct {
 	uint16_t shard;
 	/* The addresses of the source's nodes. If this is empty, they are read from the shard map again. */
 	Buf addresses;
-	ShardLink link;
+	ShardClient remote;
 	Buf request;
 	/* The request in `page` was sent in advance, and its answer has not been read yet. */
 	bool ahead;
@@ -43,7 +43,7 @@ static struct {
 	/* A copy of one collection's head, in which the deadlines are shifted. */
 	Buf head;
 	uint32_t clients;
-} source = { .link = SHARD_LINK_CLOSED };
+} source = { .remote = SHARD_CLIENT_CLOSED };
 
 void
 source_choose(uint16_t shard)
@@ -59,7 +59,7 @@ source_choose(uint16_t shard)
 void
 source_leave(void)
 {
-	link_close(&source.link);
+	shard_client_close(&source.remote);
 	source.ahead = false;
 	buf_free(&source.addresses);
 	buf_free(&source.request);
@@ -71,7 +71,7 @@ source_leave(void)
 uint64_t
 source_rest_us(void)
 {
-	return fetch_client_rest_us(&source.link.client);
+	return fetch_client_rest_us(&source.remote.client);
 }
 
 bool
@@ -111,12 +111,12 @@ request(int command, Slice *answer)
 
 	/* A page that was requested in advance is no longer wanted. */
 	if (source.ahead)
-		(void) !fetch_client_answer(&source.link.client, answer);
+		(void) !fetch_client_answer(&source.remote.client, answer);
 	source.ahead = false;
-	source.link.client.answer_ms = ANSWER_MS;
+	source.remote.client.answer_ms = ANSWER_MS;
 	if (st == ST_OK)
-		st = link_request(&source.link, slice_buf(&source.addresses), command, slice_buf(&source.request),
-						  answer);
+		st = shard_client_request(&source.remote, slice_buf(&source.addresses), command,
+								  slice_buf(&source.request), answer);
 	if (st != ST_OK)
 		/* The source's nodes may have other addresses by now. */
 		buf_clear(&source.addresses);
@@ -177,8 +177,9 @@ void
 source_ask_ahead(const CopyAsk *ask)
 {
 	buf_clear(&source.page);
-	source.ahead = fetch_client_is_open(&source.link.client) && copy_ask_encode(ask, &source.page) == ST_OK &&
-				   fetch_client_ask(&source.link.client, PROTO_SHARD_READ, slice_buf(&source.page)) == ST_OK;
+	source.ahead =
+		fetch_client_is_open(&source.remote.client) && copy_ask_encode(ask, &source.page) == ST_OK &&
+		fetch_client_ask(&source.remote.client, PROTO_SHARD_READ, slice_buf(&source.page)) == ST_OK;
 }
 
 /* Decodes a page, and converts its deadlines to this shard's log time (rule T5). */
@@ -216,7 +217,7 @@ source_page(const CopyAsk *ask, CopyPage *page)
 	KV_TRY(copy_ask_encode(ask, &source.request));
 	if (source.ahead && slice_eq(slice_buf(&source.request), slice_buf(&source.page))) {
 		source.ahead = false;
-		if (fetch_client_answer(&source.link.client, &answer) == ST_OK)
+		if (fetch_client_answer(&source.remote.client, &answer) == ST_OK)
 			return decode_page(page, answer);
 	}
 	KV_TRY(request(PROTO_SHARD_READ, &answer));

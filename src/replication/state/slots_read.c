@@ -21,7 +21,7 @@ slots_are_unread(void)
 }
 
 void
-slots_note_read(void)
+slots_record_read(void)
 {
 	Status st = slots_are_unread() ? fs_unlink(SLOTS_UNREAD_FILE) : ST_NOT_FOUND;
 

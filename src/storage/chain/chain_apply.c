@@ -12,7 +12,7 @@
 #include "ipc/lwlock.h"
 #include "ipc/procslot.h"
 #include "kvstore_internal.h"
-#include "port/launcher_link.h"
+#include "port/launcher_shared.h"
 #include "storage/kvstore.h"
 
 #define FLUSH_LOOK_US 1000
@@ -134,7 +134,7 @@ find_interruption(ChainSpan span, bool *found)
  * cannot be replaced meanwhile, because only the calling process can finish one that has filled a memtable.
  */
 bool
-chain_turns_out_void(void)
+chain_is_void_ahead(void)
 {
 	ChainSpan span;
 	bool is_open, found = false;

@@ -99,7 +99,7 @@ void chain_flushed(void);
  * Returns true, and marks the open chain as void, if the log ahead of apply interrupts it. The compaction worker calls
  * this when a memtable of the chain finds no space.
  */
-bool chain_turns_out_void(void);
+bool chain_is_void_ahead(void);
 
 /* ---- chain_submit.c */
 
@@ -132,7 +132,7 @@ KV_CHECK Status chain_release_space_at_start(void);
  */
 void chain_supervise_space(void);
 /* Updates chain_own_room() from the number of free bytes on the disk. The WAL writer calls this. */
-void chain_note_free_space(uint64_t left);
+void chain_update_free_space(uint64_t left);
 /* Returns NO_SPACE if the disk cannot take the log up to `end`, its tables, and `extra` bytes. */
 KV_CHECK Status chain_check_own_space(Lsn end, uint64_t extra);
 KV_CHECK Status chain_check_followers_space(Lsn end, uint64_t extra, bool only_deletes);

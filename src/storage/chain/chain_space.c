@@ -57,7 +57,7 @@ chain_free_space(uint64_t *left)
 }
 
 void
-chain_note_free_space(uint64_t left)
+chain_update_free_space(uint64_t left)
 {
 	kvs->chain.own_room = room_with(left);
 }

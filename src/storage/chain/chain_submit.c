@@ -19,7 +19,7 @@
 #include "ipc/stop_point.h"
 #include "kvstore_internal.h"
 #include "port/clock.h"
-#include "port/launcher_link.h"
+#include "port/launcher_shared.h"
 
 /* Small records keep each step of apply short, and let heartbeats travel between them. */
 #define RECORD_OPS scaled_bound(8192)

@@ -48,7 +48,7 @@ history_knows_etcd(void)
 }
 
 Status
-history_note_etcd_call(void)
+history_record_etcd_call(void)
 {
 	Snapshot s;
 	Status st;

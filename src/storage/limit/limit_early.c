@@ -72,7 +72,7 @@ raise_word(_Atomic uint64_t *word, const RecordId *record)
 }
 
 void
-size_limits_note_early(Slice body, const RecordId *record)
+size_limits_publish_early(Slice body, const RecordId *record)
 {
 	Reader r = reader_of(body.data, body.len);
 	Op op;

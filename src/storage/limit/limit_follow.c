@@ -70,9 +70,9 @@ meter_key(Follower *f, Slice key)
 	}
 	if (f->changed_bytes + key_table_bytes(&m->changed) > CHANGED_BYTES_MAX)
 		return meter_restart(m, f->view->now.log_time);
-	KV_TRY(meter_note_change(m, head));
+	KV_TRY(meter_record_change(m, head));
 	if (head.data != key.data)
-		KV_TRY(meter_note_change(m, key));
+		KV_TRY(meter_record_change(m, key));
 	f->changed_bytes += key_table_bytes(&m->changed);
 	return ST_OK;
 }

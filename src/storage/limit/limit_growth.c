@@ -117,7 +117,7 @@ each_op(Tally *t, Status (*visit)(Tally *t, const Op *op))
 static Status
 record_trash(Tally *t, const Op *op)
 {
-	return op->kind == OP_PUT ? trash_note(&t->trash, op->key, op->value) : ST_OK;
+	return op->kind == OP_PUT ? trash_record(&t->trash, op->key, op->value) : ST_OK;
 }
 
 static Status

@@ -331,7 +331,7 @@ sampled_key_has_expired(const SampledKey *k, uint64_t now_ms)
 }
 
 /* Records `e` as the key's current entry, if the key belongs to the sample. NULL means that the key is gone. */
-KV_CHECK Status sample_note(Sample *s, Slice key, const Entry *e);
+KV_CHECK Status sample_record(Sample *s, Slice key, const Entry *e);
 /*
  * Sets *out to the key's entry as the sample has it, without the value. Returns NOT_FOUND if the key does not exist,
  * and BUSY if the sample cannot tell, so that the caller has to read the store.
@@ -447,8 +447,8 @@ void meter_free(Meter *m);
 /* Subtracts what has expired by now_ms. Restarts the meter if its buckets no longer cover the next deadlines. */
 KV_CHECK Status meter_pass_time(Meter *m, uint64_t now_ms);
 /* Tells the meter that a key or part may have changed between the two snapshots of this step. */
-KV_CHECK Status meter_note_change(Meter *m, Slice key);
-/* Updates the size for the keys that were passed to meter_note_change(). */
+KV_CHECK Status meter_record_change(Meter *m, Slice key);
+/* Updates the size for the keys that were passed to meter_record_change(). */
 KV_CHECK Status meter_take_changes(Meter *m, MeterView *v);
 /* Remembers an entry that is about to be evicted, so that the next step can subtract it without reading it again. */
 KV_CHECK Status meter_expect_eviction(Meter *m, const Entry *e);

@@ -155,7 +155,7 @@ static Status
 add_entry(Meter *m, MeterView *v, Entry *e)
 {
 	if (m->limit->kind == LIMIT_CACHE)
-		KV_TRY(sample_note(&m->sample, e->key, e));
+		KV_TRY(sample_record(&m->sample, e->key, e));
 	if (entry_lease(e) == 0 && evict_finds_nothing(m))
 		m->hand.idle_rounds = 0;
 	return count_entry(m, v, e, 1);
@@ -264,7 +264,7 @@ add_key(Meter *m, MeterView *v, Slice key)
 
 	if (st == ST_OK)
 		return add_entry(m, v, &e);
-	return st == ST_NOT_FOUND ? sample_note(&m->sample, key, NULL) : st;
+	return st == ST_NOT_FOUND ? sample_record(&m->sample, key, NULL) : st;
 }
 
 static Status
@@ -368,7 +368,7 @@ forget_trash(Meter *m, const Changed *c)
 }
 
 Status
-meter_note_change(Meter *m, Slice key)
+meter_record_change(Meter *m, Slice key)
 {
 	m->changed.entry_size = sizeof(Changed);
 	return key_table_entry(&m->changed, key) != NULL ? ST_OK : ST_OUT_OF_MEMORY;
@@ -535,7 +535,7 @@ meter_take_changes(Meter *m, MeterView *v)
 Status
 meter_expect_eviction(Meter *m, const Entry *e)
 {
-	return m->sample.halvings > 0 ? sample_note(&m->victims, e->key, e) : ST_OK;
+	return m->sample.halvings > 0 ? sample_record(&m->victims, e->key, e) : ST_OK;
 }
 
 /* ---- walks */

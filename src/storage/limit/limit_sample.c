@@ -24,7 +24,7 @@ belongs(const Sample *s, uint64_t hash)
 }
 
 Status
-sample_note(Sample *s, Slice key, const Entry *e)
+sample_record(Sample *s, Slice key, const Entry *e)
 {
 	uint64_t hash = use_hash(key);
 	SampledKey *k;

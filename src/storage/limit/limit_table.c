@@ -339,7 +339,7 @@ record_read(Slice key, LimitRead how, bool reports)
 }
 
 void
-size_limits_note_read(Slice key, LimitRead how)
+size_limits_record_read(Slice key, LimitRead how)
 {
 	record_read(key, how, false);
 }

@@ -115,7 +115,7 @@ apart_are_independent(const Cut key[2])
 }
 
 Status
-apart_note_answer(Status code, bool in_transaction)
+apart_record_answer(Status code, bool in_transaction)
 {
 	if (sh == NULL || code != expected_code || expected_failure == 0 || expected_failure != this_failure())
 		return code;

@@ -440,7 +440,7 @@ take_step(Slice value, uint64_t version, uint64_t now_ms, ShardEffect *out)
 	if (!ownership_step(&as_of, &s, version))
 		return ST_OK;
 	if (s.kind == STEP_GONE && history_begun())
-		ownership_note_gone(&as_of, &s, version, now_ms);
+		ownership_record_gone(&as_of, &s, version, now_ms);
 	KV_TRY(carry_out(&s, slice_of(value.data + used, value.len - used), version, out));
 	if (s.kind == STEP_COPY || s.kind == STEP_WIPE || s.kind == STEP_PACE)
 		return ST_OK;

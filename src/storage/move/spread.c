@@ -62,7 +62,7 @@ spread_apply(const Entry *e)
 	atomic_store(&sh->length, (uint32_t) length);
 	atomic_fetch_add(&sh->number, 1);
 	if (kvstore_directory_level() == LEVEL_CHUNKS)
-		joined_note_old_rules(spread_rules());
+		joined_record_old_rules(spread_rules());
 }
 
 Status

@@ -323,7 +323,7 @@ wait_sleep(const WaitSleep *how)
 	if (how->position != 0) {
 		atomic_store(&kvs->want[my_slot_no],
 					 ((min_u64(how->position, WAL_LSN_MAX) + 7) & ~UINT64_C(7)) | WANT_WATCH);
-		readers_note();
+		readers_announce();
 	}
 	for (bool first = true;; first = false) {
 		uint32_t token = procslot_prepare_sleep();

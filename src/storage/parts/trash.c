@@ -88,7 +88,7 @@ generation_of(Trash *t, Slice prefix)
 }
 
 Status
-trash_note(Trash *t, Slice key, Slice value)
+trash_record(Trash *t, Slice key, Slice value)
 {
 	GenerationTrash *g;
 	PartKey part;

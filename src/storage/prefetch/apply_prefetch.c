@@ -70,7 +70,7 @@ apply_prefetch(Slice ops, Lsn next)
 }
 
 void
-apply_note_progress(void)
+apply_record_progress(void)
 {
 	KV_DEBUG_ASSERT(lwlock_mine(LWLOCK_APPLY, 0));
 	if (atomic_load_explicit(&kvs->apply_cold_ms, memory_order_relaxed) == 0)

@@ -16,6 +16,6 @@
  */
 void apply_prefetch(Slice ops, Lsn next);
 /* Updates kvstore_apply_cold_ms() after a piece of the log was applied and published. REQUIRES APPLY. */
-void apply_note_progress(void);
+void apply_record_progress(void);
 
 #endif

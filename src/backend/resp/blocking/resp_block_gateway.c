@@ -19,7 +19,7 @@ typedef struct Queue {
 	/* What its members wait for, from describe_wait(). It must come first, as the key of common/key_table.h. */
 	Slice wait;
 	/* The list of members, in the order in which they began to wait. The table moves entries, but not this list. */
-	Link *members;
+	ListNode *members;
 } Queue;
 
 static KeyTable queues = { .entry_size = sizeof(Queue) };
@@ -56,7 +56,7 @@ describe_wait(const RespClient *k, GatewayWait *out)
 }
 
 static RespBlock *
-member_at(const Link *at)
+member_at(const ListNode *at)
 {
 	return OWNER_OF(at, RespBlock, queued.link);
 }
@@ -73,19 +73,19 @@ join_group(RespClient *k)
 {
 	RespBlock *b = k->block;
 	Queue *q;
-	Link *next;
+	ListNode *next;
 
 	describe_wait(k, &b->queued.wait);
 	q = key_table_entry(&queues, slice_of(&b->queued.wait, sizeof b->queued.wait));
 	if (q != NULL && q->members == NULL && (q->members = malloc(sizeof *q->members)) != NULL)
-		link_init(q->members);
+		list_node_init(q->members);
 	if (q != NULL && q->members == NULL)
 		key_table_remove(&queues, q);
 	else if (q != NULL) {
 		for (next = q->members;
 			 next->previous != q->members && member_at(next->previous)->began_ns > b->began_ns;)
 			next = next->previous;
-		link_append(next, &b->queued.link);
+		list_node_append(next, &b->queued.link);
 		b->queued.client = &k->client;
 	}
 }
@@ -111,9 +111,9 @@ block_leave_gateway_queue(RespBlock *b)
 
 	if (q == NULL)
 		return;
-	link_remove(&b->queued.link);
+	list_node_remove(&b->queued.link);
 	b->queued.client = NULL;
-	if (link_is_alone(q->members)) {
+	if (list_node_is_alone(q->members)) {
 		free(q->members);
 		key_table_remove(&queues, q);
 	} else if (was_first) {

@@ -75,7 +75,7 @@ typedef struct GatewayWait {
 typedef struct GatewayQueued {
 	/* The client, or NULL while it is in no queue. */
 	Client *client;
-	Link link;
+	ListNode link;
 	GatewayWait wait;
 } GatewayQueued;
 

@@ -217,7 +217,7 @@ cmd_kvd_try(RespClient *k, const RespRequest *r)
 	if (!find_inner(r, &inner) || (!again && !resp_is_word(word, "first")))
 		return resp_error(k, "ERR syntax error");
 	/* The worker may connect to this node when its own node stops. */
-	resp_outage_note_worker();
+	resp_outage_record_worker();
 	/* The sender learns only from its link whether the try gets an outcome record. If so, it asks for no receipt. */
 	current.retry_id = slice_of(word.data + word.len, outcome_log_is_on() ? 0 : retry_id);
 	st = resp_try(k, &inner, again, &waits);

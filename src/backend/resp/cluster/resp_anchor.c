@@ -50,11 +50,11 @@ resp_anchor_add_key(const RespClient *k, RespAnchor *a, Slice key, int database)
 	if (database != a->database)
 		return shard_of(key, database) == resp_anchor_shard(a)
 				   ? ST_OK
-				   : op_note_apart(status_fail(ST_CROSS_SHARD,
-											   "these keys of the databases %d and %d are in different "
-											   "shards, so nothing was done",
-											   a->database, database),
-								   cut_in(a->database, slice_buf(&a->key)), cut_in(database, key));
+				   : op_record_apart(status_fail(ST_CROSS_SHARD,
+												 "these keys of the databases %d and %d are in different "
+												 "shards, so nothing was done",
+												 a->database, database),
+									 cut_in(a->database, slice_buf(&a->key)), cut_in(database, key));
 	if (shard_is_hashed() && database == 0 && resp_is_for_plain(k) && !a->any_slot
 			? shard_slot(key) != shard_slot(slice_buf(&a->key))
 			: shard_of(key, database) != resp_anchor_shard(a))

@@ -258,7 +258,7 @@ cmd_cluster_slots(RespClient *k, const RespRequest *r)
 	(void) r;
 	if (!has_slots(k))
 		return refuse_cluster_command(k);
-	resp_kind_note_map_read(k);
+	resp_kind_record_map_read(k);
 	range = shard_map_ranges(m, &n);
 	KV_TRY(resp_array(k, (size_t) count_ranges(0)));
 	for (size_t i = 0; i < n; i++) {
@@ -324,7 +324,7 @@ cmd_cluster_shards(RespClient *k, const RespRequest *r)
 	(void) r;
 	if (!has_slots(k))
 		return refuse_cluster_command(k);
-	resp_kind_note_map_read(k);
+	resp_kind_record_map_read(k);
 	s = shard_map_shards(shards_map(), &n);
 	KV_TRY(resp_array(k, n));
 	for (size_t i = 0; i < n; i++) {
@@ -372,7 +372,7 @@ cmd_cluster_nodes(RespClient *k, const RespRequest *r)
 	(void) r;
 	if (!has_slots(k))
 		return refuse_cluster_command(k);
-	resp_kind_note_map_read(k);
+	resp_kind_record_map_read(k);
 	s = shard_map_shards(shards_map(), &n);
 	for (size_t i = 0; i < n; i++) {
 		nodes_of(k, &s[i], &nodes);

@@ -148,8 +148,8 @@ put_sentinel(RespClient *k, const RespEndpoints *all, const RespEndpoint *p)
 static void
 find_master(RespClient *k, RespEndpoints *p)
 {
-	resp_outage_note_program();
-	resp_outage_note_balancer();
+	resp_outage_record_program();
+	resp_outage_record_balancer();
 	resp_endpoints(&k->client, p);
 }
 

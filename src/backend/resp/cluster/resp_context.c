@@ -113,7 +113,7 @@ resp_take_back_context(Router *router, Slice context, bool local)
 		resp_client(router->client)->router.wants_table = false;
 	}
 	for (size_t i = 0; i < get_u16(context.data + SHARDS_AT); i++)
-		KV_TRY(route_note_write(router, get_u16(context.data + HEAD_BYTES + 2 * i)));
+		KV_TRY(route_record_write(router, get_u16(context.data + HEAD_BYTES + 2 * i)));
 	return ST_OK;
 }
 

@@ -59,7 +59,7 @@ resp_check_databases(const RespClient *k, Slice key, Slice target, int database)
 	if (!shards_grew_from_plain() || database == k->database || key.len == 0 ||
 		shards_owner(key, k->database) == shards_owner(target, database))
 		return ST_OK;
-	return op_note_apart(
+	return op_record_apart(
 		resp_refuse_whole(k, "the key and its place in the other database are in different shards, so "
 							 "nothing was done: use DUMP and RESTORE"),
 		cut_in(k->database, key), cut_in(database, target));

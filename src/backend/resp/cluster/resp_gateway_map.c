@@ -34,7 +34,7 @@
 #define UNUSED_NS (3600000 * MS_NS)
 
 typedef struct LoginMap {
-	Link all;
+	ListNode all;
 	Identity login;
 	Client *agent;
 	/* The last good answer to KVD MAP, which is empty until one has come, and the version of its map. */
@@ -47,7 +47,7 @@ typedef struct LoginMap {
 	Buf why;
 } LoginMap;
 
-static Link maps = { &maps, &maps };
+static ListNode maps = { &maps, &maps };
 /* The entry whose map is that of the process, or NULL. */
 static const LoginMap *selected;
 
@@ -105,7 +105,7 @@ static void
 free_map(LoginMap *m)
 {
 	selected = selected != m ? selected : NULL;
-	link_remove(&m->all);
+	list_node_remove(&m->all);
 	buf_free(&m->map);
 	buf_free(&m->why);
 	secret_wipe(m, sizeof *m);
@@ -137,7 +137,7 @@ map_of_login(void)
 {
 	LoginMap *m;
 
-	for (Link *at = maps.next; at != &maps; at = at->next)
+	for (ListNode *at = maps.next; at != &maps; at = at->next)
 		if (identity_same(&OWNER_OF(at, LoginMap, all)->login, identity(), false))
 			return OWNER_OF(at, LoginMap, all);
 	m = calloc(1, sizeof *m);
@@ -146,7 +146,7 @@ map_of_login(void)
 		return NULL;
 	}
 	m->login = *identity();
-	link_append(&maps, &m->all);
+	list_node_append(&maps, &m->all);
 	return m;
 }
 

@@ -55,11 +55,11 @@ resp_is_plain(const RespClient *k)
 }
 
 void
-resp_kind_note_map_read(const RespClient *k)
+resp_kind_record_map_read(const RespClient *k)
 {
 	if (k->in_script || k->called)
 		return;
-	slots_note_read();
+	slots_record_read();
 	if (config.redis_clients == CLIENTS_AUTO && shards_grew_from_plain() &&
 		!atomic_exchange(&nodestate()->kind_advised, 1))
 		elog(LOG_LEVEL_WARNING,

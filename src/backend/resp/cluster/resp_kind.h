@@ -24,7 +24,7 @@ bool resp_is_plain(const RespClient *k);
  */
 bool resp_is_for_plain(const RespClient *k);
 /* Notes that the client has read which node has which slots, which shows that clients of Redis Cluster exist. */
-void resp_kind_note_map_read(const RespClient *k);
+void resp_kind_record_map_read(const RespClient *k);
 /*
  * Returns true if a request such as KEYS or FLUSHALL would cover only this shard, although no client of Redis Cluster
  * is known to exist. The client may then have meant all shards.

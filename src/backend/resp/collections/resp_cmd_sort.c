@@ -172,7 +172,7 @@ check_same_shard(const Sort *s, Slice key)
 									 "with hashed keys, give the key and the patterns the same {tag}");
 	if (s->k->txn != NULL)
 		st = txn_break(s->k->txn, st);
-	return op_note_apart(st, cut_in(s->k->database, both[0]), cut_in(s->k->database, key));
+	return op_record_apart(st, cut_in(s->k->database, both[0]), cut_in(s->k->database, key));
 }
 
 static Status

@@ -121,8 +121,9 @@ is_flushall(const RespRequest *r)
 static Status
 record_flush(RespClient *k, const RespRequest *r)
 {
-	return txn_note_deletion(k->txn, (BulkDeletion){ .kind = is_flushall(r) ? DELETES_ALL : DELETES_DATABASE,
-													 .database = k->database });
+	return txn_record_deletion(
+		k->txn,
+		(BulkDeletion){ .kind = is_flushall(r) ? DELETES_ALL : DELETES_DATABASE, .database = k->database });
 }
 
 /* Carries out FLUSHDB or FLUSHALL, and calls `one` to empty each database. REQUIRES a transaction. */
@@ -230,7 +231,7 @@ flush_in_steps(Steps *s)
 		Status st = op_txn(&s->k->client, RESP_DEADLINE_MS, run_step, s, &version);
 
 		if (st == ST_OK) {
-			deletion_note_step(&first_step, version);
+			deletion_record_step(&first_step, version);
 			s->has_written |= version != 0;
 			s->done += s->slots;
 			/* The next step is the second half of the smallest range that was halved and is unfinished. */

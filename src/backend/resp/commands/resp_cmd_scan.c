@@ -56,8 +56,8 @@ whole_or_refused(const RespClient *k, Slice prefix, Status st)
 	if (k->database != 0 && !resp_multi_executes(k) && !k->in_script && route_crosses_shards(&k->router))
 		return st;
 	if (k->txn != NULL)
-		return op_note_apart(resp_refuse_whole(k, DIVIDED "send the command outside of MULTI and scripts"),
-							 cut_in(k->database, prefix), cut_in(k->database, prefix));
+		return op_record_apart(resp_refuse_whole(k, DIVIDED "send the command outside of MULTI and scripts"),
+							   cut_in(k->database, prefix), cut_in(k->database, prefix));
 	return resp_refuse_whole(k, DIVIDED "use kvctl (scan, count, del --prefix), which asks all shards");
 }
 

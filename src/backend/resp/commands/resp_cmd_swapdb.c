@@ -165,7 +165,7 @@ cmd_swapdb(RespClient *k, const RespRequest *r)
 	if (st == ST_OK)
 		st = exchange_all(k, &in_a, &in_b, (int) a, (int) b);
 	if (st == ST_OK)
-		st = txn_note_deletion(
+		st = txn_record_deletion(
 			k->txn, (BulkDeletion){ .kind = DELETES_BY_SWAP, .database = (int) a, .other = (int) b });
 	buf_free(&in_a.bytes);
 	buf_free(&in_b.bytes);

@@ -14,7 +14,7 @@
 #include "common/integer.h"
 #include "common/size.h"
 #include "common/elog.h"
-#include "port/launcher_link.h"
+#include "port/launcher_shared.h"
 #include "resp_collection.h"
 #include "resp_version.h"
 #include "syntax/resp_word.h"

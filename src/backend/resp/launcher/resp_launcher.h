@@ -1,5 +1,5 @@
 /*
- * resp_launcher.h - requests that kvd-redis-server carries out for its server (port/launcher_link.h).
+ * resp_launcher.h - requests that kvd-redis-server carries out for its server (port/launcher_shared.h).
  *
  * kvd-redis-server, the *launcher*, stands in for the program redis-server and starts kvd. It owns the directives of
  * Redis that kvd does not have, so commands such as CONFIG SET have to ask it.
@@ -7,7 +7,7 @@
 #ifndef BACKEND_RESP_LAUNCHER_H
 #define BACKEND_RESP_LAUNCHER_H
 
-#include "port/launcher_link.h"
+#include "port/launcher_shared.h"
 #include "resp_client.h"
 
 #define LAUNCHER_ANSWER_MAX 1024

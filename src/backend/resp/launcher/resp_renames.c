@@ -12,7 +12,7 @@
 
 #include "backend/resp.h"
 #include "common/elog.h"
-#include "port/launcher_link.h"
+#include "port/launcher_shared.h"
 
 /* A command that rename-command has renamed or disabled. */
 typedef struct Renamed {

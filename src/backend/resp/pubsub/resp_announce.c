@@ -12,7 +12,7 @@
 #include "port/clock.h"
 #include "cluster/resp_forward.h"
 #include "cluster/resp_length.h"
-#include "cluster/resp_link.h"
+#include "cluster/resp_relay.h"
 #include "resp_subscribe.h"
 
 /* No message is delivered while the backend waits for the leader. So it waits briefly, and rarely tries again. */
@@ -25,7 +25,7 @@ static void
 hang_up(RespAnnounced *a)
 {
 	route_end(&a->router);
-	a->link = NULL;
+	a->via = NULL;
 	a->check_ns = 0;
 }
 
@@ -46,7 +46,7 @@ has_leader_to_tell(RespClient *k, RespAnnounced *a)
 	return v.leader != 0 && v.leader != v.self;
 }
 
-/* Send KVD LISTEN or UNLISTEN with n names. After a failure, or if the connection is a new one, a->link is NULL. */
+/* Send KVD LISTEN or UNLISTEN with n names. After a failure, or if the connection is a new one, a->via is NULL. */
 static Status
 send_announcement(RespClient *k, bool listen, SubscriptionKind kind, Slice names, size_t n, Lsn *position)
 {
@@ -68,14 +68,14 @@ send_announcement(RespClient *k, bool listen, SubscriptionKind kind, Slice names
 		st = status_fail(ST_BATCH_TOO_LARGE, "%.*s", (int) answer.bytes.len - 7,
 						 (const char *) answer.bytes.data + 5);
 	buf_free(&request);
-	if (answer.link == NULL || !slice_has_prefix(answer.bytes, slice_str(":")) ||
+	if (answer.via == NULL || !slice_has_prefix(answer.bytes, slice_str(":")) ||
 		!resp_take_number(&answer.bytes, &applied) ||
-		(a->link != NULL && ((RespLink *) (void *) answer.link)->connections != a->connection)) {
+		(a->via != NULL && ((RespRelay *) (void *) answer.via)->connections != a->connection)) {
 		hang_up(a);
 		return st;
 	}
-	a->link = answer.link;
-	a->connection = ((RespLink *) (void *) answer.link)->connections;
+	a->via = answer.via;
+	a->connection = ((RespRelay *) (void *) answer.via)->connections;
 	if (*position == 0)
 		*position = (Lsn) applied;
 	return ST_OK;
@@ -98,7 +98,7 @@ announce_kind(RespClient *k, SubscriptionKind kind, Lsn *position, bool *failed)
 	}
 	if (st == ST_OK && n > 0)
 		st = send_announcement(k, true, kind, slice_buf(&names), n, position);
-	*failed = n > 0 && k->subscriptions->announced.link == NULL;
+	*failed = n > 0 && k->subscriptions->announced.via == NULL;
 	buf_free(&names);
 	return st;
 }
@@ -114,7 +114,7 @@ announce_all(RespClient *k, Lsn *position)
 		st = announce_kind(k, kind, position, &failed);
 	if (st != ST_OK)
 		hang_up(a);
-	a->check_ns = clock_mono_ns() + (a->link != NULL ? RESP_ANNOUNCE_CHECK_NS : RETRY_NS);
+	a->check_ns = clock_mono_ns() + (a->via != NULL ? RESP_ANNOUNCE_CHECK_NS : RETRY_NS);
 	return st;
 }
 
@@ -203,12 +203,12 @@ resp_announce(RespClient *k, bool listen, SubscriptionKind kind, const Slice *na
 		return announce_pooled(k, listen, kind, names, n, position);
 	if (n == 0 || !has_leader_to_tell(k, a))
 		return ST_OK;
-	for (size_t i = 0; i < n && st == ST_OK && a->link != NULL; i++)
+	for (size_t i = 0; i < n && st == ST_OK && a->via != NULL; i++)
 		st = redis_put_word(&encoded, names[i]);
-	if (st == ST_OK && a->link != NULL)
+	if (st == ST_OK && a->via != NULL)
 		st = send_announcement(k, listen, kind, slice_buf(&encoded), n, position);
 	buf_free(&encoded);
-	return st == ST_OK && listen && a->link == NULL ? announce_all(k, position) : st;
+	return st == ST_OK && listen && a->via == NULL ? announce_all(k, position) : st;
 }
 
 Status
@@ -223,7 +223,7 @@ resp_announce_check(RespClient *k)
 	if (!has_leader_to_tell(k, a) || clock_mono_ns() < a->check_ns)
 		return ST_OK;
 	a->check_ns = clock_mono_ns() + RESP_ANNOUNCE_CHECK_NS;
-	if (a->link != NULL && !conn_stale(&a->link->relay.conn))
+	if (a->via != NULL && !conn_stale(&a->via->relay.conn))
 		return ST_OK;
 	hang_up(a);
 	KV_TRY(client_send(&k->client));

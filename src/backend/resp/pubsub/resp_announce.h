@@ -28,8 +28,8 @@ typedef struct RespAnnounced {
 	TallyShare share;
 	Router router;
 	/* The connection on which the leader knows all subscriptions, or NULL if the leader does not know them. */
-	RouteLink *link;
-	/* The value of RespLink.connections when the leader was told, which reveals a reconnection. */
+	RouteRelay *via;
+	/* The value of RespRelay.connections when the leader was told, which reveals a reconnection. */
 	uint64_t connection;
 	/* The Raft term of the last try to tell the leader. */
 	uint64_t term;

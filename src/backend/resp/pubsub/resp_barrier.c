@@ -89,7 +89,7 @@ require_barrier_for(RespClient *k, const RespRequest *r, int database)
 }
 
 void
-resp_barrier_note(RespClient *k, const RespRequest *r)
+resp_barrier_record_request(RespClient *k, const RespRequest *r)
 {
 	if (!resp_tracking_tells_own_writes(k))
 		return;

@@ -54,7 +54,7 @@ KV_CHECK Status resp_barrier_before(RespClient *k, const RespRequest *r);
  * Notes that the request's answer has to wait for its invalidations, if it may change a tracked key. Call this after
  * resp_barrier_before().
  */
-void resp_barrier_note(RespClient *k, const RespRequest *r);
+void resp_barrier_record_request(RespClient *k, const RespRequest *r);
 /*
  * Between two requests, waits for the invalidations of the client's own writes, if any are due, and appends them. The
  * client may park.

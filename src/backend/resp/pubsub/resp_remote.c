@@ -39,7 +39,7 @@
 #define GATEWAY_LEADER UINT16_MAX
 
 typedef struct Audience {
-	Link all, members, streams;
+	ListNode all, members, streams;
 	Identity login;
 	bool tracks;
 	/* True once the map of shards has been followed, so that a shard without a stream is a new one. */
@@ -56,7 +56,7 @@ typedef struct Audience {
 typedef enum StreamState { STREAM_UP, STREAM_DOWN, STREAM_OLDER_RELEASE } StreamState;
 
 typedef struct ShardStream {
-	Link all;
+	ListNode all;
 	/* The clients that share the stream, or NULL if the agent is to end. */
 	Audience *audience;
 	/* The background task that polls the shard, or NULL outside the pool. */
@@ -74,7 +74,7 @@ typedef struct ShardStream {
 	uint64_t asked_channel_changes, asked_barrier, asked_ns;
 } ShardStream;
 
-static Link audiences = { &audiences, &audiences };
+static ListNode audiences = { &audiences, &audiences };
 
 static void
 wake_member(const Remote *m)
@@ -110,7 +110,7 @@ static void
 lose_events(ShardStream *s)
 {
 	s->cursor = CHANGES_FROM_NOW;
-	for (Link *at = s->audience->members.next; at != &s->audience->members; at = at->next)
+	for (ListNode *at = s->audience->members.next; at != &s->audience->members; at = at->next)
 		if (needs_stream(OWNER_OF(at, Remote, members), s))
 			record_gap(OWNER_OF(at, Remote, members), s->shard);
 }
@@ -121,7 +121,7 @@ pass_barrier(ShardStream *s)
 	if (s->barrier == s->asked_barrier)
 		return;
 	s->barrier = s->asked_barrier;
-	for (Link *at = s->audience->members.next; at != &s->audience->members; at = at->next)
+	for (ListNode *at = s->audience->members.next; at != &s->audience->members; at = at->next)
 		if (OWNER_OF(at, Remote, members)->barrier != 0)
 			wake_member(OWNER_OF(at, Remote, members));
 }
@@ -199,7 +199,7 @@ take_answer(ShardStream *s, Slice answer)
 		s->state = STREAM_DOWN;
 		lose_events(s);
 	}
-	for (Link *at = a->members.next; at != &a->members && reader_left(&events) > 0; at = at->next)
+	for (ListNode *at = a->members.next; at != &a->members && reader_left(&events) > 0; at = at->next)
 		hand_out(OWNER_OF(at, Remote, members), events);
 	if ((flags & (CHANGES_MORE | CHANGES_LOST)) == 0)
 		pass_barrier(s);
@@ -331,7 +331,7 @@ free_stream(ShardStream *s)
 static void
 end_stream(ShardStream *s)
 {
-	link_remove(&s->all);
+	list_node_remove(&s->all);
 	s->audience = NULL;
 	if (s->agent != NULL)
 		agent_wake(s->agent);
@@ -385,7 +385,7 @@ run_agent(Client *agent, void *stream)
 static bool
 has_stream(const Audience *a, uint16_t shard)
 {
-	for (Link *at = a->streams.next; at != &a->streams; at = at->next)
+	for (ListNode *at = a->streams.next; at != &a->streams; at = at->next)
 		if (OWNER_OF(at, ShardStream, all)->shard == shard)
 			return true;
 	return false;
@@ -405,7 +405,7 @@ add_stream(Audience *a, uint16_t shard)
 		return;
 	}
 	*s = first;
-	link_append(&a->streams, &s->all);
+	list_node_append(&a->streams, &s->all);
 }
 
 /* Adds a stream for each other shard that has none. REQUIRES that my_client has the audience's login. */
@@ -428,7 +428,7 @@ follow_map(Audience *a)
 static void
 wake_agents(const Audience *a)
 {
-	for (Link *at = a->streams.next; at != &a->streams; at = at->next)
+	for (ListNode *at = a->streams.next; at != &a->streams; at = at->next)
 		if (OWNER_OF(at, ShardStream, all)->agent != NULL)
 			agent_wake(OWNER_OF(at, ShardStream, all)->agent);
 }
@@ -439,7 +439,7 @@ find_audience(bool tracks)
 {
 	Audience *a;
 
-	for (Link *at = audiences.next; at != &audiences; at = at->next) {
+	for (ListNode *at = audiences.next; at != &audiences; at = at->next) {
 		a = OWNER_OF(at, Audience, all);
 		if (a->tracks == tracks && identity_same(&a->login, identity(), false))
 			return a;
@@ -448,9 +448,9 @@ find_audience(bool tracks)
 	if (a == NULL)
 		return NULL;
 	*a = (Audience){ .login = *identity(), .tracks = tracks };
-	link_init(&a->members);
-	link_init(&a->streams);
-	link_append(&audiences, &a->all);
+	list_node_init(&a->members);
+	list_node_init(&a->streams);
+	list_node_append(&audiences, &a->all);
 	return a;
 }
 
@@ -464,16 +464,16 @@ leave_audience(Remote *m)
 	if (a == NULL)
 		return;
 	empty_inbox(m);
-	link_remove(&m->members);
+	list_node_remove(&m->members);
 	m->audience = NULL;
 	m->barrier = 0;
-	if (!link_is_alone(&a->members))
+	if (!list_node_is_alone(&a->members))
 		return;
-	for (Link *at = a->streams.next, *next; at != &a->streams; at = next) {
+	for (ListNode *at = a->streams.next, *next; at != &a->streams; at = next) {
 		next = at->next;
 		end_stream(OWNER_OF(at, ShardStream, all));
 	}
-	link_remove(&a->all);
+	list_node_remove(&a->all);
 	free(a);
 }
 
@@ -537,14 +537,14 @@ join_right_audience(Remote *m)
 				   (!resp_has_other_shards() || resp_is_plain(m->client));
 
 	if (m->audience != NULL && (!belongs || !identity_same(&m->audience->login, identity(), false))) {
-		if (!link_is_alone(&m->audience->streams) && (belongs || tracks))
+		if (!list_node_is_alone(&m->audience->streams) && (belongs || tracks))
 			record_gap(m, 0);
 		leave_audience(m);
 	}
 	if (!belongs)
 		return;
 	if (m->audience == NULL && (m->audience = find_audience(tracks)) != NULL) {
-		link_append(&m->audience->members, &m->members);
+		list_node_append(&m->audience->members, &m->members);
 		share_scope(m);
 	}
 	if (m->audience != NULL)
@@ -556,14 +556,14 @@ join_right_audience(Remote *m)
 bool
 remote_polls(const Remote *m)
 {
-	return !m->client->client.pooled && m->audience != NULL && !link_is_alone(&m->audience->streams);
+	return !m->client->client.pooled && m->audience != NULL && !list_node_is_alone(&m->audience->streams);
 }
 
 static void
 poll_streams(const Remote *m)
 {
 	op_end_read(&m->client->client);
-	for (Link *at = m->audience->streams.next, *next; at != &m->audience->streams; at = next) {
+	for (ListNode *at = m->audience->streams.next, *next; at != &m->audience->streams; at = next) {
 		ShardStream *s = OWNER_OF(at, ShardStream, all);
 		uint64_t now = clock_mono_ns();
 
@@ -604,7 +604,7 @@ remote_look(Remote *m)
 static uint16_t
 awaited_shard(const Remote *m)
 {
-	for (Link *at = m->audience->streams.next; at != &m->audience->streams; at = at->next) {
+	for (ListNode *at = m->audience->streams.next; at != &m->audience->streams; at = at->next) {
 		const ShardStream *s = OWNER_OF(at, ShardStream, all);
 
 		if (s->barrier < m->barrier && needs_stream(m, s) &&
@@ -670,7 +670,7 @@ remote_covers(const Remote *m)
 {
 	if (m->audience == NULL)
 		return false;
-	for (Link *at = m->audience->streams.next; at != &m->audience->streams; at = at->next) {
+	for (ListNode *at = m->audience->streams.next; at != &m->audience->streams; at = at->next) {
 		const ShardStream *s = OWNER_OF(at, ShardStream, all);
 
 		if (s->state != STREAM_UP || s->cursor == CHANGES_FROM_NOW)

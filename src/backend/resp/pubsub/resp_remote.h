@@ -13,7 +13,7 @@
 #ifndef BACKEND_RESP_REMOTE_H
 #define BACKEND_RESP_REMOTE_H
 
-#include "common/link.h"
+#include "common/list_node.h"
 #include "resp_client.h"
 #include "resp_scope.h"
 
@@ -39,7 +39,7 @@ typedef struct Remote {
 	/* At a gateway, the channels that the client has subscribed to. It is NULL until there is one. */
 	ScopeChannels *channels;
 	struct Audience *audience;
-	Link members;
+	ListNode members;
 	Buf inbox;
 	/* How the inbox counts for user_memory. */
 	struct WorkQueued *memory;

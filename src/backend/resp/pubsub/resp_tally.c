@@ -33,7 +33,7 @@ typedef struct Count {
 } Count;
 
 typedef struct Tally {
-	Link all;
+	ListNode all;
 	Client *agent;
 	size_t shares;
 	/* A table of Count for each kind. */
@@ -51,10 +51,10 @@ typedef struct Tally {
 	/* True if that request has left no change unsent. */
 	bool is_last;
 	/* The clients that wait for the leader: `waiting` began after the present request was made, and `asked` before. */
-	Link waiting, asked;
+	ListNode waiting, asked;
 } Tally;
 
-static Link tallies = { &tallies, &tallies };
+static ListNode tallies = { &tallies, &tallies };
 
 static void
 record_change(Tally *t, SubscriptionKind kind, Slice name)
@@ -71,11 +71,11 @@ count_changes(const Tally *t)
 /* ---- the agent */
 
 static void
-release_shares(Link *shares)
+release_shares(ListNode *shares)
 {
-	while (!link_is_alone(shares)) {
+	while (!list_node_is_alone(shares)) {
 		agent_wake(OWNER_OF(shares->next, TallyShare, waits)->client);
-		link_remove(shares->next);
+		list_node_remove(shares->next);
 	}
 }
 
@@ -138,11 +138,11 @@ make_request(Tally *t)
 	for (SubscriptionKind kind = 0; kind < SUBSCRIPTION_KINDS; kind++)
 		for (; n > 0 && t->changed[kind].n > 0; n--)
 			KV_TRY(put_change(t, kind));
-	while (!link_is_alone(&t->waiting)) {
-		Link *first = t->waiting.next;
+	while (!list_node_is_alone(&t->waiting)) {
+		ListNode *first = t->waiting.next;
 
-		link_remove(first);
-		link_append(&t->asked, first);
+		list_node_remove(first);
+		list_node_append(&t->asked, first);
 	}
 	return ST_OK;
 }
@@ -160,7 +160,7 @@ take_answer(Tally *t, Slice answer)
 	}
 	if (!full && (!slice_has_prefix(answer, slice_str(":")) || !resp_take_number(&answer, &applied)))
 		return ST_NOT_LEADER;
-	for (Link *at = t->asked.next; at != &t->asked; at = at->next) {
+	for (ListNode *at = t->asked.next; at != &t->asked; at = at->next) {
 		TallyShare *s = OWNER_OF(at, TallyShare, waits);
 
 		s->position = s->position != 0 ? s->position : (Lsn) applied;
@@ -183,7 +183,7 @@ has_leader_to_tell(const Tally *t)
 static bool
 has_news(const Tally *t)
 {
-	return t->request.len > 0 || count_changes(t) > 0 || !link_is_alone(&t->waiting);
+	return t->request.len > 0 || count_changes(t) > 0 || !list_node_is_alone(&t->waiting);
 }
 
 static Status
@@ -211,7 +211,7 @@ free_tally(Tally *t)
 	give_up(t);
 	for (int kind = 0; kind < SUBSCRIPTION_KINDS; kind++)
 		key_table_free(&t->counts[kind]);
-	link_remove(&t->all);
+	list_node_remove(&t->all);
 	free(t);
 }
 
@@ -251,7 +251,7 @@ find_tally(void)
 {
 	Tally *t;
 
-	for (Link *at = tallies.next; at != &tallies; at = at->next)
+	for (ListNode *at = tallies.next; at != &tallies; at = at->next)
 		if (is_of_my_login(OWNER_OF(at, Tally, all)))
 			return OWNER_OF(at, Tally, all);
 	t = calloc(1, sizeof *t);
@@ -263,9 +263,9 @@ find_tally(void)
 		t->counts[kind].entry_size = sizeof(Count);
 		t->changed[kind].entry_size = sizeof(Slice);
 	}
-	link_init(&t->waiting);
-	link_init(&t->asked);
-	link_append(&tallies, &t->all);
+	list_node_init(&t->waiting);
+	list_node_init(&t->asked);
+	list_node_append(&tallies, &t->all);
 	return t;
 }
 
@@ -275,7 +275,7 @@ tally_join(TallyShare *s)
 	*s = (TallyShare){ .tally = find_tally(), .client = my_client };
 	if (s->tally == NULL)
 		return status_fail(ST_OUT_OF_MEMORY, "no memory for a subscription");
-	link_init(&s->waits);
+	list_node_init(&s->waits);
 	s->tally->shares++;
 	return ST_OK;
 }
@@ -291,7 +291,7 @@ tally_leave(TallyShare *s)
 {
 	if (s->tally == NULL)
 		return;
-	link_remove(&s->waits);
+	list_node_remove(&s->waits);
 	s->tally->shares--;
 	agent_wake(s->tally->agent);
 	*s = (TallyShare){ 0 };
@@ -330,12 +330,12 @@ tally_await(TallyShare *s, Lsn *position)
 		s->until_ns = now + PATIENCE_MS * MS_NS;
 		s->position = 0;
 		s->refused = false;
-		link_append(&s->tally->waiting, &s->waits);
+		list_node_append(&s->tally->waiting, &s->waits);
 		agent_wake(s->tally->agent);
 	}
-	if (!link_is_alone(&s->waits) && now < s->until_ns)
+	if (!list_node_is_alone(&s->waits) && now < s->until_ns)
 		return client_park(s->client, (Park){ .on = PARK_LINK, .until_ns = s->until_ns });
-	link_remove(&s->waits);
+	list_node_remove(&s->waits);
 	s->until_ns = 0;
 	*position = s->position;
 	return s->refused ? resp_channels_full() : ST_OK;

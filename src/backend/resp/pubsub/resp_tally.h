@@ -12,7 +12,7 @@
 #ifndef BACKEND_RESP_TALLY_H
 #define BACKEND_RESP_TALLY_H
 
-#include "common/link.h"
+#include "common/list_node.h"
 #include "resp_channels.h"
 #include "resp_client.h"
 
@@ -31,7 +31,7 @@ typedef struct TallyShare {
 	struct Tally *tally;
 	Client *client;
 	/* Links the client into a list of the tally while it waits for the leader's answer. */
-	Link waits;
+	ListNode waits;
 	/* The deadline of that wait, or 0 if the client does not wait. */
 	uint64_t until_ns;
 	Lsn position;

@@ -307,7 +307,7 @@ resp_tracking_request(RespClient *k, const RespRequest *r)
 		resp_queue_visit(k, track_request);
 	else
 		track_request(k, r, k->database);
-	resp_barrier_note(k, r);
+	resp_barrier_record_request(k, r);
 	return ST_OK;
 }
 

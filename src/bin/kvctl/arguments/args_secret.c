@@ -64,15 +64,15 @@ is_key(const Command *c, const kv_bytes *words, int i)
 }
 
 void
-args_note_addresses(const Ctl *ctl, const Command *c, const kv_bytes *words, int n)
+args_record_addresses(const Ctl *ctl, const Command *c, const kv_bytes *words, int n)
 {
 	const char *server[] = { ctl->uri, ctl->host, ctl->port, ctl->dir };
 
 	address_forget_typed();
 	for (size_t i = 0; i < sizeof server / sizeof *server; i++)
 		if (server[i] != NULL)
-			address_note_typed(server[i]);
+			address_remember_typed(server[i]);
 	for (int i = 0; i < n; i++)
 		if (i == 0 || !is_key(c, words, i))
-			address_note_typed(words[i].data);
+			address_remember_typed(words[i].data);
 }

@@ -388,7 +388,7 @@ source_id_at(const SourceState *s, const char *address)
 static Status
 ask(void *arg, int command, Slice payload, Slice *answer)
 {
-	SourceLink *l = arg;
+	SourceConnection *l = arg;
 	Status st = (Status) kv_raw_call(l->client, command, payload.data, payload.len, &l->answer);
 
 	if (st == ST_OK)
@@ -397,39 +397,39 @@ ask(void *arg, int command, Slice payload, Slice *answer)
 }
 
 int
-source_link_open(SourceLink *l, kv_client *like, const char *address)
+source_connection_open(SourceConnection *l, kv_client *like, const char *address)
 {
 	int code;
 
-	source_link_close(l);
-	l->link = (FetchClient){ .conn = CONN_NONE, .call = ask, .arg = l };
+	source_connection_close(l);
+	l->fetch = (FetchClient){ .conn = CONN_NONE, .call = ask, .arg = l };
 	code = kv_raw_open(&l->client, like, address);
 	return code == KV_OK ? kv_reconnect(l->client) : code;
 }
 
 void
-source_link_close(SourceLink *l)
+source_connection_close(SourceConnection *l)
 {
 	kv_close(l->client);
 	kv_value_free(&l->answer);
-	*l = (SourceLink){ .client = NULL };
+	*l = (SourceConnection){ .client = NULL };
 }
 
 bool
-source_may_link(int code)
+source_login_may_help(int code)
 {
 	/* A secret that is refused is not replaced by a login. */
 	return code == ST_CLOSED && !secret_known();
 }
 
 int
-source_tell(Ctl *ctl, const SourceState *s, bool linked, const Hold *h)
+source_tell(Ctl *ctl, const SourceState *s, bool uses_login, const Hold *h)
 {
-	SourceLink link = { .client = NULL };
-	int code = linked ? source_link_open(&link, ctl->client, s->leader) : KV_OK;
+	SourceConnection connection = { .client = NULL };
+	int code = uses_login ? source_connection_open(&connection, ctl->client, s->leader) : KV_OK;
 
 	if (code == KV_OK)
-		code = backup_tell(s->cluster_id, s->leader, linked ? &link.link : NULL, h);
-	source_link_close(&link);
+		code = backup_tell(s->cluster_id, s->leader, uses_login ? &connection.fetch : NULL, h);
+	source_connection_close(&connection);
 	return code;
 }

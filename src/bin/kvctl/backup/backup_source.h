@@ -3,7 +3,7 @@
  *
  * Both commands prefer to copy from a healthy follower. That one may lag, so they first ask the leader for the log
  * position below which all acknowledged writes lie. They authenticate as a node, with the cluster's shared secret, or
- * else over a *link*: a connection with a user's login.
+ * else over a connection with a user's login.
  */
 #ifndef BACKUP_SOURCE_H
 #define BACKUP_SOURCE_H
@@ -66,24 +66,24 @@ bool source_address_of(const SourceState *s, uint64_t id, char *address);
 uint64_t source_id_at(const SourceState *s, const char *address);
 
 /* A connection that logs in and encrypts as a client does. Zero-initialise; it must not move while it is open. */
-typedef struct SourceLink {
-	FetchClient link;
+typedef struct SourceConnection {
+	FetchClient fetch;
 	kv_client *client;
 	kv_value answer;
-} SourceLink;
+} SourceConnection;
 /*
  * Connects to `address` with the login and TLS settings of the client `like`. Returns a code of libkv. Call
- * source_link_close() even after a failure.
+ * source_connection_close() even after a failure.
  */
-int source_link_open(SourceLink *l, kv_client *like, const char *address);
-void source_link_close(SourceLink *l);
+int source_connection_open(SourceConnection *l, kv_client *like, const char *address);
+void source_connection_close(SourceConnection *l);
 /* Returns true if a connection with the user's login is worth a try, after one without a login failed with `code`. */
-bool source_may_link(int code);
+bool source_login_may_help(int code);
 /*
- * Reports a backup or an archive to the leader. If `linked` is set, it logs in like ctl->client, and otherwise as a
+ * Reports a backup or an archive to the leader. If `uses_login` is set, it logs in like ctl->client, and otherwise as a
  * node. Returns a code of libkv.
  */
-int source_tell(Ctl *ctl, const SourceState *s, bool linked, const Hold *h);
+int source_tell(Ctl *ctl, const SourceState *s, bool uses_login, const Hold *h);
 
 /* ---- commands_backup.c: these work on the cluster that ctl->client is connected to, and return exit codes */
 typedef struct BackupTask {

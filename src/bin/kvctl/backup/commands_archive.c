@@ -46,11 +46,11 @@ typedef struct Archiving {
 	/* After a backup has failed, the next one does not start before this time. */
 	uint64_t no_backup_before_ns;
 	Beside backup;
-	SourceLink link;
+	SourceConnection connection;
 	/* The address of the node that `client` is connected to. */
 	char source[SOURCE_ADDRESS_MAX];
 	/* True if the log is fetched with the user's login, and not as a node. */
-	bool linked;
+	bool uses_login;
 	/* `open` is true while `archive` is open. `troubled` is true from a reported failure until a round succeeds. */
 	bool open, troubled;
 	/* The name under which the cluster knows this archive. */
@@ -85,7 +85,7 @@ start_backup(Archiving *g)
 {
 	/* The child's copy of this connection would make the node keep its log. */
 	fetch_client_close(&g->client);
-	source_link_close(&g->link);
+	source_connection_close(&g->connection);
 	(void) fflush(NULL);
 	postpone_if_failed(g, beside_start(&g->backup, back_up_beside, g));
 }
@@ -120,11 +120,11 @@ connect_to(Archiving *g, const char *address)
 
 	snprintf(g->source, sizeof g->source, "%s", address);
 	memcpy(self.cluster_id, g->archive.log.cluster_id, sizeof self.cluster_id);
-	if (!g->linked)
+	if (!g->uses_login)
 		return (int) fetch_client_open(&g->client, address, &self);
-	code = source_link_open(&g->link, g->ctl->client, address);
+	code = source_connection_open(&g->connection, g->ctl->client, address);
 	if (code == KV_OK)
-		g->client = g->link.link;
+		g->client = g->connection.fetch;
 	return code;
 }
 
@@ -153,7 +153,7 @@ renew_hold(Archiving *g)
 	if (g->held_ns != 0 && now - g->held_ns < HOLD_EVERY_NS)
 		return;
 	h = (Hold){ HOLD_ARCHIVE, g->archive.log.now.at, g->archive.until_ms, slice_str(g->name) };
-	code = source_tell(g->ctl, &g->state, g->linked, &h);
+	code = source_tell(g->ctl, &g->state, g->uses_login, &h);
 	/* After a timeout or an unknown outcome, the next round tries again. */
 	if (code != KV_TIMEOUT && code != KV_OUTCOME_UNKNOWN)
 		g->held_ns = now;
@@ -222,9 +222,9 @@ archive_round(Archiving *g, kv_client *client)
 {
 	int code = fetch_all(g, client);
 
-	if (g->linked || !source_may_link(code))
+	if (g->uses_login || !source_login_may_help(code))
 		return code;
-	g->linked = true;
+	g->uses_login = true;
 	return fetch_all(g, client);
 }
 
@@ -364,7 +364,7 @@ archive_one(Ctl *ctl, const char *root, const BackupTask *task, void *arg)
 	if (g.open)
 		archive_close(&g.archive);
 	fetch_client_close(&g.client);
-	source_link_close(&g.link);
+	source_connection_close(&g.connection);
 	source_state_free(&g.state);
 	store_end();
 	return code;

@@ -100,23 +100,23 @@ copy(Ctl *ctl, const Repo *repo, CopyJob *job, Backup *out)
 
 /*
  * Copies a backup from one node. It connects as a node first, which is faster, and with the user's login if that is
- * refused and kvctl knows no secret. *linked says whether the login was used.
+ * refused and kvctl knows no secret. *uses_login says whether the login was used.
  */
 static int
-copy_from(Ctl *ctl, const Repo *repo, CopyJob *job, Backup *out, bool *linked)
+copy_from(Ctl *ctl, const Repo *repo, CopyJob *job, Backup *out, bool *uses_login)
 {
-	SourceLink link = { .client = NULL };
+	SourceConnection connection = { .client = NULL };
 	int code = copy(ctl, repo, job, out);
 
-	*linked = source_may_link(code) && job->files == 0 && !ctl_interrupted;
-	if (!*linked)
+	*uses_login = source_login_may_help(code) && job->files == 0 && !ctl_interrupted;
+	if (!*uses_login)
 		return code;
-	code = source_link_open(&link, ctl->client, job->address);
-	job->via = &link.link;
+	code = source_connection_open(&connection, ctl->client, job->address);
+	job->via = &connection.fetch;
 	if (code == KV_OK)
 		code = copy(ctl, repo, job, out);
 	job->via = NULL;
-	source_link_close(&link);
+	source_connection_close(&connection);
 	return code;
 }
 
@@ -215,7 +215,7 @@ back_up(Ctl *ctl, const Repo *repo, const BackupTask *task, SourceState *state)
 	char address[SOURCE_ADDRESS_MAX], last[SOURCE_ADDRESS_MAX];
 	Sources from = { .n = 0 };
 	CopyJob job = { .rate = task->rate, .shard = task->shard, .id = task->id, .goal = task->goal };
-	bool led, linked;
+	bool led, uses_login;
 	Backup b;
 	int code = ask_leader(ctl, repo->root, state, &led);
 
@@ -234,7 +234,7 @@ back_up(Ctl *ctl, const Repo *repo, const BackupTask *task, SourceState *state)
 		job.address = from.address[i];
 		job.node = source_id_at(state, job.address);
 		job.may_extend = task->node == NULL && job.node != 0;
-		code = copy_from(ctl, repo, &job, &b, &linked);
+		code = copy_from(ctl, repo, &job, &b, &uses_login);
 		if (i + 1 >= from.n || !is_fault_of_node(code) || (job.files > 0 && code != KV_CORRUPT))
 			break;
 		if (job.files > 0)
@@ -247,7 +247,7 @@ back_up(Ctl *ctl, const Repo *repo, const BackupTask *task, SourceState *state)
 	show_backup(ctl, repo->root, &b, &job);
 	/* Warn, because the server's metrics will not show this backup. */
 	if (led &&
-		source_tell(ctl, state, linked, &(Hold){ HOLD_BACKUP, b.end, b.began_ms, { NULL, 0 } }) != KV_OK)
+		source_tell(ctl, state, uses_login, &(Hold){ HOLD_BACKUP, b.end, b.began_ms, { NULL, 0 } }) != KV_OK)
 		ctl_warn(ctl, status_detail());
 	return EXIT_DONE;
 }

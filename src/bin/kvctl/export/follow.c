@@ -173,7 +173,7 @@ prove_marker(Follow *f)
 	/* This reads Redis' clock. */
 	KV_TRY(round_look_around(f));
 	KV_TRY(compare_with_marker(f));
-	target_note_proof(f);
+	target_record_proof(f);
 	f->must_compare = f->history_is_unproved = false;
 	return ST_OK;
 }

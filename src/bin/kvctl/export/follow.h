@@ -230,7 +230,7 @@ KV_CHECK Status follow_pin(Follow *f, RevertSteps *pin, kv_at at);
 
 /* ---- follow_clients.c */
 /* Sets the flags in *out that say whether a kvctl import reads from Redis. `replication` is that section of INFO. */
-void clients_note_imports(Slice replication, Counts *out);
+void clients_record_imports(Slice replication, Counts *out);
 /* Fails if a client of Redis waits in a blocking pop, or is a kvctl import. target_check() includes this check. */
 KV_CHECK Status clients_check(Follow *f);
 
@@ -313,7 +313,7 @@ KV_CHECK Status target_check(Follow *f, uint64_t own);
 /* Keeps Redis' `timeout` from closing an idle connection. Call it often while kvd is being read. */
 KV_CHECK Status target_keep_alive(Follow *f);
 /* Notes that Redis, with the counts of the last check, has the state of its marker. */
-void target_note_proof(Follow *f);
+void target_record_proof(Follow *f);
 /* Reads the marker from Redis, and returns FOREIGN if it is not the one that kvctl last read or stored. */
 KV_CHECK Status target_check_marker(Follow *f);
 /* Selects, on the connection Follow.asked, the database of Redis that corresponds to kvd's `database`. */

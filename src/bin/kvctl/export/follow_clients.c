@@ -9,7 +9,7 @@
 
 /* kvctl import appears as a replica without a port. So does redis-cli --rdb, but it leaves after the snapshot. */
 void
-clients_note_imports(Slice replication, Counts *out)
+clients_record_imports(Slice replication, Counts *out)
 {
 	while (replication.len > 0) {
 		/* A line looks like slave0:ip=10.0.0.7,port=0,state=online,... */

@@ -145,7 +145,7 @@ read_counts(Follow *f, Counts *out)
 	KV_TRY(server_expect(&f->asked, &v, NULL));
 	/* The field is -1 for a Redis that has never been a replica. */
 	out->was_replica = info_number(v.text, "second_repl_offset:") > 0;
-	clients_note_imports(v.text, out);
+	clients_record_imports(v.text, out);
 	KV_TRY(server_expect(&f->asked, &v, NULL));
 	out->blocked = info_number(v.text, "blocked_clients:");
 	return ST_OK;
@@ -510,7 +510,7 @@ target_check_marker(Follow *f)
 }
 
 void
-target_note_proof(Follow *f)
+target_record_proof(Follow *f)
 {
 	memcpy(f->marker.run_id, f->run_id, sizeof f->run_id);
 	f->marker.writes = expected_writes(f, f->export->writes);

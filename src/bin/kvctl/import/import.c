@@ -132,7 +132,7 @@ import_copy(Import *m, const char *from, bool names_database)
 	if (st == ST_OK)
 		announce_import(m);
 	if (st == ST_OK && (m->follows || !source_is_url(from))) {
-		import_note_caches(m);
+		import_record_caches(m);
 		expired_begin(m);
 	}
 	if (st == ST_OK)

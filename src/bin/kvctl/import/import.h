@@ -269,7 +269,7 @@ void import_close(Import *m);
  */
 KV_CHECK Status import_database(const Import *m, int database, int *here);
 /* Records kvd's caches. Call it before the first key is stored. import_check_no_cache() reports any failure. */
-void import_note_caches(Import *m);
+void import_record_caches(Import *m);
 /*
  * Checks a key in kvd's database `here` whose old value a replayed command depends on. A NULL `key` stands for any key
  * of the database. Returns USAGE if a cache may evict the key without kvctl noticing.
@@ -312,7 +312,7 @@ KV_CHECK Status import_refresh_map(Import *m);
 void import_tell(const Import *m, const char *fmt, ...) KV_PRINTF(2, 3);
 #define import_warn(m, ...) ((m)->checked ? (void) 0 : import_tell(m, __VA_ARGS__))
 /* Warns once if this version of the format is newer than those that kvd knows. */
-void import_note_version(Import *m, int version);
+void import_warn_of_version(Import *m, int version);
 KV_CHECK Status import_check_payload(Import *m, Slice key, Slice payload);
 /* Visits the fields of a DUMP payload, if it has a hash. */
 KV_CHECK Status import_visit_fields(Slice payload, ItemVisit visit, void *arg);
@@ -354,13 +354,14 @@ KV_CHECK Status import_follow(Import *m);
 void expired_begin(Import *m);
 void expired_sample_item(FieldSample *fields, const Item *item);
 bool expired_is_possible(const CopyState *state);
-KV_CHECK Status expired_note(Import *m, int here, Slice key, CopyState state);
+KV_CHECK Status expired_record(Import *m, int here, Slice key, CopyState state);
 /*
  * Updates the recorded expiry state of a key that a replayed command writes. The command must be translated, and its
  * deadline deferred. `key` is one of its words and is in database `here`. `selected` is the command's own database.
  */
-KV_CHECK Status expired_note_write(Import *m, int selected, const Slice *word, size_t n, int here, Slice key);
-void expired_note_flush(Import *m, int here);
+KV_CHECK Status expired_record_write(Import *m, int selected, const Slice *word, size_t n, int here,
+									 Slice key);
+void expired_record_flush(Import *m, int here);
 void expired_forget(Import *m, int here, Slice key);
 /*
  * Checks that no key that was recorded as expired is live in kvd, and then forgets the recorded keys. Returns USAGE,

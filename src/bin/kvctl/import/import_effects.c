@@ -320,7 +320,7 @@ record_write(Replay *r, const Touched *t, void *written)
 {
 	const Written *w = written;
 
-	return t->written ? expired_note_write(r->import, r->here, w->word, w->n, t->database, t->key) : ST_OK;
+	return t->written ? expired_record_write(r->import, r->here, w->word, w->n, t->database, t->key) : ST_OK;
 }
 
 Status
@@ -476,7 +476,7 @@ apply_flush(Replay *r, bool all)
 
 	for (int i = 0; i < DATABASES; i++)
 		if (all || i == r->here)
-			expired_note_flush(m, i);
+			expired_record_flush(m, i);
 	for (int i = 0; i < DATABASES && !m->checks; i++)
 		if (all || i == r->here) {
 			key_table_free(&m->left_out[i]);
@@ -565,7 +565,7 @@ apply_function(Replay *r, Slice *word, size_t n)
 		return import_library(r->import, word[n - 1]);
 	/* kvd reports a payload that is damaged. */
 	if (n > 2 && word_is(word[1], "restore") && rdb_open_any_payload(word[2], &body) == ST_OK) {
-		import_note_version(r->import, rdb_payload_version(body));
+		import_warn_of_version(r->import, rdb_payload_version(body));
 		KV_TRY(rdb_reseal_payload(&word[2], &r->payload));
 	}
 	if (word_is(word[1], "restore") && (n == 3 || (n == 4 && word_is(word[3], "append"))))

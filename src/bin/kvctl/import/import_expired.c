@@ -188,7 +188,7 @@ expired_forget(Import *m, int here, Slice key)
 }
 
 Status
-expired_note(Import *m, int here, Slice key, CopyState state)
+expired_record(Import *m, int here, Slice key, CopyState state)
 {
 	TrackedCopy *copy;
 
@@ -206,7 +206,7 @@ expired_note(Import *m, int here, Slice key, CopyState state)
 }
 
 void
-expired_note_flush(Import *m, int here)
+expired_record_flush(Import *m, int here)
 {
 	for (size_t i = 0; i < m->tracked_copies[here].n; i++)
 		((TrackedCopy *) key_table_at(&m->tracked_copies[here], i))->state.is_deleted = true;
@@ -253,7 +253,7 @@ change_state(CopyState *s, const Slice *word, size_t n, bool is_first)
 }
 
 Status
-expired_note_write(Import *m, int selected, const Slice *word, size_t n, int here, Slice key)
+expired_record_write(Import *m, int selected, const Slice *word, size_t n, int here, Slice key)
 {
 	bool is_first = here == selected && key.data == word[1].data;
 	CopyState state;
@@ -261,15 +261,15 @@ expired_note_write(Import *m, int selected, const Slice *word, size_t n, int her
 	if (!is_among(word[0], "rename renamenx move copy ")) {
 		state = state_of(m, here, key);
 		KV_TRY(change_state(&state, word, n, is_first));
-		return expired_note(m, here, key, state);
+		return expired_record(m, here, key, state);
 	}
 	/* The target key comes next, and needs the state of the source key. */
 	if (is_first)
 		return ST_OK;
 	state = state_of(m, selected, word[1]);
-	KV_TRY(expired_note(m, here, key, state));
+	KV_TRY(expired_record(m, here, key, state));
 	state.is_deleted = !word_is(word[0], "copy");
-	return expired_note(m, selected, word[1], state);
+	return expired_record(m, selected, word[1], state);
 }
 
 /* ---- which of them kvd has */

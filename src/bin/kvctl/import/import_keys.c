@@ -35,7 +35,7 @@ import_tell(const Import *m, const char *fmt, ...)
 }
 
 void
-import_note_version(Import *m, int version)
+import_warn_of_version(Import *m, int version)
 {
 	if (version <= rdb_newest_version(version) || m->told_newer_version)
 		return;
@@ -180,7 +180,7 @@ record_copy_expiry(const ImportedKey *k)
 
 	if (f->database < 0 || f->begun || !matters)
 		return ST_OK;
-	KV_TRY(expired_note(m, f->database, f->key, k->copy));
+	KV_TRY(expired_record(m, f->database, f->key, k->copy));
 	return m->follows ? expired_check(m) : ST_OK;
 }
 
@@ -312,7 +312,7 @@ import_payload(Import *m, Slice payload, RdbRecord *record)
 	RdbReader r;
 	Status st = open_payload(&r, payload, &record->encoding);
 
-	import_note_version(m, r.version);
+	import_warn_of_version(m, r.version);
 	m->bytes += payload.len;
 	st = st == ST_OK ? take_key(m, &r, record) : name_key(record->name, st);
 	rdb_reader_free(&r);
@@ -327,7 +327,7 @@ import_check_payload(Import *m, Slice key, Slice payload)
 	RdbReader r;
 	Status st = open_payload(&r, payload, &encoding);
 
-	import_note_version(m, r.version);
+	import_warn_of_version(m, r.version);
 	if (st == ST_OK && (st = rdb_type_of(&r, encoding, &k.type)) == ST_OK)
 		k.refusal = import_check_name(key, k.type != TYPE_NONE);
 	if (st == ST_OK)
@@ -412,7 +412,7 @@ import_records(Import *m, RdbReader *r)
 		RdbRecord record;
 		Status st = damage_if_too_large(rdb_read_record(r, &record));
 
-		import_note_version(m, r->version);
+		import_warn_of_version(m, r->version);
 		if (st != ST_OK)
 			return r->version == 0 ? st : status_prefix(st, "at byte %" PRIu64, r->offset);
 		if (r->begins_commands && !m->follows && !m->checked)

@@ -202,7 +202,7 @@ record_caches(Import *m)
 }
 
 void
-import_note_caches(Import *m)
+import_record_caches(Import *m)
 {
 	int tries = 0;
 

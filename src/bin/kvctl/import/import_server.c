@@ -150,7 +150,7 @@ dump_libraries(Import *m)
 	if (v.kind == REDIS_ERROR)
 		return ST_OK;
 	KV_TRY(rdb_open_any_payload(v.text, &r.bytes));
-	import_note_version(m, rdb_payload_version(r.bytes));
+	import_warn_of_version(m, rdb_payload_version(r.bytes));
 	while (st == ST_OK && r.bytes.len > 0) {
 		st = rdb_read_byte(&r, &opcode);
 		if (st == ST_OK && opcode != RDB_FUNCTION)

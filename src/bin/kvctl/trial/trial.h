@@ -140,7 +140,7 @@ KV_CHECK Status trial_read_kvd_commands(Trial *t);
  */
 KV_CHECK Status trial_read_statistics(Trial *t, bool is_first);
 /* Points r->command at the request's entry in Trial.commands, and counts the request in that entry. */
-KV_CHECK Status trial_note_command(Trial *t, TrialRequest *r);
+KV_CHECK Status trial_count_command(Trial *t, TrialRequest *r);
 KV_CHECK Status trial_report_commands(Trial *t);
 /* Formats a command's name for messages: "client|list" becomes "CLIENT LIST". */
 void trial_command_text(Slice name, char out[TRIAL_NAME_MAX]);
@@ -181,7 +181,7 @@ typedef struct Refusals {
 
 void refusals_begin(Refusals *all);
 /* Records that the scratch kvd has answered the request with `error`. Errors that depend on the data are ignored. */
-KV_CHECK Status refusals_note(Trial *t, Refusals *all, const TrialRequest *r, Slice error);
+KV_CHECK Status refusals_record(Trial *t, Refusals *all, const TrialRequest *r, Slice error);
 /*
  * Counts a refusal of the request under the finished message `text`, which must not contain any of the user's values.
  */
@@ -198,7 +198,7 @@ KV_CHECK Status trial_check_atomic(Trial *t, Refusals *refusals);
 
 /* ---- trial_scripts.c */
 /* Records that Redis needed `us` microseconds for one run of `command`. Commands that run no script are ignored. */
-void trial_note_duration(Trial *t, Slice command, uint64_t us);
+void trial_record_duration(Trial *t, Slice command, uint64_t us);
 KV_CHECK Status trial_read_slow_log(Trial *t);
 void trial_report_scripts(Trial *t);
 
@@ -212,7 +212,7 @@ typedef struct Writers {
 /* Measures how long a SET takes at the scratch kvd, and stores the median in Trial.write_ns. */
 KV_CHECK Status trial_measure_write(Trial *t);
 void writers_begin(Writers *w);
-KV_CHECK Status writers_note(Writers *w, const TrialRequest *r);
+KV_CHECK Status writers_record(Writers *w, const TrialRequest *r);
 KV_CHECK Status writers_report(Trial *t, Writers *w);
 
 #endif

@@ -166,7 +166,7 @@ take_counts(Trial *t, TrialCommand *c, Slice line)
 	(void) slice_take_until(&line, '=');
 	if (integer_parse_u64(slice_take_until(&line, ','), &c->us) && c->calls > calls_before &&
 		c->us > us_before)
-		trial_note_duration(t, c->key, (c->us - us_before) / (c->calls - calls_before));
+		trial_record_duration(t, c->key, (c->us - us_before) / (c->calls - calls_before));
 	return ST_OK;
 }
 
@@ -200,7 +200,7 @@ trial_read_statistics(Trial *t, bool is_first)
 }
 
 Status
-trial_note_command(Trial *t, TrialRequest *r)
+trial_count_command(Trial *t, TrialRequest *r)
 {
 	uint8_t lower[TRIAL_NAME_MAX];
 	Slice name = add_to_name(lower, 0, r->word[0]);

@@ -263,7 +263,7 @@ refusals_count(Refusals *all, const TrialRequest *r, const char *text)
 }
 
 Status
-refusals_note(Trial *t, Refusals *all, const TrialRequest *r, Slice error)
+refusals_record(Trial *t, Refusals *all, const TrialRequest *r, Slice error)
 {
 	char name[TRIAL_NAME_MAX], token[TOKEN_MAX + 3], cause[STATUS_DETAIL_MAX], text[2 * STATUS_DETAIL_MAX];
 	char options[OPTIONS_TEXT] = "", missing[OPTIONS_TEXT] = "";

@@ -38,7 +38,7 @@ Status
 trial_take_again(Trial *t, Slice *lines, TrialRequest *r)
 {
 	KV_TRY(trial_take_request(lines, r));
-	KV_TRY(trial_note_command(t, r));
+	KV_TRY(trial_count_command(t, r));
 	r->command->watched--;
 	return ST_OK;
 }
@@ -91,7 +91,7 @@ take_answer(TrialReplay *p, Pending q, Buf *error)
 	p->answered.client = q.client;
 	KV_TRY(trial_take_again(p->trial, &q.line, &p->answered));
 	if (q.asked != ASKED_SIZE)
-		return refusals_note(p->trial, &p->refusals, &p->answered, v.text);
+		return refusals_record(p->trial, &p->refusals, &p->answered, v.text);
 	report_large_copy(p);
 	return ST_OK;
 }
@@ -216,8 +216,8 @@ replay_request(TrialReplay *p, Slice line, const TrialRequest *r)
 	if (!r->command->in_kvd)
 		return ST_OK;
 	if (trial_is_too_large(p->trial, r))
-		return refusals_note(p->trial, &p->refusals, r,
-							 slice_str("the request is too large (doc/limits.md)"));
+		return refusals_record(p->trial, &p->refusals, r,
+							   slice_str("the request is too large (doc/limits.md)"));
 	KV_TRY(select_database(p, q, r->database % DATABASES));
 	for (size_t i = 0; r->n > 1 && i < sizeof special / sizeof *special; i++)
 		if (slice_eq(r->command->key, slice_str(special[i].name)))
@@ -239,8 +239,8 @@ replay_all(TrialReplay *p, TrialRequest *r, Writers *writers)
 		Slice line = rest;
 
 		KV_TRY(trial_take_request(&rest, r));
-		KV_TRY(trial_note_command(t, r));
-		KV_TRY(writers_note(writers, r));
+		KV_TRY(trial_count_command(t, r));
+		KV_TRY(writers_record(writers, r));
 		KV_TRY(replay_request(p, line, r));
 		progress_update(&progress, ++t->requests_checked, t->recording.len - rest.len);
 	}

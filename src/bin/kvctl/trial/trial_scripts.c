@@ -22,7 +22,7 @@ runs_script(Slice command)
 }
 
 void
-trial_note_duration(Trial *t, Slice command, uint64_t us)
+trial_record_duration(Trial *t, Slice command, uint64_t us)
 {
 	if (runs_script(command))
 		t->longest_script_us = max_u64(t->longest_script_us, us);
@@ -41,7 +41,7 @@ record_slow_entry(Trial *t, Slice entry)
 		if (redis_take(&entry, &v[i]) != ST_OK)
 			return status_fail(ST_PROTOCOL, "the answer of %s to SLOWLOG is malformed", t->address.shown);
 	if (v[DURATION].integer > 0)
-		trial_note_duration(t, v[COMMAND].text, (uint64_t) v[DURATION].integer);
+		trial_record_duration(t, v[COMMAND].text, (uint64_t) v[DURATION].integer);
 	return ST_OK;
 }
 

@@ -86,7 +86,7 @@ count_batch(Writer *c, uint64_t time_us)
 }
 
 Status
-writers_note(Writers *w, const TrialRequest *r)
+writers_record(Writers *w, const TrialRequest *r)
 {
 	Writer *c = key_table_entry(&w->connections, r->client);
 	bool is_close;

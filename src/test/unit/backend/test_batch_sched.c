@@ -132,7 +132,7 @@ policy_with(int slot, uint64_t others)
 			sched_yield();
 		shared.receives += others;
 		shared.samples += others;
-		batch_sched_note(slot, true);
+		batch_sched_count_requests(slot, true);
 	}
 	return sched_getscheduler(0);
 }

@@ -300,7 +300,7 @@ a_gone_is_kept_in_format_2(void **state)
 	assert_true(take(&source, STEP_OUT, 1, 100, 0, 5000));
 	assert_true(take(&source, STEP_FREEZE, 1, 100, 0, 5100));
 	assert_true(ownership_step(&source, &gone, 5200));
-	ownership_note_gone(&source, &gone, 5200, 77);
+	ownership_record_gone(&source, &gone, 5200, 77);
 	assert_int_equal(ownership_encode(&source, &bytes), ST_OK);
 	assert_int_equal(bytes.data[0], 2);
 	for (size_t len = 0; len < bytes.len; len++)

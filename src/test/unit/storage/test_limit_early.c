@@ -36,7 +36,7 @@ change_limits(void)
 	CHECK(size_limits_had_no_sync());
 	MUST(op_encode(&body, &(Op){ .kind = OP_PUT, .key = slice_of(key, sizeof key) }));
 	MUST(kvstore_submit(&(Submission){ slice_buf(&body), 1, wal_generation(), .ack = ACK_NONE }, &set));
-	size_limits_note_early(slice_buf(&body), &set);
+	size_limits_publish_early(slice_buf(&body), &set);
 	for (int n = 0; n <= CACHES_MOST; n++) {
 		apply_caches(n);
 		CHECK(size_limits_early_end() == set.end);

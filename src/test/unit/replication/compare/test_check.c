@@ -43,17 +43,17 @@ cannot_tell(uint64_t id)
 static CheckVerdict
 now(void)
 {
-	return check_judge(&round_, 1001);
+	return check_verdict(&round_, 1001);
 }
 
 static CheckVerdict
 late(void)
 {
-	CheckVerdict v = check_judge(&round_, 1000 + CHECK_ROUND_MS - 1);
+	CheckVerdict v = check_verdict(&round_, 1000 + CHECK_ROUND_MS - 1);
 
 	if (v.answered < v.asked)
 		assert_int_equal(v.outcome, CHECK_WAITING);
-	return check_judge(&round_, 1000 + CHECK_ROUND_MS);
+	return check_verdict(&round_, 1000 + CHECK_ROUND_MS);
 }
 
 static const char *
@@ -102,16 +102,16 @@ who_is_gone_is_not_waited_for(void **state)
 	cluster(3, 0);
 	says(1, 7);
 	check_reached(&round_, 3, false, 1000);
-	assert_int_equal(check_judge(&round_, 1000 + CHECK_GONE_MS).outcome, CHECK_WAITING); /* for n2 */
+	assert_int_equal(check_verdict(&round_, 1000 + CHECK_GONE_MS).outcome, CHECK_WAITING); /* for n2 */
 	says(2, 7);
 	check_reached(&round_, 3, false, 1000 + CHECK_GONE_MS - 1); /* still gone: since then */
-	assert_int_equal(check_judge(&round_, 1000 + CHECK_GONE_MS - 1).outcome, CHECK_WAITING);
-	v = check_judge(&round_, 1000 + CHECK_GONE_MS);
+	assert_int_equal(check_verdict(&round_, 1000 + CHECK_GONE_MS - 1).outcome, CHECK_WAITING);
+	v = check_verdict(&round_, 1000 + CHECK_GONE_MS);
 	assert_int_equal(v.outcome, CHECK_AGREE);
 	assert_string_equal(text(v), "as of 4096 2 of 3 nodes hold the same 10 entries, hash 0000000000000007");
 	/* It came back in time: it is waited for as the others are. */
 	check_reached(&round_, 3, true, 1000 + CHECK_GONE_MS);
-	assert_int_equal(check_judge(&round_, 1000 + 2 * CHECK_GONE_MS).outcome, CHECK_WAITING);
+	assert_int_equal(check_verdict(&round_, 1000 + 2 * CHECK_GONE_MS).outcome, CHECK_WAITING);
 	says(3, 7);
 	assert_int_equal(now().agree, 3);
 }
@@ -125,7 +125,7 @@ who_is_gone_may_decide(void **state)
 	says(1, 7);
 	says(2, 8);
 	check_reached(&round_, 3, false, 1000);
-	assert_int_equal(check_judge(&round_, 1000 + 2 * CHECK_GONE_MS).outcome, CHECK_WAITING);
+	assert_int_equal(check_verdict(&round_, 1000 + 2 * CHECK_GONE_MS).outcome, CHECK_WAITING);
 	says(3, 7);
 	assert_int_equal(now().outcome, CHECK_DIFFERS);
 }
@@ -372,14 +372,20 @@ a_silent_node_delays_one_range_only(void **state)
 static void
 an_order_carries_the_longest_bound(void **state)
 {
-	CheckOrder o = { .lsn = 8, .term = 2, .from = { { HASH_BOUND_MAX, "k" }, 3, 4 }, .bytes = 5, .agreed = 3 }, got;
+	CheckOrder o = { .lsn = 8,
+					 .term = 2,
+					 .from = { { HASH_BOUND_MAX, "k" }, 3, 4 },
+					 .bytes = 5,
+					 .agreed = 3 },
+			   got;
 	RaftMsg msg = { 0 };
 
 	(void) state;
 	o.from.at.key[HASH_BOUND_MAX - 1] = 9;
 	check_order_put(&o, &msg);
 	assert_true(check_order_get(&msg, &got) && hash_bound_eq(&got.from.at, &o.from.at));
-	assert_true(got.lsn == 8 && got.term == 2 && got.from.hash == 3 && got.from.entries == 4 && got.bytes == 5);
+	assert_true(got.lsn == 8 && got.term == 2 && got.from.hash == 3 && got.from.entries == 4 &&
+				got.bytes == 5);
 	msg.clock_ms++;
 	assert_false(check_order_get(&msg, &got));
 }

@@ -35,7 +35,7 @@ an_age_is_right_at_every_size(void **state)
 	(void) state;
 	assert_int_equal(lag_ms(0, now), 0); /* nothing is known yet */
 	for (; now < BEGIN + hours_3; now += STEP_US)
-		lag_note(end_at(now), now);
+		lag_record(end_at(now), now);
 	assert_age(100, 25, now);
 	assert_age(9000, 25, now);
 	assert_age(11000, 1100, now); /* older than the finest samples */
@@ -52,9 +52,9 @@ a_log_that_stands_still_grows_old(void **state)
 	Lsn end = end_at(now);
 
 	(void) state;
-	lag_note(end - 1, now);
+	lag_record(end - 1, now);
 	for (now += STEP_US; now < until; now += STEP_US)
-		lag_note(end, now);
+		lag_record(end, now);
 	assert_in_range(lag_ms(end - 1, now), 540 * 1000, 600 * 1000);
 	assert_int_equal(lag_ms(end, now), 0);
 }

@@ -1,5 +1,5 @@
 /*
- * watch_link.c - the connection on which one shard sends the pages of a watch, and what its failures mean.
+ * watch_connection.c - the connection on which one shard sends the pages of a watch, and what its failures mean.
  *
  * A *watch* delivers the changes of some keys, and has to outlast restarts and failovers. So its connection to a
  * shard, a *stream*, reconnects and resumes at the *cursor*, the position after the last delivered change.

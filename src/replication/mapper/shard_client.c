@@ -1,15 +1,15 @@
 /*
- * shard_link.c - a request to the leader of another shard.
+ * shard_client.c - a request to the leader of another shard.
  *
  * The shard map lists a shard's nodes, but its leader may change at any time. So this file tries the nodes in turn,
- * beginning with the one that answered last. A *link* is the connection, which is kept for the next request.
+ * beginning with the one that answered last. The connection is kept for the next request.
  *
  * Any node may be asked first, because one that does not lead names the leader. Backends and the mapper run this.
  */
 #include <stdio.h>
 
 #include "common/proto.h"
-#include "replication/shard_link.h"
+#include "replication/shard_client.h"
 
 #include "shard/names.h"
 #include "storage/kvstore.h"
@@ -18,21 +18,21 @@
 #define HINTS_MAX 3
 
 void
-link_close(ShardLink *l)
+shard_client_close(ShardClient *l)
 {
 	fetch_client_close(&l->client);
 	l->address[0] = '\0';
 }
 
 static Status
-connect_to(ShardLink *l, const char *address)
+connect_to(ShardClient *l, const char *address)
 {
 	Control self = *kvstore_control();
 	Status st;
 
 	if (fetch_client_is_open(&l->client) && strcmp(l->address, address) == 0)
 		return ST_OK;
-	link_close(l);
+	shard_client_close(l);
 	/* Each shard has its own cluster id, so any id is accepted. */
 	memset(self.cluster_id, 0, sizeof self.cluster_id);
 	st = fetch_client_meet(&l->client, address, &self);
@@ -60,7 +60,7 @@ refusal(const FetchClient *c, Status st)
 }
 
 static Status
-ask(ShardLink *l, const char *address, int command, Slice request, Slice *answer)
+ask(ShardClient *l, const char *address, int command, Slice request, Slice *answer)
 {
 	Status st;
 
@@ -79,7 +79,7 @@ goes_on(Status st)
 
 /* Sends the request to the node `first`, and follows its redirections to the leader. */
 static Status
-ask_from(ShardLink *l, Slice first, int command, Slice request, Slice *answer)
+ask_from(ShardClient *l, Slice first, int command, Slice request, Slice *answer)
 {
 	char address[MEMBERSHIP_ADDRESS_MAX + 1];
 	Status st = ST_NOT_LEADER;
@@ -101,9 +101,9 @@ ask_from(ShardLink *l, Slice first, int command, Slice request, Slice *answer)
 			   : status_fail(ST_NOT_LEADER, "%.*s knows no leader", (int) first.len, first.data);
 }
 
-/* Is the link connected to one of these nodes? */
+/* Is the client connected to one of these nodes? */
 static bool
-is_with(const ShardLink *l, Slice addresses)
+is_with(const ShardClient *l, Slice addresses)
 {
 	Slice one;
 
@@ -114,7 +114,7 @@ is_with(const ShardLink *l, Slice addresses)
 }
 
 Status
-link_request(ShardLink *l, Slice addresses, int command, Slice request, Slice *answer)
+shard_client_request(ShardClient *l, Slice addresses, int command, Slice request, Slice *answer)
 {
 	Status st = ST_NOT_LEADER;
 	Slice one;

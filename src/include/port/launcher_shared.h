@@ -1,5 +1,5 @@
 /*
- * launcher_link.h - what kvd-redis-server, the launcher, shares with the kvd that it has started.
+ * launcher_shared.h - what kvd-redis-server, the launcher, shares with the kvd that it has started.
  *
  * The launcher stands in for redis-server: it reads the *directives* of redis.conf, and writes the *dump*, Redis' RDB
  * file. But commands such as CONFIG GET and BGSAVE arrive at the server's *backends*, the processes that serve
@@ -8,8 +8,8 @@
  * The server inherits a piece of memory and a socket. The memory has what backends read often: the directives, and the
  * state of the dump. The socket takes requests to the launcher. Both outlast a restart of the server after a crash.
  */
-#ifndef PORT_LAUNCHER_LINK_H
-#define PORT_LAUNCHER_LINK_H
+#ifndef PORT_LAUNCHER_SHARED_H
+#define PORT_LAUNCHER_SHARED_H
 
 #include <stdatomic.h>
 
@@ -131,12 +131,12 @@ KV_CHECK Status launcher_pairs_add(LauncherPairs *p, const char *name, const cha
  * Creates the shared memory and the socket for the server. *requests becomes readable when the server has sent a
  * request.
  */
-KV_CHECK Status launcher_link_make(int *requests);
+KV_CHECK Status launcher_shared_make(int *requests);
 /*
  * Lets the shared memory and the socket survive an exec. Call it in the forked child that is about to become the
  * server.
  */
-KV_CHECK Status launcher_link_hand_over(void);
+KV_CHECK Status launcher_shared_hand_over(void);
 void launcher_publish(const LauncherPairs *directives);
 /*
  * Receives the server's next request, a Redis command, and returns its length, or 0 if there is none. The caller
@@ -149,7 +149,7 @@ size_t launcher_take_request(char request[LAUNCHER_REQUEST_MAX], int *answer_fd)
  * Maps the memory that kvd-redis-server has passed to this server, and sets `launcher`. Without a launcher it does
  * nothing. Call it once, before any fork.
  */
-KV_CHECK Status launcher_link_attach(void);
+KV_CHECK Status launcher_shared_attach(void);
 /* Returns whether kvd-redis-server has written dumps of this data directory, but has not started this server. */
 bool launcher_has_left_dump(void);
 /* Copies the names and values of the launcher's directives to *out. The list is empty without a launcher. */
@@ -163,7 +163,7 @@ KV_CHECK Status launcher_send(const Slice *word, size_t n, int answer_fd);
  * Tells kvd-redis-server how many free bytes of disk the server wants, and asks it to free some if `left` is less. This
  * never waits.
  */
-void launcher_note_free_space(uint64_t left, uint64_t wanted);
+void launcher_report_free_space(uint64_t left, uint64_t wanted);
 /*
  * Asks kvd-redis-server to free disk space, and waits for that for a limited time. Returns false at once if it can free
  * none.

@@ -1,7 +1,7 @@
 /*
- * route_link.c - a client's connections to other nodes. A backend.
+ * route_relay.c - a client's connections to other nodes. A backend.
  *
- * A client that has a process to itself forwards requests on its own connections, *relays*, each in a RouteLink.
+ * A client that has a process to itself forwards requests on its own connections, *relays*, each in a RouteRelay.
  * Opening one takes several round trips, so it stays open for the next requests. There is one for each destination (the
  * leader, or a shard) that was needed, and a second one if a request was redirected there, because its keys had moved,
  * while the first was in use. A *borrowed* backend is a worker process that runs slow requests of changing clients.
@@ -16,12 +16,12 @@
 /*
  * The relays that a borrowed backend keeps from its earlier clients. Each request names its client and context again.
  */
-static RouteLink *idle_relays;
+static RouteRelay *idle_relays;
 
-static RouteLink *
+static RouteRelay *
 take_idle_relay(const RouteKind *kind, RouteDestination destination)
 {
-	RouteLink **at = &idle_relays, *l;
+	RouteRelay **at = &idle_relays, *l;
 
 	while ((l = *at) != NULL && (l->kind != kind || l->destination != destination))
 		at = &l->next;
@@ -31,7 +31,7 @@ take_idle_relay(const RouteKind *kind, RouteDestination destination)
 }
 
 static void
-free_link(RouteLink *l)
+free_relay(RouteRelay *l)
 {
 	relay_end(&l->relay);
 	free(l);
@@ -41,14 +41,14 @@ void
 route_close_idle_relays(void)
 {
 	while (idle_relays != NULL)
-		free_link(take_idle_relay(idle_relays->kind, idle_relays->destination));
+		free_relay(take_idle_relay(idle_relays->kind, idle_relays->destination));
 }
 
 static void
-release_link(RouteLink *l)
+release_relay(RouteRelay *l)
 {
 	if (!client_is_borrowed(my_client) || my_client->closing || l->relay.items.buf.len > 0) {
-		free_link(l);
+		free_relay(l);
 		return;
 	}
 	l->router = NULL;
@@ -56,26 +56,26 @@ release_link(RouteLink *l)
 	idle_relays = l;
 }
 
-static RouteLink *
-new_link(Router *r, RouteDestination destination)
+static RouteRelay *
+new_relay(Router *r, RouteDestination destination)
 {
-	RouteLink *l = take_idle_relay(r->kind, destination);
+	RouteRelay *l = take_idle_relay(r->kind, destination);
 
-	if (l == NULL && (l = calloc(1, r->kind->link_size)) == NULL)
+	if (l == NULL && (l = calloc(1, r->kind->relay_size)) == NULL)
 		return NULL;
 	l->kind = r->kind;
 	l->router = r;
 	l->destination = destination;
 	l->relay.silence_ms = r->kind->silence_ms;
-	l->next = r->links;
-	r->links = l;
+	l->next = r->relays;
+	r->relays = l;
 	return l;
 }
 
 Status
-link_for(Router *r, RouteDestination destination, Slice nodes, RouteLink **out)
+route_relay_for(Router *r, RouteDestination destination, Slice nodes, RouteRelay **out)
 {
-	RouteLink *l = r->links;
+	RouteRelay *l = r->relays;
 
 	if (destination != ROUTE_LEADER && nodes.len == 0)
 		nodes = op_shard_addresses((uint16_t) destination);
@@ -83,14 +83,14 @@ link_for(Router *r, RouteDestination destination, Slice nodes, RouteLink **out)
 		return status_fail(ST_BUSY, "the address of shard %d is not known here yet", destination);
 	while (l != NULL && (l->destination != destination || l->relay.items.buf.len > 0))
 		l = l->next;
-	*out = l != NULL ? l : new_link(r, destination);
+	*out = l != NULL ? l : new_relay(r, destination);
 	if (*out == NULL)
 		return status_fail(ST_OUT_OF_MEMORY, "no memory to forward a request");
 	return buf_set(&(*out)->relay.nodes, nodes);
 }
 
 Status
-link_add(RouteLink *l, const RouteRequest *q)
+route_relay_add(RouteRelay *l, const RouteRequest *q)
 {
 	Buf *requests = &l->relay.requests;
 	size_t at = requests->len;
@@ -99,7 +99,7 @@ link_add(RouteLink *l, const RouteRequest *q)
 	if (q->once)
 		KV_TRY(outcome_log_before_forwarding(my_client->in_at));
 	if (q->write)
-		KV_TRY(route_note_write(l->router, l->destination));
+		KV_TRY(route_record_write(l->router, l->destination));
 	KV_TRY(q->parsed != NULL ? q->put(q->parsed, requests) : buf_append_slice(requests, q->bytes));
 	return relay_add(&l->relay, at,
 					 (RelayItem){ .tag = q->tag,
@@ -111,14 +111,14 @@ link_add(RouteLink *l, const RouteRequest *q)
 }
 
 bool
-link_left_it_here(const RouteLink *l, const RelayItem *i)
+route_relay_left_it_here(const RouteRelay *l, const RelayItem *i)
 {
 	return i->state == RELAY_TODO && !relay_has_given_up(&l->relay) && l->destination == ROUTE_LEADER &&
 		   wal_generation_open(wal_generation());
 }
 
 Status
-link_failure(const RouteLink *l, const RelayItem *i)
+route_relay_failure(const RouteRelay *l, const RelayItem *i)
 {
 	const Relay *relay = &l->relay;
 
@@ -137,7 +137,7 @@ link_failure(const RouteLink *l, const RelayItem *i)
 			"its setting protocols",
 			l->destination == ROUTE_LEADER ? "the leader" : "the other shard");
 	KV_TRY(relay_had_room(relay));
-	down_note(l->router, l->destination, i->timeout_ms);
+	down_record_timeout(l->router, l->destination, i->timeout_ms);
 	return route_timed_out(l->destination);
 }
 
@@ -145,25 +145,25 @@ Status
 route_ask(Router *r, RouteDestination destination, const RouteRequest *q, RouteAnswer *out)
 {
 	const RelayItem *i;
-	RouteLink *l = NULL;
+	RouteRelay *l = NULL;
 	Status st = ST_OK;
 
 	*out = (RouteAnswer){ 0 };
 	if (r->client->pooled)
 		return pooled_ask(r, destination, q, out);
 	KV_TRY(down_check(r, destination));
-	KV_TRY(link_for(r, destination, slice_of(NULL, 0), &l));
+	KV_TRY(route_relay_for(r, destination, slice_of(NULL, 0), &l));
 	KV_ASSERT(l != NULL);
-	out->link = l;
-	st = link_add(l, q);
+	out->via = l;
+	st = route_relay_add(l, q);
 	if (st == ST_OK) {
 		i = relay_next(&l->relay, r->kind->relay);
-		out->elected = link_left_it_here(l, i);
+		out->elected = route_relay_left_it_here(l, i);
 		out->doubt = i->doubt;
 		if (relay_has_answer(i))
 			out->bytes = relay_answer(&l->relay, i);
 		else if (!out->elected)
-			st = link_failure(l, i);
+			st = route_relay_failure(l, i);
 	}
 	/* relay_clear() keeps the memory that out->bytes points to. */
 	relay_clear(&l->relay);
@@ -171,9 +171,9 @@ route_ask(Router *r, RouteDestination destination, const RouteRequest *q, RouteA
 }
 
 void
-route_shrink_links(Router *r, size_t keep)
+route_shrink_relays(Router *r, size_t keep)
 {
-	for (RouteLink *l = r->links; l != NULL; l = l->next)
+	for (RouteRelay *l = r->relays; l != NULL; l = l->next)
 		relay_shrink(&l->relay, keep);
 	if (r->exchange != NULL)
 		pooled_shrink(r, keep);
@@ -183,11 +183,11 @@ route_shrink_links(Router *r, size_t keep)
 void
 route_end(Router *r)
 {
-	for (RouteLink *l = r->links, *next; l != NULL; l = next) {
+	for (RouteRelay *l = r->relays, *next; l != NULL; l = next) {
 		next = l->next;
-		release_link(l);
+		release_relay(l);
 	}
-	r->links = NULL;
+	r->relays = NULL;
 	questions_free(r);
 	if (r->exchange != NULL)
 		exchange_free(r->exchange);

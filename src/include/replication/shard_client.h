@@ -1,23 +1,23 @@
 /*
- * shard_link.h - requests to the leader of another shard, whichever of its nodes that is.
+ * shard_client.h - requests to the leader of another shard, whichever of its nodes that is.
  *
  * Shards ask each other for maps and for data that moves. The caller knows a shard's addresses, but its leader may
- * change at any time. So a *link* tries the nodes in turn, follows their hints, and remembers which one answered.
+ * change at any time. So a ShardClient tries the nodes in turn, follows their hints, and remembers which one answered.
  *
- * One connection, kept until link_close(): one process, one request at a time. It waits in poll(); no locks.
+ * One connection, kept until shard_client_close(): one process, one request at a time. It waits in poll(); no locks.
  */
-#ifndef REPLICATION_SHARD_LINK_H
-#define REPLICATION_SHARD_LINK_H
+#ifndef REPLICATION_SHARD_CLIENT_H
+#define REPLICATION_SHARD_CLIENT_H
 
 #include "replication/fetch_client.h"
 #include "replication/membership.h"
 
-typedef struct ShardLink {
+typedef struct ShardClient {
 	FetchClient client;
-	/* The address of the node that the link is connected to, or "". */
+	/* The address of the node that the client is connected to, or "". */
 	char address[MEMBERSHIP_ADDRESS_MAX + 1];
-} ShardLink;
-#define SHARD_LINK_CLOSED                                                                                    \
+} ShardClient;
+#define SHARD_CLIENT_CLOSED                                                                                  \
 	{                                                                                                        \
 		.client = {.conn = { .fd = -1 } }                                                                    \
 	}
@@ -27,7 +27,8 @@ typedef struct ShardLink {
  * *answer is valid until the next call. A refusal by the shard is returned with its status and message. CANNOT_CONNECT,
  * CLOSED, TIMEOUT and NOT_LEADER mean that no leader has answered, but the request may still have been carried out.
  */
-KV_CHECK Status link_request(ShardLink *l, Slice addresses, int command, Slice request, Slice *answer);
-void link_close(ShardLink *l);
+KV_CHECK Status shard_client_request(ShardClient *l, Slice addresses, int command, Slice request,
+									 Slice *answer);
+void shard_client_close(ShardClient *l);
 
 #endif

@@ -1,21 +1,21 @@
 /*
- * resp_link.c - forwarded Redis requests on the wire: the greeting, and where an answer ends.
+ * resp_relay.c - forwarded Redis requests on the wire: the greeting, and where an answer ends.
  *
  * A node forwards a client's requests to the leader or to another shard on a connection that backend/relay.h manages.
  * Answers depend on the client's database and protocol version, which the other node does not know. So a *greeting*
  * with commands such as HELLO and SELECT goes first, when the connection is new or that state has changed.
  */
-#include "resp_link.h"
+#include "resp_relay.h"
 
 #include <stdio.h>
 
 #include "common/redis_wire.h"
 #include "resp_length.h"
 
-static RespLink *
-link_of(Relay *r)
+static RespRelay *
+resp_relay_of(Relay *r)
 {
-	return (RespLink *) (void *) r;
+	return (RespRelay *) (void *) r;
 }
 
 /* ---- the connection ------------------------------------------------------- */
@@ -35,9 +35,9 @@ put_words(Buf *out, const char *first, const char *second, int number)
 }
 
 static bool
-tells_no_touch(const RespLink *l, bool fresh)
+tells_no_touch(const RespRelay *l, bool fresh)
 {
-	return resp_client(l->link.router->client)->no_touch != (!fresh && l->no_touch);
+	return resp_client(l->route.router->client)->no_touch != (!fresh && l->no_touch);
 }
 
 /*
@@ -45,18 +45,18 @@ tells_no_touch(const RespLink *l, bool fresh)
  * `fresh` means that the connection is new.
  */
 static Status
-put_greeting(const RespLink *l, bool fresh, Buf *out, int *n)
+put_greeting(const RespRelay *l, bool fresh, Buf *out, int *n)
 {
-	const RespClient *k = resp_client(l->link.router->client);
+	const RespClient *k = resp_client(l->route.router->client);
 
 	*n = 0;
 	if (fresh) {
 		++*n;
 		KV_TRY(put_words(out, "KVD", "PASSED", -1));
 	}
-	if (fresh && l->link.destination != ROUTE_LEADER) {
+	if (fresh && l->route.destination != ROUTE_LEADER) {
 		++*n;
-		KV_TRY(put_words(out, "KVD", "SHARD", l->link.destination));
+		KV_TRY(put_words(out, "KVD", "SHARD", l->route.destination));
 	}
 	if (fresh || l->version != k->version) {
 		++*n;
@@ -115,7 +115,7 @@ is_full(Relay *r)
 	bool full = slice_has_prefix(relay_heard(r), slice_str("-ERR max number of clients"));
 
 	if (full)
-		relay_note_full(r);
+		relay_record_full(r);
 	return full;
 }
 
@@ -156,8 +156,8 @@ has_write(const Relay *r)
 static bool
 prepare_connection(Relay *r, bool fresh, uint64_t deadline_ns)
 {
-	RespLink *l = link_of(r);
-	const RespClient *k = resp_client(l->link.router->client);
+	RespRelay *l = resp_relay_of(r);
+	const RespClient *k = resp_client(l->route.router->client);
 	Buf out = { 0 };
 	int n;
 	bool ok = authenticate_connection(r, fresh, deadline_ns) && put_greeting(l, fresh, &out, &n) == ST_OK &&

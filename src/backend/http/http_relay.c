@@ -1,5 +1,5 @@
 /*
- * http_link.c - writes an HTTP request that is forwarded to another node, and copies its answer to the client.
+ * http_relay.c - writes an HTTP request that is forwarded to another node, and copies its answer to the client.
  *
  * Forwarding to the leader or to another shard spares the client a redirect. backend/relay.h manages the connection (a
  * Relay) and the retries for any protocol, and this file supplies what is special to HTTP. The other end is
@@ -9,7 +9,7 @@
  * into it. Therefore the request line and the headers are rebuilt from their parsed form, with the length of the body
  * that this node has counted.
  */
-#include "http_link.h"
+#include "http_relay.h"
 
 #include "common/proto.h"
 #include "port/clock.h"
@@ -119,9 +119,9 @@ prepare_connection(Relay *r, bool fresh, uint64_t deadline_ns)
 	if (!send_and_await(r, slice_of(NULL, 0), deadline_ns, &reply, &answer))
 		return false;
 	if (reply.code == 503 && slice_has_prefix(answer, slice_str("{\"error\":\"TOO_MANY_CONNECTIONS\"")))
-		relay_note_full(r);
+		relay_record_full(r);
 	if (reply.code != 200 && reply.code != 503)
-		relay_note_unsupported(r);
+		relay_record_unsupported(r);
 	return reply.code == 200 && !reply.closes &&
 		   relay_speak(r, &http_relay_kind, true, slice_eq(answer, slice_str("1")), deadline_ns);
 }
@@ -137,7 +137,7 @@ put_field(Buf *out, const char *name, Slice value)
 }
 
 Status
-http_link_put_request(Buf *out, const HttpHead *h, Slice body)
+http_relay_put_request(Buf *out, const HttpHead *h, Slice body)
 {
 	KV_TRY(buf_printf(out, "%s %.*s", http_method_name(h->method), (int) h->path.len,
 					  (const char *) h->path.data));
@@ -213,7 +213,7 @@ copy_chunks(Relay *r, Client *c, bool framed)
 }
 
 Status
-http_link_answer(Relay *r, HttpClient *k, const HttpHead *h, const RelayItem *item, const HttpReply *reply)
+http_relay_answer(Relay *r, HttpClient *k, const HttpHead *h, const RelayItem *item, const HttpReply *reply)
 {
 	/* The relayed header fields already say how long the body is. */
 	HttpAnswer a = { .code = reply->code, .streamed = true };

@@ -1,5 +1,5 @@
 /*
- * launcher_link.c - the memory and the socket between kvd-redis-server and its server (launcher_link.h).
+ * launcher_shared.c - the memory and the socket between kvd-redis-server and its server (launcher_shared.h).
  *
  * kvd-redis-server, the *launcher*, stands in for redis-server: it reads redis.conf, starts kvd, and writes Redis'
  * dump files. Clients ask the server about these things, so it reads the launcher's state from shared memory, and
@@ -8,7 +8,7 @@
  * Both have to survive an exec, so the memory has a descriptor. A variable of the environment names the two.
  */
 #define _GNU_SOURCE
-#include "port/launcher_link.h"
+#include "port/launcher_shared.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -86,7 +86,7 @@ map_memory(void)
 /* ---- in the launcher */
 
 Status
-launcher_link_make(int *requests)
+launcher_shared_make(int *requests)
 {
 	memory_fd = shm_open_nameless(sizeof *launcher);
 	if (memory_fd < 0)
@@ -98,7 +98,7 @@ launcher_link_make(int *requests)
 }
 
 Status
-launcher_link_hand_over(void)
+launcher_shared_hand_over(void)
 {
 	char numbers[2 * INTEGER_TEXT_MAX];
 
@@ -132,7 +132,7 @@ launcher_take_request(char request[LAUNCHER_REQUEST_MAX], int *answer_fd)
 /* ---- in the server */
 
 Status
-launcher_link_attach(void)
+launcher_shared_attach(void)
 {
 	const char *numbers = getenv(VARIABLE);
 	struct stat memory;
@@ -203,7 +203,7 @@ ask_for_space(void)
 }
 
 void
-launcher_note_free_space(uint64_t left, uint64_t wanted)
+launcher_report_free_space(uint64_t left, uint64_t wanted)
 {
 	if (launcher == NULL)
 		return;
