@@ -91,7 +91,8 @@ subtest 'a login ends' => sub {
 		$password{leaver} = administer(@$end);
 		my $boss = client('boss');
 		$boss->ask([qw(RPUSH jobs 1)], [qw(PUBLISH news 1)]);
-		$idle->send_bytes(Kvd::Redis::encoded(qw(SET k 1)));
+		like($waiter->answer, qr/\A-NOPERM/, "after $end->[1], a pop is refused");
+		$_->send_bytes(Kvd::Redis::encoded(qw(SET k 1))) for $idle, $waiter;
 		ok(is_closed($_->[1]), "after $end->[1], $_->[0] is closed")
 			for [ 'a writer', $idle ], [ 'a subscriber', $subscriber ], [ 'a waiter', $waiter ];
 		is_deeply([ $boss->ask([qw(EXISTS k)], [qw(DEL jobs)]) ], [ ":0\r\n", ":1\r\n" ], '... and has done nothing');

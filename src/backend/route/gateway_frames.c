@@ -6,6 +6,7 @@
  *           u8 flags, u8 login mode, u64 each: notify_keyspace_events, max_value_size; u8 number of members, members
  *           and with shards: u16 each: own shard, coordinator shard; u8 hashed, u64 version of the map,
  *           u16 length of the coordinator shard's addresses, the addresses
+ *           and at the end: u64 version of the users
  *   member  u64 id, u8 votes, u8 length of the address, the address
  *   sender  u8 flags; with a login also 32 bytes signature, and the user's name
  */
@@ -13,7 +14,7 @@
 
 #include "common/coding.h"
 
-enum { STATUS_HEAD = 68, MEMBER_HEAD = 10, SHARDS_HEAD = 15 };
+enum { STATUS_HEAD = 68, STATUS_TAIL = 8, MEMBER_HEAD = 10, SHARDS_HEAD = 15 };
 enum { STATUS_SERVES = 1, STATUS_HAS_SHARDS = 2, STATUS_IS_REDIS_7_0 = 4 };
 enum { SENDER_IS_LOCAL = 1, SENDER_IS_ENCRYPTED = 2 };
 
@@ -66,7 +67,7 @@ put_shards(Buf *out, const GatewayShards *s)
 Status
 gateway_put_status(Buf *out, const GatewayStatus *s)
 {
-	uint8_t head[STATUS_HEAD] = { s->version };
+	uint8_t head[STATUS_HEAD] = { s->version }, tail[STATUS_TAIL];
 
 	memcpy(head + 1, s->cluster_id, sizeof s->cluster_id);
 	put_u64(head + 17, s->node);
@@ -88,7 +89,10 @@ gateway_put_status(Buf *out, const GatewayStatus *s)
 		KV_TRY(buf_append(out, member, sizeof member));
 		KV_TRY(buf_append_slice(out, slice_str(m->address)));
 	}
-	return s->has_shards ? put_shards(out, &s->shards) : ST_OK;
+	if (s->has_shards)
+		KV_TRY(put_shards(out, &s->shards));
+	put_u64(tail, s->users_version);
+	return buf_append(out, tail, sizeof tail);
 }
 
 static bool
@@ -148,7 +152,10 @@ gateway_read_status(Slice payload, GatewayStatus *out)
 	out->settings.notify_keyspace_events = (int64_t) (read_u64(&r) & INT64_MAX);
 	out->settings.max_value_size = (int64_t) (read_u64(&r) & INT64_MAX);
 	memset(&out->shards, 0, sizeof out->shards);
-	return out->version > 0 && read_members(&r, out) && (!out->has_shards || read_shards(&r, &out->shards));
+	if (out->version == 0 || !read_members(&r, out) || (out->has_shards && !read_shards(&r, &out->shards)))
+		return false;
+	out->users_version = read_u64(&r);
+	return reader_ok(&r);
 }
 
 Status

@@ -72,6 +72,8 @@ static struct {
 	/* The cluster's id as a shard, or 0 if it is none, and the version of its leader's map. */
 	uint16_t shard;
 	uint64_t map_version;
+	/* The highest GatewayStatus.users_version that a leader has told. */
+	uint64_t users_version;
 	/* The last trouble with a node of another shard that has no entry in `node`. */
 	char trouble[TROUBLE_BYTES];
 	/* With shards, this takes the place of the engine's head. */
@@ -253,6 +255,7 @@ follow_cluster(const GatewayStatus *s)
 		return;
 	follow_settings(&s->settings);
 	cluster.map_version = s->shards.map_version;
+	cluster.users_version = max_u64(cluster.users_version, s->users_version);
 }
 
 static void
@@ -571,6 +574,12 @@ uint64_t
 gateway_map_version(void)
 {
 	return cluster.map_version;
+}
+
+uint64_t
+gateway_users_version(void)
+{
+	return cluster.users_version;
 }
 
 GatewayCounters

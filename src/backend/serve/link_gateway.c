@@ -48,7 +48,7 @@ struct GatewayLink {
 	Identity origin;
 	uint8_t version;
 	GatewaySettings told;
-	uint64_t told_map_version;
+	uint64_t told_map_version, told_users_version;
 	KnownLogin known[KNOWN_LOGINS];
 	unsigned logins;
 	int unauthenticated;
@@ -142,7 +142,8 @@ describe_node(const GatewayLink *g, GatewayStatus *s)
 						  .level = kvstore_level(),
 						  .serves = replstate_may_lead(),
 						  .has_shards = shard_number() != 0,
-						  .settings = g->told };
+						  .settings = g->told,
+						  .users_version = g->told_users_version };
 	memcpy(s->cluster_id, kvstore_control()->cluster_id, sizeof s->cluster_id);
 	if (shards_self() != 0)
 		describe_shards(&s->shards);
@@ -162,12 +163,16 @@ gateway_link_tell_status(GatewayLink *g, bool only_news)
 {
 	GatewayStatus s;
 	GatewaySettings now = settings_for(g);
+	uint64_t users_version = access_number();
 
+	users_version = users_are_changing() ? g->told_users_version : users_version;
 	if (only_news && now.login_mode == g->told.login_mode && now.max_value_size == g->told.max_value_size &&
 		now.notify_keyspace_events == g->told.notify_keyspace_events &&
-		now.is_redis_7_0 == g->told.is_redis_7_0 && shards_map()->version == g->told_map_version)
+		now.is_redis_7_0 == g->told.is_redis_7_0 && shards_map()->version == g->told_map_version &&
+		users_version == g->told_users_version)
 		return ST_OK;
 	g->told = now;
+	g->told_users_version = users_version;
 	g->told_map_version = shards_map()->version;
 	describe_node(g, &s);
 	buf_clear(&g->link->key);

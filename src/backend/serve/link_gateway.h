@@ -26,7 +26,7 @@ typedef struct GatewayShare {
 KV_CHECK Status gateway_link_open(Slice hello, GatewayLink **out);
 void gateway_link_free(GatewayLink *g);
 /*
- * Appends FRAME_STATUS to the link's output. With only_news, it does so only if the version of the map of shards, or a
+ * Appends FRAME_STATUS to the link's output. With only_news, it does so only if the map of shards, the users, or a
  * setting that gateways follow, has changed since the last such frame.
  */
 KV_CHECK Status gateway_link_tell_status(GatewayLink *g, bool only_news);

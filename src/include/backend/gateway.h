@@ -36,6 +36,8 @@ KV_CHECK Status gateway_check_leader(void);
 uint16_t gateway_shard(void);
 /* Returns the version of that leader's map of shards. */
 uint64_t gateway_map_version(void);
+/* Returns a number that rises when the gateway hears of a change of users. */
+uint64_t gateway_users_version(void);
 
 typedef struct GatewayCounters {
 	/* The number of addresses that are asked, and of those that have answered lately. */

@@ -69,6 +69,8 @@ typedef struct GatewayStatus {
 	GatewayMember member[MEMBERSHIP_NODES_MAX];
 	/* This is valid with has_shards, and all zero without. */
 	GatewayShards shards;
+	/* This number rises with each change of users, once the node has applied it. */
+	uint64_t users_version;
 } GatewayStatus;
 
 /* The sender of a gateway's FRAME_REQUEST. It names no address, and its flags can only take permissions away. */

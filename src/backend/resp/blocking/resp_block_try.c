@@ -10,6 +10,7 @@
 #include "backend/shards.h"
 #include "backend/sleep.h"
 #include "cluster/resp_forward.h"
+#include "cluster/resp_gateway.h"
 #include "cluster/resp_older.h"
 #include "cluster/resp_span.h"
 #include "common/integer.h"
@@ -312,6 +313,8 @@ block_forward(RespClient *k)
 		retry_id_end(&b->retry_id);
 		b->step = BLOCK_TRIES;
 	}
+	if (st == ST_CLOSED && b->again && resp_gateway_deny_ended_login(k, st) == ST_DENIED)
+		st = resp_refuse(k, ST_DENIED);
 	KV_TRY(st);
 	KV_TRY(keep_answer(k, out_start));
 	if (b->retry_id.text[0] == '\0' || !answer_begins_with(slice_buf(&b->answer), "-ERR outcome unknown"))
@@ -427,7 +430,7 @@ await_on_link(RespClient *k, const char *ms)
 
 	b->arg[1] = slice_str("AWAIT");
 	b->arg[2] = slice_str(ms);
-	st = route_ask(&k->router, b->destination, &q, &a);
+	st = resp_gateway_deny_ended_login(k, route_ask(&k->router, b->destination, &q, &a));
 	b->arg[2] = slice_of(NULL, 0);
 	if (st == ST_OK)
 		return buf_append_slice(&k->client.out, a.bytes);

@@ -2,10 +2,12 @@
  * resp_gateway.c - which Redis commands a gateway runs itself, and the logins of its clients (resp_gateway.h).
  *
  * A client's password goes to the leader once, with KVD LOGIN. The answer is the signature of a signed token, which the
- * gateway keeps as the client's credential, and sends with each of its requests.
+ * gateway keeps as the client's credential, and sends with each of its requests. So the leader notices when the login
+ * has ended. For the commands that the gateway runs itself, the leader is asked again after each change of users.
  */
 #include "resp_gateway.h"
 
+#include "backend/gateway.h"
 #include "common/coding.h"
 #include "common/redis_wire.h"
 #include "ipc/nodestate.h"
@@ -14,6 +16,9 @@
 #include "resp_commands.h"
 #include "resp_forward.h"
 #include "resp_multi.h"
+
+/* A request that does nothing but need a valid login: it checks the permission for no channel at all. */
+#define CHECK_LOGIN "*4\r\n$3\r\nKVD\r\n$6\r\nLISTEN\r\n$5\r\nCHECK\r\n$1\r\n0\r\n"
 
 /* Commands that list or end the gateway's own connections, or have a constant answer. A parent stands for its rows. */
 static const char *const own_commands[] = { "acl|whoami",     "asking",      "client|id",
@@ -147,6 +152,61 @@ resp_gateway_log_in(RespClient *k, Slice user, Slice password, bool *good)
 		return resp_refuse(k, st);
 	*good = true;
 	identity_set(name, credential);
+	k->login_confirmed_at = gateway_users_version();
 	login_pass();
 	return ST_OK;
+}
+
+/*
+ * The news of a change may take a second, and a login may also expire. So a command about other connections always
+ * asks. Without a leader, a gateway goes by what it knows, as a follower does.
+ */
+static bool
+doubts_login(const RespClient *k, const RespCommand *c)
+{
+	if (identity()->login == LOGIN_NONE || (c->flags & RESP_BEFORE_LOGIN) != 0 ||
+		(k->login_confirmed_at == gateway_users_version() && c->access != ACCESS_OWN))
+		return false;
+	return (resp_queueing(k) || !resp_gateway_forwards(c)) && gateway_check_leader() == ST_OK;
+}
+
+Status
+resp_gateway_check_login(RespClient *k, const RespRequest *r, bool *refused)
+{
+	Slice answer;
+	bool elected;
+	Status st;
+
+	*refused = false;
+	if (route_is_asking(&k->router) ? !k->checks_login : !doubts_login(k, r->command))
+		return ST_OK;
+	if (!k->checks_login)
+		KV_TRY(resp_commit(k));
+	st = resp_ask_leader(k, slice_str(CHECK_LOGIN), 1, &answer, &elected);
+	k->checks_login = route_is_asking(&k->router);
+	if (st == ST_OK) {
+		k->login_confirmed_at = gateway_users_version();
+		return ST_OK;
+	}
+	if (status_is_interruption(st))
+		return st;
+	*refused = true;
+	resp_queue_abort(k);
+	return resp_refuse_at(k, ROUTE_LEADER, st);
+}
+
+/* The leader does not say why, because that would tell a stranger which users exist. */
+Status
+resp_gateway_login_has_ended(void)
+{
+	return status_fail(ST_DENIED, "the login of user %s is no longer valid: log in again", identity()->user);
+}
+
+Status
+resp_gateway_deny_ended_login(RespClient *k, Status st)
+{
+	if (st != ST_CLOSED || !node_is_gateway() || !k->client.closing || k->client.is_dismissed)
+		return st;
+	k->client.closing = false;
+	return resp_gateway_login_has_ended();
 }

@@ -32,6 +32,19 @@ KV_CHECK Status resp_gateway_refuse(RespClient *k, const RespRequest *r);
  */
 KV_CHECK Status resp_gateway_log_in(RespClient *k, Slice user, Slice password, bool *good);
 /*
+ * Call this in a gateway before each attempt to run a request. If the leader will not see the request, and the client's
+ * login may have ended, this asks the leader and parks meanwhile. Returns CLOSED if the login has ended. Sets *refused
+ * if the request has got an error, because no leader has answered.
+ */
+KV_CHECK Status resp_gateway_check_login(RespClient *k, const RespRequest *r, bool *refused);
+/*
+ * Returns the outcome `st` of a question to the leader. But if the leader has closed a gateway's client for its login,
+ * this returns DENIED and keeps the connection, for the requests that get NOPERM on a direct connection.
+ */
+KV_CHECK Status resp_gateway_deny_ended_login(RespClient *k, Status st);
+/* Returns DENIED, with the text for a client of a gateway whose login has ended. */
+KV_CHECK Status resp_gateway_login_has_ended(void);
+/*
  * Call this in a gateway of shards before a request is routed. It selects the map of the client's login, and parks the
  * client until there is one (backend/gateway_map.h). Sets *refused if the request has got an error instead.
  */

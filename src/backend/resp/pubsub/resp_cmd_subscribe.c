@@ -10,6 +10,7 @@
  */
 #include "cluster/resp_kind.h"
 #include "cluster/resp_forward.h"
+#include "cluster/resp_gateway.h"
 #include "cluster/resp_shards.h"
 #include "common/redis_wire.h"
 #include "ipc/nodestate.h"
@@ -196,7 +197,7 @@ check_at_leader(RespClient *k, const RespRequest *r, bool *may)
 	for (int i = 1; i < r->n && st == ST_OK; i++)
 		st = redis_put_word(&request, r->arg[i]);
 	if (st == ST_OK)
-		st = resp_ask_leader(k, slice_buf(&request), 1, &answer, &elected);
+		st = resp_gateway_deny_ended_login(k, resp_ask_leader(k, slice_buf(&request), 1, &answer, &elected));
 	buf_free(&request);
 	*may = st == ST_OK && answer.data[0] != '-';
 	if (st != ST_OK)

@@ -448,6 +448,14 @@ put_remote(RespClient *k)
 	return ST_CLOSED;
 }
 
+/* A subscriber of a gateway first gets the messages that came before the end of its login, in put_remote(). */
+static Status
+check_login(const RespClient *k)
+{
+	KV_TRY(permissions_login_valid());
+	return k->tracking != NULL ? remote_check_login(&k->tracking->remote) : ST_OK;
+}
+
 Status
 resp_feed_put_due(Client *c)
 {
@@ -457,7 +465,7 @@ resp_feed_put_due(Client *c)
 
 	c->due_ns = WAIT_FOREVER;
 	if (k->feed != NULL) {
-		st = permissions_login_valid();
+		st = check_login(k);
 		if (st == ST_OK)
 			st = read_applied(k, &more);
 		if (st != ST_OK)

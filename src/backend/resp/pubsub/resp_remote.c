@@ -18,6 +18,7 @@
 #include "backend/gateway.h"
 #include "backend/shards.h"
 #include "backend/work.h"
+#include "cluster/resp_gateway.h"
 #include "cluster/resp_kind.h"
 #include "cluster/resp_older.h"
 #include "cluster/resp_shards.h"
@@ -206,6 +207,15 @@ take_answer(ShardStream *s, Slice answer)
 	return ST_OK;
 }
 
+static void
+lose_login(const Audience *a)
+{
+	for (ListNode *at = a->members.next; at != &a->members; at = at->next) {
+		OWNER_OF(at, Remote, members)->has_lost_login = true;
+		wake_member(OWNER_OF(at, Remote, members));
+	}
+}
+
 /*
  * Handles a failed request for another shard's events. Until that shard is upgraded, clients get what they got from the
  * older release: only their own shard's events.
@@ -213,11 +223,14 @@ take_answer(ShardStream *s, Slice answer)
 static void
 take_failure(ShardStream *s, Status why)
 {
-	bool has_lost_login = why == ST_CLOSED && node_is_gateway();
+	/* Only the leader decides about a login. Another shard may not know of a new password yet. */
+	bool has_lost_login = why == ST_CLOSED && s->shard == GATEWAY_LEADER;
 	uint64_t now = clock_mono_ns();
 	/* A gateway may be the only one that does not reach the leader, so its clients' caches may be stale already. */
 	bool risks_caches = node_is_gateway() && s->audience->tracks && now - s->asked_ns >= REQUEST_MS * MS_NS;
 
+	if (has_lost_login)
+		lose_login(s->audience);
 	/* A cursor outlasts any outage, so a gateway's subscribers wait for the next leader. A cache must not. */
 	if (s->failing_since_ns == 0 ||
 		(s->shard == GATEWAY_LEADER && !s->audience->tracks && gateway_check_leader() != ST_OK))
@@ -467,6 +480,7 @@ leave_audience(Remote *m)
 	list_node_remove(&m->members);
 	m->audience = NULL;
 	m->barrier = 0;
+	m->has_lost_login = false;
 	if (!list_node_is_alone(&a->members))
 		return;
 	for (ListNode *at = a->streams.next, *next; at != &a->streams; at = next) {
@@ -574,15 +588,24 @@ poll_streams(const Remote *m)
 	}
 }
 
+Status
+remote_check_login(const Remote *m)
+{
+	return m->has_lost_login && identity_same(&m->audience->login, identity(), false)
+			   ? resp_gateway_login_has_ended()
+			   : ST_OK;
+}
+
 static Status
 fail_with_gap(const Remote *m)
 {
 	Slice name = m->gap_shard != GATEWAY_LEADER ? resp_shard_name(m->gap_shard) : slice_str("");
 
+	KV_TRY(remote_check_login(m));
 	if (node_is_gateway() && name.len == 0)
 		return status_fail(ST_TIMEOUT,
-						   "this subscriber may have missed messages: no leader has sent them, it has not "
-						   "read them, or its login has ended");
+						   "this subscriber may have missed messages: no leader has sent them, or it has "
+						   "not read them");
 	if (name.len == 0)
 		return status_fail(ST_TIMEOUT, "this subscriber may have missed messages of other shards");
 	return status_fail(ST_TIMEOUT, "the messages of shard %.*s do not arrive", RESP_SHOWN(name));

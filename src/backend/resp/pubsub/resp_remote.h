@@ -44,6 +44,8 @@ typedef struct Remote {
 	/* How the inbox counts for user_memory. */
 	struct WorkQueued *memory;
 	bool has_gap;
+	/* At a gateway: true if the leader has refused the login that the client has in its audience. */
+	bool has_lost_login;
 	/* The shard whose events were missed, or 0 if no particular shard is the cause. */
 	uint16_t gap_shard;
 	/* While remote_await() waits: the number of its barrier, and its deadline. */
@@ -64,6 +66,8 @@ KV_CHECK Status remote_await_within(Remote *m, uint64_t patience_ns);
  * missed since the last call.
  */
 KV_CHECK Status remote_look(Remote *m);
+/* Returns DENIED if a gateway gets no events for the client, because its login has ended. */
+KV_CHECK Status remote_check_login(const Remote *m);
 /* Calls `visit` for each event in the client's inbox, and empties it. */
 KV_CHECK Status remote_deliver(Remote *m, EventVisit visit, void *arg);
 /* Returns true if the client gets the events of all other shards at present. */
