@@ -14,7 +14,8 @@ Kvd::GatewayLink - speaks the frames of a gateway to a node, also those that no 
 =head1 DESCRIPTION
 
 doc/dev/gateway.md has the format. C<send_request> and C<next_answer> are the two halves of C<ask>. Its other options
-are C<id>, C<protocol>, C<context> and C<since>.
+are C<id>, C<protocol>, C<context> and C<since>. C<more> has further bytes of requests, and C<missing> is the number of
+bytes that the frame announces but does not bring.
 
 =cut
 
@@ -60,17 +61,24 @@ sub take
 
 sub send_frame
 {
-	my ($self, $kind, $id, $payload) = @_;
-	local $SIG{PIPE} = 'IGNORE';
-	print { $self->{socket} } pack('V C Q<', length $payload, $kind, $id) . $payload;
-	return;
+	my ($self, $kind, $id, $payload, $missing) = @_;
+	return $self->send_bytes(pack('V C Q<', length($payload) + ($missing // 0), $kind, $id) . $payload);
 }
 
 sub next_frame
 {
 	my ($self) = @_;
 	my ($length, $kind, $id) = unpack 'V C Q<', $self->take(13) // return undef;
-	return { kind => $kind, id => $id, payload => $self->take($length) };
+	my $payload = $self->take($length) // return undef;
+	return { kind => $kind, id => $id, payload => $payload };
+}
+
+sub send_bytes
+{
+	my ($self, $bytes) = @_;
+	local $SIG{PIPE} = 'IGNORE';
+	print { $self->{socket} } $bytes;
+	return;
 }
 
 sub send_request
@@ -80,7 +88,7 @@ sub send_request
 	my $try = defined $o{try} ? pack 'a16 Q< V4', $o{try}, $o{since} // $self->{since}, 0, 0, 0, 0 : '';
 	$self->send_frame($o{recall} ? RECALL : $try ne '' ? IDENTIFIED : REQUEST, $o{id} // ++$self->{ids},
 		$try . pack('Q< Q< C v V', 0, 0, $o{protocol} // REDIS, length $sender, length $context)
-			. $sender . $context . Kvd::Redis::encoded(@$words));
+			. $sender . $context . Kvd::Redis::encoded(@$words) . ($o{more} // ''), $o{missing});
 	return;
 }
 

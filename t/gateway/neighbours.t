@@ -99,6 +99,21 @@ subtest 'an outdated password keeps no other login out' => sub {
 	is($ends{busy}, undef, 'its failures leave room on the link');
 	ok($link->log_in(blue => $password{blue}), 'another user logs in');
 };
+subtest "guesses at one user's password keep no other user out" => sub {
+	my ($link, %ends) = new_link();
+	for my $id (1 .. 100) {
+		$link->send_request(NOBODY, [ qw(KVD LOGIN red), "guess $id" ], id => $id);
+		$link->send_request(NOBODY, [ qw(KVD LOGIN blue), $password{blue} ], id => $id + 1000);
+		my $answer;
+		do { $answer = $link->next_answer } while $answer->{id} != $id + 1000;
+		$ends{ $answer->{answers} =~ /\A\$/ ? 'logged in' : $answer->{end} }++;
+	}
+	is_deeply(\%ends, { 'logged in' => 100 }, 'the link has room for its logins');
+
+	my @guessers = map { Kvd::Redis->new($gateway->port) } 1 .. 40;
+	$guessers[$_]->send_bytes(Kvd::Redis::encoded(qw(AUTH red), "other guess $_")) for 0 .. $#guessers;
+	is(scalar(grep { $_->answer =~ /\A-WRONGPASS/ } @guessers), 40, 'the gateway sends a deferred login again');
+};
 is($gateway->stop, 0, 'the gateway stops');
 $node->stop;
 done_testing;

@@ -149,6 +149,8 @@ begin_attempt(const char *user, uint64_t credentials)
 	if (l->is_parked && l->delayed_until_ns != 0)
 		return answer_failure();
 	l->credentials = credentials;
+	if (my_client->link.of_gateway)
+		l->scram_user = login_user_hash(user);
 	if (!l->is_sleepless)
 		st = login_acquire_permit();
 	else if (login_delayed_until() != 0 || (st = login_try_permit()) == ST_BUSY)

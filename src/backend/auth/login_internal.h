@@ -56,7 +56,8 @@ void login_permits_shmem_init(void *mem);
 /*
  * Waits for a permit to check the client's password or token, or extends the permit that the client has. Returns PARKED
  * for a pooled client that has to wait, and TOO_MANY_CONNECTIONS if it has waited too long. Returns LOGIN_FAILED if its
- * credentials are known to be wrong, so that they need neither a permit nor a check.
+ * credentials are known to be wrong, so that they need neither a permit nor a check. Returns BUSY if a
+ * login through a gateway has to come again later.
  */
 KV_CHECK Status login_acquire_permit(void);
 /* Like login_acquire_permit(), but returns BUSY instead of waiting. */

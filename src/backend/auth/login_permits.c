@@ -8,7 +8,7 @@
  * A program that retries an outdated password must not lock out the other programs of its machine. So credentials that
  * have just failed from that address fail again without taking a permit. With SCRAM the server cannot see that a wrong
  * password is repeated. So one user's logins by SCRAM get at most three quarters of the address' permits, and wait in a
- * queue of their own.
+ * queue of their own. So do one user's logins through a gateway, whose clients all have its address.
  *
  * Shared memory without locks. Any backend writes every word.
  */
@@ -23,6 +23,8 @@
 #define TIME_MASK ((UINT64_C(1) << 40) - 1)
 #define QUEUES 251
 #define NAP_MS 10
+/* One user's logins get only this many permits while many logins wait on the link of their gateway. */
+#define CROWDED_PERMITS 4
 /* Many waiting logins in one process park longer, so that only about this many try again in a millisecond. */
 #define WAITERS_PER_MS 20
 /* A login may overtake one of the same address that has waited longer by at most this time. */
@@ -140,8 +142,11 @@ count_permits(uint64_t address, uint64_t scram_user, uint64_t now_ns)
 static bool
 waits_for_own_user(const Login *l, uint64_t address, uint64_t now_ns)
 {
+	int most = admission_share() * 3 / 8;
+
+	most = l->has_waiting_logins && most > CROWDED_PERMITS ? CROWDED_PERMITS : most;
 	return l->scram_user != 0 && (has_older_waiter(l, l->scram_user, now_ns) ||
-								  count_permits(address, l->scram_user, now_ns) >= admission_share() * 3 / 8);
+								  count_permits(address, l->scram_user, now_ns) >= most);
 }
 
 static bool
@@ -228,6 +233,9 @@ login_acquire_permit(void)
 	}
 	for (address = login_address_hash(); (st = try_permit(l, address, now, &queue)) == ST_BUSY;
 		 now = clock_mono_ns()) {
+		if (l->has_waiting_logins &&
+			queue == l->scram_user) /* The login waits at its gateway, and leaves room on the link. */
+			return status_fail(ST_BUSY, "other logins of this user are being checked");
 		queue_up(l, queue, now);
 		if (child_stop)
 			return status_fail(ST_SHUTTING_DOWN, "the server is shutting down");

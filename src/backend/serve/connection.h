@@ -99,6 +99,11 @@ KV_CHECK Status connection_meet(Connection *n);
 /* Checks the connection's timeouts, and sets its timer for the next check. After a failure, it has to be closed. */
 KV_CHECK Status connection_check_time(Connection *n);
 
+/* ---- link_server.c */
+
+/* Checks the memory that a gateway's link holds. After a failure, the link has to be closed. */
+KV_CHECK Status link_check_memory(Client *link);
+
 /* ---- tunnel.c */
 
 /* Hands the client to a backend of its own, which gets its input from Client.in_at on. After OK, `n` is freed. */

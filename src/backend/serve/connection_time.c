@@ -126,6 +126,8 @@ connection_check_time(Connection *n)
 
 	work_keep_queued(&n->memory,
 					 n->is_link ? 0 : n->unsent.bytes.len + c->receiving.ahead.len + links_untaken_bytes(c));
+	if (n->is_link)
+		KV_TRY(link_check_memory(n->member.client));
 	if (n->stage == STAGE_LINGERING)
 		return is_past(n, n->active_ns, child_stop || child_retire ? STOP_LINGER_MS : LINGER_MS) ? ST_CLOSED
 																								 : ST_OK;

@@ -16,10 +16,13 @@
 #include "backend/permissions.h"
 #include "backend/shards.h"
 #include "backend/users.h"
+#include "backend/work.h"
 #include "client_life.h"
 #include "common/config.h"
+#include "common/elog.h"
 #include "common/integer.h"
 #include "common/key_table.h"
+#include "connection.h"
 #include "replication/replstate.h"
 #include "shard/coordinator.h"
 #include "storage/access.h"
@@ -36,6 +39,8 @@
 #define USER_PART 2
 /* Beside its clients' stand-ins, a user needs some for the events and the counts of its subscribers. */
 #define USER_EXTRA 8
+/* A link that has taken no byte for this long is closed if it holds memory of a user who exceeds user_memory. */
+#define STALL_NS (2000 * MS_NS)
 
 typedef struct KnownLogin {
 	GatewaySender sender;
@@ -54,6 +59,13 @@ struct GatewayLink {
 	int unauthenticated;
 	/* The value of access_number() when a client of the gateway last proved a login. */
 	uint64_t vouched_at;
+	/* The user of that login, for whom the link's own queues count. */
+	char voucher[USER_NAME_MAX + 1];
+	/* How the frame that is being received, and the link's own queues, count for user_memory. */
+	WorkQueued *frame_memory, *queue_memory;
+	/* The bytes that the gateway has taken so far, and when it was last seen to take one. */
+	uint64_t sent_bytes, moved_ns;
+	bool is_stalled, holds_too_much;
 };
 
 typedef struct UserCount {
@@ -94,8 +106,11 @@ gateway_link_open(Slice payload, GatewayLink **out)
 void
 gateway_link_free(GatewayLink *g)
 {
-	if (g != NULL)
-		secret_wipe(g, sizeof *g);
+	if (g == NULL)
+		return;
+	work_keep_queued_for("", &g->frame_memory, 0);
+	work_keep_queued_for("", &g->queue_memory, 0);
+	secret_wipe(g, sizeof *g);
 	free(g);
 }
 
@@ -262,6 +277,7 @@ lift_link_limits(GatewayLink *g, const char *user, int most)
 			"user %s uses too many gateways for its %d connections (kvctl user set --connections)", user,
 			most);
 	g->vouched_at = access_number();
+	(void) snprintf(g->voucher, sizeof g->voucher, "%s", user);
 	g->link->door.vouched = true;
 	login_pass();
 	return ST_OK;
@@ -295,33 +311,93 @@ vouch_by_sender(GatewayLink *g, const GatewaySender *s)
 	return st == ST_PARKED ? st : ST_LOGIN_FAILED;
 }
 
+static void
+end_vouching(Client *link)
+{
+	link->door.vouched = false;
+	login_review(false);
+}
+
+/*
+ * Counts a large frame for its sender while it arrives. A user who does not exceed user_memory yet may send a frame of
+ * any size, as on a direct connection.
+ */
+static Status
+count_frame(GatewayLink *g, const GatewaySender *s, size_t bytes)
+{
+	const char *user = find_known(g, s) != NULL ? s->user : "";
+	bool has_room;
+
+	work_keep_queued_for(user, &g->frame_memory, WORK_MEMORY_STEP);
+	has_room = work_check_queued(g->frame_memory) == ST_OK;
+	work_keep_queued_for(user, &g->frame_memory, has_room ? bytes : 0);
+	return has_room ? ST_OK : ST_BUSY;
+}
+
 Status
 gateway_link_check_size(GatewayLink *g, Slice in)
 {
 	Client *c = g->link;
 	GatewaySender sender;
+	bool has_to_count;
 	Slice bytes;
 	Frame head;
 
-	if (c->door.vouched && g->vouched_at != access_number()) { /* That login may have ended. */
-		c->door.vouched = false;
-		login_review(false);
-	}
-	if (!c->door.needs_login || !frame_peek(in, &head) ||
-		(head.size <= UNAUTHENTICATED_FRAME_MAX && (uint32_t) head.id < UNAUTHENTICATED_INDEXES))
+	if (c->door.vouched && g->vouched_at != access_number()) /* That login may have ended. */
+		end_vouching(c);
+	if (!frame_peek(in, &head))
 		return ST_OK;
+	if (in.len >= head.size && g->frame_memory != NULL)
+		work_keep_queued_for("", &g->frame_memory, 0);
 	if (head.kind != FRAME_REQUEST && head.kind != FRAME_IDENTIFIED && head.kind != FRAME_RECALL)
 		return head.size <= UNAUTHENTICATED_FRAME_MAX ? ST_OK : ST_LOGIN_FAILED;
+	has_to_count = in.len < head.size && head.size >= WORK_MEMORY_STEP && head.size <= LINK_FRAME_MAX &&
+				   g->frame_memory == NULL;
+	if (!has_to_count && (!c->door.needs_login || (head.size <= UNAUTHENTICATED_FRAME_MAX &&
+												   (uint32_t) head.id < UNAUTHENTICATED_INDEXES)))
+		return ST_OK;
 	if (in.len < min_u64(head.size, UNAUTHENTICATED_FRAME_MAX))
 		return ST_OK;
 	if (!frame_peek_sender(&head, &bytes) || !gateway_read_sender(bytes, &sender))
 		return ST_LOGIN_FAILED;
 	if (sender.user[0] == '\0' && head.size <= UNAUTHENTICATED_FRAME_MAX)
 		return ST_BUSY; /* This AUTH can come again when another client has logged in. */
-	return vouch_by_sender(g, &sender);
+	/* The sender proves its own login first, or it could have its frame counted for another user. */
+	if (c->door.vouched && find_known(g, &sender) == NULL)
+		end_vouching(c);
+	if (c->door.needs_login)
+		KV_TRY(vouch_by_sender(g, &sender));
+	return has_to_count ? count_frame(g, &sender, head.size) : ST_OK;
 }
 
 /* ---- bounds */
+
+void
+gateway_link_limit_memory(GatewayLink *g, const WorkQueued *memory)
+{
+	if (!g->is_stalled || g->holds_too_much || work_check_queued(memory) == ST_OK)
+		return;
+	elog(LOG_LEVEL_WARNING, "closing the link of the gateway at %s, which reads no answer: %s",
+		 g->link->activity->address, status_detail());
+	g->holds_too_much = true;
+	member_wake(g->link, 0);
+}
+
+/* Only a try to send shows that the gateway has not read, because this process may have been delayed. */
+Status
+gateway_link_check_reader(GatewayLink *g)
+{
+	const Connection *n = OWNER_OF(g->link->pool.member, Connection, member);
+
+	if (n->full_ns == 0 || g->sent_bytes != g->link->activity->bytes_out)
+		g->moved_ns = loop_now_ns;
+	g->sent_bytes = g->link->activity->bytes_out;
+	g->is_stalled = n->tried_ns >= max_u64(g->moved_ns, n->full_ns) + STALL_NS;
+	work_keep_queued_for(g->voucher, &g->queue_memory,
+						 n->full_ns != 0 ? n->unsent.bytes.len + g->link->receiving.ahead.len : 0);
+	gateway_link_limit_memory(g, g->queue_memory);
+	return g->holds_too_much ? status_fail(ST_CLOSED, "the gateway does not read its answers") : ST_OK;
+}
 
 static Status
 count_for_user(GatewayShare *share)

@@ -10,6 +10,7 @@
 #include "backend/client.h"
 #include "backend/gateway_frames.h"
 #include "backend/link_frames.h"
+#include "backend/work.h"
 
 typedef struct GatewayLink GatewayLink;
 
@@ -38,6 +39,7 @@ bool gateway_link_allows(const Frame *f, const RequestFrame *q);
 /*
  * Checks the frame at the front of `in`, which may be incomplete, before the link that is my_client receives more of
  * it. Until a client of the gateway has proved a login, the link has the limits of an unauthenticated connection.
+ * A large frame counts for its sender's user_memory, and gets BUSY while that is exceeded.
  * Returns OK if the frame may be received, and PARKED while its login is checked. Otherwise it is to be skipped.
  */
 KV_CHECK Status gateway_link_check_size(GatewayLink *g, Slice in);
@@ -49,6 +51,13 @@ KV_CHECK Status gateway_link_check_size(GatewayLink *g, Slice in);
 KV_CHECK Status gateway_link_admit(GatewayLink *g, Slice sender, GatewayShare *share);
 /* Lifts the limits of an unauthenticated connection from the link, if the stand-in that is my_client has a login. */
 void gateway_link_vouch(GatewayLink *g);
+/*
+ * Has the link closed if its gateway does not read, and `memory` counts for a user who exceeds user_memory. A real
+ * gateway always reads, and its clients do not notice the end of a link.
+ */
+void gateway_link_limit_memory(GatewayLink *g, const WorkQueued *memory);
+/* Counts the link's own queues for user_memory. Returns CLOSED if the link has to be closed now. */
+KV_CHECK Status gateway_link_check_reader(GatewayLink *g);
 /* Stops counting a stand-in. */
 void gateway_link_release(GatewayLink *g, GatewayShare *share);
 

@@ -77,6 +77,8 @@ typedef struct Visitor {
 	size_t sender_len;
 	uint8_t sender[RELAY_SPOKEN_MAX];
 	GatewayShare share;
+	/* True if the client takes no further frame, and stays only so that its backlog counts for its user. */
+	bool has_ended;
 	/* The payload of a gateway's frame that waits for its sender's login, and that frame's kind. */
 	Buf waiting;
 	uint8_t waiting_kind;
@@ -133,6 +135,14 @@ dismiss_stand_in(Visitor *v)
 	*entry_of(v->link, v->id) = NULL;
 	v->link = NULL;
 	member_wake(v->member.client, 0);
+}
+
+/* Dismisses a linked client whose answers the other end no longer waits for. */
+static void
+cancel_stand_in(Visitor *v)
+{
+	backlog_drop(&v->link->backlogs, v->backlog);
+	dismiss_stand_in(v);
 }
 
 static bool
@@ -237,7 +247,8 @@ finish_frame(Visitor *v, Status st)
 	}
 	set_busy(v, false);
 	client_shrink(c, KEEP_BYTES);
-	if (st != ST_OK || c->closing || v->share.is_unauthenticated)
+	v->has_ended = st != ST_OK || c->closing || v->share.is_unauthenticated;
+	if (v->has_ended && (v->link->gateway == NULL || v->backlog == NULL))
 		dismiss_stand_in(v);
 }
 
@@ -255,6 +266,8 @@ check_reader(Visitor *v)
 	v->checked_ns = loop_now_ns;
 	links_record_reading(c, v->used_ns);
 	work_keep_queued(&v->memory, backlog_bytes(v->backlog) + links_untaken_bytes(c));
+	if (v->link->gateway != NULL)
+		gateway_link_limit_memory(v->link->gateway, v->memory);
 	if (c->pool.congested && loop_now_ns >= v->used_ns + STALL_NS && work_check_queued(v->memory) != ST_OK)
 		finish_frame(v, client_close_for_memory());
 	else
@@ -366,9 +379,9 @@ run_visitor(PoolMember *m)
 	}
 	if (v->link != NULL && (c->pool.congested || v->backlog != NULL || v->memory != NULL))
 		check_reader(v);
-	if (v->link == NULL || v->busy || c->subscribed)
+	if (v->link == NULL || v->busy || (c->subscribed && !v->has_ended))
 		return;
-	if (loop_now_ns >= v->used_ns + IDLE_NS)
+	if (loop_now_ns >= v->used_ns + IDLE_NS || (v->has_ended && v->backlog == NULL))
 		dismiss_stand_in(v);
 	else
 		member_wake_at(m, v->used_ns + IDLE_NS);
@@ -402,7 +415,7 @@ new_visitor(LinkClient *l, uint64_t id, const Protocol *protocol)
 		return NULL;
 	}
 	if (*entry != NULL)
-		dismiss_stand_in(*entry);
+		cancel_stand_in(*entry);
 	*entry = v;
 	v->link = l;
 	v->id = id;
@@ -457,7 +470,7 @@ take_request(LinkClient *l, const Frame *f)
 	/* A follower may not know of a new password yet, and would take a valid login for one that has ended. */
 	if (is_stopping() || rare_way_is_forced(RARE_REFUSE) || (l->gateway != NULL && !replstate_may_lead()))
 		return frame_put_answer(&l->client.out, f->id, &(AnswerFrame){ .end = ANSWER_NOT_LEADER });
-	if (v == NULL && (v = new_visitor(l, f->id, protocol)) == NULL)
+	if ((v == NULL || v->has_ended) && (v = new_visitor(l, f->id, protocol)) == NULL)
 		return status_fail(ST_OUT_OF_MEMORY, "no memory for a forwarded request");
 	client_switch(v->member.client);
 	my_client->never_early = l->client.never_early; /* the context may set it for this frame */
@@ -582,8 +595,7 @@ take_frame(LinkClient *l, const Frame *f)
 	} else if (f->kind == FRAME_SINCE) {
 		l->tells_since = true;
 	} else if (f->kind == FRAME_CANCEL && v != NULL) {
-		backlog_drop(&l->backlogs, v->backlog);
-		dismiss_stand_in(v);
+		cancel_stand_in(v);
 	} else if (f->kind == FRAME_INPUT_ENDED && v != NULL && v->busy) {
 		v->member.client->input_ended = true;
 		member_wake(v->member.client, 0);
@@ -681,6 +693,14 @@ link_server_handle(Client *c)
 	if (l->greeted && c->in_at < c->in.len && c->activity->heard_ns >= l->signed_ns + LINK_SIGN_NS)
 		KV_TRY(tell_clock(l));
 	return send_backlogs(l);
+}
+
+Status
+link_check_memory(Client *link)
+{
+	if (link->protocol != &link_protocol || link_of(link)->gateway == NULL)
+		return ST_OK;
+	return gateway_link_check_reader(link_of(link)->gateway);
 }
 
 static Client *

@@ -58,7 +58,7 @@ typedef struct Login {
 	uint64_t permit_word;
 	/* The result of login_name_credentials() for this attempt, or 0 if its credentials have no such name. */
 	uint64_t credentials;
-	/* The user's login_user_hash() during an attempt by SCRAM, and otherwise 0. */
+	/* The user's login_user_hash() during an attempt by SCRAM or through a gateway, and otherwise 0. */
 	uint64_t scram_user;
 	/* Since when the login has waited for a permit, or 0 if it does not wait. */
 	uint64_t waits_since_ns;
@@ -68,7 +68,10 @@ typedef struct Login {
 	uint64_t delayed_until_ns;
 	/* Logins must not sleep (login_set_sleepless()). */
 	bool is_sleepless;
-	/* Other logins wait for this client's place, so credentials that have failed before fail again without a delay. */
+	/*
+	 * Other logins wait for this client's place on a gateway's link. So credentials that have failed before fail again
+	 * without a delay, and a user gets only a few permits.
+	 */
 	bool has_waiting_logins;
 	/* The login has parked the client, and continues when the request runs again. */
 	bool is_parked;

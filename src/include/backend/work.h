@@ -126,6 +126,8 @@ KV_CHECK Status work_check_user(void);
 typedef struct WorkQueued WorkQueued;
 void work_keep_queued(WorkQueued **row, size_t bytes);
 KV_CHECK Status work_check_queued(const WorkQueued *row);
+/* Like work_keep_queued(), but the bytes count for `user`, and not for the user of my_client. */
+void work_keep_queued_for(const char *user, WorkQueued **row, size_t bytes);
 /* Returns true if the pooled my_client may keep this many bytes queued, which it could send instead. */
 bool work_has_room_to_queue(size_t bytes);
 

@@ -17,6 +17,7 @@
 #include "resp_forward.h"
 #include "resp_multi.h"
 
+#define LOGIN_AGAIN_MS 100
 /* A request that does nothing but need a valid login: it checks the permission for no channel at all. */
 #define CHECK_LOGIN "*4\r\n$3\r\nKVD\r\n$6\r\nLISTEN\r\n$5\r\nCHECK\r\n$1\r\n0\r\n"
 
@@ -136,6 +137,8 @@ resp_gateway_log_in(RespClient *k, Slice user, Slice password, bool *good)
 	if (st != ST_OK)
 		return resp_refuse_at(k, ROUTE_LEADER, st);
 	route_wipe_requests(&k->router);
+	if (answer.data[0] == ':') /* The leader is busy with other logins of this user. */
+		return client_park_for_ms(&k->client, LOGIN_AGAIN_MS);
 	if (answer.data[0] != '$')
 		return buf_append_slice(&k->client.out, answer);
 	KV_TRY(redis_take(&answer, &signature));

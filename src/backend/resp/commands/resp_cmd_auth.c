@@ -137,7 +137,7 @@ cmd_kvd_auth(RespClient *k, const RespRequest *r)
 /*
  * Carries out KVD LOGIN user password, which checks a login for a gateway. The answer is the signature of a signed
  * token, or empty if the client needs no login. If the user's connections are limited, a u32 with that limit follows.
- * The stand-in stays what the frame's sender has proved.
+ * The answer 0 tells the gateway to ask again in a moment. The stand-in stays what the frame's sender has proved.
  */
 static Status
 cmd_kvd_login(RespClient *k, const RespRequest *r)
@@ -162,6 +162,8 @@ cmd_kvd_login(RespClient *k, const RespRequest *r)
 	k->client.login.most_connections = own;
 	if (st == ST_OK)
 		st = resp_bulk(k, slice_of(signature, most != 0 ? sizeof signature : SHA256_SIZE));
+	else if (st == ST_BUSY)
+		st = resp_int(k, 0);
 	else
 		st = st == ST_LOGIN_FAILED ? resp_error(k, WRONG_PASSWORD) : resp_refuse(k, st);
 	resp_wipe(k);
