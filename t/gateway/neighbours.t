@@ -40,6 +40,7 @@ sub log_in
 }
 
 sub client { my ($redis, $answer) = log_in(@_); return $answer eq "+OK\r\n" ? $redis : die "no login: $answer" }
+sub slow_requests { return Kvd::Redis::as_line(($_[0]->ask([qw(SLOWLOG GET 20)]))[0]) }
 sub new_link { return Kvd::GatewayLink->new($node->port) }
 
 subtest 'a cache is emptied when its user loses a permission' => sub {
@@ -61,6 +62,21 @@ subtest 'subscribers that do not read count for user_memory' => sub {
 	ok((grep { $is_cut->($_) } @deaf), 'the gateway does not keep them for the others');
 	client('blue')->call(qw(PUBLISH blue:news hello));
 	like($blue->answer, qr/hello/, "another user's subscriber stays");
+};
+
+subtest "the gateway's own statistics" => sub {
+	my ($boss, $red) = map { client($_) } qw(boss red);
+	like(($red->ask($_))[0], qr/\A-NOPERM/, "@$_ needs its permission")
+		for [qw(SLOWLOG GET)], [qw(SLOWLOG RESET)], [qw(LATENCY HISTOGRAM)], [qw(CONFIG RESETSTAT)];
+	$boss->call(qw(CONFIG SET slowlog-log-slower-than 0));
+	poll_until(sub { $red->call('PING'); slow_requests($boss) =~ /PING/ }, 30, 'the setting');
+	$boss->ask([qw(CONFIG RESETSTAT)], [qw(SLOWLOG RESET)]);
+	$red->call(@$_) for [qw(CLIENT ID)], [qw(BRPOP red:none 0.01)], [qw(GET red:k)];
+	$boss->call(qw(GET own:k));
+	like(slow_requests($boss), qr/GET own:k.*GET \(hidden\).*CLIENT ID/, "SLOWLOG, without other users' keys");
+	like($boss->call(qw(INFO commandstats)), qr/^cmdstat_\Q$_\E:calls=1,/m, "INFO counts $_") for qw(client|id brpop);
+	is($boss->call(qw(LATENCY HISTOGRAM client))->[0], 'client|id', 'so does LATENCY');
+	$boss->call(qw(CONFIG SET slowlog-log-slower-than 10000));
 };
 
 subtest "a user's limit on connections" => sub {

@@ -6,7 +6,7 @@
  *           u8 flags, u8 login mode, u64 each: notify_keyspace_events, max_value_size; u8 number of members, members
  *           and with shards: u16 each: own shard, coordinator shard; u8 hashed, u64 version of the map,
  *           u16 length of the coordinator shard's addresses, the addresses
- *           and at the end: u64 version of the users
+ *           and at the end, u64 each: version of the users, slow_request_us, slow_log_length, latency_event_time
  *   member  u64 id, u8 votes, u8 length of the address, the address
  *   sender  u8 flags; with a login also 32 bytes signature, and the user's name
  */
@@ -14,7 +14,7 @@
 
 #include "common/coding.h"
 
-enum { STATUS_HEAD = 68, STATUS_TAIL = 8, MEMBER_HEAD = 10, SHARDS_HEAD = 15 };
+enum { STATUS_HEAD = 68, STATUS_TAIL = 32, MEMBER_HEAD = 10, SHARDS_HEAD = 15 };
 enum { STATUS_SERVES = 1, STATUS_HAS_SHARDS = 2, STATUS_IS_REDIS_7_0 = 4 };
 enum { SENDER_IS_LOCAL = 1, SENDER_IS_ENCRYPTED = 2 };
 
@@ -92,6 +92,9 @@ gateway_put_status(Buf *out, const GatewayStatus *s)
 	if (s->has_shards)
 		KV_TRY(put_shards(out, &s->shards));
 	put_u64(tail, s->users_version);
+	put_u64(tail + 8, (uint64_t) s->settings.slow_request_us);
+	put_u64(tail + 16, (uint64_t) s->settings.slow_log_length);
+	put_u64(tail + 24, (uint64_t) s->settings.latency_event_time);
 	return buf_append(out, tail, sizeof tail);
 }
 
@@ -132,6 +135,7 @@ gateway_read_status(Slice payload, GatewayStatus *out)
 {
 	Reader r = reader_of(payload.data, payload.len);
 	uint8_t flags, mode;
+	uint64_t slow_us;
 
 	if (payload.len < STATUS_HEAD)
 		return false;
@@ -155,6 +159,10 @@ gateway_read_status(Slice payload, GatewayStatus *out)
 	if (out->version == 0 || !read_members(&r, out) || (out->has_shards && !read_shards(&r, &out->shards)))
 		return false;
 	out->users_version = read_u64(&r);
+	slow_us = read_u64(&r);
+	out->settings.slow_request_us = slow_us <= INT64_MAX ? (int64_t) slow_us : -1;
+	out->settings.slow_log_length = (int64_t) (read_u64(&r) & INT64_MAX);
+	out->settings.latency_event_time = (int64_t) (read_u64(&r) & UINT32_MAX);
 	return reader_ok(&r);
 }
 

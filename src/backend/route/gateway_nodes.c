@@ -16,6 +16,7 @@
 #include "backend/gateway.h"
 #include "backend/gateway_frames.h"
 #include "backend/permissions.h"
+#include "backend/slow_log.h"
 #include "common/config.h"
 #include "common/elog.h"
 #include "common/integer.h"
@@ -225,6 +226,10 @@ follow_settings(const GatewaySettings *s)
 		permissions_reload();
 	config.max_value_size = s->max_value_size;
 	config.redis_version = s->is_redis_7_0 ? 0 : 1;
+	config.slow_request_us = s->slow_request_us;
+	config.slow_log_length = s->slow_log_length < SLOW_LOG_MAX ? s->slow_log_length : SLOW_LOG_MAX;
+	config.latency_event_time = s->latency_event_time;
+	slow_review_limit();
 	if (config.notify_keyspace_events == s->notify_keyspace_events)
 		return;
 	config.notify_keyspace_events = s->notify_keyspace_events;

@@ -120,13 +120,23 @@ static GatewaySettings
 settings_for(const GatewayLink *g)
 {
 	Identity remote = g->origin;
-	GatewaySettings s = { USER_MODE_REQUIRED, config.notify_keyspace_events, config.max_value_size,
-						  config.redis_version == 0 };
+	GatewaySettings s = { USER_MODE_REQUIRED,        config.notify_keyspace_events, config.max_value_size,
+						  config.redis_version == 0, config.slow_request_us,        config.slow_log_length,
+						  config.latency_event_time };
 
 	remote.loopback = false;
 	if (!users_ask_login(&g->origin))
 		s.login_mode = users_ask_login(&remote) ? USER_MODE_LOCAL : USER_MODE_OPEN;
 	return s;
+}
+
+static bool
+are_same_settings(const GatewaySettings *a, const GatewaySettings *b)
+{
+	return a->login_mode == b->login_mode && a->max_value_size == b->max_value_size &&
+		   a->notify_keyspace_events == b->notify_keyspace_events && a->is_redis_7_0 == b->is_redis_7_0 &&
+		   a->slow_request_us == b->slow_request_us && a->slow_log_length == b->slow_log_length &&
+		   a->latency_event_time == b->latency_event_time;
 }
 
 static void
@@ -181,9 +191,7 @@ gateway_link_tell_status(GatewayLink *g, bool only_news)
 	uint64_t users_version = access_number();
 
 	users_version = users_are_changing() ? g->told_users_version : users_version;
-	if (only_news && now.login_mode == g->told.login_mode && now.max_value_size == g->told.max_value_size &&
-		now.notify_keyspace_events == g->told.notify_keyspace_events &&
-		now.is_redis_7_0 == g->told.is_redis_7_0 && shards_map()->version == g->told_map_version &&
+	if (only_news && are_same_settings(&now, &g->told) && shards_map()->version == g->told_map_version &&
 		users_version == g->told_users_version)
 		return ST_OK;
 	g->told = now;

@@ -39,6 +39,7 @@ typedef struct GatewaySettings {
 	int64_t notify_keyspace_events, max_value_size;
 	/* The setting redis_version is 7.0. */
 	bool is_redis_7_0;
+	int64_t slow_request_us, slow_log_length, latency_event_time;
 } GatewaySettings;
 
 /* What a node of shards adds to its status. All is zero until the node knows its shard. */

@@ -25,6 +25,8 @@
 static const char *const own_commands[] = { "acl|whoami",     "asking",      "client|id",
 											"client|info",    "client|kill", "client|list",
 											"client|unblock", "command",     "unwatch" };
+/* Commands about the gateway's own statistics. The leader runs them first, and so checks the client's permission. */
+static const char *const statistics_commands[] = { "config|resetstat", "latency", "slowlog" };
 /* Commands about one node, which would mean whichever node leads, or which only nodes send. */
 static const char *const refused_commands[] = { "client|pause", "client|unpause", "kvd|auth",
 												"kvd|passed",   "kvd|shard",      "monitor",
@@ -79,10 +81,17 @@ resp_can_borrow(const RespClient *k)
 	return k->client.pooled && !node_is_gateway();
 }
 
+static bool
+is_about_statistics(const RespCommand *c)
+{
+	return (c->flags & RESP_ADMIN) != 0 &&
+		   is_among(c, statistics_commands, sizeof statistics_commands / sizeof *statistics_commands);
+}
+
 bool
 resp_gateway_amends(const RespCommand *c)
 {
-	return node_is_gateway() && resp_command_is(c, "info");
+	return node_is_gateway() && (resp_command_is(c, "info") || is_about_statistics(c));
 }
 
 bool
@@ -173,29 +182,44 @@ doubts_login(const RespClient *k, const RespCommand *c)
 	return (resp_queueing(k) || !resp_gateway_forwards(c)) && gateway_check_leader() == ST_OK;
 }
 
-Status
-resp_gateway_check_login(RespClient *k, const RespRequest *r, bool *refused)
+static Status
+ask_to_run(RespClient *k, const RespRequest *r, Slice *answer)
 {
-	Slice answer;
+	Buf request = { 0 };
 	bool elected;
+	Status st = redis_put_command(&request, r->arg, (size_t) r->n);
+
+	if (st == ST_OK)
+		st = resp_ask_leader(k, slice_buf(&request), 1, answer, &elected);
+	buf_free(&request);
+	return st;
+}
+
+Status
+resp_gateway_check_with_leader(RespClient *k, const RespRequest *r, bool *refused)
+{
+	bool needs_permission = is_about_statistics(r->command) && !resp_queueing(k), elected;
+	Slice answer = { 0 };
 	Status st;
 
 	*refused = false;
-	if (route_is_asking(&k->router) ? !k->checks_login : !doubts_login(k, r->command))
+	if (route_is_asking(&k->router) ? !k->checks_with_leader
+									: !needs_permission && !doubts_login(k, r->command))
 		return ST_OK;
-	if (!k->checks_login)
+	if (!route_is_asking(&k->router))
 		KV_TRY(resp_commit(k));
-	st = resp_ask_leader(k, slice_str(CHECK_LOGIN), 1, &answer, &elected);
-	k->checks_login = route_is_asking(&k->router);
-	if (st == ST_OK) {
+	st = needs_permission ? ask_to_run(k, r, &answer)
+						  : resp_ask_leader(k, slice_str(CHECK_LOGIN), 1, &answer, &elected);
+	k->checks_with_leader = route_is_asking(&k->router);
+	if (status_is_interruption(st))
+		return st;
+	if (st == ST_OK && !slice_has_prefix(answer, slice_str("-"))) {
 		k->login_confirmed_at = gateway_users_version();
 		return ST_OK;
 	}
-	if (status_is_interruption(st))
-		return st;
 	*refused = true;
 	resp_queue_abort(k);
-	return resp_refuse_at(k, ROUTE_LEADER, st);
+	return st == ST_OK ? buf_append_slice(&k->client.out, answer) : resp_refuse_at(k, ROUTE_LEADER, st);
 }
 
 /* The leader does not say why, because that would tell a stranger which users exist. */

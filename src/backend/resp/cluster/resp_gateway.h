@@ -20,7 +20,7 @@ bool resp_gateway_forwards(const RespCommand *c);
 KV_CHECK Status resp_check_unless_forwarded(const RespCommand *c);
 /* Returns true if the client is pooled, and its process has backends to borrow, which a gateway has not. */
 bool resp_can_borrow(const RespClient *k);
-/* Returns true if, outside a MULTI, such a command asks the leader by itself, because it changes the answer. */
+/* Returns true if, outside a MULTI, the gateway runs such a command itself after asking the leader. */
 bool resp_gateway_amends(const RespCommand *c);
 /* Returns true if this process is a gateway, and the command needs a connection to a node. */
 bool resp_gateway_refuses(const RespCommand *c);
@@ -32,11 +32,11 @@ KV_CHECK Status resp_gateway_refuse(RespClient *k, const RespRequest *r);
  */
 KV_CHECK Status resp_gateway_log_in(RespClient *k, Slice user, Slice password, bool *good);
 /*
- * Call this in a gateway before each attempt to run a request. If the leader will not see the request, and the client's
- * login may have ended, this asks the leader and parks meanwhile. Returns CLOSED if the login has ended. Sets *refused
- * if the request has got an error, because no leader has answered.
+ * Call this in a gateway before each attempt to run a request. If the gateway runs the request itself, but the client's
+ * login may have ended or the request needs a permission, this asks the leader and parks meanwhile. Returns CLOSED if
+ * the login has ended. Sets *refused if the request has got an error.
  */
-KV_CHECK Status resp_gateway_check_login(RespClient *k, const RespRequest *r, bool *refused);
+KV_CHECK Status resp_gateway_check_with_leader(RespClient *k, const RespRequest *r, bool *refused);
 /*
  * Returns the outcome `st` of a question to the leader. But if the leader has closed a gateway's client for its login,
  * this returns DENIED and keeps the connection, for the requests that get NOPERM on a direct connection.

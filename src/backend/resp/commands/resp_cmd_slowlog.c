@@ -9,6 +9,7 @@
 
 #include "backend/slow_log.h"
 #include "common/integer.h"
+#include "ipc/nodestate.h"
 #include "resp_answer.h"
 #include "resp_commands.h"
 #include "stats/resp_stats.h"
@@ -19,13 +20,23 @@
 
 /* ---- SLOWLOG */
 
-static Status
-put_key(RespClient *k, const RequestSummary *n)
+/* A gateway does not know which keys a user may read, so it shows a user only the keys of that user's own requests. */
+static bool
+is_key_visible(const SlowEntry *e)
 {
+	if (node_is_gateway() && identity()->login != LOGIN_NONE && strcmp(e->user, identity()->user) != 0)
+		return e->summary.key_len == 0;
+	return summary_key_is_visible(&e->summary);
+}
+
+static Status
+put_key(RespClient *k, const SlowEntry *e)
+{
+	const RequestSummary *n = &e->summary;
 	char text[SLOW_KEY_BYTES + 40];
 	int more;
 
-	if (!summary_key_is_visible(n))
+	if (!is_key_visible(e))
 		return resp_text(k, "(hidden)");
 	if (n->key_len <= SLOW_KEY_BYTES)
 		return resp_bulk(k, summary_shown_key(n));
@@ -40,8 +51,9 @@ put_key(RespClient *k, const RequestSummary *n)
  * left out.
  */
 static Status
-put_words(RespClient *k, const RequestSummary *n)
+put_words(RespClient *k, const SlowEntry *e)
 {
+	const RequestSummary *n = &e->summary;
 	char text[2 * SLOW_TEXT], *sub;
 
 	summary_redis_name(n, text);
@@ -54,7 +66,7 @@ put_words(RespClient *k, const RequestSummary *n)
 	if (n->script[0] != '\0')
 		KV_TRY(resp_text(k, n->script));
 	if (n->key_len > 0)
-		KV_TRY(put_key(k, n));
+		KV_TRY(put_key(k, e));
 	snprintf(text, sizeof text, "... (%u more arguments)", (unsigned) n->unnamed);
 	return n->unnamed > 0 ? resp_text(k, text) : ST_OK;
 }
@@ -66,7 +78,7 @@ put_as_redis(RespClient *k, const SlowEntry *e)
 	KV_TRY(resp_int(k, (int64_t) e->id));
 	KV_TRY(resp_int(k, (int64_t) (e->time_ms / 1000)));
 	KV_TRY(resp_int(k, (int64_t) e->total_us));
-	KV_TRY(put_words(k, &e->summary));
+	KV_TRY(put_words(k, e));
 	KV_TRY(resp_text(k, e->address));
 	return resp_text(k, e->client);
 }
@@ -82,7 +94,7 @@ put_bytes(RespClient *k, const char *name, Slice bytes)
 static Status
 put_details(RespClient *k, const SlowEntry *e)
 {
-	bool visible = summary_key_is_visible(&e->summary);
+	bool visible = is_key_visible(e);
 	char name[32];
 
 	KV_TRY(resp_map(k, DETAILS));
