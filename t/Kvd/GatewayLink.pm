@@ -15,7 +15,7 @@ Kvd::GatewayLink - speaks the frames of a gateway to a node, also those that no 
 
 doc/dev/gateway.md has the format. C<send_request> and C<next_answer> are the two halves of C<ask>. Its other options
 are C<id>, C<protocol>, C<context> and C<since>. C<more> has further bytes of requests, and C<missing> is the number of
-bytes that the frame announces but does not bring.
+bytes that the frame announces but does not bring. With C<corked>, the frame leaves together with the next one.
 
 =cut
 
@@ -77,13 +77,15 @@ sub send_bytes
 {
 	my ($self, $bytes) = @_;
 	local $SIG{PIPE} = 'IGNORE';
-	print { $self->{socket} } $bytes;
+	$self->{out} .= $bytes;
+	print { $self->{socket} } delete $self->{out} if !$self->{corked};
 	return;
 }
 
 sub send_request
 {
 	my ($self, $sender, $words, %o) = @_;
+	local $self->{corked} = $o{corked};
 	my $context = $o{context} // pack 'C C C Q< v v', 2, 0, 0, 0, 0, 0;
 	my $try = defined $o{try} ? pack 'a16 Q< V4', $o{try}, $o{since} // $self->{since}, 0, 0, 0, 0 : '';
 	$self->send_frame($o{recall} ? RECALL : $try ne '' ? IDENTIFIED : REQUEST, $o{id} // ++$self->{ids},

@@ -8,6 +8,7 @@ use Test::More;
 use FindBin;
 use lib "$FindBin::Bin/..";
 use Kvd::Gateway;
+use Kvd::GatewayLink;
 use Kvd::Proxy;
 use Kvd::Redis;
 use Kvd::Test;
@@ -44,6 +45,33 @@ subtest 'the link falls silent' => sub {
 	like($redis->answer, qr/invalidate\r\n_/, 'a cache is emptied');
 	is(eval { $idle->call('PING') }, 'PONG', '... as soon as one request for changes has timed out');
 	$proxy->heal;
+};
+
+sub subscribers_of { return Kvd::Redis->new($node->port)->call(PUBSUB => NUMSUB => $_[0])->[1] }
+
+subtest 'the leader has dropped the counts of subscribers' => sub {
+	my ($subscriber, $reader) = map { $gateway->wait_ready->redis } 1, 2;
+	$subscriber->ask([qw(SUBSCRIBE news)]);
+	my $link = Kvd::GatewayLink->new($node->port);
+	my @counts = qw(KVD LISTEN COUNTS 0 0 1 by-hand);
+	$link->ask("\1", \@counts);
+	$proxy->set('link', state => 'blocked');
+	$reader->send_bytes(Kvd::Redis::encoded(qw(GET k)));
+	poll_until(sub { subscribers_of('by-hand') + subscribers_of('news') == 0 }, 60, 'the counts to be dropped');
+
+	$link->send_request("\1", [qw(PUBLISH by-hand 1)], id => 100, corked => 1);
+	$link->send_request("\1", \@counts, id => 101);
+	my ($published) = grep { $_->{id} == 100 } map { $link->next_answer } 1, 2;
+	is($published->{answers}, ":1\r\n", 'a PUBLISH that was stuck on the link waits for the counts after it');
+
+	eval { $reader->answer };    # This ends with an error, long after the last report of the counts has timed out.
+	my $publisher = $gateway->redis;
+	$publisher->send_bytes(Kvd::Redis::encoded(qw(PUBLISH news 1)));
+	poll_until(sub { $gateway->redis->call(qw(CLIENT LIST)) =~ /cmd=publish/ }, 30, 'the PUBLISH to wait');
+	$proxy->cut('link');
+	$proxy->heal;
+	is($publisher->answer, ":1\r\n", 'a PUBLISH that waits at the gateway follows the counts on the new link');
+	like($subscriber->answer, qr/message/, '... and the subscriber gets it');
 };
 
 $gateway->stop;

@@ -78,7 +78,8 @@ destinations_enqueue(Exchange *x)
 
 	if (p == NULL)
 		return status_fail(ST_OUT_OF_MEMORY, "no memory to forward a request");
-	list_node_append(&p->queue, &x->waits);
+	/* A gateway's background tasks go first, so that the leader knows its subscribers again before it counts them. */
+	list_node_append(node_is_gateway() && x->client->seat < 0 ? p->queue.next : &p->queue, &x->waits);
 	return ST_OK;
 }
 

@@ -25,6 +25,7 @@
 #include "first_bytes.h"
 #include "ipc/childsig.h"
 #include "ipc/cutoff.h"
+#include "ipc/nodestate.h"
 #include "ipc/rare_way.h"
 #include "link_backlog.h"
 #include "link_confirm.h"
@@ -61,6 +62,7 @@ typedef struct LinkClient {
 	uint64_t signed_ns; /* when the last FRAME_CLOCK was sent */
 	bool tells_since;   /* the other node has asked for FRAME_SINCE */
 	Lsn told_since;
+	uint64_t heard_ns; /* when bytes had last come as the link last ran */
 } LinkClient;
 
 /* The scheduler's entry and the state of one linked client, which stands in for a client of the other node. */
@@ -659,6 +661,21 @@ has_lost_trust(const LinkClient *l)
 		   (secret_known() || l->client.door.needs_login);
 }
 
+/*
+ * The counts of a silent gateway's subscribers are dropped with their idle linked client, although those subscribers
+ * miss no message. So when that gateway is heard again, publishers wait a moment for its counts, as after a broken link.
+ */
+static void
+note_end_of_silence(LinkClient *l)
+{
+	uint64_t before_ns = l->heard_ns;
+
+	l->heard_ns = l->client.activity->heard_ns;
+	if (l->gateway != NULL && l->heard_ns >= before_ns + IDLE_NS / 2 &&
+		nodestate()->listeners_lost_ms * MS_NS > before_ns)
+		nodestate()->listeners_lost_ms = clock_mono_ms();
+}
+
 static Status
 link_server_handle(Client *c)
 {
@@ -666,6 +683,7 @@ link_server_handle(Client *c)
 	bool leaves = is_stopping() || has_lost_trust(l);
 	Frame f;
 
+	note_end_of_silence(l);
 	if (leaves && l->busy == 0) {
 		c->closing = c->pool.lingers = true;
 		KV_TRY(backlogs_take(&l->backlogs, &c->out, SIZE_MAX));

@@ -83,7 +83,8 @@ gate_open(void)
 {
 	if (cons.gate_open)
 		return;
-	atomic_store(&nodestate()->listeners_lost_ms, clock_mono_ms());
+	if (cons.raft.config.n > 1)
+		atomic_store(&nodestate()->listeners_lost_ms, clock_mono_ms());
 	wal_open_gate();
 	cons.gate_open = true;
 	/* In a new cluster, history has to begin before any client writes. */

@@ -129,7 +129,7 @@ resp_listeners_await(Client *c)
 {
 	uint64_t until_ms = nodestate()->listeners_lost_ms + RETOLD_MS, now_ms = clock_mono_ms();
 
-	if (now_ms >= until_ms || wal_alone())
+	if (now_ms >= until_ms)
 		return ST_OK;
 	KV_TRY(work_check_long(c));
 	clock_nap_us((uint32_t) (until_ms - now_ms) * 1000);

@@ -16,6 +16,7 @@
 #include "common/key_table.h"
 #include "common/redis_wire.h"
 #include "ipc/childsig.h"
+#include "ipc/nodestate.h"
 #include "storage/wait.h"
 
 #define PATIENCE_MS 5000
@@ -176,6 +177,9 @@ has_leader_to_tell(const Tally *t)
 {
 	ReplView v;
 
+	/* A gateway's counts wait for the leader's return, so that they arrive before any PUBLISH that waits for it. */
+	if (node_is_gateway() && list_node_is_alone(&t->waiting) && list_node_is_alone(&t->asked))
+		return true;
 	replstate_view(&v);
 	return v.leader != 0 && v.leader != v.self && route_to_leader(&resp_client(t->agent)->router, false);
 }
@@ -227,9 +231,10 @@ run_tally_agent(Client *agent, void *tally)
 
 		if (st == ST_PARKED)
 			return;
+		t->due_ns = clock_mono_ns() +
+					(node_is_gateway() && (st == ST_TIMEOUT || !has_leader_to_tell(t)) ? MS_NS : REPEAT_NS);
 		if (st != ST_OK)
 			give_up(t);
-		t->due_ns = clock_mono_ns() + REPEAT_NS;
 	}
 	if (t->shares == 0)
 		free_tally(t);
