@@ -114,6 +114,28 @@ subtest 'independent keys' => sub {
 	is(said($gateway->redis('narrow'), 'MGET a:i x:i'), '2 3', 'each shard has its part');
 };
 
+subtest 'a forbidden key in one shard keeps the command from all shards' => sub {
+	$first->add_user(qw(partial a:=rw x:=rw x:no=r));
+	my @direct = map { Kvd::Redis->new($_->port) } ($first->followers)[0], $second->wait_leader;
+	my @login = ([ AUTH => partial => $first->password('partial') ]);
+	for my $client (@direct) {
+		poll_until(sub { ($client->ask(@login))[0] eq "+OK\r\n" }, 30, 'the new user');
+	}
+	my @clients = ($gateway->redis('partial'), $direct[0]);
+	for my $case (['DEL a:i x:no'], [ 'MSET a:i 9 x:no 9' ], [ 'MULTI', 'SET a:i 9', 'SET x:no 9', 'EXEC' ],
+		[ 'GET x:i', 'UNLINK a:i x:no' ]) {
+		for my $i (0, 1) {
+			my $where = $i ? 'at a follower' : 'at the gateway';
+			like(join('', $clients[$i]->ask(map { [ split / / ] } @$case)), qr/^-NOPERM/m, "@$case is refused $where");
+			is(said($redis, 'GET a:i'), 2, '... and nothing is done');
+			$redis->call(qw(SET a:i 2));
+		}
+	}
+	$first->administer(qw(user grant partial x:no=rw));
+	poll_until(sub { said($direct[1], 'DEL x:no') eq '0' }, 30, 'the other shard');
+	is(said($clients[0], 'DEL a:i x:no'), 1, 'a new grant applies at once');
+};
+
 for my $shard ([ 'the other shard' => $second ], [ 'the coordinator shard' => $first ]) {
 	my ($name, $cluster) = @$shard;
 	my $leader = $cluster->wait_leader;

@@ -58,8 +58,8 @@ subtest 'the map needs a login' => sub {
 	$node->kvctl(qw(user add narrow mine:=rw));
 	my $link = Kvd::GatewayLink->new($node->port);
 	my $sender = $link->log_in(narrow => $node->kvctl(qw(user passwd narrow))->{out} =~ s/\n//r);
-	is(join(' ', $link->ask($sender, [qw(KVD MAP)])->{answers} =~ /mine:|theirs:/g), 'mine:',
-		'a user gets only the spread rules of its own keys');
+	is(join(' ', $link->ask($sender, [qw(KVD MAP)])->{answers} =~ /mine:|theirs:/g), 'mine: mine:',
+		'a user gets only its own grant, and the spread rules of its own keys');
 };
 
 is($gateway->stop, 0, 'the gateway stops');

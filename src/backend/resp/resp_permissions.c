@@ -39,8 +39,8 @@ resp_needs_more_in_txn(const RespRequest *r)
  * Checks the permission for each key. If the command has several key specifications, the first one applies to its first
  * key, and the last one to the others.
  */
-static Status
-check_keys(const RespRequest *r, bool in_txn)
+Status
+resp_check_keys_with(const RespRequest *r, bool in_txn, RespKeyCheck check)
 {
 	RespKeys keys = resp_keys(r);
 	KeySpec spec[KEY_SPECS_MAX];
@@ -51,9 +51,15 @@ check_keys(const RespRequest *r, bool in_txn)
 		bool reads = (r->command->flags & (RESP_WRITE | RESP_ATOMIC)) == 0 ||
 					 (specs > 1 && strncmp(spec[i == 0 ? 0 : specs - 1].flags, "RO", 2) == 0);
 
-		KV_TRY(permissions_name(keys.first[i], reads ? PERM_READ : of_written, "this key"));
+		KV_TRY(check(keys.first[i], reads ? PERM_READ : of_written));
 	}
 	return ST_OK;
+}
+
+static Status
+check_key(Slice key, unsigned wanted)
+{
+	return permissions_name(key, wanted, "this key");
 }
 
 static Status
@@ -133,5 +139,5 @@ resp_check_permissions(const RespRequest *r, bool in_txn)
 		return check_pattern(r, NULL);
 	if ((c->flags & RESP_ALL_KEYS) != 0 || resp_command_is_among(c, "randomkey swapdb"))
 		return check_prefix(slice_str(""), (c->flags & RESP_READ) != 0 ? PERM_READ : PERM_READ_WRITE);
-	return check_keys(r, in_txn);
+	return resp_check_keys_with(r, in_txn, check_key);
 }

@@ -19,6 +19,9 @@ KV_CHECK Status resp_check_command(const RespCommand *c);
  * permission in the detail, if the client may not send it. REQUIRES that the arity has been checked.
  */
 KV_CHECK Status resp_check_permissions(const RespRequest *r, bool in_txn);
+/* Calls `check` for each key of the request, with the permissions that the key needs. Returns the first failure. */
+typedef Status (*RespKeyCheck)(Slice key, unsigned wanted);
+KV_CHECK Status resp_check_keys_with(const RespRequest *r, bool in_txn, RespKeyCheck check);
 /*
  * Returns true if the request needs the permission to read in a transaction, but not alone, as SET with KEEPTTL does.
  */

@@ -171,15 +171,20 @@ resp_gateway_log_in(RespClient *k, Slice user, Slice password, bool *good)
 
 /*
  * The news of a change may take a second, and a login may also expire. So a command about other connections always
- * asks. Without a leader, a gateway goes by what it knows, as a follower does.
+ * asks. So does one that the known grants forbid, because that news comes before the answer. Without a leader, a gateway goes by what it knows, as a follower does.
  */
 static bool
-doubts_login(const RespClient *k, const RespCommand *c)
+doubts_login(const RespClient *k, const RespRequest *r)
 {
-	if (identity()->login == LOGIN_NONE || (c->flags & RESP_BEFORE_LOGIN) != 0 ||
-		(k->login_confirmed_at == gateway_users_version() && c->access != ACCESS_OWN))
+	const RespCommand *c = r->command;
+	bool is_confirmed = k->login_confirmed_at == gateway_users_version() && c->access != ACCESS_OWN;
+
+	if (identity()->login == LOGIN_NONE || (c->flags & RESP_BEFORE_LOGIN) != 0)
 		return false;
-	return (resp_queueing(k) || !resp_gateway_forwards(c)) && gateway_check_leader() == ST_OK;
+	if ((is_confirmed || (!resp_queueing(k) && resp_gateway_forwards(c))) &&
+		resp_gateway_check_keys(r) == ST_OK)
+		return false;
+	return gateway_check_leader() == ST_OK;
 }
 
 static Status
@@ -203,8 +208,7 @@ resp_gateway_check_with_leader(RespClient *k, const RespRequest *r, bool *refuse
 	Status st;
 
 	*refused = false;
-	if (route_is_asking(&k->router) ? !k->checks_with_leader
-									: !needs_permission && !doubts_login(k, r->command))
+	if (route_is_asking(&k->router) ? !k->checks_with_leader : !needs_permission && !doubts_login(k, r))
 		return ST_OK;
 	if (!route_is_asking(&k->router))
 		KV_TRY(resp_commit(k));

@@ -49,6 +49,11 @@ KV_CHECK Status resp_gateway_login_has_ended(void);
  * client until there is one (backend/gateway_map.h). Sets *refused if the request has got an error instead.
  */
 KV_CHECK Status resp_gateway_await_map(RespClient *k, const RespRequest *r, bool *refused);
+/*
+ * Call this before a request is divided among shards. In a gateway, it returns DENIED if the grants that came with the
+ * client's map forbid a key. Elsewhere it returns OK.
+ */
+KV_CHECK Status resp_gateway_check_keys(const RespRequest *r);
 /* The RespHandler of KVD MAP, which runs at a node. */
 KV_CHECK Status resp_gateway_tell_map(RespClient *k, const RespRequest *r);
 

@@ -4,6 +4,9 @@
  * Only the first requests of a login wait for its map. Afterwards a background task (backend/agent.h) renews the map
  * when the leader's status has a newer version, or a shard has refused keys. An old map does no harm meanwhile, because
  * each shard checks that it owns the keys.
+ *
+ * The login's grants come with the map. They only let the gateway refuse a command before it is divided, because each
+ * shard sees just its own part. After a change of users, commands with keys wait for the new grants.
  */
 #include <stdlib.h>
 
@@ -14,13 +17,16 @@
 #include "backend/resp.h"
 #include "backend/shards.h"
 #include "backend/users.h"
+#include "common/coding.h"
 #include "common/config.h"
 #include "common/elog.h"
 #include "common/redis_wire.h"
+#include "ipc/nodestate.h"
 #include "resp_answer.h"
 #include "resp_forward.h"
 #include "resp_gateway.h"
 #include "resp_multi.h"
+#include "resp_permissions.h"
 
 #define REQUEST "*2\r\n$3\r\nKVD\r\n$3\r\nMAP\r\n"
 /* The least time between two requests for a login's map. Clients that lack a map get a failure for this long. */
@@ -37,9 +43,13 @@ typedef struct LoginMap {
 	ListNode all;
 	Identity login;
 	Client *agent;
-	/* The last good answer to KVD MAP, which is empty until one has come, and the version of its map. */
+	/* The map of the last good answer to KVD MAP, which is empty until one has come, and its version. */
 	Buf map;
 	uint64_t version;
+	/* The grants of that answer, in the format of put_grant(). They are empty if the login may do all with all keys. */
+	Buf grants;
+	/* The gateway_users_version() when the present request began, and when the last completed one began. */
+	uint64_t asked_users_version, users_version;
 	bool is_wanted;
 	uint64_t used_ns, pause_ends_ns;
 	/* The outcome of the last request. `why` has the text of a failure, or the leader's error if the outcome is OK. */
@@ -71,11 +81,19 @@ static Status
 take_answer(LoginMap *m, Slice answer)
 {
 	RedisValue v;
+	Reader fields;
+	Slice grants;
 
 	if (!slice_has_prefix(answer, slice_str("$")))
 		return buf_set(&m->why, answer);
 	KV_TRY(redis_take(&answer, &v));
-	KV_TRY(buf_set(&m->map, v.text));
+	fields = reader_of(v.text.data, v.text.len);
+	grants = read_bytes(&fields, read_u32(&fields));
+	if (!reader_ok(&fields))
+		return status_fail(ST_PROTOCOL,
+						   "the gateway cannot read the grants that come with the map of shards");
+	KV_TRY(buf_set(&m->grants, grants));
+	KV_TRY(buf_set(&m->map, read_bytes(&fields, reader_left(&fields))));
 	selected = NULL;
 	select_map(m);
 	return m->map.len > 0 ? ST_OK : status_fail(ST_PROTOCOL, "the gateway cannot read the map of shards");
@@ -87,8 +105,11 @@ ask_for_map(LoginMap *m, Router *router)
 {
 	const RouteRequest q = { .tag = 1, .timeout_ms = RESP_PATIENCE_MS, .bytes = slice_str(REQUEST) };
 	RouteAnswer answer = { 0 };
-	Status st = route_ask(router, ROUTE_LEADER, &q, &answer);
+	Status st;
 
+	if (!route_is_asking(router))
+		m->asked_users_version = gateway_users_version();
+	st = route_ask(router, ROUTE_LEADER, &q, &answer);
 	if (st == ST_PARKED)
 		return true;
 	buf_clear(&m->why);
@@ -96,6 +117,7 @@ ask_for_map(LoginMap *m, Router *router)
 	if (m->outcome != ST_OK && buf_set(&m->why, slice_str(status_detail())) != ST_OK)
 		m->outcome = ST_OUT_OF_MEMORY;
 	m->is_wanted = false;
+	m->users_version = m->asked_users_version;
 	m->pause_ends_ns = clock_mono_ns() + PAUSE_NS;
 	route_begin_batch(router);
 	return false;
@@ -107,6 +129,7 @@ free_map(LoginMap *m)
 	selected = selected != m ? selected : NULL;
 	list_node_remove(&m->all);
 	buf_free(&m->map);
+	buf_free(&m->grants);
 	buf_free(&m->why);
 	secret_wipe(m, sizeof *m);
 	free(m);
@@ -208,10 +231,13 @@ needs_map(const RespCommand *c)
 Status
 resp_gateway_await_map(RespClient *k, const RespRequest *r, bool *refused)
 {
-	const LoginMap *m = use_own_map();
+	LoginMap *m = use_own_map();
 
 	*refused = false;
-	if ((m != NULL && m->map.len > 0) || !needs_map(r->command))
+	if (m != NULL && m->map.len > 0 && m->users_version != gateway_users_version() &&
+		resp_touches_keys(r->command) && gateway_check_leader() == ST_OK)
+		request_map(m);
+	else if ((m != NULL && m->map.len > 0) || !needs_map(r->command))
 		return ST_OK;
 	KV_TRY(resp_commit(k));
 	if (m != NULL && m->is_wanted)
@@ -226,7 +252,63 @@ resp_gateway_await_map(RespClient *k, const RespRequest *r, bool *refused)
 						  status_fail(m->outcome, "%.*s", (int) m->why.len, (const char *) m->why.data));
 }
 
+/* The RespKeyCheck for the grants of the selected map. The grant with the longest prefix decides. */
+static Status
+check_key(Slice key, unsigned wanted)
+{
+	Reader grants = reader_of(selected->grants.data, selected->grants.len);
+	unsigned granted = 0;
+	size_t longest = 0;
+
+	while (reader_ok(&grants) && reader_left(&grants) > 0) {
+		unsigned permissions = read_u8(&grants);
+		Slice prefix = read_bytes(&grants, read_u32(&grants));
+
+		if (reader_ok(&grants) && prefix.len >= longest && slice_has_prefix(key, prefix)) {
+			granted = permissions;
+			longest = prefix.len;
+		}
+	}
+	if ((granted & wanted) == wanted)
+		return ST_OK;
+	return status_fail(ST_DENIED, "user %s may not %s this key", identity()->user,
+					   (wanted & ~granted & PERM_WRITE) != 0 ? "write" : "read");
+}
+
+Status
+resp_gateway_check_keys(const RespRequest *r)
+{
+	const LoginMap *m;
+
+	if (!node_is_gateway() || shard_number() == 0 || (r->command->flags & (RESP_SPANS | RESP_SIMPLE)) == 0 ||
+		(r->command->flags & RESP_PUBSUB) != 0)
+		return ST_OK;
+	m = use_own_map();
+	return m != NULL && m == selected && m->grants.len > 0 ? resp_check_keys_with(r, true, check_key) : ST_OK;
+}
+
 /* ---- at the leader */
+
+/* A GrantVisit that appends u8 permissions, u32 length, and the prefix. */
+static Status
+put_grant(void *out, Slice prefix, unsigned granted)
+{
+	uint8_t head[5] = { (uint8_t) granted };
+
+	put_u32(head + 1, (uint32_t) prefix.len);
+	KV_TRY(buf_append(out, head, sizeof head));
+	return buf_append_slice(out, prefix);
+}
+
+static Status
+put_grants(Buf *out)
+{
+	KV_TRY(buf_append(out, (const uint8_t[4]){ 0 }, 4));
+	if (!permissions_on_all(PERM_READ_WRITE))
+		KV_TRY(permissions_each_grant(put_grant, out));
+	put_u32(out->data, (uint32_t) (out->len - 4));
+	return ST_OK;
+}
 
 Status
 resp_gateway_tell_map(RespClient *k, const RespRequest *r)
@@ -239,6 +321,8 @@ resp_gateway_tell_map(RespClient *k, const RespRequest *r)
 		return resp_error(k, "ERR only a gateway sends KVD MAP, and only to the nodes of shards");
 	op_end_read(&k->client);
 	st = permissions_login_valid();
+	if (st == ST_OK)
+		st = put_grants(&map);
 	if (st == ST_OK)
 		st = shards_put_for_gateway(&map);
 	st = st == ST_OK ? resp_bulk(k, slice_buf(&map)) : resp_refuse(k, st);
