@@ -663,7 +663,7 @@ has_lost_trust(const LinkClient *l)
 
 /*
  * The counts of a silent gateway's subscribers are dropped with their idle linked client, although those subscribers
- * miss no message. So when that gateway is heard again, publishers wait a moment for its counts, as after a broken link.
+ * miss no message. So when that gateway is heard again, publishers wait a moment for its counts.
  */
 static void
 note_end_of_silence(LinkClient *l)

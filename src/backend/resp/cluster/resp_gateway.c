@@ -170,8 +170,9 @@ resp_gateway_log_in(RespClient *k, Slice user, Slice password, bool *good)
 }
 
 /*
- * The news of a change may take a second, and a login may also expire. So a command about other connections always
- * asks. So does one that the known grants forbid, because that news comes before the answer. Without a leader, a gateway goes by what it knows, as a follower does.
+ * Returns true if the leader has to confirm the login first. The news of a change of users may take a second, and a
+ * login may also expire. So a command about other connections always asks. So does one that the known grants forbid,
+ * because that news comes before the answer. Without a leader, a gateway goes by what it knows, as a follower does.
  */
 static bool
 doubts_login(const RespClient *k, const RespRequest *r)
@@ -200,8 +201,8 @@ ask_to_run(RespClient *k, const RespRequest *r, Slice *answer)
 	return st;
 }
 
-Status
-resp_gateway_check_with_leader(RespClient *k, const RespRequest *r, bool *refused)
+static Status
+check_with_leader(RespClient *k, const RespRequest *r, bool *refused)
 {
 	bool needs_permission = is_about_statistics(r->command) && !resp_queueing(k), elected;
 	Slice answer = { 0 };
@@ -224,6 +225,15 @@ resp_gateway_check_with_leader(RespClient *k, const RespRequest *r, bool *refuse
 	*refused = true;
 	resp_queue_abort(k);
 	return st == ST_OK ? buf_append_slice(&k->client.out, answer) : resp_refuse_at(k, ROUTE_LEADER, st);
+}
+
+Status
+resp_gateway_prepare(RespClient *k, const RespRequest *r, bool *refused)
+{
+	KV_TRY(check_with_leader(k, r, refused));
+	if (*refused || shard_number() == 0 || route_is_asking(&k->router))
+		return ST_OK;
+	return resp_gateway_await_map(k, r, refused);
 }
 
 /* The leader does not say why, because that would tell a stranger which users exist. */

@@ -34,9 +34,9 @@ KV_CHECK Status resp_gateway_log_in(RespClient *k, Slice user, Slice password, b
 /*
  * Call this in a gateway before each attempt to run a request. If the gateway runs the request itself, but the client's
  * login may have ended or the request needs a permission, this asks the leader and parks meanwhile. Returns CLOSED if
- * the login has ended. Sets *refused if the request has got an error.
+ * the login has ended. With shards, it also waits for the map. Sets *refused if the request has got an error.
  */
-KV_CHECK Status resp_gateway_check_with_leader(RespClient *k, const RespRequest *r, bool *refused);
+KV_CHECK Status resp_gateway_prepare(RespClient *k, const RespRequest *r, bool *refused);
 /*
  * Returns the outcome `st` of a question to the leader. But if the leader has closed a gateway's client for its login,
  * this returns DENIED and keeps the connection, for the requests that get NOPERM on a direct connection.
@@ -45,8 +45,8 @@ KV_CHECK Status resp_gateway_deny_ended_login(RespClient *k, Status st);
 /* Returns DENIED, with the text for a client of a gateway whose login has ended. */
 KV_CHECK Status resp_gateway_login_has_ended(void);
 /*
- * Call this in a gateway of shards before a request is routed. It selects the map of the client's login, and parks the
- * client until there is one (backend/gateway_map.h). Sets *refused if the request has got an error instead.
+ * In a gateway of shards, this is a part of resp_gateway_prepare(). It selects the map of the client's login, and parks
+ * the client until there is one (backend/gateway_map.h). Sets *refused if the request has got an error instead.
  */
 KV_CHECK Status resp_gateway_await_map(RespClient *k, const RespRequest *r, bool *refused);
 /*
