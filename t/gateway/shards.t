@@ -152,14 +152,17 @@ is($gateway->metric('lost_answers_unknown_total'), 0, 'no outcome stayed unknown
 
 poll_until(sub { $first->kvctl(qw(shard remove s1))->{out} =~ /no longer a shard/ }, 40, 'the removal');
 is(said($redis, 'MGET a:1 x:1', 'INCR a:1'), "$done $done|" . ($done + 1), 'the coordinator shard is removed');
-$gateway->stop;
-$gateway->start->wait_ready;
-like($gateway->log, qr/.*the leader is at [\d.]+:(${\ join '|', map { $_->port } $second->nodes }),/s,
-	'... and after a restart, the gateway follows the next one');
+my $next_ports = join '|', map { $_->port } $second->nodes;
+poll_until(sub { $gateway->log =~ /the leader is at [\d.]+:($next_ports),/ }, 60, 'the gateway to follow the next one');
+like($subscriber->answer, qr/\A-/, 'a subscriber learns that it may have missed messages');
+$first->no_crashes;
+$first->stop_node($_, 'fast') for $first->running;
+$subscriber = $gateway->wait_ready->redis;
+is(said($subscriber, 'SUBSCRIBE news'), 'subscribe news 1', 'without its nodes, the gateway takes subscribers');
+is(said($redis, 'PUBLISH news again', 'INCR a:1'), '1|' . ($done + 2), '... and serves its old connections');
+like($subscriber->answer, qr/again/, '... and their messages arrive');
 is($gateway->stop, 0, 'the gateway stops');
 
-for my $cluster ($first, $second) {
-	$cluster->no_crashes;
-	$cluster->stop_node($_, 'fast') for $cluster->running;
-}
+$second->no_crashes;
+$second->stop_node($_, 'fast') for $second->running;
 done_testing;

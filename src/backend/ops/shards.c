@@ -588,7 +588,7 @@ shards_take_at_gateway(Slice answer, uint16_t shard)
 {
 	size_t used;
 
-	if (self != 0 && slice_eq(answer, slice_buf(&map_bytes)))
+	if (self != 0 && self == shard && slice_eq(answer, slice_buf(&map_bytes)))
 		return ST_OK;
 	self = 0;
 	shard_map_free(&map);

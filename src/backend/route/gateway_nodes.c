@@ -10,6 +10,7 @@
  *
  * Among shards, that cluster is the coordinator shard, and a node of another shard only tells its addresses. The
  * leaders of the other shards are found as a node finds them, by trying their nodes in turn (link_destinations.c).
+ * When the coordinator shard is removed, the gateway follows the next one.
  */
 #include <stdio.h>
 
@@ -73,8 +74,8 @@ static struct {
 	/* The cluster's id as a shard, or 0 if it is none, and the version of its leader's map. */
 	uint16_t shard;
 	uint64_t map_version;
-	/* The highest GatewayStatus.users_version that a leader has told. */
-	uint64_t users_version;
+	/* The highest GatewayStatus.users_version that a leader of the cluster has told, and how often it has changed. */
+	uint64_t users_version, users_changes;
 	/* The last trouble with a node of another shard that has no entry in `node`. */
 	char trouble[TROUBLE_BYTES];
 	/* With shards, this takes the place of the engine's head. */
@@ -182,7 +183,7 @@ static bool
 is_of_other_shard(const GatewayStatus *s)
 {
 	if (!cluster.knows_id)
-		return s->shards.own != s->shards.coordinator;
+		return s->shards.own != (cluster.shard != 0 ? cluster.shard : s->shards.coordinator);
 	return s->has_shards && cluster.shard != 0 && s->shards.own != cluster.shard;
 }
 
@@ -260,6 +261,7 @@ follow_cluster(const GatewayStatus *s)
 		return;
 	follow_settings(&s->settings);
 	cluster.map_version = s->shards.map_version;
+	cluster.users_changes += s->users_version > cluster.users_version;
 	cluster.users_version = max_u64(cluster.users_version, s->users_version);
 }
 
@@ -283,6 +285,41 @@ add_coordinator_addresses(const GatewayShards *s)
 	}
 }
 
+/* Returns true if a node of a known shard has a map in which another shard has become the coordinator shard. */
+static bool
+names_next_coordinator(const GatewayStatus *s)
+{
+	return cluster.shard != 0 && s->shards.coordinator != 0 && s->shards.coordinator <= SHARD_ID_MAX &&
+		   s->shards.coordinator != cluster.shard && s->shards.map_version > cluster.map_version &&
+		   (is_of_cluster(s) ||
+			memcmp(cluster.id_of_shard[s->shards.own], s->cluster_id, sizeof cluster.id) == 0);
+}
+
+/*
+ * Begins to follow the next coordinator shard. The requests that are under way stay with the former one, because only
+ * its log could tell what became of them.
+ */
+static void
+follow_next_coordinator(const GatewayShards *s)
+{
+	static const uint8_t none[sizeof cluster.id];
+
+	if (cluster.knows_id)
+		memcpy(cluster.id_of_shard[cluster.shard], cluster.id, sizeof cluster.id);
+	destinations_leave_leader(cluster.shard);
+	cluster.shard = s->coordinator;
+	memcpy(cluster.id, cluster.id_of_shard[cluster.shard], sizeof cluster.id);
+	cluster.knows_id = memcmp(cluster.id, none, sizeof none) != 0;
+	cluster.map_version = s->map_version;
+	cluster.users_version = cluster.due_ns = 0;
+	cluster.view.n = 0;
+	cluster.view.leader = 0;
+	memset(cluster.view.peer, 0, sizeof cluster.view.peer);
+	replstate_publish(&cluster.view);
+	add_coordinator_addresses(s);
+	elog(LOG_LEVEL_LOG, "the coordinator shard was removed, and the next one is at %s", s->addresses);
+}
+
 bool
 gateway_take_status(NodeLink *l, Slice payload)
 {
@@ -299,6 +336,8 @@ gateway_take_status(NodeLink *l, Slice payload)
 		gateway_record_trouble(l, slice_str(objection));
 		return false;
 	}
+	if (names_next_coordinator(&s))
+		follow_next_coordinator(&s.shards);
 	if (is_of_cluster(&s) || (!cluster.knows_id && !is_of_other_shard(&s)))
 		follow_cluster(&s);
 	else if (!cluster.knows_id)
@@ -584,7 +623,7 @@ gateway_map_version(void)
 uint64_t
 gateway_users_version(void)
 {
-	return cluster.users_version;
+	return cluster.users_changes;
 }
 
 GatewayCounters

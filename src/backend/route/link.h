@@ -209,6 +209,8 @@ Exchange *exchange_new(Client *c);
 void exchange_free(Exchange *x);
 /* Gives the exchange up. It becomes EXCHANGE_REFUSED if it was only queued, and EXCHANGE_LOST if it was sent. */
 void exchange_cancel(Exchange *x);
+/* Makes `shard` the destination of all exchanges that are under way to the leader, and so of their recalls. */
+void exchanges_leave_leader(uint16_t shard);
 /* Takes the exchange off its queue or link, sets its state to `how`, and wakes its client. */
 void exchange_end(Exchange *x, ExchangeState how);
 /* Ends the exchange as EXCHANGE_DENIED, or as EXCHANGE_REFUSED if there is no memory for the text. */
@@ -295,6 +297,8 @@ KV_CHECK Status destinations_enqueue(Exchange *x);
 KV_CHECK Status destinations_add_leader(void);
 /* Refuses the exchanges that wait for a link, so that their clients route them again. */
 void destinations_route_again(void);
+/* In a gateway that follows another shard from now on, makes the links to the former leader links to `shard`. */
+void destinations_leave_leader(uint16_t shard);
 uint64_t destinations_tend(uint64_t now_ns);
 void borrow_enqueue(Exchange *x);
 uint64_t borrow_tend(uint64_t now_ns);

@@ -288,6 +288,19 @@ destinations_route_again(void)
 		end_queue(p, EXCHANGE_REFUSED);
 }
 
+void
+destinations_leave_leader(uint16_t shard)
+{
+	for (Destination *p = destinations; p != NULL; p = p->next) {
+		if (p->id != ROUTE_LEADER)
+			continue;
+		p->id = shard;
+		for (ListNode *at = p->links.next; at != &p->links; at = at->next)
+			OWNER_OF(at, NodeLink, all)->destination = shard;
+	}
+	exchanges_leave_leader(shard);
+}
+
 /* Fails the exchanges that wait for this destination with the error in status_detail(). */
 static void
 deny_queue(Destination *p)

@@ -666,7 +666,7 @@ has_lost_trust(const LinkClient *l)
  * miss no message. So when that gateway is heard again, publishers wait a moment for its counts.
  */
 static void
-note_end_of_silence(LinkClient *l)
+detect_end_of_silence(LinkClient *l)
 {
 	uint64_t before_ns = l->heard_ns;
 
@@ -683,7 +683,7 @@ link_server_handle(Client *c)
 	bool leaves = is_stopping() || has_lost_trust(l);
 	Frame f;
 
-	note_end_of_silence(l);
+	detect_end_of_silence(l);
 	if (leaves && l->busy == 0) {
 		c->closing = c->pool.lingers = true;
 		KV_TRY(backlogs_take(&l->backlogs, &c->out, SIZE_MAX));

@@ -64,7 +64,7 @@ static const LoginMap *selected;
 static void
 select_map(LoginMap *m)
 {
-	if (m == selected || m->map.len == 0)
+	if ((m == selected && shards_self() == gateway_shard()) || m->map.len == 0)
 		return;
 	selected = m;
 	if (shards_take_at_gateway(slice_buf(&m->map), gateway_shard()) == ST_OK) {

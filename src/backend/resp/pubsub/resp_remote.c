@@ -63,6 +63,8 @@ typedef struct ShardStream {
 	/* The background task that polls the shard, or NULL outside the pool. */
 	Client *agent;
 	uint16_t shard;
+	/* For GATEWAY_LEADER, this is the gateway_shard() in whose log the cursor lies. */
+	uint16_t leader_shard;
 	StreamState state;
 	bool has_no_keys;
 	uint64_t cursor;
@@ -359,8 +361,10 @@ end_stream(ShardStream *s)
 static bool
 ends_with_its_shard(ShardStream *s)
 {
-	if (s->shard == GATEWAY_LEADER || shard_map_shard(shards_map(), s->shard) != NULL ||
-		(s->request.len > 0 && !s->has_no_keys))
+	bool is_superseded = node_is_gateway() && s->shard == gateway_shard(); /* by the stream from the leader */
+
+	if (!is_superseded && (s->shard == GATEWAY_LEADER || shard_map_shard(shards_map(), s->shard) != NULL ||
+						   (s->request.len > 0 && !s->has_no_keys)))
 		return false;
 	if (!s->has_no_keys && s->state != STREAM_OLDER_RELEASE)
 		lose_events(s);
@@ -368,6 +372,25 @@ ends_with_its_shard(ShardStream *s)
 	pass_barrier(s);
 	end_stream(s);
 	return true;
+}
+
+/*
+ * Moves a gateway's stream to the next coordinator shard. The cursor means nothing in that shard's log, so the clients
+ * have a gap, as at a node of the removed shard.
+ */
+static void
+follow_coordinator(ShardStream *s, Router *router)
+{
+	bool had_shard = s->leader_shard != 0;
+
+	if (s->shard != GATEWAY_LEADER || s->leader_shard == gateway_shard())
+		return;
+	s->leader_shard = gateway_shard();
+	if (!had_shard)
+		return;
+	route_cancel(router);
+	buf_clear(&s->request);
+	lose_events(s);
 }
 
 static void follow_map(Audience *a);
@@ -384,6 +407,7 @@ run_agent(Client *agent, void *stream)
 		return;
 	}
 	follow_map(s->audience);
+	follow_coordinator(s, &resp_client(agent)->router);
 	if (ends_with_its_shard(s)) {
 		(void) client_yield(agent);
 		return;
