@@ -58,6 +58,19 @@ sub events
 		map { $redis->send_bytes(Kvd::Redis::encoded(split / /)) if $_ ne '-'; next_event($redis) } @steps;
 }
 
+# Takes the steps with both clients. It stops at the first difference, because an event may never come after that.
+sub compare
+{
+	my ($what, $pair, @steps) = @_;
+	my (@direct, @through);
+	for my $step (@steps) {
+		push @direct, events($pair->[0], $step);
+		push @through, events($pair->[1], $step);
+		last if $direct[-1] ne $through[-1];
+	}
+	return is("@through", "@direct", "$what: @direct");
+}
+
 # Each state has its name, the requests that lead to it, and the steps after the end of the login.
 my @states = (
 	[ 'an idle client that reads', [], ['GET k'] ],
@@ -98,15 +111,9 @@ for my $end ([qw(user passwd leaver)], [qw(user set leaver --disable)], [qw(user
 
 		# The answer to this login tells the gateway of the change, which it would otherwise learn within a second.
 		my $boss = client('boss', $gateway);
-		for my $i (0 .. $#states) {
-			my ($direct, $through) = map { events($_, @{ $states[$i][2] }) } @{ $pairs[$i] };
-			is($through, $direct, "$states[$i][0]: $direct");
-		}
+		compare($states[$_][0], $pairs[$_], @{ $states[$_][2] }) for 0 .. $#states;
 		$boss->call(qw(RPUSH jobs 1));
-		for my $pair (@waiters) {
-			my ($direct, $through) = map { events($_, '-', 'GET k') } @$pair;
-			is($through, $direct, "a blocked client: $direct");
-		}
+		compare('a blocked client', $_, '-', 'GET k') for @waiters;
 		is(events($boss, 'EXISTS k', 'DEL jobs'), '0, 1', 'none of them has done anything');
 		administer(qw(user delete leaver)) if $end->[1] ne 'delete';
 	};
