@@ -126,7 +126,7 @@ subtest "guesses at one user's password keep no other user out" => sub {
 	}
 	is_deeply(\%ends, { 'logged in' => 100 }, 'the link has room for its logins');
 
-	my @guessers = map { Kvd::Redis->new($gateway->port) } 1 .. 40;
+	my @guessers = map { client('blue') } 1 .. 40;    # With a login, they have no login_timeout.
 	$guessers[$_]->send_bytes(Kvd::Redis::encoded(qw(AUTH red), "other guess $_")) for 0 .. $#guessers;
 	is(scalar(grep { $_->answer =~ /\A-WRONGPASS/ } @guessers), 40, 'the gateway sends a deferred login again');
 };
