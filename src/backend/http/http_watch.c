@@ -11,6 +11,7 @@
 
 #include <stdlib.h>
 
+#include "backend/history.h"
 #include "backend/sleep.h"
 #include "common/proto.h"
 #include "port/clock.h"
@@ -132,6 +133,7 @@ open_watch(Client *c, const HttpWatch *q, Watch **watch)
 
 	KV_TRY(single ? http_plus_check_key(c, &r->terms.read, q->key) : http_scan_check_plus(c, r));
 	op_end_read(c);
+	KV_TRY(op_await_history(c));
 	KV_TRY(watch_open(&options, watch));
 	return watch_add(*watch, &range);
 }
@@ -163,8 +165,8 @@ http_watch_end(HttpClient *k)
 }
 
 /*
- * Before the watch is open, only the check for an ambiguous + in its keys can interrupt the request. The request then
- * begins again.
+ * Before the watch is open, the check for an ambiguous + in its keys and the wait for history can interrupt the
+ * request. The request then begins again.
  */
 Status
 http_watch(HttpClient *k, const HttpHead *h)

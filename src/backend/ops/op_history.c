@@ -14,6 +14,7 @@
 #include "common/kv_assert.h"
 #include "common/process_local.h"
 #include "ipc/logclock.h"
+#include "ipc/nodestate.h"
 #include "op_wait.h"
 #include "ops_internal.h"
 #include "port/clock.h"
@@ -309,9 +310,20 @@ op_compact(uint64_t revision, int timeout_ms, uint64_t *floor)
 	return st;
 }
 
+Status
+op_await_history(Client *c)
+{
+	Status st;
+
+	if (!c->pooled || history_begun() || !kvstore_level_allows(LEVEL_HISTORY) || node_is_gateway())
+		return ST_OK;
+	st = op_pause(c, BEGIN_WAIT_MS);
+	return st == ST_TIMEOUT ? ST_OK : st;
+}
+
 bool
 op_park_for_history(Client *c)
 {
-	return c->pooled && !c->subscribed && !history_begun() && kvstore_level_allows(LEVEL_HISTORY) &&
-		   wal_generation_open(wal_generation()) && op_pause(c, BEGIN_WAIT_MS) != ST_TIMEOUT;
+	return !c->subscribed && !history_begun() && wal_generation_open(wal_generation()) &&
+		   op_await_history(c) != ST_OK;
 }

@@ -61,8 +61,14 @@ KV_CHECK Status op_compact(uint64_t revision, int timeout_ms, uint64_t *floor);
 void op_audit_compact(Status outcome);
 
 /*
- * History begins one sync after the feature level has risen. Until then a leader parks each pooled client before its
- * requests, which would sleep in history_require(). Returns true if the client has parked.
+ * History begins one record after the feature level has risen, and history_require() cannot wait for that in a pool
+ * backend. So a request that needs history calls this before it has any effect. A pooled client parks, for at most a
+ * second in all. OK does not mean that history has begun: history_require() decides that.
+ */
+KV_CHECK Status op_await_history(Client *c);
+/*
+ * Calls op_await_history() before any request at a leader, because many writes need history. A follower does not,
+ * because it has no history for a long time while it copies tables. Returns true if the client has parked.
  */
 bool op_park_for_history(Client *c);
 

@@ -8,6 +8,7 @@
  * kvd also answers as a Redis Sentinel, whose clients listen for failovers without a login. Such a client may subscribe
  * to Sentinel's channels, and gets nothing from the log.
  */
+#include "backend/history.h"
 #include "cluster/resp_kind.h"
 #include "cluster/resp_forward.h"
 #include "cluster/resp_gateway.h"
@@ -53,6 +54,14 @@ subscription_at(const RespClient *k, SubscriptionKind kind, size_t i)
 
 /* ---- subscribing */
 
+/* Returns true if this node's own events for Sentinel's clients have this channel, or match this pattern. */
+static bool
+has_sentinel_events(SubscriptionKind kind, Slice name)
+{
+	return kind != TO_SHARD_CHANNEL && !node_is_gateway() && name.len <= SENTINEL_NAME_MAX &&
+		   resp_events_have(name, kind == TO_PATTERN);
+}
+
 /*
  * Returns true if the subscription gets messages from the log. Sentinel's clients must be served without a login, and
  * by any release.
@@ -60,8 +69,7 @@ subscription_at(const RespClient *k, SubscriptionKind kind, size_t i)
 static bool
 needs_log(SubscriptionKind kind, Slice name)
 {
-	if (kind == TO_SHARD_CHANNEL || node_is_gateway() || name.len > SENTINEL_NAME_MAX ||
-		!resp_events_have(name, kind == TO_PATTERN))
+	if (!has_sentinel_events(kind, name))
 		return true;
 	return kind == TO_PATTERN && permissions_login_valid() == ST_OK && history_require() == ST_OK;
 }
@@ -216,6 +224,10 @@ cmd_subscribe(RespClient *k, const RespRequest *r)
 		KV_TRY(check_at_leader(k, r, &may));
 	if (!may)
 		return ST_OK;
+	for (int i = 1; i < r->n && !history_begun(); i++)
+		if ((kind == TO_PATTERN || !has_sentinel_events(kind, r->arg[i])) &&
+			permissions_login_valid() == ST_OK)
+			KV_TRY(op_await_history(&k->client));
 	for (int i = 1; i < r->n; i++) {
 		Status st = subscribe_to(k, kind, r->arg[i]);
 

@@ -7,6 +7,7 @@
  */
 #include <stdlib.h>
 
+#include "backend/history.h"
 #include "common/integer.h"
 #include "resp_answer.h"
 #include "syntax/resp_argument.h"
@@ -176,12 +177,14 @@ cmd_tracking(RespClient *k, const RespRequest *r)
 	bool was_on = k->tracking != NULL, broken = false;
 	Status st = take_options(k, r, &w);
 
-	if (st == ST_OK && resp_is_word(r->arg[2], "on"))
+	if (st == ST_OK && resp_is_word(r->arg[2], "on")) {
+		KV_TRY(op_await_history(&k->client));
 		st = turn_on(k, &w, &broken);
-	else if (st == ST_OK && resp_is_word(r->arg[2], "off"))
+	} else if (st == ST_OK && resp_is_word(r->arg[2], "off")) {
 		resp_tracking_end(k);
-	else if (st == ST_OK)
+	} else if (st == ST_OK) {
 		st = resp_mistake("syntax error");
+	}
 	if (broken) {
 		resp_tracking_end(k);
 		/* The client must not continue to trust its cache. */
