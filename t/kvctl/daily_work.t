@@ -111,8 +111,12 @@ like(typed('commit'), qr/another client changed/, 'commit checks its ranges in t
 say_why('passwords and logins');
 typed('AUTH sesame', 'redis hello 3 auth a sesame', 'acl setuser a >sesame', 'config set requirepass "sesame', '"',
 	map {"redis config set $_ sesame"} qw(masterauth primaryauth tls-key-file-pass tls-client-key-file-pass));
+typed('AUHT sesame', 'redis aut a sesame', 'authsesame', 'helo 3 auth a sesame', 'acl setusr a >sesame',
+	'alc setuser a >sesame', 'redis config set requirpass sesame', 'login a sesame', 'help put', 'hdel auth field');
 $shell->();
-unlike(eval { slurp(test_dir() . '/.kvctl_history') } // '', qr/sesame/, 'the history has no password');
+my $history = eval { slurp(test_dir() . '/.kvctl_history') } // '';
+unlike($history, qr/sesame/, 'the history has no password');
+like($history, qr/^help\S+put\nhdel\S+field$/m, '... but it has similar commands') if $history ne '';
 $shell = open_shell('-D', $node->dir);
 $node->stop;
 $node->start;

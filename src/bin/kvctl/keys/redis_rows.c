@@ -7,6 +7,7 @@
  */
 #include "redis_rows.h"
 #include "common/kv_assert.h"
+#include "common/nearest.h"
 
 #include <ctype.h>
 #include <strings.h>
@@ -79,8 +80,9 @@ redis_row(const kv_bytes *words, int n)
 	return &none;
 }
 
-const RedisRow *
-redis_row_of_line(const Words *w)
+/* Returns the index of the word that would name a Redis command. */
+static int
+command_index(const Words *w)
 {
 	const Command *c = command_find(w->word[0].data);
 	int first = c != NULL && c->completes == TAB_REDIS && w->n > 1;
@@ -89,19 +91,55 @@ redis_row_of_line(const Words *w)
 	/* Options and their numbers may follow the word redis. */
 	while (first > 0 && (size_t) first + 1 < w->n && !isalpha(*(const unsigned char *) w->word[first].data))
 		first++;
+	return first;
+}
+
+const RedisRow *
+redis_row_of_line(const Words *w)
+{
+	int first = command_index(w);
+
 	return redis_row(w->word + first, (int) w->n - first);
 }
 
+/* Returns true if `word` is `name`, in any case and with at most two typing errors. */
 static bool
-is_secret_setting(const char *word)
+resembles(const char *word, const char *name)
+{
+	char lower[64];
+	Nearest n = { 0 };
+
+	(void) snprintf(lower, sizeof lower, "%s", word);
+	for (char *c = lower; *c != '\0'; c++)
+		*c = (char) tolower((unsigned char) *c);
+	nearest_consider(&n, lower, name);
+	return n.name != NULL;
+}
+
+static bool
+resembles_secret_setting(const char *word)
 {
 	static const char *const names[] = { "requirepass", "masterauth", "primaryauth", "tls-key-file-pass",
 										 "tls-client-key-file-pass" };
 
 	for (size_t i = 0; i < sizeof names / sizeof *names; i++)
-		if (strcasecmp(word, names[i]) == 0)
+		if (resembles(word, names[i]))
 			return true;
 	return false;
+}
+
+/* Returns true if the line looks like a mistyped command with ROW_HAS_SECRET, or like another program's login. */
+static bool
+resembles_secret_command(const Words *w)
+{
+	size_t first = (size_t) command_index(w);
+	const char *name = w->word[first].data;
+
+	if (command_find(name) != NULL)
+		return false;
+	return strncasecmp(name, "auth", strlen("auth")) == 0 || resembles(name, "auth") ||
+		   resembles(name, "hello") || resembles(name, "migrate") || resembles(name, "login") ||
+		   (first + 2 < w->n && resembles(name, "acl") && resembles(w->word[first + 1].data, "setuser"));
 }
 
 bool
@@ -109,11 +147,12 @@ redis_line_has_secret(const char *line)
 {
 	Words w;
 	bool is_whole = words_split(&w, line, strlen(line)) == ST_OK;
-	bool has_secret = w.n > 0 && (redis_row_of_line(&w)->flags & ROW_HAS_SECRET) != 0;
+	bool has_secret =
+		w.n > 0 && ((redis_row_of_line(&w)->flags & ROW_HAS_SECRET) != 0 || resembles_secret_command(&w));
 
 	/* The name of a secret setting is followed by a password, perhaps with an unclosed quote. */
 	for (size_t i = 0; i + is_whole < w.n; i++)
-		has_secret |= is_secret_setting(w.word[i].data);
+		has_secret |= resembles_secret_setting(w.word[i].data);
 	words_free(&w);
 	return has_secret;
 }
