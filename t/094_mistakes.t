@@ -24,7 +24,8 @@ my %files = (
 	'src/test/sim/sim.h' => '',
 	'src/test/sim/bugs.c' => '{ "RARE", "" }',
 	't/red.t' => 'print "not ok 1 - first\n"; exit 1',
-	't/skipped.t' => 'print "1..0 # SKIP\n"',
+	't/skipped.t' => 'print "1..0 # SKIP no Redis\n"',
+	't/partly.t' => 'print "1..2\nok 1 - first\nok 2 # skip no history at $ENV{KVD_REPOSITORY}\n"',
 	't/counts.t' => 'use Test::More tests => 2; $_ = qx(sh "$ENV{KVD_BIN}/program");
 		ok(scalar /one/, "first"); ok(scalar /two/, "second")');
 for my $name (keys %files) {
@@ -48,12 +49,17 @@ sub mistakes
 }
 
 my $table = row('good') . row('idle', replace => 'idle') . row('other', replace => 'two') . row('broken', with => '(')
-	. row('red', fails => 't/red.t: first') . row('skipped', fails => 't/skipped.t: first');
+	. row('red', fails => 't/red.t: first') . row('skipped', fails => 't/skipped.t: first')
+	. row('left-out', fails => 't/partly.t: second') . row('beside-a-skip', fails => 't/partly.t: first');
 my $said = mistakes($table, 'build');
-like($said, qr/\Afails\n.*ROWS='idle other broken red skipped'/s, 'the run names each row that is not caught');
+like($said, qr/\Afails\n.*ROWS='idle other broken red beside-a-skip'/s, 'the run names each row that is not caught');
 like($said, qr/^$_/m, $_)
 	for 'good: caught', 'idle: it SURVIVES', 'other: .* not at "first"', 'broken: it does not compile',
-	'red: .* also fails without it', 'skipped: it SURVIVES';
+	'red: .* also fails without it', 'skipped: NOT TRIED.*no Redis', 'left-out: NOT TRIED.*no history at /.*/tree$',
+	'beside-a-skip: it SURVIVES';
+like(mistakes($table, qw(build good skipped)), qr/\Apasses\n.*not tried.*ROWS='skipped'.*caught 1 of 1/s,
+	'a skipped case is named, and is no failure');
+like(mistakes($table, qw(build skipped)), qr/\Afails\n.*nothing was tried/s, '... unless nothing else was tried');
 is(slurp("$tree/$_"), $files{'src/program'}, "$_ is untouched") for qw(src/program build/bin/program);
 like(mistakes($table, qw(build good)), qr/\Apasses\n.*caught 1 of 1/s, 'a row can be chosen');
 like(mistakes($table, qw(build god)), qr/\Afails\n.*no row/, '... but not by a wrong name');

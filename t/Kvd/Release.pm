@@ -11,7 +11,7 @@ Kvd::Release - the programs of an earlier release, for tests of upgrades
 =head1 DESCRIPTION
 
 The programs are built from the history of this repository, and kept in F<~/.cache/kvd-test>, so that all clones
-and builds with the same libraries share them.
+and builds with the same libraries share them. A copy of the tree names the repository in C<KVD_REPOSITORY>.
 
 =cut
 
@@ -36,7 +36,7 @@ sub release_programs
 {
 	my ($commit) = @_;
 	my $kept = join '-', "$cache/release", $commit, run_command($kvd, '--version')->{out} =~ /(\w+)=yes/g;
-	my ($source, $root) = ("$kept.source", dirname(__FILE__) . '/../..');
+	my ($source, $root) = ("$kept.source", $ENV{KVD_REPOSITORY} // dirname(__FILE__) . '/../..');
 	make_path($cache);
 	open my $lock, '>>', "$kept.lock" or die "cannot open $kept.lock: $!\n";
 	flock $lock, LOCK_EX or die "cannot lock $kept.lock: $!\n"; # another suite may be building the same release
