@@ -92,14 +92,6 @@ sub exec_outcomes
 	return @$outcomes[ grep { lc($sent->[$_]{name} // '') eq 'exec' } 0 .. $#$outcomes ];
 }
 
-# Such a key may lead its transaction to another shard than the watched keys. EXEC then does nothing, and answers nil.
-sub names_forbidden_key
-{
-	my ($step, $visit) = @_;
-	return grep { !Kvd::Crossing::Identities::covers($step->{identity}, reads => $_) }
-		map { @{ $_->{keys} } } grep { $_->{writes} } @{ $visit->{wire}{sent} };
-}
-
 # A gateway has no users, so only EXEC meets the refusal. The rules still see to it that nothing forbidden is done.
 sub gateway_has_queued_forbidden
 {
@@ -120,7 +112,6 @@ sub is_comparable
 	return 0 if ($way->{turns} || {})->{unknown} && grep { $_->{kind} eq 'unknown' } @{ $visit->{outcomes} };
 	return 0 if $way->{away} && $way->{start} && grep { $_->{ends_with_move} } @$sent;
 	return 0 if $way->{name} =~ /during a move/ && watch_has_failed($visit); # a key that moves counts as changed
-	return 0 if $way->{away} && watch_has_failed($visit) && names_forbidden_key($step, $visit);
 	return 0 if grep { $_->{raw} =~ /\A-ERR several shards have keys of this range/ } exec_outcomes($visit);
 	return 0 if $way->{gateway} && gateway_has_queued_forbidden($step, $visit);
 	return !($way->{away} && grep { $_->{whole_shard} && $_->{writes} } @$sent);

@@ -35,13 +35,19 @@ resp_anchor_shard(const RespAnchor *a)
 	return shard_of(slice_buf(&a->key), a->database);
 }
 
+bool
+resp_anchor_is_visible(const RespAnchor *a)
+{
+	return resp_anchor_is_set(a) && !seen_key_is_hidden(slice_buf(&a->key));
+}
+
 /* Redis Cluster refuses two slots of one shard only at EXEC, as the transaction itself does here. */
 Status
 resp_anchor_add_key(const RespClient *k, RespAnchor *a, Slice key, int database)
 {
 	if (shards_self() == 0 || shards_apart() || (key.len == 0 && !shards_database_is_whole(database)))
 		return ST_OK;
-	if (!resp_anchor_is_set(a) || seen_key_is_hidden(slice_buf(&a->key))) {
+	if (!resp_anchor_is_visible(a)) {
 		a->database = database;
 		return buf_set(&a->key, key);
 	}

@@ -27,6 +27,12 @@ resp_anchor_is_set(const RespAnchor *a)
 	return a->key.len > 0 || a->database != 0;
 }
 
+/*
+ * Returns true if the anchor is set to a key whose shard the client may know. A hidden key counts as this shard's, so
+ * any other key of the transaction, also a watched one, has to replace it.
+ */
+bool resp_anchor_is_visible(const RespAnchor *a);
+
 /* Returns the anchor's key in the form of RouteRequest.key, whose data is NULL if there is no key. */
 static inline Slice
 resp_anchor_key(const RespAnchor *a)

@@ -821,7 +821,7 @@ run_exec(RespClient *k, struct RespMulti *m)
 	(void) queue_of(m, &n);
 	KV_TRY(resp_array(k, n));
 	x.begin = out->len;
-	st = resp_anchor_is_set(&m->anchor) ? ST_OK : check_keys_again(k);
+	st = resp_anchor_is_visible(&m->anchor) ? ST_OK : check_keys_again(k);
 	if (st == ST_OK)
 		st = multi_at_leader(k, exec_here, exec_there, &x);
 	if (x.refused)
