@@ -136,6 +136,9 @@ my @rooms = map { s{^\Q$tree\E/}{}r } grep { matches("$_/*.c") } glob "$tree/src
 ok(matches("$tree/$_/README*"), "$_ has a README, as CONTRIBUTING.md says") for @rooms;
 like(slurp("$tree/$_"), qr{`(?:t|src/test)/\w}, "$_ names the suites that test its folder")
 	for grep { m{^src/(?!test/|tools/)} && matches("$tree/" . dirname($_) . '/*.c') } @documents;
+my $kvctl_readme = slurp("$tree/src/bin/kvctl/README");
+is_deeply([ grep { $kvctl_readme !~ m{^\Q$_\E +`t/\w}m } map {s{.*/kvctl/}{}r} glob "$tree/src/bin/kvctl/*/" ],
+	[], "kvctl's README names the suites of each of its folders");
 
 # 5. Log lines: what is constant in them stands in a source. Numbers, names and texts that are put in are left out.
 my ($log) = $page{troubleshooting} =~ /^## What the log says\n(.*?)^## /ms;
