@@ -18,6 +18,7 @@
 
 #include "backup_internal.h"
 #include "common/coding.h"
+#include "common/kv_assert.h"
 #include "common/proto.h"
 #include "port/beside.h"
 #include "port/clock.h"
@@ -696,6 +697,7 @@ backup_copy(const Repo *r, CopyJob *job, Backup *out)
 	char why[STATUS_DETAIL_MAX];
 	Status st, closed;
 
+	KV_DEBUG_ASSERT(r->lock >= 0);
 	*out = (Backup){
 		.began_ms = clock_wall_ms(), .id = REPO_UNFINISHED, .shard = job->shard, .node = job->node
 	};

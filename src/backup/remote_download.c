@@ -9,6 +9,7 @@
  */
 #include <stdio.h>
 
+#include "common/kv_assert.h"
 #include "remote_internal.h"
 
 #define BATCHES 16
@@ -232,6 +233,7 @@ download_get(const char *object, char *local)
 	Batch *b = batch_with(object);
 	bool follows_plan = b != NULL && b->ahead;
 
+	KV_DEBUG_ASSERT(listing_find(object, &(uint64_t){ 0 }));
 	if (b == NULL) {
 		const char *in_plan = find_name(&plan, object);
 

@@ -325,6 +325,7 @@ make_ready(SnapshotWriter *w)
 Status
 snapshot_writer_next(SnapshotWriter *w, size_t most, Buf *out)
 {
+	KV_DEBUG_ASSERT(snapshot_writer_is_ready(w));
 	while (most > 0 && w->sent < w->of) {
 		size_t len;
 

@@ -18,6 +18,7 @@
 #include <unistd.h>
 
 #include "common/elog.h"
+#include "common/kv_assert.h"
 #include "port/core.h"
 
 #ifdef __linux__
@@ -114,6 +115,7 @@ is_code(uintptr_t p)
 static bool
 follows_call(uintptr_t p)
 {
+	KV_DEBUG_ASSERT(is_code(p));
 #ifdef __aarch64__
 	uint32_t before;
 

@@ -17,6 +17,7 @@
 #include <unistd.h>
 
 #include "common/config.h"
+#include "common/kv_assert.h"
 #include "port/core.h"
 #include "port/fs.h"
 #include "port/proc.h"
@@ -235,6 +236,8 @@ secret_prove(int line, const SecretClaim *c, uint8_t proof[SECRET_PROOF])
 	/* The purpose includes its NUL, so that claims with different purposes never give the same bytes. */
 	Slice pieces[] = { slice_of(c->purpose, strlen(c->purpose) + 1), c->said[0], c->said[1] };
 
+	/* A reload may remove all secrets between two steps of a login, which then fails. */
+	KV_DEBUG_ASSERT(page != NULL && line >= 0 && (line == 0 || line < page->known.n));
 	hmac_sha256(slice_of(page->known.key[line], SECRET_SIZE), pieces, 3, proof);
 }
 

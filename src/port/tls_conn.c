@@ -22,6 +22,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/kv_assert.h"
 #include "port/clock.h"
 #include "port/net.h"
 #include "tls_internal.h"
@@ -230,6 +231,7 @@ tls_fill(Conn *c)
 	Tls *t = c->own;
 	ssize_t n;
 
+	KV_DEBUG_ASSERT(t->in_at == t->in.len);
 	buf_clear(&t->in);
 	t->in_at = 0;
 	if (t->in.cap < IN_BYTES && buf_reserve(&t->in, IN_BYTES) != ST_OK) {

@@ -7,6 +7,7 @@
  * The writer uses the plain encodings, which every Redis reads and converts. Only a stream needs listpacks. A
  * compressed file also has the encodings of rdb_compact.c.
  */
+#include "common/kv_assert.h"
 #include "rdb_internal.h"
 
 #define NODE_ENTRIES 100
@@ -319,6 +320,7 @@ begin_value(RdbWriter *w, const Slice *key, CollectionType type, uint64_t count)
 	w->first_id = (StreamId){ 0 };
 	if (type == TYPE_STREAM && w->format == RDB_FOR_REDIS_5)
 		encoding = RDB_STREAM_1;
+	KV_DEBUG_ASSERT(!w->has_deadlines || w->format == RDB_FOR_REDIS_7_4 || w->format == RDB_FOR_VALKEY_9);
 	if (w->has_deadlines)
 		encoding = w->format == RDB_FOR_VALKEY_9 ? RDB_HASH_DEADLINES_VALKEY : RDB_HASH_DEADLINES;
 	w->compact.encoding_at = w->out.len;

@@ -318,6 +318,7 @@ carry_out(const MoveStep *s, uint64_t position, OwnedRange *r)
 {
 	bool known = r->move == s->move;
 
+	KV_DEBUG_ASSERT(holds(s, r));
 	switch (s->kind) {
 	case STEP_COMING:
 		*r = (OwnedRange){

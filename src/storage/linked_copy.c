@@ -6,6 +6,7 @@
 #include "storage/linked_copy.h"
 
 #include "common/config.h"
+#include "common/kv_assert.h"
 #include "ipc/epoch.h"
 #include "kvstore_internal.h"
 #include "port/fs.h"
@@ -88,6 +89,7 @@ linked_copy_verify(Slice prefix)
 	Buf heads = { 0 }, parts = { 0 };
 	Status st = ST_OK;
 
+	KV_DEBUG_ASSERT(kvs != NULL);
 	for (int space = KEYSPACE_SYSTEM; space <= KEYSPACE_LAST && st == ST_OK; space++)
 		st = read_keyspace((uint8_t) space, prefix, &heads, &parts);
 	buf_free(&heads);

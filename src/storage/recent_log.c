@@ -7,7 +7,9 @@
  */
 #include "recent_log.h"
 
+#include "common/kv_assert.h"
 #include "ipc/scaled_bound.h"
+#include "ipc/procslot.h"
 #include "kvstore_internal.h"
 #include "storage/history.h"
 
@@ -78,6 +80,7 @@ recent_log_follow(Lsn from, Lsn to, RecentVisit visit, void *arg)
 
 	if (from >= to)
 		return true;
+	KV_DEBUG_ASSERT(to <= kvstore_applied() && atomic_load(&kvs->hold[my_slot_no]) == 0);
 	ok = (kvstore_hold_log(from) || from >= wal_ring_floor()) && to - from <= FOLLOW_BYTES_MAX;
 	while (ok && walk.at < to)
 		ok = history_walk_next(&walk, &r) == ST_OK && visit_record(&r, visit, arg);

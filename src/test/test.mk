@@ -76,7 +76,7 @@ $(BUILD)/unit/kvctl/%: $(obj)/src/test/unit/kvctl/%.o $(filter-out %/main.o,$(KV
 	@mkdir -p $(@D)
 	$(CC) $(LDFLAGS_KVD) $(LDFLAGS) -o $@ $^ $(CMOCKA_LIBS) $(EDIT_LIBS) $(CODEC_LIBS) $(LDLIBS_KVD)
 EXTRA_dir_src_test_unit_launcher = -Isrc/bin/kvd-redis-server
-$(BUILD)/unit/launcher/%: $(obj)/src/test/unit/launcher/%.o $(obj)/src/bin/kvd-redis-server/start_plan.o
+$(BUILD)/unit/launcher/%: $(obj)/src/test/unit/launcher/%.o $(obj)/src/bin/kvd-redis-server/start_plan.o $(call archives_to,common)
 	@mkdir -p $(@D)
 	$(CC) $(LDFLAGS_KVD) $(LDFLAGS) -o $@ $^ $(CMOCKA_LIBS) $(LDLIBS_KVD)
 

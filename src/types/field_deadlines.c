@@ -187,6 +187,8 @@ fields_set_deadline(Collection *c, Slice field, uint64_t deadline)
 	uint64_t before;
 	Order o;
 
+	KV_DEBUG_ASSERT(deadline == 0 || !collection_is_inline(c) ||
+					fields_get(c, field, &(Slice){ 0 }) != ST_NOT_FOUND);
 	if (deadline != 0)
 		deadline = fields_shifted(deadline, -shift_of(c));
 	KV_TRY(deadline_by_name(c, name, &before));

@@ -16,6 +16,7 @@
  */
 #include "tree_page.h"
 
+#include "common/kv_assert.h"
 #include "types/parts.h"
 
 Slice
@@ -86,6 +87,7 @@ rewrite_item(TreePage *p, size_t end, TreeItem item)
 	uint8_t *at = p->bytes.data + (item.key.data + item.key.len - p->bytes.data);
 	size_t new_end = (size_t) (at - p->bytes.data) + 1 + item.value.len + varint_len(item.weight);
 
+	KV_DEBUG_ASSERT(p->bytes.len + new_end - end <= p->bytes.cap);
 	if (new_end != end)
 		memmove(p->bytes.data + new_end, p->bytes.data + end, p->bytes.len - end);
 	p->bytes.len += new_end - end;

@@ -8,6 +8,7 @@
  * checked before it (storage/access.h). Others may be in the log already. To wait for those, change_settle() logs one
  * more record, and the change is answered when that is applied.
  */
+#include "common/kv_assert.h"
 #include "user_store.h"
 #include "port/clock.h"
 #include "replication/mapper.h"
@@ -86,6 +87,7 @@ stored_each(uint8_t tag, EachStored each, void *arg)
 Status
 change_begin(Change *ch, Client *c, int timeout_ms)
 {
+	KV_DEBUG_ASSERT(!op_writes_wait(c));
 	*ch = (Change){ .c = c, .options = { .ack = ACK_QUORUM, .timeout_ms = timeout_ms } };
 	return op_write_begin(c, &ch->options);
 }

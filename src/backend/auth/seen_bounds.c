@@ -27,6 +27,7 @@ cut_at_or_after(Slice key)
 		return c;
 	while (c.len > 1 && c.bytes[c.len - 1] == UINT8_MAX)
 		c.len--;
+	KV_DEBUG_ASSERT(c.bytes[c.len - 1] != UINT8_MAX);
 	c.bytes[c.len - 1]++;
 	return c;
 }

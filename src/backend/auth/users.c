@@ -14,6 +14,7 @@
 #include "backend/login.h"
 #include "backend/park.h"
 #include "common/config.h"
+#include "common/kv_assert.h"
 #include "ipc/nodestate.h"
 #include "login_check.h"
 #include "port/secret.h"
@@ -196,6 +197,7 @@ users_exist(const char *name)
 	bool found =
 		strcmp(name, USER_OF_ADMIN_KEY) == 0 || read_key(user_key(slice_str(name), key), &value) == ST_OK;
 
+	KV_DEBUG_ASSERT(!kvstore_is_reading());
 	buf_free(&value);
 	return found;
 }

@@ -17,6 +17,7 @@
 #include "backend/login.h"
 #include "backend/sleep.h"
 #include "calls_internal.h"
+#include "common/kv_assert.h"
 #include "port/clock.h"
 #include "common/config.h"
 #include "common/process_local.h"
@@ -208,6 +209,7 @@ task_reset(Task *t)
 void
 task_free(Task *t)
 {
+	KV_DEBUG_ASSERT(t->closed && (t->state == TASK_DONE || !t->begun));
 	/* The scheduler must not release the delayed result of a failed login after its task is gone. */
 	if (loop.delayed == t)
 		loop.delayed = NULL;

@@ -15,6 +15,7 @@
 #include <inttypes.h>
 
 #include "backend/etcd_snapshot.h"
+#include "common/kv_assert.h"
 #include "common/sha256.h"
 
 #define PAGE_HEAD 16
@@ -186,6 +187,7 @@ enter_page(Walk *w, uint64_t id)
 {
 	Level *l = &w->level[w->depth++];
 
+	KV_DEBUG_ASSERT(l->page.len >= PAGE_HEAD);
 	l->id = id;
 	l->next = 0;
 	l->used = PAGE_HEAD + (uint64_t) elements_of(l) * ELEMENT;

@@ -9,6 +9,8 @@
  * needless retries. A plain Put has none, so concurrent puts of one key do not conflict.
  */
 #include "backend/deletion.h"
+#include "common/kv_assert.h"
+#include "storage/kvstore.h"
 #include "storage/range.h"
 #include "txn.h"
 
@@ -533,6 +535,7 @@ txn_plan(Call *call, TxnState *t)
 	bool writes = false;
 	Status st = plan_steps(&p, &writes);
 
+	KV_DEBUG_ASSERT(!t->reads || kvstore_is_reading());
 	if (st == ST_OK && writes)
 		st = write_group(&p, &check);
 	range_check_free(&check);

@@ -8,6 +8,7 @@
 #include "backend/hpack.h"
 
 #include "common/coding.h"
+#include "common/kv_assert.h"
 #include "huffman.h"
 
 typedef struct Field {
@@ -86,6 +87,13 @@ move_to_front(Hpack *h)
 		entry_at(h, i)->at -= first;
 }
 
+/* Only an assertion uses this function. */
+__attribute__((unused)) static bool
+is_in_table(const Hpack *h, Slice s)
+{
+	return s.len > 0 && (uintptr_t) s.data - (uintptr_t) h->bytes < sizeof h->bytes;
+}
+
 /*
  * Add a field to the dynamic table. One that is too large only empties it. REQUIRES that `f` does not point into the
  * table.
@@ -95,6 +103,7 @@ add_entry(Hpack *h, Field f)
 {
 	size_t len = f.name.len + f.value.len, size = len + HPACK_ENTRY_OVERHEAD;
 
+	KV_DEBUG_ASSERT(!is_in_table(h, f.name) && !is_in_table(h, f.value));
 	evict_down_to(h, size <= h->limit ? h->limit - size : 0);
 	if (size > h->limit)
 		return;

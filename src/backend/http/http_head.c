@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "backend/proxy_fields.h"
+#include "common/kv_assert.h"
 #include "common/slice_take.h"
 #include "http_head.h"
 #include "http_reply.h"
@@ -143,6 +144,7 @@ next_line(Slice *rest)
 	Slice line = slice_of(rest->data, end != NULL ? (size_t) (end - rest->data) : rest->len);
 	size_t used = line.len + 2 < rest->len ? line.len + 2 : rest->len;
 
+	KV_DEBUG_ASSERT(end != NULL);
 	*rest = slice_of(rest->data + used, rest->len - used);
 	return line;
 }

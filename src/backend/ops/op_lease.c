@@ -149,6 +149,7 @@ change_all(uint32_t generation, LeaseChange change, LeaseRenewal *leases, uint32
 	Status st = check_may_write_leases(generation, timeout_ms);
 
 	for (uint32_t i = 0; i < n && st == ST_OK; i++) {
+		KV_DEBUG_ASSERT(leases[i].id != 0);
 		change.id = leases[i].id;
 		st = lease_name_client(&change);
 		if (st == ST_OK)

@@ -9,10 +9,12 @@
 #include <string.h>
 
 #include "backend/identity.h"
+#include "common/kv_assert.h"
 #include "ops_internal.h"
 #include "common/process_local.h"
 #include "common/proto.h"
 #include "storage/access.h"
+#include "storage/kvstore.h"
 #include "storage/session.h"
 
 /* The session that was last found to be open to `user`. It saves a read for each further write. */
@@ -94,6 +96,7 @@ check_owner(uint64_t id, int timeout_ms)
 	Entry e;
 	Status st;
 
+	KV_DEBUG_ASSERT(!kvstore_is_reading());
 	if (access_number() == 0 || (id != 0 && id == checked.id && strcmp(user, checked.user) == 0))
 		return ST_OK;
 	KV_TRY(write_admit(wal_generation(), timeout_ms));

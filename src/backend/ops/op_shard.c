@@ -461,6 +461,7 @@ shard_check_op(WriteRun *run, WriteRequest *w, const Op *op)
 	PartKey part;
 	Status st;
 
+	KV_DEBUG_ASSERT(shard_number() != 0);
 	if (!is_parts_keyspace(op->key.data[0]))
 		return check_key_op(run, w, op);
 	if (op->key.data[op->key.len - 1] != PART_LEASE || !part_key_parse(op->key, &part) ||

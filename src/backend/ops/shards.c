@@ -773,6 +773,7 @@ shards_owner(Slice key, int database)
 {
 	const ShardInfo *owner;
 
+	KV_DEBUG_ASSERT(map.ranges.buf.len > 0);
 	if (!seen_key_is_hidden(key))
 		return true_owner(shards_sort_key(key, database));
 	owner = shard_map_shard(&map, self);

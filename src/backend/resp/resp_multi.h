@@ -62,7 +62,7 @@ bool resp_multi_executes_watched(const RespClient *k);
 bool resp_multi_executes(const RespClient *k);
 /* Returns true if EXEC is running, and one of its commands is a script that may write. */
 bool resp_multi_executes_script(const RespClient *k);
-/* Calls resp_anchor_add() for all keys that are watched or queued. REQUIRES that EXEC is running. */
+/* Calls resp_anchor_add() for all keys that are watched or queued. REQUIRES that MULTI has begun. */
 KV_CHECK Status resp_multi_find_anchor(const RespClient *k, RespAnchor *a);
 /* Records the transaction's first key, which a script has found. REQUIRES that EXEC is running. */
 KV_CHECK Status resp_multi_set_anchor(RespClient *k, const RespAnchor *a);

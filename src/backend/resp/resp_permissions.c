@@ -8,6 +8,7 @@
 #include "resp_permissions.h"
 
 #include "commands/resp_key_specs.h"
+#include "common/kv_assert.h"
 #include "syntax/resp_match.h"
 #include "syntax/resp_options.h"
 #include "scripts/resp_builtin.h"
@@ -132,6 +133,7 @@ resp_check_permissions(const RespRequest *r, bool in_txn)
 {
 	const RespCommand *c = r->command;
 
+	KV_DEBUG_ASSERT(resp_has_arity(r->command, r->n));
 	KV_TRY(needs_lua(r) ? permissions_command(ACCESS_SCRIPT, c->name) : resp_check_command(c));
 	if ((c->flags & RESP_PUBSUB) != 0)
 		return check_channels(r);

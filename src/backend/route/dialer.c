@@ -6,6 +6,7 @@
  */
 #include "dialer.h"
 
+#include "common/kv_assert.h"
 #include "replication/address.h"
 
 void
@@ -14,6 +15,7 @@ dialer_begin(Dialer *d, const char *address)
 	char instead[sizeof d->host + sizeof ":65535"];
 	uint16_t port;
 
+	KV_DEBUG_ASSERT(d->host[0] == '\0' && d->count == 0 && d->tried == 0);
 	if (address_split(net_detour(address, instead, sizeof instead), 0, d->host, &port) != ST_OK)
 		return;
 	if (net_number(d->host, port, d->addresses))

@@ -7,6 +7,7 @@
  */
 #include <stdlib.h>
 
+#include "common/kv_assert.h"
 #include "dialer.h"
 #include "port/clock.h"
 #include "port/tls.h"
@@ -165,6 +166,7 @@ advance_exchange(Relay *r)
 void
 relay_dial_begin(Relay *r)
 {
+	KV_DEBUG_ASSERT(!r->open && r->dial == NULL && r->in.len == 0 && r->requests.len == 0);
 	r->unsupported = false;
 	r->dial = calloc(1, sizeof *r->dial);
 	if (r->dial == NULL)

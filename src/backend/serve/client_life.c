@@ -79,6 +79,7 @@ client_become(const Protocol *protocol)
 {
 	Client *before = my_client, *now = protocol->begin();
 
+	KV_DEBUG_ASSERT(!op_writes_wait(before) && !before->read.is_open && before->txn == NULL);
 	if (now == NULL)
 		return NULL;
 	*now = *before;

@@ -28,7 +28,7 @@ void client_stand_in(int seat, uint64_t number, const char *address);
  */
 Client *client_become(const Protocol *protocol);
 
-/* Make `c` the client that runs. REQUIRES that no request runs. */
+/* Makes `c` the client that runs. A request that calls this has to switch back before it continues. */
 void client_switch(Client *c);
 /*
  * Appends what is due for a subscriber, and handles the input until it ends or a request parks. Returns OK in both

@@ -15,6 +15,7 @@
 #include <unistd.h>
 
 #include "common/crc32c.h"
+#include "common/kv_assert.h"
 #include "launcher.h"
 #include "port/child.h"
 #include "port/clock.h"
@@ -87,6 +88,7 @@ path_of(const char *store)
 static Status
 read_owners(const char *store, const char **owners)
 {
+	KV_DEBUG_ASSERT(lock_fd < 0);
 	return read_text(text_of("%s.lock", store), owners);
 }
 

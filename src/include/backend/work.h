@@ -75,6 +75,8 @@ KV_CHECK Status work_check_call(void);
 KV_CHECK Status work_check_long(Client *c);
 /* Returns true if work_check() has failed since work_begin(). */
 bool work_is_stopped(void);
+/* Returns true between work_begin() and work_end(). */
+bool work_is_running(void);
 
 /* A part of a command with a time of its own, such as a script. It may outlast the command's deadline. */
 typedef struct WorkLimit {

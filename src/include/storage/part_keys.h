@@ -42,7 +42,7 @@ typedef struct PartKey {
 } PartKey;
 /* Decodes the key of a collection's part. Returns false if `part` is no such key. */
 bool part_key_parse(Slice part, PartKey *out);
-/* Sets `out` to the key of the collection to which a part belongs. REQUIRES a part that part_key_parse() accepts. */
+/* Sets `out` to the key of the collection to which a part belongs. REQUIRES a part's key, or its PartKey.prefix. */
 KV_CHECK Status part_head_key(Slice part, Buf *out);
 /*
  * Sets `out` to the prefix of the collections' keys whose parts begin with `start`. *whole is set if only one

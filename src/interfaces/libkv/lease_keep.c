@@ -9,6 +9,7 @@
  */
 #include <stdlib.h>
 
+#include "common/kv_assert.h"
 #include "lease.h"
 #include "port/clock.h"
 #include "port/thread.h"
@@ -131,6 +132,7 @@ start_keeper(kv_client *c, uint64_t lease, kv_lease_lost lost, void *arg)
 	Keeper *k;
 	Status st;
 
+	KV_DEBUG_ASSERT(handle_is_locked(c));
 	if (state.keeper != NULL)
 		return status_fail(ST_USAGE, "kv_lease_keep() was called for this lease before");
 	if (clock_mono_ns() >= lease_due_ns(&state) || state.gone)

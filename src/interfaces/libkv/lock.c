@@ -10,6 +10,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "common/kv_assert.h"
 #include "common/outcome.h"
 #include "lease.h"
 #include "port/clock.h"
@@ -51,6 +52,7 @@ take_waiter(kv_client *c, LockWaiter **out)
 {
 	LockWaiter *w = c->waiters;
 
+	KV_DEBUG_ASSERT(handle_is_locked(c));
 	while (w != NULL && w->busy)
 		w = w->next;
 	if (w == NULL) {

@@ -13,6 +13,7 @@
 #include <stdlib.h>
 #include <strings.h>
 
+#include "common/kv_assert.h"
 #include "common/proto_call.h"
 #include "common/redis_wire.h"
 #include "kv_raw.h"
@@ -43,6 +44,7 @@ wants_id(const kv_client *c)
 {
 	Slice rest = slice_after(slice_buf(&c->out), PROTO_HEADER_SIZE + PROTO_CALL_HEAD), first;
 
+	KV_DEBUG_ASSERT(c->out.len >= PROTO_HEADER_SIZE + PROTO_CALL_HEAD);
 	return c->options.retry && rest.len <= KV_FRAME_MAX - CALL_REQUEST_HEAD &&
 		   redis_take_whole(&rest, &first) == ST_OK && rest.len == 0;
 }

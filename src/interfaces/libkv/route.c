@@ -14,6 +14,7 @@
 
 #include <stdio.h>
 
+#include "common/kv_assert.h"
 #include "port/clock.h"
 #include "route.h"
 
@@ -363,6 +364,7 @@ route_learn_from_coordinator(kv_client *c, uint64_t deadline_ns)
 	kv_client *coordinator = NULL;
 	Status st = n > 0 ? route_member(c, s[0].id, slice_of(NULL, 0), false, &coordinator) : ST_OK;
 
+	KV_DEBUG_ASSERT(c->router != NULL);
 	if (coordinator == NULL)
 		return st;
 	coordinator->cancelled = c->cancelled;

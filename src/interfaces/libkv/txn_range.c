@@ -11,6 +11,7 @@
  */
 #include <stdlib.h>
 
+#include "common/kv_assert.h"
 #include "txn.h"
 
 typedef struct TxnRange {
@@ -182,6 +183,7 @@ pass_key(TxnScan *s, TxnRange *r, const Slice *own, kv_item *item)
 	int order = own == NULL ? 1 : -1;
 	Status st = ST_OK;
 
+	KV_DEBUG_ASSERT(own != NULL || s->ahead == STORED_ITEM);
 	if (own != NULL && s->ahead == STORED_ITEM)
 		order = (r->reverse ? descending : slice_order)(own, &stored);
 	if (order <= 0)

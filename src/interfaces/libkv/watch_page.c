@@ -5,6 +5,7 @@
  * *piece* tells how far a part of the watched range has come. All lengths are checked when a page arrives, so that a
  * short page is refused before any of it is delivered.
  */
+#include "common/kv_assert.h"
 #include "kv_raw.h"
 #include "watch.h"
 
@@ -55,6 +56,7 @@ page_take_change(Page *p)
 	PageChange change;
 	uint32_t items;
 
+	KV_DEBUG_ASSERT(p->changes_left > 0);
 	p->changes_left--;
 	change.revision = read_u64(r);
 	change.time_ms = read_u64(r);

@@ -163,6 +163,7 @@ shard_table_at(Snapshot *s, const Ownership **out)
 	Entry e;
 	Status st;
 
+	KV_DEBUG_ASSERT(kvstore_is_reading());
 	*out = shard_table(&number);
 	if (*out == NULL || atomic_load(&kvs->shard_changed) < s->at)
 		return ST_OK;

@@ -15,6 +15,7 @@
 #include <stdlib.h>
 
 #include "common/hash.h"
+#include "common/kv_assert.h"
 
 enum { LEFT, RIGHT };
 
@@ -277,6 +278,17 @@ join_topic(Topic *t, TopicMember *m)
 	m->was_first = before == NULL;
 }
 
+/* For an assertion: is the holder a member of the topic? The search ends with the shorter of their two lists. */
+__attribute__((unused)) static bool
+is_member(const Topic *t, const Holder *holder)
+{
+	for (const TopicMember *a = t->first, *b = holder->members; a != NULL && b != NULL;
+		 a = a->next, b = b->next_held)
+		if (a->holder == holder || b->topic == t)
+			return true;
+	return false;
+}
+
 TopicMember *
 index_add(InterestIndex *index, Holder *holder, const Span *span, uint64_t queued_ns)
 {
@@ -292,6 +304,7 @@ index_add(InterestIndex *index, Holder *holder, const Span *span, uint64_t queue
 		free(m);
 		return NULL;
 	}
+	KV_DEBUG_ASSERT(!is_member(t, holder));
 	m->queued_ns = queued_ns;
 	join_topic(t, m);
 	m->holder = holder;

@@ -12,6 +12,7 @@
 #include "waiters.h"
 
 #include "common/integer.h"
+#include "common/kv_assert.h"
 #include "common/process_local.h"
 #include "ipc/procslot.h"
 #include "storage/kvstore.h"
@@ -294,6 +295,7 @@ waiters_tell_more(Waiter *w, InterestMessage message, bool urgent)
 void
 waiters_tell_less(Waiter *w, InterestMessage message, bool urgent)
 {
+	KV_DEBUG_ASSERT(w->entered);
 	keep_message(w, message);
 	send_messages(urgent);
 }

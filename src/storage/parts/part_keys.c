@@ -116,6 +116,7 @@ part_head_key(Slice part, Buf *out)
 {
 	size_t end = escaped_key_end(part);
 
+	KV_DEBUG_ASSERT(is_parts_keyspace(part.data[0]));
 	buf_clear(out);
 	KV_TRY(buf_reserve(out, end));
 	out->data[out->len++] = (uint8_t) (part.data[0] - KEYSPACE_PARTS);

@@ -138,6 +138,7 @@ wal_sync_backlog(void)
 void
 wal_sync_below(Lsn end)
 {
+	KV_DEBUG_ASSERT(!lwlock_mine(LWLOCK_WAL_SEGMENT, 0));
 	if (!wal_has_backlog() || wal_synced() >= end)
 		return;
 	wal_mark_lock();

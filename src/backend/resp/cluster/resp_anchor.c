@@ -32,6 +32,7 @@ resp_routing_key(RespKeys keys)
 uint16_t
 resp_anchor_shard(const RespAnchor *a)
 {
+	KV_DEBUG_ASSERT(resp_anchor_is_set(a));
 	return shard_of(slice_buf(&a->key), a->database);
 }
 

@@ -139,6 +139,7 @@ resp_part_add_coverage(RespClient *k, const RespRequest *r, size_t out_start)
 
 	if (!k->is_part)
 		return ST_OK;
+	KV_DEBUG_ASSERT(kvstore_is_reading());
 	st = resp_part_bounds(r, &b);
 	for (int i = 0; i < RESP_DATABASES && st == ST_OK; i++)
 		if (concerns_database(k, r, i))

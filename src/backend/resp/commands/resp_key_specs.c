@@ -9,6 +9,7 @@
  */
 #include "resp_key_specs.h"
 
+#include "common/kv_assert.h"
 #include "syntax/resp_word.h"
 
 #define READS "RO access"
@@ -132,6 +133,7 @@ resp_key_flags(const RespRequest *r, bool is_first)
 	KeySpec spec[KEY_SPECS_MAX];
 	size_t n = resp_key_specs(r->command, spec);
 
+	KV_DEBUG_ASSERT(resp_has_arity(r->command, r->n) && resp_keys(r).span > 0);
 	/* The flags of these commands depend on their arguments (variable_flags). */
 	if (resp_command_is(r->command, "set"))
 		return has_word(r, 3, "get") ? UPDATES : REPLACES;

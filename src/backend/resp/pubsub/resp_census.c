@@ -12,6 +12,7 @@
 #include "cluster/resp_length.h"
 #include "cluster/resp_older.h"
 #include "cluster/resp_shards.h"
+#include "common/kv_assert.h"
 #include "common/redis_wire.h"
 #include "resp_answer.h"
 
@@ -150,6 +151,7 @@ resp_census_of_receivers(RespClient *k, const RespRequest *r)
 	const char kind = '0' + TO_SHARD_CHANNEL;
 	const Slice arg[] = { slice_of(&kind, 1), r->arg[1] };
 
+	KV_DEBUG_ASSERT(k->client.run.ops <= 1);
 	KV_TRY(resp_for_other_shards(k, "CENSUS", arg, 2));
 	buf_clear(&k->held);
 	return resp_continue_with(k, r, commit_and_count);

@@ -10,6 +10,7 @@
 #include <stdlib.h>
 
 #include "backend/work.h"
+#include "common/kv_assert.h"
 #include "ipc/nodestate.h"
 #include "port/clock.h"
 #include "resp_subscribe.h"
@@ -129,6 +130,7 @@ resp_listeners_await(Client *c)
 {
 	uint64_t until_ms = nodestate()->listeners_lost_ms + RETOLD_MS, now_ms = clock_mono_ms();
 
+	KV_DEBUG_ASSERT(work_is_running());
 	if (now_ms >= until_ms)
 		return ST_OK;
 	KV_TRY(work_check_long(c));

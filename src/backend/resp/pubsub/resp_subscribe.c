@@ -13,6 +13,7 @@
 
 #include "backend/work.h"
 #include "common/config.h"
+#include "common/kv_assert.h"
 #include "ipc/nodestate.h"
 #include "port/clock.h"
 #include "resp_answer.h"
@@ -196,6 +197,7 @@ resp_subscribe(RespClient *k, SubscriptionKind kind, Slice name, uint64_t from)
 	Subscription *s;
 	Status st;
 
+	KV_DEBUG_ASSERT(from == 0 || k->feed != NULL);
 	if (k->subscriptions == NULL)
 		k->subscriptions = new_subscriptions();
 	all = k->subscriptions;

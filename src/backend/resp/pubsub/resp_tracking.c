@@ -10,6 +10,7 @@
 #include <stdlib.h>
 
 #include "backend/shards.h"
+#include "common/kv_assert.h"
 #include "ipc/nodestate.h"
 #include "resp_answer.h"
 #include "resp_commands.h"
@@ -346,6 +347,7 @@ resp_tracking_learn_writes(RespClient *k)
 {
 	struct RespTracking *t = k->tracking;
 
+	KV_DEBUG_ASSERT(!op_writes_wait(&k->client));
 	if (t == NULL || !t->wrote_at_leader)
 		return ST_OK;
 	t->wrote_at_leader = t->o.noloop && resp_ask_own_writes(k, &t->own, NULL) == ST_PARKED;
@@ -548,6 +550,7 @@ resp_tracking_flush(RespClient *k)
 	SliceArray names = { 0 };
 	Status st;
 
+	KV_DEBUG_ASSERT(!op_writes_wait(&k->client));
 	if (t == NULL)
 		return ST_OK;
 	t->all_changed |= k->read_unnamed;

@@ -16,6 +16,7 @@
 
 #include "activity/commands_clients.h"
 #include "common/address_secret.h"
+#include "common/kv_assert.h"
 #include "follow.h"
 #include "kv_raw.h"
 
@@ -243,6 +244,7 @@ export_keys(Export *e)
 	const kv_scan_options o = { .range = range_from(e->prefix, NULL, NULL), .page_bytes = PAGE_BYTES };
 	int last = e->only >= 0 ? e->only : !has_databases(e->ctl->client) ? 0 : DATABASES - 1;
 
+	KV_DEBUG_ASSERT(e->target != NULL);
 	for (int database = e->only >= 0 ? e->only : 0; database <= last; database++)
 		KV_TRY(export_database(e, &o, database));
 	return ST_OK;

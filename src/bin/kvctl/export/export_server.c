@@ -8,6 +8,7 @@
  */
 #include <stdlib.h>
 
+#include "common/kv_assert.h"
 #include "export.h"
 #include "port/clock.h"
 
@@ -590,6 +591,7 @@ server_commit(Export *e, bool *partly)
 	RedisValue v = { 0 };
 	Status st = take_head_of_exec(&e->server, &v);
 
+	KV_DEBUG_ASSERT(e->unanswered.len == 0);
 	*partly = e->in_transaction = false;
 	/* Redis had accepted each command, so its state has just changed, unless it denies EXEC. */
 	if (st == ST_BAD_REQUEST && slice_has_prefix(v.text, slice_str("EXECABORT ")) &&

@@ -11,6 +11,7 @@
 #include <stdlib.h>
 
 #include "common/hash.h"
+#include "common/kv_assert.h"
 #include "follow.h"
 #include "port/clock.h"
 
@@ -317,6 +318,7 @@ compare_with_marker(Follow *f)
 	Comparison c = { .export = follow_second_export(f, &target, "compared"), .follow = f };
 	Status st;
 
+	KV_DEBUG_ASSERT(f->marker.is_whole);
 	c.export.at.revision = f->marker.cursor - 1;
 	c.export.meanwhile = keep_up;
 	st = compare_all(&c);

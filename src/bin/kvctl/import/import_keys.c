@@ -9,6 +9,7 @@
 #include <stdarg.h>
 #include <stdlib.h>
 
+#include "common/kv_assert.h"
 #include "import.h"
 #include "port/clock.h"
 
@@ -363,6 +364,7 @@ import_send_everywhere(Import *m, const Slice *word, size_t n)
 {
 	bool repeats = m->map.shard_count > 1 || (n > 1 && word_is(word[1], "load"));
 
+	KV_DEBUG_ASSERT(m->batch.count == 0);
 	KV_TRY(batch_add(&m->batch, 0, word, n, repeats));
 	return repeats ? batch_send(&m->batch) : batch_send_once(&m->batch);
 }

@@ -16,6 +16,7 @@
 #include <unistd.h>
 
 #include "commands_lock.h"
+#include "common/kv_assert.h"
 #include "port/child.h"
 #include "port/clock.h"
 #include "port/proc.h"
@@ -125,6 +126,7 @@ on_lost(uint64_t lease, void *arg)
 int
 lock_keep_lease(Ctl *ctl, uint64_t lease)
 {
+	KV_DEBUG_ASSERT(installed > 0);
 	return kv_lease_keep(ctl->client, lease, on_lost, NULL);
 }
 
@@ -154,6 +156,7 @@ next_signal(Ctl *ctl, int timeout_ms)
 int
 lock_await_loss(Ctl *ctl)
 {
+	KV_DEBUG_ASSERT(installed > 0);
 	while (!has_lost && ending == 0)
 		(void) next_signal(ctl, LOOK_MS);
 	return ending != 0 ? KV_OK : (int) lease_is_lost();
@@ -311,6 +314,7 @@ lock_command_run(Ctl *ctl, char *const *command, uint64_t lease, uint64_t ttl_ms
 	Job job = { .ctl = ctl, .lease = lease, .grace_ns = ttl_ms * (MS_NS / 100 * GRACE_PERCENT) };
 	pid_t parent = child_self();
 
+	KV_DEBUG_ASSERT(installed > 0);
 	waiting = NULL;
 	install_handlers(SIGNALS);
 	*lost = !lease_lasts(&job);
