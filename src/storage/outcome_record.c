@@ -12,7 +12,7 @@
 
 #define ENTRY_HEAD_MAX 32 /* This is room for a kind and three varints. */
 
-static const uint8_t note_key[] = { KEYSPACE_SYSTEM, '#' };
+static const uint8_t outcome_record_key[] = { KEYSPACE_SYSTEM, '#' };
 
 static bool
 is_write(OutcomeEntryKind kind)
@@ -33,7 +33,7 @@ outcome_record_begin(Buf *op, const RequestId *id, bool is_alone)
 	buf_clear(op);
 	return op_encode(op, &(Op){ .kind = OP_OUTCOME_RECORD,
 								.flags = is_alone ? 0 : OP_GROUPED,
-								.key = slice_of(note_key, sizeof note_key),
+								.key = slice_of(outcome_record_key, sizeof outcome_record_key),
 								.value = slice_of(id->bytes, sizeof id->bytes) });
 }
 
@@ -57,14 +57,15 @@ outcome_record_put_entry(Buf *entries, const OutcomeEntry *e)
 void
 outcome_record_end(Buf *op)
 {
-	op_header_set_value_length(op->data, (uint32_t) (op->len - OP_HEADER_SIZE - sizeof note_key));
+	op_header_set_value_length(op->data, (uint32_t) (op->len - OP_HEADER_SIZE - sizeof outcome_record_key));
 }
 
 bool
 outcome_record_is_sound(const Op *op)
 {
 	return op->condition == COND_NONE && (op->flags & ~OP_GROUPED) == 0 &&
-		   op->value.len >= REQUEST_ID_BYTES && slice_eq(op->key, slice_of(note_key, sizeof note_key));
+		   op->value.len >= REQUEST_ID_BYTES &&
+		   slice_eq(op->key, slice_of(outcome_record_key, sizeof outcome_record_key));
 }
 
 bool

@@ -422,7 +422,7 @@ LONG_TESTS = $(patsubst %,t/%.t, \
 	401_kvctl_load shards/links etcd/compare etcd/failover 003_limits backup/stories backup/remote \
 	backup/remote_shards backup/remote_replace http/console_page http/console_shards http/console collections/import \
 	collections/ways_in locks/stalled_disks pool/limits redis/bounds redis/shares redis/size_limits redis/tidy \
-	redis/live_sizes process/small_volume process/stop_points process/turn_waiters shards/second_loss shards/safe_moves \
+	redis/live_sizes process/small_volume process/stop_points process/contention_waiters shards/second_loss shards/safe_moves \
 	scripts/bounds scripts/neighbours security/least_rights security/quotas etcd/import_snapshot \
 	watch/redis_failover pool/follower_down pool/many_clients pool/hot_keys pool/spread \
 	cluster/follower_reads cluster/stale_reads cluster/lost_region cluster/lost_shards \

@@ -17,7 +17,7 @@
 #define TRIES 40
 #define PAUSE_US 250000
 
-enum { CURSOR, MOMENT, COUNTS, KEYS, MEMBERS };
+enum { CURSOR, TIMEPOINT, COUNTS, KEYS, MEMBERS };
 
 Status
 revert_begin(RevertSteps *r, kv_client *client, kv_at at, const kv_range *range)
@@ -136,7 +136,7 @@ ask_for_version_before(const RevertSteps *r, Buf *cursor, char before[sizeof r->
 	if (a->count < MEMBERS) {
 		st = status_fail(ST_PROTOCOL, "the server's answer to KVD REVERT is too short");
 	} else {
-		Slice timepoint = slice_kv(a->elements[MOMENT].text);
+		Slice timepoint = slice_kv(a->elements[TIMEPOINT].text);
 
 		if (!slice_eq(timepoint, slice_str(r->timepoint)))
 			(void) snprintf(before, sizeof r->timepoint, "%.*s", (int) timepoint.len,

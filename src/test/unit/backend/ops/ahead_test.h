@@ -25,7 +25,7 @@ static WriteOutcome answer[ANSWERS_MAX];
 static int answers;
 
 static inline Status
-note_answer(Client *c, const WriteOutcome *o)
+record_answer(Client *c, const WriteOutcome *o)
 {
 	CHECK(answers < ANSWERS_MAX);
 	answer[answers++] = *o;
@@ -37,7 +37,7 @@ note_answer(Client *c, const WriteOutcome *o)
 static inline void
 start_node(void)
 {
-	static const Protocol protocol = { .answer_write = note_answer, .write_answer_max = 1 };
+	static const Protocol protocol = { .answer_write = record_answer, .write_answer_max = 1 };
 
 	start_engine();
 	kvstore_set_level(LEVEL_NEWEST);

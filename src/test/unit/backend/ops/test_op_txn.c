@@ -176,7 +176,7 @@ own_writes(void)
 /* ---- ranges ---------------------------------------------------------------- */
 
 static Status
-note_entry(Client *c, void *arg, const Entry *e, bool *stop)
+record_entry(Client *c, void *arg, const Entry *e, bool *stop)
 {
 	Buf *seen_so_far = arg;
 
@@ -197,7 +197,7 @@ expect_range(const char *start, const char *end, bool reverse, const char *wante
 	uint64_t n = 0, words = 0;
 	ScanEnd counted;
 
-	MUST(op_scan(&client, &range, reverse, false, note_entry, &b, &ended));
+	MUST(op_scan(&client, &range, reverse, false, record_entry, &b, &ended));
 	if (!slice_eq(slice_buf(&b), slice_str(wanted)))
 		fprintf(stderr, "seen: %.*s\n", (int) b.len, (const char *) b.data);
 	CHECK(ended == SCAN_DONE && slice_eq(slice_buf(&b), slice_str(wanted)));

@@ -1,8 +1,8 @@
 #!/usr/bin/perl
 #
-# turn_waiters.t - a write that waits for a transaction's turn ends with its client and at its deadline (rule P7).
+# contention_waiters.t - a write that waits for a contention lock ends with its client and at its deadline (rule P7).
 #
-# Why so: the script has the turn after its first conflict, for a second and twice as long as its first run took. Its
+# Why so: the script has the lock after its first conflict, for a second and twice as long as its first run took. Its
 # second run sees the key of that conflict, and goes on until it is killed.
 #
 use strict;
