@@ -158,9 +158,9 @@ look_at_txn(Slice json)
 
 	if (http_txn_parse(json, &t) == ST_OK)
 		for (int list = 0; list < STEPS_LISTS; list++) {
-			const HttpStep *step = (const HttpStep *) (const void *) t.list[list].data;
+			const HttpStep *step = t.list[list].items;
 
-			for (size_t n = t.list[list].len / sizeof *step; n > 0; n--, step++) {
+			for (size_t n = ARRAY_COUNT(t.list[list]); n > 0; n--, step++) {
 				FUZZ_CHECK(step->reads || op_is_sound(&step->op));
 				fuzz_touch(step->op.key);
 				fuzz_touch(step->op.value);
