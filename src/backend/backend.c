@@ -254,6 +254,9 @@ serve(Client *c)
 		note_batch(c, true);
 		if (st == ST_OK && (c->known || c->in.len < PROTOCOL_FIRST_BYTES))
 			st = client_run(c);
+		/* The next iteration sleeps until the event that the client waits for. */
+		if (st == ST_PARKED)
+			st = ST_OK;
 		if (st != ST_OK || child_stop) {
 			client_put_last_answers(c);
 			c->withholds = 0;

@@ -33,6 +33,6 @@ Status
 client_require_backend(Client *c)
 {
 	KV_ASSERT(c->pooled);
-	c->needs_backend = true;
+	c->interrupted_for_backend = true;
 	return status_fail(ST_NEEDS_BACKEND, "the request needs a backend of its own");
 }

@@ -74,7 +74,7 @@ try_here(HttpClient *k, const HttpJob *job)
 	Status st;
 
 	k->router.following = job->forwards;
-	st = client_result(c, op_writes_wait(c) ? op_write_commit(c, false) : job->serve(k, job->head));
+	st = client_check_result(c, op_writes_wait(c) ? op_write_commit(c, false) : job->serve(k, job->head));
 	k->router.following = false;
 	op_end_read(c);
 	if (!status_is_interruption(st))

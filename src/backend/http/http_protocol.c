@@ -334,7 +334,7 @@ after_request(Client *c, uint64_t *since_ns)
 }
 
 static Status
-run_requests(Client *c)
+http_handle(Client *c)
 {
 	HttpClient *k = http_client(c);
 	uint64_t since_ns = 0;
@@ -348,14 +348,6 @@ run_requests(Client *c)
 		if (st == ST_OK)
 			st = after_request(c, &since_ns);
 	return st;
-}
-
-static Status
-http_handle(Client *c)
-{
-	Status st = run_requests(c);
-
-	return st == ST_PARKED ? ST_OK : st;
 }
 
 static bool

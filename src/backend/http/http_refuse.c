@@ -95,7 +95,9 @@ http_refuse(HttpClient *k, const HttpHead *h, Status st, uint64_t version)
 	char fields[FIELDS_MAX] = "", leader[MEMBERSHIP_ADDRESS_MAX + 1];
 	int code;
 
-	KV_TRY(client_may_continue(c));
+	if (status_is_interruption(st))
+		return st;
+	KV_TRY(client_check_uninterrupted(c));
 	st = status_for_client(st);
 	code = code_of(st);
 	if (!k->router.from_node && route_takes(&k->router, st))

@@ -297,7 +297,7 @@ make_page(HttpClient *k, const HttpHead *h)
 	Status st;
 
 	buf_clear(&k->body);
-	st = client_result(&k->client, pages[page_of(k, h)].page(k, h, &a));
+	st = client_check_result(&k->client, pages[page_of(k, h)].page(k, h, &a));
 	if (status_is_interruption(st))
 		return st;
 	if (st != ST_OK)
@@ -368,7 +368,7 @@ run_route(HttpClient *k, const HttpHead *h, const Route *r)
 	if ((r->flags & FOR_KEYS) != 0)
 		return http_serve_or_forward(k, h, r->serve, job.borrows);
 	if (!k->client.pooled || (!job.borrows && !k->trip.under_way)) {
-		Status st = client_result(&k->client, job.serve(k, h));
+		Status st = client_check_result(&k->client, job.serve(k, h));
 
 		if (st != ST_NEEDS_BACKEND)
 			return st;

@@ -206,6 +206,7 @@ routing_stays(const KvClient *k, const Request *r, RouteDestination *destination
 	/* A follower would refuse this write, but the leader may know of a newer grant. */
 	if (q.write && route_to_leader(&k->router, false) && seen_key_is_hidden(q.key))
 		q.tells = false;
+	(void) !route_await_switch(&k->router, &q); /* A client of this protocol sleeps, and never parks. */
 	*destination = route_destination(&k->router, &q);
 	/* A LOCK may wait until after a move that is yet to begin. */
 	if (r->header.type == PROTO_LOCK && q.key.data != NULL)

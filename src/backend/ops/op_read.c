@@ -136,7 +136,7 @@ start_read(Client *c, const ReadOptions *o)
 	uint64_t now = o->freshness == READ_LINEARIZABLE ? KVSTORE_ASK_CLOCK : 0;
 
 	op_end_read(c);
-	KV_TRY(client_may_continue(c));
+	KV_TRY(client_check_uninterrupted(c));
 	c->read.is_granted = follower_serves(&c->follower);
 	if (c->read.is_granted && o->freshness == READ_LINEARIZABLE)
 		return start_granted_read(c, o);
@@ -217,11 +217,11 @@ op_advance_time(Client *c)
 
 	/* Only the leader can advance the log time. */
 	if (follower_serves(&c->follower)) {
-		KV_TRY(client_may_continue(c));
+		KV_TRY(client_check_uninterrupted(c));
 		return give_up(c, WAY_EXPIRY);
 	}
 	KV_TRY(op_await_range(c));
-	KV_TRY(client_may_continue(c));
+	KV_TRY(client_check_uninterrupted(c));
 	/* The read has not looked at the clock, so it has only waited for a moving range. */
 	if (c->snapshot.now == KVSTORE_ASK_CLOCK)
 		return ST_OK;

@@ -325,8 +325,11 @@ op_get_many_checked(Client *c, const Slice *keys, int n, Entry *e, Status *found
 {
 	n = kvstore_get_many(&c->snapshot, keys, n, e, found);
 	for (int i = 0; i < n; i++) {
-		Status st = op_check_read(c, keys[i]);
+		Status st;
 
+		if (status_is_interruption(found[i]))
+			return i + 1;
+		st = op_check_read(c, keys[i]);
 		if (st == ST_OK)
 			hot_keys_read(keys[i]);
 		if (st != ST_OK)
@@ -586,15 +589,17 @@ shard_wait(uint32_t generation, uint64_t number, uint64_t deadline_ns)
 	return ST_OK;
 }
 
-void
+Status
 op_await_switch(Slice key, int database)
 {
 	uint64_t number, until = op_deadline(my_client, ARRIVAL_MS);
 	const Ownership *o = seen_key_is_hidden(key) ? NULL : shard_table(&number);
 	Cut sort_key = shards_sort_key(key, database);
+	Status st = ST_OK;
 
 	awaited = 0;
 	while (o != NULL && o->range[ownership_at(o, &sort_key)].state == RANGE_LEAVING &&
-		   shard_wait(wal_generation(), number, until) == ST_OK)
+		   (st = shard_wait(wal_generation(), number, until)) == ST_OK)
 		o = shard_table(&number);
+	return status_if_interruption(st);
 }

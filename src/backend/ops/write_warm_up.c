@@ -97,7 +97,7 @@ warm_up(Slice ops, WriteRequest *w, const Submission *record, RangeCheck *live)
 		if (w != NULL && n > w->first + w->count)
 			w++;
 		op_avoid_disk(my_client, true);
-		st = client_result(my_client, warm_up_op(&snapshot, &op, &value, &hashes));
+		st = client_check_result(my_client, warm_up_op(&snapshot, &op, &value, &hashes));
 		if (st != ST_OK)
 			break;
 		prefetch_rest(&reader, &snapshot);

@@ -231,7 +231,7 @@ put_line(Buf *out, const char *code, const char *text)
 void
 resp_count_failure(RespClient *k, bool rejected)
 {
-	if (k->timing.fails != 0 && client_may_continue(&k->client) == ST_OK)
+	if (k->timing.fails != 0 && client_check_uninterrupted(&k->client) == ST_OK)
 		resp_stats_count_failure(k->timing.fails, rejected);
 	k->timing.fails = 0;
 }
@@ -347,7 +347,9 @@ resp_refuse(RespClient *k, Status st)
 		outcome_log_give_up();
 	if (k->cut_off || outcome_log_gave_up())
 		return ST_CLOSED;
-	KV_TRY(client_may_continue(&k->client));
+	if (status_is_interruption(st))
+		return st;
+	KV_TRY(client_check_uninterrupted(&k->client));
 	if (k->is_part && (st == ST_WRONG_SHARD || st == ST_CROSS_SHARD))
 		return k->txn != NULL ? st : buf_append_slice(&k->client.out, slice_str(RESP_PART_ELSEWHERE));
 	if (route_takes(&k->router, st))

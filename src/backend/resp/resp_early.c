@@ -32,31 +32,36 @@ resp_early_remember_term(RespClient *k, const RespRequest *r)
 }
 
 /*
- * Returns true if the node that gets this client's requests leads in `term`, or if they are not forwarded. Returns
- * false if that node does not answer.
+ * Sets *same if the node that gets this client's requests leads in `term`, or if they are not forwarded. A node that
+ * does not answer counts as one with another term. Returns OK, or the code of an interruption.
  */
-static bool
-leader_has_term(RespClient *k, uint64_t term)
+static Status
+check_leaders_term(RespClient *k, uint64_t term, bool *same)
 {
 	char expected[32];
 	Slice answer;
 	bool elected;
+	Status st;
 
-	if (!route_is_asking(&k->router) && !route_to_leader(&k->router, false))
-		return true;
+	*same = !route_is_asking(&k->router) && !route_to_leader(&k->router, false);
+	if (*same)
+		return ST_OK;
 	snprintf(expected, sizeof expected, ":%" PRIu64 "\r\n", term);
-	return resp_ask_leader(k, slice_str("*2\r\n$3\r\nKVD\r\n$4\r\nTERM\r\n"), 1, &answer, &elected) ==
-			   ST_OK &&
-		   !elected && slice_has_prefix(answer, slice_str(expected));
+	st = resp_ask_leader(k, slice_str("*2\r\n$3\r\nKVD\r\n$4\r\nTERM\r\n"), 1, &answer, &elected);
+	*same = st == ST_OK && !elected && slice_has_prefix(answer, slice_str(expected));
+	return status_if_interruption(st);
 }
 
 Status
 resp_early_confirm(RespClient *k)
 {
-	bool same_term = k->early_term == 0 ||
-					 (leader_has_term(k, k->early_term) && k->early_term == atomic_load(&nodestate()->term));
+	bool same_term = true;
 
-	KV_TRY(client_may_continue(&k->client));
+	if (k->early_term != 0) {
+		KV_TRY(check_leaders_term(k, k->early_term, &same_term));
+		same_term &= k->early_term == atomic_load(&nodestate()->term);
+	}
+	KV_TRY(client_check_uninterrupted(&k->client));
 	k->early_term = 0;
 	if (same_term)
 		return ST_OK;

@@ -187,6 +187,7 @@ run_commands(RespClient *embedded, Client *host, int database, Slice commands)
 	KV_TRY(buf_set(&c->in, commands));
 	stopwatch_restart();
 	st = outcome_log_is_recalling() ? resp_recall(c) : resp_handle(c);
+	KV_DEBUG_ASSERT(!status_is_interruption(st));
 	relay = take_writing_relay(embedded);
 	if (st == ST_OK && relay != NULL && !slice_has_prefix(slice_buf(&c->out), slice_str("-"))) {
 		st = learn_forwarded_writes(embedded, relay);

@@ -28,7 +28,7 @@ resp_assert_between_requests(const RespClient *k)
 	KV_DEBUG_ASSERT(k->span == NULL && k->block == NULL);
 	/* A split runs several requests at once. Each of the later ones then only takes its answer. */
 	KV_DEBUG_ASSERT(k->continues == NULL || k->split != NULL);
-	KV_DEBUG_ASSERT(client_may_continue(c) == ST_OK && !k->router.rewinds && !route_is_asking(&k->router));
+	KV_DEBUG_ASSERT(client_interruption(c) == ST_OK && !k->router.rewinds && !route_is_asking(&k->router));
 }
 
 /*
@@ -45,7 +45,7 @@ resp_assert_after_batch(const RespClient *k, Status st)
 	/* After a failure the connection is closed, and client_free() cleans up the rest. */
 	if (st != ST_OK && st != ST_PARKED)
 		return;
-	KV_DEBUG_ASSERT(client_may_continue(c) == st && !k->router.rewinds);
+	KV_DEBUG_ASSERT(client_interruption(c) == st && !k->router.rewinds);
 	if (st == ST_PARKED)
 		return;
 	KV_DEBUG_ASSERT(!op_writes_wait(c) && !route_gathers(&k->router) && !route_is_asking(&k->router));

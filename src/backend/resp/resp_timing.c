@@ -81,7 +81,7 @@ describe_last(const RespClient *k, RequestSummary *summary)
 {
 	RespRequest r = { .command = k->timing.command };
 
-	if (r.command == NULL || client_may_continue(&k->client) != ST_OK)
+	if (r.command == NULL || client_check_uninterrupted(&k->client) != ST_OK)
 		return false;
 	r.arg = resp_args(&k->parser, &r.n);
 	describe_request(k, &r, summary);

@@ -90,9 +90,16 @@ shard_of(const Router *r, const RouteRequest *q)
 		return r->hint.shard != shards_self() ? r->hint.shard : ROUTE_HERE;
 	if (!decides_shard(q->key, q->database))
 		return ROUTE_HERE;
-	if (q->write && route_crosses_shards(r))
-		op_await_switch(q->key, q->database);
 	return route_destination_of_key(r, q->key, q->database);
+}
+
+Status
+route_await_switch(const Router *r, const RouteRequest *q)
+{
+	if (shard_number() == 0 || !q->write || q->shard != 0 || (q->needs_leader && has_hint(r)) ||
+		!decides_shard(q->key, q->database) || !route_crosses_shards(r))
+		return ST_OK;
+	return op_await_switch(q->key, q->database);
 }
 
 RouteDestination

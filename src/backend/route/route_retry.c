@@ -275,8 +275,8 @@ route_at_leader(Router *r, Slice key, int database, RouteHere here, RouteThere t
 	for (;;) {
 		RouteDestination destination = r->asks ? r->exchange->destination : route_destination(r, &q);
 		bool elected = false;
-		Status st = client_result(r->client,
-								  destination != ROUTE_HERE ? there(arg, destination, &elected) : here(arg));
+		Status st = client_check_result(
+			r->client, destination != ROUTE_HERE ? there(arg, destination, &elected) : here(arg));
 		bool moved = st == ST_WRONG_SHARD && (reports_refusals(r) || route_crosses_shards(r));
 
 		if (elected)

@@ -157,14 +157,14 @@ stand_in(const Protocol *protocol, const LocalSender *sender)
 static Status
 run_to_end(Client *c)
 {
-	KV_TRY(client_run(c));
-	while (client_is_parked(c)) {
+	Status st;
+
+	while ((st = client_run(c)) == ST_PARKED) {
 		KV_TRY(child_stop ? ST_CLOSED : client_send(c));
 		KV_TRY(client_sleep_parked(c));
 		(void) reload_if_asked();
-		KV_TRY(client_run(c));
 	}
-	return ST_OK;
+	return st;
 }
 
 static Status

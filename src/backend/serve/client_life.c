@@ -108,7 +108,7 @@ assert_client_invariants(const Client *c)
 {
 	KV_DEBUG_ASSERT(c->protocol != NULL);
 	KV_DEBUG_ASSERT(c->in_at <= c->in.len && c->receiving.ahead_at <= c->receiving.ahead.len);
-	KV_DEBUG_ASSERT(c->pooled || client_may_continue(c) != ST_NEEDS_BACKEND);
+	KV_DEBUG_ASSERT(c->pooled || client_interruption(c) != ST_NEEDS_BACKEND);
 	/* Other clients of the process run in between, so no transaction or read outlasts a call. */
 	KV_DEBUG_ASSERT(c->txn == NULL);
 	KV_DEBUG_ASSERT(!c->read.is_open || !c->pooled);
@@ -127,10 +127,8 @@ client_run(Client *c)
 	 * users.
 	 */
 	c->batch.awaits_users = c->pooled && !c->subscribed && !client_is_parked(c) && users_are_changing();
-	if (c->batch.awaits_users) {
-		(void) users_park(c);
-		return ST_OK;
-	}
+	if (c->batch.awaits_users)
+		return users_park(c);
 	c->batch.resumes = resumes;
 	client_unpark(c);
 	/* Rule R4: after a park that was cancelled, the input may be new, so the request does not count as resumed. */
@@ -144,7 +142,7 @@ client_run(Client *c)
 	c->batch.awaits_users =
 		!resumes && (shards_park(c) || op_park_for_history(c) || (first_auth_waits && first_auth_park(c)));
 	if (c->batch.awaits_users)
-		return ST_OK;
+		return ST_PARKED;
 	if (outcome_log_is_recalling())
 		return recall_outcomes(c);
 	if (first_auth_waits && !c->pooled)
@@ -159,6 +157,8 @@ client_run(Client *c)
 	st = c->protocol->handle(c);
 	request_time_leave();
 	assert_client_invariants(c);
+	if (st == ST_OK && client_is_parked(c))
+		st = client_check_result(c, st);
 	if (c->login.is_parked && !client_is_parked(c))
 		login_abandon();
 	return st;

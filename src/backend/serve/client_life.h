@@ -31,8 +31,8 @@ Client *client_become(const Protocol *protocol);
 /* Makes `c` the client that runs. A request that calls this has to switch back before it continues. */
 void client_switch(Client *c);
 /*
- * Appends what is due for a subscriber, and handles the input until it ends or a request parks. Returns OK in both
- * cases, so the caller has to ask client_is_parked().
+ * Appends what is due for a subscriber, and handles the input until it ends. Returns PARKED if the client has
+ * parked, and Client.park then says what it waits for.
  */
 KV_CHECK Status client_run(Client *c);
 

@@ -20,7 +20,7 @@ linked_begin(const RequestFrame *q, bool from_node)
 	Client *c = my_client;
 
 	/* Rule O8: the last frame has left nothing. Only another node's own questions subscribe. */
-	KV_ASSERT(client_may_continue(c) == ST_OK && !c->read.is_open && c->txn == NULL && !op_writes_wait(c));
+	KV_ASSERT(client_interruption(c) == ST_OK && !c->read.is_open && c->txn == NULL && !op_writes_wait(c));
 	KV_ASSERT(c->out.len == 0 && (c->pooled || !c->subscribed));
 	c->linked = c->known = true;
 	c->closing = c->input_ended = false;

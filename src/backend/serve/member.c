@@ -362,7 +362,7 @@ member_run_client(PoolMember *m)
 	if (begins)
 		count_batch(m, c->activity->requests - requests);
 	begin_wait(m);
-	return st;
+	return st == ST_PARKED ? ST_OK : st;
 }
 
 /* Members that are woken meanwhile run in the next call, after the loop has polled the sockets. */

@@ -85,8 +85,8 @@ typedef struct Protocol {
 	 */
 	Client *(*begin)(void);
 	/*
-	 * Handles the whole requests in Client.in, until none is left or one parks. Returns OK in both cases, and
-	 * Client.park tells which. After a failure, the backend sends Client.out and closes the connection.
+	 * Handles the whole requests in Client.in, until none is left. Returns PARKED if one of them parks. After a
+	 * failure, the backend sends Client.out and closes the connection.
 	 */
 	Status (*handle)(Client *c);
 	/*
@@ -502,8 +502,8 @@ struct Client {
 	/* The client stands in for the client of another process, whose requests arrive on a link. */
 	bool linked;
 	ClientBatch batch;
-	/* A step of the current request has returned NEEDS_BACKEND. Only client_result() reads this (backend/park.h). */
-	bool needs_backend;
+	/* A step of the current request has returned NEEDS_BACKEND. Only the checks in backend/park.h read this. */
+	bool interrupted_for_backend;
 	/*
 	 * The pool backend has seen the end of the client's input. The client may have gone, or still await answers. This
 	 * is also set when the socket was handed to the launcher, so that the server does not shut the socket down.

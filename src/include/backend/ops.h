@@ -185,8 +185,8 @@ KV_CHECK Status op_advance_time(Client *c);
 KV_CHECK Status op_await_range(Client *c);
 /* Returns CROSS_SHARD, with a text that names these two keys of a client, and says how to co-locate them. */
 KV_CHECK Status op_refuse_apart(Slice one, Slice other, int database);
-/* If the key's range is just being handed to another shard, waits for that. Call this before routing a write. */
-void op_await_switch(Slice key, int database);
+/* If the key's range is just being handed to another shard, waits for that. Returns OK, or PARKED instead of a wait. */
+KV_CHECK Status op_await_switch(Slice key, int database);
 /*
  * Call this after each answer that was made from reads. Returns true if the read met an entry that has expired by the
  * leader's clock, but not yet by log time (rule T3), or a range whose owner is just changing. Then the read has ended,

@@ -10,10 +10,10 @@
  *  - NEEDS_BACKEND: the request has done nothing, and a borrowed backend runs it, which may sleep. Only a pooled client
  *    gets this.
  *
- * Callers tell these from failures by the result. A read that the storage engine has not made returns NEEDS_BACKEND,
- * too. But a command or a script may treat all failures of a lookup alike, and continue. As a safeguard, the Client
- * therefore remembers the interruption. client_may_continue() keeps such a command from having an effect, and
- * client_result() restores the code where the command returns.
+ * Callers tell these from failures by the result alone, so each function has to return them unchanged. A read that the
+ * storage engine has not made returns NEEDS_BACKEND, too. A function that takes that for a missing key has a bug, which
+ * would give a wrong answer only under load. client_check_result() finds such a bug: a build for debugging stops there,
+ * and any other build continues with the right code, before the request has an effect.
  *
  * Client.in neither moves nor grows while a request is parked.
  */
@@ -86,24 +86,38 @@ status_is_interruption(Status st)
 	return st == ST_PARKED || st == ST_NEEDS_BACKEND;
 }
 
+/* Returns `st` if it is an interruption, and otherwise OK. A caller that may ignore all failures uses this. */
+static inline Status
+status_if_interruption(Status st)
+{
+	return status_is_interruption(st) ? st : ST_OK;
+}
+
 /* Marks the request as needing a borrowed backend, and returns NEEDS_BACKEND. REQUIRES Client.pooled. */
 Status client_require_backend(Client *c);
 
-/*
- * Returns the result of a step that has returned `st`, and that may have ignored an interruption. That is PARKED or
- * NEEDS_BACKEND if there was one, and otherwise `st`.
- */
+/* Returns the interruption that is in effect, which is PARKED or NEEDS_BACKEND, or else OK. This is for assertions. */
 static inline Status
-client_result(const Client *c, Status st)
+client_interruption(const Client *c)
 {
-	return client_is_parked(c) ? ST_PARKED : c->needs_backend ? ST_NEEDS_BACKEND : st;
+	return client_is_parked(c) ? ST_PARKED : c->interrupted_for_backend ? ST_NEEDS_BACKEND : ST_OK;
 }
 
-/* Returns PARKED or NEEDS_BACKEND if an earlier step was interrupted. A step that has an effect begins with this. */
+/* Asserts that a step which has returned `st` has not lost the code of an interruption. Returns the right code. */
 static inline Status
-client_may_continue(const Client *c)
+client_check_result(const Client *c, Status st)
 {
-	return client_result(c, ST_OK);
+	Status interruption = client_interruption(c);
+
+	KV_DEBUG_ASSERT(interruption == ST_OK || interruption == st);
+	return interruption != ST_OK ? interruption : st;
+}
+
+/* Asserts that no earlier step has lost the code of an interruption. A step that has an effect begins with this. */
+static inline Status
+client_check_uninterrupted(const Client *c)
+{
+	return client_check_result(c, ST_OK);
 }
 
 /*
@@ -125,7 +139,7 @@ status_for_client(Status code)
 static inline void
 client_cancel_needs_backend(Client *c)
 {
-	c->needs_backend = false;
+	c->interrupted_for_backend = false;
 }
 
 static inline void

@@ -59,10 +59,10 @@ KV_CHECK Status resp_timeout_ms(Slice arg, int64_t *ms);
  */
 KV_CHECK Status resp_try(RespClient *k, const RespRequest *r, bool again, bool *waits);
 /*
- * Runs a blocking command once, and discards its writes and its answer. Returns the position of the key at which it
- * ended, from 1 on, or 0 if it would wait.
+ * Runs a blocking command once, and discards its writes and its answer. Sets *ready to the position of the key at which
+ * it ended, from 1 on, or to 0 if it would wait. Returns OK, or the code of an interruption.
  */
-int resp_would_answer(RespClient *k, RespRequest *r, bool again);
+KV_CHECK Status resp_would_answer(RespClient *k, RespRequest *r, bool again, int *ready);
 /* Finds the timeout of a blocking command in its arguments. Returns false if it has none, or an invalid one. */
 bool resp_timeout_of(const RespRequest *r, int64_t *ms);
 /*
@@ -88,7 +88,7 @@ bool resp_runs_in_tries(const RespClient *k, const RespRequest *r);
 /* Run a command that is RESP_BLOCKS. REQUIRES that it is not in MULTI or in a script. */
 KV_CHECK Status resp_block(RespClient *k, const RespRequest *r);
 /*
- * Carries out KVD AWAIT: answers with the result of resp_would_answer() as soon as that is not 0, or after `ms`.
+ * Carries out KVD AWAIT: answers with what resp_would_answer() finds as soon as that is not 0, or after `ms`.
  * REQUIRES that the keys are valid.
  */
 KV_CHECK Status resp_block_look(RespClient *k, const RespRequest *r, int ms);

@@ -281,12 +281,12 @@ block_try(RespClient *k)
 	if (block_has_to_span(k))
 		return block_begin_span(k);
 	buf_clear(&b->answer);
-	b->destination = resp_destination(k, &b->inner);
+	st = resp_destination(k, &b->inner, &b->destination);
 	k->router.borrows = false;
-	KV_TRY(client_may_continue(c));
+	KV_TRY(st);
 	if (b->destination != ROUTE_HERE || !c->pooled)
 		return begin_forward(b, b->destination);
-	st = keys_may_leave(k) ? client_require_backend(c) : client_result(c, try_here(k, NULL));
+	st = keys_may_leave(k) ? client_require_backend(c) : client_check_result(c, try_here(k, NULL));
 	if (st == ST_NEEDS_BACKEND) {
 		client_cancel_needs_backend(c);
 		take_back(k, out_start);

@@ -253,14 +253,16 @@ try_without_effect(Txn *t, void *request)
 	return st == ST_OK ? ST_NOT_FOUND : st;
 }
 
-int
-resp_would_answer(RespClient *k, RespRequest *r, bool again)
+Status
+resp_would_answer(RespClient *k, RespRequest *r, bool again, int *ready)
 {
+	Status st;
+
 	current.again = again;
 	current.passed = 0;
-	if (op_txn(&k->client, RESP_DEADLINE_MS, try_without_effect, r, NULL) == ST_NOT_FOUND && current.waits)
-		return 0;
-	return current.passed + 1;
+	st = op_txn(&k->client, RESP_DEADLINE_MS, try_without_effect, r, NULL);
+	*ready = st == ST_NOT_FOUND && current.waits ? 0 : current.passed + 1;
+	return status_if_interruption(st);
 }
 
 /*

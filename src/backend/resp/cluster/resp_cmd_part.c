@@ -194,19 +194,19 @@ resp_part_route(RespClient *k, const RespRequest *r, bool *taken)
 {
 	int unwrapped = r->command == resp_batch_commands ? 0 : RESP_PART_WORDS;
 	const RespRequest whole = { r->command, r->n + unwrapped, r->arg - unwrapped };
-	RouteDestination sort_key = route_destination(&k->router, &(RouteRequest){ .needs_leader = true });
+	RouteDestination destination = route_destination(&k->router, &(RouteRequest){ .needs_leader = true });
 
 	KV_DEBUG_ASSERT(k->is_part);
 	if (k->router.asked_shard != 0 && !k->client.pooled)
-		sort_key = k->router.asked_shard;
+		destination = k->router.asked_shard;
 	*taken = true;
 	KV_TRY(resp_commit(k));
-	if (sort_key < ROUTE_LEADER && !wal_generation_open(wal_generation()))
+	if (destination < ROUTE_LEADER && !wal_generation_open(wal_generation()))
 		return resp_refuse(k, replstate_not_leader());
-	if (sort_key == ROUTE_HERE && k->client.pooled && (r->command->flags & RESP_BORROWS) != 0)
-		sort_key = ROUTE_BORROWED;
-	*taken = sort_key != ROUTE_HERE;
-	return *taken ? resp_forward(k, &whole, sort_key) : ST_OK;
+	if (destination == ROUTE_HERE && k->client.pooled && (r->command->flags & RESP_BORROWS) != 0)
+		destination = ROUTE_BORROWED;
+	*taken = destination != ROUTE_HERE;
+	return *taken ? resp_forward(k, &whole, destination) : ST_OK;
 }
 
 static Status

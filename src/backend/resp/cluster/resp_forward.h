@@ -26,8 +26,11 @@ bool resp_is_writing_script(const struct RespCommand *c);
 
 extern const RouteKind resp_route_kind;
 
-/* Returns where the request has to run. A request that MULTI queues, or that changes the connection, stays here. */
-RouteDestination resp_destination(const RespClient *k, const RespRequest *r);
+/*
+ * Finds where the request has to run. A request that MULTI queues, or that changes the connection, stays here. Returns
+ * OK, or PARKED while the key of a write is being handed to another shard.
+ */
+KV_CHECK Status resp_destination(const RespClient *k, const RespRequest *r, RouteDestination *destination);
 /* Describes a request that changes nothing, for route_ask(). Its time limit includes the timeout that it names. */
 RouteRequest resp_describe_read(const RespRequest *r);
 /*

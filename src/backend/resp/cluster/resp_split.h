@@ -16,6 +16,11 @@
 #include "resp_multi.h"
 
 /*
+ * Returns PARKED while a shard that has just started checks its claim to its ranges, if the way of this request depends
+ * on that. Call this first, because predicates such as resp_may_split() and resp_may_span() cannot return PARKED.
+ */
+KV_CHECK Status resp_await_claim(const RespClient *k, const RespRequest *r);
+/*
  * Returns true if the request may run in several shards without atomicity: resp_is_simple() is true, the operator has
  * declared all its keys independent, and this client's requests may be split.
  */

@@ -84,10 +84,10 @@ resp_close_for_login(RespClient *k)
 }
 
 void
-resp_wipe(RespClient *k)
+resp_wipe(RespClient *k, Status result)
 {
 	/* An interrupted request runs again from these bytes, so they have to stay. */
-	if (client_may_continue(&k->client) == ST_OK)
+	if (!status_is_interruption(client_check_result(&k->client, result)))
 		client_wipe(&k->client);
 	secret_wipe(k->parser.copies.data, k->parser.copies.cap);
 }
@@ -110,7 +110,7 @@ cmd_auth(RespClient *k, const RespRequest *r)
 					 ? resp_error(k, NO_PASSWORD)
 					 : resp_ok(k);
 	}
-	resp_wipe(k);
+	resp_wipe(k, st);
 	return st;
 }
 
@@ -166,7 +166,7 @@ cmd_kvd_login(RespClient *k, const RespRequest *r)
 		st = resp_int(k, 0);
 	else
 		st = st == ST_LOGIN_FAILED ? resp_error(k, WRONG_PASSWORD) : resp_refuse(k, st);
-	resp_wipe(k);
+	resp_wipe(k, st);
 	return st;
 }
 

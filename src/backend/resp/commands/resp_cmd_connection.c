@@ -184,7 +184,7 @@ cmd_hello(RespClient *k, const RespRequest *r)
 	Status st = say_hello(k, r);
 
 	/* HELLO may have contained a password. */
-	resp_wipe(k);
+	resp_wipe(k, st);
 	return st;
 }
 

@@ -218,7 +218,7 @@ resp_queue(RespClient *k, const RespRequest *r, bool *taken)
 	if (!may_queue(k->multi, r->command)) {
 		resp_queue_abort(k);
 		if (resp_command_is(r->command, "auth"))
-			resp_wipe(k);
+			resp_wipe(k, ST_OK);
 		return resp_error(k, "ERR Command not allowed inside a transaction");
 	}
 	st = resp_check_unless_forwarded(r->command);
@@ -616,7 +616,7 @@ run_others(RespClient *k, struct RespMulti *m)
 		else if (i > m->next && k->client.pooled && clock_mono_ns() > began_ns + CLIENT_BUDGET_NS)
 			st = client_yield(&k->client);
 		else
-			st = client_result(&k->client, run_other(k, &(RespRequest){ q[i].command, q[i].n, args }));
+			st = client_check_result(&k->client, run_other(k, &(RespRequest){ q[i].command, q[i].n, args }));
 		if (status_is_interruption(st)) {
 			m->next = i;
 			k->answered = out_start;
@@ -877,7 +877,7 @@ cmd_exec(RespClient *k, const RespRequest *r)
 	if (is_idempotent(k->multi))
 		resp_rerun_set_limit_for_idempotent(k);
 	st = k->multi->aborted ? resp_error(k, "EXECABORT Transaction discarded because of previous errors.")
-						   : client_result(&k->client, run_exec(k, k->multi));
+						   : client_check_result(&k->client, run_exec(k, k->multi));
 	if (status_is_interruption(st))
 		k->multi->open = true;
 	else

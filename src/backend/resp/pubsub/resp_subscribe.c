@@ -415,8 +415,17 @@ leave_moved_channels(RespClient *k)
 
 	for (size_t i = t->n; i-- > 0;) {
 		Slice name = ((const Subscription *) key_table_at(t, i))->name;
+		Status st = op_check_keys(&name, 1, 1, 0);
 
-		if (op_check_keys(&name, 1, 1, 0) != ST_WRONG_SHARD)
+		/*
+		 * A shard that has just started does not know its slots yet. There is no request to park, so look again later.
+		 */
+		if (st == ST_PARKED) {
+			client_unpark(&k->client);
+			k->subscriptions->shard_table = 0;
+			break;
+		}
+		if (st != ST_WRONG_SHARD)
 			continue;
 		KV_TRY(resp_confirm(k, "sunsubscribe", &name, t->n - 1));
 		KV_TRY(resp_unsubscribe(k, TO_SHARD_CHANNEL, name));
