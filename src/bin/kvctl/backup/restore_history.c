@@ -213,7 +213,7 @@ plan(Undo *u)
 		output_end(&u->ctl->out, st == ST_OK);
 	if (st != ST_OK)
 		return status_prefix(st, "nothing was changed");
-	/* End_result() reports a failure. */
+	/* end_result() reports a failure. */
 	(void) fflush(u->ctl->out.file);
 	if (u->asks || !u->ctl->quiet)
 		tell_counts(u);

@@ -79,7 +79,7 @@ print_json_line(Ctl *ctl, Buf *text)
 {
 	if (ctl->out.tty)
 		KV_TRY(terminal_escape(text, true));
-	/* Command_run() reports output that is lost. */
+	/* command_run() reports output that is lost. */
 	(void) fwrite(text->data, 1, text->len, ctl->out.file);
 	(void) fputc('\n', ctl->out.file);
 	return ST_OK;

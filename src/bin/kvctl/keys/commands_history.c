@@ -91,7 +91,7 @@ advise_undo(Ctl *ctl, kv_bytes key, uint64_t deletion)
 
 	if (!output_is_table(&ctl->out) || ctl->quiet)
 		return;
-	/* End_result() reports a failure. */
+	/* end_result() reports a failure. */
 	(void) fflush(ctl->out.file);
 	(void) fprintf(stderr,
 				   "To bring back all that is gone since just before the deletion (--prefix narrows it):\n");

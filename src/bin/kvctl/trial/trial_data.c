@@ -62,7 +62,7 @@ record_left_out(void *arg, const LeftOut *entry)
 	uint8_t name[STATUS_DETAIL_MAX];
 	RefusedKind *kind;
 
-	/* Import_database() has refused the database. */
+	/* import_database() has refused the database. */
 	if (entry->cause == ST_USAGE) {
 		d->trial->high_databases = true;
 		return;

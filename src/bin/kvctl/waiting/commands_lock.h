@@ -26,11 +26,11 @@ KV_CHECK Status lease_ttl(bool given, uint64_t given_ms, uint64_t *ttl_ms);
  * request.
  */
 KV_CHECK Status lock_signals_catch(kv_client *client);
-/* Returns true if SIGINT, SIGTERM or SIGHUP has come since lock_signals_catch(). */
+/* Returns true if SIGINT, SIGTERM or SIGHUP has come after lock_signals_catch(), and before any lock_command_run(). */
 bool lock_signals_ended(void);
 /*
- * Restores the signal handlers. A SIGINT, SIGTERM or SIGHUP that was not forwarded to a command is raised again, except
- * for Ctrl-C in the shell.
+ * Restores the signal handlers. A SIGINT, SIGTERM or SIGHUP that came before any lock_command_run() is raised again,
+ * except for Ctrl-C in the shell.
  */
 void lock_signals_release(const Ctl *ctl);
 /* Starts a thread that renews the lease, and returns a code of libkv. REQUIRES lock_signals_catch(). */

@@ -133,7 +133,7 @@ save_cursor(Watching *w)
 	if (cursor[0] == '\0' || (w->saved != NULL && strcmp(cursor, w->saved) == 0))
 		return ST_OK;
 	KV_TRY(outfile_open(&file, w->path));
-	/* Outfile_close() reports a failure. */
+	/* outfile_close() reports a failure. */
 	(void) fprintf(file.file, "%s\n", cursor);
 	KV_TRY(outfile_close(&file, true));
 	free(w->saved);
@@ -341,7 +341,7 @@ watch_until_end(Watching *w)
 	watch_signals_catch();
 	code = follow(w);
 	if (ctl_interrupted && w->ctl->out.tty && (w->ctl->shell || w->ctl->out.cut))
-		/* Begin a new line after the terminal's after the terminal's ^CC. */
+		/* Begin a new line after the terminal's ^C. */
 		(void) fputc('\n', w->ctl->out.file);
 	if (w->prints)
 		output_end(&w->ctl->out, false);

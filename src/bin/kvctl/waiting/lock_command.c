@@ -35,7 +35,7 @@ static const int signals[] = {
 	SIGINT, SIGTERM, SIGHUP, SIGQUIT, SIGUSR1, SIGUSR2, SIGWINCH, SIGTSTP, SIGCHLD
 };
 #define SIGNALS (sizeof signals / sizeof *signals)
-/* The number of signals at the start of `signals` that end kvctl. Only they are caught while no command runs. */
+/* The number of signals at the start of `signals` that end kvctl. Only they are caught before the command starts. */
 #define ENDINGS 3
 
 static struct sigaction before[SIGNALS];
