@@ -1,9 +1,18 @@
 /*
  * read_ahead.c - read-ahead for a command that goes through much of a collection (read_ahead.h). Runs in a backend.
  *
- * The elements of a collection are separate entries, its *parts*, and one scan is much cheaper than a point read of
- * each. So when a command reads neighbouring parts in a row, or announces that it needs many fields, they are copied
- * by a scan. Whatever the copies lack is still a point read.
+ * A large collection is stored as many entries, its *parts*, and one scan is much cheaper than a point read of each. So
+ * parts that a command will probably read are copied by a scan. Whatever the copies lack is still a point read.
+ *
+ * A part is found by a number or by a name. The elements of a list are numbered. A hash, set or sorted set is a *table*
+ * (types/table.h), whose fields are found by name. Each field also has a number, its *slot*, so that commands can go
+ * through the fields: the part of a slot has the field's name, and the part of a field begins with its slot.
+ *
+ * There are two kinds of copies. The *window* has consecutive numbered parts, either elements or slots. It is filled
+ * when a command reads nearby numbers one after another, or announces that it will, and it moves along with the reads.
+ * The *rows* are copies of a table's fields, each with its name and value. They are made once, if a command announces
+ * that it needs about half of the fields or more. Rows are indexed by slot, and on demand by name, so they answer reads
+ * of both slots and fields.
  */
 #include "read_ahead.h"
 
@@ -47,6 +56,7 @@ typedef struct WindowPosition {
 	uint32_t at, len;
 } WindowPosition;
 
+/* The copy of one field's part. `bytes` has the part's name, followed by the part's value. */
 typedef struct CopiedRow {
 	uint32_t value_len;
 	uint8_t name_len;
@@ -77,13 +87,17 @@ open_scan(const PartRead *read, Slice from, Slice to, int64_t *credit, Scan **sc
 	return st;
 }
 
+/* Returns the name of the scanned part `e`: what follows the collection's prefix and the kind in its key. */
 static Slice
 name_in(const PartRead *read, const Entry *e)
 {
 	return slice_after(e->key, read->prefix.len + 1);
 }
 
-/* Counts the copies' present memory for the command, and returns whether there is room for `more` bytes. */
+/*
+ * Charges the memory that the read-ahead's window and rows now take to the running command's memory limit. Returns
+ * whether that limit leaves room for `more` further bytes.
+ */
 static bool
 has_room(ReadAhead *a, size_t more)
 {
@@ -107,8 +121,12 @@ read_ahead_free(ReadAhead *a)
 	*a = (ReadAhead){ 0 };
 }
 
-/* ---- slots and elements */
+/* ---- the window of numbered parts: slots and elements */
 
+/*
+ * Returns the entry that says where the window has the value of the part `number`. REQUIRES that the window's range
+ * includes that number.
+ */
 static WindowPosition *
 index_of_word(const PartWindow *w, uint64_t number)
 {
@@ -130,6 +148,10 @@ copy_numbered(PartWindow *w, const PartRead *read, Scan *scan, int64_t *credit)
 	}
 }
 
+/*
+ * Replaces the window's contents by the parts numbered [first, first + span). If the scan gives up early, the next
+ * PAUSE_READS reads outside of the window start no scan.
+ */
 static Status
 fill_window(PartWindow *w, const PartRead *read, uint64_t first, uint64_t span)
 {
@@ -171,6 +193,10 @@ move_window(ReadAhead *a, const PartRead *read, uint64_t number)
 	return fill_window(w, read, number - (span - 1), span);
 }
 
+/*
+ * Answers the read of an element or a slot from the window, which may be moved first. Sets read->is_known only if the
+ * window has that part.
+ */
 static Status
 get_numbered(ReadAhead *a, PartRead *read, uint64_t number)
 {
@@ -186,24 +212,28 @@ get_numbered(ReadAhead *a, PartRead *read, uint64_t number)
 
 /* ---- the rows of a table */
 
+/* Returns the buckets of an index of rows, by slot or by name. Each points to a row, or is NULL. */
 static const CopiedRow **
 rows_in(const Buf *index)
 {
 	return (const CopiedRow **) (void *) index->data;
 }
 
+/* Returns the number of buckets in an index of rows. */
 static size_t
 buckets_in(const Buf *index)
 {
 	return index->len / sizeof(CopiedRow *);
 }
 
+/* Returns the name of a copied field's part, which is the field itself, or a digest of a long field. */
 static Slice
 name_of(const CopiedRow *row)
 {
 	return slice_of(row->bytes, row->name_len);
 }
 
+/* Allocates an index of rows with `buckets` empty buckets. Returns false if there is no memory for it. */
 static bool
 make_index(ReadAhead *a, Buf *index, size_t buckets)
 {
@@ -266,6 +296,10 @@ copy_rows(TableRows *t, const PartRead *read, int64_t *credit)
 	return st;
 }
 
+/*
+ * Copies the table's fields into rows, and indexes them by slot, for as long as memory allows and scanning pays. The
+ * state becomes ROWS_ALL if all fields were copied, and otherwise ROWS_SOME.
+ */
 static Status
 load_rows(ReadAhead *a, const PartRead *read)
 {
@@ -340,6 +374,10 @@ get_field(ReadAhead *a, PartRead *read)
 	return ST_OK;
 }
 
+/*
+ * Answers the read of a slot with the name of its field, and remembers the row, because that field is usually read
+ * next. Returns false if no row has this slot.
+ */
 static bool
 get_slot(TableRows *t, PartRead *read, uint64_t slot)
 {

@@ -26,7 +26,7 @@
 /* A check tries the leader's advertised address and its direct one. */
 #define ADDRESSES 2
 
-/* The check that this process makes. */
+/* The state of this process's check whether the leader answers at its port for clients. */
 static struct {
 	/* When the check began, and in which Raft term. began_ns is 0 while no check is under way. */
 	uint64_t began_ns, term;

@@ -281,7 +281,11 @@ typedef struct LeaderWait {
 	int limit_ms;
 	/* The protocol sets this if the wait also has to end at the deadline of the request. */
 	bool keeps_deadline;
-	/* The client has waited since this time for the records of this generation of the gate. */
+	/*
+	 * since_ns is when the client began to wait, or 0 if it never has. `generation` is the wal_generation() in which
+	 * the awaited records were inserted, a number that changes whenever the log opens or closes for this node's writes.
+	 * A record with another number begins a new wait.
+	 */
 	uint64_t since_ns;
 	uint32_t generation;
 	/* The wait has lasted longer than limit_ms. The protocol may clear this flag. */

@@ -18,7 +18,10 @@
 #include "libkv_internal.h"
 #include "port/net_group.h"
 
-/* The most bytes that a bound between two pieces of a cursor may have. */
+/*
+ * A watch's cursor divides the watched keys into ranges, each with a version of its own. This is the maximum length, in
+ * bytes, of a sort key at which such a range begins or ends.
+ */
 #define WATCH_SORT_KEY_MAX 64
 
 /* ---- watch_page.c. Slices point into the payload. */
