@@ -9,6 +9,7 @@ use FindBin;
 use lib "$FindBin::Bin/..";
 use Kvd::Gateway;
 use Kvd::GatewayLink;
+use Kvd::Proxy;
 use Kvd::Redis;
 use Kvd::Shards;
 use Kvd::Test;
@@ -44,6 +45,28 @@ subtest 'a message arrives once, wherever it is published' => sub {
 	like($subscriber->answer, qr/news\r\n\$1\r\n2\r\n\z/, 'at the gateway');
 	$redis->call(SPUBLISH => $there, 3);
 	like($subscriber->answer, qr/smessage.*\r\n3\r\n\z/s, 'in a shard channel');
+};
+
+# The delay makes each answer with grants older than the gateway's news of a further change.
+subtest 'requests go on while users keep changing' => sub {
+	my $node = $shards->node('a');
+	my $address = "127.0.0.1:$node->{client_port}";
+	my $proxy = Kvd::Proxy->start(link => $address);
+	local $ENV{KVD_TEST_PEERS} = "$address=127.0.0.1:" . $proxy->port('link');
+	my $distant = Kvd::Gateway->new('distant', "kv://$address")->start->wait_ready;
+	my $client = $distant->redis;
+	$client->call(GET => $there);
+	$proxy->set('link', delay => 50);
+	$node->kvctl(qw(user add restless));
+	my $changes = test_dir() . '/changes';
+	spew($changes, "user grant restless k=r\nuser grant restless k=rw\n" x 100_000);
+	my $changer = start_command({ stdin => $changes }, kvd_bin('kvctl'), '-D', $node->dir);
+	poll_until(sub { $node->kvctl(qw(user show restless))->{out} =~ /\bk\b/ }, 30, 'the first change');
+	$client->call(GET => $here);    # This answer brings the news of a change.
+	is(eval { said($client, ("DEL $here $there") x 3) } // $@, '0|0|0', 'none waits for grants that stay the latest');
+	kill KILL => $changer;
+	Kvd::Test::wait_for($changer, 30);
+	$distant->stop;
 };
 
 subtest 'the map needs a login' => sub {

@@ -228,14 +228,25 @@ needs_map(const RespCommand *c)
 	return (c->flags & (RESP_BEFORE_LOGIN | RESP_ECHOES)) == 0 || (c->flags & RESP_PUBSUB) != 0;
 }
 
+/*
+ * Returns true if the request has to wait for the login's present grants. Grants that have just come are good enough to
+ * let it pass. Otherwise no request would run while users keep changing, which any user can cause with its password.
+ */
+static bool
+awaits_grants(const LoginMap *m, const RespRequest *r)
+{
+	return m->users_version != gateway_users_version() && resp_touches_keys(r->command) &&
+		   (m->used_ns >= m->pause_ends_ns || resp_gateway_check_keys(r) != ST_OK) &&
+		   gateway_check_leader() == ST_OK;
+}
+
 Status
 resp_gateway_await_map(RespClient *k, const RespRequest *r, bool *refused)
 {
 	LoginMap *m = use_own_map();
 
 	*refused = false;
-	if (m != NULL && m->map.len > 0 && m->users_version != gateway_users_version() &&
-		resp_touches_keys(r->command) && gateway_check_leader() == ST_OK)
+	if (m != NULL && m->map.len > 0 && awaits_grants(m, r))
 		request_map(m);
 	else if ((m != NULL && m->map.len > 0) || !needs_map(r->command))
 		return ST_OK;
