@@ -13,7 +13,7 @@ use Kvd::Proxy;
 use Kvd::Redis;
 use Kvd::Test;
 
-my $node = Kvd::Test->new('main')->init->start;
+my $node = Kvd::Test->new('main')->init->append_conf(pool_backends => 1)->start;
 my $address = '127.0.0.1:' . $node->port;
 my $proxy = Kvd::Proxy->start(link => $address);
 my $gateway = Kvd::Gateway->new('gw', $node);
@@ -75,5 +75,18 @@ subtest 'the leader has dropped the counts of subscribers' => sub {
 };
 
 $gateway->stop;
+
+# A PUBLISH that waits for counts borrows a backend, which the node counts.
+subtest 'silent links do not make publishers wait again and again' => sub {
+	my ($lost, @links) = map { Kvd::GatewayLink->new($node->port) } 0 .. 8;
+	$lost->ask("\1", [qw(KVD LISTEN COUNTS 0 0 1 lost)]);
+	sleep 3;    # After this time, the links count as silent.
+	undef $lost;
+	poll_until(sub { subscribers_of('lost') == 0 }, 60, 'the counts to be dropped');
+	my $waits = sub { $node->client->stats->{'pool.left.budget'} };
+	my ($began, $before) = (Kvd::Test::now(), $waits->());
+	$_->ask("\1", [qw(PUBLISH news 1)]) for @links;
+	cmp_ok($waits->() - $before, '<=', 3 + (Kvd::Test::now() - $began) / 2, 'only once in a while');
+};
 $node->stop;
 done_testing;

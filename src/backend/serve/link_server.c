@@ -663,17 +663,21 @@ has_lost_trust(const LinkClient *l)
 
 /*
  * The counts of a silent gateway's subscribers are dropped with their idle linked client, although those subscribers
- * miss no message. So when that gateway is heard again, publishers wait a moment for its counts.
+ * miss no message. So when that gateway is heard again, publishers wait a moment for its counts. That
+ * moment looks like another loss to each other silent link, so it needs a login, and comes only once in IDLE_NS.
  */
 static void
 detect_end_of_silence(LinkClient *l)
 {
+	static uint64_t next_pause_ns;
 	uint64_t before_ns = l->heard_ns;
 
 	l->heard_ns = l->client.activity->heard_ns;
-	if (l->gateway != NULL && l->heard_ns >= before_ns + IDLE_NS / 2 &&
-		nodestate()->listeners_lost_ms * MS_NS > before_ns)
-		nodestate()->listeners_lost_ms = clock_mono_ms();
+	if (l->gateway == NULL || l->client.door.needs_login || l->heard_ns < before_ns + IDLE_NS / 2 ||
+		nodestate()->listeners_lost_ms * MS_NS <= before_ns || loop_now_ns < next_pause_ns)
+		return;
+	nodestate()->listeners_lost_ms = clock_mono_ms();
+	next_pause_ns = loop_now_ns + IDLE_NS;
 }
 
 static Status
