@@ -46,6 +46,7 @@ sub next_event
 {
 	my ($redis) = @_;
 	my $answer = eval { $redis->answer } // return $@ =~ /has ended|reset by peer/ ? 'closed' : "nothing: $@";
+	return next_event($redis) if $answer eq ">2\r\n\$10\r\ninvalidate\r\n_\r\n";    # A stall may empty a cache.
 	return $answer =~ /\A-(\w+)/ ? $1 : Kvd::Redis::as_line($answer);
 }
 

@@ -60,6 +60,7 @@ subtest 'a link that does not read' => sub {
 
 subtest 'unfinished frames' => sub {
 	my @large = (SET => 'red:k', 'x' x (2 * MB));
+	poll_until(sub { new_link()->ask($red, \@large)->{end} eq 'complete' }, 30, 'the closed links to make room');
 	my $unfinished = new_link();
 	$unfinished->ask($blue, ['PING']);
 	$unfinished->send_request($red, [ SET => 'red:k', 'x' x 100_000 ], missing => 20 * MB);

@@ -16,7 +16,8 @@ use Kvd::Test;
 
 use constant { NOBODY => "\1" };
 
-my $node = Kvd::Test->new('main')->init->start;
+# The links that send only logins are never vouched for, and must outlast a slow machine.
+my $node = Kvd::Test->new('main')->init->append_conf(login_timeout => '10min')->start;
 my %password;
 
 sub administer
