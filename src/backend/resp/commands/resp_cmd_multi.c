@@ -279,10 +279,7 @@ resp_multi_follows_keys(const RespClient *k, const RespRequest *r)
 		   route_crosses_shards(&k->router);
 }
 
-/*
- * Handles a refused WATCH. A plain client expects no refusal, so its EXEC may be on the way, and must not run
- * unguarded.
- */
+/* Handles a refused WATCH. A plain client expects no refusal, and may have sent EXEC, which must not run unguarded. */
 static Status
 fail_watch(RespClient *k)
 {
@@ -403,6 +400,7 @@ resp_multi_find_anchor(const RespClient *k, RespAnchor *a)
 	size_t n;
 	const Queued *q = queue_of(m, &n);
 
+	KV_DEBUG_ASSERT(m->open || m->executes);
 	if (resp_anchor_is_set(&m->anchor) && a != &m->anchor)
 		return resp_anchor_add_key(k, a, slice_buf(&m->anchor.key), m->anchor.database);
 	for (size_t i = 0; i < m->watches.n; i++) {

@@ -66,7 +66,7 @@ struct RespTracking {
  * resp_tracking_end().
  */
 KV_CHECK Status resp_tracking_begin(RespClient *k, const TrackingOptions *o);
-/* Adds a prefix for BCAST. REQUIRES that it overlaps no other one. */
+/* Adds a prefix for BCAST. As in Redis, only the empty prefix of a BCAST without PREFIX may overlap another one. */
 KV_CHECK Status resp_tracking_add_prefix(RespClient *k, Slice prefix);
 /* Turns tracking off. The caller has to call resp_feed_settle() afterwards. */
 void resp_tracking_end(RespClient *k);

@@ -99,6 +99,7 @@ redis_row_of_line(const Words *w)
 {
 	int first = command_index(w);
 
+	KV_DEBUG_ASSERT(w->n > 0);
 	return redis_row(w->word + first, (int) w->n - first);
 }
 
