@@ -210,12 +210,8 @@ route_recall_borrowed(Router *r)
 
 	if (!r->asks)
 		route_begin_batch(r);
-	if (r->asks || wal_generation_open(wal_generation())) {
-		Status st = pooled_exchange(r, ROUTE_BORROWED, &q, &how);
-
-		if (st != ST_OK)
-			return st == ST_PARKED ? ST_OK : st;
-	}
+	if (r->asks || wal_generation_open(wal_generation()))
+		KV_TRY(pooled_exchange(r, ROUTE_BORROWED, &q, &how));
 	if (how != EXCHANGE_RECALLED)
 		return ST_NOT_LEADER;
 	x = r->exchange;

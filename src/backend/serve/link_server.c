@@ -685,6 +685,7 @@ link_server_handle(Client *c)
 {
 	LinkClient *l = link_of(c);
 	bool leaves = is_stopping() || has_lost_trust(l);
+	Status st = ST_OK;
 	Frame f;
 
 	detect_end_of_silence(l);
@@ -694,8 +695,7 @@ link_server_handle(Client *c)
 		return frame_put(&c->out, FRAME_GOODBYE, 0, slice_of(NULL, 0));
 	}
 	while (c->in_at < c->in.len) {
-		Status st = l->gateway != NULL ? skip_refused_frames(l) : ST_OK;
-
+		st = l->gateway != NULL ? skip_refused_frames(l) : ST_OK;
 		if (st == ST_PARKED || c->in_at == c->in.len)
 			break;
 		KV_TRY(st);
@@ -714,7 +714,8 @@ link_server_handle(Client *c)
 	/* On a slow link, the peer's request for a sign of life is stuck after its other requests, so send one unasked. */
 	if (l->greeted && c->in_at < c->in.len && c->activity->heard_ns >= l->signed_ns + LINK_SIGN_NS)
 		KV_TRY(tell_clock(l));
-	return send_backlogs(l);
+	KV_TRY(send_backlogs(l));
+	return status_if_interruption(st);
 }
 
 Status

@@ -35,7 +35,7 @@ typedef struct PoolKind {
 	/*
 	 * Replaces Protocol.handle() for a frame that recalls a try (backend/outcome_log.h). Appends the answers of the
 	 * requests that the try has done, and ends the input after them. Returns NOT_LEADER if another node has to be
-	 * asked.
+	 * asked, and PARKED while a borrowed backend searches the log.
 	 */
 	Status (*recall)(Client *c);
 	/*

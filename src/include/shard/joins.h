@@ -46,8 +46,6 @@ typedef struct Join {
 
 typedef ARRAY_OF(Join) JoinArray;
 
-typedef JoinArray JoinArray;
-
 static inline Join *
 joins_of(const JoinArray *list, size_t *n)
 {

@@ -13,6 +13,7 @@
 #include "cluster/resp_gateway.h"
 #include "cluster/resp_older.h"
 #include "cluster/resp_span.h"
+#include "cluster/resp_split.h"
 #include "common/integer.h"
 #include "common/redis_wire.h"
 #include "resp_answer.h"
@@ -153,6 +154,9 @@ use_answer(RespClient *k)
 	RespBlock *b = k->block;
 	Slice answer = slice_buf(&b->answer);
 
+	/* A try that was refused has done nothing, so it may be repeated after a park. */
+	if (answer_begins_with(answer, "-CROSSSLOT "))
+		KV_TRY(resp_await_claim(k, &b->inner));
 	retry_id_end(&b->retry_id);
 	if (resp_try_waits(answer, &b->wait))
 		return is_last_try(b) ? answer_empty(k) : wait_as_told(b);
@@ -278,6 +282,7 @@ block_try(RespClient *k)
 	size_t out_start = c->out.len;
 	Status st;
 
+	KV_TRY(resp_await_claim(k, &b->inner));
 	if (block_has_to_span(k))
 		return block_begin_span(k);
 	buf_clear(&b->answer);

@@ -468,8 +468,13 @@ resp_feed_put_due(Client *c)
 		st = check_login(k);
 		if (st == ST_OK)
 			st = read_applied(k, &more);
-		if (st != ST_OK)
+		/* A shard that has just started may not be read yet. There is no request to park, so look again later. */
+		if (st == ST_PARKED) {
+			client_unpark(c);
+			c->due_ns = clock_mono_ns() + CLIENT_DUE_MS * MS_NS;
+		} else if (st != ST_OK) {
 			KV_TRY(recover_watch(k, st));
+		}
 	}
 	if (resp_subscribed_to_log(k))
 		KV_TRY(put_remote(k));

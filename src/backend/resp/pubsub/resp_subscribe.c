@@ -423,6 +423,7 @@ leave_moved_channels(RespClient *k)
 		if (st == ST_PARKED) {
 			client_unpark(&k->client);
 			k->subscriptions->shard_table = 0;
+			k->client.due_ns = 0;
 			break;
 		}
 		if (st != ST_WRONG_SHARD)
