@@ -48,19 +48,35 @@ sub resize
 	return;
 }
 
+sub size_and_free
+{
+	my ($self) = @_;
+	my ($block, @counts) = split ' ', `stat -f -c '%S %b %a' '$self->{path}'`;
+	return map { $_ * $block } @counts;
+}
+
 sub used
 {
 	my ($self) = @_;
-	my ($all, $free) = split ' ', `stat -f -c '%b %a' '$self->{path}'`;
+	my ($all, $free) = $self->size_and_free;
 	return 1 - $free / $all;
 }
 
+# The file takes no more than it keeps. A server that saw less space for a moment would act on that.
 sub leave_free
 {
 	my ($self, $bytes) = @_;
 	my $file = "$self->{path}/other";
-	system "cat /dev/zero >>'$file' 2>/dev/null";
-	truncate $file, (-s $file) - $bytes or die "truncate: $!\n";
+	if ($bytes == 0) {
+		system "cat /dev/zero >>'$file' 2>/dev/null";
+		return;
+	}
+	while ((my $excess = ($self->size_and_free)[1] - $bytes) > 0) {
+		system "head -c $excess /dev/zero >>'$file' 2>/dev/null";
+		-s $file or die "cannot write $file\n";
+	}
+	my $lacking = $bytes - ($self->size_and_free)[1];
+	truncate $file, (-s $file) - $lacking or die "truncate: $!\n" if $lacking > 0;
 	return;
 }
 
