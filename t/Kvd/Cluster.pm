@@ -48,7 +48,7 @@ each other, and each has applied the leader's log.
 
 C<wait_same> waits until all running nodes have applied the same position; then it tests that their contents are equal,
 key by key as C<kvctl dump> with local reads shows them and by their own C<cluster check>, and that no process crashed
-but those that were killed.
+but those that were killed. C<comparison> returns what C<kvctl cluster check> says of a round that has a result.
 
 =head2 Links
 
@@ -458,6 +458,18 @@ sub no_crashes
 	return;
 }
 
+# A round whose leader is deposed has no result.
+sub comparison
+{
+	my ($self) = @_;
+	my $r;
+	$self->wait_for(sub {
+		$r = $self->kvctl({ timeout => 60 }, '--timeout', '30s', 'cluster', 'check');
+		return $r->{code} == 0 || $r->{err} =~ /differ|no majority/i;
+	}, $self->patience, 'a comparison of all');
+	return $r;
+}
+
 # Until all have applied all that the leader has committed, with nobody writing; then their contents, as one text each.
 sub wait_same
 {
@@ -481,12 +493,7 @@ sub wait_same
 		or Test::More::diag(join "\n", map {"$_ $contents{$_}"} sort keys %contents);
 	my $n = keys %contents;
 	return if $n < $self->nodes;
-	my $r;
-	# A round whose leader is deposed has no result.
-	$self->wait_for(sub {
-		$r = $self->kvctl({ timeout => 60 }, '--timeout', '30s', 'cluster', 'check');
-		return $r->{code} == 0 || $r->{err} =~ /differ|no majority/i;
-	}, $self->patience, 'a comparison of all');
+	my $r = $self->comparison;
 	Test::More::like($r->{out}, qr/ $n of $n nodes hold the same /, '... and equal hashes, say the nodes')
 		or Test::More::diag($r->{err});
 	return;

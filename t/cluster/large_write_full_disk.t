@@ -88,8 +88,7 @@ sub wait_recovered
 	$cluster->wait_for(sub { ($cluster->members || {})->{n3}{state} =~ /\A(?:streaming|up)\z/ }, 60,
 		'n3 to be in step');
 	$cluster->wait_settled;
-	return like($cluster->kvctl({ timeout => 90 }, qw(--timeout 60s cluster check))->{out},
-		qr/3 of 3 nodes hold the same/, $what);
+	return like($cluster->comparison->{out}, qr/3 of 3 nodes hold the same/, $what);
 }
 
 sub discards { return scalar(() = $n3->log =~ /has discarded its data/g) }

@@ -66,8 +66,7 @@ sub wait_returned
 	$cluster->wait_settled;
 	$cluster->wait_for(sub { ($cluster->stats($n3) // return 0)->{'replication.recovering'} eq '0' }, 60,
 		'it to vote again');
-	return like($cluster->kvctl({ timeout => 90 }, qw(--timeout 60s cluster check))->{out},
-		qr/3 of 3 nodes hold the same/, $what);
+	return like($cluster->comparison->{out}, qr/3 of 3 nodes hold the same/, $what);
 }
 
 # Starts the third node, and returns the bytes that it has fetched and its new log.
