@@ -19,7 +19,7 @@ use Kvd::Release;
 use Kvd::Test;
 use Kvd::Volume;
 
-use constant { MB => 1 << 20, VOLUME_MB => 128, ROOM => (128 - 36) << 20, CHECKED_KEYS => 2000 };
+use constant { MB => 1 << 20, VOLUME_MB => 128, ROOM => (128 - 36) << 20, CHECKED_KEYS => 2000, ENTRY_BYTES => 2016 };
 
 Kvd::Volume->or_skip;
 srand 1;
@@ -44,11 +44,13 @@ sub files { my $sum = 0; $sum += -s || 0 for glob $node->dir . '/{values,tables}
 sub kvctl { return run_command({ timeout => 120 }, kvd_bin('kvctl'), '-D', $node->dir, @_) }
 
 # Sends the requests for 0, 1, ... until they stay refused. Returns their number, of which the last 400 are in doubt.
+# Until the bytes that have to fit are sent, a refusal may last as long as a slow machine needs to free space.
 sub fill
 {
-	my ($request) = @_;
-	my $n = 0;
-	Kvd::Mix->new('4kB', 0, patience => 2)->send_all($redis, sub {
+	my ($has_to_fit, $request) = @_;
+	my ($n, $writer) = (0, Kvd::Mix->new('4kB', 0));
+	$writer->send_all($redis, sub {
+		$writer->{patience} = $n * ENTRY_BYTES > $has_to_fit ? 2 : scaled_timeout(60);
 		die "the volume does not fill up\n" if $n > VOLUME_MB * 1000;
 		return Kvd::Redis::encoded($request->($n++));
 	});
@@ -88,22 +90,22 @@ is($mix->count_wrong($redis, CHECKED_KEYS), 0, '... and has its newest values af
 # --- a full volume, of which two fifths die ---------------------------------------------------------
 
 start_node('range', VOLUME_MB);
-my $n = fill(sub { ('SET', scattered($_[0]), value($_[0])) });
-cmp_ok($n * 2016, '>', 0.88 * ROOM, 'a load fills the room, although sorting takes some on the way');
+my $n = fill(0.88 * ROOM, sub { ('SET', scattered($_[0]), value($_[0])) });
+cmp_ok($n * ENTRY_BYTES, '>', 0.88 * ROOM, 'a load fills the room, although sorting takes some on the way');
 is(kvctl(qw(del --yes --prefix old:))->{code}, 0, 'a prefix is deleted');
 writes_resume('after the deletion of a prefix');
 keeps_the_others($n);
 
 start_node('fields', VOLUME_MB);
-$n = fill(sub { ($_[0] % 5 < 2 ? qw(HSET hash) : 'SET', scattered($_[0]), value($_[0])) });
+$n = fill(0, sub { ($_[0] % 5 < 2 ? qw(HSET hash) : 'SET', scattered($_[0]), value($_[0])) });
 is($redis->call('DEL', 'hash'), 1, 'a hash is deleted');
 writes_resume('after the deletion of a collection');
 keeps_the_others($n);
 
 # Less than a quarter of any table expires, which a node with room would not compact.
 start_node('expired', VOLUME_MB);
-$n = fill(sub { ('SET', 'key:' . substr(scattered($_[0]), 4), value($_[0]), $_[0] % 5 == 0 ? (PX => 1) : ()) });
-cmp_ok($n * 2016, '>', ROOM, 'values that expire make room for others');
+$n = fill(ROOM, sub { ('SET', 'key:' . substr(scattered($_[0]), 4), value($_[0]), $_[0] % 5 == 0 ? (PX => 1) : ()) });
+cmp_ok($n * ENTRY_BYTES, '>', ROOM, 'values that expire make room for others');
 
 # --- with room to spare -----------------------------------------------------------------------------
 
@@ -134,13 +136,12 @@ SKIP: {
 		local $ENV{KVD_BIN} = $old;
 		start_node('old', VOLUME_MB, %NO_HISTORY, disk_reserve => '36MB', wal_segment_size => '1MB', wal_keep => 0);
 	}
-	$mix = Kvd::Mix->new('4kB', 0.75 * ROOM, patience => 2);
+	$mix = Kvd::Mix->new('4kB', 0.75 * ROOM, patience => scaled_timeout(60));
 	$mix->load($redis) or die "0.5 refuses the load\n";
 	my $more = Kvd::Mix->new('4kB', 0.75 * ROOM, patience => 2);
 	ok(!$more->overwrite($redis, 1), '0.5 refuses overwrites for good');
 	$node->stop;
 	$redis = Kvd::Redis->new($node->start->port);
-	$mix->{patience} = scaled_timeout(60);
 	ok($mix->load($redis), '... which this one takes on that full volume');
 	is($mix->count_wrong($redis, CHECKED_KEYS), 0, '... with the right values');
 }
