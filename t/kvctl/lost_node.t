@@ -29,12 +29,13 @@ like(said(qw(redis --timeout 50s eval), 'return redis.error_reply("no")', 0), qr
 said(qw(--timeout 50s incr n));
 
 say_why('a node that lives, but does not work on the call');
+# The backend of an earlier kvctl may still be in the list.
 sub backend_of
 {
 	my ($pattern) = @_;
-	my $pid;
-	poll_until(sub { ($pid) = said(qw(redis client list)) =~ /$pattern.* pid=(\d+)/ }, 60, $pattern);
-	return $pid;
+	my @pids;
+	poll_until(sub { (@pids = said(qw(redis client list)) =~ /$pattern.* pid=(\d+)/g) == 1 }, 60, $pattern);
+	return $pids[0];
 }
 my $waiting = open_shell('-p', $port);
 $waiting->($_) for '\timeout default', 'echo idle';

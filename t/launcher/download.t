@@ -56,8 +56,8 @@ is($s->stop, 0, '... nor a stop');
 	local $ENV{KVD_CLIENT_TIMEOUT} = '200ms';
 	my $deaf = $s->start('--save', '', qw(--rdbcompression no))->client;
 	$deaf->ask($ASK[0]);
-	$deaf->send_bytes("SYNC\r\n");
 	my $began = time;
+	$deaf->send_bytes("SYNC\r\n");
 	ok(poll_until(sub { $s->log =~ /stalled for 20 times client_timeout while it fetched a dump/ }, 60),
 		'the log tells of a download that is cut off');
 	cmp_ok(time - $began, '>=', 3, '... long after client_timeout');

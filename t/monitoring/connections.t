@@ -79,7 +79,8 @@ like($redis->call(qw(CLIENT LIST ID), row($open)->{id}), qr/ flags=x .* multi=1 
 
 SKIP: {
 	skip 'only Linux lets a process change its command line', 4 if $^O ne 'linux';
-	my $title = sub { slurp("/proc/$_[0]/cmdline") =~ s/\0+\z//r };
+	# The backend of a closed connection may end between the list of the children and this look.
+	my $title = sub { (eval { slurp("/proc/$_[0]/cmdline") } // '') =~ s/\0+\z//r };
 	my $pid = row($http)->{pid};
 	poll_until(sub { $title->($pid) !~ / active\z/ }, 60, 'the backend to rest');
 	is($title->($pid), 'kvd: backend ' . address($http) . ' http idle', 'ps names a backend by its client and state');
