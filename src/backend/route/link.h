@@ -83,6 +83,8 @@ typedef struct Exchange {
 	uint64_t recall_at_ns;
 	/* No recall is sent after this time. */
 	uint64_t recall_until_ns;
+	/* Since when the leader has taken no link for the recall, or 0 if it took the last one. */
+	uint64_t recall_declined_ns;
 	/* This node's Raft term when the last try began. */
 	uint64_t term;
 	bool was_recalled;

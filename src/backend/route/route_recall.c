@@ -21,6 +21,11 @@
 #define RECALLS_MAX 5
 /* A heavy request is refused when this many leaders in a row have ended while they ran it (rule N6). */
 #define LEADERS_MAX 2
+/*
+ * A leader without a pool takes no recall, and may lead for months. So even a recall without a deadline ends after it
+ * has been declined for this long.
+ */
+#define DECLINED_MAX_NS (10000 * MS_NS)
 
 /* The source of request ids. Each process draws its own random numbers when it first needs an id. */
 static struct {
@@ -101,6 +106,16 @@ recall_ends_at(const Exchange *x)
 	return x->recall_until_ns;
 }
 
+static bool
+is_declined_for_good(Exchange *x, uint64_t now_ns)
+{
+	if (x->state != EXCHANGE_NO_LINK)
+		x->recall_declined_ns = 0;
+	else if (x->recall_declined_ns == 0)
+		x->recall_declined_ns = now_ns;
+	return x->recall_declined_ns != 0 && now_ns - x->recall_declined_ns >= DECLINED_MAX_NS;
+}
+
 bool
 recall_is_next(Router *r, uint64_t now_ns, uint64_t deadline_ns)
 {
@@ -117,7 +132,7 @@ recall_is_next(Router *r, uint64_t now_ns, uint64_t deadline_ns)
 		x->recall_until_ns = recall_deadline(r, deadline_ns);
 		x->recall_at_ns = now_ns;
 	}
-	if (x->identified.recalls && !x->cut && now_ns < recall_ends_at(x) &&
+	if (x->identified.recalls && !x->cut && now_ns < recall_ends_at(x) && !is_declined_for_good(x, now_ns) &&
 		!(x->slow && x->client->input_ended)) {
 		if (x->recall_at_ns == 0)
 			x->recall_at_ns = now_ns + PAUSE_NS;
