@@ -119,4 +119,22 @@ subtest 'a smart stop between two requests' => sub {
 		'the rest of a pipeline that has written is refused');
 	$node->stop('smart');
 };
+
+# BullMQ pauses a worker in this way, and would report an error to the application.
+subtest 'a worker that ends its connection during a try' => sub {
+	my $cluster = Kvd::Cluster->new(letter => 'w', settings => { pool_backends => 1 })->start;
+	my ($leader, $follower) = ($cluster->wait_leader, $cluster->followers);
+	my ($worker, $other) = map { connected($follower) } 1, 2;
+	send_lines($worker, 'BZPOPMIN marker 0');
+	poll_until(sub { $other->call(qw(INFO clients)) =~ /^blocked_clients:1\r/m }, 60, 'the worker to block');
+	$cluster->stop($follower);
+	connected($leader)->call(qw(ZADD marker 0 job));
+	my $point = Kvd::StopPoint->new(transaction => $leader->children->{pool}[0]);
+	$cluster->cont($follower);
+	$point->wait_held;
+	shutdown $worker->socket, 1;
+	is(until_closed($worker), '', 'it gets no error');
+	$point->release;
+	$cluster->stop_node($_) for $cluster->nodes;
+};
 done_testing;

@@ -72,6 +72,9 @@ resp_farewell(RespClient *k, bool is_cut_short)
 	has_doubt = is_in_doubt(k, is_cut_short);
 	if (!route_put_last_answers(&k->router))
 		return;
+	/* A worker that has closed its own end wants no answer. BullMQ pauses in this way, and would report an error. */
+	if (k->block != NULL && c->input_ended)
+		return;
 	if (!has_doubt && (k->block != NULL || !resp_outage_follows_write(k)))
 		return;
 	c->out.len = min_u64(c->out.len, k->router.safe_out);
