@@ -68,6 +68,38 @@ subtest 'notifications and invalidations' => sub {
 	is($cache->answer . next_of($cache), "+OK\r\ninvalidate k", '... and so does its own');
 };
 
+# Sends the pipelines as a new tracking client, and then writes the key "last" at the node. Returns the client, and its
+# first invalidation, which is that of "last" unless a needless one has come.
+sub first_invalidation
+{
+	my ($cache, @pushes) = $gateway->redis;
+	$cache->ask([qw(HELLO 3)], [qw(CLIENT TRACKING ON)]);
+	for my $pipeline (@_, 'GET last') {
+		my @requests = split /;/, $pipeline;
+		$cache->send_bytes(join '', map { Kvd::Redis::encoded(split / /) } @requests);
+		for (@requests) {
+			while ((my $answer = $cache->answer) =~ /\A>/) { push @pushes, $answer }
+		}
+	}
+	$direct->call(qw(INCR last));
+	return ($cache, Kvd::Redis::as_line($pushes[0] // $cache->answer));
+}
+
+subtest 'an own write before the first read invalidates nothing' => sub {
+	for my $case ([ 'SET new 1', 'GET new' ], ['SET new 1;GET new'], [ 'MULTI;SET new 1;EXEC', 'MULTI;GET new;EXEC' ],
+		[ 'FLUSHDB', 'GET new' ]) {
+		my ($cache, $first);
+		# A stall may empty a cache, so that outcome is tried again.
+		for (1 .. 5) {
+			($cache, $first) = first_invalidation(@$case);
+			last if $first =~ /last|new/;
+		}
+		is($first, 'invalidate last', "@$case") or next;
+		$direct->call(qw(SET new 2));
+		like(Kvd::Redis::as_line($cache->answer), qr/\Ainvalidate (?:new|null)\z/, '... and the next write does');
+	}
+};
+
 subtest 'blocked pops' => sub {
 	my @waiters = map { my $client = sent($gateway->redis, qw(BLPOP jobs other 0)); wait_blocked($_); $client } 1 .. 40;
 	for my $version (3, 2) {

@@ -32,6 +32,8 @@ int resp_database_after(const RespClient *k, const RespRequest *r);
 /* Visit the requests that wait, each with the database in which it will run. */
 typedef void (*QueuedVisit)(RespClient *k, const RespRequest *r, int database);
 void resp_queue_visit(RespClient *k, QueuedVisit visit);
+/* Visits the requests that `r` runs: itself, or the queue if it is EXEC, or none if it is only queued. */
+void resp_visit_running(RespClient *k, const RespRequest *r, QueuedVisit visit);
 /* Forget MULTI and WATCH, and give their memory back. */
 void resp_multi_end(RespClient *k);
 

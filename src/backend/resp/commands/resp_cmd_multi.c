@@ -391,6 +391,15 @@ resp_queue_visit(RespClient *k, QueuedVisit visit)
 	}
 }
 
+void
+resp_visit_running(RespClient *k, const RespRequest *r, QueuedVisit visit)
+{
+	if (!resp_queueing(k))
+		visit(k, r, k->database);
+	else if ((r->command->flags & RESP_EXECUTES) != 0)
+		resp_queue_visit(k, visit);
+}
+
 Status
 resp_multi_find_anchor(const RespClient *k, RespAnchor *a)
 {

@@ -26,6 +26,8 @@
  * fill the memory.
  */
 #define WITHHELD_BYTES_MAX ((size_t) 32 << 20)
+/* The most bytes that UnawaitedWrites.names takes. After more writes, the next read waits whatever its keys are. */
+#define UNAWAITED_BYTES_MAX 4096
 
 static bool
 writes_keys(const RespCommand *c)
@@ -88,15 +90,47 @@ require_barrier_for(RespClient *k, const RespRequest *r, int database)
 	}
 }
 
+/* A QueuedVisit that adds the request's keys to the client's UnawaitedWrites, if it writes them. */
+static void
+remember_write(RespClient *k, const RespRequest *r, int database)
+{
+	UnawaitedWrites *w = &k->tracking->unawaited;
+	RespKeys keys = resp_keys(r);
+
+	(void) database;
+	if (!writes_keys(r->command))
+		return;
+	w->has_unnamed |= keys.span == 0;
+	for (size_t i = 0; i < keys.span && !w->has_unnamed; i += keys.step)
+		w->has_unnamed = key_table_bytes(&w->names) + keys.first[i].len > UNAWAITED_BYTES_MAX ||
+						 key_table_entry(&w->names, keys.first[i]) == NULL;
+}
+
 void
 resp_barrier_record_request(RespClient *k, const RespRequest *r)
 {
-	if (!resp_tracking_tells_own_writes(k))
+	const TrackingOptions *o = &k->tracking->o;
+
+	if (node_is_gateway() && !o->bcast && !o->noloop)
+		resp_visit_running(k, r, remember_write);
+	if (resp_tracking_tells_own_writes(k))
+		resp_visit_running(k, r, require_barrier_for);
+}
+
+void
+resp_barrier_record_read(RespClient *k, const RespRequest *r, int database)
+{
+	const UnawaitedWrites *w = &k->tracking->unawaited;
+	RespKeys keys = resp_keys(r);
+
+	(void) database;
+	for (size_t i = 0; i < keys.span; i += keys.step) {
+		if (!w->has_unnamed && key_table_find(&w->names, keys.first[i]) == NULL)
+			continue;
+		make_due(k, false, true);
+		k->tracking->barrier.write_end = k->request_at;
 		return;
-	if (!resp_queueing(k))
-		require_barrier_for(k, r, k->database);
-	else if ((r->command->flags & RESP_EXECUTES) != 0)
-		resp_queue_visit(k, require_barrier_for);
+	}
 }
 
 /* ---- passing it */
@@ -160,6 +194,8 @@ resp_barrier_pass(RespClient *k)
 	}
 	KV_TRY(read_log(k, b->position));
 	*b = (Barrier){ 0 };
+	key_table_free(&k->tracking->unawaited.names);
+	k->tracking->unawaited.has_unnamed = false;
 	withhold_answers(k, false);
 	return ST_OK;
 }

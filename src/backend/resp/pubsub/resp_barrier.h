@@ -9,10 +9,14 @@
  *
  * The barrier comes before the next request, or at the end of the batch. Only further plain writes pass it, so that
  * they share the sync. Example: in the pipeline SET a, SET b, GET a, the barrier stands before the GET.
+ *
+ * A gateway cannot tell whether an event is older than a read. So there a barrier also stands before the first read of
+ * a key that the client has written. Otherwise that write would invalidate the value that it has just stored.
  */
 #ifndef BACKEND_RESP_BARRIER_H
 #define BACKEND_RESP_BARRIER_H
 
+#include "common/key_table.h"
 #include "resp_client.h"
 
 typedef enum BarrierStep {
@@ -43,6 +47,14 @@ typedef struct Barrier {
 	Lsn position;
 } Barrier;
 
+/* At a gateway, the writes of a tracking client since its last barrier, whose events may still be on their way. */
+typedef struct UnawaitedWrites {
+	/* A table of Slice with the names of the written keys, whatever their database is. */
+	KeyTable names;
+	/* True if a write has named no keys, as FLUSHDB does, or if not all names were kept. */
+	bool has_unnamed;
+} UnawaitedWrites;
+
 /* All of these functions REQUIRE that CLIENT TRACKING is on. */
 
 /*
@@ -55,6 +67,11 @@ KV_CHECK Status resp_barrier_before(RespClient *k, const RespRequest *r);
  * resp_barrier_before().
  */
 void resp_barrier_record_request(RespClient *k, const RespRequest *r);
+/*
+ * A QueuedVisit for a read whose keys will be tracked. It makes a barrier due before the present request if the event
+ * of an own write to one of those keys may still come. Call this once for each request, before resp_barrier_before().
+ */
+void resp_barrier_record_read(RespClient *k, const RespRequest *r, int database);
 /*
  * Between two requests, waits for the invalidations of the client's own writes, if any are due, and appends them. The
  * client may park.

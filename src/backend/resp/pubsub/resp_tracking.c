@@ -92,6 +92,7 @@ resp_tracking_begin(RespClient *k, const TrackingOptions *o)
 		if (t == NULL)
 			return status_fail(ST_OUT_OF_MEMORY, "no memory for tracking");
 		t->prefixes.entry_size = t->keys.entry_size = t->changed.entry_size = sizeof(Slice);
+		t->unawaited.names.entry_size = sizeof(Slice);
 		t->remote = (Remote){ .client = k, .invalidate = take_remote_event };
 		t->shard_table = shard_number();
 		t->permissions_number = my_client->permissions.number;
@@ -150,6 +151,7 @@ resp_tracking_end(RespClient *k)
 	key_table_free(&t->prefixes);
 	key_table_free(&t->keys);
 	key_table_free(&t->changed);
+	key_table_free(&t->unawaited.names);
 	buf_free(&t->scratch);
 	remote_end(&t->remote);
 	free(t);
@@ -235,15 +237,24 @@ is_tracked(const RespCommand *c)
 	return (c->flags & RESP_READ) != 0 || resp_runs_script(c);
 }
 
-/* A QueuedVisit that watches the keys which the request will read, as far as OPTIN and OPTOUT allow. */
+/* Returns true if the client may cache the answer to this command, as far as OPTIN and OPTOUT allow. */
+static bool
+may_cache(const RespClient *k, const RespCommand *c)
+{
+	const TrackingOptions *o = &k->tracking->o;
+	bool caching = k->batch.caching_end == k->client.in_at;
+
+	return is_tracked(c) && (o->optin ? caching : !o->optout || !caching);
+}
+
+/* A QueuedVisit that watches the keys which the request will read. */
 static void
 track_request(RespClient *k, const RespRequest *r, int database)
 {
 	struct RespTracking *t = k->tracking;
 	RespKeys keys = resp_keys(r);
-	bool caching = k->batch.caching_end == k->client.in_at;
 
-	if (!is_tracked(r->command) || (t->o.optin ? !caching : t->o.optout && caching))
+	if (!may_cache(k, r->command))
 		return;
 	for (size_t i = 0; i < keys.span; i += keys.step)
 		track_key(k, database, keys.first[i]);
@@ -264,14 +275,24 @@ uses_up_caching(const RespClient *k, const RespCommand *c)
 	return (c->flags & RESP_QUEUES) == 0 && strncmp(c->name, "client|", 7) != 0;
 }
 
+/* A QueuedVisit that lets a read wait for the events of the client's earlier writes to its keys. */
+static void
+admit_read(RespClient *k, const RespRequest *r, int database)
+{
+	if (may_cache(k, r->command))
+		resp_barrier_record_read(k, r, database);
+}
+
 void
 resp_tracking_admit(RespClient *k, const RespRequest *r)
 {
 	k->tracking->barrier.requests++;
-	if (!k->tracking->caching || !uses_up_caching(k, r->command))
-		return;
-	k->tracking->caching = false;
-	k->batch.caching_end = k->client.in_at;
+	if (k->tracking->caching && uses_up_caching(k, r->command)) {
+		k->tracking->caching = false;
+		k->batch.caching_end = k->client.in_at;
+	}
+	if (node_is_gateway())
+		resp_visit_running(k, r, admit_read);
 }
 
 static void
@@ -304,10 +325,7 @@ resp_tracking_request(RespClient *k, const RespRequest *r)
 	if ((exec || is_tracked(r->command)) && op_writes_wait(&k->client))
 		KV_TRY(resp_commit(k));
 	(void) permissions_refresh();
-	if (exec && resp_queueing(k))
-		resp_queue_visit(k, track_request);
-	else
-		track_request(k, r, k->database);
+	resp_visit_running(k, r, track_request);
 	resp_barrier_record_request(k, r);
 	return ST_OK;
 }

@@ -45,6 +45,7 @@ struct RespTracking {
 	/* A bit for each database in which a key has been watched. */
 	uint32_t databases;
 	Barrier barrier;
+	UnawaitedWrites unawaited;
 	Buf scratch;
 	Remote remote;
 
