@@ -128,6 +128,19 @@ subtest 'a change that leaves the login valid' => sub {
 	is(events($queuer, 'INCR n', 'INCR n', 'EXEC'), 'QUEUED, QUEUED, 1 2', 'a MULTI goes on');
 	is(events($subscriber, '-'), 'message news hello', 'so does a subscriber');
 };
+
+subtest 'a command that the user may not run is refused when it is queued' => sub {
+	add_user(qw(leaver =rw --monitor));
+	for my $commands (['CONFIG SET slowlog-max-len 7'], [ 'FCALL f 1 k', 'FCALL f 1 k' ], ['SLOWLOG RESET'],
+		[ 'CONFIG GET maxmemory', 'ACL USERS' ]) {
+		compare("@$commands", open_twice('MULTI', 'SET refused 1'), @$commands, 'EXEC', 'EXISTS refused');
+	}
+	compare('with the permission', open_twice('MULTI'), 'MODULE LIST', 'MODULE LIST', 'EXEC');
+
+	my $queuer = client('leaver', $gateway, 'MULTI', 'SET refused 1', 'MODULE LIST');
+	administer(qw(user revoke leaver --monitor));
+	is(events($queuer, 'EXEC', 'EXISTS refused'), 'NOPERM, 0', 'the node checks again at EXEC');
+};
 is($gateway->stop, 0, 'the gateway stops');
 $node->stop;
 done_testing;

@@ -29,6 +29,8 @@ KV_CHECK Status resp_multi_check_keys(RespClient *k, const RespRequest *r, bool 
 
 /* Returns the database that is selected once the queued requests and this one have run. */
 int resp_database_after(const RespClient *k, const RespRequest *r);
+/* Returns true if a queued command needs this permission. REQUIRES resp_queueing(). */
+bool resp_queue_has_access(const RespClient *k, Access access);
 /* Visit the requests that wait, each with the database in which it will run. */
 typedef void (*QueuedVisit)(RespClient *k, const RespRequest *r, int database);
 void resp_queue_visit(RespClient *k, QueuedVisit visit);

@@ -86,6 +86,7 @@ my @VALUES = (
 	[ qr/\Akvd\|(?:part|batch) (?:place|arg)\z/, sub { $_[0]{key}->() } ],
 	[ 'kvd|changes scope', sub { $_[0]{key}->() } ],
 	[ 'kvd|changes channels', sub { $_[0]{key}->() } ],
+	[ 'kvd|may subcommand', sub {'GET'} ],
 	[ 'kvd|scripts command', sub {'SCRIPT'} ],
 	[ 'kvd|scripts subcommand', sub {'LOAD'} ],
 	[ 'sha1', sub {$DIGEST} ],

@@ -188,12 +188,24 @@ doubts_login(const RespClient *k, const RespRequest *r)
 	return gateway_check_leader() == ST_OK;
 }
 
+/*
+ * Returns true if the command is about to be queued, and needs a permission that the leader has not yet confirmed for
+ * this transaction. The permissions on keys are checked only by EXEC, as at a node.
+ */
+static bool
+queues_unchecked(const RespClient *k, const RespCommand *c)
+{
+	return resp_queueing(k) && (c->flags & (RESP_AT_ONCE | RESP_NO_MULTI)) == 0 && c->access != ACCESS_FREE &&
+		   c->access != ACCESS_KEYS && c->access != ACCESS_OWN && resp_gateway_forwards(c) &&
+		   !resp_queue_has_access(k, c->access);
+}
+
 static Status
-ask_to_run(RespClient *k, const RespRequest *r, Slice *answer)
+ask_to_run(RespClient *k, const Slice *word, size_t n, Slice *answer)
 {
 	Buf request = { 0 };
 	bool elected;
-	Status st = redis_put_command(&request, r->arg, (size_t) r->n);
+	Status st = redis_put_command(&request, word, n);
 
 	if (st == ST_OK)
 		st = resp_ask_leader(k, slice_buf(&request), 1, answer, &elected);
@@ -202,19 +214,35 @@ ask_to_run(RespClient *k, const RespRequest *r, Slice *answer)
 }
 
 static Status
+ask_to_queue(RespClient *k, const RespRequest *r, Slice *answer)
+{
+	bool has_subcommand = strchr(r->command->name, '|') != NULL;
+	const Slice word[] = { slice_str("KVD"), slice_str("MAY"), r->arg[0], r->arg[has_subcommand ? 1 : 0] };
+
+	return ask_to_run(k, word, has_subcommand ? 4 : 3, answer);
+}
+
+static Status
 check_with_leader(RespClient *k, const RespRequest *r, bool *refused)
 {
 	bool needs_permission = is_about_statistics(r->command) && !resp_queueing(k), elected;
+	bool is_unchecked = queues_unchecked(k, r->command);
 	Slice answer = { 0 };
 	Status st;
 
 	*refused = false;
-	if (route_is_asking(&k->router) ? !k->checks_with_leader : !needs_permission && !doubts_login(k, r))
+	if (route_is_asking(&k->router)
+			? !k->checks_with_leader
+			: !needs_permission && !(is_unchecked && gateway_check_leader() == ST_OK) && !doubts_login(k, r))
 		return ST_OK;
 	if (!route_is_asking(&k->router))
 		KV_TRY(resp_commit(k));
-	st = needs_permission ? ask_to_run(k, r, &answer)
-						  : resp_ask_leader(k, slice_str(CHECK_LOGIN), 1, &answer, &elected);
+	if (needs_permission)
+		st = ask_to_run(k, r->arg, (size_t) r->n, &answer);
+	else if (is_unchecked)
+		st = ask_to_queue(k, r, &answer);
+	else
+		st = resp_ask_leader(k, slice_str(CHECK_LOGIN), 1, &answer, &elected);
 	k->checks_with_leader = route_is_asking(&k->router);
 	if (status_is_interruption(st))
 		return st;

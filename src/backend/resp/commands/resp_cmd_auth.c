@@ -170,6 +170,16 @@ cmd_kvd_login(RespClient *k, const RespRequest *r)
 	return st;
 }
 
+/* Carries out KVD MAY, the check that MULTI makes when it queues a command. An unknown command is left to EXEC. */
+static Status
+cmd_kvd_may(RespClient *k, const RespRequest *r)
+{
+	const RespCommand *c = resp_find_in_words(r->arg + 2, (size_t) r->n - 2);
+	Status st = c != NULL ? permissions_command(c->access, c->name) : ST_OK;
+
+	return st == ST_OK ? resp_ok(k) : resp_refuse(k, st);
+}
+
 static Status
 cmd_acl_whoami(RespClient *k, const RespRequest *r)
 {
@@ -187,6 +197,9 @@ const RespCommand resp_auth_commands[] = {
 	{ "kvd|map", resp_gateway_tell_map, 2, RESP_ALONE | RESP_NO_MULTI | RESP_OF_NODES, ACCESS_FREE,
 	  RESP_NO_KEYS, PROTO_PING, "cluster", "",
 	  "Tells a gateway the map of shards, as its client may see it." },
+	{ "kvd|may", cmd_kvd_may, -3, RESP_ALONE | RESP_NO_MULTI | RESP_OF_NODES, ACCESS_FREE, RESP_NO_KEYS,
+	  PROTO_PING, "cluster", "command [subcommand]",
+	  "Tells a gateway whether its client may queue a command." },
 	{ "auth", cmd_auth, -2, RESP_ALONE | RESP_FAST | RESP_NO_MULTI | RESP_BEFORE_LOGIN | RESP_OF_CONNECTION,
 	  ACCESS_FREE, RESP_NO_KEYS, PROTO_PING, "connection", "[username] password", "Logs the client in." },
 	{ "acl", cmd_acl_whoami, -2, RESP_ALONE | RESP_PARENT, ACCESS_FREE, RESP_NO_KEYS, PROTO_PING, "server",

@@ -53,8 +53,8 @@ resp_queueing(const RespClient *k)
 	return k->multi != NULL && k->multi->open;
 }
 
-static int
-selected_by(const RespRequest *r, int before)
+int
+multi_selected_by(const RespRequest *r, int before)
 {
 	int64_t n;
 	bool selects = (r->command->flags & RESP_SELECTS) != 0 && integer_parse(r->arg[1], &n) && n >= 0 &&
@@ -66,7 +66,7 @@ selected_by(const RespRequest *r, int before)
 int
 resp_database_after(const RespClient *k, const RespRequest *r)
 {
-	return selected_by(r, resp_queueing(k) && !k->in_script ? k->multi->database : k->database);
+	return multi_selected_by(r, resp_queueing(k) && !k->in_script ? k->multi->database : k->database);
 }
 
 /* Publishes the numbers of queued commands and watched keys, for CLIENT LIST. */
@@ -196,7 +196,7 @@ keep_request(struct RespMulti *m, const RespRequest *r)
 	}
 	m->bytes += bytes;
 	m->anchor.any_slot |= r->command->run == cmd_kvd_once;
-	m->database = selected_by(r, m->database);
+	m->database = multi_selected_by(r, m->database);
 	return ST_OK;
 }
 
@@ -375,31 +375,6 @@ queue_of(const struct RespMulti *m, size_t *n)
 	return m->queue.items;
 }
 
-void
-resp_queue_visit(RespClient *k, QueuedVisit visit)
-{
-	Slice *args = k->multi->args.items;
-	int database = k->database;
-	size_t n;
-	const Queued *q = queue_of(k->multi, &n);
-
-	for (size_t i = 0; i < n; args += q[i++].n) {
-		RespRequest r = { q[i].command, q[i].n, args };
-
-		database = selected_by(&r, database);
-		visit(k, &r, database);
-	}
-}
-
-void
-resp_visit_running(RespClient *k, const RespRequest *r, QueuedVisit visit)
-{
-	if (!resp_queueing(k))
-		visit(k, r, k->database);
-	else if ((r->command->flags & RESP_EXECUTES) != 0)
-		resp_queue_visit(k, visit);
-}
-
 Status
 resp_multi_find_anchor(const RespClient *k, RespAnchor *a)
 {
@@ -420,7 +395,7 @@ resp_multi_find_anchor(const RespClient *k, RespAnchor *a)
 	for (size_t i = 0; i < n; args += q[i++].n) {
 		RespRequest r = { q[i].command, q[i].n, args };
 
-		database = selected_by(&r, database);
+		database = multi_selected_by(&r, database);
 		KV_TRY(resp_anchor_add(k, a, &r, database));
 	}
 	return ST_OK;

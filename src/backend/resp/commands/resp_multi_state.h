@@ -1,5 +1,5 @@
 /*
- * resp_multi_state.h - a transaction before its EXEC: what resp_cmd_multi.c and resp_cmd_watch.c share.
+ * resp_multi_state.h - a transaction before its EXEC: what the files of MULTI and WATCH share.
  *
  * Nothing is locked between MULTI and EXEC. The connection only keeps copies of its requests, and the version of each
  * watched key. EXEC compares the versions and runs the requests in one transaction. Commands about the connection or
@@ -70,6 +70,8 @@ struct RespMulti {
 
 /* ---- resp_cmd_multi.c */
 
+/* Returns the database that is selected after the request, if `before` was selected before it. */
+int multi_selected_by(const RespRequest *r, int before);
 /* Creates RespClient.multi, unless it exists. */
 KV_CHECK Status multi_make(RespClient *k);
 void multi_show_state(const struct RespMulti *m);
