@@ -92,7 +92,7 @@ sub exec_outcomes
 	return @$outcomes[ grep { lc($sent->[$_]{name} // '') eq 'exec' } 0 .. $#$outcomes ];
 }
 
-# A gateway has no users, so only EXEC meets the refusal. The rules still see to it that nothing forbidden is done.
+# While a gateway has no leader, only EXEC meets the refusal. The rules still see to it that nothing forbidden is done.
 sub gateway_has_queued_forbidden
 {
 	my ($step, $visit) = @_;
@@ -101,6 +101,13 @@ sub gateway_has_queued_forbidden
 		my $needs = $wire->{sent}[$_]{needs};
 		$wire->{answers}[$_]{raw} eq "+QUEUED\r\n" && $needs && !$step->{identity}{may}{$needs}
 	} 0 .. $#{ $visit->{outcomes} };
+}
+
+# A transaction that selects another database is refused if its keys are then in two shards.
+sub has_queued_for_two_shards
+{
+	my ($visit) = @_;
+	return grep { $_->{raw} =~ /\A-CROSSSLOT these keys of the databases \d+ and \d+ / } @{ $visit->{outcomes} };
 }
 
 # No other server can say what is right after a write in doubt, after one to all keys of some shard, or when a move may
@@ -113,6 +120,7 @@ sub is_comparable
 	return 0 if $way->{away} && $way->{start} && grep { $_->{ends_with_move} } @$sent;
 	return 0 if $way->{name} =~ /during a move/ && watch_has_failed($visit); # a key that moves counts as changed
 	return 0 if grep { $_->{raw} =~ /\A-ERR several shards have keys of this range/ } exec_outcomes($visit);
+	return 0 if $way->{away} && has_queued_for_two_shards($visit);
 	return 0 if $way->{gateway} && gateway_has_queued_forbidden($step, $visit);
 	return !($way->{away} && grep { $_->{whole_shard} && $_->{writes} } @$sent);
 }
