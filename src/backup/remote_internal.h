@@ -154,7 +154,7 @@ void download_end(bool own);
 
 /* ---- remote_upload.c: changes that wait for upload_sync() */
 KV_CHECK Status upload_put(const char *local, const char *object);
-/* Queues the removal of an object until upload_sync(). REQUIRES that the listing has the object. */
+/* Queues the removal of an object until upload_sync(). REQUIRES listing_cover() of its folder. */
 KV_CHECK Status upload_remove(const char *object);
 /* Queues the removal of a folder. It is removed after the queued objects, if it is empty then. */
 KV_CHECK Status upload_remove_folder(const char *folder);

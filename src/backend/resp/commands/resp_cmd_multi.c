@@ -385,6 +385,7 @@ resp_multi_find_anchor(const RespClient *k, RespAnchor *a)
 	const Queued *q = queue_of(m, &n);
 
 	KV_DEBUG_ASSERT(m->open || m->executes);
+	KV_DEBUG_ASSERT(m->open || m->executes);
 	if (resp_anchor_is_set(&m->anchor) && a != &m->anchor)
 		return resp_anchor_add_key(k, a, slice_buf(&m->anchor.key), m->anchor.database);
 	for (size_t i = 0; i < m->watches.n; i++) {
