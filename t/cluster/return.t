@@ -203,12 +203,14 @@ subtest 'the log for an absent member' => sub {
 	cmp_ok($bytes, '<', 2 * 9 * MB, 'it receives about what it has missed'); # log that is under way may come twice
 
 	$cluster->kill9($n3);
-	put(DATA_MB, 3, 'c');
+	put(DATA_MB, 5, 'c');
 	checkpoint();
+	# Log that history still keeps does not count as the absent member's, and would go without the message.
+	$cluster->wait_for(sub { !grep { $cluster->stats($_)->{'history.bytes'} > 3 * MB } $n1, $n2 }, 60, 'short history');
 	$_->resize(int(128 * $_->used) + 15) for values %volume;
 	$_->kvctl(qw(config set wal_keep_max 1GB)) for $n1, $n2;
 	my $refused = 0;
-	for my $mb (3 .. 30) {
+	for my $mb (5 .. 32) {
 		$refused += put(DATA_MB + $mb, 1, 'c');
 		checkpoint();
 		last if $n2->log =~ /absent member/;
