@@ -209,11 +209,11 @@ subtest 'the log for an absent member' => sub {
 	$cluster->wait_for(sub { !grep { $cluster->stats($_)->{'history.bytes'} > 3 * MB } $n1, $n2 }, 60, 'short history');
 	$_->resize(int(128 * $_->used) + 15) for values %volume;
 	$_->kvctl(qw(config set wal_keep_max 1GB)) for $n1, $n2;
-	my $refused = 0;
+	my ($refused, $further_mb) = (0, 4); # these fit only if the log has really gone
 	for my $mb (5 .. 32) {
 		$refused += put(DATA_MB + $mb, 1, 'c');
 		checkpoint();
-		last if $n2->log =~ /absent member/;
+		last if $n2->log =~ /absent member/ && $further_mb-- == 0;
 	}
 	is($refused, 0, 'the log gives way to the writes');
 	like($n2->log, qr/releases the \d+ MB of log that it kept for an absent member/, '... and the node says so');
