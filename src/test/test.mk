@@ -487,6 +487,18 @@ posix: | $(BUILD)/logs
 	@KVD_BIN=$(abspath $(POSIX_BUILD))/bin KVD_BUILD=$(abspath $(POSIX_BUILD)) $(PROVE) $(PROVE_FLAGS) $(run_suite) \
 		--timer -It $(POSIX_TESTS)
 
+# The packages and the image are built with LTO=1. Objects do not depend on that flag, so the folder has to be clean.
+# Checkers and recorders are the usual build's. The quick suites have a failover: t/210_failover.t is in t/promises.
+LTO_BUILD = $(BUILD)-lto
+.PHONY: lto
+lto: | $(BUILD)/logs
+	@$(MAKE) --no-print-directory -s -j$(JOBS) $(TEST_PROGRAMS)
+	@rm -rf $(LTO_BUILD)
+	@$(MAKE) --no-print-directory -s -j$(JOBS) LTO=1 SANITIZE= BUILD=$(LTO_BUILD) all
+	@ln -s $(abspath $(BUILD))/test $(LTO_BUILD)/test
+	@KVD_BIN=$(abspath $(LTO_BUILD))/bin KVD_BUILD=$(abspath $(LTO_BUILD)) $(PROVE) $(PROVE_FLAGS) $(run_suite) \
+		--timer -It $(filter-out $(LEFT_OUT_TESTS),$(TESTS))
+
 # `make check` runs what is quick, and `make check-world` everything. check-slow is the difference.
 SLOW_TESTS = $(LONG_TESTS) $(wildcard t/1*.t t/2*.t t/3*.t t/cluster/*.t t/install/*.t \
 	t/monitoring/*.t t/process/*.t t/programs/*.t t/shards/*.t t/soak/*.t contrib/*/t/*.t)
@@ -508,9 +520,9 @@ suites suites-quick suites-slow:
 check: deps-for-tests
 	@$(stages) test-programs unit-quick suites-quick --beside layers sim-quick
 check-slow: test-deps
-	@$(stages) test-programs unit-slow suites-slow posix tsan model --beside sim fuzz
+	@$(stages) test-programs unit-slow suites-slow posix lto tsan model --beside sim fuzz
 check-world: test-deps
-	@$(stages) test-programs unit suites posix tsan model --beside layers sim fuzz $(BESIDE)
+	@$(stages) test-programs unit suites posix lto tsan model --beside layers sim fuzz $(BESIDE)
 
 # The last release's own suites for the protocols, kvctl and the settings, against today's programs. Its tree is kept
 # out of the reach of git, so that its suites build no earlier releases. launcher/directives is left out: it waits for
