@@ -9,6 +9,8 @@
 
 #include "remote_internal.h"
 
+#include "common/kv_assert.h"
+
 static char asked[FS_PATH_MAX]; /* The folder whose features are in `known`. */
 static RemoteFeatures known;
 
@@ -86,6 +88,7 @@ remote_lacks_bucket(const char *folder, bool *lacks)
 	char bucket[FS_PATH_MAX];
 	Rclone r;
 
+	KV_DEBUG_ASSERT(listing_base()[0] != '\0' && remote_is_within(folder, listing_base()));
 	*lacks = false;
 	if (rclone_has_bucket())
 		return ST_OK;

@@ -11,6 +11,8 @@
 
 #include "remote_internal.h"
 
+#include "common/kv_assert.h"
+
 #define DEPTH "4" /* A listing has this many levels, which reach SHARD/backups/ID/BACKUP. */
 
 typedef struct Object {
@@ -164,6 +166,7 @@ listing_find(const char *object, uint64_t *bytes)
 {
 	char staged[REMOTE_STAGED_MAX];
 
+	KV_DEBUG_ASSERT(base[0] != '\0' && remote_is_within(object, base));
 	return find_exactly(object, bytes) || find_exactly(remote_staged_name(object, staged), bytes);
 }
 

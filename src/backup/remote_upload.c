@@ -12,6 +12,8 @@
 
 #include "remote_internal.h"
 
+#include "common/kv_assert.h"
+
 typedef struct Upload {
 	char dir[FS_PATH_MAX]; /* The temporary folder with the batch's files, or "" if there is none. */
 	char to[FS_PATH_MAX];
@@ -126,6 +128,7 @@ remove_doomed(void)
 Status
 upload_remove(const char *object)
 {
+	KV_DEBUG_ASSERT(listing_base()[0] != '\0' && remote_is_within(object, listing_base()));
 	if (strcmp(doomed_in, listing_base()) != 0)
 		KV_TRY(remove_doomed());
 	snprintf(doomed_in, sizeof doomed_in, "%s", listing_base());

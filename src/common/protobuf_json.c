@@ -8,6 +8,7 @@
 
 #include "common/escape.h"
 #include "common/json.h"
+#include "common/kv_assert.h"
 #include "common/protobuf.h"
 
 static Status
@@ -252,6 +253,7 @@ print_list(const PbField *f, PbValue *v, int depth, Buf *out)
 {
 	const char *before = "[";
 
+	KV_DEBUG_ASSERT(v->present);
 	do {
 		KV_TRY(buf_append(out, before, 1));
 		KV_TRY(print_value(f, v, depth, out));

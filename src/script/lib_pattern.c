@@ -11,7 +11,6 @@
 #include "interpreter.h"
 #include "pattern.h"
 
-#define NESTS_MAX 2000
 /* string.find takes a pattern without any of these for a plain text. */
 #define MAGIC "$%(*+-.?[^"
 
@@ -60,11 +59,7 @@ begin_with_arguments(Search *s, lua_State *L)
 static void
 check_nesting(const Search *s)
 {
-	size_t nests = 0;
-
-	for (size_t i = 0; s->pattern.len > NESTS_MAX && i < s->pattern.len; i++)
-		nests += memchr(PATTERN_NESTS, s->pattern.data[i], sizeof PATTERN_NESTS - 1) != NULL;
-	if (nests > NESTS_MAX)
+	if (pattern_is_too_complex(s->pattern))
 		luaL_error(s->L, "pattern too complex");
 }
 

@@ -10,6 +10,7 @@
 #include <ctype.h>
 
 #include "common/integer.h"
+#include "common/kv_assert.h"
 
 #define PAUSE_STEPS 32768
 
@@ -305,9 +306,24 @@ match_rest(Matcher *m, size_t at, const uint8_t *p)
 	return PATTERN_NO_MATCH;
 }
 
+bool
+pattern_is_too_complex(Slice pattern)
+{
+	/* Each of these characters may take a call. */
+	static const char nesting[] = "()?*+-";
+	enum { NESTS_MAX = 2000 };
+	size_t nests = 0;
+
+	for (size_t i = 0; pattern.len > NESTS_MAX && i < pattern.len; i++)
+		nests += memchr(nesting, pattern.data[i], sizeof nesting - 1) != NULL;
+	return nests > NESTS_MAX;
+}
+
 size_t
 pattern_match(Matcher *m, size_t at, const char *pattern)
 {
+	/* The check reads the whole pattern, which would take too long at each offset of a search. */
+	KV_DEBUG_ASSERT(at > 0 || !pattern_is_too_complex(slice_str(pattern)));
 	m->error = NULL;
 	m->captures = 0;
 	return match_rest(m, at, (const uint8_t *) pattern);

@@ -45,10 +45,11 @@ typedef struct Matcher {
  * Returns where a match that begins at `at` ends. Returns PATTERN_NO_MATCH if there is none, or on an error. As in Lua
  * 5.1, the pattern ends at its first zero byte, and a mistake in it shows only when the search gets there.
  *
- * REQUIRES a pattern with a bounded number of the characters in PATTERN_NESTS, because each may take a call in C.
+ * REQUIRES that pattern_is_too_complex() is false.
  */
 size_t pattern_match(Matcher *m, size_t at, const char *pattern);
-#define PATTERN_NESTS "()?*+-"
+/* Returns true if matching the pattern could take so many nested calls in C that the stack overflows. */
+bool pattern_is_too_complex(Slice pattern);
 
 /* Returns where this plain text first occurs in the subject from `at` on, or PATTERN_NO_MATCH. */
 size_t pattern_find_text(Matcher *m, size_t at, Slice text);

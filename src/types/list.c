@@ -170,6 +170,7 @@ each(Collection *c, uint64_t first, uint64_t n, ElementVisit visit, void *arg)
 	Sequence s;
 	Status st = open_list(&s, c);
 
+	KV_DEBUG_ASSERT(first + n <= c->count);
 	for (uint64_t i = first; i < first + n && st == ST_OK; i++) {
 		Element e = { 0 };
 

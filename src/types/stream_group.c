@@ -16,6 +16,7 @@
  *
  * In keys, group and consumer are their numbers (8, big-endian). They come from the counter of the collection's pages.
  */
+#include "common/kv_assert.h"
 #include "types/stream.h"
 
 enum { KEY_GROUP = 0, KEY_IN_GROUP = 1 };
@@ -468,6 +469,7 @@ stream_pending_put(Stream *s, const StreamGroup *g, const StreamPending *p)
 	TreeItem item = { .key = key_of_id(&key, g, STREAM_ANY_CONSUMER, p->id), .weight = 1 };
 	Status st = stream_pending_find(s, g, p->id, &old);
 
+	KV_DEBUG_ASSERT(p->consumer != STREAM_ANY_CONSUMER);
 	if (st != ST_OK && st != ST_NOT_FOUND)
 		return st;
 	item.value = slice_of(value, (size_t) (put_varint(end, p->deliveries) - value));

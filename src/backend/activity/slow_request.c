@@ -14,6 +14,7 @@
 #include "backend/permissions.h"
 #include "backend/slow_log.h"
 #include "common/config.h"
+#include "common/kv_assert.h"
 #include "ipc/delegate.h"
 #include "replication/replstate.h"
 #include "storage/kvstore.h"
@@ -73,6 +74,7 @@ summary_set_key(RequestSummary *n, Slice key)
 bool
 summary_key_is_visible(const RequestSummary *n)
 {
+	KV_DEBUG_ASSERT(permissions_were_refreshed());
 	return n->key_len == 0 || permissions_name(summary_shown_key(n), PERM_READ, "this key") == ST_OK;
 }
 

@@ -5,6 +5,7 @@
  * (required). It is a replicated system key. Followers forward their clients' requests, and would be refused if they
  * could not prove that they are nodes. So several nodes need a shared secret before they may ask for logins.
  */
+#include "common/kv_assert.h"
 #include "port/proc.h"
 #include "port/secret.h"
 #include "user_change.h"
@@ -13,6 +14,7 @@
 Status
 mode_value(const Stored *mode, UserMode to, uint8_t value[USER_MODE_SIZE])
 {
+	KV_DEBUG_ASSERT(slice_eq(slice_buf(&mode->key), slice_of(USER_MODE_KEY, USER_MODE_KEY_SIZE)));
 	memset(value, 0, USER_MODE_SIZE);
 	if (mode->version != 0 && mode->value.len == USER_MODE_SIZE)
 		memcpy(value, mode->value.data, USER_MODE_SIZE);

@@ -272,6 +272,7 @@ permissions_renew(void)
 		if (r->until_ms == 0)
 			r->fresh = checked_epoch;
 	}
+	r->were_refreshed = true;
 	/* Forget the cached spans, because keys may begin with hash slots now. */
 	r->reads = r->writes = (KeySpan){ 0 };
 	renew_glance();
@@ -521,6 +522,7 @@ check_deleted(const Op *op)
 Status
 permissions_flush(void)
 {
+	KV_DEBUG_ASSERT(permissions_were_refreshed());
 	if (!my_client->permissions.no_flush)
 		return ST_OK;
 	return status_fail(ST_DENIED,

@@ -100,8 +100,9 @@ KV_CHECK Status keys_walk(Client *c, Keys k, bool with_values, ScanVisit visit, 
  */
 KV_CHECK Status keys_walk_after(Client *c, Keys k, bool with_values, ScanVisit visit, void *arg, Buf *after);
 /*
- * Replace the open read of the present by one as of this revision. Returns OUT_OF_RANGE if the revision is in the
- * future, and SNAPSHOT_GONE if it is no longer kept. REQUIRES that this call has begun a read of the present.
+ * Begins a read as of this revision, in place of the open one, if any. Returns OUT_OF_RANGE if the revision is in the
+ * future, and SNAPSHOT_GONE if it is no longer kept. It does not ask the leader, so a node that lags may take a
+ * revision for a future one, unless the call has read the present before.
  */
 KV_CHECK Status keys_begin_past(Client *c, uint64_t revision);
 

@@ -10,6 +10,7 @@
  */
 #include "backend/audit.h"
 #include "backend/login.h"
+#include "common/kv_assert.h"
 #include "http_client.h"
 
 /* If the Authorization value begins with this scheme and a space, remove both and return true. */
@@ -74,6 +75,7 @@ http_log_in(const HttpHead *h, bool is_private_connection)
 	Slice value = h->authorization;
 	Status st;
 
+	KV_DEBUG_ASSERT(http_guard(h, false) == ST_OK);
 	if (value.data == NULL) {
 		if (identity()->login != LOGIN_NONE && identity()->login != LOGIN_CERTIFICATE)
 			identity_reset();

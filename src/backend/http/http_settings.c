@@ -8,6 +8,7 @@
 #include "common/config.h"
 #include "common/escape.h"
 #include "common/json.h"
+#include "common/kv_assert.h"
 #include "common/proto.h"
 #include "http_client.h"
 
@@ -25,6 +26,7 @@ is_writable(const ConfigItem *s)
 static bool
 may_write(const ConfigItem *s)
 {
+	KV_DEBUG_ASSERT(permissions_were_refreshed());
 	return is_writable(s) && !config_is_guard(s->name) && (my_client->permissions.cluster & PERM_ADMIN) != 0;
 }
 

@@ -20,6 +20,7 @@
 #include "common/coding.h"
 #include "common/hash.h"
 #include "common/integer.h"
+#include "common/kv_assert.h"
 #include "ipc/shortcut.h"
 #include "storage/scan_credit.h"
 #include "storage/part_keys.h"
@@ -130,6 +131,7 @@ read_ahead_free(ReadAhead *a)
 static WindowPosition *
 index_of_word(const PartWindow *w, uint64_t number)
 {
+	KV_DEBUG_ASSERT(number - w->first < w->span);
 	return (WindowPosition *) (void *) w->bytes.data + (number - w->first);
 }
 

@@ -576,6 +576,7 @@ shards_put_for_gateway(Buf *out)
 {
 	const uint8_t flags = grew ? MAP_GREW_FROM_PLAIN : 0;
 
+	KV_DEBUG_ASSERT(permissions_were_refreshed());
 	KV_TRY(shards_check_directory());
 	KV_TRY(buf_append(out, &flags, sizeof flags));
 	KV_TRY(seen_map_encode(&map, out));

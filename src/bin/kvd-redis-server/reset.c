@@ -16,6 +16,7 @@
 #include <unistd.h>
 
 #include "launcher.h"
+#include "common/kv_assert.h"
 #include "port/fs.h"
 
 /* This file in the new data directory lists the files of Redis that the reset removes. */
@@ -88,6 +89,7 @@ reset_resume(const char *store)
 {
 	const char *pending = reset_pending_name(store);
 
+	KV_DEBUG_ASSERT(store_is_locked());
 	if (!marker_exists(pending, MARKER_MADE))
 		return ST_OK;
 	log_line("an earlier " PROGRAM " --reset was interrupted, and is completed now");

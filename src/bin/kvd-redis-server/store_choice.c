@@ -332,6 +332,12 @@ store_record_stop(void)
 		log_line("%s", status_detail());
 }
 
+bool
+store_is_locked(void)
+{
+	return lock_fd >= 0;
+}
+
 void
 store_forget_lock(void)
 {

@@ -134,6 +134,8 @@ typedef struct Permissions {
 	 * audited.
 	 */
 	KeyGlance glance;
+	/* True if permissions_refresh() was called since the permissions were dropped. Only assertions read this. */
+	bool were_refreshed;
 	/* The user's share_account(). */
 	uint16_t account;
 	/* The value of permissions_reloads when the settings were last applied to these permissions. */

@@ -15,6 +15,7 @@
 #include "backend/audit_keys.h"
 #include "backend/client.h"
 #include "common/key_head.h"
+#include "common/kv_assert.h"
 #include "common/user.h"
 #include "storage/access.h"
 #include "storage/entry.h"
@@ -86,6 +87,15 @@ permissions_refresh(void)
 	return my_client->permissions.checked_epoch;
 }
 /*
+ * For the assertions of functions that need permissions_refresh(). They cannot ask for fresh permissions, because
+ * another process may change the users at any time.
+ */
+static inline bool
+permissions_were_refreshed(void)
+{
+	return !PERMISSIONS_ARE_CHECKED || my_client->permissions.were_refreshed;
+}
+/*
  * Returns true if my_client's cached permissions need no refresh. Without PERMISSIONS_ARE_CHECKED, returns true if
  * there is only one shard.
  */
@@ -104,6 +114,7 @@ permissions_at_a_glance(const uint8_t *front, size_t len)
 {
 	const KeyGlance *g = &my_client->permissions.glance;
 
+	KV_DEBUG_ASSERT(permissions_were_refreshed());
 	if (!PERMISSIONS_ARE_CHECKED)
 		return len - GLANCE_FRONT - 1 < INTERNAL_KEY_MAX - 1 && !audit_keys_on();
 	return len - g->shortest <= g->more && key_word_at(front + g->at[0]) == g->is[0] &&

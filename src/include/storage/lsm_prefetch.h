@@ -23,7 +23,10 @@ typedef struct LsmWanted {
 	StartedRead started;
 } LsmWanted;
 
-/* Loads the table blocks of `n` keys with overlapping disk reads. Overwrites the array. REQUIRES a pin. */
+/*
+ * Loads the table blocks of `n` keys with overlapping disk reads, and overwrites the array. The caller has to keep `v`
+ * and its files from being freed, as for lsm_get().
+ */
 void lsm_prefetch(const Version *v, LsmWanted *wanted, int n, uint64_t snapshot);
 
 #endif

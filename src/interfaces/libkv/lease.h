@@ -22,16 +22,6 @@
 #include "common/proto_lease.h"
 #include "libkv_internal.h"
 
-/* For assertions: returns true if some thread has the handle's lock. */
-static inline bool
-handle_is_locked(kv_client *c)
-{
-	if (pthread_mutex_trylock(&c->lock) != 0)
-		return true;
-	pthread_mutex_unlock(&c->lock);
-	return false;
-}
-
 #define NS_PER_MS UINT64_C(1000000)
 
 /* ---- lease_table.c. These functions take lease_lock themselves */

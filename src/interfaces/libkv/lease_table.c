@@ -8,6 +8,7 @@
  * Runs in the client's threads. The table is sorted by id. No pointer into it is used without lease_lock.
  */
 #include "lease.h"
+#include "common/kv_assert.h"
 #include "port/clock.h"
 
 /* Ended leases are removed when the table has this many entries more than twice those that the last pruning kept. */
@@ -230,6 +231,7 @@ lease_table_free(kv_client *owner, void (*stop)(Keeper *k))
 	/* Keepers add no lease, so the table does not move. */
 	Lease *all = all_leases(owner, &n);
 
+	KV_DEBUG_ASSERT(!handle_is_locked(owner));
 	for (size_t i = 0; i < n; i++)
 		if (all[i].state.keeper != NULL)
 			stop(all[i].state.keeper);

@@ -474,4 +474,14 @@ KV_CHECK Status past_options(const ReadOptions *o, kv_at at, ReadOptions *out);
 /* Copy into a kv_value. */
 KV_CHECK Status value_set(kv_value *v, Slice s);
 
+/* For assertions: returns true if some thread has the handle's lock. */
+static inline bool
+handle_is_locked(kv_client *c)
+{
+	if (pthread_mutex_trylock(&c->lock) != 0)
+		return true;
+	pthread_mutex_unlock(&c->lock);
+	return false;
+}
+
 #endif

@@ -7,6 +7,7 @@
  */
 #include "kv_raw.h"
 #include "libkv_internal.h"
+#include "common/kv_assert.h"
 #include "port/net.h"
 #include "port/net_unix.h"
 #include "route.h"
@@ -130,6 +131,7 @@ kv_raw_connect_redis(kv_client *like, struct Conn *out, kv_raw_redis_login *logi
 	kv_client *copy;
 	Status st;
 
+	KV_DEBUG_ASSERT(like->at.name[0] != '\0');
 	KV_TRY((Status) kv_raw_open_copy(&copy, like));
 	copy->at = like->at;
 	copy->address = like->address;

@@ -9,6 +9,8 @@
 #include "libkv_internal.h"
 #include "route.h"
 
+#include "common/kv_assert.h"
+
 #define READ_LOCAL_TOLD 2 /* freshness: local, and the answer tells its age */
 
 static int
@@ -284,6 +286,7 @@ kv_raw_mget_some(kv_client *c, const kv_bytes *keys, size_t n, kv_at at, const k
 	ReadOptions read;
 	Status st;
 
+	KV_DEBUG_ASSERT(n > 0);
 	*out = (kv_items){ 0 };
 	KV_TRY(past_options(o, at, &read));
 	KV_TRY(call_begin(c));

@@ -329,6 +329,7 @@ refresh_if_due(kv_client *c, uint64_t deadline_ns)
 Status
 route_ready(kv_client *c, uint64_t deadline_ns)
 {
+	KV_DEBUG_ASSERT(handle_is_locked(c));
 	if (c->member)
 		return ST_OK;
 	if (c->router != NULL) {
@@ -349,6 +350,7 @@ route_coordinator(kv_client *c, uint64_t deadline_ns, uint16_t *shard)
 	size_t n = 0;
 	const ShardInfo *s = NULL;
 
+	KV_DEBUG_ASSERT(handle_is_locked(c));
 	KV_TRY(route_ready(c, deadline_ns));
 	if (c->router != NULL)
 		s = shard_map_shards(&c->router->map, &n);
@@ -364,6 +366,7 @@ route_learn_from_coordinator(kv_client *c, uint64_t deadline_ns)
 	kv_client *coordinator = NULL;
 	Status st = n > 0 ? route_member(c, s[0].id, slice_of(NULL, 0), false, &coordinator) : ST_OK;
 
+	KV_DEBUG_ASSERT(handle_is_locked(c));
 	KV_DEBUG_ASSERT(c->router != NULL);
 	if (coordinator == NULL)
 		return st;
@@ -688,6 +691,7 @@ ask_chosen(kv_client *c, Call *call, uint64_t deadline_ns)
 Status
 route_call(kv_client *c, Call *call, uint64_t deadline_ns)
 {
+	KV_DEBUG_ASSERT(handle_is_locked(c));
 	if (call->shard != 0)
 		return ask_chosen(c, call, deadline_ns);
 	if (c->router == NULL)

@@ -10,7 +10,7 @@
  * after a random delay, so that not all clients ask at once. It is also read again while a shard accepts no
  * connection, because that shard may have been removed.
  *
- * REQUIRES everywhere: the handle's lock.
+ * REQUIRES everywhere: the handle's lock. Only route_learn() may also get a handle that no other thread knows.
  */
 #ifndef LIBKV_ROUTE_H
 #define LIBKV_ROUTE_H

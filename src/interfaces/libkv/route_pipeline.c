@@ -14,6 +14,8 @@
 
 #include "route.h"
 
+#include "common/kv_assert.h"
+
 /* Open c->aside, a second handle with the same options, which will learn the shard map when it connects. */
 static Status
 open_aside(kv_client *c)
@@ -69,6 +71,7 @@ route_append(kv_client *c, ProtoCommand command, bool write, bool stamped)
 	uint16_t shard;
 	kv_client *m;
 
+	KV_DEBUG_ASSERT(handle_is_locked(c));
 	KV_TRY(choose_shard(c, command, payload, &shard));
 	KV_TRY(route_member(c, shard, slice_of(NULL, 0), true, &m));
 	KV_TRY(pipeline_append(m, command, payload, write, stamped));
@@ -83,6 +86,7 @@ route_flush(kv_client *c)
 	size_t n;
 	const RouteMember *m = route_members(c->router, &n);
 
+	KV_DEBUG_ASSERT(handle_is_locked(c));
 	for (size_t i = 0; i < n; i++)
 		if (m[i].client != NULL)
 			KV_TRY((Status) kv_flush(m[i].client));
@@ -127,6 +131,7 @@ route_reply(kv_client *c, kv_client *m, kv_reply *r)
 	const uint8_t *frame;
 	Status st;
 
+	KV_DEBUG_ASSERT(handle_is_locked(c));
 	if (io_answers(m) == 0)
 		send_all(c);
 	c->asking = m;

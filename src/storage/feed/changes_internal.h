@@ -54,8 +54,8 @@ typedef struct WatchedSet {
 	/* An array of Span for each SpanKind. */
 	SpanArray spans[SPAN_KINDS];
 	bool valid[SPAN_KINDS];
-	/* The list SPANS_ACTIVE is valid below this revision. */
-	uint64_t active_until;
+	/* The list SPANS_ACTIVE is valid for the revisions in [active_from, active_until). */
+	uint64_t active_from, active_until;
 } WatchedSet;
 
 /* Returns the client's key within an internal key, or the name of a channel. */

@@ -329,8 +329,10 @@ make_list(WatchedSet *set, SpanKind kind, uint64_t revision)
 	SpanArray *list = &set->spans[kind];
 
 	buf_clear(&list->buf);
-	if (kind == SPANS_ACTIVE)
+	if (kind == SPANS_ACTIVE) {
+		set->active_from = revision;
 		set->active_until = UINT64_MAX;
+	}
 	for (const Watched *w = set->newest; w != NULL && w->serial > after; w = w->older) {
 		if (w->range.single ? names : kind == SPANS_SINGLES)
 			continue;
@@ -351,6 +353,7 @@ watched_spans(WatchedSet *set, SpanKind kind, uint64_t revision, const Span **sp
 		kind = SPANS_RANGES;
 	if (!set->valid[kind] || (kind == SPANS_ACTIVE && revision >= set->active_until))
 		KV_TRY(make_list(set, kind, revision));
+	KV_DEBUG_ASSERT(kind != SPANS_ACTIVE || revision >= set->active_from);
 	*spans = set->spans[kind].items;
 	*n = ARRAY_COUNT(set->spans[kind]);
 	return ST_OK;

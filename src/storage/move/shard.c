@@ -117,7 +117,7 @@ is_rising(const Ownership *o)
 /*
  * Publishes a table of ranges in shared memory. `changed` is the version of the operation that made it. With `quiet`,
  * processes may keep their copies, and no write is checked again. Bases are read without the lock, because they are
- * only ever added, and those that `bases` counts stay as they are. REQUIRES APPLY, except at the start.
+ * only ever added, and those that `bases` counts stay as they are. Only the start and put_table() call this.
  */
 static void
 publish(const Ownership *o, uint64_t changed, bool quiet)
@@ -359,7 +359,7 @@ delete_range(const MoveStep *s, uint64_t version)
 
 /*
  * Stores and publishes the changed table in `as_of`. `quiet` says that nothing has changed against which requests are
- * checked.
+ * checked. REQUIRES APPLY.
  */
 static Status
 put_table(uint64_t version, bool quiet)
@@ -367,6 +367,7 @@ put_table(uint64_t version, bool quiet)
 	static Buf value; /* The buffer grows to the largest table. */
 	Entry e = { .key = table_key(), .version = version, .kind = ENTRY_PUT };
 
+	KV_DEBUG_ASSERT(lwlock_mine(LWLOCK_APPLY, 0));
 	buf_clear(&value);
 	KV_TRY(ownership_encode(&as_of, &value));
 	e.value = slice_buf(&value);

@@ -6,6 +6,8 @@
 #include "resp_commands.h"
 #include "resp_multi_state.h"
 
+#include "common/kv_assert.h"
+
 /* The search begins at the end, so that a long transaction of such commands takes linear time. */
 bool
 resp_queue_has_access(const RespClient *k, Access access)
@@ -13,6 +15,7 @@ resp_queue_has_access(const RespClient *k, Access access)
 	size_t n = ARRAY_COUNT(k->multi->queue);
 	const Queued *q = k->multi->queue.items;
 
+	KV_DEBUG_ASSERT(resp_queueing(k));
 	while (n > 0 && q[n - 1].command->access != access)
 		n--;
 	return n > 0;

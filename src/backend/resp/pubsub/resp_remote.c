@@ -24,6 +24,7 @@
 #include "cluster/resp_shards.h"
 #include "common/config.h"
 #include "common/elog.h"
+#include "common/kv_assert.h"
 #include "common/redis_wire.h"
 #include "ipc/nodestate.h"
 #include "resp_feed.h"
@@ -138,13 +139,14 @@ empty_inbox(Remote *m)
 
 /*
  * Counts the inbox for user_memory. Beyond that limit, a client that does not read loses its messages, and is closed.
- * REQUIRES that my_client has the member's login.
+ * REQUIRES that my_client has the login of the member's audience.
  */
 static void
 count_inbox(Remote *m)
 {
 	const Client *c = &m->client->client;
 
+	KV_DEBUG_ASSERT(identity_same(&m->audience->login, identity(), false));
 	if (!c->pooled || !c->pool.congested)
 		return;
 	work_keep_queued(&m->memory, m->inbox.len);
@@ -454,6 +456,7 @@ follow_map(Audience *a)
 	const ShardInfo *shard =
 		wants_shards && resp_has_other_shards() ? shard_map_shards(shards_map(), &n) : NULL;
 
+	KV_DEBUG_ASSERT(identity_same(&a->login, identity(), false));
 	for (size_t i = 0; i < n; i++)
 		if (shard[i].id != shards_self() && !has_stream(a, shard[i].id))
 			add_stream(a, shard[i].id);

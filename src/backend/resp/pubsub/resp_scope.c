@@ -7,6 +7,7 @@
 #include "resp_scope.h"
 
 #include "common/integer.h"
+#include "common/kv_assert.h"
 #include "storage/message.h"
 
 #define DATABASES (KEYSPACE_LAST - KEYSPACE_USER + 1)
@@ -45,9 +46,25 @@ widen_keys(Scope *s, Slice prefix, uint16_t databases, uint64_t filter)
 	widen_prefix(&s->keys, prefix);
 }
 
+/* Only an assertion calls this. */
+__attribute__((unused)) static bool
+is_name_or_prefix(const FeedRange *r)
+{
+	size_t len = r->start.len;
+
+	/* The end of a prefix is the prefix without its last bytes 0xff, with 1 added to the byte before those. */
+	while (len > 0 && r->start.data[len - 1] == UINT8_MAX)
+		len--;
+	if (r->single || len == 0)
+		return r->single || r->unbounded;
+	return r->end.len == len && memcmp(r->end.data, r->start.data, len - 1) == 0 &&
+		   r->end.data[len - 1] == r->start.data[len - 1] + 1;
+}
+
 void
 scope_add(Scope *s, const FeedRange *r)
 {
+	KV_DEBUG_ASSERT(is_name_or_prefix(r));
 	if (r->space == CHANNEL_SHARD || r->space == CHANNEL_PLAIN)
 		widen_prefix(&s->channels, r->start);
 	else if (r->space <= KEYSPACE_LAST)

@@ -70,6 +70,7 @@ resp_may_subscribe(SubscriptionKind kind, Slice name, bool as_sentinel)
 	bool whole;
 	Status st;
 
+	KV_DEBUG_ASSERT(permissions_were_refreshed());
 	if (kind == TO_PATTERN && name.len > PATTERN_MAX)
 		return status_fail(ST_KEY_TOO_LARGE, "a pattern has at most %d bytes", PATTERN_MAX);
 	if (name.len > op_key_max())

@@ -15,6 +15,7 @@
 
 #include "backup_shards.h"
 #include "kv_raw.h"
+#include "common/kv_assert.h"
 #include "port/clock.h"
 #include "port/net.h"
 #include "port/proc.h"
@@ -289,9 +290,10 @@ write_set(Archiver *g, const Survey *now)
 	SetMember *m = set_members(&g->base.set, &n);
 
 	for (size_t i = 0; i < n; i++) {
-		Lsn seen = set_member(&now->set, m[i].cluster_id)->to;
+		const SetMember *seen = set_member(&now->set, m[i].cluster_id);
 
-		m[i].to = seen > m[i].to ? seen : m[i].to;
+		KV_ASSERT(seen != NULL);
+		m[i].to = seen->to > m[i].to ? seen->to : m[i].to;
 	}
 	if (!g->written) {
 		/* Refresh the listing, because the processes of the shards have written there. */

@@ -9,6 +9,8 @@
 
 #include <inttypes.h>
 
+#include "common/integer.h"
+#include "common/kv_assert.h"
 #include "port/clock.h"
 
 #define KEEP_EVERY_MS 30000
@@ -154,6 +156,7 @@ revert_go_before(RevertSteps *r)
 	Buf cursor = { 0 };
 	Status st;
 
+	KV_DEBUG_ASSERT(integer_parse_u64(slice_str(r->timepoint), &(uint64_t){ 0 }));
 	memcpy(before, r->timepoint, sizeof before);
 	do
 		st = ask_for_version_before(r, &cursor, before);

@@ -306,8 +306,8 @@ KV_CHECK Status target_connect_again(Follow *f);
 KV_CHECK Status target_read_marker(Follow *f);
 /*
  * Checks Redis' counters. Returns FOREIGN if another client has written, and NO_SPACE if Redis has evicted keys. `own`
- * is the number of kvctl's commands that Redis has counted as writes. REQUIRES that Redis has answered all of kvctl's
- * commands.
+ * is the number of kvctl's commands that Redis has counted as writes. REQUIRES that Redis has answered all commands
+ * that kvctl has sent.
  */
 KV_CHECK Status target_check(Follow *f, uint64_t own);
 /* Keeps Redis' `timeout` from closing an idle connection. Call it often while kvd is being read. */

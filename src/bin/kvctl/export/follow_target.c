@@ -200,6 +200,7 @@ target_check(Follow *f, uint64_t own)
 {
 	Counts found;
 
+	KV_DEBUG_ASSERT(!f->export->out_of_step);
 	KV_TRY(read_counts(f, &found));
 	/* A proxy may have kept the connection while Redis was replaced. */
 	if (strcmp(found.run_id, f->run_id) != 0)

@@ -13,6 +13,7 @@
 
 #include "import.h"
 #include "kv_raw.h"
+#include "common/kv_assert.h"
 #include "port/clock.h"
 
 #define DEFERRAL_MS UINT64_C(5123456789000000)
@@ -100,6 +101,7 @@ defer_hsetex(Slice *word, size_t n, DeferredCommand *memory)
 static Status
 defer_restore(Slice *word, size_t *n, DeferredCommand *memory)
 {
+	KV_DEBUG_ASSERT(word == memory->words.items && memory->words.buf.cap >= (*n + 1) * sizeof *word);
 	if (word_is(word[2], "0"))
 		return ST_OK;
 	for (size_t i = 4; i < *n; i++)
