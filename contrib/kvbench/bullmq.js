@@ -1,10 +1,13 @@
-// bullmq.js PORT QUEUE JOBS SECONDS - the client of the row "bullmq" of bench_peers and bench_writes.
+// bullmq.js PORT QUEUE JOBS SECONDS [CA USER PASSWORD] - the client of the rows of BullMQ in the benchmarks.
+// With the last three it uses TLS and a login.
 // It keeps JOBS jobs under way: each one that a worker completes is followed by a new one. It prints the jobs a second,
 // and the number of all jobs. The rate leaves out a first stretch of half the time, in which Node.js compiles.
+const { readFileSync } = require('fs');
 const { setTimeout: sleep } = require('timers/promises');
 const { Queue, Worker } = require('bullmq');
-const [port, name, jobs, seconds] = process.argv.slice(2);
-const connection = { host: '127.0.0.1', port: +port };
+const [port, name, jobs, seconds, ca, username, password] = process.argv.slice(2);
+const tls = ca && { ca: readFileSync(ca), servername: 'localhost' };
+const connection = { host: '127.0.0.1', port: +port, username, password, tls };
 let completed = 0;
 
 function fail(error) {
