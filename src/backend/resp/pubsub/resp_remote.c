@@ -167,7 +167,7 @@ hand_out(Remote *m, Reader events)
 	while (!m->has_gap && reader_left(&events) > 0) {
 		if (!scope_take_event(&events, &e) || m->inbox.len > CHANGES_BYTES_MAX)
 			record_gap(m, 0);
-		else if (!scope_has(&m->scope, &e))
+		else if (!scope_has(&m->scope, &e) || (m->may_want != NULL && !m->may_want(m->client, &e)))
 			continue;
 		else if (m->invalidate != NULL && !m->defers)
 			has_news |= m->invalidate(m->client, &e);

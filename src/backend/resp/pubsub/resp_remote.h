@@ -21,7 +21,7 @@
 
 /*
  * The state of a client that gets events from other shards, through streams that it shares with other clients. The
- * owner sets the first two members, and the rest begins as zero.
+ * owner sets the first four members, and the rest begins as zero.
  */
 typedef struct Remote {
 	RespClient *client;
@@ -32,6 +32,11 @@ typedef struct Remote {
 	bool (*invalidate)(RespClient *k, const Event *e);
 	/* True if a tracking client's events wait in the inbox, too. The owner may change this at any time. */
 	bool defers;
+	/*
+	 * For a subscriber: returns false if an event of its scope cannot concern it, whatever my_client is. A scope is
+	 * only a common prefix, so each subscriber would otherwise get a copy of the messages for all the others.
+	 */
+	bool (*may_want)(const RespClient *k, const Event *e);
 
 	Scope scope;
 	/* The part of `scope` that other shards have to send. It lacks the channels of PUBLISH at a gateway. */

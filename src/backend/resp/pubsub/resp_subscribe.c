@@ -177,6 +177,26 @@ new_subscriptions(void)
 	return all;
 }
 
+/* Tells whether a subscription may match an event (Remote.may_want()). A costly match is left to the delivery. */
+static bool
+may_want_event(const RespClient *k, const Event *e)
+{
+	const KeyTable *of = k->subscriptions->of;
+
+	if (e->space == CHANNEL_SHARD)
+		return key_table_find(&of[TO_SHARD_CHANNEL], e->key) != NULL;
+	if (e->space != CHANNEL_PLAIN || key_table_find(&of[TO_CHANNEL], e->key) != NULL)
+		return true;
+	for (size_t i = 0; i < of[TO_PATTERN].n; i++) {
+		const Subscription *s = key_table_at(&of[TO_PATTERN], i);
+		int64_t steps = (int64_t) WORK_LOOK_UP;
+
+		if (resp_match_within(s->name, e->key, &steps) || steps < 0)
+			return true;
+	}
+	return false;
+}
+
 static Status
 join_log(RespClient *k, SubscriptionKind kind, Subscription *s, uint64_t from)
 {
@@ -205,6 +225,7 @@ resp_subscribe(RespClient *k, SubscriptionKind kind, Slice name, uint64_t from)
 	if (all == NULL)
 		return status_fail(ST_OUT_OF_MEMORY, "no memory for a subscription");
 	all->remote.client = k;
+	all->remote.may_want = may_want_event;
 	if (key_table_find(&all->of[kind], name) != NULL)
 		return ST_OK;
 	if (is_sentinel(kind, name) && all->reported == NULL &&
