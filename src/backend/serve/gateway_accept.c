@@ -17,7 +17,7 @@
 
 #define LISTENERS_MAX 64
 #define ACCEPTS_AT_ONCE 64
-/* After a failure of accept(), such as a lack of descriptors, the sockets are left alone for this long. */
+/* The sockets are left alone for this long after a failure of accept(), and while a client waits for room. */
 #define PAUSE_NS (100 * MS_NS)
 
 static struct {
@@ -70,25 +70,38 @@ refuse_connection(int fd)
 	static const char text[] =
 		"-ERR max number of clients reached at this gateway " MAX_CONNECTIONS_NAMED "\r\n";
 
-	login_log_refusal(
-		"a client was refused, because max_connections are in use, or all files that a process may open");
+	login_log_refusal("max_connections are in use, or all files that a process may open");
 	(void) net_send_some(fd, text, sizeof text - 1);
 	net_close(fd);
 }
 
+static bool
+is_full(int room)
+{
+	return room <= 0 || pool_connections() >= config.max_connections;
+}
+
+/*
+ * Accepts or refuses the clients of a socket at which at least one waits. Returns BUSY if they have to wait until
+ * connections without a login have made room, as at a node.
+ */
 static Status
 accept_from(int listener, int room)
 {
-	for (int i = 0; i < ACCEPTS_AT_ONCE; i++) {
+	bool refuses = is_full(room);
+
+	if (refuses && login_ask_for_seat())
+		return ST_BUSY;
+	for (int i = 0; i < ACCEPTS_AT_ONCE && (refuses || !is_full(room - i)); i++) {
 		int fd;
 
 		KV_TRY(net_accept(listener, &fd));
 		if (fd < 0)
 			break;
-		if (i < room && pool_connections() < config.max_connections)
-			connection_open(fd);
-		else
+		if (refuses)
 			refuse_connection(fd);
+		else
+			connection_open(fd);
 	}
 	return ST_OK;
 }
@@ -101,12 +114,13 @@ gateway_accept(int room)
 		KV_TRY(watch_all(CONN_READ));
 	}
 	for (int i = 0; i < listeners.n; i++) {
-		bool has_client = listeners.has_client[i];
+		Status st = listeners.has_client[i] ? accept_from(listeners.source[i].fd, room) : ST_OK;
 
 		listeners.has_client[i] = false;
-		if (!has_client || accept_from(listeners.source[i].fd, room) == ST_OK)
+		if (st == ST_OK)
 			continue;
-		login_log_refusal(status_detail());
+		if (st != ST_BUSY)
+			login_log_refusal(status_detail());
 		listeners.paused_until_ns = loop_now_ns + PAUSE_NS;
 		return watch_all(0);
 	}
