@@ -30,9 +30,15 @@ allocate_and_map(int fd, size_t bytes, void **out)
 Status
 fs_map_temporary(const char *path, size_t bytes, void **out)
 {
-	int fd = open(path, O_RDWR | O_CREAT | O_TRUNC | O_CLOEXEC | O_NOFOLLOW, 0600);
-	int error = fd < 0 || unlink(path) != 0 ? errno : allocate_and_map(fd, bytes, out);
+	int fd, error;
 
+	/*
+	 * A kill may have left a file of this name. It is never used again, because in the working directory of a gateway
+	 * it may be somebody else's, who could then read and change this memory.
+	 */
+	(void) unlink(path);
+	fd = open(path, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+	error = fd < 0 || unlink(path) != 0 ? errno : allocate_and_map(fd, bytes, out);
 	if (fd >= 0)
 		/* The result is ignored, because nothing was written through the descriptor. */
 		(void) close(fd);

@@ -2,7 +2,7 @@
  * gateway.c - starts and stops kvd --gateway (backend/gateway.h).
  *
  * A gateway holds its clients' connections through the failure of any node, so it should have as little as possible
- * that can fail. It is therefore one process, which runs the loop of a pool backend. It has no workers and writes no
+ * that can fail. It is therefore one process, which runs the loop of a pool backend. It has no workers and keeps no
  * file. The structures that a node keeps in shared memory are in its own memory, where the engine's stay untouched.
  */
 #include <signal.h>
