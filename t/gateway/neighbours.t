@@ -7,6 +7,7 @@
 use strict;
 use warnings;
 use Test::More;
+use Cwd qw(getcwd);
 use FindBin;
 use lib "$FindBin::Bin/..";
 use Kvd::Gateway;
@@ -63,6 +64,49 @@ subtest 'subscribers that do not read count for user_memory' => sub {
 	ok((grep { $is_cut->($_) } @deaf), 'the gateway does not keep them for the others');
 	client('blue')->call(qw(PUBLISH blue:news hello));
 	like($blue->answer, qr/hello/, "another user's subscriber stays");
+};
+
+subtest "a subscriber holds no copy of the messages for others" => sub {
+	my ($red, $reader, $slow) = map { client('red') } 1 .. 3;
+	$reader->ask([qw(SUBSCRIBE red:busy)]);
+	$slow->ask($_) for [qw(SUBSCRIBE red:all)], [qw(SUBSCRIBE red:own)], [qw(PSUBSCRIBE red:*:own)];
+	$red->call(PUBLISH => 'red:own', 'x' x 500_000) for 1 .. 20;    # This fills its socket.
+	$red->call(PUBLISH => 'red:busy', 'x' x 500_000), $reader->answer for 1 .. 80;
+	$red->call(qw(PUBLISH red:last:own hello));
+	my @heard = map { eval { $slow->answer } // '' } 0 .. 20;
+	is(scalar(grep {/\A\*3.*red:own/s} @heard), 20, 'so a slow one stays within user_memory, and gets its own');
+	like($heard[-1], qr/pmessage.*hello/s, '... also by a pattern');
+};
+
+subtest 'connections without a login make room' => sub {
+	my $small = Kvd::Gateway->new('small', $node)->start(qw(-c max_connections=40 -c login_timeout=10min))->wait_ready;
+	my @silent = map { Kvd::Redis->new($small->port) } 1 .. 50;
+	my $blue = Kvd::Redis->new($small->port);
+	local $SIG{PIPE} = 'IGNORE';
+	is(eval { ($blue->ask([ AUTH => blue => $password{blue} ]))[0] } // $@, "+OK\r\n", 'for a client that logs in');
+
+	@silent = ();
+	my ($answer, @busy);
+	do {
+		push @busy, Kvd::Redis->new($small->port);
+		$busy[-1]->send_bytes(Kvd::Redis::encoded(AUTH => red => $password{red}));
+	} while (($answer = $busy[-1]->answer) eq "+OK\r\n" && @busy < 50);
+	like($answer, qr/max number of clients/, 'but those with a login do not');
+	$small->stop;
+};
+
+subtest "a temporary file is never somebody else's" => sub {
+	my ($before, $shared) = (getcwd(), test_dir() . '/shared');
+	mkdir $shared and chdir $shared or die "cannot enter $shared: $!\n";
+	spew('foreign', 'unchanged');
+	link 'foreign', "kvd.temp.$_" or die "cannot link: $!\n" for 0 .. 63;
+	local $ENV{KVD_TEST_MEMORY} = 64 << 20;
+	my $tight = Kvd::Gateway->new('tight', $node)->start->wait_ready;
+	chdir $before or die "cannot return to $before: $!\n";
+	Kvd::Redis->new($tight->port)->ask([ AUTH => red => $password{red} ], [ SET => 'red:large', 'x' x 15_000_000 ]);
+	is(scalar(() = glob "$shared/kvd.temp.*"), 63, 'a large request has used one of these names');
+	ok(slurp("$shared/foreign") eq 'unchanged', '... but not the file that had it');
+	$tight->stop;
 };
 
 subtest "the gateway's own statistics" => sub {
