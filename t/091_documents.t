@@ -203,7 +203,7 @@ my %constants = (
 	'nesting of JSON' => ['common/json.c DEPTH_MAX'],
 	'text of a script or library' => ['include/script/script.h SCRIPT_TEXT_MAX'],
 	'nested tables of a script' => ['script/interpreter.h DEPTH_MAX'],
-	'characters `( ) ? * + -` in a Lua pattern' => ['script/lib_pattern.c NESTS_MAX'],
+	'characters `( ) ? * + -` in a Lua pattern' => ['script/pattern.c NESTS_MAX'],
 	'request; response' => [ map {"include/backend/call.h $_"} qw(CALL_REQUEST_MAX CALL_REPLY_MAX) ],
 	'operations of a Txn; their nesting' =>
 		[ 'include/common/limits.h KV_BATCH_OPS_MAX', 'backend/etcd/txn.h TXN_DEPTH_MAX' ],

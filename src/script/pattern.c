@@ -306,12 +306,13 @@ match_rest(Matcher *m, size_t at, const uint8_t *p)
 	return PATTERN_NO_MATCH;
 }
 
+#define NESTS_MAX 2000
+
 bool
 pattern_is_too_complex(Slice pattern)
 {
 	/* Each of these characters may take a call. */
 	static const char nesting[] = "()?*+-";
-	enum { NESTS_MAX = 2000 };
 	size_t nests = 0;
 
 	for (size_t i = 0; pattern.len > NESTS_MAX && i < pattern.len; i++)
