@@ -77,19 +77,6 @@ welcome_link(Connection *n)
 	return connection_listen(n);
 }
 
-/*
- * Reads and discards bytes that have arrived. A socket that is closed with unread bytes is reset, and its client may
- * then miss the last answer.
- */
-static void
-discard_received(int fd)
-{
-	uint8_t unread[4096];
-
-	(void) net_receive_some(fd, unread, sizeof unread);
-	secret_wipe(unread, sizeof unread);
-}
-
 static void
 keep_connection(Connection *n, ConnectionStage stage)
 {
@@ -119,7 +106,7 @@ look_at_first_bytes(Connection *n)
 		(void) backend_refuse(
 			n->source.fd, ST_BAD_REQUEST,
 			"this is a gateway, which serves only Redis clients without TLS: connect to a node");
-		discard_received(n->source.fd);
+		refusal_discard_request(n->source.fd);
 		return ST_CLOSED;
 	}
 	if (n->is_link && net_peek(n->source.fd, &first, 1) > 0)

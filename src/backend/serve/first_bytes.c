@@ -152,6 +152,15 @@ client_refuse(Client *c, Status code)
 	return st;
 }
 
+void
+refusal_discard_request(int fd)
+{
+	uint8_t unread[4096];
+
+	(void) net_receive_some(fd, unread, sizeof unread);
+	secret_wipe(unread, sizeof unread);
+}
+
 RefusalStep
 backend_refuse(int client_fd, Status code, const char *text)
 {

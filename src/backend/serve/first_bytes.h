@@ -46,5 +46,10 @@ KV_CHECK Status client_meet(const Protocol *p);
  * Appends a refusal with `code` and status_detail() in the client's protocol, drops its input, and sets Client.closing.
  */
 KV_CHECK Status client_refuse(Client *c, Status code);
+/*
+ * Reads and discards bytes that have arrived. A socket that is closed with unread bytes is reset, and its client may
+ * then miss the last answer.
+ */
+void refusal_discard_request(int fd);
 
 #endif

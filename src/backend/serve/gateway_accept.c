@@ -5,6 +5,7 @@
  */
 #include "gateway_accept.h"
 
+#include "backend/backend.h"
 #include "backend/events.h"
 #include "backend/login.h"
 #include "backend/pool_shared.h"
@@ -19,6 +20,10 @@
 #define ACCEPTS_AT_ONCE 64
 /* The sockets are left alone for this long after a failure of accept(), and while a client waits for room. */
 #define PAUSE_NS (100 * MS_NS)
+/* So many refused clients may take this long to send the first bytes, which tell a health probe from a Redis client. */
+#define REFUSED_MAX 8
+#define REFUSED_NS (200 * MS_NS)
+#define REFUSAL "max number of clients reached at this gateway " MAX_CONNECTIONS_NAMED
 
 static struct {
 	EventSource source[LISTENERS_MAX];
@@ -27,6 +32,15 @@ static struct {
 	/* The time until which nothing is accepted, or 0. */
 	uint64_t paused_until_ns;
 } listeners;
+
+/* The refused clients that have sent nothing yet, with the oldest first. */
+static struct {
+	struct {
+		int fd;
+		uint64_t until_ns;
+	} client[REFUSED_MAX];
+	int n;
+} refused;
 
 /* EventSource.ready() */
 static void
@@ -63,16 +77,47 @@ gateway_stop_listening(void)
 	listeners.n = 0;
 }
 
-/* The first bytes may not have come yet, so the refusal is always in Redis' protocol. */
+/*
+ * Sends the refusal in the client's protocol, so that /livez still succeeds, and closes the socket. A client that has
+ * sent nothing is taken for one of Redis, unless it may wait. Then the result is false, and the socket stays open.
+ */
+static bool
+send_refusal(int fd, bool may_wait)
+{
+	static const char for_redis[] = "-ERR " REFUSAL "\r\n";
+
+	if (backend_refuse(fd, ST_TOO_MANY_CONNECTIONS, REFUSAL) == REFUSAL_WAITS) {
+		if (may_wait)
+			return false;
+		(void) net_send_some(fd, for_redis, sizeof for_redis - 1);
+	}
+	refusal_discard_request(fd);
+	net_close(fd);
+	return true;
+}
+
+/* Answers the refused clients that have spoken or whose time is over. Only the newest `keep` may go on waiting. */
+static void
+answer_refused(int keep)
+{
+	int waiting = 0;
+
+	for (int i = 0; i < refused.n; i++)
+		if (!send_refusal(refused.client[i].fd,
+						  refused.n - i <= keep && loop_now_ns < refused.client[i].until_ns))
+			refused.client[waiting++] = refused.client[i];
+	refused.n = waiting;
+}
+
 static void
 refuse_connection(int fd)
 {
-	static const char text[] =
-		"-ERR max number of clients reached at this gateway " MAX_CONNECTIONS_NAMED "\r\n";
-
 	login_log_refusal("max_connections are in use, or all files that a process may open");
-	(void) net_send_some(fd, text, sizeof text - 1);
-	net_close(fd);
+	if (send_refusal(fd, true))
+		return;
+	answer_refused(REFUSED_MAX - 1);
+	refused.client[refused.n].fd = fd;
+	refused.client[refused.n++].until_ns = loop_now_ns + REFUSED_NS;
 }
 
 static bool
@@ -109,6 +154,7 @@ accept_from(int listener, int room)
 Status
 gateway_accept(int room)
 {
+	answer_refused(REFUSED_MAX);
 	if (listeners.paused_until_ns != 0 && loop_now_ns >= listeners.paused_until_ns) {
 		listeners.paused_until_ns = 0;
 		KV_TRY(watch_all(CONN_READ));
