@@ -92,7 +92,19 @@ subtest 'connections without a login make room' => sub {
 		$busy[-1]->send_bytes(Kvd::Redis::encoded(AUTH => red => $password{red}));
 	} while (($answer = $busy[-1]->answer) eq "+OK\r\n" && @busy < 50);
 	like($answer, qr/max number of clients/, 'but those with a login do not');
+	like(Kvd::Redis->new($small->port)->answer, qr/max number of clients/, 'a client that sends nothing is told so, too');
+	poll_until(sub { eval { $small->page('/livez')->{code} == 200 } }, 30, 'a full gateway to pass /livez');
+	is($small->page('/readyz')->{code}, 503, 'a full gateway is alive, but not ready');
 	$small->stop;
+};
+
+subtest 'costly patterns do not hold up the others' => sub {
+	my ($red, $costly, $usual) = map { client('red') } 1 .. 3;
+	$costly->ask([ PSUBSCRIBE => 'red:*' . 'a' x 1000 . 'b' ]);
+	$usual->ask([ PSUBSCRIBE => "red:*$_" ]) for 'a', 1 .. 50;
+	$red->call(PUBLISH => 'red:' . 'a' x 60_000, 'hello');
+	like($costly->answer, qr/patterns take too long/, 'their subscriber gets an error');
+	like($usual->answer, qr/pmessage.*hello/s, 'usual patterns match the longest channels');
 };
 
 subtest "a temporary file is never somebody else's" => sub {

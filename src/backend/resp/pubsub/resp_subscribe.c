@@ -24,6 +24,8 @@
 
 /* The longest pattern. Each publisher matches each pattern, at a cost that grows with both lengths. */
 #define PATTERN_MAX 1024
+/* At a gateway, a client's patterns may take so many steps for one message. That holds up the others for some 30 ms. */
+#define GATEWAY_MATCH_STEPS 20000000
 
 /* ---- permissions */
 
@@ -338,15 +340,23 @@ deliver_message(void *arg, Slice channel, Slice message)
 {
 	const Delivery *d = arg;
 	const KeyTable *of = d->client->subscriptions->of;
+	int64_t steps = node_is_gateway() ? GATEWAY_MATCH_STEPS : INT64_MAX;
 
 	if (is_for(key_table_find(&of[TO_CHANNEL], channel), d))
 		KV_TRY(put_message(d->client, "message", NULL, channel, message));
 	for (size_t i = 0; i < of[TO_PATTERN].n; i++) {
 		const Subscription *s = key_table_at(&of[TO_PATTERN], i);
+		bool matches;
 
 		if (s->name.len * channel.len > WORK_LOOK_UP && work_client_has_gone(0, clock_mono_ns()))
 			return status_fail(ST_CLOSED, "the connection has ended while its patterns were matched");
-		if (is_for(s, d) && resp_match(s->name, channel))
+		matches = is_for(s, d) && resp_match_within(s->name, channel, &steps);
+		if (steps < 0)
+			return status_fail(ST_BAD_REQUEST,
+							   "this connection's patterns take too long for a channel of %zu bytes: use "
+							   "fewer or simpler ones, or connect to a node",
+							   channel.len);
+		if (matches)
 			KV_TRY(put_message(d->client, "pmessage", &s->name, channel, message));
 	}
 	return ST_OK;
