@@ -52,6 +52,34 @@ sub wait_until_read
 	return poll_until(sub { $observer->call(qw(CLIENT LIST)) =~ / cmd=$command /m }, 60, "the node to read $command");
 }
 
+# This case comes first, while no node has seen a blocking command.
+subtest 'Celery reconnects' => sub {
+	my %node = roles();
+	my %clients = map { my $node = $node{$_}; ($_ => [ map { Kvd::Redis->new($node->port) } 1 .. 4 ]) } keys %node;
+	$_->call(qw(DEL none)) for map {@$_} values %clients;
+	my $release = $clients{leader}[0]->call(qw(SCRIPT LOAD), 'return redis.call("del", KEYS[1])');
+	$clients{leader}[0]->call(SET => "$_:held:unacked_mutex", 'token') for keys %node;
+	$cluster->wait_settled;
+	cut_all();
+	for my $role (keys %node) {
+		my ($takes, $releases, $declares, $other) = @{ $clients{$role} };
+		my $observer = Kvd::Redis->new($node{$role}->port);
+		send_lines($takes, "SET $role:unacked_mutex token PX 300000 NX");
+		send_lines($releases, "EVALSHA $release 1 $role:held:unacked_mutex token");
+		wait_until_read($observer, $_) for qw(set evalsha);
+		send_lines($declares, 'MULTI', 'LLEN celery', 'LLEN celery3', 'EXEC');
+		send_lines($other, "SET $role:lock token PX 300000 NX");
+	}
+	like(answers($clients{$_}[3], 1), qr/\A(?:$UNKNOWN|closed)/, "$_: another lock does not wait") for sort keys %node;
+	$cluster->heal;
+	for my $role (sort keys %node) {
+		my ($takes, $releases, $declares) = @{ $clients{$role} };
+		like(answers($takes, 1), qr/\A(?:\+OK\r\n|closed)\z/, "$role: Celery's lock gets none");
+		like(answers($releases, 1), qr/\A(?::1\r\n|closed)\z/, '... nor does its release');
+		unlike(answers($declares, 4), qr/^-/m, '... nor the MULTI that counts its jobs');
+	}
+};
+
 subtest 'a borrowed backend ends during a write' => sub {
 	my %node = roles();
 	my $c = worker($node{leader});

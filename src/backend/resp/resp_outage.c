@@ -12,11 +12,13 @@
 #include "resp_outage.h"
 
 #include "backend/activity.h"
+#include "backend/gateway.h"
 #include "backend/resp.h"
 #include "backend/users.h"
 #include "cluster/resp_split.h"
 #include "common/config.h"
 #include "common/hash.h"
+#include "ipc/nodestate.h"
 #include "replication/leaderless.h"
 #include "resp_roster.h"
 
@@ -114,11 +116,14 @@ prefers_close(void)
 	return config.redis_outage == OUTAGE_CLOSE || resp_outage_is_worker();
 }
 
-/* Returns true if the client seems to be a program. Older libraries do not name themselves, so the signs count, too. */
+/*
+ * Returns true if the client seems to be a program. Older libraries do not name themselves, so the signs count, too. A
+ * gateway takes all clients for programs: even a login needs the leader there, and that comes before any sign.
+ */
 static bool
 is_program(void)
 {
-	return my_client->activity->text[ACTIVITY_LIBRARY][0] != '\0' ||
+	return node_is_gateway() || my_client->activity->text[ACTIVITY_LIBRARY][0] != '\0' ||
 		   sign_is_recorded(SIGN_OF_PROGRAM, identity()->user) || sign_is_recorded(SIGN_OF_PROGRAM, ANY_USER);
 }
 
@@ -131,7 +136,9 @@ is_outage(const RespClient *k, Status st)
 {
 	if (st == ST_NOT_LEADER)
 		return route_forwards(&k->router, false);
-	return (st == ST_OUTCOME_UNKNOWN || st == ST_BUSY || st == ST_TIMEOUT) && leaderless_lacks_majority();
+	if (st != ST_OUTCOME_UNKNOWN && st != ST_BUSY && st != ST_TIMEOUT)
+		return false;
+	return leaderless_lacks_majority() || (node_is_gateway() && gateway_lacks_leader());
 }
 
 /* Returns true if this node stops, joins or was removed, so that any client is better served by another node. */

@@ -48,6 +48,20 @@ resp_rerun_is_lone_worker_request(const RespClient *k, size_t end)
 }
 
 /*
+ * Celery's worker takes and releases this lock first of all after each reconnect, and exits after any error. Other locks
+ * must not wait so long, because their holder would learn of its lock only after that has expired.
+ */
+bool
+resp_rerun_is_celery_lock(const RespRequest *r)
+{
+	const Slice name = slice_str("unacked_mutex");
+
+	if (r->n == 6)
+		return slice_has_suffix(r->arg[1], name) && resp_command_is(r->command, "set");
+	return r->n == 5 && slice_has_suffix(r->arg[3], name) && resp_command_is(r->command, "evalsha");
+}
+
+/*
  * Celery's worker declares its queues, and takes and acknowledges its jobs, by such commands, and exits after any
  * error. If the library gives up during the wait and repeats one, no harm is done.
  */
@@ -56,6 +70,15 @@ resp_rerun_set_limit_for_idempotent(RespClient *k)
 {
 	resp_rerun_set_limit(k, resp_rerun_is_lone_worker_request(k, k->client.in_at));
 	k->router.write_expires = k->client.leader_wait.limit_ms == ROUTE_RECALL_FOREVER;
+}
+
+/* The lock is a sign of a worker, too, because it comes before the first blocking command at a new node. */
+void
+resp_rerun_set_limit_for_request(RespClient *k, const RespRequest *r)
+{
+	if (resp_rerun_is_celery_lock(r))
+		resp_outage_record_worker();
+	resp_rerun_set_limit_for_idempotent(k);
 }
 
 void

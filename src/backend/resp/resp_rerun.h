@@ -10,6 +10,7 @@
 #define BACKEND_RESP_RERUN_H
 
 #include "resp_client.h"
+#include "resp_commands.h"
 
 /*
  * Sets for how long the client's writes wait for a new leader (Client.leader_wait). for_pop means that the only such
@@ -21,6 +22,18 @@ void resp_rerun_set_limit(RespClient *k, bool for_pop);
  * under way, it waits as long as a blocking pop does.
  */
 void resp_rerun_set_limit_for_idempotent(RespClient *k);
+/* Does the same for a request outside a MULTI for which resp_rerun_is_idempotent() is true. */
+void resp_rerun_set_limit_for_request(RespClient *k, const RespRequest *r);
+/* Returns true if the request takes or releases the lock under which Celery returns unacknowledged jobs. */
+bool resp_rerun_is_celery_lock(const RespRequest *r);
+
+/* Returns true if no harm is done when a library repeats the request. */
+static inline bool
+resp_rerun_is_idempotent(const RespRequest *r)
+{
+	return (r->command->flags & RESP_IDEMPOTENT) != 0 || resp_rerun_is_celery_lock(r);
+}
+
 /*
  * Returns true if a job queue's worker has sent the request that ends at the offset `end` of the input, and no other
  * request of the connection is under way.

@@ -68,6 +68,8 @@ static struct {
 	uint8_t id[16];
 	/* When the present doubt began and when it ends. */
 	uint64_t doubt_began_ns, doubt_ends_ns;
+	/* When the log is to say that no leader answers: 0 while one does, and UINT64_MAX once it has said so. */
+	uint64_t warns_at_ns;
 	/* When gateway_tend() has to look at the nodes again. */
 	uint64_t due_ns;
 	ReplView view;
@@ -543,12 +545,29 @@ has_link_to_tend(void)
 	return false;
 }
 
+/* Logs the beginning and the end of an outage, because a closed connection tells its client no reason. */
+static void
+log_outage(uint64_t now_ns)
+{
+	if (leader_serves(now_ns)) {
+		if (cluster.warns_at_ns == UINT64_MAX)
+			elog(LOG_LEVEL_LOG, "a leader answers again");
+		cluster.warns_at_ns = 0;
+	} else if (cluster.warns_at_ns == 0) {
+		cluster.warns_at_ns = now_ns + SILENT_NS;
+	} else if (now_ns >= cluster.warns_at_ns && gateway_check_leader() != ST_OK) {
+		elog(LOG_LEVEL_WARNING, "no request can be served: %s", status_detail());
+		cluster.warns_at_ns = UINT64_MAX;
+	}
+}
+
 uint64_t
 gateway_tend(uint64_t now_ns)
 {
 	if (now_ns < cluster.due_ns && !has_link_to_tend())
 		return cluster.due_ns;
 	publish_view(now_ns);
+	log_outage(now_ns);
 	if (!leader_serves(now_ns))
 		gateway_doubt_leader(now_ns);
 	cluster.due_ns = now_ns + pause_ns(now_ns);
@@ -597,14 +616,26 @@ gateway_check_obstacle(void)
 	return status_fail(ST_FOREIGN, "the gateway cannot use the node at %s: %s", n->address, n->trouble);
 }
 
+bool
+gateway_lacks_leader(void)
+{
+	return !leader_serves(clock_mono_ns());
+}
+
 Status
 gateway_check_leader(void)
 {
+	const ReplPeer *leader = replview_peer(&cluster.view, cluster.view.leader);
 	GatewayCounters c = gateway_counters();
 
-	if (leader_serves(clock_mono_ns()))
+	if (!gateway_lacks_leader())
 		return ST_OK;
 	KV_TRY(gateway_check_obstacle());
+	if (leader != NULL && node_of_member(leader->id, clock_mono_ns()) == NULL)
+		return status_fail(ST_NOT_LEADER,
+						   "other nodes follow the leader at %s, but it does not answer this gateway. If that "
+						   "lasts, check the network, or move the lead (kvctl cluster transfer)",
+						   leader->client_address);
 	return status_fail(ST_NOT_LEADER, "no leader answers, and %d of %d nodes do", c.nodes_up, c.nodes);
 }
 

@@ -29,9 +29,11 @@ typedef struct GatewayTarget {
 KV_CHECK Status gateway_follow(const GatewayTarget *target);
 /*
  * Returns OK if the leader answers, and its last status says that it serves. Otherwise returns FOREIGN, with the reason
- * why one node cannot be used, or NOT_LEADER, with the number of nodes that answer.
+ * why one node cannot be used, or NOT_LEADER, with a text that says which nodes answer.
  */
 KV_CHECK Status gateway_check_leader(void);
+/* Returns true if gateway_check_leader() would fail. It leaves status_detail() as it is. */
+bool gateway_lacks_leader(void);
 /* Returns the id of the shard whose leader the gateway follows, or 0 if the cluster has no shards. */
 uint16_t gateway_shard(void);
 /* Returns the version of that leader's map of shards. */
