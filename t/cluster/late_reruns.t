@@ -1,6 +1,6 @@
 #!/usr/bin/perl
 #
-# late_reruns.t - a node that was cut off does not repeat a write that its client has given up (rules G8 and B2).
+# late_reruns.t - a node that was cut off or frozen runs no write that its client has given up (rules G8 and B2).
 #
 # Why so: the client has gone to another node, and has written newer values there. Its close may be cut off, too, so the
 # workers here stay connected. An ordinary write's "outcome unknown" shows that the node's 10 seconds have passed.
@@ -81,6 +81,24 @@ is($observer->call(qw(GET value)), 'new', 'a deposed leader does not repeat the 
 is($observer->call(qw(LLEN jobs)), 1, '... nor the blocking pop of one that was closed');
 is($observer->call(qw(GET again)), 1, '... nor a write that its client has sent again elsewhere after a close');
 like($half_closes->answer, qr/\A-ERR outcome unknown/, 'a client that still reads gets an error');
+
+# A library that times out closes its connection in the ordinary way, without a reset.
+for my $role (qw(leader follower)) {
+	$cluster->wait_settled;
+	my $node = $role eq 'leader' ? $cluster->wait_leader : ($cluster->followers)[0];
+	my ($leaves, $stays) = workers($node, 2);
+	my $id = $leaves->call(qw(CLIENT ID));
+	$cluster->stop($node);
+	send_line($leaves, "SET frozen:$role old");
+	send_line($stays, "INCR patient:$role");
+	close $leaves->socket;
+	at_leader(of => [ grep { $_ != $node } $cluster->nodes ])->call(SET => "frozen:$role", 'new');
+	sleep 4;    # A shorter pause does not count as a standstill.
+	$cluster->cont($node);
+	is($stays->answer, ":1\r\n", "$role: after a standstill, a client that has waited gets its answer");
+	poll_until(sub { $stays->call(qw(CLIENT LIST)) !~ /^id=$id /m }, 60, 'the closed connection to end');
+	is($stays->call(GET => "frozen:$role"), 'new', '... and one that has left overwrites no newer value');
+}
 
 $cluster->no_crashes;
 $cluster->stop_node($_) for $cluster->nodes;

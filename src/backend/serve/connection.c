@@ -365,7 +365,25 @@ continue_closing(Connection *n)
 }
 
 /*
- * Returns true if the connection has to be closed without running its requests: it was killed, or it was reset while
+ * A library that times out closes its connection, and repeats its requests at another node. By now it may have written
+ * newer values there (rule G8). A link needs no such care, because its requests have cutoffs.
+ */
+void
+connections_drop_given_up(void)
+{
+	for (ListNode *at = connections.next; at != &connections; at = at->next) {
+		Connection *n = OWNER_OF(at, Connection, all);
+		Client *c = n->member.client;
+
+		if (n->stage != STAGE_OPEN || n->is_link || c->input_ended || net_state(c->conn.fd) == NET_OPEN)
+			continue;
+		n->was_given_up = true;
+		member_wake(c, 0);
+	}
+}
+
+/*
+ * Returns true if the connection has to be closed without running its requests: it was killed, or it was given up while
  * this process was stopped. The client may then have given up the requests that are still in its socket (rule G8).
  */
 static bool
@@ -376,6 +394,8 @@ is_given_up(Connection *n)
 
 	n->continues = loop_continues;
 	c->is_dismissed |= (is_killed || loop_dismisses) && owes_outcome(n);
+	if (n->was_given_up)
+		return true;
 	return (is_killed && (!c->is_dismissed || n->full_ns != 0)) || (was_stopped && net_was_reset(c->conn.fd));
 }
 

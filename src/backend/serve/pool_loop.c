@@ -36,6 +36,7 @@
 #include "storage/access.h"
 #include "storage/wait.h"
 #include "storage/submit.h"
+#include "storage/wal.h"
 
 #define TICK_NS (100 * MS_NS)
 #define SLEEP_NS (500 * MS_NS)
@@ -47,6 +48,8 @@
 #define GATHER_ROUNDS 4
 #define GATHER_NS (2 * MS_NS)
 #define ARRIVALS_AT_ONCE 16
+/* If two iterations begin this far apart, the process has stood still for longer than some libraries wait. */
+#define STANDSTILL_NS (3000 * MS_NS)
 
 static struct {
 	EventSource wakes, arrivals;
@@ -55,7 +58,7 @@ static struct {
 	int capacity, tunnels;
 	bool warned_full;
 	int stale_incoming;
-	uint64_t ticked_ns;
+	uint64_t ticked_ns, iteration_began_ns;
 	uint64_t users_seen;
 	/* The stop that the loop has noticed: 0 for none, 1 for a smart stop, and 2 for a fast one. */
 	int stop_seen;
@@ -145,6 +148,18 @@ run_periodic_work(void)
 	}
 }
 
+/*
+ * The time tells of a standstill, because a paused container gets no SIGCONT. The clients of a single server or of a
+ * gateway have no other way to their keys, so their requests still run.
+ */
+static void
+look_for_standstill(void)
+{
+	if (loop_now_ns >= loop.iteration_began_ns + STANDSTILL_NS && !node_is_gateway() && !wal_alone())
+		connections_drop_given_up();
+	loop.iteration_began_ns = loop_now_ns;
+}
+
 static void
 look_at_signals(void)
 {
@@ -231,6 +246,7 @@ run_loop_iteration(void)
 {
 	uint64_t due_ns;
 
+	look_for_standstill();
 	look_at_signals();
 	if (loop_now_ns >= loop.ticked_ns + TICK_NS)
 		run_periodic_work();
