@@ -64,6 +64,17 @@ $leader = $cluster->wait_leader;
 work_through('the leader is cut off from the others', sub { $cluster->isolate($leader) });
 heal_with(sub { $cluster->heal });
 
+# That node still gives signs of life, so a script would wait there for longer than any library does.
+$leader = $cluster->wait_leader;
+my ($consensus) = @{ $leader->children->{consensus} };
+my $scripts = $gateway->redis;
+kill 'STOP', $consensus;
+$scripts->send_bytes(Kvd::Redis::encoded(EVAL => 'return redis.call("INCR", KEYS[1])', 1, 'scripted'));
+is(eval { $scripts->answer }, ":1\r\n", "the leader's consensus worker hangs: a script runs at the next leader");
+like($gateway->log, qr/former leader at \S+ leaves requests unanswered/, '... without waiting for its deadline');
+heal_with(sub { kill 'CONT', $consensus });
+is($scripts->call(qw(GET scripted)), 1, '... and only there');
+
 for my $node ($cluster->nodes) {
 	work_through($node->name . ' stops', sub { $cluster->stop_node($node, 'fast') });
 	heal_with(sub { $cluster->start_node($node) });

@@ -48,8 +48,8 @@ resp_rerun_is_lone_worker_request(const RespClient *k, size_t end)
 }
 
 /*
- * Celery's worker takes and releases this lock first of all after each reconnect, and exits after any error. Other locks
- * must not wait so long, because their holder would learn of its lock only after that has expired.
+ * Celery's worker takes and releases this lock first of all after each reconnect, and exits after any error. Other
+ * locks must not wait so long, because their holder would learn of its lock only after that has expired.
  */
 bool
 resp_rerun_is_celery_lock(const RespRequest *r)

@@ -632,10 +632,11 @@ gateway_check_leader(void)
 		return ST_OK;
 	KV_TRY(gateway_check_obstacle());
 	if (leader != NULL && node_of_member(leader->id, clock_mono_ns()) == NULL)
-		return status_fail(ST_NOT_LEADER,
-						   "other nodes follow the leader at %s, but it does not answer this gateway. If that "
-						   "lasts, check the network, or move the lead (kvctl cluster transfer)",
-						   leader->client_address);
+		return status_fail(
+			ST_NOT_LEADER,
+			"other nodes follow the leader at %s, but it does not answer this gateway. If that "
+			"lasts, check the network, or move the lead (kvctl cluster transfer)",
+			leader->client_address);
 	return status_fail(ST_NOT_LEADER, "no leader answers, and %d of %d nodes do", c.nodes_up, c.nodes);
 }
 

@@ -202,6 +202,22 @@ check_silence(Destination *p, NodeLink *l, uint64_t now_ns)
 		take_back_requests(l, has_open_link(p));
 }
 
+/* Takes the requests back from a former leader that neither answers nor refuses them, so that the next one is asked. */
+static void
+check_former_leader(NodeLink *l, uint64_t now_ns)
+{
+	const Exchange *oldest = first_exchange(&l->sent);
+
+	if (oldest == NULL || now_ns < oldest->sent_ns + LINK_SIGN_NS || now_ns < l->piece_ns + LINK_SIGN_NS) {
+		l->silence.deposed_ns = 0;
+	} else if (silence_is_stuck(&l->silence, l->address, now_ns)) {
+		elog(LOG_LEVEL_LOG, "the former leader at %s leaves requests unanswered, so the next one is asked",
+			 l->address);
+		l->silence.deposed_ns = 0;
+		take_back_requests(l, true);
+	}
+}
+
 static bool
 is_needed(const Destination *p, const NodeLink *l)
 {
@@ -240,6 +256,8 @@ review_link(Destination *p, NodeLink *l, uint64_t now_ns)
 	}
 	if (l->stage <= LINK_READY)
 		check_silence(p, l, now_ns);
+	if (l->stage == LINK_READY && p->id == ROUTE_LEADER)
+		check_former_leader(l, now_ns);
 	if (node_is_gateway() && l->stage == LINK_DECLINED) /* A gateway has no relays to fall back on. */
 		l->stage = LINK_BROKEN;
 	if ((l == p->current || l->set_aside) && l->stage == LINK_DECLINED) {

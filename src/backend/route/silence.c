@@ -20,6 +20,8 @@
 #define PROBE_GAP_MAX_NS (1500 * MS_NS)
 /* After this many election timeouts, a disk counts as stalled (rule G6). */
 #define STALLED_TIMEOUTS 3
+/* A deposed leader has this many election timeouts to answer the requests that it has. */
+#define STUCK_TIMEOUTS 2
 
 static bool
 is_at(const ReplPeer *p, const char *address)
@@ -81,6 +83,21 @@ silence_check(Silence *s, const char *address, Slice nodes, uint64_t since_ns, u
 	else
 		silence_end(s);
 	return verdict == SILENCE_HARMLESS && silent_ns >= ADD_NOTHING_NS ? SILENCE_ADD_NOTHING : verdict;
+}
+
+bool
+silence_is_stuck(Silence *s, const char *address, uint64_t now_ns)
+{
+	const ReplPeer *leader;
+	ReplView v;
+
+	replstate_view(&v);
+	leader = v.leader != 0 ? replview_peer(&v, v.leader) : NULL;
+	if (leader == NULL || leader->client_address[0] == '\0' || is_at(leader, address))
+		s->deposed_ns = 0;
+	else if (s->deposed_ns == 0)
+		s->deposed_ns = now_ns;
+	return s->deposed_ns != 0 && now_ns >= s->deposed_ns + MS_NS * STUCK_TIMEOUTS * v.election_ms;
 }
 
 void

@@ -27,6 +27,8 @@ typedef enum SilenceVerdict {
 typedef struct Silence {
 	Probe other;
 	int address_index;
+	/* Since when silence_is_stuck() has seen another node lead, or 0. */
+	uint64_t deposed_ns;
 } Silence;
 
 /*
@@ -38,5 +40,10 @@ SilenceVerdict silence_check(Silence *s, const char *address, Slice nodes, uint6
 							 uint64_t now_ns);
 /* Ends the search for another leader, because the node was heard or no request waits for it any more. */
 void silence_end(Silence *s);
+/*
+ * Returns true if the node at `address`, which still owes answers, has been deposed for longer than a handover takes.
+ * It may give signs of life all the same, because another of its processes hangs.
+ */
+bool silence_is_stuck(Silence *s, const char *address, uint64_t now_ns);
 
 #endif
