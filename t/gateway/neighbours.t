@@ -92,7 +92,7 @@ subtest 'connections without a login make room' => sub {
 		$busy[-1]->send_bytes(Kvd::Redis::encoded(AUTH => red => $password{red}));
 	} while (($answer = $busy[-1]->answer) eq "+OK\r\n" && @busy < 50);
 	like($answer, qr/max number of clients/, 'but those with a login do not');
-	like(Kvd::Redis->new($small->port)->answer, qr/max number of clients/, 'a client that sends nothing is told so, too');
+	like(Kvd::Redis->new($small->port)->answer, qr/max number of clients/, 'a silent client is told so, too');
 	poll_until(sub { eval { $small->page('/livez')->{code} == 200 } }, 30, 'a full gateway to pass /livez');
 	is($small->page('/readyz')->{code}, 503, 'a full gateway is alive, but not ready');
 	$small->stop;
