@@ -90,6 +90,33 @@ gather_facts(void)
 	return f;
 }
 
+/*
+ * Warns once in each shortage, when log files that an absent member needs may go. History or wal_keep may keep them a
+ * little longer, but those give way to the same shortage. `from` is the position that the member needs, or 0.
+ */
+static void
+warn_of_release(AbsentLogFacts f, Lsn from)
+{
+	static bool may_warn;
+	/* Where the log began at the last warning. The free space can cross the margin many times before any log goes. */
+	static Lsn warned_first;
+	uint64_t segment = kvs->control.wal_segment_size;
+	Lsn first = max_u64(from, wal_files_floor()), end = atomic_load(&kvs->flushed) / segment * segment;
+
+	if (f.spare >= f.margin) {
+		may_warn = true;
+		return;
+	}
+	if (!may_warn || from == 0 || first >= end || first == warned_first)
+		return;
+	may_warn = false;
+	warned_first = first;
+	elog(LOG_LEVEL_WARNING,
+		 "only %llu MB are left for writes, so this node releases the %llu MB of log that it kept for an "
+		 "absent member, which may have to copy all tables",
+		 (unsigned long long) (f.spare >> 20), (unsigned long long) ((end - first + MB - 1) >> 20));
+}
+
 Lsn
 absent_log_floor(Lsn below)
 {
@@ -102,11 +129,7 @@ absent_log_floor(Lsn below)
 	f = gather_facts();
 	most = absent_log_bound(f);
 	atomic_store(&kvs->absent_most, most);
-	if (f.spare < f.margin && f.kept >= kvs->control.wal_segment_size)
-		elog(LOG_LEVEL_WARNING,
-			 "only %llu MB are left for writes, so this node releases the %llu MB of log that it kept for an "
-			 "absent member, which may have to copy all tables",
-			 (unsigned long long) (f.spare >> 20), (unsigned long long) (f.kept >> 20));
+	warn_of_release(f, from);
 	if (from != 0) {
 		from = max_u64(from, written - min_u64(written, most));
 		kept = below - min_u64(below, max_u64(from, wal_files_floor()));

@@ -223,6 +223,28 @@ subtest 'the log for an absent member' => sub {
 	$cluster->stop_node($_, 'fast') for $cluster->running;
 };
 
+subtest 'history keeps the same log as an absent member' => sub {
+	$cluster = Kvd::Cluster->new(letter => 'h', all_links => 1, election => 1000, steady => 1,
+		settings => { %SETTINGS, history_max_size => '64MB', wal_keep_max => '1GB' });
+	($n1, $n2, $n3) = $cluster->nodes;
+	my $volume = Kvd::Volume->new($n1->dir, 64);
+	$cluster->start;
+	lead($n1);
+	put(0, 1, 'a');
+	$cluster->wait_settled;
+	my $logged = $n1->log_size;
+	$cluster->kill9($n3);
+	$cluster->wait_for(sub { $n1->log($logged) =~ /no connection to node h3/ }, 60, 'the member to be missed');
+	put(1, 8, 'a');
+	checkpoint();
+	my $missed = (sort glob $n1->dir . '/wal/*')[4];
+	$volume->leave_free(4.5 * MB);
+	$cluster->wait_for(sub { !-e $missed }, 60, 'the log to go');
+	like($n1->log($logged), qr/releases the \d+ MB of log that it kept for an absent member/,
+		'the node says that it releases that log');
+	$cluster->stop_node($_, 'fast') for $cluster->running;
+};
+
 subtest 'the others run release 0.6' => sub {
 	my ($bin, $why) = release_programs('bf14371c');
 	plan skip_all => $why if !defined $bin;
