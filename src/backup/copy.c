@@ -2,9 +2,9 @@
  * copy.c - making a backup: tables, value files and log of a running node into a repository.
  *
  * A *repository* is a folder of backups. Tables and value files never change, and a file's id stands for its content,
- * so only those that the repository lacks are copied. The node keeps its files while our one connection lasts. Its log
- * is fetched in between, so that hours of copying do not make it keep hours of log. While one file arrives, another
- * process checks and syncs the one before.
+ * so only those that the repository lacks are copied. The node keeps each file until we release it, or our one
+ * connection ends. Its log is fetched in between, so that hours of copying do not make it keep hours of log. While one
+ * file arrives, another process checks and syncs the one before.
  *
  * An interruption must leave nothing that looks complete. So a file stays in incoming/, where the next backup can
  * resume it, until it is checked and synced, and then moves to files/. The backup is built in backups/unfinished, with
@@ -53,6 +53,7 @@ typedef struct Copy {
 	LogWriter log;
 	uint64_t log_read_ns;
 	bool awaits_goal;
+	bool cannot_release;  /* The node has refused to release files, as one before 0.7 does. */
 	uint64_t done, total; /* The bytes that were copied, and their expected total. */
 	uint64_t paced_ns, paced_bytes;
 } Copy;
@@ -278,6 +279,22 @@ wait_for_store(Copy *c, bool all)
 	}
 }
 
+/* Lets the node free the files up to the i-th. On a well-filled disk, its clients' writes need that space. */
+static Status
+release_through(Copy *c, uint64_t i)
+{
+	Status st;
+
+	if (c->cannot_release)
+		return ST_OK;
+	st = fetch_client_release_through(&c->client, transfer_list_file(c->list, i).number);
+	/* If the node has given the snapshot up, the next read says so. */
+	c->cannot_release = st == ST_NOT_FOUND || st == ST_BAD_REQUEST || st == ST_NO_SPACE ||
+						(st == ST_CLOSED && (fetch_client_refusal(ST_BAD_REQUEST) != NULL ||
+											 fetch_client_refusal(ST_NO_SPACE) != NULL));
+	return c->cannot_release ? ST_OK : st;
+}
+
 /* Waits until the file that has arrived last is checked and synced, and moves it into files/. */
 static Status
 settle(Copy *c)
@@ -304,6 +321,7 @@ settle(Copy *c)
 			c->job->address, why);
 	}
 	KV_TRY(st);
+	KV_TRY(release_through(c, c->last.i));
 	KV_TRY(wait_for_store(c, false));
 	KV_TRY(c->repo->store->put(c->last.part, c->last.path));
 	c->job->new_files++;

@@ -21,6 +21,16 @@ fs_is_file(const char *path)
 	return stat(path, &about) == 0 && !S_ISDIR(about.st_mode);
 }
 
+uint64_t
+fs_bytes_beyond(const char *path, const char *original)
+{
+	struct stat a, b;
+
+	if (stat(path, &a) != 0 || (stat(original, &b) == 0 && a.st_dev == b.st_dev && a.st_ino == b.st_ino))
+		return 0;
+	return (uint64_t) a.st_size;
+}
+
 static Status
 collect_name(void *names, const char *name)
 {

@@ -73,7 +73,7 @@ step(uint64_t *nap_us)
 
 	last_hour_step();
 	sweep(); /* first: behind a step that failed it would replace the words that say why */
-	copies_record_export(snapshot_exists());
+	copies_record_links(snapshot_links());
 	st = kvstore_compactor_step(&did);
 	if (st == ST_OK) {
 		kvstore_save_deadlines();

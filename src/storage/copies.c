@@ -11,6 +11,7 @@
 #include "storage/copies.h"
 
 #include "common/elog.h"
+#include "ipc/epoch.h"
 #include "ipc/procslot.h"
 #include "kvstore_internal.h"
 #include "port/clock.h"
@@ -23,19 +24,40 @@
 #define NEXT_ATTEMPT_MS                                                                                      \
 	600000 /* A member whose copy was given up is expected to try again within this time. */
 
-/* True while a copy or a backup has links to the table files. Only the compaction worker uses this. */
-static bool is_exported;
+/* Only the compaction worker uses this. */
+static CopyLinks links;
 
 void
-copies_record_export(bool exists)
+copies_record_links(CopyLinks now)
 {
-	is_exported = exists;
+	links = now;
 }
 
-bool
-copies_are_exported(void)
+CopyLinks
+copies_links(void)
 {
-	return is_exported;
+	return links;
+}
+
+uint64_t
+copies_most_kept(void)
+{
+	uint64_t most = atomic_load(&kvs->copies_most_kept);
+
+	return most != 0 ? most : UINT64_MAX;
+}
+
+uint64_t
+copies_uncollected_bytes(uint64_t from_id)
+{
+	const Superversion *now;
+	uint64_t bytes;
+
+	epoch_enter();
+	now = atomic_load(&kvs->current);
+	bytes = now != NULL ? lsm_collectable_bytes(now->version, from_id) : 0;
+	epoch_leave();
+	return bytes;
 }
 
 void

@@ -17,6 +17,9 @@
  * then, but nothing is taken from a scan that goes on, from a connected follower or from an archive. Writers are
  * slowed then, for as long as the compaction worker finds work, because space returns only with that work.
  *
+ * They are also slowed while a backup or a copy has links to the files, because its progress frees space, too. Just
+ * before writes would be refused, one that keeps space is given up (replication/catchup/snapshot.c).
+ *
  * A fast writer can use up that quarter between two checks, and log goes only after two processes have had their turn.
  * So the log that is about to go counts as free for a few seconds, in which writers are slowed.
  *
@@ -46,6 +49,7 @@
 #define REST_PART 64
 #define RELEASE_MS 5000 /* Log that has not gone after so long is held by a reader, and no longer counts as free. */
 #define FAST_PART 8     /* Writers are fast if their log has taken this part of the spare space since the last check. */
+#define LAST_PART 16    /* A backup gives way when only this part of tight_bytes() is left, if it keeps more. */
 #define FAST_NAP_MS 2
 #define RELEASE_NAP_MS 20
 #define WORK_MS 1000   /* Writers stay slowed for so long after the worker's last work, since more often follows. */
@@ -138,6 +142,13 @@ tight_bytes(void)
 	return (uint64_t) config.disk_reserve / TIGHT_PART + (config.memtable_flush_size != 0 ? config_flush_bytes() : 0);
 }
 
+/* The slowed writers of a tight disk need about 15 seconds to leave only so much. It is never 0. */
+static uint64_t
+last_bytes(void)
+{
+	return tight_bytes() / LAST_PART + 1;
+}
+
 static bool
 check_is_due(uint64_t now_ms)
 {
@@ -213,6 +224,7 @@ space_check(uint64_t now_ms)
 	atomic_store(&kvs->space_needed, needed);
 	launcher_report_free_space(left, needed + max_u64((uint64_t) config.disk_reserve / 2, tight_bytes()));
 	copies_check_space(left > needed && !full ? left - needed : 0, now_ms);
+	atomic_store(&kvs->copies_most_kept, full || left + lent < least + last_bytes() ? last_bytes() : 0);
 	throttle_for_space(tight, left, needed, tight_bytes());
 	if (full != was) {
 		tell(full, left, needed);
@@ -269,8 +281,9 @@ LsmSpace
 space_for_values(void)
 {
 	uint64_t needed = (uint64_t) config.disk_reserve + unflushed(), left = 0;
-	LsmSpace space = { .is_known = fs_free_space(".", &left) == ST_OK, .is_exported = copies_are_exported() };
+	LsmSpace space = { .is_known = fs_free_space(".", &left) == ST_OK, .is_exported = copies_links().exist };
 
+	space.released_below = copies_links().released_below;
 	space.spare = left > needed ? left - needed : 0;
 	space.is_tight = atomic_load(&kvs->space_tight) != 0;
 	space.is_wanted = copies_need_room();
@@ -285,7 +298,7 @@ space_note_work(bool is_working)
 
 	if (is_working)
 		until_ms = clock_mono_ms() + WORK_MS;
-	atomic_store_explicit(&kvs->throttle.frees_space, !copies_are_exported() && clock_mono_ms() < until_ms,
+	atomic_store_explicit(&kvs->throttle.frees_space, copies_links().exist || clock_mono_ms() < until_ms,
 	                      memory_order_relaxed);
 }
 

@@ -53,6 +53,12 @@ transfer_path(const char *dir, uint64_t number, char *out, size_t size)
 		lsm_exported_path(dir, number, out, size);
 }
 
+bool
+transfer_is_value_file(uint64_t number)
+{
+	return (number & VALUE_ID_BIT) != 0;
+}
+
 /* ---- receiving: TransferList is LsmList under a name that is known outside */
 static const LsmList *
 inner(const TransferList *l)

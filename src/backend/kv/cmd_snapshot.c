@@ -18,8 +18,9 @@
 #define ANSWER_SIZE 48
 /* The further bytes in the answer to a backup, which has no control file of this cluster. */
 #define ANSWER_MORE 16
-/* The size of a SNAPSHOT_READ request: the file's number, the offset, the length, and a flag to check the file. */
+/* The size of a SNAPSHOT_READ request: the file's number, the offset, the length, and what to do with the file. */
 #define READ_SIZE 24
+enum { ACTION_READ, ACTION_CHECK, ACTION_RELEASE };
 /* The most bytes in one answer. */
 #define READ_BYTES_MAX 4194304u
 /* The longest pause of a backup for each megabyte that it reads. */
@@ -134,17 +135,19 @@ cmd_snapshot_read(Client *c, const Request *r)
 	size_t at;
 	Status st;
 
-	if (r->header.length != READ_SIZE || get_u32(r->payload + 20) > 1) {
-		(void) status_fail(ST_BAD_REQUEST, "SNAPSHOT_READ has %d bytes, the last four 0 or 1", READ_SIZE);
+	if (r->header.length != READ_SIZE || get_u32(r->payload + 20) > ACTION_RELEASE) {
+		(void) status_fail(ST_BAD_REQUEST, "SNAPSHOT_READ has %d bytes, the last four 0, 1 or 2", READ_SIZE);
 		return answer_error(c, r, ST_BAD_REQUEST, 0);
 	}
 	st = patient ? check_may_back_up(c) : check_proved(c);
 	if (st != ST_OK)
 		return answer_error(c, r, st, 0);
 	number = get_u64(r->payload);
-	if (get_u32(r->payload + 20) == 1) {
+	if (get_u32(r->payload + 20) != ACTION_READ) {
 		KV_TRY(answer_begin(c, &at));
-		return answer_done(c, r, at, snapshot_check_file(number));
+		st = get_u32(r->payload + 20) == ACTION_CHECK ? snapshot_check_file(number)
+													  : snapshot_release_through(number);
+		return answer_done(c, r, at, st);
 	}
 	offset = get_u64(r->payload + 8);
 	length = get_u32(r->payload + 16);

@@ -196,6 +196,8 @@ KV_CHECK Status fs_read_file(const char *path, size_t max, char **out, size_t *l
 KV_CHECK Status fs_exists(const char *path, bool *exists);
 /* Is there something that is no directory? */
 bool fs_is_file(const char *path);
+/* Returns the size of the file `path`, or 0 if it is missing or is a hard link to `original`. */
+uint64_t fs_bytes_beyond(const char *path, const char *original);
 /* May others than its owner read or write this file? False also when it is not there. */
 bool fs_open_to_others(const char *path);
 /* Does a file that this process makes in the directory belong to that user? So it is on mounts without owners. */

@@ -112,5 +112,10 @@ fetch_client_is_open(const FetchClient *c)
  * status_detail() is preserved.
  */
 void fetch_client_report_damage(FetchClient *c, uint64_t number);
+/*
+ * Tells the other node that this file and all before it in the list will not be read any more. Releases before 0.7
+ * refuse that with BAD_REQUEST.
+ */
+KV_CHECK Status fetch_client_release_through(FetchClient *c, uint64_t number);
 
 #endif

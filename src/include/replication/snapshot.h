@@ -5,12 +5,14 @@
  * What a backend that died left is removed by snapshot_sweep(), at the latest by the next start.
  *
  * The name of a member's directory ends with ".<its id>". Between two connections it is "idle.<its id>", and stays for
- * as long as joiners_wants_tables() says.
+ * as long as joiners_wants_tables() says. The name of a backup's directory gets the ending "@<id>" once it has released
+ * all tables, and the value files below that id.
  */
 #ifndef REPLICATION_SNAPSHOT_H
 #define REPLICATION_SNAPSHOT_H
 
 #include "common/bytes.h"
+#include "storage/copies.h"
 #include "storage/transfer.h"
 
 #define FETCH_SNAPSHOTS "snapshots"
@@ -32,17 +34,22 @@ KV_CHECK Status snapshot_list(TransferList **out);
 KV_CHECK Status snapshot_verify(const TransferList *list, uint64_t i);
 /* The same for the file that snapshot_read() knows by this number. With CORRUPT, this node counts as damaged. */
 KV_CHECK Status snapshot_check_file(uint64_t number);
+/*
+ * Removes a backup's links to this file and to all files before it in the list, which cannot be read afterwards.
+ * Returns NOT_FOUND if the file is not in the snapshot any more, or if the snapshot is a member's, which may resume.
+ */
+KV_CHECK Status snapshot_release_through(uint64_t number);
 /* At the end of the connection; cheap when nothing is open. */
 void snapshot_close(void);
 
 /* ---- house-keeping */
 /*
  * Fetcher, or compaction worker of a node without one, now and then: directories of slots that belong to nobody, or
- * somebody else by now. All of them if the disk is full: whoever reads there has to begin anew.
+ * somebody else by now. On a nearly full disk, also those that keep space: whoever reads there has to begin anew.
  */
 KV_CHECK Status snapshot_sweep(void);
-/* Any process: is there a snapshot, whose links keep the space of files that compaction has deleted? */
-bool snapshot_exists(void);
+/* Any process: tells which files the snapshots have links to, which keep their space when compaction deletes them. */
+CopyLinks snapshot_links(void);
 /* Replay process, at start. */
 KV_CHECK Status snapshot_sweep_at_start(void);
 

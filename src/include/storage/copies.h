@@ -34,11 +34,23 @@ void copies_check_space(uint64_t spare, uint64_t now_ms);
  */
 void copies_weaken_holds(void);
 /*
- * Records whether a copy or a backup has links to the table files, so that deleting them frees no space. The compaction
- * worker calls this.
+ * Returns how many bytes of deleted files and dead values one copy or backup may keep. This is UINT64_MAX unless
+ * writes are refused or are about to be (space.c).
  */
-void copies_record_export(bool exists);
-bool copies_are_exported(void);
+uint64_t copies_most_kept(void);
+/* Returns the bytes of dead values whose collection has to wait while the value files from this id on are linked. */
+uint64_t copies_uncollected_bytes(uint64_t from_id);
+
+/* The links that copies and backups have to this node's files. Deleting a linked file frees no space. */
+typedef struct CopyLinks {
+	bool exist;
+	/* No table is linked any more, and no value file with an id below this one. With 0, any file may be linked. */
+	uint64_t released_below;
+} CopyLinks;
+
+/* The compaction worker calls these two. */
+void copies_record_links(CopyLinks now);
+CopyLinks copies_links(void);
 /*
  * Returns true if an absent member needs disk space here, for its log or for its next attempt to copy the tables. The
  * compaction worker calls this.

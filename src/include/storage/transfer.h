@@ -34,6 +34,7 @@ typedef struct TransferSum {
 KV_CHECK Status transfer_export(const char *dir, TransferSum *out);
 /* Path of the list or of a file in an exported directory. */
 void transfer_path(const char *dir, uint64_t number, char *out, size_t size);
+bool transfer_is_value_file(uint64_t number);
 
 /* ---- receiver */
 typedef struct TransferFile {

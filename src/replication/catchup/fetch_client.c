@@ -281,6 +281,16 @@ fetch_client_report_damage(FetchClient *c, uint64_t number)
 	(void) status_fail(ST_CORRUPT, "%s", why);
 }
 
+Status
+fetch_client_release_through(FetchClient *c, uint64_t number)
+{
+	uint8_t ask[24] = { [20] = 2 };
+	Slice unused;
+
+	put_u64(ask, number);
+	return fetch_client_call(c, PROTO_SNAPSHOT_READ, slice_of(ask, sizeof ask), &unused);
+}
+
 static Status
 greet(FetchClient *c, Control *self)
 {

@@ -8,6 +8,10 @@
  * A backend may die without removing its directory. So the name has the backend's slot in the process table and that
  * slot's generation, from which a *sweep* can tell without a lock whether the owner lives. It removes an abandoned
  * directory, or sets it aside for a member that may resume its copy.
+ *
+ * A link keeps the space of a file that compaction has deleted. So a backup releases the files that it has copied, and
+ * the name of its directory tells the compaction worker which value files are worth collecting again. If the disk
+ * fills up nevertheless, a snapshot is given up, but only if that frees space.
  */
 #include "replication/snapshot.h"
 
@@ -16,8 +20,10 @@
 #include <stdlib.h>
 
 #include "common/elog.h"
+#include "common/integer.h"
 #include "ipc/nodestate.h"
 #include "ipc/procslot.h"
+#include "port/clock.h"
 #include "port/fs.h"
 #include "storage/copies.h"
 #include "storage/kvstore.h"
@@ -27,7 +33,11 @@
 /* How often a snapshot is listed again if the log after it was recycled before it could be held. */
 #define HOLD_TRIES 5
 
-#define DIR_MAX 80
+#define DIR_MAX 96
+/* In a directory's name, this precedes the id below which the snapshot has released all value files. */
+#define RELEASED_MARK '@'
+/* While the disk is nearly full, a backend spends at most 1/MEASURE_PART of its time on measuring its snapshot. */
+#define MEASURE_PART 20
 
 /* The directory of the open snapshot, or "" if none is open. */
 static char dir[DIR_MAX];
@@ -40,6 +50,10 @@ static bool may_last;
 static unsigned opened;
 static int file = -1;
 static uint64_t file_number;
+/* The numbers of the open snapshot's files in the order of its list. This is empty until the first release. */
+static Uint64Array listed;
+/* How many of those have been released. */
+static size_t nreleased;
 
 static void
 close_file(void)
@@ -81,7 +95,68 @@ snapshot_close(void)
 		elog(LOG_LEVEL_WARNING, "cannot remove %s, trying again later: %s", dir, status_detail());
 	dir[0] = '\0';
 	lasting = may_last = false;
+	buf_free(&listed.buf);
+	nreleased = 0;
 	kvstore_release_log();
+}
+
+static uint64_t
+released_below(const char *name)
+{
+	const char *mark = strchr(name, RELEASED_MARK);
+
+	return mark != NULL ? strtoull(mark + 1, NULL, 16) : 0;
+}
+
+typedef struct KeptSpace {
+	const char *dir;
+	uint64_t bytes;
+} KeptSpace;
+
+static Status
+add_kept_space(void *arg, const char *name)
+{
+	KeptSpace *kept = arg;
+	char link[FS_PATH_MAX], own[FS_PATH_MAX], *ending;
+	uint64_t number = strtoull(name, &ending, 16);
+
+	if (*ending != '.') /* This is the list. */
+		return ST_OK;
+	snprintf(link, sizeof link, "%s/%s", kept->dir, name);
+	transfer_own_path(&(TransferFile){ .number = number, .file_id = number }, own, sizeof own);
+	kept->bytes += fs_bytes_beyond(link, own);
+	return ST_OK;
+}
+
+/* Returns true if the disk is nearly full, and this snapshot keeps enough space that writes could use. */
+static bool
+takes_needed_space(const char *path)
+{
+	uint64_t most = copies_most_kept();
+	KeptSpace kept = { .dir = path };
+
+	return most != UINT64_MAX && fs_list(path, add_kept_space, &kept) == ST_OK &&
+		   kept.bytes + copies_uncollected_bytes(released_below(path)) > most;
+}
+
+/* A sweep would find such a snapshot, too, but only after seconds in which writes are refused. */
+static Status
+give_way_to_writes(void)
+{
+	static uint64_t next_ns;
+	uint64_t began_ns = clock_mono_ns();
+
+	if (began_ns < next_ns)
+		return ST_OK;
+	if (!takes_needed_space(dir)) {
+		next_ns = began_ns + (clock_mono_ns() - began_ns) * MEASURE_PART;
+		return ST_OK;
+	}
+	elog(LOG_LEVEL_WARNING,
+		 "the disk is nearly full, so this node gives up a backup, and frees the files that it "
+		 "kept for it. Add disk space, or make the backup while clients write less");
+	snapshot_close();
+	return status_fail(ST_NOT_FOUND, "the snapshot was given up, because the disk is nearly full");
 }
 
 static Status
@@ -179,7 +254,7 @@ read_file(uint64_t number, uint64_t offset, size_t length, Buf *out)
 
 	if (dir[0] == '\0')
 		return status_fail(ST_NOT_FOUND, "no snapshot is open on this connection");
-	KV_TRY(check_space());
+	KV_TRY(reader != 0 ? check_space() : give_way_to_writes());
 	if (file < 0 || file_number != number) {
 		close_file();
 		transfer_path(dir, number, path, sizeof path);
@@ -213,6 +288,65 @@ snapshot_list(TransferList **out)
 	return transfer_list_read(dir, out);
 }
 
+static Status
+read_listed(void)
+{
+	TransferList *list;
+	TransferSum sum;
+	Status st;
+
+	KV_TRY(snapshot_list(&list));
+	transfer_list_sum(list, &sum);
+	st = buf_reserve(&listed.buf, sum.files * sizeof(uint64_t));
+	for (uint64_t i = 0; st == ST_OK && i < sum.files; i++) {
+		uint64_t number = transfer_list_file(list, i).number;
+
+		st = buf_append(&listed.buf, &number, sizeof number);
+	}
+	transfer_list_free(list);
+	return st;
+}
+
+/* The list has the value files after the tables, in the order of their ids. So one id tells what is still linked. */
+static Status
+publish_released(uint64_t below_id)
+{
+	const char *mark = strchr(dir, RELEASED_MARK);
+	char name[DIR_MAX];
+
+	snprintf(name, sizeof name, "%.*s%c%" PRIx64, (int) (mark != NULL ? (size_t) (mark - dir) : strlen(dir)),
+			 dir, RELEASED_MARK, below_id);
+	KV_TRY(fs_rename(dir, name));
+	snprintf(dir, sizeof dir, "%s", name);
+	return ST_OK;
+}
+
+Status
+snapshot_release_through(uint64_t number)
+{
+	size_t last = nreleased;
+
+	if (dir[0] == '\0' || reader != 0)
+		return status_fail(ST_NOT_FOUND, "no snapshot for a backup is open on this connection");
+	if (listed.buf.len == 0)
+		KV_TRY(read_listed());
+	while (last < ARRAY_COUNT(listed) && listed.items[last] != number)
+		last++;
+	if (last == ARRAY_COUNT(listed))
+		return status_fail(ST_NOT_FOUND, "the snapshot has no such file");
+	for (; nreleased <= last; nreleased++) {
+		char path[FS_PATH_MAX];
+
+		if (file_number == listed.items[nreleased])
+			close_file();
+		transfer_path(dir, listed.items[nreleased], path, sizeof path);
+		KV_TRY(fs_unlink(path));
+	}
+	if (!transfer_is_value_file(number))
+		return ST_OK;
+	return publish_released(nreleased < ARRAY_COUNT(listed) ? listed.items[nreleased] : UINT64_MAX);
+}
+
 /*
  * Verifies the i-th file of the open snapshot. transfer_verify() looks for a table under the name that a receiver gives
  * it, so that name is linked first.
@@ -242,7 +376,7 @@ snapshot_check_file(uint64_t number)
 	KV_TRY(snapshot_list(&list));
 	transfer_list_sum(list, &sum);
 	st = status_fail(ST_NOT_FOUND, "the snapshot has no such file");
-	for (uint64_t i = 0; i < sum.files; i++)
+	for (uint64_t i = nreleased; i < sum.files; i++)
 		if (transfer_list_file(list, i).number == number)
 			st = snapshot_verify(list, i);
 	transfer_list_free(list);
@@ -253,7 +387,7 @@ snapshot_check_file(uint64_t number)
 
 /* ---- removing abandoned snapshots */
 typedef struct Sweep {
-	bool all, at_start;
+	bool at_start;
 	/* A member whose snapshots are to be removed, or 0. */
 	uint64_t abandoned;
 	/* The names of the directories without an owner, each with its NUL. */
@@ -274,7 +408,12 @@ is_alive(int slot, unsigned generation)
 static bool
 must_go(const Sweep *s, const char *name)
 {
-	return s->all || (member_of(name) != 0 && (copies_are_refused() || member_of(name) == s->abandoned));
+	char path[FS_PATH_MAX];
+
+	if (member_of(name) != 0 && (copies_are_refused() || member_of(name) == s->abandoned))
+		return true;
+	snprintf(path, sizeof path, FETCH_SNAPSHOTS "/%s", name);
+	return !s->at_start && takes_needed_space(path);
 }
 
 static Status
@@ -310,26 +449,29 @@ remove_dead(Sweep s)
 }
 
 static Status
-detect_any(void *found, const char *name)
+add_links(void *arg, const char *name)
 {
-	(void) name;
-	*(bool *) found = true;
+	CopyLinks *links = arg;
+	uint64_t below = released_below(name);
+
+	links->released_below = links->exist ? min_u64(links->released_below, below) : below;
+	links->exist = true;
 	return ST_OK;
 }
 
-bool
-snapshot_exists(void)
+CopyLinks
+snapshot_links(void)
 {
-	bool found = false;
+	CopyLinks links = { .exist = false };
 
 	/* The folder is missing until the first copy. snapshot_sweep() reports any other failure to list it. */
-	return fs_list(FETCH_SNAPSHOTS, detect_any, &found) == ST_OK && found;
+	return fs_list(FETCH_SNAPSHOTS, add_links, &links) == ST_OK ? links : (CopyLinks){ .exist = false };
 }
 
 Status
 snapshot_sweep(void)
 {
-	Sweep s = { .all = kvstore_no_space() };
+	Sweep s = { .at_start = false };
 
 	do {
 		s.abandoned = joiners_take_abandoned();

@@ -39,9 +39,17 @@ typedef struct GcBatch {
 	Buf first, last;
 } GcBatch;
 
-/* Chooses a batch that needs at most `room` free bytes. The batch stays empty if none is worth its cost. */
+/*
+ * Returns the id below which value files may be collected. While a backup or a copy has links to files, collecting
+ * those would only take space. The result is 0 if that leaves none.
+ */
+uint64_t gc_collectable_below(const Version *v, const LsmSpace *space);
+/*
+ * Chooses a batch of files with ids below `below_id` that needs at most `room` free bytes. The batch stays empty if
+ * none is worth its cost.
+ */
 KV_CHECK Status gc_choose_batch(const PickConfig *c, const Version *v, GcNeed need, uint64_t room,
-								GcBatch *out);
+								uint64_t below_id, GcBatch *out);
 /*
  * Returns the next tables to rewrite for the batch. There are none if the batch is done, or if the next table needs
  * more than `room`.

@@ -24,7 +24,7 @@ static struct {
 	/* The counter of all compactions' output after the last step. */
 	uint64_t bytes_out;
 	/* The circumstances of the last choice that found no batch. */
-	uint64_t failed_version, failed_room;
+	uint64_t failed_version, failed_room, failed_below_id;
 	GcNeed failed_need;
 } gc;
 
@@ -71,13 +71,13 @@ goes_before_compaction(GcNeed need)
 }
 
 static Status
-choose_batch(const PickConfig *c, const Version *v, GcNeed need, uint64_t room)
+choose_batch(const PickConfig *c, const Version *v, GcNeed need, uint64_t room, uint64_t below_id)
 {
 	gc.need = GC_NONE;
 	if (need == GC_NONE || (v->number == gc.failed_version && need == gc.failed_need &&
-							room - room / MORE_ROOM_PART <= gc.failed_room))
+							below_id == gc.failed_below_id && room - room / MORE_ROOM_PART <= gc.failed_room))
 		return ST_OK;
-	KV_TRY(gc_choose_batch(c, v, need, room, &gc.batch));
+	KV_TRY(gc_choose_batch(c, v, need, room, below_id, &gc.batch));
 	if (gc.batch.files.buf.len > 0) {
 		gc.need = need;
 		return ST_OK;
@@ -85,6 +85,7 @@ choose_batch(const PickConfig *c, const Version *v, GcNeed need, uint64_t room)
 	gc.failed_version = v->number;
 	gc.failed_need = need;
 	gc.failed_room = room;
+	gc.failed_below_id = below_id;
 	return ST_OK;
 }
 
@@ -111,17 +112,18 @@ lsm_collect_values(const LsmCompactOptions *opt, bool others_wait, Version **out
 	PickConfig c = pick_config();
 	GcNeed need = gc_need(&c, v, &opt->space, gc.need);
 	uint64_t room = opt->room != 0 ? opt->room : UINT64_MAX;
+	uint64_t below_id = gc_collectable_below(v, &opt->space);
 	Pick p;
 
 	*out = NULL;
-	if (!space_has_use_for_copies(&opt->space, version_store_bytes(v)))
+	if (below_id == 0)
 		end_batch();
 	if (others_wait && !goes_before_compaction(need))
 		return ST_OK;
 	p = gc_next_step(&c, v, &gc.batch, room);
 	if (!p.any) {
 		end_batch();
-		KV_TRY(choose_batch(&c, v, need, room));
+		KV_TRY(choose_batch(&c, v, need, room, below_id));
 		p = gc_next_step(&c, v, &gc.batch, room);
 	}
 	if (!p.any)

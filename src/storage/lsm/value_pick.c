@@ -49,6 +49,12 @@ static const NeedRule rules[] = {
 	[GC_LAST_RESORT] = { .dead_part = 32, .keys_per_gain = UINT64_MAX, .priority = 0 },
 };
 
+uint64_t
+gc_collectable_below(const Version *v, const LsmSpace *space)
+{
+	return space_has_use_for_copies(space, version_store_bytes(v)) ? UINT64_MAX : space->released_below;
+}
+
 GcNeed
 gc_need(const PickConfig *c, const Version *v, const LsmSpace *space, GcNeed previous)
 {
@@ -56,7 +62,7 @@ gc_need(const PickConfig *c, const Version *v, const LsmSpace *space, GcNeed pre
 	uint64_t allowed = space->is_wanted ? space->spare / SHORT_WANTED_PART : space->spare * SHORT_TIMES;
 	bool is_small = store <= SMALL_STORE_TABLES * c->table_size;
 
-	if (dead == 0 || !space_has_use_for_copies(space, store))
+	if (dead == 0 || gc_collectable_below(v, space) == 0)
 		return GC_NONE;
 	if (space->is_requested)
 		return dead > store / SHORT_PART ? GC_REQUESTED : GC_NONE;
@@ -79,6 +85,20 @@ gc_priority(GcNeed need)
 	return rules[need].priority;
 }
 
+uint64_t
+lsm_collectable_bytes(const Version *v, uint64_t from_id)
+{
+	uint64_t sum = 0;
+
+	if (v->dead_bytes <= version_store_bytes(v) / TIGHT_PART)
+		return 0;
+	for (const LiveValues *l = v->values; l < v->values + v->nvalues; l++)
+		if (l->file->info.file_id >= from_id &&
+			values_dead_bytes(l) > l->file->info.bytes / rules[GC_LAST_RESORT].dead_part)
+			sum += values_dead_bytes(l);
+	return sum;
+}
+
 /* ---- the batch */
 
 typedef struct Candidate {
@@ -93,7 +113,7 @@ typedef struct Choice {
 	const PickConfig *config;
 	const Version *version;
 	const NeedRule *rule;
-	uint64_t room;
+	uint64_t room, below_id;
 	/* There is one for each value file of the Version, in the same order. */
 	Candidate *candidates;
 	/* The files that share a table with the first one, deadest first. */
@@ -116,9 +136,10 @@ live_bytes(const LiveValues *l)
 }
 
 static bool
-is_dead_enough(const Choice *c, const LiveValues *l)
+is_collectable(const Choice *c, const LiveValues *l)
 {
-	return !l->file->is_damaged && values_dead_bytes(l) > l->file->info.bytes / c->rule->dead_part;
+	return !l->file->is_damaged && l->file->info.file_id < c->below_id &&
+		   values_dead_bytes(l) > l->file->info.bytes / c->rule->dead_part;
 }
 
 /*
@@ -136,7 +157,7 @@ find_first_file(const Choice *c)
 		double score = (double) values_dead_bytes(l) /
 					   ((double) l->file->info.bytes + (double) c->config->table_size / 8);
 
-		if (!c->candidates[i].is_rejected && is_dead_enough(c, l) && live_bytes(l) < c->room &&
+		if (!c->candidates[i].is_rejected && is_collectable(c, l) && live_bytes(l) < c->room &&
 			score > best_score) {
 			best = &c->candidates[i];
 			best_score = score;
@@ -204,7 +225,7 @@ belongs_to_batch(const Choice *c, const Candidate *first, const Candidate *file)
 	const LiveValues *l = file->values;
 	double keys = (double) c->keys * (double) l->bytes / (double) file->shared;
 
-	return is_dead_enough(c, l) && dead_share(l) >= dead_share(first->values) * 3 / 4 &&
+	return is_collectable(c, l) && dead_share(l) >= dead_share(first->values) * 3 / 4 &&
 		   keys <= 2 * (double) c->keys + (double) values_dead_bytes(l);
 }
 
@@ -302,11 +323,14 @@ choose(Choice *c, GcBatch *out)
 }
 
 Status
-gc_choose_batch(const PickConfig *c, const Version *v, GcNeed need, uint64_t room, GcBatch *out)
+gc_choose_batch(const PickConfig *c, const Version *v, GcNeed need, uint64_t room, uint64_t below_id,
+				GcBatch *out)
 {
 	Candidate *candidates = calloc(v->nvalues + 1, sizeof(Candidate));
 	Candidate **neighbours = calloc(v->nvalues + 1, sizeof(Candidate *));
-	Choice choice = { c, v, &rules[need], room, .candidates = candidates, .neighbours = neighbours };
+	Choice choice = {
+		c, v, &rules[need], room, below_id, .candidates = candidates, .neighbours = neighbours
+	};
 	Status st;
 
 	KV_ASSERT(need != GC_NONE && out->files.buf.len == 0);

@@ -17,6 +17,7 @@ static LiveValues live[FILES_MAX];
 static Version store;
 static uint32_t ntables;
 static GcBatch batch;
+static uint64_t below_id;
 
 static const PickConfig settings = { .table_size = 64 * MB, .flush_bytes = 64 * MB };
 static const LsmSpace busy = { 0 }, at_rest = { .is_at_rest = true };
@@ -32,6 +33,7 @@ static void
 empty(void)
 {
 	ntables = 0;
+	below_id = UINT64_MAX;
 	store = (Version){ .values = live };
 	for (int i = 0; i < LSM_LEVELS; i++)
 		store.tables[i] = lists[i];
@@ -162,11 +164,32 @@ chosen(GcNeed why, uint64_t room_mb)
 	size_t n = 0;
 
 	gc_batch_free(&batch);
-	ok(gc_choose_batch(&settings, &store, why, room_mb == any_room ? any_room : room_mb * MB, &batch));
+	ok(gc_choose_batch(&settings, &store, why, room_mb == any_room ? any_room : room_mb * MB, below_id,
+					   &batch));
 	for (; n < ARRAY_COUNT(batch.files); n++)
 		text[n] = (char) (batch.files.items)[n];
 	text[n] = '\0';
 	return text;
+}
+
+static void
+during_a_backup_only_released_files_are_collected(void **state)
+{
+	LsmSpace space = spare(10);
+
+	(void) state;
+	empty();
+	file(64);
+	file(64);
+	table(6, "am", 4, "A30");
+	table(6, "nz", 4, "B10");
+	assert_string_equal(chosen(GC_SHORT, any_room), "B");
+	space.is_exported = true;
+	space.released_below = 'B';
+	assert_int_equal(gc_need(&settings, &store, &space, GC_NONE), GC_SHORT);
+	below_id = gc_collectable_below(&store, &space);
+	assert_string_equal(chosen(GC_SHORT, any_room), "A");
+	gc_batch_free(&batch);
 }
 
 /* Such as "6:0-2": the level, and the first and the last table. */
@@ -394,6 +417,7 @@ main(void)
 		cmocka_unit_test(nothing_is_copied_during_a_backup_unless_there_is_plenty_of_room),
 		cmocka_unit_test(a_batch_is_the_deadest_file_and_its_dead_neighbours),
 		cmocka_unit_test(a_batch_and_its_steps_shrink_with_the_room),
+		cmocka_unit_test(during_a_backup_only_released_files_are_collected),
 		cmocka_unit_test(a_batch_is_at_most_a_sixteenth_of_the_store),
 		cmocka_unit_test(a_small_gain_is_not_worth_many_keys_unless_the_disk_is_full),
 		cmocka_unit_test(a_neighbour_that_lies_mostly_in_other_tables_waits),
