@@ -367,7 +367,7 @@ const Command command_table[] = {
 	  "  --dry-run          list all keys that would change, and change nothing\n"
 	  "  --yes              do not ask\n"
 	  "With FOLDER, restore reads the keys that begin with P from a backup, and writes them to the server. For\n"
-	  "that it makes a copy in FOLDER, which needs room for all of the data, and removes it at the end. To restore\n"
+	  "that it makes a copy in FOLDER, which may need room for all of the data, and removes it at the end. To restore\n"
 	  "everything: kvd -D NEW --restore FOLDER.\n"
 	  "  --prefix P         only keys that begin with P; '' means all keys\n"
 	  "  --database N       this Redis database (default: all with --missing, otherwise 0)\n"

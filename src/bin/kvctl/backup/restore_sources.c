@@ -13,6 +13,7 @@
 
 #include <inttypes.h>
 #include <stdlib.h>
+#include <unistd.h>
 
 #include "backup/set.h"
 #include "backup_source.h"
@@ -204,6 +205,24 @@ repeat_warnings(Ctl *ctl, const char *root, Slice said)
 }
 
 /*
+ * Finds out whether the kvd on this machine has the option --link-for, and returns an exit code. That of 0.6 lacks it,
+ * and copies all files instead.
+ */
+static int
+ask_whether_kvd_links(Ctl *ctl, bool *links)
+{
+	char kvd[CTL_PATH_MAX];
+	Buf help = { 0 };
+	int code;
+
+	kvd_path(ctl, kvd, sizeof kvd);
+	code = scratch_run(ctl, (const char *const[]){ kvd, "--help", NULL }, STDOUT_FILENO, &help);
+	*links = code == EXIT_DONE && strstr((const char *) help.data, "--link-for") != NULL;
+	buf_free(&help);
+	return code;
+}
+
+/*
  * Restores the backups in `root` into a new temporary directory, and returns an exit code. `how` is kvd's option
  * --apart or --anyway. *dir gets the directory's path, which is valid until the next call.
  */
@@ -212,13 +231,16 @@ make_copy(Copying *c, const char *root, const char *how, const char **dir)
 {
 	const RestoreWish *w = c->wish;
 	char prefix[CHECKED_PREFIX_MAX * ESCAPED_BYTE + 1];
-	const char *more[] = { how, "--link-for", prefix, NULL, w->backup != NULL ? w->backup : w->lsn, NULL };
+	const char *more[] = { "--link-for", prefix, how, NULL, w->backup != NULL ? w->backup : w->lsn, NULL };
 	size_t number = ARRAY_COUNT(*c->copies);
 	ScratchDir d, *kept;
 	Buf said = { 0 };
 	char time[32], work_path[FS_PATH_MAX];
-	int code;
+	bool links;
+	int code = ask_whether_kvd_links(c->ctl, &links);
 
+	if (code != EXIT_DONE)
+		return code;
 	escape_prefix(w->prefix, prefix);
 	snprintf(time, sizeof time, "@%" PRIu64 ".%03u", w->time_ms / 1000, (unsigned) (w->time_ms % 1000));
 	if (more[4] != NULL)
@@ -239,7 +261,7 @@ make_copy(Copying *c, const char *root, const char *how, const char **dir)
 	*kept = d;
 	c->copies->buf.len += sizeof d;
 	*dir = kept->path;
-	code = scratch_restore(c->ctl, root, d.path, more, &said);
+	code = scratch_restore(c->ctl, root, d.path, links ? more : more + 2, &said);
 	/* The user has asked for the newest state. */
 	if (code == EXIT_DONE && more[3] == NULL)
 		repeat_warnings(c->ctl, root, slice_buf(&said));
