@@ -86,18 +86,23 @@ like($half_closes->answer, qr/\A-ERR outcome unknown/, 'a client that still read
 for my $role (qw(leader follower)) {
 	$cluster->wait_settled;
 	my $node = $role eq 'leader' ? $cluster->wait_leader : ($cluster->followers)[0];
-	my ($leaves, $stays) = workers($node, 2);
+	my ($leaves, $stays, $unanswered) = workers($node, 3);
+	my $unanswered_id = $unanswered->call(qw(CLIENT ID));
+	send_line($unanswered, $_) for 'CLIENT REPLY OFF', "SET unanswered:$role early";
+	poll_until(sub { $stays->call(EXISTS => "unanswered:$role") }, 60, 'the answers to be turned off');
 	my $id = $leaves->call(qw(CLIENT ID));
 	$cluster->stop($node);
 	send_line($leaves, "SET frozen:$role old");
 	send_line($stays, "INCR patient:$role");
-	close $leaves->socket;
+	send_line($unanswered, "SET unanswered:$role last");
+	close $_->socket for $leaves, $unanswered;
 	at_leader(of => [ grep { $_ != $node } $cluster->nodes ])->call(SET => "frozen:$role", 'new');
 	sleep 4;    # A shorter pause does not count as a standstill.
 	$cluster->cont($node);
 	is($stays->answer, ":1\r\n", "$role: after a standstill, a client that has waited gets its answer");
-	poll_until(sub { $stays->call(qw(CLIENT LIST)) !~ /^id=$id /m }, 60, 'the closed connection to end');
+	poll_until(sub { $stays->call(qw(CLIENT LIST)) !~ /^id=(?:$id|$unanswered_id) /m }, 60, 'the closed ones to end');
 	is($stays->call(GET => "frozen:$role"), 'new', '... and one that has left overwrites no newer value');
+	is($stays->call(GET => "unanswered:$role"), 'last', '... but one that expects no answers has given up nothing');
 }
 
 $cluster->no_crashes;

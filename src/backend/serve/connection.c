@@ -364,9 +364,18 @@ continue_closing(Connection *n)
 	return ST_OK;
 }
 
+static bool
+expects_no_answers(const Client *c)
+{
+	const PoolKind *kind = c->protocol->pool;
+
+	return c->known && kind != NULL && kind->expects_no_answers != NULL && kind->expects_no_answers(c);
+}
+
 /*
  * A library that times out closes its connection, and repeats its requests at another node. By now it may have written
- * newer values there (rule G8). A link needs no such care, because its requests have cutoffs.
+ * newer values there (rule G8). A link needs no such care, because its requests have cutoffs. A client that expects no
+ * answers closes because it has finished, and would never learn that its last writes were dropped.
  */
 void
 connections_drop_given_up(void)
@@ -376,6 +385,8 @@ connections_drop_given_up(void)
 		Client *c = n->member.client;
 
 		if (n->stage != STAGE_OPEN || n->is_link || c->input_ended || net_state(c->conn.fd) == NET_OPEN)
+			continue;
+		if (expects_no_answers(c))
 			continue;
 		n->was_given_up = true;
 		member_wake(c, 0);

@@ -48,6 +48,8 @@ typedef struct PoolKind {
 	 * calls this, also while the client is parked, or in the middle of a request after child_quit. May be NULL.
 	 */
 	void (*put_last_answers)(Client *c);
+	/* Returns true if the client has turned its answers off, so that it cannot time out on one. May be NULL. */
+	bool (*expects_no_answers)(const Client *c);
 } PoolKind;
 
 /* ---- pool_shared.c */
