@@ -91,11 +91,22 @@ for my $fault (sort keys %FAULTS) {
 }
 
 SKIP: {
-	skip 'kvd was built without Lua', 1 if !has_lua();
+	skip 'kvd was built without Lua', 2 if !has_lua();
 	my $library = "#!lua name=lib\nredis.register_function('one', function() return 1 end)";
 	my $is_there = sub { $there->call(FCALL => one => 1, $B) eq '1' };
 	is(with_fault('Redis', 'the answer is lost', transaction => $is_there, qw(FUNCTION LOAD), $library), 'lib',
 		'FUNCTION LOAD');
+
+	my $onward = $leader->name . '>' . $other->name;
+	my $point = Kvd::StopPoint->new(transaction => 'any');
+	$direct->send_bytes(Kvd::Redis::encoded(qw(FUNCTION DELETE lib)));
+	$point->advance until grep { $_ == $point->pid } Kvd::Cluster::all_pids($other);
+	$links->set($onward, hold => 'back');
+	$point->release;
+	poll_until(sub { !$is_there->() }, 60, 'the effect');
+	$links->cut($onward);
+	$links->set($onward, hold => '-');
+	is($direct->answer, "+OK\r\n", "FUNCTION DELETE of the leader's own client, whose other shard's answer is lost");
 }
 
 # The follower has a quarter of a second to tell of its subscriber again. A busy machine may need several tries.

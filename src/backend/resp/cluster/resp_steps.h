@@ -22,7 +22,10 @@ bool steps_are_wanted(void);
 /* Appends the request, wrapped in KVD STEP with a new retry id. */
 KV_CHECK Status step_put(Buf *out, Slice request);
 bool step_is(Slice request);
-/* Sends a KVD STEP request that is already in an outcome record to its shard. *answer is that of the request inside. */
+/*
+ * Sends a KVD STEP request to its shard. If the client's request was forwarded, the step is already in an outcome
+ * record. *answer is that of the request inside.
+ */
 KV_CHECK Status step_send(RespClient *k, uint16_t shard, Slice step, int timeout_ms, Slice *answer);
 
 /*
