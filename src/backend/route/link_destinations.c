@@ -36,6 +36,12 @@
  */
 #define CLOCK_READ_NS (10000 * MS_NS)
 #define CLOCK_TRUSTED_NS (60000 * MS_NS)
+/*
+ * The clock comes with a position of the other node's log, from which a recall searches its history (rule N7). So it is
+ * read more often by a gateway, and by a node on a link to another shard. A follower has a position of its own.
+ */
+#define GATEWAY_SINCE_READ_NS (1000 * MS_NS)
+#define SHARD_SINCE_READ_NS (4000 * MS_NS)
 
 typedef struct Destination {
 	struct Destination *next;
@@ -225,6 +231,14 @@ is_needed(const Destination *p, const NodeLink *l)
 		   (l->set_aside && l->stage < LINK_READY && !list_node_is_alone(&p->queue));
 }
 
+static uint64_t
+clock_interval_ns(RouteDestination destination)
+{
+	if (node_is_gateway())
+		return GATEWAY_SINCE_READ_NS;
+	return destination == ROUTE_LEADER ? CLOCK_READ_NS : SHARD_SINCE_READ_NS;
+}
+
 /*
  * Asks for the other node's clock if the link is silent, if the reading is old, or after a refusal. The refusal may
  * come from a deadline that was too early, because the last reading arrived late.
@@ -235,8 +249,9 @@ ask_for_clock(NodeLink *l, uint64_t now_ns)
 	const Exchange *oldest = first_exchange(&l->sent);
 	bool silent =
 		oldest != NULL && now_ns >= oldest->sent_ns + LINK_SIGN_NS && now_ns >= l->heard_ns + LINK_SIGN_NS;
+	bool is_old = now_ns >= l->clock_ns + clock_interval_ns(l->destination);
 
-	if (l->asked_ns != 0 || (!silent && !l->refused && now_ns < l->clock_ns + CLOCK_READ_NS))
+	if (l->asked_ns != 0 || (!silent && !l->refused && !is_old))
 		return;
 	l->asked_ns = now_ns;
 	node_link_put(l, FRAME_CLOCK, 0, slice_of(NULL, 0));
@@ -420,6 +435,8 @@ tend_destination(Destination *p, uint64_t now_ns)
 			rest_ns = 0;
 		else if (l->stage < LINK_READY || !list_node_is_alone(&l->sent))
 			rest_ns = min_u64(rest_ns, l->stage == LINK_LOOKS_UP ? 2 * MS_NS : LOOK_NS);
+		else if (l->asked_ns == 0)
+			rest_ns = min_u64(rest_ns, l->clock_ns + clock_interval_ns(p->id) - now_ns);
 	}
 	return list_node_is_alone(&p->queue) ? rest_ns : min_u64(rest_ns, PAUSE_NS);
 }

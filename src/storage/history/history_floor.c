@@ -27,7 +27,7 @@
 #define IDLE_PART 10
 #define IDLE_MIN_MS 500
 #define TELL_EVERY_MS 600000
-/* On a full disk, history still keeps this much time, as far as it fits into one log file. */
+/* On a nearly full disk, history still keeps this much time, as far as it fits into one log file. */
 #define FULL_DISK_MS 10000
 #define COMEBACK_MS 15000
 
@@ -266,8 +266,8 @@ reason_to_yield(Lsn from, Lsn to)
 }
 
 /*
- * Lowers *to so that the newest history stays. A full disk gives up all snapshots at once, but watchers that reconnect
- * still need a little history.
+ * Lowers *to so that the newest history stays. A nearly full disk gives up its snapshots within seconds, and a full one
+ * at once. But watchers that reconnect still need a little history, and so do recalls after an election (rule N7).
  */
 static Status
 spare_recent(const Trim *t, Lsn *to)
@@ -296,7 +296,7 @@ yield(Trim *t, Lsn snapshot_floor)
 
 	if (why == NULL)
 		return ST_OK;
-	if (atomic_load(&kvs->no_space))
+	if (atomic_load(&kvs->no_space) || (atomic_load(&kvs->space_tight) && !compaction_requested()))
 		KV_TRY(spare_recent(t, &snapshot_floor));
 	KV_TRY(raise_to_record(t, snapshot_floor));
 	if (t->from.at == before)
