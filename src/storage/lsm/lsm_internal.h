@@ -349,6 +349,8 @@ Pick pick_compaction(const PickConfig *c, const Version *v, uint64_t oldest);
 Pick pick_idle(const Version *v, uint64_t oldest, uint32_t skip);
 /* Everything into the last level; the next step on the way there. */
 Pick pick_all(const Version *v);
+/* Estimates the bytes that the compactions which are due will write. */
+uint64_t pick_pending_bytes(const PickConfig *c, const Version *v);
 Pick pick_down(const PickConfig *c, const Version *v, const LsmDown *down);
 
 /* ---- where an output ends: lsm_cut.c, pure */

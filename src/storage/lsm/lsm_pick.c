@@ -496,14 +496,14 @@ lsm_score(const Version *v, uint32_t level)
 }
 
 uint64_t
-lsm_pending_bytes(const Version *v)
+pick_pending_bytes(const PickConfig *c, const Version *v)
 {
-	PickConfig c = pick_config();
 	LevelPlan plan;
 	double pending = 0, comes = 0;
 
-	pick_levels(&c, v, &plan);
-	if (lsm_level0_depth(v) >= c.l0_trigger) {
+	pick_levels(c, v, &plan);
+	/* A level 0 that waits for more tables is not due, and may stay so for as long as nothing is written. */
+	if (lsm_level0_depth(v) >= c->l0_trigger && level0_worth(c, &plan, v, score(c, &plan, v, 0))) {
 		comes = (double) level_load(v, 0);
 		pending = comes + (double) level_load(v, level_below(&plan, v, 0));
 	}
@@ -519,4 +519,12 @@ lsm_pending_bytes(const Version *v)
 		comes = level >= plan.base ? excess : comes + excess;
 	}
 	return (uint64_t) pending;
+}
+
+uint64_t
+lsm_pending_bytes(const Version *v)
+{
+	PickConfig c = pick_config();
+
+	return pick_pending_bytes(&c, v);
 }

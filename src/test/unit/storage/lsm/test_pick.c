@@ -209,8 +209,10 @@ test_level0_waits_to_be_worth_it(void **state)
 		have(0, "az", 10);
 	have(6, "az", 82);
 	assert_string_equal(next(), "");
+	assert_int_equal(pick_pending_bytes(&settings, &version), 0);
 	have(0, "az", 1);
 	assert_string_equal(next(), "0:0-4 6:0-0 >6");
+	assert_int_equal(pick_pending_bytes(&settings, &version), 41 + 82);
 	version.bytes[6] = 100;
 	assert_string_equal(next(), "");
 	/* But not longer than until there are half as many again. */
