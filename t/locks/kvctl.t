@@ -88,6 +88,44 @@ subtest 'waiters' => sub {
 	is(slurp("$dir/order"), "1\n3\n4\n", '... in the order of arrival');
 };
 
+subtest 'Ctrl-C ends a script' => sub {
+	my $holder = hold('taken');
+	my $sleeper = "sh -c 'echo runs; exec sleep 120'";
+	for my $case ([ 'taken true', 2, 'it waits' ], [ "free $sleeper", 1, 'its command runs' ]) {
+		my ($words, $entries, $when) = @$case;
+		my $job = { out => "$dir/script$entries" };
+		spew($job->{out}, '');
+		spew("$dir/script", "lock $words\nput after$entries 1\n");
+		$job->{pid} = start_command({ stdin => "$dir/script", out => $job->{out} }, @kvctl, '--keep-going');
+		$entries == 2 ? await_line($c, 'taken', 2) : said($job, qr/(runs)/);
+		kill 'INT', $job->{pid};
+		isnt(wait_end($job), 0, "while $when");
+		is($node->kvctl('get', "after$entries")->{code}, 1, '... and the next line does not run');
+	}
+	kill 'TERM', $holder->{pid};
+	wait_end($holder);
+};
+
+subtest 'a signal ends a release that the server does not answer' => sub {
+	plan skip_all => 'this needs Linux' if $^O ne 'linux';
+	my $out = "$dir/release";
+	spew($out, '');
+	my $job = { out => $out };
+	$job->{pid} = start_command({ out => $out, err => $out }, kvd_bin('kvctl'), '-p', $node->port,
+		qw(--timeout 1h lock silent --ttl 1h sh -c), 'trap "exit 7" USR1; echo $$; while :; do sleep 0.1; done');
+	my $command = said($job, qr/^(\d+)$/m);
+	my @processes = ($node->pid, map {@$_} values %{ $node->children });
+	kill 'STOP', @processes;
+	kill 'USR1', $command;
+	my $unread = sprintf ':%04X \S+ 01 \w+:0*[1-9A-F]', $node->port;
+	poll_until(sub { slurp('/proc/net/tcp') =~ /$unread/ }, 60, 'the request that releases the lock');
+	kill 'TERM', $job->{pid};
+	my $code = eval { wait_end($job) };
+	kill 'CONT', @processes;
+	is($code, 7, "the exit code is the command's");
+	like(slurp($out), qr/may stay taken/, '... and kvctl warns');
+};
+
 subtest 'the lock is lost' => sub {
 	plan skip_all => 'this needs Linux' if $^O ne 'linux';
 	my $killed = hold(qw(killed --ttl 5s));

@@ -11,7 +11,10 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-/* The timeout for releasing a lock whose lease is lost. It is short, because the server is probably out of reach. */
+/*
+ * The timeout for releasing a lock whose lease is lost, or whose release a signal has cancelled. It is short, because
+ * the server is probably out of reach.
+ */
 #define FAREWELL_MS 1000
 
 /* Options in the order of the command's table. */
@@ -164,20 +167,35 @@ run_locked(Ctl *ctl, const Locking *l, kv_held **held, bool *lost)
 }
 
 static void
+shorten_timeout(kv_client *client, const kv_info *info)
+{
+	if (info->timeout_ms > FAREWELL_MS)
+		kv_set_timeout(client, FAREWELL_MS);
+}
+
+/* Releases the lock and revokes its lease. If that fails, the lease expires by itself, and frees the lock then. */
+static void
 release(Ctl *ctl, const Locking *l, kv_held *held, bool lost)
 {
 	kv_info info;
 	int code;
 
 	kv_get_info(ctl->client, &info);
-	if (lost && info.timeout_ms > FAREWELL_MS)
-		kv_set_timeout(ctl->client, FAREWELL_MS);
+	if (lost)
+		shorten_timeout(ctl->client, &info);
+	lock_signals_guard_release(ctl->client);
 	code = kv_unlock(held);
 	if (code != KV_OK && !lost) {
 		(void) status_prefix((Status) code, "the lock may stay taken until its lease ends");
 		ctl_warn(ctl, kv_error());
 	}
-	(void) kv_lease_revoke(ctl->client, l->lease); /* If this fails, the lease expires by itself. */
+	if (!lock_signals_cancelled_release())
+		(void) kv_lease_revoke(ctl->client, l->lease);
+	/* The signal may have met a healthy server by chance, and then the next holder should not wait for the TTL. */
+	if (lock_signals_cancelled_release()) {
+		shorten_timeout(ctl->client, &info);
+		(void) kv_lease_revoke(ctl->client, l->lease);
+	}
 	kv_set_timeout(ctl->client, info.timeout_ms);
 	(void) unsetenv("KVD_LOCK_TOKEN");
 	(void) unsetenv("KVD_LOCK_KEY");

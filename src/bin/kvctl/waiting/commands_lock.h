@@ -26,11 +26,15 @@ KV_CHECK Status lease_ttl(bool given, uint64_t given_ms, uint64_t *ttl_ms);
  * request.
  */
 KV_CHECK Status lock_signals_catch(kv_client *client);
-/* Returns true if SIGINT, SIGTERM or SIGHUP has come after lock_signals_catch(), and before any lock_command_run(). */
+/* Returns true if SIGINT, SIGTERM or SIGHUP has come after lock_signals_catch(), while no command was running. */
 bool lock_signals_ended(void);
+/* Lets those signals cancel the client's request again, because the release of a lock may wait for a silent server. */
+void lock_signals_guard_release(kv_client *client);
+/* Returns true if one of those signals has come after lock_signals_guard_release(). */
+bool lock_signals_cancelled_release(void);
 /*
- * Restores the signal handlers. A SIGINT, SIGTERM or SIGHUP that came before any lock_command_run() is raised again,
- * except for Ctrl-C in the shell.
+ * Restores the signal handlers, and acts on a signal for which lock_signals_ended() is true. In the shell or a script,
+ * SIGINT sets ctl_interrupted. Otherwise the signal is raised again, unless a command line has already run its command.
  */
 void lock_signals_release(const Ctl *ctl);
 /* Starts a thread that renews the lease, and returns a code of libkv. REQUIRES lock_signals_catch(). */

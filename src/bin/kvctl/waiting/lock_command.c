@@ -44,19 +44,33 @@ static int events[2];
 /* The client whose request a signal cancels. It is NULL while a command runs. */
 static kv_client *volatile waiting;
 static volatile sig_atomic_t ending;
+/* Whether a signal has cancelled a request since lock_signals_guard_release(). */
+static volatile sig_atomic_t has_cancelled;
+/* Whether the command has been started, so that kvctl has an exit code to report. */
+static bool has_started;
 /* Why the lease was lost. The renewing thread writes this before it sets has_lost. */
 static char lost_why[STATUS_DETAIL_MAX];
 static _Atomic bool has_lost;
 
 /* ---- signals */
 
+static bool
+is_ending(int signo)
+{
+	for (size_t i = 0; i < ENDINGS; i++)
+		if (signals[i] == signo)
+			return true;
+	return false;
+}
+
 static void
 on_signal(int signo)
 {
 	int saved_errno = errno;
 
-	if (waiting != NULL) {
+	if (waiting != NULL && is_ending(signo)) {
 		ending = signo;
+		has_cancelled = 1;
 		kv_cancel(waiting);
 	}
 	child_pipe_put(events[1], (char) signo);
@@ -88,7 +102,7 @@ lock_signals_catch(kv_client *client)
 {
 	KV_TRY(child_pipe(events));
 	ending = 0;
-	has_lost = false;
+	has_lost = has_started = false;
 	waiting = client;
 	install_handlers(ENDINGS);
 	return ST_OK;
@@ -101,13 +115,29 @@ lock_signals_ended(void)
 }
 
 void
+lock_signals_guard_release(kv_client *client)
+{
+	has_cancelled = 0;
+	waiting = client;
+}
+
+bool
+lock_signals_cancelled_release(void)
+{
+	return has_cancelled != 0;
+}
+
+void
 lock_signals_release(const Ctl *ctl)
 {
 	restore_handlers();
 	waiting = NULL;
 	(void) close(events[0]);
 	(void) close(events[1]);
-	if (ending != 0 && (ending != SIGINT || !ctl->shell))
+	/* The further lines of a script must not run. A command line ends anyway, with its command's exit code. */
+	if (ending == SIGINT && ctl->shell)
+		ctl_interrupted = 1;
+	else if (ending != 0 && (ctl->shell || !has_started))
 		(void) raise(ending);
 }
 
@@ -327,6 +357,7 @@ lock_command_run(Ctl *ctl, char *const *command, uint64_t lease, uint64_t ttl_ms
 		return ctl_fail(ctl, ST_USAGE);
 	if (job.pid == 0)
 		execute(command, parent);
+	has_started = true;
 	/* The child sets its process group, too, because either process may run first. */
 	(void) setpgid(job.pid, job.pid);
 	job.terminal = open("/dev/tty", O_RDWR | O_CLOEXEC | O_NOCTTY);
@@ -337,6 +368,9 @@ lock_command_run(Ctl *ctl, char *const *command, uint64_t lease, uint64_t ttl_ms
 		give_terminal(&job, false);
 	if (job.terminal >= 0)
 		(void) close(job.terminal);
+	/* As in sh, a Ctrl-C that has killed the command also ends the script or the \watch that runs it. */
+	if (!*lost && ctl->shell && WIFSIGNALED(job.status) && WTERMSIG(job.status) == SIGINT)
+		ctl_interrupted = 1;
 	if (!*lost)
 		return WIFEXITED(job.status) ? WEXITSTATUS(job.status) : EXIT_SIGNAL + WTERMSIG(job.status);
 	(void) ctl_fail_hint(ctl, lease_is_lost(),
