@@ -41,7 +41,12 @@ my $waiting = open_shell('-p', $port);
 $waiting->($_) for '\timeout default', 'echo idle';
 my $backend = backend_of('name=kvctl .*cmd=(?!client)');
 kill STOP => $backend;
-like($waiting->('info server'), qr/in time/, 'a call that the node has never read is given up');
+spew(test_dir() . '/busy', "put busy 1\n" x 2_000_000);
+my $busy = start_command({ stdin => test_dir() . '/busy', out => '/dev/null' }, kvd_bin('kvctl'), '-p', $port,
+	'--keep-going');
+like($waiting->('info server'), qr/in time/, 'a call that the node has never read is given up, beside a busy kvctl');
+kill TERM => $busy;
+Kvd::Test::wait_for($busy, 60);
 kill CONT => $backend;
 $waiting->();
 if (-r "/proc/$$/stat") {

@@ -26,6 +26,8 @@
 #define SIGN_OF_LIFE_MS 1000
 /* The host and the client may disagree by this much on the age of a call. */
 #define SAME_CALL_MS 1000
+/* The host is asked about a call only after a silence of SIGN_OF_LIFE_MS. So a younger request is another client's. */
+#define OWN_CALL_MIN_MS (SIGN_OF_LIFE_MS / 2)
 
 /* Does the connected host answer on a new connection? A refusal is an answer, too. */
 static bool
@@ -95,7 +97,8 @@ shows_work(const kv_answer *connection, const char *name, uint64_t call_ms)
 		if (slice_eq(field, slice_str("name")))
 			has_name = slice_eq(text, slice_str(name));
 		if (slice_eq(field, slice_str("idle_ms")))
-			has_age = (uint64_t) value->integer <= call_ms + SAME_CALL_MS;
+			has_age =
+				value->integer >= OWN_CALL_MIN_MS && (uint64_t) value->integer <= call_ms + SAME_CALL_MS;
 		if (slice_eq(field, slice_str("waits_for")))
 			for (size_t k = 0; k < sizeof working / sizeof *working; k++)
 				is_working |= slice_eq(text, slice_str(working[k]));
