@@ -42,6 +42,12 @@ like(script('config set --all idle_timeout 8h', 'config get port')->{out}, qr/^$
 
 my $password = $leader->kvctl(qw(user add ada --admin))->{out} =~ s/\n//r;
 $cluster->wait_same;
+script('del a');
+for my $options ("-h 127.0.0.1 -p $port", '-D ' . $follower->dir, "-u kv://ada:$password\@127.0.0.1:$port/?retry=yes") {
+	my $printed = $options =~ s/(kv:.*)/'$1'/r =~ s/\Q$password/***/r;
+	like(run_command(kvd_bin('kvctl'), split(' ', $options), qw(history a --format table))->{err},
+		qr/^  kvctl restore --before \d+ --missing \Q$printed\E$/m, "history's undo names the same server");
+}
 my $shell = open_shell('-u', "kv://ada:$password\@127.0.0.1:$port/");
 like($shell->('put a 2'), qr/:$port> \z/, 'the prompt keeps the named node');
 like($shell->('config get port'), qr/\A$port\n/, 'a person reads that node');

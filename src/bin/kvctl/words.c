@@ -236,3 +236,14 @@ words_contain(const char *list, const char *word)
 	}
 	return false;
 }
+
+Status
+words_put_for_sh(Buf *out, const char *text)
+{
+	const char *quote = text[strcspn(text, " \t\n!\"#$&'()*;<>?[\\]^`{|}~")] != '\0' ? "'" : "";
+
+	KV_TRY(buf_append_slice(out, slice_str(quote)));
+	for (; *text != '\0'; text++)
+		KV_TRY(buf_append_slice(out, *text == '\'' ? slice_str("'\\''") : slice_of(text, 1)));
+	return buf_append_slice(out, slice_str(quote));
+}

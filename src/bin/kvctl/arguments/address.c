@@ -198,3 +198,41 @@ address_hint(const Ctl *ctl)
 			return states[i].hint;
 	return "";
 }
+
+static Status
+put_option(Buf *out, const char *name, const char *value)
+{
+	char shown[CTL_PATH_MAX];
+
+	if (value == NULL || value[0] == '\0')
+		return ST_OK;
+	KV_TRY(buf_printf(out, " %s ", name));
+	return words_put_for_sh(out, address_shown(value, shown, sizeof shown));
+}
+
+static Status
+put_options(Buf *out, const Ctl *ctl)
+{
+	KV_TRY(put_option(out, "-u", ctl->uri));
+	KV_TRY(put_option(out, "-h", ctl->host));
+	KV_TRY(put_option(out, "-p", ctl->port));
+	KV_TRY(put_option(out, "-D", ctl->dir));
+	return buf_append(out, "", 1);
+}
+
+const char *
+address_options(const Ctl *ctl)
+{
+	static char text[CTL_PATH_MAX];
+	Buf options = { 0 };
+	bool is_whole;
+
+	if (ctl_is_interactive(ctl))
+		return "";
+	is_whole = put_options(&options, ctl) == ST_OK && options.len <= sizeof text;
+	if (is_whole)
+		memcpy(text, options.data, options.len);
+	buf_free(&options);
+	/* Without any option, the command would go to the default server. */
+	return is_whole ? text : " -u URI";
+}

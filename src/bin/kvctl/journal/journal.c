@@ -346,14 +346,15 @@ delete_by_name(const Journal *j, uint64_t last)
 static int
 delete_keys(Journal *j, uint64_t last)
 {
-	char hint[JOURNAL_PREFIX_MAX + 64];
+	char hint[JOURNAL_PREFIX_MAX + CTL_PATH_MAX + 64];
 	Status st = journal_seal(j);
 
 	if (st == ST_OK)
 		st = (Status) kv_drop_range(j->client, &(kv_range){ .prefix = kv_str(j->prefix) }, NULL, NULL);
 	if (st == ST_DENIED)
 		st = delete_by_name(j, last);
-	(void) snprintf(hint, sizeof hint, "delete the keys with: kvctl del --prefix '%s'", j->prefix);
+	(void) snprintf(hint, sizeof hint, "delete the keys with: kvctl del --prefix '%s'%s", j->prefix,
+					address_options(j->ctl));
 	return st == ST_OK ? EXIT_DONE : fail(j, st, hint);
 }
 

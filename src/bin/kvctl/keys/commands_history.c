@@ -95,11 +95,11 @@ advise_undo(Ctl *ctl, kv_bytes key, uint64_t deletion)
 	(void) fflush(ctl->out.file);
 	(void) fprintf(stderr,
 				   "To bring back all that is gone since just before the deletion (--prefix narrows it):\n");
-	(void) fprintf(stderr, "  %srestore --before %" PRIu64 " --missing",
-				   ctl_is_interactive(ctl) ? "" : "kvctl ", deletion);
+	terminal_printf(stderr, "  %srestore --before %" PRIu64 " --missing%s",
+					ctl_is_interactive(ctl) ? "" : "kvctl ", deletion, address_options(ctl));
 	if (shard != 0)
 		(void) fprintf(stderr, " --shard %d", shard);
-	(void) fputc('\n', stderr);
+	(void) fputs("\nAfter del with several keys, use the history of the first one.\n", stderr);
 }
 
 static int

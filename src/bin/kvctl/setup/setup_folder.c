@@ -437,18 +437,6 @@ fill_bundles(Folder *f)
 
 /* ---- files and words */
 
-/* Appends `text` as one word for a shell, in quotes if it needs them. */
-static Status
-put_quoted(Buf *out, const char *text)
-{
-	const char *quote = text[strcspn(text, " \t\n!\"#$&'()*;<>?[\\]^`{|}~")] != '\0' ? "'" : "";
-
-	KV_TRY(buf_append_slice(out, slice_str(quote)));
-	for (; *text != '\0'; text++)
-		KV_TRY(buf_append_slice(out, *text == '\'' ? slice_str("'\\''") : slice_of(text, 1)));
-	return buf_append_slice(out, slice_str(quote));
-}
-
 /* Appends example commands for clients. They work when the current directory is the clients' folder. */
 static Status
 put_client_lines(const Folder *f, Buf *out)
@@ -524,7 +512,7 @@ describe_steps(Folder *f, bool is_new)
 		if (!f->node[i].is_changed)
 			continue;
 		KV_TRY(buf_printf(out, "  scp "));
-		KV_TRY(put_quoted(out, bundle_path(f, i).text));
+		KV_TRY(words_put_for_sh(out, bundle_path(f, i).text));
 		KV_TRY(buf_printf(out, " %s: && ssh -t %s 'sudo kvctl setup install n%d.bundle && rm n%d.bundle'\n",
 						  f->node[i].at.shown, f->node[i].at.host, i, i));
 	}
@@ -537,7 +525,7 @@ describe_steps(Folder *f, bool is_new)
 		return buf_printf(out, "\nThen tell the first cluster:\n\n  kvctl shard add NAME %s:%u\n",
 						  f->node[1].at.shown, f->node[1].at.port);
 	KV_TRY(buf_printf(out, "\nThen use the cluster:\n\n  cd "));
-	KV_TRY(put_quoted(out, setup_path(f->dir, "client").text));
+	KV_TRY(words_put_for_sh(out, setup_path(f->dir, "client").text));
 	KV_TRY(buf_append(out, "\n", 1));
 	return put_client_lines(f, out);
 }
