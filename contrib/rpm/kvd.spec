@@ -1,6 +1,6 @@
-# git archive --prefix=kvd-0.6.0/ -o kvd-0.6.0.tar.gz HEAD && rpmbuild -ta kvd-0.6.0.tar.gz
+# git archive --prefix=kvd-0.7.0/ -o kvd-0.7.0.tar.gz HEAD && rpmbuild -ta kvd-0.7.0.tar.gz
 Name:           kvd
-Version:        0.6.0
+Version:        0.7.0
 Release:        1%{?dist}
 Summary:        Replicated key-value server
 License:        PostgreSQL
@@ -123,6 +123,9 @@ fi
 %{_mandir}/man3/libkv.3*
 
 %changelog
+* Mon Jan 04 2027 kvd developers <kvd@packages.invalid> - 0.7.0-1
+- New version
+
 * Sat Jan 02 2027 kvd developers <kvd@packages.invalid> - 0.6.0-1
 - New version
 
