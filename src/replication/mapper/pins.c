@@ -32,7 +32,7 @@ map_joins(Slice given, bool is_current, int timeout_ms, Buf *out)
 }
 
 static Status
-ask(Slice addresses, bool is_current, Slice given, Buf *list)
+ask(Slice addresses, bool is_current, Slice given, JoinArray *list)
 {
 	ShardClient remote = SHARD_CLIENT_CLOSED;
 	Slice answer;
@@ -40,7 +40,7 @@ ask(Slice addresses, bool is_current, Slice given, Buf *list)
 		map_call(&remote, addresses, is_current ? PROTO_MAP_ALL_JOINS : PROTO_MAP_JOINS, given, &answer);
 
 	if (st == ST_OK && list != NULL)
-		st = joins_decode(list, answer);
+		st = joins_decode(&list->buf, answer);
 	shard_client_close(&remote);
 	return st;
 }
@@ -48,9 +48,9 @@ ask(Slice addresses, bool is_current, Slice given, Buf *list)
 Status
 joins_ask(Slice addresses, JoinArray *list)
 {
-	Status st = ask(addresses, true, slice_of(NULL, 0), &list->buf);
+	Status st = ask(addresses, true, slice_of(NULL, 0), list);
 
-	return st == ST_BAD_REQUEST ? ask(addresses, false, slice_of(NULL, 0), &list->buf) : st;
+	return st == ST_BAD_REQUEST ? ask(addresses, false, slice_of(NULL, 0), list) : st;
 }
 
 Status
