@@ -17,6 +17,8 @@ use Kvd::Redis;
 use Kvd::StopPoint;
 use Kvd::Test;
 
+use constant LEADER_WAIT_S => 10; # A Redis client's write waits this long for the next leader.
+
 my $SCRIPT = has_lua() ? "EVAL return(redis.call('INCR',KEYS[1])) 1 %s" : 'INCR %s';
 
 # The requests before the cut, those during it, and those after it. Each % stands for a prefix of the keys.
@@ -95,8 +97,28 @@ sub try_each_fate
 	return;
 }
 
+# The client's node takes the lead, and is cut off while the client writes.
+sub write_during_cut
+{
+	my ($cluster, $node, $client) = @_;
+	$cluster->wait_for(sub {
+		return 1 if settled_leader($cluster) == $node;
+		$cluster->kvctl(qw(cluster transfer), $node->name);
+		return 0;
+	}, 60, $node->name . ' to lead');
+	$client->call(qw(GET lasting));
+	$cluster->isolate($node);
+	send_all($client, [qw(INCR lasting)]);
+	depose($cluster, $node);
+	return answers($client, 1);
+}
+
 my %OPTIONS = (election => 1000, steady => 1);
 my $cluster = Kvd::Cluster->new(%OPTIONS, settings => { pool_backends => 1 })->start;
+my $first_leader = settled_leader($cluster);
+my $lasting = Kvd::Redis->new($first_leader->port);
+is(write_during_cut($cluster, $first_leader, $lasting), ":1\r\n", 'a connection outlasts a cut');
+my $first_wait_ends = Kvd::Test::now() + LEADER_WAIT_S;
 try_each_fate($cluster, 'in the pool');
 
 subtest 'only the second half of a pipeline is dropped' => sub {
@@ -126,6 +148,9 @@ subtest 'the send buffers are full when the log is truncated' => sub {
 	is(answers($c, 1), ":1\r\n", 'the old leader keeps its client');
 	$cluster->heal;
 };
+
+sleep 1 while Kvd::Test::now() < $first_wait_ends;
+is(write_during_cut($cluster, $first_leader, $lasting), ":2\r\n", 'a later cut gives it the whole time again');
 
 $cluster->no_crashes;
 $cluster->stop_node($_) for $cluster->nodes;

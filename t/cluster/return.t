@@ -108,18 +108,32 @@ subtest 'a follower whose disk is 80 % full' => sub {
 	cmp_ok($volume->used, '>', 0.78, 'its disk is that full');
 	put(DATA_MB, 3, 'b');
 	checkpoint();
+	$n2->{settings}{disk_reserve} = '1000TB';
 	restart($n1, $n2);
 
-	$cluster->stop_node($n2, 'fast');
+	lead($n1);
+	wait_output($n1, cluster => qr/n2 .*no disk space for writes/, 'another follower is in step, but not healthy');
 	my $point = Kvd::StopPoint->new(discard => 'any');
 	$cluster->start_node($n3, no_wait => 1);
 	wait_output($n1, cluster => qr/n3 .*lacks the disk space for a second copy/,
 		'kvctl cluster names the lack of space');
 	wait_output($n1, doctor => qr/n3 lacks the disk space/, '... and so does the doctor');
-	$cluster->wait_for(sub { $n3->log =~ /do not fit.* as soon as a majority/ }, 60, 'an attempt to end');
-	ok(!$point->is_held, 'it keeps its data while the majority needs it');
+	my $keeps_data = sub {
+		my ($reason, $logged) = @_;
+		$cluster->wait_for(sub { $point->is_held || $n3->log($logged) =~ $reason }, 60, 'an attempt to end');
+		return !$point->is_held;
+	};
+	my $lacks_majority = qr/do not fit.* as soon as a majority/;
+	ok($keeps_data->($lacks_majority, 0), 'it keeps its data while the other follower is not healthy');
+	$cluster->stop_node($n2, 'fast');
+	ok($keeps_data->($lacks_majority, $n3->log_size), 'it keeps its data while the majority needs it');
 
+	my ($members, $logged) = ($n3->dir . '/kvd.members', $n3->log_size);
+	rename $members, "$members.away" or die "cannot rename $members: $!\n";
+	delete $n2->{settings}{disk_reserve};
 	$cluster->start_node($n2, no_wait => 1);
+	ok($keeps_data->(qr/kvd\.members/, $logged), '... and while no file would say that it belongs to a cluster');
+	rename "$members.away", $members or die "cannot restore $members: $!\n";
 	$point->wait_held;
 	for my $steps (1 .. 4) {
 		$cluster->kill9($n3);

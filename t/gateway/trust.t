@@ -9,15 +9,19 @@ use warnings;
 use Test::More;
 use FindBin;
 use lib "$FindBin::Bin/..";
+use IO::Socket::INET;
 use List::Util qw(first);
 use Kvd::Gateway;
 use Kvd::GatewayLink;
 use Kvd::Redis;
 use Kvd::Test;
+use Kvd::Tls;
 
 use constant { NOBODY => "\1", REMOTE => "\0" };
 
-my $node = Kvd::Test->new('main')->init->start;
+my $no_tls = tls_missing();
+Kvd::Tls->new('ca')->issue('node') if !$no_tls;
+my $node = Kvd::Test->new('main')->init($no_tls ? () : tls_settings('node'))->start;
 my %password;
 
 sub administer
@@ -143,6 +147,18 @@ subtest 'a link claims no more than it is' => sub {
 	is($link->ask("\2" . substr($secure, 1), [qw(GET k)])->{end}, 'closes', 'a plain link cannot claim encryption');
 };
 
+subtest 'an encrypted link does not make its clients encrypted' => sub {
+	plan skip_all => $no_tls // 'the address of a remote client needs Linux' if $no_tls || $^O ne 'linux';
+	my $uri = 'kvs://127.0.0.1:' . $node->port . '/?sslrootcert=' . Kvd::Tls::file('ca.pem');
+	my $encrypted = Kvd::Gateway->new('encrypted', $uri)->start->wait_ready;
+	is(client('secure', $encrypted->port)->call(qw(EXISTS k)), 0, 'a local user with --tls-only is served');
+	my $remote = IO::Socket::INET->new(LocalAddr => '127.0.0.2', PeerAddr => '127.0.0.1:' . $encrypted->port)
+		or die "cannot connect: $@\n";
+	print $remote Kvd::Redis::encoded(AUTH => secure => $password{secure});
+	like(scalar <$remote>, qr/\A-WRONGPASS/, '... but not a remote one in plain text');
+	is($encrypted->stop, 0, 'that gateway stops');
+};
+
 subtest 'bounds' => sub {
 	my $link = new_link();
 	my $large = [ SET => 'red:large', 'x' x 100_000 ];
@@ -150,6 +166,13 @@ subtest 'bounds' => sub {
 	is($link->ask(NOBODY, ['PING'], id => 100_000)->{end}, 'busy', '... nor a high id');
 	my $red = $link->log_in(red => $password{red});
 	is(new_link()->ask($red, $large)->{answers}, "+OK\r\n", 'with a login it may be the first of a link');
+
+	add_user(qw(brief =rw));
+	my $vouched = new_link();
+	$vouched->ask($vouched->log_in(brief => $password{brief}), [qw(GET k)]);
+	is($vouched->ask(NOBODY, ['PING'], id => 100_000)->{end}, 'complete', 'a login lifts the bounds of its link');
+	administer(qw(user delete brief));
+	is($vouched->ask(NOBODY, ['PING'], id => 100_001)->{end}, 'busy', '... only until its user is deleted');
 
 	# The first logins may be answered before the last ones have arrived.
 	$link->send_request(NOBODY, [qw(KVD LOGIN nobody wrong)]) for 1 .. 300;

@@ -101,6 +101,13 @@ is($node->kvctl('restore', @$_)->{code}, 2, "refused: @$_")
 	for [qw(--before 5min)], [qw(--before 0)], [ '--before', $version, '--at', $version ], [qw(folder --before 5)];
 like($node->kvctl(qw(restore --before 5))->{err}, qr/history reaches back only/, 'a version that is too old');
 like($node->kvctl(qw(restore --before), $version * 2)->{err}, qr/in the future/, '... or too new');
+fill(2500);
+by_steps();
+$version = version_of('user:999');
+$node->kvctl(qw(history --compact), version_of('user:2'));
+like($node->kvctl(qw(restore --missing --before), $version)->{err}, qr/history reaches back only/,
+	'a deletion whose first step has left the history is refused');
+is(count(), 0, '... and not undone in part');
 is($node->stop, 0, 'stops');
 
 say_why('history is pinned for many single keys');
