@@ -105,6 +105,7 @@ like($shell->(\'INT'), qr/> \z/, '... until Ctrl-C');
 say_why('messages name what was typed');
 like(typed('hget h x'), qr/\Ahget: the answer is nil/, 'a nil');
 like(typed('begin', 'hset h a 1', 'rollback'), qr/> hset: .*between multi and exec/, 'a Redis command after begin');
+like(typed('redis --database 5 multi', 'discard'), qr/\[5\] multi> OK/, "the prompt shows the transaction's database");
 like(typed('multi', '\timeout 7s', 'discard'), qr/time limit is 7s\n\S+ multi> OK/, '\timeout');
 $shell->();
 

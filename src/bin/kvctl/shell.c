@@ -312,6 +312,7 @@ prompt(Ctl *ctl, char *out, size_t size)
 	static const char *const txn[] = { [TXN_NONE] = "", [TXN_OPEN] = " transaction",
 		[TXN_FAILED] = " failed transaction" };
 	char database[16] = "", detour[300];
+	int selected = redis_session_is_queueing() ? redis_session_database() : ctl->shell_database;
 	kv_info info;
 
 	if (ctl->client == NULL) {
@@ -319,8 +320,8 @@ prompt(Ctl *ctl, char *out, size_t size)
 		return;
 	}
 	(void) kv_raw_named_host(ctl->client, &info);
-	if (ctl->shell_database != 0)
-		snprintf(database, sizeof database, "[%d]", ctl->shell_database);
+	if (selected != 0)
+		snprintf(database, sizeof database, "[%d]", selected);
 	members_describe_detour(ctl, detour, sizeof detour);
 	snprintf(out, size, strchr(info.host, ':') != NULL ? "[%s]:%u%s%s%s%s> " : "%s:%u%s%s%s%s> ", info.host, info.port,
 		database, info.connected ? detour : " not connected", txn[ctl->txn_state], redis_session_prompt());
