@@ -49,6 +49,7 @@ my @WAYS = (
 	[ 'a large DEL' => 1500, 1, \&by_del ],
 	[ 'a DEL of two records' => 67_000, 2, \&by_del ],
 	[ UNLINK => 10, 0, sub { $redis->call(UNLINK => 'absent', names(@_)) } ],
+	[ "kvctl's del" => 10, 0, sub { $node->kvctl('del', 'absent', names(@_), 'user:2') } ],
 	[ MULTI => 10, 0, \&by_multi ],
 	[ 'a large MULTI' => 1500, 1, \&by_multi ],
 	[ 'a batch' => 10, 0, \&by_batch ],
@@ -82,6 +83,12 @@ for (sort { $a->[1] <=> $b->[1] } @WAYS) {
 }
 
 say_why('what kvctl says');
+for my $absent (0, 1, 40) {
+	fill(3);
+	my $r = $node->kvctl('del', (map {"absent:$_"} 1 .. $absent), qw(user:1 user:2 user:1));
+	is_deeply([ @$r{qw(out code)}, $r->{err} =~ /(\d+) of \d+ keys/ ], [ "2\n", 1, $absent + 1 ],
+		"del counts a repeated key and $absent others as absent");
+}
 $redis->call('FLUSHALL');
 fill(10);
 $redis->ask([qw(DEL user:0)], [ DEL => names(10) ], [qw(DEL absent)]);

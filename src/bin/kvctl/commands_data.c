@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "common/lock_key.h"
+#include "keys/delete_together.h"
 #include "kvctl.h"
 
 /* Everything that fd gives, to its end. */
@@ -313,11 +314,18 @@ del_keys(Ctl *ctl, kv_client *client, const Args *a, const kv_write_options *o)
 	uint64_t deleted = 0;
 	uint64_t version = 0;
 	int absent = 0;
+	Status together = ST_DECLINED;
 
 	/* A weak acknowledgement knows nothing of the key. */
 	if (o->condition == KV_IF_ALWAYS && o->ack <= KV_ACK_QUORUM)
 		options.condition = KV_IF_PRESENT;
-	for (int i = 0; i < a->n && !ctl_interrupted; i++) {
+	if (a->n > 1 && ctl->txn == NULL && options.condition == KV_IF_PRESENT)
+		together = delete_together(client, a->positional, (size_t) a->n, &options, &deleted);
+	if (together == ST_OK)
+		absent = a->n - (int) deleted;
+	else if (together != ST_DECLINED)
+		return ctl_fail(ctl, together);
+	for (int i = 0; together == ST_DECLINED && i < a->n && !ctl_interrupted; i++) {
 		int code = key_delete(ctl, client, a->positional[i], &options, &version);
 
 		if (code == KV_NOT_FOUND)

@@ -99,7 +99,7 @@ advise_undo(Ctl *ctl, kv_bytes key, uint64_t deletion)
 					ctl_is_interactive(ctl) ? "" : "kvctl ", deletion, address_options(ctl));
 	if (shard != 0)
 		(void) fprintf(stderr, " --shard %d", shard);
-	(void) fputs("\nAfter del with several keys, use the history of the first one.\n", stderr);
+	(void) fputc('\n', stderr);
 }
 
 static int
