@@ -93,8 +93,11 @@ note 'a launcher that is slow';
 begin();
 leave_room(22);
 kill 'STOP', $s->{pid};
-$volume->leave_free(30 * MB);
-poll_until(sub { $s->kvctl(qw(stats space.tight))->{out} =~ /1/ }, 120);
+# The server frees old log, and counts on up to half of the reserve that way, so less than the other half has to be left.
+poll_until(sub {
+	$volume->leave_free(17 * MB);
+	($s->kvctl(qw(stats space.free))->{out} =~ /(\d+)/)[0] <= 17 * MB;
+}, 120);
 is(store('more', 1), 1, 'no write is refused while the files are still there');
 kill 'CONT', $s->{pid};
 ok(poll_until(sub { !has_files() }, 120), '... and then they go');
