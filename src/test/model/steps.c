@@ -317,7 +317,9 @@ step_chain(Prng *g)
 	buf_free(&body);
 	buf_free(&plan.cuts.buf);
 	world->chains_cut += st != ST_OK;
-	if (st != ST_OK && !ordered(st) && (st != ST_WRONG_SHARD || fence.word == NULL))
+	/* A fault that lasts may keep the engine from making room, until the chain gives up. */
+	if (st != ST_OK && !ordered(st) && (st != ST_TIMEOUT || !world->faulty) &&
+		(st != ST_WRONG_SHARD || fence.word == NULL))
 		failed("chain: %s (%s)", status_name(st), status_detail());
 	if (st == ST_OK)
 		(void) model_apply(&model, op, n);
