@@ -30,7 +30,9 @@ my $missing = tls_missing();
 plan skip_all => $missing if defined $missing;
 
 my $ca = Kvd::Tls->new('ca')->issue('n1', names => "IP:$here,IP:127.0.0.1,DNS:localhost");
-my $node = Kvd::Test->new('main')->init(listen_addresses => "$here,127.0.0.1", max_connections => 100)->start;
+# Connections that wait to log in must outlast a slow machine.
+my $node = Kvd::Test->new('main')
+	->init(listen_addresses => "$here,127.0.0.1", max_connections => 100, login_timeout => '10min')->start;
 my $port = $node->port;
 
 sub reload
