@@ -89,7 +89,7 @@ reset_resume(const char *store)
 {
 	const char *pending = reset_pending_name(store);
 
-	KV_DEBUG_ASSERT(store_is_locked());
+	KV_DEBUG_ASSERT(store_is_locked() || store_is_temporary());
 	if (!marker_exists(pending, MARKER_MADE))
 		return ST_OK;
 	log_line("an earlier " PROGRAM " --reset was interrupted, and is completed now");

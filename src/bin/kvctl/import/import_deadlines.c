@@ -101,7 +101,8 @@ defer_hsetex(Slice *word, size_t n, DeferredCommand *memory)
 static Status
 defer_restore(Slice *word, size_t *n, DeferredCommand *memory)
 {
-	KV_DEBUG_ASSERT(word == memory->words.items && memory->words.buf.cap >= (*n + 1) * sizeof *word);
+	KV_DEBUG_ASSERT(word == memory->words.items &&
+					(uint8_t *) (word + *n) < memory->words.buf.data + memory->words.buf.cap);
 	if (word_is(word[2], "0"))
 		return ST_OK;
 	for (size_t i = 4; i < *n; i++)
