@@ -113,10 +113,10 @@ put_keys(Client *c, Buf *b)
 {
 	uint64_t keys = 0;
 	bool exact = false;
-	Status st =
-		permissions_on_all(PERM_READ) ? count_own(c, KEYSPACE_USER, COUNTED_MAX, &keys, &exact) : ST_DENIED;
+	Status st;
 
 	KV_DEBUG_ASSERT(kvstore_is_reading());
+	st = permissions_on_all(PERM_READ) ? count_own(c, KEYSPACE_USER, COUNTED_MAX, &keys, &exact) : ST_DENIED;
 	/* CORRUPT does not fail the page, because the node's warning reports the damage. */
 	if (st != ST_OK && st != ST_DENIED && st != ST_CORRUPT)
 		return st;
