@@ -66,6 +66,7 @@ add_backup(ShardFolder *f, const char *id, bool *sharded)
 		e.in_set_only = b.shard != 0 || passing_marked(&f->repo, id);
 		f->newest_ms = b.done_ms;
 		*sharded = *sharded || b.shard != 0;
+		f->shard = b.shard != 0 ? b.shard : f->shard;
 	}
 	backup_free(&b);
 	return buf_append(&f->backups.buf, &e, sizeof e);

@@ -50,4 +50,17 @@ $single->kvctl(qw(shard add s2), '127.0.0.1:' . $added->port);
 $single->kvctl('backup', test_dir() . '/grown');
 is(Kvd::Backup->new('grown/s1')->restore('--time', "\@$before")->{code}, 0, 'a server that ran alone is restored so');
 $_->stop for $single, $added;
+
+# No set says here that the second server has joined the first, because the first had no backup.
+my ($elder, $joiner) = map { Kvd::Test->new($_)->init(port => keep_port())->start } qw(elder joiner);
+$elder->client->put('k', 'v');
+my $unjoined = int(time) + 1.001;
+poll_until(sub { time > $unjoined }, 60, 'the next second');
+is($elder->kvctl(qw(shard add joiner), '127.0.0.1:' . $joiner->port)->{code}, 0, 'a shard joins');
+$elder->stop;
+$joiner->kvctl('backup', test_dir() . '/half');
+$elder->start;
+like($elder->kvctl('restore', test_dir() . '/half', qw(--prefix k --as r --time), "\@$unjoined")->{err},
+	qr/cannot be restored: some of its keys are in no shard's backups/, 'its empty past is not taken for the store');
+$_->stop for $elder, $joiner;
 done_testing;

@@ -72,6 +72,8 @@ typedef ARRAY_OF(BackupEnd) BackupEndArray;
 typedef struct ShardFolder {
 	Repo repo;
 	uint8_t cluster_id[16];
+	/* The number of the shard that its backups name, or 0 if none does. */
+	uint16_t shard;
 	/* The folder's backups, oldest first. */
 	BackupEndArray backups;
 	ArchiveIndex index;

@@ -56,7 +56,7 @@ has_joined(const Sets *sets, const ShardFolder *f)
 		if (m != NULL)
 			return m->shard != FIRST_SHARD;
 	}
-	return false;
+	return f->shard != 0 && f->shard != FIRST_SHARD;
 }
 
 static Status
