@@ -93,7 +93,7 @@ note 'a launcher that is slow';
 begin();
 leave_room(22);
 kill 'STOP', $s->{pid};
-# The server frees old log, and counts on up to half of the reserve that way, so less than the other half has to be left.
+# The server counts on old log for up to half of the reserve, so less than the other half has to be left.
 poll_until(sub {
 	$volume->leave_free(17 * MB);
 	($s->kvctl(qw(stats space.free))->{out} =~ /(\d+)/)[0] <= 17 * MB;
