@@ -138,7 +138,8 @@ child_pipe_get(int fd, char *out, int n)
 	return got == 0 ? -1 : (int) got;
 }
 
-void
+/* With LTO=1, gcc would split off the assertion for inlining, and then warn of a negative `n`. */
+__attribute__((noinline)) void
 child_poll(const int *fds, bool *ready, int n, int timeout_ms)
 {
 	struct pollfd p[POLL_MAX];
