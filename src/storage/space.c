@@ -21,7 +21,9 @@
  * before writes would be refused, one that keeps space is given up (replication/catchup/snapshot.c).
  *
  * A fast writer can use up that quarter between two checks, and log goes only after two processes have had their turn.
- * So the log that is about to go counts as free for a few seconds, in which writers are slowed.
+ * So the log that is about to go counts as free for a few seconds, in which writers are slowed. So does the table
+ * of a flush that is due, which takes its space before its memtable stops counting. On a busy machine the check itself
+ * can be late. Writers then estimate the free space from the log that they have added since, and slow themselves.
  *
  * kvd-redis-server may keep files on the same disk that it can do without. It is asked to remove them a little before
  * space is tight. Until it has, writers are slowed and may use most of the reserve, so that a fast one is not refused.
@@ -29,6 +31,7 @@
 #include "common/elog.h"
 #include "common/integer.h"
 #include "ipc/epoch.h"
+#include "ipc/stop_point.h"
 #include "kvstore_internal.h"
 #include "port/clock.h"
 #include "port/fs.h"
@@ -52,6 +55,7 @@
 #define LAST_PART 16    /* A backup gives way when only this part of tight_bytes() is left, if it keeps more. */
 #define FAST_NAP_MS 2
 #define RELEASE_NAP_MS 20
+#define LOG_TIMES 2    /* A byte of log takes space twice: in the log, and in a table. */
 #define WORK_MS 1000   /* Writers stay slowed for so long after the worker's last work, since more often follows. */
 
 static uint64_t
@@ -123,16 +127,25 @@ want_table(uint64_t now_ms, bool just_full)
 	return true;
 }
 
+/* Returns the bytes of log in the frozen memtable that is being flushed or is next, or 0 if there is none. */
+static uint64_t
+next_flush_bytes(void)
+{
+	Lsn from = chain_written_out(), to;
+	const Superversion *now;
+
+	epoch_enter();
+	now = atomic_load(&kvs->current);
+	to = now != NULL && now->nfrozen > 0 ? now->frozen_end[now->nfrozen - 1] : 0;
+	epoch_leave();
+	return to > from ? to - from : 0;
+}
+
 /* While space is tight: a flush lets the log go, and shows compaction what was deleted. */
 static bool
 is_table_worth_it(void)
 {
-	bool is_flushing;
-
-	epoch_enter();
-	is_flushing = atomic_load(&kvs->current)->nfrozen > 0;
-	epoch_leave();
-	return !is_flushing && unflushed() >= config_flush_bytes() / FREEZE_SHARE && table_every_ms() == 0;
+	return next_flush_bytes() == 0 && unflushed() >= config_flush_bytes() / FREEZE_SHARE && table_every_ms() == 0;
 }
 
 /* A small reserve has no room for the table that a flush writes before its log can go. */
@@ -149,6 +162,12 @@ last_bytes(void)
 	return tight_bytes() / LAST_PART + 1;
 }
 
+static uint64_t
+log_between_checks(void)
+{
+	return max_u64((uint64_t) config.disk_reserve / CHECK_PART, MB);
+}
+
 static bool
 check_is_due(uint64_t now_ms)
 {
@@ -158,7 +177,7 @@ check_is_due(uint64_t now_ms)
 	if (now_ms < next_ms && wal_written() < next_at)
 		return false;
 	next_ms = now_ms + CHECK_MS;
-	next_at = wal_written() + max_u64((uint64_t) config.disk_reserve / CHECK_PART, MB);
+	next_at = wal_written() + log_between_checks();
 	return true;
 }
 
@@ -197,40 +216,65 @@ plan_next_check(bool is_tight, bool releases_log, uint64_t spare)
 	written_before = written;
 }
 
+uint64_t
+space_unchecked_rate(void)
+{
+	Lsn due = atomic_load(&kvs->throttle.check_due_at), at = wal_reserved(), end;
+	uint64_t spare;
+
+	if (due == 0 || at <= due)
+		return 0;
+	end = atomic_load(&kvs->throttle.spare_ends_at);
+	spare = end > at ? (end - at) * LOG_TIMES : 0;
+	return spare < tight_bytes() ? throttle_space_rate(spare, tight_bytes()) : 0;
+}
+
 void
 space_check(uint64_t now_ms)
 {
-	bool was = atomic_load(&kvs->no_space) != 0, full, tight;
-	uint64_t left, needed = (uint64_t) config.disk_reserve + unflushed(), least, going, lent;
+	bool was = atomic_load(&kvs->no_space) != 0, full, tight, wants_table;
+	uint64_t left, needed, least, going, lent, flushing, spare;
+	Lsn written = wal_written();
 
-	if (!check_is_due(now_ms))
+	if (!check_is_due(now_ms) || stop_point_skips("space-check"))
 		return;
-	least = launcher_can_free_space() ? needed / FLOOR_PART : needed; /* before the free space is read */
+	/* These come before the free space is read, because a flush or a compaction may end in between. */
+	flushing = next_flush_bytes();
+	lent = atomic_load(&kvs->space_lent);
+	needed = (uint64_t) config.disk_reserve + unflushed();
+	least = launcher_can_free_space() ? needed / FLOOR_PART : needed;
 	if (chain_free_space(&left) != ST_OK) {
 		elog(LOG_LEVEL_WARNING, "%s", status_detail());
+		atomic_store(&kvs->throttle.check_due_at, 0);
 		return;
 	}
+	spare = left > needed ? left - needed : 0;
 	tight = left < needed + tight_bytes();
 	going = log_about_to_go(tight, unneeded_log_bytes(), now_ms);
-	lent = min_u64(atomic_load(&kvs->space_lent) + going, (uint64_t) config.disk_reserve / 2);
+	lent = max_u64(lent, atomic_load(&kvs->space_lent));
+	lent = min_u64(lent + going + flushing, (uint64_t) config.disk_reserve / 2);
 	full = was ? left < needed + config_flush_bytes() / HYSTERESIS : left + lent < least;
 	tight = tight || full;
 	atomic_store(&kvs->space_tight, tight);
 	atomic_store_explicit(&kvs->throttle.releases_log, going != 0, memory_order_relaxed);
-	plan_next_check(tight, going != 0, left > needed ? left - needed : 0);
+	plan_next_check(tight, going != 0, spare);
 	chain_update_free_space(left);
 	atomic_store(&kvs->space_free, left);
 	atomic_store(&kvs->crowded, left < needed + (uint64_t) config.disk_reserve / 2);
 	atomic_store(&kvs->space_needed, needed);
 	launcher_report_free_space(left, needed + max_u64((uint64_t) config.disk_reserve / 2, tight_bytes()));
-	copies_check_space(left > needed && !full ? left - needed : 0, now_ms);
+	copies_check_space(full ? 0 : spare, now_ms);
 	atomic_store(&kvs->copies_most_kept, full || left + lent < least + last_bytes() ? last_bytes() : 0);
 	throttle_for_space(tight, left, needed, tight_bytes());
+	wants_table = full ? want_table(now_ms, !was) : tight && is_table_worth_it();
+	atomic_store(&kvs->throttle.awaits_flush, !full && (wants_table || flushing != 0));
+	atomic_store(&kvs->throttle.spare_ends_at, written + spare / LOG_TIMES);
+	atomic_store(&kvs->throttle.check_due_at, written + log_between_checks());
 	if (full != was) {
 		tell(full, left, needed);
 		atomic_store(&kvs->full_since_ms, full ? clock_wall_ms() : 0);
 	}
-	if (full ? want_table(now_ms, !was) : tight && is_table_worth_it())
+	if (wants_table)
 		atomic_store(&kvs->freeze_wanted, 1);
 	atomic_store(&kvs->no_space, full);
 }

@@ -163,8 +163,12 @@ uint64_t
 space_rate_now(void)
 {
 	uint64_t rate = atomic_load_explicit(&kvs->throttle.space_rate, memory_order_relaxed);
+	uint64_t unchecked = space_unchecked_rate();
 
+	if (unchecked != 0)
+		return unchecked;
 	if (rate == 0 || launcher_can_free_space() ||
+		atomic_load_explicit(&kvs->throttle.awaits_flush, memory_order_relaxed) != 0 ||
 		atomic_load_explicit(&kvs->throttle.releases_log, memory_order_relaxed) != 0)
 		return rate;
 	return atomic_load_explicit(&kvs->throttle.frees_space, memory_order_relaxed) != 0 ? rate : 0;
