@@ -40,6 +40,7 @@
 #include "port/tls.h"
 #include "serve/client_life.h"
 #include "serve/first_bytes.h"
+#include "serve/given_up.h"
 #include "serve/linked.h"
 #include "storage/wait.h"
 #include "backend/watchers.h"
@@ -231,6 +232,7 @@ note_batch(const Client *c, bool is_under_way)
 static Client *
 serve(Client *c)
 {
+	GivenUpCheck given_up = { 0 };
 	int waits_ms;
 
 	(void) reload_if_asked(); /* the deadline for the login is set only once */
@@ -241,8 +243,11 @@ serve(Client *c)
 		Status st = client_is_parked(c) ? client_sleep_parked(c) : receive(c);
 		uint64_t now_ns = batch_sched_count_requests(my_slot_no, config.sched_batch);
 
-		if (c->in.len != 0 && !client_is_parked(c)) /* else it was only woken */
+		if (c->in.len != 0 && !client_is_parked(c)) { /* else it was only woken */
+			if (st == ST_OK && c->protocol->pool != NULL)
+				st = given_up_await_check(&given_up, now_ns);
 			activity_heard(now_ns);
+		}
 		if (reload_if_asked())
 			waits_ms = take_timeouts(c->conn.fd);
 		if (slow_answers_left && st == ST_OK)

@@ -8,8 +8,10 @@
 #include "port/net_state.h"
 
 #include <poll.h>
+#include <sys/socket.h>
 
 #include "port/net.h"
+#include "port/net_unix.h"
 
 NetState
 net_state(int fd)
@@ -25,4 +27,12 @@ net_state(int fd)
 	if ((p.revents & (POLLHUP | POLLERR)) != 0)
 		return NET_ENDED;
 	return (p.revents & ~POLLIN) != 0 || net_peek(fd, &next, 1) == 0 ? NET_INPUT_ENDED : NET_OPEN;
+}
+
+/* A Unix socket shows a close without a probe. If the send fails, the connection has ended, or is full and so alive. */
+void
+net_probe_reader(int fd)
+{
+	if (!net_unix_accepted(fd, NULL, 0))
+		(void) send(fd, "\n", 1, MSG_OOB | MSG_DONTWAIT | MSG_NOSIGNAL);
 }

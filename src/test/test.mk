@@ -426,7 +426,7 @@ LONG_TESTS = $(patsubst %,t/%.t, \
 	scripts/bounds scripts/neighbours security/least_rights security/quotas etcd/import_snapshot \
 	watch/redis_failover pool/follower_down pool/many_clients pool/hot_keys pool/spread \
 	cluster/follower_reads cluster/stale_reads cluster/lost_region cluster/lost_shards \
-	cluster/late_reruns shards/half_done_pipeline process/container_memory collections/large_removals redis/key_counts redis/costs pool/silence pool/large cluster/closed_port)
+	cluster/late_reruns cluster/late_arrivals shards/half_done_pipeline process/container_memory collections/large_removals redis/key_counts redis/costs pool/silence pool/large cluster/closed_port)
 TESTS ?= $(LONG_TESTS) $(filter-out $(LONG_TESTS) t/deploy/%,$(sort $(wildcard t/*.t t/*/*.t contrib/*/t/*.t)))
 # A suite that hangs fails, so that the others are still reported. It ends its own servers, so only it gets the signal.
 suite_limit = $(if $(TIMEOUT),$(if $(KVD_SOAK),,$(TIMEOUT) --foreground -k 30 $(shell expr 1800 \* $(or $(KVD_PATIENCE),1))))

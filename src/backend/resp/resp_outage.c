@@ -191,6 +191,18 @@ resp_outage_owes_outcome(const Client *c)
 	return resp_owns_connection(k) && (op_writes_wait(c) || route_owes_outcome(&k->router));
 }
 
+Closing
+resp_outage_closing(const Client *c)
+{
+	const RespClient *k = (const RespClient *) (const void *) c;
+
+	if (k->reply == REPLY_OFF)
+		return CLOSES_WHEN_DONE;
+	if (k->parser.has_had_inline)
+		return CLOSES_EITHER_WAY;
+	return is_program() ? CLOSES_TO_GIVE_UP : CLOSES_UNKNOWN;
+}
+
 Status
 resp_outage_check_kill(RespClient *k)
 {

@@ -9,6 +9,7 @@
 #ifndef BACKEND_RESP_OUTAGE_H
 #define BACKEND_RESP_OUTAGE_H
 
+#include "backend/pool.h"
 #include "resp_client.h"
 #include "resp_commands.h"
 
@@ -37,6 +38,8 @@ bool resp_outage_ends_wait(const RespClient *k);
 bool resp_outage_pop_waits(const RespClient *k);
 /* Returns true if the client still has to learn the outcome of a write that is under way (PoolKind.owes_outcome()). */
 bool resp_outage_owes_outcome(const Client *c);
+/* Returns what it means if my_client ends its input before it has its answers (PoolKind.closing()). */
+Closing resp_outage_closing(const Client *c);
 /*
  * Returns CLOSED if CLIENT KILL has named this client. If the client still has to learn the outcome of a write, this
  * only sets Client.is_dismissed, and the connection closes after that answer.

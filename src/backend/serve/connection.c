@@ -94,6 +94,13 @@ lose_client(Connection *n, const char *what)
 	return ST_OK;
 }
 
+/* Returns true while the connection's requests wait for a sign that their client has given them up. */
+static bool
+is_held(const Connection *n)
+{
+	return n->given_up.until_ns != 0;
+}
+
 /* ---- receiving */
 
 /*
@@ -109,7 +116,7 @@ may_receive(const Connection *n)
 		return !c->input_ended;
 	if (c->door.needs_login)
 		return false;
-	return c->pool.congested || c->park.on == PARK_CHANGE
+	return c->pool.congested || c->park.on == PARK_CHANGE || is_held(n)
 			   ? client_may_receive_ahead(c)
 			   : c->receiving.ahead.len - c->receiving.ahead_at < BATCH_BYTES;
 }
@@ -133,7 +140,7 @@ static Status
 receive_requests(Connection *n, bool *fresh)
 {
 	Client *c = n->member.client;
-	bool direct = n->stage == STAGE_OPEN && takes_requests(c) && !client_has_ahead(c);
+	bool direct = n->stage == STAGE_OPEN && takes_requests(c) && !client_has_ahead(c) && !is_held(n);
 	Buf *to = direct ? &c->in : &c->receiving.ahead;
 	size_t before;
 	int end;
@@ -364,35 +371,6 @@ continue_closing(Connection *n)
 	return ST_OK;
 }
 
-static bool
-expects_no_answers(const Client *c)
-{
-	const PoolKind *kind = c->protocol->pool;
-
-	return c->known && kind != NULL && kind->expects_no_answers != NULL && kind->expects_no_answers(c);
-}
-
-/*
- * A library that times out closes its connection, and repeats its requests at another node. By now it may have written
- * newer values there (rule G8). A link needs no such care, because its requests have cutoffs. A client that expects no
- * answers closes because it has finished, and would never learn that its last writes were dropped.
- */
-void
-connections_drop_given_up(void)
-{
-	for (ListNode *at = connections.next; at != &connections; at = at->next) {
-		Connection *n = OWNER_OF(at, Connection, all);
-		Client *c = n->member.client;
-
-		if (n->stage != STAGE_OPEN || n->is_link || c->input_ended || net_state(c->conn.fd) == NET_OPEN)
-			continue;
-		if (expects_no_answers(c))
-			continue;
-		n->was_given_up = true;
-		member_wake(c, 0);
-	}
-}
-
 /*
  * Returns true if the connection has to be closed without running its requests: it was killed, or it was given up while
  * this process was stopped. The client may then have given up the requests that are still in its socket (rule G8).
@@ -405,8 +383,6 @@ is_given_up(Connection *n)
 
 	n->continues = loop_continues;
 	c->is_dismissed |= (is_killed || loop_dismisses) && owes_outcome(n);
-	if (n->was_given_up)
-		return true;
 	return (is_killed && (!c->is_dismissed || n->full_ns != 0)) || (was_stopped && net_was_reset(c->conn.fd));
 }
 
@@ -416,9 +392,17 @@ serve_connection(Connection *n)
 {
 	bool fresh = false;
 
+	/* A link needs no such check, because its requests have cutoffs. */
+	if (n->stage == STAGE_OPEN && !n->is_link &&
+		given_up_check(&n->given_up, n->readable, loop_now_ns) == REQUESTS_GIVEN_UP)
+		return ST_CLOSED;
 	if ((n->readable || n->gone_ns != 0 || child_stop || child_retire) && may_receive(n))
 		KV_TRY(receive_requests(n, &fresh));
 	n->readable = false;
+	if (is_held(n)) {
+		member_wake_at(&n->member, n->given_up.until_ns);
+		return connection_listen(n);
+	}
 	if (n->stage == STAGE_OPEN &&
 		(run_connection_requests(n, fresh) != ST_OK || (!my_client->pool.needs_tunnel && is_finished(n))))
 		begin_closing(n);

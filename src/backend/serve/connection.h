@@ -11,6 +11,7 @@
 #include <signal.h>
 
 #include "backend/events.h"
+#include "given_up.h"
 #include "member.h"
 
 typedef enum ConnectionStage {
@@ -44,8 +45,7 @@ typedef struct Connection {
 	bool is_link;
 	/* True if the connection is idle, and has freed its buffers. */
 	bool rests;
-	/* True if the client closed the connection while this process stood still. */
-	bool was_given_up;
+	GivenUpCheck given_up;
 	/* The value of loop_continues when the socket was last checked. */
 	sig_atomic_t continues;
 	/* When the socket failed, or 0 if it has not. From then on, the connection's answers are dropped. */
@@ -82,8 +82,6 @@ void connection_send_soon(Client *c);
 void connections_send(void);
 /* Sends each client its last answers, as far as its socket takes them. Call this just before the process exits. */
 void connections_abandon(void);
-/* Call this after the process has stood still. It drops the requests of the clients that have closed meanwhile. */
-void connections_drop_given_up(void);
 
 /* ---- connection_start.c */
 

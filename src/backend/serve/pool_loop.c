@@ -149,14 +149,14 @@ run_periodic_work(void)
 }
 
 /*
- * The time tells of a standstill, because a paused container gets no SIGCONT. The clients of a single server or of a
- * gateway have no other way to their keys, so their requests still run.
+ * The time tells of a standstill, because a paused container gets no SIGCONT. The clients of a gateway have no other
+ * way to their keys, so their requests still run.
  */
 static void
 look_for_standstill(void)
 {
-	if (loop_now_ns >= loop.iteration_began_ns + STANDSTILL_NS && !node_is_gateway() && !wal_alone())
-		connections_drop_given_up();
+	if (loop_now_ns >= loop.iteration_began_ns + STANDSTILL_NS && !node_is_gateway())
+		given_up_note_standstill(loop_now_ns);
 	loop.iteration_began_ns = loop_now_ns;
 }
 

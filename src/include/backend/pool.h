@@ -15,6 +15,17 @@
 
 /* ---- what a protocol offers: Protocol.pool */
 
+/* What it means if a client ends its input before it has its answers. */
+typedef enum Closing {
+	CLOSES_UNKNOWN,
+	/* The client is a tool such as netcat. It may have given up, or may have closed only its sending side. */
+	CLOSES_EITHER_WAY,
+	/* The client is a library, which closes a connection when a request has timed out. */
+	CLOSES_TO_GIVE_UP,
+	/* The client has turned its answers off, so it cannot time out on one. */
+	CLOSES_WHEN_DONE
+} Closing;
+
 /*
  * A request that leaves on a link carries the state of its connection that answers depend on. The linked client at the
  * other end gets that state, runs the requests through Protocol.handle(), and sends its own state back. The identity
@@ -48,8 +59,8 @@ typedef struct PoolKind {
 	 * calls this, also while the client is parked, or in the middle of a request after child_quit. May be NULL.
 	 */
 	void (*put_last_answers)(Client *c);
-	/* Returns true if the client has turned its answers off, so that it cannot time out on one. May be NULL. */
-	bool (*expects_no_answers)(const Client *c);
+	/* Returns what it means if my_client ends its input before it has its answers. May be NULL. */
+	Closing (*closing)(const Client *c);
 } PoolKind;
 
 /* ---- pool_shared.c */

@@ -64,6 +64,11 @@ typedef struct NodeState {
 	_Atomic bool is_standby, has_joined;
 	/* Consensus worker: the others have said that this node is no member, and no leader has spoken to it since. */
 	_Atomic bool was_removed;
+	/*
+	 * Consensus worker, monotonic (replication/isolation.h): from when on the node counts as isolated, or 0 before its
+	 * first contact; the same for the last isolation that has ended; and until when requests of that one may arrive.
+	 */
+	_Atomic uint64_t isolated_at_ms, was_isolated_at_ms, late_until_ms;
 	/* written by the postmaster at the start, then by the mapper, and by the backend of kvctl shard rejoin */
 	_Atomic uint32_t claim;          /* ClaimState (replication/claim.h) */
 	_Atomic uint32_t claim_generation; /* of the gate when the claim was checked last */

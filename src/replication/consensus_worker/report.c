@@ -13,6 +13,7 @@
 #include "consensus_internal.h"
 #include "ipc/nodestate.h"
 #include "lag.h"
+#include "replication/isolation.h"
 #include "replication/leaderless.h"
 #include "storage/kvstore.h"
 #include "storage/level.h"
@@ -201,6 +202,7 @@ publish(uint64_t us)
 	compare_show(&v);
 	publish_standing(&v);
 	replstate_publish(&v);
+	isolation_note_view(&v);
 	/* was_removed stays set if the other nodes can no longer be reached to repeat their refusal. */
 	if (v.leader != 0 || leaderless_is_removed())
 		atomic_store(&nodestate()->was_removed, v.leader == 0);

@@ -157,15 +157,9 @@ take_context(Client *c, Slice context, bool from_node)
 	return from_node ? ST_OK : resp_take_back_context(&k->router, context, true);
 }
 
-static bool
-expects_no_answers(const Client *c)
-{
-	return ((const RespClient *) (const void *) c)->reply == REPLY_OFF;
-}
-
 const PoolKind resp_pool_kind = { .put_context = put_context,
 								  .take_context = take_context,
 								  .recall = resp_recall,
 								  .owes_outcome = resp_outage_owes_outcome,
 								  .put_last_answers = resp_put_last_answers,
-								  .expects_no_answers = expects_no_answers };
+								  .closing = resp_outage_closing };

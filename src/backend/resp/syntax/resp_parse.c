@@ -342,6 +342,7 @@ resp_parse(RespParser *p, Slice in, size_t *used)
 	/* The first byte of a request that is being discarded is gone, but only arrays are discarded. */
 	words = p->missing == 0 && in.data[0] != '*';
 	if (words) {
+		p->has_had_inline = true;
 		found = parse_words(p, in, used);
 	} else {
 		found = parse_array(p, in);

@@ -62,6 +62,8 @@ typedef struct RespParser {
 	ARRAY_OF(Slice) args;
 	/* Copies of the arguments, for an inline request or if `room` is more than 1. */
 	Buf copies;
+	/* An inline request has come, so the client is no library. */
+	bool has_had_inline;
 } RespParser;
 
 /*

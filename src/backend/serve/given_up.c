@@ -1,0 +1,120 @@
+/*
+ * given_up.c - decides whether a client still wants the requests that an interruption has delayed (given_up.h).
+ *
+ * Any backend. The socket shows the same end of the input for a client that has closed, and for one that has only
+ * closed its sending side and still reads. A probe tells them apart, because only the first answers it with a reset.
+ * A proxy would take the probe for the client, but a library never closes only one side, and so needs none.
+ */
+#include "given_up.h"
+
+#include "backend/activity.h"
+#include "backend/park.h"
+#include "backend/pool.h"
+#include "common/integer.h"
+#include "ipc/procslot.h"
+#include "port/clock.h"
+#include "port/net_state.h"
+#include "replication/isolation.h"
+#include "storage/wal.h"
+
+/* No library gives a request up sooner, so a shorter delay needs no check. */
+#define PATIENCE_NS (1000 * MS_NS)
+/* How long a close or a reset may take to follow. It has to cover a delayed acknowledgement and a round trip. */
+#define HOLD_NS (200 * MS_NS)
+/* After a standstill, the delayed requests are already in the sockets, and are all seen within this time. */
+#define AFTER_STANDSTILL_NS (2000 * MS_NS)
+/* Many libraries do not name themselves. A connection that has carried this many requests is taken for a library's. */
+#define LIBRARY_REQUESTS 3
+
+static uint64_t standstill_ended_ns;
+
+void
+given_up_note_standstill(uint64_t now_ns)
+{
+	standstill_ended_ns = now_ns;
+}
+
+/* Returns when this process came to count as interrupted, or 0 if no request that this has delayed can still run. */
+static uint64_t
+interrupted_at_ns(uint64_t now_ns)
+{
+	uint64_t isolated_ns = isolation_began_ns(now_ns);
+
+	return now_ns < standstill_ended_ns + AFTER_STANDSTILL_NS ? max_u64(isolated_ns, standstill_ended_ns)
+															  : isolated_ns;
+}
+
+static Closing
+closing_of(const Client *c)
+{
+	const PoolKind *kind = c->protocol->pool;
+	Closing told = c->known && kind != NULL && kind->closing != NULL ? kind->closing(c) : CLOSES_UNKNOWN;
+
+	if (told != CLOSES_UNKNOWN)
+		return told;
+	return c->activity->requests >= LIBRARY_REQUESTS ? CLOSES_TO_GIVE_UP : CLOSES_EITHER_WAY;
+}
+
+/*
+ * Returns true if the client's requests have to wait for a check. New input is suspect only until the client has shown
+ * once that it can reach this process. A request that the interruption keeps waiting is suspect when its client closes.
+ * The clients of a single server have no other way to their keys, so their requests always run.
+ */
+static bool
+needs_check(const GivenUpCheck *check, bool has_input, uint64_t now_ns)
+{
+	const Client *c = my_client;
+	bool is_silent = now_ns >= c->activity->heard_ns + PATIENCE_NS;
+	uint64_t interrupted_ns;
+
+	if ((!is_silent && now_ns < check->advanced_ns + PATIENCE_NS) || c->input_ended || check->has_probed)
+		return false;
+	interrupted_ns = interrupted_at_ns(now_ns);
+	if (interrupted_ns == 0 || wal_alone() || closing_of(c) == CLOSES_WHEN_DONE)
+		return false;
+	if (has_input && is_silent && max_u64(c->activity->heard_ns, check->passed_ns) < interrupted_ns)
+		return true;
+	return client_is_parked(c) && net_state(c->conn.fd) != NET_OPEN;
+}
+
+Wanted
+given_up_check(GivenUpCheck *check, bool has_input, uint64_t now_ns)
+{
+	int fd = my_client->conn.fd;
+	NetState state;
+
+	if (!client_is_parked(my_client) || check->requests != my_client->activity->requests) {
+		check->requests = my_client->activity->requests;
+		check->advanced_ns = now_ns;
+	}
+	if (check->until_ns == 0) {
+		if (!needs_check(check, has_input, now_ns))
+			return REQUESTS_WANTED;
+		check->until_ns = now_ns + HOLD_NS;
+	}
+	state = net_state(fd);
+	if (state == NET_ENDED || (state == NET_INPUT_ENDED && closing_of(my_client) == CLOSES_TO_GIVE_UP))
+		return REQUESTS_GIVEN_UP;
+	if (state == NET_INPUT_ENDED && !check->has_probed) {
+		net_probe_reader(fd);
+		check->has_probed = true;
+		check->until_ns = now_ns + HOLD_NS;
+	}
+	if (now_ns < check->until_ns)
+		return REQUESTS_HELD;
+	check->until_ns = 0;
+	check->passed_ns = now_ns;
+	return REQUESTS_WANTED;
+}
+
+Status
+given_up_await_check(GivenUpCheck *check, uint64_t now_ns)
+{
+	Wanted wanted = given_up_check(check, true, now_ns);
+
+	while (wanted == REQUESTS_HELD) {
+		procslot_sleep_until(procslot_prepare_sleep(), check->until_ns);
+		wanted = given_up_check(check, true, clock_mono_ns());
+	}
+	return wanted == REQUESTS_WANTED ? ST_OK : status_fail(ST_CLOSED, "the client has given its requests up");
+}

@@ -1,0 +1,97 @@
+#!/usr/bin/perl
+#
+# late_arrivals.t - after a node was cut off, it runs no request whose client has closed meanwhile (rule G8).
+#
+# Why so: the client's kernel delivers such a request and the close when the network returns. Here the clients send both
+# at that moment instead. A client that has closed only its sending side has given up nothing.
+#
+use strict;
+use warnings;
+use Test::More;
+use FindBin;
+use Time::HiRes qw(sleep clock_gettime CLOCK_MONOTONIC);
+use lib "$FindBin::Bin/..";
+use Kvd::Cluster;
+use Kvd::Redis;
+use Kvd::Test;
+
+use constant MSG_MORE => 0x8000;
+plan skip_all => 'only Linux can send a request and the close in one segment' if $^O ne 'linux';
+
+# Sends a last request in one segment with the end of the input, so that a busy machine cannot part them.
+sub send_last
+{
+	my ($c, $line) = @_;
+	send($c->socket, Kvd::Redis::encoded(split ' ', $line), MSG_MORE) // die "cannot send: $!";
+	shutdown $c->socket, 1;
+	return $c;
+}
+
+sub wait_until_ended
+{
+	my ($observer, @clients) = @_;
+	my $ids = join '|', map { $_->{id} } @clients;
+	return poll_until(sub { $observer->call(qw(CLIENT LIST)) !~ /^id=(?:$ids) /m }, 60, 'the connections to end');
+}
+
+sub connections
+{
+	my ($node, $n) = @_;
+	my @all = map { Kvd::Redis->new($node->port) } 1 .. $n;
+	$_->{id} = $_->call(qw(CLIENT ID)) for @all;
+	return @all;
+}
+
+for ([ follower => 1 ], [ leader => 1 ], [ follower => 0 ]) {
+	my ($role, $pool) = @$_;
+	my $cluster = Kvd::Cluster->new(name => "$role$pool", all_links => 1, election => 2000, steady => 1,
+		settings => { pool_backends => $pool })->start;
+	$cluster->wait_settled;
+	my $node = $role eq 'leader' ? $cluster->wait_leader : ($cluster->followers)[0];
+	my ($leaves, $half_closes, $library, $unnamed, $typed, $stays, $waits, $before) = connections($node, 8);
+	$library->call(qw(CLIENT SETINFO LIB-NAME some-library));
+	$unnamed->ask(['PING'], ['PING']);
+	$typed->send_bytes("PING\r\n" x 3);
+	$typed->answer for 1 .. 3;
+
+	sleep 1;    # A connection that was heard within a second is not checked.
+	close send_last($before, 'SET before sent')->socket;
+	ok(eval { poll_until(sub { $stays->call(qw(EXISTS before)) }, 60, 'the write') },
+		"$role, $pool pool backends: without a cut, a client may send and close");
+
+	my $name = $node->name;
+	$cluster->proxy->set([ grep {/\A$name>|>$name\z/} $cluster->proxy->links ], state => 'blocked');
+	my $other = Kvd::Redis->new($cluster->wait_leader(not => [$node])->port);
+	$other->call(qw(MSET left new library new unnamed new waited new));
+	sleep 5;    # A silence of two election timeouts counts as an isolation.
+	if ($pool) {
+		$waits->send_bytes(Kvd::Redis::encoded(qw(SET waited old)));
+		for (1 .. 10) {    # A busy program sends further requests while the first one waits.
+			sleep 0.3;
+			$waits->send_bytes(Kvd::Redis::encoded('PING'));
+		}
+		close $waits->socket;
+	}
+	$cluster->heal;
+	close send_last($leaves, 'SET left old')->socket;
+	# A proxy passes a close on by closing only its sending side.
+	send_last($library, 'SET library old');
+	send_last($unnamed, 'SET unnamed old');
+	send_last($_, 'ECHO read') for $half_closes, $typed;
+	my $began = clock_gettime(CLOCK_MONOTONIC);
+	is($stays->call(qw(ECHO here)), 'here', '... after a cut, a client that is still there is served');
+	cmp_ok(clock_gettime(CLOCK_MONOTONIC) - $began, '>=', 0.2, '... once a close has had the time to follow');
+	is(eval { $half_closes->answer }, "\$4\r\nread\r\n", '... and so is one that has closed only its sending side');
+	is(eval { $typed->answer }, "\$4\r\nread\r\n", '... also after many inline requests');
+
+	$cluster->wait_settled;
+	wait_until_ended($stays, $leaves, $library, $unnamed, $pool ? $waits : ());
+	is($stays->call(qw(GET left)), 'new', '... but one that has left overwrites no newer value');
+	is($stays->call(qw(GET library)), 'new', '... nor does a library behind a proxy');
+	is($stays->call(qw(GET unnamed)), 'new', '... even if it has not named itself');
+	is($stays->call(qw(GET waited)), 'new', '... nor one that left while its write waited for a leader') if $pool;
+	$cluster->no_crashes;
+	$cluster->stop_node($_, 'fast') for $cluster->nodes;
+}
+
+done_testing;
