@@ -80,7 +80,8 @@ post($last, [qw(BRPOP jobs 0)]);
 wait_blocked(1);
 
 my @caches = map { Kvd::Redis->new($follower->port) } 1, 2;
-$_->ask([qw(HELLO 3)], [qw(CLIENT TRACKING ON BCAST NOLOOP)]) for @caches;
+# The prefixes leave out the queue, whose last change the follower may report even now.
+$_->ask([qw(HELLO 3)], [qw(CLIENT TRACKING ON BCAST NOLOOP PREFIX first PREFIX second)]) for @caches;
 $caches[0]->call(qw(SET first 1));
 is_deeply(lines_of($caches[1]), ['invalidate first'], "NOLOOP hides no write of a neighbour");
 $caches[1]->call(qw(SET second 1));
