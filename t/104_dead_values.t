@@ -80,7 +80,7 @@ sub keeps_the_others
 # --- overwrites -------------------------------------------------------------------------------------
 
 start_node('overwritten', VOLUME_MB);
-my $mix = Kvd::Mix->new('4kB', 0.75 * ROOM, patience => scaled_timeout(10));
+my $mix = Kvd::Mix->new('4kB', 0.75 * ROOM, patience => 0);
 ok($mix->load($redis) && $mix->overwrite($redis, 2), 'data in three quarters of the room is overwritten twice');
 is($mix->refused, 0, '... without a refusal');
 $node->kill9('postmaster');

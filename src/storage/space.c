@@ -55,7 +55,6 @@
 #define LAST_PART 16    /* A backup gives way when only this part of tight_bytes() is left, if it keeps more. */
 #define FAST_NAP_MS 2
 #define RELEASE_NAP_MS 20
-#define LOG_TIMES 2    /* A byte of log takes space twice: in the log, and in a table. */
 #define WORK_MS 1000   /* Writers stay slowed for so long after the worker's last work, since more often follows. */
 
 static uint64_t
@@ -233,7 +232,7 @@ void
 space_check(uint64_t now_ms)
 {
 	bool was = atomic_load(&kvs->no_space) != 0, full, tight, wants_table;
-	uint64_t left, needed, least, going, lent, flushing, spare;
+	uint64_t left, needed, least, going, lent, flushing, spare, usable;
 	Lsn written = wal_written();
 
 	if (!check_is_due(now_ms) || stop_point_skips("space-check"))
@@ -251,7 +250,7 @@ space_check(uint64_t now_ms)
 	spare = left > needed ? left - needed : 0;
 	tight = left < needed + tight_bytes();
 	going = log_about_to_go(tight, unneeded_log_bytes(), now_ms);
-	lent = max_u64(lent, atomic_load(&kvs->space_lent));
+	lent = copies_prolong_loan(max_u64(lent, atomic_load(&kvs->space_lent)), now_ms);
 	lent = min_u64(lent + going + flushing, (uint64_t) config.disk_reserve / 2);
 	full = was ? left < needed + config_flush_bytes() / HYSTERESIS : left + lent < least;
 	tight = tight || full;
@@ -263,8 +262,9 @@ space_check(uint64_t now_ms)
 	atomic_store(&kvs->crowded, left < needed + (uint64_t) config.disk_reserve / 2);
 	atomic_store(&kvs->space_needed, needed);
 	launcher_report_free_space(left, needed + max_u64((uint64_t) config.disk_reserve / 2, tight_bytes()));
-	copies_check_space(full ? 0 : spare, now_ms);
-	atomic_store(&kvs->copies_most_kept, full || left + lent < least + last_bytes() ? last_bytes() : 0);
+	usable = full || left + lent < least + last_bytes() ? 0 : left + lent - least - last_bytes();
+	copies_check_space(full ? 0 : spare, usable, now_ms);
+	atomic_store(&kvs->copies_most_kept, usable == 0 ? last_bytes() : 0);
 	throttle_for_space(tight, left, needed, tight_bytes());
 	wants_table = full ? want_table(now_ms, !was) : tight && is_table_worth_it();
 	atomic_store(&kvs->throttle.awaits_flush, !full && (wants_table || flushing != 0));
@@ -287,6 +287,12 @@ kvstore_has_room(void)
 
 /* ---- compaction worker */
 
+bool
+space_is_kept_for_copy(void)
+{
+	return copies_links().exist && copies_are_awaited();
+}
+
 uint64_t
 space_room(void)
 {
@@ -301,6 +307,9 @@ space_room(void)
 	 */
 	if (!full)
 		keep += (uint64_t) config.wal_spare_segments * segment + (uint64_t) config.disk_reserve / 2;
+	if (!full && space_is_kept_for_copy())
+		/* The inputs of this compaction will stay, so it cannot borrow. The writers get the other half. */
+		keep = max_u64(keep, (left + (uint64_t) config.disk_reserve + unflushed()) / 2);
 	return left > keep ? left - keep : 1;
 }
 

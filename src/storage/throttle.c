@@ -8,10 +8,12 @@
  * if little of that is its own; no lock is held.
  *
  * A third rate applies on a disk that is nearly full, while the worker or kvd-redis-server frees space there (space.c).
+ * A fourth makes the free space last until another member has copied the tables (copies.c).
  *
- * Written by: the WAL writer (that rate), the compaction worker (level 0, both measured rates), holders of
+ * Written by: the WAL writer (those two), the compaction worker (level 0, both measured rates), holders of
  * SUPERVERSION (free memtables), holders of APPLY (room in the active one), writers (schedule, figures).
  */
+#include "common/integer.h"
 #include "common/process_local.h"
 #include "ipc/procslot.h"
 #include "ipc/stopwatch.h"
@@ -24,8 +26,6 @@
 #define RATE_DEFAULT 16e6
 /* However far behind the worker is, some progress is made. */
 #define RATE_MIN 1e6
-/* The same where space is tight. */
-#define SPACE_RATE_MIN 1e5
 /* At the limit writers may still be this much faster than the worker; a quarter over it they are as fast. */
 #define LEVEL0_AT_LIMIT 1.5
 #define LEVEL0_SLOPE 2.0
@@ -43,6 +43,8 @@
  * writes little does not wait for who writes much.
  */
 #define OWN_PART 2
+/* For a member's copy, the rate has to hold for many writers together, so each may pause this many times longer. */
+#define CROWD 32
 /* A new sample counts for a quarter. */
 #define SAMPLE_PART 4
 /* Of a memtable: what is written out has to be this part of it to be a sample. */
@@ -174,15 +176,26 @@ space_rate_now(void)
 	return atomic_load_explicit(&kvs->throttle.frees_space, memory_order_relaxed) != 0 ? rate : 0;
 }
 
+/* A rate of 0 is no limit. */
+static double
+lower_rate(double a, double b)
+{
+	return a != 0 && (b == 0 || a < b) ? a : b;
+}
+
+static double
+rate_for_space(void)
+{
+	return lower_rate((double) space_rate_now(),
+	                  (double) atomic_load_explicit(&kvs->throttle.copy_rate, memory_order_relaxed));
+}
+
 double
 throttle_now(void)
 {
 	ThrottleState s;
-	double rate = state_now(&s) ? throttle_rate(&s) : 0, for_space = (double) space_rate_now();
 
-	if (for_space == 0)
-		return rate;
-	return rate != 0 && rate < for_space ? rate : for_space;
+	return lower_rate(state_now(&s) ? throttle_rate(&s) : 0, rate_for_space());
 }
 
 void
@@ -197,17 +210,24 @@ throttle_count(uint64_t us)
 		;
 }
 
+/* Works like throttle_pay(), but forgives nothing until the schedule is PAUSE_LARGE_NS ahead. */
+static uint64_t
+pay_in_full(uint64_t paid_ns, uint64_t now_ns, uint64_t bytes, double rate)
+{
+	return min_u64(max_u64(paid_ns, now_ns) + (uint64_t) cost_ns(bytes, rate), now_ns + PAUSE_LARGE_NS);
+}
+
 /* Returns the pause that is due. */
 static uint64_t
-charge(_Atomic uint64_t *paid_ns, uint64_t *own_ns, uint64_t bytes, double rate)
+charge(_Atomic uint64_t *paid_ns, uint64_t *own_ns, uint64_t bytes, double rate, bool is_strict)
 {
 	uint64_t now = clock_mono_ns(), paid = atomic_load_explicit(paid_ns, memory_order_relaxed), next, pause;
 
 	do
-		next = throttle_pay(paid, now, bytes, rate);
+		next = (is_strict ? pay_in_full : throttle_pay)(paid, now, bytes, rate);
 	while (!atomic_compare_exchange_weak(paid_ns, &paid, next));
 	*own_ns += (uint64_t) cost_ns(bytes, rate);
-	pause = throttle_pause(next - now, *own_ns);
+	pause = throttle_pause(next - now, *own_ns * (is_strict ? CROWD : 1));
 	if (pause != 0)
 		*own_ns = 0;
 	return pause;
@@ -230,7 +250,7 @@ pause_for(uint64_t pause_ns)
 void
 throttle_charge(_Atomic uint64_t *paid_ns, uint64_t *own_ns, uint64_t bytes, double rate)
 {
-	pause_for(charge(paid_ns, own_ns, bytes, rate));
+	pause_for(charge(paid_ns, own_ns, bytes, rate, false));
 }
 
 uint64_t
@@ -240,7 +260,7 @@ throttle_write_later(uint64_t bytes)
 	double rate = throttle_now();
 
 	if (rate != 0)
-		return charge(&kvs->throttle.paid_ns, &own_ns, bytes, rate);
+		return charge(&kvs->throttle.paid_ns, &own_ns, bytes, rate, atomic_load(&kvs->throttle.copy_rate) != 0);
 	own_ns = 0;
 	return 0;
 }

@@ -26,8 +26,8 @@ typedef enum JoinPhase {
 } JoinPhase;
 
 /* ---- The consensus worker calls the following three functions. */
-/* Takes the report of the member `id` that it needs the log from `from` on, and has copied `done` bytes. */
-void joiners_hear(uint64_t id, JoinPhase phase, Lsn from, uint64_t done);
+/* Takes the report of the member `id` that it needs the log from `from` on, and has copied `done` of `total` bytes. */
+void joiners_hear(uint64_t id, JoinPhase phase, Lsn from, uint64_t done, uint64_t total);
 /*
  * Stops keeping log and tables for members that were removed or make no progress, and for all members if the disk is
  * nearly full.

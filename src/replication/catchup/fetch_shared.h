@@ -25,6 +25,8 @@ typedef struct Joiner {
 	_Atomic uint32_t tables;
 	/* A number that changes whenever the member's copy of tables makes progress. */
 	uint64_t reported;
+	/* The bytes of those tables that the member still lacks. */
+	uint64_t missing;
 	/* When the member last made progress, by the monotonic clock. */
 	uint64_t moved_ms;
 	bool lacked_space;

@@ -6,7 +6,8 @@
  * file. It outlasts the restart that installs the tables, and the log after them comes from the same node.
  *
  * If the source fails, the fetcher keeps trying it for about as long as a quick new copy would take, and then turns to
- * the leader.
+ * the leader. It does so at once if the source has given the copy up for lack of space, because only a leader can slow
+ * the writers so that the next attempt succeeds.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -67,9 +68,11 @@ bool
 fetch_source_is_lost(FetchJob *job, Status failure, uint64_t received)
 {
 	uint64_t now = clock_mono_ms();
+	bool lacks_space = failure == ST_CLOSED && fetch_client_refusal(ST_NO_SPACE) != NULL;
 
 	if (job->failing_ms == 0 || received != job->received)
 		job->failing_ms = now;
 	job->received = received;
-	return job->recalled && (failure == ST_CORRUPT || now - job->failing_ms > job->patience_ms);
+	return job->recalled &&
+		   (failure == ST_CORRUPT || lacks_space || now - job->failing_ms > job->patience_ms);
 }

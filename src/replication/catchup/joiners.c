@@ -14,6 +14,7 @@
 
 #include "common/coding.h"
 #include "common/elog.h"
+#include "common/integer.h"
 #include "common/kv_assert.h"
 #include "fetch_shared.h"
 #include "ipc/procslot.h"
@@ -52,6 +53,18 @@ keep_log(void)
 	copies_keep_log(least);
 }
 
+/* Tells the storage how the copies advance, by which it sets the writers' pace. `log` is what the member has gained. */
+static void
+note_progress(Joiner *j, uint64_t missing, uint64_t log)
+{
+	uint64_t more = log + j->missing - min_u64(missing, j->missing), all = 0;
+
+	j->missing = missing;
+	for (int i = 0; i < MEMBERSHIP_NODES_MAX; i++)
+		all += atomic_load(&fetch_sh->joiners[i].tables) ? fetch_sh->joiners[i].missing : 0;
+	copies_note_progress(more, all);
+}
+
 static void
 ask_for_sweep(void)
 {
@@ -63,9 +76,14 @@ static void
 keep(Joiner *j, Lsn from, bool tables)
 {
 	bool had_tables = atomic_exchange(&j->tables, tables) != 0;
+	Lsn before = atomic_exchange(&j->from, from);
 
-	if (atomic_exchange(&j->from, from) == from && had_tables == tables)
+	if (before == from && had_tables == tables)
 		return;
+	/* Tables that were given up or exchanged for newer ones are no progress. */
+	if (tables || from == 0)
+		j->missing = 0;
+	note_progress(j, 0, !tables && from > before ? from - before : 0);
 	j->moved_ms = clock_mono_ms();
 	keep_log();
 	if (tables || had_tables || from == 0)
@@ -105,7 +123,7 @@ joiners_take_abandoned(void)
 }
 
 static void
-hear_of_tables(uint64_t id, Lsn from, uint64_t done)
+hear_of_tables(uint64_t id, Lsn from, uint64_t done, uint64_t total)
 {
 	Joiner *j = find(id) != NULL ? find(id) : find(0);
 
@@ -116,16 +134,17 @@ hear_of_tables(uint64_t id, Lsn from, uint64_t done)
 	j->reported = from + done;
 	j->moved_ms = clock_mono_ms();
 	keep(j, from, true);
+	note_progress(j, total - min_u64(done, total), 0);
 }
 
 void
-joiners_hear(uint64_t id, JoinPhase phase, Lsn from, uint64_t done)
+joiners_hear(uint64_t id, JoinPhase phase, Lsn from, uint64_t done, uint64_t total)
 {
 	Joiner *j = find(id);
 	Lsn kept = j != NULL ? atomic_load(&j->from) : 0;
 
 	if (phase == JOIN_TABLES)
-		hear_of_tables(id, from, done);
+		hear_of_tables(id, from, done, total);
 	else if (j != NULL && phase == JOIN_IN_STEP)
 		forget(j);
 	else if (kept != 0 && from >= kept)

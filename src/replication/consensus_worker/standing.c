@@ -138,7 +138,7 @@ standing_message(const RaftMsg *m)
 		reports[slot].standing = s;
 	}
 	if (from != NULL)
-		joiners_hear(m->from, s.phase, s.needs, s.copy.done);
+		joiners_hear(m->from, s.phase, s.needs, s.copy.done, s.copy.total);
 }
 
 void

@@ -116,6 +116,8 @@ test_lost_source(void **state)
 	job.failing_ms -= 200001;
 	assert_true(fetch_source_is_lost(&job, ST_TIMEOUT, 0));
 	assert_false(fetch_source_is_lost(&job, ST_TIMEOUT, 1));
+	assert_false(fetch_source_is_lost(&job, status_fail(ST_CLOSED, "the connection was lost"), 1));
+	assert_true(fetch_source_is_lost(&job, status_fail(ST_CLOSED, "it answered NO_SPACE: its disk"), 1));
 	assert_int_equal(place_leave_full(), 0);
 }
 
