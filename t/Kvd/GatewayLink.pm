@@ -17,18 +17,21 @@ doc/dev/gateway.md has the format. C<send_request> and C<next_answer> are the tw
 are C<id>, C<protocol>, C<context> and C<since>. C<more> has further bytes of requests, and C<missing> is the number of
 bytes that the frame announces but does not bring. With C<corked>, the frame leaves together with the next one.
 
+With C<proxy =E<gt> 1>, C<new> asks a follower for a link to its leader. C<greeting> is the kind and the payload of
+another first frame, and C<early> has bytes that leave together with that frame. C<refusal> is the text of a DECLINE.
+
 =cut
 
 use strict;
 use warnings;
 use IO::Select;
 use IO::Socket::INET;
-use Socket qw(IPPROTO_TCP TCP_NODELAY);
+use Socket qw(IPPROTO_TCP SOL_SOCKET SO_LINGER TCP_NODELAY);
 use Kvd::Redis;
 use Kvd::Test;
 
-use constant { CLOCK => 3, REQUEST => 5, ANSWER => 6, IDENTIFIED => 17, RECALL => 18, GATEWAY => 20, STATUS => 21,
-	LOCAL => "\1", REDIS => 2 };
+use constant { CLOCK => 3, DECLINE => 4, REQUEST => 5, ANSWER => 6, IDENTIFIED => 17, RECALL => 18, GATEWAY => 20,
+	STATUS => 21, PROXY => 22, LOCAL => "\1", REDIS => 2 };
 
 my @ENDS = qw(continues complete not-leader wrong-shard closes failed recalled unknown redirected needs-time
 	busy denied);
@@ -41,13 +44,25 @@ sub new
 	my $self = bless { socket => $socket, in => '', ids => 0 }, $class;
 	syswrite $socket, Kvd::Redis::encoded(qw(KVD LINK));
 	($self->take(7) // '') eq "+LINK\r\n" or die "the node takes no link\n";
-	$self->send_frame(GATEWAY, 0, pack 'C C/a', $o{version} // 1, 'test');
-	$self->{status} = $self->next_frame->{payload};
+	my ($kind, $payload) = @{ $o{greeting} // [ GATEWAY, pack 'C C/a C*', $o{version} // 1, 'test', $o{proxy} // () ] };
+	$self->send_frame($kind, 0, $payload . ($o{early} // ''), -length($o{early} // ''));
+	my $first = $self->next_frame // die "the node has closed the link\n";
+	$self->{ $first->{kind} == DECLINE ? 'refusal' : 'status' } = $first->{payload};
+	return $self if defined $self->{refusal};
 	$self->{since} = unpack 'x Q<', $self->next_frame->{payload};
 	return $self;
 }
 
 sub status { return $_[0]{status} }
+sub refusal { return $_[0]{refusal} }
+
+# Gives all requests up, as a gateway does.
+sub reset
+{
+	my ($self) = @_;
+	$self->{socket}->setsockopt(SOL_SOCKET, SO_LINGER, pack 'i i', 1, 0);
+	return close $self->{socket};
+}
 
 sub take
 {

@@ -3,7 +3,8 @@
 # outage.t - a gateway that does not reach the leader closes its programs' connections, and says why.
 #
 # Why so: a library reconnects after a close, but a worker exits after an error. At a gateway, even the login on the new
-# connection needs the leader. Only the way to the leader is cut here, so the other nodes still report a majority.
+# connection needs the leader. Only the ways to the leader's port for clients are cut here, also those of the followers.
+# So the other nodes still report a majority, but cannot act as a proxy.
 #
 use strict;
 use warnings;
@@ -17,8 +18,9 @@ use Kvd::Redis;
 use Kvd::Test;
 
 Kvd::Production->or_skip;
-my $cluster = Kvd::Production->new(proxy => 0)->start;
-my $address = '127.0.0.1:' . $cluster->wait_leader->port;
+my $cluster = Kvd::Production->new(all_links => 1)->start;
+my $leader = $cluster->wait_leader;
+my $address = '127.0.0.1:' . $leader->port;
 my $proxy = Kvd::Proxy->start(link => $address);
 my $gateway = Kvd::Gateway->new('gw', $cluster);
 {
@@ -33,6 +35,7 @@ my %request = (write => [qw(INCR n)], message => [qw(PUBLISH news 1)],
 sub answer_to { my ($name) = @_; return eval { $client{$name}->answer } // 'closed' }
 
 $client{write}->call(qw(BLPOP none 0.001));
+$cluster->proxy->set($_->name . '>>' . $leader->name, state => 'blocked') for $cluster->followers;
 $proxy->set('link', state => 'blocked');
 $client{$_}->send_bytes(Kvd::Redis::encoded(@{ $request{$_} })) for sort keys %client;
 is(answer_to('auth'), 'closed', 'a login gets no error');
@@ -44,7 +47,7 @@ my $why = qr/other nodes follow the leader at \Q$address\E, but it does not answ
 like($gateway->page('/readyz')->{body}, $why, '/readyz names the leader that is out of reach');
 ok(eval { poll_until(sub { $gateway->log =~ /WARNING: .*$why/ }, 30); 1 }, '... and so does the log');
 
-$proxy->heal;
+$_->heal for $proxy, $cluster->proxy;
 is($gateway->wait_ready->redis->call(qw(INCR later)), 1, 'then programs continue');
 
 $gateway->stop;

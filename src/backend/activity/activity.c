@@ -240,6 +240,12 @@ activity_set_name(Slice name)
 }
 
 void
+activity_set_address(Slice address)
+{
+	set_field(my_client->activity->address, sizeof my_client->activity->address - 1, address);
+}
+
+void
 activity_set_node(void)
 {
 	activity_set_text(ACTIVITY_LIBRARY, slice_str(NODE_LIBRARY));

@@ -1,7 +1,8 @@
 /*
  * gateway_frames.c - encodes and decodes what only a gateway and its nodes exchange (backend/gateway_frames.h). Pure.
  *
- *   hello   u8 version, u8 length of the release, the release
+ *   hello   u8 version, u8 length of the release, the release, and optionally u8 flags
+ *   origin  u8 flags as of a sender, u8 family, 16 bytes address, u8 length of its text, the text, a hello
  *   status  u8 version, 16 bytes cluster id, u64 each: node, leader, term; u32 each: election timeout, level;
  *           u8 flags, u8 login mode, u64 each: notify_keyspace_events, max_value_size; u8 number of members, members
  *           and with shards: u16 each: own shard, coordinator shard; u8 hashed, u64 version of the map,
@@ -15,7 +16,8 @@
 #include "common/coding.h"
 
 enum { STATUS_HEAD = 68, STATUS_TAIL = 32, MEMBER_HEAD = 10, SHARDS_HEAD = 15 };
-enum { STATUS_SERVES = 1, STATUS_HAS_SHARDS = 2, STATUS_IS_REDIS_7_0 = 4 };
+enum { STATUS_SERVES = 1, STATUS_HAS_SHARDS = 2, STATUS_IS_REDIS_7_0 = 4, STATUS_IS_PROXIED = 8 };
+enum { HELLO_WANTS_PROXY = 1 };
 enum { SENDER_IS_LOCAL = 1, SENDER_IS_ENCRYPTED = 2 };
 
 _Static_assert(MEMBERSHIP_ADDRESS_MAX <= UINT8_MAX, "one byte has the length of an address");
@@ -36,9 +38,11 @@ Status
 gateway_put_hello(Buf *out, const GatewayHello *hello)
 {
 	const uint8_t head[] = { hello->version, (uint8_t) hello->release.len };
+	const uint8_t flags = hello->wants_proxy ? HELLO_WANTS_PROXY : 0;
 
 	KV_TRY(buf_append(out, head, sizeof head));
-	return buf_append_slice(out, hello->release);
+	KV_TRY(buf_append_slice(out, hello->release));
+	return buf_append(out, &flags, sizeof flags);
 }
 
 bool
@@ -48,7 +52,42 @@ gateway_read_hello(Slice payload, GatewayHello *out)
 
 	out->version = read_u8(&r);
 	out->release = read_bytes(&r, read_u8(&r));
+	out->wants_proxy = reader_ok(&r) && reader_left(&r) > 0 && (read_u8(&r) & HELLO_WANTS_PROXY) != 0;
 	return reader_ok(&r) && out->version > 0;
+}
+
+static uint8_t
+sender_flags(bool is_local, bool is_encrypted)
+{
+	return (uint8_t) ((is_local ? SENDER_IS_LOCAL : 0) | (is_encrypted ? SENDER_IS_ENCRYPTED : 0));
+}
+
+Status
+gateway_put_origin(Buf *out, const GatewayOrigin *o)
+{
+	uint8_t head[2 + sizeof o->address + 1] = { sender_flags(o->is_local, o->is_encrypted), o->family };
+
+	memcpy(head + 2, o->address, sizeof o->address);
+	head[sizeof head - 1] = (uint8_t) o->address_text.len;
+	KV_TRY(buf_append(out, head, sizeof head));
+	KV_TRY(buf_append_slice(out, o->address_text));
+	return buf_append_slice(out, o->hello);
+}
+
+bool
+gateway_read_origin(Slice payload, GatewayOrigin *out)
+{
+	Reader r = reader_of(payload.data, payload.len);
+	uint8_t flags = read_u8(&r);
+
+	out->is_local = (flags & SENDER_IS_LOCAL) != 0;
+	out->is_encrypted = (flags & SENDER_IS_ENCRYPTED) != 0;
+	out->family = read_u8(&r);
+	for (size_t i = 0; i < sizeof out->address; i++)
+		out->address[i] = read_u8(&r);
+	out->address_text = read_bytes(&r, read_u8(&r));
+	out->hello = read_bytes(&r, reader_left(&r));
+	return reader_ok(&r) && (out->family == 0 || out->family == 4 || out->family == 6);
 }
 
 static Status
@@ -77,6 +116,7 @@ gateway_put_status(Buf *out, const GatewayStatus *s)
 	put_u32(head + 45, s->level);
 	head[49] = (uint8_t) ((s->serves ? STATUS_SERVES : 0) | (s->has_shards ? STATUS_HAS_SHARDS : 0));
 	head[49] |= s->settings.is_redis_7_0 ? STATUS_IS_REDIS_7_0 : 0;
+	head[49] |= s->is_proxied ? STATUS_IS_PROXIED : 0;
 	head[50] = (uint8_t) s->settings.login_mode;
 	put_u64(head + 51, (uint64_t) s->settings.notify_keyspace_events);
 	put_u64(head + 59, (uint64_t) s->settings.max_value_size);
@@ -150,6 +190,7 @@ gateway_read_status(Slice payload, GatewayStatus *out)
 	flags = read_u8(&r);
 	out->serves = (flags & STATUS_SERVES) != 0;
 	out->has_shards = (flags & STATUS_HAS_SHARDS) != 0;
+	out->is_proxied = (flags & STATUS_IS_PROXIED) != 0;
 	out->settings.is_redis_7_0 = (flags & STATUS_IS_REDIS_7_0) != 0;
 	mode = read_u8(&r);
 	out->settings.login_mode = mode < USER_MODE_REQUIRED ? (UserMode) mode : USER_MODE_REQUIRED;
@@ -169,8 +210,7 @@ gateway_read_status(Slice payload, GatewayStatus *out)
 Status
 gateway_put_sender(Buf *out, const GatewaySender *s)
 {
-	const uint8_t flags =
-		(uint8_t) ((s->is_local ? SENDER_IS_LOCAL : 0) | (s->is_encrypted ? SENDER_IS_ENCRYPTED : 0));
+	const uint8_t flags = sender_flags(s->is_local, s->is_encrypted);
 
 	KV_TRY(buf_append(out, &flags, sizeof flags));
 	if (s->user[0] == '\0')

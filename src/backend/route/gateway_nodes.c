@@ -8,6 +8,9 @@
  * The addresses are those of the URI, and the advertised ones of members that no address of the URI leads to. The first
  * node that answers decides which cluster this is.
  *
+ * If other nodes follow a leader that does not answer, one more link asks that leader through a follower, which acts as
+ * a proxy (backend/gateway_proxy.h). While only that link is answered, the links for requests take the same way.
+ *
  * Among shards, that cluster is the coordinator shard, and a node of another shard only tells its addresses. The
  * leaders of the other shards are found as a node finds them, by trying their nodes in turn (link_destinations.c).
  * When the coordinator shard is removed, the gateway follows the next one.
@@ -40,6 +43,8 @@
 #define STALE_NS (2000 * MS_NS)
 #define SILENT_NS (5000 * MS_NS)
 #define REDIAL_MIN_NS (100 * MS_NS)
+/* A proxy is tried when the leader has not answered for this long. Before that, an election is more likely. */
+#define PROXY_AFTER_NS (500 * MS_NS)
 #define LOOKUP_NS (2 * MS_NS)
 /* The gateway's own id in the view. No member has it. */
 #define OWN_ID UINT64_MAX
@@ -50,6 +55,8 @@
 typedef struct Node {
 	/* The address, or "" if this entry is free. */
 	char address[MEMBERSHIP_ADDRESS_MAX + 1];
+	/* The address of the follower through which the link leads, or "". */
+	char via[MEMBERSHIP_ADDRESS_MAX + 1];
 	NodeLink *link;
 	/* When the last status was asked for, or the last link was opened, and when the last status came. */
 	uint64_t asked_ns, heard_ns;
@@ -63,6 +70,14 @@ static struct {
 	const GatewayTarget *target;
 	/* The first target->n entries have the addresses of the URI. */
 	Node node[NODES_MAX];
+	/* The leader as it answers through a follower. This entry is used only while the direct way fails. */
+	Node proxied;
+	/* The index in `node` of the follower that was last asked to be a proxy. */
+	int proxy_index;
+	/* The id of the leader that does not answer directly, or 0, and since when it has not. */
+	uint64_t unreached_leader, unreached_ns;
+	/* The follower through which the log has last said that requests go, or "". */
+	char logged_via[MEMBERSHIP_ADDRESS_MAX + 1];
 	ListNode links;
 	bool knows_id;
 	uint8_t id[16];
@@ -131,6 +146,17 @@ node_of_member(uint64_t id, uint64_t now_ns)
 	return NULL;
 }
 
+/* Like node_of_member(), but a leader that answers through a follower counts, too. */
+static const Node *
+way_to_member(uint64_t id, uint64_t now_ns)
+{
+	const Node *n = node_of_member(id, now_ns);
+
+	return n == NULL && is_up(&cluster.proxied, now_ns) && cluster.proxied.status.node == id
+			   ? &cluster.proxied
+			   : n;
+}
+
 /* ---- opening a link */
 
 static Status
@@ -145,6 +171,7 @@ make_tls_context(TlsContext **out)
 bool
 gateway_begin_link(NodeLink *l)
 {
+	const GatewayHello greeting = { GATEWAY_VERSION, slice_str(KVD_VERSION), l->via[0] != '\0' };
 	Buf hello = { 0 };
 	TlsContext *context = NULL;
 	Status st = cluster.target->encrypts ? make_tls_context(&context) : ST_OK;
@@ -153,7 +180,7 @@ gateway_begin_link(NodeLink *l)
 		st = tls_connect(&l->conn, context, l->dialer.host);
 	tls_context_free(context);
 	if (st == ST_OK)
-		st = gateway_put_hello(&hello, &(GatewayHello){ GATEWAY_VERSION, slice_str(KVD_VERSION) });
+		st = gateway_put_hello(&hello, &greeting);
 	if (st == ST_OK)
 		node_link_put(l, FRAME_GATEWAY, (uint64_t) l->destination, slice_buf(&hello));
 	else
@@ -165,7 +192,8 @@ gateway_begin_link(NodeLink *l)
 void
 gateway_record_trouble(const NodeLink *l, Slice why)
 {
-	Node *n = node_at(l->address);
+	/* The trouble of a proxy says nothing about the direct way to either node. */
+	Node *n = l->via[0] == '\0' ? node_at(l->address) : NULL;
 	char text[TROUBLE_BYTES], *last = n != NULL ? n->trouble : cluster.trouble;
 
 	(void) snprintf(text, sizeof text, "%.*s", (int) why.len, (const char *) why.data);
@@ -175,7 +203,10 @@ gateway_record_trouble(const NodeLink *l, Slice why)
 	if (strcmp(last, text) == 0)
 		return;
 	memcpy(last, text, sizeof text);
-	elog(LOG_LEVEL_WARNING, "the node at %s cannot be used: %s", l->address, text);
+	if (l->via[0] != '\0')
+		elog(LOG_LEVEL_WARNING, "the node at %s cannot be used as a way to its leader: %s", l->via, text);
+	else
+		elog(LOG_LEVEL_WARNING, "the node at %s cannot be used: %s", l->address, text);
 }
 
 /* ---- the status */
@@ -326,7 +357,7 @@ bool
 gateway_take_status(NodeLink *l, Slice payload)
 {
 	GatewayStatus s;
-	Node *n = node_at(l->address);
+	Node *n = l == cluster.proxied.link ? &cluster.proxied : node_at(l->address);
 	bool carries_requests = n == NULL || n->link != l;
 	const char *objection;
 
@@ -337,6 +368,12 @@ gateway_take_status(NodeLink *l, Slice payload)
 	if (objection != NULL) {
 		gateway_record_trouble(l, slice_str(objection));
 		return false;
+	}
+	if (l->stage != LINK_READY) {
+		/* A proxy may know another leader than the one whose address the link has, or none. */
+		if (l->via[0] != '\0' && l->destination == ROUTE_LEADER && s.node != cluster.view.leader)
+			return false;
+		l->greeting = (LinkGreeting){ true, s.serves, s.is_proxied, s.leader != 0 ? s.term : 0 };
 	}
 	if (names_next_coordinator(&s))
 		follow_next_coordinator(&s.shards);
@@ -402,7 +439,7 @@ learn_addresses(const GatewayStatus *s, uint64_t now_ns)
 static void
 describe_member(const GatewayMember *m, ReplPeer *p, uint64_t now_ns)
 {
-	const Node *n = node_of_member(m->id, now_ns);
+	const Node *n = way_to_member(m->id, now_ns);
 	const ReplPeer before = *p;
 
 	*p = (ReplPeer){ .id = m->id, .voter = m->votes };
@@ -468,7 +505,7 @@ publish_view(uint64_t now_ns)
 static bool
 leader_serves(uint64_t now_ns)
 {
-	const Node *n = cluster.view.leader != 0 ? node_of_member(cluster.view.leader, now_ns) : NULL;
+	const Node *n = cluster.view.leader != 0 ? way_to_member(cluster.view.leader, now_ns) : NULL;
 
 	return n != NULL && n->status.serves;
 }
@@ -500,7 +537,17 @@ open_link(Node *n, uint64_t now_ns)
 		return;
 	n->link->destination = ROUTE_LEADER;
 	memcpy(n->link->address, n->address, sizeof n->link->address);
+	memcpy(n->link->via, n->via, sizeof n->link->via);
 	dial_begin(n->link, now_ns);
+}
+
+static void
+close_link(Node *n)
+{
+	if (n->link != NULL)
+		node_link_free(n->link);
+	n->link = NULL;
+	n->heard_ns = 0;
 }
 
 /* Opens the node's link, or asks on it. Returns when the node has to be looked at again. */
@@ -522,15 +569,89 @@ tend_node(Node *n, uint64_t now_ns)
 	}
 	node_link_send(n->link);
 	if (n->link->stage > LINK_READY || (n->asked_ns > n->heard_ns && now_ns >= n->asked_ns + SILENT_NS)) {
-		node_link_free(n->link);
-		n->link = NULL;
-		n->heard_ns = 0;
+		close_link(n);
 		return now_ns + REDIAL_MIN_NS;
 	}
 	if (n->link->stage == LINK_LOOKS_UP)
 		return now_ns + LOOKUP_NS;
 	return n->asked_ns > n->heard_ns ? now_ns + OUTAGE_NS : n->asked_ns + pause;
 }
+
+/* ---- the way through a follower */
+
+/* Returns the next node in turn that answers and follows this leader, or NULL if there is none. */
+static const Node *
+next_follower(uint64_t leader, uint64_t now_ns)
+{
+	for (int tried = 0; tried < NODES_MAX; tried++) {
+		const Node *n = &cluster.node[cluster.proxy_index = (cluster.proxy_index + 1) % NODES_MAX];
+
+		if (is_up(n, now_ns) && n->status.leader == leader)
+			return n;
+	}
+	return NULL;
+}
+
+/* Records whether there is a leader that does not answer directly, and returns it. Otherwise returns NULL. */
+static const ReplPeer *
+review_direct_way(uint64_t now_ns)
+{
+	const ReplPeer *leader =
+		cluster.view.leader != 0 ? replview_peer(&cluster.view, cluster.view.leader) : NULL;
+	uint64_t id = leader != NULL && node_of_member(leader->id, now_ns) == NULL ? leader->id : 0;
+
+	if (id != cluster.unreached_leader) {
+		if (cluster.logged_via[0] != '\0')
+			elog(LOG_LEVEL_LOG, "requests no longer go through a follower");
+		close_link(&cluster.proxied);
+		cluster.logged_via[0] = '\0';
+		cluster.unreached_leader = id;
+		cluster.unreached_ns = now_ns;
+	}
+	return id != 0 ? leader : NULL;
+}
+
+/* Asks a leader that does not answer directly through one follower after the other. Returns when to call it again. */
+static uint64_t
+tend_proxied_leader(uint64_t now_ns)
+{
+	const ReplPeer *leader = review_direct_way(now_ns);
+	Node *n = &cluster.proxied;
+
+	if (leader == NULL || now_ns < cluster.unreached_ns + PROXY_AFTER_NS)
+		return UINT64_MAX;
+	if (n->asked_ns > n->heard_ns && now_ns >= n->asked_ns + STALE_NS)
+		close_link(n);
+	if (n->link == NULL) {
+		const Node *follower = now_ns >= n->asked_ns + OUTAGE_NS ? next_follower(leader->id, now_ns) : NULL;
+
+		if (follower == NULL)
+			return UINT64_MAX;
+		memcpy(n->address, leader->client_address, sizeof n->address);
+		memcpy(n->via, follower->address, sizeof n->via);
+		open_link(n, now_ns);
+	}
+	if (is_up(n, now_ns) && strcmp(cluster.logged_via, n->via) != 0) {
+		elog(LOG_LEVEL_WARNING,
+			 "the leader at %s does not answer this gateway, so requests go through the follower at %s: "
+			 "check the "
+			 "network",
+			 n->address, n->via);
+		memcpy(cluster.logged_via, n->via, sizeof cluster.logged_via);
+	}
+	return tend_node(n, now_ns);
+}
+
+const char *
+gateway_way_to_leader(void)
+{
+	const Node *n =
+		cluster.unreached_leader != 0 ? way_to_member(cluster.view.leader, clock_mono_ns()) : NULL;
+
+	return n != NULL ? n->via : "";
+}
+
+/* ---- the loop */
 
 /* Returns true if a link is being opened or has broken, which no timer announces. */
 static bool
@@ -574,6 +695,7 @@ gateway_tend(uint64_t now_ns)
 	for (Node *n = cluster.node; n < nodes_end(); n++)
 		if (n->address[0] != '\0')
 			cluster.due_ns = min_u64(cluster.due_ns, tend_node(n, now_ns));
+	cluster.due_ns = min_u64(cluster.due_ns, tend_proxied_leader(now_ns));
 	return cluster.due_ns;
 }
 
@@ -611,7 +733,7 @@ gateway_check_obstacle(void)
 	for (const Node *any = cluster.node; any < nodes_end() && n == NULL; any++)
 		if (any->trouble[0] != '\0' && newest_status(now_ns) == NULL)
 			n = any;
-	if (n == NULL || n->trouble[0] == '\0')
+	if (n == NULL || n->trouble[0] == '\0' || gateway_way_to_leader()[0] != '\0')
 		return ST_OK;
 	return status_fail(ST_FOREIGN, "the gateway cannot use the node at %s: %s", n->address, n->trouble);
 }
@@ -631,7 +753,7 @@ gateway_check_leader(void)
 	if (!gateway_lacks_leader())
 		return ST_OK;
 	KV_TRY(gateway_check_obstacle());
-	if (leader != NULL && node_of_member(leader->id, clock_mono_ns()) == NULL)
+	if (leader != NULL && way_to_member(leader->id, clock_mono_ns()) == NULL)
 		return status_fail(
 			ST_NOT_LEADER,
 			"other nodes follow the leader at %s, but it does not answer this gateway. If that "

@@ -145,6 +145,16 @@ typedef enum LinkStage {
 	LINK_BROKEN
 } LinkStage;
 
+/* The part of a node's first status by which a gateway chooses its way to another shard. */
+typedef struct LinkGreeting {
+	/* link_destinations.c has not looked at this greeting yet. */
+	bool is_new;
+	/* These are the fields of GatewayStatus. */
+	bool serves, is_proxied;
+	/* The term of the leader that the node knows, or 0 if it knows none. */
+	uint64_t leader_term;
+} LinkGreeting;
+
 typedef struct NodeLink {
 	EventSource source;
 	/* The link's entry in the list of its destination, or in that of the borrowed backends. */
@@ -188,6 +198,16 @@ typedef struct NodeLink {
 	int address_index;
 	/* The last value of heard_ns that was published to the other processes of this node. */
 	uint64_t shared_ns;
+
+	/* At a follower, this is the proxy whose link to the leader this is (backend/gateway_proxy.h), or NULL. */
+	struct GatewayProxy *proxy;
+	/* The proxy reads nothing from the link until its gateway has taken the earlier frames. */
+	bool is_paused;
+
+	/* At a gateway, this is the address of the node that is asked to act as a proxy, or "". */
+	char via[MEMBERSHIP_ADDRESS_MAX + 1];
+	/* At a gateway, this is what the other node has said in the greeting. */
+	LinkGreeting greeting;
 
 	/* link_dial.c uses the following fields to open the link. */
 	RouteDestination destination;
@@ -234,6 +254,8 @@ uint64_t node_link_silent_since(const NodeLink *l, uint64_t now_ns);
 /* Does the link lead to a borrowed backend that has to wait until its client has read earlier answers? */
 bool node_link_is_ahead_of_client(const NodeLink *l);
 void node_link_send(NodeLink *l);
+/* Receives and handles the frames that have arrived. */
+void node_link_receive(NodeLink *l);
 /* Closes and frees the link. Its exchanges end as refused if none of their bytes has left, and otherwise as lost. */
 void node_link_free(NodeLink *l);
 
@@ -278,6 +300,13 @@ void dial_take_frame(NodeLink *l, const Frame *f);
 /* Records why a node has closed a gateway's link before it was ready, if TLS is the reason. */
 void dial_explain_end(const NodeLink *l);
 
+/* ---- gateway_proxy.c: only for a link with NodeLink.proxy, while its gateway's link is my_client */
+
+/* Sends FRAME_PROXY in the place of FRAME_HELLO. */
+void gateway_proxy_greet_leader(struct GatewayProxy *p);
+/* Takes each frame that the leader sends after that. */
+void gateway_proxy_take_frame(struct GatewayProxy *p, const Frame *f);
+
 /* ---- gateway_nodes.c: only in a gateway (backend/gateway.h) */
 /* Begins TLS on a link that the node has welcomed, and greets it as a gateway. Returns false if that fails. */
 bool gateway_begin_link(NodeLink *l);
@@ -287,6 +316,8 @@ bool gateway_take_status(NodeLink *l, Slice payload);
 void gateway_record_trouble(const NodeLink *l, Slice why);
 /* Returns FOREIGN with that reason if it stands in the way of all requests, so that waiting would not help. */
 KV_CHECK Status gateway_check_obstacle(void);
+/* Returns the address of the follower through which the leader has to be reached, or "" for the direct way. */
+const char *gateway_way_to_leader(void);
 /* Has the nodes asked often for a while, because the leader may have failed or changed. */
 void gateway_doubt_leader(uint64_t now_ns);
 /* Asks the nodes for their status, and publishes the view. Returns when it is to be called again. */

@@ -8,6 +8,9 @@
  * This node does not know who leads another shard, so its nodes are tried in turn. A link that is replaced stays until
  * its exchanges have ended. Large requests have a second link to each destination, so that small ones do not wait for
  * them.
+ *
+ * A gateway that cannot reach a leader asks a follower to act as a proxy (backend/gateway_proxy.h). For its own leader,
+ * gateway_nodes.c decides that. For another shard, the greetings of that shard's nodes do.
  */
 #include "link.h"
 
@@ -42,6 +45,24 @@
  */
 #define GATEWAY_SINCE_READ_NS (1000 * MS_NS)
 #define SHARD_SINCE_READ_NS (4000 * MS_NS)
+/* A gateway asks for a proxy if the followers of another shard have named the same leader for this long. */
+#define PROXY_AFTER_NS (1000 * MS_NS)
+/* While it uses a proxy, a gateway tries one node directly at this interval, and gives it this long to answer. */
+#define TRIAL_EVERY_NS (1000 * MS_NS)
+#define TRIAL_NS (3000 * MS_NS)
+
+/* A gateway's choice between the direct way to the leader of another shard and the way through a follower. */
+typedef struct ShardWay {
+	/* New links ask their node to act as a proxy. */
+	bool wants_proxy;
+	/* The term of the leader that followers have named, or 0, and when one first did. */
+	uint64_t leader_term, named_ns;
+	/* The link that tries whether the leader can be reached directly again, or NULL. It carries no requests. */
+	NodeLink *trial;
+	/* When the last trial began, and the number that has selected its address. */
+	uint64_t trial_ns;
+	int trial_index;
+} ShardWay;
 
 typedef struct Destination {
 	struct Destination *next;
@@ -57,6 +78,7 @@ typedef struct Destination {
 	int address_index;
 	uint64_t next_try_ns, declined_until_ns;
 	char declined[MEMBERSHIP_ADDRESS_MAX + 1];
+	ShardWay way;
 } Destination;
 
 static Destination *destinations;
@@ -227,7 +249,7 @@ check_former_leader(NodeLink *l, uint64_t now_ns)
 static bool
 is_needed(const Destination *p, const NodeLink *l)
 {
-	return l == p->current || !list_node_is_alone(&l->sent) ||
+	return l == p->current || l == p->way.trial || !list_node_is_alone(&l->sent) ||
 		   (l->set_aside && l->stage < LINK_READY && !list_node_is_alone(&p->queue));
 }
 
@@ -290,22 +312,88 @@ review_link(Destination *p, NodeLink *l, uint64_t now_ns)
 		p->current = NULL;
 	if (l->stage <= LINK_READY && is_needed(p, l))
 		return;
+	if (l == p->way.trial)
+		p->way.trial = NULL;
 	/* Send first, so that a proxy which still delivers the link's requests also delivers their cancellation. */
 	node_link_send(l);
 	node_link_free(l);
 }
 
-static void
-open_link(Destination *p, const char address[MEMBERSHIP_ADDRESS_MAX + 1], uint64_t now_ns)
+/* Begins to open a link for try number `address_index`. `via` is "" for a direct one. Returns NULL without memory. */
+static NodeLink *
+open_link(Destination *p, int address_index, const char *via, uint64_t now_ns)
 {
-	p->current = node_link_new(&p->links, now_ns);
-	if (p->current == NULL)
-		return;
-	p->current->destination = p->id;
-	p->current->address_index = p->address_index;
-	memcpy(p->current->address, address, sizeof p->current->address);
-	dial_begin(p->current, now_ns);
+	NodeLink *l = node_link_new(&p->links, now_ns);
+
+	if (l == NULL)
+		return NULL;
+	l->destination = p->id;
+	l->address_index = address_index;
+	address_of(p, address_index, l->address);
+	(void) snprintf(l->via, sizeof l->via, "%s", via);
+	dial_begin(l, now_ns);
+	return l;
 }
+
+/* ---- a gateway's way through a follower */
+
+/* Returns the address of the node that a new link to `address` asks to act as a proxy, or "". */
+static const char *
+proxy_for(const Destination *p, const char *address)
+{
+	if (node_is_gateway() && p->id == ROUTE_LEADER)
+		return gateway_way_to_leader();
+	return p->way.wants_proxy ? address : "";
+}
+
+/* Returns true if the current link of a gateway takes another way to its leader than a new link would. */
+static bool
+has_outdated_way(const Destination *p)
+{
+	return node_is_gateway() && p->id == ROUTE_LEADER && p->current != NULL &&
+		   strcmp(p->current->via, gateway_way_to_leader()) != 0;
+}
+
+/*
+ * Learns from the greeting of the current link. The nodes are tried in turn, so a follower is only reached again if the
+ * leader has failed the gateway in between. During an election, followers name no leader or a new one.
+ */
+static void
+take_greeting(ShardWay *w, LinkGreeting *g, uint64_t now_ns)
+{
+	g->is_new = false;
+	if (g->leader_term != w->leader_term) {
+		w->leader_term = g->leader_term;
+		w->named_ns = now_ns;
+	}
+	w->wants_proxy =
+		g->serves ? g->is_proxied : w->leader_term != 0 && now_ns >= w->named_ns + PROXY_AFTER_NS;
+	w->trial_ns = now_ns;
+}
+
+/* Chooses a gateway's way to another shard. A link through a follower is replaced as soon as a direct one works. */
+static void
+review_way_to_shard(Destination *p, uint64_t now_ns)
+{
+	ShardWay *w = &p->way;
+	bool uses_proxy = has_open_link(p) && p->current->greeting.is_proxied;
+
+	if (p->current != NULL && p->current->greeting.is_new)
+		take_greeting(w, &p->current->greeting, now_ns);
+	if (w->trial != NULL && w->trial->stage == LINK_READY && w->trial->greeting.serves) {
+		p->current = w->trial;
+		p->address_index = w->trial->address_index;
+		w->trial = NULL;
+	} else if (w->trial != NULL && (w->trial->stage >= LINK_READY || now_ns >= w->trial_ns + TRIAL_NS)) {
+		w->trial = NULL;
+	} else if (w->trial == NULL && uses_proxy && now_ns >= w->trial_ns + TRIAL_EVERY_NS) {
+		w->trial_index = (w->trial_index + 1) % INT16_MAX;
+		w->trial_ns = now_ns;
+		w->trial = open_link(p, w->trial_index, "", now_ns);
+	}
+}
+
+/* ---- the queue */
 
 static void
 end_queue(Destination *p, ExchangeState how)
@@ -393,8 +481,8 @@ serve_queue(Destination *p, uint64_t now_ns)
 		p->next_try_ns = now_ns + PAUSE_NS;
 	else if (now_ns < p->declined_until_ns && strcmp(address, p->declined) == 0)
 		end_queue(p, EXCHANGE_NO_LINK);
-	else if (l == NULL || strcmp(address, l->address) != 0)
-		open_link(p, address, now_ns);
+	else if (l == NULL || strcmp(address, l->address) != 0 || has_outdated_way(p))
+		p->current = open_link(p, p->address_index, proxy_for(p, address), now_ns);
 	else
 		carry_queue(p, now_ns);
 	if (carries_questions(p) &&
@@ -418,11 +506,13 @@ tend_destination(Destination *p, uint64_t now_ns)
 {
 	uint64_t rest_ns = CLOCK_READ_NS;
 
+	if (node_is_gateway() && p->id != ROUTE_LEADER)
+		review_way_to_shard(p, now_ns);
 	for (ListNode *at = p->links.next, *next; at != &p->links; at = next) {
 		next = at->next;
 		review_link(p, OWNER_OF(at, NodeLink, all), now_ns);
 	}
-	if ((!list_node_is_alone(&p->queue) || lacks_replacement(p) ||
+	if ((!list_node_is_alone(&p->queue) || lacks_replacement(p) || has_outdated_way(p) ||
 		 (carries_questions(p) && position_wants_link(now_ns))) &&
 		now_ns >= p->next_try_ns)
 		serve_queue(p, now_ns);

@@ -48,7 +48,7 @@ void
 dial_begin(NodeLink *l, uint64_t now_ns)
 {
 	l->heard_ns = now_ns;
-	dialer_begin(&l->dialer, l->address);
+	dialer_begin(&l->dialer, l->via[0] != '\0' ? l->via : l->address);
 	enter_stage(l, LINK_LOOKS_UP);
 	dial_tend(l, now_ns);
 }
@@ -108,7 +108,10 @@ static void
 say_hello(NodeLink *l)
 {
 	enter_stage(l, LINK_SAYS_HELLO);
-	node_link_put(l, FRAME_HELLO, (uint64_t) l->destination, slice_of(NULL, 0));
+	if (l->proxy != NULL)
+		gateway_proxy_greet_leader(l->proxy);
+	else
+		node_link_put(l, FRAME_HELLO, (uint64_t) l->destination, slice_of(NULL, 0));
 }
 
 /*

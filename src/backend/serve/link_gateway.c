@@ -52,6 +52,8 @@ struct GatewayLink {
 	/* The link's own address and encryption, without a login. */
 	Identity origin;
 	uint8_t version;
+	/* The link comes through a follower, and `origin` describes the gateway behind it. */
+	bool is_proxied;
 	GatewaySettings told;
 	uint64_t told_map_version, told_users_version;
 	KnownLogin known[KNOWN_LOGINS];
@@ -78,7 +80,15 @@ typedef struct UserCount {
 static KeyTable user_counts = { .entry_size = sizeof(UserCount) };
 
 Status
-gateway_link_open(Slice payload, GatewayLink **out)
+gateway_link_check_port(void)
+{
+	if ((config.protocols & PROTOCOLS_REDIS) != 0 || my_client->arrival.own_port)
+		return ST_OK;
+	return status_fail(ST_BAD_REQUEST, "the Redis protocol is switched off on this port (setting protocols)");
+}
+
+static Status
+open_link(Slice payload, bool is_proxied, GatewayLink **out)
 {
 	const Identity *who = identity();
 	GatewayHello hello;
@@ -86,13 +96,12 @@ gateway_link_open(Slice payload, GatewayLink **out)
 
 	if (!gateway_read_hello(payload, &hello))
 		return status_fail(ST_BAD_REQUEST, "the greeting of a gateway is malformed");
-	if ((config.protocols & PROTOCOLS_REDIS) == 0 && !my_client->arrival.own_port)
-		return status_fail(ST_BAD_REQUEST,
-						   "the Redis protocol is switched off on this port (setting protocols)");
+	KV_TRY(gateway_link_check_port());
 	g = *out = calloc(1, sizeof *g);
 	if (g == NULL)
 		return status_fail(ST_OUT_OF_MEMORY, "no memory for the link of a gateway");
 	g->link = my_client;
+	g->is_proxied = is_proxied;
 	g->link->login.has_waiting_logins =
 		true; /* All frames wait while the link checks the login of a large one. */
 	g->version = (uint8_t) min_u64(hello.version, GATEWAY_VERSION);
@@ -101,6 +110,52 @@ gateway_link_open(Slice payload, GatewayLink **out)
 	activity_set_text(ACTIVITY_LIBRARY, slice_str(LIBRARY));
 	activity_set_text(ACTIVITY_LIBRARY_VERSION, hello.release);
 	return ST_OK;
+}
+
+Status
+gateway_link_open(Slice hello, GatewayLink **out)
+{
+	return open_link(hello, false, out);
+}
+
+/*
+ * Returns the identity that a gateway behind a follower would have on a direct link (rule Y10). A gateway on the
+ * follower's machine would connect from where the follower does. A follower without a proof could be anybody, so the
+ * address that it names counts as unknown. The gateway's way is encrypted only if both of its parts are.
+ */
+static Identity
+identity_behind_proxy(const Identity *follower, const GatewayOrigin *o, bool is_proved)
+{
+	Identity who = { .tls = follower->tls && o->is_encrypted };
+
+	if (o->is_local) {
+		who.loopback = follower->loopback;
+		who.family = follower->family;
+		memcpy(who.address, follower->address, sizeof who.address);
+	} else if (is_proved) {
+		who.family = o->family;
+		memcpy(who.address, o->address, sizeof who.address);
+	}
+	return who;
+}
+
+Status
+gateway_link_open_proxied(Slice origin, bool is_proved, GatewayLink **out)
+{
+	GatewayOrigin o;
+	bool is_valid = gateway_read_origin(origin, &o);
+	const Identity who = is_valid ? identity_behind_proxy(identity(), &o, is_proved) : (Identity){ 0 };
+
+	identity_become(&who);
+	activity_set_user(&who);
+	login_enter(false);
+	if (!is_valid)
+		return status_fail(ST_BAD_REQUEST, "the greeting of a gateway's proxy is malformed");
+	if (config.tls == TLS_CERTIFICATE || (config.tls == TLS_REQUIRE && !who.tls && !who.loopback))
+		return status_fail(ST_TLS_NEEDED, "the leader's setting tls does not admit this gateway");
+	if (is_proved && !o.is_local)
+		activity_set_address(o.address_text);
+	return open_link(o.hello, true, out);
 }
 
 void
@@ -167,6 +222,7 @@ describe_node(const GatewayLink *g, GatewayStatus *s)
 						  .level = kvstore_level(),
 						  .serves = replstate_may_lead(),
 						  .has_shards = shard_number() != 0,
+						  .is_proxied = g->is_proxied,
 						  .settings = g->told,
 						  .users_version = g->told_users_version };
 	memcpy(s->cluster_id, kvstore_control()->cluster_id, sizeof s->cluster_id);

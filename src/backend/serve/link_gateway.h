@@ -25,6 +25,13 @@ typedef struct GatewayShare {
 
 /* Accepts FRAME_GATEWAY on the link that is my_client. After a failure, its text is for the gateway. */
 KV_CHECK Status gateway_link_open(Slice hello, GatewayLink **out);
+/*
+ * Like gateway_link_open(), for FRAME_PROXY from a follower. is_proved says that the follower has proved the cluster's
+ * secret. Whatever the result, my_client no longer counts as a node.
+ */
+KV_CHECK Status gateway_link_open_proxied(Slice origin, bool is_proved, GatewayLink **out);
+/* Returns OK if this node serves gateways on the port of my_client. */
+KV_CHECK Status gateway_link_check_port(void);
 void gateway_link_free(GatewayLink *g);
 /*
  * Appends FRAME_STATUS to the link's output. With only_news, it does so only if the map of shards, the users, or a

@@ -8,6 +8,7 @@
  */
 #include <stdlib.h>
 
+#include "backend/gateway_proxy.h"
 #include "backend/hot_keys.h"
 #include "backend/key_use.h"
 #include "backend/links.h"
@@ -49,6 +50,7 @@ typedef struct LinkClient {
 	Client client; /* must be the first field */
 	NodeLogin node;
 	GatewayLink *gateway; /* NULL unless the other end is a gateway */
+	GatewayProxy *proxy;  /* NULL unless the link is only copied to the leader, for a gateway */
 	size_t skips;         /* the bytes of a gateway's refused frame that have yet to come */
 	bool greeted;
 	int opening_frames;
@@ -545,10 +547,30 @@ tell_clock(LinkClient *l)
 	return frame_put(&l->client.out, FRAME_CLOCK, l->signed_ns / MS_NS, slice_of(features, sizeof features));
 }
 
+/* Accepts FRAME_PROXY, with which a follower gives up its permissions on this link for good (rule Y10). */
+static Status
+open_proxied_link(LinkClient *l, Slice origin)
+{
+	bool was_proved = l->node.proved;
+	Status st;
+
+	if (!is_trusted(l))
+		return status_fail(ST_FOREIGN, "the leader does not trust it: compare peer_secret_file on both");
+	l->node = (NodeLogin){ 0 };
+	st = gateway_link_open_proxied(origin, was_proved, &l->gateway);
+	if (st != ST_OK)
+		l->opening_frames = OPENING_FRAMES_MAX;
+	return st;
+}
+
+/* Takes FRAME_GATEWAY or FRAME_PROXY. Only the former can ask for a proxy, so no link passes two followers. */
 static Status
 greet_gateway(LinkClient *l, const Frame *f)
 {
-	if (gateway_link_open(f->payload, &l->gateway) != ST_OK)
+	if (f->kind == FRAME_GATEWAY && gateway_proxy_is_needed(f) && gateway_link_check_port() == ST_OK)
+		return gateway_proxy_open(f, &l->proxy);
+	if ((f->kind == FRAME_PROXY ? open_proxied_link(l, f->payload)
+								: gateway_link_open(f->payload, &l->gateway)) != ST_OK)
 		return frame_put(&l->client.out, FRAME_DECLINE, 0, slice_str(status_detail()));
 	l->greeted = true;
 	l->client.never_early =
@@ -569,7 +591,7 @@ take_frame(LinkClient *l, const Frame *f)
 		return status_fail(ST_BAD_REQUEST, "the other end of a link has not proved that it is a node");
 	if (!l->greeted && f->kind == FRAME_AUTH)
 		return take_auth(l, f->payload);
-	if (!l->greeted && f->kind == FRAME_GATEWAY)
+	if (!l->greeted && (f->kind == FRAME_GATEWAY || f->kind == FRAME_PROXY))
 		return greet_gateway(l, f);
 	if (l->gateway != NULL && !gateway_link_takes(f->kind))
 		return status_fail(ST_BAD_REQUEST, "a gateway has sent a frame that only nodes may send");
@@ -688,6 +710,9 @@ link_server_handle(Client *c)
 	Status st = ST_OK;
 	Frame f;
 
+	/* A proxy must not say goodbye, because it cannot know which requests the leader has begun. */
+	if (l->proxy != NULL)
+		return gateway_proxy_run(l->proxy, is_socket_full(l));
 	detect_end_of_silence(l);
 	if (leaves && l->busy == 0) {
 		c->closing = c->pool.lingers = true;
@@ -710,6 +735,8 @@ link_server_handle(Client *c)
 		c->receiving.request_since_ns = 0;
 		c->in_at += f.size;
 		KV_TRY(take_frame(l, &f));
+		if (l->proxy != NULL)
+			return gateway_proxy_run(l->proxy, false);
 	}
 	/* On a slow link, the peer's request for a sign of life is stuck after its other requests, so send one unasked. */
 	if (l->greeted && c->in_at < c->in.len && c->activity->heard_ns >= l->signed_ns + LINK_SIGN_NS)
@@ -770,6 +797,7 @@ link_server_end(Client *c)
 		if (*entry != NULL)
 			dismiss_stand_in(*entry);
 	gateway_link_free(l->gateway);
+	gateway_proxy_free(l->proxy);
 	confirmations_end(&l->confirmations);
 	backlogs_free(&l->backlogs);
 	buf_free(&l->visitors.buf);

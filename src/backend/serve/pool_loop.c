@@ -12,6 +12,7 @@
 #include "backend/backend.h"
 #include "backend/spin.h"
 #include "backend/counters.h"
+#include "backend/gateway_proxy.h"
 #include "backend/links.h"
 #include "backend/pool_shared.h"
 #include "backend/slow_log.h"
@@ -73,7 +74,7 @@ static struct {
 static void
 publish_room(void)
 {
-	int room = loop.capacity - atomic_load(&my_pool->connections) - 2 * loop.tunnels;
+	int room = loop.capacity - atomic_load(&my_pool->connections) - 2 * loop.tunnels - gateway_proxy_count();
 
 	/* Open table files have to give their descriptors up to sockets. */
 	kvstore_allow_files(room);

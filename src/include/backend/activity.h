@@ -94,6 +94,7 @@ void activity_set_protocol(const Protocol *protocol);
 void activity_set_user(const Identity *who);
 void activity_set_text(ActivityText which, Slice text);
 void activity_set_name(Slice name);
+void activity_set_address(Slice address);
 /* Marks my_client as another node of kvd in the list of connections. */
 void activity_set_node(void);
 

@@ -23,7 +23,21 @@ typedef struct GatewayHello {
 	uint8_t version;
 	/* The gateway's release, such as "0.7.0", for people. */
 	Slice release;
+	/* If another node leads, the receiver is to act as a proxy for that node (backend/gateway_proxy.h). */
+	bool wants_proxy;
 } GatewayHello;
+
+/* The payload of FRAME_PROXY. It describes a gateway's connection as the follower sees it. */
+typedef struct GatewayOrigin {
+	/* The gateway is on the follower's machine; its connection to the follower is encrypted. */
+	bool is_local, is_encrypted;
+	/* The gateway's address, as in an Identity. */
+	uint8_t family, address[16];
+	/* The same address with its port, for people. It has at most 255 bytes. */
+	Slice address_text;
+	/* The payload of the gateway's FRAME_GATEWAY. */
+	Slice hello;
+} GatewayOrigin;
 
 typedef struct GatewayMember {
 	uint64_t id;
@@ -65,6 +79,8 @@ typedef struct GatewayStatus {
 	/* The node leads, and takes requests now. */
 	bool serves;
 	bool has_shards;
+	/* The link leads through a follower. */
+	bool is_proxied;
 	GatewaySettings settings;
 	int n;
 	GatewayMember member[MEMBERSHIP_NODES_MAX];
@@ -87,10 +103,12 @@ typedef struct GatewaySender {
 #define GATEWAY_SENDER_MAX (1 + SHA256_SIZE + USER_NAME_MAX)
 
 KV_CHECK Status gateway_put_hello(Buf *out, const GatewayHello *hello);
+KV_CHECK Status gateway_put_origin(Buf *out, const GatewayOrigin *o);
 KV_CHECK Status gateway_put_status(Buf *out, const GatewayStatus *s);
 KV_CHECK Status gateway_put_sender(Buf *out, const GatewaySender *s);
 /* These functions return false if the bytes are malformed. */
 bool gateway_read_hello(Slice payload, GatewayHello *out);
+bool gateway_read_origin(Slice payload, GatewayOrigin *out);
 bool gateway_read_status(Slice payload, GatewayStatus *out);
 bool gateway_read_sender(Slice bytes, GatewaySender *out);
 

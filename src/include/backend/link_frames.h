@@ -78,11 +78,13 @@ typedef enum FrameKind {
 	/* The frame repeats a FRAME_IDENTIFIED, and asks for the outcome of that earlier frame. */
 	FRAME_RECALL = 18,
 
-	/* The next two kinds are for gateways (backend/gateway_frames.h). */
+	/* The next three kinds are for gateways (backend/gateway_frames.h). */
 	/* A gateway sends this instead of FRAME_HELLO. The answer is FRAME_STATUS, and then FRAME_CLOCK. */
 	FRAME_GATEWAY = 20,
 	/* The frame asks for the node's status, or tells that status. */
-	FRAME_STATUS = 21
+	FRAME_STATUS = 21,
+	/* A follower sends this instead of FRAME_HELLO, for the FRAME_GATEWAY of a gateway (backend/gateway_proxy.h). */
+	FRAME_PROXY = 22
 } FrameKind;
 
 /* What the receiving end can do: bits in the first byte of its FRAME_CLOCK, which may be empty. */

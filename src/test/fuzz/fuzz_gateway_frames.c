@@ -57,8 +57,13 @@ decode_payload(Slice payload)
 {
 	static ScopeChannels channels;
 	GatewayHello hello;
+	GatewayOrigin origin;
 	AnswerFrame a;
 
+	if (gateway_read_origin(payload, &origin)) {
+		fuzz_touch(origin.address_text);
+		fuzz_touch(origin.hello);
+	}
 	if (gateway_read_hello(payload, &hello))
 		fuzz_touch(hello.release);
 	if (frame_read_answer(payload, &a)) {
@@ -115,11 +120,16 @@ fuzz_seeds(FuzzAdd add)
 								   .settings = { .max_value_size = 1 << 20 },
 								   .n = 2,
 								   .member = { { 1, true, "db1:7400" }, { 2, true, "db2:7400" } } };
+	const GatewayOrigin origin = { .family = 4,
+								   .address_text = slice_str("10.0.0.1:5"),
+								   .hello = slice_str("\1\1a") };
 	const AnswerFrame a = { .context = slice_str("context"), .answers = slice_str("+OK\r\n") };
 	RequestFrame q = { .context = slice_str("context"), .requests = slice_str("*1\r\n$4\r\nPING\r\n") };
 	Buf bytes = { 0 }, sender = { 0 };
 
-	FUZZ_MUST(gateway_put_hello(&bytes, &(GatewayHello){ GATEWAY_VERSION, slice_str("1.0.0") }));
+	FUZZ_MUST(gateway_put_hello(&bytes, &(GatewayHello){ GATEWAY_VERSION, slice_str("1.0.0"), true }));
+	add_and_clear(add, &bytes);
+	FUZZ_MUST(gateway_put_origin(&bytes, &origin));
 	add_and_clear(add, &bytes);
 	FUZZ_MUST(gateway_put_status(&bytes, &status));
 	add_and_clear(add, &bytes);
