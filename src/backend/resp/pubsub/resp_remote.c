@@ -46,6 +46,8 @@ typedef struct Audience {
 	bool tracks;
 	/* True once the map of shards has been followed, so that a shard without a stream is a new one. */
 	bool knows_map;
+	/* True if the audience was made for a subscriber that changed its login. That login may have an older one. */
+	bool is_interim;
 	/* These are the unions of Remote.scope and of Remote.of_other_shards. */
 	Scope scope, of_other_shards;
 	/* At a gateway, these replace scope.channels, and channel_changes counts their changes. */
@@ -421,21 +423,19 @@ run_agent(Client *agent, void *stream)
 
 /* ---- an audience */
 
-static bool
-has_stream(const Audience *a, uint16_t shard)
+static const ShardStream *
+find_stream(const Audience *a, uint16_t shard)
 {
 	for (ListNode *at = a->streams.next; at != &a->streams; at = at->next)
 		if (OWNER_OF(at, ShardStream, all)->shard == shard)
-			return true;
-	return false;
+			return OWNER_OF(at, ShardStream, all);
+	return NULL;
 }
 
+/* Adds a stream to first.audience, which begins in the state of `first`. */
 static void
-add_stream(Audience *a, uint16_t shard)
+start_stream(ShardStream first)
 {
-	ShardStream first = { .audience = a,
-						  .shard = shard,
-						  .cursor = a->knows_map ? CHANGES_FROM_START : CHANGES_FROM_NOW };
 	ShardStream *s = malloc(sizeof *s);
 
 	if (s == NULL || (my_client->pooled && (first.agent = agent_new(run_agent, s)) == NULL)) {
@@ -444,7 +444,15 @@ add_stream(Audience *a, uint16_t shard)
 		return;
 	}
 	*s = first;
-	list_node_append(&a->streams, &s->all);
+	list_node_append(&s->audience->streams, &s->all);
+}
+
+static void
+add_missing_stream(Audience *a, uint16_t shard)
+{
+	if (find_stream(a, shard) == NULL)
+		start_stream((ShardStream){
+			.audience = a, .shard = shard, .cursor = a->knows_map ? CHANGES_FROM_START : CHANGES_FROM_NOW });
 }
 
 /* Adds a stream for each other shard that has none. REQUIRES that my_client has the audience's login. */
@@ -458,10 +466,10 @@ follow_map(Audience *a)
 
 	KV_DEBUG_ASSERT(identity_same(&a->login, identity(), false));
 	for (size_t i = 0; i < n; i++)
-		if (shard[i].id != shards_self() && !has_stream(a, shard[i].id))
-			add_stream(a, shard[i].id);
-	if (node_is_gateway() && !has_stream(a, GATEWAY_LEADER))
-		add_stream(a, GATEWAY_LEADER);
+		if (shard[i].id != shards_self())
+			add_missing_stream(a, shard[i].id);
+	if (node_is_gateway())
+		add_missing_stream(a, GATEWAY_LEADER);
 	a->knows_map = wants_shards;
 }
 
@@ -473,18 +481,12 @@ wake_agents(const Audience *a)
 			agent_wake(OWNER_OF(at, ShardStream, all)->agent);
 }
 
-/* Finds or creates the audience for my_client's login. Returns NULL if memory is short. */
+/* Creates an audience for my_client's login. Returns NULL if memory is short. */
 static Audience *
-find_audience(bool tracks)
+new_audience(bool tracks)
 {
-	Audience *a;
+	Audience *a = malloc(sizeof *a);
 
-	for (ListNode *at = audiences.next; at != &audiences; at = at->next) {
-		a = OWNER_OF(at, Audience, all);
-		if (a->tracks == tracks && identity_same(&a->login, identity(), false))
-			return a;
-	}
-	a = malloc(sizeof *a);
 	if (a == NULL)
 		return NULL;
 	*a = (Audience){ .login = *identity(), .tracks = tracks };
@@ -492,6 +494,32 @@ find_audience(bool tracks)
 	list_node_init(&a->streams);
 	list_node_append(&audiences, &a->all);
 	return a;
+}
+
+/* Finds the first audience for my_client's login, or creates one. Returns NULL if memory is short. */
+static Audience *
+find_audience(bool tracks)
+{
+	for (ListNode *at = audiences.next; at != &audiences; at = at->next) {
+		Audience *a = OWNER_OF(at, Audience, all);
+
+		if (a->tracks == tracks && identity_same(&a->login, identity(), false))
+			return a;
+	}
+	return new_audience(tracks);
+}
+
+static void
+end_audience_if_empty(Audience *a)
+{
+	if (!list_node_is_alone(&a->members))
+		return;
+	for (ListNode *at = a->streams.next, *next; at != &a->streams; at = next) {
+		next = at->next;
+		end_stream(OWNER_OF(at, ShardStream, all));
+	}
+	list_node_remove(&a->all);
+	free(a);
 }
 
 /* ---- its members */
@@ -508,14 +536,7 @@ leave_audience(Remote *m)
 	m->audience = NULL;
 	m->barrier = 0;
 	m->has_lost_login = false;
-	if (!list_node_is_alone(&a->members))
-		return;
-	for (ListNode *at = a->streams.next, *next; at != &a->streams; at = next) {
-		next = at->next;
-		end_stream(OWNER_OF(at, ShardStream, all));
-	}
-	list_node_remove(&a->all);
-	free(a);
+	end_audience_if_empty(a);
 }
 
 void
@@ -566,6 +587,72 @@ remote_add(Remote *m, const FeedRange *range)
 		share_scope(m);
 }
 
+/* Moves a member with its inbox. The caller has to call end_audience_if_empty() for the former audience. */
+static void
+move_member(Remote *m, Audience *to)
+{
+	list_node_remove(&m->members);
+	list_node_append(&to->members, &m->members);
+	m->audience = to;
+	m->barrier = 0;
+	m->has_lost_login = false;
+	share_scope(m);
+}
+
+/*
+ * Gives a subscriber that has changed its login an audience of its own, whose streams continue at the old cursors. The
+ * streams of any other audience are elsewhere in the logs, so the subscriber would miss messages, or get them twice.
+ */
+static void
+continue_with_new_login(Remote *m)
+{
+	Audience *old = m->audience, *a = new_audience(false);
+
+	if (a == NULL)
+		return;
+	a->is_interim = true;
+	a->knows_map = old->knows_map;
+	move_member(m, a);
+	for (const ListNode *at = old->streams.next; at != &old->streams; at = at->next) {
+		const ShardStream *s = OWNER_OF(at, ShardStream, all);
+
+		start_stream((ShardStream){ .audience = a,
+									.shard = s->shard,
+									.leader_shard = s->leader_shard,
+									.state = s->state,
+									.has_no_keys = s->has_no_keys,
+									.cursor = s->cursor });
+	}
+	end_audience_if_empty(old);
+}
+
+/* Returns true if `other` is at the same position as `a` in each log that `a` reads. */
+static bool
+has_same_cursors(const Audience *a, const Audience *other)
+{
+	for (const ListNode *at = a->streams.next; at != &a->streams; at = at->next) {
+		const ShardStream *s = OWNER_OF(at, ShardStream, all), *t = find_stream(other, s->shard);
+
+		if (t == NULL || t->cursor != s->cursor || s->cursor <= CHANGES_FROM_START || t->state != s->state ||
+			t->leader_shard != s->leader_shard)
+			return false;
+	}
+	return true;
+}
+
+/* Lets the member of an interim audience share the streams of its login, as soon as that loses and doubles nothing. */
+static void
+leave_interim_audience(Remote *m)
+{
+	Audience *a = m->audience, *first = find_audience(false);
+
+	a->is_interim = first != a;
+	if (first == NULL || first == a || m->barrier != 0 || m->has_lost_login || !has_same_cursors(a, first))
+		return;
+	move_member(m, first);
+	end_audience_if_empty(a);
+}
+
 /*
  * Puts the client into the right audience. It joins even while there is only one shard, so that it misses nothing of a
  * second one.
@@ -577,6 +664,12 @@ join_right_audience(Remote *m)
 	bool belongs = (tracks || m->scope.keys.used || m->scope.channels.used) &&
 				   (!resp_has_other_shards() || resp_is_plain(m->client));
 
+	if (m->audience != NULL && belongs && !tracks) {
+		if (!identity_same(&m->audience->login, identity(), false))
+			continue_with_new_login(m);
+		else if (m->audience->is_interim)
+			leave_interim_audience(m);
+	}
 	if (m->audience != NULL && (!belongs || !identity_same(&m->audience->login, identity(), false))) {
 		if (!list_node_is_alone(&m->audience->streams) && (belongs || tracks))
 			record_gap(m, 0);
@@ -657,6 +750,7 @@ awaited_shard(const Remote *m)
 	for (ListNode *at = m->audience->streams.next; at != &m->audience->streams; at = at->next) {
 		const ShardStream *s = OWNER_OF(at, ShardStream, all);
 
+		/* NOLINTNEXTLINE(clang-analyzer-unix.Malloc): a stream leaves this list before it is freed. */
 		if (s->barrier < m->barrier && needs_stream(m, s) &&
 			(s->state == STREAM_UP || (s->state == STREAM_DOWN && m->invalidate == NULL)))
 			return s->shard;
