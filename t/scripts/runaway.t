@@ -1,6 +1,6 @@
 #!/usr/bin/perl
 #
-# runaway.t - a script that gets nowhere ends at the default time and holds up nobody; one that gets on is finished.
+# runaway.t - a script that gets nowhere holds up nobody and ends with its client; one that gets on is finished.
 #
 # Why so: only the default script_timeout grows, so the loops run side by side. A script that has
 # to stay says so in the log, and then spins until its time or the test ends it.
@@ -55,17 +55,33 @@ my %loop = (
 	'entries of a stream' => "call('xadd', 'stream', 'maxlen', 10, '*', 'f', i)",
 	'whole lists' => "call('rpush', 'own', 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12) call('del', 'own')",
 	'strings' => "call('set', 'temporary:' .. i, i) call('del', 'temporary:' .. i)");
-my %running = map { ($_ => start("for i = 1, math.huge do $loop{$_} for j = 1, 2000 do end end")) } keys %loop;
-my $pops = "for i = 1, 5000 do call('hset', 'work', i, 'seen') call('hdel', 'work', i) for j = 1, 1e4 do end end";
-for my $kind (sort keys %loop) {
-	my $answer = has_answer($running{$kind}, scaled_timeout(40)) ? $running{$kind}->answer : 'it runs';
-	like($answer, qr/\(script_timeout\): nothing was written\r/, "$kind: it ends at the default time");
-	last if $answer eq 'it runs';
-}
-$c->call(qw(SCRIPT KILL));
+my %running = map { ($_ => start_until_logged("for i = 1, math.huge do $loop{$_} if i == 3000 then LOG end "
+			. 'for j = 1, 2000 do end end')) } keys %loop;
+sub runs_script { return $c->call(qw(CLIENT LIST)) =~ / cmd=eval / }
+close $_->socket for values %running;
+ok(eval { poll_until(sub { !runs_script() }, 60) }, 'each kind ends when its client has left')
+	or $c->call(qw(SCRIPT KILL));
+
+# A script that has written, and then reads a long list, takes its lock within 100 ms. os.clock() is its processor time.
+$c->call(RPUSH => jobs => ('x' x 100) x 500);
+my $turns = start_until_logged(<<'END');
+local began, logs = os.clock(), true
+if call('exists', 'jobs:late') == 1 then return call('set', 'jobs:done', 1) and 'seen' end
+call('set', 'jobs:busy', 1) call('lrange', 'jobs', 0, -1)
+for i = 1, 2000 do call('set', 't' .. i, 1) call('del', 't' .. i) end
+while os.clock() < began + 7 do
+	call('rpoplpush', 'list', 'list') for j = 1, 4000 do end
+	if logs and os.clock() > began + 0.25 then logs = false LOG end
+end
+return 'unseen'
+END
+is($c->call(qw(SET jobs:late seen)), 'OK', 'another client writes a key that such a loop has read');
+is(has_answer($turns, scaled_timeout(120)) && $turns->answer, "\$4\r\nseen\r\n",
+	'... the loop gives up its lock for that, outlasts the default time, and is finished');
 
 say_why('work on stored elements counts, although it leaves nothing');
 $c->call(HSET => work => map { ($_, 'new') } 1 .. 5000);
+my $pops = "for i = 1, 5000 do call('hset', 'work', i, 'seen') call('hdel', 'work', i) for j = 1, 1e4 do end end";
 like(start("$pops while true do end")->answer, qr/It got more time/, 'such a script gets more time');
 
 say_why('a loop that invents keys');

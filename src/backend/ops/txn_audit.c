@@ -2,9 +2,9 @@
  * txn_audit.c - tells whether a long transaction gets anywhere (backend/txn_growth.h). Runs in a backend.
  *
  * A script gets more time while it uses further keys and parts (txn_growth.c). But a loop that only turns a list round
- * makes and removes parts for ever. So before the time is granted, this file counts what really is progress: the stored
- * keys and parts that the transaction has used, the new ones that it would leave behind, and the keys that it has
- * looked for in vain.
+ * makes and removes parts for ever. Such a loop may still end, so it keeps its time, but other writers must not wait
+ * for it. So this file counts what really is progress: the stored keys and parts that the transaction has used, the new
+ * ones that it would leave behind, and the keys that it has looked for in vain.
  */
 #include "backend/txn_growth.h"
 
@@ -148,5 +148,7 @@ txn_audit_progress(Txn *t, bool *is_real)
 			   max_u64(min_u64(further, FIRST_USED) / REAL_PART_OF_FIRST, further / REAL_PART);
 	last->real = real;
 	last->used = used;
+	if (!*is_real)
+		growth_stand_aside(t);
 	return ST_OK;
 }

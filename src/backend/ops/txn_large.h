@@ -62,8 +62,10 @@ typedef struct TxnLarge {
 	 * something that a chain cannot check: unapplied writes, unread increments, or an expiry ahead of log time.
 	 */
 	bool starts_again;
-	/* The attempt has invented keys, and so has gone on without a range lock on all that it has read. */
+	/* The attempt has invented keys or stood aside, and so has gone on without a range lock on all that it has read. */
 	bool lets_writers_pass;
+	/* The body gets nowhere and may never end, so it continues without any range lock. */
+	bool stands_aside;
 	/* Among the first keys_counted keys in Txn.keys, `stored` is the number that the attempt has read and found. */
 	size_t keys_counted, stored;
 	/* How many parts of collections the attempt has written. */
@@ -98,6 +100,8 @@ typedef struct TxnLarge {
 KV_CHECK Status growth_hold_writers(Txn *t);
 /* Adds a key to LargeRuns.contended. */
 KV_CHECK Status growth_record_conflict(Txn *t, Slice key);
+/* Releases the range lock for the rest of this attempt's body, unless an earlier attempt's body has ended. */
+void growth_stand_aside(Txn *t);
 /* Restarts the transaction's timeout, because it has made progress. Progress after TXN_PROGRESS_MS no longer counts. */
 void growth_extend_deadline(const LargeRuns *runs, uint64_t now_ns);
 /* Extends the transaction's range lock, if it has one. Call it regularly during long work. */

@@ -17,8 +17,8 @@
  */
 KV_CHECK Status txn_expect_growth(Txn *t);
 /*
- * Sets *is_real if the body has made real progress since the last call. Call this between two commands of the body.
- * Entries that were read before become invalid.
+ * Sets *is_real if the body has made real progress since the last call. If not, the body continues without its range
+ * lock. Call this between two commands of the body. Entries that were read before become invalid.
  */
 KV_CHECK Status txn_audit_progress(Txn *t, bool *is_real);
 /*
