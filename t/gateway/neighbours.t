@@ -98,15 +98,6 @@ subtest 'connections without a login make room' => sub {
 	$small->stop;
 };
 
-subtest 'costly patterns do not hold up the others' => sub {
-	my ($red, $costly, $usual) = map { client('red') } 1 .. 3;
-	$costly->ask([ PSUBSCRIBE => 'red:*' . 'a' x 1000 . 'b' ]);
-	$usual->ask([ PSUBSCRIBE => "red:*$_" ]) for 'a', 1 .. 50;
-	$red->call(PUBLISH => 'red:' . 'a' x 60_000, 'hello');
-	like($costly->answer, qr/patterns take too long/, 'their subscriber gets an error');
-	like($usual->answer, qr/pmessage.*hello/s, 'usual patterns match the longest channels');
-};
-
 subtest "a temporary file is never somebody else's" => sub {
 	my ($before, $shared) = (getcwd(), test_dir() . '/shared');
 	mkdir $shared and chdir $shared or die "cannot enter $shared: $!\n";

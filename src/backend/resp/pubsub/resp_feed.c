@@ -32,6 +32,7 @@
 #include "storage/kvstore.h"
 
 #define CATCH_UP_MS 1000
+#define BACKLOG_BYTES (TXN_ANSWERS_MAX / 4)
 #define LOOK_NS (1000 * MS_NS)
 #define RARE_LOOK_NS (10 * LOOK_NS)
 
@@ -55,6 +56,8 @@ struct RespFeed {
 	 * While a command is parked in resp_feed_catch_up(): its deadline, and the cursor that it reads up to. Otherwise 0.
 	 */
 	uint64_t gives_up_ns, catches_up_to;
+	/* True while that command has read all that it has to, and waits only for the backlog (resp_deliver.h). */
+	bool has_caught_up;
 };
 
 static uint64_t
@@ -246,9 +249,20 @@ take_event(void *arg, const Event *e)
 	return resp_subscribed_to_log(k) ? resp_subscriptions_event(k, e) : ST_OK;
 }
 
+/* Delivers a part of the backlog in place of the next page, and sets *more as read_page() does. */
+static Status
+continue_backlog(RespClient *k, uint64_t until, bool *more)
+{
+	KV_TRY(resp_backlog_deliver(k));
+	*more =
+		resp_backlog_bytes(k) > 0 || (!node_is_gateway() && (k->feed->fragment || k->feed->cursor < until));
+	resp_feed_hurry(k);
+	return ST_OK;
+}
+
 /*
  * Reads one page of the watch, and appends its messages. *more is set if there is more below the cursor `until`. A
- * failure closes the watch.
+ * failure of the watch closes it.
  */
 static Status
 read_page(RespClient *k, uint64_t until, bool *more)
@@ -256,19 +270,23 @@ read_page(RespClient *k, uint64_t until, bool *more)
 	struct RespFeed *f = k->feed;
 	size_t out_start = k->client.out.len;
 	FeedPage page = { .cursor = f->cursor };
-	Status st = renew_watch(k);
+	Status st;
 
+	if (resp_backlog_bytes(k) > 0)
+		return continue_backlog(k, until, more);
+	st = renew_watch(k);
 	if (st == ST_OK && !node_is_gateway())
 		st = watch_read(&k->client, f->watch, take_event, k, &page);
 	if (st != ST_OK) {
 		k->client.out.len = out_start;
+		resp_backlog_drop(k);
 		close_watch(f);
 		return st;
 	}
 	f->cursor = page.cursor;
 	f->fragment = page.fragment;
 	f->cut_off = false;
-	*more = page.more && (page.fragment || page.cursor < until);
+	*more = (page.more && (page.fragment || page.cursor < until)) || resp_backlog_bytes(k) > 0;
 	if (page.more)
 		resp_feed_hurry(k);
 	return resp_tracking_flush(k);
@@ -322,22 +340,38 @@ catch_up(RespClient *k)
 	return resp_subscriptions_put_remote(k);
 }
 
+/* Lets the command yield until the backlog is delivered. The messages so far stay in the output. */
+static Status
+finish_backlog(RespClient *k)
+{
+	if (resp_backlog_bytes(k) == 0)
+		return ST_OK;
+	KV_TRY(resp_backlog_deliver(k));
+	k->answered = k->client.out.len;
+	k->feed->has_caught_up = resp_backlog_bytes(k) > 0;
+	return k->feed->has_caught_up ? client_yield(&k->client) : ST_OK;
+}
+
 Status
 resp_feed_catch_up(RespClient *k, Lsn position)
 {
-	Status st;
+	Status st = ST_OK;
 
 	KV_DEBUG_ASSERT(k->txn == NULL);
 	if (k->feed == NULL)
 		return ST_OK;
 	KV_TRY(resp_commit(k));
 	KV_TRY(resp_tracking_learn_writes(k));
-	st = await_position(k, position);
-	if (st == ST_OK)
-		st = catch_up(k);
-	if (st == ST_PARKED)
-		return ST_PARKED;
+	if (!k->feed->has_caught_up) {
+		st = await_position(k, position);
+		if (st == ST_OK)
+			st = catch_up(k);
+		if (st == ST_PARKED)
+			return ST_PARKED;
+	}
 	k->feed->gives_up_ns = k->feed->catches_up_to = 0;
+	k->feed->has_caught_up = false;
+	KV_TRY(finish_backlog(k));
 	return st == ST_OK ? resp_tracking_put_mail(k) : ST_OK;
 }
 
@@ -371,6 +405,7 @@ read_applied(RespClient *k, bool *more)
 
 	/* No command is under way, so nothing waits for the feed to catch up. */
 	k->feed->gives_up_ns = k->feed->catches_up_to = 0;
+	k->feed->has_caught_up = false;
 	resp_tracking_prepare(k);
 	do {
 		KV_TRY(read_page(k, until, more));
@@ -435,8 +470,13 @@ recover_watch(RespClient *k, Status st)
 static Status
 put_remote(RespClient *k)
 {
-	Status st = resp_subscriptions_put_remote(k);
+	Status st = ST_OK;
 
+	/* Beside a large backlog, events stay in the inbox, which has a limit of its own. */
+	if (resp_backlog_bytes(k) < BACKLOG_BYTES)
+		st = resp_subscriptions_put_remote(k);
+	if (st == ST_OK && resp_backlog_bytes(k) > 0 && k->subscriptions->remote.has_gap)
+		return ST_OK;
 	if (st == ST_OK)
 		st = resp_check_gets_messages();
 	if (st != ST_OK)
@@ -478,7 +518,7 @@ resp_feed_put_due(Client *c)
 	}
 	if (resp_subscribed_to_log(k))
 		KV_TRY(put_remote(k));
-	if (k->subscriptions != NULL && !more)
+	if (k->subscriptions != NULL && !more && resp_backlog_bytes(k) == 0)
 		KV_TRY(resp_subscriptions_put_due(k));
 	KV_TRY(resp_tracking_put_mail(k));
 	if (c->due_ns == WAIT_FOREVER)

@@ -24,8 +24,8 @@
 
 /* The longest pattern. Each publisher matches each pattern, at a cost that grows with both lengths. */
 #define PATTERN_MAX 1024
-/* At a gateway, a client's patterns may take so many steps for one message. That holds up the others for some 30 ms. */
-#define GATEWAY_MATCH_STEPS 20000000
+/* may_want_event() gives a client's patterns WORK_LOOK_UP steps together, and this many more for each. */
+#define GLANCE_STEPS 128
 
 /* ---- permissions */
 
@@ -184,6 +184,7 @@ static bool
 may_want_event(const RespClient *k, const Event *e)
 {
 	const KeyTable *of = k->subscriptions->of;
+	int64_t steps = (int64_t) (WORK_LOOK_UP + GLANCE_STEPS * of[TO_PATTERN].n);
 
 	if (e->space == CHANNEL_SHARD)
 		return key_table_find(&of[TO_SHARD_CHANNEL], e->key) != NULL;
@@ -191,7 +192,6 @@ may_want_event(const RespClient *k, const Event *e)
 		return true;
 	for (size_t i = 0; i < of[TO_PATTERN].n; i++) {
 		const Subscription *s = key_table_at(&of[TO_PATTERN], i);
-		int64_t steps = (int64_t) WORK_LOOK_UP;
 
 		if (resp_match_within(s->name, e->key, &steps) || steps < 0)
 			return true;
@@ -283,6 +283,7 @@ resp_unsubscribe_all(RespClient *k)
 		key_table_free(&all->of[kind]);
 	}
 	remote_end(&all->remote);
+	resp_backlog_drop(k);
 	free(all->reported);
 	buf_free(&all->channel);
 	free(all);
@@ -292,6 +293,8 @@ resp_unsubscribe_all(RespClient *k)
 void
 resp_subscriptions_settle(RespClient *k)
 {
+	if (!resp_subscribed_to_log(k))
+		resp_backlog_drop(k);
 	if (!resp_subscribed_to_log(k) && !resp_subscribed_to_sentinel(k))
 		resp_unsubscribe_all(k);
 	resp_feed_settle(k);
@@ -310,56 +313,16 @@ resp_confirm(RespClient *k, const char *command, const Slice *name, size_t count
 
 typedef struct Delivery {
 	RespClient *client;
-	/* The revision of the change, or 0 for a message of Sentinel. */
 	uint64_t revision;
 } Delivery;
 
-static bool
-is_for(const Subscription *s, const Delivery *d)
-{
-	return s != NULL && !s->is_new && (d->revision == 0 || (s->from != 0 && d->revision >= s->from));
-}
-
+/* A KeyspaceEmit that delivers a notification. */
 static Status
-put_message(RespClient *k, const char *word, const Slice *pattern, Slice channel, Slice message)
-{
-	if (k->client.out.len > TXN_ANSWERS_MAX)
-		return status_fail(ST_BATCH_TOO_LARGE, "the messages for this client take more than %zu MB at once",
-						   TXN_ANSWERS_MAX >> 20);
-	KV_TRY(resp_push(k, pattern != NULL ? 4 : 3));
-	KV_TRY(resp_text(k, word));
-	if (pattern != NULL)
-		KV_TRY(resp_bulk(k, *pattern));
-	KV_TRY(resp_bulk(k, channel));
-	return resp_bulk(k, message);
-}
-
-/* A KeyspaceEmit that appends a message for each of the client's subscriptions that matches the channel. */
-static Status
-deliver_message(void *arg, Slice channel, Slice message)
+deliver_notification(void *arg, Slice channel, Slice message)
 {
 	const Delivery *d = arg;
-	const KeyTable *of = d->client->subscriptions->of;
-	int64_t steps = node_is_gateway() ? GATEWAY_MATCH_STEPS : INT64_MAX;
 
-	if (is_for(key_table_find(&of[TO_CHANNEL], channel), d))
-		KV_TRY(put_message(d->client, "message", NULL, channel, message));
-	for (size_t i = 0; i < of[TO_PATTERN].n; i++) {
-		const Subscription *s = key_table_at(&of[TO_PATTERN], i);
-		bool matches;
-
-		if (s->name.len * channel.len > WORK_LOOK_UP && work_client_has_gone(0, clock_mono_ns()))
-			return status_fail(ST_CLOSED, "the connection has ended while its patterns were matched");
-		matches = is_for(s, d) && resp_match_within(s->name, channel, &steps);
-		if (steps < 0)
-			return status_fail(ST_BAD_REQUEST,
-							   "this connection's patterns take too long for a channel of %zu bytes: use "
-							   "fewer or simpler ones, or connect to a node",
-							   channel.len);
-		if (matches)
-			KV_TRY(put_message(d->client, "pmessage", &s->name, channel, message));
-	}
-	return ST_OK;
+	return resp_deliver(d->client, d->revision, channel, message);
 }
 
 Status
@@ -371,12 +334,10 @@ resp_subscriptions_event(RespClient *k, const Event *e)
 	if (permissions_name(e->key, PERM_READ, "this") != ST_OK)
 		return ST_OK;
 	if (e->space == CHANNEL_PLAIN)
-		return deliver_message(&d, e->key, e->entry.value);
-	if (e->space != CHANNEL_SHARD)
-		return resp_keyspace_notify(e, resp_feed_classes(k), &all->channel, deliver_message, &d);
-	if (is_for(key_table_find(&all->of[TO_SHARD_CHANNEL], e->key), &d))
-		return put_message(k, "smessage", NULL, e->key, e->entry.value);
-	return ST_OK;
+		return resp_deliver(k, e->revision, e->key, e->entry.value);
+	if (e->space == CHANNEL_SHARD)
+		return resp_deliver_to_shard_channel(k, e->revision, e->key, e->entry.value);
+	return resp_keyspace_notify(e, resp_feed_classes(k), &all->channel, deliver_notification, &d);
 }
 
 /* An EventVisit that appends the messages for an event of another shard. */
@@ -396,7 +357,7 @@ resp_subscriptions_put_remote(RespClient *k)
 static Status
 deliver_sentinel(void *arg, const char *channel, const char *message)
 {
-	return deliver_message(&(Delivery){ .client = arg }, slice_str(channel), slice_str(message));
+	return resp_deliver(arg, 0, slice_str(channel), slice_str(message));
 }
 
 static Status

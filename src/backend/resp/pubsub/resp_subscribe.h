@@ -12,6 +12,7 @@
 
 #include "common/key_table.h"
 #include "resp_announce.h"
+#include "resp_deliver.h"
 #include "resp_keyspace.h"
 #include "cluster/resp_endpoints.h"
 #include "resp_remote.h"
@@ -52,6 +53,7 @@ struct RespSubscriptions {
 	Buf channel;
 	RespAnnounced announced;
 	Remote remote;
+	RespBacklog backlog;
 	/* For the SUBSCRIBE that is under way: the index in its table at which its new subscriptions begin. */
 	size_t first_new;
 	/* For the UNSUBSCRIBE that is under way: its subscriptions still get the messages below this log position. */

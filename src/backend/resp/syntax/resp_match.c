@@ -64,22 +64,11 @@ resp_match(Slice pattern, Slice text)
 	return resp_match_within(pattern, text, &steps);
 }
 
-/* The position that a glob match has reached. */
-typedef struct Progress {
-	const uint8_t *p;
-	/* The pattern after the last star, which is being tried from text.data[from] on. */
-	const uint8_t *after_star;
-	size_t at, from;
-} Progress;
-
-/*
- * Continues a match, and sets *matches. Returns false if *steps has fallen below 0 first; the match can then continue
- * from *so_far.
- */
-static bool
-finish_match(Slice pattern, Slice text, Progress *so_far, int64_t *steps, bool *matches)
+bool
+resp_match_continue(Slice pattern, Slice text, RespMatchPosition *so_far, int64_t *steps, bool *matches)
 {
-	const uint8_t *p = so_far->p, *after_star = so_far->after_star, *end = pattern.data + pattern.len;
+	const uint8_t *p = pattern.data + so_far->element, *end = pattern.data + pattern.len;
+	const uint8_t *after_star = so_far->after_star != 0 ? pattern.data + so_far->after_star : NULL;
 	size_t at = so_far->at, from = so_far->from;
 
 	while (at < text.len && *steps >= 0) {
@@ -102,7 +91,9 @@ finish_match(Slice pattern, Slice text, Progress *so_far, int64_t *steps, bool *
 		}
 	}
 	if (at < text.len) {
-		*so_far = (Progress){ p, after_star, at, from };
+		*so_far =
+			(RespMatchPosition){ (size_t) (p - pattern.data),
+								 after_star != NULL ? (size_t) (after_star - pattern.data) : 0, at, from };
 		return false;
 	}
 	for (; p < end && *p == '*'; p++)
@@ -116,7 +107,7 @@ resp_match_within(Slice pattern, Slice text, int64_t *steps)
 {
 	bool matches = false;
 
-	return finish_match(pattern, text, &(Progress){ .p = pattern.data }, steps, &matches) && matches;
+	return resp_match_continue(pattern, text, &(RespMatchPosition){ 0 }, steps, &matches) && matches;
 }
 
 Status
@@ -136,14 +127,14 @@ resp_match_prefix(Slice pattern, Buf *prefix, bool *whole)
 Status
 resp_match_next(Slice pattern, Slice text, RespMatchBudget *budget, bool *matches)
 {
-	Progress so_far = { .p = pattern.data };
+	RespMatchPosition so_far = { 0 };
 	bool finished = false;
 
 	budget->steps += STEPS_PER_BYTE * (int64_t) text.len;
 	while (!finished && budget->steps >= 0) {
 		int64_t given = budget->steps < ROUND_STEPS ? budget->steps : ROUND_STEPS, left = given;
 
-		finished = finish_match(pattern, text, &so_far, &left, matches);
+		finished = resp_match_continue(pattern, text, &so_far, &left, matches);
 		budget->steps -= given - left;
 		if (budget->spent != NULL)
 			KV_TRY(budget->spent(budget->arg, (size_t) (given - left)));

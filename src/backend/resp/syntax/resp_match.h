@@ -18,6 +18,20 @@ bool resp_match(Slice pattern, Slice text);
  * meaningless.
  */
 bool resp_match_within(Slice pattern, Slice text, int64_t *steps);
+
+/* The position that a match has reached. All zero is its beginning. */
+typedef struct RespMatchPosition {
+	/* The offsets in the pattern of the next element, and of the one after the last star, or 0 before any star. */
+	size_t element, after_star;
+	/* The offsets in the text of the next byte, and of the one from which the rest after that star is being tried. */
+	size_t at, from;
+} RespMatchPosition;
+
+/*
+ * Continues a match, and sets *matches. Returns false if *steps has fallen below 0 first; the match can then continue
+ * from *so_far.
+ */
+bool resp_match_continue(Slice pattern, Slice text, RespMatchPosition *so_far, int64_t *steps, bool *matches);
 /*
  * A match can cost the product of both lengths. So a command that matches many texts begins with a budget of
  * RESP_MATCH_STEPS steps, and gets more for each byte of text. resp_match_next() returns BAD_REQUEST once they are used
