@@ -7,7 +7,10 @@
 #
 #   docker compose -f contrib/container/compose.yaml exec n1 kvctl user add app =rw
 #
-# Redis programs connect to the gateway, at localhost:7410 or gateway:7400. They then do not notice when a node fails.
+# Redis programs that connect to the gateway, at localhost:7410 or gateway:7400, do not notice when a node fails.
+# Only commands with its profile start it, or take it down:
+#
+#   docker compose -f contrib/container/compose.yaml --profile gateway up -d --no-deps gateway
 name: kvd
 
 x-node: &node
@@ -53,6 +56,7 @@ services:
     ports: ["127.0.0.1:7402:7400"]
     volumes: ["n3:/var/lib/kvd", "secret:/run/kvd:ro", "backups:/backups"]
   gateway:
+    profiles: [gateway]
     image: kvd
     restart: unless-stopped
     depends_on:

@@ -28,6 +28,7 @@ is($guest->until('docker exec restored kvctl get hello'), 'world', '... has the 
 $guest->must('docker rm -f restored');
 
 my ($up, @others) = slurp("$TREE/contrib/container/compose.yaml") =~ /^#   (docker compose .*)/mg;
+my $gateway_up = pop @others;
 my $settings = join '', map {"\\n  KVD_\U$_\E: $Kvd::Guest::SETTINGS{$_}"} sort keys %Kvd::Guest::SETTINGS;
 $guest->must("sed -i 's/^x-settings.*/&$settings/' contrib/container/compose*.yaml");
 $guest->ok('compose', $up);
@@ -35,15 +36,17 @@ $guest->until(map {"curl -f localhost:$_/readyz"} 7400 .. 7402);
 my ($password) = $guest->ok('... and its commands', @others) =~ /(\S+)\n\z/;
 is($guest->must("REDISCLI_AUTH='$password' redis-cli -p 740$_ --user app incr n"), $_ + 1 . "\n", "port 740$_ writes")
 	for 0 .. 2;
+unlike($guest->must('docker ps -a'), qr/gateway|:7410/, 'without its profile, the gateway takes no port');
+$guest->ok('the gateway starts', $gateway_up);
 is($guest->until("REDISCLI_AUTH='$password' redis-cli -e -p 7410 --user app get n"), "3\n", 'the gateway reads');
 like($guest->ok('a setting for all nodes', recipe('contrib/container/README.md', 'set --all')),
 	qr/\A(?:n\d\t1h\t.*\n){3}\z/, '... reaches each');
 $guest->ok("a node's backup is on a volume", recipe('contrib/container/README.md', 'user add backup'),
 	'docker exec kvd-n2-1 kvctl backup /backups/1 --verify');
-$guest->ok('... and is restored', 'export COMPOSE_FILE=contrib/container/compose.yaml',
+$guest->ok('... and is restored', 'export COMPOSE_FILE=contrib/container/compose.yaml COMPOSE_PROFILES=gateway',
 	recipe('contrib/container/README.md', 'cluster add'));
 is($guest->until('docker exec kvd-n3-1 kvctl get n'), 3, '... to all nodes');
-$guest->must('docker compose -f contrib/container/compose.yaml down -v');
+$guest->must('docker compose -f contrib/container/compose.yaml --profile gateway down -v');
 
 ($up, @others) = slurp("$TREE/contrib/container/compose-shards.yaml") =~ /^#   (docker compose .*)/mg;
 $guest->ok('compose with shards', $up, @others);

@@ -76,6 +76,8 @@ like(slurp("$tree/debian/control"), qr/^Package: kvd\n(?:.+\n)*Depends: .*kvd-cl
 like($spec, qr/^Requires: +kvd-client/m, '... also from the RPM');
 like(slurp($_), qr/^  restart: unless-stopped$/m, 'nodes come back after a reboot')
 	for glob "$tree/contrib/container/compose*.yaml";
+like(slurp("$tree/contrib/container/compose.yaml"), qr/^  gateway:\n    profiles: \[gateway\]$/m,
+	"compose needs the gateway's port only on request");
 unlike(slurp("$tree/doc/install.md"), qr/-v kvd.backups:/, "Podman takes no volume for compose's kvd_backups");
 my $manifest = slurp("$tree/contrib/container/kubernetes.yaml");
 is(scalar(() = $manifest =~ /allowPrivilegeEscalation: false, capabilities: \{ drop: \[ALL\]/g),
