@@ -60,7 +60,9 @@ is($elder->kvctl(qw(shard add joiner), '127.0.0.1:' . $joiner->port)->{code}, 0,
 $elder->stop;
 $joiner->kvctl('backup', test_dir() . '/half');
 $elder->start;
-like($elder->kvctl('restore', test_dir() . '/half', qw(--prefix k --as r --time), "\@$unjoined")->{err},
-	qr/cannot be restored: some of its keys are in no shard's backups/, 'its empty past is not taken for the store');
+my $refused = $elder->kvctl('restore', test_dir() . '/half', qw(--prefix k --as r --time), "\@$unjoined");
+like($refused->{err}, qr/cannot be restored: some of its keys are in no shard's backups/,
+	'its empty past is not taken for the store');
+is($refused->{code}, 1, '... and the exit code is that of absent keys, as in 0.6');
 $_->stop for $elder, $joiner;
 done_testing;

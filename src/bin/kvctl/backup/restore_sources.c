@@ -24,6 +24,8 @@ typedef struct Source {
 	uint64_t newest_ms;
 	/* True if this server was added as a shard beside an older one. Its earlier data was no part of the store. */
 	bool joined;
+	/* True if only the server's own backups say that it has joined, because it is in no set. */
+	bool is_in_no_set;
 } Source;
 
 typedef struct Copying {
@@ -34,29 +36,35 @@ typedef struct Copying {
 	ScratchDirArray *copies;
 } Copying;
 
-static Status
-add_source(Copying *c, const char *root, uint64_t newest_ms, bool joined)
+/* Returns the server's entry in the first set that has it, or NULL. */
+static const SetMember *
+member_of_any_set(const Sets *sets, const ShardFolder *f)
 {
-	Source s = { .newest_ms = newest_ms, .joined = joined };
-
-	if ((size_t) snprintf(s.root, sizeof s.root, "%s", root) >= sizeof s.root)
-		return status_fail(ST_USAGE, "the name of the folder is too long");
-	return buf_append(&c->sources.buf, &s, sizeof s);
-}
-
-static bool
-has_joined(const Sets *sets, const ShardFolder *f)
-{
+	const SetMember *m = NULL;
 	size_t n;
 	const BackupSet *set = sets_list(sets, &n);
 
-	for (size_t i = 0; i < n; i++) {
-		const SetMember *m = set_member(&set[i], f->cluster_id);
+	for (size_t i = 0; i < n && m == NULL; i++)
+		m = set_member(&set[i], f->cluster_id);
+	return m;
+}
 
-		if (m != NULL)
-			return m->shard != FIRST_SHARD;
+/* `f` is the folder at `root`, or NULL for the backups from before there were shards. */
+static Status
+add_source(Copying *c, const char *root, const ShardFolder *f)
+{
+	Source s = { .newest_ms = 0 };
+
+	if (f != NULL) {
+		const SetMember *m = member_of_any_set(&c->sets, f);
+
+		s.newest_ms = f->newest_ms;
+		s.is_in_no_set = m == NULL;
+		s.joined = m != NULL ? m->shard != FIRST_SHARD : f->shard != 0 && f->shard != FIRST_SHARD;
 	}
-	return f->shard != 0 && f->shard != FIRST_SHARD;
+	if ((size_t) snprintf(s.root, sizeof s.root, "%s", root) >= sizeof s.root)
+		return status_fail(ST_USAGE, "the name of the folder is too long");
+	return buf_append(&c->sources.buf, &s, sizeof s);
 }
 
 static Status
@@ -76,7 +84,7 @@ add_members(Copying *c, const BackupSet *set)
 				"\"%s\" lacks the backups of shard %s. To restore the keys of one shard only, name "
 				"its folder",
 				c->wish->root, m[i].name);
-		KV_TRY(add_source(c, f->repo.root, f->newest_ms, has_joined(&c->sets, f)));
+		KV_TRY(add_source(c, f->repo.root, f));
 	}
 	return ST_OK;
 }
@@ -94,7 +102,7 @@ add_folders(Copying *c)
 		if (ms != 0)
 			KV_TRY(repo_has_timepoint(&f[i].repo, &ms, &has));
 		if (has)
-			KV_TRY(add_source(c, f[i].repo.root, f[i].newest_ms, has_joined(&c->sets, &f[i])));
+			KV_TRY(add_source(c, f[i].repo.root, &f[i]));
 	}
 	return ST_OK;
 }
@@ -155,7 +163,7 @@ find_sources(Copying *c)
 	const BackupSet *set = NULL;
 
 	if (is_before_shards(w))
-		return add_source(c, w->root, 0, false);
+		return add_source(c, w->root, NULL);
 	if (w->time_ms == 0)
 		set = w->backup != NULL ? sets_named(&c->sets, w->backup) : sets_newest(&c->sets, false);
 	if (set == NULL && w->backup != NULL)
@@ -308,8 +316,9 @@ ask_ranges(Ctl *ctl, const Source *source, const char *dir, Holdings *held, bool
 	return code;
 }
 
+/* Says that the copies do not have each key exactly once, and returns the exit code of `failure`. */
 static int
-refuse(Copying *c, Coverage coverage)
+refuse(Copying *c, Coverage coverage, int failure)
 {
 	Buf options = { 0 };
 	Status st = sets_advice(&c->sets, &options);
@@ -325,7 +334,7 @@ refuse(Copying *c, Coverage coverage)
 									 : "some keys are in the backups of two shards",
 			(int) options.len, options.data);
 	buf_free(&options);
-	return ctl_fail_hint(c->ctl, KV_USAGE, "");
+	return ctl_fail_hint(c->ctl, failure, "");
 }
 
 static int
@@ -334,7 +343,7 @@ copy_shards(Copying *c)
 	const Source *s = c->sources.items;
 	Coverage coverage = COVERAGE_GAP;
 	Holdings held = { .departed = 0 };
-	int code = EXIT_DONE;
+	int code = EXIT_DONE, failure = KV_USAGE;
 	const char *dir = NULL;
 
 	for (size_t i = 0; code == EXIT_DONE && coverage == COVERAGE_GAP && i < ARRAY_COUNT(c->sources); i++) {
@@ -345,10 +354,13 @@ copy_shards(Copying *c)
 			code = ask_ranges(c->ctl, &s[i], dir, &held, &belongs);
 		if (!belongs)
 			drop_last_copy(c);
+		/* For such a server's empty past, scripts expect the exit code that says that the backups have no such key. */
+		if (!belongs && s[i].is_in_no_set && c->copies->buf.len == 0)
+			failure = KV_NOT_FOUND;
 		coverage = holdings_coverage(&held);
 	}
 	holdings_free(&held);
-	return code == EXIT_DONE && coverage != COVERAGE_WHOLE ? refuse(c, coverage) : code;
+	return code == EXIT_DONE && coverage != COVERAGE_WHOLE ? refuse(c, coverage, failure) : code;
 }
 
 /* Says how to restore the state from before there were shards, which is the only complete one until there is a set. */
