@@ -58,6 +58,17 @@ if (-r "/proc/$$/stat") {
 	kill CONT => $backend;
 }
 
+say_why("a follower's idle backend at the leader hangs");
+my $far = open_shell('-p', ($cluster->followers)[0]->port);
+$far->($_) for '\timeout default', 'redis incr far';
+my @forwards = said(qw(redis client list)) =~ /name=forward .* pid=(\d+)/g;
+ok(@forwards, 'the leader has such a backend');
+kill STOP => @forwards;
+select undef, undef, undef, 0.2;    # A connection that has just been used is trusted.
+like($far->('redis incr far'), qr/\A2\n/, 'the next call gets another one');
+kill CONT => @forwards;
+$far->();
+
 my ($password) = said(qw(--timeout 50s user add app =rw)) =~ /\A0 (\S+)/;
 $cluster->wait_same;
 my ($shell, $subscriber, $hasty) = map { open_shell('-u', "kv://app:$password\@127.0.0.1:$port/") } 1 .. 3;

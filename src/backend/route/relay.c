@@ -55,6 +55,8 @@
 #define PROBE_LOOK_MS 50
 /* How long to wait for a silent node of another shard while its other nodes could answer; then twice that. */
 #define PATIENCE_MS 2000
+/* A connection that has carried requests within this time counts as served, which spares a busy client a round trip. */
+#define JUST_USED_MS 100
 
 /* ---- the connection ------------------------------------------------------- */
 
@@ -223,6 +225,18 @@ is_own_cluster(Relay *r, const RelayKind *kind, uint64_t deadline_ns)
 }
 
 /*
+ * Does the other node's backend have to answer a question before it gets the requests? Later, only its node shows signs
+ * of life. kvctl waits while it does, so a backend that has hung since the last request would hold kvctl for minutes.
+ * This concerns the long timeouts of the binary protocol, which has no RouteKind.silence_ms.
+ */
+static bool
+needs_sign_of_backend(const Relay *r)
+{
+	return r->silence_ms == 0 && r->timeout_ms > PROTO_DEADLINE_MS && r->cutoff.support == CUTOFF_KEPT &&
+		   clock_mono_ns() - r->heard_ns >= MS_NS * JUST_USED_MS;
+}
+
+/*
  * Greets the other node and reads its clock, as far as needed. Each round trip has its own timeout, because one bound
  * for TLS and the login together would shut out a distant or busy node.
  */
@@ -234,7 +248,8 @@ prepare_connection(Relay *r, const RelayKind *kind, bool fresh, bool direct, uin
 	r->step_ends_ns = clock_mono_ns() + MS_NS * CONNECT_MS;
 	is_ready = kind->prepare(r, fresh, deadline_ns) &&
 			   (!fresh || !direct || is_own_cluster(r, kind, deadline_ns)) &&
-			   (!relay_clock_is_due(r) || relay_read_clock(r, kind, deadline_ns));
+			   ((!relay_clock_is_due(r) && (fresh || !needs_sign_of_backend(r))) ||
+				relay_read_clock(r, kind, deadline_ns));
 	r->step_ends_ns = 0;
 	return is_ready;
 }
