@@ -48,6 +48,11 @@ for my $options ("-h 127.0.0.1 -p $port", '-D ' . $follower->dir, "-u kv://ada:$
 	like(run_command(kvd_bin('kvctl'), split(' ', $options), qw(history a --format table))->{err},
 		qr/^  kvctl restore --before \d+ --missing \Q$printed\E$/m, "history's undo names the same server");
 }
+sub printed { my $r = run_command(kvd_bin('kvctl'), '-p', $port, @_); return $r->{out} . $r->{err} }
+like(printed(qw(doctor --format table)),
+	qr/^  \$ kvctl -p $port user add NAME --admin && kvctl -p $port auth required/m, "so do the doctor's fixes");
+like(printed(qw(doctor --format json)), qr/"kvctl user add NAME --admin && kvctl auth required"/,
+	'... only for people');
 my $shell = open_shell('-u', "kv://ada:$password\@127.0.0.1:$port/");
 like($shell->('put a 2'), qr/:$port> \z/, 'the prompt keeps the named node');
 like($shell->('config get port'), qr/\A$port\n/, 'a person reads that node');

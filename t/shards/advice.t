@@ -88,6 +88,8 @@ like(shard('advise'), qr/^my:.*imported queue\tleave\t\nmy:page:\t.*no joins sin
 	'collections may then be a queue, but strings in chunks are none');
 like(shard(qw(rebalance --dry-run)), qr/run: kvctl shard spread 'my:page:' && kvctl shard rebalance/,
 	'... and the printed command leaves them');
+like(shard(qw(rebalance --dry-run --format table)), qr/run: kvctl (-[pu] \S+) shard spread \S+ && kvctl \1 shard rebal/,
+	'for people, it names the same server');
 
 Kvd::Shards::stop(@node);
 done_testing;

@@ -15,6 +15,7 @@
 #include "port/net_unix.h"
 
 #define DIR_POLL_MS 20
+#define COMMAND_WORD_MAX 32
 
 /* One host of a list: NAME, NAME:PORT, [IPV6]:PORT or IPV6. */
 typedef struct HostText {
@@ -235,4 +236,31 @@ address_options(const Ctl *ctl)
 	buf_free(&options);
 	/* Without any option, the command would go to the default server. */
 	return is_whole ? text : " -u URI";
+}
+
+/* Does a command that asks a server begin at `rest`, which follows "kvctl "? An option there names a server already. */
+static bool
+asks_default_server(const char *rest)
+{
+	char word[COMMAND_WORD_MAX];
+
+	(void) snprintf(word, sizeof word, "%.*s", (int) strcspn(rest, " ,.\n"), rest);
+	return command_find(word) != NULL && !words_contain("setup start stop restart reload status trial", word);
+}
+
+const char *
+address_aimed(const Ctl *ctl, const char *text)
+{
+	static Buf aimed;
+	const char *options = output_is_table(&ctl->out) ? address_options(ctl) : "", *rest = text;
+	const size_t name_len = strlen("kvctl");
+	Status st = ST_OK;
+
+	buf_clear(&aimed);
+	for (const char *at; st == ST_OK && (at = strstr(rest, "kvctl ")) != NULL; rest = at + name_len)
+		st = buf_printf(&aimed, "%.*skvctl%s", (int) (at - rest), rest,
+						asks_default_server(at + name_len + 1) ? options : "");
+	if (st == ST_OK)
+		st = buf_append(&aimed, rest, strlen(rest) + 1);
+	return st == ST_OK ? (const char *) aimed.data : text;
 }

@@ -95,7 +95,7 @@ print_group(const Doctor *d, const ReportEntry *first)
 		print_paragraph(o, first->is.fix);
 	for (size_t i = 0; !d->has_prose_fixes && (e = entry_at(d, i)) != NULL; i++)
 		if (are_alike(first, e) && !repeats_earlier(d, e, true))
-			print_fix(o, e->is.fix);
+			print_fix(o, address_aimed(d->ctl, e->is.fix));
 	fputc('\n', o->file);
 }
 

@@ -216,7 +216,7 @@ show(Ctl *ctl, kv_client *client, const kv_shard_map *m)
 		/* If only some nodes are not this shard, they are followers that have not applied its founding yet. */
 		if (s.others > 0 && s.others == s.up) {
 			snprintf(ranges, sizeof ranges, "shard %s " CHECKLIST_REPLACED, s.listed->name);
-			ctl_warn(ctl, ranges);
+			ctl_warn(ctl, address_aimed(ctl, ranges));
 			s.up = 0;
 		}
 		s.sized = s.leader[0] != '\0' && ask_size(ctl, client, m->shards[i].id, &s.size);

@@ -94,7 +94,7 @@ run_shard_give_up(Ctl *ctl, const Args *a)
 	if (code == EXIT_DONE && !dry_run)
 		code = ask_coordinator(ctl, client, (char *) names.data, false, &text);
 	if (code == EXIT_DONE && text.data != NULL)
-		output_fact(&ctl->out, dry_run ? "would" : "done", CELL_OF_STR((char *) text.data), NULL);
+		output_fact(&ctl->out, dry_run ? "would" : "done", CELL_OF_STR(address_aimed(ctl, text.data)), NULL);
 	kv_value_free(&text);
 	buf_free(&names);
 	return code;

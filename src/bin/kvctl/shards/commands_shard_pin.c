@@ -41,7 +41,7 @@ run_shard_pin(Ctl *ctl, int action, const Args *a)
 	if (code == KV_OK && action == KV_SHARD_PINS)
 		show_pins(ctl, text.data);
 	else if (code == KV_OK)
-		output_fact(&ctl->out, "done", CELL_OF_STR((char *) text.data), NULL);
+		output_fact(&ctl->out, "done", CELL_OF_STR(address_aimed(ctl, text.data)), NULL);
 	kv_value_free(&text);
 	return code == KV_OK ? EXIT_DONE : ctl_fail(ctl, code);
 }

@@ -37,7 +37,7 @@ run_shard_rejoin(Ctl *ctl, const Args *a)
 	if (code == EXIT_DONE && !dry_run)
 		code = ask_to_rejoin(ctl, client, a, false, &text);
 	if (code == EXIT_DONE)
-		output_fact(&ctl->out, dry_run ? "would" : "done", CELL_OF_STR((char *) text.data), NULL);
+		output_fact(&ctl->out, dry_run ? "would" : "done", CELL_OF_STR(address_aimed(ctl, text.data)), NULL);
 	kv_value_free(&text);
 	return code;
 }

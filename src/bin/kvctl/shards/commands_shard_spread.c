@@ -46,7 +46,7 @@ show_remarks(Ctl *ctl, char *text)
 	if (remarks == NULL)
 		return;
 	for (char *line = strtok_r(remarks, "\n", &rest); line != NULL; line = strtok_r(NULL, "\n", &rest))
-		ctl_warn(ctl, line);
+		ctl_warn(ctl, address_aimed(ctl, line));
 }
 
 /* ---- tables */
@@ -62,6 +62,8 @@ cell_of(const Ctl *ctl, const char *column, const char *text, char *room, size_t
 	}
 	if (output_is_table(&ctl->out) && strcmp(column, "prefix") == 0 && text[0] == '\0')
 		return CELL_OF_STR("''");
+	if (strcmp(column, "cure") == 0)
+		return CELL_OF_STR(address_aimed(ctl, text));
 	for (size_t i = 0; i < sizeof numbers / sizeof *numbers; i++)
 		if (strcmp(column, numbers[i]) == 0)
 			return CELL_OF_U64(strtoull(text, NULL, 10));
@@ -134,10 +136,10 @@ await_moves(Ctl *ctl)
 	progress_end(&p, moves > left.moves ? moves - left.moves : 0,
 				 p.total > left.bytes ? p.total - left.bytes : 0);
 	if (left.paused)
-		ctl_warn(ctl, "moves are paused: kvctl shard resume continues them");
+		ctl_warn(ctl, address_aimed(ctl, "moves are paused: kvctl shard resume continues them"));
 	if (code == KV_OK && !ctl_interrupted)
 		return EXIT_DONE;
-	ctl_warn(ctl, "the moves continue: see kvctl shard moves");
+	ctl_warn(ctl, address_aimed(ctl, "the moves continue: see kvctl shard moves"));
 	return ctl_fail(ctl, code != KV_OK ? code : (int) status_fail(ST_CLOSED, "cancelled"));
 }
 
@@ -198,7 +200,7 @@ show_answer(Ctl *ctl, const Question *q, int database, char *text)
 		shard_show_planned(ctl, text);
 	} else {
 		text[strcspn(text, "\n")] = '\0';
-		output_fact(&ctl->out, q->dry_run ? "would" : "done", CELL_OF_STR(text), NULL);
+		output_fact(&ctl->out, q->dry_run ? "would" : "done", CELL_OF_STR(address_aimed(ctl, text)), NULL);
 	}
 }
 
