@@ -93,10 +93,12 @@ subtest 'a borrowed backend ends during a write' => sub {
 
 subtest 'no leader in time' => sub {
 	my %node = roles();
-	my %clients = map { my $node = $node{$_}; ($_ => [ map { worker($node) } 1 .. 9 ]) } keys %node;
+	my %clients = map { my $node = $node{$_}; ($_ => [ map { worker($node) } 1 .. 10 ]) } keys %node;
 	my %killed = map { ($_ => $clients{$_}[4]->call(qw(CLIENT ID))) } keys %node;
 	$clients{leader}[0]->call(RPUSH => "jobs:$_", qw(last first)) for keys %node;
 	$clients{$_}[6]->ask(['MULTI'], [ ZADD => "index:$_", 1, 'job' ], [ HSET => "taken:$_", qw(job 1) ]) for keys %node;
+	# Just after an election, a PUBLISH waits in a borrowed backend until the followers have told their subscribers.
+	$clients{leader}[0]->call(qw(PUBLISH nobody hello));
 	cut_all();
 	for my $role (keys %node) {
 		my ($single, $pipeline, $pop, undef, $killed) = @{ $clients{$role} };
@@ -107,6 +109,8 @@ subtest 'no leader in time' => sub {
 		send_lines($clients{$role}[6], 'EXEC');
 		send_lines($clients{$role}[7], "SADD bindings:$role queue");
 		send_lines($clients{$role}[8], 'MULTI', "ZREM index:$role other", "HDEL taken:$role other", 'EXEC');
+		send_lines($clients{$role}[9], 'MULTI', "SETEX celery-task-meta-$role 600 done",
+			"PUBLISH celery-task-meta-$role done", 'EXEC');
 	}
 	for my $role (sort keys %node) {
 		my ($killed, $killer) = @{ $clients{$role} }[ 4, 5 ];
@@ -131,6 +135,7 @@ subtest 'no leader in time' => sub {
 		for sort keys %node;
 	unlike(answers($clients{$_}[8], 4), qr/^-/m, "$_: nor does one whose MULTI comes together with its EXEC")
 		for sort keys %node;
+	unlike(answers($clients{$_}[9], 4), qr/^-/m, "$_: nor does one that stores a job's result") for sort keys %node;
 };
 
 subtest 'a node stops' => sub {

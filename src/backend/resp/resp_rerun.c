@@ -8,6 +8,7 @@
 
 #include "cluster/resp_forward.h"
 #include "port/net_state.h"
+#include "commands/resp_key_specs.h"
 #include "resp_multi.h"
 #include "resp_outage.h"
 
@@ -59,6 +60,27 @@ resp_rerun_is_celery_lock(const RespRequest *r)
 	if (r->n == 6)
 		return slice_has_suffix(r->arg[1], name) && resp_command_is(r->command, "set");
 	return r->n == 5 && slice_has_suffix(r->arg[3], name) && resp_command_is(r->command, "evalsha");
+}
+
+/*
+ * Celery stores and publishes the state of a job in one MULTI. After an error it marks the job as failed, although the
+ * job has finished. An option may put a prefix before the key's name.
+ */
+static bool
+is_celery_result(const RespRequest *r)
+{
+	if (!resp_command_is_among(r->command, "publish set setex"))
+		return false;
+	for (Slice rest = r->arg[1]; rest.len > 0; rest = slice_after(rest, 1))
+		if (slice_has_prefix(rest, slice_str("celery-task-meta-")))
+			return true;
+	return false;
+}
+
+bool
+resp_rerun_is_idempotent_in_multi(const RespRequest *r)
+{
+	return (r->command->flags & RESP_IDEMPOTENT) != 0 || is_celery_result(r);
 }
 
 /*

@@ -34,6 +34,9 @@ resp_rerun_is_idempotent(const RespRequest *r)
 	return (r->command->flags & RESP_IDEMPOTENT) != 0 || resp_rerun_is_celery_lock(r);
 }
 
+/* Returns true if no harm is done when a library repeats a MULTI with this request, whose arity has been checked. */
+bool resp_rerun_is_idempotent_in_multi(const RespRequest *r);
+
 /*
  * Returns true if a job queue's worker has sent the request that ends at the offset `end` of the input, and no other
  * request of the connection is under way.

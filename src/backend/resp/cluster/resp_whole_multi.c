@@ -74,7 +74,7 @@ find_exec(const RespClient *k, RespParser *parser, size_t *end)
 		if (++n > QUEUED_MAX || ((c->flags & (RESP_PATTERN | RESP_ALL_KEYS)) != 0 && shard_number() != 0))
 			return ROUTE_HERE;
 		destination = own;
-		is_idempotent &= (c->flags & RESP_IDEMPOTENT) != 0;
+		is_idempotent = is_idempotent && resp_rerun_is_idempotent_in_multi(&r);
 		first_key = n == 1 ? q.key : first_key;
 		may_split = may_split && resp_may_split(k, &r);
 		may_part = may_split && (may_part || !resp_keys_stay_with(&r, first_key));

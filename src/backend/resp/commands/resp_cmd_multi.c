@@ -833,9 +833,11 @@ is_idempotent(const struct RespMulti *m)
 {
 	size_t n;
 	const Queued *queue = queue_of(m, &n);
+	Slice *args = m->args.items;
 
-	for (size_t i = 0; i < n; i++)
-		if ((queue[i].command->flags & RESP_IDEMPOTENT) == 0)
+	for (size_t i = 0; i < n; args += queue[i++].n)
+		if (!resp_rerun_is_idempotent_in_multi(
+				&(RespRequest){ .command = queue[i].command, .arg = args, .n = queue[i].n }))
 			return false;
 	return true;
 }
