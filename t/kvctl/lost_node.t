@@ -65,7 +65,7 @@ my @forwards = said(qw(redis client list)) =~ /name=forward .* pid=(\d+)/g;
 ok(@forwards, 'the leader has such a backend');
 kill STOP => @forwards;
 select undef, undef, undef, 0.2;    # A connection that has just been used is trusted.
-like($far->('redis incr far'), qr/\A2\n/, 'the next call gets another one');
+like(eval { $far->('redis incr far') } // '', qr/\A2\n/, 'the next call gets another one');
 kill CONT => @forwards;
 $far->();
 

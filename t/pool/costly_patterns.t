@@ -29,7 +29,7 @@ sub costly { return "$space*" . 'a' x 990 . "$_[0]*" }
 sub heard
 {
 	my ($on, $n) = @_;
-	my @answers = map { $on->answer =~ s/a{9,}/A/gr =~ s/\Q$space\E/K:/gr } 1 .. $n;
+	my @answers = map { (eval { $on->answer } // 'closed') =~ s/a{9,}/A/gr =~ s/\Q$space\E/K:/gr } 1 .. $n;
 	return [ map { join ' ', grep { !/\A[*\$]/ } split /\r\n/ } @answers ];
 }
 
