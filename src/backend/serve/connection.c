@@ -161,6 +161,8 @@ receive_requests(Connection *n, bool *fresh)
 		n->rests = false;
 		*fresh = direct;
 	}
+	if (c->input_ended && !n->is_link)
+		given_up_note_input_end(loop_now_ns);
 	return end == CONN_BROKEN ? lose_client(n, "cannot receive from the client") : ST_OK;
 }
 

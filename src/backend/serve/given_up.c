@@ -17,12 +17,14 @@
 #include "replication/isolation.h"
 #include "storage/wal.h"
 
-/* No library gives a request up sooner, so a shorter delay needs no check. */
+/* Few libraries give a request up sooner, so a shorter delay is not worth holding requests. */
 #define PATIENCE_NS (1000 * MS_NS)
 /* How long a close or a reset may take to follow. It has to cover a delayed acknowledgement and a round trip. */
 #define HOLD_NS (200 * MS_NS)
 /* After a standstill, the delayed requests are already in the sockets, and are all seen within this time. */
 #define AFTER_STANDSTILL_NS (2000 * MS_NS)
+/* A close that follows the last request sooner than this is no timeout. Its client has never wanted the answers. */
+#define TIMEOUT_MIN_NS (200 * MS_NS)
 /* Many libraries do not name themselves. A connection that has carried this many requests is taken for a library's. */
 #define LIBRARY_REQUESTS 3
 
@@ -53,6 +55,15 @@ closing_of(const Client *c)
 	if (told != CLOSES_UNKNOWN)
 		return told;
 	return c->activity->requests >= LIBRARY_REQUESTS ? CLOSES_TO_GIVE_UP : CLOSES_EITHER_WAY;
+}
+
+void
+given_up_note_input_end(uint64_t now_ns)
+{
+	Client *c = my_client;
+
+	c->has_timed_out = client_is_parked(c) && now_ns >= c->activity->heard_ns + TIMEOUT_MIN_NS &&
+					   closing_of(c) == CLOSES_TO_GIVE_UP;
 }
 
 /*

@@ -4,7 +4,8 @@
  * A library that times out closes its connection, repeats its request at another node, and writes newer values there.
  * If this node stood still or was cut off, the first copy is still in a socket or in the client's kernel, with the
  * close behind it. So after such an interruption, the next requests of a silent connection wait a moment for that
- * close. At any other time, a client may send and close without reading, and its requests run.
+ * close. At any other time, a client may send and close without reading, and its requests run. But one that waits for
+ * its answer and then closes has timed out, so its write is not forwarded late (route_pooled.c).
  */
 #ifndef BACKEND_GIVEN_UP_H
 #define BACKEND_GIVEN_UP_H
@@ -33,6 +34,8 @@ typedef enum Wanted {
 
 /* Notes that this process has stood still until now_ns, which counts as an interruption for its connections. */
 void given_up_note_standstill(uint64_t now_ns);
+/* Notes that the input of my_client has just ended, and sets Client.has_timed_out. */
+void given_up_note_input_end(uint64_t now_ns);
 /*
  * Decides without waiting whether the requests of my_client may run. has_input says that bytes have arrived, for which
  * Activity.heard_ns must not have been set yet.

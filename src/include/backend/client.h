@@ -513,6 +513,8 @@ struct Client {
 	 * is also set when the socket was handed to the launcher, so that the server does not shut the socket down.
 	 */
 	bool input_ended;
+	/* With input_ended: the client is a library that has waited for an answer and then closed, as after a timeout. */
+	bool has_timed_out;
 	/*
 	 * The server is about to close the connection. Writes that are under way are answered at once, and no further
 	 * request begins.
