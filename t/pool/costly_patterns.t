@@ -18,7 +18,7 @@ use Kvd::Test;
 
 my $node = pool_node('main', notify_keyspace_events => 'keyspace,string');
 wait_for_channels($node);
-my $gateway = Kvd::Gateway->new('gw', $node)->start->wait_ready;
+my $gateway = Kvd::Gateway->new('gw', $node)->start(qw(-c user_memory=16MB))->wait_ready;
 my $writer = Kvd::Redis->new($node->port);
 my ($space, $long) = ('__keyspace@0__:', 'a' x 60_000);
 
@@ -68,6 +68,12 @@ for my $way ([ node => $node->port ], [ gateway => $gateway->port ]) {
 	ok(!has_answer($on), "$name: ... while the subscriber is neither done nor closed");
 	close $on->socket;
 }
+
+my $behind = subscriber($gateway->port, map { costly("c$_") } 1 .. 1500);
+$writer->call(SET => "${long}b", 1);
+$behind->answer;
+$writer->call(PUBLISH => 'plain', 'x' x 900_000) for 1 .. 25;
+like(speaks($behind) && $behind->answer, qr/\A-.*user_memory/, 'the waiting messages count for user_memory');
 $gateway->stop;
 is($node->stop, 0, 'the node stops');
 done_testing;

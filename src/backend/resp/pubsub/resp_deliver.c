@@ -82,11 +82,14 @@ continue_delivery(RespClient *k, const Message *m, DeliveryPosition *at, bool *p
 	return ST_OK;
 }
 
+/* Each subscriber has its own copy, so the backlog counts for user_memory. The first message always gets a place. */
 static Status
 add_to_backlog(RespClient *k, const Message *m)
 {
-	Buf *messages = &k->subscriptions->backlog.messages;
+	RespBacklog *b = &k->subscriptions->backlog;
+	Buf *messages = &b->messages;
 
+	KV_TRY(work_check_queued(b->memory));
 	if (resp_backlog_bytes(k) > TXN_ANSWERS_MAX)
 		return status_fail(ST_BATCH_TOO_LARGE,
 						   "more than %zu MB of messages wait to be matched with this client's patterns",
@@ -94,8 +97,10 @@ add_to_backlog(RespClient *k, const Message *m)
 	KV_TRY(buf_reserve(messages, sizeof *m + m->channel.len + m->text.len));
 	KV_TRY(buf_append(messages, m, sizeof *m));
 	KV_TRY(buf_append_slice(messages, m->channel));
+	KV_TRY(buf_append_slice(messages, m->text));
+	work_keep_queued(&b->memory, messages->len);
 	resp_feed_hurry(k);
-	return buf_append_slice(messages, m->text);
+	return ST_OK;
 }
 
 static Status
@@ -182,5 +187,6 @@ resp_backlog_drop(RespClient *k)
 	if (k->subscriptions == NULL)
 		return;
 	buf_free(&k->subscriptions->backlog.messages);
+	work_keep_queued(&k->subscriptions->backlog.memory, 0);
 	k->subscriptions->backlog = (RespBacklog){ .first = 0 };
 }

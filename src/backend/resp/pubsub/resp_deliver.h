@@ -8,6 +8,7 @@
 #ifndef BACKEND_RESP_DELIVER_H
 #define BACKEND_RESP_DELIVER_H
 
+#include "backend/work.h"
 #include "resp_client.h"
 #include "syntax/resp_match.h"
 
@@ -24,6 +25,8 @@ typedef struct RespBacklog {
 	/* The waiting messages begin at the offset `first`. Each is a header, followed by its channel and its text. */
 	Buf messages;
 	size_t first;
+	/* How those messages count for user_memory. */
+	WorkQueued *memory;
 	/* How far the first waiting message has been delivered. */
 	DeliveryPosition position;
 	/* The steps of matching that are left until the next look at the clock. */
