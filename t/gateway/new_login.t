@@ -77,6 +77,18 @@ for my $where (sort keys %connect) {
 		'... gets only its own messages');
 }
 
+subtest 'a narrower login applies at once, also while the answers after it wait' => sub {
+	my ($changer, $stayer) = map { new_subscriber('a gateway', 'red') } 1 .. 2;
+	$publisher->call(SET => 'a:large', 'v' x 900_000);
+	$changer->send_bytes(Kvd::Redis::encoded(AUTH => narrow => $first->password('narrow'))
+			. Kvd::Redis::encoded(qw(GET a:large)) x 12);
+	$changer->answer;
+	publish('late');
+	messages_until($stayer, 'late', qw(a:news x:news));
+	publish('end');
+	is_deeply(messages_until($changer, 'end', 'a:news'), { 'a:news' => ' late end' }, 'it gets only its own messages');
+};
+
 is($gateway->stop, 0, 'the gateway stops');
 for my $cluster ($first, $second) {
 	$cluster->no_crashes;

@@ -11,6 +11,8 @@
 #include "common/coding.h"
 #include "ipc/nodestate.h"
 #include "pubsub/resp_feed.h"
+#include "pubsub/resp_subscribe.h"
+#include "pubsub/resp_tracking.h"
 #include "resp_answer.h"
 #include "resp_commands.h"
 #include "resp_roster.h"
@@ -40,6 +42,10 @@ log_in_at_gateway(RespClient *k, Slice user, Slice password, bool *good)
 {
 	KV_TRY(resp_gateway_log_in(k, user, password, good));
 	resp_roster_enter(k);
+	if (k->subscriptions != NULL)
+		remote_follow_login(&k->subscriptions->remote);
+	if (k->tracking != NULL)
+		remote_follow_login(&k->tracking->remote);
 	if (k->feed != NULL)
 		resp_feed_hurry(k);
 	return ST_OK;

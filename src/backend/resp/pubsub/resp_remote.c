@@ -687,6 +687,13 @@ join_right_audience(Remote *m)
 		record_gap(m, 0);
 }
 
+void
+remote_follow_login(Remote *m)
+{
+	if (m->audience != NULL && !identity_same(&m->audience->login, identity(), false))
+		join_right_audience(m);
+}
+
 bool
 remote_polls(const Remote *m)
 {

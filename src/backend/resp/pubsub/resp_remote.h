@@ -71,6 +71,11 @@ KV_CHECK Status remote_await_within(Remote *m, uint64_t patience_ns);
  * missed since the last call.
  */
 KV_CHECK Status remote_look(Remote *m);
+/*
+ * A gateway calls this right after a login. It cannot check an event's permission, so no further event of the former
+ * login may arrive, and remote_look() does not run while the client reads no answers.
+ */
+void remote_follow_login(Remote *m);
 /* Returns DENIED if a gateway gets no events for the client, because its login has ended. */
 KV_CHECK Status remote_check_login(const Remote *m);
 /* Calls `visit` for each event in the client's inbox, and empties it. */
