@@ -26,6 +26,8 @@
 /* A proxy that waits checks its timeouts this often, and whether the name service has answered. */
 #define CHECK_NS (100 * MS_NS)
 #define LOOKUP_NS (2 * MS_NS)
+/* Each look-up of the leader's name takes a process, and anybody may ask for a proxy. A gateway tries again. */
+#define LOOKUPS_MAX 16
 
 struct GatewayProxy {
 	Client *gateway;
@@ -38,10 +40,14 @@ struct GatewayProxy {
 	Buf greeting;
 	/* The leader has answered FRAME_PROXY with its clock, and so treats the link as a gateway's. */
 	bool is_accepted;
+	/* The proxy is counted in proxies.lookups. */
+	bool looks_up;
 };
 
 static struct {
 	int count;
+	/* The number of proxies that wait for the name service. */
+	int lookups;
 	/* Which of the leader's two addresses the next proxy tries. */
 	int address_index;
 } proxies;
@@ -70,6 +76,15 @@ on_leader_ready(EventSource *s)
 	links_wake(l->proxy->gateway);
 }
 
+static void
+count_lookup(GatewayProxy *p)
+{
+	bool looks_up = p->link != NULL && p->link->stage == LINK_LOOKS_UP;
+
+	proxies.lookups += looks_up - p->looks_up;
+	p->looks_up = looks_up;
+}
+
 Status
 gateway_proxy_open(const Frame *greeting, GatewayProxy **out)
 {
@@ -84,6 +99,8 @@ gateway_proxy_open(const Frame *greeting, GatewayProxy **out)
 	if (p == NULL)
 		return status_fail(ST_OUT_OF_MEMORY, "no memory for the link of a gateway");
 	proxies.count++;
+	if (proxies.lookups >= LOOKUPS_MAX)
+		return status_fail(ST_CLOSED, "too many proxies wait for the name service");
 	p->gateway = my_client;
 	p->greeting_id = greeting->id;
 	list_node_init(&p->links);
@@ -98,6 +115,7 @@ gateway_proxy_open(const Frame *greeting, GatewayProxy **out)
 	p->link->address_index = proxies.address_index;
 	(void) route_leader_address(p->link->address_index != 0, p->link->address);
 	dial_begin(p->link, clock_mono_ns());
+	count_lookup(p);
 	return ST_OK;
 }
 
@@ -152,6 +170,7 @@ end_link(GatewayProxy *p)
 		proxies.address_index = p->link->address_index == 0;
 	node_link_free(p->link);
 	p->link = NULL;
+	count_lookup(p);
 }
 
 /*
@@ -186,6 +205,7 @@ gateway_proxy_run(GatewayProxy *p, bool gateway_is_behind)
 		node_link_receive(l);
 	if (l->stage < LINK_READY)
 		continue_opening(l, now_ns);
+	count_lookup(p);
 	copy_input(p);
 	node_link_send(l);
 	if (l->stage > LINK_READY) {

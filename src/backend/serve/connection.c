@@ -171,7 +171,9 @@ receive_requests(Connection *n, bool *fresh)
 static bool
 has_much_unsent(const Connection *n)
 {
-	return queue_bytes(&n->unsent).len >= (n->is_link ? LINK_UNSENT_BYTES : OUT_FLUSH_BYTES);
+	bool has_large_queue = n->is_link && link_has_large_queue(n->member.client);
+
+	return queue_bytes(&n->unsent).len >= (has_large_queue ? LINK_UNSENT_BYTES : OUT_FLUSH_BYTES);
 }
 
 void

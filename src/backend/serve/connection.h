@@ -65,6 +65,11 @@ extern uint64_t loop_removed_ns;
 /* The time of a fast stop is over, so the writes that are still under way are answered as unknown. */
 extern bool loop_dismisses;
 
+/* ---- pool_loop.c */
+
+/* Returns true if this pool backend may open another socket for a client. */
+bool loop_has_spare_descriptor(void);
+
 /* ---- connection.c */
 
 /* Begins to serve a new socket in this pool backend. If that fails, the socket is closed. */
@@ -105,6 +110,8 @@ KV_CHECK Status connection_check_time(Connection *n);
 
 /* Checks the memory that a gateway's link holds. After a failure, the link has to be closed. */
 KV_CHECK Status link_check_memory(Client *link);
+/* Returns true if the link's frames are still taken while more answers wait than an ordinary connection may have. */
+bool link_has_large_queue(Client *link);
 
 /* ---- tunnel.c */
 

@@ -568,7 +568,8 @@ static Status
 greet_gateway(LinkClient *l, const Frame *f)
 {
 	if (f->kind == FRAME_GATEWAY && gateway_proxy_is_needed(f) && gateway_link_check_port() == ST_OK)
-		return gateway_proxy_open(f, &l->proxy);
+		return loop_has_spare_descriptor() ? gateway_proxy_open(f, &l->proxy)
+										   : status_fail(ST_CLOSED, "no descriptor is left for a proxy");
 	if ((f->kind == FRAME_PROXY ? open_proxied_link(l, f->payload)
 								: gateway_link_open(f->payload, &l->gateway)) != ST_OK)
 		return frame_put(&l->client.out, FRAME_DECLINE, 0, slice_str(status_detail()));
@@ -751,6 +752,13 @@ link_check_memory(Client *link)
 	if (link->protocol != &link_protocol || link_of(link)->gateway == NULL)
 		return ST_OK;
 	return gateway_link_check_reader(link_of(link)->gateway);
+}
+
+/* Anybody can open a link, so it needs a login for that (rule Y6). A proxy bounds its queue itself. */
+bool
+link_has_large_queue(Client *link)
+{
+	return !link->door.needs_login || (link->protocol == &link_protocol && link_of(link)->proxy != NULL);
 }
 
 static Client *

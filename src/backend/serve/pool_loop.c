@@ -90,6 +90,13 @@ publish_room(void)
 		 atomic_load(&my_pool->connections), proc_most_fds(), (int) config.max_connections + POOL_OTHER_FDS);
 }
 
+bool
+loop_has_spare_descriptor(void)
+{
+	publish_room();
+	return atomic_load(&my_pool->room) > 0;
+}
+
 static void
 admit_connections(void)
 {
