@@ -244,7 +244,7 @@ serve(Client *c)
 		uint64_t now_ns = batch_sched_count_requests(my_slot_no, config.sched_batch);
 
 		if (c->in.len != 0 && !client_is_parked(c)) { /* else it was only woken */
-			if (st == ST_OK && c->protocol->pool != NULL)
+			if (st == ST_OK && (!c->known || c->protocol->pool != NULL))
 				st = given_up_await_check(&given_up, now_ns);
 			activity_heard(now_ns);
 		}

@@ -7,6 +7,8 @@
 #define _GNU_SOURCE
 #include "port/net_state.h"
 
+#include <netinet/in.h>
+#include <netinet/tcp.h>
 #include <poll.h>
 #include <sys/socket.h>
 
@@ -35,4 +37,19 @@ net_probe_reader(int fd)
 {
 	if (!net_unix_accepted(fd, NULL, 0))
 		(void) send(fd, "\n", 1, MSG_OOB | MSG_DONTWAIT | MSG_NOSIGNAL);
+}
+
+uint64_t
+net_input_age_ms(int fd)
+{
+#ifdef __linux__
+	struct tcp_info info;
+	socklen_t len = sizeof info;
+
+	if (getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &len) == 0)
+		return info.tcpi_last_data_recv;
+#else
+	(void) fd;
+#endif
+	return 0;
 }

@@ -50,7 +50,7 @@ for ([ follower => 1 ], [ leader => 1 ], [ follower => 0 ]) {
 	my $node = $role eq 'leader' ? $cluster->wait_leader : ($cluster->followers)[0];
 	my ($leaves, $half_closes, $library, $unnamed, $typed, $stays, $waits, $before) = connections($node, 8);
 	$library->call(qw(CLIENT SETINFO LIB-NAME some-library));
-	$unnamed->ask(['PING'], ['PING']);
+	$_->ask(['PING'], ['PING']) for $unnamed, $waits;
 	$typed->send_bytes("PING\r\n" x 3);
 	$typed->answer for 1 .. 3;
 
@@ -64,14 +64,12 @@ for ([ follower => 1 ], [ leader => 1 ], [ follower => 0 ]) {
 	my $other = Kvd::Redis->new($cluster->wait_leader(not => [$node])->port);
 	$other->call(qw(MSET left new library new unnamed new waited new));
 	sleep 5;    # A silence of two election timeouts counts as an isolation.
-	if ($pool) {
-		$waits->send_bytes(Kvd::Redis::encoded(qw(SET waited old)));
-		for (1 .. 10) {    # A busy program sends further requests while the first one waits.
-			sleep 0.3;
-			$waits->send_bytes(Kvd::Redis::encoded('PING'));
-		}
-		close $waits->socket;
+	$waits->send_bytes(Kvd::Redis::encoded(qw(SET waited old)));
+	for (1 .. 10) {    # A busy program sends further requests while the first one waits.
+		sleep 0.3;
+		$waits->send_bytes(Kvd::Redis::encoded('PING'));
 	}
+	close $waits->socket;
 	$cluster->heal;
 	close send_last($leaves, 'SET left old')->socket;
 	# A proxy passes a close on by closing only its sending side.
@@ -85,11 +83,32 @@ for ([ follower => 1 ], [ leader => 1 ], [ follower => 0 ]) {
 	is(eval { $typed->answer }, "\$4\r\nread\r\n", '... also after many inline requests');
 
 	$cluster->wait_settled;
-	wait_until_ended($stays, $leaves, $library, $unnamed, $pool ? $waits : ());
+	wait_until_ended($stays, $leaves, $library, $unnamed, $waits);
 	is($stays->call(qw(GET left)), 'new', '... but one that has left overwrites no newer value');
 	is($stays->call(qw(GET library)), 'new', '... nor does a library behind a proxy');
 	is($stays->call(qw(GET unnamed)), 'new', '... even if it has not named itself');
-	is($stays->call(qw(GET waited)), 'new', '... nor one that left while its write waited for a leader') if $pool;
+	is($stays->call(qw(GET waited)), 'new', '... nor one that left while its write waited for a leader');
+
+	say_why('the kernel accepts connections for a node that stands still');
+	$cluster->stop($node);
+	my ($new, $http, $reads, $unanswered, $inline) = map { Kvd::Redis->new($node->port) } 1 .. 5;
+	my $ports = join '|', map { $_->socket->sockport } $new, $http;
+	send_last($new, 'SET redis old');
+	send_last($reads, 'ECHO read');
+	$unanswered->send_bytes(Kvd::Redis::encoded(qw(CLIENT REPLY OFF)));
+	send_last($unanswered, 'SET unanswered sent');
+	$inline->send_bytes("SET inline sent\r\n");
+	$http->send_bytes("PUT /v1/kv/http?forward HTTP/1.1\r\nHost: localhost\r\nContent-Length: 3\r\n\r\nold");
+	close $_->socket for $new, $unanswered, $inline, $http;
+	$other = Kvd::Redis->new($cluster->wait_leader(of => [ grep { $_ != $node } $cluster->nodes ])->port);
+	$other->call(qw(MSET redis new http new));
+	sleep 5;
+	$cluster->cont($node);
+	is(eval { $reads->answer }, "\$4\r\nread\r\n", '... after a standstill, a new client that reads is served');
+	ok(eval { poll_until(sub { $other->call(qw(EXISTS unanswered inline)) == 2 }, 60, 'the writes') },
+		'... and so are those that expect no answers');
+	poll_until(sub { $stays->call(qw(CLIENT LIST)) !~ / addr=\S+:(?:$ports) / }, 60, 'the connections to end');
+	is("@{ $stays->call(qw(MGET redis http)) }", 'new new', '... but those that have left overwrite no newer value');
 	$cluster->no_crashes;
 	$cluster->stop_node($_, 'fast') for $cluster->nodes;
 }

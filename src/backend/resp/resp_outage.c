@@ -11,6 +11,8 @@
  */
 #include "resp_outage.h"
 
+#include <strings.h>
+
 #include "backend/activity.h"
 #include "backend/gateway.h"
 #include "backend/resp.h"
@@ -196,11 +198,22 @@ resp_outage_closing(const Client *c)
 {
 	const RespClient *k = (const RespClient *) (const void *) c;
 
-	if (k->reply == REPLY_OFF)
+	if (k->reply == REPLY_OFF || k->parser.has_had_inline)
 		return CLOSES_WHEN_DONE;
-	if (k->parser.has_had_inline)
-		return CLOSES_EITHER_WAY;
-	return is_program() ? CLOSES_TO_GIVE_UP : CLOSES_UNKNOWN;
+	return is_program() ? CLOSES_TO_GIVE_UP : CLOSES_EITHER_WAY;
+}
+
+/* The requests are not parsed. A value that looks like the command only lets a write run that might be dropped. */
+bool
+resp_outage_will_close_when_done(Slice came)
+{
+	static const char reply_off[] = "\r\nreply\r\n$3\r\noff\r\n";
+	const size_t len = sizeof reply_off - 1;
+
+	for (size_t at = 0; at + len <= came.len; at++)
+		if (strncasecmp((const char *) came.data + at, reply_off, len) == 0)
+			return true;
+	return came.len > 0 && came.data[0] != '*';
 }
 
 Status

@@ -40,6 +40,8 @@ bool resp_outage_pop_waits(const RespClient *k);
 bool resp_outage_owes_outcome(const Client *c);
 /* Returns what it means if my_client ends its input before it has its answers (PoolKind.closing()). */
 Closing resp_outage_closing(const Client *c);
+/* Returns true if these first bytes are inline, or turn the answers off (PoolKind.will_close_when_done()). */
+bool resp_outage_will_close_when_done(Slice came);
 /*
  * Returns CLOSED if CLIENT KILL has named this client. If the client still has to learn the outcome of a write, this
  * only sets Client.is_dismissed, and the connection closes after that answer.

@@ -446,9 +446,11 @@ static bool
 is_abandoned(Relay *r, int item, uint64_t since_ns)
 {
 	int n;
+	const RelayItem *i = &relay_items(r, &n)[item];
+	bool has_gone =
+		work_client_has_gone(since_ns, clock_mono_ns()) && (i->slow || work_connection_has_ended());
 
-	if (!work_client_has_gone(since_ns, clock_mono_ns()) ||
-		!(relay_items(r, &n)[item].slow || work_connection_has_ended()))
+	if (!has_gone && !(i->write && !i->slow && work_client_has_timed_out()))
 		return false;
 	r->deadline_ns = GIVEN_UP;
 	return true;

@@ -8,11 +8,13 @@
 #include "given_up.h"
 
 #include "backend/activity.h"
+#include "backend/closing.h"
 #include "backend/park.h"
-#include "backend/pool.h"
 #include "common/integer.h"
+#include "first_bytes.h"
 #include "ipc/procslot.h"
 #include "port/clock.h"
+#include "port/net.h"
 #include "port/net_state.h"
 #include "replication/isolation.h"
 #include "storage/wal.h"
@@ -23,10 +25,8 @@
 #define HOLD_NS (200 * MS_NS)
 /* After a standstill, the delayed requests are already in the sockets, and are all seen within this time. */
 #define AFTER_STANDSTILL_NS (2000 * MS_NS)
-/* A close that follows the last request sooner than this is no timeout. Its client has never wanted the answers. */
-#define TIMEOUT_MIN_NS (200 * MS_NS)
-/* Many libraries do not name themselves. A connection that has carried this many requests is taken for a library's. */
-#define LIBRARY_REQUESTS 3
+/* How many of a new connection's bytes are searched for a sign that it expects no answers. */
+#define FIRST_BYTES 1024
 
 static uint64_t standstill_ended_ns;
 
@@ -46,24 +46,37 @@ interrupted_at_ns(uint64_t now_ns)
 															  : isolated_ns;
 }
 
-static Closing
-closing_of(const Client *c)
-{
-	const PoolKind *kind = c->protocol->pool;
-	Closing told = c->known && kind != NULL && kind->closing != NULL ? kind->closing(c) : CLOSES_UNKNOWN;
-
-	if (told != CLOSES_UNKNOWN)
-		return told;
-	return c->activity->requests >= LIBRARY_REQUESTS ? CLOSES_TO_GIVE_UP : CLOSES_EITHER_WAY;
-}
-
 void
 given_up_note_input_end(uint64_t now_ns)
 {
 	Client *c = my_client;
 
-	c->has_timed_out = client_is_parked(c) && now_ns >= c->activity->heard_ns + TIMEOUT_MIN_NS &&
-					   closing_of(c) == CLOSES_TO_GIVE_UP;
+	c->has_timed_out = client_is_parked(c) && closing_is_timeout(now_ns);
+}
+
+/*
+ * Returns true if my_client is a new connection that has waited unread during an interruption, and may have been given
+ * up meanwhile. The kernel accepts connections for a process that stands still, so only it knows how long that was.
+ */
+static bool
+has_closed_unread(uint64_t now_ns)
+{
+	const Client *c = my_client;
+	uint8_t peeked[FIRST_BYTES];
+	Slice came = slice_of(c->in.data, min_u64(c->in.len, FIRST_BYTES));
+	const Protocol *p;
+
+	if (interrupted_at_ns(now_ns) == 0 || wal_alone() || net_state(c->conn.fd) == NET_OPEN ||
+		net_input_age_ms(c->conn.fd) * MS_NS < PATIENCE_NS)
+		return false;
+	if (came.len == 0) {
+		int n = net_peek(c->conn.fd, peeked, sizeof peeked);
+
+		came = slice_of(peeked, n > 0 ? (size_t) n : 0);
+	}
+	p = protocol_of(c->arrival.own_port ? c->protocol : NULL, came, true);
+	return p != NULL && p->pool != NULL &&
+		   (p->pool->will_close_when_done == NULL || !p->pool->will_close_when_done(came));
 }
 
 /*
@@ -78,10 +91,14 @@ needs_check(const GivenUpCheck *check, bool has_input, uint64_t now_ns)
 	bool is_silent = now_ns >= c->activity->heard_ns + PATIENCE_NS;
 	uint64_t interrupted_ns;
 
-	if ((!is_silent && now_ns < check->advanced_ns + PATIENCE_NS) || c->input_ended || check->has_probed)
+	if (c->input_ended || check->has_probed)
+		return false;
+	if (!c->known)
+		return has_input && has_closed_unread(now_ns);
+	if (!is_silent && now_ns < check->advanced_ns + PATIENCE_NS)
 		return false;
 	interrupted_ns = interrupted_at_ns(now_ns);
-	if (interrupted_ns == 0 || wal_alone() || closing_of(c) == CLOSES_WHEN_DONE)
+	if (interrupted_ns == 0 || wal_alone() || closing_of_client() == CLOSES_WHEN_DONE)
 		return false;
 	if (has_input && is_silent && max_u64(c->activity->heard_ns, check->passed_ns) < interrupted_ns)
 		return true;
@@ -104,7 +121,7 @@ given_up_check(GivenUpCheck *check, bool has_input, uint64_t now_ns)
 		check->until_ns = now_ns + HOLD_NS;
 	}
 	state = net_state(fd);
-	if (state == NET_ENDED || (state == NET_INPUT_ENDED && closing_of(my_client) == CLOSES_TO_GIVE_UP))
+	if (state == NET_ENDED || (state == NET_INPUT_ENDED && closing_of_client() == CLOSES_TO_GIVE_UP))
 		return REQUESTS_GIVEN_UP;
 	if (state == NET_INPUT_ENDED && !check->has_probed) {
 		net_probe_reader(fd);

@@ -17,12 +17,11 @@
 
 /* What it means if a client ends its input before it has its answers. */
 typedef enum Closing {
-	CLOSES_UNKNOWN,
-	/* The client is a tool such as netcat. It may have given up, or may have closed only its sending side. */
+	/* The client may have given up, or may have closed only its sending side. */
 	CLOSES_EITHER_WAY,
 	/* The client is a library, which closes a connection when a request has timed out. */
 	CLOSES_TO_GIVE_UP,
-	/* The client has turned its answers off, so it cannot time out on one. */
+	/* The client has turned its answers off, or is no library, so it repeats no request after a timeout. */
 	CLOSES_WHEN_DONE
 } Closing;
 
@@ -61,6 +60,8 @@ typedef struct PoolKind {
 	void (*put_last_answers)(Client *c);
 	/* Returns what it means if my_client ends its input before it has its answers. May be NULL. */
 	Closing (*closing)(const Client *c);
+	/* Returns true if a connection with these first bytes is going to be of the kind CLOSES_WHEN_DONE. May be NULL. */
+	bool (*will_close_when_done)(Slice came);
 } PoolKind;
 
 /* ---- pool_shared.c */

@@ -63,6 +63,8 @@ bool work_client_has_gone(uint64_t since_ns, uint64_t now_ns);
  * stopped sending.
  */
 bool work_connection_has_ended(void);
+/* Returns true if the client is a library that has waited and then closed (rule G8). Call this often during a wait. */
+bool work_client_has_timed_out(void);
 /*
  * Call this between two requests of a pipeline. Returns true if the answers so far should be sent now. That is so once
  * a second, because only sending shows whether a client with unread requests has gone. It is also so whenever

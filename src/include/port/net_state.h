@@ -8,6 +8,8 @@
 #ifndef PORT_NET_STATE_H
 #define PORT_NET_STATE_H
 
+#include <stdint.h>
+
 typedef enum NetState {
 	NET_OPEN,
 	/* The other end sends no more. It may have closed the connection, or may still read. */
@@ -25,5 +27,7 @@ NetState net_state(int fd);
  * urgent data, which a closed socket answers with a reset, and which an open one keeps out of the stream.
  */
 void net_probe_reader(int fd);
+/* Returns how long ago bytes last arrived at a TCP socket, whether or not they were read. Only Linux knows, else 0. */
+uint64_t net_input_age_ms(int fd);
 
 #endif

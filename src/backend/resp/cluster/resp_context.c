@@ -162,4 +162,5 @@ const PoolKind resp_pool_kind = { .put_context = put_context,
 								  .recall = resp_recall,
 								  .owes_outcome = resp_outage_owes_outcome,
 								  .put_last_answers = resp_put_last_answers,
-								  .closing = resp_outage_closing };
+								  .closing = resp_outage_closing,
+								  .will_close_when_done = resp_outage_will_close_when_done };
