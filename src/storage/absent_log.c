@@ -23,6 +23,8 @@
 /* The margin covers this many intervals between checks: log needs its space twice, and a check can be late. */
 #define MARGIN_CHECKS 3
 #define MEASURE_MS 250
+/* After its copy, a member may still count as absent for so long. */
+#define JOINED_MS 5000
 
 uint64_t
 absent_log_bound(AbsentLogFacts f)
@@ -90,6 +92,23 @@ gather_facts(void)
 	return f;
 }
 
+/* Returns the oldest log that was kept for the copies that are under way or have just ended, or 0 without any. */
+static Lsn
+copy_began_at(void)
+{
+	static Lsn began;
+	static uint64_t until_ms;
+	Lsn from = atomic_load(&kvs->joiners_log);
+
+	if (from != 0) {
+		began = began != 0 ? min_u64(began, from) : from;
+		until_ms = clock_mono_ms() + JOINED_MS;
+	} else if (began != 0 && clock_mono_ms() >= until_ms) {
+		began = 0;
+	}
+	return began;
+}
+
 /*
  * Warns once in each shortage, when log files that an absent member needs may go. History or wal_keep may keep them a
  * little longer, but those give way to the same shortage. `from` is the position that the member needs, or 0.
@@ -102,7 +121,11 @@ warn_of_release(AbsentLogFacts f, Lsn from)
 	static Lsn warned_first;
 	uint64_t segment = kvs->control.wal_segment_size;
 	Lsn first = max_u64(from, wal_files_floor()), end = atomic_load(&kvs->flushed) / segment * segment;
+	/* The log of a member that copies the tables stays, and copies.c warns if it gives that up. */
+	Lsn copied_from = copy_began_at();
 
+	if (copied_from != 0)
+		end = min_u64(end, copied_from / segment * segment);
 	if (f.spare >= f.margin) {
 		may_warn = true;
 		return;

@@ -5,11 +5,11 @@
  * write takes space that returns only after the copy (rule C13). A leader that has lost a quarter of its spare space
  * slows its writers to the rate at which the rest outlasts the copy.
  *
- * A follower cannot do that, and it does not help if the copy stalls or crawls. The node then releases the tables and
- * the log before its disk would refuse the writes of clients. It does so when the spare space is below MARGIN, and also
- * below half of the most that it was during the copy. The second condition lets a node join a cluster that is nearly
- * full. A *hold* is the position from which a process keeps the log. To release it, it is marked as *lent*, and then
- * keeps at most wal_keep_max bytes.
+ * A follower cannot do that, and it does not help if the copy stalls or crawls, or if writers exceed the rate. The node
+ * then releases the tables and the log before its disk would refuse the writes of clients. It does so when the spare
+ * space is below MARGIN, and also below half of the most that it was during the copy. The second condition lets a node
+ * join a cluster that is nearly full. A *hold* is the position from which a process keeps the log. To release it, it is
+ * marked as *lent*, and then keeps at most wal_keep_max bytes, and none while space is tight.
  */
 #include "storage/copies.h"
 
@@ -22,8 +22,6 @@
 #include "kvstore_internal.h"
 #include "port/clock.h"
 
-/* This is a bit in a process's hold on the log, like HOLD_LENT. */
-#define HOLD_FOR_MEMBER 2
 /* This space lasts for the writes and compactions until the released space is back. */
 #define MARGIN (UINT64_C(4) << 30)
 #define REFUSE_MS 5000
@@ -39,6 +37,8 @@
 #define COST_MAX 16
 /* Writers get only 1/CAUTION of the rate that would just use the space up, because the copy may slow down. */
 #define CAUTION 2
+/* What writers add beyond their rate is remembered for about so long. The space has to last for as much again. */
+#define EXCESS_MS 4000
 #define NEXT_ATTEMPT_MS                                                                                      \
 	600000 /* A member whose copy was given up is expected to try again within this time. */
 
@@ -110,7 +110,7 @@ static bool
 is_copied(void)
 {
 	for (int i = 0, high = procslot_high_water(); i < high; i++)
-		if ((atomic_load(&kvs->hold[i]) & HOLD_FOR_MEMBER) != 0)
+		if ((atomic_load(&kvs->hold[i]) & HOLD_GIVEN_UP) == HOLD_FOR_MEMBER)
 			return true;
 	return atomic_load(&kvs->joiners_log) != 0;
 }
@@ -122,7 +122,7 @@ copies_weaken_holds(void)
 		Lsn hold = atomic_load(&kvs->hold[i]);
 
 		if ((hold & HOLD_FOR_MEMBER) != 0)
-			atomic_compare_exchange_strong(&kvs->hold[i], &hold, (hold - HOLD_FOR_MEMBER) | HOLD_LENT);
+			atomic_compare_exchange_strong(&kvs->hold[i], &hold, hold | HOLD_GIVEN_UP);
 	}
 }
 
@@ -153,6 +153,10 @@ static struct {
 	Sample older, newer;
 	bool has_warned;
 	uint64_t leads_until_ms;
+	/* The bytes of log that writers have lately added beyond their rate, as of this time and this end of the log. */
+	double excess;
+	uint64_t excess_ms;
+	Lsn excess_at;
 	/* The most that compactions have borrowed during the copy, and until when that stays lent. */
 	uint64_t loan, loan_until_ms;
 } watch;
@@ -197,13 +201,28 @@ is_leading(uint64_t now_ms)
 	return now_ms < watch.leads_until_ms;
 }
 
+/* A write pauses only for a bounded time, so many writers or large values can exceed any rate. */
+static void
+measure_excess(uint64_t now_ms)
+{
+	double rate = (double) atomic_load(&kvs->throttle.copy_rate), ms = (double) (now_ms - watch.excess_ms);
+	Lsn written = wal_written();
+
+	watch.excess *= EXCESS_MS / (EXCESS_MS + ms);
+	if (rate != 0)
+		watch.excess += (double) (written - min_u64(watch.excess_at, written)) - rate * ms / 1e3;
+	watch.excess = watch.excess > 0 ? watch.excess : 0;
+	watch.excess_ms = now_ms;
+	watch.excess_at = written;
+}
+
 /* Sets the writers' rate. Returns false if this node cannot make the space last in that way. */
 static bool
 slow_writers(uint64_t spare, uint64_t usable, Sample now)
 {
 	double seconds = seconds_left(now);
 	bool is_young = watch.older.ms == watch.newer.ms;
-	bool can_last = is_leading(now.ms) && usable > 0 &&
+	bool can_last = is_leading(now.ms) && (double) usable > LOG_TIMES * watch.excess &&
 					(is_young || (double) usable > LOG_TIMES * SPACE_RATE_MIN * seconds);
 	bool slows = can_last && spare <= watch.most_spare - watch.most_spare / SLOW_PART;
 
@@ -236,6 +255,7 @@ copies_check_space(uint64_t spare, uint64_t usable, uint64_t now_ms)
 		watch.most_spare = spare;
 		watch.written_then = wal_written();
 	}
+	measure_excess(now_ms);
 	can_last = is_under_way && slow_writers(spare, usable, now);
 	if (can_last)
 		watch.loan_until_ms = now_ms + REFUSE_MS;

@@ -33,6 +33,9 @@ oldest_hold(Lsn limit)
 	for (int i = 0, high = procslot_high_water(); i < high; i++) {
 		Lsn hold = atomic_load(&kvs->hold[i]);
 
+		/* The backend of a member that hangs would otherwise keep the log until writes are refused. */
+		if ((hold & HOLD_GIVEN_UP) == HOLD_GIVEN_UP && atomic_load(&kvs->space_tight))
+			continue;
 		if ((hold & HOLD_LENT) != 0)
 			hold = hold > lent ? hold - HOLD_LENT : 0;
 		if (hold != 0 && hold < limit)

@@ -45,6 +45,12 @@
 #define OWN_PART 2
 /* For a member's copy, the rate has to hold for many writers together, so each may pause this many times longer. */
 #define CROWD 32
+/* Meanwhile, records up to this size may use 1/SMALL_PART of the rate without a pause, and save that up for so long. */
+#define SMALL_BYTES 512
+#define SMALL_PART 2
+#define SMALL_SAVED_NS (SECOND_NS / 2)
+/* A write that has waited so long is let in, whatever that means for the copy. */
+#define COPY_WAIT_MS 2000
 /* A new sample counts for a quarter. */
 #define SAMPLE_PART 4
 /* Of a memtable: what is written out has to be this part of it to be a sample. */
@@ -263,6 +269,37 @@ throttle_write_later(uint64_t bytes)
 		return charge(&kvs->throttle.paid_ns, &own_ns, bytes, rate, atomic_load(&kvs->throttle.copy_rate) != 0);
 	own_ns = 0;
 	return 0;
+}
+
+/* Moves the schedule of the small records on by this cost. Returns false if it is too far ahead for that. */
+static bool
+pay_for_small(uint64_t now_ns, uint64_t cost)
+{
+	uint64_t paid = atomic_load(&kvs->throttle.small_paid_ns), next;
+
+	do {
+		next = max_u64(paid, now_ns) + cost;
+		if (next > now_ns + SMALL_SAVED_NS)
+			return false;
+	} while (!atomic_compare_exchange_weak(&kvs->throttle.small_paid_ns, &paid, next));
+	return true;
+}
+
+bool
+throttle_lets_pass(uint64_t bytes, uint64_t waited_ms)
+{
+	uint64_t own_ns = 0;
+	double rate;
+
+	if (atomic_load_explicit(&kvs->throttle.copy_rate, memory_order_relaxed) == 0 ||
+		(rate = throttle_now()) == 0)
+		return false;
+	if (waited_ms < COPY_WAIT_MS &&
+		(bytes > SMALL_BYTES || !pay_for_small(clock_mono_ns(), (uint64_t) cost_ns(bytes, rate / SMALL_PART))))
+		return false;
+	/* The other writers pause for these bytes. */
+	(void) charge(&kvs->throttle.paid_ns, &own_ns, bytes, rate, true);
+	return true;
 }
 
 void

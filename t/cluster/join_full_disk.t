@@ -52,23 +52,39 @@ change_members(sub { $cluster->kvctl(@_) }, qr/already/, 'add', 'n2@' . $cluster
 sub is_given_up { return $leader->log($logged) =~ /releases the log and tables/ }
 sub copied { return sum0 map { -s || 0 } glob $new->dir . '/incoming/*' }
 
+# Returns the number of pauses that a few small writes cause.
+sub pauses_of_small_writes
+{
+	my $slowed = metric('write.slowed');
+	$redis->call(SET => 'lock', 'x' x 400) for 1 .. 20;
+	return metric('write.slowed') - $slowed;
+}
+
+my $small_pauses;
 for my $step (1 .. STEPS) {
 	$cluster->proxy->set('n2>>n1', back_limit => $step * STEP_MB * MB);
 	# A piece that has arrived only in part is not written, and the kill loses one.
 	$cluster->wait_for(sub { copied() > ($step - 1) * STEP_MB * MB || is_given_up() }, 60, 'the copy to advance');
 	last if is_given_up();
 	write_until_slowed();
+	$small_pauses //= pauses_of_small_writes() if $leader->log($logged) =~ /slows fast writers/;
 	next if $step != STEPS / 2;
 	$cluster->kill9($new);
 	$cluster->proxy->cut('n2>>n1');
 	$cluster->start_node($new, no_wait => 1);
 }
-$cluster->proxy->set('n2>>n1', back_limit => 0);
 ok(!is_given_up(), 'the leader keeps the copy') or diag $leader->log($logged);
 like($leader->log($logged), qr/slows fast writers until another node has copied/, '... and says that it slows writers');
+is($small_pauses, 0, '... but not small writes');
 
+# With so little space, the log for a member that is merely absent would be released.
+poll_until(sub { $volume->leave_free(42 * MB); metric('space.free') < 43 * MB }, 60, 'the node to see less space');
+$cluster->proxy->set('n2>>n1', back_limit => 0);
 $cluster->joined('n2');
 $cluster->wait_voters(qw(n1 n2));
+$volume->release;
+my $log = $leader->log($logged);
+ok($log !~ /absent member/ || is_given_up(), 'no warning says that the log for the copy is released') or diag $log;
 is($mix->refused, $refused, 'no write is refused');
 like($new->log, qr/continuing an earlier copy/, 'the copy has outlasted a kill');
 like($cluster->kvctl({ timeout => 90 }, qw(--timeout 60s cluster check))->{out}, qr/ 2 of 2 nodes hold the same/,

@@ -523,6 +523,7 @@ insert_record(Record *r, Record **newest)
 		r->keeps = kvstore_applied();
 	keep_versions(r->keeps);
 	r->from_ms = r->renews ? logclock_now() : 0;
+	r->pending.waited_ms = (uint32_t) ((loop.now_ns - r->since_ns) / MS_NS);
 	st = pending_insert(&r->pending);
 	r->until_ms = r->renews ? logclock_now() : 0;
 	if (st == ST_BUSY && !is_overdue(r))

@@ -63,6 +63,7 @@ pending_insert(PendingRun *p)
 
 	KV_DEBUG_ASSERT(!kvstore_is_reading());
 	w.record.no_sleep = true;
+	w.record.waited_ms = p->waited_ms;
 	w.record.class = p->urgent ? SUBMIT_URGENT : w.record.class;
 	w.record.ranges = range_check_is_empty(&p->check) ? NULL : &p->check;
 	w.yields_until_ns = &p->yields_until_ns;

@@ -31,6 +31,8 @@ typedef struct PendingRun {
 	RangeCheck check;
 	/* The caller may set this, to write as kvstore_write_urgent() does. */
 	bool urgent;
+	/* The caller may set this to how long it has been trying to insert the run. */
+	uint32_t waited_ms;
 	/* True if the keys of the run's conditions have been read. */
 	bool warm;
 	/* Until this time, the run gives way to the contention locks of other backends. It is 0 if the run has met none. */

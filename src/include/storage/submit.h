@@ -56,6 +56,8 @@ typedef struct Submission {
 	int timeout_ms;
 	/* If this is true, the submission returns BUSY instead of waiting. The caller tries again in a few milliseconds. */
 	bool no_sleep;
+	/* With no_sleep, how long the caller has been trying. */
+	uint32_t waited_ms;
 	WhenFull when_full;
 	/*
 	 * The keys or the ranges that a transaction has read. At most one is set. The record is then inserted exactly where
