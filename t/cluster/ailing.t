@@ -166,6 +166,8 @@ subtest 'a leader that waits for its clients to leave' => sub {
 	$leader->signal('TERM');
 	$cluster->wait_for(sub { (eval { Kvd::Redis->new($follower->port)->call(qw(SET stopping yes)) } // '') eq 'OK'
 		&& $leader->log =~ /is stopping: letting another node lead/ }, 60, 'a new client to be served');
+	# The other nodes can elect a leader before the postmaster has rewritten its pid file.
+	$cluster->wait_for(sub { $leader->state ne 'ready' }, 60, 'the pid file to change');
 	is($leader->state, 'stopping', 'another node leads while the first one still waits');
 	is($cluster->stop_node($leader), 0, '... which then ends as asked');
 	$cluster->start_node($leader);
