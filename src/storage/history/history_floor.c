@@ -364,7 +364,7 @@ history_trim(void)
 	Trim t = { .from = kvs->history.wanted.at > kept.at ? kvs->history.wanted : kept };
 	Status st;
 
-	KV_DEBUG_ASSERT(!kvstore_is_reading());
+	KV_DEBUG_ASSERT(kept.at == 0 || !kvstore_is_reading());
 	/* There is no snapshot floor before the start has replayed the log. */
 	if (kept.at == 0 || snapshot_floor == 0 || kept.at > kvstore_applied() ||
 		(clock_mono_ms() < next_ms && !urgent))

@@ -106,7 +106,7 @@ KV_CHECK Status history_lowest_kept(const Snapshot *now, Lsn from, uint64_t time
 /* ---- history_floor.c: compaction worker */
 /*
  * Raises the floor of history now and then. Returns where history_kept() will be once the readers have moved. REQUIRES
- * that no read is open.
+ * that no read is open, unless history_kept() is still 0.
  */
 Lsn history_trim(void);
 /*
