@@ -195,9 +195,7 @@ subtest 'the log for an absent member' => sub {
 	like($n1->kvctl(qw(config get wal_keep_max))->{out}, qr/\b4MB/, 'the default is small');
 	put(0, DATA_MB, 'a');
 	$cluster->wait_settled;
-	# A follower's last report may be older than the whole load. It can need only log that is still there.
-	checkpoint();
-	$cluster->wait_for(sub { !grep { @{ [ glob $_->dir . '/wal/*' ] } > 12 } $n1, $n2 }, 60, 'the old log to go');
+	checkpoint(); # the bound follows the size of the tables
 	my %logged = map { ($_->name => $_->log_size) } $n1, $n2;
 	$cluster->kill9($n3);
 	# Until a follower misses the member, it keeps only wal_keep, which these writes pass within milliseconds.

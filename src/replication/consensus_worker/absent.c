@@ -5,6 +5,8 @@
  * keeps that log, because it may lead when the member returns. storage/absent_log.c bounds it by the size of the data
  * and by the free space. For the followers that it hears, a leader keeps up to wal_keep_max until its disk is full.
  */
+#include "absent.h"
+
 #include "common/config.h"
 #include "common/integer.h"
 #include "consensus_internal.h"
@@ -14,11 +16,8 @@
 /* A member counts as silent after this many election timeouts. A healthy one reports once in each. */
 #define SILENT_TIMEOUTS 2
 
-/* Where each member's log ended when it was last heard, in the order of Raft's peers. */
-static struct {
-	uint64_t id;
-	Lsn end;
-} known[MEMBERSHIP_NODES_MAX];
+/* The entries are in the order of Raft's peers. */
+static MemberEnd ends[MEMBERSHIP_NODES_MAX];
 
 static bool
 is_heard(const RaftPeer *p, uint64_t us)
@@ -29,31 +28,41 @@ is_heard(const RaftPeer *p, uint64_t us)
 		   (health_is_reported_good(p->id) || us < heard_us + SILENT_TIMEOUTS * cons.raft.timing.election_us);
 }
 
-/*
- * Returns the position from which this node keeps log for the member p. Returns 0 if it keeps no more for it than a
- * leader does for its followers.
- */
-static Lsn
-needed_by(int slot, const RaftPeer *p, uint64_t us)
+static MemberFacts
+gather_facts(const RaftPeer *p, uint64_t us)
 {
-	Lsn said = cons.raft.role == RAFT_LEADER && p->seen != 0 ? p->seen : standing_of(p->id)->needs;
-	Lsn floor = wal_files_floor(), written = wal_written(), end;
-	JoinPhase phase = standing_of(p->id)->phase;
-	bool heard = is_heard(p, us);
+	const Standing *standing = standing_of(p->id);
+	bool leads = cons.raft.role == RAFT_LEADER;
 
-	/* A report may be an election timeout old, or missing. Then the member may need any log that is here. */
-	if (known[slot].id != p->id || heard)
-		known[slot].end = max_u64(said, floor);
-	known[slot].id = p->id;
-	end = known[slot].end;
-	if (heard && (phase == JOIN_IN_STEP || phase == JOIN_UNKNOWN || (said != 0 && said < floor)))
+	return (MemberFacts){ .id = p->id,
+						  .is_heard = is_heard(p, us),
+						  .is_in_step = standing->phase == JOIN_IN_STEP || standing->phase == JOIN_UNKNOWN,
+						  .reported = leads && p->seen != 0 ? p->seen : standing->needs,
+						  .leads = leads,
+						  .floor = wal_files_floor(),
+						  .written = wal_written(),
+						  .most = absent_log_most(),
+						  .keep_max = (uint64_t) config.wal_keep_max };
+}
+
+Lsn
+absent_needed_by(MemberEnd *end, MemberFacts f)
+{
+	if (end->id != f.id || f.is_heard || end->was_heard) {
+		end->earliest = max_u64(f.reported, f.floor);
+		end->latest = f.written;
+	}
+	end->id = f.id;
+	end->was_heard = f.is_heard;
+	if (f.is_heard && (f.is_in_step || (f.reported != 0 && f.reported < f.floor)))
 		return 0;
-	if (written - min_u64(written, end) <= absent_log_most())
-		return end;
+	/* Under fast writes, an old report alone would make a member seem too far behind as soon as it is missed. */
+	if (f.written - min_u64(f.written, end->latest) <= f.most)
+		return end->earliest;
 	/* The member is too far behind, as far as this node knows. But it may have got further under another leader. */
-	if (cons.raft.role != RAFT_LEADER)
+	if (!f.leads)
 		return 0;
-	return max_u64(end, written - min_u64(written, (uint64_t) config.wal_keep_max));
+	return max_u64(end->earliest, f.written - min_u64(f.written, f.keep_max));
 }
 
 void
@@ -64,7 +73,7 @@ absent_tick(uint64_t us)
 
 	for (int i = 0; i < r->npeers; i++) {
 		const RaftPeer *p = &r->peer[i];
-		Lsn from = needed_by(i, p, us);
+		Lsn from = absent_needed_by(&ends[i], gather_facts(p, us));
 
 		if (from != 0)
 			absent = min_u64(absent, from);
