@@ -47,7 +47,8 @@ like($s->log, qr/keeps its longer history, unless kvd.conf has small_defaults = 
 spew("$store/kvd.conf", "small_defaults = on\n");
 is(setting($s->restart, 'history_max_size'), '16MB', '... which works');
 
-# The last step of an import is a checkpoint, before which the suite notes the settings.
+# The last step of an import is a checkpoint, before which the suite notes the settings. History is cut back ten times a
+# second, and the next server would take over what is left as its own history. So the suite waits for that cut, too.
 my $redis = $s->client;
 for my $part (1 .. 40) {
 	$redis->call('MSET', map { ("key$part:$_", sprintf '%-500s', $_) } 1 .. 2000) eq 'OK' or die "MSET\n";
@@ -55,13 +56,22 @@ for my $part (1 .. 40) {
 $redis->call(qw(CONFIG SET rdbcompression no));
 is($redis->call('SAVE'), 'OK', 'a dump of 40 MB');
 $s->stop;
-my $new = Kvd::Launcher->with_own_kvctl(
-	'case "$*" in *checkpoint*) "$kvctl" -D "$2" config >../settings.$(basename "$PWD") ;; esac');
+my $new = Kvd::Launcher->with_own_kvctl(<<'END');
+case "$*" in *checkpoint*)
+	"$kvctl" -D "$2" config >../settings.$(basename "$PWD")
+	"$kvctl" "$@" || exit
+	for _ in $(seq 300); do
+		[ $(ls "$2/wal" | wc -l) -gt 12 ] || break
+		sleep 0.1
+	done
+	exit 0
+esac
+END
 rename "$s->{dir}/dump.rdb", "$new->{dir}/dump.rdb" or die "cannot move the dump: $!\n";
 is($new->start->client->call('DBSIZE'), 80_000, '... is imported');
 my $settings = slurp("$new->{dir}/../settings." . ($new->{dir} =~ s{.*/}{}r));
 like($settings, qr/^history_max_size\s+1MB\s/m, '... without history');
-ok(eval { poll_until(sub { bytes_in("$new->{dir}/kvd-data/wal") <= 24 * MB }, 60) }, '... and leaves little log');
+cmp_ok(bytes_in("$new->{dir}/kvd-data/wal"), '<=', 24 * MB, '... and leaves little log');
 $new->stop;
 
 SKIP: {
