@@ -72,7 +72,7 @@ like($r->{out}, qr/^$lines$/m, 'kvctl count');
 # 3. kill -9 of the postmaster, start, dump.
 my @orphans = map { @$_ } values %{ $node->children };
 $node->kill9('postmaster');
-poll_until(sub { !grep { -e "/proc/$_" && eval { slurp("/proc/$_/stat") } !~ /\) Z / } @orphans }, 10,
+poll_until(sub { !grep { (eval { slurp("/proc/$_/stat") } // ") Z ") !~ /\) Z / } @orphans }, 10,
 	'the children to go');
 $t = time;
 $node->start;
