@@ -117,6 +117,18 @@ subtest 'a consumer is seen when it asks, and active when it gets an entry' => s
 	is(times_of('s')->[1], times_of('s')->[0], 'a claim makes it active');
 };
 
+subtest 'both times of a consumer come from one reading of the clock' => sub {
+	my @names = map {"c$_"} 1 .. 500;
+	run('XGROUP CREATE many g 0 MKSTREAM');
+	$r->ask(map { ([qw(XADD many * f v)], [ qw(XREADGROUP GROUP g), $_, qw(STREAMS many >) ]) } @names);
+	# Two readings would differ in one of some 20,000 answers. Parsing enough of them would take too long.
+	my ($c, $rounds, $equal) = (Kvd::Redis->new($leader->port), 1000, 0);
+	$c->send_bytes(Kvd::Redis::encoded(qw(XINFO CONSUMERS many g)) x $rounds . Kvd::Redis::encoded('QUIT'));
+	my $answers = do { local $/; readline $c->socket };
+	$equal++ while $answers =~ /\nidle\r\n:(\d+)\r\n\$8\r\ninactive\r\n:\1\r/g;
+	is($equal, $rounds * @names, 'idle equals inactive after a delivery');
+};
+
 set_redis_version('7.0', $cluster->nodes);
 is_deeply([ sort keys %{ consumer('renamed', Kvd::Redis->new($leader->port)) } ], [qw(idle name pending)],
 	'with 7.0, a consumer has one time');

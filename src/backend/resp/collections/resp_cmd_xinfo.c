@@ -64,16 +64,19 @@ put_consumer(RespStream *x, const StreamGroup *g, uint64_t index)
 {
 	StreamConsumer c;
 	uint64_t pending;
+	int64_t idle_ms;
 
 	KV_TRY(stream_consumer_at(&x->s, g, index, &c));
 	KV_TRY(stream_pending_count(&x->s, g, c.number, &pending));
+	/* The clock moves during a read, so both times come from one reading. */
+	idle_ms = resp_idle_ms(x->k, c.seen_ms);
 	KV_TRY(begin_named(x->k, resp_as_7_0() ? 3 : 4, c.name));
 	KV_TRY(resp_named_int(x->k, "pending", pending));
-	KV_TRY(resp_named_int(x->k, "idle", (uint64_t) resp_idle_ms(x->k, c.seen_ms)));
+	KV_TRY(resp_named_int(x->k, "idle", (uint64_t) idle_ms));
 	if (resp_as_7_0())
 		return ST_OK;
 	KV_TRY(resp_text(x->k, "inactive"));
-	return resp_int(x->k, active_time(&c) < 0 ? -1 : resp_idle_ms(x->k, (uint64_t) active_time(&c)));
+	return resp_int(x->k, active_time(&c) < 0 ? -1 : idle_ms + (int64_t) c.inactive_ms);
 }
 
 static Status
