@@ -8,6 +8,7 @@
 use strict;
 use warnings;
 use Test::More;
+use Cwd qw(abs_path);
 use FindBin;
 use lib $FindBin::Bin;
 use Kvd::Test;
@@ -37,7 +38,9 @@ sub start_shell
 		delete @ENV{qw(LANG LC_ALL LC_CTYPE)};
 		%ENV = (%ENV, HOME => $home, TERM => 'dumb', %env);
 		$ENV{ASAN_OPTIONS} = 'detect_leaks=0'; # libedit keeps the names of functions added to it
-		exec kvd_bin('kvctl'), '-p', $node->port, '--timeout', '50s' or POSIX::_exit(127);
+		my $kvctl = abs_path(kvd_bin('kvctl'));
+		chdir $home or POSIX::_exit(126);
+		exec $kvctl, '-p', $node->port, '--timeout', '50s' or POSIX::_exit(127);
 	}
 	# Until the shell has it open, reading the other side fails.
 	poll_until(sub { open my $try, '+<', $name }, 60, 'the terminal');
@@ -212,14 +215,16 @@ SKIP: {
 	skip 'built without libedit', 27 if !-e "$home/.kvctl_history";
 	say_why('TAB writes what the word may become, in quotes if need be; in pasted text it is a character');
 	$node->kvctl('put', $_, "<$_>") for 'tab:one', 'tab:other', 'tab two', "tab\"\\";
-	spew("$home/a file", "tab:loaded\tyes\n");
+	mkdir "$home/in" or die $!;
+	spew("$home/in/a file", "tab:loaded\tyes\n");
 	# What is typed before TAB, what appears then, and what is typed behind it to see what became of the line.
+	# Each line must fit into the window: libedit prints no blank at the end of a row. So the path is a relative one.
 	for (
 		[ 'get tab:on', qr/get tab:one /, "\n", qr/<tab:one>/ ],
 		[ 'get tab:o', qr/tab:one +tab:other/, "ther\n", qr/<tab:other>/ ],
 		[ 'get "tab t', qr/get "tab two" /, "\n", qr/<tab two>/ ],
 		[ "get 'tab\"", qr/get "tab\\"\\\\" /, "\n", qr/<tab"\\\\>/ ],
-		[ "load \"$home/a f", qr/ile" /, "\n", qr/1 record/ ], # a long path wraps the line
+		[ 'load "in/a f', qr{load "in/a file" }, "\n", qr/1 record/ ],
 		[ 'scan tab:l --ke', qr/--keys +--keep-going/, "ys\n", qr/tab:loaded/ ],
 		[ '\\fo', qr/\\format /, "table\n", qr/format is table/ ],
 	) {
