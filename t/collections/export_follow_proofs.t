@@ -82,7 +82,8 @@ for my $case (qw(running killed compacted)) {
 	$node->start;
 	$way = fresh();
 	in_kvd("SET lost $case");
-	$way->wait_round;
+	# This must be the last write. After wait_round a nudge may still be on its way, and kvctl may rightly store it.
+	$way->wait_for(sub { (in_redis('GET lost') // '') eq $case }, 'the last write');
 	$case eq 'running' ? kill 'STOP', $way->{pid} : $way->end('KILL');
 	$node->stop;
 	rename $dir, "$copy.new" and rename $copy, $dir or die "cannot put the copy back: $!\n";
