@@ -42,7 +42,7 @@ use Kvd::Test;
 
 our @EXPORT = qw(wait_for_each wait_for_calls drain check_running check_jobs replace_workers);
 
-use constant { PATIENCE_S => 180, ITEMS => 1000 };
+use constant { PATIENCE_S => 180, ITEMS => 1000, BACKLOG_JOBS => 50 };
 
 # `worker` is a second process. `failed` are the sorted sets of failed jobs, which Celery only logs.
 my %PROGRAMS = (
@@ -195,16 +195,31 @@ sub wait_for_each
 	return;
 }
 
+sub is_far_behind
+{
+	my ($self) = @_;
+	return $self->{queue} && $self->said('ok') - $self->said('done') > BACKLOG_JOBS;
+}
+
 # Two more calls of each program succeed, so one of them has begun after this moment.
+#
+# On a busy machine a worker can be slower than its producer. Each wait for its backlog would then leave a longer one.
+# So the producer of a worker that is far behind pauses after its two calls, until this wait is over.
 sub wait_for_calls
 {
 	my (@running) = @_;
 	my $latest = sub { ($_[0]->said($_[0]{queue} ? 'done' : 'ok'))[-1] // 0 };
 	my %before = map { ($_ => ($_->said('ok'))[-1] // 0) } @running;
 	my %calls = map { ($_ => scalar $_->said('ok')) } @running;
+	my $has_called = sub { $_[0]->said('ok') >= $calls{ $_[0] } + 2 };
+	my $has_continued = sub {
+		my ($program) = @_;
+		$_->pause for grep { is_far_behind($_) && $has_called->($_) } @running;
+		return $has_called->($program) && $latest->($program) > $before{$program};
+	};
 	$_->resume for @running;
-	wait_for_each('the programs continue',
-		sub { $_[0]->said('ok') >= $calls{ $_[0] } + 2 && $latest->($_[0]) > $before{ $_[0] } }, @running);
+	wait_for_each('the programs continue', $has_continued, @running);
+	$_->resume for @running;
 	return;
 }
 
