@@ -68,6 +68,8 @@ sub gives_way
 {
 	my ($leave_garbage) = @_;
 	is($node->kvctl(qw(checkpoint --compact))->{code}, 0, 'a compaction');
+	# Idle backends hold replaced files open for some seconds. The disk can be full until then, whatever a backup keeps.
+	poll_until(sub { ($volume->size_and_free)[1] > 65 * MB }, 60, 'the replaced files to go');
 	my ($client, $live) = (open_snapshot(), metric('values.live_bytes'));
 	$leave_garbage->();
 	poll_until(sub { $node->kvctl(qw(checkpoint --compact)); metric('values.live_bytes') < $live - 3 * MB }, 60,
