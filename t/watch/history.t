@@ -34,6 +34,20 @@ sub scan_text
 	return text({ map { $_->{key} => $_->{value} } @$entries });
 }
 
+# A start begins with the floor that the manifest has, and raises it a moment later. So a read counts only if the floor
+# was the same before and after it.
+sub value_at_floor
+{
+	my ($key) = @_;
+	my $value;
+	poll_until(sub {
+		my $floor = figure('history.floor');
+		$value = value_at($key, at => $floor);
+		return figure('history.floor') == $floor;
+	}, 60, 'the floor to stand still');
+	return $value;
+}
+
 sub wait_gone
 {
 	my ($version, $what) = @_;
@@ -198,7 +212,7 @@ subtest 'history_max_size' => sub {
 	$c = $node->restart->client;
 	is(value_at('k1', at => $v), 'SNAPSHOT_GONE', 'they do not come back with a restart');
 	is(value_at('k1', at => $last - 8), 'first', 'newer ones stay');
-	is(value_at('k1', at => figure('history.floor')), 'first', 'the floor can be read');
+	is(value_at_floor('k1'), 'first', 'the floor can be read');
 	set('history_max_size=256MB');
 };
 
