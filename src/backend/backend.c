@@ -60,8 +60,7 @@ size_t
 backend_shmem_size(int slots)
 {
 	return contention_locks_shmem_size() + batch_sched_shmem_size() + counters_shmem_size(slots) +
-		   work_shmem_size(slots) + seats_shmem_size(slots) + activity_shmem_size(slots) +
-		   hot_keys_shmem_size() + slow_shmem_size();
+		   work_shmem_size(slots) + seats_shmem_size(slots) + hot_keys_shmem_size() + slow_shmem_size();
 }
 
 void
@@ -76,8 +75,7 @@ backend_shmem_init(void *mem, int slots)
 	next += work_shmem_size(slots);
 	seats_shmem_init(next, slots);
 	next += seats_shmem_size(slots);
-	activity_shmem_init(next, slots);
-	next += activity_shmem_size(slots);
+	activity_init(slots);
 	hot_keys_shmem_init(next);
 	next += hot_keys_shmem_size();
 	contention_locks_shmem_init(next);
@@ -352,7 +350,7 @@ backend_main(int client_fd, bool reserved)
 
 	proc_signal(SIGTERM, on_terminate);
 	proc_signal(SIGCONT, on_continue);
-	proc_signal(CHILDSIG_END_CLIENT, on_end_client);
+	proc_signal(CHILDSIG_INTERRUPT, on_end_client);
 #ifndef KV_DEBUG /* the sanitizers have to see each block freed */
 	block_reuse_start();
 #endif

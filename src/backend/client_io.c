@@ -210,10 +210,9 @@ client_receive(Client *c)
 			return status_fail(ST_CLOSED, "client closed the connection");
 		if (n == CONN_BROKEN)
 			return conn_failed(&c->conn, ST_CLOSED, "cannot receive from the client");
-		if (n == CONN_AGAIN) {
+		if (n == CONN_AGAIN)
 			KV_TRY(wait_over(c, idle_since_ns));
-			kvstore_release_files();
-		}
+		kvstore_release_files();
 		if (child_reload || c->subscribed)
 			return ST_OK;
 	}
@@ -399,6 +398,7 @@ send_slowly(Client *c, size_t *done)
 			return status_fail(ST_CLOSED, "another client has ended this connection");
 		if (c->out.len + c->receiving.ahead.len >= WORK_MEMORY_STEP)
 			work_keep(identity()->user, c->out.len + c->receiving.ahead.len);
+		kvstore_release_files();
 		ready = conn_wait(&c->conn, want, clock_mono_ns() + SEND_AGAIN_NS);
 		if (ready < 0)
 			return status_fail(ST_CLOSED, "cannot wait for the client");

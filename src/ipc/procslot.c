@@ -175,6 +175,7 @@ procslot_reap(void (*cleared)(int slot))
 		atomic_store(&s->sleeping, 0);
 		atomic_store(&s->piped, 0);
 		atomic_store(&s->awaits_change, 0);
+		atomic_store(&s->files_seen, 0);
 		atomic_store(&s->critical, 0);
 		atomic_store(&s->pid, 0);
 		atomic_store(&duties[i], DUTY_NONE);
@@ -187,6 +188,20 @@ procslot_reap(void (*cleared)(int slot))
 		if (atomic_load(&table->slots[i].awaits_change) == 0)
 			procslot_wake(i);
 	return reaped;
+}
+
+void
+procslot_ask_interrupt(int i)
+{
+	atomic_store(&procslot_get(i)->wants_interrupt, 1);
+}
+
+bool
+procslot_take_interrupt(int i)
+{
+	_Atomic uint32_t *wanted = &procslot_get(i)->wants_interrupt;
+
+	return atomic_load(wanted) != 0 && atomic_exchange(wanted, 0) != 0;
 }
 
 void

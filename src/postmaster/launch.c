@@ -24,14 +24,14 @@ typedef struct ChildKind {
 	const char *name;
 	void (*run)(void);  /* does not return; NULL: backend_main() */
 	bool attaches;      /* to shared memory */
-	bool reports;       /* how far the start is; that few wait for clients */
+	bool reports;       /* how far the start is; that few wait for clients; whom to interrupt */
 } ChildKind;
 
 static const ChildKind kinds[] = {
 	[PROC_REPLAY] = { "replay", replay_main, true, true },
 	[PROC_CONSENSUS] = { "consensus", consensus_main, true, true },
 	[PROC_WALWRITER] = { "walwriter", walwriter_main, true, false },
-	[PROC_COMPACTOR] = { "compactor", compactor_main, true, false },
+	[PROC_COMPACTOR] = { "compactor", compactor_main, true, true },
 	[PROC_FETCHER] = { "fetcher", fetcher_main, true, false },
 	[PROC_CHECKER] = { "checker", checker_main, true, false },
 	[PROC_MAPPER] = { "mapper", mapper_main, true, false },

@@ -14,7 +14,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "backend/activity.h"
 #include "backend/audit_file.h"
 #include "backend/audit_keys.h"
 #include "backend/key_count.h"
@@ -648,13 +647,13 @@ handle_signals(void)
 			}
 }
 
-/* activity_end(). Only a signal reaches a backend that waits for its client, and only we know its pid (rule P2). */
+/* Only a signal reaches a backend that waits for its client, and only we know its pid (rule P2). */
 static void
-signal_ended_clients(void)
+interrupt_backends(void)
 {
 	for (int i = PROC_AUX_COUNT; i < nslots; i++)
-		if (children[i].pid != 0 && activity_take_signal(i))
-			child_signal(children[i].pid, CHILDSIG_END_CLIENT);
+		if (children[i].pid != 0 && procslot_take_interrupt(i))
+			child_signal(children[i].pid, CHILDSIG_INTERRUPT);
 }
 
 static void
@@ -672,8 +671,8 @@ handle_reports(void)
 			step((PmEvent){ .event = PM_EV_READY });
 		else if (got[i] == REPORT_HANDED_OVER)
 			step((PmEvent){ .event = PM_EV_HANDED_OVER });
-		else if (got[i] == REPORT_END_CLIENT)
-			signal_ended_clients();
+		else if (got[i] == REPORT_INTERRUPT)
+			interrupt_backends();
 }
 
 /* Is a process for other shards missing, and could it be started? Its slot has to be clean. */

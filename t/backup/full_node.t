@@ -68,7 +68,7 @@ sub gives_way
 {
 	my ($leave_garbage) = @_;
 	is($node->kvctl(qw(checkpoint --compact))->{code}, 0, 'a compaction');
-	# Idle backends hold replaced files open for some seconds. The disk can be full until then, whatever a backup keeps.
+	# The space of the replaced files returns only when their readers have closed them, a moment after the answer.
 	poll_until(sub { ($volume->size_and_free)[1] > 65 * MB }, 60, 'the replaced files to go');
 	poll_until(sub { !metric('space.full') && !metric('space.tight') }, 60, 'the node to notice the free space');
 	my ($client, $live) = (open_snapshot(), metric('values.live_bytes'));

@@ -25,24 +25,11 @@
 #define NODE_LIBRARY "kvd-node"
 
 static int seats;
-/*
- * For each process slot, whether its process should be signalled. activity_end() sets it, and the postmaster clears it.
- */
-static _Atomic bool *wants_signal;
-
-size_t
-activity_shmem_size(int slots)
-{
-	return ((size_t) slots * sizeof *wants_signal + 63) / 64 * 64;
-}
 
 void
-activity_shmem_init(void *mem, int slots)
+activity_init(int slots)
 {
 	seats = seats_most(slots);
-	wants_signal = mem;
-	for (int i = 0; i < slots; i++)
-		atomic_store(&wants_signal[i], false);
 }
 
 Growing
@@ -318,17 +305,11 @@ activity_end(const ConnectionView *v)
 	slot = seat_slot(v->seat);
 	if (slot < 0)
 		return;
-	atomic_store(&wants_signal[slot], true);
-	if (node_is_gateway()) /* A gateway has no postmaster, so its loop calls activity_take_signal(). */
+	procslot_ask_interrupt(slot);
+	if (node_is_gateway()) /* A gateway has no postmaster, so its loop calls procslot_take_interrupt(). */
 		procslot_wake(slot);
 	else
-		child_report(REPORT_END_CLIENT);
+		child_report(REPORT_INTERRUPT);
 	if (v->is.waits_for == WAITS_FOR_CHANGE)
 		wait_poke(slot);
-}
-
-bool
-activity_take_signal(int slot)
-{
-	return atomic_load(&wants_signal[slot]) && atomic_exchange(&wants_signal[slot], false);
 }

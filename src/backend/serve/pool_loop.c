@@ -65,8 +65,8 @@ static struct {
 	int stop_seen;
 	uint64_t stop_ends_ns;
 	Spin spin;
-	/* True if a member may have been named by CLIENT KILL. */
-	volatile sig_atomic_t killed;
+	/* True if a member may have been named by CLIENT KILL, or the space of deleted files is needed. */
+	volatile sig_atomic_t interrupted;
 } loop;
 
 /* ---- new connections */
@@ -187,9 +187,10 @@ look_at_signals(void)
 		loop.stop_ends_ns = loop_now_ns + DISMISS_NS;
 		members_wake_all(WOKEN_SIGNAL);
 	}
-	if (loop.killed || (node_is_gateway() && activity_take_signal(my_slot_no))) {
-		loop.killed = 0;
+	if (loop.interrupted || (node_is_gateway() && procslot_take_interrupt(my_slot_no))) {
+		loop.interrupted = 0;
 		members_wake_killed();
+		kvstore_release_files();
 	}
 }
 
@@ -288,10 +289,10 @@ on_arrival(EventSource *s)
 }
 
 static void
-on_end_client(int signo)
+on_interrupt(int signo)
 {
 	(void) signo;
-	loop.killed = 1;
+	loop.interrupted = 1;
 	procslot_wake(my_slot_no);
 }
 
@@ -329,7 +330,7 @@ prepare_process(void)
 #endif
 	node_memory_start();
 	count_process();
-	proc_signal(CHILDSIG_END_CLIENT, on_end_client);
+	proc_signal(CHILDSIG_INTERRUPT, on_interrupt);
 	proc_signal(SIGCONT, on_continue);
 }
 

@@ -181,13 +181,14 @@ wait_once(Arrival *m)
 	}
 	if (m->fd >= 0 && passes_on(m->fd))
 		m->fd = -1;
+	if (m->fd < 0)
+		kvstore_release_files();
 	if (!silent)
 		return true;
 	child_end_if_orphaned();
 	/* All clients may be at followers, where they wait for the first user. */
 	if (first_auth_waits)
 		first_auth_found();
-	kvstore_release_files();
 	return !too_many();
 }
 

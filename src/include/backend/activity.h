@@ -73,9 +73,8 @@ typedef struct Activity {
 	bool is_shared;
 } Activity;
 
-/* The postmaster calls these before it forks. `slots` is procslot_count(). */
-size_t activity_shmem_size(int slots);
-void activity_shmem_init(void *mem, int slots);
+/* The postmaster calls this before it forks. `slots` is procslot_count(). */
+void activity_init(int slots);
 /* Returns the shared memory of the connections' rows, and how much of it is in use. The rows fill from the front. */
 Growing activity_memory(void);
 
@@ -151,8 +150,6 @@ typedef struct ConnectionView {
 bool activity_read(int seat, ConnectionView *out);
 /* Asks the process that serves this connection to close it. */
 void activity_end(const ConnectionView *v);
-/* Postmaster: has activity_end() asked for CHILDSIG_END_CLIENT for this slot since the last call? */
-bool activity_take_signal(int slot);
 
 /* Returns "kvd", "redis", "http" or "etcd" for a value of Protocol.setting. */
 const char *protocol_word(int64_t setting);

@@ -9,7 +9,7 @@
  *   SIGHUP   re-read settings: child_reload
  *   SIGQUIT  _exit(2) at once, or after the step that child_before_quit() has named: child_quit
  *   SIGUSR1  open the log file again; else nothing but an interruption of a sleep
- *   SIGURG   backends: another client may have ended this one's connection (CLIENT KILL). Ignored elsewhere
+ *   SIGURG   backends: ends a wait for the client (procslot_ask_interrupt()). Ignored elsewhere
  *   SIGINT, SIGPIPE ignored (a ^C at a terminal is the postmaster's to handle)
  * The handlers wake the process's own slot, so procslot_prepare_sleep(), look at the flags, procslot_sleep() loses
  * nothing. Someone who blocks elsewhere (recv) gets EINTR, or, if the signal came a moment before, the
@@ -24,7 +24,7 @@
 #define CHILDSIG_STOP_BACKEND SIGTERM
 #define CHILDSIG_STOP_WORKER SIGUSR2
 #define CHILDSIG_RETIRE_BACKEND SIGUSR2
-#define CHILDSIG_END_CLIENT SIGURG
+#define CHILDSIG_INTERRUPT SIGURG
 
 extern volatile sig_atomic_t child_stop;
 extern volatile sig_atomic_t child_retire;
@@ -69,7 +69,7 @@ void child_ask_stop(void);
 #define REPORT_READY 'g'         /* consensus worker: the gate is open */
 #define REPORT_HANDED_OVER 'h'   /* consensus worker of a stopping node: another node leads, or none can */
 #define REPORT_FEW_WAIT 'b'      /* backend, mover: few backends wait for the next clients */
-#define REPORT_END_CLIENT 'k'    /* backend: others are to get CHILDSIG_END_CLIENT */
+#define REPORT_INTERRUPT 'k'     /* backend, compaction worker: backends are to get CHILDSIG_INTERRUPT */
 #define REPORT_POOL_WISHED 'p'   /* backend: a connection waits for a pool backend that is not running */
 #define REPORT_REAPER_WISHED 'c' /* backend: keys are to be counted. It only wakes the postmaster */
 void child_report(char what);

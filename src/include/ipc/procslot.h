@@ -7,8 +7,8 @@
  *
  * Life of a slot (rule P2): FREE -> LIVE (child, first thing) -> DEAD (postmaster, after waitpid) ->
  * FREE (WAL writer, after clearing what the dead left: pins, waits; generation rises). The
- * postmaster forks a backend only into a slot that is FREE. It only loads `critical` and
- * stores `state`: nothing a mad child wrote here can hurt it.
+ * postmaster forks a backend only into a slot that is FREE. It only loads `critical`, takes
+ * `wants_interrupt` and stores `state`: nothing a mad child wrote here can hurt it.
  */
 #ifndef IPC_PROCSLOT_H
 #define IPC_PROCSLOT_H
@@ -54,11 +54,13 @@ typedef struct ProcSlot {
 	_Atomic uint32_t syncing;                 /* 1: waiting for the disk, where being killed helps nobody */
 	_Atomic uint32_t piped;                   /* its pipe (see below) + 1: the owner waits for that, not for `wake` */
 	_Atomic uint32_t awaits_change;           /* 1: in wait_sleep(), where the owner passes no wake-up on */
+	_Atomic uint32_t wants_interrupt;         /* anyone sets it, the postmaster clears it: procslot_ask_interrupt() */
 	/* -- line 2: pins (rule A5). Stale reads only make others keep things longer. */
 	_Alignas(64) _Atomic uint64_t pin_epoch;  /* PROC_NO_PIN or an epoch (ipc/epoch.h) */
 	_Atomic uint64_t pin_version;             /* PROC_NO_PIN or the snapshot: versions < it may be read */
 	_Atomic uint64_t kept_version;            /* the same, but it outlasts reads: epoch_keep() */
 	_Atomic uint64_t pin_stay;                /* another number for each pin: if it stays for long, it is stuck */
+	_Atomic uint64_t files_seen;              /* which deleted files it has closed: lsm_may_hold_dropped() */
 } ProcSlot;
 
 /* What a backend is at. Its own store; the WAL writer clears it with the slot. */
@@ -169,6 +171,13 @@ procslot_sleep_until(uint32_t token, uint64_t deadline_ns)
 }
 /* Wake slot i; no system call unless it sleeps. Async-signal-safe. */
 void procslot_wake(int i);
+/*
+ * Asks for CHILDSIG_INTERRUPT for the backend in slot i, because no wake-up reaches one that waits for its client. The
+ * postmaster sends the signal after child_report(REPORT_INTERRUPT).
+ */
+void procslot_ask_interrupt(int i);
+/* Returns true if an interrupt was asked for this slot since the last call. */
+bool procslot_take_interrupt(int i);
 
 /*
  * A process that sleeps in poll(), because it waits for sockets too, is woken by a byte in a pipe. The pipes are made

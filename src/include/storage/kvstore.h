@@ -192,7 +192,7 @@ void kvstore_begin_read(Snapshot *s, uint64_t now);
 uint64_t kvstore_read_time(Snapshot *s);
 /*
  * Close files that were deleted since this process last read. A read does so when it begins; who may not read for long
- * calls this now and then, or the space of deleted tables is not given back. Cheap. REQUIRES no pin.
+ * calls this now and then, or the space of deleted tables is not given back. Cheap. Under a pin it does nothing.
  */
 void kvstore_release_files(void);
 /* Outside of a read: this process has so many descriptors to spare for open files (storage/sstable.h). */

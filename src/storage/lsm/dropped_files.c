@@ -7,10 +7,13 @@
  * more than the ring checks all its files.
  */
 #include "common/process_local.h"
+#include "ipc/procslot.h"
 #include "lsm_internal.h"
 
 /* This process has closed the files that were dropped before this position of the ring. */
 static CLIENT_STATE PROCESS_LOCAL uint64_t closed_until;
+/* This process has read since it last met dropped files outside a read. */
+static CLIENT_STATE PROCESS_LOCAL bool has_read;
 
 /*
  * Appends a file's number to the ring. The position moves first, so a reader that has met an overwritten entry sees
@@ -64,12 +67,55 @@ close_from_ring(uint64_t from, uint64_t to)
 	return atomic_load(&lsm_shared->dropped_end) - from <= DROPPED_RING;
 }
 
-void
-lsm_close_dropped(const Version *v)
+/* ProcSlot.files_seen is one more than closed_until, or 0 while the process has no files open. */
+static void
+publish(uint64_t files_seen)
+{
+	if (my_slot != NULL)
+		atomic_store_explicit(&my_slot->files_seen, files_seen, memory_order_relaxed);
+}
+
+static void
+catch_up(const Version *v)
 {
 	if (v->dropped_end == closed_until)
 		return;
 	if (table_files_open() > 0 && !close_from_ring(closed_until, v->dropped_end))
 		table_files_sweep(is_listed, (void *) &v);
 	closed_until = v->dropped_end;
+}
+
+void
+lsm_close_dropped(const Version *v)
+{
+	catch_up(v);
+	has_read = true;
+	publish(closed_until + 1);
+}
+
+/* A process that stays idle closes all its files, so that it need not be woken after each compaction. */
+void
+lsm_close_while_idle(const Version *v)
+{
+	if (v->dropped_end != closed_until) {
+		if (!has_read)
+			table_files_close_all();
+		has_read = false;
+	}
+	catch_up(v);
+	publish(table_files_open() > 0 ? closed_until + 1 : 0);
+}
+
+bool
+lsm_may_hold_files(void)
+{
+	return table_files_open() > 0 || (my_slot != NULL && atomic_load(&my_slot->files_seen) != 0);
+}
+
+bool
+lsm_may_hold_dropped(int slot, const Version *v)
+{
+	uint64_t files_seen = atomic_load_explicit(&procslot_get(slot)->files_seen, memory_order_relaxed);
+
+	return files_seen != 0 && files_seen <= v->dropped_end;
 }

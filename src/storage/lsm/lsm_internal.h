@@ -402,6 +402,7 @@ void dropped_files_record(const Version *before, Version *after);
 
 /* ---- the writer: writer.c */
 typedef struct Writer {
+	uint64_t removed_bytes;    /* lsm_removed_bytes() */
 	Version *current;          /* newest, given to the caller; NULL: not open */
 	const Version *held;       /* a compaction reads it: lsm_collect leaves it */
 	Version *retired;          /* newest first */

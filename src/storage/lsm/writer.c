@@ -51,6 +51,7 @@ remove_table(Table *t)
 	table_path(t->info.number, path, sizeof path);
 	writer_remove_file(path);
 	figure_add(&lsm_shared->files_deleted, 1);
+	lsm_writer.removed_bytes += t->info.bytes;
 	shheap_free(t);
 }
 
@@ -63,7 +64,14 @@ remove_values(ValueFile *f)
 	value_path(f->info.file_id, path, sizeof path);
 	writer_remove_file(path);
 	figure_add(&lsm_shared->files_deleted, 1);
+	lsm_writer.removed_bytes += f->info.bytes;
 	shheap_free(f);
+}
+
+uint64_t
+lsm_removed_bytes(void)
+{
+	return lsm_writer.removed_bytes;
 }
 
 typedef struct Orphans {

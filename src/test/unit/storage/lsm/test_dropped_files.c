@@ -67,11 +67,29 @@ a_reader_that_the_ring_has_passed_checks_all_its_files(void **state)
 	assert_int_equal(table_files_open(), 2);
 }
 
+static void
+a_process_that_stays_idle_closes_all_its_files(void **state)
+{
+	(void) state;
+	start();
+	ok(flush_letters("c", 300, 50000));
+	open_all("c");
+	drop_newest_table();
+	lsm_close_while_idle(lsm_writer.current);
+	assert_int_equal(table_files_open(), 4);
+	lsm_close_while_idle(lsm_writer.current);
+	assert_int_equal(table_files_open(), 4);
+	drop_newest_table();
+	lsm_close_while_idle(lsm_writer.current);
+	assert_int_equal(table_files_open(), 0);
+}
+
 int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(dropped_files_are_closed),
+		cmocka_unit_test(a_process_that_stays_idle_closes_all_its_files),
 		cmocka_unit_test(a_reader_that_the_ring_has_passed_checks_all_its_files),
 	};
 
