@@ -21,6 +21,9 @@ C<any>, it is the first process that does. F<src/test/README.md>
 lists the names. C<is_held> tells whether it has stopped, and C<wait_held> waits for that. C<release> lets it go on,
 or disarms the point. C<advance> lets it go on until it comes to the same point again. C<pid> says who is held.
 
+Open your connections before you hold a pool backend. A new one whose first bytes are late goes through the pool,
+whatever its protocol, and would wait for the release.
+
 =cut
 
 use strict;

@@ -38,6 +38,7 @@ sub answer_after_two_kills
 {
 	my (@request) = @_;
 	my ($follower, $c) = follower_and_client();
+	my %direct = map { $_->name => $_->client } $cluster->nodes;
 	my @killed;
 	my $point = Kvd::StopPoint->new(transaction => 'any');
 	if (@request > 1) {
@@ -50,7 +51,7 @@ sub answer_after_two_kills
 		$point->wait_held;
 		push @killed, $cluster->leader;
 		$cluster->one_way($killed[-1], $follower);
-		$killed[-1]->client->put(ahead => $kill);
+		$direct{ $killed[-1]->name }->put(ahead => $kill);
 		$cluster->stop($killed[-1]);
 		$point->release;
 		$point = Kvd::StopPoint->new(transaction => 'any') if $kill == 1;

@@ -23,7 +23,7 @@ $cluster->wait_for(sub {
 }, 60, 'a leader with a pool');
 $cluster->wait_settled;
 
-my $worker = Kvd::Redis->new($follower->port);
+my ($direct, $worker) = ($first->client, Kvd::Redis->new($follower->port));
 $worker->call(qw(RPUSH jobs job));
 my $point = Kvd::StopPoint->new(transaction => 'any');
 $worker->send_bytes(Kvd::Redis::encoded(qw(BLPOP jobs 0)));
@@ -31,7 +31,7 @@ $point->wait_held;
 
 # The worker's node lacks the end of the log, so the other one is elected.
 $cluster->one_way($first, $follower);
-$first->client->put(ahead => 1);
+$direct->put(ahead => 1);
 $cluster->stop($first);
 $point->release;
 $cluster->kill9($first);

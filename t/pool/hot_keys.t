@@ -104,7 +104,7 @@ is(rise($stats, 10, map { loop_of($clients[$_], counting("own:$_")) } @apart)->{
 	'... and they leave the queue after the conflicts');
 
 say_why('a head that is held or dead is replaced, so the others still use the queue');
-# A new connection whose first bytes are late goes through the pool, and could meet the backend that is held.
+# A new connection could meet the pool backend that is held.
 my $observer = $node->client;
 $stats = sub { $observer->stats };
 for my $fate (qw(held killed)) {
