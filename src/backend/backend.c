@@ -75,7 +75,6 @@ backend_shmem_init(void *mem, int slots)
 	next += work_shmem_size(slots);
 	seats_shmem_init(next, slots);
 	next += seats_shmem_size(slots);
-	activity_init(slots);
 	hot_keys_shmem_init(next);
 	next += hot_keys_shmem_size();
 	contention_locks_shmem_init(next);

@@ -84,6 +84,12 @@ seats_shmem_init(void *mem, int slots)
 }
 
 int
+seats_capacity(void)
+{
+	return most;
+}
+
+int
 seats_high_water(void)
 {
 	return atomic_load(&all->high_water);

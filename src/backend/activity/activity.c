@@ -24,18 +24,10 @@
 
 #define NODE_LIBRARY "kvd-node"
 
-static int seats;
-
-void
-activity_init(int slots)
-{
-	seats = seats_most(slots);
-}
-
 Growing
 activity_memory(void)
 {
-	return (Growing){ .memory = slice_of(seat_row(0), (size_t) seats * sizeof(SeatRow)),
+	return (Growing){ .memory = slice_of(seat_row(0), (size_t) seats_capacity() * sizeof(SeatRow)),
 					  .used = (size_t) seats_high_water() * sizeof(SeatRow) };
 }
 

@@ -73,8 +73,6 @@ typedef struct Activity {
 	bool is_shared;
 } Activity;
 
-/* The postmaster calls this before it forks. `slots` is procslot_count(). */
-void activity_init(int slots);
 /* Returns the shared memory of the connections' rows, and how much of it is in use. The rows fill from the front. */
 Growing activity_memory(void);
 

@@ -16,6 +16,8 @@
 int seats_most(int slots);
 size_t seats_shmem_size(int slots);
 void seats_shmem_init(void *mem, int slots);
+/* Returns the size that the table got at the start. */
+int seats_capacity(void);
 /* Returns a number above the index of every seat that was ever taken. */
 int seats_high_water(void);
 

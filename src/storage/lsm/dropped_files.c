@@ -67,7 +67,7 @@ close_from_ring(uint64_t from, uint64_t to)
 	return atomic_load(&lsm_shared->dropped_end) - from <= DROPPED_RING;
 }
 
-/* ProcSlot.files_seen is one more than closed_until, or 0 while the process has no files open. */
+/* ProcSlot.files_seen is closed_until + 1 from a read on, and 0 once the process is idle without open files. */
 static void
 publish(uint64_t files_seen)
 {
