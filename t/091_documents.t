@@ -109,7 +109,7 @@ sub has_heading
 }
 
 # 4. Every path and link leads somewhere; every page is in the index.
-my @documents = ('README.md', 'CONTRIBUTING.md', 't/README', 't/promises',
+my @documents = ('README.md', 'CHANGELOG.md', 'CONTRIBUTING.md', 't/README', 't/promises',
 	map { s{^\Q$tree\E/}{}r } glob "$tree/doc/{,*/}*.md");
 find({ no_chdir => 1, wanted => sub { push @documents, s{^\Q$tree\E/}{}r if m{/README(?:\.md)?$} } }, "$tree/src",
 	"$tree/contrib");
