@@ -1,6 +1,6 @@
-# git archive --prefix=kvd-0.7.0/ -o kvd-0.7.0.tar.gz HEAD && rpmbuild -ta kvd-0.7.0.tar.gz
+# git archive --prefix=kvd-0.8.0/ -o kvd-0.8.0.tar.gz HEAD && rpmbuild -ta kvd-0.8.0.tar.gz
 Name:           kvd
-Version:        0.7.0
+Version:        0.8.0
 Release:        1%{?dist}
 Summary:        Replicated key-value server
 License:        PostgreSQL
@@ -123,6 +123,9 @@ fi
 %{_mandir}/man3/libkv.3*
 
 %changelog
+* Wed Jan 06 2027 kvd developers <kvd@packages.invalid> - 0.8.0-1
+- New version
+
 * Mon Jan 04 2027 kvd developers <kvd@packages.invalid> - 0.7.0-1
 - New version
 
