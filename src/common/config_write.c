@@ -114,7 +114,7 @@ config_auto_text(Slice auto_conf, const char *name, const char *value, Buf *out)
 		return status_fail(ST_BAD_SETTING, "unknown setting \"%s\"%s", name, config_advice(slice_str(name)));
 	if (value != NULL)
 		KV_TRY(config_assign(name, value, &parsed));
-	/* An older release, which knows fewer units, must still be able to start with this file. */
+	/* A size is stored in one form, whatever unit it was given in. */
 	if (value != NULL && (config_table[i].type == CONFIG_SIZE || config_table[i].type == CONFIG_SIZE_POW2)) {
 		config_value_format(&config_table[i], &parsed, size);
 		value = size;

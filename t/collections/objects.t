@@ -59,9 +59,6 @@ subtest 'HSCAN' => sub {
 	$r->call(split ' ', "HSET $_->[0] " . words(120, $_->[1]))
 		for [ long => 'NV' . 'f' x 40 . ' 1' ], [ short => 'N V' ];
 	$r->call(qw(CONFIG SET hash-max-listpack-value 63));
-	is(@{ $r->call(qw(HSCAN long 0 COUNT 50))->[1] } / 2, 120, 'by default, a small hash comes in one page');
-	$node->kvctl(qw(config set redis_scan_pages on));
-	poll_until(sub { $r->call(qw(HSCAN long 0 COUNT 50))->[0] }, 60, 'the setting');
 	is(@{ $r->call('HSCAN', split ' ', $_->[0])->[1] } / 2, $_->[1], $_->[0])
 		for [ 'long 0 COUNT 50', 50 ], [ 'long 0', 120 ], [ 'short 0 COUNT 50', 120 ];
 };

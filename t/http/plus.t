@@ -1,9 +1,8 @@
 #!/usr/bin/perl
 #
-# plus.t - a + in a query is a plus, unless that silently names other keys than the client's library meant.
+# plus.t - a + in a query is a space, whatever keys exist.
 #
-# Why so: libraries write a space as +, and programs written for kvd write a plus so. Both have to get their own keys or
-# a refusal. The refusal tells that a key exists, so users are tried who may not know that.
+# Why so: libraries write a space as +. Each place that takes a key or a bound is tried beside the key with a plus.
 #
 use strict;
 use warnings;
@@ -25,60 +24,46 @@ sub keys_of
 	my $r = ask(GET => "/v1/scan?$_[0]", @_[ 1 .. $#_ ]);
 	return join '|', $r->{code}, $r->{body} =~ /"key":"(.*?)"/g;
 }
-sub refused { like(join(' ', @{ ask(@_) }{qw(code body)}), qr/\A400 .*%20.*%2B/, "@_[0, 1] is refused"); return }
 
-$client->put($_, $_) for 'a', 'c+d:1', 'c+d:2', 'my key:1', 'my+key:1', 'z';
+$client->put($_, $_) for 'a', 'c+d:1', 'my key:1', 'my key:2', 'my+key:1', 'z';
 
-# 1. Only one reading names keys.
-is(keys_of('prefix=c+d'), '200|c+d:1|c+d:2', 'a plus is a plus');
-is(keys_of('start=c+d:2&end=d'), '200|c+d:2', '... in start');
-is(keys_of('start=b&end=c+d:2'), '200|c+d:1', '... in end');
-is(keys_of('prefix=my+other'), '200', '... beside keys with a space that it would not name');
-is(ask(GET => '/v1/kv?key=c+d:1')->{body}, 'c+d:1', '... in key');
-is(ask(GET => '/v1/kv/my+key:1')->{body}, 'my+key:1', '... and always in a path');
+is(ask(GET => '/v1/kv?key=my+key:1')->{body}, 'my key:1', 'a plus is a space');
+is(ask(GET => '/v1/kv?key=c+d:1')->{code}, 404, '... also if only the key with a plus exists');
+is(keys_of('prefix=my+key'), '200|my key:1|my key:2', '... in prefix');
+is(keys_of('start=my+key:2&end=n'), '200|my key:2|my+key:1', '... in start');
+is(keys_of('start=m&end=my+key:2'), '200|my key:1', '... in end');
+like(ask(GET => '/v1/history?key=my+key:1')->{body}, qr/"value":"my key:1"/, '... in history');
+is(keys_of('prefix=my%20key:1') . keys_of('prefix=my%2Bkey'), '200|my key:1200|my+key:1', '%20 and %2B are clear');
+is(ask(GET => '/v1/kv/my+key:1')->{body}, 'my+key:1', 'in a path, a plus is a plus');
 
-# 2. A space would name keys.
-refused($_, '/v1/kv?key=my+key:1') for qw(GET PUT DELETE);
-refused(POST => '/v1/kv?key=my+key:1&incr=1');
-for my $range ('prefix=my+key', 'start=my+key&end=n', 'start=m&end=my+key') {
-	refused($_, "/v1/scan?$range") for qw(GET DELETE);
-}
-is(keys_of('prefix=my'), '200|my key:1|my+key:1', 'nothing was deleted');
-is(keys_of('prefix=my%20key') . keys_of('prefix=my%2Bkey'), '200|my key:1200|my+key:1', '%20 and %2B are clear');
+is(ask(PUT => '/v1/kv?key=new+key')->{code} . $client->get('new key')->{status}, '204OK', 'a write');
+is(ask(PUT => '/v1/kv?key=new+key&db=1')->{code} . ask(GET => '/v1/kv?key=new%20key&db=1')->{code}, '204200',
+	'... in another database');
 
-# 3. Nobody learns of keys that it may not read.
+$client->put("p$_>>>>>>", 'v') for 1, 2;
+my ($next) = ask(GET => '/v1/scan?prefix=p&limit=1')->{body} =~ /"next":"(.*\+.*)"/ or die "the cursor has no plus\n";
+is(keys_of("cursor=$next"), '200|p2>>>>>>', 'a cursor has no spaces, and needs no escape');
+
 sub user
 {
 	my ($name, @grants) = @_;
 	my $password = $node->kvctl(qw(user add), $name, @grants)->{out} =~ s/\n//r;
 	return 'Authorization: Basic ' . encode_base64("$name:$password", '');
 }
-my ($plus, $writer, $reader) = (user('plus', 'my+=rw'), user('writer', 'my=w'), user('reader', 'my=r'));
-is(ask(GET => '/v1/kv?key=my+key:1', $plus)->{body}, 'my+key:1', 'a user who may not read the other key');
-is(keys_of('prefix=my+key', $plus), '200|my+key:1', '... nor the other range');
-is(ask(PUT => '/v1/kv?key=my+key:1', $writer)->{code}, 204, 'a user who may only write');
-refused(GET => '/v1/kv?key=my+key:1', $reader);
+my ($plus, $reader) = (user('plus', 'my+=rw'), user('reader', 'my=r'));
+is(ask(GET => '/v1/kv?key=my+key:1', $plus)->{code}, 403, 'permissions apply to the key with the space');
 is(keys_of('', $plus), '403', 'a range that a user may read in part is refused');
 is(keys_of('readable', $plus), '200|my+key:1', '... unless it asks for that part');
-my ($next) = ask(GET => '/v1/scan?readable&limit=1', $reader)->{body} =~ /"next":"(.*)"/;
+($next) = ask(GET => '/v1/scan?readable&limit=2', $reader)->{body} =~ /"next":"(.*)"/;
 is(keys_of("cursor=$next", $reader), '200|my+key:1', '... also on the next page');
 
-# 4. The setting.
-is($http->ask(PUT => '/v1/settings', body => '{"http_query_plus":"space"}')->{code}, 200, 'http_query_plus = space');
-is(ask(GET => '/v1/kv?key=my+key:1')->{body}, 'my key:1', 'a plus is a space');
-is(ask(GET => '/v1/kv/c+d:1')->{body}, 'c+d:1', '... but not in a path');
-$client->put("p$_>>>>>>", 'v') for 1, 2;
-($next) = ask(GET => '/v1/scan?prefix=p&limit=1')->{body} =~ /"next":"(.*\+.*)"/ or die "the cursor has no plus\n";
-is(keys_of("cursor=$next"), '200|p2>>>>>>', '... nor in a cursor');
 is(ask(DELETE => '/v1/scan?prefix=my+key')->{code} . keys_of('prefix=my'), '204200|my+key:1',
 	'the meant range is deleted');
 
-# 5. Hashed keys.
 my $shards = Kvd::Shards->new(2)->start;
 my $owner = $shards->owner('{t}');
-$owner->client->put($_, 'v') for '{t}a b', '{t}a+b', '{t}c+d';
+$owner->client->put($_, 'v') for '{t}a b', '{t}a+b';
 $http = Kvd::Http->new($owner->port);
-refused(GET => $_) for '/v1/kv?key={t}a+b', '/v1/scan?prefix={t}a+';
-is(keys_of('prefix={t}c+'), '200|{t}c+d', 'hashed keys: a plus is a plus');
+is(keys_of('prefix={t}a+'), '200|{t}a b', 'hashed keys');
 
 done_testing;

@@ -100,7 +100,6 @@ send_away(HttpClient *k, const HttpJob *job)
 							 .recall_ms = is_write(job->head) && http_has_outcome_record(k, job->head)
 											  ? job->timeout_ms
 											  : 0,
-							 .needs_outcome_log = job->serve == http_call,
 							 .unsent_ms = is_call ? RESP_EMBEDDED_PATIENCE_MS : 0,
 							 .timeout_ms = job->timeout_ms,
 							 .slow = true,

@@ -263,7 +263,6 @@ export const ROWS = 100;
 
 /** The Redis database of all requests for keys. */
 export const keyScope = { database: 0 };
-/** Database 0 is not named, so that a shard of an earlier release answers, too. */
 const inDatabase = () => (keyScope.database > 0 ? `&db=${keyScope.database}` : '');
 
 /** @param {Uint8Array} key */

@@ -13,7 +13,7 @@ import { bytesIn, sentence } from './server.js';
 const RANGES_SHOWN = 3;
 
 /**
- * The databases that have keys. A shard of an earlier release tells only of database 0.
+ * The databases that have keys.
  * @param {(KeyCount & import('./server.js').ShardExtras | null)[]} states
  * @returns {import('./server.js').DatabaseCount[] | null}  null: some shard has not told
  */
