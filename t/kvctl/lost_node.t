@@ -23,9 +23,9 @@ say_why('a node that works');
 said(qw(--timeout 50s config set script_timeout 6500ms));
 my @endless = ('eval', 'while true do end', 0);
 like(said(qw(redis --timeout 4s), @endless), qr/\A5 .*longer --timeout/, 'a time limit applies, and is named');
-like(said('redis', @endless), qr/\A5 .*script_timeout/,
-	'without one, kvctl waits for more than five seconds, and a late failure has the exit code of 0.6');
-like(said(qw(redis --timeout 50s eval), 'return redis.error_reply("no")', 0), qr/\A4 /, 'an early failure has 4');
+like(said('redis', @endless), qr/\A4 .*script_timeout/,
+	'without one, kvctl waits for more than five seconds, and a late failure has its usual exit code');
+like(said(qw(redis --timeout 50s eval), 'return redis.error_reply("no")', 0), qr/\A4 /, 'so has an early one');
 said(qw(--timeout 50s incr n));
 
 say_why('a node that lives, but does not work on the call');

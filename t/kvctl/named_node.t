@@ -35,9 +35,8 @@ like($r->{out}, qr/^$port$/m, '... and the script then reads that node');
 script('redis CONFIG SET slowlog-log-slower-than 7777');
 is(nodes_with('slow_request_us'), $follower->name, "so does Redis' CONFIG SET");
 $r = script('config get port');
-like("$r->{code} $r->{out}$r->{err}", qr/\A0 \d+\n$leader_port\n.*warning: this shows \S+:$leader_port/,
-	'a script that only reads keeps its output, and is warned');
-like(script('config set --all idle_timeout 8h', 'config get port')->{out}, qr/^$leader_port$/m,
+like("$r->{code} $r->{out}$r->{err}", qr/\A0 \d+\n$port\n\z/, 'a script that only reads gets the named node, too');
+like(script('config set --all idle_timeout 8h', 'config get port')->{out}, qr/^$port$/m,
 	'... also after it has changed all nodes');
 
 my $password = $leader->kvctl(qw(user add ada --admin))->{out} =~ s/\n//r;

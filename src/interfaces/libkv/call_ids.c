@@ -51,7 +51,7 @@ call_ids_prepare(kv_client *c, Call *call)
 		payload_of(c)[CALL_MODE_AT] = CALL_RECALLS;
 		return ST_OK;
 	}
-	call->has_id = call->wants_id && c->takes_call_ids;
+	call->has_id = call->wants_id;
 	if (!call->has_id)
 		return had_id ? resize_head(c, CALL_REQUEST_HEAD, PROTO_CALL_HEAD) : ST_OK;
 	if (!had_id)

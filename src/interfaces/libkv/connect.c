@@ -11,6 +11,7 @@
 
 #include "kv_raw.h"
 #include "libkv_internal.h"
+#include "common/release.h"
 #include "port/child.h"
 #include "port/clock.h"
 #include "port/core.h"
@@ -45,7 +46,6 @@ read_hello(kv_client *c, Slice answer)
 	i->role = read_u8(&r);
 	flags = read_u8(&r);
 	c->mapped = (flags & PROTO_HELLO_MAPPED) != 0;
-	c->takes_call_ids = (flags & PROTO_HELLO_CALL_IDS) != 0;
 	(void) read_u16(&r);
 	i->term = read_u64(&r);
 	id = read_bytes(&r, sizeof i->cluster_id);
@@ -54,6 +54,9 @@ read_hello(kv_client *c, Slice answer)
 	text = read_bytes(&r, m);
 	if (!reader_ok(&r) || version != PROTO_VERSION)
 		return status_fail(ST_PROTOCOL, "%s:%u does not answer HELLO as kvd does: is it another server?", c->at.name,
+			c->at.port);
+	if (release_check(text) != ST_OK)
+		return status_prefix(ST_BAD_VERSION, "%s:%u needs the kvctl or libkv of its own release", c->at.name,
 			c->at.port);
 	memcpy(i->cluster_id, id.data, id.len);
 	snprintf(i->server_version, sizeof i->server_version, "%.*s", (int) text.len, (const char *) text.data);

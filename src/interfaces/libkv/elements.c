@@ -34,8 +34,6 @@ struct kv_elements {
 	/* The items of the current page that have not been read yet. */
 	Reader items;
 	kv_element element;
-	/* The server is too old to be asked for the expiry times of fields. */
-	bool without_deadlines;
 	bool has_deadlines;
 };
 
@@ -47,8 +45,7 @@ encode_request(const kv_elements *e, uint32_t page_bytes, Buf *out)
 
 	KV_TRY(database_check_same(e->client, e->database));
 	KV_TRY(encode_read_prefix(e->client, out, &e->read));
-	if (!e->without_deadlines)
-		out->data[prefix + 1] |= PROTO_READ_ATTRIBUTES;
+	out->data[prefix + 1] |= PROTO_READ_ATTRIBUTES;
 	KV_TRY(encode_u64(out, e->snapshot));
 	KV_TRY(encode_u64(out, e->about.version));
 	KV_TRY(encode_u64(out, e->next));
@@ -100,14 +97,8 @@ fetch(kv_client *c, kv_elements *e)
 static Status
 next_page(kv_elements *e)
 {
-	Status st;
-
-	for (;; e->without_deadlines = true) {
-		KV_TRY(call_begin(e->client));
-		st = call_end(e->client, fetch(e->client, e));
-		if (st != ST_BAD_REQUEST || e->without_deadlines)
-			return st;
-	}
+	KV_TRY(call_begin(e->client));
+	return call_end(e->client, fetch(e->client, e));
 }
 
 /*

@@ -144,7 +144,6 @@ struct kv_client {
 	uint8_t session_cluster[16];
 
 	/* What the ids of Redis commands need (call_ids.c): a position in the log of a shard, and when it was told. */
-	bool takes_call_ids;        /* the server that is connected does */
 	uint16_t call_shard;
 	uint64_t call_since, call_since_ns;
 

@@ -87,17 +87,11 @@ ask_unbound(kv_client *c, ScramClient *s, uint64_t deadline_ns, ProtoHeader *h, 
 static Status
 answer(kv_client *c, const ProtoHeader *h, Slice payload)
 {
-	Status st;
-
 	if (h->type != (PROTO_AUTH | PROTO_ANSWER) && h->status == ST_OK)
 		return status_fail(ST_PROTOCOL, "%s:%u does not answer a login as kvd does", c->at.name, c->at.port);
 	if (h->status == ST_OK)
 		return ST_OK;
-	st = call_error(h->status, payload, NULL, NULL);
-	if (st == ST_UNKNOWN_COMMAND || st == ST_BAD_REQUEST)
-		return status_prefix(ST_LOGIN_FAILED, "%s:%u is too old for a login and knows no users", c->at.name,
-							 c->at.port);
-	return st;
+	return call_error(h->status, payload, NULL, NULL);
 }
 
 /* Compute the salted password with PBKDF2, unless it is cached for the same salt and number of rounds. */

@@ -154,8 +154,8 @@ passes(Status st)
 static bool
 concerns_one_host(Status st)
 {
-	return st == ST_SNAPSHOT_GONE || st == ST_FOREIGN || st == ST_UNKNOWN_COMMAND || st == ST_IO_ERROR ||
-		   st == ST_CORRUPT || st == ST_INTERNAL;
+	return st == ST_SNAPSHOT_GONE || st == ST_FOREIGN || st == ST_IO_ERROR || st == ST_CORRUPT ||
+		   st == ST_INTERNAL;
 }
 
 static void

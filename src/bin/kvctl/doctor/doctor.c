@@ -280,7 +280,7 @@ check_shards(Doctor *d)
 	kv_shard_map map;
 	int code = kv_shards(d->ctl->client, 0, &map);
 
-	if (code != KV_OK && code != KV_UNKNOWN_COMMAND)
+	if (code != KV_OK)
 		add_unchecked(&(Visit){ .doctor = d, .where = "shards" }, (Status) code, "");
 	if (code != KV_OK || map.self == 0)
 		check_shard(d, "", "");

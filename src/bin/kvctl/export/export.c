@@ -155,9 +155,6 @@ export_database(Export *e, const kv_scan_options *o, int database)
 	e->snapshot = kv_raw_common_snapshot(it);
 	kv_iter_free(it);
 	kv_raw_set_database(e->ctl->client, 0);
-	if (database > 0 && read == ST_BAD_REQUEST)
-		return status_fail(read, "database %d cannot be read: upgrade the server, or use --database 0",
-						   database);
 	return st;
 }
 

@@ -252,9 +252,7 @@ send_with_retry_id(RedisBatch *b, Buf *block)
 	}
 }
 
-/*
- * Sends the batch without a retry id, which an older server accepts. If a command is wrong, the failure names its key.
- */
+/* Sends the batch without a retry id. If a command is wrong, the failure names its key. */
 static Status
 send_without_retry_id(RedisBatch *b, Buf *block)
 {

@@ -113,7 +113,7 @@ KV_CHECK Status batch_copy_collection(RedisBatch *b, kv_iter *it, const kv_item 
 
 /* Returns USAGE if the server has no database of this number. */
 KV_CHECK Status check_database(kv_client *client, int database);
-/* Returns true if a database other than 0 has keys. It is false if the server is too old to tell, or denies it. */
+/* Returns true if a database other than 0 has keys. It is false if the server does not tell. */
 bool has_other_databases(kv_client *client);
 
 #endif

@@ -32,7 +32,7 @@ static const RedisRow rows[] = {
 	{ "unsubscribe punsubscribe sunsubscribe", .flags = ROW_ENDS_STREAM },
 	{ "setnx msetnx hsetnx renamenx copy move smove", .flags = ROW_DECLINES_WITH_ZERO },
 	{ "set", .flags = ROW_DECLINES_WITH_NIL },
-	{ "monitor", .flags = ROW_STREAMS | ROW_SHOWS_NODE },
+	{ "monitor", .flags = ROW_STREAMS | ROW_AT_NAMED_NODE },
 
 	{ "hgetall hkeys hrandfield", .columns = "field value" },
 	{ "lrange lpop rpop", .columns = "element" },
@@ -52,14 +52,14 @@ static const RedisRow rows[] = {
 	{ "xpending", .columns = "id consumer idle_ms deliveries", .record = "pending first last consumers" },
 	{ "xautoclaim", .record = "cursor entries deleted" },
 
-	{ "shutdown", .flags = ROW_CHANGES_NODE | ROW_NEEDS_PREFIX },
-	{ "config|get", ROW_SHOWS_NODE, .columns = "name value" },
-	{ "slowlog|get", ROW_SHOWS_NODE, .columns = "id time duration_us command client name" },
+	{ "shutdown", .flags = ROW_AT_NAMED_NODE | ROW_NEEDS_PREFIX },
+	{ "config|get", ROW_AT_NAMED_NODE, .columns = "name value" },
+	{ "slowlog|get", ROW_AT_NAMED_NODE, .columns = "id time duration_us command client name" },
 	{ "time", .record = "seconds microseconds" },
-	{ "config", .flags = ROW_CHANGES_NODE | ROW_HAS_NAMESAKE },
-	{ "client|kill client|unblock client|pause client|unpause", .flags = ROW_CHANGES_NODE },
-	{ "slowlog|reset latency|reset save bgsave", .flags = ROW_CHANGES_NODE },
-	{ "info role lastsave client slowlog latency kvd|clients kvd|hotkeys", .flags = ROW_SHOWS_NODE },
+	{ "config", .flags = ROW_AT_NAMED_NODE | ROW_HAS_NAMESAKE },
+	{ "client|kill client|unblock client|pause client|unpause", .flags = ROW_AT_NAMED_NODE },
+	{ "slowlog|reset latency|reset save bgsave", .flags = ROW_AT_NAMED_NODE },
+	{ "info role lastsave client slowlog latency kvd|clients kvd|hotkeys", .flags = ROW_AT_NAMED_NODE },
 };
 
 const RedisRow *

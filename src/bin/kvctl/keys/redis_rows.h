@@ -16,8 +16,8 @@ enum {
 	ROW_BLOCKS = 2,
 	/* The command blocks if its arguments include the word BLOCK. */
 	ROW_MAY_BLOCK = 4,
-	ROW_SHOWS_NODE = 8,
-	ROW_CHANGES_NODE = 16,
+	/* The command shows or changes one node, so it goes to the node that the user has named. */
+	ROW_AT_NAMED_NODE = 8,
 	/* The shell runs the command only after the word redis. Without that word, it suggests its own command. */
 	ROW_NEEDS_PREFIX = 32,
 	ROW_SELECTS = 64,

@@ -51,7 +51,7 @@ check_coordinator(kv_client *client, const Args *a)
 
 /*
  * Asks the coordinator shard to give up the shards in `names`, and returns an exit code. The names go into the
- * request's second text, so that an older coordinator refuses, and does not begin an ordinary removal.
+ * request's second text, which tells this from an ordinary removal.
  */
 static int
 ask_coordinator(Ctl *ctl, kv_client *client, const char *names, bool dry_run, kv_value *text)

@@ -107,8 +107,8 @@ open_connection(Ctl *ctl, const RedisRow *row, int database, RedisConnection *r)
 {
 	const kv_bytes ping = kv_str("PING");
 	kv_answer *answer = NULL;
-	int code = (row->flags & ROW_SHOWS_NODE) != 0 ? kv_reconnect(ctl->client)
-												  : kv_call(ctl->client, &ping, 1, NULL, &answer);
+	int code = (row->flags & ROW_AT_NAMED_NODE) != 0 ? kv_reconnect(ctl->client)
+													 : kv_call(ctl->client, &ping, 1, NULL, &answer);
 
 	kv_answer_free(answer);
 	/* Only the PING's outcome is unknown. */

@@ -72,13 +72,9 @@ check_directives(Trial *t)
 	return ST_OK;
 }
 
-/*
- * Reads maxmemory and maxmemory-policy. Hosted services deny CONFIG, but INFO has both too. *severity is then only
- * advice, because a warning would change the exit code of release 0.5.
- */
+/* Reads maxmemory and maxmemory-policy. Hosted services deny CONFIG, but INFO has both too. */
 static Status
-ask_for_eviction(Trial *t, Slice info, char limit[SETTING_TEXT], char policy[SETTING_TEXT],
-				 Severity *severity)
+ask_for_eviction(Trial *t, Slice info, char limit[SETTING_TEXT], char policy[SETTING_TEXT])
 {
 	Slice bytes = trial_info_field(info, "maxmemory:"), name = trial_info_field(info, "maxmemory_policy:");
 	char told_limit[SETTING_TEXT], told_policy[SETTING_TEXT];
@@ -87,8 +83,7 @@ ask_for_eviction(Trial *t, Slice info, char limit[SETTING_TEXT], char policy[SET
 	(void) snprintf(policy, SETTING_TEXT, "%.*s", (int) name.len, (const char *) name.data);
 	KV_TRY(ask_for_setting(t, "maxmemory", told_limit));
 	KV_TRY(ask_for_setting(t, "maxmemory-policy", told_policy));
-	*severity = told_limit[0] != '\0' && told_policy[0] != '\0' ? SEVERITY_WARNING : SEVERITY_ADVICE;
-	if (*severity == SEVERITY_WARNING) {
+	if (told_limit[0] != '\0' && told_policy[0] != '\0') {
 		memcpy(limit, told_limit, SETTING_TEXT);
 		memcpy(policy, told_policy, SETTING_TEXT);
 	}
@@ -99,18 +94,17 @@ static Status
 check_eviction(Trial *t, Slice info)
 {
 	char limit[SETTING_TEXT], policy[SETTING_TEXT], fix[256];
-	Severity severity;
 	bool evicts_any;
 
-	KV_TRY(ask_for_eviction(t, info, limit, policy, &severity));
+	KV_TRY(ask_for_eviction(t, info, limit, policy));
 	evicts_any = slice_has_prefix(slice_str(policy), slice_str("allkeys"));
 	if (!is_set(limit, "0") || !is_set(policy, "noeviction") || (evicts_any && t->for_launcher))
 		return ST_OK;
 	(void) snprintf(fix, sizeof fix, "%s (doc/caches.md): kvctl %slimit set %s --cache %sB",
 					evicts_any ? "Make a cache of each database in use" : ADVICE_POLICY " Make a cache",
 					t->for_launcher ? "-D kvd-data " : "", evicts_any ? "--database 0" : "PREFIX", limit);
-	trial_add(t, severity, "settings", NULL, fix, "Redis evicts keys (%s), and kvd evicts only from caches",
-			  policy);
+	trial_add(t, SEVERITY_WARNING, "settings", NULL, fix,
+			  "Redis evicts keys (%s), and kvd evicts only from caches", policy);
 	return ST_OK;
 }
 
@@ -150,10 +144,9 @@ check_copies(Trial *t, Slice info)
 					slice_has_prefix(line, slice_str("port=")) &&
 					!slice_has_prefix(line, slice_str("port=0,"));
 	}
-	/* This finding is not a warning, because that would change the exit code of release 0.5. */
 	if (replicas > 0)
 		trial_add(
-			t, SEVERITY_ADVICE, "settings", NULL, TRIAL_REPLICA_FIX,
+			t, SEVERITY_WARNING, "settings", NULL, TRIAL_REPLICA_FIX,
 			"Redis has %d replica%s. kvd feeds none, so replication will stop, and they will serve old data",
 			replicas, replicas == 1 ? "" : "s");
 	if (has_log && t->for_launcher)

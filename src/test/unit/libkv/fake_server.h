@@ -160,7 +160,7 @@ fake_hello(Fake *f, int fd)
 	put_u64(p + 24, 7);
 	memset(p + 32, f->cluster, 16);
 	put_u16(p + 56, 5);
-	memcpy(p + 58, "0.1.0", 5);
+	memcpy(p + 58, "0.7.0", 5);
 	return fake_frame(fd, &h, 0, p, sizeof p);
 }
 

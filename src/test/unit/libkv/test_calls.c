@@ -18,7 +18,7 @@ test_keys(void **state)
 	assert_int_equal(kv_connect(&c, fake_uri(&f, NULL, "?timeout=20s"), "test"), KV_OK);
 	kv_get_info(c, &info);
 	assert_true(info.connected && info.role == KV_ROLE_LEADER && info.term == 7 && info.port == f.port);
-	assert_string_equal(info.server_version, "0.1.0");
+	assert_string_equal(info.server_version, "0.7.0");
 	assert_int_equal(kv_get(c, kv_str("k03"), NULL, &v), KV_OK);
 	assert_string_equal((char *) v.data, "v03");
 	assert_int_equal(v.version, 100);
