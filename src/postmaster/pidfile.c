@@ -73,7 +73,7 @@ write_options(void)
 	return st;
 }
 
-/* kvctl restart must keep that. It is not in postmaster.opts, because an older kvd refuses it on its command line. */
+/* kvctl restart must keep that. It is not in postmaster.opts, because it came from kvd.hold or the environment. */
 static bool
 environment_holds_level(void)
 {

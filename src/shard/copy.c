@@ -42,7 +42,7 @@ void
 copy_begin(CopyProgress *p, uint64_t move, uint64_t keep)
 {
 	buf_clear(&p->last);
-	*p = (CopyProgress){ .move = move, .since = keep, .ranges = keep, .last = p->last };
+	*p = (CopyProgress){ .move = move, .since = keep, .ranges = keep, .chunks = true, .last = p->last };
 }
 
 /* A running first pass continues even if it misses changes below `least`, because the next pass brings them. */

@@ -17,7 +17,7 @@ is_authority(const SharedVersion *v)
 }
 
 /*
- * Does v have a higher number than the coordinator? A coordinator without a number is too old to make one, so no shard
+ * Does v have a higher number than the coordinator? A coordinator without a number has not made one yet, so no shard
  * counts as ahead of it.
  */
 static bool
@@ -39,7 +39,7 @@ shared_supersedes(const SharedVersion *theirs, const SharedVersion *own)
 		return !is_ahead(own, theirs);
 	if (is_authority(own))
 		return is_ahead(theirs, own);
-	if (theirs->has_numbers && own->has_numbers && rank_of(theirs) != rank_of(own))
+	if (rank_of(theirs) != rank_of(own))
 		return rank_of(theirs) > rank_of(own);
 	if (theirs->number != 0 && theirs->number == own->number && theirs->is_changed != own->is_changed)
 		return theirs->is_changed;

@@ -174,7 +174,7 @@ hash_entry(HashWalk *w, const Entry *e)
 	w->hash = hash64(parts, sizeof parts, e->typed ? 5 : 3);
 	w->entries++;
 	if (!e->has_attributes)
-		return; /* older releases get the same hash */
+		return;
 	put_u64(parts, w->hash);
 	put_u64(parts + 8, e->attributes.distance);
 	put_u64(parts + 16, e->attributes.created);

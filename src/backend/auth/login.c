@@ -452,7 +452,7 @@ login_token(Slice token)
 /*
  * ---- signed tokens: "ticket.", the expiry in ms since 1970, ".", the name, ".", and the HMAC of all that in hex
  *
- * Only older releases give a token an expiry that can be reached. Some clients log in once, and no node can know when
+ * A new token has an expiry that is never reached. Some clients log in once, and no node can know when
  * another one has last seen their token.
  */
 

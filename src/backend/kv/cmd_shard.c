@@ -14,6 +14,7 @@
 #include "ipc/procslot.h"
 #include "kv_client.h"
 #include "replication/mapper.h"
+#include "storage/level.h"
 #include "storage/shard.h"
 #include "storage/shard_copy.h"
 
@@ -172,6 +173,10 @@ read_page(Client *c, const Request *r)
 	KV_TRY(shards_serves());
 	if (copy_ask_decode(&ask, slice_of(r->payload, r->header.length)) != ST_OK)
 		return status_fail(ST_BAD_REQUEST, "%s", status_detail());
+	if (!ask.lazy_zsets)
+		return status_fail(ST_BAD_VERSION,
+						   "a range cannot move to a shard below feature level %d: upgrade that shard",
+						   LEVEL_OLDEST);
 	ask.wait_ms = (uint32_t) deadline_of(ask.wait_ms);
 	return shard_read_page(&ask, &c->out);
 }

@@ -97,7 +97,6 @@ cmd_snapshot_open(Client *c, const Request *r)
 {
 	Reader reader = reader_of(r->payload, r->header.length);
 	uint8_t p[ANSWER_SIZE + ANSWER_MORE + sizeof(int64_t)];
-	bool with_offset = r->header.length == MEMBER_ID_SIZE + 1 && r->payload[MEMBER_ID_SIZE] == 1;
 	const Control *control = kvstore_control();
 	uint32_t level = kvstore_level();
 	TransferSum sum = { 0 };
@@ -106,8 +105,9 @@ cmd_snapshot_open(Client *c, const Request *r)
 
 	if (st == ST_OK && node && reader_left(&reader) == sizeof(Lsn))
 		st = snapshot_resume(get_u64(r->payload + AT_NODE), read_u64(&reader), &sum);
-	else if (st == ST_OK && reader_left(&reader) != 0 && !with_offset)
-		st = status_fail(ST_BAD_REQUEST, "SNAPSHOT_OPEN has %d bytes", MEMBER_ID_SIZE);
+	else if (st == ST_OK && (node || read_u8(&reader) != 1 || reader_left(&reader) != 0))
+		st = status_fail(ST_BAD_REQUEST, "SNAPSHOT_OPEN has %d bytes, and then a position or the byte 1",
+						 MEMBER_ID_SIZE);
 	else if (st == ST_OK)
 		st = snapshot_open(get_u64(r->payload + AT_NODE), &sum);
 	audit("copy all data", slice_of(NULL, 0), st);
@@ -124,7 +124,7 @@ cmd_snapshot_open(Client *c, const Request *r)
 	put_u32(p + 56, control->wal_segment_size);
 	put_u32(p + 60, level > control->format ? level : control->format);
 	put_u64(p + 64, (uint64_t) logclock_offset());
-	return answer_bytes(c, r, p, node ? ANSWER_SIZE : with_offset ? sizeof p : ANSWER_SIZE + ANSWER_MORE);
+	return answer_bytes(c, r, p, node ? ANSWER_SIZE : sizeof p);
 }
 
 Status

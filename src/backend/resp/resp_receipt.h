@@ -6,8 +6,8 @@
  * If there is none, the leader stores one that says "not done", so that a late copy of the try is refused.
  *
  * Most forwarded writes need no receipt, because the log has their request ids (backend/outcome_log.h). Receipts serve
- * the others: blocking pops that are forwarded on one client's own connection or before an upgrade of the cluster to
- * feature level 8, the batches of kvctl's import, and what a transaction sends to other shards.
+ * the others: blocking pops that are forwarded on one client's own connection,
+ * the batches of kvctl's import, and what a transaction sends to other shards.
  */
 #ifndef BACKEND_RESP_RECEIPT_H
 #define BACKEND_RESP_RECEIPT_H
@@ -48,16 +48,15 @@ KV_CHECK Status receipt_check_spare(Txn *t);
 /* Sets *exists if a receipt is stored for this retry id, or for a later one with the same random part. */
 KV_CHECK Status receipt_exists(Txn *t, Slice retry_id, bool *exists);
 /*
- * Gets the answer that receipt_store_step() has stored for this retry id. It is empty if it was too large. Returns
+ * Gets the answer that receipt_store() has stored for this retry id. It is empty if it was too large. Returns
  * NOT_FOUND if there is no such receipt, and DENIED if it belongs to another user.
  */
 KV_CHECK Status receipt_get(Txn *t, Slice retry_id, Slice *answer);
 /*
- * Both store the answer of a request that has written. If a receipt for this retry id or a later one exists, the
+ * Stores the answer of a request that has written. If a receipt for this retry id or a later one exists, the
  * request is too late, and the transaction fails.
  */
 KV_CHECK Status receipt_store(Txn *t, Slice retry_id, Slice answer);
-KV_CHECK Status receipt_store_step(Txn *t, Slice retry_id, Slice answer);
 /*
  * Sets *done if the transaction with this retry id has written on this shard. If it has not, a receipt is stored that
  * keeps it from ever doing so.

@@ -38,7 +38,7 @@ typedef enum ExchangeState {
 	EXCHANGE_NO_LINK,
 	/* No backend could be borrowed to run the requests, for example because all backends are in use. */
 	EXCHANGE_NO_BACKEND,
-	/* A gateway's requests have done nothing, and get the error in Exchange.denial. */
+	/* The requests have done nothing, and get the error in Exchange.denial. */
 	EXCHANGE_DENIED,
 } ExchangeState;
 
@@ -88,8 +88,6 @@ typedef struct Exchange {
 	/* This node's Raft term when the last try began. */
 	uint64_t term;
 	bool was_recalled;
-	/* A node that logs no outcome records would refuse the requests on a link, so they are relayed to such a node. */
-	bool needs_outcome_log;
 
 	/* The link sets the following fields. */
 	uint64_t id;
@@ -181,13 +179,12 @@ typedef struct NodeLink {
 	uint64_t clock_ns, clock_ms;
 	/* When a piece of a long answer last came. */
 	uint64_t piece_ns;
-	/* The other node tells its log position when a follower asks for it (LINK_HAS_POSITIONS). */
-	bool answers_questions;
 	/* The log position at which the writes of the following answers end (FRAME_WRITTEN), or 0 if none was told. */
 	Lsn written;
-	/* The other node logs outcome records, so lost answers can be recalled there (LINK_HAS_OUTCOME_RECORDS). */
-	bool has_outcome_log;
-	/* The committed log position that the other node has last told. A recall of a new try would search from there. */
+	/*
+	 * The committed log position that the other node has last told. A recall of a new try would search from there. It
+	 * is 0 if that node is below LEVEL_OLDEST.
+	 */
 	Lsn since;
 
 	/* link_destinations.c uses the following fields. */

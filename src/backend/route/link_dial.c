@@ -5,7 +5,7 @@
  * proof of the cluster's secret are stages of a state machine, each with a timeout (link.h).
  *
  * If the other node answers but refuses the link, the stage becomes LINK_DECLINED. Requests then fall back on a
- * *relay*, an ordinary connection for one client. That also works with a release that has no links, or else brings the
+ * *relay*, an ordinary connection for one client. That works with a node that has no pool, or else brings the
  * client an error that says what is wrong with the secret or the settings.
  */
 #include <stdio.h>

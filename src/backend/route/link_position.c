@@ -168,11 +168,6 @@ send_question(NodeLink *l, uint64_t now_ns)
 void
 position_send(NodeLink *l, uint64_t now_ns)
 {
-	if (!l->answers_questions) {
-		position_lacks_link();
-		pause_until(now_ns + SILENCE_PAUSE_NS);
-		return;
-	}
 	if (!list_node_is_alone(&questions.unasked))
 		send_question(l, now_ns);
 	send_uses(l, now_ns);

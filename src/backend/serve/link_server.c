@@ -539,7 +539,7 @@ accept_greeting(LinkClient *l, uint64_t shard)
 static Status
 tell_clock(LinkClient *l)
 {
-	uint8_t features[1 + sizeof(Lsn)] = { LINK_HAS_POSITIONS | LINK_HAS_OUTCOME_RECORDS };
+	uint8_t features[1 + sizeof(Lsn)] = { LINK_FEATURES };
 
 	l->told_since = outcome_log_since();
 	put_u64(features + 1, l->told_since);

@@ -44,7 +44,7 @@ KV_CHECK Status op_collection_replace(Client *c, Slice key, CollectionType type,
  * that has changed a collection calls this once for each of its events. An empty collection is deleted instead, unless
  * it is a stream, and the event "del" then follows the command's own. It can be filled and saved again after that.
  *
- * Returns KEY_TOO_LARGE if the key is too long, and BAD_REQUEST if a member of the cluster runs too old a release.
+ * Returns KEY_TOO_LARGE if the key is too long.
  */
 KV_CHECK Status op_collection_save(Collection *c, Cause cause);
 /* Says that the command is draining a queue. A full disk then allows the save, although it removes no element. */

@@ -19,7 +19,7 @@
  *
  * The functions that write run on the leader, and return when their record is applied. They REQUIRE that no read is
  * open and no write of the client waits (op_write_commit()). They all may fail with NOT_LEADER, TIMEOUT,
- * OUTCOME_UNKNOWN, and BUSY (the cluster does not have level 3 yet). A full disk does not refuse them.
+ * OUTCOME_UNKNOWN, and BUSY (history has not begun yet). A full disk does not refuse them.
  *
  * The command's own permission is the caller's to check: ACCESS_WRITER for those that write, ACCESS_KEYS for the
  * others. These functions check whose lease it is, and the permissions for its keys (ops/lease_access.c).

@@ -105,8 +105,8 @@ outcome_log_give_up(void)
 /* ---- outcome_log_write.c */
 
 /*
- * Returns the position that this node tells senders as their next RequestId.since, or 0 if its feature level has no
- * outcome records. Returns OUTCOME_LOG_SINCE_UNKNOWN while that level is not known.
+ * Returns the position that this node tells senders as their next RequestId.since. Returns
+ * OUTCOME_LOG_SINCE_UNKNOWN while it does not know the committed configuration.
  */
 Lsn outcome_log_since(void);
 /*

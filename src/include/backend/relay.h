@@ -70,8 +70,6 @@ typedef struct RelayCutoff {
 	bool refused;
 	/* True if the answer to the cutoff is still to come, before those of the items. */
 	bool answer_comes;
-	/* True if the other node accepts a trace id with the cutoff. */
-	bool takes_trace;
 	uint64_t told_trace;
 } RelayCutoff;
 

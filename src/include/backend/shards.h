@@ -76,13 +76,15 @@ shards_look(void)
 const ShardMap *shards_map(void);
 /* Returns this shard's id, or 0 if the server is not sharded. */
 uint16_t shards_self(void);
-/* Was this set made out of one server or cluster, at feature level 5? Its Redis clients then count as plain. */
+/*
+ * Was this set made out of one server or cluster, at feature level 5 or above? Its Redis clients then count as plain.
+ */
 bool shards_grew_from_plain(void);
 /* The map of one Redis database: its bounds are keys of that database, while those of shards_map() are cuts. */
 const ShardMap *shards_map_of(int database);
 /* Returns the position of a key in the order by which keys are divided among shards. */
 Cut shards_sort_key(Slice key, int database);
-/* Does any range begin in the databases 1 to 15? Then all shards are at feature level 6. */
+/* Does any range begin in the databases 1 to 15? */
 bool shards_cut_databases(void);
 /* Is this one of the databases 1 to 15, and in one shard? Then even its requests without keys go to that shard. */
 bool shards_database_is_whole(int database);

@@ -172,7 +172,7 @@ Txn *txn_with_cause(Txn *t, Cause cause);
 KV_CHECK Status txn_publish(Txn *t, const Op *message);
 /* Allows this attempt's keys to be in different hash slots, for a command that concerns all keys of this shard. */
 void txn_allow_any_slot(Txn *t);
-/* Returns true if the transaction may take more than one log record. That needs feature level 8. */
+/* Returns true if the transaction may take more than one log record. */
 bool txn_may_be_large(const Txn *t);
 /*
  * Makes a transaction that exceeds one record fail with BATCH_TOO_LARGE, as a caller of txn_op_index() needs it. Call

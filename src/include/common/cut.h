@@ -7,7 +7,7 @@
  * A cut in database 0 is at most CUT_MAX bytes of a sort key: a key, preceded by its hash slot if keys are placed by
  * hash (common/shard_map.h). A cut in another database is CUT_MAX bytes 0xff, the database's number, and at most
  * CUT_MAX bytes of a key. So it sorts after database 0, as the stored keys do, and its length tells the two forms
- * apart. The second form needs shards by key order and feature level 6, the cluster's format version. Without such
+ * apart. The second form needs shards by key order. Without such
  * cuts, the databases 1 to 15 lie in the last range.
  *
  * A raw key lacks this prefix, so never compare it with such a cut: compare cut_in() of the key.

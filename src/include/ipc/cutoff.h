@@ -17,7 +17,7 @@
 
 /* The step of AUTH, mechanism 4, that sets the cutoff (doc/dev/protocol-nodes.md). */
 #define CUTOFF_AUTH_STEP 4
-/* This cutoff means "never". Sending it also asks whether later AUTH steps may carry a trace (backend/trace.h). */
+/* This cutoff means "never". Its answer has a further byte, without which 0.7 sends no traces. */
 #define CUTOFF_ASKS_FOR_TRACES UINT64_MAX
 
 /*

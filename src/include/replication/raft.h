@@ -46,7 +46,7 @@ typedef struct RaftConfig {
 typedef struct RaftTiming {
 	uint64_t election_us;  /* smallest election timeout; drawn from [1, 2) of it */
 	uint64_t promise_us;   /* at most election_us: no vote for this long after a leader that is gone (R6). The lease
-	                          lasts 9/10 of it. 0, as in earlier releases: election_us, and nobody is told */
+	                          lasts 9/10 of it. */
 	uint64_t heartbeat_us; /* at most election_us / 4 */
 	uint64_t commit_delay_us; /* what no commit waits for is sent at most this late: a new commit position, bytes for
 	                             a spare follower, a follower's word that bytes have come */
@@ -81,8 +81,8 @@ typedef enum RaftKind {
 #define RAFT_SNAPSHOT 16u
 #define RAFT_OWN_TERM 32u  /* APPEND: the leader has committed in its own term: commit is the newest there can be */
 #define RAFT_QUEUED 64u    /* the host's own: the receiver's answers come late, so its link has a queue */
-#define RAFT_SHORT_LEASE 128u /* APPEND, CATCH_UP: the leader's lease rests on promise_us, not on election_us */
-#define RAFT_NO_READERS 256u  /* APPEND_REPLY: nobody waits for the log here. Earlier releases ignore it */
+#define RAFT_SHORT_LEASE 128u /* APPEND, CATCH_UP: always set, or a follower of 0.7 would wait for election_us */
+#define RAFT_NO_READERS 256u  /* APPEND_REPLY: nobody waits for the log here */
 #define RAFT_URGENT 512u      /* the host's own, on APPEND: the receiver is to act as if it had readers */
 
 typedef struct RaftMsg {
@@ -259,7 +259,6 @@ typedef struct Raft {
 	uint64_t truncate_to;
 	uint64_t term_end;     /* leader: end of the own TERM record; commit below it counts for nothing */
 	uint64_t contact_us;   /* of a leader, or the start (R1) */
-	bool short_lease;      /* that leader said RAFT_SHORT_LEASE */
 	uint64_t deadline_us;  /* follower: campaign; candidate: again */
 	uint64_t quorum_us;    /* leader: checks that a majority answers (CheckQuorum) */
 	uint64_t transfer_to, transfer_until_us;

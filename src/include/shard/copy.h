@@ -74,9 +74,9 @@ typedef struct CopyAsk {
 	uint32_t most;
 	/* How long the node may wait for `least` before it answers TIMEOUT. */
 	uint32_t wait_ms;
-	/* The target accepts large strings in chunks. */
+	/* Large strings travel in chunks. A copy that an older release has begun with whole strings has to go on so. */
 	bool chunks;
-	/* The target accepts sorted sets in the format of feature level 8. */
+	/* The target is at feature level 8 or above. Any other would take a lazy sorted set for damage, and is refused. */
 	bool lazy_zsets;
 	Cut start, end;
 	/* The page continues after this sort key. If it is empty, the page begins at the start of the range. */

@@ -24,8 +24,6 @@ typedef struct SharedVersion {
 	 */
 	bool is_changed;
 	uint64_t changed_ms;
-	/* The shard is at feature level 7 or higher. Below that level, a missing number means nothing. */
-	bool has_numbers;
 	bool is_coordinator;
 	/* The shard went back in time, and the other shards have not confirmed it yet. */
 	bool is_restored;

@@ -22,10 +22,11 @@ void joined_shmem_init(void *mem);
  */
 void joined_record(Cut *first, uint8_t space, Slice key, bool simple, uint16_t account);
 /*
- * Records the declared spread rules of a directory at feature level 6 as forced. Release 0.4 followed each declared
+ * Records the declared spread rules of a cluster at LEVEL_FORCED_RULES as forced. Release 0.4 followed each declared
  * rule even against keys that are used together. A rule whose declaration has left its own entry is an exception.
+ * Returns true once these entries are stored. It does not wait, so the leader calls it again until then.
  */
-void joined_record_old_rules(const SpreadRules *rules);
+bool joined_force_old_rules(const SpreadRules *rules);
 /* Returns true if this session has sent a batch of a bulk load. `is_bulk` says that it sends one now. */
 bool joined_session_loads(uint64_t session, bool is_bulk);
 

@@ -13,6 +13,7 @@
 
 #include "common/kv_assert.h"
 #include "common/proto.h"
+#include "common/release.h"
 #include "fetch_internal.h"
 #include "port/clock.h"
 #include "port/net.h"
@@ -306,6 +307,7 @@ greet(FetchClient *c, Control *self)
 	KV_TRY(fetch_client_call(c, PROTO_HELLO, slice_of(hello, sizeof hello), &answer));
 	if (answer.len < HELLO_HEAD)
 		return broken("brought an unexpected answer");
+	KV_TRY(release_check(slice_after(answer, HELLO_HEAD)));
 	if (control_blank(self))
 		memcpy(self->cluster_id, answer.data + AT_CLUSTER_ID, sizeof self->cluster_id);
 	if (memcmp(answer.data + AT_CLUSTER_ID, self->cluster_id, sizeof self->cluster_id) != 0)

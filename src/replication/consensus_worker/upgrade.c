@@ -5,7 +5,8 @@
  * which records may be written (storage/level.h). It never falls, so raising it ends the way back to the old release.
  *
  * Consensus worker only. All members must be connected and know the new level. If one of them has the setting
- * feature_level = hold, the level also waits for kvctl cluster upgrade.
+ * feature_level = hold, the level also waits for kvctl cluster upgrade. But it rises to LEVEL_OLDEST at once, because
+ * this node writes the records of that level in any case.
  */
 #include "common/config.h"
 #include "common/elog.h"
@@ -42,8 +43,9 @@ uint32_t
 upgrade_level_due(void)
 {
 	Survey s = survey_members();
+	uint32_t least = cons.current.members.level > LEVEL_OLDEST ? cons.current.members.level : LEVEL_OLDEST;
 
-	return !s.held && s.known > cons.current.members.level ? s.known : cons.current.members.level;
+	return !s.held && s.known > least ? s.known : least;
 }
 
 Status
@@ -67,9 +69,9 @@ upgrade_level_confirmed(uint32_t *level)
 void
 upgrade_say_held(void)
 {
-	if (config.feature_level == FEATURE_LEVEL_HOLD && cons.current.members.level < LEVEL_NEWEST)
+	if (config.feature_level == FEATURE_LEVEL_HOLD && upgrade_level_due() < LEVEL_NEWEST)
 		elog(LOG_LEVEL_LOG,
 			 "feature_level = hold keeps the feature level at %u, so the older release can still open this "
 			 "directory. To raise it to %d: kvctl cluster upgrade",
-			 (unsigned) cons.current.members.level, LEVEL_NEWEST);
+			 (unsigned) upgrade_level_due(), LEVEL_NEWEST);
 }

@@ -10,7 +10,7 @@
  *   each range that it has and the map does not know: u64 move, u8 length of the start, u8 of the end, start, end
  *   each move that ended here without the range: u64 number
  *   counted as one more move, if it has any of these: u64 STATE, plus CoordinatorShard.down, plus IS_RECORDED if its
- *     map says that it has run. Older releases ignore what they do not know of it
+ *     map says that it has run
  *
  * A report states only facts from the shard's own log, with their move numbers, so it may arrive late or twice.
  */

@@ -47,7 +47,6 @@
 	X(VOTE_AFTER_CONTACT,      "votes although it has heard of a leader: rule R1")                           \
 	X(VOTE_AFTER_START,        "votes right after its start: rule R1")                                       \
 	X(GONE_ENDS_LEASE,         "votes at once when its leader seems to have ended: rule R6")                 \
-	X(EVERY_LEASE_IS_SHORT,    "votes early after a leader of an earlier release: rule R6")                  \
 	X(SHORT_LEASE_ONLY_SAID,   "a leader announces a short lease and keeps a long one: rule R6")             \
 	X(GONE_FOR_GOOD,           "a leader that is heard again still counts as gone: rule R6")                 \
 	X(NOBODY_GIVES_WAY,        "two that lost their leader at the same moment split the vote")               \

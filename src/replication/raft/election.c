@@ -7,7 +7,7 @@
  * itself too: so the leader's lease, which is shorter, has ended before another can be elected. The
  * exception is the campaign a leader has asked for.
  *
- * A leader that says so needs this for promise_us only. Nodes still wait a whole election timeout, so that a pause
+ * A leader needs this for promise_us only. Nodes still wait a whole election timeout, so that a pause
  * causes no election, unless they have reason to think that the leader's process has ended (R6). They may be wrong in
  * that: the lease rests on the time alone.
  */
@@ -39,8 +39,7 @@ raft_on_peer_gone(Step *s, uint64_t id)
 	Raft *r = s->r;
 	uint64_t from;
 
-	if (r->role != RAFT_FOLLOWER || id != r->leader || r->leader_gone || r->timing.promise_us == 0 ||
-		(!r->short_lease && !BUG(EVERY_LEASE_IS_SHORT)))
+	if (r->role != RAFT_FOLLOWER || id != r->leader || r->leader_gone)
 		return;
 	r->leader_gone = true;
 	from = r->contact_us + promised_us(r);

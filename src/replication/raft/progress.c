@@ -78,8 +78,7 @@ fill_head(const Raft *r, const RaftPeer *p, uint64_t pos, uint64_t now, RaftMsg 
 	*m = (RaftMsg){ .kind = RAFT_APPEND, .from = r->self, .to = p->id, .term = r->vote.term };
 	if (raft_own_committed(r))
 		m->flags = RAFT_OWN_TERM;
-	if (r->timing.promise_us != 0)
-		m->flags |= RAFT_SHORT_LEASE;
+	m->flags |= RAFT_SHORT_LEASE;
 	m->pos = raft_history_knows(r, pos) ? pos : 0;
 	m->pos_term = raft_term_before(r, m->pos);
 	m->end = m->pos;

@@ -34,7 +34,7 @@ raft_lease_us(const Raft *r)
 	since = raft_majority_of(r, echoed, UINT64_MAX);
 	if (since == 0 || since == UINT64_MAX)
 		return 0;
-	if (r->timing.promise_us != 0 && !BUG(SHORT_LEASE_ONLY_SAID))
+	if (!BUG(SHORT_LEASE_ONLY_SAID))
 		return since + r->timing.promise_us / 10 * 9;
 	return since + r->timing.election_us / 10 * 9;
 }

@@ -77,7 +77,6 @@ raft_heard_leader(Step *s, const RaftMsg *m)
 	if (r->role != RAFT_FOLLOWER || r->leader != m->from)
 		raft_become_follower(s, m->from);
 	r->contact_us = s->now;
-	r->short_lease = (m->flags & RAFT_SHORT_LEASE) != 0;
 	if (!BUG(GONE_FOR_GOOD))
 		r->leader_gone = false;
 	r->deadline_us = raft_random_timeout(s, r->timing.election_us);

@@ -21,12 +21,6 @@ typedef struct SavedSize {
 	uint64_t lowest;
 } SavedSize;
 
-static inline bool
-is_saved_size_key(Slice key)
-{
-	return key.len == 3 && key.data[0] == KEYSPACE_SYSTEM && key.data[1] == SAVED_SIZE_TAG;
-}
-
 /*
  * Read the version of the table of limits, and the saved size of the limit in the slot `slot`. Both give zeros if the
  * key is absent or damaged, so that the limit is scanned. REQUIRES an open read.

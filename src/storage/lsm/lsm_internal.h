@@ -279,7 +279,7 @@ void value_collect_reset(void);
 /* ---- the manifest: manifest.c (writing); reading it is storage/manifest.h */
 #define MANIFEST_MAGIC "KVDMANIF"
 #define MANIFEST_FORMAT 3u
-#define MANIFEST_FORMAT_NO_FLOOR 2u /* written until history has begun, so that older releases read it */
+#define MANIFEST_FORMAT_NO_FLOOR 2u /* written until history has begun */
 #define MANIFEST_HEADER 40
 #define MANIFEST_RECORD_HEADER 8
 _Static_assert(sizeof MANIFEST_MAGIC - 1 == 8 && MANIFEST_HEADER == 8 + 2 * sizeof(uint64_t) + 4 * sizeof(uint32_t),

@@ -18,7 +18,7 @@
 /* ---- format */
 #define TABLE_MAGIC "KVDTABLE"
 #define TABLE_FORMAT_VERSION 3u    /* attributes, heads and parts. Only a table that has some is of this format */
-#define TABLE_FORMAT_PLAIN 2u      /* blocks may be compressed. All other tables, so that older releases read them */
+#define TABLE_FORMAT_PLAIN 2u      /* blocks may be compressed. All other tables */
 #define TABLE_FORMAT_OLDEST 1u     /* still read */
 #define BLOCK_TARGET 4096          /* blocks are cut before they exceed it, unless one entry alone does */
 #define BLOCK_TRAILER 5            /* codec, crc32c */

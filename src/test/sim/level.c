@@ -17,13 +17,6 @@ level_begin(uint64_t seed)
 	W.way_back = below(&chance, 2) == 0;
 	for (int i = 0; i < SLOTS; i++)
 		W.node[i].newer = W.upgrades && below(&chance, 3) == 0;
-	W.all_short = !W.upgrades && below(&chance, 2) == 0;
-}
-
-uint64_t
-level_promise_us(const Node *n)
-{
-	return n->newer || W.all_short ? PROMISE_US : 0;
 }
 
 void

@@ -123,7 +123,7 @@ node_start(Node *n)
 	s.now_us = local_now(n);
 	s.vote = n->disk.vote;
 	s.timing = (RaftTiming){ .election_us = ELECTION_US,
-							 .promise_us = level_promise_us(n),
+							 .promise_us = PROMISE_US,
 							 .heartbeat_us = W.p.heartbeat_us,
 							 .commit_delay_us = W.p.commit_delay_us,
 							 .spare_delay_us = W.p.spare_delay_us,

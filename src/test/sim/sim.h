@@ -322,7 +322,6 @@ typedef struct World {
 	RaftConfig first_config;
 	bool upgrades; /* nodes get the newer release now and then */
 	bool way_back; /* and some go back to the first one */
-	bool all_short; /* without upgrades: all nodes are of a release with short leases */
 	bool raising;  /* the configuration that is proposed has feature level 1 */
 	Client client[CLIENTS];
 	uint32_t nops, incarnations;
@@ -500,8 +499,6 @@ void check_read(const Node *n, uint32_t floor, const char *how);
 void level_begin(uint64_t seed);
 /* Which program is started, on what the disk holds. */
 void level_start(Node *n);
-/* RaftTiming.promise_us of that program. */
-uint64_t level_promise_us(const Node *n);
 /* Before these records are put into its log. False: the node is down. */
 bool level_accept(Node *n, const uint32_t *rec, uint32_t count);
 void level_turn(Node *n);

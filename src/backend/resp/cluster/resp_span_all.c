@@ -63,18 +63,15 @@ ask_all_shards(RespClient *k, const RespRequest *r)
 
 /*
  * For RANDOMKEY: returns true if this shard's key replaces the one chosen so far. `told` has the shard's number of keys
- * as its weight. Unless all shards tell their weights, each has the same chance.
+ * as its weight.
  */
 static bool
 is_chosen(RespSpan *s, Slice told)
 {
 	int64_t weight = 1;
 
-	if (!s->lacks_weights && (told.len == 0 || !resp_take_number(&told, &weight) || weight < 1)) {
-		s->lacks_weights = true;
-		s->count = s->count > 0;
+	if (told.len == 0 || !resp_take_number(&told, &weight) || weight < 1)
 		weight = 1;
-	}
 	s->count += weight;
 	return hash_mix(clock_mono_ns()) % (uint64_t) s->count < (uint64_t) weight;
 }

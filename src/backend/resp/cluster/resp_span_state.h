@@ -28,8 +28,6 @@ typedef struct RespSpan {
 	uint8_t type;
 	int64_t count;
 	Buf elements;
-	/* For RANDOMKEY: true if a shard has not said among how many keys it has chosen. */
-	bool lacks_weights;
 
 	/* For a command that names its keys: a SpanKey for each (resp_span_keys.c). */
 	ARRAY_OF(struct SpanKey) keys;

@@ -376,7 +376,8 @@ put_sentinel_messages(RespClient *k)
 }
 
 /*
- * Lets patterns get messages from the log once they can, if they were subscribed before the login or during an upgrade.
+ * Lets patterns get messages from the log once they can, if they were subscribed before the login or before history
+ * began.
  */
 static void
 connect_patterns(RespClient *k)

@@ -271,7 +271,7 @@ flush_libraries(RespClient *k, const RespRequest *r, Work *w)
 		return resp_wrong_subcommand(r, "FUNCTION");
 	if (r->n == 3 && !resp_is_word(r->arg[2], "sync") && !resp_is_word(r->arg[2], "async"))
 		return resp_error(k, "ERR FUNCTION FLUSH only supports SYNC|ASYNC option");
-	if (w->rows.len == 0 && (may_change(r) != ST_OK || script_store_is_open() == ST_BUSY))
+	if (w->rows.len == 0 && may_change(r) != ST_OK)
 		return resp_ok(k);
 	KV_TRY(may_change(r));
 	KV_TRY(delete_all(k, slice_buf(&w->rows)));

@@ -261,7 +261,7 @@ flush_last(RespClient *k, const RespRequest *r)
 	KV_TRY(flush_step(k->txn, &more));
 	if (more)
 		return status_fail(ST_BATCH_TOO_LARGE, "there are too many scripts to delete them in a transaction");
-	if (permissions_command(ACCESS_SCRIPT, "script|flush") == ST_OK && script_store_is_open() != ST_BUSY)
+	if (permissions_command(ACCESS_SCRIPT, "script|flush") == ST_OK)
 		KV_TRY(resp_script_share(k, r));
 	return resp_ok(k);
 }

@@ -61,10 +61,7 @@ void resp_function_end(void);
 
 /* ---- resp_script_store.c */
 
-/*
- * Checks that texts of scripts can be stored now. Returns BUSY if the cluster's feature level is too low, and NO_SPACE
- * if the disk is full.
- */
+/* Checks that texts of scripts can be stored now. Returns NO_SPACE if the disk is full. */
 KV_CHECK Status script_store_is_open(void);
 /*
  * Looks up a stored script, and extends its expiry if that is due. Unless `text` is NULL, it gets a copy of the text.

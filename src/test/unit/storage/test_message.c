@@ -6,7 +6,6 @@
 
 #include <cmocka.h>
 
-#include "storage/level.h"
 #include "storage/message.h"
 
 static void
@@ -25,7 +24,6 @@ a_message_survives_the_log(void **state)
 	assert_true(slice_eq(op_watched_key(&op), slice_str("\xc1news")));
 	assert_true(slice_eq(message_payload(&op), slice_str("text")));
 	assert_int_equal(op.cause, CAUSE_APPEND);
-	assert_int_equal(op_level(&op), LEVEL_HISTORY);
 	buf_free(&value);
 	buf_free(&body);
 }

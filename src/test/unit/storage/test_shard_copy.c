@@ -5,6 +5,7 @@
  */
 #include "../../lib/cut.h"
 #include "engine_test.h"
+#include "storage/history.h"
 #include "storage/level.h"
 #include "storage/range.h"
 #include "storage/shard_copy.h"
@@ -50,9 +51,11 @@ static void
 start_shard(uint16_t id, bool all)
 {
 	static Ownership o;
+	Lsn end;
 
 	start_engine();
 	kvstore_set_level(LEVEL_NEWEST);
+	MUST(history_insert_beginning(wal_generation(), &end));
 	ownership_init(&o, id, PLACEMENT_ORDERED, all);
 	MUST(kvstore_shard_found(wal_generation(), &o, 1000));
 }

@@ -7,6 +7,7 @@
  */
 #include "../../lib/seed.h"
 #include "engine_test.h"
+#include "storage/history.h"
 #include "storage/level.h"
 #include "storage/range.h"
 #include "storage/shard_copy.h"
@@ -34,10 +35,12 @@ static void
 start_shard(const char *where, uint16_t id, bool all)
 {
 	static Ownership o;
+	Lsn end;
 
 	CHECK(mkdir(where, 0700) == 0 && chdir(where) == 0);
 	start_engine();
 	kvstore_set_level(LEVEL_NEWEST);
+	MUST(history_insert_beginning(wal_generation(), &end));
 	ownership_init(&o, id, PLACEMENT_ORDERED, all);
 	MUST(kvstore_shard_found(wal_generation(), &o, 1000));
 }

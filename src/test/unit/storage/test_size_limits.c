@@ -6,7 +6,6 @@
 
 #include <cmocka.h>
 
-#include "storage/level.h"
 #include "storage/op.h"
 #include "storage/size_limit.h"
 
@@ -45,7 +44,6 @@ the_longest_prefix_decides(void **state)
 	assert_true(size_limits_find(&t, KEYSPACE_USER, slice_str("c:kept"))->no_sync);
 	assert_int_equal(size_limits_find(&t, KEYSPACE_USER, slice_str("d"))->len, 0);
 	assert_null(size_limits_find(&t, KEYSPACE_USER + 1, slice_str("c:")));
-	assert_int_equal(op_level(&(Op){ .kind = OP_PUT, .key = size_limits_key() }), LEVEL_CACHE);
 	buf_free(&bytes);
 }
 

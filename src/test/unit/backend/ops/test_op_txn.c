@@ -82,20 +82,13 @@ seen(Txn *t, const char *name)
 #define SEES(t, name, value) CHECK(strcmp(seen(t, name), value) == 0)
 
 static void
-start_old_node(void)
+start_node(void)
 {
 	start_engine();
-	kvstore_set_level(LEVEL_FIRST);
+	kvstore_set_level(LEVEL_NEWEST);
 	replstate_shmem_init(shared_new(replstate_shmem_size(SLOTS)), SLOTS);
 	replstate_set_lease(UINT64_MAX, 0);
 	backend_shmem_init(shared_new(backend_shmem_size(SLOTS)), SLOTS);
-}
-
-static void
-start_node(void)
-{
-	start_old_node();
-	kvstore_set_level(LEVEL_NEWEST);
 }
 
 static Status
@@ -300,37 +293,6 @@ deadlines(void)
 }
 
 /* ---- beside members of an older release ------------------------------------------ */
-
-static Status
-write_what_was_read(Txn *t, void *arg)
-{
-	SEES(t, "a", "1");
-	*(uint64_t *) arg = txn_now(t) + 100000;
-	return txn_put(t, key("a"), slice_str("2"), *(uint64_t *) arg);
-}
-
-static Status
-only_read_a(Txn *t, void *arg)
-{
-	(void) arg;
-	SEES(t, "a", "2");
-	return txn_put(t, key("b"), slice_str("1"), 0);
-}
-
-static void
-old_members(void)
-{
-	uint64_t at;
-
-	start_old_node();
-	other_put("a", "1");
-	MUST(op_txn(&client, 10000, write_what_was_read, &at, NULL));
-	IS("a", "2");
-	CHECK(deadline_of("a") >= at && deadline_of("a") < at + 60000);
-	CHECK(run(only_read_a) == ST_BUSY &&
-		  strstr(status_detail(), "this operation needs feature level 2") != NULL);
-	IS("b", "-");
-}
 
 /* ---- others come between --------------------------------------------------- */
 
@@ -695,13 +657,6 @@ deadlines_are_times(void **state)
 }
 
 static void
-old_members_get_what_they_know(void **state)
-{
-	(void) state;
-	run_child(old_members);
-}
-
-static void
 nothing_comes_between(void **state)
 {
 	(void) state;
@@ -738,7 +693,6 @@ main(void)
 		TEST(a_transaction_sees_its_own_writes),
 		TEST(ranges_have_its_own_writes),
 		TEST(deadlines_are_times),
-		TEST(old_members_get_what_they_know),
 		TEST(nothing_comes_between),
 		TEST(sums_of_the_log_need_no_second_run),
 		TEST(what_cannot_be_done_leaves_nothing),

@@ -17,7 +17,7 @@
 static Membership
 some(int n)
 {
-	Membership m = { .n = n, .election_ms = 1000, .level = n % 2 == 1 ? LEVEL_FIRST : LEVEL_NEWEST };
+	Membership m = { .n = n, .election_ms = 1000, .level = n % 2 == 1 ? LEVEL_FORCED_RULES : LEVEL_NEWEST };
 
 	for (int i = 0; i < n && i < MEMBERSHIP_NODES_MAX; i++) {
 		memset(m.node[i].name, 'a' + i, (size_t) (i % 3 == 0 ? MEMBERSHIP_NAME_MAX : 1));
@@ -47,12 +47,11 @@ round_trip(void **state)
 static void
 the_bytes_are_these(void **state)
 {
-	static const uint8_t want[] = { 2, 0, 1,   0,   0xe8, 3,   0,   0, 8,   7,   6,   5, 4,   3,   2,  1,
-									1, 5, 'n', 'o', 'd',  'e', '1', 3, 'h', ':', '1', 3, 'h', ':', '2' };
-	static const uint8_t later[] = { 3, 0, 1, 0, 0xe8, 3, 0, 0, 2, 0, 0, 0, 8, 7 };
+	static const uint8_t want[] = { 3, 0, 1, 0, 0xe8, 3,   0,   0,   8,   0,   0, 0,   8,   7,   6, 5,   4,   3,
+									2, 1, 1, 5, 'n',  'o', 'd', 'e', '1', 3,  'h', ':', '1', 3, 'h', ':', '2' };
 	Membership m = { .n = 1,
 					 .election_ms = 1000,
-					 .level = LEVEL_FIRST,
+					 .level = 8,
 					 .node = { { "node1", UINT64_C(0x0102030405060708), true, "h:1", "h:2", false } } };
 	Buf b = { 0 };
 
@@ -60,11 +59,6 @@ the_bytes_are_these(void **state)
 	assert_int_equal(membership_encode(&m, &b), ST_OK);
 	assert_int_equal(b.len, sizeof want);
 	assert_memory_equal(b.data, want, sizeof want);
-	buf_clear(&b);
-	m.level = LEVEL_CHECKS;
-	assert_int_equal(membership_encode(&m, &b), ST_OK);
-	assert_int_equal(b.len, sizeof want + 4);
-	assert_memory_equal(b.data, later, sizeof later);
 	b.data[8] = LEVEL_NEWEST + 1; /* of a later release */
 	assert_int_equal(membership_decode(slice_buf(&b), &m), ST_BAD_VERSION);
 	b.data[8] = LEVEL_FIRST; /* which has no format 3 */
@@ -85,6 +79,28 @@ format_1_is_still_read(void **state)
 	(void) state;
 	assert_int_equal(membership_decode(slice_of(old, sizeof old), &m), ST_OK);
 	assert_memory_equal(&m, &want, sizeof m);
+}
+
+static void
+format_2_is_read_and_stays_below_the_oldest_level(void **state)
+{
+	static const uint8_t old[] = { 2, 0, 1,   0,   0xe8, 3,   0,   0, 8,   7,   6,   5, 4,   3,   2,  1,
+								   1, 5, 'n', 'o', 'd',  'e', '1', 3, 'h', ':', '1', 3, 'h', ':', '2' };
+	Membership want = { .n = 1,
+						.election_ms = 1000,
+						.level = LEVEL_FIRST,
+						.node = { { "node1", UINT64_C(0x0102030405060708), true, "h:1", "h:2", false } } },
+			   m;
+	Buf b = { 0 };
+
+	(void) state;
+	assert_int_equal(membership_decode(slice_of(old, sizeof old), &m), ST_OK);
+	assert_memory_equal(&m, &want, sizeof m);
+	assert_int_equal(membership_encode(&m, &b), ST_OK);
+	assert_int_equal(membership_decode(slice_buf(&b), &m), ST_OK);
+	assert_true(m.level < LEVEL_OLDEST);
+	assert_memory_equal(m.node, want.node, sizeof m.node);
+	buf_free(&b);
 }
 
 static void
@@ -217,7 +233,7 @@ main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(round_trip),
 		cmocka_unit_test(the_bytes_are_these),
-		cmocka_unit_test(format_1_is_still_read),
+		cmocka_unit_test(format_1_is_still_read), cmocka_unit_test(format_2_is_read_and_stays_below_the_oldest_level),
 		cmocka_unit_test(questions),
 		cmocka_unit_test_setup_teardown(the_file_comes_back_and_every_damage_shows, enter, leave),
 		cmocka_unit_test(bounds),

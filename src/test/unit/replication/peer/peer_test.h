@@ -35,7 +35,7 @@ id_of(int node)
 static inline Membership
 members(int n)
 {
-	Membership m = { .n = n, .election_ms = 1500, .level = LEVEL_FIRST }; /* greetings may take 3 s */
+	Membership m = { .n = n, .election_ms = 1500, .level = LEVEL_NEWEST }; /* greetings may take 3 s */
 
 	for (int i = 0; i < n; i++) {
 		snprintf(m.node[i].name, sizeof m.node[i].name, "n%d", i);

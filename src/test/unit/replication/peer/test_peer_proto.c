@@ -176,13 +176,11 @@ an_answer_tells_the_release(void **state)
 	size_t used;
 
 	(void) state;
-	assert_string_equal(peer_answer_release(&a).version, "0.1.0");
-	assert_int_equal(peer_answer_release(&a).level, 2);
 	a.release = (NodeRelease){ "1.2.3", 4, true };
 	a.own_port[2] = 2379;
 	assert_int_equal(peer_answer_decode(slice_of(bytes, peer_answer_encode(&a, bytes)), &back, &used), ST_OK);
-	assert_string_equal(peer_answer_release(&back).version, "1.2.3");
-	assert_true(peer_answer_release(&back).level == 4 && peer_answer_release(&back).holds);
+	assert_string_equal(back.release.version, "1.2.3");
+	assert_true(back.release.level == 4 && back.release.holds);
 	assert_true(back.nmoved == 0 && back.own_port[2] == 2379);
 }
 

@@ -498,7 +498,8 @@ who_takes_nothing_is_dropped_and_memory_stays_bounded(void **state)
 	RaftMsg m = { .kind = RAFT_APPEND, .to = id_of(1), .pos = 4096 };
 	int listening, n, newer, fd = -1;
 	uint8_t bytes[PEER_HELLO_MAX];
-	PeerAnswer a = { .version = 1, .code = ST_OK, .self = id_of(1), .name = "n1" };
+	PeerAnswer a = { .version = 1, .code = ST_OK, .self = id_of(1), .name = "n1",
+		.release = { KVD_VERSION, LEVEL_NEWEST, false } };
 	uint64_t begun, until = clock_mono_ns() + WAIT_NS;
 	PeerEvent e = { 0 };
 

@@ -407,12 +407,12 @@ two_leaders_in_a_term_are_not_believed(void)
 	CHECK(leads(1));
 }
 
-/* Node 1 leads, and was heard just now. Nodes from `first` on are of a release with short leases. */
+/* Node 1 leads, and was heard just now. Its lease is shorter than the election timeout. */
 static void
-three_with_short_leases(int first)
+three_with_short_leases(void)
 {
 	nodes(3, 0);
-	for (int id = first; id <= 3; id++)
+	for (int id = 1; id <= 3; id++)
 		node(id)->timing.promise_us = PROMISE;
 	elect(1);
 	write_records(1, 1);
@@ -430,7 +430,7 @@ a_leader_that_is_gone_is_replaced_after_its_lease(void)
 {
 	uint64_t lease;
 
-	three_with_short_leases(1);
+	three_with_short_leases();
 	lease = raft_lease_us(node(1));
 	CHECK(lease > now_us() && lease < now_us() + PROMISE);
 	isolate(1);
@@ -442,19 +442,9 @@ a_leader_that_is_gone_is_replaced_after_its_lease(void)
 }
 
 static void
-a_long_lease_is_waited_for(void)
-{
-	three_with_short_leases(2);
-	isolate(1);
-	leader_seems_gone();
-	pass(ELECTION - HEARTBEAT);
-	CHECK(term(2) == 1 && term(3) == 1);
-}
-
-static void
 silence_alone_causes_no_early_election(void)
 {
-	three_with_short_leases(1);
+	three_with_short_leases();
 	story_says("a false alarm ends with the leader's next message");
 	seems_gone(3, 1);
 	pass(ELECTION);
@@ -473,7 +463,7 @@ silence_alone_causes_no_early_election(void)
 static void
 two_in_a_hurry_do_not_split_the_vote(void)
 {
-	three_with_short_leases(1);
+	three_with_short_leases();
 	crash(1);
 	leader_seems_gone();
 	wait_blind(2 * PROMISE);
@@ -482,7 +472,7 @@ two_in_a_hurry_do_not_split_the_vote(void)
 	settle();
 	CHECK(leads(2) && term(2) == 2);
 	story_says("who has granted a pre-vote does not ask while the other one syncs its vote");
-	three_with_short_leases(1);
+	three_with_short_leases();
 	crash(1);
 	leader_seems_gone();
 	wait_blind(2 * PROMISE);
@@ -520,7 +510,6 @@ static const Story stories[] = {
 	{ "a leader that is gone is replaced after its lease",
 	  a_leader_that_is_gone_is_replaced_after_its_lease,
 	  { BUG_GONE_ENDS_LEASE, BUG_SHORT_LEASE_ONLY_SAID } },
-	{ "a long lease is waited for", a_long_lease_is_waited_for, { BUG_EVERY_LEASE_IS_SHORT } },
 	{ "silence alone causes no early election", silence_alone_causes_no_early_election, { BUG_GONE_FOR_GOOD } },
 	{ "two in a hurry do not split the vote", two_in_a_hurry_do_not_split_the_vote, { BUG_NOBODY_GIVES_WAY } },
 	{ "the own timeout is never shorter", the_own_timeout_is_never_shorter, { BUG_NONE } },

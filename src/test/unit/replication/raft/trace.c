@@ -368,7 +368,7 @@ start(Node *d, int id, uint64_t end, const RaftConfig *base)
 		.self = (uint64_t) id, .seed = (uint64_t) id, .now_us = w.now, .vote = d->disk, .first = FIRST
 	};
 
-	s.timing = (RaftTiming){ ELECTION, 0, HEARTBEAT, COMMIT_DELAY, WINDOW, SPARE_DELAY };
+	s.timing = (RaftTiming){ ELECTION, ELECTION, HEARTBEAT, COMMIT_DELAY, WINDOW, SPARE_DELAY };
 	s.config = *base;
 	d->n = index_of(end);
 	for (int i = 0; i < d->n; i++) {
