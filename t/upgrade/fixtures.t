@@ -43,6 +43,9 @@ sub has_risen
 		ok(poll_until(sub { Kvd::Fixture::level_of($node) >= LEVEL }, 60, sub { "the level to rise:\n" . $node->log }),
 			$node->name . ' has the feature level ' . LEVEL . ' or above');
 		my $log = $node->log;
+		my $rise = $fixture->level < LEVEL ? $fixture->level . ' to ' . LEVEL : '';
+		is(join('', $log =~ /feature level of this directory is raised from (\d+ to \d+)/g), $rise,
+			'... has logged the rise, if there was one');
 		unlike($log, qr/PANIC|FATAL|ERROR|was ended by signal/, '... and its start has logged no failure');
 	}
 	return;

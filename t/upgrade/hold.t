@@ -88,6 +88,19 @@ subtest 'an older directory rises although it is held' => sub {
 	unlike(Kvd::Test->new('new')->init->start->restart->log, qr/is raised/, 'a new directory has no rise');
 };
 
+subtest 'a directory says its level before its log has that level' => sub {
+	my $node = Kvd::Fixture->new('0.1-early-store')->node;
+	my $control = $node->dir . '/kvd.control';
+	my $first = slurp($control);
+	mkdir "$control.tmp" or die "cannot make $control.tmp: $!\n"; # so the control file cannot be replaced
+	like($node->start(fails => 1)->{out}, qr/kvd\.control/, 'a node that cannot raise it does not start');
+	rmdir "$control.tmp" or die "cannot remove $control.tmp: $!\n";
+	$node->start->stop;
+	spew($control, $first);
+	is(Kvd::Fixture::level_of($node->start), 8, 'a control file that was put back rises again');
+	$node->stop;
+};
+
 sub held_at_level_7
 {
 	$cluster = Kvd::Fixture->new('0.5-cluster')->cluster;

@@ -14,10 +14,10 @@ Among them, C<folders> names what is to be packed from C<test_dir>, and C<conten
 
 use strict;
 use warnings;
-use IO::Socket::INET;
 use Storable qw(dclone);
-use Kvd::Cluster;
 use Kvd::Fixture;
+use Kvd::Fixture::Cases;
+use Kvd::Fixture::Ports qw(stored_port stored_cluster);
 use Kvd::Fixture::Writer;
 use Kvd::Shards;
 use Kvd::Test;
@@ -36,11 +36,17 @@ our %RECIPES = (
 	backup => { from => '0.1', make => \&backup },
 	launcher => { from => '0.4', make => sub { launcher(@_, 'TERM') } },
 	appendonly => { from => '0.4', make => sub { launcher(@_, 'KILL', qw(--appendonly yes --appendfsync always)) } },
+	rule => { only => [qw(0.4 0.5)], make => \&Kvd::Fixture::Cases::rule },
+	loggedrule => { only => ['0.4'], make => \&Kvd::Fixture::Cases::loggedrule },
+	scattered => { only => ['0.3'], make => \&Kvd::Fixture::Cases::scattered },
+	outdated => { only => ['0.4'], make => \&Kvd::Fixture::Cases::outdated },
+	bundles => { only => ['0.4'], make => \&Kvd::Fixture::Cases::bundles },
+	full => { only => ['0.5'], make => \&Kvd::Fixture::Cases::full },
+	fromdump => { only => [qw(0.4 0.5)], make => sub { Kvd::Fixture::Cases::taken_over() } },
+	fromlog => { only => [qw(0.4 0.5)], make => sub { Kvd::Fixture::Cases::taken_over(qw(--appendonly yes --save), '') } },
 );
 
-use constant { FIRST_PORT => 21_000, PAGE_BYTES => 1 << 20, BULK_KEYS => 80, BULK_BYTES => 60_000 };
-
-my @kept_ports;
+use constant { PAGE_BYTES => 1 << 20, BULK_KEYS => 80, BULK_BYTES => 60_000 };
 
 # The release itself has to agree with what its fixture expects.
 sub confirm
@@ -79,16 +85,6 @@ sub fill
 	return $writer->round(3);
 }
 
-# A port that gets stored is below those that the system hands out, so that no suite ever has it as its own.
-sub stored_port
-{
-	my ($port, $socket) = (FIRST_PORT, IO::Socket::INET->new(Proto => 'tcp'));
-	$port++ until $socket->bind($port, INADDR_LOOPBACK);
-	setsockopt $socket, SOL_SOCKET, SO_REUSEADDR, 1 or die "cannot share a port: $!\n"; # It is kept as by keep_port.
-	push @kept_ports, $socket;
-	return $port;
-}
-
 # Shards share their users only if they have a secret.
 sub share_secret
 {
@@ -115,17 +111,14 @@ sub store
 sub cluster
 {
 	my ($level) = @_;
-	my $cluster = Kvd::Cluster->new(proxy => 0, election => 1000);
-	my %ports = map { $_->name => { client_port => stored_port(), peer_port => stored_port() } } $cluster->nodes;
-	@$_{qw(port client_port peer_port)} = @{ $ports{ $_->name } }{qw(client_port client_port peer_port)}
-		for $cluster->nodes;
+	my ($cluster, $ports) = stored_cluster();
 	my ($leader, $behind, $follower) = ($cluster->start->wait_leader, $cluster->followers);
 	my $writer = fill(writer($level, [ $leader, $behind, $follower ]), $cluster->nodes);
 	$behind->stop;
 	$writer->put('late', 'one node lacks this');
 	my $contents = confirm($writer, $leader);
 	$_->stop('immediate') for $follower, $leader;
-	return (folders => [ sort keys %ports ], ports => \%ports, contents => $contents);
+	return (folders => [ sort keys %$ports ], ports => $ports, contents => $contents);
 }
 
 # The shard b has got a part of the keys by a finished move, and has copied the beginning of another part.
