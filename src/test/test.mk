@@ -321,7 +321,7 @@ mistakes: deps-for-tests
 LINT_SINCE = 333f0fa
 # The linter's search of all paths takes nine tenths of its time. It reads the files that have changed since this
 # commit, up to which each file has passed it. `make soak` has it read all of them.
-ANALYZE_SINCE = 9df17998
+ANALYZE_SINCE = 630ec3dd0
 CLANG_FORMAT ?= clang-format
 CLANG_TIDY ?= clang-tidy
 files_of_diff = $(sort $(shell git diff --name-only $(1); git ls-files --others --exclude-standard))
@@ -412,7 +412,7 @@ LONG_TESTS = $(patsubst %,t/%.t, \
 	crossing/crossing programs/planned_work programs/retries programs/spread \
 	cluster/exactly_once shards/exactly_once programs/failovers programs/silent_machine \
 	cluster/false_alarms cluster/deadlines etcd/check_perf backup/sets failed_seeds \
-	shards/split_history shards/spread shards/spread_upgrade \
+	shards/split_history shards/spread upgrade/fixtures \
 	shards/events cluster/given_up security/login backup/changing_shards cluster/leader_gone security/login_recheck etcd/patroni \
 	soak/rolling_upgrade soak/month backup/archive backup/moves 215_linearizable 218_sessions_failover backup/slow_remote \
 	backup/long_archive etcd/loop soak/histories locks/kvctl backup/cluster backup/restore_keys backup/backup \
@@ -464,7 +464,7 @@ arm64-tap: arm64 $(TEST_PROGRAMS)
 		printf '#!/bin/sh\nexec qemu-aarch64-static -L /usr/$(ARM64) %s "$$@"\n' $(abspath $(ARM64_BUILD))/bin/$$p \
 			>$(ARM64_BUILD)/emulated/bin/$$p; chmod +x $(ARM64_BUILD)/emulated/bin/$$p; \
 	done; \
-	KVD_BIN=$(abspath $(ARM64_BUILD))/emulated/bin KVD_BUILD=$(abspath $(ARM64_BUILD)) $(PROVE) -It $(ARM64_TESTS)
+	KVD_BIN=$(abspath $(ARM64_BUILD))/emulated/bin KVD_BUILD=$(abspath $(ARM64_BUILD)) $(PROVE) -j1 -It $(ARM64_TESTS)
 
 # Another C library, and the POSIX fallbacks instead of Linux' own calls. Without musl-gcc it is the fallbacks alone.
 # Of the build with musl and Linux' calls only src/port differs. Checkers and recorders are the usual build's.
@@ -488,7 +488,7 @@ posix: | $(BUILD)/logs
 		--timer -It $(POSIX_TESTS)
 
 # The packages and the image are built with LTO=1. Objects do not depend on that flag, so the folder has to be clean.
-# Checkers and recorders are the usual build's. The quick suites have a failover: t/210_failover.t is in t/promises.
+# Checkers and recorders are the usual build's.
 LTO_BUILD = $(BUILD)-lto
 .PHONY: lto
 lto: | $(BUILD)/logs
@@ -497,13 +497,13 @@ lto: | $(BUILD)/logs
 	@$(MAKE) --no-print-directory -s -j$(JOBS) LTO=1 SANITIZE= BUILD=$(LTO_BUILD) all
 	@ln -s $(abspath $(BUILD))/test $(LTO_BUILD)/test
 	@KVD_BIN=$(abspath $(LTO_BUILD))/bin KVD_BUILD=$(abspath $(LTO_BUILD)) $(PROVE) $(PROVE_FLAGS) $(run_suite) \
-		--timer -It $(filter-out $(LEFT_OUT_TESTS),$(TESTS))
+		--directives --timer -It -r $(TESTS)
 
 # `make check` runs what is quick, and `make check-world` everything. check-slow is the difference.
 SLOW_TESTS = $(LONG_TESTS) $(wildcard t/1*.t t/2*.t t/3*.t t/cluster/*.t t/install/*.t \
 	t/monitoring/*.t t/process/*.t t/programs/*.t t/shards/*.t t/soak/*.t contrib/*/t/*.t)
 SLOW_TESTS += $(shell grep '^t/' t/slow_suites)
-SLOW_TESTS += $(shell grep -l Kvd::Release t/*/*.t) # they build an earlier release
+SLOW_TESTS += $(shell grep -l Kvd::Release t/*/*.t) # they build the last release
 # It runs the suites of t/promises, even if they are slow.
 LEFT_OUT_TESTS = $(filter-out $(shell grep '^t/' t/promises),$(SLOW_TESTS))
 # Further stages that only compute, for check-world.
@@ -519,14 +519,14 @@ suites suites-quick suites-slow:
 	@$(MAKE) --no-print-directory tap TESTS='$(CHOSEN)' PROVE_FLAGS='$(PROVE_FLAGS) --directives --timer'
 check: deps-for-tests
 	@$(stages) test-programs unit-quick suites-quick --beside layers sim-quick
+# Each suite runs once: on the programs as they are shipped, or else on those with the sanitizers.
 check-slow: test-deps
-	@$(stages) test-programs unit-slow suites-slow posix lto tsan model --beside sim fuzz
+	@$(stages) test-programs unit-slow $(if $(SANITIZE),suites-slow,lto) posix tsan model --beside sim fuzz
 check-world: test-deps
-	@$(stages) test-programs unit suites posix lto tsan model --beside layers sim fuzz $(BESIDE)
+	@$(stages) test-programs unit $(if $(SANITIZE),suites,lto) posix tsan model --beside layers sim fuzz $(BESIDE)
 
 # The last release's own suites for the protocols, kvctl and the settings, against today's programs. Its tree is kept
-# out of the reach of git, so that its suites build no earlier releases. launcher/directives is left out: it waits for
-# the refusal of directives that are taken now.
+# out of the reach of git, so that its suites build no earlier releases.
 RELEASED_TESTS = $(patsubst %,t/%.t,001_start 004_malformed 005_examples 006_commands 203_sessions 400_kvctl_commands \
 	402_kvctl_control 403_kvctl_shell cluster/saved_settings process/reload process/unix_socket install/doctor \
 	$(addprefix redis/,acl advertised_address answers before_login client_states clients cluster connections expired \
@@ -537,7 +537,7 @@ RELEASED_TESTS = $(patsubst %,t/%.t,001_start 004_malformed 005_examples 006_com
 	$(addprefix watch/,events history kvctl long_poll notifications redis_dialogs redis_pubsub) \
 	scripts/answers scripts/commands locks/binary locks/http locks/libkv security/access security/user_commands \
 	monitoring/metrics $(addprefix shards/,advice balance kind_of_client redis_refusals spanning wait) pool/answers \
-	$(addprefix launcher/,fixtures serving takeover)) t/kvctl
+	$(addprefix launcher/,directives fixtures serving takeover)) t/kvctl
 LAST_RELEASE = $(shell perl -It -MKvd::Release -e 'print Kvd::Release::LAST')
 .PHONY: check-released
 check-released: deps-for-tests
@@ -555,4 +555,4 @@ check-deploy: deps-for-tests
 	@src/tools/test_deps peers
 	@src/tools/test_deps deploy
 	@$(MAKE) --no-print-directory -j$(JOBS) all
-	prove -v t/deploy/*.t
+	prove -j1 -v t/deploy/*.t
