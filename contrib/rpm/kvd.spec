@@ -5,7 +5,7 @@ Release:        1%{?dist}
 Summary:        Replicated key-value server
 License:        PostgreSQL
 Source0:        %{name}-%{version}.tar.gz
-BuildRequires:  gcc
+BuildRequires:  gcc >= 16
 BuildRequires:  make
 BuildRequires:  perl-Test-Harness
 BuildRequires:  perl(constant) perl(lib) perl(Cwd) perl(Digest::SHA) perl(Errno) perl(Exporter) perl(File::Basename)

@@ -7,6 +7,8 @@
  */
 #include "common/integer.h"
 
+#include <stdckdint.h>
+
 bool
 integer_parse(Slice s, int64_t *out)
 {
@@ -19,8 +21,8 @@ integer_parse(Slice s, int64_t *out)
 	for (size_t i = first; i < s.len; i++) {
 		int digit = s.data[i] - '0';
 
-		if (digit < 0 || digit > 9 || __builtin_mul_overflow(v, 10, &v) ||
-			__builtin_add_overflow(v, negative ? -digit : digit, &v))
+		if (digit < 0 || digit > 9 || ckd_mul(&v, v, 10) ||
+			ckd_add(&v, v, negative ? -digit : digit))
 			return false;
 	}
 	*out = v;
@@ -32,8 +34,8 @@ integer_parse_u64(Slice s, uint64_t *out)
 {
 	*out = 0;
 	for (size_t i = 0; i < s.len; i++)
-		if (s.data[i] < '0' || s.data[i] > '9' || __builtin_mul_overflow(*out, 10, out) ||
-			__builtin_add_overflow(*out, (uint64_t) (s.data[i] - '0'), out))
+		if (s.data[i] < '0' || s.data[i] > '9' || ckd_mul(out, *out, 10) ||
+			ckd_add(out, *out, (uint64_t) (s.data[i] - '0')))
 			return false;
 	return s.len > 0;
 }

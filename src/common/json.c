@@ -6,6 +6,7 @@
  * round 64-bit values.
  */
 #include <inttypes.h>
+#include <stdckdint.h>
 
 #include "common/escape.h"
 #include "common/integer.h"
@@ -289,7 +290,7 @@ take_whole(Json *j, uint64_t *out)
 		p += p < end && *p == '.';
 		digit = p < end ? (uint64_t) (*p++ - '0') : 0;
 		if (places <= 0 ? digit != 0
-						: __builtin_mul_overflow(*out, 10, out) || __builtin_add_overflow(*out, digit, out))
+						: ckd_mul(out, *out, 10) || ckd_add(out, *out, digit))
 			return false;
 	}
 	return true;

@@ -6,6 +6,7 @@
  */
 #include "common/size.h"
 
+#include <stdckdint.h>
 #include <strings.h>
 
 #define TEXT_MAX 64
@@ -77,9 +78,9 @@ size_parse(Slice text, uint64_t *bytes)
 		return status_fail(
 			ST_USAGE, "\"%s\" is no size: write a number and a unit (" SIZE_UNITS "), such as 64MB", copy);
 	for (size_t i = 0; i < whole; i++)
-		huge = huge || __builtin_mul_overflow(n, 10, &n) || __builtin_add_overflow(n, copy[i] - '0', &n);
-	if (huge || __builtin_mul_overflow(n, (int64_t) unit, &n) ||
-		__builtin_add_overflow(n, (int64_t) fraction_bytes(end - decimals, decimals, unit), &n))
+		huge = huge || ckd_mul(&n, n, 10) || ckd_add(&n, n, copy[i] - '0');
+	if (huge || ckd_mul(&n, n, (int64_t) unit) ||
+		ckd_add(&n, n, (int64_t) fraction_bytes(end - decimals, decimals, unit)))
 		return status_fail(ST_VALUE_TOO_LARGE, "the size \"%s\" is too large", copy);
 	*bytes = (uint64_t) n;
 	return ST_OK;

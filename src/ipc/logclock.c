@@ -12,6 +12,7 @@
 #include <inttypes.h>
 #include <stdatomic.h>
 #include <stdbool.h>
+#include <stdckdint.h>
 #include <string.h>
 
 #include "port/clock.h"
@@ -174,7 +175,7 @@ logclock_shift(uint64_t ms, int64_t by_ms)
 
 	if (ms == 0 || by_ms == 0)
 		return ms;
-	if (ms > INT64_MAX || __builtin_add_overflow((int64_t) ms, by_ms, &sum))
+	if (ms > INT64_MAX || ckd_add(&sum, (int64_t) ms, by_ms))
 		return INT64_MAX;
 	return sum > 0 ? (uint64_t) sum : 1;
 }

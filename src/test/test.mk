@@ -177,7 +177,7 @@ FUZZ_SEED ?= 1
 FUZZ_RUNS ?= 100000
 FUZZ_SECONDS ?= 0
 SOAK_FUZZ_SECONDS ?= 600
-CLANG ?= clang
+CLANG ?= clang-22
 .PHONY: fuzz fuzz-soak fuzz-libfuzzer
 fuzz:
 	@$(MAKE) --no-print-directory -j$(JOBS) $(FUZZERS:$(BUILD)/fuzz/%=run-%)
@@ -322,13 +322,13 @@ LINT_SINCE = 333f0fa
 # The linter's search of all paths takes nine tenths of its time. It reads the files that have changed since this
 # commit, up to which each file has passed it. `make soak` has it read all of them.
 ANALYZE_SINCE = 630ec3dd0
-CLANG_FORMAT ?= clang-format
-CLANG_TIDY ?= clang-tidy
+CLANG_FORMAT ?= clang-format-22
+CLANG_TIDY ?= clang-tidy-22
 files_of_diff = $(sort $(shell git diff --name-only $(1); git ls-files --others --exclude-standard))
 ADDED_SOURCES = $(filter %.c %.h,$(call files_of_diff,-M --diff-filter=A $(LINT_SINCE)))
 LINT_FILES = $(if $(filter lint%,$(MAKECMDGOALS)),$(ADDED_SOURCES))
 TIDY_RUNS = $(patsubst %,tidy-%,$(filter %.c,$(LINT_FILES)))
-TSC ?= tsc
+TSC ?= $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/kvd-test/node_modules/.bin/tsc
 .PHONY: lint lint-run lint-sources lint-page $(TIDY_RUNS)
 lint: deps-for-tests
 	@src/tools/test_deps lint
@@ -444,6 +444,7 @@ stress: N ?= 30
 # The same for machines with 64-bit ARM processors, where a compiler for them is installed. Suites run it under qemu:
 # that finds wrong sizes, alignment and byte order, but no wrong order of memory accesses, since this machine has a
 # stricter one. Checkers and recorders are this machine's own.
+# Debian's cross compiler is too old for C23, so clang compiles, with that one's libraries and linker.
 ARM64 = aarch64-linux-gnu
 # Programs that do not run are not optimized, which saves more than half of the time.
 ARM64_OPT = $(if $(filter arm64-tap,$(MAKECMDGOALS)),-O2,-O0)
@@ -452,8 +453,10 @@ ARM64_BUILD = $(BUILD)-arm64$(ARM64_OPT)
 ARM64_TESTS = t/001_start.t t/002_crash.t t/004_malformed.t t/005_examples.t t/200_bootstrap.t t/210_failover.t t/http/values.t
 .PHONY: arm64 arm64-tap
 arm64:
-	@mkdir -p $(BUILD); command -v $(ARM64)-gcc >/dev/null || { echo "arm64: skipped, $(ARM64)-gcc is not installed"; exit 0; }; \
-	$(MAKE) --no-print-directory -j$(JOBS) CC=$(ARM64)-gcc LD=$(ARM64)-ld AR=$(ARM64)-ar OBJCOPY=$(ARM64)-objcopy \
+	@mkdir -p $(BUILD); command -v $(CLANG) >/dev/null && command -v $(ARM64)-gcc >/dev/null || \
+		{ echo "arm64: skipped, $(CLANG) or $(ARM64)-gcc is not installed"; exit 0; }; \
+	$(MAKE) --no-print-directory -j$(JOBS) CC='$(CLANG) --target=$(ARM64)' \
+		LD=$(ARM64)-ld AR=$(ARM64)-ar OBJCOPY=$(ARM64)-objcopy \
 		HOSTCC='$(CC)' PKG_CONFIG=false SANITIZE= OPT=$(ARM64_OPT) BUILD=$(ARM64_BUILD) all >$(BUILD)/arm64.log 2>&1 || \
 		{ tail -n 30 $(BUILD)/arm64.log >&2; exit 1; }; \
 	echo "arm64: built"
@@ -473,7 +476,8 @@ arm64-tap: arm64 $(TEST_PROGRAMS)
 POSIX_BUILD = $(BUILD)-posix
 POSIX_TESTS = t/210_failover.t t/collections/queue_faults.t t/locks/fenced_counter.t t/process/orphans.t \
 	t/watch/redis_failover.t $(patsubst %,t/%.t,pool/answers pool/early_wake pool/waits shards/moves shards/forwarding)
-posix_make = $(MAKE) --no-print-directory -j$(JOBS) CC="$$(command -v musl-gcc || echo '$(CC)')" HOSTCC='$(CC)' \
+# musl-gcc only adds options to the compiler in REALGCC.
+posix_make = REALGCC='$(CC)' $(MAKE) --no-print-directory -j$(JOBS) CC="$$(command -v musl-gcc || echo '$(CC)')" HOSTCC='$(CC)' \
 	PKG_CONFIG=false SANITIZE= OPT=-O0 CPPFLAGS='$(CPPFLAGS) -DKV_DEBUG'
 .PHONY: posix
 posix: | $(BUILD)/logs

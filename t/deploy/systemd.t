@@ -19,7 +19,7 @@ sub build_packages
 {
 	on_host('sh', '-ec', 'mkdir "$1/tree"; tar -C "$0" -c --format=posix --exclude=./build/t --exclude="./build-*" '
 		. '--exclude=./.git . | tar -C "$1/tree" -x; cd "$1/tree"; '
-		. 'DEB_BUILD_OPTIONS="nocheck noautodbgsym" dpkg-buildpackage -b -us -uc -nc', $TREE, test_dir());
+		. 'DEB_BUILD_OPTIONS="nocheck noautodbgsym" CC=gcc dpkg-buildpackage -b -d -us -uc -nc', $TREE, test_dir());
 	return glob test_dir() . '/kvd{,-client}_*.deb';
 }
 

@@ -41,6 +41,11 @@ like(make(@one, 'PKG_CONFIG=false', 'V=1'), qr/ -Werror .* -c -o /, 'so does one
 is(make(@one, "PKG_CONFIG=$dir/finds-all", '-s'), '', 'make -s prints nothing');
 unlike(make(@one, 'PKG_CONFIG=false', 'V=1', 'WERROR='), qr/-Werror/, 'packages can do without -Werror');
 
+spew("$dir/old-cc", "#!/bin/sh\nexec cc -U__GNUC__ -D__GNUC__=15 -U__clang_major__ \"\$@\"\n");
+chmod 0755, "$dir/old-cc";
+like(run_command('make', '-C', $tree, @one, "CC=$dir/old-cc")->{err}, qr/\Akvd is written in C23, and needs GCC 16/,
+	'an older compiler is refused before the first file');
+
 say_why('the last lines of a build');
 my @summary = ("BUILD=$dir/one", 'all', 'PROGRAMS=', 'LIBKV=', 'SETTINGS_PAGE=');
 like(make(@summary, "PKG_CONFIG=$dir/finds-all"),

@@ -6,6 +6,7 @@
  *
  * Where keys move between shards (lin_moves), a key's version may also rise without a write, at any moment.
  */
+#include <stdckdint.h>
 #include <string.h>
 
 #include "lin.h"
@@ -104,7 +105,7 @@ incr(LinWords *w, LinState *s, const LinOp *op)
 
 	if (s->any)
 		return !told || write_value(s, op->value, op->version);
-	if (!lin_number(w, s->value, &n) || __builtin_add_overflow(n, op->step, &after))
+	if (!lin_number(w, s->value, &n) || ckd_add(&after, n, op->step))
 		return false;
 	if (told) {
 		int64_t result;

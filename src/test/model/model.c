@@ -1,6 +1,7 @@
 /*
  * model.c - the store as an array, and what operations do to it (storage/op.h in short).
  */
+#include <stdckdint.h>
 #include <string.h>
 
 #include "model.h"
@@ -39,7 +40,7 @@ holds(const Model *m, const ModelOp *op, uint64_t time)
 	if (op->kind != OP_INCR)
 		return true;
 	return (!live || e->value.numeric) &&
-		   !__builtin_add_overflow(live ? (int64_t) e->value.id : 0, op->step, &sum);
+		   !ckd_add(&sum, live ? (int64_t) e->value.id : 0, op->step);
 }
 
 static ModelEntry

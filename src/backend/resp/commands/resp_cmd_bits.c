@@ -4,6 +4,8 @@
  * A bitmap may be large, while most commands need few of its bytes. So they read and patch ranges of the string
  * (backend/string_range.h) instead of copying the whole value. resp_bits.h has the arithmetic.
  */
+#include <stdckdint.h>
+
 #include "backend/string_range.h"
 #include "common/config.h"
 #include "common/integer.h"
@@ -22,7 +24,7 @@ resp_bit_offset(Slice arg, int64_t factor, uint64_t *at)
 {
 	int64_t n;
 
-	if (!integer_parse(arg, &n) || n < 0 || __builtin_mul_overflow(n, factor, &n) || n >= RESP_BITS_MAX)
+	if (!integer_parse(arg, &n) || n < 0 || ckd_mul(&n, n, factor) || n >= RESP_BITS_MAX)
 		return false;
 	*at = (uint64_t) n;
 	return true;

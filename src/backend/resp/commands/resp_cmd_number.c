@@ -7,6 +7,7 @@
  */
 #include <float.h>
 #include <math.h>
+#include <stdckdint.h>
 
 #include "common/integer.h"
 #include "resp_answer.h"
@@ -203,7 +204,7 @@ add_whole(RespClient *k, const Increment *c, Slice value, char text[RESP_FLOAT_T
 	bool overflows;
 
 	KV_TRY(resp_integer(value, NULL, &old));
-	overflows = __builtin_add_overflow(old, c->whole.step, &sum);
+	overflows = ckd_add(&sum, old, c->whole.step);
 	if (overflows)
 		sum = c->whole.step > 0 ? INT64_MAX : INT64_MIN;
 	if (!c->saturates && (overflows || sum < c->whole.least || sum > c->whole.most)) {
@@ -212,7 +213,7 @@ add_whole(RespClient *k, const Increment *c, Slice value, char text[RESP_FLOAT_T
 		sum = sum < c->whole.least ? c->whole.least : sum > c->whole.most ? c->whole.most : sum;
 		*len = integer_format(sum, text);
 	}
-	if (__builtin_sub_overflow(sum, old, &applied))
+	if (ckd_sub(&applied, sum, old))
 		return resp_mistake("applied increment would overflow");
 	KV_TRY(resp_array(k, 2));
 	KV_TRY(resp_int(k, sum));

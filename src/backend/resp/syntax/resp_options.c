@@ -7,6 +7,7 @@
  */
 #include <ctype.h>
 #include <errno.h>
+#include <stdckdint.h>
 #include <stdlib.h>
 
 #include "common/integer.h"
@@ -38,9 +39,9 @@ parse_time(Slice arg, int64_t *n)
 static Status
 to_deadline(const char *command, RespTimeUnit unit, int64_t now_ms, int64_t *n)
 {
-	if (unit.seconds && __builtin_mul_overflow(*n, 1000, n))
+	if (unit.seconds && ckd_mul(n, *n, 1000))
 		return bad_time(command);
-	if (!unit.absolute && __builtin_add_overflow(*n, now_ms, n))
+	if (!unit.absolute && ckd_add(n, *n, now_ms))
 		return bad_time(command);
 	if (unit.absolute && *n > 0)
 		*n = (int64_t) logclock_from_wall((uint64_t) *n);
