@@ -49,9 +49,7 @@ static const struct {
 	[SHORTCUT_CONFLICT_QUEUE] = { "no-conflict-queue", "path.conflict_queue" },
 	[SHORTCUT_CHUNKS] = { "no-chunks", "path.chunks" },
 	[SHORTCUT_VALUE_PAGES] = { "no-value-pages", "path.value_pages" },
-	[SHORTCUT_BATCH_COPY] = { "no-batch-copy", "saving.batch_copy" },
 	[SHORTCUT_QUIET_SYNC] = { "no-quiet-sync", "saving.quiet_sync" },
-	[SHORTCUT_LATE_APPLY] = { "no-late-apply", "saving.late_apply" },
 	[SHORTCUT_LONG_GATHER] = { "no-long-gather", "saving.long_gather" },
 	[SHORTCUT_WARM] = { "no-warm", "saving.warm" },
 };

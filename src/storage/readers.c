@@ -2,7 +2,7 @@
  * readers.c - tracks whether any process reads at this node, or waits for its apply. See readers.h. Any process; it
  * takes no lock.
  *
- * A follower without readers saves work by applying the log late, in batches. A reader that arrives just as the
+ * A follower without readers saves work by taking the log late, in batches. A reader that arrives just as the
  * follower decides on that must not be overlooked.
  *
  * A process that waits for the log to be applied first publishes that: in want[], or by a flag if it is the notifier,
@@ -22,7 +22,6 @@ readers_announce(void)
 	if (atomic_load(&kvs->readers) == READERS_SEEN ||
 		atomic_exchange(&kvs->readers, READERS_SEEN) != READERS_ABSENT)
 		return;
-	procslot_wake(PROC_REPLAY);
 	procslot_wake(PROC_CONSENSUS);
 }
 
@@ -57,12 +56,4 @@ readers_declare_absent(void)
 
 	(void) atomic_compare_exchange_strong(&kvs->readers, &expected,
 										  has_waiter() ? READERS_SEEN : READERS_ABSENT);
-}
-
-void
-readers_defer_apply(bool deferred)
-{
-	atomic_store(&kvs->apply_deferred, deferred);
-	if (!deferred)
-		kvstore_commit_moved();
 }

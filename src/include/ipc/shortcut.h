@@ -62,12 +62,8 @@ typedef enum Shortcut {
 	SHORTCUT_CHUNKS,
 	/* A part of a large value is read without the rest. */
 	SHORTCUT_VALUE_PAGES,
-	/* The memtable's batch continues after an INCR or an EXPIRE. */
-	SHORTCUT_BATCH_COPY,
 	/* A leader's sync that can commit nothing does not wake the consensus worker. */
 	SHORTCUT_QUIET_SYNC,
-	/* A busy follower without readers applies the log in larger pieces. */
-	SHORTCUT_LATE_APPLY,
 	/* A spare follower without readers gets the log in larger pieces. */
 	SHORTCUT_LONG_GATHER,
 	/* The blocks of a new table go into the block cache. */
@@ -86,7 +82,7 @@ typedef struct ShortcutHook {
 	bool slow_body;
 	/* No pooled request needs a borrowed backend because of the time that it takes. */
 	bool unlimited;
-	/* The delays of 20 ms at a follower without readers last an hour instead. */
+	/* The delay of 20 ms for a follower without readers lasts an hour instead. */
 	bool endless;
 } ShortcutHook;
 

@@ -1,10 +1,9 @@
 /*
  * readers.h - tracks whether any process reads at this node, or waits for its apply.
  *
- * Receiving and applying each log record at once costs a busy follower many wake-ups. If no process reads there, it can
- * do both later, in batches. The Raft process (the consensus worker) decides that after a time without readers. A read
- * or a watch should not suffer that delay. So any reader withdraws the decision, and wakes the worker and the *replay
- * process*, which applies the log (rule C17).
+ * Receiving each log record at once costs a busy follower many wake-ups. If no process reads there, the leader can send
+ * the log later, in batches. The Raft process (the consensus worker) decides that after a time without readers. A read
+ * or a watch should not suffer that delay. So any reader withdraws the decision, and wakes the worker (rule C17).
  */
 #ifndef STORAGE_READERS_H
 #define STORAGE_READERS_H
@@ -30,10 +29,5 @@ ReadersState readers_state(void);
 void readers_begin_looking(void);
 /* Changes the state from READERS_LOOKING to READERS_ABSENT, or to READERS_SEEN if a process still waits for apply. */
 void readers_declare_absent(void);
-/*
- * While `deferred` is true, an advance of the commit position does not wake the replay process. Passing false ends
- * that, and wakes the process if it has work.
- */
-void readers_defer_apply(bool deferred);
 
 #endif

@@ -7,9 +7,9 @@
  * A leader's own sync commits nothing while it still waits for a follower's acknowledgement. So the end of that sync
  * does not wake the consensus worker, the process that runs Raft. It notices the sync with the next acknowledgement.
  *
- * A voting follower with steady writes and no reader for a second applies the log only every 20 ms, or every 256 kB. It
- * tells the leader, which may then send the log in such batches, too (raft/progress.c). Batching ends when a reader
- * comes (storage/readers.h), users or limits change, or the writes pause. So nothing is delayed on a quiet cluster.
+ * A voting follower with steady writes and no reader for a second tells the leader so. The leader may then send it the
+ * log only every 20 ms (raft/progress.c). That ends when a reader comes (storage/readers.h), users or limits change, or
+ * the writes pause. So nothing is delayed on a quiet cluster.
  */
 #include "wake_ups.h"
 
@@ -18,13 +18,11 @@
 #include "consensus_internal.h"
 #include "ipc/shortcut.h"
 #include "ipc/stop_point.h"
-#include "storage/chain.h"
 #include "storage/kvstore.h"
 #include "storage/readers.h"
 
 #define DELAY_US UINT64_C(20000)
 #define ENDLESS_US UINT64_C(3600000000)
-#define APPLY_BYTES 262144
 #define NO_READER_US UINT64_C(1000000)
 /* While readers keep coming, the shared state of readers is changed at most once in this time. */
 #define LOOK_US UINT64_C(100000)
@@ -57,7 +55,7 @@ is_busy(uint64_t us)
 }
 
 /*
- * May this node defer applying the log? A learner may not, because it acknowledges only what it has applied. Nor may a
+ * May this node get the log late? A learner may not, because it acknowledges only what it has applied. Nor may a
  * node with stale reads, whose age must not depend on earlier reads.
  */
 static bool
@@ -85,35 +83,6 @@ is_busy_without_readers(uint64_t us)
 		readers_declare_absent();
 	}
 	return readers_state() == READERS_ABSENT;
-}
-
-/*
- * Defers applying the log in batches while `late` is true. Returns when the replay process has to be woken, or
- * UINT64_MAX if no log waits for that.
- */
-static uint64_t
-pace_apply(bool late, uint64_t us)
-{
-	static bool deferred;
-	static uint64_t due_us;
-	static Lsn woken_for;
-	Lsn commit = cons.raft.commit;
-	bool has_work = kvstore_taken() < commit;
-
-	if (deferred && (!late || (has_work && (us >= due_us || commit - woken_for >= APPLY_BYTES)))) {
-		readers_defer_apply(false);
-		deferred = false;
-	}
-	if (!late)
-		return UINT64_MAX;
-	if (!deferred) {
-		readers_defer_apply(true);
-		shortcut_count(SHORTCUT_LATE_APPLY);
-		deferred = true;
-		woken_for = commit;
-		due_us = us + wake_ups_delay_us(cons.raft.timing.heartbeat_us);
-	}
-	return has_work ? due_us : UINT64_MAX;
 }
 
 /* ---- at a leader */
@@ -166,14 +135,13 @@ wake_ups_hear(const RaftMsg *m)
 
 /* ---- each iteration */
 
-uint64_t
+void
 wake_ups_tick(uint64_t us)
 {
 	bool late = is_busy_without_readers(us);
 
 	if (late != cons.raft.no_readers)
 		consensus_tell(late ? RAFT_EV_NO_READERS : RAFT_EV_READERS, 0, 0, 0);
-	return pace_apply(late && shortcut_is_on(SHORTCUT_LATE_APPLY), us);
 }
 
 uint64_t

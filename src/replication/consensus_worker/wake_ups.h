@@ -2,7 +2,7 @@
  * wake_ups.h - wake-ups that a busy cluster can do without. Consensus worker only.
  *
  * Waking a process for each sync and each commit costs CPU time. So a leader's consensus worker, the process that runs
- * Raft, is not woken for a sync that cannot commit anything, and a busy follower without readers applies the log in
+ * Raft, is not woken for a sync that cannot commit anything, and a busy follower without readers gets the log in
  * batches.
  */
 #ifndef CONSENSUS_WORKER_WAKE_UPS_H
@@ -10,13 +10,10 @@
 
 #include "replication/raft.h"
 
-/* Returns how many microseconds a follower without readers may defer its work. */
+/* Returns how many microseconds the log for a follower without readers may be held back. */
 uint64_t wake_ups_delay_us(uint64_t heartbeat_us);
-/*
- * Decides whether this follower defers applying the log. Call it in every iteration, after the commit position has
- * moved. Returns when the next call is due, in microseconds.
- */
-uint64_t wake_ups_tick(uint64_t us);
+/* Decides whether this follower can do with late log. Call it in every iteration, after commit has moved. */
+void wake_ups_tick(uint64_t us);
 /*
  * These two functions set and read the flag RAFT_URGENT. Call the first for each outgoing Raft message, and the second
  * for each incoming one.
