@@ -28,7 +28,7 @@
 #define REMOTE_STAGED_MAX (FS_PATH_MAX + sizeof REMOTE_STAGED)
 
 #define NO_INPUT slice_of(NULL, 0)
-#define WORDS(...) ((const char *const[]){ __VA_ARGS__, NULL })
+#define WORDS(...) ((const char *const[]) { __VA_ARGS__, NULL })
 
 /* The exit code of rclone for a folder that does not exist. */
 #define RCLONE_NO_FOLDER 3

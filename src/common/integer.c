@@ -21,8 +21,7 @@ integer_parse(Slice s, int64_t *out)
 	for (size_t i = first; i < s.len; i++) {
 		int digit = s.data[i] - '0';
 
-		if (digit < 0 || digit > 9 || ckd_mul(&v, v, 10) ||
-			ckd_add(&v, v, negative ? -digit : digit))
+		if (digit < 0 || digit > 9 || ckd_mul(&v, v, 10) || ckd_add(&v, v, negative ? -digit : digit))
 			return false;
 	}
 	*out = v;

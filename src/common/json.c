@@ -289,8 +289,7 @@ take_whole(Json *j, uint64_t *out)
 
 		p += p < end && *p == '.';
 		digit = p < end ? (uint64_t) (*p++ - '0') : 0;
-		if (places <= 0 ? digit != 0
-						: ckd_mul(out, *out, 10) || ckd_add(out, *out, digit))
+		if (places <= 0 ? digit != 0 : ckd_mul(out, *out, 10) || ckd_add(out, *out, digit))
 			return false;
 	}
 	return true;

@@ -72,9 +72,9 @@ decode(Slice text, char *out, size_t size)
 static Status
 read_mode(Slice word, SslMode *out)
 {
-	static const char *const modes[] = {
-		[SSL_DISABLE] = "disable", [SSL_REQUIRE] = "require", [SSL_VERIFY_FULL] = "verify-full"
-	};
+	static const char *const modes[] = { [SSL_DISABLE] = "disable",
+										 [SSL_REQUIRE] = "require",
+										 [SSL_VERIFY_FULL] = "verify-full" };
 
 	for (*out = SSL_DISABLE; *out <= SSL_VERIFY_FULL; ++*out)
 		if (slice_eq(word, slice_str(modes[*out])))

@@ -309,10 +309,9 @@ write_pending(RdbWriter *w, const Item *pending)
 static Status
 begin_value(RdbWriter *w, const Slice *key, CollectionType type, uint64_t count)
 {
-	static const uint8_t encodings[] = {
-		[TYPE_NONE] = RDB_STRING, [TYPE_HASH] = RDB_HASH, [TYPE_LIST] = RDB_LIST,
-		[TYPE_SET] = RDB_SET,     [TYPE_ZSET] = RDB_ZSET, [TYPE_STREAM] = RDB_STREAM_2
-	};
+	static const uint8_t encodings[] = { [TYPE_NONE] = RDB_STRING, [TYPE_HASH] = RDB_HASH,
+										 [TYPE_LIST] = RDB_LIST,   [TYPE_SET] = RDB_SET,
+										 [TYPE_ZSET] = RDB_ZSET,   [TYPE_STREAM] = RDB_STREAM_2 };
 	uint8_t encoding = encodings[type];
 
 	w->count = count;
@@ -368,7 +367,7 @@ write_element(RdbWriter *w, const Item *item)
 Status
 rdb_write_item(void *writer, const Item *item)
 {
-	static Status (*const writers[ITEM_KINDS])(RdbWriter * w, const Item *item) = {
+	static Status (*const writers[ITEM_KINDS])(RdbWriter *w, const Item *item) = {
 		[ITEM_MEMBER] = write_element, [ITEM_FIELD] = write_field,       [ITEM_TIMED_FIELD] = write_field,
 		[ITEM_SCORED] = write_element, [ITEM_ENTRY] = write_entry,       [ITEM_COUNTERS] = write_counters,
 		[ITEM_GROUP] = write_group,    [ITEM_CONSUMER] = write_consumer, [ITEM_PENDING] = write_pending

@@ -80,18 +80,17 @@ take_class(Matcher *m, const uint8_t *p, Class *c)
 static bool
 escape_has(uint8_t letter, uint8_t byte)
 {
-	static int (*const tests['z' - 'a' + 1])(int) = {
-		['a' - 'a'] = isalpha, ['c' - 'a'] = iscntrl, ['d' - 'a'] = isdigit,
-		['l' - 'a'] = islower, ['p' - 'a'] = ispunct, ['s' - 'a'] = isspace,
-		['u' - 'a'] = isupper, ['w' - 'a'] = isalnum, ['x' - 'a'] = isxdigit,
+	static int (*const tests['z' + 1])(int) = {
+		['a'] = isalpha, ['c'] = iscntrl, ['d'] = isdigit, ['l'] = islower,  ['p'] = ispunct,
+		['s'] = isspace, ['u'] = isupper, ['w'] = isalnum, ['x'] = isxdigit,
 	};
 	int lower = letter | 0x20;
 
 	if (lower == 'z')
 		return (byte == 0) == (letter == lower);
-	if (lower < 'a' || lower > 'z' || tests[lower - 'a'] == NULL)
+	if (lower < 'a' || lower > 'z' || tests[lower] == NULL)
 		return byte == letter;
-	return (tests[lower - 'a'](byte) != 0) == (letter == lower);
+	return (tests[lower](byte) != 0) == (letter == lower);
 }
 
 static bool

@@ -327,11 +327,11 @@ by_key(const void *a, const void *b)
 static Status
 advise_all(const Advice *for_all, bool keep_safe, size_t old_len, AdviceArray *out)
 {
-	size_t n = (out->buf.len - old_len) / sizeof *for_all, kept = 0;
+	size_t first = old_len / sizeof *for_all, n = out->buf.len / sizeof *for_all - first, kept = 0;
 	Advice *a;
 
 	KV_TRY(buf_append(&out->buf, for_all, sizeof *for_all));
-	a = out->items + old_len / sizeof *a;
+	a = out->items + first;
 	for (size_t i = 0; i < n && keep_safe; i++)
 		if (is_safe(&a[i]))
 			a[kept++] = a[i];

@@ -89,7 +89,7 @@ static inline DeadSkip
 dead_walk_step(DeadWalk *w, Slice key, uint64_t expire_ms)
 {
 	if (w->snapshot == NULL || ++w->in_row < dead_run_look)
-		return (DeadSkip){ 0 };
+		return (DeadSkip) { 0 };
 	return dead_walk_long(w, key, expire_ms);
 }
 

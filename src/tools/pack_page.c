@@ -27,7 +27,8 @@
 #define NAMES_MAX 1024
 #define PATH_MAX_BYTES 512
 
-static void __attribute__((format(printf, 1, 2), noreturn)) fail(const char *format, ...)
+static void __attribute__((format(printf, 1, 2), noreturn))
+fail(const char *format, ...)
 {
 	va_list args;
 
@@ -51,10 +52,13 @@ static void
 append(Text *t, const char *from, size_t n)
 {
 	if (t->data == NULL || t->len + n + 1 > t->cap) {
+		char *grown;
+
 		t->cap = (t->len + n + 1) * 2;
-		t->data = realloc(t->data, t->cap);
-		if (t->data == NULL)
+		grown = realloc(t->data, t->cap);
+		if (grown == NULL)
 			fail("out of memory");
+		t->data = grown;
 	}
 	if (n > 0)
 		memcpy(t->data + t->len, from, n);

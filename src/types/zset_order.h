@@ -28,8 +28,8 @@ item_of(ZsetEntry e, uint8_t room[KEY_MAX])
 	uint64_t bits = get_u64(score_encode(e.score, room).data);
 
 	part_number((bits & SIGN_BIT) != 0 ? ~bits : bits | SIGN_BIT, room);
-	return (TreeItem){ .key = slice_of(room, SCORE_SIZE + short_name(e.member, room + SCORE_SIZE).len),
-					   .weight = 1 };
+	return (TreeItem) { .key = slice_of(room, SCORE_SIZE + short_name(e.member, room + SCORE_SIZE).len),
+						.weight = 1 };
 }
 
 static inline Status

@@ -80,12 +80,11 @@ emit_process(const char *kind, uint32_t pid, StatsEmit emit, void *arg)
 static Status
 emit_processes(StatsEmit emit, void *arg)
 {
-	static const char *const names[] = {
-		[PROC_REPLAY] = "replay",       [PROC_CONSENSUS] = "consensus", [PROC_WALWRITER] = "walwriter",
-		[PROC_COMPACTOR] = "compactor", [PROC_FETCHER] = "fetcher",     [PROC_CHECKER] = "checker",
-		[PROC_MAPPER] = "mapper",       [PROC_MOVER] = "mover",         [PROC_NOTIFIER] = "notifier",
-		[PROC_REAPER] = "reaper"
-	};
+	static const char *const names[] = { [PROC_REPLAY] = "replay",       [PROC_CONSENSUS] = "consensus",
+										 [PROC_WALWRITER] = "walwriter", [PROC_COMPACTOR] = "compactor",
+										 [PROC_FETCHER] = "fetcher",     [PROC_CHECKER] = "checker",
+										 [PROC_MAPPER] = "mapper",       [PROC_MOVER] = "mover",
+										 [PROC_NOTIFIER] = "notifier",   [PROC_REAPER] = "reaper" };
 
 	KV_TRY(emit(arg, "process.backends", (uint64_t) procslot_count_duty(DUTY_SERVING)));
 	KV_TRY(emit(arg, "process.backends_max", (uint64_t) config.max_backends));

@@ -14,10 +14,7 @@
 	RENAMED(no, MESSAGE, text, Choice, message), .label = PB_ONEOF, .message = &(inner)
 #define LIST .label = PB_REPEATED
 #define HEADER FIELD(RESPONSE_HEADER, MESSAGE, "header"), .message = &pb_header
-#define TABLE(fields, size)                                                                                  \
-	{                                                                                                        \
-		(fields), sizeof(fields) / sizeof *(fields), (size)                                                  \
-	}
+#define TABLE(fields, size) { (fields), sizeof(fields) / sizeof *(fields), (size) }
 
 /* ---- in many messages */
 

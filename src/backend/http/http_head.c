@@ -154,10 +154,9 @@ next_line(Slice *rest)
 const char *
 http_method_name(HttpMethod method)
 {
-	static const char *const names[] = {
-		[HTTP_GET] = "GET", [HTTP_HEAD] = "HEAD",     [HTTP_POST] = "POST",
-		[HTTP_PUT] = "PUT", [HTTP_DELETE] = "DELETE", [HTTP_OTHER] = "another"
-	};
+	static const char *const names[] = { [HTTP_GET] = "GET",       [HTTP_HEAD] = "HEAD",
+										 [HTTP_POST] = "POST",     [HTTP_PUT] = "PUT",
+										 [HTTP_DELETE] = "DELETE", [HTTP_OTHER] = "another" };
 
 	return names[method];
 }

@@ -107,9 +107,9 @@ put_value(Buf *out, const Entry *e, const HttpHistory *q)
 static Status
 put_event(Buf *out, const KeyEvent *event, void *arg)
 {
-	static const char *const names[] = {
-		[KEY_PUT] = "put", [KEY_DELETED] = "delete", [KEY_EXPIRED] = "expire"
-	};
+	static const char *const names[] = { [KEY_PUT] = "put",
+										 [KEY_DELETED] = "delete",
+										 [KEY_EXPIRED] = "expire" };
 
 	KV_TRY(buf_printf(out, "{\"event\":\"%s\",\"version\":\"%" PRIu64 "\"", names[event->kind],
 					  event->entry.version));

@@ -245,9 +245,9 @@ write_checked_batch(Client *c, const Request *r, Reader *reader, const WriteOpti
 static Status
 add_ops(Client *c, const Request *r, Reader *reader, const WriteOptions *o, uint8_t space, uint32_t count)
 {
-	static const OpKind kinds[PROTO_COMMANDS] = {
-		[PROTO_PUT] = OP_PUT, [PROTO_DELETE] = OP_DELETE, [PROTO_INCR] = OP_INCR
-	};
+	static const OpKind kinds[PROTO_COMMANDS] = { [PROTO_PUT] = OP_PUT,
+												  [PROTO_DELETE] = OP_DELETE,
+												  [PROTO_INCR] = OP_INCR };
 	Op op;
 
 	KV_TRY(op_write_begin(c, o));

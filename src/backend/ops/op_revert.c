@@ -236,7 +236,7 @@ compare_key(Client *c, Step *s, const Listed *old, const Listed *new)
 	if (same)
 		return ST_OK;
 	item.kind = new == NULL ? REVERT_MISSING : old != NULL ? REVERT_CHANGED : REVERT_ADDED;
-	if (item.kind <= s->asked->up_to && (item.leased || (new != NULL &&new->leased)))
+	if (item.kind <= s->asked->up_to && (item.leased || (new != NULL && new->leased)))
 		item.kind = REVERT_LEASED;
 	else if (item.kind <= s->asked->up_to && old != NULL)
 		KV_TRY(has_expired(s, old, kvstore_clock(), &expired));

@@ -25,7 +25,7 @@ uint64_t op_waited_ms(Client *c);
 static inline void
 op_wait_restart(Client *c)
 {
-	c->op_wait.request = (RequestWait){ 0 };
+	c->op_wait.request = (RequestWait) { 0 };
 }
 /* Parks the client like client_park(), but keeps Client.op_wait valid for the request's next run. */
 Status op_park(Client *c, Park park);

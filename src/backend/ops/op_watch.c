@@ -539,7 +539,7 @@ skip_and_read_rest(Lsn *position)
 static Status
 read_feed(Watch *w, EventVisit visit, void *arg, FeedPage *page)
 {
-	bool (*skip)(Lsn * position) = w->catches_up || w->until != 0 ? skip_and_read_rest : wait_skip;
+	bool (*skip)(Lsn *position) = w->catches_up || w->until != 0 ? skip_and_read_rest : wait_skip;
 	Lsn until = w->until != 0 ? w->until : kvstore_applied();
 
 	if (w->suspended)

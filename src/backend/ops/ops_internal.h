@@ -186,16 +186,16 @@ typedef struct ClientWrite {
 static inline ClientWrite
 write_of_run(const WriteRun *run, uint32_t generation)
 {
-	return (ClientWrite){ .record = { .body = slice_buf(&run->body),
-									  .count = run->ops,
-									  .generation = generation,
-									  .class = run->sum.deletes_only ? SUBMIT_DELETES : SUBMIT_NORMAL,
-									  .ack = run->ack,
-									  .timeout_ms = run->timeout_ms,
-									  .when_full = (WhenFull) run->sum.when_full,
-									  .ranges = run->check,
-									  .chain = run->chain },
-						  .checked_epoch = run->checked_epoch };
+	return (ClientWrite) { .record = { .body = slice_buf(&run->body),
+									   .count = run->ops,
+									   .generation = generation,
+									   .class = run->sum.deletes_only ? SUBMIT_DELETES : SUBMIT_NORMAL,
+									   .ack = run->ack,
+									   .timeout_ms = run->timeout_ms,
+									   .when_full = (WhenFull) run->sum.when_full,
+									   .ranges = run->check,
+									   .chain = run->chain },
+						   .checked_epoch = run->checked_epoch };
 }
 
 /*

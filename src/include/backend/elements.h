@@ -24,10 +24,10 @@ entry_summary(const Entry *e, Summary *out)
 {
 	Head head = { 0 };
 
-	*out = (Summary){ TYPE_NONE, 0 };
+	*out = (Summary) { TYPE_NONE, 0 };
 	if (e->typed)
 		KV_TRY(head_decode(e->value, &head));
-	*out = (Summary){ head.type, head.count };
+	*out = (Summary) { head.type, head.count };
 	return ST_OK;
 }
 

@@ -119,7 +119,7 @@ static inline void
 follower_end_batch(FollowerReads *f)
 {
 	follower_forward_rest(&f->batch, WAY_NONE);
-	f->batch = (FollowerBatch){ 0 };
+	f->batch = (FollowerBatch) { 0 };
 	f->way = WAY_NONE;
 }
 

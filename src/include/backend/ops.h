@@ -105,7 +105,7 @@ static inline void
 op_wait_resume(Client *c)
 {
 	if (!c->op_wait.parked)
-		c->op_wait = (OpWait){ 0 };
+		c->op_wait = (OpWait) { 0 };
 	c->op_wait.parked = false;
 }
 /* Waits until the log is applied beyond the position `at_least`. Returns TIMEOUT after timeout_ms. */

@@ -36,14 +36,14 @@ Status client_park(Client *c, Park park);
 static inline Status
 client_park_for_ms(Client *c, uint64_t ms)
 {
-	return client_park(c, (Park){ .on = PARK_TIME, .until_ns = clock_mono_ns() + ms * MS_NS });
+	return client_park(c, (Park) { .on = PARK_TIME, .until_ns = clock_mono_ns() + ms * MS_NS });
 }
 
 /* Parks the client until the other clients have run, and it has read most of its answers. Returns PARKED. */
 static inline Status
 client_yield(Client *c)
 {
-	return client_park(c, (Park){ .on = PARK_ITERATION });
+	return client_park(c, (Park) { .on = PARK_ITERATION });
 }
 
 /*
@@ -145,7 +145,7 @@ client_cancel_needs_backend(Client *c)
 static inline void
 client_unpark(Client *c)
 {
-	c->park = (Park){ 0 };
+	c->park = (Park) { 0 };
 }
 
 #endif

@@ -104,7 +104,7 @@ cut_lower_end(Cut *end, Slice bound)
 	if (bound.len == 0 || bound.len > CUT_BYTES_MAX ||
 		(end->len > 0 && slice_cmp(cut_slice(end), bound) <= 0))
 		return;
-	*end = (Cut){ .len = (uint8_t) bound.len };
+	*end = (Cut) { .len = (uint8_t) bound.len };
 	memcpy(end->bytes, bound.data, bound.len);
 }
 

@@ -27,7 +27,7 @@ typedef struct Json {
 static inline Json
 json_of(Slice text)
 {
-	return (Json){ (const char *) text.data, (const char *) text.data + text.len };
+	return (Json) { (const char *) text.data, (const char *) text.data + text.len };
 }
 
 /* ---- reading */

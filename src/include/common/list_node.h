@@ -40,7 +40,7 @@ list_node_remove(ListNode *l)
 static inline void
 list_node_append(ListNode *head, ListNode *l)
 {
-	*l = (ListNode){ head->previous, head };
+	*l = (ListNode) { head->previous, head };
 	head->previous->next = l;
 	head->previous = l;
 }

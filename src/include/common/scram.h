@@ -27,9 +27,9 @@
 /* The longest SCRAM message that is accepted, in bytes. */
 #define SCRAM_TEXT_MAX 1024
 /* Pass this as `binding` for a login without channel binding. */
-#define SCRAM_UNBOUND ((Slice){ NULL, 0 })
+#define SCRAM_UNBOUND ((Slice) { NULL, 0 })
 /* A client passes this as `binding` if it supports channel binding, but the server has not offered it. */
-#define SCRAM_NOT_OFFERED ((Slice){ (const uint8_t *) "", 0 })
+#define SCRAM_NOT_OFFERED ((Slice) { (const uint8_t *) "", 0 })
 /*
  * The rounds of PBKDF2 for generated passwords (RANDOM) and for those that people choose (TYPED). A client accepts from
  * MIN to MAX rounds. With fewer, a false server could find out a password from one proof.

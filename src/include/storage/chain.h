@@ -41,7 +41,7 @@ chain_has_op(const WalRecord *record)
 static inline ChainSpan
 chain_decode_span(const uint8_t *value)
 {
-	return (ChainSpan){ get_u64(value), get_u64(value + sizeof(Lsn)) };
+	return (ChainSpan) { get_u64(value), get_u64(value + sizeof(Lsn)) };
 }
 
 /* Returns the span of the chain to which a record belongs. Its start is 0 if the record is in no chain. */
@@ -49,7 +49,7 @@ static inline ChainSpan
 chain_of_record(const WalRecord *record)
 {
 	return chain_has_op(record) ? chain_decode_span(record->body.data + CHAIN_OP_SIZE - sizeof(ChainSpan))
-								: (ChainSpan){ 0 };
+								: (ChainSpan) { 0 };
 }
 
 /* ---- chain_apply.c */

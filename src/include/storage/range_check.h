@@ -54,7 +54,7 @@ static inline void
 range_check_begin(RangeCheck *c, const Snapshot *s)
 {
 	KV_DEBUG_ASSERT(kvstore_is_reading());
-	*c = (RangeCheck){ .checked = s->at, .time_ms = s->log_time };
+	*c = (RangeCheck) { .checked = s->at, .time_ms = s->log_time };
 }
 
 static inline bool

@@ -72,13 +72,13 @@ uint64_t filter_of_suffix(Slice suffix);
 static inline Interest
 interest_key(Slice key)
 {
-	return (Interest){ .kind = INTEREST_KEY, .key = key };
+	return (Interest) { .kind = INTEREST_KEY, .key = key };
 }
 
 static inline Interest
 interest_first(Slice key)
 {
-	return (Interest){ .kind = INTEREST_FIRST, .key = key };
+	return (Interest) { .kind = INTEREST_FIRST, .key = key };
 }
 
 /*
@@ -88,13 +88,13 @@ interest_first(Slice key)
 static inline Interest
 interest_first_in(Slice key, Slice line)
 {
-	return (Interest){ .kind = INTEREST_FIRST, .key = key, .end = line };
+	return (Interest) { .kind = INTEREST_FIRST, .key = key, .end = line };
 }
 
 static inline Interest
 interest_range(Slice start, Slice end)
 {
-	return (Interest){ .kind = INTEREST_RANGE, .key = start, .end = end };
+	return (Interest) { .kind = INTEREST_RANGE, .key = start, .end = end };
 }
 
 /*

@@ -25,8 +25,8 @@
 
 /* ---- stream_id.c: ids and entries. common/item.h has StreamId itself. */
 
-#define STREAM_ID_MIN ((StreamId){ 0, 0 })
-#define STREAM_ID_MAX ((StreamId){ UINT64_MAX, UINT64_MAX })
+#define STREAM_ID_MIN ((StreamId) { 0, 0 })
+#define STREAM_ID_MAX ((StreamId) { UINT64_MAX, UINT64_MAX })
 /* The size of an encoded id, which is two big-endian numbers. */
 #define STREAM_ID_SIZE 16
 

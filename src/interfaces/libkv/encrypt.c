@@ -31,9 +31,9 @@ copy(const char *name, const char *value, char out[ENCRYPT_PATH_MAX + 1])
 Status
 encrypt_option(const char *name, const char *value, Encryption *e)
 {
-	static const char *const modes[] = {
-		[SSLMODE_DISABLE] = "disable", [SSLMODE_REQUIRE] = "require", [SSLMODE_VERIFY_FULL] = "verify-full"
-	};
+	static const char *const modes[] = { [SSLMODE_DISABLE] = "disable",
+										 [SSLMODE_REQUIRE] = "require",
+										 [SSLMODE_VERIFY_FULL] = "verify-full" };
 
 	if (strcmp(name, "sslrootcert") == 0)
 		return copy(name, value, e->root);

@@ -161,9 +161,9 @@ waits_for_member(const CoordinatorMove *m)
 Status
 put_moves_table(const Coordinator *h, Buf *text)
 {
-	static const char *const states[] = {
-		[COORDINATOR_WAITS] = "waiting", [COORDINATOR_MOVES] = "moving", [COORDINATOR_ENDS] = "ending"
-	};
+	static const char *const states[] = { [COORDINATOR_WAITS] = "waiting",
+										  [COORDINATOR_MOVES] = "moving",
+										  [COORDINATOR_ENDS] = "ending" };
 	size_t n;
 	const CoordinatorMove *m = coordinator_moves(h, &n);
 	MoveProgress p;

@@ -319,7 +319,7 @@ typedef struct Sample {
 static inline SampledKey
 sampled_key_of(Slice key, uint64_t hash, const Entry *e)
 {
-	return (SampledKey){
+	return (SampledKey) {
 		key, hash, e->version, e->expire_ms, (uint32_t) e->value.len, e->typed, entry_lease(e) != 0
 	};
 }

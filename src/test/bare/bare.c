@@ -47,7 +47,7 @@ static struct {
 	_Atomic uint32_t work; /* 1: somebody waits */
 	_Atomic uint32_t used; /* clients[0 .. used) may be there. Main thread */
 	Client clients[CLIENTS];
-} * shared;
+} *shared;
 
 static void
 must(Status st)

@@ -11,10 +11,7 @@
 #define PAGE ((size_t) 512)
 #define PAGES 7
 #define META_SUM_AT 72
-#define BYTES(text)                                                                                          \
-	{                                                                                                        \
-		(const uint8_t *) (text), sizeof(text) - 1                                                           \
-	}
+#define BYTES(text) { (const uint8_t *) (text), sizeof(text) - 1 }
 
 static Status
 read_memory(void *arg, uint64_t offset, size_t len, uint8_t *to)

@@ -99,10 +99,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	return 0;
 }
 
-#define BYTES(s)                                                                                             \
-	{                                                                                                        \
-		(const uint8_t *) (s), sizeof(s) - 1                                                                 \
-	}
+#define BYTES(s) { (const uint8_t *) (s), sizeof(s) - 1 }
 
 void
 fuzz_seeds(FuzzAdd add)

@@ -77,7 +77,7 @@ broken(Conn *c, const char *why)
 static ssize_t
 greet(Conn *c, bool receiving)
 {
-	static const uint8_t hello[GREETING] = "hi!";
+	static const uint8_t hello[GREETING] = { 'h', 'i', '!' };
 	Own *o = c->own;
 	uint8_t got;
 	ssize_t n;

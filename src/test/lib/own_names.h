@@ -49,16 +49,16 @@ __wrap_getaddrinfo(const char *host, const char *service, const struct addrinfo 
 	if (hints->ai_flags & AI_NUMERICHOST)
 		return EAI_NONAME;
 	for (int i = 0; own_addresses[i] != NULL; i++) {
-		own_sockaddrs[i] = (struct sockaddr_in){ .sin_family = AF_INET,
-												 .sin_port = htons((uint16_t) strtoul(service, NULL, 10)) };
+		own_sockaddrs[i] = (struct sockaddr_in) { .sin_family = AF_INET,
+												  .sin_port = htons((uint16_t) strtoul(service, NULL, 10)) };
 		if (inet_pton(AF_INET, own_addresses[i], &own_sockaddrs[i].sin_addr) != 1)
 			abort();
 		own_infos[i] =
-			(struct addrinfo){ .ai_family = AF_INET,
-							   .ai_socktype = SOCK_STREAM,
-							   .ai_addr = (struct sockaddr *) &own_sockaddrs[i],
-							   .ai_addrlen = sizeof own_sockaddrs[i],
-							   .ai_next = own_addresses[i + 1] != NULL ? &own_infos[i + 1] : NULL };
+			(struct addrinfo) { .ai_family = AF_INET,
+								.ai_socktype = SOCK_STREAM,
+								.ai_addr = (struct sockaddr *) &own_sockaddrs[i],
+								.ai_addrlen = sizeof own_sockaddrs[i],
+								.ai_next = own_addresses[i + 1] != NULL ? &own_infos[i + 1] : NULL };
 	}
 	*list = own_infos;
 	return 0;

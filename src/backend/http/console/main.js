@@ -82,7 +82,7 @@ async function shown() {
 /** Of the server when the page was loaded. */
 let version = '';
 
-/** @param {keyof askedAt} what */
+/** @param {keyof typeof askedAt} what */
 const isDue = (what) => performance.now() - askedAt[what] >= SLOW_POLL_MS;
 
 async function refreshMe() {

@@ -405,7 +405,7 @@ export async function readKey(key, local) {
 export async function writeKey(key, value, tag, options = '') {
 	const answer = await ask(addressOf(key) + options, {
 		method: value ? 'PUT' : 'DELETE',
-		body: value,
+		body: /** @type {Uint8Array<ArrayBuffer> | null} */ (value),
 		headers: tag ? { 'If-Match': tag } : tag === null ? { 'If-None-Match': '*' } : {}
 	});
 	if (!answer.ok && answer.status !== 412)

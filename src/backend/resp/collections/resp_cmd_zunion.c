@@ -233,9 +233,9 @@ compute_result(Combination *x)
 static Status
 deliver_result(RespClient *k, const RespRequest *r, Combination *x)
 {
-	static const Cause causes[] = {
-		[UNION] = CAUSE_ZUNIONSTORE, [INTERSECTION] = CAUSE_ZINTERSTORE, [DIFFERENCE] = CAUSE_ZDIFFSTORE
-	};
+	static const Cause causes[] = { [UNION] = CAUSE_ZUNIONSTORE,
+									[INTERSECTION] = CAUSE_ZINTERSTORE,
+									[DIFFERENCE] = CAUSE_ZDIFFSTORE };
 	ZsetAnswer answer = resp_zset_answer(k, x->with_scores);
 	ZsetEntryArray result = { .buf = x->result.entries };
 	size_t n;

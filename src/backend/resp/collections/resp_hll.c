@@ -145,7 +145,7 @@ join_runs(Buf *b, size_t at)
 {
 	for (int step = 0; step < JOIN_STEPS; step++) {
 		Run run = run_at(slice_buf(b), at), next = run_at(slice_buf(b), at + run.bytes);
-		uint8_t joined;
+		uint8_t joined = 0;
 
 		if (run.value > 0 && run.value == next.value && run.registers + next.registers <= RUN_VALUES_MAX)
 			replace_bytes(b, at, 2,

@@ -48,7 +48,7 @@ resp_zset_answer(RespClient *k, bool with_scores)
 {
 	ZsetForm scored = k->version == 2 ? ZSET_FLAT : ZSET_PAIRS;
 
-	return (ZsetAnswer){ k, with_scores ? scored : ZSET_MEMBERS };
+	return (ZsetAnswer) { k, with_scores ? scored : ZSET_MEMBERS };
 }
 /* Append the header of an array that will hold n elements in the answer's form. */
 KV_CHECK Status resp_zset_array(ZsetAnswer a, uint64_t n);

@@ -72,9 +72,9 @@ take_offset(Slice arg, BitField *f)
 static Status
 take_overflow(Slice arg, FieldOverflow *o)
 {
-	static const char *const words[] = {
-		[FIELD_WRAP] = "wrap", [FIELD_SATURATE] = "sat", [FIELD_FAIL] = "fail"
-	};
+	static const char *const words[] = { [FIELD_WRAP] = "wrap",
+										 [FIELD_SATURATE] = "sat",
+										 [FIELD_FAIL] = "fail" };
 
 	for (int i = FIELD_WRAP; i <= FIELD_FAIL; i++)
 		if (resp_is_word(arg, words[i])) {

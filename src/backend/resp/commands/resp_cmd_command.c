@@ -323,9 +323,9 @@ static Status put_arguments(RespClient *k, Slice syntax, bool alternatives);
 static Status
 put_argument(RespClient *k, const SyntaxPart *p)
 {
-	static const char *const types[] = {
-		[SYNTAX_TOKEN] = "pure-token", [SYNTAX_ONE_OF] = "oneof", [SYNTAX_BLOCK] = "block"
-	};
+	static const char *const types[] = { [SYNTAX_TOKEN] = "pure-token",
+										 [SYNTAX_ONE_OF] = "oneof",
+										 [SYNTAX_BLOCK] = "block" };
 	bool nested = p->kind == SYNTAX_ONE_OF || p->kind == SYNTAX_BLOCK, flags = p->optional || p->repeated;
 
 	KV_TRY(resp_map(k, 2 + (p->token.len > 0) + flags + nested));

@@ -188,10 +188,9 @@ set_bytes(char *cell, double bytes)
 static Status
 make_cells(const Row *r, Cells *out)
 {
-	static const char *const texts[COLUMNS] = {
-		[1] = "user",    [2] = "address",  [3] = "protocol", [8] = "waits_for",
-		[9] = "command", [10] = "library", [11] = "name"
-	};
+	static const char *const texts[COLUMNS] = { [1] = "user",      [2] = "address", [3] = "protocol",
+												[8] = "waits_for", [9] = "command", [10] = "library",
+												[11] = "name" };
 
 	for (size_t i = 0; i < COLUMNS; i++)
 		if (texts[i] != NULL)

@@ -402,7 +402,8 @@ export_warn_of_rest(Export *e, const Args *a)
 				 "other databases than 0 have keys; a URL without a database at its end exports them, too");
 }
 
-static int export(Export *e, const Args *a)
+static int
+export(Export *e, const Args *a)
 {
 	Ctl *ctl = e->ctl;
 	Status st;

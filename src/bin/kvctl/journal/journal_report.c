@@ -97,9 +97,9 @@ void
 journal_report_loss(const Journal *j, const char *key, uint64_t written_ms, bool is_changed)
 {
 	const char *event = is_changed ? "changed" : "missing";
-	FILE *f = print_row(
-		j, (Cell[COLUMNS]){
-			   [EVENT] = CELL_OF_STR(event), [TIME_MS] = CELL_OF_U64(written_ms), [KEY] = CELL_OF_STR(key) });
+	FILE *f = print_row(j, (Cell[COLUMNS]){ [EVENT] = CELL_OF_STR(event),
+											[TIME_MS] = CELL_OF_U64(written_ms),
+											[KEY] = CELL_OF_STR(key) });
 	char when[TEXT];
 
 	time_text(written_ms, "%Y-%m-%d %H:%M:%S", when);

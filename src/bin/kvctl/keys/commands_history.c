@@ -29,9 +29,9 @@ static void
 event_row(Ctl *ctl, kv_bytes key, const kv_history_page *page, size_t i, bool values)
 {
 	const kv_history_event *e = &page->events[i];
-	static const char *const names[] = {
-		[KV_HISTORY_PUT] = "put", [KV_HISTORY_DELETE] = "delete", [KV_HISTORY_EXPIRE] = "expire"
-	};
+	static const char *const names[] = { [KV_HISTORY_PUT] = "put",
+										 [KV_HISTORY_DELETE] = "delete",
+										 [KV_HISTORY_EXPIRE] = "expire" };
 	char time[TIMEPOINT_TEXT], expires[TIMEPOINT_TEXT], summary[SUMMARY_TEXT];
 	bool known = e->kind >= KV_HISTORY_PUT && e->kind <= KV_HISTORY_EXPIRE;
 	Cell cells[6] = { CELL_OF_U64(e->version), time_cell(ctl, e->time_ms, time),

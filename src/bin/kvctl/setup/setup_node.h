@@ -15,7 +15,7 @@
 #define SERVICE "kvd"
 #define SERVICE_DIR "/var/lib/kvd"
 #define WORDS_MAX 8
-#define WORDS(...) ((const char *const[WORDS_MAX]){ __VA_ARGS__ })
+#define WORDS(...) ((const char *const[WORDS_MAX]) { __VA_ARGS__ })
 
 typedef struct SetupNode {
 	Ctl *ctl;

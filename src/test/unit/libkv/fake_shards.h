@@ -103,7 +103,7 @@ fake_set(FakeShards *s, Slice key, Slice value)
 		memmove(e + 1, e, (s->n - i) * sizeof *e);
 		s->n++;
 	}
-	*e = (FakeEntry){ .version = ++s->clock };
+	*e = (FakeEntry) { .version = ++s->clock };
 	memcpy(e->key, key.data, key.len);
 	memcpy(e->value, value.data, value.len);
 }
@@ -466,7 +466,7 @@ fake_shard_main(void *arg)
 	while ((fd = accept(me->listen_fd, NULL, NULL)) >= 0) {
 		FakeLink *link = malloc(sizeof *link);
 
-		*link = (FakeLink){ .shard = me, .fd = fd };
+		*link = (FakeLink) { .shard = me, .fd = fd };
 		me->connections++;
 		pthread_mutex_lock(&s->lock);
 		assert_true(s->threads < 64);
@@ -483,14 +483,14 @@ fake_shards_start(FakeShards *s, Placement placement)
 {
 	static const char *const starts[SHARDS] = { "", "h", "p" };
 
-	*s = (FakeShards){ .placement = placement, .version = 1 };
+	*s = (FakeShards) { .placement = placement, .version = 1 };
 	pthread_mutex_init(&s->lock, NULL);
 	for (int i = 0; i < SHARDS; i++) {
 		FakeShard *me = &s->shard[i];
 		int n;
 
 		s->owner[i] =
-			(FakeOwner){ .start = starts[i], .slot = (uint16_t) (i * 5461), .shard = (uint16_t) (i + 1) };
+			(FakeOwner) { .start = starts[i], .slot = (uint16_t) (i * 5461), .shard = (uint16_t) (i + 1) };
 		s->told[i] = s->owner[i];
 		me->all = s;
 		me->id = (uint16_t) (i + 1);

@@ -11,10 +11,7 @@
 #include "kv.h"
 
 /* Size, the last member and its place, as in the first release on machines with pointers of 64 bits. */
-#define KEPT(type, size, member, offset)                                                                     \
-	{                                                                                                        \
-#type, sizeof(type), size, offsetof(type, member), offset                                            \
-	}
+#define KEPT(type, size, member, offset) { #type, sizeof(type), size, offsetof(type, member), offset }
 
 static void
 structs_of_callers_do_not_grow(void **state)

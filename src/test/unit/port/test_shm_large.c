@@ -107,11 +107,11 @@ large_in_smaps(const void *p)
 
 	assert_non_null(f);
 	while (fgets(line, sizeof line, f) != NULL) {
-		if (sscanf(line, "%llx-%llx ", &from, &to) == 2) // NOLINT(cert-err34-c): the kernel's numbers
+		if (sscanf(line, "%llx-%llx ", &from, &to) == 2) // NOLINT(*-to-number-*): the kernel's numbers
 			here = from <= (uintptr_t) p && (uintptr_t) p < to;
-		else if (here && (sscanf(line, "ShmemPmdMapped: %llu", &kb) == 1 || // NOLINT(cert-err34-c)
-						  sscanf(line, "Shared_Hugetlb: %llu", &kb) == 1 || // NOLINT(cert-err34-c)
-						  sscanf(line, "Private_Hugetlb: %llu", &kb) == 1)) // NOLINT(cert-err34-c)
+		else if (here && (sscanf(line, "ShmemPmdMapped: %llu", &kb) == 1 || // NOLINT(*-to-number-*)
+						  sscanf(line, "Shared_Hugetlb: %llu", &kb) == 1 || // NOLINT(*-to-number-*)
+						  sscanf(line, "Private_Hugetlb: %llu", &kb) == 1)) // NOLINT(*-to-number-*)
 			sum += kb;
 	}
 	fclose(f);

@@ -131,7 +131,7 @@ note(void *arg, const Event *e)
 {
 	(void) arg;
 	return buf_printf(&seen, "%c%.*s", e->reason == REASON_LEASE_ENDED ? '!' : " +-x"[e->kind & 3],
-					  (int) e -> key.len, (const char *) e->key.data);
+					  (int) e->key.len, (const char *) e->key.data);
 }
 
 static Status

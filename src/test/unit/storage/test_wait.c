@@ -583,7 +583,7 @@ static struct {
 	Lsn base, record_size;
 	uint8_t keys[RECORDS];
 	_Atomic int got[WATCHERS];
-} * run;
+} *run;
 
 static void
 be_notifier(void)
@@ -678,14 +678,11 @@ static void
 story(void **state)
 {
 	enter_new_dir();
-	run_child((void (*)(void)) * state);
+	run_child((void (*)(void)) *state);
 	leave_dir();
 }
 
-#define STORY(name)                                                                                          \
-	{                                                                                                        \
-#name, story, NULL, NULL, (void *) (name)                                                            \
-	}
+#define STORY(name) { #name, story, NULL, NULL, (void *) (name) }
 
 int
 main(void)

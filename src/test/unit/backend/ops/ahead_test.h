@@ -76,7 +76,7 @@ key(int letter)
 static inline Op
 put_op(int letter, const char *value)
 {
-	return (Op){ .kind = OP_PUT, .key = key(letter), .value = slice_str(value) };
+	return (Op) { .kind = OP_PUT, .key = key(letter), .value = slice_str(value) };
 }
 
 static inline Op
@@ -84,7 +84,7 @@ incr_op(int letter)
 {
 	static const uint8_t one[8] = { 1 };
 
-	return (Op){ .kind = OP_INCR, .key = key(letter), .value = slice_of(one, sizeof one) };
+	return (Op) { .kind = OP_INCR, .key = key(letter), .value = slice_of(one, sizeof one) };
 }
 
 /* Another client's record enters the tail. Returns its version. */
@@ -93,7 +93,7 @@ insert_body(Buf *body, uint32_t count)
 {
 	RecordId r;
 
-	MUST(kvstore_submit(&(Submission){ slice_buf(body), count, wal_generation(), .timeout_ms = 10000 }, &r));
+	MUST(kvstore_submit(&(Submission) { slice_buf(body), count, wal_generation(), .timeout_ms = 10000 }, &r));
 	buf_free(body);
 	return r.start;
 }
@@ -148,7 +148,7 @@ found_of(Status st, const Entry *e)
 
 	CHECK(st == ST_OK || st == ST_NOT_FOUND);
 	if (st == ST_OK) {
-		f = (Found){ .version = e->version, .expire_ms = e->expire_ms };
+		f = (Found) { .version = e->version, .expire_ms = e->expire_ms };
 		snprintf(f.text, sizeof f.text, "%s%.*s", e->typed ? "head " : "", (int) e->value.len,
 				 (const char *) e->value.data);
 	}

@@ -85,7 +85,7 @@ entry_at(Slice k)
 	st = kvstore_get(&s, k, &e);
 	kvstore_end_read();
 	CHECK(st == ST_OK || st == ST_NOT_FOUND);
-	return st == ST_OK ? e : (Entry){ 0 };
+	return st == ST_OK ? e : (Entry) { 0 };
 }
 
 static inline bool
@@ -123,7 +123,7 @@ time_left(uint64_t id)
 	LeaseInfo info;
 	Status st;
 
-	MUST(op_begin_read(&client, &(ReadOptions){ .timeout_ms = WAIT_MS }));
+	MUST(op_begin_read(&client, &(ReadOptions) { .timeout_ms = WAIT_MS }));
 	st = op_lease_get(&client, id, &info);
 	op_end_read(&client);
 	CHECK(st == ST_OK || st == ST_LEASE_GONE);

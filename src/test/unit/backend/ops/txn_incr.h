@@ -13,7 +13,7 @@ txn_incr(Txn *t, Slice key, int64_t step, int64_t *number)
 	WriteOutcome out = { 0 };
 
 	put_u64(value, (uint64_t) step);
-	KV_TRY(txn_do(t, &(Op){ .kind = OP_INCR, .key = key, .value = slice_of(value, sizeof value) }, &out));
+	KV_TRY(txn_do(t, &(Op) { .kind = OP_INCR, .key = key, .value = slice_of(value, sizeof value) }, &out));
 	*number = (int64_t) out.number;
 	return out.status;
 }

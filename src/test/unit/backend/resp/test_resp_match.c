@@ -14,7 +14,7 @@
 #include "common/prng.h"
 
 static const struct {
-	const char *pattern, *takes, *not ; /* texts, separated by blanks */
+	const char *pattern, *takes, *not; /* texts, separated by blanks */
 } cases[] = {
 	{ "", "", "a" },
 	{ "abc", "abc", "ab abcd Abc" },

@@ -98,7 +98,7 @@ some_message(Prng *g)
 				  .nterms = (uint32_t) prng_below(g, RAFT_TAIL_MAX + 1) };
 
 	for (uint32_t i = 0; i < m.nterms; i++)
-		m.terms[i] = (RaftTerm){ prng_next(g), prng_next(g) };
+		m.terms[i] = (RaftTerm) { prng_next(g), prng_next(g) };
 	return m;
 }
 
