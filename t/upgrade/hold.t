@@ -69,7 +69,7 @@ subtest 'node by node, and back' => sub {
 	is_deeply([ map { call($leader, @$_) } @reads ], [ [ 'old', 'late', undef ], 100_003, 'v', 2, 1, 1, ['member11'] ],
 		'the last release has all data');
 	like($cluster->kvctl(qw(user list))->{out}, qr/^app\t/m, '... and the users');
-	$cluster->wait_same;
+	like($cluster->comparison->{out}, qr/ 3 of 3 nodes hold the same /, '... on each node');
 	$cluster->stop_node($_) for $cluster->nodes;
 };
 
@@ -124,8 +124,9 @@ subtest 'a new follower of a leader that is held below level 8' => sub {
 
 subtest 'a new leader overrides such holds' => sub {
 	lead(held_at_level_7());
-	ok($cluster->wait_for(sub { levels() eq '8 8 8' }, 60, 'the level to rise'), 'all members rise');
-	$cluster->wait_same;
+	ok(poll_until(sub { levels() eq '8 8 8' }, 60, 'the level to rise'), 'all members rise');
+	$cluster->wait_settled;
+	like($cluster->comparison->{out}, qr/ 3 of 3 nodes hold the same /, '... on each node');
 	$cluster->stop_node($_) for $cluster->nodes;
 };
 
