@@ -113,7 +113,7 @@ subtest 'a full disk' => sub {
 	recovers($full);
 };
 
-# A node of an older release never says how it is. A frozen one stands for it here.
+# A frozen node never says how it is.
 subtest 'a silent follower' => sub {
 	my $leader = $cluster->wait_leader;
 	my ($silent, $sound) = $cluster->followers;

@@ -67,6 +67,6 @@ my $staged = $node->client->stats->{'collection.staged'};
 ($seen) = scan('SSCAN', SIZE / 2, sub { $r->call('SADD', 'live', 1 .. 3000) if $_[0] == 1 });
 is($node->client->stats->{'collection.staged'}, $staged, 'a large write copies nothing');
 is($seen, SIZE, '... and the scan misses nothing');
-is(scalar @{ $r->call(qw(SSCAN live 7 COUNT 500))->[1] }, 3400, "an older release's cursor begins anew");
+is(scalar @{ $r->call(qw(SSCAN live 7 COUNT 500))->[1] }, 3400, 'a cursor that kvd has not made begins anew');
 
 done_testing();

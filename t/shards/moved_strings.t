@@ -3,7 +3,7 @@
 # moved_strings.t - a move sends only the changed chunks of a large string again (rule K11).
 #
 # Why so: a few SETBITs would otherwise keep it from ending. Heads arrive before their chunks, and no reader at the
-# target may notice that. redis/chunked_strings.t has a move to an older shard.
+# target may notice that.
 #
 use strict;
 use warnings;

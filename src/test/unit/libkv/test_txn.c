@@ -254,36 +254,6 @@ a_commit_in_doubt_is_sent_again(void **state)
 	fake_stop(&f);
 }
 
-/* The first release does not know what checks a key. */
-static void
-serve_old(Fake *f, int fd, int n)
-{
-	ProtoHeader h;
-	bool ok = fake_hello(f, fd);
-
-	(void) n;
-	while (ok && fake_request(f, fd, &h))
-		ok = h.type == PROTO_BATCH
-				 ? fake_error(fd, &h, ST_BAD_REQUEST, 0, "bad operation: kind 8, condition 3")
-				 : fake_answer(f, fd, &h);
-}
-
-static void
-an_old_server_is_named_as_the_cause(void **state)
-{
-	int runs = 0;
-	kv_client *c;
-	Fake f;
-
-	(void) state;
-	fake_start(&f, serve_old);
-	assert_int_equal(kv_connect(&c, fake_uri(&f, NULL, "?timeout=20s"), NULL), KV_OK);
-	assert_int_equal(kv_txn_run(c, copy, &runs, NULL), KV_BAD_REQUEST);
-	assert_true(runs == 1 && strstr(kv_error(), "this server is too old") != NULL);
-	kv_close(c);
-	fake_stop(&f);
-}
-
 int
 main(void)
 {
@@ -293,7 +263,6 @@ main(void)
 		cmocka_unit_test(what_cannot_be_read_is_not_forgotten),
 		cmocka_unit_test(it_runs_again_while_others_are_faster),
 		cmocka_unit_test(a_commit_in_doubt_is_sent_again),
-		cmocka_unit_test(an_old_server_is_named_as_the_cause),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

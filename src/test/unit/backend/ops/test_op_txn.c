@@ -292,8 +292,6 @@ deadlines(void)
 	IS("own", "2");
 }
 
-/* ---- beside members of an older release ------------------------------------------ */
-
 /* ---- others come between --------------------------------------------------- */
 
 /* Reads `x`, writes `y`; the first time somebody changes x behind the reading. */
