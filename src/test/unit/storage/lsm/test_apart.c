@@ -208,7 +208,7 @@ test_hidden_values_are_not_copied(void **state)
 static void
 test_reclaim_finds_expired_values(void **state)
 {
-	static const uint8_t keys[8][2] = { "\x10" "a", "\x10" "b", "\x10" "c", "\x10" "d", "\x10" "e", "\x10" "f",
+	static const uint8_t keys[8][3] = { "\x10" "a", "\x10" "b", "\x10" "c", "\x10" "d", "\x10" "e", "\x10" "f",
 		                                "\x10" "g", "\x10" "h" };
 	LsmCompactOptions opt = { .oldest = UINT64_MAX, .now_ms = 2000, .room = 1 << 20 };
 	Entry e[8];

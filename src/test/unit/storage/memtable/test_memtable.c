@@ -606,7 +606,8 @@ test_bench(void **state)
 	size_t bytes = 64 << 20;
 	uint64_t n = 300000, t0, t1;
 	void *mem = aligned(bytes);
-	uint8_t key[17] = "\1key:000000000000", value[100] = { 0 };
+	[[gnu::nonstring]] uint8_t key[17] = "\1key:000000000000";
+	uint8_t value[100] = { 0 };
 
 	(void) state;
 	if (getenv("KVD_TEST_BENCH") == NULL) {
