@@ -110,7 +110,7 @@ config_auto_text(Slice auto_conf, const char *name, const char *value, Buf *out)
 	Config parsed;
 	bool found;
 
-	if (i < 0)
+	if (i < 0 && (value != NULL || !config_is_retired(name)))
 		return status_fail(ST_BAD_SETTING, "unknown setting \"%s\"%s", name, config_advice(slice_str(name)));
 	if (value != NULL)
 		KV_TRY(config_assign(name, value, &parsed));

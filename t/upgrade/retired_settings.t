@@ -23,6 +23,9 @@ is($node->kvctl(qw(config set idle_timeout 8h))->{code}, 0, 'other settings can 
 is($node->kvctl(qw(config reload))->{code}, 0, '... and the files can be read again');
 like($node->kvctl(qw(config set http_query_plus plus))->{err}, qr/retired: a \+ in a query is always a space/,
 	'it cannot be set');
+like($node->log, qr/kvd.auto.conf:1: .*Remove it with kvctl config reset/, 'the log says how to remove it');
+is($node->kvctl(qw(config reset redis_scan_pages), @$_)->{code}, 0, "... which works @$_") for [], ['--all'];
+unlike(slurp($node->dir . '/kvd.auto.conf'), qr/redis_scan_pages/, '... and removes the line');
 $node->stop;
 like($node->append_conf(never_known => 1)->start(fails => 1)->{out}, qr/unknown setting "never_known"/,
 	'any other unknown name stops the start');

@@ -107,7 +107,7 @@ set_setting(const char *name, const char *value)
 {
 	Status st;
 
-	if (config_find(name) < 0)
+	if (config_find(name) < 0 && (value != NULL || !config_is_retired(name)))
 		/* config_check() returns the error for an unknown name. */
 		return config_check(name, "");
 	if (config_is_guard(name))
