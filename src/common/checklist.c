@@ -13,6 +13,7 @@
 #include <stdarg.h>
 #include <string.h>
 
+#include "common/release.h"
 #include "common/user.h"
 
 #define STANDBY_LAG_MS 10000
@@ -58,6 +59,7 @@
 	X(BACKENDS, "process.backends")                                                                          \
 	X(LEADER_KNOWN, "replication.leader_known")                                                              \
 	X(LEADER_PORT, CHECKLIST_LEADER_PORT)                                                                    \
+	X(LEVEL, "replication.level")                                                                            \
 	X(SHARDS, "shard.count")                                                                                 \
 	X(HASHED, "shard.hashed")                                                                                \
 	X(OUT_OF_SERVICE, "shard.out_of_service")                                                                \
@@ -258,6 +260,8 @@ members_are_up(const Checklist *c, ChecklistFinding *f)
 				   "sudo systemctl stop kvd  # on the other nodes, if %s was recovered or restored "
 				   "(recovery.md); else on %s",
 				   m->name, m->name);
+		else if (strstr(m->trouble, RELEASE_ADVICE) != NULL)
+			advise(f, CHECKLIST_INSTALL "  # on %s; see \"From 0.1 to 0.6\" in upgrading.md", m->name);
 		else if (majority_is_up(c))
 			advise(f, "sudo systemctl start kvd  # on %s; if its disk is lost: kvctl setup replace FOLDER %s",
 				   m->name, m->name);
@@ -271,6 +275,17 @@ members_are_up(const Checklist *c, ChecklistFinding *f)
 			report(c, f, "%s %s is down%s%s", m->standby ? "standby" : "node", m->name,
 				   m->trouble[0] != '\0' ? ": " : "", m->trouble);
 	}
+}
+
+static void
+level_is_enough(const Checklist *c, ChecklistFinding *f)
+{
+	advise(f, "kvctl -h %s cluster upgrade  # before you upgrade any node of it", c->address);
+	if (c->metric[M_LEVEL] != 0 && c->metric[M_LEVEL] < RELEASE_OLDEST_LEVEL)
+		report(c, f,
+			   "the feature level is %" PRIu64 ", so followers, gateways and shards of kvd " KVD_VERSION
+			   " cannot send requests to its leader",
+			   c->metric[M_LEVEL]);
 }
 
 static void
@@ -628,6 +643,7 @@ static const struct Rule {
 	{ "nodes", leader_is_reached, OF_NODE, SEVERITY_PROBLEM, 0 },
 	{ "nodes", shard_serves, OF_NODE, SEVERITY_PROBLEM, HAS(OUT_OF_SERVICE) },
 	{ "nodes", members_are_up, OF_CLUSTER, SEVERITY_PROBLEM, 0 },
+	{ "nodes", level_is_enough, OF_CLUSTER, SEVERITY_PROBLEM, 0 },
 	{ "voters", voters_are_enough, OF_CLUSTER, SEVERITY_WARNING, 0 },
 	{ "voters", voters_are_apart, OF_CLUSTER, SEVERITY_WARNING, 0 },
 	{ "logins", logins_are_required, OF_CLUSTER, SEVERITY_WARNING, HAS(AUTH_MODE) },

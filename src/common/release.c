@@ -25,3 +25,15 @@ release_check(Slice version)
 					   ", and this one needs %d.%d or later: " RELEASE_ADVICE,
 					   major, minor, RELEASE_OLDEST_MAJOR, RELEASE_OLDEST_MINOR);
 }
+
+bool
+release_is_older(Slice a, Slice b)
+{
+	uint64_t of_a, of_b;
+
+	while (integer_parse_u64(slice_take_until(&a, '.'), &of_a) &&
+		   integer_parse_u64(slice_take_until(&b, '.'), &of_b))
+		if (of_a != of_b)
+			return of_a < of_b;
+	return false;
+}

@@ -117,6 +117,12 @@ subtest 'a new follower of a leader that is held below level 8' => sub {
 	like(call($follower, qw(INCR n)), qr/leader at \S+ is below feature level 8: .* kvctl cluster upgrade/,
 		'a write names the cause');
 	is(call($follower, qw(GET n)), undef, '... and has done nothing');
+	like($follower->log, qr/WARNING: +requests are refused: .*below feature level 8/, 'so does the log');
+	like($follower->kvctl(qw(--format table cluster))->{out}, qr/^feature level 7\nBelow level 8/m, '... cluster');
+	my $doctor = $follower->kvctl(qw(doctor --format tsv))->{out};
+	like($doctor, qr/^problem\t.*the feature level is 7.*cluster upgrade/m, '... and the doctor');
+	is(join(' ', sort $doctor =~ /\t(n\d)\tthe release is 0\.7/g),
+		join(' ', map { $_->name } grep { $_ != $follower } $cluster->nodes), 'it names the nodes of the last release');
 	like($cluster->kvctl(qw(cluster upgrade))->{out}, qr/raised the feature level from 7 to 8/, 'that advice works');
 	is(poll_until(sub { call($follower, qw(INCR n)) =~ /\A(\d+)\z/ && $1 }, 60, 'a write'), 1, '... and writes do');
 	$cluster->stop_node($_) for $cluster->nodes;
@@ -139,6 +145,8 @@ subtest 'a shard that is held below level 8' => sub {
 	my $key = $shards->shards->key_of($held->name);
 	call($new, qw(CONFIG SET redis_clients plain));
 	like(call($new, 'INCR', $key), qr/shard at \S+ is below feature level 8/, 'gets no request');
+	like($new->kvctl(qw(doctor --format tsv))->{out}, qr/^problem\t.*level is 7.*:${\ $held->port} cluster upgrade/m,
+		'the doctor names it');
 	$held->kvctl(qw(cluster upgrade));
 	is(poll_until(sub { call($new, 'INCR', $key) =~ /\A(\d+)\z/ && $1 }, 60, 'a write'), 1, '... until it has risen');
 	$_->stop for $held, $new;

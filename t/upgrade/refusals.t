@@ -18,7 +18,7 @@ my ($old, $why) = refused_programs();
 plan skip_all => $why if !defined $old;
 $Kvd::Test::KVCTL_OPTIONS = '?timeout=50s';
 
-my $ADVICE = qr/it runs kvd 0\.6, and this one needs 0\.7 or later: stop all nodes of all shards, upgrade them/;
+my $ADVICE = qr/it runs kvd 0\.6, and this one needs 0\.7 or later: upgrade each older node: all at once/;
 
 sub with_old { my ($code) = @_; local $ENV{KVD_BIN} = $old; return $code->() }
 
@@ -44,9 +44,11 @@ subtest 'members' => sub {
 	$cluster->stop_node($first);
 	$cluster->start_node($first, no_wait => 1);
 	comes_to_log($first, $ADVICE, 'the first new node refuses the others');
-	comes_to_log($rest[1], qr/is too old for kvd .*: stop all nodes/, '... and tells them why');
+	comes_to_log($rest[1], qr/is too old for kvd .*: upgrade each older node/, '... and tells them why');
 	is($cluster->by_leader(sub { $_[0]->put('key', 'old') }, of => \@rest)->{status}, 'OK', 'they keep serving');
 	$first->wait_ready;
+	like($first->kvctl(qw(doctor --format tsv))->{out}, qr/is down: .*kvd 0\.6.*apt install .*upgrading\.md/,
+		'the doctor advises their upgrade');
 	is($first->client->get('key', read => 'local')->{status}, 'NOT_FOUND', 'it takes no log from them');
 
 	$cluster->stop_node($_) for @rest;

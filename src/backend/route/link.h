@@ -165,6 +165,8 @@ typedef struct NodeLink {
 	bool half_closed;
 	/* The other node has answered that it does not lead. The next review of the link clears this. */
 	bool refused;
+	/* The log has a warning that the other node is below LEVEL_OLDEST. */
+	bool has_logged_level;
 	/* An exchange has been sent on the link, so the other node may keep state that ends with it. */
 	bool carried;
 	ByteQueue in, out;

@@ -254,11 +254,14 @@ is_needed(const Destination *p, const NodeLink *l)
 }
 
 static uint64_t
-clock_interval_ns(RouteDestination destination)
+clock_interval_ns(const NodeLink *l)
 {
+	/* A node below LEVEL_OLDEST is refused, and that has to end as soon as the operator has raised its level. */
+	if (!l->local && l->since == 0 && l->proxy == NULL)
+		return LOOK_NS;
 	if (node_is_gateway())
 		return GATEWAY_SINCE_READ_NS;
-	return destination == ROUTE_LEADER ? CLOCK_READ_NS : SHARD_SINCE_READ_NS;
+	return l->destination == ROUTE_LEADER ? CLOCK_READ_NS : SHARD_SINCE_READ_NS;
 }
 
 /*
@@ -271,7 +274,7 @@ ask_for_clock(NodeLink *l, uint64_t now_ns)
 	const Exchange *oldest = first_exchange(&l->sent);
 	bool silent =
 		oldest != NULL && now_ns >= oldest->sent_ns + LINK_SIGN_NS && now_ns >= l->heard_ns + LINK_SIGN_NS;
-	bool is_old = now_ns >= l->clock_ns + clock_interval_ns(l->destination);
+	bool is_old = now_ns >= l->clock_ns + clock_interval_ns(l);
 
 	if (l->asked_ns != 0 || (!silent && !l->refused && !is_old))
 		return;
@@ -526,7 +529,7 @@ tend_destination(Destination *p, uint64_t now_ns)
 		else if (l->stage < LINK_READY || !list_node_is_alone(&l->sent))
 			rest_ns = min_u64(rest_ns, l->stage == LINK_LOOKS_UP ? 2 * MS_NS : LOOK_NS);
 		else if (l->asked_ns == 0)
-			rest_ns = min_u64(rest_ns, l->clock_ns + clock_interval_ns(p->id) - now_ns);
+			rest_ns = min_u64(rest_ns, l->clock_ns + clock_interval_ns(l) - now_ns);
 	}
 	return list_node_is_alone(&p->queue) ? rest_ns : min_u64(rest_ns, PAUSE_NS);
 }

@@ -5,6 +5,7 @@
  * kvctl doctor therefore compares each node with the value that most nodes have. Sizes that follow from the machine,
  * and defaults that differ between releases, do not count as differences.
  */
+#include "common/release.h"
 #include "terminal/answer_table.h"
 #include "doctor.h"
 
@@ -151,15 +152,18 @@ void
 doctor_compare_nodes(Doctor *d)
 {
 	DoctorFinding f = { .severity = SEVERITY_WARNING, .check = "settings", .fix = CHECKLIST_UPGRADE };
-	const DoctorNode *first = d->nodes;
+	const DoctorNode *newest = d->nodes;
 	const DoctorSetting *s;
 
-	for (const DoctorNode *node = first; node != NULL; node = node->next) {
+	for (const DoctorNode *node = d->nodes; node != NULL; node = node->next)
+		if (release_is_older(slice_str(newest->version), slice_str(node->version)))
+			newest = node;
+	for (const DoctorNode *node = d->nodes; node != NULL; node = node->next) {
 		for (size_t i = 0; (s = setting_at(node, i)) != NULL; i++)
 			check_setting(d, node, s);
-		snprintf(f.text, sizeof f.text, "the release is %s, but %s on %s", node->version, first->version,
-				 first->name);
-		if (strcmp(node->version, first->version) != 0)
+		snprintf(f.text, sizeof f.text, "the release is %s, but %s on %s", node->version, newest->version,
+				 newest->name);
+		if (strcmp(node->version, newest->version) != 0)
 			doctor_add(d, node->name, &f);
 	}
 }

@@ -33,12 +33,23 @@ any_other_is_told_how_to_upgrade(void **state)
 	}
 }
 
+static void
+versions_are_ordered_by_their_numbers(void **state)
+{
+	(void) state;
+	assert_true(release_is_older(slice_str("0.9.1"), slice_str("0.10.0")));
+	assert_true(release_is_older(slice_str("0.8.0"), slice_str("0.8.1")));
+	assert_false(release_is_older(slice_str("1.0.0"), slice_str("0.11.0")));
+	assert_false(release_is_older(slice_str("0.8.0"), slice_str("0.8.0")));
+}
+
 int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(the_last_release_and_later_ones_pass),
 		cmocka_unit_test(any_other_is_told_how_to_upgrade),
+		cmocka_unit_test(versions_are_ordered_by_their_numbers),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
