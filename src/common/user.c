@@ -76,9 +76,8 @@ take_networks(User *u, Reader *r)
 }
 
 /*
- * An older release ignores USER_NO_FLUSH, so it must not let such a user in. The user's expiry is therefore stored in
- * seconds plus 1, at most this number, which that release reads as milliseconds in the past. A larger stored number was
- * written by that release, and is in milliseconds.
+ * With USER_NO_FLUSH, a user's expiry is stored in seconds plus 1, at most this number. A larger stored number comes
+ * from a release that did not know the flag, and is in milliseconds.
  */
 #define SECONDS_MAX UINT64_C(100000000000)
 

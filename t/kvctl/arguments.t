@@ -183,7 +183,7 @@ like(with_file("history_retention = 30\nidle_timeout = 300\naudit_keys = 'a: b:*
 	qr/conf:1: history_retention 30 means milli.*conf:2: idle_timeout 300 .*conf:3: the star in "b:\*"/,
 	'each doubtful line of kvd.conf is named');
 $node->kvctl(qw(config set wal_keep 1.5gib));
-like(slurp($node->dir . '/kvd.auto.conf'), qr/^wal_keep = '1536MB'/m, 'a size is stored as older releases read it');
+like(slurp($node->dir . '/kvd.auto.conf'), qr/^wal_keep = '1536MB'/m, 'a size is stored in one form');
 
 sub parameter { $redis->call(qw(CONFIG SET), @_) eq 'OK' or return 'refused'; $redis->call(qw(CONFIG GET), $_[0])->[1] }
 for ([qw(stream-node-max-bytes size 1)], [qw(latency-monitor-threshold duration 1)], [qw(timeout duration 1000)],

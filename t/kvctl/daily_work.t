@@ -52,7 +52,7 @@ like(script('hset user:1 name Eve'), qr/\A2 .*write: redis hset$/, '... but not 
 like(typed('HGETALL user:1'), qr/field \| value\n.*name \| Ada/s, 'the columns of a hash');
 like(typed('zadd z 1.5 a', 'zrange z 0 -1 withscores'), qr/member \| score\n.*a \| 1.5/s, '... of a sorted set');
 like(typed('zpopmin z'), qr/member \| score\n.*a \| 1.5/s, '... and of a single pair');
-like(said(qw(--format table redis hgetall user:1)), qr/key +\| value/, 'a program gets the same names for every command');
+like(said(qw(--format table redis hgetall user:1)), qr/key +\| value/, 'a program gets fixed names');
 like(typed($_), qr/\AHSET key field value \[field value \.\.\.\]\n \w/, $_)
 	for 'help hset', 'help redis hset', '\help hset', 'hset --help';
 like(typed('help xinfo'), qr/^XINFO GROUPS key$/m, 'the help has subcommands');

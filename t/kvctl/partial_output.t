@@ -40,7 +40,7 @@ for my $case (
 
 $node->kvctl(qw(redis FLUSHALL));
 my %saved = map { ($_ => $node->kvctl('--format', $_, qw(scan app: --at), $version)->{out}) } qw(tsv csv);
-is($saved{tsv}, "app:h\t(hash, 2)\napp:l\t(list, 1)\napp:s\tv\n", 'the rows are those of earlier releases');
+is($saved{tsv}, "app:h\t(hash, 2)\napp:l\t(list, 1)\napp:s\tv\n", 'the rows name the collections');
 for my $load ([ $saved{tsv} ], [ $saved{csv}, '--csv' ]) {
 	my ($text, @options) = @$load;
 	my $r = $node->kvctl({ stdin => $text }, 'load', @options);

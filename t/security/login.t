@@ -281,7 +281,7 @@ while (sysread $victim, $in, 65536, length $in) {
 		substr $in, 0, 16 + $len, '';
 		push @seen, $type;
 		my $said = $type == $CMD{HELLO}
-			? pack('vvVVVVCCx2Q<x16Q<v', 1, 1, 65536, 1 << 24, 1 << 24, 65536, 1, 2, 1, 1, 0)
+			? pack('vvVVVVCCx2Q<x16Q<v/a', 1, 1, 65536, 1 << 24, 1 << 24, 65536, 1, 2, 1, 1, '0.8.0')
 			: $payload =~ /,r=([^,]+)\z/ ? "r=$1more,s=" . encode_base64('s' x 16, '') . ',i=4096'
 			: 'v=' . encode_base64('v' x 32, '');
 		syswrite $victim, frame(type => $type + 128, id => $id, payload => $said);

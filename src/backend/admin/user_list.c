@@ -2,8 +2,8 @@
  * user_list.c - lists the stored users or login tokens for the command USER (doc/dev/protocol.md).
  *
  * The list may be too large for one answer. So a client can ask for it in pages of about a megabyte. The last line of a
- * page, "page=HEX", names the key at which the next one begins, so the server keeps no state between pages. Older
- * clients ask for no page. They get the whole list, or an error if it does not fit. Runs in a backend.
+ * page, "page=HEX", names the key at which the next one begins, so the server keeps no state between pages. A client
+ * that asks for no page gets the whole list, or an error if it does not fit. Runs in a backend.
  */
 #include "common/escape.h"
 #include "user_change.h"

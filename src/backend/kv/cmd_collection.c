@@ -30,7 +30,7 @@ decode_elements(const Request *r, ReadOptions *o, ElementsPage *page)
 	return ST_OK;
 }
 
-/* Encodes an item without its deadline, because released clients do not know the kind of a field that has one. */
+/* Encodes an item without its deadline, for a client that has not asked for attributes. */
 static Status
 encode_without_deadline(Buf *out, const Item *item)
 {

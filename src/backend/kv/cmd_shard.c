@@ -104,7 +104,7 @@ log_step(const Client *c, const Request *r, uint32_t generation, MoveStep *s, ui
 	return kvstore_shard_step(generation, s, timeout_ms, position);
 }
 
-/* The size of the answer to SHARD_STEP. The clock offset follows the part that every release sends. */
+/* The size of the answer to SHARD_STEP. It ends with the clock offset. */
 #define STEP_ANSWER (PROTO_SHARD_STEP_ANSWER + sizeof(int64_t))
 
 /* Writes the state of the range at the step's start into the answer, as of one snapshot after the step. */

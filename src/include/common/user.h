@@ -14,7 +14,7 @@
  *                       8 16    salt
  *                      24 2*64  ScramKeys of the newer and of the older password, zeros: none
  *                     152 8     valid until, ms since 1970; 0: always
- *                               With USER_NO_FLUSH: 1 + seconds. Older releases then take the user for expired
+ *                               With USER_NO_FLUSH: 1 + seconds
  *                     160 2     most connections; 0: any number
  *                     162 2     networks a
  *                     164 a*18  family 4 or 6, bits, address

@@ -84,7 +84,7 @@ sub scattered
 	return stopped_shards(@nodes);
 }
 
-# After the backup, the coordinator has removed a user and a cache, and the other shard has got more than that cache held.
+# After the backup, the coordinator has removed a user and a cache, and the other shard has outgrown that cache.
 sub outdated
 {
 	my $secret = test_dir() . '/secret';
@@ -141,5 +141,8 @@ sub taken_over
 	$server->start(@directives)->stop;
 	return (folders => ['launcher'], directives => \@directives);
 }
+
+sub from_dump { return taken_over() }
+sub from_log { return taken_over(qw(--appendonly yes --save), '') }
 
 1;

@@ -42,8 +42,8 @@ our %RECIPES = (
 	outdated => { only => ['0.4'], make => \&Kvd::Fixture::Cases::outdated },
 	bundles => { only => ['0.4'], make => \&Kvd::Fixture::Cases::bundles },
 	full => { only => ['0.5'], make => \&Kvd::Fixture::Cases::full },
-	fromdump => { only => [qw(0.4 0.5)], make => sub { Kvd::Fixture::Cases::taken_over() } },
-	fromlog => { only => [qw(0.4 0.5)], make => sub { Kvd::Fixture::Cases::taken_over(qw(--appendonly yes --save), '') } },
+	fromdump => { only => [qw(0.4 0.5)], make => \&Kvd::Fixture::Cases::from_dump },
+	fromlog => { only => [qw(0.4 0.5)], make => \&Kvd::Fixture::Cases::from_log },
 );
 
 use constant { PAGE_BYTES => 1 << 20, BULK_KEYS => 80, BULK_BYTES => 60_000 };

@@ -94,8 +94,8 @@ void bundle_free(Bundle *b);
 #define BUNDLE_STANDBY " --standby"
 bool bundle_is_for_standby(const Bundle *b);
 /*
- * The beginnings of two lines in BUNDLE_SETTINGS that list nodes as NAME@HOST:PEER_PORT,... They are comments there, so
- * that earlier releases accept the bundle.
+ * The beginnings of two lines in BUNDLE_SETTINGS that list nodes as NAME@HOST:PEER_PORT,... They are comments there,
+ * because they are no settings.
  */
 #define BUNDLE_STANDBYS_LINE "# The standbys: "
 #define BUNDLE_FOUNDER_LINE "# The first voter: "

@@ -46,8 +46,8 @@ record_slow_entry(Trial *t, Slice entry)
 }
 
 /*
- * Reads Redis' slow log for long scripts. If Redis refuses that, no finding is made, because that would change the exit
- * code for a Redis user that was set up for an older trial.
+ * Reads Redis' slow log for long scripts. If Redis refuses that, no finding is made: a long script is only advice, and
+ * the average times still show some.
  */
 Status
 trial_read_slow_log(Trial *t)
