@@ -13,6 +13,7 @@
 #include <errno.h>
 #include <stdatomic.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
 #include <sys/wait.h>
@@ -105,7 +106,8 @@ large_in_smaps(const void *p)
 	bool here = false;
 	char line[512];
 
-	assert_non_null(f);
+	if (f == NULL)
+		abort(); /* The linter does not know that a failed assertion never returns. */
 	while (fgets(line, sizeof line, f) != NULL) {
 		if (sscanf(line, "%llx-%llx ", &from, &to) == 2) // NOLINT(*-to-number-*): the kernel's numbers
 			here = from <= (uintptr_t) p && (uintptr_t) p < to;
