@@ -24,7 +24,7 @@ use Kvd::StopPoint;
 use Kvd::Test;
 
 use constant { MB => 1 << 20, HOUR_S => 3600, DAY_MS => 86_400_000 };
-use constant { CHECKPOINT_COMPACT => 1, CLUSTER_CHECK => 6, MAP_PIECES => 18 };
+use constant { CHECKPOINT_COMPACT => 1, CLUSTER_CHECK => 6, MAP_PIECES => 29 };
 
 plan skip_all => 'clocks that jump need Linux' if $^O ne 'linux';
 $ENV{KVD_TEST_BOUNDS_SHIFT} = 12;
@@ -243,7 +243,7 @@ subtest 'PIECES_WANTED' => sub {
 	($node) = Kvd::Shards->new(1, placement => 'ordered', compression => 'none')->start->nodes;
 	fill_prefix(redis(), 'k', 10_001, 18_000, 500);
 	$node->client->checkpoint;
-	my $rest = $node->client(forwarded => 1)->call($NODE_CMD{SHARD_MAP}, pack 'Cx3V', MAP_PIECES, 0)->{payload};
+	my $rest = $node->client(forwarded => 1)->call($NODE_CMD{SHARD_MAP}, pack 'Cx3VV', MAP_PIECES, 0, 0)->{payload};
 	my (@bytes, @starts, @ends);
 	while (length $rest) {
 		my (undef, $start, $end) = unpack 'Q<CC', $rest;

@@ -26,6 +26,7 @@ is($client->put("key-$_", 'v' x 1000)->{status}, 'OK', "put $_") for 1 .. 10;
 my $hello = $client->call($CMD{HELLO}, hello_payload());
 my ($cluster_id, $incarnation) = (substr($hello->{payload}, 32, 16), substr $hello->{payload}, 48, 8);
 my $member = $cluster_id . $incarnation;
+my $new_copy = $member . pack 'Q<', 0;
 
 sub log_read
 {
@@ -95,7 +96,7 @@ sub bytes_of
 
 is(bytes_of(0, 0, 100)->{status}, 'NOT_FOUND', 'nothing is open yet');
 is($node->kvctl('checkpoint')->{code}, 0, 'a table');
-my $open = $client->call($NODE_CMD{SNAPSHOT_OPEN}, $member);
+my $open = $client->call($NODE_CMD{SNAPSHOT_OPEN}, $new_copy);
 is($open->{status}, 'OK', 'a snapshot');
 my ($flushed, $term, $time, $tables, $bytes, $list_bytes) = unpack 'Q<6', $open->{payload};
 is($flushed, $all->{end}, 'of all that was written');
@@ -117,7 +118,7 @@ is(bytes_of($highest + 1, 0, 100)->{status}, 'NOT_FOUND', 'no other table');
 is(bytes_of($number, ~0, 100)->{status}, 'BAD_REQUEST', 'no position behind all files');
 is($client->call($NODE_CMD{SNAPSHOT_READ}, 'x')->{status}, 'BAD_REQUEST', 'too short');
 is(scalar(() = glob $node->dir . '/snapshots/*'), 1, 'its links');
-is($client->call($NODE_CMD{SNAPSHOT_OPEN}, $member)->{status}, 'OK', 'another one');
+is($client->call($NODE_CMD{SNAPSHOT_OPEN}, $new_copy)->{status}, 'OK', 'another one');
 is(scalar(() = glob $node->dir . '/snapshots/*'), 1, '... takes its place');
 # Kept although the node has new tables by now.
 is($node->client->put('later', 'x')->{status}, 'OK', 'a write');
@@ -129,7 +130,7 @@ pass('the links go with the connection');
 
 # A backend that is killed can't do it.
 my $other = $node->client;
-is($other->call($NODE_CMD{SNAPSHOT_OPEN}, $member)->{status}, 'OK', 'one more');
+is($other->call($NODE_CMD{SNAPSHOT_OPEN}, $new_copy)->{status}, 'OK', 'one more');
 kill 'KILL', @{ $node->children->{backend} };
 $cluster->wait_for(sub { !(() = glob $node->dir . '/snapshots/*') }, 30, 'the links to be swept');
 pass('the links of a backend that was killed go, too');

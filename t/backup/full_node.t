@@ -39,7 +39,7 @@ sub open_snapshot
 {
 	my $client = $node->client;
 	my $cluster_id = substr $client->call($CMD{HELLO}, hello_payload())->{payload}, 32, 16;
-	$client->call($NODE_CMD{SNAPSHOT_OPEN}, $cluster_id . pack 'Q<', 0)->{status} eq 'OK' or die "no snapshot\n";
+	$client->call($NODE_CMD{SNAPSHOT_OPEN}, $cluster_id . pack 'Q<C', 0, 1)->{status} eq 'OK' or die "no snapshot\n";
 	return $client;
 }
 

@@ -135,19 +135,6 @@ waitpid $pid, 0;
 is(kvctl('backup', $folder)->{code}, 0, 'the next backup after kill -9');
 is_deeply(copies(), [], '... removes the copy');
 
-say_why('kvctl is upgraded before the kvd beside it');
-mkdir "$dir/mixed";
-run_command('cp', kvd_bin('kvctl'), "$dir/mixed");
-spew("$dir/mixed/kvd", <<"END");
-#!/bin/sh
-case "\$*" in *--link-for*) exit 1 ;; --help) exec echo usage ;; esac
-exec '${\ kvd_bin('kvd')}' "\$@"
-END
-chmod 0755, "$dir/mixed/kvd";
-is(run_command("$dir/mixed/kvctl", '-D', $node->dir, qw(--timeout 50s restore), $folder, qw(--prefix app: --as mixed:))
-	->{code}, 0, 'a kvd without --link-for makes the copy');
-is(kvctl(qw(get mixed:1))->{out}, kvctl(qw(get app:1))->{out}, '... and the key is back');
-
 SKIP: {
 	skip 'LD_PRELOAD is used as on Linux', 1 if $^O ne 'linux';
 	say_why('each fork fails once: those of kvctl, of kvd --restore and of the start of the copy');

@@ -70,7 +70,7 @@ $redis->shell('$CLI --rdb copy.rdb; $CLI acl setuser hosted on ">x" "~*" +@all -
 sub warnings_in { return map { $_->{text} } grep { $_->{severity} eq 'warning' } @_ }
 @found = trial('', qw(--for launcher));
 is(scalar(grep { $_->{text} =~ /replication will stop/ } @found), 1, 'under the launcher, the replica will stop');
-is_deeply([ warnings_in(@found) ], [], '... which changes no exit code');
+like(join('|', warnings_in(@found)), qr/\A[^|]*replication will stop[^|]*\z/, '... which is the only warning');
 @found = trial('');
 is_deeply([ grep { /--rdb/ } warnings_in(@found) ], [], 'fetching a dump changes no exit code');
 follow(\@found, qr/notifications/);
@@ -99,7 +99,7 @@ is(Kvd::Test::wait_for($export, 120), 4, 'a health check ends that');
 like(slurp("$dir/export"), qr/1 write of others among these: .*INCR \+1.*health check/, '... and is named');
 
 @found = trial('hosted:x@');
-is_deeply([ grep {/evicts/} warnings_in(@found) ], [], 'what only INFO tells of eviction changes no exit code');
+is(scalar(grep {/evicts/} warnings_in(@found)), 1, 'what only INFO tells of eviction is a warning');
 follow(\@found, qr/evicts keys/);
 $c->call('SET', $_, 'x' x 100_000) for 1 .. 80;
 ok(poll_until(sub { $c->call('DBSIZE') < 50 }, 120), 'kvd evicts, also after a trial without CONFIG');

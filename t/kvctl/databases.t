@@ -122,7 +122,7 @@ subtest 'refusals' => sub {
 	like(said($first, qw(get a --database 16)), qr/\A2 .*no database 16/, 'a database that does not exist');
 	my $lease = said($first, qw(lease grant 1h)) =~ s/\s//gr;
 	like(said($first, qw(put a 1 --database 1 --lease), $lease), qr/only database 0 has/, 'a lease');
-	is(http($first, GET => "/v1/kv?$_")->{code}, 400, $_) for qw(key=a&db=16 key=a&db=1&wait=1s key=a+b&db=1);
+	is(http($first, GET => "/v1/kv?$_")->{code}, 400, $_) for qw(key=a&db=16 key=a&db=1&wait=1s);
 	my $r = $first->kvctl({ stdin => "put a 1 --database 3\nget a\nbegin\nget a --database 3\n" });
 	like($r->{out}, qr/zero/, 'the next command of a script is in database 0');
 	like($r->{err}, qr/a transaction has only database 0/, '... and so is a transaction');

@@ -112,19 +112,6 @@ subtest 'commands and settings' => sub {
 	forget();
 };
 
-subtest 'what only INFO tells' => sub {
-	my $replica = Kvd::Redis->new($port);
-	send_all('CONFIG SET maxmemory 1gb maxmemory-policy allkeys-lru', 'ACL SETUSER hosted on >secret ~* +@all -config');
-	$replica->call(qw(REPLCONF listening-port 1));
-	$replica->send_bytes(Kvd::Redis::encoded('SYNC'));
-	poll_until(sub { $redis->call(qw(INFO replication)) =~ /^slave0:/m }, PATIENCE_S, 'the replica');
-	my $warnings = join "\n", @{ trial("redis://hosted:secret\@127.0.0.1:$port")->{warning} };
-	like($warnings, qr/evicts keys \(allkeys-lru\)/, 'eviction is a warning, also where CONFIG is denied');
-	like($warnings, qr/has 1 replica\b/, 'so is a replica');
-	send_all('CLIENT KILL TYPE replica', 'ACL DELUSER hosted', 'CONFIG SET maxmemory 0');
-	forget();
-};
-
 subtest 'users for the launcher' => sub {
 	my %rules = (app => '~* &* +@all -@dangerous', rw => '~* &* +@read +@write', admin => '~* +@all',
 		prefix => '~a:* &a:* +@all -@admin', careful => '~* &* +@all -@admin -@scripting');

@@ -105,7 +105,7 @@ sub auth
 
 my $c = $node->client;
 is(log_read($c)->{status}, 'FOREIGN', 'a stranger gets no log');
-is($c->call($NODE_CMD{SNAPSHOT_OPEN}, $id . $self)->{status}, 'FOREIGN', '... no tables');
+is($c->call($NODE_CMD{SNAPSHOT_OPEN}, $id . $self . "\0" x 8)->{status}, 'FOREIGN', '... no tables');
 is($c->call($NODE_CMD{SNAPSHOT_READ}, pack 'Q<Q<VV', 0, 0, 9, 0)->{status}, 'FOREIGN', '... nor a part');
 is($c->call($NODE_CMD{SHARD_STEP}, pack 'Cx3V', 1, 0)->{status}, 'FOREIGN', '... and it gives away no range');
 is($c->call($NODE_CMD{SHARD_READ}, '')->{status}, 'FOREIGN', '... nor the data of one');
@@ -114,7 +114,7 @@ is(log_read($c)->{status}, 'FOREIGN', '... and opens nothing');
 my $good = auth($c, $secret);
 is($good->{status}, 'OK', 'the secret does');
 is(log_read($c)->{status}, 'OK', '... log');
-is($c->call($NODE_CMD{SNAPSHOT_OPEN}, $id . $self)->{status}, 'OK', '... and tables');
+is($c->call($NODE_CMD{SNAPSHOT_OPEN}, $id . $self . "\0" x 8)->{status}, 'OK', '... and tables');
 is(log_read($c, "\1" x 8)->{status}, 'FOREIGN', '... under the name that was proved');
 my $replay = $node->client;
 is(auth($replay, $secret, ask => $good->{ask}, last => $good->{last})->{status}, 'FOREIGN', 'a recorded one does not');

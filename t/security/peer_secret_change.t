@@ -65,7 +65,7 @@ sub stranger
 	my ($node) = @_;
 	my $c = $node->client;
 	my $member = substr $c->call($CMD{HELLO}, hello_payload())->{payload}, 32, 24;
-	return $c->call($NODE_CMD{SNAPSHOT_OPEN}, $member)->{status};
+	return $c->call($NODE_CMD{SNAPSHOT_OPEN}, $member . "\0" x 8)->{status};
 }
 
 sub spew_secret
