@@ -234,6 +234,8 @@ users_login(const char *name, UserLogin *out)
 	*out = (UserLogin){ 0 };
 	make_decoy_login(name, out);
 	st = read_key(user_key(slice_str(name), key), &value);
+	/* The name may be a mistyped password. */
+	secret_wipe(key, sizeof key);
 	if (st == ST_OK)
 		st = user_decode(slice_buf(&value), &u);
 	if (st == ST_OK && u.passwords > 0) {
