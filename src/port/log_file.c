@@ -8,7 +8,6 @@
  * old file or the new one, whenever the signal comes. Rules for logrotate that were written for Redis send no signal,
  * so a process also checks before each line that the name still leads to its file.
  */
-#define _GNU_SOURCE
 #include "port/log_file.h"
 
 #include <errno.h>
