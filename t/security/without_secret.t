@@ -59,7 +59,7 @@ $cluster->stop_node($_) for $cluster->nodes;
 say_why('a client that only names a user has not logged in');
 my $node = Kvd::Test->new('alone')->init->start;
 my @boss = add_user($node, qw(boss --admin));
-my $step_3 = sub { pack('CCx2CCa16', 3, 4, 1, 4, "\x0a\0\0\1") . $_[0] };
+my $step_3 = sub { pack('CCx2CCa16', 3, 4, 1, 4, "\x0a\0\0\1") . $_[0] . "\0" x 34 };
 my @named = map { $node->client } 1, 2;
 is($named[$_]->call($NODE_CMD{AUTH}, $step_3->(('boss', '#local')[$_]))->{status}, 'OK', 'it names one') for 0, 1;
 is($node->kvctl(qw(auth required))->{code}, 0, 'everybody has to log in');

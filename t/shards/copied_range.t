@@ -76,12 +76,14 @@ sub taken_up
 	return $r;
 }
 
+use constant LAZY_ZSETS => 2; # a flag in the field of the wait
+
 # One page, as src/include/shard/copy.h has it. False: the pass has ended.
 sub page
 {
 	my ($least) = @_;
 	my $r = $source->call($NODE_CMD{SHARD_READ}, pack('Q<5V2', MOVE, $attempt, $copied ? $since : 0, $ranges,
-			$least > $ranges ? $least : $ranges, 20_000, 5000) . $cuts . $last);
+			$least > $ranges ? $least : $ranges, 20_000, 5000 | LAZY_ZSETS) . $cuts . $last);
 	die "SHARD_READ: $r->{status} $r->{text}\n" if $r->{status} ne 'OK';
 	my ($at, $more, $len, $version);
 	($at, $ranges, $version, $more, undef, $len) = unpack 'Q<3V3', $r->{payload};

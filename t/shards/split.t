@@ -67,7 +67,9 @@ sub divide_database
 	like(client($follower)->call('MSET', $A, 1, $B, 1), qr/CROSSSLOT/, 'without a declaration, MSET is refused');
 	kvctl(qw(shard spread app: --independent --force), @option);
 	for my $node (@leaders, $follower) {
-		poll_until(sub { client($node)->call('MSET', map { ($_, 1) } @in) eq 'OK' }, 60, 'the rule to arrive');
+		my $answer;
+		poll_until(sub { ($answer = client($node)->call('MSET', map { ($_, 1) } @in)) eq 'OK' }, 60,
+			sub { 'the rule to arrive at ' . $node->name . ": $answer" });
 	}
 	return;
 }

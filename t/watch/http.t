@@ -103,8 +103,9 @@ like(Kvd::Http->new($node->port)->send_bytes($request)->answer->{body},
 	qr/\A\{.*"value":"x".*"initial":true,"next":"\d+"\}\n\z/, 'HTTP/1.0');
 is(ask($node, HEAD => '/v1/watch')->{code}, 200, 'HEAD');
 put($node, 'a%20b', 'x');
+is(brief((page($node, "$_&initial&wait=10min"))[0]), 'put a b x', "in $_, a plus is a space") for qw(key=a+b prefix=a+);
 is(ask($node, GET => "/v1/watch?$_")->{code}, 400, "$_ is refused")
-	for qw(key= key=a&prefix=a start=b&end=a from=x from=999999999999 wait=5 at_least=1 key=a+b prefix=a+);
+	for qw(key= key=a&prefix=a start=b&end=a from=x from=999999999999 wait=5 at_least=1);
 
 my @large = map { +{ put => "big:$_", value => 'v' x 100_000 } } 1 .. 9;
 my $cursor = (page($node, 'key=none&wait=0s'))[0]{next};
