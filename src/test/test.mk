@@ -409,10 +409,10 @@ unit-soak: deps-for-tests
 # Suites that take long by $(BUILD)/logs/times. They come first, or else the last one would run alone, and those that
 # compute stand between those that wait. `make check` leaves them out.
 LONG_TESTS = $(patsubst %,t/%.t, \
-	crossing/crossing programs/planned_work programs/retries programs/spread \
+	upgrade/fixtures crossing/crossing programs/planned_work programs/retries programs/spread \
 	cluster/exactly_once shards/exactly_once programs/failovers programs/silent_machine \
 	cluster/false_alarms cluster/deadlines etcd/check_perf backup/sets failed_seeds \
-	shards/split_history shards/spread upgrade/fixtures \
+	shards/split_history shards/spread \
 	shards/events cluster/given_up security/login backup/changing_shards cluster/leader_gone security/login_recheck etcd/patroni \
 	soak/rolling_upgrade soak/month backup/archive backup/moves 215_linearizable 218_sessions_failover backup/slow_remote \
 	backup/long_archive etcd/loop soak/histories locks/kvctl backup/cluster backup/restore_keys backup/backup \
@@ -496,7 +496,7 @@ posix: | $(BUILD)/logs
 LTO_BUILD = $(BUILD)-lto
 .PHONY: lto
 lto: | $(BUILD)/logs
-	@$(MAKE) --no-print-directory -s -j$(JOBS) $(TEST_PROGRAMS)
+	@$(MAKE) --no-print-directory -s -j$(JOBS) all $(TEST_PROGRAMS)
 	@rm -rf $(LTO_BUILD)
 	@$(MAKE) --no-print-directory -s -j$(JOBS) LTO=1 SANITIZE= BUILD=$(LTO_BUILD) all
 	@ln -s $(abspath $(BUILD))/test $(LTO_BUILD)/test
@@ -525,9 +525,9 @@ check: deps-for-tests
 	@$(stages) test-programs unit-quick suites-quick --beside layers sim-quick
 # Each suite runs once: on the programs as they are shipped, or else on those with the sanitizers.
 check-slow: test-deps
-	@$(stages) test-programs unit-slow $(if $(SANITIZE),suites-slow,lto) posix tsan model --beside sim fuzz
+	@$(stages) test-programs unit-slow $(if $(SANITIZE),suites-slow,lto) posix tsan --beside sim model fuzz
 check-world: test-deps
-	@$(stages) test-programs unit $(if $(SANITIZE),suites,lto) posix tsan model --beside layers sim fuzz $(BESIDE)
+	@$(stages) test-programs unit $(if $(SANITIZE),suites,lto) posix tsan --beside layers sim model fuzz $(BESIDE)
 
 # The last release's own suites for the protocols, kvctl and the settings, against today's programs. Its tree is kept
 # out of the reach of git, so that its suites build no earlier releases.

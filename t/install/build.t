@@ -71,6 +71,7 @@ my $bare = "$dir/bare";
 mkdir $bare;
 my @bare = ("BUILD=$bare", 'PKG_CONFIG=false');
 make(@bare, "$bare/libraries");
+$real =~ s/-lto\z//; # Those objects would be compiled when they are linked.
 is(run_command('cp', '-R', "$real/tools", "$real/obj", $bare)->{code}, 0, 'the objects are copied');
 find({ no_chdir => 1, wanted => sub {
 	my ($source) = m{/obj/(src/.*)\.o\z} or return;
