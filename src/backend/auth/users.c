@@ -189,13 +189,22 @@ users_known(void)
 
 /* ---- users ------------------------------------------------------------------ */
 
+/* Reads the record of a name from a login. The name may be a mistyped password, so no copy stays on the stack. */
+static Status
+read_user(const char *name, Buf *value)
+{
+	uint8_t key[USER_KEY_MAX];
+	Status st = read_key(user_key(slice_str(name), key), value);
+
+	secret_wipe(key, sizeof key);
+	return st;
+}
+
 bool
 users_exist(const char *name)
 {
-	uint8_t key[USER_KEY_MAX];
 	Buf value = { 0 };
-	bool found =
-		strcmp(name, USER_OF_ADMIN_KEY) == 0 || read_key(user_key(slice_str(name), key), &value) == ST_OK;
+	bool found = strcmp(name, USER_OF_ADMIN_KEY) == 0 || read_user(name, &value) == ST_OK;
 
 	KV_DEBUG_ASSERT(!kvstore_is_reading());
 	buf_free(&value);
@@ -222,7 +231,6 @@ Status
 users_login(const char *name, UserLogin *out)
 {
 	static User u;
-	uint8_t key[USER_KEY_MAX];
 	Buf value = { 0 };
 	Status st;
 
@@ -233,9 +241,7 @@ users_login(const char *name, UserLogin *out)
 	KV_TRY(first_auth_has_user());
 	*out = (UserLogin){ 0 };
 	make_decoy_login(name, out);
-	st = read_key(user_key(slice_str(name), key), &value);
-	/* The name may be a mistyped password. */
-	secret_wipe(key, sizeof key);
+	st = read_user(name, &value);
 	if (st == ST_OK)
 		st = user_decode(slice_buf(&value), &u);
 	if (st == ST_OK && u.passwords > 0) {
