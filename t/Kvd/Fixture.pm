@@ -30,7 +30,8 @@ A L<Kvd::Test> for the folder F<store>, or another one.
 
 =item cluster(%options)
 
-A L<Kvd::Cluster> with these options. It has proxies only with C<proxy =E<gt> 1>.
+A L<Kvd::Cluster> with these options. It has proxies only with C<proxy =E<gt> 1>. After its start,
+C<Kvd::Fixture::wait_addresses(CLUSTER)> waits until all nodes name the new addresses, which kvctl follows.
 
 =item shards, start_shards
 
@@ -132,6 +133,19 @@ sub cluster
 	my $cluster = Kvd::Cluster->new(nodes => scalar keys %{ $self->fact('ports') }, proxy => 0, %options);
 	$self->add_detours(map { $self->place($_, $_->name) } $cluster->nodes);
 	return $cluster;
+}
+
+sub wait_addresses
+{
+	my ($cluster) = @_;
+	for my $node ($cluster->nodes) {
+		my $members;
+		poll_until(sub {
+			$members = $node->kvctl('cluster')->{out};
+			return !grep { $members !~ /127\.0\.0\.1:$_->{client_port}\b/ } $cluster->nodes;
+		}, 60, sub { 'the new addresses at ' . $node->name . ":\n$members" });
+	}
+	return;
 }
 
 sub shards

@@ -94,6 +94,7 @@ sub cluster
 	my ($fixture) = @_;
 	my $cluster = $fixture->cluster(election => 1000, steady => 1)->start;
 	has_risen($fixture, $cluster->nodes);
+	Kvd::Fixture::wait_addresses($cluster);
 	is_whole($fixture->contents, 'it has all that was written', $cluster->wait_leader);
 	takes_write($fixture, $cluster->wait_leader, 'new');
 	stops($cluster->followers, $cluster->wait_leader);

@@ -106,6 +106,7 @@ sub held_at_level_7
 	$cluster = Kvd::Fixture->new('0.5-cluster')->cluster;
 	hold($cluster->nodes);
 	with_old(sub { $cluster->start });
+	Kvd::Fixture::wait_addresses($cluster);
 	is(levels(), '7 7 7', 'the last release holds level 7');
 	my ($follower) = $cluster->followers;
 	replace($follower, \&with_new);

@@ -61,8 +61,9 @@ subtest 'a rule of 0.4 after starts without a majority' => sub {
 		$node->wait_ready;
 		$cluster->stop_node($node);
 	}
+	is(join(' ', map { Kvd::Fixture::level_of($_) } $cluster->nodes), '8 8 8', 'each has risen without a leader');
 	my ($leader, $second) = ($cluster->start->wait_leader, Kvd::Test->new('second')->init(port => keep_port())->start);
-	$cluster->wait_settled;
+	Kvd::Fixture::wait_addresses($cluster);
 	shard($leader, qw(add s2), '127.0.0.1:' . $second->port);
 	is(cuts_after_join($leader, qw(rq:job:1 rq:queue:mail)), 'cuts', 'stays forced');
 	$cluster->stop_node($_) for $cluster->nodes;
