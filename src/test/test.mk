@@ -411,7 +411,7 @@ unit-soak: deps-for-tests
 LONG_TESTS = $(patsubst %,t/%.t, \
 	upgrade/fixtures crossing/crossing programs/planned_work programs/retries programs/spread \
 	cluster/exactly_once shards/exactly_once programs/failovers programs/silent_machine \
-	cluster/false_alarms cluster/deadlines etcd/check_perf backup/sets failed_seeds \
+	cluster/false_alarms cluster/deadlines etcd/check_perf backup/sets soak/failed_seeds \
 	shards/split_history shards/spread \
 	shards/events cluster/given_up security/login backup/changing_shards cluster/leader_gone security/login_recheck etcd/patroni \
 	soak/rolling_upgrade soak/month backup/archive backup/moves 215_linearizable 218_sessions_failover backup/slow_remote \

@@ -6,7 +6,7 @@ use strict;
 use warnings;
 use Test::More;
 use FindBin;
-use lib $FindBin::Bin;
+use lib "$FindBin::Bin/..";
 use Kvd::Seeds;
 use Kvd::Test;
 
@@ -15,7 +15,7 @@ for my $row (Kvd::Seeds::rows()) {
 	ok(-f $row->{path}, "$row->{suite} exists");
 	next if $row->{usual};
 	my @variables = ("KVD_SEED=$row->{seed}", @{ $row->{variables} });
-	my $r = run_command({ timeout => 900 }, 'env', @variables, $^X, "-I$FindBin::Bin", $row->{path});
+	my $r = run_command({ timeout => 900 }, 'env', @variables, $^X, "-I$FindBin::Bin/..", $row->{path});
 	is($r->{code}, 0, "... and passes with @variables") or diag $r->{err};
 }
 done_testing;
