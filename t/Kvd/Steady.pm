@@ -56,7 +56,7 @@ my %PROGRAMS = (
 	limits => { needs => [qw(py limits)] },
 	rails => { needs => [qw(rb active_support redis)] },
 	limiter => { needs => [qw(js rate-limiter-flexible ioredis)] },
-	sessions => { needs => [qw(js connect-redis express-session redis)] },
+	sessions => { needs => [qw(js express-session redis)] },
 	redlock => { needs => [qw(js redlock ioredis)] },
 );
 
@@ -65,7 +65,7 @@ my %STORES = (
 	django_cache => { needs => [qw(py django_redis)] },
 	keyv_cache => { needs => [qw(js keyv @keyv/redis)] },
 	rails_cache => { needs => [qw(rb active_support redis)] },
-	session_store => { needs => [qw(js connect-redis express-session redis)] },
+	session_store => { needs => [qw(js express-session redis)] },
 );
 
 sub kinds { my @kinds = sort keys %PROGRAMS; return @kinds }

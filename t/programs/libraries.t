@@ -26,7 +26,7 @@ my @programs = (
 		"hello,hello,hello 3 2\n" x 3 ],
 	[ 'rate-limiter-flexible', 1, [qw(rate_limiter.js rate-limiter-flexible ioredis)],
 		"25 of 60\nblocked: true\nafter delete: 24 left\n" ],
-	[ 'connect-redis', 0, [qw(sessions.js connect-redis express-session redis)],
+	[ 'connect-redis', 0, [qw(sessions.js express-session redis)],
 		"1 2 3 4 5 6\n1 session\nafter logout: 1\n" ],
 	[ 'redlock', 0, [qw(redlock_app.js redlock ioredis)], "30\nrefused while held\nfree again\n" ],
 );

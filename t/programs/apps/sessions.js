@@ -1,6 +1,6 @@
 // connect-redis, with a web server at each node: URL URL URL.
 const { once } = require('events'), http = require('http');
-const { RedisStore } = require('connect-redis'), session = require('express-session'), redis = require('redis');
+const { RedisStore } = require('./connect_redis'), session = require('express-session'), redis = require('redis');
 
 async function serve(url) {
 	const store = new RedisStore({ client: await redis.createClient({ url }).connect() });

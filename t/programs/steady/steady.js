@@ -54,7 +54,7 @@ const programs = {
 	},
 
 	async session_store() {
-		const { RedisStore } = require('connect-redis'), store = new RedisStore({ client: await nodeRedis() });
+		const { RedisStore } = require('../apps/connect_redis'), store = new RedisStore({ client: await nodeRedis() });
 		const idOf = item => createHash('sha1').update(String(item)).digest('base64url');
 		useItems(values => Promise.all(values.map(value => store.set(idOf(value.item), value))),
 			items => Promise.all(items.map(item => store.get(idOf(item)))));
@@ -90,7 +90,7 @@ const programs = {
 	},
 
 	async sessions() {
-		const { RedisStore } = require('connect-redis'), store = new RedisStore({ client: await nodeRedis() });
+		const { RedisStore } = require('../apps/connect_redis'), store = new RedisStore({ client: await nodeRedis() });
 		repeat(async visits => {
 			await store.set(name, { visits });
 			assert.equal((await store.get(name)).visits, visits);
