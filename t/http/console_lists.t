@@ -40,7 +40,7 @@ subtest 'versions and times' => sub {
 	my ($version) = run_command(kvd_bin('kvd'), '--version')->{out} =~ /^kvd (\S+)/;
 	open_page('');
 	like((texts('#member-list li', 1))[0], qr/^node1 kvd \Q$version\E, this node/, 'a node has its version');
-	is($page->text('#feature-level'), 'Feature level 8.', 'the level');
+	is($page->text('#feature-level'), 'Feature level 9.', 'the level');
 	$redis->call(qw(SET ttl x EX 7199));
 	open_page('keys/ttl');
 	like((texts('#key-list .size', 1))[0], qr/^1 h 5\d min left$/, 'nearly two hours are not one');

@@ -58,7 +58,7 @@ for my $node (map { @{ $_->{voters} } } $s2, $s1) {
 await_writes();
 kill 'INT', $writer;
 is(Kvd::Test::wait_for($writer, 120), 0, 'no acknowledged write is lost') or diag slurp("$file.out");
-poll_until(sub { !grep { level($_) != 8 } map { @{ $_->{voters} } } $s1, $s2 }, 60, 'the feature level to rise');
+poll_until(sub { !grep { level($_) != 9 } map { @{ $_->{voters} } } $s1, $s2 }, 60, 'the feature level to rise');
 
 $_->stop('immediate') for @{ $s1->{voters} };
 $s1->{voters} = [ my $restored = $set->new_node('s1', 0) ];

@@ -16,7 +16,7 @@ use Kvd::Launcher;
 use Kvd::Redis;
 use Kvd::Test;
 
-use constant LEVEL => 8;
+use constant LEVEL => 9;
 
 $Kvd::Test::KVCTL_OPTIONS = '?timeout=50s';
 
