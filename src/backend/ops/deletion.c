@@ -68,6 +68,8 @@ measure_prefix(const SizeLimit *l, Slice first, Slice last, uint64_t *bytes)
 	bool endless;
 	Status st;
 
+	if (size_limit_spans_databases(l))
+		return measure_range(first, last, bytes);
 	memcpy(key + 1, l->prefix, l->len);
 	st = slice_prefix_end(start, &end, &endless);
 	if (st == ST_OK)
@@ -81,9 +83,9 @@ static bool
 lies_in_cache(const SizeLimits *t, const SizeLimit *l)
 {
 	const SizeLimit *around =
-		l->len > 0 ? size_limits_find(t, l->space, slice_of(l->prefix, l->len - 1U)) : NULL;
+		l->len > 0 ? size_limits_find(t, l->space, slice_of(l->prefix, l->len - 1U)) : size_limits_spanning(t);
 
-	return around != NULL && around->kind == LIMIT_CACHE;
+	return around != NULL && around != l && around->kind == LIMIT_CACHE;
 }
 
 /*

@@ -471,6 +471,7 @@ const Command command_table[] = {
 	  "  --quota SIZE       above SIZE, refuse writes that add data\n"
 	  "  --no-sync          with --cache: answer Redis' SET before the sync; a crash may lose it\n"
 	  "  --database N       the database (default: 0); without PREFIX, all of its keys\n"
+	  "  --database all     one cache for the keys of all databases that no other limit has\n"
 	  "  --yes              do not ask before a cache evicts keys that are there\n"
 	  "Example: kvctl limit set cache: --cache 2GB\n",
 	  run_limit, 0, 2, { SIZE("--cache"), SIZE("--quota"), VALUE("--database"), FLAG("--no-sync"), FLAG("--yes") },

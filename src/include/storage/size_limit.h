@@ -17,6 +17,11 @@
 #define SIZE_LIMIT_FREE_PREFIX 128
 #define SIZE_LIMIT_LEAST (UINT64_C(64) << 10)
 #define SIZE_LIMIT_MOST (UINT64_C(1) << 56)
+/*
+ * In SizeLimit.space, this stands for all databases together. Such a limit is a cache with an empty prefix, and has the
+ * keys that no other limit covers. It sorts last in the table. The number is stored: never renumber.
+ */
+#define SIZE_LIMIT_ALL_SPACES 127
 /* The size of the output buffer of size_limit_name(). */
 #define SIZE_LIMIT_NAME_MAX (3 * SIZE_LIMIT_PREFIX_MAX + 4)
 
@@ -33,7 +38,7 @@ typedef struct SizeLimit {
 	 * while the limit exists.
 	 */
 	uint8_t slot;
-	/* The keyspace of the database to which the limit applies. */
+	/* The keyspace of the database to which the limit applies, or SIZE_LIMIT_ALL_SPACES. */
 	uint8_t space;
 	uint8_t len;
 	uint8_t prefix[SIZE_LIMIT_PREFIX_MAX];
@@ -57,6 +62,19 @@ static inline Slice
 size_limit_prefix(const SizeLimit *l)
 {
 	return slice_of(l->prefix, l->len);
+}
+
+static inline bool
+size_limit_spans_databases(const SizeLimit *l)
+{
+	return l->space == SIZE_LIMIT_ALL_SPACES;
+}
+
+/* Returns the limit of all databases, or NULL if the table has none. */
+static inline const SizeLimit *
+size_limits_spanning(const SizeLimits *t)
+{
+	return t->n > 0 && size_limit_spans_databases(&t->limit[t->n - 1]) ? &t->limit[t->n - 1] : NULL;
 }
 
 /* ---- limit_parts.c */
@@ -85,11 +103,16 @@ KV_CHECK Status size_limits_put(SizeLimits *t, const SizeLimit *l);
 bool size_limits_remove(SizeLimits *t, const SizeLimit *l);
 /* Returns the limit with the longest prefix of `key`, or NULL if no limit covers it. The key is as clients name it. */
 const SizeLimit *size_limits_find(const SizeLimits *t, uint8_t space, Slice key);
-/* Returns the limit's database and prefix as text, such as "0:cache:". Unusual bytes are written as %XX. */
+/* Returns the limit's database and prefix as text, such as "0:cache:" or "all:". Unusual bytes are written as %XX. */
 const char *size_limit_name(const SizeLimit *l, char out[SIZE_LIMIT_NAME_MAX]);
 
 /* ---- limit_table.c: any process */
 
+/*
+ * Returns BAD_REQUEST if the cluster's feature level does not allow this table in the log. A level that is about to
+ * rise, as right after a start, is waited for.
+ */
+KV_CHECK Status size_limits_check_level(const SizeLimits *t);
 /* Returns true if any size limit is set. The result changes together with access_epoch(). */
 bool size_limits_exist(void);
 bool size_limits_have_cache(void);

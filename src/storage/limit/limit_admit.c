@@ -192,18 +192,20 @@ static Status
 refuse(const Demand *d, const Room *r)
 {
 	const SizeLimit *l = d->limit;
-	char name[SIZE_LIMIT_NAME_MAX];
+	char name[SIZE_LIMIT_NAME_MAX], keys[256] = "all databases";
 	const char *prefix = strchr(size_limit_name(l, name), ':') + 1;
 	const char *why = l->kind == LIMIT_QUOTA ? "is full"
 					  : r->evicts            ? "is smaller than this write"
 											 : "is full of keys on leases";
 
+	if (!size_limit_spans_databases(l))
+		snprintf(keys, sizeof keys, "the prefix \"%.200s\" in database %d", prefix, l->space - KEYSPACE_USER);
 	atomic_fetch_add(&limit_counters(l)->refused, 1);
 	return status_fail(
 		ST_NO_SPACE,
-		"the %s for the prefix \"%.200s\" in database %d %s: it has %llu of %llu bytes%s, and the write "
+		"the %s for %s %s: it has %llu of %llu bytes%s, and the write "
 		"adds %lld. Delete keys, or raise the limit with kvctl limit set%s",
-		l->kind == LIMIT_QUOTA ? "quota" : "cache", prefix, l->space - KEYSPACE_USER, why,
+		l->kind == LIMIT_QUOTA ? "quota" : "cache", keys, why,
 		(unsigned long long) r->used, (unsigned long long) r->share,
 		r->share != l->bytes ? " on this shard" : "", (long long) d->growth.net,
 		r->estimated ? ". This size is an estimate while kvd scans the keys, so a later try may succeed"

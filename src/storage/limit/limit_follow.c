@@ -84,8 +84,8 @@ overlaps(Follower *f, const SizeLimit *l, const Op *op, bool *out)
 	Buf *bound = &f->view->head;
 	Slice start;
 
-	*out = op->key.data[0] % KEYSPACE_PARTS == l->space;
-	if (!*out || shard_is_hashed())
+	*out = op->key.data[0] % KEYSPACE_PARTS == l->space || size_limit_spans_databases(l);
+	if (!*out || shard_is_hashed() || size_limit_spans_databases(l))
 		return ST_OK;
 	KV_TRY(buf_set(bound, slice_of(&l->space, 1)));
 	KV_TRY(buf_append_slice(bound, size_limit_prefix(l)));

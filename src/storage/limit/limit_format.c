@@ -9,6 +9,7 @@
 #include <stdio.h>
 
 #include "limit_internal.h"
+#include "storage/databases.h"
 
 #define FORMAT 1
 /* The stored kind of a cache with no_sync. */
@@ -41,7 +42,9 @@ take_limit(Reader *r, SizeLimit *l)
 	const uint8_t *p = reader_take(r, LIMIT_HEADER_SIZE), *prefix;
 
 	if (p == NULL || p[0] < LIMIT_QUOTA || p[0] > KIND_NO_SYNC || p[1] >= SIZE_LIMITS_MAX ||
-		p[2] < KEYSPACE_USER || p[2] > KEYSPACE_LAST || p[3] > SIZE_LIMIT_PREFIX_MAX)
+		p[3] > SIZE_LIMIT_PREFIX_MAX)
+		return false;
+	if (p[2] == SIZE_LIMIT_ALL_SPACES ? p[0] == LIMIT_QUOTA || p[3] > 0 : !is_database_space(p[2]))
 		return false;
 	*l = (SizeLimit){ .bytes = get_u64(p + 4), .slot = p[1], .space = p[2], .len = p[3] };
 	l->kind = p[0] == LIMIT_QUOTA ? LIMIT_QUOTA : LIMIT_CACHE;
@@ -131,13 +134,15 @@ size_limits_find(const SizeLimits *t, uint8_t space, Slice key)
 	for (int i = t->n - 1; i >= 0; i--)
 		if (t->limit[i].space == space && slice_has_prefix(key, size_limit_prefix(&t->limit[i])))
 			return &t->limit[i];
-	return NULL;
+	return is_database_space(space) ? size_limits_spanning(t) : NULL;
 }
 
 const char *
 size_limit_name(const SizeLimit *l, char out[SIZE_LIMIT_NAME_MAX])
 {
-	size_t at = (size_t) snprintf(out, SIZE_LIMIT_NAME_MAX, "%d:", l->space - KEYSPACE_USER);
+	size_t at = (size_t) (size_limit_spans_databases(l)
+							  ? snprintf(out, SIZE_LIMIT_NAME_MAX, "all:")
+							  : snprintf(out, SIZE_LIMIT_NAME_MAX, "%d:", l->space - KEYSPACE_USER));
 
 	for (const uint8_t *p = l->prefix; p < l->prefix + l->len; p++) {
 		bool plain = *p > ' ' && *p <= '~' && strchr("%\"\\=", *p) == NULL;

@@ -558,15 +558,17 @@ bound_of(const Walk *w, Buf *out)
 
 /*
  * Sets w->start to the limit's prefix in this hash slot. Where keys are hashed, each slot has its own range for the
- * prefix.
+ * prefix. A limit of all databases reaches from the first keyspace to the last, and the last slot stands for its end.
  */
 static Status
 find_start(Walk *w, uint32_t slot)
 {
-	const uint8_t before[] = { w->meter->limit->space, (uint8_t) (slot >> 8), (uint8_t) slot };
+	const SizeLimit *l = w->meter->limit;
+	uint8_t edge = slot == SHARD_SLOTS - 1 && !shard_is_hashed() ? KEYSPACE_LAST : KEYSPACE_USER;
+	const uint8_t before[] = { size_limit_spans_databases(l) ? edge : l->space, (uint8_t) (slot >> 8), (uint8_t) slot };
 
 	KV_TRY(buf_set(&w->key, slice_of(before, limit_key_before())));
-	KV_TRY(buf_append_slice(&w->key, size_limit_prefix(w->meter->limit)));
+	KV_TRY(buf_append_slice(&w->key, size_limit_prefix(l)));
 	return bound_of(w, &w->start);
 }
 

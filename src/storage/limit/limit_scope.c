@@ -18,11 +18,24 @@ is_within(const SizeLimits *t, int i, const SizeLimit *outer)
 		   slice_has_prefix(size_limit_prefix(&t->limit[i]), size_limit_prefix(outer));
 }
 
+static bool
+have_same_prefixes(const SizeLimits *a, const SizeLimits *b)
+{
+	bool same = a->n == b->n;
+
+	for (int i = 0; same && i < a->n; i++)
+		same = a->limit[i].space == b->limit[i].space &&
+			   slice_eq(size_limit_prefix(&a->limit[i]), size_limit_prefix(&b->limit[i]));
+	return same;
+}
+
 bool
 limit_has_same_keys(const SizeLimits *a, int i, const SizeLimits *b, int j)
 {
 	const SizeLimit *l = &a->limit[i];
 
+	if (size_limit_spans_databases(l)) /* All other limits are nested in this one. */
+		return have_same_prefixes(a, b);
 	for (;; i++, j++) { /* Nested limits follow their outer limit in the table. */
 		bool in_a = is_within(a, i, l), in_b = is_within(b, j, l);
 
@@ -47,7 +60,8 @@ static uint64_t
 hash_of_ranges(const SizeLimit *l, const Ownership *o)
 {
 	Slice prefix = shard_is_hashed() ? slice_of(l->prefix, 0) : size_limit_prefix(l);
-	Cut sort_key = cut_in(l->space - KEYSPACE_USER, prefix);
+	bool spans = size_limit_spans_databases(l);
+	Cut sort_key = cut_in(spans ? 0 : l->space - KEYSPACE_USER, prefix);
 	uint32_t i;
 	uint64_t hash;
 
@@ -55,7 +69,7 @@ hash_of_ranges(const SizeLimit *l, const Ownership *o)
 		return 1;
 	i = ownership_at(o, &sort_key);
 	hash = is_served(&o->range[i]) ? 2 : 4;
-	for (i++; i < o->n && cut_database(&o->range[i].start) == cut_database(&sort_key) &&
+	for (i++; i < o->n && (spans || cut_database(&o->range[i].start) == cut_database(&sort_key)) &&
 			  slice_has_prefix(cut_key(&o->range[i].start), prefix);
 		 i++)
 		if (is_served(&o->range[i]) != is_served(&o->range[i - 1]))

@@ -5,11 +5,17 @@
  * limit of each key that they use. So the table is published under a sequence lock when the log changes it, and each
  * process decodes its own copy again only after such a change.
  */
+#include "common/config.h"
 #include "common/elog.h"
 #include "common/process_local.h"
+#include "ipc/procslot.h"
 #include "limit_internal.h"
 #include "storage/cache.h"
+#include "storage/level.h"
 #include "storage/limit_reads.h"
+
+#define LEVEL_WAITS 500
+#define LEVEL_WAIT_US 10000
 
 LimitShared *limit_shared;
 
@@ -29,6 +35,26 @@ size_limits_shmem_init(void *mem)
 	memset(mem, 0, offsetof(LimitShared, early));
 	copy.n = 0;
 	copy_number = 0;
+}
+
+static bool
+level_may_rise(void)
+{
+	return kvstore_level() == 0 ||
+		   (kvstore_level() < LEVEL_CACHE_OF_ALL && config.feature_level != FEATURE_LEVEL_HOLD);
+}
+
+Status
+size_limits_check_level(const SizeLimits *t)
+{
+	if (size_limits_spanning(t) == NULL)
+		return ST_OK;
+	for (int i = 0; i < LEVEL_WAITS && level_may_rise() && procslot_may_sleep(); i++)
+		procslot_sleep(procslot_prepare_sleep(), LEVEL_WAIT_US);
+	if (kvstore_level() >= LEVEL_CACHE_OF_ALL)
+		return ST_OK;
+	return status_fail(ST_BAD_REQUEST, "a cache of all databases needs feature level %d: run kvctl cluster upgrade",
+					   LEVEL_CACHE_OF_ALL);
 }
 
 bool
@@ -143,7 +169,8 @@ record_changes(const SizeLimits *old, const SizeLimits *t)
 
 	for (int j = 0; j < t->n; j++) {
 		const SizeLimit *l = &t->limit[j], *was = size_limits_find(old, l->space, size_limit_prefix(l));
-		bool is_new = was == NULL || was->len != l->len || was->slot != l->slot || was->kind != l->kind;
+		bool is_new = was == NULL || was->space != l->space || was->len != l->len ||
+					  was->slot != l->slot || was->kind != l->kind;
 
 		if (is_new || !limit_has_same_keys(old, (int) (was - old->limit), t, j))
 			atomic_store(&limit_shared->since[l->slot], atomic_load(&limit_shared->number));

@@ -18,10 +18,10 @@
 #define COUNT_MS_MAX 1000
 
 static bool
-has_only_caches(const SizeLimits *t, const SizeLimit *outer)
+has_only_caches(const SizeLimits *t, uint8_t space, const SizeLimit *outer)
 {
-	for (const SizeLimit *l = outer; l < t->limit + t->n; l++)
-		if (l->kind != LIMIT_CACHE && l->space == outer->space &&
+	for (const SizeLimit *l = t->limit; l < t->limit + t->n; l++)
+		if (l->kind != LIMIT_CACHE && l->space == space &&
 			slice_has_prefix(size_limit_prefix(l), size_limit_prefix(outer)))
 			return false;
 	return true;
@@ -34,7 +34,7 @@ limit_range_is_cached(uint8_t space, Slice start, Slice end)
 	const SizeLimit *l = size_limits_find(t, space, start);
 	Buf bound = { 0 };
 	bool endless = false;
-	bool cached = l != NULL && has_only_caches(t, l) &&
+	bool cached = l != NULL && has_only_caches(t, space, l) &&
 				  slice_prefix_end(size_limit_prefix(l), &bound, &endless) == ST_OK &&
 				  (endless || slice_cmp(end, slice_buf(&bound)) <= 0);
 
@@ -62,7 +62,7 @@ count_next(Count *c)
 
 	KV_TRY(kvstore_scan_next(c->scan, &e));
 	KV_TRY(limit_of_key(t, e.key, &c->next, &head, &l));
-	if (l != NULL && has_only_caches(t, l)) {
+	if (l != NULL && has_only_caches(t, head.data[0], l)) {
 		KV_TRY(slice_prefix_end(slice_of(e.key.data, limit_key_before() + l->len), &c->next, &endless));
 		if (slice_cmp(slice_buf(&c->next), c->last) >= 0)
 			return ST_NOT_FOUND;

@@ -9,7 +9,7 @@ import { Refusal } from './server.js';
 /**
  * @typedef {object} Limit  a row of KVD LIMITS
  * @property {import('./call.js').Word} prefix
- * @property {number} db
+ * @property {number} db  -1 for the cache of all databases
  * @property {string} kind
  * @property {string} sync
  * @property {number} limit
@@ -30,7 +30,7 @@ const limitPercent = (part, whole) => (whole > 0 ? `${Math.round(100 * part / wh
 /** @param {Limit} l */
 function limitRow(l) {
 	const cells = [
-		['key', wordText(l.prefix) || '(all keys)'], ['number', String(l.db)],
+		['key', wordText(l.prefix) || '(all keys)'], ['number', l.db < 0 ? 'all' : String(l.db)],
 		['', l.sync === 'no' ? `${l.kind}, no sync` : l.kind], ['number', formatSize(l.limit)],
 		['number', l.size === null ? 'not measured yet' : `${formatSize(l.size)} (${limitPercent(l.size, l.limit)})`],
 		['number', l.keys === null ? '' : formatCount(l.keys)], ['number', formatCount(l.hits)],

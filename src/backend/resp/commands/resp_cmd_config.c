@@ -298,6 +298,9 @@ check_no_eviction(const RespClient *k)
 	all = size_limits_find(size_limits(), resp_space(k->database), slice_str(""));
 	if (all == NULL || all->kind != LIMIT_CACHE)
 		return ST_OK;
+	if (size_limit_spans_databases(all))
+		return status_fail(ST_BAD_REQUEST,
+						   "all databases are one cache; kvctl limit remove --database all changes that");
 	return status_fail(ST_BAD_REQUEST,
 					   "this whole database is a cache; kvctl limit remove --database %d changes that",
 					   k->database);

@@ -18,6 +18,8 @@
 /* KVD LIMITS waits MEASURE_MS for sizes that include the newest writes, and SHARD_MS for each other shard. */
 #define MEASURE_MS 2000
 #define SHARD_MS 3000
+/* KVD LIMITS shows this as the database of the limit that covers all databases. */
+#define ALL_DATABASES (-1)
 
 const char *
 resp_eviction_policy(const RespClient *k)
@@ -32,8 +34,14 @@ take_database_and_prefix(const RespRequest *r, SizeLimit *l)
 {
 	int64_t database;
 
+	if (resp_is_word(r->arg[2], "all")) {
+		*l = (SizeLimit){ .space = SIZE_LIMIT_ALL_SPACES };
+		return r->arg[3].len == 0 ? ST_OK
+								  : status_fail(ST_BAD_REQUEST, "a limit of all databases takes no prefix");
+	}
 	if (!integer_parse(r->arg[2], &database) || database < 0 || database >= RESP_DATABASES)
-		return status_fail(ST_BAD_REQUEST, "the database must be a number from 0 to %d", RESP_DATABASES - 1);
+		return status_fail(ST_BAD_REQUEST, "the database must be a number from 0 to %d, or all",
+						   RESP_DATABASES - 1);
 	if (r->arg[3].len > SIZE_LIMIT_PREFIX_MAX)
 		return status_fail(ST_BAD_REQUEST, "the prefix of a limit has at most %d bytes",
 						   SIZE_LIMIT_PREFIX_MAX);
@@ -52,6 +60,8 @@ take_limit(const RespRequest *r, SizeLimit *l)
 	l->kind = resp_is_word(r->arg[4], "cache") ? LIMIT_CACHE : LIMIT_QUOTA;
 	if (l->kind == LIMIT_QUOTA && !resp_is_word(r->arg[4], "quota"))
 		return status_fail(ST_BAD_REQUEST, "a limit is a CACHE or a QUOTA");
+	if (l->kind == LIMIT_QUOTA && size_limit_spans_databases(l))
+		return status_fail(ST_BAD_REQUEST, "only a cache can cover all databases: give each one its own quota");
 	l->no_sync = r->n > 6;
 	if (l->no_sync && (r->n > 7 || l->kind != LIMIT_CACHE || !resp_is_word(r->arg[6], "nosync")))
 		return status_fail(ST_BAD_REQUEST, "only NOSYNC may follow the size, and only for a cache");
@@ -139,6 +149,7 @@ add_row(Listing *all, Slice *in)
 {
 	RedisValue name, v[MEMBERS];
 	const SizeLimit *l;
+	uint8_t space;
 	Row *row;
 
 	KV_TRY(redis_take(in, &name));
@@ -148,8 +159,9 @@ add_row(Listing *all, Slice *in)
 		KV_TRY(redis_take(in, &name));
 		KV_TRY(redis_take(in, &v[i]));
 	}
-	l = size_limits_find(&all->table, (uint8_t) (KEYSPACE_USER + v[1].integer), v[0].text);
-	if (l == NULL || l->len != v[0].text.len)
+	space = v[1].integer == ALL_DATABASES ? SIZE_LIMIT_ALL_SPACES : (uint8_t) (KEYSPACE_USER + v[1].integer);
+	l = size_limits_find(&all->table, space, v[0].text);
+	if (l == NULL || l->space != space || l->len != v[0].text.len)
 		return ST_OK;
 	row = &all->row[l - all->table.limit];
 	row->measured += v[MEMBERS - COUNTS].kind == REDIS_INTEGER;
@@ -197,7 +209,7 @@ put_row(RespClient *k, const SizeLimit *l, const Row *row, bool measured)
 	KV_TRY(resp_text(k, "prefix"));
 	KV_TRY(resp_bulk(k, size_limit_prefix(l)));
 	KV_TRY(resp_text(k, "db"));
-	KV_TRY(resp_int(k, l->space - KEYSPACE_USER));
+	KV_TRY(resp_int(k, size_limit_spans_databases(l) ? ALL_DATABASES : l->space - KEYSPACE_USER));
 	KV_TRY(resp_text(k, "kind"));
 	KV_TRY(resp_text(k, l->kind == LIMIT_CACHE ? "cache" : "quota"));
 	KV_TRY(resp_text(k, "sync"));

@@ -7,6 +7,7 @@
  */
 #include <inttypes.h>
 #include <stdlib.h>
+#include <strings.h>
 
 #include "activity/commands_clients.h"
 
@@ -14,6 +15,9 @@
 
 /* Options in the order of the command's table. */
 enum { CACHE, QUOTA, DATABASE, NO_SYNC, YES };
+
+/* KVD LIMITS shows the cache of all databases with the database -1. */
+#define ALL_DATABASES UINT64_MAX
 
 static const char *const columns[] = { "prefix", "db",   "kind",   "sync",    "limit",  "size",
 									   "keys",   "hits", "misses", "evicted", "refused" };
@@ -29,6 +33,8 @@ short_cell(const kv_answer *limit, const char *column, char text[SHORT_TEXT_BYTE
 {
 	Cell cell = member_as_text(limit, column, text);
 
+	if (strcmp(column, "db") == 0 && member_number(limit, column) == ALL_DATABASES)
+		return CELL_OF_STR("all");
 	if (cell.kind == CELL_NONE && strcmp(column, "size") == 0)
 		return CELL_OF_STR("not measured yet");
 	if (cell.kind == CELL_NONE || (strcmp(column, "limit") != 0 && strcmp(column, "size") != 0))
@@ -104,6 +110,8 @@ confirm_cache(Ctl *ctl, uint64_t database, kv_bytes prefix, uint64_t bytes)
 	size.bytes = listed_size(limits, database, prefix);
 	kv_answer_free(limits);
 	size_text((double) bytes, keeps, sizeof keeps);
+	if (size.bytes == UINT64_MAX && database == ALL_DATABASES)
+		return confirm_doubt(ctl, "if all databases together have more than %s, the rest is evicted at once", keeps);
 	if (size.bytes == UINT64_MAX && database != 0)
 		return confirm_doubt(
 			ctl, "if these keys of database %" PRIu64 " have more than %s, the rest is evicted at once",
@@ -117,6 +125,12 @@ confirm_cache(Ctl *ctl, uint64_t database, kv_bytes prefix, uint64_t bytes)
 			   ? EXIT_DONE
 			   : confirm_doubt(ctl, "these keys have about %s, and all but %s is evicted at once", has,
 							   keeps);
+}
+
+static uint64_t
+number_of(kv_bytes database)
+{
+	return strcasecmp(database.data, "all") == 0 ? ALL_DATABASES : strtoull(database.data, NULL, 10);
 }
 
 static int
@@ -134,7 +148,7 @@ set_limit(Ctl *ctl, const Args *a, kv_bytes database, kv_bytes prefix)
 		return ctl_usage(ctl, "--no-sync goes only with --cache");
 	code = arg_stored_prefix(ctl, prefix, "");
 	if (code == EXIT_DONE && cache && a->option[YES] == NULL && confirm_can_ask(ctl))
-		code = confirm_cache(ctl, strtoull(database.data, NULL, 10), prefix, bytes);
+		code = confirm_cache(ctl, number_of(database), prefix, bytes);
 	if (code != EXIT_DONE)
 		return code;
 	snprintf(number, sizeof number, "%" PRIu64, bytes);

@@ -47,6 +47,25 @@ the_longest_prefix_decides(void **state)
 	buf_free(&bytes);
 }
 
+static void
+the_cache_of_all_databases_has_the_rest(void **state)
+{
+	SizeLimits t = { 0 };
+	Buf bytes = { 0 };
+
+	(void) state;
+	assert_int_equal(size_limits_put(&t, &(SizeLimit){ SIZE_LIMIT_LEAST, LIMIT_CACHE, .space = SIZE_LIMIT_ALL_SPACES }),
+					 ST_OK);
+	add(&t, "kept:", LIMIT_QUOTA, false);
+	assert_int_equal(size_limits_encode(&t, &bytes), ST_OK);
+	assert_int_equal(size_limits_decode(slice_buf(&bytes), &t), ST_OK);
+	assert_int_equal(size_limits_find(&t, KEYSPACE_USER, slice_str("kept:1"))->kind, LIMIT_QUOTA);
+	assert_ptr_equal(size_limits_find(&t, KEYSPACE_USER, slice_str("k")), &t.limit[1]);
+	assert_ptr_equal(size_limits_find(&t, KEYSPACE_LAST, slice_str("kept:1")), &t.limit[1]);
+	assert_null(size_limits_find(&t, KEYSPACE_SYSTEM, slice_str("k")));
+	buf_free(&bytes);
+}
+
 /* Bytes that are taken for a table are exactly those of that table. */
 static void
 check_bytes(Slice bytes)
@@ -86,6 +105,7 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = { cmocka_unit_test(the_longest_prefix_decides),
+										cmocka_unit_test(the_cache_of_all_databases_has_the_rest),
 										cmocka_unit_test(damage_is_refused_or_is_another_table) };
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
