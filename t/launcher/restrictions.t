@@ -237,13 +237,30 @@ sub entry_says
 }
 like(entry_says($_), qr/\A1 \Q$_\E is not supported/, "$_ makes no empty primary")
 	for qw(REDIS_REPLICATION_MODE=slave VALKEY_REPLICATION_MODE=replica);
-like(entry_says($_), qr/\A0 warning: \w+ is not applied/, "$_ gets a warning")
-	for qw(REDIS_TLS_ENABLED=yes VALKEY_PORT_NUMBER=7000);
-is(entry_says($_), '0 ', "$_ gets none") for qw(REDIS_REPLICATION_MODE=master REDIS_TLS_ENABLED=no REDIS_DATA_DIR=.);
-like(entry_says("REDIS_DATA_DIR=$volume"), qr/\A0 warning: .*does not use/, "Bitnami's volume gets a warning");
-mkdir "$volume/appendonlydir";
-like(entry_says("REDIS_DATA_DIR=$volume"), qr/\A1 .*would not be loaded/, '... and a refusal if only it has data');
-is(entry_says("REDIS_DATA_DIR=$volume", @$_), '0 ', "... but not with $_->[0]") for [ '--dir', $volume ], ['a.conf'];
-mkdir "$data/kvd-data";
-like(entry_says("REDIS_DATA_DIR=$volume"), qr/\A0 warning/, '... nor for a server that has run before');
+for ([qw(REDIS_TLS_ENABLED=yes tls-port 7000)], [qw(VALKEY_TLS_ENABLED=True tls-port 7000)],
+	[qw(VALKEY_PORT_NUMBER=7000 port 7000)], [qw(REDIS_AOF_ENABLED=yes appendonly yes)],
+	[qw(REDIS_ALLOW_REMOTE_CONNECTIONS=no bind 127.0.0.1)], [ 'REDIS_RDB_POLICY=900#1', 'save', '900 1' ],
+	[ "REDIS_DATA_DIR=$volume", 'dir', $volume ])
+{
+	my ($variable, $name, $value) = @$_;
+	my $shown = $variable =~ s/=.*//r;
+	like(entry_says($variable), qr/\A1 .*--$name/, "$shown is refused");
+	is(entry_says($variable, "--$name", $value), '0 ', "... unless the command has $name");
+	spew("$data/a.conf", "dir ./\n# $name $value\n");
+	like(entry_says($variable, 'a.conf'), qr/\A1 .*--$name/, '... so a file without it is not enough');
+	spew("$data/a.conf", "\U$name\E $value\n");
+	is(entry_says($variable, 'a.conf'), '0 ', '... and one with it is');
+}
+like(entry_says(qw(REDIS_TLS_ENABLED=yes --tls-port 0)), qr/\A1 /, 'the TLS port 0 is none');
+is(entry_says($_), '0 ', "$_ is taken")
+	for qw(REDIS_REPLICATION_MODE=master REDIS_TLS_ENABLED=no REDIS_DATA_DIR=. REDIS_AOF_ENABLED=no REDIS_PORT_NUMBER=6379);
+like(entry_says("REDIS_OVERRIDES_FILE=$data/a.conf"), qr/\A1 .*--include/, "Bitnami's file of directives is refused");
+is(entry_says("REDIS_OVERRIDES_FILE=$data/a.conf", '--include', "$data/a.conf"), '0 ', '... unless it is included');
+for ([ 1, 'REDIS_TLS_ENABLED=yes', '' ], [ 0, 'REDIS_TLS_ENABLED=yes', '--tls-port 7000' ],
+	[ 1, 'REDIS_DISABLE_COMMANDS=FLUSHALL', '' ], [ 0, 'REDIS_ARGS=--hz 5', '$REDIS_ARGS' ])
+{
+	my ($code, $variable, $words) = @$_;
+	is(run_command('env', $variable, 'sh', $ENTRY_POINT, qw(sh -c), "$stub/redis-server $words")->{code}, $code,
+		"$variable, with a shell that runs redis-server $words");
+}
 done_testing;
