@@ -29,9 +29,6 @@
 
 #define VARIABLE "KVD_LAUNCHER_DESCRIPTORS"
 #define EDIT_WAIT_US 100
-/* The wait for space is long, because the launcher reads the files before it removes them. */
-#define SPACE_WAIT_MS 20000
-#define SPACE_LOOK_US 2000
 
 LauncherShared *launcher;
 static int memory_fd = -1;
@@ -189,38 +186,4 @@ launcher_send(const Slice *word, size_t n, int answer_fd)
 		st = status_fail_errno(ST_BUSY, "cannot reach kvd-redis-server");
 	buf_free(&request);
 	return st;
-}
-
-/*
- * Tells the launcher that the server needs disk space. A message without a descriptor only wakes the launcher. If the
- * socket is full, the launcher is woken anyway.
- */
-static void
-ask_for_space(void)
-{
-	if (!atomic_exchange(&launcher->needs_space, true))
-		(void) send(sockets[1], "", 1, MSG_DONTWAIT | MSG_NOSIGNAL);
-}
-
-void
-launcher_report_free_space(uint64_t left, uint64_t wanted)
-{
-	if (launcher == NULL)
-		return;
-	atomic_store(&launcher->free_space_wanted, wanted);
-	if (left < wanted && launcher_can_free_space())
-		ask_for_space();
-}
-
-bool
-launcher_await_space(void)
-{
-	uint64_t until_ms = clock_mono_ms() + SPACE_WAIT_MS;
-
-	if (!launcher_can_free_space())
-		return false;
-	ask_for_space();
-	while (atomic_load(&launcher->needs_space) && launcher_can_free_space() && clock_mono_ms() < until_ms)
-		clock_nap_us(SPACE_LOOK_US);
-	return true;
 }

@@ -35,14 +35,12 @@
 #include "kvstore_internal.h"
 #include "port/clock.h"
 #include "port/fs.h"
-#include "port/launcher_shared.h"
 #include "storage/copies.h"
 #include "storage/metadata.h"
 
 #define CHECK_MS 250   /* how often free space is asked for */
 #define CHECK_PART 16  /* and after log of this part of disk_reserve, so that a fast writer does not pass it */
 #define TIGHT_PART 4   /* of disk_reserve */
-#define FLOOR_PART 4   /* While the launcher frees space, only this part of the needed bytes has to stay free. */
 #define HYSTERESIS 4   /* 1/4 of a memtable more than needed ends the state */
 #define QUIET_MS 1000  /* no write for so long: those who delete wait for the space */
 #define FREEZE_SHARE 4 /* or so much of a memtable has come */
@@ -232,7 +230,7 @@ void
 space_check(uint64_t now_ms)
 {
 	bool was = atomic_load(&kvs->no_space) != 0, full, tight, wants_table;
-	uint64_t left, needed, least, going, lent, flushing, spare, usable;
+	uint64_t left, needed, going, lent, flushing, spare, usable;
 	Lsn written = wal_written();
 
 	if (!check_is_due(now_ms) || stop_point_skips("space-check"))
@@ -241,7 +239,6 @@ space_check(uint64_t now_ms)
 	flushing = next_flush_bytes();
 	lent = atomic_load(&kvs->space_lent);
 	needed = (uint64_t) config.disk_reserve + unflushed();
-	least = launcher_can_free_space() ? needed / FLOOR_PART : needed;
 	if (chain_free_space(&left) != ST_OK) {
 		elog(LOG_LEVEL_WARNING, "%s", status_detail());
 		atomic_store(&kvs->throttle.check_due_at, 0);
@@ -252,7 +249,7 @@ space_check(uint64_t now_ms)
 	going = log_about_to_go(tight, unneeded_log_bytes(), now_ms);
 	lent = copies_prolong_loan(max_u64(lent, atomic_load(&kvs->space_lent)), now_ms);
 	lent = min_u64(lent + going + flushing, (uint64_t) config.disk_reserve / 2);
-	full = was ? left < needed + config_flush_bytes() / HYSTERESIS : left + lent < least;
+	full = was ? left < needed + config_flush_bytes() / HYSTERESIS : left + lent < needed;
 	tight = tight || full;
 	atomic_store(&kvs->space_tight, tight);
 	atomic_store_explicit(&kvs->throttle.releases_log, going != 0, memory_order_relaxed);
@@ -261,8 +258,7 @@ space_check(uint64_t now_ms)
 	atomic_store(&kvs->space_free, left);
 	atomic_store(&kvs->crowded, left < needed + (uint64_t) config.disk_reserve / 2);
 	atomic_store(&kvs->space_needed, needed);
-	launcher_report_free_space(left, needed + max_u64((uint64_t) config.disk_reserve / 2, tight_bytes()));
-	usable = full || left + lent < least + last_bytes() ? 0 : left + lent - least - last_bytes();
+	usable = full || left + lent < needed + last_bytes() ? 0 : left + lent - needed - last_bytes();
 	copies_check_space(full ? 0 : spare, usable, now_ms);
 	atomic_store(&kvs->copies_most_kept, usable == 0 ? last_bytes() : 0);
 	throttle_for_space(tight, left, needed, tight_bytes());

@@ -19,7 +19,6 @@
 #include "ipc/stopwatch.h"
 #include "kvstore_internal.h"
 #include "port/clock.h"
-#include "port/launcher_shared.h"
 #include "storage/space_rate.h"
 
 /* Before anything was measured: what a slow disk does. */
@@ -175,8 +174,7 @@ space_rate_now(void)
 
 	if (unchecked != 0)
 		return unchecked;
-	if (rate == 0 || launcher_can_free_space() ||
-		atomic_load_explicit(&kvs->throttle.awaits_flush, memory_order_relaxed) != 0 ||
+	if (rate == 0 || atomic_load_explicit(&kvs->throttle.awaits_flush, memory_order_relaxed) != 0 ||
 		atomic_load_explicit(&kvs->throttle.releases_log, memory_order_relaxed) != 0)
 		return rate;
 	return atomic_load_explicit(&kvs->throttle.frees_space, memory_order_relaxed) != 0 ? rate : 0;

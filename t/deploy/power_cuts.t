@@ -29,7 +29,7 @@ sub start_launcher
 	my ($site) = @_;
 	$guest->must("mount -o noinit_itable $devices[0] /d0", "mkdir -p /d0/$site->{name}",
 		'systemd-run -q -G -u node0 -p KillSignal=KILL -E KVD_MEMORY=256MB -E KVD_WAL_SEGMENT_SIZE=4MB '
-			. "kvd-redis-server --dir /d0/$site->{name} --port 7400 --appendonly yes");
+			. "kvd-redis-server --dir /d0/$site->{name} --port 7400 --appendonly yes --appendfsync everysec");
 	return $guest->until('systemctl -q is-active node0 || exit 0', 'redis-cli -p 7400 PING | grep PONG') ne '';
 }
 

@@ -11,7 +11,7 @@ use Kvd::Launcher;
 use Kvd::Test;
 use Kvd::Tls;
 
-my $s = Kvd::Launcher->new($LAUNCHER)->start('--save', '');
+my $s = Kvd::Launcher->new($LAUNCHER)->start('--save', '', qw(--appendfsync everysec));
 
 # A command without -D would go to a default port.
 sub follow

@@ -67,7 +67,16 @@ sub sizes
 	}, 120, 'the sizes');
 }
 
-my $written = Kvd::Launcher->new($LAUNCHER)->start(@CACHE, '64mb');
+# A cache of each database shows what each kind counts.
+sub start_caches
+{
+	my ($s) = @_;
+	$s->start(@CACHE, '64mb')->ask(map { [ qw(KVD LIMIT), $_, '', qw(CACHE 64MB) ] } 0 .. 15);
+	$s->ask([ qw(KVD UNLIMIT all), '' ]);
+	return $s;
+}
+
+my $written = start_caches(Kvd::Launcher->new($LAUNCHER));
 fill($written->client, $_, $KINDS[$_]) for 0 .. $#KINDS;
 my $counted = sizes($written->{port});
 cmp_ok($counted->{0}, '>', 300_000, 'strings count all their bytes');
@@ -81,7 +90,7 @@ for my $control ('redis7', @Kvd::Redis::FROM_7_4) {
 	my %needs = map { fill($c, $_, $KINDS[$_]); ($_ => in_redis($c, $KINDS[$_])) } @databases;
 	$c->call('SAVE');
 	$redis->stop;
-	my $s = Kvd::Launcher->new($LAUNCHER, dir => $redis->{dir})->start(@CACHE, '64mb');
+	my $s = start_caches(Kvd::Launcher->new($LAUNCHER, dir => $redis->{dir}));
 	my $imported = sizes($s->{port});
 	for (@databases) {
 		note "$control, $KINDS[$_][0]: Redis $needs{$_}, written $counted->{$_}, imported $imported->{$_}";
@@ -124,7 +133,7 @@ my $s = Kvd::Launcher->new($LAUNCHER)->start(@CACHE, '400kb');
 fill($s->client, 0, [ 'one large set' => 1, $KINDS[9][2] ]);
 is($s->client->call(qw(ZCARD k1)), 30_000, 'a large write needs only the room that it counts');
 fill($s->client, 1, $ids);
-cmp_ok(sizes($s->{port})->{1}, '<=', 1.1 * 400 * 1024, 'a cache of collections still evicts');
+cmp_ok(sizes($s->{port})->{-1}, '<=', 1.1 * 400 * 1024, 'a cache of collections still evicts');
 is($s->ask('CONFIG GET maxmemory') =~ s/.*\n(\d+)\r\n\z/$1/sr, 400 * 1024, 'maxmemory is what was given');
 $s->stop;
 done_testing;

@@ -22,6 +22,7 @@ sub set { my ($s, @pairs) = @_; return $s->client->call(qw(CONFIG SET), @pairs) 
 spew($conf, <<'END');
 save 900 1
 save 300 10
+appendfsync everysec
 maxmemory 100MB
 maxmemory-policy Volatile-LRU
 slave-priority 7
@@ -98,14 +99,11 @@ $kvd->restart(qw(--databases 1025 --oom-score-adj yes --enable-debug-command no)
 like($kvd->log, qr/only the first 16/, 'more databases get a line in the log');
 like($kvd->ask('SELECT 15', 'SELECT 16'), qr/\A\+OK\r\n-ERR/, '... and a refusal when they are used');
 is_deeply([ $kvd->log =~ /warning: (\S+) is not applied/g ], ['oom-score-adj'], 'what is not applied gets a warning');
-for ([ Exo => 'xE' ], [ KAc => 'AK' ], [ Em => 'Em' ]) {
-	my ($given, $applied) = @$_;
-	$kvd->restart('--notify-keyspace-events', $given);
-	is(get($kvd, 'notify-*')->{'notify-keyspace-events'}, $applied, "the server starts with the events $given");
-	like($kvd->log, qr/warning: notify-keyspace-events is not applied for/, '... and warns of those that never come');
-}
-
 $kvd->stop;
+like($kvd->refusal('--notify-keyspace-events', $_), qr/remove the letters/, "events that never come are refused: $_")
+	for qw(Exo KAc Em);
+like($kvd->refusal(qw(--locale-collate de_DE.UTF-8)), qr/compare bytes/, 'so is an order that SORT would not keep');
+
 $kvd->{pid} = start_command({}, $kvd->command(qw(--logfile log)));
 poll_until(sub { -e "$kvd->{dir}/log" && slurp("$kvd->{dir}/log") =~ /Ready to accept/ });
 rename "$kvd->{dir}/log", "$kvd->{dir}/log.1";

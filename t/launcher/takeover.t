@@ -39,7 +39,7 @@ for my $program (@real) {
 		my $files = $s->redis_files;
 		is(jobs($s->start(@kvd_args)), $jobs, '... is imported');
 		$s->ask('SELECT 3', 'RPUSH jobs d');
-		utime 1, 1, keys %$files;
+		$s->shell('chmod -R u+r .');
 		is(jobs($s->restart(@kvd_args)), "${jobs}d", '... once');
 		$s->stop;
 		is_deeply($s->redis_files, $files, '... and the files are unchanged');

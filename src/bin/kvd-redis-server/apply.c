@@ -2,8 +2,8 @@
  * apply.c - applies the users, maxmemory and CONFIG SET to a running kvd, through its private socket.
  *
  * Some lines of redis.conf are stored data in kvd, not settings, so kvd-redis-server can apply them only as a client
- * of the running server. maxmemory with an allkeys policy makes each database a *cache*, which evicts keys above that
- * size.
+ * of the running server. maxmemory with an allkeys policy makes all databases together one *cache*, which evicts keys
+ * above that size.
  *
  * Stored caches would outlive the removal of that line, but those that an operator has made with kvctl must stay. So a
  * small file, a *marker* (markers.c), records that maxmemory was applied. Only if it exists does a start without
@@ -19,6 +19,7 @@
 #include "launcher.h"
 #include "port/fs.h"
 #include "port/net_unix.h"
+#include "storage/level.h"
 
 /* A cache may need this multiple of its limit on disk: its keys, evicted keys that wait for compaction, and a dump. */
 #define CACHE_TIMES_ON_DISK 4
@@ -27,6 +28,8 @@
 #define CACHE_LEAST 65536
 #define CACHE_MOST (UINT64_C(1) << 56)
 #define TIMEOUT_MS 120000
+/* This stands for all databases together, where the number of one is expected. */
+#define ALL_DATABASES DATABASES
 
 static bool
 wants_caches(void)
@@ -53,7 +56,7 @@ apply_explain_maxmemory(void)
 			volume / MB);
 	if (wants_caches())
 		log_line(
-			"maxmemory: each database is a cache of %s on the disk, and evicts the keys that are used least",
+			"maxmemory: the databases are a cache of %s on the disk, which evicts the keys that are used least",
 			options.maxmemory.text);
 	else if (options.maxmemory.number > 0)
 		log_line(
@@ -84,8 +87,8 @@ call(kv_client *c, const Slice *words, size_t n)
 }
 
 /*
- * Sets a bit in *databases for each database that has a limit of this kind on all its keys. Each row of KVD LIMITS is a
- * map that begins with prefix, db and kind.
+ * Sets a bit in *databases for each database that has a limit of this kind on all its keys, also for ALL_DATABASES.
+ * Each row of KVD LIMITS is a map that begins with prefix, db and kind.
  */
 static Status
 find_limits(kv_client *c, const char *kind, uint32_t *databases)
@@ -100,38 +103,71 @@ find_limits(kv_client *c, const char *kind, uint32_t *databases)
 
 		if (limits->elements[i].count > KIND && row[PREFIX].text.len == 0 &&
 			slice_eq(slice_of(row[KIND].text.data, row[KIND].text.len), slice_str(kind)))
-			*databases |= 1U << row[DATABASE].integer;
+			*databases |= 1U << (row[DATABASE].integer < 0 ? ALL_DATABASES : row[DATABASE].integer);
 	}
 	kv_answer_free(limits);
 	return ST_OK;
 }
 
+static const char *
+name_of(int database)
+{
+	return database == ALL_DATABASES ? "all" : text_of("%d", database);
+}
+
+/* Makes the database a cache of maxmemory bytes, or removes its limit. */
+static Status
+set_cache(kv_client *c, int database, bool is_wanted)
+{
+	uint64_t bytes = min_u64(max_u64((uint64_t) options.maxmemory.number, CACHE_LEAST), CACHE_MOST);
+	const Slice words[] = { slice_str("KVD"),   slice_str(is_wanted ? "LIMIT" : "UNLIMIT"),
+							slice_str(name_of(database)), slice_str(""),
+							slice_str("CACHE"), slice_str(text_of("%" PRIu64, bytes)) };
+
+	return call(c, words, is_wanted ? 6 : 4);
+}
+
+/* Sets the cache of all databases, or sets *is_held if the feature level does not allow it. */
+static Status
+set_cache_of_all(kv_client *c, bool *is_held)
+{
+	Status st = set_cache(c, ALL_DATABASES, true);
+	const char *cause = text_of("%s", status_detail());
+	uint64_t level;
+
+	if (st == ST_OK)
+		return st;
+	KV_TRY(dump_job_read_metric(c, "replication.level", &level));
+	*is_held = level < LEVEL_CACHE_OF_ALL;
+	if (!*is_held)
+		return status_fail(st, "%s", cause);
+	log_line("the feature level is held at %" PRIu64 ", so each database is a cache of maxmemory, as in release "
+			 "0.7. For one cache of all databases, run kvctl cluster upgrade, and restart",
+			 level);
+	return ST_OK;
+}
+
 /*
- * Makes each database a cache of maxmemory bytes, or removes these limits. A database with a quota is skipped, because
- * the operator has said that its keys must not be evicted.
+ * Makes all databases one cache of maxmemory bytes, or removes it. Caches of single databases are removed, because they
+ * would count apart. A quota stays, because the operator has said that its keys must not be evicted.
  */
 static Status
 update_caches(const char *store, kv_client *c)
 {
-	uint64_t bytes = min_u64(max_u64((uint64_t) options.maxmemory.number, CACHE_LEAST), CACHE_MOST);
-	uint32_t quotas;
+	uint32_t quotas, caches;
+	bool is_held = false;
 
 	if (!wants_caches() && !marker_exists(store, MARKER_CACHES))
 		return ST_OK;
 	KV_TRY(find_limits(c, "quota", &quotas));
+	KV_TRY(find_limits(c, "cache", &caches));
 	KV_TRY(marker_write(store, MARKER_CACHES, ""));
+	KV_TRY(wants_caches() ? set_cache_of_all(c, &is_held) : set_cache(c, ALL_DATABASES, false));
 	for (int database = 0; database < DATABASES; database++) {
-		const Slice words[] = { slice_str("KVD"),
-								slice_str(wants_caches() ? "LIMIT" : "UNLIMIT"),
-								slice_str(text_of("%d", database)),
-								slice_str(""),
-								slice_str("CACHE"),
-								slice_str(text_of("%" PRIu64, bytes)) };
-
 		if ((quotas >> database & 1) != 0)
 			log_line("maxmemory does not apply to database %d, which keeps its quota", database);
-		else
-			KV_TRY(call(c, words, wants_caches() ? 6 : 4));
+		else if (is_held || (caches >> database & 1) != 0)
+			KV_TRY(set_cache(c, database, is_held));
 	}
 	return wants_caches() ? ST_OK : marker_remove(store, MARKER_CACHES);
 }
@@ -190,9 +226,9 @@ warn_of_unexplained(const char *store, kv_client *c)
 	uint32_t caches;
 
 	KV_TRY(find_limits(c, "cache", &caches));
-	for (int database = 0; database < DATABASES; database++)
+	for (int database = 0; database <= ALL_DATABASES; database++)
 		if ((caches >> database & 1) != 0)
-			numbers = text_of("%s %d", numbers, database);
+			numbers = text_of("%s %s", numbers, name_of(database));
 	if (caches != 0 && !wants_caches())
 		log_line("warning: %s, and has caches that evict keys, although maxmemory asks for none. To end "
 				 "that, run in "
@@ -293,7 +329,8 @@ send_changes(const char *store, kv_client *c, const Options *before)
 		return status_fail(ST_USAGE,
 						   "kvd cannot listen on further addresses now; change the directive, and restart");
 	KV_TRY(directives_send_settings(store, c, before));
-	if (options.appendfsync.text != before->appendfsync.text)
+	if (options.appendfsync.text != before->appendfsync.text ||
+		options.appendonly.text != before->appendonly.text)
 		syncing_apply();
 	if (changes_protection || changes_password)
 		KV_TRY(accounts_apply(store, c, changes_password ? ACCOUNTS_DEFAULT : ACCOUNTS_NONE));

@@ -14,7 +14,7 @@ typedef enum Class {
 	TRANSLATED,
 	/* kvd does what the directive promises, whatever its value is. */
 	NOT_NEEDED,
-	/* The directive is ignored with a warning, because release 0.4 started with it. CONFIG SET refuses it. */
+	/* The directive is ignored with a warning, because it changes no answer and no data. CONFIG SET refuses it. */
 	NOT_APPLIED,
 	REFUSED
 } Class;
@@ -45,6 +45,8 @@ struct Directive {
 	bool is_list;
 	/* CONFIG GET shows an empty value for the directive. */
 	bool is_secret;
+	/* The default depends on other directives, so CONFIG SET of the present value is a choice, too. */
+	bool default_varies;
 	/* The directive is refused only if tls-port is set, because it does nothing otherwise. */
 	bool is_of_tls;
 	/* Checks v->text, and converts it into the fields of *v. If this is NULL, any text is valid. */

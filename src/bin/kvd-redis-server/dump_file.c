@@ -2,8 +2,8 @@
  * dump_file.c - replaces dump.rdb by a new dump, without destroying a file that kvd has not written.
  *
  * kvd-redis-server writes dump.rdb for backup scripts and for a return to Redis. The file there may be Redis' own, or
- * a backup that an operator has put back. Scripts copy it and change its owner, so its inode and times are only hints
- * (dump_identity.c). Instead, the file MARKER_KNOWN_FILES lists the checksums of what kvd has imported or written.
+ * a backup that an operator has put back. Scripts copy it and change its owner, so its inode and times say
+ * little. Instead, the file MARKER_KNOWN_FILES lists the checksums of what kvd has imported or written.
  *
  * 1. A new dump is listed first and then renamed into place, so a kill leaves no partial or unknown dump.
  * 2. A file that kvd has not written is first kept under another name: by a hard link, or else by a rename.
@@ -17,8 +17,6 @@
 #include "port/fs.h"
 
 #define READS_MAX 5
-#define TOUCHED_ENDING ".kvd-previous"
-#define COPIED_ENDING ".kvd-kept"
 
 /* Returns the result of stat(), or all zeros if that fails. */
 static struct stat
@@ -89,11 +87,13 @@ dump_file_known_sum(const char *store, const char **sum)
 }
 
 static Status
-check_occupant(const char *store, bool is_requested, Occupant *who, const char **sum)
+check_occupant(const char *store, bool is_requested, Occupant *who)
 {
+	const char *sum;
+
 	if (options.dump_name.text[0] == '\0')
 		return status_fail(ST_USAGE, "dbfilename is empty");
-	KV_TRY(find_occupant(store, who, sum));
+	KV_TRY(find_occupant(store, who, &sum));
 	if (*who != PUT_BACK || is_requested)
 		return ST_OK;
 	return status_fail(
@@ -106,71 +106,51 @@ check_occupant(const char *store, bool is_requested, Occupant *who, const char *
 Status
 dump_file_check_replaceable(const char *store, bool is_requested)
 {
-	const char *sum;
 	Occupant who;
 
 	/* A requested dump may replace any file, so none is read. */
 	if (is_requested && options.dump_name.text[0] != '\0')
 		return ST_OK;
-	return check_occupant(store, is_requested, &who, &sum);
+	return check_occupant(store, is_requested, &who);
 }
 
 /*
- * Keeps the present dump under its name plus `ending`. Without hard links, as on exFAT, the file is renamed, so
+ * Keeps the present dump under its name plus KEPT_ENDING. Without hard links, as on exFAT, the file is renamed, so
  * dbfilename is missing for a moment. A copy could fill the disk.
  */
 static Status
-keep_under_another_name(const char *ending, const char *why)
+keep_under_another_name(void)
 {
-	const char *name = options.dump_name.text, *kept = text_of("%s%s", name, ending);
+	const char *name = options.dump_name.text, *kept = text_of("%s" KEPT_ENDING, name);
 
 	for (int n = 2; access(kept, F_OK) == 0; n++) {
 		/* An earlier job may have been killed after it had made this link. */
 		if (stat_of(kept).st_ino == stat_of(name).st_ino)
 			return ST_OK;
-		kept = text_of("%s%s.%d", name, ending, n);
+		kept = text_of("%s" KEPT_ENDING ".%d", name, n);
 	}
 	if (fs_link(name, kept) != ST_OK)
 		KV_TRY(fs_rename(name, kept));
-	log_line("%s the present %s, so it keeps that file as %s", why, name, kept);
+	log_line("kvd has not written the present %s, so it keeps that file as %s", name, kept);
 	return fs_sync_dir(".");
-}
-
-/*
- * Keeps kvd's own dump under another name if it was touched or copied since. A script may touch every dump, so only the
- * last touched one stays.
- */
-static Status
-keep_if_handled(const char *store, const char *sum)
-{
-	DumpFate fate;
-
-	KV_TRY(dump_identity_compare(store, sum, &fate));
-	if (fate == DUMP_UNTOUCHED)
-		return ST_OK;
-	if (fate == DUMP_TOUCHED)
-		KV_TRY(fs_remove_tree(text_of("%s" TOUCHED_ENDING, options.dump_name.text)));
-	return keep_under_another_name(fate == DUMP_TOUCHED ? TOUCHED_ENDING : COPIED_ENDING,
-								   "kvd thinks that somebody may have put back");
 }
 
 Status
 dump_file_replace(const char *store, const char *path, bool is_requested)
 {
-	const char *name = options.dump_name.text, *sum, *known, *present = NULL;
+	const char *name = options.dump_name.text, *sum, *known;
 	Occupant who = NOBODY;
 
 	KV_TRY(marker_expect_file(store, path, name, &sum));
-	KV_TRY(check_occupant(store, is_requested, &who, &present));
+	KV_TRY(check_occupant(store, is_requested, &who));
 	if (who == IMPORTED_DUMP || who == PUT_BACK)
-		KV_TRY(keep_under_another_name(KEPT_ENDING, "kvd has not written"));
-	if (who == OWN_DUMP)
-		KV_TRY(keep_if_handled(store, present));
+		KV_TRY(keep_under_another_name());
 	KV_TRY(marker_write(store, LAUNCHER_MARKER_DUMPED, ""));
+	KV_TRY(put_back_expect(store, TO_DUMP, sum));
 	give_mode_of_redis(path, 0666);
 	KV_TRY(fs_rename(path, name));
 	KV_TRY(fs_sync_dir("."));
-	KV_TRY(dump_identity_record(store, sum));
+	KV_TRY(put_back_record(store, TO_DUMP, sum));
 	/* Any earlier dump by this name is unknown from now on, so it is noticed when it comes back. */
 	KV_TRY(marker_read(store, MARKER_KNOWN_FILES, &known));
 	return marker_write(store, MARKER_KNOWN_FILES,

@@ -68,9 +68,8 @@ ask_for_stats(kv_client *c, const char *name, kv_value *answer)
 	}
 }
 
-/* Reads one metric of the server. *value is 0 if the server does not report it. */
-static Status
-read_metric(kv_client *c, const char *name, uint64_t *value)
+Status
+dump_job_read_metric(kv_client *c, const char *name, uint64_t *value)
 {
 	kv_value answer = { 0 };
 	Status st = ask_for_stats(c, name, &answer);
@@ -101,7 +100,7 @@ find_space_to_keep(const char *store, uint64_t *bytes)
 	KV_TRY(fs_free_space(".", &left));
 	st = apply_connect(store, &c);
 	if (st == ST_OK)
-		st = read_metric(c, "space.needed", &needed);
+		st = dump_job_read_metric(c, "space.needed", &needed);
 	*bytes = max_u64(MB, left > needed ? needed + min_u64(needed / 2, (left - needed) / 2) : left / 2);
 	kv_close(c);
 	return st;
@@ -112,9 +111,9 @@ poll_for_sync(kv_client *c)
 {
 	uint64_t answered, synced;
 
-	KV_TRY(read_metric(c, "log.durable", &answered));
+	KV_TRY(dump_job_read_metric(c, "log.durable", &answered));
 	while (children_stop_signal() == 0) {
-		KV_TRY(read_metric(c, "log.synced", &synced));
+		KV_TRY(dump_job_read_metric(c, "log.synced", &synced));
 		if (synced >= answered)
 			return ST_OK;
 		children_await(-1, LOOK_MS);
@@ -201,7 +200,7 @@ hand_to_backends(const DumpJob *job, const char *path)
 	int fd;
 
 	/* A failure is only logged, because a full disk must not stop a backup. */
-	if (dump_identity_record_download(job->store, path) != ST_OK)
+	if (put_back_record_download(job->store, path) != ST_OK)
 		log_line("%s", status_detail());
 	KV_TRY(fs_open(path, FS_READ, &fd));
 	for (size_t i = 0; i < ARRAY_COUNT(job->backends); i++)
@@ -217,26 +216,25 @@ static Status
 write_targets(DumpJob *job)
 {
 	const char *folder = folder_of(job->store), *path = text_of("%s/unfinished.rdb", folder), *base = path;
-	uint64_t keep_free, log_keep_free;
+	uint64_t keep_free;
 
 	if (setenv(LAUNCHER_KEY_VARIABLE, launcher->dump_key, 1) != 0)
 		return status_fail_errno(ST_OUT_OF_MEMORY, "cannot pass a key to kvctl");
 	KV_TRY(dump_job_tidy(job->store));
 	KV_TRY(fs_mkdir(folder));
 	KV_TRY(find_space_to_keep(job->store, &keep_free));
-	log_keep_free = max_u64(keep_free, (job->requested & TO_LOG) != 0 ? 0 : expendable_keep_free());
-	KV_TRY(export_to(job, path, job->targets == TO_LOG ? log_keep_free : keep_free));
+	KV_TRY(export_to(job, path, keep_free));
 	if ((job->targets & TO_CLIENTS) != 0)
 		conclude(job, TO_CLIENTS, hand_to_backends(job, path));
 	if ((job->targets & TO_DUMP) != 0 && (job->targets & TO_LOG) != 0) {
 		base = text_of("%s/unfinished.aof", folder);
-		(void) goes_on(job, TO_LOG, file_copy(path, base, log_keep_free));
+		(void) goes_on(job, TO_LOG, file_copy(path, base, keep_free));
 	}
 	if ((job->targets & TO_DUMP) != 0)
 		conclude(job, TO_DUMP, dump_file_replace(job->store, path, (job->requested & TO_DUMP) != 0));
 	if ((job->targets & TO_LOG) != 0)
 		conclude(job, TO_LOG,
-				 append_files_replace(job->store, base, (job->requested & TO_LOG) != 0, log_keep_free));
+				 append_files_replace(job->store, base, (job->requested & TO_LOG) != 0, keep_free));
 	return ST_OK;
 }
 
@@ -255,7 +253,7 @@ dump_job_run(void *job)
 	DumpJob *j = job;
 
 	proc_title("dump");
-	if (dump_identity_adopt_download(j->store) != ST_OK)
+	if (put_back_adopt_download(j->store) != ST_OK)
 		log_line("%s", status_detail());
 	if ((j->targets & TO_DUMP) != 0)
 		(void) goes_on(j, TO_DUMP, dump_file_check_replaceable(j->store, (j->requested & TO_DUMP) != 0));

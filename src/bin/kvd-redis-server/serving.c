@@ -196,7 +196,7 @@ take_requests(const char *store)
 	for (size_t len; (len = launcher_take_request(request, &answer_fd)) > 0;) {
 		const void *checkpoint = text_checkpoint();
 
-		/* A wake-up has no descriptor. If none was free here, the backend finds its pipe closed. */
+		/* If no descriptor was free here, the backend finds its pipe closed. */
 		if (answer_fd < 0 || !take_request(store, slice_of(request, len), answer_fd))
 			text_release(checkpoint);
 	}
@@ -213,9 +213,14 @@ serving_run(const char *store, int requests_fd)
 	saving_cancel();
 	KV_TRY(server_wait());
 	take_requests(store);
-	if (!saving_end(last_dump_wanted(), !shutdown_request.has_come) && shutdown_request.answer_fd >= 0)
+	if (saving_end(last_dump_wanted()))
+		return ST_OK;
+	if (shutdown_request.answer_fd >= 0)
 		serving_answer(shutdown_request.answer_fd,
-					   "-ERR Errors trying to SHUTDOWN. The server has stopped without "
-					   "a dump; its log has the cause");
-	return ST_OK;
+					   "-ERR Errors trying to SHUTDOWN. The server has stopped, but Redis' files lack its last "
+					   "writes; its log has the cause");
+	return status_fail(ST_IO_ERROR,
+					   "Redis' files lack the last writes, which are safe in %s. Before you use those files, "
+					   "mend the cause that the log names, start the server, and stop it again",
+					   absolute_path(store));
 }

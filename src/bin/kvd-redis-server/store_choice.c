@@ -28,7 +28,6 @@
 #define OWNER_WAIT_MS 1000
 #define STOP_WAIT_MS 60000
 #define LOOK_MS 5
-#define OWNER_LINE_BYTES 10
 #define REMOVE_TRIES 50
 
 static const char *chosen; /* The data directory that choose() has selected. */
@@ -39,8 +38,6 @@ static const char *own_dump_name;
 static const char *temporary; /* The folder that contains a temporary data directory, or NULL. */
 static const char
 	*append_name; /* The line "APPENDDIRNAME/APPENDFILENAME", as the directives give these names. */
-static char
-	previous_line[OWNER_LINE_BYTES + 1]; /* The lock file's line about the server that had the lock before. */
 static int lock_fd = -1;
 
 /*
@@ -101,6 +98,26 @@ store_compare_append_name(const char *store, bool *differs)
 
 	KV_TRY(marker_read(store, MARKER_APPEND_NAME, &recorded));
 	*differs = recorded[0] != '\0' && strcmp(recorded, append_name) != 0;
+	return ST_OK;
+}
+
+/* With appendonly no, the default names say nothing about which server this is. */
+Status
+store_find_other_log(const char *store, const char **name)
+{
+	const char *recorded, *in_folder, *single;
+
+	*name = NULL;
+	KV_TRY(marker_read(store, MARKER_APPEND_NAME, &recorded));
+	if (strchr(recorded, '/') == NULL || strcmp(recorded, append_name) == 0 ||
+		(!options.appendonly.number && options.append_name.origin == NULL && options.append_dir.origin == NULL))
+		return ST_OK;
+	in_folder = text_of("%.*s", (int) strcspn(recorded, "\n"), recorded);
+	single = strchr(in_folder, '/') + 1;
+	if (fs_is_file(text_of("%s.manifest", in_folder)))
+		*name = in_folder;
+	else if (fs_is_file(single) && strcmp(single, options.append_name.text) != 0)
+		*name = single;
 	return ST_OK;
 }
 
@@ -298,7 +315,6 @@ try_lock(const char *store)
 {
 	const char *line = owner_line();
 	uint64_t size;
-	size_t got;
 	pid_t holder;
 	Status st = child_lock_file(text_of("%s.lock", store), &lock_fd, &holder);
 
@@ -310,19 +326,10 @@ try_lock(const char *store)
 			st, "kvd keeps all data on the disk, so user %ld has to be able to write to dir (%s)",
 			fs_my_user(), absolute_path("."));
 	KV_TRY(fs_size(lock_fd, &size));
-	KV_TRY(fs_pread(lock_fd, previous_line, OWNER_LINE_BYTES, OWNER_LINE_BYTES, &got));
 	if (size == 0)
 		KV_TRY(fs_pwrite(lock_fd, line, strlen(line), 0));
 	KV_TRY(fs_pwrite(lock_fd, line, strlen(line), strlen(line)));
 	return size > 2 * strlen(line) ? fs_truncate(lock_fd, 2 * strlen(line)) : ST_OK;
-}
-
-const char *
-store_previous_server(void)
-{
-	if (previous_line[0] == '\0' || strcmp(previous_line, owner_line()) == 0)
-		return NULL;
-	return text_of("%.*s", (int) strcspn(previous_line + 1, " \n"), previous_line + 1);
 }
 
 void

@@ -1,45 +1,36 @@
 /*
  * syncing.c - appendfsync: whether the server may answer a write before it has synced its log.
  *
- * kvd normally syncs each write before it answers. Redis does so only with "appendfsync always", and kvd-redis-server
- * follows that line of redis.conf, to be as fast as its users expect. The exceptions are data directories made by
- * release 0.4, by a restore or by plain kvd -D. Their operators may rely on synced writes, so these keep syncing.
- * kvd-follow-appendfsync overrides either default.
+ * kvd syncs each write before it answers. Redis by default does so once a second, but an operator who has written no
+ * word about it has not chosen to lose writes. So the sync is deferred only if the configuration itself says
+ * "appendfsync everysec" or "appendfsync no", or has no appendfsync and says "appendonly no".
  *
  * The choice reaches the server through shared memory, and is not stored. So a later kvd -D, or another release, does
  * not inherit the weaker durability from the data directory.
  */
 #include "launcher.h"
 
-static bool is_followed; /* If this is false, each write is synced, whatever appendfsync says. */
+/* The indexes of the choices of appendfsync. */
+enum { APPENDFSYNC_ALWAYS, APPENDFSYNC_EVERYSEC };
 
 void
 syncing_apply(void)
 {
-	bool defers = is_followed && options.appendfsync.number != APPENDFSYNC_ALWAYS;
+	Value *chosen = &options.appendfsync;
+	bool wants_no_log = options.appendonly.origin != NULL && options.appendonly.number == 0;
 
-	if (!is_followed)
-		options.appendfsync.shown = "always";
-	atomic_store(&launcher->defers_syncs, defers);
-	if (defers)
-		log_line("appendfsync %s: writes are answered before their sync. A killed process loses none, but a "
-				 "power cut can lose the last second of them",
-				 options.appendfsync.shown);
-	else
+	if (chosen->origin == NULL) {
+		chosen->number = wants_no_log ? APPENDFSYNC_EVERYSEC : APPENDFSYNC_ALWAYS;
+		chosen->shown = wants_no_log ? "everysec" : "always";
+	}
+	atomic_store(&launcher->defers_syncs, chosen->number != APPENDFSYNC_ALWAYS);
+	if (chosen->number != APPENDFSYNC_ALWAYS)
+		log_line("%s: writes are answered before their sync. A killed process loses none, but a power cut can "
+				 "lose the last second of them",
+				 chosen->origin != NULL ? text_of("appendfsync %s", chosen->shown) : "appendonly no");
+	else if (chosen->origin != NULL)
 		log_line("Each write waits for the disk");
-}
-
-void
-syncing_begin(void)
-{
-	bool is_old = !store_ways().follows_appendfsync, is_chosen = options.follows_appendfsync.origin != NULL;
-
-	is_followed = is_chosen ? options.follows_appendfsync.number != 0 : !is_old;
-	if (!is_followed)
-		options.follows_appendfsync.shown = "no";
-	syncing_apply();
-	if (is_old && !is_chosen && options.appendfsync.number != APPENDFSYNC_ALWAYS)
-		log_line("%s, so appendfsync does not count. For faster writes, of "
-				 "which a power cut can lose one second, add the directive kvd-follow-appendfsync yes",
-				 store_origin_text());
+	else
+		log_line("Each write waits for the disk. For faster writes, of which a crash of the machine may lose one "
+				 "second, add the directive appendfsync everysec");
 }

@@ -19,9 +19,6 @@
 #define OUTPUT_CLASSES 3
 /* Each class of client-output-buffer-limit has this many words: its name, two sizes and a time. */
 #define OUTPUT_WORDS 4
-#define MISSING_EVENTS                                                                                       \
-	"notify-keyspace-events is not applied for the letters m, o and c, because kvd sends no events "         \
-	"keymiss, overwritten and type_changed. Make sure that no program waits for them.\n"
 
 Status
 parse_choice(const Directive *d, Value *v)
@@ -128,7 +125,8 @@ parse_events(const Directive *d, Value *v)
 	if (v->text[strspn(v->text, REDIS_EVENT_LETTERS)] != '\0')
 		return status_fail(ST_USAGE, "the value may have only the letters %s", REDIS_EVENT_LETTERS);
 	if (strpbrk(v->text, REDIS_EVENTS_UNSENT) != NULL)
-		options.not_applied = text_of("%s%s", options.not_applied, MISSING_EVENTS);
+		return status_fail(ST_USAGE, "kvd sends no events keymiss, overwritten and type_changed. Make sure that "
+									 "no program waits for them, and remove the letters m, o and c");
 	redis_events_words(v->text, words);
 	v->text = words;
 	return ST_OK;

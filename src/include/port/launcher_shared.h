@@ -57,13 +57,6 @@ typedef struct LauncherShared {
 	_Alignas(64) _Atomic uint64_t changes;
 	/* Each backend that answers SYNC takes one element. The postmaster clears all of them after a crash. */
 	_Atomic uint64_t downloads[LAUNCHER_DOWNLOADS_MAX];
-	/*
-	 * With fewer free bytes on the disk than this, the server asks the launcher to remove what it can. The WAL writer
-	 * sets it.
-	 */
-	_Atomic uint64_t free_space_wanted;
-	/* The server sets this to ask for disk space, and the launcher clears it when it has removed what it can. */
-	_Atomic bool needs_space;
 
 	/* -- the launcher writes the fields from here to `directives`, at any time */
 	/* The dump contains the changes up to this value of `changes`. */
@@ -79,10 +72,6 @@ typedef struct LauncherShared {
 	/* The value of `changes` up to which the append-only files have the data, and the number of their rewrites. */
 	_Atomic uint64_t rewritten_changes, rewrites;
 	_Atomic bool is_rewriting, rewrite_has_failed;
-	/* Append-only files that the launcher may remove to free space exist, or are being written. */
-	_Atomic bool can_free_space;
-	/* The launcher has removed the append-only files to free space, and has written none since. */
-	_Atomic bool files_are_removed;
 	/* An export is running or queued, for the dump, the append-only files or SYNC. */
 	_Atomic bool is_exporting;
 	/* No client has asked for the latest export. */
@@ -159,22 +148,6 @@ void launcher_directives(LauncherPairs *out);
  * BUSY if the socket does not take the request.
  */
 KV_CHECK Status launcher_send(const Slice *word, size_t n, int answer_fd);
-/*
- * Tells kvd-redis-server how many free bytes of disk the server wants, and asks it to free some if `left` is less. This
- * never waits.
- */
-void launcher_report_free_space(uint64_t left, uint64_t wanted);
-/*
- * Asks kvd-redis-server to free disk space, and waits for that for a limited time. Returns false at once if it can free
- * none.
- */
-bool launcher_await_space(void);
-
-static inline bool
-launcher_can_free_space(void)
-{
-	return launcher != NULL && atomic_load(&launcher->can_free_space);
-}
 
 static inline void
 launcher_count_changes(uint64_t n)

@@ -19,7 +19,6 @@
 #include "ipc/stop_point.h"
 #include "kvstore_internal.h"
 #include "port/clock.h"
-#include "port/launcher_shared.h"
 
 /* Small records keep each step of apply short, and let heartbeats travel between them. */
 #define RECORD_OPS scaled_bound(8192)
@@ -389,10 +388,7 @@ chain_submit(const Submission *s, RecordId *out)
 	Status st;
 
 	KV_ASSERT(cuts > 0 && w.cut[cuts - 1].end == s->body.len && !s->no_sleep);
-	st = admit(&w);
-	if (st == ST_NO_SPACE && launcher_await_space())
-		st = admit(&w);
-	KV_TRY(counted(st));
+	KV_TRY(counted(admit(&w)));
 	KV_TRY(s->chain->prepare(s->chain->arg)); /* This may wait, which does not count for the timeout below. */
 	KV_TRY(hold_log(s));
 	st = counted(insert_all(&w));

@@ -69,6 +69,10 @@ check_directives(Trial *t)
 			trial_add(t, SEVERITY_PROBLEM, "settings", NULL, r->fix,
 					  "kvd-redis-server does not start with the directive %s", r->name);
 	}
+	KV_TRY(ask_for_setting(t, "locale-collate", value));
+	if (is_set(value, "C") && is_set(value, "POSIX") && is_set(value, "C.UTF-8"))
+		trial_add(t, SEVERITY_PROBLEM, "settings", NULL, ADVICE_COLLATE,
+				  "kvd-redis-server does not start with the directive locale-collate");
 	return ST_OK;
 }
 
@@ -121,8 +125,8 @@ check_notifications(Trial *t)
 		trial_add(t, SEVERITY_WARNING, "settings", NULL, fix,
 				  "Redis sends keyspace notifications, and a new kvd sends none");
 	if (strpbrk(events, REDIS_EVENTS_UNSENT) != NULL)
-		trial_add(t, t->for_launcher ? SEVERITY_ADVICE : SEVERITY_WARNING, "settings", NULL,
-				  "Make sure that no program waits for them.",
+		trial_add(t, t->for_launcher ? SEVERITY_PROBLEM : SEVERITY_WARNING, "settings", NULL,
+				  "Make sure that no program waits for them, and remove those letters.",
 				  "kvd sends no events for the letters m, o and c of notify-keyspace-events");
 	return ST_OK;
 }
@@ -213,6 +217,10 @@ trial_check_settings(Trial *t)
 	t->many_databases = integer_parse_u64(slice_str(databases), &n) && n > DATABASES;
 	KV_TRY(check_info(t));
 	KV_TRY(check_notifications(t));
+	/* CONFIG GET cannot tell Redis' default from a line of redis.conf. */
+	if (t->for_launcher && !t->always_syncs)
+		trial_add(t, SEVERITY_ADVICE, "syncs", NULL, "To keep Redis' speed, add appendfsync everysec to redis.conf.",
+				  "kvd-redis-server syncs each write, unless redis.conf has a line appendfsync or appendonly no");
 	if (t->for_launcher)
 		KV_TRY(check_directives(t));
 	KV_TRY(trial_check_users(t));

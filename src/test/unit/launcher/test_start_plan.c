@@ -1,4 +1,4 @@
-/* test_start_plan.c - start_plan() does what the tables in the launcher's README say, for all facts. */
+/* test_start_plan.c - start_plan() does what the table in the launcher's README says, for all facts. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -12,7 +12,7 @@
 
 #define README "src/bin/kvd-redis-server/README.md"
 #define ROWS_MAX 32
-#define COMBINATIONS (3 * 4 * 4 * 5 * 32)
+#define COMBINATIONS (3 * 4 * 5 * 32)
 
 enum { STORE, DUMP, LOG, ALSO, ACTION, CELLS };
 
@@ -62,10 +62,10 @@ fits(const Row *r, const StartFacts *f)
 	static const char *const files[] = { "none", "known", "redis", "kvd", "parts" };
 
 	return allows(r, STORE, stores[f->store]) && allows(r, DUMP, files[f->dump]) &&
-		   allows(r, LOG, f->log == FILE_OF_KVD && !f->appendonly ? "idle" : files[f->log]) &&
-		   (f->appendonly || !has(r, ALSO, "appendonly")) && (f->dump_is_back || !has(r, ALSO, "back")) &&
+		   allows(r, LOG, f->log == FILE_OF_KVD && !f->appendonly && f->store != STORE_NONE ? "idle" : files[f->log]) &&
+		   (f->appendonly || !has(r, ALSO, "appendonly")) && (f->put_back || !has(r, ALSO, "back")) &&
 		   (f->log_covers_dump || !has(r, ALSO, "covers")) &&
-		   (f->log_is_leftover || !has(r, ALSO, "leftover")) &&
+		   (f->has_other_log || !has(r, ALSO, "other")) &&
 		   (!f->may_replace || !has(r, ALSO, "no-directive"));
 }
 
@@ -74,21 +74,20 @@ facts_of(unsigned n)
 {
 	return (StartFacts){ .appendonly = (n & 1) != 0,
 						 .log_covers_dump = (n & 2) != 0,
-						 .log_is_leftover = (n & 4) != 0,
+						 .has_other_log = (n & 4) != 0,
 						 .may_replace = (n & 8) != 0,
-						 .origin = (StoreOrigin) (n / 16 % 4),
-						 .dump = (FileState) (n / 64 % 4),
-						 .log = (FileState) (n / 256 % 5),
-						 .store = (StoreState) (n / 1280 % 3),
-						 .dump_is_back = n >= COMBINATIONS / 2 };
+						 .put_back = (n & 16) != 0,
+						 .dump = (FileState) (n / 32 % 4),
+						 .log = (FileState) (n / 128 % 5),
+						 .store = (StoreState) (n / 640) };
 }
 
 static void
 each_start_has_its_row(void **state)
 {
-	static const char *const actions[] = { "start empty",     "set the log aside", "serve ",
-										   "import the dump", "import the log",    "store or files",
-										   "dump or log",     "unused log",        "no manifest" };
+	static const char *const actions[] = { "start empty",    "serve ",      "import the dump", "import the log",
+										   "store or files", "dump or log", "unused log",      "no manifest",
+										   "put back",       "shared store" };
 	Row rows[ROWS_MAX] = { 0 };
 	int n = read_table("| store |", rows);
 
@@ -100,29 +99,24 @@ each_start_has_its_row(void **state)
 		while (at < n - 1 && !fits(&rows[at], &f))
 			at++;
 		rows[at].has_applied = true;
-		if (!fits(&rows[at], &f) || !has(&rows[at], ACTION, actions[start_plan(&f).action]))
-			fail_msg("the facts %u give \"%s\", unlike row %d", i, actions[start_plan(&f).action], at + 1);
+		if (!fits(&rows[at], &f) || !has(&rows[at], ACTION, actions[start_plan(&f)]))
+			fail_msg("the facts %u give \"%s\", unlike row %d", i, actions[start_plan(&f)], at + 1);
 	}
 	for (int at = 0; at < n; at++)
 		assert_true(rows[at].has_applied);
 }
 
+/* Inodes and times set put_back. */
 static void
-a_store_keeps_its_ways(void **state)
+times_never_choose_the_data(void **state)
 {
-	Row rows[ROWS_MAX] = { 0 };
-
 	(void) state;
-	assert_int_equal(read_table("| origin |", rows), ORIGIN_NEW + 1);
 	for (unsigned i = 0; i < COMBINATIONS; i++) {
-		const StartFacts f = facts_of(i);
-		const StartPlan plan = start_plan(&f);
-		const Row *r = &rows[plan.action == START_SERVE ? f.origin : ORIGIN_NEW];
+		StartFacts f = facts_of(i);
+		StartAction action = start_plan(&f);
 
-		assert_int_equal(plan.ways.follows_save, has(r, 1, "yes"));
-		assert_int_equal(plan.ways.follows_appendonly, has(r, 2, "yes"));
-		assert_int_equal(plan.ways.follows_appendfsync, has(r, 3, "yes"));
-		assert_int_equal(plan.ways.has_small_defaults, has(r, 3, "yes"));
+		f.put_back = false;
+		assert_true(action == start_plan(&f) || action == REFUSE_PUT_BACK);
 	}
 }
 
@@ -130,7 +124,7 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = { cmocka_unit_test(each_start_has_its_row),
-										cmocka_unit_test(a_store_keeps_its_ways) };
+										cmocka_unit_test(times_never_choose_the_data) };
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
