@@ -62,7 +62,7 @@ is($a->{status}, 'TIMEOUT', 'a version that does not come');
 $cluster->wait_for(sub { my $t = told($f, 'k'); $t->{lag} != 0xffffffff && $t->{lag} < 1000 * $election_s }, 60,
 	'a follower that knows how old it is');
 cmp_ok(told($f, 'k')->{position}, '>', $v, 'its position is above what it shows');
-is(told($l, 'k')->{lag}, 0, 'the leader is never behind');
+$cluster->wait_for(sub { told($l, 'k')->{lag} < 1000 * $election_s }, 60, 'a leader that has heard a majority');
 # A follower that was paused reads what its leader said before: that is as old as the pause.
 my ($consensus, $replay) = map { $follower->children->{$_}[0] } qw(consensus replay);
 kill 'STOP', $consensus, $replay;
@@ -144,19 +144,18 @@ is($a->{status}, 'OK', '... and so does the write behind it');
 $cluster->start_node($leader);
 config_all('follower_requests=redirect');
 
-# 3. Without leases every read asks a majority.
+# 3. Every read asks a majority.
 $leader = $cluster->wait_leader;
-config_all('lease_reads=off');
 $l = $leader->client;
 my %before = %{ $l->stats('replication.') };
-$l->put('k', "value $_") && is($l->get('k')->{value}, "value $_", 'a read without lease') for 1 .. 5;
+$l->put('k', "value $_") && is($l->get('k')->{value}, "value $_", 'a read at the leader') for 1 .. 5;
 my @ids = (9001, 9002);
 $l->send_bytes(join '', map { frame(id => $_, type => $CMD{GET}, payload => get_payload('k')) } @ids);
 is_deeply([ map { $l->receive->{status} } @ids ], [ 'OK', 'OK' ], '... also when two come at once');
 my %after = %{ $l->stats('replication.') };
 cmp_ok($after{'replication.reads_by_round'} - $before{'replication.reads_by_round'}, '>=', 5, '... asks the others');
 cmp_ok($after{'replication.rounds'}, '>', $before{'replication.rounds'}, '... in rounds');
-is($after{'replication.reads_by_lease'}, $before{'replication.reads_by_lease'}, '... and uses no lease');
+is($after{'replication.reads_alone'}, 0, '... and never answers alone');
 
 # From here on leaders are to be lost soon, and no stopped process is to be missed by its postmaster.
 for my $node ($cluster->nodes) {
@@ -166,34 +165,30 @@ for my $node ($cluster->nodes) {
 $cluster = Kvd::Cluster->new(nodes => 3, election => 1000, settings => { stuck_timeout => '600s' })->start;
 $election_s = $cluster->election / 1000;
 
-# Writes to the leader, whoever that is by then: the node, a connection to it, and when it was last asked.
+# Writes to the leader, whoever that is by then: the node, and a connection to it.
 sub write_to_leader
 {
 	my ($key, $value) = @_;
-	my ($node, $c, $asked);
+	my ($node, $c);
 	$cluster->wait_for(sub {
 		$node = $cluster->wait_leader;
 		$c = $node->client(timeout => 60);
-		$asked = time;
 		return $c->put($key, $value)->{code} == 0;
 	}, $cluster->patience, "$key to be written to the leader");
 	pass("$value: the old leader leads");
-	return ($node, $c, $asked);
+	return ($node, $c);
 }
 
-# 4. A leader that is cut off answers no linearizable read that could be old, with leases and without.
-for my $lease (qw(off on)) {
-	config_all("lease_reads=$lease");
-	my ($old, $asked);
-	($leader, $old, $asked) = write_to_leader('cut', "old $lease");
+# 4. A leader that is cut off answers no linearizable read that could be old.
+{
+	($leader, my $old) = write_to_leader('cut', 'old');
 	my @rest = grep { $_ != $leader } $cluster->running;
 	$cluster->isolate($leader);
 	my $reads = 0;
-	my ($new, $first_s);
+	my $new;
 	# Reads go on there while the others elect; a new leader writes as soon as there is one.
 	$cluster->wait_for(sub {
 		my $a = $old->get('cut', deadline => 20);
-		$first_s //= time - $asked;
 		$reads++ if $a->{code} == 0;
 		($new) = grep { my $s = $cluster->stats($_); $s && $s->{'replication.role'} == 2 } @rest;
 		return $new;
@@ -202,13 +197,11 @@ for my $lease (qw(off on)) {
 	$a = $old->get('cut', deadline => 200);
 	like($a->{status}, qr/\A(?:NOT_LEADER|TIMEOUT)\z/,
 		"... the old one does not answer any more (it did $reads times)");
-	is($old->get('cut', read => 'local')->{value}, "old $lease", '... but to local reads');
+	is($old->get('cut', read => 'local')->{value}, 'old', '... but to local reads');
 	my $lag = told($old, 'cut')->{lag};
 	sleep 0.2;
 	cmp_ok(told($old, 'cut')->{lag}, '>=', $lag + 150, '... which grow old, and it says so');
 	like($old->put('cut', 'wrong')->{status}, qr/\A(?:NOT_LEADER|OUTCOME_UNKNOWN)\z/, '... and takes no writes');
-	# The write proves a lease of nine tenths of a quarter of the election timeout from when it was asked for.
-	cmp_ok($reads, '>', 0, '... while its lease lasted it did') if $lease eq 'on' && $first_s < 0.2 * $election_s;
 	$cluster->heal;
 	$cluster->wait_leader;
 	$cluster->wait_for(sub { $old->get('cut', read => 'local')->{value} eq 'new' }, 60, 'the old leader to follow');

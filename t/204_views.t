@@ -100,11 +100,10 @@ is($c->call($CMD{GET}, pack('Cx15', 3) . 'k')->{status}, 'BAD_REQUEST', 'freshne
 
 # 4. Alone there is nobody to ask.
 my %before = %{ $c->stats('replication.') };
-is($c->config(set => 'lease_reads=off')->{status}, 'OK', 'lease_reads = off');
 my $other = $node->client;
 is($other->get('k')->{value}, 'v', 'a node alone reads without the others');
 my %after = %{ $c->stats('replication.') };
-cmp_ok($after{'replication.reads_by_lease'}, '>', $before{'replication.reads_by_lease'}, 'it is counted');
+cmp_ok($after{'replication.reads_alone'}, '>', $before{'replication.reads_alone'}, 'it is counted');
 is($after{'replication.reads_by_round'}, 0, '... and none asked others');
 is($after{"replication.$_->[0]"}, $_->[1], "replication.$_->[0]") for
 	[ role => 2 ], [ leader_known => 1 ], [ voters => 1 ], [ learners => 0 ], [ alarm => 0 ], [ lag_bytes_max => 0 ],

@@ -52,6 +52,8 @@ static const struct {
 	[SHORTCUT_QUIET_SYNC] = { "no-quiet-sync", "saving.quiet_sync" },
 	[SHORTCUT_LONG_GATHER] = { "no-long-gather", "saving.long_gather" },
 	[SHORTCUT_WARM] = { "no-warm", "saving.warm" },
+	[SHORTCUT_POOL_ROUND] = { "no-pool-round", "saving.pool_round" },
+	[SHORTCUT_LATE_ROUND] = { "no-late-round", "saving.late_round" },
 };
 
 #ifdef KV_DEBUG

@@ -39,9 +39,9 @@ my @REQUESTS = (
 );
 
 # By default, a client that happens to have the address of one in BLPOP would be closed instead of refused.
-my %OPTIONS = (proxy => 0, steady => 1, settings => { lease_reads => 'off', redis_outage => 'error' });
+my %OPTIONS = (proxy => 0, steady => 1, settings => { redis_outage => 'error' });
 
-# Each fault gets the cluster, the node of the clients, and the other two. Without read leases no read succeeds.
+# Each fault gets the cluster, the node of the clients, and the other two. No read succeeds without a majority.
 # The leader resigns after an election timeout. That is longer than GRACE_S, so a deadline that begins again is noticed.
 my @FAULTS = (
 	{ name => 'a follower, the others are killed', run => sub { $_[0]->kill9($_) for @_[ 2, 3 ] } },

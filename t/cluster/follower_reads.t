@@ -41,14 +41,11 @@ my $ttl = read_by('confirmed 1', [qw(TTL k)]);
 ok($ttl <= 1000 && $ttl >= $writer->call(qw(TTL k)), "a TTL is counted by the leader's clock");
 $_->call(qw(SELECT 0)) for $writer, $c;
 
-for my $lease (qw(off on)) {
-	$leader->kvctl(qw(config set lease_reads), $lease);
-	my $stale = 0;
-	by_way($follower, qr/\bconfirmed \d\d/, sub {
-		$stale += $writer->call(qw(INCR n)) != $c->call(qw(GET n)) for 1 .. 100;
-	});
-	is($stale, 0, "a read sees the write before it, with lease_reads $lease");
-}
+my $stale = 0;
+by_way($follower, qr/\bconfirmed \d\d/, sub {
+	$stale += $writer->call(qw(INCR n)) != $c->call(qw(GET n)) for 1 .. 100;
+});
+is($stale, 0, 'a read sees the write before it');
 
 say_why('What the follower forwards.');
 is(join(' ', read_by('pipeline 2', [qw(EXISTS n)], [qw(SET n 1)], [qw(GET n)])), '1 OK 1', 'a batch with a write');

@@ -4,7 +4,7 @@
 #
 # Why so: the loop confirms many reads with one check, has several records under way, and forwards in any order. A
 # mistake there is a stale read or a wrong outcome that shows only when the leader changes. So kvlin checks all answers
-# together, once with read leases and once without. KVD_STEPS sets the number of faults.
+# together. KVD_STEPS sets the number of faults.
 #
 use strict;
 use warnings;
@@ -84,38 +84,33 @@ sub start_client
 	POSIX::_exit(0);
 }
 
-for my $leases (qw(on off)) {
-	subtest "lease_reads $leases" => sub {
-		my $cluster = Kvd::Cluster->new(nodes => 3, election => 500, letter => $leases,
-			settings => { lease_reads => $leases })->start;
-		$cluster->wait_leader;
-		wait_for_etcd_api($cluster->nodes);
-		my @paths = map { test_dir() . "/$leases.history.$_" } 0 .. 2;
-		my @clients = map { start_client(($cluster->nodes)[$_], $_, $paths[$_]) } 0 .. 2;
-		my $answers = sub { -e $_[0] ? scalar(() = slurp($_[0]) =~ / ok /g) : 0 };
-		my $all_are_served = sub {
-			for my $path (@paths) {
-				my $wanted = $answers->($path) + 100;
-				poll_until(sub { $answers->($path) >= $wanted }, 120, "answers in $path");
-			}
-		};
-		my @kinds = ([qw(isolate heal)], [qw(stop cont)], [qw(kill9 start_node)]);
-		for my $fault (0 .. $faults - 1) {
-			$all_are_served->();
-			my ($node, $begin, $end) = ($cluster->wait_leader, @{ $kinds[ $fault % @kinds ] });
-			$cluster->$begin($node);
-			my $next = Kvd::H2->new($cluster->wait_leader(not => [$node])->port);
-			$next->call(PUT, put_request('elsewhere', $_)) for 1 .. 50; # the others' clients move on meanwhile
-			$cluster->$end($node);
-		}
-		$all_are_served->();
-		spew("$_.stop", '') for @paths;
-		is(join(' ', map { waitpid $_, 0; $? } @clients), '0 0 0', 'each node has served its client after each fault');
-		my $r = run_command({ timeout => 300 }, Kvd::Cluster::test_program('kvlin'), '-t', 240, @paths);
-		is($r->{code}, 0, 'the answers are linearizable') ? note $r->{out} : diag $r->{out} . $r->{err};
-		$cluster->wait_same;
-		$cluster->stop_node($_) for $cluster->nodes;
-	};
+my $cluster = Kvd::Cluster->new(nodes => 3, election => 500)->start;
+$cluster->wait_leader;
+wait_for_etcd_api($cluster->nodes);
+my @paths = map { test_dir() . "/history.$_" } 0 .. 2;
+my @clients = map { start_client(($cluster->nodes)[$_], $_, $paths[$_]) } 0 .. 2;
+my $answers = sub { -e $_[0] ? scalar(() = slurp($_[0]) =~ / ok /g) : 0 };
+my $all_are_served = sub {
+	for my $path (@paths) {
+		my $wanted = $answers->($path) + 100;
+		poll_until(sub { $answers->($path) >= $wanted }, 120, "answers in $path");
+	}
+};
+my @kinds = ([qw(isolate heal)], [qw(stop cont)], [qw(kill9 start_node)]);
+for my $fault (0 .. $faults - 1) {
+	$all_are_served->();
+	my ($node, $begin, $end) = ($cluster->wait_leader, @{ $kinds[ $fault % @kinds ] });
+	$cluster->$begin($node);
+	my $next = Kvd::H2->new($cluster->wait_leader(not => [$node])->port);
+	$next->call(PUT, put_request('elsewhere', $_)) for 1 .. 50; # the others' clients move on meanwhile
+	$cluster->$end($node);
 }
+$all_are_served->();
+spew("$_.stop", '') for @paths;
+is(join(' ', map { waitpid $_, 0; $? } @clients), '0 0 0', 'each node has served its client after each fault');
+my $r = run_command({ timeout => 300 }, Kvd::Cluster::test_program('kvlin'), '-t', 240, @paths);
+is($r->{code}, 0, 'the answers are linearizable') ? note $r->{out} : diag $r->{out} . $r->{err};
+$cluster->wait_same;
+$cluster->stop_node($_) for $cluster->nodes;
 
 done_testing;

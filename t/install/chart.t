@@ -21,7 +21,7 @@ sub render { return helm([qw(template db --namespace data)], @_) }
 sub kinds { my ($r) = @_; return join(' ', sort $r->{out} =~ /^kind: (\w+)/mg) || $r->{err} }
 
 my @ALL = qw(backup.to=rclone:s3:new restore.from=rclone:s3:old backup.rcloneSecret=rclone monitoring.enabled=true
-	networkPolicy.enabled=true existingSecret=ours nodes=5 settings.lease_reads=false);
+	networkPolicy.enabled=true existingSecret=ours nodes=5 settings.release_memory=false);
 for my $values ([], \@ALL) {
 	my $r = helm([qw(lint --strict)], @$values);
 	is($r->{code}, 0, 'helm lint with ' . @$values . ' options') or diag $r->{out}, $r->{err};
@@ -32,7 +32,7 @@ is(kinds($all), 'ConfigMap CronJob NetworkPolicy PodDisruptionBudget PodMonitor 
 	'all options');
 unlike($all->{out}, qr{helm\.sh/hook}, '... without a hook, which a tool might delete');
 like($all->{out}, qr/,db-4\@db-4\.db-nodes:8400"/, '... with five members');
-like($all->{out}, qr/KVD_LEASE_READS, value: "off"/, '... and a setting');
+like($all->{out}, qr/KVD_RELEASE_MEMORY, value: "off"/, '... and a setting');
 like($all->{out}, qr{readinessProbe:\s.*/readyz\?exclude=space}, 'nodes with full disks stay in the Service');
 my $changed = render(qw(settings.history_retention=null settings.follower_requests=auto settings.tls=null))->{out};
 is(join(' ', $changed =~ /KVD_(?:HISTORY_RETENTION|FOLLOWER_REQUESTS|TLS), value: (.*) \}/g), 'require "auto"',

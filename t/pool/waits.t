@@ -135,7 +135,7 @@ is(figure($node, 'pool.sleeps'), 0, 'no request has slept');
 is($node->stop, 0, 'the node stops');
 
 my $cluster = Kvd::Cluster->new(proxy => 0, steady => 1, election => 1500,
-	settings => { pool_backends => 1, lease_reads => 'off' })->start;
+	settings => { pool_backends => 1 })->start;
 my ($follower, $third) = $cluster->followers;
 my @readers = map { member($follower, [ 'SELECT', $_ ], [ 'SET', 'k', "reader$_" ]) } 0 .. 5;
 my @writers = map { member($follower, [ 'SELECT', $_ ]) } 0 .. 2;
@@ -156,12 +156,12 @@ $point->release;
 is(join(' ', $writers[0]->lines(1), pool_pid($follower)), "OK $pool", 'the pool backend lives, and answers');
 wait_pooled($follower, @readers, @writers, $pinger);
 
-say_why('a leader without a read lease asks the others, and its consensus worker is held');
+say_why('a leader asks the others before a read, and they are paused');
 my ($asker, $bystander) = map { member($leader) } 1, 2;
-my $consensus = Kvd::Shards::hold($leader, 'consensus');
+$cluster->stop($_) for $follower, $third;
 post($asker, [qw(GET k)]);
 is(scalar(grep { $bystander->is_quiet } 1 .. 3) . ' ' . (0 + has_answer($asker)), '3 0', 'only the read waits');
-kill 'CONT', $consensus;
+$cluster->cont($_) for $follower, $third;
 is(value_of($asker->answer) . figure($leader, 'pool.sleeps'), 'reader00', '... and it has not slept');
 
 say_why('at a follower, reads and writes of several databases wait for an election that cannot end yet');

@@ -22,6 +22,8 @@
 
 #define ROUNDS_BEFORE_BLOCKING 3
 #define SLOW_RENEWAL_MS 500
+/* While renewals are slow, a round for them begins at most this often. */
+#define RENEWAL_ROUND_NS (50 * MS_NS)
 /* A record is used again only if its buffer has at most this size. */
 #define SPARE_BYTES ((size_t) 256 << 10)
 
@@ -53,6 +55,8 @@ static CLIENT_STATE struct {
 	RecordId answered;
 	/* The number of writes of call_write_last() that are under way. */
 	uint32_t last_writes;
+	/* The ticket of the round for slow renewals, or 0. It serves the records that were sealed before `round_ns`. */
+	uint64_t round, round_ns;
 } writes;
 
 static const WriteOptions options = { .ack = ACK_QUORUM, .timeout_ms = CALL_PATIENCE_MS };
@@ -472,17 +476,56 @@ answer_renewal(const Record *r, Task *t, uint64_t waited_ms)
 }
 
 /*
- * Answers the renewals that wait for the disk, while this node has its read lease. That shows that no other term has
- * begun, and that no client knows of a revocation.
+ * Returns true if a round has just confirmed this node's leadership in `generation`. Each round counts once, because a
+ * renewal that is answered later needs newer evidence.
+ */
+static bool
+has_just_confirmed(uint32_t generation)
+{
+	Lsn index;
+
+	if (writes.round == 0 && loop.now_ns >= writes.round_ns + RENEWAL_ROUND_NS) {
+		writes.round = replstate_read_ask();
+		writes.round_ns = loop.now_ns;
+	}
+	if (writes.round == 0 || (replstate_read_poll(writes.round, generation, &index) == ST_OK && index == 0))
+		return false;
+	writes.round = 0;
+	return index != 0 && kvstore_applied() >= index;
+}
+
+static bool
+awaits_renewal(const Record *r)
+{
+	for (size_t i = 0; r->renews && i < pending_requests(&r->pending); i++)
+		if (renewal_at(r, i) != NULL && !renewal_at(r, i)->finished)
+			return true;
+	return false;
+}
+
+/*
+ * Answers the renewals that wait for the disk. A round has to show first that no other term has begun, and that no
+ * client knows of a revocation. It needs no disk, at any node.
  */
 static void
 answer_slow_renewals(void)
 {
-	for (const Record *r = writes.first; r != writes.uninserted; r = r->next)
+	uint32_t generation = wal_generation();
+	const Record *r = writes.first;
+	bool is_alone;
+
+	while (r != writes.uninserted && !(awaits_renewal(r) && r->pending.record.generation == generation))
+		r = r->next;
+	if (r == writes.uninserted)
+		return;
+	is_alone = replstate_reads_at_once(generation);
+	if (!is_alone && !has_just_confirmed(generation))
+		return;
+	for (; r != writes.uninserted && (is_alone || r->since_ns < writes.round_ns); r = r->next)
 		for (size_t i = 0; r->renews && i < pending_requests(&r->pending); i++) {
 			Task *t = renewal_at(r, i);
 
-			if (t != NULL && !t->finished && replstate_reads_at_once(r->pending.record.generation))
+			if (t != NULL && !t->finished && r->pending.record.generation == generation)
 				answer_renewal(r, t, logclock_now() - r->from_ms);
 		}
 }
@@ -496,6 +539,8 @@ writes_settle(bool give_up)
 		settle_record(writes.first, NULL, st);
 	if (writes.first != NULL && loop.now_ns >= writes.first->since_ns + SLOW_RENEWAL_MS * MS_NS)
 		answer_slow_renewals();
+	else
+		writes.round = 0;
 }
 
 /* ---- inserting */

@@ -87,8 +87,12 @@ await_position(Client *c, const ReadOptions *o)
 static inline Status
 check_freshness(Client *c, const ReadOptions *o)
 {
-	KV_TRY(o->freshness == READ_LINEARIZABLE ? op_await_barrier(c, o->timeout_ms)
-											 : nodestate_check_refilled());
+	if (o->freshness != READ_LINEARIZABLE)
+		KV_TRY(nodestate_check_refilled());
+	else if (o->skips_round)
+		KV_TRY(op_await_without_round(c, o->timeout_ms, &c->read.is_unconfirmed));
+	else
+		KV_TRY(op_await_barrier(c, o->timeout_ms));
 	return (o->snapshot | o->at | o->at_least | c->own.told_version | c->own.version) == 0
 			   ? ST_OK
 			   : await_position(c, o);
@@ -138,6 +142,7 @@ start_read(Client *c, const ReadOptions *o)
 	op_end_read(c);
 	KV_TRY(client_check_uninterrupted(c));
 	c->read.is_granted = follower_serves(&c->follower);
+	c->read.is_unconfirmed = false;
 	if (c->read.is_granted && o->freshness == READ_LINEARIZABLE)
 		return start_granted_read(c, o);
 	if (c->pooled && o->at != 0)
@@ -169,6 +174,8 @@ start_read(Client *c, const ReadOptions *o)
 		op_end_read(c);
 		return replstate_not_leader();
 	}
+	if (o->freshness == READ_LINEARIZABLE && !c->read.is_unconfirmed)
+		c->read.confirmed_in = generation;
 	/* Only a read of the present may serve later requests, and only those that ask for the same freshness. */
 	c->read.is_shared = (o->snapshot | o->at) == 0;
 	c->read.freshness = o->freshness;
@@ -198,14 +205,16 @@ op_begin_read_at_once(Client *c)
 /*
  * All requests of a batch were received before the first of them was looked at, so before the barrier that the open
  * read went through (rule R4). Its snapshot was taken after that and before any of them is answered: it is a
- * linearizable answer to each of them, even if the read lease has ended since.
+ * linearizable answer to each of them, even if this node has been deposed since. A read that has left the round out
+ * serves only requests that may do so, too, and the body of its transaction.
  */
 Status
 op_begin_read(Client *c, const ReadOptions *o)
 {
 	if ((o->snapshot | o->at) == 0 && c->read.is_open && c->read.is_shared &&
 		c->read.freshness == o->freshness && o->at_least < c->snapshot.at &&
-		c->own.version < c->snapshot.at && c->read.is_granted == follower_serves(&c->follower))
+		c->own.version < c->snapshot.at && c->read.is_granted == follower_serves(&c->follower) &&
+		(!c->read.is_unconfirmed || o->skips_round || c->txn != NULL))
 		return ST_OK;
 	return start_read(c, o);
 }

@@ -55,6 +55,16 @@ void op_avoid_disk(const Client *c, bool avoids);
 uint64_t op_deadline(Client *c, int timeout_ms);
 /* Waits until a linearizable read is allowed, like replstate_read_barrier(). A pooled client parks instead. */
 KV_CHECK Status op_await_barrier(Client *c, int timeout_ms);
+/*
+ * Like op_await_barrier(), but begins no round where this node has no reason to doubt that it leads. It then sets
+ * *is_unconfirmed, and the read is linearizable only if a later round or commit of this generation succeeds.
+ */
+KV_CHECK Status op_await_without_round(Client *c, int timeout_ms, bool *is_unconfirmed);
+/*
+ * Runs the round that a finished read of this generation has left out. Even an error as its `result` is valid only
+ * then. Returns that result, or sets *again if the read has to be repeated. A pooled client parks, and reads again.
+ */
+KV_CHECK Status op_confirm_afterwards(Client *c, uint32_t generation, int timeout_ms, Status result, bool *again);
 /* Waits until the new leader may take writes, like kvstore_wait_gate(). A pooled client parks instead. */
 KV_CHECK Status op_await_gate(Client *c, uint32_t generation, int timeout_ms);
 /* Has a forwarded request waited so long that its sender should repeat it with more time (ipc/cutoff.h)? */

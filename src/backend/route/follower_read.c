@@ -158,6 +158,20 @@ is_fresh_enough(void)
 		   (config.stale_reads_max_lag == 0 || replstate_lag_ms() <= config.stale_reads_max_lag);
 }
 
+bool
+leader_allows_stale(const Router *r, bool readonly)
+{
+	const Client *c = r->client;
+
+	if (!follower_allows_stale(readonly) || !is_fresh_enough())
+		return false;
+	/* A gateway may come from a later leader, which has its client's writes (rule R8). One round rules that out. */
+	if (c->link.of_gateway)
+		return c->read.confirmed_in == wal_generation();
+	/* Another node has applied its own setting before it forwarded the read. */
+	return !c->linked && !r->from_node;
+}
+
 static ReadWay
 grant_stale(Client *c)
 {

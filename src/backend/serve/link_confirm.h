@@ -3,7 +3,7 @@
  *
  * A follower may lag. So it sends a *question* for the leader's log position on its connection, the *link*, and reads
  * only when it has applied that much (rule R7). The leader has to be sure that it still leads before it answers: by
- * its read lease, or by a *round* of messages that a majority confirms.
+ * the follower's term, or by a *round* of messages that a majority confirms.
  */
 #ifndef BACKEND_SERVE_LINK_CONFIRM_H
 #define BACKEND_SERVE_LINK_CONFIRM_H
@@ -24,8 +24,8 @@ typedef struct Confirmations {
 	Client *link;
 	ListNode waits;
 	/*
-	 * The questions that wait for a round, because there is no read lease. The answer to the newest one also covers
-	 * those between the two.
+	 * The questions that wait for a round, because the two nodes are no majority. The answer to the newest one also
+	 * covers those between the two.
 	 */
 	PendingQuestion oldest, newest;
 	/* True if the follower has sent FRAME_WRITTEN. */

@@ -231,8 +231,8 @@ wake_applied(Lsn *last)
 }
 
 /*
- * Wakes the readers whose ReadIndex round has ended, at a leader without a read lease. The consensus worker wakes this
- * process when a round ends.
+ * Wakes the readers whose ReadIndex round has ended. The answer of a voter, or the consensus worker, wakes this process
+ * when a round ends.
  */
 static void
 wake_confirmed(void)

@@ -317,8 +317,8 @@ typedef struct OpWait {
 	bool parked;
 	/*
 	 * The state of a linearizable read that waits. `read_round` identifies the ReadIndex round by which a leader
-	 * without a read lease confirms that it leads, or is 0. `index` is the log position that the read has to wait for,
-	 * or 0 while that is unknown. Both are valid only in this generation of the gate.
+	 * confirms that it leads, or is 0. `index` is the log position that the read has to wait for, or 0 while that is
+	 * unknown. Both are valid only in this generation of the gate.
 	 */
 	uint32_t generation;
 	uint64_t read_round;
@@ -396,6 +396,10 @@ typedef struct OpenRead {
 	bool is_shared;
 	/* The read rests on a leader's ReadGrant, so only reads with such a grant may use it. */
 	bool is_granted;
+	/* No majority has confirmed for this read that the node still leads (ReadOptions.skips_round). */
+	bool is_unconfirmed;
+	/* The gate's generation in which the client has last had a confirmed read at this leader. It outlasts the read. */
+	uint32_t confirmed_in;
 	ReadFreshness freshness;
 	/* With READ_LOCAL_TOLD, the answer reports this age of the data. */
 	uint32_t lag_ms;

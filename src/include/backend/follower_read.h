@@ -30,6 +30,8 @@ typedef struct FollowerRequest {
 
 /* Returns true if stale_reads applies to a connection. `readonly` says that it has asked for reads at replicas. */
 bool follower_allows_stale(bool readonly);
+/* Returns true if stale_reads lets a leader answer this client's read without a round (ReadOptions.skips_round). */
+bool leader_allows_stale(const Router *r, bool readonly);
 /*
  * Decides whether this follower serves the read, and stores that in FollowerReads.way. Returns PARKED if the request
  * has to wait, and will run again (backend/park.h).

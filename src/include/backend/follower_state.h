@@ -79,6 +79,8 @@ typedef struct FollowerBatch {
 typedef struct FollowerReads {
 	/* How the current request is served. */
 	ReadWay way;
+	/* The current request may read stale data, so a leader need not confirm that it still leads. */
+	bool skips_round;
 	FollowerBatch batch;
 	/*
 	 * A log position at or after the end of the client's acknowledged writes. It is OWN_POSITION_UNKNOWN if only the

@@ -132,6 +132,11 @@ typedef struct ReadOptions {
 	bool skips_early;
 	/* For a pooled client, the first lookup that would wait for the disk ends with NEEDS_BACKEND. */
 	bool avoids_disk;
+	/*
+	 * A leader need not confirm that it still leads, because the client accepts stale data, or the caller confirms
+	 * that later. OpenRead.is_unconfirmed says whether it has left the round out.
+	 */
+	bool skips_round;
 } ReadOptions;
 
 /*

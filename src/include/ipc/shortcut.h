@@ -68,6 +68,10 @@ typedef enum Shortcut {
 	SHORTCUT_LONG_GATHER,
 	/* The blocks of a new table go into the block cache. */
 	SHORTCUT_WARM,
+	/* A pool backend of the leader confirms its reads without the consensus worker. */
+	SHORTCUT_POOL_ROUND,
+	/* A transaction asks for a round only if it ends without a write. */
+	SHORTCUT_LATE_ROUND,
 	SHORTCUTS
 } Shortcut;
 

@@ -42,14 +42,15 @@ typedef struct RaftConfig {
 	RaftMember member[RAFT_NODES_MAX];
 } RaftConfig;
 
-/* Times: microseconds of a monotonic clock of this node. base: see rule R2, from the configuration. */
+/* Times: microseconds of a monotonic clock of this node. election_us comes from the configuration. */
 typedef struct RaftTiming {
 	uint64_t election_us;  /* smallest election timeout; drawn from [1, 2) of it */
-	uint64_t promise_us;   /* at most election_us: no vote for this long after a leader that is gone (R6). The lease
-	                          lasts 9/10 of it. */
+	uint64_t promise_us;   /* at most election_us: no vote for this long after a leader of 0.7 that is gone, because
+	                          its read lease rests on that (R6). The pace of a quick election follows from it. */
 	uint64_t heartbeat_us; /* at most election_us / 4 */
 	uint64_t commit_delay_us; /* what no commit waits for is sent at most this late: a new commit position, bytes for
-	                             a spare follower, a follower's word that bytes have come */
+	                             a spare follower, a follower's word that bytes have come. Also how long a round for
+	                             reads waits for the quickest voters before it asks the others */
 	uint64_t window;       /* bytes sent to a follower and not yet acknowledged; at least the largest record */
 	uint64_t spare_delay_us; /* the delay for a spare follower that says RAFT_NO_READERS; 0: commit_delay_us */
 } RaftTiming;
@@ -84,6 +85,7 @@ typedef enum RaftKind {
 #define RAFT_SHORT_LEASE 128u /* APPEND, CATCH_UP: always set, or a follower of 0.7 would wait for election_us */
 #define RAFT_NO_READERS 256u  /* APPEND_REPLY: nobody waits for the log here */
 #define RAFT_URGENT 512u      /* the host's own, on APPEND: the receiver is to act as if it had readers */
+#define RAFT_NO_LEASE 1024u   /* APPEND, CATCH_UP: the leader needs no promise (R6). Only a leader of 0.7 lacks it */
 
 typedef struct RaftMsg {
 	uint8_t kind;          /* RaftKind */
@@ -164,7 +166,7 @@ typedef enum RaftProposal {
 } RaftProposal;
 
 typedef struct RaftOut {
-	bool close_gate;       /* 1. nothing may be inserted any more; publish lease 0 */
+	bool close_gate;       /* 1. nothing may be inserted or read any more */
 	bool persist;          /* 2. raft->vote on disk, synced, before anything below */
 	bool accept;           /* 3. put the event's bytes [accept_from, accept_to) at the log's end */
 	uint64_t accept_from, accept_to;
@@ -180,7 +182,7 @@ typedef struct RaftOut {
 	RaftConfig config;
 	bool open_gate;        /* 8. after TERM_BEGUN, or when a transfer was given up */
 	bool commit_moved;     /* 9. publish raft->commit */
-	bool lease_moved;      /* 10. publish raft_lease_us() (before the messages: a transfer ends the lease first, R2) */
+	bool heard_moved;      /* 10. publish raft_heard_us(). After every step, publish raft_quorum() here (R2) */
 	bool reads_moved;      /* 11. ReadIndex: reads that arrived before reads_until_us are confirmed at reads_index */
 	uint64_t reads_until_us, reads_index;
 	int nmessages;         /* 12. */
@@ -209,7 +211,8 @@ typedef struct RaftPeer {
 	uint64_t next;         /* STREAM: first byte not sent yet; any byte position */
 	uint64_t probe;        /* PROBE: position asked about; STREAM: where it began; CATCHUP: where our logs part */
 	uint64_t refused;      /* where it differed when it was asked last; 0 nowhere */
-	uint64_t echo_us;      /* newest own stamp it has answered: the lease runs from here (R2) */
+	uint64_t echo_us;      /* newest own stamp it has answered */
+	uint64_t delay_us;     /* how long that answer took; UINT64_MAX: it has let a round for reads wait since */
 	uint64_t heard_us;     /* when the newest message came */
 	uint64_t sent_us;      /* when an APPEND was last made */
 	uint64_t told_commit;
@@ -243,7 +246,7 @@ typedef struct Raft {
 	uint64_t commit;
 	RaftConfig config;     /* newest in the log (C2) */
 	bool transferring;
-	bool leader_gone;      /* R6: the leader of contact_us had a short lease, and seems to have ended since */
+	bool leader_gone;      /* R6: the leader of contact_us seems to have ended since */
 	bool no_readers;       /* RAFT_EV_NO_READERS */
 	bool needs_tables;     /* as in RaftStart */
 	/* -- private */
@@ -259,12 +262,14 @@ typedef struct Raft {
 	uint64_t truncate_to;
 	uint64_t term_end;     /* leader: end of the own TERM record; commit below it counts for nothing */
 	uint64_t contact_us;   /* of a leader, or the start (R1) */
+	bool leader_has_lease; /* R6: the leader of contact_us runs release 0.7, and reads under a lease */
 	uint64_t deadline_us;  /* follower: campaign; candidate: again */
 	uint64_t quorum_us;    /* leader: checks that a majority answers (CheckQuorum) */
 	uint64_t transfer_to, transfer_until_us;
 	uint64_t timeout_us;   /* stamp of the newest TIMEOUT_NOW of this term; 0 none */
 	uint64_t read_us;      /* leader: newest read waiting; 0 none */
 	uint64_t read_round_us; /* stamp of the round sent for reads that is not confirmed yet; 0 none */
+	uint64_t ask_all_us;   /* when that round goes to the voters that it has left out; 0 it has left out none */
 	uint64_t stamp_us;     /* follower: newest stamp of the leader */
 	uint64_t told_ack;     /* follower: newest position acknowledged to the leader */
 	uint64_t replied_us;   /* follower: when it last answered the leader */
@@ -296,6 +301,17 @@ typedef struct RaftReport {
 	uint64_t id, durable;
 } RaftReport;
 
+/*
+ * What a process needs to confirm reads without the consensus worker (R2). It has no padding, so that it can be
+ * compared and copied word by word.
+ */
+typedef struct RaftQuorum {
+	uint64_t term;         /* this node has voted in no later term; 0: it may have forgotten a vote (L5) */
+	uint64_t need;         /* so many of `voter` are a majority with this node; 0 unless it leads and has committed
+	                          in `term` */
+	uint64_t n, voter[RAFT_NODES_MAX]; /* the other voters */
+} RaftQuorum;
+
 /* ---- functions ----------------------------------------------------------- */
 
 /*
@@ -316,8 +332,14 @@ bool raft_next_send(const Raft *r, uint64_t id, uint64_t now_us, RaftMsg *head, 
 void raft_sent(Raft *r, uint64_t id, uint64_t now_us, uint64_t to);
 /* Leader: are bytes held back from this peer for spare_delay_us? */
 bool raft_holds_back_long(const Raft *r, const RaftPeer *p);
-/* Until when (own clock) reads may be answered without asking; 0 none, UINT64_MAX for a single voter. */
-uint64_t raft_lease_us(const Raft *r);
+/*
+ * Leader that has committed in its term: the newest own stamp that a majority has answered. No later leader was elected
+ * before that time. 0: none. UINT64_MAX: it is the only voter, so its reads need no round.
+ */
+uint64_t raft_heard_us(const Raft *r);
+void raft_quorum(const Raft *r, RaftQuorum *out);
+/* The `n` different nodes in `id` have shown q->term after a read arrived. Does that confirm the read? */
+bool raft_quorum_confirms(const RaftQuorum *q, const uint64_t *id, int n);
 /* What is applied from here on answers reads of this leadership (its TERM record's end); UINT64_MAX: no leader. */
 uint64_t raft_serve_from(const Raft *r);
 /* Smallest position that this follower may still need, also if it is away (0: not heard of yet); `end` if none. */

@@ -110,29 +110,34 @@ bool replview_is_down(const ReplView *v, const ReplPeer *p);
 
 /* ---- freshness (rules R2, R4, R5, G5) */
 /*
- * Consensus worker. until_ns: monotonic; 0 none, UINT64_MAX without end. What is applied must reach serve_from
- * (UINT64_MAX: nothing is served), which is raised before another member hears of a commit. When there is no lease any
- * more, replstate_lag_ms() counts from the end of the last one.
+ * Consensus worker. majority_ns: when the newest message left that a majority has answered, on the monotonic clock; 0
+ * none, UINT64_MAX for the only voter. What is applied must reach `from` (UINT64_MAX: nothing is served), which is
+ * raised before another member hears of a commit.
  */
-void replstate_set_lease(uint64_t until_ns, Lsn serve_from);
+void replstate_set_heard(uint64_t majority_ns, Lsn from);
 /*
  * Backend, with the gate's generation as read after the request came: may a linearizable read be answered
- * from what is applied now? Without a valid lease, or with lease_reads off, it joins the next ReadIndex round.
+ * from what is applied now? Unless this node is the only voter, it joins the next ReadIndex round.
  * Then it waits until all that any node may have told a client is applied. NOT_LEADER with the leader's client
  * address as text, TIMEOUT.
  */
 KV_CHECK Status replstate_read_barrier(int timeout_ms);
-/* The same for the usual case: yes, at once. False: nothing has happened, replstate_read_barrier() knows more. */
+/* The same for the only voter: yes, at once. False: nothing has happened, replstate_read_barrier() knows more. */
 bool replstate_reads_at_once(uint32_t generation);
-/* For a backend that must not sleep. True: the lease is valid, and reads may begin once *index is applied. */
-bool replstate_reads_by_lease(uint32_t generation, Lsn *index);
-/* Without a lease: join the next round. Its end wakes wait_sleep(). Returns the ticket. */
+/* For a backend that must not sleep. True: this is the only voter, and reads may begin once *index is applied. */
+bool replstate_reads_alone(uint32_t generation, Lsn *index);
+/*
+ * True: this node has other voters, and believes that it leads. If that is right, which only a round or a commit can
+ * show, a read is linearizable once *index is applied.
+ */
+bool replstate_reads_unconfirmed(uint32_t generation, Lsn *index);
+/* Join the next round. Its end wakes wait_sleep(). Returns the ticket. */
 uint64_t replstate_read_ask(void);
 /* *index 0: the round has not ended. Else reads may begin once that position is applied. NOT_LEADER. */
 KV_CHECK Status replstate_read_poll(uint64_t ticket, uint32_t generation, Lsn *index);
 /*
- * Backend, before a write: may this node be the leader? False when the gate is closed or the lease ended
- * more than an election timeout ago (rule G5). Two loads for a node alone.
+ * Backend, before a write: may this node be the leader? False when the gate is closed, or no majority
+ * was heard for longer than an election timeout (rule G5). Two loads for a node alone.
  */
 bool replstate_may_lead(void);
 /* NOT_LEADER with the leader's client address as text, "" if it is not known or this node's own. */
@@ -143,8 +148,8 @@ Status replstate_not_leader(void);
  */
 void replstate_leader_said(Lsn commit, uint64_t sent_after_ns);
 /*
- * This node has applied everything that was committed this many ms ago, as far as it knows: 0 under a valid
- * lease, on a follower since a message of its leader, on one that led since its lease. UINT32_MAX: never so far.
+ * This node has applied everything that was committed this many ms ago, as far as it knows: 0 at the only voter,
+ * on a follower since a message of its leader, on one that leads or led since it heard a majority. UINT32_MAX: never.
  */
 uint32_t replstate_lag_ms(void);
 /* Consensus worker: are there readers that came since the last round began? Takes their ticket. */
@@ -166,9 +171,9 @@ bool replstate_await_copies(Lsn at, int n);
 /* Consensus worker: the positions of the other members, and then zeros. */
 void replstate_publish_copies(const Lsn descending[MEMBERSHIP_NODES_MAX]);
 #define REPL_HURRY_BIT(node) (UINT64_C(1) << (node) % 64)
-/* Since the start: linearizable reads by lease and by asking the others, rounds that answered the latter. */
+/* Since the start: linearizable reads of the only voter and by asking the others, rounds that answered the latter. */
 typedef struct ReplReads {
-	uint64_t by_lease, by_round, rounds;
+	uint64_t alone, by_round, rounds;
 } ReplReads;
 void replstate_reads(ReplReads *out);
 

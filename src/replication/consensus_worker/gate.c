@@ -53,7 +53,7 @@ gate_close(void)
 	int stuck;
 
 	atomic_store(&nodestate()->gate_open, 0);
-	replstate_set_lease(0, UINT64_MAX);
+	replstate_set_heard(0, UINT64_MAX);
 	if (!wal_close_gate(CLOSE_GATE_MS, &stuck)) {
 		/* A stopped process in the middle of an insertion: only a restart of the node gets rid of it (rule G2). */
 		elog(LOG_LEVEL_ERROR,
@@ -67,15 +67,15 @@ gate_close(void)
 }
 
 void
-gate_publish_lease(void)
+gate_publish_heard(void)
 {
-	uint64_t us = raft_lease_us(&cons.raft);
+	uint64_t us = raft_heard_us(&cons.raft);
 	Lsn from = raft_serve_from(&cons.raft);
 
 	/* Rule R5: other members may apply what is committed before this node does, and tell their clients of it. */
 	if (cons.raft.config.n > 1 && from < cons.raft.commit)
 		from = cons.raft.commit;
-	replstate_set_lease(us == UINT64_MAX ? UINT64_MAX : us * 1000, chain_visible_end(from));
+	replstate_set_heard(us == UINT64_MAX ? UINT64_MAX : us * 1000, chain_visible_end(from));
 }
 
 void
@@ -104,8 +104,8 @@ gate_change_alone(bool alone)
 	gate_set_alone(alone);
 	if (reopen) {
 		gate_open();
-		/* Nothing has changed for Raft, so it would not publish the lease again. */
-		gate_publish_lease();
+		/* Nothing has changed for Raft, so it would not publish this again. */
+		gate_publish_heard();
 	}
 }
 

@@ -2,8 +2,8 @@
  * gone.c - the leader's process has ended, so its followers need not wait a whole election timeout (rule R6).
  *
  * Raft notices a dead leader only by its silence, and writes stall meanwhile. But if just its process has died, its
- * connections close and nobody listens at its port (PEER_EV_GONE). Followers then vote as soon as its read lease is
- * over: the time for which they have promised to elect no other. So a wrong guess causes no stale read.
+ * connections close and nobody listens at its port (PEER_EV_GONE). Followers then vote at once. A wrong guess costs
+ * an election, and causes no stale read (raft/election.c).
  *
  * A leader that is restarted at once may listen again before they have checked. So a node that may have led in its
  * stored term, and has not led since its start, tells them itself. Runs in the consensus worker, which runs Raft.
@@ -18,7 +18,7 @@ gone_noticed(uint64_t id)
 
 	consensus_tell(RAFT_EV_PEER_GONE, id, 0, 0);
 	if (cons.raft.leader_gone && !known)
-		elog(LOG_LEVEL_LOG, "the leader seems to have gone: voting as soon as its read lease is over");
+		elog(LOG_LEVEL_LOG, "the leader seems to have gone: electing another one");
 }
 
 void

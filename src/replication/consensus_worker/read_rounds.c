@@ -1,9 +1,9 @@
 /*
- * read_rounds.c - linearizable reads without a lease: ReadIndex (Ongaro's thesis, 6.4).
+ * read_rounds.c - linearizable reads: ReadIndex (Ongaro's thesis, 6.4).
  *
- * A leader whose read lease has expired may have been replaced, so it must hear from a majority before it answers a
- * read. To let all waiting readers share that round trip, each takes a sequence number in the order of arrival
- * (state/replstate_reads.c).
+ * A leader may have been replaced unawares, so it must hear from a majority before it answers a read. To let all
+ * waiting readers share that round trip, each takes a sequence number in the order of arrival
+ * (state/replstate_reads.c). Pool backends usually ask the voters themselves (replication/read_quorum.h).
  *
  * The consensus worker, the process that runs Raft, starts a *round* by recording the newest number and the time. Once
  * a majority has answered a message that was sent after that time, all reads up to that number may proceed (rule R4).

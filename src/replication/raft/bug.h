@@ -46,14 +46,16 @@
 	X(CONFIG_NOT_UNDONE,       "a truncated configuration stays in force: redis-raft #28")                   \
 	X(VOTE_AFTER_CONTACT,      "votes although it has heard of a leader: rule R1")                           \
 	X(VOTE_AFTER_START,        "votes right after its start: rule R1")                                       \
-	X(GONE_ENDS_LEASE,         "votes at once when its leader seems to have ended: rule R6")                 \
-	X(SHORT_LEASE_ONLY_SAID,   "a leader announces a short lease and keeps a long one: rule R6")             \
+	X(GONE_ENDS_LEASE,         "votes at once when a leader of 0.7 seems to have ended: rule R6")             \
+	X(PROMISE_FOR_ALL,         "waits for the lease of a leader that has none: rule R6")                      \
 	X(GONE_FOR_GOOD,           "a leader that is heard again still counts as gone: rule R6")                 \
 	X(NOBODY_GIVES_WAY,        "two that lost their leader at the same moment split the vote")               \
-	X(LEASE_FROM_RECEIVE,      "lease from when the answer came: rule R2")                                   \
-	X(LEASE_BEFORE_TERM_COMMIT, "lease before a commit in the own term: etcd, Consul 2014")                  \
-	X(LEASE_KEPT_IN_TRANSFER,  "lease while leadership is being handed over: rule R2")                       \
-	X(LEASE_AFTER_TRANSFER,    "lease after a transfer was given up, its TIMEOUT_NOW still on the way")      \
+	X(ECHO_FROM_RECEIVE,       "an answer counts from when it came, not when it was asked for: rule R4")      \
+	X(RECOVERING_SHOWS_TERM,   "a node that may have forgotten a vote confirms reads: rule R2")               \
+	X(LEARNER_CONFIRMS,        "a learner's term confirms reads: rule R2")                                    \
+	X(ONE_TERM_CONFIRMS,       "one voter's term confirms reads among five: rule R2")                         \
+	X(REMOVED_LEADER_READS,    "a leader that removes itself counts itself for reads: rule R2")               \
+	X(ROUND_NEVER_WIDENS,      "a round waits for a silent voter, although another would answer")             \
 	X(READ_INDEX_REUSED,       "a read joins a round sent before it arrived: etcd #20418")                   \
 	X(READ_BEFORE_TERM_COMMIT, "ReadIndex before a commit in the own term: redis-raft #19")
 /* clang-format on */

@@ -4,12 +4,11 @@
  *
  * Term and vote are persisted (out.persist) before the answer leaves; a candidate's own vote likewise,
  * before it counts. A node that hears from a leader, or has just started and may have, refuses whoever asks,
- * itself too: so the leader's lease, which is shorter, has ended before another can be elected. The
- * exception is the campaign a leader has asked for.
+ * itself too. So neither a pause nor a node that returns disturbs a leader. The exception is the campaign that a leader
+ * has asked for.
  *
- * A leader needs this for promise_us only. Nodes still wait a whole election timeout, so that a pause
- * causes no election, unless they have reason to think that the leader's process has ended (R6). They may be wrong in
- * that: the lease rests on the time alone.
+ * Nodes do not wait if they have reason to think that the leader's process has ended (R6). If they are wrong, that
+ * costs an election. But a leader of release 0.7 reads under a lease, which rests on promise_us without a vote.
  */
 #include "bug.h"
 #include "raft_internal.h"
@@ -17,7 +16,7 @@
 #define FIRST_ELECTION_US 300000
 #define TRIES_PER_PROMISE 16 /* how often a node asks for pre-votes after its leader has gone */
 
-/* A node in term 0 has never answered a leader, so no lease depends on it. A new cluster elects its leader soon. */
+/* A node in term 0 has never known a leader that it could disturb. So a new cluster elects its leader soon. */
 uint64_t
 raft_election_us(const Raft *r)
 {
@@ -30,7 +29,7 @@ promised_us(const Raft *r)
 {
 	if (!r->leader_gone)
 		return raft_election_us(r);
-	return BUG(GONE_ENDS_LEASE) ? 0 : r->timing.promise_us;
+	return (r->leader_has_lease && !BUG(GONE_ENDS_LEASE)) || BUG(PROMISE_FOR_ALL) ? r->timing.promise_us : 0;
 }
 
 void
@@ -47,7 +46,7 @@ raft_on_peer_gone(Step *s, uint64_t id)
 		(from > s->now ? from : s->now) + prng_below(&r->prng, r->timing.promise_us / TRIES_PER_PROMISE + 1);
 }
 
-/* Its leader has gone, and the others' promises end at about the same time as its own. */
+/* Its leader has gone, and the others notice that at about the same time. */
 static bool
 in_a_hurry(const Step *s)
 {
@@ -56,13 +55,13 @@ in_a_hurry(const Step *s)
 
 /* R1. contact_us is also the time of the own start. */
 static bool
-leader_may_have_lease(const Step *s)
+may_have_leader(const Step *s)
 {
 	const Raft *r = s->r;
 
 	/*
 	 * Alone there is nobody to wait for; but while the configuration that says so is not known to be
-	 * committed, a leader outside of it may still have a lease.
+	 * committed, there may still be a leader outside of it.
 	 */
 	if (raft_only_voter(r) && r->commit >= r->config.end)
 		return false;
@@ -205,7 +204,7 @@ raft_on_prevote(Step *s, const RaftMsg *m)
 	Raft *r = s->r;
 	RaftMsg *reply;
 	bool granted =
-		m->term > r->vote.term && !leader_may_have_lease(s) && !r->vote.recovering && log_is_as_new(r, m);
+		m->term > r->vote.term && !may_have_leader(s) && !r->vote.recovering && log_is_as_new(r, m);
 
 	reply = raft_say(s, RAFT_PREVOTE_REPLY, m->from);
 	if (granted) {
@@ -261,7 +260,7 @@ raft_on_vote(Step *s, const RaftMsg *m)
 {
 	Raft *r = s->r;
 	RaftMsg *reply;
-	bool granted, barred = !(m->flags & RAFT_TRANSFER) && leader_may_have_lease(s);
+	bool granted, barred = !(m->flags & RAFT_TRANSFER) && may_have_leader(s);
 
 	/* Without a word: neither its term nor its wish matters while there may be a leader (thesis 4.2.3). */
 	if (barred && m->term > r->vote.term)

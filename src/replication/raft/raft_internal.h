@@ -98,8 +98,6 @@ void raft_answer_reads(Step *s);
 void raft_on_transfer(Step *s, uint64_t to);
 void raft_transfer_go_on(Step *s);
 bool raft_timeout_now_due(const Raft *r);
-/* A TIMEOUT_NOW of this term may still be on its way. */
-bool raft_transfer_in_flight(const Raft *r);
 void raft_on_timeout_now(Step *s, const RaftMsg *m);
 
 /* ---- membership.c */

@@ -39,7 +39,7 @@ raft_become_follower(Step *s, uint64_t leader)
 	r->timeout_us = 0;
 	r->config_pending = false;
 	r->read_us = 0;
-	r->read_round_us = 0;
+	r->read_round_us = r->ask_all_us = 0;
 	r->term_end = 0;
 	r->deadline_us = raft_random_timeout(s, r->timing.election_us);
 	if (led)
@@ -77,6 +77,7 @@ raft_heard_leader(Step *s, const RaftMsg *m)
 	if (r->role != RAFT_FOLLOWER || r->leader != m->from)
 		raft_become_follower(s, m->from);
 	r->contact_us = s->now;
+	r->leader_has_lease = (m->flags & RAFT_NO_LEASE) == 0;
 	if (!BUG(GONE_FOR_GOOD))
 		r->leader_gone = false;
 	r->deadline_us = raft_random_timeout(s, r->timing.election_us);
@@ -111,11 +112,11 @@ raft_become_leader(Step *s)
 	r->config_pending = false;
 	r->retry_us = 0;
 	r->read_us = 0;
-	r->read_round_us = 0;
+	r->read_round_us = r->ask_all_us = 0;
 	for (int i = 0; i < r->npeers; i++) {
 		RaftPeer *p = &r->peer[i];
 
-		p->echo_us = 0;
+		p->echo_us = p->delay_us = 0;
 		p->answer_us = 0;
 		p->up_us = 0;
 		raft_peer_reset(s, p);

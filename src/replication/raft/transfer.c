@@ -1,10 +1,9 @@
 /*
  * transfer.c - leadership transfer (thesis 3.10).
  *
- * The gate is closed and the lease ended first (R2): the target's campaign is granted although a leader is
- * heard of. When it has everything, it is told to campaign at once. If that leads to nothing within an
- * election timeout the gate is opened again; the lease comes back only when the target, still in our term,
- * has answered something newer than the last TIMEOUT_NOW, which it then ignores should it arrive at last.
+ * The gate is closed first, so that the log stops growing. When the target has everything, it is told to campaign at
+ * once, and gets its votes although a leader is heard of. If that leads to nothing within an election timeout, the gate
+ * is opened again. A target that has heard of its leader since then ignores a TIMEOUT_NOW that arrives at last.
  */
 #include "bug.h"
 #include "raft_internal.h"
@@ -67,14 +66,6 @@ void
 raft_on_transfer(Step *s, uint64_t to)
 {
 	s->out->proposal = begin_transfer(s, to);
-}
-
-bool
-raft_transfer_in_flight(const Raft *r)
-{
-	const RaftPeer *p = raft_peer(r, r->transfer_to);
-
-	return r->timeout_us != 0 && (p == NULL || p->echo_us <= r->timeout_us);
 }
 
 bool

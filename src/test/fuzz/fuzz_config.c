@@ -31,7 +31,7 @@ fuzz_seeds(FuzzAdd add)
 	static const char *const texts[] = {
 		"port = 7400\nmemtable_size = 64MB # a comment\n",
 		"listen_addresses = '*'\nlog_level = 'warning'\nsnapshot_retention = 60s\n",
-		"cluster_members = 'a@h:1, b@h:2'\nnode_name='it''s'\nlease_reads = off\n",
+		"cluster_members = 'a@h:1, b@h:2'\nnode_name='it''s'\npeer_tls = off\n",
 		"wal_segment_size = 1GB\nlevel_ratio=10\nblock_cache_size = 1TB\n",
 	};
 

@@ -101,7 +101,7 @@ here_start(void)
 	resp_pubsub_shmem_init(memory(resp_pubsub_shmem_size(slots)), slots);
 	atomic_store(&nodestate()->role, NODE_LEADER);
 	replstate_publish(&v);
-	replstate_set_lease(UINT64_MAX, 0); /* or every read would wait for other nodes */
+	replstate_set_heard(UINT64_MAX, 0); /* or every read would wait for other nodes */
 	kvstore_set_level(LEVEL_NEWEST);
 }
 

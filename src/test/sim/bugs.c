@@ -30,15 +30,17 @@ static const Mistake mistakes[] = {
 #define MISTAKES (sizeof mistakes / sizeof mistakes[0])
 
 static const char *const not_alone[][2] = {
-	{ "LEASE_BEFORE_TERM_COMMIT",
-	  "the host also looks at raft_serve_from() before it serves (LEASE_BEFORE_APPLIED)" },
 	{ "LATE_ANSWER_IS_UP", "no promise: what people are shown, and which log is kept for that peer" },
 	{ "OLD_CONNECTION", "the core goes by the stamps of what it has sent since PEER_UP" },
 	{ "GONE_FOR_GOOD", "costs elections, not safety: a story of test_election" },
 	{ "NOBODY_GIVES_WAY", "costs time, not safety: a story of test_election" },
 	{ "STRANGER_VOTES", "too rare: a vote must be on its way while its voter is removed" },
 	{ "STALE_ACK_OF_OLD_TERM", "too rare: an answer must outlive its leader's next election" },
-	{ "VOTE_AFTER_START", "too rare: a lease must survive the restart of all who gave it" },
+	{ "VOTE_AFTER_CONTACT", "costs elections, not safety: a story of test_election" },
+	{ "VOTE_AFTER_START", "costs elections, not safety: a story of test_election" },
+	{ "GONE_ENDS_LEASE", "no leader of 0.7 is simulated: a story of test_election" },
+	{ "PROMISE_FOR_ALL", "costs time, not safety: a story of test_election" },
+	{ "ROUND_NEVER_WIDENS", "costs time, not safety: a story of test_read" },
 	{ "TERMS_NEVER_DECREASE", "too rare: an old tail behind an older TERM record of the same length" },
 	{ NULL, NULL },
 };

@@ -224,10 +224,7 @@ check_elected(Node *n, uint32_t rec)
 	if (votes * 2 <= raft_voters(&n->raft.config))
 		sim_fail("elected by a majority", "node %d in term %llu: %d of %d voters", n->slot, LLU(term), votes,
 				 raft_voters(&n->raft.config));
-	for (int i = 0; i < SLOTS; i++)
-		if (W.node[i].up && W.node[i].raft.vote.term < term && W.node[i].lease > local_now(&W.node[i]))
-			sim_fail("elected during a read lease", "node %d in term %llu, the lease is of node %d", n->slot,
-					 LLU(term), i);
+	terms_check_elected(term);
 	W.leader_rec[term] = rec;
 	W.leader_id[term] = n->id;
 	if (term > W.max_term)
@@ -379,13 +376,13 @@ check_read(const Node *n, uint32_t floor, const char *how)
 }
 
 void
-check_leases(void)
+check_reads_alone(void)
 {
 	for (int i = 0; i < SLOTS; i++) {
 		const Node *n = &W.node[i];
 
-		if (n->up && n->pause != NODE_STOPPED && n->lease > local_now(n) &&
-			(W.rec[n->state.rec].end >= n->serve_from || HBUG(LEASE_BEFORE_APPLIED)))
-			check_read(n, W.seen_index, "lease");
+		if (n->up && n->pause != NODE_STOPPED && n->heard_us == UINT64_MAX &&
+			(W.rec[n->state.rec].end >= n->serve_from || HBUG(READ_BEFORE_APPLIED)))
+			check_read(n, W.seen_index, "alone");
 	}
 }

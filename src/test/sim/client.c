@@ -2,7 +2,7 @@
  * client.c - clients and the backends that serve them.
  *
  * A client has a session, one request at a time, and repeats a write in doubt with its serial until it is
- * answered. Backends see only what the worker has published (gate, lease, applied), so they go on while it is
+ * answered. Backends see only what the worker has published (gate, term, applied), so they go on while it is
  * stopped.
  */
 #include <string.h>
@@ -33,7 +33,7 @@ seen(uint32_t index)
 	if (index <= W.seen_index)
 		return;
 	W.seen_index = index;
-	check_leases();
+	check_reads_alone();
 }
 
 /* ---- writes ------------------------------------------------------------------ */
@@ -120,23 +120,31 @@ read_at(Node *n, int c)
 	RaftEvent e = { .kind = RAFT_EV_READ };
 	Waiter *w = &n->waiter[c];
 	uint64_t applied = W.rec[n->state.rec].end;
+	bool is_own = below(&W.chance, 100) < W.p.own_round_percent;
 
 	again(c, W.p.patience_us);
 	if (HBUG(LOCAL_READ)) {
 		answer_read(n, c, W.seen_index, "local read");
 		return;
 	}
-	if (W.p.lease_reads && n->lease > local_now(n) &&
-		(applied >= n->serve_from || HBUG(LEASE_BEFORE_APPLIED))) {
-		W.lease_reads++;
-		answer_read(n, c, W.seen_index, "lease read");
+	if (n->heard_us == UINT64_MAX && (applied >= n->serve_from || HBUG(READ_BEFORE_APPLIED))) {
+		answer_read(n, c, W.seen_index, "read alone");
 		return;
 	}
-	if (n->pause != RUNS || n->busy_until > W.now || n->raft.role != RAFT_LEADER)
+	if (is_own && below(&W.chance, 4) == 0) {
+		terms_follower_asks(n, c);
 		return;
+	}
 	w->arrived_us = local_now(n);
 	w->floor = W.seen_index;
 	w->confirmed = false;
+	w->quorum.need = 0;
+	if (is_own && terms_ask(n, c))
+		return;
+	if (n->pause != RUNS || n->busy_until > W.now || n->raft.role != RAFT_LEADER) {
+		w->arrived_us = 0;
+		return;
+	}
 	host_event(n, &e);
 }
 
@@ -146,7 +154,7 @@ clients_reads_moved(Node *n, uint64_t until_us, uint64_t index)
 	for (int c = 0; c < CLIENTS; c++) {
 		Waiter *w = &n->waiter[c];
 
-		if (w->arrived_us == 0 || w->confirmed || w->arrived_us >= until_us)
+		if (w->arrived_us == 0 || w->confirmed || w->quorum.need != 0 || w->arrived_us >= until_us)
 			continue;
 		w->confirmed = true;
 		w->at = index;
@@ -198,7 +206,7 @@ choose(Client *cl)
 	Node *n = &W.node[cl->target];
 
 	if (n->up && n->pause != NODE_STOPPED &&
-		(n->gate || (cl->reading && n->lease != 0) || below(&W.chance, 4) == 0))
+		(n->gate || (cl->reading && n->heard_us != 0) || below(&W.chance, 4) == 0))
 		return n;
 	for (int i = 0; i < SLOTS; i++) { /* whom it asks next is told by whoever it asked */
 		cl->target = (cl->target + 1) % SLOTS;

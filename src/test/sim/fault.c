@@ -102,8 +102,8 @@ flap(void)
 }
 
 /*
- * What leases fear: a voter that has long heard nothing of the leader, and then, while the leader's lease
- * runs, everybody who had promised to wait starts anew, or the leader is cut off, or stopped. Meanwhile nobody
+ * What deposes a leader unawares: a voter that has long heard nothing of the leader, and then
+ * everybody who would refuse a vote starts anew, or the leader is cut off, or stopped. Meanwhile nobody
  * writes, so that the voter's log stays as new as the others' and it can be elected.
  */
 static void
@@ -117,7 +117,7 @@ attack(void)
 			leader = &W.node[i];
 	if (leader == NULL || leader->slot == victim)
 		return;
-	TRACE("ATTACK on the lease of %d by %d", leader->slot, victim);
+	TRACE("ATTACK on %d by %d", leader->slot, victim);
 	W.lull_until = W.now + ELECTION_US / 4 + ELECTION_US + random_time(ELECTION_US);
 	push_aux(W.now + ELECTION_US / 4, EV_FAULT, leader->slot, 6, victim);
 	push(W.lull_until, EV_FAULT, leader->slot, 2 + below(&W.chance, 3));

@@ -173,9 +173,7 @@ close_gate(Node *n, bool *was_open)
 	if (!HBUG(GATE_LEFT_OPEN))
 		n->gate = false;
 	clients_end_reads(n);
-	if (HBUG(LEASE_NOT_PUBLISHED))
-		return;
-	n->lease = 0;
+	n->heard_us = 0;
 	n->serve_from = NEVER;
 }
 
@@ -208,11 +206,13 @@ act(Node *n, bool *closed)
 		check_committed(n);
 		n->published_commit = n->raft.commit;
 	}
-	if (out.lease_moved && !(HBUG(LEASE_NOT_PUBLISHED) && raft_lease_us(&n->raft) < n->lease)) {
-		n->lease = raft_lease_us(&n->raft);
+	if (out.heard_moved || out.open_gate) {
+		n->heard_us = raft_heard_us(&n->raft);
 		n->serve_from = raft_serve_from(&n->raft);
-		check_leases();
+		check_reads_alone();
 	}
+	if (!HBUG(TERM_SHOWN_LATE) || !out.persist)
+		raft_quorum(&n->raft, &n->quorum);
 	if (out.reads_moved)
 		clients_reads_moved(n, out.reads_until_us, out.reads_index);
 	if (node_crash_point(n))

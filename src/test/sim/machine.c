@@ -146,7 +146,8 @@ node_start(Node *n)
 	n->pause = RUNS;
 	n->gate = n->sync_busy = n->truncating = n->apply_due = false;
 	n->fetch.active = false;
-	n->lease = 0;
+	n->heard_us = 0;
+	n->quorum = (RaftQuorum){ 0 };
 	n->serve_from = NEVER;
 	n->timer_at = NEVER;
 	n->busy_until = 0;
@@ -176,7 +177,7 @@ node_stop(Node *n, bool power)
 	n->up = false;
 	n->boot++;
 	n->gate = false;
-	n->lease = 0;
+	n->heard_us = 0;
 	n->pause = RUNS;
 	n->fetch.number++;
 	clients_forget(n);

@@ -94,6 +94,17 @@ net_send(Node *from, const RaftMsg *m, uint32_t last, uint64_t until, uint64_t l
 		post(from->slot, to->slot, m, last, until, arrives + between(c, 0, 5 * (uint64_t) W.p.delay_max));
 }
 
+uint64_t
+net_arrival(int from, int to)
+{
+	const Link *k = &W.link[from][to];
+	uint64_t leaves = blocked(k, W.now) ? k->blocked_until : W.now;
+
+	if (perhaps(&W.chance, W.p.slow_ppm))
+		leaves += between(&W.chance, 0, W.p.slow_us);
+	return leaves + 1 + between(&W.chance, W.p.delay_min, W.p.delay_max);
+}
+
 void
 net_arrive(Letter *l)
 {

@@ -63,10 +63,11 @@ profile_draw(Profile *p, Chance *c)
 	p->fault_us = spread(c, ELECTION_US, 50 * ELECTION_US);
 	for (int i = 0; i < FAULT_KINDS; i++)
 		p->weight[i] = sometimes(c, 100);
-	if (below(c, 8) == 0) /* some seeds are about leases only */
+	if (below(c, 8) == 0) /* some seeds are about deposed leaders only */
 		for (int i = 0; i < FAULT_KINDS; i++)
 			p->weight[i] = i == FAULT_ATTACK || i == FAULT_FEIGN;
-	p->lease_reads = below(c, 4) != 0;
+	p->own_round_percent = below(c, 4) != 0 ? below(c, 91) : 0;
+	p->clocks_stop = below(c, 2) == 0;
 	p->crash_point_ppm = sometimes(c, 3000);
 	p->skew_permille = below(c, 2) == 0 ? 50 : spread(c, 0, 50);
 	p->client_us = spread(c, 100, ELECTION_US / 2);

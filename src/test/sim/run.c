@@ -17,7 +17,7 @@
 #define REGRESSIONS_MAX 1000
 
 typedef struct Shared {
-	_Atomic uint64_t next, failures, steps, answered, reads, lease_reads, crashes, elections, installs,
+	_Atomic uint64_t next, failures, steps, answered, reads, term_reads, crashes, elections, installs,
 		fetches, damages, wipes, discards, changes, partitions, pauses, truncations, overflows;
 	_Atomic uint64_t at[JOBS_MAX]; /* seed under way; 0 none */
 } Shared;
@@ -66,7 +66,7 @@ count(void)
 	shared->steps += W.steps;
 	shared->answered += W.answered;
 	shared->reads += W.reads;
-	shared->lease_reads += W.lease_reads;
+	shared->term_reads += W.term_reads;
 	shared->crashes += W.crashes;
 	shared->elections += W.elections;
 	shared->installs += W.installs;
@@ -147,13 +147,13 @@ wait_for_jobs(const RunOptions *o, pid_t *pid, int jobs)
 static void
 summary(void)
 {
-	printf("%llu steps, %llu elections, %llu writes and %llu reads answered (%llu under a lease)\n"
+	printf("%llu steps, %llu elections, %llu writes and %llu reads answered (%llu by the terms of voters)\n"
 		   "%llu crashes, %llu partitions, %llu pauses, %llu damaged, %llu wiped, %llu configurations, %llu "
 		   "truncations, "
 		   "%llu discarded, %llu installed, %llu fetched, %llu cut short for lack of room\n",
 		   (unsigned long long) shared->steps, (unsigned long long) shared->elections,
 		   (unsigned long long) shared->answered, (unsigned long long) shared->reads,
-		   (unsigned long long) shared->lease_reads, (unsigned long long) shared->crashes,
+		   (unsigned long long) shared->term_reads, (unsigned long long) shared->crashes,
 		   (unsigned long long) shared->partitions, (unsigned long long) shared->pauses,
 		   (unsigned long long) shared->damages, (unsigned long long) shared->wipes,
 		   (unsigned long long) shared->changes, (unsigned long long) shared->truncations,

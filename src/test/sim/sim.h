@@ -47,8 +47,10 @@
 	X(BLIND_RETRY,            "a write in doubt is retried as a new one: TiDB 2.1.7")                        \
 	X(INSTALL_KEEPS_STATE,    "the log is replaced before the tables, and a crash comes between")            \
 	X(GATE_LEFT_OPEN,         "a deposed leader's backends go on inserting")                                 \
-	X(LEASE_NOT_PUBLISHED,    "the lease is not taken back when the core says so")                           \
-	X(LEASE_BEFORE_APPLIED,   "lease reads are served before the own TERM record is applied: rule R2")       \
+	X(TERM_SHOWN_LATE,        "a vote leaves before the node shows its new term: rule R2")                    \
+	X(ANY_TERM_CONFIRMS,      "an answer confirms a read whatever term it shows: rule R2")                    \
+	X(TERM_BEFORE_READ,       "a term that was shown before a read arrived confirms it: rule R4")             \
+	X(READ_BEFORE_APPLIED,    "the only voter reads before its own TERM record is applied")                   \
 	X(READ_NOT_APPLIED,       "a confirmed ReadIndex is answered before it is applied: redis-raft #14")      \
 	X(READS_KEPT,             "a read that waits is answered by a leader of yesterday, with what is newer")     \
 	X(LOCAL_READ,             "any node answers reads: etcd, Consul 2014")                                   \
@@ -56,7 +58,6 @@
 	X(REPLAY_ALL,             "start applies the whole log, not what is known to be committed: rule A9")     \
 	X(CONFIG_FORGOTTEN,       "start knows only configurations that are in the log's last part: rule C2")    \
 	X(OLD_CONNECTION,         "what an earlier connection still holds is delivered: rules L2, L5")           \
-	X(CLOCK_STOPS,            "the lease clock stands still while the node does: rule R3")                   \
 	X(LEVEL_NOT_ALL,          "the feature level rises although a member is away: rule C10")                 \
 	X(LEVEL_AFTER_LOG,        "the log needs a level that the control file does not have: rule C10")         \
 	X(LEVEL_UNCOMMITTED,      "what is new is written before the level is committed: rule C10")
@@ -157,6 +158,11 @@ typedef struct Waiter {
 	uint32_t floor;      /* a read must see this index */
 	bool confirmed;
 	uint64_t at; /* confirmed read: when applied has come here */
+	/* a read whose backend asks the voters itself */
+	RaftQuorum quorum; /* as of its arrival; `need` is 0 if the read is left to the worker */
+	uint32_t question; /* identifies the question in its answers */
+	int nshown;
+	uint64_t shown[SLOTS]; /* the nodes that have shown quorum.term */
 } Waiter;
 
 typedef struct Fetch {
@@ -191,7 +197,8 @@ typedef struct Node {
 	uint64_t truncate_to;
 	/* published */
 	bool gate;
-	uint64_t lease, serve_from, published_commit;
+	uint64_t heard_us, serve_from, published_commit;
+	RaftQuorum quorum;
 	State state; /* applied */
 	Fetch fetch;
 	Waiter waiter[CLIENTS];
@@ -252,7 +259,10 @@ typedef enum EventKind {
 	EV_RESUME,
 	EV_MARK,
 	EV_GROWN,
-	EV_SPACE
+	EV_SPACE,
+	EV_QUESTION,
+	EV_TERM_SHOWN,
+	EV_FOLLOWER_ASKS
 } EventKind;
 
 typedef struct Event {
@@ -275,7 +285,8 @@ typedef struct Profile {
 	uint32_t crash_point_ppm;
 	uint32_t skew_permille;
 	uint32_t client_us, read_percent, patience_us, background_ppm;
-	bool lease_reads;                      /* setting: else each read is a ReadIndex */
+	uint32_t own_round_percent;            /* of the reads: their backend asks, not the worker */
+	bool clocks_stop;                      /* the clock of a paused machine stands still */
 	uint32_t operator_us;                  /* mean time between orders of the operator; 0 none */
 	uint32_t apply_lag_us, flush_us, keep; /* keep: records kept behind the flushed */
 	uint32_t no_space_ppm;
@@ -297,6 +308,9 @@ typedef struct Client {
 	uint64_t deadline;
 	uint32_t attempt;
 	uint32_t inserted_op;
+	/* its read at a follower, whose question is on the way to the leader */
+	uint64_t follower_id, follower_term;
+	uint32_t follower_floor;
 } Client;
 
 typedef struct World {
@@ -351,7 +365,7 @@ typedef struct World {
 	char detail[256];
 	/* counters for the summary */
 	uint64_t crashes, elections, installs, fetches, damages, wipes, changes, partitions, pauses, truncations,
-		lease_reads, discards;
+		term_reads, discards;
 } World;
 
 extern World W;
@@ -441,6 +455,8 @@ void node_flush(Node *n);
 /* ---- net.c */
 void net_send(Node *from, const RaftMsg *m, uint32_t last, uint64_t until, uint64_t leaves);
 void net_arrive(Letter *l);
+/* When something arrives that a backend sends now on a connection of its own. */
+uint64_t net_arrival(int from, int to);
 void net_free(Letter *l);
 void net_break(int a, int b);
 void net_connect(int a, int b);
@@ -467,6 +483,15 @@ void clients_insert_more(Node *n); /* what backends do between two steps of the 
 void clients_forget(Node *n);
 void clients_end_reads(Node *n);
 
+/* ---- terms.c: reads that are confirmed by the terms which backends show (rule R2) */
+/* The read that client c has at n asks the voters itself. False: it has to be left to the worker. */
+bool terms_ask(Node *n, int c);
+/* Client c reads at a follower, which asks the leader n. */
+void terms_follower_asks(Node *n, int c);
+void terms_event(const Event *e);
+/* A leader was elected in `term`: may the terms that are shown now still confirm a read in an earlier one? */
+void terms_check_elected(uint64_t term);
+
 /* ---- operator.c, fault.c, live.c */
 void operator_event(void);
 int operator_lost(const RaftConfig *c); /* voters of c that are gone or do not vote */
@@ -483,8 +508,8 @@ void check_step(Node *n, const RaftOut *out, const RaftEvent *e);
 void check_message(Node *n, const RaftMsg *m);
 void check_own_vote(Node *n);
 void check_cut_done(const Node *n);
-/* Reads that a lease would answer now: would any be stale? */
-void check_leases(void);
+/* Reads that an only voter would answer now: would any be stale? */
+void check_reads_alone(void);
 void check_append(const Node *n, uint32_t rec);
 void check_elected(Node *n, uint32_t rec);
 void check_config(Node *n, const RaftConfig *c);

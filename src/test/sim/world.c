@@ -166,12 +166,12 @@ resume(Node *n)
 {
 	if (n->pause == RUNS || n->stopped_until > W.now)
 		return;
-	if (HBUG(CLOCK_STOPS) && n->pause == NODE_STOPPED)
+	if (W.p.clocks_stop && n->pause == NODE_STOPPED)
 		n->clock_offset -= (uint64_t) ((double) (W.now - n->stopped_us) * n->clock_rate);
 	n->pause = RUNS;
 	n->timer_at = NEVER;
 	TRACE("%d goes on", n->slot);
-	check_leases(); /* what lay in its sockets is read first */
+	check_reads_alone(); /* what lay in its sockets is read first */
 }
 
 /* Of a node that is up, in this life, and runs. */
@@ -253,6 +253,11 @@ dispatch(const Event *e)
 	case EV_SPACE:
 		discard_event();
 		break;
+	case EV_QUESTION:
+	case EV_TERM_SHOWN:
+	case EV_FOLLOWER_ASKS:
+		terms_event(e);
+		break;
 	case EV_OPERATOR:
 		operator_event();
 		break;
@@ -303,7 +308,7 @@ reset(void)
 	W.max_term = W.max_voted = W.answered = W.reads = W.now = 0;
 	W.crashes = W.elections = W.installs = W.fetches = W.damages = W.wipes = W.changes = W.partitions =
 		W.pauses = 0;
-	W.truncations = W.lease_reads = 0;
+	W.truncations = W.term_reads = 0;
 	W.lull_until = W.live_sum = 0;
 	W.overflow = W.quiet = false;
 	W.nrec = 1;

@@ -38,7 +38,8 @@ enum {
 	FLAG_PLAIN = 8,
 	FLAG_TRACKS_SCRIPT = 16,
 	FLAG_READ_UNNAMED = 32,
-	FLAG_WANTS_TABLE = 64
+	FLAG_WANTS_TABLE = 64,
+	FLAG_READONLY = 128
 };
 
 static Status
@@ -75,6 +76,8 @@ put_context(const Client *c, Buf *out)
 				   (k->tracks_script ? FLAG_TRACKS_SCRIPT : 0) | (k->read_unnamed ? FLAG_READ_UNNAMED : 0));
 	if (k->router.wants_table)
 		head[FLAGS_AT] |= FLAG_WANTS_TABLE;
+	if (k->readonly)
+		head[FLAGS_AT] |= FLAG_READONLY;
 	put_u64(head + TERM_AT, k->early_term);
 	put_u16(head + ASKED_AT, k->router.asked_shard);
 	put_u16(head + SHARDS_AT, (uint16_t) (shards->len / 2));
@@ -142,6 +145,7 @@ take_context(Client *c, Slice context, bool from_node)
 	k->router.knows_shards = (context.data[FLAGS_AT] & FLAG_TAKES_MOVED) != 0;
 	k->sender_is_plain = (context.data[FLAGS_AT] & FLAG_PLAIN) != 0;
 	k->tracks_script = (context.data[FLAGS_AT] & FLAG_TRACKS_SCRIPT) != 0;
+	k->readonly = c->link.of_gateway && (context.data[FLAGS_AT] & FLAG_READONLY) != 0;
 	k->read_unnamed = false;
 	k->router.from_node = from_node;
 	k->router.wants_table =

@@ -95,6 +95,19 @@ resp_follower_takes_gets(RespClient *k)
 	return !is_bound_to_leader(k) && follower_read_continue(&k->router, follower_allows_stale(k->readonly));
 }
 
+void
+resp_allow_stale(RespClient *k)
+{
+	k->client.follower.skips_round = leader_allows_stale(&k->router, k->readonly) && !is_bound_to_leader(k);
+}
+
+Status
+resp_begin_gets(RespClient *k)
+{
+	resp_allow_stale(k);
+	return resp_begin_read(k);
+}
+
 bool
 resp_follower_counts(RespClient *k, size_t end)
 {

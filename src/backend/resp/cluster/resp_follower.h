@@ -18,6 +18,10 @@
 KV_CHECK Status resp_follower_destination(RespClient *k, const RespRequest *r, RouteDestination *destination);
 /* Returns true if this follower may answer the client's consecutive GETs from its own store, in one lookup. */
 bool resp_follower_takes_gets(RespClient *k);
+/* Sets FollowerReads.skips_round for a request that only reads its keys, if the setting stale_reads applies to it. */
+void resp_allow_stale(RespClient *k);
+/* Like resp_begin_read() for pipelined GETs, which may be stale in the same way. */
+KV_CHECK Status resp_begin_gets(RespClient *k);
 /*
  * Returns true if the read that ends at the offset `end` of the input is not yet in the follower's metrics, and marks
  * it as counted. A read may be routed again, for example after a large answer.

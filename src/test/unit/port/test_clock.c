@@ -58,7 +58,7 @@ __wrap_clock_gettime(clockid_t id, struct timespec *t)
 	return __real_clock_gettime(id, t);
 }
 
-/* Rule R3. A test cannot suspend the machine, so it checks which clock is read. */
+/* Rule G5. A test cannot suspend the machine, so it checks which clock is read. */
 static void
 monotonic_counts_a_suspension(void **state)
 {

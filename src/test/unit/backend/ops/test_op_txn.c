@@ -87,7 +87,7 @@ start_node(void)
 	start_engine();
 	kvstore_set_level(LEVEL_NEWEST);
 	replstate_shmem_init(shared_new(replstate_shmem_size(SLOTS)), SLOTS);
-	replstate_set_lease(UINT64_MAX, 0);
+	replstate_set_heard(UINT64_MAX, 0);
 	backend_shmem_init(shared_new(backend_shmem_size(SLOTS)), SLOTS);
 }
 

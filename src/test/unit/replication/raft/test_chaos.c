@@ -1,8 +1,8 @@
 /*
  * test_chaos.c - stories that nobody thought of: random faults, then peace.
  *
- * The world watches that there is one leader a term and that what is committed stays; here also that a lease is held
- * only while nobody newer has committed, that reads see what was committed when they came, and that peace brings
+ * The world watches that there is one leader a term and that what is committed stays; here also that terms confirm
+ * reads only while nobody newer leads, that reads see what was committed when they came, and that peace brings
  * agreement. A failing seed is printed; the same seed tells the same story.
  */
 #include <stddef.h>
@@ -32,6 +32,23 @@ anybody(void)
 	return 1 + roll(NODES);
 }
 
+/* Would the terms that the running nodes show now confirm a read at x? */
+static bool
+terms_confirm(int x)
+{
+	RaftQuorum own, other;
+	uint64_t id[NODES];
+	int n = 0;
+
+	raft_quorum(node(x), &own);
+	for (int y = 1; y <= NODES; y++) {
+		raft_quorum(node(y), &other);
+		if (!down[y] && other.term == own.term)
+			id[n++] = (uint64_t) y;
+	}
+	return raft_quorum_confirms(&own, id, n) || raft_heard_us(node(x)) == UINT64_MAX;
+}
+
 static void
 look(void)
 {
@@ -44,10 +61,10 @@ look(void)
 		}
 	}
 	for (int x = 1; x <= NODES; x++) {
-		if (down[x] || raft_lease_us(node(x)) <= now_us())
+		if (down[x] || !terms_confirm(x))
 			continue;
 		for (int y = 1; y <= NODES; y++)
-			CHECK(down[y] || !leads(y) || term(y) <= term(x) || node(y)->commit < node(y)->term_end);
+			CHECK(down[y] || !leads(y) || term(y) <= term(x));
 		CHECK(node(x)->commit == committed);
 	}
 }

@@ -281,7 +281,7 @@ a_follower_answers_once_for_a_sync(void)
 
 /* Writes come more often than heartbeats, so none is sent. */
 static void
-followers_whose_disks_hang_keep_the_lease(void)
+followers_whose_disks_hang_are_heard(void)
 {
 	nodes(3, 0);
 	elect(1);
@@ -291,7 +291,7 @@ followers_whose_disks_hang_keep_the_lease(void)
 		pass(HEARTBEAT - MS);
 		write_records(1, 1);
 	}
-	CHECK(leads(1) && raft_lease_us(node(1)) > now_us() + ELECTION / 2);
+	CHECK(leads(1) && raft_heard_us(node(1)) > now_us() - ELECTION / 2);
 }
 
 static const Story stories[] = {
@@ -313,7 +313,7 @@ static const Story stories[] = {
 	{ "a waiter at the leader ends the gathering", a_waiter_at_the_leader_ends_the_gathering, { BUG_NONE } },
 	{ "a transfer ends the gathering", a_transfer_ends_the_gathering, { BUG_NONE } },
 	{ "a follower answers once for a sync", a_follower_answers_once_for_a_sync, { BUG_NONE } },
-	{ "followers whose disks hang keep the lease", followers_whose_disks_hang_keep_the_lease, { BUG_NONE } },
+	{ "followers whose disks hang are heard", followers_whose_disks_hang_are_heard, { BUG_NONE } },
 	{ "nobody spins", nobody_spins, { BUG_NONE } },
 	{ "the smallest position needed", the_smallest_position_needed, { BUG_NONE } },
 };

@@ -68,7 +68,7 @@ alone_it_leads_in_one_step(void)
 	CHECK(raft_deadline_us(node(1)) <= now_us());
 	tick(1);
 	CHECK(leads(1) && gate_open(1) && disk_term(1) == 1 && disk_vote(1) == 1);
-	CHECK(node(1)->commit == AT(1) && raft_lease_us(node(1)) == UINT64_MAX &&
+	CHECK(node(1)->commit == AT(1) && raft_heard_us(node(1)) == UINT64_MAX &&
 		  raft_serve_from(node(1)) == AT(1));
 }
 
@@ -373,7 +373,7 @@ a_leader_nobody_answers_steps_down(void)
 	pass(ELECTION - HEARTBEAT - MS);
 	CHECK(leads(1));
 	pass(HEARTBEAT + 2 * MS);
-	CHECK(!leads(1) && !gate_open(1) && raft_lease_us(node(1)) == 0);
+	CHECK(!leads(1) && !gate_open(1) && raft_heard_us(node(1)) == 0);
 	CHECK(now_us() <= last + ELECTION + 2 * MS);
 	pass(10 * ELECTION); /* it hears nobody, they hear it: they lead without it (B19) */
 	CHECK(leads(2) + leads(3) == 1);
@@ -407,9 +407,9 @@ two_leaders_in_a_term_are_not_believed(void)
 	CHECK(leads(1));
 }
 
-/* Node 1 leads, and was heard just now. Its lease is shorter than the election timeout. */
+/* Node 1 leads, and was heard just now. The promise is shorter than the election timeout. */
 static void
-three_with_short_leases(void)
+three_with_a_leader(void)
 {
 	nodes(3, 0);
 	for (int id = 1; id <= 3; id++)
@@ -426,16 +426,31 @@ leader_seems_gone(void)
 }
 
 static void
-a_leader_that_is_gone_is_replaced_after_its_lease(void)
+a_leader_that_is_gone_is_replaced_at_once(void)
 {
-	uint64_t lease;
-
-	three_with_short_leases();
-	lease = raft_lease_us(node(1));
-	CHECK(lease > now_us() && lease < now_us() + PROMISE);
+	three_with_a_leader();
 	isolate(1);
 	leader_seems_gone();
-	pass(lease - now_us());
+	pass(PROMISE / 4);
+	CHECK(leads(2) + leads(3) == 1 && term(2) == 2);
+}
+
+/* A leader of 0.7 reads without asking for nine tenths of the promise. */
+static void
+a_leader_of_0_7_is_replaced_after_its_lease(void)
+{
+	three_with_a_leader();
+	for (int id = 2; id <= 3; id++) {
+		RaftMsg m = *last_sent(RAFT_APPEND, 1, id);
+
+		CHECK((m.flags & RAFT_SHORT_LEASE) != 0); /* a follower of 0.7 needs it to vote early */
+		m.flags &= ~RAFT_NO_LEASE;
+		m.end = m.pos;
+		give(&m);
+	}
+	isolate(1);
+	leader_seems_gone();
+	pass(PROMISE - MS);
 	CHECK(term(2) == 1 && term(3) == 1);
 	pass(PROMISE / 4);
 	CHECK(leads(2) + leads(3) == 1 && term(2) == 2);
@@ -444,7 +459,7 @@ a_leader_that_is_gone_is_replaced_after_its_lease(void)
 static void
 silence_alone_causes_no_early_election(void)
 {
-	three_with_short_leases();
+	three_with_a_leader();
 	story_says("a false alarm ends with the leader's next message");
 	seems_gone(3, 1);
 	pass(ELECTION);
@@ -463,7 +478,7 @@ silence_alone_causes_no_early_election(void)
 static void
 two_in_a_hurry_do_not_split_the_vote(void)
 {
-	three_with_short_leases();
+	three_with_a_leader();
 	crash(1);
 	leader_seems_gone();
 	wait_blind(2 * PROMISE);
@@ -472,7 +487,7 @@ two_in_a_hurry_do_not_split_the_vote(void)
 	settle();
 	CHECK(leads(2) && term(2) == 2);
 	story_says("who has granted a pre-vote does not ask while the other one syncs its vote");
-	three_with_short_leases();
+	three_with_a_leader();
 	crash(1);
 	leader_seems_gone();
 	wait_blind(2 * PROMISE);
@@ -507,9 +522,12 @@ static const Story stories[] = {
 	  no_vote_while_there_may_be_a_leader,
 	  { BUG_VOTE_AFTER_CONTACT } },
 	{ "no vote right after the start", no_vote_right_after_the_start, { BUG_VOTE_AFTER_START } },
-	{ "a leader that is gone is replaced after its lease",
-	  a_leader_that_is_gone_is_replaced_after_its_lease,
-	  { BUG_GONE_ENDS_LEASE, BUG_SHORT_LEASE_ONLY_SAID } },
+	{ "a leader that is gone is replaced at once",
+	  a_leader_that_is_gone_is_replaced_at_once,
+	  { BUG_PROMISE_FOR_ALL } },
+	{ "a leader of 0.7 is replaced after its lease",
+	  a_leader_of_0_7_is_replaced_after_its_lease,
+	  { BUG_GONE_ENDS_LEASE } },
 	{ "silence alone causes no early election", silence_alone_causes_no_early_election, { BUG_GONE_FOR_GOOD } },
 	{ "two in a hurry do not split the vote", two_in_a_hurry_do_not_split_the_vote, { BUG_NOBODY_GIVES_WAY } },
 	{ "the own timeout is never shorter", the_own_timeout_is_never_shorter, { BUG_NONE } },

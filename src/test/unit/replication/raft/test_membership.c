@@ -280,15 +280,15 @@ alone_becomes_two(void)
 
 	nodes(1, 0);
 	tick(1);
-	CHECK(raft_lease_us(node(1)) == UINT64_MAX);
+	CHECK(raft_heard_us(node(1)) == UINT64_MAX);
 	isolate(2);
 	c = with_learner(1, 2);
 	CHECK(propose(1, &c) == RAFT_ACCEPTED && node(1)->commit == AT(2));
-	CHECK(raft_lease_us(node(1)) == UINT64_MAX);
+	CHECK(raft_heard_us(node(1)) == UINT64_MAX);
 	rejoin(2);
 	pass(2 * HEARTBEAT);
 	CHECK(raft_voters(&node(1)->config) == 2 && node(1)->commit == AT(3) && same_log(1, 2));
-	CHECK(raft_lease_us(node(1)) < now_us() + ELECTION); /* G7 */
+	CHECK(raft_heard_us(node(1)) <= now_us()); /* G7 */
 	isolate(2);
 	write_records(1, 1);
 	CHECK(node(1)->commit == AT(3));

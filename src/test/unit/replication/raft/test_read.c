@@ -1,10 +1,28 @@
-/* test_read.c - stories: lease (R2) and ReadIndex (R4). */
+/* test_read.c - stories: the terms that confirm a read (R2), and rounds (R4). */
 #include <stddef.h>
 
 #include "trace.h"
 
+/* Do the terms that these nodes show now confirm a read at the leader? The list ends with 0. */
+static bool
+confirmed_by(int leader, const int *others)
+{
+	RaftQuorum own, other;
+	uint64_t id[NODES];
+	int n = 0;
+
+	raft_quorum(node(leader), &own);
+	for (; *others != 0; others++) {
+		raft_quorum(node(*others), &other);
+		if (other.term == own.term)
+			id[n++] = (uint64_t) *others;
+	}
+	return raft_quorum_confirms(&own, id, n);
+}
+#define CONFIRMED_BY(leader, ...) confirmed_by(leader, (const int[]){ __VA_ARGS__, 0 })
+
 static void
-the_lease_runs_from_when_the_majority_was_asked(void)
+a_majority_is_heard_when_it_was_asked(void)
 {
 	uint64_t asked;
 
@@ -19,49 +37,64 @@ the_lease_runs_from_when_the_majority_was_asked(void)
 	wait_blind(HEARTBEAT / 2);
 	release();
 	settle();
-	CHECK(raft_lease_us(node(1)) == asked + ELECTION / 10 * 9);
-	CHECK(raft_lease_us(node(2)) == 0);
+	CHECK(raft_heard_us(node(1)) == asked);
+	CHECK(raft_heard_us(node(2)) == 0);
 }
 
 static void
-a_minority_gives_no_lease(void)
+a_minority_confirms_nothing(void)
 {
-	uint64_t lease;
-
 	nodes(5, 0);
 	elect(1);
 	pass(ELECTION);
+	CHECK(!CONFIRMED_BY(1, 2) && CONFIRMED_BY(1, 2, 5) && !CONFIRMED_BY(2, 3, 4, 5));
 	for (int id = 3; id <= 5; id++)
 		isolate(id);
-	lease = raft_lease_us(node(1));
+	ask_to_read(1);
 	pass(5 * HEARTBEAT);
-	CHECK(raft_lease_us(node(1)) <= lease + HEARTBEAT && raft_lease_us(node(1)) > 0);
-	CHECK(raft_peer(node(1), 2)->echo_us > lease - ELECTION / 10 * 9);
+	CHECK(leads(1) && reads_until(1) == 0);
 }
 
-/* The lease ends before anybody else can be elected, also by clocks that run a few percent faster. */
 static void
-nobody_is_elected_while_it_lasts(void)
+the_voters_of_a_successor_show_its_term(void)
 {
-	uint64_t lease;
-
 	nodes(3, 0);
 	elect(1);
 	pass(ELECTION);
+	CHECK(CONFIRMED_BY(1, 2) && CONFIRMED_BY(1, 3));
 	isolate(1);
-	lease = raft_lease_us(node(1));
-	for (int i = 0; i < 1000; i++) {
-		if (leads(2) || leads(3))
-			break;
-		pass(10 * MS);
-	}
-	CHECK(leads(2) || leads(3));
-	CHECK(now_us() > lease + ELECTION / 20);
-	CHECK(raft_lease_us(node(1)) == 0); /* and by then it has stepped down */
+	elect(2);
+	CHECK(leads(1) && !CONFIRMED_BY(1, 2, 3));
 }
 
 static void
-no_lease_before_a_commit_of_the_own_term(void)
+a_damaged_node_shows_no_term(void)
+{
+	nodes(3, 0);
+	elect(1);
+	write_records(1, 2);
+	isolate(2);
+	crash(2);
+	restart_damaged(2, AT(1));
+	CHECK(term(2) == term(1) && !CONFIRMED_BY(1, 2));
+}
+
+static void
+a_leader_that_removes_itself_needs_a_majority_of_the_others(void)
+{
+	RaftConfig c;
+
+	nodes(3, 0);
+	elect(1);
+	pass(HEARTBEAT);
+	slow_disk(2);
+	c = without(1, 1);
+	CHECK(propose(1, &c) == RAFT_ACCEPTED && leads(1));
+	CHECK(!CONFIRMED_BY(1, 3) && CONFIRMED_BY(1, 2, 3));
+}
+
+static void
+no_read_before_a_commit_of_the_own_term(void)
 {
 	nodes(3, 0);
 	elect(1);
@@ -70,15 +103,62 @@ no_lease_before_a_commit_of_the_own_term(void)
 	slow_disk(3);
 	elect(2);
 	pass(HEARTBEAT);
-	CHECK(leads(2) && node(2)->commit < AT(2) && raft_lease_us(node(2)) == 0);
+	CHECK(leads(2) && node(2)->commit < AT(2) && raft_heard_us(node(2)) == 0 && !CONFIRMED_BY(2, 3));
 	ask_to_read(2);
-	settle();
-	CHECK(reads_until(2) == 0); /* nor an answer to reads */
+	pass(COMMIT_DELAY + MS);
+	CHECK(reads_until(2) == 0);
 	sync_disk(3);
 	CHECK(node(2)->commit < AT(2));
 	sync_disk(2);
-	CHECK(node(2)->commit == AT(2) && raft_lease_us(node(2)) > now_us());
+	CHECK(node(2)->commit == AT(2) && CONFIRMED_BY(2, 3));
 	CHECK(reads_until(2) > 0 && reads_index(2) == AT(2));
+}
+
+static int
+appends_to_all(void)
+{
+	int sum = 0;
+
+	for (int id = 2; id <= NODES; id++)
+		sum += sent_count(RAFT_APPEND, 1, id);
+	return sum;
+}
+
+/* Reads at node 1, and returns how many messages that takes. Only so much time passes that no heartbeat is due. */
+static int
+messages_for_a_read(uint64_t wait_us)
+{
+	int before = appends_to_all();
+	uint64_t asked;
+
+	wait_blind(MS / 10);
+	asked = now_us();
+	ask_to_read(1);
+	settle();
+	pass(wait_us);
+	CHECK(reads_until(1) > asked);
+	return appends_to_all() - before;
+}
+
+static void
+a_round_asks_only_a_majority(void)
+{
+	nodes(5, 1);
+	elect(1);
+	pass(ELECTION + HEARTBEAT / 10);
+	CHECK(messages_for_a_read(0) == raft_voters(&node(1)->config) / 2);
+	CHECK(messages_for_a_read(2 * COMMIT_DELAY) == raft_voters(&node(1)->config) / 2);
+}
+
+static void
+a_silent_voter_delays_one_round(void)
+{
+	nodes(3, 0);
+	elect(1);
+	pass(ELECTION + HEARTBEAT / 10);
+	cut_one_way(2, 1);
+	CHECK(messages_for_a_read(COMMIT_DELAY + MS) == 3);
+	CHECK(messages_for_a_read(0) == 1);
 }
 
 static void
@@ -158,7 +238,7 @@ a_deposed_leader_confirms_nothing(void)
 	rejoin(1);
 	settle();
 	pass(2 * HEARTBEAT);
-	CHECK(reads_until(1) == 0 && raft_lease_us(node(1)) == 0 && !leads(1));
+	CHECK(reads_until(1) == 0 && raft_heard_us(node(1)) == 0 && !leads(1));
 	ask_to_read(1);
 	settle();
 	CHECK(reads_until(1) == 0 && raft_serve_from(node(1)) == UINT64_MAX);
@@ -174,34 +254,47 @@ alone_reads_need_nobody(void)
 }
 
 static void
-learners_do_not_lengthen_it(void)
+learners_confirm_nothing(void)
 {
-	uint64_t lease;
+	uint64_t heard;
 
 	nodes(3, 2);
 	crash(4);
 	crash(5);
 	elect(1);
 	isolate(1);
-	lease = raft_lease_us(node(1));
+	heard = raft_heard_us(node(1));
 	wait_blind(HEARTBEAT);
 	for (int id = 4; id <= 5; id++) {
 		RaftMsg m = message(RAFT_APPEND_REPLY, id, 1, 1);
 
 		give(&m);
 	}
-	CHECK(lease != 0 && raft_lease_us(node(1)) == lease);
+	CHECK(heard != 0 && raft_heard_us(node(1)) == heard);
+	story_says("nor do their terms");
+	{
+		RaftQuorum q;
+
+		raft_quorum(node(1), &q);
+		CHECK(!raft_quorum_confirms(&q, (const uint64_t[]){ 4, 5 }, 2));
+	}
 }
 
 static const Story stories[] = {
-	{ "the lease runs from when the majority was asked",
-	  the_lease_runs_from_when_the_majority_was_asked,
-	  { BUG_LEASE_FROM_RECEIVE } },
-	{ "a minority gives no lease", a_minority_gives_no_lease, { BUG_MAJORITY_OFF_BY_ONE } },
-	{ "nobody is elected while it lasts", nobody_is_elected_while_it_lasts, { BUG_NONE } },
-	{ "no lease before a commit of the own term",
-	  no_lease_before_a_commit_of_the_own_term,
-	  { BUG_LEASE_BEFORE_TERM_COMMIT, BUG_READ_BEFORE_TERM_COMMIT } },
+	{ "a majority is heard when it was asked", a_majority_is_heard_when_it_was_asked, { BUG_ECHO_FROM_RECEIVE } },
+	{ "a minority confirms nothing",
+	  a_minority_confirms_nothing,
+	  { BUG_MAJORITY_OFF_BY_ONE, BUG_ONE_TERM_CONFIRMS } },
+	{ "the voters of a successor show its term", the_voters_of_a_successor_show_its_term, { BUG_NONE } },
+	{ "a damaged node shows no term", a_damaged_node_shows_no_term, { BUG_RECOVERING_SHOWS_TERM } },
+	{ "a leader that removes itself needs a majority of the others",
+	  a_leader_that_removes_itself_needs_a_majority_of_the_others,
+	  { BUG_REMOVED_LEADER_READS } },
+	{ "no read before a commit of the own term",
+	  no_read_before_a_commit_of_the_own_term,
+	  { BUG_READ_BEFORE_TERM_COMMIT } },
+	{ "a round asks only a majority", a_round_asks_only_a_majority, { BUG_NONE } },
+	{ "a silent voter delays one round", a_silent_voter_delays_one_round, { BUG_ROUND_NEVER_WIDENS } },
 	{ "a read waits for a round of its own", a_read_waits_for_a_round_of_its_own, { BUG_READ_INDEX_REUSED } },
 	{ "an answer to an earlier round confirms nothing",
 	  an_answer_to_an_earlier_round_confirms_nothing,
@@ -209,7 +302,7 @@ static const Story stories[] = {
 	{ "many reads share a round", many_reads_share_a_round, { BUG_NONE } },
 	{ "a deposed leader confirms nothing", a_deposed_leader_confirms_nothing, { BUG_NONE } },
 	{ "alone reads need nobody", alone_reads_need_nobody, { BUG_NONE } },
-	{ "learners do not lengthen it", learners_do_not_lengthen_it, { BUG_LEARNER_COUNTS } },
+	{ "learners confirm nothing", learners_confirm_nothing, { BUG_LEARNER_COUNTS, BUG_LEARNER_CONFIRMS } },
 };
 
 int

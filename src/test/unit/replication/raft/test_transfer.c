@@ -9,8 +9,8 @@ it_goes_to_whom_it_was_promised(void)
 	nodes(3, 0);
 	elect(1);
 	pass(HEARTBEAT);
-	CHECK(transfer(1, 3) == RAFT_ACCEPTED && out(1)->close_gate && out(1)->lease_moved);
-	CHECK(raft_lease_us(node(1)) == 0 && !gate_open(1) && node(1)->transferring);
+	CHECK(transfer(1, 3) == RAFT_ACCEPTED && out(1)->close_gate);
+	CHECK(!gate_open(1) && node(1)->transferring);
 	CHECK(raft_deadline_us(node(1)) <= now_us());
 	pass(MS);
 	CHECK(leads(3) && gate_open(3) && term(3) == 2 && !leads(1));
@@ -74,12 +74,11 @@ it_is_given_up(void)
 	CHECK(transfer(1, 2) == RAFT_NOT_YET);
 	pass(ELECTION + MS);
 	CHECK(leads(1) && gate_open(1) && !node(1)->transferring);
-	CHECK(raft_lease_us(node(1)) > now_us()); /* nobody was told to campaign */
 }
 
-/* TIMEOUT_NOW is late: leader 1 has given up, and would serve reads by its lease when 3 is elected against R1. */
+/* TIMEOUT_NOW is late: leader 1 has given up, and 3 is elected against R1. So an earlier round proves nothing. */
 static void
-no_lease_while_the_word_may_be_on_its_way(void)
+a_late_word_causes_no_stale_read(void)
 {
 	nodes(3, 0);
 	elect(1);
@@ -90,11 +89,15 @@ no_lease_while_the_word_may_be_on_its_way(void)
 	CHECK(sent_count(RAFT_TIMEOUT_NOW, 1, 3) == 1);
 	cut_one_way(1, 3);
 	pass(ELECTION + MS);
-	CHECK(leads(1) && gate_open(1) && raft_lease_us(node(1)) == 0);
+	CHECK(leads(1) && gate_open(1));
 	mend(1, 3);
+	cut_one_way(3, 1);
 	release();
 	settle();
-	CHECK(leads(3) && !leads(1)); /* it would have been a stale read */
+	CHECK(leads(3) && leads(1));
+	ask_to_read(1);
+	pass(HEARTBEAT);
+	CHECK(reads_until(1) == 0);
 }
 
 static void
@@ -106,7 +109,7 @@ a_late_word_is_ignored(void)
 	hold(RAFT_TIMEOUT_NOW);
 	CHECK(transfer(1, 3) == RAFT_ACCEPTED);
 	pass(ELECTION + 2 * HEARTBEAT);
-	CHECK(leads(1) && raft_lease_us(node(1)) > now_us()); /* 3 has answered something newer */
+	CHECK(leads(1) && gate_open(1)); /* 3 has heard something newer */
 	release();
 	settle();
 	CHECK(leads(1) && term(3) == 1);
@@ -154,14 +157,14 @@ strangers_give_no_word(void)
 }
 
 static const Story stories[] = {
-	{ "it goes to whom it was promised", it_goes_to_whom_it_was_promised, { BUG_LEASE_KEPT_IN_TRANSFER } },
+	{ "it goes to whom it was promised", it_goes_to_whom_it_was_promised, { BUG_NONE } },
 	{ "it waits until the target has everything", it_waits_until_the_target_has_everything, { BUG_NONE } },
 	{ "the furthest is chosen", the_furthest_is_chosen, { BUG_NONE } },
 	{ "a node that has just stopped is not chosen", a_node_that_has_just_stopped_is_not_chosen, { BUG_NONE } },
 	{ "it is given up", it_is_given_up, { BUG_NONE } },
-	{ "no lease while the word may be on its way",
-	  no_lease_while_the_word_may_be_on_its_way,
-	  { BUG_LEASE_AFTER_TRANSFER } },
+	{ "a late word causes no stale read",
+	  a_late_word_causes_no_stale_read,
+	  { BUG_READ_INDEX_REUSED } },
 	{ "a late word is ignored", a_late_word_is_ignored, { BUG_NONE } },
 	{ "refused with the reason", refused_with_the_reason, { BUG_NONE } },
 	{ "to nobody: steps down", to_nobody, { BUG_NONE } },

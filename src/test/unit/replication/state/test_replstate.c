@@ -25,7 +25,7 @@
 #include "port/child.h"
 #include "port/clock.h"
 #include "port/proc.h"
-#include "replication/replstate.h"
+#include "replication/read_quorum.h"
 
 #define SLOTS (PROC_AUX_COUNT + 8)
 #define FIRST PROC_AUX_COUNT /* slot of the first backend */
@@ -196,48 +196,55 @@ publish_leader(uint64_t leader)
 }
 
 static void
-a_lease_answers_at_once(void **state)
+the_only_voter_answers_at_once(void **state)
 {
 	ReplReads n;
 
 	(void) state;
 	attach_self();
 	publish_leader(1);
-	replstate_set_lease(UINT64_MAX, 0);
+	replstate_set_heard(UINT64_MAX, 1000);
 	assert_int_equal(replstate_read_barrier(1), ST_OK);
-	config.lease_reads = 0; /* nobody to ask */
-	assert_int_equal(replstate_read_barrier(1), ST_OK);
-	config.lease_reads = 1;
-	replstate_set_lease(clock_mono_ns() + UINT64_C(60000000000), 1000);
-	assert_int_equal(replstate_read_barrier(1), ST_OK);
-	replstate_set_lease(clock_mono_ns() + UINT64_C(60000000000), 1001); /* not applied yet */
+	replstate_set_heard(UINT64_MAX, 1001); /* not applied yet */
 	assert_int_equal(replstate_read_barrier(30), ST_TIMEOUT);
 	replstate_reads(&n);
-	assert_true(n.by_lease == 4 && n.by_round == 0 && n.rounds == 0);
+	assert_true(n.alone == 2 && n.by_round == 0 && n.rounds == 0);
 }
 
 static void
-a_lease_that_is_over_serves_nobody(void **state)
+no_time_replaces_a_round(void **state)
 {
 	uint64_t ticket;
+	Lsn index;
 
 	(void) state;
 	attach_self();
 	publish_leader(1);
-	replstate_set_lease(clock_mono_ns() - 1, 0);
+	replstate_set_heard(clock_mono_ns() + UINT64_C(60000000000), 0); /* as if the clock stood still */
 	assert_true(replstate_may_lead());
+	assert_false(replstate_reads_at_once(wal_generation()) || replstate_reads_alone(wal_generation(), &index));
 	assert_int_equal(replstate_read_barrier(20), ST_TIMEOUT); /* sooner than the election timeout */
 	assert_true(replstate_reads_wanted(&ticket));
-	replstate_set_lease(0, 0);
-	assert_true(replstate_may_lead()); /* no lease at all: the worker knows why */
+}
+
+static void
+a_leader_that_hears_no_majority_serves_nobody(void **state)
+{
+	Lsn index;
+
+	(void) state;
+	attach_self();
+	publish_leader(1);
+	replstate_set_heard(0, 0);
+	assert_true(replstate_may_lead()); /* none was heard yet: the worker knows why */
 	assert_int_equal(replstate_read_barrier(20), ST_TIMEOUT);
-	/* Rule G5: long over, the worker may be stopped. It is asked, but not for the whole of the deadline. */
-	replstate_set_lease(clock_mono_ns() - UINT64_C(1000000) * (ELECTION_MS + 1), 0);
-	assert_false(replstate_may_lead());
+	/* Rule G5: long ago, the worker may be stopped. It is asked, but not for the whole of the deadline. */
+	replstate_set_heard(clock_mono_ns() - UINT64_C(1000000) * (ELECTION_MS + 251), 0);
+	assert_false(replstate_may_lead() || replstate_reads_unconfirmed(wal_generation(), &index));
 	assert_int_equal(replstate_read_barrier(20), ST_TIMEOUT);
 	assert_int_equal(replstate_read_barrier(60000), ST_NOT_LEADER);
 	close_gate();
-	replstate_set_lease(UINT64_MAX, 0);
+	replstate_set_heard(UINT64_MAX, 0);
 	assert_false(replstate_may_lead());
 	publish_leader(2);
 	assert_int_equal(replstate_read_barrier(20), ST_NOT_LEADER);
@@ -247,22 +254,72 @@ a_lease_that_is_over_serves_nobody(void **state)
 static void
 who_led_knows_how_old_it_is(void **state)
 {
-	uint64_t second = UINT64_C(1000000000);
-
 	(void) state;
 	attach_self();
-	replstate_set_lease(0, UINT64_MAX);
+	replstate_set_heard(0, UINT64_MAX);
 	assert_true(replstate_lag_ms() == UINT32_MAX); /* it never led, nor heard of a leader */
-	replstate_set_lease(UINT64_MAX, 0);            /* a node alone */
+	replstate_set_heard(UINT64_MAX, 0);            /* a node alone */
 	assert_true(replstate_lag_ms() == 0);
-	replstate_set_lease(clock_mono_ns() - 5 * second, 0);
-	replstate_set_lease(0, UINT64_MAX);
+	replstate_set_heard(clock_mono_ns() - UINT64_C(5000000000), 0);
 	assert_in_range(replstate_lag_ms(), 5000, 4000000);
-	replstate_set_lease(clock_mono_ns() + 3600 * second, 0);
-	assert_true(replstate_lag_ms() == 0);
-	replstate_set_lease(0, UINT64_MAX); /* deposed before its end: from now on */
-	child_poll(NULL, NULL, 0, 2);
-	assert_in_range(replstate_lag_ms(), 2, 4999);
+	replstate_set_heard(0, UINT64_MAX);
+	assert_in_range(replstate_lag_ms(), 5000, 4000000);
+}
+
+static void
+a_follower_confirms_its_own_question(void **state)
+{
+	RaftQuorum three = { .term = wal_term(), .need = 1, .n = 2, .voter = { 2, 3 } };
+	RaftQuorum five = { .term = wal_term(), .need = 2, .n = 4, .voter = { 2, 3, 4, 5 } };
+	uint32_t generation = wal_generation();
+	Lsn index;
+
+	(void) state;
+	replstate_set_heard(clock_mono_ns(), 2000);
+	read_quorum_publish(&three);
+	assert_true(read_quorum_with(3, three.term, generation, &index) && index == 2000);
+	assert_false(read_quorum_with(3, three.term + 1, generation, &index));
+	assert_false(read_quorum_with(4, three.term, generation, &index));
+	read_quorum_publish(&five);
+	assert_false(read_quorum_with(3, five.term, generation, &index));
+	read_quorum_publish(&three);
+	close_gate();
+	assert_false(read_quorum_with(3, three.term, generation, &index));
+}
+
+/* In a child, because a process never hands its rounds back. Returns the number of the step that fails, or 0. */
+static int
+run_own_rounds(void)
+{
+	uint32_t generation = wal_generation();
+	uint64_t first, second, ticket;
+	Lsn index;
+
+	own_rounds_begin();
+	first = replstate_read_ask();
+	second = replstate_read_ask();
+	if (own_round_wanted() != second || replstate_reads_wanted(&ticket))
+		return 1;
+	if (own_round_confirm(first, wal_term() + 1) || !own_round_confirm(first, wal_term()))
+		return 2;
+	if (replstate_read_poll(first, generation, &index) != ST_OK || index != 2000)
+		return 3;
+	if (replstate_read_poll(second, generation, &index) != ST_OK || index != 0)
+		return 4;
+	own_round_give_up();
+	if (own_round_wanted() != 0 || !replstate_reads_wanted(&ticket))
+		return 5;
+	replstate_reads_confirmed(ticket, 3000);
+	return replstate_read_poll(second, generation, &index) == ST_OK && index == 3000 ? 0 : 6;
+}
+
+static void
+an_own_round_serves_those_who_came_before_it(void **state)
+{
+	(void) state;
+	publish_leader(1);
+	replstate_set_heard(clock_mono_ns() + UINT64_C(600000000000), 2000);
+	assert_int_equal(end_of(child(FIRST, run_own_rounds)), 0);
 }
 
 static int
@@ -270,13 +327,6 @@ read_once(void)
 {
 	atomic_fetch_add(&word[0], 1);
 	return (int) replstate_read_barrier(20000);
-}
-
-static int
-read_without_lease(void)
-{
-	config.lease_reads = 0;
-	return read_once();
 }
 
 /* Wait until a reader has drawn a ticket that no round has taken, take it. */
@@ -323,8 +373,7 @@ a_confirmed_read_waits_until_it_is_applied(void **state)
 
 	(void) state;
 	publish_leader(1);
-	replstate_set_lease(clock_mono_ns() + UINT64_C(60000000000), 0);
-	a = child(FIRST, read_without_lease); /* the lease is good, but not to be used */
+	a = child(FIRST, read_once);
 	replstate_reads_confirmed(wanted(), 2000);
 	child_poll(NULL, NULL, 0, 50);
 	assert_int_equal(waitpid(a, NULL, WNOHANG), 0);
@@ -539,8 +588,11 @@ main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup_teardown(views_are_whole, setup, teardown),
 		cmocka_unit_test_setup_teardown(the_leader_is_named, setup, teardown),
-		cmocka_unit_test_setup_teardown(a_lease_answers_at_once, setup, teardown),
-		cmocka_unit_test_setup_teardown(a_lease_that_is_over_serves_nobody, setup, teardown),
+		cmocka_unit_test_setup_teardown(the_only_voter_answers_at_once, setup, teardown),
+		cmocka_unit_test_setup_teardown(no_time_replaces_a_round, setup, teardown),
+		cmocka_unit_test_setup_teardown(a_leader_that_hears_no_majority_serves_nobody, setup, teardown),
+		cmocka_unit_test_setup_teardown(a_follower_confirms_its_own_question, setup, teardown),
+		cmocka_unit_test_setup_teardown(an_own_round_serves_those_who_came_before_it, setup, teardown),
 		cmocka_unit_test_setup_teardown(who_led_knows_how_old_it_is, setup, teardown),
 		cmocka_unit_test_setup_teardown(a_round_serves_those_who_came_before_it, setup, teardown),
 		cmocka_unit_test_setup_teardown(a_confirmed_read_waits_until_it_is_applied, setup, teardown),
