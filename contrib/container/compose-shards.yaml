@@ -28,8 +28,6 @@ x-node: &node
 x-settings: &settings
   KVD_LISTEN_ADDRESSES: "*"
   KVD_SHARDS: a=a:7400 b=b:7400 c=c:7400
-  # A shard that has lost its volume must not serve as empty.
-  KVD_WAIT_FOR_SHARDS: "on"
   # KEYS, MGET and the like cover all shards. For clients of Redis Cluster inside this network, write `cluster`.
   KVD_REDIS_CLIENTS: plain
   KVD_PEER_SECRET_FILE: /run/kvd/cluster.secret

@@ -607,19 +607,6 @@ peers_are_trusted(const Checklist *c, ChecklistFinding *f)
 	}
 }
 
-static void
-kind_of_clients_is_named(const Checklist *c, ChecklistFinding *f)
-{
-	enum { AUTO }; /* The value "auto" of the setting redis_clients. */
-
-	advise(f, "kvctl -h %s config set redis_clients plain  # or cluster, for clients of Redis Cluster",
-		   c->address);
-	if (c->metric[M_HASHED] != 0 && c->metric[M_SHARDS] > 1 && c->settings->redis_clients == AUTO)
-		report(
-			c, f,
-			"redis_clients is auto, so kvd guesses whether DBSIZE, SCAN and FLUSHALL mean one shard or all");
-}
-
 typedef enum Scope { OF_NODE, OF_CLUSTER } Scope;
 
 /* All rules. Their order matters, because the console shows the first problem as its headline. */
@@ -649,7 +636,6 @@ static const struct Rule {
 	{ "logins", logins_are_required, OF_CLUSTER, SEVERITY_WARNING, HAS(AUTH_MODE) },
 	{ "tls", tls_is_required, OF_NODE, SEVERITY_WARNING, 0 },
 	{ "secret", peers_are_trusted, OF_NODE, SEVERITY_WARNING, 0 },
-	{ "clients", kind_of_clients_is_named, OF_NODE, SEVERITY_ADVICE, 0 },
 	{ "space", space_is_left, OF_NODE, SEVERITY_WARNING, HAS(SPACE_FREE) },
 	{ "space", few_values_are_dead, OF_NODE, SEVERITY_ADVICE, 0 },
 	{ "disks", syncs_are_fast, OF_NODE, SEVERITY_WARNING, HAS(SYNCS) },

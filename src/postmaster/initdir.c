@@ -22,7 +22,6 @@
 #include "port/fs.h"
 #include "postmaster_internal.h"
 #include "replication/fetch.h"
-#include "replication/slots_read.h"
 #include "replication/votefile.h"
 #include "storage/kvstore.h"
 
@@ -152,8 +151,6 @@ initdir_make(bool blank, KeptSettings keep)
 	KV_TRY(initdir_sweep());
 	KV_TRY(config_write_sample_file("."));
 	KV_TRY(shards_keep_plan());
-	if (config.shards[0] != '\0')
-		KV_TRY(initdir_make_marker(SLOTS_UNREAD_FILE));
 	KV_TRY(first_auth_keep());
 	if (keep != KEEP_NONE)
 		KV_TRY(bootstrap_keep_settings(keep == KEEP_ALL));

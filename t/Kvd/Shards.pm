@@ -53,9 +53,6 @@ my %STEP = (COMING => 1, OUT => 2, WIPE => 3, NEWBASE => 5, BASE => 6, KEEP => 7
 	OWN => 11, DROP => 12, END => 13, FORGET => 14, LOSE => 15, PASSED => 16, PACE => 17);
 my @STATE = qw(NONE OWNED LEAVING GONE COMING);
 
-# The suites know the slots without asking, and address each shard as clients of Redis Cluster do.
-sub know_slots { unlink map { $_->dir . '/kvd.slots_unread' } @_; return }
-
 sub new
 {
 	my ($class, $n, %settings) = @_;
@@ -66,7 +63,6 @@ sub new
 		$_ => Kvd::Test->new($_)->init(port => $port{$_}, shards => $list, shard => $_, %settings)
 	} @names;
 	$node{$_}{client_port} = $port{$_} for @names;
-	know_slots(values %node);
 	return bless { names => \@names, node => \%node, list => $list, next => 0 }, $class;
 }
 
@@ -147,7 +143,6 @@ sub clusters
 	my $links = links(map { $_->nodes } values %cluster);
 	$_->start for values %cluster;
 	wait_founded($_->wait_leader, $_->nodes) for values %cluster;
-	know_slots(map { $_->nodes } values %cluster);
 	return ($links, %cluster);
 }
 

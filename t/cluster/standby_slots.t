@@ -11,7 +11,7 @@ use Kvd::Redis;
 use Kvd::Shards;
 use Kvd::Test;
 
-my ($proxy, %shard) = Kvd::Shards::clusters(a => 2, b => 1);
+my ($proxy, %shard) = Kvd::Shards::clusters({ settings => { redis_clients => 'cluster' } }, a => 2, b => 1);
 my ($follower) = $shard{a}->followers;
 my ($voter, $standby) = map { Kvd::Redis->new($_->port) } $shard{a}->leader, $follower;
 my ($voter_id, $id) = map { $_->call(qw(CLUSTER MYID)) } $voter, $standby;

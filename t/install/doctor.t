@@ -115,12 +115,6 @@ is((grep { $_->{check} eq 'audit' } @{ $status->{findings} })[0]{fix}, $audit->{
 ok(poll_until(sub { $there->log =~ /ERROR: +audit_log: cannot write/ }), '... and the log');
 mkdir "$dir/logs";
 finds('0', 'now it can', @at);
-$_->kvctl(qw(config set redis_clients auto)) for $here, $there;
-my $own_name = $here->kvctl(qw(config get node_name))->{out} =~ s/\n//r;
-finds("0; advice clients a/$own_name; advice clients b/$name", 'advice does not change the exit code', @at);
-like(kvctl(qw(--format table doctor), @skip, @at)->{out}, qr/^advice: clients .* 0 problems, 0 warnings, 0 unchecked/ms,
-	'... and people see it');
-$_->kvctl(qw(config set redis_clients plain)) for $here, $there;
 $there->stop;
 finds('4; unchecked nodes b', 'a shard that does not answer', @at);
 done_testing;

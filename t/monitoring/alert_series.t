@@ -147,12 +147,13 @@ subtest 'shards' => sub {
 	$target->stop('immediate');
 };
 
-subtest 'a new shard' => sub {
-	my $port = keep_port();
-	my $list = "a=127.0.0.1:$port b=127.0.0.1:" . keep_port();
-	my $node = Kvd::Test->new('new')->init(port => $port, shards => $list, shard => 'a')->start;
-	Kvd::Shards::wait_founded($node);
-	moves($node, 'it has to wait', sub { $node->kvctl(qw(config set wait_for_shards on)) }, 'kvd_shard_out_of_service');
+subtest 'a shard that restarts alone' => sub {
+	my $shards = Kvd::Shards->new(2)->start;
+	my ($node, $other) = $shards->nodes;
+	$_->stop for $node, $other;
+	$node->append_conf(write_before_rejoin => 'on')->start;
+	moves($node, 'it has to wait', sub { $node->kvctl(qw(config set write_before_rejoin off)) },
+		'kvd_shard_out_of_service');
 	$node->stop;
 };
 

@@ -14,7 +14,7 @@ use Kvd::Test;
 use Kvd::Redis;
 use Kvd::Shards;
 
-my $shards = Kvd::Shards->new(3)->start;
+my $shards = Kvd::Shards->new(3, redis_clients => 'cluster')->start;
 my @nodes = $shards->nodes;
 my @redis = map { Kvd::Redis->new($_->port) } @nodes;
 my %by = map { ($shards->names)[$_] => $redis[$_] } 0 .. 2;
@@ -64,7 +64,7 @@ my %slot = (
 is($redis[0]->call('CLUSTER', 'KEYSLOT', $_), $slot{$_}, "KEYSLOT $_") for sort keys %slot;
 is(Kvd::Shards::slot($_), $slot{$_}, "... and this test's own slot") for sort keys %slot;
 my $tagged = 0;
-$tagged += $redis[0]->call('SET', "{foo}$_", $_) eq 'OK' for 1 .. 50;
+$tagged += $redis[2]->call('SET', "{foo}$_", $_) eq 'OK' for 1 .. 50;
 is($redis[2]->call('CLUSTER', 'COUNTKEYSINSLOT', 12182), $tagged, 'COUNTKEYSINSLOT');
 is($redis[0]->call('CLUSTER', 'COUNTKEYSINSLOT', 12182), 0, '... of a slot that another shard has');
 is($redis[2]->call('CLUSTER', 'COUNTKEYSINSLOT', 16384), 'ERR Invalid slot', '... of none');
@@ -72,17 +72,12 @@ is($redis[0]->call($_), 'OK', $_) for qw(READONLY READWRITE ASKING);
 
 # --- clients ---------------------------------------------------------------------------------------
 
-# Who has asked for slots goes to the right node by itself; so does everybody, if the setting says so.
 my $foreign = $shards->key_of('b');
 my $moved = 'MOVED ' . Kvd::Shards::slot($foreign) . ' 127.0.0.1:' . $nodes[1]->port;
-is($redis[0]->call('GET', $foreign), $moved, 'a client that knows slots is sent to another node');
+is($redis[0]->call('GET', $foreign), $moved, 'a client is sent to the node of the key');
 is($redis[0]->call('MGET', $foreign, $shards->key_of('a')), "CROSSSLOT Keys in request don't hash to the same slot",
 	'... and may not ask for several slots at once');
-my $simple = Kvd::Redis->new($nodes[0]->port);
-is($simple->call('GET', $foreign), undef, 'one that does not gets its answer');
-is($nodes[0]->kvctl(qw(config set follower_requests redirect))->{code}, 0, 'follower_requests = redirect');
-poll_until(sub { Kvd::Redis->new($nodes[0]->port)->call('GET', $foreign) eq $moved }, 30, 'the setting to be in force');
-is($nodes[0]->kvctl(qw(config reset follower_requests))->{code}, 0, '... and back');
+is(Kvd::Redis->new($nodes[0]->port)->call('GET', $foreign), $moved, '... and so is a new connection');
 
 SKIP: {
 	skip 'redis-cli is not installed', 3 if run_command('redis-cli', '--version')->{code} != 0;

@@ -1,11 +1,10 @@
 #!/usr/bin/perl
 #
-# cluster_changes.t - running clients of Redis Cluster learn of new shards and dead replicas; others notice nothing.
+# cluster_changes.t - running clients of Redis Cluster learn of new shards and dead replicas.
 #
 # Why so: libraries read the map on one connection and send commands on others, and they read it again only after
 # MOVED. A node that forwards their commands leaves them with the old map, and their listings miss the new shard. For
-# an ordinary client MOVED is an error. So both kinds are connected while slots move. For node-redis, NODE_PATH says
-# where it is.
+# node-redis, NODE_PATH says where it is.
 #
 use strict;
 use warnings;
@@ -23,22 +22,12 @@ sub on { my ($node) = @_; return Kvd::Redis->new($node->port) }
 
 # --- a new shard -----------------------------------------------------------------------------------
 
-my $shards = Kvd::Shards->new(2)->start;
+my $shards = Kvd::Shards->new(2, redis_clients => 'cluster')->start;
 my $first = $shards->node('a');
 my @keys = map {"key:$_"} 1 .. 300;
-my @of_first = grep { $shards->name_of($_) eq 'a' } @keys;
 my @leaving = grep { Kvd::Shards::slot($_) < 4096 } @keys;
-my @staying = grep { Kvd::Shards::slot($_) >= 4096 } @of_first;
-my ($foreign) = grep { $shards->name_of($_) eq 'b' } @keys;
-
-sub values_of { my ($c, @some) = @_; return [ map { value_of($_) } $c->ask(map { [ GET => $_ ] } @some) ] }
-
-my ($ordinary, $few_keys, $lister, $only_lister, $routing, $turned) = map { on($first) } 1 .. 6;
-$only_lister->call('DBSIZE');
-$ordinary->ask(map { [ SET => $_, $_ ] } @keys);
-values_of($few_keys, (@staying[ 0 .. 2 ]) x 50);
-values_of($lister, @{ $lister->call(qw(KEYS *)) });
-values_of($_, @of_first) for $routing, $turned;
+my $routing = on($first);
+on($shards->owner($_))->call(SET => $_, $_) for @keys;
 
 # Each library connects, reads all keys, and waits for the file `moved`. Then it reads and lists them.
 my $python = <<'END';
@@ -50,7 +39,6 @@ print('ready', read(), flush=True)
 while not os.path.exists(sys.argv[2]): time.sleep(0.05)
 print('done', read(), len(set(c.scan_iter('key:*'))), flush=True)
 END
-my $only_lists = $python =~ s/^def read.*/def read(): return len(c.keys('key:*', target_nodes=c.PRIMARIES))/mr;
 my $js = <<'END';
 (async () => {
   const [port, moved] = process.argv.slice(1);
@@ -72,7 +60,6 @@ END
 my %library;
 my $with = python_with('redis.cluster');
 $library{'redis-py'} = [ $with, '-c', $python ] if $with;
-$library{'redis-py without GET'} = [ $with, '-c', $only_lists ] if $with;
 $library{'node-redis'} = [ 'node', '-e', $js ] if run_command('sh', '-c', "node -e \"require('redis')\"")->{code} == 0;
 
 sub printed
@@ -87,7 +74,7 @@ start_command({ out => "$dir/$_.out", err => "$dir/$_.err" }, @{ $library{$_} },
 	for keys %library;
 is(printed($_, 'ready'), 300, "$_ reads all keys") for sort keys %library;
 
-my $new = Kvd::Test->new('c')->init(port => keep_port())->start;
+my $new = Kvd::Test->new('c')->init(port => keep_port(), redis_clients => 'cluster')->start;
 my $address = '127.0.0.1:' . $new->port;
 for my $command ([ qw(shard add c), $address ], [qw(shard move c 0-4095)]) {
 	my $r = $first->kvctl(@$command);
@@ -97,24 +84,14 @@ poll_until(sub { !grep { on($_)->call(qw(CLUSTER SLOTS))->[0][2][1] != $new->por
 	'all maps to have the move');
 
 my $moved = 'MOVED ' . Kvd::Shards::slot($leaving[0]) . " $address";
-is($routing->call(GET => $leaving[0]), $moved, 'a connection that has only used this shard\'s keys gets MOVED');
-is(values_of(on($first), @staying, $leaving[0])->[-1], $moved, '... also a new one of a client with the old map');
-is_deeply(values_of($ordinary, @of_first, @keys), [ @of_first, @keys ], 'an ordinary client gets its values');
-is($few_keys->call(GET => $leaving[0]), $leaving[0], '... also one that has used few keys');
-is_deeply(values_of($lister, @of_first), \@of_first, '... and one that has its keys from a listing');
-like($only_lister->call('DBSIZE'), qr/\ACLUSTERDOWN another shard has keys now/, 'a listing by the old map is refused');
-is($only_lister->call('DBSIZE'), scalar @staying, '... once');
-is($routing->call('DBSIZE'), scalar @staying, '... and not after a command on a key');
-is($ordinary->call('DBSIZE'), scalar @keys, 'a client that has shown that it is plain counts all keys');
-is_deeply([ map { $turned->call(GET => $_) } $leaving[0], $foreign, $leaving[0] ], [ $moved, $foreign, $leaving[0] ],
-	'a key that the shard never had shows that a client has no map');
+is($routing->call(GET => $leaving[0]), $moved, 'a key that has left gets MOVED');
 spew("$dir/moved", '');
 is(printed($_, 'done'), '300 300', "$_ reads and lists all keys after the move") for sort keys %library;
 is($_->stop, 0, 'stop') for $shards->nodes, $new;
 
 # --- a dead follower -------------------------------------------------------------------------------
 
-my ($links, %cluster) = Kvd::Shards::clusters(a => 1, b => 3);
+my ($links, %cluster) = Kvd::Shards::clusters({ settings => { redis_clients => 'cluster' } }, a => 1, b => 3);
 $cluster{b}->wait_leader;
 my ($dead) = $cluster{b}->followers;
 my $port = $dead->port;
@@ -154,12 +131,14 @@ for my $cluster (values %cluster) {
 SKIP: {
 	skip 'no IPv6 on the loopback', 2 if !IO::Socket::IP->new(LocalHost => '::1', Listen => 1);
 	my @ports = map { keep_port() } 1, 2;
-	my $node = Kvd::Test->new('six')->init(port => $ports[0], listen_addresses => '127.0.0.1,::1', shard => 'a',
-		shards => "a=[::1]:$ports[0] b=[::1]:$ports[1]")->start;
-	Kvd::Shards::wait_founded($node);
+	my ($node, $other) = map {
+		Kvd::Test->new("six$_")->init(port => $ports[$_], listen_addresses => '::1,127.0.0.1', shard => "s$_",
+			shards => "s0=[::1]:$ports[0] s1=[::1]:$ports[1]", redis_clients => 'cluster')->start
+	} 0, 1;
+	Kvd::Shards::wait_founded($node, $other);
 	my $c = on($node);
-	$c->call('READONLY');
 	is($c->call(GET => 'foo'), "MOVED 12182 ::1:$ports[1]", 'MOVED has an IPv6 address without brackets, as in Redis');
+	$other->stop;
 	is($node->stop, 0, 'stop');
 }
 done_testing;

@@ -28,7 +28,7 @@ for my $through ($shards->names) {
 	is_deeply([ map { $redis{$through}->call('GET', $key{$_}) } $shards->names ],
 		[ map {"at $_"} $shards->names ], "... and read through $through");
 }
-is(Kvd::Redis->new($shards->node($_)->port)->call('DBSIZE'), 1, "each shard has its own: $_") for $shards->names;
+is(Kvd::Redis->new($shards->node($_)->port)->call('DBSIZE'), 3, "$_ counts the keys of all shards") for $shards->names;
 
 # Pipelines keep their order, whoever answers.
 my @wanted;

@@ -137,7 +137,7 @@ subtest 'a restored coordinator that waits for the lost shard' => sub {
 };
 
 subtest 'listed shards with hashed keys, two at once' => sub {
-	my $shards = Kvd::Shards->new(3, wait_for_shards => 'on')->start;
+	my $shards = Kvd::Shards->new(3)->start;
 	my ($one, $two, $three) = $shards->nodes;
 	my ($stays, $leaves, @lost) = map { $shards->key_of($_) } qw(a a b c);
 	my $slot = Kvd::Shards::slot($leaves);
@@ -158,6 +158,7 @@ subtest 'listed shards with hashed keys, two at once' => sub {
 		'a slot that had not been handed over keeps its keys');
 	is($one->kvctl('put', $_, 'new')->{code}, 0, 'a write') for $leaves, @lost;
 	$_->stop for $one, $three;
+	run_command('rm', '-rf', map { $_->dir } $shards->nodes);
 };
 
 subtest 'three nodes that were given up are started again' => sub {
@@ -173,6 +174,58 @@ subtest 'three nodes that were given up are started again' => sub {
 	$lost->wait_settled;
 	isnt(redis($_, 0, qw(GET {a})), 'old', $_->name . ' does not serve its key') for ($lost->nodes) x 3;
 	$_->stop('immediate') for $one, $lost->nodes;
+	run_command('rm', '-rf', map { $_->dir } $one, $lost->nodes);
+};
+
+subtest 'a shard that was given up restarts while it reaches no other' => sub {
+	my ($links, %shard) = Kvd::Shards::clusters({ proxy => 0 }, a => 1, b => 3);
+	my ($one, $lost) = ($shard{a}->wait_leader, $shard{b});
+	my $waits = qr/shard b has restarted.*write_before_rejoin/;
+	my $local_read = sub { my $r = $_[0]->client->get('{a}', read => 'local'); $r->{value} // $r->{text} // '' };
+	is(redis($one, 0, qw(SET {a} old)), 'OK', 'a write to b');
+
+	$shard{a}->stop_node($one);
+	for my $node ($lost->followers) {
+		$lost->stop_node($node);
+		$lost->start_node($node);
+		ok(poll_until(sub { $local_read->($node) eq 'old' }, 60, 'a local read'), 'its own leader confirms a follower');
+	}
+	is(redis($lost->wait_leader, 0, qw(GET {a})), 'old', '... so the shard serves while the other one is down');
+	$shard{a}->start_node($one);
+
+	$_->stop('immediate') for $lost->nodes;
+	run($one, qw(shard remove b --force));
+	$shard{a}->stop_node($one);
+	$lost->start;
+	for my $round (1, 2) {
+		my $leader = $lost->wait_leader;
+		like(redis($leader, 0, qw(SET {a} lost)), $waits, 'it acknowledges no write');
+		like(redis($leader, 0, qw(GET {a})), $waits, '... and serves no old value');
+		like($local_read->($_), $waits, '... nor does ' . $_->name) for $lost->followers;
+		run($leader, qw(cluster transfer), ($lost->followers)[0]->name) if $round == 1;
+	}
+	my $leader = $lost->wait_leader;
+	is($leader->client->stats('shard.')->{'shard.out_of_service'}, 1, 'a metric shows the wait');
+	run($leader, qw(config set write_before_rejoin on));
+	ok(poll_until(sub { $local_read->($leader) eq 'old' }, 60, 'the setting'), 'write_before_rejoin lifts it');
+	run($leader, qw(config reset write_before_rejoin));
+
+	$shard{a}->start_node($one);
+	ok(poll_until(sub { grep { -e $_->dir . '/kvd.copy' } $lost->nodes }, 60, 'kvd.copy'), 'it learns of its removal');
+	is(redis($one, 0, qw(SET {a} new)), 'OK', 'the shard that is left alone waits for nobody');
+	$_->stop('immediate') for $one, $lost->nodes;
+	run_command('rm', '-rf', map { $_->dir } $one, $lost->nodes);
+};
+
+subtest 'a coordinator that restarts after the other shard is lost' => sub {
+	my $shards = Kvd::Shards->new(2)->start;
+	my ($one, $two) = $shards->nodes;
+	my $key = $shards->key_of('a');
+	$_->stop for $one, $two;
+	like(redis($one->start, 0, 'SET', $key, 1), qr/shard a has restarted/, 'it waits');
+	run($one, qw(shard remove b --force));
+	is(redis($one, 0, 'SET', $key, 1), 'OK', '... until that shard is given up');
+	$one->stop;
 };
 
 subtest 'three nodes, with TLS and logins' => sub {

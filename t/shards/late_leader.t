@@ -15,11 +15,15 @@ use Kvd::Cluster;
 use Kvd::Shards;
 
 my $cluster = Kvd::Cluster->new(nodes => 3, proxy => 0);
-my $list = 'a=' . join(',', map {"127.0.0.1:$_->{client_port}"} $cluster->nodes) . ' b=127.0.0.1:' . keep_port();
+my $port = keep_port();
+my $list = 'a=' . join(',', map {"127.0.0.1:$_->{client_port}"} $cluster->nodes) . " b=127.0.0.1:$port";
+my $other = Kvd::Test->new('b')->init(port => $port, shards => $list, shard => 'b')->start;
 $_->{settings} = { shards => $list, shard => 'a' } for $cluster->nodes;
 $cluster->start;
 my $leader = $cluster->wait_leader;
 Kvd::Shards::wait_founded($leader, $cluster->nodes);
+poll_until(sub { !grep { !$_->client->stats('shard.')->{'shard.confirmed'} } $cluster->nodes }, 60, 'the confirmation');
+$other->stop;
 my ($next) = $cluster->followers;
 
 my ($key, $i) = ('', 0);

@@ -16,7 +16,7 @@ use Kvd::Http;
 use Kvd::Redis;
 use Kvd::Shards;
 
-my $shards = Kvd::Shards->new(2)->start;
+my $shards = Kvd::Shards->new(2, redis_clients => 'cluster')->start;
 my ($n1, $n2) = $shards->nodes;
 
 # Keys of either shard.

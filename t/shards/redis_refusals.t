@@ -32,6 +32,17 @@ sub requests
 	return $n;
 }
 
+sub set_clients
+{
+	my ($kind) = @_;
+	for my $node ($leader, $follower) {
+		$node->kvctl(qw(config set redis_clients), $kind)->{code} == 0 or die "cannot set redis_clients\n";
+		poll_until(sub { (@{ Kvd::Redis->new($node->port)->call(qw(CLUSTER SLOTS)) } > 1) == ($kind eq 'cluster') },
+			60, "redis_clients = $kind");
+	}
+	return;
+}
+
 for my $node ($leader, $follower) {
 	my $where = $node == $leader ? 'leader' : 'follower';
 	my $c = Kvd::Redis->new($node->port);
@@ -43,7 +54,7 @@ for my $node ($leader, $follower) {
 	like(said($c, 'MULTI', "INCR $far", "INCR $near", 'EXEC', "GET $far"),
 		qr/\AOK QUEUED CROSSSLOT .* EXECABORT .* 1\z/,
 		'... and keys of two shards are refused');
-	$c->call(qw(CLUSTER SLOTS));
+	set_clients('cluster');
 	my $before = requests();
 	is($c->call('WATCH', $far), $moved, "$where: a cluster client's WATCH of another shard's key");
 	is_deeply([ map { value_of($_) } $c->ask(['UNWATCH'], ['MULTI'], [ 'GET', $far ], ['EXEC']) ],
@@ -54,23 +65,22 @@ for my $node ($leader, $follower) {
 	$c->call('SET', $near, 1);
 	like($c->call(@$_), qr/\AERR .* is not allowed in cluster mode\z/, "$where: $_->[0] knows no other database")
 		for [ 'COPY', $near, $near, 'DB', 1 ], [ 'MOVE', $near, 1 ], [qw(SWAPDB 0 1)];
+	set_clients('plain');
 }
 
 say_why('the key moves between MULTI and EXEC');
 my @queued = map { Kvd::Redis->new($_->port) } ($leader, $follower) x 3;
-$_->call('READWRITE') for @queued[ 0, 1 ];
 $_->call('WATCH', $near) for @queued[ 2, 3 ];
 is_deeply([ map { value_of($_) } $_->ask(['MULTI'], [ 'INCR', $near ]) ], [qw(OK QUEUED)], 'a write is queued')
 	for @queued;
 my $slot = Kvd::Shards::slot($near);
 my $move = $leader->kvctl(qw(shard move b), $slot);
 is($move->{code}, 0, 'shard move') or diag $move->{err};
-my $asker = Kvd::Redis->new($leader->port);
-$asker->call('READWRITE');
-$moved =~ s/\d+/$slot/;
-poll_until(sub { $asker->call('WATCH', $near) eq $moved }, 120, 'the slot to move');
-is($_->call('EXEC'), $moved, 'EXEC names the new shard to a cluster client') for @queued[ 0, 1 ];
+Kvd::Shards::wait_moves($leader);
 is(join(' ', map { said($_, 'EXEC') } @queued[ 2 .. 5 ]), 'null null 2 3',
-	'... and else follows the key, unless that is watched');
+	'EXEC follows the key, unless that is watched');
+set_clients('cluster');
+$moved =~ s/\d+/$slot/;
+is($_->call('EXEC'), $moved, '... and names the new shard to a cluster client') for @queued[ 0, 1 ];
 
 done_testing;

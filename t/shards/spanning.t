@@ -245,16 +245,18 @@ sub check_cluster_clients
 {
 	my $c = client(1);
 	fill();
-	$c->ask([qw(CLUSTER INFO)], [qw(CLUSTER KEYSLOT k)]);
-	is($c->call('DBSIZE'), 3 * EACH, 'CLUSTER INFO and KEYSLOT leave a client plain');
+	my $set = sub {
+		my ($kind, $keys) = @_;
+		$nodes[1]->kvctl(qw(config set redis_clients), $kind);
+		ok(eval { poll_until(sub { client(1)->call('DBSIZE') == $keys }, 60); 1 }, "redis_clients = $kind");
+	};
 	$c->call(qw(CLUSTER SLOTS));
+	is($c->call('DBSIZE'), 3 * EACH, 'CLUSTER SLOTS leaves a client plain');
+	$set->(cluster => EACH);
 	is($c->call('DBSIZE'), EACH, 'a client of Redis Cluster counts the keys of one shard');
 	like(bytes($c, 'MGET', "${B}k1", "${C}k1"), qr/\A-CROSSSLOT Keys in request don't hash/, '... and gets CROSSSLOT');
 	like(bytes($c, 'GET', "${C}k1"), qr/\A-MOVED /, '... and MOVED');
-	for my $case ([ cluster => EACH ], [ plain => 3 * EACH ]) {
-		$nodes[1]->kvctl(qw(config set redis_clients), $case->[0]);
-		ok(eval { poll_until(sub { client(1)->call('DBSIZE') == $case->[1] }, 60); 1 }, "redis_clients = $case->[0]");
-	}
+	$set->(plain => 3 * EACH);
 	return;
 }
 

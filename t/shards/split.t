@@ -41,15 +41,15 @@ sub kvctl
 sub start_set
 {
 	my ($placement) = @_;
-	my %plain = (redis_clients => 'plain', peer_secret_file => $secret, stale_reads => 'readonly');
+	my %common = (peer_secret_file => $secret, stale_reads => 'readonly');
 	local $ENV{KVD_TEST_PATHS} = $ENV{KVD_TEST_PATHS} // 'strict';
 	$hashed = $placement eq 'hashed';
-	my $first = Kvd::Cluster->new(nodes => 2, proxy => 0, letter => substr($placement, 0, 1), settings => \%plain);
+	my $first = Kvd::Cluster->new(nodes => 2, proxy => 0, letter => substr($placement, 0, 1), settings => \%common);
 	@leaders = ($first->start->wait_leader, map { Kvd::Test->new("$placement$_") } 2, 3);
 	($follower) = $first->followers;
-	$leaders[2]->init(port => keep_port(), %plain, pool_backends => 0)->start;
+	$leaders[2]->init(port => keep_port(), %common, pool_backends => 0)->start;
 	local $ENV{KVD_TEST_PATHS} = 'no-shard-batch';
-	$leaders[1]->init(port => keep_port(), %plain)->start;
+	$leaders[1]->init(port => keep_port(), %common)->start;
 	client($leaders[0])->call(qw(SET first 1)) if !$hashed;
 	kvctl(qw(shard add), "s$_", '127.0.0.1:' . $leaders[ $_ - 1 ]->port) for 2, 3;
 	return divide_database(0);
@@ -272,8 +272,11 @@ for my $placement (qw(ordered hashed)) {
 		check_each_request_counts();
 		check_permissions();
 		if ($hashed) {
-			like((client($leaders[0])->ask([qw(CLUSTER SLOTS)], [ 'MSET', $A, 1, $B, 1 ]))[1], qr/\A-CROSSSLOT/,
+			$leaders[0]->kvctl(qw(config set redis_clients cluster));
+			ok(poll_until(sub { client($leaders[0])->call('MSET', $A, 1, $B, 1) =~ /\ACROSSSLOT/ }, 60, 'CROSSSLOT'),
 				'a client of Redis Cluster gets nothing split');
+			$leaders[0]->kvctl(qw(config reset redis_clients));
+			poll_until(sub { client($leaders[0])->call('MSET', $A, 1, $B, 1) eq 'OK' }, 60, 'the old setting');
 		} else {
 			check_stale_reads();
 			check_shard_that_refuses();

@@ -85,7 +85,6 @@ subtest 'a map that 0.3 has rebalanced' => sub {
 
 subtest 'shards that have no record of their first start' => sub {
 	my $fixture = Kvd::Fixture->new('0.3-early-slots');
-	$_->append_conf(wait_for_shards => 'on') for $fixture->shards->nodes;
 	my @nodes = $fixture->start_shards->nodes;
 	is($_->kvctl('put', $fixture->shards->key_of($_->name), 'v')->{err}, '', $_->name . ' serves') for @nodes;
 

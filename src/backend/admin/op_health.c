@@ -58,6 +58,8 @@ check_data(const ReplView *v)
 		return "this node is a copy of a shard whose original may be running, or has lost its data";
 	if (first_start_serves() != ST_OK)
 		return "this shard is new, and waits until all shards have answered";
+	if (claim_awaits_confirmation())
+		return "this shard has restarted, and waits until another shard has answered";
 	if (v->recovering && atomic_load(&nodestate()->refilling) != 0)
 		return "this node is replacing its data with that of another one";
 	if (v->recovering)

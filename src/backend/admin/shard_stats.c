@@ -10,7 +10,6 @@
 #include "ipc/move_progress.h"
 #include "replication/claim.h"
 #include "replication/mapper.h"
-#include "replication/slots_read.h"
 #include "storage/shard.h"
 
 /* ---- this shard's ranges, and the map of all shards */
@@ -66,11 +65,15 @@ shard_metrics_emit(StatsEmit emit, void *arg)
 	KV_TRY(emit(arg, "shard.count", shards));
 	KV_TRY(emit(arg, "shard.id", o != NULL ? o->self : 0));
 	KV_TRY(emit(arg, "shard.hashed", o != NULL && o->placement == PLACEMENT_HASHED));
-	KV_TRY(emit(arg, "shard.slots_unread", slots_are_unread()));
+	/* Without this, a node of 0.7 with redis_clients = auto would let FLUSHALL empty only its own shard. */
+	KV_TRY(emit(arg, "shard.slots_unread", !shards_are_for_cluster_clients()));
+	KV_TRY(emit(arg, CLAIM_CONFIRMED_METRIC, o != NULL && claim_is_confirmed() ? o->self : 0));
 	KV_TRY(emit(arg, "shard.ranges", o != NULL ? ownership_count_own(o) : 1));
 	KV_TRY(emit(arg, "shard.out_of_service",
-				o != NULL && (shards_check_directory() != ST_OK || claim_serves() != ST_OK)));
-	KV_TRY(emit(arg, "shard.refuses_writes", o != NULL && claim_refuses_writes(wal_generation())));
+				o != NULL && (shards_check_directory() != ST_OK || claim_serves() != ST_OK ||
+							  claim_awaits_confirmation())));
+	KV_TRY(emit(arg, "shard.refuses_writes",
+				o != NULL && claim_refuses_writes(wal_generation()) && !claim_awaits_confirmation()));
 	KV_TRY(map_findings(count_problem, &problems));
 	KV_TRY(emit(arg, "shard.kept_ranges", count_kept()));
 	KV_TRY(emit(arg, "shard.problems", problems));

@@ -300,6 +300,7 @@ const Metric metric_table[] = {
 	GAUGE("shard.count", 0, "kvd_shards", NULL, "Shards that share one set of keys; 1 if this server has all keys."),
 	NO_METRIC("shard.hashed", "it never changes"),
 	NO_METRIC("shard.slots_unread", "other nodes ask for it"),
+	NO_METRIC("shard.confirmed", "other nodes ask for it"),
 	NO_METRIC("shard.id", "a number within the map of shards"),
 	GAUGE("shard.map_version", 0, "kvd_shard_map_version", NULL,
 		"Version of the map of shards that this node has; the same on all nodes after a moment."),
@@ -361,10 +362,10 @@ const Metric metric_table[] = {
 		"Time since the newest message of a member."),
 	GAUGE("replication.peer.*.standby", 0, "kvd_peer_standby", "peer", "1 if the member is a standby."),
 	GAUGE("replication.peer.*.up", 0, "kvd_peer_up", "peer", "1 if this node is connected to the member."),
-	COUNTER("replication.reads_by_lease", 0, "kvd_linearizable_reads", "by=\"lease\"",
-		"Linearizable reads, served under a lease or by asking the others."),
+	COUNTER("replication.reads_alone", 0, "kvd_linearizable_reads", "by=\"alone\"",
+		"Linearizable reads, served by the only voter or by asking the others."),
 	COUNTER("replication.reads_by_round", 0, "kvd_linearizable_reads", "by=\"round\"",
-		"Linearizable reads, served under a lease or by asking the others."),
+		"Linearizable reads, served by the only voter or by asking the others."),
 	COUNTER("replication.rounds", 0, "kvd_read_rounds", NULL, "Confirmation rounds for linearizable reads."),
 	{ 0 }
 };

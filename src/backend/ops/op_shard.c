@@ -47,7 +47,7 @@ op_shard_addresses(uint16_t shard)
 Status
 shard_founded(void)
 {
-	return shard_number() != SHARD_AWAITED ? shards_serves()
+	return shard_number() != SHARD_AWAITED ? shards_await_others()
 										   : status_fail(ST_STARTING, "this shard is being founded");
 }
 

@@ -52,8 +52,8 @@
 /* The pause between two polls while a client waits for the founding or a rejoin. */
 #define PAUSE_US 10000
 /*
- * Writes wait REJOIN_WAIT_MS for a restored shard to rejoin. Then they are refused at once for REJOIN_REFUSE_MS, so
- * that a pipeline ends. A write whose timeout is less than twice REJOIN_WAIT_MS never waits.
+ * Requests wait REJOIN_WAIT_MS for the answer of another shard. Then they are refused at once for REJOIN_REFUSE_MS, so
+ * that a pipeline ends. A write to a restored shard never waits if its timeout is less than twice REJOIN_WAIT_MS.
  */
 #define REJOIN_WAIT_MS 1000
 #define REJOIN_REFUSE_MS 3000
@@ -63,6 +63,8 @@
 
 /* The values of the setting `placement`. */
 enum { SETTING_AUTO, SETTING_ORDERED, SETTING_HASHED };
+/* The values of the setting redis_clients. */
+enum { CLIENTS_PLAIN, CLIENTS_CLUSTER };
 
 /* This process's copy of the shard map. It points into map_bytes. */
 static ShardMap map;
@@ -420,19 +422,55 @@ refuse_as_restored(void)
 					   cure);
 }
 
+static Status
+refuse_as_restarted(void)
+{
+	const ShardInfo *own = shard_map_shard(&map, self);
+	Slice name = own != NULL ? own->name : slice_str("");
+
+	return status_fail(
+		ST_STARTING,
+		"shard %.*s has restarted, and serves once another shard has confirmed that it was not given "
+		"up meanwhile: start one. If all others stay down, set write_before_rejoin",
+		(int) name.len, (const char *) name.data);
+}
+
+/* Has the mapper ask the other shards, and returns true while a request may still wait for their answers. */
+static bool
+may_wait_for_others(void)
+{
+	static uint64_t until;
+	uint64_t now = clock_mono_ns();
+
+	if (until == 0 || now >= until + REJOIN_REFUSE_MS * MS_NS)
+		until = now + REJOIN_WAIT_MS * MS_NS;
+	mapper_hurry();
+	return now < until && !child_stop;
+}
+
+Status
+shards_await_others(void)
+{
+	/* The first client founds a new set. It runs again with the newer map, which only a pooled client can do. */
+	if (first_start_seen() == FIRST_START_UNCONFIRMED && my_client->pooled && may_wait_for_others())
+		return client_park_for_ms(my_client, PAUSE_US / 1000);
+	KV_TRY(shards_serves());
+	while (claim_awaits_confirmation()) {
+		if (!may_wait_for_others())
+			return refuse_as_restarted();
+		if (my_client->pooled)
+			return client_park_for_ms(my_client, PAUSE_US / 1000);
+		procslot_sleep(procslot_prepare_sleep(), PAUSE_US);
+	}
+	return ST_OK;
+}
+
 Status
 shards_take_writes(int timeout_ms)
 {
-	static uint64_t until;
-
 	while (claim_refuses_writes(wal_generation())) {
-		uint64_t now = clock_mono_ns();
-
-		if (until == 0 || now >= until + REJOIN_REFUSE_MS * MS_NS)
-			until = now + REJOIN_WAIT_MS * MS_NS;
-		mapper_hurry();
-		if (timeout_ms < 2 * REJOIN_WAIT_MS || now >= until || child_stop)
-			return refuse_as_restored();
+		if (!may_wait_for_others() || timeout_ms < 2 * REJOIN_WAIT_MS)
+			return claim_awaits_confirmation() ? refuse_as_restarted() : refuse_as_restored();
 		if (my_client->pooled)
 			return op_pause(my_client, INT32_MAX);
 		procslot_sleep(procslot_prepare_sleep(), PAUSE_US);
@@ -636,6 +674,12 @@ const ShardMap *
 shards_map(void)
 {
 	return &map;
+}
+
+bool
+shards_are_for_cluster_clients(void)
+{
+	return config.redis_clients == CLIENTS_CLUSTER;
 }
 
 bool

@@ -108,6 +108,8 @@
 #define RESP_SETS_TTL (INT64_C(1) << 42)
 /* The command is LMPOP or ZMPOP. With shards, these run like their blocking forms (resp_block_span_mpop()). */
 #define RESP_POPS_FIRST (INT64_C(1) << 43)
+/* The command's third word is a hash slot, which decides the shard as a key would. */
+#define RESP_NAMES_SLOT (INT64_C(1) << 55)
 /* The command's key is a cursor, so an empty key stands for the beginning of the database. */
 #define RESP_KEY_IS_CURSOR (INT64_C(1) << 50)
 
@@ -330,6 +332,8 @@ bool resp_says_master(const RespClient *k, bool leads);
 /* ---- resp_cmd_cluster.c */
 /* Are keys divided among shards by slots, as in Redis Cluster? */
 bool resp_has_slots(void);
+/* Returns the shard to which a plain client's request with RESP_NAMES_SLOT goes, and 0 for any other request. */
+uint16_t resp_shard_of_named_slot(const RespClient *k, const RespRequest *r);
 /* ---- resp_cmd_command.c */
 /* Answers CLIENT HELP, or the HELP of another command with subcommands. */
 KV_CHECK Status resp_help(RespClient *k, const RespCommand *parent);

@@ -23,7 +23,6 @@
 #include "resp_rerun.h"
 #include "scripts/resp_script.h"
 #include "scripts/resp_script_room.h"
-#include "cluster/resp_slot_guess.h"
 
 static size_t
 channels_room(int slots)
@@ -133,7 +132,6 @@ resp_end_client(Client *c)
 	resp_feed_end(k);
 	resp_script_end();
 	route_end(&k->router);
-	resp_slot_guess_end(k);
 	buf_free(&k->parser.args.buf);
 	buf_free(&k->parser.copies);
 	free(c->own.recent);

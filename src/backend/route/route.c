@@ -35,7 +35,8 @@ route_forwards(const Router *r, bool tells)
 bool
 route_crosses_shards(const Router *r)
 {
-	return !r->knows_shards && (!r->from_node || r->kind->sends_on) && setting_allows(false);
+	return !r->knows_shards && (!r->from_node || r->kind->sends_on) &&
+		   (setting_allows(false) || r->kind->always_crosses_shards);
 }
 
 static bool

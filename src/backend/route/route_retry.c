@@ -140,8 +140,8 @@ route_takes(Router *r, Status st)
 	if (r->following)
 		return (to_leader || op_wrong_shard()->shard != 0) &&
 			   route_redirect(r, to_leader ? ROUTE_LEADER : op_wrong_shard()->shard, slice_of(NULL, 0));
-	if (r->kind->rereads_ms == 0 || r->final || r->client->txn != NULL || !route_forwards(r, false) ||
-		(!to_leader && r->knows_shards))
+	if (r->kind->rereads_ms == 0 || r->final || r->client->txn != NULL || r->from_node ||
+		(!to_leader && !route_crosses_shards(r)))
 		return false;
 	r->rewinds = r->rewinds || route_has_time(&r->tries, r->kind->rereads_ms);
 	return r->rewinds;
@@ -284,7 +284,7 @@ route_at_leader(Router *r, Slice key, int database, RouteHere here, RouteThere t
 		if ((!moved && (destination != ROUTE_HERE || st != ST_NOT_LEADER)) || status_is_interruption(st))
 			return st;
 		r->final = !reports_refusals(r);
-		if (!route_forwards(r, false) || r->client->link.refused_for != 0 ||
+		if (!(moved ? !r->from_node : route_forwards(r, false)) || r->client->link.refused_for != 0 ||
 			!route_has_time(&r->tries, r->kind->rereads_ms))
 			return st;
 		route_doubt_map(r, destination, &r->tries);

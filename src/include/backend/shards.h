@@ -44,6 +44,11 @@ bool shards_apart(void);
  * Returns STARTING, with the reason, if this node may be a copy of a shard that runs elsewhere (replication/claim.h).
  */
 KV_CHECK Status shards_serves(void);
+/*
+ * This is shards_serves() for a request on keys. It also returns STARTING while claim_awaits_confirmation() is true.
+ * The request waits a moment for the other shards' answers, so a pooled client may park.
+ */
+KV_CHECK Status shards_await_others(void);
 /* Returns STARTING while this shard lacks one of its ranges, until a salvage has ended (shard/salvage.h). */
 KV_CHECK Status shard_check_whole(void);
 /*
@@ -76,9 +81,9 @@ shards_look(void)
 const ShardMap *shards_map(void);
 /* Returns this shard's id, or 0 if the server is not sharded. */
 uint16_t shards_self(void);
-/*
- * Was this set made out of one server or cluster, at feature level 5 or above? Its Redis clients then count as plain.
- */
+/* Is the setting redis_clients `cluster`? */
+bool shards_are_for_cluster_clients(void);
+/* Was this set made out of one server or cluster, at feature level 5 or above? */
 bool shards_grew_from_plain(void);
 /* The map of one Redis database: its bounds are keys of that database, while those of shards_map() are cuts. */
 const ShardMap *shards_map_of(int database);

@@ -83,10 +83,8 @@ typedef struct NodeState {
 	_Atomic uint32_t unreachable_port; /* 0: it has answered */
 	/* set by any backend that cannot wait for such a check; cleared by the pool backend that makes it */
 	_Atomic uint32_t reach_wanted;
-	/* replication/slots_read.h: any backend counts its question; the mapper writes how many it has answered */
-	_Atomic uint64_t slots_asked, slots_answered;
-	/* set by the backend that logs the advice to set redis_clients */
-	_Atomic uint32_t kind_advised;
+	/* Set by the mapper or a backend: another shard has confirmed this one since the start (replication/claim.h). */
+	_Atomic bool claim_confirmed;
 } NodeState;
 
 size_t nodestate_shmem_size(void);

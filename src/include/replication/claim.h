@@ -30,9 +30,11 @@
  * shard has this id.
  */
 #define CLAIM_AWAITS_NAMED UINT16_MAX
+/* The metric with which a node tells the others of its shard about claim_is_confirmed(): the shard's id, or 0. */
+#define CLAIM_CONFIRMED_METRIC "shard.confirmed"
 
 typedef enum ClaimState {
-	/* After an ordinary start, the node serves before the check, so that it does not depend on other shards. */
+	/* The state after an ordinary start. The node serves as soon as claim_awaits_confirmation() is false. */
 	CLAIM_UNCHECKED,
 	CLAIM_HOLDS,
 	/* The node was restored or has new addresses, so it serves only after the check. */
@@ -60,12 +62,22 @@ KV_CHECK Status claim_serves(void);
 bool claim_is_checked(uint32_t generation);
 /*
  * A backend calls this after it has read the map of its own shard `id`. It remembers for claim_is_unconfirmed() whether
- * that map marks the shard as unconfirmed.
+ * that map marks the shard as unconfirmed, and for claim_awaits_confirmation() whether it lists other shards.
  */
 void claim_look(const Coordinator *own, uint16_t id);
 /* Was this shard restored, and may a shard that has not answered yet have one of its ranges? */
 bool claim_is_unconfirmed(uint32_t generation);
-/* Does this shard refuse writes because claim_is_unconfirmed() is true? The setting write_before_rejoin allows them. */
+/* Has this node learned since its start that the other shards still count its shard as one of them? */
+bool claim_is_confirmed(void);
+/*
+ * In a backend: does this node serve no keys because claim_is_confirmed() is false? The setting write_before_rejoin
+ * lifts that.
+ */
+bool claim_awaits_confirmation(void);
+/*
+ * Does this shard refuse writes because claim_is_unconfirmed() or claim_awaits_confirmation() is true? The setting
+ * write_before_rejoin allows them.
+ */
 bool claim_refuses_writes(uint32_t generation);
 /*
  * Has a shard recently sent its report to this server, although the server is not a shard? The sender then takes the

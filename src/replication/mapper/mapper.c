@@ -304,7 +304,7 @@ keep_up(uint32_t generation, uint64_t *nap_us)
 	if (st == ST_OK && o != NULL && shard_map_shard(&h.map, o->self) == NULL)
 		st = claim_check_unlisted();
 	is_member = st == ST_OK && o != NULL && !notice_removal(&h, o->self);
-	if (is_member && first_start_waits(first_start_of(&h, o->self)))
+	if (is_member && first_start_of(&h, o->self) == FIRST_START_UNCONFIRMED)
 		*nap_us = HURRY_US;
 	if (is_member)
 		st = kept_clean_up(generation, &h);
@@ -313,6 +313,16 @@ keep_up(uint32_t generation, uint64_t *nap_us)
 		st = begin_moves(generation, &h);
 	coordinator_free(&h);
 	return st;
+}
+
+/* Clients wait for the confirmation, so the mapper asks again soon. */
+static void
+confirm(uint16_t id, uint64_t *nap_us)
+{
+	if (confirmation_ask(id) != ST_OK)
+		complain("this node cannot ask whether its shard was given up");
+	if (confirmation_is_missing())
+		*nap_us = HURRY_US;
 }
 
 Status
@@ -324,7 +334,6 @@ mapper_step(uint64_t *nap_us)
 	const Ownership *o;
 	Status st;
 
-	slots_answer_backends();
 	*nap_us = PAUSE_US;
 	if (now - last_ns < UINT64_C(1000) * HURRY_US) {
 		*nap_us = HURRY_US;
@@ -337,21 +346,29 @@ mapper_step(uint64_t *nap_us)
 		shard_client_close(&coordinator_client);
 		if (claim_state() == CLAIM_UNCHECKED || claim_state() == CLAIM_WAITS)
 			*nap_us = HURRY_US;
+		if (o != NULL)
+			confirm(o->self, nap_us);
 		return claim_follow();
 	}
 	st = claim_check(generation, o->self);
 	if (st != ST_OK) {
 		if (wal_generation_open(generation) && st != ST_STARTING)
 			complain("this shard cannot join the others yet");
+		/* Clients of a new set of shards wait for this check. */
+		if (first_start_is_asking())
+			*nap_us = HURRY_US;
 		return ST_OK;
 	}
 	if (claim_state() == CLAIM_COPY)
 		return ST_OK;
+	confirm(map_self(), nap_us);
 	/* If this node no longer leads, the new leader updates the map. */
 	if (keep_up(generation, nap_us) != ST_OK && claim_state() != CLAIM_COPY &&
 		wal_generation_open(generation))
 		complain("the map of shards cannot be brought up to date");
 	joined_save(0);
+	if (confirmation_is_missing())
+		*nap_us = HURRY_US;
 	*nap_us = with_jitter(*nap_us);
 	return ST_OK;
 }

@@ -129,7 +129,6 @@ sub start_sites
 		'ordered and forced' => ordered($settings, $Kvd::Paths::FORCED),
 	);
 	$_->wait_ready for map { $_->nodes } values %sites;
-	Kvd::Shards::know_slots($sites{hashed}->nodes);
 	grant_lease($_->settle) for values %sites;
 	set_limits(\%sites);
 	stop_follower($sites{'cluster without a follower'});

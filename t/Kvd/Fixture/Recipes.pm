@@ -136,7 +136,7 @@ sub shards
 	my $links = Kvd::Shards::links(@nodes);
 	$_->start for @nodes;
 	Kvd::Shards::wait_founded(@nodes) if !$ordered;
-	Kvd::Shards::know_slots(@nodes);
+	unlink map { $_->dir . '/kvd.slots_unread' } @nodes;    # or 0.4 to 0.7 refuse commands about all keys
 	my $writer = writer($level, \@nodes, has_shards => 1, databases => $ordered && $level >= 5);
 	$writer->put('first', 'A server that has data keeps its keys in order.');
 	$writer->kvctl(qw(shard add s2), $address{b}) if $ordered;

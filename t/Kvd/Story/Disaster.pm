@@ -72,7 +72,7 @@ sub prepare
 		run_kvd($set, $node, Kvd::Story::Set::options($node), qw(--recover-alone --yes));
 		return $node;
 	}
-	my @listed = (shards => $set->{list}, shard => $name, wait_for_shards => 'on');
+	my @listed = (shards => $set->{list}, shard => $name);
 	my $node = $set->new_node($name, $place, $way->{kind} eq 'empty' && $set->{is_listed} ? @listed : ());
 	run_kvd($set, $node, '--restore', $way->{backup}{folder} . ($way->{is_plain} ? '' : "/$name")) if $way->{backup};
 	return $node;

@@ -234,7 +234,7 @@ sub found_listed
 {
 	my ($set) = @_;
 	my @names = @Kvd::Story::Set::NAMES[ 0 .. pick(1, 2) ];
-	my @shards = map { $set->{shard}{$_} = $set->new_shard($_, shard => $_, wait_for_shards => 'on') } @names;
+	my @shards = map { $set->{shard}{$_} = $set->new_shard($_, shard => $_) } @names;
 	$set->{list} = join ' ', map { "$_->{name}=" . Kvd::Story::Set::addresses($_) } @shards;
 	$_->{settings}{shards} = $set->{list} for map { @{ $_->{voters} } } @shards;
 	$set->start_shards(@shards);

@@ -26,9 +26,9 @@ export const SETTING_GROUPS = [
 	]],
 	['Cluster', [
 		'node_name', 'peer_port', 'peer_listen_addresses', 'advertise_address', 'peer_advertise_address',
-		'cluster_members', 'shards', 'shard', 'wait_for_shards', 'write_before_rejoin', 'shard_addresses',
+		'cluster_members', 'shards', 'shard', 'write_before_rejoin', 'shard_addresses',
 		'placement', 'rebalance', 'first_auth', 'first_user', 'first_password_file', 'peer_secret_file', 'peer_auth',
-		'peer_tls', 'peer_ca_file', 'election_timeout', 'feature_level', 'lease_reads', 'follower_requests',
+		'peer_tls', 'peer_ca_file', 'election_timeout', 'feature_level', 'follower_requests',
 		'redis_clients', 'redis_outage', 'follower_reads', 'stale_reads', 'stale_reads_max_lag',
 		'availability_zone', 'redis_follower_role', 'redis_version', 'sentinel_master_name', 'replication_window',
 		'wal_keep_max', 'hash_check_interval', 'hash_check_rate', 'leader_priority',

@@ -7,6 +7,9 @@
  * That does no harm, since followers forward what needs the leader. A node's id is a hash of its address, so that all
  * nodes report the same one.
  *
+ * With redis_clients = plain, all shards are one server. The coordinator shard then stands for all of them, with all
+ * slots, so that such a client sends a command like DBSIZE only once.
+ *
  * A server without shards, or with shards by key ranges, has no slots. It answers that cluster support is disabled.
  */
 #include <stdio.h>
@@ -21,7 +24,7 @@
 #include "resp_commands.h"
 #include "resp_kind.h"
 #include "resp_endpoints.h"
-#include "resp_slot_guess.h"
+#include "shard/coordinator.h"
 
 /* A node's id consists of this many groups of 8 hexadecimal digits. */
 #define ID_PARTS 5
@@ -145,6 +148,18 @@ own_nodes(const RespClient *k, ClusterNodes *out)
 	}
 }
 
+/* The map names a shard's leader first. Until it has the next leader, any node that runs can stand for the master. */
+static void
+put_running_node_first(ClusterNodes *c)
+{
+	for (int i = 1; i < c->n && c->node[0].down; i++) {
+		ClusterNode first = c->node[0];
+
+		c->node[0] = c->node[i];
+		c->node[i] = first;
+	}
+}
+
 static void
 nodes_of(const RespClient *k, const ShardInfo *s, ClusterNodes *out)
 {
@@ -156,16 +171,49 @@ nodes_of(const RespClient *k, const ShardInfo *s, ClusterNodes *out)
 			out->node[out->n++].down = shards_node_is_down(s, node_index);
 	if (s->id == shards_self())
 		own_nodes(k, out);
+	else
+		put_running_node_first(out);
 }
 
 /* ---- slots */
 
-/* Finds the slots [*first, *end) of one range of the map. Returns false if it has none. */
+/* Returns the ranges of slots as clients are to see them. */
+static const ShardRange *
+shown_ranges(size_t *n)
+{
+	static ShardRange all;
+
+	if (resp_shards_are_cluster())
+		return shard_map_ranges(shards_map(), n);
+	all = (ShardRange){ .shard = coordinator_id(shards_map()) };
+	*n = 1;
+	return &all;
+}
+
+/* Returns the shards that clients are to see as masters. The coordinator is the first in the map. */
+static const ShardInfo *
+shown_shards(size_t *n)
+{
+	const ShardInfo *s = shard_map_shards(shards_map(), n);
+
+	if (!resp_shards_are_cluster())
+		*n = 1;
+	return s;
+}
+
+/* Returns the shard whose master stands for this node's shard. */
+static uint16_t
+shown_self(void)
+{
+	return resp_shards_are_cluster() ? shards_self() : coordinator_id(shards_map());
+}
+
+/* Finds the slots [*first, *end) of one of shown_ranges(). Returns false if it has none. */
 static bool
 slots_of(size_t range, unsigned *first, unsigned *end)
 {
 	size_t n;
-	const ShardRange *r = shard_map_ranges(shards_map(), &n);
+	const ShardRange *r = shown_ranges(&n);
 	unsigned at[2] = { 0, SHARD_SLOTS };
 
 	for (size_t i = 0; i < 2 && range + i < n; i++)
@@ -180,7 +228,7 @@ static int
 count_ranges(uint16_t shard)
 {
 	size_t n;
-	const ShardRange *r = shard_map_ranges(shards_map(), &n);
+	const ShardRange *r = shown_ranges(&n);
 	unsigned first, end;
 	int count = 0;
 
@@ -192,30 +240,15 @@ count_ranges(uint16_t shard)
 /* ---- answers */
 
 /*
- * Returns true if keys are divided by slots, and then marks the client as one of Redis Cluster. Such a client goes to
- * the right shard by itself, so the map is refreshed, unless a read is open, as in MULTI. Earlier pointers into the map
- * are invalid afterwards.
+ * Returns true if keys are divided by slots. A client may go to a shard by the answer, so the map is refreshed, unless
+ * a read is open, as in MULTI. Earlier pointers into the map are invalid afterwards.
  */
 static bool
 has_slots(RespClient *k)
 {
 	if (!k->client.read.is_open)
 		shards_look();
-	if (!resp_has_slots())
-		return false;
-	/* A command that a script calls says nothing about the kind of its client. */
-	if (!k->in_script)
-		resp_slot_guess_settle(k);
-	return true;
-}
-
-/* Like has_slots(), for a command that reveals no routes, and so does not turn a plain client into a cluster client. */
-static bool
-has_slots_to_describe(RespClient *k)
-{
-	if (!k->client.read.is_open)
-		shards_look();
-	return resp_is_plain(k) ? resp_has_slots() : has_slots(k);
+	return resp_has_slots();
 }
 
 static Status
@@ -258,8 +291,7 @@ cmd_cluster_slots(RespClient *k, const RespRequest *r)
 	(void) r;
 	if (!has_slots(k))
 		return refuse_cluster_command(k);
-	resp_kind_record_map_read(k);
-	range = shard_map_ranges(m, &n);
+	range = shown_ranges(&n);
 	KV_TRY(resp_array(k, (size_t) count_ranges(0)));
 	for (size_t i = 0; i < n; i++) {
 		if (!slots_of(i, &first, &end))
@@ -300,7 +332,7 @@ static Status
 put_shard_slots(RespClient *k, uint16_t shard)
 {
 	size_t n;
-	const ShardRange *r = shard_map_ranges(shards_map(), &n);
+	const ShardRange *r = shown_ranges(&n);
 	unsigned first, end;
 
 	KV_TRY(resp_text(k, "slots"));
@@ -324,8 +356,7 @@ cmd_cluster_shards(RespClient *k, const RespRequest *r)
 	(void) r;
 	if (!has_slots(k))
 		return refuse_cluster_command(k);
-	resp_kind_record_map_read(k);
-	s = shard_map_shards(shards_map(), &n);
+	s = shown_shards(&n);
 	KV_TRY(resp_array(k, n));
 	for (size_t i = 0; i < n; i++) {
 		nodes_of(k, &s[i], &nodes);
@@ -345,7 +376,7 @@ put_line(Buf *b, const ClusterNodes *nodes, int i, uint16_t shard)
 {
 	const ClusterNode *n = &nodes->node[i];
 	size_t ranges;
-	const ShardRange *r = shard_map_ranges(shards_map(), &ranges);
+	const ShardRange *r = shown_ranges(&ranges);
 	unsigned first, end;
 
 	KV_TRY(buf_printf(b, "%s %s:%u@0 %s%s%s %s 0 0 %llu %s", n->id, n->host, n->port,
@@ -360,6 +391,24 @@ put_line(Buf *b, const ClusterNodes *nodes, int i, uint16_t shard)
 	return buf_append(b, "\n", 1);
 }
 
+/*
+ * Adds this node as a replica to the nodes of the master that stands for its shard. Libraries look for the line with
+ * "myself" in CLUSTER NODES.
+ */
+static void
+add_self(const RespClient *k, ClusterNodes *to)
+{
+	static ClusterNodes own;
+	const ShardInfo *self = shard_map_shard(shards_map(), shards_self());
+
+	if (self == NULL || self->id == shown_self())
+		return;
+	nodes_of(k, self, &own);
+	for (int i = 0; i < own.n && to->n < NODES_MAX; i++)
+		if (own.node[i].self)
+			to->node[to->n++] = own.node[i];
+}
+
 static Status
 cmd_cluster_nodes(RespClient *k, const RespRequest *r)
 {
@@ -372,10 +421,10 @@ cmd_cluster_nodes(RespClient *k, const RespRequest *r)
 	(void) r;
 	if (!has_slots(k))
 		return refuse_cluster_command(k);
-	resp_kind_record_map_read(k);
-	s = shard_map_shards(shards_map(), &n);
+	s = shown_shards(&n);
 	for (size_t i = 0; i < n; i++) {
 		nodes_of(k, &s[i], &nodes);
+		add_self(k, &nodes);
 		for (int j = 0; j < nodes.n && st == ST_OK; j++)
 			st = put_line(&text, &nodes, j, s[i].id);
 	}
@@ -389,11 +438,11 @@ static unsigned
 own_slots(void)
 {
 	size_t n;
-	const ShardRange *r = shard_map_ranges(shards_map(), &n);
+	const ShardRange *r = shown_ranges(&n);
 	unsigned first, end, slots = 0;
 
 	for (size_t i = 0; i < n; i++)
-		if (r[i].shard == shards_self() && slots_of(i, &first, &end))
+		if (r[i].shard == shown_self() && slots_of(i, &first, &end))
 			slots += end - first;
 	return slots;
 }
@@ -411,9 +460,9 @@ cmd_cluster_info(RespClient *k, const RespRequest *r)
 	int len;
 
 	(void) r;
-	if (!has_slots_to_describe(k))
+	if (!has_slots(k))
 		return refuse_cluster_command(k);
-	s = shard_map_shards(shards_map(), &shards);
+	s = shown_shards(&shards);
 	for (size_t i = 0; i < shards; i++) {
 		nodes_of(k, &s[i], &nodes);
 		known += (size_t) nodes.n;
@@ -440,7 +489,7 @@ cmd_cluster_myshardid(RespClient *k, const RespRequest *r)
 	(void) r;
 	if (!has_slots(k))
 		return refuse_cluster_command(k);
-	snprintf(number, sizeof number, "%u", (unsigned) shards_self());
+	snprintf(number, sizeof number, "%u", (unsigned) shown_self());
 	make_id(slice_str(number), id);
 	return resp_text(k, id);
 }
@@ -467,7 +516,7 @@ cmd_cluster_myid(RespClient *k, const RespRequest *r)
 static Status
 cmd_cluster_keyslot(RespClient *k, const RespRequest *r)
 {
-	return has_slots_to_describe(k) ? resp_int(k, shard_slot(r->arg[2])) : refuse_cluster_command(k);
+	return has_slots(k) ? resp_int(k, shard_slot(r->arg[2])) : refuse_cluster_command(k);
 }
 
 static Status
@@ -496,7 +545,26 @@ count_slot(RespClient *k, uint16_t slot, uint64_t *count)
 	return st;
 }
 
-/* Runs CLUSTER COUNTKEYSINSLOT. As in Redis, the count is 0 for a slot of another shard. */
+static uint16_t
+owner_of_slot(int64_t slot)
+{
+	const uint8_t sort_key[SHARD_SORT_KEY_PREFIX] = { (uint8_t) (slot >> 8), (uint8_t) slot };
+
+	return shards_owner_of_sort_key(slice_of(sort_key, sizeof sort_key), 0)->id;
+}
+
+uint16_t
+resp_shard_of_named_slot(const RespClient *k, const RespRequest *r)
+{
+	int64_t slot;
+
+	if ((r->command->flags & RESP_NAMES_SLOT) == 0 || !resp_has_slots() || !resp_is_plain(k) ||
+		!integer_parse(r->arg[2], &slot) || slot < 0 || slot >= SHARD_SLOTS)
+		return 0;
+	return owner_of_slot(slot);
+}
+
+/* Runs CLUSTER COUNTKEYSINSLOT. In a Redis Cluster, the count is 0 for a slot of another master. */
 static Status
 cmd_cluster_countkeysinslot(RespClient *k, const RespRequest *r)
 {
@@ -508,6 +576,9 @@ cmd_cluster_countkeysinslot(RespClient *k, const RespRequest *r)
 		return refuse_cluster_command(k);
 	if (!integer_parse(r->arg[2], &slot) || slot < 0 || slot >= SHARD_SLOTS)
 		return resp_error(k, "ERR Invalid slot");
+	if (resp_is_for_plain(k) && owner_of_slot(slot) != shards_self())
+		return resp_error(
+			k, "TRYAGAIN another shard has this slot: send the command outside of MULTI and scripts");
 	st = count_slot(k, (uint16_t) slot, &count);
 	return st == ST_OK ? resp_int(k, (int64_t) count) : resp_refuse(k, st);
 }
@@ -515,8 +586,6 @@ cmd_cluster_countkeysinslot(RespClient *k, const RespRequest *r)
 static Status
 set_readonly(RespClient *k, bool readonly)
 {
-	/* Called for its side effect: with hash slots, this command marks the client as one of Redis Cluster. */
-	(void) has_slots(k);
 	if (!k->in_script)
 		k->readonly = readonly;
 	return resp_ok(k);
@@ -549,8 +618,8 @@ const RespCommand resp_cluster_commands[] = {
 	  PROTO_CLUSTER, "cluster", "", "Does nothing: slots move at once." },
 	{ "cluster", cmd_cluster_mode, -2, RESP_ALONE | RESP_PARENT, ACCESS_FREE, RESP_NO_KEYS, PROTO_CLUSTER,
 	  "cluster", "", "Commands about slots, where there are several shards." },
-	{ "cluster|countkeysinslot", cmd_cluster_countkeysinslot, 3, RESP_READ, ACCESS_KEYS, RESP_NO_KEYS,
-	  PROTO_COUNT, "cluster", "slot", "Returns how many keys of this shard have a slot." },
+	{ "cluster|countkeysinslot", cmd_cluster_countkeysinslot, 3, RESP_READ | RESP_NAMES_SLOT, ACCESS_KEYS,
+	  RESP_NO_KEYS, PROTO_COUNT, "cluster", "slot", "Returns how many keys have a slot." },
 	{ "cluster|info", cmd_cluster_info, 2, RESP_ALONE | RESP_IN_SCRIPT, ACCESS_FREE, RESP_NO_KEYS,
 	  PROTO_CLUSTER, "cluster", "", "Returns how many nodes and shards there are." },
 	{ "cluster|keyslot", cmd_cluster_keyslot, 3, RESP_ALONE | RESP_IN_SCRIPT, ACCESS_FREE, RESP_NO_KEYS,
@@ -567,7 +636,7 @@ const RespCommand resp_cluster_commands[] = {
 	  RESP_NO_KEYS, PROTO_CLUSTER, "cluster", "", "Returns which nodes have which slots." },
 	{ "readonly", cmd_readonly, 1, RESP_ALONE | RESP_IN_SCRIPT | RESP_OF_CONNECTION | RESP_FAST, ACCESS_FREE,
 	  RESP_NO_KEYS, PROTO_CLUSTER, "cluster", "",
-	  "Allows stale reads at a follower, if the setting stale_reads is readonly." },
+	  "Allows stale reads, if the setting stale_reads is readonly." },
 	{ "readwrite", cmd_readwrite, 1, RESP_ALONE | RESP_IN_SCRIPT | RESP_OF_CONNECTION | RESP_FAST,
 	  ACCESS_FREE, RESP_NO_KEYS, PROTO_CLUSTER, "cluster", "", "Undoes READONLY." },
 	{ 0 },
