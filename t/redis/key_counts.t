@@ -2,8 +2,8 @@
 #
 # key_counts.t - each number of keys is right after overwrites, deletions, expiry and moves, and INFO walks few.
 #
-# Why so: history keeps old versions, which estimates count. With lowered bounds, 20,000 keys are beyond those of all
-# exact counts. A busy machine may not finish a count within a request's wait, so those numbers are polled.
+# Why so: history keeps old versions, which estimates count. With lowered bounds, 20,000 keys are beyond those of
+# INFO's exact count. A busy machine may not finish a count within a request's wait, so those numbers are polled.
 #
 use strict;
 use warnings;
@@ -16,6 +16,7 @@ use Kvd::Cluster;
 use Kvd::Http;
 use Kvd::Redis;
 use Kvd::Shards;
+use Kvd::StopPoint;
 use Kvd::Test;
 
 sub in_batches
@@ -29,12 +30,18 @@ sub keys_in { my $database = $_[1] // 0; return ($_[0] =~ /^db$database:keys=(\d
 sub page { return decode_json(Kvd::Http->new($_[0]->port)->ask(GET => $_[1])->{body}) }
 
 subtest 'more keys than one scan takes' => sub {
-	my $node = Kvd::Test->new('large')->init->start;
+	my $node = Kvd::Test->new('large')->init(stuck_timeout => '10min')->start;
 	my $c = Kvd::Redis->new($node->port);
 	in_batches($c, 'MSET', [ 0 .. 269, 0 .. 99 ], '');
 	is($c->call('DBSIZE'), 270_000, 'DBSIZE is exact');
 	is(keys_in($c->call(qw(INFO keyspace))), 270_000, '... and so is INFO keyspace');
 	ok(poll_until(sub { keys_in($c->call('INFO')) == 270_000 }, 60, 'a count'), 'INFO gets the count of the reaper');
+	my $point = Kvd::StopPoint->new(dbsize => 'any');
+	$c->send_bytes(Kvd::Redis::encoded('DBSIZE'));
+	$point->wait_held;
+	sleep 30;    # the time limit is under test
+	$point->release;
+	like($c->answer, qr/\A-ERR DBSIZE could not count .* INFO/, 'a DBSIZE that takes too long is refused, and names INFO');
 	my $reaper = $node->children->{reaper}[0];
 	kill 'STOP', $reaper;
 	$c->call(qw(SET one more));
@@ -98,7 +105,10 @@ sub all_say
 
 in_batches($c, 'MSET', [ (0 .. 69) x 3 ], 'v');
 all_say(70_000, 'after overwrites');
+my $reaper = Kvd::Shards::hold($leader, 'reaper');
 in_batches($c, 'DEL', [ grep { $_ % 5 == 0 } 0 .. 69 ]);
+is($c->call('DBSIZE'), 56_000, "DBSIZE is exact beyond the bound of INFO's count");
+kill 'CONT', $reaper;
 all_say(56_000, 'after deletions');
 
 my $other = Kvd::Test->new('other')->init(port => keep_port())->start;

@@ -42,4 +42,18 @@ for my $node ($here, ($shard{a}->followers)[0]) {
 	like($r->call(qw(WAIT 2 never)), qr/timeout is not an integer/, 'a mistake gets its error');
 }
 
+say_why('MULTI cannot ask the other shard.');
+sub wait_in_multi { my ($r, @more) = @_; return value_of(($r->ask(['MULTI'], @more, [qw(WAIT 2 0)], ['EXEC']))[-1])->[-1] }
+for my $node ($here, ($shard{a}->followers)[0]) {
+	my $r = Kvd::Redis->new($node->port);
+	must($r, [ 'SET', $far, 1 ]);
+	is(wait_in_multi($r), 0, 'a shard that the connection has written to counts as 0');
+}
+my $r = Kvd::Redis->new($there->port);
+must($r, [ 'SET', $far, 1 ]);
+cmp_ok(wait_in_multi($r, [ 'GET', $near ]), '<=', 1, "... and so does the client's own, if the MULTI runs in another");
+$r = Kvd::Redis->new($here->port);
+must($r, [ 'SET', $near, 1 ], [qw(WAIT 2 0)]);
+cmp_ok(wait_in_multi($r), '>=', 1, 'after writes to only this shard, its followers count');
+
 done_testing;

@@ -368,15 +368,15 @@ static Status
 cmd_dbsize(RespClient *k, const RespRequest *r)
 {
 	size_t out_start = k->client.out.len;
-	KeyCount count = { 0 };
+	uint64_t keys = 0;
 	Status st = resp_begin_read(k);
 
 	if (st == ST_OK)
 		st = resp_check_all_here(k);
 	if (st == ST_OK)
-		st = resp_count_keys(k, k->database, false, &count);
+		st = resp_count_all_keys(k, k->database, &keys);
 	if (st == ST_OK)
-		st = resp_int(k, (int64_t) count.keys);
+		st = resp_int(k, (int64_t) keys);
 	if (st == ST_OK)
 		st = resp_part_add_coverage(k, r, out_start);
 	return st == ST_OK ? ST_OK : resp_refuse(k, st);

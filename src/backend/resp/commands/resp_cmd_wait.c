@@ -4,7 +4,7 @@
  * A write is normally acknowledged once a majority has it. With these commands a client waits for more replicas, or for
  * a sync, and learns how many nodes have its writes. Only leaders know that. So the client's node asks the leader of
  * its own shard, then each other shard that the client has written to, and answers with the lowest counts. In a script
- * or after MULTI, the leader answers at once, as Redis does.
+ * or after MULTI, the leader answers at once, as Redis does. It cannot ask other shards there, so they count as 0.
  *
  * If a leader waited for the whole timeout, its answer would arrive too late. So a first round of asking ends earlier.
  * If its counts are too low, a second round uses the rest of the time, and can only raise them.
@@ -12,6 +12,7 @@
 #include "backend/work.h"
 #include "cluster/resp_forward.h"
 #include "cluster/resp_length.h"
+#include "cluster/resp_shards.h"
 #include "common/coding.h"
 #include "common/integer.h"
 #include "common/redis_wire.h"
@@ -302,6 +303,8 @@ play_round(Question *q)
 
 		if (route_is_asking(&k->router) || op_shard_addresses(shard).len > 0)
 			KV_TRY(wait_there(q, shard, &elected));
+		else /* The shard has left the map, perhaps with its data. */
+			KV_TRY(settle_for(w, 0));
 	}
 	return ST_OK;
 }
@@ -385,6 +388,17 @@ end_of_first_round(const RespClient *k)
 	return k->router.from_node ? w->timeout_ns : end_of_patience(w) - ANSWER_NS;
 }
 
+/*
+ * A forwarded request does not tell where its client has written, and that may be the shard of the client's own node. A
+ * client that gets MOVED writes to only one shard.
+ */
+static bool
+may_have_written_elsewhere(const RespClient *k)
+{
+	return k->router.written_shards.len > 0 ||
+		   (k->router.from_node && !k->router.knows_shards && resp_has_other_shards());
+}
+
 static Status
 begin_wait(RespClient *k, const RespRequest *r, bool local, int64_t wanted)
 {
@@ -405,7 +419,7 @@ begin_wait(RespClient *k, const RespRequest *r, bool local, int64_t wanted)
 							  .timeout_ns = now_ns + (at_once ? 0 : MS_NS * (uint64_t) resp_wait_ms(r)) };
 	k->copies.until_ns = end_of_first_round(k);
 	if (at_once)
-		return answer_wait(&q, wait_here(&q));
+		return answer_wait(&q, may_have_written_elsewhere(k) ? settle_for(&k->copies, 0) : wait_here(&q));
 	resp_roster_begin_blocking(k, r);
 	k->copies.is_marked = k->client.owns_seat && resp_roster_blocked() == BLOCKED;
 	return resp_continue_with(k, r, continue_wait);

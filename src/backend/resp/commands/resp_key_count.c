@@ -2,21 +2,25 @@
  * resp_key_count.c - counts the keys of a database for DBSIZE and INFO. A backend.
  *
  * kvd keeps no running count: each SET would need a read to learn whether its key is new, and expiry writes nothing. So
- * the keys are scanned. That takes too long in a large database, so beyond a bound the answer is the possibly older
- * count of the *reaper*, a background process (backend/key_count.h). *Log time* is the clock in the log by which keys
- * expire.
+ * the keys are scanned. DBSIZE scans to the end. Monitoring sends INFO often, so beyond a bound INFO answers with the
+ * possibly older count of the *reaper*, a background process (backend/key_count.h). *Log time* is the clock in the log
+ * by which keys expire.
  */
 #include "resp_key_count.h"
 
 #include "backend/work.h"
 #include "ipc/scaled_bound.h"
+#include "ipc/stop_point.h"
+#include "port/clock.h"
 
 /*
- * An exact count ends after COUNT_WALKS scans or COUNT_KEYS keys. It then waits COUNT_WAIT_MS for the reaper's count.
+ * INFO's count ends after COUNT_WALKS scans or COUNT_KEYS keys. It then waits COUNT_WAIT_MS for the reaper's count.
  */
 #define COUNT_WALKS 33
 #define COUNT_KEYS scaled_bound(UINT64_C(32) * SCAN_KEYS_MAX)
 #define COUNT_WAIT_MS 2500
+/* DBSIZE gives up just before the request's deadline, so that its own error arrives, also through other nodes. */
+#define DBSIZE_MS (RESP_DEADLINE_MS - 1000)
 
 typedef struct Count {
 	bool with_ttls;
@@ -105,4 +109,46 @@ resp_count_keys(RespClient *k, int database, bool with_ttls, KeyCount *out)
 	if (out->keys < count.found.keys)
 		*out = count.found;
 	return ST_OK;
+}
+
+static Status
+count_to_end(Client *c, KeyRange range, Buf *from, Count *n)
+{
+	uint64_t until_ms = clock_mono_ms() + DBSIZE_MS;
+	ScanEnd end;
+
+	KV_TRY(count_some(c, &range, n, &end));
+	range.after_from = true;
+	range.skips_audit = true;
+	/* A read whose log time is outdated runs again anyway. */
+	while (end != SCAN_DONE && !c->snapshot.time_behind) {
+		stop_point("dbsize");
+		if (clock_mono_ms() >= until_ms)
+			return ST_TIMEOUT;
+		KV_TRY(buf_set(from, slice_buf(&c->key)));
+		range.from = slice_buf(from);
+		KV_TRY(work_go_on(c, WORK_STEP));
+		KV_TRY(count_some(c, &range, n, &end));
+	}
+	return ST_OK;
+}
+
+Status
+resp_count_all_keys(RespClient *k, int database, uint64_t *keys)
+{
+	Count count = { 0 };
+	Buf from = { 0 };
+	Status st;
+
+	KV_TRY(work_check_long(&k->client));
+	st = count_to_end(&k->client, resp_all_of(database), &from, &count);
+	buf_free(&from);
+	*keys = count.found.keys;
+	if (st != ST_TIMEOUT)
+		return st;
+	return status_fail(
+		ST_BAD_REQUEST,
+		"DBSIZE could not count the keys of database %d within %d seconds: INFO keyspace has a "
+		"recent count, and kvctl count has no time limit",
+		database, RESP_DEADLINE_MS / 1000);
 }
