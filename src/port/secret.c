@@ -20,6 +20,7 @@
 #include "common/kv_assert.h"
 #include "port/core.h"
 #include "port/fs.h"
+#include "port/net.h"
 #include "port/proc.h"
 
 #define SECRET_SIZE 32
@@ -27,7 +28,8 @@
 #define FILE_MAX 2048
 #define READABLE_BY_OTHERS (S_IRWXG | S_IRWXO)
 
-enum { AUTH_AUTO, AUTH_PREFER, AUTH_REQUIRE }; /* The values of the setting peer_auth, in their order. */
+/* The values of the setting peer_auth, in their order. */
+enum { AUTH_AUTO, AUTH_PREFER, AUTH_REQUIRE, AUTH_NONE };
 
 typedef struct Secrets {
 	int n;
@@ -168,15 +170,42 @@ load_file(const char *path)
 	return st;
 }
 
+bool
+secret_is_waived(void)
+{
+	return config.peer_auth == AUTH_NONE;
+}
+
+Status
+secret_check_peer_port(void)
+{
+	if (config.peer_secret_file[0] != '\0' || secret_is_waived() || config.peer_port == 0 ||
+		net_is_loopback(slice_str(config.peer_listen_addresses)))
+		return ST_OK;
+	return status_fail(
+		ST_BAD_SETTING,
+		"other machines can reach peer_port (peer_listen_addresses = %s), and without a secret each of "
+		"them could copy all data or pose as a member: run kvd --make-secret FILE, and set "
+		"peer_secret_file on all nodes. If the network is trusted, set peer_auth = none",
+		config.peer_listen_addresses);
+}
+
 Status
 secret_load(void)
 {
 	if (config.peer_secret_file[0] != '\0') {
+		if (secret_is_waived())
+			return status_fail(ST_BAD_SETTING,
+							   "peer_auth = none and peer_secret_file contradict each other: remove "
+							   "one. While the nodes get a secret, use peer_auth = prefer");
 		KV_TRY(map_page());
 		return load_file(config.peer_secret_file);
 	}
-	if (config.peer_auth != AUTH_AUTO)
+	if (config.peer_auth != AUTH_AUTO && !secret_is_waived())
 		return status_fail(ST_BAD_SETTING, "peer_auth needs a secret: set peer_secret_file, too");
+	/* A reload must not open the port that a start would refuse. */
+	if (secret_known())
+		KV_TRY(secret_check_peer_port());
 	if (page != NULL)
 		secret_wipe(&page->known, sizeof page->known);
 	return ST_OK;

@@ -1,44 +1,28 @@
 /*
- * exposure.c - warns at each start of what other machines can access, and names the command that closes it.
+ * exposure.c - refuses a start that would let other machines in although no setting says so.
  *
- * A server is *open* if other machines can reach it without a login, or can pose as one of its nodes. Refusing to
- * start like that would break the clients of an existing server at an upgrade. But no operator should run one
- * unknowingly, so the log warns, also of plain text between nodes.
+ * What the operator has chosen in so many words starts, and the log reminds of it: plain text between nodes,
+ * peer_auth = prefer while a running cluster gets its secret, and a data directory whose login mode is open. That mode
+ * is stored data, so an upgrade keeps it.
  *
  * The postmaster checks the settings before it listens. Whether clients must log in is stored with the data, so the
  * process that replays the log checks that.
  */
-#include <stdio.h>
-#include <string.h>
-
 #include "backend/audit_keys.h"
 #include "backend/users.h"
 #include "common/config.h"
 #include "common/elog.h"
+#include "port/net.h"
 #include "port/secret.h"
 #include "port/tls.h"
 #include "postmaster_internal.h"
-#include "replication/address.h"
 #include "replication/replstate.h"
-
-static bool
-is_loopback(const char *host)
-{
-	return strncmp(host, "127.", 4) == 0 || strcmp(host, "::1") == 0 || strcmp(host, "[::1]") == 0 ||
-		   strcmp(host, "localhost") == 0;
-}
 
 /* Can another machine reach any address in this list? */
 static bool
 is_open(const char *addresses)
 {
-	char list[sizeof config.listen_addresses], *save = NULL;
-
-	snprintf(list, sizeof list, "%s", addresses);
-	for (const char *host = strtok_r(list, ", ", &save); host != NULL; host = strtok_r(NULL, ", ", &save))
-		if (!is_loopback(host))
-			return true;
-	return false;
+	return !net_is_loopback(slice_str(addresses));
 }
 
 /* Returns a text that says why this node does not encrypt its traffic to other nodes, and what to do. */
@@ -68,26 +52,38 @@ warn_plain_text(void)
 			 "this node talks to other nodes in plain text: %s (doc/security.md)", plain_text_reason());
 }
 
+/* In Redis, port 0 switches TCP off. Whoever names listen_addresses, too, means the port that the system chooses. */
+static Status
+check_unix_socket(void)
+{
+	ConfigItem listens;
+
+	config_item(config_find("listen_addresses"), &listens);
+	if (config.port != 0 || config.unix_socket[0] == '\0' || listens.source != SOURCE_DEFAULT)
+		return ST_OK;
+	return status_fail(
+		ST_BAD_SETTING,
+		"port = 0 does not switch TCP off: the system would choose a port, which unix_socket_mode does "
+		"not protect. To serve only the socket, set listen_addresses = ''. To serve such a port, too, "
+		"set listen_addresses = '127.0.0.1'");
+}
+
+Status
+exposure_check(void)
+{
+	KV_TRY(secret_check_peer_port());
+	return check_unix_socket();
+}
+
 void
 exposure_warn(void)
 {
 	warn_plain_text();
 	audit_keys_warn();
-	if (config.port == 0 && config.unix_socket[0] != '\0' && address_has_tcp())
-		elog(LOG_LEVEL_WARNING,
-			 "port = 0 does not switch TCP off: the system chooses a port, which unix_socket_mode "
-			 "does not protect. To serve only the socket, set listen_addresses = ''");
 	if (secret_known() && !secret_required())
 		elog(LOG_LEVEL_WARNING,
 			 "peer_auth = prefer: nodes that do not know the secret are let in, too. Once all know it: "
 			 "remove peer_auth from kvd.conf, then kvctl reload");
-	if (secret_known() || config.peer_port == 0 || !is_open(config.peer_listen_addresses))
-		return;
-	elog(LOG_LEVEL_WARNING,
-		 "other machines can reach this node (peer_listen_addresses = %s), and it has no peer_secret_file: "
-		 "whoever reaches it can copy its log and tables or impersonate a member. To prevent that: "
-		 "kvd --make-secret FILE, then set peer_secret_file (doc/security.md)",
-		 config.peer_listen_addresses);
 }
 
 void

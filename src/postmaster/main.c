@@ -329,6 +329,7 @@ check_addresses(void)
 	char peer[MEMBERSHIP_ADDRESS_MAX + 1], client[MEMBERSHIP_ADDRESS_MAX + 1];
 
 	must(unix_socket_check_alone());
+	must(exposure_check());
 	if (config.port != 0 && config.peer_port != 0)
 		must(address_of_self(peer, client));
 }
@@ -423,9 +424,12 @@ make_directory(const Arguments *a)
 	bool blank = a->join || (config.cluster_members[0] != '\0' && !a->cluster_init);
 
 	must(shards_check_settings());
-	must(first_auth_check());
 	if (blank || a->cluster_init)
 		must(bootstrap_settings(a->join));
+	/* After --init-only, kvd.conf may still get a secret before the first start. */
+	if (!a->init_only)
+		must(exposure_check());
+	must(first_auth_check(!a->init_only));
 	must(unix_socket_check_alone());
 	must(volume_check_new());
 	if (a->init_only && (blank || a->cluster_init))
@@ -442,7 +446,7 @@ print_next_steps(void)
 	printf("start another node:      kvd -D DIR2 --join -c node_name=NAME -p PORT\n");
 	printf("add it to the cluster:   kvctl -p %lld cluster add NAME@HOST:PEER_PORT    (PEER_PORT is PORT + %d)\n",
 	       (long long) config.port, BOOTSTRAP_PORT_STEP);
-	printf("on several machines:     set listen_addresses and peer_listen_addresses first (doc/cluster.md)\n");
+	printf("on several machines:     set listen_addresses, peer_listen_addresses and peer_secret_file first (doc/cluster.md)\n");
 	fflush(stdout);
 }
 

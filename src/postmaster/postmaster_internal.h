@@ -51,7 +51,9 @@ void access_warn(const char *shown);
 /* ---- variables.c: warns of variables in the environment that nearly name a setting */
 void variables_warn(void);
 
-/* ---- exposure.c: warns of what other machines could have from this node without a proof. After secret_load(). */
+/* ---- exposure.c: what other machines could have from this node without a proof. After secret_load(). */
+/* Returns BAD_SETTING if a start would open this node further than its settings say. */
+KV_CHECK Status exposure_check(void);
 void exposure_warn(void);
 /* Replay process, once it knows the cluster's mode: may everybody who reaches the client port do everything? */
 void exposure_warn_open(void);

@@ -151,9 +151,10 @@ sub member_list
 sub arguments
 {
 	my ($self, $node) = @_;
-	my %all = (%Kvd::Test::SMALL, election_timeout => "$self->{election}ms", %{ $self->{settings} },
+	my %all = (%Kvd::Test::SMALL, %Kvd::Test::OPEN, election_timeout => "$self->{election}ms", %{ $self->{settings} },
 		%{ $node->{settings} || {} }, port => $node->{client_port}, peer_port => $node->{peer_port},
 		node_name => $node->name, peer_advertise_address => $self->peer_address($node));
+	delete @all{ grep { !defined $all{$_} } keys %all };
 	$all{cluster_members} = $node->{list} || $self->member_list if !$node->{joins};
 	$all{peer_listen_addresses} = $node->{host} if $node->{host};
 	return [ (map { ('-c', "$_=$all{$_}") } sort keys %all), $node->{joins} && !$node->{was_started} ? '--join' : () ];

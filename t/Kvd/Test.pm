@@ -124,6 +124,9 @@ use constant RUN_S => 300; # whoever runs for longer never ends
 # say soon that it has no leader.
 our $KVCTL_OPTIONS = '';
 
+# A default server stores its login mode with its first record. Suites count records and versions from an empty log,
+# and connect from addresses that nodes take for other machines.
+our %OPEN = (first_auth => $ENV{TEST_FIRST_AUTH} // 'open');
 our %SMALL = (
 	port => 0,
 	wal_buffers => '66MB',
@@ -401,7 +404,8 @@ sub log_size { my ($self) = @_; return -s $self->{log_file} || 0 }
 sub init
 {
 	my ($self, %settings) = @_;
-	my %all = (%SMALL, %settings);
+	my %all = (%SMALL, %OPEN, %settings);
+	delete @all{ grep { !defined $all{$_} } keys %all };
 	my $r = run_command(kvd_bin('kvd'), '-D', $self->{dir}, (map { ('-c', "$_=$all{$_}") } sort keys %all),
 		'--init-only');
 	die "kvd --init-only: $r->{out}$r->{err}" if $r->{code} != 0;

@@ -260,8 +260,8 @@ subtest 'three shards' => sub {
 	stop_services();
 };
 
-subtest 'a server that is started as before' => sub {
-	$services = { a => { KVD_LISTEN_ADDRESSES => '*' }, b => {} };
+subtest 'a server that is told to be open' => sub {
+	$services = { a => { KVD_LISTEN_ADDRESSES => '*', KVD_FIRST_AUTH => 'open' }, b => {} };
 	$dir{a} = test_dir() . '/open';
 	start_service('a');
 	poll_until(sub { kvctl_in('a', 'ping')->{code} == 0 }, 60, 'the server');

@@ -14,7 +14,9 @@ use Kvd::Test;
 
 my $dir = $ENV{HOME} = test_dir();
 my $group = $> == 0 ? 4242 : 0 + $(;
-my $node = Kvd::Test->new('node')->init(unix_socket => '../kvd.sock', unix_socket_group => $group)->start;
+my $node = Kvd::Test->new('node')->init(unix_socket => '../kvd.sock', unix_socket_group => $group);
+like($node->start(fails => 1)->{out}, qr/port = 0 does not switch TCP off/, 'port = 0 beside a socket is refused');
+$node->append_conf(listen_addresses => '127.0.0.1')->start;
 
 sub here { return run_command('sh', '-c', 'cd "$0" && exec "$@"', $dir, @_) }
 sub kvctl { return here(kvd_bin('kvctl'), @_) }
@@ -55,7 +57,7 @@ spew("$dir/file", 'kept');
 for my $case ([ '../kvd.sock', 'another program uses' ], [ '../file', 'is not a socket' ], [ '../no/x', 'No such' ],
 	[ 'x', 'not an octal mode', 'mode=0688' ], [ 'x', 'there is no group', 'group=no-such-group' ]) {
 	my ($path, $why, @more) = @$case;
-	like(here(kvd_bin('kvd'), qw(-D other -p 0 -c memory=256MB -c), "unix_socket=$path",
+	like(here(kvd_bin('kvd'), qw(-D other -p 0 -c listen_addresses=127.0.0.1 -c memory=256MB -c), "unix_socket=$path",
 		map { ('-c', "unix_socket_$_") } @more)->{err}, qr/unix_socket.*$why/, "a start is refused: $why");
 }
 ok(slurp("$dir/file") eq 'kept' && connection(), '... and removes nothing');
@@ -63,7 +65,6 @@ $node->kill9('postmaster');
 ok(-S "$dir/kvd.sock" && $node->start && connection(), 'a start replaces the socket of a crashed server');
 $node->stop;
 ok(!-e "$dir/kvd.sock", 'a stop removes it');
-like($node->log, qr/port = 0 does not switch TCP off/, 'a port that the system chooses beside it is warned of');
 my $busy = IO::Socket::INET->new(LocalAddr => '127.0.0.1', Listen => 1);
 is($node->start(fails => 1, args => [ '-p', $busy->sockport ])->{code}, 1, 'a start fails at its port');
 ok(!-e "$dir/kvd.sock", '... and leaves no socket');

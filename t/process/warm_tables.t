@@ -23,7 +23,7 @@ sub read_new_table
 	local $ENV{KVD_TEST_PATHS} = $o{words} // 'strict';
 	my $node = Kvd::Test->new($name)->init;
 	$node->start(args => [ map { ('-c', $_) } 'block_cache_size=' . ($o{cache} // '32MB'),
-		'unix_socket=' . $node->dir . '.sock', @{ $o{settings} // [] } ]);
+		'unix_socket=' . $node->dir . '.sock', 'listen_addresses=127.0.0.1', @{ $o{settings} // [] } ]);
 	my $c = Kvd::Redis->new($node->port);
 	my $kvctl = sub {
 		my $r = run_command(kvd_bin('kvctl'), '-D', $node->dir, @_);

@@ -63,7 +63,7 @@ my $alone = Kvd::Test->new('alone')->init;
 my @peers = ('peer_port=' . keep_port(everywhere => 1), 'peer_listen_addresses=*');
 for my $case ([ [], 0, 'on loopback nothing is open' ],
 	[ [ 'listen_addresses=*' ], 0, 'a server alone gives them to nobody' ],
-	[ [ @peers ], 1, 'other machines reach the port of nodes' ],
+	[ [ @peers, 'peer_auth=none' ], 1, 'the operator has waived the secret, and hears of plain text' ],
 	[ [ @peers, "peer_secret_file=$file" ], 0, 'but not log and tables' ],
 	[ [ "peer_secret_file=$file", 'peer_auth=prefer' ], 1, 'a change-over is to come to its end' ])
 {
@@ -74,6 +74,12 @@ for my $case ([ [], 0, 'on loopback nothing is open' ],
 	is($said =~ /WARNING: .*(?:kvd --make-secret FILE, then|remove peer_auth)/ ? 1 : 0, $warned, $text) or diag $said;
 	$alone->stop;
 }
+
+$alone->append_conf(peer_secret_file => $file)->start(args => [ map { ('-c', $_) } @peers ]);
+$alone->append_conf(peer_secret_file => '');
+like(run_command(kvd_bin('kvctl'), '-D', $alone->dir, qw(config reload))->{err}, qr/stays as it was.*peer_port/,
+	'a reload does not take the secret from a port that other machines reach');
+$alone->stop;
 
 # --- the client port ------------------------------------------------------------------------------------
 # Without encryption: proofs have to do where there is no TLS, too.

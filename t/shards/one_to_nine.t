@@ -25,6 +25,7 @@ $ENV{"KVD_$_->[0]"} = $_->[1]
 	for [ MEMTABLE_SIZE => '32MB' ], [ METADATA_SIZE => '4MB' ], [ BLOCK_CACHE_SIZE => '8MB' ];
 my $dir = test_dir();
 my @machines = map {"$dir/m$_"} 1 .. 9;
+my %exported = map { $_ => '' } @machines;
 mkdir $_ or die "$_: $!\n" for @machines;
 
 END {
@@ -38,7 +39,7 @@ sub type
 {
 	my ($block, %instead) = @_;
 	$block =~ s/\b(\Q$_\E)(?!\d)/<$instead{$_}>/g for sort keys %instead;
-	$block =~ s/[<>]//g;
+	$block =~ s/<(\S*?)>/$1/g;
 	$block =~ s/10\.0\.0\./$net./g;
 	$block =~ s/\b([78])400\b/$port + 1000 * ($1 - 7)/eg;
 	my ($n) = $block =~ /node_name=n(\d)/;
@@ -52,7 +53,8 @@ sub type
 	run_command('cp', "$machines[0]/secret", "$machine/secret") if $machine ne $machines[0];
 	$block =~ s/\\\n//g;
 	for my $command ($block =~ /^ +(.*?)(?: +#.*)?$/mg) {
-		my $r = run_command({ timeout => 120 }, 'sh', '-c', "cd $machine && $command");
+		my $r = run_command({ timeout => 120 }, 'sh', '-c', "cd $machine && $exported{$machine}$command");
+		$exported{$machine} .= "$command && " if $command =~ /\Aexport /;
 		is($r->{code}, 0, $command =~ s/ +/ /gr) or diag $r->{out}, $r->{err};
 	}
 	return;

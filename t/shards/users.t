@@ -68,12 +68,13 @@ is(strangers($n4), 'LOGIN_NEEDED', 'the next home asks for logins');
 is($_->stop, 0, 'stop') for $n3, $n4;
 
 # Without a secret shards do not tell each other of users: nothing could move any more.
-my ($n5, $n6) = map { Kvd::Test->new($_)->init(port => keep_port())->start } qw(n5 n6);
+my ($n5, $n6, $n7) = map { Kvd::Test->new($_)->init(port => keep_port())->start } qw(n5 n6 n7);
 my @ann = ('user', 'add', 'ann', '--password-file', $password);
 my @s2 = ('shard', 'add', 's2', '127.0.0.1:' . $n6->port);
 is($n6->kvctl(@ann)->{code}, 0, 'a server without a secret has a user');
 like($n6->kvctl('shard', 'add', 's2', '127.0.0.1:' . $n5->port)->{err}, qr/peer_secret_file/, '... and gets no shard');
-is($n5->kvctl(@s2)->{code}, 0, 'one without users gets one') or diag $n5->log;
+like($n5->kvctl(@s2)->{err}, qr/has its own login mode or users/, '... nor becomes one of a server without users');
+is($n5->kvctl(qw(shard add s2), '127.0.0.1:' . $n7->port)->{code}, 0, 'one without users gets one') or diag $n5->log;
 like($n5->kvctl(@ann)->{err}, qr/peer_secret_file/, '... and then no users');
-is($_->stop, 0, 'stop') for $n5, $n6;
+is($_->stop, 0, 'stop') for $n5, $n6, $n7;
 done_testing;

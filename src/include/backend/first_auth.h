@@ -14,8 +14,11 @@
 
 #include "common/user.h"
 
-/* Checks the settings for the first login before a data directory is made. Returns BAD_SETTING if they are invalid. */
-KV_CHECK Status first_auth_check(void);
+/*
+ * Checks the settings for the first login before a data directory is made. Returns BAD_SETTING if they are invalid.
+ * Unless the server `starts` now, the default of first_auth passes, because the first start checks it again.
+ */
+KV_CHECK Status first_auth_check(bool starts);
 /* Saves the settings for the first login in the data directory that is being made. */
 KV_CHECK Status first_auth_keep(void);
 /* Makes the administrator that the settings name. Returns BAD_SETTING if they are invalid. REQUIRES first_user. */

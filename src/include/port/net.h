@@ -9,6 +9,7 @@
 #include <stdint.h>
 #include <sys/types.h>
 
+#include "common/bytes.h"
 #include "common/status.h"
 
 /*
@@ -28,6 +29,11 @@ KV_CHECK Status net_listen_more(const char *host, uint16_t port, int backlog, in
  * the answer cannot be reached.
  */
 bool net_is_here(const char *host);
+/*
+ * Does this list name only loopback addresses, which no other machine can reach? Commas or spaces separate them. Each
+ * may have a port, and a name in front, as in the settings: n1@127.0.0.1:7401 or a=[::1]:7400. No name is looked up.
+ */
+bool net_is_loopback(Slice addresses);
 /*
  * Next connection (blocking, TCP_NODELAY, keepalive, CLOEXEC); *fd = -1 when none is waiting. BUSY: out of
  * descriptors. CLOSED: after net_stop_listening().

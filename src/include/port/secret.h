@@ -22,10 +22,14 @@
 
 /*
  * Loads the cluster's secrets from peer_secret_file, or forgets them if that setting is empty. Returns BAD_SETTING if
- * the file is invalid or open to other users, or if peer_auth needs a missing secret. The earlier secrets then stay in
- * force.
+ * the file is invalid or open to other users, or if peer_auth or peer_port needs a missing secret. The earlier secrets
+ * then stay in force.
  */
 KV_CHECK Status secret_load(void);
+/* Returns whether peer_auth says that this node shall have no secret. */
+bool secret_is_waived(void);
+/* Returns BAD_SETTING if other machines can reach peer_port, and the settings neither name a secret nor waive it. */
+KV_CHECK Status secret_check_peer_port(void);
 /* Returns whether this process has loaded a secret of the cluster. */
 bool secret_known(void);
 /* Returns how many secrets were loaded from peer_secret_file. */

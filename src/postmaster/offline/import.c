@@ -452,7 +452,7 @@ raise_versions(void)
 static Status
 import_all(void)
 {
-	KV_TRY(first_auth_check());
+	KV_TRY(first_auth_check(false));
 	KV_TRY(import_logins_prepare(&job.users));
 	KV_TRY(control_make(&job.control, (uint32_t) config.wal_segment_size));
 	KV_TRY(initdir_make_marker(RESTORE_MARKER));

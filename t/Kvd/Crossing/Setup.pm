@@ -62,7 +62,7 @@ sub pooled_cluster
 sub single
 {
 	my ($settings, $name, $path) = @_;
-	my %all = (%Kvd::Test::SMALL, %$settings, port => keep_port(), follower_requests => 'forward');
+	my %all = (%Kvd::Test::SMALL, %Kvd::Test::OPEN, %$settings, port => keep_port(), follower_requests => 'forward');
 	my @options = (args => [ map { ('-c', "$_=$all{$_}") } sort keys %all ]);
 	my $node = Kvd::Test->new($name);
 	$path ? Kvd::Paths::start($path, $node, @options) : $node->start(@options);
