@@ -40,6 +40,7 @@ static const char *const not_alone[][2] = {
 	{ "VOTE_AFTER_START", "costs elections, not safety: a story of test_election" },
 	{ "GONE_ENDS_LEASE", "no leader of 0.7 is simulated: a story of test_election" },
 	{ "PROMISE_FOR_ALL", "costs time, not safety: a story of test_election" },
+	{ "RECOVERING_SHOWS_TERM", "no vote file is damaged here: a story of test_read" },
 	{ "ROUND_NEVER_WIDENS", "costs time, not safety: a story of test_read" },
 	{ "TERMS_NEVER_DECREASE", "too rare: an old tail behind an older TERM record of the same length" },
 	{ NULL, NULL },
