@@ -34,7 +34,12 @@ sub figure { return $stats->stats('pool.')->{"pool.$_[0]"} }
 sub brief { my ($r) = @_; return $r->{code} == 200 ? $r->{body} : $r->{code} }
 sub close_all { close $_->socket for splice @open; return all_pooled() }
 sub borrowed { return sum values %{ $stats->stats('pool.left.') } }
-sub all_pooled { return poll_until(sub { figure('connections') == @open }, 60, 'all connections to be in the pool') }
+
+# At a follower, the pool also has the link on which its leader confirms reads.
+sub all_pooled
+{
+	return poll_until(sub { figure('connections') - figure('links') == @open }, 60, 'all clients to be in the pool');
+}
 
 sub set
 {
