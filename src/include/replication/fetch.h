@@ -84,7 +84,7 @@ FetchFit fetch_fit(void);
 /* This node no longer needs tables. */
 void fetch_forget_fit(void);
 /* While this is allowed and the tables fit only instead, the fetcher restarts the node to discard its data. */
-void fetch_allow_discard(bool allowed);
+void fetch_allow_discard(bool allowed, bool needs_order);
 
 /* ---- fetcher process */
 /*

@@ -86,6 +86,7 @@ typedef enum RaftKind {
 #define RAFT_NO_READERS 256u  /* APPEND_REPLY: nobody waits for the log here */
 #define RAFT_URGENT 512u      /* the host's own, on APPEND: the receiver is to act as if it had readers */
 #define RAFT_NO_LEASE 1024u   /* APPEND, CATCH_UP: the leader needs no promise (R6). Only a leader of 0.7 lacks it */
+#define RAFT_TO_STANDBY 2048u /* APPEND, CATCH_UP: to a standby, whose own log may not say so yet (C18) */
 
 typedef struct RaftMsg {
 	uint8_t kind;          /* RaftKind */
@@ -263,6 +264,7 @@ typedef struct Raft {
 	uint64_t term_end;     /* leader: end of the own TERM record; commit below it counts for nothing */
 	uint64_t contact_us;   /* of a leader, or the start (R1) */
 	bool leader_has_lease; /* R6: the leader of contact_us runs release 0.7, and reads under a lease */
+	bool is_called_standby; /* C18: the leader's newest message had RAFT_TO_STANDBY */
 	uint64_t deadline_us;  /* follower: campaign; candidate: again */
 	uint64_t quorum_us;    /* leader: checks that a majority answers (CheckQuorum) */
 	uint64_t transfer_to, transfer_until_us;
@@ -346,9 +348,11 @@ uint64_t raft_serve_from(const Raft *r);
 uint64_t raft_needed_by(const Raft *r, const RaftPeer *p);
 /*
  * C18: may this follower discard its tables and its log? It has stopped reporting itself as healthy, and `reached` is
- * the furthest that its log had been by then.
+ * the furthest that its log had been by then. `ordered`: an operator has told it to.
  */
-bool raft_may_discard(const Raft *r, uint64_t reached, const RaftReport *reports, int n);
+bool raft_may_discard(const Raft *r, uint64_t reached, const RaftReport *reports, int n, bool ordered);
+/* C18: is this node a spare copy that only an operator's order can discard, however healthy the others are? */
+bool raft_discard_needs_order(const Raft *r);
 /* Term of the record that ends at pos / starts at pos; 0: none or not known. */
 uint64_t raft_term_before(const Raft *r, uint64_t pos);
 uint64_t raft_term_at(const Raft *r, uint64_t pos);

@@ -31,7 +31,8 @@ enum {
 	AILS_FULL = 2,
 	AILS_BEHIND = 4,
 	AILS_NO_SECOND_COPY = 8, /* the leader's tables fit only in place of its own (rule C18) */
-	AILS_NO_COPY = 16        /* they do not fit even then */
+	AILS_NO_COPY = 16,       /* they do not fit even then */
+	AILS_NEEDS_ORDER = 32    /* with AILS_NO_SECOND_COPY: it is a spare copy, so only an operator can discard it */
 };
 typedef uint8_t Ailments;
 /* The worst of them, in words that follow the node's name. "": there is none. */

@@ -56,8 +56,9 @@ fetch_forget_fit(void)
 }
 
 void
-fetch_allow_discard(bool allowed)
+fetch_allow_discard(bool allowed, bool needs_order)
 {
+	fetch_sh->discard_needs_order = needs_order;
 	fetch_sh->discard_allowed = allowed;
 }
 
@@ -103,6 +104,18 @@ restart_to_discard(const FetchSpace *s)
 	child_exit(EXIT_INSTALL);
 }
 
+static const char *
+remedy_for(FetchFit fit)
+{
+	if (fit != FETCH_FITS_INSTEAD)
+		return "Add disk space here, or delete keys";
+	if (fetch_sh->discard_needs_order)
+		return "This node is a spare copy, and keeps its old data. Add disk space here, or have it discard that "
+			   "data with kvctl cluster repair";
+	return "This node discards its own data as soon as a majority of the voters is healthy without it, and at "
+		   "least two other nodes";
+}
+
 Status
 fetch_check_space(const FetchJob *job, FetchClient *c, uint64_t missing, uint64_t linked)
 {
@@ -128,10 +141,7 @@ fetch_check_space(const FetchJob *job, FetchClient *c, uint64_t missing, uint64_
 	}
 	return status_fail(
 		ST_NO_SPACE, "%" PRIu64 " MB of tables do not fit: %" PRIu64 " MB free, %" PRIu64 " MB needed. %s",
-		missing >> 20, s.left >> 20, (missing + s.reserve) >> 20,
-		fit == FETCH_FITS_INSTEAD
-			? "This node discards its own data as soon as a majority of the voters is healthy without it"
-			: "Add disk space here, or delete keys");
+		missing >> 20, s.left >> 20, (missing + s.reserve) >> 20, remedy_for(fit));
 }
 
 /* ---- replay process */

@@ -50,6 +50,8 @@ typedef struct FetchShared {
 	_Atomic FetchFit fit;
 	/* The consensus worker sets this while the node may discard its data. */
 	_Atomic bool discard_allowed;
+	/* The consensus worker sets this while only an operator's order can allow that. The fetcher's message says so. */
+	_Atomic bool discard_needs_order;
 	/* The consensus worker sets these two flags, and the fetcher clears them. */
 	_Atomic uint32_t sweep_wanted, caught_up;
 	Joiner joiners[MEMBERSHIP_NODES_MAX];

@@ -429,6 +429,27 @@ repair(void)
 		refuse(status_detail());
 }
 
+static bool
+needs_order(const Member *m)
+{
+	return m != NULL && (health_problems_of(m->incarnation) & AILS_NEEDS_ORDER) != 0;
+}
+
+/* Tells a spare copy that has no room for the leader's tables to discard its data (rule C18). */
+static void
+order_discard(const Member *m)
+{
+	char text[TEXT_MAX];
+
+	if (!now.request.dry_run)
+		peers_send(&(RaftMsg){
+			.kind = DISCARD_MSG, .from = cons.raft.self, .to = m->incarnation, .term = cons.raft.vote.term });
+	snprintf(text, sizeof text,
+			 "%s %s to discard its data and copy the leader's. Until that copy is complete, it cannot take over",
+			 now.request.dry_run ? "would tell" : "told", m->name);
+	finish(ST_OK, text);
+}
+
 /* A node installs its leader's tables, so another one has to lead first. */
 static void
 repair_self(void)
@@ -475,6 +496,8 @@ start(void)
 	case REPL_REPAIR:
 		if (named(now.request.name) == membership_find(&cons.current.members, cons.raft.self))
 			repair_self();
+		else if (needs_order(named(now.request.name)))
+			order_discard(named(now.request.name));
 		else
 			repair();
 		break;

@@ -41,6 +41,8 @@
 	X(RECOVERED_TOO_EARLY,     "recovered at the commit of a leader that has none of its own term")          \
 	X(DISCARD_COUNTS_ITSELF,   "a node discards its data although the majority needs it: rule C18")          \
 	X(DISCARD_ON_OLD_REPORT,   "two nodes discard their data, each trusting the other's old report: rule C18") \
+	X(STANDBY_DISCARDS,        "a standby discards its data without an order: rule C18")                      \
+	X(DISCARD_LEAVES_ONE_COPY, "a learner discards its data beside a single voter: rule C18")                 \
 	X(CONFIG_BEFORE_OWN_COMMIT, "membership change before a commit in the own term: thesis erratum")         \
 	X(TWO_CHANGES,             "a second membership change before the first is committed: RethinkDB 2.2.3")  \
 	X(CONFIG_NOT_UNDONE,       "a truncated configuration stays in force: redis-raft #28")                   \

@@ -77,6 +77,7 @@ raft_heard_leader(Step *s, const RaftMsg *m)
 	if (r->role != RAFT_FOLLOWER || r->leader != m->from)
 		raft_become_follower(s, m->from);
 	r->contact_us = s->now;
+	r->is_called_standby = (m->flags & RAFT_TO_STANDBY) != 0;
 	r->leader_has_lease = (m->flags & RAFT_NO_LEASE) == 0;
 	if (!BUG(GONE_FOR_GOOD))
 		r->leader_gone = false;

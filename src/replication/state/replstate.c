@@ -123,9 +123,12 @@ ailment_text(Ailments a)
 {
 	if ((a & AILS_NO_COPY) != 0)
 		return "has too little disk space for the leader's tables, even without its own";
+	if ((a & AILS_NEEDS_ORDER) != 0)
+		return "lacks the disk space for a second copy, and keeps its old data: add space, or discard it with "
+			   "kvctl cluster repair";
 	if ((a & AILS_NO_SECOND_COPY) != 0)
-		return "lacks the disk space for a second copy, and keeps its data until a majority is healthy "
-			   "without it";
+		return "lacks the disk space for a second copy, and keeps its data until a majority and two other "
+			   "nodes are healthy";
 	if ((a & AILS_BEHIND) != 0 && (a & AILS_FULL) != 0)
 		return "is behind in applying the log, and has no disk space for writes";
 	if ((a & AILS_BEHIND) != 0)

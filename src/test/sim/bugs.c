@@ -41,6 +41,8 @@ static const char *const not_alone[][2] = {
 	{ "GONE_ENDS_LEASE", "no leader of 0.7 is simulated: a story of test_election" },
 	{ "PROMISE_FOR_ALL", "costs time, not safety: a story of test_election" },
 	{ "RECOVERING_SHOWS_TERM", "no vote file is damaged here: a story of test_read" },
+	{ "STANDBY_DISCARDS", "no majority is lost for good here: a story of test_discard" },
+	{ "DISCARD_LEAVES_ONE_COPY", "no majority is lost for good here: a story of test_discard" },
 	{ "ROUND_NEVER_WIDENS", "costs time, not safety: a story of test_read" },
 	{ "TERMS_NEVER_DECREASE", "too rare: an old tail behind an older TERM record of the same length" },
 	{ NULL, NULL },

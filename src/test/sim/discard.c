@@ -56,8 +56,9 @@ static void
 decide(Node *n)
 {
 	const RaftConfig *c = &n->raft.config;
+	bool is_ordered = below(&chance, 2) == 0; /* an order must not endanger the majority either */
 
-	if (!raft_may_discard(&n->raft, n->reached, n->report, SLOTS) ||
+	if (!raft_may_discard(&n->raft, n->reached, n->report, SLOTS, is_ordered) ||
 		(!has_only_discards() && !operator_may_lose(n)))
 		return;
 	TRACE("%d will DISCARD its data", n->slot);
