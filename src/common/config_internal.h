@@ -57,6 +57,9 @@ KV_CHECK Status config_line_next(Slice *rest, ConfigLine *line, bool *found);
 /* Bytes of the blank that s begins or ends with; 0 if there is none. */
 size_t config_blank_length(Slice s, bool at_end);
 
+/* Appends the assignments of `text`, with name = value, or without name if value is NULL. Errors name `file`. */
+KV_CHECK Status config_change_text(Slice text, const char *file, const char *name, const char *value, Buf *out);
+
 /* What to append to the refusal of a name, or of a line that begins with it; "" if there is no advice. */
 const char *config_advice(Slice name);
 

@@ -46,7 +46,8 @@ config_write_sample(FILE *out)
 		"#\n"
 		"# The lines below show the defaults; remove the # before a name to change its value.\n"
 		"# A setting can also be given elsewhere; the last of these places wins: this file,\n"
-		"# kvd.auto.conf (written by the server), environment KVD_<NAME>, command line -c name=value.\n"
+		"# kvd.auto.conf (written by the server), environment KVD_<NAME>, what kvctl config set --all\n"
+		"# has stored for the cluster, command line -c name=value.\n"
 		"# Units: B kB MB GB TB for sizes; us ms s min h d for times. \"kvd -D DIR --config\" shows all values.\n"
 		"# After a change run: kvctl reload -D DIR. Settings marked (restart) take effect at the next start.\n");
 	for (int i = 0; i < config_table_count; i++) {
@@ -104,6 +105,13 @@ config_text_find(Slice text, const char *name, char value[CONFIG_TEXT_MAX], bool
 Status
 config_auto_text(Slice auto_conf, const char *name, const char *value, Buf *out)
 {
+	KV_TRY(buf_printf(out, "# Written by the server: edit kvd.conf instead. The settings in this file win over it.\n"));
+	return config_change_text(auto_conf, "kvd.auto.conf", name, value, out);
+}
+
+Status
+config_change_text(Slice text, const char *file, const char *name, const char *value, Buf *out)
+{
 	ConfigLine line = { .number = 0 };
 	char size[CONFIG_TEXT_MAX];
 	int i = config_find(name);
@@ -119,12 +127,11 @@ config_auto_text(Slice auto_conf, const char *name, const char *value, Buf *out)
 		config_value_format(&config_table[i], &parsed, size);
 		value = size;
 	}
-	KV_TRY(buf_printf(out, "# Written by the server: edit kvd.conf instead. The settings in this file win over it.\n"));
 	for (;;) {
-		Status s = config_line_next(&auto_conf, &line, &found);
+		Status s = config_line_next(&text, &line, &found);
 
 		if (s != ST_OK)
-			return status_prefix(s, "kvd.auto.conf:%d", line.number);
+			return status_prefix(s, "%s:%d", file, line.number);
 		if (!found)
 			break;
 		if (strcmp(line.name, name) != 0)

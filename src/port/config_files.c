@@ -10,6 +10,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "common/config_cluster.h"
 #include "port/fs.h"
 
 /* The content of dir/name, NULL and empty when it is missing. The caller frees text->data. */
@@ -32,6 +33,19 @@ read_config(const char *dir, const char *name, char path[FS_PATH_MAX], Slice *te
 	return ST_OK;
 }
 
+static Status
+load_cluster_values(const char *dir)
+{
+	char path[FS_PATH_MAX];
+	Slice values;
+	Status s;
+
+	KV_TRY(read_config(dir, CONFIG_CLUSTER_FILE, path, &values));
+	s = config_cluster_follow(values);
+	free((void *) values.data);
+	return s;
+}
+
 Status
 config_load(const char *dir, bool reload, int *restart_needed)
 {
@@ -39,6 +53,7 @@ config_load(const char *dir, bool reload, int *restart_needed)
 	Slice conf, auto_conf;
 	Status s;
 
+	KV_TRY(load_cluster_values(dir));
 	KV_TRY(read_config(dir, CONFIG_FILE, path, &conf));
 	s = read_config(dir, CONFIG_AUTO_FILE, path, &auto_conf);
 	if (s == ST_OK)

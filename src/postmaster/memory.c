@@ -112,6 +112,9 @@ way_out(char *out, size_t size)
 	if (item.source == SOURCE_AUTO_FILE)
 		snprintf(out, size, ". kvd.auto.conf has %s in line %d: start with -c %s=VALUE, then kvctl config reset %s",
 		         item.name, item.line, item.name, item.name);
+	if (item.source == SOURCE_CLUSTER)
+		snprintf(out, size, ". %s is the cluster's value: start with -c %s=VALUE, then kvctl config reset --all %s",
+		         item.name, item.name, item.name);
 	return out;
 }
 

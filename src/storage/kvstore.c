@@ -138,6 +138,7 @@ kvstore_open(void)
 	KV_TRY(lease_open());
 	KV_TRY(size_limits_open());
 	KV_TRY(spread_open());
+	KV_TRY(cluster_settings_open());
 	part_keys_open();
 	return shard_open();
 }

@@ -1,5 +1,5 @@
 /*
- * op_config.c - changes a setting, or reloads the configuration files, while the server runs.
+ * op_config.c - changes a setting of this node, or reloads the configuration files, while the server runs.
  *
  * A change has to survive a restart, and each process has its own copy of the settings. So the new value is written to
  * kvd.auto.conf, under a file lock, and then all processes read the files again.
@@ -10,8 +10,9 @@
 
 #include "backend/audit.h"
 #include "backend/slow_log.h"
+#include "common/config_cluster.h"
 #include "common/config_memory.h"
-#include "common/elog.h"
+#include "config_change.h"
 #include "ipc/childsig.h"
 #include "ipc/nodestate.h"
 #include "ipc/procslot.h"
@@ -21,6 +22,7 @@
 #include "port/fs.h"
 #include "port/secret.h"
 #include "storage/kvstore.h"
+#include "storage/shard.h"
 
 /* Held while kvd.auto.conf is read, changed and written back; the file itself is replaced each time. */
 #define CONFIG_LOCK_FILE CONFIG_AUTO_FILE ".lock"
@@ -64,9 +66,8 @@ write_setting(const char *name, const char *value)
 	return st != ST_OK ? st : closed;
 }
 
-/* Refuses a value with which this build or this machine could not start again. */
-static Status
-check_next_start(const char *name, const char *value)
+Status
+config_check_next_start(const char *name, const char *value)
 {
 	const NodeState *n = nodestate();
 	Config next;
@@ -86,20 +87,50 @@ check_next_start(const char *name, const char *value)
 					   (unsigned long long) n->memory_limit >> 20);
 }
 
-/*
- * Logs a warning if the environment or the command line overrides the setting. The client is still told of success,
- * since the value is stored, and Redis' protocol has no way to warn it.
- */
-static void
-warn_if_overridden(const char *name)
+static ConfigSource
+source_of(const char *name)
 {
 	ConfigItem item;
 
 	config_item(config_find(name), &item);
-	if (item.source == SOURCE_ENV || item.source == SOURCE_COMMAND_LINE)
-		elog(LOG_LEVEL_WARNING,
-			 "a client has set %s, but the server's %s overrides it: remove the setting there, and restart",
-			 item.name, config_source_name(item.source));
+	return item.source;
+}
+
+Status
+op_config_check_command_line(const char *name)
+{
+	if (source_of(name) != SOURCE_COMMAND_LINE)
+		return ST_OK;
+	return status_fail(ST_BAD_SETTING,
+					   "the server's command line sets %s, and wins over a stored value: remove it there, and restart",
+					   name);
+}
+
+/* Refuses to store a value in kvd.auto.conf that another layer would override. */
+static Status
+check_takes_effect(const char *name)
+{
+	KV_TRY(op_config_check_command_line(name));
+	if (source_of(name) != SOURCE_ENV)
+		return ST_OK;
+	return status_fail(ST_BAD_SETTING,
+					   "the server's environment sets %s, and wins over a value of one node: remove it there, and "
+					   "restart%s",
+					   name, config_may_differ(name) || config.redis_only ? "" : ", or use kvctl config set --all");
+}
+
+/* A server without other nodes is its whole cluster, so its operator need not say --all. */
+static Status
+replace_cluster_value(const char *name, const char *value)
+{
+	if (!wal_alone() || shard_number() != 0)
+		return status_fail(ST_BAD_SETTING,
+						   "all nodes have the cluster's value of %s: change it with kvctl config %s --all",
+						   name, value != NULL ? "set" : "reset");
+	if (value != NULL)
+		KV_TRY(op_config_check_command_line(name));
+	KV_TRY(cluster_setting_change(name, value));
+	return op_await_cluster_setting(name, value);
 }
 
 static Status
@@ -115,25 +146,34 @@ set_setting(const char *name, const char *value)
 						   "%s protects this node from clients, so they cannot change it: edit " CONFIG_FILE
 						   " in its data directory, then kvctl reload",
 						   name);
-	if (value != NULL)
-		KV_TRY(check_next_start(name, value));
+	if (config_cluster_has(name)) {
+		KV_TRY(replace_cluster_value(name, value));
+		value = NULL;
+	}
+	if (value != NULL) {
+		KV_TRY(config_check_next_start(name, value));
+		KV_TRY(check_takes_effect(name));
+	}
 	KV_TRY(write_setting(name, value));
 	st = op_config_reload();
 	if (st != ST_OK)
 		return status_prefix(st, "%s is changed in " CONFIG_AUTO_FILE ", but the files cannot be loaded",
 							 name);
-	if (value != NULL)
-		warn_if_overridden(name);
 	return ST_OK;
+}
+
+Status
+config_audit_change(const char *name, const char *value, Status st)
+{
+	char change[64 + CONFIG_TEXT_MAX];
+
+	snprintf(change, sizeof change, value != NULL ? "%s=%s" : "%s", name, value);
+	audit(value != NULL ? "config set" : "config reset", slice_str(change), st);
+	return st;
 }
 
 Status
 op_config_set(const char *name, const char *value)
 {
-	char change[64 + CONFIG_TEXT_MAX];
-	Status st = set_setting(name, value);
-
-	snprintf(change, sizeof change, value != NULL ? "%s=%s" : "%s", name, value);
-	audit(value != NULL ? "config set" : "config reset", slice_str(change), st);
-	return st;
+	return config_audit_change(name, value, set_setting(name, value));
 }

@@ -280,6 +280,8 @@ found_first_shard(uint32_t generation)
 	else
 		st = status_fail(ST_CORRUPT, "%s names more ranges than a shard can have", PLAN_FILE);
 	if (st == ST_OK)
+		st = map_begin_settings(generation, timeout_ms);
+	if (st == ST_OK)
 		st = kvstore_shard_found(generation, &table, timeout_ms);
 	inserted_in = st == ST_OK ? generation : 0;
 	if (st == ST_OK)

@@ -223,6 +223,7 @@ typedef struct RespCommand {
 	X(info) \
 	X(key) \
 	X(limit) \
+	X(setting) \
 	X(list) \
 	X(monitor) \
 	X(multi) \

@@ -40,6 +40,7 @@ static const struct {
 	bool allowed;
 } rules[] = {
 	{ "kvd|limit", true },    { "kvd|unlimit", true },    { "kvd|revert", true },
+	{ "kvd|setting", true },
 	{ "kvd|clients", true },  { "kvd|hotkeys", true },    { "kvd|fill", true },
 	{ "kvd|shift", true },    { "kvd|verify", true },     { "kvd|once", true },
 	{ "kvd|caches", true },   { "kvd|settle", true },     { "kvd|", false },

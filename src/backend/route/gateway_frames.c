@@ -7,7 +7,8 @@
  *           u8 flags, u8 login mode, u64 each: notify_keyspace_events, max_value_size; u8 number of members, members
  *           and with shards: u16 each: own shard, coordinator shard; u8 hashed, u64 version of the map,
  *           u16 length of the coordinator shard's addresses, the addresses
- *           and at the end, u64 each: version of the users, slow_request_us, slow_log_length, latency_event_time
+ *           and at the end, u64 each: version of the users, slow_request_us, slow_log_length, latency_event_time;
+ *           and if there are any, u16 length and the cluster's values of settings
  *   member  u64 id, u8 votes, u8 length of the address, the address
  *   sender  u8 flags; with a login also 32 bytes signature, and the user's name
  */
@@ -106,7 +107,7 @@ put_shards(Buf *out, const GatewayShards *s)
 Status
 gateway_put_status(Buf *out, const GatewayStatus *s)
 {
-	uint8_t head[STATUS_HEAD] = { s->version }, tail[STATUS_TAIL];
+	uint8_t head[STATUS_HEAD] = { s->version }, tail[STATUS_TAIL], length[2];
 
 	memcpy(head + 1, s->cluster_id, sizeof s->cluster_id);
 	put_u64(head + 17, s->node);
@@ -135,7 +136,12 @@ gateway_put_status(Buf *out, const GatewayStatus *s)
 	put_u64(tail + 8, (uint64_t) s->settings.slow_request_us);
 	put_u64(tail + 16, (uint64_t) s->settings.slow_log_length);
 	put_u64(tail + 24, (uint64_t) s->settings.latency_event_time);
-	return buf_append(out, tail, sizeof tail);
+	KV_TRY(buf_append(out, tail, sizeof tail));
+	if (s->cluster_values[0] == '\0')
+		return ST_OK;
+	put_u16(length, (uint16_t) strlen(s->cluster_values));
+	KV_TRY(buf_append(out, length, sizeof length));
+	return buf_append_slice(out, slice_str(s->cluster_values));
 }
 
 static bool
@@ -176,6 +182,7 @@ gateway_read_status(Slice payload, GatewayStatus *out)
 	Reader r = reader_of(payload.data, payload.len);
 	uint8_t flags, mode;
 	uint64_t slow_us;
+	Slice values;
 
 	if (payload.len < STATUS_HEAD)
 		return false;
@@ -204,7 +211,8 @@ gateway_read_status(Slice payload, GatewayStatus *out)
 	out->settings.slow_request_us = slow_us <= INT64_MAX ? (int64_t) slow_us : -1;
 	out->settings.slow_log_length = (int64_t) (read_u64(&r) & INT64_MAX);
 	out->settings.latency_event_time = (int64_t) (read_u64(&r) & UINT32_MAX);
-	return reader_ok(&r);
+	values = read_bytes(&r, reader_left(&r) >= sizeof(uint16_t) ? read_u16(&r) : 0);
+	return reader_ok(&r) && copy_text(values, GATEWAY_VALUES_MAX, out->cluster_values);
 }
 
 Status

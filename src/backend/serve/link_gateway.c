@@ -18,7 +18,7 @@
 #include "backend/users.h"
 #include "backend/work.h"
 #include "client_life.h"
-#include "common/config.h"
+#include "common/config_cluster.h"
 #include "common/elog.h"
 #include "common/integer.h"
 #include "common/key_table.h"
@@ -56,6 +56,8 @@ struct GatewayLink {
 	bool is_proxied;
 	GatewaySettings told;
 	uint64_t told_map_version, told_users_version;
+	/* The value of permissions_reloads at that time. */
+	unsigned told_reloads;
 	KnownLogin known[KNOWN_LOGINS];
 	unsigned logins;
 	int unauthenticated;
@@ -208,6 +210,25 @@ describe_shards(GatewayShards *s)
 						(const char *) addresses.data);
 }
 
+/* The status needs no login, so it has only the values that a gateway uses. */
+static Status
+describe_cluster_values(char out[GATEWAY_VALUES_MAX + 1])
+{
+	static const char *const names[] = { "idle_timeout", "login_timeout", "client_timeout", "tcp_keepalive",
+										 "redis_outage", "user_memory",   "log_level",      "log_format" };
+	size_t len = 0;
+
+	for (size_t i = 0; i < sizeof names / sizeof *names && len < GATEWAY_VALUES_MAX; i++) {
+		char value[CONFIG_TEXT_MAX];
+		bool has;
+
+		KV_TRY(config_text_find(config_cluster_values(), names[i], value, &has));
+		if (has)
+			len += (size_t) snprintf(out + len, GATEWAY_VALUES_MAX + 1 - len, "%s = '%.40s'\n", names[i], value);
+	}
+	return ST_OK;
+}
+
 static void
 describe_node(const GatewayLink *g, GatewayStatus *s)
 {
@@ -248,12 +269,14 @@ gateway_link_tell_status(GatewayLink *g, bool only_news)
 
 	users_version = users_are_changing() ? g->told_users_version : users_version;
 	if (only_news && are_same_settings(&now, &g->told) && shards_map()->version == g->told_map_version &&
-		users_version == g->told_users_version)
+		users_version == g->told_users_version && permissions_reloads == g->told_reloads)
 		return ST_OK;
 	g->told = now;
 	g->told_users_version = users_version;
 	g->told_map_version = shards_map()->version;
+	g->told_reloads = permissions_reloads;
 	describe_node(g, &s);
+	KV_TRY(describe_cluster_values(s.cluster_values));
 	buf_clear(&g->link->key);
 	KV_TRY(gateway_put_status(&g->link->key, &s));
 	return frame_put(&g->link->out, FRAME_STATUS, 0, slice_buf(&g->link->key));

@@ -116,7 +116,6 @@ show_set(Ctl *ctl, kv_value *text, const char *value)
 	char *line = text->data, *field[5], *p = line;
 	bool person = output_is_table(&ctl->out);
 
-	config_warn_if_overridden(ctl, "the server", text);
 	for (int i = 0; i < 5; i++) {
 		field[i] = p;
 		p = p != NULL ? strchr(p, '\t') : NULL;

@@ -21,6 +21,17 @@ KV_CHECK Status op_stats(StatsEmit emit, void *arg);
  * is refused.
  */
 KV_CHECK Status op_config_set(const char *name, const char *value);
+/*
+ * Changes the cluster's value of a setting (common/config_cluster.h), or removes it if `value` is NULL. Runs on the
+ * leader of the coordinator shard. Returns BAD_SETTING if the change is refused.
+ */
+KV_CHECK Status op_cluster_setting(const char *name, const char *value);
+/* Waits briefly until this node follows such a change, which is stored already. */
+KV_CHECK Status op_await_cluster_setting(const char *name, const char *value);
+/* Can all nodes follow the cluster's values? That needs a feature level in each shard. */
+bool op_cluster_has_settings(void);
+/* Returns BAD_SETTING if this node's command line sets `name`, so that a stored value would have no effect. */
+KV_CHECK Status op_config_check_command_line(const char *name);
 /* Makes all processes of the node read the configuration files again. */
 KV_CHECK Status op_config_reload(void);
 /*

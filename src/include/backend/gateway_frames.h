@@ -46,6 +46,8 @@ typedef struct GatewayMember {
 	char address[MEMBERSHIP_ADDRESS_MAX + 1];
 } GatewayMember;
 
+#define GATEWAY_VALUES_MAX 511
+
 /* The settings of a node that its gateways have to follow. */
 typedef struct GatewaySettings {
 	/* Who has to log in among the clients of this gateway. */
@@ -88,6 +90,8 @@ typedef struct GatewayStatus {
 	GatewayShards shards;
 	/* This number rises with each change of users, once the node has applied it. */
 	uint64_t users_version;
+	/* The cluster's values (common/config_cluster.h) of the settings for a gateway's own connections and its log. */
+	char cluster_values[GATEWAY_VALUES_MAX + 1];
 } GatewayStatus;
 
 /* The sender of a gateway's FRAME_REQUEST. It names no address, and its flags can only take permissions away. */

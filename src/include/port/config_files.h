@@ -8,6 +8,7 @@
 
 #define CONFIG_FILE "kvd.conf"           /* people write it */
 #define CONFIG_AUTO_FILE "kvd.auto.conf" /* the server writes it */
+#define CONFIG_CLUSTER_FILE "kvd.cluster.conf" /* the server's copy of the cluster's values */
 #define CONFIG_SETUP_DIR "setup"         /* kvctl setup keeps certificates and the secret there */
 #define CONFIG_WAITING_FILE "kvd.waiting" /* one line: what a node that has no cluster yet waits for */
 /* For the node that founds a cluster: a line for each standby to wait for, and for each voter to leave out. */
@@ -17,7 +18,7 @@
 #define CONFIG_FILE_MAX (1024 * 1024)    /* larger is no settings file; it is read whole into memory */
 
 /*
- * Read both files in `dir` (a missing one is empty) and put the layers together: config_apply().
+ * Read the three files in `dir` (a missing one is empty) and put the layers together: config_apply().
  * BAD_SETTING: "kvd.conf:12: ..."; then nothing has changed.
  */
 KV_CHECK Status config_load(const char *dir, bool reload, int *restart_needed);

@@ -32,6 +32,7 @@
 #include "replication/claim.h"
 #include "replication/fetch.h"
 #include "replication/votefile.h"
+#include "storage/cluster_settings.h"
 #include "storage/kvstore.h"
 #include "storage/linked_copy.h"
 
@@ -317,6 +318,7 @@ begin_again(void *arg)
 	MembershipAt now, before;
 	WalRecovery log;
 	Vote vote;
+	bool has_settings;
 	Status st;
 
 	(void) arg;
@@ -326,6 +328,8 @@ begin_again(void *arg)
 	KV_TRY(wal_restart_without(todo.jump));
 	KV_TRY(kvstore_open());
 	KV_TRY(check_versions());
+	/* Settings that need a restart hold from the first start on. */
+	KV_TRY(cluster_settings_save(&has_settings));
 	if (todo.links)
 		KV_TRY(linked_copy_verify(slice_buf(&todo.prefix)));
 	if (todo.apart && shard_number() != 0)
@@ -470,7 +474,8 @@ restore_all(void)
 	KV_TRY(make_control());
 	KV_TRY(initdir_make_marker(RESTORE_MARKER));
 	KV_TRY(initdir_sweep());
-	/* An interrupted restore may have left this marker. */
+	/* An interrupted restore may have left these files. */
+	KV_TRY(remove_old_marker(CONFIG_CLUSTER_FILE));
 	KV_TRY(remove_old_marker(SHARDS_APART_FILE));
 	KV_TRY(todo.links ? initdir_make_marker(LINKED_COPY_FILE) : remove_old_marker(LINKED_COPY_FILE));
 	KV_TRY(copy_files());

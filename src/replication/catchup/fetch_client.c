@@ -308,6 +308,8 @@ greet(FetchClient *c, Control *self)
 	if (answer.len < HELLO_HEAD)
 		return broken("brought an unexpected answer");
 	KV_TRY(release_check(slice_after(answer, HELLO_HEAD)));
+	snprintf(c->release, sizeof c->release, "%.*s", (int) (answer.len - HELLO_HEAD),
+			 (const char *) answer.data + HELLO_HEAD);
 	if (control_blank(self))
 		memcpy(self->cluster_id, answer.data + AT_CLUSTER_ID, sizeof self->cluster_id);
 	if (memcmp(answer.data + AT_CLUSTER_ID, self->cluster_id, sizeof self->cluster_id) != 0)

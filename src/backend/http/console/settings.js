@@ -90,7 +90,7 @@ function openSetting(setting) {
 	message,
 	make('p', { class: 'buttons' },
 		setting.writable && make('button', { class: 'main' }, 'Save'),
-		setting.writable && setting.source === 'kvd.auto.conf'
+		setting.writable && ['kvd.auto.conf', 'cluster'].includes(setting.source)
 			&& make('button', { type: 'button', onclick: () => change(null) }, 'Back to the default'),
 		make('button', { type: 'button', onclick: () => settingDialog.close() },
 			setting.writable ? 'Cancel' : 'Close'))));

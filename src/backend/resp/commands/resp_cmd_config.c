@@ -3,7 +3,7 @@
  *
  * Libraries and tools read and set Redis' parameters, but kvd has settings of its own, which kvctl changes. So a table
  * maps each name to a fixed answer, a computed one, or the setting that means the same. Some of those settings can be
- * changed here. Setting a parameter to the value that it has already succeeds, too.
+ * changed here, for the whole cluster. Setting a parameter to the value that it has already succeeds, too.
  *
  * The *launcher*, kvd-redis-server, starts kvd from a redis.conf. If there is one, it is in charge of that file's other
  * directives: it publishes their values for CONFIG GET, and CONFIG SET is passed on to it.
@@ -20,6 +20,7 @@
 #include "ipc/nodestate.h"
 #include "port/child.h"
 #include "resp_answer.h"
+#include "resp_cmd_setting.h"
 #include "resp_commands.h"
 #include "launcher/resp_encodings.h"
 #include "pubsub/resp_keyspace.h"
@@ -319,7 +320,30 @@ has_value(const RespClient *k, const Parameter *p, Slice value)
 	if (p->tell == tell_maxmemory)
 		return resp_parameter_bytes(value, &wanted) == ST_OK && integer_parse(present, &bytes) &&
 			   wanted == bytes;
-	return slice_eq(value, present) && (p->number == NULL || *p->number % p->unit == 0);
+	return slice_eq(value, present);
+}
+
+/*
+ * Returns true if CONFIG SET changes the cluster's values. Otherwise it changes this node's own. The launcher needs
+ * that, because its next start goes by redis.conf again.
+ */
+static bool
+sets_for_cluster(void)
+{
+	return !config.redis_only && op_cluster_has_settings();
+}
+
+/* `is_present` says that this node has the value already. The other nodes may still lack it. */
+static Status
+set_setting(RespClient *k, const char *name, const char *value, bool is_present, bool only_check)
+{
+	if (is_present && !sets_for_cluster())
+		return ST_OK;
+	if (only_check) {
+		KV_TRY(config_check(name, value));
+		return is_present ? ST_OK : op_config_check_command_line(name);
+	}
+	return sets_for_cluster() ? resp_set_for_cluster(k, name, value) : op_config_set(name, value);
 }
 
 /*
@@ -327,17 +351,16 @@ has_value(const RespClient *k, const Parameter *p, Slice value)
  * present value is always accepted.
  */
 static Status
-set_parameter(const RespClient *k, const Parameter *p, Slice value, bool only_check)
+set_parameter(RespClient *k, const Parameter *p, Slice value, bool only_check)
 {
-	Status (*set)(const char *name, const char *value) = only_check ? config_check : op_config_set;
 	char text[VALUE_MAX + 4];
 	int64_t n = 0;
 
 	if (is_about_notifications(p)) {
 		KV_TRY(resp_keyspace_words(value, &n, text));
-		return n == *p->number ? ST_OK : set(p->setting, text);
+		return set_setting(k, p->setting, text, n == *p->number, only_check);
 	}
-	if (has_value(k, p, value) || (config.redis_only && p->is_not_needed))
+	if ((p->setting == NULL && has_value(k, p, value)) || (config.redis_only && p->is_not_needed))
 		return ST_OK;
 	if (p->tell_client == resp_eviction_policy && resp_is_word(value, "noeviction"))
 		return check_no_eviction(k);
@@ -345,14 +368,15 @@ set_parameter(const RespClient *k, const Parameter *p, Slice value, bool only_ch
 		return status_fail(ST_BAD_REQUEST, "can't set immutable config%s",
 						   p->instead != NULL ? p->instead : "");
 	if (p->number == &config.slow_request_us && integer_parse(value, &n) && n < 0)
-		return set(p->setting, "-1");
-	KV_TRY(read_number(p, value, &n));
+		n = -1;
+	else
+		KV_TRY(read_number(p, value, &n));
 	snprintf(text, sizeof text, "%lld", (long long) n);
-	return set(p->setting, text);
+	return set_setting(k, p->setting, text, n == *p->number, only_check);
 }
 
 static Status
-set_pair(const RespClient *k, const RespRequest *r, int i, size_t at, bool only_check)
+set_pair(RespClient *k, const RespRequest *r, int i, size_t at, bool only_check)
 {
 	for (int before = 2; before < i; before += 2)
 		if (resp_is_word(r->arg[before], name_at(at)))

@@ -1,17 +1,20 @@
 /*
  * config_all.c - config --all: gets, sets or resets a setting, or reloads the files, on every node of every shard.
  *
- * Each node has its own settings, so this is no transaction. A node that is missed is named, and the command can be
- * repeated.
+ * A setting that all nodes share is changed by one write to the cluster's log. The nodes are then asked only for their
+ * rows, and one that is down gets the value when it is back. Everything else is a request to each node.
  */
 #include "config_all.h"
 
-#include "terminal/answer_table.h"
-#include "common/config.h"
-#include "common/slice_take.h"
+#include "activity/commands_clients.h"
+#include "common/config_cluster.h"
 #include "member_view.h"
+#include "port/clock.h"
+#include "terminal/answer_table.h"
 
-#define MISSED_NAMED 8
+/* How long a node that runs may take to follow a change. */
+#define FOLLOW_MS 2000
+#define FOLLOW_NAP_US 10000
 
 /* The first fields of a setting in a node's answer. */
 enum { NAME, VALUE, UNIT, SOURCE, RESTART, FIELDS };
@@ -20,13 +23,11 @@ typedef struct Round {
 	Ctl *ctl;
 	ConfigAction action;
 	const char *name, *value;
-	int done, missed;
-	/* True if the first node has refused the name or the value, so that no other is asked. */
-	bool is_invalid;
-	Status failure;
-	char why[STATUS_DETAIL_MAX];
-	/* The names of the nodes that were missed, for the final message. */
-	Buf names;
+	/* The cluster has stored the change already. */
+	bool is_stored;
+	int rows;
+	/* The exit code of the first failure. */
+	int code;
 } Round;
 
 int
@@ -44,122 +45,171 @@ config_ask(kv_client *node, ConfigAction action, const char *name, const char *v
 	}
 }
 
-void
-config_warn_if_overridden(Ctl *ctl, const char *node, const kv_value *text)
+/* Splits a node's answer, which has no heading line, into *row. The fields of an empty answer are empty. */
+static void
+read_row(kv_value *text, Table *row)
 {
-	char warning[MEMBER_NAME_TEXT + STATUS_DETAIL_MAX];
-	Slice rest = slice_of(text->data, text->len), source = { 0 };
-
-	for (int field = NAME; field <= SOURCE; field++)
-		source = slice_take_until(&rest, '\t');
-	if (!slice_eq(source, slice_str("environment")) && !slice_eq(source, slice_str("command line")))
+	*row = (Table){ .names = FIELDS, .next = text->data };
+	if (row->next != NULL && table_next(row))
 		return;
-	snprintf(warning, sizeof warning,
-			 "%s has stored the value, but its %.*s overrides it. Remove the setting there, and restart",
-			 node, (int) source.len, (const char *) source.data);
-	ctl_warn(ctl, warning);
+	for (int i = 0; i < FIELDS; i++)
+		row->cell[i] = "";
+}
+
+static bool
+is_from(const Table *row, ConfigSource source)
+{
+	return strcmp(row->cell[SOURCE], config_source_name(source)) == 0;
 }
 
 static void
-put_row(Round *r, const char *node, kv_value *text)
+put_row(Round *r, const char *node, const Table *row)
 {
 	static const char *const columns[] = { "node", "value", "source", "restart" };
-	/* This answer has no heading line. */
-	Table t = { .names = FIELDS, .next = text->data };
-	bool has_row = t.next != NULL && table_next(&t);
 
-	if (r->done++ == 0)
+	if (r->rows++ == 0)
 		output_begin(&r->ctl->out, r->action == ACTION_RELOAD ? 1 : 4, columns);
-	output_row(&r->ctl->out, (Cell[]){ CELL_OF_STR(node), CELL_OF_STR(has_row ? t.cell[VALUE] : ""),
-									   CELL_OF_STR(has_row ? t.cell[SOURCE] : ""),
-									   CELL_OF_STR(has_row ? t.cell[RESTART] : "") });
+	output_row(&r->ctl->out, (Cell[]){ CELL_OF_STR(node), CELL_OF_STR(row->cell[VALUE]),
+									   CELL_OF_STR(row->cell[SOURCE]), CELL_OF_STR(row->cell[RESTART]) });
+}
+
+static void
+fail_at(Round *r, const char *node, Status st)
+{
+	int code = ctl_fail_hint(r->ctl, status_prefix(st, "%s", node), "");
+
+	r->code = r->code == EXIT_DONE ? code : r->code;
+}
+
+/* Does this row show the change that the cluster has stored? */
+static bool
+follows(const Round *r, const Table *row)
+{
+	static Config wanted, shown;
+
+	if (strcmp(row->cell[RESTART], "pending") == 0)
+		return true;
+	if (r->action == ACTION_RESET)
+		return !is_from(row, SOURCE_CLUSTER);
+	/* The same value can be written in several ways. */
+	return is_from(row, SOURCE_CLUSTER) && config_assign(r->name, r->value, &wanted) == ST_OK &&
+		   config_assign(r->name, row->cell[VALUE], &shown) == ST_OK && config_same(r->name, &wanted, &shown);
 }
 
 /*
- * Returns true if a node has refused a setting that kvctl knows. That node is older, and the others may have the
- * setting.
+ * Asks a node until it follows the stored change. A reset also removes the node's own value, which the node refuses
+ * while it still has the cluster's.
  */
-static bool
-node_lacks_setting(const Round *r, Status st)
+static Status
+await_node(const Round *r, kv_client *node, kv_value *text, Table *row)
 {
-	return st == ST_BAD_SETTING && r->action != ACTION_RELOAD && config_find(r->name) >= 0 &&
-		   strstr(status_detail(), "unknown setting") != NULL;
+	uint64_t until_ns = clock_mono_ns() + FOLLOW_MS * MS_NS;
+
+	for (;;) {
+		Status st = (Status) config_ask(node, r->action == ACTION_SET ? ACTION_GET : r->action, r->name, NULL, text);
+
+		read_row(text, row);
+		if ((st == ST_OK ? follows(r, row) : st != ST_BAD_SETTING) || clock_mono_ns() >= until_ns)
+			return st;
+		kv_value_free(text);
+		clock_nap_us(FOLLOW_NAP_US);
+	}
 }
 
-static void
-record_missed_node(Round *r, const char *node, Status st)
-{
-	char text[MEMBER_NAME_TEXT + STATUS_DETAIL_MAX + 16];
-	bool is_older = node_lacks_setting(r, st);
-
-	r->failure = st;
-	r->is_invalid = st == ST_BAD_SETTING && r->done == 0 && r->action != ACTION_RELOAD && !is_older;
-	snprintf(r->why, sizeof r->why, "%s",
-			 is_older ? "it runs an older release, which lacks this setting" : status_detail());
-	if (r->is_invalid)
-		return;
-	snprintf(text, sizeof text, "%s was missed: %s", node, r->why);
-	ctl_warn(r->ctl, text);
-	if (++r->missed <= MISSED_NAMED &&
-		buf_printf(&r->names, "%s%s", r->missed > 1 ? ", " : "", node) != ST_OK)
-		r->failure = ST_OUT_OF_MEMORY;
-}
-
-/* A MemberVisit that sends the request to one node, and prints its row or records that it was missed. */
+/* A MemberVisit that prints the row of one node. */
 static void
 ask_node(void *arg, const char *name, kv_client *node, Status st)
 {
 	kv_value text = { 0 };
 	Round *r = arg;
+	Table row;
 
-	if (r->is_invalid)
+	if (st != ST_OK && r->is_stored) {
+		put_row(r, name, &(Table){ .cell = { [VALUE] = "", [SOURCE] = "not reached", [RESTART] = "" } });
 		return;
-	if (st == ST_OK)
+	}
+	if (st == ST_OK && r->is_stored) {
+		st = await_node(r, node, &text, &row);
+	} else if (st == ST_OK) {
 		st = (Status) config_ask(node, r->action, r->name, r->value, &text);
-	if (st == ST_OK && r->action == ACTION_SET)
-		config_warn_if_overridden(r->ctl, name, &text);
+		read_row(&text, &row);
+	}
 	if (st == ST_OK)
-		put_row(r, name, &text);
+		put_row(r, name, &row);
 	else
-		record_missed_node(r, name, st);
+		fail_at(r, name, st);
 	kv_value_free(&text);
 }
 
-static int
-conclude(Round *r)
+/* A MemberVisit that refuses the change if the node's command line would override it. */
+static void
+check_node(void *arg, const char *name, kv_client *node, Status st)
 {
-	Status st = ST_OK;
+	kv_value text = { 0 };
+	Round *r = arg;
+	Table row;
 
-	if (r->done > 0)
-		output_end(&r->ctl->out, false);
-	if (r->is_invalid)
-		st = status_fail(r->failure, "%s", r->why);
-	else if (ctl_interrupted)
-		st = status_fail(ST_CLOSED, "interrupted after %d nodes", r->done);
-	else if (r->missed > 0)
-		st = status_fail(r->failure, "done on %d %s, but not on %.*s%s", r->done,
-						 r->done == 1 ? "node" : "nodes", (int) r->names.len, (const char *) r->names.data,
-						 r->missed > MISSED_NAMED ? " and others" : "");
-	if (st == ST_OK)
-		return EXIT_DONE;
-	return ctl_fail_hint(r->ctl, st, r->is_invalid ? "" : "mend the cause, and repeat the command");
+	if (st != ST_OK || kv_config_list(node, r->name, &text) != KV_OK)
+		return;
+	read_row(&text, &row);
+	if (is_from(&row, SOURCE_COMMAND_LINE))
+		fail_at(r, name,
+				status_fail(ST_BAD_SETTING,
+							"its command line sets %s, and wins over a stored value: remove it there, and restart",
+							r->name));
+	kv_value_free(&text);
+}
+
+static kv_bytes
+word(const char *text)
+{
+	return (kv_bytes){ text, text != NULL ? strlen(text) : 0 };
+}
+
+/* Stores a change of a setting that all nodes share. */
+static void
+store(Round *r)
+{
+	const kv_bytes words[] = { word("KVD"), word("SETTING"), word(r->name), word(r->value) };
+	kv_answer *answer;
+
+	if (r->action == ACTION_SET)
+		member_visit_all(r->ctl, check_node, r);
+	if (r->code != EXIT_DONE || ctl_interrupted)
+		return;
+	r->code = ask_words(r->ctl, words, r->action == ACTION_SET ? 4 : 3, &answer);
+	r->is_stored = answer != NULL;
+	kv_answer_free(answer);
+}
+
+/* Stores the change if the setting is shared. Otherwise checks it, so that it is refused once, and not by each node. */
+static void
+prepare_change(Round *r)
+{
+	if (config_find(r->name) < 0 || !config_may_differ(r->name) || config_is_guard(r->name))
+		store(r);
+	else if (r->action == ACTION_SET && config_check(r->name, r->value) != ST_OK)
+		r->code = ctl_fail_hint(r->ctl, ST_BAD_SETTING, "");
+	else if (r->action == ACTION_SET)
+		r->code = confirm_doubt(r->ctl, "%s may describe a single node, and all nodes would get the same value",
+								r->name);
 }
 
 int
 config_ask_all(Ctl *ctl, ConfigAction action, const char *name, const char *value)
 {
 	Round r = { .ctl = ctl, .action = action, .name = name, .value = value };
-	int code = EXIT_DONE;
 
 	if (action == ACTION_LIST)
-		return ctl_usage(ctl, "--all needs get, set, reset or reload; kvctl doctor compares all settings");
-	if (action == ACTION_SET && config_find(name) >= 0 && config_may_differ(name))
-		code =
-			confirm_doubt(ctl, "%s may describe a single node, and all nodes would get the same value", name);
-	if (code != EXIT_DONE)
-		return code;
+		return ctl_usage(ctl, "--all needs get, set, reset or reload");
+	if (action == ACTION_SET || action == ACTION_RESET)
+		prepare_change(&r);
+	if (r.code != EXIT_DONE)
+		return r.code;
 	member_visit_all(ctl, ask_node, &r);
-	code = conclude(&r);
-	buf_free(&r.names);
-	return code;
+	if (r.rows > 0)
+		output_end(&ctl->out, false);
+	if (ctl_interrupted)
+		return ctl_fail_hint(ctl, status_fail(ST_CLOSED, "interrupted after %d nodes", r.rows), "repeat the command");
+	return r.code;
 }

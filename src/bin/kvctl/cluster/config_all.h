@@ -1,8 +1,7 @@
 /*
  * config_all.h - config --all.
  *
- * Settings are not replicated: each node has its own. So kvctl config --all sends the same request to every node of
- * every shard. That is not atomic. A node that is missed is named, and the command can be repeated.
+ * The cluster stores the settings that all its nodes share. For the others, and for a reload, each node gets a request.
  */
 #ifndef CONFIG_ALL_H
 #define CONFIG_ALL_H
@@ -16,10 +15,6 @@ typedef enum ConfigAction { ACTION_LIST, ACTION_GET, ACTION_SET, ACTION_RESET, A
  * the rows of the settings, except after a reload.
  */
 int config_ask(kv_client *node, ConfigAction action, const char *name, const char *value, kv_value *text);
-/*
- * Warns if `text`, a node's answer to a set, shows that the server's environment or command line overrides the value.
- */
-void config_warn_if_overridden(Ctl *ctl, const char *node, const kv_value *text);
 /* Sends a configuration request to every node of every shard, prints a row for each, and returns the exit code. */
 int config_ask_all(Ctl *ctl, ConfigAction action, const char *name, const char *value);
 

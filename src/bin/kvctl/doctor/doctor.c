@@ -343,7 +343,6 @@ run_doctor(Ctl *ctl, const Args *a)
 	for (DoctorNode *node = d.nodes, *next; node != NULL; node = next) {
 		next = node->next;
 		kv_value_free(&node->text);
-		buf_free(&node->settings.buf);
 		free(node);
 	}
 	buf_free(&d.findings.buf);

@@ -28,12 +28,6 @@ typedef struct DoctorFinding {
 	bool is_told;
 } DoctorFinding;
 
-typedef struct DoctorSetting {
-	const char *name, *value, *source;
-	/* `pending` is true if the node's files have another value. needs_restart is true if a change needs a restart. */
-	bool pending, needs_restart;
-} DoctorSetting;
-
 /* A node that has answered kvctl doctor. */
 typedef struct DoctorNode {
 	/* The node's name, such as "n1", or "a/n1" in the shard a. */
@@ -41,10 +35,10 @@ typedef struct DoctorNode {
 	char address[DOCTOR_ADDRESS];
 	char version[64];
 	bool lacks_service;
-	/* The node's answer to CONFIG, split in place into the strings that `settings` points to. */
+	/* The node's answer to CONFIG. */
 	kv_value text;
-	/* An array with a DoctorSetting for each setting. Its strings point into `text`. */
-	ARRAY_OF(DoctorSetting) settings;
+	/* A setting was changed that needs a restart. */
+	bool awaits_restart;
 	struct DoctorNode *next;
 } DoctorNode;
 

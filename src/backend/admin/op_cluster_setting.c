@@ -1,0 +1,117 @@
+/*
+ * op_cluster_setting.c - changes the cluster's value of a setting. Runs in a backend.
+ *
+ * All such values are in one replicated system key (storage/cluster_settings.h). Two administrators may change it at
+ * once, so it is written only if it still has the version that was read (a Change, user_store.h).
+ */
+#include "backend/shards.h"
+#include "common/config_cluster.h"
+#include "config_change.h"
+#include "ipc/procslot.h"
+#include "port/clock.h"
+#include "port/config_files.h"
+#include "replication/mapper.h"
+#include "storage/cluster_settings.h"
+#include "storage/level.h"
+#include "user_store.h"
+
+#define WRITE_MS 5000
+/* How long a node waits for its own copy of a change. Another change may have replaced it, so that is no error. */
+#define FOLLOW_MS 2000
+#define FOLLOW_NAP_US 2000
+
+bool
+op_cluster_has_settings(void)
+{
+	return kvstore_level_of_all_shards() >= LEVEL_CLUSTER_SETTINGS;
+}
+
+static Status
+try_change(const char *name, const char *value, Stored *stored, Buf *next)
+{
+	Slice text;
+	Change ch;
+
+	KV_TRY(stored_read(cluster_settings_key(), stored));
+	KV_TRY(cluster_settings_text(slice_buf(&stored->value), &text));
+	KV_TRY(buf_set(next, slice_str(CLUSTER_SETTINGS_NONE)));
+	KV_TRY(config_cluster_change(text, name, value, next));
+	KV_TRY(change_begin(&ch, my_client, WRITE_MS));
+	KV_TRY(change_add(&ch, OP_PUT, cluster_settings_key(), slice_buf(next), stored->version));
+	/* This write is allowed on a full disk, because a setting may be the way out. */
+	my_client->run.next.deletes_only = true;
+	return change_end(&ch);
+}
+
+Status
+cluster_setting_change(const char *name, const char *value)
+{
+	Stored stored = { 0 };
+	Buf next = { 0 };
+	Status st = ST_CONDITION_FAILED;
+
+	if (value != NULL || !config_is_retired(name))
+		KV_TRY(config_check_shared(name));
+	if (value != NULL)
+		KV_TRY(config_check_next_start(name, value));
+	if (!replstate_may_lead())
+		return replstate_not_leader();
+	KV_TRY(shards_check_directory());
+	KV_TRY(kvstore_wait_gate(wal_generation(), WRITE_MS));
+	/* A cluster that cannot store values has none to remove. */
+	if (!op_cluster_has_settings())
+		return value == NULL ? ST_OK
+							 : status_fail(ST_BAD_SETTING,
+										   "only a cluster whose shards are all at feature level %d stores settings: "
+										   "see kvctl cluster upgrade, or set %s at each node, without --all",
+										   LEVEL_CLUSTER_SETTINGS, name);
+	KV_TRY(shards_take_shared_change(WRITE_MS));
+	for (int i = 0; i < CHANGE_TRIES && st == ST_CONDITION_FAILED; i++)
+		st = try_change(name, value, &stored, &next);
+	stored_free(&stored);
+	buf_free(&next);
+	if (st == ST_CONDITION_FAILED)
+		return status_fail(ST_BUSY, "others change the cluster's settings, too: try again");
+	if (st == ST_OK && !shards_apart())
+		map_await_settings();
+	return st;
+}
+
+Status
+op_cluster_setting(const char *name, const char *value)
+{
+	return config_audit_change(name, value, cluster_setting_change(name, value));
+}
+
+/* Sets *follows if this node's copy of the cluster's values has the change. */
+static Status
+look_for_change(const char *name, const char *value, Buf *changed, bool *follows)
+{
+	char wanted[CONFIG_TEXT_MAX] = "", present[CONFIG_TEXT_MAX] = "";
+	bool is_wanted, is_present;
+
+	buf_clear(changed);
+	KV_TRY(config_load(".", true, NULL));
+	KV_TRY(config_cluster_change(slice_str(""), name, value, changed));
+	KV_TRY(config_text_find(slice_buf(changed), name, wanted, &is_wanted));
+	KV_TRY(config_text_find(config_cluster_values(), name, present, &is_present));
+	*follows = is_wanted == is_present && strcmp(wanted, present) == 0;
+	return ST_OK;
+}
+
+Status
+op_await_cluster_setting(const char *name, const char *value)
+{
+	uint64_t until_ns = clock_mono_ns() + FOLLOW_MS * MS_NS;
+	Buf changed = { 0 };
+	bool follows;
+	Status st;
+
+	while ((st = look_for_change(name, value, &changed, &follows)) == ST_OK && !follows &&
+		   clock_mono_ns() < until_ns)
+		procslot_sleep(procslot_prepare_sleep(), FOLLOW_NAP_US);
+	buf_free(&changed);
+	if (st != ST_OK)
+		return status_prefix(st, "the cluster has stored %s, but this node cannot load its files", name);
+	return op_config_reload();
+}
