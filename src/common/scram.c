@@ -74,11 +74,26 @@ hash_once(const uint8_t in[SHA256_SIZE], uint8_t out[SHA256_SIZE])
 }
 
 void
+scram_client_key(const uint8_t salted[SHA256_SIZE], uint8_t out[SHA256_SIZE])
+{
+	hmac_text(salted, "Client Key", out);
+}
+
+bool
+scram_is_client_key(const uint8_t key[SHA256_SIZE], const ScramKeys *keys)
+{
+	uint8_t stored[SHA256_SIZE];
+
+	hash_once(key, stored);
+	return secret_equal(stored, keys->stored, SHA256_SIZE);
+}
+
+void
 scram_keys(const uint8_t salted[SHA256_SIZE], ScramKeys *out)
 {
 	uint8_t client[SHA256_SIZE];
 
-	hmac_text(salted, "Client Key", client);
+	scram_client_key(salted, client);
 	hash_once(client, out->stored);
 	hmac_text(salted, "Server Key", out->server);
 	secret_wipe(client, sizeof client);

@@ -3,7 +3,7 @@
  *
  * All protocols share this code, and so its defence against guessing (backend/login.h). Failures are answered after a
  * growing delay, and a check needs one of a limited number of permits (login_permits.c). A client of etcd's API gets a
- * signed token for its password.
+ * signature for its password, and so does a gateway (login_signature.c).
  *
  * A login must not reveal which users exist. So an unknown name takes the same steps as a wrong password, and gets the
  * same answer after the same delay.
@@ -22,7 +22,6 @@
 #include "common/config.h"
 #include "common/elog.h"
 #include "common/escape.h"
-#include "common/integer.h"
 #include "common/user.h"
 #include "ipc/childsig.h"
 #include "ipc/procslot.h"
@@ -264,6 +263,7 @@ login_keep(Slice credentials)
 {
 	login_digest(credentials, my_client->login.kept);
 	my_client->login.kept_number = access_number();
+	my_client->login.kept_when_proving = login_signatures_prove();
 }
 
 bool
@@ -273,6 +273,7 @@ login_stands(Slice credentials)
 	uint8_t digest[SHA256_SIZE];
 
 	if (identity()->login == LOGIN_NONE || access_number() != l->kept_number ||
+		login_signatures_prove() != l->kept_when_proving ||
 		permissions_login_valid() != ST_OK)
 		return false;
 	login_digest(credentials, digest);
@@ -288,30 +289,34 @@ login_forget(void)
 
 /* ---- the password itself */
 
-/* Sets *found to the index of the user's keys that were made from this password, or to -1 if there are none. */
+/*
+ * Sets *found to the index of the user's keys that were made from this password, or to -1 if there are none.
+ * client_key gets the password's ClientKey.
+ */
 static Status
-find_key(Slice password, const UserLogin *u, int *found)
+find_key(Slice password, const UserLogin *u, int *found, uint8_t client_key[SHA256_SIZE])
 {
 	uint8_t salted[SHA256_SIZE];
-	ScramKeys keys;
 
 	for (*found = 0; *found < u->n; ++*found)
-		if (login_remembered(password, u, *found))
+		if (login_remembered(password, u, *found, client_key))
 			return ST_OK;
 	*found = -1;
 	KV_TRY(login_hash(password, u, salted));
-	scram_keys(salted, &keys);
+	scram_client_key(salted, client_key);
 	for (int i = 0; i < u->n; i++)
-		if (secret_equal(keys.stored, u->keys[i].stored, SHA256_SIZE))
+		if (scram_is_client_key(client_key, &u->keys[i]))
 			*found = i;
 	secret_wipe(salted, sizeof salted);
-	secret_wipe(&keys, sizeof keys);
+	if (*found >= 0)
+		login_remember(password, u, *found, client_key);
 	return ST_OK;
 }
 
 static Status
-check_password(const char *name, Slice password)
+check_password(const char *name, Slice password, uint8_t *signature)
 {
+	uint8_t client_key[SHA256_SIZE];
 	Credential credential;
 	UserLogin u;
 	int key;
@@ -320,10 +325,11 @@ check_password(const char *name, Slice password)
 	if (name[0] == '\0')
 		return fail_login("");
 	KV_TRY(users_login(name, &u));
-	st = find_key(password, &u, &key);
-	if (key >= 0)
-		login_remember(password, &u, key);
+	st = find_key(password, &u, &key, client_key);
+	if (key >= 0 && signature != NULL)
+		signature_make(name, &u.keys[key], client_key, signature);
 	credential = credential_of(name, &u.keys[key >= 0 ? key : 0]);
+	secret_wipe(client_key, sizeof client_key);
 	secret_wipe(&u, sizeof u);
 	KV_TRY(st);
 	stop_point("password");
@@ -331,7 +337,7 @@ check_password(const char *name, Slice password)
 }
 
 Status
-login_password(Slice user, Slice password)
+login_password(Slice user, Slice password, uint8_t *signature)
 {
 	char name[USER_NAME_MAX + 1] = "";
 	Status st;
@@ -342,7 +348,7 @@ login_password(Slice user, Slice password)
 	stopwatch_wait();
 	st = begin_attempt(name, login_name_credentials('p', name, password));
 	if (st == ST_OK)
-		st = check_password(name, password);
+		st = check_password(name, password, signature);
 	stopwatch_waited(st == ST_OK ? SPENT_CPU : SPENT_ON_PURPOSE);
 	end_attempt(st);
 	/* Wipe the name, because it may be a mistyped password. */
@@ -363,7 +369,7 @@ login_basic(Slice value)
 	if (colon != NULL) {
 		size_t user = (size_t) (colon - text.data);
 
-		st = login_password(slice_of(text.data, user), slice_of(colon + 1, text.len - user - 1));
+		st = login_password(slice_of(text.data, user), slice_of(colon + 1, text.len - user - 1), NULL);
 	} else if (st != ST_OUT_OF_MEMORY) {
 		st = status_fail(ST_LOGIN_FAILED, "Authorization: Basic needs USER:PASSWORD in base64");
 	}
@@ -449,148 +455,51 @@ login_token(Slice token)
 	return st;
 }
 
-/*
- * ---- signed tokens: "ticket.", the expiry in ms since 1970, ".", the name, ".", and the HMAC of all that in hex
- *
- * A new token has an expiry that is never reached. Some clients log in once, and no node can know when
- * another one has last seen their token.
- */
+/* ---- signatures (login_signature.c) */
 
-#define SIGNED_TOKEN_PREFIX "ticket."
-#define SIGNED_TOKEN_END_MS UINT64_MAX
-#define SIGNED_TOKEN_MAC (2 * SHA256_SIZE)
-
-static void
-sign_token(const ScramKeys *keys, Slice text, char out[SIGNED_TOKEN_MAC + 1])
-{
-	uint8_t hash[SHA256_SIZE];
-
-	hmac_sha256(slice_of(keys, sizeof *keys), &text, 1, hash);
-	for (size_t i = 0; i < sizeof hash; i++)
-		snprintf(out + 2 * i, 3, "%02x", hash[i]);
-}
-
-Status
-login_make_signed_token(Buf *out)
-{
-	const Identity *who = identity();
-	size_t at = out->len;
-	char seal[SIGNED_TOKEN_MAC + 1] = "";
-	UserLogin u;
-
-	KV_TRY(
-		buf_printf(out, SIGNED_TOKEN_PREFIX "%llu.%s.", (unsigned long long) SIGNED_TOKEN_END_MS, who->user));
-	KV_TRY(users_login(who->user, &u));
-	for (int i = 0; i < u.n; i++)
-		if (memcmp(credential_of(who->user, &u.keys[i]).id, who->credential.id, SHA256_SIZE) == 0)
-			sign_token(&u.keys[i], slice_of(out->data + at, out->len - at), seal);
-	secret_wipe(&u, sizeof u);
-	if (seal[0] == '\0')
-		return status_fail(ST_LOGIN_FAILED, "the password of user %s has just been changed", who->user);
-	return buf_append(out, seal, SIGNED_TOKEN_MAC);
-}
-
-bool
-login_is_signed_token(Slice text)
-{
-	return slice_has_prefix(text, slice_str(SIGNED_TOKEN_PREFIX));
-}
-
-/* Extracts the user's name from a signed token. Returns false if the token is malformed or has expired. */
-static bool
-read_signed_token(Slice token, char name[USER_NAME_MAX + 1])
-{
-	const size_t prefix = sizeof SIGNED_TOKEN_PREFIX - 1;
-	const uint8_t *dot;
-	uint64_t until_ms;
-	Slice rest, end;
-
-	if (!login_is_signed_token(token) || token.len <= prefix + 1 + SIGNED_TOKEN_MAC)
-		return false;
-	rest = slice_of(token.data + prefix, token.len - prefix - 1 - SIGNED_TOKEN_MAC);
-	dot = memchr(rest.data, '.', rest.len);
-	if (dot == NULL)
-		return false;
-	end = slice_of(rest.data, (size_t) (dot - rest.data));
-	rest = slice_of(dot + 1, rest.len - end.len - 1);
-	if (!integer_parse_u64(end, &until_ms) || until_ms <= clock_wall_ms() || rest.len > USER_NAME_MAX)
-		return false;
-	snprintf(name, USER_NAME_MAX + 1, "%.*s", (int) rest.len, (const char *) rest.data);
-	return rest.len > 0 && strlen(name) == rest.len;
-}
-
-/*
- * Checks a signed token against the user's passwords. A signed token can be made from a guessed password, so a wrong
- * token is delayed like a wrong password.
- */
+/* A signature can be made from a guessed password, so a wrong one is delayed like a wrong password. */
 static Status
-check_signed_token(const char *name, Slice token)
+check_signature(const char *name, const uint8_t signature[SHA256_SIZE])
 {
-	Slice text = slice_of(token.data, token.len - SIGNED_TOKEN_MAC);
 	Credential credential = { .kind = LOGIN_NONE };
-	char seal[SIGNED_TOKEN_MAC + 1];
 	UserLogin u;
 
 	KV_TRY(users_login(name, &u));
-	for (int i = 0; i < u.n; i++) {
-		sign_token(&u.keys[i], text, seal);
-		if (secret_equal(seal, text.data + text.len, SIGNED_TOKEN_MAC))
+	for (int i = 0; i < u.n; i++)
+		if (signature_is_valid(name, &u.keys[i], signature))
 			credential = credential_of(name, &u.keys[i]);
-	}
 	secret_wipe(&u, sizeof u);
 	return credential.kind != LOGIN_NONE ? admit_user(name, credential) : fail_login(name);
+}
+
+Status
+login_signature(const char *user, const uint8_t signature[SHA256_SIZE])
+{
+	Status st;
+
+	identity_reset();
+	st = begin_attempt(user, login_name_credentials('e', user, slice_of(signature, SHA256_SIZE)));
+	if (st == ST_OK)
+		st = check_signature(user, signature);
+	end_attempt(st);
+	return st;
 }
 
 Status
 login_signed_token(Slice token)
 {
 	char name[USER_NAME_MAX + 1];
+	uint8_t signature[SHA256_SIZE];
 	Status st;
 
-	if (!read_signed_token(token, name)) {
-		identity_reset();
-		return status_fail(ST_LOGIN_FAILED, "the token is no longer valid: log in again");
-	}
 	if (login_stands(token))
 		return ST_OK;
 	identity_reset();
-	st = begin_attempt(name, login_name_credentials('e', name, token));
-	if (st == ST_OK)
-		st = check_signed_token(name, token);
-	end_attempt(st);
+	st = signature_read_token(token, name, signature)
+			 ? login_signature(name, signature)
+			 : status_fail(ST_LOGIN_FAILED, "the token is no longer valid: log in again");
+	secret_wipe(signature, sizeof signature);
 	if (st == ST_OK)
 		login_keep(token);
-	return st;
-}
-
-Status
-login_make_signature(uint8_t out[SHA256_SIZE])
-{
-	Buf token = { 0 };
-	Status st = login_make_signed_token(&token);
-
-	for (size_t i = 0; i < SHA256_SIZE && st == ST_OK; i++) {
-		const char *digits = (const char *) token.data + token.len - SIGNED_TOKEN_MAC + 2 * i;
-
-		out[i] = (uint8_t) (16 * hex_digit(digits[0]) + hex_digit(digits[1]));
-	}
-	secret_wipe(token.data, token.cap);
-	buf_free(&token);
-	return st;
-}
-
-Status
-login_signature(const char *user, const uint8_t signature[SHA256_SIZE])
-{
-	Buf token = { 0 };
-	Status st =
-		buf_printf(&token, SIGNED_TOKEN_PREFIX "%llu.%s.", (unsigned long long) SIGNED_TOKEN_END_MS, user);
-
-	for (size_t i = 0; i < SHA256_SIZE && st == ST_OK; i++)
-		st = buf_printf(&token, "%02x", signature[i]);
-	if (st == ST_OK)
-		st = login_signed_token(slice_buf(&token));
-	secret_wipe(token.data, token.cap);
-	buf_free(&token);
 	return st;
 }

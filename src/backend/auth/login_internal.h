@@ -15,11 +15,11 @@
 int login_penalty_ms(const char *user);
 /*
  * login_remembered() tells whether any process has found that this password matches u->keys[which], and
- * login_remember() records that it does. What is kept says nothing about a password without a random key that exists
- * only in this server's memory.
+ * then sets client_key. login_remember() records that it does. What is kept says nothing about a password without a
+ * random key that exists only in this server's memory, and gives its ClientKey only to whoever has the password.
  */
-bool login_remembered(Slice password, const UserLogin *u, int which);
-void login_remember(Slice password, const UserLogin *u, int which);
+bool login_remembered(Slice password, const UserLogin *u, int which, uint8_t client_key[SHA256_SIZE]);
+void login_remember(Slice password, const UserLogin *u, int which, const uint8_t client_key[SHA256_SIZE]);
 
 /* Computes a digest of the credentials that does not reveal them, because it is keyed with a secret of this server. */
 void login_digest(Slice credentials, uint8_t out[SHA256_SIZE]);
@@ -38,6 +38,15 @@ uint64_t login_name_credentials(char kind, const char *user, Slice secret);
 bool login_has_failed(uint64_t credentials);
 /* Records that an attempt with this number from login_name_credentials() has failed. Returns true if that is new. */
 bool login_record_failure(uint64_t credentials);
+
+/* ---- login_signature.c */
+/* Makes the signature of `user`, who has just shown the password with these keys. */
+void signature_make(const char *user, const ScramKeys *keys, const uint8_t client_key[SHA256_SIZE],
+					uint8_t out[SHA256_SIZE]);
+/* Was the signature made for `user` from the password with these keys? */
+bool signature_is_valid(const char *user, const ScramKeys *keys, const uint8_t signature[SHA256_SIZE]);
+/* Splits a signed token. Returns false if it is malformed. */
+bool signature_read_token(Slice token, char user[USER_NAME_MAX + 1], uint8_t signature[SHA256_SIZE]);
 
 /* ---- admission.c */
 size_t admission_shmem_size(int slots);

@@ -52,8 +52,8 @@ typedef struct DoorShared {
 	/* The numbers, from login_name_credentials(), of attempts that have failed. Any backend writes them. */
 	_Atomic uint64_t wrong[WRONG];
 	/*
-	 * For passwords that were right, an HMAC of the password and the stored key that it matched. Any backend writes
-	 * them.
+	 * For passwords that were right, their ClientKey, masked by an HMAC of the password and its stored key. Any backend
+	 * writes them.
 	 */
 	_Atomic uint64_t proved[PROVED][PROVED_WORDS];
 } DoorShared;
@@ -211,7 +211,7 @@ login_record_failure(uint64_t credentials)
 /* ---- passwords that were right */
 
 static void
-name_proof(Slice password, const UserLogin *u, int which, uint64_t out[PROVED_WORDS])
+make_mask(Slice password, const UserLogin *u, int which, uint64_t out[PROVED_WORDS])
 {
 	Slice pieces[] = { { u->keys[which].stored, SHA256_SIZE }, { u->salt, SCRAM_SALT }, password };
 	uint8_t hash[SHA256_SIZE];
@@ -219,25 +219,31 @@ name_proof(Slice password, const UserLogin *u, int which, uint64_t out[PROVED_WO
 	hmac_sha256(slice_of(door->key, sizeof door->key), pieces, 3, hash);
 	for (int i = 0; i < PROVED_WORDS; i++)
 		out[i] = get_u64(hash + (size_t) (8 * i));
+	secret_wipe(hash, sizeof hash);
 }
 
 bool
-login_remembered(Slice password, const UserLogin *u, int which)
+login_remembered(Slice password, const UserLogin *u, int which, uint8_t client_key[SHA256_SIZE])
 {
-	uint64_t want[PROVED_WORDS], differ = 0;
+	uint64_t mask[PROVED_WORDS];
+	const _Atomic uint64_t *masked;
 
-	name_proof(password, u, which, want);
-	for (int i = 0; i < PROVED_WORDS; i++)
-		differ |= want[i] ^ atomic_load_explicit(&door->proved[want[0] % PROVED][i], memory_order_relaxed);
-	return differ == 0;
+	make_mask(password, u, which, mask);
+	masked = door->proved[mask[0] % PROVED];
+	for (size_t i = 0; i < PROVED_WORDS; i++)
+		put_u64(client_key + 8 * i, mask[i] ^ atomic_load_explicit(&masked[i], memory_order_relaxed));
+	secret_wipe(mask, sizeof mask);
+	return scram_is_client_key(client_key, &u->keys[which]);
 }
 
 void
-login_remember(Slice password, const UserLogin *u, int which)
+login_remember(Slice password, const UserLogin *u, int which, const uint8_t client_key[SHA256_SIZE])
 {
-	uint64_t proof[PROVED_WORDS];
+	uint64_t mask[PROVED_WORDS];
 
-	name_proof(password, u, which, proof);
-	for (int i = 0; i < PROVED_WORDS; i++)
-		atomic_store_explicit(&door->proved[proof[0] % PROVED][i], proof[i], memory_order_relaxed);
+	make_mask(password, u, which, mask);
+	for (size_t i = 0; i < PROVED_WORDS; i++)
+		atomic_store_explicit(&door->proved[mask[0] % PROVED][i], mask[i] ^ get_u64(client_key + 8 * i),
+							  memory_order_relaxed);
+	secret_wipe(mask, sizeof mask);
 }

@@ -85,7 +85,7 @@ stop_awaiting(Task *t)
 }
 
 Status
-call_log_in(Call *call, Slice user, Slice password)
+call_log_in(Call *call, Slice user, Slice password, uint8_t *signature)
 {
 	Task *t = task_of(call);
 	Status st;
@@ -93,7 +93,7 @@ call_log_in(Call *call, Slice user, Slice password)
 	op_end_read(call->client);
 	begin_login(t);
 	identity_reset();
-	st = login_password(user, password);
+	st = login_password(user, password, signature);
 	end_login(t);
 	if (st == ST_BUSY)
 		return task_await_login(t);

@@ -35,11 +35,18 @@ is_a_user(Slice name)
 static Status
 log_in(Call *call, const AuthenticateRequest *q, Buf *token)
 {
+	uint8_t signature[SHA256_SIZE];
+	Status st;
+
 	if (!login_is_needed() && !is_a_user(q->name))
 		return etcd_fail(call, ETCD_AUTH_NOT_ENABLED);
-	KV_TRY(call_log_in(call, q->name, q->password));
-	login_was_readable(&call->client->conn);
-	return login_make_signed_token(token);
+	st = call_log_in(call, q->name, q->password, signature);
+	if (st == ST_OK) {
+		login_was_readable(&call->client->conn);
+		st = login_put_signed_token(token, identity()->user, signature);
+	}
+	secret_wipe(signature, sizeof signature);
+	return st;
 }
 
 static void

@@ -45,6 +45,8 @@
 typedef struct KnownLogin {
 	GatewaySender sender;
 	Credential credential;
+	/* The value of login_signatures_prove() when the signature was checked. */
+	bool when_proving;
 } KnownLogin;
 
 struct GatewayLink {
@@ -319,7 +321,7 @@ static const KnownLogin *
 find_known(const GatewayLink *g, const GatewaySender *s)
 {
 	for (const KnownLogin *k = g->known; k < g->known + KNOWN_LOGINS; k++)
-		if (strcmp(k->sender.user, s->user) == 0 &&
+		if (strcmp(k->sender.user, s->user) == 0 && k->when_proving == login_signatures_prove() &&
 			secret_equal(k->sender.signature, s->signature, sizeof s->signature))
 			return k;
 	return NULL;
@@ -330,6 +332,7 @@ static Status
 log_in(GatewayLink *g, const GatewaySender *s)
 {
 	const Identity who = identity_without_login(g, s);
+	bool when_proving = login_signatures_prove();
 	const KnownLogin *known;
 
 	identity_become(&who);
@@ -344,7 +347,7 @@ log_in(GatewayLink *g, const GatewaySender *s)
 		return ST_OK;
 	}
 	KV_TRY(login_signature(s->user, s->signature));
-	g->known[g->logins++ % KNOWN_LOGINS] = (KnownLogin){ *s, identity()->credential };
+	g->known[g->logins++ % KNOWN_LOGINS] = (KnownLogin){ *s, identity()->credential, when_proving };
 	return ST_OK;
 }
 

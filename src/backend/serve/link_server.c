@@ -80,6 +80,8 @@ typedef struct Visitor {
 	uint64_t used_ns, checked_ns;
 	size_t sender_len;
 	uint8_t sender[RELAY_SPOKEN_MAX];
+	/* The value of login_signatures_prove() when that sender was admitted. */
+	bool when_proving;
 	GatewayShare share;
 	/* True if the client takes no further frame, and stays only so that its backlog counts for its user. */
 	bool has_ended;
@@ -316,6 +318,7 @@ admit_and_begin(Visitor *v, RequestFrame *q)
 	Status st;
 
 	v->sender_len = 0;
+	v->when_proving = login_signatures_prove();
 	st = gateway_link_admit(l->gateway, q->sender, &v->share);
 	if (st == ST_PARKED)
 		return st;
@@ -480,7 +483,8 @@ take_request(LinkClient *l, const Frame *f)
 	my_client->never_early = l->client.never_early; /* the context may set it for this frame */
 	my_client->trace = l->trace;
 	l->client.activity->requests++;
-	if (v->sender_len > 0 && slice_eq(q.sender, slice_of(v->sender, v->sender_len)))
+	if (v->sender_len > 0 && slice_eq(q.sender, slice_of(v->sender, v->sender_len)) &&
+		(l->gateway == NULL || v->when_proving == login_signatures_prove()))
 		return begin_frame(v, &q);
 	if (l->gateway != NULL)
 		return take_gateway_request(v, f, &q);

@@ -260,7 +260,7 @@ KV_CHECK Status call_await_last_writes(Call *call);
  * Logs in like login_password(). Suspends as call_read() does, while the login has to wait for a permit. After a
  * failure the call's result is delayed, and so are further logins of the connection, but no other calls.
  */
-KV_CHECK Status call_log_in(Call *call, Slice user, Slice password);
+KV_CHECK Status call_log_in(Call *call, Slice user, Slice password, uint8_t *signature);
 
 /* ---- waiting */
 

@@ -79,6 +79,8 @@ typedef struct Login {
 	uint8_t kept[SHA256_SIZE];
 	/* The value of access_number() when `kept` was stored. */
 	uint64_t kept_number;
+	/* The value of login_signatures_prove() at that time. */
+	bool kept_when_proving;
 	/* The user of this connection's last successful login in the audit log. */
 	char audited[USER_NAME_MAX + 1];
 } Login;

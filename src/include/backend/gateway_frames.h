@@ -100,7 +100,7 @@ typedef struct GatewaySender {
 	bool is_local, is_encrypted;
 	/* The user as whom the client has logged in, or "". */
 	char user[USER_NAME_MAX + 1];
-	/* With a user, this is the signature of its signed token (backend/login.h). */
+	/* With a user, this is its signature (backend/login.h). */
 	uint8_t signature[SHA256_SIZE];
 } GatewaySender;
 

@@ -28,24 +28,25 @@ KV_CHECK Status login_begin(Slice text, Slice binding, Buf *out);
 KV_CHECK Status login_finish(Slice text, Buf *out);
 /*
  * Logs in with a plain password, for protocols whose clients have no better method. The first check costs milliseconds.
- * After that, all processes know that the password is right, until it is changed.
+ * After that, all processes know that the password is right, until it is changed. Unless `signature` is NULL, it gets
+ * the SHA256_SIZE bytes for login_signature().
  */
-KV_CHECK Status login_password(Slice user, Slice password);
+KV_CHECK Status login_password(Slice user, Slice password, uint8_t *signature);
 /* Like login_password(), for HTTP's Basic credentials: USER:PASSWORD in base64. */
 KV_CHECK Status login_basic(Slice value);
 /* Logs in with a stored token, which also identifies the user. */
 KV_CHECK Status login_token(Slice token);
+/* Logs in with a *signature*, which stands for a password on every node, until that password changes. */
+KV_CHECK Status login_signature(const char *user, const uint8_t signature[SHA256_SIZE]);
 /*
- * A signed token stands for a password on every node, until that password changes. Nothing is stored: the token is the
- * user's name with an HMAC by the keys of the password. login_make_signed_token() appends one after login_password()
- * has succeeded.
+ * Do signatures prove a password? Below LEVEL_PROVING_SIGNATURES they do not. When this becomes true, a signature that
+ * was valid has to be checked again.
  */
-KV_CHECK Status login_make_signed_token(Buf *out);
+bool login_signatures_prove(void);
+/* A *signed token* is a user's name and signature as one word, for etcd's clients. */
+KV_CHECK Status login_put_signed_token(Buf *out, const char *user, const uint8_t signature[SHA256_SIZE]);
 bool login_is_signed_token(Slice text);
 KV_CHECK Status login_signed_token(Slice token);
-/* A gateway keeps only the signature of a signed token. These two make one, and log in with one. */
-KV_CHECK Status login_make_signature(uint8_t out[SHA256_SIZE]);
-KV_CHECK Status login_signature(const char *user, const uint8_t signature[SHA256_SIZE]);
 /*
  * While `sleepless` is set, logins by password, token and signed token do not sleep. They return BUSY if they get no
  * permit, and the caller tries again in a moment. A failure returns at once, and the caller delays its answer while

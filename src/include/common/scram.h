@@ -59,6 +59,10 @@ typedef struct ScramKeys {
 	uint8_t server[SHA256_SIZE];
 } ScramKeys;
 void scram_keys(const uint8_t salted[SHA256_SIZE], ScramKeys *out);
+/* Computes the RFC's ClientKey. It proves knowledge of the password, so a server never stores it. */
+void scram_client_key(const uint8_t salted[SHA256_SIZE], uint8_t out[SHA256_SIZE]);
+/* Is this the ClientKey of the password from which `keys` were made? */
+bool scram_is_client_key(const uint8_t key[SHA256_SIZE], const ScramKeys *keys);
 
 /* ---- the server's side. Zero the struct first. scram_server_end() may be called after any step, also repeatedly. */
 typedef struct ScramServer {

@@ -1,7 +1,7 @@
 /*
  * resp_gateway.c - which Redis commands a gateway runs itself, and the logins of its clients (resp_gateway.h).
  *
- * A client's password goes to the leader once, with KVD LOGIN. The answer is the signature of a signed token, which the
+ * A client's password goes to the leader once, with KVD LOGIN. The answer is a signature (backend/login.h), which the
  * gateway keeps as the client's credential, and sends with each of its requests. So the leader notices when the login
  * has ended. For the commands that the gateway runs itself, the leader is asked again after each change of users.
  */

@@ -62,7 +62,7 @@ resp_log_in(RespClient *k, Slice user, Slice password, bool *good)
 	if (is_anybody(user)) {
 		identity_reset();
 	} else {
-		st = login_password(user, password);
+		st = login_password(user, password, NULL);
 		if (st == ST_OK)
 			login_was_readable(&k->client.conn);
 	}
@@ -141,8 +141,8 @@ cmd_kvd_auth(RespClient *k, const RespRequest *r)
 }
 
 /*
- * Carries out KVD LOGIN user password, which checks a login for a gateway. The answer is the signature of a signed
- * token, or empty if the client needs no login. If the user's connections are limited, a u32 with that limit follows.
+ * Carries out KVD LOGIN user password, which checks a login for a gateway. The answer is the user's
+ * signature, or empty if the client needs no login. If the user's connections are limited, a u32 with that limit follows.
  * The answer 0 tells the gateway to ask again in a moment. The stand-in stays what the frame's sender has proved.
  */
 static Status
@@ -157,11 +157,9 @@ cmd_kvd_login(RespClient *k, const RespRequest *r)
 		return resp_error(k, "ERR only a gateway sends KVD LOGIN");
 	if (is_anybody(r->arg[2]))
 		return resp_bulk(k, slice_str(""));
-	st = login_password(r->arg[2], r->arg[3]);
+	st = login_password(r->arg[2], r->arg[3], signature);
 	if (st == ST_PARKED)
 		return st;
-	if (st == ST_OK)
-		st = login_make_signature(signature);
 	most = k->client.login.most_connections;
 	put_u32(signature + SHA256_SIZE, (uint32_t) most);
 	identity_become(&sender);
@@ -172,6 +170,7 @@ cmd_kvd_login(RespClient *k, const RespRequest *r)
 		st = resp_int(k, 0);
 	else
 		st = st == ST_LOGIN_FAILED ? resp_error(k, WRONG_PASSWORD) : resp_refuse(k, st);
+	secret_wipe(signature, sizeof signature);
 	resp_wipe(k, st);
 	return st;
 }

@@ -17,6 +17,7 @@
 #include "common/slice_take.h"
 #include "replication/replstate.h"
 #include "resp_answer.h"
+#include "shard/coordinator.h"
 
 #define NAME_TEXT 64
 /* How often a change is sent again because this node has become the leader meanwhile. */
