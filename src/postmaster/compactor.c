@@ -59,7 +59,7 @@ may_be_repaired(void)
 	static ReplView view;
 
 	replstate_view(&view);
-	return config.peer_port != 0 && view.n != 1 && atomic_load(&nodestate()->damaged) != 0;
+	return config.peer_port != 0 && view.n != 1;
 }
 
 static Status
@@ -79,9 +79,14 @@ step(uint64_t *nap_us)
 		kvstore_save_deadlines();
 		st = look_at_holds();
 	}
-	if (st == ST_CORRUPT && may_be_repaired()) {
-		if (!told)
+	/* Once merges have paused, only a flush can fail. A single node gets past that by its next start (rule A12). */
+	if (st == ST_CORRUPT && atomic_load(&nodestate()->damaged) != 0 && (may_be_repaired() || !told)) {
+		if (!told && may_be_repaired())
 			elog(LOG_LEVEL_ERROR, "compactions pause until this node is repaired: %s", status_detail());
+		else if (!told)
+			elog(LOG_LEVEL_ERROR,
+			     "compactions pause, so writes get slower and slower: %s. The other keys stay readable: save them "
+			     "with kvctl dump, or restore a backup", status_detail());
 		told = true;
 		kvstore_compactor_pause_merges();
 		*nap_us = NAP_US;

@@ -13,6 +13,7 @@
 #include "ipc/shheap.h"
 #include "ipc/shortcut.h"
 #include "kvstore_internal.h"
+#include "storage/damage.h"
 #include "move/shard_internal.h"
 #include "lease/lease_internal.h"
 #include "parts/parts_internal.h"
@@ -198,8 +199,8 @@ replay_some(WalReader *reader, WalRecord *rec, bool *pending)
 }
 
 /*
- * A member of a cluster does not wait for disk space here, because only a running node can get the leader's tables
- * (rule C18). kvstore_replay_step() applies the rest.
+ * A member of a cluster does not wait for disk space or a repair here, because only a running node can get the
+ * leader's tables (rule C18). kvstore_replay_step() applies the rest.
  */
 static Status
 replay_log(Lsn from, Lsn until, bool alone)
@@ -212,7 +213,7 @@ replay_log(Lsn from, Lsn until, bool alone)
 	KV_TRY(wal_reader_open(from, until, &reader));
 	do {
 		st = replay_some(reader, &rec, &pending);
-		if (st == ST_BUSY && !alone && kvs->flush_lacks_space)
+		if (st == ST_BUSY && !alone && (kvs->flush_lacks_space || kvstore_is_stuck()))
 			st = ST_NOT_FOUND;
 		if (st == ST_BUSY) {
 			procslot_wake(PROC_COMPACTOR);

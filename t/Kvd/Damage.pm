@@ -8,9 +8,11 @@ Kvd::Damage - damages the data of a running node
 
 C<damage_table(NODE, PREFIX)> writes keys with this prefix, has the node write them to a table, and changes a byte among
 them. Then it reads them on the node, and dies unless that fails. The damaged block has no keys of the system, so it is
-not in the cache by then. A compaction would stop the node, so the suite must not write much afterwards.
+not in the cache by then.
 C<damage_largest_table(NODE, SHARE)> does the same to what the suite has written itself, and reads nothing. The byte is
 behind this share of the table, by default a half.
+
+C<damage_text(NODE, TEXT)> changes a byte of this text in the node's tables. With C<undo =E<gt> 1> it changes it back.
 
 =cut
 
@@ -20,7 +22,7 @@ use Digest::SHA qw(sha512_hex);
 use Exporter 'import';
 use Kvd::Test;
 
-our @EXPORT = qw(damage_table damage_largest_table);
+our @EXPORT = qw(damage_table damage_largest_table damage_text);
 
 sub damage_table
 {
@@ -37,7 +39,22 @@ sub damage_largest_table
 	my ($node, $share) = @_;
 	$node->kvctl('checkpoint')->{code} == 0 or die "the checkpoint has failed\n";
 	my ($table) = sort { -s $b <=> -s $a } glob $node->dir . '/tables/*.kvt';
-	my $at = int((-s $table) * ($share // 0.5));
+	return flip_bit($table, int((-s $table) * ($share // 0.5)));
+}
+
+sub damage_text
+{
+	my ($node, $text, %o) = @_;
+	my $wanted = $o{undo} ? $text ^ "\1" : $text;
+	my @found = grep { $_->[1] >= 0 } map { [ $_, index slurp($_), $wanted ] } glob $node->dir . '/tables/*.kvt';
+	die "no table of ${\ $node->name} has the text $text\n" if !@found;
+	flip_bit(@$_) for @found;
+	return;
+}
+
+sub flip_bit
+{
+	my ($table, $at) = @_;
 	open my $file, '+<:raw', $table or die "$table: $!\n";
 	sysseek $file, $at, 0;
 	sysread $file, my $byte, 1;

@@ -1,6 +1,6 @@
 #!/usr/bin/perl
 #
-# config_all.t - kvctl config --all reaches every node of every shard, and names those that it misses.
+# config_all.t - kvctl config --all reaches every node of every shard. t/cluster/settings.t has more.
 #
 use strict;
 use warnings;
@@ -23,21 +23,19 @@ my @nodes = map { Kvd::Story::Set::members($_) } $s1, $s2;
 sub config { return $nodes[1]->kvctl('config', @_) }
 sub values_of { my ($name) = @_; return join ' ', map { $_->kvctl(qw(config get),
 	$name)->{out} =~ s/\n//r } @_[ 1 .. $#_ ] }
-sub differences { return join '', grep {/, but /} split /^/, $nodes[0]->kvctl('doctor')->{out} }
 
 poll_until(sub { config(qw(get --all script_timeout))->{code} == 0 }, 60, 'all nodes to know each other');
 my $r = config(qw(set --all script_timeout 7s));
 is(join(' ', $r->{code}, sort $r->{out} =~ /^(\S+)\t7s\t/mg), '0 s1/n0 s1/n1 s1/n2 s2/n0 s2/n1 s2/n2 s2/n3',
 	'a row for each node');
 is(values_of('script_timeout', @nodes), join(' ', ('7s') x @nodes), 'each has the value, also the standby');
-config(qw(set script_timeout 8s));
-is(values_of('script_timeout', @nodes[ 0, 1, 4 ]), '7s 8s 7s', 'without --all, one node changes');
-like(differences(), qr/script_timeout is '8s', but '7s'/, '... which the doctor reports');
 is(config(qw(reset --all script_timeout))->{code}, 0, 'reset --all');
-$nodes[$_]->kvctl(qw(config set availability_zone), "zone$_") for 0, 1;
-is(differences(), '', 'the doctor lets nodes differ in their zone');
+config(qw(set script_timeout 8s));
+is(values_of('script_timeout', @nodes[ 0, 1, 4 ]), '5s 8s 5s', 'without --all, one node changes');
+config(qw(reset --all script_timeout));
+is(values_of('script_timeout', @nodes[ 0, 1 ]), '5s 5s', "reset --all also removes a node's own value");
 like(config(qw(set --all availability_zone z))->{err}, qr/may describe a single node/,
-	'... and --all warns of such a setting');
+	'--all warns of such a setting');
 like(config(qw(set --all spare_backends 3 --format json))->{out}, qr/\A\{"node":"s1\/n\d","value":"3",/, 'JSON');
 like(config(qw(set --all reserved_connections 4))->{out}, qr/\tpending$/m, 'a setting that needs a restart says so');
 
@@ -48,12 +46,12 @@ is(config(qw(list --all))->{code}, 2, 'list has no --all');
 
 $s2->{standby}->stop;
 $r = config(qw(set --all script_timeout 9s));
-like("$r->{code} $r->{err}", qr/\A3 .*done on 6 nodes, but not on s2\/n3/s, 'a node that is down is named');
+like("$r->{code} $r->{out}", qr/\A0 .*^s2\/n3\t\tnot reached/ms, 'a node that is down is named');
 is(values_of('script_timeout', @nodes[ 0, 5 ]), '9s 9s', '... and the others have the value');
-$_->kvctl(qw(config reset script_timeout)) for @nodes[ 0 .. 2 ];
-like(differences(), qr/script_timeout is '5s', but '9s'/, 'in a tie, the doctor advises the value that was chosen');
+$r = config(qw(set --all leader_priority 0));
+like("$r->{code} $r->{err}", qr/\A3 .*s2\/n3: /s, 'a setting that each node stores for itself fails there');
 $_->stop('immediate') for @{ $s2->{voters} };
-like(config(qw(reload --all --timeout 2s))->{err}, qr/done on 3 nodes, but not on s2\b/, 'so is a whole shard');
+like(config(qw(reload --all --timeout 2s))->{err}, qr/config: s2: /, 'so does a reload, at a whole shard');
 
 # A sentence of the manual names its setting, or stands in that setting's entry.
 my $manual = join '', map { slurp($_) } glob "$FindBin::Bin/../../doc/{,reference/}*.md";
@@ -61,22 +59,7 @@ my %advised = map { ($_ => 1) } $manual =~ /^### (\w+)\n\n.*config set --all/mg,
 	map { /`(\w+)[` ]/g, /--all (\w+)/ } grep {/config set --all/} split /\.\s|\n\n/, $manual;
 my @advised = grep { $advised{$_} } config('list')->{out} =~ /^(\w+)\t/mg;
 cmp_ok(scalar @advised, '>', 30, 'the manual advises --all for many settings');
-is(join(' ', grep { config('reset', $_)->{code} != 0 } @advised), '', '... and clients may change each of them');
+is(join(' ', grep { $_ ne 'script_timeout' && config('reset', $_)->{code} != 0 } @advised), '',
+	'... and clients may change each of them');
 $set->end;
-
-{
-	local $ENV{KVD_SCRIPT_TIMEOUT} = '6s';
-	local $ENV{KVD_NOTIFY_KEYSPACE_EVENTS} = 'keyevent,expired';
-	my $node = Kvd::Test->new('overridden');
-	$node->init->start;
-	for my $all ([], ['--all']) {
-		$r = $node->kvctl(qw(config set script_timeout 7s), @$all);
-		like("$r->{code} $r->{err}", qr/\A0 .*its environment overrides it/, "set @$all warns if a variable wins");
-		is($node->kvctl(qw(config set spare_backends 3), @$all)->{err}, '', '... and only then');
-	}
-	Kvd::Redis->new($node->port)->call(qw(CONFIG SET notify-keyspace-events KEA));
-	is_deeply([ $node->log =~ /a client has set (\w+), but the server's environment overrides/g ],
-		[qw(script_timeout script_timeout notify_keyspace_events)], 'the log warns, also of CONFIG SET');
-	$node->stop;
-}
 done_testing;

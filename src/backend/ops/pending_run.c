@@ -67,7 +67,7 @@ pending_insert(PendingRun *p)
 	w.record.class = p->urgent ? SUBMIT_URGENT : w.record.class;
 	w.record.ranges = range_check_is_empty(&p->check) ? NULL : &p->check;
 	w.yields_until_ns = &p->yields_until_ns;
-	if (!p->warm && p->run.conditional && kvstore_applied() >= wal_gate_from()) {
+	if (!p->warm && (p->run.conditional || p->run.inherits) && kvstore_applied() >= wal_gate_from()) {
 		KV_TRY(write_warm_up(&p->run, &w.record, NULL));
 		p->warm = true;
 	}

@@ -42,7 +42,8 @@ check_hash_deadline(Snapshot *snapshot, Slice key, Entry *head, Hashes *hashes)
 
 /*
  * Reads what applying this operation will read, and sets *value to the size of the key's value. Returns IO_ERROR if the
- * disk cannot be read, and NEEDS_BACKEND if a pooled client would have to wait for it.
+ * disk cannot be read, and NEEDS_BACKEND if a pooled client would have to wait for it. A damaged block marks the node,
+ * so that kvstore_submit() refuses the record.
  */
 static Status
 warm_up_op(Snapshot *snapshot, const Op *op, size_t *value, Hashes *hashes)
@@ -113,9 +114,9 @@ warm_up(Slice ops, WriteRequest *w, const Submission *record, RangeCheck *live)
 		kvstore_begin_read(&snapshot, 0);
 	}
 	kvstore_end_read();
-	/* Apply will meet the same error, and report it. */
+	/* Apply would meet the same error, and stop the node. */
 	if (st == ST_IO_ERROR)
-		st = ST_OK;
+		return status_prefix(st, "nothing was written");
 	if (st == ST_OK && hashes.expired.len > 0)
 		st = field_expiry_delete_hashes(slice_buf(&hashes.expired), record);
 	buf_free(&hashes.expired);

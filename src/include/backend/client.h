@@ -208,8 +208,8 @@ typedef struct WriteRun {
 	Ack ack;
 	int timeout_ms;
 	bool conditional;
-	/* The run has a put that keeps the expiry time of the value that it replaces. */
-	bool keeps_ttl;
+	/* The run has a put that keeps the expiry time or the counter of the value that it replaces. */
+	bool inherits;
 	/*
 	 * The version of the table of owned ranges (shard_number(), storage/shard.h) by which the keys of these writes were
 	 * found to belong to this shard.

@@ -37,6 +37,8 @@ typedef struct ShardEffect {
  * release does not know the operation. REQUIRES APPLY, apply_begin(), and an empty batch.
  */
 KV_CHECK Status shard_apply(const Op *op, uint64_t version, uint64_t now_ms, ShardEffect *out);
+/* Does this operation SHARD found the shard? Otherwise it is a step of a move. */
+bool shard_op_founds(const Op *op);
 /*
  * Publishes the version of a written system key if the key is the map of shards, so that backends notice. REQUIRES
  * APPLY.
