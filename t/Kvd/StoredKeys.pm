@@ -10,6 +10,8 @@ C<stored_keys(FOLDER, USER, PASSWORD)> finds the user's StoredKey and ServerKey 
 only serves to recognise them. C<bare_signature(KEYS, USER)> is the signature that release 0.7 makes from those keys.
 C<token_of(USER, SIGNATURE)> puts a signature into a token for etcd's API. C<bytes_below(FOLDER)> joins all files.
 
+C<by_token(NODE, TOKEN)> and C<by_signature(LINK, USER, SIGNATURE)> make a request, and return how that has ended.
+
 =cut
 
 use strict;
@@ -17,9 +19,11 @@ use warnings;
 use Digest::SHA qw(hmac_sha256 sha256);
 use Exporter 'import';
 use File::Find qw(find);
+use Kvd::Etcd;
+use Kvd::GatewayLink;
 use Kvd::Test;
 
-our @EXPORT = qw(stored_keys bare_signature token_of bytes_below salted_password);
+our @EXPORT = qw(stored_keys bare_signature token_of bytes_below by_token by_signature);
 
 use constant { HEAD => 'ticket.18446744073709551615.', SALT => 16, ROUNDS => 4096 };
 
@@ -54,5 +58,19 @@ sub stored_keys
 
 sub bare_signature { my ($keys, $user) = @_; return hmac_sha256(HEAD . "$user.", $keys) }
 sub token_of { my ($user, $signature) = @_; return HEAD . "$user." . unpack 'H*', $signature }
+
+# Like etcd, a node sends no WWW-Authenticate with its 401, at which the strict client dies.
+sub by_token
+{
+	my ($node, $token) = @_;
+	my $answer = eval { Kvd::Etcd->new($node->port, token => $token)->call('kv/range', { key => 'k' }) };
+	return $answer ? $answer->{error} // 'OK' : $@ =~ /answer 401/ ? 'refused' : die $@;
+}
+
+sub by_signature
+{
+	my ($link, $user, $signature) = @_;
+	return $link->ask(Kvd::GatewayLink::LOCAL . $signature . $user, [qw(GET k)], id => 1)->{end};
+}
 
 1;

@@ -8,7 +8,6 @@ use Test::More;
 use FindBin;
 use lib "$FindBin::Bin/..";
 use Kvd::Production;
-use Kvd::Redis;
 use Kvd::Story::Set;
 use Kvd::Test;
 
@@ -59,7 +58,7 @@ my %advised = map { ($_ => 1) } $manual =~ /^### (\w+)\n\n.*config set --all/mg,
 	map { /`(\w+)[` ]/g, /--all (\w+)/ } grep {/config set --all/} split /\.\s|\n\n/, $manual;
 my @advised = grep { $advised{$_} } config('list')->{out} =~ /^(\w+)\t/mg;
 cmp_ok(scalar @advised, '>', 30, 'the manual advises --all for many settings');
-is(join(' ', grep { $_ ne 'script_timeout' && config('reset', $_)->{code} != 0 } @advised), '',
+is(join(' ', grep { config('list', $_)->{out} !~ /\tcluster\t/ && config('reset', $_)->{code} != 0 } @advised), '',
 	'... and clients may change each of them');
 $set->end;
 done_testing;

@@ -29,17 +29,7 @@ sub administer
 	return $r->{code} == 0 ? $r->{out} =~ s/\n\z//r : die "kvctl @_: $r->{err}";
 }
 
-sub at_link
-{
-	my ($signature) = @_;
-	return Kvd::GatewayLink->new($leader->port)->ask(Kvd::GatewayLink::LOCAL . $signature . 'boss', [qw(SET k v)])->{end};
-}
-
-sub by_token
-{
-	my ($node, $token) = @_;
-	return Kvd::Etcd->new($node->port, token => $token)->call('kv/range', { key => 'k' })->{error} // 'OK';
-}
+sub at_link { my ($signature) = @_; return by_signature(Kvd::GatewayLink->new($leader->port), 'boss', $signature) }
 
 my $password = administer(qw(user add boss --admin));
 my $token = administer(qw(token add boss));
@@ -68,7 +58,7 @@ is($bare ^ $client_key, $signature, 'the suite knows how a signature is made');
 my %forged = ('an HMAC by the stored keys' => $bare, 'StoredKey in place of ClientKey' => $bare ^ $stored);
 for my $name (sort keys %forged) {
 	is(at_link($forged{$name}), 'closes', "$name is refused at a link");
-	like(by_token($follower, token_of('boss', $forged{$name})), qr/invalid auth token/, "... and as etcd's token");
+	is(by_token($follower, token_of('boss', $forged{$name})), 'refused', "... and as etcd's token");
 }
-isnt(by_token($leader, unpack 'H*', sha256($token)), 'OK', 'the stored hash of a token is no token');
+is(by_token($leader, unpack 'H*', sha256($token)), 'refused', 'the stored hash of a token is no token');
 done_testing;
