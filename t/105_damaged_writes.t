@@ -1,6 +1,6 @@
 #!/usr/bin/perl
 #
-# 105_damaged_writes.t - a write that needs a damaged block never leaves a log that cannot be applied (rule A12).
+# 105_damaged_writes.t - a write that needs a damaged block never leaves a log that cannot be applied (rule A11).
 #
 # Why so: these writes read the old entry only when their record is applied. Each is tried at a node that has just
 # started, and so knows of no damage. And each is put into the log before the block is damaged, so that a replay meets it.

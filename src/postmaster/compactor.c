@@ -79,7 +79,7 @@ step(uint64_t *nap_us)
 		kvstore_save_deadlines();
 		st = look_at_holds();
 	}
-	/* Once merges have paused, only a flush can fail. A single node gets past that by its next start (rule A12). */
+	/* Once merges have paused, only a flush can fail. A single node gets past that by its next start (rule A11). */
 	if (st == ST_CORRUPT && atomic_load(&nodestate()->damaged) != 0 && (may_be_repaired() || !told)) {
 		if (!told && may_be_repaired())
 			elog(LOG_LEVEL_ERROR, "compactions pause until this node is repaired: %s", status_detail());

@@ -17,7 +17,7 @@ use Kvd::Redis;
 use Kvd::Shards;
 use Kvd::Test;
 
-my $cluster = Kvd::Cluster->new(proxy => 0, election => 1000, steady => 1)->start;
+my $cluster = Kvd::Cluster->new(spare => 1, proxy => 0, election => 1000, steady => 1)->start;
 my ($leader, $follower, $absent) = ($cluster->wait_leader, $cluster->followers);
 my $gateway = Kvd::Gateway->new('gw', $cluster)->start->wait_ready;
 
@@ -57,7 +57,7 @@ subtest 'nodes that are there, away, and new' => sub {
 	is(setting($follower, 'reserved_connections'), '5 cluster yes', '... and holds from the next start on');
 
 	my $new = $cluster->blank('n4');
-	change_members(sub { $cluster->kvctl(@_) }, qr/already/, 'add', "n4\@127.0.0.1:$new->{peer_port}", '--standby');
+	change_members(sub { $cluster->kvctl(@_) }, qr/already/, 'add', 'n4@' . $cluster->peer_address('n4'), '--standby');
 	comes_to_have($new->wait_ready, 'script_timeout', '7s cluster no', 'a node that joins later has the value');
 	change_members(sub { $cluster->kvctl(@_) }, qr/no member/, qw(remove n4));
 	$new->stop;

@@ -83,7 +83,7 @@ subtest 'an older directory rises although it is held' => sub {
 	$node->wait_restart(1);
 	$node->restart;
 	is($rises->(), 1, '... once, also after a crash and a restart');
-	like($node->kvctl(qw(cluster upgrade))->{out}, qr/is 8 already/, 'nothing is left to confirm');
+	like($node->kvctl(qw(cluster upgrade))->{out}, qr/from 8 to 9/, 'the hold has kept it at 8');
 	$node->stop;
 	unlike(Kvd::Test->new('new')->init->start->restart->log, qr/is raised/, 'a new directory has no rise');
 };
@@ -97,7 +97,7 @@ subtest 'a directory says its level before its log has that level' => sub {
 	rmdir "$control.tmp" or die "cannot remove $control.tmp: $!\n";
 	$node->start->stop;
 	spew($control, $first);
-	is(Kvd::Fixture::level_of($node->start), 8, 'a control file that was put back rises again');
+	is(Kvd::Fixture::level_of($node->start), 9, 'a control file that was put back rises again');
 	$node->stop;
 };
 

@@ -226,6 +226,8 @@ shards_await(void)
 	Status st;
 
 	KV_TRY(claim_load(apart));
+	if (apart)
+		kvstore_set_apart();
 	st = read_plan(&bytes, &m, &id);
 	if (st == ST_NOT_FOUND)
 		return ST_OK;

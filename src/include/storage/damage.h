@@ -1,5 +1,5 @@
 /*
- * damage.h - what a running node does when applying its log needs a damaged block (rule A12).
+ * damage.h - what a running node does when applying its log needs a damaged block (rule A11).
  */
 #ifndef STORAGE_DAMAGE_H
 #define STORAGE_DAMAGE_H
