@@ -15,6 +15,7 @@ use Kvd::Damage qw(damage_text);
 use Kvd::Etcd;
 use Kvd::Redis;
 use Kvd::Shards;
+use Kvd::StopPoint;
 use Kvd::Test;
 
 use constant { KEY => 'k1500', LEASE => 77, MARK => 'lies in the block of the key' };
@@ -101,7 +102,24 @@ subtest 'a replay leaves out what it cannot apply' => sub {
 	$node->stop;
 };
 
-subtest 'the writer hears of damage that only apply has met' => sub {
+# A large value is not cached, so apply reads its file again.
+subtest 'damage that comes between the check and the log' => sub {
+	my ($node, $value) = (Kvd::Test->new('late')->init->start, MARK . 'v' x 10_000);
+	$node->kvctl('put', KEY, $value);
+	$node->kvctl('checkpoint');
+	my ($point, $output) = (Kvd::StopPoint->new(insert => 'any'), test_dir() . '/late.out');
+	my $writer = start_command({ out => $output, err => $output }, kvd_bin('kvctl'), '-u',
+		'kv://127.0.0.1:' . $node->port . '/?retry=off', 'put', KEY, 'new', '--if-value', $value);
+	$point->wait_held;
+	damage_text($node, MARK);
+	$point->release;
+	isnt(Kvd::Test::wait_for($writer, 60), 0, 'the write fails');
+	like($node->log, qr/not applied: a write of the key "${\ KEY}"/, 'the log names it');
+	like(slurp($output), qr/was left out/, 'its writer is not told that it is done, or that its condition has failed');
+	is($node->stop, 0, 'the node has run until now');
+};
+
+subtest 'leases' => sub {
 	my $node = Kvd::Test->new('leases')->init->start;
 	my $e = Kvd::Etcd->new($node->port);
 	$e->grant(3600 + $_, ID => $_) for 1000 .. 2499;

@@ -12,7 +12,7 @@ not in the cache by then.
 C<damage_largest_table(NODE, SHARE)> does the same to what the suite has written itself, and reads nothing. The byte is
 behind this share of the table, by default a half.
 
-C<damage_text(NODE, TEXT)> changes a byte of this text in the node's tables. With C<undo =E<gt> 1> it changes it back.
+C<damage_text(NODE, TEXT)> changes a byte of this text in the node's tables or value files. With C<undo =E<gt> 1> it changes it back.
 
 =cut
 
@@ -46,7 +46,7 @@ sub damage_text
 {
 	my ($node, $text, %o) = @_;
 	my $wanted = $o{undo} ? $text ^ "\1" : $text;
-	my @found = grep { $_->[1] >= 0 } map { [ $_, index slurp($_), $wanted ] } glob $node->dir . '/tables/*.kvt';
+	my @found = grep { $_->[1] >= 0 } map { [ $_, index slurp($_), $wanted ] } glob $node->dir . '/tables/*.kv[tv]';
 	die "no table of ${\ $node->name} has the text $text\n" if !@found;
 	flip_bit(@$_) for @found;
 	return;

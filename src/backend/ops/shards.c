@@ -34,6 +34,7 @@
 #include "replication/mapper.h"
 #include "replication/replstate.h"
 #include "shard/shard_list.h"
+#include "storage/level.h"
 #include "storage/op.h"
 #include "storage/databases.h"
 #include "storage/spread.h"
