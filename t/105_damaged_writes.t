@@ -109,7 +109,7 @@ subtest 'damage that comes between the check and the log' => sub {
 	$node->kvctl('checkpoint');
 	my ($point, $output) = (Kvd::StopPoint->new(insert => 'any'), test_dir() . '/late.out');
 	my $writer = start_command({ out => $output, err => $output }, kvd_bin('kvctl'), '-u',
-		'kv://127.0.0.1:' . $node->port . '/?retry=off', 'put', KEY, 'new', '--if-value', $value);
+		'kv://127.0.0.1:' . $node->port . '/?retry=no', 'put', KEY, 'new', '--if-value', $value);
 	$point->wait_held;
 	damage_text($node, MARK);
 	$point->release;
