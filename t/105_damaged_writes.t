@@ -3,7 +3,8 @@
 # 105_damaged_writes.t - a write that needs a damaged block never leaves a log that cannot be applied (rule A11).
 #
 # Why so: these writes read the old entry only when their record is applied. Each is tried at a node that has just
-# started, and so knows of no damage. And each is put into the log before the block is damaged, so that a replay meets it.
+# started, and so knows of no damage. And each is put into the log before the block is damaged, so that a replay meets
+# it.
 #
 use strict;
 use warnings;
@@ -67,7 +68,8 @@ subtest 'a write that needs the block is refused' => sub {
 	serves_the_rest($node->start, 'afterwards');
 	is(answer_to($node, qw(EXISTS fresh)), ":0\r\n", 'a refused write has done nothing');
 	unlike($node->log, qr/not applied|PANIC/, 'none of them has entered the log');
-	is(answer_to($node, 'SET', KEY, 7) . answer_to($node, 'INCR', KEY), "+OK\r\n:8\r\n", 'a plain write replaces the key');
+	is(answer_to($node, 'SET', KEY, 7) . answer_to($node, 'INCR', KEY), "+OK\r\n:8\r\n",
+		'a plain write replaces the key');
 
 	for my $round (1 .. 8) {
 		answer_to($node, 'MSET', map { ("k$_", $round) } 1001, 2001);

@@ -16,7 +16,8 @@ Status
 config_cluster_follow(Slice values)
 {
 	if (values.len > sizeof followed)
-		return status_fail(ST_BAD_SETTING, "the cluster's settings have more than %zu bytes", sizeof followed);
+		return status_fail(ST_BAD_SETTING, "the cluster's settings have more than %zu bytes",
+						   sizeof followed);
 	if (values.len > 0)
 		memcpy(followed, values.data, values.len);
 	followed_len = values.len;
@@ -44,10 +45,11 @@ config_check_shared(const char *name)
 	if (config_find(name) < 0)
 		return status_fail(ST_BAD_SETTING, "unknown setting \"%s\"%s", name, config_advice(slice_str(name)));
 	if (config_is_guard(name))
-		return status_fail(ST_BAD_SETTING,
-						   "%s protects each node from clients, so they cannot change it: edit each kvd.conf, then "
-						   "kvctl config reload --all",
-						   name);
+		return status_fail(
+			ST_BAD_SETTING,
+			"%s protects each node from clients, so they cannot change it: edit each kvd.conf, then "
+			"kvctl config reload --all",
+			name);
 	if (config_may_differ(name))
 		return status_fail(ST_BAD_SETTING, "each node has its own %s: set it there", name);
 	return ST_OK;

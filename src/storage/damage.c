@@ -1,7 +1,8 @@
 /*
  * damage.c - writes that need a damaged block. They must never leave a log that cannot be applied.
  *
- * A condition, an increment or a kept TTL reads the old entry only when its record is applied. There are three defences:
+ * A condition, an increment or a kept TTL reads the old entry only when its record is applied. There are three
+ * defences:
  *
  * 1. A node that knows of damage makes those reads before the record enters the log, and refuses it. A client's backend
  *    has read the keys of its conditions just before, so the first such write finds the damage in time, too.
@@ -132,7 +133,8 @@ damage_omit_group(Reader *r, Lsn version, Lsn record_end, uint32_t *n)
 	Op op;
 
 	elog(LOG_LEVEL_ERROR,
-		 "a write in the log cannot be applied, and is left out: %s. The other keys stay readable: save them with "
+		 "a write in the log cannot be applied, and is left out: %s. The other keys stay readable: save them "
+		 "with "
 		 "kvctl dump, or restore a backup",
 		 status_detail());
 	*n = 0;

@@ -12,7 +12,8 @@ not in the cache by then.
 C<damage_largest_table(NODE, SHARE)> does the same to what the suite has written itself, and reads nothing. The byte is
 behind this share of the table, by default a half.
 
-C<damage_text(NODE, TEXT)> changes a byte of this text in the node's tables or value files. With C<undo =E<gt> 1> it changes it back.
+C<damage_text(NODE, TEXT)> changes a byte of this text in the node's tables or value files. With C<undo =E<gt> 1> it
+changes it back.
 
 =cut
 

@@ -6,9 +6,9 @@ Kvd::StoredKeys - what a reader of a backup knows of a user's password
 
 =head1 DESCRIPTION
 
-C<stored_keys(FOLDER, USER, PASSWORD)> finds the user's StoredKey and ServerKey among the files of a folder. The password
-only serves to recognise them. C<bare_signature(KEYS, USER)> is the signature that release 0.7 makes from those keys.
-C<token_of(USER, SIGNATURE)> puts a signature into a token for etcd's API. C<bytes_below(FOLDER)> joins all files.
+C<stored_keys(FOLDER, USER, PASSWORD)> finds the user's StoredKey and ServerKey among the files of a folder. The
+password only serves to recognise them. C<bare_signature(KEYS, USER)> is the signature that release 0.7 makes from those
+keys. C<token_of(USER, SIGNATURE)> puts a signature into a token for etcd's API. C<bytes_below(FOLDER)> joins all files.
 
 C<by_token(NODE, TOKEN)> and C<by_signature(LINK, USER, SIGNATURE)> make a request, and return how that has ended.
 

@@ -16,7 +16,8 @@ use Kvd::Damage qw(damage_text);
 use Kvd::Redis;
 use Kvd::Test;
 
-use constant { KEY => 'k1500', MARK => 'lies in the block of the key', STUCK => qr/applies no log .* until it is repaired/ };
+use constant { KEY => 'k1500', MARK => 'lies in the block of the key',
+	STUCK => qr/applies no log .* until it is repaired/ };
 
 my $cluster = Kvd::Cluster->new(proxy => 0, election => 1000, steady => 1)->start;
 my $leader = $cluster->wait_leader;

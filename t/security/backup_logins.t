@@ -37,7 +37,8 @@ administer(qw(auth required));
 $cluster->wait_for(sub { by_token($follower, $token) eq 'OK' }, 60, 'the token to arrive');
 
 my $signature = substr Kvd::GatewayLink->new($leader->port)->log_in(boss => $password), 1, 32;
-my $signed = Kvd::Etcd->new($follower->port)->must('auth/authenticate', { name => 'boss', password => $password })->{token};
+my $signed = Kvd::Etcd->new($follower->port)->must('auth/authenticate', { name => 'boss',
+	password => $password })->{token};
 is(at_link($signature), 'complete', 'the signature for a password logs in at a link');
 is(by_token($_, $signed), 'OK', "... and etcd's token at " . $_->name) for $leader, $follower;
 my $redis = Kvd::Redis->new($follower->port);

@@ -1,6 +1,7 @@
 #!/usr/bin/perl
 #
-# level_9.t - the signatures of 0.7 work until all shards are at feature level 9, and the cluster's settings from then on.
+# level_9.t - the signatures of 0.7 work until all shards are at feature level 9, and the cluster's settings from then
+# on.
 #
 # Why so: each shard rises by itself. A gateway's login is made by one shard and shown to the others, so a shard that
 # has risen has to take the old form while another one still makes it.
@@ -26,7 +27,7 @@ my $secret = test_dir() . '/secret';
 run_command(kvd_bin('kvd'), '--make-secret', $secret);
 
 sub with_old { my ($code) = @_; local $ENV{KVD_BIN} = $old; return $code->() }
-sub new_node { my ($name) = @_; return Kvd::Test->new($name)->init(port => keep_port(), peer_secret_file => $secret)->start }
+sub new_node { return Kvd::Test->new($_[0])->init(port => keep_port(), peer_secret_file => $secret)->start }
 sub administer { my ($node, @words) = @_; return run_command(kvd_bin('kvctl'), '-D', $node->dir, @words) }
 sub call { my ($node, @words) = @_; return scalar Kvd::Redis->new($node->port)->call(@words) }
 sub source_of { my ($node, $name) = @_; return (split /\t/, $node->kvctl(qw(config list), $name)->{out})[3] }
@@ -67,7 +68,8 @@ subtest 'a held node' => sub {
 	is(source_of($node, 'slow_log_length'), 'kvd.auto.conf', '... for the node');
 
 	must($node, qw(cluster upgrade));
-	is(by_signature($link, 'boss', $of_old), 'closes', 'after the rise, a link that has shown the signature loses its login');
+	is(by_signature($link, 'boss', $of_old), 'closes',
+		'after the rise, a link that has shown the signature loses its login');
 	is(by_token($node, token_of('boss', $of_old)), 'refused', "... and so does etcd's token");
 	is(by_signature($link, 'boss', signature_at($node, $password)), 'complete', 'a new login works');
 	is(by_token($node->restart, token_of('boss', $of_old)), 'refused', 'a restart does not bring the old one back');
@@ -78,7 +80,8 @@ for my $first (qw(coordinator other)) {
 	subtest "shards, of which the $first rises first" => sub {
 		my @nodes = my ($coordinator, $other) = with_old(sub { map { new_node("$first-$_") } 1, 2 });
 		my $password = must($coordinator, qw(user add boss --admin));
-		must($coordinator, split) for 'put a 1', 'shard add s2 127.0.0.1:' . $other->port, 'shard move s2 --prefix z --force';
+		must($coordinator, split) for 'put a 1', 'shard add s2 127.0.0.1:' . $other->port,
+			'shard move s2 --prefix z --force';
 		Kvd::Shards::wait_moves($coordinator);
 		my $of_old = signature_at($coordinator, $password);
 		my $gateway = Kvd::Gateway->new("gateway-$first", $coordinator)->start->wait_ready;
@@ -94,7 +97,8 @@ for my $first (qw(coordinator other)) {
 		ok(poll_until($works, 60, 'both shards to serve'), 'a login at a gateway reaches both shards');
 		is(signature_at($coordinator, $password), $of_old, '... with the old signature');
 		must($coordinator, qw(user add later =r));
-		ok(poll_until(sub { administer($other, qw(user list))->{out} =~ /^later/m }, 60, 'the user'), 'users are copied');
+		ok(poll_until(sub { administer($other, qw(user list))->{out} =~ /^later/m }, 60, 'the user'),
+			'users are copied');
 
 		upgrade($late);
 		ok(poll_until(sub { by_token($_, token_of('boss', $of_old)) eq 'refused' }, 60, 'the old signature to end'),
@@ -124,7 +128,8 @@ subtest 'a store that damage has locked in 0.7' => sub {
 		$node->stop;
 		like($node->start(fails => 1)->{out}, qr/cannot apply log record/, '0.7 does not start');
 	});
-	like($node->start->log, qr/not applied: the deletion of the key "k2500" \(database 0\)/, 'this release names the write');
+	like($node->start->log, qr/not applied: the deletion of the key "k2500" \(database 0\)/,
+		'this release names the write');
 	is_deeply(call($node, qw(MGET newest k1000)), [ 1, 'value number 1000' ], '... and serves the other keys');
 	$node->stop;
 };

@@ -60,11 +60,12 @@ cluster_setting_change(const char *name, const char *value)
 	KV_TRY(kvstore_wait_gate(wal_generation(), WRITE_MS));
 	/* A cluster that cannot store values has none to remove. */
 	if (!op_cluster_has_settings())
-		return value == NULL ? ST_OK
-							 : status_fail(ST_BAD_SETTING,
-										   "only a cluster whose shards are all at feature level %d stores settings: "
-										   "see kvctl cluster upgrade, or set %s at each node, without --all",
-										   LEVEL_CLUSTER_SETTINGS, name);
+		return value == NULL
+				   ? ST_OK
+				   : status_fail(ST_BAD_SETTING,
+								 "only a cluster whose shards are all at feature level %d stores settings: "
+								 "see kvctl cluster upgrade, or set %s at each node, without --all",
+								 LEVEL_CLUSTER_SETTINGS, name);
 	KV_TRY(shards_take_shared_change(WRITE_MS));
 	for (int i = 0; i < CHANGE_TRIES && st == ST_CONDITION_FAILED; i++)
 		st = try_change(name, value, &stored, &next);

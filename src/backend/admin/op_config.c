@@ -101,9 +101,10 @@ op_config_check_command_line(const char *name)
 {
 	if (source_of(name) != SOURCE_COMMAND_LINE)
 		return ST_OK;
-	return status_fail(ST_BAD_SETTING,
-					   "the server's command line sets %s, and wins over a stored value: remove it there, and restart",
-					   name);
+	return status_fail(
+		ST_BAD_SETTING,
+		"the server's command line sets %s, and wins over a stored value: remove it there, and restart",
+		name);
 }
 
 /* Refuses to store a value in kvd.auto.conf that another layer would override. */
@@ -113,10 +114,11 @@ check_takes_effect(const char *name)
 	KV_TRY(op_config_check_command_line(name));
 	if (source_of(name) != SOURCE_ENV)
 		return ST_OK;
-	return status_fail(ST_BAD_SETTING,
-					   "the server's environment sets %s, and wins over a value of one node: remove it there, and "
-					   "restart%s",
-					   name, config_may_differ(name) || config.redis_only ? "" : ", or use kvctl config set --all");
+	return status_fail(
+		ST_BAD_SETTING,
+		"the server's environment sets %s, and wins over a value of one node: remove it there, and "
+		"restart%s",
+		name, config_may_differ(name) || config.redis_only ? "" : ", or use kvctl config set --all");
 }
 
 /* A server without other nodes is its whole cluster, so its operator need not say --all. */

@@ -273,8 +273,7 @@ login_stands(Slice credentials)
 	uint8_t digest[SHA256_SIZE];
 
 	if (identity()->login == LOGIN_NONE || access_number() != l->kept_number ||
-		login_signatures_prove() != l->kept_when_proving ||
-		permissions_login_valid() != ST_OK)
+		login_signatures_prove() != l->kept_when_proving || permissions_login_valid() != ST_OK)
 		return false;
 	login_digest(credentials, digest);
 	return secret_equal(digest, l->kept, sizeof digest);

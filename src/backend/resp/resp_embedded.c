@@ -39,19 +39,18 @@ static const struct {
 	const char *begins;
 	bool allowed;
 } rules[] = {
-	{ "kvd|limit", true },    { "kvd|unlimit", true },    { "kvd|revert", true },
-	{ "kvd|setting", true },
-	{ "kvd|clients", true },  { "kvd|hotkeys", true },    { "kvd|fill", true },
-	{ "kvd|shift", true },    { "kvd|verify", true },     { "kvd|once", true },
-	{ "kvd|caches", true },   { "kvd|settle", true },     { "kvd|", false },
-	{ "client|list", true },  { "client|kill", true },    { "client|unblock", true },
-	{ "client|pause", true }, { "client|unpause", true }, { "client|", false },
-	{ "auth", false },        { "hello", false },         { "quit", false },
-	{ "reset", false },       { "watch", false },         { "unwatch", false },
-	{ "asking", false },      { "readonly", false },      { "readwrite", false },
-	{ "subscribe", false },   { "psubscribe", false },    { "ssubscribe", false },
-	{ "unsubscribe", false }, { "punsubscribe", false },  { "sunsubscribe", false },
-	{ "wait", false },        { "monitor", false },
+	{ "kvd|limit", true },      { "kvd|unlimit", true },  { "kvd|revert", true },
+	{ "kvd|setting", true },    { "kvd|clients", true },  { "kvd|hotkeys", true },
+	{ "kvd|fill", true },       { "kvd|shift", true },    { "kvd|verify", true },
+	{ "kvd|once", true },       { "kvd|caches", true },   { "kvd|settle", true },
+	{ "kvd|", false },          { "client|list", true },  { "client|kill", true },
+	{ "client|unblock", true }, { "client|pause", true }, { "client|unpause", true },
+	{ "client|", false },       { "auth", false },        { "hello", false },
+	{ "quit", false },          { "reset", false },       { "watch", false },
+	{ "unwatch", false },       { "asking", false },      { "readonly", false },
+	{ "readwrite", false },     { "subscribe", false },   { "psubscribe", false },
+	{ "ssubscribe", false },    { "unsubscribe", false }, { "punsubscribe", false },
+	{ "sunsubscribe", false },  { "wait", false },        { "monitor", false },
 };
 
 /* Returns true for commands about the node that is asked. A follower answers them even if it forwards nothing. */

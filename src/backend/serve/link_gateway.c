@@ -226,7 +226,8 @@ describe_cluster_values(char out[GATEWAY_VALUES_MAX + 1])
 
 		KV_TRY(config_text_find(config_cluster_values(), names[i], value, &has));
 		if (has)
-			len += (size_t) snprintf(out + len, GATEWAY_VALUES_MAX + 1 - len, "%s = '%.40s'\n", names[i], value);
+			len +=
+				(size_t) snprintf(out + len, GATEWAY_VALUES_MAX + 1 - len, "%s = '%.40s'\n", names[i], value);
 	}
 	return ST_OK;
 }

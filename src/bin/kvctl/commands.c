@@ -484,8 +484,8 @@ const Command command_table[] = {
 	  "  set NAME VALUE     change a setting, also for later starts (the server writes it to kvd.auto.conf)\n"
 	  "  reset NAME         undo what set has changed\n"
 	  "  reload             read the settings files again\n"
-	  "  --all              on every node of every shard. The cluster stores what set says of a setting that all nodes\n"
-	  "                     share, so it also holds on nodes that are down or join later, and after a restore\n",
+	  "  --all              on every node of every shard. The cluster stores what set says of a setting that all\n"
+	  "                     nodes share, so it also holds on nodes that are down or join later, and after a restore\n",
 	  run_config, 0, 3, { FLAG("--all") },
 	  FACTS(TO_NAMED_NODE, WRITES, TXN_BESIDE, TAB_ACTIONS),
 	  ACTIONS(SHOWS("list get", TAB_SETTINGS), CHANGES("set reset", TAB_SETTINGS), CHANGES("reload", TAB_NOTHING)) },

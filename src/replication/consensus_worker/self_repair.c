@@ -25,8 +25,10 @@ others_are_enough(void)
 	int sound = 0;
 
 	for (int i = 0; i < m->n; i++)
-		sound += m->node[i].voter && is_sound(m->node[i].incarnation) && !compare_suspects(m->node[i].incarnation);
-	return is_sound(cons.raft.leader) && !compare_suspects(cons.raft.leader) && 2 * sound > membership_voters(m);
+		sound +=
+			m->node[i].voter && is_sound(m->node[i].incarnation) && !compare_suspects(m->node[i].incarnation);
+	return is_sound(cons.raft.leader) && !compare_suspects(cons.raft.leader) &&
+		   2 * sound > membership_voters(m);
 }
 
 void
@@ -40,6 +42,7 @@ self_repair_tick(uint64_t us)
 		us - damaged_since_us < health_report_lasts_us() + (kvstore_is_stuck() ? 0 : GRACE_US) ||
 		!others_are_enough())
 		return;
-	elog(LOG_LEVEL_WARNING, "this node has a damaged table, and the others are healthy, so its repair begins");
+	elog(LOG_LEVEL_WARNING,
+		 "this node has a damaged table, and the others are healthy, so its repair begins");
 	compare_begin_repair();
 }

@@ -1,9 +1,9 @@
 /*
  * shared_settings.c - when shards begin to share the cluster's settings. The mapper and backends of the coordinator.
  *
- * Each shard has a feature level of its own, and one of release 0.7 could not read an answer with settings. So their key
- * (storage/cluster_settings.h) gets its first value only once every shard has the level. From then on it is copied like
- * the users (shared_copy.c), and tells each node that the whole set has that level.
+ * Each shard has a feature level of its own, and one of release 0.7 could not read an answer with settings. So their
+ * key (storage/cluster_settings.h) gets its first value only once every shard has the level. From then on it is copied
+ * like the users (shared_copy.c), and tells each node that the whole set has that level.
  */
 #include "mapper_internal.h"
 
@@ -91,6 +91,7 @@ shared_settings_check_release(const ShardClient *remote)
 	if (kvstore_level_of_all_shards() < LEVEL_CLUSTER_SETTINGS ||
 		!release_is_older(slice_str(remote->client.release), slice_str(FIRST_RELEASE)))
 		return ST_OK;
-	return status_fail(ST_BAD_VERSION, "it runs %s, but this cluster is at feature level %d: upgrade it first",
+	return status_fail(ST_BAD_VERSION,
+					   "it runs %s, but this cluster is at feature level %d: upgrade it first",
 					   remote->client.release, LEVEL_CLUSTER_SETTINGS);
 }

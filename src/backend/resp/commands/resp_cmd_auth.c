@@ -142,8 +142,9 @@ cmd_kvd_auth(RespClient *k, const RespRequest *r)
 
 /*
  * Carries out KVD LOGIN user password, which checks a login for a gateway. The answer is the user's
- * signature, or empty if the client needs no login. If the user's connections are limited, a u32 with that limit follows.
- * The answer 0 tells the gateway to ask again in a moment. The stand-in stays what the frame's sender has proved.
+ * signature, or empty if the client needs no login. If the user's connections are limited, a u32 with that limit
+ * follows. The answer 0 tells the gateway to ask again in a moment. The stand-in stays what the frame's sender has
+ * proved.
  */
 static Status
 cmd_kvd_login(RespClient *k, const RespRequest *r)

@@ -81,7 +81,8 @@ static Status
 cmd_kvd_setting(RespClient *k, const RespRequest *r)
 {
 	char name[NAME_TEXT], value[CONFIG_TEXT_MAX];
-	Status st = r->n <= 4 ? copy_word(r->arg[2], name, sizeof name) : status_fail(ST_BAD_REQUEST, "syntax error");
+	Status st =
+		r->n <= 4 ? copy_word(r->arg[2], name, sizeof name) : status_fail(ST_BAD_REQUEST, "syntax error");
 
 	if (st == ST_OK && r->n == 4)
 		st = copy_word(r->arg[3], value, sizeof value);
@@ -91,8 +92,8 @@ cmd_kvd_setting(RespClient *k, const RespRequest *r)
 }
 
 const RespCommand resp_setting_commands[] = {
-	{ "kvd|setting", cmd_kvd_setting, -3, RESP_ALONE | RESP_ADMIN | RESP_LEADER | RESP_NO_MULTI | RESP_BORROWS,
-	  ACCESS_ADMIN, RESP_NO_KEYS, PROTO_CONFIG, "server", "name [value]",
-	  "Stores the cluster's value of a setting, or removes it." },
+	{ "kvd|setting", cmd_kvd_setting, -3,
+	  RESP_ALONE | RESP_ADMIN | RESP_LEADER | RESP_NO_MULTI | RESP_BORROWS, ACCESS_ADMIN, RESP_NO_KEYS,
+	  PROTO_CONFIG, "server", "name [value]", "Stores the cluster's value of a setting, or removes it." },
 	{ 0 },
 };

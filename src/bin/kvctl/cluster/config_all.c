@@ -106,7 +106,8 @@ await_node(const Round *r, kv_client *node, kv_value *text, Table *row)
 	uint64_t until_ns = clock_mono_ns() + FOLLOW_MS * MS_NS;
 
 	for (;;) {
-		Status st = (Status) config_ask(node, r->action == ACTION_SET ? ACTION_GET : r->action, r->name, NULL, text);
+		Status st =
+			(Status) config_ask(node, r->action == ACTION_SET ? ACTION_GET : r->action, r->name, NULL, text);
 
 		read_row(text, row);
 		if ((st == ST_OK ? follows(r, row) : st != ST_BAD_SETTING) || clock_mono_ns() >= until_ns)
@@ -154,9 +155,10 @@ check_node(void *arg, const char *name, kv_client *node, Status st)
 	read_row(&text, &row);
 	if (is_from(&row, SOURCE_COMMAND_LINE))
 		fail_at(r, name,
-				status_fail(ST_BAD_SETTING,
-							"its command line sets %s, and wins over a stored value: remove it there, and restart",
-							r->name));
+				status_fail(
+					ST_BAD_SETTING,
+					"its command line sets %s, and wins over a stored value: remove it there, and restart",
+					r->name));
 	kv_value_free(&text);
 }
 
@@ -191,8 +193,8 @@ prepare_change(Round *r)
 	else if (r->action == ACTION_SET && config_check(r->name, r->value) != ST_OK)
 		r->code = ctl_fail_hint(r->ctl, ST_BAD_SETTING, "");
 	else if (r->action == ACTION_SET)
-		r->code = confirm_doubt(r->ctl, "%s may describe a single node, and all nodes would get the same value",
-								r->name);
+		r->code = confirm_doubt(
+			r->ctl, "%s may describe a single node, and all nodes would get the same value", r->name);
 }
 
 int
@@ -210,6 +212,7 @@ config_ask_all(Ctl *ctl, ConfigAction action, const char *name, const char *valu
 	if (r.rows > 0)
 		output_end(&ctl->out, false);
 	if (ctl_interrupted)
-		return ctl_fail_hint(ctl, status_fail(ST_CLOSED, "interrupted after %d nodes", r.rows), "repeat the command");
+		return ctl_fail_hint(ctl, status_fail(ST_CLOSED, "interrupted after %d nodes", r.rows),
+							 "repeat the command");
 	return r.code;
 }
