@@ -245,7 +245,9 @@ subtest 'syncs' => sub {
 	findings_are(watched(sub { $c{transactions}->ask(@job), sleep 0.0001 for 1 .. WRITES })->{warning},
 		'a transaction is no pipeline', qr/^syncs \(127.0.0.1, transactions\)/);
 	unlink $ENV{KVD_TEST_SYNC_DELAY};
-	unlike(watched($load, qw(--for launcher))->{out}, qr/syncs/, 'the launcher does not wait');
+	my $deferred = watched($load, qw(--for launcher))->{out};
+	unlike($deferred, qr/syncs/, 'the launcher does not wait');
+	like($deferred, qr/add appendfsync everysec to redis.conf/, '... if redis.conf says so');
 	send_all('CONFIG SET appendfsync always');
 	like(watched($load, qw(--for launcher))->{out}, qr/"syncs"/, '... unless appendfsync is always');
 	forget();

@@ -8,6 +8,7 @@ use Test::More;
 use FindBin;
 use lib "$FindBin::Bin/..";
 use Kvd::Launcher;
+use Kvd::Rdb;
 use Kvd::Redis;
 use Kvd::Release;
 use Kvd::Test;
@@ -67,6 +68,9 @@ like($s->ask([ qw(KVD LIMIT all), @$_ ]), qr/\A-ERR/, "all databases take no lim
 is_deeply(limits($s->shell('kvctl -D kvd-data limit remove --database all')), {}, 'kvctl removes the cache');
 is(limits($s->shell('kvctl -D kvd-data limit set --database all --cache 8MB'))->{'-1:'}{limit}, 8 * MB, '... and sets it');
 like($s->kvctl(qw(stats limit.))->{out}, qr/limit\.all:\.max_bytes/, 'it has metrics');
+spew("$s->{dir}/lists.aof", commands('SELECT 5', map { "RPUSH l$_ " . 'x' x VALUE } (1 .. 600) x 2));
+like($s->kvctl(qw(--timeout 2min import lists.aof))->{err}, qr/a cache has evicted keys/,
+	'an import notices that it has evicted keys between two commands');
 $s->stop;
 
 SKIP: {
