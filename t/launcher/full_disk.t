@@ -31,7 +31,7 @@ my $c = $s->start(@AOF)->client;
 $c->call('SET', "k$_", 'x' x (MB / 4)) for 1 .. 96;
 is(shut_down(), '0', 'a stop writes 24 MB of append-only files');
 
-say_why('The new files need 24 MB beside the old ones. The server frees some space, too, so the volume is filled again.');
+say_why('The new files need 24 MB beside the old ones. The server frees space, so the volume is filled again.');
 $s->start(@AOF);
 $volume->leave_free(20 * MB);
 poll_until(sub { $volume->leave_free(20 * MB); $s->ask('SET k1 v') =~ /\A-OOM/ }, 120);

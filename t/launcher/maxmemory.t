@@ -7,6 +7,7 @@ use warnings;
 use Test::More;
 use FindBin;
 use lib "$FindBin::Bin/..";
+use List::Util qw(sum);
 use Kvd::Launcher;
 use Kvd::Rdb;
 use Kvd::Redis;
@@ -32,7 +33,12 @@ sub fill
 	return $s->ask([ 'SELECT', $database ], map { [ 'SET', "$prefix$_", 'x' x VALUE ] } 1 .. $n);
 }
 
-sub keys_in { my ($s, @databases) = @_; my $n = 0; $n += ($s->ask("SELECT $_", 'DBSIZE') =~ /:(\d+)/)[0] for @databases; return $n }
+sub keys_in
+{
+	my ($s, @databases) = @_;
+	return sum(map { $s->ask("SELECT $_", 'DBSIZE') =~ /:(\d+)/ } @databases);
+}
+
 sub counted { my ($s) = @_; return limits($s)->{'-1:'}{keys} }
 
 my $s = Kvd::Launcher->new($LAUNCHER)->start(@CACHE);
@@ -66,7 +72,8 @@ is(counted($s), keys_in($s, 0, 15), '... until it is removed');
 like($s->ask([ qw(KVD LIMIT all), @$_ ]), qr/\A-ERR/, "all databases take no limit '@$_'")
 	for [ '', qw(QUOTA 1MB) ], [qw(p CACHE 1MB)];
 is_deeply(limits($s->shell('kvctl -D kvd-data limit remove --database all')), {}, 'kvctl removes the cache');
-is(limits($s->shell('kvctl -D kvd-data limit set --database all --cache 8MB'))->{'-1:'}{limit}, 8 * MB, '... and sets it');
+is(limits($s->shell('kvctl -D kvd-data limit set --database all --cache 8MB'))->{'-1:'}{limit}, 8 * MB,
+	'... and sets it');
 like($s->kvctl(qw(stats limit.))->{out}, qr/limit\.all:\.max_bytes/, 'it has metrics');
 spew("$s->{dir}/lists.aof", commands('SELECT 5', map { "RPUSH l$_ " . 'x' x VALUE } (1 .. 600) x 2));
 like($s->kvctl(qw(--timeout 2min import lists.aof))->{err}, qr/a cache has evicted keys/,

@@ -86,7 +86,8 @@ is(k($s, @IMPORT), 'later', 'a start after a kill does not go back to one');
 $s = Kvd::Launcher->new($LAUNCHER)->start->shell('$CLI set k good; $CLI --rdb copy; $CLI set k bad');
 $s->stop('KILL');
 is(utime(time - 3600, time - 3600, glob "$s->{dir}/kvd-data/*sent"), 1, 'a download is an hour old');
-like(refusal($s->shell('mv copy dump.rdb'), @IMPORT), $PUT_BACK, '... so it is refused when it comes back after a kill');
+like(refusal($s->shell('mv copy dump.rdb'), @IMPORT), $PUT_BACK,
+	'... so it is refused when it comes back after a kill');
 
 note 'append-only files';
 my @AOF = (qw(--appendonly yes --kvd-follow-appendonly no --save), '');

@@ -253,7 +253,8 @@ for ([qw(REDIS_TLS_ENABLED=yes tls-port 7000)], [qw(VALKEY_TLS_ENABLED=True tls-
 }
 like(entry_says(qw(REDIS_TLS_ENABLED=yes --tls-port 0)), qr/\A1 /, 'the TLS port 0 is none');
 is(entry_says($_), '0 ', "$_ is taken")
-	for qw(REDIS_REPLICATION_MODE=master REDIS_TLS_ENABLED=no REDIS_DATA_DIR=. REDIS_AOF_ENABLED=no REDIS_PORT_NUMBER=6379);
+	for qw(REDIS_REPLICATION_MODE=master REDIS_TLS_ENABLED=no REDIS_DATA_DIR=.
+	REDIS_AOF_ENABLED=no REDIS_PORT_NUMBER=6379);
 like(entry_says("REDIS_OVERRIDES_FILE=$data/a.conf"), qr/\A1 .*--include/, "Bitnami's file of directives is refused");
 is(entry_says("REDIS_OVERRIDES_FILE=$data/a.conf", '--include', "$data/a.conf"), '0 ', '... unless it is included');
 for ([ 1, 'REDIS_TLS_ENABLED=yes', '' ], [ 0, 'REDIS_TLS_ENABLED=yes', '--tls-port 7000' ],

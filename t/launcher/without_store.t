@@ -33,7 +33,7 @@ for my $maker ($LAUNCHER, $old ? "$old/kvd-redis-server" : ()) {
 	my $s = Kvd::Launcher->new($maker);
 	swap($s, 'first', @AOF);
 	is(swap($s->shell('rm -r kvd-data'), 'second', @AOF), 'first',
-		'the append-only files of a deleted store are loaded' . ($maker eq $LAUNCHER ? '' : ', also of the last release'));
+		'the append-only files of a deleted store are loaded' . ($maker eq $LAUNCHER ? '' : ', also an older one'));
 	is(swap($s->shell('rm -r kvd-data*'), 'third', @AOF), 'second', '... each time');
 }
 
@@ -55,7 +55,7 @@ for my $name (qw(appendfilename appenddirname)) {
 			qr{writes appendonlydir/appendonly.aof,.*own dbfilename or dir},
 			"another $name does not share the keys, with appendonly $appendonly");
 	}
-	is(swap($s, 'own', @AOF, "--$name", qw(other --dbfilename other.rdb)), 'empty', '... and the advice separates them');
+	is(swap($s, 'own', @AOF, "--$name", qw(other --dbfilename other.rdb)), 'empty', '... and the advice parts them');
 	is(swap($s, 'new', @AOF), 'old', '... from the first server');
 }
 $s = used(@AOF)->shell('mkdir away; mv appendonlydir/appendonly.aof* away');

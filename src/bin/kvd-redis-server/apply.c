@@ -19,7 +19,6 @@
 #include "launcher.h"
 #include "port/fs.h"
 #include "port/net_unix.h"
-#include "storage/level.h"
 
 /* A cache may need this multiple of its limit on disk: its keys, evicted keys that wait for compaction, and a dump. */
 #define CACHE_TIMES_ON_DISK 4
@@ -28,6 +27,8 @@
 #define CACHE_LEAST 65536
 #define CACHE_MOST (UINT64_C(1) << 56)
 #define TIMEOUT_MS 120000
+/* The last feature level that has no cache of all databases. */
+#define LEVEL_OF_0_7 8
 /* This stands for all databases together, where the number of one is expected. */
 #define ALL_DATABASES DATABASES
 
@@ -138,7 +139,7 @@ set_cache_of_all(kv_client *c, bool *is_held)
 	if (st == ST_OK)
 		return st;
 	KV_TRY(dump_job_read_metric(c, "replication.level", &level));
-	*is_held = level < LEVEL_CACHE_OF_ALL;
+	*is_held = level <= LEVEL_OF_0_7;
 	if (!*is_held)
 		return status_fail(st, "%s", cause);
 	log_line("the feature level is held at %" PRIu64 ", so each database is a cache of maxmemory, as in release "
