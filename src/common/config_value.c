@@ -7,6 +7,7 @@
 #include <string.h>
 #include <strings.h>
 
+#include "common/audit_prefixes.h"
 #include "common/doubt.h"
 #include "common/duration.h"
 #include "common/kv_assert.h"
@@ -278,6 +279,16 @@ with_plain_spaces(const char *text, char out[CONFIG_TEXT_MAX])
 	return out;
 }
 
+static Status
+check_audit_keys(const char *text)
+{
+	AuditPrefixes prefixes = { 0 };
+	Status st = audit_prefixes_parse(text, &prefixes);
+
+	buf_free(&prefixes.bytes);
+	return st == ST_OK ? ST_OK : status_prefix(ST_BAD_SETTING, "audit_keys");
+}
+
 Status
 config_value_parse(const Setting *s, const char *text, Config *c)
 {
@@ -303,21 +314,11 @@ config_value_parse(const Setting *s, const char *text, Config *c)
 		return parse_set(s, text, number_of(s, c));
 	case CONFIG_STRING:
 	case CONFIG_TEXT:
+		if (s->offset == offsetof(Config, audit_keys))
+			KV_TRY(check_audit_keys(text));
 		return parse_string(s, text, text_of(s, c));
 	}
 	return status_fail(ST_INTERNAL, "setting \"%s\" has no type", s->name);
-}
-
-/* They are separated by spaces, and a star alone means all keys. */
-static bool
-doubt_prefixes(const char *text, char out[DOUBT_TEXT])
-{
-	for (size_t len; *text != '\0'; text += len + (text[len] == ' ')) {
-		len = strcspn(text, " ");
-		if (len > 1 && doubt_prefix(slice_of(text, len), "", out))
-			return true;
-	}
-	return false;
 }
 
 bool
@@ -327,8 +328,6 @@ doubt_setting(const char *name, const char *text, char out[DOUBT_TEXT])
 
 	if (i < 0)
 		return false;
-	if (config_table[i].offset == offsetof(Config, audit_keys))
-		return doubt_prefixes(text, out);
 	if (config_table[i].type == CONFIG_TIME_MS)
 		return doubt_duration(name, text, 0, out);
 	return is_size(&config_table[i]) && doubt_size(name, text, out);

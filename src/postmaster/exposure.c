@@ -8,7 +8,6 @@
  * The postmaster checks the settings before it listens. Whether clients must log in is stored with the data, so the
  * process that replays the log checks that.
  */
-#include "backend/audit_keys.h"
 #include "backend/users.h"
 #include "common/config.h"
 #include "common/elog.h"
@@ -79,7 +78,6 @@ void
 exposure_warn(void)
 {
 	warn_plain_text();
-	audit_keys_warn();
 	if (secret_known() && !secret_required())
 		elog(LOG_LEVEL_WARNING,
 			 "peer_auth = prefer: nodes that do not know the secret are let in, too. Once all know it: "

@@ -281,7 +281,7 @@ print_config(void)
 {
 	if (config_warning()[0] != '\0')
 		elog(LOG_LEVEL_WARNING, "%s", config_warning());
-	variables_warn();
+	must(variables_check());
 	printf("name\tvalue\tunit\tsource\tdefault\thelp\n");
 	for (int i = 0; i < config_count(); i++) {
 		ConfigItem item;
@@ -343,7 +343,7 @@ check_config(const char *dir)
 	enter_existing(dir, "--check-config", abs, sizeof abs);
 	must(config_load(".", false, NULL));
 	worker_apply_settings();
-	variables_warn();
+	must(variables_check());
 	must(kvstore_check_compression(config.compression));
 	must(secret_load());
 	must(certificate_begin());
@@ -410,7 +410,7 @@ open_log(void)
 	worker_apply_settings();
 	if (config_warning()[0] != '\0')
 		elog(LOG_LEVEL_WARNING, "%s", config_warning());
-	variables_warn();
+	must(variables_check());
 	/* Until the postmaster has handlers of its own: its start may take long, and so may waiting for a cluster. */
 	proc_signal(SIGHUP, log_file_on_signal);
 	proc_signal(SIGUSR1, log_file_on_signal);

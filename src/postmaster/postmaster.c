@@ -15,7 +15,6 @@
 #include <string.h>
 
 #include "backend/audit_file.h"
-#include "backend/audit_keys.h"
 #include "backend/key_count.h"
 #include "backend/pool.h"
 #include "backend/shards.h"
@@ -560,7 +559,7 @@ reopen_log(void)
 	signal_kinds(PM_ALL, SIGUSR1);
 }
 
-/* The node serves all the same, and /v1/status warns. */
+/* A node that runs serves all the same, and /v1/status warns. */
 static void
 check_audit_log(void)
 {
@@ -581,7 +580,6 @@ reload(void)
 	worker_apply_settings();
 	if (config_warning()[0] != '\0')
 		elog(LOG_LEVEL_WARNING, "%s", config_warning());
-	audit_keys_warn();
 	check_audit_log();
 	if (secret_load() != ST_OK)
 		elog(LOG_LEVEL_ERROR, "the secret of the cluster stays as it was: %s", status_detail());
@@ -765,8 +763,9 @@ postmaster_run(const Control *c, const char *dir)
 	run_began_ms = clock_mono_ms();
 	pm_init(&state);
 	state.peers = config.peer_port != 0;
-	check_audit_log();
-	st = prepare();
+	st = audit_file_check();
+	if (st == ST_OK)
+		st = prepare();
 	if (st != ST_OK) {
 		elog(LOG_LEVEL_FATAL, "%s", status_detail());
 		unix_socket_remove();

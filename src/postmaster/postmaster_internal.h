@@ -48,8 +48,8 @@ KV_CHECK Status access_check(const char *shown);
 /* Says in the log that the directory is another user's, who will be kept out by the files that we make. */
 void access_warn(const char *shown);
 
-/* ---- variables.c: warns of variables in the environment that nearly name a setting */
-void variables_warn(void);
+/* ---- variables.c: warns of variables that nearly name a setting, and refuses those that nearly name a guard */
+KV_CHECK Status variables_check(void);
 
 /* ---- exposure.c: what other machines could have from this node without a proof. After secret_load(). */
 /* Returns BAD_SETTING if a start would open this node further than its settings say. */

@@ -179,8 +179,8 @@ for my $way (sort keys %WAYS) {
 		if $way ne 'the environment';
 }
 like(with_file("maxmemory-policy allkeys-lru\n")->{err}, qr/kvctl limit set/, '... also for a line of redis.conf');
-like(with_file("history_retention = 30\nidle_timeout = 300\naudit_keys = 'a: b:*'\n")->{err},
-	qr/conf:1: history_retention 30 means milli.*conf:2: idle_timeout 300 .*conf:3: the star in "b:\*"/,
+like(with_file("history_retention = 30\nidle_timeout = 300\n")->{err},
+	qr/conf:1: history_retention 30 means milli.*conf:2: idle_timeout 300 /,
 	'each doubtful line of kvd.conf is named');
 $node->kvctl(qw(config set wal_keep 1.5gib));
 like(slurp($node->dir . '/kvd.auto.conf'), qr/^wal_keep = '1536MB'/m, 'a size is stored in one form');

@@ -49,21 +49,27 @@ like(lines(), qr/\Aboss client kill 127\.0\.0\.1:\d+ OK\z/, 'CLIENT KILL');
 $c->ask(['SHUTDOWN']);
 is(lines(), 'boss shutdown default BAD_REQUEST', 'a SHUTDOWN that is refused');
 
-$node->append_conf(audit_keys => '* plain: salary:*');
-run_command(kvd_bin('kvctl'), '-D', $node->dir, 'reload');
-ok(poll_until(sub { $node->log =~ /audit_keys: salary:\* matches only/ }, 30, 'a warning'), 'a reload warns of a star');
-$node->append_conf(audit_log => '');
-my $before = $node->log_size;
-$node->restart;
-is_deeply([ $node->log($before) =~ /audit_keys(: \S+| is set, but audit_log is not)/g ],
-	[ ' is set, but audit_log is not', ': salary:*' ], 'so does a start, and of a missing audit_log');
+my $conf = slurp($node->dir . '/kvd.conf');
 
-$c = Kvd::Redis->new($node->port);
-$c->call(@$_) for [ AUTH => 'boss', $password ], [qw(SET a 1)], [qw(GET a)];
-lines();
-$node->append_conf(audit_log => 'audit.log');
-run_command(kvd_bin('kvctl'), '-D', $node->dir, 'reload');
-my $later = '';
-poll_until(sub { $c->call(@$_) for [qw(DEL a)], [qw(GET a)]; ($later .= lines()) =~ /read key/ }, 30, 'a line');
-unlike($later, qr/write key/, 'without audit_log, no lines pile up in memory');
+sub refusal_of
+{
+	spew($node->dir . '/kvd.conf', $conf);
+	$node->append_conf(@_);
+	return $node->pid ? run_command(kvd_bin('kvctl'), '-D', $node->dir, qw(config reload))->{err}
+		: $node->start(fails => 1)->{out};
+}
+
+for my $when (qw(reload start)) {
+	like(refusal_of(audit_keys => '* plain: salary:*'), qr/salary:\* is no pattern/, "a $when refuses a star");
+	like(refusal_of(audit_keys => join ' ', 1 .. 65), qr/more than 64 prefixes/, '... too many prefixes');
+	like(refusal_of(audit_keys => 'a', audit_log => ''), qr/audit_log is not/, '... and keys without a file');
+	$node->stop if $node->pid;
+}
+like(refusal_of(audit_log => 'absent/audit'), qr/audit_log: cannot write/,
+	'a start refuses a file that it cannot write');
+spew($node->dir . '/kvd.conf', $conf);
+for my $name (qw(KVD_AUDIT_LOGS KVD_TLSS KVD_FIRST_AUHT)) {
+	local $ENV{$name} = 'on';
+	like($node->start(fails => 1)->{out}, qr/$name names no setting: write/, "... and the mistyped guard $name");
+}
 done_testing;

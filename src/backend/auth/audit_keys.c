@@ -17,19 +17,12 @@
 #include "deleted_names.h"
 #include "storage/libraries.h"
 #include "storage/op.h"
+#include "common/audit_prefixes.h"
 #include "common/elog.h"
-#include "common/escape.h"
-
-#define PREFIXES_MAX 64
 
 /* The prefixes of the setting audit_keys, and the text from which they were parsed. */
-static struct {
-	char text[sizeof config.audit_keys];
-	Buf bytes;
-	/* The offset in `bytes` at which each prefix ends. */
-	size_t end[PREFIXES_MAX];
-	int n;
-} prefixes;
+static AuditPrefixes prefixes;
+static char prefixes_text[sizeof config.audit_keys];
 
 /* The latest run of equal accesses. It becomes a line when a different access comes, or when the lines are flushed. */
 static struct {
@@ -47,36 +40,13 @@ bool audit_keys_gathered;
 
 /* ---- the setting ------------------------------------------------------------ */
 
-static Status
-take_word(const char *word, size_t len)
-{
-	/* A lone star means all keys, so its prefix is empty. */
-	if (len != 1 || *word != '*')
-		KV_TRY(unescape(&prefixes.bytes, word, len));
-	if (prefixes.n == PREFIXES_MAX)
-		return status_fail(ST_BAD_SETTING, "more than %d prefixes", PREFIXES_MAX);
-	prefixes.end[prefixes.n++] = prefixes.bytes.len;
-	return ST_OK;
-}
-
-/* Parses audit_keys into `prefixes`. This is needed again only when the setting has changed. */
+/* Parses audit_keys into `prefixes`. The setting was checked when it was loaded, so only memory can be lacking. */
 static void
 read_setting(void)
 {
-	Status st = ST_OK;
-
-	memcpy(prefixes.text, config.audit_keys, sizeof prefixes.text);
-	buf_clear(&prefixes.bytes);
-	prefixes.n = 0;
-	for (const char *p = prefixes.text; *p != '\0' && st == ST_OK;) {
-		size_t len = strcspn(p, " \t");
-
-		if (len > 0)
-			st = take_word(p, len);
-		p += len + (p[len] != '\0');
-	}
-	if (st != ST_OK)
-		elog(LOG_LEVEL_WARNING, "audit_keys: %s; only the prefixes before that are used", status_detail());
+	memcpy(prefixes_text, config.audit_keys, sizeof prefixes_text);
+	if (audit_prefixes_parse(prefixes_text, &prefixes) != ST_OK)
+		elog(LOG_LEVEL_ERROR, "lines are missing in audit_log: %s", status_detail());
 }
 
 static Slice
@@ -85,27 +55,6 @@ prefix_at(int i)
 	size_t from = i > 0 ? prefixes.end[i - 1] : 0;
 
 	return slice_of(prefixes.bytes.data + from, prefixes.end[i] - from);
-}
-
-void
-audit_keys_warn(void)
-{
-	if (!audit_keys_on())
-		return;
-	if (config.audit_log[0] == '\0')
-		elog(LOG_LEVEL_WARNING,
-			 "audit_keys is set, but audit_log is not, so nothing is recorded: set audit_log");
-	read_setting();
-	for (const char *p = config.audit_keys; *p != '\0';) {
-		size_t len = strcspn(p, " \t");
-
-		if (len > 1 && memchr(p, '*', len) != NULL)
-			elog(LOG_LEVEL_WARNING,
-				 "audit_keys: %.*s matches only keys that have this star in their name. The setting takes "
-				 "prefixes and no patterns: leave the star out, or write \\x2a if you mean it",
-				 (int) len, p);
-		p += len + (p[len] != '\0');
-	}
 }
 
 /* ---- lines ------------------------------------------------------------------ */
@@ -126,7 +75,7 @@ end_line(void)
 static void
 look_at_setting(void)
 {
-	if (strcmp(prefixes.text, config.audit_keys) == 0)
+	if (strcmp(prefixes_text, config.audit_keys) == 0)
 		return;
 	end_line();
 	read_setting();

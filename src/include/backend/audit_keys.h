@@ -38,8 +38,6 @@ audit_writes_on(void)
 	return audit_keys_on() || my_client->audits_libraries;
 }
 
-/* Logs warnings about probable mistakes in the setting audit_keys. The postmaster calls this. */
-void audit_keys_warn(void);
 
 /* The next functions REQUIRE audit_keys_on() or audit_writes_on(), and leave status_detail() unchanged. */
 /* Audits a read of an internal key, which has ended with `st`. */

@@ -117,15 +117,13 @@ lines(void **state)
 	assert_string_equal(config.listen_addresses, "127.0.0.1, ::1");
 }
 
-/* As released, it ends the value; whoever meant a name with # in it is told. */
+/* It may be a part of the value, or begin a comment. */
 static void
-a_glued_comment_is_told(void **state)
+a_glued_comment_is_refused(void **state)
 {
 	(void) state;
-	assert_int_equal(apply("\nlog_file = C#x.log", "", false, NULL), ST_OK);
-	assert_string_equal(config.log_file, "C");
-	assert_string_equal(config_warning(), "kvd.conf:2: \"log_file\" is \"C\", since a # begins a comment; if it "
-		"belongs to the value, write the value in quotes");
+	assert_int_equal(apply("\nlog_file = C#x.log", "", false, NULL), ST_BAD_SETTING);
+	assert_non_null(strstr(status_detail(), "kvd.conf:2: a # follows the value of \"log_file\""));
 	assert_int_equal(apply("log_file = 'C#x.log' # mine\nport = 5#five", "", false, NULL), ST_OK);
 	assert_string_equal(config.log_file, "C#x.log");
 	assert_string_equal(config_warning(), "");
@@ -569,7 +567,7 @@ main(void)
 		cmocka_unit_test_setup(defaults, setup),
 		cmocka_unit_test_setup(every_default_is_allowed_and_reads_back, setup),
 		cmocka_unit_test_setup(lines, setup),
-		cmocka_unit_test_setup(a_glued_comment_is_told, setup),
+		cmocka_unit_test_setup(a_glued_comment_is_refused, setup),
 		cmocka_unit_test_setup(bad_lines_name_file_and_line, setup),
 		cmocka_unit_test_setup(long_names_and_values, setup),
 		cmocka_unit_test_setup(sizes, setup),
