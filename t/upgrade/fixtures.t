@@ -43,8 +43,9 @@ sub has_risen
 		ok(poll_until(sub { Kvd::Fixture::level_of($node) >= LEVEL }, 60, sub { "the level to rise:\n" . $node->log }),
 			$node->name . ' has the feature level ' . LEVEL . ' or above');
 		my $log = $node->log;
-		my $rise = $fixture->level < LEVEL ? $fixture->level . ' to ' . LEVEL : '';
-		is(join('', $log =~ /feature level of this directory is raised from (\d+ to \d+)/g), $rise,
+		# A directory below level 8 rises to that at its start, and further once all members are there.
+		my $rises = join ', ', $log =~ /feature level of this directory is raised from (\d+ to \d+)/g;
+		is($rises =~ s/ to (\d+), \1//r, $fixture->level < LEVEL ? $fixture->level . ' to ' . LEVEL : '',
 			'... has logged the rise, if there was one');
 		unlike($log, qr/PANIC|FATAL|ERROR|was ended by signal/, '... and its start has logged no failure');
 	}
