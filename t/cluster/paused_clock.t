@@ -12,11 +12,13 @@ use FindBin;
 use lib "$FindBin::Bin/..";
 use Kvd::Clocks;
 use Kvd::Cluster;
+use Kvd::Etcd;
+use Kvd::H2;
 use Kvd::Pool;
 use Kvd::Redis;
 use Kvd::Test;
 
-use constant ELECTION_S => 60;
+use constant { ELECTION_S => 60, TTL_S => 9 };
 
 plan skip_all => 'the clocks of a program can be set only on Linux' if $^O ne 'linux';
 
@@ -41,6 +43,9 @@ my @clients = map { member($paused, [qw(SET owner alice)]) } @requests;
 $clients[$_]->ask($requests[$_]) for 0 .. $#requests;
 my $binary = $paused->client;
 is($binary->get('owner')->{value}, 'alice', 'the leader answers reads');
+wait_for_etcd_api($paused);
+my $etcd = Kvd::H2->new($paused->port);
+my $lease = field($etcd->must(GRANT, pb(1 => \TTL_S)), 2);
 $cluster->wait_settled;
 
 $cluster->stop($paused);
@@ -55,7 +60,13 @@ Kvd::Redis->new($heir->port)->ask([qw(SET owner bob)], [qw(SET heir 1)], [qw(RPU
 $cluster->cont($paused);
 
 post($clients[$_], $requests[$_]) for 0 .. $#requests;
-is($binary->get('owner', deadline => 300)->{status}, 'TIMEOUT', 'the old leader answers no read of libkv');
+my ($range, $renewal) = ($etcd->start(RANGE, range_request('owner')), $etcd->start(KEEP_ALIVE, pb(1 => \$lease)));
+$etcd->ping;
+# A leader answers a renewal that waits for its commit after a third of the TTL, at the latest (rule E6).
+is($binary->get('owner', deadline => 1000 * TTL_S / 3 + 300)->{status}, 'TIMEOUT', 'the old leader answers no read');
+$etcd->ping;
+ok(!$etcd->has_ended($range), "... also in etcd's API");
+ok(!$etcd->has_ended($renewal), '... and renews no lease');
 is($cluster->stats($paused)->{'replication.role'}, 2, '... although it believes that it leads');
 ok(!has_answer($clients[$_]), "... nor @{ $requests[$_] }") for 0 .. $#requests;
 

@@ -111,6 +111,10 @@ for my $place (@places) {
 	is($rounds_of->($client, [qw(GET k)], ['READWRITE'], [qw(GET k)]), 1, '... until READWRITE, also in a pipeline');
 }
 set_at_leader(stale_reads => 'all', sub { $rounds_of->($c, [qw(GET k)]) == 0 });
+$gateway->stop;
+$client{'through a gateway'} = $gateway->start->wait_ready->redis;
+is(join(' ', map { $rounds_of->($client{'through a gateway'}, [qw(GET k)]) } 1, 2), '1 0',
+	'a gateway may come from a later leader, so the first read on its link has a round');
 is(rounds_in(sub { $leader->client->get('k') }), 1, 'libkv still gets a linearizable read');
 is($rounds_of->($c, [ 'EVAL', $pop, 1, 'jobs' ]), 1, '... and so does a script');
 is(rounds_in(sub { $at_follower->ask([qw(GET k)], [qw(SET other v)]) }), 1,
