@@ -117,6 +117,7 @@ is(join(' ', map { $rounds_of->($client{'through a gateway'}, [qw(GET k)]) } 1, 
 	'a gateway may come from a later leader, so the first read on its link has a round');
 is(rounds_in(sub { $leader->client->get('k') }), 1, 'libkv still gets a linearizable read');
 is($rounds_of->($c, [ 'EVAL', $pop, 1, 'jobs' ]), 1, '... and so does a script');
+is($rounds_of->($c, [qw(GET k)], ['RANDOMKEY']), 1, '... and a command without keys, also behind a stale read');
 is(rounds_in(sub { $at_follower->ask([qw(GET k)], [qw(SET other v)]) }), 1,
 	'... and a client of a follower that allows no stale reads');
 for my $place (@places) {

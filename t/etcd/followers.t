@@ -189,7 +189,9 @@ subtest 'users' => sub {
 			[qw(ann ann)], [qw(bob ann)], [qw(nobody ann)], [qw(bob bob)], [qw(ann bob)];
 		is(join(' ', map { $c->finish($_)->{status} } @ids), '0 7 3 0 7',
 			'each call on one connection has its own user');
-		is(field($c->must(RANGE, range_request('ann/', 2 => 'ann0'), fields => $as{ann}), 4), 1, '... also a range');
+		my $range = $c->call(RANGE, range_request('ann/', 2 => 'ann0'),
+			fields => [ @{ $as{ann} }, 'grpc-timeout' => scaled_timeout(20) . 'S' ]);
+		is($range->{status} == 0 && field($range->{messages}[0], 4), 1, '... also a range');
 	}
 	for my $wrong ([ 16, RANGE, range_request('ann/k'), fields => [ token => $as{bob}[1] =~ s/bob/ann/r ] ],
 		[ 3, AUTHENTICATE, pb(1 => 'bob', 2 => 'wrong') ])
