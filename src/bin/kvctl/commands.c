@@ -505,7 +505,7 @@ const Command command_table[] = {
 	  "  replace NAME HOST:PORT  put an empty node in the place of a lost one\n"
 	  "  check                   compare the data of all nodes; status shows the result. A node that runs alone\n"
 	  "                          prints the hash of its data\n"
-	  "  repair NAME             replace a node's data, if it differs, by that of the majority\n"
+	  "  repair NAME             replace the data of a node that differs, or of a full standby\n"
 	  "  upgrade                 raise the feature level that the setting feature_level holds. There is no way back\n"
 	  "  --dry-run               print what the command would do, or why it would be refused, and change nothing\n"
 	  "  --standby               add: the node becomes a standby\n",
