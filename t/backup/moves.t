@@ -138,8 +138,7 @@ for my $name ($shards->names) {
 }
 like($here->kvctl('restore', "$single/a", qw(--prefix none))->{err}, qr/warning: .*one shard only/,
 	'a restore from the folder of one shard says so');
-like($here->kvctl('redis', @$_)->{err}, qr/warning: .*one shard only/, "so does $_->[0]") for ['DBSIZE'], [qw(keys *)];
-is($here->kvctl(qw(redis PING))->{err}, '', '... but no other command');
+is($here->kvctl('redis', @$_)->{err}, '', "$_->[0] covers all shards, so it does not") for ['DBSIZE'], [qw(keys *)];
 say_why('as if it had been killed before it wrote the set');
 unlink((sort glob "$single/$_/sets/*")[-1]) or die "unlink: $!\n" for $shards->names;
 for my $name ($shards->names) {

@@ -19,11 +19,11 @@ my ($first, $second) = $shards->nodes;
 my $folder = test_dir() . '/repo';
 
 $first->start;
-Kvd::Shards::wait_founded($first);
+poll_until(sub { $first->client->stats('shard.')->{'shard.id'} }, 60, 'the first shard to be founded');
 my $alone = int(time) + 1.001;
 poll_until(sub { time > $alone }, 60, 'the next second');
 $second->start;
-Kvd::Shards::wait_founded($second);
+Kvd::Shards::wait_founded($first, $second);
 is($first->kvctl('archive', $folder, '--once')->{code}, 0, 'an archive');
 my ($from) = Kvd::Backup->new('repo/a')->restore('--time', "\@$alone")->{err} =~ /What can: .*from (.+?) to /;
 ok($from, 'a time at which only one shard ran is refused');

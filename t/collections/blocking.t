@@ -241,8 +241,9 @@ my ($other) = grep { $_ != $owner } $shards->nodes;
 wait_for_channels($shards->nodes);
 all_stories('other shard', $other->port, $owner->port);
 for my $node ($shards->nodes) {
-	my @keys = $node == $owner ? qw({bar}b {foo}b) : qw({foo}b {bar}b); # as a cluster client would route it
-	like(Kvd::Redis->new($node->port)->call('BLPOP', @keys, 0), qr/\ACROSSSLOT/, 'keys of two slots');
+	my $c = Kvd::Redis->new($node->port);
+	$c->call(qw(RPUSH {foo}b far));
+	is_deeply($c->call(qw(BLPOP {bar}b {foo}b 0)), [qw({foo}b far)], 'keys of two shards');
 }
 
 say_why('the key moves from one waiter to the other');

@@ -34,7 +34,7 @@ sub refuses
 	spew($path, $bytes);
 	for my $skips (0, 1) {
 		my $r = $nodes->[0]->kvctl('import', $path, $skips ? '--skip-unsupported' : ());
-		my @stored = map { @{ $_->call(qw(KEYS *)) } } @clients;
+		my @stored = @{ $clients[0]->call(qw(KEYS *)) };
 		is_deeply([ !$r->{code}, names($r->{err} =~ /key "([^"]*)"/g), names(@stored) ],
 			[ !!$skips, $refused, $skips ? $taken : '' ],
 			$skips ? '... or leaves them out' : "$name: import lists the keys and stores nothing") or diag $r->{err};

@@ -35,7 +35,7 @@ sub import_bytes
 sub started { my ($node) = @_; $node->append_conf(%Kvd::Test::SMALL); return Kvd::Etcd->new($node->start->port) }
 sub local_admin { my ($node, @words) = @_; return must_run(run_command(kvd_bin('kvctl'), '-D', $node->dir, @words)) }
 
-like((import_bytes('empty', saved()))[1]{out}, qr/imported 0 keys and 0 leases, as of revision 1\n.*asks for no login/s,
+like((import_bytes('empty', saved()))[1]{out}, qr/imported 0 keys and 0 leases, as of revision 1\n.*auth open/s,
 	'an etcd that was never written to is imported');
 
 my ($lease, $revoked) = map { $etcd->grant(900, ID => $_) } 9_007_199_254_740_993, 5;
@@ -106,7 +106,7 @@ for my $user (sort keys %users) {
 	must_run(run_command(@ctl, qw(user grant-role), $user, $_)) for @{ $users{$user} };
 }
 my ($node, $r) = import_bytes('disabled', saved());
-like($r->{out}, qr/made 3 users and 2 groups.*asks for no login/s, 'users alone do not close the server, as in etcd');
+like($r->{out}, qr/made 3 users and 2 groups.*asks other machines for one/s, 'users alone require no login of all');
 
 must_run(etcdctl($port, qw(auth enable)));
 $snapshot = saved('--user=root:password');

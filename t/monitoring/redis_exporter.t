@@ -65,5 +65,5 @@ is(scalar @{ Kvd::Redis->new($leader->port)->call('ROLE')->[2] }, 1, '... also b
 is(exported($first)->{redis_up}, 0, '... and is down');
 $cluster->kill9($leader);
 poll_until(sub { (($m = exported($second))->{redis_cluster_state} // 1) == 0 }, 60, 'a cluster that fails');
-is($m->{redis_cluster_slots_fail}, 8192, 'the slots of a shard without a leader have failed');
+is($m->{redis_cluster_slots_fail}, 16384, 'a shard without a leader fails the slots of the one master');
 done_testing;

@@ -93,10 +93,12 @@ is($at_a->call(qw(SCRIPT LOAD), $set), sha1_hex($set), 'SCRIPT LOAD');
 is($at_a->call('EVALSHA', sha1_hex($set), 1, $far, $far, "{$far}x"), 2, '... has reached the other shard');
 like($at_a->call('EVAL', $set, 1, $here, $here, $_), qr/\ACROSSSLOT/, 'a second slot is refused') for $near, $far;
 like($at_a->call('EVAL', $set, 1, $here, $near), qr/\ACROSSSLOT/, '... also if the named key is not used');
-my $routing = client($shards->node('a'));
-$routing->call('READWRITE');
-like($routing->call('EVAL', $set, 0, $far), qr/\AERR the script uses a key of another shard/,
-	'so is a far key that a cluster client has not named');
+for my $kind (qw(cluster plain)) {
+	$shards->node('a')->kvctl(qw(config set redis_clients), $kind);
+	poll_until(sub { @{ $at_a->call(qw(CLUSTER SLOTS)) } == ($kind eq 'plain' ? 1 : 2) }, 60, "redis_clients = $kind");
+	like($at_a->call('EVAL', $set, 0, $far), qr/\AERR the script uses a key of another shard/,
+		'so is a far key that a cluster client has not named') if $kind eq 'cluster';
+}
 is($at_a->call('EXISTS', $_), 0, '... and nothing is written') for $here, $near;
 
 is($_->call(qw(FUNCTION LOAD), library(1)), 'lib', 'each shard may be given the same library') for $at_a, $at_b;

@@ -116,4 +116,9 @@ import_logins_tell(const EtcdUsers *users, const char *shown)
 		printf("etcd asked for logins, so this server does, too. kvctl -D %s needs no password\n", shown);
 	else if (mode_for(users) == USER_MODE_OPEN)
 		printf("this server asks for no login. etcd's TLS settings are not imported (doc/etcd.md)\n");
+	else if (mode_for(users) == USER_MODE_LOCAL)
+		printf("etcd asked for no login, but this server asks other machines for one. To let them in as etcd "
+			   "did, run "
+			   "kvctl -D %s auth open after the start. etcd's TLS settings are not imported (doc/etcd.md)\n",
+			   shown);
 }
