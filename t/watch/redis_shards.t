@@ -38,25 +38,26 @@ is($c->call(qw(PUBLISH news 1)), 1, 'PUBLISH counts the subscribers of its shard
 is($d->call(qw(PUBLISH news 2)), 2, '... on each');
 is(($c->ask(['MULTI'], [ 'SET', $here, 0 ], [qw(PUBLISH news 3)], ['EXEC']))[-1], "*2\r\n+OK\r\n:1\r\n", 'in MULTI');
 $c->ask([ 'WATCH', $here ], [ 'SET', $here, 1 ], ['MULTI'], [qw(PUBLISH news lost)], ['EXEC']);
-$c->ask([qw(PUBLISH news 4)], [ 'SET', $there, 1 ], [qw(PUBLISH news 5)]);
+$c->ask([qw(PUBLISH news 4)], [ 'SET', $here, 1 ], [qw(PUBLISH news 5)]);
 is_deeply(pending($_), [ map {"message news $_"} 1 .. 5 ], 'all shards get each message once') for @subscribers;
 
 like(on($first)->call('SSUBSCRIBE', $there), qr/\AMOVED \d+ 127.0.0.1:@{[ $second->port ]}/, 'SSUBSCRIBE says where');
 like(on($first)->call('SSUBSCRIBE', $here, $there), qr/\ACROSSSLOT/, '... and takes one slot at a time');
 my $of_slot = on($second, "SSUBSCRIBE $there");
-is($c->call('SPUBLISH', $there, 'x'), 1, 'SPUBLISH is forwarded to the shard of its slot');
+like($c->call('SPUBLISH', $there, 'x'), qr/\AMOVED /, 'SPUBLISH says where, too');
+is($d->call('SPUBLISH', $there, 'x'), 1, '... goes to the shard of its slot');
 is_deeply(pending($of_slot), ["smessage $there x"], '... and arrives there');
 
 my @notified = map { on($first, $_) } 'PSUBSCRIBE __keyspace@0__:*', "SUBSCRIBE __keyspace\@0__:$here";
-$c->ask([ 'SET', $there, 2 ], ['MULTI'], [ 'SET', $here, 2 ], [ 'APPEND', $here, 2 ], ['EXEC']);
+$d->call('SET', $there, 2);
+$c->ask(['MULTI'], [ 'SET', $here, 2 ], [ 'APPEND', $here, 2 ], ['EXEC']);
 is_deeply([ map {s/.*__://r} @{ pending($_) } ], [ "$here set", "$here append" ], 'a shard notifies of its own keys')
 	for @notified;
 
 my $tracker = on($first, 'HELLO 3', 'CLIENT TRACKING ON', "GET $here");
-$tracker->send_bytes(Kvd::Redis::encoded('GET', $there));
-is_deeply([ $tracker->lines(2) ], [ 2, "invalidate $there" ], 'a key of another shard is invalidated at once');
-$d->call('SET', $here, 3);
-is_deeply([ $tracker->lines(1) ], ["invalidate $here"], 'one of this shard when it changes');
+like($tracker->call('GET', $there), qr/\AMOVED /, 'a client that tracks gets no value of another shard');
+$c->call('SET', $here, 3);
+is_deeply([ $tracker->lines(1) ], ["invalidate $here"], '... and hears when one of this shard changes');
 
 $tracker->call('GET', $here);
 my $moving = on($first, "SSUBSCRIBE $here");
