@@ -404,7 +404,7 @@ sub log_size { my ($self) = @_; return -s $self->{log_file} || 0 }
 sub init
 {
 	my ($self, %settings) = @_;
-	my %all = (%SMALL, %OPEN, %settings);
+	my %all = (%SMALL, $ENV{KVD_FIRST_AUTH} ? () : %OPEN, %settings);
 	delete @all{ grep { !defined $all{$_} } keys %all };
 	my $r = run_command(kvd_bin('kvd'), '-D', $self->{dir}, (map { ('-c', "$_=$all{$_}") } sort keys %all),
 		'--init-only');

@@ -242,8 +242,8 @@ wait_for_channels($shards->nodes);
 all_stories('other shard', $other->port, $owner->port);
 for my $node ($shards->nodes) {
 	my $c = Kvd::Redis->new($node->port);
-	$c->call(qw(RPUSH {foo}b far));
-	is_deeply($c->call(qw(BLPOP {bar}b {foo}b 0)), [qw({foo}b far)], 'keys of two shards');
+	$c->call(qw(RPUSH {foo}two far));
+	is_deeply($c->call(qw(BLPOP {bar}two {foo}two 0)), [qw({foo}two far)], 'keys of two shards');
 }
 
 say_why('the key moves from one waiter to the other');

@@ -78,7 +78,8 @@ subtest 'a flush keeps the locks' => sub {
 		my @names = grep { $shards->name_of($_) eq 'a' } map {"flushed$_"} 1 .. 120;
 		lock_call($c, 'acquire', name => $_, lease => unpack 'Q>', pack 'H*', $id) for @names;
 		my $locks = $node->kvctl(qw(lock --list))->{out};
-		my @flushes = ([ 1, ['FLUSHDB'] ], [ 1100, ['FLUSHALL'] ], [ 1, ['MULTI'], ['FLUSHALL'], ['EXEC'] ]);
+		my @flushes = ([ 1, ['FLUSHDB'] ], [ 1100, ['FLUSHALL'] ]);
+		push @flushes, [ 1, ['MULTI'], ['FLUSHALL'], ['EXEC'] ] if $node != $home;    # it would need both shards
 		my @namesake = ([qw(SELECT 1)], [ 'SET', Kvd::Locks::line($c, $names[0])->[0]{key}, 1 ], [qw(SELECT 0)]);
 		push @flushes, map { [ 1, @$_ ] } [ [ 'EVAL', "return redis.call('flushall')", 0 ] ], [ [qw(SWAPDB 0 1)] ],
 			map { [ ['FLUSHALL'], @namesake, [ 'SWAPDB', @$_ ] ] } [ 0, 1 ], [ 1, 0 ] if $node != $home;

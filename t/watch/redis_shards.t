@@ -55,9 +55,10 @@ is_deeply([ map {s/.*__://r} @{ pending($_) } ], [ "$here set", "$here append" ]
 	for @notified;
 
 my $tracker = on($first, 'HELLO 3', 'CLIENT TRACKING ON', "GET $here");
-like($tracker->call('GET', $there), qr/\AMOVED /, 'a client that tracks gets no value of another shard');
+$tracker->send_bytes(Kvd::Redis::encoded('GET', $there));
+like(join('|', $tracker->lines(2)), qr/\AMOVED .*\|invalidate $there\z/, 'a key of another shard is invalidated at once');
 $c->call('SET', $here, 3);
-is_deeply([ $tracker->lines(1) ], ["invalidate $here"], '... and hears when one of this shard changes');
+is_deeply([ $tracker->lines(1) ], ["invalidate $here"], 'one of this shard when it changes');
 
 $tracker->call('GET', $here);
 my $moving = on($first, "SSUBSCRIBE $here");
