@@ -446,7 +446,8 @@ print_next_steps(void)
 	printf("start another node:      kvd -D DIR2 --join -c node_name=NAME -p PORT\n");
 	printf("add it to the cluster:   kvctl -p %lld cluster add NAME@HOST:PEER_PORT    (PEER_PORT is PORT + %d)\n",
 	       (long long) config.port, BOOTSTRAP_PORT_STEP);
-	printf("on several machines:     set listen_addresses, peer_listen_addresses and peer_secret_file first (doc/cluster.md)\n");
+	printf("on several machines:     set listen_addresses, peer_listen_addresses and peer_secret_file first "
+	       "(doc/cluster.md)\n");
 	fflush(stdout);
 }
 

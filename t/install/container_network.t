@@ -249,7 +249,8 @@ subtest 'three shards' => sub {
 	stop_services();
 
 	$dir{b} = test_dir() . '/b-new';
-	for ([ b => qr/is new, so it serves once all shards/, 'waits for the others' ], [ a => qr/has run before/, 'knows of its loss' ]) {
+	for ([ b => qr/is new, so it serves once all shards/, 'waits for the others' ],
+		[ a => qr/has run before/, 'knows of its loss' ]) {
 		my ($next, $refusal, $what) = @$_;
 		start_service($next);
 		poll_until(sub { kvctl_in('b', qw(get c --timeout 1s))->{err} =~ $refusal }, 60, "a shard that $what");

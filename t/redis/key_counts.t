@@ -41,7 +41,8 @@ subtest 'more keys than one scan takes' => sub {
 	$point->wait_held;
 	sleep 30;    # the time limit is under test
 	$point->release;
-	like($c->answer, qr/\A-ERR DBSIZE could not count .* INFO/, 'a DBSIZE that takes too long is refused, and names INFO');
+	like($c->answer, qr/\A-ERR DBSIZE could not count .* INFO/,
+		'a DBSIZE that takes too long is refused, and names INFO');
 	my $reaper = $node->children->{reaper}[0];
 	kill 'STOP', $reaper;
 	$c->call(qw(SET one more));

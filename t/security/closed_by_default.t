@@ -1,6 +1,6 @@
 #!/usr/bin/perl
 #
-# closed_by_default.t - a new server lets no other machine in until it has a login, and nodes on a network need a secret.
+# closed_by_default.t - a new server lets no other machine in without a login. Nodes on a network need a secret.
 #
 # Why so: other suites make open servers. Here first_auth has its default. A node takes a client from 127.0.0.2 for
 # another machine, and no start that names the network gets as far as listening.
@@ -16,7 +16,8 @@ use Kvd::Redis;
 use Kvd::Shards;
 use Kvd::Test;
 
-plan skip_all => 'this system has no address 127.0.0.2' if !IO::Socket::INET->new(LocalAddr => '127.0.0.2', Listen => 1);
+plan skip_all => 'this system has no address 127.0.0.2'
+	if !IO::Socket::INET->new(LocalAddr => '127.0.0.2', Listen => 1);
 %Kvd::Test::OPEN = ();
 $Kvd::Test::KVCTL_OPTIONS = '?timeout=50s';
 my $secret = test_dir() . '/secret';

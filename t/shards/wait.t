@@ -43,7 +43,12 @@ for my $node ($here, ($shard{a}->followers)[0]) {
 }
 
 say_why('MULTI cannot ask the other shard.');
-sub wait_in_multi { my ($r, @more) = @_; return value_of(($r->ask(['MULTI'], @more, [qw(WAIT 2 0)], ['EXEC']))[-1])->[-1] }
+sub wait_in_multi
+{
+	my ($r, @more) = @_;
+	return value_of(($r->ask(['MULTI'], @more, [qw(WAIT 2 0)], ['EXEC']))[-1])->[-1];
+}
+
 for my $node ($here, ($shard{a}->followers)[0]) {
 	my $r = Kvd::Redis->new($node->port);
 	must($r, [ 'SET', $far, 1 ]);

@@ -56,7 +56,8 @@ is_deeply([ map {s/.*__://r} @{ pending($_) } ], [ "$here set", "$here append" ]
 
 my $tracker = on($first, 'HELLO 3', 'CLIENT TRACKING ON', "GET $here");
 $tracker->send_bytes(Kvd::Redis::encoded('GET', $there));
-like(join('|', $tracker->lines(2)), qr/\AMOVED .*\|invalidate $there\z/, 'a key of another shard is invalidated at once');
+like(join('|', $tracker->lines(2)), qr/\AMOVED .*\|invalidate $there\z/,
+	'a key of another shard is invalidated at once');
 $c->call('SET', $here, 3);
 is_deeply([ $tracker->lines(1) ], ["invalidate $here"], 'one of this shard when it changes');
 

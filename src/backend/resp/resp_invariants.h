@@ -18,7 +18,7 @@
 static inline void
 resp_assert_between_requests(const RespClient *k)
 {
-	const Client *c = &k->client;
+	[[maybe_unused]] const Client *c = &k->client;
 
 	KV_DEBUG_ASSERT(k->request_at <= c->in_at && c->in_at <= c->in.len);
 	KV_DEBUG_ASSERT(k->answered <= c->out.len);
@@ -38,7 +38,7 @@ resp_assert_between_requests(const RespClient *k)
 static inline void
 resp_assert_after_batch(const RespClient *k, Status st)
 {
-	const Client *c = &k->client;
+	[[maybe_unused]] const Client *c = &k->client;
 
 	KV_DEBUG_ASSERT(!c->read.is_open && k->txn == NULL && c->txn == NULL);
 	KV_DEBUG_ASSERT(c->in_at <= c->in.len);
