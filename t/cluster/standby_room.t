@@ -59,7 +59,7 @@ $cluster->wait_leader(of => [ $n1, $n2 ]);
 
 ok(keeps_data() && keeps_data(), 'a standby keeps its data, although two other nodes are healthy');
 like($standby->log, qr/is a spare copy, and keeps its old data.*kvctl cluster repair/, 'its log says what to do');
-like(output($_), qr/n3 .*lacks the disk space.*kvctl cluster repair/, "... and so does kvctl $_") for qw(cluster doctor);
+like(output($_), qr/n3 .*lacks the disk space.*kvctl cluster repair/, "... so does kvctl $_") for qw(cluster doctor);
 like($cluster->kvctl(qw(cluster repair n3 --dry-run))->{out}, qr/would tell n3 to discard its data/, 'a dry run');
 ok(keeps_data(), '... changes nothing');
 

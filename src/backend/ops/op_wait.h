@@ -64,7 +64,8 @@ KV_CHECK Status op_await_without_round(Client *c, int timeout_ms, bool *is_uncon
  * Runs the round that a finished read of this generation has left out. Even an error as its `result` is valid only
  * then. Returns that result, or sets *again if the read has to be repeated. A pooled client parks, and reads again.
  */
-KV_CHECK Status op_confirm_afterwards(Client *c, uint32_t generation, int timeout_ms, Status result, bool *again);
+KV_CHECK Status op_confirm_afterwards(Client *c, uint32_t generation, int timeout_ms, Status result,
+									  bool *again);
 /* Waits until the new leader may take writes, like kvstore_wait_gate(). A pooled client parks instead. */
 KV_CHECK Status op_await_gate(Client *c, uint32_t generation, int timeout_ms);
 /* Has a forwarded request waited so long that its sender should repeat it with more time (ipc/cutoff.h)? */

@@ -110,9 +110,11 @@ remedy_for(FetchFit fit)
 	if (fit != FETCH_FITS_INSTEAD)
 		return "Add disk space here, or delete keys";
 	if (fetch_sh->discard_needs_order)
-		return "This node is a spare copy, and keeps its old data. Add disk space here, or have it discard that "
+		return "This node is a spare copy, and keeps its old data. Add disk space here, or have it discard "
+			   "that "
 			   "data with kvctl cluster repair";
-	return "This node discards its own data as soon as a majority of the voters is healthy without it, and at "
+	return "This node discards its own data as soon as a majority of the voters is healthy without it, and "
+		   "at "
 		   "least two other nodes";
 }
 
@@ -139,9 +141,9 @@ fetch_check_space(const FetchJob *job, FetchClient *c, uint64_t missing, uint64_
 			return restart_to_discard(&s);
 		fetch_nap(job, LOOK_US);
 	}
-	return status_fail(
-		ST_NO_SPACE, "%" PRIu64 " MB of tables do not fit: %" PRIu64 " MB free, %" PRIu64 " MB needed. %s",
-		missing >> 20, s.left >> 20, (missing + s.reserve) >> 20, remedy_for(fit));
+	return status_fail(ST_NO_SPACE,
+					   "%" PRIu64 " MB of tables do not fit: %" PRIu64 " MB free, %" PRIu64 " MB needed. %s",
+					   missing >> 20, s.left >> 20, (missing + s.reserve) >> 20, remedy_for(fit));
 }
 
 /* ---- replay process */

@@ -444,9 +444,10 @@ order_discard(const Member *m)
 	if (!now.request.dry_run)
 		peers_send(&(RaftMsg){
 			.kind = DISCARD_MSG, .from = cons.raft.self, .to = m->incarnation, .term = cons.raft.vote.term });
-	snprintf(text, sizeof text,
-			 "%s %s to discard its data and copy the leader's. Until that copy is complete, it cannot take over",
-			 now.request.dry_run ? "would tell" : "told", m->name);
+	snprintf(
+		text, sizeof text,
+		"%s %s to discard its data and copy the leader's. Until that copy is complete, it cannot take over",
+		now.request.dry_run ? "would tell" : "told", m->name);
 	finish(ST_OK, text);
 }
 

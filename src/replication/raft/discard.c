@@ -32,7 +32,8 @@ raft_may_discard(const Raft *r, uint64_t reached, const RaftReport *reports, int
 	if (r->role != RAFT_FOLLOWER || r->leader == 0 || r->needs_tables)
 		return false;
 	for (int i = 0; i < n; i++) {
-		if (raft_peer(r, reports[i].id) == NULL || (reports[i].durable <= reached && !BUG(DISCARD_ON_OLD_REPORT)))
+		if (raft_peer(r, reports[i].id) == NULL ||
+			(reports[i].durable <= reached && !BUG(DISCARD_ON_OLD_REPORT)))
 			continue;
 		copies++;
 		voters += raft_is_voter(&r->config, reports[i].id);
@@ -43,5 +44,6 @@ raft_may_discard(const Raft *r, uint64_t reached, const RaftReport *reports, int
 	}
 	if (2 * voters <= raft_voters(&r->config))
 		return false;
-	return ordered || (!raft_discard_needs_order(r) && (copies >= OTHER_COPIES || BUG(DISCARD_LEAVES_ONE_COPY)));
+	return ordered ||
+		   (!raft_discard_needs_order(r) && (copies >= OTHER_COPIES || BUG(DISCARD_LEAVES_ONE_COPY)));
 }
