@@ -41,6 +41,7 @@ my @requests = ([qw(GET owner)], [qw(EXISTS heir)], [ 'EVAL', 'return redis.call
 # Each request runs once beforehand, because the first EVAL of a script stores it, which is a write.
 my @clients = map { member($paused, [qw(SET owner alice)]) } @requests;
 $clients[$_]->ask($requests[$_]) for 0 .. $#requests;
+my $pipeline = member($paused);
 my $binary = $paused->client;
 is($binary->get('owner')->{value}, 'alice', 'the leader answers reads');
 wait_for_etcd_api($paused);
@@ -60,6 +61,7 @@ Kvd::Redis->new($heir->port)->ask([qw(SET owner bob)], [qw(SET heir 1)], [qw(RPU
 $cluster->cont($paused);
 
 post($clients[$_], $requests[$_]) for 0 .. $#requests;
+post($pipeline, [qw(INCR n)], [qw(GET owner)], [qw(INCR n)]);
 my ($range, $renewal) = ($etcd->start(RANGE, range_request('owner')), $etcd->start(KEEP_ALIVE, pb(1 => \$lease)));
 $etcd->ping;
 # A leader answers a renewal that waits for its commit after a third of the TTL, at the latest (rule E6).
@@ -72,6 +74,7 @@ ok(!has_answer($clients[$_]), "... nor @{ $requests[$_] }") for 0 .. $#requests;
 
 $cluster->heal;
 unlike($clients[$_]->answer, qr/alice|\A:0|\A\$-1/, "nor is it stale later: @{ $requests[$_] }") for 0 .. $#requests;
+unlike(join('', map { $pipeline->answer } 1 .. 3), qr/alice/, '... nor a read between two writes that are lost');
 $cluster->no_crashes;
 
 done_testing;

@@ -91,6 +91,8 @@ my $peek = 'return redis.error_reply("ERR " .. redis.call("GET", KEYS[1]))';
 $c->call(qw(SCRIPT LOAD), $_) for $pop, $peek; # The first EVAL would store its script, which is a write.
 is(rounds_in(sub { $c->call(@$_) }), 0, "$_->[0] that writes needs none")
 	for [qw(RPUSH jobs a b)], [qw(HINCRBY h n 1)], [ 'EVAL', $pop, 1, 'jobs' ], [qw(LPOP jobs)];
+is(rounds_in(sub { $c->ask([qw(INCR n)], [qw(GET k)], [qw(LPOP jobs)], [qw(INCR n)]) }), 0,
+	'nor do the reads between the writes of a pipeline');
 is(rounds_in(sub { $c->call(@$_) }), 1, "$_->[0] that writes nothing needs one")
 	for [ 'EVAL', $pop, 1, 'jobs' ], [qw(LPOP jobs)];
 ok(waits_for(\@followers, $c, [ 'EVAL', $peek, 1, 'k' ], qr/\A-ERR v/), 'an error of a script waits for its round');

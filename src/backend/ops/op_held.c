@@ -98,6 +98,8 @@ held_add(Client *c, size_t out_start, uint64_t tag, const RecordId *needs, uint6
 	HeldAnswer h = { .needs = *needs, .deadline_ns = deadline_ns, .tag = tag };
 
 	KV_TRY(add_item(&c->held, &h, slice_of(c->out.data + out_start, c->out.len - out_start)));
+	if (c->pooled && needs->start != 0)
+		c->op_wait.written = *needs;
 	c->out.len = out_start;
 	return ST_OK;
 }
@@ -140,6 +142,8 @@ held_add_part(Client *c, const WritePart *part, Status refusal, const RecordId *
 
 	if (refusal == ST_OK)
 		h.needs = *record;
+	if (refusal == ST_OK && c->pooled)
+		c->op_wait.written = *record;
 	KV_TRY(copy_requests(&c->held.written, &c->run, part));
 	return add_item(&c->held, &h, slice_str(refusal != ST_OK ? status_detail() : ""));
 }

@@ -61,6 +61,11 @@ KV_CHECK Status op_await_barrier(Client *c, int timeout_ms);
  */
 KV_CHECK Status op_await_without_round(Client *c, int timeout_ms, bool *is_unconfirmed);
 /*
+ * Returns true if an earlier write of the client's input can replace the round that a read of this generation has left
+ * out. *needs then includes that write, and the read's answer has to be held until *needs is committed.
+ */
+bool op_confirm_by_write(const Client *c, uint32_t generation, RecordId *needs);
+/*
  * Runs the round that a finished read of this generation has left out. Even an error as its `result` is valid only
  * then. Returns that result, or sets *again if the read has to be repeated. A pooled client parks, and reads again.
  */

@@ -323,6 +323,11 @@ typedef struct OpWait {
 	uint32_t generation;
 	uint64_t read_round;
 	Lsn index;
+	/*
+	 * The newest record that a pooled client has written since its input arrived. Its `end` is 0 if there is none. Its
+	 * commit serves the later reads of that input as their round (rule R3).
+	 */
+	RecordId written;
 	/* The id of the move that is bringing a range to this shard, if a read has met that range. Otherwise 0. */
 	uint64_t move;
 	RequestWait request;
