@@ -82,7 +82,7 @@ sub mend
 	{
 		local $ENV{KVD_HOST} = join ',', reverse @host;
 		like(kvctl(qw(--format table cluster))->{out}, qr/as seen by n1/, 'of several hosts, cluster asks the leader');
-		like(kvctl(qw(--format table hotkeys))->{err}, qr/ask the leader: kvctl -h/,
+		like(kvctl(qw(--format table slow))->{err}, qr/ask the leader: kvctl -h/,
 			'a command about one node asks the first one');
 		like(kvctl('-h', "$host[2],$host[1]", qw(--format table cluster))->{out}, qr/as seen by n3/,
 			'without the leader, the first one answers');

@@ -104,10 +104,6 @@ for my $line ((grep {/redis-cli|curl/} @lines), 'redis-cli --cacert ca.pem -u "$
 like(Kvd::Redis->new($port[2])->call(qw(GET hello)), qr/\ANOAUTH/, 'a login is required');
 is(kvctl('-D', "$dir/d2", qw(config get tls))->{out}, "require\n", '... and TLS');
 is(kvctl('-D', "$dir/d2", qw(config get follower_requests))->{out}, "forward\n", 'any node serves any request');
-my $to_leader = qr/ask the leader: kvctl -h 127\.0\.0\.1 -p (?:$port[1]|$port[2]|$port[3]) hotkeys/;
-ok(poll_until(
-	sub { 2 == grep { kvctl('-D', "$dir/d$_", qw(--format table hotkeys))->{err} =~ $to_leader } 1 .. 3 }, 60,
-	'two hints'), 'hotkeys at a follower names the leader');
 ok(poll_until(
 	sub { 2 == grep { kvctl('-D', "$dir/d$_", qw(--format table slow))->{err} =~ /leader: kvctl -h .* slow/ } 1 .. 3 },
 	60, 'two hints'), '... and so does slow');

@@ -45,6 +45,7 @@ my @commands = (
 	[ r => 'count app:', qr/\A3$/ ],
 	[ r => 'count app: --estimate', qr/\d/ ],
 	[ r => 'size app:', qr/\d/ ],
+	[ none => 'usage', qr/\Atotal\t\t0\t0\t\n\z/ ],
 	[ r => 'dump --json --prefix app: -q', $all_three ],
 	[ all_r => 'dump --json -q', $all_three ],
 	[ all_r => 'size', qr/\d/ ],

@@ -416,7 +416,6 @@ Status
 hot_keys_list(size_t most, HotKeyArray *out)
 {
 	uint64_t period = period_at(clock_mono_ns());
-	size_t n = 0;
 	HotKey hot;
 
 	KV_DEBUG_ASSERT(!kvstore_is_reading());
@@ -427,10 +426,17 @@ hot_keys_list(size_t most, HotKeyArray *out)
 			permissions_name(slice_of(hot.key, hot.len), PERM_READ, "this key") != ST_OK)
 			continue;
 		KV_TRY(buf_append(&out->buf, &hot, sizeof hot));
-		n++;
 	}
-	if (n > 0)
-		qsort(out->buf.data, n, sizeof hot, hottest_first);
-	out->buf.len = (n < most ? n : most) * sizeof hot;
+	hot_keys_keep_hottest(out, most);
 	return ST_OK;
+}
+
+void
+hot_keys_keep_hottest(HotKeyArray *keys, size_t most)
+{
+	size_t n = ARRAY_COUNT(*keys);
+
+	if (n > 0)
+		qsort(keys->buf.data, n, sizeof(HotKey), hottest_first);
+	keys->buf.len = (n < most ? n : most) * sizeof(HotKey);
 }

@@ -18,6 +18,7 @@
 #include "backend/audit.h"
 #include "backend/dump_login.h"
 #include "backend/park.h"
+#include "backend/password_use.h"
 #include "backend/permissions.h"
 #include "common/config.h"
 #include "common/elog.h"
@@ -282,6 +283,7 @@ login_stands(Slice credentials)
 void
 login_forget(void)
 {
+	password_use_record(&my_client->identity.credential);
 	login_abandon();
 	scram_end();
 }

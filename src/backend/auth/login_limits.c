@@ -11,6 +11,7 @@
 #include <stdatomic.h>
 #include <string.h>
 
+#include "backend/password_use.h"
 #include "backend/seat.h"
 #include "backend/users.h"
 #include "common/coding.h"
@@ -63,7 +64,8 @@ static DoorShared *door;
 size_t
 login_shmem_size(int slots)
 {
-	return sizeof *door + login_permits_shmem_size() + admission_shmem_size(slots);
+	return sizeof *door + password_use_shmem_size() + login_permits_shmem_size() +
+		   admission_shmem_size(slots);
 }
 
 Status
@@ -72,6 +74,7 @@ login_shmem_init(void *mem, int slots)
 	door = mem;
 	memset(mem, 0, login_shmem_size(slots));
 	login_permits_shmem_init(door + 1);
+	password_use_shmem_init((uint8_t *) (door + 1) + login_permits_shmem_size());
 	admission_shmem_init((uint8_t *) mem + login_shmem_size(slots) - admission_shmem_size(slots), slots);
 	return proc_random(door->key, sizeof door->key);
 }

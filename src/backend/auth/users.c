@@ -13,6 +13,7 @@
 #include "backend/first_auth.h"
 #include "backend/login.h"
 #include "backend/park.h"
+#include "backend/password_use.h"
 #include "common/config.h"
 #include "common/kv_assert.h"
 #include "ipc/nodestate.h"
@@ -322,6 +323,8 @@ users_admit(const char *name, Credential credential, const Identity *who)
 	kvstore_end_read();
 	if (st == ST_OK)
 		st = login_take_slot(name, login.user.connections);
+	if (st == ST_OK)
+		password_use_record(&credential);
 	buf_free(&login.stored);
 	return st == ST_DENIED ? ST_LOGIN_FAILED : st;
 }

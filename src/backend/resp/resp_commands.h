@@ -224,6 +224,7 @@ typedef struct RespCommand {
 	X(key) \
 	X(limit) \
 	X(setting) \
+	X(survey) \
 	X(list) \
 	X(monitor) \
 	X(multi) \

@@ -40,7 +40,8 @@ static const struct {
 	bool allowed;
 } rules[] = {
 	{ "kvd|limit", true },      { "kvd|unlimit", true },  { "kvd|revert", true },
-	{ "kvd|setting", true },    { "kvd|clients", true },  { "kvd|hotkeys", true },
+	{ "kvd|setting", true },    { "kvd|usage", true },    { "kvd|hottest", true },
+	{ "kvd|passwords", true },  { "kvd|clients", true },  { "kvd|hotkeys", true },
 	{ "kvd|fill", true },       { "kvd|shift", true },    { "kvd|verify", true },
 	{ "kvd|once", true },       { "kvd|caches", true },   { "kvd|settle", true },
 	{ "kvd|", false },          { "client|list", true },  { "client|kill", true },

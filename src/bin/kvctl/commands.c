@@ -127,6 +127,15 @@ const Command command_table[] = {
 	  "deleted keys count until a compaction removes them. Each end of the range can be wrong by up to 4 KiB.\n",
 	  run_size, 0, 1, { RANGE_OPTIONS, FLAG("--local"), DATABASE },
 	  FACTS(TO_CLUSTER, ONLY_READS, TXN_READS_STORED, TAB_KEY) },
+	{ "usage", "[PREFIX] [--limit N] [--database N]", "list the prefixes and keys that take the most space",
+	  "usage walks the keys of all databases and shards, and adds them up by their names up to the first : or /.\n"
+	  "With PREFIX, it looks at the keys that begin so, and goes one such step further. The bytes are those of\n"
+	  "keys and values before compression; for a large collection they are estimated. Only keys that you may read\n"
+	  "count. After 25 seconds it prints what it has found, and fails.\n"
+	  "  --limit N          list N prefixes and N keys (default: 10)\n"
+	  "  --database N       look only at this database of the Redis protocol\n",
+	  run_usage, 0, 1, { VALUE("--limit"), DATABASE },
+	  FACTS(TO_CLUSTER, ONLY_READS, TXN_BESIDE, TAB_KEY) },
 	{ "history", "KEY [--limit N] [--sizes] | --compact VERSION", "list what happened to a key recently",
 	  "history prints the key's values, deletions and expiries, newest first, as far back as the setting\n"
 	  "history_retention reaches (10 minutes). Times are local in a table, else milliseconds since 1970.\n"
@@ -430,10 +439,11 @@ const Command command_table[] = {
 	  FACTS(TO_NAMED_NODE, WRITES_QUIETLY, TXN_BESIDE, TAB_ACTIONS),
 	  ACTIONS(SHOWS("list", TAB_NOTHING), CHANGES("kill", TAB_NOTHING)) },
 	{ "hotkeys", "[--limit N]", "list the keys that are read and written most",
-	  "The numbers are estimated from a sample of this node's last minute. You see only keys that you may read.\n"
+	  "The numbers are estimated from a sample of the last minute, at the leader of each shard. You see only keys\n"
+	  "that you may read.\n"
 	  "  --limit N          list N keys (default: 20)\n",
 	  run_hotkeys, 0, 0, { VALUE("--limit") },
-	  FACTS(TO_NAMED_NODE, ONLY_READS, TXN_BESIDE, TAB_NOTHING) },
+	  FACTS(TO_CLUSTER, ONLY_READS, TXN_BESIDE, TAB_NOTHING) },
 	{ "top", "[--interval TIME] [--once]", "show the busiest connections and the hottest keys, live",
 	  "q ends it. Requests that take long come first. In a pipe, top prints one frame with all connections.\n"
 	  "  --interval TIME    the time between two frames (default: 1s)\n"

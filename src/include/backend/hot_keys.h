@@ -89,6 +89,8 @@ typedef ARRAY_OF(HotKey) HotKeyArray;
 
 /* Append the `most` hottest keys that the client may read to *out, as HotKey[], the hottest first. REQUIRES no read. */
 KV_CHECK Status hot_keys_list(size_t most, HotKeyArray *out);
+/* Puts the keys in that order, and keeps the first `most`. */
+void hot_keys_keep_hottest(HotKeyArray *keys, size_t most);
 /*
  * Returns the reads and writes of an internal key in the last minute, or 0 if it is not in the sample. This checks no
  * permission.

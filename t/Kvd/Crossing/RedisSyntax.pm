@@ -130,6 +130,8 @@ my @VALUES = (
 	[ 'kvd|fill count', sub { pick(qw(NEW ABSENT 4)) } ],
 	[ 'items', sub { pick("\1\1a\1\1b", "\2") } ],
 	[ 'kvd|limit bytes', sub {100_000} ],
+	[ 'kvd|setting name', sub {'slow_log_length'} ],
+	[ 'kvd|setting value', sub {128} ],
 	[ 'category', sub {'read'} ],
 	[ 'parameter', sub {'timeout'} ],
 	[ 'section', sub { pick(qw(server keyspace replication all)) } ],

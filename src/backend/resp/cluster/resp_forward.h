@@ -63,6 +63,12 @@ KV_CHECK Status resp_ask_at(RespClient *k, RouteDestination destination, Slice r
  * NOT_LEADER if this node has become the leader meanwhile. A pooled client gets PARKED until the answer is there.
  */
 KV_CHECK Status resp_ask_leader_within(RespClient *k, Slice request, int timeout_ms, Slice *answer);
+/*
+ * Sends a command to another shard's leader. If it `changes` something, it is sent only once. *answer is valid until
+ * the next request is forwarded.
+ */
+KV_CHECK Status resp_ask_shard_words(RespClient *k, uint16_t shard, const Slice *word, int n, bool changes,
+									 int timeout_ms, Slice *answer);
 
 /* ---- resp_whole_multi.c */
 /*

@@ -6,8 +6,10 @@
  * named fields for each connection or key.
  */
 #include "backend/connections.h"
+#include "backend/password_use.h"
 #include "common/integer.h"
 #include "resp_answer.h"
+#include "resp_cmd_activity.h"
 #include "resp_commands.h"
 
 typedef struct Listing {
@@ -65,8 +67,8 @@ put_hot_key(RespClient *k, const HotKey *hot)
 	return resp_named_int(k, "writes", hot->writes);
 }
 
-static Status
-put_hot_keys(RespClient *k, const HotKeyArray *found)
+Status
+resp_put_hot_keys(RespClient *k, const HotKeyArray *found)
 {
 	size_t n = ARRAY_COUNT(*found);
 
@@ -89,7 +91,7 @@ cmd_kvd_hotkeys(RespClient *k, const RespRequest *r)
 		return resp_error(k, "ERR the number of keys must be from 1 to %d", HOT_KEYS_MAX);
 	op_end_read(&k->client);
 	st = hot_keys_list((size_t) most, &found);
-	st = st == ST_OK ? put_hot_keys(k, &found) : resp_refuse(k, st);
+	st = st == ST_OK ? resp_put_hot_keys(k, &found) : resp_refuse(k, st);
 	buf_free(&found.buf);
 	return st;
 }
@@ -110,7 +112,28 @@ cmd_object_freq(RespClient *k, const RespRequest *r)
 	return resp_int(k, (int64_t) hot_keys_accesses(resp_internal(k, r->arg[2])));
 }
 
+/* Carries out KVD PASSWORDS user: since when this node knows, and then when each password was last used, or 0. */
+static Status
+cmd_kvd_passwords(RespClient *k, const RespRequest *r)
+{
+	PasswordUse use;
+	Status st;
+
+	op_end_read(&k->client);
+	st = password_use_of(r->arg[2], &use);
+	if (st != ST_OK)
+		return resp_refuse(k, st);
+	KV_TRY(resp_array(k, 1 + (size_t) use.n));
+	KV_TRY(resp_int(k, (int64_t) use.since_ms));
+	for (int i = 0; i < use.n; i++)
+		KV_TRY(resp_int(k, (int64_t) use.last_ms[i]));
+	return ST_OK;
+}
+
 const RespCommand resp_activity_commands[] = {
+	{ "kvd|passwords", cmd_kvd_passwords, 3, RESP_ALONE | RESP_ADMIN | RESP_NO_MULTI, ACCESS_ADMIN,
+	  RESP_NO_KEYS, PROTO_USER, "server", "username",
+	  "Tells when each password of a user was last used at this node." },
 	{ "kvd|clients", cmd_kvd_clients, 2, RESP_ALONE | RESP_ADMIN | RESP_BORROWS, ACCESS_OWN, RESP_NO_KEYS,
 	  PROTO_PING, "connection", "", "Lists the connections of this node, of all protocols." },
 	{ "kvd|hotkeys", cmd_kvd_hotkeys, -2, RESP_ALONE | RESP_ADMIN, ACCESS_OWN, RESP_NO_KEYS, PROTO_PING,

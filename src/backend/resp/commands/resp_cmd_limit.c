@@ -7,6 +7,7 @@
  */
 #include "backend/shards.h"
 #include "backend/size_limits.h"
+#include "cluster/resp_forward.h"
 #include "cluster/resp_shards.h"
 #include "common/integer.h"
 #include "common/redis_wire.h"
@@ -61,7 +62,8 @@ take_limit(const RespRequest *r, SizeLimit *l)
 	if (l->kind == LIMIT_QUOTA && !resp_is_word(r->arg[4], "quota"))
 		return status_fail(ST_BAD_REQUEST, "a limit is a CACHE or a QUOTA");
 	if (l->kind == LIMIT_QUOTA && size_limit_spans_databases(l))
-		return status_fail(ST_BAD_REQUEST, "only a cache can cover all databases: give each one its own quota");
+		return status_fail(ST_BAD_REQUEST,
+						   "only a cache can cover all databases: give each one its own quota");
 	l->no_sync = r->n > 6;
 	if (l->no_sync && (r->n > 7 || l->kind != LIMIT_CACHE || !resp_is_word(r->arg[6], "nosync")))
 		return status_fail(ST_BAD_REQUEST, "only NOSYNC may follow the size, and only for a cache");
@@ -74,23 +76,6 @@ take_limit(const RespRequest *r, SizeLimit *l)
 }
 
 static Status
-ask_shard(RespClient *k, uint16_t shard, const Slice *word, int n, bool changes, Slice *answer)
-{
-	Buf request = { 0 };
-	RouteAnswer a = { 0 };
-	Status st = redis_put_command(&request, word, (size_t) n);
-	const RouteRequest q = {
-		.write = changes, .once = changes, .tag = 1, .timeout_ms = SHARD_MS, .bytes = slice_buf(&request)
-	};
-
-	if (st == ST_OK)
-		st = route_ask(&k->router, shard, &q, &a);
-	buf_free(&request);
-	*answer = a.bytes;
-	return st;
-}
-
-static Status
 change_limit(RespClient *k, const RespRequest *r, const SizeLimit *l)
 {
 	Slice answer;
@@ -98,7 +83,7 @@ change_limit(RespClient *k, const RespRequest *r, const SizeLimit *l)
 
 	op_end_read(&k->client);
 	if (resp_has_other_shards() && coordinator_id(shards_map()) != shards_self()) {
-		st = ask_shard(k, coordinator_id(shards_map()), r->arg, r->n, true, &answer);
+		st = resp_ask_shard_words(k, coordinator_id(shards_map()), r->arg, r->n, true, SHARD_MS, &answer);
 		return st == ST_OK ? buf_append_slice(&k->client.out, answer) : resp_refuse(k, st);
 	}
 	st = op_change_limit(&k->client, l, RESP_DEADLINE_MS);
@@ -178,7 +163,7 @@ add_shard(RespClient *k, uint16_t shard, Listing *all)
 	RedisValue list;
 	Slice in;
 
-	KV_TRY(ask_shard(k, shard, words, 3, false, &in));
+	KV_TRY(resp_ask_shard_words(k, shard, words, 3, false, SHARD_MS, &in));
 	KV_TRY(redis_take(&in, &list));
 	for (size_t i = 0; list.kind == REDIS_ARRAY && i < list.count; i++)
 		KV_TRY(add_row(all, &in));

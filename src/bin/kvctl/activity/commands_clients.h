@@ -16,6 +16,7 @@ int run_clients(Ctl *ctl, const Args *a);
 int run_hotkeys(Ctl *ctl, const Args *a);
 int run_top(Ctl *ctl, const Args *a);
 int run_limit(Ctl *ctl, const Args *a);
+int run_usage(Ctl *ctl, const Args *a);
 
 /*
  * Sends a Redis command, and returns an exit code. Free *out with kv_answer_free(). It is NULL after a printed failure.

@@ -13,6 +13,7 @@
 #include "common/scram.h"
 #include "common/sha256.h"
 #include "kvctl.h"
+#include "password_use.h"
 #include "port/clock.h"
 #include "port/credentials.h"
 #include "port/proc.h"
@@ -315,6 +316,8 @@ typedef struct Shown {
 	uint64_t until_ms;
 	char connections[8];
 	const char *login;
+	/* When the passwords were last used, or NULL in a list of users, which lacks that column. */
+	const char *last_used;
 } Shown;
 
 static Status
@@ -378,7 +381,8 @@ show_row(Ctl *ctl, Shown *s)
 	if (s->name[0] != '\0')
 		output_row(&ctl->out, (Cell[]){ CELL_OF_STR(s->name), CELL_OF_BYTES(s->permissions),
 										CELL_OF_STR(s->login), CELL_OF_BYTES(s->from), CELL_OF_STR(valid),
-										CELL_OF_STR(s->connections[0] != '\0' ? s->connections : "any") });
+										CELL_OF_STR(s->connections[0] != '\0' ? s->connections : "any"),
+										CELL_OF_STR(s->last_used != NULL ? s->last_used : "") });
 	buf_clear(&s->permissions);
 	buf_clear(&s->from);
 	s->until_ms = 0;
@@ -387,13 +391,14 @@ show_row(Ctl *ctl, Shown *s)
 
 /* Prints a row for each user from the server's lines NAME TAB WORD TAB VALUE, and returns an exit code. */
 static int
-show_users(Ctl *ctl, char *text)
+show_users(Ctl *ctl, char *text, const char *last_used)
 {
-	static const char *const columns[] = { "user", "rights", "login", "from", "valid", "connections" };
-	Shown s = { .login = "" };
+	static const char *const columns[] = { "user",  "rights",      "login",    "from",
+										   "valid", "connections", "last_used" };
+	Shown s = { .login = "", .last_used = last_used };
 	Status st = ST_OK;
 
-	output_begin(&ctl->out, 6, columns);
+	output_begin(&ctl->out, last_used != NULL ? 7 : 6, columns);
 	for (char *line = text, *next; line != NULL && *line != '\0' && st == ST_OK; line = next) {
 		char *word = strchr(line, '\t'), *value = word != NULL ? strchr(word + 1, '\t') : NULL;
 
@@ -505,11 +510,15 @@ change_user(Ctl *ctl, kv_client *client, UserAction action, const Args *a)
 static int
 read_users(Ctl *ctl, kv_client *client, UserAction action, const char *name)
 {
+	char last_used[PASSWORD_USE_TEXT] = "";
 	kv_value text = { 0 };
 	int code = kv_user(client, action == SHOW ? KV_USER_SHOW : KV_USER_LIST, name, NULL, 0,
 					   (int) ctl->timeout_ms, &text);
 
-	code = code == KV_OK ? show_users(ctl, text.data) : ctl_fail(ctl, code);
+	if (code == KV_OK && action == SHOW && name != NULL)
+		password_use_text(ctl, name, last_used);
+	code =
+		code == KV_OK ? show_users(ctl, text.data, action == SHOW ? last_used : NULL) : ctl_fail(ctl, code);
 	kv_value_free(&text);
 	return code;
 }

@@ -1,0 +1,97 @@
+#!/usr/bin/perl
+#
+# usage.t - an operator finds what fills the disk, which keys are hot, and who still uses a password.
+#
+# Why so: each answer is spread over databases, shards or nodes. So the suite asks where the data is not.
+#
+use strict;
+use warnings;
+use Test::More;
+use FindBin;
+use lib "$FindBin::Bin/..";
+use Kvd::Cluster;
+use Kvd::Gateway;
+use Kvd::Redis;
+use Kvd::Shards;
+use Kvd::Test;
+
+sub redis { return Kvd::Redis->new($_[0]->port) }
+sub rows { my ($node, @words) = @_; return map { [ split /\t/, $_, -1 ] } split /\n/, $node->kvctl(@words)->{out} }
+sub listed { return join ', ', map {"@$_[ 0, 1, 2, 4 ]"} @_ }
+
+subtest 'one node' => sub {
+	my $node = Kvd::Test->new('one')->init->start;
+	my $r = redis($node);
+	$r->ask(map { [ 'ZADD', 'ranking:all', $_, "member$_" . 'x' x 200 ] } 1 .. 3000);
+	$r->ask([ 'SET', 'report', 'x' x 100_000 ], [ 'SET', 'file/a', 'x' x 2_000_000 ], [qw(SET gone:a 1 PX 1)]);
+	$r->ask([qw(SELECT 2)], map { [ 'SET', 'session:' . ($_ % 4 ? 'web' : 'app') . ":$_", 'x' x 100 ] } 1000 .. 2999);
+	for my $where ('in memory', 'in tables') {
+		my @rows = rows($node, qw(usage --limit 3));
+		is(listed(@rows), 'total  2003 , prefix 0 1 file/, prefix 0 1 ranking:, prefix 2 2000 session:, '
+				. 'key 0 1 file/a, key 0 1 ranking:all, key 0 1 report', "the largest prefixes and keys $where");
+		is("$rows[3][3] $rows[6][3]", 2000 * 116 . ' 100006', '... with the exact bytes of strings');
+		ok($rows[5][3] > 600_000 && $rows[5][3] < 2_000_000,
+			'... and an estimate for a collection') or diag $rows[5][3];
+		ok(abs($rows[4][3] - 2_000_000) < 100_000, '... and for a string in chunks') or diag $rows[4][3];
+		$node->kvctl(qw(checkpoint --compact));
+	}
+	is(listed((rows($node, qw(usage session: --limit 2)))[ 0 .. 2 ]),
+		'total  2000 session:, prefix 2 1500 session:web:, prefix 2 500 session:app:',
+			'a prefix goes one step further');
+	is((rows($node, qw(usage --database 0)))[0][2], 3, 'one database');
+	$r->ask([qw(SELECT 3)], map { [ 'MSET', map { ("id$_:", 1) } $_ * 1000 .. $_ * 1000 + 999 ] } 1 .. 40);
+	is(listed((rows($node, qw(usage --limit 1)))[ 0, 1 ]), 'total  42003 , prefix 0 1 file/',
+		'more prefixes than are kept');
+
+	my @first = rows($node, 'backup', test_dir() . '/backup');
+	is($first[0][6], $first[0][4], 'all bytes of a first backup are new');
+	$r->call('SET', 'logged', 'x' x 300_000);
+	my @second = rows($node, 'backup', test_dir() . '/backup');
+	ok($second[0][6] > 300_000 && $second[0][6] < $second[0][4], 'of the next one, its log is');
+	$node->stop;
+};
+
+subtest 'shards' => sub {
+	my $shards = Kvd::Shards->new(2)->start;
+	my ($here, $there) = $shards->nodes;
+	my ($large, $r) = ($shards->key_of('b'), redis($here));
+	$r->call('SET', "page:$_", 'x' x 100) for 100 .. 299;
+	$r->call('SET', $large, 'x' x 10_000);
+	is(listed(rows($here, qw(usage --limit 1))), "total  201 , prefix 0 200 page:, key 0 1 $large",
+		'a prefix is summed over the shards');
+	$r = redis($there);
+	$r->call('GET', $large) for 1 .. 200;
+	is((rows($here, qw(hotkeys --limit 1)))[0][0], $large, "hotkeys has another shard's key");
+	$there->stop;
+	like($here->kvctl('usage')->{err}, qr/another shard/, 'a shard that is down fails the command');
+	$here->stop;
+};
+
+subtest 'a cluster' => sub {
+	my $secret = test_dir() . '/secret';
+	run_command(kvd_bin('kvd'), '--make-secret', $secret);
+	my $cluster = Kvd::Cluster->new(proxy => 0, settings => { peer_secret_file => $secret })->start;
+	my ($leader, $follower, $other) = ($cluster->wait_leader, $cluster->followers);
+	my $r = redis($leader);
+	$r->call(qw(INCR visits)) for 1 .. 100;
+	is((rows($follower, 'hotkeys'))[0][0], 'visits', 'hotkeys asks the leader by itself');
+	is((rows($follower, 'usage'))[0][2], 1, '... and so does usage');
+
+	my $old = $leader->kvctl(qw(user add app =rw))->{out} =~ s/\n//r;
+	my $new = $leader->kvctl(qw(user passwd app --add))->{out} =~ s/\n//r;
+	my $last_used = sub { (rows($leader, qw(user show app)))[0][6] };
+	like($last_used->(), qr/\Anew: not in the last \d+s, old: not in the last \d+s\z/, 'two passwords that are unused');
+	$cluster->wait_settled;
+	my $forgotten = redis($follower);
+	$forgotten->call(AUTH => app => $old);
+	like($last_used->(), qr/\Anew: not in .*, old: now\z/, 'a login at another node shows');
+	my $gateway = Kvd::Gateway->new('gw', $cluster)->start->wait_ready;
+	$gateway->redis(undef)->ask([ AUTH => app => $new ], [qw(GET k)]);
+	is($last_used->(), 'new: now, old: now', '... and one behind a gateway');
+	$gateway->stop;
+	ok(poll_until(sub { $last_used->() =~ /\Anew: \d+s ago, old: now\z/ }, 60, 'the use to age'),
+		'a connection uses its password while it is open');
+	$cluster->stop_node($other);
+	like($last_used->(), qr/; unknown at ${\ $other->name}\z/, 'a node that does not answer is named');
+};
+done_testing;
