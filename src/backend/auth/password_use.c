@@ -9,7 +9,6 @@
 #include <stdatomic.h>
 #include <stdio.h>
 
-#include "backend/connections.h"
 #include "backend/users.h"
 #include "common/coding.h"
 #include "common/user.h"
@@ -90,15 +89,6 @@ last_use_ms(const Credential *credential)
 	return 0;
 }
 
-/* A ConnectionVisit. An open connection still uses its password, and would end if that were dropped. */
-static Status
-record_connection(void *arg, const ConnectionView *v)
-{
-	(void) arg;
-	password_use_record(&v->is.credential);
-	return ST_OK;
-}
-
 Status
 password_use_of(Slice user, PasswordUse *out)
 {
@@ -108,7 +98,6 @@ password_use_of(Slice user, PasswordUse *out)
 	snprintf(name, sizeof name, "%.*s", (int) user.len, (const char *) user.data);
 	if (!user_name_ok(user) || !users_exist(name))
 		return status_fail(ST_NOT_FOUND, "there is no such user");
-	KV_TRY(op_connections("the use of passwords", record_connection, NULL));
 	KV_TRY(users_login(name, &u));
 	*out = (PasswordUse){ .n = u.n };
 	for (int i = 0; i < u.n; i++) {

@@ -112,6 +112,15 @@ cmd_object_freq(RespClient *k, const RespRequest *r)
 	return resp_int(k, (int64_t) hot_keys_accesses(resp_internal(k, r->arg[2])));
 }
 
+/* A ConnectionVisit. An open connection still uses its password, and would end if that were dropped. */
+static Status
+record_connection(void *arg, const ConnectionView *v)
+{
+	(void) arg;
+	password_use_record(&v->is.credential);
+	return ST_OK;
+}
+
 /* Carries out KVD PASSWORDS user: since when this node knows, and then when each password was last used, or 0. */
 static Status
 cmd_kvd_passwords(RespClient *k, const RespRequest *r)
@@ -120,7 +129,9 @@ cmd_kvd_passwords(RespClient *k, const RespRequest *r)
 	Status st;
 
 	op_end_read(&k->client);
-	st = password_use_of(r->arg[2], &use);
+	st = op_connections("the use of passwords", record_connection, NULL);
+	if (st == ST_OK)
+		st = password_use_of(r->arg[2], &use);
 	if (st != ST_OK)
 		return resp_refuse(k, st);
 	KV_TRY(resp_array(k, 1 + (size_t) use.n));

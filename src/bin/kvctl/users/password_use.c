@@ -1,8 +1,8 @@
 /*
  * password_use.c - asks every node when a user's passwords were last used (password_use.h).
  *
- * A node knows only of its own clients, and only since its start. So "not used" holds from the latest start on, and only
- * if every node has answered.
+ * A node knows only of its own clients, and only since its start. So "not used" holds from the latest start on, and
+ * only if every node has answered.
  */
 #include "password_use.h"
 
