@@ -2,8 +2,8 @@
  * usage.h - which prefixes and keys take the most space. A backend of a leader.
  *
  * The keys are walked without their values. Each counts for its *group*: its name up to the first ':' or '/' after the
- * prefix that is looked at. Bytes are those of names and values. A collection's parts are estimated from the indexes of
- * the tables, so its removed elements count until a compaction drops them.
+ * prefix that is looked at, or else that prefix. Bytes are those of names and values. A collection's parts are
+ * estimated from the indexes of the tables, so its removed elements count until a compaction drops them.
  */
 #ifndef BACKEND_USAGE_H
 #define BACKEND_USAGE_H
@@ -11,7 +11,7 @@
 #include "backend/client.h"
 #include "common/key_table.h"
 
-/* A key or a group. The first byte of `name` is its database. Keys without a separator have the prefix as their group. */
+/* A key or a group. `name` begins with a byte for its database. */
 typedef struct UsageRow {
 	Slice name;
 	uint64_t keys, bytes;
