@@ -201,7 +201,7 @@ is(scalar(grep { @$_ != 6 || $_->[5] eq '' } values %shown), 0, 'six columns eac
 # 13. Reload by HUP takes what can change in a running server and says what waits for a restart.
 $node->start;
 $c = $node->client;
-$node->append_conf(max_value_size => 1000, max_connections => 78);
+$node->append_conf(max_value_size => '1000B', max_connections => 78);
 $node->signal('HUP');
 poll_until(sub { $c->config('list', 'max_value_size')->{rows}[0][1] eq '1000B'
 	|| $c->config('list', 'max_value_size')->{rows}[0][1] eq '1000' },

@@ -151,7 +151,7 @@ like($@, qr/BAD_REQUEST/, '... with BAD_REQUEST');
 is($c->scan(page => 4194304, limit => 1)->{status}, 'OK', 'a page of 4 MiB');
 
 # 8. What was refused cost the connection nothing, and a lowered max_value_size holds.
-is($c->config('set', 'max_value_size=1000')->{status}, 'OK', 'max_value_size lowered');
+is($c->config('set', 'max_value_size=1000B')->{status}, 'OK', 'max_value_size lowered');
 my $d;
 poll_until(sub { $d = $node->client(trust_crc => 1); $d->{value_max} == 1000 }, 60, 'the reload');
 is($d->put('lowered', 'x' x 1000)->{status}, 'OK', '1000 bytes fit');

@@ -72,7 +72,7 @@ for my $codec (qw(none lz4 zstd none)) {
 }
 
 SKIP: {
-	my $node = Kvd::Test->new('values')->init(compression => 'zstd', blob_threshold => 512);
+	my $node = Kvd::Test->new('values')->init(compression => 'zstd', blob_threshold => '512B');
 	eval { $node->start } or $node->forget, skip 'kvd is built without zstd', 1;
 	my $c = $node->client(timeout => 60);
 	$c->put($_, value($_, 'zstd')) for 1 .. KEYS;

@@ -72,7 +72,7 @@ check(['get', 't', '--with-version'], 0, qr/\At\ty\t\d+\t3[56]\d{5}\n\z/);
 check(['put', 't', 'y'], 0, qr/\d/);
 check(['get', 't', '--with-version'], 0, qr/\At\ty\t\d+\t\n\z/);
 check(['put', 't', 'x', '--ttl', '10x'], 2, '', qr/"10x" is not a time; write a number and a unit/);
-check(['put', 't', 'x', '--ttl', '86400000'], 0, qr/\d/);
+check(['put', 't', 'x', '--ttl', '86400000ms'], 0, qr/\d/);
 check(['get', 't', '--with-version', '--format', 'json'], 0, qr/"ttl_ms":86[34]\d{5}\b/);
 
 say_why('ranges');
@@ -165,7 +165,8 @@ like($r->{err}, qr/^kvctl: put: the change is made, but kvctl cannot write the r
 	'a write whose result nobody reads');
 
 say_why('everything is deleted by a script as ever, which is told so');
-check(['del', '--prefix', ''], 0, qr/\d/, qr/warning: this deletes every key/);
+check(['del', '--prefix='], 2, '', qr/this deletes every key.*add --yes/);
+check(['del', '--prefix', '', '--yes'], 0, qr/\d/);
 check(['count'], 0, "0\n");
 check(['del', '--range', '', '', '--yes'], 0, qr/\d/);
 check(['put', 's1', 'a b'], 0, qr/\d/);

@@ -18,10 +18,13 @@ my $dir = "$base/server";
 my @small = map { "$_ = $Kvd::Test::SMALL{$_}\n" } sort keys %Kvd::Test::SMALL;
 my %pids; # servers of this test that may be running
 
+# The commands that control the process ask no server, and refuse --timeout.
+sub patience { return $_[0] =~ /\A(?:start|stop|restart|reload|status)\z/ ? () : qw(--timeout 50s) }
+
 sub ctl
 {
 	my ($where, @args) = @_;
-	my $r = run_command(kvd_bin('kvctl'), '-D', $where, '--timeout', '50s', @args);
+	my $r = run_command(kvd_bin('kvctl'), '-D', $where, patience($args[0]), @args);
 	$pids{$1} = 1 if $r->{out} =~ /process (\d+)/;
 	return $r;
 }
@@ -29,17 +32,21 @@ sub ctl
 # These servers are nobody's children.
 END { kill 'KILL', keys %pids if %pids }
 
-my $r = ctl($dir, 'status');
-is($r->{code}, 3, 'status without a directory');
-like($r->{err}, qr/no server is running in "\Q$dir\E"/, 'says so');
-is(ctl($dir, 'stop')->{code}, 3, 'stop without a server');
-is(ctl($dir, 'reload')->{code}, 3, 'reload without a server');
+my $r;
+for my $command (qw(status stop reload restart)) {
+	$r = ctl($dir, $command, $command eq 'restart' ? qw(-p 0) : ());
+	like("$r->{code} $r->{err}", qr/\A2 .*"\Q$dir\E" is no data directory/, "$command refuses a mistyped directory");
+}
+ok(!-e $dir, '... and makes none');
 is(run_command(kvd_bin('kvctl'), 'start')->{code}, 2, 'start needs -D');
 
 is(run_command(kvd_bin('kvd'), '-D', $dir, '--init-only')->{code}, 0, 'make a directory with small buffers');
 open my $conf, '>>', "$dir/kvd.conf" or die $!;
 print $conf @small;
 close $conf or die $!;
+$r = ctl($dir, 'status');
+like("$r->{code} $r->{err}", qr/\A3 .*no server is running in "\Q$dir\E"/, 'status without a server');
+is(ctl($dir, $_)->{code}, 3, "$_ without a server") for qw(stop reload);
 
 $r = ctl($dir, 'start');
 is($r->{code}, 0, 'start') or diag $r->{err};
@@ -127,6 +134,9 @@ say_why('a restart is the same server again: clients find it at the same port, a
 my $kept = keep_port();
 my @no_port = @c[ grep { $c[ $_ | 1 ] !~ /^port=/ } 0 .. $#c ];
 is(ctl($dir, 'start', '-p', $kept, '-c', 'l0_trigger=3')->{code}, 0, 'start at a port, with a setting') or die;
+$r = ctl($dir, qw(restart -c idle_timeout=300));
+like("$r->{code} $r->{err}", qr/\A2 .*needs a unit.*not stopped/, 'restart refuses a setting before the stop');
+is(ctl($dir, 'ping')->{code}, 0, '... which still answers');
 like(ctl($dir, 'restart')->{out}, qr/127\.0\.0\.1:$kept,/, 'restart: the same port');
 is(ctl($dir, 'config', 'get', 'l0_trigger')->{out}, "3\n", '... and setting');
 like(ctl($dir, 'restart', '-c', 'l0_trigger=5')->{out}, qr/127\.0\.0\.1:$kept,/, 'with another setting: the same port');
@@ -189,7 +199,7 @@ say_why('the server is in another container: it lives, but has no number here an
 my @container = ('unshare', '--pid', '--fork', '--mount-proc');
 SKIP: {
 	skip 'no namespace of processes may be made here', 16 if run_command(@container, 'true')->{code} != 0;
-	my $boxed = sub { run_command(@container, kvd_bin('kvctl'), '-D', $dir, '--timeout', '50s', @_) };
+	my $boxed = sub { run_command(@container, kvd_bin('kvctl'), '-D', $dir, patience($_[0]), @_) };
 	is(ctl($dir, 'start')->{code}, 0, 'start');
 	$r = $boxed->('status');
 	is($r->{code}, 0, 'status: it runs');

@@ -160,11 +160,9 @@ type("put p 5;\n");
 expect(qr/5;: a line does not end with ; here.*?$prompt/s, 'the end of SQL is asked about');
 is($node->kvctl('get', 'p')->{out}, '{"a":1}', 'and nothing is stored');
 type("put soon x --ttl 5\n");
-expect(qr/--ttl 5 means milliseconds; write 5s.*?$prompt/s, 'a time without a unit: what it means');
+expect(qr/--ttl: 5 needs a unit.*?$prompt/s, 'a time without a unit is refused');
 $r = $node->kvctl({ stdin => "put p C:\\new\n" });
-is($r->{code}, 0, 'a script goes on with its escapes');
-like($r->{err}, qr/^kvctl: stdin:1: warning: C:\\new: outside of quotes/, 'and is warned');
-is($node->kvctl('get', 'p')->{out}, "C:\new", 'as documented');
+like("$r->{code} $r->{err}", qr/^2 kvctl: stdin:1: C:\\new: outside of quotes/, 'a script has the same grammar');
 
 say_why('a table is cut to the window, never wrapped');
 my $size = pack 'S4', 10, 40, 0, 0; # struct winsize
@@ -207,8 +205,10 @@ type("cas s 1 2\n");
 expect(qr/condition did not hold; the transaction can only be rolled back.*?:$port failed transaction> /s, 'failed');
 type("rollback\n");
 expect($prompt, 'over');
-type("beg\t\nget nope\nincr s 0\ncommit\n");
-expect(qr/OK \(version \d+\).*?$prompt/s, 'an absent key is no failure; TAB knows the command');
+type("beg\t");
+expect(qr/begin /, 'TAB knows the command');
+type("\nget nope\nincr s 0\ncommit\n");
+expect(qr/OK \(version \d+\).*?$prompt/s, 'an absent key is no failure');
 
 # Without libedit TAB is a character like any other.
 SKIP: {

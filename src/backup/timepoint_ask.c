@@ -2,7 +2,7 @@
  * timepoint_ask.c - a local time in the hour that the clocks repeat: which of the two is meant?
  *
  * When daylight saving time ends, the time of a restore can have two meanings, and the wrong one restores other data. A
- * person at a terminal is asked. A script cannot answer, so it gets the later one and a warning.
+ * person at a terminal is asked. A script cannot answer, so it is refused.
  *
  * Runs in kvd --restore and in kvctl, before they change anything.
  */
@@ -22,7 +22,7 @@ timepoint_prepare_question_with(void (*prepare)(void))
 }
 
 Status
-timepoint_ask(const char *program, const char *text, uint64_t *ms)
+timepoint_ask(const char *text, uint64_t *ms)
 {
 	char first[TIMEPOINT_TEXT], second[TIMEPOINT_TEXT], answer[16];
 	uint64_t earlier;
@@ -32,13 +32,8 @@ timepoint_ask(const char *program, const char *text, uint64_t *ms)
 		return ST_OK;
 	timepoint_text(earlier, first);
 	timepoint_text(*ms, second);
-	if (!isatty(STDIN_FILENO) || !isatty(STDERR_FILENO)) {
-		fprintf(stderr,
-				"%s: warning: the clocks show %s twice, and the later one is used; to choose, write '%s' or "
-				"'%s'\n",
-				program, text, first, second);
-		return ST_OK;
-	}
+	if (!isatty(STDIN_FILENO) || !isatty(STDERR_FILENO))
+		return status_fail(ST_USAGE, "the clocks show %s twice: write '%s' or '%s'", text, first, second);
 	if (prepare_question != NULL)
 		prepare_question();
 	fprintf(stderr,

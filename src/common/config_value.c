@@ -1,14 +1,14 @@
 /*
  * config_value.c - the table of settings; values from text and back.
  *
- * Pure. Sizes are read by size.c, and times by duration.c. No unit means the base unit (bytes, milliseconds).
+ * Pure. Sizes are read by size.c, and times by duration.c. Which of them need a unit, config_units.h says.
  */
 #include <stdio.h>
 #include <string.h>
 #include <strings.h>
 
 #include "common/audit_prefixes.h"
-#include "common/doubt.h"
+#include "common/config_units.h"
 #include "common/duration.h"
 #include "common/kv_assert.h"
 #include "common/size.h"
@@ -289,6 +289,51 @@ check_audit_keys(const char *text)
 	return st == ST_OK ? ST_OK : status_prefix(ST_BAD_SETTING, "audit_keys");
 }
 
+/* Returns the unit that a bare number would have, or NULL if the text needs none or is wrong in another way. */
+static const char *
+missing_unit(const Setting *s, const char *text)
+{
+	uint64_t n;
+
+	if (s->type == CONFIG_TIME_MS && duration_parse(slice_str(text), 0, &n) == ST_OK &&
+		duration_parse(slice_str(text), DURATION_NEEDS_UNIT | DURATION_BARE_ZERO, &n) != ST_OK)
+		return "ms";
+	if (is_size(s) && size_parse(slice_str(text), &n) == ST_OK && size_parse_typed(slice_str(text), &n) != ST_OK)
+		return "B";
+	return NULL;
+}
+
+static Status
+check_unit(const Setting *s, const char *text)
+{
+	const char *unit = missing_unit(s, text);
+
+	if (unit == NULL)
+		return ST_OK;
+	return status_fail(ST_BAD_SETTING, "%s needs a unit for \"%s\": write %s%s or %s%s, for example", text, s->name,
+		text, is_size(s) ? "MB" : "s", text, unit);
+}
+
+Status
+config_check_unit(const char *name, const char *value)
+{
+	int i = config_find(name);
+
+	return i >= 0 ? check_unit(&config_table[i], value) : ST_OK;
+}
+
+const char *
+config_with_unit(const char *name, const char *value, char out[CONFIG_TEXT_MAX])
+{
+	int i = config_find(name);
+	const char *unit = i >= 0 ? missing_unit(&config_table[i], value) : NULL;
+
+	if (unit == NULL)
+		return value;
+	snprintf(out, CONFIG_TEXT_MAX, "%s%s", value, unit);
+	return out;
+}
+
 Status
 config_value_parse(const Setting *s, const char *text, Config *c)
 {
@@ -296,6 +341,7 @@ config_value_parse(const Setting *s, const char *text, Config *c)
 
 	if (!config_is_text(s))
 		text = with_plain_spaces(text, plain);
+	KV_TRY(check_unit(s, text));
 	switch (s->type) {
 	case CONFIG_BOOL:
 		return parse_bool(s, text, number_of(s, c));
@@ -319,18 +365,6 @@ config_value_parse(const Setting *s, const char *text, Config *c)
 		return parse_string(s, text, text_of(s, c));
 	}
 	return status_fail(ST_INTERNAL, "setting \"%s\" has no type", s->name);
-}
-
-bool
-doubt_setting(const char *name, const char *text, char out[DOUBT_TEXT])
-{
-	int i = config_find(name);
-
-	if (i < 0)
-		return false;
-	if (config_table[i].type == CONFIG_TIME_MS)
-		return doubt_duration(name, text, 0, out);
-	return is_size(&config_table[i]) && doubt_size(name, text, out);
 }
 
 void

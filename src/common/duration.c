@@ -87,6 +87,8 @@ add_parts(const char *text, unsigned rules, long double *ms)
 		number = strtold(p, &end);
 		if (p == text && *end == '\0') {
 			*ms = (rules & DURATION_BARE_SECONDS) != 0 ? number * 1000 : number;
+			if (number == 0 && (rules & DURATION_BARE_ZERO) != 0)
+				return ST_OK;
 			return (rules & DURATION_NEEDS_UNIT) != 0 ? fail_no_unit(text) : ST_OK;
 		}
 		p = end + strspn(end, " ");

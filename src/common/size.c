@@ -11,6 +11,7 @@
 
 #define TEXT_MAX 64
 #define NAMES_MAX 3
+#define BARE_LEAST (1u << 20)
 #define DIGITS "0123456789"
 
 /*
@@ -84,4 +85,15 @@ size_parse(Slice text, uint64_t *bytes)
 		return status_fail(ST_VALUE_TOO_LARGE, "the size \"%s\" is too large", copy);
 	*bytes = (uint64_t) n;
 	return ST_OK;
+}
+
+Status
+size_parse_typed(Slice text, uint64_t *bytes)
+{
+	KV_TRY(size_parse(text, bytes));
+	if (*bytes == 0 || *bytes >= BARE_LEAST || strchr(DIGITS, text.data[text.len - 1]) == NULL)
+		return ST_OK;
+	return status_fail(ST_USAGE,
+					   "%u needs a unit (" SIZE_UNITS "), such as %uMB for megabytes or %uB for bytes",
+					   (unsigned) *bytes, (unsigned) *bytes, (unsigned) *bytes);
 }

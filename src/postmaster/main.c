@@ -195,7 +195,7 @@ parse_restore(int argc, char **argv, int *i, Arguments *a)
 	else if (strcmp(option, "--time") == 0 && timepoint_is_backup_id(value))
 		a->wish.backup = value;
 	else if (strcmp(option, "--time") == 0)
-		must(timepoint_ask("kvd", value, &a->wish.time_ms));
+		must(timepoint_ask(value, &a->wish.time_ms));
 	else if (!integer_parse_u64(slice_str(value), &a->wish.lsn) || a->wish.lsn == 0)
 		usage("--lsn needs a log position, the version of a write: ", value);
 }

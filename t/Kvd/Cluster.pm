@@ -514,7 +514,7 @@ sub kvctl
 	my ($self, @args) = @_;
 	my @o = ref $args[0] ? shift @args : ();
 	return run_command(@o, Kvd::Access::under(($self->nodes)[0]{client_port}), kvd_bin('kvctl'), '-u', $self->uri,
-		@args);
+		Kvd::Test::meaning_empty(@args));
 }
 
 # --- links ------------------------------------------------------------------------------------------

@@ -18,6 +18,7 @@ C<open_shell(@options)> starts kvctl's shell, and returns a function. That types
 prompt or question, and returns what the screen has shown after the typed line. Without a text it ends the shell.
 A pattern as its second argument is awaited instead of the prompt. A reference to the name of a signal, such as
 C<\'INT'>, sends that signal instead of a text, and C<\''> only waits.
+A leading hash { lines, columns } gives the window a size.
 
 =cut
 
@@ -27,6 +28,8 @@ use Exporter 'import';
 use IO::Select;
 use POSIX qw(:sys_wait_h);
 use Kvd::Test;
+
+use constant TIOCSWINSZ => 0x5414;
 
 our @EXPORT = qw(on_terminal has_terminal open_shell);
 
@@ -63,6 +66,10 @@ sub open_shell
 	my (@options) = @_;
 	my ($tty, $name) = open_terminal() or die "no pseudo terminal\n";
 	sysopen my $side, $name, POSIX::O_RDWR() | POSIX::O_NOCTTY() or die "cannot open $name: $!\n";
+	if (ref $options[0]) {
+		my $size = pack 'S4', @{ shift @options }{qw(lines columns)}, 0, 0;
+		ioctl $tty, TIOCSWINSZ, $size or die "cannot set the size of $name: $!\n";
+	}
 	local @ENV{qw(HOME TERM PAGER)} = (test_dir(), 'dumb', '');
 	my $pid = start_command({ out => $name, err => $name }, 'sh', '-c', 'exec "$@" <"$0"', $name, kvd_bin('kvctl'),
 		'--timeout', '50s', @options);

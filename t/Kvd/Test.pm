@@ -52,7 +52,8 @@ connected client. C<kill9> sends SIGKILL to one process of that kind
 =item client(%o), kvctl(@args), run(@command)
 
 C<kvctl> gets the node's port. Both return { code, out, err }; code is -signal when a signal ended it. Options in a
-leading hash: { stdin =E<gt> text, timeout =E<gt> s }.
+leading hash: { stdin =E<gt> text, timeout =E<gt> s }. C<kvctl> adds --yes to an empty prefix or bound, as
+C<meaning_empty(@args)> does.
 
 =back
 
@@ -116,7 +117,7 @@ use Kvd::Patience;
 use Kvd::Seeds;
 
 our @EXPORT = qw(poll_until seed say_why slurp spew kvd_bin test_dir run_command start_command
-	open_terminal keep_port change_members scaled_timeout);
+	open_terminal keep_port change_members scaled_timeout meaning_empty);
 
 use constant RUN_S => 300; # whoever runs for longer never ends
 
@@ -669,13 +670,24 @@ sub run
 	return run_command(@command);
 }
 
+# Suites write '' for an open bound or for all keys, and mean it. A test of the refusal uses run_command.
+sub meaning_empty
+{
+	my (@args) = @_;
+	my $has_bounds = "@args" =~ /\bshard (?:--\S+ )*(?:move|spread) |--range /;
+	my @empty = grep { $args[$_] eq '' } 1 .. $#args;
+	my ($at) = grep { $has_bounds || $args[ $_ - 1 ] =~ /\A--(?:prefix|start|end)\z/ } @empty;
+	splice @args, $at + 1, 0, '--yes' if defined $at;
+	return @args;
+}
+
 sub kvctl
 {
 	my ($self, @args) = @_;
 	my @o = ref $args[0] ? shift @args : ();
 	my $uri = 'kv://127.0.0.1:' . $self->port . '/' . $KVCTL_OPTIONS =~ s/\btimeout=\K(\d+)/scaled_timeout($1)/er;
 	my @where = $KVCTL_OPTIONS eq '' ? ('-p', $self->port) : ('-u', $uri);
-	return run_command(@o, Kvd::Access::under($self->port), kvd_bin('kvctl'), @where, @args);
+	return run_command(@o, Kvd::Access::under($self->port), kvd_bin('kvctl'), @where, meaning_empty(@args));
 }
 
 # --- the end ----------------------------------------------------------------------------------------

@@ -52,7 +52,7 @@ sub start
 	return $self;
 }
 
-sub kvctl { my ($self, @args) = @_; return (kvd_bin('kvctl'), '-u', $self->{uri}, '--format', 'tsv', @args) }
+sub kvctl { my $self = shift; return (kvd_bin('kvctl'), '-u', $self->{uri}, qw(--format tsv), meaning_empty(@_)) }
 
 sub resume
 {

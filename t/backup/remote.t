@@ -70,8 +70,9 @@ like($r->{err}, qr{is a URL.*write rclone:REMOTE:bucket/kvd}, 'a URL is refused 
 like($node->kvctl('backup', 'store:bucket/kvd')->{err}, qr{write rclone:store:bucket/kvd}, 'so is REMOTE:PATH');
 like(restore('store:bucket/kvd')->{err}, qr{write rclone:store:bucket/kvd}, '... also by kvd');
 like($node->kvctl('backup', $_)->{err}, qr/does not name a remote and a folder/, "and $_") for qw(rclone:x rclone:x:);
-like($node->kvctl('backup', 'at-12:30')->{err}, qr/warning: .* becomes a local folder/, 'a colon gets a warning');
-ok(-d 'at-12:30/backups', '... and the folder is made as before');
+like($node->kvctl('backup', 'at-12:30')->{err}, qr/becomes a local folder.*--yes/, 'a colon is doubted');
+$node->kvctl(qw(backup at-12:30 --yes));
+ok(-d 'at-12:30/backups', '... and --yes makes the folder');
 rename 'at-12:30', 'rclone:old:folder' or die "rename: $!\n";
 like(kvctl(qw(backup rclone:old:folder --verify)), qr/every byte is as/, 'a folder that exists keeps its meaning');
 like($node->kvctl(qw(backup rclone:unknown:x))->{err}, qr/rclone cannot list "unknown:x": .*config file/,

@@ -69,7 +69,7 @@ say_why('after FLUSHALL, while clients have written some keys anew');
 		'a plain restore is refused, and names --missing');
 	is($other->kvctl(@restore, '--replace')->{code}, 2, '--replace does not delete every key');
 	my $r = $other->kvctl(@restore, '--missing');
-	like("$r->{code} $r->{out}$r->{err}", qr/\A0 4\n.*is empty.*\n.*4 keys were not restored/,
+	like("$r->{code} $r->{out}$r->{err}", qr/\A0 4\n.*4 keys were not restored/,
 		'--missing counts both kinds of keys');
 	is_deeply([ @{ $c->call(qw(MGET string1 timed1 hash1)) }, $c->call(qw(LLEN large1)), $c->call(qw(TTL timed1)) ],
 		[ ('new') x 3, 2048, -1 ], 'new keys stay as they are');

@@ -27,7 +27,7 @@ use constant { TTL => 20, MANY => 300 }; # so many deadlines do not fit into the
 
 my $clocks = Kvd::Clocks->new;
 my $node = Kvd::Test->new('main')->init(%Kvd::Compare::EVENTS, pool_backends => 0, history_retention => '1d',
-	snapshot_retention => '10min', blob_threshold => 64);
+	snapshot_retention => '10min', blob_threshold => '64B');
 $node->start(under => [ $clocks->under($node) ]);
 my $r = Kvd::Redis->new($node->port);
 must($r, [qw(HSETEX first EX 1000 FIELDS 1 f v)]);

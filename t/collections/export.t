@@ -58,7 +58,9 @@ is(export("$dir/all.rdb"), "0 $count\n", 'export counts the keys');
 has_everything(redis_with('all.rdb'), 'a Redis that has loaded the file');
 spew("$dir/piped.rdb", $node->kvctl(qw(export -))->{out});
 has_everything(redis_with('piped.rdb'), 'one that has loaded it from a pipe');
-like(export("$dir/old.rdb", qw(--for redis-5)), qr/\A0 $count\n/, 'a file for Redis 6');
+like(export("$dir/old.rdb", qw(--for redis-5)), qr/\A2 .*functions are left out.*--yes/, 'a lossy file is refused')
+	if Kvd::Redis::has_lua();
+like(export("$dir/old.rdb", qw(--for redis-5 --yes)), qr/\A0 $count\n/, 'a file for Redis 6');
 like(slurp("$dir/old.rdb"), qr/\AREDIS0009/, 'has its version');
 my $old = Kvd::Redis->new(redis_with('old.rdb'));
 is_deeply($old->call(@$_), $kvd->call(@$_), "and $_->[0] finds the stream in it")
@@ -71,7 +73,7 @@ for ([qw(redis-6.2 REDIS0009)], [qw(redis-7.2.4 REDIS0010)], [qw(redis-8 REDIS00
 	like(export(qw(- --prefix none --for), $_->[0]), qr/\A0 $_->[1]/, "--for $_->[0]");
 }
 like(export(qw(- --for), $_), qr/\A2 .*--for takes/, "--for $_ is refused") for qw(redis-4 redis redis-8x keydb-6);
-like(export("$dir/x.json", qw(--prefix none)), qr/warning: .* is an RDB file: .*kvctl dump/, 'a misleading name');
+like(export("$dir/x.json", qw(--prefix none)), qr/\A2 .* is an RDB file: .*kvctl dump/, 'a misleading name');
 like($node->kvctl('dump', "$dir/x.rdb", qw(--prefix none))->{err}, qr/is plain text: .*kvctl export/, '... of a dump');
 if (Kvd::Redis::has_lua()) {
 	must($kvd, [ qw(FUNCTION LOAD), "#!lua name=other\nserver.register_function('f', function() end)" ]);
@@ -143,7 +145,8 @@ say_why('Permissions hold in each database.');
 must($kvd, [qw(SELECT 3)], [qw(HSET app:h a 1)]);
 my ($password) = $node->kvctl(qw(user add app app:=r))->{out} =~ /(\S+)/;
 my @as_app = ('-u', "kv://app:$password\@127.0.0.1:" . $node->port . '/', 'export', "$dir/app.rdb");
-like(run_command(kvd_bin('kvctl'), @as_app, qw(--database 3))->{err}, qr/may not read/, 'all keys are refused');
+like(run_command(kvd_bin('kvctl'), @as_app, qw(--database 3 --yes))->{err}, qr/may not read/,
+	'all keys are refused');
 ok(!-e "$dir/app.rdb", 'and no file is left');
 is(run_command(kvd_bin('kvctl'), @as_app, qw(--prefix app:))->{out}, "1\n", 'the own prefix is exported');
 

@@ -22,7 +22,7 @@ use Kvd::Watch;
 use constant WRONG => "-WRONGTYPE Operation against a key holding the wrong kind of value\r\n";
 
 $ENV{KVD_TEST_TYPE_LIMITS} = '4,64,64,4,8';
-my $node = Kvd::Test->new('main')->init(blob_threshold => 16)->start;
+my $node = Kvd::Test->new('main')->init(blob_threshold => '16B')->start;
 my ($c, $r) = ($node->client, Kvd::Redis->new($node->port));
 my %SIZE = (small => 2, large => 30);
 my @KEYS = map { my $type = $_; map { [ "$type:$_", $type, $SIZE{$_} ] } sort keys %SIZE } @TYPES;

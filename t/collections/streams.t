@@ -15,7 +15,7 @@ use Kvd::Redis;
 
 use constant HIGHEST => '18446744073709551615';
 
-my $node = Kvd::Test->new('main')->init(max_value_size => 100_000)->start;
+my $node = Kvd::Test->new('main')->init(max_value_size => '100000B')->start;
 my $c = Kvd::Redis->new($node->port);
 
 sub call { return $c->call(split / /, $_[0]) }

@@ -67,7 +67,7 @@ for my $case (
 }
 my ($first_push) = $node->kvctl(qw(history q))->{out} =~ /^(\d+).*\n\z/m;
 is($node->kvctl(qw(get q --at), $first_push)->{out}, "a\nb\n", 'kvctl get --at');
-like($node->kvctl(qw(get q --with-version))->{err}, qr/warning: .*scan --with-version/, 'kvctl get --with-version');
+like($node->kvctl(qw(get q --with-version))->{err}, qr/leave out.*scan --with-version/, 'kvctl get --with-version');
 
 # --- libkv --------------------------------------------------------------------------------------------
 
@@ -163,7 +163,7 @@ must($redis, map { [ 'PEXPIREAT', $_, '9223372036854775807' ] } qw(expiring q r)
 like($node->kvctl('dump', $file)->{err}, qr/\A[^\n]*warning: other Redis databases.*\n\z/, 'a dump in JSON');
 like(slurp($file), qr/^\{"key":"wide".*"more":true}\n\{"key":"wide","type":"list","from":2,/m,
 	'... divides what is large');
-my $shards = Kvd::Shards->new(2, max_value_size => 200_000)->start;    # just enough for an element of "wide"
+my $shards = Kvd::Shards->new(2, max_value_size => '200000B')->start;    # just enough for an element of "wide"
 my @nodes = $shards->nodes;
 is($nodes[0]->kvctl('load', $file)->{err}, '', '... and is loaded into shards') for 1, 2;
 same_contents([ map { $_->port } @nodes ], $node->port, '... which have the same then', deadlines => 0);

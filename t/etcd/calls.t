@@ -278,7 +278,7 @@ is(join(' ', grep { failure($_) !~ /\A12 .*"kvctl \w/ } @refused), '',
 my %fits = (key => 'sized', value => 'x' x 100);
 my %large = (key => 'sized', value => 'x' x 101);
 my $holder = $e->must('election/campaign', { name => 'sizes', value => 'first' })->{leader};
-is($node->kvctl(qw(config set max_value_size 100))->{code}, 0, 'max_value_size is lowered');
+is($node->kvctl(qw(config set max_value_size 100B))->{code}, 0, 'max_value_size is lowered');
 $e = Kvd::Etcd->new($node->port);
 poll_until(sub { failure('kv/put', \%large) ne '0 ' }, 30, 'the new setting');
 is(failure('kv/put', \%fits), '0 ', 'a value of that size is stored');

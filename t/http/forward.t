@@ -132,7 +132,7 @@ is(said($http, GET => '/n', undef, $as{boss}), '200 9', 'nothing was deleted');
 # 7. Shards with ordered keys: a has the keys before "m", b the others.
 my ($first, $second) = map { Kvd::Test->new($_)->init(port => keep_port())->start } qw(a b);
 $first->client->put($_, $_) for qw(a1 x1 x2 x3);
-for my $command ([ qw(add b), '127.0.0.1:' . $second->port ], [ qw(move b m), '' ]) {
+for my $command ([ qw(add b), '127.0.0.1:' . $second->port ], [ qw(move b m), '', '--yes' ]) {
 	my $r = $first->kvctl('shard', @$command);
 	die "kvctl shard @$command: $r->{err}" if $r->{code} != 0;
 }

@@ -125,7 +125,7 @@ like(txn(qq{{"then":[{"get":"a"}],"else":[$gets]}}), qr/\A413 .*262144/, '... an
 
 # 7. max_value_size limits the value, not its JSON.
 $client->put('old', 'o' x 200);
-$node->append_conf(max_value_size => 100);
+$node->append_conf(max_value_size => '100B');
 $node->restart;
 $client = $node->client;
 is(ask(PUT => '/a', $_->[0])->{code} . value('a'), "204$_->[1]", 'a value of the largest size, in JSON')

@@ -43,17 +43,16 @@ my %FORMS = (
 	size => {
 		good => [ [ '2GB', 2 << 30 ], [ '2gb', 2 << 30 ], [ '512 MB', 512 << 20 ], [ '1.5GiB', 3 << 29 ], [ '2G', 2e9 ],
 			[ 2 << 30, 2 << 30 ] ],
-		doubtful => [ [ 100_000, qr/100000 means bytes/ ] ],
+		doubtful => [ [ 100_000, qr/100000 needs a unit/ ] ],
 		bad => [ '', '2 gigs', '1,5GB', '99999999999TB' ] },
 	duration => {
 		good => [ map { [ $_, 3_600_000 ] } '1h', '60 Minutes', '0.5h30min', '3600s' ],
-		doubtful => [ [ 3000, qr/3000 (?:means milliseconds|needs a unit)/ ] ],
+		doubtful => [ map { [ $_, qr/$_ needs a unit/ ] } 3000, 7_776_000 ],
 		bad => [ '', 'soon', '1y', '1M' ] },
 	moment => { good => [ map { [$_] } @MOMENTS ], bad => [ '', 'noon', '25:00', '5 ago' ] },
 	prefix => {
 		good => [ ['none:'] ],
-		doubtful => [ [ 'none:*', qr/warning: the star in "none:\*/ ],
-			[ '', qr/warning: .* is empty, so it matches/ ] ] });
+		doubtful => [ [ 'none:*', qr/star (?:in "none:\*|is not a wildcard)/ ], [ '', qr/ (?:is|are) empty/ ] ] });
 
 sub limit { return $_[0]{out} =~ s/\n//r }
 sub ttl { my ($key) = @_; return sub { 600_000 * int($redis->call(PTTL => $key) / 600_000 + 0.9) } }
@@ -130,7 +129,7 @@ sub cross
 	for (@{ $forms->{doubtful} // [] }) {
 		next if $_->[0] eq '' && $name =~ /\Auser /; # =r is how all keys are granted
 		my $r = $run->($_->[0]);
-		push @wrong, "'$_->[0]': " . said($r) if $r->{err} !~ $_->[1];
+		push @wrong, "'$_->[0]': " . said($r) if $r->{err} !~ $_->[1] || $r->{code} == 0;
 	}
 	for (@{ $forms->{bad} // [] }) {
 		my $r = $run->($_);
@@ -142,10 +141,12 @@ sub cross
 sub use_with
 {
 	my ($name, $form) = @_;
-	return $node->kvctl($name =~ /\A(\w+)/, map {s/%/$form/r} split ' ', $USES{$name}[0]);
+	my @server = $name =~ /\A(?:setup|start|stop|restart) / ? ()
+		: ('-u', 'kv://127.0.0.1:' . $node->port . '/?timeout=50s');
+	return run_command(kvd_bin('kvctl'), @server, $name =~ /\A(\w+)/, map {s/%/$form/r} split ' ', $USES{$name}[0]);
 }
 
-say_why('kvctl'); # prefixes come after the moments, because del deletes all keys
+say_why('kvctl');
 for my $name (sort { $type_of{$a} cmp $type_of{$b} or $a cmp $b } grep { $USES{$_} } keys %type_of) {
 	$redis->call(qw(SET expiring 1)) if $name eq 'expire TIME';
 	cross($name, $type_of{$name}, sub { use_with($name, @_) }, $USES{$name}[1]);
@@ -155,7 +156,7 @@ for my $name (sort { $type_of{$a} cmp $type_of{$b} or $a cmp $b } grep { $USES{$
 	my $year = strftime('%Y', localtime $then - 1000 * 86400);
 	like(use_with($name, '1000d ago')->{err}, qr/history reaches back only|\b$year-/, '... also one with "ago"');
 	next if $name !~ /--at/;
-	like(use_with($name, 5)->{err}, qr/warning: --at 5 means a version/, '... warns of a small number');
+	like(use_with($name, 5)->{err}, qr/--at 5 means a version.*nothing was done/, '... doubts a small number');
 	like(use_with($name, $then)->{err}, qr/write \@$then/, '... and of seconds since 1970');
 }
 
@@ -179,9 +180,21 @@ for my $way (sort keys %WAYS) {
 		if $way ne 'the environment';
 }
 like(with_file("maxmemory-policy allkeys-lru\n")->{err}, qr/kvctl limit set/, '... also for a line of redis.conf');
-like(with_file("history_retention = 30\nidle_timeout = 300\n")->{err},
-	qr/conf:1: history_retention 30 means milli.*conf:2: idle_timeout 300 /,
-	'each doubtful line of kvd.conf is named');
+like(with_file("port = 0\nhistory_retention = '30'\n")->{err}, qr/conf:2: 30 needs a unit/, 'the line is named');
+
+say_why('what programs of 0.7 have stored keeps its meaning');
+my $setup_heading = "# kvctl setup has written this file, and never changes it again. See man kvd.conf.\n";
+my $bare = "history_retention = '3600'\nmax_value_size = '5000'\n";
+my $meant = qr/^history_retention\W+3600ms.*^max_value_size\W+5000B/ms;
+like(with_file("$setup_heading$bare")->{out}, $meant, 'the kvd.conf of kvctl setup opens');
+like(with_file("${setup_heading}idle_timeout = 300\n")->{err}, qr/needs a unit/, '... but not with a new bare number');
+spew($unstarted->dir . '/kvd.auto.conf', $bare);
+like(with_file('')->{out}, $meant, 'kvd.auto.conf opens');
+if (run_command(kvd_bin('kvctl'), qw(setup new bundles localhost))->{code} == 0) {    # That needs TLS.
+	spew('bundles/kvd.conf', $bare);
+	run_command(kvd_bin('kvctl'), qw(setup add bundles localhost:8400));
+	like(slurp('bundles/n2.bundle'), qr/history_retention = '3600ms'/, "setup adds a node to a folder of 0.7");
+}
 $node->kvctl(qw(config set wal_keep 1.5gib));
 like(slurp($node->dir . '/kvd.auto.conf'), qr/^wal_keep = '1536MB'/m, 'a size is stored in one form');
 

@@ -34,7 +34,8 @@ is(values_of('script_timeout', @nodes[ 0, 1, 4 ]), '5s 8s 5s', 'without --all, o
 config(qw(reset --all script_timeout));
 is(values_of('script_timeout', @nodes[ 0, 1 ]), '5s 5s', "reset --all also removes a node's own value");
 like(config(qw(set --all availability_zone z))->{err}, qr/may describe a single node/,
-	'--all warns of such a setting');
+	'--all doubts such a setting');
+config(qw(set --all availability_zone z --yes));
 like(config(qw(set --all spare_backends 3 --format json))->{out}, qr/\A\{"node":"s1\/n\d","value":"3",/, 'JSON');
 like(config(qw(set --all reserved_connections 4))->{out}, qr/\tpending$/m, 'a setting that needs a restart says so');
 
@@ -47,7 +48,7 @@ $s2->{standby}->stop;
 $r = config(qw(set --all script_timeout 9s));
 like("$r->{code} $r->{out}", qr/\A0 .*^s2\/n3\t\tnot reached/ms, 'a node that is down is named');
 is(values_of('script_timeout', @nodes[ 0, 5 ]), '9s 9s', '... and the others have the value');
-$r = config(qw(set --all leader_priority 0));
+$r = config(qw(set --all leader_priority 0 --yes));
 like("$r->{code} $r->{err}", qr/\A3 .*s2\/n3: /s, 'a setting that each node stores for itself fails there');
 $_->stop('immediate') for @{ $s2->{voters} };
 like(config(qw(reload --all --timeout 2s))->{err}, qr/config: s2: /, 'so does a reload, at a whole shard');

@@ -39,12 +39,12 @@ say_why('what a rollback cannot undo');
 my $lease = $node->kvctl(qw(lease grant 1h))->{out} =~ s/\s//gr;
 typed("put leased 1 --lease $lease", 'begin');
 for ("lease revoke $lease", 'limit set q: --quota 1GB', 'user delete x', 'history --compact now') {
-	like(typed($_, 'n'), qr{rollback does not undo it\n.*y/N.*nothing was done}s, "$_ asks");
+	like(typed($_, 'n'), qr{rollback does not undo it.*y/N.*nothing was done}s, "$_ asks");
 }
 like(typed(''), qr/failed transaction> \z/, 'a question may leave out pasted steps, so a no fails the transaction');
 unlike(typed($_), qr/warning/, "$_ does not") for 'lease list', 'limit', 'config get port', 'history alice';
 like(typed('rollback', 'get leased'), qr/> 1\n/, 'the key of the lease is still there');
-like(script('begin', "lease revoke $lease", 'rollback'), qr/\A0 .*warning: this takes effect/s, 'a script is warned');
+like(script('begin', "lease revoke $lease", 'rollback'), qr/\A2 .*this takes effect/s, 'a script is refused');
 
 say_why('Redis commands');
 like(typed('hset user:1 name Ada'), qr/\A1\n/, 'one runs without a prefix');
@@ -61,7 +61,7 @@ like(typed("rpush q a $_", 'llen q'), qr/as data.*> 0\n/s, "$_ is not stored") f
 like(typed('scan 0'), qr/0 is a prefix here/, 'SCAN 0 does not pass for an empty database');
 like(typed($_), qr/write: redis (config|scan) /, "$_ needs the prefix") for 'CONFIG GET port', 'SCAN 0 MATCH u*';
 like(typed($_), qr/write: redis c/, "so does $_") for 'config get maxmemory', 'cluster info';
-like(typed('sadd tags a #b c', 'scard tags'), qr/begins a comment.*> 0\n/s, 'a word with # is not dropped');
+like(typed('sadd tags a #b c', 'scard tags'), qr/data or a comment.*> 0\n/s, 'a word with # is not dropped');
 like(typed("sadd tags a '#b' # c"), qr/\A2\n/, '... but a comment is');
 like(typed('hgetal user:1'), qr/did you mean hgetall\?/, 'a mistyped one gets a suggestion');
 like(typed('begin', 'set a 1', 'rollback'), qr/did you mean put\?.*failed transaction/s, 'SET in a transaction');
@@ -91,7 +91,8 @@ like(typed("put leased 1 --lease $lease", 'expire leased 1h', 'n'), qr/off its l
 	'expire asks before it takes a key off its lease');
 like(script('persist leased', 'begin', 'persist leased', 'commit'), qr/\A0 .*with its lease $lease/s, 'persist warns');
 like(said(qw(ttl leased)), qr/\A0 \n.*ends with its lease $lease/, '... and keeps the lease, which ttl names');
-like(said(qw(expire leased 1h)), qr/\A0 .*off its lease $lease/s, 'expire warns a script');
+like(said(qw(expire leased 1h)), qr/\A2 .*off its lease $lease/s, 'expire refuses a script');
+like(said(qw(expire leased 1h --yes)), qr/\A0 /, '... unless it says --yes');
 unlike(said(qw(persist leased)), qr/lease/, '... and the key has left the lease');
 
 say_why('databases');
@@ -101,7 +102,7 @@ typed('put alice two', 'rpush list a', "dump $file", 'select 3', "load $file");
 is(said(qw(scan --keys --database), $_), "0 alice\nlist\n", "database $_ has its keys") for 2, 3;
 like(typed('watch alice --initial --count 1'), qr/ two/, 'a watch is in that database');
 like(typed('get alice --database 0'), qr/\A100\n/, '--database overrides it');
-like(typed('restore --at 1', 'n'), qr/\\db does not apply to restore/, 'a command for all databases asks');
+like(typed('restore --at "1s ago"', 'n'), qr/\\db does not apply to restore/, 'a command for all databases asks');
 like(typed('\db 16'), qr/0 to 15\n.*\[3\]> \z/, 'a wrong number changes nothing');
 unlike(script($_, 'put astray 1', 'scan astray'), qr/astray/, "$_ ends a script") for '\db 16', '\db 1 2', '\c "';
 typed('begin', 'count new', 'put alice 3');

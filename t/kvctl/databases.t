@@ -138,7 +138,7 @@ subtest 'a user of one prefix' => sub {
 		my $r = run_command(kvd_bin('kvctl'), '-p', $node->port, @_, qw(--database 1));
 		return "$r->{code} $r->{out}";
 	};
-	is($as->(qw(scan --keys)), "0 a\n", 'sees its keys');
+	is($as->(qw(scan --keys --yes)), "0 a\n", 'sees its keys');
 	is($as->(@$_), '4 ', "... and cannot $_->[0] others") for [qw(get z)], [qw(put z 2)], [qw(del z)];
 };
 

@@ -69,8 +69,9 @@ say_why('size limits');
 like(($c->ask([ qw(CONFIG SET), @$_ ]))[0], qr/\A-ERR .*immutable config; .*kvctl limit set/, "$_->[0] leads to them")
 	for [qw(maxmemory 1gb)], [qw(maxmemory-policy allkeys-lru)];
 my $starred = $node->kvctl(qw(limit set cache:* --cache 200kB));
-like("$starred->{code} $starred->{err}", qr/\A0 .*\* is an ordinary character/, 'a pattern gets a warning');
-is($node->kvctl(qw(limit set a-rather-long-prefix: --quota 200kB))->{err}, '', 'a prefix gets none');
+like("$starred->{code} $starred->{err}", qr/\A2 .*\* is an ordinary character/, 'a pattern is refused');
+$node->kvctl(qw(limit set cache:* --cache 200kB --yes));
+is($node->kvctl(qw(limit set a-rather-long-prefix: --quota 200kB))->{err}, '', 'a prefix is not');
 if (has_terminal()) {
 	local @ENV{qw(COLUMNS LINES)} = (80, 24);
 	my $r = on_terminal({}, 'sh', '-c', 'stty cols 80 rows 24 && exec "$@"', 'sh', @kvctl, 'limit');

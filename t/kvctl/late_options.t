@@ -2,7 +2,7 @@
 #
 # late_options.t - an option of kvctl is never the data of a Redis command in silence, and a Lua comment is no option.
 #
-# Why so: a script has to keep its result and its exit code, so each case also looks at what is stored.
+# Why so: a refusal has to come before the command, so each case also looks at what is stored.
 #
 use strict;
 use warnings;
@@ -18,24 +18,22 @@ my @kvctl = (kvd_bin('kvctl'), '-p', $node->port, '--timeout', '50s');
 sub said { my $r = $node->kvctl(@_); return "$r->{code} $r->{out}$r->{err}" }
 sub take_list { my $out = $node->kvctl(qw(redis lrange q 0 -1))->{out}; said(qw(del q)); return $out =~ tr/\n/ /r }
 
-say_why('a script gets the same result, and a warning');
+say_why('a script is refused');
 for my $late (qw(--database --database=2 --ttl --yes --format --timeout=9s -p -p7401 -x --help)) {
 	my ($name) = $late =~ /\A(--\w+|-\w)/;
-	like(said(qw(redis rpush q a), $late), qr/\A0 2\n.*warning: rpush takes $name as data/, "$late is warned of");
-	is(take_list(), "a $late ", '... and stored');
+	like(said(qw(redis rpush q a), $late), qr/\A2 .*rpush takes $name as data/, "$late is refused");
+	is(take_list(), '', '... and nothing is stored');
 }
-like(said({ stdin => "redis rpush q --database 2\n" }), qr/\A0 2\n.*stdin:1: redis: warning: /, 'so it is in a script');
-take_list();
-like(said(qw(redis rpush q -- --ttl)), qr/and also the -- before it/, 'a late -- does not silence the warning');
-is(take_list(), '-- --ttl ', '... because it is data, too');
+like(said({ stdin => "redis rpush q --database 2\n" }), qr/\A2 .*stdin:1: redis: nothing was/, 'so it is in a script');
+like(said(qw(redis rpush q -- --ttl)), qr/\A2 .*and also the -- before it/, 'a late -- does not help');
 for my $words ([qw(-- rpush q)], [qw(rpush -- q)]) {
 	is(said('redis', @$words, '--ttl') . take_list(), "0 1\n--ttl ", "redis @$words says that data follows");
 }
-is(said(qw(redis rpush q -1 -inf - -- --other), '--ttl 1h'), "0 6\n", 'other words get no warning');
+is(said(qw(redis rpush q -1 -inf - -- --other), '--ttl 1h'), "0 6\n", 'other words are data');
 take_list();
 is(said(qw(redis rpush --database 2 q a)) . said(qw(count --database 2)), "0 1\n0 1\n", 'an early option counts');
 is(said(qw(lock job sh -c), 'exit 0', '--ttl'), '0 ', 'the command of lock has options of its own');
-like(said(qw(-e redis echo a\n)), qr/\A0 a\\\\n\n.*ignores --escapes/, '-e is not ignored in silence');
+like(said(qw(-e redis echo a\n)), qr/\A2 .*would ignore --escapes/, '-e is not ignored');
 
 say_why('a Lua file may begin with a comment');
 for my $comment ("-- counts\n", "--counts\n", "--[[ counts ]]", "--a=b\n", "--\r\n", "---------\n") {
@@ -70,11 +68,11 @@ SKIP: {
 	skip 'no pseudo terminal', 1 if !has_terminal();
 	say_why('a person is stopped');
 	said(qw(put job keep));
-	like(on_terminal({ answer => "yarn build\n" }, @kvctl, qw(redis del job --database 2))->{screen},
-		qr/takes --database as data.*nothing was done/s, 'a command line asks');
-	like(on_terminal({ ahead => "make\ny\n" }, @kvctl, qw(redis del job --database 2))->{screen},
+	like(on_terminal({ answer => "yarn build\n" }, @kvctl, qw(del --prefix j*))->{screen},
+		qr/not a wildcard.*nothing was done/s, 'a command line asks about a doubt');
+	like(on_terminal({ ahead => "make\ny\n" }, @kvctl, qw(del --prefix j*))->{screen},
 		qr/left out 1 line.*nothing was done/s, '... and leaves out the rest of a paste');
-	is(on_terminal({ ahead => "y\n", answer => "n\n" }, @kvctl, qw(redis del none --database 2))->{code}, 0,
+	is(on_terminal({ ahead => "y\n", answer => "n\n" }, @kvctl, qw(del --prefix j*))->{code}, 0,
 		'... but takes a yes that a script has typed ahead');
 	my $shell = open_shell('-p', $node->port);
 	like($shell->($_), qr/nothing was done, because .* as data/, "the shell refuses $_")

@@ -2,8 +2,8 @@
 #
 # mistakes.t - unset variables, misplaced words and invisible bytes do not pass in silence.
 #
-# Why so: what worked in a script has to go on working, with a warning, while a person is asked. So each mistake is
-# tried both ways, and the test looks at what happened to the keys and files.
+# Why so: a script is refused, while a person is asked. So each mistake is tried both ways, and the test looks at what
+# happened to the keys and files. refusals.t has the table of all doubts and options.
 #
 use strict;
 use warnings;
@@ -24,43 +24,31 @@ sub fill { $client->put($_, 1) for qw(a m z); return }
 sub keys_left { return join ' ', map { $_->{key} } @{ $client->scan_all } }
 
 for my $case ([ [ '--range', 'm', '' ], qr/END is empty/, 'a' ], [ [ '--range', '', 'm' ], qr/START is empty/, 'm z' ],
-	[ [ '--prefix', '--count' ], qr/--count is taken as the value of --prefix/, 'a m z' ])
+	[ [ '--prefix', 'a*' ], qr/\* is an ordinary character/, 'a m z' ])
 {
-	my ($args, $warning, $left) = @$case;
+	my ($args, $doubt, $left) = @$case;
 	fill();
 	if (has_terminal()) {
-		like(on_terminal({ answer => "n\n" }, @kvctl, 'del', @$args)->{screen}, qr/$warning.*Go on\?/s,
+		like(on_terminal({ answer => "n\n" }, @kvctl, 'del', @$args)->{screen}, qr/$doubt.*Go on\?/s,
 			"del @$args asks a person");
 		is(keys_left(), 'a m z', '... who can say no');
 	}
-	my $r = $node->kvctl('del', @$args);
-	like($r->{err}, qr/warning: .*$warning/, 'a script is warned');
-	is("$r->{code} " . keys_left(), "0 $left", '... and goes on as before');
+	is(run_command(@kvctl, 'del', @$args)->{code} . ' ' . keys_left(), '2 a m z', 'a script is refused');
+	is(run_command(@kvctl, 'del', @$args, '--yes')->{err} . keys_left(), $left, '--yes says that it is meant');
 }
-is($node->kvctl('del', '--range', 'm', '', '--yes')->{err}, '', '--yes says that the empty end is meant');
-like($node->kvctl('del', '--prefix', 'a*')->{err}, qr/\* is an ordinary character/, 'a star in a prefix');
-is(keys_left(), 'a', '... is no pattern');
+$node->kvctl(qw(del m z));
 
 for my $name ('json', 'app:') {
 	if (has_terminal()) {
 		is(on_terminal({ answer => "n\n" }, @kvctl, 'dump', $name)->{code}, 1, "dump $name asks a person");
 		ok(!-e $name, '... before it makes the file');
 	}
-	like($node->kvctl('dump', $name)->{err}, qr/warning: this writes a file named "$name"/, 'a script is warned');
-	is(slurp($name), "a\t1\n", '... and gets its file');
+	like($node->kvctl('dump', $name)->{err}, qr/this writes a file named "$name"/, 'a script is refused');
+	ok(!-e $name, '... before it makes the file');
+	$node->kvctl('dump', $name, '--yes');
+	is(slurp($name), "a\t1\n", '--yes writes it');
 }
 like($node->kvctl('dump', '')->{err}, qr/the name of the file is empty/, 'dump without a name');
-is($node->kvctl('config', 'get', '')->{code}, 2, 'config get without a name prints no other setting');
-like($node->kvctl('cluster', 'transfer', '', '--dry-run')->{err}, qr/warning: the name is empty/, 'cluster transfer');
-like(run_command(@kvctl, '-h', '', 'ping')->{err}, qr/warning: --host is empty/, 'an empty host');
-like(run_command(kvd_bin('kvctl'), '-p', '', 'ping')->{err}, qr/the port after -p is empty/, 'an empty port');
-like(run_command(@kvctl, '--timeout', 5, 'help')->{err}, qr/--timeout 5 means milliseconds/, 'a wait without a unit');
-for my $words ([qw(put soon x --ttl 600)], [ 'archive', '-', qw(--backup-every 24) ],
-	[ 'archive', '-', qw(--every 10) ], [ 'backup', '-', qw(--rate 50) ])
-{
-	my $option = join ' ', @$words[ -2, -1 ];
-	like($node->kvctl(@$words)->{err}, qr/warning: $option means (?:milliseconds|bytes)/, "... @$words");
-}
 is($node->kvctl({ stdin => "PUT k v --ttl 1d12h\nGET k\n" })->{out} =~ s/\A\d+\n//r, "v\n", 'commands in capitals');
 is(int($client->get('k')->{ttl} / 3_600_000 + 0.5), 36, 'a TTL of two units');
 

@@ -34,8 +34,8 @@ $ENV{TZ} = 'CET-1CEST,M3.5.0,M10.5.0/3';
 my @restore = (kvd_bin('kvd'), '-D', test_dir() . '/none', '--restore', $folder, '--time', '2020-10-25 02:30');
 my $refused = qr/(?:\.000)? (CES?T) cannot be restored/;
 $r = run_command(@restore);
-like($r->{err}, qr/warning: the clocks show 2020-10-25 02:30 twice/, 'a script is warned of a repeated hour');
-is(($r->{err} =~ $refused)[0], 'CET', '... and gets the later moment');
+like($r->{err}, qr/the clocks show 2020-10-25 02:30 twice: write/, 'a script is refused in a repeated hour');
+unlike($r->{err}, $refused, '... and gets neither moment');
 SKIP: {
 	skip 'no pseudo terminal', 3 if !has_terminal();
 	is((on_terminal({ answer => "1\n" }, @restore)->{screen} =~ $refused)[0], 'CEST', 'a person chooses the earlier');

@@ -43,6 +43,25 @@ like(pasted('y/N', 'flushall', 'y', 'yes'), qr/left out 2 lines.*must not answer
 like(typed('n'), qr/nothing was done/, '... so the person gives it');
 is(said(qw(scan --keys)), "0 cache:1\nn\n", '... and the keys are there');
 
+SKIP: {
+	skip 'built without libedit', 1 if said('--version') !~ /line-editing=yes/;
+	say_why('long lines and tabs');
+	my $long = join '', 1000 .. 2499;
+	my $paste_in_wait = sub {
+		poll_until(sub { said(qw(redis info clients)) =~ /blocked_clients:1/ }, 60, 'the shell to wait');
+		$shell->("put doc $long", qr/\A/);
+		said(qw(redis rpush queue job));
+		return $shell->(\'', qr/(?:OK|nothing was done).*> \z/s);
+	};
+	$shell->('blpop queue 0', qr/\n/);
+	$paste_in_wait->();
+	is(said(qw(get doc)), "0 $long", 'a line that is pasted while a command runs is stored whole');
+	said(qw(del doc));
+	pasted('OK', "put\ttabbed\tvalue");
+	is(said(qw(get tabbed)), '0 value', 'a pasted TAB separates words');
+	said(qw(del tabbed));
+}
+
 say_why('an open quote continues');
 like(typed("eval '-- counts"), qr/:\d+'> \z/, 'the prompt shows the quote');
 like(pasted('\n8\r', "\tlocal n = redis.call(\"incr\", KEYS[1])", '', "return n' 1 n"), qr/^8$/m, 'the script runs');
@@ -52,19 +71,21 @@ typed("put text 'never");
 $shell->(\'INT');
 like(typed('get n'), qr/\A8\n/, 'Ctrl-C gives the command up');
 like(typed("put text it's"), qr/closing ' is missing/, 'a quote within a word is refused at once');
-like(script("put text 'a\n", "b'\n"), qr/\A2 .*closing ' is missing/, 'a script still has one command a line');
+script("put text 'a\n", "# b\n", "c'\n");
+is(said(qw(get text)), "0 a\n# b\nc", 'a quote continues in a script, too');
+like(script("put text 'a\n", "del n\n"), qr/\A2 .*stdin:1: .*closing ' is missing/, '... and has to end there');
 
 say_why('several commands in one line');
 like(typed($_), qr/does not separate commands/, "$_ is refused") for 'del a; del n', 'del a ; del n', 'del a;del n';
-like(script("del a; del none\n"), qr/\A1 .*warning: a;: a ; does not separate/s, 'a script is warned');
+like(script("del a; del none\n"), qr/\A2 .*a;: a ; does not separate/s, 'so it is in a script');
 is(script("# counts\rincr n\rincr n\r"), "0 9\n10\n", 'the lines of a script may end with CR');
-like(script("# was\rincr n\n", "get n\n"), qr/\A0 10\n[^\n]*warning: a carriage/, '... but not beside line feeds');
-like(script("get n\n", "# counts\rincr n\n"), qr/\A0 10\n.*warning: a carriage return/s, 'a stray CR gets a warning');
+like(script("# was\rincr n\n", "get n\n"), qr/\A2 .*a carriage/, '... but not beside line feeds');
+like(script("get n\n", "# counts\rincr n\n"), qr/\A2 10\n.*a carriage return/s, 'a stray CR is refused');
 
 say_why('switches');
 like(typed("\\x $_"), qr/is on/, "\\x $_") for qw(ON true 1);
 like(typed('\x auto', '\x'), qr/takes on or off.*is off/s, 'another word changes nothing');
-like(script("\\timing auto\n"), qr/\A0 timing is off\n.*warning/s, 'a script is warned of it');
+like(script("\\timing auto\n"), qr/\A2 .*takes on or off/s, '... also in a script');
 
 say_why('files');
 spew("$dir/commands", "incr n\n");
@@ -75,7 +96,7 @@ like(script("load ~/keys.json\n"), qr/\A0 /, 'so do dump and load');
 like(typed($_, 'n'), qr/no pipes.*nothing was done/s, "$_ asks") for '\o |less', 'dump >keys';
 like(typed('dump cache:1', 'n'), qr/"cache:1" is a key.*nothing was done/s, 'dump asks if its file is a key');
 is(join(' ', glob '*'), '', 'no file was made');
-like(said(qw(dump cache:1)), qr/\A0 .*warning: "cache:1" is a key/s, 'a script is warned');
+like(said(qw(dump cache:1)), qr/\A2 .*"cache:1" is a key/s, 'a script is refused');
 
 say_why('transactions');
 said(qw(redis rpush app:list a));
@@ -83,7 +104,7 @@ like(script("begin\n", "put app:a 1\n", "put app:z 2\n", "scan app:\n", "commit\
 	qr/\A0 .*^app:a\t1\napp:list\t\(list, 1\)\napp:z\t2\n/ms, 'a scan shows a collection');
 my @many = ("begin\n", map {"put many$_ 1\n"} 1 .. 65_540);
 like($node->kvctl({ stdin => join '', @many, "rollback\n" })->{err},
-	qr/\A[^\n]*stdin:65538: put: warning: .*too large to commit[^\n]*\n\z/, 'a script is warned at the put too many');
+	qr/\A[^\n]*stdin:65538: put: .*too large to commit/, 'a script is refused at the put too many');
 spew("$dir/large", 'x' x 1_000_000);
 typed('begin');
 my $puts = 1;

@@ -24,11 +24,12 @@ sub days { return (kvctl("setup install $_[0] --any-host --no-start -D i$n") =~ 
 my $SMALL = '-c memory=256MB -c wal_segment_size=4MB -c wal_spare_segments=1';
 
 like(new($_->[0]), qr/\A0 .*warning: .*$_->[1]/, $_->[0])
-	for [ 'db1 -p 6379', 'ignores --port' ], [ 'localhost db2 db3', 'cannot reach n1' ], [ 'db1 --valid 3650d', 825 ],
+	for [ 'localhost db2 db3', 'cannot reach n1' ], [ 'db1 --valid 3650d', 825 ],
 	[ 'db1 db1:8400 db3', 'same port' ], [ 'db_1', 'underscore' ], [ '0.0.0.0', 'no machine' ],
 	[ 'db1 --name *.internal', 'wildcard' ], [ 'db..example', 'each part' ], [ 'db.1', 'a number' ],
 	[ 'db1:443', 'below 1024' ], [ '[fe80::1]', 'link-local' ], [ 'db1 -c tls=off', 'need TLS' ],
 	[ 'db1 -c listen_addresses=localhost', 'only on loopback' ];
+like(new('db1 -p 6379'), qr/\A2 .*would ignore --port/, 'a port is refused');
 is(new('db1.example.test. 192.0.2.1 [2001:db8::1] --name kvd.example.test. --valid 823d'), '0 ', 'good names');
 unlike(openssl("x509 -noout -text -in f$n/n1.bundle") . slurp("f$n/client/README"), qr/test\./, '... lose a final dot');
 

@@ -63,7 +63,7 @@ for ([ 'commit', qr/no transaction is open/ ], [ 'rollback', qr/no transaction i
 }
 for ([ 'begin', qr/open already/ ], [ 'load /dev/null', qr/can't be loaded/ ], [ 'del --prefix a', qr/range can't/ ],
 	[ 'restore folder --prefix a', qr/restore does not work/ ], [ 'restore --at 1', qr/restore does not work/ ],
-	[ 'redis SET a 1', qr/redis does not work/ ], [ 'export /dev/null', qr/warning: .*without what/ ],
+	[ 'redis SET a 1', qr/redis does not work/ ], [ 'export /dev/null', qr/without what.*--yes/ ],
 	[ 'put a 1 --ack local', qr/--ack/ ], [ 'scan --local', qr/warning: .*without what/ ],
 	[ 'get a --at "0s ago"', qr/warning: .*without what/ ]) {
 	like(script([ 'begin', $_->[0] ])->{err}, $_->[1], "$_->[0] within another");

@@ -49,7 +49,7 @@ ok(poll_until(sub { slurp($log) =~ / backend DEBUG:  connection from \S+ ends/ }
 	'lines of a process that was there before');
 
 # HUP still reads the settings.
-$node->append_conf(max_value_size => 1000);
+$node->append_conf(max_value_size => '1000B');
 $node->signal('HUP');
 poll_until(sub { $node->client->put('k', 'x' x 1001)->{status} eq 'VALUE_TOO_LARGE' }, 60, 'the new settings');
 pass('HUP reads the settings, too');

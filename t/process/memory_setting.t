@@ -44,8 +44,8 @@ unlike($node->log, qr/more than memory/, 'there was no warning');
 $node->start(with('memory=100MB'));
 like($node->log, qr/WARNING.*takes \d+ MB .* more than memory = 100MB/, 'a value that is too small gets one');
 is($node->stop, 0, 'stop');
-$node->start(with('memory=512'));
-like($node->log, qr/WARNING.* more than memory = 512B/, '... which shows a forgotten unit');
+$node->start(with('memory=512B'));
+like($node->log, qr/WARNING.* more than memory = 512B/, '... which shows the unit');
 is($node->stop, 0, 'stop');
 
 # More log than the memtables of the next run hold.

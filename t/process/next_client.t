@@ -113,7 +113,7 @@ sub refusal { return eval { $node->client; 'served' } || $@ }
 like(refusal(), qr/\ATOO_MANY_CONNECTIONS: .*max_connections/, 'a second client is refused');
 my $admin = $node->client(admin => 1);
 is($admin->stats('process.')->{'process.backends'}, 2, 'an administrator gets in, and sees two clients');
-is($admin->config('set', 'max_value_size=1000')->{status}, 'OK', 'a setting is changed meanwhile');
+is($admin->config('set', 'max_value_size=1000B')->{status}, 'OK', 'a setting is changed meanwhile');
 $c->close;
 waits();
 $c = $node->client;

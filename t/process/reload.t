@@ -19,7 +19,7 @@ sub put_101_bytes { return $_[0]->put('k', 'x' x 101)->{status} }
 
 poll_until(sub { $node->children->{spare} }, 60, 'a backend that waits');
 $node->signal('STOP');
-is($admin->config(set => 'max_value_size=100')->{status}, 'OK', 'a limit is lowered');
+is($admin->config(set => 'max_value_size=100B')->{status}, 'OK', 'a limit is lowered');
 is(put_101_bytes($connected), 'VALUE_TOO_LARGE', '... for a client that is connected');
 is(put_101_bytes($node->client), 'VALUE_TOO_LARGE', '... and for a new one');
 $node->signal('CONT');

@@ -77,7 +77,7 @@ is(scalar @{ $c->call(qw(KEYS *a*[0-9]0)) }, 2, '... but not an ordinary one');
 unlike($node->log, qr/holding a pin/, 'no process was ended');
 
 say_why('max_value_size is the limit of values alone');
-is($node->kvctl(qw(config set max_value_size 100))->{code}, 0, 'values of at most 100 bytes');
+is($node->kvctl(qw(config set max_value_size 100B))->{code}, 0, 'values of at most 100 bytes');
 $c = connection();
 my $long = 'ERR string exceeds maximum allowed size (proto-max-bulk-len)';
 poll_until(sub { $c->call('SET', 'k', 'v' x 101) eq $long }, 60, 'the setting to count');

@@ -96,7 +96,7 @@ $redis->call('AUTH', 'boss', $boss);
 $redis->call('CONFIG', 'SET', 'timeout', 600);
 is(http(PUT => '/v1/settings', @admin, body => '{"log_level":"log"}'), 200, 'by HTTP');
 @lines = grep { !/login/ } new_lines();
-is_deeply(\@lines, [ '#local config set log_level=info OK', 'boss config set idle_timeout=600000 OK',
+is_deeply(\@lines, [ '#local config set log_level=info OK', 'boss config set idle_timeout=600000ms OK',
 	'boss config set log_level=log OK' ], 'each is noted, with its value');
 my $r = local_ctl('config', 'set', 'audit_keys', '');
 like($r->{err}, qr/protects this node from clients/, 'nobody switches the audit off from afar');
@@ -125,7 +125,7 @@ unlike(slurp($file), qr/KEY|VALUE|\Q$password\E|\Q$boss\E/, 'no key, no value, n
 say_why('without the setting only changes are noted');
 my $conf = slurp($node->dir . '/kvd.conf') =~ s/^audit_keys.*\n//mr;
 spew($node->dir . '/kvd.conf', $conf);
-is(local_ctl('reload')->{code}, 0, 'it can be changed while the server runs');
+is(run_command(kvd_bin('kvctl'), '-D', $node->dir, 'reload')->{code}, 0, 'it can be changed while the server runs');
 poll_until(sub { $c->put('secret:KEY', 'VALUE'); return !new_lines() }, 60, 'it to count');
 pass('then keys are nobody\'s business');
 is($node->stop, 0, 'stop');

@@ -198,7 +198,7 @@ subtest 'the bounds of ordered shards' => sub {
 		'KVD_PASSWORD_FILE=' . $cluster->file_of(qw(ann password)), kvd_bin('kvctl'),
 		qw(-h 127.0.0.1 -p), $follower->port);
 	my $listed = sub {
-		my $r = run_command(@kvctl, @_);
+		my $r = run_command(@kvctl, @_, '--yes');
 		return join(' ', sort $r->{out} =~ /\b([a-z]:\d)\b/g) . ($r->{code} ? $r->{err} : '');
 	};
 	like(run_command(@kvctl, 'get', $_)->{out}, qr/\A1$/, "libkv finds $_") for @keys;

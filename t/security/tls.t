@@ -63,7 +63,7 @@ is($node->client->stats('tls.expires_s')->{'tls.expires_s'}, 0, 'no certificate'
 my $plain = $node->client;
 $plain->put('k', $canary);
 $node->append_conf(tls_settings('n1'));
-is($node->kvctl('reload', '-D', $node->dir)->{code}, 0, 'kvctl reload');
+is(run_command(kvd_bin('kvctl'), 'reload', '-D', $node->dir)->{code}, 0, 'kvctl reload');
 
 # What travels: a connection that writes down all that it passes on.
 my $record = test_dir() . '/travels';
@@ -139,7 +139,7 @@ like(s_client($get, '-alpn', 'h2,kvd/1'), qr/ALPN protocol: kvd\/1.*kvd\/1 was a
 like(s_client($get, '-alpn', 'smtp'), qr/alert no application protocol/, '... or on one that kvd does not know');
 like(s_client($get, '-tls1_2'), qr/alert protocol version/, 'TLS 1.2 is too old');
 $node->append_conf(tls_min_version => '1.2');
-is($node->kvctl('reload', '-D', $node->dir)->{code}, 0, 'kvctl reload');
+is(run_command(kvd_bin('kvctl'), 'reload', '-D', $node->dir)->{code}, 0, 'kvctl reload');
 poll_until(sub { s_client($get, '-tls1_2') =~ /TLSv1\.2.*ok$/ms }, 60, 'TLS 1.2 to be spoken');
 pass('... until it is allowed');
 

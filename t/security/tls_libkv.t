@@ -42,7 +42,7 @@ sub show
 	rename "$file/shown.$_.new", "$file/shown.$_" or die "rename: $!" for qw(pem key);
 	return if $shown++;
 	$node->append_conf(tls_settings('shown'));
-	is($node->kvctl('reload', '-D', $node->dir)->{code}, 0, 'kvctl reload');
+	is(run_command(kvd_bin('kvctl'), 'reload', '-D', $node->dir)->{code}, 0, 'kvctl reload');
 	poll_until(sub { ask('kvs://localhost:PORT/?sslrootcert=CA/ca.pem', 'ping')->{err} !~ /tls is off/ }, 60, 'TLS');
 	return;
 }

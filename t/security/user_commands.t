@@ -23,26 +23,25 @@ sub rights_of { return (split /\t/, $node->kvctl('user', 'show', $_[0])->{out})[
 
 # --- a star, and a time without a unit --------------------------------------------------------------------------------
 my $r = $node->kvctl(qw(user add app app:=rw app:secret:*=));
-is($r->{code}, 0, 'a script may grant a prefix with a star');
-like($r->{err}, qr/warning: the star in "app:secret:\*=" is not a wildcard.* write "app:secret:="/,
-	'... and is warned');
-like($node->kvctl(qw(user grant app --grant *=r))->{err}, qr/warning: .* write "=r"/, '... also with --grant');
+like("$r->{code} $r->{err}", qr/\A2 .*the star in "app:secret:\*=" is not a wildcard.* write "app:secret:="/,
+	'a script may not grant a prefix with a star');
+like($node->kvctl(qw(user grant app --grant *=r))->{err}, qr/ write "=r"/, '... also with --grant');
+is($node->kvctl(qw(user add app app:=rw app:secret:*= --yes))->{code}, 0, '... unless --yes says that it is meant');
+$node->kvctl(qw(user grant app *=r --yes));
 is_deeply([ @{ $node->kvctl(qw(user revoke app * app:secret:*)) }{qw(code err)} ], [ 0, '' ], 'revoking it is silent');
 is($node->kvctl(qw(user grant app b=r --valid 0))->{err}, '', '... and so are a plain prefix and --valid 0');
 is($node->kvctl(qw(user add brief --valid 90d))->{err}, '', '... and a time with a unit');
 for my $command ([qw(user set brief)], [qw(token add brief)]) {
 	$r = $node->kvctl(@$command, qw(--valid 90));
-	is($r->{code}, 0, "@$command --valid 90 works in a script");
-	like($r->{err}, qr/warning: --valid 90 means milliseconds; add a unit/, '... with a warning');
+	like("$r->{code} $r->{err}", qr/\A2 .*--valid: 90 needs a unit/, "@$command --valid 90 is refused");
 }
 is($node->kvctl(qw(user set app --valid 6m))->{code}, 2, '6m is refused: it may mean months');
 SKIP: {
-	skip 'no pseudo terminals', 5 if !has_terminal();
+	skip 'no pseudo terminals', 4 if !has_terminal();
 	my @kvctl = (kvd_bin('kvctl'), '-p', $node->port);
 	like(on_terminal({ answer => "n\n" }, @kvctl, qw(user grant app c*=rw))->{screen}, qr/Go on\?/,
 		'a person is asked');
 	is(rights_of('app'), 'app:=rw b=r', '... and "no" changes nothing');
-	is(on_terminal({ answer => "n\n" }, @kvctl, qw(token add app --valid 90))->{code}, 1, '... of a token neither');
 	is(on_terminal({ answer => "y\n" }, @kvctl, qw(user grant app c*=rw))->{code}, 0, '"yes" goes on');
 	is(rights_of('app'), 'app:=rw b=r c*=rw', '... with the prefix as it was typed');
 }

@@ -68,11 +68,12 @@ $r = as_user(@app, 'get', 'app:secret:1');
 like($r->{err}, qr/user app may not read this key: the grant for "app:secret:" is -/, 'a longer one takes some out');
 like(as_user(@app, 'get', 'b')->{err}, qr/no grant has its prefix/, 'other keys are not there for it');
 $r = as_user(@app, 'scan', '--keys');
-is(join(' ', $r->{out} =~ /^(\S+)/mg), 'app:1 app:2', 'a scan gives what may be read ...');
-like($r->{err}, qr/what you may not read is left out/, '... and says so');
-$r = as_user(@app, 'scan', '--keys', '--reverse');
+like("$r->{code} $r->{out}$r->{err}", qr/\A2 kvctl: .*what you may not read is left out.*--yes/, 'a scan is refused');
+$r = as_user(@app, qw(scan --keys --yes));
+is(join(' ', $r->{out} =~ /^(\S+)/mg), 'app:1 app:2', 'with --yes, it gives what may be read ...');
+$r = as_user(@app, qw(scan --keys --reverse --yes));
 is(join(' ', $r->{out} =~ /^(\S+)/mg), 'app:2 app:1', '... in reverse, too');
-is(as_user(@app, 'count')->{out}, "2\n", '... and so does count');
+is(as_user(@app, qw(count --yes))->{out}, "2\n", '... and so does count');
 {
 	my $c = $node->client(user => 'app', password => $app[1]);
 	my @ranges = (['app:', 'app:s'], ['app:', 'app:t'], ['app:', 'app;'], ['app:', undef], ['a', 'app:s'],
@@ -156,10 +157,12 @@ is(as_user('nobody', $password{nobody}, @change)->{code}, 0, 'a user without any
 $password{nobody} = 'my%20own%20choice';
 $r = as_user('nobody', $password{nobody}, 'user', 'show');
 like($r->{out}, qr/^nobody\t/m, '... logs in with it, and sees himself') or diag $r->{err};
-for my $more ([ '--admin' ], [ '--grant', '=rw' ], [ '--no-password' ], [ '--valid', '0' ]) {
+for my $more ([ '--admin' ], [ '--grant', '=rw' ], [ '--valid', '0' ]) {
 	$r = as_user('nobody', $password{nobody}, @change, @$more);
 	like($r->{err}, qr/needs the permission admin/, "... but cannot add @$more");
 }
+like(as_user('nobody', $password{nobody}, qw(user passwd --no-password))->{err}, qr/needs the permission admin/,
+	'... or do without a password');
 $r = as_user('nobody', $password{nobody}, 'user', 'passwd', 'boss');
 like($r->{err}, qr/needs the permission admin/, '... nor change others');
 is(local_ctl('user', 'set', 'nobody', '--disable')->{code}, 0, 'who is switched off');

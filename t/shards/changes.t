@@ -53,6 +53,6 @@ like(move(b => 1023)->{text}, qr/more than 1024 ranges/, 'the next one is refuse
 is(move(a => '8192-16383')->{status}, 'OK', 'a move that cuts no range is taken');
 is($home->kvctl(qw(shard cancel 0-1))->{code}, 0, 'one is cancelled');
 is(move(b => 1023)->{status}, 'OK', '... which makes room');
-like($home->kvctl(qw(shard cancel), '')->{err}, qr/empty, so all moves/, 'an empty argument gives a warning');
+like($home->kvctl(qw(shard cancel), '')->{err}, qr/empty, so all moves/, 'an empty argument is refused');
 $_->stop for $shards->nodes;
 done_testing();

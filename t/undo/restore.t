@@ -127,11 +127,13 @@ subtest 'on a terminal' => sub {
 };
 
 subtest 'refusals' => sub {
-	for ([ [], 2, 'name a FOLDER' ], [ [qw(f --at 1)], 2, 'takes no FOLDER' ], [ [qw(--at soon)], 2, '--at: ' ],
-		[ [qw(--at 1 --as x)], 2, 'only with a FOLDER' ], [ [qw(f --prefix x --dry-run)], 2, 'only with --at' ],
-		[ [qw(--at 1 --missing --replace)], 2, 'only one of' ], [ [qw(--at 1 --shard x)], 2, 'no shard x' ],
+	for ([ [], 2, 'name a FOLDER' ], [ [qw(f --at 1 --yes)], 2, 'takes no FOLDER' ],
+		[ [qw(--at soon)], 2, '--at: ' ],
+		[ [qw(--at 1 --yes --as x)], 2, 'only with a FOLDER' ], [ [qw(f --prefix x --dry-run)], 2, 'only with --at' ],
+		[ [qw(--at 1 --yes --missing --replace)], 2, 'only one of' ],
+		[ [qw(--at 1 --yes --shard x)], 2, 'no shard x' ],
 		[ [ '--at', $version * 100 ], 4, 'in the future' ], [ [ '--at', '1h ago' ], 4, 'history reaches back only' ],
-		[ [qw(--at 5 --replace)], 4, 'never been a version 5' ],
+		[ [qw(--at 5 --yes --replace)], 4, 'never been a version 5' ],
 		(map { [ [ '--at', $version, $_, '', qw(--replace --yes) ], 2, "$_ is empty" ] } qw(--prefix --start --end)),
 		[ [ '--at', $version, '--database', 16 ], 4, 'no database 16' ])
 	{

@@ -66,10 +66,11 @@ for my $lines ([ "count {$tag}:", "get $far" ], [ "count {$tag}:", "put $stays v
 	like("$r->{code} $r->{err}", qr/\A[1-9].*\{tag\}/s, "refused: @$lines");
 }
 for my $read ([ "count ''", qr/^2$/m ], [ "scan --keys ''", qr/^\{\Q$far\E\}:1$/m ], [ "scan {$far}:", qr/:1\tv$/m ]) {
-	my $r = script($read->[0] =~ /\{/ ? "count {$tag}:" : (), $read->[0], "put {$tag}:1 v");
-	like("$r->{code} $r->{err}", qr/\A0 (?:.*the prefix is empty.*\n)?.*outside the transaction/,
-		"read outside, with a warning: $read->[0]");
-	like($r->{out}, $read->[1], '... and with its result');
+	my @first = $read->[0] =~ /\{/ ? "count {$tag}:" : ();
+	my $r = script(@first, $read->[0] =~ s/ ''//r, "put {$tag}:1 v");
+	like("$r->{code} $r->{err}", qr/\A2 .*outside the transaction/, "a read outside is refused: $read->[0]");
+	$r = script(@first, "$read->[0] --yes", "put {$tag}:1 v");
+	like($r->{out}, $read->[1], '... and has its result with --yes');
 }
 
 sub http

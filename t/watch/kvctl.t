@@ -123,7 +123,7 @@ is($node->kvctl('user', 'add', 'ann', 'a:=r', '--password-file', "$dir/password"
 	is(watch('b')->{code}, 4, 'a key that the user may not read is refused');
 	$r = watch('--prefix', '', '--count', 6);
 	is($r->{out}, rows(@all), 'of a range, the user gets the allowed part');
-	like($r->{err}, qr/warning: you may not read all/, '... and a warning');
+	like(watch(qw(--range a z --count 6))->{err}, qr/you may not read all.*--yes/, '... but only with --yes');
 }
 
 is($node->kvctl('history', '--compact', $c->put('last', 'v')->{version})->{code}, 0, 'the history is discarded');

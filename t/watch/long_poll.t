@@ -172,7 +172,7 @@ put($first, 'a', 'so that keys are ordered');
 ctl($first, qw(shard add b), '127.0.0.1:' . $second->port);
 @waits = map { start_poll($first, $_) } 'x1', 'x1?forward';
 await_waiters($first, 2);
-ctl($first, qw(shard move b m), '');
+ctl($first, qw(shard move b m), '', '--yes');
 is($waits[0]->answer->{field}{location}, 'http://127.0.0.1:' . $second->port . '/v1/kv/x1?wait=10min',
 	'a wait is redirected when its key moves');
 poll_until(sub { figure($second, 'wait.waiters') == 1 }, 60, 'the other shard to wait');

@@ -74,7 +74,7 @@ for my $q (qw(p50 p95 p99 p99.9 p99.99 max)) {
 is_deeply([ map { bench(qw(-c 1 -n 300 --seed 5 a))->{latency_us}{read}{count} } 1, 2 ],
 	[ (bench(qw(-c 1 -n 300 --seed 5 a))->{latency_us}{read}{count}) x 2 ],
 	'the same seed makes the same choices');
-$c->config('set', 'max_value_size=50');
+$c->config('set', 'max_value_size=50B');
 poll_until(sub { $c->config('list', 'max_value_size')->{rows}[0][1] =~ /\A50/ }, 60, 'the setting');
 is(bench(qw(-d 100 -n 10 overwrite))->{code}, 2, 'values that the server does not take are a usage error');
 $c->config('reset', 'max_value_size');

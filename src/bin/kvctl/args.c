@@ -73,8 +73,9 @@ accept_value(Ctl *ctl, const Command *c, const ArgSpec *spec, kv_bytes value)
 
 	if (find_option(c, value, &unused) < 0)
 		return true;
-	return confirm_doubt(ctl, "the option %s is taken as the value of %s; is a value missing?", text, spec->name) ==
-		EXIT_DONE;
+	ctl_usage(ctl, "a value is missing between %s and %s; if that is the value, write %s=%s", spec->name, text,
+		spec->name, text);
+	return false;
 }
 
 /* words[*i] is option k of the command. Its value takes the place of the word, so that it stays addressable. */
@@ -82,6 +83,7 @@ static bool
 take_option(Ctl *ctl, const Command *c, kv_bytes *words, int n, int *i, int k, kv_bytes inline_value, Args *a)
 {
 	const ArgSpec *spec = &c->option[k];
+	const kv_bytes *earlier = a->option[k];
 	int at = *i;
 
 	if (spec->type != ARG_NONE && inline_value.data == NULL) {
@@ -99,6 +101,14 @@ take_option(Ctl *ctl, const Command *c, kv_bytes *words, int n, int *i, int k, k
 		if (spec->type != ARG_NONE)
 			words[at] = inline_value;
 		a->option[k] = &words[at];
+	}
+	if (spec->type == ARG_TEXT && a->option[k]->len == 0) {
+		ctl_usage(ctl, "%s is empty; give it a value, or leave it out", spec->name);
+		return false;
+	}
+	if (earlier != NULL && !spec->many && !slice_eq(slice_kv(*earlier), slice_kv(*a->option[k]))) {
+		ctl_usage(ctl, "%s is given twice, and takes only one value; leave one out", spec->name);
+		return false;
 	}
 	if (spec->many && a->listed == ARGS_LIST_MAX) {
 		ctl_usage(ctl, "%s is given more than %d times", spec->name, ARGS_LIST_MAX);
@@ -204,5 +214,10 @@ args_parse(Ctl *ctl, const Command *c, kv_bytes *words, int n, Args *a)
 		ctl_usage(ctl, a->n < c->min ? "too few arguments" : "too many arguments");
 		return false;
 	}
+	for (int i = 0; i < a->n && i < c->names; i++)
+		if (a->positional[i].len == 0) {
+			ctl_usage(ctl, "argument %d is empty; give it a value, or leave it out", i + 1);
+			return false;
+		}
 	return first_late == 0 || c->completes != TAB_REDIS || args_accept_late(ctl, c, a, first_late);
 }

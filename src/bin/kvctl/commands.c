@@ -14,6 +14,7 @@
 
 #define FLAG(n) { .name = (n), .type = ARG_NONE }
 #define VALUE(n) { .name = (n), .type = ARG_TEXT }
+#define DATA(n) { .name = (n), .type = ARG_DATA }
 #define LIST(n) { .name = (n), .type = ARG_TEXT, .many = true }
 #define SIZE(n) { .name = (n), .type = ARG_SIZE }
 #define TIME(n) { .name = (n), .type = ARG_DURATION }
@@ -21,12 +22,14 @@
 #define AGE(n) { .name = (n), .type = ARG_AGE }
 #define MOMENT(n) { .name = (n), .type = ARG_MOMENT }
 #define PREFIX(n) { .name = (n), .type = ARG_PREFIX, .tab.kind = TAB_KEY }
-#define KEY(n) { .name = (n), .type = ARG_TEXT, .tab.kind = TAB_KEY }
+#define KEY(n) { .name = (n), .type = ARG_DATA, .tab.kind = TAB_KEY } /* its handler doubts an empty one */
+#define BOUND(n) { .name = (n), .type = ARG_BOUND, .tab.kind = TAB_KEY }
 #define PATH(n) { .name = (n), .type = ARG_TEXT, .tab.kind = TAB_FILES }
 #define CHOICE(n, choices) { .name = (n), .type = ARG_TEXT, .tab = { TAB_CHOICES, choices } }
 #define LIST_OF(n, kind, choices) { .name = (n), .type = ARG_TEXT, .many = true, .tab = { kind, choices } }
 #define DATABASE { .name = "--database", .type = ARG_DATABASE }
 #define SOME_DATABASE { .name = "--database", .type = ARG_SOME_DATABASE }
+#define YES FLAG("--yes")
 #define ACK CHOICE("--ack", "quorum local none")
 #define STOP_MODE CHOICE("-m", "smart fast immediate")
 #define SETTINGS LIST_OF("-c", TAB_ASSIGNMENTS, NULL)
@@ -34,11 +37,12 @@
 
 /* Each row has these facts; kvctl.h explains them. */
 #define FACTS(to, w, txn, tab) .goes_to = (to), .writes = (w), .in_transaction = (txn), .completes = (tab)
+#define NAMES(n) .names = (n)
 #define ACTIONS(...) .actions = (const CommandAction[]){ __VA_ARGS__, { .names = NULL } }
 #define SHOWS(names, next) { names, false, next }
 #define CHANGES(names, next) { names, true, next }
 
-#define RANGE_OPTIONS PREFIX("--prefix"), KEY("--start"), KEY("--end")
+#define RANGE_OPTIONS PREFIX("--prefix"), BOUND("--start"), BOUND("--end")
 #define RANGE_HELP \
 	"  --prefix P         only keys that begin with P\n" \
 	"  --start S          only keys from S on; S is included\n" \
@@ -49,10 +53,12 @@
 	"  --at MOMENT        read the past: at a version, or at a time such as '5min ago' or '2026-12-18 14:59:07'\n"
 #define DATABASE_HELP \
 	"  --database N       use this database of the Redis protocol instead of 0\n"
+#define YES_HELP \
+	"  --yes              go on although something looks like a mistake; without it, a script is refused\n"
 #define VERSION_HELP \
 	"  --with-version     also print the version and the remaining TTL\n"
 #define CONDITION_OPTIONS \
-	FLAG("--if-absent"), FLAG("--if-present"), VALUE("--if-version"), VALUE("--if-value")
+	FLAG("--if-absent"), FLAG("--if-present"), VALUE("--if-version"), DATA("--if-value")
 #define CONDITION_HELP \
 	"  --if-absent        write only if the key does not exist\n" \
 	"  --if-present       write only if the key exists\n" \
@@ -63,7 +69,7 @@
 	"                     local (the leader has it on disk) or none (no disk; a crash may lose the write)\n"
 
 #define DEL_OPTIONS \
-	{ PREFIX("--prefix"), FLAG("--range"), VALUE("--if-version"), VALUE("--if-value"), ACK, \
+	{ KEY("--prefix"), FLAG("--range"), VALUE("--if-version"), DATA("--if-value"), ACK, \
 	  FLAG("--count"), FLAG("--yes"), DATABASE }
 #define DEL_HELP \
 	"With keys, del prints how many it deleted. The exit code is 1 if one of them did not exist.\n" \
@@ -73,8 +79,8 @@
 	"  --count            delete a range key by key and print how many keys were deleted\n" \
 	"  --if-version N     delete the key only if its version is N\n" \
 	"  --if-value V       delete the key only if its value is V\n" \
-	"  --yes              do not ask, on a terminal, before deleting more than 1000 keys or a range with an\n" \
-	"                     empty prefix, START or END; do not warn of such a range in a script\n" ACK_HELP \
+	"  --yes              take an empty prefix, START or END, or a * in the prefix, as it is; on a terminal, also\n" \
+	"                     do not ask before deleting more than 1000 keys\n" ACK_HELP \
 	DATABASE_HELP "                     (there a range is always deleted as with --count)\n"
 
 const Command command_table[] = {
@@ -82,7 +88,7 @@ const Command command_table[] = {
 	  "put prints the key's new version. Without VALUE, the value comes byte for byte from -x or --file.\n"
 	  "  -x                 read the value from standard input\n"
 	  "  --file PATH        read the value from a file\n"
-	  "  --ttl TIME         delete the key after this time (500ms, 5s, 7d; a bare number is milliseconds)\n"
+	  "  --ttl TIME         delete the key after this time (500ms, 5s, 7d)\n"
 	  "  --keep-ttl         keep the TTL that the key has; without this option, put removes it\n"
 	  "  --lease ID         delete the key when this lease ends (see lease)\n"
 	  CONDITION_HELP ACK_HELP DATABASE_HELP, run_put, 1, 2,
@@ -93,11 +99,11 @@ const Command command_table[] = {
 	  "With one key, get prints only the value: with C escapes on a terminal, otherwise byte for byte and without a\n"
 	  "newline. With several keys, it prints one row for each. The exit code is 1 if a key does not exist.\n"
 	  "If the one key is a collection, get prints a row for each of its elements.\n"
-	  VERSION_HELP LOCAL_HELP AT_HELP DATABASE_HELP,
-	  run_get, 1, -1, { FLAG("--with-version"), FLAG("--local"), MOMENT("--at"), DATABASE },
+	  VERSION_HELP LOCAL_HELP AT_HELP DATABASE_HELP YES_HELP,
+	  run_get, 1, -1, { FLAG("--with-version"), FLAG("--local"), MOMENT("--at"), DATABASE, YES },
 	  FACTS(TO_CLUSTER, ONLY_READS, TXN_STEP, TAB_KEYS) },
 	{ "mget", "KEY... [--with-version] [--local]", "the same as get", "", run_get, 1, -1,
-	  { FLAG("--with-version"), FLAG("--local"), MOMENT("--at"), DATABASE },
+	  { FLAG("--with-version"), FLAG("--local"), MOMENT("--at"), DATABASE, YES },
 	  FACTS(TO_CLUSTER, ONLY_READS, TXN_STEP, TAB_KEYS) },
 	{ "del", "KEY... | --prefix P | --range START END", "delete keys", DEL_HELP, run_del, 0, -1, DEL_OPTIONS,
 	  FACTS(TO_CLUSTER, WRITES, TXN_STEP, TAB_KEYS) },
@@ -112,20 +118,20 @@ const Command command_table[] = {
 	  "  --limit N          print at most N rows\n"
 	  "  --reverse          begin with the last key\n"
 	  "  --keys             print keys without values\n"
-	  VERSION_HELP LOCAL_HELP AT_HELP DATABASE_HELP,
+	  VERSION_HELP LOCAL_HELP AT_HELP DATABASE_HELP YES_HELP,
 	  run_scan, 0, 1, { RANGE_OPTIONS, VALUE("--limit"), FLAG("--reverse"), FLAG("--keys"),
-	    FLAG("--with-version"), FLAG("--local"), MOMENT("--at"), DATABASE },
+	    FLAG("--with-version"), FLAG("--local"), MOMENT("--at"), DATABASE, YES },
 	  FACTS(TO_CLUSTER, ONLY_READS, TXN_STEP, TAB_KEY) },
 	{ "count", "[PREFIX] [--start S] [--end E]", "count keys", RANGE_HELP LOCAL_HELP AT_HELP
-	  "  --estimate         print a fast estimate instead of the exact number (see size)\n" DATABASE_HELP,
-	  run_count, 0, 1, { RANGE_OPTIONS, FLAG("--local"), FLAG("--estimate"), MOMENT("--at"), DATABASE },
+	  "  --estimate         print a fast estimate instead of the exact number (see size)\n" DATABASE_HELP YES_HELP,
+	  run_count, 0, 1, { RANGE_OPTIONS, FLAG("--local"), FLAG("--estimate"), MOMENT("--at"), DATABASE, YES },
 	  FACTS(TO_CLUSTER, ONLY_READS, TXN_STEP, TAB_KEY) },
 	{ "size", "[PREFIX] [--start S] [--end E]", "estimate how much data there is",
-	  RANGE_HELP LOCAL_HELP DATABASE_HELP
+	  RANGE_HELP LOCAL_HELP DATABASE_HELP YES_HELP
 	  "size prints the number of keys, the bytes of keys and values, the bytes on disk, and the number of entries and\n"
 	  "tombstones (marks of deleted keys). The server estimates them from the indexes of its files. Old versions and\n"
 	  "deleted keys count until a compaction removes them. Each end of the range can be wrong by up to 4 KiB.\n",
-	  run_size, 0, 1, { RANGE_OPTIONS, FLAG("--local"), DATABASE },
+	  run_size, 0, 1, { RANGE_OPTIONS, FLAG("--local"), DATABASE, YES },
 	  FACTS(TO_CLUSTER, ONLY_READS, TXN_READS_STORED, TAB_KEY) },
 	{ "usage", "[PREFIX] [--limit N] [--database N]", "list the prefixes and keys that take the most space",
 	  "usage walks the keys of all databases and shards, and adds them up by their names up to the first : or /.\n"
@@ -160,8 +166,9 @@ const Command command_table[] = {
 	  FACTS(TO_CLUSTER, WRITES, TXN_STEP, TAB_KEY) },
 	{ "expire", "KEY TIME", "delete a key after this time",
 	  "TIME needs a unit (500ms, 60s, 7d). It replaces the TTL of a key of any type, and the value stays.\n"
-	  "expire prints the key's new version. The exit code is 1 if the key does not exist.\n" DATABASE_HELP,
-	  run_expire, 2, 2, { DATABASE },
+	  "expire prints the key's new version. The exit code is 1 if the key does not exist.\n" DATABASE_HELP
+	  "  --yes              also if this takes the key off its lease\n",
+	  run_expire, 2, 2, { DATABASE, YES },
 	  FACTS(TO_CLUSTER, WRITES, TXN_STEP, TAB_KEY) },
 	{ "persist", "KEY", "remove the TTL of a key",
 	  "persist prints the key's new version. The exit code is 1 if the key does not exist.\n" DATABASE_HELP,
@@ -175,7 +182,7 @@ const Command command_table[] = {
 	{ "redis", "COMMAND [WORD...]", "run a Redis command, such as one on a list or a hash",
 	  "redis prints the answer: a value, a row for each element, or with --format json one line of JSON. The exit\n"
 	  "code is 1 if the answer is nil. Write kvctl's options before COMMAND. After its first argument they would be\n"
-	  "data, so a person is stopped and a script is warned; write -- after COMMAND if they are meant as data.\n"
+	  "data, so they are refused; write -- after COMMAND if they are meant as data.\n"
 	  "Without --timeout, redis waits while the server works on the command.\n"
 	  DATABASE_HELP "  --yes              do not ask, on a terminal, before FLUSHALL, FLUSHDB and SWAPDB\n"
 	  "In the interactive shell you may leave out the word redis. Only there, blocking commands wait, and MULTI,\n"
@@ -200,12 +207,12 @@ const Command command_table[] = {
 	  "  --expand           print a delete for each key of a deleted range\n"
 	  "  --count N          end after N events; all events of the last write are printed\n"
 	  "  --cursor-file F    save the cursor in F. If F exists, resume there and ignore --from and --initial\n"
-	  DATABASE_HELP
+	  DATABASE_HELP YES_HELP
 	  "COMMAND runs for each event, without a shell. It gets the value on standard input, and KVD_EVENT, KVD_KEY,\n"
 	  "KVD_END, KVD_TYPE and KVD_VERSION in its environment. If it fails, watch ends with exit code 2. With COMMAND,\n"
 	  "-q leaves out the rows.\n",
 	  run_watch, 0, -1, { PREFIX("--prefix"), FLAG("--range"), VALUE("--from"), FLAG("--initial"), FLAG("--prev"),
-	    FLAG("--keys"), FLAG("--expand"), VALUE("--count"), PATH("--cursor-file"), DATABASE },
+	    FLAG("--keys"), FLAG("--expand"), VALUE("--count"), PATH("--cursor-file"), DATABASE, YES },
 	  FACTS(TO_CLUSTER, ONLY_READS, TXN_BESIDE, TAB_KEY) },
 	{ "begin", "", "begin a transaction: its writes are stored together, at commit",
 	  "From here on put, get, del, incr, cas, expire, persist, ttl, scan and count see the data of one moment and\n"
@@ -214,7 +221,7 @@ const Command command_table[] = {
 	  "clients do not wait meanwhile. commit also refuses if a condition of cas, put or del did not hold, or\n"
 	  "if a command failed. size, dump, export, --estimate, --at, and scan or count with --local do not belong to it.\n"
 	  "redis, load, import, restore, journal and lock are refused in a transaction. Other changes, such as those\n"
-	  "of lease and limit, take effect at once: a person is asked, and a script is warned.\n"
+	  "of lease and limit, take effect at once: a person is asked, and a script is refused.\n"
 	  "A transaction can read for as long as the setting snapshot_retention says (1 minute).\n",
 	  run_begin, 0, 0, NO_OPTIONS,
 	  FACTS(TO_CLUSTER, ONLY_READS, TXN_CONTROL, TAB_NOTHING) },
@@ -235,9 +242,10 @@ const Command command_table[] = {
 	  "  --wait TIME        give up after this time, with exit code 1; 0 does not wait (default: no limit)\n"
 	  "  --value V          what others see of the holder (default: HOST:PID)\n"
 	  "  --list             list the holders and waiters of all locks, or of those whose names begin with PREFIX\n"
+	  YES_HELP
 	  "Options go before COMMAND. lock passes signals on and returns the exit code of COMMAND. If it cannot renew its\n"
 	  "lease, it sends SIGTERM to the process group of COMMAND at 0.7 TTL and SIGKILL at 0.85 TTL, and returns 5.\n",
-	  run_lock, 0, ARGS_THEN_COMMAND, { TIME("--ttl"), TIME("--wait"), VALUE("--value"), FLAG("--list") },
+	  run_lock, 0, ARGS_THEN_COMMAND, { TIME("--ttl"), TIME("--wait"), DATA("--value"), FLAG("--list"), YES },
 	  FACTS(TO_CLUSTER, WRITES_QUIETLY, TXN_REFUSED, TAB_NOTHING) },
 	{ "lease", "[grant [TIME] | keep ID [--once] | revoke ID | list]", "manage leases, which keep keys alive",
 	  "The keys on a lease (put --lease ID) are deleted when it is not renewed within its TTL. See doc/locks.md.\n"
@@ -247,7 +255,7 @@ const Command command_table[] = {
 	  "  revoke ID          end the lease now; this also frees a lock that is held on it\n"
 	  "  list               your leases; administrators and monitors see all\n",
 	  run_lease, 0, 2, { TIME("--ttl"), FLAG("--once") },
-	  FACTS(TO_CLUSTER, WRITES_QUIETLY, TXN_BESIDE, TAB_ACTIONS),
+	  FACTS(TO_CLUSTER, WRITES_QUIETLY, TXN_BESIDE, TAB_ACTIONS), NAMES(2),
 	  ACTIONS(CHANGES("grant keep revoke", TAB_NOTHING), SHOWS("list", TAB_NOTHING)) },
 	{ "load", "[FILE] [--csv | --json | --tsv]", "store the records of a file",
 	  "load reads FILE, or standard input if FILE is left out or -. Its name or an option tells the format:\n"
@@ -270,7 +278,7 @@ const Command command_table[] = {
 	  "were not answered, and the server stores each of them once. You can load a file again, or the rest of it, as\n"
 	  "long as nobody else writes the same keys. A file that is sorted by key loads fastest.\n",
 	  run_load, 0, 1, { FLAG("--json"), FLAG("--tsv"), FLAG("--csv"), TIME("--ttl"), ACK, VALUE("--skip"),
-	    VALUE("--delimiter"), VALUE("--key"), VALUE("--value"), FLAG("--header"), FLAG("--no-header"),
+	    VALUE("--delimiter"), DATA("--key"), DATA("--value"), FLAG("--header"), FLAG("--no-header"),
 	    CHOICE("--encoding", "utf-8 utf-16le utf-16be windows-1252 bytes"), VALUE("--database") },
 	  FACTS(TO_CLUSTER, WRITES_QUIETLY, TXN_REFUSED_FILE, TAB_FILES) },
 	{ "dump", "[FILE] [--csv | --json | --tsv] [--prefix P] [--start S] [--end E]", "write keys and values to a file",
@@ -283,9 +291,9 @@ const Command command_table[] = {
 	  "  --strings-only     leave out hashes, lists, sets, sorted sets and streams\n"
 	  "  --csv, --json, --tsv    choose the format, whatever the name is\n"
 	  "  --delimiter C      CSV: the character between cells (default: comma); some spreadsheets expect ;\n"
-	  LOCAL_HELP AT_HELP DATABASE_HELP,
+	  LOCAL_HELP AT_HELP DATABASE_HELP YES_HELP,
 	  run_dump, 0, 1, { RANGE_OPTIONS, FLAG("--json"), FLAG("--tsv"), FLAG("--local"), FLAG("--csv"),
-	    VALUE("--delimiter"), FLAG("--strings-only"), MOMENT("--at"), VALUE("--database") },
+	    VALUE("--delimiter"), FLAG("--strings-only"), MOMENT("--at"), VALUE("--database"), YES },
 	  FACTS(TO_CLUSTER, ONLY_READS, TXN_READS_STORED, TAB_FILES) },
 	{ "import", "FILE | FOLDER | redis://HOST [--follow] | --finish", "copy the data of a Redis or Valkey",
 	  "import stores the keys, deadlines and functions of a running server, an RDB file, an append-only file (-:\n"
@@ -326,10 +334,10 @@ const Command command_table[] = {
 	  "  --keep-free SIZE   fail before the file leaves less than this free on its disk\n"
 	  "  --snapshot VERSION    export what was written below this recent version; not with shards\n"
 	  "  --target-ca FILE   trust this CA for rediss:// instead of the system's\n"
-	  "  --target-cert FILE, --target-key FILE    the client certificate for rediss://, and its private key\n",
+	  "  --target-cert FILE, --target-key FILE    the client certificate for rediss://, and its private key\n" YES_HELP,
 	  run_export, 1, 1, { PREFIX("--prefix"), SOME_DATABASE, VALUE("--for"), PATH("--target-ca"),
 	    PATH("--target-cert"), PATH("--target-key"), VALUE("--snapshot"), SIZE("--keep-free"),
-	    FLAG("--follow"), FLAG("--replace"), FLAG("--compress"), VALUE("--note") },
+	    FLAG("--follow"), FLAG("--replace"), FLAG("--compress"), DATA("--note"), YES },
 	  FACTS(TO_CLUSTER, ONLY_READS, TXN_READS_STORED, TAB_FILES) },
 	{ "backup", "FOLDER [--node NAME] [--rate SIZE] | FOLDER --list | --verify | --expire AGE",
 	  "copy everything to a folder of backups while the server runs",
@@ -341,13 +349,14 @@ const Command command_table[] = {
 	  "  --rate SIZE        copy at most this much per second, such as 50MB\n"
 	  "  --secret-file FILE    the secret of the cluster (peer_secret_file), instead of a login; -D DIR finds it\n"
 	  "  --drill DIR        then restore it into DIR, compare it with what the server has, and remove DIR\n"
+	  YES_HELP
 	  "Without a server:\n"
 	  "  --list             the backups in FOLDER, and which moments can be restored\n"
 	  "  --verify           read all of it and report damage\n"
 	  "  --tar FILE         write the newest backup to a tar archive; -: to standard output\n"
 	  "  --expire AGE       remove what only older moments need (14d: older than 14 days); never the last backup\n",
 	  run_backup, 1, 1, { VALUE("--node"), SIZE("--rate"), PATH("--secret-file"), FLAG("--list"), FLAG("--verify"),
-	    AGE("--expire"), PATH("--drill"), PATH("--tar") },
+	    AGE("--expire"), PATH("--drill"), PATH("--tar"), YES },
 	  FACTS(TO_CLUSTER, ONLY_READS, TXN_READS_STORED, TAB_FILES) },
 	{ "archive", "FOLDER [--every TIME]", "keep copying new writes to a folder of backups",
 	  "With the archive, you can restore every moment since the first backup: kvd -D NEW --restore FOLDER --time T.\n"
@@ -357,9 +366,9 @@ const Command command_table[] = {
 	  "  --backup-every TIME    make a backup when the newest is older (default: 1d)\n"
 	  "  --once             copy what there is, then end\n"
 	  "  --node NAME        copy from this node of the cluster\n"
-	  "  --secret-file FILE    as with backup\n",
+	  "  --secret-file FILE    as with backup\n" YES_HELP,
 	  run_archive, 1, 1, { VALUE("--node"), FLAG("--once"), TIME("--every"), TIME("--backup-every"),
-	    PATH("--secret-file") },
+	    PATH("--secret-file"), YES },
 	  FACTS(TO_CLUSTER, ONLY_READS, TXN_READS_STORED, TAB_FILES) },
 	{ "restore", "--at MOMENT | --before VERSION | FOLDER --prefix P [--as P2] [--time MOMENT]",
 	  "bring keys back, from history or from a backup",
@@ -374,11 +383,11 @@ const Command command_table[] = {
 	  "  --database N       only this Redis database\n"
 	  "  --shard NAME       only the keys of this shard; a version belongs to one shard\n"
 	  "  --dry-run          list all keys that would change, and change nothing\n"
-	  "  --yes              do not ask\n"
+	  "  --yes              do not ask; also take an empty prefix, or one with a *, as it is\n"
 	  "With FOLDER, restore reads the keys that begin with P from a backup, and writes them to the server. For\n"
 	  "that it makes a copy in FOLDER, which may need room for all of the data, and removes it at the end. To restore\n"
 	  "everything: kvd -D NEW --restore FOLDER.\n"
-	  "  --prefix P         only keys that begin with P; '' means all keys\n"
+	  "  --prefix P         only keys that begin with P; '' with --yes means all keys\n"
 	  "  --database N       this Redis database (default: all with --missing, otherwise 0)\n"
 	  "  --as P2            write them with P2 instead of P, and keep the existing keys\n"
 	  "  --time MOMENT      as they were then, such as '2026-12-18 14:59:07'; without it, the newest that FOLDER has\n"
@@ -388,7 +397,7 @@ const Command command_table[] = {
 	  "  --missing          write only the keys that the server lacks, and leave the others as they are\n"
 	  "  --work-dir DIR     make the copy in DIR, for a FOLDER that is read-only or no local disk\n",
 	  run_restore, 0, 1, { PREFIX("--prefix"), PREFIX("--as"), VALUE("--time"), VALUE("--lsn"), FLAG("--replace"),
-	    VALUE("--backup"), PATH("--work-dir"), FLAG("--missing"), MOMENT("--at"), KEY("--start"), KEY("--end"),
+	    VALUE("--backup"), PATH("--work-dir"), FLAG("--missing"), MOMENT("--at"), BOUND("--start"), BOUND("--end"),
 	    SOME_DATABASE, VALUE("--shard"), FLAG("--dry-run"), FLAG("--yes"), VALUE("--before") },
 	  FACTS(TO_CLUSTER, WRITES_QUIETLY, TXN_REFUSED, TAB_FILES) },
 	{ "trial", "redis://HOST [--dump FILE | --snapshot] [--watch TIME]",
@@ -419,9 +428,10 @@ const Command command_table[] = {
 	  "  --rate N           write at most N keys a second (default: 1000)\n"
 	  "  --prefix P         begin the keys with P instead of kvd:journal:. A random part follows in any case\n"
 	  "  --keep             do not delete the keys, so that --check can follow\n"
-	  "  --check            only read back the keys of FILE, such as on a later day or from a restored backup\n",
+	  "  --check            only read back the keys of FILE, such as on a later day or from a restored backup\n"
+	  YES_HELP,
 	  run_journal, 1, 1, { FLAG("--check"), FLAG("--keep"), VALUE("--rate"), TIME("--duration"),
-	    PREFIX("--prefix") },
+	    PREFIX("--prefix"), YES },
 	  FACTS(TO_CLUSTER, WRITES, TXN_REFUSED, TAB_FILES) },
 	{ "ping", "[--count N]", "test whether the server answers, and how fast",
 	  "  --count N          send N pings, one a second\n",
@@ -429,14 +439,14 @@ const Command command_table[] = {
 	  FACTS(TO_NAMED_NODE, ONLY_READS, TXN_BESIDE, TAB_NOTHING) },
 	{ "stats", "[PREFIX]", "print the server's metrics", "With PREFIX, only those whose names begin with it.\n",
 	  run_stats, 0, 1, NO_OPTIONS,
-	  FACTS(TO_NAMED_NODE, ONLY_READS, TXN_BESIDE, TAB_NOTHING) },
+	  FACTS(TO_NAMED_NODE, ONLY_READS, TXN_BESIDE, TAB_NOTHING), NAMES(1) },
 	{ "clients", "[list | kill ID | kill --user NAME]", "list or end the connections of this node",
 	  "With --monitor you see all connections, and an administrator ends any. Other users see and end their own.\n"
 	  "  list               user, address, protocol, last command, what it waits for, requests and bytes\n"
 	  "  kill ID            end this connection\n"
 	  "  kill --user NAME   end all connections of this user, except that of kvctl\n",
 	  run_clients, 0, 2, { VALUE("--user") },
-	  FACTS(TO_NAMED_NODE, WRITES_QUIETLY, TXN_BESIDE, TAB_ACTIONS),
+	  FACTS(TO_NAMED_NODE, WRITES_QUIETLY, TXN_BESIDE, TAB_ACTIONS), NAMES(2),
 	  ACTIONS(SHOWS("list", TAB_NOTHING), CHANGES("kill", TAB_NOTHING)) },
 	{ "hotkeys", "[--limit N]", "list the keys that are read and written most",
 	  "The numbers are estimated from a sample of the last minute, at the leader of each shard. You see only keys\n"
@@ -495,9 +505,10 @@ const Command command_table[] = {
 	  "  reset NAME         undo what set has changed\n"
 	  "  reload             read the settings files again\n"
 	  "  --all              on every node of every shard. The cluster stores what set says of a setting that all\n"
-	  "                     nodes share, so it also holds on nodes that are down or join later, and after a restore\n",
-	  run_config, 0, 3, { FLAG("--all") },
-	  FACTS(TO_NAMED_NODE, WRITES, TXN_BESIDE, TAB_ACTIONS),
+	  "                     nodes share, so it also holds on nodes that are down or join later, and after a restore\n"
+	  "  --yes              with --all: also set what usually describes a single node\n",
+	  run_config, 0, 3, { FLAG("--all"), YES },
+	  FACTS(TO_NAMED_NODE, WRITES, TXN_BESIDE, TAB_ACTIONS), NAMES(2),
 	  ACTIONS(SHOWS("list get", TAB_SETTINGS), CHANGES("set reset", TAB_SETTINGS), CHANGES("reload", TAB_NOTHING)) },
 	{ "checkpoint", "[--compact]", "write the data in memory to tables on disk",
 	  "  --compact          then compact all tables, which frees the space of deleted and overwritten data\n",
@@ -520,7 +531,7 @@ const Command command_table[] = {
 	  "  --dry-run               print what the command would do, or why it would be refused, and change nothing\n"
 	  "  --standby               add: the node becomes a standby\n",
 	  run_cluster, 0, 3, { FLAG("--dry-run"), FLAG("--standby") },
-	  FACTS(TO_CLUSTER, WRITES, TXN_BESIDE, TAB_ACTIONS),
+	  FACTS(TO_CLUSTER, WRITES, TXN_BESIDE, TAB_ACTIONS), NAMES(3),
 	  ACTIONS(SHOWS("--dry-run status", TAB_NOTHING), CHANGES("add", TAB_NOTHING),
 	    CHANGES("remove promote demote transfer replace repair", TAB_MEMBERS),
 	    CHANGES("check upgrade", TAB_NOTHING)) },
@@ -551,13 +562,15 @@ const Command command_table[] = {
 	  "  --tls-only              only by encrypted connections, until user revoke NAME --tls-only\n"
 	  "  --no-flush              deny flushes, SWAPDB and deletions of ranges, until user revoke NAME --no-flush\n"
 	  "  --confined              store data only within quotas and caches, until user revoke NAME --confined\n"
-	  "  --certificate           a certificate with this name (CN) logs in, too: see the setting tls_ca_file\n",
+	  "  --certificate           a certificate with this name (CN) logs in, too: see the setting tls_ca_file\n"
+	  "  --yes                   take a * in a prefix as the character that it is\n",
 	  run_user, 0, -1, { LIST("--grant"), LIST_OF("--group", TAB_USERS, NULL), LIST("--from"),
 	    FLAG("--admin"), FLAG("--monitor"),
 	    FLAG("--backup"), LIFETIME("--valid"), PATH("--password-file"), FLAG("--no-password"), FLAG("--add"),
 	    FLAG("--drop-old"), FLAG("--disable"), FLAG("--enable"), FLAG("--tls-only"),
-	    FLAG("--certificate"), VALUE("--connections"), FLAG("--script"), FLAG("--no-flush"), FLAG("--confined") },
-	  FACTS(TO_CLUSTER, WRITES, TXN_BESIDE, TAB_ACTIONS),
+	    FLAG("--certificate"), VALUE("--connections"), FLAG("--script"), FLAG("--no-flush"), FLAG("--confined"),
+	    YES },
+	  FACTS(TO_CLUSTER, WRITES, TXN_BESIDE, TAB_ACTIONS), NAMES(2),
 	  ACTIONS(SHOWS("list", TAB_NOTHING), SHOWS("show", TAB_USERS), CHANGES("add", TAB_NOTHING),
 	    CHANGES("grant revoke set passwd del", TAB_USERS)) },
 	{ "token", "[ACTION [NAME] [ID]] [--valid TIME]", "show or change tokens, with which programs log in",
@@ -568,7 +581,7 @@ const Command command_table[] = {
 	  "  del TOKEN          delete this token, whoever its user is\n"
 	  "  --valid TIME       only for this time from now on, such as 90d\n",
 	  run_token, 0, 3, { LIFETIME("--valid") },
-	  FACTS(TO_CLUSTER, WRITES, TXN_BESIDE, TAB_ACTIONS),
+	  FACTS(TO_CLUSTER, WRITES, TXN_BESIDE, TAB_ACTIONS), NAMES(3),
 	  ACTIONS(SHOWS("list", TAB_NOTHING), CHANGES("add del", TAB_USERS)) },
 	{ "auth", "[open | local | required]", "show or change who has to log in",
 	  "  open               nobody: whoever reaches the server may do everything\n"
@@ -587,7 +600,7 @@ const Command command_table[] = {
 	  "  rejoin NAME HOST:PORT   make this server the lost shard NAME again; HOST:PORT is a shard that still runs\n"
 	  "  dismiss [NAME]          accept the ranges that a recovery has left empty; the doctor then stops naming them\n"
 	  "  advise                  list the large prefixes, how clients use them, and whether they can be spread\n"
-	  "  spread [PREFIX]         let a rebalance divide the keys with PREFIX ('' for all); alone: list the rules\n"
+	  "  spread [PREFIX]         let a rebalance divide the keys with PREFIX ('' --yes: all); alone: list the rules\n"
 	  "  rebalance               move slots, or the keys of spread prefixes, until each shard has its share\n"
 	  "  refusals                list recent requests whose keys were apart, and the command that cures each\n"
 	  "  gather PREFIX           end the spreading of PREFIX, and return its keys to their neighbours' shard\n"
@@ -605,9 +618,10 @@ const Command command_table[] = {
 	  "  --database N            advise, spread, gather, move and cancel: in this Redis database\n"
 	  "  --no-wait               gather and move --prefix: return before the keys have moved\n"
 	  "  --weight N              of a shard that is added: 200 gets twice as much data as 100, the usual weight\n"
-	  "  --dry-run               print what the command would do, or why it would be refused, and change nothing\n",
+	  "  --dry-run               print what the command would do, or why it would be refused, and change nothing\n"
+	  "  --yes                   go on although something looks like a mistake, such as an empty bound\n",
 	  run_shard, 0, -1, { FLAG("--dry-run"), VALUE("--weight"), FLAG("--independent"), FLAG("--force"),
-	                      SOME_DATABASE, VALUE("--by"), FLAG("--rest"), KEY("--prefix"), FLAG("--no-wait") },
+	                      SOME_DATABASE, VALUE("--by"), FLAG("--rest"), KEY("--prefix"), FLAG("--no-wait"), YES },
 	  FACTS(TO_CLUSTER, WRITES_QUIETLY, TXN_BESIDE, TAB_ACTIONS),
 	  ACTIONS(SHOWS("--dry-run status moves advise refusals pins", TAB_NOTHING), CHANGES("spread gather", TAB_KEY),
 	    CHANGES("add remove rebalance move pin unpin pause resume cancel rejoin dismiss", TAB_NOTHING)) },
@@ -628,13 +642,15 @@ const Command command_table[] = {
 	  FACTS(TO_NO_SERVER, WRITES_QUIETLY, TXN_BESIDE, TAB_NOTHING) },
 	{ "restart", "-D DIR [-p PORT] [-m MODE] [--wait TIME] [-c NAME=VALUE]...", "stop a server, then start it again",
 	  "The options are those of stop and start. Without -p the server keeps its port, and without -c the settings\n"
-	  "that it got with -c when it was started.\n",
+	  "that it got with -c when it was started. restart makes no data directory, and stops no server whose\n"
+	  "settings would be refused.\n",
 	  run_restart, 0, 0, { TIME("--wait"), SETTINGS, STOP_MODE },
 	  FACTS(TO_NO_SERVER, WRITES_QUIETLY, TXN_BESIDE, TAB_NOTHING) },
 	{ "reload", "-D DIR", "make the server read its settings files again", "", run_reload, 0, 0, NO_OPTIONS,
 	  FACTS(TO_NO_SERVER, WRITES_QUIETLY, TXN_BESIDE, TAB_NOTHING) },
 	{ "status", "-D DIR", "show whether a server is running",
-	  "The exit code is 0 if it is running and 3 if it is not.\n", run_status, 0, 0, NO_OPTIONS,
+	  "The exit code is 0 if it is running, 3 if it is not, and 2 if DIR is no data directory.\n",
+	  run_status, 0, 0, NO_OPTIONS,
 	  FACTS(TO_NO_SERVER, ONLY_READS, TXN_BESIDE, TAB_NOTHING) },
 	{ "setup", "new | install | add | replace | renew | promote ...", "set up a cluster with TLS and logins",
 	  "  setup new FOLDER HOST...          write a bundle for each machine, and a folder for clients\n"
@@ -663,7 +679,7 @@ const Command command_table[] = {
 	  run_setup, 1, -1, { LIST("--name"), SETTINGS, AGE("--valid"), PATH("--ca"), PATH("--ca-key"),
 	    VALUE("--shard-of"), VALUE("--restore"), MOMENT("--time"), VALUE("--lsn"), VALUE("--backup"),
 	    FLAG("--no-start"), FLAG("--any-host"), FLAG("--standby"), FLAG("--yes"), LIST("--without") },
-	  FACTS(TO_NO_SERVER, WRITES_QUIETLY, TXN_BESIDE, TAB_ACTIONS),
+	  FACTS(TO_NO_SERVER, WRITES_QUIETLY, TXN_BESIDE, TAB_ACTIONS), NAMES(INT32_MAX),
 	  ACTIONS(CHANGES("new install add replace renew promote", TAB_NOTHING)) },
 	{ "help", "[COMMAND]", "list the commands, or explain one", "", run_help, 0, 2, NO_OPTIONS,
 	  FACTS(TO_NO_SERVER, ONLY_READS, TXN_BESIDE, TAB_COMMANDS) },
@@ -769,7 +785,7 @@ command_help_list(FILE *f)
 	      "The pages doc/*.md are installed in /usr/share/doc/kvd, or in PREFIX/share/doc/kvd.\n"
 	      "To log in, set KVD_USER and KVD_PASSWORD_FILE, or write ~/.kvpass; at a terminal kvctl asks. With -D,\n"
 	      "whoever may read the data directory is an administrator.\n"
-	      "TIME is a number with ms, s, min, h, d or w (500ms, 5s, 1d12h); a bare number is milliseconds.\n"
+	      "TIME is a number with ms, s, min, h, d or w (500ms, 5s, 1d12h); only 0 needs no unit.\n"
 	      "SIZE is a number with kB, MB, GB or TB. doc/arguments.md has all forms, also those of MOMENT.\n"
 	      "On a terminal, kvctl shows a result that is longer than the window in a pager (PAGER; default: less -S).\n"
 	      "It cuts a table that is wider than the window; --expanded shows everything.\n"

@@ -4,7 +4,7 @@
 #include <inttypes.h>
 #include <time.h>
 
-#include "common/doubt.h"
+#include "common/config_units.h"
 #include "cluster/config_all.h"
 #include "kvctl.h"
 
@@ -75,12 +75,13 @@ run_stats(Ctl *ctl, const Args *a)
 	static const char *const columns[] = { "name", "value" };
 	kv_value text = { 0 };
 	int code = EXIT_DONE;
-	kv_client *client = ctl_client(ctl, &code);
+	kv_client *client;
 
+	if (a->n > 0 && strchr(a->positional[0].data, '*') != NULL)
+		return ctl_usage(ctl, "a star is not a wildcard here: write only the beginning of the names");
+	client = ctl_client(ctl, &code);
 	if (client == NULL)
 		return code;
-	if (a->n > 0)
-		arg_prefix(ctl, "the prefix", a->positional[0]);
 	code = kv_stats(client, a->n > 0 ? a->positional[0].data : NULL, &text);
 	if (code == KV_OK)
 		show_lines(ctl, &text, " ", 2, columns);
@@ -136,7 +137,6 @@ run_config(Ctl *ctl, const Args *a)
 		{ "list", 0, 1 }, { "get", 1, 1 }, { "set", 2, 2 }, { "reset", 1, 1 }, { "reload", 0, 0 } };
 	enum { LIST = ACTION_LIST, GET = ACTION_GET, SET = ACTION_SET, RELOAD = ACTION_RELOAD, ACTIONS };
 	const char *name = a->n > 1 ? a->positional[1].data : NULL, *value = a->n > 2 ? a->positional[2].data : NULL;
-	char doubt[DOUBT_TEXT];
 	int action = LIST;
 	kv_value text = { 0 };
 	int code = EXIT_DONE;
@@ -149,13 +149,11 @@ run_config(Ctl *ctl, const Args *a)
 			(const char *) a->positional[0].data);
 	if (a->n > 0 && (a->n - 1 < actions[action].least || a->n - 1 > actions[action].most))
 		return ctl_usage(ctl, "config %s: wrong number of arguments", actions[action].name);
-	if (action == GET && name != NULL && name[0] == '\0') /* to the server that means all settings */
-		return ctl_usage(ctl, "config get: the name is empty");
+	if (action == SET && config_check_unit(name, value) != ST_OK)
+		return ctl_usage(ctl, "%s", status_detail());
 	client = ctl_client(ctl, &code);
 	if (client == NULL)
 		return code;
-	if (action == SET && doubt_setting(name, a->positional[2].data, doubt))
-		ctl_warn(ctl, doubt);
 	if (a->option[0] != NULL)
 		return config_ask_all(ctl, (ConfigAction) action, name, value);
 	code = config_ask(client, (ConfigAction) action, name, value, &text);

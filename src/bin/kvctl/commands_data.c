@@ -233,7 +233,8 @@ get_one(Ctl *ctl, kv_client *client, kv_bytes key, const kv_at *at, const kv_rea
 		if (code != KV_WRONG_TYPE || (ctl->txn != NULL && at == NULL))
 			return ctl_fail(ctl, code);
 		if (with_version)
-			ctl_warn(ctl, "this key is a collection: scan --with-version prints its version and TTL");
+			return ctl_usage(ctl, "this key is a collection, so leave out --with-version; scan --with-version prints "
+				"its version and TTL");
 		return show_elements(ctl, key, at != NULL ? *at : (kv_at){ 0 }, o);
 	}
 	if (with_version) {
@@ -345,7 +346,7 @@ del_keys(Ctl *ctl, kv_client *client, const Args *a, const kv_write_options *o)
 int
 run_del(Ctl *ctl, const Args *a)
 {
-	enum { PREFIX, RANGE, VERSION, VALUE, ACK, COUNT, YES };
+	enum { PREFIX, RANGE, VERSION, VALUE, ACK, COUNT };
 	kv_write_options o = { 0 };
 	bool count = a->option[COUNT] != NULL;
 	bool range = a->option[RANGE] != NULL;
@@ -371,12 +372,15 @@ run_del(Ctl *ctl, const Args *a)
 		return ctl_fail(ctl, status_fail(ST_USAGE,
 			"a range can't be deleted in a transaction: commit or rollback first"));
 	if (!range && wanted != 0) {
-		code = a->option[YES] != NULL ? EXIT_DONE : confirm_keys(ctl, a->n);
+		code = ctl->agrees ? EXIT_DONE : confirm_keys(ctl, a->n);
 		return code != EXIT_DONE ? code : del_keys(ctl, client, a, &o);
 	}
+	code = range ? EXIT_DONE : arg_starred_prefix(ctl, *a->option[PREFIX], "");
+	if (code != EXIT_DONE)
+		return code;
 	r = range ? range_from(NULL, &a->positional[0], a->positional[1].len > 0 ? &a->positional[1] : NULL)
 			  : range_from(a->option[PREFIX], NULL, NULL);
-	code = a->option[YES] != NULL ? EXIT_DONE : confirm_range(ctl, client, &r);
+	code = ctl->agrees ? EXIT_DONE : confirm_range(ctl, client, &r);
 	if (code != EXIT_DONE)
 		return code;
 	return count || ctl->database != 0 ? del_range(ctl, client, &r, &o) : drop_range(ctl, client, &r, &o);

@@ -21,25 +21,21 @@ range_from(const kv_bytes *prefix, const kv_bytes *start, const kv_bytes *end)
 enum { PREFIX, START, END };
 
 /* The range that the options and perhaps an argument, the prefix, name. */
-static bool
+static int
 range_args(Ctl *ctl, const Args *a, kv_range *r)
 {
-	if (a->n > 0 && a->option[PREFIX] != NULL) {
-		ctl_usage(ctl, "the prefix is given twice");
-		return false;
-	}
-	if (a->n > 0)
-		arg_prefix(ctl, "the prefix", a->positional[0]);
 	*r = range_from(a->n > 0 ? &a->positional[0] : a->option[PREFIX], a->option[START], a->option[END]);
-	return true;
+	if (a->n > 0 && a->option[PREFIX] != NULL)
+		return ctl_usage(ctl, "the prefix is given twice");
+	return a->n > 0 ? arg_prefix(ctl, "the prefix", a->positional[0]) : EXIT_DONE;
 }
 
 /* The same, and the server. NULL after a message. */
 static kv_client *
 range_client(Ctl *ctl, const Args *a, kv_range *r, int *code)
 {
-	*code = EXIT_USAGE;
-	return range_args(ctl, a, r) ? ctl_client(ctl, code) : NULL;
+	*code = range_args(ctl, a, r);
+	return *code == EXIT_DONE ? ctl_client(ctl, code) : NULL;
 }
 
 static void
@@ -62,13 +58,16 @@ scan_row(Ctl *ctl, const kv_item *item, const kv_collection *about, bool keys, b
 	summary_row(ctl, cells, about->type, about->count);
 }
 
-/* Somebody who may read only a part gets that part, and is told. */
+/* Somebody who may read only a part gets that part. A script has to say that this is enough. */
 bool
-try_allowed(Ctl *ctl, kv_client *client, int code)
+try_allowed(Ctl *ctl, kv_client *client, int *code)
 {
-	if (code != KV_DENIED)
+	if (*code != KV_DENIED)
 		return false;
-	ctl_warn(ctl, "you may not read all of this range: what you may not read is left out");
+	if (confirm_partial(ctl, "you may not read all of this range: what you may not read is left out") != ST_OK) {
+		*code = KV_USAGE;
+		return false;
+	}
 	kv_set_allowed(client, 1);
 	return true;
 }
@@ -84,12 +83,12 @@ in_transaction(Ctl *ctl, bool can)
 
 /* A transaction cannot check a range of several shards, or one that the user may read only in part. */
 static bool
-stays_in_transaction(Ctl *ctl, int code)
+stays_in_transaction(Ctl *ctl, int *code)
 {
-	if (code != KV_CROSS_SHARD && code != KV_DENIED)
+	if (*code != KV_CROSS_SHARD && *code != KV_DENIED)
 		return true;
-	ctl_warn(ctl, "this range is read outside the transaction, and commit does not check it");
-	return false;
+	*code = (int) confirm_partial(ctl, "this range is read outside the transaction, and commit does not check it");
+	return *code != KV_OK;
 }
 
 /*
@@ -101,7 +100,7 @@ next_item(Ctl *ctl, kv_client *client, kv_iter *it, kv_item *item, bool *may_lea
 {
 	int code = kv_iter_next(it, item);
 
-	if (!*may_leave_out || !try_allowed(ctl, client, code))
+	if (!*may_leave_out || !try_allowed(ctl, client, &code))
 		return code;
 	*may_leave_out = false;
 	return kv_iter_next(it, item);
@@ -120,7 +119,7 @@ begin_scan(Ctl *ctl, kv_client *client, kv_at at, const kv_scan_options *o, kv_i
 			kv_raw_set_typed_in_txn(*it);
 		if (code == KV_OK)
 			code = kv_iter_next(*it, first);
-		if (stays_in_transaction(ctl, code))
+		if (stays_in_transaction(ctl, &code))
 			return code;
 		kv_iter_free(*it);
 	}
@@ -147,8 +146,9 @@ run_scan(Ctl *ctl, const Args *a)
 	kv_client *client;
 
 	o.read.read = a->option[LOCAL] != NULL ? KV_READ_LOCAL : KV_READ_DEFAULT;
-	if (!range_args(ctl, a, &o.range))
-		return EXIT_USAGE;
+	code = range_args(ctl, a, &o.range);
+	if (code != EXIT_DONE)
+		return code;
 	if (a->option[LIMIT] != NULL && u64_parse(a->option[LIMIT]->data, &o.limit) != ST_OK)
 		return ctl_usage(ctl, "--limit: %s", status_detail());
 	client = ctl_client(ctl, &code);
@@ -187,7 +187,7 @@ count_allowed(Ctl *ctl, kv_client *client, const kv_range *r, kv_at at, const kv
 {
 	int code = kv_count_at(client, r, at, o, count);
 
-	if (try_allowed(ctl, client, code))
+	if (try_allowed(ctl, client, &code))
 		code = kv_count_at(client, r, at, o, count);
 	kv_set_allowed(client, 0);
 	return code;
@@ -211,7 +211,7 @@ run_count(Ctl *ctl, const Args *a)
 		return ctl_usage(ctl, "--estimate knows only the present: leave it out, or --at");
 	if (in_transaction(ctl, a->option[LOCAL] == NULL && a->option[ESTIMATE] == NULL && a->option[AT] == NULL)) {
 		code = kv_txn_count(ctl->txn, &r, &count);
-		if (!stays_in_transaction(ctl, code))
+		if (!stays_in_transaction(ctl, &code))
 			code = count_allowed(ctl, client, &r, at, &o, &count);
 	} else if (a->option[ESTIMATE] == NULL) {
 		code = count_allowed(ctl, client, &r, at, &o, &count);

@@ -14,8 +14,11 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "common/config.h"
+#include "common/config_units.h"
 #include "kvctl.h"
 #include "port/clock.h"
+#include "port/config_files.h"
 #include "port/data_owner.h"
 #include "port/log_file.h"
 #include "port/net_unix.h"
@@ -42,6 +45,26 @@ need_dir(Ctl *ctl)
 	if (ctl->dir == NULL)
 		ctl_usage(ctl, "name the data directory: -D DIR");
 	return ctl->dir != NULL;
+}
+
+/* Refuses a directory in which no server has ever been, because its name is probably mistyped. */
+static bool
+need_data_dir(Ctl *ctl)
+{
+	static const char *const signs[] = { CONTROL_NAME, "kvd.lock" };
+	char path[CTL_PATH_MAX];
+
+	if (!need_dir(ctl))
+		return false;
+	for (size_t i = 0; i < sizeof signs / sizeof *signs; i++) {
+		snprintf(path, sizeof path, "%s/%s", ctl->dir, signs[i]);
+		/* A later step reports other errors, such as a missing permission. */
+		if (access(path, F_OK) == 0 || (errno != ENOENT && errno != ENOTDIR))
+			return true;
+	}
+	(void) status_fail(ST_USAGE, "\"%s\" is no data directory", ctl->dir);
+	ctl_fail_hint(ctl, KV_USAGE, "check its name. Only kvctl start makes a new one");
+	return false;
 }
 
 /* A server of ours that has ended stays a zombie, which looks alive, until it is collected. */
@@ -434,17 +457,30 @@ run_stop(Ctl *ctl, const Args *a)
 {
 	uint64_t wait_ms = wait_time(a, 1);
 
-	if (!need_dir(ctl))
+	if (!need_data_dir(ctl))
 		return EXIT_USAGE;
 	return stop(ctl, a->option[0], wait_ms);
 }
 
+static const char *
+assignment_with_unit(const char *assignment, char out[CONFIG_TEXT_MAX])
+{
+	char name[CONFIG_TEXT_MAX], value[CONFIG_TEXT_MAX];
+	size_t len = strcspn(assignment, "=");
+
+	snprintf(name, sizeof name, "%.*s", (int) len, assignment);
+	if (assignment[len] == '\0' || config_with_unit(name, assignment + len + 1, value) != value ||
+		snprintf(out, CONFIG_TEXT_MAX, "%s=%s", name, value) >= CONFIG_TEXT_MAX)
+		return assignment;
+	return out;
+}
+
 /*
  * The settings that the server runs with count on, but where new ones are given: a port for the port, others for all
- * others. `text` is cut up.
+ * others. `text` is cut up. A server of 0.7 may have got a bare number, so `room` holds the assignments with units.
  */
 static void
-keep_settings(const Ctl *ctl, char *text, Args *a)
+keep_settings(const Ctl *ctl, char *text, Args *a, char room[ARGS_LIST_MAX][CONFIG_TEXT_MAX])
 {
 	bool others = a->listed == 0, port = ctl->port == NULL;
 
@@ -454,9 +490,26 @@ keep_settings(const Ctl *ctl, char *text, Args *a)
 		end = line + strcspn(line, "\n");
 		if (*end != '\0')
 			*end++ = '\0';
-		if ((strncmp(line, "port=", 5) == 0 ? port : others) && a->listed < ARGS_LIST_MAX)
-			a->list[a->listed++] = line;
+		if ((strncmp(line, "port=", 5) == 0 ? port : others) && a->listed < ARGS_LIST_MAX) {
+			a->list[a->listed] = assignment_with_unit(line, room[a->listed]);
+			a->listed++;
+		}
 	}
+}
+
+/* A server must not be stopped for a start that its settings would refuse. Other failures are left to that start. */
+static Status
+check_settings(const char *dir, const Args *a)
+{
+	Status st = ST_OK;
+
+	config_init();
+	for (int i = 0; i < a->listed && st == ST_OK; i++)
+		st = config_set_command_line(a->list[i]);
+	if (st == ST_OK)
+		st = config_load(dir, false, NULL);
+	config_init();
+	return st == ST_BAD_SETTING ? status_fail(ST_USAGE, "%s; the server was not stopped", status_detail()) : ST_OK;
 }
 
 /* Asked before the stop: would the new server be what the old one is? */
@@ -476,9 +529,10 @@ run_restart(Ctl *ctl, const Args *a)
 	Buf settings = { 0 };
 	Args next = *a;
 	PidFile p;
+	char kept[ARGS_LIST_MAX][CONFIG_TEXT_MAX];
 	int code = EXIT_DONE;
 
-	if (!need_dir(ctl))
+	if (!need_data_dir(ctl))
 		return EXIT_USAGE;
 	if (running(ctl->dir, &p)) {
 		if (!p.elsewhere && check_restart(ctl->dir, &p) != ST_OK)
@@ -487,8 +541,8 @@ run_restart(Ctl *ctl, const Args *a)
 		if (p.holds_level && setenv("KVD_FEATURE_LEVEL", "hold", 0) != 0)
 			return ctl_fail(ctl, status_fail_errno(ST_USAGE, "cannot set KVD_FEATURE_LEVEL"));
 		if (pidfile_settings(ctl->dir, &settings) == ST_OK)
-			keep_settings(ctl, (char *) settings.data, &next);
-		code = stop(ctl, a->option[2], wait_ms);
+			keep_settings(ctl, (char *) settings.data, &next, kept);
+		code = check_settings(ctl->dir, &next) == ST_OK ? stop(ctl, a->option[2], wait_ms) : ctl_fail(ctl, KV_USAGE);
 	}
 	if (code == EXIT_DONE)
 		code = start(ctl, &next, wait_ms);
@@ -504,7 +558,7 @@ run_reload(Ctl *ctl, const Args *a)
 	int code;
 
 	(void) a;
-	if (!need_dir(ctl))
+	if (!need_data_dir(ctl))
 		return EXIT_USAGE;
 	/* SIGHUP ends a process that does not expect it yet, as one that begins to start. */
 	do {
@@ -537,7 +591,7 @@ run_status(Ctl *ctl, const Args *a)
 	int code;
 
 	(void) a;
-	if (!need_dir(ctl))
+	if (!need_data_dir(ctl))
 		return EXIT_USAGE;
 	if (!known(ctl, &p, &code))
 		return code;

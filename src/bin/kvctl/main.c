@@ -105,7 +105,9 @@ main(int argc, char **given)
 		if (!(own_words && (ctl.escapes || wants_escapes(argv + i, argc - i))) ||
 			unescape_words(&ctl, words + i, argc - i, argv + i))
 			code = command_run(&ctl, words + i, argc - i);
-	} else
+	} else if (ctl.escapes)
+		ctl_usage(&ctl, "the shell would ignore --escapes, so leave that out; there, \"...\" has escapes");
+	else
 		code = isatty(STDIN_FILENO) ? shell_run(&ctl) : shell_script(&ctl, "-");
 	kv_close(ctl.client);
 	output_free(&ctl.out);

@@ -165,9 +165,10 @@ options_take(Ctl *ctl, const kv_bytes *words, int n, int *i)
 		if (value != NULL)
 			address_remember_typed(value);
 		/* With an unset variable, the command would go to another server than the one that was meant. */
-		if ((table[k].id == OPT_HOST || table[k].id == OPT_URI) && value != NULL && value[0] == '\0' &&
-			confirm_doubt(ctl, "%s is empty, so the default server is used", table[k].name) != EXIT_DONE)
+		if (value != NULL && value[0] == '\0') {
+			ctl_usage(ctl, "%s is empty; give it a value, or leave it out", table[k].name);
 			return -1;
+		}
 		return set(ctl, table[k].id, value);
 	}
 	return 0;

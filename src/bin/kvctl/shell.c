@@ -65,39 +65,6 @@ timed_command(Ctl *ctl, Words *w)
 	return code;
 }
 
-/* C:\x, {"x" or x; */
-static bool
-looks_misread(const char *s, size_t len)
-{
-	bool letter = (s[0] | 0x20) >= 'a' && (s[0] | 0x20) <= 'z';
-
-	if (len < 3 || memchr(s, ';', len) != NULL)
-		return memchr(s, ';', len) != NULL;
-	return (letter && s[1] == ':' && s[2] == '\\') || ((s[0] == '{' || s[0] == '[') && s[1] == '"');
-}
-
-/*
- * put p C:\new would store a newline, and put p {"a":1} no quotes. What such words mean is an old promise to scripts,
- * so a script is warned when one looks like a path, JSON or the end of SQL, and a person is asked what is meant.
- */
-static bool
-accept_doubtful(Ctl *ctl, const Words *w)
-{
-	const char *s = w->doubtful.data;
-	int shown = (int) (w->doubtful.len < 80 ? w->doubtful.len : 80);
-	char text[300];
-
-	if (ctl->source == NULL) {
-		ctl_usage(ctl, "%.*s: %s", shown, s, w->doubt);
-		return false;
-	}
-	if (looks_misread(s, w->doubtful.len)) {
-		snprintf(text, sizeof text, "%.*s: %s", shown, s, w->doubt);
-		ctl_warn(ctl, text);
-	}
-	return true;
-}
-
 bool
 shell_split(Ctl *ctl, Words *w, const char *line, size_t len)
 {
@@ -105,9 +72,13 @@ shell_split(Ctl *ctl, Words *w, const char *line, size_t len)
 		ctl_usage(ctl, "%s", status_detail());
 		return false;
 	}
-	if (w->has_inner_cr && ctl->source != NULL)
-		ctl_warn(ctl, "a carriage return within this line does not end it; end each line with a line feed");
-	return w->doubt == NULL || accept_doubtful(ctl, w);
+	if (w->has_inner_cr)
+		ctl_usage(ctl, "a carriage return is within this line; end each line with a line feed, and write \"\\r\" "
+			"in a value");
+	else if (w->doubt != NULL)
+		ctl_usage(ctl, "%.*s: %s", (int) (w->doubtful.len < 80 ? w->doubtful.len : 80),
+			(const char *) w->doubtful.data, w->doubt);
+	return !w->has_inner_cr && w->doubt == NULL;
 }
 
 /* SQL's way to begin. Here, start is the command that starts a server. */
@@ -191,9 +162,6 @@ shell_line(Ctl *ctl, const char *line, size_t len)
 		ctl->quit = true;
 	else if (is_start_transaction(&w))
 		code = ctl_usage(ctl, "to start a transaction, type begin");
-	else if (w.n > 0 && w.has_hashtag && ctl_is_interactive(ctl) &&
-		(command_find(w.word[0].data) == NULL || redis_session_is_queueing()))
-		code = ctl_usage(ctl, "unlike in redis-cli, # begins a comment: write '#word' for data, or a space after #");
 	else if (w.n > 0) {
 		cancel_client = ctl->client;
 		shell_remember(line, len);
@@ -208,7 +176,7 @@ shell_line(Ctl *ctl, const char *line, size_t len)
 
 /*
  * Is this line a whole script whose lines end with CR alone? As one line, it may be a single comment. In a script that
- * has a line feed, a CR is a blank.
+ * has a line feed, a CR within a line is refused.
  */
 static bool
 has_cr_line_ends(const Lines *lines, const char *line, size_t len)
@@ -246,11 +214,57 @@ run_cr_lines(Ctl *ctl, const char *text, size_t len)
 	return code;
 }
 
+/* The quote with which the last word of a line begins, if it is not closed; else 0. */
+static char
+find_open_quote(const char *line, size_t len)
+{
+	const char *end = line + len;
+	Words w;
+	char quote = '\0';
+
+	while (line < end && (*line == ' ' || *line == '\t'))
+		line++;
+	if (line < end && *line == '\\')
+		while (line < end && *line != ' ' && *line != '\t')
+			line++;
+	if (words_split(&w, line, (size_t) (end - line)) != ST_OK)
+		quote = w.open_quote;
+	words_free(&w);
+	return quote;
+}
+
+/*
+ * Extends a script's line until its quotes are closed, as read_command() does for a person. The result may be in
+ * `joined`. At the end of the script the quote stays open, so that the command is refused.
+ */
+static Status
+join_quoted_lines(Lines *lines, Buf *joined, const char **line, size_t *len)
+{
+	char quote = find_open_quote(*line, *len);
+
+	if (quote == '\0')
+		return ST_OK;
+	KV_TRY(buf_set(joined, slice_of(*line, *len)));
+	while (quote != '\0') {
+		KV_TRY(lines_next(lines, line, len));
+		if (*line == NULL)
+			break;
+		KV_TRY(buf_append(joined, "\n", 1));
+		KV_TRY(buf_append(joined, *line, *len));
+		if (memchr(*line, quote, *len) != NULL)
+			quote = find_open_quote((const char *) joined->data, joined->len);
+	}
+	*line = (const char *) joined->data;
+	*len = joined->len;
+	return ST_OK;
+}
+
 /* Codes of 2 and more are errors; 1 is an answer (key absent, condition false) and does not stop a script. */
 static int
 run_lines(Ctl *ctl, int fd)
 {
 	Lines lines = { .fd = fd };
+	Buf joined = { 0 };
 	int code = EXIT_DONE;
 
 	while (script_continues(ctl, code)) {
@@ -265,11 +279,17 @@ run_lines(Ctl *ctl, int fd)
 		if (line == NULL)
 			break;
 		ctl->line = lines.number;
-		one = has_cr_line_ends(&lines, line, len) ? run_cr_lines(ctl, line, len) : shell_line(ctl, line, len);
+		if (has_cr_line_ends(&lines, line, len))
+			one = run_cr_lines(ctl, line, len);
+		else if (join_quoted_lines(&lines, &joined, &line, &len) == ST_OK)
+			one = shell_line(ctl, line, len);
+		else
+			one = ctl_fail(ctl, KV_USAGE);
 		if (one > code)
 			code = one;
 	}
 	lines_free(&lines);
+	buf_free(&joined);
 	return code;
 }
 
@@ -345,22 +365,6 @@ greet(Ctl *ctl)
 	terminal_printf(stdout, "connected to %s:%u, kvd %s\n", info.host, info.port, info.server_version);
 }
 
-/* The quote with which the last word of a line begins, if it is not closed; else 0. */
-static char
-find_open_quote(const char *line)
-{
-	Words w;
-	char quote = '\0';
-
-	line += strspn(line, " \t");
-	if (*line == '\\')
-		line += strcspn(line, " \t");
-	if (words_split(&w, line, strlen(line)) != ST_OK)
-		quote = w.open_quote;
-	words_free(&w);
-	return quote;
-}
-
 /*
  * Reads lines until all quotes are closed. *line and the result are those of input_line(). At the end of input the
  * quote stays open, so that the command is refused.
@@ -371,7 +375,7 @@ read_command(const char *first_prompt, char **line)
 	bool is_accepted = input_line(first_prompt, line);
 	char quote;
 
-	while (is_accepted && *line != NULL && (quote = find_open_quote(*line)) != '\0') {
+	while (is_accepted && *line != NULL && (quote = find_open_quote(*line, strlen(*line))) != '\0') {
 		char text[PROMPT_SIZE + 4], *next, *both;
 		size_t size;
 

@@ -11,8 +11,10 @@
 #include <signal.h>
 #include <stdbool.h>
 #include <stdlib.h>
+#include <sys/ioctl.h>
 #include <sys/select.h>
 #include <strings.h>
+#include <termios.h>
 #include <unistd.h>
 #include <wchar.h>
 
@@ -60,10 +62,24 @@ input_drop_waiting(const char *reason)
 		paste_drop(reason);
 }
 
+/* The terminal collects lines from now on, so that a person can correct an answer. The editor turns that off again. */
+static void
+collect_lines(void)
+{
+	struct termios modes;
+
+	if (!paste_is_guarded() || tcgetattr(STDIN_FILENO, &modes) != 0)
+		return;
+	modes.c_lflag |= ICANON;
+	/* If this fails, the answer is still read up to its end. */
+	(void) tcsetattr(STDIN_FILENO, TCSANOW, &modes);
+}
+
 void
 input_prepare_question(void)
 {
 	input_drop_waiting("it must not answer this question");
+	collect_lines();
 }
 
 /* While something is read SIGINT is blocked, except in wait_for_input(): this is the mask there. */
@@ -258,7 +274,7 @@ complete(EditLine *e, int ch)
 	Completion c;
 
 	(void) ch;
-	if (is_in_quote || (memchr(info->buffer, ' ', len) != NULL && is_pasted()))
+	if (is_in_quote || is_pasted())
 		return el_insertstr(e, "\t") == 0 ? CC_REFRESH : CC_ERROR;
 	shell_complete(shell, info->buffer, len, &c);
 	if (c.text.data != NULL) {
@@ -314,12 +330,31 @@ input_open(Ctl *ctl)
 	for (size_t i = 0; i < sizeof keys / sizeof keys[0]; i++)
 		el_set(editor, EL_BIND, keys[i].sequence, keys[i].does, NULL);
 	el_source(editor, NULL);
+	/* Lines may be pasted while a command runs. A terminal that collects lines would cut a long one. */
+	el_set(editor, EL_SETTY, "-x", "-icanon", NULL);
 	open_history();
 }
 
-static void
+/*
+ * Gives the terminal to the editor. Returns true if a waiting line may be cut: the terminal has collected lines, as
+ * after a question or Ctrl-Z, and is full.
+ */
+static bool
+take_terminal(void)
+{
+	struct termios modes;
+	bool has_collected = tcgetattr(STDIN_FILENO, &modes) == 0 && (modes.c_lflag & ICANON) != 0;
+	int waiting = 0;
+
+	el_set(editor, EL_PREP_TERM, 1);
+	return has_collected && ioctl(STDIN_FILENO, FIONREAD, &waiting) == 0 && waiting >= TTY_LINE_MAX - 1;
+}
+
+/* Returns false if the line is refused. */
+static bool
 edited_line(const char *prompt, char **line)
 {
+	bool may_be_cut = take_terminal();
 	const char *text;
 	int n = 0;
 
@@ -332,12 +367,17 @@ edited_line(const char *prompt, char **line)
 	if (text == NULL || n <= 0) {
 		putchar('\n');
 		*line = ctl_interrupted ? strdup("") : NULL;
-		return;
+		return !byte_lost;
 	}
 	*line = strndup(text, text[n - 1] == '\n' ? (size_t) n - 1 : (size_t) n);
 	if (byte_lost)
 		*line = refuse_line(*line,
 			"you typed a byte that is not a character in this locale; write it as \"\\xHH\"");
+	else if (may_be_cut && n >= TTY_LINE_MAX)
+		*line = refuse_line(*line, "the terminal may have cut this line, which came before the prompt; paste it again");
+	else
+		return true;
+	return false;
 }
 
 void
@@ -391,10 +431,8 @@ input_line(const char *prompt, char **line)
 	ssize_t n;
 
 #ifdef WITH_LIBEDIT
-	if (editor != NULL) {
-		edited_line(prompt, line);
-		return !byte_lost;
-	}
+	if (editor != NULL)
+		return edited_line(prompt, line);
 #endif
 	*line = NULL;
 	fputs(prompt, stdout);

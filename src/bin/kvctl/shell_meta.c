@@ -29,12 +29,11 @@ typedef struct Meta {
 	bool moves;   /* it chooses the server or the database of later commands */
 } Meta;
 
-/* Without an argument it toggles. In a script, an unknown word still means off. False after a message. */
+/* Without an argument it toggles. False after a message. */
 static bool
 set_switch(Ctl *ctl, const char *name, const char *argument, bool *is_on)
 {
 	static const char *const words[] = { "off", "on", "false", "true", "no", "yes", "0", "1" };
-	char text[200];
 
 	if (argument == NULL) {
 		*is_on = !*is_on;
@@ -45,14 +44,8 @@ set_switch(Ctl *ctl, const char *name, const char *argument, bool *is_on)
 			*is_on = i % 2 == 1;
 			return true;
 		}
-	snprintf(text, sizeof text, "%s takes on or off, not \"%.80s\"", name, argument);
-	if (ctl_is_interactive(ctl)) {
-		ctl_usage(ctl, "%s", text);
-		return false;
-	}
-	ctl_warn(ctl, text);
-	*is_on = false;
-	return true;
+	ctl_usage(ctl, "%s takes on or off, not \"%.80s\"", name, argument);
+	return false;
 }
 
 static int
@@ -304,9 +297,9 @@ shell_meta_help(FILE *f)
 	for (size_t i = 0; i < sizeof table / sizeof table[0]; i++)
 		fprintf(f, "  %-10s %-10s %s\n", table[i].name, table[i].arguments, table[i].help);
 	fputs("Write a word with spaces or special bytes in quotes: \"a b\" and \"\\x00\\n\" (with C escapes), or\n"
-		"'C:\\as\\it\\is' (without). # begins a comment.\n"
+		"'C:\\as\\it\\is' (without). A # and a space begin a comment. An open quote continues on the next line.\n"
 		"On a terminal, Redis commands such as hset run as they are, and help hset explains one. So do multi,\n"
-		"blpop, subscribe and monitor; Ctrl-C ends a wait. An open quote continues on the next line.\n", f);
+		"blpop, subscribe and monitor; Ctrl-C ends a wait.\n", f);
 }
 
 void
@@ -367,6 +360,8 @@ shell_meta(Ctl *ctl, const char *line, size_t len)
 		ctl_usage(ctl, "%.*s takes at most one argument", (int) name_len, line);
 	else if (m == NULL)
 		ctl_usage(ctl, "unknown command %.*s; \\? lists them", (int) name_len, line);
+	else if (w.n > 0 && m->arguments[0] == '\0')
+		ctl_usage(ctl, "%s takes no argument", m->name);
 	else
 		code = run_meta(ctl, m, &w);
 	/* An unknown one may be a mistyped \i. */

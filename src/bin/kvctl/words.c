@@ -25,24 +25,12 @@ blanks_at(const char *p, const char *end)
 	return (size_t) (p - start);
 }
 
-/* Is \ followed by a letter or a digit? \\ and \" can't be meant otherwise. */
-static bool
-escape_is_doubtful(const char *text, size_t len)
-{
-	for (size_t i = 0; i + 1 < len; i++) {
-		if (text[i] != '\\')
-			continue;
-		i++;
-		if ((text[i] >= '0' && text[i] <= '9') || ((text[i] | 0x20) >= 'a' && (text[i] | 0x20) <= 'z'))
-			return true;
-	}
-	return false;
-}
-
 static const char escape_doubt[] =
 	"outside of quotes \\ begins an escape; write '...' to keep the \\, \"...\" for the escape";
 static const char quote_doubt[] =
 	"quotes within a word would be left out; write '...' around all of it to keep them";
+static const char hash_doubt[] =
+	"this may be data or a comment; write '...' around data, or a space after the # of a comment";
 static const char end_doubt[] =
 	"a line does not end with ; here; leave it out, or write '...' to keep it in the word";
 static const char separator_doubt[] =
@@ -70,15 +58,12 @@ has_inner_cr(const char *p, const char *until, const char *end)
 	return cr != NULL && cr + blanks_at(cr, end) < end;
 }
 
-/* Text outside of quotes. */
-static Status
-plain_text(Buf *memory, const char *text, size_t len, const char **doubt)
+/* Quotes may be around a whole word, or around the value of an option, as in --start="a b". */
+static bool
+may_open_quote(const char *begin, const char *at)
 {
-	Status st = unescape(memory, text, len);
-
-	if (escape_is_doubtful(text, len))
-		*doubt = escape_doubt;
-	return st == ST_USAGE ? status_fail(ST_USAGE, "%s; within '...' a \\ stays as it is", status_detail()) : st;
+	return at == begin || (at - begin > 3 && begin[0] == '-' && begin[1] == '-' &&
+		memchr(begin, '=', (size_t) (at - begin)) == at - 1);
 }
 
 /* Append the word that begins at *p; moves *p behind it. */
@@ -94,7 +79,7 @@ one_word(Buf *memory, const char **p, const char *end, const char **doubt, char 
 		if (quote == '\'' || quote == '"') {
 			const char *q = start + 1;
 
-			if (start > begin && start[-1] != '=' && *doubt == NULL) /* --start="a b" */
+			if (!may_open_quote(begin, start) && *doubt == NULL)
 				*doubt = quote_doubt;
 			while (q < end && *q != quote)
 				q += quote == '"' && *q == '\\' && q + 1 < end ? 2 : 1;
@@ -105,11 +90,15 @@ one_word(Buf *memory, const char **p, const char *end, const char **doubt, char 
 			KV_TRY(quote == '"' ? unescape(memory, start + 1, (size_t) (q - start - 1))
 				: buf_append(memory, start + 1, (size_t) (q - start - 1)));
 			*p = q + 1;
+			if (*p < end && !is_blank(**p) && *doubt == NULL)
+				*doubt = quote_doubt;
 			continue;
 		}
 		while (*p < end && !is_blank(**p) && **p != '\'' && **p != '"')
 			*p += **p == '\\' && *p + 1 < end ? 2 : 1;
-		KV_TRY(plain_text(memory, start, (size_t) (*p - start), doubt));
+		if (memchr(start, '\\', (size_t) (*p - start)) != NULL)
+			*doubt = escape_doubt;
+		KV_TRY(buf_append(memory, start, (size_t) (*p - start)));
 	}
 	return ST_OK;
 }
@@ -131,7 +120,10 @@ words_split(Words *w, const char *line, size_t len)
 		start = p;
 		p += blanks_at(p, end);
 		w->has_inner_cr |= has_inner_cr(start, p < end && *p == '#' ? end : p, end);
-		w->has_hashtag = end - p > 1 && *p == '#' && !is_blank(p[1]);
+		if (p > line && p < end && *p == '#' && (p + 1 == end || !is_blank(p[1])) && w->doubt == NULL) {
+			w->doubtful = (kv_bytes){ p, (size_t) (end - p) };
+			w->doubt = hash_doubt;
+		}
 		if (p >= end || *p == '#')
 			return ST_OK;
 		if (w->n == w->cap) {

@@ -142,7 +142,8 @@ await_sync(const char *store)
 static Status
 export_to(const DumpJob *job, const char *path, uint64_t keep_free)
 {
-	Words command = { { "kvctl", "-D", job->store, "--timeout", "10min", "export", path }, 7 };
+	/* --yes: the name of the file is the operator's choice, whatever its ending. */
+	Words command = { { "kvctl", "-D", job->store, "--timeout", "10min", "export", path, "--yes" }, 8 };
 	const char *beside = NULL, *note;
 
 	if ((job->targets & (TO_DUMP | TO_LOG)) == TO_LOG)

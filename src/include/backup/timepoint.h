@@ -11,10 +11,9 @@
 
 /*
  * Parses the point in time that a user has given in an option (timepoint_ask.c). If the local time occurs twice, it
- * asks at the terminal. Without a terminal it takes the later one, and prints a warning. Returns USAGE for an invalid
- * text or answer.
+ * asks at the terminal. Returns USAGE for an invalid text or answer, and if there is no terminal to ask at.
  */
-KV_CHECK Status timepoint_ask(const char *program, const char *text, uint64_t *ms);
+KV_CHECK Status timepoint_ask(const char *text, uint64_t *ms);
 /* Names a function that timepoint_ask() calls before its question. */
 void timepoint_prepare_question_with(void (*prepare)(void));
 

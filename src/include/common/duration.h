@@ -23,7 +23,9 @@ enum {
 	/* Refuse "6m", which otherwise means minutes. This is for times that are often months long. */
 	DURATION_LONG = 4,
 	/* A number without a unit means seconds, as in some parameters of Redis. */
-	DURATION_BARE_SECONDS = 8
+	DURATION_BARE_SECONDS = 8,
+	/* With DURATION_NEEDS_UNIT, take a bare 0, which is the same in every unit. */
+	DURATION_BARE_ZERO = 16
 };
 
 /*

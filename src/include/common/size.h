@@ -16,5 +16,10 @@
  * the text is no size, and VALUE_TOO_LARGE if the size is above INT64_MAX.
  */
 KV_CHECK Status size_parse(Slice text, uint64_t *bytes);
+/*
+ * The same for what a person has written. It also refuses a bare number below 1 MB, other than 0: "512" is more often
+ * meant as megabytes than as bytes.
+ */
+KV_CHECK Status size_parse_typed(Slice text, uint64_t *bytes);
 
 #endif

@@ -71,6 +71,13 @@ output_is_table(const Output *o)
 	return o->format == FORMAT_TABLE || (o->format == FORMAT_AUTO && o->tty);
 }
 
+/* For results that cannot be asked for again, such as a popped job: from now on nothing is cut or paged. */
+static inline void
+output_keep_whole(Output *o)
+{
+	o->window = o->window_lines = 0;
+}
+
 /* Rows with these names. Default format: table on a terminal, otherwise tsv. */
 void output_begin(Output *o, int n, const char *const *columns);
 /*

@@ -96,7 +96,7 @@ timeout_parse(const char *text, int *out)
 {
 	uint64_t ms;
 
-	if (duration_parse(slice_str(text), 0, &ms) != ST_OK || ms == 0 || ms > TIMEOUT_MAX_MS)
+	if (duration_parse(slice_str(text), DURATION_NEEDS_UNIT, &ms) != ST_OK || ms == 0 || ms > TIMEOUT_MAX_MS)
 		return status_fail(ST_USAGE,
 			"timeout \"%s\" is not a time from 1ms to 24h (such as 250ms or 5s; units " DURATION_UNITS ")", text);
 	*out = (int) ms;

@@ -241,7 +241,7 @@ my @KINDS = (
 	[ 3, sub {
 		my ($w, $p) = @_;
 		return if $w->{redis_only} || $w->{has_shards};
-		my ($id) = $w->kvctl(qw(lease grant), DECADES_MS) =~ /(\w+)/;
+		my ($id) = $w->kvctl(qw(lease grant), DECADES_MS . 'ms') =~ /(\w+)/;
 		$w->kvctl('put', "${p}leased", 'held', '--lease', $id);
 		$w->contents->expect(0, "${p}leased", string => 'held');
 		$w->lists([qw(lease list)], "^$id\\t");

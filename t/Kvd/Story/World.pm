@@ -142,7 +142,7 @@ sub kvctl_words
 {
 	my ($self, @args) = @_;
 	my ($node) = $self->running;
-	return (kvd_bin('kvctl'), '-p', $node->port, @args);
+	return (kvd_bin('kvctl'), '-p', $node->port, Kvd::Test::meaning_empty(@args));
 }
 
 sub in_dir { my ($self, @command) = @_; return ('sh', '-c', 'cd "$0" && exec "$@"', $self->dir, @command) }

@@ -15,6 +15,7 @@
 #include "backend/users.h"
 #include "common/address_secret.h"
 #include "common/config.h"
+#include "common/config_units.h"
 #include "common/duration.h"
 #include "common/integer.h"
 #include "ipc/nodestate.h"
@@ -353,7 +354,7 @@ set_setting(RespClient *k, const char *name, const char *value, bool is_present,
 static Status
 set_parameter(RespClient *k, const Parameter *p, Slice value, bool only_check)
 {
-	char text[VALUE_MAX + 4];
+	char text[VALUE_MAX + 4], room[CONFIG_TEXT_MAX];
 	int64_t n = 0;
 
 	if (is_about_notifications(p)) {
@@ -372,7 +373,7 @@ set_parameter(RespClient *k, const Parameter *p, Slice value, bool only_check)
 	else
 		KV_TRY(read_number(p, value, &n));
 	snprintf(text, sizeof text, "%lld", (long long) n);
-	return set_setting(k, p->setting, text, n == *p->number, only_check);
+	return set_setting(k, p->setting, config_with_unit(p->setting, text, room), n == *p->number, only_check);
 }
 
 static Status

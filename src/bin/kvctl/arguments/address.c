@@ -137,6 +137,21 @@ address_of_directory(const Ctl *ctl, const PidFile *p, char *out, size_t size)
 	return ST_OK;
 }
 
+/* Refuses an empty KVD_HOST or KVD_PORT where it counts, because the default server would take its place. */
+static Status
+check_variables(const Ctl *ctl)
+{
+	bool has_host = ctl->uri != NULL || ctl->host != NULL || ctl->dir != NULL;
+	bool has_port = ctl->uri != NULL || ctl->port != NULL || (ctl->dir != NULL && ctl->host == NULL);
+	const char *host = has_host ? NULL : environment_value("KVD_HOST");
+	const char *port = has_port ? NULL : environment_value("KVD_PORT");
+
+	if ((host == NULL || host[0] != '\0') && (port == NULL || port[0] != '\0'))
+		return ST_OK;
+	return status_fail(ST_USAGE, "%s is empty; give it a value, or unset it",
+					   host != NULL && host[0] == '\0' ? "KVD_HOST" : "KVD_PORT");
+}
+
 Status
 address_of(const Ctl *ctl, char *out, size_t size)
 {
@@ -149,20 +164,18 @@ address_of(const Ctl *ctl, char *out, size_t size)
 	out[0] = '\0';
 	if (ctl->uri != NULL && (ctl->host != NULL || ctl->port != NULL))
 		return status_fail(ST_USAGE, "-u names the server already: leave out -h and -p");
-	if (ctl->port != NULL && ctl->port[0] == '\0')
-		return status_fail(ST_USAGE, "the port after -p is empty");
+	KV_TRY(check_variables(ctl));
 	if (ctl->host != NULL || ctl->port != NULL) {
 		/* With -D the server is on this machine, so KVD_HOST does not apply. */
 		if (host == NULL && ctl->dir == NULL)
 			host = environment_value("KVD_HOST");
-		if (host == NULL || host[0] == '\0')
+		if (host == NULL)
 			host = "127.0.0.1";
 		if (net_unix_is_path(host))
 			return socket_uri(host, out, size);
 		if (strstr(host, "://") != NULL || (port != NULL && address_has_secret(port)))
 			return status_fail(ST_USAGE, "-h and KVD_HOST take hosts, and -p a number: give a URI with -u");
-		KV_TRY(address_uri(host, port != NULL && port[0] != '\0' ? port : NULL, ctl->host == NULL, &used, out,
-						   size));
+		KV_TRY(address_uri(host, port, ctl->host == NULL, &used, out, size));
 		if (ctl->port != NULL && !used)
 			return status_fail(ST_USAGE, "the port is given twice: -h %s and -p %s", host, ctl->port);
 		return ST_OK;

@@ -27,8 +27,10 @@ arg_file(Ctl *ctl, kv_bytes *name, Buf *memory)
 	const char *text = name->data, *home = getenv("HOME");
 
 	if ((text[0] == '|' || text[0] == '>' || text[0] == '<') && access(text, F_OK) != 0)
-		return confirm_doubt(ctl, "this shell has no pipes or redirections, so \"%s\" is the name of a file",
-							 text);
+		return confirm_doubt(ctl,
+							 "this shell has no pipes or redirections, so \"%s\" is the name of a file. "
+							 "For such a file, write ./%s",
+							 text, text);
 	if (home == NULL || home[0] == '\0' || !begins_at_home(ctl, text))
 		return EXIT_DONE;
 	if (buf_printf(memory, "%s%s", home, text + 1) != ST_OK || buf_append(memory, "", 1) != ST_OK)

@@ -2,8 +2,8 @@
  * args_late.c - options of kvctl that stand among the data of a Redis command. kvctl.
  *
  * Most commands take their options anywhere. But a Redis command may have any word as data, so kvctl's options end at
- * its first argument. "redis del job --database 2" therefore deletes three keys in database 0. Scripts may rely on
- * that, so they are only warned. A -- before the first argument says that all further words are meant as data.
+ * its first argument. "redis del job --database 2" would therefore delete three keys in database 0, so it is
+ * refused. A -- before the first argument says that all further words are meant as data.
  */
 #include <ctype.h>
 
@@ -92,8 +92,6 @@ args_accept_late(Ctl *ctl, const Command *c, const Args *a, int first)
 					is_of_command ? "As an option, it goes before the first argument"
 								  : "Redis commands do not have this option",
 					ctl->typed_command != NULL ? "" : "redis ", name);
-	if (!ctl_is_interactive(ctl))
-		return confirm_doubt(ctl, "%s", text) == EXIT_DONE;
 	(void) ctl_fail(ctl, status_fail(ST_USAGE, "nothing was done, because %s", text));
 	return false;
 }

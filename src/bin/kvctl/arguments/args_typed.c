@@ -1,25 +1,28 @@
 /*
  * args_typed.c - parses kvctl's options by their type: sizes, durations, points in time, prefixes and databases.
  *
- * This is done in one place, so that all commands take the same forms, and give the same warnings. A *doubt* is a value
- * that is valid but probably not meant, for example because of its unit. Most doubts only give a warning, because a
- * question would stop a script that runs in a terminal. kvctl asks for confirmation where the mistake would last: for
- * sizes, lifetimes and prefixes that are stored.
+ * This is done in one place, so that all commands take the same forms, and refuse the same ones. A *doubt* is a value
+ * that is valid but probably not meant, such as an empty prefix: see confirm_doubt().
  */
+#include <inttypes.h>
+
 #include "backup/timepoint.h"
 #include "common/cut.h"
-#include "common/doubt.h"
 #include "common/duration.h"
 #include "common/size.h"
 #include "kvctl.h"
 #include "port/clock.h"
 
+/* No version is lower than this, because the log begins after one segment, and no segment is smaller. */
+#define VERSION_LEAST (1u << 20)
+#define WEEK_S 604800
+#define SHOWN_BYTES 80
+
 int
 arg_duration(Ctl *ctl, const char *name, const char *text, ArgType type, uint64_t *ms)
 {
-	unsigned rules = (type != ARG_DURATION ? DURATION_LONG : 0) | (type == ARG_AGE ? DURATION_NEEDS_UNIT : 0);
+	unsigned rules = DURATION_NEEDS_UNIT | DURATION_BARE_ZERO | (type != ARG_DURATION ? DURATION_LONG : 0);
 	Status st = duration_parse(slice_str(text), rules, ms);
-	char doubt[DOUBT_TEXT];
 
 	if (st == ST_OK && type == ARG_AGE && (*ms == 0 || *ms > clock_wall_ms()))
 		st = status_fail(ST_USAGE, "%s is out of range", text);
@@ -27,58 +30,72 @@ arg_duration(Ctl *ctl, const char *name, const char *text, ArgType type, uint64_
 		return ctl_usage(ctl, "%s: %s%s", name,
 						 type == ARG_AGE ? "expected an age with its unit, such as 14d: " : "",
 						 status_detail());
-	if (ctl->mute || !doubt_duration(name, text, rules, doubt))
-		return EXIT_DONE;
-	if (type == ARG_LIFETIME)
-		return confirm_doubt(ctl, "%s", doubt);
-	ctl_warn(ctl, doubt);
 	return EXIT_DONE;
 }
 
 static int
 arg_size(Ctl *ctl, const char *name, const char *text, uint64_t *bytes)
 {
-	char doubt[DOUBT_TEXT];
-
-	if (size_parse(slice_str(text), bytes) != ST_OK)
+	if (size_parse_typed(slice_str(text), bytes) != ST_OK)
 		return ctl_usage(ctl, "%s: %s", name, status_detail());
-	if (*bytes == 0)
-		return ctl_usage(ctl, "%s must be more than 0", name);
-	return doubt_size(name, text, doubt) ? confirm_doubt(ctl, "%s", doubt) : EXIT_DONE;
+	return *bytes > 0 ? EXIT_DONE : ctl_usage(ctl, "%s must be more than 0", name);
+}
+
+/* Doubts a version that was probably meant as a time. */
+static int
+arg_version(Ctl *ctl, const char *name, uint64_t version, uint64_t now_s)
+{
+	if (version < VERSION_LEAST)
+		return confirm_doubt(
+			ctl,
+			"%s %" PRIu64 " means a version before the first write; for a time, write '%" PRIu64 "min ago'",
+			name, version, version);
+	if (version > now_s + WEEK_S || version + WEEK_S < now_s)
+		return EXIT_DONE;
+	return confirm_doubt(ctl, "%s %" PRIu64 " means a version; for seconds since 1970, write @%" PRIu64, name,
+						 version, version);
 }
 
 static int
 arg_timepoint(Ctl *ctl, const char *name, const char *text, kv_at *at)
 {
 	uint64_t number, now_ms = clock_wall_ms();
-	char doubt[DOUBT_TEXT];
 	bool is_time;
 
 	if (timepoint_or_version(text, now_ms, &number, &is_time) != ST_OK ||
-		(is_time && timepoint_ask("kvctl", text, &number) != ST_OK))
+		(is_time && timepoint_ask(text, &number) != ST_OK))
 		return ctl_usage(ctl, "%s: %s", name, status_detail());
-	if (!is_time && doubt_version(name, number, now_ms, doubt))
-		ctl_warn(ctl, doubt);
 	*at = (kv_at){ .revision = is_time ? 0 : number, .time_ms = is_time ? number : 0 };
-	return EXIT_DONE;
-}
-
-void
-arg_prefix(Ctl *ctl, const char *name, kv_bytes prefix)
-{
-	char doubt[DOUBT_TEXT];
-
-	(void) snprintf(doubt, sizeof doubt, "%s is empty, so it matches everything", name);
-	if (prefix.len == 0 || doubt_prefix(slice_kv(prefix), "", doubt))
-		ctl_warn(ctl, doubt);
+	return is_time ? EXIT_DONE : arg_version(ctl, name, number, now_ms / 1000);
 }
 
 int
-arg_stored_prefix(Ctl *ctl, kv_bytes prefix, const char *after)
+arg_starred_prefix(Ctl *ctl, kv_bytes prefix, const char *after)
 {
-	char doubt[DOUBT_TEXT];
+	const char *text = prefix.data, *star = prefix.len > 0 ? memchr(text, '*', prefix.len) : NULL;
+	int shown = prefix.len < SHOWN_BYTES ? (int) prefix.len : SHOWN_BYTES;
 
-	return doubt_prefix(slice_kv(prefix), after, doubt) ? confirm_doubt(ctl, "%s", doubt) : EXIT_DONE;
+	if (star == NULL)
+		return EXIT_DONE;
+	return confirm_doubt(
+		ctl,
+		"the star in \"%.*s%.8s\" is not a wildcard: * is an ordinary character in a prefix. "
+		"For all that begins so, write \"%.*s%.8s\"",
+		shown, text, after, star - text < shown ? (int) (star - text) : shown, text, after);
+}
+
+int
+arg_prefix(Ctl *ctl, const char *name, kv_bytes prefix)
+{
+	return prefix.len == 0 ? confirm_doubt(ctl, "%s is empty, so it matches everything", name)
+						   : arg_starred_prefix(ctl, prefix, "");
+}
+
+int
+arg_bound(Ctl *ctl, const char *name, kv_bytes bound)
+{
+	return bound.len > 0 ? EXIT_DONE
+						 : confirm_doubt(ctl, "%s is empty, so the range has no limit there", name);
 }
 
 static int
@@ -115,11 +132,12 @@ read_option(Ctl *ctl, const Command *c, int i, Args *a)
 	case ARG_DATABASE:
 		return arg_database(ctl, value);
 	case ARG_PREFIX:
-		if (value->len > 0 || args_option(c, a, "--yes") == NULL)
-			arg_prefix(ctl, spec->name, *value);
-		break;
+		return arg_prefix(ctl, spec->name, *value);
+	case ARG_BOUND:
+		return arg_bound(ctl, spec->name, *value);
 	case ARG_NONE:
 	case ARG_TEXT:
+	case ARG_DATA:
 	case ARG_SOME_DATABASE:
 		break;
 	}

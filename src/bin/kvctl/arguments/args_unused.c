@@ -1,9 +1,8 @@
 /*
- * args_unused.c - warns of options that a command accepts but does not use. kvctl.
+ * args_unused.c - refuses options that a command has, but would not use. kvctl.
  *
- * An option may have no effect with some action, as --every in "archive --once". Silence would let the user believe
- * that it works, but an error would break scripts that already pass it. So the combinations in these tables give a
- * warning. New options do not belong here: their command refuses them where they do not fit.
+ * An option may have no effect with some action, as --every in "archive --once". To accept it would let the user
+ * believe that it works. These tables have the combinations that the handlers do not refuse by themselves.
  */
 #include "kvctl.h"
 
@@ -28,11 +27,14 @@ static const Unused of_commands[] = {
 	{ "dump load", "--tsv", "--csv", "" },
 	{ "history", "--compact", "--revisions", "" },
 	{ "import", "--finish", "--skip-unsupported", "" },
+	{ "journal", "--check", "--keep", "" },
 	{ "limit", "list", "--yes", "" },
+	{ "put", "--ttl", "--keep-ttl", "" },
 	{ "token", "list del", "--valid", "" },
 	{ "user", "list show del delete remove", NULL, "" },
 	{ "user", "grant revoke set --no-password --drop-old", "--password-file --add",
 	  "; user passwd sets a password" },
+	{ "user", "add", "--add --drop-old", "; user passwd has it" },
 	{ "user", "--enable", "--disable", "" },
 };
 
@@ -46,7 +48,7 @@ static const Unused of_program[] = {
 };
 
 /*
- * Options that get a warning only if they follow the command, because an alias may name the server before every
+ * Options that are refused only if they follow the command, because an alias may name the server before every
  * command.
  */
 static const Unused after_command[] = {
@@ -80,32 +82,24 @@ applies(const Unused *row, const Command *c, const Args *a, char cause[WORD_SIZE
 	return when == NULL;
 }
 
-/* Warns if the command ignores `option`. The first row that applies and lists the option gives the message. */
-static void
+/* Returns false, after a message, if the command would ignore `option`. The first row that says so gives the text. */
+static bool
 check_option(Ctl *ctl, const Command *c, const Args *a, const char *option, const Unused *rows, size_t n)
 {
-	char cause[WORD_SIZE], text[256];
+	char cause[WORD_SIZE];
 
 	for (const Unused *row = rows; row < rows + n; row++) {
 		if (!applies(row, c, a, cause) || (row->options != NULL && !words_contain(row->options, option)))
 			continue;
-		(void) snprintf(text, sizeof text, "%s%s%s ignores %s%s", c->name, cause[0] != '\0' ? " " : "", cause,
-						option, row->advice);
-		ctl_warn(ctl, text);
-		return;
+		(void) ctl_usage(ctl, "%s%s%s would ignore %s, so leave that out%s", c->name,
+						 cause[0] != '\0' ? " " : "", cause, option, row->advice);
+		return false;
 	}
-}
-
-void
-args_warn_unused(Ctl *ctl, const Command *c, const Args *a)
-{
-	for (int i = 0; i < ARGS_OPTIONS_MAX; i++)
-		if (a->option[i] != NULL)
-			check_option(ctl, c, a, c->option[i].name, of_commands, sizeof of_commands / sizeof *of_commands);
+	return true;
 }
 
 /* Calls check_option() for each option of the whole program in which `ctl` differs from `base`. */
-static void
+static bool
 check_program(Ctl *ctl, const Ctl *base, const Command *c, const Args *a, const Unused *rows, size_t n)
 {
 	const struct {
@@ -122,15 +116,27 @@ check_program(Ctl *ctl, const Ctl *base, const Command *c, const Args *a, const 
 	};
 
 	for (size_t i = 0; i < sizeof options / sizeof *options; i++)
-		if (options[i].is_given)
-			check_option(ctl, c, a, options[i].name, rows, n);
+		if (options[i].is_given && !check_option(ctl, c, a, options[i].name, rows, n))
+			return false;
+	return true;
 }
 
-void
-options_warn_unused(Ctl *ctl, const Ctl *before, const Command *c, const Args *a)
+int
+args_refuse_unused(Ctl *ctl, const Ctl *before, const Command *c, const Args *a)
 {
-	check_program(ctl, &(Ctl){ 0 }, c, a, of_program, sizeof of_program / sizeof *of_program);
-	check_program(ctl, before, c, a, after_command, sizeof after_command / sizeof *after_command);
+	for (int i = 0; i < ARGS_OPTIONS_MAX; i++)
+		if (a->option[i] != NULL && !check_option(ctl, c, a, c->option[i].name, of_commands,
+												  sizeof of_commands / sizeof *of_commands))
+			return EXIT_USAGE;
+	/* In a shell, the program's options serve its other commands. */
+	if (ctl->shell)
+		return EXIT_DONE;
+	if (!check_program(ctl, &(Ctl){ 0 }, c, a, of_program, sizeof of_program / sizeof *of_program) ||
+		!check_program(ctl, before, c, a, after_command, sizeof after_command / sizeof *after_command))
+		return EXIT_USAGE;
 	if (ctl->keep_going)
-		ctl_warn(ctl, "a single command ignores --keep-going, which is for a script on standard input");
+		return ctl_usage(
+			ctl, "a single command would ignore --keep-going, so leave that out; it is for a script on "
+				 "standard input");
+	return EXIT_DONE;
 }

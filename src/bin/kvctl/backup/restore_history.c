@@ -22,9 +22,9 @@
  */
 #define KEPT_WHILE_ASKING_MS 3600000
 
-static const char *const own_options[] = { "--start", "--end", "--shard", "--dry-run", "--yes", NULL };
+static const char *const own_options[] = { "--start", "--end", "--shard", "--dry-run", NULL };
 static const char *const shared_options[] = { "--at",      "--before",   "--prefix", "--missing",
-											  "--replace", "--database", NULL };
+											  "--replace", "--database", "--yes",    NULL };
 
 typedef struct Undo {
 	Ctl *ctl;

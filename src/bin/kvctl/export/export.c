@@ -211,7 +211,7 @@ export_list_libraries(Export *e, kv_answer **list)
 	Status st = (Status) kv_call(e->ctl->client, words, 3, NULL, list);
 
 	if (st == ST_DENIED && !e->told_of_functions)
-		ctl_warn(e->ctl, "functions are left out, because this user may not list them");
+		KV_TRY(confirm_partial(e->ctl, "functions are left out, because this user may not list them"));
 	e->told_of_functions |= st == ST_DENIED;
 	return st == ST_DENIED || st == ST_BAD_REQUEST ? ST_OK : st;
 }
@@ -228,7 +228,7 @@ export_libraries(Export *e)
 	if (e->needs_next_server)
 		st = ST_BAD_VERSION;
 	else if (list->count > 0 && e->writer.format == RDB_FOR_REDIS_5)
-		ctl_warn(e->ctl, "functions are left out, because Redis 5 and 6 have none");
+		st = confirm_partial(e->ctl, "functions are left out, because Redis 5 and 6 have none");
 	for (size_t i = 0; i < list->count && st == ST_OK && e->writer.format != RDB_FOR_REDIS_5; i++)
 		st = export_library(e, &list->elements[i]);
 	kv_answer_free(list);
@@ -324,6 +324,7 @@ parse_arguments(Export *e, const Args *a)
 {
 	const char *name = a->positional[0].data;
 	bool url = source_is_url(name);
+	int code = EXIT_DONE;
 
 	if (name[0] == '\0')
 		return ctl_usage(e->ctl, "the name of the file is empty");
@@ -339,10 +340,9 @@ parse_arguments(Export *e, const Args *a)
 	if (a->option[FOR] != NULL && !parse_servers(a->option[FOR]->data, e))
 		return ctl_usage(e->ctl,
 						 "--for takes a server from redis-5 or valkey-7 on, such as redis-7.4 or valkey-9");
-	if (url && a->option[FOR] != NULL) {
-		ctl_warn(e->ctl, "an export to a server ignores --for, and asks the server for its version");
-		e->next_servers = NULL;
-	}
+	if (url && a->option[FOR] != NULL)
+		return ctl_usage(e->ctl,
+						 "an export to a server would ignore --for, so leave that out; it asks the server");
 	if ((url || strcmp(name, "-") == 0) && (a->option[KEEP_FREE] != NULL || e->next_servers != NULL))
 		return ctl_usage(e->ctl, "--keep-free and a list in --for need the name of a file");
 	if (a->option[SNAPSHOT] != NULL && !integer_parse_u64(slice_kv(*a->option[SNAPSHOT]), &e->snapshot))
@@ -359,9 +359,11 @@ parse_arguments(Export *e, const Args *a)
 		return ctl_usage(e->ctl, "--compress and --note are only for a file");
 	e->keep_free = a->number[KEEP_FREE];
 	if (!url && address_may_have_secret(name))
-		ctl_warn(e->ctl, "this writes a file: for a server, write redis://USER:PASSWORD@HOST");
-	if (!url)
-		warn_of_ending(e->ctl, name, true);
+		code = confirm_doubt(e->ctl, "this writes a file: for a server, write redis://USER:PASSWORD@HOST");
+	else if (!url)
+		code = confirm_ending(e->ctl, name, true);
+	if (code != EXIT_DONE)
+		return code;
 	e->only = url && e->address.database >= 0 ? 0 : -1;
 	if (!database_option(e->ctl, a->option[DATABASE], &e->only))
 		return EXIT_USAGE;

@@ -111,7 +111,8 @@ confirm_cache(Ctl *ctl, uint64_t database, kv_bytes prefix, uint64_t bytes)
 	kv_answer_free(limits);
 	size_text((double) bytes, keeps, sizeof keeps);
 	if (size.bytes == UINT64_MAX && database == ALL_DATABASES)
-		return confirm_doubt(ctl, "if all databases together have more than %s, the rest is evicted at once", keeps);
+		return confirm_doubt(ctl, "if all databases together have more than %s, the rest is evicted at once",
+							 keeps);
 	if (size.bytes == UINT64_MAX && database != 0)
 		return confirm_doubt(
 			ctl, "if these keys of database %" PRIu64 " have more than %s, the rest is evicted at once",
@@ -146,7 +147,7 @@ set_limit(Ctl *ctl, const Args *a, kv_bytes database, kv_bytes prefix)
 		return ctl_usage(ctl, "set takes either --cache SIZE or --quota SIZE");
 	if (!cache && a->option[NO_SYNC] != NULL)
 		return ctl_usage(ctl, "--no-sync goes only with --cache");
-	code = arg_stored_prefix(ctl, prefix, "");
+	code = arg_starred_prefix(ctl, prefix, "");
 	if (code == EXIT_DONE && cache && a->option[YES] == NULL && confirm_can_ask(ctl))
 		code = confirm_cache(ctl, number_of(database), prefix, bytes);
 	if (code != EXIT_DONE)
@@ -190,6 +191,7 @@ run_limit(Ctl *ctl, const Args *a)
 	bool sets = strcmp(action, "set") == 0,
 		 sized = a->option[NO_SYNC] != NULL || a->option[CACHE] != NULL || a->option[QUOTA] != NULL;
 	char of_shell[16];
+	int code;
 	kv_bytes database;
 	kv_bytes prefix = a->n > 1 ? a->positional[1] : word("");
 
@@ -200,11 +202,12 @@ run_limit(Ctl *ctl, const Args *a)
 																: list_limits(ctl);
 	if (!sets && strcmp(action, "remove") != 0)
 		return ctl_usage(ctl, "unknown action \"%s\"; use list, set or remove", action);
-	if (a->n > 1 && (prefix.len == 0 || !sets))
-		arg_prefix(ctl, "the prefix", prefix);
 	/* An empty variable of a script must not make a cache of everything. */
 	if (prefix.len == 0 && a->option[DATABASE] == NULL)
 		return ctl_usage(ctl, "%s takes a prefix, or --database N for all keys of a database", action);
+	code = a->n > 1 && prefix.len == 0 ? arg_prefix(ctl, "the prefix", prefix) : EXIT_DONE;
+	if (code != EXIT_DONE)
+		return code;
 	if (sets)
 		return set_limit(ctl, a, database, prefix);
 	return sized ? ctl_usage(ctl, "remove takes no size") : remove_limit(ctl, database, prefix);

@@ -111,9 +111,8 @@ admit_write(Ctl *ctl, kv_bytes key, const kv_write_options *o, uint64_t *version
 }
 
 /*
- * Checks after a write that the transaction still fits into one commit. If not, an interactive user gets a failure at
- * once. A script is only warned, because it may roll back. Measuring is slow, so it waits until a rough sum has passed
- * the limits.
+ * Checks after a write that the transaction still fits into one commit. Measuring is slow, so it waits until a rough
+ * sum has passed the limits.
  */
 static int
 check_size(Ctl *ctl, size_t bytes)
@@ -122,7 +121,7 @@ check_size(Ctl *ctl, size_t bytes)
 
 	ctl->txn_operations++;
 	ctl->txn_bytes += bytes + OPERATION_BYTES_MAX;
-	if (ctl->txn_is_too_large || (ctl->txn_operations <= KV_BATCH_OPS_MAX && ctl->txn_bytes <= KV_FRAME_MAX))
+	if (ctl->txn_operations <= KV_BATCH_OPS_MAX && ctl->txn_bytes <= KV_FRAME_MAX)
 		return KV_OK;
 	code = kv_raw_txn_size(ctl->txn, &ctl->txn_operations, &ctl->txn_bytes);
 	if (code != KV_BATCH_TOO_LARGE)
@@ -130,11 +129,7 @@ check_size(Ctl *ctl, size_t bytes)
 	(void) status_fail(ST_BATCH_TOO_LARGE,
 					   "the transaction has become too large to commit (%s): split it, or use load",
 					   status_detail());
-	if (ctl_is_interactive(ctl))
-		return code;
-	ctl->txn_is_too_large = true;
-	ctl_warn(ctl, status_detail());
-	return KV_OK;
+	return code;
 }
 
 int
@@ -213,7 +208,6 @@ run_begin(Ctl *ctl, const Args *a)
 	code = kv_txn_begin(client, &ctl->txn);
 	ctl->txn_state = TXN_OPEN;
 	ctl->txn_operations = ctl->txn_bytes = 0;
-	ctl->txn_is_too_large = false;
 	return code == KV_OK ? EXIT_DONE : ctl_fail(ctl, code);
 }
 
@@ -268,10 +262,13 @@ txn_explain_exit(Ctl *ctl, int code)
 				  "The exit code 1 is for an absent key or a false condition");
 }
 
+static const char outside_text[] = "this shows what is stored, without what the open transaction has written";
+
 void
 txn_warn_outside(Ctl *ctl)
 {
-	ctl_warn(ctl, "this shows what is stored, without what the open transaction has written");
+	if (!ctl->agrees)
+		ctl_warn(ctl, outside_text);
 }
 
 int
@@ -288,11 +285,11 @@ txn_admit(Ctl *ctl, const Command *c, bool writes)
 		break;
 	case TXN_BESIDE:
 		if (writes)
-			return confirm_doubt(ctl, "this takes effect at once, and rollback does not undo it");
+			return confirm_doubt(
+				ctl, "this takes effect at once, and rollback does not undo it: commit or rollback first");
 		break;
 	case TXN_READS_STORED:
-		txn_warn_outside(ctl);
-		break;
+		return confirm_partial(ctl, outside_text) == ST_OK ? EXIT_DONE : ctl_fail(ctl, KV_USAGE);
 	case TXN_REFUSED:
 		if (c->completes == TAB_REDIS && ctl_is_interactive(ctl))
 			return refuse(ctl, "Redis commands do not work between begin and commit: type rollback, "

@@ -39,7 +39,11 @@ enum {
 	/* The answer 0 means that the command's condition was false. */
 	ROW_DECLINES_WITH_ZERO = 131072,
 	/* A nil answer means that the command's condition was false, unless the word GET has asked for the old value. */
-	ROW_DECLINES_WITH_NIL = 262144
+	ROW_DECLINES_WITH_NIL = 262144,
+	/* The command only reads, and can be typed again after \x. So its answer may be cut to the window, or paged. */
+	ROW_REPEATS = 524288,
+	/* The command takes a key and seconds, where kvctl's command of that name takes a time with a unit. */
+	ROW_TAKES_SECONDS = 1048576
 };
 
 #define SELECT_ADVICE "--database N, or \\db N in the shell"

@@ -12,7 +12,9 @@
 #include <unistd.h>
 
 #include "common/config.h"
+#include "common/config_units.h"
 #include "common/duration.h"
+#include "common/slice_take.h"
 #include "port/clock.h"
 #include "port/config_files.h"
 #include "port/fs.h"
@@ -144,6 +146,25 @@ check_settings(Folder *f)
 	return config_warning()[0] != '\0' ? strict_warn(&f->warnings, "%s", config_warning()) : ST_OK;
 }
 
+/* Reads the shared settings. kvctl of 0.7 may have written a line NAME = 'NUMBER' there, which gets its unit. */
+static Status
+read_settings(Folder *f, const char *path)
+{
+	KV_TRY(setup_read_file(path, &f->text));
+	for (Slice rest = slice_buf(&f->text); rest.len > 0;) {
+		Slice line = slice_take_until(&rest, '\n');
+		char copy[128], name[64], number[24], room[CONFIG_TEXT_MAX];
+		int end = 0;
+
+		(void) snprintf(copy, sizeof copy, "%.*s", (int) line.len, (const char *) line.data);
+		if (sscanf(copy, "%63[a-z_] = '%23[0-9.]'%n", name, number, &end) == 2 && (size_t) end == line.len)
+			KV_TRY(buf_printf(&f->settings, "%s = '%s'\n", name, config_with_unit(name, number, room)));
+		else
+			KV_TRY(buf_printf(&f->settings, "%.*s\n", (int) line.len, (const char *) line.data));
+	}
+	return ST_OK;
+}
+
 static Status
 read_shared(Folder *f, const char *dir)
 {
@@ -156,7 +177,7 @@ read_shared(Folder *f, const char *dir)
 	if (f->names.len > 0 && f->names.data[f->names.len - 1] != '\n')
 		KV_TRY(buf_append(&f->names, "\n", 1));
 	KV_TRY(read_validity(f, setup_path(dir, "valid").text));
-	return setup_read_file(setup_path(dir, CONFIG_FILE).text, &f->settings);
+	return read_settings(f, setup_path(dir, CONFIG_FILE).text);
 }
 
 /*
@@ -331,7 +352,7 @@ put_settings(const Folder *f, int number, Buf *out)
 	bool is_standby = bundle_is_for_standby(&f->node[number].bundle);
 
 	KV_TRY(buf_printf(out,
-					  "# kvctl setup has written this file, and never changes it again. See man "
+					  "# Written by kvctl setup, which never changes this file again. See man "
 					  "kvd.conf.\n\nnode_name = n%d\ncluster_members = '",
 					  number));
 	if (!is_standby)

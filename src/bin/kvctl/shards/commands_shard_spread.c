@@ -154,14 +154,13 @@ check_arguments(Ctl *ctl, int action, const Args *a, const kv_bytes *prefix)
 		return ctl_usage(ctl, "--by takes one character, such as :");
 	for (int i = 0; i < SHARD_OPTIONS && action == KV_SHARD_SPREAD && prefix == NULL; i++)
 		if (i != SHARD_DATABASE && a->option[i] != NULL)
-			return ctl_usage(ctl, "name the PREFIX to spread; '' means all keys");
+			return ctl_usage(ctl, "name the PREFIX to spread; '' with --yes means all keys");
 	if (prefix == NULL)
 		return EXIT_DONE;
 	if (strlen(prefix->data) != prefix->len)
 		return ctl_usage(ctl, "the prefix of a rule cannot contain a zero byte");
-	if (prefix->len == 0 && action == KV_SHARD_PLACE && a->option[SHARD_DATABASE] == NULL)
-		return confirm_doubt(ctl, "the prefix is empty, so it matches all keys");
-	return prefix->len > 0 ? arg_stored_prefix(ctl, *prefix, "") : EXIT_DONE;
+	/* gather ends the rule that has exactly this prefix, so it cannot match more than was meant. */
+	return action == KV_SHARD_GATHER ? EXIT_DONE : arg_prefix(ctl, "the prefix", *prefix);
 }
 
 static Question

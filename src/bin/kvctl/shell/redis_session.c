@@ -7,11 +7,16 @@
  */
 #include "redis_session.h"
 
+#include <inttypes.h>
+
+#include "common/duration.h"
 #include "common/kv_assert.h"
 #include "common/redis_wire.h"
 #include "redis_connection.h"
 
 #define CHANNEL_WIDTH 16
+/* EXPIRE, the key, the time, and conditions such as XX GT. */
+#define EXPIRE_WORDS_MAX 5
 
 typedef enum SessionState { SESSION_NONE, SESSION_WATCHING, SESSION_QUEUEING, SESSION_FAILED } SessionState;
 
@@ -210,6 +215,33 @@ finish(Ctl *ctl, const RedisRow *row, const Args *a)
 	return st;
 }
 
+/*
+ * Queues one command. Outside of multi, expire is kvctl's and takes a time with a unit. Redis' EXPIRE would fail on
+ * that only at exec, after the steps before it took effect. So such a time is sent as PEXPIRE, and a wrong one is
+ * refused now.
+ */
+static Status
+queue_step(Ctl *ctl, const RedisRow *row, const Args *a, Slice *answer)
+{
+	kv_bytes words[EXPIRE_WORDS_MAX];
+	char text[24];
+	int64_t seconds;
+	uint64_t ms;
+
+	if ((row->flags & ROW_TAKES_SECONDS) == 0 || a->n < 3 ||
+		i64_parse(a->positional[2].data, &seconds) == ST_OK)
+		return ask(ctl, &transaction, a, answer);
+	if (a->n > EXPIRE_WORDS_MAX)
+		return status_fail(ST_USAGE, "too many arguments");
+	if (duration_parse(slice_kv(a->positional[2]), DURATION_NEEDS_UNIT, &ms) != ST_OK)
+		return ST_USAGE;
+	(void) snprintf(text, sizeof text, "%" PRIu64, ms);
+	memcpy(words, a->positional, (size_t) a->n * sizeof *words);
+	words[0] = kv_str("PEXPIRE");
+	words[2] = kv_str(text);
+	return ask(ctl, &transaction, &(Args){ .positional = words, .n = a->n }, answer);
+}
+
 int
 redis_session_queue(Ctl *ctl, const RedisRow *row, const Args *a, int database)
 {
@@ -228,7 +260,7 @@ redis_session_queue(Ctl *ctl, const RedisRow *row, const Args *a, int database)
 						status_fail(ST_USAGE, "a transaction stays in its database: select it before multi"));
 	st = check_same_database(database);
 	if (st == ST_OK)
-		st = ask(ctl, &transaction, a, &answer);
+		st = queue_step(ctl, row, a, &answer);
 	if (st == ST_OK)
 		st = redis_print_answer(ctl, row, answer);
 	/* After RESET, for example, the server would run the further steps at once. */

@@ -2,8 +2,8 @@
  * confirm.c - kvctl: asks before a large deletion, and before using an argument that is probably a mistake.
  *
  * One mistyped prefix can delete much data. So a person at a terminal has to confirm the deletion of all keys, or of
- * more than a thousand. A script cannot answer, so it continues. But it gets a warning if a bound of the range is
- * empty, because an unset shell variable is enough to delete everything that way.
+ * more than a thousand. A script cannot answer. It may delete a large range that it has named, but a *doubt*, such as
+ * an empty bound from an unset variable, is a refusal there.
  */
 #include <stdarg.h>
 #include <strings.h>
@@ -36,7 +36,7 @@ confirm_loss(Ctl *ctl, const char *text)
 	FILE *terminal;
 	bool agrees;
 
-	if (!confirm_has_person(ctl)) {
+	if (ctl->agrees || !confirm_has_person(ctl)) {
 		ctl_warn(ctl, text);
 		return ST_OK;
 	}
@@ -51,6 +51,30 @@ confirm_loss(Ctl *ctl, const char *text)
 	return agrees ? ST_OK : status_fail(ST_CONDITION_FAILED, "nothing was done");
 }
 
+/* Returns the refusal of a doubt, which names --yes if the running command has that option. */
+static Status
+refuse_doubt(const Ctl *ctl, const char *text)
+{
+	const Command *c = ctl->command != NULL ? command_find(ctl->command) : NULL;
+	bool has_yes = false;
+
+	for (int i = 0; c != NULL && i < ARGS_OPTIONS_MAX && c->option[i].name != NULL; i++)
+		has_yes |= strcmp(c->option[i].name, "--yes") == 0;
+	return status_fail(ST_USAGE, "%s; nothing was done%s", text,
+					   has_yes ? ". If that is meant, add --yes" : "");
+}
+
+Status
+confirm_partial(Ctl *ctl, const char *text)
+{
+	if (ctl->agrees)
+		return ST_OK;
+	if (!confirm_can_ask(ctl))
+		return refuse_doubt(ctl, text);
+	ctl_warn(ctl, text);
+	return ST_OK;
+}
+
 int
 confirm_doubt(Ctl *ctl, const char *fmt, ...)
 {
@@ -60,15 +84,19 @@ confirm_doubt(Ctl *ctl, const char *fmt, ...)
 	va_start(args, fmt);
 	vsnprintf(text, sizeof text, fmt, args);
 	va_end(args);
-	if (!ctl->mute)
-		ctl_warn(ctl, text);
-	if (ctl->mute || !confirm_can_ask(ctl) || input_yes("Go on?"))
+	if (ctl->mute || ctl->agrees)
+		return EXIT_DONE;
+	if (!confirm_can_ask(ctl))
+		return ctl_fail_hint(ctl, refuse_doubt(ctl, text), "");
+	ctl_warn(ctl, text);
+	if (input_yes("Go on?"))
 		return EXIT_DONE;
 	return ctl_fail(ctl, status_fail(ST_CONDITION_FAILED, "nothing was done"));
 }
 
-void
-warn_of_ending(Ctl *ctl, const char *path, bool writes_rdb)
+/* Returns true, and writes what to say, if the ending of a file's name does not fit its contents. */
+static bool
+ending_misleads(const char *path, bool writes_rdb, char text[CTL_PATH_MAX])
 {
 	static const struct {
 		const char *endings;
@@ -84,7 +112,6 @@ warn_of_ending(Ctl *ctl, const char *path, bool writes_rdb)
 		{ ".rdb.aof", { "for a file that Redis reads, use kvctl export", NULL } },
 	};
 	const char *ending = strrchr(path, '.');
-	char text[CTL_PATH_MAX];
 
 	for (size_t i = 0; ending != NULL && i < sizeof kinds / sizeof *kinds; i++)
 		for (const char *p = kinds[i].endings; p != NULL; p = strchr(p + 1, '.')) {
@@ -93,10 +120,28 @@ warn_of_ending(Ctl *ctl, const char *path, bool writes_rdb)
 
 			if (advice == NULL || strlen(ending) != len || strncasecmp(ending, p, len) != 0)
 				continue;
-			snprintf(text, sizeof text, "%s is %s: %s", path, writes_rdb ? "an RDB file" : "plain text",
+			snprintf(text, CTL_PATH_MAX, "%s is %s: %s", path, writes_rdb ? "an RDB file" : "plain text",
 					 advice);
-			ctl_warn(ctl, text);
+			return true;
 		}
+	return false;
+}
+
+int
+confirm_ending(Ctl *ctl, const char *path, bool writes_rdb)
+{
+	char text[CTL_PATH_MAX];
+
+	return ending_misleads(path, writes_rdb, text) ? confirm_doubt(ctl, "%s", text) : EXIT_DONE;
+}
+
+void
+warn_of_ending(Ctl *ctl, const char *path, bool writes_rdb)
+{
+	char text[CTL_PATH_MAX];
+
+	if (ending_misleads(path, writes_rdb, text))
+		ctl_warn(ctl, text);
 }
 
 /* Counts the keys of a range in *n, but stops at KEYS_WITHOUT_ASKING + 1. Returns a code of libkv. */
@@ -125,16 +170,15 @@ declined(Ctl *ctl)
 }
 
 /*
- * Asks or warns if exactly one bound of the range is empty, which an unset variable is enough for. Returns an exit
- * code.
+ * Doubts a range of which exactly one bound is empty, which an unset variable is enough for. Returns an exit code.
  */
 static int
 confirm_open_end(Ctl *ctl, const kv_range *r)
 {
 	if (r->prefix.len > 0 || (r->start.len == 0) == (r->end.len == 0))
 		return EXIT_DONE;
-	return confirm_doubt(ctl, "%s is empty, so this deletes all keys %s; --yes turns this warning off",
-						 r->end.len == 0 ? "END" : "START", r->end.len == 0 ? "from START on" : "before END");
+	return confirm_doubt(ctl, "%s is empty, so this deletes all keys %s", r->end.len == 0 ? "END" : "START",
+						 r->end.len == 0 ? "from START on" : "before END");
 }
 
 int
@@ -146,12 +190,9 @@ confirm_range(Ctl *ctl, kv_client *client, const kv_range *r)
 	uint64_t n;
 	int code;
 
-	if (!confirm_can_ask(ctl)) {
-		if (all)
-			ctl_warn(ctl,
-					 "this deletes every key, because the range has no limits; --yes turns this warning off");
-		return confirm_open_end(ctl, r);
-	}
+	if (!confirm_can_ask(ctl))
+		return all ? confirm_doubt(ctl, "the prefix or both bounds are empty, so this deletes every key")
+				   : confirm_open_end(ctl, r);
 	code = count_some(client, r, &n);
 	if (code != KV_OK)
 		return ctl_fail(ctl, code);

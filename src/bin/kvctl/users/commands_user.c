@@ -118,7 +118,7 @@ confirm_grant(Ctl *ctl, kv_bytes grant)
 	const char *text = grant.data, *permissions = strrchr(text, '=');
 
 	return permissions != NULL
-			   ? arg_stored_prefix(ctl, (kv_bytes){ text, (size_t) (permissions - text) }, permissions)
+			   ? arg_starred_prefix(ctl, (kv_bytes){ text, (size_t) (permissions - text) }, permissions)
 			   : EXIT_DONE;
 }
 

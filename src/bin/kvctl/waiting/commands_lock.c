@@ -230,7 +230,7 @@ run_lock(Ctl *ctl, const Args *a)
 {
 	Locking l = { 0 };
 	Status st = a->n > 0 ? take_word(ctl, a->positional[0], &l.name) : ST_OK;
-	int code;
+	int code = EXIT_DONE;
 
 	if (st == ST_OK && a->option[LIST] == NULL)
 		st = parse(ctl, a, &l);
@@ -238,10 +238,10 @@ run_lock(Ctl *ctl, const Args *a)
 			 (a->n > 1 || a->option[TTL] != NULL || a->option[WAIT] != NULL || a->option[VALUE] != NULL))
 		st = status_fail(ST_USAGE, "--list takes only the beginning of the names");
 	else if (st == ST_OK && a->n > 0)
-		arg_prefix(ctl, "the prefix", bytes_of(&l.name));
+		code = arg_prefix(ctl, "the prefix", bytes_of(&l.name));
 	if (st != ST_OK)
 		code = ctl_usage(ctl, "%s", status_detail());
-	else
+	else if (code == EXIT_DONE)
 		code = a->option[LIST] != NULL ? list_locks(ctl, bytes_of(&l.name)) : lock_and_run(ctl, &l);
 	buf_free(&l.name);
 	buf_free(&l.value);

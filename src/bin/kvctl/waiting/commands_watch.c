@@ -48,12 +48,13 @@ parse_keys(Ctl *ctl, const Args *a, int words, kv_watch_options *o)
 	if (a->option[PREFIX] != NULL && a->option[RANGE] != NULL)
 		return ctl_usage(ctl, "give either --prefix or --range");
 	if (a->n < words)
-		return ctl_usage(ctl, words == 2 ? "--range needs START and END"
-										 : "name a key, a prefix or a range; --prefix '' watches all keys");
+		return ctl_usage(ctl, words == 2
+								  ? "--range needs START and END"
+								  : "name a key, a prefix or a range; --prefix '' --yes watches all keys");
 	if (a->before_dashes > words)
 		return ctl_usage(ctl, "too many arguments; write -- before a command");
 	if (words == 1 && a->positional[0].len == 0)
-		return ctl_usage(ctl, "the key is empty; --prefix '' watches all keys");
+		return ctl_usage(ctl, "the key is empty; --prefix '' --yes watches all keys");
 	if (words == 1)
 		o->key = a->positional[0];
 	else if (words == 2)
@@ -73,15 +74,16 @@ parse_arguments(Watching *w, const Args *a)
 	int words = a->option[RANGE] != NULL ? 2 : a->option[PREFIX] == NULL;
 	int code = parse_keys(w->ctl, a, words, &w->options);
 
+	for (int i = 0; a->option[RANGE] != NULL && i < 2 && code == EXIT_DONE; i++)
+		code = arg_bound(w->ctl, i == 0 ? "START" : "END", a->positional[i]);
 	if (code != EXIT_DONE)
 		return code;
+	output_keep_whole(&w->ctl->out);
 	if (a->option[COUNT] != NULL && u64_parse(a->option[COUNT]->data, &w->events_left) != ST_OK)
 		return ctl_usage(w->ctl, "--count: %s", status_detail());
 	for (int i = INITIAL; i <= EXPAND; i++)
 		w->options.flags |= a->option[i] != NULL ? flags[i] : 0;
 	w->options.cursor = a->option[FROM] != NULL ? a->option[FROM]->data : NULL;
-	if (w->options.cursor != NULL && w->options.cursor[0] == '\0')
-		return ctl_usage(w->ctl, "--from is empty; leave it out to begin now");
 	if (w->options.cursor != NULL && strcmp(w->options.cursor, "0") == 0)
 		/* For libkv, the cursor 0 means now, so the beginning of history is 1. */
 		w->options.cursor = "1";
@@ -250,7 +252,7 @@ open_watch(Watching *w, kv_client *client)
 	memcpy(w->cluster_id, info.cluster_id, sizeof w->cluster_id);
 	if (code == KV_OK)
 		code = kv_watch_open(client, &w->options, &w->watch);
-	if (w->options.key.len == 0 && try_allowed(w->ctl, client, code))
+	if (w->options.key.len == 0 && try_allowed(w->ctl, client, &code))
 		code = kv_watch_open(client, &w->options, &w->watch);
 	return code;
 }

@@ -9,6 +9,8 @@
 #include <string.h>
 
 #include "common/config.h"
+#include "common/config_cluster.h"
+#include "common/config_units.h"
 
 /* name, type and bounds of each setting, once more from the list */
 typedef struct Known {
@@ -181,7 +183,7 @@ static void
 sizes(void **state)
 {
 	static const struct { const char *text; int64_t bytes; } good[] = {
-		{ "0", 0 }, { "123", 123 }, { "7B", 7 }, { "5kB", 5 * 1024 }, { "64MB", 64 * MB }, { "3GB", 3072 * MB },
+		{ "0", 0 }, { "123B", 123 }, { "7B", 7 }, { "5kB", 5 * 1024 }, { "64MB", 64 * MB }, { "3GB", 3072 * MB },
 		{ "1TB", 1024 * 1024 * MB }, { "64 MB", 64 * MB }, { "64mb", 64 * MB }, { "64KB", 64 * 1024 },
 		{ "64M", 64000000 }, { "1.5GiB", 1536 * MB }, { "1.1k", 1100 }, { "0.0001kB", 1 }, { "2Gi", 2048 * MB },
 	};
@@ -207,7 +209,7 @@ times(void **state)
 {
 	static const struct { const char *text; int64_t ms; } good[] = {
 		{ "1m30s", 90000 }, { "1.5 sec", 1500 },
-		{ "250", 250 }, { "250ms", 250 }, { "3000us", 3 }, { "0us", 0 }, { "2s", 2000 }, { "3min", 180000 },
+		{ "0", 0 }, { "250ms", 250 }, { "3000us", 3 }, { "0us", 0 }, { "2s", 2000 }, { "3min", 180000 },
 		{ "2h", 7200000 }, { "1d", 86400000 },
 	};
 	static const char *const bad[] = { "1M", "1y", "500us", "1MB", "ms" };
@@ -249,13 +251,28 @@ numbers_too_large_are_out_of_range(void **state)
 	assert_string_equal(status_detail(), "-1 is out of range for \"port\": allowed are 0 to 65535");
 }
 
+static void
+bare_numbers_need_a_unit_unless_they_are_stored(void **state)
+{
+	(void) state;
+	assert_int_equal(config_check("idle_timeout", "7776000"), ST_BAD_SETTING);
+	assert_non_null(strstr(status_detail(), "write 7776000s or 7776000ms"));
+	assert_int_equal(config_check("wal_keep", "1048575"), ST_BAD_SETTING);
+	assert_int_equal(config_check("wal_keep", "1048576"), ST_OK);
+	assert_int_equal(config_cluster_follow(slice_str("script_timeout = '700'\n")), ST_OK);
+	assert_int_equal(config_apply(slice_str(""), slice_str("idle_timeout = '300'\n"), false, NULL), ST_OK);
+	assert_int_equal(config_cluster_follow(slice_str("")), ST_OK);
+	assert_int_equal(config.idle_timeout, 300);
+	assert_int_equal(config.script_timeout, 700);
+}
+
 static bool
 allowed(const char *name, int64_t v)
 {
-	char text[32];
+	char text[32], room[CONFIG_TEXT_MAX];
 
 	snprintf(text, sizeof text, "%lld", (long long) v);
-	return config_check(name, text) == ST_OK;
+	return config_check(name, config_with_unit(name, text, room)) == ST_OK;
 }
 
 static void
@@ -461,7 +478,7 @@ static void
 values_are_shown_in_their_largest_whole_unit(void **state)
 {
 	(void) state;
-	accept_file("wal_keep = 1048577\nidle_timeout = 90s\nclient_timeout = 1500\n"
+	accept_file("wal_keep = 1048577\nidle_timeout = 90s\nclient_timeout = 1500ms\n"
 		"snapshot_retention = 0\ndisk_reserve = 1024GB");
 	check_item("wal_keep", "1048577B", SOURCE_FILE, 1);
 	check_item("idle_timeout", "90s", SOURCE_FILE, 2);
@@ -574,6 +591,7 @@ main(void)
 		cmocka_unit_test_setup(times, setup),
 		cmocka_unit_test_setup(units_belong_to_their_type, setup),
 		cmocka_unit_test_setup(numbers_too_large_are_out_of_range, setup),
+		cmocka_unit_test_setup(bare_numbers_need_a_unit_unless_they_are_stored, setup),
 		cmocka_unit_test_setup(every_bound, setup),
 		cmocka_unit_test_setup(powers_of_two, setup),
 		cmocka_unit_test_setup(strings_have_bounds_and_no_control_characters, setup),

@@ -40,7 +40,7 @@ test_halves(void **state)
 	check("h", "5", "kv://h:5/");
 	setenv("KVD_HOST", "db1:1,db2,::1", 1);
 	check(NULL, "5", "kv://db1:5,db2:5,[::1]:5/");
-	setenv("KVD_HOST", "", 1);
+	unsetenv("KVD_HOST");
 	check(NULL, "5", "kv://127.0.0.1:5/");
 	setenv("KVD_PORT", "tcp://10.0.0.1:7400", 1);
 	check("h", NULL, "kv://h/");

@@ -19,12 +19,11 @@ test_split(void **state)
 	static const struct { const char *line; int n; const char *words[4]; size_t last_len; } cases[] = {
 		{ "", 0, { NULL }, 0 }, { "  # only a comment", 0, { NULL }, 0 }, { "put a b", 3, { "put", "a", "b" }, 1 },
 		{ "a  \t b\r", 2, { "a", "b" }, 1 }, { "put 'a b' \"c\\td\"", 3, { "put", "a b", "c\td" }, 3 },
-		{ "x '' \"\"", 3, { "x", "", "" }, 0 }, { "a\"b c\"d'e f'", 1, { "ab cde f" }, 8 }, { "a\\x20b", 1,
-			{ "a b" }, 3 },
+		{ "x '' \"\"", 3, { "x", "", "" }, 0 }, { "a\"b c\"d'e f'", 1, { "ab cde f" }, 8 },
 		{ "'\\n'", 1, { "\\n" }, 2 }, { "\"\\\"\"", 1, { "\"" }, 1 }, { "a#b #c", 1, { "a#b" }, 3 },
 		{ "\"\\x00\\x01\"", 1, { "" }, 2 },
 	};
-	static const char *const bad[] = { "'a", "\"a", "a \"b", "\"a\\\"", "\\q", "\"\\q\"", "\\" };
+	static const char *const bad[] = { "'a", "\"a", "a \"b", "\"a\\\"", "\"\\q\"" };
 	Words w;
 
 	(void) state;
@@ -223,7 +222,9 @@ test_doubtful(void **state)
 		const char *line, *doubtful;
 	} cases[] = {
 		{ "put p C:\\new\\table x", "C:\\new\\table" }, { "put p 'C:\\new'", NULL },  { "put p \"C:\\new\"", NULL },
-		{ "put p a\\ b\\\\c\\\"", NULL },              { "put p 'a b'\\x41", "'a b'\\x41" }, { "put p a\\\\new", NULL },
+		{ "put p 'a b'\\x41", "'a b'\\x41" },          { "put p a\\\\new", "a\\\\new" },
+		{ "put p #red", "#red" },                     { "put p a#b # c", NULL },    { "#put", NULL },
+		{ "put p \"a\"b", "\"a\"b" },                 { "put p a=\"b\"", "a=\"b\"" },
 		{ "put n 5; ", "5;" },                        { "put n '5;'", NULL },
 		{ "put a;b 5", NULL },                        { "put ;", NULL },
 		{ "put p {\"a\":1} y", "{\"a\":1}" },          { "put p '{\"a\":1}'", NULL },
@@ -235,10 +236,8 @@ test_doubtful(void **state)
 		Words w;
 		Status st = words_split(&w, cases[i].line, strlen(cases[i].line));
 
-		if (i == 3) {
-			assert_int_equal(st, ST_USAGE); /* a blank is no escape */
-			assert_non_null(strstr(status_detail(), "within '...'"));
-		} else if (cases[i].doubtful == NULL) {
+		assert_int_equal(st, ST_OK);
+		if (cases[i].doubtful == NULL) {
 			assert_null(w.doubt);
 		} else {
 			assert_int_equal(w.doubtful.len, strlen(cases[i].doubtful));
