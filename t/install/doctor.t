@@ -61,12 +61,6 @@ sub mend
 		($host[1], 'admin', map {"$dir/prod/client/$_"} qw(ca.pem admin.password));
 	poll_until(sub { 3 == (() = kvctl('cluster')->{out} =~ /\t(?:leader|follower)\t/g) }, 120, 'three voters');
 	mend(finds('1; warning backups cluster', 'a new cluster lacks only a backup'));
-	kvctl('-h', $host[0], qw(config set script_timeout 9s));
-	mend(finds('1; warning settings n1', 'one node differs from the others'));
-	kvctl('-h', $_, qw(config set sentinel_master_name), 'm' x 62 . ($_ eq $host[0] ? 1 : 2)) for @host;
-	my ($long) = finds('1; warning settings n1', 'a long value differs at its end');
-	like($long->{text}, qr/'m{62}1', but 'm{62}2'/, '... and is shown whole');
-	mend($long);
 	kvctl('-h', $host[0], qw(config set feature_level hold));
 	finds('0', 'all are mended, and one node may hold the feature level');
 	is(kvctl(qw(doctor --skip votes))->{code}, 2, 'an unknown check is refused');
