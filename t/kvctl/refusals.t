@@ -85,7 +85,7 @@ my @COMMANDS = (
 		'user --admin', 'user del app --admin', 'user set app --script --password-file f', 'user add new --drop-old',
 		'user set app --enable --disable', 'setup new f localhost --port 1', 'setup renew f --dir d',
 		'setup install b --format json', 'status -D d --timeout 9s', "stop -D d --host $closed",
-		'restart -D d --timeout 9s', "trial redis://$closed --port 1", 'del a --keep-going',
+		'restart -p 0 -D d --timeout 9s', "trial redis://$closed --port 1", 'del a --keep-going',
 		"export redis://$closed --for redis-7"),
 	[ '-e redis set a \x41', 'would ignore --escapes' ],
 	[ '-e', 'would ignore --escapes' ],
