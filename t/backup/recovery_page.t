@@ -115,7 +115,7 @@ subtest 'one cluster' => sub {
 	type('a majority', 'one/n1');
 	must(on(qw(one/n1 start)));
 	is(values_at(qw(one/n1 a b)), '1 2', 'the voter has all keys');
-	on(qw(one/n2 start --timeout 5s));
+	on(qw(one/n2 start --wait 5s));
 	ok(eval { poll_until(sub { -e "$dir/one/n2/kvd.fenced" }, 60) }, 'a voter that returns after all is fenced');
 	lose(qw(one/n1 one/n2));
 	type('all nodes', 'one/n1');

@@ -191,7 +191,7 @@ SKIP: {
 	spew($conf, "$good\naudit_log = 'absent/audit'\n");
 	like(run_command(@kvd, $check)->{err}, qr/audit_log: cannot write/, 'the reload checks the audit log');
 
-	spew($conf, "$good\nidle_timeout = 300\ntls = require\n");
+	spew($conf, "$good\nlease_reads = on\ntls = require\n");
 	spew("$dir/journal", '');
 	local $ENV{JOURNAL_STREAM} = join ':', (stat "$dir/journal")[ 0, 1 ];
 	waitpid start_command({ err => "$dir/journal" }, @kvd), 0;

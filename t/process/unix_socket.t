@@ -87,7 +87,7 @@ kvctl(qw(-D node auth open));
 for my $command ('status', 'put k again', 'cluster', 'cluster check', 'shard', 'clients', 'stats', 'slow',
 	'hotkeys', 'redis ROLE', 'config list', 'lock name -- true', 'dump only.tsv', 'load only.tsv', 'export only.rdb',
 	'import only.rdb', 'backup only', 'restore only --prefix k --missing', 'backup only --drill drilled', 'reload') {
-	my $r = kvctl(qw(-D node --timeout 60s), split ' ', $command);
+	my $r = kvctl(qw(-D node), $command =~ /\A(?:status|reload)/ ? () : qw(--timeout 60s), split ' ', $command);
 	is($r->{code}, 0, "kvctl -D DIR $command") or diag $r->{err};
 }
 unlike(join('', @{ kvctl(qw(-D node doctor)) }{qw(out err)}), qr/unchecked|:0\b|cannot/, '... doctor');
