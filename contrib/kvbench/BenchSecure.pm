@@ -10,7 +10,7 @@ use Bench;
 use BenchRedis;
 
 our @EXPORT = qw(start_kvd_replicas start_kvd_shards start_redis_replicas start_redis_shards secure_settings
-	require_login);
+	serve_redis_clients require_login);
 
 use constant { NODES => 3, SLOTS => 16_384, USER => 'app', PASSWORD => 'only-for-this-benchmark' };
 
@@ -57,6 +57,18 @@ sub start_kvd_shards
 		0 .. $#ports;
 	wait_for_answer($_, qr/cluster_state:ok/, qw(CLUSTER INFO)) for @nodes;
 	return require_login(@nodes);
+}
+
+# Makes kvd's shards one server, for 'plain' clients, or a Redis 'cluster'.
+sub serve_redis_clients
+{
+	my ($kind, @nodes) = @_;
+	output_of("$bin/kvctl", '-q', '-D', $nodes[0]{dir}, qw(config set --all redis_clients), $kind);
+	for my $node (@nodes) {
+		wait_until("redis_clients = $kind", 60,
+			sub { output_of("$bin/kvctl", '-D', $node->{dir}, qw(config get redis_clients)) =~ /\b$kind\b/ });
+	}
+	return;
 }
 
 # --- Redis and Valkey -------------------------------------------------------------------------------
