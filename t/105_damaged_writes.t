@@ -66,6 +66,9 @@ subtest 'a write that needs the block is refused' => sub {
 		is($node->stop, 0, '... and the node has run on');
 	}
 	serves_the_rest($node->start, 'afterwards');
+	answer_to($node, 'GET', KEY);
+	like(join('', Kvd::Redis->new($node->port)->ask([qw(SET a 1)], [ 'DEL', KEY ], [qw(SET c 1)])),
+		qr/\A\+OK\r\n-[^\r]*damaged block[^\r]*\r\n\+OK\r\n\z/, 'its neighbours in a pipeline are done');
 	is(answer_to($node, qw(EXISTS fresh)), ":0\r\n", 'a refused write has done nothing');
 	unlike($node->log, qr/not applied|PANIC/, 'none of them has entered the log');
 	is(answer_to($node, 'SET', KEY, 7) . answer_to($node, 'INCR', KEY), "+OK\r\n:8\r\n",
@@ -106,14 +109,14 @@ subtest 'a replay leaves out what it cannot apply' => sub {
 
 # A large value is not cached, so apply reads its file again.
 subtest 'damage that comes between the check and the log' => sub {
-	my ($node, $value) = (Kvd::Test->new('late')->init->start, MARK . 'v' x 10_000);
+	my ($node, $value) = (Kvd::Test->new('late')->init->start, join '', map { sha512_hex($_) } 1 .. 80);
 	$node->kvctl('put', KEY, $value);
 	$node->kvctl('checkpoint');
 	my ($point, $output) = (Kvd::StopPoint->new(insert => 'any'), test_dir() . '/late.out');
 	my $writer = start_command({ out => $output, err => $output }, kvd_bin('kvctl'), '-u',
 		'kv://127.0.0.1:' . $node->port . '/?retry=no', 'put', KEY, 'new', '--if-value', $value);
 	$point->wait_held;
-	damage_text($node, MARK);
+	damage_text($node, substr $value, 0, 16);
 	$point->release;
 	isnt(Kvd::Test::wait_for($writer, 60), 0, 'the write fails');
 	like($node->log, qr/not applied: a write of the key "${\ KEY}"/, 'the log names it');

@@ -35,6 +35,12 @@ kvstore_bear_damage(void)
 }
 
 bool
+kvstore_knows_damage(void)
+{
+	return nodestate() != NULL && atomic_load_explicit(&nodestate()->damaged, memory_order_relaxed) != 0;
+}
+
+bool
 kvstore_is_stuck(void)
 {
 	return atomic_load_explicit(&kvs->damage.is_stuck, memory_order_relaxed);

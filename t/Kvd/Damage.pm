@@ -47,7 +47,8 @@ sub damage_text
 {
 	my ($node, $text, %o) = @_;
 	my $wanted = $o{undo} ? $text ^ "\1" : $text;
-	my @found = grep { $_->[1] >= 0 } map { [ $_, index slurp($_), $wanted ] } glob $node->dir . '/tables/*.kv[tv]';
+	my @found = grep { $_->[1] >= 0 } map { [ $_, index slurp($_), $wanted ] }
+		glob $node->dir . '/{tables,values}/*.kv[tv]';
 	die "no table of ${\ $node->name} has the text $text\n" if !@found;
 	flip_bit(@$_) for @found;
 	return;

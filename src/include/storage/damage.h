@@ -11,6 +11,8 @@
  * stuck. The server calls this before it replays its log. A restore does not, because it has to be complete or fail.
  */
 void kvstore_bear_damage(void);
+/* Has this node met a damaged block since its start? */
+bool kvstore_knows_damage(void);
 /* Is this member *stuck*, so that it applies no more log until it is repaired or starts again? */
 bool kvstore_is_stuck(void);
 
