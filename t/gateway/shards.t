@@ -71,6 +71,7 @@ subtest 'commands' => sub {
 	is(said($redis, 'SET a:k 1', 'SET x:k 2', 'MGET x:k a:k none', 'EXISTS a:k x:k', 'DEL a:k x:k'),
 		'OK|OK|2 1 null|2|2', 'keys of both shards');
 	is(said($redis, 'DBSIZE'), scalar @counters, 'DBSIZE');
+	like($redis->call(qw(INFO keyspace)), qr/^db0:keys=${\ scalar @counters},/m, 'INFO counts all shards');
 	is_deeply([ sort @{ $redis->call(qw(KEYS *)) } ], \@counters, 'KEYS');
 	my ($cursor, @keys) = (0);
 	do { ($cursor, my $page) = @{ $redis->call(SCAN => $cursor) }; push @keys, @$page } while $cursor;
