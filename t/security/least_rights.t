@@ -188,7 +188,8 @@ $cluster->stop_node($_) for $cluster->running;
 
 my $shards = Kvd::Shards->new(2, peer_secret_file => $secret)->start;
 make_users($shards->nodes);
-check_commands('with shards', $shards->node('b'), @commands, @with_shards);
+# With hashed keys, only a user who may read all keys can leave out the prefix of usage.
+check_commands('with shards', $shards->node('b'), (grep { $_->[1] ne 'usage' } @commands), @with_shards);
 like(run_as(all_r => undef, 'kvctl', '-p', $shards->node('b')->port, 'shard')->{out}, qr/\A(?:.*\t\d+\t\d+\n){2}\z/,
 	'with shards: a user who may read all keys also sees the keys and bytes of each');
 $_->stop for $shards->nodes;

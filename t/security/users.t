@@ -114,7 +114,7 @@ my @open = map { $node->client(user => 'few', password => $password{few}) } 1 ..
 my $third = as_user(@few, 'get', 'b');
 isnt($third->{code}, 0, 'a third connection of a user who may have two');
 like($third->{err}, qr/user few may have 2 connections to this node.*user set few --connections N/, '... and why not');
-like(local_ctl('user', 'show', 'few')->{out}, qr/\t2$/m, 'the limit is shown');
+like(local_ctl('user', 'show', 'few')->{out}, qr/\t2\t[^\t]*$/m, 'the limit is shown');
 is(as_user('boss', $password{boss}, 'get', 'b')->{out}, 'v', 'others come in');
 pop @open;
 poll_until(sub { as_user(@few, 'get', 'b')->{code} == 0 }, 60, 'a connection to be over');

@@ -139,8 +139,8 @@ const Command command_table[] = {
 	  "keys and values before compression; for a large collection they are estimated. Only keys that you may read\n"
 	  "count. After 25 seconds it prints what it has found, and fails.\n"
 	  "  --limit N          list N prefixes and N keys (default: 10)\n"
-	  "  --database N       look only at this database of the Redis protocol\n",
-	  run_usage, 0, 1, { VALUE("--limit"), DATABASE },
+	  "  --database N       look only at this database of the Redis protocol\n" YES_HELP,
+	  run_usage, 0, 1, { VALUE("--limit"), DATABASE, YES },
 	  FACTS(TO_CLUSTER, ONLY_READS, TXN_BESIDE, TAB_KEY) },
 	{ "history", "KEY [--limit N] [--sizes] | --compact VERSION", "list what happened to a key recently",
 	  "history prints the key's values, deletions and expiries, newest first, as far back as the setting\n"

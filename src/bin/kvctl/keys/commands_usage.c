@@ -45,10 +45,10 @@ run_usage(Ctl *ctl, const Args *a)
 							   a->n > 0 ? a->positional[0] : kv_str(""),
 							   a->option[LIMIT] != NULL ? *a->option[LIMIT] : kv_str(ROWS_USUAL) };
 	kv_answer *rows;
-	int code = EXIT_DONE;
+	int code = a->n > 0 ? arg_prefix(ctl, "the prefix", a->positional[0]) : EXIT_DONE;
 	bool is_partial;
 
-	if (ctl_client(ctl, &code) == NULL)
+	if (code != EXIT_DONE || ctl_client(ctl, &code) == NULL)
 		return code;
 	be_patient(ctl);
 	code = ask_words(ctl, words, sizeof words / sizeof *words, &rows);
