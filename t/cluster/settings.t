@@ -147,6 +147,9 @@ subtest 'a change that would have no effect is refused' => sub {
 		'... and over CONFIG SET');
 	is(setting($node->restart, 'slow_log_length'), '128 default no', 'nothing was stored');
 	like(outcome($node->kvctl(qw(config set --all tls on))), qr/\A4 .*edit each kvd.conf/, 'clients change no guard');
+	is($node->kvctl(qw(config set --all memtable_count 3))->{code}, 0, 'a setting that has to fit the machine');
+	like(slurp($node->dir . '/kvd.auto.conf'), qr/^memtable_count/m, '... is checked and stored by each node');
+	like($node->kvctl(qw(config set redis_only on))->{err}, qr/cannot change it/, "a client cannot set the launcher's");
 	like(call($node, qw(KVD SETTING port 1)), qr/each node has its own port/, "... and no node's own setting for all");
 	$node->stop;
 };

@@ -59,7 +59,7 @@ my %advised = map { ($_ => 1) } $manual =~ /^### (\w+)\n\n.*config set --all/mg,
 	map { /`(\w+)[` ]/g, /--all (\w+)/ } grep {/config set --all/} split /\.\s|\n\n/, $manual;
 my @advised = grep { $advised{$_} } config('list')->{out} =~ /^(\w+)\t/mg;
 cmp_ok(scalar @advised, '>', 30, 'the manual advises --all for many settings');
-is(join(' ', grep { config('list', $_)->{out} !~ /\tcluster\t/ && config('reset', $_)->{code} != 0 } @advised), '',
+is(join(' ', grep { config('reset', $_)->{err} =~ /\A(?!.*the cluster's value)./s } @advised), '',
 	'... and clients may change each of them');
 $set->end;
 done_testing;

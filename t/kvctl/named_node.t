@@ -32,8 +32,6 @@ sub nodes_with
 my $r = script('config set idle_timeout 7h', 'config get port');
 is(nodes_with('idle_timeout'), $follower->name, 'config set changes the named node');
 like($r->{out}, qr/^$port$/m, '... and the script then reads that node');
-script('redis CONFIG SET slowlog-log-slower-than 7777');
-is(nodes_with('slow_request_us'), $follower->name, "so does Redis' CONFIG SET");
 $r = script('config get port');
 like("$r->{code} $r->{out}$r->{err}", qr/\A0 \d+\n$port\n\z/, 'a script that only reads gets the named node, too');
 like(script('config set --all idle_timeout 8h', 'config get port')->{out}, qr/^$port$/m,

@@ -42,6 +42,8 @@ sub has_risen
 	for my $node (@nodes) {
 		ok(poll_until(sub { Kvd::Fixture::level_of($node) >= LEVEL }, 60, sub { "the level to rise:\n" . $node->log }),
 			$node->name . ' has the feature level ' . LEVEL . ' or above');
+		poll_until(sub { $node->log =~ /raised from \d+ to ${\ LEVEL}/ }, 60, 'the log to tell of the rise')
+			if $fixture->level < LEVEL;
 		my $log = $node->log;
 		# A directory below level 8 rises to that at its start, and further once all members are there.
 		my $rises = join ', ', $log =~ /feature level of this directory is raised from (\d+ to \d+)/g;

@@ -62,8 +62,8 @@ subtest 'a held node' => sub {
 	is(signature_at($node, $password), $of_old, 'makes the signature of 0.7');
 	my $link = Kvd::GatewayLink->new($node->port);
 	is(by_signature($link, 'boss', $of_old), 'complete', '... and takes it');
-	like(administer($node, qw(config set --all script_timeout 7s))->{err}, qr/feature level 9.*without --all/,
-		'config set --all is refused');
+	must($node, qw(config set --all script_timeout 7s));
+	is(source_of($node, 'script_timeout'), 'kvd.auto.conf', 'config set --all changes each node by itself');
 	is(call($node, qw(CONFIG SET slowlog-max-len 9)), 'OK', 'CONFIG SET works');
 	is(source_of($node, 'slow_log_length'), 'kvd.auto.conf', '... for the node');
 
@@ -96,6 +96,8 @@ for my $first (qw(coordinator other)) {
 		poll_until(sub { Kvd::Fixture::level_of($early) == 9 }, 60, 'the shard to rise');
 		ok(poll_until($works, 60, 'both shards to serve'), 'a login at a gateway reaches both shards');
 		is(signature_at($coordinator, $password), $of_old, '... with the old signature');
+		must($coordinator, qw(config set --all idle_timeout 7h));
+		is(source_of($_, 'idle_timeout'), 'kvd.auto.conf', 'config set --all changes ' . $_->name) for @nodes;
 		must($coordinator, qw(user add later =r));
 		ok(poll_until(sub { administer($other, qw(user list))->{out} =~ /^later/m }, 60, 'the user'),
 			'users are copied');

@@ -23,7 +23,8 @@
 bool
 op_cluster_has_settings(void)
 {
-	return kvstore_level_of_all_shards() >= LEVEL_CLUSTER_SETTINGS;
+	/* The next start of kvd-redis-server goes by redis.conf again. */
+	return !config.redis_only && kvstore_level_of_all_shards() >= LEVEL_CLUSTER_SETTINGS;
 }
 
 static Status
@@ -58,14 +59,10 @@ cluster_setting_change(const char *name, const char *value)
 		return replstate_not_leader();
 	KV_TRY(shards_check_directory());
 	KV_TRY(kvstore_wait_gate(wal_generation(), WRITE_MS));
-	/* A cluster that cannot store values has none to remove. */
 	if (!op_cluster_has_settings())
-		return value == NULL
-				   ? ST_OK
-				   : status_fail(ST_BAD_SETTING,
-								 "only a cluster whose shards are all at feature level %d stores settings: "
-								 "see kvctl cluster upgrade, or set %s at each node, without --all",
-								 LEVEL_CLUSTER_SETTINGS, name);
+		return status_fail(ST_BUSY,
+						   "this shard does not know yet that all are at feature level %d: try again",
+						   LEVEL_CLUSTER_SETTINGS);
 	KV_TRY(shards_take_shared_change(WRITE_MS));
 	for (int i = 0; i < CHANGE_TRIES && st == ST_CONDITION_FAILED; i++)
 		st = try_change(name, value, &stored, &next);

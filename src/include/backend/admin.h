@@ -28,7 +28,7 @@ KV_CHECK Status op_config_set(const char *name, const char *value);
 KV_CHECK Status op_cluster_setting(const char *name, const char *value);
 /* Waits briefly until this node follows such a change, which is stored already. */
 KV_CHECK Status op_await_cluster_setting(const char *name, const char *value);
-/* Can all nodes follow the cluster's values? That needs a feature level in each shard. */
+/* Does this cluster store settings? That needs a feature level in each shard. If not, each node has its own. */
 bool op_cluster_has_settings(void);
 /* Returns BAD_SETTING if this node's command line sets `name`, so that a stored value would have no effect. */
 KV_CHECK Status op_config_check_command_line(const char *name);

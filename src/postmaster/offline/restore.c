@@ -388,12 +388,13 @@ tell_what_next(const char *shown)
 
 	printf("restored into %s, as a new cluster of one node.\n", shown);
 	if (fs_exists(CONFIG_SETUP_DIR, &by_setup) != ST_OK || !by_setup)
-		printf("  start it:         kvctl start -D %s%s\n"
-			   "  look at the data: kvctl -D %s count; kvctl -D %s get KEY\n"
-			   "  settings:         a backup has none. Compare %s/kvd.conf with that of the old server "
-			   "(port, addresses)\n"
-			   "  other nodes:      they join with empty directories: kvctl cluster add (doc/backup.md)\n",
-			   shown, restore_start_options(), shown, shown, shown);
+		printf(
+			"  start it:         kvctl start -D %s%s\n"
+			"  look at the data: kvctl -D %s count; kvctl -D %s get KEY\n"
+			"  settings:         a backup has only the cluster's. Compare %s/kvd.conf with the old server's "
+			"(port, addresses)\n"
+			"  other nodes:      they join with empty directories: kvctl cluster add (doc/backup.md)\n",
+			shown, restore_start_options(), shown, shown, shown);
 	/* A shard takes the users of the others, and the backup folder of its set continues. */
 	if (todo.apart || !fs_is_file(CLAIM_RESTORED_FILE))
 		printf(

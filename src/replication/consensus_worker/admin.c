@@ -10,6 +10,7 @@
 #include <string.h>
 
 #include "consensus_internal.h"
+#include "storage/shard_head.h"
 
 #define TEXT_MAX 400
 #define AFTER_REPAIR ". Then run kvctl cluster check, because only a new comparison ends an alarm"
@@ -340,8 +341,8 @@ start_upgrade(void)
 		snprintf(
 			done, sizeof done,
 			"raised the feature level from %u to %u. Backups and archives need the new kvctl from now on, "
-			"also in cron jobs and services",
-			was, (unsigned) m.level);
+			"also in cron jobs and services%s",
+			was, (unsigned) m.level, shard_number() != 0 ? ". Repeat this at each other shard" : "");
 		change(&m, "raising the feature level", would, done);
 	}
 }

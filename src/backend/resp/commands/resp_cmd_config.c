@@ -324,27 +324,17 @@ has_value(const RespClient *k, const Parameter *p, Slice value)
 	return slice_eq(value, present);
 }
 
-/*
- * Returns true if CONFIG SET changes the cluster's values. Otherwise it changes this node's own. The launcher needs
- * that, because its next start goes by redis.conf again.
- */
-static bool
-sets_for_cluster(void)
-{
-	return !config.redis_only && op_cluster_has_settings();
-}
-
 /* `is_present` says that this node has the value already. The other nodes may still lack it. */
 static Status
 set_setting(RespClient *k, const char *name, const char *value, bool is_present, bool only_check)
 {
-	if (is_present && !sets_for_cluster())
+	if (is_present && !op_cluster_has_settings())
 		return ST_OK;
 	if (only_check) {
 		KV_TRY(config_check(name, value));
 		return is_present ? ST_OK : op_config_check_command_line(name);
 	}
-	return sets_for_cluster() ? resp_set_for_cluster(k, name, value) : op_config_set(name, value);
+	return op_cluster_has_settings() ? resp_set_for_cluster(k, name, value) : op_config_set(name, value);
 }
 
 /*

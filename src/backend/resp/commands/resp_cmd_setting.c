@@ -36,8 +36,10 @@ pass_on(RespClient *k, RouteDestination to, const char *name, const char *value,
 	if (st == ST_OK)
 		st = resp_ask_at(k, to, slice_buf(&request), 1, &answer, elected);
 	buf_free(&request);
-	if (st != ST_OK || *elected || !slice_has_prefix(answer, slice_str("-")))
+	if (st != ST_OK || *elected || slice_has_prefix(answer, slice_str(":1")))
 		return st;
+	if (!slice_has_prefix(answer, slice_str("-")))
+		return status_fail(ST_BUSY, "the feature level is just rising: try again");
 	/* The text follows the error's code. */
 	(void) slice_take_until(&answer, ' ');
 	error = slice_take_until(&answer, '\r');
@@ -86,9 +88,11 @@ cmd_kvd_setting(RespClient *k, const RespRequest *r)
 
 	if (st == ST_OK && r->n == 4)
 		st = copy_word(r->arg[3], value, sizeof value);
+	if (st == ST_OK && !op_cluster_has_settings())
+		return resp_int(k, 0);
 	if (st == ST_OK)
 		st = resp_set_for_cluster(k, name, r->n == 4 ? value : NULL);
-	return st == ST_OK ? resp_ok(k) : resp_refuse(k, st);
+	return st == ST_OK ? resp_int(k, 1) : resp_refuse(k, st);
 }
 
 const RespCommand resp_setting_commands[] = {

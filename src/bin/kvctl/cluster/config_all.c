@@ -2,11 +2,11 @@
  * config_all.c - config --all: gets, sets or resets a setting, or reloads the files, on every node of every shard.
  *
  * A setting that all nodes share is changed by one write to the cluster's log. The nodes are then asked only for their
- * rows, and one that is down gets the value when it is back. Everything else is a request to each node.
+ * rows, and one that is down gets the value when it is back. Everything else is a request to each node, and so is each
+ * change in a cluster below feature level 9.
  */
 #include "config_all.h"
 
-#include "activity/commands_clients.h"
 #include "common/config_cluster.h"
 #include "member_view.h"
 #include "port/clock.h"
@@ -168,31 +168,39 @@ word(const char *text)
 	return (kv_bytes){ text, text != NULL ? strlen(text) : 0 };
 }
 
-/* Stores a change of a setting that all nodes share. */
+/* Stores a change of a setting that all nodes share, if the cluster stores settings. */
 static void
 store(Round *r)
 {
 	const kv_bytes words[] = { word("KVD"), word("SETTING"), word(r->name), word(r->value) };
 	kv_answer *answer;
+	int code;
 
 	if (r->action == ACTION_SET)
 		member_visit_all(r->ctl, check_node, r);
 	if (r->code != EXIT_DONE || ctl_interrupted)
 		return;
-	r->code = ask_words(r->ctl, words, r->action == ACTION_SET ? 4 : 3, &answer);
-	r->is_stored = answer != NULL;
+	code = kv_call(r->ctl->client, words, r->action == ACTION_SET ? 4 : 3, NULL, &answer);
+	/* A leader that runs 0.7 lacks the command. */
+	if (code != KV_OK && strstr(kv_error(), "unknown subcommand") == NULL)
+		r->code = ctl_fail(r->ctl, code);
+	r->is_stored = answer != NULL && answer->integer == 1;
 	kv_answer_free(answer);
 }
 
-/* Stores the change if the setting is shared. Otherwise checks it, so that it is refused once, and not by each node. */
+/* Stores the change, or else checks it, so that it is refused once, and not by each node. */
 static void
 prepare_change(Round *r)
 {
-	if (config_find(r->name) < 0 || !config_may_differ(r->name) || config_is_guard(r->name))
+	bool is_shared = config_find(r->name) < 0 || !config_may_differ(r->name) || config_is_guard(r->name);
+
+	if (is_shared)
 		store(r);
-	else if (r->action == ACTION_SET && config_check(r->name, r->value) != ST_OK)
+	if (r->is_stored || r->code != EXIT_DONE || r->action != ACTION_SET)
+		return;
+	if (config_check(r->name, r->value) != ST_OK)
 		r->code = ctl_fail_hint(r->ctl, ST_BAD_SETTING, "");
-	else if (r->action == ACTION_SET)
+	else if (!is_shared && config_describes_one_node(r->name))
 		r->code = confirm_doubt(
 			r->ctl, "%s may describe a single node, and all nodes would get the same value", r->name);
 }
