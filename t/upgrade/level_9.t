@@ -94,7 +94,7 @@ for my $first (qw(coordinator other)) {
 
 		upgrade($early);
 		poll_until(sub { Kvd::Fixture::level_of($early) == 9 }, 60, 'the shard to rise');
-		ok(poll_until($works, 60, 'both shards to serve'), 'a login at a gateway reaches both shards');
+		ok(eval { poll_until($works, 60, 'both shards to serve') }, 'a login at a gateway reaches both shards');
 		is(signature_at($coordinator, $password), $of_old, '... with the old signature');
 		must($coordinator, qw(config set --all idle_timeout 7h));
 		is(source_of($_, 'idle_timeout'), 'kvd.auto.conf', 'config set --all changes ' . $_->name) for @nodes;
