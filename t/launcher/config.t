@@ -96,8 +96,14 @@ $kvd->kvctl(qw(config set script_timeout 9s));
 like($kvd->restart->kvctl(qw(config get script_timeout))->{out}, qr/\b9(?:s|000)/, "... but not an operator's own");
 is($kvd->kvctl(qw(config set --all idle_timeout 1h))->{code}, 0, 'config set --all works');
 is(get($kvd->restart(qw(--timeout 7)), 'timeout')->{timeout}, 7, '... and a directive wins over it');
-spew("$kvd->{dir}/kvd-data/kvd.cluster.conf", "idle_timeout = '1h'\n");
-is(get($kvd->restart(qw(--timeout 8)), 'timeout')->{timeout}, 8, "... as over a cluster's value from a backup");
+$kvd->stop;
+{
+	my $data = "$kvd->{dir}/kvd-data";
+	my @kvctl = (kvd_bin('kvctl'), '-D', $data);
+	run_command(@kvctl, @$_)->{code} == 0 or die "kvctl @$_ has failed\n"
+		for [ 'start', '-p', keep_port() ], [qw(config set --all idle_timeout 1h)], ['stop'];
+}
+is(get($kvd->start(qw(--timeout 8)), 'timeout')->{timeout}, 8, "... as over a cluster's value");
 
 $kvd->restart(qw(--databases 1025 --oom-score-adj yes --enable-debug-command no));
 like($kvd->log, qr/only the first 16/, 'more databases get a line in the log');

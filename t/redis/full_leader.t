@@ -32,9 +32,10 @@ my $secret = test_dir() . '/secret';
 is(run_command(kvd_bin('kvd'), '--make-secret', $secret)->{code}, 0, 'a secret');
 my %settings = (max_connections => 8, follower_requests => 'forward');
 my $cluster = Kvd::Cluster->new(nodes => 3, proxy => 0,
-	settings => { %settings, peer_secret_file => $secret })->start;
+	settings => { max_connections => $settings{max_connections}, peer_secret_file => $secret })->start;
 my $leader = $cluster->wait_leader;
 my ($follower) = $cluster->followers;
+is($follower->kvctl(qw(config set follower_requests forward))->{code}, 0, 'the follower forwards');
 my $cause = qr/127\.0\.0\.1:${\ $leader->port}\b.* has reached max_connections/;
 
 my @held = fill($leader);
