@@ -13,7 +13,7 @@ teardown(void **state)
 static void
 test_known_bytes(void **state)
 {
-	static const uint8_t want[56] = { 'k',  'v',  'd',  'c',  't',  'r',  'l',  0,    8,    0,    0,    0,
+	static const uint8_t want[56] = { 'k',  'v',  'd',  'c',  't',  'r',  'l',  0,    9,    0,    0,    0,
 									  0,    0x10, 0,    0,    0,    1,    2,    3,    4,    5,    6,    7,
 									  8,    9,    10,   11,   12,   13,   14,   15,   8,    7,    6,    5,
 									  4,    3,    2,    1,    0x18, 0x17, 0x16, 0x15, 0x14, 0x13, 0x12, 0x11,
