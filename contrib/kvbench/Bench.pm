@@ -28,6 +28,9 @@ our $keep = 0;
 our $tmp = tempdir('kvd-bench-XXXXXX', TMPDIR => 1, CLEANUP => 0);
 
 my %running; # pid => 1
+
+# Kvd::Test gives the suites three pool backends, but a benchmark that loads it has to measure the default.
+INIT { delete $ENV{KVD_TEST_POOL_BACKENDS} }
 my $serial = 0;
 my $main = $$;
 my $name = basename($0);
@@ -123,10 +126,13 @@ sub end_process
 	return;
 }
 
+# The kernel may name a port again before its server has bound it.
+my %is_given;
+
 sub free_port
 {
 	my $s = IO::Socket::INET->new(Listen => 1, LocalAddr => '127.0.0.1', Proto => 'tcp') or die "no free port: $!\n";
-	return $s->sockport;
+	return $is_given{ $s->sockport }++ ? free_port() : $s->sockport;
 }
 
 sub slurp
