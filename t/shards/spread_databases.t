@@ -77,10 +77,10 @@ is_deeply([ counts() ], [ 2.5 * KEYS, 0 ], 'the keys are gathered, and deleted o
 run(qw(shard move s2 --prefix z:), @IN);
 is_deeply([ counts() ], [ 1.5 * KEYS, KEYS ], 'a prefix moves whole');
 
-run(qw(limit set), '', qw(--cache 1MB), @IN);
+run(qw(limit set), '', qw(--cache 1MB --yes), @IN);
 $c->ask(map { requests($_) } map { ("a:$_:", "z:$_:") } 1 .. 4);
 ok(poll_until(sub { !grep { $_ > 3 * KEYS } counts() }, 60), 'each shard evicts from its part of a cache');
-run(qw(limit remove), '', @IN);
+run(qw(limit remove), '', '--yes', @IN);
 
 SKIP: {
 	my $redis = start_redis() // skip 'redis-server is not installed', 1;
