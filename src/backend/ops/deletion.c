@@ -82,8 +82,8 @@ measure_prefix(const SizeLimit *l, Slice first, Slice last, uint64_t *bytes)
 static bool
 lies_in_cache(const SizeLimits *t, const SizeLimit *l)
 {
-	const SizeLimit *around =
-		l->len > 0 ? size_limits_find(t, l->space, slice_of(l->prefix, l->len - 1U)) : size_limits_spanning(t);
+	const SizeLimit *around = l->len > 0 ? size_limits_find(t, l->space, slice_of(l->prefix, l->len - 1U))
+										 : size_limits_spanning(t);
 
 	return around != NULL && around != l && around->kind == LIMIT_CACHE;
 }

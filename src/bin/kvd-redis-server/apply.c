@@ -56,9 +56,9 @@ apply_explain_maxmemory(void)
 			" MB, so writes may be refused before anything is evicted. Lower it to an eighth of the volume",
 			volume / MB);
 	if (wants_caches())
-		log_line(
-			"maxmemory: the databases are a cache of %s on the disk, which evicts the keys that are used least",
-			options.maxmemory.text);
+		log_line("maxmemory: the databases are a cache of %s on the disk, which evicts the keys that are "
+				 "used least",
+				 options.maxmemory.text);
 	else if (options.maxmemory.number > 0)
 		log_line(
 			"maxmemory has no effect with the policy %s: the data is on the disk, and kvd evicts nothing",
@@ -121,9 +121,12 @@ static Status
 set_cache(kv_client *c, int database, bool is_wanted)
 {
 	uint64_t bytes = min_u64(max_u64((uint64_t) options.maxmemory.number, CACHE_LEAST), CACHE_MOST);
-	const Slice words[] = { slice_str("KVD"),   slice_str(is_wanted ? "LIMIT" : "UNLIMIT"),
-							slice_str(name_of(database)), slice_str(""),
-							slice_str("CACHE"), slice_str(text_of("%" PRIu64, bytes)) };
+	const Slice words[] = { slice_str("KVD"),
+							slice_str(is_wanted ? "LIMIT" : "UNLIMIT"),
+							slice_str(name_of(database)),
+							slice_str(""),
+							slice_str("CACHE"),
+							slice_str(text_of("%" PRIu64, bytes)) };
 
 	return call(c, words, is_wanted ? 6 : 4);
 }
@@ -142,7 +145,8 @@ set_cache_of_all(kv_client *c, bool *is_held)
 	*is_held = level <= LEVEL_OF_0_7;
 	if (!*is_held)
 		return status_fail(st, "%s", cause);
-	log_line("the feature level is held at %" PRIu64 ", so each database is a cache of maxmemory, as in release "
+	log_line("the feature level is held at %" PRIu64
+			 ", so each database is a cache of maxmemory, as in release "
 			 "0.7. For one cache of all databases, run kvctl cluster upgrade, and restart",
 			 level);
 	return ST_OK;

@@ -216,9 +216,10 @@ serving_run(const char *store, int requests_fd)
 	if (saving_end(last_dump_wanted()))
 		return ST_OK;
 	if (shutdown_request.answer_fd >= 0)
-		serving_answer(shutdown_request.answer_fd,
-					   "-ERR Errors trying to SHUTDOWN. The server has stopped, but Redis' files lack its last "
-					   "writes; its log has the cause");
+		serving_answer(
+			shutdown_request.answer_fd,
+			"-ERR Errors trying to SHUTDOWN. The server has stopped, but Redis' files lack its last "
+			"writes; its log has the cause");
 	return status_fail(ST_IO_ERROR,
 					   "Redis' files lack the last writes, which are safe in %s. Before you use those files, "
 					   "mend the cause that the log names, start the server, and stop it again",

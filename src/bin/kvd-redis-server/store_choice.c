@@ -110,7 +110,8 @@ store_find_other_log(const char *store, const char **name)
 	*name = NULL;
 	KV_TRY(marker_read(store, MARKER_APPEND_NAME, &recorded));
 	if (strchr(recorded, '/') == NULL || strcmp(recorded, append_name) == 0 ||
-		(!options.appendonly.number && options.append_name.origin == NULL && options.append_dir.origin == NULL))
+		(!options.appendonly.number && options.append_name.origin == NULL &&
+		 options.append_dir.origin == NULL))
 		return ST_OK;
 	in_folder = text_of("%.*s", (int) strcspn(recorded, "\n"), recorded);
 	single = strchr(in_folder, '/') + 1;

@@ -25,12 +25,14 @@ syncing_apply(void)
 	}
 	atomic_store(&launcher->defers_syncs, chosen->number != APPENDFSYNC_ALWAYS);
 	if (chosen->number != APPENDFSYNC_ALWAYS)
-		log_line("%s: writes are answered before their sync. A killed process loses none, but a power cut can "
-				 "lose the last second of them",
-				 chosen->origin != NULL ? text_of("appendfsync %s", chosen->shown) : "appendonly no");
+		log_line(
+			"%s: writes are answered before their sync. A killed process loses none, but a power cut can "
+			"lose the last second of them",
+			chosen->origin != NULL ? text_of("appendfsync %s", chosen->shown) : "appendonly no");
 	else if (chosen->origin != NULL)
 		log_line("Each write waits for the disk");
 	else
-		log_line("Each write waits for the disk. For faster writes, of which a crash of the machine may lose one "
-				 "second, add the directive appendfsync everysec");
+		log_line(
+			"Each write waits for the disk. For faster writes, of which a crash of the machine may lose one "
+			"second, add the directive appendfsync everysec");
 }

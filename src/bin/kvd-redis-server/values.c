@@ -125,8 +125,9 @@ parse_events(const Directive *d, Value *v)
 	if (v->text[strspn(v->text, REDIS_EVENT_LETTERS)] != '\0')
 		return status_fail(ST_USAGE, "the value may have only the letters %s", REDIS_EVENT_LETTERS);
 	if (strpbrk(v->text, REDIS_EVENTS_UNSENT) != NULL)
-		return status_fail(ST_USAGE, "kvd sends no events keymiss, overwritten and type_changed. Make sure that "
-									 "no program waits for them, and remove the letters m, o and c");
+		return status_fail(ST_USAGE,
+						   "kvd sends no events keymiss, overwritten and type_changed. Make sure that "
+						   "no program waits for them, and remove the letters m, o and c");
 	redis_events_words(v->text, words);
 	v->text = words;
 	return ST_OK;

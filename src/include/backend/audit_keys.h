@@ -38,7 +38,6 @@ audit_writes_on(void)
 	return audit_keys_on() || my_client->audits_libraries;
 }
 
-
 /* The next functions REQUIRE audit_keys_on() or audit_writes_on(), and leave status_detail() unchanged. */
 /* Audits a read of an internal key, which has ended with `st`. */
 void audit_key_read(Slice internal, Status st);

@@ -26,7 +26,8 @@
 #define ADVICE_CONFIG_REWRITE                                                                                \
 	"The next start undoes each CONFIG SET, also of requirepass: write the directive into redis.conf "       \
 	"yourself."
-#define ADVICE_COLLATE "SORT ALPHA and scripts compare bytes. Remove the directive if that suits your programs."
+#define ADVICE_COLLATE                                                                                       \
+	"SORT ALPHA and scripts compare bytes. Remove the directive if that suits your programs."
 #define ADVICE_POLICY "With noeviction or a volatile policy, kvd evicts nothing."
 
 #endif

@@ -201,15 +201,15 @@ refuse(const Demand *d, const Room *r)
 	if (!size_limit_spans_databases(l))
 		snprintf(keys, sizeof keys, "the prefix \"%.200s\" in database %d", prefix, l->space - KEYSPACE_USER);
 	atomic_fetch_add(&limit_counters(l)->refused, 1);
-	return status_fail(
-		ST_NO_SPACE,
-		"the %s for %s %s: it has %llu of %llu bytes%s, and the write "
-		"adds %lld. Delete keys, or raise the limit with kvctl limit set%s",
-		l->kind == LIMIT_QUOTA ? "quota" : "cache", keys, why,
-		(unsigned long long) r->used, (unsigned long long) r->share,
-		r->share != l->bytes ? " on this shard" : "", (long long) d->growth.net,
-		r->estimated ? ". This size is an estimate while kvd scans the keys, so a later try may succeed"
-					 : "");
+	return status_fail(ST_NO_SPACE,
+					   "the %s for %s %s: it has %llu of %llu bytes%s, and the write "
+					   "adds %lld. Delete keys, or raise the limit with kvctl limit set%s",
+					   l->kind == LIMIT_QUOTA ? "quota" : "cache", keys, why, (unsigned long long) r->used,
+					   (unsigned long long) r->share, r->share != l->bytes ? " on this shard" : "",
+					   (long long) d->growth.net,
+					   r->estimated
+						   ? ". This size is an estimate while kvd scans the keys, so a later try may succeed"
+						   : "");
 }
 
 /*

@@ -565,7 +565,8 @@ find_start(Walk *w, uint32_t slot)
 {
 	const SizeLimit *l = w->meter->limit;
 	uint8_t edge = slot == SHARD_SLOTS - 1 && !shard_is_hashed() ? KEYSPACE_LAST : KEYSPACE_USER;
-	const uint8_t before[] = { size_limit_spans_databases(l) ? edge : l->space, (uint8_t) (slot >> 8), (uint8_t) slot };
+	const uint8_t before[] = { size_limit_spans_databases(l) ? edge : l->space, (uint8_t) (slot >> 8),
+							   (uint8_t) slot };
 
 	KV_TRY(buf_set(&w->key, slice_of(before, limit_key_before())));
 	KV_TRY(buf_append_slice(&w->key, size_limit_prefix(l)));

@@ -53,7 +53,8 @@ size_limits_check_level(const SizeLimits *t)
 		procslot_sleep(procslot_prepare_sleep(), LEVEL_WAIT_US);
 	if (kvstore_level() >= LEVEL_CACHE_OF_ALL)
 		return ST_OK;
-	return status_fail(ST_BAD_REQUEST, "a cache of all databases needs feature level %d: run kvctl cluster upgrade",
+	return status_fail(ST_BAD_REQUEST,
+					   "a cache of all databases needs feature level %d: run kvctl cluster upgrade",
 					   LEVEL_CACHE_OF_ALL);
 }
 
@@ -169,8 +170,8 @@ record_changes(const SizeLimits *old, const SizeLimits *t)
 
 	for (int j = 0; j < t->n; j++) {
 		const SizeLimit *l = &t->limit[j], *was = size_limits_find(old, l->space, size_limit_prefix(l));
-		bool is_new = was == NULL || was->space != l->space || was->len != l->len ||
-					  was->slot != l->slot || was->kind != l->kind;
+		bool is_new = was == NULL || was->space != l->space || was->len != l->len || was->slot != l->slot ||
+					  was->kind != l->kind;
 
 		if (is_new || !limit_has_same_keys(old, (int) (was - old->limit), t, j))
 			atomic_store(&limit_shared->since[l->slot], atomic_load(&limit_shared->number));

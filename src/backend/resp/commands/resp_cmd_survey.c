@@ -87,6 +87,7 @@ ask_other_shards(RespClient *k, const RespRequest *r, uint64_t until_ns, TakeRow
 static Status
 take_count(const RespRequest *r, int words, int64_t most, int64_t *count, int64_t *here_ms)
 {
+	*count = 0;
 	*here_ms = -1;
 	if (r->n != words && (r->n != words + 2 || !resp_is_word(r->arg[words], "here") ||
 						  !integer_parse(r->arg[words + 1], here_ms) || *here_ms < 0 || *here_ms > WALKS_MS))

@@ -219,7 +219,8 @@ trial_check_settings(Trial *t)
 	KV_TRY(check_notifications(t));
 	/* CONFIG GET cannot tell Redis' default from a line of redis.conf. */
 	if (t->for_launcher && !t->always_syncs)
-		trial_add(t, SEVERITY_ADVICE, "settings", NULL, "To keep Redis' speed, add appendfsync everysec to redis.conf.",
+		trial_add(t, SEVERITY_ADVICE, "settings", NULL,
+				  "To keep Redis' speed, add appendfsync everysec to redis.conf.",
 				  "each write waits for the disk, unless redis.conf has a line appendfsync or appendonly no");
 	if (t->for_launcher)
 		KV_TRY(check_directives(t));

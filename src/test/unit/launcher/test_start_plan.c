@@ -62,10 +62,11 @@ fits(const Row *r, const StartFacts *f)
 	static const char *const files[] = { "none", "known", "redis", "kvd", "parts" };
 
 	return allows(r, STORE, stores[f->store]) && allows(r, DUMP, files[f->dump]) &&
-		   allows(r, LOG, f->log == FILE_OF_KVD && !f->appendonly && f->store != STORE_NONE ? "idle" : files[f->log]) &&
+		   allows(r, LOG,
+				  f->log == FILE_OF_KVD && !f->appendonly && f->store != STORE_NONE ? "idle"
+																					: files[f->log]) &&
 		   (f->appendonly || !has(r, ALSO, "appendonly")) && (f->put_back || !has(r, ALSO, "back")) &&
-		   (f->log_covers_dump || !has(r, ALSO, "covers")) &&
-		   (f->has_other_log || !has(r, ALSO, "other")) &&
+		   (f->log_covers_dump || !has(r, ALSO, "covers")) && (f->has_other_log || !has(r, ALSO, "other")) &&
 		   (!f->may_replace || !has(r, ALSO, "no-directive"));
 }
 
@@ -85,9 +86,10 @@ facts_of(unsigned n)
 static void
 each_start_has_its_row(void **state)
 {
-	static const char *const actions[] = { "start empty",    "serve ",      "import the dump", "import the log",
-										   "store or files", "dump or log", "unused log",      "no manifest",
-										   "put back",       "shared store" };
+	static const char *const actions[] = { "start empty",    "serve ",         "import the dump",
+										   "import the log", "store or files", "dump or log",
+										   "unused log",     "no manifest",    "put back",
+										   "shared store" };
 	Row rows[ROWS_MAX] = { 0 };
 	int n = read_table("| store |", rows);
 

@@ -54,8 +54,9 @@ the_cache_of_all_databases_has_the_rest(void **state)
 	Buf bytes = { 0 };
 
 	(void) state;
-	assert_int_equal(size_limits_put(&t, &(SizeLimit){ SIZE_LIMIT_LEAST, LIMIT_CACHE, .space = SIZE_LIMIT_ALL_SPACES }),
-					 ST_OK);
+	assert_int_equal(
+		size_limits_put(&t, &(SizeLimit){ SIZE_LIMIT_LEAST, LIMIT_CACHE, .space = SIZE_LIMIT_ALL_SPACES }),
+		ST_OK);
 	add(&t, "kept:", LIMIT_QUOTA, false);
 	assert_int_equal(size_limits_encode(&t, &bytes), ST_OK);
 	assert_int_equal(size_limits_decode(slice_buf(&bytes), &t), ST_OK);
