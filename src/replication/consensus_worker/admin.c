@@ -573,6 +573,13 @@ go_on(void)
 	}
 }
 
+static bool
+is_same_request(const ReplRequest *a, const ReplRequest *b)
+{
+	return a->action == b->action && a->dry_run == b->dry_run && strcmp(a->name, b->name) == 0 &&
+		   strcmp(a->address, b->address) == 0;
+}
+
 void
 admin_tick(void)
 {
@@ -582,7 +589,7 @@ admin_tick(void)
 		now.stage = STAGE_NEW;
 		return;
 	}
-	if (now.stage == STAGE_NEW || memcmp(&r, &now.request, sizeof r) != 0) {
+	if (now.stage == STAGE_NEW || !is_same_request(&r, &now.request)) {
 		now.request = r;
 		now.since_us = now_us();
 		now.stage = STAGE_NEW;

@@ -246,7 +246,7 @@ int
 redis_session_queue(Ctl *ctl, const RedisRow *row, const Args *a, int database)
 {
 	const Command *own = command_find(a->positional[0].data);
-	Slice answer;
+	Slice answer = { 0 };
 	Status st;
 
 	if ((row->flags & ROW_ENDS) != 0)

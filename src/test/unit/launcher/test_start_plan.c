@@ -29,7 +29,10 @@ read_table(const char *head, Row *rows)
 	char line[256];
 	int n = 0;
 
-	assert_non_null(in);
+	if (in == NULL) {
+		fail_msg("cannot read %s", README);
+		return 0;
+	}
 	while (fgets(line, sizeof line, in) != NULL && strncmp(line, head, strlen(head)) != 0)
 		continue;
 	while (n < ROWS_MAX && fgets(line, sizeof line, in) != NULL && line[0] == '|') {
