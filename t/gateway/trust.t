@@ -174,8 +174,9 @@ subtest 'bounds' => sub {
 	administer(qw(user delete brief));
 	is($vouched->ask(NOBODY, ['PING'], id => 100_001)->{end}, 'busy', '... only until its user is deleted');
 
-	# The first logins may be answered before the last ones have arrived.
-	$link->send_request(NOBODY, [qw(KVD LOGIN nobody wrong)]) for 1 .. 300;
+	# The guesses differ, because one that has failed before needs no check. They leave in one write, so that they
+	# arrive together.
+	$link->send_request(NOBODY, [ qw(KVD LOGIN nobody), "guess $_" ], corked => $_ < 300) for 1 .. 300;
 	ok((first { $link->next_answer->{end} eq 'busy' } 1 .. 300), 'only some logins are checked at a time');
 	$link = new_link();
 
