@@ -88,7 +88,7 @@ net_resolve(const char *host, uint16_t port, NetAddress *out, int max, int *n, b
 		return ST_OK;
 	rc = ask(host, port, 0, &list);
 	if (rc != 0)
-		return status_fail(ST_CANNOT_CONNECT, "cannot resolve \"%s\": %s", host,
+		return status_fail(rc == EAI_NONAME ? ST_NOT_FOUND : ST_CANNOT_CONNECT, "cannot resolve \"%s\": %s", host,
 						   rc == EAI_SYSTEM ? strerror(errno) : gai_strerror(rc));
 	*n = take(list, out, max);
 	return *n > 0 ? ST_OK : status_fail(ST_CANNOT_CONNECT, "\"%s\" has no address for TCP", host);

@@ -37,16 +37,17 @@
 typedef struct Answer {
 	int32_t n; /* The number of addresses. If it is 0, `why` has the reason. */
 	NetAddress address[NET_LOOKUP_ADDRESSES];
+	bool is_unknown;
 	char why[WHY_MAX];
 } Answer;
 _Static_assert(sizeof(Answer) <= _POSIX_PIPE_BUF, "written and read as a whole");
 
 /*
- * For tests, sleeps for the milliseconds in the file that KVD_TEST_LOOKUP names. Returns false if " fail" follows the
- * number, so that the look-up fails. Without that file it returns true at once.
+ * For tests, sleeps for the milliseconds in the file that KVD_TEST_LOOKUP names. If " fail" or " unknown" follows the
+ * number, it then fails as net_resolve() would. Without that file it returns OK at once.
  */
-static bool
-test_delay(void)
+static Status
+test_delay(const char *host)
 {
 	const char *path = getenv("KVD_TEST_LOOKUP");
 	char text[32] = "", *rest;
@@ -55,7 +56,7 @@ test_delay(void)
 	long ms;
 
 	if (f == NULL)
-		return true;
+		return ST_OK;
 	if (fgets(text, sizeof text, f) == NULL)
 		text[0] = '\0';
 	(void) fclose(f);
@@ -63,7 +64,12 @@ test_delay(void)
 	t = (struct timespec){ ms / 1000, ms % 1000 * 1000000 };
 	while (ms > 0 && nanosleep(&t, &t) != 0 && errno == EINTR)
 		;
-	return strncmp(rest, " fail", 5) != 0;
+	if (strncmp(rest, " fail", 5) == 0)
+		return status_fail(ST_CANNOT_CONNECT,
+						   "cannot resolve \"%.80s\": no name service answers (KVD_TEST_LOOKUP)", host);
+	if (strncmp(rest, " unknown", 8) == 0)
+		return status_fail(ST_NOT_FOUND, "cannot resolve \"%.80s\": no such name (KVD_TEST_LOOKUP)", host);
+	return ST_OK;
 }
 
 static void
@@ -91,6 +97,7 @@ look_up(int out, pid_t parent, const char *host, uint16_t port)
 	sigset_t only_alarm;
 	bool named;
 	int n = 0;
+	Status st;
 
 	proc_signal(SIGALRM, SIG_DFL);
 	sigemptyset(&only_alarm);
@@ -103,11 +110,12 @@ look_up(int out, pid_t parent, const char *host, uint16_t port)
 		_exit(0);
 	close_all_but(out);
 	proc_begin(); /* The resolver's sockets must not get the descriptors 0 to 2, to which messages go. */
-	if (!test_delay())
-		snprintf(a.why, sizeof a.why, "cannot resolve \"%.80s\": no name service answers (KVD_TEST_LOOKUP)",
-				 host);
-	else if (net_resolve(host, port, a.address, NET_LOOKUP_ADDRESSES, &n, &named) != ST_OK)
+	st = test_delay(host);
+	if (st == ST_OK)
+		st = net_resolve(host, port, a.address, NET_LOOKUP_ADDRESSES, &n, &named);
+	if (st != ST_OK)
 		snprintf(a.why, sizeof a.why, "%s", status_detail());
+	a.is_unknown = st == ST_NOT_FOUND;
 	a.n = n;
 	/* If the parent has stopped reading, it needs no answer. */
 	(void) !write(out, &a, sizeof a);
@@ -170,6 +178,7 @@ net_lookup_end(NetLookup *l, NetAddress *out, int max, int *n)
 	reap(l, false);
 	if (got != (ssize_t) sizeof a)
 		return status_fail(ST_CANNOT_CONNECT, "the process that looked up its name ended without an answer");
+	l->is_unknown = a.is_unknown;
 	if (a.n <= 0)
 		return status_fail(ST_CANNOT_CONNECT, "%s", a.why);
 	*n = a.n < max ? a.n : max;

@@ -26,9 +26,14 @@ add_address(GatewayTarget *t, Slice text)
 	uint16_t port;
 	int len;
 
+	while (text.len > 0 && text.data[0] == ' ')
+		text = slice_after(text, 1);
+	while (text.len > 0 && text.data[text.len - 1] == ' ')
+		text.len--;
 	if (t->n == GATEWAY_ADDRESSES_MAX)
 		return status_fail(ST_USAGE, "it names more than %d nodes", GATEWAY_ADDRESSES_MAX);
-	if (text.len == 0 || text.len >= sizeof given || memchr(text.data, '%', text.len) != NULL)
+	if (text.len == 0 || text.len >= sizeof given || memchr(text.data, '%', text.len) != NULL ||
+		memchr(text.data, ' ', text.len) != NULL)
 		return status_fail(ST_USAGE, "name each node as HOST or HOST:PORT");
 	(void) snprintf(given, sizeof given, "%.*s", (int) text.len, (const char *) text.data);
 	if (address_split(given, DEFAULT_PORT, host, &port) != ST_OK) /* Its text could quote a password. */

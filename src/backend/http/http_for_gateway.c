@@ -28,7 +28,7 @@ put_metrics(Buf *out)
 		const char *name, *type, *help;
 		uint64_t value;
 	} rows[] = {
-		{ "ready", "gauge", "1 while a leader answers.", gateway_check_leader() == ST_OK },
+		{ "ready", "gauge", "1 while a request can be sent to a leader.", gateway_check_ready() == ST_OK },
 		{ "nodes", "gauge", "Addresses at which the gateway looks for nodes.", (uint64_t) c.nodes },
 		{ "nodes_up", "gauge", "Addresses at which a node answers.", (uint64_t) c.nodes_up },
 		{ "leader_changes_total", "counter", "Leaders that the gateway has followed.", c.leader_changes },
@@ -51,10 +51,11 @@ static Status
 put_readiness(Buf *out, HttpAnswer *a)
 {
 	Status st = child_stop || child_retire ? status_fail(ST_SHUTTING_DOWN, "the gateway is stopping")
-										   : gateway_check_leader();
+										   : gateway_check_ready();
 
 	a->code = st == ST_OK ? 200 : 503;
-	return buf_printf(out, "[%c]leader %s\n", st == ST_OK ? '+' : '-', st == ST_OK ? "ok" : status_detail());
+	KV_TRY(buf_printf(out, "[%c]leader %s\n", st == ST_OK ? '+' : '-', st == ST_OK ? "ok" : status_detail()));
+	return gateway_put_failures(out);
 }
 
 /* Liveness does not depend on the cluster, because a restart of the gateway would only close its connections. */

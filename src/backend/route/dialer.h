@@ -12,9 +12,12 @@
 
 typedef struct Dialer {
 	char host[MEMBERSHIP_ADDRESS_MAX + 1];
-	NetLookup lookup;
+	uint16_t port;
+	bool awaits_name;
 	NetAddress addresses[NET_LOOKUP_ADDRESSES];
 	int count, tried;
+	/* Why the name has no address, or why the last address has failed. */
+	char why[256];
 } Dialer;
 
 /*
@@ -30,6 +33,7 @@ bool dialer_is_ready(Dialer *d);
  * socket resets the connection, so that requests which were given up do not arrive later (rule G8).
  */
 int dialer_next(Dialer *d);
-void dialer_end(Dialer *d);
+/* Keeps status_detail() as the reason why the present address has failed. */
+void dialer_record_failure(Dialer *d);
 
 #endif

@@ -14,8 +14,10 @@
  */
 #include "link.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 
+#include "backend/gateway.h"
 #include "backend/links.h"
 #include "backend/ops.h"
 #include "common/elog.h"
@@ -30,6 +32,10 @@
 #define PAUSE_NS (20 * MS_NS)
 /* A node that takes no link is asked again after this time. */
 #define DECLINED_NS (2000 * MS_NS)
+/* A gateway without requests tries this often to open its link to the leader. */
+#define IDLE_TRY_NS (250 * MS_NS)
+/* A link that is not ready after this time counts as one that cannot be opened. */
+#define SLOW_OPENING_NS (1000 * MS_NS)
 #define LOOK_NS (100 * MS_NS)
 /* A gateway asks the other nodes which node leads when the leader has owed a sign of life for this long. */
 #define DOUBT_NS (100 * MS_NS)
@@ -79,6 +85,11 @@ typedef struct Destination {
 	uint64_t next_try_ns, declined_until_ns;
 	char declined[MEMBERSHIP_ADDRESS_MAX + 1];
 	ShardWay way;
+	/* When the last link was begun. */
+	uint64_t dialed_ns;
+	/* The last link that was tried has become ready. Otherwise `failure` says why not, once that is known. */
+	bool opens;
+	char failure[384];
 } Destination;
 
 static Destination *destinations;
@@ -282,6 +293,18 @@ ask_for_clock(NodeLink *l, uint64_t now_ns)
 	node_link_put(l, FRAME_CLOCK, 0, slice_of(NULL, 0));
 }
 
+/* Records whether the destination's newest link has opened. A link that ends after that says nothing about the next. */
+static void
+record_opening(Destination *p, const NodeLink *l, uint64_t now_ns)
+{
+	if (l->clock_ns != 0) {
+		p->opens = true;
+	} else if (l->stage > LINK_READY || now_ns >= p->dialed_ns + SLOW_OPENING_NS) {
+		p->opens = false;
+		(void) snprintf(p->failure, sizeof p->failure, "%.90s: %s", l->address, dial_failure(l));
+	}
+}
+
 /* Advances the link's opening, checks its health, and frees it if it is broken or no longer needed. */
 static void
 review_link(Destination *p, NodeLink *l, uint64_t now_ns)
@@ -294,6 +317,8 @@ review_link(Destination *p, NodeLink *l, uint64_t now_ns)
 		l->shared_ns = l->heard_ns;
 		probe_record_heard(l->address, l->heard_ns);
 	}
+	if (l == p->current)
+		record_opening(p, l, now_ns);
 	if (l->stage <= LINK_READY)
 		check_silence(p, l, now_ns);
 	if (l->stage == LINK_READY && p->id == ROUTE_LEADER)
@@ -330,6 +355,7 @@ open_link(Destination *p, int address_index, const char *via, uint64_t now_ns)
 
 	if (l == NULL)
 		return NULL;
+	p->dialed_ns = now_ns;
 	l->destination = p->id;
 	l->address_index = address_index;
 	address_of(p, address_index, l->address);
@@ -503,6 +529,27 @@ lacks_replacement(const Destination *p)
 	return false;
 }
 
+/*
+ * Is this a gateway without a link to its present leader? It keeps one also without requests, so that /readyz knows
+ * whether a request can be sent.
+ */
+static bool
+lacks_standing_link(const Destination *p)
+{
+	return node_is_gateway() && carries_questions(p) && !gateway_lacks_leader() &&
+		   (p->current == NULL || has_other(p, p->current));
+}
+
+const char *
+destinations_leader_failure(void)
+{
+	const Destination *p = destination_of(ROUTE_LEADER, false);
+
+	if (p != NULL && p->opens)
+		return NULL;
+	return p != NULL && p->failure[0] != '\0' ? p->failure : "the link is being opened";
+}
+
 /* Reviews the destination's links, and sends its queue. Returns the nanoseconds until it needs another call. */
 static uint64_t
 tend_destination(Destination *p, uint64_t now_ns)
@@ -516,7 +563,8 @@ tend_destination(Destination *p, uint64_t now_ns)
 		review_link(p, OWNER_OF(at, NodeLink, all), now_ns);
 	}
 	if ((!list_node_is_alone(&p->queue) || lacks_replacement(p) || has_outdated_way(p) ||
-		 (carries_questions(p) && position_wants_link(now_ns))) &&
+		 (carries_questions(p) && position_wants_link(now_ns)) ||
+		 (now_ns >= p->dialed_ns + IDLE_TRY_NS && lacks_standing_link(p))) &&
 		now_ns >= p->next_try_ns)
 		serve_queue(p, now_ns);
 	for (ListNode *at = p->links.next; at != &p->links; at = at->next) {

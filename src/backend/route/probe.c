@@ -53,7 +53,6 @@ close_socket(Probe *p, ProbeState next)
 void
 probe_end(Probe *p)
 {
-	dialer_end(&p->dialer);
 	close_socket(p, PROBE_IDLE);
 }
 

@@ -185,7 +185,6 @@ relay_dial_end(Relay *r)
 	if (r->dial->stage != DIAL_DONE)
 		relay_close(r);
 	r->requests.len = r->sent = 0;
-	dialer_end(&r->dial->dialer);
 	free(r->dial);
 	r->dial = NULL;
 }

@@ -9,6 +9,7 @@
 #ifndef BACKEND_GATEWAY_H
 #define BACKEND_GATEWAY_H
 
+#include "common/bytes.h"
 #include "common/status.h"
 #include "port/tls.h"
 #include "replication/membership.h"
@@ -34,6 +35,10 @@ KV_CHECK Status gateway_follow(const GatewayTarget *target);
 KV_CHECK Status gateway_check_leader(void);
 /* Returns true if gateway_check_leader() would fail. It leaves status_detail() as it is. */
 bool gateway_lacks_leader(void);
+/* Like gateway_check_leader(), but it also fails while no link for requests to that leader can be opened. */
+KV_CHECK Status gateway_check_ready(void);
+/* Appends a line of /readyz for each address at which no node can be used, with the reason. */
+KV_CHECK Status gateway_put_failures(Buf *out);
 /* Returns the id of the shard whose leader the gateway follows, or 0 if the cluster has no shards. */
 uint16_t gateway_shard(void);
 /* Returns the version of that leader's map of shards. */

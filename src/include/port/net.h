@@ -104,7 +104,7 @@ typedef struct NetAddress {
 bool net_number(const char *host, uint16_t port, NetAddress *out);
 /*
  * A number at once; a name (*named) as fast as the name service answers. At least one address and at most max, each
- * once. CANNOT_CONNECT.
+ * once. NOT_FOUND: the name service says that there is no such name. CANNOT_CONNECT: any other failure.
  */
 KV_CHECK Status net_resolve(const char *host, uint16_t port, NetAddress *out, int max, int *n, bool *named);
 /*
@@ -118,6 +118,7 @@ typedef struct NetLookup {
 	pid_t pid;
 	int fd;         /* readable when the answer is there */
 	bool under_way;
+	bool is_unknown; /* the last one has ended, and the name service has said that there is no such name */
 } NetLookup;
 /* Takes the place of one that is under way. BUSY, IO_ERROR: no process or pipe. */
 KV_CHECK Status net_lookup_begin(NetLookup *l, const char *host, uint16_t port);

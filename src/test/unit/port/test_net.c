@@ -487,7 +487,7 @@ names_and_numbers_are_told_apart(void **state)
 	assert_true(n == 1 && !named);
 	assert_int_equal(net_resolve("localhost", 1, a, 2, &n, &named), ST_OK);
 	assert_true(n >= 1 && n <= 2 && named);
-	assert_int_equal(net_resolve("no host!", 1, a, 2, &n, &named), ST_CANNOT_CONNECT);
+	assert_int_equal(net_resolve("no host!", 1, a, 2, &n, &named), ST_NOT_FOUND);
 }
 
 /* What KVD_TEST_LOOKUP says from now on; NULL: look-ups are as usual. */
