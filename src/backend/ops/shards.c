@@ -623,7 +623,7 @@ shards_put_for_gateway(Buf *out)
 	KV_TRY(shards_check_directory());
 	KV_TRY(buf_append(out, &flags, sizeof flags));
 	KV_TRY(seen_map_encode(&map, out));
-	return spread_has_independent() ? put_seen_rules(out) : ST_OK;
+	return put_seen_rules(out);
 }
 
 /* Logins that may see all bounds have the same map, so a change between their clients costs only a comparison. */

@@ -114,14 +114,15 @@ needs_own_connection(const RespClient *k, const RespCommand *c)
 
 /*
  * Returns true if the command needs a login. With redis_only there is no leader to discover, so even PING needs a
- * login, as in Redis.
+ * login, as in Redis. A gateway's request to log a client in never does.
  */
 static bool
 needs_login(const RespCommand *c)
 {
 	if ((c->flags & RESP_BEFORE_LOGIN) == 0)
 		return true;
-	return config.redis_only && ((c->flags & RESP_OF_CONNECTION) == 0 || (c->flags & RESP_PUBSUB) != 0);
+	return config.redis_only &&
+		   ((c->flags & (RESP_OF_CONNECTION | RESP_OF_NODES)) == 0 || (c->flags & RESP_PUBSUB) != 0);
 }
 
 static RespHandler

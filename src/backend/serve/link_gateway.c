@@ -35,8 +35,6 @@
 /* Without a login, a link may use only so many indexes, and frames of this size. The latter has room for an AUTH. */
 #define UNAUTHENTICATED_INDEXES 4096
 #define UNAUTHENTICATED_FRAME_MAX (2 * LOGIN_REQUEST_MAX)
-/* A user's stand-ins in one pool backend may number this part of max_connections. */
-#define USER_PART 2
 /* Beside its clients' stand-ins, a user needs some for the events and the counts of its subscribers. */
 #define USER_EXTRA 8
 /* A link that has taken no byte for this long is closed if it holds memory of a user who exceeds user_memory. */
@@ -494,18 +492,19 @@ static Status
 count_for_user(GatewayShare *share)
 {
 	const char *user = identity()->user;
-	int most = (int) (config.max_connections / USER_PART), own = my_client->login.most_connections;
+	int own = user[0] != '\0' ? my_client->login.most_connections : 0;
 	UserCount *count = key_table_entry(&user_counts, slice_str(user));
 
 	if (count == NULL)
 		return status_fail(ST_OUT_OF_MEMORY, "no memory for a forwarded request");
-	most = user[0] != '\0' && own != 0 && own < most ? own : most;
-	if (count->stand_ins >= most + USER_EXTRA)
-		return status_fail(
-			ST_TOO_MANY_CONNECTIONS,
-			"user %s may have %d connections, and has more that are active at gateways (kvctl user set "
-			"--connections; max_connections)",
-			user[0] != '\0' ? user : "default", most);
+	if (own != 0 && count->stand_ins >= own + USER_EXTRA)
+		return status_fail(ST_TOO_MANY_CONNECTIONS,
+						   "user %s may have %d connections, and has more that are active at gateways (kvctl "
+						   "user set --connections)",
+						   user, own);
+	/* Nobody has chosen this bound, so the request waits at its gateway. */
+	if (count->stand_ins >= config.max_connections + USER_EXTRA)
+		return ST_BUSY;
 	count->stand_ins++;
 	share->counts_for_user = true;
 	memcpy(share->user, user, sizeof share->user);
@@ -537,6 +536,15 @@ gateway_link_admit(GatewayLink *g, Slice sender, GatewayShare *share)
 	share->is_unauthenticated = true;
 	g->unauthenticated++;
 	return st;
+}
+
+bool
+gateway_share_is_scarce(const GatewayShare *share)
+{
+	const UserCount *count =
+		share->counts_for_user ? key_table_find(&user_counts, slice_str(share->user)) : NULL;
+
+	return count != NULL && count->stand_ins > config.max_connections * 3 / 4;
 }
 
 void

@@ -67,5 +67,7 @@ void gateway_link_limit_memory(GatewayLink *g, const WorkQueued *memory);
 KV_CHECK Status gateway_link_check_reader(GatewayLink *g);
 /* Stops counting a stand-in. */
 void gateway_link_release(GatewayLink *g, GatewayShare *share);
+/* Returns true if the user has so many stand-ins that an idle one has to make room for those that wait. */
+bool gateway_share_is_scarce(const GatewayShare *share);
 
 #endif

@@ -253,7 +253,8 @@ finish_frame(Visitor *v, Status st)
 	}
 	set_busy(v, false);
 	client_shrink(c, KEEP_BYTES);
-	v->has_ended = st != ST_OK || c->closing || v->share.is_unauthenticated;
+	v->has_ended = st != ST_OK || c->closing || v->share.is_unauthenticated ||
+				   (gateway_share_is_scarce(&v->share) && !c->subscribed);
 	if (v->has_ended && (v->link->gateway == NULL || v->backlog == NULL))
 		dismiss_stand_in(v);
 }

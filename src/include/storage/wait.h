@@ -187,6 +187,8 @@ void wait_poke_readers(int slot);
  * call.
  */
 bool wait_look_for_all(int (*seat_of_client)(void), void (*wake)(Waiter *w));
+/* Says that this process has no log and no notifier, as in a gateway. Call it before the first wait. */
+void wait_without_notifier(void);
 
 /* ---- for clients that read the log */
 

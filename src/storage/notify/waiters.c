@@ -41,6 +41,8 @@ typedef struct Waiters {
 	int (*seat_of_client)(void);
 	uint32_t spare_wake_bit, role_changes;
 	bool any_woken;
+	/* No notifier runs, so messages are dropped. Other processes and this one can still wake a waiter. */
+	bool lacks_notifier;
 } Waiters;
 
 static CLIENT_STATE PROCESS_LOCAL Waiters all;
@@ -218,6 +220,10 @@ send_messages(bool urgent)
 	WaitSlot *s = own_slot();
 	uint32_t pushed = atomic_load(&s->pushed);
 
+	if (all.lacks_notifier) {
+		drop_unsent();
+		return;
+	}
 	if (all.tell_again || all.kept - all.sent > 2 * all.retold + UNSENT_MESSAGES_MAX)
 		keep_all_interests();
 	if (!push_unsent()) {
@@ -382,6 +388,12 @@ report_woken(void (*wake)(Waiter *w))
 		woken_bits[i] = 0;
 		visit_marked(i, bits, wake);
 	}
+}
+
+void
+wait_without_notifier(void)
+{
+	all.lacks_notifier = true;
 }
 
 bool

@@ -21,6 +21,7 @@
 #include "common/config.h"
 #include "common/elog.h"
 #include "common/redis_wire.h"
+#include "ipc/childsig.h"
 #include "ipc/nodestate.h"
 #include "resp_answer.h"
 #include "resp_forward.h"
@@ -38,6 +39,8 @@
 #define RENEW_NS (2000 * MS_NS)
 /* The map of a login is dropped if no client has used it for this long. */
 #define UNUSED_NS (3600000 * MS_NS)
+/* At a stop it is dropped after this time, because the gateway exits only when no agent is left. */
+#define UNUSED_AT_STOP_NS (100 * MS_NS)
 
 typedef struct LoginMap {
 	ListNode all;
@@ -145,7 +148,7 @@ run_agent(Client *agent, void *map)
 	m->is_wanted |= m->map.len > 0 && m->outcome != ST_CLOSED && m->version < gateway_map_version();
 	if (m->is_wanted && now >= m->pause_ends_ns && ask_for_map(m, &resp_client(agent)->router))
 		return;
-	if (now >= m->used_ns + UNUSED_NS)
+	if (now >= m->used_ns + (child_stop || child_retire ? UNUSED_AT_STOP_NS : UNUSED_NS))
 		free_map(m);
 	else
 		(void) client_park(
