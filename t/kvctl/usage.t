@@ -15,6 +15,9 @@ use Kvd::Redis;
 use Kvd::Shards;
 use Kvd::Test;
 
+my $secret = test_dir() . '/secret';
+run_command(kvd_bin('kvd'), '--make-secret', $secret);
+
 sub redis { return Kvd::Redis->new($_[0]->port) }
 sub rows { my ($node, @words) = @_; return map { [ split /\t/, $_, -1 ] } split /\n/, $node->kvctl(@words)->{out} }
 sub listed { return join ', ', map {"@$_[ 0, 1, 2, 4 ]"} @_ }
@@ -51,6 +54,20 @@ subtest 'one node' => sub {
 	$node->stop;
 };
 
+sub some_prefixes
+{
+	my ($placement) = @_;
+	my $node = Kvd::Test->new($placement)->init(placement => $placement, peer_secret_file => $secret)->start;
+	redis($node)->ask(map { [ 'SET', $_, 1 ] } qw(a other:1 z:1), map {"page:$_"} 100 .. 299);
+	my $password = $node->kvctl(qw(user add team page:=r page:1= page:19=r z=r))->{out} =~ s/\n//r;
+	local @ENV{qw(KVD_USER KVD_PASSWORD)} = (team => $password);
+	is(listed((rows($node, 'usage'))[ 0 .. 2 ]), 'total  111 , prefix 0 110 page:, prefix 0 1 z:', 'sees only those');
+	is((rows($node, qw(usage page:1)))[0][2], 10, '... also below a prefix');
+	$node->stop;
+	return;
+}
+subtest("a user of some prefixes, with $_ keys", \&some_prefixes, $_) for qw(ordered hashed);
+
 subtest 'shards' => sub {
 	my $shards = Kvd::Shards->new(2)->start;
 	my ($here, $there) = $shards->nodes;
@@ -68,8 +85,6 @@ subtest 'shards' => sub {
 };
 
 subtest 'a cluster' => sub {
-	my $secret = test_dir() . '/secret';
-	run_command(kvd_bin('kvd'), '--make-secret', $secret);
 	my $cluster = Kvd::Cluster->new(proxy => 0, settings => { peer_secret_file => $secret })->start;
 	my ($leader, $follower, $other) = ($cluster->wait_leader, $cluster->followers);
 	my $r = redis($leader);

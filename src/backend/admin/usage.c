@@ -6,6 +6,7 @@
 #include <stdlib.h>
 
 #include "backend/ops.h"
+#include "backend/permissions.h"
 #include "backend/work.h"
 #include "port/clock.h"
 #include "storage/part_keys.h"
@@ -193,23 +194,48 @@ walk_range(Client *c, KeyRange range, uint64_t until_ns, Buf *from, Walk *w)
 	}
 }
 
+/* Walks each part of `all` that the client may read. One scan of several parts would need ordered keys. */
+static Status
+walk_readable(Client *c, KeyRange all, uint64_t until_ns, Buf *from, Walk *w)
+{
+	Buf start = { 0 }, end = { 0 };
+	KeyRange part = all;
+	bool found = true;
+	Status st = buf_set(&start, all.start);
+
+	part.unbounded = false;
+	while (st == ST_OK && !part.unbounded) {
+		st = permissions_next_span(&start, all.end, all.unbounded, &end, &part.unbounded, &found);
+		if (st != ST_OK || !found)
+			break;
+		part.start = slice_buf(&start);
+		part.end = part.unbounded ? slice_of(NULL, 0) : slice_buf(&end);
+		st = walk_range(c, part, until_ns, from, w);
+		if (st == ST_OK)
+			st = buf_set(&start, part.end);
+	}
+	buf_free(&start);
+	buf_free(&end);
+	return st;
+}
+
 Status
 usage_walk(Client *c, int database, Slice prefix, uint64_t until_ns, Usage *u)
 {
 	Walk w = {
 		.usage = u, .database = (uint8_t) database, .prefix_len = prefix.len, .now_ms = kvstore_clock()
 	};
-	KeyRange range = { .start = prefix,
-					   .space = (uint8_t) (KEYSPACE_USER + database),
-					   .allowed = true,
-					   .own = true,
-					   .heads = true };
+	KeyRange range = {
+		.start = prefix, .space = (uint8_t) (KEYSPACE_USER + database), .own = true, .heads = true
+	};
 	Buf end = { 0 }, from = { 0 };
 	Status st = slice_prefix_end(prefix, &end, &range.unbounded), ended;
 
 	range.end = slice_buf(&end);
-	if (st == ST_OK)
+	if (st == ST_OK && (my_client->permissions.all & PERM_READ) != 0)
 		st = walk_range(c, range, until_ns, &from, &w);
+	else if (st == ST_OK)
+		st = walk_readable(c, range, until_ns, &from, &w);
 	ended = end_run(&w);
 	buf_free(&end);
 	buf_free(&from);
