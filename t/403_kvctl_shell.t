@@ -101,7 +101,7 @@ expect(qr/-\[ 1 \]-\r\nkey\s+\| k\r\nvalue \| a b.*?$prompt/s, 'expanded rows');
 say_why('Ctrl-C takes the line, or ends the command, and never the shell');
 type("count\n");
 expect(qr/\n\d+\r\n.*?$prompt/s, 'count');
-type("\\watch 0.05\n");
+type("\\watch 50ms\n");
 expect(qr/-- \d{4}-.*?-- \d{4}-.*?-- \d{4}-/s, '\watch repeats');
 type("\x03");
 expect($prompt, 'Ctrl-C ends it');

@@ -96,7 +96,7 @@ for my $job ([ 'backup', "$dir/shards" ], [ 'archive', "$dir/shards", '--once' ]
 }
 is(Kvd::Backup->new("shards/$_")->restore->{code}, 0, "shard $_ is restored") for $shards->names;
 $r = run_command(@saver, '-p', $home->port, 'backup', "$dir/shards", qw(--node elsewhere));
-like("$r->{code} $r->{err}", qr/^0 .*warning: one shard has no node "elsewhere"/, 'a shard without the node of --node');
+like("$r->{code} $r->{err}", qr/^2 .*no shard has a node "elsewhere"/, 'a --node that no shard has');
 $_->stop for $shards->nodes;
 
 say_why('a secret that was named on the command line of the server');

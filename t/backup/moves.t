@@ -136,8 +136,8 @@ for my $name ($shards->names) {
 	is("@new", $printed[-1], "$name: the first try has left no backup");
 	like(Kvd::Backup->new("single/$name")->restore->{out}, qr/from backup $printed[-1],/, '... the second is restored');
 }
-like($here->kvctl('restore', "$single/a", qw(--prefix none))->{err}, qr/warning: .*one shard only/,
-	'a restore from the folder of one shard says so');
+like($here->kvctl('restore', "$single/a", qw(--prefix none))->{err}, qr/one shard only.*add --yes/,
+	'a restore from the folder of one shard is refused');
 is($here->kvctl('redis', @$_)->{err}, '', "$_->[0] covers all shards, so it does not") for ['DBSIZE'], [qw(keys *)];
 say_why('as if it had been killed before it wrote the set');
 unlink((sort glob "$single/$_/sets/*")[-1]) or die "unlink: $!\n" for $shards->names;

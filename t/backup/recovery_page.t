@@ -67,7 +67,8 @@ sub type
 		s/\A(?=n\d\.bundle)/$dir\/$folder\// for @words;
 		my $r = $program eq 'kvd' ? run_command(kvd_bin('kvd'), @words)
 			: $is_local ? on($node, @words, $line =~ /promote/ ? '--yes' : ())
-			: $words[0] eq 'setup' ? kvctl(@words) : as_admin($node, qw(--timeout 60s), @words);
+			: $words[0] eq 'setup' ? kvctl(@words) : as_admin($node, qw(--timeout 60s), @words,
+				$line =~ /rejoin|--force/ ? '--yes' : ());
 		is($r->{code}, 0, "$row: $command") or diag $r->{err};
 	}
 	$typed{$row} = 1;
@@ -174,7 +175,8 @@ subtest 'shards' => sub {
 	like(as_admin(qw(set/n1 --timeout 1s put z:1 second))->{err}, qr/shard rejoin/, 'it is no second owner');
 	like(as_admin(qw(set/n1 shard rejoin s2), $address{'set2/n1'})->{err}, qr/has keys/, 'it cannot be another shard');
 	like(insist(qw(set/n1 shard rejoin --dry-run s1), $address{'set2/n1'}), qr/would be shard s1.*drops/, 'a dry run');
-	insist(qw(set/n1 shard rejoin s1), $address{'set2/n1'});
+	like(as_admin(qw(set/n1 shard rejoin s1), $address{'set2/n1'})->{err}, qr/drops.*add --yes/, 'a script is refused');
+	insist(qw(set/n1 shard rejoin s1 --yes), $address{'set2/n1'});
 	insist(qw(set/n1 put b 1));
 	is(values_at(qw(set/n1 a z:1)), 'old-a new', 'it keeps its own keys, and the other shard its newer ones');
 

@@ -80,7 +80,8 @@ say_why('after FLUSHALL, while clients have written some keys anew');
 	$c->ask([qw(SELECT 3)], [qw(SET elsewhere 1)]);
 	$other->kvctl('backup', $backups, '-D', $other->dir);
 	like($other->kvctl(@$_)->{err}, qr/warning: .*other Redis databases/, "$_->[0] $_->[-1] says what it leaves out")
-		for [ @restore, qw(--as copy:) ], [qw(dump --json --local)], [ qw(dump --json --prefix), '' ];
+		for [qw(dump --json --local)], [ qw(dump --json --prefix), '' ];
+	like($other->kvctl(@restore, qw(--as copy:))->{err}, qr/name one with --database/, 'restore needs a choice');
 
 	$c->ask([qw(SET p:timed old EX 3600)], [ qw(RPUSH p:list), 1 .. 5000 ], [qw(SELECT 0)], [qw(SET p:zero old)]);
 	$other->kvctl('backup', $backups, '-D', $other->dir);
@@ -91,7 +92,8 @@ say_why('after FLUSHALL, while clients have written some keys anew');
 	is($keys->(), 'elsewhere p:list p:new p:timed', '--missing covers all databases');
 	my @some = ('restore', $backups, qw(--prefix p:));
 	like($other->kvctl(@some, qw(--database 3))->{err}, qr/the server has keys/, 'keys are not mixed in database 3');
-	is($other->kvctl(@some, '--replace')->{out} . $c->call(qw(EXISTS p:new)), "1\n1", '--replace leaves it alone');
+	is($other->kvctl(@some, qw(--replace --database 0))->{out} . $c->call(qw(EXISTS p:new)), "1\n1",
+		'--replace leaves it alone');
 	$other->kvctl(@some, qw(--replace --database 3));
 	is($keys->(), 'elsewhere p:list p:timed', '... unless it is named');
 	$other->kvctl('dump', "$dir/3.json", qw(--database 3));

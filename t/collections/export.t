@@ -46,7 +46,7 @@ sub has_everything
 }
 
 fill_samples($kvd, 3000);
-like(export("$dir/odd.rdb"), qr/\A0 .*key "stream:odd": .*16378 bytes/s,
+like(export("$dir/odd.rdb"), qr/\A2 .*key "stream:odd": .*16378 bytes/s,
 	'a stream that newer servers cannot load is named');
 must($kvd, [qw(DEL stream:odd)], [ qw(XADD stream:odd * empty), '', "\0\xff", 'x' x 16377, qw(-1 007) ]);
 must($kvd, [ 'PEXPIREAT', 'stream:large', DEADLINE ], [qw(SELECT 3)], [qw(HSET three a 1)], [qw(SELECT 15)],
@@ -77,7 +77,7 @@ like(export("$dir/x.json", qw(--prefix none)), qr/\A2 .* is an RDB file: .*kvctl
 like($node->kvctl('dump', "$dir/x.rdb", qw(--prefix none))->{err}, qr/is plain text: .*kvctl export/, '... of a dump');
 if (Kvd::Redis::has_lua()) {
 	must($kvd, [ qw(FUNCTION LOAD), "#!lua name=other\nserver.register_function('f', function() end)" ]);
-	like(export("$dir/x.rdb", qw(--database 15)), qr/warning: the library other uses "server"/, 'a library for Valkey');
+	like(export("$dir/x.rdb", qw(--database 15)), qr/\A2 .*the library other uses "server"/, 'a library for Valkey');
 	is(export("$dir/x.rdb", qw(--database 15 --for valkey-8)), "0 1\n", '... suits Valkey');
 	must($kvd, [qw(FUNCTION DELETE other)]);
 }
@@ -91,12 +91,16 @@ has_everything($port, 'the server');
 must($redis, ['FLUSHALL']);
 is(export($url, qw(--prefix set:1)) . keys_in(0), "0 1\nset:16", '--prefix chooses keys');
 is(export("$url/5", qw(--database 3)) . keys_in(5), "0 1\nthree", 'a database goes into another one');
-like(export("$url/6", qw(--prefix visitors)), qr/\A0 1\n.*other databases than 0 have keys/, 'what stays is named');
+like(export("$url/6") . keys_in(6), qr/\A2 .*other databases than 0 have keys.*\n\z/,
+	'other databases do not stay behind by default');
+is(export("$url/6", qw(--prefix visitors)), "0 1\n", '... which needs keys of the prefix there');
 
 my ($lease) = $node->kvctl(qw(lease grant 10min))->{out} =~ /(\w+)/;
 $node->kvctl(qw(put leased v --lease), $lease);
-like(export($url, qw(--prefix leased)), qr/\A0 0\n.*1 key is on a lease and was left out/,
-	'and so is a key on a lease');
+like(export("$url/7", qw(--database 0)) . keys_in(7), qr/\A2 .*"leased": it is on a lease.*--yes\n\z/,
+	'a key on a lease is refused before any other is sent');
+like(export($url, qw(--prefix leased --yes)), qr/\A0 0\n.*1 key is on a lease and was left out/, '... or left out');
+$node->kvctl(qw(lease revoke), $lease);
 
 say_why('The last deadline that Redis knows.');
 must($kvd, [qw(SET last:s v)], [qw(HSET last:h f v)],
@@ -108,7 +112,7 @@ for my $client ($redis, Kvd::Redis->new(redis_with('last.rdb'))) {
 
 say_why('Refusals.');
 must($redis, ['FLUSHALL']);
-like(export("$url/99"), qr/\A4 kvctl: export: database 99: .*out of range/, 'a database that Redis lacks');
+like(export("$url/99", qw(--database 0)), qr/\A4 kvctl: export: database 99: .*out of range/, 'a database that Redis lacks');
 is(keys_in(0), '', 'gets no key into another one');
 must($redis, [qw(CONFIG SET maxmemory 1)]);
 like(export($url, qw(--prefix hash:s)),

@@ -57,6 +57,13 @@ SKIP: {
 	$paste_in_wait->();
 	is(said(qw(get doc)), "0 $long", 'a line that is pasted while a command runs is stored whole');
 	said(qw(del doc));
+	typed('del --prefix cach*');
+	my $is_refused = pasted('(?:OK.*OK|nothing was done)', 'y', "put doc $long") =~ /may have cut this line/;
+	is(said(qw(get doc)), $is_refused ? "1 kvctl: get: no such key\n" : "0 $long",
+		'one that is pasted with the answer to a question is whole, or refused');
+	typed('del --prefix cach*', 'n', "put after $long");
+	is(said(qw(get after)), "0 $long", 'one that is pasted after the answer is whole');
+	said(qw(del doc after));
 	pasted('OK', "put\ttabbed\tvalue");
 	is(said(qw(get tabbed)), '0 value', 'a pasted TAB separates words');
 	said(qw(del tabbed));

@@ -3,14 +3,15 @@
 # refusals.t - a script is refused where kvctl has a doubt, would ignore an option, or would change a value.
 #
 # Why so: a refusal has exit code 2, names the words that say what is meant, and changes nothing. So each row is
-# checked against all keys, users, limits, settings and files. The options come from the help pages, so new ones are
-# crossed, too.
+# checked against all keys, users, limits, settings and files. The commands and options come from kvctl itself, so a
+# new one fails the suite until it is crossed, too.
 #
 use strict;
 use warnings;
 use Test::More;
 use FindBin;
 use lib "$FindBin::Bin/..";
+use Kvd::Release;
 use Kvd::Terminal;
 use Kvd::Test;
 
@@ -34,6 +35,7 @@ sub all_state
 my ($lease) = command('lease grant 1h')->{out} =~ /(\w+)/;
 is(script('put a 1', 'put job 1', 'put z 1', 'put job 2 --database 2', 'redis rpush list a', 'user add app',
 	"put leased 1 --lease $lease", 'token add app', 'config set idle_timeout 1h')->{code}, 0, 'some data');
+is(script("backup $dir/backup", 'redis --database 3 xadd odd 1 f ' . 'x' x 16_378)->{code}, 0, 'a backup, and a stream');
 my $before = all_state();
 
 sub refuses
@@ -72,6 +74,16 @@ my @COMMANDS = (
 	[ 'del --prefix --count', 'write --prefix=--count' ],
 	[ 'del --prefix a --prefix z', 'given twice' ],
 	[ 'redis del job --database 2', 'goes before the first argument' ],
+	(map { [ $_, 'given twice' ] } "-h $closed -h 127.0.0.1 del a", '-p 1 del a -p ' . $node->port,
+		'-D d del a -D e', "-u kv://$closed del a -u kv://127.0.0.1:" . $node->port, 'del a --timeout 9s --timeout 8s',
+		'--format csv --format json del a'),
+	# A copy would lack something.
+	[ 'export keys.rdb --database 0', "\"leased\": it is on a lease.*$YES" ],
+	[ "export redis://$closed --database 0", "on a lease.*$YES" ],
+	[ "export redis://$closed/1 --prefix job", 'name one with --database' ],
+	[ 'export keys.rdb --database 3', 'unless --for names them' ],
+	[ "restore $dir/backup --prefix l --as old:", "on a lease.*$YES" ],
+	[ "restore $dir/backup --prefix job --replace", 'name one with --database' ],
 	# Units.
 	(map { [ $_, 'needs a unit' ] } 'put a 2 --ttl 3600', 'put a 2 --ttl 7776000', 'limit set j --cache 500000',
 		'lease grant 15000', 'config set history_retention 3600', 'config set --all max_value_size 512',
@@ -86,7 +98,7 @@ my @COMMANDS = (
 		'user set app --enable --disable', 'setup new f localhost --port 1', 'setup renew f --dir d',
 		'setup install b --format json', 'status -D d --timeout 9s', "stop -D d --host $closed",
 		'restart -p 0 -D d --timeout 9s', "trial redis://$closed --port 1", 'del a --keep-going',
-		"export redis://$closed --for redis-7"),
+		"export redis://$closed --for redis-7", 'scan --expanded', 'scan --format csv --expanded'),
 	[ '-e redis set a \x41', 'would ignore --escapes' ],
 	[ '-e', 'would ignore --escapes' ],
 	[ 'get list --with-version', 'leave out --with-version' ],
@@ -111,6 +123,8 @@ my @SCRIPTS = (
 	[ "get a\ndel a\rdel z", 'carriage return' ],
 	[ "put a 'open\ndel z", "closing ' is missing" ],
 	[ '\timing auto', 'takes on or off' ],
+	[ '\watch 2', 'needs a unit' ],
+	[ 'user grant app "\x2a*=r"', 'not a wildcard' ],
 	[ '\q now', 'takes no argument' ],
 	[ "\\c ''", 'is empty' ],
 	[ '\o |less', 'write \./\|less' ],
@@ -120,25 +134,85 @@ my @SCRIPTS = (
 refuses($_->[0] =~ s/\s/ /gr =~ tr/#/%/r, script($_->[0]), $_->[1]) for @SCRIPTS;
 
 say_why('each option of each command');
+# Whoever adds a command or an option lists it here, after asking: does some action or other option make kvctl ignore
+# it, or can it lose something? Each such case needs a row above. A = marks a value, and a : one that needs a unit.
+my $RANGE = 'prefix= start= end=';
+my %OPTIONS = (
+	(map { ($_ => '') } qw(begin commit rollback stats auth reload status help)),
+	(map { ($_ => 'database=') } qw(persist ttl verify)),
+	(map { ($_ => 'database= yes') } qw(expire redis)),
+	(map { ($_ => 'ttl: database=') } qw(incr cas)),
+	(map { ($_ => 'with-version local at= database= yes') } qw(get mget)),
+	(map { ($_ => 'prefix= range if-version= if-value= ack= count yes database=') } qw(del delete)),
+	put => 'ttl: if-absent if-present if-version= if-value= ack= x file= keep-ttl lease= database=',
+	scan => "$RANGE limit= reverse keys with-version local at= database= yes",
+	count => "$RANGE local estimate at= database= yes",
+	size => "$RANGE local database= yes",
+	usage => 'limit= database= yes',
+	history => 'limit= sizes local compact= revisions database=',
+	watch => 'prefix= range from= initial prev keys expand count= cursor-file= database= yes',
+	lock => 'ttl: wait: value= list yes',
+	lease => 'ttl: once',
+	load => 'json tsv csv ttl: ack= skip= delimiter= key= value= header no-header encoding= database= yes',
+	dump => "$RANGE json tsv local csv delimiter= strings-only at= database= skip-leased yes",
+	import => 'follow database= into= source-ca= source-cert= source-key= finish skip-unsupported ignore-checksum '
+		. 'refuse-truncated corrupt-tail= scan yes',
+	export => 'prefix= database= for= target-ca= target-cert= target-key= snapshot= keep-free: follow replace '
+		. 'compress note= yes',
+	backup => 'node= rate: secret-file= list verify expire: drill= tar= yes',
+	archive => 'node= once every: backup-every: secret-file= yes',
+	restore => "$RANGE as= time= lsn= replace backup= work-dir= missing at= database= shard= dry-run yes before=",
+	trial => 'dump= snapshot watch: for= work-dir= source-ca= source-cert= source-key=',
+	journal => 'check keep rate= duration: prefix= yes',
+	ping => 'count=',
+	clients => 'user=',
+	hotkeys => 'limit=',
+	top => 'interval: once',
+	doctor => 'skip=',
+	slow => 'count= reset trace=',
+	limit => 'cache: quota: database= no-sync yes',
+	config => 'all yes',
+	checkpoint => 'compact',
+	cluster => 'dry-run standby',
+	user => 'grant= group= from= admin monitor backup valid: password-file= no-password add drop-old disable enable '
+		. 'tls-only certificate connections= script no-flush confined yes',
+	token => 'valid:',
+	shard => 'dry-run weight= independent force database= by= rest prefix= no-wait yes',
+	start => 'wait: c=',
+	stop => 'm= wait:',
+	restart => 'wait: c= m=',
+	setup => 'name= c= valid: ca= ca-key= shard-of= restore= time= lsn= backup= no-start any-host standby yes without=');
+my %MAY_REPEAT = map { ($_ => 1) } 'doctor --skip', (map {"user --$_"} qw(grant group from)), 'start -c', 'restart -c',
+	map {"setup $_"} qw(--name -c --without);
 my %IS_DATA = map { ($_ => 1) } 'put --if-value', 'del --if-value', 'delete --if-value', 'lock --value',
 	'export --note', 'load --key', 'load --value';
 my %WORDS = (cas => 'a 1 2', expire => 'a 1h', redis => 'ping', setup => 'renew f', shard => 'move s2',
+	user => 'set app', token => 'add app',
 	(map { ($_ => 'a') } qw(put get mget incr persist ttl verify export backup archive trial journal)));
-my ($options, @accepted) = (0);
+my %is_common = map { ($_ => 1) } kvctl(qw(--complete help -))->{out} =~ /^(-\S+)$/mg;
+my ($options, @unlisted, @accepted) = (0);
 for my $name ((kvctl('help')->{out} =~ /^commands:(.*)^options:/ms)[0] =~ /^  (\w+) /mg) {
-	my $page = kvctl('help', $name)->{out};
-	my %has = map { ($_ => 1) } kvctl('--complete', $name, '-')->{out} =~ /^(-\S+)$/mg;
-	my %seen;
-	for my $option (grep { $has{$_} && !$seen{$_}++ } $page =~ /(?<![\w-])(--?[a-z][a-z-]*) [A-Z]/g) {
-		my @words = ($name, split ' ', $WORDS{$name} // '');
-		next if kvctl(@words, $option)->{err} !~ /a value is missing/ || $IS_DATA{"$name $option"};
+	push @unlisted, $name if !exists $OPTIONS{$name};
+	my %mark = map {/\A(.*?)([=:]?)\z/} split ' ', $OPTIONS{$name} // '';
+	my @words = ($name, split ' ', $WORDS{$name} // '');
+	for my $option (grep { !$is_common{$_} } kvctl('--complete', $name, '-')->{out} =~ /^(-\S+)$/mg) {
+		my $mark = $mark{ $option =~ s/\A-+//r };
+		push @unlisted, "$name $option" and next if !defined $mark;
+		my @wrong = $mark ? ([ 'a value is missing', $option ]) : $option =~ /--/ ? ([ 'no value', "$option=no" ]) : ();
+		push @wrong, [ '', $option, '' ] if $mark && !$IS_DATA{"$name $option"};
+		push @wrong, [ 'given twice', $option, 1, $option, 2 ] if $mark && !$MAY_REPEAT{"$name $option"};
+		push @wrong, [ 'unit', $option, 3600 ] if $mark eq ':';
+		for (@wrong) {
+			my ($text, @given) = @$_;
+			my $r = kvctl(@words, @given);
+			push @accepted, "$name @given: $r->{code} $r->{err}" if "$r->{code} $r->{err}" !~ /\A2 .*(?:$text)/s;
+		}
 		$options++;
-		my $r = kvctl(@words, $option, '');
-		push @accepted, "$name $option '': $r->{code} $r->{err}" if $r->{code} != 2;
 	}
 }
-cmp_ok($options, '>', 100, 'the help pages name the options');
-is_deeply(\@accepted, [], 'none takes an empty value');
+cmp_ok($options, '>', 200, 'the completion names the options');
+is("@unlisted", '', 'the table has each command and option');
+is_deeply(\@accepted, [], 'none takes a value that is missing, empty, repeated, unwanted or without its unit');
 is(all_state(), $before, '... and nothing has changed');
 
 say_why('the words that the messages name');
@@ -147,6 +221,26 @@ is(script('#!/usr/bin/kvctl', q(put a '{"a":1}' # JSON), q(redis rpush list '#sa
 is(script('get a', 'get list', 'get z')->{out}, qq({"a":1}\na\n#sale\nc#\nx\ty\n), '... keep each byte');
 is(command('put a 1 --if-value=--ttl')->{code}, 1, 'a value after = may look like an option');
 is(command("count '' --yes")->{out}, "5\n", '--yes takes an empty prefix');
+is(command('-e user grant app one\x2a=r')->{code} . script('user grant app "two\x2a=r"')->{code}, '00', 'escaped stars');
+like(command('user show app')->{out}, qr/one\*=r.*two\*=r/, '... are literal');
+is(command('--format json count job --format raw')->{out}, "1\n", 'a format behind the command replaces that of an alias');
+is(command($_)->{code}, 0, $_) for 'export keys.rdb --database 0 --yes', 'export keys.rdb --database 3 --for redis-8.8';
+is(command("restore $dir/backup $_")->{out}, "1\n", "restore $_")
+	for '--prefix l --as old: --yes', '--prefix job --replace --database 2', '--prefix z --as new:';
+
+SKIP: {
+	my ($bin, $why) = release_programs(Kvd::Release::LAST);
+	skip $why, 1 if !$bin;
+	say_why('a server of 0.7');
+	my @old = ('-D', "$dir/old");
+	my $started = run_command("$bin/kvctl", @old, qw(start -c history_retention=3600000 -p), keep_port());
+	is($started->{code}, 0, 'it starts with a bare number') or diag $started->{err};
+	delete local @ENV{qw(KVD_HOST KVD_PORT)};
+	like(kvctl(@old, $_)->{err}, qr/kvd 0\.7\S*, which is older than this command/, "$_ says so") for qw(usage hotkeys);
+	is(kvctl(@old, 'restart')->{code}, 0, 'restart takes its options over');
+	is(kvctl(@old, qw(config get history_retention))->{out}, "1h\n", '... with their meaning');
+	is(kvctl(@old, 'stop')->{code}, 0, 'it stops');
+}
 
 SKIP: {
 	skip 'no pseudo terminal', 1 if !has_terminal();

@@ -164,10 +164,10 @@ subtest 'leases' => sub {
 	is($r->{out}, "app:plain\tv\n", 'dump leaves the key on the lease out');
 	like($r->{err}, qr/1 key is on a lease/, '... and says so');
 	$node->kvctl('backup', "$dir/backup");
-	$r = $node->kvctl('restore', "$dir/backup", qw(--prefix app: --as old:));
+	$r = $node->kvctl('restore', "$dir/backup", qw(--prefix app: --as old: --yes));
 	is($node->kvctl(qw(scan old:))->{out}, "old:plain\tv\n", 'so does restore');
 	like($r->{err}, qr/1 key is on a lease/, '... and says so');
-	$r = $node->kvctl('restore', "$dir/backup", qw(--prefix app:leased --as old: --replace));
+	$r = $node->kvctl('restore', "$dir/backup", qw(--prefix app:leased --as old: --replace --yes));
 	is("$r->{code} " . $c->count_all(start => 'old:', end => 'old;'), '1 1',
 		'a restore of leased keys alone replaces nothing');
 

@@ -29,7 +29,7 @@ sub run
 sub refused
 {
 	my ($node, $names, $like, $name) = @_;
-	my $r = $node->kvctl(qw(shard remove --force), @$names);
+	my $r = $node->kvctl(qw(shard remove --force --yes), @$names);
 	return like($r->{code} != 0 ? $r->{err} : "done: $r->{out}", $like, $name);
 }
 
@@ -81,12 +81,14 @@ subtest 'added shards, with a divided database' => sub {
 	my $ranges = qr/are lost: "m" to "n", "p" in database 1 to "q" in database 1\. Shard s1/;
 	like(run($three, qw(shard remove s2 --force --dry-run)), $ranges, 'a dry run names the ranges');
 	if (Kvd::Terminal::has_terminal()) {
-		my $r = Kvd::Terminal::on_terminal({ answer => "n\n" }, kvd_bin('kvctl'), '-p', $one->port,
+		my $asked = Kvd::Terminal::on_terminal({ answer => "n\n" }, kvd_bin('kvctl'), '-p', $one->port,
 			qw(shard remove s2 --force));
-		like($r->{screen}, qr/$ranges.*nothing was done/s, 'a person is asked');
+		like($asked->{screen}, qr/$ranges.*nothing was done/s, 'a person is asked');
 	}
+	my $r = $three->kvctl(qw(shard remove s2 --force));
+	like("$r->{code} $r->{err}", qr/\A2 .*$ranges.*add --yes/s, 'a script is refused');
 	is(names($one), 's1 s2 s3', 'nothing has changed');
-	like(run($three, qw(shard remove s2 --force)), $ranges, 'the shard is given up');
+	like(run($three, qw(shard remove s2 --force --yes)), $ranges, 'the shard is given up');
 	is(names($one) . run($one, qw(shard moves)), 's1 s3', '... and its moves have ended');
 	for my $node ($one, $three) {
 		is_deeply([ map { redis($node, $_, 'MGET', @keys) } 0, 1 ],
@@ -115,7 +117,7 @@ subtest 'an empty server in the place of an added shard' => sub {
 	$two->stop;
 	my $empty = new_node('empty', $port);
 	like(run($one, qw(shard remove s2)), qr/Nothing moves yet .* --force/, 'a plain removal names the cure');
-	like(run($one, qw(shard remove s2 --force)), qr/slots are lost: 0-16383\./, 'it is given up');
+	like(run($one, qw(shard remove s2 --force --yes)), qr/slots are lost: 0-16383\./, 'it is given up');
 	is($one->kvctl(qw(shard add s2), "127.0.0.1:$port")->{code}, 0, 'the empty server becomes a new shard');
 	$_->stop for $one, $empty;
 };
@@ -131,7 +133,7 @@ subtest 'a restored coordinator that waits for the lost shard' => sub {
 	empty_directory($one);
 	is(run_command(kvd_bin('kvd'), '-D', $one->dir, '--restore', "$folder/s1")->{code}, 0, 'it is restored');
 	$one->start;
-	like(run($one, qw(shard remove s2 --force)), qr/are lost: "m" to "n"/, 'the other shard is given up');
+	like(run($one, qw(shard remove s2 --force --yes)), qr/are lost: "m" to "n"/, 'the other shard is given up');
 	is($one->kvctl('put', $_, 'new')->{code}, 0, 'writes are taken') for qw(a m);
 	$one->stop;
 };
@@ -153,7 +155,8 @@ subtest 'listed shards with hashed keys, two at once' => sub {
 	poll_until(sub { $three->client->get($lost[1], read => 'local') && -e $three->dir . '/kvd.copy' },
 		60, 'c to know of its loss');
 
-	like(run($one, qw(shard remove b c --force)), qr/slots are lost: 5461-10921, 10922-16383\./, 'both are given up');
+	like(run($one, qw(shard remove b c --force --yes)), qr/slots are lost: 5461-10921, 10922-16383\./,
+		'both are given up');
 	is_deeply([ map { $one->kvctl('get', $_)->{out} =~ s/\n//r } $stays, $leaves, @lost ], [ 'old', 'old', '', '' ],
 		'a slot that had not been handed over keeps its keys');
 	is($one->kvctl('put', $_, 'new')->{code}, 0, 'a write') for $leaves, @lost;
@@ -167,7 +170,7 @@ subtest 'three nodes that were given up are started again' => sub {
 	my ($one, $lost) = ($shard{a}->wait_leader, $shard{b});
 	poll_until(sub { $one->kvctl(qw(put {a} old))->{code} == 0 }, 60, 'a write to b');
 	$_->stop('immediate') for $lost->nodes;
-	run($one, qw(shard remove b --force));
+	run($one, qw(shard remove b --force --yes));
 	$lost->start_node($_, no_wait => 1) for $lost->nodes;
 	$_->wait_ready for $lost->nodes;
 	poll_until(sub { grep { -e $_->dir . '/kvd.copy' } $lost->nodes }, 60, 'the leader to learn of it');
@@ -194,7 +197,7 @@ subtest 'a shard that was given up restarts while it reaches no other' => sub {
 	$shard{a}->start_node($one);
 
 	$_->stop('immediate') for $lost->nodes;
-	run($one, qw(shard remove b --force));
+	run($one, qw(shard remove b --force --yes));
 	$shard{a}->stop_node($one);
 	$lost->start;
 	for my $round (1, 2) {
@@ -223,7 +226,7 @@ subtest 'a coordinator that restarts after the other shard is lost' => sub {
 	my $key = $shards->key_of('a');
 	$_->stop for $one, $two;
 	like(redis($one->start, 0, 'SET', $key, 1), qr/shard a has restarted/, 'it waits');
-	run($one, qw(shard remove b --force));
+	run($one, qw(shard remove b --force --yes));
 	is(redis($one, 0, 'SET', $key, 1), 'OK', '... until that shard is given up');
 	$one->stop;
 };
@@ -239,7 +242,7 @@ subtest 'three nodes, with TLS and logins' => sub {
 	$run->(qw(shard add), "s$_", '127.0.0.1:' . $added[ $_ - 2 ]->port) for 2, 3;
 	$run->(qw(shard move s2 --prefix m));
 	$added[0]->stop;
-	like($run->(qw(shard remove s2 --force)), qr/are lost: "m" to "n"/, 'it is given up');
+	like($run->(qw(shard remove s2 --force --yes)), qr/are lost: "m" to "n"/, 'it is given up');
 	is(Kvd::Redis->new($follower->port)->call(qw(SETNX m new)), 1, 'its range is empty, and takes writes');
 	$added[1]->stop;
 	$cluster->kill9($_) for $cluster->nodes;

@@ -105,7 +105,8 @@ subtest 'the shard with the only copy is down' => sub {
 
 subtest 'a shard is given up while a copy of one range is left' => sub {
 	leave_only_copy();
-	like($set->must($s1, qw(shard remove s2 --force)), qr/go back .*: "m:" to "m;"\. All keys .* lost: "p:" to "p;"/,
+	like($set->must($s1, qw(shard remove s2 --force --yes)),
+		qr/go back .*: "m:" to "m;"\. All keys .* lost: "p:" to "p;"/,
 		'the command tells the two ranges apart');
 	await('old', $s1, qw(GET m:1));
 	is(ask($s1, qw(EXISTS p:1)), 0, 'the copy is used, and the other range is empty');
@@ -121,11 +122,11 @@ subtest 'fencing tokens keep rising' => sub {
 	move('s2', 'lock:');
 	my @tokens = token();
 	$set->start_shards(replace($s2));
-	$set->must($s2, qw(shard rejoin s2), Kvd::Story::Set::addresses($s1));
+	$set->must($s2, qw(shard rejoin s2 --yes), Kvd::Story::Set::addresses($s1));
 	await('OK', $s2, qw(SET p:1 new));
 	push @tokens, token();
 	lose($s2);
-	$set->must($s1, qw(shard remove s2 --force));
+	$set->must($s1, qw(shard remove s2 --force --yes));
 	push @tokens, token();
 	ok($tokens[0] < $tokens[1] && $tokens[1] < $tokens[2], "after a rejoin, and after giving up: @tokens");
 };
@@ -134,7 +135,7 @@ subtest 'tokens keep rising when they are far ahead already' => sub {
 	begin();
 	move('s3');
 	lose($s3);
-	$set->must($s1, qw(shard remove s3 --force));
+	$set->must($s1, qw(shard remove s3 --force --yes));
 	$set->add_standby($s2);
 	poll_until(sub { ($set->ask($s2, [qw(SET p:2 v)], [qw(WAIT 1 1000)]))[1] eq ":1\r\n" }, 60, 'WAIT');
 	$s2->{standby}->stop;
@@ -151,7 +152,7 @@ subtest 'tokens keep rising when they are far ahead already' => sub {
 	}
 	push @tokens, token();
 	lose($s2);
-	$set->must($s1, qw(shard remove s2 --force));
+	$set->must($s1, qw(shard remove s2 --force --yes));
 	cmp_ok(token(), '>', $tokens[2], 'after giving up a shard that was restored twice');
 };
 
@@ -166,7 +167,7 @@ subtest 'a shard is given up behind cut links' => sub {
 	$set->must($s1, qw(lease revoke), $ended);
 	my @watches = map { start_watch($_) } 'm:', 'p:';
 	$set->cut(@$_) for [qw(s1 s2)], [qw(s2 s1)], [qw(s2 s3)];
-	$set->must($s1, qw(shard remove s2 --force));
+	$set->must($s1, qw(shard remove s2 --force --yes));
 	await('old', $s1, qw(GET m:1));
 	is_deeply(ask($s1, qw(MGET m:ended m:living)), [ undef, 'v' ], 'the kept copy has no key of an ended lease');
 	$set->heal;
@@ -219,7 +220,7 @@ subtest 'the source of a move is lost, and rejoins empty' => sub {
 	$set->must($s1, qw(shard move s3 p: p;));
 	$point->wait_held;
 	$set->start_shards(replace($s2));
-	$set->must($s2, qw(shard rejoin s2), Kvd::Story::Set::addresses($s1));
+	$set->must($s2, qw(shard rejoin s2 --yes), Kvd::Story::Set::addresses($s1));
 	await('OK', $s2, qw(SET p:3 new));
 	$point->release;
 	Kvd::Shards::wait_moves($s1->{voters}[0]);

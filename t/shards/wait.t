@@ -63,7 +63,7 @@ cmp_ok(wait_in_multi($r), '>=', 1, 'after writes to only this shard, its followe
 
 must($r, [ 'SET', $far, 1 ]);
 $_->stop('immediate') for $shard{b}->running;
-is($here->kvctl(qw(--timeout 50s shard remove b --force))->{code}, 0, 'the other shard is given up');
+is($here->kvctl(qw(--timeout 50s shard remove b --force --yes))->{code}, 0, 'the other shard is given up');
 is($r->call(qw(WAIT 2 100)), 0, 'a shard that was given up counts as 0');
 
 done_testing;

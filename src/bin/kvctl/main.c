@@ -43,7 +43,9 @@ unescape_words(Ctl *ctl, kv_bytes *words, int n, char **argv)
 	Buf b = { 0 };
 	bool ok = true;
 
+	ctl->has_escaped_stars = true;
 	for (int i = 0; i < n && ok; i++) {
+		ctl->has_escaped_stars &= strchr(argv[i], '*') == NULL;
 		buf_clear(&b);
 		ok = unescape(&b, words[i].data, words[i].len) == ST_OK;
 		if (ok && b.len > 0)

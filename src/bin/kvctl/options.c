@@ -141,6 +141,27 @@ options_find(const char *word)
 	return NULL;
 }
 
+/*
+ * Refuses a second value of option k, because the first would be ignored. An alias may put a usual --format or
+ * --timeout before each command, which one behind the command replaces. It must not choose between two servers.
+ */
+static bool
+accept_once(Ctl *ctl, size_t k, const char *value)
+{
+	GivenOption *given = &ctl->given[k];
+	bool is_late = ctl->command != NULL;
+	bool replaces = is_late && !given->is_late && (table[k].id == OPT_FORMAT || table[k].id == OPT_TIMEOUT);
+
+	static_assert(sizeof table / sizeof table[0] == PROGRAM_OPTIONS);
+	if (given->value != NULL && strcmp(given->value, value) != 0 && !replaces) {
+		ctl_usage(ctl, "%s is given twice, and takes only one value; %s", table[k].name,
+			table[k].id == OPT_HOST ? "for several hosts, put commas between them" : "leave one out");
+		return false;
+	}
+	*given = (GivenOption){ value, is_late };
+	return true;
+}
+
 int
 options_take(Ctl *ctl, const kv_bytes *words, int n, int *i)
 {
@@ -169,7 +190,7 @@ options_take(Ctl *ctl, const kv_bytes *words, int n, int *i)
 			ctl_usage(ctl, "%s is empty; give it a value, or leave it out", table[k].name);
 			return -1;
 		}
-		return set(ctl, table[k].id, value);
+		return value == NULL || accept_once(ctl, k, value) ? set(ctl, table[k].id, value) : -1;
 	}
 	return 0;
 }

@@ -165,6 +165,7 @@ shell_line(Ctl *ctl, const char *line, size_t len)
 	else if (w.n > 0) {
 		cancel_client = ctl->client;
 		shell_remember(line, len);
+		ctl->has_escaped_stars = !w.has_star;
 		code = timed_command(ctl, &w);
 		cancel_client = NULL;
 	}

@@ -106,10 +106,10 @@ meta_watch(Ctl *ctl, const char *argument)
 	char *line;
 	int code = EXIT_DONE;
 
-	if (argument != NULL && duration_parse(slice_str(argument), DURATION_BARE_SECONDS, &ms) != ST_OK)
-		return ctl_usage(ctl, "\\watch: %s", status_detail());
+	if (argument != NULL && arg_duration(ctl, "\\watch", argument, ARG_DURATION, &ms) != EXIT_DONE)
+		return EXIT_USAGE;
 	if (ms < WATCH_LEAST_MS || ms > WATCH_MOST_MS)
-		return ctl_usage(ctl, "\\watch takes seconds, or a time with a unit, from 10ms to 24h");
+		return ctl_usage(ctl, "\\watch takes a time from 10ms to 24h");
 	if (last_line == NULL)
 		return ctl_usage(ctl, "\\watch repeats the last command; there is none yet");
 	line = strdup(last_line);
@@ -286,7 +286,7 @@ static const Meta table[] = {
 	{ "\\timeout", "[TIME]", "how long a command may take, such as 60s, or default", meta_timeout,
 	  .tab = { TAB_CHOICES, "default" } },
 	{ "\\timing", "[on|off]", "show how long each command takes", meta_timing, .tab = ON_OFF },
-	{ "\\watch", "[SECONDS]", "repeat the last command until Ctrl-C", meta_watch, .tab.kind = TAB_NOTHING },
+	{ "\\watch", "[TIME]", "repeat the last command until Ctrl-C", meta_watch, .tab.kind = TAB_NOTHING },
 	{ "\\x", "[on|off]", "print each field of a table on its own line, and in full", meta_expanded, .tab = ON_OFF },
 };
 

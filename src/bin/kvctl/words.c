@@ -138,6 +138,7 @@ words_split(Words *w, const char *line, size_t len)
 		at = w->memory.len;
 		start = p;
 		KV_TRY(one_word(&w->memory, &p, end, &doubt, &w->open_quote));
+		w->has_star |= memchr(start, '*', (size_t) (p - start)) != NULL;
 		if (p - start > 1 && p[-1] == ';' && p + blanks_at(p, end) == end)
 			doubt = end_doubt;
 		else if (p + blanks_at(p, end) < end && separates_commands(start, p))

@@ -95,7 +95,7 @@ sub cure
 	for my $way (@ways) {
 		my $shard = $way->{shard};
 		if (needs_rejoin($set, $way)) {
-			$set->must($shard, qw(shard rejoin), $shard->{name}, Kvd::Story::Set::addresses($witness));
+			$set->must($shard, qw(shard rejoin --yes), $shard->{name}, Kvd::Story::Set::addresses($witness));
 		} elsif ($way->{kind} eq 'empty') {
 			accept_loss($set, $shard);
 		}
@@ -106,7 +106,7 @@ sub cure
 	# A restored coordinator may list a shard that was given up earlier.
 	my $refusal = $set->kvctl($set->{shard}{s1}, qw(shard remove --force --dry-run), @given_up)->{err};
 	push @given_up, grep { !$set->{shard}{$_} } $refusal =~ /shard (\w+) has to tell/;
-	$set->must($set->{shard}{s1}, qw(shard remove --force), @given_up);
+	$set->must($set->{shard}{s1}, qw(shard remove --force --yes), @given_up);
 	return;
 }
 
@@ -117,7 +117,7 @@ sub give_up_again
 	for my $name (grep { !$set->{shard}{$_} } @Kvd::Story::Set::NAMES) {
 		my $r;
 		poll_until(sub {
-			$r = $set->kvctl($set->{shard}{s1}, qw(shard remove --force), $name);
+			$r = $set->kvctl($set->{shard}{s1}, qw(shard remove --force --yes), $name);
 			$r->{code} == 0 || $r->{err} =~ /there is no shard/;
 		}, 60, sub {"$name to be given up again: $r->{err}"});
 		$set->tell("$name is given up again") if $r->{code} == 0;

@@ -181,7 +181,8 @@ sub by_kvctl
 {
 	my ($w, $wish) = @_;
 	my $prefix = 'r' . ++$w->{serial};
-	my $r = $w->kvctl('restore', $w->spelled($w->folder), '--prefix', 'k', '--as', $prefix, @{ $wish->{options} });
+	my $r = $w->kvctl('restore', $w->spelled($w->folder), qw(--database 0 --yes --prefix k --as), $prefix,
+		@{ $wish->{options} });
 	return $r->{err} if $r->{code} != 0 && $r->{err} !~ /has no key with this prefix/;
 	compare($w, $wish, keys_of($w, ($w->running)[0], $prefix), 'the keys that kvctl restored');
 	return;

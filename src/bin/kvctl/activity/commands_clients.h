@@ -22,6 +22,8 @@ int run_usage(Ctl *ctl, const Args *a);
  * Sends a Redis command, and returns an exit code. Free *out with kv_answer_free(). It is NULL after a printed failure.
  */
 int ask_words(Ctl *ctl, const kv_bytes *words, int n, kv_answer **out);
+/* Like ask_words(), for a command that ranks the keys of all shards. It tells if the server is too old for that. */
+int ask_for_ranking(Ctl *ctl, const kv_bytes *words, int n, kv_answer **out);
 /* If the node is a follower, prints the warning `why` and the kvctl command line that asks the leader instead. */
 void point_to_leader(Ctl *ctl, const char *why, const char *command);
 

@@ -75,7 +75,7 @@ arg_starred_prefix(Ctl *ctl, kv_bytes prefix, const char *after)
 	const char *text = prefix.data, *star = prefix.len > 0 ? memchr(text, '*', prefix.len) : NULL;
 	int shown = prefix.len < SHOWN_BYTES ? (int) prefix.len : SHOWN_BYTES;
 
-	if (star == NULL)
+	if (star == NULL || ctl->has_escaped_stars)
 		return EXIT_DONE;
 	return confirm_doubt(
 		ctl,

@@ -134,6 +134,9 @@ args_refuse_unused(Ctl *ctl, const Ctl *before, const Command *c, const Args *a)
 	if (!check_program(ctl, &(Ctl){ 0 }, c, a, of_program, sizeof of_program / sizeof *of_program) ||
 		!check_program(ctl, before, c, a, after_command, sizeof after_command / sizeof *after_command))
 		return EXIT_USAGE;
+	if (ctl->out.expanded && !output_is_table(&ctl->out))
+		return ctl_usage(ctl,
+						 "this output would ignore --expanded, so leave that out, or use --format table");
 	if (ctl->keep_going)
 		return ctl_usage(
 			ctl, "a single command would ignore --keep-going, so leave that out; it is for a script on "

@@ -59,18 +59,25 @@ export_elements(Export *e, kv_elements *elements)
 	return st == ST_NOT_FOUND ? ST_OK : name_key(e->key.name, st);
 }
 
-static void
-warn_of_size(Export *e)
+static Status
+confirm_size(Export *e)
 {
-	Status st = status_fail(ST_BAD_VERSION,
-							"this stream has a string of %zu bytes, which newer servers encode differently. "
-							"Redis 8.8 and Valkey 9.1 may crash on it, unless --for names them",
-							e->writer.ambiguous_size);
+	char text[STATUS_DETAIL_MAX];
+	Status st = ST_OK;
 
-	if (name_key(e->key.name, st) == st)
-		ctl_warn(e->ctl, status_detail());
+	(void) snprintf(text, sizeof text,
+					"this stream has a string of %zu bytes, which newer servers encode differently. "
+					"Redis 8.8 and Valkey 9.1 may crash on it, unless --for names them",
+					e->writer.ambiguous_size);
+	if (!e->knows_reader)
+		st = confirm_script(e->ctl, text);
+	if (st != ST_OK)
+		return name_key(e->key.name, st);
+	(void) !name_key(e->key.name, status_fail(ST_BAD_VERSION, "%s", text));
+	ctl_warn(e->ctl, status_detail());
 	/* With --follow, warn only once, or each round would repeat the warning. */
 	e->told_of_stream = e->follow != NULL;
+	return ST_OK;
 }
 
 Status
@@ -86,7 +93,7 @@ export_value(Export *e, Slice value, kv_elements *elements)
 	KV_TRY(elements != NULL ? export_elements(e, elements) : export_item(e, &string));
 	e->keys++;
 	if (e->key.type == TYPE_STREAM && e->writer.ambiguous_size != 0 && !e->told_of_stream)
-		warn_of_size(e);
+		KV_TRY(confirm_size(e));
 	return e->target->end_key(e);
 }
 
@@ -147,10 +154,14 @@ export_database(Export *e, const kv_scan_options *o, int database)
 	for (bool first = true; st == ST_OK && (read = (Status) kv_iter_next(it, &item)) != ST_NOT_FOUND;
 		 first = false) {
 		st = read == ST_OK && first ? e->target->database(e, database) : read;
-		if (st == ST_OK && kv_iter_attributes(it)->lease != 0)
+		if (st == ST_OK && kv_iter_attributes(it)->lease != 0) {
 			e->leased++;
-		else if (st == ST_OK && !export_skips_marker(e, slice_kv(item.key), database))
+			/* export_confirm_whole() has looked before a server was changed. */
+			if (e->target == &export_to_file)
+				st = confirm_leased_key(e->ctl, item.key);
+		} else if (st == ST_OK && !export_skips_marker(e, slice_kv(item.key), database)) {
 			st = export_key(e, it, &item);
+		}
 	}
 	e->snapshot = kv_raw_common_snapshot(it);
 	kv_iter_free(it);
@@ -196,8 +207,10 @@ export_library(Export *e, const kv_answer *library)
 		(void) snprintf(
 			text, sizeof text,
 			"the library %.*s uses \"server\", which only Valkey and kvd know. Redis cannot run that, "
-			"and may not start with a file that has it: write \"redis\" there, and export again",
+			"and may not start with a file that has it: write \"redis\" there, or name Valkey with --for",
 			(int) min_u64(name.len, UINT8_MAX), (const char *) name.data);
+		if (e->target == &export_to_file)
+			KV_TRY(confirm_script(e->ctl, text));
 		ctl_warn(e->ctl, text);
 	}
 	return e->target->library(e, code);
@@ -247,10 +260,24 @@ export_keys(Export *e)
 	return ST_OK;
 }
 
+Status
+export_confirm_whole(Export *e, const Args *a)
+{
+	Ctl *ctl = e->ctl;
+
+	if (e->only == 0 && a->option[DATABASE] == NULL && has_keys_in_other_databases(ctl->client, e->prefix))
+		return status_fail(ST_USAGE,
+						   "other databases than 0 have keys: name one with --database, or export all "
+						   "to a URL without a database at its end; nothing was done");
+	return e->only > 0 ? ST_OK : confirm_leased_keys(ctl, ctl->client, e->prefix);
+}
+
 static Status
 export_all(Export *e, const Args *a)
 {
 	KV_TRY(check_database(e->ctl->client, e->only));
+	if (e->target == &export_to_server)
+		KV_TRY(export_confirm_whole(e, a));
 	KV_TRY(e->target->open(e, a->positional[0].data));
 	if (e->prefix == NULL)
 		KV_TRY(export_libraries(e));
@@ -353,6 +380,7 @@ parse_arguments(Export *e, const Args *a)
 	if (a->option[REPLACE] != NULL && a->option[FOLLOW] == NULL)
 		return ctl_usage(e->ctl, "--replace needs --follow");
 	e->prefix = a->option[PREFIX] != NULL && a->option[PREFIX]->len > 0 ? a->option[PREFIX] : NULL;
+	e->knows_reader = url || a->option[FOR] != NULL;
 	e->compresses = a->option[COMPRESS] != NULL;
 	e->note = a->option[NOTE];
 	if (url && (e->compresses || e->note != NULL))
@@ -393,17 +421,6 @@ export_for_first_that_fits(Export *e, const Args *a)
 	return st;
 }
 
-void
-export_warn_of_rest(Export *e, const Args *a)
-{
-	Ctl *ctl = e->ctl;
-
-	warn_of_leased_keys(ctl, e->leased);
-	if (e->only == 0 && a->option[DATABASE] == NULL && has_other_databases(ctl->client))
-		ctl_warn(ctl,
-				 "other databases than 0 have keys; a URL without a database at its end exports them, too");
-}
-
 static int
 export(Export *e, const Args *a)
 {
@@ -420,7 +437,7 @@ export(Export *e, const Args *a)
 		return ctl_fail_hint(ctl, st,
 							 e->has_sent ? "Redis may have some keys; a new export replaces them" : "");
 	progress_end(&e->progress, e->keys, e->bytes);
-	export_warn_of_rest(e, a);
+	warn_of_leased_keys(ctl, e->leased);
 	if (!e->out.is_stdout && !e->progress.shown && !ctl->quiet)
 		output_fact(&ctl->out, "keys", CELL_OF_U64(e->keys), NULL);
 	return EXIT_DONE;

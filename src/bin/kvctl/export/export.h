@@ -55,6 +55,8 @@ struct Export {
 	uint64_t keys, bytes, leased;
 	Progress progress;
 	bool for_valkey;
+	/* True if --for or the server itself tells who reads the data. */
+	bool knows_reader;
 	/* The snapshot at which all databases are read. It is 0 until one is fixed, and always with shards. */
 	uint64_t snapshot;
 	/* A point in history to read instead of a snapshot. Keys then have the TTLs that were left at that point. */
@@ -141,8 +143,8 @@ KV_CHECK Status export_list_libraries(Export *e, kv_answer **list);
 KV_CHECK Status export_library(Export *e, const kv_answer *library);
 /* Returns true if --follow leaves this key out, because it has the name EXPORT_MARKER. It warns the first time. */
 bool export_skips_marker(Export *e, Slice key, int database);
-/* Warns about the keys that the export has left out: those on leases, and those in other databases. */
-void export_warn_of_rest(Export *e, const Args *a);
+/* Before a server is changed: refuses if keys would be left out unasked, on leases or in other databases. */
+KV_CHECK Status export_confirm_whole(Export *e, const Args *a);
 
 /*
  * ---- export_server.c, for --follow. These return BAD_REQUEST if Redis refuses, and BUSY if it does so only for now.

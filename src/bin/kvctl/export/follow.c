@@ -225,7 +225,11 @@ confirm_deletion(Follow *f, const char *why, uint64_t keys, uint64_t libraries, 
 					why, why[0] != '\0' ? ". " : "", keys, keys == 1 ? "" : "s", also,
 					f->export->address.shown, clients, clients == 1 ? "" : "s");
 	clear_line(f);
-	return confirm_loss(f->ctl, text);
+	if (confirm_has_person(f->ctl))
+		return confirm_loss(f->ctl, text);
+	/* The word --replace says just this, so a script needs no second one. */
+	ctl_warn(f->ctl, text);
+	return ST_OK;
 }
 
 /*
@@ -278,7 +282,7 @@ plan_deletion(Follow *f, bool replaces, const char *why, uint64_t *doomed)
 }
 
 static Status
-make_first_copy(Follow *f, const Args *a, uint64_t doomed)
+make_first_copy(Follow *f, uint64_t doomed)
 {
 	Export *e = f->export;
 	kv_info before;
@@ -310,7 +314,7 @@ make_first_copy(Follow *f, const Args *a, uint64_t doomed)
 	f->deleted = 0;
 	progress_end(&e->progress, e->keys, e->bytes);
 	e->progress.shown = e->progress.logged = false;
-	export_warn_of_rest(e, a);
+	warn_of_leased_keys(f->ctl, e->leased);
 	if (!f->counts.has_log && !e->target_is_kvd)
 		follow_warn(f, "a crash takes this Redis back to its last dump, from which kvctl may be unable to "
 					   "continue: set its appendonly to yes");
@@ -344,9 +348,10 @@ start(Follow *f, const Args *a, bool replaces)
 			return st;
 	}
 	f->has_begun = false;
+	KV_TRY(export_confirm_whole(f->export, a));
 	KV_TRY(changes_begin(f, 0));
 	KV_TRY(plan_deletion(f, replaces, why, &doomed));
-	return make_first_copy(f, a, doomed);
+	return make_first_copy(f, doomed);
 }
 
 /* ---- following */

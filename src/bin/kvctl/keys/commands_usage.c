@@ -51,7 +51,7 @@ run_usage(Ctl *ctl, const Args *a)
 	if (code != EXIT_DONE || ctl_client(ctl, &code) == NULL)
 		return code;
 	be_patient(ctl);
-	code = ask_words(ctl, words, sizeof words / sizeof *words, &rows);
+	code = ask_for_ranking(ctl, words, sizeof words / sizeof *words, &rows);
 	if (rows == NULL)
 		return code;
 	if (output_is_table(&ctl->out))

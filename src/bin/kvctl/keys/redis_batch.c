@@ -455,3 +455,21 @@ has_other_databases(kv_client *client)
 	kv_answer_free(info);
 	return others;
 }
+
+bool
+has_keys_in_other_databases(kv_client *client, const kv_bytes *prefix)
+{
+	const kv_scan_options o = { .range = range_from(prefix, NULL, NULL), .limit = 1, .keys_only = 1 };
+	bool found = false;
+
+	for (int database = 1; database < DATABASES && !found; database++) {
+		kv_iter *it = NULL;
+		kv_item item;
+
+		kv_raw_set_database(client, database);
+		found = kv_scan(client, &o, &it) == KV_OK && kv_iter_next(it, &item) == KV_OK;
+		kv_iter_free(it);
+	}
+	kv_raw_set_database(client, 0);
+	return found;
+}

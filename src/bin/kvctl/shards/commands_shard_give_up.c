@@ -89,8 +89,11 @@ run_shard_give_up(Ctl *ctl, const Args *a)
 		code = check_coordinator(client, a);
 	code =
 		code == KV_OK ? ask_coordinator(ctl, client, (char *) names.data, true, &text) : ctl_fail(ctl, code);
-	if (code == EXIT_DONE && !dry_run && confirm_loss(ctl, text.data) != ST_OK)
-		code = ctl_fail(ctl, KV_CONDITION_FAILED);
+	if (code == EXIT_DONE && !dry_run) {
+		Status agreed = confirm_loss(ctl, text.data);
+
+		code = agreed == ST_OK ? EXIT_DONE : ctl_fail_hint(ctl, agreed, "");
+	}
 	if (code == EXIT_DONE && !dry_run)
 		code = ask_coordinator(ctl, client, (char *) names.data, false, &text);
 	if (code == EXIT_DONE && text.data != NULL)

@@ -2,7 +2,7 @@
  * commands_shard_recover.c - kvctl: the steps of recovery after a shard has lost its data (doc/recovery.md).
  *
  * kvctl shard rejoin makes a server take the lost shard's place, so that its key ranges are served again, if need be
- * empty. That can lose keys, so a dry run first says what would happen, and a person at a terminal is asked.
+ * empty. That can lose keys, so a dry run first says what would happen. A person is asked, and a script needs --yes.
  *
  * So that missing keys do not go unnoticed, the health check kvctl doctor reports each emptied range until the report
  * is *dismissed*. kvctl restore does that here, for the prefix that it has brought back from a backup.
@@ -32,8 +32,11 @@ run_shard_rejoin(Ctl *ctl, const Args *a)
 	if (client == NULL)
 		return code;
 	code = ask_to_rejoin(ctl, client, a, true, &text);
-	if (code == EXIT_DONE && !dry_run && confirm_loss(ctl, text.data) != ST_OK)
-		code = ctl_fail(ctl, KV_CONDITION_FAILED);
+	if (code == EXIT_DONE && !dry_run) {
+		Status agreed = confirm_loss(ctl, text.data);
+
+		code = agreed == ST_OK ? EXIT_DONE : ctl_fail_hint(ctl, agreed, "");
+	}
 	if (code == EXIT_DONE && !dry_run)
 		code = ask_to_rejoin(ctl, client, a, false, &text);
 	if (code == EXIT_DONE)

@@ -30,27 +30,6 @@ confirm_has_person(const Ctl *ctl)
 	return confirm_can_ask(ctl) || (ctl->source == NULL && tcgetpgrp(STDIN_FILENO) == getpgrp());
 }
 
-Status
-confirm_loss(Ctl *ctl, const char *text)
-{
-	FILE *terminal;
-	bool agrees;
-
-	if (ctl->agrees || !confirm_has_person(ctl)) {
-		ctl_warn(ctl, text);
-		return ST_OK;
-	}
-	terminal = isatty(STDOUT_FILENO) ? stdout : fopen("/dev/tty", "w");
-	if (terminal == NULL)
-		return status_fail_errno(ST_CONDITION_FAILED,
-								 "nothing was done, because kvctl cannot ask on /dev/tty");
-	terminal_printf(terminal, "%s.\n", text);
-	agrees = input_yes_on(terminal, "Go on?");
-	if (terminal != stdout)
-		(void) fclose(terminal);
-	return agrees ? ST_OK : status_fail(ST_CONDITION_FAILED, "nothing was done");
-}
-
 /* Returns the refusal of a doubt, which names --yes if the running command has that option. */
 static Status
 refuse_doubt(const Ctl *ctl, const char *text)
@@ -65,13 +44,40 @@ refuse_doubt(const Ctl *ctl, const char *text)
 }
 
 Status
+confirm_loss(Ctl *ctl, const char *text)
+{
+	FILE *terminal;
+	bool agrees;
+
+	if (ctl->agrees) {
+		ctl_warn(ctl, text);
+		return ST_OK;
+	}
+	if (!confirm_has_person(ctl))
+		return refuse_doubt(ctl, text);
+	terminal = isatty(STDOUT_FILENO) ? stdout : fopen("/dev/tty", "w");
+	if (terminal == NULL)
+		return status_fail_errno(ST_CONDITION_FAILED,
+								 "nothing was done, because kvctl cannot ask on /dev/tty");
+	terminal_printf(terminal, "%s.\n", text);
+	agrees = input_yes_on(terminal, "Go on?");
+	if (terminal != stdout)
+		(void) fclose(terminal);
+	return agrees ? ST_OK : status_fail(ST_CONDITION_FAILED, "nothing was done");
+}
+
+Status
+confirm_script(Ctl *ctl, const char *text)
+{
+	return ctl->agrees || confirm_can_ask(ctl) ? ST_OK : refuse_doubt(ctl, text);
+}
+
+Status
 confirm_partial(Ctl *ctl, const char *text)
 {
-	if (ctl->agrees)
-		return ST_OK;
-	if (!confirm_can_ask(ctl))
-		return refuse_doubt(ctl, text);
-	ctl_warn(ctl, text);
+	KV_TRY(confirm_script(ctl, text));
+	if (!ctl->agrees)
+		ctl_warn(ctl, text);
 	return ST_OK;
 }
 

@@ -8,6 +8,7 @@
 #include <stdlib.h>
 
 #include "commands_lock.h"
+#include "kv_raw.h"
 
 #define TTL_MIN_MS 1000
 #define USER_SHOWN 128
@@ -31,6 +32,37 @@ warn_of_leased_keys(Ctl *ctl, uint64_t n)
 			 n == 1 ? "key is on a lease and was" : "keys are on leases and were");
 	if (n > 0)
 		ctl_warn(ctl, text);
+}
+
+Status
+confirm_leased_key(Ctl *ctl, kv_bytes key)
+{
+	Status st = confirm_script(
+		ctl, "it is on a lease, and such keys are left out, because a copy would never expire");
+
+	return st == ST_OK ? ST_OK : name_key(slice_kv(key), st);
+}
+
+Status
+confirm_leased_keys(Ctl *ctl, kv_client *client, const kv_bytes *prefix)
+{
+	const kv_scan_options o = { .range = range_from(prefix, NULL, NULL), .keys_only = 1 };
+	kv_item item;
+	kv_iter *it;
+	Status st;
+
+	/* Only this database has leases. */
+	kv_raw_set_database(client, 0);
+	if (ctl->agrees || confirm_can_ask(ctl))
+		return ST_OK;
+	KV_TRY((Status) kv_scan_attributes(client, &o, &it));
+	do
+		st = (Status) kv_iter_next(it, &item);
+	while (st == ST_OK && kv_iter_attributes(it)->lease == 0);
+	if (st == ST_OK)
+		st = confirm_leased_key(ctl, item.key);
+	kv_iter_free(it);
+	return st == ST_NOT_FOUND ? ST_OK : st;
 }
 
 /* The actions get the TTL or the lease as their argument. They return a code of libkv. */
