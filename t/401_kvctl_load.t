@@ -30,7 +30,7 @@ for (1 .. 3000) {
 $want{large} = 'x' x 3_000_000;
 $want{"k" x 65536} = '';
 spew("$dir/in.tsv", join '', map { tsv($_) . "\t" . tsv($want{$_}) . "\n" } keys %want);
-my $r = $node->kvctl('load', "$dir/in.tsv");
+my $r = $node->kvctl('load', "$dir/in.tsv", qw(--encoding bytes));
 is($r->{code}, 0, 'load') or diag $r->{err};
 is($r->{out}, keys(%want) . "\n", 'load says how many');
 is($node->kvctl('count')->{out}, keys(%want) . "\n", 'all are there');
@@ -105,14 +105,14 @@ is($node->kvctl('del', '--prefix', '')->{code}, 0, 'delete everything');
 say_why('TTLs travel in JSON');
 my $json = qq({"key":"t","value":"x","ttl_ms":3600000}\n{"key":"u","value":"y"}\n);
 is($node->kvctl({ stdin => $json }, 'load', '--json')->{code}, 0, 'load');
-($r = $node->kvctl('dump', '--json')->{out}) =~ s/"ttl_ms":3[56]\d{5}\}/"ttl_ms":3600000}/;
+($r = $node->kvctl('dump', '--json')->{out}) =~ s/"expires_ms":\d{13}\}/"ttl_ms":3600000}/;
 is($r, $json, 'dump');
 
 say_why('ranges of a dump');
 is($node->kvctl('dump', '--prefix', 'u')->{out}, "u\ty\n", '--prefix');
-is($node->kvctl('dump', '--start', 't', '--end', 'u')->{out}, "t\tx\n", '--start and --end');
+is($node->kvctl('dump', '--start', 't', '--end', 'u', '--strings-only')->{out}, "t\tx\n", '--start and --end');
 
-say_why('a bad line is named, and what stands before it is stored');
+say_why('a bad line is named; of a file nothing is stored, and of a pipe what stands before it');
 my @bad = (
 	[ "no tab here", qr/no TAB between key and value/ ],
 	[ "a\tb\tc", qr/more than one TAB/ ],
@@ -126,11 +126,13 @@ for my $bad (@bad) {
 	is($r->{code}, 2, 'load stops') or diag $r->{err};
 	like($r->{err}, qr/^kvctl: load: \Q$dir\E\/bad\.tsv:5001: /, 'file and line');
 	like($r->{err}, $bad->[1], 'what is wrong');
+	is($node->kvctl('count')->{out}, "0\n", 'the file has changed nothing');
+	$r = run_command('sh', '-c', 'cat "$0" | "$@"', "$dir/bad.tsv", kvd_bin('kvctl'), '-p', $node->port, 'load');
 	like($r->{err}, qr/; 5000 records are stored for certain; .*--skip 5000/, 'how many are stored, how to go on');
 	is($node->kvctl('count')->{out}, "5000\n", 'so many are stored');
 }
 $r = $node->kvctl({ stdin => "{\"key\":\"a\",\"value\":\"b\"}\n{\"key\":5}\n" }, 'load', '--json');
-like($r->{err}, qr/^kvctl: load: stdin:2: .*; 1 record is stored/, 'JSON from standard input too');
+like($r->{err}, qr/^kvctl: load: stdin:2: .*; 0 records are stored/, 'JSON from standard input too');
 is($node->kvctl('load', "$dir/missing")->{code}, 2, 'a file that is not there');
 
 say_why('the server dies during a load: what load counts as stored is stored');

@@ -7,7 +7,6 @@
  *
  * A "#" directly behind a plain value is marked in ConfigLine.glued: in a text it may be meant as a part of it.
  * No-break and zero-width spaces, which text copied from a web page has, count as blanks.
- * A UTF-8 byte-order mark in front of the first line is no part of it.
  *
  * Pure.
  */
@@ -114,16 +113,11 @@ assignment(Slice s, ConfigLine *line)
 	return s.len > 0 && (s.data[0] == '\'' || s.data[0] == '"') ? quoted_value(s, line) : plain_value(s, line);
 }
 
-/* What programs put in front of a text, or write instead of one. */
 static Status
-begin_file(Slice *rest)
+check_line_ends(const Slice *rest)
 {
 	const uint8_t *cr = rest->len > 0 ? memchr(rest->data, '\r', rest->len) : NULL;
 
-	if (slice_has_prefix(*rest, slice_str("\xef\xbb\xbf")))
-		*rest = slice_after(*rest, 3);
-	if (slice_has_prefix(*rest, slice_str("\xff\xfe")) || slice_has_prefix(*rest, slice_str("\xfe\xff")))
-		return status_fail(ST_BAD_SETTING, "the file is UTF-16 text; save it as UTF-8");
 	if (cr != NULL && cr + 1 < rest->data + rest->len && memchr(rest->data, '\n', rest->len) == NULL)
 		return status_fail(ST_BAD_SETTING, "the lines end with CR alone; save the file with LF or CRLF as line ends");
 	return ST_OK;
@@ -133,7 +127,7 @@ Status
 config_line_next(Slice *rest, ConfigLine *line, bool *found)
 {
 	*found = false;
-	if (line->number == 0 && begin_file(rest) != ST_OK) {
+	if (line->number == 0 && check_line_ends(rest) != ST_OK) {
 		line->number = 1;
 		return ST_BAD_SETTING;
 	}

@@ -5,6 +5,7 @@
  */
 #include <string.h>
 
+#include "common/escape.h"
 #include "config_internal.h"
 
 void
@@ -78,6 +79,8 @@ Status
 config_conf_text(Slice conf, const char *name, const char *value, Buf *out)
 {
 	KV_TRY(config_check(name, value));
+	if (!utf8_valid(slice_str(value)))
+		return status_fail(ST_BAD_SETTING, "the value of \"%s\" is not UTF-8, so kvd.conf cannot hold it", name);
 	KV_TRY(buf_append_slice(out, conf));
 	if (conf.len > 0 && conf.data[conf.len - 1] != '\n')
 		KV_TRY(buf_append(out, "\n", 1));

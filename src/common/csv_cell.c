@@ -71,17 +71,22 @@ is_text(Slice s)
 }
 
 Status
+csv_write_base64(Buf *out, Slice bytes)
+{
+	KV_TRY(buf_append(out, "\"{\"\"base64\"\":\"\"", 15));
+	KV_TRY(base64_encode(out, bytes));
+	return buf_append(out, "\"\"}\"", 4);
+}
+
+Status
 csv_write_cell(Buf *out, Slice bytes)
 {
 	const uint8_t *p = bytes.data;
 	const uint8_t *end = p + bytes.len;
 	bool quote = bytes.len == 0 || p[0] == ' ' || end[-1] == ' ';
 
-	if (!is_text(bytes)) {
-		KV_TRY(buf_append(out, "\"{\"\"base64\"\":\"\"", 15));
-		KV_TRY(base64_encode(out, bytes));
-		return buf_append(out, "\"\"}\"", 4);
-	}
+	if (!is_text(bytes))
+		return csv_write_base64(out, bytes);
 	for (size_t i = 0; i < bytes.len && !quote; i++)
 		/* Quote any common delimiter, because other programs may assume another one. */
 		quote = p[i] < 0x20 || strchr(",;|\"", p[i]) != NULL;
@@ -106,7 +111,6 @@ csv_read_cell(Slice cell, Buf *memory, Slice *out)
 {
 	Slice s = cell;
 	size_t head = strlen(BASE64_HEAD);
-	size_t at = 0;
 
 	*out = cell;
 	if (s.len >= 3 && s.data[0] == '=' && s.data[1] == '"' &&
@@ -123,17 +127,6 @@ csv_read_cell(Slice cell, Buf *memory, Slice *out)
 		buf_clear(memory);
 		KV_TRY(base64_decode(memory, (const char *) s.data + head, s.len - head - 2));
 		*out = slice_buf(memory);
-		return ST_OK;
-	}
-	while (at < s.len) {
-		size_t n = utf8_length(s.data + at, s.len - at);
-
-		if (n == 0)
-			return status_fail(ST_USAGE,
-							   "byte 0x%02x is not UTF-8: save the file as \"CSV UTF-8\", or use --encoding "
-							   "windows-1252 if it is in that encoding",
-							   s.data[at]);
-		at += n;
 	}
 	return ST_OK;
 }

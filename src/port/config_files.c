@@ -13,9 +13,8 @@
 #include "common/config_cluster.h"
 #include "port/fs.h"
 
-/* The content of dir/name, NULL and empty when it is missing. The caller frees text->data. */
-static Status
-read_config(const char *dir, const char *name, char path[FS_PATH_MAX], Slice *text)
+Status
+config_read(const char *dir, const char *name, char path[FS_PATH_MAX], Slice *text)
 {
 	char *data = NULL;
 	size_t len = 0;
@@ -25,10 +24,11 @@ read_config(const char *dir, const char *name, char path[FS_PATH_MAX], Slice *te
 	*text = slice_of(NULL, 0);
 	if (n >= FS_PATH_MAX)
 		return status_fail(ST_OUT_OF_RANGE, "path \"%.100s...\" is longer than %d bytes", dir, FS_PATH_MAX - 1);
-	s = fs_read_file(path, CONFIG_FILE_MAX, &data, &len);
+	/* The server writes the other files itself, and a stored value may have any bytes. */
+	s = (strcmp(name, CONFIG_FILE) == 0 ? fs_read_text : fs_read_file)(path, CONFIG_FILE_MAX, &data, &len);
 	if (s == ST_NOT_FOUND)
 		return ST_OK;
-	KV_TRY(s);
+	KV_TRY(s == ST_USAGE ? ST_BAD_SETTING : s);
 	*text = slice_of(data, len);
 	return ST_OK;
 }
@@ -40,7 +40,7 @@ load_cluster_values(const char *dir)
 	Slice values;
 	Status s;
 
-	KV_TRY(read_config(dir, CONFIG_CLUSTER_FILE, path, &values));
+	KV_TRY(config_read(dir, CONFIG_CLUSTER_FILE, path, &values));
 	s = config_cluster_follow(values);
 	free((void *) values.data);
 	return s;
@@ -54,8 +54,8 @@ config_load(const char *dir, bool reload, int *restart_needed)
 	Status s;
 
 	KV_TRY(load_cluster_values(dir));
-	KV_TRY(read_config(dir, CONFIG_FILE, path, &conf));
-	s = read_config(dir, CONFIG_AUTO_FILE, path, &auto_conf);
+	KV_TRY(config_read(dir, CONFIG_FILE, path, &conf));
+	s = config_read(dir, CONFIG_AUTO_FILE, path, &auto_conf);
 	if (s == ST_OK)
 		s = config_apply(conf, auto_conf, reload, restart_needed);
 	free((void *) conf.data);
@@ -71,7 +71,7 @@ rewrite(const char *dir, const char *file, const char *name, const char *value)
 	Buf text = { 0 };
 	Status s;
 
-	KV_TRY(read_config(dir, file, path, &old));
+	KV_TRY(config_read(dir, file, path, &old));
 	s = strcmp(file, CONFIG_FILE) == 0 ? config_conf_text(old, name, value, &text)
 	                                   : config_auto_text(old, name, value, &text);
 	if (s == ST_OK)

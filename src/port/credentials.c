@@ -15,11 +15,13 @@
 
 #include "common/environment.h"
 #include "common/sha256.h"
+#include "common/text.h"
 #include "port/fs.h"
 
 #define FILE_BYTES_MAX 1048576
 #define PATH_BYTES_MAX 4096
-#define BYTE_ORDER_MARK "\xef\xbb\xbf"
+/* The longest character of any encoding that has a byte-order mark. */
+#define CHARACTER_BYTES_MAX 4
 
 static bool
 printable(const char *s, char from)
@@ -30,12 +32,8 @@ printable(const char *s, char from)
 	return true;
 }
 
-/*
- * Returns a clause for an error message that names an invisible character in `s`, or "". The text itself may be a
- * secret.
- */
-static const char *
-invisible_part(const char *s)
+const char *
+credentials_invisible_part(Slice s)
 {
 	static const struct {
 		const char *bytes, *words;
@@ -43,14 +41,15 @@ invisible_part(const char *s)
 		{ "\r", "; this one contains a carriage return (CR): remove it" },
 		{ "\n", "; this one contains a newline: remove it" },
 		{ "\t", "; this one contains a tab: remove it" },
-		{ BYTE_ORDER_MARK, "; this one contains a byte-order mark: remove it" },
+		{ TEXT_MARK, "; this one contains a byte-order mark: remove it" },
 		{ "\xc2\xa0", "; this one contains a no-break space: remove it" },
 		{ "\xe2\x80\x8b", "; this one contains a zero-width space: remove it" },
 	};
 
 	for (size_t i = 0; i < sizeof parts / sizeof parts[0]; i++)
-		if (strstr(s, parts[i].bytes) != NULL)
-			return parts[i].words;
+		for (size_t at = 0; at < s.len; at++)
+			if (slice_has_prefix(slice_after(s, at), slice_str(parts[i].bytes)))
+				return parts[i].words;
 	return "";
 }
 
@@ -59,10 +58,10 @@ credentials_set(Credentials *c, const char *user, const char *password)
 {
 	if (strlen(user) > CREDENTIALS_USER_MAX || !printable(user, '!'))
 		return status_fail(ST_USAGE, "a user's name has at most %d characters, without spaces%s",
-						   CREDENTIALS_USER_MAX, invisible_part(user));
+						   CREDENTIALS_USER_MAX, credentials_invisible_part(slice_str(user)));
 	if (strlen(password) > CREDENTIALS_PASSWORD_MAX || !printable(password, ' '))
 		return status_fail(ST_USAGE, "a password has at most %d characters, all of them ASCII%s",
-						   CREDENTIALS_PASSWORD_MAX, invisible_part(password));
+						   CREDENTIALS_PASSWORD_MAX, credentials_invisible_part(slice_str(password)));
 	secret_wipe(c, sizeof *c);
 	memcpy(c->user, user, strlen(user) + 1);
 	memcpy(c->password, password, strlen(password) + 1);
@@ -78,39 +77,78 @@ free_secret(char *text, size_t len)
 	free(text);
 }
 
-Status
-credentials_skip_bom(char *text, const char *path)
+/* Nobody sees a space at either end of a password in a file, so it is probably not meant. */
+static Status
+check_ends(const char *password, const char *path)
 {
-	size_t bom_len = strlen(BYTE_ORDER_MARK);
-
-	if (strncmp(text, "\xff\xfe", 2) == 0 || strncmp(text, "\xfe\xff", 2) == 0)
-		return status_fail(ST_USAGE, "\"%s\" is UTF-16 text; save it as UTF-8", path);
-	if (strncmp(text, BYTE_ORDER_MARK, bom_len) == 0)
-		memmove(text, text + bom_len, strlen(text) - bom_len + 1);
-	return ST_OK;
+	if (password[0] != ' ' && !slice_has_suffix(slice_str(password), slice_str(" ")))
+		return ST_OK;
+	return status_fail(
+		ST_USAGE,
+		"the password in \"%s\" %s with a space: remove it. To log in with a password that has "
+		"such a space, put it into KVD_PASSWORD",
+		path, password[0] == ' ' ? "begins" : "ends");
 }
 
 /*
- * Reads the password from the first line of a file. The file's owner and mode are not checked, because a container's
- * secrets often belong to another user.
+ * Reads the text of the first line, or `max` bytes of it. It takes one byte at a time, because the rest of standard
+ * input may be for somebody else. `line` has room for max + TEXT_ROOM(CHARACTER_BYTES_MAX) bytes.
  */
 static Status
-password_file(const char *path, Credentials *c)
+read_first_line(FILE *file, const char *name, size_t max, char *line)
 {
-	char user[CREDENTIALS_USER_MAX + 1], *text;
-	size_t len;
-	Status st = fs_read_file(path, FILE_BYTES_MAX, &text, &len);
+	TextDecoder decoder = { 0 };
+	uint8_t bytes[CHARACTER_BYTES_MAX];
+	size_t waiting = 0, len = 0;
+	Status st = ST_OK;
 
-	if (st != ST_OK)
-		return status_prefix(ST_USAGE, "KVD_PASSWORD_FILE");
-	st = credentials_skip_bom(text, path);
-	text[strcspn(text, "\r\n")] = '\0';
+	for (int c = 0; st == ST_OK && c != EOF && len < max && decoder.lfs == 0;) {
+		Slice rest;
+		size_t added;
+
+		c = getc(file);
+		if (c != EOF)
+			bytes[waiting++] = (uint8_t) c;
+		rest = slice_of(bytes, waiting);
+		st = text_decode(&decoder, &rest, c == EOF || waiting == sizeof bytes, line + len, &added);
+		len += added;
+		waiting = rest.len;
+		memmove(bytes, rest.data, waiting);
+	}
+	line[len] = '\0';
+	line[strcspn(line, "\r\n")] = '\0';
+	if (ferror(file))
+		st = status_fail_errno(ST_USAGE, "cannot read the password in \"%s\"", name);
+	else if (st != ST_OK)
+		st = text_fail(&decoder, name);
+	text_end(&decoder);
+	return st;
+}
+
+Status
+credentials_read_password(const char *path, Credentials *c)
+{
+	char line[sizeof c->password + TEXT_ROOM(CHARACTER_BYTES_MAX)], user[sizeof c->user];
+	const char *name = path != NULL ? path : "stdin";
+	FILE *file = path != NULL ? fopen(path, "re") : stdin;
+	Status st;
+
+	if (file == NULL)
+		return status_fail_errno(ST_USAGE, "cannot open \"%s\"", name);
+	/* A buffer of the C library would keep a copy of the password. */
+	if (path != NULL)
+		(void) setvbuf(file, NULL, _IONBF, 0);
+	st = read_first_line(file, name, sizeof c->password, line);
+	if (path != NULL)
+		(void) fclose(file);
 	memcpy(user, c->user, sizeof user);
 	if (st == ST_OK)
-		st = text[0] != '\0' ? credentials_set(c, user, text)
-							 : status_fail(ST_USAGE, "the first line of \"%s\" is empty", path);
-	free_secret(text, len);
-	return st == ST_OK ? ST_OK : status_prefix(ST_USAGE, "KVD_PASSWORD_FILE");
+		st = line[0] != '\0' ? check_ends(line, name)
+							 : status_fail(ST_USAGE, "the first line of \"%s\" is empty", name);
+	if (st == ST_OK)
+		st = credentials_set(c, user, line);
+	secret_wipe(line, sizeof line);
+	return st;
 }
 
 /* Cuts the next field off *line and returns it. A field ends at a colon outside of brackets. */
@@ -176,25 +214,22 @@ from_home(const char *host, uint16_t port, Credentials *c)
 
 	if (home == NULL || (size_t) snprintf(path, sizeof path, "%s/.kvpass", home) >= sizeof path)
 		return ST_OK;
-	st = fs_read_file(path, FILE_BYTES_MAX, &text, &len);
+	st = fs_read_text(path, FILE_BYTES_MAX, &text, &len);
 	if (st == ST_NOT_FOUND)
 		return ST_OK;
 	KV_TRY(st);
 	memcpy(name, c->user, sizeof name);
-	/* A file that cannot be read as text matters only to a client that needs a password from it. */
-	st = credentials_skip_bom(text, path);
-	if (name[0] == '\0')
-		st = ST_OK;
 	for (char *line = text; st == ST_OK && line != NULL; line = next) {
-		next = strchr(line, '\n');
+		next = strpbrk(line, "\r\n");
 		if (next != NULL)
 			*next++ = '\0';
-		line[strcspn(line, "\r")] = '\0';
 		if (!line_fits(line, host, port, c, &user, &password))
 			continue;
 		st = fs_open_to_others(path)
 				 ? status_fail(ST_USAGE, "%s has a password, and others may use it: chmod 600 %s", path, path)
-				 : credentials_set(c, name[0] != '\0' ? name : user, password);
+				 : check_ends(password, path);
+		if (st == ST_OK)
+			st = credentials_set(c, name[0] != '\0' ? name : user, password);
 		break;
 	}
 	free_secret(text, len);
@@ -220,6 +255,7 @@ credentials_find(const char *host, uint16_t port, Credentials *c)
 				   : status_prefix(ST_USAGE, "environment variable KVD_PASSWORD");
 	}
 	if (c->user[0] != '\0' && file != NULL && file[0] != '\0')
-		return password_file(file, c);
+		return credentials_read_password(file, c) == ST_OK ? ST_OK
+														   : status_prefix(ST_USAGE, "KVD_PASSWORD_FILE");
 	return from_home(host, port, c);
 }

@@ -10,6 +10,8 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "common/sha256.h"
+#include "common/text.h"
 #include "port/fs.h"
 
 /* The content of an open file of `size` bytes, read to one byte past it: the file may have grown meanwhile. */
@@ -51,6 +53,29 @@ fs_read_file(const char *path, size_t max, char **out, size_t *len)
 	if (s == ST_OK && closed != ST_OK) {
 		free(*out);
 		s = closed;
+	}
+	return s;
+}
+
+Status
+fs_read_text(const char *path, size_t max, char **out, size_t *len)
+{
+	char *bytes, *text;
+	size_t n;
+	Status s;
+
+	KV_TRY(fs_read_file(path, max, &bytes, &n));
+	text = malloc(TEXT_ROOM(n));
+	s = text != NULL ? text_decode_file(slice_of(bytes, n), path, text, len)
+		: status_fail(ST_OUT_OF_MEMORY, "no memory for the text of \"%s\"", path);
+	/* The file may have passwords. */
+	secret_wipe(bytes, n);
+	free(bytes);
+	if (s == ST_OK)
+		*out = text;
+	else if (text != NULL) {
+		secret_wipe(text, TEXT_ROOM(n));
+		free(text);
 	}
 	return s;
 }

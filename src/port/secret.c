@@ -18,7 +18,9 @@
 
 #include "common/config.h"
 #include "common/kv_assert.h"
+#include "common/text.h"
 #include "port/core.h"
+#include "port/credentials.h"
 #include "port/fs.h"
 #include "port/net.h"
 #include "port/proc.h"
@@ -38,7 +40,7 @@ typedef struct Secrets {
 
 typedef struct SecretPage {
 	Secrets known, next;
-	char text[FILE_MAX + 1];
+	char bytes[FILE_MAX], text[TEXT_ROOM(FILE_MAX)];
 } SecretPage;
 
 static SecretPage *page; /* The memory with the secrets, or NULL if no secret file was ever configured. */
@@ -88,8 +90,10 @@ parse(const char *path)
 
 	page->next.n = 0;
 	for (int number = 1; *at != '\0'; number++) {
-		size_t len = strcspn(at, "\n"), used = len;
+		size_t len, used;
 
+		at += strspn(at, " \t");
+		len = used = strcspn(at, "\n");
 		while (used > 0 && strchr(" \t\r", at[used - 1]) != NULL)
 			used--;
 		if (used > 0 && page->next.n == SECRETS_MAX)
@@ -97,9 +101,9 @@ parse(const char *path)
 							   SECRETS_MAX);
 		if (used > 0 && !read_line(at, used, page->next.key[page->next.n++]))
 			return status_fail(ST_BAD_SETTING,
-							   "peer_secret_file \"%s\", line %d: a secret has %d hexadecimal digits; "
+							   "peer_secret_file \"%s\", line %d: a secret has %d hexadecimal digits%s; "
 							   "kvd --make-secret FILE makes one",
-							   path, number, LINE_SIZE);
+							   path, number, LINE_SIZE, credentials_invisible_part(slice_of(at, used)));
 		at += len + (at[len] == '\n');
 	}
 	if (page->next.n == 0)
@@ -125,21 +129,22 @@ check_owner(int fd, const char *path)
 	return ST_OK;
 }
 
-/* Reads the file straight into the hidden memory, so that no buffer of the C library gets a copy, and parses it. */
+/* Reads the file straight into the hidden memory, so that no buffer of the C library keeps a copy, and parses it. */
 static Status
 read_all(int fd, const char *path)
 {
 	size_t len = 0;
 
 	while (len < FILE_MAX) {
-		ssize_t n = read(fd, page->text + len, FILE_MAX - len);
+		ssize_t n = read(fd, page->bytes + len, FILE_MAX - len);
 
 		if (n < 0 && errno == EINTR)
 			continue;
 		if (n < 0)
 			return status_fail_errno(ST_BAD_SETTING, "cannot read peer_secret_file \"%s\"", path);
 		if (n == 0) {
-			page->text[len] = '\0';
+			if (text_decode_file(slice_of(page->bytes, len), path, page->text, &len) != ST_OK)
+				return status_prefix(ST_BAD_SETTING, "peer_secret_file");
 			return parse(path);
 		}
 		len += (size_t) n;
@@ -166,6 +171,7 @@ load_file(const char *path)
 	if (st == ST_OK)
 		page->known = page->next;
 	secret_wipe(&page->next, sizeof page->next);
+	secret_wipe(page->bytes, sizeof page->bytes);
 	secret_wipe(page->text, sizeof page->text);
 	return st;
 }

@@ -161,7 +161,7 @@ EXTRA_dir_src_test_fuzz = -Isrc/test/lib -Isrc/test/lin -Isrc/test/model
 FUZZ_PARTS = $(obj)/src/test/fuzz/common.o $(if $(LIBFUZZER),,$(FUZZ_MAIN)) $(TEST_LIB) $(call archives_to,backend/grpc)
 $(BUILD)/fuzz/fuzz_history: $(obj)/src/test/lin/history.o
 EXTRA_src_test_fuzz_fuzz_files = -Isrc/interfaces/libkv -Isrc/bin/kvctl
-$(BUILD)/fuzz/fuzz_files: $(patsubst %,$(obj)/src/bin/kvctl/%.o,$(addprefix files/,csv csv_look csv_repeats encoding records records_csv) \
+$(BUILD)/fuzz/fuzz_files: $(patsubst %,$(obj)/src/bin/kvctl/%.o,$(addprefix files/,csv records records_csv) \
 	lines records_json records_tsv words) $(obj)/src/interfaces/libkv/type_name.o
 EXTRA_src_test_fuzz_fuzz_watch_page = -Isrc/interfaces/libkv
 $(BUILD)/fuzz/fuzz_watch_page: $(patsubst %,$(obj)/src/interfaces/libkv/%.o,encode watch_cursor watch_page)

@@ -441,7 +441,7 @@ sub contents
 {
 	my ($self, $node) = @_;
 	my $r = run_command({ timeout => 120 }, kvd_bin('kvctl'), '-u', "kv://127.0.0.1:$node->{client_port}/?read=local",
-		'--timeout', '60s', '-q', 'dump');
+		'--timeout', '60s', '-q', qw(dump --database 0 --strings-only --skip-leased));
 	die 'kvctl dump of ' . $node->name . ": $r->{err}" if $r->{code} != 0;
 	return md5_hex($r->{out});
 }

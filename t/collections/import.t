@@ -73,11 +73,11 @@ must($redis, [qw(SELECT 3)], [qw(SET elsewhere 1 PXAT 4000000000000)], [qw(RPUSH
 	[qw(ACL SETUSER reader on >p@ss ~* +@all -psync -sync)], ['SAVE']);
 
 for my $case ([ 'a file', "$dir/dump.rdb", qr/\A(?:.*was saved at.*\n)?\z/ ], [ 'PSYNC', $url, qr/\A\z/ ],
-	[ 'SCAN and DUMP', $url =~ s{//}{//reader:p%40ss@}r, qr/refuses PSYNC.*no snapshot/ ])
+	[ 'SCAN and DUMP', $url =~ s{//}{//reader:p%40ss@}r, qr/\A\z/, '--scan' ])
 {
-	my ($name, $source, $warning) = @$case;
+	my ($name, $source, $warning, @options) = @$case;
 	must($kvd, ['FLUSHALL'], [qw(FUNCTION FLUSH)], [qw(SADD hash:small replaced)]);
-	my $r = $node->kvctl('import', $source);
+	my $r = $node->kvctl('import', $source, @options);
 	ok($r->{code} == 0 && $r->{out} =~ /\A\d\d$/ && $r->{err} =~ $warning, "import by $name") or diag $r->{err};
 	same_contents($node->port, $port, '... copies all keys', @both);
 	is($kvd->call(qw(FCALL seven 0)), 7, '... and the functions') if $has_lua;
@@ -86,10 +86,25 @@ like($node->kvctl('import', $url =~ s{//}{//reader:p%40ss@}r, '--follow')->{err}
 	'--follow needs PSYNC');
 like($node->kvctl('import', $url =~ s{//}{//reader:wrong@}r)->{err}, qr/Redis at \S+ answers: WRONGPASS/,
 	'a wrong password');
-like($node->kvctl('import', "$url/0")->{err}, qr{warning: the URL ends with /0}, 'a URL that leaves databases out');
 my ($master) = start_source(qw(--cluster-enabled yes --cluster-port), keep_port());
-like($node->kvctl('import', "redis://127.0.0.1:$master/0")->{err}, qr/\A.*warning: .*one node of a Redis Cluster.*\n\z/,
-	'one master of a cluster');
+must(Kvd::Redis->new($port), map { [ qw(ACL SETUSER), "no$_", qw(on >p ~* +@all -psync -sync), "-$_" ] } 'select',
+	$has_lua ? 'function' : ());
+must($kvd, ['FLUSHALL'], [qw(FUNCTION FLUSH)]);
+for my $case (
+	[ 'ends with /0.*--database 0', "$url/0" ],
+	[ 'one node of a Redis Cluster.*--yes', "redis://127.0.0.1:$master/0" ],
+	[ 'refuses PSYNC.*--scan', $url =~ s{//}{//reader:p%40ss@}r ],
+	[ 'refuses SELECT.*--yes', $url =~ s{//}{//noselect:p@}r, '--scan' ],
+	$has_lua ? [ 'refuses FUNCTION DUMP.*--yes', $url =~ s{//}{//nofunction:p@}r, '--scan' ] : (),
+	)
+{
+	my ($why, @arguments) = @$case;
+	my $r = $node->kvctl('import', @arguments);
+	like("$r->{code} $r->{err}", qr/\A2 .*$why/, "a part of a server is refused: $why");
+	is($kvd->call('DBSIZE'), 0, '... before a key is stored');
+	is($node->kvctl('import', @arguments, '--yes')->{code}, 0, '... unless it has --yes');
+	must($kvd, ['FLUSHALL']);
+}
 
 # --- while Redis is being written ---------------------------------------------------------------------
 

@@ -49,7 +49,7 @@ sub loads
 	my $path = write_files($redis->{dir}, $files);
 	my $before = $redis->redis_files;
 	must($kvd, ['FLUSHALL']);
-	my $r = $node->kvctl('import', $path, @options);
+	my $r = $node->kvctl('import', $path, '--yes', map { s/\A\d+\z/$&B/r } @options);
 	is("$r->{code} " . keys_of($kvd), $wanted eq 'refused' ? '2 ' : "0 $wanted", "$name (@options): $wanted")
 		or diag $r->{err};
 	is_deeply([ $redis->redis_files, $r->{err} =~ /skip-unsupported/ ], [$before],
@@ -72,10 +72,11 @@ my ($first, $second, $multi) = map { commands($_) } 'SET a 1', 'SET b 1', 'MULTI
 my $zeros = "\0" x 100;
 
 say_why('Redis does not read what follows a dump.');
-like(loads('zeros after a dump', $dump . "\0" x 600_000, 'k'), qr/\A[^\n]*has 600000 bytes after the end[^\n]*\n\z/,
+like(loads('zeros after a dump', $dump . "\0" x 600_000, 'k'), qr/\A[^\n]*600000 bytes follow the end[^\n]*\n\z/,
 	'... with one warning');
 loads("\"$_\" after a dump", $dump . $_, 'k') for 'junk', '*junk', '#junk';
-is($node->kvctl({ stdin => $dump . "\0" x 600_000 }, qw(import -))->{out}, "1\n", 'zeros after a dump in a pipe');
+is($node->kvctl({ stdin => $dump . "\0" x 600_000 }, qw(import - --yes))->{out}, "1\n", 'zeros after a dump in a pipe');
+is($node->kvctl({ stdin => $dump x 2 }, qw(import -))->{code}, 2, 'without --yes, a second dump is not passed over');
 loads('zeros after the base of an append-only file', [ $dump . $zeros, $first ], 'refused', @$_)
 	for [], [qw(--corrupt-tail 200)];
 loads('zeros after the only file', [ $dump . $zeros ], 'k', qw(--corrupt-tail 200));

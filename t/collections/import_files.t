@@ -75,7 +75,9 @@ say_why('A crash cuts the last write. Damage looks similar, and must not pass fo
 my $first = $stock . "#TS:1700000000\r\n" . commands('SET stock 7');
 my $second = commands('SET stock 3');
 for my $end (substr($second, 0, -3), '*3', commands('MULTI') . $second, commands('MULTI') . "$second*1\r\n\$4\r\nEX") {
-	like(import_bytes($first . $end), qr/\A0 1\n.*warning: .*ends inside a (?:command|MULTI)[^\n]*\n\z/, 'a cut end');
+	like(import_bytes($first . $end) . keys_here(), qr/\A2 .*ends inside a (?:command|MULTI).*--yes\n\z/, 'a cut end');
+	like(import_bytes({ pipe => 1 }, $second . $end) . keys_here(), qr/\A2 .*--yes\n\z/, '... also in a pipe');
+	like(import_bytes($first . $end, '--yes'), qr/\A0 1\n.*warning: .*ends inside[^\n]*\n\z/, '... with --yes');
 	is($kvd->call(qw(GET stock)), 7, '... is left out');
 }
 for my $bytes ($stock . 'garbage', "$first\0\0\0\0", $first . $second =~ s/\$5/\$500/r . $second,
@@ -99,18 +101,40 @@ for my $path ("$dir/aof", "$dir/aof/a.manifest") {
 }
 like($node->kvctl('import', "$dir/aof/a.3.incr.aof")->{err}, qr/only the writes after/,
 	'a later part alone is refused');
+like($node->kvctl('import', "$dir/aof/a b.2.base.rdb", '--yes')->{err}, qr/only the base.*name their folder\n\z/,
+	'so is the base, even with --yes');
 spew("$dir/aof/a.2.incr.aof", '*2');
 like($node->kvctl('import', "$dir/aof")->{err}, qr/a\.2\.incr\.aof: .*incomplete/, 'only the last part may be cut');
 
-for my $case (
-	[ $base, qr/\A0 .*warning: .*only the base/s ],
-	[ rdb_file('REDIS0010', property(ctime => time - 3000), string(a => 1)), qr/\A0 .*saved at .*, 5\d minutes ago/s ],
-	[ rdb_file('REDIS0012', "\xf4\1\1\0", string(a => 1)), qr/\A0 .*one node of a Redis Cluster/s ],
-	[ "\x1f\x8b\x08\0\0\0\0\0", qr/\A2 .*zcat FILE \| kvctl import -/ ],
-	)
+say_why('A part of the data does not pass for the whole.');
+mkdir "$dir/$_" or die "mkdir: $!\n" for qw(alone old new new/appendonlydir);
+for my $case ([ $base, 'only the base' ],
+	[ rdb_file('REDIS0012', "\xf4\1\1\0", string(a => 1)), 'one node of a Redis Cluster' ])
 {
-	like(import_bytes({ name => 'dump.rdb' }, $case->[0]), $case->[1], "import says: $case->[1]");
+	for my $how ({ name => 'alone/dump.rdb' }, { pipe => 1 }) {
+		like(import_bytes($how, $case->[0]) . keys_here(), qr/\A2 .*$case->[1].*--yes\n\z/, $case->[1]);
+		like(import_bytes($how, $case->[0], '--yes'), qr/\A0 1\n.*warning: .*$case->[1]/, '... with --yes');
+	}
 }
+my $made = time - 3000;
+for my $aof ('old/appendonly.aof', 'new/appendonlydir/appendonly.aof.1.incr.aof') {
+	my ($folder, $newer) = $aof =~ m{\A(\w+)/([^/]+)};
+	my $dump = "$dir/$folder/dump.rdb";
+	spew($dump, rdb_file('REDIS0010', property(ctime => $made), string(a => 1)));
+	spew("$dir/$aof", $second);
+	utime $made + 20, $made + 20, $dump or die "utime: $!\n";
+	for my $case ([ 30, qr/\A2 .*\Q$newer\E is newer.*--yes\n\z/, 'after the dump' ],
+		[ 10, qr/\A2 .*is newer.*\n\z/, 'while the dump was saved' ],
+		[ -10, qr/\A0 .*saved at .*, 5\d minutes ago.*\na\z/, 'before the dump' ])
+	{
+		utime $made + $case->[0], $made + $case->[0], "$dir/$aof" or die "utime: $!\n";
+		must($kvd, ['FLUSHALL']);
+		my $r = $node->kvctl('import', $dump);
+		like("$r->{code} $r->{err}" . keys_here(), $case->[1], "$newer was written $case->[2]");
+	}
+}
+like(import_bytes({ name => 'dump.rdb' }, "\x1f\x8b\x08\0\0\0\0\0"), qr/\A2 .*zcat FILE \| kvctl import -/,
+	'a compressed file');
 
 say_why('All keys that kvd cannot take are listed at once. These values are as Redis 8.8 and Valkey 9.1 write them.');
 sub small_hash { return "\x19" . rdb_string($_[0]) . "\0" x 8 . rdb_string("\x0f\0\0\0\3\0\x81f\2\x81v\2$_[1]\1\xff") }
@@ -294,13 +318,13 @@ answers({ 'GET k' => 'v', 'HPEXPIRETIME p FIELDS 1 f' => LATER,
 like(import_bytes(rdb_file('REDIS0012', "\x79\x7f\xff")), qr/\A2 .*kind 121, which kvd does not know/,
 	'an unknown record is not called damage');
 like(import_bytes(rdb_file('REDIS0009', "\4\1h\1\1f\1v", property(qw(keydb-subexpire-key f)),
-		property('keydb-subexpire-when', LATER))), qr/\A0 1\n.*warning: the TTLs of KeyDB/, 'KeyDB');
+		property('keydb-subexpire-when', LATER))), qr/\A2 .*the TTLs of KeyDB.*--yes/, 'KeyDB');
 
 say_why('A server that answers OK to any SELECT.');
 for my $info ("\$24\r\n# Keyspace\r\ndb0:keys=1\r\n", '-ERR unknown command') {
 	my $listener = IO::Socket::INET->new(LocalAddr => '127.0.0.1', Listen => 1, Timeout => 60) or die "listen: $!\n";
 	my $pid = Kvd::Test::start_command({ out => "$dir/mock.out", err => "$dir/mock.out" }, kvd_bin('kvctl'), '-p',
-		$node->port, 'import', 'redis://127.0.0.1:' . $listener->sockport);
+		$node->port, 'import', 'redis://127.0.0.1:' . $listener->sockport, $info =~ /db0/ ? '--scan' : '--yes');
 	my $peer = bless { socket => scalar $listener->accept, in => '', at => 0 }, 'Kvd::Redis';
 	my %answers = (INFO => $info, SELECT => '+OK', SCAN => "*2\r\n\$1\r\n0\r\n*0");
 	my $scans = 0;

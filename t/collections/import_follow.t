@@ -96,7 +96,7 @@ same_contents($node->port, $port, '... and has all keys', databases => [ 0, 3 ])
 my %answer = (PING => '+PONG', SCAN => "*2\r\n\$1\r\n0\r\n*0", SELECT => '-BUSY Redis is busy running a script');
 my $listener = IO::Socket::INET->new(LocalAddr => '127.0.0.1', Listen => 1) or die "listen: $!";
 $pid = start_command({ out => $said, err => $said }, kvd_bin('kvctl'), '-p', $node->port, 'import',
-	'redis://127.0.0.1:' . $listener->sockport);
+	'redis://127.0.0.1:' . $listener->sockport, '--scan');
 my $asker = $listener->accept;
 while (my ($words) = (<$asker> // '') =~ /\A\*(\d+)/) {
 	my (undef, $name) = map { scalar(<$asker>) =~ s/\r\n//r } 1 .. 2 * $words;

@@ -54,9 +54,9 @@ for my $case (
 	[ 'redis INFO server', 0, qr/^redis_version:7.4.7$/m ],
 	(map { [ "redis $_", 4, qr/about a connection/ ] } 'SUBSCRIBE a', 'AUTH a b', 'SELECT 1', 'HELLO 2', 'KVD PASSED'),
 	[ 'redis MULTI', 4, qr/needs its EXEC/ ],
-	[ 'dump', 4, qr/key "hash:large": it is a hash.*--json.*--strings-only/ ],
-	[ 'dump --start q --end s --strings-only', 0, "r\ttext\n" ],
-	[ 'dump --json --prefix q', 0, qq({"key":"q","type":"list","elements":["a","b","c"]}\n) ],
+	[ 'dump --database 0 --start h', 2, qr/key "hash:large": it is a hash.*--json.*--strings-only/ ],
+	[ 'dump --database 0 --start q --end s --strings-only', 0, "r\ttext\n" ],
+	[ 'dump --database 0 --json --prefix q', 0, qq({"key":"q","type":"list","elements":["a","b","c"]}\n) ],
 	)
 {
 	my ($command, $code, $wanted) = @$case;
@@ -160,7 +160,7 @@ is_deeply(\@paged, [ @{ $whole->{elements} }[ 597 .. $#{ $whole->{elements} } ] 
 
 my $file = test_dir() . '/all.json';
 must($redis, map { [ 'PEXPIREAT', $_, '9223372036854775807' ] } qw(expiring q r));
-like($node->kvctl('dump', $file)->{err}, qr/\A[^\n]*warning: other Redis databases.*\n\z/, 'a dump in JSON');
+is($node->kvctl('dump', $file, qw(--database 0))->{err}, '', 'a dump in JSON');
 like(slurp($file), qr/^\{"key":"wide".*"more":true}\n\{"key":"wide","type":"list","from":2,/m,
 	'... divides what is large');
 my $shards = Kvd::Shards->new(2, max_value_size => '200000B')->start;    # just enough for an element of "wide"

@@ -67,7 +67,7 @@ my %bad = (
 	'contrib/etcd-export did not make it' => $page =~ s/,"value":"dg=="//r,
 	'line 5: more text follows' => $page . $leases . $end . $page,
 	'is neither a snapshot of etcd nor an output of contrib/etcd-export' => "\x1f\x8b" . "\0" x 30,
-	'is in UTF-16: convert it' => "\xff\xfe" . ($page . $leases . $end) =~ s/(.)/$1\0/gsr,
+	':2: a byte is not UTF-8 text' => $page . "\xfc$leases" . $end,
 	'line 2: ' => $page . substr($leases, 0, 20),
 	'line 1: .*impossible revisions' => $page =~ s/"mod_revision":8/"mod_revision":6/r,
 	'has no output of "etcdctl get"' => $leases,
@@ -81,6 +81,8 @@ like(run_command(@piped)->{err}, qr/has to be a file, and not a pipe/, 'refused:
 ok(!-e $node->dir, '... and no directory is made');
 like(import_into(Kvd::Test->new('saved'), "\xef\xbb\xbf" . "\n$page$leases$end \n" =~ s/\n/\r\n/gr)->{out},
 	qr/imported 2 keys/, 'a byte-order mark, CRLF and empty lines do no harm');
+like(import_into(Kvd::Test->new('wide'), "\xff\xfe" . "$page$leases$end" =~ s/(.)/$1\0/gsr)->{out},
+	qr/imported 2 keys/, '... nor does UTF-16');
 
 like(import_into($node, $page . $leases . $end)->{out}, qr/imported 2 keys.*left out 1 keys/s,
 	'a key whose lease has ended is left out');

@@ -41,8 +41,8 @@ is($node->kvctl('scan', 'c1')->{out}, "c1\t$CSI\n", 'a pipe gets UTF-8 as it is'
 is($node->kvctl('get', 'escape')->{out}, $ESC, '... and a value byte for byte');
 
 spew("$dir/member.json", qq({"\\u001b[31m":1}\n));
-spew("$dir/twice.csv", "$CSI,1\n$CSI,2\n");
-for my $command ([ @kvctl, 'load', "$dir/member.json" ], [ @kvctl, 'load', "$dir/twice.csv" ],
+spew("$dir/twice.csv", "key,$CSI,$CSI\n");
+for my $command ([ @kvctl, 'load', "$dir/member.json" ], [ @kvctl, 'load', "$dir/twice.csv", '--header' ],
 	[ @kvctl, 'load', "$dir/$ESC" ], [ @kvctl, $ESC ], [ @kvctl, 'get', "--$ESC" ], [ @kvctl, 'config', 'get', $ESC ],
 	[ kvd_bin('kv_waldump'), "$dir/$ESC" ], [ kvd_bin('kv_waldump'), "--$ESC" ],
 	[ kvd_bin('kv_sstdump'), 'scan', "$dir/$ESC" ])
@@ -62,14 +62,11 @@ SKIP: {
 			loads_back($screen, $format) if $format ne 'csv';
 		}
 	}
-	spew("$dir/heading.csv", "$ESC,b,c\nk,2,3\n");
-	my $screen = on_terminal({}, @kvctl, 'load', "$dir/heading.csv")->{screen};
-	like($screen, qr/the key is column "\\x1b\[31m"/, 'the name of a column');
 	$client->put($CSI, $CSI);
 	$client->checkpoint;
 	$node->stop;
 	for my $tool ([ 'kv_waldump', '--ops' ], [ 'kv_sstdump', 'scan' ]) {
-		$screen = on_terminal({}, kvd_bin($tool->[0]), $tool->[1], $node->dir, '--json')->{screen};
+		my $screen = on_terminal({}, kvd_bin($tool->[0]), $tool->[1], $node->dir, '--json')->{screen};
 		ok($screen =~ /9b31m/ && $screen !~ $CONTROL, "$tool->[0] --json on a terminal") or diag $screen;
 	}
 }

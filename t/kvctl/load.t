@@ -12,7 +12,6 @@ use FindBin;
 use lib "$FindBin::Bin/..";
 use Kvd::Test;
 use HTTP::Tiny;
-use Kvd::Terminal;
 
 $Kvd::Test::KVCTL_OPTIONS = '?timeout=50s';
 my $node = Kvd::Test->new('main')->init->start;
@@ -21,12 +20,14 @@ my $dir = test_dir();
 
 sub stored { return { map { $_->{key} => $_->{value} } @{ $client->scan_all } } }
 
-# Into an empty server.
+# From a pipe into an empty server.
 sub load
 {
 	my ($text, @options) = @_;
 	$client->drop_range('', undef);
-	return $node->kvctl({ stdin => $text }, 'load', @options);
+	spew("$dir/piped", $text);
+	return run_command('sh', '-c', 'cat "$0" | "$@"', "$dir/piped", kvd_bin('kvctl'), '-u',
+		'kv://127.0.0.1:' . $node->port . "/$Kvd::Test::KVCTL_OPTIONS", 'load', @options);
 }
 
 sub http_scan
@@ -47,8 +48,12 @@ my $ttl = $client->get('c')->{ttl};
 ok($ttl > 3_000_000 && $ttl < 3_700_000 && $client->get('a')->{ttl} == 0, '... with its TTL');
 is_deeply(load($pages, '--json', '--skip', 3), { code => 0, out => "1\n", err => '' }, 'pages, one after the other');
 is_deeply(stored(), { d => '' }, '... where --skip counts only records');
-like(load($page, '--json')->{err}, qr/warning: .*more keys follow/, 'a single page gets a warning');
-like(load($all =~ s/.*\n\z//r, '--json')->{err}, qr/warning: .*may be incomplete/, '... as does a cut answer');
+for my $part ([ $page, 'more keys follow', 2 ], [ $all =~ s/.*\n\z//r, 'may be incomplete', 4 ]) {
+	my $r = load($part->[0], '--json');
+	like("$r->{code} $r->{err}", qr/\A2 .*$part->[1].*--yes/, "an answer is refused: $part->[1]");
+	is_deeply(stored(), {}, '... before a key is stored');
+	is(load($part->[0], qw(--json --yes))->{out}, "$part->[2]\n", '... unless it has --yes');
+}
 like(load($preview, '--json')->{err}, qr/leave out preview=/, 'previews are refused');
 is_deeply(stored(), {}, '... and nothing is stored');
 like(load($all =~ s/(?<="expires_ms":)\d+/1000/r, '--json')->{err}, qr/1 record has expired/, 'an expired record');
@@ -57,28 +62,16 @@ is_deeply([ sort keys %{ stored() } ], [ 'a', "b\xff", 'd' ], '... is left out')
 is(load("a\t1\n   \n\t\n \t2\n  \r\n")->{err}, '', 'TSV may have lines of spaces, and empty rows');
 is_deeply(stored(), { a => 1, ' ' => 2 }, '... but a space before a tab is a key');
 
-for my $heading ('name,email', 'key,val', 'ID,text') {
-	my ($first, $second) = split /,/, $heading;
-	like(load("$heading\nada,x\n", '--csv', '-q')->{err}, qr/warning: the first row begins with "$first".*--header/,
-		"a script is warned of $heading");
-	is_deeply(stored(), { $first => $second, ada => 'x' }, '... which is stored as before');
+for my $heading ('name,email', 'sku,name', '1,2') {
+	my $r = load("$heading\nada,x\n", '--csv');
+	like("$r->{code} $r->{err}", qr/\A2 .*--header.*--no-header/, "$heading may be a heading or a record");
+	is_deeply(stored(), {}, '... so nothing is stored');
 }
-is(load("name,email\nada,x\n", $_)->{err}, '', "$_ decides") for qw(--header --no-header);
-is(load("apple,red\npear,green\n", '--csv')->{err}, '', 'other first rows get no warning');
-like(load("Key\tValue\na\t1\n")->{err}, qr/warning: the first row begins with "Key".*--csv/, 'a heading in TSV');
-is_deeply(stored(), { Key => 'Value', a => 1 }, '... is stored as before');
-is(load("Key\tValue\na\t1\n", '--csv')->{out}, "1\n", '... and the advice works');
-SKIP: {
-	skip 'no pseudo terminal', 4 if !has_terminal();
-	spew("$dir/people.csv", "name,email\nada,x\n");
-	for my $case ([ 'y', { ada => 'x' } ], [ 'n', { name => 'email', ada => 'x' } ]) {
-		$client->drop_range('', undef);
-		my $r =
-			on_terminal({ answer => "$case->[0]\n" }, kvd_bin('kvctl'), '-p', $node->port, 'load', "$dir/people.csv");
-		like($r->{screen}, qr/Is it a heading/, 'a person is asked');
-		is_deeply(stored(), $case->[1], "... and the answer $case->[0] counts");
-	}
-}
+is(load("name,email\nada,x\n", $_->[0])->{out}, "$_->[1]\n", "$_->[0] decides")
+	for [ '--header', 1 ], [ '--no-header', 2 ];
+like(load("Key\tValue\na\t1\n")->{err}, qr/:1: is this line a heading\? Use --header .* --tsv/, 'a heading in TSV');
+is(load("Key\tValue\na\t1\n", $_->[0])->{out}, "$_->[1]\n", "$_->[0] decides") for [ '--header', 1 ], [ '--tsv', 2 ];
+is(load($node->kvctl('dump')->{out})->{out}, "2\n", 'a dump that begins with that record needs no option');
 $node->stop;
 
 my $port = keep_port();

@@ -67,7 +67,7 @@ sub login
 spew('marked', "${MARK}secret-password\r\n");
 like(login(KVD_USER => 'app', KVD_PASSWORD_FILE => 'marked')->{out}, qr/^app\t/, 'a password file with a mark');
 spew('wide', "\xff\xfe" . "secret-password\r\n" =~ s/(.)/$1\0/gsr);
-like(login(KVD_USER => 'app', KVD_PASSWORD_FILE => 'wide')->{err}, qr/is UTF-16 text/, '... and one in UTF-16');
+like(login(KVD_USER => 'app', KVD_PASSWORD_FILE => 'wide')->{out}, qr/^app\t/, '... and one in UTF-16');
 like(login(KVD_USER => 'app', KVD_PASSWORD => "secret-password\n")->{err}, qr/KVD_PASSWORD: .*contains a newline/,
 	'KVD_PASSWORD with a newline');
 like(login(KVD_USER => "app\r")->{err}, qr/KVD_USER: .*carriage return/, 'KVD_USER from a file of Windows');

@@ -29,7 +29,6 @@ for my $case (
 	[ '-q watch app:h --initial --count 1 -- true', $elements ],
 	[ 'get app:h', qr/it is a hash.*put would store/ ],
 	[ "scan app:s --at $version", qr/TTLs.*--with-version/ ],
-	[ 'dump --prefix app:s', qr/TTL of 1 key is left out.*--json/ ],
 	map { [ $_, qr/\A\z/ ] } 'scan app: --keys', '--format json scan app:', '--format table scan app:', 'scan app:s',
 	'--format tsv get app:h', 'dump --json --prefix app:',
 	)
@@ -50,7 +49,7 @@ for my $load ([ $saved{tsv} ], [ $saved{csv}, '--csv' ]) {
 for my $load ([ $saved{tsv}, '--tsv' ], [ $saved{csv}, qw(--value value) ]) {
 	my ($text, @options) = @$load;
 	my $r = $node->kvctl({ stdin => $text }, 'load', @options);
-	like("$r->{code} $r->{err}", qr/\A0 .*warning: line \d: .*stored as text/, "load @options takes it, and warns");
+	is("$r->{code} $r->{err}", '0 ', "load @options takes it");
 }
 for my $options ([], ['--csv']) {
 	my $dump = $node->kvctl('dump', @$options)->{out};

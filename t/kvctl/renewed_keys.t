@@ -37,7 +37,7 @@ poll_until(sub { !$r->call(qw(EXISTS expires)) }, 60, 'the old deadline');
 for my $name (sort keys %pipe) {
 	my $rest = do { local $/; readline $pipe{$name} };
 	ok(close $pipe{$name}, "$name succeeds");
-	is(join(' ', grep { $rest =~ /$_/ } qw(expires hash reborn renewed rewritten)), 'hash renewed rewritten',
+	is(join(' ', grep { $rest =~ /$_(?!_ms)/ } qw(expires hash reborn renewed rewritten)), 'hash renewed rewritten',
 		'... with the keys that were live all the time');
 }
 

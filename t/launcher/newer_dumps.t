@@ -51,7 +51,7 @@ sub import_server
 	empty_kvd();
 	spew("$dir/mock.err", '');
 	my $pid = start_command({ out => "$dir/mock.out", err => "$dir/mock.err" }, kvd_bin('kvctl'), '-p', $node->port,
-		'import', 'redis://127.0.0.1:' . $listener->sockport);
+		'import', 'redis://127.0.0.1:' . $listener->sockport, '--yes');
 	my $peer = bless { socket => scalar $listener->accept, in => '', at => 0 }, 'Kvd::Redis';
 	while (my $request = eval { value_of($peer->answer) }) {
 		$peer->send_bytes($answers{ $request->[0] } // "-ERR unknown command\r\n");

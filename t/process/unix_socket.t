@@ -93,7 +93,7 @@ for my $command ('status', 'put k again', 'cluster', 'cluster check', 'shard', '
 unlike(join('', @{ kvctl(qw(-D node doctor)) }{qw(out err)}), qr/unchecked|:0\b|cannot/, '... doctor');
 for my $source ('kvd.sock', 'unix://kvd.sock?db=0') {
 	$plain->kvctl(qw(del k));
-	my $r = kvctl('-p', $plain->port, 'import', $source);
+	my $r = kvctl('-p', $plain->port, 'import', $source, '--scan');
 	is($plain->kvctl(qw(get k))->{out}, 'again', "import $source") or diag $r->{err};
 }
 like(kvctl('-p', $plain->port, qw(export kvd.sock))->{err}, qr/the target is a kvd/, 'export reaches a socket');

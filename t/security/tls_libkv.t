@@ -85,7 +85,7 @@ spew("$file/large", $large);
 is(ask($good, 'put', 'large', '--file', "$file/large")->{code}, 0, '16 MiB go');
 ok(ask($good, 'get', 'large')->{out} eq $large, '... and come');
 spew("$file/rows.csv", join '', map { "row$_,value$_\n" } 1 .. 20000);
-is(ask($good, 'load', "$file/rows.csv")->{code}, 0, 'kvctl load');
+is(ask($good, 'load', "$file/rows.csv", '--no-header')->{code}, 0, 'kvctl load');
 is(ask($good, 'count', '--prefix', 'row')->{out}, "20000\n", '... has brought all');
 
 my @bench = (kvd_bin('kvbench'), '-h', 'localhost', '-p', $node->port, qw(-c 4 -P 16 -r 2000 -d 3000));

@@ -31,11 +31,11 @@ is($first->kvctl('export', $file)->{code}, 0, 'an export');
 for my $source ('redis://127.0.0.1:' . $first->port, $file) {
 	my $target = Kvd::Redis->new($copy->port);
 	$target->ask(['FLUSHALL'], [qw(SELECT 3)]);
-	my $r = $copy->kvctl('import', $source);
+	my $r = $copy->kvctl('import', $source, $source eq $file ? () : '--scan');
 	is($r->{code}, 0, "import $source") or diag $r->{err};
 	is($target->call(qw(GET b)), 1, '... has the database of the other shard');
 }
-like($first->kvctl('dump')->{err}, qr/databases/, 'a dump warns that it lacks that database');
+like($first->kvctl('dump')->{err}, qr/database 3 has keys/, 'a dump is refused, because it would lack that database');
 
 $first->kvctl(qw(shard pause));
 $first->kvctl(qw(shard move s1), "\xff" x 64, '');

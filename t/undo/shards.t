@@ -21,7 +21,7 @@ $Kvd::Test::KVCTL_OPTIONS = '?timeout=50s';
 sub try_shards
 {
 	my ($first, $second) = @_;
-	my $all = sub { join '', sort split /^/, $first->kvctl('dump', '--json')->{out} =~ s/"ttl_ms":\d+/ttl/gr };
+	my $all = sub { join '', sort split /^/, $first->kvctl('dump', '--json')->{out} =~ s/"expires_ms":\d+/ttl/gr };
 	my $redis = Kvd::Redis->new($first->port);
 	fill_all_types($redis, $_) for 'app:', 'z{tag}';
 	$redis->ask(map { ([ SET => "app:$_", $_ ], [ SET => "z$_", $_ ]) } 1 .. 100);

@@ -259,41 +259,43 @@ const Command command_table[] = {
 	  ACTIONS(CHANGES("grant keep revoke", TAB_NOTHING), SHOWS("list", TAB_NOTHING)) },
 	{ "load", "[FILE] [--csv | --json | --tsv]", "store the records of a file",
 	  "load reads FILE, or standard input if FILE is left out or -. Its name or an option tells the format:\n"
-	  "  .csv, --csv        a table. One or two columns are key and value. If there are more, the first row names\n"
-	  "                     them, and the value is a JSON object of all columns except the key\n"
+	  "  .csv, --csv        a table. Unless it begins with key,value, it needs --header or --no-header. More than two\n"
+	  "                     columns need --key, and the value is a JSON object of the other columns\n"
 	  "  .json .jsonl .ndjson, --json    objects {\"key\":..., \"value\":..., \"ttl_ms\":...}, one after the other\n"
 	  "                     or in an array; bytes that are not UTF-8 are written as {\"base64\":\"...\"}\n"
 	  "  any other, --tsv   lines KEY TAB VALUE with C escapes (\\t \\n \\\\ \\xHH)\n"
 	  "Only JSON can hold collections; see doc/data-files.md. For an RDB file of Redis, use import.\n"
-	  "load stops at the first bad record. It prints the line and how many records are stored.\n"
-	  "  --delimiter C      CSV: the character between cells; by default load detects comma, semicolon or tab\n"
+	  "load checks a file first, and stores nothing if a line is wrong. A pipe is stored up to that line.\n"
+	  "  --delimiter C      CSV: the character between cells; by default the one that the first row has\n"
 	  "  --key C, --value C    CSV: the columns of key and value, by name, or by number with --no-header\n"
 	  "  --header, --no-header    CSV: the first row names the columns, or it is a record\n"
-	  "  --encoding E       utf-8, utf-16le, utf-16be, windows-1252, or bytes (store them unchanged); by default load\n"
-	  "                     goes by the file's byte-order mark\n"
+	  "  --encoding E       a name that iconv knows, such as windows-1252, or bytes (store them unchanged); default:\n"
+	  "                     what the file's byte-order mark says, or else UTF-8\n"
 	  "  --database N       store the records in this Redis database (default: 0)\n"
 	  "  --skip N           skip the first N records, because an earlier load has stored them\n"
 	  "  --ttl TIME         TTL of the records that have none of their own\n" ACK_HELP
+	  "  --yes              load an incomplete answer of /v1/scan, and leave out collections without elements\n"
 	  "If the connection breaks, load connects again for up to a minute (or --timeout). It repeats the batches that\n"
 	  "were not answered, and the server stores each of them once. You can load a file again, or the rest of it, as\n"
 	  "long as nobody else writes the same keys. A file that is sorted by key loads fastest.\n",
 	  run_load, 0, 1, { FLAG("--json"), FLAG("--tsv"), FLAG("--csv"), TIME("--ttl"), ACK, VALUE("--skip"),
 	    VALUE("--delimiter"), DATA("--key"), DATA("--value"), FLAG("--header"), FLAG("--no-header"),
-	    CHOICE("--encoding", "utf-8 utf-16le utf-16be windows-1252 bytes"), VALUE("--database") },
+	    CHOICE("--encoding", "utf-8 utf-16le utf-16be windows-1252 bytes"), VALUE("--database"), YES },
 	  FACTS(TO_CLUSTER, WRITES_QUIETLY, TXN_REFUSED_FILE, TAB_FILES) },
 	{ "dump", "[FILE] [--csv | --json | --tsv] [--prefix P] [--start S] [--end E]", "write keys and values to a file",
 	  "dump writes the records in the order of their keys, as of one moment, in a format that load reads. They go to\n"
 	  "FILE, or to standard output if FILE is left out or -. FILE appears under its name when it is complete.\n"
 	  "The end of the name tells the format: .csv (for spreadsheets), .json, .jsonl or .ndjson; any other is TSV.\n"
-	  "Only JSON keeps the remaining TTLs. dump leaves out keys that are on leases, and says how many.\n"
-	  "Only JSON can hold collections; the other formats stop at the first one.\n"
+	  "dump fails rather than lose data: at a TTL or a collection, which only JSON can hold; at a key on a lease;\n"
+	  "and if other databases than 0 have such keys, unless --database chooses one.\n"
 	  RANGE_HELP
-	  "  --strings-only     leave out hashes, lists, sets, sorted sets and streams\n"
+	  "  --strings-only     leave out hashes, lists, sets, sorted sets and streams, and in TSV and CSV all TTLs\n"
+	  "  --skip-leased      leave out the keys that are on leases\n"
 	  "  --csv, --json, --tsv    choose the format, whatever the name is\n"
 	  "  --delimiter C      CSV: the character between cells (default: comma); some spreadsheets expect ;\n"
 	  LOCAL_HELP AT_HELP DATABASE_HELP YES_HELP,
 	  run_dump, 0, 1, { RANGE_OPTIONS, FLAG("--json"), FLAG("--tsv"), FLAG("--local"), FLAG("--csv"),
-	    VALUE("--delimiter"), FLAG("--strings-only"), MOMENT("--at"), VALUE("--database"), YES },
+	    VALUE("--delimiter"), FLAG("--strings-only"), MOMENT("--at"), VALUE("--database"), FLAG("--skip-leased"), YES },
 	  FACTS(TO_CLUSTER, ONLY_READS, TXN_READS_STORED, TAB_FILES) },
 	{ "import", "FILE | FOLDER | redis://HOST [--follow] | --finish", "copy the data of a Redis or Valkey",
 	  "import stores the keys, deadlines and functions of a running server, an RDB file, an append-only file (-:\n"
@@ -305,22 +307,26 @@ const Command command_table[] = {
 	  "  --follow           then apply the server's writes as they come, and show the lag. Stop its writers, wait for\n"
 	  "                     lag 0, and press Ctrl-C. Until then no imported key expires in kvd\n"
 	  "  --finish           let the keys expire again after --follow has failed or was killed\n"
+	  "  --scan             if the server refuses to send a snapshot, read it key by key; stop its writers first\n"
+	  "  --yes              import what may be only a part, such as one node of a cluster, a dump beside a newer\n"
+	  "                     append-only file, or a file that ends inside a command\n"
 	  "  --database N       import only this database\n"
 	  "  --into M           and store its keys in database M\n"
 	  "  --source-ca FILE   trust this CA for rediss:// instead of the system's\n"
 	  "  --source-cert FILE, --source-key FILE    the client certificate for rediss://, and its private key\n"
 	  "  --ignore-checksum  take a snapshot whose checksum is wrong, as Redis does with rdbchecksum no\n"
-	  "  --refuse-truncated    fail if an append-only file ends inside a command, as with aof-load-truncated no\n"
+	  "  --refuse-truncated    even with --yes, fail if a file ends inside a command, as with aof-load-truncated no\n"
 	  "  --corrupt-tail BYTES  leave out the damaged end of an append-only file if it is shorter than this size,\n"
-	  "                     as with aof-load-corrupt-tail-max-size\n",
+	  "                     such as 64kB, as with aof-load-corrupt-tail-max-size\n",
 	  run_import, 0, 1, { FLAG("--follow"), SOME_DATABASE, VALUE("--into"), PATH("--source-ca"),
 	    PATH("--source-cert"), PATH("--source-key"), FLAG("--finish"), FLAG("--skip-unsupported"),
-	    FLAG("--ignore-checksum"), FLAG("--refuse-truncated"), VALUE("--corrupt-tail") },
+	    FLAG("--ignore-checksum"), FLAG("--refuse-truncated"), VALUE("--corrupt-tail"), FLAG("--scan"), YES },
 	  FACTS(TO_CLUSTER, WRITES, TXN_REFUSED_FILE, TAB_FILES) },
 	{ "export", "FILE | redis://HOST [--follow] [--prefix P]", "copy the data to a Redis or Valkey",
 	  "export writes the keys, TTLs and functions of all databases to an RDB file (-: standard output), or into a\n"
 	  "running server, where it replaces keys of the same names. A server is named as for import. With /N at its end,\n"
 	  "the keys of one database go into its database N. See doc/coming-from-redis.md.\n"
+	  "Keys on leases cannot be exported. Unless --yes accepts that, a script's export fails at the first.\n"
 	  "  --follow           keep the server a few seconds behind kvd, until Ctrl-C. After a kill, the same command\n"
 	  "                     continues. It ends with exit code 4 if anybody else writes there. Not with shards\n"
 	  "  --replace          with --follow: if it cannot continue, first delete the chosen keys of that server.\n"
@@ -383,12 +389,14 @@ const Command command_table[] = {
 	  "  --database N       only this Redis database\n"
 	  "  --shard NAME       only the keys of this shard; a version belongs to one shard\n"
 	  "  --dry-run          list all keys that would change, and change nothing\n"
-	  "  --yes              do not ask; also take an empty prefix, or one with a *, as it is\n"
+	  "  --yes              do not ask; also take an empty prefix, or one with a *, as it is, and leave out keys\n"
+	  "                     on leases\n"
 	  "With FOLDER, restore reads the keys that begin with P from a backup, and writes them to the server. For\n"
 	  "that it makes a copy in FOLDER, which may need room for all of the data, and removes it at the end. To restore\n"
 	  "everything: kvd -D NEW --restore FOLDER.\n"
 	  "  --prefix P         only keys that begin with P; '' with --yes means all keys\n"
-	  "  --database N       this Redis database (default: all with --missing, otherwise 0)\n"
+	  "  --database N       this Redis database; needed if the backup has such keys in others than 0, except with\n"
+	  "                     --missing\n"
 	  "  --as P2            write them with P2 instead of P, and keep the existing keys\n"
 	  "  --time MOMENT      as they were then, such as '2026-12-18 14:59:07'; without it, the newest that FOLDER has\n"
 	  "  --lsn N            as the writes with versions below N had left them\n"
@@ -563,7 +571,7 @@ const Command command_table[] = {
 	  "  --no-flush              deny flushes, SWAPDB and deletions of ranges, until user revoke NAME --no-flush\n"
 	  "  --confined              store data only within quotas and caches, until user revoke NAME --confined\n"
 	  "  --certificate           a certificate with this name (CN) logs in, too: see the setting tls_ca_file\n"
-	  "  --yes                   take a * in a prefix as the character that it is\n",
+	  "  --yes                   take a * in a prefix as the character that it is; \\x2a with -e does that, too\n",
 	  run_user, 0, -1, { LIST("--grant"), LIST_OF("--group", TAB_USERS, NULL), LIST("--from"),
 	    FLAG("--admin"), FLAG("--monitor"),
 	    FLAG("--backup"), LIFETIME("--valid"), PATH("--password-file"), FLAG("--no-password"), FLAG("--add"),
@@ -619,7 +627,7 @@ const Command command_table[] = {
 	  "  --no-wait               gather and move --prefix: return before the keys have moved\n"
 	  "  --weight N              of a shard that is added: 200 gets twice as much data as 100, the usual weight\n"
 	  "  --dry-run               print what the command would do, or why it would be refused, and change nothing\n"
-	  "  --yes                   go on although something looks like a mistake, such as an empty bound\n",
+	  "  --yes                   go on although something looks like a mistake; a script needs it for rejoin\n",
 	  run_shard, 0, -1, { FLAG("--dry-run"), VALUE("--weight"), FLAG("--independent"), FLAG("--force"),
 	                      SOME_DATABASE, VALUE("--by"), FLAG("--rest"), KEY("--prefix"), FLAG("--no-wait"), YES },
 	  FACTS(TO_CLUSTER, WRITES_QUIETLY, TXN_BESIDE, TAB_ACTIONS),

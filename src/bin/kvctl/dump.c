@@ -1,7 +1,8 @@
 /*
  * dump.c - a range of the server, at one snapshot, to a file that load reads.
  *
- * A named file appears when it is complete (outfile.c).
+ * What the file cannot hold stops the dump, unless an option has accepted that loss: keys of other databases, keys on
+ * leases, and in other formats than JSON collections and TTLs. A named file appears when it is complete (outfile.c).
  */
 #include <inttypes.h>
 #include <strings.h>
@@ -19,10 +20,9 @@ typedef struct Dump {
 	Form form;
 	char delimiter;
 	FILE *file;
-	bool tty, strings_only;
+	bool tty, strings_only, skips_leased;
 	Buf text;
-	uint64_t records, bytes, leased, collections; /* the last two: left out */
-	uint64_t without_ttl;                         /* records whose TTL the format cannot hold */
+	uint64_t records, bytes;
 	Progress progress;
 	Ctl *ctl;
 	RevertSteps past; /* with --at */
@@ -62,12 +62,15 @@ write_text(Dump *d)
 static Status
 write_head(Dump *d)
 {
-	return d->form == FORM_CSV ? buf_printf(&d->text, "\xef\xbb\xbfkey%cvalue\n", d->delimiter) : ST_OK;
+	return d->form == FORM_CSV ? buf_printf(&d->text, TEXT_MARK "key%cvalue\n", d->delimiter) : ST_OK;
 }
 
 static Status
 write_record(Dump *d, const Record *r)
 {
+	if (d->form != FORM_JSON && r->expires_ms > 0 && !d->strings_only)
+		return name_key(slice_kv(r->key), status_fail(ST_USAGE, "it has a TTL, which only JSON can hold: use --json, "
+			"or --strings-only to leave TTLs out"));
 	if (d->form == FORM_CSV)
 		return csv_write(&d->text, r, d->delimiter);
 	return d->form == FORM_JSON ? json_write(&d->text, r) : tsv_write(&d->text, r);
@@ -75,19 +78,21 @@ write_record(Dump *d, const Record *r)
 
 /* from NULL: it is the first record of the collection. */
 static Status
-begin_piece(Dump *d, const kv_item *item, int type, const uint64_t *from)
+begin_piece(Dump *d, const Record *r, int type, const uint64_t *from)
 {
 	KV_TRY(buf_printf(&d->text, "{\"key\":"));
-	KV_TRY(escape_json(&d->text, slice_kv(item->key)));
+	KV_TRY(escape_json(&d->text, slice_kv(r->key)));
 	KV_TRY(buf_printf(&d->text, ",\"type\":\"%s\"", kv_type_name(type)));
+	if (r->expires_ms > 0)
+		KV_TRY(buf_printf(&d->text, ",\"expires_ms\":%" PRIu64, r->expires_ms));
 	if (from != NULL)
 		KV_TRY(buf_printf(&d->text, ",\"from\":%" PRIu64, *from));
 	return buf_printf(&d->text, ",\"elements\":[");
 }
 
-/* One record, or several if it is large. The last one has the TTL. */
+/* One record, or several if it is large. Each has the deadline, so that load stores none of an expired key. */
 static Status
-write_elements(Dump *d, const kv_item *item, kv_elements *elements)
+write_elements(Dump *d, const Record *r, kv_elements *elements)
 {
 	int type = kv_elements_about(elements)->type;
 	size_t begin = d->text.len;
@@ -95,7 +100,7 @@ write_elements(Dump *d, const kv_item *item, kv_elements *elements)
 	Item next;
 	Status st;
 
-	KV_TRY(begin_piece(d, item, type, NULL));
+	KV_TRY(begin_piece(d, r, type, NULL));
 	for (bool first = true; (st = (Status) kv_raw_next_item(elements, &next)) == ST_OK; first = false) {
 		if (ctl_interrupted)
 			return status_fail(ST_CLOSED, "interrupted");
@@ -103,7 +108,7 @@ write_elements(Dump *d, const kv_item *item, kv_elements *elements)
 			KV_TRY(buf_printf(&d->text, "],\"more\":true}\n"));
 			d->records++;
 			KV_TRY(write_text(d));
-			KV_TRY(begin_piece(d, item, type, &written));
+			KV_TRY(begin_piece(d, r, type, &written));
 			begin = 0;
 			first = true;
 		}
@@ -111,27 +116,33 @@ write_elements(Dump *d, const kv_item *item, kv_elements *elements)
 		KV_TRY(item_put_json(&d->text, &next));
 		written += item_is_element(&next);
 	}
-	if (st != ST_NOT_FOUND)
-		return st;
-	return item->ttl_ms > 0 ? buf_printf(&d->text, "],\"ttl_ms\":%" PRIu64 "}\n", item->ttl_ms)
-		: buf_printf(&d->text, "]}\n");
+	return st == ST_NOT_FOUND ? buf_printf(&d->text, "]}\n") : st;
 }
 
 static Status
-write_collection(Dump *d, kv_iter *it, const kv_item *item)
+write_collection(Dump *d, kv_iter *it, const kv_item *item, const Record *r)
 {
 	kv_elements *elements = NULL;
 	Status st = d->form == FORM_JSON ? (Status) kv_raw_iter_elements(it, item, &elements)
-		: status_fail(ST_WRONG_TYPE, "it is a %s, which only JSON can hold: use --json, or --strings-only",
+		: status_fail(ST_USAGE, "it is a %s, which only JSON can hold: use --json, or --strings-only to leave it out",
 			kv_type_name(kv_iter_collection(it)->type));
 
 	if (st == ST_NOT_FOUND)
 		return ST_OK;
 	if (st == ST_OK)
-		st = write_elements(d, item, elements);
+		st = write_elements(d, r, elements);
 	d->records += st == ST_OK;
 	kv_elements_free(elements);
 	return st == ST_OK ? ST_OK : name_key(slice_kv(item->key), st);
+}
+
+/* The sum of a clock and a TTL may lie a moment after the latest deadline that a key can have. */
+static uint64_t
+deadline_of(const kv_iter *it, const kv_item *item)
+{
+	uint64_t ms = kv_raw_deadline(it, item);
+
+	return ms < INT64_MAX ? ms : INT64_MAX;
 }
 
 /* All items. The code of libkv, or KV_USAGE for a failure to write. */
@@ -142,20 +153,17 @@ dump(Dump *d, kv_iter *it)
 	int code = write_head(d);
 
 	while (code == KV_OK && !ctl_interrupted && (code = kv_iter_next(it, &item)) == KV_OK) {
-		Record r = { .key = item.key, .value = item.value, .ttl_ms = item.ttl_ms };
+		Record r = { .key = item.key, .value = item.value, .expires_ms = deadline_of(it, &item) };
 		bool string = kv_iter_collection(it)->type == KV_TYPE_STRING;
+		bool leased = kv_iter_attributes(it)->lease != 0;
 
-		if (kv_iter_attributes(it)->lease != 0) {
-			d->leased++;
+		if (leased && !d->skips_leased)
+			return name_key(slice_kv(item.key), status_fail(ST_USAGE, "it is on a lease, which no file can hold: "
+				"use --skip-leased to leave such keys out"));
+		if (leased || (!string && d->strings_only))
 			continue;
-		}
-		if (!string && d->strings_only) {
-			d->collections++;
-			continue;
-		}
-		KV_TRY(string ? write_record(d, &r) : write_collection(d, it, &item));
+		KV_TRY(string ? write_record(d, &r) : write_collection(d, it, &item, &r));
 		d->records += string;
-		d->without_ttl += d->form != FORM_JSON && item.ttl_ms != 0;
 		if (d->text.len >= WRITE_BYTES)
 			KV_TRY(write_text(d));
 	}
@@ -165,7 +173,7 @@ dump(Dump *d, kv_iter *it)
 }
 
 /* Options in the order of the command's table. */
-enum { PREFIX, START, END, JSON, TSV, LOCAL, CSV, DELIMITER, STRINGS_ONLY, AT, DATABASE };
+enum { PREFIX, START, END, JSON, TSV, LOCAL, CSV, DELIMITER, STRINGS_ONLY, AT, DATABASE, SKIP_LEASED };
 
 /* The form by option, --format or name, in this order. */
 static Status
@@ -223,6 +231,41 @@ confirm_no_key(Ctl *ctl, const char *path, const kv_range *range, int database)
 		"to read the key, use get or redis dump", path);
 }
 
+/* Returns KV_OK if a database has a key in the range, and KV_NOT_FOUND if it has none that this user can see. */
+static int
+find_key(kv_client *client, int database, kv_at at, const kv_scan_options *range)
+{
+	kv_scan_options o = { .range = range->range, .read = range->read, .keys_only = 1, .limit = 1 };
+	kv_iter *it = NULL;
+	kv_item item;
+	int code;
+
+	kv_raw_set_database(client, database);
+	code = kv_raw_scan_attributes_at(client, at, &o, &it);
+	if (code == KV_OK)
+		code = kv_iter_next(it, &item);
+	kv_iter_free(it);
+	kv_raw_set_database(client, 0);
+	/* Some sets of shards have only database 0, and refuse a request for another. */
+	return code == KV_DENIED || code == KV_BAD_REQUEST ? KV_NOT_FOUND : code;
+}
+
+/* Returns USAGE if another database than 0 has keys in the range, because a file holds one database. */
+static int
+check_other_databases(kv_client *client, kv_at at, const kv_scan_options *o)
+{
+	for (int database = 1; database < REVERT_DATABASES; database++) {
+		int code = find_key(client, database, at, o);
+
+		if (code == KV_OK)
+			return status_fail(ST_USAGE, "database %d has keys, too, but a dump holds one database: choose it with "
+				"--database 0 or another number, or copy all with kvctl export or kvctl backup", database);
+		if (code != KV_NOT_FOUND)
+			return code;
+	}
+	return KV_OK;
+}
+
 static int
 scan_and_dump(Dump *d, kv_client *client, kv_at at, const kv_scan_options *o)
 {
@@ -246,10 +289,9 @@ run_dump(Ctl *ctl, const Args *a)
 	kv_scan_options o = { .range = range_from(a->option[PREFIX], a->option[START], a->option[END]),
 		.page_bytes = PAGE_BYTES,
 		.read.read = a->option[LOCAL] != NULL ? KV_READ_LOCAL : KV_READ_DEFAULT };
-	Dump d = { .file = ctl->out.file, .strings_only = a->option[STRINGS_ONLY] != NULL, .ctl = ctl };
-	char text[128];
+	Dump d = { .file = ctl->out.file, .strings_only = a->option[STRINGS_ONLY] != NULL,
+		.skips_leased = a->option[SKIP_LEASED] != NULL, .ctl = ctl };
 	OutFile out = { 0 };
-	bool others;
 	kv_at at = a->at;
 	int database = ctl->shell_database, code = EXIT_DONE;
 	kv_client *client;
@@ -261,6 +303,8 @@ run_dump(Ctl *ctl, const Args *a)
 	if (choose_form(&d, ctl->out.format, path, a) != ST_OK)
 		return ctl_usage(ctl, "%s", status_detail());
 	code = path != NULL ? confirm_name(ctl, path) : EXIT_DONE;
+	if (code == EXIT_DONE && path != NULL)
+		code = confirm_ending(ctl, path, false);
 	if (code != EXIT_DONE)
 		return code;
 	client = ctl_client(ctl, &code);
@@ -269,8 +313,9 @@ run_dump(Ctl *ctl, const Args *a)
 	code = path != NULL && o.read.read != KV_READ_LOCAL ? confirm_no_key(ctl, path, &o.range, database) : EXIT_DONE;
 	if (code != EXIT_DONE)
 		return code;
-	if (path != NULL)
-		warn_of_ending(ctl, path, false);
+	code = database == 0 && a->option[DATABASE] == NULL ? check_other_databases(client, at, &o) : KV_OK;
+	if (code != KV_OK)
+		return ctl_fail(ctl, code);
 	if (path != NULL && outfile_open(&out, path) != ST_OK)
 		return ctl_fail(ctl, ST_USAGE);
 	if (path != NULL)
@@ -282,9 +327,6 @@ run_dump(Ctl *ctl, const Args *a)
 	kv_raw_set_database(client, database);
 	code = scan_and_dump(&d, client, at, &o);
 	kv_raw_set_database(client, 0);
-	others = code == KV_OK && a->option[DATABASE] == NULL && o.range.prefix.len == 0 && o.range.start.len == 0 &&
-		o.range.end.data == NULL &&
-		(has_other_databases(client) || (d.keeps && revert_misses_other_databases(&d.past)));
 	revert_end(&d.past);
 	if (path != NULL && outfile_close(&out, code == KV_OK) != ST_OK)
 		code = KV_USAGE;
@@ -296,18 +338,6 @@ run_dump(Ctl *ctl, const Args *a)
 		return ctl_fail(ctl, code);
 	}
 	progress_end(&d.progress, d.records, d.bytes);
-	warn_of_leased_keys(ctl, d.leased);
-	if (others)
-		ctl_warn(ctl, "other Redis databases than 0 have keys, which a dump leaves out; a backup has them, "
-			"and --database N reads one");
-	snprintf(text, sizeof text, "%" PRIu64 " collection%s left out", d.collections,
-		d.collections == 1 ? " is" : "s are");
-	if (d.collections > 0)
-		ctl_warn(ctl, text);
-	snprintf(text, sizeof text, "the TTL of %" PRIu64 " key%s is left out, because only JSON can hold it: use --json",
-		d.without_ttl, d.without_ttl == 1 ? "" : "s");
-	if (d.without_ttl > 0)
-		ctl_warn(ctl, text);
 	if (path != NULL && !out.is_stdout && !d.progress.shown && !ctl->quiet)
 		output_fact(&ctl->out, "records", CELL_OF_U64(d.records), NULL);
 	return EXIT_DONE;

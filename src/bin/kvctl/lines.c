@@ -1,7 +1,7 @@
 /*
  * lines.c - a file's text, piece by piece, in large reads: lines, or whatever a CutFn finds the end of.
  *
- * Every text that kvctl reads comes through here, so this is the place of byte-order marks and encodings.
+ * Data files and scripts come through here. common/text.c decodes them.
  *
  * Invariant: [at, len) of buf is text that was not given out; raw holds bytes that are not text yet.
  */
@@ -9,74 +9,43 @@
 #include <unistd.h>
 
 #include "kvctl.h"
+#include "port/fs.h"
 
 #define READ_BYTES (1u << 20)
 
+/* Appends the next bytes to l->raw, and sets *last if there are none. */
 static Status
-read_into(Lines *l, Buf *to)
+read_more(Lines *l, bool *last)
 {
 	ssize_t n;
 
-	KV_TRY(buf_reserve(to, READ_BYTES));
+	KV_TRY(buf_reserve(&l->raw, READ_BYTES));
 	do
-		n = read(l->fd, to->data + to->len, to->cap - to->len);
+		n = read(l->fd, l->raw.data + l->raw.len, READ_BYTES);
 	while (n < 0 && errno == EINTR && !ctl_interrupted);
 	if (n < 0)
 		return status_fail_errno(ST_USAGE, "cannot read");
-	l->eof = n == 0;
-	to->len += (size_t) n;
+	*last = n == 0;
+	l->raw.len += (size_t) n;
 	l->read += (uint64_t) n;
 	return ST_OK;
 }
 
-static bool
-is_decoded(const Lines *l)
-{
-	return l->encoding > ENCODING_BYTES;
-}
-
-/* The text of what is in raw. */
+/* Moves what it can from l->raw to l->buf. */
 static Status
-decode(Lines *l)
+decode(Lines *l, bool last)
 {
-	size_t used;
+	Slice rest = slice_buf(&l->raw);
+	size_t len;
 
-	KV_TRY(encoding_decode(l->encoding, slice_buf(&l->raw), l->eof, &l->buf, &used));
-	memmove(l->raw.data, l->raw.data + used, l->raw.len - used);
-	l->raw.len -= used;
-	return ST_OK;
-}
-
-/* The first bytes, and what they say. */
-static Status
-begin(Lines *l)
-{
-	Encoding found = l->encoding;
-	size_t mark = 0;
-	bool more = false;
-
-	do {
-		Status st;
-
-		KV_TRY(read_into(l, &l->raw));
-		st = encoding_find(slice_buf(&l->raw), l->eof, &found, &mark, &more);
-		if (st != ST_OK && l->encoding == ENCODING_AUTO)
-			return st;
-		more = more && st == ST_OK;
-	} while (more);
-	l->begun = true;
-	if (l->encoding == ENCODING_AUTO)
-		l->encoding = found;
-	else if (l->encoding != found) /* the user knows better */
-		mark = 0;
-	l->marked = mark > 0;
-	memmove(l->raw.data, l->raw.data + mark, l->raw.len - mark);
-	l->raw.len -= mark;
-	if (is_decoded(l))
-		return decode(l);
-	buf_free(&l->buf);
-	l->buf = l->raw;
-	l->raw = (Buf){ 0 };
+	KV_TRY(buf_reserve(&l->buf, TEXT_ROOM(rest.len)));
+	if (text_decode(&l->decoder, &rest, last, (char *) l->buf.data + l->buf.len, &len) == ST_OK)
+		l->eof = last;
+	else
+		snprintf(l->not_text, sizeof l->not_text, "%s", status_detail());
+	l->buf.len += len;
+	memmove(l->raw.data, rest.data, rest.len);
+	l->raw.len = rest.len;
 	return ST_OK;
 }
 
@@ -84,8 +53,12 @@ begin(Lines *l)
 static Status
 fill(Lines *l)
 {
-	if (!l->begun)
-		return begin(l);
+	bool last = false;
+
+	if (l->not_text[0] != '\0') {
+		l->number = text_line(&l->decoder);
+		return status_fail(ST_USAGE, "%s; save the file as UTF-8", l->not_text);
+	}
 	if (l->at > 0) {
 		memmove(l->buf.data, l->buf.data + l->at, l->buf.len - l->at);
 		l->buf.len -= l->at;
@@ -93,16 +66,17 @@ fill(Lines *l)
 	}
 	if (l->buf.len > LINE_MAX_BYTES)
 		return status_fail(ST_USAGE, "the line is longer than %u MB", LINE_MAX_BYTES >> 20);
-	if (!is_decoded(l))
-		return read_into(l, &l->buf);
-	KV_TRY(read_into(l, &l->raw));
-	return decode(l);
+	KV_TRY(read_more(l, &last));
+	return decode(l, last);
 }
 
 uint64_t
 lines_bytes(const Lines *l)
 {
-	return l->read - (is_decoded(l) ? l->raw.len : l->buf.len - l->at);
+	uint64_t waiting = l->raw.len + l->buf.len - l->at;
+
+	/* The text of another encoding may be longer than its bytes. */
+	return l->read > waiting ? l->read - waiting : 0;
 }
 
 Status
@@ -120,7 +94,7 @@ lines_cut(Lines *l, CutFn cut, void *state, const char **piece, size_t *len)
 	size_t seen = 0;
 
 	*piece = NULL;
-	if (!l->begun)
+	if (l->buf.data == NULL && !l->eof)
 		KV_TRY(fill(l));
 	l->next_line += l->next_line == 0;
 	l->number = l->next_line;
@@ -180,9 +154,25 @@ lines_next(Lines *l, const char **line, size_t *len)
 	return ST_OK;
 }
 
+Status
+lines_copy(Lines *l, int fd)
+{
+	for (uint64_t copied = 0;;) {
+		Slice text;
+
+		KV_TRY(lines_ahead(l, 1, &text));
+		if (text.len == 0)
+			return ST_OK;
+		KV_TRY(fs_pwrite(fd, text.data, text.len, copied));
+		copied += text.len;
+		l->at += text.len;
+	}
+}
+
 void
 lines_free(Lines *l)
 {
+	text_end(&l->decoder);
 	buf_free(&l->buf);
 	buf_free(&l->raw);
 }

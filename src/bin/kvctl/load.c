@@ -5,6 +5,9 @@
  * each batch being done once. A load that failed all the same can be repeated, as a whole or behind the records that
  * are stored for certain (--skip): a put that is done twice leaves what one leaves.
  *
+ * A file is read twice. The first pass only checks, so a file that is wrong or incomplete changes nothing. A pipe gets
+ * no such pass, unless it has an answer of /v1/scan: only the last line of that says whether it is whole.
+ *
  * Collections are written by Redis commands (redis_batch.h). From the first one on, all records go that way, so that
  * they keep their order. So do all records for another database than 0.
  *
@@ -33,6 +36,11 @@
  */
 #define PATIENCE_MS 60000
 
+#define BAD_MAX (STATUS_DETAIL_MAX + 128)
+#define ENCODING_HINT \
+	"or name its encoding, such as --encoding windows-1252 or utf-16le; --encoding bytes stores any bytes unchanged. " \
+	"Unpack a compressed file, save a workbook as CSV, and give an RDB file to kvctl import"
+
 typedef struct Sent {
 	uint64_t records;
 	unsigned long first_line;
@@ -44,7 +52,10 @@ typedef struct Load {
 	const char *name;
 	kv_write_options options;      /* ack, default TTL */
 	int database;
+	size_t value_max;              /* of the server; 0 if it has not answered yet */
 	Records records;
+	const char *encoding;          /* of --encoding, or NULL */
+	int copy;                      /* a temporary file with the text of a pipe, or -1 */
 	kv_batch *batch;
 	unsigned long batch_line;      /* of the first record in it */
 	uint32_t batch_records;        /* most in a batch */
@@ -57,9 +68,8 @@ typedef struct Load {
 	uint64_t skip, skipped;        /* records to be left out from the start, and how many were */
 	uint64_t stored, whole, unknown;
 	uint64_t expired;              /* records that were left out, because their time was over */
-	uint64_t empty;                /* the same for collections without elements */
 	uint64_t expired_fields;       /* of the present hash's first records, which were left out */
-	unsigned long summary_line;    /* of the first value that was taken although is_summary(); 0: none */
+	bool key_expired;              /* the present key had expired at its first record */
 	int code;                      /* the first failure of a batch */
 	char text[STATUS_DETAIL_MAX + 128];
 	Progress progress;
@@ -193,22 +203,23 @@ skip_expired_fields(Load *l, const Record *r)
 	return n > 0;
 }
 
+static bool
+is_empty_collection(const Record *r)
+{
+	return r->type != KV_TYPE_STRING && r->type != KV_TYPE_STREAM && r->items.len == 0 && !r->continued && !r->more;
+}
+
 /* As add_record(), by a Redis command. */
 static Status
 call_record(Load *l, const Record *r, Expiry expiry)
 {
 	Status st;
 
-	if (l->unfinished && !r->continued)
-		return status_fail(ST_USAGE, "the record before has \"more\", but this one lacks \"from\"");
-	if (!l->unfinished)
+	if (!r->continued)
 		l->expired_fields = 0;
-	l->unfinished = r->more;
 	l->calls.client = l->client;
-	if (r->type != KV_TYPE_STRING && r->type != KV_TYPE_STREAM && r->items.len == 0 && !r->continued && !r->more) {
-		l->empty++; /* it would only delete the key */
+	if (is_empty_collection(r)) /* it would only delete the key */
 		return ST_OK;
-	}
 	if (skip_expired_fields(l, r))
 		return ST_OK;
 	finish_batches(l);
@@ -223,43 +234,27 @@ call_record(Load *l, const Record *r, Expiry expiry)
 	return st == ST_OK ? ST_OK : finish_calls(l, st);
 }
 
-/* tsv_doubt() has checked a line. A table with a byte-order mark may come from dump, which writes no summaries. */
-static Status
-check_summary(Load *l, const Record *r)
-{
-	const Records *file = &l->records;
-
-	if (file->form == FORM_JSON || (file->form == FORM_TSV && !file->form_is_sure) || !is_summary(slice_kv(r->value)))
-		return ST_OK;
-	if (file->form == FORM_CSV && !file->lines.marked && file->csv.value == NULL)
-		return status_fail(ST_USAGE, SUMMARY_DOUBT ": copy collections with dump --json, or name the column with "
-			"--value to store this text");
-	if (l->summary_line == 0)
-		l->summary_line = file->lines.number;
-	return ST_OK;
-}
-
 /* A record into the batch. Not OK: it is wrong, or ST_CLOSED: sending failed and note_failure() knows. */
 static Status
 add_record(Load *l, const Record *r)
 {
 	kv_write_options o = { .ttl_ms = r->ttl_ms > 0 ? r->ttl_ms : l->options.ttl_ms };
+	uint64_t now = r->expires_ms > 0 ? clock_wall_ms() : 0;
 	Status st;
 
-	KV_TRY(check_summary(l, r));
-	if (r->expires_ms > 0) {
-		uint64_t now = clock_wall_ms();
-
-		if (r->expires_ms <= now) {
-			l->expired++;
-			return ST_OK;
-		}
-		o.ttl_ms = r->expires_ms - now;
+	if (!r->continued)
+		l->key_expired = r->expires_ms > 0 && r->expires_ms <= now;
+	if (l->key_expired) {
+		l->expired += !r->continued;
+		return ST_OK;
 	}
+	/* A collection that expires between its records is finished, because only its last record sets the deadline. */
+	if (r->expires_ms > 0)
+		o.ttl_ms = r->expires_ms > now ? r->expires_ms - now : 1;
 	/* Only the Redis protocol takes a TTL above PROTO_TTL_MAX. */
 	if (r->type != KV_TYPE_STRING || l->calls.client != NULL || l->database != 0 ||
-		(r->ttl_ms > PROTO_TTL_MAX && r->ttl_ms <= INT64_MAX))
-		return call_record(l, r, (Expiry){ .ms = o.ttl_ms });
+		(o.ttl_ms > PROTO_TTL_MAX && o.ttl_ms <= INT64_MAX))
+		return call_record(l, r, r->expires_ms > 0 ? (Expiry){ r->expires_ms, true } : (Expiry){ .ms = o.ttl_ms });
 	st = (Status) kv_batch_put(l->batch, r->key, r->value, &o);
 	if (st == ST_BATCH_TOO_LARGE && kv_batch_count(l->batch) > 0) {
 		if (!send_batch(l))
@@ -288,103 +283,152 @@ load_failed(Load *l, const char *bad)
 		l->stored == 1 ? " is" : "s are", perhaps);
 	snprintf(hint, sizeof hint, "to continue, load the file again, all of it or with --skip %" PRIu64,
 		l->skipped + l->whole);
+	if (l->records.lines.not_text[0] != '\0')
+		return ctl_fail_hint(l->ctl, code, ENCODING_HINT);
 	return ctl_fail_hint(l->ctl, code, bad[0] == '\0' || l->skipped + l->whole > 0 ? hint : "");
 }
 
-/* What was guessed about a table: a person looks, and may have meant something else. */
+/* Writes the last failure to `bad`, after the name of the file and any line. */
 static void
-tell_guess(const Load *l)
+locate_failure(const Load *l, char bad[BAD_MAX])
 {
-	const CsvTable *t = &l->records.table;
-
-	if ((!t->guessed && !t->perhaps_headed) || l->ctl->quiet || !isatty(STDERR_FILENO))
-		return;
-	if (t->perhaps_headed)
-		fputs("the first row is stored as a record; if it names the columns, use --header\n", stderr);
-	else if (t->headed)
-		terminal_printf(stderr,
-			"the key is column \"%.*s\", the value a JSON object of the others; --key and --value choose\n",
-			(int) t->head.cell[t->key].len, (const char *) t->head.cell[t->key].data);
+	if (l->records.lines.number > 0)
+		snprintf(bad, BAD_MAX, "%s:%lu: %s", l->name, l->records.lines.number, status_detail());
 	else
-		fputs("the key is column 1, the value a JSON object of the others; --key and --value choose\n", stderr);
+		snprintf(bad, BAD_MAX, "%s: %s", l->name, status_detail());
 }
 
-/* CsvOptions.is_heading. A script gets a record, as the documents say, and a warning. */
-static bool
-ask_heading(void *arg, Slice first_cell)
+/* Returns USAGE if the file has ended before its data did. */
+static Status
+check_end(const Load *l)
 {
-	const Load *l = arg;
-	Ctl *ctl = l->ctl;
-	bool csv = l->records.form == FORM_CSV;
-	char text[200];
-
-	if (confirm_can_ask(ctl)) {
-		snprintf(text, sizeof text, "The first row begins with \"%.*s\". Is it a heading, and not a record?",
-			(int) first_cell.len, (const char *) first_cell.data);
-		return input_yes(text);
-	}
-	snprintf(text, sizeof text, "the first row begins with \"%.*s\" and is stored as a record; use %s if it "
-		"names the columns, %s if it does not", (int) first_cell.len, (const char *) first_cell.data,
-		csv ? "--header" : "--csv", csv ? "--no-header" : "--tsv");
-	ctl_warn(ctl, text);
-	return false;
+	if (l->unfinished)
+		return status_fail(ST_USAGE, "the last record has \"more\": the file ends inside a collection");
+	if (l->records.json.scan == SCAN_NEXT && !l->ctl->agrees)
+		return status_fail(ST_USAGE, "this answer of /v1/scan is one page, and more keys follow: scan without limit=, "
+			"or add --yes to load a part");
+	if (l->records.json.scan == SCAN_RECORD && !l->ctl->agrees)
+		return status_fail(ST_USAGE, "this answer of /v1/scan lacks its last line {\"end\":true}, so it may be "
+			"incomplete: scan again, or add --yes to load a part");
+	return ST_OK;
 }
 
-/* The whole file was read, but the server may lack keys that the user expects. */
+/* Returns USAGE if a record does not fit the one before, or could not be stored. */
+static Status
+check_record(Load *l, const Record *r)
+{
+	if (l->unfinished && !r->continued)
+		return status_fail(ST_USAGE, "the record before has \"more\", but this one lacks \"from\"");
+	l->unfinished = r->more;
+	if (r->key.len > KV_KEY_MAX)
+		return status_fail(ST_USAGE, "the key has %zu bytes; at most %d are allowed", r->key.len, (int) KV_KEY_MAX);
+	if (l->value_max > 0 && r->value.len > l->value_max)
+		return status_fail(ST_USAGE, "the value has %zu bytes; at most %zu are allowed", r->value.len, l->value_max);
+	if (is_empty_collection(r) && !l->ctl->agrees)
+		return status_fail(ST_USAGE, "a %s without elements cannot be stored: remove the record, or add --yes to "
+			"leave it out", kv_type_name(r->type));
+	return ST_OK;
+}
+
+/* One pass over the file. Unless it `stores`, it only checks. `bad` gets what is wrong with the file, or "". */
 static void
-warn_of_missing(const Load *l)
+read_records(Load *l, bool stores, char bad[BAD_MAX])
 {
-	char text[160];
-
-	if (l->summary_line > 0) {
-		snprintf(text, sizeof text, "line %lu: " SUMMARY_DOUBT ", and is stored as text", l->summary_line);
-		ctl_warn(l->ctl, text);
-	}
-	if (l->records.json.scan == SCAN_NEXT)
-		ctl_warn(l->ctl, "this answer of /v1/scan is one page, and more keys follow; scan without limit=");
-	if (l->records.json.scan == SCAN_RECORD)
-		ctl_warn(l->ctl, "this answer of /v1/scan lacks its last line {\"end\":true}, so it may be incomplete");
-	if (l->empty > 0) {
-		snprintf(text, sizeof text, "%" PRIu64 " %s left out", l->empty,
-			l->empty == 1 ? "collection has no elements and is" : "collections have no elements and are");
-		ctl_warn(l->ctl, text);
-	}
-	if (l->expired > 0) {
-		snprintf(text, sizeof text, "%" PRIu64 " record%s expired and %s left out", l->expired,
-			l->expired == 1 ? " has" : "s have", l->expired == 1 ? "is" : "are");
-		ctl_warn(l->ctl, text);
-	}
-}
-
-/* Everything, then the verdict. */
-static int
-load(Load *l)
-{
-	char bad[STATUS_DETAIL_MAX + 128] = "";
 	Status st = ST_OK;
-	bool told = false;
+	bool found = true;
 
-	while (st == ST_OK && l->code == KV_OK && !ctl_interrupted) {
+	l->skipped = 0;
+	for (uint64_t n = 1; st == ST_OK && found && l->code == KV_OK && !ctl_interrupted; n++) {
 		bool skip = l->skipped < l->skip;
-		bool found = false;
 		Record r;
 
 		st = records_next(&l->records, skip, &r, &found);
-		if ((st == ST_OK && !found) || (ctl_interrupted && !told)) /* Ctrl-C at the question is no answer */
-			break;
-		if (st == ST_OK && !told)
-			tell_guess(l);
-		told = true;
 		if (st == ST_OK && !skip)
+			st = found ? check_record(l, &r) : check_end(l);
+		if (st == ST_OK && found && !skip && stores)
 			st = add_record(l, &r);
-		l->skipped += skip;
+		if (!stores && n % BATCH_RECORDS == 0)
+			progress_update(&l->progress, n, lines_bytes(&l->records.lines));
+		l->skipped += skip && found && st == ST_OK;
 	}
-	if (st == ST_OK && l->unfinished && !ctl_interrupted)
-		st = status_fail(ST_USAGE, "the last record has \"more\": the file ends inside a collection");
-	if (st != ST_OK && l->code == KV_OK && l->records.lines.number > 0)
-		snprintf(bad, sizeof bad, "%s:%lu: %s", l->name, l->records.lines.number, status_detail());
-	else if (st != ST_OK && l->code == KV_OK) /* it is about the file */
-		snprintf(bad, sizeof bad, "%s: %s", l->name, status_detail());
+	bad[0] = '\0';
+	if (st != ST_OK && l->code == KV_OK)
+		locate_failure(l, bad);
+}
+
+/* Begins the file again, at `offset` of `fd`. */
+static Status
+restart(Records *r, int fd, off_t offset, const char *encoding)
+{
+	Records fresh = { .lines = { .fd = fd, .decoder.encoding = encoding }, .form = r->form,
+		.form_is_sure = r->form_is_sure, .csv = r->csv };
+
+	records_free(r);
+	*r = fresh;
+	return lseek(fd, offset, SEEK_SET) == offset ? ST_OK : status_fail_errno(ST_USAGE, "cannot read it again");
+}
+
+/* Returns true if the first line is a record of /v1/scan. The reader reports any failure when it gets there. */
+static bool
+begins_scan_answer(Records *r)
+{
+	const uint8_t *end = NULL;
+	Slice text = slice_of(NULL, 0);
+	Record first;
+
+	while (end == NULL && !r->lines.eof && lines_ahead(&r->lines, text.len + 1, &text) == ST_OK)
+		end = memchr(text.data, '\n', text.len);
+	return r->lines.not_text[0] == '\0' && text.len > 0 &&
+		json_parse((const char *) text.data, end != NULL ? (size_t) (end - text.data) : text.len, &r->memory,
+			&first) == ST_OK && first.of_scan;
+}
+
+/* Copies a pipe with an answer of /v1/scan to a temporary file, and reads that instead. */
+static Status
+copy_scan_answer(Load *l)
+{
+	if (l->records.form != FORM_JSON || l->ctl->agrees || !begins_scan_answer(&l->records))
+		return ST_OK;
+	KV_TRY(temporary_file(&l->copy));
+	KV_TRY(lines_copy(&l->records.lines, l->copy));
+	l->encoding = TEXT_BYTES;
+	return restart(&l->records, l->copy, 0, l->encoding);
+}
+
+/* The first pass, if the file allows two. `bad` gets what is wrong with the file, or "". */
+static void
+check_file(Load *l, char bad[BAD_MAX])
+{
+	Lines *lines = &l->records.lines;
+	struct stat info;
+	off_t start;
+
+	bad[0] = '\0';
+	if (fstat(lines->fd, &info) != 0 || !S_ISREG(info.st_mode)) {
+		if (copy_scan_answer(l) != ST_OK)
+			locate_failure(l, bad);
+		if (bad[0] != '\0' || l->copy < 0)
+			return;
+	}
+	start = lseek(lines->fd, 0, SEEK_CUR);
+	read_records(l, false, bad);
+	if (bad[0] == '\0' && restart(&l->records, lines->fd, start, l->encoding) != ST_OK)
+		locate_failure(l, bad);
+	l->skipped = 0;
+}
+
+/* Everything, then the verdict. size: of the file, or 0 if it is not known. */
+static int
+load(Load *l, uint64_t size)
+{
+	bool shown = isatty(STDERR_FILENO) && !l->ctl->quiet;
+	char bad[BAD_MAX], text[160];
+
+	progress_start(&l->progress, shown, size, "checked");
+	check_file(l, bad);
+	progress_start(&l->progress, shown, size, "loaded");
+	if (bad[0] == '\0')
+		read_records(l, true, bad);
 	finish_batches(l);
 	if (l->code == KV_OK)
 		(void) finish_calls(l, ST_OK);
@@ -394,7 +438,11 @@ load(Load *l)
 		return load_failed(l, bad);
 	if (l->skipped < l->skip)
 		return ctl_usage(l->ctl, "--skip %" PRIu64 ": %s has %" PRIu64 " records", l->skip, l->name, l->skipped);
-	warn_of_missing(l);
+	/* The original lacks these keys by now, too. */
+	snprintf(text, sizeof text, "%" PRIu64 " record%s expired and %s left out", l->expired,
+		l->expired == 1 ? " has" : "s have", l->expired == 1 ? "is" : "are");
+	if (l->expired > 0)
+		ctl_warn(l->ctl, text);
 	if (!l->ctl->quiet && !l->progress.shown)
 		output_fact(&l->ctl->out, "records", CELL_OF_U64(l->stored), NULL);
 	return EXIT_DONE;
@@ -444,6 +492,7 @@ static int
 load_fd(Ctl *ctl, Load *l)
 {
 	struct stat info;
+	kv_info server;
 	uint64_t total = 0;
 	int code = EXIT_DONE;
 
@@ -456,13 +505,14 @@ load_fd(Ctl *ctl, Load *l)
 	if (check_database(l->client, l->database) != ST_OK)
 		return ctl_usage(ctl, "%s", status_detail());
 	choose_batches(l);
+	kv_get_info(l->client, &server);
+	l->value_max = server.value_max;
 	l->batch = kv_batch_new();
 	if (l->batch == NULL) {
 		(void) status_fail(ST_OUT_OF_MEMORY, "out of memory");
 		return ctl_fail(ctl, KV_OUT_OF_MEMORY);
 	}
-	progress_start(&l->progress, isatty(STDERR_FILENO) && !ctl->quiet, total, "loaded");
-	code = load(l);
+	code = load(l, total);
 	kv_batch_free(l->batch);
 	return code;
 }
@@ -483,6 +533,7 @@ choose_form(Records *r, Format format, const char *path, const Args *a)
 	const char *delimiter = text_of(a, DELIMITER);
 	bool table = delimiter != NULL || a->option[KEY] != NULL || a->option[VALUE] != NULL || a->option[HEADER] != NULL ||
 		a->option[NO_HEADER] != NULL;
+	Form named;
 
 	r->form = table ? FORM_CSV : FORM_TSV;
 	if (a->option[JSON] != NULL || a->option[TSV] != NULL || a->option[CSV] != NULL) {
@@ -494,7 +545,7 @@ choose_form(Records *r, Format format, const char *path, const Args *a)
 		(void) form_of_name(path, &r->form);
 	if (table && r->form != FORM_CSV)
 		return status_fail(ST_USAGE, "--delimiter, --key, --value, --header and --no-header work with CSV only");
-	if (delimiter != NULL && strcmp(delimiter, "\\t") == 0)
+	if (delimiter != NULL ? strcmp(delimiter, "\\t") == 0 : form_of_name(path, &named) && named == FORM_TSV)
 		delimiter = "\t";
 	if (delimiter != NULL && (strlen(delimiter) != 1 || strchr("\"\r\n", delimiter[0]) != NULL))
 		return status_fail(ST_USAGE, "--delimiter takes one character, such as ; or \\t");
@@ -502,7 +553,10 @@ choose_form(Records *r, Format format, const char *path, const Args *a)
 		return status_fail(ST_USAGE, "use --header or --no-header, not both");
 	r->csv = (CsvOptions){ .delimiter = delimiter != NULL ? delimiter[0] : '\0', .key = text_of(a, KEY),
 		.value = text_of(a, VALUE), .heading = (a->option[HEADER] != NULL) - (a->option[NO_HEADER] != NULL) };
-	return a->option[ENCODING] != NULL ? encoding_parse(text_of(a, ENCODING), &r->lines.encoding) : ST_OK;
+	r->lines.decoder.encoding = text_of(a, ENCODING);
+	if (a->option[ENCODING] != NULL && a->option[ENCODING]->len == 0)
+		return status_fail(ST_USAGE, "--encoding needs a name, such as windows-1252");
+	return ST_OK;
 }
 
 static Status
@@ -512,6 +566,8 @@ choose_options(Load *l, const Args *a)
 	l->options.ttl_ms = a->number[TTL];
 	if (a->option[SKIP] != NULL && u64_parse(text_of(a, SKIP), &l->skip) != ST_OK)
 		return status_prefix(ST_USAGE, "--skip");
+	if (a->option[ACK] != NULL && l->database != 0)
+		return status_fail(ST_USAGE, "--ack works in database 0 only: leave it out");
 	return ack_parse(a->option[ACK], &l->options);
 }
 
@@ -533,23 +589,25 @@ int
 run_load(Ctl *ctl, const Args *a)
 {
 	const char *path = a->n > 0 && strcmp(a->positional[0].data, "-") != 0 ? a->positional[0].data : NULL;
-	Load l = { .ctl = ctl, .name = path != NULL ? path : "stdin", .records.lines.fd = STDIN_FILENO };
-	int code;
+	Load l = { .ctl = ctl, .name = path != NULL ? path : "stdin", .copy = -1 };
+	int fd = STDIN_FILENO, code;
 
-	if (choose_options(&l, a) != ST_OK || choose_form(&l.records, ctl->out.format, path, a) != ST_OK)
-		return ctl_usage(ctl, "%s", status_detail());
 	l.database = ctl->shell_database;
 	if (!database_option(ctl, a->option[DATABASE], &l.database))
 		return EXIT_USAGE;
-	l.records.csv.is_heading = ask_heading;
-	l.records.csv.arg = &l;
+	if (choose_options(&l, a) != ST_OK || choose_form(&l.records, ctl->out.format, path, a) != ST_OK)
+		return ctl_usage(ctl, "%s", status_detail());
+	l.encoding = text_of(a, ENCODING);
 	if (path == NULL && ctl->shell)
 		return ctl_usage(ctl, "name a file, because kvctl reads the commands from standard input");
-	if (path != NULL && open_file(path, &l.records.lines.fd) != ST_OK)
+	if (path != NULL && open_file(path, &fd) != ST_OK)
 		return ctl_fail(ctl, ST_USAGE);
+	l.records.lines.fd = fd;
 	code = load_fd(ctl, &l);
 	if (path != NULL)
-		close(l.records.lines.fd);
+		close(fd);
+	if (l.copy >= 0)
+		close(l.copy);
 	records_free(&l.records);
 	return code;
 }

@@ -6,7 +6,9 @@
  *
  * A collection has "type" and "elements" in place of "value". A large one has several records: see doc/data-files.md.
  *
- * The lines of /v1/scan are records, too. They have key64, value64 and expires_ms, and a last line without a key.
+ * dump writes a deadline, expires_ms, in place of ttl_ms, so that a later load revives no key.
+ *
+ * The lines of /v1/scan are records, too. They have key64 and value64, and a last line without a key.
  */
 #include <inttypes.h>
 
@@ -381,7 +383,7 @@ json_write(Buf *out, const Record *r)
 	KV_TRY(escape_json(out, slice_kv(r->key)));
 	KV_TRY(buf_append(out, ",\"value\":", 9));
 	KV_TRY(escape_json(out, slice_kv(r->value)));
-	if (r->ttl_ms > 0)
-		KV_TRY(buf_printf(out, ",\"ttl_ms\":%" PRIu64, r->ttl_ms));
+	if (r->expires_ms > 0)
+		KV_TRY(buf_printf(out, ",\"expires_ms\":%" PRIu64, r->expires_ms));
 	return buf_append(out, "}\n", 2);
 }

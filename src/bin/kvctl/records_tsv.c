@@ -6,6 +6,7 @@
  * not at all. tsv_write() escapes the first byte of what would be in doubt.
  */
 #include <ctype.h>
+#include <strings.h>
 
 #include "common/integer.h"
 #include "kvctl.h"
@@ -134,9 +135,6 @@ tsv_doubt(const char *line, size_t len, bool of_sheet)
 	if (key_quoted || value_quoted)
 		return status_fail(ST_USAGE, "the %s is in quotes: use --csv if a spreadsheet put them there, --tsv if "
 			"they are part of it", key_quoted ? "key" : "value");
-	if (of_sheet && !utf8_valid(slice_of(line, len)))
-		return status_fail(ST_USAGE, "the text is not UTF-8: use --encoding windows-1252 if it is in that encoding, "
-			"--tsv to store its bytes unchanged");
 	if (is_summary(value))
 		return status_fail(ST_USAGE, SUMMARY_DOUBT ": copy collections with dump --json, or use --tsv to store "
 			"this text");
@@ -144,21 +142,50 @@ tsv_doubt(const char *line, size_t len, bool of_sheet)
 	return doubt_path(value, "value");
 }
 
+bool
+tsv_is_heading(Slice line)
+{
+	static const char heading[] = "key\tvalue";
+
+	return line.len == strlen(heading) && strncasecmp((const char *) line.data, heading, line.len) == 0;
+}
+
 /* --- writing --------------------------------------------------------------------------------- */
 
-/* Write the byte at `at` as \xHH, unless an escape begins there. */
+/* Write the character at `at` as \xHH for each byte, unless an escape begins there. */
 static Status
 escape_first(Buf *out, size_t at)
 {
-	char hex[5];
-
 	if (at == out->len || out->data[at] == '\\' || out->data[at] == '\t')
 		return ST_OK;
-	snprintf(hex, sizeof hex, "\\x%02x", out->data[at]);
-	KV_TRY(buf_reserve(out, 3));
-	memmove(out->data + at + 4, out->data + at + 1, out->len - at - 1);
-	memcpy(out->data + at, hex, 4);
-	out->len += 3;
+	for (size_t n = utf8_length(out->data + at, out->len - at); n > 0; n--, at += 4) {
+		char hex[5];
+
+		snprintf(hex, sizeof hex, "\\x%02x", out->data[at]);
+		KV_TRY(buf_reserve(out, 3));
+		memmove(out->data + at + 4, out->data + at + 1, out->len - at - 1);
+		memcpy(out->data + at, hex, 4);
+		out->len += 3;
+	}
+	return ST_OK;
+}
+
+/* As escape_tsv(), but bytes that are not UTF-8 are escaped, too, so that the file is text. */
+static Status
+write_field(Buf *out, Slice field)
+{
+	while (field.len > 0) {
+		size_t valid = 0, n = 1;
+
+		while (valid < field.len && n > 0) {
+			n = field.data[valid] < 0x80 ? 1 : utf8_length(field.data + valid, field.len - valid);
+			valid += n;
+		}
+		KV_TRY(escape_tsv(out, slice_of(field.data, valid)));
+		if (valid < field.len)
+			KV_TRY(buf_printf(out, "\\x%02x", field.data[valid++]));
+		field = slice_after(field, valid);
+	}
 	return ST_OK;
 }
 
@@ -168,14 +195,15 @@ tsv_write(Buf *out, const Record *r)
 	size_t start = out->len;
 	size_t value;
 
-	KV_TRY(escape_tsv(out, slice_kv(r->key)));
+	KV_TRY(write_field(out, slice_kv(r->key)));
 	KV_TRY(buf_append(out, "\t", 1));
 	value = out->len;
-	KV_TRY(escape_tsv(out, slice_kv(r->value)));
+	KV_TRY(write_field(out, slice_kv(r->value)));
 	if (tsv_doubt((const char *) out->data + start, out->len - start, false) != ST_OK) {
 		KV_TRY(escape_first(out, value));
 		KV_TRY(escape_first(out, start));
-	} else if (slice_has_prefix(slice_kv(r->key), slice_str("\xef\xbb\xbf"))) /* no byte-order mark */
+	} else if (slice_has_prefix(slice_kv(r->key), slice_str(TEXT_MARK)) ||
+		(start == 0 && tsv_is_heading(slice_buf(out)))) /* a file begins with no byte-order mark, and no heading */
 		KV_TRY(escape_first(out, start));
 	return buf_append(out, "\n", 1);
 }

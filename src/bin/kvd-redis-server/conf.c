@@ -12,10 +12,10 @@
 #include <strings.h>
 
 #include "common/escape.h"
+#include "common/text.h"
 #include "launcher.h"
 
 #define BLANKS " \t\r\n\v\f"
-#define BYTE_ORDER_MARK "\xef\xbb\xbf"
 #define INCLUDE_DEPTH_MAX 16
 
 static char first_file[PATH_BYTES];
@@ -91,14 +91,10 @@ conf_split(const char *line, Words *w)
 }
 
 static Status
-take_line(const char *line, size_t len, const char *file, int number)
+take_line(const char *line, const char *file, int number)
 {
 	Words w = { 0 };
 
-	if (strlen(line) != len)
-		return status_fail(ST_USAGE, "%s:%d: the line has a zero byte: save the file as UTF-8", file, number);
-	if (slice_has_prefix(slice_of(line, len), slice_str(BYTE_ORDER_MARK)))
-		line += strlen(BYTE_ORDER_MARK);
 	if (line[strspn(line, BLANKS)] == '#')
 		return ST_OK;
 	if (conf_split(line, &w) != ST_OK)
@@ -107,18 +103,43 @@ take_line(const char *line, size_t len, const char *file, int number)
 }
 
 static Status
+take_lines(char *text, const char *name)
+{
+	for (int number = 1; text != NULL; number++) {
+		char *end = strchr(text, '\n');
+
+		if (end != NULL)
+			*end++ = '\0';
+		KV_TRY(take_line(text, name, number));
+		text = end;
+	}
+	return ST_OK;
+}
+
+static Status
+read_bytes(FILE *in, const char *name, Buf *bytes)
+{
+	while (!feof(in) && !ferror(in)) {
+		KV_TRY(buf_reserve(bytes, BUFSIZ));
+		bytes->len += fread(bytes->data + bytes->len, 1, BUFSIZ, in);
+	}
+	return ferror(in) ? status_fail_errno(ST_USAGE, "cannot read \"%s\"", name) : ST_OK;
+}
+
+static Status
 read_stream(FILE *in, const char *name)
 {
-	char *line = NULL;
-	size_t room = 0;
-	ssize_t len;
-	Status st = ST_OK;
+	Buf bytes = { 0 }, text = { 0 };
+	Status st = read_bytes(in, name, &bytes);
 
-	for (int number = 1; st == ST_OK && (len = getline(&line, &room, in)) >= 0; number++)
-		st = take_line(line, (size_t) len, name, number);
-	if (st == ST_OK && ferror(in))
-		st = status_fail_errno(ST_USAGE, "cannot read \"%s\"", name);
-	free(line);
+	if (st == ST_OK)
+		st = buf_reserve(&text, TEXT_ROOM(bytes.len));
+	if (st == ST_OK)
+		st = text_decode_file(slice_buf(&bytes), name, (char *) text.data, &text.len);
+	if (st == ST_OK)
+		st = take_lines((char *) text.data, name);
+	buf_free(&bytes);
+	buf_free(&text);
 	return st;
 }
 

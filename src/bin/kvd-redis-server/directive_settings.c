@@ -32,7 +32,7 @@ value_in(const char *store, const char *file, const char *setting, const char **
 	const char *text;
 	bool has;
 
-	KV_TRY(read_text(text_of("%s/%s", store, file), &text));
+	KV_TRY(read_settings_text(store, file, &text));
 	*value =
 		config_text_find(slice_str(text), setting, found, &has) == ST_OK && has ? text_of("%s", found) : NULL;
 	return ST_OK;

@@ -14,6 +14,7 @@
 #include "common/kv_assert.h"
 #include "launcher.h"
 #include "port/config_files.h"
+#include "port/config_files.h"
 #include "port/fs.h"
 
 /* One allocation of room_of(). All of them form a list, newest first. */
@@ -122,6 +123,18 @@ read_text(const char *path, const char **text)
 		return st == ST_NOT_FOUND ? ST_OK : st;
 	*text = text_of("%s", bytes);
 	free(bytes);
+	return ST_OK;
+}
+
+Status
+read_settings_text(const char *store, const char *file, const char **text)
+{
+	char path[FS_PATH_MAX];
+	Slice read;
+
+	KV_TRY(config_read(store, file, path, &read));
+	*text = read.data != NULL ? text_of("%s", (const char *) read.data) : "";
+	free((void *) read.data);
 	return ST_OK;
 }
 

@@ -11,9 +11,11 @@
 
 /* Appends `bytes` as one CSV cell, escaped and in quotes where that is needed. */
 KV_CHECK Status csv_write_cell(Buf *out, Slice bytes);
+/* Appends `bytes` as a cell {"base64":"..."}, whatever they are. */
+KV_CHECK Status csv_write_base64(Buf *out, Slice bytes);
 /*
  * Decodes a CSV cell, which is given without its quotes. *out points into the cell or into `memory`. Returns USAGE if
- * the cell is not UTF-8.
+ * its base64 is damaged.
  */
 KV_CHECK Status csv_read_cell(Slice cell, Buf *memory, Slice *out);
 

@@ -5,6 +5,7 @@
 #define PORT_CONFIG_FILES_H
 
 #include "common/config.h"
+#include "port/fs.h"
 
 #define CONFIG_FILE "kvd.conf"           /* people write it */
 #define CONFIG_AUTO_FILE "kvd.auto.conf" /* the server writes it */
@@ -31,5 +32,7 @@ KV_CHECK Status config_write_auto(const char *dir, const char *name, const char 
 KV_CHECK Status config_write_conf(const char *dir, const char *name, const char *value);
 /* Write the commented sample to dir/kvd.conf, unless there is one. */
 KV_CHECK Status config_write_sample_file(const char *dir);
+/* Sets `path` to dir/name and *text to that settings file, or to NULL if it is missing. The caller frees text->data. */
+KV_CHECK Status config_read(const char *dir, const char *name, char path[FS_PATH_MAX], Slice *text);
 
 #endif

@@ -9,7 +9,7 @@
 
 #include <stdint.h>
 
-#include "common/status.h"
+#include "common/bytes.h"
 
 #define CREDENTIALS_USER_MAX 63
 #define CREDENTIALS_PASSWORD_MAX 255
@@ -26,10 +26,16 @@ typedef struct Credentials {
  */
 KV_CHECK Status credentials_set(Credentials *c, const char *user, const char *password);
 /*
- * Removes a UTF-8 byte-order mark from `text`, the contents of the password file `path`. Returns USAGE if the file is
- * UTF-16.
+ * Sets c->password to the first line of the file `path`, or of standard input if that is NULL. Returns USAGE if the
+ * line is no valid password, or has a space at either end. The file's owner and mode are not checked, because a
+ * container's secrets often belong to another user.
  */
-KV_CHECK Status credentials_skip_bom(char *text, const char *path);
+KV_CHECK Status credentials_read_password(const char *path, Credentials *c);
+/*
+ * Returns a clause for an error message that names an invisible character in `s`, or "". The text itself may be a
+ * secret.
+ */
+const char *credentials_invisible_part(Slice s);
 /*
  * Unless *c has a password, fills in what is missing: first from the environment (KVD_USER, KVD_PASSWORD,
  * KVD_PASSWORD_FILE), and then from this server's line in ~/.kvpass. Finding nothing is OK. Returns USAGE for an

@@ -192,6 +192,8 @@ KV_CHECK Status fs_give_to_owner(const char *path);
 void fs_change_in_place(const char *dir);
 /* Whole small file into *out (malloc'ed, NUL-terminated past *len; caller frees). Refuses files over max. */
 KV_CHECK Status fs_read_file(const char *path, size_t max, char **out, size_t *len);
+/* The same for a file that people edit: *out is its text (common/text.h). Returns USAGE if the file is no text. */
+KV_CHECK Status fs_read_text(const char *path, size_t max, char **out, size_t *len);
 /* Is the file there? Fails if it is there and cannot be opened. */
 KV_CHECK Status fs_exists(const char *path, bool *exists);
 /* Is there something that is no directory? */

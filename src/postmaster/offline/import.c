@@ -19,6 +19,7 @@
 #include "common/key_table.h"
 #include "ipc/logclock.h"
 #include "ipc/procslot.h"
+#include "common/text.h"
 #include "port/clock.h"
 #include "port/config_files.h"
 #include "port/fs.h"
@@ -49,8 +50,6 @@ typedef struct KnownLease {
 static struct {
 	const char *path;
 	int fd;
-	/* The offset at which the file's text begins, after a byte-order mark. */
-	uint64_t start;
 	bool is_snapshot;
 	EtcdSnapshot snapshot;
 	EtcdUsers users;
@@ -209,12 +208,10 @@ read_line(Pass *p)
 	return read_keys(p, &line);
 }
 
-/* Splits a piece of the file into lines, continuing the line in p->text. An empty piece means the end of the file. */
+/* Splits a piece of the file's text into lines, continuing the line in p->text. */
 static Status
 read_piece(Pass *p, Slice piece)
 {
-	if (piece.len == 0)
-		return read_line(p);
 	for (const uint8_t *end; (end = memchr(piece.data, '\n', piece.len)) != NULL;) {
 		size_t len = (size_t) (end - piece.data);
 
@@ -228,17 +225,30 @@ read_piece(Pass *p, Slice piece)
 static Status
 read_file(Pass *p)
 {
-	Buf piece = { 0 };
+	TextDecoder decoder = { 0 };
+	Buf piece = { 0 }, text = { 0 };
 	Status st = buf_reserve(&piece, PIECE);
+	bool last = false;
 
-	for (uint64_t at = job.start; st == ST_OK; at += piece.len) {
+	if (st == ST_OK)
+		st = buf_reserve(&text, TEXT_ROOM(PIECE));
+	for (uint64_t at = 0; st == ST_OK && !last;) {
+		Slice rest;
+
 		st = fs_pread(job.fd, piece.data, PIECE, at, &piece.len);
+		rest = slice_buf(&piece);
+		last = piece.len < PIECE;
 		if (st == ST_OK)
-			st = read_piece(p, slice_buf(&piece));
-		if (piece.len == 0)
-			break;
+			st = text_decode(&decoder, &rest, last, (char *) text.data, &text.len) == ST_OK
+					 ? read_piece(p, slice_buf(&text))
+					 : text_fail(&decoder, job.path);
+		at += piece.len - rest.len;
 	}
+	if (st == ST_OK)
+		st = read_line(p);
+	text_end(&decoder);
 	buf_free(&piece);
+	buf_free(&text);
 	buf_free(&p->text);
 	buf_free(&p->memory);
 	buf_free(&p->last);
@@ -246,6 +256,17 @@ read_file(Pass *p)
 }
 
 /* ---- checking a snapshot or an export */
+
+/* Returns true if the text of the file's first bytes begins like JSON. read_file() reports bytes that do not fit. */
+static bool
+begins_like_json(Slice head)
+{
+	char text[TEXT_ROOM(SNAPSHOT_HEAD)];
+	size_t len;
+
+	(void) !text_decode_file(head, job.path, text, &len);
+	return text[strspn(text, " \t\r\n")] == '{';
+}
 
 static Status
 check_start(void)
@@ -264,14 +285,7 @@ check_start(void)
 						   "%s is a snapshot of kvd, not of etcd: use --restore instead of --import-etcd",
 						   job.path);
 	job.is_snapshot = bolt_recognizes(slice_of(head, len));
-	if (job.is_snapshot)
-		return ST_OK;
-	if (memcmp(head, "\xff\xfe", 2) == 0 || memcmp(head, "\xfe\xff", 2) == 0)
-		return status_fail(ST_BAD_REQUEST,
-						   "%s is in UTF-16: convert it, for example with iconv -f utf-16 -t utf-8",
-						   job.path);
-	job.start = memcmp(head, "\xef\xbb\xbf", 3) == 0 ? 3 : 0;
-	if (head[job.start + strspn(head + job.start, " \t\r\n")] == '{')
+	if (job.is_snapshot || begins_like_json(slice_of(head, len)))
 		return ST_OK;
 	return status_fail(ST_BAD_REQUEST,
 					   "%s is neither a snapshot of etcd nor an output of contrib/etcd-export, or its "

@@ -26,8 +26,7 @@ write_record(Form form, Buf *out, const Record *r)
 static Records
 records_of(Form form, Slice text)
 {
-	Records r = { .form = form,
-				  .lines = { .fd = -1, .encoding = ENCODING_UTF8, .begun = true, .eof = true } };
+	Records r = { .form = form, .lines = { .fd = -1, .eof = true } };
 
 	FUZZ_MUST(buf_append_slice(&r.lines.buf, text));
 	return r;
@@ -55,21 +54,27 @@ check_back(Form form, const Record *record)
 int
 LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
+	static const char *const encodings[] = {
+		NULL, "UTF-8", TEXT_BYTES, "UTF-16LE", "UTF-16BE", "WINDOWS-1252"
+	};
+	TextDecoder decoder = { 0 };
 	Buf text = { 0 };
-	Encoding encoding;
-	size_t mark, used;
-	bool more;
+	Slice bytes;
 
 	if (size < 2)
 		return 0;
-	(void) !encoding_find(slice_of(data + 1, size - 1), true, &encoding, &mark, &more);
-	(void) !encoding_decode((Encoding) (data[0] / 3 % 6), slice_of(data + 1, size - 1), true, &text, &used);
+	decoder.encoding = encodings[data[0] / 3 % 6];
+	bytes = slice_of(data + 1, size - 1);
+	FUZZ_MUST(buf_reserve(&text, TEXT_ROOM(bytes.len)));
+	(void) !text_decode(&decoder, &bytes, true, (char *) text.data, &text.len);
+	text_end(&decoder);
 	for (int i = 0; i < 2; i++) {
 		Form form = (Form) (data[0] % 3);
 		Records r = records_of(form, i == 0 ? slice_of(data + 1, size - 1) : slice_buf(&text));
 		bool found = true;
 		Record record;
 
+		r.csv = (CsvOptions){ .heading = data[0] / 18 % 3 - 1, .key = data[0] / 54 % 2 ? "1" : NULL };
 		while (found && records_next(&r, false, &record, &found) == ST_OK)
 			if (found)
 				check_back(form, &record);
@@ -85,9 +90,9 @@ fuzz_seeds(FuzzAdd add)
 	static const char *const texts[] = {
 		"\1{\"key\":\"a\",\"value\":\"\\u00e4\"}\n{\"key\":7,\"value\":{\"b\":[1,null]},\"ttl_ms\":5}\n",
 		"\1[{\"key\":{\"base64\":\"AAE=\"},\"value\":1.5e3},\n{\"key\":\"b\",\"value\":true}]",
-		"\2key;value\r\na;\"b \"\"c\"\"\r\nd\"\r\n'=1;'tis\r\n",
-		"\2name,price,color\napple,1,red\n\n,,\n\"pear\",2,\"{\"\"base64\"\":\"\"AA==\"\"}\"\n",
-		"\2sep=;\nkey;value;version;ttl_ms\na;b;1;5000\n",
+		"\24key;value\r\na;\"b \"\"c\"\"\r\nd\"\r\n'=1;'tis\r\n",
+		"\46key,price,color\napple,1,red\n\n,,\n\"pear\",2,\"{\"\"base64\"\":\"\"AA==\"\"}\"\n",
+		"\24sep=;\nkey;value;version;ttl_ms\na;b;1;5000\n",
 		"\3a\tb\\n\\x00\nc\t\"d\"\n",
 		"\3\"a\"\t\"b \"\"c\"\"\"\r\nd\tC:\\new\\table\r\n",
 	};

@@ -146,6 +146,42 @@ csv_split(CsvRow *row, const char *text, size_t len, char delimiter)
 	}
 }
 
+size_t
+csv_width(const CsvRow *row)
+{
+	size_t n = row->n;
+
+	while (n > 0 && row->cell[n - 1].len == 0)
+		n--;
+	return n;
+}
+
+bool
+csv_find_delimiters(Slice text, char found[sizeof CSV_DELIMITERS])
+{
+	bool quoted = false, may_open = true, has_cell = false;
+
+	memset(found, 0, sizeof CSV_DELIMITERS);
+	for (size_t i = 0; i < text.len; i++) {
+		char c = (char) text.data[i];
+		bool was_quoted = quoted;
+		bool ends_row = !quoted && (c == '\n' || c == '\r');
+		bool separates = !quoted && c != '\0' && strchr(CSV_DELIMITERS, c) != NULL;
+
+		if (ends_row && has_cell)
+			return true;
+		if (c == '"' && (quoted || may_open))
+			quoted = !quoted;
+		else if (separates && strchr(found, c) == NULL)
+			found[strlen(found)] = c;
+		else if (!separates && !ends_row && c != ' ')
+			has_cell = true;
+		/* A quote right after a closing quote opens again, because the two are one doubled quote. */
+		may_open = separates || ends_row || (may_open && c == ' ') || (was_quoted && !quoted);
+	}
+	return false;
+}
+
 void
 csv_row_free(CsvRow *row)
 {

@@ -2,15 +2,14 @@
  * files.h - files that kvctl reads and writes for its user. doc/data-files.md describes their forms.
  *
  * kvctl load and dump move keys and values, the *records*, between a server and files in TSV, CSV or JSON, the
- * *forms*. Input often comes from spreadsheets, so its encoding, delimiter and heading are detected. A wrong guess
- * would silently store wrong records, so doubtful input is refused.
+ * *forms*. Input often comes from spreadsheets. A wrong guess at its encoding, delimiter or heading would silently
+ * store wrong records, so input that does not say them needs an option.
  *
- * encoding.c          which text a file's bytes are                                  pure
  * lines.c             a file's text, piece by piece: all reading goes through it
- * csv.c csv_look.c    rows, cells, delimiter and heading of a table                  pure
- * csv_repeats.c       keys that a table has twice                                    pure
+ * csv.c               rows, cells and delimiter of a table                           pure
  * records_tsv.c records_json.c records_csv.c    records of one form
  * records.c           records of a file of any form
+ * temporary.c         a file without a name, for a pipe that has to be read twice
  * outfile.c           a file being written: the old one, or the whole new one
  * load.c dump.c       the commands
  */
@@ -23,49 +22,24 @@
 #include "common/csv_cell.h"
 #include "common/escape.h"
 #include "common/item.h"
+#include "common/text.h"
 #include "kv.h"
 
 /* The size of a buffer for a path, which is as long as Linux allows a path to be. */
 #define CTL_PATH_MAX 4096
-
-/* --- encoding.c ------------------------------------------------------------------------------ */
-
-/*
- * The encoding of an input file. Those after ENCODING_BYTES have to be decoded. With ENCODING_BYTES, even a byte-order
- * mark is data.
- */
-typedef enum Encoding {
-	ENCODING_AUTO,
-	ENCODING_UTF8,
-	ENCODING_BYTES,
-	ENCODING_UTF16LE,
-	ENCODING_UTF16BE,
-	ENCODING_CP1252
-} Encoding;
-
-KV_CHECK Status encoding_parse(const char *name, Encoding *out);
-/*
- * Detects the encoding of a file that begins with `s`. `whole` is true if the file also ends there. Sets *bom_len to
- * the length of the byte-order mark, and *more if the caller has to ask again with more bytes. Returns USAGE, and says
- * what the file seems to be, if it is not text in a supported encoding.
- */
-KV_CHECK Status encoding_find(Slice s, bool whole, Encoding *out, size_t *bom_len, bool *more);
-/*
- * Appends `s` to `out` as UTF-8, and sets *used to the number of bytes consumed. A character that is cut off at the end
- * is left over, or is an error if `last` says that the file ends there.
- */
-KV_CHECK Status encoding_decode(Encoding e, Slice s, bool last, Buf *out, size_t *used);
 
 /* --- lines.c --------------------------------------------------------------------------------- */
 
 /* The longest line of input. The largest key and value fit, even with every byte escaped as \u00HH. */
 #define LINE_MAX_BYTES (8u << 24)
 
-/* A buffered reader of a text file. Begin with { .fd = fd }, and perhaps .encoding. */
+/* A buffered reader of a text file. Begin with { .fd = fd }, and perhaps .decoder.encoding. */
 typedef struct Lines {
 	int fd;
-	/* The file's encoding. ENCODING_AUTO is replaced by the detected one when the first bytes arrive. */
-	Encoding encoding;
+	TextDecoder decoder;
+	/* Why the bytes after the text in `buf` do not fit the encoding, or "". A read that gets there reports it. */
+	char not_text[128];
+	/* The bytes that are not decoded yet, and the text. */
 	Buf raw, buf;
 	/* The offset of the first byte in `buf` that has not been returned to the caller. */
 	size_t at;
@@ -74,9 +48,7 @@ typedef struct Lines {
 	/* The number, counted from 1, of the line on which the last returned piece begins. */
 	unsigned long number;
 	unsigned long next_line;
-	bool begun, eof;
-	/* True if the file began with a byte-order mark. */
-	bool marked;
+	bool eof;
 	/* The caller sets this if lines end with CR alone. */
 	bool old_ends;
 } Lines;
@@ -95,6 +67,8 @@ void lines_count(Lines *l, const char *piece, size_t len);
 KV_CHECK Status lines_ahead(Lines *l, size_t want, Slice *out);
 /* Returns how many bytes of the file have been handed to the caller. */
 uint64_t lines_bytes(const Lines *l);
+/* Writes all text that has not been handed to the caller to `fd`, as UTF-8. */
+KV_CHECK Status lines_copy(Lines *l, int fd);
 void lines_free(Lines *l);
 
 /* --- csv.c ----------------------------------------------------------------------------------- */
@@ -116,42 +90,17 @@ typedef struct CsvRow {
 } CsvRow;
 /* Splits the text of one row into cells. Returns USAGE, with the reason, if the row is malformed. */
 KV_CHECK Status csv_split(CsvRow *row, const char *text, size_t len, char delimiter);
+/* Returns the number of cells in a row, without the empty ones at its end. */
+size_t csv_width(const CsvRow *row);
 void csv_row_free(CsvRow *row);
 
-/* --- csv_look.c ------------------------------------------------------------------------------ */
-
-typedef struct CsvLook {
-	/*
-	 * The number of rows that were examined, the cells of the first one, and the widths of the first two. A width does
-	 * not count empty cells at the end.
-	 */
-	size_t rows, first_cells, first_width, second_width;
-	/* The number of rows below the first that have two cells or more. */
-	size_t pairs;
-	/* For each of the first two cells of the first row: whether it is a word, and whether it is a number. */
-	bool word[2], numeric[2];
-	/* For each of the first two columns, how many rows below the first have a number there. */
-	size_t numeric_rows[2];
-} CsvLook;
+/* The characters that separate cells without --delimiter. Keys often contain the last, so it has a lower rank. */
+#define CSV_DELIMITERS ",;\t|"
 /*
- * Infers the delimiter from `sample`, the beginning of a file. `whole` is true if the sample is the entire file.
- * Returns USAGE if the delimiter is not clear.
+ * Sets `found` to those of CSV_DELIMITERS that the first row of `text` has outside of quotes. Rows without any cell
+ * are passed over. Returns false if the text ends before that row does.
  */
-KV_CHECK Status csv_find_delimiter(Slice sample, bool whole, char *out);
-KV_CHECK Status csv_look(Slice sample, bool whole, char delimiter, CsvLook *out);
-bool csv_looks_headed(const CsvLook *look);
-bool csv_looks_titled(const CsvLook *look);
-size_t csv_width(const CsvRow *row);
-
-/* --- csv_repeats.c --------------------------------------------------------------------------- */
-
-typedef struct CsvSeen CsvSeen;
-typedef struct CsvRepeats {
-	CsvSeen *seen;
-} CsvRepeats;
-/* Remembers a row, and sets *repeats if an earlier row had the same key and another value. */
-KV_CHECK Status csv_check_repeat(CsvRepeats *r, Slice key, Slice value, bool *repeats);
-void csv_repeats_free(CsvRepeats *r);
+bool csv_find_delimiters(Slice text, char found[sizeof CSV_DELIMITERS]);
 
 /* --- records --------------------------------------------------------------------------------- */
 
@@ -159,7 +108,7 @@ typedef struct Record {
 	kv_bytes key, value;
 	/* The key's time to live, or 0 if it has none. */
 	uint64_t ttl_ms;
-	/* The key's deadline in ms since 1970, or 0 if it has none. Only the output of /v1/scan has this member. */
+	/* The key's deadline in ms since 1970, or 0 if it has none. */
 	uint64_t expires_ms;
 	/* True if the record's version is a JSON string, as in the output of /v1/scan. */
 	bool of_scan;
@@ -194,6 +143,8 @@ bool is_summary(Slice value);
  * signs of a spreadsheet: a byte-order mark, or CR at the end of a line.
  */
 KV_CHECK Status tsv_doubt(const char *line, size_t len, bool of_sheet);
+/* Returns true for the line "key TAB value", which may be a heading if it is the first of a file. */
+bool tsv_is_heading(Slice line);
 KV_CHECK Status tsv_write(Buf *out, const Record *r);
 KV_CHECK Status json_parse(const char *text, size_t len, RecordBuf *memory, Record *out);
 KV_CHECK Status json_write(Buf *out, const Record *r);
@@ -218,34 +169,21 @@ typedef struct JsonFile {
 } JsonFile;
 
 typedef struct CsvOptions {
-	/* The character between cells, or 0 to detect it. */
+	/* The character between cells, or 0 for the one that the first row has. */
 	char delimiter;
-	/* 1 if the first row is a heading, -1 if it is not, and 0 to detect that. */
+	/* 1 if the first row is a heading, -1 if it is not, and 0 if the user has not said that. */
 	int heading;
 	const char *key, *value;
-	/*
-	 * Decides whether a first row that begins with a usual name of a key column is a heading. If this is NULL, such a
-	 * row is a record.
-	 */
-	bool (*is_heading)(void *arg, Slice first_cell);
-	void *arg;
 } CsvOptions;
 typedef struct CsvTable {
 	CsvCut cut;
 	CsvRow head, row;
-	CsvRepeats repeats;
 	size_t width, key, value, ttl;
 	bool begun, headed, object;
-	/* True if an option or the heading has named the key column. A later row may then replace an earlier one. */
-	bool key_named;
+	/* True if neither the first row nor an option has given a delimiter. No later row may have one then. */
+	bool lacks_delimiter;
 	/* True if the first row, in `head`, is a record that has not been returned yet. */
 	bool head_is_record;
-	/* True if CsvOptions.is_heading had to decide whether the first row is a heading. */
-	bool head_in_doubt;
-	/* True if there are more than two columns, and no option has chosen the key or the value among them. */
-	bool guessed;
-	/* True if the first record may really be a heading: it consists of words, and no option has settled that. */
-	bool perhaps_headed;
 } CsvTable;
 
 /*
@@ -276,6 +214,11 @@ typedef struct Records {
 } Records;
 KV_CHECK Status records_next(Records *r, bool skip, Record *out, bool *found);
 void records_free(Records *r);
+
+/* --- temporary.c ----------------------------------------------------------------------------- */
+
+/* Opens a new file in $TMPDIR or /tmp, which vanishes when it is closed. */
+KV_CHECK Status temporary_file(int *fd);
 
 /* --- outfile.c: only one OutFile may be open at a time --------------------------------------- */
 

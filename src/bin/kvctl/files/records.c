@@ -42,11 +42,7 @@ count_tabs(Slice s)
 	return n;
 }
 
-/*
- * Examines the start of a TSV file. A single "line" with a CR and several tabs means that lines end with CR alone.
- * Returns USAGE if the byte-order mark may be three bytes of a dump's first key, which is so if the next key sorts
- * after it.
- */
+/* Examines the start of a TSV file. A single "line" with a CR and several tabs means that lines end with CR alone. */
 static Status
 begin_tsv(Lines *l)
 {
@@ -58,13 +54,8 @@ begin_tsv(Lines *l)
 		KV_TRY(lines_ahead(l, want, &s));
 		newline = s.len > 0 ? memchr(s.data, '\n', s.len) : NULL;
 		want = s.len + 1;
-	} while (!l->eof && (newline == NULL ? s.len < (64u << 10) : l->marked && newline + 3 >= s.data + s.len));
+	} while (!l->eof && newline == NULL && s.len < (64u << 10));
 	l->old_ends = newline == NULL && s.len > 0 && memchr(s.data, '\r', s.len) != NULL && count_tabs(s) > 1;
-	if (l->marked && l->encoding == ENCODING_UTF8 && newline != NULL && newline + 3 < s.data + s.len &&
-		memcmp(newline + 1, "\xef\xbb\xbf", 3) >= 0)
-		return status_fail(
-			ST_USAGE, "the first three bytes may be a byte-order mark or belong to the key: use --encoding "
-					  "utf-8 or --encoding bytes");
 	return ST_OK;
 }
 
@@ -102,7 +93,7 @@ is_blank_line(const char *line, size_t len)
 }
 
 static Status
-tsv_next(Records *r, bool skip, Record *out, bool *found)
+tsv_next(Records *r, bool first, bool skip, Record *out, bool *found)
 {
 	Lines *l = &r->lines;
 	const char *line;
@@ -118,23 +109,17 @@ tsv_next(Records *r, bool skip, Record *out, bool *found)
 		len -= cr;
 	} while (is_blank_line(line, len));
 	*out = (Record){ 0 };
+	if (first && !r->form_is_sure && tsv_is_heading(slice_of(line, len)))
+		return status_fail(ST_USAGE,
+						   "is this line a heading? Use --header if it names the columns, --tsv if it is a "
+						   "record");
 	if (skip)
 		return ST_OK;
 	if (!r->form_is_sure) {
-		KV_TRY(tsv_doubt(line, len, cr || l->marked));
+		KV_TRY(tsv_doubt(line, len, cr || l->decoder.marked));
 		KV_TRY(doubt_break(l, line, len));
 	}
 	return tsv_parse(line, len, &r->memory, out);
-}
-
-/* Returns true if the first line is "key TAB value", as a spreadsheet saves it, and the user takes it for a heading. */
-static bool
-is_tsv_heading(const Records *r, const Record *first)
-{
-	if (r->form_is_sure || r->csv.is_heading == NULL || first->key.len != 3 || first->value.len != 5)
-		return false;
-	return strncasecmp(first->key.data, "key", 3) == 0 && strncasecmp(first->value.data, "value", 5) == 0 &&
-		   r->csv.is_heading(r->csv.arg, slice_kv(first->key));
 }
 
 Status
@@ -149,10 +134,7 @@ records_next(Records *r, bool skip, Record *out, bool *found)
 		return csv_next(&r->table, &r->lines, &r->csv, skip, &r->memory, out, found);
 	if (!begun)
 		KV_TRY(begin_tsv(&r->lines));
-	KV_TRY(tsv_next(r, skip, out, found));
-	if (!begun && *found && !skip && is_tsv_heading(r, out))
-		return tsv_next(r, skip, out, found);
-	return ST_OK;
+	return tsv_next(r, !begun, skip, out, found);
 }
 
 void

@@ -6,14 +6,13 @@
  *
  * One column is a key, and two are key and value. With more, the value is a JSON object of all columns but the key, so
  * that none is lost, unless --value chooses one. The first row then names the members; with --no-header they are
- * numbered. The heading that kvctl itself writes (key, value, version, ttl_ms) is recognised, so its output loads
- * again.
+ * numbered. Only the heading that kvctl itself writes (key, value, version, ttl_ms) is recognised. For any other
+ * first row the user has to say whether it is one, because no rule can tell the heading "sku,name" from a record.
  */
 #include <strings.h>
 
 #include "kvctl.h"
 
-#define SAMPLE_BYTES (64u << 10)
 #define NO_COLUMN SIZE_MAX
 
 static Slice
@@ -36,6 +35,20 @@ is_named(kv_bytes cell, const char *name)
 	return s.len == strlen(name) && strncasecmp((const char *) s.data, name, s.len) == 0;
 }
 
+/* Returns USAGE if a row has a delimiter although the first had none, as in a table with a title. */
+static Status
+check_one_column(Slice row)
+{
+	char found[sizeof CSV_DELIMITERS];
+
+	(void) csv_find_delimiters(row, found);
+	if (found[0] == '\0')
+		return ST_OK;
+	return status_fail(ST_USAGE,
+					   "this row has several cells, but the first row has one: remove a title above "
+					   "the heading, or put a key that contains , ; | or a tab in quotes");
+}
+
 /*
  * Reads the next row that is not empty, and sets *found to false at the end. With `skip`, a malformed row is no error.
  */
@@ -54,7 +67,7 @@ next_row(CsvTable *t, Lines *l, bool skip, CsvRow *row, bool *found)
 		if (csv_split(row, text, len, t->cut.delimiter) != ST_OK)
 			return skip ? ST_OK : ST_USAGE;
 	} while (csv_width(row) == 0);
-	return ST_OK;
+	return t->lacks_delimiter && !skip ? check_one_column(slice_of(text, len)) : ST_OK;
 }
 
 /* --- heading --------------------------------------------------------------------------------- */
@@ -102,7 +115,6 @@ is_own_heading(CsvTable *t, const CsvRow *row)
 	if (column[0] == NO_COLUMN || (column[1] == NO_COLUMN && csv_width(row) > 1))
 		return false;
 	t->key = column[0];
-	t->key_named = true;
 	t->value = column[1];
 	t->ttl = column[2];
 	return true;
@@ -120,9 +132,7 @@ check_names(const CsvTable *t)
 							   "column %zu has no name; if this row is a title above the heading, remove it",
 							   i + 1);
 		if (!utf8_valid(name))
-			return status_fail(ST_USAGE,
-							   "the name of column %zu is not UTF-8: save the file as \"CSV UTF-8\", or use "
-							   "--encoding windows-1252 if it is in that encoding",
+			return status_fail(ST_USAGE, "the name of column %zu is not UTF-8, so JSON cannot hold it",
 							   i + 1);
 		for (size_t k = 0; k < i && t->value == NO_COLUMN; k++)
 			if (slice_eq(name, trimmed(t->head.cell[k])))
@@ -132,26 +142,35 @@ check_names(const CsvTable *t)
 	return ST_OK;
 }
 
+/* Sets t->key to the column that an option or the heading names, or else to NO_COLUMN. */
+static Status
+find_key(CsvTable *t, const CsvOptions *o)
+{
+	t->key = NO_COLUMN;
+	if (o->key != NULL)
+		return find_column(t, o->key, "--key", &t->key);
+	for (size_t i = 0; t->headed && i < t->width; i++)
+		if (is_named(t->head.cell[i], "key"))
+			return find_column(t, "key", "--key", &t->key);
+	return ST_OK;
+}
+
 static Status
 choose_columns(CsvTable *t, const CsvOptions *o)
 {
-	t->key = 0;
 	t->value = t->ttl = NO_COLUMN;
-	for (size_t i = 0; i < t->head.n && t->headed && o->key == NULL; i++)
-		if (is_named(t->head.cell[i], "key")) {
-			t->key = i;
-			t->key_named = true;
-		}
-	t->key_named = t->key_named || o->key != NULL;
-	if (o->key != NULL)
-		KV_TRY(find_column(t, o->key, "--key", &t->key));
+	KV_TRY(find_key(t, o));
 	if (o->value != NULL)
 		KV_TRY(find_column(t, o->value, "--value", &t->value));
-	else if (t->width == 2)
+	if (t->key == NO_COLUMN && t->width > 2)
+		return status_fail(ST_USAGE, "which of the %zu columns has the key? Use --key %s", t->width,
+						   t->headed ? "NAME" : "NUMBER");
+	if (t->key == NO_COLUMN)
+		t->key = t->width == 2 && t->value == 0 ? 1 : 0;
+	if (t->value == NO_COLUMN && t->width == 2)
 		t->value = 1 - t->key;
 	t->object = t->value == NO_COLUMN && t->width > 2;
-	t->guessed = t->object && o->key == NULL;
-	for (size_t i = 0; i < t->head.n && t->headed && t->guessed && is_named(t->head.cell[t->key], "key"); i++)
+	for (size_t i = 0; t->object && o->key == NULL && i < t->width; i++)
 		if (is_named(t->head.cell[i], "value"))
 			return status_fail(ST_USAGE,
 							   "there are more columns than key and value: use --value value to ignore "
@@ -159,82 +178,76 @@ choose_columns(CsvTable *t, const CsvOptions *o)
 	return t->object && t->headed ? check_names(t) : ST_OK;
 }
 
-/* Returns true if the cell is a usual name for a key column. It could also be a key that happens to have that name. */
-static bool
-is_key_name(kv_bytes cell)
-{
-	return is_named(cell, "key") || is_named(cell, "id") || is_named(cell, "name");
-}
-
-/* Decides whether the first row is a heading, and sets t->headed. Returns USAGE if the user has to decide. */
+/* Sets `found` to the delimiters of the next row, without consuming it. */
 static Status
-find_heading(CsvTable *t, const CsvOptions *o, const CsvLook *look)
+look_at_row(Lines *l, Slice *text, char found[sizeof CSV_DELIMITERS])
 {
-	t->headed = o->heading > 0 || (o->heading == 0 && (o->key != NULL || o->value != NULL));
-	if (t->headed || o->heading < 0)
-		return ST_OK;
-	if (csv_looks_titled(look))
-		return status_fail(
-			ST_USAGE,
-			"the first row has %zu cell%s, other rows have more: remove a title, put cells that contain "
-			"the delimiter in quotes, or use --no-header",
-			look->first_width, look->first_width == 1 ? "" : "s");
-	t->headed = t->width > 2;
-	if (t->headed ? look->numeric[0] : csv_looks_headed(look))
-		return status_fail(
-			ST_USAGE, "is this row a heading? Use --header if it names the columns, --no-header if it is a "
-					  "record");
-	t->head_in_doubt = !t->headed && o->is_heading != NULL && look->rows > 1 && is_key_name(t->head.cell[0]);
-	if (t->head_in_doubt)
-		t->headed = o->is_heading(o->arg, trimmed(t->head.cell[0]));
+	*text = slice_of(NULL, 0);
+	do
+		KV_TRY(lines_ahead(l, text->len + 1, text));
+	while (!csv_find_delimiters(*text, found) && !l->eof);
 	return ST_OK;
 }
 
-/* Consumes a first line such as "sep=;", which tells spreadsheets the delimiter, and adopts that delimiter. */
+/* Takes the delimiter from the option, from a first line such as "sep=;" for spreadsheets, or from the first row. */
 static Status
-take_separator_line(CsvTable *t, Lines *l, Slice *sample)
+choose_delimiter(CsvTable *t, Lines *l, const CsvOptions *o)
 {
-	const char *line;
+	char found[sizeof CSV_DELIMITERS], *bar;
+	Slice text;
 	size_t len;
+	const char *line;
 
-	if (sample->len < 6 || strncasecmp((const char *) sample->data, "sep=", 4) != 0 ||
-		(sample->data[5] != '\n' && sample->data[5] != '\r'))
+	KV_TRY(look_at_row(l, &text, found));
+	t->cut.delimiter = o->delimiter;
+	if (text.len > 5 && strncasecmp((const char *) text.data, "sep=", 4) == 0 &&
+		(text.data[5] == '\n' || text.data[5] == '\r')) {
+		t->cut.delimiter = o->delimiter != '\0' ? o->delimiter : (char) text.data[4];
+		KV_TRY(lines_cut(l, csv_cut, &t->cut, &line, &len));
+		lines_count(l, line, len);
+	}
+	if (t->cut.delimiter != '\0')
 		return ST_OK;
-	t->cut.delimiter = (char) sample->data[4];
-	KV_TRY(lines_next(l, &line, &len));
-	return lines_ahead(l, SAMPLE_BYTES, sample);
+	l->number = 1;
+	bar = strchr(found, '|');
+	if (bar != NULL && found[1] != '\0')
+		memmove(bar, bar + 1, strlen(bar));
+	if (found[1] != '\0')
+		return status_fail(ST_USAGE,
+						   "the first row has more than one of comma, semicolon and tab: name the one "
+						   "that separates the cells with --delimiter");
+	if (found[0] == '|' && o->heading < 0)
+		return status_fail(ST_USAGE,
+						   "there is no comma, semicolon or tab: use --delimiter '|' if that separates "
+						   "the cells, or --delimiter , if there is one column");
+	t->lacks_delimiter = found[0] == '\0';
+	t->cut.delimiter = t->lacks_delimiter ? ',' : found[0];
+	return ST_OK;
 }
 
 static Status
 begin_table(CsvTable *t, Lines *l, const CsvOptions *o)
 {
-	CsvLook look;
-	Slice sample;
-	bool found;
+	bool names_columns = o->key != NULL || o->value != NULL, found;
 
-	KV_TRY(lines_ahead(l, SAMPLE_BYTES, &sample));
-	l->number = 1;
-	KV_TRY(take_separator_line(t, l, &sample));
-	if (o->delimiter != 0)
-		t->cut.delimiter = o->delimiter;
-	else if (t->cut.delimiter == 0)
-		KV_TRY(csv_find_delimiter(sample, l->eof, &t->cut.delimiter));
-	KV_TRY(csv_look(sample, l->eof, t->cut.delimiter, &look));
+	KV_TRY(choose_delimiter(t, l, o));
 	KV_TRY(next_row(t, l, false, &t->head, &found));
 	t->begun = true;
 	if (!found)
 		return ST_OK;
 	t->width = csv_width(&t->head);
-	if (t->width <= 2)
-		t->width = t->head.n > 1 || look.pairs > 0 ? 2 : 1;
-	if (o->heading == 0 && o->key == NULL && o->value == NULL && is_own_heading(t, &t->head)) {
-		t->width = csv_width(&t->head);
+	if (o->heading >= 0 && !names_columns && is_own_heading(t, &t->head))
 		return ST_OK;
-	}
-	KV_TRY(find_heading(t, o, &look));
+	if (o->heading == 0 && !names_columns)
+		return status_fail(ST_USAGE,
+						   "is this row a heading? Use --header if it names the columns, --no-header if it "
+						   "is a record%s",
+						   t->width > 2 ? "; and choose the column of the keys with --key" : "");
+	t->headed = o->heading >= 0;
 	t->head_is_record = !t->headed;
-	t->perhaps_headed = !t->headed && !t->head_in_doubt && o->heading == 0 && look.rows > 1 && look.word[0] &&
-						(t->width == 1 || look.word[1]);
+	/* The first record may have an empty value. */
+	if (!t->headed && t->width == 1 && t->head.n > 1)
+		t->width = 2;
 	return choose_columns(t, o);
 }
 
@@ -273,43 +286,17 @@ object_of(const CsvTable *t, const CsvRow *row, Buf *memory, Buf *out)
 	return buf_append(out, "}", 1);
 }
 
-/*
- * Returns USAGE if an earlier row had this key with another value, unless an option or the heading has named the key
- * column. The row would otherwise silently replace the earlier one.
- */
-static Status
-check_repeat(CsvTable *t, const Record *r)
-{
-	Slice name = t->headed ? trimmed(t->head.cell[t->key]) : slice_of(NULL, 0);
-	bool repeats = false;
-
-	if (!t->key_named)
-		KV_TRY(csv_check_repeat(&t->repeats, slice_kv(r->key), slice_kv(r->value), &repeats));
-	if (!repeats)
-		return ST_OK;
-	if (t->headed)
-		return status_fail(
-			ST_USAGE,
-			"the key \"%.*s\" is in an earlier row, too, with another value: use --key to choose a "
-			"column that differs in each row, or --key \"%.*s\" to keep the last row of each key",
-			(int) (r->key.len < 60 ? r->key.len : 60), (const char *) r->key.data,
-			(int) (name.len < 60 ? name.len : 60), (const char *) name.data);
-	return status_fail(
-		ST_USAGE,
-		"the key \"%.*s\" is in an earlier row, too, with another value: use --no-header --key %zu "
-		"to keep the last row of each key",
-		(int) (r->key.len < 60 ? r->key.len : 60), (const char *) r->key.data, t->key + 1);
-}
-
 static Status
 read_row(const CsvTable *t, const CsvRow *row, RecordBuf *memory, Record *out)
 {
 	kv_bytes ttl;
 
 	if (csv_width(row) > t->width)
-		return status_fail(ST_USAGE,
-						   "%zu cells, but %zu column%s: put a cell that contains the delimiter in quotes",
-						   csv_width(row), t->width, t->width == 1 ? "" : "s");
+		return status_fail(
+			ST_USAGE,
+			"%zu cells, but %zu column%s: put a cell that contains the delimiter in quotes, or remove a "
+			"title above the heading",
+			csv_width(row), t->width, t->width == 1 ? "" : "s");
 	if (row->n < t->width)
 		return status_fail(ST_USAGE, "%zu cell%s, but %zu columns: an empty cell needs its delimiter too",
 						   row->n, row->n == 1 ? "" : "s", t->width);
@@ -346,7 +333,11 @@ csv_next(CsvTable *t, Lines *l, const CsvOptions *o, bool skip, RecordBuf *memor
 	if (!*found || skip)
 		return ST_OK;
 	KV_TRY(read_row(t, row, memory, out));
-	return check_repeat(t, out);
+	if (o->value == NULL && t->value != NO_COLUMN && is_summary(slice_kv(row->cell[t->value])))
+		return status_fail(ST_USAGE,
+						   SUMMARY_DOUBT ": copy collections with dump --json, or name the column with "
+										 "--value to store this text");
+	return ST_OK;
 }
 
 void
@@ -354,7 +345,6 @@ csv_table_free(CsvTable *t)
 {
 	csv_row_free(&t->row);
 	csv_row_free(&t->head);
-	csv_repeats_free(&t->repeats);
 }
 
 Status
@@ -362,6 +352,7 @@ csv_write(Buf *out, const Record *r, char delimiter)
 {
 	KV_TRY(csv_write_cell(out, slice_kv(r->key)));
 	KV_TRY(buf_append(out, &delimiter, 1));
-	KV_TRY(csv_write_cell(out, slice_kv(r->value)));
+	/* load would doubt this text. */
+	KV_TRY((is_summary(slice_kv(r->value)) ? csv_write_base64 : csv_write_cell)(out, slice_kv(r->value)));
 	return buf_append(out, "\n", 1);
 }

@@ -4,8 +4,8 @@
  * Each of these files of Redis has a snapshot, or commands, or a snapshot and the commands after it. They are read
  * twice. The first pass only checks, so a file that is damaged or exceeds kvd's limits leaves kvd unchanged.
  *
- * A pipe cannot be read twice, and normally gets no such check. But if it has commands and kvd already has keys, it is
- * first copied to a temporary file: only a first pass can tell whether expired keys would replace live ones.
+ * A pipe cannot be read twice, and normally gets no such check. But if it has commands, it is first copied to a
+ * temporary file: only a first pass can tell whether they are whole, and whether expired keys would replace live ones.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -292,14 +292,30 @@ tell_age(const Import *m, uint64_t made_s)
 	import_warn(m, "this snapshot was saved at %s, %s ago, and lacks all later writes", timepoint, age);
 }
 
-static void
-warn_of_base(const Files *f)
+/* Refuses the base of an append-only file without the later parts. --yes takes it only if they are not at hand. */
+static Status
+doubt_base(const Files *f)
 {
-	import_warn(
-		f->import,
-		"%s is only the base of an append-only file, and the later writes are in the files beside it: "
-		"name their folder to import all",
-		f->path);
+	if (strcmp(f->path, "-") != 0 && beside_is_manifest(f->path))
+		return status_fail(ST_USAGE,
+						   "it is only the base of an append-only file, and the later writes are in the "
+						   "files beside it: name their folder");
+	return import_doubt(f->import,
+						"it is only the base of an append-only file: name the folder that also has the "
+						"later writes");
+}
+
+/* Checks a dump that no commands follow. */
+static Status
+doubt_dump(const Files *f, const RdbReader *r)
+{
+	char newer[CTL_PATH_MAX];
+
+	/* Redis writes on during the import, so only the first pass looks. */
+	if (f->import->checked || strcmp(f->path, "-") == 0 || !beside_is_newer_aof(f->path, r->made_s, newer))
+		return ST_OK;
+	return import_doubt(f->import, "%s is newer, so this snapshot may lack writes: import that instead",
+						newer);
 }
 
 /* Returns true if `s` is the marker that ends a snapshot, which redis-cli --rdb leaves in a pipe. */
@@ -323,8 +339,8 @@ has_command_header(Slice s)
 }
 
 /*
- * Skips what follows a dump, with a warning, because Redis does not read it either. Commands are not skipped, since an
- * append-only file may have any name.
+ * Skips what follows a dump, as Redis does, if the user agrees: it may be a second dump. Commands are not skipped,
+ * since an append-only file may have any name.
  */
 static Status
 drop_bytes_after_dump(Files *f)
@@ -337,10 +353,8 @@ drop_bytes_after_dump(Files *f)
 		(!f->ended && rest.len < HEADER_BYTES && begins_command(unread(f))))
 		return ST_OK;
 	KV_TRY(drop_rest(f));
-	import_warn(f->import,
-				"%s has %" PRIu64 " bytes after the end of its snapshot; they are ignored, as in Redis",
-				f->path, f->bytes - end);
-	return ST_OK;
+	return import_doubt(f->import, "%" PRIu64 " bytes follow the end of the snapshot, and are left out",
+						f->bytes - end);
 }
 
 static Status
@@ -361,9 +375,6 @@ read_snapshot(Files *f, bool alone)
 	KV_TRY(read_ahead(f, READ_BYTES));
 	if (is_eof_marker(unread(f)))
 		f->at += EOF_MARKER_BYTES;
-	if (r.has_slots)
-		import_warn(m, "this file is of one node of a Redis Cluster and has only its slots: import the file "
-					   "of each master");
 	if (alone && (ends_with(f->path, ".rdb") || (!r.begins_commands && !ends_with(f->path, ".aof"))))
 		KV_TRY(drop_bytes_after_dump(f));
 	if (unread(f).len > 0 && !begins_command(unread(f)) && m->tolerance.corrupt_tail == 0)
@@ -373,7 +384,9 @@ read_snapshot(Files *f, bool alone)
 		return status_fail(
 			ST_USAGE, "commands follow the snapshot, which does not announce them: import it from a file");
 	if (alone && unread(f).len == 0 && r.is_base)
-		warn_of_base(f);
+		KV_TRY(doubt_base(f));
+	if (alone && unread(f).len == 0 && !r.begins_commands)
+		KV_TRY(doubt_dump(f, &r));
 	if (alone && unread(f).len == 0 && (r.is_base || !r.begins_commands))
 		tell_age(m, r.made_s);
 	return ST_OK;
@@ -447,7 +460,8 @@ has_zeros_in_length(Slice cut)
 
 /*
  * Checks the unread bytes at the end of a file. A crash of Redis may truncate its last write, which it has not
- * confirmed. That write is dropped with a warning, as Redis would drop it. Returns CORRUPT for other damage.
+ * confirmed. Redis would drop that write, but an incomplete copy of the file looks the same, so the user has to
+ * agree. Returns CORRUPT for other damage.
  */
 static Status
 check_end(Files *f, bool last)
@@ -473,9 +487,11 @@ check_end(Files *f, bool last)
 						   "at byte %" PRIu64 ": it ends inside %s, and a truncated file is not allowed; "
 						   "redis-check-aof --fix removes that end",
 						   at, in_multi ? "a MULTI" : "a command");
-	import_warn(f->import, "%s ends inside %s, so its last %zu bytes are left out, as in Redis after a crash",
-				f->path, in_multi ? "a MULTI" : "a command", unread(f).len);
-	return ST_OK;
+	return import_doubt(
+		f->import,
+		"it ends inside %s, so its last %zu bytes are left out. That is right after a crash of "
+		"Redis, but a copy that was cut off lacks more",
+		in_multi ? "a MULTI" : "a command", unread(f).len);
 }
 
 static Status
@@ -527,15 +543,10 @@ copy_rest(Files *f, int to)
 	return ST_OK;
 }
 
-/*
- * Copies a pipe that has commands to a temporary file, so that it can be read twice. Only a first pass can tell which
- * of kvd's keys the commands would replace by expired copies.
- */
+/* Copies a pipe that has commands to a temporary file, so that it can be read twice. */
 static Status
 copy_pipe_with_commands(Files *f, Part *part)
 {
-	const char *folder = getenv("TMPDIR");
-	char path[CTL_PATH_MAX];
 	int fd;
 	Status st;
 
@@ -543,20 +554,14 @@ copy_pipe_with_commands(Files *f, Part *part)
 	KV_TRY(read_ahead(f, HEADER_BYTES));
 	if (!announces_commands(unread(f)))
 		return ST_OK;
-	(void) snprintf(path, sizeof path, "%.3000s/kvctl-import.XXXXXX",
-					folder != NULL && folder[0] != '\0' ? folder : "/tmp");
-	fd = mkstemp(path);
-	if (fd < 0)
-		return status_fail_errno(ST_USAGE, "name a file instead, or set TMPDIR: cannot make %s", path);
+	KV_TRY(temporary_file(&fd));
 	part->fd = fd;
 	f->size = 0;
-	st = fs_unlink(path);
-	if (st == ST_OK)
-		st = copy_rest(f, fd);
+	st = copy_rest(f, fd);
 	(void) close(f->fd);
 	f->rereadable = true;
 	f->import->bytes = 0;
-	return st == ST_OK ? st : status_prefix(ST_USAGE, "cannot copy it to %s", path);
+	return st == ST_OK ? st : status_prefix(ST_USAGE, "cannot copy it to $TMPDIR or /tmp");
 }
 
 /* ---- the passes */
@@ -578,7 +583,7 @@ read_part(Files *f, const Part *part, bool first, bool last)
 	if (first && !begins_command(unread(f)) && (alone || unread(f).len > 0))
 		KV_TRY(read_snapshot(f, alone));
 	else if (alone && ends_with(f->path, ".base.aof"))
-		warn_of_base(f);
+		KV_TRY(doubt_base(f));
 	return unread(f).len > 0 ? read_commands(f, last) : ST_OK;
 }
 
@@ -606,7 +611,7 @@ import_parts(Files *f)
 	Import *m = f->import;
 
 	KV_TRY(open_parts(f));
-	if (!f->rereadable && m->had_keys != 0 && f->parts.buf.len == sizeof(Part))
+	if (!f->rereadable && (m->had_keys != 0 || !m->takes_part) && f->parts.buf.len == sizeof(Part))
 		KV_TRY(copy_pipe_with_commands(f, f->parts.items));
 	if (f->rereadable) {
 		m->checks = true;

@@ -35,6 +35,21 @@ import_tell(const Import *m, const char *fmt, ...)
 	ctl_warn(m->ctl, text);
 }
 
+Status
+import_doubt(const Import *m, const char *fmt, ...)
+{
+	char text[STATUS_DETAIL_MAX];
+	va_list args;
+
+	va_start(args, fmt);
+	(void) vsnprintf(text, sizeof text, fmt, args);
+	va_end(args);
+	if (!m->takes_part)
+		return status_fail(ST_USAGE, "%s. To import it all the same, add --yes", text);
+	import_warn(m, "%s", text);
+	return ST_OK;
+}
+
 void
 import_warn_of_version(Import *m, int version)
 {
@@ -411,6 +426,7 @@ Status
 import_records(Import *m, RdbReader *r)
 {
 	for (uint64_t seen = 1;; seen++) {
+		bool had_slots = r->has_slots, had_deadlines = r->keydb_deadlines > 0;
 		RdbRecord record;
 		Status st = damage_if_too_large(rdb_read_record(r, &record));
 
@@ -419,12 +435,15 @@ import_records(Import *m, RdbReader *r)
 			return r->version == 0 ? st : status_prefix(st, "at byte %" PRIu64, r->offset);
 		if (r->begins_commands && !m->follows && !m->checked)
 			m->defers = m->spares = true;
-		if (record.kind == RDB_END && r->keydb_deadlines > 0)
-			import_warn(m,
-						"the TTLs of KeyDB's EXPIREMEMBER are left out (%" PRIu64
-						"), so those fields and members never expire; "
-						"HEXPIRE sets one on a field again",
-						r->keydb_deadlines);
+		/* A running server has said that it is in a cluster. A file says it before its first key. */
+		if (r->has_slots && !had_slots && !m->source.has_answered)
+			KV_TRY(import_doubt(m,
+								"this file is of one node of a Redis Cluster and has only its slots, so the "
+								"file of each master has to be imported"));
+		if (r->keydb_deadlines > 0 && !had_deadlines)
+			KV_TRY(import_doubt(m,
+								"the TTLs of KeyDB's EXPIREMEMBER are left out, so those fields and members "
+								"never expire; HEXPIRE sets one on a field again"));
 		if (record.kind == RDB_END)
 			return m->checks ? ST_OK : batch_send(&m->batch);
 		KV_TRY(record.kind == RDB_KEY ? take_key(m, r, &record) : import_library(m, record.name));

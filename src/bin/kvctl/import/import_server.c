@@ -146,7 +146,7 @@ dump_libraries(Import *m)
 	KV_TRY(source_say(&m->source, "FUNCTION DUMP"));
 	KV_TRY(source_answer(&m->source, &v, NULL));
 	if (v.kind == REDIS_ERROR && !slice_has_prefix(v.text, slice_str("ERR unknown command")))
-		ctl_warn(m->ctl, "Redis refuses FUNCTION DUMP, so its libraries of functions are left out");
+		return import_doubt(m, "Redis refuses FUNCTION DUMP, so any libraries of functions are left out");
 	if (v.kind == REDIS_ERROR)
 		return ST_OK;
 	KV_TRY(rdb_open_any_payload(v.text, &r.bytes));
@@ -185,8 +185,8 @@ select_database(Import *m, int database, bool has_keys)
 	if (!denied && !slice_has_prefix(v.text, slice_str("ERR")))
 		return st;
 	if (denied || has_keys)
-		import_warn(m, "Redis refuses SELECT %d, so the databases from %d on are left out", database,
-					database);
+		KV_TRY(import_doubt(m, "Redis refuses SELECT %d, so the databases from %d on are left out", database,
+							database));
 	return ST_NOT_FOUND;
 }
 
@@ -216,9 +216,9 @@ list_databases(Import *m, IntArray *listed)
 	return ST_OK;
 }
 
-/* Imports the databases above 0 that INFO has listed as having keys. */
+/* Appends the databases above 0 that INFO has listed as having keys, as far as Redis lets kvctl select them. */
 static Status
-scan_listed(Import *m, const IntArray *listed, const char *ask_deadline, Buf *page)
+reach_listed(Import *m, const IntArray *listed, IntArray *reached)
 {
 	const int *database = listed->items;
 
@@ -230,60 +230,79 @@ scan_listed(Import *m, const IntArray *listed, const char *ask_deadline, Buf *pa
 		st = select_database(m, database[i], true);
 		if (st != ST_OK)
 			return st == ST_NOT_FOUND ? ST_OK : st;
-		KV_TRY(scan_database(m, database[i], ask_deadline, page));
+		KV_TRY(buf_append(&reached->buf, &database[i], sizeof(int)));
 	}
 	return ST_OK;
 }
 
 /*
- * Imports the databases above 0 when INFO lists none, by trying each until SELECT fails. Some servers accept any
+ * Appends the databases above 0 when INFO lists none, by trying each until SELECT fails. Some servers accept any
  * SELECT, so that is tested first.
  */
 static Status
-scan_unlisted(Import *m, const char *ask_deadline, Buf *page)
+reach_unlisted(Import *m, IntArray *reached)
 {
 	RedisValue v;
 
 	KV_TRY(source_say(&m->source, "SELECT %d", INT32_MAX));
 	KV_TRY(source_answer(&m->source, &v, NULL));
 	if (v.kind != REDIS_ERROR) {
-		import_warn(m, "this server accepts any SELECT, and its INFO lists no databases, so all but database "
-					   "0 are left out");
-		return ST_OK;
+		KV_TRY(import_doubt(m, "this server accepts any SELECT, and its INFO lists no databases, so all but "
+							   "database 0 are left out"));
+		return select_database(m, 0, true);
 	}
 	for (int database = m->only < 0 ? 1 : m->only; m->only < 0 || database == m->only; database++) {
 		Status st = select_database(m, database, false);
 
 		if (st != ST_OK)
 			return st == ST_NOT_FOUND ? ST_OK : st;
-		KV_TRY(scan_database(m, database, ask_deadline, page));
+		KV_TRY(buf_append(&reached->buf, &database, sizeof database));
 	}
 	return ST_OK;
 }
 
-/* Imports all chosen databases with SCAN and DUMP. Redis before 7.0 lacks PEXPIRETIME, and is asked with PTTL. */
+/* Finds the databases above 0 that have to be scanned. Database 0 is selected afterwards. */
+static Status
+reach_databases(Import *m, IntArray *reached)
+{
+	IntArray listed = { 0 };
+	Status st = list_databases(m, &listed);
+
+	if (st == ST_OK && m->only != 0)
+		st = listed.buf.len > 0 ? reach_listed(m, &listed, reached) : reach_unlisted(m, reached);
+	buf_free(&listed.buf);
+	return st == ST_OK && reached->buf.len > 0 ? select_database(m, 0, true) : st;
+}
+
+/*
+ * Imports all chosen databases with SCAN and DUMP. What Redis may refuse comes first, so that no key is stored then.
+ * Redis before 7.0 lacks PEXPIRETIME, and is asked with PTTL.
+ */
 static Status
 import_by_scan(Import *m)
 {
 	const char *ask_deadline;
 	Buf page = { 0 };
-	IntArray listed = { 0 };
+	IntArray reached = { 0 };
 	RedisValue v;
 	Status st;
 
 	KV_TRY(source_say(&m->source, "PEXPIRETIME kvctl"));
 	KV_TRY(source_answer(&m->source, &v, NULL));
 	ask_deadline = v.kind == REDIS_INTEGER ? "PEXPIRETIME" : "PTTL";
-	st = list_databases(m, &listed);
+	st = reach_databases(m, &reached);
+	if (st == ST_OK)
+		st = dump_libraries(m);
 	if (st == ST_OK && m->only <= 0)
 		st = scan_database(m, 0, ask_deadline, &page);
-	if (st == ST_OK && m->only != 0)
-		st = listed.buf.len > 0 ? scan_listed(m, &listed, ask_deadline, &page)
-								: scan_unlisted(m, ask_deadline, &page);
-	buf_free(&listed.buf);
+	for (size_t i = 0; st == ST_OK && i < ARRAY_COUNT(reached); i++) {
+		st = select_database(m, reached.items[i], true);
+		if (st == ST_OK)
+			st = scan_database(m, reached.items[i], ask_deadline, &page);
+	}
+	buf_free(&reached.buf);
 	buf_free(&page);
 	KV_TRY(st);
-	KV_TRY(dump_libraries(m));
 	return m->checks ? ST_OK : batch_send(&m->batch);
 }
 
@@ -302,11 +321,11 @@ count_lines(Slice text, const char *start)
 }
 
 /*
- * Warns if Redis has data that this import does not reach: on other nodes of a cluster, or in other databases than the
- * one in the URL.
+ * Checks whether Redis has data that this import does not reach: on other nodes of a cluster, or in other
+ * databases than the one in the URL.
  */
 static Status
-warn_of_other_data(Import *m, bool names_database)
+doubt_other_data(Import *m, bool names_database)
 {
 	char own[INTEGER_TEXT_MAX + 4];
 	RedisValue v;
@@ -314,16 +333,17 @@ warn_of_other_data(Import *m, bool names_database)
 	KV_TRY(source_say(&m->source, "INFO"));
 	KV_TRY(source_answer(&m->source, &v, NULL));
 	if (count_lines(v.text, "cluster_enabled:1") > 0)
-		import_warn(
-			m, "this server is one node of a Redis Cluster and has only its own slots: import each master");
+		KV_TRY(import_doubt(m, "this server is one node of a Redis Cluster and has only its own slots, so "
+							   "each master has to be imported"));
 	KV_TRY(source_say(&m->source, "INFO keyspace"));
 	KV_TRY(source_answer(&m->source, &v, NULL));
 	(void) snprintf(own, sizeof own, "db%d:", m->only);
 	if (names_database && (v.kind == REDIS_ERROR || count_lines(v.text, "db") > count_lines(v.text, own)))
-		import_warn(
+		return import_doubt(
 			m,
-			"the URL ends with /%d, so the keys of other databases are left out; remove that to import all",
-			m->only);
+			"the URL ends with /%d, so the keys of other databases are left out: remove that to "
+			"import all, or use --database %d",
+			m->only, m->only);
 	return ST_OK;
 }
 
@@ -341,7 +361,7 @@ copy_server(Import *m, bool names_database)
 	if (v.kind == REDIS_ERROR && slice_has_prefix(v.text, slice_str("NOAUTH")))
 		return status_fail(ST_LOGIN_NEEDED,
 						   "Redis wants a password: put it into the URL, or into REDISCLI_AUTH");
-	KV_TRY(warn_of_other_data(m, names_database));
+	KV_TRY(doubt_other_data(m, names_database));
 	KV_TRY(source_say(&m->source, "REPLCONF version " VALKEY_VERSION));
 	KV_TRY(source_answer(&m->source, &v, NULL));
 	KV_TRY(source_say(&m->source, "REPLCONF capa eof"));
@@ -355,10 +375,10 @@ copy_server(Import *m, bool names_database)
 		(const char *) v.text.data,
 		m->follows
 			? "kvd cannot follow it: stop its writers, and import without --follow"
-			: "import uses SCAN and DUMP. That is no snapshot: writes during the import may be missing");
-	if (m->follows)
-		return status_fail(ST_DENIED, "%s", text);
-	ctl_warn(m->ctl, text);
+			: "it can only be read key by key, which misses writes during the import: stop its writers, and "
+			  "add --scan");
+	if (m->follows || !m->may_scan)
+		return status_fail(m->follows ? ST_DENIED : ST_USAGE, "%s", text);
 	return import_by_scan(m);
 }
 

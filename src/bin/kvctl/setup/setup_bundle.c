@@ -111,13 +111,12 @@ set_text(Buf *out, const char *text, size_t len)
 Status
 setup_read_file(const char *path, Buf *out)
 {
-	size_t len, bom_len;
+	size_t len;
 	char *text;
 	Status st;
 
-	KV_TRY(fs_read_file(path, FILE_MAX, &text, &len));
-	bom_len = strncmp(text, "\xef\xbb\xbf", 3) == 0 ? 3 : 0;
-	st = set_text(out, text + bom_len, len - bom_len);
+	KV_TRY(fs_read_text(path, FILE_MAX, &text, &len));
+	st = set_text(out, text, len);
 	free(text);
 	return st;
 }

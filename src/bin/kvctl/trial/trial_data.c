@@ -161,6 +161,8 @@ trial_check_data(Trial *t, const char *from)
 	DataCheck d = { .trial = t, .kinds.entry_size = sizeof(RefusedKind) };
 	Import m = { .ctl = t->ctl,
 				 .skips = true,
+				 .takes_part = true,
+				 .may_scan = true,
 				 .only = -1,
 				 .into = -1,
 				 .progress.shown = t->shows_progress,

@@ -207,27 +207,14 @@ static Status
 read_password(const char *path, char out[PASSWORD_MAX + 2])
 {
 	bool input = strcmp(path, "-") == 0, person = input && isatty(STDIN_FILENO) && isatty(STDERR_FILENO);
-	FILE *f = input ? stdin : fopen(path, "r");
-	/* The line has room for a byte-order mark. */
-	char line[PASSWORD_MAX + 2 + sizeof "\xef\xbb\xbf"] = "";
-	Status st;
+	Credentials read = { 0 };
 	size_t n;
 
-	if (f == NULL)
-		return status_fail_errno(ST_USAGE, "cannot read the password in %s", path);
-	if (person)
-		KV_TRY(type_password(line));
-	else if (fgets(line, sizeof line, f) == NULL)
-		line[0] = '\0';
-	if (f != stdin)
-		fclose(f);
-	st = credentials_skip_bom(line, path);
-	memcpy(out, line, PASSWORD_MAX + 1);
+	KV_TRY(person ? type_password(read.password) : credentials_read_password(input ? NULL : path, &read));
+	memcpy(out, read.password, PASSWORD_MAX + 1);
 	out[PASSWORD_MAX + 1] = '\0';
-	secret_wipe(line, sizeof line);
-	KV_TRY(st);
-	n = strcspn(out, "\r\n");
-	out[n] = '\0';
+	secret_wipe(&read, sizeof read);
+	n = strlen(out);
 	for (size_t i = 0; i < n; i++)
 		if (out[i] < ' ' || out[i] > '~')
 			n = 0;

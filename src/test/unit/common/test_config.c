@@ -145,7 +145,6 @@ bad_lines_name_file_and_line(void **state)
 	refuse_file("log_file = '", "kvd.conf:1: the value of \"log_file\" has no closing quote");
 	refuse_file("log_file = 'a''", "kvd.conf:1: the value of \"log_file\" has no closing quote");
 	refuse_file("log_file = \"a'", "kvd.conf:1: the value of \"log_file\" has no closing quote");
-	refuse_file("\xff\xfep", "kvd.conf:1: the file is UTF-16 text; save it as UTF-8");
 	refuse_file("# mine\rport = 5\r", "kvd.conf:1: the lines end with CR alone; save the file with LF or CRLF as line "
 		"ends");
 	refuse_file("log_file = 'a' b", "kvd.conf:1: unexpected text after the value of \"log_file\"");

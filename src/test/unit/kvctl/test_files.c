@@ -31,7 +31,8 @@ file_of(const void *text, size_t len)
 	char path[] = "/tmp/kvctl_files.XXXXXX";
 	int fd = mkstemp(path);
 
-	assert_true(fd >= 0);
+	if (fd < 0)
+		abort();
 	unlink(path);
 	assert_int_equal(write(fd, text, len), len);
 	assert_int_equal(lseek(fd, 0, SEEK_SET), 0);
@@ -87,62 +88,63 @@ check(Form form, const Case *c, size_t n)
 }
 #define CHECK(form, cases) check(form, cases, sizeof(cases) / sizeof((cases)[0]))
 
+#define HEADER { .heading = 1 }
+#define NO_HEADER { .heading = -1 }
+
 static void
 test_csv(void **state)
 {
 	static const Case cases[] = {
-		{ .text = "apple,red\npear,green", .want = "apple=red|pear=green|" },
-		{ .text = "\xef\xbb\xbfKey;Value\r\nfoo;1,50\r\n\r\nbar;\"x;y\"\r\n\r\n",
-		  .want = "foo=1,50|bar=x;y|" },
-		{ .text = "a\tx, y\nb\tz\n", .want = "a=x, y|b=z|" },
-		{ .text = "sep=;\r\na,b;c\r\n", .want = "a,b=c|" },
-		{ .text = "a,\"b\r\n\"\"c\"\", d\"\r\"\",e\r", .want = "a=b\r\n\"c\", d|!3: the key is empty" },
-		{ .text = "one\ntwo\n", .want = "one=|two=|" },
-		{ .text = "a|1\nb|2\n", .want = "!1: there is no comma, semicolon or tab: use --delimiter '|'" },
-		{ .text = "=\"007\",\"=\"\"1 2\"\"\"\nb,=\"\n", .want = "007=1 2|b==\"|" },
-		{ .text = " a , \"b, c\" \n   \n\" d \",  e f \n", .want = "a=b, c| d =e f|" },
-		{ .text = "a;\"b, \"\"c\"\", d\"\ne;f\n", .want = "a=b, \"c\", d|e=f|" },
-		{ .text = "value,key\nb,a\n", .want = "a=b|" },
-		{ .text = "key,value,version,ttl_ms\na,b,7,\n", .want = "a=b|" },
-		{ .text = "name,price,color\napple,007,\n,,\npear,2,\"a \"\"b\"\"\"\n",
-		  .want =
-			  "apple={\"price\":\"007\",\"color\":\"\"}|pear={\"price\":\"2\",\"color\":\"a \\\"b\\\"\"}|" },
-		{ .text = "price,Name,color\n1,apple,red\n",
-		  .want = "apple=red|",
-		  .csv = { .key = "name", .value = "color" } },
-		{ .text = "1,apple,red\n", .want = "apple=1|", .csv = { .key = "2", .value = "1", .heading = -1 } },
-		{ .text = "Name,Price\napple,x\n", .want = "apple=x|", .csv = { .heading = 1 } },
-		{ .text = "a|b;c,d\n", .want = "a=b;c,d|", .csv = { .delimiter = '|' } },
-		{ .text = "a,'=1+1\nb,'tis\nc,''-x\nd,-5\ne,=x\n", .want = "a==1+1|b='tis|c='-x|d=-5|e==x|" },
-		/* a column that nobody called the key: rows would replace each other */
-		{ .text = "customer,item,n\nc1,x,1\nc2,y,1\nc1,y,1\n",
-		  .want = "c1={\"item\":\"x\",\"n\":\"1\"}|c2={\"item\":\"y\",\"n\":\"1\"}|"
-				  "!4: the key \"c1\" is in an earlier row, too, with another value: use --key to" },
-		{ .text = "c1,x\nc1,y\n", .want = "c1=x|!2: the key \"c1\" is in an earlier row" },
-		{ .text = "c1,x\nc1,x\nc2,x\n", .want = "c1=x|c1=x|c2=x|" },
-		{ .text = "c1,x\nc1,y\n", .want = "c1=x|c1=y|", .csv = { .key = "1", .heading = -1 } },
-		{ .text = "value,key\nx,c1\ny,c1\n", .want = "c1=x|c1=y|" },
-		{ .text = "Key,a,b\nc1,x,y\nc1,x,z\n",
-		  .want = "c1={\"a\":\"x\",\"b\":\"y\"}|c1={\"a\":\"x\",\"b\":\"z\"}|" },
+		{ "apple,red\npear,green", "apple=red|pear=green|", NO_HEADER },
+		{ "\xef\xbb\xbfKey;Value\r\nfoo;1,50\r\n\r\nbar;\"x;y\"\r\n\r\n", "foo=1,50|bar=x;y|", {} },
+		{ "key\tvalue\ra\tx, y\rb\tz\r", "a=x, y|b=z|", {} },
+		{ "\n\nkey|value\na|1,5\n", "a=1,5|", {} },
+		{ "\"a,\"\";\"\tx|y\n", "a,\";=x|y|", NO_HEADER },
+		{ "sep=;\r\na,b;c\r\n", "a,b=c|", NO_HEADER },
+		{ "sep=;\rkey;value\ra;b\r", "a=b|", {} },
+		{ "a,\"b\r\n\"\"c\"\", d\"\r\"\",e\r", "a=b\r\n\"c\", d|!3: the key is empty", NO_HEADER },
+		{ "one\n\"t,wo\"\n", "one=|t,wo=|", NO_HEADER },
+		{ "a,\nb,c\n", "a=|b=c|", NO_HEADER },
+		{ "=\"007\",\"=\"\"1 2\"\"\"\nb,=\"\n", "007=1 2|b==\"|", NO_HEADER },
+		{ " a , \"b, c\" \n   \n\" d \",  e f \n", "a=b, c| d =e f|", NO_HEADER },
+		{ "a;\"b, \"\"c\"\", d\"\ne;f\n", "a=b, \"c\", d|e=f|", NO_HEADER },
+		{ "value,key\nb,a\n", "a=b|", {} },
+		{ "key,value\n", "key=value|", NO_HEADER },
+		{ "key,value,version,ttl_ms\na,b,7,\n", "a=b|", HEADER },
+		{ "name,price,color\napple,007,\n,,\npear,2,\"a \"\"b\"\"\"\n",
+		  "apple={\"price\":\"007\",\"color\":\"\"}|pear={\"price\":\"2\",\"color\":\"a \\\"b\\\"\"}|",
+		  { .key = "name" } },
+		{ "price,Name,color\n1,apple,red\n", "apple=red|", { .key = "name", .value = "color" } },
+		{ "price,name\n1,apple\n", "apple=1|", { .value = "price" } },
+		{ "1,apple,red\n", "apple=1|", { .key = "2", .value = "1", .heading = -1 } },
+		{ "Name,Price\napple,x\n", "apple=x|", HEADER },
+		{ "a|b;c,d\n", "a=b;c,d|", { .delimiter = '|', .heading = -1 } },
+		{ "a,'=1+1\nb,'tis\nc,''-x\nd,-5\ne,=x\n", "a==1+1|b='tis|c='-x|d=-5|e==x|", NO_HEADER },
+		{ "a,Key,b\nx,c1,y\n", "c1={\"a\":\"x\",\"b\":\"y\"}|", HEADER },
+		{ "a,b,c,\nx,y,z,\n", "x={\"b\":\"y\",\"c\":\"z\"}|", { .key = "a" } },
 		/* doubts and mistakes */
-		{ .text = "a;1,5\nb;2,5\n", .want = "!1: it is not clear which of comma, semicolon and tab" },
-		{ .text = "Name,Price\napple,1\npear,2\n", .want = "!1: is this row a heading?" },
-		{ .text = "1,apple,red\n2,pear,green\n", .want = "!1: is this row a heading?" },
-		{ .text = "Fruit\nname,price\napple,1\n",
-		  .want = "!1: the first row has 1 cell, other rows have more: remove a title" },
-		{ .text = "Fruit,,\nname,price,color\napple,1,red\n",
-		  .want = "!1: the first row has 1 cell, other rows have more" },
-		{ .text = "a,b,a\nx,y,z\n", .want = "!1: two columns are named \"a\"" },
-		{ .text = "a,,c\nx,y,z\n", .want = "!1: column 2 has no name" },
-		{ .text = "a,b,c\n", .want = "!1: --key x: the heading has no such column", .csv = { .key = "x" } },
-		{ .text = "a,b\nc\nd,e\n", .want = "a=b|!2: 1 cell, but 2 columns" },
-		{ .text = "a,b\nc,d\ne,f,g\n", .want = "a=b|c=d|!3: 3 cells, but 2 columns" },
-		{ .text = "a,b\n,c\n", .want = "a=b|!2: the key is empty" },
-		{ .text = "a,b\nc,\"d\ne\n", .want = "a=b|!2: the quote that opens a cell is never closed" },
-		{ .text = "a,\"b\" c\n", .want = "!1: there is text after the closing quote of cell 2" },
-		{ .text = "a,b,c,\nx,y,z,\n", .want = "x={\"b\":\"y\",\"c\":\"z\"}|" },
-		{ .text = "key,value,note\na,b,c\n", .want = "!1: there are more columns than key and value" },
-		{ .text = "a,J\xfcrgen\n", .want = "!1: byte 0xfc is not UTF-8" },
+		{ "sku,name\na,b\n", "!1: is this row a heading? Use --header", {} },
+		{ "one\ntwo\n", "!1: is this row a heading?", {} },
+		{ "a,b,c\nx,y,z\n", "!1: is this row a heading?", {} },
+		{ "a,b,c\nx,y,z\n", "!1: which of the 3 columns has the key? Use --key NAME", HEADER },
+		{ "a,b,c\nx,y,z\n", "!1: which of the 3 columns has the key? Use --key NAME", { .value = "c" } },
+		{ "a,b,c\nx,y,z\n", "!1: which of the 3 columns has the key? Use --key NUMBER", NO_HEADER },
+		{ "a;1,5\nb;2\n", "!1: the first row has more than one of comma, semicolon and tab", NO_HEADER },
+		{ "a|1\nb|2\n", "!1: there is no comma, semicolon or tab: use --delimiter '|'", NO_HEADER },
+		{ "Fruit\nname;price\napple;1\n", "!2: this row has several cells, but the first row has one",
+		  HEADER },
+		{ "Fruit,\nname,price\napple,1\n", "!2: 2 cells, but 1 column", HEADER },
+		{ "a,b,a\nx,y,z\n", "!1: two columns are named \"a\"", { .key = "b" } },
+		{ "a,,c\nx,y,z\n", "!1: column 2 has no name", { .key = "a" } },
+		{ "a,b,c\n", "!1: --key x: the heading has no such column", { .key = "x" } },
+		{ "a,b\nc\nd,e\n", "a=b|!2: 1 cell, but 2 columns", NO_HEADER },
+		{ "a,b\nc,d\ne,f,g\n", "a=b|c=d|!3: 3 cells, but 2 columns", NO_HEADER },
+		{ "a,b\n,c\n", "a=b|!2: the key is empty", NO_HEADER },
+		{ "a,b\nc,\"d\ne\n", "a=b|!2: the quote that opens a cell is never closed", NO_HEADER },
+		{ "a,\"b\" c\n", "!1: there is text after the closing quote of cell 2", NO_HEADER },
+		{ "key,value,note\na,b,c\n", "!1: there are more columns than key and value", HEADER },
+		{ "key,value\na,\"(list, 2)\"\n", "!2: the value looks like what scan prints", {} },
+		{ "key,value\ra,b\rc,J\xfcrgen\r", "a=b|!3: a byte is not UTF-8 text", {} },
 	};
 
 	(void) state;
@@ -164,10 +166,6 @@ test_tsv(void **state)
 		{ .text = "\xef\xbb\xbf"
 				  "a\t1",
 		  .want = "a=1|" },
-		{ .text = "\xff\xfe"
-				  "a\t1\n\xff\xff\t2\n",
-		  .want = "\xff\xfe"
-				  "a=1|\xff\xff=2|" },
 		/* what may mean something else */
 		{ .text = "a\t1\nb\t\"a \"\"b\"\" c\"\n", .want = "a=1|!2: the value is in quotes: use --csv" },
 		{ .text = "\"a\"\t1\n", .want = "!1: the key is in quotes: use --csv" },
@@ -177,8 +175,9 @@ test_tsv(void **state)
 		{ .text = "a\tC:\\new\\table\n", .want = "!1: the value looks like a path" },
 		{ .text = "\xef\xbb\xbf"
 				  "a\t1\n\xf0\x9f\x98\x80\t2\n",
-		  .want = "!0: the first three bytes may be" },
-		{ .text = "a\tJ\xfcrgen\na\tJ\xfcrgen\r\n", .want = "a=J\xfcrgen|!2: the text is not UTF-8" },
+		  .want = "a=1|\xf0\x9f\x98\x80=2|" },
+		{ .text = "key\tvalue\na\t1\n", .want = "!1: is this line a heading?" },
+		{ .text = "a\t1\nb\tJ\xfcrgen\n", .want = "a=1|!2: a byte is not UTF-8 text" },
 		{ .text = "a,b\n", .want = "!1: no TAB between key and value; if this is CSV, use --csv" },
 		{ .text = "{\"key\":1}\n", .want = "!1: no TAB between key and value; if this is JSON, use --json" },
 		{ .text = "a\tb\tc\n", .want = "!1: more than one TAB" },
@@ -241,25 +240,32 @@ test_encodings(void **state)
 		le[2 * i + 1] = be[2 * i] = (uint8_t) (units[i] >> 8);
 	}
 	for (Form f = FORM_TSV; f <= FORM_CSV; f += FORM_CSV) {
-		read_all(&(Records){ .form = f }, text, strlen(text), &got);
-		assert_string_equal((char *) got.data, want);
-		read_all(&(Records){ .form = f }, le, sizeof le, &got);
-		assert_string_equal((char *) got.data, want);
-		read_all(&(Records){ .form = f }, be, sizeof be, &got);
-		assert_string_equal((char *) got.data, want);
-		read_all(&(Records){ .form = f, .lines.encoding = ENCODING_UTF16LE }, le + 2, sizeof le - 2, &got);
-		assert_string_equal((char *) got.data, want);
-		read_all(&(Records){ .form = f }, le + 2, sizeof le - 2, &got);
-		assert_non_null(
-			strstr((char *) got.data,
-				   "!0: this looks like UTF-16 without a byte-order mark: use --encoding utf-16le"));
-		read_all(&(Records){ .form = f }, le, sizeof le - 1, &got);
-		assert_non_null(strstr((char *) got.data, "the file ends within a UTF-16 character"));
+		const struct {
+			const void *bytes;
+			size_t len;
+			const char *encoding, *want;
+		} cases[] = {
+			{ text, strlen(text), NULL, want },
+			{ le, sizeof le, NULL, want },
+			{ be, sizeof be, NULL, want },
+			{ be, sizeof be, "utf-16be", want },
+			{ le + 2, sizeof le - 2, "utf-16le", want },
+			{ "J\xfcrgen\t\x80", 8, "windows-1252", "J\xc3\xbcrgen=\xe2\x82\xac|" },
+			{ "\xff\xfe\t\xfc\n", 5, TEXT_BYTES, "\xff\xfe=\xfc|" },
+			{ le + 2, sizeof le - 2, NULL, "!1: a zero byte is not UTF-8 text" },
+			{ le, sizeof le - 1, NULL, "k\xc3\xa4=1|!2: the end of the file is not UTF-16LE text" },
+			{ le, sizeof le, "windows-1252", "!1: the file has the byte-order mark of UTF-16LE" },
+			{ text, strlen(text), "nonsense", "!1: this system's iconv does not know the encoding" },
+		};
+
+		for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+			read_all(&(Records){ .form = f, .csv = NO_HEADER, .lines.decoder.encoding = cases[i].encoding },
+					 cases[i].bytes, cases[i].len, &got);
+			if (strncmp((char *) got.data, cases[i].want, strlen(cases[i].want)) != 0 ||
+				(strchr(cases[i].want, '!') == NULL && strcmp((char *) got.data, cases[i].want) != 0))
+				fail_msg("case %zu gave %s", i, (char *) got.data);
+		}
 	}
-	read_all(&(Records){ .form = FORM_CSV, .lines.encoding = ENCODING_CP1252 }, "J\xfcrgen,\x80", 8, &got);
-	assert_string_equal((char *) got.data, "J\xc3\xbcrgen=\xe2\x82\xac|");
-	read_all(&(Records){ .form = FORM_CSV }, "PK\3\4....", 8, &got);
-	assert_non_null(strstr((char *) got.data, "!0: this is not text but a workbook"));
 	buf_free(&got);
 }
 
