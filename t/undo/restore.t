@@ -126,6 +126,25 @@ subtest 'on a terminal' => sub {
 	is($redis->call('DBSIZE'), 0, '... deletes');
 };
 
+subtest 'clients write while the operator reads the plan' => sub {
+	plan skip_all => 'no pseudo terminals' if !has_terminal();
+	$redis->call(MSET => map { ("pl:$_", 'old') } qw(changed deleted-later gone written-later), 1 .. 4500);
+	my $then = $c->put('other', 'x')->{version};
+	$redis->ask([qw(MSET pl:changed bad pl:added bad)], [ DEL => 'pl:gone', map {"pl:$_"} 1 .. 4500 ]);
+	my $think = sub {
+		$redis->ask([qw(MSET pl:order new pl:written-later new pl:gone new)], [qw(DEL pl:deleted-later)]);
+		return "y\n";
+	};
+	like(terminal($think, qw(restore --replace --prefix pl: --at), $then)->{screen},
+		qr/4501 keys to bring back.*1 of the listed keys left alone.*OK \(4502 restored\)/s, 'restore counts');
+	is_deeply($redis->call(MGET => map {"pl:$_"} qw(changed added 4500 order written-later gone deleted-later)),
+		[ 'old', undef, 'old', 'new', 'new', 'new', undef ], 'only the listed changes are made');
+	like(($redis->ask([ qw(KVD REVERT b), @$_[ 0, 1 ], $then, 'b', 'c', 0, $_->[2] ]))[0], qr/ticket/,
+		"refused: $_->[3]")
+		for [ qw(WRITE MISSING x), 'no ticket' ], [ qw(PLAN MISSING 123456789), 'a ticket for a plan' ],
+		[ qw(WRITE MISSING), "12345678\0", 'the ticket of other keys' ];
+};
+
 subtest 'refusals' => sub {
 	for ([ [], 2, 'name a FOLDER' ], [ [qw(f --at 1 --yes)], 2, 'takes no FOLDER' ],
 		[ [qw(--at soon)], 2, '--at: ' ],

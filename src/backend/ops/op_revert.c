@@ -54,6 +54,8 @@ typedef struct Listed {
 	bool typed, leased;
 	/* How the key differs from its old state. This is set only in Step.writes. */
 	RevertKind kind;
+	/* In Step.writes: the version that was compared with the old state, or 0 if the key was absent. */
+	uint64_t compared;
 } Listed;
 
 typedef ARRAY_OF(Listed) ListedArray;
@@ -73,14 +75,17 @@ typedef struct Step {
 	RevertSpan span;
 	ReadOptions past;
 	Snapshot then;
+	/* The version that is compared with the past, and from a ticket the internal key before which its step has ended. */
+	uint64_t compared_at;
+	Slice ticket_end;
 	Arena memory;
 	List old, new;
 	Buf ends_at, value;
 	ListedArray writes;
 	/* The items [from, to) of `writes` are those that the present transaction writes. */
 	size_t from, to;
-	/* How many of the keys to write were found to exist, when only missing keys are to be restored. */
-	uint64_t present;
+	/* For each RevertKind, how many keys are left alone because a client has written them since they were listed. */
+	uint64_t overtaken[REVERT_ADDED + 1];
 	/* For each RevertKind, how many keys have expired since they were listed. */
 	uint64_t expired[REVERT_ADDED];
 	/* For each RevertKind, how many keys have been put on a lease since they were listed. */
@@ -235,6 +240,7 @@ compare_key(Client *c, Step *s, const Listed *old, const Listed *new)
 		KV_TRY(is_same(c, s, old, new, &same));
 	if (same)
 		return ST_OK;
+	item.compared = new != NULL ? new->version : 0;
 	item.kind = new == NULL ? REVERT_MISSING : old != NULL ? REVERT_CHANGED : REVERT_ADDED;
 	if (item.kind <= s->asked->up_to && (item.leased || (new != NULL && new->leased)))
 		item.kind = REVERT_LEASED;
@@ -266,7 +272,7 @@ compare_lists(Client *c, Step *s)
 	return ST_OK;
 }
 
-/* ---- the three reads, each an OpRead */
+/* ---- the reads, each an OpRead */
 
 static bool
 looks_at_keys(const Step *s)
@@ -291,7 +297,11 @@ read_span(Client *c, void *arg)
 	if (r->action == REVERT_WRITE && r->up_to == REVERT_ADDED)
 		KV_TRY(permissions_flush());
 	KV_TRY(revert_span_find(c, r, &s->span));
-	return buf_set(&s->ends_at, slice_buf(&s->span.last));
+	if (r->ticket.len == 0 || slice_cmp(s->ticket_end, slice_buf(&s->span.last)) >= 0)
+		return buf_set(&s->ends_at, slice_buf(&s->span.last));
+	if (slice_cmp(s->ticket_end, slice_buf(&s->span.first)) <= 0)
+		return status_fail(ST_BAD_REQUEST, "this ticket belongs to another cursor or database");
+	return buf_set(&s->ends_at, s->ticket_end);
 }
 
 static Status
@@ -325,16 +335,25 @@ keep_or_release(Client *c, const Step *s)
 }
 
 static Status
+read_differences(Client *c, void *arg)
+{
+	Step *s = arg;
+
+	KV_TRY(list_keys(c, s, &s->new));
+	return compare_lists(c, s);
+}
+
+static Status
 read_present(Client *c, void *arg)
 {
 	Step *s = arg;
 
 	s->kept_ms = clock_mono_ms();
 	KV_TRY(keep_or_release(c, s));
-	if (!looks_at_keys(s))
+	if (!looks_at_keys(s) || s->asked->ticket.len > 0)
 		return ST_OK;
-	KV_TRY(list_keys(c, s, &s->new));
-	return compare_lists(c, s);
+	s->compared_at = shard_version(c->snapshot.at - 1);
+	return read_differences(c, s);
 }
 
 /* ---- writing */
@@ -399,6 +418,16 @@ put_old(Txn *t, Step *s, const Listed *item)
 	return op_collections_close(open_count);
 }
 
+/* Must the key keep what a client has written since it was listed? `version` is 0 if the key is absent now. */
+static bool
+is_overtaken(const Revert *r, const Listed *item, uint64_t version)
+{
+	if (r->only_unchanged)
+		return version != item->compared;
+	/* A plan that brings a key back has not said that it overwrites one. */
+	return version != 0 && item->kind == REVERT_MISSING && (r->up_to == REVERT_MISSING || r->ticket.len > 0);
+}
+
 /* Restores one key. It is read again, because a client may have created it or put it on a lease since it was listed. */
 static Status
 write_key(Txn *t, Step *s, const Listed *item)
@@ -409,8 +438,8 @@ write_key(Txn *t, Step *s, const Listed *item)
 
 	if (st != ST_OK && st != ST_NOT_FOUND)
 		return st;
-	if (st == ST_OK && s->asked->up_to == REVERT_MISSING) {
-		s->present++;
+	if (is_overtaken(s->asked, item, st == ST_OK ? e.version : 0)) {
+		s->overtaken[item->kind]++;
 		return ST_OK;
 	}
 	if (st == ST_OK && entry_lease(&e) != 0) {
@@ -452,7 +481,7 @@ write_keys(Txn *t, void *arg)
 	size_t n;
 	const Listed *item = items_of(&s->writes, &n);
 
-	s->present = 0;
+	memset(s->overtaken, 0, sizeof s->overtaken);
 	memset(s->expired, 0, sizeof s->expired);
 	memset(s->leased, 0, sizeof s->leased);
 	t->copies_from = &s->past;
@@ -482,18 +511,39 @@ write_in_parts(Client *c, Step *s, size_t n)
 			continue;
 		}
 		KV_TRY(st);
-		s->asked->count[REVERT_MISSING] -= s->present;
-		s->asked->count[REVERT_CHANGED] += s->present;
+		if (s->asked->up_to == REVERT_MISSING)
+			s->asked->count[REVERT_CHANGED] += s->overtaken[REVERT_MISSING];
 		for (int kind = 0; kind < REVERT_ADDED; kind++) {
 			s->asked->count[kind] -= s->expired[kind];
 			s->asked->count[REVERT_EXPIRED] += s->expired[kind];
 		}
 		for (int kind = 0; kind <= REVERT_ADDED; kind++) {
-			s->asked->count[kind] -= s->leased[kind];
+			s->asked->count[kind] -= s->leased[kind] + s->overtaken[kind];
 			s->asked->count[REVERT_LEASED] += s->leased[kind];
 		}
 		s->from = s->to;
 	}
+	return ST_OK;
+}
+
+/* A ticket is Step.compared_at in eight bytes, and then the internal key before which the step has ended. */
+static Status
+put_ticket(const Step *s, Buf *ticket)
+{
+	uint8_t version[sizeof s->compared_at];
+
+	put_u64(version, s->compared_at);
+	KV_TRY(buf_set(ticket, slice_of(version, sizeof version)));
+	return buf_append_slice(ticket, slice_buf(&s->ends_at));
+}
+
+static Status
+take_ticket(Step *s, Slice ticket)
+{
+	s->compared_at = ticket.len > sizeof s->compared_at ? get_u64(ticket.data) : 0;
+	if (s->compared_at == 0 || s->asked->action != REVERT_WRITE)
+		return status_fail(ST_BAD_REQUEST, "only WRITE takes a ticket, which must come from a step of PLAN");
+	s->ticket_end = slice_after(ticket, sizeof s->compared_at);
 	return ST_OK;
 }
 
@@ -506,6 +556,8 @@ carry_out(Client *c, Step *s)
 
 	for (size_t i = 0; i < n && r->action == REVERT_PLAN; i++)
 		KV_TRY(r->visit(r->arg, item[i].kind, op_key_given(item[i].key)));
+	if (n > 0 && r->action == REVERT_PLAN)
+		return put_ticket(s, &r->new_ticket);
 	if (n == 0 || r->action != REVERT_WRITE)
 		return ST_OK;
 	stop_point("revert");
@@ -544,18 +596,27 @@ static Status
 take_step(Client *c, Step *s)
 {
 	const ReadOptions now = { .timeout_ms = READ_MS };
-	bool wanted;
+	bool wanted, has_ticket = s->asked->ticket.len > 0;
 
+	if (has_ticket)
+		KV_TRY(take_ticket(s, s->asked->ticket));
 	KV_TRY(op_read_with(c, &now, read_span, s));
 	KV_TRY(is_wanted_shard(s->asked, &wanted));
+	if (has_ticket && !wanted)
+		return status_fail(ST_SNAPSHOT_GONE, "keys have left the shard since the plan was made");
 	if (wanted)
 		KV_TRY(op_read_with(c, &s->past, read_past, s));
 	if (wanted && s->asked->action == REVERT_BEFORE) {
 		KV_TRY(go_before_request(s->asked));
 	} else if (wanted) {
 		KV_TRY(op_read_with(c, &now, read_present, s));
+		if (has_ticket)
+			KV_TRY(op_read_with(c, &(ReadOptions){ .timeout_ms = READ_MS, .at = s->compared_at },
+								read_differences, s));
 		KV_TRY(carry_out(c, s));
 	}
+	if (has_ticket && slice_eq(slice_buf(&s->ends_at), s->ticket_end))
+		return ST_OK;
 	if (s->span.is_last && slice_eq(slice_buf(&s->ends_at), slice_buf(&s->span.last)))
 		return ST_OK;
 	return revert_set_cursor(s->asked, op_sort_key(slice_buf(&s->ends_at)));

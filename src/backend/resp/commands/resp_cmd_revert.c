@@ -18,7 +18,7 @@
 
 #define TIMEPOINT_MAX 64
 
-enum { CURSOR = 2, ACTION, SCOPE, TIMEPOINT, START, END, SHARD, WORDS };
+enum { CURSOR = 2, ACTION, SCOPE, TIMEPOINT, START, END, SHARD, TICKET, UNCHANGED, WORDS_MAX };
 
 static const char *const actions[] = { "plan", "write", "keep", "release", "before" };
 static const char *const kinds[REVERT_KINDS] = { "missing", "changed", "added", "expired", "leased" };
@@ -43,7 +43,9 @@ parse_revert(const RespRequest *r, Revert *q)
 	uint64_t shard;
 
 	if (action > REVERT_BEFORE || scope > REVERT_ADDED || r->arg[TIMEPOINT].len >= sizeof timepoint ||
-		!integer_parse_u64(r->arg[SHARD], &shard) || shard > UINT16_MAX)
+		!integer_parse_u64(r->arg[SHARD], &shard) || shard > UINT16_MAX || r->n > WORDS_MAX ||
+		(r->n > TICKET && r->arg[TICKET].len == 0) ||
+		(r->n > UNCHANGED && !resp_is_word(r->arg[UNCHANGED], "unchanged")))
 		return status_fail(ST_BAD_REQUEST, "syntax error");
 	if (r->arg[START].len > op_key_max() || r->arg[END].len > op_key_max())
 		return status_fail(ST_KEY_TOO_LARGE, "a key has at most %zu bytes", op_key_max());
@@ -60,6 +62,9 @@ parse_revert(const RespRequest *r, Revert *q)
 	q->cursor = r->arg[CURSOR];
 	q->start = r->arg[START];
 	q->end = r->arg[END];
+	if (r->n > TICKET)
+		q->ticket = r->arg[TICKET];
+	q->only_unchanged = r->n > UNCHANGED;
 	return ST_OK;
 }
 
@@ -101,13 +106,14 @@ answer_revert(RespClient *k, const Revert *q, const Buf *keys)
 						(unsigned) (q->at % 1000));
 	else
 		(void) snprintf(timepoint, sizeof timepoint, "%" PRIu64, q->at);
-	KV_TRY(resp_array(k, 4));
+	KV_TRY(resp_array(k, 5));
 	KV_TRY(resp_bulk(k, slice_buf(&q->next)));
 	KV_TRY(resp_text(k, timepoint));
 	KV_TRY(resp_array(k, REVERT_KINDS));
 	for (int kind = 0; kind < REVERT_KINDS; kind++)
 		KV_TRY(resp_int(k, (int64_t) q->count[kind]));
-	return put_keys(k, q, keys);
+	KV_TRY(put_keys(k, q, keys));
+	return resp_bulk(k, slice_buf(&q->new_ticket));
 }
 
 static Status
@@ -123,14 +129,16 @@ cmd_kvd_revert(RespClient *k, const RespRequest *r)
 		st = op_revert(&k->client, &q);
 	st = st == ST_OK ? answer_revert(k, &q, &keys) : resp_refuse(k, st);
 	buf_free(&q.next);
+	buf_free(&q.new_ticket);
 	buf_free(&keys);
 	return st;
 }
 
 const RespCommand resp_revert_commands[] = {
-	{ "kvd|revert", cmd_kvd_revert, WORDS, RESP_WRITE | RESP_NO_MULTI | RESP_BORROWS | RESP_KEY_IS_CURSOR,
+	{ "kvd|revert", cmd_kvd_revert, -TICKET, RESP_WRITE | RESP_NO_MULTI | RESP_BORROWS | RESP_KEY_IS_CURSOR,
 	  ACCESS_KEYS, RESP_KEY(CURSOR), PROTO_BATCH, "generic",
-	  "cursor PLAN|WRITE|KEEP|RELEASE|BEFORE MISSING|CHANGED|ADDED moment start end shard",
+	  "cursor PLAN|WRITE|KEEP|RELEASE|BEFORE MISSING|CHANGED|ADDED moment start end shard [ticket "
+	  "[UNCHANGED]]",
 	  "Takes one step of kvctl restore --at." },
 	{ 0 },
 };

@@ -2,7 +2,7 @@
  * restore_history.c - restore --at and --before: brings keys back from the server's history.
  *
  * The server compares and copies the keys. kvctl goes through them twice: first to show what would change, then to
- * change it.
+ * make these changes and no others.
  *
  * This undoes a wrong write or deletion without a backup, because the server keeps old versions for a while. The
  * server is told to keep the chosen point in time while the user reads the plan (revert_steps.h).
@@ -208,7 +208,7 @@ plan(Undo *u)
 	Status st;
 
 	u->steps.each_key = u->dry || u->asks || !u->ctl->quiet ? show_key : NULL;
-	st = revert_all(&u->steps, "PLAN");
+	st = revert_plan(&u->steps);
 	if (u->dry && u->listed > 0)
 		output_end(&u->ctl->out, st == ST_OK);
 	if (st != ST_OK)
@@ -233,10 +233,12 @@ warn_if_within_deletion(const Undo *u)
 	uint64_t missing;
 
 	earlier.each_key = NULL;
+	earlier.plan = (Buf){};
 	earlier.up_to = KEY_MISSING;
 	if (revert_go_before(&earlier) != ST_OK || strcmp(earlier.timepoint, u->steps.timepoint) == 0)
 		return;
-	missing = revert_all(&earlier, "PLAN") == ST_OK ? earlier.count[KEY_MISSING] : 0;
+	missing = revert_plan(&earlier) == ST_OK ? earlier.count[KEY_MISSING] : 0;
+	buf_free(&earlier.plan);
 	revert_release(&earlier);
 	if (missing <= u->steps.count[KEY_MISSING])
 		return;
@@ -275,15 +277,20 @@ static Status
 write_keys(Undo *u)
 {
 	bool shown = isatty(STDERR_FILENO) && !u->ctl->quiet;
+	uint64_t planned = keys_to_write(&u->steps);
 	Status st;
 
 	u->asked_ms = clock_mono_ms();
 	if (u->asks && !input_yes_while("Go on?", keep_while_asking, u))
 		return status_fail(ST_CONDITION_FAILED, "nothing was changed");
 	u->steps.after_step = shown ? show_progress : NULL;
-	st = revert_all(&u->steps, "WRITE");
+	st = revert_write(&u->steps);
 	if (shown)
 		(void) fputs("\r\033[K", stderr);
+	if (st == ST_OK && keys_to_write(&u->steps) < planned && !u->ctl->quiet)
+		(void) fprintf(stderr,
+					   "%" PRIu64 " of the listed keys left alone: written, leased or expired meanwhile\n",
+					   planned - keys_to_write(&u->steps));
 	if (st == ST_OK)
 		return ST_OK;
 	if (st == ST_DENIED)

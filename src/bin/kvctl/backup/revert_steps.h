@@ -39,9 +39,11 @@ typedef struct RevertSteps {
 	 */
 	uint64_t kept_ms;
 	uint64_t count[DIFFERENCES];
+	/* The steps of the last plan that have keys to write: of each the database, the cursor and the server's ticket. */
+	Buf plan;
 	/*
 	 * Callbacks, each of which may be NULL. each_key gets each key of a plan, and after_step is called after each
-	 * successful step of revert_all().
+	 * successful step of revert_write().
 	 */
 	void (*each_key)(void *arg, int database, kv_bytes difference, kv_bytes key);
 	void (*after_step)(void *arg);
@@ -61,8 +63,10 @@ KV_CHECK Status revert_go_before(RevertSteps *r);
  * Tells all shards to keep r->timepoint in their history, unless they were told in the last 30 seconds. Call it often.
  */
 KV_CHECK Status revert_keep(RevertSteps *r);
-/* Goes through all keys of the range, and sets r->count. `action` is "PLAN" to only compare, or "WRITE" to restore. */
-KV_CHECK Status revert_all(RevertSteps *r, const char *action);
+/* Compares all keys of the range, and sets r->count and r->plan. */
+KV_CHECK Status revert_plan(RevertSteps *r);
+/* Makes the changes that revert_plan() has found, and no others. r->count then has those that were made. */
+KV_CHECK Status revert_write(RevertSteps *r);
 /*
  * Returns true if a database other than 0 had keys at r->timepoint that it lacks now. Only its first keys are examined.
  */
