@@ -38,6 +38,22 @@ put_text(Buf *b, const char *name, const char *text)
 	return buf_append(b, ",", 1);
 }
 
+/* Append the values that the setting would get by a restart, and by the removal of its stored value. */
+static Status
+put_other_values(Buf *b, int i, const ConfigItem *s)
+{
+	char value[CONFIG_TEXT_MAX];
+
+	if (s->restart_needed) {
+		config_value_after_restart(i, value);
+		KV_TRY(put_text(b, "pending_value", value));
+	}
+	if (s->source != SOURCE_AUTO_FILE && s->source != SOURCE_CLUSTER)
+		return ST_OK;
+	KV_TRY(put_text(b, "reset_source", config_source_name(config_value_after_reset(i, value))));
+	return put_text(b, "reset_value", value);
+}
+
 static Status
 put_setting(Buf *b, int i)
 {
@@ -50,9 +66,10 @@ put_setting(Buf *b, int i)
 	KV_TRY(put_text(b, "default", s.def));
 	KV_TRY(put_text(b, "source", config_source_name(s.source)));
 	KV_TRY(put_text(b, "help", s.help));
-	return buf_printf(b, "\"restart\":%s,\"pending\":%s,\"writable\":%s}",
+	KV_TRY(put_other_values(b, i, &s));
+	return buf_printf(b, "\"restart\":%s,\"pending\":%s,\"guard\":%s,\"writable\":%s}",
 					  s.context == CONFIG_RESTART ? "true" : "false", s.restart_needed ? "true" : "false",
-					  may_write(&s) ? "true" : "false");
+					  config_is_guard(s.name) ? "true" : "false", may_write(&s) ? "true" : "false");
 }
 
 /* Answer with the setting whose index is `only`, or with all settings if `only` is negative. */
