@@ -19,7 +19,14 @@
 #include "http_client.h"
 #include "http_reply.h"
 
-enum { FLAG_OLD = 1, FLAG_KEEP_ALIVE = 2, FLAG_CHUNKED = 4, FLAG_HAS_BODY = 8, FLAG_PROXIED = 16 };
+enum {
+	FLAG_OLD = 1,
+	FLAG_KEEP_ALIVE = 2,
+	FLAG_CHUNKED = 4,
+	FLAG_HAS_BODY = 8,
+	FLAG_PROXIED = 16,
+	FLAG_BROWSER = 32
+};
 enum { CONTEXT_RELAYS = 1, CONTEXT_ELSEWHERE = 2 };
 enum { REQUEST_HEAD_BYTES = 10, OWN_VERSION_AT = 4, CONTEXT_BYTES = 12 };
 
@@ -40,6 +47,7 @@ flags_of(const HttpClient *k, const HttpHead *h)
 {
 	return (uint8_t) ((h->old ? FLAG_OLD : 0) | (h->keep_alive && !k->client.closing ? FLAG_KEEP_ALIVE : 0) |
 					  (h->chunked ? FLAG_CHUNKED : 0) | (k->has_value ? FLAG_HAS_BODY : 0) |
+					  (h->from_browser ? FLAG_BROWSER : 0) |
 					  (!identity()->loopback || identity()->login != LOGIN_NONE ? FLAG_PROXIED : 0));
 }
 
@@ -88,6 +96,7 @@ http_frame_take(HttpClient *k, Slice request, HttpHead *h)
 					 .old = (flags & FLAG_OLD) != 0,
 					 .keep_alive = (flags & FLAG_KEEP_ALIVE) != 0,
 					 .chunked = (flags & FLAG_CHUNKED) != 0,
+					 .from_browser = (flags & FLAG_BROWSER) != 0,
 					 .proxied = (flags & FLAG_PROXIED) != 0 };
 	for (size_t i = 0; i < sizeof texts / sizeof *texts && valid; i++) {
 		Slice text;

@@ -410,6 +410,24 @@ take_range(HttpHead *out, Seen *seen, Slice value)
 	return ST_OK;
 }
 
+static Status
+take_browser(HttpHead *out, Seen *seen, Slice value)
+{
+	(void) seen;
+	(void) value;
+	out->from_browser = true;
+	return ST_OK;
+}
+
+/* Browsers send Sec-Fetch-Dest only with TLS or to localhost, so the console names itself. */
+static Status
+take_requester(HttpHead *out, Seen *seen, Slice value)
+{
+	(void) seen;
+	out->from_browser |= http_same_word(value, "kvd-console");
+	return ST_OK;
+}
+
 /* Record whether Content-Encoding names a real encoding. Some clients put "utf-8" there, which changes nothing. */
 static Status
 take_encoding(HttpHead *out, Seen *seen, Slice value)
@@ -441,6 +459,8 @@ parse_field(Slice line, HttpHead *out, Seen *seen)
 		{ "If-None-Match", take_none_match },
 		{ "Last-Event-ID", take_event_id },
 		{ "traceparent", take_trace },
+		{ "Sec-Fetch-Dest", take_browser },
+		{ "X-Requested-With", take_requester },
 	};
 	const uint8_t *colon = memchr(line.data, ':', line.len);
 	Slice name;

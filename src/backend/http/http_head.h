@@ -39,6 +39,8 @@ typedef struct HttpHead {
 	bool encoded;
 	/* A header says that a proxy has forwarded the request. */
 	bool proxied;
+	/* A browser has sent the request: it has Sec-Fetch-Dest, or the console's X-Requested-With. */
+	bool from_browser;
 	/* The header Connection says that the sender is another kvd node. */
 	bool from_node;
 	/* The request uses HTTP/1.0. */

@@ -125,8 +125,13 @@ http_refuse(HttpClient *k, const HttpHead *h, Status st, uint64_t version)
 	log_failure(st);
 	if (code == 503)
 		snprintf(fields, sizeof fields, "Retry-After: 1\r\n");
+	/*
+	 * At Basic a browser would prompt for a password, keep it beyond the console's logout, and add it to the requests of
+	 * other sites.
+	 */
 	if (code == 401)
-		snprintf(fields, sizeof fields, "WWW-Authenticate: Basic realm=\"kvd\"\r\n");
+		snprintf(fields, sizeof fields, "WWW-Authenticate: %s realm=\"kvd\"\r\n",
+				 h != NULL && h->from_browser ? "Bearer" : "Basic");
 	if (code == 412 && version != 0)
 		http_etag_field(version, fields);
 	return http_error(&c->out, h, c->closing, code, fields, st, status_detail());
