@@ -13,8 +13,13 @@ Kvd::Browser - a Chromium without a window, for tests of the console
   $page->type('text');
   my $value = $page->run('[...document.links].length');
   $page->click('#more');
+  $page->tap('#more');                            # with the mouse, when it can be seen; tap(..., 2) is a double click
+  $page->fill('#prefix', 'text');                 # taps a field, and types key by key in place of its text
+  $page->shows('h1', qr/Keys/, 'name');           # a test that waits for the text
+  $page->questions;                               # of confirm(), which are answered with yes
+  $page->prompts;                                 # how often the browser itself would have asked for a password
   $page->text('h1');                              # and texts(): of all such elements that can be seen
-  $page->log_in('user', 'password');              # for the requests from now on
+  $page->log_in('user', 'password');              # for the requests from now on, as a proxy would
   $page->requests;                                # addresses that were asked for, the newest last
   $page->refused;                                 # those that were answered with 403
   $page->complaints;                              # errors that the page has met
@@ -24,7 +29,7 @@ Kvd::Browser - a Chromium without a window, for tests of the console
 
 It speaks the DevTools protocol over a pair of pipes: JSON, each message ended by a zero byte. C<KVD_BROWSER> names
 another program than the first of C<chromium>, C<chromium-browser>, C<google-chrome> on the path. It reaches nothing
-but this machine.
+but this machine, for which it also has the name C<plain>: to a browser, that one is not as safe as C<localhost>.
 
 =cut
 
@@ -36,6 +41,7 @@ use JSON::PP ();
 use Kvd::Test;
 use MIME::Base64 qw(encode_base64);
 use POSIX ();
+use Test::More ();
 
 use constant PATIENCE_S => 60;
 
@@ -64,12 +70,13 @@ sub new
 		qw(--headless --disable-gpu --disable-quic --no-first-run --disable-background-networking
 			--disable-component-update --disable-sync --disable-extensions --disable-dev-shm-usage
 			--no-proxy-server --remote-debugging-pipe),
-		'--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE localhost, EXCLUDE 127.0.0.1', "--user-data-dir=$base.profile",
+		'--host-resolver-rules=MAP plain 127.0.0.1, MAP * ~NOTFOUND, EXCLUDE localhost, EXCLUDE 127.0.0.1',
+		"--user-data-dir=$base.profile",
 		$> == 0 ? '--no-sandbox' : ());
 	my $pid = start_command({ err => "$base.log" }, 'sh', '-c', 'base=$1; shift; exec "$@" 3<"$base.in" 4>"$base.out"',
 		'sh', $base, program(), @options, 'about:blank');
 	my $self = bless { pid => $pid, next => 0, text => '', requests => [], complaints => [],
-		refused => [] }, $class;
+		refused => [], questions => [], prompts => 0 }, $class;
 	local $SIG{ALRM} = sub { die "the browser does not start:\n" . slurp("$base.log") };
 	alarm scaled_timeout(PATIENCE_S);
 	open $self->{to}, '>', "$base.in" or die "cannot open $base.in: $!\n";
@@ -84,6 +91,7 @@ sub new
 		width => $o{width} || 1200, height => $o{height} || 900, deviceScaleFactor => 1,
 		mobile => $o{width} && $o{width} < 600 ? JSON::PP::true : JSON::PP::false });
 	$self->dark($o{dark});
+	$self->call('Emulation.setTimezoneOverride', { timezoneId => $o{zone} }) if $o{zone};
 	return $self;
 }
 
@@ -123,17 +131,31 @@ sub note
 		if $method eq 'Log.entryAdded' && $p->{entry}{level} eq 'error' && $p->{entry}{source} ne 'network';
 	push @{ $self->{refused} }, $p->{response}{url}
 		if $method eq 'Network.responseReceived' && $p->{response}{status} == 403;
+	$self->{prompts} += grep { /\Awww-authenticate\z/i && $p->{headers}{$_} =~ /Basic/ } keys %{ $p->{headers} }
+		if $method eq 'Network.responseReceivedExtraInfo';
+	if ($method eq 'Page.javascriptDialogOpening') {
+		push @{ $self->{questions} }, $p->{message};
+		$self->post('Page.handleJavaScriptDialog', { accept => JSON::PP::true });
+	}
 	$self->{loaded} = 1 if $method eq 'Page.loadEventFired';
 	return;
 }
 
-sub call
+# Sends a command, and returns its number.
+sub post
 {
 	my ($self, $method, $params) = @_;
 	my $id = ++$self->{next};
 	my %m = (id => $id, method => $method, params => $params || {});
 	$m{sessionId} = $self->{session} if $self->{session};
 	print { $self->{to} } $json->encode(\%m), "\0" or die "the browser has ended\n";
+	return $id;
+}
+
+sub call
+{
+	my ($self, $method, $params) = @_;
+	my $id = $self->post($method, $params);
 	while (1) {
 		my $m = $self->message;
 		if (!$m->{id}) {
@@ -172,7 +194,7 @@ sub wait_for
 		sub { "$what; the page says: " . (eval { $self->run('document.body.innerText') } // $@) });
 }
 
-my %KEY = (Tab => 9, Enter => 13, Escape => 27, ArrowLeft => 37, ArrowRight => 39);
+my %KEY = (Tab => 9, Enter => 13, Escape => 27, Backspace => 8, ArrowLeft => 37, ArrowRight => 39);
 
 sub press
 {
@@ -200,6 +222,63 @@ sub click
 	return $self;
 }
 
+# Where to click. The page may move before the mouse is there, so a click that misses is swallowed, and repeated.
+my $AIM = <<'END';
+(e) => {
+	if (!('aim' in window))
+		for (const type of ['mousedown', 'click'])
+			addEventListener(type, (event) => {
+				if (window.aim && !window.aim.contains(event.target)) {
+					event.preventDefault();
+					event.stopPropagation();
+				} else if (type === 'click') {
+					window.aim = null;
+				}
+			}, true);
+	window.aim = e;
+	e.scrollIntoView({ block: 'nearest' });
+	const r = e.getClientRects()[0], x = r.x + r.width / 2, y = r.y + r.height / 2;
+	return !e.disabled && e.contains(document.elementFromPoint(x, y)) && { x, y };
+}
+END
+
+sub tap
+{
+	my ($self, $selector, $clicks) = @_;
+	my $quoted = $json->encode($selector);
+	poll_until(sub {
+		my $at = $self->wait_for("($AIM)(document.querySelector($quoted))", "$selector to be there");
+		$self->call('Input.dispatchMouseEvent', { type => 'mouseMoved', %$at });
+		for my $count (1 .. $clicks // 1) {
+			$self->call('Input.dispatchMouseEvent', { type => $_, %$at, button => 'left', clickCount => $count })
+				for qw(mousePressed mouseReleased);
+		}
+		return !eval { $self->run('Boolean(window.aim)') };
+	}, PATIENCE_S, "a click on $selector");
+	return $self;
+}
+
+sub fill
+{
+	my ($self, $selector, $text) = @_;
+	$self->tap($selector)->run('document.activeElement.select()');
+	$self->press('Backspace');
+	for my $key (split //, $text) {
+		$self->call('Input.dispatchKeyEvent', { type => 'keyDown', key => $key, text => $key });
+		$self->call('Input.dispatchKeyEvent', { type => 'keyUp', key => $key });
+	}
+	return $self;
+}
+
+sub shows
+{
+	my ($self, $selector, $wanted, $name) = @_;
+	local $Test::Builder::Level = $Test::Builder::Level + 1;
+	my $text;
+	eval { poll_until(sub { ($text = eval { $self->text($selector) =~ s/\s+/ /gr } // '') =~ $wanted }, PATIENCE_S) };
+	return Test::More::like($text, $wanted, $name);
+}
+
 sub texts
 {
 	my ($self, $selector) = @_;
@@ -218,6 +297,8 @@ sub log_in
 }
 
 sub requests { return @{ $_[0]{requests} } }
+sub questions { return @{ $_[0]{questions} } }
+sub prompts { return $_[0]{prompts} }
 sub refused { return @{ $_[0]{refused} } }
 sub complaints { return @{ $_[0]{complaints} } }
 

@@ -70,7 +70,7 @@ is($page->text('#versions li button'), 'Restore this version', '... offers the o
 must($redis, [qw(RPUSH list late)]);
 press_button($_) for 'Delete', 'Delete it for good';
 shows('dialog .message', qr/Somebody else has changed/, 'a changed collection is not deleted');
-press_button('Delete it for good');
+press_button($_) for 'Delete', 'Delete it for good';
 shows('#key-list .key', qr/\Ahash\|stream/, '... until the user has seen that');
 $page->run('location.hash = "#/keys/list"');
 shows('#past', qr/history of the key list\z/, 'its history is offered');

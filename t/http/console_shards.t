@@ -43,7 +43,8 @@ sub edit
 		$page->click('#key-list button');
 		$page->wait_for('/^(old|new)$/.test(document.querySelector("textarea").value)', 'the value');
 		$page->run('document.querySelector("textarea").value = "new"');
-		$page->click("dialog .buttons $button") for 1 .. ($button eq '.main' ? 1 : 2);
+		$page->click("dialog .buttons $button");
+		$page->click('#delete-sure') if $button ne '.main';
 		$page->wait_for('!document.querySelector("dialog").open', 'the dialog to close');
 		is($owner->client->get($key)->{status}, 'NOT_FOUND', '... and deleted') if $button ne '.main';
 		is($owner->client->get($key)->{value}, 'new', 'a key of another shard is changed') if $button eq '.main';

@@ -101,7 +101,7 @@ SKIP: {
 	ok($shows->('#connection-list tr', qr/\bann\s+redis\s+<i>lib<\/i>\s+client\|setinfo\s+a request/),
 		'connections are text');
 	$page->run('window.confirm = () => true');
-	$page->click('button[data-address$=":' . $ann->socket->sockport . '"]');
+	$page->click('button[aria-label*=":' . $ann->socket->sockport . ' "]');
 	ok(is_closed($ann) && $shows->('#connection-result', qr/was ended/), 'End ends a connection');
 	is_deeply([ $page->complaints ], [], 'the browser has no complaint');
 	$page->quit;

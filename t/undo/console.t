@@ -29,7 +29,7 @@ sub shows
 }
 
 fill_all_types($redis, 'app:');
-$redis->ask([ SELECT => 1 ], [ SET => "app:<b>\xff", 1 ], [ SELECT => 0 ]);
+$redis->call(SET => "app:<b>\xff", 1);
 my $before = contents($redis, 0, 1);
 my $version = $node->client->put('other', 'x')->{version};
 $redis->call('FLUSHALL');
@@ -43,7 +43,7 @@ $page->run('document.getElementById("undo-moment").value = ""; document.getEleme
 $page->run('{ const real = setInterval; '
 	. 'window.setInterval = (f, ms) => ms === 30e3 ? (window.due = f, 0) : real(f, ms) }');
 $page->type("$version")->click('#undo-plan');
-shows('#undo-result', qr/9 keys to bring back.*bring back app:hash.*app:<b>\\xff \(database 1\)/, 'the plan');
+shows('#undo-result', qr/9 keys to bring back.*bring back app:<b>\\xff bring back app:hash/, 'the plan');
 is_deeply(contents($redis, 0, 1), {}, '... changes nothing');
 my $steps = sub { ($redis->call(INFO => 'commandstats') =~ /kvd\|revert:calls=(\d+)/)[0] };
 my $planned = $steps->();

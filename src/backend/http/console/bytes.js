@@ -32,6 +32,16 @@ export function sameBytes(a, b) {
 }
 
 /**
+ * The order in which the server keeps keys.
+ * @param {Uint8Array} a
+ * @param {Uint8Array} b
+ */
+export function compareBytes(a, b) {
+	const i = a.findIndex((byte, at) => byte !== b[at]);
+	return i < 0 || i >= b.length ? a.length - b.length : a[i] - b[i];
+}
+
+/**
  * @param {Uint8Array} bytes
  * @returns {string | null}  null: they are no UTF-8
  */
@@ -53,36 +63,48 @@ export function plainText(bytes) {
 	return text === null || HIDDEN.test(text.replace(/[\n\t]/g, '')) ? null : text;
 }
 
-/** @param {Uint8Array} bytes */
-const hex = (bytes) => Array.from(bytes, (byte) => `\\x${byte.toString(16).padStart(2, '0')}`).join('');
+/** For each byte, how it is shown if it is no part of a longer character. */
+const BYTE_TEXTS = Array.from({ length: 256 }, (_, byte) => ({ 9: '\\t', 10: '\\n', 13: '\\r', 92: '\\\\' })[byte]
+	?? (byte >= 0x20 && byte < 0x7f ? String.fromCharCode(byte) : `\\x${byte.toString(16).padStart(2, '0')}`));
 
 /**
- * Length of the character that begins at `at`; 0 if it is none.
+ * The character of several bytes that begins at `at`, if it is valid UTF-8 and can be seen. A decoder would throw an
+ * exception for each invalid byte, which takes seconds for a binary value.
  * @param {Uint8Array} bytes
  * @param {number} at
+ * @param {number} n  its length
  */
-function characterAt(bytes, at) {
-	const first = bytes[at];
-	const n = first < 0x80 ? 1 : first >= 0xf0 ? 4 : first >= 0xe0 ? 3 : first >= 0xc0 ? 2 : 0;
-	return n > 0 && at + n <= bytes.length && decode(bytes.subarray(at, at + n)) !== null ? n : 0;
+function characterAt(bytes, at, n) {
+	let code = bytes[at] & 0xff >> n + 1;
+	for (let i = 1; i < n; i++) {
+		if (bytes[at + i] >> 6 !== 2)
+			return null;
+		code = code << 6 | bytes[at + i] & 0x3f;
+	}
+	if (code < [0x80, 0x800, 0x10000][n - 2] || code > 0x10ffff || (code >= 0xd800 && code < 0xe000))
+		return null;
+	const character = String.fromCodePoint(code);
+	return HIDDEN.test(character) ? null : character;
 }
 
 /**
- * As kvctl shows bytes: \\ \n \r \t and \xHH; everything else is what it is.
+ * As kvctl shows bytes: \\ \n \r \t and \xHH; everything else is what it is. In a single line, a space at either end
+ * could not be seen, and becomes \x20.
  * @param {Uint8Array} bytes
  * @param {string} asItIs  characters that are left alone, although they could be escaped
  */
 export function escapeBytes(bytes, asItIs = '') {
-	const names = new Map([['\\', '\\\\'], ['\n', '\\n'], ['\r', '\\r'], ['\t', '\\t']]);
+	const texts = asItIs ? BYTE_TEXTS.map((text, byte) =>
+		(asItIs.includes(String.fromCharCode(byte)) ? String.fromCharCode(byte) : text)) : BYTE_TEXTS;
 	let out = '';
 	for (let at = 0; at < bytes.length;) {
-		const n = characterAt(bytes, at);
-		const piece = bytes.subarray(at, at + (n || 1));
-		const c = n > 0 ? /** @type {string} */ (decode(piece)) : '';
-		out += c !== '' && asItIs.includes(c) ? c : names.get(c) || (c === '' || HIDDEN.test(c) ? hex(piece) : c);
-		at += piece.length;
+		const first = bytes[at];
+		const n = first >= 0xf8 || first < 0xc0 ? 1 : first >= 0xf0 ? 4 : first >= 0xe0 ? 3 : 2;
+		const character = n > 1 ? characterAt(bytes, at, n) : null;
+		out += character ?? texts[first];
+		at += character ? n : 1;
 	}
-	return out;
+	return asItIs ? out : out.replace(/^ | $/g, '\\x20');
 }
 
 /**
@@ -93,22 +115,26 @@ export function escapeBytes(bytes, asItIs = '') {
 export function unescapeBytes(text) {
 	/** @type {Record<string, number>} */
 	const names = { '\\': 92, n: 10, r: 13, t: 9 };
-	/** @type {number[]} */
-	const out = [];
-	for (let rest = text; rest !== '';) {
-		const plain = /^[^\\]+/.exec(rest);
-		const code = /^\\x([0-9a-fA-F]{2})/.exec(rest);
-		if (plain)
-			bytesOf(plain[0]).forEach((byte) => out.push(byte));
-		else if (code)
-			out.push(parseInt(code[1], 16));
-		else if (rest[1] in names)
-			out.push(names[rest[1]]);
-		else
-			throw new Error(`${rest.slice(0, 2)} means nothing here. Write \\\\ for a backslash and \\x00 for a byte.`);
-		rest = rest.slice(plain ? plain[0].length : code ? 4 : 2);
+	const typed = bytesOf(text);
+	const letter = (/** @type {number} */ at) => String.fromCharCode(typed[at] ?? 32);
+	let length = 0;
+	/* An escape is longer than its byte, so the result never overtakes what is still to be read. */
+	for (let at = 0; at < typed.length; length++) {
+		const digits = letter(at) === '\\' && letter(at + 1) === 'x' ? letter(at + 2) + letter(at + 3) : '';
+		if (letter(at) !== '\\') {
+			typed[length] = typed[at++];
+		} else if (/^[0-9a-f]{2}$/i.test(digits)) {
+			typed[length] = parseInt(digits, 16);
+			at += 4;
+		} else if (letter(at + 1) in names) {
+			typed[length] = names[letter(at + 1)];
+			at += 2;
+		} else {
+			const [, next = ''] = new TextDecoder().decode(typed.subarray(at, at + 5));
+			throw new Error(`\\${next} means nothing here. Write \\\\ for a backslash and \\x00 for a byte.`);
+		}
 	}
-	return Uint8Array.from(out);
+	return typed.slice(0, length);
 }
 
 /**

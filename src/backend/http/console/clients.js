@@ -23,6 +23,9 @@ const WAIT_TEXTS = {
 /** By the id of a connection: its requests in the last list, and its requests a second until then. */
 let lastCounts = { at: -Infinity, requests: new Map(), rates: new Map() };
 
+/** The connections in the order of their rows, and the search that has found them. */
+let listedConnections = { search: '', rows: /** @type {Connection[]} */ ([]) };
+
 /** @param {Connection[]} connections */
 function updateRates(connections) {
 	const ms = performance.now() - lastCounts.at;
@@ -49,24 +52,37 @@ function busyness(c) {
 const nameText = (text) => escapeBytes(new TextEncoder().encode(text || ''));
 
 /**
+ * An address alone does not tell a person which program this is.
+ * @param {Connection} c
+ */
+function connectionText(c) {
+	const facts = [c.user && `user ${nameText(c.user)}`, c.protocol, c.library, c.name,
+		c.command && `last command ${c.command}`].filter(Boolean);
+	return `connection ${c.id} from ${c.address}${facts.length > 0 ? ` (${facts.join(', ')})` : ''}`;
+}
+
+/**
  * @param {Connection} c
  * @param {Me} me
  * @param {number} self  the id of the page's own connection
+ * @param {boolean} closed
  */
-function connectionRow(c, me, self) {
+function connectionRow(c, me, self, closed) {
 	const rate = lastCounts.rates.get(c.id);
 	const library = [c.library, c.name].filter(Boolean).join(' ');
 	const cells = [
 		['key', c.address], ['', nameText(c.user)], ['', c.protocol || ''],
 		['', c.id === self ? 'this page' : library], ['key', c.command || ''],
-		['', WAIT_TEXTS[c.waits_for] || c.waits_for], ['number', c.idle_ms < 1000 ? '' : formatSpan(c.idle_ms)],
+		['', closed ? 'closed' : WAIT_TEXTS[c.waits_for] || c.waits_for],
+		['number', c.idle_ms < 1000 ? '' : formatSpan(c.idle_ms)],
 		['number', rate === undefined ? '' : formatCount(Math.round(rate))], ['number', formatCount(c.requests)],
 		['number', formatSize(c.bytes_in)], ['number', formatSize(c.bytes_out)],
 	];
 	const mayEnd = c.id !== self && (me.admin || (me.user !== null && c.user === me.user));
 	const button = mayEnd && make('button',
-		{ type: 'button', 'data-id': c.id, 'data-address': c.address, 'aria-label': `End ${c.address}` }, 'End');
-	return make('tr', { title: `connection ${c.id}, process ${c.pid}` },
+		{ type: 'button', 'data-id': c.id, 'aria-label': `End ${connectionText(c)}`,
+			'aria-disabled': closed && 'true' }, 'End');
+	return make('tr', { class: closed && 'closed', title: `connection ${c.id}, process ${c.pid}` },
 		...cells.map(([kind, text]) => make('td', { class: kind, title: text }, text)), make('td', {}, button));
 }
 
@@ -77,9 +93,18 @@ async function showConnections(me) {
 	updateRates(clients);
 	const found = clients.filter((c) => [c.address, c.user, c.protocol, c.library, c.name, c.command].join(' ')
 		.toLowerCase().includes(wanted)).sort((a, b) => busyness(b) - busyness(a));
-	mendList(byId('connection-list'), ...found.slice(0, CONNECTION_ROWS).map((c) => connectionRow(c, me, self)));
-	const number = `${count(found.length, 'connection')}${me.monitor ? '' : ' of your user'}.`;
-	return found.length > CONNECTION_ROWS ? `${number} Only the ${CONNECTION_ROWS} busiest are shown.` : number;
+	/* While somebody aims at a row, each keeps its place, even if its connection has closed. */
+	const list = byId('connection-list');
+	const holds = wanted === listedConnections.search
+		&& (list.matches(':hover') || list.contains(document.activeElement));
+	const open = new Map(clients.map((c) => [c.id, c]));
+	const held = holds ? listedConnections.rows.map((c) => open.get(c.id) ?? c) : [];
+	const rows = [...new Set([...held, ...found])].slice(0, CONNECTION_ROWS);
+	listedConnections = { search: wanted, rows };
+	mendList(list, ...rows.map((c) => connectionRow(c, me, self, !open.has(c.id))));
+	return [`${count(found.length, 'connection')}${me.monitor ? '' : ' of your user'}.`,
+		found.length > CONNECTION_ROWS && `Only the ${CONNECTION_ROWS} busiest are shown.`,
+		holds && 'The rows keep their places while the pointer or the focus is on them.'].filter(Boolean).join(' ');
 }
 
 /** @param {HotKey} hot */
@@ -114,20 +139,20 @@ async function fillCard(name, show) {
 
 /** @param {Me} me */
 export async function showClients(me) {
-	await fillCard('hot', showHotKeys);
+	/* More or fewer hot keys would push another connection under the pointer. */
+	if (!byId('connection-list').matches(':hover'))
+		await fillCard('hot', showHotKeys);
 	await fillCard('connection', () => showConnections(me));
 }
 
-/**
- * Rows change places each second, so the question names the connection.
- * @param {Event} event
- */
+/** @param {Event} event */
 async function onEndClick(event) {
-	const { id, address } = /** @type {HTMLElement} */ (event.target).dataset;
-	if (!id || !confirm(`End the connection from ${address}?`))
+	const button = /** @type {HTMLElement} */ (event.target);
+	const c = listedConnections.rows.find(({ id }) => String(id) === button.dataset.id);
+	if (!c || button.ariaDisabled || !confirm(`End ${connectionText(c)}?`))
 		return;
-	const result = await endConnection(id).then(() => `The connection from ${address} was ended.`,
-		(error) => `The connection from ${address} was not ended: ${error.message}`);
+	const result = await endConnection(String(c.id)).then(() => `The connection from ${c.address} was ended.`,
+		(error) => `The connection from ${c.address} was not ended: ${error.message}`);
 	setText(byId('connection-result'), result);
 }
 

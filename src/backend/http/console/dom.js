@@ -88,37 +88,73 @@ export function setText(element, text) {
 }
 
 /**
- * Make an element equal to another one, whose parts it takes only where they differ: what has the focus keeps it.
- * @param {Element} element
- * @param {Element} wanted
+ * After a list has grown, the keyboard goes on at its first new item, since the button that asked for more may be gone.
+ * @param {HTMLElement} button
+ * @param {Element | undefined} item
  */
-function mend(element, wanted) {
-	if (element.isEqualNode(wanted))
+export function focusAfterMore(button, item) {
+	if (document.activeElement !== button && document.activeElement !== document.body)
 		return;
-	if (element.tagName !== wanted.tagName || element.childElementCount !== wanted.childElementCount) {
-		element.replaceWith(wanted);
+	const target = item?.querySelector(':scope > :is(button, summary):first-child') ?? item
+		?? (button.hidden ? button.parentElement : button);
+	if (!(target instanceof HTMLElement))
 		return;
-	}
-	for (const { name, value } of wanted.attributes)
-		if (name !== 'style')
-			element.setAttribute(name, value);
-	if (element instanceof HTMLElement && wanted instanceof HTMLElement)
-		element.style.cssText = wanted.style.cssText;
-	if (wanted.childElementCount === 0)
-		setText(element, wanted.textContent || '');
-	else
-		[...element.children].forEach((child, i) => mend(child, wanted.children[i]));
+	if (target.tabIndex < 0)
+		target.tabIndex = -1;
+	target.focus({ preventScroll: true });
 }
 
 /**
- * Replace the items of a list that is shown anew again and again. They have no listeners, and hold either text or
- * elements.
+ * Disable controls during some work. The one that had the focus gets it back, unless the work has moved it.
+ * @param {(HTMLButtonElement | HTMLInputElement | HTMLSelectElement)[]} controls
+ * @param {() => Promise<void>} work
+ */
+export async function whileDisabled(controls, work) {
+	const focused = controls.find((control) => control === document.activeElement);
+	controls.forEach((control) => control.disabled = true);
+	await work();
+	controls.forEach((control) => control.disabled = false);
+	if (document.activeElement === document.body)
+		focused?.focus();
+}
+
+/**
+ * Make a node equal to another one, whose parts it takes only where they differ: what has the focus keeps it.
+ * @param {ChildNode} node
+ * @param {ChildNode} wanted
+ */
+function mend(node, wanted) {
+	if (node.isEqualNode(wanted))
+		return;
+	if (!(node instanceof Element && wanted instanceof Element) || node.tagName !== wanted.tagName) {
+		node.replaceWith(wanted);
+		return;
+	}
+	for (const name of node.getAttributeNames().filter((old) => !wanted.hasAttribute(old)))
+		node.removeAttribute(name);
+	for (const { name, value } of wanted.attributes)
+		if (name !== 'style')
+			node.setAttribute(name, value);
+	if (node instanceof HTMLElement && wanted instanceof HTMLElement && wanted.hasAttribute('style'))
+		node.style.cssText = wanted.style.cssText;
+	mendChildren(node, [...wanted.childNodes]);
+}
+
+/**
+ * @param {Element} parent
+ * @param {ChildNode[]} wanted
+ */
+function mendChildren(parent, wanted) {
+	while (parent.childNodes.length > wanted.length)
+		parent.lastChild?.remove();
+	wanted.forEach((child, i) => (parent.childNodes[i] ? mend(parent.childNodes[i], child) : parent.append(child)));
+}
+
+/**
+ * Replace the items of a list that is shown anew again and again. They have no listeners.
  * @param {Element} list
  * @param {(Element | false)[]} items
  */
 export function mendList(list, ...items) {
-	const wanted = items.flatMap((item) => item || []);
-	while (list.childElementCount > wanted.length)
-		list.lastElementChild?.remove();
-	wanted.forEach((item, i) => (i < list.childElementCount ? mend(list.children[i], item) : list.append(item)));
+	mendChildren(list, items.flatMap((item) => item || []));
 }

@@ -5,12 +5,12 @@
  * are shown, and nothing is lost without a decision.
  */
 import { bytesOf, escapeBytes, keyOf, plainText, sameBytes, unescapeBytes } from './bytes.js';
-import { AS_TYPED, byId, fill, make } from './dom.js';
+import { AS_TYPED, byId, fill, make, whileDisabled } from './dom.js';
 import { Elements } from './elements.js';
 import { count, formatSize, formatSpan } from './format.js';
 import { grantFor, reachesLeader } from './permissions.js';
 import { revertKey } from './revert.js';
-import { addressOf, keyScope, readKey, readVersion, readVersions, sentence, writeKey } from './server.js';
+import { failureText, keyScope, readBlob, readKey, readVersion, readVersions, writeKey } from './server.js';
 import { Versions } from './versions.js';
 
 /** @typedef {import('./server.js').Me} Me */
@@ -18,7 +18,9 @@ import { Versions } from './versions.js';
 
 const dialog = /** @type {HTMLDialogElement} */ (byId('dialog'));
 
-const SPANS = ['10min', '1h', '1d', '7d', '30d'];
+const SPANS = ['10min', '1h', '1d', '7d', '30d', 'never'];
+
+const ESCAPES_NOTE = 'These bytes are no plain text: \\x00 stands for a byte, \\\\ for a backslash.';
 
 /** @type {Editor | null} */
 let current = null;
@@ -36,6 +38,8 @@ class Editor {
 		this.mayWrite = reachesLeader(me) && (!key || grantFor(me, key).write);
 		/** @type {Value | null} */
 		this.value = null;
+		/** The version whose TTL the field was filled with. */
+		this.expiryTag = '';
 		this.escaped = false;
 		this.warned = false;
 		this.name = make('input', { ...AS_TYPED, id: 'dialog-title', 'aria-label': 'Key', placeholder: 'Key',
@@ -48,6 +52,7 @@ class Editor {
 		this.leave = make('button', { type: 'button', onclick: () => dialog.close() },
 			this.mayWrite ? 'Cancel' : 'Close');
 		this.message = make('div', { class: 'message', role: 'alert' });
+		this.question = make('p', { class: 'buttons question', role: 'alert', hidden: true });
 		this.save = make('button', { class: 'main' }, 'Save');
 		this.remove = make('button', { type: 'button', onclick: () => this.onDelete() }, 'Delete');
 		this.versions = key && new Versions(key, !reachesLeader(me),
@@ -73,14 +78,10 @@ class Editor {
 	 * @param {() => Promise<void>} work
 	 */
 	async try(work) {
-		this.save.disabled = this.remove.disabled = true;
-		try {
-			await work();
-		} catch (error) {
+		await whileDisabled([this.save, this.remove], () => work().catch((error) => {
 			if (this.isOpen)
-				this.say(sentence(error instanceof Error ? error.message : String(error)));
-		}
-		this.save.disabled = this.remove.disabled = false;
+				this.say(failureText(error));
+		}));
 	}
 
 	/** While the name of a new key is typed, say what the permissions make of it. */
@@ -102,7 +103,8 @@ class Editor {
 			make('datalist', { id: 'spans' }, ...SPANS.map((value) => make('option', { value }))),
 			this.message,
 			make('p', { class: 'buttons' }, this.mayWrite && this.save, this.mayWrite && this.key && this.remove,
-				this.leave));
+				this.leave),
+			this.question);
 		this.text.readOnly = this.expiry.readOnly = !this.mayWrite;
 		fill(dialog, form, this.versions?.element);
 		dialog.showModal();
@@ -138,13 +140,20 @@ class Editor {
 			+ (this.mayWrite ? ' Its history restores it.' : ''));
 	}
 
+	/** @param {Uint8Array} bytes */
+	putText(bytes) {
+		const plain = plainText(bytes);
+		this.escaped = plain === null;
+		this.text.value = plain ?? escapeBytes(bytes, '\n\t');
+	}
+
 	/** @param {Value | null} value */
 	take(value) {
 		this.value = value;
-		const plain = value && value.bytes ? plainText(value.bytes) : '';
-		this.escaped = plain === null;
-		this.text.defaultValue = plain !== null ? plain : escapeBytes(value?.bytes || new Uint8Array(), '\n\t');
-		this.text.value = this.text.defaultValue;
+		this.question.hidden = true;
+		this.putText(value?.bytes || new Uint8Array());
+		this.text.defaultValue = this.text.value;
+		this.expiryTag = value?.ttl ? value.tag : '';
 		this.expiry.value = this.expiry.defaultValue = value?.ttl ? shortSpan(value.ttl) : '';
 		const tooLarge = value !== null && value.bytes === null;
 		this.text.hidden = tooLarge;
@@ -161,9 +170,18 @@ class Editor {
 			return;
 		}
 		fill(this.note, value && `${formatSize(value.size)}${expires}. `,
-			this.escaped && 'These bytes are no plain text: \\x00 stands for a byte, \\\\ for a backslash.',
-			tooLarge && this.key && make('a', { href: addressOf(this.key), download: escapeBytes(this.key) },
+			this.escaped && ESCAPES_NOTE,
+			tooLarge && make('button', { type: 'button', onclick: () => void this.try(() => this.download()) },
 				'Too large to be shown: download it'));
+	}
+
+	/** A link to the server would not carry the login. */
+	async download() {
+		if (!this.key)
+			return;
+		const href = URL.createObjectURL(await readBlob(this.key, !reachesLeader(this.me)));
+		make('a', { href, download: escapeBytes(this.key) }).click();
+		URL.revokeObjectURL(href);
 	}
 
 	/**
@@ -183,12 +201,12 @@ class Editor {
 		return this.escaped ? unescapeBytes(this.text.value) : bytesOf(this.text.value);
 	}
 
-	/** What becomes of the expiry: as it was, or as it was typed. */
+	/** The key gets the TTL that the field shows. That is rounded, so an untouched field keeps the exact deadline. */
 	expiryOption() {
-		if (this.expiry.value === this.expiry.defaultValue && this.value)
+		if (this.expiry.value === this.expiry.defaultValue && this.value?.tag === this.expiryTag)
 			return '&keep_ttl';
 		const typed = this.expiry.value.replace(/\s/g, '');
-		return typed === '' ? '' : `&ttl=${encodeURIComponent(typed)}`;
+		return /^(?:never)?$/i.test(typed) ? '' : `&ttl=${encodeURIComponent(typed)}`;
 	}
 
 	/** @param {Event} event */
@@ -207,51 +225,59 @@ class Editor {
 		});
 	}
 
+	/** Another button confirms, so that no repeated click or tap on this one deletes. */
 	onDelete() {
-		if (this.remove.dataset.sure !== 'yes') {
-			this.remove.dataset.sure = 'yes';
-			fill(this.remove, 'Delete it for good');
+		const { key, value } = this;
+		if (!key || !value) {
+			this.say('No value was read, so there is nothing to delete.');
 			return;
 		}
-		void this.try(async () => {
-			if (!this.key || !this.value || await writeKey(this.key, null, this.value.tag))
+		const remove = async () => {
+			if (await writeKey(key, null, value.tag))
 				this.done();
 			else
-				await this.onConflict(this.key, this.bytes());
-		});
+				await this.showNewState('deleted');
+		};
+		const sure = make('button', { type: 'button', id: 'delete-sure', onclick: () => void this.try(remove) },
+			'Delete it for good');
+		this.question.replaceChildren(make('span', {}, 'Delete this key?'), sure);
+		this.question.hidden = false;
 	}
 
-	/**
-	 * Store an old value in place of the version that was read, with the expiry that the dialog shows.
-	 * @param {Uint8Array} key
-	 * @param {import('./server.js').Version} version
-	 */
-	async restore(key, version) {
-		if (version.summary ? await this.restoreCollection(key, version)
-			: await writeKey(key, await readVersion(key, version), this.value && this.value.tag, this.expiryOption())) {
-			this.done();
-			return;
-		}
+	/** @param {string} verb  what was not done */
+	async showNewState(verb) {
 		await this.load();
 		await this.versions?.load(false);
 		if (this.isOpen)
-			this.say('Somebody else has changed this key since you opened it. Nothing is restored. '
+			this.say(`Somebody else has changed this key since you opened it. Nothing is ${verb}. `
 				+ 'You now see the new state.');
 	}
 
 	/**
-	 * A collection comes back with the deadline that it had.
+	 * Put an old version, with the deadline that it had, in place of the version that was read.
 	 * @param {Uint8Array} key
 	 * @param {import('./server.js').Version} version
-	 * @returns {Promise<boolean>}  false: somebody else has changed the key
 	 */
-	async restoreCollection(key, version) {
-		if ((await readKey(key, false))?.tag !== this.value?.tag)
-			return false;
-		const [, changed, , expired, leased] = await revertKey(key, version.at, this.value !== null);
-		if (expired + leased > 0)
-			throw new Error(`nothing is restored, because ${expired ? 'this version has expired' : 'it has a lease'}`);
-		return this.value !== null || changed === 0;
+	async restore(key, version) {
+		const outcome = await revertKey(key, version.at,
+			async () => (await readKey(key, false))?.tag === this.value?.tag);
+		if (outcome === 'restored') {
+			this.done();
+			return;
+		}
+		if (outcome === 'overtaken') {
+			await this.showNewState('restored');
+			return;
+		}
+		const why = `Nothing is restored, because ${outcome === 'expired' ? 'this version has expired'
+			: 'the key is or was on a lease'}.`;
+		if (version.summary || this.save.hidden) {
+			this.say(why);
+			return;
+		}
+		this.putText(await readVersion(key, version));
+		this.say(`${why} Its value is in the field now, and Save stores it with the expiry that you choose. `,
+			this.escaped ? ESCAPES_NOTE : '');
 	}
 
 	/**
@@ -265,7 +291,8 @@ class Editor {
 			return;
 		const existed = this.value !== null;
 		this.value = theirs;
-		if (theirs && theirs.bytes && sameBytes(theirs.bytes, mine)) {
+		this.question.hidden = true;
+		if (theirs?.bytes && sameBytes(theirs.bytes, mine) && !theirs.ttl && this.expiryOption() === '') {
 			this.done(); /* what was to be saved; perhaps the browser has sent it twice */
 			return;
 		}
@@ -287,20 +314,23 @@ class Editor {
 		this.say(existed ? 'Somebody else has changed this key since you opened it. Nothing is saved yet. It is now:'
 			: 'This key is there already. Nothing is saved yet. It is:',
 			make('pre', {}, shown),
-			make('p', {}, 'Save replaces it by yours.'),
+			make('p', {}, theirs.ttl && `It expires in ${formatSpan(theirs.ttl)}. `,
+				'Save replaces it by yours, with the expiry above.'),
 			make('button', { type: 'button', onclick: () => this.takeTheirs(key) }, 'Edit this one instead'));
 	}
 
 	/** @param {Uint8Array} key */
 	takeTheirs(key) {
 		this.key = key;
+		this.name.readOnly = true;
 		this.take(this.value);
 		this.say();
 		this.text.focus();
 	}
 
 	done() {
-		dialog.close();
+		if (this.isOpen)
+			dialog.close();
 		this.changed();
 	}
 }

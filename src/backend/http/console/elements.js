@@ -1,11 +1,11 @@
 /**
  * elements.js - the elements of a collection, in place of a value in the dialog. They are shown, not edited.
  */
-import { wordText } from './call.js';
-import { fill, make, setText } from './dom.js';
+import { wordElement } from './call.js';
+import { fill, focusAfterMore, make, setText } from './dom.js';
 import { formatSpan } from './format.js';
 import { groupsOf } from './groups.js';
-import { readElements, sentence } from './server.js';
+import { failureText, readElements } from './server.js';
 
 /** @typedef {import('./server.js').Page} Page */
 
@@ -22,18 +22,18 @@ const HEADINGS = {
  * @param {string} type
  * @param {any} element
  * @param {number} index
- * @returns {string[]}
+ * @returns {(Node | string)[]}
  */
 function cellsOf(type, element, index) {
 	if (type === 'hash')
-		return [wordText(element.field), wordText(element.value)];
+		return [wordElement(element.field), wordElement(element.value)];
 	if (type === 'zset')
-		return [wordText(element.member), String(element.score)];
+		return [wordElement(element.member), String(element.score)];
 	if (type !== 'stream')
-		return type === 'list' ? [String(index), wordText(element)] : [wordText(element)];
-	/** @type {string[]} */
-	const texts = element.fields.map(wordText);
-	return [element.id, texts.map((text, i) => (i === 0 ? '' : i % 2 === 1 ? ': ' : ', ') + text).join('')];
+		return type === 'list' ? [String(index), wordElement(element)] : [wordElement(element)];
+	/** @type {Node[]} */
+	const texts = element.fields.map(wordElement);
+	return [element.id, make('span', {}, ...texts.flatMap((text, i) => [i > 0 && (i % 2 === 1 ? ': ' : ', '), text]))];
 }
 
 export class Elements {
@@ -86,6 +86,7 @@ export class Elements {
 	}
 
 	async loadMore() {
+		const before = this.rows.childElementCount;
 		this.more.disabled = true;
 		try {
 			const page = await readElements(this.key, this.next, this.local);
@@ -93,9 +94,9 @@ export class Elements {
 				this.add(page);
 			fill(this.note);
 		} catch (error) {
-			const why = sentence(error instanceof Error ? error.message : String(error));
-			setText(this.note, `${why} Open the key again.`);
+			setText(this.note, `${failureText(error)} Open the key again.`);
 		}
 		this.more.disabled = false;
+		focusAfterMore(this.more, this.rows.children[before]);
 	}
 }

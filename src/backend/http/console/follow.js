@@ -4,7 +4,7 @@
  * The stream is closed while the tab is hidden: a browser allows six connections to a server, for all of its tabs.
  * Where there is no stream, the list is read at intervals.
  */
-import { canWatch, watchAddress } from './server.js';
+import { openWatch } from './server.js';
 
 /** The list is read at most so often. */
 const REREAD_MS = 500;
@@ -15,6 +15,8 @@ const FLOOD_EVENTS = 2000;
 const FLOOD_MS = 1000;
 /** A stream that was refused or has paused is tried again after so long. */
 const RETRY_MS = 30000;
+/** A stream that has broken off is opened again after so long. */
+const REOPEN_MS = 1000;
 
 /**
  * @typedef {object} Listener
@@ -30,8 +32,7 @@ class Follower {
 	constructor(prefix, listener) {
 		this.prefix = prefix;
 		this.listener = listener;
-		/** @type {EventSource | null} */
-		this.stream = null;
+		this.stream = new AbortController();
 		this.ended = false;
 		this.live = false;
 		this.outdated = false;
@@ -44,23 +45,31 @@ class Follower {
 	}
 
 	async open() {
-		const possible = await canWatch(this.prefix);
+		this.stream = new AbortController();
+		const wait = await this.readStream().catch(() => REOPEN_MS);
+		this.stream.abort();
 		if (this.ended)
 			return;
-		if (!possible) {
-			this.pause(RETRY_MS);
-			return;
+		this.setLive(false);
+		this.retry = setTimeout(() => void this.open(), wait);
+	}
+
+	/** @returns {Promise<number>}  ms until the next try */
+	async readStream() {
+		const reader = (await openWatch(this.prefix, this.stream.signal))?.getReader();
+		if (!reader)
+			return RETRY_MS;
+		for (let rest = ''; ;) {
+			const { value } = await reader.read();
+			if (value === undefined || this.ended)
+				return REOPEN_MS;
+			const lines = (rest + value).split('\n');
+			rest = lines.pop() ?? '';
+			for (const line of lines.filter((text) => text.startsWith('data:')))
+				this.onChange(JSON.parse(line.slice('data:'.length)));
+			if (this.flood.events > FLOOD_EVENTS)
+				return RETRY_MS;
 		}
-		const stream = new EventSource(watchAddress(this.prefix));
-		stream.onmessage = (message) => this.onMessage(JSON.parse(message.data));
-		/* After a passing failure the browser connects again by itself. */
-		stream.onerror = () => {
-			if (stream.readyState === EventSource.CLOSED)
-				this.pause(UNWATCHED_MS);
-			else
-				this.setLive(false);
-		};
-		this.stream = stream;
 	}
 
 	/** @param {boolean} live */
@@ -70,15 +79,10 @@ class Follower {
 			: `The list is read again every ${UNWATCHED_MS / 1000} seconds.`);
 	}
 
-	/** @param {number} ms  until the next try */
-	pause(ms) {
-		this.stream?.close();
-		this.setLive(false);
-		this.retry = setTimeout(() => void this.open(), ms);
-	}
-
-	/** @param {{ events: unknown[] }} change */
-	onMessage({ events }) {
+	/** @param {{ events?: unknown[] }} change  without events it is a failure, and the stream ends */
+	onChange({ events }) {
+		if (!events)
+			return;
 		/* The list may be older than the beginning of the stream. */
 		if (!this.live || events.length > 0)
 			void this.outdate();
@@ -87,8 +91,6 @@ class Follower {
 		if (performance.now() - this.flood.since > FLOOD_MS)
 			this.flood = { since: performance.now(), events: 0 };
 		this.flood.events += events.length;
-		if (this.flood.events > FLOOD_EVENTS)
-			this.pause(RETRY_MS);
 	}
 
 	async outdate() {
@@ -106,7 +108,7 @@ class Follower {
 
 	end() {
 		this.ended = true;
-		this.stream?.close();
+		this.stream.abort();
 		clearTimeout(this.retry);
 		clearInterval(this.poll);
 	}

@@ -1,7 +1,7 @@
 /**
  * groups.js - the consumer groups of a stream, with their consumers and pending entries, in the dialog of its key.
  */
-import { callOnKey, wordOf, wordText } from './call.js';
+import { callOnKey, wordElement, wordOf, wordText } from './call.js';
 import { make } from './dom.js';
 import { formatCount, formatSpan } from './format.js';
 import { expandable, itemListing, namedRow, tableListing } from './listing.js';
@@ -32,7 +32,7 @@ function inPages(readAll, elementOf) {
 
 /** @param {Record<string, any>} consumer */
 function consumerRow({ name, pending, idle }) {
-	return namedRow(wordText(name), formatCount(pending), `${formatSpan(idle)} ago`);
+	return namedRow(wordElement(name), formatCount(pending), `${formatSpan(idle)} ago`);
 }
 
 /**
@@ -44,7 +44,7 @@ async function readPending(key, group, from) {
 	/** @type {[string, Word, number, number][]} */
 	const entries = await callOnKey('XPENDING', key, group, from || '-', '+', String(GROUP_ROWS + 1));
 	const items = entries.slice(0, GROUP_ROWS).map(([id, consumer, idle, deliveries]) => namedRow(id,
-		make('span', { class: 'key' }, wordText(consumer)), `${formatSpan(idle)} ago`, formatCount(deliveries)));
+		make('span', { class: 'key' }, wordElement(consumer)), `${formatSpan(idle)} ago`, formatCount(deliveries)));
 	return { items, next: entries[GROUP_ROWS]?.[0] };
 }
 

@@ -2,12 +2,12 @@
  * keys.js - keys that begin with what was typed. follow.js keeps them up to date, editor.js opens one.
  */
 import { escapeBytes, keyOf, sameBytes } from './bytes.js';
-import { byId, fill, inputById, make, setText } from './dom.js';
+import { byId, fill, focusAfterMore, inputById, make, setText } from './dom.js';
 import { editKey } from './editor.js';
 import { follow, outdateList } from './follow.js';
 import { count, formatSize, formatSpan } from './format.js';
-import { grantFor, reachesLeader, readsBelow } from './permissions.js';
-import { findKeys, keyScope, ROWS } from './server.js';
+import { grantFor, reachesLeader, readsAll, readsBelow } from './permissions.js';
+import { failureText, findKeys, keyScope, ROWS } from './server.js';
 import { openUndo } from './undo.js';
 
 /** @typedef {import('./server.js').Row} Row */
@@ -43,7 +43,7 @@ let keyItems = new Map();
 const databaseChoice = /** @type {HTMLSelectElement} */ (byId('database'));
 
 const undoButton = make('button', { type: 'button', id: 'undo', hidden: true,
-	onclick: () => openUndo(keyOf(inputById('prefix').value), () => void reread()) }, 'Restore …');
+	onclick: () => viewer && openUndo(keyOf(inputById('prefix').value), viewer, () => void reread()) }, 'Restore …');
 
 /** @param {number} ms */
 function expiryText(ms) {
@@ -110,10 +110,10 @@ function startOfNewKey(me) {
 function foundText(me, prefix, n) {
 	if (!readsBelow(me, keyOf(prefix)))
 		return prefix ? `You may not read keys that begin with ${prefix}.` : 'You may not read any key.';
-	const all = me.grants.every((grant) => grant.read) && grantFor(me, new Uint8Array()).read;
 	if (n === 0 && byId('missing').textContent)
 		return '';
-	const which = (all ? '' : ' that you may read') + (keyScope.database ? ` in database ${keyScope.database}` : '');
+	const which = (readsAll(me) ? '' : ' that you may read')
+		+ (keyScope.database ? ` in database ${keyScope.database}` : '');
 	if (n === 0)
 		return prefix ? `No key${which} begins with ${prefix}.` : `There are no keys${which}.`;
 	return `${next ? 'The first ' : ''}${count(n, 'key')}${me.hashed && n > 1 ? ', in the order of their slots' : ''}.`;
@@ -145,7 +145,7 @@ async function readRows(prefix, before, wanted) {
 		setText(byId('past'), `Show the history of the key ${prefix}`);
 	} catch (error) {
 		if (number === search)
-			setText(byId('found'), error instanceof Error ? error.message : String(error));
+			setText(byId('found'), failureText(error));
 	}
 }
 
@@ -275,6 +275,9 @@ databaseChoice.addEventListener('change', () => {
 	chooseDatabase(Number(databaseChoice.value));
 	searchAsTyped();
 });
-byId('more').addEventListener('click', () => void find(true));
+byId('more').addEventListener('click', () => {
+	const before = listed.length;
+	void find(true).then(() => focusAfterMore(byId('more'), byId('key-list').children[before]));
+});
 byId('new-key').addEventListener('click', () => openKey(null));
 byId('past').addEventListener('click', () => openKey(keyOf(listedPrefix), true));

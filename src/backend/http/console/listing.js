@@ -1,8 +1,8 @@
 /**
  * listing.js - a list that is read when it is shown, a page at a time. A failure is said in its place.
  */
-import { make, setText } from './dom.js';
-import { sentence } from './server.js';
+import { focusAfterMore, make, setText } from './dom.js';
+import { failureText } from './server.js';
 
 /**
  * @callback ReadPage
@@ -20,7 +20,12 @@ export function listing(frame, list, read, none) {
 	/** @type {string | null} */
 	let from = null;
 	const note = make('p', { class: 'note', role: 'status' });
-	const more = make('button', { type: 'button', hidden: true, onclick: () => void load() }, 'Show more');
+	const more = make('button', { type: 'button', hidden: true, onclick: () => void loadMore() }, 'Show more');
+	async function loadMore() {
+		const before = list.childElementCount;
+		await load();
+		focusAfterMore(more, list.children[before]);
+	}
 	async function load() {
 		more.disabled = true;
 		try {
@@ -31,7 +36,7 @@ export function listing(frame, list, read, none) {
 			frame.hidden = list.childElementCount === 0;
 			setText(note, frame.hidden ? none : '');
 		} catch (error) {
-			setText(note, sentence(error instanceof Error ? error.message : String(error)));
+			setText(note, failureText(error));
 		}
 		more.disabled = false;
 	}
@@ -76,7 +81,7 @@ export function expandable(summary, contents, open = false) {
 
 /**
  * The first cell names the row.
- * @param {string} name
+ * @param {Node | string} name
  * @param {(Node | string)[]} cells
  */
 export function namedRow(name, ...cells) {

@@ -30,7 +30,7 @@ const tableRow = (classes, texts) => make('tr', {}, ...texts.map((text, i) => ma
 
 /** @param {Lock} lock */
 function lockRows(lock) {
-	const classes = ['key', '', 'value', 'key', 'key number'];
+	const classes = ['key name', '', 'value', 'key', 'key number'];
 	const rows = lock.line.slice(0, 1 + LINE_ROWS).map((place, i) => tableRow(classes,
 		[i === 0 ? textIn(lock, 'name') : '', i === 0 ? 'holds it' : `waits, number ${i}`, textIn(place, 'value'),
 			place.lease, place.token]));
@@ -57,7 +57,7 @@ function watchedText(watcher) {
 
 /** @param {Watcher} watcher */
 function watcherRow(watcher) {
-	return tableRow(['key', '', '', 'key', 'number'],
+	return tableRow(['key', '', '', 'key name', 'number'],
 		[watcher.address, watcher.user || '', watcher.protocol, watchedText(watcher),
 			watcher.lag_bytes > 0 ? `${formatSize(watcher.lag_bytes)} of log` : 'up to date']);
 }
@@ -82,7 +82,12 @@ async function showCard(name, get, rowsOf, none) {
 			throw error;
 		note = error.message;
 	}
-	mendList(byId(`${name}-list`), ...items.flatMap(rowsOf));
+	const rows = items.flatMap(rowsOf);
+	/* On a narrow screen, each cell is shown with its heading. */
+	byId(`${name}-table`).querySelectorAll('th').forEach((heading, i) => {
+		rows.forEach((row) => row.children[i].setAttribute('data-label', heading.textContent));
+	});
+	mendList(byId(`${name}-list`), ...rows);
 	byId(`${name}-table`).hidden = items.length === 0;
 	setText(byId(`${name}-note`), note || (items.length === 0 ? none : ''));
 }

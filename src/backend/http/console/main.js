@@ -8,13 +8,15 @@ import { newestSampleTime, remember } from './history.js';
 import { knowUser, leaveKeys, showKeys } from './keys.js';
 import { showLimits } from './limits.js';
 import { showLocks } from './locks.js';
+import { askForLogin, loseAccess } from './login.js';
 import { showLost, showNoPermission, showOverview } from './overview.js';
 import { pagesOf } from './permissions.js';
 import { showScripts } from './scripts.js';
-import { getMe, getShards, getStatus, Refusal } from './server.js';
+import { getMe, getShards, getStatus, hasLogin, LoginNeeded, loginRefusals, Refusal } from './server.js';
 import { showSettings } from './settings.js';
 import { showSlow } from './slow.js';
 import { showSpread } from './spread.js';
+import { outdateUsage, showUsage } from './usage.js';
 import { showUsers } from './users.js';
 
 /** @typedef {import('./server.js').Me} Me */
@@ -32,8 +34,17 @@ const PAGES = ['overview', 'keys', 'locks', 'clients', 'slow', 'limits', 'script
 let me = null;
 /** @type {Shard[]} */
 let knownShards = [];
-/** When each of the two was asked for last. */
-const askedAt = { me: -Infinity, shards: -Infinity };
+/** When each of these was asked for last. */
+const askedAt = { me: -Infinity, shards: -Infinity, settings: -Infinity };
+
+/** @param {string} part  of the address; somebody may have typed it, with a % that is only a % */
+function decodedPart(part) {
+	try {
+		return decodeURIComponent(part);
+	} catch {
+		return part;
+	}
+}
 
 /** #/keys/PREFIX/DATABASE: the page, and what it is to show. */
 function showPage() {
@@ -50,8 +61,10 @@ function showPage() {
 			link.removeAttribute('aria-current');
 	}
 	askedAt.shards = -Infinity; /* keys may have been added on another page */
+	if (page !== 'overview')
+		outdateUsage();
 	if (page === 'keys')
-		showKeys(decodeURIComponent(detail), /^\d\d?$/.test(database) ? Number(database) : 0);
+		showKeys(decodedPart(detail), /^\d\d?$/.test(database) ? Number(database) : 0);
 	else
 		leaveKeys();
 	if (page === 'locks' && me)
@@ -85,9 +98,25 @@ let version = '';
 /** @param {keyof typeof askedAt} what */
 const isDue = (what) => performance.now() - askedAt[what] >= SLOW_POLL_MS;
 
+/**
+ * Only this request decides that the login is invalid. Another one may have gone to a shard that is just learning of
+ * the user.
+ * @returns {Promise<Me>}
+ */
+async function getMeOrLogIn() {
+	try {
+		return await getMe();
+	} catch (error) {
+		if (!(error instanceof LoginNeeded))
+			throw error;
+		await (me || hasLogin() ? loseAccess() : askForLogin());
+		return getMe();
+	}
+}
+
 async function refreshMe() {
 	const before = me;
-	me = await getMe();
+	me = await getMeOrLogIn();
 	askedAt.me = performance.now();
 	const node = me.shard ? `${me.node}, shard ${me.shard}` : me.node;
 	setText(byId('node'), node);
@@ -121,6 +150,10 @@ async function refresh() {
 		await showSlow();
 	if (!byId('limits').hidden)
 		await showLimits();
+	if (!byId('settings').hidden && isDue('settings')) {
+		askedAt.settings = performance.now();
+		await showSettings();
+	}
 	if (!user.monitor) {
 		showNoPermission();
 		return;
@@ -132,6 +165,7 @@ async function refresh() {
 	if (version !== status.version && !document.querySelector('dialog[open]'))
 		location.reload(); /* the server has a newer page now */
 	showOverview(status, remember(status), knownShards, user);
+	showUsage(user);
 }
 
 async function watch() {
@@ -141,11 +175,15 @@ async function watch() {
 		await shown();
 		try {
 			await refresh();
+			if (failures > 0 && !(byId('scripts').hidden && byId('users').hidden))
+				showPage(); /* these are read only when they are opened */
 			failures = 0;
 			heard = Date.now();
 		} catch (error) {
 			failures++;
-			askedAt.me = -Infinity;
+			askedAt.me = askedAt.settings = -Infinity;
+			if (error instanceof LoginNeeded && failures === 1)
+				continue;
 			const why = error instanceof Refusal ? error.message
 				: `The server has not answered for ${formatSpan(Date.now() - heard)}.`;
 			setText(byId('lost'), `${why} This page goes on by itself.`);
@@ -157,6 +195,25 @@ async function watch() {
 	}
 }
 
+loginRefusals.listener = () => { askedAt.me = -Infinity; };
 window.addEventListener('hashchange', showPage);
+/* The address names the page, so the link must not change it. */
+byId('skip').addEventListener('click', (event) => {
+	event.preventDefault();
+	byId(byId('main').hidden ? 'login-user' : 'main').focus();
+});
+/*
+ * A dialog, or a button that confirms, may appear under the pointer or the focus. The second half of a double click, or
+ * a key that is held down, must not press it.
+ */
+for (const type of ['click', 'keydown'])
+	byId('dialog').addEventListener(type, (event) => {
+		const repeats = event instanceof KeyboardEvent ? event.repeat && event.key === 'Enter'
+			: /** @type {MouseEvent} */ (event).detail > 1;
+		if (repeats && /** @type {Element} */ (event.target).closest('button, input')) {
+			event.preventDefault();
+			event.stopPropagation();
+		}
+	}, { capture: true });
 showPage();
 void watch();

@@ -1,10 +1,11 @@
 /**
  * permissions.js - what the user may do, so that the page offers nothing else. The server checks each request anyway.
  */
-import { sameBytes } from './bytes.js';
+import { compareBytes, sameBytes } from './bytes.js';
 
 /** @typedef {import('./server.js').Me} Me */
 /** @typedef {import('./server.js').Grant} Grant */
+/** @typedef {{ start: Uint8Array, end: Uint8Array }} KeyRange  an empty end means none */
 
 /**
  * The grant with the longest prefix decides for a key.
@@ -27,6 +28,46 @@ export function grantFor(me, key) {
 export function readsBelow(me, prefix) {
 	return grantFor(me, prefix).read
 		|| me.grants.some((grant) => grant.read && sameBytes(prefix, grant.prefix.subarray(0, prefix.length)));
+}
+
+/** @param {Me} me */
+export const readsAll = (me) => me.grants.every((grant) => grant.read) && grantFor(me, new Uint8Array()).read;
+
+/**
+ * The first key after all that begin so; empty: there is none.
+ * @param {Uint8Array} prefix
+ */
+function endOfPrefix(prefix) {
+	let length = prefix.length;
+	while (length > 0 && prefix[length - 1] === 0xff)
+		length--;
+	return prefix.slice(0, length).map((byte, i) => (i === length - 1 ? byte + 1 : byte));
+}
+
+/**
+ * The keys with this prefix that the user may both read and write. `whole` says that these are all of them.
+ * @param {Me} me
+ * @param {Uint8Array} prefix
+ */
+export function changeableRanges(me, prefix) {
+	/* The permissions can change only where a grant begins or ends. */
+	const bounds = [prefix, ...me.grants.flatMap((grant) => [grant.prefix, endOfPrefix(grant.prefix)])]
+		.filter((bound) => sameBytes(prefix, bound.subarray(0, prefix.length))).sort(compareBytes);
+	/** @type {KeyRange[]} */
+	const ranges = [];
+	let whole = true;
+	bounds.forEach((start, i) => {
+		const { read, write } = grantFor(me, start);
+		const end = bounds[i + 1] ?? endOfPrefix(prefix);
+		const before = ranges.at(-1);
+		if (!read || !write)
+			whole = false;
+		else if (before && sameBytes(before.end, start))
+			before.end = end;
+		else
+			ranges.push({ start, end });
+	});
+	return { ranges, whole };
 }
 
 /**

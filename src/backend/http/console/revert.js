@@ -1,55 +1,51 @@
 /**
  * revert.js - the steps of KVD REVERT, by which the server brings keys back from its history.
+ *
+ * Each step of a plan gives a ticket. The writes carry these tickets, so they change only what the plan has found.
  */
-import { bytesOf, bytesOfBase64 } from './bytes.js';
-import { ask, keyScope, Refusal, sentence } from './server.js';
+import { callIn, wordBytes, wordOf } from './call.js';
+import { keyScope } from './server.js';
+
+/** @typedef {import('./call.js').Word} Word */
+/** @typedef {import('./permissions.js').KeyRange} KeyRange */
 
 /**
  * @typedef {object} Reverting
  * @property {string} moment  the first answer replaces "5min ago" by a moment that stays the same
- * @property {Uint8Array} start
- * @property {Uint8Array} end  empty: none
+ * @property {number} database
+ * @property {KeyRange[]} ranges
  * @property {string} scope   MISSING, CHANGED or ADDED: the differences up to this one are undone
- * @property {number} [first]    database; else 0
- * @property {number} databases  the number after the last one
- * @property {number} [keptAt]   when all shards were last told to keep the moment
+ * @property {boolean} [onlyUnchanged]  a key that was written after the plan is left alone, even if the plan lists it
+ * @property {number} [keptAt]  when all shards were last told to keep the moment
  */
 
-/** @typedef {{ difference: string, database: number, key: Uint8Array }} Differing */
-/** @typedef {{ counts: number[], keys: Differing[] }} Reverted  counts: missing, changed, added, expired, leased */
+/**
+ * @typedef {object} Plan
+ * @property {number[]} counts  of missing, changed, added, expired and leased keys
+ * @property {number} writes    how many of these keys it changes
+ * @property {{ difference: string, key: Uint8Array }[]} keys  the first of those
+ * @property {{ range: KeyRange, cursor: Word, ticket: Word }[]} steps  that have keys to write
+ */
 
-export const REDIS_DATABASES = 16;
-const DIFFERING_KEPT = 20;
+const DIFFERENCES = ['MISSING', 'CHANGED', 'ADDED'];
+const DIFFERING_KEPT = 1000;
 export const KEEP_EVERY_MS = 30e3;
-
-/** @param {Uint8Array} bytes */
-const callWord = (bytes) => ({ base64: btoa(Array.from(bytes, (byte) => String.fromCharCode(byte)).join('')) });
-/** @param {string | { base64: string }} given */
-const answeredBytes = (given) => (typeof given === 'string' ? bytesOf(given) : bytesOfBase64(given.base64));
 
 /**
  * @param {Reverting} job
  * @param {string} action
- * @param {number} database
- * @param {Uint8Array} cursor
- * @returns {Promise<any[] | null>}  null: there is no such database, as with shards
+ * @param {KeyRange} range
+ * @param {Word} cursor
+ * @param {Word[]} more
  */
-async function revertStep(job, action, database, cursor) {
-	const words = ['KVD', 'REVERT', callWord(cursor), action, job.scope, job.moment, callWord(job.start),
-		callWord(job.end), '0'];
-	const answer = await ask(`v1/call?db=${database}`, {
-		method: 'POST',
-		headers: { 'Content-Type': 'application/json' },
-		body: JSON.stringify(words),
-		...(action === 'WRITE' && { signal: null }) /* a step copies whole collections */
-	});
-	const { result, message } = await answer.json().catch(() => ({}));
-	if (!answer.ok && database > 0 && /no database/.test(message))
-		return null;
-	if (!answer.ok)
-		throw new Refusal(message ? sentence(message) : `The server answered ${answer.status}.`);
-	job.moment = result[1];
-	return result;
+async function revertStep(job, action, { start, end }, cursor, ...more) {
+	/** @type {[Word, string, number[], Word[], Word]} */
+	const [next, moment, counts, keys, ticket] = await callIn(job.database,
+		['KVD', 'REVERT', cursor, action, job.scope, job.moment, wordOf(start), wordOf(end), '0', ...more],
+		action === 'WRITE' ? { signal: null } : {}); /* a step copies whole collections */
+	job.moment = moment;
+	const writes = counts.slice(0, DIFFERENCES.indexOf(job.scope) + 1).reduce((all, n) => all + n, 0);
+	return { next, counts, writes, keys, ticket };
 }
 
 /**
@@ -58,52 +54,94 @@ async function revertStep(job, action, database, cursor) {
  * @param {'KEEP' | 'RELEASE'} action
  */
 export async function tellOfMoment(job, action) {
-	let cursor = new Uint8Array();
 	job.keptAt = action === 'KEEP' ? Date.now() : undefined;
-	do
-		cursor = answeredBytes((await revertStep(job, action, 0, cursor) || [''])[0]);
-	while (cursor.length > 0);
-}
-
-/**
- * Go through all keys of the job.
- * @param {Reverting} job
- * @param {'PLAN' | 'WRITE'} action
- * @param {(sum: Reverted) => boolean} goesOn  called after each step
- */
-export async function revertKeys(job, action, goesOn) {
-	/** @type {Reverted} */
-	const sum = { counts: [0, 0, 0, 0, 0], keys: [] };
-	let cursor = new Uint8Array();
-	for (let database = job.first || 0; database < job.databases; database += Number(cursor.length === 0)) {
-		if (Date.now() - (job.keptAt || 0) > KEEP_EVERY_MS)
-			await tellOfMoment(job, 'KEEP');
-		const result = await revertStep(job, action, database, cursor);
-		if (!result)
-			break;
-		const [after, , counts, keys] = result;
-		cursor = answeredBytes(after);
-		sum.counts = sum.counts.map((n, i) => n + counts[i]);
-		for (let i = 0; i < keys.length && sum.keys.length < DIFFERING_KEPT; i += 2)
-			sum.keys.push({ difference: keys[i], database, key: answeredBytes(keys[i + 1]) });
-		if (!goesOn(sum))
-			break;
+	for (const range of job.ranges) {
+		/** @type {Word} */
+		let cursor = '';
+		do
+			cursor = (await revertStep(job, action, range, cursor)).next;
+		while (cursor !== '');
 	}
-	return sum;
+}
+
+/** @param {Reverting} job */
+async function keepMoment(job) {
+	if (Date.now() - (job.keptAt || 0) > KEEP_EVERY_MS)
+		await tellOfMoment(job, 'KEEP');
 }
 
 /**
- * Give one key the state that it had at a version.
+ * Compare all keys of the job.
+ * @param {Reverting} job
+ * @param {(writes: number) => boolean} goesOn  called after each step
+ */
+export async function planRevert(job, goesOn = () => true) {
+	/** @type {Plan} */
+	const plan = { counts: [0, 0, 0, 0, 0], writes: 0, keys: [], steps: [] };
+	for (const range of job.ranges) {
+		/** @type {Word} */
+		let cursor = '';
+		do {
+			await keepMoment(job);
+			const { next, counts, writes, keys, ticket } = await revertStep(job, 'PLAN', range, cursor);
+			plan.counts = plan.counts.map((n, i) => n + counts[i]);
+			plan.writes += writes;
+			for (let i = 0; i < keys.length && plan.keys.length < DIFFERING_KEPT; i += 2)
+				plan.keys.push({ difference: String(keys[i]), key: wordBytes(keys[i + 1]) });
+			if (writes > 0)
+				plan.steps.push({ range, cursor, ticket });
+			cursor = next;
+			if (!goesOn(plan.writes))
+				return plan;
+		} while (cursor !== '');
+	}
+	return plan;
+}
+
+/**
+ * @param {Reverting} job
+ * @param {Plan} plan
+ * @param {(written: number) => boolean} goesOn  called after each step
+ * @returns {Promise<number>}  how many keys were written
+ */
+export async function writeRevert(job, plan, goesOn = () => true) {
+	let written = 0;
+	for (const step of plan.steps) {
+		let { cursor } = step;
+		do {
+			await keepMoment(job);
+			const { next, writes } = await revertStep(job, 'WRITE', step.range, cursor, step.ticket,
+				...(job.onlyUnchanged ? ['UNCHANGED'] : []));
+			written += writes;
+			cursor = next;
+			if (!goesOn(written))
+				return written;
+		} while (cursor !== '');
+	}
+	return written;
+}
+
+/**
+ * Give one key the value and the deadline that it had at a version.
  * @param {Uint8Array} key
  * @param {string} moment
- * @param {boolean} replaces  false: only if the key is absent
- * @returns {Promise<number[]>}  the counts
+ * @param {() => Promise<boolean>} isAsShown  is the key still what the user has seen? It is asked after the plan
+ * @returns {Promise<'restored' | 'overtaken' | 'expired' | 'leased'>}
  */
-export async function revertKey(key, moment, replaces) {
+export async function revertKey(key, moment, isAsShown) {
 	/** @type {Reverting} */
-	const job = { moment, start: key, end: Uint8Array.of(...key, 0), scope: replaces ? 'CHANGED' : 'MISSING',
-		first: keyScope.database, databases: keyScope.database + 1 };
-	const { counts } = await revertKeys(job, 'WRITE', () => true);
-	await tellOfMoment(job, 'RELEASE');
-	return counts;
+	const job = { moment, database: keyScope.database, ranges: [{ start: key, end: Uint8Array.of(...key, 0) }],
+		scope: 'CHANGED', onlyUnchanged: true };
+	try {
+		const plan = await planRevert(job);
+		const [, , , expired, leased] = plan.counts;
+		if (!await isAsShown())
+			return 'overtaken';
+		if (expired + leased > 0)
+			return expired > 0 ? 'expired' : 'leased';
+		return await writeRevert(job, plan) === plan.writes ? 'restored' : 'overtaken';
+	} finally {
+		/* If this fails, the server lets the moment go by itself. */
+		tellOfMoment(job, 'RELEASE').catch(() => undefined);
+	}
 }

@@ -71,15 +71,39 @@ const FORWARD = 'forward=2s';
 /** @type {Promise<unknown>} */
 let last = Promise.resolve();
 
+/** The header Authorization of all requests, after a login. */
+let authorization = '';
+
+/** @param {{ user: string, password: string } | null} login */
+export function setLogin(login) {
+	authorization = login ? `Basic ${btoa(String.fromCharCode(...bytesOf(`${login.user}:${login.password}`)))}` : '';
+}
+
+export const hasLogin = () => authorization !== '';
+
+/** It is called when the server answers that a request lacks a valid login. */
+export const loginRefusals = { listener: () => {} };
+
 /**
+ * Like ask(), but at once: for the few requests that take long, on a connection of their own.
  * @param {string} path
  * @param {RequestInit} options
  */
-async function askNow(path, options) {
+export async function askNow(path, options = {}) {
 	const stop = new AbortController();
 	const timer = setTimeout(() => stop.abort(), TIMEOUT_MS);
+	const headers = new Headers(options.headers);
+	/* So that a refusal does not raise the browser's own prompt. */
+	headers.set('X-Requested-With', 'kvd-console');
+	if (authorization)
+		headers.set('Authorization', authorization);
 	try {
-		return await fetch(path, { redirect: 'manual', signal: stop.signal, ...options });
+		const answer = await fetch(path, { redirect: 'manual', signal: stop.signal, ...options, headers });
+		if (answer.status === 401)
+			loginRefusals.listener();
+		return answer;
+	} catch (cause) {
+		throw new Error('The server has not answered.', { cause });
 	} finally {
 		clearTimeout(timer);
 	}
@@ -100,6 +124,9 @@ export function ask(path, options = {}) {
 /** What the server says against a request; its text is for people. */
 export class Refusal extends Error {}
 
+/** The request had no login, or a wrong one. */
+export class LoginNeeded extends Refusal {}
+
 /** Another node has to serve this, and the request did not get there. */
 class Unreached extends Refusal {}
 
@@ -112,11 +139,12 @@ export async function refusalOf(answer) {
 	if (answer.type === 'opaqueredirect')
 		return new Unreached('Another node has to serve this, and this one does not forward requests to it.');
 	const text = await answer.text();
+	const Kind = answer.status === 401 ? LoginNeeded : Refusal;
 	try {
 		const { error, message } = JSON.parse(text);
-		return new (['TIMEOUT', 'BUSY', 'NOT_LEADER'].includes(error) ? Unreached : Refusal)(sentence(message));
+		return new (['TIMEOUT', 'BUSY', 'NOT_LEADER'].includes(error) ? Unreached : Kind)(sentence(message));
 	} catch {
-		return new Refusal(`The server answered ${answer.status}.`);
+		return new Kind(`The server answered ${answer.status}.`);
 	}
 }
 
@@ -126,6 +154,9 @@ export async function refusalOf(answer) {
 export function sentence(text) {
 	return `${text.charAt(0).toUpperCase()}${text.slice(1)}${/[.!?]$/.test(text) ? '' : '.'}`;
 }
+
+/** @param {unknown} error  what was thrown */
+export const failureText = (error) => sentence(error instanceof Error ? error.message : String(error));
 
 /** @param {string} path */
 export async function getJson(path) {
@@ -266,7 +297,7 @@ export const keyScope = { database: 0 };
 const inDatabase = () => (keyScope.database > 0 ? `&db=${keyScope.database}` : '');
 
 /** @param {Uint8Array} key */
-export const addressOf = (key) => `v1/kv?key=${percentBytes(key)}&${FORWARD}${inDatabase()}`;
+const addressOf = (key) => `v1/kv?key=${percentBytes(key)}&${FORWARD}${inDatabase()}`;
 
 /**
  * @param {Record<string, any>} line
@@ -337,18 +368,18 @@ export async function findKeys(prefix, cursor, wanted, local, isWanted) {
 }
 
 /**
- * Without expiry, because reporting that begins with a walk over all keys of the prefix.
+ * The changes below a prefix, as Server-Sent Events; an EventSource could not send the login. It leaves out expiry,
+ * because reporting that begins with a walk over all keys of the prefix.
  * @param {Uint8Array} prefix
+ * @param {AbortSignal} signal
+ * @returns {Promise<ReadableStream<string> | null>}  null: this node serves none, as for the databases after 0
  */
-export const watchAddress = (prefix) => `v1/watch?prefix=${percentBytes(prefix)}&keys&readable&no_expiry`;
-
-/**
- * Does this node serve a stream for the prefix? An EventSource would follow a redirection to another shard.
- * Only database 0 has streams.
- * @param {Uint8Array} prefix
- */
-export async function canWatch(prefix) {
-	return keyScope.database === 0 && getLines(`${watchAddress(prefix)}&wait=1ms`).then(() => true, () => false);
+export async function openWatch(prefix, signal) {
+	if (keyScope.database > 0)
+		return null;
+	const answer = await askNow(`v1/watch?prefix=${percentBytes(prefix)}&keys&readable&no_expiry`,
+		{ signal, headers: { Accept: 'text/event-stream' } });
+	return answer.ok && answer.body ? answer.body.pipeThrough(new TextDecoderStream()) : null;
 }
 
 /**
@@ -394,6 +425,18 @@ export async function readKey(key, local) {
 }
 
 /**
+ * A value of any size.
+ * @param {Uint8Array} key
+ * @param {boolean} local
+ */
+export async function readBlob(key, local) {
+	const answer = await ask(addressOf(key) + (local ? '&freshness=local' : ''));
+	if (!answer.ok)
+		throw await refusalOf(answer);
+	return new Blob([await answer.blob()], { type: 'application/octet-stream' });
+}
+
+/**
  * Store a value (null: delete the key) if the key still has the version that `tag` names; null: if it is not there.
  * Without a tag it is stored in any case.
  * @param {Uint8Array} key
@@ -424,6 +467,7 @@ export async function writeKey(key, value, tag, options = '') {
  * @property {Uint8Array | null} value  its first bytes, if they are at hand
  * @property {number} size              of the value
  * @property {string | null} summary    as in a Row
+ * @property {number | null} expires    ms since 1970
  */
 
 /** So many versions are added to the list at a time, each with so many bytes of its value. */
@@ -448,7 +492,8 @@ export async function readVersions(key, below, local) {
 		time: line.time_ms || null,
 		value: bytesIn(line, 'value'),
 		size: line.size,
-		summary: summaryIn(line)
+		summary: summaryIn(line),
+		expires: line.expires_ms || null
 	}));
 	return { versions, next };
 }
@@ -518,6 +563,10 @@ export const getSlowRequests = () => getJson('v1/slow');
  * @property {boolean} restart   it takes effect at the next start
  * @property {boolean} pending   ... and that has not been yet
  * @property {boolean} writable  it can be changed here
+ * @property {boolean} guard     no client can change it
+ * @property {string} [pending_value]  what it will be after the restart
+ * @property {string} [reset_value]    what it becomes if its stored value is removed
+ * @property {string} [reset_source]   ... and where that comes from
  */
 
 /** @returns {Promise<Setting[]>} */
@@ -525,10 +574,12 @@ export const getSettings = () => getJson('v1/settings');
 
 /**
  * @param {string} name
- * @param {string | null} value  null: the default
+ * @param {string | null} value  null: remove the stored one
+ * @returns {Promise<Setting>}  as it is then
  */
 export async function changeSetting(name, value) {
 	const answer = await ask('v1/settings', { method: 'PUT', body: JSON.stringify({ [name]: value }) });
 	if (!answer.ok)
 		throw await refusalOf(answer);
+	return (await answer.json())[0];
 }

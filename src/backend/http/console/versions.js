@@ -2,20 +2,15 @@
  * versions.js - the history of a key, below its value in the dialog. It is read when it is opened.
  */
 import { escapeBytes } from './bytes.js';
-import { fill, make } from './dom.js';
-import { formatClock, formatSize } from './format.js';
-import { readVersions, sentence } from './server.js';
+import { fill, focusAfterMore, make } from './dom.js';
+import { formatSize } from './format.js';
+import { momentText } from './moment.js';
+import { failureText, readVersions } from './server.js';
 
 /** @typedef {import('./server.js').Version} Version */
 
 /** @type {Record<string, string>} */
 const ENDINGS = { delete: 'deleted', expire: 'expired' };
-
-/** @param {number} ms  since 1970 */
-function momentText(ms) {
-	const day = new Date(ms).toLocaleDateString('en', { month: 'short', day: 'numeric' });
-	return new Date(ms).toDateString() === new Date().toDateString() ? formatClock(ms) : `${day}, ${formatClock(ms)}`;
-}
 
 /** @param {Version} version */
 function previewText({ value, size, summary }) {
@@ -59,7 +54,9 @@ export class Versions {
 			make('span', { class: stored ? 'value' : 'what' }, stored ? previewText(version) : ENDINGS[version.type]),
 			stored && newest && make('span', { class: 'what' }, 'current'),
 			stored && !newest && restore
-				&& make('button', { type: 'button', onclick: () => restore(version) }, 'Restore this version'));
+				&& make('button', { type: 'button', onclick: () => restore(version) }, 'Restore this version'),
+			version.expires && make('span', { class: 'what deadline' },
+				`${version.expires > Date.now() ? 'expires' : 'expired'} at ${momentText(version.expires)}`));
 	}
 
 	/** @param {boolean} older  add those before the last one of the list */
@@ -71,14 +68,18 @@ export class Versions {
 			const { versions, next } = await readVersions(this.key, older ? this.next : null, this.local);
 			if (number !== this.asked)
 				return;
+			const before = this.list.childElementCount;
 			this.next = next;
-			fill(this.list, ...(older ? this.list.children : []),
-				...versions.map((version, i) => this.row(version, !older && i === 0)));
+			if (!older)
+				fill(this.list);
+			this.list.append(...versions.map((version, i) => this.row(version, !older && i === 0)));
 			this.more.hidden = !next;
+			if (older)
+				focusAfterMore(this.more, this.list.children[before]);
 			const end = this.list.childElementCount > 0 ? 'There are no older versions.' : 'There are no versions.';
 			fill(this.note, !next && `${end} The setting history_retention limits how long they are kept.`);
 		} catch (error) {
-			fill(this.note, sentence(error instanceof Error ? error.message : String(error)));
+			fill(this.note, failureText(error));
 		}
 	}
 }
