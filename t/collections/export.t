@@ -112,7 +112,8 @@ for my $client ($redis, Kvd::Redis->new(redis_with('last.rdb'))) {
 
 say_why('Refusals.');
 must($redis, ['FLUSHALL']);
-like(export("$url/99", qw(--database 0)), qr/\A4 kvctl: export: database 99: .*out of range/, 'a database that Redis lacks');
+like(export("$url/99", qw(--database 0)), qr/\A4 kvctl: export: database 99: .*out of range/,
+	'a database that Redis lacks');
 is(keys_in(0), '', 'gets no key into another one');
 must($redis, [qw(CONFIG SET maxmemory 1)]);
 like(export($url, qw(--prefix hash:s)),

@@ -117,7 +117,8 @@ $down->start;
 my ($folder, $newer) = $first->kvctl('restore', "$dir/set", qw(--missing --prefix key-))->{err}
 	=~ /warning: "(\S+\/b)": this shard has a newer backup.*--backup (\S+)/;
 ok($newer, 'kvctl restore names a newer backup that it passes over');
-is($first->kvctl('restore', $folder, '--backup', $newer, qw(--missing --prefix key-))->{code}, 0, '... which has keys');
+is($first->kvctl('restore', $folder, '--backup', $newer, qw(--missing --prefix key- --yes))->{code}, 0,
+	'... which has keys');
 
 sub restore
 {

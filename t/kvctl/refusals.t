@@ -35,7 +35,7 @@ sub all_state
 my ($lease) = command('lease grant 1h')->{out} =~ /(\w+)/;
 is(script('put a 1', 'put job 1', 'put z 1', 'put job 2 --database 2', 'redis rpush list a', 'user add app',
 	"put leased 1 --lease $lease", 'token add app', 'config set idle_timeout 1h')->{code}, 0, 'some data');
-is(script("backup $dir/backup", 'redis --database 3 xadd odd 1 f ' . 'x' x 16_378)->{code}, 0, 'a backup, and a stream');
+is(script("backup $dir/backup", 'redis --database 3 xadd odd 1 f ' . 'x' x 16_378)->{code}, 0, 'a backup and a stream');
 my $before = all_state();
 
 sub refuses
@@ -181,7 +181,8 @@ my %OPTIONS = (
 	start => 'wait: c=',
 	stop => 'm= wait:',
 	restart => 'wait: c= m=',
-	setup => 'name= c= valid: ca= ca-key= shard-of= restore= time= lsn= backup= no-start any-host standby yes without=');
+	setup => 'name= c= valid: ca= ca-key= shard-of= restore= time= lsn= backup= no-start any-host standby '
+		. 'yes without=');
 my %MAY_REPEAT = map { ($_ => 1) } 'doctor --skip', (map {"user --$_"} qw(grant group from)), 'start -c', 'restart -c',
 	map {"setup $_"} qw(--name -c --without);
 my %IS_DATA = map { ($_ => 1) } 'put --if-value', 'del --if-value', 'delete --if-value', 'lock --value',
@@ -221,9 +222,11 @@ is(script('#!/usr/bin/kvctl', q(put a '{"a":1}' # JSON), q(redis rpush list '#sa
 is(script('get a', 'get list', 'get z')->{out}, qq({"a":1}\na\n#sale\nc#\nx\ty\n), '... keep each byte');
 is(command('put a 1 --if-value=--ttl')->{code}, 1, 'a value after = may look like an option');
 is(command("count '' --yes")->{out}, "5\n", '--yes takes an empty prefix');
-is(command('-e user grant app one\x2a=r')->{code} . script('user grant app "two\x2a=r"')->{code}, '00', 'escaped stars');
+is(command('-e user grant app one\x2a=r')->{code} . script('user grant app "two\x2a=r"')->{code}, '00',
+	'escaped stars');
 like(command('user show app')->{out}, qr/one\*=r.*two\*=r/, '... are literal');
-is(command('--format json count job --format raw')->{out}, "1\n", 'a format behind the command replaces that of an alias');
+is(command('--format json count job --format raw')->{out}, "1\n",
+	'a format behind the command replaces that of an alias');
 is(command($_)->{code}, 0, $_) for 'export keys.rdb --database 0 --yes', 'export keys.rdb --database 3 --for redis-8.8';
 is(command("restore $dir/backup $_")->{out}, "1\n", "restore $_")
 	for '--prefix l --as old: --yes', '--prefix job --replace --database 2', '--prefix z --as new:';
