@@ -23,7 +23,8 @@ is_write(OutcomeEntryKind kind)
 static bool
 has_answers(OutcomeEntryKind kind)
 {
-	return kind == OUTCOME_ENTRY_EARLIER || kind == OUTCOME_ENTRY_TRANSACTION;
+	return kind == OUTCOME_ENTRY_EARLIER || kind == OUTCOME_ENTRY_TRANSACTION ||
+		   kind == OUTCOME_ENTRY_FIRST_PIECE || kind == OUTCOME_ENTRY_NEXT_PIECE;
 }
 
 /* As a group of its own, the operation would be a write with a revision of its own. So it joins the last group. */
@@ -101,7 +102,7 @@ outcome_record_take_entry(Reader *entries, OutcomeEntry *out)
 	}
 	if (has_answers(out->kind))
 		out->answers = read_bytes(entries, read_varint(entries));
-	if (!reader_ok(entries) || kind < OUTCOME_ENTRY_EARLIER || kind > OUTCOME_ENTRY_UNKNOWN ||
+	if (!reader_ok(entries) || kind < OUTCOME_ENTRY_EARLIER || kind > OUTCOME_ENTRY_AFTER_PIECES ||
 		end > UINT32_MAX || ops > OP_RECORD_MAX)
 		return status_fail(ST_CORRUPT, "an outcome record in the log has a malformed entry");
 	return ST_OK;

@@ -133,13 +133,16 @@ subtest 'a lost request is repeated' => sub {
 };
 
 subtest 'the bounds of answers' => sub {
-	my ($fits, $too_large) = map { 'v' x $_ } 1_000_000, 1_100_000;
-	$direct->call(MSET => fits => $fits, large => $too_large, read => 'r' x 300_000);
-	my @answers = with_lost_answers(words('MULTI', 'GETDEL fits', 'SET last 1', 'EXEC'));
-	ok(value_of($answers[-1])->[0] eq $fits, 'an answer of a megabyte is found');
-	@answers = with_lost_answers(words('MULTI', 'GETDEL large', 'SET last 1', 'EXEC'));
-	like($answers[-1], qr/\A-ERR outcome unknown: the write was done, but its answer was lost/, 'a larger one is not');
-	is(count('unknown'), 1, '... which is counted');
+	my @jobs = map { substr join('', map {"$_,"} 1 .. 2_300_000), 0, $_ } 1_000_000, 1_100_000, 10_000_000, 10_000_001;
+	my @answers;
+	$direct->call(SET => read => 'r' x 300_000);
+	$direct->call(RPUSH => jobs => $_) for @jobs;
+	for my $count (1, 1, 2) {
+		@answers = with_lost_answers(words('MULTI', "LPOP jobs $count", 'SET last 1', 'EXEC'));
+		my $popped = join '|', splice @jobs, 0, $count;
+		ok(join('|', eval { @{ value_of($answers[-1])->[0] } }) eq $popped, length($popped) . ' popped bytes are found');
+	}
+	is(count('unknown'), 0, 'no outcome is unknown');
 	@answers = with_lost_answers(words('GET read', 'MSET read new last 1'));
 	like("@answers", qr/\A-TRYAGAIN .*\n \+OK/, 'a large read before a write is refused, and not repeated after it');
 

@@ -187,7 +187,7 @@ record_results(Txn *t, Run *r)
 	uint8_t head[8] = { r->done };
 
 	KV_TRY(buf_set(&r->outcome, slice_of(head, 1)));
-	for (size_t i = 0; i < n && r->outcome.len <= OUTCOME_ANSWER_MAX; from = result[i++].end) {
+	for (size_t i = 0; i < n; from = result[i++].end) {
 		put_u32(head, result[i].written ? result[i].op_index + 1 : 0);
 		put_u32(head + 4, (uint32_t) (result[i].end - from));
 		KV_TRY(buf_append(&r->outcome, head, sizeof head));

@@ -235,6 +235,11 @@ KV_CHECK Status write_delegate(Client *c, const RecordId *r);
 KV_CHECK Status outcome_log_submit(ClientWrite *w, RecordId *out);
 /* Sets the role and the answer that the outcome records of the next writes state. `answer` is not copied. */
 void outcome_log_set_role(RecordRole role, Slice answer);
+/*
+ * Says that the next record, of about record_bytes, decides the request, which then has this answer. An answer that
+ * does not fit into that record is logged now. With answer.data NULL, the record is only a step.
+ */
+KV_CHECK Status outcome_log_set_answer(Slice answer, size_t record_bytes);
 
 /* ---- op_lease.c */
 /* Checks a client's operation that has OP_ATTRIBUTES. Returns BAD_REQUEST or KEY_TOO_LARGE if it may not be written. */

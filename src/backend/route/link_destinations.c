@@ -110,10 +110,24 @@ destination_of(RouteDestination id, bool large)
 	return destinations = p;
 }
 
+static Destination *
+destination_for(const Exchange *x)
+{
+	return destination_of(x->destination, x->requests.len > LINK_SMALL_BYTES && !x->keeps_link);
+}
+
+const NodeLink *
+destinations_link_for(const Exchange *x)
+{
+	const Destination *p = destination_for(x);
+
+	return p != NULL && p->current != NULL && p->current->stage == LINK_READY ? p->current : NULL;
+}
+
 Status
 destinations_enqueue(Exchange *x)
 {
-	Destination *p = destination_of(x->destination, x->requests.len > LINK_SMALL_BYTES && !x->keeps_link);
+	Destination *p = destination_for(x);
 
 	if (p == NULL)
 		return status_fail(ST_OUT_OF_MEMORY, "no memory to forward a request");

@@ -16,8 +16,9 @@
 #include "backend/client.h"
 #include "storage/outcome_record.h"
 
-/* An outcome record keeps a transaction's answer up to the first size, and earlier answers up to the second in all. */
-#define OUTCOME_ANSWER_MAX ((size_t) 1 << 20)
+/* A longer answer does not go into its write's record, but into records before it, in pieces of this size. */
+#define OUTCOME_PIECE_BYTES ((size_t) 1 << 20)
+/* An outcome record keeps this many bytes of the answers of earlier requests. */
 #define OUTCOME_EARLIER_MAX ((size_t) 256 << 10)
 
 /* The RequestId.since of a node that has just started, and does not know its feature level. Each leader refuses it. */
@@ -51,7 +52,9 @@ typedef enum RecordRole {
 	/* The record has no effect that a client can see. */
 	RECORD_PREPARES,
 	/* The record is the whole effect, and OutcomeLog.answer is the answer. */
-	RECORD_DECIDES
+	RECORD_DECIDES,
+	/* The record is the whole effect, and the answer has been logged in pieces. */
+	RECORD_FOLLOWS_ANSWER
 } RecordRole;
 
 /* A client's state for logging the outcomes of its requests (Client.outcome_log). */

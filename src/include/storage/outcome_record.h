@@ -39,10 +39,15 @@ typedef enum OutcomeEntryKind {
 	OUTCOME_ENTRY_WRITE_APART = 3,
 	/* The entry has the answers that are valid if the whole record has taken effect. */
 	OUTCOME_ENTRY_TRANSACTION = 4,
-	/* Like OUTCOME_ENTRY_TRANSACTION, but the answers were too large to keep. */
+	/* Like OUTCOME_ENTRY_TRANSACTION, but the answers were too large to keep below LEVEL_ANSWER_PIECES. */
 	OUTCOME_ENTRY_TOO_LARGE = 5,
 	/* Requests may have effects that this log does not show. */
-	OUTCOME_ENTRY_UNKNOWN = 6
+	OUTCOME_ENTRY_UNKNOWN = 6,
+	/* The entry begins the answers of a transaction whose record follows. It replaces those of an earlier attempt. */
+	OUTCOME_ENTRY_FIRST_PIECE = 7,
+	OUTCOME_ENTRY_NEXT_PIECE = 8,
+	/* Like OUTCOME_ENTRY_TRANSACTION, but the answers are in the pieces before it. */
+	OUTCOME_ENTRY_AFTER_PIECES = 9
 } OutcomeEntryKind;
 
 typedef struct OutcomeEntry {
@@ -53,7 +58,7 @@ typedef struct OutcomeEntry {
 	uint32_t ops;
 	/* For a write, a number that tells the protocol which form the answer has. */
 	uint64_t tag;
-	/* The answers, for OUTCOME_ENTRY_EARLIER and OUTCOME_ENTRY_TRANSACTION. */
+	/* The answers, for OUTCOME_ENTRY_EARLIER and OUTCOME_ENTRY_TRANSACTION, or a piece of them. */
 	Slice answers;
 } OutcomeEntry;
 
