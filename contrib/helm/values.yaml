@@ -26,6 +26,12 @@ resources:
 nodeSelector: {}
 tolerations: []
 
+# The sidecar of the template kvd.gateway. A ResourceQuota and an autoscaler by CPU use both need its requests.
+gateway:
+  resources:
+    requests: { cpu: 50m, memory: 64Mi }
+    limits: { memory: 256Mi }
+
 service:
   type: ClusterIP
   annotations: {}

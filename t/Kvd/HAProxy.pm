@@ -2,7 +2,7 @@ package Kvd::HAProxy;
 
 =head1 NAME
 
-Kvd::HAProxy - HAProxy with the recipe of doc/redis.md
+Kvd::HAProxy - HAProxy with the recipe of doc/reference/haproxy.md
 
 =head1 SYNOPSIS
 
@@ -58,7 +58,9 @@ sub start
 {
 	my ($class, %o) = @_;
 	my $self = bless { port => keep_port(), stats => keep_port() }, $class;
-	my ($recipe) = slurp(dirname(__FILE__) . '/../../doc/redis.md') =~ /^```haproxy\n(.*?)^```/ms or die "no recipe\n";
+	my ($recipe) = slurp(dirname(__FILE__) . '/../../doc/reference/haproxy.md') =~ /^```haproxy\n(.*?)^```/ms
+		or die "no recipe\n";
+	my ($of_server) = $o{as_service} ? '' : $recipe =~ /^ *server \S+ \S+(.*)/m;
 	$recipe =~ s/bind \S+/bind 127.0.0.1:$self->{port}/;
 	$recipe =~ s/^ *server .*\n//mg;
 	$recipe =~ s/option httpchk.*/$o{check}/ if $o{check};
@@ -66,7 +68,7 @@ sub start
 	$recipe =~ s/balance \w+/balance $o{balance}/ if $o{balance};
 	my $path = test_dir() . "/haproxy.$self->{port}";
 	spew("$path.cfg", join '', "global\n    stats socket 127.0.0.1:$self->{stats}\n", $recipe,
-		map {"    server at$_ 127.0.0.1:$_ source 127.0.1.1\n"} @{ $o{ports} });
+		map {"    server at$_ 127.0.0.1:$_ source 127.0.1.1$of_server\n"} @{ $o{ports} });
 	$self->{pid} = start_command({ out => "$path.log", err => "$path.log" }, $program, qw(-db -n 400 -f), "$path.cfg");
 	poll_until(sub { $self->stats }, PATIENCE_S, sub { 'HAProxy: ' . slurp("$path.log") });
 	return $self;

@@ -59,7 +59,7 @@ like($guest->must('redis-cli -p 7400 get k'), qr/NOAUTH/, '... and a login');
 
 $guest->write_file('program.py', step('import Sentinel'));
 is($guest->ok('the program', @LOGIN, step('user add app'), 'python3 ~/program.py'), "1\n", '... counts');
-$guest->write_file('/etc/haproxy/haproxy.cfg', recipe('doc/redis.md', 'listen kvd'));
+$guest->write_file('/etc/haproxy/haproxy.cfg', recipe('doc/reference/haproxy.md', 'listen kvd'));
 is($guest->ok('HAProxy', 'systemctl start haproxy', @LOGIN,
 	'redis-cli --cacert ca.pem -u "rediss://app:$(cat app.password)@localhost:6379" incr visits'), "2\n", '... counts');
 $guest->ok('the backups', @LOGIN, step('cron.daily'), 'kvctl backup /srv/kvd-backups --verify');

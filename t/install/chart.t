@@ -73,8 +73,14 @@ my ($by_hand, $included) = slurp("$TREE/contrib/helm/README.md") =~ /^```yaml\n(
 spew("$dir/shop/templates/pod.yaml", "kind: Pod\nspec:\n  template:\n    spec:\n" . $included =~ s/^/      /mgr);
 my $pod = run_command($helm, qw(template kvd -n default --set kvd.fullnameOverride=kvd -s templates/pod.yaml),
 	"$dir/shop");
-is_deeply([ grep { index($pod->{out}, $_) < 0 } map { s/^ *//r =~ s/kvd-login/kvd/r } split /\n/, $by_hand ], [],
-	"the templates give a parent's pod each line of the README's sidecar") or diag $pod->{out}, $pod->{err};
+is_deeply([ grep { index($pod->{out}, $_) < 0 } map { s/^ *//r =~ s/kvd-login/kvd/r } grep { !/resources/ }
+	split /\n/, $by_hand ], [], "the templates give a parent's pod each line of the README's sidecar")
+	or diag $pod->{out}, $pod->{err};
+for my $sidecar ($by_hand, $pod->{out}) {
+	like($sidecar, qr/resources:.*requests"?: ?\{ ?"?cpu"?: ?"?\d+m"?, ?"?memory/, 'it requests CPU and memory');
+	is_deeply([ grep { index($sidecar, $_) < 0 } 'runAsNonRoot: true', 'allowPrivilegeEscalation: false',
+		'drop: [ALL]', 'seccompProfile: { type: RuntimeDefault }' ], [], '... and passes the restricted standard');
+}
 unlink "$dir/shop/templates/pod.yaml";
 
 say_why('names where Helm sees a cluster. In this copy of the chart, global values stand in for its objects.');

@@ -1,6 +1,7 @@
 {{- /* This renders nothing. It refuses values that Helm would ignore, and a restore that cannot work. */}}
 {{- $groups := dict "storage" "size className" "service" "type annotations" "tls" "clusterDomain names generation days"
-  "backup" "to schedule keep rcloneSecret" "restore" "from options" "monitoring" "enabled labels" "networkPolicy" "enabled clients" }}
+  "backup" "to schedule keep rcloneSecret" "restore" "from options" "monitoring" "enabled labels" "networkPolicy" "enabled clients"
+  "gateway" "resources" }}
 {{- $others := list "image" "imagePullPolicy" "imagePullSecrets" "nameOverride" "fullnameOverride" "nodes" "settings"
   "resources" "nodeSelector" "tolerations" "existingSecret" "confirmName" }}
 {{- /* These are for a parent chart. A name with x- is free, such as for an anchor of YAML. */}}
