@@ -66,7 +66,7 @@ for (
 $direct->call(qw(RPUSH large), 'x' x 1_100_000, 'next');
 send_held('back', 'BLPOP large 0');
 wait_until('LLEN large', qr/\A1\z/);
-like(answer_after_cut(), qr/\AERR outcome unknown/, 'an answer that is too long to be stored is reported as lost');
+like(answer_after_cut(), qr/\Alarge xxx/, 'a large answer is found, too');
 is(said($direct, 'LLEN large'), 1, '... and the pop is not repeated');
 
 send_held('there', 'BRPOP large 0');

@@ -7,13 +7,14 @@ use warnings;
 use Test::More;
 use FindBin;
 use lib "$FindBin::Bin/..";
+use IO::Select;
 use Kvd::Gateway;
 use Kvd::GatewayLink;
 use Kvd::Proxy;
 use Kvd::Redis;
 use Kvd::Test;
 
-my $node = Kvd::Test->new('main')->init->append_conf(pool_backends => 1)->start;
+my $node = Kvd::Test->new('main')->init->append_conf(pool_backends => 1, max_value_size => '16MB')->start;
 my $address = '127.0.0.1:' . $node->port;
 my $proxy = Kvd::Proxy->start(link => $address);
 my $gateway = Kvd::Gateway->new('gw', $node);
@@ -33,6 +34,23 @@ subtest 'the link breaks in the middle of a large answer' => sub {
 	$proxy->cut('link');
 	$proxy->set('link', back_limit => 0);
 	ok((eval { $redis->answer } // '') eq "\$900000\r\n$value\r\n", 'the client gets all of it');
+};
+
+# A gateway that is short of memory passes an answer on before all of it has come.
+subtest '... and of a job that the gateway cannot hold back' => sub {
+	local $ENV{KVD_TEST_PEERS} = "$address=127.0.0.1:" . $proxy->port('link');
+	my $small = Kvd::Gateway->new('small', $node)->start('-cuser_memory=16MB')->wait_ready;
+	my $job = join ',', 1 .. 2_000_000;
+	my $redis = $small->redis;
+	Kvd::Redis->new($node->port)->call(RPUSH => jobs => $job, 'next');
+	$proxy->set('link', back_limit => $proxy->counts('link')->{back} + 7_000_000);
+	$redis->send_bytes(Kvd::Redis::encoded(qw(LPOP jobs)));
+	ok(IO::Select->new($redis->{socket})->can_read(scaled_timeout(60)), 'the client gets a part');
+	$proxy->cut('link');
+	$proxy->set('link', back_limit => 0);
+	ok((eval { $redis->answer } // '') eq "\$${\ length $job}\r\n$job\r\n", '... and the rest');
+	is(eval { $redis->call(qw(LPOP jobs)) }, 'next', 'the next job has stayed');
+	$small->stop;
 };
 
 # The gateway's own idle_timeout is the clock here, so a busy machine delays both events alike.

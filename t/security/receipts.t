@@ -11,7 +11,7 @@ use Kvd::Cluster;
 use Kvd::Redis;
 use Kvd::Test;
 
-my $node = Kvd::Test->new('main')->init->start;
+my $node = Kvd::Test->new('main')->init(max_value_size => '16MB')->start;
 wait_for_channels($node);
 
 sub client_of
@@ -38,6 +38,12 @@ for my $user (qw(bob an anna)) {
 }
 is(said($client{ann}, "KVD STEP $ticket{step} LPOP ann:l"), "*1\r\n\$5\r\nfirst\r\n", 'its own user does');
 is_deeply($client{ann}->call(qw(KVD RECALL), $ticket{pop}, qw(BLPOP ann:l 1)), [qw(ann:l second)], '... for both');
+
+my ($job, $ticket) = ('j' x 15_000_000, 3 x 48);
+$client{ann}->call(RPUSH => 'ann:jobs', $job);
+my $moved = said($client{ann}, "KVD TRY FIRST$ticket BLMOVE ann:jobs ann:taken LEFT LEFT 1");
+ok(length $moved > length $job, 'a large job is moved');
+ok($client{ann}->call(qw(KVD RECALL), $ticket, qw(BLMOVE ann:jobs ann:taken LEFT LEFT 1)) eq $job, '... and recalled');
 $node->stop;
 
 my $cluster = Kvd::Cluster->new(nodes => 2, proxy => 0)->start;

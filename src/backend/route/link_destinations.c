@@ -190,8 +190,8 @@ try_next_node(Destination *p, uint64_t now_ns)
 }
 
 /*
- * Ends the exchanges on a silent link that can continue elsewhere, unless a part of their answer was forwarded. Those
- * are the ones that are harmless when done twice. With `recalls`, another link is open, so writes that can be recalled
+ * Ends the exchanges on a silent link that can continue elsewhere. Those are the ones that are harmless when done
+ * twice, unless a part of their answer was forwarded. With `recalls`, another link is open, so writes that can be recalled
  * there are ended, too.
  */
 static void
@@ -201,7 +201,7 @@ take_back_requests(NodeLink *l, bool recalls)
 		Exchange *x = OWNER_OF(at, Exchange, waits);
 
 		next = at->next;
-		if (x->cut || (x->once && !(recalls && recall_is_possible(x))))
+		if ((x->cut || x->once) && !(recalls && recall_is_possible(x)))
 			continue;
 		node_link_put(l, FRAME_CANCEL, x->id, slice_of(NULL, 0));
 		exchange_end(x, EXCHANGE_LOST);

@@ -59,7 +59,7 @@ recall_give_id(Exchange *x, Lsn since)
 bool
 recall_is_possible(const Exchange *x)
 {
-	return x->identified.id.since != 0 && !x->cut;
+	return x->identified.id.since != 0 && !(x->cut && x->client->linked);
 }
 
 static void
@@ -132,7 +132,7 @@ recall_is_next(Router *r, uint64_t now_ns, uint64_t deadline_ns)
 		x->recall_until_ns = recall_deadline(r, deadline_ns);
 		x->recall_at_ns = now_ns;
 	}
-	if (x->identified.recalls && !x->cut && now_ns < recall_ends_at(x) && !is_declined_for_good(x, now_ns) &&
+	if (x->identified.recalls && now_ns < recall_ends_at(x) && !is_declined_for_good(x, now_ns) &&
 		!(x->slow && x->client->input_ended)) {
 		if (x->recall_at_ns == 0)
 			x->recall_at_ns = now_ns + PAUSE_NS;
@@ -204,6 +204,7 @@ recall_prepare(Exchange *x)
 	x->borrows = x->destination == ROUTE_LEADER && wal_generation_open(wal_generation());
 	x->identified.answered = (uint32_t) x->done;
 	x->recall_at_ns = 0;
+	x->seen = (AnswerPart){ 0 };
 	x->state = EXCHANGE_IDLE;
 }
 
