@@ -132,7 +132,7 @@ for my $bad (@bad) {
 	is($node->kvctl('count')->{out}, "5000\n", 'so many are stored');
 }
 $r = $node->kvctl({ stdin => "{\"key\":\"a\",\"value\":\"b\"}\n{\"key\":5}\n" }, 'load', '--json');
-like($r->{err}, qr/^kvctl: load: stdin:2: .*; 0 records are stored/, 'JSON from standard input too');
+like($r->{err}, qr/^kvctl: load: stdin:2: .*; nothing was stored/, 'JSON from standard input too');
 is($node->kvctl('load', "$dir/missing")->{code}, 2, 'a file that is not there');
 
 say_why('the server dies during a load: what load counts as stored is stored');

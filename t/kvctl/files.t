@@ -60,7 +60,7 @@ for (
 	[ 'a.csv', "sku,name\na,x\nb,y\n", [], qr/a\.csv:1: is this row a heading\? Use --header .* --no-header/ ],
 	[ 'a.csv', $table, ['--header'], qr/a\.csv:1: which of the 3 columns has the key\? Use --key NAME/ ],
 	[ 'a.tsv', "a\t1\nb\tC:\\new\\table\n", [], qr/a\.tsv:2: the value looks like a path.*write each \\ twice/ ],
-	[ 'a.tsv', "a\t1\nb\tJ\xfcrgen\n", [], qr/a\.tsv:2: a byte is not UTF-8 text.*--encoding windows-1252/s ],
+	[ 'a.tsv', "a\t1\nb\tJ\xfcrgen\n", [], qr/a\.tsv:2: a byte is not UTF-8 text.*--encoding NAME/s ],
 	[ 'a.tsv', "a\0\t\0b\0", [], qr/a\.tsv:1: a zero byte is not UTF-8 text.*utf-16le/s ],
 	[ 'a.tsv', "\x1f\x8b\x08\0\0\0", [], qr/a\.tsv:1: .*Unpack a compressed file/s ],
 	[ 'a.tsv', "a\t1\n", [qw(--database 1 --ack none)], qr/--ack works in database 0 only/ ],

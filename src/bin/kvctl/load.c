@@ -38,7 +38,7 @@
 
 #define BAD_MAX (STATUS_DETAIL_MAX + 128)
 #define ENCODING_HINT \
-	"or name its encoding, such as --encoding windows-1252 or utf-16le; --encoding bytes stores any bytes unchanged. " \
+	"--encoding NAME reads another encoding, such as windows-1252 or utf-16le, and --encoding bytes any bytes. " \
 	"Unpack a compressed file, save a workbook as CSV, and give an RDB file to kvctl import"
 
 typedef struct Sent {
@@ -281,6 +281,8 @@ load_failed(Load *l, const char *bad)
 		snprintf(perhaps, sizeof perhaps, ", %" PRIu64 " more may be", l->unknown);
 	(void) status_fail((Status) code, "%s; %" PRIu64 " record%s stored for certain%s", why, l->stored,
 		l->stored == 1 ? " is" : "s are", perhaps);
+	if (l->code == KV_OK && l->stored == 0)
+		(void) status_fail((Status) code, "%s; nothing was stored", why);
 	snprintf(hint, sizeof hint, "to continue, load the file again, all of it or with --skip %" PRIu64,
 		l->skipped + l->whole);
 	if (l->records.lines.not_text[0] != '\0')
