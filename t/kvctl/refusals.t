@@ -20,7 +20,8 @@ mkdir "$dir/work" and chdir "$dir/work" or die "cannot change into $dir/work: $!
 my $node = Kvd::Test->new('main')->init(port => keep_port())->start;
 # Whatever a broken guard lets through has to reach this node, or none.
 @ENV{qw(KVD_HOST KVD_PORT)} = ('127.0.0.1', $node->port);
-my $closed = '127.0.0.1:' . keep_port();
+my $closed_port = keep_port();
+my $closed = "127.0.0.1:$closed_port";
 
 sub kvctl { my @o = ref $_[0] ? shift : (); return run_command(@o, kvd_bin('kvctl'), @_) }
 sub script { return kvctl({ stdin => join "\n", @_, '' }, qw(--timeout 50s)) }
@@ -74,7 +75,7 @@ my @COMMANDS = (
 	[ 'del --prefix --count', 'write --prefix=--count' ],
 	[ 'del --prefix a --prefix z', 'given twice' ],
 	[ 'redis del job --database 2', 'goes before the first argument' ],
-	(map { [ $_, 'given twice' ] } "-h $closed -h 127.0.0.1 del a", '-p 1 del a -p ' . $node->port,
+	(map { [ $_, 'given twice' ] } "-h $closed -h 127.0.0.1 del a", "-p $closed_port del a -p " . $node->port,
 		'-D d del a -D e', "-u kv://$closed del a -u kv://127.0.0.1:" . $node->port, 'del a --timeout 9s --timeout 8s',
 		'--format csv --format json del a'),
 	# A copy would lack something.
@@ -107,7 +108,7 @@ my @COMMANDS = (
 refuses($_->[0], command($_->[0]), $_->[1]) for @COMMANDS;
 for my $variable (qw(KVD_HOST KVD_PORT)) {
 	# The other half of the address is one that nobody can connect to.
-	my %env = (KVD_HOST => "$dir/no-socket", KVD_PORT => $closed =~ s/.*://r, $variable => '');
+	my %env = (KVD_HOST => "$dir/no-socket", KVD_PORT => $closed_port, $variable => '');
 	my $r = do { local @ENV{ keys %env } = values %env; command('ping') };
 	refuses("an empty $variable", $r, "$variable is empty");
 }
@@ -236,8 +237,9 @@ SKIP: {
 	skip $why, 1 if !$bin;
 	say_why('a server of 0.7');
 	my @old = ('-D', "$dir/old");
-	my $started = run_command("$bin/kvctl", @old, qw(start -c history_retention=3600000 -p), keep_port());
-	is($started->{code}, 0, 'it starts with a bare number') or diag $started->{err};
+	my @bare = map { ('-c', $_) } qw(history_retention=3600000 idle_timeout=500001 max_value_size=70001);
+	my $started = run_command("$bin/kvctl", @old, 'start', @bare, '-p', keep_port());
+	is($started->{code}, 0, 'it starts with bare numbers') or diag $started->{err};
 	delete local @ENV{qw(KVD_HOST KVD_PORT)};
 	like(kvctl(@old, $_)->{err}, qr/kvd 0\.7\S*, which is older than this command/, "$_ says so") for qw(usage hotkeys);
 	is(kvctl(@old, 'restart')->{code}, 0, 'restart takes its options over');

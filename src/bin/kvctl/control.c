@@ -15,7 +15,6 @@
 #include <unistd.h>
 
 #include "common/config.h"
-#include "common/config_units.h"
 #include "kvctl.h"
 #include "port/clock.h"
 #include "port/config_files.h"
@@ -462,25 +461,12 @@ run_stop(Ctl *ctl, const Args *a)
 	return stop(ctl, a->option[0], wait_ms);
 }
 
-static const char *
-assignment_with_unit(const char *assignment, char out[CONFIG_TEXT_MAX])
-{
-	char name[CONFIG_TEXT_MAX], value[CONFIG_TEXT_MAX];
-	size_t len = strcspn(assignment, "=");
-
-	snprintf(name, sizeof name, "%.*s", (int) len, assignment);
-	if (assignment[len] == '\0' || config_with_unit(name, assignment + len + 1, value) != value ||
-		snprintf(out, CONFIG_TEXT_MAX, "%s=%s", name, value) >= CONFIG_TEXT_MAX)
-		return assignment;
-	return out;
-}
-
 /*
  * The settings that the server runs with count on, but where new ones are given: a port for the port, others for all
- * others. `text` is cut up. A server of 0.7 may have got a bare number, so `room` holds the assignments with units.
+ * others. `text` is cut up.
  */
 static void
-keep_settings(const Ctl *ctl, char *text, Args *a, char room[ARGS_LIST_MAX][CONFIG_TEXT_MAX])
+keep_settings(const Ctl *ctl, char *text, Args *a)
 {
 	bool others = a->listed == 0, port = ctl->port == NULL;
 
@@ -490,10 +476,8 @@ keep_settings(const Ctl *ctl, char *text, Args *a, char room[ARGS_LIST_MAX][CONF
 		end = line + strcspn(line, "\n");
 		if (*end != '\0')
 			*end++ = '\0';
-		if ((strncmp(line, "port=", 5) == 0 ? port : others) && a->listed < ARGS_LIST_MAX) {
-			a->list[a->listed] = assignment_with_unit(line, room[a->listed]);
-			a->listed++;
-		}
+		if ((strncmp(line, "port=", 5) == 0 ? port : others) && a->listed < ARGS_LIST_MAX)
+			a->list[a->listed++] = line;
 	}
 }
 
@@ -529,7 +513,6 @@ run_restart(Ctl *ctl, const Args *a)
 	Buf settings = { 0 };
 	Args next = *a;
 	PidFile p;
-	char kept[ARGS_LIST_MAX][CONFIG_TEXT_MAX];
 	int code = EXIT_DONE;
 
 	if (!need_data_dir(ctl))
@@ -541,7 +524,7 @@ run_restart(Ctl *ctl, const Args *a)
 		if (p.holds_level && setenv("KVD_FEATURE_LEVEL", "hold", 0) != 0)
 			return ctl_fail(ctl, status_fail_errno(ST_USAGE, "cannot set KVD_FEATURE_LEVEL"));
 		if (pidfile_settings(ctl->dir, &settings) == ST_OK)
-			keep_settings(ctl, (char *) settings.data, &next, kept);
+			keep_settings(ctl, (char *) settings.data, &next);
 		code = check_settings(ctl->dir, &next) == ST_OK ? stop(ctl, a->option[2], wait_ms) : ctl_fail(ctl, KV_USAGE);
 	}
 	if (code == EXIT_DONE)
