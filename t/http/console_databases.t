@@ -96,6 +96,7 @@ for ([ 'add', 's2', '127.0.0.1:' . $second->port ], [ qw(move s2 m), '' ]) {
 open_page('overview');
 shows('#summary', '/2 shards hold 4 keys/');
 like($page->text('#shard-list tr:nth-child(2)'), qr/\b3\s*\z/, 'a shard counts all its databases');
+$page->shows('#usage-key-list', qr/^z in database 1 97\.7 kB .*a:1/, 'the largest keys are those of all shards');
 open_page('keys//1');
 ok(shows('#found', '/^3 keys/'), '... and its keys are listed');
 is_deeply([ $page->complaints ], [], 'the page has met no error');

@@ -86,5 +86,10 @@ is(set('{"l0_trigger":7}', 'Origin: http://evil.example')->{code}, 403, '... fro
 my @changed = grep { $_->{source} eq 'kvd.auto.conf' } @{ decode_json(ask('/v1/settings')->{body}) };
 is(scalar @changed, 0, 'nothing of it stays');
 
+# 5. A browser would keep a password that it was asked for, and add it to the requests of other sites.
+my $wrong = 'Authorization: Basic eDp5';
+like(ask('/v1/me', $wrong, $_)->{field}{'www-authenticate'}, qr/\ABearer /, "no prompt for a request with $_")
+	for 'Sec-Fetch-Dest: document', 'X-Requested-With: kvd-console';
+
 $node->stop;
 done_testing;

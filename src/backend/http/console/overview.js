@@ -288,7 +288,7 @@ export function showOverview(status, points, shards, user) {
 	showShards(status.shard ? shards : [], status.figures);
 	byId('charts').hidden = byId('cards').hidden = false;
 	byId('scope').hidden = !status.shard;
-	setText(byId('scope'), `The rest of this page is about the node ${status.node}.`);
+	setText(byId('scope'), `The graphs and the two cards after them are about the node ${status.node}.`);
 	setText(byId('members-title'), status.shard ? `Nodes of shard ${status.shard.name}` : 'Nodes');
 	charts.forEach((chart) => chart.show(points));
 	const connections = status.figures['process.backends'] + status.figures['pool.connections'];
