@@ -303,6 +303,12 @@ client_number(void)
 	return my_client->number;
 }
 
+void
+client_numbers_begin_after(uint64_t n)
+{
+	atomic_store(&node->numbered, n);
+}
+
 uint64_t
 client_number_new(void)
 {

@@ -18,6 +18,7 @@
 #include "backend/key_use.h"
 #include "backend/audit_file.h"
 #include "backend/refusals.h"
+#include "backend/reported.h"
 #include "backend/resp.h"
 #include "ipc/delegate.h"
 #include "ipc/epoch.h"
@@ -299,6 +300,7 @@ static const struct {
 	{ login_size, login_make },
 	{ refusals_shmem_size, refusals_shmem_init },
 	{ audit_file_shmem_size, audit_file_shmem_init },
+	{ reported_shmem_size, reported_shmem_init },
 	{ resp_shmem_size, resp_shmem_init },
 	{ resp_digests_shmem_size, resp_digests_shmem_init },
 	{ resp_pause_shmem_size, resp_pause_shmem_init },

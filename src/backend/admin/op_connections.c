@@ -11,6 +11,7 @@
 #include <stdlib.h>
 
 #include "backend/audit.h"
+#include "backend/counters.h"
 #include "backend/permissions.h"
 #include "backend/seat.h"
 
@@ -47,36 +48,48 @@ oldest_first(const void *a, const void *b)
 	return (x->connected_ns > y->connected_ns) - (x->connected_ns < y->connected_ns);
 }
 
+/* Returns true if this process is the gateway of a reported connection, and so knows better. */
+static bool
+is_served_here(const ConnectionView *v)
+{
+	return v->is.id / REPORTED_ID_STEP == client_number() / REPORTED_ID_STEP;
+}
+
 Status
-op_connections(const char *command, ConnectionVisit visit, void *arg)
+op_connections(const char *command, const BehindGateways *more, ConnectionVisit visit, void *arg)
 {
 	Status st = ST_OK;
-	ARRAY_OF(ConnectionView) found = { 0 };
-	ConnectionView v;
+	ListedConnections found = { 0 };
+	Reader reported = reader_of(more->listed.data, more->listed.len);
+	ListedConnection c = { 0 };
 	size_t n;
 	bool of_all;
 
 	KV_TRY(check_reach(ACCESS_MONITOR, command, &of_all));
 	for (int seat = 0; seat < seats_high_water() && st == ST_OK; seat++)
-		if (activity_read(seat, &v) && (of_all || connection_is_mine(&v)))
-			st = buf_append(&found.buf, &v, sizeof v);
-	n = found.buf.len / sizeof v;
+		if (activity_read(seat, &c.view) && (of_all || more->reaches_all || connection_is_mine(&c.view)))
+			st = buf_append(&found.buf, &c, sizeof c);
+	while (st == ST_OK && reader_left(&reported) > 0 && reported_decode(&reported, &c))
+		st = is_served_here(&c.view) ? ST_OK : buf_append(&found.buf, &c, sizeof c);
+	n = ARRAY_COUNT(found);
 	if (n > 0)
-		qsort(found.buf.data, n, sizeof v, oldest_first);
+		qsort(found.buf.data, n, sizeof c, oldest_first);
 	for (size_t i = 0; i < n && st == ST_OK; i++)
-		st = visit(arg, found.items + i);
+		st = visit(arg, &found.items[i].view);
 	buf_free(&found.buf);
 	return st;
 }
 
 Status
-op_end_connections(Client *c, const char *command, ConnectionMatch matches, const void *arg, uint64_t *ended)
+op_end_connections(Client *c, const char *command, ConnectionMatch matches, const void *arg,
+				   const BehindGateways *more, uint64_t *ended)
 {
 	ConnectionView v;
 	bool of_all;
 
-	*ended = 0;
+	*ended = more->ended;
 	KV_TRY(check_reach(ACCESS_ADMIN, command, &of_all));
+	of_all |= more->reaches_all;
 	for (int seat = 0; seat < seats_high_water(); seat++) {
 		if (!activity_read(seat, &v) || !matches(arg, &v) || !(of_all || connection_is_mine(&v)))
 			continue;
@@ -89,6 +102,52 @@ op_end_connections(Client *c, const char *command, ConnectionMatch matches, cons
 	}
 	/* The refusal does not reveal whether a connection of another user matches. */
 	return of_all || *ended > 0 ? ST_OK : permissions_command(ACCESS_ADMIN, command);
+}
+
+/* Keeps those reported connections that match, and that the client may reach with the permission `access`. */
+static Status
+find_reported(Access access, ConnectionMatch matches, const void *arg, bool *of_all, ListedConnections *found)
+{
+	size_t n = 0;
+
+	KV_TRY(check_reach(access, "the connections of gateways", of_all));
+	KV_TRY(reported_list(found));
+	for (size_t i = 0; i < ARRAY_COUNT(*found); i++) {
+		const ListedConnection *c = &found->items[i];
+
+		if ((matches == NULL || matches(arg, &c->view)) && (*of_all || connection_is_mine(&c->view)))
+			found->items[n++] = *c;
+	}
+	found->buf.len = n * sizeof *found->items;
+	return ST_OK;
+}
+
+Status
+op_reported_connections(BehindGateways *out, Buf *listed)
+{
+	ListedConnections found = { 0 };
+	Status st = find_reported(ACCESS_MONITOR, NULL, NULL, &out->reaches_all, &found);
+
+	for (size_t i = 0; i < ARRAY_COUNT(found) && st == ST_OK; i++)
+		st = reported_encode(listed, &found.items[i]);
+	buf_free(&found.buf);
+	return st;
+}
+
+Status
+op_end_reported(ConnectionMatch matches, const void *arg, BehindGateways *out)
+{
+	ListedConnections found = { 0 };
+	Status st = find_reported(ACCESS_ADMIN, matches, arg, &out->reaches_all, &found);
+
+	if (st == ST_OK) {
+		out->ended = ARRAY_COUNT(found);
+		for (size_t i = 0; i < out->ended; i++)
+			audit("client kill", slice_str(found.items[i].view.is.address), ST_OK);
+		reported_kill(&found);
+	}
+	buf_free(&found.buf);
+	return st;
 }
 
 void
@@ -112,9 +171,10 @@ connection_fields(const ConnectionView *v, ConnectionFields *out)
 		{ "bytes_out", NULL, a->bytes_out },
 		{ "pid", NULL, v->pid },
 		{ "process",
-		  v->pid == 0 ? ""
-		  : v->pooled ? "pool"
-					  : "backend",
+		  v->seat < 0   ? "gateway"
+		  : v->pid == 0 ? ""
+		  : v->pooled   ? "pool"
+						: "backend",
 		  0 },
 	};
 

@@ -173,8 +173,8 @@ allow_all(void)
 
 /*
  * Sets a client's permissions at a gateway. A gateway has no users. The leader checks each key and each forwarded
- * command, so only the commands about other clients of the gateway are left. Those are for administrators, whom a
- * gateway knows only where no login is needed.
+ * command, so only the commands about other clients of the gateway are left. For each of those, the leader says
+ * whether the client may act on other users' connections.
  */
 static Status
 allow_at_gateway(const Identity *who)

@@ -6,6 +6,7 @@
  * backend/hot_keys.h, and this file translates it.
  */
 #include "backend/connections.h"
+#include "backend/resp.h"
 #include "common/integer.h"
 #include "common/json.h"
 #include "http_json.h"
@@ -27,11 +28,11 @@ put_connection(void *arg, const ConnectionView *v)
 }
 
 static Status
-list_connections(Buf *b)
+list_connections(Buf *b, const BehindGateways *more)
 {
 	KV_TRY(buf_append(b, "{", 1));
 	KV_TRY(http_json_open(b, "clients", '['));
-	KV_TRY(op_connections(CLIENTS, put_connection, b));
+	KV_TRY(op_connections(CLIENTS, more, put_connection, b));
 	KV_TRY(http_json_close(b, ']'));
 	KV_TRY(http_json_number(b, "self", true, client_number()));
 	return buf_append(b, "}\n", 2);
@@ -45,31 +46,36 @@ has_id(const void *arg, const ConnectionView *v)
 
 /* Close the connection that DELETE /v1/clients/ID names. `below` is the end of the path, "/ID". */
 static Status
-end_connection(HttpClient *k, Slice below)
+end_connection(HttpClient *k, Slice below, Buf *room)
 {
+	BehindGateways more = { 0 };
 	uint64_t id, ended;
 
 	if (below.len < 2 || !integer_parse_u64(slice_of(below.data + 1, below.len - 1), &id))
 		return status_fail(ST_BAD_REQUEST, "name the connection by its id: DELETE " CLIENTS "/ID");
-	KV_TRY(op_end_connections(&k->client, "ending a connection", has_id, &id, &ended));
+	if (id >= REPORTED_ID_MIN)
+		KV_TRY(resp_behind_gateways(&k->client, id, room, &more));
+	KV_TRY(op_end_connections(&k->client, "ending a connection", has_id, &id, &more, &ended));
 	if (ended == 0)
 		return status_fail(ST_NOT_FOUND, "this node has no connection %llu", (unsigned long long) id);
 	return buf_printf(&k->body, "{\"ended\":%llu}\n", (unsigned long long) id);
 }
 
 static Status
-serve_clients(HttpClient *k, const HttpHead *h)
+serve_clients(HttpClient *k, const HttpHead *h, Buf *room)
 {
+	BehindGateways more;
 	Slice below = slice_of(h->path.data + strlen(CLIENTS), h->path.len - strlen(CLIENTS));
 
 	if (h->query.len > 0)
 		return status_fail(ST_BAD_REQUEST, CLIENTS " has no options");
 	if (h->method == HTTP_DELETE)
-		return end_connection(k, below);
+		return end_connection(k, below, room);
 	if (below.len > 1)
 		return status_fail(ST_NOT_FOUND,
 						   "there is nothing at this path; GET " CLIENTS " lists all connections");
-	return list_connections(&k->body);
+	KV_TRY(resp_behind_gateways(&k->client, 0, room, &more));
+	return list_connections(&k->body, &more);
 }
 
 static Status
@@ -83,8 +89,13 @@ answer_or_refuse(HttpClient *k, const HttpHead *h, Status st)
 Status
 http_clients(HttpClient *k, const HttpHead *h)
 {
+	Buf room = { 0 };
+	Status st;
+
 	buf_clear(&k->body);
-	return answer_or_refuse(k, h, serve_clients(k, h));
+	st = serve_clients(k, h, &room);
+	buf_free(&room);
+	return status_is_interruption(st) ? st : answer_or_refuse(k, h, st);
 }
 
 static Status

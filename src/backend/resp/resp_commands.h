@@ -136,6 +136,19 @@
 #define RESP_IDEMPOTENT (INT64_C(1) << 59)
 
 /*
+ * A gateway forwards each command that has none of the next flags, unless it is about its connection.
+ *
+ * A gateway runs the command itself, because it is about the gateway's connections, or has a constant answer.
+ */
+#define RESP_GATEWAY_RUNS (INT64_C(1) << 36)
+/* With RESP_GATEWAY_RUNS: the leader first confirms the client's permission. */
+#define RESP_GATEWAY_ASKS (INT64_C(1) << 37)
+/* The command is about statistics. The leader runs it, and the gateway then answers with its own, or adds them. */
+#define RESP_GATEWAY_AMENDS (INT64_C(1) << 38)
+/* The command is about one node, which would mean whichever node leads, or only nodes send it. */
+#define RESP_GATEWAY_REFUSES (INT64_C(1) << 39)
+
+/*
  * The next flags say what a command may do when a quota is full (WhenFull in storage/submit.h). Without one of them,
  * the command may not add a byte.
  *
@@ -234,6 +247,7 @@ typedef struct RespCommand {
 	X(pause) \
 	X(pop) \
 	X(publish) \
+	X(programs) \
 	X(pubsub) \
 	X(random) \
 	X(range) \

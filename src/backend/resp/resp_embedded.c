@@ -39,26 +39,28 @@ static const struct {
 	const char *begins;
 	bool allowed;
 } rules[] = {
-	{ "kvd|limit", true },      { "kvd|unlimit", true },  { "kvd|revert", true },
-	{ "kvd|setting", true },    { "kvd|usage", true },    { "kvd|hottest", true },
-	{ "kvd|passwords", true },  { "kvd|clients", true },  { "kvd|hotkeys", true },
-	{ "kvd|fill", true },       { "kvd|shift", true },    { "kvd|verify", true },
-	{ "kvd|once", true },       { "kvd|caches", true },   { "kvd|settle", true },
-	{ "kvd|", false },          { "client|list", true },  { "client|kill", true },
-	{ "client|unblock", true }, { "client|pause", true }, { "client|unpause", true },
-	{ "client|", false },       { "auth", false },        { "hello", false },
-	{ "quit", false },          { "reset", false },       { "watch", false },
-	{ "unwatch", false },       { "asking", false },      { "readonly", false },
-	{ "readwrite", false },     { "subscribe", false },   { "psubscribe", false },
-	{ "ssubscribe", false },    { "unsubscribe", false }, { "punsubscribe", false },
-	{ "sunsubscribe", false },  { "wait", false },        { "monitor", false },
+	{ "kvd|limit", true },      { "kvd|unlimit", true },    { "kvd|revert", true },
+	{ "kvd|setting", true },    { "kvd|usage", true },      { "kvd|hottest", true },
+	{ "kvd|passwords", true },  { "kvd|clients", true },    { "kvd|hotkeys", true },
+	{ "kvd|fill", true },       { "kvd|shift", true },      { "kvd|verify", true },
+	{ "kvd|once", true },       { "kvd|caches", true },     { "kvd|settle", true },
+	{ "kvd|programs", true },   { "kvd|", false },          { "client|list", true },
+	{ "client|kill", true },    { "client|unblock", true }, { "client|pause", true },
+	{ "client|unpause", true }, { "client|", false },       { "auth", false },
+	{ "hello", false },         { "quit", false },          { "reset", false },
+	{ "watch", false },         { "unwatch", false },       { "asking", false },
+	{ "readonly", false },      { "readwrite", false },     { "subscribe", false },
+	{ "psubscribe", false },    { "ssubscribe", false },    { "unsubscribe", false },
+	{ "punsubscribe", false },  { "sunsubscribe", false },  { "wait", false },
+	{ "monitor", false },
 };
 
 /* Returns true for commands about the node that is asked. A follower answers them even if it forwards nothing. */
 static bool
 is_about_node(const RespCommand *c)
 {
-	static const char *const names[] = { "client|list", "client|kill", "kvd|clients", "kvd|hotkeys" };
+	static const char *const names[] = { "client|list", "client|kill", "kvd|clients", "kvd|hotkeys",
+										 "kvd|programs" };
 
 	for (size_t i = 0; i < sizeof names / sizeof *names; i++)
 		if (resp_command_is(c, names[i]))

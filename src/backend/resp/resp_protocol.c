@@ -19,6 +19,7 @@
 #include "pubsub/resp_mailbox.h"
 #include "resp_multi.h"
 #include "cluster/resp_forward.h"
+#include "commands/resp_programs.h"
 #include "resp_outage.h"
 #include "resp_rerun.h"
 #include "scripts/resp_script.h"
@@ -130,6 +131,7 @@ resp_end_client(Client *c)
 	resp_multi_end(k);
 	resp_rerun_forget(k);
 	resp_feed_end(k);
+	resp_programs_end(k);
 	resp_script_end();
 	route_end(&k->router);
 	buf_free(&k->parser.args.buf);

@@ -14,6 +14,7 @@
 #include "backend/login.h"
 #include "backend/ops.h"
 #include "backend/permissions.h"
+#include "backend/reported.h"
 #include "backend/shards.h"
 #include "backend/users.h"
 #include "backend/work.h"
@@ -268,6 +269,8 @@ gateway_link_tell_status(GatewayLink *g, bool only_news)
 	GatewaySettings now = settings_for(g);
 	uint64_t users_version = access_number();
 
+	if (!only_news)
+		reported_hear_gateway();
 	users_version = users_are_changing() ? g->told_users_version : users_version;
 	if (only_news && are_same_settings(&now, &g->told) && shards_map()->version == g->told_map_version &&
 		users_version == g->told_users_version && permissions_reloads == g->told_reloads)

@@ -9,16 +9,27 @@
 #ifndef BACKEND_CONNECTIONS_H
 #define BACKEND_CONNECTIONS_H
 
-#include "backend/activity.h"
+#include "backend/reported.h"
 
-/* The next two operations REQUIRE that no read is open. `command` names the request in the text of a refusal. */
+/* What the leader has answered about the connections behind gateways. It is all zero if it was not asked. */
+typedef struct BehindGateways {
+	/* The client may see or close all connections. A gateway has no other way to know that. */
+	bool reaches_all;
+	/* The number of connections that were closed. */
+	uint64_t ended;
+	/* Those that the client may see, in the format of reported_encode(). */
+	Slice listed;
+} BehindGateways;
+
+/* The next operations REQUIRE that no read is open. `command` names the request in the text of a refusal. */
 
 /*
  * op_connections() visits the connections that the client may see, oldest first. It returns DENIED or LOGIN_NEEDED if
- * the client has neither the permission monitor nor a user name.
+ * the client has neither the permission monitor nor a user name. If the seat of `v` is -1, it begins a ListedConnection.
  */
 typedef Status (*ConnectionVisit)(void *arg, const ConnectionView *v);
-KV_CHECK Status op_connections(const char *command, ConnectionVisit visit, void *arg);
+KV_CHECK Status op_connections(const char *command, const BehindGateways *more, ConnectionVisit visit,
+							   void *arg);
 
 typedef bool (*ConnectionMatch)(const void *arg, const ConnectionView *v);
 /*
@@ -27,7 +38,10 @@ typedef bool (*ConnectionMatch)(const void *arg, const ConnectionView *v);
  * connections matches.
  */
 KV_CHECK Status op_end_connections(Client *c, const char *command, ConnectionMatch matches, const void *arg,
-								   uint64_t *ended);
+								   const BehindGateways *more, uint64_t *ended);
+/* At the leader, these two make BehindGateways. The first appends its list to `listed`. */
+KV_CHECK Status op_reported_connections(BehindGateways *out, Buf *listed);
+KV_CHECK Status op_end_reported(ConnectionMatch matches, const void *arg, BehindGateways *out);
 
 /*
  * Returns true if the connection belongs to the user of identity(), as users_is_mine() decides. A connection that has

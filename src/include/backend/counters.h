@@ -33,6 +33,8 @@ void count_inner_command(int command);
 /* client_number() returns the id of my_client, which no other client has had since the node started. */
 uint64_t client_number(void);
 uint64_t client_number_new(void);
+/* Call this before the first client. */
+void client_numbers_begin_after(uint64_t n);
 /* Count bytes for the node's statistics, and also in the Activity of my_client. */
 void count_received(uint64_t bytes);
 void count_sent(uint64_t bytes);

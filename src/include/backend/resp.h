@@ -63,6 +63,13 @@ void resp_outage_record_balancer(void);
  */
 KV_CHECK Status resp_renames_load(void);
 
+struct BehindGateways;
+/*
+ * For a client of another protocol, lists the connections behind gateways, or closes the one with the id kill_id
+ * (backend/connections.h). *out points into `room`. It may return NEEDS_BACKEND.
+ */
+KV_CHECK Status resp_behind_gateways(Client *host, uint64_t kill_id, Buf *room, struct BehindGateways *out);
+
 /* The shared memory of the Redis protocol. The postmaster calls these functions before it forks. */
 size_t resp_shmem_size(void);
 KV_CHECK Status resp_shmem_init(void *mem);

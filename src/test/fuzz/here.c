@@ -16,6 +16,7 @@
 #include "backend/login.h"
 #include "backend/refusals.h"
 #include "backend/ops.h"
+#include "backend/reported.h"
 #include "backend/resp.h"
 #include "backend/sleep.h"
 #include "common/elog.h"
@@ -91,6 +92,7 @@ here_start(void)
 	move_progress_shmem_init(memory(move_progress_shmem_size()));
 	apart_shmem_init(memory(apart_shmem_size()));
 	FUZZ_MUST(login_shmem_init(memory(login_shmem_size(slots)), slots));
+	FUZZ_MUST(reported_shmem_init(memory(reported_shmem_size())));
 	FUZZ_MUST(resp_shmem_init(memory(resp_shmem_size())));
 	FUZZ_MUST(resp_digests_shmem_init(memory(resp_digests_shmem_size())));
 	FUZZ_MUST(refusals_shmem_init(memory(refusals_shmem_size())));

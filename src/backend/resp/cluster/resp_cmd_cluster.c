@@ -614,8 +614,8 @@ cmd_cluster_mode(RespClient *k, const RespRequest *r)
 }
 
 const RespCommand resp_cluster_commands[] = {
-	{ "asking", cmd_cluster_mode, 1, RESP_ALONE | RESP_PURE | RESP_FAST, ACCESS_FREE, RESP_NO_KEYS,
-	  PROTO_CLUSTER, "cluster", "", "Does nothing: slots move at once." },
+	{ "asking", cmd_cluster_mode, 1, RESP_GATEWAY_RUNS | RESP_ALONE | RESP_PURE | RESP_FAST, ACCESS_FREE,
+	  RESP_NO_KEYS, PROTO_CLUSTER, "cluster", "", "Does nothing: slots move at once." },
 	{ "cluster", cmd_cluster_mode, -2, RESP_ALONE | RESP_PARENT, ACCESS_FREE, RESP_NO_KEYS, PROTO_CLUSTER,
 	  "cluster", "", "Commands about slots, where there are several shards." },
 	{ "cluster|countkeysinslot", cmd_cluster_countkeysinslot, 3, RESP_READ | RESP_NAMES_SLOT, ACCESS_KEYS,

@@ -8,6 +8,7 @@
 #include "resp_gateway.h"
 
 #include "backend/gateway.h"
+#include "commands/resp_programs.h"
 #include "common/coding.h"
 #include "common/redis_wire.h"
 #include "ipc/nodestate.h"
@@ -21,36 +22,12 @@
 /* A request that does nothing but need a valid login: it checks the permission for no channel at all. */
 #define CHECK_LOGIN "*4\r\n$3\r\nKVD\r\n$6\r\nLISTEN\r\n$5\r\nCHECK\r\n$1\r\n0\r\n"
 
-/* Commands that list or end the gateway's own connections, or have a constant answer. A parent stands for its rows. */
-static const char *const own_commands[] = { "acl|whoami",     "asking",      "client|id",
-											"client|info",    "client|kill", "client|list",
-											"client|unblock", "command",     "unwatch" };
-/* Commands about the gateway's own statistics. The leader runs them first, and so checks the client's permission. */
-static const char *const statistics_commands[] = { "config|resetstat", "latency", "slowlog" };
-/* Commands about one node, which would mean whichever node leads, or which only nodes send. */
-static const char *const refused_commands[] = { "client|pause", "client|unpause", "kvd|auth",
-												"kvd|passed",   "kvd|shard",      "monitor",
-												"replconf",     "sentinel",       "shutdown",
-												"sync" };
-
 static const RespCommand unknown_command = { .name = "unknown",
 											 .run = resp_gateway_refuse,
 											 .arity = -1,
 											 .flags = RESP_ATOMIC,
 											 .access = ACCESS_FREE,
 											 .group = "server" };
-
-static bool
-is_among(const RespCommand *c, const char *const *names, size_t n)
-{
-	for (size_t i = 0; i < n; i++) {
-		size_t len = strlen(names[i]);
-
-		if (strncmp(c->name, names[i], len) == 0 && (c->name[len] == '\0' || c->name[len] == '|'))
-			return true;
-	}
-	return false;
-}
 
 bool
 resp_gateway_takes_unknown(const RespClient *k, RespRequest *r)
@@ -65,8 +42,8 @@ bool
 resp_gateway_forwards(const RespCommand *c)
 {
 	return node_is_gateway() &&
-		   (resp_touches_keys(c) || ((c->flags & (RESP_OF_CONNECTION | RESP_AT_ONCE | RESP_ECHOES)) == 0 &&
-									 !is_among(c, own_commands, sizeof own_commands / sizeof *own_commands)));
+		   (resp_touches_keys(c) ||
+			(c->flags & (RESP_OF_CONNECTION | RESP_AT_ONCE | RESP_ECHOES | RESP_GATEWAY_RUNS)) == 0);
 }
 
 Status
@@ -84,21 +61,19 @@ resp_can_borrow(const RespClient *k)
 static bool
 is_about_statistics(const RespCommand *c)
 {
-	return (c->flags & RESP_ADMIN) != 0 &&
-		   is_among(c, statistics_commands, sizeof statistics_commands / sizeof *statistics_commands);
+	return (c->flags & RESP_ADMIN) != 0 && (c->flags & RESP_GATEWAY_AMENDS) != 0;
 }
 
 bool
 resp_gateway_amends(const RespCommand *c)
 {
-	return node_is_gateway() && (resp_command_is(c, "info") || is_about_statistics(c));
+	return (c->flags & RESP_GATEWAY_AMENDS) != 0 && node_is_gateway();
 }
 
 bool
 resp_gateway_refuses(const RespCommand *c)
 {
-	return !resp_touches_keys(c) && node_is_gateway() &&
-		   is_among(c, refused_commands, sizeof refused_commands / sizeof *refused_commands);
+	return (c->flags & RESP_GATEWAY_REFUSES) != 0 && node_is_gateway();
 }
 
 Status
@@ -166,6 +141,7 @@ resp_gateway_log_in(RespClient *k, Slice user, Slice password, bool *good)
 	identity_set(name, credential);
 	k->login_confirmed_at = gateway_users_version();
 	login_pass();
+	resp_report_my_login();
 	return ST_OK;
 }
 
@@ -227,10 +203,12 @@ check_with_leader(RespClient *k, const RespRequest *r, bool *refused)
 {
 	bool needs_permission = is_about_statistics(r->command) && !resp_queueing(k), elected;
 	bool is_unchecked = queues_unchecked(k, r->command);
+	bool asks = (r->command->flags & RESP_GATEWAY_ASKS) != 0 && !resp_queueing(k);
 	Slice answer = { 0 };
 	Status st;
 
-	*refused = false;
+	*refused = k->leader_allows = false;
+	is_unchecked |= asks;
 	if (route_is_asking(&k->router)
 			? !k->checks_with_leader
 			: !needs_permission && !(is_unchecked && gateway_check_leader() == ST_OK) && !doubts_login(k, r))
@@ -248,6 +226,7 @@ check_with_leader(RespClient *k, const RespRequest *r, bool *refused)
 		return st;
 	if (st == ST_OK && !slice_has_prefix(answer, slice_str("-"))) {
 		k->login_confirmed_at = gateway_users_version();
+		k->leader_allows = asks;
 		return ST_OK;
 	}
 	*refused = true;
@@ -258,6 +237,7 @@ check_with_leader(RespClient *k, const RespRequest *r, bool *refused)
 Status
 resp_gateway_prepare(RespClient *k, const RespRequest *r, bool *refused)
 {
+	resp_report_my_login();
 	KV_TRY(check_with_leader(k, r, refused));
 	if (*refused || shard_number() == 0 || route_is_asking(&k->router))
 		return ST_OK;

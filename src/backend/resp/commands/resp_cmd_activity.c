@@ -11,6 +11,7 @@
 #include "resp_answer.h"
 #include "resp_cmd_activity.h"
 #include "resp_commands.h"
+#include "resp_programs.h"
 
 typedef struct Listing {
 	RespClient *k;
@@ -45,11 +46,12 @@ cmd_kvd_clients(RespClient *k, const RespRequest *r)
 {
 	size_t out_start = k->client.out.len;
 	Listing l = { k, 0 };
+	BehindGateways more;
 	Status st;
 
 	(void) r;
-	op_end_read(&k->client);
-	st = op_connections("the list of connections", put_connection, &l);
+	KV_TRY(resp_programs_list(k, &more));
+	st = op_connections("the list of connections", &more, put_connection, &l);
 	if (st == ST_OK)
 		return resp_begin_before(k, out_start, resp_array, l.n);
 	k->client.out.len = out_start;
@@ -129,7 +131,7 @@ cmd_kvd_passwords(RespClient *k, const RespRequest *r)
 	Status st;
 
 	op_end_read(&k->client);
-	st = op_connections("the use of passwords", record_connection, NULL);
+	st = op_connections("the use of passwords", &(BehindGateways){ 0 }, record_connection, NULL);
 	if (st == ST_OK)
 		st = password_use_of(r->arg[2], &use);
 	if (st != ST_OK)
@@ -146,7 +148,8 @@ const RespCommand resp_activity_commands[] = {
 	  RESP_NO_KEYS, PROTO_USER, "server", "username",
 	  "Tells when each password of a user was last used at this node." },
 	{ "kvd|clients", cmd_kvd_clients, 2, RESP_ALONE | RESP_ADMIN | RESP_BORROWS, ACCESS_OWN, RESP_NO_KEYS,
-	  PROTO_PING, "connection", "", "Lists the connections of this node, of all protocols." },
+	  PROTO_PING, "connection", "",
+	  "Lists the connections of this node, of all protocols, and those behind gateways." },
 	{ "kvd|hotkeys", cmd_kvd_hotkeys, -2, RESP_ALONE | RESP_ADMIN, ACCESS_OWN, RESP_NO_KEYS, PROTO_PING,
 	  "server", "[count]", "Lists the keys that this node has read and written most in the last minute." },
 	{ "object|freq", cmd_object_freq, 3, RESP_READ | RESP_LEADER | RESP_INSPECTS, ACCESS_KEYS, RESP_KEY(2),

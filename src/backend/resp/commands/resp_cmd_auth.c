@@ -194,8 +194,9 @@ cmd_acl_whoami(RespClient *k, const RespRequest *r)
 }
 
 const RespCommand resp_auth_commands[] = {
-	{ "kvd|auth", cmd_kvd_auth, 3, RESP_ALONE | RESP_NO_MULTI | RESP_BEFORE_LOGIN | RESP_OF_CONNECTION,
-	  ACCESS_FREE, RESP_NO_KEYS, PROTO_AUTH, "cluster", "payload",
+	{ "kvd|auth", cmd_kvd_auth, 3,
+	  RESP_GATEWAY_REFUSES | RESP_ALONE | RESP_NO_MULTI | RESP_BEFORE_LOGIN | RESP_OF_CONNECTION, ACCESS_FREE,
+	  RESP_NO_KEYS, PROTO_AUTH, "cluster", "payload",
 	  "Proves that the client is another node, and names the client whose requests it forwards." },
 	{ "kvd|login", cmd_kvd_login, 4, RESP_ALONE | RESP_NO_MULTI | RESP_BEFORE_LOGIN | RESP_OF_NODES,
 	  ACCESS_FREE, RESP_NO_KEYS, PROTO_AUTH, "cluster", "username password",
@@ -210,7 +211,7 @@ const RespCommand resp_auth_commands[] = {
 	  ACCESS_FREE, RESP_NO_KEYS, PROTO_PING, "connection", "[username] password", "Logs the client in." },
 	{ "acl", cmd_acl_whoami, -2, RESP_ALONE | RESP_PARENT, ACCESS_FREE, RESP_NO_KEYS, PROTO_PING, "server",
 	  "", "Commands about users." },
-	{ "acl|whoami", cmd_acl_whoami, 2, RESP_ALONE, ACCESS_FREE, RESP_NO_KEYS, PROTO_PING, "server", "",
-	  "Returns the name of the user." },
+	{ "acl|whoami", cmd_acl_whoami, 2, RESP_GATEWAY_RUNS | RESP_ALONE, ACCESS_FREE, RESP_NO_KEYS, PROTO_PING,
+	  "server", "", "Returns the name of the user." },
 	{ 0 },
 };

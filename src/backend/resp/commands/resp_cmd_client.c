@@ -12,6 +12,7 @@
 #include "common/integer.h"
 #include "resp_answer.h"
 #include "resp_commands.h"
+#include "resp_programs.h"
 #include "resp_roster.h"
 #include "resp_version.h"
 #include "syntax/resp_word.h"
@@ -80,6 +81,8 @@ entry_of_client(const ConnectionView *v)
 {
 	RespClientEntry c;
 
+	if (v->seat < 0)
+		return ((const ListedConnection *) (const void *) v)->entry;
 	return resp_roster_read(v->seat, &c) && c.id == v->is.id
 			   ? c
 			   : (RespClientEntry){ .queued = -1, .version = 2 };
@@ -262,17 +265,18 @@ cmd_client_list(RespClient *k, const RespRequest *r)
 	Listing l = { .request = r,
 				  .by_id = r->n > 3 && resp_is_word(r->arg[2], "id"),
 				  .by_type = r->n == 4 && resp_is_word(r->arg[2], "type") };
+	BehindGateways more;
 	Status st;
 
 	if (r->n > 2 && !l.by_id && !l.by_type)
 		return resp_error(k, "ERR syntax error");
 	if (l.by_type && !is_a_type(r->arg[3]))
 		return resp_error(k, "ERR Unknown client type '%.*s'", RESP_SHOWN(r->arg[3]));
+	KV_TRY(resp_programs_list(k, &more));
 	st = l.by_id ? take_ids(r, &l.ids) : ST_OK;
 	resp_roster_enter(k);
-	op_end_read(&k->client);
 	if (st == ST_OK)
-		st = op_connections(r->command->name, list_one, &l);
+		st = op_connections(r->command->name, &more, list_one, &l);
 	buf_free(&l.ids.buf);
 	return answer_lines(k, st, &l.lines);
 }
@@ -285,6 +289,8 @@ typedef struct Victims {
 	/* Each of these matches any connection if its data is NULL. */
 	Slice address, local_address, user, type;
 	bool skip_me;
+	/* The id of a gateway's client that has asked, or 0. That gateway closes its own connections itself. */
+	uint64_t asker;
 } Victims;
 
 /* Parses one option of CLIENT KILL with its value. Returns false if either is invalid. */
@@ -328,7 +334,32 @@ is_victim(const void *arg, const ConnectionView *v)
 		   matches_filter(x->address, v->is.address) &&
 		   matches_filter(x->local_address, v->is.local_address) &&
 		   matches_filter(x->user, connection_user(v)) && (x->type.data == NULL || is_of_type(&c, x->type)) &&
-		   !(x->skip_me && v->seat == my_client->seat);
+		   (v->seat >= 0 ? !(x->skip_me && v->seat == my_client->seat)
+						 : v->is.id / REPORTED_ID_STEP != x->asker / REPORTED_ID_STEP);
+}
+
+/* Parses the n words after CLIENT KILL. Returns false if they are invalid. */
+static bool
+take_filters(const Slice *word, size_t n, Victims *out)
+{
+	*out = (Victims){ .skip_me = n > 1 };
+	if (n == 1)
+		out->address = word[0];
+	for (size_t i = 0; i < n && n > 1; i += 2)
+		if (i + 1 == n || !take_option(word[i], word[i + 1], out))
+			return false;
+	return true;
+}
+
+Status
+resp_client_kill_reported(const Slice *filters, size_t n, uint64_t asker, BehindGateways *out)
+{
+	Victims victims;
+
+	if (!take_filters(filters, n, &victims))
+		return status_fail(ST_BAD_REQUEST, "syntax error");
+	victims.asker = asker;
+	return op_end_reported(is_victim, &victims, out);
 }
 
 /* Refuses a malformed CLIENT KILL. It names none of the user's own connections, so the permission is checked first. */
@@ -343,19 +374,18 @@ refuse_kill(RespClient *k, const RespRequest *r)
 static Status
 cmd_client_kill(RespClient *k, const RespRequest *r)
 {
-	Victims victims = { .skip_me = r->n > 3 };
+	Victims victims;
+	BehindGateways more;
 	ConnectionView own;
-	uint64_t ended;
+	uint64_t ended = 0;
 	Status st;
 
-	if (r->n == 3)
-		victims.address = r->arg[2];
-	for (int i = 2; i < r->n && r->n > 3; i += 2)
-		if (i + 1 == r->n || !take_option(r->arg[i], r->arg[i + 1], &victims))
-			return refuse_kill(k, r);
+	if (!take_filters(r->arg + 2, (size_t) r->n - 2, &victims))
+		return refuse_kill(k, r);
 	resp_roster_enter(k);
-	op_end_read(&k->client);
-	st = op_end_connections(&k->client, r->command->name, is_victim, &victims, &ended);
+	st = resp_programs_kill(k, r->arg + 2, (size_t) r->n - 2, &more);
+	if (st == ST_OK)
+		st = op_end_connections(&k->client, r->command->name, is_victim, &victims, &more, &ended);
 	if (st != ST_OK)
 		return resp_refuse(k, st);
 	/* An embedded client cannot close its real client's connection in the usual way. */
@@ -402,17 +432,18 @@ const RespCommand resp_client_commands[] = {
 	  "connection", "", "Commands about connections." },
 	{ "client|getname", cmd_client_getname, 2, RESP_ALONE | RESP_OF_CONNECTION, ACCESS_FREE, RESP_NO_KEYS,
 	  PROTO_PING, "connection", "", "Returns the name of the connection." },
-	{ "client|id", cmd_client_id, 2, RESP_ALONE, ACCESS_FREE, RESP_NO_KEYS, PROTO_PING, "connection", "",
-	  "Returns the number of the connection." },
-	{ "client|info", cmd_client_info, 2, RESP_ALONE, ACCESS_FREE, RESP_NO_KEYS, PROTO_PING, "connection", "",
-	  "Describes the connection." },
-	{ "client|kill", cmd_client_kill, -3, RESP_ALONE | RESP_ADMIN, ACCESS_OWN, RESP_NO_KEYS, PROTO_PING,
-	  "connection",
+	{ "client|id", cmd_client_id, 2, RESP_GATEWAY_RUNS | RESP_ALONE, ACCESS_FREE, RESP_NO_KEYS, PROTO_PING,
+	  "connection", "", "Returns the number of the connection." },
+	{ "client|info", cmd_client_info, 2, RESP_GATEWAY_RUNS | RESP_ALONE, ACCESS_FREE, RESP_NO_KEYS,
+	  PROTO_PING, "connection", "", "Describes the connection." },
+	{ "client|kill", cmd_client_kill, -3, RESP_GATEWAY_RUNS | RESP_ALONE | RESP_ADMIN, ACCESS_OWN,
+	  RESP_NO_KEYS, PROTO_PING, "connection",
 	  "[ip:port] [ID client-id] [ADDR ip:port] [LADDR ip:port] [USER username] [MAXAGE seconds] [SKIPME "
 	  "[YES|NO]]",
 	  "Closes connections." },
-	{ "client|list", cmd_client_list, -2, RESP_ALONE | RESP_ADMIN | RESP_BORROWS, ACCESS_OWN, RESP_NO_KEYS,
-	  PROTO_PING, "connection", "[TYPE type] [ID client-id ...]", "Describes connections." },
+	{ "client|list", cmd_client_list, -2, RESP_GATEWAY_RUNS | RESP_ALONE | RESP_ADMIN | RESP_BORROWS,
+	  ACCESS_OWN, RESP_NO_KEYS, PROTO_PING, "connection", "[TYPE type] [ID client-id ...]",
+	  "Describes connections." },
 	{ "client|no-evict", cmd_client_no_evict, 3, RESP_ALONE | RESP_ADMIN, ACCESS_MONITOR, RESP_NO_KEYS,
 	  PROTO_PING, "connection", "ON|OFF", "Does nothing: nobody is evicted." },
 	{ "client|reply", cmd_client_reply, 3, RESP_ALONE | RESP_NO_MULTI | RESP_OF_CONNECTION, ACCESS_FREE,
@@ -420,8 +451,8 @@ const RespCommand resp_client_commands[] = {
 	{ "client|setinfo", cmd_client_setinfo, 4, RESP_ALONE | RESP_BEFORE_LOGIN | RESP_OF_CONNECTION,
 	  ACCESS_FREE, RESP_NO_KEYS, PROTO_PING, "connection", "LIB-NAME|LIB-VER value",
 	  "Sets the name and version of a client library." },
-	{ "client|unblock", cmd_client_unblock, -3, RESP_ALONE | RESP_ADMIN, ACCESS_ADMIN, RESP_NO_KEYS,
-	  PROTO_PING, "connection", "client-id [TIMEOUT|ERROR]",
-	  "Ends the blocking command of a connection to this node." },
+	{ "client|unblock", cmd_client_unblock, -3,
+	  RESP_GATEWAY_RUNS | RESP_GATEWAY_ASKS | RESP_ALONE | RESP_ADMIN, ACCESS_ADMIN, RESP_NO_KEYS, PROTO_PING,
+	  "connection", "client-id [TIMEOUT|ERROR]", "Ends the blocking command of a connection to this node." },
 	{ 0 },
 };

@@ -165,10 +165,10 @@ cmd_client_unpause(RespClient *k, const RespRequest *r)
 }
 
 const RespCommand resp_pause_commands[] = {
-	{ "client|pause", cmd_client_pause, -3, RESP_ALONE | RESP_ADMIN, ACCESS_ADMIN, RESP_NO_KEYS, PROTO_PING,
-	  "connection", "timeout [WRITE|ALL]",
+	{ "client|pause", cmd_client_pause, -3, RESP_GATEWAY_REFUSES | RESP_ALONE | RESP_ADMIN, ACCESS_ADMIN,
+	  RESP_NO_KEYS, PROTO_PING, "connection", "timeout [WRITE|ALL]",
 	  "Makes the Redis clients of this node wait for so many milliseconds." },
-	{ "client|unpause", cmd_client_unpause, 2, RESP_ALONE | RESP_ADMIN, ACCESS_ADMIN, RESP_NO_KEYS,
-	  PROTO_PING, "connection", "", "Ends CLIENT PAUSE." },
+	{ "client|unpause", cmd_client_unpause, 2, RESP_GATEWAY_REFUSES | RESP_ALONE | RESP_ADMIN, ACCESS_ADMIN,
+	  RESP_NO_KEYS, PROTO_PING, "connection", "", "Ends CLIENT PAUSE." },
 	{ 0 },
 };

@@ -330,7 +330,8 @@ cmd_latency_histogram(RespClient *k, const RespRequest *r)
 	return resp_begin_before(k, out_start, resp_map, n);
 }
 
-#define TELLS RESP_ALONE | RESP_ADMIN, ACCESS_MONITOR, RESP_NO_KEYS, PROTO_STATS, "server"
+#define TELLS                                                                                                \
+	RESP_GATEWAY_AMENDS | RESP_ALONE | RESP_ADMIN, ACCESS_MONITOR, RESP_NO_KEYS, PROTO_STATS, "server"
 #define TELLS_SCRIPTS RESP_IN_SCRIPT | TELLS
 
 const RespCommand resp_slowlog_commands[] = {
@@ -341,14 +342,14 @@ const RespCommand resp_slowlog_commands[] = {
 	{ "latency|history", cmd_latency_history, 3, TELLS, "event", "Returns the last spikes of an event." },
 	{ "latency|latest", cmd_latency_latest, 2, TELLS, "",
 	  "Returns the last and the worst spike of each event." },
-	{ "latency|reset", cmd_latency_reset, -2, RESP_ALONE | RESP_ADMIN, ACCESS_ADMIN, RESP_NO_KEYS,
-	  PROTO_STATS, "server", "[event ...]", "Forgets the spikes of events." },
+	{ "latency|reset", cmd_latency_reset, -2, RESP_GATEWAY_AMENDS | RESP_ALONE | RESP_ADMIN, ACCESS_ADMIN,
+	  RESP_NO_KEYS, PROTO_STATS, "server", "[event ...]", "Forgets the spikes of events." },
 	{ "slowlog", cmd_slowlog_get, -2, RESP_PARENT | TELLS, "", "Commands about slow requests." },
 	{ "slowlog|details", cmd_slowlog_details, -2, TELLS, "[count]",
 	  "Returns the newest slow requests with their users, and where their time went." },
 	{ "slowlog|get", cmd_slowlog_get, -2, TELLS_SCRIPTS, "[count]", "Returns the newest slow requests." },
 	{ "slowlog|len", cmd_slowlog_len, 2, TELLS_SCRIPTS, "", "Returns how many slow requests are kept." },
-	{ "slowlog|reset", cmd_slowlog_reset, 2, RESP_ALONE | RESP_IN_SCRIPT | RESP_ADMIN, ACCESS_ADMIN,
-	  RESP_NO_KEYS, PROTO_STATS, "server", "", "Forgets the slow requests." },
+	{ "slowlog|reset", cmd_slowlog_reset, 2, RESP_GATEWAY_AMENDS | RESP_ALONE | RESP_IN_SCRIPT | RESP_ADMIN,
+	  ACCESS_ADMIN, RESP_NO_KEYS, PROTO_STATS, "server", "", "Forgets the slow requests." },
 	{ 0 },
 };

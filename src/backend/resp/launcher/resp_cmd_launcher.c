@@ -226,11 +226,13 @@ const RespCommand resp_launcher_commands[] = {
 	  "Begins to write the append-only files anew." },
 	{ "config|rewrite", cmd_config_rewrite, -2, RESP_ALONE | RESP_ADMIN | RESP_NO_MULTI, ACCESS_FREE,
 	  RESP_NO_KEYS, PROTO_PING, "server", "", "Is refused: change redis.conf yourself." },
-	{ "replconf", cmd_replconf, -1, RESP_ALONE | RESP_ADMIN | RESP_NO_MULTI | RESP_OF_CONNECTION, ACCESS_FREE,
+	{ "replconf", cmd_replconf, -1,
+	  RESP_GATEWAY_REFUSES | RESP_ALONE | RESP_ADMIN | RESP_NO_MULTI | RESP_OF_CONNECTION, ACCESS_FREE,
 	  RESP_NO_KEYS, PROTO_PING, "server", "[option value [option value ...]]",
 	  "Says that SYNC is to send one dump." },
 	{ "sync", cmd_sync, 1,
-	  RESP_ALONE | RESP_ADMIN | RESP_NO_MULTI | RESP_BORROWS | RESP_AFTER_LOADING | RESP_SENDS_DUMP,
+	  RESP_GATEWAY_REFUSES | RESP_ALONE | RESP_ADMIN | RESP_NO_MULTI | RESP_BORROWS | RESP_AFTER_LOADING |
+		  RESP_SENDS_DUMP,
 	  ACCESS_BACKUP, RESP_NO_KEYS, PROTO_CHECKPOINT, "server", "", "Sends a dump of all keys." },
 	{ 0 },
 };

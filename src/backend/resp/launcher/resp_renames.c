@@ -28,7 +28,7 @@ static const struct {
 	{ "kvd|publish", "publish" },   { "kvd|keep", "script" },        { "kvd|fill", "restore" },
 	{ "kvd|shift", "hpexpireat" },  { "kvd|versions", "watch" },     { "kvd|watched", "watch" },
 	{ "kvd|clients", "client" },    { "kvd|census", "pubsub" },      { "kvd|listen", "subscribe" },
-	{ "kvd|changes", "subscribe" }, { "kvd|changes", "psubscribe" },
+	{ "kvd|changes", "subscribe" }, { "kvd|changes", "psubscribe" }, { "kvd|programs", "client" },
 };
 
 static Renamed *renamed;

@@ -140,7 +140,8 @@ cmd_monitor(RespClient *k, const RespRequest *r)
 }
 
 const RespCommand resp_monitor_commands[] = {
-	{ "monitor", cmd_monitor, 1, RESP_ALONE | RESP_ADMIN | RESP_NO_MULTI | RESP_OF_CONNECTION, ACCESS_MONITOR,
+	{ "monitor", cmd_monitor, 1,
+	  RESP_GATEWAY_REFUSES | RESP_ALONE | RESP_ADMIN | RESP_NO_MULTI | RESP_OF_CONNECTION, ACCESS_MONITOR,
 	  RESP_NO_KEYS, PROTO_STATS, "server", "",
 	  "Shows the requests of all clients of this node as they come." },
 	{ 0 },

@@ -1,0 +1,27 @@
+/*
+ * resp_programs.h - the connections behind gateways, for the commands that list and close connections
+ * (backend/reported.h).
+ */
+#ifndef BACKEND_RESP_PROGRAMS_H
+#define BACKEND_RESP_PROGRAMS_H
+
+#include "backend/connections.h"
+#include "resp_commands.h"
+
+/*
+ * These two ask the leader for the connections behind gateways, or have it close those that match the filters of
+ * CLIENT KILL. Without a leader, and inside a transaction, *out stays empty. They may return an interruption.
+ * out->listed is valid until the client's next request.
+ */
+KV_CHECK Status resp_programs_list(RespClient *k, BehindGateways *out);
+KV_CHECK Status resp_programs_kill(RespClient *k, const Slice *filters, size_t n, BehindGateways *out);
+/* Closes the reported connections that match, but not those of the gateway whose client has the id `asker`. */
+KV_CHECK Status resp_client_kill_reported(const Slice *filters, size_t n, uint64_t asker,
+										  BehindGateways *out);
+
+/* At the leader, drops the connections that this stand-in has reported. */
+void resp_programs_end(RespClient *k);
+/* At a gateway, sees to it that the connections of my_client's login are reported. */
+void resp_report_my_login(void);
+
+#endif

@@ -1,0 +1,97 @@
+#!/usr/bin/perl
+#
+# clients.t - operators and dashboards see the programs behind all gateways, as far as they may, and can close them.
+#
+use strict;
+use warnings;
+use Test::More;
+use FindBin;
+use lib "$FindBin::Bin/..";
+use Kvd::Gateway;
+use Kvd::Http;
+use Kvd::Production;
+use Kvd::Redis;
+use Kvd::Test;
+
+Kvd::Production->or_skip;
+my $cluster = Kvd::Production->new(proxy => 0)->start;
+$cluster->add_user(qw(other other:=rw));
+my ($here, $there) = map { Kvd::Gateway->new($_, $cluster)->start->wait_ready } qw(here there);
+
+sub named
+{
+	my ($gateway, $user, $name) = @_;
+	my $redis = $gateway->redis($user);
+	$redis->call(qw(CLIENT SETNAME), $name);
+	return $redis;
+}
+
+sub names_at { my ($redis) = @_; return join ' ', sort $redis->call(qw(CLIENT LIST)) =~ / name=(\S+)/g }
+
+sub sees
+{
+	my ($redis, $wanted, $what) = @_;
+	eval { poll_until(sub { names_at($redis) eq $wanted }, 60, $what) };
+	return is(names_at($redis), $wanted, $what);
+}
+
+sub is_closed { my ($redis) = @_; return poll_until(sub { !eval { $redis->call('PING') } }, 60, 'the close') }
+sub kvctl_at { my ($node, @words) = @_; return run_command(kvd_bin('kvctl'), '-D', $node->dir, @words) }
+
+my ($dashboard, $boss) = (named($here, app => 'dashboard'), named($here, boss => 'boss'));
+my ($worker, $stranger) = (named($there, app => 'worker'), named($there, other => 'stranger'));
+my $id = $worker->call(qw(CLIENT ID));
+sees($dashboard, 'dashboard worker', 'a user sees its connections at all gateways, each once');
+sees($stranger, 'stranger', '... and no others');
+sees($boss, 'boss dashboard stranger worker', 'an administrator sees all');
+like($boss->call(qw(CLIENT LIST ID), $id), qr/\Aid=$id addr=127\.\S+:\d+ name=worker .* user=app /, '... with id and user');
+like(($boss->ask(['MULTI'], [qw(CLIENT LIST)], ['EXEC']))[-1], qr/name=boss/, 'a transaction lists, too');
+
+for my $node ($cluster->wait_leader, ($cluster->followers)[0]) {
+	my $name = $node->name;
+	ok(poll_until(sub { kvctl_at($node, 'clients')->{out} =~ /^$id\tapp\t.*\tworker\t.*\tgateway$/m }, 60, 'the worker'),
+		"kvctl clients shows it at $name");
+	ok(poll_until(sub { kvctl_at($node, 'top')->{out} =~ /$id +app /m }, 60, 'the worker'), '... and so does top');
+	ok(poll_until(sub { Kvd::Http->new($node->port)->ask(GET => '/v1/clients')->{body} =~ /"id":$id,"user":"app"/ },
+		60, 'the worker'), '... and the list of the console');
+}
+
+subtest 'closing' => sub {
+	my ($follower) = $cluster->followers;
+	my %close = (
+		kvctl => sub { kvctl_at($follower, qw(clients kill), @_)->{code} == 0 },
+		HTTP => sub { Kvd::Http->new($follower->port)->ask(DELETE => "/v1/clients/$_[0]")->{code} == 200 },
+		'its user at another gateway' => sub { $dashboard->call(qw(CLIENT KILL ID), @_) eq '1' },
+		'an administrator at another gateway' => sub { $boss->call(qw(CLIENT KILL ID), @_) eq '1' });
+	for my $who (sort keys %close) {
+		my $victim = named($there, app => 'victim');
+		my $victim_id = $victim->call(qw(CLIENT ID));
+		poll_until(sub { $close{$who}->($victim_id) }, 60, "$who to find the connection");
+		ok(is_closed($victim), "$who closes a connection");
+	}
+	like(($stranger->ask([ qw(CLIENT KILL ID), $id ]))[0], qr/\A-NOPERM/, 'another user does not');
+	like((named($here, other => 'x')->ask([qw(CLIENT KILL USER app)]))[0], qr/\A-NOPERM/, '... at any gateway');
+	sees($dashboard, 'dashboard worker', 'closed connections leave the list');
+};
+
+subtest 'CLIENT UNBLOCK' => sub {
+	my $waiter = $here->redis;
+	my $waiter_id = $waiter->call(qw(CLIENT ID));
+	$waiter->send_bytes(Kvd::Redis::encoded(qw(BLPOP none 0)));
+	like(($dashboard->ask([ qw(CLIENT UNBLOCK), $waiter_id ]))[0], qr/\A-NOPERM/, 'is for administrators');
+	poll_until(sub { $boss->call(qw(CLIENT UNBLOCK), $waiter_id) eq '1' }, 60, 'the client to wait');
+	is($waiter->answer, "*-1\r\n", '... who can use it');
+};
+
+$cluster->administer(qw(cluster transfer), ($cluster->followers)[0]->name);
+sees($dashboard, 'dashboard worker', 'the next leader learns of all connections');
+my @many = map { $there->redis('other') } 1 .. 600;
+ok(poll_until(sub { (() = $boss->call(qw(CLIENT LIST)) =~ / user=other /g) == 601 }, 60, 'all'), 'so it does of many');
+is($boss->call(qw(CLIENT KILL USER app)), 2, 'an administrator closes a user at all gateways');
+ok(is_closed($_), '... and the connection ends') for $worker, $dashboard;
+is($there->stop('TERM'), 0, 'a gateway stops');
+sees($boss, 'boss', '... and its connections leave the list');
+$here->stop;
+$cluster->no_crashes;
+$cluster->stop_node($_, 'fast') for $cluster->running;
+done_testing;
