@@ -63,7 +63,7 @@ for my $case ([ "$PASSWORD \n", 'ends with a space' ], [ " $PASSWORD", 'begins w
 	like(said($node->kvctl('-D', $node->dir, qw(user add app --password-file), $file)), qr/\A2 .*$case->[1]/,
 		'... and a new password');
 }
-like(said($node->kvctl({ stdin => "put a 1\nput b J\xfcrgen\nput c 1\n" })), qr/\A2 .*not UTF-8/s, 'a script');
+like(said($node->kvctl({ stdin => "put a 1\nput b J\xfcrgen\nput c 1\n" })), qr/\A2 .*:2: .*not UTF-8/s, 'a script');
 is($node->kvctl(qw(count))->{out}, "2\n", '... stops at that line');
 $node->stop;
 

@@ -32,17 +32,18 @@ fill_all_types($redis, 'app:');
 $redis->call(SELECT => 0);
 my $version = $c->put('other', 'x')->{version};
 my $before = contents($redis, 0, 15);
-my $dump = $node->kvctl('dump', '--json')->{out};
+my $dump = $node->kvctl(qw(dump --json --database 0))->{out};
 
 subtest 'FLUSHALL' => sub {
 	is($redis->call('FLUSHALL'), 'OK', 'all keys are deleted');
-	my $r = $node->kvctl('dump', '--json', '--at', $version);
-	ok($r->{out} =~ s/"ttl_ms":\d+/ttl/gr eq $dump =~ s/"ttl_ms":\d+/ttl/gr, 'dump --at has what dump had');
-	like($r->{err}, qr/other Redis databases/, '... and says what it leaves out');
+	my $r = $node->kvctl(qw(dump --json --database 0 --at), $version);
+	ok($r->{out} =~ s/"expires_ms":\d+/ttl/gr eq $dump =~ s/"expires_ms":\d+/ttl/gr, 'dump --at has what dump had');
+	like($node->kvctl(qw(dump --json --at), $version)->{err}, qr/database 15 has keys/,
+		'... and leaves no database out');
 	is($node->kvctl('dump', '--json', '--at', $version, '--database', 15, '--prefix', 'app:hash')->{out}
-			=~ s/\d{7}/TTL/r,
-		qq({"key":"app:hash","type":"hash","elements":[{"field":"a","value":"1"},{"field":"b","value":"2"}],)
-			. qq("ttl_ms":TTL}\n), '... which --database reads');
+			=~ s/\d{13}/TIME/r,
+		qq({"key":"app:hash","type":"hash","expires_ms":TIME,)
+			. qq("elements":[{"field":"a","value":"1"},{"field":"b","value":"2"}]}\n), '... which --database reads');
 	$r = restore('--at', $version, '--prefix', 'app:s', '--dry-run');
 	is($r->{out}, join('', map { my $db = $_; map {"bring back\t$db\tapp:$_\n"} qw(set stream string) } 0, 15),
 		'a dry run lists the keys');

@@ -274,6 +274,7 @@ run_lines(Ctl *ctl, int fd)
 		int one;
 
 		if (lines_next(&lines, &line, &len) != ST_OK) {
+			ctl->line = lines.number;
 			code = ctl_fail(ctl, KV_USAGE);
 			break;
 		}
@@ -284,8 +285,10 @@ run_lines(Ctl *ctl, int fd)
 			one = run_cr_lines(ctl, line, len);
 		else if (join_quoted_lines(&lines, &joined, &line, &len) == ST_OK)
 			one = shell_line(ctl, line, len);
-		else
+		else {
+			ctl->line = lines.number;
 			one = ctl_fail(ctl, KV_USAGE);
+		}
 		if (one > code)
 			code = one;
 	}

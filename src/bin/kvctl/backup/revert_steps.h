@@ -68,10 +68,6 @@ KV_CHECK Status revert_plan(RevertSteps *r);
 /* Makes the changes that revert_plan() has found, and no others. r->count then has those that were made. */
 KV_CHECK Status revert_write(RevertSteps *r);
 /*
- * Returns true if a database other than 0 had keys at r->timepoint that it lacks now. Only its first keys are examined.
- */
-bool revert_misses_other_databases(RevertSteps *r);
-/*
  * Tells the shards that they need not keep r->timepoint any more, unless r->kept_ms is 0. It leaves status_detail() as
  * it is.
  */
