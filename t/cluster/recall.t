@@ -140,7 +140,8 @@ subtest 'the bounds of answers' => sub {
 	for my $count (1, 1, 2) {
 		@answers = with_lost_answers(words('MULTI', "LPOP jobs $count", 'SET last 1', 'EXEC'));
 		my $popped = join '|', splice @jobs, 0, $count;
-		ok(join('|', eval { @{ value_of($answers[-1])->[0] } }) eq $popped, length($popped) . ' popped bytes are found');
+		ok(join('|', eval { @{ value_of($answers[-1])->[0] } }) eq $popped,
+			length($popped) . ' popped bytes are found');
 	}
 	is(count('unknown'), 0, 'no outcome is unknown');
 	@answers = with_lost_answers(words('GET read', 'MSET read new last 1'));

@@ -44,13 +44,14 @@ my $id = $worker->call(qw(CLIENT ID));
 sees($dashboard, 'dashboard worker', 'a user sees its connections at all gateways, each once');
 sees($stranger, 'stranger', '... and no others');
 sees($boss, 'boss dashboard stranger worker', 'an administrator sees all');
-like($boss->call(qw(CLIENT LIST ID), $id), qr/\Aid=$id addr=127\.\S+:\d+ name=worker .* user=app /, '... with id and user');
+like($boss->call(qw(CLIENT LIST ID), $id), qr/\Aid=$id addr=127\.\S+:\d+ name=worker .* user=app /,
+	'... with id and user');
 like(($boss->ask(['MULTI'], [qw(CLIENT LIST)], ['EXEC']))[-1], qr/name=boss/, 'a transaction lists, too');
 
 for my $node ($cluster->wait_leader, ($cluster->followers)[0]) {
 	my $name = $node->name;
-	ok(poll_until(sub { kvctl_at($node, 'clients')->{out} =~ /^$id\tapp\t.*\tworker\t.*\tgateway$/m }, 60, 'the worker'),
-		"kvctl clients shows it at $name");
+	ok(poll_until(sub { kvctl_at($node, 'clients')->{out} =~ /^$id\tapp\t.*\tworker\t.*\tgateway$/m },
+		60, 'the worker'), "kvctl clients shows it at $name");
 	ok(poll_until(sub { kvctl_at($node, 'top')->{out} =~ /$id +app /m }, 60, 'the worker'), '... and so does top');
 	ok(poll_until(sub { Kvd::Http->new($node->port)->ask(GET => '/v1/clients')->{body} =~ /"id":$id,"user":"app"/ },
 		60, 'the worker'), '... and the list of the console');

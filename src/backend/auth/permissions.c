@@ -16,7 +16,6 @@
 #include "backend/refusals.h"
 #include "common/kv_assert.h"
 #include "deleted_names.h"
-#include "ipc/nodestate.h"
 #include "port/secret.h"
 #include "replication/first_start.h"
 #include "storage/kvstore.h"
@@ -31,6 +30,7 @@
 #include "grants.h"
 #include "ipc/epoch.h"
 #include "login_check.h"
+#include "user_source.h"
 
 /* The most bytes of a key prefix that an error message shows. */
 #define SHOWN_MAX 80
@@ -171,15 +171,10 @@ allow_all(void)
 	return build_ranges();
 }
 
-/*
- * Sets a client's permissions at a gateway. A gateway has no users. The leader checks each key and each forwarded
- * command, so only the commands about other clients of the gateway are left. For each of those, the leader says
- * whether the client may act on other users' connections.
- */
-static Status
-allow_at_gateway(const Identity *who)
+Status
+permissions_grant_unchecked(bool is_admin)
 {
-	if (who->login == LOGIN_NONE && atomic_load(&nodestate()->gateway_login_mode) != 0)
+	if (is_admin)
 		return allow_all();
 	KV_TRY(grants_add(&my_client->permissions.grants, slice_str(""), PERM_READ_WRITE, true));
 	my_client->permissions.cluster = PERM_SCRIPT;
@@ -198,19 +193,13 @@ is_holder(const Identity *who)
 		   (config.tls == TLS_CERTIFICATE || who->login == LOGIN_NODE);
 }
 
-/* Loads the permissions of `who` for the client. REQUIRES that no read is open. */
-static Status
-read_permissions(const Identity *who)
+Status
+permissions_grant_stored(const Identity *who)
 {
 	static CheckedLogin login;
 	Snapshot s;
 	Status st;
 
-	KV_DEBUG_ASSERT(!kvstore_is_reading());
-	if (users_ask_login(who))
-		return users_refuse();
-	if (node_is_gateway())
-		return allow_at_gateway(who);
 	/* A client without a login may still have a name, from a node that lacks the cluster's secret. */
 	if (who->login == LOGIN_NONE)
 		KV_TRY(users_known());
@@ -222,6 +211,14 @@ read_permissions(const Identity *who)
 	kvstore_end_read();
 	buf_free(&login.stored);
 	return st == ST_OK ? build_ranges() : st;
+}
+
+/* Loads the permissions of `who` for the client. REQUIRES that no read is open. */
+static Status
+read_permissions(const Identity *who)
+{
+	KV_DEBUG_ASSERT(!kvstore_is_reading());
+	return users_ask_login(who) ? users_refuse() : user_source->grant(who);
 }
 
 static void
@@ -304,7 +301,7 @@ permissions_take_settings(void)
 {
 	Permissions *r = &my_client->permissions;
 
-	if (r->by_certificate != (config.tls == TLS_CERTIFICATE) || node_is_gateway())
+	if (r->by_certificate != (config.tls == TLS_CERTIFICATE) || user_source->is_remote)
 		r->number = PERMISSIONS_UNKNOWN;
 	r->fresh = PERMISSIONS_UNKNOWN;
 	r->glance = NO_GLANCE;

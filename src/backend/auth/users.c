@@ -23,6 +23,7 @@
 #include "replication/replstate.h"
 #include "storage/access.h"
 #include "storage/kvstore.h"
+#include "user_source.h"
 
 /* The longest wait for a change of users to be applied. */
 #define WAIT_MS 10000
@@ -79,22 +80,44 @@ renew_mode(void)
 	return st == ST_NOT_FOUND ? ST_OK : st;
 }
 
-UserMode
-users_mode(void)
+static UserMode
+stored_mode(void)
 {
-	if (node_is_gateway()) {
-		uint32_t told = atomic_load(&nodestate()->gateway_login_mode);
-
-		/*
-		 * Until a leader has told the login mode, requests are forwarded to the leader, which refuses them if need be.
-		 */
-		return told != 0 ? (UserMode) (told - 1) : USER_MODE_OPEN;
-	}
 	if (renew_mode() != ST_OK || config.tls == TLS_CERTIFICATE)
 		return USER_MODE_REQUIRED;
 	if (access_number() == 0 || (mode.number == 0 && mode.value[0] == 0))
 		return first_auth_mode();
 	return (UserMode) mode.value[1];
+}
+
+static bool
+knows_stored_login(const Identity *who)
+{
+	static CheckedLogin login;
+	Snapshot s;
+	Status st;
+
+	kvstore_begin_read(&s, 0);
+	st = login_check(&s, who, false, &login);
+	kvstore_end_read();
+	buf_free(&login.stored);
+	return st == ST_OK;
+}
+
+static const UserSource stored_users = { stored_mode, knows_stored_login, permissions_grant_stored,
+										 .is_remote = false };
+const UserSource *user_source = &stored_users;
+
+UserMode
+users_mode(void)
+{
+	return user_source->mode();
+}
+
+bool
+users_are_remote(void)
+{
+	return user_source->is_remote;
 }
 
 bool
@@ -279,10 +302,7 @@ users_of_token(const uint8_t hash[SHA256_SIZE], char user[USER_NAME_MAX + 1])
 bool
 users_is_mine(const char *name, Credential credential)
 {
-	static CheckedLogin login;
 	Identity other = *identity();
-	Snapshot s;
-	Status st;
 
 	if (other.user[0] == '\0')
 		return credential.kind == LOGIN_NONE && strcmp(name, "default") == 0;
@@ -292,15 +312,8 @@ users_is_mine(const char *name, Credential credential)
 	if (credential.kind == other.credential.kind &&
 		memcmp(credential.id, other.credential.id, sizeof credential.id) == 0)
 		return true;
-	/* A gateway has no users, so it cannot check the other credential. */
-	if (node_is_gateway())
-		return false;
 	other.credential = credential;
-	kvstore_begin_read(&s, 0);
-	st = login_check(&s, &other, false, &login);
-	kvstore_end_read();
-	buf_free(&login.stored);
-	return st == ST_OK;
+	return user_source->knows_login(&other);
 }
 
 Status

@@ -126,8 +126,8 @@ http_refuse(HttpClient *k, const HttpHead *h, Status st, uint64_t version)
 	if (code == 503)
 		snprintf(fields, sizeof fields, "Retry-After: 1\r\n");
 	/*
-	 * At Basic a browser would prompt for a password, keep it beyond the console's logout, and add it to the requests of
-	 * other sites.
+	 * At Basic a browser would prompt for a password, keep it beyond the console's logout, and add it to the requests
+	 * of other sites.
 	 */
 	if (code == 401)
 		snprintf(fields, sizeof fields, "WWW-Authenticate: %s realm=\"kvd\"\r\n",

@@ -222,7 +222,7 @@ http_admit(HttpClient *k, const HttpHead *h)
 	Audience audience = page < PAGES ? pages[page].audience : for_gateway ? FOR_ANYBODY : FOR_USERS;
 
 	/* A gateway's pages need no login, and it has no users against which to check one. */
-	if (node_is_gateway())
+	if (users_are_remote())
 		return ST_OK;
 	/* The pool backend has already admitted the request. */
 	if (k->client.linked && !k->router.from_node)

@@ -17,12 +17,11 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "backend/gateway.h"
 #include "backend/links.h"
 #include "backend/ops.h"
 #include "common/elog.h"
 #include "common/integer.h"
-#include "ipc/nodestate.h"
+#include "link_origin.h"
 #include "link_position.h"
 #include "replication/leaderless.h"
 #include "route_internal.h"
@@ -40,17 +39,11 @@
 /* A gateway asks the other nodes which node leads when the leader has owed a sign of life for this long. */
 #define DOUBT_NS (100 * MS_NS)
 /*
- * Clocks drift apart. So the other node's clock is read again after CLOCK_READ_NS, and no request is sent with a
- * reading that is older than CLOCK_TRUSTED_NS.
+ * Clocks drift apart. So the other node's clock is read again after at most CLOCK_READ_NS, and no request is sent with
+ * a reading that is older than CLOCK_TRUSTED_NS.
  */
 #define CLOCK_READ_NS (10000 * MS_NS)
 #define CLOCK_TRUSTED_NS (60000 * MS_NS)
-/*
- * The clock comes with a position of the other node's log, from which a recall searches its history (rule N7). So it is
- * read more often by a gateway, and by a node on a link to another shard. A follower has a position of its own.
- */
-#define GATEWAY_SINCE_READ_NS (1000 * MS_NS)
-#define SHARD_SINCE_READ_NS (4000 * MS_NS)
 /* A gateway asks for a proxy if the followers of another shard have named the same leader for this long. */
 #define PROXY_AFTER_NS (1000 * MS_NS)
 /* While it uses a proxy, a gateway tries one node directly at this interval, and gives it this long to answer. */
@@ -131,8 +124,8 @@ destinations_enqueue(Exchange *x)
 
 	if (p == NULL)
 		return status_fail(ST_OUT_OF_MEMORY, "no memory to forward a request");
-	/* A gateway's background tasks go first, so that the leader knows its subscribers again before it counts them. */
-	list_node_append(node_is_gateway() && x->client->seat < 0 ? p->queue.next : &p->queue, &x->waits);
+	list_node_append(link_origin->sends_agents_first && x->client->seat < 0 ? p->queue.next : &p->queue,
+					 &x->waits);
 	return ST_OK;
 }
 
@@ -191,8 +184,8 @@ try_next_node(Destination *p, uint64_t now_ns)
 
 /*
  * Ends the exchanges on a silent link that can continue elsewhere. Those are the ones that are harmless when done
- * twice, unless a part of their answer was forwarded. With `recalls`, another link is open, so writes that can be recalled
- * there are ended, too.
+ * twice, unless a part of their answer was forwarded. With `recalls`, another link is open, so writes that can be
+ * recalled there are ended, too.
  */
 static void
 take_back_requests(NodeLink *l, bool recalls)
@@ -284,9 +277,7 @@ clock_interval_ns(const NodeLink *l)
 	/* A node below LEVEL_OLDEST is refused, and that has to end as soon as the operator has raised its level. */
 	if (!l->local && l->since == 0 && l->proxy == NULL)
 		return LOOK_NS;
-	if (node_is_gateway())
-		return GATEWAY_SINCE_READ_NS;
-	return l->destination == ROUTE_LEADER ? CLOCK_READ_NS : SHARD_SINCE_READ_NS;
+	return l->destination == ROUTE_LEADER ? link_origin->leader_clock_ns : link_origin->shard_clock_ns;
 }
 
 /*
@@ -337,7 +328,7 @@ review_link(Destination *p, NodeLink *l, uint64_t now_ns)
 		check_silence(p, l, now_ns);
 	if (l->stage == LINK_READY && p->id == ROUTE_LEADER)
 		check_former_leader(l, now_ns);
-	if (node_is_gateway() && l->stage == LINK_DECLINED) /* A gateway has no relays to fall back on. */
+	if (!link_origin->has_backends && l->stage == LINK_DECLINED)
 		l->stage = LINK_BROKEN;
 	if ((l == p->current || l->set_aside) && l->stage == LINK_DECLINED) {
 		memcpy(p->declined, l->address, sizeof p->declined);
@@ -346,9 +337,9 @@ review_link(Destination *p, NodeLink *l, uint64_t now_ns)
 		/* Advance only once for each failed node, or the next node would be skipped. */
 		try_next_node(p, now_ns);
 	}
-	if (node_is_gateway() && p->id == ROUTE_LEADER &&
+	if (p->id == ROUTE_LEADER &&
 		(l->refused || l->stage != LINK_READY || node_link_silent_since(l, now_ns) < now_ns - DOUBT_NS))
-		gateway_doubt_leader(now_ns);
+		link_origin->doubt_leader(now_ns);
 	l->refused = false;
 	if (l == p->current && l->stage > LINK_READY)
 		p->current = NULL;
@@ -384,8 +375,8 @@ open_link(Destination *p, int address_index, const char *via, uint64_t now_ns)
 static const char *
 proxy_for(const Destination *p, const char *address)
 {
-	if (node_is_gateway() && p->id == ROUTE_LEADER)
-		return gateway_way_to_leader();
+	if (p->id == ROUTE_LEADER)
+		return link_origin->way_to_leader();
 	return p->way.wants_proxy ? address : "";
 }
 
@@ -393,8 +384,8 @@ proxy_for(const Destination *p, const char *address)
 static bool
 has_outdated_way(const Destination *p)
 {
-	return node_is_gateway() && p->id == ROUTE_LEADER && p->current != NULL &&
-		   strcmp(p->current->via, gateway_way_to_leader()) != 0;
+	return p->id == ROUTE_LEADER && p->current != NULL &&
+		   strcmp(p->current->via, link_origin->way_to_leader()) != 0;
 }
 
 /*
@@ -515,8 +506,7 @@ serve_queue(Destination *p, uint64_t now_ns)
 	/* If this node leads meanwhile, or the shard has left the map, the clients route their requests again. */
 	if (p->id == ROUTE_LEADER ? wal_generation_open(wal_generation()) : address[0] == '\0')
 		end_queue(p, EXCHANGE_REFUSED);
-	else if (node_is_gateway() && p->id == ROUTE_LEADER && !has_open_link(p) &&
-			 gateway_check_obstacle() != ST_OK)
+	else if (p->id == ROUTE_LEADER && !has_open_link(p) && link_origin->check_obstacle() != ST_OK)
 		deny_queue(p);
 	else if (address[0] == '\0' && leaderless_is_removed() && leaderless_lacks_majority())
 		expire_queue(p, now_ns);
@@ -543,14 +533,10 @@ lacks_replacement(const Destination *p)
 	return false;
 }
 
-/*
- * Is this a gateway without a link to its present leader? It keeps one also without requests, so that /readyz knows
- * whether a request can be sent.
- */
 static bool
 lacks_standing_link(const Destination *p)
 {
-	return node_is_gateway() && carries_questions(p) && !gateway_lacks_leader() &&
+	return carries_questions(p) && link_origin->keeps_link() &&
 		   (p->current == NULL || has_other(p, p->current));
 }
 
@@ -570,7 +556,7 @@ tend_destination(Destination *p, uint64_t now_ns)
 {
 	uint64_t rest_ns = CLOCK_READ_NS;
 
-	if (node_is_gateway() && p->id != ROUTE_LEADER)
+	if (link_origin->uses_proxies && p->id != ROUTE_LEADER)
 		review_way_to_shard(p, now_ns);
 	for (ListNode *at = p->links.next, *next; at != &p->links; at = next) {
 		next = at->next;

@@ -12,6 +12,7 @@
 #include "common/integer.h"
 #include "ipc/nodestate.h"
 #include "link.h"
+#include "link_origin.h"
 #include "port/proc.h"
 #include "replication/leaderless.h"
 #include "route_internal.h"
@@ -49,11 +50,8 @@ recall_give_id(Exchange *x, Lsn since)
 	put_u64(id->bytes, ids.random[0]);
 	put_u16(id->bytes, (uint16_t) ((ids.random[0] + ids.serial) % (REQUEST_FENCES / 2)));
 	put_u64(id->bytes + 8, ids.random[1] + ids.serial);
-	/* A follower's own position is newer than that of a link which has been idle. A gateway has none. */
-	id->since = x->destination == ROUTE_LEADER && !node_is_gateway() &&
-						outcome_log_since() > OUTCOME_LOG_SINCE_UNKNOWN
-					? max_u64(since, outcome_log_since())
-					: since;
+	/* A follower's own position is newer than that of a link which has been idle. */
+	id->since = x->destination == ROUTE_LEADER ? max_u64(since, link_origin->known_position()) : since;
 }
 
 bool

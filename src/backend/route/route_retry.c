@@ -14,10 +14,10 @@
 #include "backend/shards.h"
 #include "common/elog.h"
 #include "ipc/childsig.h"
-#include "ipc/nodestate.h"
 #include "ipc/procslot.h"
 #include "link.h"
 #include "port/clock.h"
+#include "link_origin.h"
 #include "route_internal.h"
 
 /* The first tries do not wait: one goes to the leader, and one to the shard that it names. */
@@ -66,10 +66,12 @@ route_pause(Router *r, RouteTries *t)
 void
 route_doubt_map(Router *r, RouteDestination destination, const RouteTries *t)
 {
-	if (node_is_gateway()) {
-		shards_doubt_at_gateway();
-		return;
-	}
+	link_origin->doubt_map(r, destination, t);
+}
+
+void
+route_doubt_map_of_node(Router *r, RouteDestination destination, const RouteTries *t)
+{
 	if (destination <= ROUTE_LEADER || destination == shards_self() || r->kind->rereads_ms == 0)
 		return;
 	r->wants_table = t->n > 0 && t->n % DOUBT_TRIES == 0;

@@ -67,6 +67,8 @@ static struct {
 	Spin spin;
 	/* True if a member may have been named by CLIENT KILL, or the space of deleted files is needed. */
 	volatile sig_atomic_t interrupted;
+	/* The process accepts its clients and takes its interrupts itself, as a gateway does. */
+	bool lacks_postmaster;
 } loop;
 
 /* ---- new connections */
@@ -187,7 +189,7 @@ look_at_signals(void)
 		loop.stop_ends_ns = loop_now_ns + DISMISS_NS;
 		members_wake_all(WOKEN_SIGNAL);
 	}
-	if (loop.interrupted || (node_is_gateway() && procslot_take_interrupt(my_slot_no))) {
+	if (loop.interrupted || (loop.lacks_postmaster && procslot_take_interrupt(my_slot_no))) {
 		loop.interrupted = 0;
 		members_wake_killed();
 		kvstore_release_files();
@@ -263,7 +265,7 @@ run_loop_iteration(void)
 	connections_shake_hands();
 	if (loop.has_arrivals && !connections_await_handshake())
 		admit_connections();
-	if (node_is_gateway())
+	if (loop.lacks_postmaster)
 		accept_connections();
 	/* Members may be ready again, usually because their records have just been applied. */
 	if (members_are_ready())
@@ -339,6 +341,7 @@ gateway_serve(const int *listeners, int n)
 {
 	prepare_process();
 	KV_TRY(start_pool_backend(0));
+	loop.lacks_postmaster = true;
 	KV_TRY(gateway_listen(listeners, n));
 	while (!has_stopped())
 		run_loop_iteration();

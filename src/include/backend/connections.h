@@ -25,7 +25,8 @@ typedef struct BehindGateways {
 
 /*
  * op_connections() visits the connections that the client may see, oldest first. It returns DENIED or LOGIN_NEEDED if
- * the client has neither the permission monitor nor a user name. If the seat of `v` is -1, it begins a ListedConnection.
+ * the client has neither the permission monitor nor a user name. If the seat of `v` is -1, it begins a
+ * ListedConnection.
  */
 typedef Status (*ConnectionVisit)(void *arg, const ConnectionView *v);
 KV_CHECK Status op_connections(const char *command, const BehindGateways *more, ConnectionVisit visit,

@@ -8,9 +8,9 @@
  * A step compares some keys of one shard as they were with what they are now, and writes the old state in one
  * transaction. So each key comes back whole, also a large collection. A step may be repeated.
  *
- * Clients go on writing while a person reads the plan. So each step of a plan gives a *ticket*, which names its keys and
- * the version at which it has compared them. A write with that ticket compares at the same version, and so changes no
- * key that the plan has not listed.
+ * Clients go on writing while a person reads the plan. So each step of a plan gives a *ticket*, which names its keys
+ * and the version at which it has compared them. A write with that ticket compares at the same version, and so changes
+ * no key that the plan has not listed.
  */
 #ifndef BACKEND_REVERT_H
 #define BACKEND_REVERT_H
@@ -62,7 +62,8 @@ typedef struct Revert {
 	 */
 	Slice cursor;
 	/*
-	 * Empty, or for REVERT_WRITE the `new_ticket` of a step of the plan. `next` is then empty after that step's last key.
+	 * Empty, or for REVERT_WRITE the `new_ticket` of a step of the plan. `next` is then empty after that step's last
+	 * key.
 	 */
 	Slice ticket;
 	/* With a ticket: a listed key is left alone, too, if it has been written since the plan. */

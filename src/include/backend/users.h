@@ -23,6 +23,11 @@ bool credential_is_password_of(const Credential *c, const User *u);
  * the stored mode cannot be read. Call this outside a read.
  */
 UserMode users_mode(void);
+/* Makes this process a gateway as far as users go: it has none, and the leader checks each login and request. */
+void users_leave_to_leader(void);
+bool users_are_remote(void);
+/* Takes the login mode that the leader has told. */
+void users_follow_mode(UserMode mode);
 /* Is a change of users being applied? */
 bool users_are_changing(void);
 /* Parks the client until the pending change of users is applied. Returns PARKED. */

@@ -58,8 +58,6 @@ typedef struct NodeState {
 	_Atomic uint32_t refilling;
 	/* Written once, at the start of kvd --gateway (backend/gateway.h). */
 	bool is_gateway;
-	/* A gateway: the UserMode that its leader has told, plus 1. It is 0 until then. */
-	_Atomic uint32_t gateway_login_mode;
 	/* Consensus worker: this node is a standby; it votes, or has applied the record that made it a member. */
 	_Atomic bool is_standby, has_joined;
 	/* Consensus worker: the others have said that this node is no member, and no leader has spoken to it since. */

@@ -8,7 +8,7 @@
 #include "resp_gateway.h"
 
 #include "backend/gateway.h"
-#include "commands/resp_programs.h"
+#include "backend/users.h"
 #include "common/coding.h"
 #include "common/redis_wire.h"
 #include "ipc/nodestate.h"
@@ -29,10 +29,25 @@ static const RespCommand unknown_command = { .name = "unknown",
 											 .access = ACCESS_FREE,
 											 .group = "server" };
 
+typedef enum GatewayWay { COMMAND_RUNS, COMMAND_FORWARDED, COMMAND_REFUSED } GatewayWay;
+
+/* Returns what this process does with a command, by its row. A node runs all of them, or routes them by their keys. */
+static GatewayWay
+way_of(const RespCommand *c)
+{
+	const int64_t own = RESP_OF_CONNECTION | RESP_AT_ONCE | RESP_ECHOES | RESP_GATEWAY_RUNS;
+
+	if (!node_is_gateway())
+		return COMMAND_RUNS;
+	if ((c->flags & RESP_GATEWAY_REFUSES) != 0)
+		return COMMAND_REFUSED;
+	return resp_touches_keys(c) || (c->flags & own) == 0 ? COMMAND_FORWARDED : COMMAND_RUNS;
+}
+
 bool
 resp_gateway_takes_unknown(const RespClient *k, RespRequest *r)
 {
-	if (!node_is_gateway() || resp_queueing(k) || k->client.door.needs_login)
+	if (!resp_gateway_forwards(&unknown_command) || resp_queueing(k) || k->client.door.needs_login)
 		return false;
 	r->command = &unknown_command;
 	return true;
@@ -41,9 +56,7 @@ resp_gateway_takes_unknown(const RespClient *k, RespRequest *r)
 bool
 resp_gateway_forwards(const RespCommand *c)
 {
-	return node_is_gateway() &&
-		   (resp_touches_keys(c) ||
-			(c->flags & (RESP_OF_CONNECTION | RESP_AT_ONCE | RESP_ECHOES | RESP_GATEWAY_RUNS)) == 0);
+	return way_of(c) == COMMAND_FORWARDED;
 }
 
 Status
@@ -67,13 +80,13 @@ is_about_statistics(const RespCommand *c)
 bool
 resp_gateway_amends(const RespCommand *c)
 {
-	return (c->flags & RESP_GATEWAY_AMENDS) != 0 && node_is_gateway();
+	return (c->flags & RESP_GATEWAY_AMENDS) != 0 && way_of(c) == COMMAND_FORWARDED;
 }
 
 bool
 resp_gateway_refuses(const RespCommand *c)
 {
-	return (c->flags & RESP_GATEWAY_REFUSES) != 0 && node_is_gateway();
+	return way_of(c) == COMMAND_REFUSED;
 }
 
 Status
@@ -254,7 +267,7 @@ resp_gateway_login_has_ended(void)
 Status
 resp_gateway_deny_ended_login(RespClient *k, Status st)
 {
-	if (st != ST_CLOSED || !node_is_gateway() || !k->client.closing || k->client.is_dismissed)
+	if (st != ST_CLOSED || !users_are_remote() || !k->client.closing || k->client.is_dismissed)
 		return st;
 	k->client.closing = false;
 	return resp_gateway_login_has_ended();

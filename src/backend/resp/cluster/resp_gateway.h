@@ -57,4 +57,7 @@ KV_CHECK Status resp_gateway_check_keys(const RespRequest *r);
 /* The RespHandler of KVD MAP, which runs at a node. */
 KV_CHECK Status resp_gateway_tell_map(RespClient *k, const RespRequest *r);
 
+/* Sees to it that the connections of my_client's login are reported to the leader (backend/reported.h). */
+void resp_report_my_login(void);
+
 #endif

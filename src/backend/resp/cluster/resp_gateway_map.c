@@ -294,7 +294,7 @@ resp_gateway_check_keys(const RespRequest *r)
 {
 	const LoginMap *m;
 
-	if (!node_is_gateway() || shard_number() == 0 || (r->command->flags & (RESP_SPANS | RESP_SIMPLE)) == 0 ||
+	if (!users_are_remote() || shard_number() == 0 || (r->command->flags & (RESP_SPANS | RESP_SIMPLE)) == 0 ||
 		(r->command->flags & RESP_PUBSUB) != 0)
 		return ST_OK;
 	m = use_own_map();

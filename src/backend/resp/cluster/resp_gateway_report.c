@@ -10,10 +10,10 @@
 #include "backend/agent.h"
 #include "backend/events.h"
 #include "backend/gateway.h"
-#include "commands/resp_programs.h"
-#include "common/integer.h"
+#include "backend/reported.h"
 #include "common/redis_wire.h"
 #include "ipc/childsig.h"
+#include "resp_gateway.h"
 #include "resp_roster.h"
 
 #define PAUSE_NS (1000 * MS_NS)

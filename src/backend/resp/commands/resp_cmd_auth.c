@@ -7,6 +7,7 @@
  */
 #include "backend/login.h"
 #include "backend/park.h"
+#include "backend/users.h"
 #include "cluster/resp_gateway.h"
 #include "common/coding.h"
 #include "ipc/nodestate.h"
@@ -33,7 +34,7 @@ is_anybody(Slice user)
 	UserLogin u;
 
 	logged_out.login = logged_out.certified[0] != '\0' ? LOGIN_CERTIFICATE : LOGIN_NONE;
-	return !node_is_gateway() && slice_eq(user, slice_str("default")) && !users_ask_login(&logged_out) &&
+	return !users_are_remote() && slice_eq(user, slice_str("default")) && !users_ask_login(&logged_out) &&
 		   users_login("default", &u) == ST_OK && u.n == 0;
 }
 
@@ -57,7 +58,7 @@ resp_log_in(RespClient *k, Slice user, Slice password, bool *good)
 	Status st = ST_OK;
 
 	op_end_read(&k->client);
-	if (node_is_gateway())
+	if (users_are_remote())
 		return log_in_at_gateway(k, user, password, good);
 	if (is_anybody(user)) {
 		identity_reset();
@@ -112,9 +113,7 @@ cmd_auth(RespClient *k, const RespRequest *r)
 	else {
 		st = resp_log_in(k, user, r->arg[r->n - 1], &good);
 		if (st == ST_OK && good) /* A gateway learns only now that the user has no password. */
-			st = r->n == 2 && node_is_gateway() && identity()->login == LOGIN_NONE
-					 ? resp_error(k, NO_PASSWORD)
-					 : resp_ok(k);
+			st = r->n == 2 && identity()->login == LOGIN_NONE ? resp_error(k, NO_PASSWORD) : resp_ok(k);
 	}
 	resp_wipe(k, st);
 	return st;

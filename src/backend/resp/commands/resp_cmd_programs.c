@@ -9,10 +9,10 @@
 
 #include "backend/counters.h"
 #include "backend/resp.h"
+#include "backend/users.h"
 #include "cluster/resp_forward.h"
 #include "common/integer.h"
 #include "common/redis_wire.h"
-#include "ipc/nodestate.h"
 #include "resp_answer.h"
 #include "resp_programs.h"
 #include "syntax/resp_word.h"
@@ -96,7 +96,7 @@ may_ask_leader(const RespClient *k)
 
 	replstate_view(&v);
 	return k->txn == NULL && !k->client.linked && route_to_leader(&k->router, false) && v.leader != 0 &&
-		   (node_is_gateway() || (reported_may_exist() && clock_mono_ms() < v.leader_heard_ms + SILENT_MS));
+		   (users_are_remote() || (reported_may_exist() && clock_mono_ms() < v.leader_heard_ms + SILENT_MS));
 }
 
 /* An older leader does not know the request, and a refusal is repeated by the check for this node's connections. */

@@ -8,8 +8,8 @@
 #include <stdio.h>
 
 #include "backend/slow_log.h"
+#include "backend/users.h"
 #include "common/integer.h"
-#include "ipc/nodestate.h"
 #include "resp_answer.h"
 #include "resp_commands.h"
 #include "stats/resp_stats.h"
@@ -24,7 +24,7 @@
 static bool
 is_key_visible(const SlowEntry *e)
 {
-	if (node_is_gateway() && identity()->login != LOGIN_NONE && strcmp(e->user, identity()->user) != 0)
+	if (users_are_remote() && identity()->login != LOGIN_NONE && strcmp(e->user, identity()->user) != 0)
 		return e->summary.key_len == 0;
 	return summary_key_is_visible(&e->summary);
 }

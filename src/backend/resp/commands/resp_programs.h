@@ -21,7 +21,5 @@ KV_CHECK Status resp_client_kill_reported(const Slice *filters, size_t n, uint64
 
 /* At the leader, drops the connections that this stand-in has reported. */
 void resp_programs_end(RespClient *k);
-/* At a gateway, sees to it that the connections of my_client's login are reported. */
-void resp_report_my_login(void);
 
 #endif
