@@ -79,7 +79,7 @@ say_why('after FLUSHALL, while clients have written some keys anew');
 	unlike($r->{err}, qr/databases/, '... and no other database has keys');
 	$c->ask([qw(SELECT 3)], [qw(SET elsewhere 1)]);
 	$other->kvctl('backup', $backups, '-D', $other->dir);
-	like($other->kvctl(@$_)->{err}, qr/warning: .*other Redis databases/, "$_->[0] $_->[-1] says what it leaves out")
+	like($other->kvctl(@$_)->{err}, qr/database 3 has keys, too/, "$_->[0] $_->[-1] leaves no database out")
 		for [qw(dump --json --local)], [ qw(dump --json --prefix), '' ];
 	like($other->kvctl(@restore, qw(--as copy:))->{err}, qr/name one with --database/, 'restore needs a choice');
 

@@ -160,9 +160,8 @@ subtest 'leases' => sub {
 	like($node->kvctl(qw(lease list))->{out}, qr/^$lease\t3600000\t\d+\t\t0$/m, 'lease list');
 	is($node->kvctl(qw(lease keep --once), $lease)->{code}, 0, 'lease keep --once');
 
-	my $r = $node->kvctl(qw(dump --prefix app:));
+	my $r = $node->kvctl(qw(dump --prefix app: --skip-leased));
 	is($r->{out}, "app:plain\tv\n", 'dump leaves the key on the lease out');
-	like($r->{err}, qr/1 key is on a lease/, '... and says so');
 	$node->kvctl('backup', "$dir/backup");
 	$r = $node->kvctl('restore', "$dir/backup", qw(--prefix app: --as old: --yes));
 	is($node->kvctl(qw(scan old:))->{out}, "old:plain\tv\n", 'so does restore');

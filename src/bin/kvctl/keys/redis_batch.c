@@ -439,24 +439,6 @@ check_database(kv_client *client, int database)
 }
 
 bool
-has_other_databases(kv_client *client)
-{
-	const kv_bytes words[] = { kv_str("INFO"), kv_str("keyspace") };
-	bool others = false;
-	kv_answer *info;
-
-	if (kv_call(client, words, 2, NULL, &info) != KV_OK)
-		return false;
-	for (size_t i = 0; i + 4 <= info->text.len; i++) {
-		const char *at = (const char *) info->text.data + i;
-
-		others |= memcmp(at, "\ndb", 3) == 0 && at[3] != '0';
-	}
-	kv_answer_free(info);
-	return others;
-}
-
-bool
 has_keys_in_other_databases(kv_client *client, const kv_bytes *prefix)
 {
 	const kv_scan_options o = { .range = range_from(prefix, NULL, NULL), .limit = 1, .keys_only = 1 };

@@ -113,8 +113,6 @@ KV_CHECK Status batch_copy_collection(RedisBatch *b, kv_iter *it, const kv_item 
 
 /* Returns USAGE if the server has no database of this number. */
 KV_CHECK Status check_database(kv_client *client, int database);
-/* Returns true if a database other than 0 has keys. It is false if the server does not tell. */
-bool has_other_databases(kv_client *client);
 /* Returns true if a database above 0 has a key with this prefix (NULL: any key). It selects database 0. */
 bool has_keys_in_other_databases(kv_client *client, const kv_bytes *prefix);
 

@@ -35,11 +35,11 @@ static Status
 refuse_doubt(const Ctl *ctl, const char *text)
 {
 	const Command *c = ctl->command != NULL ? command_find(ctl->command) : NULL;
-	bool has_yes = false;
+	bool has_yes = false, is_sentence = text[0] != '\0' && strchr(".?", text[strlen(text) - 1]) != NULL;
 
 	for (int i = 0; c != NULL && i < ARGS_OPTIONS_MAX && c->option[i].name != NULL; i++)
 		has_yes |= strcmp(c->option[i].name, "--yes") == 0;
-	return status_fail(ST_USAGE, "%s; nothing was done%s", text,
+	return status_fail(ST_USAGE, "%s%s was done%s", text, is_sentence ? " Nothing" : "; nothing",
 					   has_yes ? ". If that is meant, add --yes" : "");
 }
 
@@ -139,15 +139,6 @@ confirm_ending(Ctl *ctl, const char *path, bool writes_rdb)
 	char text[CTL_PATH_MAX];
 
 	return ending_misleads(path, writes_rdb, text) ? confirm_doubt(ctl, "%s", text) : EXIT_DONE;
-}
-
-void
-warn_of_ending(Ctl *ctl, const char *path, bool writes_rdb)
-{
-	char text[CTL_PATH_MAX];
-
-	if (ending_misleads(path, writes_rdb, text))
-		ctl_warn(ctl, text);
 }
 
 /* Counts the keys of a range in *n, but stops at KEYS_WITHOUT_ASKING + 1. Returns a code of libkv. */
