@@ -46,6 +46,9 @@ sub read_steps
 	return @steps;
 }
 
+# Waits until the events of all earlier writes have come to the server at this port. A node needs no such wait.
+our $deliver = sub { };
+
 # What the clients get in each step. $settle waits until their node has applied all writes.
 sub play
 {
@@ -55,6 +58,7 @@ sub play
 	$_->call('HELLO', $version) for values %client;
 	$client{b}->call('FLUSHALL');
 	$settle->();
+	$deliver->($port);
 	my @results;
 	for my $step (@steps) {
 		my ($name, $text) = split / /, $step->{text}, 2;
@@ -62,6 +66,7 @@ sub play
 		$client{$name}->send_bytes(join '', map { Kvd::Redis::encoded(@$_) } @requests);
 		my %came = ($name => [ $client{$name}->pending ]);
 		$settle->();
+		$deliver->($port);
 		push @{ $came{$_} }, $client{$_}->pending for @CLIENTS; # c is last: a may redirect to it
 		my %bytes = map { ($_ => join '', grep({ !/$UNASKED/ } @{ $came{$_} }), grep {/$UNASKED/} @{ $came{$_} }) }
 			grep { @{ $came{$_} } } @CLIENTS;

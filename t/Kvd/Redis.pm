@@ -51,10 +51,13 @@ our @EXPORT = qw(read_answers write_answers answer_is wrong_answers value_of ele
 
 use constant PATIENCE_S => 60;
 
+# Returns the port at which a client reaches the server of this port. Kvd::ThroughGateway replaces it.
+our $way = \&Kvd::Access::port_for;
+
 sub new
 {
 	my ($class, $port) = @_;
-	my $s = IO::Socket::INET->new(PeerAddr => '127.0.0.1', PeerPort => Kvd::Access::port_for($port))
+	my $s = IO::Socket::INET->new(PeerAddr => '127.0.0.1', PeerPort => $way->($port))
 		or die "cannot connect to port $port: $@\n";
 	$s->autoflush(1);
 	my $self = bless { socket => $s, port => $port, in => '', at => 0 }, $class;

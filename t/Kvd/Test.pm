@@ -395,6 +395,7 @@ sub new
 	return bless { name => $name, dir => test_dir() . "/$name", log_file => test_dir() . "/$name.log" }, $class;
 }
 
+sub all_nodes { return values %nodes }
 sub dir { return $_[0]{dir} }
 sub name { return $_[0]{name} }
 sub pid { return $_[0]{pid} }

@@ -75,7 +75,7 @@ typedef struct Step {
 	RevertSpan span;
 	ReadOptions past;
 	Snapshot then;
-	/* The version that is compared with the past, and from a ticket the internal key before which its step has ended. */
+	/* The version that is compared with the past, and from a ticket the internal key at which its step ended. */
 	uint64_t compared_at;
 	Slice ticket_end;
 	Arena memory;

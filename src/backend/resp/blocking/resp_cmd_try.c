@@ -208,7 +208,7 @@ inner_keys(const RespRequest *r)
 static Status
 cmd_kvd_try(RespClient *k, const RespRequest *r)
 {
-	size_t retry_id = r->arg[2].len > RETRY_ID_SIZE ? RETRY_ID_SIZE : 0;
+	size_t retry_id = r->arg[2].len > RETRY_ID_SIZE ? RETRY_ID_SIZE : 0, writes = txn_writes(k->txn);
 	Slice word = slice_of(r->arg[2].data, r->arg[2].len - retry_id);
 	bool again = resp_is_word(word, "again"), waits;
 	RespRequest inner;
@@ -221,6 +221,8 @@ cmd_kvd_try(RespClient *k, const RespRequest *r)
 	/* The sender learns only from its link whether the try gets an outcome record. If so, it asks for no receipt. */
 	current.retry_id = slice_of(word.data + word.len, outcome_log_is_on() ? 0 : retry_id);
 	st = resp_try(k, &inner, again, &waits);
+	/* A full quota goes by the row of the command inside. */
+	txn_set_rule_when_full(k->txn, writes, (WhenFull) RESP_WHEN_FULL(inner.command->flags));
 	current.retry_id = slice_of(NULL, 0);
 	return st;
 }

@@ -22,7 +22,8 @@
 /* A request that does nothing but need a valid login: it checks the permission for no channel at all. */
 #define CHECK_LOGIN "*4\r\n$3\r\nKVD\r\n$6\r\nLISTEN\r\n$5\r\nCHECK\r\n$1\r\n0\r\n"
 
-static const RespCommand unknown_command = { .name = "unknown",
+/* A newer leader may know a command that this gateway does not. Without a name, it is in no statistics. */
+static const RespCommand unknown_command = { .name = "",
 											 .run = resp_gateway_refuse,
 											 .arity = -1,
 											 .flags = RESP_ATOMIC,

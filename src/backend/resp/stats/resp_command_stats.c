@@ -158,7 +158,7 @@ resp_stats_next(uint32_t *row, RespCommandStats *out)
 
 		for (size_t stripe = 0; stripe < STRIPES; stripe++)
 			counted += atomic_load(&stats->calls[stripe][*row]);
-		if (counted == 0)
+		if (counted == 0 || atomic_load(&stats->name[*row])[0] == '\0')
 			continue;
 		*out = (RespCommandStats){ .name = atomic_load(&stats->name[*row]),
 								   .us = ticks_to_us(atomic_load(&r->ticks)),
