@@ -30,7 +30,7 @@ typedef struct Counters {
 	_Atomic uint64_t transactions, attempts, transactions_late;
 	_Atomic uint64_t parts_read, parts_written, staged_builds, temporary_bytes;
 	_Atomic uint64_t scripts, scripts_stopped, compilations;
-	_Atomic uint64_t watch_events, watch_too_old;
+	_Atomic uint64_t watch_events, watch_scanned_keys, watch_too_old;
 	_Atomic uint64_t cpu_ns; /* of all processes that had the slot */
 	_Atomic uint64_t etcd_connections, etcd_streams, etcd_watches; /* of the client that is served now */
 } Counters;
@@ -218,9 +218,10 @@ count_compilation(void)
 }
 
 void
-count_watch_page(uint32_t events, bool too_old)
+count_watch_page(uint32_t events, uint32_t scanned_keys, bool too_old)
 {
 	figure_add(&all[my_slot_no].watch_events, events);
+	figure_add(&all[my_slot_no].watch_scanned_keys, scanned_keys);
 	figure_add(&all[my_slot_no].watch_too_old, too_old);
 }
 
@@ -419,6 +420,7 @@ counters_emit(StatsEmit emit, void *arg)
 	KV_TRY(emit(arg, "transaction.repeated", sum(offsetof(Counters, transactions_late))));
 	KV_TRY(emit(arg, "transaction.attempts", sum(offsetof(Counters, attempts))));
 	KV_TRY(emit(arg, "watch.events", sum(offsetof(Counters, watch_events))));
+	KV_TRY(emit(arg, "watch.scanned_keys", sum(offsetof(Counters, watch_scanned_keys))));
 	KV_TRY(emit(arg, "watch.too_old", sum(offsetof(Counters, watch_too_old))));
 	KV_TRY(shortcut_emit(emit, arg));
 	KV_TRY(emit_etcd(emit, arg));

@@ -51,12 +51,15 @@ sub port { return $_[0]{port} }
 sub pid { return $_[0]{pid} }
 sub log { return -e $_[0]{log} ? slurp($_[0]{log}) : '' }
 
+# Has the gateway started through this command.
+sub under { my ($self, @command) = @_; $self->{under} = \@command; return $self }
+
 sub start
 {
 	my ($self, @arguments) = @_;
 	my $logged = length $self->log;
 	$self->{pid} = start_command({ out => $self->{log}, err => $self->{log} },
-		is_production($self->{target}) ? $self->{target}->under : (),
+		@{ $self->{under} // [] }, is_production($self->{target}) ? $self->{target}->under : (),
 		kvd_bin('kvd'), '--gateway', $self->{uri}, '-p', $self->port, @arguments);
 	poll_until(sub { substr($self->log, $logged) =~ /is ready, a gateway/ }, 30, sub {"the gateway:\n" . $self->log});
 	return $self;

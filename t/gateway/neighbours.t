@@ -58,7 +58,7 @@ subtest 'subscribers that do not read count for user_memory' => sub {
 	my ($red, $blue, $reader, @deaf) = map { client($_) } qw(red blue), ('red') x 5;
 	$_->ask([qw(SUBSCRIBE red:news)]) for $reader, @deaf;
 	$blue->ask([qw(SUBSCRIBE blue:news)]);
-	my $heard = grep { $red->call(PUBLISH => 'red:news', 'x' x 500_000); $reader->answer =~ /\A\*3/ } 1 .. 50;
+	my $heard = grep { $red->call(PUBLISH => 'red:news', 'x' x 600_000); $reader->answer =~ /\A\*3/ } 1 .. 50;
 	is($heard, 50, 'a subscriber that reads gets all messages');
 	my $is_cut = sub { (eval { $_[0]->answer } // '') =~ /\A\*3/ or return 1 for 1 .. 50; return 0 };
 	ok((grep { $is_cut->($_) } @deaf), 'the gateway does not keep them for the others');

@@ -88,6 +88,7 @@ const Metric metric_table[] = {
 	COUNTER("write.operations", 0, "kvd_write_operations", NULL, "Operations applied."),
 	GAUGE("watch.watchers", 0, "kvd_watchers", NULL, "Connections that watch keys or subscribe to channels."),
 	COUNTER("watch.events", 0, "kvd_watch_events", NULL, "Events delivered to watchers and subscribers."),
+	COUNTER("watch.scanned_keys", 0, "kvd_watch_scanned_keys", NULL, "Stored keys that watches have scanned."),
 	COUNTER("watch.too_old", 0, "kvd_watch_too_old", NULL, "Watches that ended because their cursor was too old."),
 	COUNTER("txn.temporary_bytes", 0, "kvd_temporary_file_bytes", NULL, "Temporary files of large commands."),
 	COUNTER("script.compiled", 0, "kvd_script_compilations", NULL, "Compilations of Lua scripts and libraries."),

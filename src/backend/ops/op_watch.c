@@ -621,7 +621,7 @@ watch_read(Client *c, Watch *w, EventVisit visit, void *arg, FeedPage *page)
 	st = read_here(c, w, visit, arg, page);
 	if (st == ST_OK && w->may_be_future)
 		st = check_future(c, w);
-	count_watch_page(st == ST_OK ? page->events : 0, st == ST_SNAPSHOT_GONE);
+	count_watch_page(st == ST_OK ? page->events : 0, st == ST_OK ? page->scanned : 0, st == ST_SNAPSHOT_GONE);
 	KV_TRY(st);
 	page->news = page->events > 0 || page->initial || page->moved || (w->fragment && !page->fragment);
 	list_page(c, w, page);

@@ -49,6 +49,8 @@
 #define GATHER_ROUNDS 4
 #define GATHER_NS (2 * MS_NS)
 #define ARRIVALS_AT_ONCE 16
+/* A gateway has no tables, so it keeps at most this fraction of its descriptors for its links and its log. */
+#define GATEWAY_OTHER_FDS_PART 4
 /* If two iterations begin this far apart, the process has stood still for longer than some libraries wait. */
 #define STANDSTILL_NS (3000 * MS_NS)
 
@@ -306,11 +308,11 @@ on_continue(int signo)
 }
 
 static Status
-start_pool_backend(int number)
+start_pool_backend(int number, int other_fds)
 {
 	loop_now_ns = clock_mono_ns();
 	loop.stop_ends_ns = WAIT_FOREVER;
-	loop.capacity = proc_most_fds() - POOL_OTHER_FDS;
+	loop.capacity = proc_most_fds() - other_fds;
 	pool_attach(number, loop.capacity);
 	loop.wakes = (EventSource){ on_wake, procslot_use_pipe(PROC_PIPE_POOL + number), 0 };
 	loop.arrivals = (EventSource){ on_arrival, pool_queue_fd(), 0 };
@@ -340,7 +342,8 @@ Status
 gateway_serve(const int *listeners, int n)
 {
 	prepare_process();
-	KV_TRY(start_pool_backend(0));
+	KV_TRY(start_pool_backend(
+		0, (int) min_u64(POOL_OTHER_FDS, (uint64_t) proc_most_fds() / GATEWAY_OTHER_FDS_PART)));
 	loop.lacks_postmaster = true;
 	KV_TRY(gateway_listen(listeners, n));
 	while (!has_stopped())
@@ -352,7 +355,7 @@ void
 pool_main(int number)
 {
 	prepare_process();
-	if (start_pool_backend(number) != ST_OK) {
+	if (start_pool_backend(number, POOL_OTHER_FDS) != ST_OK) {
 		elog(LOG_LEVEL_ERROR, "a pool backend cannot start: %s", status_detail());
 		procslot_sleep(procslot_prepare_sleep(),
 					   1000000); /* otherwise its successor would fail again at once */

@@ -69,7 +69,7 @@ typedef enum LostAnswer { LOST_FOUND, LOST_REPEATED, LOST_UNKNOWN, LOST_KINDS } 
 void count_lost_answer(LostAnswer what);
 uint64_t lost_answers(LostAnswer what);
 /* Counts a page that a watch has read, with its number of events, or a watch whose cursor was too old. */
-void count_watch_page(uint32_t events, bool too_old);
+void count_watch_page(uint32_t events, uint32_t scanned_keys, bool too_old);
 /*
  * For etcd's API, these record whether this process has such a client, the number of its calls under way, and a change
  * in the number of its watches.

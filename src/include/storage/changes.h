@@ -152,6 +152,8 @@ typedef struct FeedPage {
 	/* The revision of the change to which `fragment` refers. */
 	uint64_t revision;
 	uint32_t events;
+	/* The number of stored keys that the feed has scanned for this page. */
+	uint32_t scanned;
 	/* True if the last change continues in the next page. */
 	bool fragment;
 	/* True if the page has the initial keys, or a fragment of them. It may then have no event. */

@@ -62,6 +62,7 @@ visit_entry(Feed *f, const KeyWalk *w, Scan *sc, const Entry *e, Buf *next)
 	bool watched = true;
 	Status st;
 
+	f->page->scanned++;
 	if (shard_is_hashed())
 		KV_TRY(watched_has(&f->watched, e->key, UINT64_MAX, &watched));
 	if (!watched)

@@ -11,10 +11,10 @@
 #include "resp_barrier.h"
 
 #include "backend/shards.h"
-#include "ipc/nodestate.h"
 #include "resp_commands.h"
 #include "resp_feed.h"
 #include "resp_multi.h"
+#include "resp_source.h"
 #include "resp_tracking.h"
 #include "storage/size_limit.h"
 
@@ -52,9 +52,8 @@ make_due(RespClient *k, bool own_shard, bool other_shards)
 	if (b->step == BARRIER_NONE)
 		*b = (Barrier){ .step = BARRIER_DUE, .shard_table = shard_number() };
 	b->write_end = k->client.in_at;
-	/* A gateway receives all events as if they came from other shards. */
-	b->own_shard |= own_shard && !node_is_gateway();
-	b->other_shards |= other_shards || node_is_gateway();
+	b->own_shard |= own_shard && !change_source()->is_polled;
+	b->other_shards |= other_shards || change_source()->is_polled;
 	b->at_follower |= route_to_leader(&k->router, false);
 	withhold_answers(k, true);
 }
@@ -111,7 +110,7 @@ resp_barrier_record_request(RespClient *k, const RespRequest *r)
 {
 	const TrackingOptions *o = &k->tracking->o;
 
-	if (node_is_gateway() && !o->bcast && !o->noloop)
+	if (change_source()->is_polled && !o->bcast && !o->noloop)
 		resp_visit_running(k, r, remember_write);
 	if (resp_tracking_tells_own_writes(k))
 		resp_visit_running(k, r, require_barrier_for);

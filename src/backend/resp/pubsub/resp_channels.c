@@ -37,8 +37,10 @@ typedef struct Name {
 } Name;
 
 typedef struct Member {
-	/* The number of the Name, or for a free member that of the next free member. */
+	/* The number of the Name, which is 0 once it is superseded. For a free member, that of the next free member. */
 	uint32_t name;
+	/* The id of the tally that has reported the subscriber, or 0. */
+	uint32_t tally;
 	/* The slot of the subscriber's process, or -1 if the member is free. */
 	signed slot : 19;
 	unsigned account : 13;
@@ -205,7 +207,7 @@ drop_name(uint32_t i)
 
 /* Adds one subscriber of a name, and returns the number of its Member. Returns 0 if there is no room. */
 static uint32_t
-add_member(SubscriptionKind kind, Slice text)
+add_member(uint32_t tally, SubscriptionKind kind, Slice text)
 {
 	uint16_t account = share_account();
 	uint32_t name, i = sh->free_member;
@@ -219,7 +221,7 @@ add_member(SubscriptionKind kind, Slice text)
 		sh->free_member = sh->member[i].name;
 	else
 		i = ++sh->members_used;
-	sh->member[i] = (Member){ .name = name, .slot = my_slot_no, .account = account };
+	sh->member[i] = (Member){ .name = name, .tally = tally, .slot = my_slot_no, .account = account };
 	sh->account[account].members++;
 	sh->name[name].count++;
 	sh->owner[my_slot_no].generation = atomic_load(&my_slot->generation);
@@ -230,13 +232,22 @@ add_member(SubscriptionKind kind, Slice text)
 }
 
 static void
+stop_counting(Member *m)
+{
+	if (m->name == 0)
+		return;
+	sh->pattern_changes += sh->name[m->name].kind == TO_PATTERN;
+	if (--sh->name[m->name].count == 0)
+		drop_name(m->name);
+	m->name = 0;
+}
+
+static void
 drop_member(uint32_t i)
 {
 	Member *m = &sh->member[i];
 
-	sh->pattern_changes += sh->name[m->name].kind == TO_PATTERN;
-	if (--sh->name[m->name].count == 0)
-		drop_name(m->name);
+	stop_counting(m);
 	sh->owner[m->slot].members--;
 	sh->account[m->account].members--;
 	sh->members--;
@@ -307,9 +318,15 @@ refuse_member(void)
 Status
 resp_channels_join(SubscriptionKind kind, Slice name, uint32_t *member)
 {
+	return resp_channels_join_for(0, kind, name, member);
+}
+
+Status
+resp_channels_join_for(uint32_t tally, SubscriptionKind kind, Slice name, uint32_t *member)
+{
 	lock_channels();
 	sweep_slot(my_slot_no);
-	*member = add_member(kind, name);
+	*member = add_member(tally, kind, name);
 	unlock_channels();
 	return *member != 0 ? ST_OK : refuse_member();
 }
@@ -322,6 +339,30 @@ resp_channels_leave(uint32_t member)
 	lock_channels();
 	drop_member(member);
 	unlock_channels();
+}
+
+void
+resp_channels_supersede(uint32_t tally)
+{
+	uint16_t account = share_account();
+
+	KV_ASSERT(tally != 0);
+	lock_channels();
+	for (uint32_t i = 1; i <= sh->members_used; i++)
+		if (sh->member[i].tally == tally && sh->member[i].account == account)
+			stop_counting(&sh->member[i]);
+	unlock_channels();
+}
+
+bool
+resp_channels_is_superseded(uint32_t member)
+{
+	bool is_superseded;
+
+	lock_channels();
+	is_superseded = sh->member[member].name == 0;
+	unlock_channels();
+	return is_superseded;
 }
 
 /* ---- counting */

@@ -36,6 +36,14 @@ void resp_channels_shmem_init(void *mem, int slots);
  * Returns BATCH_TOO_LARGE, with *member 0, if the user's share of the table is used up.
  */
 KV_CHECK Status resp_channels_join(SubscriptionKind kind, Slice name, uint32_t *member);
+/* Like resp_channels_join(), for a subscriber that the tally with this id has reported (resp_tally.h). 0 is no id. */
+KV_CHECK Status resp_channels_join_for(uint32_t tally, SubscriptionKind kind, Slice name, uint32_t *member);
+/*
+ * Stops counting the subscribers that this tally of my_client's user has reported so far, to whichever process. Their
+ * handles stay valid.
+ */
+void resp_channels_supersede(uint32_t tally);
+bool resp_channels_is_superseded(uint32_t member);
 /* Returns BATCH_TOO_LARGE for a full table of subscriptions, with a detail that begins with RESP_CHANNELS_FULL. */
 Status resp_channels_full(void);
 #define RESP_CHANNELS_FULL "all clients together"

@@ -200,6 +200,18 @@ cmd_census(RespClient *k, const RespRequest *r)
 	return st;
 }
 
+/* Returns the id with which a KVD LISTEN COUNTS begins (TALLY_ID_PREFIX), or 0. */
+static uint32_t
+tally_id_of(const RespRequest *r)
+{
+	Slice prefix = slice_str(TALLY_ID_PREFIX);
+
+	if (r->n < 7 || !slice_eq(r->arg[5], slice_str("0")) || r->arg[6].len != prefix.len + sizeof(uint32_t) ||
+		!slice_has_prefix(r->arg[6], prefix))
+		return 0;
+	return get_u32(r->arg[6].data + prefix.len);
+}
+
 /* Runs KVD LISTEN COUNTS serial [kind count name ...]. If the table is full, the counts that fall are still applied. */
 static Status
 take_counts(RespClient *k, const RespRequest *r)
@@ -211,7 +223,7 @@ take_counts(RespClient *k, const RespRequest *r)
 	if (r->n % 3 != 1 || !integer_parse(r->arg[3], &n) || n < 0)
 		return status_fail(ST_BAD_REQUEST, "syntax error");
 	KV_TRY(check_asker(k));
-	KV_TRY(resp_listeners_expect(k, (uint64_t) n));
+	KV_TRY(resp_listeners_expect(k, (uint64_t) n, tally_id_of(r)));
 	for (int i = 4; i < r->n; i += 3) {
 		if (!take_kind(r->arg[i], &kind) || !integer_parse(r->arg[i + 1], &n) || n < 0)
 			return status_fail(ST_BAD_REQUEST, "syntax error");

@@ -19,16 +19,15 @@
 #include "common/config.h"
 #include "common/kv_assert.h"
 #include "ipc/childsig.h"
-#include "ipc/nodestate.h"
 #include "port/clock.h"
 #include "resp_announce.h"
 #include "resp_answer.h"
 #include "resp_listeners.h"
 #include "resp_monitor.h"
 #include "resp_outage.h"
+#include "resp_source.h"
 #include "resp_subscribe.h"
 #include "resp_tracking.h"
-#include "storage/history.h"
 #include "storage/kvstore.h"
 
 #define CATCH_UP_MS 1000
@@ -37,10 +36,10 @@
 #define RARE_LOOK_NS (10 * LOOK_NS)
 
 struct RespFeed {
-	/* The reader of the log, or NULL if it has failed and has to be opened again at `cursor`. */
+	/* True if the source has the client's ranges. After a failure, the feed has to be opened again at `cursor`. */
+	bool is_open;
+	/* The reader of the log, or NULL if the feed is closed or its source is polled. */
 	Watch *watch;
-	/* A gateway has no log, and so no watch. This says that its client's ranges are known to resp_remote.c. */
-	bool has_told_ranges;
 	/* All changes below this cursor have been delivered. */
 	uint64_t cursor;
 	/* True if a part of the change at `cursor` has been delivered, too. */
@@ -59,12 +58,6 @@ struct RespFeed {
 	/* True while that command has read all that it has to, and waits only for the backlog (resp_deliver.h). */
 	bool has_caught_up;
 };
-
-static uint64_t
-cursor_of_now(void)
-{
-	return shard_version(kvstore_applied());
-}
 
 static bool
 hears_of_keys(const RespClient *k)
@@ -94,6 +87,7 @@ close_watch(struct RespFeed *f)
 {
 	watch_close(f->watch);
 	f->watch = NULL;
+	f->is_open = false;
 }
 
 /* Open the watch, or open it again if it has other options than are needed now. */
@@ -107,21 +101,21 @@ renew_watch(RespClient *k)
 	Status st;
 
 	f->outdated |= f->tracks != (k->tracking != NULL) || f->classes != classes_wanted(k);
-	if ((f->watch != NULL || f->has_told_ranges) && (f->fragment || !f->outdated))
+	if (f->is_open && (f->fragment || !f->outdated))
 		return ST_OK;
 	close_watch(f);
 	f->outdated = false;
 	f->tracks = k->tracking != NULL;
 	f->classes = classes_wanted(k);
 	o.flags = flags_of(f);
-	st = node_is_gateway() ? ST_OK : watch_open(&o, &f->watch);
+	st = change_source()->open(&o, &f->watch);
 	if (st == ST_OK)
 		st = resp_subscriptions_watch(k);
 	if (st == ST_OK)
 		st = resp_tracking_watch(k);
 	if (st != ST_OK)
 		close_watch(f);
-	f->has_told_ranges = st == ST_OK && node_is_gateway();
+	f->is_open = st == ST_OK;
 	return st;
 }
 
@@ -131,13 +125,12 @@ resp_feed_open(RespClient *k, bool even_cut_off)
 	KV_DEBUG_ASSERT(!kvstore_is_reading());
 	if (!even_cut_off)
 		KV_TRY(client_check_leader());
-	if (!node_is_gateway())
-		KV_TRY(history_require());
+	KV_TRY(change_source()->require());
 	if (k->feed == NULL) {
 		k->feed = calloc(1, sizeof *k->feed);
 		if (k->feed == NULL)
 			return status_fail(ST_OUT_OF_MEMORY, "no memory for a subscription");
-		k->feed->cursor = cursor_of_now();
+		k->feed->cursor = change_source()->cursor_of_now();
 	}
 	return renew_watch(k);
 }
@@ -200,8 +193,7 @@ next_due_ns(const RespClient *k)
 	if ((k->subscriptions != NULL && remote_polls(&k->subscriptions->remote)) ||
 		(k->tracking != NULL && remote_polls(&k->tracking->remote)))
 		every_ns = REMOTE_POLL_NS;
-	else if (resp_subscribed_to_sentinel(k) ||
-			 (k->feed != NULL && k->feed->watch == NULL && !node_is_gateway()))
+	else if (resp_subscribed_to_sentinel(k) || (k->feed != NULL && !k->feed->is_open))
 		every_ns = CLIENT_DUE_MS * MS_NS;
 	else if (k->feed == NULL)
 		return WAIT_FOREVER;
@@ -254,8 +246,7 @@ static Status
 continue_backlog(RespClient *k, uint64_t until, bool *more)
 {
 	KV_TRY(resp_backlog_deliver(k));
-	*more =
-		resp_backlog_bytes(k) > 0 || (!node_is_gateway() && (k->feed->fragment || k->feed->cursor < until));
+	*more = resp_backlog_bytes(k) > 0 || k->feed->fragment || k->feed->cursor < until;
 	resp_feed_hurry(k);
 	return ST_OK;
 }
@@ -275,8 +266,8 @@ read_page(RespClient *k, uint64_t until, bool *more)
 	if (resp_backlog_bytes(k) > 0)
 		return continue_backlog(k, until, more);
 	st = renew_watch(k);
-	if (st == ST_OK && !node_is_gateway())
-		st = watch_read(&k->client, f->watch, take_event, k, &page);
+	if (st == ST_OK)
+		st = change_source()->read(&k->client, f->watch, take_event, k, &page);
 	if (st != ST_OK) {
 		k->client.out.len = out_start;
 		resp_backlog_drop(k);
@@ -298,7 +289,7 @@ await_position(RespClient *k, Lsn position)
 {
 	struct RespFeed *f = k->feed;
 
-	if (position <= kvstore_applied() || node_is_gateway())
+	if (!change_source()->is_behind(position))
 		return ST_OK;
 	if (f->gives_up_ns == 0)
 		f->gives_up_ns = clock_mono_ns() + CATCH_UP_MS * MS_NS;
@@ -316,7 +307,7 @@ read_pages(RespClient *k)
 	bool more = true;
 
 	if (f->catches_up_to == 0)
-		f->catches_up_to = cursor_of_now();
+		f->catches_up_to = change_source()->cursor_of_now();
 	resp_tracking_prepare(k);
 	KV_TRY(renew_watch(k));
 	if (f->watch != NULL)
@@ -401,7 +392,7 @@ resp_feed_put_invalidations(RespClient *k, Lsn position)
 static Status
 read_applied(RespClient *k, bool *more)
 {
-	uint64_t until = cursor_of_now();
+	uint64_t until = change_source()->cursor_of_now();
 
 	/* No command is under way, so nothing waits for the feed to catch up. */
 	k->feed->gives_up_ns = k->feed->catches_up_to = 0;
@@ -455,7 +446,7 @@ recover_watch(RespClient *k, Status st)
 		return close_with(k, st);
 	close_watch(f);
 	if (st == ST_SNAPSHOT_GONE) {
-		f->cursor = cursor_of_now();
+		f->cursor = change_source()->cursor_of_now();
 		f->fragment = false;
 	}
 	if (!f->cut_off)
@@ -470,18 +461,19 @@ recover_watch(RespClient *k, Status st)
 static Status
 put_remote(RespClient *k)
 {
+	Remote *remote = &k->subscriptions->remote;
 	Status st = ST_OK;
 
 	/* Beside a large backlog, events stay in the inbox, which has a limit of its own. */
 	if (resp_backlog_bytes(k) < BACKLOG_BYTES)
-		st = resp_subscriptions_put_remote(k);
-	if (st == ST_OK && resp_backlog_bytes(k) > 0 && k->subscriptions->remote.has_gap)
+		st = resp_subscriptions_put_some_remote(k);
+	if (st == ST_OK && (resp_backlog_bytes(k) > 0 || remote->inbox.bytes > 0) && remote->has_gap)
 		return ST_OK;
 	if (st == ST_OK)
 		st = resp_check_gets_messages();
 	if (st != ST_OK)
 		return close_with(k, st);
-	st = remote_look(&k->subscriptions->remote);
+	st = remote_look(remote);
 	if (st == ST_OK)
 		return ST_OK;
 	KV_TRY(resp_feed_refuse(k, st));

@@ -32,6 +32,8 @@ struct RespListeners {
 	KeyTable of[SUBSCRIPTION_KINDS];
 	/* The serial number that the follower's next KVD LISTEN COUNTS must have. */
 	uint64_t serial;
+	/* The id that the tally has named, or 0. */
+	uint32_t tally;
 };
 
 static Status
@@ -59,11 +61,11 @@ lower_to(Listened *l, uint64_t subscribers)
 }
 
 static Status
-raise_to(Listened *l, SubscriptionKind kind, uint64_t subscribers)
+raise_to(Listened *l, uint32_t tally, SubscriptionKind kind, uint64_t subscribers)
 {
 	for (uint32_t member; l->members.len / 4 < subscribers; l->members.len += 4) {
 		KV_TRY(buf_reserve(&l->members, 4));
-		KV_TRY(resp_channels_join(kind, l->name, &member));
+		KV_TRY(resp_channels_join_for(tally, kind, l->name, &member));
 		put_u32(l->members.data + l->members.len, member);
 	}
 	return ST_OK;
@@ -81,7 +83,7 @@ resp_listeners_set(RespClient *k, SubscriptionKind kind, Slice name, uint64_t su
 	l = key_table_entry(&k->listeners->of[kind], name);
 	if (l == NULL)
 		return ST_OUT_OF_MEMORY;
-	st = raise_to(l, kind, subscribers);
+	st = raise_to(l, k->listeners->tally, kind, subscribers);
 	lower_to(l, subscribers);
 	if (l->members.len == 0)
 		key_table_remove(&k->listeners->of[kind], l);
@@ -100,13 +102,28 @@ forget_all(RespClient *k)
 	k->listeners = NULL;
 }
 
+/* A request that was delayed on an old link can supersede newer counts. That hits all of them, so one tells. */
+static bool
+are_superseded(const struct RespListeners *all)
+{
+	for (int kind = 0; all->tally != 0 && kind < SUBSCRIPTION_KINDS; kind++)
+		if (all->of[kind].n > 0)
+			return resp_channels_is_superseded(
+				get_u32(((const Listened *) key_table_at(&all->of[kind], 0))->members.data));
+	return false;
+}
+
 Status
-resp_listeners_expect(RespClient *k, uint64_t serial)
+resp_listeners_expect(RespClient *k, uint64_t serial, uint32_t tally)
 {
 	if (serial == 0)
 		forget_all(k);
 	KV_TRY(begin_listeners(k));
-	if (serial != k->listeners->serial)
+	if (serial == 0 && tally != 0) {
+		k->listeners->tally = tally;
+		resp_channels_supersede(tally);
+	}
+	if (serial != k->listeners->serial || are_superseded(k->listeners))
 		return ST_NOT_FOUND;
 	k->listeners->serial++;
 	return ST_OK;

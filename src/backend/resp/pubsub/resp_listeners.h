@@ -17,10 +17,11 @@
  */
 KV_CHECK Status resp_listeners_set(RespClient *k, SubscriptionKind kind, Slice name, uint64_t subscribers);
 /*
- * Checks the serial number of a follower's KVD LISTEN COUNTS. Serial 0 replaces all earlier counts. Returns NOT_FOUND
- * if the request before it has not come.
+ * Checks the serial number of a follower's KVD LISTEN COUNTS. Serial 0 replaces all earlier counts, also those that
+ * the tally with this id has sent on another link. `tally` is 0 if it has named none. Returns NOT_FOUND if the request
+ * before has not come, or if the counts so far were replaced.
  */
-KV_CHECK Status resp_listeners_expect(RespClient *k, uint64_t serial);
+KV_CHECK Status resp_listeners_expect(RespClient *k, uint64_t serial, uint32_t tally);
 void resp_listeners_end(RespClient *k);
 /*
  * Just after an election or a broken link, sleeps until the followers have had time to report their subscribers. Fails

@@ -15,7 +15,7 @@
 
 #include "common/list_node.h"
 #include "resp_client.h"
-#include "resp_scope.h"
+#include "resp_inbox.h"
 
 #define REMOTE_POLL_NS (20 * MS_NS)
 
@@ -45,7 +45,7 @@ typedef struct Remote {
 	ScopeChannels *channels;
 	struct Audience *audience;
 	ListNode members;
-	Buf inbox;
+	Inbox inbox;
 	/* How the inbox counts for user_memory. */
 	struct WorkQueued *memory;
 	bool has_gap;
@@ -80,6 +80,11 @@ void remote_follow_login(Remote *m);
 KV_CHECK Status remote_check_login(const Remote *m);
 /* Calls `visit` for each event in the client's inbox, and empties it. */
 KV_CHECK Status remote_deliver(Remote *m, EventVisit visit, void *arg);
+/*
+ * Like remote_deliver(), but between requests. It stops when a pooled client has enough output for now, so that the
+ * rest stays shared, and makes the client due again.
+ */
+KV_CHECK Status remote_deliver_some(Remote *m, EventVisit visit, void *arg);
 /* Returns true if the client gets the events of all other shards at present. */
 bool remote_covers(const Remote *m);
 /* Returns true if the client gets the events of other shards only by calling remote_look() every REMOTE_POLL_NS. */

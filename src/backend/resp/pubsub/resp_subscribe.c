@@ -14,11 +14,11 @@
 #include "backend/work.h"
 #include "common/config.h"
 #include "common/kv_assert.h"
-#include "ipc/nodestate.h"
 #include "port/clock.h"
 #include "resp_answer.h"
 #include "resp_events.h"
 #include "resp_feed.h"
+#include "resp_source.h"
 #include "syntax/resp_match.h"
 #include "storage/history.h"
 
@@ -62,7 +62,7 @@ is_about_keys(SubscriptionKind kind, Slice prefix)
 static bool
 is_sentinel(SubscriptionKind kind, Slice name)
 {
-	return kind != TO_SHARD_CHANNEL && !node_is_gateway() && resp_events_have(name, kind == TO_PATTERN);
+	return kind != TO_SHARD_CHANNEL && change_source()->has_sentinel_channel(name, kind == TO_PATTERN);
 }
 
 Status
@@ -351,6 +351,12 @@ Status
 resp_subscriptions_put_remote(RespClient *k)
 {
 	return remote_deliver(&k->subscriptions->remote, take_remote_event, k);
+}
+
+Status
+resp_subscriptions_put_some_remote(RespClient *k)
+{
+	return remote_deliver_some(&k->subscriptions->remote, take_remote_event, k);
 }
 
 /* A RespEventEmit that delivers a message of Sentinel. */

@@ -127,6 +127,8 @@ KV_CHECK Status resp_subscriptions_watch(RespClient *k);
 KV_CHECK Status resp_subscriptions_event(RespClient *k, const Event *e);
 /* Appends the messages for the events that have come from other shards. */
 KV_CHECK Status resp_subscriptions_put_remote(RespClient *k);
+/* Appends the first of those messages, as remote_deliver_some() does. */
+KV_CHECK Status resp_subscriptions_put_some_remote(RespClient *k);
 /*
  * Appends the messages that do not come from the log, and keeps the leader informed. It ends subscriptions to shard
  * channels that have moved away.

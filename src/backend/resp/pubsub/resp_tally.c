@@ -16,7 +16,8 @@
 #include "common/key_table.h"
 #include "common/redis_wire.h"
 #include "ipc/childsig.h"
-#include "ipc/nodestate.h"
+#include "port/proc.h"
+#include "resp_source.h"
 #include "storage/wait.h"
 
 #define PATIENCE_MS 5000
@@ -36,6 +37,7 @@ typedef struct Count {
 typedef struct Tally {
 	ListNode all;
 	Client *agent;
+	uint32_t id;
 	size_t shares;
 	/* A table of Count for each kind. */
 	KeyTable counts[SUBSCRIPTION_KINDS];
@@ -126,6 +128,17 @@ put_change(Tally *t, SubscriptionKind kind)
 }
 
 static Status
+put_id(Tally *t)
+{
+	uint8_t name[sizeof TALLY_ID_PREFIX - 1 + sizeof t->id] = TALLY_ID_PREFIX;
+
+	put_u32(name + sizeof name - sizeof t->id, t->id);
+	KV_TRY(put_number(&t->request, TO_CHANNEL));
+	KV_TRY(put_number(&t->request, 0));
+	return redis_put_word(&t->request, slice_of(name, sizeof name));
+}
+
+static Status
 make_request(Tally *t)
 {
 	size_t n;
@@ -134,8 +147,11 @@ make_request(Tally *t)
 		change_all(t);
 	t->is_last = count_changes(t) <= NAMES_AT_ONCE;
 	n = t->is_last ? count_changes(t) : NAMES_AT_ONCE;
-	KV_TRY(buf_printf(&t->request, "*%zu\r\n$3\r\nKVD\r\n$6\r\nLISTEN\r\n$6\r\nCOUNTS\r\n", 4 + 3 * n));
-	KV_TRY(put_number(&t->request, t->serial++));
+	KV_TRY(buf_printf(&t->request, "*%zu\r\n$3\r\nKVD\r\n$6\r\nLISTEN\r\n$6\r\nCOUNTS\r\n",
+					  4 + 3 * (n + (t->serial == 0))));
+	KV_TRY(put_number(&t->request, t->serial));
+	if (t->serial++ == 0)
+		KV_TRY(put_id(t));
 	for (SubscriptionKind kind = 0; kind < SUBSCRIPTION_KINDS; kind++)
 		for (; n > 0 && t->changed[kind].n > 0; n--)
 			KV_TRY(put_change(t, kind));
@@ -178,7 +194,7 @@ has_leader_to_tell(const Tally *t)
 	ReplView v;
 
 	/* A gateway's counts wait for the leader's return, so that they arrive before any PUBLISH that waits for it. */
-	if (node_is_gateway() && list_node_is_alone(&t->waiting) && list_node_is_alone(&t->asked))
+	if (change_source()->is_polled && list_node_is_alone(&t->waiting) && list_node_is_alone(&t->asked))
 		return true;
 	replstate_view(&v);
 	return v.leader != 0 && v.leader != v.self && route_to_leader(&resp_client(t->agent)->router, false);
@@ -231,8 +247,9 @@ run_tally_agent(Client *agent, void *tally)
 
 		if (st == ST_PARKED)
 			return;
-		t->due_ns = clock_mono_ns() +
-					(node_is_gateway() && (st == ST_TIMEOUT || !has_leader_to_tell(t)) ? MS_NS : REPEAT_NS);
+		t->due_ns =
+			clock_mono_ns() +
+			(change_source()->is_polled && (st == ST_TIMEOUT || !has_leader_to_tell(t)) ? MS_NS : REPEAT_NS);
 		if (st != ST_OK)
 			give_up(t);
 	}
@@ -260,7 +277,8 @@ find_tally(void)
 		if (is_of_my_login(OWNER_OF(at, Tally, all)))
 			return OWNER_OF(at, Tally, all);
 	t = calloc(1, sizeof *t);
-	if (t == NULL || (t->agent = agent_new(run_tally_agent, t)) == NULL) {
+	if (t == NULL || proc_random(&t->id, sizeof t->id) != ST_OK ||
+		(t->agent = agent_new(run_tally_agent, t)) == NULL) {
 		free(t);
 		return NULL;
 	}

@@ -7,7 +7,8 @@
  * Clients with the same login share one *tally*, because the leader checks permissions and limits the number of
  * channels by user. Its agent (backend/agent.h) sends the counts that have changed, as KVD LISTEN COUNTS. Requests are
  * numbered, so a leader that lacks an earlier one says so, and is told all counts again. The leader forgets a tally
- * that falls silent.
+ * that falls silent. After a broken link it may still have the old counts, so a tally has a random id, by which its new
+ * counts replace them.
  */
 #ifndef BACKEND_RESP_TALLY_H
 #define BACKEND_RESP_TALLY_H
@@ -22,6 +23,11 @@
  */
 #define TALLY_UNKNOWN "+UNKNOWN\r\n"
 #define TALLY_FULL "-ERR " RESP_CHANNELS_FULL
+/*
+ * The request with serial 0 begins with a count of 0 for a channel whose name is this prefix and the tally's id, a u32.
+ * A leader that knows no ids takes that for a channel without subscribers.
+ */
+#define TALLY_ID_PREFIX "kvd-tally:"
 
 /*
  * A client's part in the counts of subscribers that its pool backend sends to the leader. All zero means that it has

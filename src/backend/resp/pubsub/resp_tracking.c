@@ -11,7 +11,6 @@
 
 #include "backend/shards.h"
 #include "common/kv_assert.h"
-#include "ipc/nodestate.h"
 #include "resp_answer.h"
 #include "resp_commands.h"
 #include "launcher/resp_encodings.h"
@@ -21,6 +20,7 @@
 #include "resp_mailbox.h"
 #include "resp_multi.h"
 #include "resp_roster.h"
+#include "resp_source.h"
 #include "resp_subscribe.h"
 #include "storage/wait.h"
 
@@ -101,7 +101,7 @@ resp_tracking_begin(RespClient *k, const TrackingOptions *o)
 	KV_TRY(resp_feed_open(k, false));
 	t->o = *o;
 	/* At a gateway, the event of a write may come before the answer that says whose write it was. */
-	t->remote.defers = o->noloop && node_is_gateway();
+	t->remote.defers = o->noloop && change_source()->is_polled;
 	k->client.own.keeps_recent = o->noloop || k->router.from_node;
 	t->broken = false;
 	return ST_OK;
@@ -202,13 +202,6 @@ watch_key(RespClient *k, Slice entry)
 	return false;
 }
 
-/* Returns true if the changes of this key are not in this node's own log. */
-static bool
-is_elsewhere(Slice key, int database)
-{
-	return node_is_gateway() || (shard_number() != 0 && op_check_keys(&key, 1, 1, database) != ST_OK);
-}
-
 static void
 track_key(RespClient *k, int database, Slice key)
 {
@@ -218,7 +211,7 @@ track_key(RespClient *k, int database, Slice key)
 	if (t->all_changed || resp_check_key(key) != ST_OK)
 		return;
 	/* Another shard's events may not come here, and a refused read must not reveal when its key changes. */
-	if (!may_read(key) || (!remote_covers(&t->remote) && is_elsewhere(key, database)))
+	if (!may_read(key) || (!remote_covers(&t->remote) && !change_source()->has_key(key, database)))
 		record_change(t, entry);
 	else if (!t->o.bcast && !watch_key(k, entry))
 		t->all_changed = true;
@@ -291,7 +284,7 @@ resp_tracking_admit(RespClient *k, const RespRequest *r)
 		k->tracking->caching = false;
 		k->batch.caching_end = k->client.in_at;
 	}
-	if (node_is_gateway())
+	if (change_source()->is_polled)
 		resp_visit_running(k, r, admit_read);
 }
 
