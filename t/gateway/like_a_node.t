@@ -51,8 +51,13 @@ subtest 'in front of shards' => sub {
 	like($advice, qr/kvctl shard gather 'cart:'/, 'a node advises to gather one prefix');
 	$gateway->stop;
 	is(join('', $gateway->start->wait_ready->redis->ask(@apart)), $advice, '... and so does the gateway');
-	is($gateway->stop('TERM'), 0, 'TERM stops it');
+	my $address = '127.0.0.1:' . $second->port;
 	$second->stop;
+	my $reader = sent($gateway->redis, qw(GET cart:1));
+	ok(poll_until(sub { $gateway->page('/readyz')->{body} =~ /^\[!\]node $address: cannot connect/m }, 60, 'the page'),
+		'/readyz names a node of another shard that fails');
+	undef $reader;
+	is($gateway->stop('TERM'), 0, 'TERM stops it');
 };
 $node->stop;
 

@@ -63,7 +63,7 @@ subtest 'a node restarts meanwhile' => sub {
 	my $address = 'localhost:' . $follower->port;
 	$cluster->stop_node($follower, 'fast');
 	ok(wait_for_page($gateway, 200, qr/^\[!\]node $address: cannot connect: .*refused$/m), '/readyz names it, and why');
-	like($gateway->log, qr/WARNING: +the node at $address fails: cannot connect/, '... and so does the log');
+	like($gateway->log, qr/WARNING: +the node at $address cannot be used: cannot connect/, '... and so does the log');
 	$cluster->start_node($follower);
 	ok(wait_for_page($gateway, 200, qr/\A\[\+\]leader ok\n\z/), 'the gateway finds it again');
 	$cluster->wait_settled;
@@ -85,7 +85,7 @@ subtest 'names without an address' => sub {
 		name_service($state);
 		$gateway = start_gateway("gw $state" => $addresses[0]);
 		ok(wait_for_page($gateway, 503, qr/^\[!\]node $addresses[0]: $why/m), "/readyz says: $why");
-		like($gateway->log, qr/the node at $addresses[0] fails: $why/, '... and so does the log');
+		like($gateway->log, qr/the node at $addresses[0] cannot be used: $why/, '... and so does the log');
 		$gateway->stop;
 	}
 };

@@ -302,12 +302,15 @@ ask_for_clock(NodeLink *l, uint64_t now_ns)
 static void
 record_opening(Destination *p, const NodeLink *l, uint64_t now_ns)
 {
-	if (l->clock_ns != 0) {
-		p->opens = true;
-	} else if (l->stage > LINK_READY || now_ns >= p->dialed_ns + SLOW_OPENING_NS) {
-		p->opens = false;
+	bool has_opened = l->clock_ns != 0;
+
+	if (has_opened ? p->opens : l->stage <= LINK_READY && now_ns < p->dialed_ns + SLOW_OPENING_NS)
+		return;
+	p->opens = has_opened;
+	if (!has_opened)
 		(void) snprintf(p->failure, sizeof p->failure, "%.90s: %s", l->address, dial_failure(l));
-	}
+	if (p->id != ROUTE_LEADER && l->via[0] == '\0')
+		link_origin->record_outcome(l->address, has_opened ? NULL : dial_failure(l));
 }
 
 /* Advances the link's opening, checks its health, and frees it if it is broken or no longer needed. */

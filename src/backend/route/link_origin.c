@@ -32,6 +32,11 @@ leave_trouble_to_relay(NodeLink *, Slice)
 {
 }
 
+static void
+leave_outcome_to_doctor(const char *, const char *)
+{
+}
+
 static Status
 describe_sender(const Identity *who, Buf *out)
 {
@@ -75,6 +80,7 @@ static const LinkOrigin of_node = { .open = round_open,
 									.greet = dial_greet_as_node,
 									.take_status = refuse_status,
 									.record_trouble = leave_trouble_to_relay,
+									.record_outcome = leave_outcome_to_doctor,
 									.describe_sender = describe_sender,
 									.known_position = known_position,
 									.leader_clock_ns = 10000 * MS_NS,

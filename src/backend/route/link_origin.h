@@ -21,6 +21,8 @@ typedef struct LinkOrigin {
 	bool (*take_status)(NodeLink *l, Slice payload);
 	/* Learns why a node that answers takes no link. */
 	void (*record_trouble)(NodeLink *l, Slice why);
+	/* Learns why no link to a node of another shard could be opened. With `why` NULL, one has been. */
+	void (*record_outcome)(const char *address, const char *why);
 
 	/* Encodes the client for whom a frame is sent. */
 	Status (*describe_sender)(const Identity *who, Buf *out);
