@@ -213,7 +213,7 @@ send_last_answers(void)
 	Client *c = my_client;
 
 	client_put_last_answers(c);
-	if (c->out.len > 0 && conn_send_now(&c->conn, c->out.data, c->out.len))
+	if (c->out.len > 0 && client_amend_answers(c) == ST_OK && conn_send_now(&c->conn, c->out.data, c->out.len))
 		conn_finish(&c->conn);
 }
 
@@ -222,7 +222,7 @@ static void
 note_batch(const Client *c, bool is_under_way)
 {
 	owes_answers = is_under_way && client_has_last_answers(c);
-	child_before_quit(owes_answers ? send_last_answers : NULL);
+	child_before_quit(owes_answers || (client_is_parked(c) && client_has_last_answers(c)) ? send_last_answers : NULL);
 }
 
 /* Returns the client, who may have become one of another protocol. */

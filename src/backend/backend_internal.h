@@ -40,7 +40,6 @@ int client_receive_ms(void);
  * client_receive() takes them later. client_receive_ahead() REQUIRES that the connection is readable. It returns CLOSED
  * if the client has ended the connection, unless serves_rest is set and requests are left.
  */
-bool client_has_ahead(const Client *c);
 bool client_may_receive_ahead(const Client *c);
 KV_CHECK Status client_receive_ahead(Client *c, bool serves_rest);
 

@@ -12,6 +12,7 @@
 #include <stdlib.h>
 
 #include "backend/activity.h"
+#include "backend/pool.h"
 #include "backend/seat.h"
 #include "backend/slow.h"
 #include "common/config.h"
@@ -452,6 +453,22 @@ send_much(Client *c, size_t *done)
 	return st;
 }
 
+bool
+client_has_write_left(const Client *c)
+{
+	const PoolKind *kind = c->known ? c->protocol->pool : NULL;
+
+	return kind != NULL && kind->has_write_left != NULL && kind->has_write_left(c);
+}
+
+Status
+client_amend_answers(Client *c)
+{
+	const PoolKind *kind = c->known ? c->protocol->pool : NULL;
+
+	return kind != NULL && kind->amend_answers != NULL ? kind->amend_answers(c) : ST_OK;
+}
+
 Status
 client_send(Client *c)
 {
@@ -461,6 +478,7 @@ client_send(Client *c)
 	audit_keys_send();
 	if (c->out.len <= c->withholds)
 		return ST_OK;
+	KV_TRY(client_amend_answers(c));
 	if (c->send != NULL)
 		return c->send(c);
 	st = c->out.len < IN_START_BYTES ? send_some(c, &done) : send_much(c, &done);

@@ -31,14 +31,6 @@ net_state(int fd)
 	return (p.revents & ~POLLIN) != 0 || net_peek(fd, &next, 1) == 0 ? NET_INPUT_ENDED : NET_OPEN;
 }
 
-/* A Unix socket shows a close without a probe. If the send fails, the connection has ended, or is full and so alive. */
-void
-net_probe_reader(int fd)
-{
-	if (!net_unix_accepted(fd, NULL, 0))
-		(void) send(fd, "\n", 1, MSG_OOB | MSG_DONTWAIT | MSG_NOSIGNAL);
-}
-
 uint64_t
 net_input_age_ms(int fd)
 {

@@ -47,7 +47,7 @@ use Kvd::Access;
 use Kvd::Test;
 
 our @EXPORT = qw(read_answers write_answers answer_is wrong_answers value_of elements start_redis python_with node_with
-	shown wait_for_channels has_lua answering_as set_redis_version);
+	go_with shown wait_for_channels has_lua answering_as set_redis_version);
 
 use constant PATIENCE_S => 60;
 
@@ -481,6 +481,15 @@ sub node_with
 	my $cache = $ENV{XDG_CACHE_HOME} || ($ENV{HOME} // '') . '/.cache';
 	my @node = ('env', 'NODE_PATH=' . join(':', "$cache/kvd-test/node_modules", $ENV{NODE_PATH} // ()), 'node');
 	return run_command(@node, '-e', join ';', map {"require('$_')"} @modules)->{code} == 0 ? @node : ();
+}
+
+# The command `go`, set up for Debian's copy of this package. Empty: there is none.
+sub go_with
+{
+	my ($package) = @_;
+	my @go = ('env', 'GO111MODULE=off', 'CGO_ENABLED=0', 'GOPATH=/usr/share/gocode',
+		'GOCACHE=' . test_dir() . '/go-cache', 'go');
+	return run_command(@go, 'list', $package)->{code} == 0 ? @go : ();
 }
 
 1;

@@ -17,7 +17,7 @@ my $LARGE = 'x' x 10_000_000;
 my $UNKNOWN = qr/-ERR outcome unknown/;
 # A pipeline, its answers, and those with a pool if they differ. Only the pool recalls a write.
 my @CASES = (
-	[ 'GET large; INCR n', qr/^(-TRYAGAIN.*|LARGE)\n$UNKNOWN/, qr/^(-TRYAGAIN.*|LARGE)\n1$/ ],
+	[ 'GET large; INCR n', qr/^(-ERR not done.*|LARGE)\n$UNKNOWN/, qr/^(-ERR not done.*|LARGE)\n1$/ ],
 	[ 'INCR n; GET large', qr/^(1|$UNKNOWN.*)\nLARGE$/, qr/^1\nLARGE$/ ],
 	[ 'MULTI; INCR n; GET large; EXEC', qr/^$UNKNOWN.*\z/m ],
 );

@@ -10,6 +10,7 @@ use strict;
 use warnings;
 use Test::More;
 use FindBin;
+use Time::HiRes qw(clock_gettime CLOCK_MONOTONIC);
 use lib "$FindBin::Bin/..";
 use Kvd::Cluster;
 use Kvd::Redis;
@@ -66,9 +67,11 @@ sub in_doubt
 	my %node = (leader => $cluster->wait_leader, follower => ($cluster->followers)[0]);
 	my %clients = map { my $node = $node{$_}; ($_ => [ map { connected($node) } 1 .. 4 ]) } keys %node;
 	my %killed = map { ($_ => $clients{$_}[1]->call(qw(CLIENT ID))) } keys %node;
-	my ($blocked, $observer) = (connected($node{leader}), $node{leader}->client);
-	send_lines($blocked, 'DEL none', 'BRPOP none 0');
-	poll_until(sub { $clients{leader}[3]->call(qw(INFO clients)) =~ /^blocked_clients:1/m }, 60, 'a blocked worker');
+	my ($blocked, $has_written) = map { connected($node{leader}) } 1, 2;
+	my $observer = $node{leader}->client;
+	send_lines($blocked, 'BRPOP none 0');
+	send_lines($has_written, 'DEL none', 'BRPOP none 0');
+	poll_until(sub { $clients{leader}[3]->call(qw(INFO clients)) =~ /^blocked_clients:2/m }, 60, 'blocked workers');
 	my @frozen = map { @{ $_->children->{consensus} } } $cluster->followers, $node{leader};
 	kill 'STOP', @frozen;
 	send_pipeline($_, $observer) for map { @$_[ 0, 1 ] } values %clients;
@@ -84,7 +87,8 @@ sub in_doubt
 		like(until_closed($pipeline), $answers, "$role: after $how, each request has an answer");
 		is(until_closed($idle), '', "$role: an idle client gets nothing");
 	}
-	is(until_closed($blocked), ":0\r\n", 'a blocked worker gets no error');
+	is(until_closed($blocked), '', 'a blocked worker gets no error');
+	like(until_closed($has_written), qr/\A:0\r\n$ERROR\z/, '... unless its pipeline has written');
 	kill 'CONT', @frozen;
 	$cluster->kill9($_) for $cluster->nodes;
 	return;
@@ -115,10 +119,32 @@ subtest 'a smart stop between two requests' => sub {
 	kill 'USR2', $point->pid; # the postmaster's signal, which must have come before the release
 	kill 'TERM', $node->pid;
 	$point->release;
-	like(until_closed($c), qr/\A\+OK\r\n(?:-TRYAGAIN .* not done\r\n){2}\z/,
+	like(until_closed($c), qr/\A\+OK\r\n(?:-ERR not done: .*\r\n){2}\z/,
 		'the rest of a pipeline that has written is refused');
 	$node->stop('smart');
 };
+
+# The next piece is sent when the close of an idle connection shows that the stop has reached the pool.
+sub stop_between_pieces
+{
+	my ($mode, $signal) = @_;
+	my $node = Kvd::Test->new("pieces_$mode")->init(pool_backends => 1)->start;
+	my ($c, $idle) = map { connected($node) } 1, 2;
+	my $began = clock_gettime(CLOCK_MONOTONIC);
+	$c->ask(([qw(INCR n)]) x 300);
+	kill $signal, $node->pid;
+	until_closed($idle);
+	local $SIG{PIPE} = 'IGNORE';
+	eval { send_lines($c, ('INCR n') x 300) };
+	SKIP: {
+		skip 'this machine has paused between the pieces', 1 if clock_gettime(CLOCK_MONOTONIC) - $began > 0.9;
+		like(until_closed($c), qr/\A(?::\d+\r\n|$ERROR){300}\z/, "a $mode stop waits for the rest of a pipeline");
+	}
+	$node->stop($mode);
+	return;
+}
+stop_between_pieces(smart => 'TERM');
+stop_between_pieces(fast => 'INT');
 
 # BullMQ pauses a worker in this way, and would report an error to the application.
 subtest 'a worker that ends its connection during a try' => sub {

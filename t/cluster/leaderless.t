@@ -3,7 +3,7 @@
 # leaderless.t - a node without a leader names the right cause, on each way in.
 #
 # Why so: with -D the node forwards requests, and with -p it redirects them. A removed node must not advise what is
-# meant for a lost majority, because that would make a second cluster. Some Redis clients are closed instead.
+# meant for a lost majority, because that would make a second cluster. Redis clients are closed instead.
 #
 use strict;
 use warnings;
@@ -67,7 +67,6 @@ wait_for_channels($cluster->nodes);
 is($cluster->kvctl(qw(auth open))->{code}, 0, 'clients from other addresses need no login');
 my ($removed, $left) = $cluster->followers;
 my $waiter = send_to($removed, 'BLPOP jobs 0');
-my @named = ('CLIENT SETINFO LIB-NAME test');
 my $idle = send_to($removed, 'PING');
 is(outcome($idle), '+PONG', 'a client that will be idle');
 change_members(sub { $cluster->kvctl(@_) }, qr/no member has the name/, 'remove', $removed->name);
@@ -86,20 +85,10 @@ is(outcome(send_to($removed, 'GET k')), '-MASTERDOWN', '... keeps the error');
 $cluster->stop_node($_) for grep { $_ != $left } $cluster->nodes;
 says($left, 'a majority of the nodes is down');
 
-my @cases = ([ send_to($left, 'GET k'), '-MASTERDOWN', 'redis_outage = auto tells an unknown client' ],
-	[ send_to($left, @named, 'GET k'), 'closed', '... and closes a library' ]);
-if ($^O eq 'linux') {
-	my $worker = send_from('127.0.1.2', $left, 'BLPOP jobs 0');
-	outcome(send_from($_, $left, 'GET /readyz HTTP/1.0', '')) for qw(127.0.0.1 127.0.1.3);
-	outcome(send_from('127.0.1.4', $left, 'SENTINEL MASTERS'));
-	push @cases, [ send_from('127.0.1.2', $left, 'GET k'), 'closed', '... another connection of a worker', $worker ],
-		[ send_from('127.0.1.4', $left, 'GET k'), 'closed', '... a client of Sentinel' ],
-		[ send_from('127.0.1.3', $left, 'GET k'), 'closed', '... and a client of a load balancer' ];
-}
-is(outcome($_->[0]), $_->[1], $_->[2]) for @cases;
+is(outcome(send_to($left, 'GET k')), 'closed', 'by default, it closes any Redis client');
 set_outage($left, 'error');
-is(outcome(send_to($left, @named, 'SUBSCRIBE news')), '-MASTERDOWN', '... tells a library, too');
-set_outage($left, 'close');
-is(outcome(send_to($left, 'SUBSCRIBE news')), 'closed', '... closes an unknown client, too');
+is(outcome(send_to($left, 'SUBSCRIBE news')), '-MASTERDOWN', '... tells the client');
+set_outage($left, 'auto');
+is(outcome(send_to($left, 'SUBSCRIBE news')), 'closed', '... which 0.7 has stored, means close');
 $cluster->stop_node($left);
 done_testing;

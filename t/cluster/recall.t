@@ -145,7 +145,8 @@ subtest 'the bounds of answers' => sub {
 	}
 	is(count('unknown'), 0, 'no outcome is unknown');
 	@answers = with_lost_answers(words('GET read', 'MSET read new last 1'));
-	like("@answers", qr/\A-TRYAGAIN .*\n \+OK/, 'a large read before a write is refused, and not repeated after it');
+	like("@answers", qr/\A-ERR not done: .*\n \+OK/,
+		'a large read before a write is refused, and not repeated after it');
 
 	my @full = (MSET => full => 'f' x 2**24, last => 'l' x (2**18 - 99));
 	my $answer;
@@ -322,7 +323,8 @@ subtest 'no leader in time' => sub {
 	my $http = send_call();
 	is($follower->kvctl(qw(--timeout 60s redis GET a))->{code}, 4, 'a read is refused');
 	like($http->answer->{body}, qr/NOT_LEADER/, 'so is a write that has not left');
-	like($redis->answer, qr/\A-(?:ERR outcome unknown|MASTERDOWN)/, 'one that may have left gets no guess');
+	like(eval { $redis->answer } // 'closed', qr/\A(?:-ERR outcome unknown|closed)/,
+		'one that may have left gets no guess');
 };
 
 done_testing;

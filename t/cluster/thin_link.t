@@ -16,7 +16,7 @@ use Kvd::Http;
 use Kvd::Redis;
 use Kvd::Test;
 
-my $cluster = Kvd::Cluster->new(election => 1000, steady => 1)->start;
+my $cluster = Kvd::Cluster->new(election => 1000, steady => 1, settings => { redis_outage => 'error' })->start;
 my $leader = $cluster->wait_leader;
 my ($node) = $cluster->followers;
 my $link = $leader->name . '>' . $node->name;

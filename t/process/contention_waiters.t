@@ -1,6 +1,6 @@
 #!/usr/bin/perl
 #
-# contention_waiters.t - a write that waits for a contention lock ends with its client and at its deadline (rule P7).
+# contention_waiters.t - a write that waits for a contention lock ends at CLIENT KILL and at its deadline (rule P7).
 #
 # Why so: the script has the lock after its first conflict, for a second and twice as long as its first run took. Its
 # second run sees the key of that conflict, and goes on until it is killed.
@@ -47,11 +47,11 @@ $writer{$_}->send_bytes(Kvd::Redis::encoded(@{ $writes{$_} })) for keys %writes;
 shutdown $writer{late}->socket, 1;
 like($stats->put('z:deadline', 1, deadline => 300)->{text}, qr/nothing was done/, 'a write ends at its deadline');
 $c->call(qw(CLIENT KILL ID), $id{$_}) for qw(set push);
-like(value_of($writer{late}->answer), qr/nothing was done/, '... and after the end of its input');
 poll_until(sub { $c->call(qw(CLIENT LIST)) !~ /\bid=(?:$id{set}|$id{push}) / }, 60, 'the killed clients to end');
 is($c->call(qw(SCRIPT KILL)), 'OK', 'the script is killed');
 $owner->answer;
-is_deeply($c->call(qw(KEYS z:*)), ['z:conflict'], 'none of the writes has taken effect');
+is($writer{late}->answer, "+OK\r\n", 'the end of its input cancels no write');
+is_deeply([ sort @{ $c->call(qw(KEYS z:*)) } ], [qw(z:closed z:conflict)], 'none of the other writes has taken effect');
 
 say_why("a writer of etcd's API, which does not sleep, yields to a turn of more than a second");
 wait_for_etcd_api($node);

@@ -61,18 +61,20 @@ my $c = $node->client;
 $c->send_bytes(call_of($walk x RANGES . $last));
 like(last_words($c->socket), qr/the connection has ended during a long call/, 'a CALL of many short commands');
 
-say_why('a pipeline of slow commands ends with its client, but not with its input');
+say_why('a pipeline of slow reads ends with its client, but not with its input');
 $redis->call('MSET', map { ($_, $_ x 8000) } qw(a b));
 my $slow = Kvd::Redis::encoded(qw(LCS a b LEN));
 my $unread = Kvd::Redis::encoded('PING', 'x' x 100_000); # the end of the input waits behind it
 for my $end ('CLIENT KILL', 'a disconnection') {
 	my $victim = Kvd::Redis->new($node->port);
 	my $id = $victim->call(qw(CLIENT ID));
-	$victim->send_bytes(Kvd::Redis::encoded('INCR', $end) . $slow x 300 . $last . $unread);
+	my $final = $end eq 'CLIENT KILL' ? $last : Kvd::Redis::encoded(qw(RANDOMKEY));
+	$victim->send_bytes(Kvd::Redis::encoded('INCR', $end) . $slow x 300 . $final . $unread);
 	poll_until(sub { $redis->call('EXISTS', $end) }, 60, 'the pipeline to begin');
 	$end eq 'CLIENT KILL' ? $redis->call(qw(CLIENT KILL ID), $id) : close $victim->socket;
 	poll_until(sub { $redis->call(qw(CLIENT LIST)) !~ /\bid=$id / }, 120, 'its end');
-	is($redis->call(qw(DEL done)), 0, "its last write does not come after $end");
+	ok(!$redis->call(qw(DEL done)) && $redis->call(qw(INFO commandstats)) !~ /randomkey/,
+		"its last command does not run after $end");
 }
 {
 	my $victim = Kvd::Redis->new($node->port);
@@ -108,8 +110,11 @@ say_why('patterns of subscribers');
 my $listener = Kvd::Redis->new($node->port);
 $listener->call('PSUBSCRIBE', '*' . 'c' x 1000 . $_) for 1 .. 2000;
 my $publisher = Kvd::Redis->new($node->port);
+my $publisher_id = $publisher->call(qw(CLIENT ID));
 $publisher->send_bytes(Kvd::Redis::encoded('PUBLISH', 'c' x 60_000, 'x'));
-like(last_words($publisher->socket), $ended, 'PUBLISH ends with its client');
+poll_until(sub { $redis->call(qw(CLIENT LIST)) =~ /cmd=publish/ }, 60, 'the PUBLISH');
+$redis->call(qw(CLIENT KILL ID), $publisher_id);
+unlike(last_words($publisher->socket), qr/\A:/, 'CLIENT KILL ends a PUBLISH');
 close $listener->socket;
 
 wait_for_etcd_api($node);

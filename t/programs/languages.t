@@ -17,18 +17,11 @@ my $dir = test_dir();
 my %program = slurp("$FindBin::Bin/../../doc/clients.md") =~ /^```(\w+)\n(.*?)^```$/msg;
 is_deeply([ sort keys %program ], [qw(go js python)], 'the page has three programs');
 
-# The command that runs a file of Go with Debian's copy of this package. Empty: there is none.
-sub go_with
-{
-	my ($package) = @_;
-	my @go = ('env', 'GO111MODULE=off', 'CGO_ENABLED=0', 'GOPATH=/usr/share/gocode', "GOCACHE=$dir/go-cache", 'go');
-	return run_command(@go, 'list', $package)->{code} == 0 ? (@go, 'run') : ();
-}
-
+my @go = go_with('github.com/gomodule/redigo/redis');
 my %runs = (
 	python => [ python_with('redis') // () ],
 	js     => [ node_with('ioredis') ],
-	go     => [ go_with('github.com/gomodule/redigo/redis') ],
+	go     => [ @go ? (@go, 'run') : () ],
 );
 
 my $node = Kvd::Test->new('main')->init->start;

@@ -5,7 +5,7 @@
 #
 # Why so: a library recovers from a closed connection, but hands an error answer to its program. Some libraries also
 # fail the call whose connection was closed, as they do when Redis stops. Those calls are only counted. Each program has
-# its own user, because redis_outage tells workers by their user. HAProxy runs the recipe of the manual.
+# its own user, because a node tells workers by their user. HAProxy runs the recipe of the manual.
 #
 # KVD_SOAK=1 runs all twelve programs both ways, and outages of more than a minute.
 #

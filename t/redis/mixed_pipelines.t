@@ -102,7 +102,7 @@ for my $pools (0, 1) {
 	$cluster->stop($leader);
 	like(join('', $client->ask([qw(GET k)], [qw(SET k new)], [qw(GET k)])),
 		$pools ? qr/\A\$3\r\nold\r\n\+OK\r\n\$3\r\nnew\r\n\z/
-		: qr/\A-TRYAGAIN .*\n-ERR outcome unknown.*\n\$3\r\nold\r\n\z/, "pool_backends = $pools: it does not");
+		: qr/\A-ERR not done: .*\n-ERR outcome unknown.*\n\$3\r\nold\r\n\z/, "pool_backends = $pools: it does not");
 	$cluster->kill9($leader);
 	$cluster->stop_node($_) for $cluster->running;
 }

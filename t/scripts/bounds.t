@@ -49,7 +49,7 @@ is($c->call(qw(GET copy)), 1, '... and they are still checked');
 is($c->call('EVAL', "for i = 1, 65537 do redis.call('set', 'k' .. i, 1) end return 1", 0), 1, 'more than a record has');
 is($c->call(MSET => map { ("k$_", 2) } 1 .. 65_537) . $c->call(qw(GET k65537)), 'OK2', '... also by MSET');
 
-say_why('a running command ends with its client');
+say_why('CLIENT KILL ends a running command, and a disconnection ends a read');
 $c->call('SADD', 'big', 1 .. 20_000);
 my @endless = ('SUNION', ('big') x 100_000);
 my %ways = (
@@ -58,7 +58,7 @@ my %ways = (
 	'MULTI' => [ ['MULTI'], [qw(SET result 1)], \@endless, ['EXEC'] ],
 	'a script' => [ [ 'EVAL', "redis.call('set', 'result', 1) while true do end", 0 ] ]);
 for my $way (sort keys %ways) {
-	for my $end ('CLIENT KILL', 'a disconnection') {
+	for my $end ('CLIENT KILL', $way eq 'a read' ? 'a disconnection' : ()) {
 		my $victim = connection();
 		my $id = $victim->call(qw(CLIENT ID));
 		my @requests = @{ $ways{$way} };

@@ -1,6 +1,6 @@
 #!/usr/bin/perl
 #
-# runaway.t - a script that gets nowhere holds up nobody and ends with its client; one that gets on is finished.
+# runaway.t - a script that gets nowhere holds up nobody, and CLIENT KILL ends it; a close ends none that writes.
 #
 # Why so: only the default script_timeout grows, so the loops run side by side. A script that has
 # to stay says so in the log, and then spins until its time or the test ends it.
@@ -58,8 +58,8 @@ my %loop = (
 my %running = map { ($_ => start_until_logged("for i = 1, math.huge do $loop{$_} if i == 3000 then LOG end "
 			. 'for j = 1, 2000 do end end')) } keys %loop;
 sub runs_script { return $c->call(qw(CLIENT LIST)) =~ / cmd=eval / }
-close $_->socket for values %running;
-ok(eval { poll_until(sub { !runs_script() }, 60) }, 'each kind ends when its client has left')
+$c->call(qw(CLIENT KILL ID), $_) for $c->call(qw(CLIENT LIST)) =~ /^id=(\d+) .* cmd=eval /mg;
+ok(eval { poll_until(sub { !runs_script() }, 60) }, 'each kind ends when its client is killed')
 	or $c->call(qw(SCRIPT KILL));
 
 # A script that has written, and then reads a long list, takes its lock within 100 ms. os.clock() is its processor time.

@@ -53,7 +53,7 @@ like($_->answer, qr/\njob\r/, 'a pop takes a later key') for @workers;
 poll_until(sub { $watcher->call('EXISTS', $_->{marker}) }, 60, 'the first wait to end') for @pipelines;
 $down->start;
 for my $p (@pipelines) {
-	is(join('', map { $p->{client}->answer =~ /\A-CLUSTERDOWN/ ? '-' : '+' } 1 .. $p->{requests}),
+	is(join('', map { $p->{client}->answer =~ /\A-ERR not done: .* shard / ? '-' : '+' } 1 .. $p->{requests}),
 		'-+---+++-' . '-' x 20, "$p->{name}, all requests for the shard are refused");
 	waitpid $p->{writer}, 0;
 	is($p->{client}->call('EXISTS', $far), 0, '... have done nothing, and the next pipeline has its whole time');

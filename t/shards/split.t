@@ -245,8 +245,8 @@ sub check_shard_that_is_down
 	my @cases = ([ qr/\A$unknown/, "MSET $A 1 $B 1" ], [ qr/\A-CLUSTERDOWN/, "MSET ${B}1 1 ${B}2 1" ],
 		[ qr/QUEUED\r\n$unknown/, 'MULTI', "SET $A 1", "SET $B 1", 'EXEC' ],
 		[ qr/QUEUED\r\n-CLUSTERDOWN/, 'MULTI', "GET $A", "SET $B 1", 'EXEC' ],
-		[ qr/\A(?:-CLUSTERDOWN.* s2 .*\n\+OK\r\n){2}\z/, map {"SET $_ 1"} $B, $A, $B, $C ],
-		[ qr/QUEUED\r\n$unknown[^-]*\*2[^-]*-CLUSTERDOWN/,
+		[ qr/\A(?:-ERR not done.* s2 .*\n\+OK\r\n){2}\z/, map {"SET $_ 1"} $B, $A, $B, $C ],
+		[ qr/QUEUED\r\n$unknown[^-]*\*2[^-]*-ERR not done/,
 			map { ('MULTI', (map {"SET $_ 1"} @$_), 'EXEC') } [ $A, $B ], [ $A, $C ], [ $B, "${B}1" ] ],
 		[ qr/\A$unknown$unknown/, ('PUBLISH c m') x 2 ]);
 	$leaders[1]->stop;

@@ -18,7 +18,8 @@ use Kvd::Redis;
 $ENV{KVD_TEST_NO_PERIODIC_LOOK} = 1;
 
 # Subscribers are closed after three election timeouts without a leader, so elections must be over well before.
-my $cluster = Kvd::Cluster->new(nodes => 3, steady => 1, election => 2500)->start;
+my $cluster = Kvd::Cluster->new(nodes => 3, steady => 1, election => 2500,
+	settings => { redis_outage => 'error' })->start;
 my $leader = $cluster->wait_leader;
 my @followers = $cluster->followers;
 my $dir = test_dir();

@@ -8,7 +8,6 @@
 #include <stdio.h>
 
 #include "backend/etcd.h"
-#include "backend/resp.h"
 #include "common/config.h"
 #include "common/escape.h"
 #include "http_client.h"
@@ -54,7 +53,6 @@ http_readyz(HttpClient *k, const HttpHead *h, HttpAnswer *a)
 {
 	HealthCheck check[HEALTH_CHECKS];
 
-	resp_outage_record_balancer();
 	if (!is_excluded(h->query, "leader"))
 		KV_TRY(route_check_reach(&k->client));
 	op_health(check);

@@ -11,12 +11,11 @@
 #include "cluster/resp_split.h"
 #include "common/integer.h"
 #include "ipc/childsig.h"
-#include "resp_outage.h"
+#include "resp_pipeline.h"
 
 #define UNKNOWN                                                                                              \
 	"-ERR outcome unknown: the server closes this connection: the request may have been done or not\r\n"
-/* LOADING would not do, because redis-py takes that error for a broken connection. */
-#define NOT_DONE "-TRYAGAIN the server closes this connection: this request was not done\r\n"
+#define NOT_DONE "-ERR not done: the server closes this connection\r\n"
 
 /* Returns true if a command that may write in several steps, such as one for several shards, has begun. */
 static bool
@@ -42,44 +41,72 @@ is_in_doubt(const RespClient *k, bool is_cut_short)
 		   ((is_cut_short || is_between_steps(k)) && k->batch.first_write_end != 0);
 }
 
-/* Appends `error` once for each complete request from the offset `at` of the input on, as far as memory suffices. */
+/*
+ * Appends RespPipeline.last_error once for each complete request from the offset `at` of the input on, and for those
+ * that were received ahead, as far as memory suffices. An incomplete request is kept for the next call.
+ */
 static void
-refuse_rest(Client *c, size_t at, Slice error)
+refuse_rest(RespClient *k, size_t at)
 {
+	Client *c = &k->client;
 	RespParser parser = { .max_value = SIZE_MAX, .max_request = SIZE_MAX, .room = 1 };
+	Buf *rest = &k->pipeline.unrefused;
+	size_t done = 0;
 
-	for (size_t used; at < c->in.len; at += used) {
-		RespFound found = resp_parse(&parser, slice_after(slice_buf(&c->in), at), &used);
+	if (resp_pipeline_copy_rest(c, at, rest) != ST_OK)
+		return;
+	c->receiving.ahead_at = c->receiving.ahead.len;
+	for (size_t used; done < rest->len; done += used) {
+		RespFound found = resp_parse(&parser, slice_after(slice_buf(rest), done), &used);
 
 		if (found == RESP_MORE || found == RESP_BROKEN ||
-			(found != RESP_NOTHING && buf_append_slice(&c->out, error) != ST_OK))
+			(found != RESP_NOTHING && buf_append_slice(&c->out, slice_str(k->pipeline.last_error)) != ST_OK))
 			break;
+	}
+	if (done > 0) {
+		rest->len -= done;
+		memmove(rest->data, rest->data + done, rest->len);
 	}
 	buf_free(&parser.args.buf);
 	buf_free(&parser.copies);
 }
 
-/* A worker in a blocking command is closed although its pipeline has written before, because an error would end it. */
+static void
+end_open_batch(RespClient *k, bool is_cut_short)
+{
+	Client *c = &k->client;
+	bool has_doubt = is_in_doubt(k, is_cut_short);
+
+	if (!route_put_last_answers(&k->router))
+		return;
+	/* A worker that has closed its own end wants no answer. BullMQ pauses in this way, and would report an error. */
+	if ((k->block != NULL && c->input_ended) || !(has_doubt || resp_pipeline_follows_write(k)))
+		return;
+	c->out.len = min_u64(c->out.len, k->router.safe_out);
+	k->pipeline.last_error = has_doubt ? UNKNOWN : NOT_DONE;
+	refuse_rest(k, c->held.answers.buf.len > 0 ? k->batch.held_from : k->router.safe_in);
+	k->pipeline.last_error = NOT_DONE;
+}
+
 void
 resp_farewell(RespClient *k, bool is_cut_short)
 {
 	Client *c = &k->client;
-	bool was_open = k->batch.is_open, has_doubt;
+	RespPipeline *p = &k->pipeline;
+	bool was_open = k->batch.is_open;
 
 	k->batch.is_open = false;
-	if (!was_open || !resp_owns_connection(k) || k->reply != REPLY_ON || k->mutes)
+	if (!resp_owns_connection(k) || k->reply != REPLY_ON || k->mutes)
 		return;
-	has_doubt = is_in_doubt(k, is_cut_short);
-	if (!route_put_last_answers(&k->router))
-		return;
-	/* A worker that has closed its own end wants no answer. BullMQ pauses in this way, and would report an error. */
-	if (k->block != NULL && c->input_ended)
-		return;
-	if (!has_doubt && (k->block != NULL || !resp_outage_follows_write(k)))
-		return;
-	c->out.len = min_u64(c->out.len, k->router.safe_out);
-	refuse_rest(c, c->held.answers.buf.len > 0 ? k->batch.held_from : k->router.safe_in,
-				slice_str(has_doubt ? UNKNOWN : NOT_DONE));
+	if (was_open) {
+		end_open_batch(k, is_cut_short);
+	} else if (p->last_error != NULL) {
+		refuse_rest(k, c->in.len);
+	} else if (!p->has_ended && !c->closing && resp_pipeline_has_rest(k)) {
+		p->last_error = NOT_DONE;
+		refuse_rest(k, c->in_at);
+	}
+	p->has_ended = true;
 }
 
 void

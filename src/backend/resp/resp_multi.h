@@ -64,8 +64,8 @@ typedef struct Queued {
 bool resp_multi_executes_watched(const RespClient *k);
 /* Returns true if the client's EXEC is running. */
 bool resp_multi_executes(const RespClient *k);
-/* Returns true if EXEC is running, and one of its commands is a script that may write. */
-bool resp_multi_executes_script(const RespClient *k);
+/* Returns true if a command that may write is queued in a MULTI, or is part of the running EXEC. */
+bool resp_multi_has_write(const RespClient *k);
 /* Calls resp_anchor_add() for all keys that are watched or queued. REQUIRES that MULTI has begun. */
 KV_CHECK Status resp_multi_find_anchor(const RespClient *k, RespAnchor *a);
 /* Records the transaction's first key, which a script has found. REQUIRES that EXEC is running. */

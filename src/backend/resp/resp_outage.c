@@ -1,19 +1,13 @@
 /*
  * resp_outage.c - decides whether a refusal becomes a closed connection (resp_outage.h). Runs in a backend.
  *
- * During an outage, Redis libraries reconnect after a closed connection, but hand an error to their program, and many
- * workers of job queues then exit. A person at redis-cli is better served by the error. So by default (the setting
- * redis_outage), kvd guesses the kind of client from *signs*, which it remembers by user and address: a *worker* has
- * sent a blocking command, and a *program* has looked for the master or names its library.
- *
- * A library may repeat its request after the close. So no client is closed while a write of it may have been done
- * and lacks its answer (rule O13).
+ * The rule is in resp_pipeline.h, and is the same for all clients. This file also remembers the *workers* of job
+ * queues, by user and address. That only lets a write in doubt wait longer for its answer (resp_rerun.h).
  */
 #include "resp_outage.h"
 
 #include <strings.h>
 
-#include "backend/activity.h"
 #include "backend/gateway.h"
 #include "backend/resp.h"
 #include "backend/users.h"
@@ -25,16 +19,13 @@
 #include "resp_roster.h"
 
 #define WORKER_WORDS 1024
-#define ANY_USER "*"
 
 /* The values of the setting redis_outage. */
-enum { OUTAGE_AUTO, OUTAGE_ERROR, OUTAGE_CLOSE };
-
-typedef enum Sign { SIGN_OF_PROGRAM, SIGN_OF_WORKER } Sign;
+enum { OUTAGE_CLOSE, OUTAGE_ERROR };
 
 /*
- * The kinds of clients that were seen, in shared memory: a bit for each hash of a Sign, a user and an address. Any
- * backend sets bits, and none clears them.
+ * The workers that were seen, in shared memory: a bit for each hash of a user and an address. Any backend sets bits,
+ * and none clears them.
  */
 static _Atomic uint64_t *workers;
 
@@ -51,82 +42,32 @@ resp_outage_shmem_init(void *mem)
 }
 
 static _Atomic uint64_t *
-word_at_this_address(Sign sign, const char *user, uint64_t *bit)
+word_of_client(uint64_t *bit)
 {
 	const Identity *who = identity();
-	uint64_t hash = hash64(user, strlen(user), hash64(who->address, sizeof who->address, sign));
+	uint64_t hash = hash64(who->user, strlen(who->user), hash64(who->address, sizeof who->address, 0));
 
 	*bit = UINT64_C(1) << hash % 64;
 	return &workers[hash / 64 % WORKER_WORDS];
 }
 
-static bool
-sign_is_recorded(Sign sign, const char *user)
+void
+resp_outage_record_worker(void)
 {
 	uint64_t bit;
-	const _Atomic uint64_t *word = word_at_this_address(sign, user, &bit);
-
-	return (atomic_load(word) & bit) != 0;
-}
-
-static void
-record_sign(Sign sign, const char *user)
-{
-	uint64_t bit;
-	_Atomic uint64_t *word = word_at_this_address(sign, user, &bit);
+	_Atomic uint64_t *word = word_of_client(&bit);
 
 	if ((atomic_load(word) & bit) == 0)
 		atomic_fetch_or(word, bit);
 }
 
-void
-resp_outage_record_worker(void)
-{
-	record_sign(SIGN_OF_WORKER, identity()->user);
-}
-
-void
-resp_outage_record_program(void)
-{
-	record_sign(SIGN_OF_PROGRAM, identity()->user);
-}
-
-/*
- * Notes that a load balancer has checked this node from the client's address, so clients from there count as programs.
- * A check from the node's own machine is more likely an operator's, and is ignored.
- */
-void
-resp_outage_record_balancer(void)
-{
-	if (!identity()->loopback)
-		record_sign(SIGN_OF_PROGRAM, ANY_USER);
-}
-
 bool
 resp_outage_is_worker(void)
 {
-	return sign_is_recorded(SIGN_OF_WORKER, identity()->user);
-}
+	uint64_t bit;
+	const _Atomic uint64_t *word = word_of_client(&bit);
 
-/*
- * Returns true if the setting demands a close, or if the client belongs to a job queue's worker, which an error would
- * end.
- */
-static bool
-prefers_close(void)
-{
-	return config.redis_outage == OUTAGE_CLOSE || resp_outage_is_worker();
-}
-
-/*
- * Returns true if the client seems to be a program. Older libraries do not name themselves, so the signs count, too. A
- * gateway takes all clients for programs: even a login needs the leader there, and that comes before any sign.
- */
-static bool
-is_program(void)
-{
-	return node_is_gateway() || my_client->activity->text[ACTIVITY_LIBRARY][0] != '\0' ||
-		   sign_is_recorded(SIGN_OF_PROGRAM, identity()->user) || sign_is_recorded(SIGN_OF_PROGRAM, ANY_USER);
+	return (atomic_load(word) & bit) != 0;
 }
 
 /*
@@ -168,7 +109,7 @@ may_have_written(const RespClient *k, Status st)
 	if (st == ST_OUTCOME_UNKNOWN || r->has_lost_write || r->lost_until > 0 ||
 		k->client.held.answers.buf.len > 0)
 		return true;
-	if (resp_outage_follows_write(k) && !is_planned(k, st))
+	if (resp_pipeline_follows_write(k) && !is_planned(k, st))
 		return true;
 	return st != ST_NOT_LEADER && route_gathers(r) && r->writes;
 }
@@ -193,14 +134,12 @@ resp_outage_owes_outcome(const Client *c)
 	return resp_owns_connection(k) && (op_writes_wait(c) || route_owes_outcome(&k->router));
 }
 
-Closing
-resp_outage_closing(const Client *c)
+bool
+resp_outage_closes_when_done(const Client *c)
 {
 	const RespClient *k = (const RespClient *) (const void *) c;
 
-	if (k->reply == REPLY_OFF || k->parser.has_had_inline)
-		return CLOSES_WHEN_DONE;
-	return is_program() ? CLOSES_TO_GIVE_UP : CLOSES_EITHER_WAY;
+	return k->reply == REPLY_OFF || k->parser.has_had_inline;
 }
 
 /* The requests are not parsed. A value that looks like the command only lets a write run that might be dropped. */
@@ -251,5 +190,5 @@ resp_outage_closes(const RespClient *k, Status st)
 	if (!resp_outage_may_close() || !(resp_owns_connection(k) || has_lost_borrowed_message(k, st)) ||
 		k->txn != NULL || k->block != NULL || !(is_planned(k, st) || is_outage(k, st)))
 		return false;
-	return !may_have_written(k, st) && (prefers_close() || is_planned(k, st) || is_program());
+	return !may_have_written(k, st);
 }

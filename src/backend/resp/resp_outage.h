@@ -1,17 +1,16 @@
 /*
- * resp_outage.h - during an outage, some Redis clients get a closed connection in place of an error.
+ * resp_outage.h - during an outage, a Redis client gets a closed connection in place of an error, where that is safe.
  *
  * A node cannot serve while it has no leader, or while it stops or joins. Redis libraries reconnect after a closed
- * connection, but hand an error to their program, and many workers of job queues then exit. A person at redis-cli is
- * better served by the error. So by default (the setting redis_outage), kvd guesses the kind of client from what its
- * user has sent from that address.
+ * connection, but hand an error to their program, and many workers of job queues then exit. So by default (the setting
+ * redis_outage), kvd closes each connection for which resp_pipeline.h allows that.
  */
 #ifndef BACKEND_RESP_OUTAGE_H
 #define BACKEND_RESP_OUTAGE_H
 
 #include "backend/pool.h"
 #include "resp_client.h"
-#include "resp_commands.h"
+#include "resp_pipeline.h"
 
 size_t resp_outage_shmem_size(void);
 void resp_outage_shmem_init(void *mem);
@@ -22,11 +21,6 @@ void resp_outage_shmem_init(void *mem);
  */
 void resp_outage_record_worker(void);
 bool resp_outage_is_worker(void);
-/*
- * Notes that the client has looked for the master. Clients with its user and address then count as programs, and not as
- * people.
- */
-void resp_outage_record_program(void);
 /* Returns true if the client's connection is to be closed without an answer, instead of getting the error for `st`. */
 bool resp_outage_closes(const RespClient *k, Status st);
 /* Is a client in a blocking command to be closed, because no leader will ever come to this node? */
@@ -38,8 +32,8 @@ bool resp_outage_ends_wait(const RespClient *k);
 bool resp_outage_pop_waits(const RespClient *k);
 /* Returns true if the client still has to learn the outcome of a write that is under way (PoolKind.owes_outcome()). */
 bool resp_outage_owes_outcome(const Client *c);
-/* Returns what it means if my_client ends its input before it has its answers (PoolKind.closing()). */
-Closing resp_outage_closing(const Client *c);
+/* Returns true if the client has turned its answers off, or types its requests (PoolKind.closes_when_done()). */
+bool resp_outage_closes_when_done(const Client *c);
 /* Returns true if these first bytes are inline, or turn the answers off (PoolKind.will_close_when_done()). */
 bool resp_outage_will_close_when_done(Slice came);
 /*
@@ -47,31 +41,6 @@ bool resp_outage_will_close_when_done(Slice came);
  * only sets Client.is_dismissed, and the connection closes after that answer.
  */
 KV_CHECK Status resp_outage_check_kill(RespClient *k);
-
-/*
- * Notes whether the present request, whose command has these flags, may change data. This may be called more than once
- * for a request.
- */
-static inline void
-resp_outage_record_request(RespClient *k, int64_t flags, bool in_multi)
-{
-	bool writes = (flags & (RESP_WRITE | RESP_ATOMIC | RESP_ADMIN)) != 0 && (flags & RESP_PUBSUB) == 0;
-	size_t *first_end = &k->batch.first_write_end;
-
-	k->has_written |= writes;
-	if (*first_end == 0 || *first_end >= k->client.in_at)
-		*first_end = (in_multi ? (flags & RESP_EXECUTES) != 0 : writes) ? k->client.in_at : 0;
-}
-
-/*
- * Returns true if an earlier write of this pipeline has finished. After a close, redis-py would send it again with the
- * whole pipeline.
- */
-static inline bool
-resp_outage_follows_write(const RespClient *k)
-{
-	return k->batch.first_write_end != 0 && k->batch.first_write_end <= k->router.safe_in;
-}
 
 /*
  * Returns true if the next request may run. After CLIENT KILL, only requests that may have taken effect are answered.

@@ -139,6 +139,7 @@ resp_end_client(Client *c)
 	free(c->own.recent);
 	buf_free(&k->held);
 	buf_free(&k->name);
+	buf_free(&k->pipeline.unrefused);
 	buf_free(&k->for_shards);
 }
 

@@ -45,7 +45,7 @@ resp_rerun_is_lone_worker_request(const RespClient *k, size_t end)
 	const Client *c = &k->client;
 
 	return end == c->in.len && c->run.ops == 0 && !c->held.has_record && !route_gathers(&k->router) &&
-		   !resp_outage_follows_write(k) && resp_outage_is_worker();
+		   !resp_pipeline_follows_write(k) && resp_outage_is_worker();
 }
 
 /*

@@ -212,7 +212,7 @@ pass_on_end_of_input(NodeLink *l)
 {
 	const Exchange *x = first_exchange(&l->sent);
 
-	if (x == NULL || !x->client->input_ended || l->half_closed || l->out.bytes.len > 0)
+	if (x == NULL || !x->is_abandoned || l->half_closed || l->out.bytes.len > 0)
 		return;
 	l->half_closed = true;
 	tunnel_end_output(l->conn.fd);

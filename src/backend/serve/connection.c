@@ -23,6 +23,7 @@
 #include "client_life.h"
 #include "common/config.h"
 #include "common/elog.h"
+#include "common/integer.h"
 #include "first_bytes.h"
 #include "ipc/childsig.h"
 #include "port/net.h"
@@ -32,6 +33,10 @@
 /* The most bytes that are received from a connection at a time. */
 #define BATCH_BYTES ((size_t) 262144)
 #define KEEP_BYTES 65536
+/* How long a close waits for the rest of a pipeline at most, because some clients never pause. */
+#define REST_OF_PIPELINE_NS (2000 * MS_NS)
+/* The most bytes that are received to be refused, if a connection is closed without a wait. */
+#define LAST_INPUT_BYTES ((size_t) 8 << 20)
 #define LINK_UNSENT_BYTES ((size_t) 16 << 20)
 
 volatile sig_atomic_t loop_continues;
@@ -101,6 +106,48 @@ is_held(const Connection *n)
 	return n->given_up.until_ns != 0;
 }
 
+static PipelineRest
+rest_of_pipeline(const Connection *n)
+{
+	Client *c = n->member.client;
+	const PoolKind *kind = c->known && !n->is_link ? c->protocol->pool : NULL;
+
+	return kind != NULL && kind->rest_of_pipeline != NULL ? kind->rest_of_pipeline(c) : (PipelineRest){ 0 };
+}
+
+/* Returns true while the connection waits for the rest of a pipeline, as update_wait_for_rest() has decided. */
+static bool
+awaits_rest(const Connection *n)
+{
+	return n->awaits_rest_ns != 0 && !n->has_whole_pipeline;
+}
+
+/*
+ * Before the server closes a connection, it waits for the rest of a pipeline that has written (rule O13). At a stop the
+ * new requests do not run meanwhile. So a client that waits for an answer falls silent, which shows the pipeline's end.
+ */
+static void
+update_wait_for_rest(Connection *n)
+{
+	const Client *c = n->member.client;
+	PipelineRest rest;
+	uint64_t until_ns;
+
+	if (n->has_whole_pipeline ||
+		(n->stage == STAGE_OPEN && (client_is_parked(c) || !(child_stop || child_retire))))
+		return;
+	rest = rest_of_pipeline(n);
+	if (n->awaits_rest_ns == 0 && rest.pause_ns == 0)
+		return;
+	if (n->awaits_rest_ns == 0)
+		n->awaits_rest_ns = loop_now_ns;
+	n->rest_pause_ns = max_u64(n->rest_pause_ns, rest.pause_ns);
+	until_ns = min_u64(c->activity->heard_ns + n->rest_pause_ns, n->awaits_rest_ns + REST_OF_PIPELINE_NS);
+	n->has_whole_pipeline = loop_now_ns >= until_ns || c->input_ended;
+	if (!n->has_whole_pipeline)
+		member_wake_at(&n->member, until_ns);
+}
+
 /* ---- receiving */
 
 /*
@@ -116,7 +163,8 @@ may_receive(const Connection *n)
 		return !c->input_ended;
 	if (c->door.needs_login)
 		return false;
-	return c->pool.congested || c->park.on == PARK_CHANGE || is_held(n)
+	return c->pool.congested || c->park.on == PARK_CHANGE || is_held(n) || n->gone_ns != 0 || child_stop ||
+				   child_retire
 			   ? client_may_receive_ahead(c)
 			   : c->receiving.ahead.len - c->receiving.ahead_at < BATCH_BYTES;
 }
@@ -140,7 +188,8 @@ static Status
 receive_requests(Connection *n, bool *fresh)
 {
 	Client *c = n->member.client;
-	bool direct = n->stage == STAGE_OPEN && takes_requests(c) && !client_has_ahead(c) && !is_held(n);
+	bool direct = n->stage == STAGE_OPEN && takes_requests(c) && !client_has_ahead(c) && !is_held(n) &&
+				  !((child_stop || child_retire) && (awaits_rest(n) || rest_of_pipeline(n).is_due));
 	Buf *to = direct ? &c->in : &c->receiving.ahead;
 	size_t before;
 	int end;
@@ -150,7 +199,7 @@ receive_requests(Connection *n, bool *fresh)
 	before = to->len;
 	end = receive_available(&c->conn, to, c->door.needs_login ? 1 : BATCH_BYTES);
 	c->input_ended = end == CONN_END || end == CONN_BROKEN || (n->gone_ns != 0 && to->len == before);
-	if (n->stage >= STAGE_CLOSING) {
+	if (n->stage >= STAGE_CLOSING && !awaits_rest(n)) {
 		c->pool.lingers |= to->len > before;
 		to->len = before;
 	} else if (to->len > before) {
@@ -256,8 +305,11 @@ send_last_answers(Connection *n)
 
 	if (n->stage < STAGE_OPEN || n->gone_ns != 0 || !client_has_last_answers(c))
 		return;
+	if (n->stage == STAGE_OPEN)
+		(void) receive_available(&c->conn, &c->receiving.ahead, LAST_INPUT_BYTES);
 	client_put_last_answers(c);
-	if (queue_take_all(&n->unsent, &c->out) != ST_OK || n->unsent.bytes.len == 0)
+	if (client_amend_answers(c) != ST_OK || queue_take_all(&n->unsent, &c->out) != ST_OK ||
+		n->unsent.bytes.len == 0)
 		return;
 	while (n->unsent.bytes.len > 0 && queue_send(&n->unsent, &c->conn) > 0)
 		;
@@ -306,8 +358,12 @@ is_finished(const Connection *n)
 		return !owes_outcome(n);
 	if (!takes_requests(c))
 		return has_left_its_wait(c);
-	if (c->closing || (child_stop && !n->is_link))
+	if (c->closing)
 		return true;
+	if (awaits_rest(n) && !loop_dismisses)
+		return false;
+	if (child_stop && !n->is_link)
+		return loop_dismisses || !client_has_ahead(c) || !rest_of_pipeline(n).is_due;
 	/* A library replaces an idle connection that it finds closed, but fails a request that gets no answer. */
 	if (n->active_ns < loop_removed_ns && c->known && c->protocol->setting == PROTOCOLS_REDIS)
 		return true;
@@ -324,6 +380,9 @@ run_connection_requests(Connection *n, bool fresh)
 		c->protocol->stall(c);
 	if (c->pool.congested || has_left_its_wait(c))
 		return ST_OK;
+	update_wait_for_rest(n);
+	if (awaits_rest(n) && !fresh && !client_is_parked(c))
+		return ST_OK;
 	if (!client_is_parked(c) && client_has_ahead(c)) {
 		client_drop_handled(c);
 		KV_TRY(client_take_ahead(c));
@@ -337,6 +396,7 @@ run_connection_requests(Connection *n, bool fresh)
 	if (!(fresh || client_is_parked(c) || c->subscribed || n->is_link))
 		return ST_OK;
 	KV_TRY(member_run_client(&n->member));
+	update_wait_for_rest(n);
 	if (!client_is_parked(c) && client_has_ahead(c))
 		member_wake(c, 0);
 	return ST_OK;
@@ -353,6 +413,7 @@ begin_closing(Connection *n)
 	c->withholds = 0;
 	c->pool.lingers |= c->in_at < c->in.len || client_has_ahead(c) || child_stop || child_retire;
 	wait_clear();
+	update_wait_for_rest(n);
 }
 
 /* Advances a closing connection. Returns CLOSED when it has to be closed now. */
@@ -361,7 +422,7 @@ continue_closing(Connection *n)
 {
 	const Client *c = n->member.client;
 
-	if (n->unsent.bytes.len > 0)
+	if (n->unsent.bytes.len > 0 || awaits_rest(n))
 		return ST_OK;
 	if (c->input_ended || !c->pool.lingers)
 		return ST_CLOSED;
@@ -410,6 +471,10 @@ serve_connection(Connection *n)
 	if (n->stage == STAGE_OPEN &&
 		(run_connection_requests(n, fresh) != ST_OK || (!my_client->pool.needs_tunnel && is_finished(n))))
 		begin_closing(n);
+	if (n->stage == STAGE_CLOSING && awaits_rest(n)) {
+		client_put_last_answers(my_client);
+		update_wait_for_rest(n);
+	}
 	KV_TRY(client_send(my_client));
 	if (n->full_ns != 0)
 		connection_send_soon(my_client);

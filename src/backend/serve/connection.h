@@ -52,6 +52,12 @@ typedef struct Connection {
 	uint64_t gone_ns;
 	/* When bytes were last received or sent. */
 	uint64_t active_ns;
+	/* When the connection began to wait for the rest of a pipeline before its close, or 0 if it has not. */
+	uint64_t awaits_rest_ns;
+	/* The silence that ends that wait (PipelineRest.pause_ns). */
+	uint64_t rest_pause_ns;
+	/* That wait is over. */
+	bool has_whole_pipeline;
 	/* When a send was last tried. */
 	uint64_t tried_ns;
 	/* Since when the socket has not taken all answers, or 0 if it has, and the bytes that have moved since then. */

@@ -24,8 +24,7 @@
 #define STOP_LINGER_MS 100
 /* A connection that is silent for this long frees its buffers. */
 #define REST_MS 200
-/* How long the requests of a client that has gone keep running: quick ones, and any others (rule P7). */
-#define GONE_QUICK_MS 30000
+/* How long the requests of a client that has gone keep running, if no write is among them (rule P7). */
 #define GONE_MS 1000
 #define UNAUTHENTICATED_CHECK_MS 1000
 /*
@@ -131,7 +130,9 @@ connection_check_time(Connection *n)
 	if (n->stage == STAGE_LINGERING)
 		return is_past(n, n->active_ns, child_stop || child_retire ? STOP_LINGER_MS : LINGER_MS) ? ST_CLOSED
 																								 : ST_OK;
-	if (n->gone_ns != 0 && is_past(n, n->gone_ns, c->batch.is_quick ? GONE_QUICK_MS : GONE_MS))
+	if (n->gone_ns != 0 && is_past(n, n->gone_ns, GONE_MS) &&
+		(n->stage != STAGE_OPEN ||
+		 (c->input_ended ? !client_has_write_left(c) : !client_may_receive_ahead(c))))
 		return status_fail(ST_CLOSED, "the client has gone");
 	KV_TRY(check_login(n));
 	if (n->stage == STAGE_HANDSHAKE)

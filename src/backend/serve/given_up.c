@@ -1,15 +1,15 @@
 /*
  * given_up.c - decides whether a client still wants the requests that an interruption has delayed (given_up.h).
  *
- * Any backend. The socket shows the same end of the input for a client that has closed, and for one that has only
- * closed its sending side and still reads. A probe tells them apart, because only the first answers it with a reset.
- * A proxy would take the probe for the client, but a library never closes only one side, and so needs none.
+ * Any backend. A client that has closed only its sending side counts as gone, too, because a proxy passes a close on
+ * in that way.
  */
 #include "given_up.h"
 
 #include "backend/activity.h"
 #include "backend/closing.h"
 #include "backend/park.h"
+#include "backend/pool.h"
 #include "common/integer.h"
 #include "first_bytes.h"
 #include "ipc/procslot.h"
@@ -91,14 +91,14 @@ needs_check(const GivenUpCheck *check, bool has_input, uint64_t now_ns)
 	bool is_silent = now_ns >= c->activity->heard_ns + PATIENCE_NS;
 	uint64_t interrupted_ns;
 
-	if (c->input_ended || check->has_probed)
+	if (c->input_ended)
 		return false;
 	if (!c->known)
 		return has_input && has_closed_unread(now_ns);
 	if (!is_silent && now_ns < check->advanced_ns + PATIENCE_NS)
 		return false;
 	interrupted_ns = interrupted_at_ns(now_ns);
-	if (interrupted_ns == 0 || wal_alone() || closing_of_client() == CLOSES_WHEN_DONE)
+	if (interrupted_ns == 0 || wal_alone() || closing_means_done())
 		return false;
 	if (has_input && is_silent && max_u64(c->activity->heard_ns, check->passed_ns) < interrupted_ns)
 		return true;
@@ -108,9 +108,6 @@ needs_check(const GivenUpCheck *check, bool has_input, uint64_t now_ns)
 Wanted
 given_up_check(GivenUpCheck *check, bool has_input, uint64_t now_ns)
 {
-	int fd = my_client->conn.fd;
-	NetState state;
-
 	if (!client_is_parked(my_client) || check->requests != my_client->activity->requests) {
 		check->requests = my_client->activity->requests;
 		check->advanced_ns = now_ns;
@@ -120,14 +117,8 @@ given_up_check(GivenUpCheck *check, bool has_input, uint64_t now_ns)
 			return REQUESTS_WANTED;
 		check->until_ns = now_ns + HOLD_NS;
 	}
-	state = net_state(fd);
-	if (state == NET_ENDED || (state == NET_INPUT_ENDED && closing_of_client() == CLOSES_TO_GIVE_UP))
+	if (net_state(my_client->conn.fd) != NET_OPEN)
 		return REQUESTS_GIVEN_UP;
-	if (state == NET_INPUT_ENDED && !check->has_probed) {
-		net_probe_reader(fd);
-		check->has_probed = true;
-		check->until_ns = now_ns + HOLD_NS;
-	}
 	if (now_ns < check->until_ns)
 		return REQUESTS_HELD;
 	check->until_ns = 0;

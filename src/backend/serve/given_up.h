@@ -20,8 +20,6 @@ typedef struct GivenUpCheck {
 	uint64_t passed_ns;
 	/* The number of the client's requests at the last check, and when it was last seen to grow or not to be parked. */
 	uint64_t requests, advanced_ns;
-	/* The client has ended its input, and was probed to learn whether it still reads. */
-	bool has_probed;
 } GivenUpCheck;
 
 typedef enum Wanted {

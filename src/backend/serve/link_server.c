@@ -626,9 +626,6 @@ take_frame(LinkClient *l, const Frame *f)
 		l->tells_since = true;
 	} else if (f->kind == FRAME_CANCEL && v != NULL) {
 		cancel_stand_in(v);
-	} else if (f->kind == FRAME_INPUT_ENDED && v != NULL && v->busy) {
-		v->member.client->input_ended = true;
-		member_wake(v->member.client, 0);
 	} else if (f->kind == FRAME_READS && v != NULL) {
 		v->used_ns = loop_now_ns;
 	} else if (f->kind == FRAME_TAKEN && v != NULL && v->busy) {

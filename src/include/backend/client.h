@@ -442,8 +442,6 @@ typedef struct ClientReceiving {
 typedef struct ClientBatch {
 	/* The client was parked, so this call of Protocol.handle() continues a batch. */
 	bool resumes;
-	/* No request of the current batch has been of a kind that can take long. A protocol may leave this false. */
-	bool is_quick;
 	/* The client is parked before its batch has begun, for example until a change of users is applied. */
 	bool awaits_users;
 } ClientBatch;
@@ -592,6 +590,12 @@ extern Client no_client;
 
 /* Sends the answers in Client.out. Returns CLOSED if the client has gone or reads too slowly. */
 KV_CHECK Status client_send(Client *c);
+/* Returns true if bytes were received ahead, which have yet to enter Client.in. */
+bool client_has_ahead(const Client *c);
+/* Calls PoolKind.amend_answers(). Each answer has to pass through this exactly once, which client_send() ensures. */
+KV_CHECK Status client_amend_answers(Client *c);
+/* Returns true if the client's requests have to run although it has closed (PoolKind.has_write_left()). */
+bool client_has_write_left(const Client *c);
 /* Returns TLS_NEEDED if the settings demand encryption or a certificate of this client, and it lacks that. */
 KV_CHECK Status client_check_tls(const Client *c);
 /* Overwrites the handled part of Client.in and its unused capacity. Call this after a request with a password. */

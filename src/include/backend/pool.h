@@ -15,15 +15,13 @@
 
 /* ---- what a protocol offers: Protocol.pool */
 
-/* What it means if a client ends its input before it has its answers. */
-typedef enum Closing {
-	/* The client may have given up, or may have closed only its sending side. */
-	CLOSES_EITHER_WAY,
-	/* The client is a library, which closes a connection when a request has timed out. */
-	CLOSES_TO_GIVE_UP,
-	/* The client has turned its answers off, or is no library, so it repeats no request after a timeout. */
-	CLOSES_WHEN_DONE
-} Closing;
+/* What may still come of a pipeline that has written. A close before its end makes a library repeat it (rule O13). */
+typedef struct PipelineRest {
+	/* Further requests of the pipeline have arrived, or may arrive. */
+	bool is_due;
+	/* The pipeline has arrived whole once the client has been silent for this long. */
+	uint64_t pause_ns;
+} PipelineRest;
 
 /*
  * A request that leaves on a link carries the state of its connection that answers depend on. The linked client at the
@@ -58,9 +56,18 @@ typedef struct PoolKind {
 	 * calls this, also while the client is parked, or in the middle of a request after child_quit. May be NULL.
 	 */
 	void (*put_last_answers)(Client *c);
-	/* Returns what it means if my_client ends its input before it has its answers. May be NULL. */
-	Closing (*closing)(const Client *c);
-	/* Returns true if a connection with these first bytes is going to be of the kind CLOSES_WHEN_DONE. May be NULL. */
+	/* Changes Client.out just before it is sent, so that the client repeats no write (rule O13). May be NULL. */
+	Status (*amend_answers)(Client *c);
+	/* Call this between two batches, or after put_last_answers(). May be NULL. */
+	PipelineRest (*rest_of_pipeline)(Client *c);
+	/*
+	 * Returns true if a write that has arrived whole is not finished. The requests up to it then run although the
+	 * client has closed (rule P7). May be NULL.
+	 */
+	bool (*has_write_left)(const Client *c);
+	/* Returns true if the client repeats no request after a timeout, so that its close gives nothing up. May be NULL. */
+	bool (*closes_when_done)(const Client *c);
+	/* Returns true if closes_when_done() is going to hold for a connection with these first bytes. May be NULL. */
 	bool (*will_close_when_done)(Slice came);
 } PoolKind;
 

@@ -53,12 +53,6 @@ void resp_embedded_end(void);
 uint32_t resp_database_clients(void);
 
 /*
- * Records that the client has asked whether this node is ready. It may be a load balancer, which may bring workers from
- * other nodes. A client on this machine is ignored.
- */
-void resp_outage_record_balancer(void);
-
-/*
  * Loads the launcher's rename-command lines, in the postmaster before it forks. Returns BAD_SETTING if one is invalid.
  */
 KV_CHECK Status resp_renames_load(void);

@@ -49,10 +49,11 @@ KV_CHECK Status work_check(Client *c);
  */
 KV_CHECK Status work_next_walk(Client *c, uint64_t *since_ns);
 /*
- * Says whether the command continues if its client disconnects. If so, then until work_end() the client counts as gone
- * only after CLIENT KILL, a stop, or if the node that forwarded the command gives it up.
+ * Lets the command continue if its client disconnects. Until work_end(), the client then counts as gone only after
+ * CLIENT KILL, a stop, or if the node that forwarded the command gives it up. The same holds for any command while
+ * client_has_write_left().
  */
-void work_outlive_client(bool outlives);
+void work_outlive_client(void);
 /*
  * Returns true if this process' client, which has waited for an answer since `since_ns`, seems to have gone. This
  * usually needs no system call.

@@ -22,11 +22,6 @@ typedef enum NetState {
  * Returns the state of a socket without waiting. Only Linux detects the end of the input while unread bytes precede it.
  */
 NetState net_state(int fd);
-/*
- * Makes NET_INPUT_ENDED become NET_ENDED after a round trip, unless the other end still reads. It sends a byte of TCP's
- * urgent data, which a closed socket answers with a reset, and which an open one keeps out of the stream.
- */
-void net_probe_reader(int fd);
 /* Returns how long ago bytes last arrived at a TCP socket, whether or not they were read. Only Linux knows, else 0. */
 uint64_t net_input_age_ms(int fd);
 

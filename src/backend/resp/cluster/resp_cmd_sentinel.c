@@ -12,7 +12,6 @@
 #include "resp_answer.h"
 #include "resp_commands.h"
 #include "resp_endpoints.h"
-#include "resp_outage.h"
 
 #define ID_SIZE 41
 /* The number of fields that put_node() writes. */
@@ -141,18 +140,6 @@ put_sentinel(RespClient *k, const RespEndpoints *all, const RespEndpoint *p)
 	return put_fields(k, fields, COUNT(fields));
 }
 
-/*
- * Describes the cluster for a client that looks for the master, and notes that it is a program. It may continue here on
- * a new connection, and its library expects a failed master to close that connection.
- */
-static void
-find_master(RespClient *k, RespEndpoints *p)
-{
-	resp_outage_record_program();
-	resp_outage_record_balancer();
-	resp_endpoints(&k->client, p);
-}
-
 static Status
 cmd_sentinel_address(RespClient *k, const RespRequest *r)
 {
@@ -160,7 +147,7 @@ cmd_sentinel_address(RespClient *k, const RespRequest *r)
 	char port[8];
 
 	(void) r;
-	find_master(k, &p);
+	resp_endpoints(&k->client, &p);
 	if (p.leader.port == 0)
 		return resp_null_array(k);
 	snprintf(port, sizeof port, "%u", p.leader.port);
@@ -175,7 +162,7 @@ cmd_sentinel_masters(RespClient *k, const RespRequest *r)
 	RespEndpoints p;
 
 	(void) r;
-	find_master(k, &p);
+	resp_endpoints(&k->client, &p);
 	KV_TRY(resp_array(k, p.leader.port != 0));
 	return p.leader.port != 0 ? put_master(k, &p, slice_str(config.sentinel_master_name)) : ST_OK;
 }

@@ -18,11 +18,6 @@
 bool resp_may_be_slow(const struct RespCommand *c);
 /* Returns true for a script, an EXEC, or a command that may become a large write (RouteRequest.is_heavy). */
 bool resp_is_heavy(const RespRequest *r);
-/*
- * Returns true for a script that may write. As in Redis, it is finished even if its client leaves, as long as it makes
- * progress (RouteRequest.may_outlive_client).
- */
-bool resp_is_writing_script(const struct RespCommand *c);
 
 extern const RouteKind resp_route_kind;
 

@@ -422,13 +422,13 @@ resp_multi_executes(const RespClient *k)
 }
 
 bool
-resp_multi_executes_script(const RespClient *k)
+resp_multi_has_write(const RespClient *k)
 {
 	size_t n = 0;
-	const Queued *q = resp_multi_executes(k) ? queue_of(k->multi, &n) : NULL;
+	const Queued *q = k->multi != NULL ? queue_of(k->multi, &n) : NULL;
 
 	for (size_t i = 0; i < n; i++)
-		if (resp_is_writing_script(q[i].command))
+		if ((q[i].command->flags & (RESP_WRITE | RESP_ATOMIC)) != 0)
 			return true;
 	return false;
 }
