@@ -87,8 +87,8 @@ step('user add app');
 start_writer();
 wait_for_writer();
 my $from_shop = 'kubectl -n shop exec writer -- env';
-like(shell("$from_shop KVD_USER= kvctl get k1 2>&1 || true"), qr/log in/, 'a client needs a login');
-like(shell("$from_shop KVD_USER= KVD_SSLROOTCERT= kvctl get k1 2>&1 || true"), qr/only encrypted/, '... and TLS');
+like(shell("$from_shop env -u KVD_USER kvctl get k1 2>&1 || true"), qr/log in/, 'a client needs a login');
+like(shell("$from_shop env -u KVD_USER KVD_SSLROOTCERT= kvctl get k1 2>&1 || true"), qr/only encrypted/, '... and TLS');
 
 my $secrets = secrets();
 step('history_retention');

@@ -89,7 +89,8 @@ like(script('begin', $_), qr/\A4 .*TTL of a collection/, "$_ in a transaction") 
 $lease = $node->kvctl(qw(lease grant 1h))->{out} =~ s/\s//gr;
 like(typed("put leased 1 --lease $lease", 'expire leased 1h', 'n'), qr/off its lease $lease.*nothing was done/s,
 	'expire asks before it takes a key off its lease');
-like(script('persist leased', 'begin', 'persist leased', 'commit'), qr/\A0 .*with its lease $lease/s, 'persist warns');
+like(said(qw(persist leased)), qr/\A2 .*with its lease $lease/s, 'persist refuses a script');
+like(script('persist leased --yes', 'begin', 'persist leased --yes', 'commit'), qr/\A0 /, '... without --yes');
 like(said(qw(ttl leased)), qr/\A0 \n.*ends with its lease $lease/, '... and keeps the lease, which ttl names');
 like(said(qw(expire leased 1h)), qr/\A2 .*off its lease $lease/s, 'expire refuses a script');
 like(said(qw(expire leased 1h --yes)), qr/\A0 /, '... unless it says --yes');

@@ -42,7 +42,7 @@ for (
 	[ 'a.txt', "apple|red\n", [qw(--delimiter | --no-header)], "apple=red\n" ],
 	[ 'a.tsv', "a\t\"x \"\"y\"\"\"\r\n", ['--no-header'], "a=x \"y\"\n" ],
 	[ 'a.tsv', "a\t\"x \"\"y\"\"\"\r\n", ['--tsv'], "a=\"x \"\"y\"\"\"\n" ],
-	[ 'a.txt', "\xff\xfea\0\t\0\xe4\0\r\0\n\0", [], "a=\xc3\xa4\n" ],
+	[ 'a.txt', "\xff\xfea\0\t\0\xe4\0\r\0\n\0", ['--tsv'], "a=\xc3\xa4\n" ],
 	[ 'a.csv', "key,value\na,J\xfcrgen", [qw(--encoding windows-1252)], "a=J\xc3\xbcrgen\n" ],
 	[ 'a.tsv', "\xff\xfe\t\xfc\n", [qw(--encoding bytes)], "\xff\xfe=\xfc\n" ],
 	[ 'a.csv', "key\tvalue\ra\tx, y\r", [], "a=x, y\n" ],

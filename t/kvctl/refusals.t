@@ -68,6 +68,9 @@ my @COMMANDS = (
 	[ 'get a --at 5', "'5min ago'.*$YES" ],
 	[ 'get a --at ' . time, "write \@\\d+.*$YES" ],
 	[ 'expire leased 1h', "off its lease.*$YES" ],
+	[ 'persist leased', "with its lease.*$YES" ],
+	[ 'redis del job -n 2', 'takes -n as data' ],
+	[ '-D nowhere -h 127.0.0.1 del a', 'no data directory' ],
 	[ 'backup store:bucket', 'rclone:store:bucket' ],
 	[ 'export keys.json', "kvctl dump.*$YES" ],
 	[ 'export app:pw@localhost', "redis://.*$YES" ],
@@ -113,6 +116,23 @@ for my $variable (qw(KVD_HOST KVD_PORT)) {
 	refuses("an empty $variable", $r, "$variable is empty");
 }
 
+say_why('variables and files');
+for my $name (qw(KVD_USER KVD_SSLMODE)) {
+	refuses("an empty $name", do { local $ENV{$name} = ''; command('del a') }, "$name is empty");
+}
+for my $case ([ 'sheet.tsv', "\xef\xbb\xbfsku\tprice\na\t2\n", 'a heading' ],
+	[ 'zero.csv', "key,value,ttl_ms\na,2,0\n", 'ttl_ms is 0' ],
+	[ 'joined.csv', "\xef\xbb\xbfkey,value\na,2\n" x 2, 'another file begins' ])
+{
+	spew("$dir/$case->[0]", $case->[1]);
+	refuses("load $case->[0]", command("load $dir/$case->[0]"), $case->[2]);
+}
+spew("$dir/swapped.csv", "Value,ID\n1,a\n1,z\n");
+is(command("load --header $dir/swapped.csv")->{out} . command('get 1')->{code}, "2\n1", 'a column "value" is no key');
+like(script('put z 1 --ttl 1h', 'cas z 1 1 --keep-ttl', 'ttl z', 'persist z')->{out}, qr/\A(\d+\n){4}\z/,
+	'cas can keep a TTL');
+$before = all_state();
+
 say_why('scripts');
 my @SCRIPTS = (
 	(map { [ $_, 'quotes within a word' ] } 'put a {"a":1}', 'put a "x"y', 'put a href="x"'),
@@ -140,9 +160,11 @@ say_why('each option of each command');
 my $RANGE = 'prefix= start= end=';
 my %OPTIONS = (
 	(map { ($_ => '') } qw(begin commit rollback stats auth reload status help)),
-	(map { ($_ => 'database=') } qw(persist ttl verify)),
+	(map { ($_ => 'database=') } qw(ttl verify)),
+	persist => 'database= yes',
 	(map { ($_ => 'database= yes') } qw(expire redis)),
-	(map { ($_ => 'ttl: database=') } qw(incr cas)),
+	incr => 'ttl: database=',
+	cas => 'ttl: keep-ttl database=',
 	(map { ($_ => 'with-version local at= database= yes') } qw(get mget)),
 	(map { ($_ => 'prefix= range if-version= if-value= ack= count yes database=') } qw(del delete)),
 	put => 'ttl: if-absent if-present if-version= if-value= ack= x file= keep-ttl lease= database=',

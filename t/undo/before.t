@@ -101,7 +101,7 @@ is(run_as_printed($node, $printed)->{out}, "10\n", 'history prints the command, 
 by_multi(10);
 $version = version_of('user:7') - 1;
 $r = $node->kvctl(qw(restore --prefix user: --missing --at), $version);
-is("$r->{code} $r->{out}", "0 0\n", 'the old recipe finds nothing');
+is($r->{code}, 2, 'a script that names such a version is refused');
 like($r->{err}, qr/has deleted 10 more .*use --before $version/, '... and says why');
 unlike($node->kvctl(qw(restore --prefix other: --at), $version)->{err}, qr/warning/, '... but not for other keys');
 is($node->kvctl('restore', @$_)->{code}, 2, "refused: @$_")

@@ -161,8 +161,9 @@ const Command command_table[] = {
 	  FACTS(TO_CLUSTER, WRITES, TXN_STEP, TAB_KEY) },
 	{ "cas", "KEY OLD NEW", "store NEW if the value is OLD",
 	  "The exit code is 1 if the key has another value or does not exist.\n"
-	  "  --ttl TIME         delete the key after this time\n" DATABASE_HELP, run_cas, 3, 3,
-	  { TIME("--ttl"), DATABASE },
+	  "  --ttl TIME         delete the key after this time\n"
+	  "  --keep-ttl         keep the TTL that the key has; without this option, cas removes it\n" DATABASE_HELP,
+	  run_cas, 3, 3, { TIME("--ttl"), FLAG("--keep-ttl"), DATABASE },
 	  FACTS(TO_CLUSTER, WRITES, TXN_STEP, TAB_KEY) },
 	{ "expire", "KEY TIME", "delete a key after this time",
 	  "TIME needs a unit (500ms, 60s, 7d). It replaces the TTL of a key of any type, and the value stays.\n"
@@ -171,8 +172,9 @@ const Command command_table[] = {
 	  run_expire, 2, 2, { DATABASE, YES },
 	  FACTS(TO_CLUSTER, WRITES, TXN_STEP, TAB_KEY) },
 	{ "persist", "KEY", "remove the TTL of a key",
-	  "persist prints the key's new version. The exit code is 1 if the key does not exist.\n" DATABASE_HELP,
-	  run_persist, 1, 1, { DATABASE },
+	  "persist prints the key's new version. The exit code is 1 if the key does not exist.\n" DATABASE_HELP
+	  "  --yes              also if the key still ends with its lease\n",
+	  run_persist, 1, 1, { DATABASE, YES },
 	  FACTS(TO_CLUSTER, WRITES, TXN_STEP, TAB_KEY) },
 	{ "ttl", "KEY", "print the time until a key expires",
 	  "A program gets milliseconds, or an empty line if the key has no TTL (in JSON: null).\n"

@@ -165,7 +165,7 @@ run_put(Ctl *ctl, const Args *a)
 int
 run_cas(Ctl *ctl, const Args *a)
 {
-	kv_write_options o = { .condition = KV_IF_VALUE, .if_value = a->positional[1] };
+	kv_write_options o = { .condition = KV_IF_VALUE, .if_value = a->positional[1], .keep_ttl = a->option[1] != NULL };
 
 	if (take_ttl(a, 0, &o) != ST_OK)
 		return ctl_usage(ctl, "%s", status_detail());
@@ -309,6 +309,16 @@ del_range(Ctl *ctl, kv_client *client, const kv_range *r, const kv_write_options
 }
 
 static int
+fail_after_deletions(Ctl *ctl, int code, int index, uint64_t deleted)
+{
+	char hint[100];
+
+	snprintf(hint, sizeof hint, "that is key number %d; %" PRIu64 " before it %s deleted", index + 1, deleted,
+		deleted == 1 ? "was" : "were");
+	return ctl_fail_hint(ctl, code, hint);
+}
+
+static int
 del_keys(Ctl *ctl, kv_client *client, const Args *a, const kv_write_options *o)
 {
 	kv_write_options options = *o;
@@ -331,6 +341,8 @@ del_keys(Ctl *ctl, kv_client *client, const Args *a, const kv_write_options *o)
 
 		if (code == KV_NOT_FOUND)
 			absent++;
+		else if (code != KV_OK && deleted > 0 && ctl->txn == NULL && code != KV_CONDITION_FAILED)
+			return fail_after_deletions(ctl, code, i, deleted);
 		else if (code != KV_OK)
 			return fail_condition(ctl, code, version);
 		else

@@ -7,6 +7,7 @@
  * server's pid file. A server that is starting has no port there yet, so kvctl waits for it.
  */
 #include <time.h>
+#include <unistd.h>
 
 #include "common/address_secret.h"
 #include "common/environment.h"
@@ -137,19 +138,32 @@ address_of_directory(const Ctl *ctl, const PidFile *p, char *out, size_t size)
 	return ST_OK;
 }
 
-/* Refuses an empty KVD_HOST or KVD_PORT where it counts, because the default server would take its place. */
+static Status
+check_variable(const char *name)
+{
+	const char *value = environment_value(name);
+
+	return value == NULL || value[0] != '\0'
+			   ? ST_OK
+			   : status_fail(ST_USAGE, "%s is empty; give it a value, or unset it", name);
+}
+
+/*
+ * Refuses an empty variable where it counts. A default would take its place: another server, no login, or no
+ * encryption.
+ */
 static Status
 check_variables(const Ctl *ctl)
 {
-	bool has_host = ctl->uri != NULL || ctl->host != NULL || ctl->dir != NULL;
-	bool has_port = ctl->uri != NULL || ctl->port != NULL || (ctl->dir != NULL && ctl->host == NULL);
-	const char *host = has_host ? NULL : environment_value("KVD_HOST");
-	const char *port = has_port ? NULL : environment_value("KVD_PORT");
-
-	if ((host == NULL || host[0] != '\0') && (port == NULL || port[0] != '\0'))
+	if (ctl->uri == NULL && ctl->host == NULL && ctl->dir == NULL)
+		KV_TRY(check_variable("KVD_HOST"));
+	if (ctl->uri == NULL && ctl->port == NULL && (ctl->dir == NULL || ctl->host != NULL))
+		KV_TRY(check_variable("KVD_PORT"));
+	if (ctl_uses_key(ctl))
 		return ST_OK;
-	return status_fail(ST_USAGE, "%s is empty; give it a value, or unset it",
-					   host != NULL && host[0] == '\0' ? "KVD_HOST" : "KVD_PORT");
+	if (ctl->uri == NULL || strchr(ctl->uri, '@') == NULL)
+		KV_TRY(check_variable("KVD_USER"));
+	return check_variable("KVD_SSLMODE");
 }
 
 Status
@@ -165,6 +179,9 @@ address_of(const Ctl *ctl, char *out, size_t size)
 	if (ctl->uri != NULL && (ctl->host != NULL || ctl->port != NULL))
 		return status_fail(ST_USAGE, "-u names the server already: leave out -h and -p");
 	KV_TRY(check_variables(ctl));
+	if (ctl->dir != NULL && !ctl_uses_key(ctl) && access(ctl->dir, F_OK) != 0)
+		return status_fail(ST_USAGE, "there is no data directory \"%s\": correct -D, or leave it out",
+						   ctl->dir);
 	if (ctl->host != NULL || ctl->port != NULL) {
 		/* With -D the server is on this machine, so KVD_HOST does not apply. */
 		if (host == NULL && ctl->dir == NULL)

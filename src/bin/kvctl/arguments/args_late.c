@@ -22,6 +22,8 @@ meant_option(const char *word, char name[OPTION_NAME_MAX])
 	size_t len = strcspn(word, "=");
 	Nearest nearest = { 0 };
 
+	if (strcmp(word, "-n") == 0) /* That is how redis-cli names the database. */
+		return "--database";
 	if (strncmp(word, "--", 2) != 0 || len >= OPTION_NAME_MAX)
 		return word;
 	for (size_t i = 0; i < len; i++)

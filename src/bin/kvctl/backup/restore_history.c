@@ -221,12 +221,12 @@ plan(Undo *u)
 }
 
 /*
- * Warns if the version in --at lies within a request that has deleted keys. A version stands for the end of its write.
+ * Raises a doubt if the version in --at lies within a request that has deleted keys. A version stands for the end of its write.
  * So a user who subtracts 1 from the version of a deletion may still be after that deletion, and would conclude that
- * the keys are lost. This only adds a warning, so failures are ignored.
+ * the keys are lost. This is only a further check, so its failures are ignored.
  */
-static void
-warn_if_within_deletion(const Undo *u)
+static Status
+doubt_within_deletion(const Undo *u)
 {
 	RevertSteps earlier = u->steps;
 	char text[STATUS_DETAIL_MAX];
@@ -236,18 +236,21 @@ warn_if_within_deletion(const Undo *u)
 	earlier.plan = (Buf){};
 	earlier.up_to = KEY_MISSING;
 	if (revert_go_before(&earlier) != ST_OK || strcmp(earlier.timepoint, u->steps.timepoint) == 0)
-		return;
+		return ST_OK;
 	missing = revert_plan(&earlier) == ST_OK ? earlier.count[KEY_MISSING] : 0;
 	buf_free(&earlier.plan);
 	revert_release(&earlier);
 	if (missing <= u->steps.count[KEY_MISSING])
-		return;
+		return ST_OK;
 	missing -= u->steps.count[KEY_MISSING];
 	(void) snprintf(text, sizeof text,
 					"version %s belongs to a request that has deleted %" PRIu64
 					" more of these keys, and --at does not undo it: use --before %s",
 					u->steps.timepoint, missing, u->steps.timepoint);
+	if (!u->dry)
+		return confirm_script(u->ctl, text);
 	ctl_warn(u->ctl, text);
+	return ST_OK;
 }
 
 /* ---- writing */
@@ -315,7 +318,7 @@ undo(Undo *u, const Args *a)
 		KV_TRY(revert_go_before(&u->steps));
 	KV_TRY(plan(u));
 	if (option(a, "--at") != NULL && a->at.revision != 0)
-		warn_if_within_deletion(u);
+		KV_TRY(doubt_within_deletion(u));
 	if (u->dry)
 		return ST_OK;
 	if (keys_to_write(&u->steps) > 0)

@@ -109,7 +109,8 @@ tsv_next(Records *r, bool first, bool skip, Record *out, bool *found)
 		len -= cr;
 	} while (is_blank_line(line, len));
 	*out = (Record){ 0 };
-	if (first && !r->form_is_sure && tsv_is_heading(slice_of(line, len)))
+	/* dump writes no byte-order mark, so such a file comes from a spreadsheet, and may have any heading. */
+	if (first && !r->form_is_sure && (l->decoder.marked || tsv_is_heading(slice_of(line, len))))
 		return status_fail(ST_USAGE,
 						   "is this line a heading? Use --header if it names the columns, --tsv if it is a "
 						   "record");
@@ -122,8 +123,8 @@ tsv_next(Records *r, bool first, bool skip, Record *out, bool *found)
 	return tsv_parse(line, len, &r->memory, out);
 }
 
-Status
-records_next(Records *r, bool skip, Record *out, bool *found)
+static Status
+next_of_form(Records *r, bool skip, Record *out, bool *found)
 {
 	bool begun = r->begun;
 
@@ -135,6 +136,18 @@ records_next(Records *r, bool skip, Record *out, bool *found)
 	if (!begun)
 		KV_TRY(begin_tsv(&r->lines));
 	return tsv_next(r, !begun, skip, out, found);
+}
+
+Status
+records_next(Records *r, bool skip, Record *out, bool *found)
+{
+	KV_TRY(next_of_form(r, skip, out, found));
+	/* A further mark begins a file that was appended. A dump in CSV has a mark, too, and may have any key. */
+	if (*found && !skip && r->form != FORM_JSON && r->lines.decoder.marked &&
+		(r->form == FORM_CSV ? slice_eq(slice_kv(out->key), slice_str("\uFEFFkey"))
+							 : slice_has_prefix(slice_kv(out->key), slice_str("\uFEFF"))))
+		return status_fail(ST_USAGE, "another file begins here: load each file by itself");
+	return ST_OK;
 }
 
 void

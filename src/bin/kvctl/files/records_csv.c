@@ -165,6 +165,9 @@ choose_columns(CsvTable *t, const CsvOptions *o)
 	if (t->key == NO_COLUMN && t->width > 2)
 		return status_fail(ST_USAGE, "which of the %zu columns has the key? Use --key %s", t->width,
 						   t->headed ? "NAME" : "NUMBER");
+	if (t->value == NO_COLUMN && t->key == NO_COLUMN && t->headed && t->width == 2 &&
+		is_named(t->head.cell[0], "value"))
+		t->value = 0;
 	if (t->key == NO_COLUMN)
 		t->key = t->width == 2 && t->value == 0 ? 1 : 0;
 	if (t->value == NO_COLUMN && t->width == 2)
@@ -308,6 +311,8 @@ read_row(const CsvTable *t, const CsvRow *row, RecordBuf *memory, Record *out)
 		KV_TRY(buf_set(&memory->name, slice_kv(ttl)));
 		KV_TRY(buf_append(&memory->name, "", 1));
 		KV_TRY(u64_parse((const char *) memory->name.data, &out->ttl_ms));
+		if (out->ttl_ms == 0)
+			return status_fail(ST_USAGE, "ttl_ms is 0: leave the cell empty if the key has no TTL");
 	}
 	if (!t->object)
 		return cell_of(row, t->value, &memory->value, &out->value);

@@ -10,6 +10,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
+#include <limits.h>
 #include <stdlib.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -309,10 +310,11 @@ doubt_base(const Files *f)
 static Status
 doubt_dump(const Files *f, const RdbReader *r)
 {
-	char newer[CTL_PATH_MAX];
+	char newer[CTL_PATH_MAX], real[PATH_MAX];
 
 	/* Redis writes on during the import, so only the first pass looks. */
-	if (f->import->checked || strcmp(f->path, "-") == 0 || !beside_is_newer_aof(f->path, r->made_s, newer))
+	if (f->import->checked || strcmp(f->path, "-") == 0 || realpath(f->path, real) == NULL ||
+		!beside_is_newer_aof(real, r->made_s, newer))
 		return ST_OK;
 	return import_doubt(f->import, "%s is newer, so this snapshot may lack writes: import that instead",
 						newer);

@@ -92,8 +92,8 @@ set_ttl(Ctl *ctl, kv_bytes key, uint64_t ttl_ms)
 	code = read_lease(ctl, key, &lease);
 	if (code != KV_OK)
 		return ctl_fail(ctl, code);
-	if (ttl_ms == 0)
-		warn_of_lease(ctl, lease);
+	if (lease != 0 && ttl_ms == 0)
+		code = confirm_doubt(ctl, "the key still ends with its lease " LEASE_ID_FORMAT, lease);
 	else if (lease != 0)
 		code = confirm_doubt(ctl, "this takes the key off its lease " LEASE_ID_FORMAT, lease);
 	if (code != EXIT_DONE) {
