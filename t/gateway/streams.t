@@ -119,7 +119,7 @@ subtest 'counts on a new link' => sub {
 	my $report = sub {
 		my ($link, $serial, $id) = @_;
 		my @id = $serial == 0 ? (0, 0, "kvd-tally:$id") : ();
-		return $link->ask("\1", [ qw(KVD LISTEN COUNTS), $serial, @id, 0, 1, 'counted' ])->{answers};
+		return $link->ask("\1", [ qw(KVD LISTEN COUNTS), $serial, @id, 0, 1, 'counted' ], id => 1)->{answers};
 	};
 	my ($old, $new) = map { Kvd::GatewayLink->new($node->port) } 1, 2;
 	$report->($_, 0, 'same') for $old, $new;
@@ -143,8 +143,8 @@ subtest 'a link that breaks only for the gateway' => sub {
 };
 
 subtest 'few open files' => sub {
-	my $small = Kvd::Gateway->new('small', $node)->under('sh', '-c', 'ulimit -n 256; exec "$@"', 'sh')->start;
-	my @clients = map { $small->wait_ready->redis } 1 .. 150;
+	my $small = Kvd::Gateway->new('small', $node)->under('sh', '-c', 'ulimit -n 256; exec "$@"', 'sh')->start->wait_ready;
+	my @clients = map { $small->redis } 1 .. 150;
 	is_deeply([ grep { $_ ne 'PONG' } map { $_->call('PING') } @clients ], [], 'leave room for clients');
 	$small->stop;
 };
