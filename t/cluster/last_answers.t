@@ -138,7 +138,8 @@ sub stop_between_pieces
 	eval { send_lines($c, ('INCR n') x 300) };
 	SKIP: {
 		skip 'this machine has paused between the pieces', 1 if clock_gettime(CLOCK_MONOTONIC) - $began > 0.9;
-		like(until_closed($c), qr/\A(?::\d+\r\n|$ERROR){300}\z/, "a $mode stop waits for the rest of a pipeline");
+		my $answer = $mode eq 'smart' ? qr/:\d+\r\n/ : qr/:\d+\r\n|$ERROR/; # A fast stop has a time limit.
+		like(until_closed($c), qr/\A(?:$answer){300}\z/, "a $mode stop waits for the rest of a pipeline");
 	}
 	$node->stop($mode);
 	return;

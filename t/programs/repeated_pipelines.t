@@ -43,8 +43,8 @@ my @libraries = sort grep { @{ $apps{$_} } } keys %apps;
 plan skip_all => 'the libraries are not installed: make test-deps' if !@libraries;
 note "libraries: @libraries";
 
-my $cluster = Kvd::Cluster->new(election => 30_000, steady => 1, proxy => 0)->start;
-my ($leader, $follower) = ($cluster->wait_leader, $cluster->followers);
+my $cluster = Kvd::Cluster->new(election => 3000, steady => 1)->start;
+my ($leader, $follower, $other) = ($cluster->wait_leader, $cluster->followers);
 my $gateway = Kvd::Gateway->new('gateway', $cluster)->start->wait_ready;
 my %port = (follower => $follower->port, gateway => $gateway->port);
 
@@ -77,23 +77,22 @@ sub try_fault
 	return;
 }
 
-# Without the consensus workers nothing is committed, and no other node is elected.
-my @frozen;
-sub freeze { return kill 'STOP', @frozen = map { @{ $_->children->{consensus} } } $cluster->followers }
-sub thaw { return kill 'CONT', @frozen }
-
-try_fault(outage => \&freeze, sub {
-	# The libraries' first requests are refused at about the same time as this one.
-	my $witness = Kvd::Redis->new($follower->port);
-	eval { $witness->call(qw(INCR witness)) } for 1, 2;
-	thaw();
+# The first writes stay in doubt in the leader's log. Only that node can win the next election, so they are done.
+try_fault(outage => sub { $cluster->proxy->set([ $cluster->proxy->links ], state => 'blocked') }, sub {
+	# The outage lasts while a request fails twice. So it outlasts the libraries' first requests, and their next pieces.
+	eval { Kvd::Redis->new($follower->port)->call(qw(INCR witness)) } for 1, 2;
+	$cluster->proxy->set([ map { $_->[0]->name . '>' . $_->[1]->name } [ $leader, $follower ], [ $follower, $leader ] ],
+		state => 'open');
+	$cluster->wait_leader(of => [ $leader, $follower ]);
+	$cluster->heal;
 });
 
 for my $signal ($ENV{KVD_SOAK} ? qw(TERM INT) : ()) {
 	try_fault($signal => sub { }, sub {
-		my $c = Kvd::Redis->new($leader->port);
+		my $c = Kvd::Redis->new($other->port);
 		my @keys = map {"$_:$SIZES[-1]"} grep {/follower/} @_;
 		poll_until(sub { $c->call(EXISTS => @keys) }, PATIENCE_S, 'a long pipeline to begin');
+		delete $follower->{watcher}; # a smart stop would wait for this connection
 		kill $signal, $follower->pid, $gateway->pid;
 		$cluster->stop_node($follower, $signal eq 'INT' ? 'fast' : 'smart');
 		$gateway->stop;

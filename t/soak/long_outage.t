@@ -27,17 +27,22 @@ my $cluster = Kvd::Production->new(election => 3000, steady => 1)->start;
 wait_for_channels($cluster->nodes);
 my $gateway = Kvd::Gateway->new('gateway', $cluster)->start->wait_ready;
 my @queues = map {
-	Kvd::Steady->of_kind($_, $cluster, name => $_, port => $gateway->port, plain => 1, results => 1, every => 0.15)
+	Kvd::Steady->of_kind($_, $cluster, name => $_, port => $gateway->port, plain => 1, results => 1, every => 0.05)
 } qw(bullmq celery sidekiq);
 wait_for_calls(@queues);
 
-$cluster->partition(map { [$_] } $cluster->nodes);
+$cluster->proxy->set([ $cluster->proxy->links ], state => 'blocked');
 sleep OUTAGE_S;
+is($cluster->leader, undef, 'there is no leader');
 $cluster->heal;
 $cluster->wait_settled;
 check_running('after the outage', @queues);
-drain(@queues);
-is(join(' ', $_->jobs_not_done), '', $_->name . ' runs each job') for @queues;
+my $sidekiq = $queues[-1];
+my $done = $sidekiq->said('done');
+ok(poll_until(sub { $sidekiq->said('done') > $done }, 180, 'a job of Sidekiq'), 'Sidekiq runs jobs again');
+# Sidekiq's pop times out after a minute, and may then lose its job, as doc/redis-queues.md says.
+drain(my @others = grep { $_ != $sidekiq } @queues);
+is(join(' ', $_->jobs_not_done), '', $_->name . ' runs each job') for @others;
 
 $_->stop for @queues, $gateway;
 $cluster->no_crashes;
