@@ -19,7 +19,7 @@ my $UNKNOWN = qr/-ERR outcome unknown/;
 my @CASES = (
 	[ 'GET large; INCR n', qr/^(-ERR not done.*|LARGE)\n$UNKNOWN/, qr/^(-ERR not done.*|LARGE)\n1$/ ],
 	[ 'INCR n; GET large', qr/^(1|$UNKNOWN.*)\nLARGE$/, qr/^1\nLARGE$/ ],
-	[ 'MULTI; INCR n; GET large; EXEC', qr/^$UNKNOWN.*\z/m ],
+	[ 'MULTI; INCR n; GET large; EXEC', qr/^$UNKNOWN.*\z/m, qr/^\*2\r\n:1\r\n\$10000000\r\nx+\z/m ],
 );
 
 sub text_of
