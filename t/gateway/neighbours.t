@@ -145,8 +145,16 @@ subtest 'recalls' => sub {
 	my @recall = ([qw(INCR few:n)], try => 'one request id', recall => 1);
 	is($link->ask(NOBODY, @recall, since => 1)->{end}, 'closes', 'the log is not searched without a login');
 	my $few = $link->log_in(few => $password{few});
-	$link->send_request($few, [qw(KVD AWAIT 5000 BLPOP few:none 0)]) for 1 .. 10;
-	is($link->ask($few, @recall)->{end}, 'busy', "a user's limit delays a recall, because its write may be done");
+	# The stand-ins of closed links may still count, so that some of these waits are refused, or may go meanwhile.
+	my $end;
+	my $is_refused = sub {
+		$link->send_request($few, [qw(KVD AWAIT 5000 BLPOP few:none 0)]) for 1 .. 10;
+		my $answer = $link->ask($few, @recall);
+		$answer = $link->next_answer while $answer->{id} != $link->{ids};
+		return ($end = $answer->{end}) =~ /\A(?:busy|denied)\z/;
+	};
+	poll_until($is_refused, 60, 'the limit to be reached');
+	is($end, 'busy', "a user's limit delays a recall, because its write may be done");
 };
 
 subtest 'an outdated password keeps no other login out' => sub {

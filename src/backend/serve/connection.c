@@ -38,6 +38,8 @@
 /* The most bytes that are received to be refused, if a connection is closed without a wait. */
 #define LAST_INPUT_BYTES ((size_t) 8 << 20)
 #define LINK_UNSENT_BYTES ((size_t) 16 << 20)
+/* While memory is short, a client with this many unsent bytes gets no further answers. */
+#define SHORT_UNSENT_BYTES 32768
 
 volatile sig_atomic_t loop_continues;
 uint64_t loop_removed_ns;
@@ -65,11 +67,13 @@ connection_close(Connection *n)
 	if (n->is_link)
 		atomic_fetch_sub(&my_pool->open_links, 1);
 	work_keep_queued(&n->memory, 0);
+	buffer_budget_charge(&n->charge, (BufferCharge){ 0 });
+	intake_release(&n->intake);
 	member_remove(&n->member);
 	list_node_remove(&n->all);
 	list_node_remove(&n->sends);
 	list_node_remove(&n->handshake);
-	buf_free(&n->unsent.bytes);
+	output_free(&n->unsent, &n->later);
 	free(n);
 }
 
@@ -159,6 +163,8 @@ may_receive(const Connection *n)
 {
 	const Client *c = n->member.client;
 
+	if (n->intake.waits && n->stage == STAGE_OPEN && n->gone_ns == 0)
+		return false;
 	if (c->input_ended || n->stage >= STAGE_CLOSING || !client_has_ahead(c))
 		return !c->input_ended;
 	if (c->door.needs_login)
@@ -197,7 +203,7 @@ receive_requests(Connection *n, bool *fresh)
 	if (direct)
 		client_drop_handled(c);
 	before = to->len;
-	end = receive_available(&c->conn, to, c->door.needs_login ? 1 : BATCH_BYTES);
+	end = receive_available(&c->conn, to, c->door.needs_login ? 1 : intake_portion(&n->intake, BATCH_BYTES));
 	c->input_ended = end == CONN_END || end == CONN_BROKEN || (n->gone_ns != 0 && to->len == before);
 	if (n->stage >= STAGE_CLOSING && !awaits_rest(n)) {
 		c->pool.lingers |= to->len > before;
@@ -221,8 +227,18 @@ static bool
 has_much_unsent(const Connection *n)
 {
 	bool has_large_queue = n->is_link && link_has_large_queue(n->member.client);
+	size_t most = buffer_budget_has_room() ? OUT_FLUSH_BYTES : SHORT_UNSENT_BYTES;
 
-	return queue_bytes(&n->unsent).len >= (has_large_queue ? LINK_UNSENT_BYTES : OUT_FLUSH_BYTES);
+	return queue_bytes(&n->unsent).len + n->later.bytes >= (has_large_queue ? LINK_UNSENT_BYTES : most);
+}
+
+void
+connection_charge(Connection *n)
+{
+	const Client *c = n->member.client;
+
+	buffer_budget_charge(&n->charge, (BufferCharge){ .bytes = n->unsent.bytes.len,
+													 .is_stuck = c->pool.congested && n->full_ns != 0 });
 }
 
 void
@@ -240,9 +256,23 @@ queue_answers(Client *c)
 {
 	Connection *n = connection_of(c);
 
-	KV_TRY(queue_take_all(&n->unsent, &c->out));
+	KV_TRY(output_take_all(&n->unsent, &n->later, &c->out));
+	buffer_budget_shrink(&c->out);
 	c->pool.congested |= has_much_unsent(n);
 	connection_send_soon(c);
+	return ST_OK;
+}
+
+/* This implements Client.send_shared() for a pooled connection. */
+static Status
+queue_shared(Client *c, SharedBytes *shared, Slice bytes)
+{
+	Connection *n = connection_of(c);
+
+	KV_ASSERT(c->out.len > 0);
+	KV_TRY(queue_answers(c));
+	KV_TRY(output_add_shared(&n->later, shared, bytes));
+	c->pool.congested |= has_much_unsent(n);
 	return ST_OK;
 }
 
@@ -255,12 +285,11 @@ send_answers(Connection *n)
 
 	KV_TRY(client_send(c));
 	list_node_remove(&n->sends);
-	sent = n->gone_ns == 0 ? queue_send(&n->unsent, &c->conn) : 0;
+	sent = n->gone_ns == 0 ? output_send(&n->unsent, &n->later, &c->conn) : 0;
 	if (sent < 0)
 		KV_TRY(lose_client(n, "cannot send to the client"));
 	if (n->gone_ns != 0) {
-		buf_free(&n->unsent.bytes);
-		n->unsent = (ByteQueue){ 0 };
+		output_free(&n->unsent, &n->later);
 		sent = 0;
 	}
 	count_sent((uint64_t) sent);
@@ -278,6 +307,7 @@ send_answers(Connection *n)
 		c->pool.congested = false;
 		member_wake(c, 0);
 	}
+	connection_charge(n);
 	return connection_listen(n);
 }
 
@@ -308,10 +338,10 @@ send_last_answers(Connection *n)
 	if (n->stage == STAGE_OPEN)
 		(void) receive_available(&c->conn, &c->receiving.ahead, LAST_INPUT_BYTES);
 	client_put_last_answers(c);
-	if (client_amend_answers(c) != ST_OK || queue_take_all(&n->unsent, &c->out) != ST_OK ||
+	if (client_amend_answers(c) != ST_OK || output_take_all(&n->unsent, &n->later, &c->out) != ST_OK ||
 		n->unsent.bytes.len == 0)
 		return;
-	while (n->unsent.bytes.len > 0 && queue_send(&n->unsent, &c->conn) > 0)
+	while (n->unsent.bytes.len > 0 && output_send(&n->unsent, &n->later, &c->conn) > 0)
 		;
 	(void) receive_available(&c->conn, &c->receiving.ahead, BATCH_BYTES);
 }
@@ -481,6 +511,8 @@ serve_connection(Connection *n)
 	if (n->stage >= STAGE_CLOSING)
 		KV_TRY(continue_closing(n));
 	client_shrink(my_client, KEEP_BYTES);
+	intake_update(&n->intake);
+	connection_charge(n);
 	KV_TRY(connection_check_time(n));
 	return connection_listen(n);
 }
@@ -540,6 +572,8 @@ connection_open(int fd)
 	c->arrival.own_port = own != NULL;
 	c->arrival.tls_port = own_port_needs_tls(fd);
 	c->send = queue_answers;
+	c->send_shared = buffer_budget_is_set() ? queue_shared : NULL;
+	intake_begin(&n->intake, &n->member);
 	count_connections(1);
 	client_connect(fd);
 	login_enter(false);

@@ -10,7 +10,10 @@
 
 #include <signal.h>
 
+#include "backend/buffer_budget.h"
 #include "backend/events.h"
+#include "connection_intake.h"
+#include "connection_output.h"
 #include "given_up.h"
 #include "member.h"
 
@@ -38,6 +41,9 @@ typedef struct Connection {
 	/* Links the connection into the queue of TLS handshakes that can continue, if it is one of them. */
 	ListNode handshake;
 	ByteQueue unsent;
+	LaterOutput later;
+	Intake intake;
+	BufferCharge charge;
 	/* The record that accounts for the connection's queued bytes under user_memory. */
 	struct WorkQueued *memory;
 	bool readable;
@@ -91,6 +97,8 @@ KV_CHECK Status connection_listen(Connection *n);
  */
 void connection_send_soon(Client *c);
 void connections_send(void);
+/* Counts the answers that wait for the connection in the process's budget. */
+void connection_charge(Connection *n);
 /* Sends each client its last answers, as far as its socket takes them. Call this just before the process exits. */
 void connections_abandon(void);
 

@@ -10,6 +10,7 @@
 #include "backend/activity.h"
 #include "backend/agent.h"
 #include "backend/backend.h"
+#include "backend/buffer_budget.h"
 #include "backend/spin.h"
 #include "backend/counters.h"
 #include "backend/gateway_proxy.h"
@@ -345,6 +346,7 @@ gateway_serve(const int *listeners, int n)
 	KV_TRY(start_pool_backend(
 		0, (int) min_u64(POOL_OTHER_FDS, (uint64_t) proc_most_fds() / GATEWAY_OTHER_FDS_PART)));
 	loop.lacks_postmaster = true;
+	buffer_budget_start();
 	KV_TRY(gateway_listen(listeners, n));
 	while (!has_stopped())
 		run_loop_iteration();

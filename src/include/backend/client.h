@@ -34,6 +34,7 @@
 
 typedef struct Client Client;
 typedef struct WriteOutcome WriteOutcome;
+struct SharedBytes;
 
 #define CLIENT_DUE_MS 100
 
@@ -530,6 +531,11 @@ struct Client {
 	Park park;
 	/* If this is set, client_send() calls it to take `out`, instead of writing to the socket. */
 	Status (*send)(Client *c);
+	/*
+	 * If this is set, it takes `out`, which must not be empty, and then refers to `bytes` in `shared` instead of
+	 * copying them. Call it only where client_send() may be called.
+	 */
+	Status (*send_shared)(Client *c, struct SharedBytes *shared, Slice bytes);
 	PooledState pool;
 	LinkedState link;
 

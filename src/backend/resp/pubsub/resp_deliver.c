@@ -19,6 +19,7 @@
 /* The steps that each message brings, and those for each byte of its channel. A usual pattern takes 3 for a byte. */
 #define STEPS_PER_MESSAGE 1024
 #define STEPS_PER_BYTE 32
+#define SHARED_TEXT_BYTES 16384
 
 typedef struct Message {
 	uint64_t revision;
@@ -35,6 +36,20 @@ is_for(const Subscription *s, uint64_t revision)
 	return s != NULL && !s->is_new && (revision == 0 || (s->from != 0 && revision >= s->from));
 }
 
+/* Appends a message's text. If it is large and lies in an answer that subscribers share, it is not copied. */
+static Status
+put_text(RespClient *k, Slice text)
+{
+	SharedBytes *shared = k->subscriptions->remote.delivering;
+
+	if (shared == NULL || text.len < SHARED_TEXT_BYTES ||
+		(uintptr_t) text.data - (uintptr_t) shared->bytes.data >= shared->bytes.len)
+		return resp_bulk(k, text);
+	KV_TRY(buf_printf(&k->client.out, "$%zu\r\n", text.len));
+	KV_TRY(k->client.send_shared(&k->client, shared, text));
+	return buf_append_slice(&k->client.out, slice_str("\r\n"));
+}
+
 static Status
 put_message(RespClient *k, const char *word, const Slice *pattern, const Message *m)
 {
@@ -46,7 +61,7 @@ put_message(RespClient *k, const char *word, const Slice *pattern, const Message
 	if (pattern != NULL)
 		KV_TRY(resp_bulk(k, *pattern));
 	KV_TRY(resp_bulk(k, m->channel));
-	return resp_bulk(k, m->text);
+	return put_text(k, m->text);
 }
 
 /* Continues the delivery of a message from *at. Sets *pauses if the time slice has ended before the last pattern. */

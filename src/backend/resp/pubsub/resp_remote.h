@@ -48,6 +48,8 @@ typedef struct Remote {
 	Inbox inbox;
 	/* How the inbox counts for user_memory. */
 	struct WorkQueued *memory;
+	/* While remote_deliver_some() visits an event: the bytes in which it lies, if the output may refer to them. */
+	SharedBytes *delivering;
 	bool has_gap;
 	/* At a gateway: true if the leader has refused the login that the client has in its audience. */
 	bool has_lost_login;

@@ -111,9 +111,9 @@ remote_hand_out(const ListNode *members, Slice events)
 	return true;
 }
 
-/* Calls `visit` for the events in the inbox, until the client's output has `most` bytes. */
+/* Calls `visit` for the events in the inbox, or with `is_paced` until the client has enough output. */
 static Status
-deliver_up_to(Remote *m, size_t most, EventVisit visit, void *arg)
+deliver_inbox(Remote *m, bool is_paced, EventVisit visit, void *arg)
 {
 	const Client *c = &m->client->client;
 	Status st = ST_OK;
@@ -121,11 +121,14 @@ deliver_up_to(Remote *m, size_t most, EventVisit visit, void *arg)
 	if (m->inbox.bytes == 0)
 		return ST_OK;
 	(void) permissions_refresh();
-	while (st == ST_OK && m->inbox.bytes > 0 && c->out.len < most) {
+	while (st == ST_OK && m->inbox.bytes > 0 &&
+		   !(is_paced && (c->out.len >= DELIVERY_BYTES || c->pool.congested))) {
 		Event e;
 		SharedBytes *shared = inbox_take(&m->inbox, &e);
 
+		m->delivering = is_paced && c->send_shared != NULL ? shared : NULL;
 		st = visit(arg, &e);
+		m->delivering = NULL;
 		shared_bytes_release(shared);
 	}
 	if (st != ST_OK)
@@ -143,7 +146,7 @@ deliver_up_to(Remote *m, size_t most, EventVisit visit, void *arg)
 Status
 remote_deliver(Remote *m, EventVisit visit, void *arg)
 {
-	return deliver_up_to(m, SIZE_MAX, visit, arg);
+	return deliver_inbox(m, false, visit, arg);
 }
 
 Status
@@ -151,5 +154,5 @@ remote_deliver_some(Remote *m, EventVisit visit, void *arg)
 {
 	const Client *c = &m->client->client;
 
-	return deliver_up_to(m, c->pooled && c->withholds == 0 ? DELIVERY_BYTES : SIZE_MAX, visit, arg);
+	return deliver_inbox(m, c->pooled && c->withholds == 0, visit, arg);
 }

@@ -1,0 +1,110 @@
+#!/usr/bin/perl
+#
+# memory_limit.t - a gateway that cannot write temporary files stays within its memory limit.
+#
+use strict;
+use warnings;
+use Test::More;
+use FindBin;
+use lib "$FindBin::Bin/..";
+use IO::Select;
+use Kvd::Gateway;
+use Kvd::Redis;
+use Kvd::Test;
+
+use constant { LIMIT_MB => 128, CLIENTS => 200, MB => 1 << 20 };
+
+plan skip_all => 'the system does not tell the peak of a process' if !-e "/proc/$$/status";
+plan skip_all => 'the sanitizers keep freed memory' if kvd_bin('kvd') =~ /address|thread/;
+# With this user_memory, only the gateway closes clients that do not read.
+my $node = Kvd::Test->new('main')->init->append_conf(user_memory => '4GB')->start;
+my $direct = Kvd::Redis->new($node->port);
+
+# Runs a case with clients of a new gateway, whose working directory has been removed.
+sub stays_within_limit
+{
+	my ($name, $case) = @_;
+	subtest $name => sub {
+		local $ENV{KVD_TEST_MEMORY} = LIMIT_MB * MB;
+		my $gateway = Kvd::Gateway->new('gw', $node)
+			->under('sh', '-c', 'mkdir "$0" && cd "$0" && rmdir "$0" && exec "$@"', test_dir() . '/gone')
+			->start->wait_ready;
+		$case->(map { $gateway->redis } 1 .. CLIENTS);
+		my %kb = slurp('/proc/' . $gateway->pid . '/status') =~ /^(VmHWM|RssFile):\s*(\d+)/mg;
+		my $peak_mb = ($kb{VmHWM} - $kb{RssFile}) >> 10;
+		note "the peak is $peak_mb MB";
+		cmp_ok($peak_mb, '<', LIMIT_MB, 'the gateway stays within its limit');
+		is($gateway->redis->call('PING'), 'PONG', '... and still serves');
+		$gateway->stop;
+	};
+	return;
+}
+
+# Returns how many clients get this answer. With a limit, the others may have been closed for reading too late.
+sub count_answers
+{
+	my ($expected, @clients) = @_;
+	my ($right, $wrong) = (0, 0);
+	my %got = map { $_->socket => 0 } @clients;
+	my $select = IO::Select->new(map { $_->socket } @clients);
+	while ($select->count) {
+		my @ready = $select->can_read(120) or die 'no answer comes';
+		for my $socket (@ready) {
+			my $n = sysread $socket, my $bytes, MB;
+			$wrong++ if $n && $bytes ne substr $expected, $got{$socket}, $n;
+			$got{$socket} += $n // 0;
+			$right++ if $got{$socket} == length $expected;
+			$select->remove($socket) if !$n || $got{$socket} >= length $expected;
+		}
+	}
+	is($wrong, 0, 'no client gets a wrong byte');
+	return $right;
+}
+
+sub send_to_all
+{
+	my ($request, @clients) = @_;
+	my %sent = map { $_->socket => 0 } @clients;
+	my $select = IO::Select->new(map { $_->socket } @clients);
+	$_->blocking(0) for $select->handles;
+	while ($select->count) {
+		my @ready = $select->can_write(120) or die 'the gateway takes nothing';
+		for my $socket (@ready) {
+			$sent{$socket} += syswrite($socket, $request, 65536, $sent{$socket}) // ($!{EAGAIN} ? 0 : die "send: $!");
+			$select->remove($socket) if $sent{$socket} == length $request;
+		}
+	}
+	return;
+}
+
+my $text = join '', map { sprintf '%15d,', $_ } 1 .. MB / 4;
+
+stays_within_limit 'a message of 1 MB for many subscribers' => sub {
+	my $large = substr $text, 0, MB;
+	$_->ask([qw(SUBSCRIBE news)]) for @_;
+	$direct->ask([ PUBLISH => news => $large ], [qw(PUBLISH news small)]);
+	my $messages = join '', map { Kvd::Redis::encoded(message => news => $_) } $large, 'small';
+	is(count_answers($messages, @_), CLIENTS, 'all get it, and the next one');
+};
+
+stays_within_limit 'many SETs of 900 kB' => sub {
+	send_to_all(Kvd::Redis::encoded(SET => 'k', substr $text, 0, 900_000), @_);
+	is(count_answers("+OK\r\n", @_), CLIENTS, 'all are done');
+};
+
+stays_within_limit 'many GETs of 900 kB' => sub {
+	send_to_all(Kvd::Redis::encoded(qw(GET k)), @_);
+	note count_answers("\$900000\r\n" . substr($text, 0, 900_000) . "\r\n", @_), ' have their answers';
+};
+
+stays_within_limit 'large answers for clients that do not read' => sub {
+	my ($reader, @deaf) = @_;
+	$direct->call(SET => 'large', $text);
+	my $closed = sub { scalar(() = slurp(test_dir() . '/gw.log') =~ /that reads no answer/g) };
+	my $before = $closed->();
+	send_to_all(Kvd::Redis::encoded(qw(GET large)) x 4, @deaf[ 0 .. 99 ]);
+	poll_until(sub { $closed->() >= $before + 20 }, 120, 'the gateway to close them');
+	is($reader->call(qw(STRLEN large)), length $text, 'another client is served');
+};
+$node->stop;
+done_testing;
