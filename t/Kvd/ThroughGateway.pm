@@ -12,8 +12,8 @@ Kvd::ThroughGateway - makes the Redis clients of any suite connect through a gat
 =head1 DESCRIPTION
 
 Each node gets a gateway when the first L<Kvd::Redis> connects to it. A fresh gateway hides what piles up in it, so that
-gateway first serves 100,000 requests, with waits and subscriptions among them. None of them changes a key. They are left
-out if the node demands a login by then.
+gateway first serves 100,000 requests, with waits and subscriptions among them. None of them changes a key. They are
+left out if the node demands a login by then.
 t/gateway/suites.t runs the suites in this way. A suite ends early after the test that t/gateway/exceptions names
 with "the rest after".
 

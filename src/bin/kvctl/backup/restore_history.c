@@ -221,9 +221,9 @@ plan(Undo *u)
 }
 
 /*
- * Raises a doubt if the version in --at lies within a request that has deleted keys. A version stands for the end of its write.
- * So a user who subtracts 1 from the version of a deletion may still be after that deletion, and would conclude that
- * the keys are lost. This is only a further check, so its failures are ignored.
+ * Raises a doubt if the version in --at lies within a request that has deleted keys. A version stands for the end of
+ * its write. So a user who subtracts 1 from the version of a deletion may still be after that deletion, and would
+ * conclude that the keys are lost. This is only a further check, so its failures are ignored.
  */
 static Status
 doubt_within_deletion(const Undo *u)
