@@ -143,7 +143,8 @@ subtest 'a link that breaks only for the gateway' => sub {
 };
 
 subtest 'few open files' => sub {
-	my $small = Kvd::Gateway->new('small', $node)->under('sh', '-c', 'ulimit -n 256; exec "$@"', 'sh')->start->wait_ready;
+	my $small = Kvd::Gateway->new('small', $node)->under('sh', '-c', 'ulimit -n 256; exec "$@"', 'sh');
+	$small->start->wait_ready;
 	my @clients = map { $small->redis } 1 .. 150;
 	is_deeply([ grep { $_ ne 'PONG' } map { $_->call('PING') } @clients ], [], 'leave room for clients');
 	$small->stop;

@@ -48,7 +48,8 @@ is(loaded(qw(old old2)), '0 2 token', '... also in several records');
 is(loaded(qw(old a b)), '0 1 a b', 'a later record with a live field replaces the key');
 is(loaded(qw(a old b)), '0 a b', '... as a first one does');
 spew('h.json', '{"key":"h","type":"set","elements":[]}');
-like(kvctl('load h.json')->{err} . kvctl('redis HLEN h')->{out}, qr/without elements.*\n2$/, 'an empty set deletes nothing');
+like(kvctl('load h.json')->{err} . kvctl('redis HLEN h')->{out}, qr/without elements.*\n2$/,
+	'an empty set deletes nothing');
 is($node->stop, 0, 'the node stops');
 chdir '/' or die "cannot leave $dir: $!\n";
 done_testing;

@@ -65,7 +65,7 @@ typedef struct PoolKind {
 	 * client has closed (rule P7). May be NULL.
 	 */
 	bool (*has_write_left)(const Client *c);
-	/* Returns true if the client repeats no request after a timeout, so that its close gives nothing up. May be NULL. */
+	/* Returns true if the client repeats no request after a timeout, so its close gives nothing up. May be NULL. */
 	bool (*closes_when_done)(const Client *c);
 	/* Returns true if closes_when_done() is going to hold for a connection with these first bytes. May be NULL. */
 	bool (*will_close_when_done)(Slice came);
