@@ -123,7 +123,8 @@ subtest 'no leader in time' => sub {
 	for my $role (sort keys %node) {
 		my ($single, $pipeline, undef, $later) = @{ $clients{$role} };
 		like(answers($single, 1), qr/\A$UNKNOWN/, "$role: a worker's write gets the error");
-		like(answers($pipeline, 3), qr/\A$UNKNOWN-ERR not done: .*\n$UNKNOWN/, "$role: so does each write of a pipeline");
+		like(answers($pipeline, 3), qr/\A$UNKNOWN-ERR not done: .*\n$UNKNOWN/,
+			"$role: so does each write of a pipeline");
 		is(answers($later, 1), 'closed', "$role: a write that has done nothing still closes a worker");
 	}
 	$cluster->heal;

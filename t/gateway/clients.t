@@ -79,10 +79,17 @@ subtest 'CLIENT UNBLOCK' => sub {
 	my $waiter = $here->redis;
 	my $waiter_id = $waiter->call(qw(CLIENT ID));
 	$waiter->send_bytes(Kvd::Redis::encoded(qw(BLPOP none 0)));
+	ok(poll_until(sub { kvctl_at($cluster->leader, 'clients')->{out} =~ /^$waiter_id\t.*\tblpop\tchange\t/m },
+		60, 'it'), 'a blocked worker waits for a change');
 	like(($dashboard->ask([ qw(CLIENT UNBLOCK), $waiter_id ]))[0], qr/\A-NOPERM/, 'is for administrators');
 	poll_until(sub { $boss->call(qw(CLIENT UNBLOCK), $waiter_id) eq '1' }, 60, 'the client to wait');
 	is($waiter->answer, "*-1\r\n", '... who can use it');
 };
+
+my $last_use = sub { Kvd::Redis->new($cluster->leader->port)->ask([ AUTH => boss => $cluster->password('boss') ],
+	[qw(KVD PASSWORDS other)]) };
+my $use_before = join '', $last_use->();
+ok(poll_until(sub { join('', $last_use->()) ne $use_before }, 60, 'a use'), 'an idle connection uses its password');
 
 $cluster->administer(qw(cluster transfer), ($cluster->followers)[0]->name);
 sees($dashboard, 'dashboard worker', 'the next leader learns of all connections');

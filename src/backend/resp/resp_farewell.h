@@ -11,8 +11,8 @@
 
 /*
  * Ends the client's batch, and completes Client.out with the answers that are known and with those errors. Later calls
- * refuse what has arrived since. `is_cut_short` says that the present request has stopped at an unknown point. No request
- * of the client may run afterwards. This function neither waits nor changes shared memory.
+ * refuse what has arrived since. `is_cut_short` says that the present request has stopped at an unknown point. No
+ * request of the client may run afterwards. This function neither waits nor changes shared memory.
  */
 void resp_farewell(RespClient *k, bool is_cut_short);
 /* Calls resp_farewell() from outside of the protocol (PoolKind.put_last_answers()). */

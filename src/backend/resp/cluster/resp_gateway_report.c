@@ -53,6 +53,8 @@ read_own(int seat, ListedConnection *out)
 		return false;
 	if (!resp_roster_read(seat, &out->entry) || out->entry.id != out->view.is.id)
 		out->entry = (RespClientEntry){ .queued = -1, .version = 2 };
+	if (out->entry.blocked) /* The first waiter for a key waits at the leader, but not for it. */
+		out->view.is.waits_for = WAITS_FOR_CHANGE;
 	return true;
 }
 

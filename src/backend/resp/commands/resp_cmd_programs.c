@@ -8,6 +8,7 @@
 #include <stdlib.h>
 
 #include "backend/counters.h"
+#include "backend/password_use.h"
 #include "backend/resp.h"
 #include "backend/users.h"
 #include "cluster/resp_forward.h"
@@ -63,6 +64,8 @@ take_report(RespClient *k, const RespRequest *r, Buf *answer)
 	if (k->reporter == NULL && (k->reporter = calloc(1, sizeof *k->reporter)) == NULL)
 		return status_fail(ST_OUT_OF_MEMORY, "no memory for the connections of a gateway");
 	KV_TRY(take_rows(k->reporter, r, answer));
+	if (r->n > 4)
+		password_use_record(&identity()->credential);
 	if (resp_is_word(r->arg[3], "last"))
 		reported_end_round(k->reporter);
 	return ST_OK;
