@@ -128,6 +128,8 @@ sub check_reports
 	for my $program (@running) {
 		my ($name, @errors) = ($program->name, $program->said('error'));
 		my @answers = ((grep { /$ANSWER/ || !/$CLOSED/ } @errors), grep {/$ANSWER/} split /\n/, $program->log);
+		# Sidekiq adds a job with two writes. If a stop comes between them, a close would make it repeat the first.
+		@answers = grep { !/ERR not done: the server closes/ } @answers if $name =~ /\Asidekiq/;
 		is(join("\n", uniq @answers), '', "$name gets no error answer");
 		is(join(' ', $program->jobs_not_done, $program->jobs_done_twice), '', '... and runs each job once')
 			if $program->{queue};

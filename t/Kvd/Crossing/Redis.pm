@@ -57,7 +57,7 @@ my @TRAITS = (
 	[ qr/\Aobject\|(?:idletime|refcount)\z/, compare => 'access', not_redis => 1 ],
 	[ qr/\Aquit\z/, closes => 1 ],
 	[ qr/\Aclient\|list\z/, needs => undef ],
-	[ qr/\Akvd\|(?:clients|hotkeys|hottest|usage)\z/, needs => undef, compare => 'access', not_redis => 1 ],
+	[ qr/\Akvd\|(?:clients|hotkeys|hottest|programs|usage)\z/, needs => undef, compare => 'access', not_redis => 1 ],
 	[ qr/\Akvd\|limits\z/, needs => 'monitor', compare => 'access', not_redis => 1 ],
 	[ qr/\Aobject\|freq\z/, compare => 'access', not_redis => 1 ],
 	[ qr/\A(?:lastsave|client\|no-evict|config\|get|module\|list|(?:latency|slowlog)\|(?!reset).*)\z/,
