@@ -52,6 +52,7 @@ for my $node ($cluster->wait_leader, ($cluster->followers)[0]) {
 	my $name = $node->name;
 	ok(poll_until(sub { kvctl_at($node, 'clients')->{out} =~ /^$id\tapp\t.*\tworker\t.*\tgateway$/m },
 		60, 'the worker'), "kvctl clients shows it at $name");
+	sees(Kvd::Redis->new($node->port), 'dashboard worker', '... and so does CLIENT LIST');
 	ok(poll_until(sub { kvctl_at($node, 'top')->{out} =~ /$id +app /m }, 60, 'the worker'), '... and so does top');
 	ok(poll_until(sub { Kvd::Http->new($node->port)->ask(GET => '/v1/clients')->{body} =~ /"id":$id,"user":"app"/ },
 		60, 'the worker'), '... and the list of the console');
@@ -99,6 +100,11 @@ is($boss->call(qw(CLIENT KILL USER app)), 2, 'an administrator closes a user at 
 ok(is_closed($_), '... and the connection ends') for $worker, $dashboard;
 is($there->stop('TERM'), 0, 'a gateway stops');
 sees($boss, 'boss', '... and its connections leave the list');
+
+my $older = named($here, app => 'older');
+my $newer = $here->redis(undef);
+$newer->call(AUTH => app => $cluster->administer(qw(user passwd app --add)) =~ s/\s//gr);
+sees($newer, 'older', 'a user sees its connections with another password');
 $here->stop;
 $cluster->no_crashes;
 $cluster->stop_node($_, 'fast') for $cluster->running;

@@ -106,5 +106,12 @@ stays_within_limit 'large answers for clients that do not read' => sub {
 	poll_until(sub { $closed->() >= $before + 20 }, 120, 'the gateway to close them');
 	is($reader->call(qw(STRLEN large)), length $text, 'another client is served');
 };
+
+stays_within_limit 'large requests behind blocking commands' => sub {
+	my @workers = @_[ 0 .. 19 ];
+	my $sets = Kvd::Redis::encoded(SET => 'k', substr $text, 0, 500_000) x 20;
+	send_to_all(Kvd::Redis::encoded(qw(BLPOP none 2)) . $sets, @workers);
+	is(count_answers("*-1\r\n" . "+OK\r\n" x 20, @workers), 20, 'all are done');
+};
 $node->stop;
 done_testing;

@@ -55,22 +55,46 @@ is_served_here(const ConnectionView *v)
 	return v->is.id / REPORTED_ID_STEP == client_number() / REPORTED_ID_STEP;
 }
 
+/* A gateway cannot tell that a connection with another password is of the same user, but the leader can. */
+static Status
+take_reported(Slice listed, ListedConnections *elsewhere, KeyTable *here)
+{
+	Reader in = reader_of(listed.data, listed.len);
+	ListedConnection c;
+
+	while (reader_left(&in) > 0 && reported_decode(&in, &c))
+		if (!is_served_here(&c.view))
+			KV_TRY(buf_append(&elsewhere->buf, &c, sizeof c));
+		else if (strcmp(c.view.is.user, identity()->user) == 0 &&
+				 key_table_entry(here, slice_of(&c.view.is.id, sizeof c.view.is.id)) == NULL)
+			return ST_OUT_OF_MEMORY;
+	return ST_OK;
+}
+
+static bool
+is_reported_as_mine(const ConnectionView *v, const KeyTable *here)
+{
+	return strcmp(v->is.user, identity()->user) == 0 &&
+		   key_table_find(here, slice_of(&v->is.id, sizeof v->is.id)) != NULL;
+}
+
 Status
 op_connections(const char *command, const BehindGateways *more, ConnectionVisit visit, void *arg)
 {
-	Status st = ST_OK;
 	ListedConnections found = { 0 };
-	Reader reported = reader_of(more->listed.data, more->listed.len);
+	KeyTable here = { .entry_size = sizeof(Slice) };
 	ListedConnection c = { 0 };
 	size_t n;
 	bool of_all;
+	Status st;
 
 	KV_TRY(check_reach(ACCESS_MONITOR, command, &of_all));
+	st = take_reported(more->listed, &found, &here);
 	for (int seat = 0; seat < seats_high_water() && st == ST_OK; seat++)
-		if (activity_read(seat, &c.view) && (of_all || more->reaches_all || connection_is_mine(&c.view)))
+		if (activity_read(seat, &c.view) && (of_all || more->reaches_all || connection_is_mine(&c.view) ||
+											 is_reported_as_mine(&c.view, &here)))
 			st = buf_append(&found.buf, &c, sizeof c);
-	while (st == ST_OK && reader_left(&reported) > 0 && reported_decode(&reported, &c))
-		st = is_served_here(&c.view) ? ST_OK : buf_append(&found.buf, &c, sizeof c);
+	key_table_free(&here);
 	n = ARRAY_COUNT(found);
 	if (n > 0)
 		qsort(found.buf.data, n, sizeof c, oldest_first);

@@ -68,7 +68,7 @@ connection_close(Connection *n)
 		atomic_fetch_sub(&my_pool->open_links, 1);
 	work_keep_queued(&n->memory, 0);
 	buffer_budget_charge(&n->charge, (BufferCharge){ 0 });
-	intake_release(&n->intake);
+	intake_end(&n->intake);
 	member_remove(&n->member);
 	list_node_remove(&n->all);
 	list_node_remove(&n->sends);
@@ -163,7 +163,7 @@ may_receive(const Connection *n)
 {
 	const Client *c = n->member.client;
 
-	if (n->intake.waits && n->stage == STAGE_OPEN && n->gone_ns == 0)
+	if ((n->intake.waits || n->intake.is_full) && n->stage == STAGE_OPEN && n->gone_ns == 0)
 		return false;
 	if (c->input_ended || n->stage >= STAGE_CLOSING || !client_has_ahead(c))
 		return !c->input_ended;

@@ -18,10 +18,12 @@
 #define UNUSED_NS (1000 * MS_NS)
 /* The same for a client whose requests are under way, because they may wait for another client's large request. */
 #define PARKED_NS (10000 * MS_NS)
+/* How often a client with Intake.is_full looks whether there is room again. */
+#define FULL_NS (100 * MS_NS)
 
 static struct {
 	ListNode queue;
-	size_t allowed_bytes, waiting;
+	size_t allowed_bytes, waiting, exempt_bytes;
 } intakes = { .queue = { &intakes.queue, &intakes.queue } };
 
 void
@@ -72,7 +74,8 @@ allow_waiting(void)
 	}
 }
 
-void
+/* Gives up the allowance, and the place in the queue. */
+static void
 intake_release(Intake *in)
 {
 	if (list_node_is_alone(&in->queue))
@@ -103,11 +106,31 @@ input_of(const Client *c)
 	return c->in.len - (client_is_parked(c) ? 0 : c->in_at) + c->receiving.ahead.len - c->receiving.ahead_at;
 }
 
-/* Such a client may have to send all before it reads, or may wait for ever. user_memory bounds its input. */
+/* Such a client may have to send all before it reads, or may wait for ever, so it takes no turn. */
 static bool
 is_exempt(const Client *c)
 {
 	return c->pool.congested || c->park.on == PARK_CHANGE || c->input_ended || child_stop || child_retire;
+}
+
+/* Those that take no turn share a budget of their own. When it is used up, only their small requests are received. */
+static void
+count_exempt(Intake *in, size_t bytes)
+{
+	intakes.exempt_bytes = intakes.exempt_bytes - in->exempt_bytes + bytes;
+	in->exempt_bytes = bytes;
+	in->is_full = bytes >= FREE_BYTES && intakes.exempt_bytes > 4 * buffer_budget_for_requests();
+	if (!in->is_full)
+		return;
+	excuse_delay(in->member->client);
+	member_wake_at(in->member, loop_now_ns + FULL_NS);
+}
+
+void
+intake_end(Intake *in)
+{
+	count_exempt(in, 0);
+	intake_release(in);
 }
 
 void
@@ -121,6 +144,7 @@ intake_update(Intake *in)
 	if (!buffer_budget_is_set())
 		return;
 	in->held = is_exempt(c) ? 0 : input_of(c);
+	count_exempt(in, input_of(c) - in->held);
 	is_unused = !in->waits && in->held < in->allowance && loop_now_ns >= in->allowed_ns + patience_ns;
 	/* After some of its requests have ended, a pipeline lets the others go first. */
 	if (in->held < FREE_BYTES || in->held < before || is_unused)

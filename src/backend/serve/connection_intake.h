@@ -20,6 +20,9 @@ typedef struct Intake {
 	size_t held;
 	/* True if the connection must receive nothing until its allowance rises. */
 	bool waits;
+	/* The input of a client that needs no allowance, and whether such clients have so much that it receives no more. */
+	size_t exempt_bytes;
+	bool is_full;
 } Intake;
 
 void intake_begin(Intake *in, PoolMember *m);
@@ -27,7 +30,6 @@ void intake_begin(Intake *in, PoolMember *m);
 void intake_update(Intake *in);
 /* Returns about how many bytes the connection may receive at once, which is at most `most`. */
 size_t intake_portion(const Intake *in, size_t most);
-/* Gives up the allowance, and the place in the queue. */
-void intake_release(Intake *in);
+void intake_end(Intake *in);
 
 #endif

@@ -98,7 +98,8 @@ may_ask_leader(const RespClient *k)
 	ReplView v;
 
 	replstate_view(&v);
-	return k->txn == NULL && !k->client.linked && route_to_leader(&k->router, false) && v.leader != 0 &&
+	return k->txn == NULL && !k->router.from_node && !k->client.link.of_gateway &&
+		   route_to_leader(&k->router, false) && v.leader != 0 &&
 		   (users_are_remote() || (reported_may_exist() && clock_mono_ms() < v.leader_heard_ms + SILENT_MS));
 }
 
