@@ -67,6 +67,26 @@ SKIP: {
 	pasted('OK', "put\ttabbed\tvalue");
 	is(said(qw(get tabbed)), '0 value', 'a pasted TAB separates words');
 	said(qw(del tabbed));
+
+	say_why('control characters');
+	for my $value ("\e[31mERROR\e[0m disk", "a\x1fb", "a\x1e", "ab\x08c", "8=FIX\x019=5", "a\e]0;title\a",
+		"a\r\n\x01b") {
+		like(pasted('(?:OK|nothing was done)', qq{put control "$value"}, 'put late 1'),
+			qr/control character was pasted/, 'refused: ' . unpack 'H*', $value);
+	}
+	is(said(qw(scan --keys)), "0 cache:1\nn\n", 'neither these lines nor those after them have run');
+	my $lines = qq{put control "l1\r\n\r\nl2"};
+	script("$lines\n");
+	my $of_script = said(qw(get control));
+	said(qw(del control));
+	pasted('OK', $lines);
+	is(said(qw(get control)), $of_script, 'CR LF is stored as in a script');
+	for my $keys (qq{put control "ad"\e[D\e[Dbc}, qq{put control "abx\x7fcd"}, qq{control abcd\e[1;5D\cAput }) {
+		said(qw(del control));
+		pasted('(?:OK|nothing was done)', $keys);
+		is(said(qw(get control)), '0 abcd', 'keys that come at once still edit');
+	}
+	said(qw(del control));
 }
 
 say_why('an open quote continues');

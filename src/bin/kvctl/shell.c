@@ -381,16 +381,17 @@ read_command(const char *first_prompt, char **line)
 
 	while (is_accepted && *line != NULL && (quote = find_open_quote(*line, strlen(*line))) != '\0') {
 		char text[PROMPT_SIZE + 4], *next, *both;
+		const char *joint;
 		size_t size;
 
 		snprintf(text, sizeof text, "%.*s%c> ", (int) strlen(first_prompt) - 2, first_prompt, quote);
-		is_accepted = input_quoted_line(text, &next);
+		is_accepted = input_quoted_line(text, &next, &joint);
 		if (next == NULL && !ctl_interrupted)
 			break;
-		size = strlen(*line) + (next != NULL ? strlen(next) : 0) + 2;
+		size = strlen(*line) + (next != NULL ? strlen(next) : 0) + strlen(joint) + 1;
 		both = is_accepted && !ctl_interrupted ? malloc(size) : NULL;
 		if (both != NULL) {
-			snprintf(both, size, "%s\n%s", *line, next != NULL ? next : "");
+			snprintf(both, size, "%s%s%s", *line, joint, next != NULL ? next : "");
 			free(*line);
 			*line = both;
 		} else {

@@ -22,6 +22,7 @@
 #include "keys/redis_rows.h"
 #include "kvctl.h"
 #include "shell/history_file.h"
+#include "shell/key_stream.h"
 #include "shell/paste.h"
 #include "terminal/question.h"
 
@@ -49,29 +50,32 @@ refuse_line(char *line, const char *why)
 	return line;
 }
 
-/* A byte that was read too far, -1: none. */
-static int byte_ahead = -1;
+/* Bytes of the line under way that were read too far. */
+static unsigned char ahead[32];
+static size_t ahead_len;
 /* The line under way continues a quote. */
 static bool is_in_quote;
+static KeyStream keys_read;
 
 void
 input_drop_waiting(const char *reason)
 {
-	byte_ahead = -1;
+	ahead_len = 0;
 	if (paste_is_guarded())
 		paste_drop(reason);
 }
 
-/* The terminal collects lines from now on, so that a person can correct an answer. The editor turns that off again. */
+/* Enter sends LF from now on, and these local modes are on. The editor turns both off again. */
 static void
-collect_lines(void)
+cook_terminal(tcflag_t local_modes)
 {
 	struct termios modes;
 
 	if (!paste_is_guarded() || tcgetattr(STDIN_FILENO, &modes) != 0)
 		return;
-	modes.c_lflag |= ICANON;
-	/* If this fails, the answer is still read up to its end. */
+	modes.c_lflag |= local_modes;
+	modes.c_iflag |= ICRNL;
+	/* Only a terminal that is gone refuses this, and the next read reports that. */
 	(void) tcsetattr(STDIN_FILENO, TCSANOW, &modes);
 }
 
@@ -79,7 +83,14 @@ void
 input_prepare_question(void)
 {
 	input_drop_waiting("it must not answer this question");
-	collect_lines();
+	/* The terminal collects lines, so that a person can correct an answer. */
+	cook_terminal(ICANON);
+}
+
+void
+input_translate_enter(void)
+{
+	cook_terminal(0);
 }
 
 /* While something is read SIGINT is blocked, except in wait_for_input(): this is the mask there. */
@@ -214,22 +225,21 @@ static bool byte_lost;
 static ssize_t
 next_byte(char *out)
 {
-	if (byte_ahead < 0)
+	if (ahead_len == 0)
 		return wait_for_input() ? read(STDIN_FILENO, out, 1) : -1;
-	*out = (char) byte_ahead;
-	byte_ahead = -1;
+	*out = (char) ahead[0];
+	memmove(ahead, ahead + 1, --ahead_len);
 	return 1;
 }
 
 /* One character. Ctrl-C ends the line: libedit's own reader would go on waiting. */
 static int
-read_char(EditLine *e, wchar_t *out)
+next_char(wchar_t *out)
 {
 	mbstate_t state;
 	char bytes[16];
 	size_t have = 0;
 
-	(void) e;
 	for (;;) {
 		ssize_t n = next_byte(bytes + have);
 		size_t used;
@@ -244,8 +254,10 @@ read_char(EditLine *e, wchar_t *out)
 			if (used != (size_t) -1 && used != (size_t) -2 && (*out < 0x80 || *out >= 0xa0))
 				return 1;
 			/* What broke a character off begins the next one: it may be the end of the line. */
-			if (have > 1 && used == (size_t) -1)
-				byte_ahead = (unsigned char) bytes[have - 1];
+			if (have > 1 && used == (size_t) -1) {
+				memmove(ahead + 1, ahead, ahead_len++);
+				ahead[0] = (unsigned char) bytes[have - 1];
+			}
 			byte_lost = true;
 			*out = L'?';
 			return 1;
@@ -257,12 +269,40 @@ read_char(EditLine *e, wchar_t *out)
 static bool
 is_pasted(void)
 {
-	struct timeval now = { 0, 0 };
-	fd_set in;
+	return ahead_len > 0 || paste_has_input(0);
+}
 
-	FD_ZERO(&in);
-	FD_SET(STDIN_FILENO, &in);
-	return byte_ahead >= 0 || select(STDIN_FILENO + 1, &in, NULL, NULL, &now) > 0;
+/* Returns the byte that is `i` places ahead, or -1 if it has not come yet. */
+static int
+peek_byte(size_t i)
+{
+	/* One place stays free for next_char(). */
+	for (; ahead_len <= i; ahead_len++)
+		if (ahead_len + 1 == sizeof ahead || !paste_has_input(0) || read(STDIN_FILENO, ahead + ahead_len, 1) != 1)
+			return -1;
+	return ahead[i];
+}
+
+/*
+ * Gives libedit its next character. It would obey a pasted control character as a key, and so change the value. Such a
+ * character is shown as "?" instead, and its line is refused.
+ */
+static int
+read_char(EditLine *e, wchar_t *out)
+{
+	KeyVerdict verdict;
+
+	(void) e;
+	do {
+		int n = next_char(out);
+
+		if (n <= 0)
+			return n;
+		verdict = key_stream_take(&keys_read, *out, is_pasted(), peek_byte);
+	} while (verdict == KEY_SKIPPED);
+	if (verdict == KEY_PASTED)
+		*out = L'?';
+	return 1;
 }
 
 static unsigned char
@@ -332,6 +372,9 @@ input_open(Ctl *ctl)
 	el_source(editor, NULL);
 	/* Lines may be pasted while a command runs. A terminal that collects lines would cut a long one. */
 	el_set(editor, EL_SETTY, "-x", "-icanon", NULL);
+	/* A terminal that turns CR into LF would make two line ends of a pasted CR LF. */
+	el_set(editor, EL_SETTY, "-x", "-icrnl", NULL);
+	el_set(editor, EL_SETTY, "-d", "-icrnl", "-inlcr", NULL);
 	open_history();
 }
 
@@ -355,12 +398,14 @@ static bool
 edited_line(const char *prompt, char **line)
 {
 	bool may_be_cut = take_terminal();
+	struct termios modes;
 	const char *text;
 	int n = 0;
 
 	snprintf(prompt_text, sizeof prompt_text, "%s", prompt);
 	block_interrupts();
 	byte_lost = false;
+	key_stream_begin_line(&keys_read, is_in_quote, tcgetattr(STDIN_FILENO, &modes) == 0 ? modes.c_cc[VERASE] : -1);
 	el_resize(editor); /* the window may have another size by now */
 	text = el_gets(editor, &n);
 	sigprocmask(SIG_SETMASK, &waiting_mask, NULL);
@@ -373,6 +418,9 @@ edited_line(const char *prompt, char **line)
 	if (byte_lost)
 		*line = refuse_line(*line,
 			"you typed a byte that is not a character in this locale; write it as \"\\xHH\"");
+	else if (keys_read.has_pasted_control)
+		*line = refuse_line(*line, "a control character was pasted, shown as ?; write it as \"\\xHH\", "
+			"or take the value from a file: put KEY --file PATH");
 	else if (may_be_cut && n >= TTY_LINE_MAX)
 		*line = refuse_line(*line, "the terminal may have cut this line, which came before the prompt; paste it again");
 	else
@@ -459,12 +507,13 @@ input_line(const char *prompt, char **line)
 }
 
 bool
-input_quoted_line(const char *prompt, char **line)
+input_quoted_line(const char *prompt, char **line, const char **joint)
 {
 	bool is_accepted;
 
 	is_in_quote = true;
 	is_accepted = input_line(prompt, line);
 	is_in_quote = false;
+	*joint = keys_read.follows_crlf ? "\r\n" : "\n";
 	return is_accepted;
 }

@@ -24,8 +24,8 @@ paste_guard_begin(void)
 	is_guarding = true;
 }
 
-static bool
-has_input(int wait_ms)
+bool
+paste_has_input(int wait_ms)
 {
 	struct pollfd input = { .fd = STDIN_FILENO, .events = POLLIN };
 
@@ -41,7 +41,7 @@ paste_is_guarded(void)
 bool
 paste_is_waiting(void)
 {
-	return is_guarding && has_input(0);
+	return is_guarding && paste_has_input(0);
 }
 
 /*
@@ -56,8 +56,8 @@ read_and_count_lines(void)
 	char bytes[4096];
 	ssize_t n;
 
-	for (int wait_ms = FIRST_BYTE_MS; has_input(wait_ms) && (n = read(STDIN_FILENO, bytes, sizeof bytes)) > 0;
-		 wait_ms = QUIET_MS)
+	for (int wait_ms = FIRST_BYTE_MS;
+		 paste_has_input(wait_ms) && (n = read(STDIN_FILENO, bytes, sizeof bytes)) > 0; wait_ms = QUIET_MS)
 		for (ssize_t i = 0; i < n; i++) {
 			bool is_end = bytes[i] == '\n' || bytes[i] == '\r';
 

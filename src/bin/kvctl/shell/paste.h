@@ -15,6 +15,8 @@
  */
 void paste_guard_begin(void);
 bool paste_is_guarded(void);
+/* Returns true if standard input has something to read within wait_ms. */
+bool paste_has_input(int wait_ms);
 /* Returns true if input is waiting at the shell's terminal. It is always false outside of the shell. */
 bool paste_is_waiting(void);
 /* Reads and discards the waiting input. If there was any, a message gives the number of its lines and `reason`. */

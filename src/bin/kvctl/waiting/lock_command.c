@@ -353,6 +353,7 @@ lock_command_run(Ctl *ctl, char *const *command, uint64_t lease, uint64_t ttl_ms
 	if (ending != 0)
 		return EXIT_SIGNAL + ending;
 	(void) fflush(NULL);
+	input_translate_enter();
 	if (child_fork(&job.pid) != ST_OK)
 		return ctl_fail(ctl, ST_USAGE);
 	if (job.pid == 0)
