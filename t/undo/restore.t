@@ -140,6 +140,17 @@ subtest 'clients write while the operator reads the plan' => sub {
 		qr/4501 keys to bring back.*1 of the listed keys left alone.*OK \(4502 restored\)/s, 'restore counts');
 	is_deeply($redis->call(MGET => map {"pl:$_"} qw(changed added 4500 order written-later gone deleted-later)),
 		[ 'old', undef, 'old', 'new', 'new', 'new', undef ], 'only the listed changes are made');
+
+	$redis->ask([qw(MSET busy:changed old busy:quiet old)]);
+	$then = $c->put('other', 'x')->{version};
+	$redis->ask([qw(MSET busy:changed bad busy:quiet bad)], [qw(RPUSH busy:jobs first)]);
+	my @restore = (qw(restore --replace --prefix busy: --at), $then);
+	my $write = sub { $redis->ask([qw(SET busy:changed new)], [qw(RPUSH busy:jobs second)]); return "y\n" };
+	like(terminal($write, @restore)->{screen}, qr/2 of the listed keys left alone.*OK \(1 restored\)/s,
+		'listed keys that were written after the plan are counted');
+	is_deeply([ @{ $redis->call(qw(MGET busy:changed busy:quiet)) }, $redis->call(qw(LLEN busy:jobs)) ], [qw(new old 2)],
+		'... and keep these writes');
+	is(restore(@restore[ 1 .. $#restore ])->{out}, "2\n", 'a script restores them');
 	like(($redis->ask([ qw(KVD REVERT b), @$_[ 0, 1 ], $then, 'b', 'c', 0, $_->[2] ]))[0], qr/ticket/,
 		"refused: $_->[3]")
 		for [ qw(WRITE MISSING x), 'no ticket' ], [ qw(PLAN MISSING 123456789), 'a ticket for a plan' ],

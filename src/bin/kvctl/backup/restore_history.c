@@ -286,11 +286,13 @@ write_keys(Undo *u)
 	u->asked_ms = clock_mono_ms();
 	if (u->asks && !input_yes_while("Go on?", keep_while_asking, u))
 		return status_fail(ST_CONDITION_FAILED, "nothing was changed");
+	/* A person has agreed to lose only what was there at the plan. A script has to get past a busy writer. */
+	u->steps.only_unchanged = u->asks;
 	u->steps.after_step = shown ? show_progress : NULL;
 	st = revert_write(&u->steps);
 	if (shown)
 		(void) fputs("\r\033[K", stderr);
-	if (st == ST_OK && keys_to_write(&u->steps) < planned && !u->ctl->quiet)
+	if (st == ST_OK && keys_to_write(&u->steps) < planned && (u->asks || !u->ctl->quiet))
 		(void) fprintf(stderr,
 					   "%" PRIu64 " of the listed keys left alone: written, leased or expired meanwhile\n",
 					   planned - keys_to_write(&u->steps));

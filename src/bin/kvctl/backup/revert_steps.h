@@ -29,6 +29,8 @@ typedef struct RevertSteps {
 	Buf start, end;
 	/* The kinds of differences from KEY_MISSING up to this one are undone. */
 	Difference up_to;
+	/* A key that was written after the plan is left alone, even if the plan lists it. */
+	bool only_unchanged;
 	/* The id of the only shard to restore, or 0 for all shards. */
 	int shard;
 	/* The only database to restore, or -1 for all. */
