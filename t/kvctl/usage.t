@@ -106,6 +106,12 @@ subtest 'a cluster' => sub {
 	$gateway->stop;
 	ok(poll_until(sub { $last_used->() =~ /\Anew: \d+s ago, old: now\z/ }, 60, 'the use to age'),
 		'a connection uses its password while it is open');
+	for ([ app => $new ], [ boss => $leader->kvctl(qw(user add boss --admin))->{out} =~ s/\n//r ]) {
+		local @ENV{qw(KVD_USER KVD_PASSWORD)} = @$_;
+		my $shown = $leader->kvctl(qw(--format json user show))->{out};
+		like($shown, $_->[0] eq 'boss' ? qr/"last_used":"[^"]/ : qr/"connections":"any"\}/,
+			"user show without a name, as $_->[0]");
+	}
 	$cluster->stop_node($other);
 	like($last_used->(), qr/; unknown at ${\ $other->name}\z/, 'a node that does not answer is named');
 };

@@ -303,7 +303,7 @@ typedef struct Shown {
 	uint64_t until_ms;
 	char connections[8];
 	const char *login;
-	/* When the passwords were last used, or NULL in a list of users, which lacks that column. */
+	/* When the passwords were last used, or NULL if that column is left out. */
 	const char *last_used;
 } Shown;
 
@@ -498,14 +498,19 @@ static int
 read_users(Ctl *ctl, kv_client *client, UserAction action, const char *name)
 {
 	char last_used[PASSWORD_USE_TEXT] = "";
+	bool knows_use = false;
 	kv_value text = { 0 };
 	int code = kv_user(client, action == SHOW ? KV_USER_SHOW : KV_USER_LIST, name, NULL, 0,
 					   (int) ctl->timeout_ms, &text);
 
-	if (code == KV_OK && action == SHOW && name != NULL)
-		password_use_text(ctl, name, last_used);
-	code =
-		code == KV_OK ? show_users(ctl, text.data, action == SHOW ? last_used : NULL) : ctl_fail(ctl, code);
+	if (code == KV_OK && action == SHOW && text.len > 0) {
+		/* Without a NAME, only the answer tells whom it shows. */
+		char shown[SCRAM_USER_MAX + 1];
+
+		snprintf(shown, sizeof shown, "%.*s", (int) strcspn(text.data, "\t"), (const char *) text.data);
+		knows_use = password_use_text(ctl, shown, last_used);
+	}
+	code = code == KV_OK ? show_users(ctl, text.data, knows_use ? last_used : NULL) : ctl_fail(ctl, code);
 	kv_value_free(&text);
 	return code;
 }

@@ -18,6 +18,7 @@ typedef struct Uses {
 	const char *user;
 	uint64_t since_ms, last_ms[2];
 	size_t passwords;
+	bool has_answer;
 	/* A node that has not answered, or "". */
 	char silent[MEMBER_NAME_TEXT];
 } Uses;
@@ -31,6 +32,7 @@ ask_node(void *arg, const char *name, kv_client *node, Status st)
 	kv_answer *times = NULL;
 
 	if (st == ST_OK && kv_call(node, words, 3, NULL, &times) == KV_OK && times->count > 0) {
+		u->has_answer = true;
 		u->since_ms = max_u64(u->since_ms, (uint64_t) times->elements[0].integer);
 		u->passwords = min_u64(times->count - 1, 2);
 		for (size_t i = 0; i < u->passwords; i++)
@@ -56,7 +58,7 @@ describe(const Uses *u, size_t i, char *out, size_t size)
 								   : snprintf(out, size, "%s%s ago", name, age);
 }
 
-void
+bool
 password_use_text(Ctl *ctl, const char *user, char out[PASSWORD_USE_TEXT])
 {
 	Uses u = { .user = user };
@@ -68,4 +70,5 @@ password_use_text(Ctl *ctl, const char *user, char out[PASSWORD_USE_TEXT])
 		len += (size_t) describe(&u, i, out + len, PASSWORD_USE_TEXT - len);
 	if (len > 0 && u.silent[0] != '\0')
 		snprintf(out + len, PASSWORD_USE_TEXT - len, "; unknown at %s", u.silent);
+	return u.has_answer;
 }
