@@ -11,6 +11,7 @@ use Test::More;
 use FindBin;
 use lib "$FindBin::Bin/..";
 use Kvd::Browser;
+use Kvd::Gateway;
 use Kvd::Redis;
 use Kvd::StopPoint;
 use Kvd::Test;
@@ -55,6 +56,17 @@ subtest 'Restore makes the listed changes, in the chosen database' => sub {
 	$page->tap('#undo-write')->shows('#undo-result', qr/^Restored: 2 keys\. Left alone.*1 key/, 'the restore');
 	is(values_of($two, map {"pl:$_"} qw(1 new order1 2 3 4)), 'old - new new - new', 'later writes stay');
 	is(values_of($zero, qw(pl:1 pl:new pl:4)), 'bad bad -', 'another database stays');
+};
+
+subtest 'Restore leaves a listed key alone that was written after the preview' => sub {
+	$zero->call(qw(MSET late:1 old late:2 old));
+	my $then = now();
+	$zero->ask([qw(MSET late:1 bad late:2 bad)], [qw(RPUSH late:jobs first)]);
+	open_page('keys/late:')->tap('#undo');
+	preview($then, 2)->shows('#undo-result pre', qr/^overwrite late:1 overwrite late:2 delete late:jobs$/, 'listed');
+	$zero->ask([qw(SET late:1 new)], [qw(RPUSH late:jobs second)]);
+	$page->tap('#undo-write')->shows('#undo-result', qr/^Restored: 1 key\. Left alone.*2 keys/, 'they are counted');
+	is(values_of($zero, qw(late:1 late:2)) . $zero->call(qw(LLEN late:jobs)), 'new old2', '... and keep the writes');
 };
 
 subtest 'a time from History' => sub {
@@ -123,6 +135,28 @@ subtest 'never' => sub {
 	is($zero->call(qw(TTL n:dup)), -1, 'the word can be typed');
 };
 
+subtest 'the expiry field' => sub {
+	$zero->call(qw(SET ex:1 old EX), 150 * 3600);
+	my $deadline = $zero->call(qw(EXPIRETIME ex:1));
+	open_key('ex:1')->fill('textarea', 'mine');
+	is($page->run('document.querySelector(".expiry input").value'), '150h', 'is not rounded to days');
+	$zero->call(qw(SET ex:1 theirs));
+	$page->tap('dialog .main')->shows('dialog .message', qr/Somebody else/, 'an edit conflict');
+	# An hour passes in the browser alone, so a key that keeps its deadline has an hour less at the server.
+	$page->run('{ const real = Date.now; Date.now = () => real() + 3600e3; 0 }');
+	$page->tap('dialog .main');
+	closed();
+	cmp_ok(abs($deadline - 3600 - $zero->call(qw(EXPIRETIME ex:1))), '<', 1200, 'untouched, it keeps the deadline');
+	open_key('ex:1');
+	for ([ '1 5min', qr/space within a number/ ], [ '0', qr/leave it empty/ ], [ '1 0s', qr/space within/ ],
+		[ '0s', qr/leave it empty/ ]) {
+		$page->fill('.expiry input', $_->[0])->tap('dialog .main')->shows('dialog .message', $_->[1], "not $_->[0]");
+	}
+	$page->fill('.expiry input', '20 h')->tap('dialog .main');
+	closed();
+	cmp_ok(abs(20 * 3600 - $zero->call(qw(TTL ex:1))), '<', 1200, 'a space before the unit is allowed');
+};
+
 subtest 'double clicks' => sub {
 	$zero->call(qw(SET d:1 kept));
 	open_key('d:1')->tap('.buttons button:nth-child(2)', 2)->shows('.question', qr/Delete this key/, 'Delete asks');
@@ -156,6 +190,23 @@ subtest 'End' => sub {
 	like(($page->questions)[0], qr/^End connection \d+ from 127\S+ \(.*job-quiet/, '... names its connection');
 	ok(poll_until(sub { $zero->call(qw(CLIENT LIST)) !~ /job-quiet/ }, 60, 'the connection to end'), '... and ends it');
 	is($two->call('PING'), 'PONG', '... and no other');
+};
+
+subtest 'End behind a gateway' => sub {
+	my $gateway = Kvd::Gateway->new('gw', $node)->start->wait_ready;
+	my $far = $gateway->redis(undef);
+	$far->call(qw(CLIENT SETNAME), 'far-' . 'worker' x 20);
+	my $id = $far->call(qw(CLIENT ID));
+	open_page('clients')->fill('#client-filter', 'far-')->shows('#connection-note', qr/^1 connection/, 'is listed');
+	for my $width (1200, 390) {
+		$page->call('Emulation.setDeviceMetricsOverride',
+			{ width => $width, height => 800, deviceScaleFactor => 1, mobile => \0 });
+		ok($page->run('{ const b = document.querySelector("#connection-list button"); b.getBoundingClientRect().right
+			<= Math.min(innerWidth, b.closest(".card").getBoundingClientRect().right) }'), "End is in view at $width");
+	}
+	$page->tap('#connection-list button')->shows('#connection-result', qr/was ended/, 'it is ended');
+	like(($page->questions)[-1], qr/^End connection (?=\d{16} )$id /, '... by its exact id');
+	$gateway->stop;
 };
 
 subtest 'a user of some prefixes restores without a search' => sub {

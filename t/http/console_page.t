@@ -191,6 +191,25 @@ put_value('w');
 save();
 closed();
 is($leader->client->get('k')->{value}, 'w', 'a key is changed on the page of a follower');
+
+sub value_at { return $_[0]->kvctl(qw(--format json config get history_max_size))->{out} }
+sub open_setting { return $page->fill('#setting-filter', $_[0])->tap("#setting-list [data-name=$_[0]]") }
+sub open_at { return $page->visit('about:blank')->visit('http://localhost:' . $follower->port . "/#/$_[0]") }
+poll_until(sub { Kvd::Http->new($follower->port)->ask(GET => '/v1/settings')->{body} =~ /"shared":true/ }, 60,
+	'the feature level');
+open_at('clients')->shows('#hot-note', qr/does not lead.* at the leader, \S+:${\ $leader->port }\.$/,
+	'a follower says where the hot keys are');
+open_at('settings');
+open_setting('history_max_size')->fill('dialog input', '100MB')->press('Enter');
+$page->shows('#setting-result', qr/is now 100MB on all nodes/, 'a shared setting is saved at a follower');
+for my $member ($leader, $cluster->followers) {
+	ok(poll_until(sub { value_at($member) =~ /100MB/ }, 60, 'the value'), '... and a node has it');
+}
+$page->shows('[data-name=history_max_size] .from', qr/from cluster/, "... as the cluster's value");
+open_setting('history_max_size')->tap('dialog .buttons :nth-child(2)');
+$page->shows('#setting-result', qr/is removed, on all nodes/, 'the way back works');
+ok(poll_until(sub { value_at($leader) !~ /100MB/ }, 60, 'the default'), '... at the leader, too');
+open_at('keys');
 $follower->kvctl(qw(config set follower_requests redirect));
 $page->wait_for('document.querySelector("#elsewhere a") !== null', 'the page to see the setting');
 is($page->run('document.querySelector("#elsewhere a").href'), 'http://127.0.0.1:' . $leader->port . '/#/keys',
@@ -204,6 +223,9 @@ is($page->run('document.querySelectorAll("dialog .main").length'), 0, '... and d
 $page->run('document.querySelector("dialog").close(); location.hash = "#/"');
 $page->wait_for('document.getElementById("headline").checkVisibility()', 'the overview');
 like($page->run('document.getElementById("summary").textContent'), qr/follows ${\$leader->name}\b/, '... nor to lead');
+open_at('settings');
+open_setting('history_max_size')->shows('dialog', qr/kvctl config set --all history_max_size VALUE.* Close$/,
+	'... nor to save what only the leader can store');
 $page->quit;
 $cluster->stop_node($_) for $cluster->followers, $leader;
 

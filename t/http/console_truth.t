@@ -108,7 +108,7 @@ subtest 'settings' => sub {
 	$page->shows('[data-name=slow_log_length] .set', qr/^50$/, 'a setting is saved');
 	like(focused(), qr/^slow_log_length/, '... and keeps the focus');
 	$page->press('Enter')->shows('dialog .buttons', qr/Back to 200, from kvd\.conf/, 'the way back names its value');
-	$page->tap('dialog .buttons :nth-child(2)')->shows('#setting-result', qr/is now 200\.$/, '... and gives it');
+	$page->tap('dialog .buttons :nth-child(2)')->shows('#setting-result', qr/is now 200 on \S+\.$/, '... and gives it');
 
 	open_page('keys')->shows('#found', qr/keys/, 'another page');
 	$node->stop;

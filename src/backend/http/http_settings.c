@@ -11,6 +11,8 @@
 #include "common/kv_assert.h"
 #include "common/proto.h"
 #include "http_client.h"
+#include "storage/shard.h"
+#include "storage/wal.h"
 
 /* The most bytes that the body of a PUT may have. */
 #define CHANGE_MAX 4096
@@ -28,6 +30,14 @@ may_write(const ConfigItem *s)
 {
 	KV_DEBUG_ASSERT(permissions_were_refreshed());
 	return is_writable(s) && !config_is_guard(s->name) && (my_client->permissions.cluster & PERM_ADMIN) != 0;
+}
+
+/* Do other nodes share this setting, so that KVD SETTING changes it for all of them? */
+static bool
+is_shared(const ConfigItem *s)
+{
+	return (!wal_alone() || shard_number() != 0) && op_cluster_has_settings() &&
+		   !config_may_differ(s->name) && !config_is_guard(s->name);
 }
 
 static Status
@@ -67,6 +77,7 @@ put_setting(Buf *b, int i)
 	KV_TRY(put_text(b, "source", config_source_name(s.source)));
 	KV_TRY(put_text(b, "help", s.help));
 	KV_TRY(put_other_values(b, i, &s));
+	KV_TRY(buf_printf(b, "\"shared\":%s,", is_shared(&s) ? "true" : "false"));
 	return buf_printf(b, "\"restart\":%s,\"pending\":%s,\"guard\":%s,\"writable\":%s}",
 					  s.context == CONFIG_RESTART ? "true" : "false", s.restart_needed ? "true" : "false",
 					  config_is_guard(s.name) ? "true" : "false", may_write(&s) ? "true" : "false");

@@ -115,9 +115,13 @@ function hotKeyRow(hot) {
 		estimate(hot.reads), estimate(hot.writes));
 }
 
-async function showHotKeys() {
+/** @param {Me} me */
+async function showHotKeys(me) {
 	const { keys } = await getHotKeys();
 	mendList(byId('hot-list'), ...keys.map(hotKeyRow));
+	if (!me.leads)
+		return 'This node does not lead, so it counts only the reads that it answers itself. For all requests, run '
+			+ `kvctl hotkeys, or open this page at the leader${me.leader_address ? `, ${me.leader_address}` : ''}.`;
 	return keys.length > 0 ? '' : 'No key that you may read was used at this node.';
 }
 
@@ -141,7 +145,7 @@ async function fillCard(name, show) {
 export async function showClients(me) {
 	/* More or fewer hot keys would push another connection under the pointer. */
 	if (!byId('connection-list').matches(':hover'))
-		await fillCard('hot', showHotKeys);
+		await fillCard('hot', () => showHotKeys(me));
 	await fillCard('connection', () => showConnections(me));
 }
 

@@ -40,6 +40,8 @@ class Editor {
 		this.value = null;
 		/** The version whose TTL the field was filled with. */
 		this.expiryTag = '';
+		/** When that version expires, by the browser's clock. */
+		this.deadline = 0;
 		this.escaped = false;
 		this.warned = false;
 		this.name = make('input', { ...AS_TYPED, id: 'dialog-title', 'aria-label': 'Key', placeholder: 'Key',
@@ -154,6 +156,7 @@ class Editor {
 		this.putText(value?.bytes || new Uint8Array());
 		this.text.defaultValue = this.text.value;
 		this.expiryTag = value?.ttl ? value.tag : '';
+		this.deadline = value?.ttl ? Date.now() + value.ttl : 0;
 		this.expiry.value = this.expiry.defaultValue = value?.ttl ? shortSpan(value.ttl) : '';
 		const tooLarge = value !== null && value.bytes === null;
 		this.text.hidden = tooLarge;
@@ -203,10 +206,16 @@ class Editor {
 
 	/** The key gets the TTL that the field shows. That is rounded, so an untouched field keeps the exact deadline. */
 	expiryOption() {
-		if (this.expiry.value === this.expiry.defaultValue && this.value?.tag === this.expiryTag)
+		if (this.expiry.value !== this.expiry.defaultValue || this.deadline === 0)
+			return typedExpiryOption(this.expiry.value);
+		if (this.value?.tag === this.expiryTag)
 			return '&keep_ttl';
-		const typed = this.expiry.value.replace(/\s/g, '');
-		return /^(?:never)?$/i.test(typed) ? '' : `&ttl=${encodeURIComponent(typed)}`;
+		/* Somebody else has written the key, perhaps with another deadline. */
+		const left = Math.ceil(this.deadline - Date.now());
+		if (left > 0)
+			return `&ttl=${left}ms`;
+		this.deadline = 0;
+		throw new Error(`the deadline of this key has passed. Save again to store it for ${this.expiry.value}`);
 	}
 
 	/** @param {Event} event */
@@ -292,7 +301,7 @@ class Editor {
 		const existed = this.value !== null;
 		this.value = theirs;
 		this.question.hidden = true;
-		if (theirs?.bytes && sameBytes(theirs.bytes, mine) && !theirs.ttl && this.expiryOption() === '') {
+		if (theirs?.bytes && sameBytes(theirs.bytes, mine) && !theirs.ttl && isNever(this.expiry.value)) {
 			this.done(); /* what was to be saved; perhaps the browser has sent it twice */
 			return;
 		}
@@ -345,14 +354,32 @@ async function lastSummary(key, local) {
 	return versions.find((version) => version.type === 'put')?.summary;
 }
 
+/** @param {string} typed */
+function isNever(typed) {
+	return /^(?:never)?$/i.test(typed.trim());
+}
+
+/** @param {string} typed  into the expiry field */
+function typedExpiryOption(typed) {
+	if (isNever(typed))
+		return '';
+	if (/[\d.]\s+[\d.]/.test(typed))
+		throw new Error('the expiry has a space within a number. Write it as 15min or 90s');
+	const span = typed.replace(/\s/g, '');
+	if (/^0[0.]*[a-z]*$/i.test(span))
+		throw new Error('the expiry cannot be 0. For a key that never expires, leave it empty');
+	return `&ttl=${encodeURIComponent(span)}`;
+}
+
 /**
- * As the server takes a time: 90min, 12h.
+ * As the server takes a time, in the largest unit that is right within one percent: 150min, 12h.
  * @param {number} ms
  */
 function shortSpan(ms) {
 	/** @type {[number, string][]} */
 	const units = [[86400e3, 'd'], [3600e3, 'h'], [60e3, 'min'], [1e3, 's']];
-	const [size, name] = units.find(([unit]) => ms >= 2 * unit) || [1, 'ms'];
+	const [size, name] = units.find(([unit]) => Math.abs(Math.round(ms / unit) * unit - ms) <= ms / 100)
+		|| [1, 'ms'];
 	return `${Math.round(ms / size)}${name}`;
 }
 

@@ -80,7 +80,7 @@ function showPage() {
 	if (page === 'users')
 		showUsers();
 	if (page === 'settings')
-		void showSettings(me?.admin);
+		void showSettings(me);
 }
 
 /** @param {number} ms */
@@ -152,7 +152,7 @@ async function refresh() {
 		await showLimits();
 	if (!byId('settings').hidden && isDue('settings')) {
 		askedAt.settings = performance.now();
-		await showSettings();
+		await showSettings(user);
 	}
 	if (!user.monitor) {
 		showNoPermission();

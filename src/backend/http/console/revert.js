@@ -2,6 +2,7 @@
  * revert.js - the steps of KVD REVERT, by which the server brings keys back from its history.
  *
  * Each step of a plan gives a ticket. The writes carry these tickets, so they change only what the plan has found.
+ * A key that was written after the plan is left alone, even if the plan lists it.
  */
 import { callIn, wordBytes, wordOf } from './call.js';
 import { keyScope } from './server.js';
@@ -15,7 +16,6 @@ import { keyScope } from './server.js';
  * @property {number} database
  * @property {KeyRange[]} ranges
  * @property {string} scope   MISSING, CHANGED or ADDED: the differences up to this one are undone
- * @property {boolean} [onlyUnchanged]  a key that was written after the plan is left alone, even if the plan lists it
  * @property {number} [keptAt]  when all shards were last told to keep the moment
  */
 
@@ -110,8 +110,7 @@ export async function writeRevert(job, plan, goesOn = () => true) {
 		let { cursor } = step;
 		do {
 			await keepMoment(job);
-			const { next, writes } = await revertStep(job, 'WRITE', step.range, cursor, step.ticket,
-				...(job.onlyUnchanged ? ['UNCHANGED'] : []));
+			const { next, writes } = await revertStep(job, 'WRITE', step.range, cursor, step.ticket, 'UNCHANGED');
 			written += writes;
 			cursor = next;
 			if (!goesOn(written))
@@ -131,7 +130,7 @@ export async function writeRevert(job, plan, goesOn = () => true) {
 export async function revertKey(key, moment, isAsShown) {
 	/** @type {Reverting} */
 	const job = { moment, database: keyScope.database, ranges: [{ start: key, end: Uint8Array.of(...key, 0) }],
-		scope: 'CHANGED', onlyUnchanged: true };
+		scope: 'CHANGED' };
 	try {
 		const plan = await planRevert(job);
 		const [, , , expired, leased] = plan.counts;

@@ -563,6 +563,7 @@ export const getSlowRequests = () => getJson('v1/slow');
  * @property {boolean} restart   it takes effect at the next start
  * @property {boolean} pending   ... and that has not been yet
  * @property {boolean} writable  it can be changed here
+ * @property {boolean} shared    the cluster stores one value for this node and the others
  * @property {boolean} guard     no client can change it
  * @property {string} [pending_value]  what it will be after the restart
  * @property {string} [reset_value]    what it becomes if its stored value is removed

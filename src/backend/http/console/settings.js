@@ -1,20 +1,22 @@
 /**
- * settings.js - what this node is set to. What takes effect at once can be changed here.
+ * settings.js - what this node is set to. What takes effect at once can be changed here: for all nodes if they
+ * share the setting, and otherwise for this one.
  */
+import { callRedis } from './call.js';
 import { AS_TYPED, byId, fill, inputById, make, setText } from './dom.js';
+import { reachesLeader } from './permissions.js';
 import { changeSetting, failureText, getSettings } from './server.js';
 import { SETTING_GROUPS } from './setting_groups.js';
 
+/** @typedef {import('./server.js').Me} Me */
 /** @typedef {import('./server.js').Setting} Setting */
 
 const settingDialog = /** @type {HTMLDialogElement} */ (byId('dialog'));
 
 /** @type {Setting[]} */
 let settings = [];
-let isAdmin = false;
-
-/** These sources win over a value that is stored. */
-const WINNING_SOURCES = ['command line', 'environment'];
+/** @type {Me | null} */
+let settingsUser = null;
 
 /** @param {string | undefined} value */
 const settingText = (value) => value || 'empty';
@@ -62,8 +64,8 @@ function showList() {
 }
 
 /** main.js has them read again every few seconds. The list is made anew only if they have changed. */
-export async function showSettings(admin = isAdmin) {
-	isAdmin = admin;
+export async function showSettings(me = settingsUser) {
+	settingsUser = me;
 	try {
 		const found = await getSettings();
 		if (JSON.stringify(found) === JSON.stringify(settings) || settingDialog.open)
@@ -81,19 +83,36 @@ export async function showSettings(admin = isAdmin) {
  * @param {Setting} setting
  * @returns {(Node | string)[] | null}  null: it can
  */
-function otherWayToSet({ name, source, writable, restart, guard }) {
-	if (!isAdmin)
+function otherWayToSet({ name, source, writable, restart, guard, shared }) {
+	if (!settingsUser?.admin)
 		return ['Only an administrator can change settings.'];
-	if (WINNING_SOURCES.includes(source))
+	if (source === 'command line' || (source === 'environment' && !shared))
 		return [`The server's ${source} sets it, and wins over a value from here. `,
 			'Change it there, and restart the server.'];
-	if (writable)
+	if (writable && (!shared || reachesLeader(settingsUser)))
 		return null;
 	if (guard)
 		return ['It protects the node from clients. To change it, edit kvd.conf on the server, and run ',
 			make('code', {}, `kvctl ${restart ? 'restart' : 'reload'}`), '.'];
+	if (shared)
+		return [`To change it on all nodes, run this${restart ? ', then restart them' : ''}: `,
+			make('code', {}, `kvctl config set --all ${name} VALUE`)];
 	return [`To change it, run this on the server${restart ? ', then restart it' : ''}: `,
 		make('code', {}, `kvctl config set ${name} VALUE`)];
+}
+
+/**
+ * @param {Setting} setting
+ * @param {string | null} to  null: remove the stored value, which may be the cluster's or this node's
+ * @returns {Promise<string>}  what was changed, and where
+ */
+async function storeSetting({ name, shared, source }, to) {
+	if (!shared || (to === null && source !== 'cluster'))
+		return `${name} is now ${settingText((await changeSetting(name, to)).value)} on ${settingsUser?.node}.`;
+	if (await callRedis('KVD', 'SETTING', name, ...(to === null ? [] : [to])) !== 1)
+		throw new Error('the cluster does not store settings yet, so nothing was changed. Use kvctl config set --all');
+	return to === null ? `The cluster's value of ${name} is removed, on all nodes.`
+		: `${name} is now ${settingText(to)} on all nodes.`;
 }
 
 /** @param {Setting} setting */
@@ -104,9 +123,9 @@ function openSetting(setting) {
 	/** @param {string | null} to  null: remove the stored value */
 	const change = async (to) => {
 		try {
-			const now = await changeSetting(setting.name, to);
+			const result = await storeSetting(setting, to);
 			settingDialog.close();
-			setText(byId('setting-result'), `${now.name} is now ${settingText(now.value)}.`);
+			setText(byId('setting-result'), result);
 			await showSettings();
 			focusSetting(setting.name);
 		} catch (error) {
@@ -124,6 +143,9 @@ function openSetting(setting) {
 	make('h2', { id: 'dialog-title' }, setting.name),
 	make('p', { class: 'note' }, setting.help),
 	otherWay ? make('p', {}, ...otherWay) : value,
+	!otherWay && make('p', { class: 'note' }, setting.shared
+		? 'Save changes it on all nodes, except those whose command line sets it.'
+		: `Save changes it only on ${settingsUser?.node}.`),
 	make('p', { class: 'note' }, `Now ${settingText(setting.value)}; `,
 		setting.pending && `${settingText(setting.pending_value)} after a restart; `,
 		`by default ${settingText(setting.default)}.`),
