@@ -87,6 +87,8 @@ SKIP: {
 		is(said(qw(get control)), '0 abcd', 'keys that come at once still edit');
 	}
 	said(qw(del control));
+	$shell->(q{lock door -- sh -c 'echo asks$?; read word; echo "got $word"'}, qr/asks0/);
+	ok(defined $shell->("word\r", qr/got word.*> .*> \z/s), "Enter ends a line for a lock's command");
 }
 
 say_why('an open quote continues');
