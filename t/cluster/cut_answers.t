@@ -38,7 +38,8 @@ for my $pool (0, 2) {
 	my $redis = Kvd::Redis->new($follower->port);
 
 	$redis->call('SET', 'large', $LARGE);
-	for my $case (@CASES) {
+	# The SELECTs put the read into another frame than the write.
+	for my $case (@CASES, $pool ? [ 'INCR n; SELECT 1; SELECT 0; GET large', qr/^1\n\+OK\n\+OK\nLARGE$/ ] : ()) {
 		my ($pipeline, $expected) = @$case[ 0, $pool ? -1 : 1 ];
 		my @requests = map { Kvd::Redis::encoded(split / /) } split /; /, $pipeline;
 		$redis = Kvd::Redis->new($follower->port);

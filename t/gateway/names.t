@@ -52,7 +52,7 @@ my $redis = $gateway->redis;
 my $count = 0;
 ok(poll_until(sub { $gateway->metric('nodes_up') == 3 }, 60, 'all nodes'), 'spaces after the commas do no harm');
 
-for my $case ([ 'is silent', 100_000 ], [ 'fails', '0 fail' ]) {
+for my $case ([ 'is silent', 100_000 ], [ 'denies the names', '0 unknown' ], [ 'fails', '0 fail' ]) {
 	name_service($case->[1]);
 	move_lead();
 	is(eval { $redis->call(qw(INCR n)) }, ++$count, "a write follows the lead while the name service $case->[0]");

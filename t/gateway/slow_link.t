@@ -19,7 +19,7 @@ use constant { LARGE => 'v' x 14_000_000 };
 my $node = Kvd::Test->new('main')->init(max_value_size => '16MB')->start;
 my $direct = Kvd::Redis->new($node->port);
 my $address = '127.0.0.1:' . $node->port;
-my @cases = qw(medium_jobs small_jobs large_job large_value small_values);
+my @cases = qw(medium_jobs small_jobs large_job large_value small_values thin_link);
 my $network = Kvd::Proxy->start(map { $_ => $address } @cases);
 my %gateway;
 for my $case (@cases) {
@@ -27,6 +27,8 @@ for my $case (@cases) {
 	$gateway{$case} = Kvd::Gateway->new($case, $node)->start->wait_ready;
 	$network->set($case, rate => 1_000_000, delay => 20);
 }
+
+$network->set('thin_link', rate => 40_000, window => 65536);
 
 sub sent
 {
@@ -49,6 +51,7 @@ my @medium = map { sent(medium_jobs => qw(LPOP medium)) } 1 .. 130;
 my @small = map { sent(small_jobs => qw(LPOP small)) } 1 .. 500;
 my $worker = sent(large_job => qw(BLPOP large 0));
 my $writer = sent(large_value => SET => value => LARGE);
+my $patient = sent(thin_link => RPUSH => thin => 't' x 500_000);
 my @writers = map { sent(small_values => RPUSH => written => 'w' x 60_000) } 1 .. 250;
 
 is_deeply(failures(qr/\A\$200000\r\n/, @medium), [], 'many workers get their jobs of 200 kB');
@@ -58,6 +61,7 @@ is($writer->answer, "+OK\r\n", 'a value of 14 MB is stored');
 cmp_ok($network->counts('large_value')->{there}, '<', 2 * length LARGE, '... and is sent only once');
 is_deeply(failures(qr/\A:/, @writers), [], 'many writers push 60 kB each');
 is($direct->call(qw(LLEN written)), 250, '... once');
+is($patient->answer, ":1\r\n", 'a write also arrives on a far slower link');
 $_->stop for values %gateway;
 $node->stop;
 done_testing;

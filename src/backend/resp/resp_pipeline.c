@@ -68,6 +68,7 @@ resp_pipeline_begin_piece(RespClient *k)
 	if (bytes == 0)
 		return;
 	p->has_written = p->has_written && resp_owns_connection(k) && continues_with(k, bytes);
+	k->router.pipeline_writes = p->has_written;
 	p->is_piece_full = bytes >= PIPELINE_PIECE_BYTES;
 	p->has_met_writable_node = (p->has_met_writable_node && p->has_written) || !takes_no_writes(k);
 }

@@ -46,6 +46,7 @@ resp_pipeline_record_request(RespClient *k, int64_t flags, bool in_multi)
 	size_t *first_end = &k->batch.first_write_end;
 
 	k->has_written |= writes;
+	k->router.pipeline_writes |= writes;
 	k->pipeline.gets_dump |= (flags & RESP_SENDS_DUMP) != 0;
 	k->batch.waits = !in_multi && (flags & RESP_TIMEOUT_LAST) != 0;
 	if (*first_end == 0 || *first_end >= k->client.in_at)

@@ -13,12 +13,14 @@
 #include "port/clock.h"
 
 #define KEPT_NS (15000 * MS_NS)
+/* A reason stays at least this long, because two may alternate, such as a close and a reset. */
+#define SETTLE_NS (5000 * MS_NS)
 
 typedef struct Failure {
 	/* It must come first, as the key of common/key_table.h. */
 	Slice address;
 	char why[256];
-	uint64_t seen_ns;
+	uint64_t seen_ns, logged_ns;
 } Failure;
 
 static KeyTable failures = { .entry_size = sizeof(Failure) };
@@ -36,10 +38,12 @@ gateway_record_outcome(const char *address, const char *why)
 		key_table_remove(&failures, f);
 		return;
 	}
-	if (strcmp(f->why, why) != 0)
-		elog(LOG_LEVEL_WARNING, "the node at %s cannot be used: %s", address, why);
-	(void) snprintf(f->why, sizeof f->why, "%s", why);
 	f->seen_ns = clock_mono_ns();
+	if (strcmp(f->why, why) == 0 || (f->logged_ns != 0 && f->seen_ns < f->logged_ns + SETTLE_NS))
+		return;
+	elog(LOG_LEVEL_WARNING, "the node at %s cannot be used: %s", address, why);
+	(void) snprintf(f->why, sizeof f->why, "%s", why);
+	f->logged_ns = f->seen_ns;
 }
 
 Status

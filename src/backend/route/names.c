@@ -14,6 +14,8 @@
 
 /* A name with known addresses waits this long for newer ones. */
 #define PATIENCE_NS (100 * MS_NS)
+/* The addresses outlast their name while the node has answered there within this time. */
+#define ANSWERED_NS (5000 * MS_NS)
 /* Beyond this many names, the one that was not asked for the longest is forgotten. */
 #define NAMES_MAX 1024
 #define WHY_BYTES 160
@@ -23,7 +25,7 @@ typedef struct Name {
 	char host[MEMBERSHIP_ADDRESS_MAX + 1];
 	uint16_t port;
 	NetLookup lookup;
-	uint64_t began_ns;
+	uint64_t began_ns, answered_ns;
 	NetAddress address[NET_LOOKUP_ADDRESSES];
 	int n;
 	/* Why the last look-up has failed. */
@@ -55,7 +57,7 @@ take_answer(Name *name)
 		return;
 	if (st != ST_OK)
 		(void) snprintf(name->why, sizeof name->why, "%s", status_detail());
-	if (name->lookup.is_unknown)
+	if (name->lookup.is_unknown && clock_mono_ns() >= name->answered_ns + ANSWERED_NS)
 		name->n = 0;
 	net_lookup_drop(&name->lookup);
 }
@@ -99,6 +101,15 @@ names_ask(const char *host, uint16_t port)
 	if (net_lookup_begin(&name->lookup, host, port) != ST_OK)
 		(void) snprintf(name->why, sizeof name->why, "%s", status_detail());
 	return ST_OK;
+}
+
+void
+names_record_answer(const char *host, uint16_t port)
+{
+	Name *name = *place_of(host, port);
+
+	if (name != NULL)
+		name->answered_ns = clock_mono_ns();
 }
 
 Status

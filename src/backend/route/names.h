@@ -3,7 +3,8 @@
  *
  * A machine that fails often takes a name server with it, so a failover must not depend on one. Each new connection
  * still asks the name service. But if that is silent or fails, the addresses of its last answer are used. Only the
- * answer that there is no such name ends that, because the addresses may then belong to another node.
+ * answer that there is no such name ends that, because the addresses may then belong to another node. But they stay
+ * while a connection that was made to them is still answered.
  */
 #ifndef BACKEND_ROUTE_NAMES_H
 #define BACKEND_ROUTE_NAMES_H
@@ -17,5 +18,7 @@ KV_CHECK Status names_ask(const char *host, uint16_t port);
  * CANNOT_CONNECT with the reason if there are none.
  */
 KV_CHECK Status names_answer(const char *host, uint16_t port, NetAddress out[NET_LOOKUP_ADDRESSES], int *n);
+/* Records that the node of this name has answered on a connection. */
+void names_record_answer(const char *host, uint16_t port);
 
 #endif

@@ -541,11 +541,13 @@ accept_greeting(LinkClient *l, uint64_t shard)
 	return l->greeted;
 }
 
+/* `is_receiving` says that further bytes of a frame have just come, which its sender cannot see in its own socket. */
 static Status
-tell_clock(LinkClient *l)
+tell_clock(LinkClient *l, bool is_receiving)
 {
-	uint8_t features[1 + sizeof(Lsn)] = { LINK_FEATURES };
+	uint8_t features[1 + sizeof(Lsn) + 1] = { LINK_FEATURES };
 
+	features[1 + sizeof(Lsn)] = is_receiving;
 	l->told_since = outcome_log_since();
 	put_u64(features + 1, l->told_since);
 	l->signed_ns = clock_mono_ns();
@@ -584,7 +586,7 @@ greet_gateway(LinkClient *l, const Frame *f)
 	net_tune(l->client.conn.fd, SOCKET_BYTES, 0);
 	login_listens();
 	KV_TRY(gateway_link_tell_status(l->gateway, false));
-	return tell_clock(l);
+	return tell_clock(l, false);
 }
 
 static Status
@@ -606,7 +608,7 @@ take_frame(LinkClient *l, const Frame *f)
 	if (!l->greeted && (f->kind != FRAME_HELLO || !accept_greeting(l, f->id)))
 		return frame_put(&l->client.out, FRAME_DECLINE, 0, slice_of(NULL, 0));
 	if (f->kind == FRAME_HELLO || f->kind == FRAME_CLOCK) {
-		st = tell_clock(l);
+		st = tell_clock(l, false);
 	} else if (f->kind == FRAME_REQUEST || f->kind == FRAME_IDENTIFIED || f->kind == FRAME_RECALL) {
 		st = take_request(l, f);
 		client_switch(&l->client);
@@ -743,7 +745,7 @@ link_server_handle(Client *c)
 	}
 	/* On a slow link, the peer's request for a sign of life is stuck after its other requests, so send one unasked. */
 	if (l->greeted && c->in_at < c->in.len && c->activity->heard_ns >= l->signed_ns + LINK_SIGN_NS)
-		KV_TRY(tell_clock(l));
+		KV_TRY(tell_clock(l, true));
 	KV_TRY(send_backlogs(l));
 	return status_if_interruption(st);
 }
