@@ -92,28 +92,6 @@ resp_pipeline_has_rest(const RespClient *k)
 	return has_written(k) && continues_with(k, received_ahead(&k->client).len);
 }
 
-PipelineRest
-resp_pipeline_rest(Client *c)
-{
-	RespClient *k = resp_client(c);
-	size_t ahead = received_ahead(c).len;
-
-	if (k->pipeline.has_ended ? k->pipeline.last_error == NULL : !resp_pipeline_has_rest(k))
-		return (PipelineRest){ 0 };
-	/* The caller may keep these bytes waiting for longer than a pause. */
-	k->pipeline.has_next_piece |= ahead > 0;
-	if (k->pipeline.is_piece_full || ahead >= PIPELINE_PIECE_BYTES || c->receiving.request_since_ns != 0)
-		return (PipelineRest){ .is_due = true, .pause_ns = PIPELINE_PAUSE_NS };
-	return (PipelineRest){ .is_due = ahead > 0 };
-}
-
-Status
-resp_pipeline_copy_rest(const Client *c, size_t at, Buf *rest)
-{
-	KV_TRY(buf_append_slice(rest, slice_after(slice_buf(&c->in), at)));
-	return buf_append_slice(rest, received_ahead(c));
-}
-
 /* Looks at the complete requests in `bytes`, until it has found a write and at least `enough` requests. */
 static Contents
 contents_of(Slice bytes, size_t enough)
@@ -146,6 +124,43 @@ contents_of(Slice bytes, size_t enough)
 	buf_free(&parser.args.buf);
 	buf_free(&parser.copies);
 	return all;
+}
+
+/*
+ * Some libraries send each request of a pipeline by itself. So a client that has just written is watched for a moment
+ * before it is closed, and gets no answers meanwhile. Returns true if it has sent several requests all the same.
+ */
+static bool
+sends_without_answers(RespClient *k)
+{
+	RespPipeline *p = &k->pipeline;
+
+	p->is_watched |= has_written(k) && clock_mono_ns() < p->piece_ended_ns + PIPELINE_GAP_NS;
+	return p->is_watched && has_written(k) && contents_of(received_ahead(&k->client), 2).requests >= 2;
+}
+
+PipelineRest
+resp_pipeline_rest(Client *c)
+{
+	RespClient *k = resp_client(c);
+	size_t ahead = received_ahead(c).len;
+
+	if (k->pipeline.has_ended && k->pipeline.last_error == NULL)
+		return (PipelineRest){ 0 };
+	if (!k->pipeline.has_ended && !resp_pipeline_has_rest(k) && !sends_without_answers(k))
+		return (PipelineRest){ .pause_ns = k->pipeline.is_watched ? PIPELINE_GAP_NS : 0 };
+	/* The caller may keep these bytes waiting for longer than a pause. */
+	k->pipeline.has_next_piece |= ahead > 0;
+	if (k->pipeline.is_piece_full || ahead >= PIPELINE_PIECE_BYTES || c->receiving.request_since_ns != 0)
+		return (PipelineRest){ .is_due = true, .pause_ns = PIPELINE_PAUSE_NS };
+	return (PipelineRest){ .is_due = ahead > 0 };
+}
+
+Status
+resp_pipeline_copy_rest(const Client *c, size_t at, Buf *rest)
+{
+	KV_TRY(buf_append_slice(rest, slice_after(slice_buf(&c->in), at)));
+	return buf_append_slice(rest, received_ahead(c));
 }
 
 bool

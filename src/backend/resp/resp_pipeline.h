@@ -16,6 +16,8 @@
  * - It began to arrive before that piece was answered. A network divides a pipeline in this way.
  * - It follows within PIPELINE_PAUSE_NS, and one of the two has at least PIPELINE_PIECE_BYTES. A library divides a
  *   pipeline only when its buffer is full, and the smallest such buffer has 4 kB.
+ *
+ * Before a close, it also does if it follows within PIPELINE_GAP_NS, and further requests follow it without an answer.
  */
 #ifndef BACKEND_RESP_PIPELINE_H
 #define BACKEND_RESP_PIPELINE_H
@@ -26,6 +28,8 @@
 
 #define PIPELINE_PIECE_BYTES 4000
 #define PIPELINE_PAUSE_NS (1000 * MS_NS)
+/* A library that sends each request of a pipeline by itself pauses for less than this. */
+#define PIPELINE_GAP_NS (100 * MS_NS)
 
 /* Call these two before RespClient.batch is reset for a new batch, and after the batch's last request. */
 void resp_pipeline_begin_piece(RespClient *k);
