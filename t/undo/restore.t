@@ -148,7 +148,8 @@ subtest 'clients write while the operator reads the plan' => sub {
 	my $write = sub { $redis->ask([qw(SET busy:changed new)], [qw(RPUSH busy:jobs second)]); return "y\n" };
 	like(terminal($write, @restore)->{screen}, qr/2 of the listed keys left alone.*OK \(1 restored\)/s,
 		'listed keys that were written after the plan are counted');
-	is_deeply([ @{ $redis->call(qw(MGET busy:changed busy:quiet)) }, $redis->call(qw(LLEN busy:jobs)) ], [qw(new old 2)],
+	is_deeply([ @{ $redis->call(qw(MGET busy:changed busy:quiet)) }, $redis->call(qw(LLEN busy:jobs)) ],
+		[qw(new old 2)],
 		'... and keep these writes');
 	is(restore(@restore[ 1 .. $#restore ])->{out}, "2\n", 'a script restores them');
 	like(($redis->ask([ qw(KVD REVERT b), @$_[ 0, 1 ], $then, 'b', 'c', 0, $_->[2] ]))[0], qr/ticket/,
