@@ -121,6 +121,7 @@ for my $name (qw(KVD_USER KVD_SSLMODE)) {
 	refuses("an empty $name", do { local $ENV{$name} = ''; command('del a') }, "$name is empty");
 }
 for my $case ([ 'sheet.tsv', "\xef\xbb\xbfsku\tprice\na\t2\n", 'a heading' ],
+	[ 'title.tsv', "Prices\t\n\t\na\t2\n", 'a title' ],
 	[ 'zero.csv', "key,value,ttl_ms\na,2,0\n", 'ttl_ms is 0' ],
 	[ 'joined.csv', "\xef\xbb\xbfkey,value\na,2\n" x 2, 'another file begins' ])
 {

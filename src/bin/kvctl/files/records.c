@@ -92,6 +92,17 @@ is_blank_line(const char *line, size_t len)
 	return i == len;
 }
 
+/* Returns true for a line without a value that an empty row follows. dump writes no empty rows. */
+static bool
+is_title(const Lines *l, const char *line, size_t len)
+{
+	const char *next = (const char *) l->buf.data + l->at;
+	const char *end = l->at < l->buf.len ? memchr(next, '\n', l->buf.len - l->at) : NULL;
+
+	return line[len - 1] == '\t' && end != NULL &&
+		   is_blank_line(next, (size_t) (end - next) - (end > next && end[-1] == '\r'));
+}
+
 static Status
 tsv_next(Records *r, bool first, bool skip, Record *out, bool *found)
 {
@@ -114,6 +125,9 @@ tsv_next(Records *r, bool first, bool skip, Record *out, bool *found)
 		return status_fail(ST_USAGE,
 						   "is this line a heading? Use --header if it names the columns, --tsv if it is a "
 						   "record");
+	if (first && !r->form_is_sure && is_title(l, line, len))
+		return status_fail(
+			ST_USAGE, "is this line a title? Remove it, or use --tsv if it is a key with an empty value");
 	if (skip)
 		return ST_OK;
 	if (!r->form_is_sure) {
