@@ -70,7 +70,7 @@ test_lists(void **state)
 static void
 test_directory(void **state)
 {
-	Ctl ctl = { .dir = "d", .port = "5" };
+	Ctl ctl = { .dir = ".", .port = "5" };
 	char uri[50];
 
 	(void) state;

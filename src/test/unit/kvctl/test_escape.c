@@ -138,7 +138,7 @@ test_records_round_trip(void **state)
 		if (r.key.len == 0)
 			r.key.len = 1;
 		if (json)
-			r.ttl_ms = prng_below(&prng, 3) * prng_below(&prng, UINT64_C(1) << 53);
+			r.expires_ms = prng_below(&prng, 3) * prng_below(&prng, UINT64_C(1) << 53);
 		buf_clear(&line);
 		assert_int_equal(json ? json_write(&line, &r) : tsv_write(&line, &r), ST_OK);
 		assert_ptr_equal(memchr(line.data, '\n', line.len), line.data + line.len - 1);
@@ -146,7 +146,7 @@ test_records_round_trip(void **state)
 			fail_msg("%s: %.*s", status_detail(), (int) line.len, (char *) line.data);
 		assert_true(slice_eq(slice_of(back.key.data, back.key.len), slice_of(r.key.data, r.key.len)));
 		assert_true(slice_eq(slice_of(back.value.data, back.value.len), slice_of(r.value.data, r.value.len)));
-		assert_int_equal(back.ttl_ms, r.ttl_ms);
+		assert_int_equal(back.expires_ms, r.expires_ms);
 	}
 	record_buf_free(&memory);
 	buf_free(&line);
