@@ -15,7 +15,8 @@
  */
 #define REST_BYTES (22 * MB - 3 * MB / 8)
 #define REST_BACKEND_BYTES INT64_C(7104)
-#define REST_CONNECTION_BYTES INT64_C(1024)
+/* A connection has a seat, and there is a row for one behind a gateway (backend/reported.h). */
+#define REST_CONNECTION_BYTES INT64_C(1024 + 600)
 /*
  * By default a node allows CONNECTIONS_LEAST connections, and one more for each BYTES_FOR_CONNECTION of shared memory
  * beyond the least that it needs.

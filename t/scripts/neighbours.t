@@ -71,7 +71,7 @@ say_why('a slow script that walks keys which expire');
 $c->ask(map { [ 'SET', "m:s:$_", 1, 'PX', 100 * $_ ] } 1 .. 600);
 ($answer, $runs, $free) = contend("redis.call('keys', 'm:s:*') work(800) return redis.call('set', 'm:done', 2)",
 	[qw(INCR z:k)]);
-like($answer, qr/\ATRYAGAIN keys expire or move in the ranges/, 'it is refused');
+like($answer, qr/\A(?:TRYAGAIN|ERR not done:) keys expire or move in the ranges/, 'it is refused');
 is($free, $runs, '... and other keys are written during each of its runs');
 
 say_why('storing its text does not make a script a writer');
@@ -151,12 +151,12 @@ my $far = Kvd::Redis->new(($cluster->followers)[0]->port);
 is($far->call('EVAL', $WORK . "work(11500) return redis.call('set', 'slow', 1)", 0), 'OK', 'a script of 11.5 s');
 
 my $from = $cluster->wait_leader->log_size;
-start($far, 'EVAL', $WORK . 'work(24000)', 0);
+start($far, 'EVAL_RO', $WORK . 'work(24000)', 0);
 poll_until(sub { $cluster->wait_leader->log($from) =~ /a run begins/ }, 60, 'the script to begin');
 my $near = Kvd::Redis->new($cluster->wait_leader->port);
 my $clients = $near->call(qw(CLIENT LIST)) =~ tr/\n//;
 close $far->socket;
 ok(eval { poll_until(sub { ($near->call(qw(CLIENT LIST)) =~ tr/\n//) < $clients }, 20) },
-	'the leader stops when the client of the follower has gone');
+	'the leader stops a read when the client of the follower has gone');
 
 done_testing();

@@ -88,7 +88,7 @@ what_is_wrong_changes_nothing(void **state)
 		const char *text;
 		mode_t mode;
 	} wrong[] = { { ONE "\n", 0640 },    { ONE "\n", 0604 },      { "", 0600 },
-				  { "\n\n", 0600 },      { ONE "0\n", 0600 },     { " " ONE, 0600 },
+				  { "\n\n", 0600 },      { ONE "0\n", 0600 },     { "-" ONE, 0600 },
 				  { ONE " " TWO, 0600 }, { TWO "\nxyz\n", 0600 }, { "g" TWO, 0600 } };
 	uint8_t proof[SECRET_PROOF];
 

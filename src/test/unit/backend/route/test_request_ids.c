@@ -7,7 +7,7 @@
 
 #include <cmocka.h>
 
-#include "../../../../backend/route/link.h"
+#include "../../../../backend/route/link_origin.h"
 #include "ipc/nodestate.h"
 
 /* The first two bytes of an id select a fence, so they repeat among this many ids. */
@@ -23,7 +23,7 @@ act_as_gateway(void **state)
 
 	(void) state;
 	nodestate_shmem_init(&node);
-	node.is_gateway = true;
+	link_origin = &link_origin_of_gateway;
 	return 0;
 }
 
