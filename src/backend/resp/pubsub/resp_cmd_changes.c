@@ -150,7 +150,7 @@ put_expiry(void *arg, const Event *e)
 static Status
 put_in_order(void *arg, const Event *e)
 {
-	KV_TRY(expiries_read(&((RespChanges *) arg)->expiries, e->revision + 1, put_expiry, arg));
+	KV_TRY(expiries_read(&((RespChanges *) arg)->expiries, e->revision, true, put_expiry, arg));
 	return put_event(arg, e);
 }
 
@@ -174,7 +174,7 @@ read_page(RespClient *k, RespChanges *c, FeedPage *page)
 	else
 		return watch_park(&k->client, c->watch, 0);
 	KV_TRY(watch_read(&k->client, c->watch, put_in_order, c, page));
-	return expiries_read(&c->expiries, page->cursor, put_expiry, c);
+	return expiries_read(&c->expiries, page->cursor, false, put_expiry, c);
 }
 
 /*

@@ -28,6 +28,8 @@
 /* An unused journal stays this long, so that clients which come and go cause no new scan. */
 #define UNUSED_NS (MS_NS * 1000 * 3600)
 #define ADVANCE_NS (1000 * MS_NS)
+/* In a kept version, this bit marks an expiry that follows its write, whose deadline was in the past. */
+#define FOLLOWS_WRITE (UINT64_C(1) << 63)
 
 typedef struct ExpiryJournal {
 	ListNode all;
@@ -41,6 +43,8 @@ typedef struct ExpiryJournal {
 	uint64_t dropped;
 	/* The journal has all events from this cursor on. */
 	uint64_t floor;
+	/* The revision of the last event that was no expiry. */
+	uint64_t written;
 	/* The cursor and the offset at which the last reader has joined. The next one usually begins just after that. */
 	uint64_t joined_cursor, joined_at;
 	size_t readers;
@@ -78,7 +82,7 @@ event_at(const ExpiryJournal *j, size_t offset, Event *e)
 
 	if (rest.len == 0 || !scope_take_event(&r, e))
 		return 0;
-	e->revision = e->entry.version;
+	e->revision = e->entry.version & ~FOLLOWS_WRITE;
 	return rest.len - reader_left(&r);
 }
 
@@ -89,9 +93,11 @@ keep_event(void *journal, const Event *e)
 	ExpiryJournal *j = journal;
 	Event kept = *e;
 
-	if (e->kind != EVENT_EXPIRE)
+	if (e->kind != EVENT_EXPIRE) {
+		j->written = e->revision;
 		return ST_OK;
-	kept.entry.version = e->revision;
+	}
+	kept.entry.version = e->revision | (e->revision == j->written ? FOLLOWS_WRITE : 0);
 	KV_TRY(scope_put_event(&j->events.bytes, &kept, true));
 	while (queue_bytes(&j->events).len > JOURNAL_BYTES) {
 		size_t len = event_at(j, 0, &kept);
@@ -255,13 +261,16 @@ expiries_advance(ExpiryReader *r, uint64_t *position)
 }
 
 Status
-expiries_read(ExpiryReader *r, uint64_t cursor, EventVisit visit, void *arg)
+expiries_read(ExpiryReader *r, uint64_t revision, bool before_write, EventVisit visit, void *arg)
 {
 	const ExpiryJournal *j = r->journal;
 	Event e;
 
-	for (size_t len; j != NULL && (len = event_at(j, r->at - j->dropped, &e)) > 0 && e.revision < cursor;
-		 r->at += len)
+	for (size_t len; j != NULL && (len = event_at(j, r->at - j->dropped, &e)) > 0; r->at += len) {
+		if (e.revision >= revision && !(before_write && e.entry.version == revision))
+			break;
+		e.entry.version = e.revision;
 		KV_TRY(visit(arg, &e));
+	}
 	return ST_OK;
 }

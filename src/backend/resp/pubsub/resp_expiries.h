@@ -30,7 +30,11 @@ void expiries_leave(ExpiryReader *r);
  * lacks events that this reader needs. REQUIRES that no read is open.
  */
 bool expiries_advance(ExpiryReader *r, uint64_t *position);
-/* Visits the unread events whose revisions are below `cursor`. They may be outside the reader's prefix. */
-KV_CHECK Status expiries_read(ExpiryReader *r, uint64_t cursor, EventVisit visit, void *arg);
+/*
+ * Visits the next expiries below `revision`. With before_write, those that precede the write of that revision follow.
+ * They may be outside the reader's prefix.
+ */
+KV_CHECK Status expiries_read(ExpiryReader *r, uint64_t revision, bool before_write, EventVisit visit,
+							  void *arg);
 
 #endif
