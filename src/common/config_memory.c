@@ -13,10 +13,10 @@
  * The shared memory that config_memory_parts() does not count, with room for rounding up to a large page.
  * t/process/memory_setting.t checks it.
  */
-#define REST_BYTES (22 * MB - 3 * MB / 8)
+#define REST_BYTES (21 * MB)
 #define REST_BACKEND_BYTES INT64_C(7104)
 /* A connection has a seat, and there is a row for one behind a gateway (backend/reported.h). */
-#define REST_CONNECTION_BYTES INT64_C(1024 + 600)
+#define REST_CONNECTION_BYTES INT64_C(1624)
 /*
  * By default a node allows CONNECTIONS_LEAST connections, and one more for each BYTES_FOR_CONNECTION of shared memory
  * beyond the least that it needs.
@@ -300,8 +300,8 @@ take_maxclients(Config *c, MemoryNamed *named, MemoryLimits limits)
 	share(&without, others, 0);
 	left = limits.total - larger(limits.total / 8, WORKERS_BYTES) - config_memory_parts(&without) -
 		   rest(&without);
-	c->max_connections =
-		smaller(c->max_connections, without.max_connections + larger(left, 0) / 2 / REST_CONNECTION_BYTES);
+	c->max_connections = smaller(c->max_connections,
+								 without.max_connections + larger(left, 0) / 4 * 3 / REST_CONNECTION_BYTES);
 }
 
 void

@@ -27,7 +27,7 @@ sub redis   { return Kvd::Redis->new($node->port)->call(@_) } # the binary clien
 sub with    { return (args => [ map { ('-c', $_) } @_ ]) }
 sub large   { return $_[0] x (16 * MB) }
 
-for my $connections ([], ['max_connections=10000'], [ 'max_connections=65536', 'max_backends=1024' ]) {
+for my $connections ([], ['max_connections=10000'], [ 'max_connections=40000', 'max_backends=1024' ]) {
 	$node->start(with('memory=301MB', @$connections, 'memtable_size=40MB'));
 	my $mapped = $node->client->stats->{'memory.mapped'};
 	ok($mapped <= 301 * MB && $mapped > 290 * MB, "memory = 301MB is what it maps (@$connections)")
@@ -39,7 +39,7 @@ for my $connections ([], ['max_connections=10000'], [ 'max_connections=65536', '
 my ($least) = slurp("$FindBin::Bin/../../doc/configuration.md") =~ /(\d+MB), the least/;
 is($node->start(with("memory=$least"))->stop, 0, "$least, the least that the manual names");
 is($node->start(with(@$_))->stop, 0, "@$_")
-	for ['memory=201MB'], [ 'memory=207MB', 'max_connections=2048' ];
+	for ['memory=201MB'], [ 'memory=208MB', 'max_connections=2048' ];
 unlike($node->log, qr/more than memory/, 'there was no warning');
 $node->start(with('memory=100MB'));
 like($node->log, qr/WARNING.*takes \d+ MB .* more than memory = 100MB/, 'a value that is too small gets one');

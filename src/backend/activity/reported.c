@@ -63,8 +63,19 @@ Status
 reported_shmem_init(void *mem)
 {
 	table = mem;
+	/* After a crash, only the rows that were in use are cleared, because the others have taken no memory. */
+	memset(table, 0,
+		   sizeof *table +
+			   min_u64(atomic_load(&table->high_water), (uint64_t) config.max_connections) * sizeof(Row));
 	table->capacity = (uint32_t) config.max_connections;
 	return ST_OK;
+}
+
+Growing
+reported_memory(void)
+{
+	return (Growing){ .memory = slice_of(table->row, table->capacity * sizeof(Row)),
+					  .used = atomic_load(&table->high_water) * sizeof(Row) };
 }
 
 /* ---- the encoding */

@@ -11,6 +11,7 @@
 #include "backend/seat_row.h"
 #include "common/coding.h"
 #include "common/key_table.h"
+#include "storage/growing.h"
 
 /*
  * A gateway numbers its connections from a random multiple of REPORTED_ID_STEP on. So they have the same ids
@@ -38,6 +39,8 @@ typedef struct Reporter {
 
 size_t reported_shmem_size(void);
 KV_CHECK Status reported_shmem_init(void *mem);
+/* Describes the rows, which take no memory at a node without gateways. */
+Growing reported_memory(void);
 
 /* These two functions encode a connection without its credential (doc/dev/gateway.md). */
 KV_CHECK Status reported_encode(Buf *out, const ListedConnection *c);

@@ -71,7 +71,7 @@ test_the_parts_fill_memory_and_stay_in_their_ranges(void **state)
 
 		snprintf(conf, sizeof conf, "memory = %lldMB", (long long) mb);
 		start(conf, 0, 0);
-		assert_in_range(config_memory_parts(&config), (mb - 46) * MB, (mb - 29) * MB);
+		assert_in_range(config_memory_parts(&config), (mb - 55) * MB, (mb - 29) * MB);
 		assert_int_equal(config.wal_buffers, 72 * MB);
 		assert_true(config.metadata_size >= 32 * MB);
 		assert_true(config.disk_reserve >= (config.memtable_count + 1) * config.memtable_size + 128 * MB);
