@@ -65,7 +65,7 @@ sub deliver_events
 {
 	my ($port) = @_;
 	my $redis = Kvd::Redis->new($port);
-	$redis->ask([qw(HELLO 3)], [qw(CLIENT TRACKING ON)]);
+	$redis->ask([qw(HELLO 3)], [qw(CLIENT TRACKING ON BCAST)], [qw(CLIENT TRACKING OFF)], [qw(CLIENT TRACKING ON)]);
 	$redis->send_bytes(Kvd::Redis::encoded(qw(SUBSCRIBE warm:up)) . Kvd::Redis::encoded('UNSUBSCRIBE'));
 	$redis->pending;
 	return;

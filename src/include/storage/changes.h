@@ -84,6 +84,8 @@ enum {
 
 #define FEED_RANGES_MAX 65536
 #define FEED_PIECES_MAX 4096
+/* A page ends when its search for deadlines has scanned this many keys. */
+#define FEED_SCAN_STEP 4096
 
 /*
  * A watched range of keys as clients name them, without a hash slot, or of channel names. Ranges may overlap, and each
@@ -247,6 +249,12 @@ void changes_skip(Feed *f, bool (*skip)(uint64_t *position));
  * on. Call this between pages.
  */
 void changes_find_deadlines(Feed *f);
+/*
+ * Visits an EVENT_EXPIRE with the present deadline of each of these keys, unless it has none or had expired at the
+ * cursor. A name is a database's keyspace byte and a client's key. Returns SNAPSHOT_GONE if the cursor is too old.
+ * REQUIRES that no read is open.
+ */
+KV_CHECK Status changes_each_deadline(uint64_t cursor, const SliceArray *names, EventVisit visit, void *arg);
 /* Returns the position that has to be applied before the feed can continue, or 0. Call this after a page. */
 uint64_t changes_awaited(const Feed *f);
 /* Returns the highest cursor from which this shard has to deliver any watched keys. Call this after a page. */

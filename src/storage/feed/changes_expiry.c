@@ -208,6 +208,8 @@ expiry_needs_walk(const Feed *f)
 static Status
 track_deadline(Feed *f, const Entry *e)
 {
+	if (f->page->scanned > FEED_SCAN_STEP)
+		return changes_end_page(f);
 	return e->expire_ms == 0 ? ST_OK : expiry_add(&f->expiry, e->key, e->expire_ms);
 }
 

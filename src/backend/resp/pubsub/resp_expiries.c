@@ -17,6 +17,7 @@
 #include "common/list_node.h"
 #include "common/proto.h"
 #include "ipc/childsig.h"
+#include "ipc/stop_point.h"
 #include "port/clock.h"
 #include "replication/replstate.h"
 #include "storage/shard.h"
@@ -47,11 +48,13 @@ typedef struct ExpiryJournal {
 	uint64_t written;
 	/* The cursor and the offset at which the last reader has joined. The next one usually begins just after that. */
 	uint64_t joined_cursor, joined_at;
+	/* The keys that were scanned since the feed last had nothing to read. */
+	uint64_t scanned;
 	size_t readers;
 	uint64_t used_ns;
 } ExpiryJournal;
 
-/* The open journals. None has a prefix that begins with that of another. */
+/* The open journals, with the newest first. */
 static ListNode journals = { &journals, &journals };
 
 static bool
@@ -98,7 +101,7 @@ keep_event(void *journal, const Event *e)
 		return ST_OK;
 	}
 	kept.entry.version = e->revision | (e->revision == j->written ? FOLLOWS_WRITE : 0);
-	KV_TRY(scope_put_event(&j->events.bytes, &kept, true));
+	KV_TRY(scope_put_event(&j->events.bytes, &kept, WANTS_VERSIONS));
 	while (queue_bytes(&j->events).len > JOURNAL_BYTES) {
 		size_t len = event_at(j, 0, &kept);
 
@@ -109,6 +112,12 @@ keep_event(void *journal, const Event *e)
 	return ST_OK;
 }
 
+static bool
+is_scanning(const ExpiryJournal *j)
+{
+	return j->scanned > FEED_SCAN_STEP;
+}
+
 /* Reads a page of the log below `until`, and returns true if there is more. A failure closes the journal. */
 static bool
 read_page(ExpiryJournal *j, Lsn until)
@@ -117,11 +126,14 @@ read_page(ExpiryJournal *j, Lsn until)
 
 	if (j->feed == NULL)
 		return false;
+	if (is_scanning(j) && stop_point_skips("expiry-scan"))
+		return true;
 	if (changes_read(j->feed, until, NULL, keep_event, j, &page) != ST_OK) {
 		close_journal(j);
 		return false;
 	}
 	count_watch_page(0, page.scanned, false);
+	j->scanned = page.more ? j->scanned + page.scanned : 0;
 	return page.more;
 }
 
@@ -175,7 +187,7 @@ open_journal(const ScopePrefix *keys, uint64_t cursor)
 	}
 	j->keys = *keys;
 	j->floor = cursor;
-	list_node_append(&journals, &j->all);
+	list_node_append(journals.next, &j->all);
 	return j;
 }
 
@@ -186,6 +198,16 @@ find_journal(const ScopePrefix *keys)
 		if (covers(&OWNER_OF(at, ExpiryJournal, all)->keys, keys))
 			return OWNER_OF(at, ExpiryJournal, all);
 	return NULL;
+}
+
+static int
+count_journals(void)
+{
+	int n = 0;
+
+	for (ListNode *at = journals.next; at != &journals; at = at->next)
+		n++;
+	return n;
 }
 
 /*
@@ -220,6 +242,9 @@ expiries_join(ExpiryReader *r, const ScopePrefix *keys, uint64_t cursor)
 		close_narrower_journals(&wanted);
 		j = open_journal(&wanted, cursor);
 	}
+	/* After a failover, the asker that comes first need not have the oldest cursor. */
+	if (j != NULL && cursor < j->floor && j->dropped == 0 && count_journals() < JOURNALS_MAX)
+		j = open_journal(&j->keys, cursor);
 	if (j == NULL || cursor < j->floor)
 		return false;
 	if (cursor >= j->joined_cursor && j->joined_at > j->dropped)
@@ -258,6 +283,12 @@ expiries_advance(ExpiryReader *r, uint64_t *position)
 	if (*position != 0)
 		wait_set_time(changes_due(j->feed));
 	return true;
+}
+
+bool
+expiries_are_scanned(const ExpiryReader *r)
+{
+	return r->journal != NULL && r->journal->feed != NULL && is_scanning(r->journal);
 }
 
 Status

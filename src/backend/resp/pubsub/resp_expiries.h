@@ -30,6 +30,8 @@ void expiries_leave(ExpiryReader *r);
  * lacks events that this reader needs. REQUIRES that no read is open.
  */
 bool expiries_advance(ExpiryReader *r, uint64_t *position);
+/* Returns true if the journal is amid a scan that takes more than one step. A background task continues that. */
+bool expiries_are_scanned(const ExpiryReader *r);
 /*
  * Visits the next expiries below `revision`. With before_write, those that precede the write of that revision follow.
  * They may be outside the reader's prefix.

@@ -21,7 +21,7 @@
 
 /*
  * The state of a client that gets events from other shards, through streams that it shares with other clients. The
- * owner sets the first four members, and the rest begins as zero.
+ * owner sets the first five members, and the rest begins as zero.
  */
 typedef struct Remote {
 	RespClient *client;
@@ -37,7 +37,14 @@ typedef struct Remote {
 	 * only a common prefix, so each subscriber would otherwise get a copy of the messages for all the others.
 	 */
 	bool (*may_want)(const RespClient *k, const Event *e);
+	/*
+	 * True if a tracking client times the expiry of its keys itself (resp_deadlines.h). The owner sets this first, and
+	 * `due` with remote_set_due().
+	 */
+	bool times_expiry;
 
+	/* The log time at which the client's next key expires, or 0, and the latest log time of any shard. */
+	uint64_t due, time;
 	Scope scope;
 	/* The part of `scope` that other shards have to send. It lacks the channels of PUBLISH at a gateway. */
 	Scope of_other_shards;
@@ -61,6 +68,10 @@ typedef struct Remote {
 
 /* Adds a range to those whose events the client gets from other shards. */
 void remote_add(Remote *m, const FeedRange *range);
+/* Makes the shards send the deadline of a key, as an EVENT_EXPIRE. The name begins with the key's keyspace byte. */
+void remote_ask_deadline(Remote *m, Slice name);
+/* Wakes the client when a shard's log time reaches `due`. The value 0 stands for never. */
+void remote_set_due(Remote *m, uint64_t due);
 /*
  * Waits, inside a command, until all events of other shards up to now have come. The client may park. Returns TIMEOUT
  * if a shard does not answer, in which case a subscriber has missed events.

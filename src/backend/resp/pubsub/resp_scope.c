@@ -180,21 +180,26 @@ scope_each_range(const Scope *s, FeedRangeVisit visit, void *arg)
 }
 
 /* The bounds of a deleted range are not sent, because the user may not be allowed to read them. */
-enum { EVENT_HAS_EXISTED = 1, EVENT_HAS_VERSION = 2 };
+enum { EVENT_HAS_EXISTED = 1, EVENT_HAS_VERSION = 2, EVENT_HAS_DEADLINE = 4 };
 
 Status
-scope_put_event(Buf *out, const Event *e, bool with_version)
+scope_put_event(Buf *out, const Event *e, unsigned wants)
 {
+	bool with_version = (wants & WANTS_VERSIONS) != 0;
+	bool with_deadline = (wants & WANTS_DEADLINES) != 0 && e->entry.expire_ms != 0;
+	uint8_t deadline[8];
 	uint8_t head[21] = { (uint8_t) e->kind, (uint8_t) e->reason, e->cause, e->space };
 	Slice key = e->kind != EVENT_RANGE ? e->key : slice_str("");
 	Slice message = e->kind == EVENT_MESSAGE ? e->entry.value : slice_str("");
 
-	head[4] =
-		(uint8_t) ((e->previous != NULL ? EVENT_HAS_EXISTED : 0) | (with_version ? EVENT_HAS_VERSION : 0));
+	head[4] = (uint8_t) ((e->previous != NULL ? EVENT_HAS_EXISTED : 0) |
+						 (with_version ? EVENT_HAS_VERSION : 0) | (with_deadline ? EVENT_HAS_DEADLINE : 0));
 	put_u32(head + 5, (uint32_t) key.len);
 	put_u32(head + 9, (uint32_t) message.len);
 	put_u64(head + 13, e->entry.version);
 	KV_TRY(buf_append(out, head, with_version ? sizeof head : sizeof head - 8));
+	put_u64(deadline, e->entry.expire_ms);
+	KV_TRY(buf_append(out, deadline, with_deadline ? sizeof deadline : 0));
 	KV_TRY(buf_append_slice(out, key));
 	return buf_append_slice(out, message);
 }
@@ -215,6 +220,7 @@ scope_take_event(Reader *r, Event *e)
 	key_len = read_u32(r);
 	message_len = read_u32(r);
 	e->entry.version = (flags & EVENT_HAS_VERSION) != 0 ? read_u64(r) : 0;
+	e->entry.expire_ms = (flags & EVENT_HAS_DEADLINE) != 0 ? read_u64(r) : 0;
 	e->key = read_bytes(r, key_len);
 	e->entry.value = read_bytes(r, message_len);
 	return reader_ok(r);

@@ -10,6 +10,7 @@
 #include <stdlib.h>
 
 #include "backend/shards.h"
+#include "common/integer.h"
 #include "common/kv_assert.h"
 #include "resp_answer.h"
 #include "resp_commands.h"
@@ -29,6 +30,13 @@
  */
 #define KEYS_MAX 60000
 #define KEY_BYTES_MAX ((size_t) 16 << 20)
+
+/* An entry of RespTracking.keys. */
+typedef struct TrackedKey {
+	Slice entry;
+	/* With Remote.times_expiry, the log time at which the key expires. It is 0 if none is known. */
+	uint64_t deadline;
+} TrackedKey;
 
 static Slice
 slice_at(const KeyTable *t, size_t i)
@@ -91,9 +99,12 @@ resp_tracking_begin(RespClient *k, const TrackingOptions *o)
 		t = k->tracking = calloc(1, sizeof *t);
 		if (t == NULL)
 			return status_fail(ST_OUT_OF_MEMORY, "no memory for tracking");
-		t->prefixes.entry_size = t->keys.entry_size = t->changed.entry_size = sizeof(Slice);
+		t->prefixes.entry_size = t->changed.entry_size = sizeof(Slice);
+		t->keys.entry_size = sizeof(TrackedKey);
 		t->unawaited.names.entry_size = sizeof(Slice);
-		t->remote = (Remote){ .client = k, .invalidate = take_remote_event };
+		t->remote = (Remote){ .client = k,
+							  .invalidate = take_remote_event,
+							  .times_expiry = change_source()->is_polled && !o->bcast };
 		t->shard_table = shard_number();
 		t->permissions_number = my_client->permissions.number;
 		memcpy(t->user, identity()->user, sizeof t->user);
@@ -196,6 +207,8 @@ watch_key(RespClient *k, Slice entry)
 		return false;
 	t->databases |= UINT32_C(1) << (range.space - KEYSPACE_USER);
 	added = key_table_entry(&t->keys, entry);
+	if (added != NULL && t->remote.times_expiry)
+		remote_ask_deadline(&t->remote, entry);
 	if (added == NULL || watch_range(k, &range) == ST_OK)
 		return added != NULL;
 	key_table_remove(&t->keys, added);
@@ -365,6 +378,25 @@ resp_tracking_learn_writes(RespClient *k)
 	return t->wrote_at_leader ? ST_PARKED : ST_OK;
 }
 
+/* Marks the keys whose deadlines have come as changed, and waits for the next deadline. */
+static void
+expire_keys(struct RespTracking *t)
+{
+	uint64_t next = 0;
+
+	if (t->remote.due == 0 || t->remote.due > t->remote.time)
+		return;
+	for (size_t i = 0; i < t->keys.n; i++) {
+		const TrackedKey *key = key_table_at(&t->keys, i);
+
+		if (key->deadline > t->remote.time)
+			next = next == 0 ? key->deadline : min_u64(next, key->deadline);
+		else if (key->deadline != 0)
+			record_change(t, key->entry);
+	}
+	remote_set_due(&t->remote, next);
+}
+
 void
 resp_tracking_prepare(RespClient *k)
 {
@@ -374,6 +406,7 @@ resp_tracking_prepare(RespClient *k)
 		return;
 	t->all_changed |= remote_deliver(&t->remote, take_deferred_event, k) != ST_OK;
 	t->all_changed |= remote_look(&t->remote) != ST_OK;
+	expire_keys(t);
 	/* The client may have cached keys that have left this shard, or of which it may not be told any more. */
 	t->all_changed |=
 		(t->shard_table != shard_number() && !remote_covers(&t->remote)) ||
@@ -428,15 +461,32 @@ resp_tracking_has_name(RespClient *k, Slice key)
 	return has_unsent(t) || k->tracks_script || prefix_of(t, key) < t->prefixes.n;
 }
 
+static void
+record_deadline(struct RespTracking *t, const Event *e)
+{
+	Slice entry = make_entry(t, e->space, e->key);
+	TrackedKey *key = t->all_changed ? NULL : key_table_find(&t->keys, entry);
+
+	if (key == NULL)
+		return;
+	key->deadline = e->entry.expire_ms;
+	if (key->deadline != 0 && (t->remote.due == 0 || key->deadline < t->remote.due))
+		remote_set_due(&t->remote, key->deadline);
+}
+
 void
 resp_tracking_event(RespClient *k, const Event *e)
 {
 	struct RespTracking *t = k->tracking;
+	bool is_own = t->o.noloop && e->kind != EVENT_EXPIRE && own_writes_have(&t->own, e->entry.version);
+	bool tells_deadline = t->remote.times_expiry && (is_own || e->kind == EVENT_EXPIRE);
 	Slice entry;
 
 	t->all_changed |= e->kind == EVENT_RANGE;
+	if (tells_deadline)
+		record_deadline(t, e);
 	/* After an own write the key stays watched: the client may have read it again since. */
-	if (t->o.noloop && e->kind != EVENT_EXPIRE && own_writes_have(&t->own, e->entry.version))
+	if (is_own || tells_deadline)
 		return;
 	entry = make_entry(t, e->space, e->key);
 	if (!t->all_changed && (prefix_of(t, e->key) < t->prefixes.n || key_table_find(&t->keys, entry) != NULL))
