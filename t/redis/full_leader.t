@@ -40,8 +40,10 @@ my $cause = qr/127\.0\.0\.1:${\ $leader->port}\b.* has reached max_connections/;
 
 my @held = fill($leader);
 my $c = on($follower);
-like($_, qr/\A-ERR max number of clients reached: .*$cause/, 'Redis')
-	for $c->ask([qw(INCR n)], [qw(GET n)], [qw(WATCH n)]);
+like($_, qr/\A-ERR max number of clients reached: .*$cause/, 'Redis') for $c->ask([qw(GET n)], [qw(WATCH n)]);
+# go-redis would send the whole pipeline again, and a connection may become free before its last request (rule O13).
+like($_, qr/\A-ERR not done: max number of clients reached: .*$cause/, 'a pipeline that writes is not told to repeat')
+	for $c->ask([qw(INCR n)], [qw(GET n)]);
 my $r = Kvd::Http->new($follower->port)->ask(POST => '/v1/kv/n?incr=1', body => '');
 is($r->{code}, 503, 'HTTP');
 like($r->{body}, qr/TOO_MANY_CONNECTIONS.*$cause/, '... with the cause');

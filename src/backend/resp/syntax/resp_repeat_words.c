@@ -9,17 +9,18 @@
 
 /*
  * go-redis repeats a pipeline whose first answer begins with any of these. Ruby's redis-client does so if the first
- * error is MASTERDOWN or READONLY, and redis-py if any answer is LOADING.
+ * error is MASTERDOWN or READONLY, and redis-py if any answer is LOADING or exactly the last of these. Only the first
+ * word is replaced, so the rest still names the cause.
  */
-static const char *const words[] = { "-TRYAGAIN ", "-CLUSTERDOWN ", "-MASTERDOWN ", "-LOADING ",
-									 "-READONLY " };
+static const char *const words[] = { "-TRYAGAIN ", "-CLUSTERDOWN ", "-MASTERDOWN ",
+									 "-LOADING ",  "-READONLY ",    "-ERR max number of clients reached" };
 
 static size_t
 repeat_word_length(Slice error)
 {
 	for (size_t i = 0; i < sizeof words / sizeof *words; i++)
 		if (slice_has_prefix(error, slice_str(words[i])))
-			return strlen(words[i]);
+			return strcspn(words[i], " ") + 1;
 	return 0;
 }
 

@@ -12,12 +12,14 @@
 
 #define HARMLESS                                                                                             \
 	"$-1\r\n$13\r\n\r\n-TRYAGAIN x\r\n=14\r\ntxt:\n-LOADING \r\n$0\r\n\r\n:-1\r\n-ERR TRYAGAIN 5\r\n*2\r\n"
+#define FULL "max number of clients reached\r\n"
 
 static void
 errors_are_replaced_and_values_stay(void **state)
 {
-	const Slice all = slice_str(HARMLESS "-MASTERDOWN a\r\n+OK\r\n-CLUSTERDOWN b\r\n");
-	const Slice wanted = slice_str(HARMLESS "-ERR not done: a\r\n+OK\r\n-ERR not done: b\r\n");
+	const Slice all = slice_str(HARMLESS "-MASTERDOWN a\r\n+OK\r\n-CLUSTERDOWN b\r\n-ERR " FULL);
+	const Slice wanted =
+		slice_str(HARMLESS "-ERR not done: a\r\n+OK\r\n-ERR not done: b\r\n-ERR not done: " FULL);
 
 	(void) state;
 	for (size_t cut = 0; cut < sizeof HARMLESS; cut++) {
