@@ -483,13 +483,13 @@ sub node_with
 	return run_command(@node, '-e', join ';', map {"require('$_')"} @modules)->{code} == 0 ? @node : ();
 }
 
-# The command `go`, set up for Debian's copy of this package. Empty: there is none.
+# The command `go`, set up for this package of GOPATH or Debian. Empty: the package or one that it needs is missing.
 sub go_with
 {
 	my ($package) = @_;
-	my @go = ('env', 'GO111MODULE=off', 'CGO_ENABLED=0', 'GOPATH=/usr/share/gocode',
-		'GOCACHE=' . test_dir() . '/go-cache', 'go');
-	return run_command(@go, 'list', $package)->{code} == 0 ? @go : ();
+	my @go = ('env', 'GO111MODULE=off', 'CGO_ENABLED=0', 'GOPATH=' . join(':', $ENV{GOPATH} || (), '/usr/share/gocode'),
+		'GOCACHE=' . ($ENV{GOCACHE} || test_dir() . '/go-cache'), 'go');
+	return run_command(@go, qw(list -deps), $package)->{code} == 0 ? @go : ();
 }
 
 1;

@@ -1,4 +1,4 @@
-// Sends pipelines with Debian's go-redis: PORT NAME GO SIZE...
+// Sends pipelines with go-redis: PORT NAME GO SIZE... Build it with pipelines_9.go or pipelines_5.go.
 // t/programs/repeated_pipelines.t describes the arguments.
 package main
 
@@ -8,30 +8,28 @@ import (
 	"strconv"
 	"sync"
 	"time"
-
-	"gopkg.in/redis.v5"
 )
 
 func main() {
 	port, name, goFile, sizes := os.Args[1], os.Args[2], os.Args[3], os.Args[4:]
-	client := redis.NewClient(&redis.Options{
-		Addr: "127.0.0.1:" + port, MaxRetries: 3, ReadTimeout: time.Hour, WriteTimeout: time.Hour})
-	client.Ping()
+	var senders []func() error
+	for _, size := range sizes {
+		count, _ := strconv.Atoi(size)
+		senders = append(senders, prepare("127.0.0.1:"+port, os.Getenv("READ_FIRST"), name+":"+size, count))
+	}
 	fmt.Println("connected")
 	for _, err := os.Stat(goFile); err != nil; _, err = os.Stat(goFile) {
 		time.Sleep(50 * time.Millisecond)
 	}
 	var all sync.WaitGroup
-	for _, size := range sizes {
-		pipeline := client.Pipeline()
-		for n, _ := strconv.Atoi(size); n > 0; n-- {
-			pipeline.Incr(name + ":" + size)
-		}
+	for _, send := range senders {
 		all.Add(1)
-		go func() {
+		go func(send func() error) {
 			defer all.Done()
-			pipeline.Exec()
-		}()
+			if err := send(); err != nil {
+				fmt.Println(err)
+			}
+		}(send)
 	}
 	all.Wait()
 }

@@ -3,6 +3,7 @@
 const { existsSync } = require('fs'), { setTimeout: sleep } = require('timers/promises');
 const [library, port, name, go, ...sizes] = process.argv.slice(2);
 const url = `redis://127.0.0.1:${port}`;
+const reads = process.env.READ_FIRST ? [['get', process.env.READ_FIRST]] : [];
 
 const libraries = {
 	ioredis: {
@@ -22,7 +23,7 @@ async function main({ connect, send }) {
 	while (!existsSync(go))
 		await sleep(50);
 	await Promise.allSettled(sizes.map((size, i) =>
-		send(clients[i], Array.from({ length: Number(size) }, () => ['incr', `${name}:${size}`]))));
+		send(clients[i], reads.concat(Array.from({ length: Number(size) }, () => ['incr', `${name}:${size}`])))));
 	process.exit(0);
 }
 

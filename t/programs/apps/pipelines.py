@@ -12,6 +12,8 @@ port, name, go, *sizes = sys.argv[1:]
 
 def send(client, size):
     pipeline = client.pipeline(transaction=False)
+    if 'READ_FIRST' in os.environ:
+        pipeline.get(os.environ['READ_FIRST'])
     for _ in range(int(size)):
         pipeline.incr(f'{name}:{size}')
     with contextlib.suppress(redis.RedisError):

@@ -11,7 +11,10 @@ $stdout.syswrite("connected\n")
 sleep 0.05 until File.exist?(go)
 threads = clients.map do |size, client|
   Thread.new do
-    client.pipelined { |batch| size.to_i.times { batch.call('INCR', "#{name}:#{size}") } }
+    client.pipelined do |batch|
+      batch.call('GET', ENV['READ_FIRST']) if ENV['READ_FIRST']
+      size.to_i.times { batch.call('INCR', "#{name}:#{size}") }
+    end
   rescue StandardError => e
     warn e.inspect
   end
