@@ -134,6 +134,8 @@
  * a new leader.
  */
 #define RESP_IDEMPOTENT (INT64_C(1) << 59)
+/* The command does not block, and its answer has the only copy of the elements that it has removed. */
+#define RESP_POPS (INT64_C(1) << 60)
 
 /*
  * A gateway forwards each command that has none of the next flags, unless it is about its connection.

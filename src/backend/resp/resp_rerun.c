@@ -39,13 +39,26 @@ resp_rerun_set_limit(RespClient *k, bool for_pop)
 	k->router.write_expires = false;
 }
 
-bool
-resp_rerun_is_lone_worker_request(const RespClient *k, size_t end)
+static bool
+is_lone_request(const RespClient *k, size_t end)
 {
 	const Client *c = &k->client;
 
 	return end == c->in.len && c->run.ops == 0 && !c->held.has_record && !route_gathers(&k->router) &&
-		   !resp_pipeline_follows_write(k) && resp_outage_is_worker();
+		   !resp_pipeline_follows_write(k);
+}
+
+bool
+resp_rerun_is_lone_worker_request(const RespClient *k, size_t end)
+{
+	return is_lone_request(k, end) && resp_outage_is_worker();
+}
+
+static void
+set_limit_of_write(RespClient *k, bool is_endless)
+{
+	resp_rerun_set_limit(k, is_endless);
+	k->router.write_expires = k->client.leader_wait.limit_ms == ROUTE_RECALL_FOREVER;
 }
 
 /*
@@ -90,17 +103,22 @@ resp_rerun_is_idempotent_in_multi(const RespRequest *r)
 void
 resp_rerun_set_limit_for_idempotent(RespClient *k)
 {
-	resp_rerun_set_limit(k, resp_rerun_is_lone_worker_request(k, k->client.in_at));
-	k->router.write_expires = k->client.leader_wait.limit_ms == ROUTE_RECALL_FOREVER;
+	set_limit_of_write(k, resp_rerun_is_lone_worker_request(k, k->client.in_at));
 }
 
-/* The lock is a sign of a worker, too, because it comes before the first blocking command at a new node. */
+/*
+ * An error would lose the elements of a pop, so a library that gives up during the wait loses no more. The lock is a
+ * sign of a worker, too, because it comes before the first blocking command at a new node.
+ */
 void
 resp_rerun_set_limit_for_request(RespClient *k, const RespRequest *r)
 {
 	if (resp_rerun_is_celery_lock(r))
 		resp_outage_record_worker();
-	resp_rerun_set_limit_for_idempotent(k);
+	if ((r->command->flags & RESP_POPS) != 0)
+		set_limit_of_write(k, is_lone_request(k, k->client.in_at));
+	else
+		resp_rerun_set_limit_for_idempotent(k);
 }
 
 void

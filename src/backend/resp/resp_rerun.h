@@ -22,16 +22,16 @@ void resp_rerun_set_limit(RespClient *k, bool for_pop);
  * under way, it waits as long as a blocking pop does.
  */
 void resp_rerun_set_limit_for_idempotent(RespClient *k);
-/* Does the same for a request outside a MULTI for which resp_rerun_is_idempotent() is true. */
+/* Does the same for a request outside a MULTI for which resp_rerun_may_wait() is true. A pop needs no worker. */
 void resp_rerun_set_limit_for_request(RespClient *k, const RespRequest *r);
 /* Returns true if the request takes or releases the lock under which Celery returns unacknowledged jobs. */
 bool resp_rerun_is_celery_lock(const RespRequest *r);
 
-/* Returns true if no harm is done when a library repeats the request. */
+/* Returns true if no harm is added when a library gives up a long wait for the request, and repeats it. */
 static inline bool
-resp_rerun_is_idempotent(const RespRequest *r)
+resp_rerun_may_wait(const RespRequest *r)
 {
-	return (r->command->flags & RESP_IDEMPOTENT) != 0 || resp_rerun_is_celery_lock(r);
+	return (r->command->flags & (RESP_IDEMPOTENT | RESP_POPS)) != 0 || resp_rerun_is_celery_lock(r);
 }
 
 /* Returns true if no harm is done when a library repeats a MULTI with this request, whose arity has been checked. */
